@@ -1,4 +1,4 @@
-// Helpers shared by the parts of tests/page/run.
+// Helpers shared by the scripts that tests/page/run starts.
 const assert = require('node:assert/strict');
 const { execFileSync, spawn, spawnSync } = require('node:child_process');
 const fs = require('node:fs');
@@ -14,7 +14,7 @@ const top = path.join(__dirname, '../..'), screenshotDir = `${top}/build/page/sh
 const work = fs.mkdtempSync('/tmp/swarm-page.'), env = { ...process.env, HOME: work, XDG_CONFIG_HOME: work };
 const programPath = name => `${process.env.SWARM_BIN}/${name}`;
 const children = [], problems = [];
-let browser, passed = 0;
+let browser, stepsPassed = 0;
 
 process.on('exit', () => {
 	children.forEach(child => child.kill('SIGKILL'));
@@ -29,7 +29,7 @@ const startProgram = (name, ...args) => new Promise((resolve, reject) => {
 	child.log = '';
 	child.stderr.on('data', text => { child.log += text; });
 	child.stdout.once('data', line => resolve(Object.assign(child, { line: String(line).trim() })));
-	child.once('close', () => reject(new Error(`${name} ended: ${child.log}`)));
+	child.once('close', () => reject(new Error(`${name} exited: ${child.log}`)));
 });
 
 /** Returns functions that run swarmctl with these global options. */
@@ -62,14 +62,16 @@ const plainStack = (services, replicas) => ({
 		[`s${i + 1}`, { image: 'app:1', network_mode: 'none', deploy: { replicas } }])),
 });
 
+/** Polls until `condition` is true, and fails after `ms`. */
 async function until(condition, ms = TIMEOUT_MS) {
 	for (const deadline = Date.now() + ms; !await condition(); await new Promise(resolve => setTimeout(resolve, 100)))
-		assert(Date.now() < deadline, `timed out: ${condition}`);
+		assert(Date.now() < deadline, `timed out waiting for ${condition}`);
 }
 
 /**
- * Opens a page and adds helper methods to it; `sees` waits until an element with this text is visible. An exception in
- * the page, or a violation of its Content Security Policy, fails the current step.
+ * Opens a page and adds helper methods to it: `sees` waits until a matching element with the given text is visible,
+ * and `pick` clicks on a service. An exception in the page, or a violation of its Content Security Policy, fails the
+ * current step.
  */
 async function newPage(link) {
 	const page = await (await browser.newContext({ viewport: SIZES.wide, reducedMotion: 'reduce' })).newPage();
@@ -92,7 +94,7 @@ async function newPage(link) {
 	return page;
 }
 
-/** For each width and theme, saves a screenshot and looks for accessibility faults and horizontal scrolling. */
+/** For each width and theme, saves a screenshot and checks for accessibility issues and horizontal scrolling. */
 async function inspect(page, name) {
 	await page.mouse.move(0, 0);
 	if (!await page.evaluate('!!window.axe'))
@@ -122,7 +124,7 @@ async function step(description, body) {
 	const remark = await body();
 
 	console.log(`${problems.length > 0 ? 'FAIL' : 'ok  '} ${description}${typeof remark === 'string' ? ` (${remark})` : ''}`);
-	passed += problems.length === 0;
+	stepsPassed += problems.length === 0;
 	for (const problem of problems.splice(0)) {
 		console.log(`     ${problem}`);
 		process.exitCode = 1;
@@ -137,8 +139,8 @@ async function main(body) {
 	});
 	try {
 		await body(browser);
-		if (passed > 0)
-			console.log(`${passed} steps passed`);
+		if (stepsPassed > 0)
+			console.log(`steps passed: ${stepsPassed}`);
 	} catch (error) {
 		console.log('FAIL', error, ...problems);
 		process.exitCode = 1;

@@ -56,7 +56,7 @@ async function testFortyNodes() {
 		assert.equal(await page.countOf('.cell .block.running'), 379);
 		assert.equal(await page.countOf('.lamp'), 0);
 		assert.equal(status().status, 0);
-		await inspect(page, 'well');
+		await inspect(page, 'healthy');
 	});
 	await step('three problems are reported in the same words as in swarmctl status', async () => {
 		manager.kill('SIGUSR1');
@@ -72,11 +72,11 @@ async function testFortyNodes() {
 		assert.equal(status().status, 1);
 		assert.deepEqual(status().stdout.match(/^\S.*/gm), await page.locator('h1, #summary, .lamp h2 span').allTextContents());
 		assert.match(await page.textContent('#announcer'), /shop_web cannot update/);
-		await inspect(page, 'troubles');
+		await inspect(page, 'problems');
 	});
 	await step('pressing n steps through the problems and shows the cause of each', async () => {
 		for (const [name, text] of [['update', 'exited with code 1'], ['node', /now on fra-/],
-			['waits', '16 GiB requested']]) {
+			['pending', '16 GiB requested']]) {
 			await press(page, 'n');
 			await page.sees('.pane', text);
 			await inspect(page, `why-${name}`);
@@ -93,7 +93,7 @@ async function testFortyNodes() {
 		await press(page, 'Enter');
 		await page.sees('#desk h2', 'ops_logs');
 	});
-	await step('searching for a task opens its service, whose versions show who changed what', async () => {
+	await step('searching for a task opens its service, whose version history shows who changed what', async () => {
 		await press(page, '/');
 		await page.keyboard.type('shop_web.12\n');
 		await page.sees('#desk h2', 'shop_web');
@@ -122,7 +122,7 @@ async function testFortyNodes() {
 		manager.kill('SIGSTOP');
 		await page.sees('#outage', /No answer from .*What you see is from/);
 		assert.equal(await page.countOf('.service'), 10);
-		await inspect(page, 'lost');
+		await inspect(page, 'outage');
 	});
 	await step('the link stops working when swarmctl exits', async () => {
 		server.kill('SIGINT');
@@ -153,7 +153,7 @@ async function testTenThousandNodes() {
 		await page.sees('.node[aria-label="lon-b-02"]');
 		await page.pick('team7');
 		await page.sees('.service[data-name=team7_s10]');
-		await inspect(page, 'opened');
+		await inspect(page, 'expanded');
 		await press(page, 'Escape', 'Escape', 'Escape');
 		await until(async () => await page.countOf('.trail') === 0);
 	});

@@ -40,7 +40,7 @@ struct desired_task { /* the managers' record of a task */
 	Pb__TaskState desired, sent; /* `sent` is the desired state last sent to the node, or 0 */
 	Pb__TaskState state;         /* the highest state ever reported */
 	Pb__TaskState reported;      /* the last state reported since the agent started */
-	bool down;
+	bool down;                   /* the container awaits an in-place restart */
 };
 
 /* The simulated node, and the managers' side of it. */
@@ -84,7 +84,7 @@ static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 	t->down = s->down;
 }
 
-static bool should_stop(const struct desired_task *t)
+static bool was_told_to_stop(const struct desired_task *t)
 {
 	return t->sent > PB__TASK_STATE__TASK_RUNNING;
 }
@@ -96,15 +96,15 @@ static void host_on_start(void *arg, uint64_t task_id)
 	struct omap_iter it = omap_begin(&w->tasks);
 
 	if (t == NULL || !task_state_of(t->state)->live)
-		fail(w, "a task that has ended is started", task_id);
+		fail(w, "a task was started after it had ended", task_id);
 	else if (t->sent < PB__TASK_STATE__TASK_RUNNING)
-		fail(w, "a task was started although it should wait", task_id);
-	else if (should_stop(t))
-		fail(w, "a task was started although it should stop", task_id);
+		fail(w, "a task was started before it was told to run", task_id);
+	else if (was_told_to_stop(t))
+		fail(w, "a task was started after it was told to stop", task_id);
 	for (const struct desired_task *other; t != NULL && (other = omap_next(&it)) != NULL;)
-		if (other != t && other->slot == t->slot && should_stop(other) &&
+		if (other != t && other->slot == t->slot && was_told_to_stop(other) &&
 		    host_runs_task(&w->host, other->id))
-			fail(w, "a task is started while another one of its slot is being stopped",
+			fail(w, "a task was started while another in its slot was stopping",
 			     task_id);
 }
 
@@ -165,10 +165,10 @@ static void replace_task(struct world *w, uint32_t slot, struct desired_task *ol
 static void reconcile_slot(struct world *w, uint32_t slot)
 {
 	struct desired_task *t = omap_get(&w->tasks, omap_id(w->current_ids[slot]));
-	bool cannot_run = w->host.calm && t != NULL && !sw_streq(t->image, GOOD_IMAGE) &&
-			  !sw_streq(t->image, IMAGE_WITH_CHECK);
+	bool wont_keep_running = w->host.calm && t != NULL && !sw_streq(t->image, GOOD_IMAGE) &&
+				 !sw_streq(t->image, IMAGE_WITH_CHECK);
 
-	if (has_ended(t) || cannot_run || (!w->host.calm && sim_chance(&w->sim, 1)))
+	if (has_ended(t) || wont_keep_running || (!w->host.calm && sim_chance(&w->sim, 1)))
 		replace_task(w, slot, t);
 	else if (t->desired < PB__TASK_STATE__TASK_RUNNING && sim_chance(&w->sim, 10))
 		t->desired = PB__TASK_STATE__TASK_RUNNING;
@@ -287,7 +287,7 @@ static void check_no_leftovers(struct world *w, const struct omap *m, const char
 			fail(w, message, it.key.a);
 }
 
-static void check_end(struct world *w)
+static void check_final_state(struct world *w)
 {
 	struct omap_iter it = omap_begin(&w->tasks);
 
@@ -295,34 +295,34 @@ static void check_end(struct world *w)
 		if (w->current_ids[t->slot] != t->id)
 			fail(w, "a replaced task has not ended", t->id);
 		if (t->state != PB__TASK_STATE__TASK_RUNNING || t->down)
-			fail(w, "a task does not run at the end", t->id);
+			fail(w, "a task is not reported as running at the end", t->id);
 		if (!host_runs_task(&w->host, t->id))
-			fail(w, "a task has no program at the end", t->id);
+			fail(w, "a task has no running container at the end", t->id);
 	}
 	check_no_leftovers(w, &w->host.containers, "a container is left over");
 	check_no_leftovers(w, &w->host.sandboxes, "a sandbox is left over");
 	check_no_leftovers(w, &w->host.records, "a record is left over");
 }
 
-static void tasks_on_drained(void *arg)
+static void tasks_on_all_removed(void *arg)
 {
 	*(bool *)arg = true;
 }
 
 static void leave_cluster(struct world *w)
 {
-	bool drained = false;
+	bool all_removed = false;
 
 	w->former_tasks = w->tasks;
 	w->tasks = (struct omap){0};
-	tasks_drain(w->host.tasks, tasks_on_drained, &drained);
-	while (sim_step(&w->sim, w->sim.now_ms + LEAVE_TIMEOUT_MS) && !drained)
+	tasks_drain(w->host.tasks, tasks_on_all_removed, &all_removed);
+	while (sim_step(&w->sim, w->sim.now_ms + LEAVE_TIMEOUT_MS) && !all_removed)
 		;
-	if (!drained)
-		fail(w, "the node does not leave", 0);
-	check_no_leftovers(w, &w->host.containers, "a container outlives the cluster");
-	check_no_leftovers(w, &w->host.sandboxes, "a sandbox outlives the cluster");
-	check_no_leftovers(w, &w->host.records, "a record outlives the cluster");
+	if (!all_removed)
+		fail(w, "the agent did not remove its tasks when the node left", 0);
+	check_no_leftovers(w, &w->host.containers, "a container remains after the node left");
+	check_no_leftovers(w, &w->host.sandboxes, "a sandbox remains after the node left");
+	check_no_leftovers(w, &w->host.records, "a record remains after the node left");
 }
 
 static void free_tasks(struct omap *tasks)
@@ -348,19 +348,19 @@ static bool run_seed(void *arg, uint64_t seed)
 	run_for(w, FAULT_PHASE_MS);
 	w->host.calm = true;
 	/*
-	 * Restart the agent: if it failed to remove a container that has no record, only a restart
-	 * makes it try again.
+	 * Restart the agent. If it has failed to remove a container that has no task record, it
+	 * tries again only after a restart.
 	 */
 	if (w->host.tasks != NULL)
 		kill_agent(w);
 	run_for(w, CALM_PHASE_MS);
 	if (w->failure[0] == 0)
-		check_end(w);
+		check_final_state(w);
 	if (w->failure[0] == 0)
 		leave_cluster(w);
 	passed = w->failure[0] == 0;
 	printf("seed %llu: %s, %llu tasks, %llu kills\n", (unsigned long long)seed,
-	       passed ? "good" : w->failure, (unsigned long long)w->n_tasks_created,
+	       passed ? "passed" : w->failure, (unsigned long long)w->n_tasks_created,
 	       (unsigned long long)w->n_kills);
 	sim_fini(&w->sim);
 	host_fini(&w->host);

@@ -2,7 +2,7 @@
  * Types and interfaces shared by the files of the cluster simulator:
  *
  *	cluster_sim.c       the main program: creates a cluster and injects faults
- *	cluster_manager.c   managers with the real consensus core, store, passes and assignments
+ *	cluster_manager.c   managers with the real Raft core, store, leader logic and assignments
  *	cluster_agent.c     agents with the real task code on simulated hosts, and their sessions
  *	cluster_views.c     the network state in the nodes' kernels
  *	cluster_client.c    operators' requests
@@ -14,7 +14,7 @@
  *	cluster_releases.c  upgrades, and the cluster's level
  *	cluster_calm.c      healing, then the calm phase, in which nothing fails at random
  *	cluster_check.c     invariants, and checks of the final state
- *	cluster_overview.c  the dashboard's tallies, compared with a recount
+ *	cluster_overview.c  the dashboard's counts, compared with a recount
  *	cluster_indexes.c   the managers' indexes, compared with their store
  */
 #pragma once
@@ -44,14 +44,14 @@ enum {
 	HEAL_PHASE_MS = 60000,
 	MAX_INDEX = 60000, /* states are compared only below this log index */
 	MAX_SERVICES = 12,
-	FILES = 4,                    /* the number of secrets and configs, alternating */
+	FILES = 4,                    /* a "file" is a secret or a config */
 	REPORT_MS = 300,              /* the interval between an agent's reports */
-	MAX_AGENT_DOWNTIME_MS = 8000, /* after it is killed */
+	MAX_AGENT_DOWNTIME_MS = 8000, /* between a kill and the restart */
 	NODE_MEMORY = 600,            /* seven nodes have room for all possible tasks */
 	MAX_TASK_MEMORY = 25,         /* the largest reservation of a task */
 };
 
-struct pending_proposal { /* a manager's proposal */
+struct pending_proposal { /* a proposed log entry that is not yet applied */
 	struct sw_list link;
 	uint64_t index, term;
 	void (*done)(void *arg, int rc);
@@ -73,7 +73,7 @@ struct manager {
 	bool leading, was_leading; /* `was_leading` is the value of `leading` at the last tick */
 	uint32_t level;            /* the level that its release supports */
 	size_t n_writes;           /* operators' writes in progress */
-	bool has_exclusive_write;  /* one of them is exclusive */
+	bool has_exclusive_write;  /* one of those writes must run alone */
 };
 
 struct agent {
@@ -90,7 +90,7 @@ struct agent {
 	/* (task ID, network ID) -> struct endpoint_state: which tasks get connections */
 	struct omap endpoints;
 	struct sw_list pending_views; /* changes not yet applied by the kernel */
-	uint64_t seen_version;        /* of the last assignments received since the agent started */
+	uint64_t seen_version;        /* of the latest assignments; 0 after a restart */
 	uint64_t highest_version;     /* like `seen_version`, but kept when the agent restarts */
 	uint64_t last_not_ready_ms;   /* when a manager last considered this node not ready */
 	bool down;                    /* the host is down */
@@ -102,7 +102,7 @@ struct agent {
 struct expected_service { /* what operators expect of a service after their acknowledged writes */
 	uint64_t id;
 	char name[32];
-	uint64_t replicas;      /* as last acknowledged */
+	uint64_t replicas;      /* as of the last acknowledged write */
 	bool acked, removing;   /* whether its creation and its removal were acknowledged */
 	bool uncertain;         /* the outcome of a write is unknown */
 	bool had_failing_image; /* its image was a failing one when the calm phase began */
@@ -111,7 +111,7 @@ struct expected_service { /* what operators expect of a service after their ackn
 	bool task_failed; /* the calm phase has made one of its tasks crash or turn unhealthy */
 };
 
-struct expected_file { /* a secret or config, by name */
+struct expected_file { /* a named secret or config, across its versions */
 	Pb__Kind kind;
 	char name[16];
 	uint64_t id;    /* the last acknowledged version */
@@ -127,7 +127,7 @@ struct world {
 	struct expected_service services[MAX_SERVICES];
 	size_t n_services;
 	struct expected_file files[FILES];
-	/* counts the versions written so far; each version's content is its number */
+	/* the number of file versions written so far; version n contains the number n */
 	uint64_t last_content;
 	struct omap file_contents; /* (ID of a secret or config, 0) -> its content, as a pointer */
 	struct omap generation_digests; /* (stack ID, generation) -> its digest, as a pointer */
@@ -139,8 +139,7 @@ struct world {
 	uint32_t started_device_slots; /* bitmask: the device service's slots that have started */
 	uint64_t last_node_id;         /* the highest ID that a node ever had */
 	uint64_t n_logins;             /* how many times the registry credentials have changed */
-	uint64_t
-		n_extra_networks; /* the number of additional networks that operators have created */
+	uint64_t n_extra_networks;     /* unused networks that operators have created */
 	/* (task ID, 0) -> the time at which its stop was first requested, plus 1, as a pointer */
 	struct omap stopping_since;
 	/* (task ID, 0) -> the start of its current uninterrupted run, plus 1, as a pointer */
@@ -157,6 +156,7 @@ struct world {
 
 /** Fails the run. Only the first failure is kept; `a` and `b` are printed after its message. */
 void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b);
+/** Runs the simulation for `ms`, injecting faults if `faults` is set. */
 void world_run(struct world *w, uint64_t ms, bool faults);
 /**
  * Stops injecting faults, waits, and checks that every acknowledged change is in effect. Then runs
@@ -175,7 +175,7 @@ void manager_tick(struct manager *m);
  */
 bool manager_propose(struct manager *m, const struct store_tx *tx, void (*done)(void *arg, int rc),
 		     void *arg);
-/** For sim_net: `arg` is the world. */
+/** The `deliver` callback of struct sim_net; `arg` is the world. */
 void manager_deliver(void *arg, int from, int to, const uint8_t *p, size_t n);
 struct manager *find_leader(struct world *w);
 
@@ -190,7 +190,7 @@ void agent_kill(struct agent *a, uint64_t ms);
 void agent_crash_host(struct agent *a);
 
 /* cluster_views.c */
-/** For struct host_ops; `arg` is the agent. */
+/** Callbacks for struct host_ops; `arg` is the agent. */
 void views_receive(void *arg, const Pb__NetworkView *v);
 void views_forget(void *arg, uint64_t network_id);
 /** Applies the changes that are due, and acknowledges them. Returns false if there were none. */
@@ -208,7 +208,7 @@ bool views_has_route(const struct agent *a, const struct store *s, const Pb__Tas
 void clients_tick(struct world *w);
 /** Returns the context in which the manager handles an operator's request. */
 struct control control_of(struct manager *m);
-/** Completion callback for manager_propose: `arg` is the service. */
+/** Completion callback for manager_propose: `arg` is a struct expected_service. */
 void client_on_done(void *arg, int rc);
 /** Like manager_propose, but refuses a write that the API would queue behind others. */
 bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(void *arg, int rc),
@@ -216,11 +216,13 @@ bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(v
 /** Updates the service to this image. */
 void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, const char *image);
 /**
- * Returns an update config that continues after failures, because nobody resumes a paused update.
+ * Returns an update config that continues after failures. No simulated operator would resume a
+ * paused update.
  */
 Pb__UpdateConfig *clients_update_config(void);
 /** Suspends or resumes the scheduled job. */
 void clients_suspend_schedule(struct world *w, struct manager *leader, bool suspend);
+/** Never returns a failing image once healing has begun. */
 const char *random_image(struct world *w);
 /** Whether the image always fails, so that an update to it must roll back. */
 bool is_failing_image(const char *image);
@@ -232,8 +234,8 @@ void files_rewrite(struct manager *m, struct expected_file *f);
 /** Adds references to a random subset of the files. */
 void files_add_refs(struct world *w, Pb__ContainerSpec *c);
 /**
- * For struct host_ops; `arg` is the agent. A container must get the file versions that its revision
- * names.
+ * Checks that a container gets the file versions that its revision names. A callback for struct
+ * host_ops; `arg` is the agent.
  */
 void files_check_create(void *arg, uint64_t task_id, const struct rt_spec *spec);
 void files_check_change(struct manager *m, const struct store_change *c);
@@ -250,7 +252,7 @@ void data_check_end(struct manager *m);
 /** Changes the registry's credentials. */
 void kinds_log_in(struct world *w, struct manager *leader);
 void kinds_note_credentials(struct agent *a, const Pb__Assignments *m);
-/** For struct host_ops; `arg` is the agent. */
+/** A callback for struct host_ops; `arg` is the agent. */
 void kinds_check_pull(void *arg, const char *image, const char *auth);
 void kinds_create(struct world *w, struct store_tx *tx, struct control *c);
 void kinds_use_network(Pb__TaskSpec *t, const char *name, uint64_t id);
@@ -284,7 +286,7 @@ void stacks_check_end(struct manager *m);
 bool stacks_use_secret(const struct store *store, uint64_t id);
 
 /* cluster_check.c, cluster_indexes.c and cluster_overview.c */
-/** A store watcher's on_change; `arg` is the manager. */
+/** The `on_change` callback of a store watcher; `arg` is the manager. */
 void check_change(void *arg, const struct store_change *c, uint64_t index);
 void check_store(struct manager *m);
 /** A follower's indexes must match its store. */
@@ -301,14 +303,14 @@ const struct store *newest_store(const struct world *w);
 void check_snapshot(const struct agent *a, const Pb__Assignments *m);
 /** The agent must record each task that it accepts. */
 void check_accepted(const struct agent *a, const Pb__Assignments *m);
-/** For struct host_ops; `arg` is the agent. */
+/** Callbacks for struct host_ops; `arg` is the agent. */
 void check_start(void *arg, uint64_t task_id);
 void check_stop(void *arg, uint64_t task_id);
 void report_violation(void *arg, const char *message, uint64_t task_id);
 void check_end(struct world *w);
 bool is_updating(const Pb__Service *s);
 bool has_failing_image(const struct store *store, const Pb__Service *s);
-/** The number of healthy containers of a service. */
+/** Counts the healthy containers of a service. */
 uint64_t count_running(struct world *w, const struct store *store, uint64_t service_id);
 /** Like count_running, for each entry of `w->services`, in one scan of all containers. */
 void count_running_by_service(struct world *w, const struct store *store,

@@ -14,7 +14,7 @@ static bool is_attached(const struct agent *a)
 	return m != NULL && m->raft.core != NULL && assign_is_attached(m->assign, a->node_id);
 }
 
-/* The leader, if the agent's manager can reach it. */
+/* Returns the leader, or NULL if the agent's manager can't reach it. */
 static struct manager *reachable_leader(const struct agent *a)
 {
 	struct manager *leader = find_leader(a->world);
@@ -95,8 +95,11 @@ static void attach(struct agent *a)
 	send_report(a);
 }
 
-/* Reports to the leader that the host refuses connections to the agent's port (manager/hosts.c). */
-static void refuse_connections(const struct agent *a)
+/*
+ * Tells the leader that the host is up but refuses connections to the agent's port, as
+ * manager/hosts.c does.
+ */
+static void report_refused_connection(const struct agent *a)
 {
 	struct manager *leader = find_leader(a->world);
 
@@ -112,7 +115,7 @@ void agent_tick(struct agent *a)
 	if (a->down)
 		return;
 	if (a->host.tasks == NULL && now < a->restart_at_ms) {
-		refuse_connections(a);
+		report_refused_connection(a);
 		return;
 	}
 	if (a->host.tasks == NULL)

@@ -77,7 +77,7 @@ static void check_rolled_back(struct world *w)
 			world_fail(w, "an unhealthy version was not rolled back", s->id,
 				   s->update->state);
 		if (count_running(w, leader->store, s->id) != s->spec->replicas)
-			world_fail(w, "the running tasks differ from the spec after a rollback",
+			world_fail(w, "the number of running tasks is wrong after a rollback",
 				   count_running(w, leader->store, s->id), s->spec->replicas);
 	}
 }
@@ -124,7 +124,7 @@ static bool fail_one_task(struct world *w, const struct store *store, uint64_t s
  * depending on the service's restart policy; all other tasks keep running. check_start verifies
  * that a restarting task gets no connections.
  */
-static void fail_one_task_each(struct world *w, bool unhealthy, uint64_t ms)
+static void fail_one_task_per_service(struct world *w, bool unhealthy, uint64_t ms)
 {
 	struct manager *leader = find_leader(w);
 
@@ -146,8 +146,8 @@ static void fail_one_task_each(struct world *w, bool unhealthy, uint64_t ms)
 			continue;
 		if ((live_tasks_digest(leader->store, s->id) != w->services[i].tasks_digest) !=
 		    (w->services[i].task_failed && !is_restarted_in_place(s)))
-			world_fail(w, "a service lacks the tasks that its restart policy asks for",
-				   s->id, w->services[i].task_failed);
+			world_fail(w, "task replacement does not follow the restart policy", s->id,
+				   w->services[i].task_failed);
 		if (count_running(w, leader->store, s->id) != s->spec->replicas)
 			world_fail(w, "a failed task was not restarted", s->id,
 				   count_running(w, leader->store, s->id));
@@ -172,7 +172,8 @@ static void restart_agents(struct world *w)
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++)
 		if (live_tasks_digest(leader->store, w->services[i].id) !=
 		    w->services[i].tasks_digest)
-			world_fail(w, "an agent's restart replaced a task", w->services[i].id, i);
+			world_fail(w, "a task was replaced when its agent restarted",
+				   w->services[i].id, i);
 }
 
 /* ---- other steps ---- */
@@ -271,17 +272,17 @@ static void drain_two_nodes(struct world *w)
 
 			if (host_runs_task(&w->agents[i].host, it.key.a) &&
 			    (t == NULL || t->run == 0))
-				world_fail(w, "a drained node still runs something", it.key.a,
+				world_fail(w, "a drained node still runs a task", it.key.a,
 					   w->agents[i].node_id);
 		}
 	}
 }
 
 /*
- * Returns how many ticks the scheduled job has missed, or 0 if its runs may not overlap. A job
- * whose runs may overlap must not miss a tick while there is a leader.
+ * Returns how many runs the scheduled job has missed. Returns 0 if its schedule forbids overlapping
+ * runs, because such a job may miss runs even while there is a leader.
  */
-static uint64_t count_missed_ticks(struct world *w)
+static uint64_t count_missed_runs(struct world *w)
 {
 	struct manager *leader = find_leader(w);
 	const Pb__Service *s = leader != NULL ? store_service(leader->store, w->job_ids[1]) : NULL;
@@ -297,7 +298,7 @@ static void run_calm_phase(struct world *w)
 	struct manager *leader = find_leader(w);
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	static struct expected_service ignored_result;
-	uint64_t missed = count_missed_ticks(w);
+	uint64_t missed = count_missed_runs(w);
 
 	w->calm = true;
 	for (size_t i = 0; i < w->n_services; i++) {
@@ -317,8 +318,8 @@ static void run_calm_phase(struct world *w)
 	if (w->failure[0] == 0)
 		check_end(w);
 	restart_agents(w);
-	fail_one_task_each(w, false, 10000);
-	fail_one_task_each(w, true, 25000);
+	fail_one_task_per_service(w, false, 10000);
+	fail_one_task_per_service(w, true, 25000);
 	rewrite_file(w);
 	if (w->failure[0] == 0)
 		check_end(w);
@@ -328,16 +329,16 @@ static void run_calm_phase(struct world *w)
 	if (w->failure[0] == 0)
 		check_rolled_back(w);
 	drain_two_nodes(w);
-	if (count_missed_ticks(w) != missed)
-		world_fail(w, "a tick was missed although there was a leader", missed,
-			   count_missed_ticks(w));
+	if (count_missed_runs(w) != missed)
+		world_fail(w, "the scheduled job missed a run although there was a leader", missed,
+			   count_missed_runs(w));
 	if (w->failure[0] == 0)
 		check_end(w);
 }
 
 /*
- * Resumes the scheduled job. The write is retried, because an operation that is still in progress
- * may block it.
+ * Resumes the scheduled job. The write is retried, because it is refused while a conflicting write
+ * is in progress.
  */
 static void resume_schedule(struct world *w)
 {
@@ -368,7 +369,10 @@ void world_heal(struct world *w)
 		if (w->managers[i].raft.core == NULL)
 			manager_boot(&w->managers[i]);
 	}
-	/* Wait until every proposal has been answered. A disk may hang for 8 s. */
+	/*
+	 * Wait until every proposal has been answered. That takes a while, as a disk may hang for 8
+	 * s.
+	 */
 	world_run(w, 10000, false);
 	leader = find_leader(w);
 	if (leader != NULL)

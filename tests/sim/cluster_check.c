@@ -91,7 +91,8 @@ void check_accepted(const struct agent *a, const Pb__Assignments *m)
 		struct sw_error err;
 
 		if (!task_is_dead(t) && tasks_describe(a->host.tasks, t->id, &container, &err) != 0)
-			world_fail(a->world, "a task was not accepted", t->id, a->node_id);
+			world_fail(a->world, "an agent did not accept an assigned task", t->id,
+				   a->node_id);
 	}
 }
 
@@ -107,11 +108,11 @@ void check_start(void *arg, uint64_t task_id)
 	const Pb__Task *t = s != NULL ? store_task(s, task_id) : NULL;
 
 	if (t != NULL && task_is_dead(t))
-		world_fail(w, "a task that has ended is started", task_id, a->node_id);
+		world_fail(w, "a task was started after it had ended", task_id, a->node_id);
 	for (int i = 0; w->calm && t != NULL && i < AGENTS; i++)
 		if (!w->agents[i].network_stuck && views_has_route(&w->agents[i], s, t, true))
-			world_fail(w, "a task that is down gets connections", task_id,
-				   w->agents[i].node_id);
+			world_fail(w, "a node sends connections to a task that is starting",
+				   task_id, w->agents[i].node_id);
 }
 
 /*
@@ -137,7 +138,7 @@ void check_stop(void *arg, uint64_t task_id)
 		if (w->agents[i].last_not_ready_ms + 1 < stopping_since &&
 		    is_ready(store_node(s, w->agents[i].node_id)) &&
 		    views_has_route(&w->agents[i], s, t, true))
-			world_fail(w, "a task was stopped while a node still sends to it", t->id,
+			world_fail(w, "a task was stopped while it still got connections", t->id,
 				   w->agents[i].node_id);
 	w->n_stops_checked++;
 }
@@ -153,7 +154,8 @@ static void note_running(struct world *w, const Pb__Task *t)
 }
 
 /* A task counts as reachable once every ready node sends it connections, or after DRAIN_MS. */
-static void check_arrival(const struct manager *m, const Pb__Task *old, const Pb__Task *next)
+static void check_became_reachable(const struct manager *m, const Pb__Task *old,
+				   const Pb__Task *next)
 {
 	struct world *w = m->world;
 	uint64_t running_since =
@@ -169,8 +171,7 @@ static void check_arrival(const struct manager *m, const Pb__Task *old, const Pb
 		if (a->last_not_ready_ms + 1 < running_since &&
 		    is_ready(store_node(m->store, a->node_id)) &&
 		    views_has_route(a, m->store, next, false))
-			world_fail(w,
-				   "a task is marked reachable although a node does not send to it",
+			world_fail(w, "a task is marked reachable before every node routes to it",
 				   next->id, a->node_id);
 	}
 	w->n_arrivals_checked++;
@@ -191,7 +192,7 @@ void check_change(void *arg, const struct store_change *c, uint64_t index)
 	}
 	if (c->kind == PB__KIND__KIND_TASK && c->new != NULL &&index > m->world->max_applied) {
 		note_running(m->world, (const Pb__Task *)c->new);
-		check_arrival(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
+		check_became_reachable(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
 	files_check_change(m, c);
 	stacks_check_change(m, c);
@@ -215,7 +216,7 @@ bool is_updating(const Pb__Service *s)
 		s->update->state != PB__UPDATE_STATE__ROLLBACK_COMPLETED);
 }
 
-/* No port is published twice, even while an update moves it between services. */
+/* No port may be published twice, even while an update moves it between services. */
 static void check_ports(struct manager *m, const Pb__Service *s, struct omap *ports)
 {
 	for (size_t i = 0; i < s->n_ports; i++)
@@ -224,7 +225,7 @@ static void check_ports(struct manager *m, const Pb__Service *s, struct omap *po
 				   s->ports[i]->published);
 }
 
-/* Reservations never exceed a node's memory. Bin packing comes closest to that limit. */
+/* Reservations must never exceed a node's memory, not even with bin packing. */
 static void check_capacity(struct manager *m, const Pb__Node *n)
 {
 	const Pb__Resources *capacity = n->description != NULL ? n->description->resources : NULL;
@@ -238,7 +239,7 @@ static void check_capacity(struct manager *m, const Pb__Node *n)
 			used += r->task->reservations->memory;
 	}
 	if (used > (capacity != NULL ? capacity->memory : 0))
-		world_fail(m->world, "more is reserved on a node than it has", n->id, used);
+		world_fail(m->world, "reservations exceed a node's memory", n->id, used);
 }
 
 void check_store(struct manager *m)
@@ -254,7 +255,7 @@ void check_store(struct manager *m)
 			if (omap_set(&addresses,
 				     omap_pair(t->networks[i]->network_id, t->networks[i]->address),
 				     m) != NULL)
-				world_fail(m->world, "a duplicate address", t->id,
+				world_fail(m->world, "a task's address is not unique", t->id,
 					   t->networks[i]->address);
 		if (task_is_live(t) && !t->moving &&
 		    !is_updating(store_service(m->store, t->service_id)) && t->run == 0 &&
@@ -275,7 +276,7 @@ void check_store(struct manager *m)
 			if (omap_set(&addresses,
 				     omap_pair(s->vips[i]->network_id, s->vips[i]->address),
 				     m) != NULL)
-				world_fail(m->world, "a duplicate virtual address", s->id,
+				world_fail(m->world, "a virtual IP is not unique", s->id,
 					   s->vips[i]->address);
 	}
 	it = (struct store_iter){0};
@@ -284,7 +285,7 @@ void check_store(struct manager *m)
 		const Pb__Node *n = (const Pb__Node *)head;
 
 		if (n->number != 0 && omap_set(&node_numbers, omap_id(n->number), m) != NULL)
-			world_fail(m->world, "a duplicate node number", n->id, n->number);
+			world_fail(m->world, "a node number is not unique", n->id, n->number);
 		check_capacity(m, n);
 		kinds_check_devices(m, n);
 	}
@@ -294,7 +295,7 @@ void check_store(struct manager *m)
 		const Pb__Network *n = (const Pb__Network *)head;
 
 		if (n->vni != 0 && omap_set(&vnis, omap_id(n->vni), m) != NULL)
-			world_fail(m->world, "a duplicate VNI", n->id, n->vni);
+			world_fail(m->world, "a VNI is not unique", n->id, n->vni);
 	}
 	stacks_check_store(m);
 	omap_fini(&ports);
@@ -315,7 +316,7 @@ static void for_each_running(struct world *w, const struct store *store,
 			const Pb__Task *t = store_task(store, it.key.a);
 
 			if (t == NULL && host_runs_task(&w->agents[i].host, it.key.a))
-				world_fail(w, "an unknown container", it.key.a,
+				world_fail(w, "a running container belongs to no task", it.key.a,
 					   w->agents[i].node_id);
 			if (t != NULL && host_task_is_healthy(&w->agents[i].host, t->id))
 				visit(arg, t);
@@ -385,14 +386,14 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 		for (int i = 0; i < AGENTS; i++)
 			if (!w->agents[i].network_stuck &&
 			    views_has_route(&w->agents[i], s, t, false))
-				world_fail(w, "a running task gets no connections", t->id,
+				world_fail(w, "a node refuses connections to a running task", t->id,
 					   w->agents[i].node_id);
 	}
 }
 
 /*
- * Whether an update may still be unfinished at the end. A rollback to a version that also crashes
- * advances only between in-place restarts, whose delays keep growing.
+ * Whether an update may still be unfinished at the end. If a service is rolled back to a version
+ * that also crashes, the rollback has to wait for in-place restarts, whose delays keep growing.
  */
 static bool waits_for_restarts(const struct store *store, const Pb__Service *s)
 {
@@ -405,7 +406,7 @@ void check_end(struct world *w)
 	struct manager *leader = find_leader(w);
 
 	if (leader == NULL) {
-		world_fail(w, "no leader after healing", 0, 0);
+		world_fail(w, "there is no leader after healing", 0, 0);
 		return;
 	}
 	check_store(leader);
@@ -425,23 +426,23 @@ void check_end(struct world *w)
 		if (violation != NULL)
 			world_fail(w, violation, w->job_ids[i], i);
 		if (svc == NULL)
-			world_fail(w, "a job is lost", w->job_ids[i], i);
+			world_fail(w, "a job has disappeared", w->job_ids[i], i);
 	}
 	for (size_t i = 0; i < w->n_services; i++) {
 		const struct expected_service *s = &w->services[i];
 		const Pb__Service *svc = store_service(leader->store, s->id);
 
 		if (s->acked && !s->uncertain && !s->removing && svc == NULL)
-			world_fail(w, "an acknowledged service is lost", s->id, i);
+			world_fail(w, "an acknowledged service has disappeared", s->id, i);
 		if (s->removing && svc != NULL)
 			world_fail(w, "a removed service is still there", s->id, i);
 		if (svc == NULL)
 			continue;
 		if (s->acked && !s->uncertain && svc->spec->replicas != s->replicas)
-			world_fail(w, "an acknowledged scale is lost", s->replicas,
+			world_fail(w, "an acknowledged replica count was lost", s->replicas,
 				   svc->spec->replicas);
 		if (svc->n_vips != svc->spec->task->n_networks)
-			world_fail(w, "a service without its virtual address", s->id, svc->n_vips);
+			world_fail(w, "a service lacks a virtual IP", s->id, svc->n_vips);
 		/*
 		 * A service can keep a failing image: if the service has no tasks, nothing fails,
 		 * so the update is never rolled back.
@@ -451,6 +452,6 @@ void check_end(struct world *w)
 			world_fail(w, "the number of running tasks differs from the spec",
 				   count_running(w, leader->store, s->id), svc->spec->replicas);
 		if (is_updating(svc) && !waits_for_restarts(leader->store, svc))
-			world_fail(w, "an update did not end", s->id, i);
+			world_fail(w, "an update did not finish", s->id, i);
 	}
 }

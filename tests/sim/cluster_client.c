@@ -1,4 +1,4 @@
-/* Random requests from operators, and the results that they expect. */
+/* Sends random requests as operators would, and records the results to expect. */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -78,8 +78,8 @@ Pb__UpdateConfig *clients_update_config(void)
 }
 
 /*
- * A restart policy with a window is enforced by the managers, so agents don't restart in place
- * (agent/task/restart.c).
+ * Returns a restart policy with a time window. Only managers can enforce one, so agents don't
+ * restart such tasks in place (agent/task/restart.c).
  */
 static Pb__RestartPolicy *manager_restart_policy(void)
 {
@@ -120,7 +120,10 @@ static Pb__ServiceSpec *new_spec(struct world *w, const struct expected_service 
 	return spec;
 }
 
-/* Like the API: replaces names with IDs, and creates a revision for a new spec. */
+/*
+ * Stores the service as the API would: replaces names with IDs, and creates a revision if the spec
+ * needs one.
+ */
 static void put_service(struct manager *m, struct store_tx *tx, Pb__ServiceSpec *takes_spec)
 {
 	struct control c = control_of(m);
@@ -211,7 +214,7 @@ void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, c
 	struct sim *sim = &m->world->sim;
 
 	msg_set_str(&c->image, image);
-	/* Deploying the same image again also counts as a new version. */
+	/* A random hostname makes this a new version even if the image is unchanged. */
 	msg_set_str(&c->hostname, sw_id(sw_id_new(&sim->rand)).s);
 	spec->update->parallelism = sw_rand_below(&sim->rand, 3);
 	spec->update->order =

@@ -37,8 +37,9 @@ uint64_t data_create(struct store_tx *tx, struct control *c)
 }
 
 /*
- * Returns the node of the slot's newest task that was ever started, or 0 if there is no such task
- * or its node was removed. Reports about older tasks may arrive later.
+ * Returns the node that holds the data of `t`'s slot: that of the newest task that was ever started
+ * in the slot. Returns 0 if there is no such task, or if its node was removed. Tasks are compared
+ * by creation time, because reports may arrive out of order.
  */
 static uint64_t data_node_of(const struct store *s, const Pb__Task *t)
 {
@@ -78,6 +79,7 @@ void data_check_end(struct manager *m)
 		n += task_is_live(t) && (t->state == PB__TASK_STATE__TASK_RUNNING ||
 					 strstr(t->message, "its data") != NULL);
 	if (n < REPLICAS)
-		world_fail(m->world, "a slot with data neither runs nor waits for its node", n,
+		world_fail(m->world,
+			   "a slot is neither running nor waiting for the node with its data", n,
 			   REPLICAS);
 }

@@ -23,7 +23,7 @@ struct rewrite { /* a pending write of new content */
 
 /* ---- operators ---- */
 
-static Pb__SecretSpec *new_content(struct world *w, const struct expected_file *f)
+static Pb__SecretSpec *new_file_spec(struct world *w, const struct expected_file *f)
 {
 	Pb__SecretSpec *s = sw_new(Pb__SecretSpec);
 	char text[24];
@@ -43,7 +43,7 @@ static enum ctl_file_change put_file(struct manager *m, struct store_tx *tx,
 				     struct expected_file *f, uint64_t *ret_id)
 {
 	struct control c = control_of(m);
-	Pb__SecretSpec *spec = new_content(m->world, f);
+	Pb__SecretSpec *spec = new_file_spec(m->world, f);
 	enum ctl_file_change change = ctl_put_file(&c, tx, f->kind, &spec->base, 0, ret_id);
 
 	msg_free(&spec->base);
@@ -96,8 +96,8 @@ static uint64_t version_in(const Pb__TaskSpec *t, const struct expected_file *f)
 }
 
 /* The transaction must give a new revision to exactly the services that use the file. */
-static void check_only_users_updated(struct manager *m, const struct store_tx *tx,
-				     const struct expected_file *f, uint64_t version_id)
+static void check_updated_services(struct manager *m, const struct store_tx *tx,
+				   const struct expected_file *f, uint64_t version_id)
 {
 	struct store_iter it = {0};
 
@@ -109,8 +109,8 @@ static void check_only_users_updated(struct manager *m, const struct store_tx *t
 
 		if (uses != (new->revision_id != old->revision_id))
 			world_fail(m->world,
-				   uses ? "a user of a changed file was not updated"
-					: "a service is updated for a file that it does not use",
+				   uses ? "a service was not updated although its file changed"
+					: "a service was updated for a file that it does not use",
 				   head->id, version_id);
 	}
 }
@@ -119,7 +119,8 @@ static void check_only_users_updated(struct manager *m, const struct store_tx *t
  * As soon as a file has changed, every service that uses it must have the new version, even if
  * other writes were in progress.
  */
-static void check_users(struct manager *m, const struct expected_file *f, uint64_t version_id)
+static void check_services_use_version(struct manager *m, const struct expected_file *f,
+				       uint64_t version_id)
 {
 	struct store_iter it = {0};
 
@@ -130,8 +131,8 @@ static void check_users(struct manager *m, const struct expected_file *f, uint64
 		uint64_t used_version = r != NULL ? version_in(r->task, f) : 0;
 
 		if (used_version != 0 && used_version != version_id && !s->removing)
-			world_fail(m->world, "a service was left behind with a file's old version",
-				   s->id, used_version);
+			world_fail(m->world, "a service still uses an old version of a file", s->id,
+				   used_version);
 	}
 }
 
@@ -142,7 +143,7 @@ static void rewrite_on_done(void *arg, int rc)
 	if (rc == 0) {
 		r->file->id = r->version_id;
 		r->file->uncertain = false;
-		check_users(r->manager, r->file, r->version_id);
+		check_services_use_version(r->manager, r->file, r->version_id);
 	}
 	r->file->uncertain |= rc == SW_EUNKNOWN;
 	free(r);
@@ -158,7 +159,7 @@ void files_rewrite(struct manager *m, struct expected_file *f)
 	if (put_file(m, tx, f, &r->version_id) != CTL_FILE_REPLACED)
 		world_fail(m->world, "new content did not create a version", r->version_id, 0);
 	ctl_update_dependent_services(&c, tx, f->kind, r->version_id);
-	check_only_users_updated(m, tx, f, r->version_id);
+	check_updated_services(m, tx, f, r->version_id);
 	if (!client_propose(m, tx, rewrite_on_done, r))
 		free(r);
 	store_tx_free(tx);
@@ -243,7 +244,7 @@ static void check_no_unused_versions(struct manager *m, Pb__Kind kind)
 	struct store_iter it = {0};
 
 	for (const struct store_head *head; (head = store_next(m->store, kind, &it)) != NULL;) {
-		/* Only a superseded version has a '~' in its name (ctl_retire_file). */
+		/* The current version counts as used. Only older ones have a '~' in their name. */
 		bool used = strchr(store_name_of(kind, head), '~') == NULL;
 
 		for (int i = 0; i < FILES; i++)
@@ -264,7 +265,8 @@ void files_check_end(struct manager *m)
 		const struct store_head *head = store_find_name(m->store, f->kind, f->name);
 
 		if (head == NULL || (!f->uncertain && head->id != f->id))
-			world_fail(m->world, "acknowledged content is lost", f->id, (uint64_t)i);
+			world_fail(m->world, "an acknowledged version of a file was lost", f->id,
+				   (uint64_t)i);
 	}
 }
 
@@ -284,12 +286,12 @@ static void check_file(const struct agent *a, uint64_t task_id, const struct rt_
 	const struct rt_file *file = find_file(spec, ref->target[0] != 0 ? ref->target : ref->name);
 
 	if (file == NULL)
-		world_fail(a->world, "a task starts without a file of its revision", task_id,
+		world_fail(a->world, "a container lacks a file that its revision names", task_id,
 			   ref->object_id);
 	else if (parse_number(file->data, file->size) !=
 		 (uintptr_t)omap_get(&a->world->file_contents, omap_id(ref->object_id)))
-		world_fail(a->world, "a task starts with a version other than its revision's",
-			   task_id, ref->object_id);
+		world_fail(a->world, "a container got the wrong version of a file", task_id,
+			   ref->object_id);
 }
 
 void files_check_create(void *arg, uint64_t task_id, const struct rt_spec *spec)

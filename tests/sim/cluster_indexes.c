@@ -71,7 +71,7 @@ static const char *find_alloc_difference(const struct alloc *a, const struct all
 		const char *name;
 		const struct omap *a, *b;
 	} sets[] = {
-		{"vnis", &a->vnis, &b->vnis},
+		{"VNIs", &a->vnis, &b->vnis},
 		{"waiting tasks", &a->waiting_tasks, &b->waiting_tasks},
 		{"waiting networks", &a->waiting_networks, &b->waiting_networks},
 		{"waiting services", &a->waiting_services, &b->waiting_services},

@@ -1,14 +1,14 @@
 /*
  * One service of each special kind:
  *
- *	everywhere  global, on the second network
- *	device      each task needs a device, and each node has one; the image is in a registry that
- *	            requires credentials
- *	last        depends on "device", spreads over zones, and is on both networks
+ *	"global"     is global, and is on the second network
+ *	"device"     needs a device for each task, and each node has one; its image is in a
+ *	             registry that requires credentials
+ *	"dependent"  depends on "device", spreads over zones, and is on both networks
  *
- * Checked: no device is assigned twice; no task of "last" exists before all tasks of "device" have
- * been started; at the end each service runs wherever it can, and every node that pulls from the
- * registry has the newest credentials.
+ * Checked: no device is assigned twice; no task of "dependent" exists before all tasks of
+ * "device" have been started; at the end each service runs wherever it can, and every node that
+ * pulls from the registry has the newest credentials.
  */
 #include "base/mem.h"
 #include "proto/generic.h"
@@ -50,9 +50,9 @@ void kinds_use_network(Pb__TaskSpec *t, const char *name, uint64_t id)
 
 void kinds_create(struct world *w, struct store_tx *tx, struct control *c)
 {
-	Pb__ServiceSpec *global = new_spec("everywhere", 0),
+	Pb__ServiceSpec *global = new_spec("global", 0),
 			*device = new_spec("device", DEVICE_REPLICAS);
-	Pb__ServiceSpec *dependent = new_spec("last", DEPENDENT_REPLICAS);
+	Pb__ServiceSpec *dependent = new_spec("dependent", DEPENDENT_REPLICAS);
 	Pb__GenericResource *one_device = sw_new(Pb__GenericResource);
 	Pb__Dependency *dependency = sw_new(Pb__Dependency);
 
@@ -120,8 +120,8 @@ void kinds_check_pull(void *arg, const char *image, const char *auth)
 
 	if (strncmp(image, REGISTRY, strlen(REGISTRY)) == 0 &&
 	    (auth != NULL ? strtoull(auth, NULL, 10) : 0) != a->login_version)
-		world_fail(a->world, "an image is pulled with credentials other than the node's",
-			   a->node_id, a->login_version);
+		world_fail(a->world, "a pull did not use the node's latest credentials", a->node_id,
+			   a->login_version);
 }
 
 /* Every node that runs a task of "device" must have the registry's newest credentials. */
@@ -137,7 +137,7 @@ static void check_credentials(struct manager *m)
 
 		if (t->state == PB__TASK_STATE__TASK_RUNNING && task_is_live(t) && a != NULL &&
 		    a->login_version != strtoull(r->spec->auth, NULL, 10))
-			world_fail(m->world, "a node does not know a registry's credentials",
+			world_fail(m->world, "a node lacks the registry's newest credentials",
 				   a->node_id, a->login_version);
 	}
 }
@@ -154,11 +154,12 @@ void kinds_check_task_change(struct manager *m, const Pb__Task *old, const Pb__T
 	if (next->service_id != w->dependent_service_id || old != NULL)
 		return;
 	if (s == NULL || !s->opened)
-		world_fail(w, "a task was created although it must wait for a service", next->id,
+		world_fail(w, "a task was created while its service was still waiting", next->id,
 			   0);
 	for (unsigned slot = 1; slot <= DEVICE_REPLICAS; slot++)
 		if ((w->started_device_slots >> slot & 1) == 0)
-			world_fail(w, "a task was created before its dependency", next->id, slot);
+			world_fail(w, "a task was created before its dependency had started",
+				   next->id, slot);
 }
 
 void kinds_check_devices(struct manager *m, const Pb__Node *n)
@@ -199,13 +200,13 @@ void kinds_check_end(struct manager *m)
 
 		eligible_nodes += eligible;
 		if (count_running_on(m, w->global_service_id, n->id) != eligible)
-			world_fail(w, "a global service is not where it should be", n->id,
+			world_fail(w, "a node runs the wrong number of global tasks", n->id,
 				   eligible);
 	}
 	/* This is only a lower bound: a drained node may keep a task that fits nowhere else. */
 	if (count_running_on(m, w->device_service_id, 0) <
 	    (eligible_nodes < DEVICE_REPLICAS ? eligible_nodes : DEVICE_REPLICAS))
-		world_fail(w, "a device is left over while a task waits for one",
+		world_fail(w, "a device is free while a task waits for one",
 			   count_running_on(m, w->device_service_id, 0), eligible_nodes);
 	check_credentials(m);
 	if (dependent == NULL || (eligible_nodes >= DEVICE_REPLICAS && !dependent->opened) ||

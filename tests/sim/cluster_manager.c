@@ -1,4 +1,4 @@
-/* Managers that run the real consensus core, store, passes and assignments. */
+/* Managers that run the real consensus core, store, leader logic and assignments. */
 #include "base/mem.h"
 #include "tests/sim/cluster.h"
 
@@ -39,9 +39,9 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 	if (e->type == CONS_COMMAND)
 		rc = store_apply(m->store, index, e->data, e->n, NULL);
 	if (rc == SW_ECORRUPT)
-		world_fail(w, "an entry can't be decoded", index, 0);
+		world_fail(w, "a log entry cannot be decoded", index, 0);
 	if (rc == SW_EUNSUPP)
-		world_fail(w, "an entry needs a later release", index, (uint64_t)m->net_index);
+		world_fail(w, "a log entry needs a later release", index, (uint64_t)m->net_index);
 	answer_proposals(m, index, e->term, rc);
 	if (index >= MAX_INDEX)
 		return;
@@ -49,7 +49,7 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 	if (w->digests[index] == 0)
 		w->digests[index] = digest;
 	else if (w->digests[index] != digest)
-		world_fail(w, "managers have different states at one index", index,
+		world_fail(w, "managers have different states at the same index", index,
 			   (uint64_t)m->net_index);
 	if (!m->leading && index % 64 == 0)
 		check_indexes(m);
@@ -73,9 +73,10 @@ static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t 
 	int rc = store_restore(m->store, p, n, err);
 
 	if (rc != 0)
-		world_fail(m->world, "a snapshot was refused", index, n);
+		world_fail(m->world, "a snapshot could not be restored", index, n);
 	else if (index < MAX_INDEX && m->world->digests[index] != (store_digest(m->store) | 1))
-		world_fail(m->world, "a snapshot differs", index, (uint64_t)m->net_index);
+		world_fail(m->world, "a snapshot differs from the state at its index", index,
+			   (uint64_t)m->net_index);
 	return rc;
 }
 
@@ -123,7 +124,8 @@ void manager_boot(struct manager *m)
 	m->overview = overview_new(m->store, &sim_overview_request);
 	m->leading = m->was_leading = false;
 	if (!sim_member_boot(&m->raft, options))
-		world_fail(m->world, "a restart was refused", (uint64_t)m->net_index, 0);
+		world_fail(m->world, "the consensus core refused to start", (uint64_t)m->net_index,
+			   0);
 }
 
 void manager_crash(struct manager *m)

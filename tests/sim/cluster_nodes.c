@@ -34,7 +34,7 @@ struct agent *agent_of(struct world *w, uint64_t node_id)
 	return NULL;
 }
 
-/* Reinstalls the host and joins it to the cluster with a new ID. */
+/* Wipes the host, which then joins the cluster under a new ID. */
 static void reinstall_as(struct agent *a, uint64_t node_id)
 {
 	host_wipe(&a->host);

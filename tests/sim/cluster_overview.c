@@ -11,7 +11,7 @@ const Pb__OverviewRequest sim_overview_request = {
 	PROTOBUF_C_MESSAGE_INIT(&pb__overview_request__descriptor),
 	.group_by = (char *)"",
 	.find = (char *)"",
-	.max_columns = AGENTS, /* columns get merged while a node is being replaced */
+	.max_columns = AGENTS, /* low enough to merge columns while a node is replaced */
 	.max_rows = 8,
 };
 
@@ -34,7 +34,9 @@ static bool counts_running_tasks(const Pb__OverviewReply *reply, const struct st
 	return surplus == 0;
 }
 
-/* Whether the reply reports a node problem if and only if an undrained node is down. */
+/*
+ * Whether the reply reports a node problem if and only if a node is down and has not been drained.
+ */
 static bool reports_lost_nodes(const Pb__OverviewReply *reply, const struct store *s)
 {
 	struct store_iter it = {0};

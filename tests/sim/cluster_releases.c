@@ -77,7 +77,7 @@ void releases_report_level(const struct agent *a, struct manager *leader)
 	msg_free(&d->base);
 }
 
-/* Does what `update --level now` does. */
+/* Raises the cluster's level, as `swarmctl update --level now` does. */
 static void raise_level(struct manager *leader)
 {
 	const Pb__Cluster *cluster = store_cluster(leader->store);

@@ -1,6 +1,6 @@
 /*
  * Simulates whole clusters in virtual time; a seed determines the run. Managers run the real
- * consensus core, store, passes and assignments, with a hostile network and disks that lose
+ * consensus core, store, leader logic and assignments, with a hostile network and disks that lose
  * unsynced data. Agents run their real task code on hosts where everything fails now and then.
  * cluster.h lists the files.
  *
@@ -178,9 +178,9 @@ static bool run_seed(void *arg, uint64_t seed)
 	if (w->failure[0] == 0)
 		world_heal(w);
 	passed = w->failure[0] == 0;
-	printf("seed %llu: %s, %llu entries, %zu services, %llu drained, %llu arrived, "
-	       "%llu deployed\n",
-	       (unsigned long long)seed, passed ? "good" : w->failure,
+	printf("seed %llu: %s, %llu entries, %zu services; checked %llu task stops, "
+	       "%llu task starts, %llu deploys\n",
+	       (unsigned long long)seed, passed ? "passed" : w->failure,
 	       (unsigned long long)w->max_applied, w->n_services,
 	       (unsigned long long)w->n_stops_checked, (unsigned long long)w->n_arrivals_checked,
 	       (unsigned long long)w->n_deploys_checked);

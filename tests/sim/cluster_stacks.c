@@ -4,10 +4,10 @@
  * deploy is described by two numbers: the image's version and the secret's content. Both have few
  * possible values, so identical deploys occur as well.
  *
- * Checked: a generation never changes, and the secret versions that it refers to exist for as long
- * as it does; at most ten generations are kept; right after an acknowledged deploy or rollback the
- * services match it; an identical deploy changes nothing. At the end: the stack matches its newest
- * generation, and all of its tasks are running.
+ * Checked: a generation never changes, and its secret versions are kept as long as it is; at most
+ * ten generations are kept; the services match a deploy or rollback as soon as it is acknowledged;
+ * an identical deploy changes nothing. At the end: the stack matches its newest generation, and all
+ * of its tasks are running.
  */
 #include "base/mem.h"
 #include "proto/control.pb-c.h"
@@ -92,11 +92,11 @@ static void check_secrets_exist(struct manager *m, const Pb__StackGeneration *g)
 
 	for (size_t i = 0; i < g->n_secret_ids; i++)
 		if (s != NULL && !s->removing && store_secret(m->store, g->secret_ids[i]) == NULL)
-			world_fail(m->world, "a kept generation's secret is gone", g->generation,
+			world_fail(m->world, "a stored generation's secret is gone", g->generation,
 				   g->secret_ids[i]);
 }
 
-/* Returns the number of generations that the stack keeps. */
+/* Checks that the secrets of each stored generation exist. Returns the number of generations. */
 static size_t check_generations(struct manager *m, uint64_t stack_id)
 {
 	struct store_iter it = {0};
@@ -121,7 +121,7 @@ static void note_generation(struct manager *m, const Pb__StackGeneration *g)
 	if (content == 0)
 		return;
 	if (previous != 0 && previous != current)
-		world_fail(m->world, "a generation changed", g->generation, current);
+		world_fail(m->world, "a stored generation was modified", g->generation, current);
 	omap_set(&m->world->generation_digests, key_of(g), (void *)current);
 }
 

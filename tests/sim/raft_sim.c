@@ -5,10 +5,10 @@
  *     raft_sim [--seeds N --from S] [--mode MODE] [--off MASK]
  *
  * Modes: `hostile`; `inorder`, where links neither lose nor reorder packets; `members` and
- * `members-inorder`, where members also join and leave. Each new member gets its own index in the
- * network, so a removed member never returns under its old ID.
+ * `members-inorder`, where members also join and leave. Each new member gets a fresh host number,
+ * so a removed member never returns under its old ID.
  *
- * MASK disables guards (cons_core_disable_guards).
+ * MASK is a bitmask of the guards to disable (see cons_core_disable_guards).
  */
 #include "base/list.h"
 #include "base/mem.h"
@@ -47,7 +47,7 @@ struct cluster {
 	struct sim sim;
 	struct sim_net net;
 	struct node nodes[SIM_MAX_HOSTS];
-	int n;
+	int n;                /* nodes created so far, including removed ones */
 	bool dynamic_members; /* members join and leave */
 	uint32_t disabled_guards;
 	char failure[600];
@@ -78,7 +78,7 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 	struct cluster *cluster = node->cluster;
 
 	if (index != node->applied + 1)
-		fail(cluster, "applied out of order", index, node->applied);
+		fail(cluster, "an entry was applied out of order", index, node->applied);
 	node->applied = index;
 	node->digest = (node->digest * 31 + e->term) * 31 + e->type;
 	for (size_t i = 0; i < e->n; i++)
@@ -88,7 +88,7 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 	if (cluster->digests[index] == 0)
 		cluster->digests[index] = node->digest;
 	else if (cluster->digests[index] != node->digest)
-		fail(cluster, "two different entries at one index", index,
+		fail(cluster, "members applied different entries at the same index", index,
 		     (uint64_t)node->net_index);
 	if (index > cluster->max_applied)
 		cluster->max_applied = index;
@@ -101,11 +101,12 @@ static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t 
 
 	(void)err;
 	if (n != sizeof node->digest)
-		fail(node->cluster, "snapshot of wrong size", n, index);
+		fail(node->cluster, "a snapshot has the wrong size", n, index);
 	memcpy(&node->digest, p, sizeof node->digest);
 	node->applied = index;
 	if (index < MAX_INDEX && node->cluster->digests[index] != node->digest)
-		fail(node->cluster, "snapshot differs", index, (uint64_t)node->net_index);
+		fail(node->cluster, "a snapshot differs from the state at its index", index,
+		     (uint64_t)node->net_index);
 	return 0;
 }
 
@@ -151,7 +152,7 @@ static void check_leader(void *arg)
 		return;
 	if (node->cluster->leaders[term] != 0 &&
 	    node->cluster->leaders[term] != (uint64_t)node->net_index + 1)
-		fail(node->cluster, "two leaders in a term", term, (uint64_t)node->net_index);
+		fail(node->cluster, "a term has two leaders", term, (uint64_t)node->net_index);
 	node->cluster->leaders[term] = (uint64_t)node->net_index + 1;
 }
 
@@ -175,7 +176,8 @@ static void boot_node(struct node *node)
 	if (sim_member_boot(&node->raft, options))
 		cons_core_disable_guards(node->raft.core, node->cluster->disabled_guards);
 	else
-		fail(node->cluster, "a restart was refused", (uint64_t)node->net_index, 0);
+		fail(node->cluster, "the consensus core refused to start",
+		     (uint64_t)node->net_index, 0);
 }
 
 static void deliver(void *arg, int from, int to, const uint8_t *p, size_t n)
@@ -200,13 +202,14 @@ static void propose(struct cluster *cluster)
 
 /* ---- membership changes ---- */
 
-static void add_node(struct cluster *cluster, int members)
+static void add_node(struct cluster *cluster, int n_initial_voters)
 {
 	struct node *node = &cluster->nodes[cluster->n];
 
 	node->cluster = cluster;
 	node->net_index = cluster->n++;
-	sim_member_init(&node->raft, &cluster->net, node->net_index, members, &member_ops, node);
+	sim_member_init(&node->raft, &cluster->net, node->net_index, n_initial_voters, &member_ops,
+			node);
 }
 
 static void boot_new_node(struct cluster *cluster)
@@ -218,21 +221,21 @@ static void boot_new_node(struct cluster *cluster)
 
 /*
  * Picks a member to add or remove; request_changes then asks the leader to do so. The last host
- * index is reserved for check_member_can_join.
+ * number is reserved for check_member_can_join.
  */
 static void plan_member_change(struct cluster *cluster)
 {
 	struct node *node =
 		&cluster->nodes[sw_rand_below(&cluster->sim.rand, (uint64_t)cluster->n)];
-	int members = 0;
+	int n_members = 0;
 
 	for (int i = 0; i < cluster->n; i++)
-		members += cluster->nodes[i].membership == MEMBER ||
-			   cluster->nodes[i].membership == JOINING;
-	if (members < MAX_MEMBERS && cluster->n < SIM_MAX_HOSTS - 1 &&
+		n_members += cluster->nodes[i].membership == MEMBER ||
+			     cluster->nodes[i].membership == JOINING;
+	if (n_members < MAX_MEMBERS && cluster->n < SIM_MAX_HOSTS - 1 &&
 	    sim_chance(&cluster->sim, 50))
 		boot_new_node(cluster);
-	else if (members > 1 && node->membership == MEMBER)
+	else if (n_members > 1 && node->membership == MEMBER)
 		node->membership = LEAVING;
 }
 
@@ -265,8 +268,8 @@ static void request_changes(struct cluster *cluster)
 /* ---- the run ---- */
 
 /*
- * Tells the other members that their connections to this one broke, which makes them campaign
- * early. The member itself may still be up.
+ * Tells the other members that their connections to member `net_index` broke, which can make them
+ * start an election early. That member may in fact still be up.
  */
 static void break_connections(struct cluster *cluster, int net_index)
 {
@@ -356,7 +359,8 @@ static void heal(struct cluster *cluster)
 	for (int i = 0; i < cluster->n && cluster->failure[0] == 0; i++)
 		if (cluster->nodes[i].membership == MEMBER &&
 		    cluster->nodes[i].applied <= applied_before)
-			fail(cluster, "not caught up after healing", (uint64_t)i, applied_before);
+			fail(cluster, "a member did not catch up after healing", (uint64_t)i,
+			     applied_before);
 }
 
 /* Whatever membership changes have happened, a new member must still be able to join. */
@@ -367,7 +371,7 @@ static void check_member_can_join(struct cluster *cluster)
 	for (int i = 0; i < cluster->n; i++)
 		if (cluster->nodes[i].membership == JOINING ||
 		    cluster->nodes[i].membership == LEAVING)
-			fail(cluster, "a membership change does not complete", (uint64_t)i,
+			fail(cluster, "a membership change did not complete", (uint64_t)i,
 			     cluster->nodes[i].membership);
 }
 
@@ -381,11 +385,11 @@ static bool run_seed(void *arg, uint64_t seed)
 	const struct options *options = arg;
 	static const int group_sizes[] = {3, 3, 5, 1};
 	struct cluster *cluster = sw_new(struct cluster);
-	int members;
+	int n_members;
 	bool passed;
 
 	sim_init(&cluster->sim, seed);
-	members = group_sizes[sw_rand_below(&cluster->sim.rand, 4)];
+	n_members = group_sizes[sw_rand_below(&cluster->sim.rand, 4)];
 	cluster->disabled_guards = options->disabled_guards;
 	cluster->dynamic_members = strncmp(options->mode, "members", 7) == 0;
 	cluster->net = (struct sim_net){
@@ -393,8 +397,8 @@ static bool run_seed(void *arg, uint64_t seed)
 	cluster->net.in_order = strstr(options->mode, "inorder") != NULL;
 	cluster->net.deliver = deliver;
 	cluster->net.arg = cluster;
-	for (int i = 0; i < members; i++)
-		add_node(cluster, members);
+	for (int i = 0; i < n_members; i++)
+		add_node(cluster, n_members);
 	run_for(cluster, 50, false); /* the first entries reach the disks */
 	for (int i = 0; i < cluster->n; i++) {
 		sim_disk_set_faults(cluster->nodes[i].raft.disk, 1, 1); /* in percent */
@@ -407,7 +411,7 @@ static bool run_seed(void *arg, uint64_t seed)
 		check_member_can_join(cluster);
 	passed = cluster->failure[0] == 0;
 	printf("seed %llu %s: %s, %llu entries\n", (unsigned long long)seed, options->mode,
-	       passed ? "good" : cluster->failure, (unsigned long long)cluster->max_applied);
+	       passed ? "passed" : cluster->failure, (unsigned long long)cluster->max_applied);
 	for (int i = 0; i < cluster->n; i++)
 		if (cluster->nodes[i].raft.core != NULL)
 			sim_member_crash(&cluster->nodes[i].raft);

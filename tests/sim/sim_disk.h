@@ -17,11 +17,15 @@ void sim_disk_free(struct sim_disk *d);
  */
 void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent, unsigned refuse_percent);
 void sim_disk_crash(struct sim_disk *d);
-/** Returns what a member finds when it boots. *ret_snapshot still belongs to the disk. */
+/**
+ * Reads the stored state, as a member does when it boots. *ret_snapshot still belongs to the disk.
+ */
 void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret,
 		   const uint8_t **ret_snapshot, size_t *ret_size);
 
+/** Returns false if the write fails. */
 bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote);
+/** Queues a write that replaces the log from index `from` on. `seq` is later passed to `done`. */
 void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t from,
 		    struct cons_entry *const *entries, size_t n);
 /**

@@ -13,10 +13,19 @@
 #include <string.h>
 
 /* The upper limits of random durations. */
-enum { STOP_MS = 1000, PULL_MS = 2000, SANDBOX_MS = 200, OP_MS = 100, LIFETIME_MS = 20000 };
+enum {
+	MAX_STOP_MS = 1000,
+	MAX_PULL_MS = 2000,
+	MAX_SANDBOX_MS = 200,
+	MAX_OP_MS = 100,
+	MAX_LIFETIME_MS = 20000
+};
 enum { EXIT_SIGKILL = 137, EXIT_SIGTERM = 143 };
 
-/* One run of the agent. Its tasks are never freed, so it is kept until this process exits. */
+/*
+ * One run of the agent, from start to kill. A killed agent frees nothing, so every run is kept
+ * until the simulator exits.
+ */
 struct agent_run {
 	struct sim_process process;
 	struct tasks *tasks;
@@ -102,7 +111,7 @@ static void pull_on_due(void *arg, bool fire)
 	if (!fire || p->process->dead)
 		return;
 	if (should_fail(p->host, 10)) {
-		(void)sw_fail(&err, SW_EUNAVAIL, "no registry answers");
+		(void)sw_fail(&err, SW_EUNAVAIL, "the registry is unreachable");
 		p->pull_done(NULL, NULL, &err, p->ctx);
 		return;
 	}
@@ -121,7 +130,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	schedule_result(
 		(struct pending_result){
 			.host = h, .id = sw_hash_str(name), .pull_done = done, .ctx = ctx},
-		random_delay(h, PULL_MS), pull_on_due);
+		random_delay(h, MAX_PULL_MS), pull_on_due);
 	return 0;
 }
 
@@ -152,13 +161,13 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 	schedule_result(
 		(struct pending_result){
 			.host = h, .id = s->task_id, .sandbox_done = done, .ctx = arg},
-		random_delay(h, SANDBOX_MS), sandbox_on_due);
+		random_delay(h, MAX_SANDBOX_MS), sandbox_on_due);
 }
 
 static void drop_sandbox(struct host *h, uint64_t task_id)
 {
 	if (host_runs_task(h, task_id))
-		h->ops->on_violation(h->arg, "the network of a running program is removed",
+		h->ops->on_violation(h->arg, "the sandbox of a running program was removed",
 				     task_id);
 	omap_remove(&h->sandboxes, omap_id(task_id));
 }
@@ -217,7 +226,7 @@ bool host_task_is_healthy(const struct host *h, uint64_t task_id)
 	return c != NULL && c->state == RT_RUNNING && h->sim->now_ms >= c->healthy_at_ms;
 }
 
-static void program_end(struct rt_container *c, int code)
+static void end_program(struct rt_container *c, int code)
 {
 	c->state = RT_EXITED;
 	c->exit = (struct rt_exit){.code = code};
@@ -229,7 +238,7 @@ static void program_end(struct rt_container *c, int code)
 void host_crash_task(struct host *h, uint64_t task_id)
 {
 	if (host_runs_task(h, task_id))
-		program_end(omap_get(&h->containers, omap_id(task_id)), 1);
+		end_program(omap_get(&h->containers, omap_id(task_id)), 1);
 }
 
 bool host_make_task_unhealthy(struct host *h, uint64_t task_id)
@@ -253,7 +262,7 @@ static void exit_on_due(void *arg, bool fire)
 	sw_autofree struct pending_exit *e = arg;
 
 	if (fire && e->container->run_number == e->run_number && e->container->state == RT_RUNNING)
-		program_end(e->container, e->code);
+		end_program(e->container, e->code);
 }
 
 static void schedule_exit(struct rt_container *c, uint64_t ms, int code)
@@ -264,7 +273,7 @@ static void schedule_exit(struct rt_container *c, uint64_t ms, int code)
 	sim_after(c->host->sim, ms, exit_on_due, e);
 }
 
-static void program_begin(struct rt_container *c)
+static void start_program(struct rt_container *c)
 {
 	struct host *h = c->host;
 
@@ -275,14 +284,13 @@ static void program_begin(struct rt_container *c)
 				   ? h->sim->now_ms + random_delay(h, MAX_WARM_UP_MS)
 				   : 0;
 	if (omap_get(&h->sandboxes, omap_id(c->task_id)) == NULL)
-		h->ops->on_violation(h->arg, "a program is started without its network",
-				     c->task_id);
+		h->ops->on_violation(h->arg, "a program was started without a sandbox", c->task_id);
 	if (sw_streq(c->image, IMAGE_CRASHING))
-		schedule_exit(c, random_delay(h, LIFETIME_MS / 4), 1);
+		schedule_exit(c, random_delay(h, MAX_LIFETIME_MS / 4), 1);
 	else if (sw_streq(c->image, IMAGE_ONE_SHOT))
-		schedule_exit(c, random_delay(h, LIFETIME_MS / 4), 0);
+		schedule_exit(c, random_delay(h, MAX_LIFETIME_MS / 4), 0);
 	else if (should_fail(h, 20))
-		schedule_exit(c, random_delay(h, LIFETIME_MS), 1);
+		schedule_exit(c, random_delay(h, MAX_LIFETIME_MS), 1);
 }
 
 /* ---- containers ---- */
@@ -292,7 +300,7 @@ static void forget_container(struct rt_container *c)
 	omap_remove(&c->host->containers, omap_id(c->task_id));
 }
 
-static void op_end(struct rt_container *c, enum rt_state state, const struct sw_error *err)
+static void finish_op(struct rt_container *c, enum rt_state state, const struct sw_error *err)
 {
 	sw_autofree struct op *op = take_ptr(&c->op);
 
@@ -306,13 +314,13 @@ static void finish_start(struct rt_container *c)
 
 	if (sw_streq(c->image, IMAGE_UNSTARTABLE) || should_fail(c->host, 3)) {
 		(void)sw_fail(&err, SW_EPRECOND, "no such program");
-		op_end(c, RT_CREATED, &err);
+		finish_op(c, RT_CREATED, &err);
 		return;
 	}
-	program_begin(c);
+	start_program(c);
 	if (sw_streq(c->image, IMAGE_CRASHING) && sim_chance(c->host->sim, 30))
-		program_end(c, 1); /* it crashes before its start is reported */
-	op_end(c, c->state, NULL);
+		end_program(c, 1); /* it crashes before its start is reported */
+	finish_op(c, c->state, NULL);
 }
 
 static void finish_removal(struct rt_container *c)
@@ -322,17 +330,17 @@ static void finish_removal(struct rt_container *c)
 
 	if (should_fail(c->host, 20)) {
 		(void)sw_fail(&err, SW_EIO, "a process did not exit");
-		op_end(c, RT_REMOVING, &err);
+		finish_op(c, RT_REMOVING, &err);
 		c->state = RT_EXITED;
 		return;
 	}
-	forget_container(c); /* the callback may reuse its ID */
+	forget_container(c); /* first, because the callback may reuse the container's ID */
 	if (reset) {
 		sw_autofree struct op *op = take_ptr(&c->op);
 
 		op->done(NULL, NULL, op->ctx);
 	} else {
-		op_end(c, RT_REMOVING, NULL);
+		finish_op(c, RT_REMOVING, NULL);
 	}
 }
 
@@ -352,13 +360,13 @@ static void op_on_due(void *arg, bool fire)
 		finish_removal(c);
 	} else if (should_fail(c->host, 5)) {
 		(void)sw_fail(&err, SW_EIO, "no space left");
-		op_end(c, RT_EXITED, &err);
+		finish_op(c, RT_EXITED, &err);
 	} else {
-		op_end(c, RT_CREATED, NULL);
+		finish_op(c, RT_CREATED, NULL);
 	}
 }
 
-static int op_begin(struct rt_container *c, int kind, enum rt_state state, rt_done done, void *ctx)
+static int begin_op(struct rt_container *c, int kind, enum rt_state state, rt_done done, void *ctx)
 {
 	struct op *op = sw_new(struct op);
 
@@ -368,7 +376,7 @@ static int op_begin(struct rt_container *c, int kind, enum rt_state state, rt_do
 	op->ctx = ctx;
 	c->op = op;
 	c->state = state;
-	sim_after(c->host->sim, random_delay(c->host, OP_MS), op_on_due, op);
+	sim_after(c->host->sim, random_delay(c->host, MAX_OP_MS), op_on_due, op);
 	return 0;
 }
 
@@ -381,7 +389,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 
 	(void)sw_id_parse(spec->id, &task_id);
 	if (omap_get(&h->containers, omap_id(task_id)) != NULL)
-		return sw_fail(err, SW_EEXIST, "container %s exists", spec->id);
+		return sw_fail(err, SW_EEXIST, "container %s already exists", spec->id);
 	if (h->ops->on_create != NULL)
 		h->ops->on_create(h->arg, task_id, spec);
 	c = sw_new(struct rt_container);
@@ -392,7 +400,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	c->next = h->all_containers;
 	h->all_containers = *ret = c;
 	omap_set(&h->containers, omap_id(task_id), c);
-	return op_begin(c, CREATE, RT_CREATING, done, ctx);
+	return begin_op(c, CREATE, RT_CREATING, done, ctx);
 }
 
 static int fail_wrong_state(const struct rt_container *c, struct sw_error *err)
@@ -406,7 +414,7 @@ int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *e
 		return fail_wrong_state(c, err);
 	if (c->host->ops->on_start != NULL)
 		c->host->ops->on_start(c->host->arg, c->task_id);
-	return op_begin(c, START, RT_STARTING, done, ctx);
+	return begin_op(c, START, RT_STARTING, done, ctx);
 }
 
 int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
@@ -414,12 +422,12 @@ int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *
 	if (c->state == RT_CREATING || c->state == RT_STARTING || c->state == RT_REMOVING)
 		return fail_wrong_state(c, err);
 	c->run_number++;
-	return op_begin(c, REMOVE, RT_REMOVING, done, ctx);
+	return begin_op(c, REMOVE, RT_REMOVING, done, ctx);
 }
 
 int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
 {
-	return c->state == RT_EXITED ? op_begin(c, RESET, RT_REMOVING, done, ctx)
+	return c->state == RT_EXITED ? begin_op(c, RESET, RT_REMOVING, done, ctx)
 				     : fail_wrong_state(c, err);
 }
 
@@ -433,7 +441,7 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 	if (h->ops->on_stop != NULL && !c->check_failed)
 		h->ops->on_stop(h->arg, c->task_id);
 	c->healthy_at_ms = UINT64_MAX; /* it accepts no more connections */
-	schedule_exit(c, random_delay(c->host, STOP_MS), EXIT_SIGTERM);
+	schedule_exit(c, random_delay(c->host, MAX_STOP_MS), EXIT_SIGTERM);
 }
 
 struct rt_container *rt_find(struct rt *rt, const char *id)
@@ -657,7 +665,7 @@ static void interrupt_op(struct rt_container *c)
 
 	c->op = NULL; /* op_on_due frees it */
 	if (kind == START && took_effect) {
-		program_begin(c);
+		start_program(c);
 	} else if (kind == START || (kind == CREATE && took_effect)) {
 		c->state = RT_CREATED;
 	} else if (kind != CREATE && took_effect) {

@@ -4,7 +4,7 @@
  * agent/task/records.c.
  *
  * Containers, networks and records outlive the agent. Until `calm` is set, everything fails now and
- * then, and programs crash. Requests that an agent must never make are reported by `on_violation`.
+ * then, and programs crash. If the agent does something forbidden, `on_violation` is called.
  */
 #pragma once
 
@@ -14,8 +14,8 @@
 
 /** Image names that select a behaviour. With any other name, the program just keeps running. */
 #define IMAGE_WITH_CHECK  "checked" /* the health check succeeds after a while */
-#define IMAGE_CRASHING    "crash"   /* ends with an error after a while */
-#define IMAGE_ONE_SHOT    "once"    /* ends successfully after a while */
+#define IMAGE_CRASHING    "crash"   /* exits with an error after a while */
+#define IMAGE_ONE_SHOT    "once"    /* exits successfully after a while */
 #define IMAGE_UNSTARTABLE "bad"     /* can't be started */
 #define IMAGE_UNHEALTHY   "sick"    /* the health check never succeeds */
 
@@ -42,9 +42,9 @@ struct host {
 	bool calm;                         /* nothing fails at random any more */
 	struct sim_process *agent_process; /* NULL while no agent runs */
 	struct tasks *tasks;               /* the running agent's tasks */
-	struct net *net;        /* points to this struct, which stands in for the network */
+	struct net *net;        /* points back to the host, which poses as a struct net */
 	char *address;          /* the node's IP address */
-	char records_dir[32];   /* this struct's address as text, in place of a path */
+	char records_dir[32];   /* not a path, but a pointer to the host, as text */
 	struct omap images;     /* the set of pulled images, keyed by (name hash, 0) */
 	struct omap containers; /* (task ID, 0) -> struct rt_container */
 	struct omap sandboxes;  /* (task ID, 0) -> the agent process that created or adopted it */
@@ -76,10 +76,10 @@ bool host_runs_task(const struct host *h, uint64_t task_id);
  * any.
  */
 bool host_task_is_healthy(const struct host *h, uint64_t task_id);
-/** Ends the running program with an error. */
+/** Makes the task's program exit with an error. */
 void host_crash_task(struct host *h, uint64_t task_id);
 /**
- * Makes the running program's health check fail from now on. Returns false if it has no health
- * check.
+ * Makes the running program's health check fail from now on. Returns false if the program is not
+ * running or has no health check.
  */
 bool host_make_task_unhealthy(struct host *h, uint64_t task_id);

@@ -45,7 +45,7 @@ unsigned uv_available_parallelism(void)
 
 /* ---- the loop ---- */
 
-struct one_shot { /* a scheduled call, for a timer, a deferred call or a job */
+struct one_shot { /* the pending callback of a timer, a deferred call or a job */
 	struct sim_process *process;
 	void (*fn)(void *owner);
 	void *owner; /* NULL if cancelled */

@@ -12,7 +12,7 @@
 #include <uv.h>
 
 struct sim_process {
-	uv_loop_t loop; /* only identifies this run; it is never run as a loop */
+	uv_loop_t loop; /* never runs; its address just identifies the process */
 	struct sim *sim;
 	bool dead;
 };
@@ -20,5 +20,5 @@ struct sim_process {
 /** Switches the clocks to this simulation's time. */
 void sim_set_clocks(const struct sim *sim);
 void sim_process_init(struct sim_process *p, struct sim *sim);
-/** Returns the run that owns this loop. */
+/** Returns the process that owns this loop. */
 struct sim_process *sim_process_of(uv_loop_t *loop);

@@ -229,7 +229,10 @@ void sim_member_tick(struct sim_member *m)
 
 	if (m->snapshotting && sim_chance(m->net->sim, 10)) {
 		m->snapshotting = false;
-		/* One snapshot in ten fails. Reporting a size of 0 keeps snapshots frequent. */
+		/*
+		 * One snapshot in ten fails. Reporting a size of 0 makes the core take snapshots
+		 * often.
+		 */
 		cons_core_snapshot_taken(m->core, now, sim_chance(m->net->sim, 90), 0);
 	}
 	if (cons_core_next_tick(m->core) <= now)

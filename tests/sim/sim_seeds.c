@@ -19,7 +19,7 @@ static bool run_forked(bool (*run)(void *arg, uint64_t seed), void *arg, uint64_
 	if (pid == 0)
 		exit(run(arg, seed) ? 0 : 1);
 	if (pid < 0 || waitpid(pid, &status, 0) != pid) {
-		perror("cannot fork for a seed");
+		perror("cannot run a seed in a child process");
 		exit(2);
 	}
 	if (WIFSIGNALED(status))
@@ -45,6 +45,7 @@ int sim_run_seeds(int argc, char **argv, bool (*run)(void *arg, uint64_t seed), 
 	sw_log_init("sim", count > 1 ? SW_LOG_ERROR : SW_LOG_INFO);
 	for (uint64_t seed = first_seed; seed < first_seed + count; seed++)
 		failures += count > 1 ? !run_forked(run, arg, seed) : !run(arg, seed);
-	printf("%llu of %llu seeds bad\n", (unsigned long long)failures, (unsigned long long)count);
+	printf("%llu of %llu seeds failed\n", (unsigned long long)failures,
+	       (unsigned long long)count);
 	return failures > 0;
 }

@@ -14,7 +14,7 @@
  *
  * Other options are ignored. With several seeds, each runs in a child process, so that the memory
  * of killed agents is reclaimed and a crash affects only one seed. A single seed runs in this
- * process, which makes debugging easier. `run` prints a line and returns whether the seed passed.
- * Returns the exit status.
+ * process, which makes debugging easier. `run` must print a line and return whether the seed
+ * passed. Returns the simulator's exit status.
  */
 int sim_run_seeds(int argc, char **argv, bool (*run)(void *arg, uint64_t seed), void *arg);

@@ -19,7 +19,10 @@ struct sim {
 
 void sim_init(struct sim *s, uint64_t seed);
 void sim_fini(struct sim *s); /* calls fn(arg, false) for events that have not fired */
-/** Schedules fn(arg, true) in `ms`. If `fire` is false, `fn` must only clean up. */
+/**
+ * Schedules a call of fn(arg, true) in `ms` milliseconds. If the simulation ends first, `fire` is
+ * false, and `fn` must only clean up.
+ */
 void sim_after(struct sim *s, uint64_t ms, void (*fn)(void *arg, bool fire), void *arg);
 /**
  * Fires the next event that is due by `until`, and advances to its time. If there is none, advances

@@ -51,11 +51,11 @@ static const char *check_ticks(const Pb__JobStatus *before, const Pb__JobStatus 
 	uint64_t ticks = after->runs + after->missed - before->runs - before->missed;
 
 	if (suspended && (after->runs != before->runs || after->missed != before->missed))
-		return "a suspended schedule ran";
+		return "a job ran or missed a tick while suspended";
 	if (before->next_ms == 0 && ticks != 0)
-		return "a schedule ran without a tick";
+		return "a job ran or missed a tick before any was due";
 	if (before->next_ms == 0 && after->next_ms != 0 && after->next_ms <= now)
-		return "a schedule caught up on ticks from its suspension";
+		return "a resumed job's next tick is in the past";
 	if (before->next_ms == 0 || (suspended && after->next_ms == 0))
 		return NULL; /* the schedule has just started or been suspended */
 	if (after->next_ms < before->next_ms || after->runs < before->runs ||
@@ -81,7 +81,7 @@ static const char *check_runs(const Pb__Service *old, const Pb__Service *new)
 	    (last_run == NULL || last_run->run != after->runs ||
 	     (last_run->tick_ms != 0 &&
 	      (last_run->tick_ms < before->next_ms || last_run->tick_ms >= after->next_ms))))
-		return "a tick's run is missing";
+		return "a tick's run is missing from the history";
 	for (size_t i = 0; i < after->n_history; i++)
 		active += after->history[i]->state == PB__JOB_STATE__JOB_ACTIVE;
 	if (new->spec->schedule->overlap != PB__OVERLAP__OVERLAP_ALLOW && active > 1)
@@ -96,7 +96,7 @@ static const char *check_history(const Pb__JobStatus *j)
 
 		if (i > 0 && (r->run <= j->history[i - 1]->run ||
 			      (r->tick_ms != 0 && r->tick_ms <= j->history[i - 1]->tick_ms)))
-			return "runs out of order";
+			return "a job's history is out of order";
 		if (r->trimmed > r->total || r->completed > r->total)
 			return "a run completed more tasks than its total";
 	}

@@ -15,8 +15,8 @@ enum {
 };
 
 /**
- * Creates a job with SIM_JOB_TOTAL completions or, with `cron`, one that runs a task every
- * SIM_JOB_PERIOD_MS. Returns its ID.
+ * Creates a job and returns its ID. If `cron` is set, the job runs one task every
+ * SIM_JOB_PERIOD_MS; otherwise it runs until SIM_JOB_TOTAL tasks have completed.
  */
 uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *name, bool cron);
 /**

@@ -1,6 +1,6 @@
 /*
- * Support for tests that read their cases from a folder next to the project. Such tests are skipped
- * if the cases are missing.
+ * Support for tests that read their test cases from a folder outside the repository. Such tests are
+ * skipped if the cases are missing.
  */
 #pragma once
 

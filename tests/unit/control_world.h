@@ -219,7 +219,7 @@ static inline void publish(Pb__ServiceSpec *s, uint32_t published, Pb__PublishMo
 	msg_add(&s->ports, &s->n_ports, p);
 }
 
-/** Attaches the service to the network. If `address` is empty, the cluster chooses one. */
+/* Attaches the service to the network. If `address` is empty, the cluster chooses one. */
 static inline void join_network(Pb__ServiceSpec *s, const char *network, const char *address)
 {
 	Pb__NetworkUse *u = sw_new(Pb__NetworkUse);

@@ -241,8 +241,8 @@ static inline void receive_frame(uint64_t from, struct cons_frame f)
 }
 
 /*
- * Finds the last frame of this type sent to `to` (to any peer if 0) since clear_sent. The entries
- * that `ret` points to are already freed, so don't read them.
+ * Finds the last frame of this type that was sent since clear_sent. `to` is the recipient, or 0 for
+ * any peer. The entries that `ret` points to are already freed, so don't read them.
  */
 static inline bool find_sent_frame(uint64_t to, enum cons_frame_type type, struct cons_frame *ret)
 {
@@ -280,8 +280,8 @@ static inline bool entry_was_sent(uint64_t index)
 /* ---- log entries ---- */
 
 /*
- * Encodes a configuration as libraft does. `roles` has one letter for each member, from ID 1 on: V
- * for a voter, s for a standby, - for no member.
+ * Encodes a configuration as libraft does. `roles` has one character for each ID, starting at 1:
+ * 'V' for a voter, 's' for a standby, '-' for an unused ID.
  */
 static inline size_t encode_raft_conf(const char *roles, uint8_t out[CONF_MAX])
 {
@@ -303,8 +303,8 @@ static inline size_t encode_raft_conf(const char *roles, uint8_t out[CONF_MAX])
 }
 
 /*
- * A log entry as a test describes it: a term and, for a configuration entry, the roles as in
- * encode_raft_conf.
+ * A log entry as a test describes it: a term and, for a configuration entry, the members' roles
+ * (see encode_raft_conf).
  */
 struct row {
 	uint64_t term;
@@ -339,8 +339,8 @@ static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev_in
 }
 
 /*
- * Starts core `id`. Its disk holds a snapshot up to index `snapshot_index`, with the members in
- * `snapshot_roles`, and then the log entries in `rows`.
+ * Starts the core with Raft ID `id`. Its disk holds a snapshot up to index `snapshot_index`, with
+ * the members in `snapshot_roles`, and then the log entries in `rows`.
  */
 static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t snapshot_index,
 					    const char *snapshot_roles, const struct row *rows,
@@ -398,7 +398,7 @@ static inline int teardown(void **state)
 	return 0;
 }
 
-/* ---- leading ---- */
+/* ---- the core as leader ---- */
 
 static inline void receive_ack(uint64_t from, uint64_t last_index)
 {
@@ -444,7 +444,7 @@ static inline void become_leader_with_votes(uint64_t voter, uint64_t second_vote
 	assert_true(cons_core_is_leader(w.core));
 }
 
-/* One vote is enough in a group of two or three members. */
+/* In a group of two or three members, the vote of one peer is enough. */
 static inline void become_leader(uint64_t voter)
 {
 	become_leader_with_votes(voter, 0);

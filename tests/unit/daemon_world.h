@@ -30,7 +30,7 @@ enum sw_log_level sw_log_min_level(void)
 	return log_level;
 }
 
-/* Warnings are left out, because a busy host causes some. */
+/* Prints only errors. Warnings would make the output vary, since a busy host causes some. */
 void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv *kv)
 {
 	if (level == SW_LOG_ERROR)

@@ -61,7 +61,7 @@ static inline void put_task(struct seen_view *s, uint64_t service_id, uint64_t t
 	feed_endpoint(s, &e);
 }
 
-/** Pass 0 for `vip` or `published` if the service has none. */
+/** Adds a service. Pass 0 for `vip` or `published` if the service has none. */
 static inline void put_service(struct seen_view *s, uint64_t service_id, uint32_t vip,
 			       uint32_t published)
 {

@@ -31,7 +31,7 @@ struct world {
 	uint64_t now_ms;                /* monotonic time; see also wall_ms */
 	bool node_is_silent[NODES + 1]; /* indexed by node ID, from 1 to NODES */
 	const char *fail_image;         /* tasks with this image fail to start */
-	bool fails_early;               /* fail_image's tasks fail during preparation instead */
+	bool fails_early;               /* those tasks fail earlier, during preparation */
 	const char *hang_image;         /* tasks with this image remain in preparation */
 	const char *short_lived_image;  /* tasks with this image end after `short_life_ms` */
 	uint64_t short_life_ms;

@@ -57,6 +57,6 @@ static inline void loop_time_resume(void)
 static inline void loop_time_advance(uv_loop_t *loop, int64_t ms)
 {
 	frozen_at_ms += ms;
-	for (int turn = 0; turn < 20; turn++)
+	for (int i = 0; i < 20; i++)
 		uv_run(loop, UV_RUN_NOWAIT);
 }

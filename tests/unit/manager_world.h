@@ -29,7 +29,7 @@ struct group {
 	struct member members[MANAGERS];
 	unsigned n_writes, n_replies;
 	int rc;           /* result of the last write */
-	uint64_t node_id; /* fill_node reads this field and `role` */
+	uint64_t node_id; /* this and `role` are the arguments for fill_node */
 	Pb__NodeRole role;
 	struct sw_error last_status; /* of the last call that on_reply saw */
 };
@@ -45,7 +45,7 @@ static inline const char *test_cluster_id(void)
 static inline void on_fatal(void *arg, const struct sw_error *reason)
 {
 	(void)arg;
-	fprintf(stderr, "a manager would exit: %s\n", reason->msg);
+	fprintf(stderr, "fatal error in a manager: %s\n", reason->msg);
 	abort();
 }
 
@@ -147,7 +147,8 @@ static inline void on_written(void *arg, int rc, const struct sw_error *err)
 }
 
 /**
- * Fills a transaction and proposes it. Retries if the leader has changed one of its rows meanwhile.
+ * Fills a transaction and proposes it. Retries if the leader has meanwhile changed one of the same
+ * rows.
  */
 static inline void write_rows(struct group *g, void (*fill)(struct group *g, struct store_tx *tx))
 {

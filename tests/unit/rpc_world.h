@@ -68,7 +68,7 @@ struct world {
 static inline void watchdog_on_timeout(struct sw_timer *t)
 {
 	(void)t;
-	fprintf(stderr, "the test took over %d ms\n", LIMIT_MS);
+	fprintf(stderr, "the test timed out after %d ms\n", LIMIT_MS);
 	abort();
 }
 
@@ -148,7 +148,7 @@ static inline void run_until(struct world *w, const unsigned *counter, unsigned 
 		uv_run(&w->loop, UV_RUN_ONCE);
 }
 
-/* ---- the service: requests are IssueRequest, replies IssueReply ---- */
+/* ---- the service: it takes an IssueRequest and returns an IssueReply ---- */
 
 static inline void reply(struct rpc_stream *s, const char *text)
 {
@@ -158,6 +158,7 @@ static inline void reply(struct rpc_stream *s, const char *text)
 	rpc_stream_reply(s, &r.base);
 }
 
+/* Sends a reply with `size` bytes of payload. Returns false if the stream's queue is full. */
 static inline bool send_reply(struct rpc_stream *s, size_t size)
 {
 	sw_autofree uint8_t *p = sw_alloc(size + 1);
@@ -240,6 +241,7 @@ static inline void do_error(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	struct sw_error err;
 
 	(void)m, (void)arg;
+	/* The message contains characters that gRPC has to percent-encode. */
 	sw_fail(&err, SW_ECONFLICT, "version 3%% \xc3\xa4lter\nas");
 	rpc_stream_finish(s, &err);
 }
@@ -322,7 +324,7 @@ static inline void do_flood(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		.path = "/test.T/" name, .in = &pb__issue_request__descriptor,                  \
 		.out = &pb__issue_reply__descriptor, .kind = (k), .roles = (r), .handle = (fn), \
 	}
-/* Every role that the cluster has authenticated. */
+/* The roles of all authenticated callers. */
 #define MEMBERS (RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL | RPC_ROLE_OPERATOR)
 
 /* Indexes into `methods`. */
@@ -367,6 +369,7 @@ static const struct rpc_method methods[] = {
 /* A method that the server does not have. */
 static const struct rpc_method unknown = ROW("Nothing", RPC_UNARY, MEMBERS, do_unary);
 
+/* The admission callback. The test controls it through the fields of struct world. */
 static inline int admit(void *arg, struct rpc_peer *peer, struct sw_error *err)
 {
 	struct world *w = arg;

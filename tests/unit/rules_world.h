@@ -36,7 +36,7 @@ __attribute__((format(printf, 1, 2))) static inline void run(const char *format,
 	vsnprintf(command, sizeof command, format, ap);
 	va_end(ap);
 	if (system(command) != 0)
-		fail_msg("%s", command);
+		fail_msg("command failed: %s", command);
 }
 
 static inline void rules_enter_namespace(struct rules_world *w)

@@ -1,7 +1,7 @@
 // links: container
 /*
- * Tests how the kernel's socket tables and TCP counters are used to count waiting and accepted
- * connections.
+ * Tests the counting of queued and accepted connections, which reads the kernel's socket tables and
+ * TCP counters.
  */
 #include "base/mem.h"
 #include "runtime/container/accept.h"

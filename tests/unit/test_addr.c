@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * Addresses of both families, bind addresses of published ports, and the address plan of gates and
- * sandboxes.
+ * Tests IPv4 and IPv6 addresses, the bind addresses of published ports, and the planned steps that
+ * give gates and sandboxes their addresses.
  */
 #include "overlay/addr.h"
 #include "overlay/plan.h"

@@ -39,7 +39,7 @@ static void use_network(Pb__TaskSpec *t, uint64_t network_id, const char *addres
 }
 
 /*
- * Adds a service without a virtual address. `second_network_id` may be 0. `address` is the address
+ * Adds a service without a virtual IP. `second_network_id` may be 0. `address` is the address
  * that it requests for its first slot, or "" for any. To keep the new service from getting tasks,
  * set `depends_on` to a name that does not exist.
  */
@@ -93,7 +93,7 @@ static void set_replicas(struct world *w, uint64_t service_id, uint64_t replicas
 	assert_int_equal(commit(w, tx), 0);
 }
 
-/* Another manager, which has applied every entry so far, becomes the leader. */
+/* Makes `other` the leader. It stands for a manager that has applied every entry so far. */
 static void switch_leader(struct world *w, struct leader *other)
 {
 	leader_free(w->leader);
@@ -147,7 +147,7 @@ static void a_new_leader_assigns_no_address_twice(void **state)
 	vip = store_service(w->store, 100)->vips[0]->address;
 	switch_leader(w, other);
 	add_service(w, 102, 100, 1, 0, "", NULL);
-	run(w, 500); /* checks that no two tasks have the same address */
+	run(w, 500); /* also checks that no two tasks have the same address */
 	assert_int_equal(count_running_tasks(w, 102), 100);
 	struct store_iter it = {0};
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, 102, &it)) != NULL;) {
@@ -158,7 +158,7 @@ static void a_new_leader_assigns_no_address_twice(void **state)
 	world_free(w);
 }
 
-/* Nodes that are behind may still route connections to the removed tasks' addresses. */
+/* Nodes that lag behind may still route connections to the removed tasks' addresses. */
 static void a_new_leader_does_not_reuse_an_address_immediately(void **state)
 {
 	struct world *w = world_new();
@@ -211,7 +211,7 @@ static void the_number_of_a_removed_node_is_not_reused(void **state)
 	world_free(w);
 }
 
-/* A task that needs two addresses but can get only one must release it. */
+/* A task that needs two addresses but can get only one must not hold on to that one. */
 static void a_task_gets_all_its_addresses_or_none(void **state)
 {
 	struct world *w = world_new();
@@ -349,7 +349,7 @@ static void a_follower_reserves_requested_addresses_when_a_network_gets_its_subn
 	world_free(w);
 }
 
-static void a_waiting_task_learns_that_its_network_was_removed(void **state)
+static void a_waiting_task_reports_that_its_network_was_removed(void **state)
 {
 	struct world *w = world_new();
 	struct store_iter it = {0};
@@ -558,7 +558,7 @@ static void each_slot_gets_the_address_that_it_asked_for(void **state)
 	world_free(w);
 }
 
-static void a_virtual_address_is_freed_when_the_service_no_longer_needs_it(void **state)
+static void a_virtual_ip_is_freed_when_the_service_no_longer_needs_it(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
@@ -580,7 +580,7 @@ static void a_virtual_address_is_freed_when_the_service_no_longer_needs_it(void 
 	world_free(w);
 }
 
-static void an_automatic_subnet_avoids_larger_networks(void **state)
+static void an_automatic_subnet_does_not_overlap_a_larger_one(void **state)
 {
 	struct world *w = world_new();
 
@@ -687,7 +687,7 @@ int main(void)
 			a_requested_address_is_reserved_as_soon_as_its_network_has_a_subnet),
 		cmocka_unit_test(
 			a_follower_reserves_requested_addresses_when_a_network_gets_its_subnet),
-		cmocka_unit_test(a_waiting_task_learns_that_its_network_was_removed),
+		cmocka_unit_test(a_waiting_task_reports_that_its_network_was_removed),
 		cmocka_unit_test(a_requested_address_is_not_assigned_to_another_service),
 		cmocka_unit_test(the_gateway_is_at_the_configured_address),
 		cmocka_unit_test(an_automatic_subnet_avoids_node_routes),
@@ -695,8 +695,8 @@ int main(void)
 		cmocka_unit_test(a_service_reserves_at_least_1_and_at_most_4096_addresses),
 		cmocka_unit_test(a_published_port_is_kept_when_another_is_added),
 		cmocka_unit_test(each_slot_gets_the_address_that_it_asked_for),
-		cmocka_unit_test(a_virtual_address_is_freed_when_the_service_no_longer_needs_it),
-		cmocka_unit_test(an_automatic_subnet_avoids_larger_networks),
+		cmocka_unit_test(a_virtual_ip_is_freed_when_the_service_no_longer_needs_it),
+		cmocka_unit_test(an_automatic_subnet_does_not_overlap_a_larger_one),
 		cmocka_unit_test(the_allocator_continues_after_a_partial_pass),
 		cmocka_unit_test(a_published_port_is_not_kept_when_the_protocol_changes),
 	};

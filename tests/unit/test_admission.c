@@ -1,5 +1,5 @@
 // links: rpc
-/* Connections from unauthenticated peers, refused peers, and peers whose role has changed. */
+/* Tests connections from unauthenticated peers, refused peers, and peers whose role has changed. */
 #include "tests/unit/rpc_world.h"
 
 #include <arpa/inet.h>
@@ -97,7 +97,7 @@ static void connections_per_certificate_are_limited(void **state)
 	assert_int_equal(w->client_status.code, 0);
 }
 
-/* The call arrives with the last packet of the handshake. */
+/* The peer's call arrives together with the last packet of the handshake. */
 static void a_refused_peer_cannot_make_calls(void **state)
 {
 	/* Raw HTTP/2: the preface, SETTINGS, and the HEADERS and DATA of a call to Open. */
@@ -161,8 +161,8 @@ static void a_demoted_manager_can_still_make_worker_calls(void **state)
 }
 
 /*
- * Calls the server over a new channel that expects this node (any node if 0), and checks that the
- * call ends with `code`.
+ * Makes a call over a new channel, and checks that it ends with `code`. The channel expects the
+ * server to be node `node_id`, or any node if that is 0.
  */
 static void expect_server_call(struct world *w, uint64_t node_id, int code)
 {

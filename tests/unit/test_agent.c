@@ -2,8 +2,8 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
  * Tests how agent.c connects the parts of a node, and in which order it starts and stops them. The
- * parts are replaced by stand-ins that only record their calls. The transcripts are in data/agent
- * (lib/script.h).
+ * parts are replaced by stand-ins that only record their calls. The transcripts are in data/agent;
+ * see lib/script.h for their format.
  */
 #include "agent/agent.h"
 #include "agent/call/journal.h"
@@ -38,7 +38,7 @@ static struct rt_options runtime;
 static const struct local_env *local;
 static void (*on_runtime_changed)(void *arg);
 /* These objects are only compared by address. */
-static max_align_t image_store, volume_store, container_runtime, journal, turn, pulse;
+static max_align_t image_store, volume_store, container_runtime, journal, restarter, stall_detector;
 const struct rpc_method local_methods[1], local_image_methods[1], local_call_methods[1];
 
 static const char *or_none(const char *s)
@@ -193,12 +193,12 @@ struct journal *journal_new(const struct tasks *t)
 struct turn *turn_new(uv_loop_t *loop, const struct session *s, struct managerd *m)
 {
 	SW_ASSERT(s == (void *)&session && m == (void *)&managerd);
-	return (void *)&turn;
+	return (void *)&restarter;
 }
 
 void turn_request_if_outdated(struct turn *t)
 {
-	SW_ASSERT(t == (void *)&turn);
+	SW_ASSERT(t == (void *)&restarter);
 	script_print("turn_request_if_outdated");
 }
 
@@ -222,7 +222,7 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	script_print("net_open %s node=%d underlay=%x port=%u egress=%s", options->run_dir,
 		     (int)options->node_id, options->underlay_address, options->agent_port,
 		     options->egress_subnet);
-	/* The prefix must suit nftables, and leave room in an interface's name. */
+	/* The prefix must be a valid nftables name, and short enough for interface names. */
 	SW_ASSERT(strlen(options->name_prefix) == 5 &&
 		  islower((unsigned char)options->name_prefix[0]));
 	SW_ASSERT(sw_streq(sw_skip_prefix(runtime.cgroup_parent, "/swarm-"), options->name_prefix));
@@ -343,7 +343,7 @@ static void do_start(char *args)
 					.peer_port = 2378,
 					.reserve_nano_cpus = 5,
 					.reserve_memory = 6,
-					.pulse = (void *)&pulse,
+					.pulse = (void *)&stall_detector,
 					.metrics_addr = "eth1"};
 	struct agent *started;
 	struct sw_error err;
@@ -419,7 +419,7 @@ static void do_wiring(char *args)
 		{&image_gc, {images->gc}, 1},
 		{&container_runtime, {tasks.rt}, 1},
 		{&journal, {calls->journal}, 1},
-		{&pulse, {metrics.pulse}, 1},
+		{&stall_detector, {metrics.pulse}, 1},
 	};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
@@ -439,8 +439,9 @@ static void do_state(char *args)
 		     id->locked, id->stopped, or_none(id->listen));
 	print_list("fallback", id->fallbacks);
 	(void)!identity_load("state/identity", &saved, &(struct sw_error){0});
-	script_print("saved address %s, folder of records %d, record %d", or_none(saved.address),
-		     sw_path_exists("state/tasks"), sw_path_exists("state/tasks/a"));
+	script_print("saved address %s, records_dir_exists=%d record_exists=%d",
+		     or_none(saved.address), sw_path_exists("state/tasks"),
+		     sw_path_exists("state/tasks/a"));
 	print_list("saved manager", saved.managers);
 	identity_fini(&saved);
 }
@@ -558,9 +559,9 @@ static const struct transcript_command commands[] = {
 	{"state", do_state},         /* shows the identity in memory and on disk */
 	{"operator", do_operator},   /* unlock KEY|rejoin|join|stop|leave */
 	{"removed", do_removed},     /* session|renew: that part reports the node's removal */
-	{"disk", do_disk},           /* full|free */
+	{"disk", do_disk},           /* full|free: reports the state of the disk */
 	{"reports", do_reports},     /* each part calls each of its simple callbacks */
-	{"manager", do_roster},      /* FIELDS: a roster arrives, outdated if its index is 0 */
+	{"manager", do_roster},      /* FIELDS: delivers a roster (outdated if its index is 0) */
 	{0},
 };
 
