@@ -1,9 +1,10 @@
 // links: agent
 // with: lib/transcript.c
 /*
- * The options and signals of swarm-agentd. Each line of the transcripts in data/agent_main is a
- * command line. The agent is a fake that prints its options and then raises SIGTERM. If the host
- * name is "interrupted", it raises SIGINT instead; if the name is "broken", it fails to start.
+ * Tests the options and signal handling of swarm-agentd. Each line of the transcripts in
+ * data/agent_main is a command line. The agent is a fake that prints its options and then raises
+ * SIGTERM. If the host name is "interrupted", it raises SIGINT instead; if the name is "broken", it
+ * fails to start.
  */
 #include "tests/unit/daemon_world.h"
 

@@ -1,5 +1,5 @@
 // links: agent
-/* Access control on the port that an agent opens to its cluster. */
+/* Tests access control on the port that an agent opens to its cluster. */
 #include "agent/server.h"
 #include "base/fs.h"
 #include "base/listen.h"
@@ -52,7 +52,7 @@ static int call_status(const char *method_name, struct rpc_tls *takes_tls)
 	return fixture->client_status.code;
 }
 
-static void workers_may_only_fetch_images_and_strangers_cannot_connect(void **state)
+static void workers_may_only_fetch_images_and_anonymous_clients_are_refused(void **state)
 {
 	static const char *const denied[] = {
 		"Peer/Logs",       "Peer/Usage",   "Peer/Volumes",
@@ -70,7 +70,7 @@ static void workers_may_only_fetch_images_and_strangers_cannot_connect(void **st
 	assert_int_equal(
 		call_status("Peer/Image", make_tls(fixture, PKI_OU_WORKER, "cluster1", DAY_MS)),
 		SW_EINVAL);
-	/* A stranger has no certificate. */
+	/* An anonymous client, without a certificate. */
 	assert_int_equal(call_status("Peer/Image", rpc_tls_new(NULL, NULL, fixture->ca, NULL)),
 			 SW_EUNAVAIL);
 }
@@ -121,7 +121,7 @@ static void revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster
 	assert_false(server_set_roster(original, &roster));
 	assert_true(server_set_roster(restarted, &roster));
 	uv_run(&loop, UV_RUN_DEFAULT);
-	server_on_roots_changed(restarted); /* it has no connections to check */
+	server_on_roots_changed(restarted); /* must be safe without any connections */
 	server_forget_cluster(restarted);
 	assert_int_equal(server_verify_manager(restarted, &peer, &err), 0);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
@@ -143,7 +143,7 @@ static void a_node_that_has_left_its_cluster_refuses_all_calls(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(workers_may_only_fetch_images_and_strangers_cannot_connect),
+		cmocka_unit_test(workers_may_only_fetch_images_and_anonymous_clients_are_refused),
 		cmocka_unit_test(a_node_outside_a_cluster_saves_no_roster),
 		cmocka_unit_test(a_node_that_has_left_its_cluster_refuses_all_calls),
 		cmocka_unit_test(

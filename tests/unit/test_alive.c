@@ -1,5 +1,5 @@
 // links: leader
-/* Failure detection: when the leader considers a silent node dead. */
+/* Tests failure detection: when the leader considers a silent node dead. */
 #include "manager/leader/alive.h"
 
 #include "base/mem.h"
@@ -51,7 +51,7 @@ static void fixture_free(struct fixture *f)
 }
 
 /*
- * Advances the time in small steps, as a leader does. Nodes 1 to `last_live_node` send heartbeats.
+ * Advances the time in small steps. Meanwhile, nodes 1 to `last_live_node` send heartbeats.
  */
 static void advance(struct fixture *f, uint64_t ms, uint64_t last_live_node)
 {
@@ -116,7 +116,8 @@ static void a_host_that_goes_silent_after_refusing_connections_is_down(void **st
 	assert_true(alive_is_node_alive(f.alive, NODES));
 	advance(&f, 100, NODES - 1);
 	assert_false(alive_is_node_alive(f.alive, NODES));
-	advance(&f, 100, NODES); /* An earlier refusal does not extend the next grace period. */
+	/* An earlier refusal does not extend the next grace period. */
+	advance(&f, 100, NODES);
 	advance(&f, GRACE_MS, NODES - 1);
 	assert_false(alive_is_node_alive(f.alive, NODES));
 	fixture_free(&f);
@@ -236,7 +237,7 @@ static void extra_time_for_reconnecting_does_not_carry_over_to_the_next_term(voi
 	fixture_free(&f);
 }
 
-/* Agents must first find a working manager, and may try dead ones before they do. */
+/* Each agent must find a working manager again, and may try dead ones first. */
 static void nodes_have_more_time_after_a_long_election(void **state)
 {
 	struct fixture f = fixture_new();

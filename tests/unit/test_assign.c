@@ -1,7 +1,7 @@
 // links: dispatch
 /*
- * The assignments that a manager sends to an agent. They must never contain state older than the
- * agent's, or credentials that the agent does not need.
+ * Tests the assignments that a manager sends to an agent. They must never contain state older than
+ * the agent's, or credentials that the agent does not need.
  */
 #include "manager/dispatch/assign.h"
 #include "tests/unit/assignment_world.h"
@@ -54,8 +54,8 @@ static void log_in(struct fixture *f, const char *auth)
 }
 
 /*
- * Checks the credentials in the node's next message. "-" means no message, "" means no credentials,
- * and "?" means that they are withdrawn.
+ * Checks the credentials in the node's next message. `auth` may also be "-" if there must be no
+ * message, "" if the message must carry no credentials, or "?" if it must withdraw them.
  */
 static void expect_auth_sent(struct fixture *f, uint64_t node_id, const char *auth)
 {
@@ -107,7 +107,7 @@ static void an_agent_without_state_waits_for_the_leader(void **state)
 	expect_auth_sent(f, PULLING_NODE, "two");
 }
 
-static void an_agent_with_older_state_is_served_at_once(void **state)
+static void an_agent_that_is_not_ahead_is_served_at_once(void **state)
 {
 	struct fixture *f = *state;
 
@@ -146,7 +146,7 @@ static void unneeded_credentials_are_withdrawn(void **state)
 }
 
 /*
- * If a task has already ended when an agent first hears of it, the agent does not store its
+ * If a task has already ended when an agent first hears of it, the agent does not store the task's
  * revision. The revision must therefore be sent with the next task that uses it.
  */
 static void no_revision_is_sent_for_an_ended_task(void **state)
@@ -364,8 +364,8 @@ static void set_node_address(struct fixture *f, uint64_t id, const char *address
 }
 
 /*
- * Adds PULLING_NODE and THIRD_NODE, which has no task. The agent of OTHER_NODE receives both as
- * peers and acknowledges them.
+ * Adds PULLING_NODE and THIRD_NODE; only the first has a task. The agent of OTHER_NODE receives
+ * both as peers and acknowledges them.
  */
 static void add_two_nodes(struct fixture *f)
 {
@@ -446,10 +446,10 @@ static void ended_tasks_are_left_out_of_a_rebuilt_view(void **state)
 }
 
 /*
- * All of these spell PULLING_NODE's address. The leader compares addresses as text, so it would not
- * notice the duplicate.
+ * These are all unusual spellings of PULLING_NODE's address. The leader compares addresses as text,
+ * so it would not notice the duplicate.
  */
-static void another_spelling_of_an_address_is_not_announced(void **state)
+static void a_noncanonical_address_is_not_announced(void **state)
 {
 	static const char *const spellings[] = {"010.0.0.1", " 10.0.0.1", "10.0.0.+1"};
 	struct fixture *f = *state;
@@ -532,7 +532,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(an_agent_without_state_waits_for_the_leader, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(an_agent_with_older_state_is_served_at_once, setup,
+		cmocka_unit_test_setup_teardown(an_agent_that_is_not_ahead_is_served_at_once, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			credentials_are_sent_only_to_nodes_that_pull_the_image, setup, teardown),
@@ -550,8 +550,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(only_one_node_is_announced_for_an_address, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(another_spelling_of_an_address_is_not_announced,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_noncanonical_address_is_not_announced, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(all_nodes_learn_the_new_address_of_a_node, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(views_are_built_from_existing_and_restored_state,

@@ -1,6 +1,7 @@
 // links: agent_cluster
 /*
- * What a manager stores on disk when autolock is enabled, and which key unlocks it after a reboot.
+ * Tests what a manager stores on disk when autolock is enabled, and which key unlocks the manager
+ * after a reboot.
  */
 #include "agent/cluster/autolock.h"
 #include "agent/cluster/identity.h"

@@ -1,5 +1,8 @@
 // links: cli
-/* Backup files: a damaged, truncated or foreign file is refused, and so is a wrong passphrase. */
+/*
+ * Tests backup files. A file that is damaged, truncated or not a backup is refused, and so is a
+ * wrong passphrase.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "cli/backup_file.h"
@@ -63,7 +66,7 @@ static void expect_refused(const char *passphrase, int code, const char *message
 
 	assert_int_equal(backup_read(path, passphrase, &b, &err), code);
 	if (strstr(err.msg, message_part) == NULL)
-		fail_msg("\"%s\" does not say \"%s\"", err.msg, message_part);
+		fail_msg("\"%s\" does not contain \"%s\"", err.msg, message_part);
 }
 
 static void a_wrong_passphrase_is_refused(void **state)
@@ -137,10 +140,12 @@ static void the_description_counts_the_objects_of_each_kind(void **state)
 	sw_autofree char *text = NULL;
 
 	(void)state;
-	/* Like a backup's head, a snapshot's header and rows each have a length prefix. */
+	/*
+	 * Build a snapshot. backup_put_head adds the length prefix that its header and rows need.
+	 */
 	backup_put_head(&rows, "header", 6);
 	backup_put_head(&rows, "\xff", 1); /* a row that can't be decoded */
-	/* Each kind gets as many rows as its enum value. */
+	/* Each kind gets as many rows as its enum value, so that all counts differ. */
 	for (int kind = 1; kind <= PB__KIND__KIND_EVENT; kind++) {
 		Pb__Row row = PB__ROW__INIT;
 		uint8_t packed[32];

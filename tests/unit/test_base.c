@@ -1,5 +1,7 @@
 // links: base
-/* The utilities in base/: maps, IDs, strings, buffers, errors, clocks, metrics and the log. */
+/*
+ * Tests the utilities in base/: maps, IDs, strings, buffers, errors, clocks, metrics and the log.
+ */
 #include "base/backoff.h"
 #include "base/blocks.h"
 #include "base/buf.h"
@@ -45,7 +47,7 @@ static void omap_agrees_with_a_model(void **state)
 		struct omap_key key = {k / 10, k % 10};
 
 		/*
-		 * Alternate between more and fewer insertions, so that the map grows and shrinks.
+		 * Vary the share of insertions, so that the map grows and shrinks.
 		 */
 		if (sw_rand_below(&r, step % 20000 < 10000 ? 3 : 2) > 0) {
 			void *old = omap_set(&m, key, &present[k]);
@@ -459,7 +461,10 @@ static void random_values_cover_their_range(void **state)
 	assert_int_equal(seen, 0xf0); /* bits 4 to 7 */
 }
 
-/* The number of faulty calls left. They alternately fail with EINTR and return a single digit. */
+/*
+ * How many more getrandom calls misbehave. They alternate between failing with EINTR and returning
+ * just one byte, which is this count as a digit.
+ */
 static int faulty_getrandom_calls;
 
 ssize_t getrandom(void *p, size_t n, unsigned flags)
@@ -500,7 +505,7 @@ static void metrics_are_escaped_and_histograms_are_cumulative(void **state)
 				       "h_bucket{le=\"+Inf\"} 3\nh_sum 17.005\nh_count 3\n"));
 }
 
-/* The fake handle is a map from options to their values. */
+/* Stands in for curl_easy_setopt. The handle is really a map from options to their values. */
 static CURLcode record_option(CURL *handle, CURLoption option, ...)
 {
 	va_list ap;

@@ -1,7 +1,7 @@
 // links: manager
 /*
- * How a follower forwards its agents' reports to the leader. The leader and its connection are
- * simulated.
+ * Tests how a follower forwards its agents' reports to the leader. The leader and its connection
+ * are simulated.
  */
 #include "manager/internal.h"
 
@@ -13,7 +13,7 @@
 
 static struct {
 	struct link leader;
-	/* The callback for the call to the leader. */
+	/* The callback of the last call to the leader. */
 	void (*reply_cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
 	void *reply_arg;
 	/* The arguments of the last manager_defer call. */

@@ -1,7 +1,7 @@
 // links: cli
 /*
- * The progress display of a deploy: how it fits the terminal, what it omits, and which characters
- * it must never print.
+ * Tests the progress display of a deploy: how it fits the terminal, what it omits, and which
+ * characters it must never print.
  */
 #include "cli/board.h"
 
@@ -142,7 +142,7 @@ static void only_whole_printable_characters_are_kept(void **state)
 	}
 }
 
-static void a_long_name_widens_its_column_to_40_at_most(void **state)
+static void the_name_column_grows_to_at_most_40_characters(void **state)
 {
 	char name[51], expected[200];
 
@@ -205,7 +205,7 @@ int main(void)
 		cmocka_unit_test(no_line_is_wider_than_the_terminal),
 		cmocka_unit_test(control_characters_do_not_reach_the_terminal),
 		cmocka_unit_test(only_whole_printable_characters_are_kept),
-		cmocka_unit_test(a_long_name_widens_its_column_to_40_at_most),
+		cmocka_unit_test(the_name_column_grows_to_at_most_40_characters),
 		cmocka_unit_test(a_line_that_becomes_shorter_counts_as_changed),
 		cmocka_unit_test(without_a_terminal_only_changes_are_printed),
 		cmocka_unit_test(wrapped_lines_are_counted),

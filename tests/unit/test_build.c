@@ -1,6 +1,9 @@
 // links: build
 // runs: swarm-tar
-/* Builds without RUN: the files in the image, their owners, and which steps come from the cache. */
+/*
+ * Tests builds that have no RUN step: the files in the image, their owners, and which steps come
+ * from the cache.
+ */
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/mem.h"

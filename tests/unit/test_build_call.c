@@ -1,9 +1,9 @@
 // links: agent_image
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * The calls that build, pull and load images, with a simulated builder and puller. The transcripts
- * are in data/build_call; lib/script.h describes their format. In these tests, a Dockerfile is just
- * a list of words, one for each step (see run_step).
+ * Tests the calls that build, pull and load images, with a simulated builder and puller. The
+ * transcripts are in data/build_call; lib/script.h describes their format. In these tests, a
+ * Dockerfile is just a list of words, one for each step (see run_step).
  */
 #include "agent/image/images.h"
 #include "runtime/builder/solve.h"
@@ -21,7 +21,7 @@ static void (*sandbox_done)(void *arg, const char *netns, const struct sw_error 
 static void *pull_ctx, *sandbox_arg;
 static uint64_t sandbox_task_id;
 static struct net *net = (struct net *)&env; /* a dummy that is never dereferenced */
-static bool are_reports_held;
+static bool hold_reports;
 static void (*report_done)(void *arg);
 static void *report_arg;
 
@@ -187,14 +187,14 @@ void peers_report(struct peers *p, void (*cb)(void *arg), void *arg)
 	script_print("report");
 	report_done = cb;
 	report_arg = arg;
-	if (!are_reports_held)
+	if (!hold_reports)
 		cb(take_ptr(&report_arg));
 }
 
 static void do_set_reports(char *args)
 {
-	are_reports_held = sw_streq(args, "hold");
-	if (!are_reports_held)
+	hold_reports = sw_streq(args, "hold");
+	if (!hold_reports)
 		report_done(take_ptr(&report_arg));
 }
 
@@ -223,7 +223,7 @@ static void do_finish(char *args)
 		sandbox_done(take_ptr(&sandbox_arg), "/ns", result);
 }
 
-static void do_sweep(char *args)
+static void do_remove_leftovers(char *args)
 {
 	build_sweep(args, env.runtime);
 }
@@ -235,11 +235,11 @@ static void do_set_state_dir(char *args)
 
 static const struct transcript_command commands[] = {
 	{"finish", do_finish},       /* pull|sandbox: completes that pending operation */
-	{"reports", do_set_reports}, /* hold|release: the manager's answer to a report */
+	{"reports", do_set_reports}, /* hold|release: holds back or sends the manager's reply */
 	{"network", do_set_network}, /* on|off: a node has networks only while it is in a cluster */
 	{"disk", do_set_disk},       /* full|free: whether files can grow */
-	{"sweep", do_sweep},         /* FOLDER: cleans up after interrupted builds */
-	{"state", do_set_state_dir}, /* missing|present: the state folder */
+	{"sweep", do_remove_leftovers}, /* FOLDER: cleans up after interrupted builds */
+	{"state", do_set_state_dir},    /* missing|present: the state folder */
 	{0},
 };
 

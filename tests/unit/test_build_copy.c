@@ -1,7 +1,7 @@
 // links: build
 /*
- * The root file systems of build steps, and how files are copied between them. Each test runs in a
- * separate tmpfs.
+ * Tests the root file systems of build steps, and how files are copied between them. Each test runs
+ * in a separate tmpfs.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -25,7 +25,7 @@ enum {
 };
 
 static char test_dir[64];
-static struct bld_root from, to;
+static struct bld_root src_root, dest_root;
 static struct bld_copy copy;
 static struct sw_error err;
 
@@ -44,7 +44,7 @@ static void write_file(const char *path, const char *text)
 
 static void assert_text(const char *path, const char *expected)
 {
-	sw_autofree char *text = bld_root_read_text(&to, path);
+	sw_autofree char *text = bld_root_read_text(&dest_root, path);
 
 	assert_string_equal(text, expected);
 }
@@ -66,14 +66,14 @@ static void assert_failed(int rc, const char *message)
 {
 	assert_true(rc < 0);
 	if (strstr(err.msg, message) == NULL)
-		fail_msg("\"%s\" lacks \"%s\"", err.msg, message);
+		fail_msg("\"%s\" does not contain \"%s\"", err.msg, message);
 }
 
 static int setup(void **state)
 {
 	(void)state;
 	if (geteuid() != 0 || unshare(CLONE_NEWNS) < 0) {
-		printf("skipped: mounts need root\n");
+		printf("skipped: mounting needs root\n");
 		exit(77); /* CTest's status for a skipped test */
 	}
 	umask(022);
@@ -88,17 +88,18 @@ static int setup(void **state)
 	set_attributes("from/d/link", 3, 4, 200);
 	set_attributes("from/d/pipe", 5, 6, EPOCH + 1);
 	set_attributes("from/d", 7, 8, 300);
-	assert_int_equal(bld_root_open_dir("from", &from, NULL), 0);
-	assert_int_equal(bld_root_open_dir("to", &to, NULL), 0);
-	copy = (struct bld_copy){.from = &from, .to = &to, .uid = 20, .gid = 30, .epoch = EPOCH};
+	assert_int_equal(bld_root_open_dir("from", &src_root, NULL), 0);
+	assert_int_equal(bld_root_open_dir("to", &dest_root, NULL), 0);
+	copy = (struct bld_copy){
+		.from = &src_root, .to = &dest_root, .uid = 20, .gid = 30, .epoch = EPOCH};
 	return 0;
 }
 
 static int teardown(void **state)
 {
 	(void)state;
-	bld_root_close(&from, NULL);
-	bld_root_close(&to, NULL);
+	bld_root_close(&src_root, NULL);
+	bld_root_close(&dest_root, NULL);
 	return chdir("/") ?: umount2(test_dir, MNT_DETACH) ?: rmdir(test_dir);
 }
 
@@ -107,9 +108,9 @@ static int teardown(void **state)
  */
 static void mount_destination(const char *options)
 {
-	bld_root_close(&to, NULL);
+	bld_root_close(&dest_root, NULL);
 	assert_int_equal(mount("tmpfs", "to", "tmpfs", 0, options), 0);
-	assert_int_equal(bld_root_open_dir("to", &to, NULL), 0);
+	assert_int_equal(bld_root_open_dir("to", &dest_root, NULL), 0);
 }
 
 static void copies_keep_owner_and_mode_and_clamp_times_to_the_epoch(void **state)
@@ -253,9 +254,9 @@ static void the_depth_of_folders_is_limited(void **state)
 	(void)state;
 	for (int i = 0; i < DEPTH_MAX; i++)
 		assert_int_equal(mkdir(strcat(path, "/d"), 0755), 0);
-	assert_int_equal(bld_copy_digest(&from, "d", NULL, hex, &err), 0);
+	assert_int_equal(bld_copy_digest(&src_root, "d", NULL, hex, &err), 0);
 	assert_int_equal(bld_copy_path(&copy, "d", "/", &err), 0);
-	assert_int_equal(bld_copy_digest(&from, ".", NULL, hex, &err), SW_ETOOBIG);
+	assert_int_equal(bld_copy_digest(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
 	assert_int_equal(bld_copy_path(&copy, ".", "/", &err), SW_ETOOBIG);
 }
 
@@ -272,7 +273,7 @@ static void wildcard_matches_are_sorted_and_relative(void **state)
 	(void)state;
 	write_file("from/d/more", "");
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		char **found = bld_copy_find_matches(&from, rows[i][0]), joined[64] = "";
+		char **found = bld_copy_find_matches(&src_root, rows[i][0]), joined[64] = "";
 
 		for (size_t k = 0; k < sw_strv_len(found); k++)
 			strcat(strcat(joined, found[k]), " ");
@@ -300,33 +301,33 @@ static void a_digest_covers_everything_but_times(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		assert_int_equal(bld_copy_digest(&from, "d/file", NULL, before[0], &err), 0);
-		assert_int_equal(bld_copy_digest(&from, ".", NULL, before[1], &err), 0);
+		assert_int_equal(bld_copy_digest(&src_root, "d/file", NULL, before[0], &err), 0);
+		assert_int_equal(bld_copy_digest(&src_root, ".", NULL, before[1], &err), 0);
 		assert_int_equal(system(rows[i].command), 0);
-		assert_int_equal(bld_copy_digest(&from, "d/file", NULL, after[0], &err), 0);
-		assert_int_equal(bld_copy_digest(&from, ".", NULL, after[1], &err), 0);
+		assert_int_equal(bld_copy_digest(&src_root, "d/file", NULL, after[0], &err), 0);
+		assert_int_equal(bld_copy_digest(&src_root, ".", NULL, after[1], &err), 0);
 		assert_int_equal(!sw_streq(before[0], after[0]), rows[i].changes_file);
 		assert_int_equal(!sw_streq(before[1], after[1]), rows[i].changes_folder);
 	}
-	assert_int_equal(bld_copy_digest(&from, "none", NULL, after[0], &err), SW_ENOTFOUND);
+	assert_int_equal(bld_copy_digest(&src_root, "none", NULL, after[0], &err), SW_ENOTFOUND);
 }
 
 static void links_cannot_escape_a_root_and_no_descriptor_leaks(void **state)
 {
 	sw_autoclose int fd = -1;
 	struct bld_root missing;
-	int root_fd = from.fd;
+	int root_fd = src_root.fd;
 
 	(void)state;
 	assert_int_equal(symlink("/../d", "from/up"), 0);
-	fd = bld_root_openat(&from, "up/file", O_PATH);
+	fd = bld_root_openat(&src_root, "up/file", O_PATH);
 	assert_int_equal(fcntl(fd, F_GETFD), FD_CLOEXEC);
-	assert_int_equal(bld_root_openat(&from, "up/file", O_PATH | O_DIRECTORY), -1);
+	assert_int_equal(bld_root_openat(&src_root, "up/file", O_PATH | O_DIRECTORY), -1);
 	assert_failed(bld_root_open_dir("none", &missing, &err), "open none");
-	assert_string_equal(from.path, "from");
-	bld_root_close(&from, NULL);
+	assert_string_equal(src_root.path, "from");
+	bld_root_close(&src_root, NULL);
 	assert_int_equal(fcntl(root_fd, F_GETFD), -1);
-	assert_int_equal(from.fd, -1);
+	assert_int_equal(src_root.fd, -1);
 }
 
 static void an_overlay_leaves_nothing_behind(void **state)
@@ -360,7 +361,7 @@ static void an_overlay_leaves_nothing_behind(void **state)
 	img_store_close(store);
 }
 
-static void a_sweep_removes_stacked_mounts_but_not_their_folder(void **state)
+static void leftover_mounts_are_removed_but_their_parent_folder_is_kept(void **state)
 {
 	(void)state;
 	mount_destination(NULL);
@@ -392,7 +393,7 @@ int main(void)
 		TEST(a_digest_covers_everything_but_times),
 		TEST(links_cannot_escape_a_root_and_no_descriptor_leaks),
 		TEST(an_overlay_leaves_nothing_behind),
-		TEST(a_sweep_removes_stacked_mounts_but_not_their_folder),
+		TEST(leftover_mounts_are_removed_but_their_parent_folder_is_kept),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 // links: build
-/* The configuration of an image while it is being built. */
+/* Tests the configuration of an image while it is being built. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/builder/state.h"

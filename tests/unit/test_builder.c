@@ -2,7 +2,7 @@
 // with: lib/sandbox.c lib/transcript.c
 // runs: swarm-tar
 /*
- * Complete builds, with options, changing contexts and real commands. The transcripts are in
+ * Tests complete builds, with options, changing contexts and real commands. The transcripts are in
  * data/builder. They use the format of lib/sandbox.h, and these commands:
  *
  *     with KEY[=VALUE]…   sets options for the next build
@@ -176,8 +176,8 @@ static void prune_store(char *args)
 }
 
 /*
- * `text` is a step's name or a line of its output. If it starts with the value of the option
- * "cancel", "unlock" or "prune", performs that action.
+ * `text` is a step's name or a line of its output. The options "cancel", "unlock" and "prune" each
+ * hold a prefix; when `text` starts with it, that action is performed.
  */
 static void run_triggers(const char *text)
 {
@@ -361,7 +361,7 @@ static void build_stage(char *args)
 	build_file(text);
 }
 
-/* Like "build", but hides the warning that repeats the error. */
+/* Like build_stage, but hides warnings, since one of them would repeat the error. */
 static void build_faulty_stage(char *args)
 {
 	fixture.options = sw_strv_add(fixture.options, "fails=1");
@@ -422,7 +422,7 @@ static void prune_pool(char *bytes)
 	SW_ASSERT(bld_pool_prune(fixture.pool_dir, (uint64_t)atoi(bytes), NULL) == 0);
 }
 
-static void sweep(char *args)
+static void remove_leftovers(char *args)
 {
 	(void)args;
 	bld_sweep(fixture.run_dir, RUNTIME);
@@ -452,10 +452,12 @@ static void end_transcript(void)
 int main(int argc, char **argv)
 {
 	static const struct transcript_command commands[] = {
-		{"with", add_options},     {"build", build_stage},  {"refuse", build_faulty_stage},
-		{"file", build_file},      {"show", show_config},   {"image", add_image},
-		{"use-cache", lock_cache}, {"prune", prune_store},  {"prune-pool", prune_pool},
-		{"sweep", sweep},          {"stack", stack_layers},
+		{"with", add_options},          {"build", build_stage},
+		{"refuse", build_faulty_stage}, {"file", build_file},
+		{"show", show_config},          {"image", add_image},
+		{"use-cache", lock_cache},      {"prune", prune_store},
+		{"prune-pool", prune_pool},     {"sweep", remove_leftovers},
+		{"stack", stack_layers},
 	};
 
 	if (argc > 5) /* the builder has started this program as its OCI runtime */

@@ -1,9 +1,9 @@
 // links: agent_task
 // with: lib/bundle.c lib/msg_text.c lib/transcript.c
 /*
- * How each part of a task's spec affects its OCI bundle (lib/bundle.h). Each line of the
- * transcripts in data/bundle (lib/transcript.h) is a TaskSpec. Its expected output is whatever its
- * bundle has that an empty spec's bundle lacks.
+ * Tests how each part of a task's spec affects its OCI bundle (lib/bundle.h). Each line of the
+ * transcripts in data/bundle (lib/transcript.h) is a TaskSpec. The expected output is what that
+ * spec adds to the bundle of an empty spec.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -19,18 +19,17 @@
 
 #include <cmocka.h>
 
-/* A fact is one line of a bundle's description. */
 static void run_line(struct transcript *t, const char *line)
 {
 	sw_automsg Pb__Revision *r =
 		msg_text_read(&pb__revision__descriptor, "task { container { } }");
-	sw_autostrv char **baseline = bundle_describe(r), **facts = NULL;
+	sw_autostrv char **baseline = bundle_describe(r), **entries = NULL;
 
 	msg_text_edit(r->task, line);
-	facts = bundle_describe(r);
-	for (char **fact = facts; *fact != NULL; fact++)
-		if (!sw_strv_has(baseline, *fact))
-			transcript_put(t, "", *fact);
+	entries = bundle_describe(r);
+	for (char **entry = entries; *entry != NULL; entry++)
+		if (!sw_strv_has(baseline, *entry))
+			transcript_put(t, "", *entry);
 }
 
 static void bundles_match_their_transcripts(void **state)

@@ -1,7 +1,7 @@
 // links: ca
 /*
- * Peer admission: a manager decides a peer's access and role from the cluster's state, not from the
- * certificate alone.
+ * Tests peer admission: a manager decides a peer's access and role from the cluster's state, not
+ * from the certificate alone.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -104,7 +104,7 @@ static struct rpc_peer manager_peer(int64_t signed_at_ms)
  * The role changes only when the node has left the Raft group (its raft_id is 0). Until then, its
  * Raft messages must be accepted.
  */
-static void a_demoted_manager_is_a_worker(void **state)
+static void a_demoted_manager_is_admitted_as_a_worker(void **state)
 {
 	struct fixture *f = fixture_new();
 	struct rpc_peer peer = manager_peer(SIGNED_AT_MS);
@@ -126,8 +126,9 @@ static void a_demoted_manager_is_a_worker(void **state)
 }
 
 /*
- * A manager that was down while others were promoted must accept their Raft messages, but not the
- * operators' calls that they forward. Such peers are admitted as "unconfirmed".
+ * A manager that was down while other nodes were promoted does not know them as managers. It must
+ * accept their Raft messages, but not any operator calls that they forward. Such peers are admitted
+ * as "unconfirmed".
  */
 static void the_certificate_decides_the_role_if_it_is_newer_than_the_store(void **state)
 {
@@ -252,7 +253,7 @@ static void a_new_cluster_keeps_the_chosen_network_settings(void **state)
 	fixture_free(f);
 }
 
-static void a_new_cluster_has_the_settings_of_its_first_node(void **state)
+static void a_new_cluster_has_its_first_node_and_default_settings(void **state)
 {
 	struct fixture *f = fixture_new();
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
@@ -285,13 +286,13 @@ static void a_new_cluster_has_the_settings_of_its_first_node(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_demoted_manager_is_a_worker),
+		cmocka_unit_test(a_demoted_manager_is_admitted_as_a_worker),
 		cmocka_unit_test(the_certificate_decides_the_role_if_it_is_newer_than_the_store),
 		cmocka_unit_test(a_promoted_worker_is_a_worker_until_it_has_a_new_certificate),
 		cmocka_unit_test(an_operator_that_is_not_in_the_store_is_refused),
 		cmocka_unit_test(a_revoked_certificate_is_refused),
 		cmocka_unit_test(a_new_cluster_keeps_the_chosen_network_settings),
-		cmocka_unit_test(a_new_cluster_has_the_settings_of_its_first_node),
+		cmocka_unit_test(a_new_cluster_has_its_first_node_and_default_settings),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

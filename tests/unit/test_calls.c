@@ -1,5 +1,7 @@
 // links: manager
-/* Operators' calls to a real manager, with Raft and its RPC server. The only agent is a fake. */
+/*
+ * Tests operators' calls to a real manager, including Raft and the RPC server. The agent is a fake.
+ */
 #include "base/clock.h"
 #include "proto/peer.pb-c.h"
 #include "tests/unit/manager_world.h"
@@ -21,10 +23,10 @@ static void connect_as_operator(struct group *g)
 
 static int call_method(struct group *g, const char *path, const ProtobufCMessage *request)
 {
-	unsigned ends_before = g->n_replies;
+	unsigned replies_before = g->n_replies;
 
 	rpc_unary(g->world->channel, find_method(path), request, 3000, on_reply, g);
-	run_until(g->world, &g->n_replies, ends_before + 1);
+	run_until(g->world, &g->n_replies, replies_before + 1);
 	return g->last_status.code;
 }
 
@@ -122,7 +124,7 @@ static void agent_on_logs(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	fake_agent.tail[fake_agent.requests++] = request->tail;
 	line.time_ms = LINE_TIME_MS;
 	assert_true(rpc_stream_send(s, &line.base));
-	sw_fail(&err, SW_EUNAVAIL, "the agent stops");
+	sw_fail(&err, SW_EUNAVAIL, "the agent is stopping");
 	rpc_stream_finish(s, &err);
 }
 
@@ -136,16 +138,16 @@ static void start_agent(struct group *g)
 {
 	const struct rpc_table tables[] = {{agent_methods, NULL}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
-	struct credentials id = make_node_credentials(g->world, WORKER, PKI_OU_WORKER, DAY_MS);
+	struct credentials creds = make_node_credentials(g->world, WORKER, PKI_OU_WORKER, DAY_MS);
 	struct sw_error err;
-	struct rpc_tls *tls = rpc_tls_new(id.cert, id.key, g->world->ca, &err);
+	struct rpc_tls *tls = rpc_tls_new(creds.cert, creds.key, g->world->ca, &err);
 
 	g->world->second_server = rpc_server_new(&g->world->loop, &options);
 	assert_int_equal(rpc_server_listen_tls(g->world->second_server, "127.0.0.1:0", tls, &err),
 			 0);
 	rpc_tls_unref(tls);
-	free(id.cert);
-	pki_free_key(id.key);
+	free(creds.cert);
+	pki_free_key(creds.key);
 }
 
 /* Adds a service whose task runs on the agent's node. */
@@ -195,7 +197,7 @@ static void run_with_heartbeat(struct group *g)
 	uv_run(&g->world->loop, UV_RUN_ONCE);
 }
 
-static void a_followed_log_resumes_where_its_stream_broke(void **state)
+static void following_a_log_resumes_where_the_stream_broke(void **state)
 {
 	struct group *g = *state;
 	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
@@ -230,7 +232,7 @@ int main(void)
 						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(a_watch_shows_no_secrets, group_setup,
 						group_teardown),
-		cmocka_unit_test_setup_teardown(a_followed_log_resumes_where_its_stream_broke,
+		cmocka_unit_test_setup_teardown(following_a_log_resumes_where_the_stream_broke,
 						group_setup, group_teardown),
 	};
 

@@ -1,5 +1,5 @@
 // links: container
-/* How a container's capabilities are resolved, and how signal names are parsed. */
+/* Tests how a container's capabilities are resolved, and how signal names are parsed. */
 #include "runtime/container/profile.h"
 
 #include <setjmp.h>

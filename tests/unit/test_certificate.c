@@ -1,6 +1,7 @@
 // links: manager
 /*
- * How a manager loads its certificate, and how it extends one that has expired. Raft is simulated.
+ * Tests how a manager loads its certificate, and how it extends one that has expired. Raft is
+ * simulated.
  */
 #include "base/clock.h"
 #include "tests/unit/manager_world.h"

@@ -1,5 +1,5 @@
 // links: image pki
-/* Loading a registry's certificates from certs.d. */
+/* Tests how a registry's certificates are loaded from certs.d. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"

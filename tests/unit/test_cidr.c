@@ -1,5 +1,5 @@
 // links: base
-/* Parsing subnets, detecting overlaps and validating address pools. */
+/* Tests subnet parsing, overlap detection and the validation of address pools. */
 #include "base/cidr.h"
 
 #include "base/mem.h"

@@ -1,7 +1,7 @@
 // links: cli
 /*
- * swarmctl port-forward, with real sockets on one side and a fake RPC layer on the other. Each test
- * is a list of steps, which run on the command's event loop.
+ * Tests `swarmctl port-forward`, with real sockets on one side and a fake RPC layer on the other.
+ * Each test is a list of steps, which run on the command's event loop.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -159,7 +159,7 @@ static bool call_begins(void)
 	return peer.port != 0;
 }
 
-/* Counts listeners that have SO_REUSEADDR, and connections that have TCP_NODELAY, in *arg. */
+/* Increments *arg for a listener with SO_REUSEADDR, or a connection with TCP_NODELAY. */
 static void count_socket_with_option(uv_handle_t *h, void *arg)
 {
 	int fd, listening, on;
@@ -174,7 +174,7 @@ static void count_socket_with_option(uv_handle_t *h, void *arg)
 	*(unsigned *)arg += on != 0;
 }
 
-static bool sockets_have_their_options(void)
+static bool check_socket_options(void)
 {
 	unsigned n = 0;
 
@@ -329,9 +329,8 @@ static void both_directions_wait_for_a_slow_reader(void **state)
 
 static void listeners_have_so_reuseaddr_and_connections_have_tcp_nodelay(void **state)
 {
-	assert_int_equal(RUN(connect_to_first_port, call_begins, sockets_have_their_options,
-			     sigterm_arrives),
-			 0);
+	assert_int_equal(
+		RUN(connect_to_first_port, call_begins, check_socket_options, sigterm_arrives), 0);
 }
 
 static void queued_data_is_still_delivered_after_the_call_ends(void **state)

@@ -1,5 +1,5 @@
 // links: cli
-/* Preparing to restore a cluster from a backup. The backup file is simulated. */
+/* Tests how swarmctl prepares to restore a cluster from a backup. The backup file is simulated. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,7 +1,7 @@
 // links: cli
 // with: lib/fake_manager.c lib/canned.c lib/msg_text.c
 /*
- * Commands that interact with the user while they run. Each runs as a child process on a
+ * Tests commands that interact with the user while they run. Each runs as a child process on a
  * pseudo-terminal, against a fake manager.
  */
 #include "base/fs.h"
@@ -31,7 +31,10 @@ static struct fake_manager *manager;
 static int terminal_fd;
 static pid_t child_pid;
 
-/* `answers` holds the fake manager's setup lines (lib/fake_manager.h). One task always exists. */
+/*
+ * Starts a command. `answers` tells the fake manager how to respond (see lib/fake_manager.h). The
+ * manager always has one task.
+ */
 static void start_command(const char *line, const char *answers)
 {
 	sw_autostrv char **words = unit_split_words(line);

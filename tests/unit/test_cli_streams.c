@@ -1,6 +1,9 @@
 // links: cli
 // with: lib/msg_text.c
-/* The deadlines, retries and flow control of swarmctl, with a fake clock and a fake RPC layer. */
+/*
+ * Tests the deadlines, retries and flow control of swarmctl, with a fake clock and a fake RPC
+ * layer.
+ */
 #include "base/fs.h"
 #include "base/listen.h"
 #include "base/mem.h"
@@ -34,8 +37,8 @@ static struct rpc_stream {
 	uint64_t deadline_ms;
 	bool full, input_ended, paused, was_paused;
 	unsigned calls;
-	unsigned failing_call; /* calls fail from this one on, counting from 1; 0 for none */
-	const ProtobufCMessage *const *replies; /* each call gets the ones of its reply type */
+	unsigned failing_call; /* the first call that fails, counting from 1; 0 for none */
+	const ProtobufCMessage *const *replies; /* a call gets those that match its reply type */
 	const struct rpc_method *method;
 	int upload_fd, download_fd; /* where the peer saves uploads and reads downloads */
 } peer;
@@ -431,11 +434,11 @@ static int teardown(void **state)
 	return sw_remove_tree(dir, NULL);
 }
 
-static bool asked_twice;
+static bool asked_to_confirm;
 
 int passphrase_read(struct cli *cli, bool confirm, char **ret, struct sw_error *err)
 {
-	asked_twice = confirm;
+	asked_to_confirm = confirm;
 	return sw_fail(err, SW_ECANCELED, "nothing was typed");
 }
 
@@ -447,9 +450,9 @@ void passphrase_free(char *p)
 static void only_the_passphrase_of_a_new_backup_is_confirmed(void **state)
 {
 	assert_int_equal(run_command("swarmctl cluster backup file", ""), 1);
-	assert_true(asked_twice);
+	assert_true(asked_to_confirm);
 	assert_int_equal(run_command("swarmctl cluster backup --check file", ""), 1);
-	assert_false(asked_twice);
+	assert_false(asked_to_confirm);
 }
 
 int main(void)

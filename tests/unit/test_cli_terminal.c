@@ -1,5 +1,5 @@
 // links: cli
-/* How swarmctl handles its standard streams and the terminal's raw mode. */
+/* Tests how swarmctl handles its standard streams and the terminal's raw mode. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "cli/terminal.h"

@@ -1,6 +1,6 @@
 // links: cli
 // with: lib/msg_text.c
-/* How swarmctl shows ages, sizes, sorted names, help and the live progress of a build. */
+/* Tests how swarmctl shows ages, sizes, sorted names, help and the live progress of a build. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -200,7 +200,7 @@ static void report_step(struct build_progress *p, const char *text)
 	build_progress_step(p, step);
 }
 
-/* Returns what `draw` writes to standard error, with runs of spaces shortened to one. */
+/* Returns what `draw` writes to standard error, with each run of spaces collapsed into one. */
 static const char *capture_drawing(void (*draw)(struct build_progress *), struct build_progress *p)
 {
 	static char text[4096];

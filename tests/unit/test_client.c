@@ -1,8 +1,8 @@
 // links: cli
 // with: lib/msg_text.c
 /*
- * swarmctl's RPC client, and the commands that depend on its timers. The RPC layer is a fake.
- * During a call, each turn of the loop advances the clocks by a millisecond.
+ * Tests swarmctl's RPC client, and the commands that depend on its timers. The RPC layer is a fake.
+ * During a call, each iteration of the event loop advances the clocks by a millisecond.
  */
 #include "base/fs.h"
 #include "base/listen.h"
@@ -243,7 +243,7 @@ static void the_managers_of_a_context_are_tried_in_turn(void **state)
 	reconnect(dir, "ann");
 	expect_new_channel(1, "b:2", "b:2");
 	expect_new_channel(2, "a:1", "a:1");
-	/* A retry keeps its channel if no other manager answers. */
+	/* If no other manager answers, retries stay on the current channel. */
 	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), 0);
 	peer = (struct rpc_stream){.code = SW_EUNAVAIL};
 	assert_int_equal(client_get(client, PB__KIND__KIND_NODE, "a", NULL, &error), SW_EUNAVAIL);
@@ -263,7 +263,7 @@ static void the_managers_of_a_context_are_tried_in_turn(void **state)
 
 /* ---- calls ---- */
 
-static void a_slow_call_warns_once_of_a_lost_majority(void **state)
+static void a_slow_call_warns_once_if_the_managers_have_no_majority(void **state)
 {
 	static const struct {
 		enum cli_method method;
@@ -406,7 +406,7 @@ static void the_events_command_exits_at_the_first_tick_after_its_end_time(void *
 		/* Past events may still arrive until the snapshot is complete. */
 		{"swarmctl events --until 1970-01-02Z",
 		 "action: PUT kind: KIND_EVENT object: garbage", 3000},
-		/* A template that fails ends the command. Only events are rendered. */
+		/* A failing template ends the command, but is applied only to new events. */
 		{"swarmctl events --format {{x}}", "action: PUT kind: KIND_EVENT", 1},
 		{"swarmctl events --format {{x}}", "action: REMOVE kind: KIND_EVENT", 3000},
 		{"swarmctl events --format {{x}}", "action: PUT kind: KIND_NODE", 3000},
@@ -455,7 +455,7 @@ static bool continue_on_tick(void *arg)
 	return true;
 }
 
-static void a_build_sends_files_only_after_all_of_them_are_requested(void **state)
+static void a_build_sends_files_only_once_the_list_of_needed_files_is_complete(void **state)
 {
 	static const struct {
 		const char *change; /* a shell command that runs after the files are listed */
@@ -576,7 +576,7 @@ int main(void)
 		TEST(the_client_waits_five_seconds_for_a_manager_to_start),
 		TEST(the_error_for_an_inaccessible_socket_suggests_root),
 		TEST(the_managers_of_a_context_are_tried_in_turn),
-		TEST(a_slow_call_warns_once_of_a_lost_majority),
+		TEST(a_slow_call_warns_once_if_the_managers_have_no_majority),
 		TEST(an_upload_half_closes_once_and_pauses_on_a_full_queue),
 		TEST(a_call_stopped_by_the_client_is_cancelled_once_and_succeeds),
 		TEST(a_request_that_is_too_large_fails),
@@ -585,7 +585,7 @@ int main(void)
 		TEST(the_events_command_exits_at_the_first_tick_after_its_end_time),
 		TEST(exec_with_a_terminal_keeps_its_stream_open_to_send_resizes),
 		TEST(an_observer_can_cancel_a_build),
-		TEST(a_build_sends_files_only_after_all_of_them_are_requested),
+		TEST(a_build_sends_files_only_once_the_list_of_needed_files_is_complete),
 		TEST(the_dashboard_gets_its_options_and_the_control_methods),
 	};
 

@@ -2,8 +2,8 @@
 // with: lib/fake_manager.c lib/canned.c lib/msg_text.c lib/transcript.c
 /*
  * Runs every swarmctl command against fake managers and a fake agent, which record the requests
- * they get. In the transcripts (data/commands, lib/transcript.h), a line such as "$ node rm n1"
- * runs a command and is followed by its results:
+ * they get. The transcripts are in data/commands (see lib/transcript.h). A line such as
+ * "$ node rm n1" runs a command, and is followed by its results:
  *
  *     > NodeRemove ref: "n1"     a request
  *     n1                         a line of standard output
@@ -92,9 +92,9 @@ int usleep(useconds_t us)
 static char dir[] = "/tmp/test_commands.XXXXXX";
 static struct fake_manager *manager;
 /*
- * The keys are the commands and options that have been run, such as "node rm --force". The value is
- * NULL for an option that had no effect, and a dummy pointer otherwise. check_failures also records
- * here which commands it has rerun.
+ * Records what the transcripts have covered. Each key is a command or option, such as "node rm
+ * --force". Its value is NULL for an option that had no effect, and a dummy pointer otherwise.
+ * check_failures adds keys of its own, to avoid repeating its reruns.
  */
 static struct sw_strmap coverage;
 
@@ -250,7 +250,7 @@ static const struct cli_option *find_option(const struct command *c, const char 
 	return NULL;
 }
 
-#define END_OF_EVENTS "refuse Watch SW_EINTERNAL nothing more happens\n"
+#define FAIL_WATCH "refuse Watch SW_EINTERNAL nothing more happens\n"
 
 /*
  * Reruns the command with each option left out in turn; the result must differ. Watches are made to
@@ -260,7 +260,7 @@ static void check_options(char **words, const char *setup_lines, const char *inp
 			  const struct result *with_option)
 {
 	sw_autofree char *setup_with_failing_watches =
-		sw_asprintf("%s\n" END_OF_EVENTS END_OF_EVENTS END_OF_EVENTS, setup_lines);
+		sw_asprintf("%s\n" FAIL_WATCH FAIL_WATCH FAIL_WATCH, setup_lines);
 	int argc = (int)sw_strv_len(words), n_command_words;
 	const struct command *c = cli_find_command(argc - 1, words + 1, &n_command_words);
 	size_t n_option_words;
@@ -328,7 +328,9 @@ static void check_failures(char **words, const char *setup_lines, const char *in
 
 		if (manager->calls >= manager->failing_call &&
 		    reported == sw_strv_has((char **)optional_calls, name)) {
-			printf("%s fails, and the exit status is %d\n%s", name, r.status, r.err);
+			printf("a failure of \"%s\" was %s (exit status %d)\n%s", name,
+			       reported ? "reported although the call is optional" : "not reported",
+			       r.status, r.err);
 			misreported_failures++;
 		}
 		result_fini(&r);
@@ -376,7 +378,7 @@ static void run_command_line(struct transcript *t, const char *line, bool show_r
 
 	current_command = command_line;
 	if (words == NULL)
-		fail_msg("a quote is not closed: %s", line);
+		fail_msg("unterminated quote: %s", line);
 	r = run_command(words, setup_lines, input);
 	if (!show_requests)
 		r.requests[0] = 0;
@@ -532,15 +534,15 @@ static void every_command_and_option_has_a_transcript_and_an_effect(void **state
 	(void)state;
 	for (const struct command *c = cli_commands; c->words != NULL; c++) {
 		if (!sw_strmap_has(&coverage, c->words) && ++missing)
-			printf("no transcript has: %s\n", c->words);
+			printf("not in any transcript: %s\n", c->words);
 		for (const struct cli_option *o = c->options; o != NULL && o->name != NULL; o++) {
 			sw_autofree char *name = sw_asprintf("%s --%s", c->words, o->name);
 
 			if (has_effect(name) ||
 			    sw_skip_prefix(o->help, "Accepted for compatibility") != NULL)
 				continue;
-			printf(sw_strmap_has(&coverage, name) ? "changes nothing: %s\n"
-							      : "no transcript has: %s\n",
+			printf(sw_strmap_has(&coverage, name) ? "option has no effect: %s\n"
+							      : "not in any transcript: %s\n",
 			       name);
 			missing++;
 		}
@@ -549,8 +551,8 @@ static void every_command_and_option_has_a_transcript_and_an_effect(void **state
 }
 
 /*
- * Poses as a manager of the backed-up cluster, which `init --from-backup` must detect. Returns -1
- * if the address is taken, for example by another run of this test.
+ * Poses as a running manager of the backed-up cluster, for `init --from-backup` to detect. Returns
+ * -1 if the address is taken, for example by another run of this test.
  */
 static int listen_at(const char *address, unsigned port)
 {
@@ -577,7 +579,7 @@ static int setup(void **state)
 	for (size_t i = 0; i < SW_COUNT(unset_variables); i++)
 		unsetenv(unset_variables[i]);
 	setenv("SWARM_RUN_DIR", dir, 1);
-	setenv("LC_ALL", "C", 1); /* for the messages of tar */
+	setenv("LC_ALL", "C", 1); /* keeps tar's messages in English */
 	setenv("SWARM_MONITOR", "0s", 1);
 	for (int tries = 0; listen_at("127.94.17.3", 2377) < 0; tries++)
 		if (tries > TIMEOUT_S || sleep(1) != 0)

@@ -1,7 +1,7 @@
 // links: compose
 // with: lib/docker_api.c
 /*
- * Runs the collection of stack files in SW_CASES (see cases.h). The output of `stack config` and
+ * Loads the stack files in the folder SW_CASES (see cases.h). The output of `stack config` and
  * the objects that a deploy would create are compared with the results of Docker's CLI for the same
  * files. Cases that differ on purpose are listed with their reasons; the test fails if one of them
  * stops differing.
@@ -27,22 +27,22 @@
 
 /* ---- intentional differences ---- */
 
-#define IN_COMPOSE_SPEC "the Compose specification allows it"
-#define LENIENT_TYPES   "like Compose, we accept any value that parses as the type, quoted or not"
-#define NOT_DROPPED     "Docker's CLI drops it; we honour it"
-#define REFUSED_EARLY   "Docker refuses it in the engine; we refuse it earlier, with its position"
+#define IN_COMPOSE_SPEC   "the Compose specification allows it"
+#define LENIENT_TYPES     "like Compose, we accept any value that parses as the type, quoted or not"
+#define DROPPED_BY_DOCKER "Docker's CLI drops it; we honour it"
+#define REFUSED_EARLY     "Docker refuses it in the engine; we refuse it earlier, with its position"
 #define DOCKER_PRINTER_BUG \
 	"Docker's CLI fails in its own JSON printer; there is nothing wrong with the file"
-#define MORE_VERSIONS   "Compose accepts version 2 files and unquoted versions"
-#define ROLLBACK_PAUSES "in rollback_config, we treat failure_action: rollback as pause"
+#define LENIENT_VERSIONS "Compose accepts version 2 files and unquoted versions"
+#define ROLLBACK_PAUSES  "in rollback_config, we treat failure_action: rollback as pause"
 #define ABSOLUTE_CONTEXT \
 	"like Compose, we print an absolute build context if the file has no version"
 
 static const struct {
 	const char *name, *reason;
 } deviations[] = {
-	{"ports-short-15", NOT_DROPPED},
-	{"ports-short-24", NOT_DROPPED},
+	{"ports-short-15", DROPPED_BY_DOCKER},
+	{"ports-short-24", DROPPED_BY_DOCKER},
 	{"ports-long-02", LENIENT_TYPES},
 	{"ports-long-09", IN_COMPOSE_SPEC},
 	{"memory-07", LENIENT_TYPES},
@@ -50,7 +50,7 @@ static const struct {
 	{"cpus-03", LENIENT_TYPES},
 	{"cpus-10", LENIENT_TYPES},
 	{"replicas-3", LENIENT_TYPES},
-	{"net-ip", "a network has one IPv4 subnet; a second one causes a warning"},
+	{"net-ip", "we allow one IPv4 subnet per network, and warn about a second"},
 	{"labels", LENIENT_TYPES},
 	{"env-map", LENIENT_TYPES},
 	{"command-list", LENIENT_TYPES},
@@ -60,8 +60,8 @@ static const struct {
 	{"pull-policy", IN_COMPOSE_SPEC},
 	{"scale", IN_COMPOSE_SPEC},
 	{"group-add", IN_COMPOSE_SPEC},
-	{"oom-score-adj", NOT_DROPPED},
-	{"tmpfs-one", NOT_DROPPED},
+	{"oom-score-adj", DROPPED_BY_DOCKER},
+	{"tmpfs-one", DROPPED_BY_DOCKER},
 	{"restart-noq", "we honour restart: no; Docker's CLI drops it and always restarts"},
 	{"restart-no", "same as restart-noq"},
 	{"duration-07", "durations are kept in ms: 1 µs becomes 1 ms"},
@@ -81,16 +81,16 @@ static const struct {
 	{"TestLoadV38#1", "credential_spec is for Windows; we warn and ignore it"},
 	{"promstack__cadvisor_docker-stack", ROLLBACK_PAUSES},
 	{"promstack__docker-stack", ROLLBACK_PAUSES},
-	{"x-ext", NOT_DROPPED},
+	{"x-ext", DROPPED_BY_DOCKER},
 	{"yaml-bools", DOCKER_PRINTER_BUG},
 	{"TestNonStringKeys#2", DOCKER_PRINTER_BUG},
 	{"TestNonStringKeys#4", DOCKER_PRINTER_BUG},
-	{"TestIgnoreBuildProperties#1", NOT_DROPPED},
-	{"TestUnsupportedVersion#1", MORE_VERSIONS},
-	{"TestUnsupportedVersion#2", MORE_VERSIONS},
-	{"TestInvalidVersion#1", MORE_VERSIONS},
-	{"microservices-demo__deploy_docker-compose_docker-compose", MORE_VERSIONS},
-	{"microservices-demo__deploy_docker-compose_docker-compose.logging", MORE_VERSIONS},
+	{"TestIgnoreBuildProperties#1", DROPPED_BY_DOCKER},
+	{"TestUnsupportedVersion#1", LENIENT_VERSIONS},
+	{"TestUnsupportedVersion#2", LENIENT_VERSIONS},
+	{"TestInvalidVersion#1", LENIENT_VERSIONS},
+	{"microservices-demo__deploy_docker-compose_docker-compose", LENIENT_VERSIONS},
+	{"microservices-demo__deploy_docker-compose_docker-compose.logging", LENIENT_VERSIONS},
 	{"loader_testdata_combined_dir_extended.yaml", ABSOLUTE_CONTEXT},
 	{"loader_testdata_extends_sibling.yaml", ABSOLUTE_CONTEXT},
 	{"loader_testdata_include_included.yaml", ABSOLUTE_CONTEXT},
@@ -102,7 +102,7 @@ static const struct {
 	{"loader_testdata_compose-depends-on-self.yaml", IN_COMPOSE_SPEC},
 	{"cli_testdata_simple_compose-name.yaml", IN_COMPOSE_SPEC},
 	{"awesome-compose__wasmedge-kafka-mysql_compose", IN_COMPOSE_SPEC},
-	{"full-example", "ports keep their address"},
+	{"full-example", "we keep the host address of a published port"},
 	{"extends", IN_COMPOSE_SPEC},
 	{"loader_testdata_extends_reset.yaml", IN_COMPOSE_SPEC},
 	{"label-file", "label_file is not supported yet"},
@@ -215,7 +215,7 @@ static char *describe_difference(const json_t *expected, const json_t *actual, c
 		}
 		json_object_foreach ((json_t *)actual, key, value)
 			if (json_object_get(expected, key) == NULL)
-				return sw_asprintf("%s.%s: unexpected", path, key);
+				return sw_asprintf("%s.%s: unexpected key", path, key);
 	}
 	if (json_is_array(expected) && json_array_size(expected) == json_array_size(actual))
 		for (size_t i = 0; i < json_array_size(expected); i++) {
@@ -257,11 +257,11 @@ static char *check_deploy_of_text(const struct compose_options *options, const c
 	o.n_profiles = o.n_env_files = 0;
 	o.arg = &f;
 	if (compose_load(&o, &result) != 0) {
-		failure =
-			sw_asprintf("the output of config is refused: %.300s", result.diagnostics);
+		failure = sw_asprintf("the output of stack config was refused: %.300s",
+				      result.diagnostics);
 	} else {
 		actual = docker_api_trim(docker_api_stack(result.spec));
-		failure = describe_difference(expected, actual, "deploy of config");
+		failure = describe_difference(expected, actual, "reloaded config");
 		json_decref(actual);
 	}
 	compose_result_fini(&result);
@@ -283,7 +283,7 @@ static char *check_printed_config(const struct compose_options *options, const j
 	o.config_only = true;
 	o.config_format = COMPOSE_YAML;
 	if (compose_load(&o, &result) != 0)
-		failure = sw_asprintf("config: refused: %.300s", result.diagnostics);
+		failure = sw_asprintf("stack config failed: %.300s", result.diagnostics);
 	else if (strstr(result.config, "\nversion:") == NULL || strchr(result.config, '$') == NULL)
 		failure = check_deploy_of_text(options, result.config, expected);
 	compose_result_fini(&result);
@@ -305,7 +305,7 @@ static char *check_config(const json_t *test_case, const struct files *f,
 
 	if (sw_streq(json_string_value(json_object_get(test_case, "expect")), "err")) {
 		if (rc == 0)
-			failure = sw_strdup("was accepted");
+			failure = sw_strdup("accepted, but should be refused");
 		else if (result.n_errors == 0 || strchr(result.diagnostics, ':') == NULL)
 			failure = sw_strdup("refused without a position");
 	} else if (rc) {
@@ -345,7 +345,7 @@ static void normalize_port(json_t *port)
 		json_object_set_new(port, "PublishMode", json_string("ingress"));
 }
 
-/* Converts the notations of Docker's API to ours. */
+/* Rewrites Docker's API objects in the form that docker_api_stack produces. */
 static void normalize_deploy(json_t *deploy)
 {
 	static const char *const file_kinds[] = {"Secrets", "Configs"};
@@ -430,9 +430,8 @@ static char *check_deploy(const json_t *test_case, const struct files *f,
 	rc = compose_load(&options, &result);
 	if (expect_error || rc) {
 		failure = expect_error == (rc != 0) ? NULL
-			  : expect_error
-				  ? sw_strdup("deploy: was accepted")
-				  : sw_asprintf("deploy: refused: %.300s", result.diagnostics);
+			  : expect_error            ? sw_strdup("deployed, but should be refused")
+					 : sw_asprintf("deploy failed: %.300s", result.diagnostics);
 		compose_result_fini(&result);
 		return failure;
 	}
@@ -463,7 +462,7 @@ static void record_result(struct tally *t, const char *suite, const char *name, 
 	if ((failure != NULL) != (reason != NULL)) {
 		t->failed++;
 		printf("%s: %s: %s\n", suite, name,
-		       failure ? failure : "no longer differs: take it off the list");
+		       failure ? failure : "no longer differs; remove it from deviations[]");
 	}
 	free(failure);
 }
@@ -492,7 +491,7 @@ static json_t *load_json(const char *name)
 
 static void check_tally(const struct tally *t, const char *suite, unsigned min_cases)
 {
-	printf("%s: %u cases, %u differ on purpose, %u failed\n", suite, t->ran, t->deviated,
+	printf("%s: %u run, %u intentionally different, %u failed\n", suite, t->ran, t->deviated,
 	       t->failed);
 	assert_true(t->ran >= min_cases);
 	assert_int_equal(t->failed, 0);
@@ -599,7 +598,7 @@ static json_t *started_condition(void)
 	return json_pack("{ss}", "condition", "service_started");
 }
 
-/* Normalizes equivalent notations. */
+/* Rewrites a service so that equivalent notations compare equal. */
 static void normalize_service(json_t *s)
 {
 	static const char *const ignored_keys[] = {"env_file", "label_file", "profiles"},
@@ -677,7 +676,7 @@ static char *check_error_message(const json_t *test_case, const char *output)
 	return NULL;
 }
 
-/* Compose escapes each dollar sign in a value by doubling it. */
+/* Parses JSON and turns each "$$" back into "$"; Compose doubles dollar signs to escape them. */
 static json_t *parse_unescaping_dollars(const char *printed)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
@@ -704,7 +703,7 @@ static char *check_round_trip(struct compose_options *options)
 	if (compose_load(options, &result) != 0) { /* some cases refer to missing files */
 		failure = strstr(result.diagnostics, "no such file")
 				  ? NULL
-				  : sw_asprintf("deploy: refused: %.300s", result.diagnostics);
+				  : sw_asprintf("deploy failed: %.300s", result.diagnostics);
 	} else {
 		spec = docker_api_trim(docker_api_stack(result.spec));
 		failure = check_printed_config(options, spec);
@@ -729,7 +728,7 @@ static char *check_compose(const json_t *test_case, struct compose_options *opti
 	if (expect_error || rc) {
 		failure = !expect_error ? sw_asprintf("refused: %.300s", result.diagnostics)
 			  : rc          ? check_error_message(test_case, result.diagnostics)
-					: sw_strdup("was accepted");
+					: sw_strdup("accepted, but should be refused");
 		compose_result_fini(&result);
 		return failure;
 	}

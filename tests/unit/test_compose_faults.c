@@ -1,7 +1,7 @@
 // links: compose
 /*
- * Malformed, hostile and oversized stack files are refused with the position of the error, and
- * yield no partial result.
+ * Tests malformed, hostile and oversized stack files. They must be refused with the position of the
+ * error, and yield no partial result.
  */
 #include "base/buf.h"
 #include "base/error.h"
@@ -238,7 +238,7 @@ static void a_platform_restricts_placement(void **state)
 	compose_result_fini(&r);
 }
 
-/* A manager's errors contain names, but no positions. */
+/* A manager's error message names an object, but gives no position in the file. */
 static void manager_errors_are_traced_to_a_line_in_the_file(void **state)
 {
 	struct compose_result r;
@@ -304,7 +304,7 @@ static void expect_report(struct diag *takes_diag, const char *expected)
 	assert_string_equal(report, expected);
 }
 
-static void messages_are_sorted_by_file_line_column_and_arrival(void **state)
+static void messages_are_sorted_by_position_and_then_in_the_order_reported(void **state)
 {
 	struct diag *d = diag_new();
 	uint16_t a = diag_add_source(d, "a", "", 0), b = diag_add_source(d, "b", "", 0);
@@ -425,7 +425,7 @@ int main(void)
 		cmocka_unit_test(manager_errors_are_traced_to_a_line_in_the_file),
 		cmocka_unit_test(errors_are_sorted_and_show_the_line_with_a_caret),
 		cmocka_unit_test(an_error_is_traced_to_the_object_with_the_longest_matching_name),
-		cmocka_unit_test(messages_are_sorted_by_file_line_column_and_arrival),
+		cmocka_unit_test(messages_are_sorted_by_position_and_then_in_the_order_reported),
 		cmocka_unit_test(excerpts_omit_control_characters_and_long_lines),
 		cmocka_unit_test(at_most_100_errors_and_200_warnings_are_shown),
 		cmocka_unit_test(oversized_input_is_refused),

@@ -1,7 +1,7 @@
 // links: compose
 /*
- * The limits that apply to all files of a stack together. Each case begins with a budget that is
- * nearly spent, so that small files reach the limit.
+ * Tests the limits that apply to all files of a stack together. Each case begins with a budget that
+ * is nearly spent, so that small files reach the limit.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,8 +1,8 @@
 // links: compose
 // with: lib/compose_fixture.c
 /*
- * Files for `docker compose` are interpreted as Compose interprets them; files with version "3.x"
- * follow the rules of Docker's stacks.
+ * Tests that files written for `docker compose` mean what they mean to Compose. Files with version
+ * "3.x" follow the rules of `docker stack deploy` instead.
  */
 #include "base/error.h"
 #include "base/mem.h"
@@ -182,8 +182,8 @@ static void additional_yaml_documents_are_merged(void **state)
 }
 
 /*
- * Under the stack rules (the file "old"), a second mapping of port 80 replaces the first. Under
- * Compose's rules (the files "two" and "new"), both are kept.
+ * Under the rules of `docker stack deploy` (the file "old"), a second mapping of port 80 replaces
+ * the first. Under Compose's rules (the files "two" and "new"), both are kept.
  */
 static void the_first_file_decides_between_compose_and_stack_rules(void **state)
 {
@@ -261,7 +261,7 @@ static void an_env_file_may_have_any_line_endings(void **state)
 
 /* ---- services ---- */
 
-static void a_service_whose_completion_is_awaited_becomes_a_job(void **state)
+static void a_dependency_that_must_complete_becomes_a_job(void **state)
 {
 	static const struct {
 		const char *extra_keys;
@@ -496,7 +496,7 @@ int main(void)
 		cmocka_unit_test(the_first_file_decides_between_compose_and_stack_rules),
 		cmocka_unit_test(the_environment_key_overrides_every_env_file),
 		cmocka_unit_test(an_env_file_may_have_any_line_endings),
-		cmocka_unit_test(a_service_whose_completion_is_awaited_becomes_a_job),
+		cmocka_unit_test(a_dependency_that_must_complete_becomes_a_job),
 		cmocka_unit_test(container_names_and_links_become_aliases),
 		cmocka_unit_test(missing_bind_sources_are_created),
 		cmocka_unit_test(two_ways_of_giving_the_same_setting_must_agree),
