@@ -1,7 +1,7 @@
 // links: compose
 // with: lib/compose_fixture.c
 /*
- * The `include`, `extends` and `profiles` keys of stack files, and the limits that stop an
+ * Tests the `include`, `extends` and `profiles` keys of stack files, and the limits that stop an
  * untrusted file from making the loader run forever. The files are in an in-memory folder, /w.
  */
 #include "base/buf.h"
@@ -128,7 +128,7 @@ static void a_file_that_is_included_twice_counts_once(void **state)
 
 /* ---- extends ---- */
 
-static void a_base_file_uses_its_own_folder_but_not_its_own_variables(void **state)
+static void an_extended_file_uses_its_own_folder_but_not_its_own_variables(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",
@@ -205,7 +205,7 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 				 *const shell[] = {"COMPOSE_PROFILES", " all , tools", NULL};
 	const struct {
 		struct fixture fixture;
-		/* expected: the number of services in the stack, and of web's dependencies */
+		/* the expected numbers of services, and of dependencies of "web" */
 		size_t n_services, n_dependencies;
 	} rows[] = {
 		{{.files = files}, 1, 0},
@@ -378,7 +378,7 @@ static void at_most_1000_files_are_read(void **state)
 }
 
 /* Three services extend the faulty b.yml, but its error is reported only once. */
-static void a_base_file_is_read_once(void **state)
+static void an_extended_file_is_read_once(void **state)
 {
 	sw_autofree char *text =
 		repeat_line("services:\n  a: {extends: {file: b.yml, service: b}}\n"
@@ -430,13 +430,13 @@ int main(void)
 		cmocka_unit_test(an_included_project_has_its_own_folder_and_variables),
 		cmocka_unit_test(the_including_file_takes_precedence),
 		cmocka_unit_test(a_file_that_is_included_twice_counts_once),
-		cmocka_unit_test(a_base_file_uses_its_own_folder_but_not_its_own_variables),
+		cmocka_unit_test(an_extended_file_uses_its_own_folder_but_not_its_own_variables),
 		cmocka_unit_test(a_service_of_an_included_file_can_be_extended),
 		cmocka_unit_test(services_of_inactive_profiles_are_left_out),
 		cmocka_unit_test(every_refusal_names_the_position_and_the_reason),
 		cmocka_unit_test(yaml_aliases_count_towards_the_nesting_limit),
 		cmocka_unit_test(at_most_1000_files_are_read),
-		cmocka_unit_test(a_base_file_is_read_once),
+		cmocka_unit_test(an_extended_file_is_read_once),
 		cmocka_unit_test(include_and_extends_are_bounded),
 	};
 

@@ -1,6 +1,9 @@
 // links: compose
 // with: lib/compose_fixture.c
-/* Validation of values in stack files: each valid value is paired with a similar invalid one. */
+/*
+ * Tests the validation of values in stack files. Each valid value is paired with a similar invalid
+ * one.
+ */
 #include "base/mem.h"
 #include "tests/lib/compose_fixture.h"
 
@@ -30,9 +33,9 @@ static void check_rows(const char *prefix, const char *const rows[][2], size_t n
 {
 	for (size_t i = 0; i < n; i++) {
 		if (!is_accepted(prefix, rows[i][0]))
-			fail_msg("refused: %s", rows[i][0]);
+			fail_msg("a valid line was refused: %s", rows[i][0]);
 		if (is_accepted(prefix, rows[i][1]))
-			fail_msg("accepted: %s", rows[i][1]);
+			fail_msg("an invalid line was accepted: %s", rows[i][1]);
 	}
 }
 

@@ -1,7 +1,7 @@
 // links: container
 /*
- * A container's OCI config.json: AppArmor, seccomp and path masking are on by default, and
- * security_opt can disable each one without affecting the others.
+ * Tests a container's OCI config.json: AppArmor, seccomp and path masking are on by default, and
+ * security_opt can disable AppArmor and seccomp independently.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,7 +1,7 @@
 // links: tar
 /*
- * The confinement of swarm-tar, which limits what an attacker can do after compromising it with a
- * malicious archive. Forbidden system calls fail with ENOSYS.
+ * Tests the confinement of swarm-tar, which limits the damage if a malicious archive compromises
+ * the program. Forbidden system calls fail with ENOSYS.
  */
 #include "base/fs.h"
 #include "base/mem.h"

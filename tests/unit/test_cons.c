@@ -1,6 +1,6 @@
 // links: consensus
 /*
- * Raft members with the real libraft, SQLite and event loop: replication, membership, damaged
+ * Tests Raft members with the real libraft, SQLite and event loop: replication, membership, damaged
  * storage and recovery. The transport is an in-process queue.
  */
 #include "base/clock.h"
@@ -117,7 +117,7 @@ static void member_on_fatal(void *arg, const struct sw_error *err)
 /* Frames in flight. As with a socket, they arrive when the loop polls for input. */
 static struct {
 	uv_poll_t poll;
-	int fd; /* an eventfd, or 0 until wire_open; with 0, frames are delivered at once */
+	int fd; /* an eventfd; while it is 0 (before wire_open), frames are delivered at once */
 	struct sw_list frames;
 } wire;
 
@@ -439,7 +439,7 @@ static void expect_start_refused(int code, const char *text)
 	members[1].cons = NULL;
 	uv_run(&loop, UV_RUN_DEFAULT);
 	if (strstr(err.msg, text) == NULL)
-		fail_msg("\"%s\" does not say \"%s\"", err.msg, text);
+		fail_msg("\"%s\" does not contain \"%s\"", err.msg, text);
 }
 
 /* Inverts `bits` in one byte of a file in member 1's folder. */
@@ -536,9 +536,9 @@ static void a_member_does_not_start_if_its_database_is_missing(void **state)
 }
 
 /*
- * Unlike the error for a corrupt log, this one must not advise discarding the log and joining
- * again. If all managers had been downgraded, following that advice would destroy the cluster's
- * state.
+ * Unlike the error for a corrupt log, the error for a newer log must not advise discarding the log
+ * and joining again. If all managers had been downgraded, following that advice would destroy the
+ * cluster's state.
  */
 static void a_log_written_by_a_later_release_is_refused_but_kept(void **state)
 {
@@ -719,7 +719,9 @@ static bool has_three_members(void *arg)
 	return cons_members(arg, list, 8) == 3;
 }
 
-/* Two of the three members must find each other while the one that created the group is down. */
+/*
+ * Members 2 and 3 must be able to find each other while member 1, which created the group, is down.
+ */
 static void the_members_are_known_before_there_is_a_leader(void **state)
 {
 	(void)state;
@@ -806,7 +808,7 @@ static int recover_member(int id, struct sw_error *err)
 	return cons_recover(m->dir, (uint64_t)id, address, &fsm, recovery_on_new_group, err);
 }
 
-static bool old_majority_has_failed(void *arg)
+static bool only_the_old_majority_has_failed(void *arg)
 {
 	return members[1].failed && members[2].failed && !((struct member *)arg)->failed;
 }
@@ -838,7 +840,7 @@ static void the_last_of_three_members_can_recover_the_cluster(void **state)
 	/* The old majority returns, but its members stop with a fatal error. */
 	start_member(1);
 	start_member(2);
-	assert_true(run_until(old_majority_has_failed, &members[3]));
+	assert_true(run_until(only_the_old_majority_has_failed, &members[3]));
 	assert_int_equal(find_leader(), 3);
 	stop_member(1);
 	stop_member(2);

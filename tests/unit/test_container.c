@@ -1,6 +1,6 @@
 // links: container
 /*
- * The container runtime without real containers: recovery of a container that exited under an
+ * Tests the container runtime without real containers: recovery of a container that exited under an
  * earlier agent, the reset before a restart, and the queue of operations. The tests share one
  * fixture and run in order.
  */

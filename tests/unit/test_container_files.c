@@ -1,5 +1,5 @@
 // links: agent_task
-/* The files, labels and environment variables that are generated for a container. */
+/* Tests the files, labels and environment variables that are generated for a container. */
 #include "agent/task/task.h"
 #include "base/fs.h"
 #include "base/id.h"

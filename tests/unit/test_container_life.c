@@ -2,7 +2,7 @@
 // with: lib/msg_text.c lib/sandbox.c lib/transcript.c
 // runs: swarm-shim
 /*
- * Containers from creation to removal, with the real shim, mounts and stores. The tests are
+ * Tests containers from creation to removal, with the real shim, mounts and stores. The tests are
  * transcripts (see lib/sandbox.h) in data/containers, which also holds a script that acts as the
  * OCI runtime. Each do_* function implements one transcript command. An ordinary folder named
  * "cgroup" stands in for the cgroup of every container.

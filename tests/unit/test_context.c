@@ -1,7 +1,7 @@
 // links: build
 /*
- * A build context as the building node sees it: which entries it accepts, which contents it
- * requests from the client, its digests, and the pool that keeps file contents between builds.
+ * Tests a build context on the node that builds it: which entries are accepted, which file contents
+ * are requested from the client, the digests, and the pool that keeps file contents between builds.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -462,7 +462,8 @@ static void a_digest_covers_names_modes_contents_and_targets(void **state)
 		digest_of(&original, rows[i].pattern, before);
 		digest_of(&rows[i].changed, rows[i].changed_pattern, after);
 		if (sw_streq(before, after) != rows[i].same_digest)
-			fail_msg("row %zu", i);
+			fail_msg("row %zu: the digest should %s", i,
+				 rows[i].same_digest ? "stay the same" : "change");
 	}
 }
 

@@ -1,7 +1,8 @@
 // links: control
 /*
- * How operators' requests change the store: stack deploys and their generations, plans (dry runs),
- * secret versions, updates and rollbacks. The fixture and its helpers are in control_world.h.
+ * Tests how operators' requests change the store: stack deploys and their generations, plans (dry
+ * runs), secret versions, updates and rollbacks. The fixture and its helpers are in
+ * control_world.h.
  */
 #include "tests/unit/control_world.h"
 
@@ -309,7 +310,7 @@ static void unused_old_secrets_are_removed(void **state)
 	world_free(w);
 }
 
-static void scaling_during_an_update_keeps_the_version_to_roll_back_to(void **state)
+static void scaling_during_an_update_keeps_the_rollback_target(void **state)
 {
 	struct world *w = world_new();
 	Pb__ServiceScaleRequest request = PB__SERVICE_SCALE_REQUEST__INIT;
@@ -350,7 +351,10 @@ static void a_rollback_cannot_be_rolled_back(void **state)
 	world_free(w);
 }
 
-/* The service returns to its original revision, to which those tasks still refer. */
+/*
+ * The service must return to its original revision, because tasks that were not updated still refer
+ * to it.
+ */
 static void a_rollback_keeps_the_tasks_that_were_not_updated(void **state)
 {
 	struct world *w = world_new();
@@ -429,7 +433,7 @@ int main(void)
 		cmocka_unit_test(a_placement_change_keeps_the_revision_family),
 		cmocka_unit_test(changing_a_secret_updates_services_but_relabelling_it_does_not),
 		cmocka_unit_test(unused_old_secrets_are_removed),
-		cmocka_unit_test(scaling_during_an_update_keeps_the_version_to_roll_back_to),
+		cmocka_unit_test(scaling_during_an_update_keeps_the_rollback_target),
 		cmocka_unit_test(a_rollback_keeps_the_tasks_that_were_not_updated),
 		cmocka_unit_test(a_rollback_cannot_be_rolled_back),
 	};

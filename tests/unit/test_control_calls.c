@@ -1,9 +1,10 @@
 // links: control
 // with: lib/canned.c lib/msg_text.c lib/transcript.c
 /*
- * The operator's API over the wire, with an in-memory store and a fake agent. There is no Raft, so
- * proposals are applied directly. In the transcripts (data/control, lib/transcript.h), a line such
- * as `$ NodeRemove ref: "n1"` makes a call and is followed by its results:
+ * Tests the operator's API over real connections, with an in-memory store and a fake agent. There
+ * is no Raft, so proposals are applied directly. The transcripts are in data/control (see
+ * lib/transcript.h). A line such as `$ NodeRemove ref: "n1"` makes a call, and is followed by its
+ * results:
  *
  *     > Resolve name: "web"       a request to an agent
  *     + SERVICE id: …             a created object
@@ -73,19 +74,19 @@ static struct {
 	char *concurrent_edit; /* the arguments of a pending "meanwhile" line */
 	struct transcript *transcript;
 	struct sw_buf replies, changes;
-	unsigned n_ended;  /* calls */
-	unsigned n_closed; /* handles */
+	unsigned n_calls_ended;
+	unsigned n_handles_closed;
 } fixture;
 
 static void handle_on_closed(void *arg)
 {
 	(void)arg;
-	fixture.n_closed++;
+	fixture.n_handles_closed++;
 }
 
 static void run_until_closed(unsigned n)
 {
-	while (fixture.n_closed < n)
+	while (fixture.n_handles_closed < n)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 }
 
@@ -369,7 +370,7 @@ static void end_file(void)
 {
 	struct leader *leader = fixture.control->env.leader;
 
-	fixture.n_closed = 0;
+	fixture.n_handles_closed = 0;
 	rpc_server_close(fixture.server, 0, handle_on_closed, NULL);
 	run_until_closed(1);
 	control_free(fixture.control, handle_on_closed, NULL);
@@ -440,11 +441,11 @@ static void call_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 	(void)s, (void)arg;
 	if (status->code != 0 && status->code != SW_ECANCELED)
 		sw_buf_addf(&fixture.replies, "! %s %s\n", sw_code_name(status->code), status->msg);
-	fixture.n_ended++;
+	fixture.n_calls_ended++;
 }
 
-/* Masks long random words, which differ on each run. Digests supplied by a test are kept. */
-static char *mask_random_words(const char *s)
+/* Replaces long random strings, which differ in each run, with "…". SHA-256 digests are kept. */
+static char *mask_random_strings(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT_MAX);
 
@@ -463,7 +464,7 @@ static char *mask_random_words(const char *s)
 
 static void put_masked(const char *prefix, const char *text)
 {
-	sw_autofree char *masked = mask_random_words(text);
+	sw_autofree char *masked = mask_random_strings(text);
 
 	transcript_put(fixture.transcript, prefix, masked);
 }
@@ -517,14 +518,14 @@ static void call(const char *caller, const char *text)
 
 	uv_timer_init(&fixture.loop, &timeout);
 	uv_timer_start(&timeout, call_on_timeout, TIMEOUT_MS, 0);
-	fixture.n_ended = fixture.n_closed = 0;
+	fixture.n_calls_ended = fixture.n_handles_closed = 0;
 	if (second_call != NULL)
 		*second_call = 0;
 	request = begin_call(channel, first_call,
 			     sw_streq(caller, "soon") ? SHORT_TIMEOUT_MS : TIMEOUT_MS / 2);
 	if (second_call != NULL)
 		second_request = begin_call(channel, second_call + strlen(" && "), TIMEOUT_MS / 2);
-	while (fixture.n_ended < (second_call != NULL ? 2 : 1))
+	while (fixture.n_calls_ended < (second_call != NULL ? 2 : 1))
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, handle_on_closed, NULL);
 	uv_close((uv_handle_t *)&timeout, NULL);
@@ -629,7 +630,7 @@ static void mirror_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	}
 }
 
-static void a_snapshot_larger_than_the_queue_arrives_intact(void **state)
+static void a_watch_snapshot_larger_than_the_send_queue_arrives_intact(void **state)
 {
 	static const struct rpc_stream_ops ops = {.on_message = mirror_on_message,
 						  .on_end = call_on_end};
@@ -647,7 +648,7 @@ static void a_snapshot_larger_than_the_queue_arrives_intact(void **state)
 	s = rpc_call(channel, find_method("Watch"), 5 * TIMEOUT_MS, &ops, &mirror);
 	assert_true(rpc_stream_send(s, &request->base));
 	rpc_stream_half_close(s);
-	for (fixture.n_ended = 0; fixture.n_ended == 0;)
+	for (fixture.n_calls_ended = 0; fixture.n_calls_ended == 0;)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, NULL, NULL);
 	end_file();
@@ -683,7 +684,7 @@ static void *fetch_reply(const char *caller, const char *method, const void *req
 	sw_buf_reset(&fixture.replies);
 	assert_true(rpc_stream_send(s, request));
 	rpc_stream_half_close(s);
-	for (fixture.n_ended = 0; fixture.n_ended == 0;)
+	for (fixture.n_calls_ended = 0; fixture.n_calls_ended == 0;)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, NULL, NULL);
 	rpc_tls_unref(tls);
@@ -768,7 +769,7 @@ static void viewers_are_read_only(void **state)
 			    "/ClusterGet/List/Watch/Overview/Explain/Quorum/ServiceLogs/Usage");
 }
 
-/* Serves the agents' methods (proto/peer.proto) and the calls that managers forward to agents. */
+/* Starts the fake agent. It serves proto/peer.proto and the calls that managers forward to it. */
 static void start_agent(void)
 {
 	static const struct rpc_method methods[] = {
@@ -829,7 +830,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	(void)state;
-	fixture.n_closed = 0;
+	fixture.n_handles_closed = 0;
 	rpc_server_close(fixture.agent, 0, handle_on_closed, NULL);
 	run_until_closed(1);
 	uv_run(&fixture.loop, UV_RUN_DEFAULT);
@@ -866,7 +867,7 @@ static void a_list_that_spans_many_pages_contains_each_object_once(void **state)
 	s = rpc_call(channel, find_method("List"), 5 * TIMEOUT_MS, &ops, &n);
 	assert_true(rpc_stream_send(s, &request->base));
 	rpc_stream_half_close(s);
-	for (fixture.n_ended = 0; fixture.n_ended == 0;)
+	for (fixture.n_calls_ended = 0; fixture.n_calls_ended == 0;)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, NULL, NULL);
 	end_file();
@@ -877,7 +878,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(calls_behave_as_in_their_transcripts),
-		cmocka_unit_test(a_snapshot_larger_than_the_queue_arrives_intact),
+		cmocka_unit_test(a_watch_snapshot_larger_than_the_send_queue_arrives_intact),
 		cmocka_unit_test(replies_list_a_limited_number_of_tasks_and_peers),
 		cmocka_unit_test(requests_out_of_range_are_refused),
 		cmocka_unit_test(viewers_are_read_only),

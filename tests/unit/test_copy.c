@@ -1,7 +1,7 @@
 // links: copy
 /*
- * Packing files into a tar stream and unpacking them, including malicious streams. copy_in and
- * copy_out may change the working folder, so the tests restore it after each call.
+ * Tests packing files into a tar stream and unpacking such streams, including malicious ones.
+ * copy_in and copy_out may change the working folder, so the tests restore it after each call.
  */
 #include "base/fs.h"
 #include "base/mem.h"

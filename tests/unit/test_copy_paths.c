@@ -63,7 +63,8 @@ static void copies_arrive_where_docker_puts_them(void **state)
 				    program, rows[i].to, rows[i].check ?: "true");
 
 		if (system(script) != 0)
-			fail_msg("%s, %s", rows[i].from, rows[i].to);
+			fail_msg("wrong result for \"%s\" followed by \"%s\"", rows[i].from,
+				 rows[i].to);
 	}
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
@@ -128,7 +129,7 @@ static void metadata_is_preserved_and_failures_are_reported(void **state)
 				    program, rows[i]);
 
 		if (system(script) != 0)
-			fail_msg("%s", rows[i]);
+			fail_msg("command failed: %s", rows[i]);
 	}
 	assert_int_equal(umount2("a/d/pts", MNT_DETACH), 0);
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);

@@ -153,10 +153,10 @@ static void an_append_from_an_older_leader_is_never_rejected_at_index_zero(void 
 }
 
 /*
- * S4: a completed write is identified by its index, which a new leader may have reused for a
- * different entry.
+ * S4: libraft identifies a completed write by its log index, but a new leader may have put a
+ * different entry at that index.
  */
-static void an_entry_is_acknowledged_after_it_is_on_disk(void **state)
+static void an_entry_is_acknowledged_only_after_it_is_on_disk(void **state)
 {
 	struct cons_frame f;
 	uint64_t first_write_seq;
@@ -196,8 +196,8 @@ static void the_last_voter_begins_a_new_term(void **state)
 }
 
 /*
- * S6: a candidate in an old term may have the longest log and be the only one that can lead, so it
- * must learn the current term.
+ * S6: a candidate in an old term must learn the current term, because it may have the longest log
+ * and thus be the only member that can lead.
  */
 static void a_refused_pre_vote_carries_our_term(void **state)
 {
@@ -346,7 +346,7 @@ static void terms_never_decrease_in_a_log(void **state)
 	assert_int_equal(cons_core_last_index(w.core), 3);
 }
 
-/* ---- leading ---- */
+/* ---- the core as leader ---- */
 
 /* S7: a voter that has not answered may not know yet that it is a voter. */
 static void membership_changes_wait_until_all_voters_are_up_to_date(void **state)
@@ -374,7 +374,7 @@ static void advance_with_two_followers(uint64_t ms)
 	}
 }
 
-/* S7: if each dead voter's removal waited for the other, neither could ever be replaced. */
+/* S7: if removing one dead voter had to wait for the other to answer, neither could be replaced. */
 static void two_dead_voters_do_not_block_each_others_removal(void **state)
 {
 	uint64_t last_index;
@@ -399,7 +399,7 @@ static void two_dead_voters_do_not_block_each_others_removal(void **state)
  * S3: without the guard, libraft would record the configuration under the wrong index, and never
  * see it as committed.
  */
-static void a_configuration_in_mid_batch_does_not_block_the_next_change(void **state)
+static void a_configuration_inside_a_batch_does_not_block_the_next_change(void **state)
 {
 	uint64_t last_index;
 
@@ -421,13 +421,13 @@ static void the_number_of_members_is_bounded(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < CONS_MEMBERS_MAX - 1; i++)
-		strcat(roles, i < 3 ? "V" : "S");
+		strcat(roles, i < 3 ? "V" : "s");
 	start_core(1, 5, ROWS({1, roles}));
 	become_leader(2);
-	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 100, "m"),
-			 0); /* room for one more */
+	/* There is room for one more. */
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 100, "m"), 0);
 	teardown(NULL);
-	strcat(roles, "S");
+	strcat(roles, "s");
 	start_core(1, 5, ROWS({1, roles}));
 	become_leader(2);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 100, "m"), SW_EFULL);
@@ -514,8 +514,8 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 }
 
 /*
- * S12: if the only voter crashed after writing the change, but before the new voter received it, no
- * member could lead.
+ * S12: if the only voter crashed after writing the promotion, but before the new voter received it,
+ * no member could lead.
  */
 static void a_second_voter_writes_its_promotion_before_the_leader_does(void **state)
 {
@@ -639,7 +639,8 @@ int main(void)
 			an_append_from_an_older_leader_is_rejected_at_the_index_it_names, teardown),
 		cmocka_unit_test_teardown(a_follower_with_a_short_log_reports_its_last_index,
 					  teardown),
-		cmocka_unit_test_teardown(an_entry_is_acknowledged_after_it_is_on_disk, teardown),
+		cmocka_unit_test_teardown(an_entry_is_acknowledged_only_after_it_is_on_disk,
+					  teardown),
 		cmocka_unit_test_teardown(the_last_voter_begins_a_new_term, teardown),
 		cmocka_unit_test_teardown(a_refused_pre_vote_carries_our_term, teardown),
 		cmocka_unit_test_teardown(a_log_must_begin_with_a_configuration, teardown),
@@ -657,7 +658,7 @@ int main(void)
 		cmocka_unit_test_teardown(two_dead_voters_do_not_block_each_others_removal,
 					  teardown),
 		cmocka_unit_test_teardown(
-			a_configuration_in_mid_batch_does_not_block_the_next_change, teardown),
+			a_configuration_inside_a_batch_does_not_block_the_next_change, teardown),
 		cmocka_unit_test_teardown(the_number_of_members_is_bounded, teardown),
 		cmocka_unit_test_teardown(a_leader_hands_over_before_it_leaves, teardown),
 		cmocka_unit_test_teardown(only_one_snapshot_is_sent_at_a_time, teardown),

@@ -1,7 +1,7 @@
 // links: consensus
 /*
- * Normal operation of a single consensus core: elections, replication, snapshots and membership
- * changes.
+ * Tests the normal operation of a single consensus core: elections, replication, snapshots and
+ * membership changes.
  *
  * The fixture is in core_world.h. ROWS lists log entries as {term, NULL} for a command, or {term,
  * roles} for a configuration. The roles have one letter per member, from ID 1 on: V for a voter, s
@@ -15,7 +15,7 @@
  */
 #include "tests/unit/core_world.h"
 
-/* Starts member 1 of three voters, as a follower of member 2 in term 5. */
+/* Starts the core as member 1 of three voters, following member 2 in term 5. */
 static void start_as_follower(void)
 {
 	start_core(1, 5, ROWS({1, "VVV"}));
@@ -65,7 +65,10 @@ static uint64_t ms_until_tick(void)
 
 /* ---- elections ---- */
 
-/* Requests the core's vote. The frame has a false candidate ID, 99, which must be ignored. */
+/*
+ * Requests the core's vote. The frame claims to be from candidate 99, which the core must ignore in
+ * favour of the real sender.
+ */
 static bool grants_vote(uint64_t candidate, uint64_t term, uint64_t last_index, uint64_t last_term)
 {
 	struct cons_frame f = {CONS_F_VOTE, term, .vote = {99, last_index, last_term}};
@@ -631,7 +634,7 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	assert_non_null(cons_core_entry(w.core, 3));
 }
 
-/* Commits an entry of one byte on a follower whose leader is member 2. */
+/* Acts as the leader, member 2, and makes the core append and commit a one-byte entry. */
 static void commit_entry(void)
 {
 	uint64_t last_index = cons_core_last_index(w.core);
@@ -769,7 +772,7 @@ static void a_member_can_lead_right_after_installing_a_snapshot(void **state)
 	assert_int_equal(cons_core_applied_index(w.core), 51);
 }
 
-static void a_snapshot_of_entries_that_we_have_is_not_installed(void **state)
+static void a_snapshot_is_not_installed_if_the_log_already_covers_it(void **state)
 {
 	(void)state;
 	start_core_from_snapshot(1, 5, 49, "VVV", ROWS({4, NULL}));
@@ -823,7 +826,7 @@ static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **
 	assert_false(find_sent_frame(2, CONS_F_SNAPSHOT_ACK, NULL));
 }
 
-static void a_transfer_restarts_if_the_sender_or_the_term_or_the_size_changes(void **state)
+static void a_transfer_restarts_if_its_sender_term_or_size_changes(void **state)
 {
 	static const struct {
 		uint64_t from, term, total;
@@ -1105,7 +1108,7 @@ static void the_thresholds_for_reachable_and_caught_up_are_exact(void **state)
 	assert_true(get_member(2).reachable && get_member(3).reachable);
 }
 
-static void unapplied_members_are_listed_only_while_there_is_no_leader(void **state)
+static void uncommitted_members_are_listed_only_while_there_is_no_leader(void **state)
 {
 	struct cons_member members[4];
 
@@ -1481,15 +1484,14 @@ int main(void)
 		cmocka_unit_test_teardown(a_superseded_snapshot_is_discarded, teardown),
 		cmocka_unit_test_teardown(a_member_can_lead_right_after_installing_a_snapshot,
 					  teardown),
-		cmocka_unit_test_teardown(a_snapshot_of_entries_that_we_have_is_not_installed,
+		cmocka_unit_test_teardown(a_snapshot_is_not_installed_if_the_log_already_covers_it,
 					  teardown),
 		cmocka_unit_test_teardown(
 			nothing_is_applied_or_compacted_while_installing_a_snapshot, teardown),
 		cmocka_unit_test_teardown(
 			chunks_are_dropped_while_our_own_snapshot_is_being_committed, teardown),
-		cmocka_unit_test_teardown(
-			a_transfer_restarts_if_the_sender_or_the_term_or_the_size_changes,
-			teardown),
+		cmocka_unit_test_teardown(a_transfer_restarts_if_its_sender_term_or_size_changes,
+					  teardown),
 		cmocka_unit_test_teardown(a_snapshot_waits_for_its_term_to_be_written, teardown),
 		cmocka_unit_test_teardown(a_snapshot_that_cannot_be_restored_stops_the_member,
 					  teardown),
@@ -1512,7 +1514,7 @@ int main(void)
 		cmocka_unit_test_teardown(the_thresholds_for_reachable_and_caught_up_are_exact,
 					  teardown),
 		cmocka_unit_test_teardown(
-			unapplied_members_are_listed_only_while_there_is_no_leader, teardown),
+			uncommitted_members_are_listed_only_while_there_is_no_leader, teardown),
 		cmocka_unit_test_teardown(
 			a_blocked_removal_is_polled_and_times_out_after_ten_seconds, teardown),
 		cmocka_unit_test_teardown(

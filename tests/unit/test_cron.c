@@ -1,7 +1,7 @@
 // links: base
 /*
- * Cron expressions and time zones: syntax, calendars, daylight saving time and zone files. A tick
- * is a time at which an expression is due.
+ * Tests cron expressions and time zones: syntax, calendars, daylight saving time and zone files. A
+ * tick is a time at which an expression is due.
  */
 #include "base/buf.h"
 #include "base/cron.h"
@@ -137,8 +137,8 @@ static void the_next_tick_is_computed(void **state)
 		int64_t next = sw_cron_next(&c, NULL, parse_utc(cases[i].after));
 
 		if (next != parse_utc(cases[i].next))
-			fail_msg("%s after %s: %lld instead of %s", cases[i].expr, cases[i].after,
-				 (long long)next, cases[i].next);
+			fail_msg("%s after %s: got %lld, expected %s", cases[i].expr,
+				 cases[i].after, (long long)next, cases[i].next);
 	}
 	struct sw_cron never = parse_cron("0 0 30 2 *");
 	assert_true(sw_cron_next(&never, NULL, 0) == INT64_MAX);
@@ -198,7 +198,7 @@ static void offsets_are_computed_for_times_after_the_last_transition(void **stat
 	sw_zone_free(sydney);
 }
 
-/* In March 2046, the fifth Sunday would be April 1. */
+/* The rule says "week 5", meaning the last; but March 2046 has only four Sundays. */
 static void the_last_sunday_of_a_month_is_found(void **state)
 {
 	struct sw_zone *zone = load_zone("Europe/Berlin");
@@ -312,7 +312,7 @@ static void zone_files_are_accepted_up_to_their_limits(void **state)
 	}
 	for (size_t i = 0; i < SW_COUNT(invalid); i++)
 		if (make_zone(&invalid[i]) != NULL)
-			fail_msg("file %zu is accepted", i);
+			fail_msg("invalid file %zu was accepted", i);
 }
 
 enum { FALLBACK_OFFSET = 77 }; /* applies if the footer is ignored */
@@ -325,7 +325,8 @@ static void expect_footer_offset(const char *footer, int64_t time, int32_t expec
 			.types = 1, .times = times, .offset = FALLBACK_OFFSET, .footer = footer});
 
 		if (sw_zone_offset(zone, time) != expected)
-			fail_msg("%s: %d", footer, sw_zone_offset(zone, time));
+			fail_msg("%s: expected offset %d, got %d", footer, expected,
+				 sw_zone_offset(zone, time));
 		sw_zone_free(zone);
 	}
 }
@@ -440,7 +441,8 @@ static void offsets_agree_with_the_c_library(void **state)
 
 			for (time_t t = start; t < start + 260 * 86400; t += 3600)
 				if (sw_zone_offset(zone, t) != localtime_r(&t, &tm)->tm_gmtoff)
-					fail_msg("%s at %lld", names[i], (long long)t);
+					fail_msg("%s: wrong offset at %lld", names[i],
+						 (long long)t);
 		}
 		sw_zone_free(zone);
 	}

@@ -1,7 +1,7 @@
 // links: dashboard
 /*
- * The pure parts of the dashboard's server: access rules, WebSocket frames, and stack files that
- * are dropped onto the page.
+ * Tests the parts of the dashboard's server that do no I/O: access rules, WebSocket frames, and
+ * stack files that are dropped onto the page.
  */
 #include "base/str.h"
 #include "cli/dashboard/allow.h"
@@ -161,7 +161,7 @@ static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(voi
 {
 	static const struct dashboard_env env = {.resolve_images = stub_resolve};
 	/*
-	 * Each case has a line for the service's definition, and text that the reply or error must
+	 * Each case is a line to add to the service, and some text that the reply or error must
 	 * contain.
 	 */
 	static const char *const cases[][2] = {
@@ -210,7 +210,7 @@ static json_t *load_dropped(const char *text, unsigned copies)
 	return specs_load_stack(&env, request, &err);
 }
 
-static void dropped_files_are_bounded(void **state)
+static void dropped_files_are_limited_in_size_and_variables(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf many_variables = SW_BUF_INIT(1 << 16);
 	sw_autofree char *too_large = sw_asprintf("%*s", (4 << 20) + 1, "");
@@ -251,7 +251,7 @@ int main(void)
 		cmocka_unit_test(a_long_frame_arrives_whole_and_a_close_frame_is_sent_only_once),
 		cmocka_unit_test(frames_are_read_byte_by_byte),
 		cmocka_unit_test(a_dropped_file_can_use_only_the_files_and_variables_sent_with_it),
-		cmocka_unit_test(dropped_files_are_bounded),
+		cmocka_unit_test(dropped_files_are_limited_in_size_and_variables),
 		cmocka_unit_test(the_page_never_parses_text_as_markup),
 	};
 

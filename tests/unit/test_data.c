@@ -1,7 +1,7 @@
 // links: control
 /*
- * Tasks are placed on the nodes that hold their volumes. A constraint that forces a task elsewhere
- * is obeyed, with a warning.
+ * Tests that tasks are placed on the nodes that hold their volumes. A constraint that forces a task
+ * elsewhere is obeyed, with a warning.
  */
 #include "manager/sched/sched.h"
 #include "tests/unit/control_world.h"
@@ -63,7 +63,7 @@ static void place_task(struct world *w, uint64_t service_id, uint64_t task_id, u
 	store_tx_free(tx);
 }
 
-/* The node reports that the task has started, and which volume it uses. */
+/* Acts as if the node had reported the task's start, which records where its volume is. */
 static void start_task(struct world *w, uint64_t task_id)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms++);
@@ -131,7 +131,8 @@ static void a_constraint_that_excludes_the_node_with_the_data_causes_a_warning(v
 }
 
 /*
- * The first task's node was lost before it could report that the task had started. Now it returns.
+ * Node 1 was lost before it could report that its task had started. It returns after the task has
+ * been replaced.
  */
 static void a_late_report_does_not_move_the_data_of_a_newer_task(void **state)
 {

@@ -1,7 +1,7 @@
 // links: leader dispatch
 // with: lib/msg_text.c lib/transcript.c
 /*
- * The leader's decisions and the messages to agents, one rule at a time. The transcripts in
+ * Tests the leader's decisions and the messages to agents, one rule at a time. The transcripts in
  * data/decisions (lib/transcript.h) set up a state and show how it changes; `commands` below lists
  * the commands that they may use, and "; " separates commands on a line. Fields are written as in
  * lib/msg_text.h. Transcripts use words as IDs. The IDs that the leader generates are shown as @1,
@@ -296,7 +296,7 @@ static void do_update(char *args)
 	write_service(args, /* is_update */ true);
 }
 
-/* Tasks count as created long ago, in the order in which they are declared. */
+/* Creates a task. Creation times are far in the past, and follow the order of these commands. */
 static void do_task(char *args)
 {
 	struct store_tx *tx = begin_tx();
@@ -500,7 +500,7 @@ static void do_find(char *args)
 									 : err.msg);
 }
 
-static void show_answer(void *arg, const struct sched_answer *a)
+static void show_node_verdict(void *arg, const struct sched_answer *a)
 {
 	(void)arg;
 	show_and_free(sw_asprintf("%s: %s [%s]", sw_id(a->node->id).s, a->reason, a->detail));
@@ -515,7 +515,7 @@ static void do_explain(char *args)
 	const Pb__Task *t = store_task(fixture.store, parse_id(&args));
 
 	show(sched_reason_name(sched_reason_of(t)));
-	sched_explain(leader_sched(fixture.leader), t, show_answer, NULL);
+	sched_explain(leader_sched(fixture.leader), t, show_node_verdict, NULL);
 }
 
 static void do_match(char *args)
@@ -678,7 +678,7 @@ static void format_message(const char *name, void *m, const char *edit, struct s
 	sw_buf_addc(out, '\n');
 }
 
-/* Objects that are sent exactly as they are stored are shown by ID only. */
+/* Shows only the ID of an object that is sent unchanged from the store. */
 static void format_assignments(Pb__Assignments *m, struct sw_buf *b)
 {
 	assert_int_equal(m->version, store_index(fixture.store));
@@ -819,15 +819,15 @@ static const struct transcript_command commands[] = {
 	{"applied", do_applied},   /* NODE…: they have applied the current state */
 	{"attach", do_attach},     /* NODE: its agent opens a session */
 	{"send", do_send},         /* [quietly]: shows what attached agents are sent */
-	{"repeat", do_repeat},     /* N COMMAND: % stands for the numbers from 1 to N */
+	{"repeat", do_repeat},     /* N COMMAND: runs it N times, with % replaced by 1 to N */
 	/* refuses passes as too large, until the leader limits each to one row */
 	{"limit-rows", do_limit_rows},
 	{"pass", do_pass},       /* shows a single pass */
-	{"count", do_count},     /* KIND */
-	{"find", do_find},       /* KIND NAME */
+	{"count", do_count},     /* KIND: shows how many such objects exist */
+	{"find", do_find},       /* KIND NAME: shows the object's ID */
 	{"explain", do_explain}, /* TASK: shows why it is pending, node by node */
 	{"match", do_match},     /* CONSTRAINT: shows the nodes that satisfy it */
-	{"late", do_late},       /* MAX: shows the nodes whose heartbeats are late */
+	{"late", do_late},       /* N: shows up to N nodes whose heartbeats are late */
 	/* These show nothing if the check passes. */
 	{"check-service", do_check_service},   /* NAME SPEC */
 	{"check-network", do_check_network},   /* SPEC */

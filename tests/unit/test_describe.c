@@ -1,5 +1,5 @@
 // links: agent_cluster
-/* How a node describes itself to the managers. */
+/* Tests how a node describes itself to the managers. */
 #include "agent/cluster/describe.h"
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,7 +1,7 @@
 // links: agent_task
 /*
- * Detecting that a node's disk is full. The disk is simulated, and there is no delay between
- * checks.
+ * Tests how an agent detects that its disk is full. The disk is simulated, and there is no delay
+ * between checks.
  */
 #include "agent/task/disk.h"
 #include "base/fs.h"

@@ -1,5 +1,5 @@
 // links: control
-/* Which changes are accepted while the managers' disks are full. */
+/* Tests which changes are accepted while the managers' disks are full. */
 #include "proto/methods.h"
 #include "tests/unit/control_world.h"
 

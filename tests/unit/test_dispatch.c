@@ -1,8 +1,8 @@
 // links: dispatch
 // with: lib/msg_text.c
 /*
- * The dispatcher's session with one agent, over a real connection: assignments, reports to the
- * leader, size limits and the end of the session.
+ * Tests the dispatcher's session with one agent, over a real connection: assignments, reports to
+ * the leader, size limits and the end of the session.
  */
 #include "base/buf.h"
 #include "base/clock.h"
@@ -18,7 +18,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { TIMEOUT_MS = 20000, CLUSTER_ID = 1, LARGE_SIZE = 3 << 20, SETTLE_TURNS = 200 };
+enum { TIMEOUT_MS = 20000, CLUSTER_ID = 1, LARGE_SIZE = 3 << 20, SETTLE_ITERATIONS = 200 };
 #define DAY_MS (24LL * 3600 * 1000)
 static const char node_id_text[] = "0000000000abc";
 
@@ -236,7 +236,7 @@ static void attach(struct fixture *f)
 /* Runs until all pending messages have been sent. */
 static void settle(struct fixture *f)
 {
-	for (unsigned i = 0; i < SETTLE_TURNS; i++)
+	for (unsigned i = 0; i < SETTLE_ITERATIONS; i++)
 		uv_run(&f->loop, UV_RUN_NOWAIT);
 }
 
@@ -312,7 +312,7 @@ static void an_agent_that_sends_nothing_gets_each_change(void **state)
 	}
 }
 
-/* The message exceeds what the server buffers for an agent that does not read. */
+/* The agent stops reading, and the first message is too large for the server's buffers. */
 static void changes_wait_until_a_queued_message_has_been_sent(void **state)
 {
 	struct fixture *f = *state;
@@ -381,7 +381,7 @@ static bool send_statuses(struct fixture *f, uint64_t first_task_id, size_t n, s
 	return rpc_stream_send(f->stream, &m.base);
 }
 
-/* A report that exceeds the RPC size limit would never arrive, nor would its heartbeats. */
+/* A report over the RPC size limit would never arrive, and neither would the heartbeats in it. */
 static void a_report_to_the_leader_fits_in_one_message(void **state)
 {
 	struct fixture *f = *state;
@@ -433,7 +433,7 @@ static void expect_end(struct fixture *f, int code)
 	assert_int_equal(f->end_status.code, code);
 }
 
-/* The description is stored in the node's object, so it makes every write of that object larger. */
+/* A description is stored in the node's object, so a long one would bloat every write to it. */
 static void long_descriptions_are_refused(void **state)
 {
 	struct fixture *f = *state;

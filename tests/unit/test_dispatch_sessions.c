@@ -1,8 +1,8 @@
 // links: dispatch
 // with: lib/msg_text.c
 /*
- * The sessions of several agents on one manager. The streams, the clock and the leader are fakes.
- * Objects and messages are written as text (lib/msg_text.h).
+ * Tests the sessions of several agents on one manager. The streams, the clock and the leader are
+ * fakes. Objects and messages are written as text (lib/msg_text.h).
  */
 #include "base/loop.h"
 #include "base/mem.h"
@@ -115,7 +115,7 @@ static char **fake_manager_addresses(void *arg)
 /* ---- helpers ---- */
 
 /* Runs one iteration of the loop, then calls on_writable for the streams that have room. */
-static void run_turn(void)
+static void run_loop_once(void)
 {
 	uv_run(&fixture.loop, UV_RUN_NOWAIT);
 	for (struct rpc_stream *s = agent1; s <= agent3; s++)
@@ -131,7 +131,7 @@ static void fire_timer_after(uint64_t ms)
 	fake_now_ms += ms;
 	assert_non_null(fixture.timer);
 	fixture.timer_cb(take_ptr(&fixture.timer));
-	run_turn();
+	run_loop_once();
 }
 
 /* Acts as the leader, and answers the report in flight with `rc`. */
@@ -139,7 +139,7 @@ static void answer_report(int rc)
 {
 	assert_non_null(take_ptr(&fixture.report));
 	fixture.report_cb(fixture.report_arg, rc, store_index(fixture.store));
-	run_turn();
+	run_loop_once();
 }
 
 /* Creates or edits an object, or removes it if no text is given. */
@@ -169,7 +169,7 @@ static void agent_sends(struct rpc_stream *s, const char *text)
 	sw_automsg ProtobufCMessage *m = msg_text_read(&pb__agent_message__descriptor, text);
 
 	s->ops->on_message(s, m, s->arg);
-	run_turn();
+	run_loop_once();
 }
 
 /* Sends one status for each task ID from 1 to `n`, without running the loop. */
@@ -192,11 +192,11 @@ static void open_session(struct rpc_stream *s)
 
 static bool has_received(struct rpc_stream *s, const char *text)
 {
-	run_turn();
+	run_loop_once();
 	return strstr(sw_buf_str(&s->received), text) != NULL;
 }
 
-/* The first two agents are attached, and nothing is pending. */
+/* Attaches the first two agents, and leaves no message or report pending. */
 static int setup(void **state)
 {
 	(void)state;
@@ -333,7 +333,7 @@ static void changes_are_sent_in_batches_but_a_snapshot_is_one_message(void **sta
 	assert_non_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
 	sw_buf_reset(&agent1->received);
 	open_session(agent1);
-	agent1->status = STILL_OPEN; /* The replaced session used the same stream object. */
+	agent1->status = STILL_OPEN; /* ending the old session changed this status */
 	agent_sends(agent1, "hello { seen: 1 }");
 	assert_true(has_received(agent1, "last"));
 	assert_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
@@ -384,10 +384,10 @@ static void each_large_message_is_sent_in_parts_from_offset_zero(void **state)
  */
 static void expect_sent(Pb__Kind kind, uint64_t id, const char *text, const char *expected)
 {
-	run_turn();
+	run_loop_once();
 	sw_buf_reset(&agent1->received);
 	put_object(kind, id, text);
-	run_turn();
+	run_loop_once();
 	if (expected == NULL ? agent1->received.len > 0 : !has_received(agent1, expected))
 		fail_msg("expected %s in \"%s\"", expected != NULL ? expected : "nothing",
 			 sw_buf_str(&agent1->received));
@@ -557,14 +557,14 @@ static void current_statuses_are_resent_after_a_failure_or_a_change_of_leader(vo
 	put_object(PB__KIND__KIND_TASK, 3, "node_id: 1");
 	send_statuses(agent1, 3);
 	send_statuses(agent2, 2);
-	run_turn();
+	run_loop_once();
 	answer_report(0);
 	put_object(PB__KIND__KIND_TASK, 3, NULL);
-	run_turn();
+	run_loop_once();
 	dispatch_resend_reports(fixture.dispatch);
-	send_statuses(agent1, 1); /* nothing new, but the agents are evidently alive */
+	send_statuses(agent1, 1); /* nothing new, but shows that the agents are alive */
 	send_statuses(agent2, 1);
-	run_turn();
+	run_loop_once();
 	expect_two_statuses_per_node();
 	answer_report(SW_EUNAVAIL);
 	assert_null(fixture.report);
@@ -581,8 +581,11 @@ static void a_description_is_resent_after_a_failure(void **state)
 	assert_string_equal(fixture.report->nodes[0]->description->hostname, "new");
 }
 
-/* The agent has moved to another manager, and reported a new address and task 1's health there. */
-static void a_silent_session_gives_a_new_leader_only_states_that_it_lacks(void **state)
+/*
+ * The agent has moved to another manager, where it reported a new address and that task 1 is down.
+ * Its old session must not overwrite either.
+ */
+static void a_stale_session_sends_a_new_leader_only_newer_task_states(void **state)
 {
 	(void)state;
 	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_RUNNING down: true");
@@ -592,7 +595,7 @@ static void a_silent_session_gives_a_new_leader_only_states_that_it_lacks(void *
 	answer_report(0);
 	put_object(PB__KIND__KIND_NODE, 1, "description { address: 10.0.0.2 }");
 	dispatch_resend_reports(fixture.dispatch);
-	run_turn();
+	run_loop_once();
 	assert_null(fixture.report->nodes[0]->description);
 	assert_int_equal(fixture.report->nodes[0]->n_statuses, 1);
 	assert_int_equal(fixture.report->nodes[0]->statuses[0]->task_id, 2);
@@ -667,7 +670,7 @@ static void known_tasks_are_still_updated_once_the_status_limit_is_reached(void 
 {
 	(void)state;
 	send_statuses(agent1, 20000);
-	run_turn();
+	run_loop_once();
 	while (fixture.report != NULL)
 		answer_report(0);
 	agent_sends(agent1, "statuses { task_id: 1 pid: 7 }");
@@ -719,7 +722,7 @@ static void the_applied_version_of_a_node_is_that_of_its_slowest_network(void **
 		   "node_id: 1 revision_id: r state: TASK_RUNNING networks { network_id: a } "
 		   "networks { "
 		   "network_id: b }");
-	run_turn();
+	run_loop_once();
 	agent_sends(agent1, "acks { network_id: a version: 3 } acks { network_id: b version: 4 }");
 	assert_int_equal(fixture.report->nodes[0]->applied, 3);
 	answer_report(0);
@@ -875,8 +878,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_description_is_resent_after_a_failure, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			a_silent_session_gives_a_new_leader_only_states_that_it_lacks, setup,
-			teardown),
+			a_stale_session_sends_a_new_leader_only_newer_task_states, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_live_session_corrects_a_stale_description_in_the_store, setup, teardown),
 		cmocka_unit_test_setup_teardown(
