@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * How a sandbox's queries for external names are forwarded. The test has its own network namespace,
- * so that it can listen on port 53.
+ * How a sandbox's queries for external names are forwarded. The test runs in its own network
+ * namespace so that it can listen on port 53.
  */
 #include "base/mem.h"
 #include "overlay/dns_msg.h"
@@ -74,8 +74,8 @@ static void answer_query(int fd, uint8_t rcode)
 }
 
 /*
- * The container has three DNS servers: the first has a closed port, the second never answers, and
- * the third works.
+ * When the container has its own DNS servers, there are three: the first has a closed port, the
+ * second never answers, and the third works.
  */
 static void queries_are_forwarded_unless_the_container_is_internal(void **state)
 {
@@ -225,7 +225,7 @@ static void a_dotless_name_gets_nxdomain_if_no_server_answers(void **state)
 	expect_answer(fixture.client, DNS_NXDOMAIN);
 }
 
-static void unusable_servers_are_skipped_at_once(void **state)
+static void unusable_servers_are_skipped_immediately(void **state)
 {
 	(void)state;
 	start_server((char *[]){"::1", "192.0.2.1", upstream_addresses[0], NULL}, NULL);
@@ -261,7 +261,7 @@ static void truncated_headers_and_responses_are_ignored(void **state)
 	expect_answer(fixture.client, DNS_FORMERR);
 }
 
-/* Sends `limit` queries that stay unanswered, and checks that the next one fails. */
+/* Sends `limit` queries that remain unanswered, and checks that the next one fails. */
 static void expect_query_limit(int client, int limit)
 {
 	for (int i = 0; i < limit; i++) {
@@ -272,7 +272,7 @@ static void expect_query_limit(int client, int limit)
 	expect_answer(client, DNS_SERVFAIL);
 }
 
-static void a_sandbox_may_have_eight_pending_queries_during_a_flood(void **state)
+static void other_sandboxes_may_have_eight_pending_queries_during_a_flood(void **state)
 {
 	sw_autoclose int flooder = open_udp("127.0.1.12", false);
 	struct dns_sandbox *sandbox;
@@ -379,11 +379,11 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(a_dotless_name_gets_nxdomain_if_no_server_answers,
 					  teardown),
-		cmocka_unit_test_teardown(unusable_servers_are_skipped_at_once, teardown),
+		cmocka_unit_test_teardown(unusable_servers_are_skipped_immediately, teardown),
 		cmocka_unit_test_teardown(forwarded_queries_have_random_ids, teardown),
 		cmocka_unit_test_teardown(truncated_headers_and_responses_are_ignored, teardown),
-		cmocka_unit_test_teardown(a_sandbox_may_have_eight_pending_queries_during_a_flood,
-					  teardown),
+		cmocka_unit_test_teardown(
+			other_sandboxes_may_have_eight_pending_queries_during_a_flood, teardown),
 		cmocka_unit_test_teardown(changes_to_resolv_conf_take_effect, teardown),
 		cmocka_unit_test(a_flood_from_one_container_does_not_starve_another),
 	};

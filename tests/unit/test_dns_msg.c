@@ -148,7 +148,10 @@ static void an_answer_has_no_flags_or_records_that_were_not_requested(void **sta
 
 static void a_record_is_written_only_if_it_is_valid_and_fits(void **state)
 {
-	/* The question, 30 addresses and the OPT record take 514 bytes; "x.y" takes 17 more. */
+	/*
+	 * The question, 30 addresses and the OPT record take 514 bytes; a PTR record for "x.y"
+	 * takes 17 more.
+	 */
 	static const struct {
 		size_t n_addresses;
 		const char *ptr_name;

@@ -38,7 +38,7 @@ static size_t stub_no_views(void *arg, uint64_t task_id, const struct view **ret
  * When the agent exits, it closes the sockets and the server in one loop iteration, but libuv
  * finishes closing their handles only in the next.
  */
-static void the_server_outlives_its_sandboxes(void **state)
+static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 {
 	char *upstreams[] = {(char *)"192.0.2.1", NULL};
 	struct sw_closer closer = {0};
@@ -189,7 +189,7 @@ static void a_sandbox_may_have_512_deferred_queries(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_server_outlives_its_sandboxes),
+		cmocka_unit_test(the_server_outlives_its_sandboxes_at_shutdown),
 		cmocka_unit_test(a_query_waits_for_the_network_rules_but_not_forever),
 		cmocka_unit_test(a_sandbox_may_have_512_deferred_queries),
 	};

@@ -87,7 +87,7 @@ static json_t *current_to_json(const struct docker_view *view)
 	}
 }
 
-/* A long object is printed member by member. */
+/* Prints a value on one line. An object that is too long for that is printed member by member. */
 static void print_value(const char *path, json_t *json)
 {
 	sw_autofree char *text = json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY);
@@ -107,6 +107,7 @@ static void print_value(const char *path, json_t *json)
 	}
 }
 
+/* Prints the value at each of the space-separated paths, and releases the JSON. */
 static void print_paths(json_t *takes_json, char *paths)
 {
 	do {

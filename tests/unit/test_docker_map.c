@@ -372,7 +372,7 @@ static void paths_are_routed_to_their_handlers(void **state)
 	}
 }
 
-static void an_api_version_that_is_too_new_falls_back_to_ours(void **state)
+static void an_api_version_that_is_too_new_is_treated_as_ours(void **state)
 {
 	static const struct {
 		const char *path;
@@ -507,7 +507,7 @@ static void only_cluster_requests_need_a_manager(void **state)
 	assert_routes(local, 0, ROUTE_MANAGER | ROUTE_PRIVATE, 0);
 }
 
-static void a_container_in_the_wrong_state_is_a_conflict(void **state)
+static void container_routes_report_a_wrong_state_as_a_conflict(void **state)
 {
 	static const char *const requests[] = {
 		"GET /containers/a/stats",    "GET /containers/a/archive",
@@ -621,10 +621,10 @@ int main(void)
 		cmocka_unit_test(a_container_name_has_at_most_253_characters),
 		cmocka_unit_test(a_list_may_have_up_to_10000_entries),
 		cmocka_unit_test(paths_are_routed_to_their_handlers),
-		cmocka_unit_test(an_api_version_that_is_too_new_falls_back_to_ours),
+		cmocka_unit_test(an_api_version_that_is_too_new_is_treated_as_ours),
 		cmocka_unit_test(a_filter_needs_one_matching_value_but_a_label_filter_needs_all),
 		cmocka_unit_test(only_cluster_requests_need_a_manager),
-		cmocka_unit_test(a_container_in_the_wrong_state_is_a_conflict),
+		cmocka_unit_test(container_routes_report_a_wrong_state_as_a_conflict),
 		cmocka_unit_test(unsupported_requests_are_recognized),
 		cmocka_unit_test(filters_are_bounded),
 		cmocka_unit_test(lists_in_requests_are_bounded),

@@ -113,7 +113,7 @@ static void a_socket_that_cannot_be_created_is_an_error(void **state)
 }
 
 /* A process that listens on only one of the sockets cannot be swarm-dockerd. */
-static void another_program_is_not_killed(void **state)
+static void an_unrelated_listener_is_not_killed(void **state)
 {
 	pid_t other_pid = start_listener(1);
 
@@ -192,7 +192,7 @@ int main(void)
 						setup, NULL),
 		cmocka_unit_test_setup_teardown(a_socket_that_cannot_be_created_is_an_error, setup,
 						NULL),
-		cmocka_unit_test_setup_teardown(another_program_is_not_killed, setup, NULL),
+		cmocka_unit_test_setup_teardown(an_unrelated_listener_is_not_killed, setup, NULL),
 		cmocka_unit_test_setup_teardown(
 			our_socket_is_mounted_only_if_the_host_has_no_docker_socket, setup, NULL),
 	};

@@ -8,11 +8,11 @@
  *
  *     [read-only] METHOD PATH [BODY] [| FIELD...]
  *
- * Its result lists the RPC calls that it caused (except plain lookups), the HTTP status, and the
- * response body or its selected FIELDs. $ID stands for the ID of the last exec instance, and a BODY
- * of "tar" stands for a build context. Lines that begin with "answer" or "refuse" (for the fake) or
- * with "header" apply only to the next request; "keep" makes the preceding answers the defaults for
- * the rest of the file.
+ * The result lists the RPC calls that the request caused (except plain lookups), the HTTP status,
+ * and the response body or its selected FIELDs. $ID stands for the ID of the last exec instance,
+ * and a BODY of "tar" stands for a build context. Lines that begin with "answer" or "refuse" set
+ * the fake's replies, and "header" adds an HTTP header. These lines apply only to the next request;
+ * "keep" makes the preceding answers the defaults for the rest of the file.
  *
  * A successful request is then repeated with each of its calls failing in turn. Failures that are
  * not reported to the client, or that are followed by more calls, are listed after "!".
@@ -115,6 +115,7 @@ static void put_lines(struct transcript *t, const char *mark, char *text,
 	}
 }
 
+/* Prints the selected fields on one line, or on one line per element if `json` is an array. */
 static void put_fields(struct transcript *t, const json_t *json, char **fields)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
@@ -427,7 +428,7 @@ static void top_omits_the_processes_of_other_cgroups(void **state)
 	assert_null(strstr(response, row));
 }
 
-static void cpu_times_are_spread_over_all_processors(void **state)
+static void cpu_time_is_divided_evenly_among_the_processors(void **state)
 {
 	long cpus = sysconf(_SC_NPROCESSORS_ONLN);
 	sw_autofree char *expected = sw_asprintf(
@@ -548,7 +549,7 @@ int main(void)
 		cmocka_unit_test(the_oom_killer_picks_the_server_before_any_container),
 		cmocka_unit_test(top_lists_the_processes_of_a_cgroup),
 		cmocka_unit_test(top_omits_the_processes_of_other_cgroups),
-		cmocka_unit_test(cpu_times_are_spread_over_all_processors),
+		cmocka_unit_test(cpu_time_is_divided_evenly_among_the_processors),
 		cmocka_unit_test(an_idle_server_exits_if_no_container_mounts_its_socket),
 		cmocka_unit_test(an_idle_server_exits_if_the_agent_fails),
 		cmocka_unit_test(the_server_needs_its_sockets_and_a_valid_idle_timeout),

@@ -1,7 +1,7 @@
 // links: front
 /*
  * The Dockerfile front end: word expansion, parsing and build checks. Many cases come from the
- * tests of BuildKit, the reference parser, and are read from the folder SW_CASES.
+ * tests of BuildKit, whose parser is our reference, and are read from the folder SW_CASES.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -77,11 +77,11 @@ static void run_word_cases(const char *file, bool split)
 		rc = split ? bld_shell_expand_words(&shell, input, &words, &err)
 			   : bld_shell_expand(&shell, input, &word, &err);
 		if ((rc == 0) != expect_ok)
-			fail_msg("%s: %s gave %d %s", file, input, rc, err.msg);
+			fail_msg("%s: %s returned %d (%s)", file, input, rc, err.msg);
 		if (!expect_ok && string_field(test_case, "error_contains") != NULL)
 			assert_non_null(strstr(err.msg, string_field(test_case, "error_contains")));
 		if (expect_ok && !split && !sw_streq(word, string_field(test_case, "value")))
-			fail_msg("%s: %s gave \"%s\", not \"%s\"", file, input, word,
+			fail_msg("%s: %s expanded to \"%s\", not \"%s\"", file, input, word,
 				 string_field(test_case, "value"));
 		if (expect_ok && split) {
 			assert_int_equal(sw_strv_len(words), json_array_size(expected));
@@ -269,7 +269,7 @@ static char *dump_file(const struct bld_file *f)
 /*
  * The reference parser accepts \u0000 in an argument. No program can receive a zero byte, so we
  * refuse it. This function checks the refusal, and then truncates `text` and `expected` before the
- * line that contains it.
+ * line with the zero byte.
  */
 static void truncate_at_zero_byte_line(char *text, size_t *len, char *expected)
 {
@@ -604,13 +604,13 @@ static void run_instruction_case(const json_t *test_case)
 	if (rc == 0)
 		rc = bld_program_make(&f, &p, NULL, &err);
 	if ((rc == 0) != expect_ok)
-		fail_msg("%s: gave %d %s", string_field(test_case, "name"), rc, err.msg);
+		fail_msg("%s: returned %d (%s)", string_field(test_case, "name"), rc, err.msg);
 	if (!expect_ok && expected != NULL) {
 		const char *line = strstr(expected, "on line ");
 		const char *colon = line != NULL ? strstr(line, ": ") : NULL;
 		/*
-		 * Suggestions that begin with "A" or "a" are not compared, because several may be
-		 * equally close.
+		 * A "did you mean" suggestion that begins with "A" or "a" is not compared, because
+		 * several candidates may be equally close.
 		 */
 		const char *hint = strstr(expected, " (did you mean A");
 		sw_autofree char *message = sw_strdup(colon != NULL ? colon + 2 : expected);
@@ -620,8 +620,8 @@ static void run_instruction_case(const json_t *test_case)
 		if (strchr(message, '(') != NULL && strstr(message, "did you mean a") != NULL)
 			message[strcspn(message, "(") - 1] = 0;
 		if (strstr(err.msg, message) == NULL)
-			fail_msg("%s: says \"%s\", expected \"%s\"",
-				 string_field(test_case, "name"), err.msg, message);
+			fail_msg("%s: got \"%s\", expected \"%s\"", string_field(test_case, "name"),
+				 err.msg, message);
 	}
 	if (expect_ok) {
 		const char *expected_dump = string_field(test_case, "dump");
@@ -788,7 +788,8 @@ static void stages_are_found_by_name_and_number(void **state)
 	assert_int_equal(bld_program_make(&f, &p, NULL, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		if (bld_stage_find(&p, rows[i].name, rows[i].before) != rows[i].index)
-			fail_msg("%s before %zu", rows[i].name, rows[i].before);
+			fail_msg("wrong result for %s with before=%zu", rows[i].name,
+				 rows[i].before);
 	bld_program_fini(&p);
 	bld_file_fini(&f);
 }
@@ -916,7 +917,7 @@ static void collect_warnings(const char *text, struct bld_warnings *w)
 	bld_file_fini(&f);
 }
 
-static void docker_build_checks_give_warnings(void **state)
+static void each_build_check_warns_unless_it_is_skipped(void **state)
 {
 	static const struct {
 		const char *text, *rule;
@@ -955,7 +956,7 @@ static void docker_build_checks_give_warnings(void **state)
 
 		collect_warnings(cases[i].text, &w);
 		if (!has_warning(&w, cases[i].rule, cases[i].line))
-			fail_msg("no %s for %s", cases[i].rule, cases[i].text);
+			fail_msg("no %s warning for %s", cases[i].rule, cases[i].text);
 		bld_warnings_fini(&w);
 		collect_warnings(with_skip, &w);
 		if (has_warning(&w, cases[i].rule, cases[i].line + 1))
@@ -964,7 +965,7 @@ static void docker_build_checks_give_warnings(void **state)
 	}
 }
 
-static void a_clean_file_gives_no_warning(void **state)
+static void a_clean_file_produces_no_warnings(void **state)
 {
 	struct bld_warnings w = {0};
 
@@ -999,7 +1000,7 @@ static void a_value_begins_after_the_first_equals_sign(void **state)
 	bld_node_fini(&n);
 }
 
-/* Otherwise each ONBUILD would add a level of recursion to the parser. */
+/* If nesting were allowed, each ONBUILD would add a level of recursion to the parser. */
 static void nested_onbuild_is_refused_regardless_of_case_and_flags(void **state)
 {
 	struct bld_node n = {0};
@@ -1032,8 +1033,8 @@ int main(void)
 		cmocka_unit_test(the_caret_marks_the_column_if_the_line_exists),
 		cmocka_unit_test(an_onbuild_trigger_owns_its_heredocs),
 		cmocka_unit_test(heredocs_keep_their_text),
-		cmocka_unit_test(docker_build_checks_give_warnings),
-		cmocka_unit_test(a_clean_file_gives_no_warning),
+		cmocka_unit_test(each_build_check_warns_unless_it_is_skipped),
+		cmocka_unit_test(a_clean_file_produces_no_warnings),
 		cmocka_unit_test(a_value_begins_after_the_first_equals_sign),
 		cmocka_unit_test(nested_onbuild_is_refused_regardless_of_case_and_flags),
 	};

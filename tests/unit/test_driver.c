@@ -27,7 +27,7 @@ static void expect_cgroup_dir(const char *text, bool is_v2, const char *controll
 		assert_string_equal(actual != NULL ? actual : "nothing", expected);
 }
 
-static void each_cgroup_controller_has_its_folder(void **state)
+static void the_folder_of_each_cgroup_controller_is_found(void **state)
 {
 	static const char v1[] = "9:cpuset:/a\n8:memory:/b\n4:cpu,cpuacct:/c\n1:name=systemd:/d\n";
 	static const char v2[] = "1:net_cls:/old\n0::/swarm/x\n";
@@ -91,7 +91,7 @@ static void a_shim_must_reply_with_a_pid(void **state)
 	assert_int_equal(pid, 0);
 }
 
-static void the_file_limit_of_the_host_is_the_hard_limit(void **state)
+static void the_host_file_limit_is_our_hard_rlimit(void **state)
 {
 	struct rlimit limit;
 
@@ -158,11 +158,11 @@ static void the_output_of_a_runtime_is_read_to_its_end(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_cgroup_controller_has_its_folder),
+		cmocka_unit_test(the_folder_of_each_cgroup_controller_is_found),
 		cmocka_unit_test(log_prefixes_are_stripped_from_runtime_messages),
 		cmocka_unit_test(only_a_leading_timestamp_is_removed_from_a_message),
 		cmocka_unit_test(a_shim_must_reply_with_a_pid),
-		cmocka_unit_test(the_file_limit_of_the_host_is_the_hard_limit),
+		cmocka_unit_test(the_host_file_limit_is_our_hard_rlimit),
 		cmocka_unit_test(processes_in_other_pid_namespaces_are_not_killed),
 		cmocka_unit_test(a_runtime_reports_its_status_or_is_killed_at_the_deadline),
 		cmocka_unit_test(the_output_of_a_runtime_is_read_to_its_end),

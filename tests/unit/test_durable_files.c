@@ -1,6 +1,7 @@
 // links: agent manager cli
 /*
- * Files that must survive a power failure are synced in the right order, and have the right modes.
+ * Tests that files which must survive a power failure are synced in the right order, and have the
+ * right modes.
  */
 #include "agent/cluster/egress.h"
 #include "agent/cluster/identity.h"

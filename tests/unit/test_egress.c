@@ -1,5 +1,5 @@
 // links: agent_cluster
-/* Choosing the egress subnet on a host where other programs use subnets too. */
+/* Choosing an egress subnet that no other program on the host uses. */
 #include "agent/cluster/egress.h"
 
 #include "base/mem.h"

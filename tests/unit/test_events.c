@@ -20,7 +20,7 @@
 struct fixture {
 	struct store *store;
 	struct sw_rand rand;
-	uint64_t index; /* of the last applied Raft entry */
+	uint64_t index; /* the index of the last applied Raft entry */
 	int64_t now_ms;
 };
 
@@ -212,7 +212,7 @@ static void the_oldest_events_are_removed(void **state)
 	assert_int_equal(last_event(f)->object_id, EVENTS_KEPT + 1000);
 }
 
-static void the_actor_of_a_generation_remains_its_creator(void **state)
+static void editing_a_generation_keeps_its_original_actor(void **state)
 {
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
@@ -244,7 +244,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(events_are_trimmed_in_batches, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_oldest_events_are_removed, setup, teardown),
-		cmocka_unit_test_setup_teardown(the_actor_of_a_generation_remains_its_creator,
+		cmocka_unit_test_setup_teardown(editing_a_generation_keeps_its_original_actor,
 						setup, teardown),
 	};
 

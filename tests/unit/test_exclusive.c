@@ -6,7 +6,7 @@
  */
 #include "tests/unit/control_world.h"
 
-/* Whether the write must wait until no other write is in progress. */
+/* Returns true if the write must wait until no other write is in progress. */
 static bool is_exclusive(struct world *w, build_fn build, const void *request, void *reply)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
@@ -129,7 +129,8 @@ static void expect_port_owner(struct world *w, uint32_t port, const char *owner)
 
 /*
  * A service can take over another's port in a single deploy, whichever of the two comes first in
- * the file. The new owner holds the port at once, even before a pass has assigned it.
+ * the file. The new owner holds the port immediately, even before the leader's next pass assigns
+ * it.
  */
 static void a_port_can_move_between_services_in_one_deploy(void **state)
 {
@@ -152,7 +153,7 @@ static void a_port_can_move_between_services_in_one_deploy(void **state)
 	world_free(w);
 }
 
-/* When a service is renamed and deployed with --prune, that deploy also removes the old service. */
+/* If a service is renamed in the stack file, a deploy with --prune removes the old service. */
 static void the_port_of_a_pruned_service_is_free(void **state)
 {
 	struct world *w = world_new();
@@ -225,8 +226,8 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	create_network.spec = &net;
 	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
 	/*
-	 * Of these three edits, only the one that retires the network (step 1) is exclusive: the
-	 * network has already claimed its subnet, and it releases its name only once.
+	 * Of these three edits, only the one that retires the network (step 1) is exclusive:
+	 * retiring releases the network's name, while the other edits claim and release nothing.
 	 */
 	for (int step = 0; step < 3; step++) {
 		Pb__Network *n;
@@ -283,7 +284,7 @@ static void a_stack_write_is_exclusive_only_if_a_label_creates_the_stack(void **
 	world_free(w);
 }
 
-/* Otherwise two concurrent writes could both see the same port as free. */
+/* If such writes were not exclusive, two of them could both see the same port as free. */
 static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 {
 	struct world *w = world_new();
@@ -304,7 +305,7 @@ static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 	assert_true(is_exclusive(w, ctl_build_service_create, &create, &reply));
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
 	update.id = reply.id;
-	/* The port is taken even before a pass has assigned it. */
+	/* The port is taken even before the leader's next pass assigns it. */
 	msg_set_str(&spec->name, "second");
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), SW_EPRECOND);
 	assert_string_equal(w->err.msg,
@@ -379,10 +380,10 @@ static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 }
 
 /*
- * In Docker, a removed service disappears at once. Here it releases its port at once, but its name
- * and its network only a moment later.
+ * In Docker, a removed service disappears immediately. Here it releases its port immediately, but
+ * keeps its name and its network for a moment longer.
  */
-static void a_removed_service_frees_its_port_at_once_and_its_name_later(void **state)
+static void a_removed_service_frees_its_port_before_its_name(void **state)
 {
 	struct world *w = world_new();
 	Pb__ServiceCreateRequest create = PB__SERVICE_CREATE_REQUEST__INIT;
@@ -392,7 +393,7 @@ static void a_removed_service_frees_its_port_at_once_and_its_name_later(void **s
 	Pb__ServiceSpec *old = new_service("web", "nginx"),
 			*same_name = new_service("web", "nginx"),
 			*same_port = new_service("next", "nginx"),
-			*same_network = new_service("user", "nginx");
+			*same_network = new_service("other", "nginx");
 	Pb__Ref web_ref = PB__REF__INIT, net_ref = PB__REF__INIT;
 
 	(void)state;
@@ -427,7 +428,7 @@ static void a_removed_service_frees_its_port_at_once_and_its_name_later(void **s
 	create.spec = same_network;
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
 	assert_int_equal(call(w, ctl_build_network_remove, &net_ref, &reply), SW_EPRECOND);
-	assert_non_null(strstr(w->err.msg, "in use by service user"));
+	assert_non_null(strstr(w->err.msg, "in use by service other"));
 	run_pass(w);
 	assert_int_equal(find_service(w, "next")->ports[0]->published, 8080);
 	msg_free(&old->base);
@@ -449,7 +450,7 @@ int main(void)
 		cmocka_unit_test(a_stack_write_is_exclusive_only_if_a_label_creates_the_stack),
 		cmocka_unit_test(a_write_that_claims_a_unique_value_is_exclusive),
 		cmocka_unit_test(fixed_addresses_of_different_services_must_not_overlap),
-		cmocka_unit_test(a_removed_service_frees_its_port_at_once_and_its_name_later),
+		cmocka_unit_test(a_removed_service_frees_its_port_before_its_name),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

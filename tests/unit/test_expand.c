@@ -58,7 +58,7 @@ static void each_placeholder_expands_to_its_value(void **state)
 		    "A={{.Service.ID}} {{.Service.Name}} {{.Service.Labels.tier}}|{{.Task.ID}} "
 		    "{{.Task.Name}} {{.Task.Slot}}|{{.Node.ID}} {{.Node.Hostname}} "
 		    "{{.Node.Platform.OS}} {{.Node.Platform.Architecture}}");
-	msg_add_str(&c->env, &c->n_env, "B={not one}");
+	msg_add_str(&c->env, &c->n_env, "B={no template}");
 	msg_set_str(&c->hostname, "web-{{.Task.Slot}}");
 	msg_set_str(&c->mounts[0]->source, "{{.Service.Name}}-{{.Task.Slot}}");
 	msg_set_str(&c->mounts[0]->target, "/data/{{.Node.Hostname}}");
@@ -66,7 +66,7 @@ static void each_placeholder_expands_to_its_value(void **state)
 	assert_string_equal(c->hostname, "web-{{.Task.Slot}}"); /* the check changes nothing */
 	assert_int_equal(expand_container(c, data, &err), 0);
 	assert_string_equal(c->env[0], expected);
-	assert_string_equal(c->env[1], "B={not one}");
+	assert_string_equal(c->env[1], "B={no template}");
 	assert_string_equal(c->hostname, "web-4");
 	assert_string_equal(c->mounts[0]->source, "shop_web-4");
 	assert_string_equal(c->mounts[0]->target, "/data/n1");

@@ -259,7 +259,7 @@ static void a_node_at_the_replica_limit_is_explained(void **state)
 }
 
 /*
- * The scheduler gives this reason without details. The lack of details used to crash the manager.
+ * Regression test: this reason has no details, which used to crash the manager.
  */
 static void a_node_that_cannot_encrypt_is_explained(void **state)
 {

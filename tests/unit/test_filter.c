@@ -125,7 +125,7 @@ static int refused_arguments(const char *program)
 	return refused;
 }
 
-static void a_rule_compares_the_argument_that_it_names(void **state)
+static void a_rule_compares_the_specified_argument(void **state)
 {
 	static const struct {
 		const char *op;
@@ -227,7 +227,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_seccomp_profile_is_enforced),
-		cmocka_unit_test(a_rule_compares_the_argument_that_it_names),
+		cmocka_unit_test(a_rule_compares_the_specified_argument),
 		cmocka_unit_test(unsupported_profiles_are_left_to_the_runtime),
 		cmocka_unit_test(dangerous_calls_need_their_capability),
 	};

@@ -45,7 +45,7 @@ static void expect_no_change(const char *listing)
 	sw_autofree char *text = changes_for(listing, &our_path);
 
 	if (!sw_is_empty(text))
-		fail_msg("expected no change of\n%s\ngot\n%s", listing, text);
+		fail_msg("expected no change for\n%s\ngot\n%s", listing, text);
 }
 
 /* Parts of listings. OWN_RULES is the content of our chain, and JUMP is our rule in FORWARD. */
@@ -54,7 +54,7 @@ static void expect_no_change(const char *listing)
 	"-A swarm-abc -i abcup -j ACCEPT\n"
 #define LISTING_ENDING_IN(rule) \
 	"-P FORWARD DROP\n" JUMP "-A swarm-abc -o abcup -j ACCEPT\n-A swarm-abc " rule "\n"
-#define JUMP "-A FORWARD -m comment --comment \"swarm: \\\"so\\\" it is\" -j swarm-abc\n"
+#define JUMP "-A FORWARD -m comment --comment \"swarm: a \\\"quoted\\\" word\" -j swarm-abc\n"
 
 static void only_chains_that_drop_by_default_get_a_rule(void **state)
 {
@@ -66,7 +66,8 @@ static void only_chains_that_drop_by_default_get_a_rule(void **state)
 	expect_change("-P FORWARD ACCEPT\n-N deny\n-A FORWARD -j deny\n-A deny -j DROP\n",
 		      "-I FORWARD 1 ");
 	/*
-	 * The drop is found even if it follows conditional rules, log rules, or jumps that return.
+	 * The DROP rule is found even if it follows conditional rules, log rules, or jumps that
+	 * return.
 	 */
 	expect_change("-P FORWARD ACCEPT\n-N a\n-N b\n-A FORWARD -j a\n-A a -p tcp -j ACCEPT\n"
 		      "-A a -j LOG\n-A a -j b\n-A a -j DROP\n",
@@ -91,7 +92,7 @@ static void blocking_rules_come_before_ours(void **state)
 	expect_change("-P FORWARD ACCEPT\n-A FORWARD -p tcp -j DROP\n-A FORWARD -j LOG\n"
 		      "-A FORWARD -j REJECT\n-A FORWARD -i eth1 -j ACCEPT\n",
 		      "-I FORWARD 2 ");
-	/* As with ufw, the last chains are either empty or only log what will be dropped. */
+	/* As with ufw, the last chains either are empty or only log what will be dropped. */
 	expect_change("-P FORWARD DROP\n-N before\n-N log\n-N reject\n-A FORWARD -j before\n"
 		      "-A FORWARD -j log\n-A FORWARD -j reject\n-A before -p icmp -j ACCEPT\n"
 		      "-A log -m limit --limit 3/min -j LOG --log-prefix \"[UFW BLOCK] \"\n",
@@ -115,7 +116,7 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
 	/* Another program already accepts the interface's traffic, as firewalld's zones do. */
 	expect_no_change(
 		"-P FORWARD DROP\n-N zone\n-A FORWARD -i abcup -g zone\n-A zone -j ACCEPT\n");
-	/* A rule that only logs the interface's traffic, or that excludes it, accepts nothing. */
+	/* Rules that only log the interface's traffic, or exclude it, do not accept it. */
 	expect_no_change("-P FORWARD DROP\n" JUMP "-A FORWARD -i abcup -j LOG\n" OWN_RULES);
 	expect_no_change("-P FORWARD DROP\n" JUMP "-A FORWARD -i abcup\n" OWN_RULES);
 	expect_change("-P FORWARD DROP\n-A FORWARD ! -i abcup -j ACCEPT\n", "-I FORWARD 2 ");
@@ -136,7 +137,7 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
  * Our containers, like any other client, can reach Docker's containers only through published
  * ports.
  */
-static void docker_containers_are_reachable_only_at_their_ports(void **state)
+static void docker_containers_are_reachable_only_at_published_ports(void **state)
 {
 	struct plan_link links[] = {
 		{.name = "docker0", .kind = PLAN_BRIDGE, .index = 3},
@@ -183,7 +184,7 @@ static void only_rules_that_differ_are_changed(void **state)
 		/* Another program has begun to accept our traffic. */
 		{"-P FORWARD DROP\n-A FORWARD -i abcup -j ACCEPT\n" JUMP OWN_RULES,
 		 "*filter\n:swarm-abc - [0:0]\n-D FORWARD 2\n-X swarm-abc\nCOMMIT\n"},
-		/* A drop does not matter if no forwarded packet can reach its chain. */
+		/* A DROP rule does not matter if no forwarded packet can reach its chain. */
 		{"-P FORWARD ACCEPT\n-N a\n-A a -j DROP\n" OWN_RULES,
 		 "*filter\n:swarm-abc - [0:0]\n-X swarm-abc\nCOMMIT\n"},
 	};
@@ -197,7 +198,7 @@ static void only_rules_that_differ_are_changed(void **state)
 	/* Our jump comes after the rule that drops everything, where it has no effect. */
 	expect_change("-P FORWARD ACCEPT\n-A FORWARD -j DROP\n" JUMP OWN_RULES,
 		      "-D FORWARD 2\n-I FORWARD 1 ");
-	/* A drop that was added to our own chain does not count as another firewall's. */
+	/* A DROP rule that was added to our own chain is not treated as another firewall. */
 	expect_change("-P FORWARD ACCEPT\n" JUMP "-A swarm-abc -j DROP\n", "-X swarm-abc\n");
 }
 
@@ -320,7 +321,7 @@ static void expect_only_rule(const struct firewall *firewall, const struct expec
 	    !sw_streq(rule->out_interface, expected->out_interface) ||
 	    rule->has_other_matches != expected->has_other_matches ||
 	    rule->verdict != expected->verdict)
-		fail_msg("misread %s", expected->text);
+		fail_msg("this rule was parsed incorrectly: %s", expected->text);
 }
 
 #define MATCH(key, op, name)                                                              \
@@ -443,7 +444,7 @@ int main(void)
 		cmocka_unit_test(only_chains_that_drop_by_default_get_a_rule),
 		cmocka_unit_test(blocking_rules_come_before_ours),
 		cmocka_unit_test(our_rules_are_rewritten_only_when_necessary),
-		cmocka_unit_test(docker_containers_are_reachable_only_at_their_ports),
+		cmocka_unit_test(docker_containers_are_reachable_only_at_published_ports),
 		cmocka_unit_test(our_rules_are_removed_completely),
 		cmocka_unit_test(only_rules_that_differ_are_changed),
 		cmocka_unit_test(each_table_with_a_forward_chain_is_listed_once),

@@ -242,7 +242,7 @@ static void invalid_command_lines_fail_before_connecting(void **state)
 		int status = cli_main((int)sw_strv_len(words), words);
 
 		if (status != rows[i].status)
-			printf("%s: %d\n", rows[i].line, status);
+			printf("%s: exit status %d\n", rows[i].line, status);
 		assert_int_equal(status, rows[i].status);
 		sw_strv_free(words);
 	}
@@ -389,7 +389,7 @@ static void lists_keep_their_empty_strings(void **state)
 	assert_described(&spec->base, false, "Command", "[\"\", \"a\"]");
 }
 
-static void id_is_capitalized_only_as_a_whole_word(void **state)
+static void the_word_id_is_capitalized_only_when_it_stands_alone(void **state)
 {
 	Pb__FileRef ref = PB__FILE_REF__INIT;
 
@@ -418,7 +418,7 @@ int main(void)
 		cmocka_unit_test(timestamps_are_named_as_in_docker),
 		cmocka_unit_test(values_are_described_according_to_their_type),
 		cmocka_unit_test(lists_keep_their_empty_strings),
-		cmocka_unit_test(id_is_capitalized_only_as_a_whole_word),
+		cmocka_unit_test(the_word_id_is_capitalized_only_when_it_stands_alone),
 		cmocka_unit_test(negative_numbers_keep_their_sign),
 	};
 

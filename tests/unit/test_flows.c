@@ -89,7 +89,7 @@ static void only_matching_connections_are_ended(void **state)
 }
 
 /*
- * Called by flows_end_udp after it has listed a flow and before it removes it. Simulates a client
+ * Called by flows_end_udp between listing a flow and removing it. Simulates a client
  * that starts a new connection from the same port at that moment.
  */
 static bool reconnect_before_removal(const void *arg, const struct udp_flow *flow)
@@ -105,7 +105,7 @@ static bool reconnect_before_removal(const void *arg, const struct udp_flow *flo
 	return true;
 }
 
-/* Adds an entry without address translation: `to` itself answers the packets from `from`. */
+/* Adds an entry without address translation: the packets reach `to` itself. */
 static void add_direct_flow(uint8_t protocol, const char *from, const char *to, uint16_t port)
 {
 	struct nfct_handle *h = nfct_open(CONNTRACK, 0);
@@ -151,7 +151,7 @@ static void publishing_a_port_ends_udp_flows_to_the_host(void **state)
 	assert_int_equal(sum_of_ports(), 1020);
 }
 
-static void a_new_connection_from_the_same_port_is_spared(void **state)
+static void a_new_connection_from_the_same_port_is_not_ended(void **state)
 {
 	struct sw_error err;
 
@@ -167,7 +167,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_matching_connections_are_ended),
 		cmocka_unit_test(publishing_a_port_ends_udp_flows_to_the_host),
-		cmocka_unit_test(a_new_connection_from_the_same_port_is_spared),
+		cmocka_unit_test(a_new_connection_from_the_same_port_is_not_ended),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

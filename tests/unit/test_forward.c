@@ -6,8 +6,8 @@
 #include "tests/unit/rpc_frozen.h"
 
 /*
- * The follower's copy of the method table, in which the LEADER_ methods are forwarded to the
- * leader.
+ * The follower's copy of the table of NR methods. In this copy, the LEADER_ methods are forwarded
+ * to the leader.
  */
 static struct rpc_method follower_methods[NR + 1];
 
@@ -191,7 +191,7 @@ static void calls_that_wait_for_a_leader_are_bounded(void **state)
 }
 
 /*
- * Otherwise, a call whose request never arrives would block the connection to
+ * If calls were forwarded earlier, one whose request never arrives would block the connection to
  * the leader.
  */
 static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
@@ -265,7 +265,7 @@ static void idempotent_calls_are_repeated(void **state)
 	assert_int_equal(w->bytes_received, 5);
 }
 
-/* The old leader is up but silent: it was cut off from the others. */
+/* The old leader is up but silent: it has been cut off from the other managers. */
 static void a_call_does_not_wait_for_a_deposed_leader(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
@@ -332,7 +332,7 @@ static void a_call_with_a_short_deadline_reports_no_leader_before_it_expires(voi
 	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
 }
 
-static void the_leader_sees_the_deadline_identity_and_disconnection_of_the_caller(void **state)
+static void the_leader_sees_the_deadline_and_the_caller_and_notices_a_disconnect(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_WORKER);
 
@@ -398,7 +398,7 @@ static void a_follower_accepts_calls_up_to_its_limits(void **state)
 		UNTIL(sw_list_empty(&w->second_server->forwards));
 		w->second_server->n_forwards = 0;
 		w->second_server->forward_bytes =
-			(64 << 20) - 7 + excess; /* The request has 7 bytes. */
+			(64 << 20) - 7 + excess; /* the request is 7 bytes long */
 		expect_call(w, LEADER_CALL, excess ? SW_EFULL : 0, excess ? "MiB of requests" : "");
 		UNTIL(sw_list_empty(&w->second_server->forwards));
 		w->second_server->forward_bytes = 0;
@@ -417,7 +417,7 @@ static void operators_may_have_more_calls_in_progress_than_workers(void **state)
 			 129);
 }
 
-static void a_call_forwarded_to_a_given_server_is_never_repeated(void **state)
+static void a_call_forwarded_to_a_specific_server_is_never_repeated(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -425,8 +425,8 @@ static void a_call_forwarded_to_a_given_server_is_never_repeated(void **state)
 	start_call(w, &methods[SLOW]);
 	UNTIL(w->held_stream != NULL);
 	rpc_stream_finish(w->held_stream,
-			  &(struct sw_error){.code = SW_ECANCELED, .msg = "by the owner"});
-	expect_end(w, 1, SW_ECANCELED, "by the owner");
+			  &(struct sw_error){.code = SW_ECANCELED, .msg = "by the handler"});
+	expect_end(w, 1, SW_ECANCELED, "by the handler");
 	start_call(w, &methods[SLOW]);
 	UNTIL(w->calls == 2);
 	rpc_stream_cancel(w->held_stream);
@@ -444,7 +444,7 @@ static void a_revoked_follower_reports_the_reason_at_once(void **state)
 	expect_call(w, LEADER_CALL, SW_EREVOKED, "revoked yesterday");
 }
 
-static void a_call_that_stays_refused_ends_with_the_error_of_the_leader(void **state)
+static void a_call_that_cannot_be_retried_in_time_ends_with_the_error_of_the_leader(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -457,7 +457,7 @@ static void a_call_that_stays_refused_ends_with_the_error_of_the_leader(void **s
 	expect_end(w, 1, SW_ENOTLEADER, "deposed");
 }
 
-static void only_a_known_manager_may_act_for_others(void **state)
+static void only_a_confirmed_manager_may_call_on_behalf_of_others(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -574,7 +574,7 @@ static void a_partly_answered_call_is_not_repeated(void **state)
 	expect_end(w, 1, SW_EUNAVAIL, "lost");
 }
 
-static void a_follower_refuses_a_second_request_or_an_oversized_one(void **state)
+static void a_follower_refuses_a_second_or_oversized_request(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[LEADER_CALL], 0, &caller_ops, w);
@@ -663,15 +663,15 @@ int main(void)
 		REAL_TIME(a_call_is_retried_with_the_next_leader),
 		REAL_TIME(forwarding_does_not_loop),
 		FROZEN(a_call_with_a_short_deadline_reports_no_leader_before_it_expires),
-		FROZEN(the_leader_sees_the_deadline_identity_and_disconnection_of_the_caller),
+		FROZEN(the_leader_sees_the_deadline_and_the_caller_and_notices_a_disconnect),
 		FROZEN(a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near),
 		FROZEN(a_newly_elected_leader_validates_its_waiting_requests),
 		FROZEN(a_follower_accepts_calls_up_to_its_limits),
 		FROZEN(operators_may_have_more_calls_in_progress_than_workers),
-		FROZEN(a_call_forwarded_to_a_given_server_is_never_repeated),
+		FROZEN(a_call_forwarded_to_a_specific_server_is_never_repeated),
 		FROZEN(a_revoked_follower_reports_the_reason_at_once),
-		FROZEN(a_call_that_stays_refused_ends_with_the_error_of_the_leader),
-		FROZEN(only_a_known_manager_may_act_for_others),
+		FROZEN(a_call_that_cannot_be_retried_in_time_ends_with_the_error_of_the_leader),
+		FROZEN(only_a_confirmed_manager_may_call_on_behalf_of_others),
 		FROZEN(a_forwarded_call_does_not_gain_the_role_of_the_follower),
 		FROZEN(a_write_is_repeated_only_if_the_leader_did_not_begin_it),
 		FROZEN(an_election_that_keeps_the_leader_does_not_disturb_calls),
@@ -679,7 +679,7 @@ int main(void)
 		FROZEN(the_leader_handles_a_call_that_was_forwarded_to_it),
 		FROZEN(a_closing_follower_lets_forwarded_calls_finish),
 		FROZEN(a_partly_answered_call_is_not_repeated),
-		FROZEN(a_follower_refuses_a_second_request_or_an_oversized_one),
+		FROZEN(a_follower_refuses_a_second_or_oversized_request),
 		FROZEN(anonymous_callers_share_the_quota_of_their_address),
 		FROZEN(a_slow_caller_throttles_the_leader),
 		FROZEN(a_slow_receiver_throttles_a_forwarded_upload),

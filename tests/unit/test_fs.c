@@ -96,7 +96,10 @@ static void removal_does_not_enter_mounts(void **state)
 	assert_true(sw_path_exists(file));
 }
 
-/* The next write succeeds despite the temporary file, and does not inherit its mode. */
+/*
+ * The next write succeeds despite the leftover temporary file, and does not inherit that file's
+ * mode.
+ */
 static void leftovers_of_an_interrupted_write_are_harmless(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/file", test_dir),
@@ -235,7 +238,7 @@ static void a_failed_sync_fails_the_write(void **state)
 	assert_string_equal(synced, "ffdd");
 }
 
-static void a_socket_gets_its_mode_and_needs_its_folder(void **state)
+static void a_socket_needs_an_existing_folder_and_gets_the_requested_mode(void **state)
 {
 	sw_autoclose int fd = -1;
 
@@ -382,8 +385,8 @@ static void removal_reports_errors_except_for_entries_that_vanish(void **state)
 
 	(void)state;
 	/*
-	 * A folder takes three unlinkat calls: the first treats it as a file, the second as a
-	 * folder, and the third follows once it has been emptied.
+	 * Removing a non-empty folder takes three unlinkat calls: the first treats it as a file,
+	 * the second as a folder, and the third comes after it has been emptied.
 	 */
 	for (int call = 1; call <= 3; call++) {
 		assert_int_equal(sw_mkdir_p("tree/victim/d", 0700, NULL), 0);
@@ -459,8 +462,9 @@ int main(void)
 			short_writes_are_resumed_and_the_old_file_survives_a_full_disk, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(a_failed_sync_fails_the_write, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_socket_gets_its_mode_and_needs_its_folder, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			a_socket_needs_an_existing_folder_and_gets_the_requested_mode, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(modes_are_set_and_unusable_paths_are_reported,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(only_regular_files_inside_the_root_are_read, setup,

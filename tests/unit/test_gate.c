@@ -57,8 +57,8 @@ static void put_remote_task(struct seen_view *s, uint64_t id)
 }
 
 /*
- * After a node is marked as down, its tasks can stay in the view. Connections to it are ended only
- * once, so any that were sent there later would hang.
+ * After a node is marked as down, its tasks can stay in the view. Connections to that node are
+ * ended only once, so any that were sent to it later would hang.
  */
 static void a_node_that_is_down_gets_no_connections(void **state)
 {
@@ -83,7 +83,7 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 	gate_end(&g, &text);
 }
 
-/* Otherwise the first task of every service would get the first client of every node. */
+/* If they all started at the same task, that task would get the first client of every node. */
 static void nodes_start_their_round_robin_at_different_tasks(void **state)
 {
 	static const char *const choices[] = {"map { 0 : 0x8, 1 : 0x40000000 }",
@@ -106,7 +106,7 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 }
 
 /*
- * Update this test whenever a rule changes. Without this test, only the cluster tests would notice
+ * Update this test whenever a rule changes. Without it, only the cluster tests would notice
  * a missing rule. overlay/gate_text.c explains each rule.
  */
 static void the_rules_are_as_expected(void **state)
@@ -262,7 +262,7 @@ static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
 	gate_end(&g, &text);
 }
 
-static void nodes_are_added_and_removed_as_elements(void **state)
+static void nodes_are_added_and_removed_as_map_elements(void **state)
 {
 	struct gate_world g;
 	struct sw_buf text;
@@ -280,7 +280,7 @@ static void nodes_are_added_and_removed_as_elements(void **state)
 	gate_end(&g, &text);
 }
 
-static void a_new_node_number_replaces_the_gate(void **state)
+static void a_new_node_number_rebuilds_the_gate(void **state)
 {
 	struct gate_world g;
 	struct sw_buf text;
@@ -385,7 +385,7 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 
 /*
  * Refreshes the gate and checks the filters for the connections that must be ended. Each filter is
- * written as "TASK/MARK/PORT/PROTOCOLS ", where 0 is a wildcard.
+ * written as "TASK/MARK/PORT/PROTOCOLS ", in which 0 matches anything.
  */
 static void expect_stale_flows(struct gate_world *g, const char *expected)
 {
@@ -441,7 +441,7 @@ static void udp_flows_end_when_their_task_drains(void **state)
 	gate_end(&g, &text);
 }
 
-static void connections_of_a_lost_node_are_ended_once(void **state)
+static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
 {
 	Pb__NodePeer peer = PB__NODE_PEER__INIT;
 	struct gate_world g;
@@ -560,7 +560,7 @@ static uint32_t descending_address(void *arg, uint64_t task_id)
 	return GATEWAY + 10 - (uint32_t)task_id;
 }
 
-static void addresses_need_not_follow_the_order_of_tasks(void **state)
+static void task_addresses_need_not_be_in_ascending_order(void **state)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct gate_world g;
@@ -674,8 +674,8 @@ static size_t count_ports(const struct gate *g, bool include_closed)
 }
 
 /*
- * Until a task can answer, the gate leaves the port alone, so a program on the host can still use
- * it.
+ * Until a task can answer, the gate does not claim the port, so a program on the host can still use
+ * that port.
  */
 static void a_port_is_claimed_only_while_a_task_can_answer(void **state)
 {
@@ -694,7 +694,7 @@ static void a_port_is_claimed_only_while_a_task_can_answer(void **state)
 	gate_apply_next(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 1);
 	assert_true(gate_service_is_open(g.gate, WEB));
-	/* A change of the layout is stored for the agent's next run. */
+	/* Claiming the port counts as a layout change, so it is saved for the agent's next run. */
 	assert_true(gate_layout_state(g.gate) > layout_state);
 	put_task(&g.seen, WEB, 1, 0, true);
 	gate_apply_next(&g, &text);
@@ -715,19 +715,19 @@ int main(void)
 		cmocka_unit_test(the_local_state_of_a_task_overrides_the_view),
 		cmocka_unit_test(removing_a_port_removes_its_chains),
 		cmocka_unit_test(a_port_that_moves_to_another_service_keeps_its_chains),
-		cmocka_unit_test(nodes_are_added_and_removed_as_elements),
-		cmocka_unit_test(a_new_node_number_replaces_the_gate),
+		cmocka_unit_test(nodes_are_added_and_removed_as_map_elements),
+		cmocka_unit_test(a_new_node_number_rebuilds_the_gate),
 		cmocka_unit_test(an_old_node_with_our_address_is_ignored),
 		cmocka_unit_test(rules_of_an_earlier_run_are_recognized),
 		cmocka_unit_test(ending_connections_is_retried_until_it_succeeds),
 		cmocka_unit_test(tcp_connections_last_until_their_task_is_gone),
 		cmocka_unit_test(udp_flows_end_when_their_task_drains),
-		cmocka_unit_test(connections_of_a_lost_node_are_ended_once),
+		cmocka_unit_test(connections_to_and_from_a_lost_node_are_ended_once),
 		cmocka_unit_test(history_is_kept_until_its_state_is_applied),
 		cmocka_unit_test(each_protocol_of_a_port_is_removed_separately),
 		cmocka_unit_test(only_ports_and_nodes_change_the_layout),
 		cmocka_unit_test(a_task_gets_connections_only_once_its_node_is_known),
-		cmocka_unit_test(addresses_need_not_follow_the_order_of_tasks),
+		cmocka_unit_test(task_addresses_need_not_be_in_ascending_order),
 		cmocka_unit_test(a_snapshot_replaces_all_services),
 		cmocka_unit_test(a_node_without_a_number_has_no_rules_or_ports),
 		cmocka_unit_test(ports_are_sorted_by_number_and_protocol),

@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * The gate's rules in the real kernel: rules that were changed in place must equal newly created
- * ones. Needs root.
+ * The gate's rules in the real kernel: rules that were changed in place must be identical to rules
+ * created from scratch. Needs root.
  */
 #include "base/rand.h"
 #include "tests/unit/gate_world.h"
@@ -89,7 +89,7 @@ struct fixture {
 	unsigned owner[2 * PORTS]; /* the service's index, or NO_OWNER */
 	uint32_t target[2 * PORTS];
 	uint32_t own_number;    /* this node's number */
-	uint32_t loaded_number; /* its number in the loaded rules */
+	uint32_t loaded_number; /* this node's number in the loaded rules */
 };
 
 static size_t random_below(struct fixture *f, size_t limit)

@@ -146,7 +146,7 @@ static void run_claim_case(const json_t *test_case)
 }
 
 /* A client of the API may request the same kind of resource twice. */
-static void a_named_resource_is_claimed_once(void **state)
+static void a_named_resource_is_claimed_only_once(void **state)
 {
 	Pb__GenericResource first = PB__GENERIC_RESOURCE__INIT, second = PB__GENERIC_RESOURCE__INIT;
 	Pb__GenericResource *list[] = {&first, &second};
@@ -235,7 +235,7 @@ int main(void)
 		cmocka_unit_test(tasks_claim_generic_resources),
 		cmocka_unit_test(amounts_and_the_number_of_resources_are_limited),
 		cmocka_unit_test(named_resources_are_reused_when_free),
-		cmocka_unit_test(a_named_resource_is_claimed_once),
+		cmocka_unit_test(a_named_resource_is_claimed_only_once),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 // links: proto
-/* Privileges that a container needs from its host, and who may grant them. */
+/* The privileges that a container needs from its host, and the grants that allow them. */
 #include "base/mem.h"
 #include "proto/grant.h"
 

@@ -104,7 +104,7 @@ static void a_success_ends_a_failing_streak(void **state)
 	assert_int_equal(h.failing_streak, 2);
 }
 
-/* A restarted agent knows when the container was started. */
+/* The start period counts from the container's start, which a restarted agent still knows. */
 static void an_agent_restart_does_not_reset_the_start_period(void **state)
 {
 	struct rt_health config = check;
@@ -176,7 +176,7 @@ static void assert_check_command(const Pb__Healthcheck *spec, const struct img_c
 	rt_health_fini(&loaded);
 }
 
-static void health_checks_are_commands_or_shell_text(void **state)
+static void a_health_check_runs_directly_or_through_a_shell(void **state)
 {
 	char *cmd[] = {(char *)"CMD", (char *)"a b", (char *)"c"};
 	char *shell_cmd[] = {(char *)"CMD-SHELL", (char *)"a b"};
@@ -230,7 +230,7 @@ int main(void)
 		cmocka_unit_test(every_failure_counts_after_the_task_has_been_healthy),
 		cmocka_unit_test(a_success_ends_a_failing_streak),
 		cmocka_unit_test(an_agent_restart_does_not_reset_the_start_period),
-		cmocka_unit_test(health_checks_are_commands_or_shell_text),
+		cmocka_unit_test(a_health_check_runs_directly_or_through_a_shell),
 		cmocka_unit_test(the_health_check_of_the_image_is_the_default),
 		cmocka_unit_test(health_check_times_default_to_those_of_the_image),
 	};

@@ -55,7 +55,7 @@ static void an_address_may_have_a_port(void **state)
 {
 	static const struct {
 		const char *input, *host;
-		unsigned port; /* 0 if invalid */
+		unsigned port; /* 0 if the input is invalid */
 	} rows[] = {
 		{"10.0.0.1", "10.0.0.1", 2377},    {"10.0.0.1:99", "10.0.0.1", 99},
 		{"eth0:65535", "10.0.0.1", 65535}, {"", "10.0.0.1", 2377},
@@ -81,7 +81,7 @@ static void an_address_may_have_a_port(void **state)
 	}
 }
 
-static void an_interface_is_resolved_again_at_each_start(void **state)
+static void the_address_is_resolved_again_at_each_start(void **state)
 {
 	struct sw_error err;
 	char host[64];
@@ -113,7 +113,7 @@ static void an_interface_with_several_addresses_resolves_to_the_first(void **sta
 	n_up = 2;
 }
 
-static void a_previous_address_that_is_unusable_is_replaced(void **state)
+static void an_unusable_previous_address_is_replaced(void **state)
 {
 	static const char *const previous[] = {NULL, "", "127.0.0.1", "10.0.1.1"};
 	struct sw_error err;
@@ -188,9 +188,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_address_may_have_a_port),
-		cmocka_unit_test(an_interface_is_resolved_again_at_each_start),
+		cmocka_unit_test(the_address_is_resolved_again_at_each_start),
 		cmocka_unit_test(an_interface_with_several_addresses_resolves_to_the_first),
-		cmocka_unit_test(a_previous_address_that_is_unusable_is_replaced),
+		cmocka_unit_test(an_unusable_previous_address_is_replaced),
 		cmocka_unit_test(the_error_says_why_there_is_no_address),
 		cmocka_unit_test(a_port_is_in_use_while_a_socket_listens_on_it),
 		cmocka_unit_test(an_address_is_guessed_only_if_the_host_has_exactly_one),

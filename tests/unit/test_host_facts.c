@@ -2,8 +2,8 @@
 // with: lib/msg_text.c
 // runs: swarm-agentd
 /*
- * The facts that an agent collects about its host, and how it applies its options. The test runs in
- * its own network and mount namespaces.
+ * The facts that an agent collects about its host, and how the agent applies its options. The test
+ * runs in its own network and mount namespaces.
  */
 #include "agent/cluster/address.h"
 #include "agent/cluster/describe.h"
@@ -190,7 +190,7 @@ static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
 }
 
 /* The trial mount needs a folder named "check", so a file with that name makes it fail. */
-static void a_failed_trial_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs(void **state)
+static void a_failed_trial_mount_is_blamed_only_on_a_kernel_without_overlayfs(void **state)
 {
 	static const struct {
 		const char *script;
@@ -346,7 +346,7 @@ static void the_egress_subnet_is_kept_while_it_is_free(void **state)
 
 /* ---- swarm-agentd ---- */
 
-/* The program exits without freeing its options, so the leak sanitizer is off. */
+/* Disables the leak sanitizer, because the agent exits without freeing its options. */
 static pid_t start_agent(const char *options)
 {
 	sw_autofree char *program = sw_sibling_path("swarm-agentd");
@@ -500,8 +500,7 @@ int main(void)
 		cmocka_unit_test(ports_in_use_by_other_programs_are_found),
 		cmocka_unit_test(ipv6_and_kernel_sockets_are_found),
 		cmocka_unit_test(missing_controllers_are_found_in_both_cgroup_versions),
-		cmocka_unit_test(
-			a_failed_trial_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs),
+		cmocka_unit_test(a_failed_trial_mount_is_blamed_only_on_a_kernel_without_overlayfs),
 		cmocka_unit_test(a_host_can_be_checked_without_any_address_options),
 		cmocka_unit_test(a_dhcp_address_is_reported_unless_its_interface_was_given),
 		cmocka_unit_test(the_kernel_and_the_configuration_are_read),
