@@ -46,14 +46,15 @@ static void expect_finding(const struct host_facts *f, const char *item, int ver
 		}
 		if ((int)finding->verdict != verdict || strstr(finding->text, substring) == NULL ||
 		    (*substring == 0 && *finding->text != 0))
-			fail_msg("%s: %d, %s", finding->item, finding->verdict, finding->text);
+			fail_msg("%s: verdict %d, text \"%s\"", finding->item, finding->verdict,
+				 finding->text);
 		found = true;
 	}
 	assert_true(found);
 	msg_free(&reply->base);
 }
 
-static void a_good_host_has_no_findings(void **state)
+static void a_good_host_has_no_problems(void **state)
 {
 	struct host_facts f = good_host();
 
@@ -78,7 +79,8 @@ static void missing_kernel_features_are_reported(void **state)
 }
 
 /*
- * If Docker's manager is using port 2377, ours picks another port, unless the user specified one.
+ * If Docker's manager is using port 2377, our manager picks another port, unless the user specified
+ * one.
  */
 static void ports_in_use_are_reported(void **state)
 {
@@ -117,7 +119,7 @@ static void chains_that_drop_packets_are_listed(void **state)
  * Certificates are backdated by an hour, so a host is refused only if its clock is off by more than
  * that.
  */
-static void a_clock_difference_of_a_few_seconds_is_accepted(void **state)
+static void clock_differences_are_judged_by_their_size(void **state)
 {
 	struct host_manager m = {.address = (char *)"10.0.0.1:2377", .clock_ahead_ms = 4000};
 	struct host_facts f = good_host();
@@ -136,7 +138,7 @@ static void a_clock_difference_of_a_few_seconds_is_accepted(void **state)
 	expect_finding(&f, "clock", WARNING, "60 s behind that of the manager at 10.0.0.1:2377");
 	m.clock_ahead_ms = -7200000;
 	expect_finding(&f, "clock", REFUSED, "7200 s ahead of");
-	m.error = (char *)"does not answer"; /* so its clock is unknown */
+	m.error = (char *)"does not answer"; /* the manager's clock is then unknown */
 	expect_finding(&f, "managers", REFUSED, "does not answer");
 	f = good_host();
 	f.clock_unsynchronised = true;
@@ -173,8 +175,8 @@ static void an_ambiguous_address_is_refused_and_a_dhcp_address_gives_a_warning(v
 }
 
 /*
- * Subnets are chosen so that they do not overlap the host's routes, but a subnet can still hide a
- * name server that is reached through the default route.
+ * Subnets are chosen so that they do not overlap the host's routes, but a subnet can still cut off
+ * a name server that is reached through the default route.
  */
 static void a_pool_that_contains_a_name_server_is_reported(void **state)
 {
@@ -223,11 +225,11 @@ static void too_little_disk_space_is_reported(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_good_host_has_no_findings),
+		cmocka_unit_test(a_good_host_has_no_problems),
 		cmocka_unit_test(missing_kernel_features_are_reported),
 		cmocka_unit_test(ports_in_use_are_reported),
 		cmocka_unit_test(chains_that_drop_packets_are_listed),
-		cmocka_unit_test(a_clock_difference_of_a_few_seconds_is_accepted),
+		cmocka_unit_test(clock_differences_are_judged_by_their_size),
 		cmocka_unit_test(one_reachable_manager_is_enough),
 		cmocka_unit_test(
 			an_ambiguous_address_is_refused_and_a_dhcp_address_gives_a_warning),

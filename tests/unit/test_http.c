@@ -29,7 +29,7 @@ static struct {
 	struct http_server *server;
 	struct sockaddr_storage address;
 	socklen_t address_size;
-	struct http_request *last_request; /* the latest one that reached the handler */
+	struct http_request *last_request; /* the last request to reach the handler */
 	unsigned n_connections;
 	unsigned n_started, n_ended; /* only requests with an on_end callback are counted */
 	size_t flooded_bytes;
@@ -91,7 +91,7 @@ static void request_on_end(struct http_request *r, void *arg)
  *   /flood    sends LARGE_SIZE zeros
  *
  * For any other path, the response is the first of these that exists: the second "q" parameter, the
- * header X, the path itself.
+ * header named X, or the path itself.
  */
 static void server_on_request(struct http_request *r, void *arg)
 {
@@ -172,7 +172,7 @@ static int connect_client(const char *request)
 }
 
 /* Adds the available bytes to `fixture.received`. Returns true at the end of the input. */
-static bool read_hits_eof(int fd)
+static bool read_and_check_eof(int fd)
 {
 	char bytes[64 << 10];
 	ssize_t n = recv(fd, bytes, sizeof bytes, MSG_DONTWAIT);
@@ -185,7 +185,7 @@ static bool read_hits_eof(int fd)
 static const char *read_response(int takes_fd)
 {
 	sw_buf_reset(&fixture.received);
-	RUN_UNTIL(read_hits_eof(takes_fd));
+	RUN_UNTIL(read_and_check_eof(takes_fd));
 	close(takes_fd);
 	return sw_buf_str(&fixture.received);
 }
@@ -399,7 +399,7 @@ static void a_hang_up_ends_an_idle_stream(void **state)
 
 		start_server(i == 0 ? AF_UNIX : AF_INET, DEFAULT_TIMEOUT);
 		fd = connect_client("GET /stream?paused" HTTP11 "\r\n");
-		RUN_UNTIL(!read_hits_eof(fd) && fixture.received.len > 0);
+		RUN_UNTIL(!read_and_check_eof(fd) && fixture.received.len > 0);
 		close(fd);
 		RUN_UNTIL(fixture.n_ended == 1);
 		stop_server();
@@ -546,7 +546,7 @@ static void a_closing_connection_lingers_for_five_seconds(void **state)
 	loop_time_freeze();
 	start_server(AF_UNIX, DEFAULT_TIMEOUT);
 	fd = connect_client("GET / HTTP/1.0\r\n\r\n");
-	RUN_UNTIL(read_hits_eof(fd));
+	RUN_UNTIL(read_and_check_eof(fd));
 	loop_time_advance(&fixture.loop, 4999);
 	send_text(fd, "a");
 	assert_int_equal(fixture.n_connections, 1);
@@ -614,11 +614,11 @@ static void a_full_queue_accepts_writes_again_once_it_has_drained(void **state)
 	start_server(AF_UNIX, DEFAULT_TIMEOUT);
 	fd = start_request("GET /later HTTP/1.0\r\n\r\n");
 	http_begin(fixture.last_request, 200, NULL);
-	RUN_UNTIL(!read_hits_eof(fd) && fixture.received.len > 0);
+	RUN_UNTIL(!read_and_check_eof(fd) && fixture.received.len > 0);
 	sw_buf_reset(&fixture.received);
 	assert_true(http_write(fixture.last_request, bytes, QUEUE_SIZE - 1));
 	assert_false(http_write(fixture.last_request, bytes, 1));
-	RUN_UNTIL(!read_hits_eof(fd) && fixture.received.len == QUEUE_SIZE);
+	RUN_UNTIL(!read_and_check_eof(fd) && fixture.received.len == QUEUE_SIZE);
 	assert_true(http_write(fixture.last_request, bytes, 1));
 	http_abort(fixture.last_request);
 	stop_server();
@@ -683,7 +683,7 @@ static void a_response_that_has_begun_is_not_interrupted_by_100_continue(void **
 	loop_time_resume();
 }
 
-static void a_hijacked_connection_ends_with_its_response(void **state)
+static void a_hijacked_connection_closes_when_its_response_ends(void **state)
 {
 	int fd;
 
@@ -766,7 +766,7 @@ static void a_half_closed_client_still_gets_its_response(void **state)
 
 static void connections_far_over_the_limit_are_closed_at_once(void **state)
 {
-	int fds[MAX_CONNECTIONS + 16]; /* up to 16 excess connections are kept, to get a 503 */
+	int fds[MAX_CONNECTIONS + 16]; /* up to 16 excess connections receive a 503 */
 
 	(void)state;
 	start_server(AF_UNIX, LONG_TIMEOUT_MS);
@@ -859,7 +859,7 @@ int main(void)
 		cmocka_unit_test(a_request_can_be_hijacked_and_aborted_after_its_client_has_gone),
 		cmocka_unit_test(only_the_first_response_to_a_request_is_sent),
 		cmocka_unit_test(a_response_that_has_begun_is_not_interrupted_by_100_continue),
-		cmocka_unit_test(a_hijacked_connection_ends_with_its_response),
+		cmocka_unit_test(a_hijacked_connection_closes_when_its_response_ends),
 		cmocka_unit_test(statuses_204_and_304_have_no_body),
 		cmocka_unit_test(an_empty_write_does_not_end_a_stream),
 		cmocka_unit_test(the_rest_of_an_abandoned_upload_is_not_parsed_as_a_request),

@@ -24,7 +24,7 @@
 enum { TEXT_MAX = 1 << 15 };
 
 static struct rpc_channel agent = {"agent"}, manager = {"manager"};
-/* A build's thread fails at once, because its folder can't be created. */
+/* builds_dir can't be created, so the thread of every build fails immediately. */
 static struct dockerd dockerd = {.agent = &agent,
 				 .manager = &manager,
 				 .builds_dir = "/dev/null/builds",
@@ -261,7 +261,7 @@ static const struct transcript_command commands[] = {
 	{"hold", mock_calls_hold},              /* METHOD: removes the answer set by "answer" */
 	{"send", mock_calls_send},              /* METHOD FIELDS */
 	{"event", mock_calls_event},            /* METHOD FIELDS: sends an Event */
-	{"reply", mock_calls_reply},            /* METHOD FIELDS: the last message */
+	{"reply", mock_calls_reply},            /* METHOD FIELDS: sends the last message */
 	{"end", mock_calls_end},                /* METHOD [CODE MESSAGE] */
 	{"queue", mock_calls_queue},            /* METHOD BYTES: sets the amount of unsent data */
 	{"held-bytes", add_read_only_bytes},    /* N: adds to the read-only memory use */
@@ -309,7 +309,7 @@ static void end_file(void)
 	mock_calls_reset();
 	/*
 	 * The next transcript generates the same random IDs, so the list of execs must be emptied.
-	 * Only exec.c can free its entries, so they are moved to another list.
+	 * Only exec.c can free the entries, so they are moved to another list.
 	 */
 	sw_list_each_safe (link, &dockerd.execs) {
 		sw_list_remove(link);

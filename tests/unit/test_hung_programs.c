@@ -15,7 +15,7 @@
 
 static char *const hanging_command[] = {"/bin/sleep", "1000", NULL};
 
-/* Every wait times out at once, and advances the clock. */
+/* Replaces libc's poll: every wait advances the fake clock and times out immediately. */
 int poll(void *fds, unsigned long n, int ms);
 int poll(void *fds, unsigned long n, int timeout_ms)
 {

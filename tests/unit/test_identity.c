@@ -16,7 +16,10 @@
 
 #include <cmocka.h>
 
-/* Rewriting the file costs two fsyncs, so identity_set_managers returns whether it is necessary. */
+/*
+ * Rewriting the file costs two fsyncs, so identity_set_managers returns whether a rewrite is
+ * needed.
+ */
 static void an_unchanged_manager_list_is_not_written_again(void **state)
 {
 	char *managers[] = {(char *)"10.0.0.1:2377", (char *)"10.0.0.2:2377"};
@@ -139,7 +142,7 @@ static void addresses_are_optional_and_may_end_in_a_newline(void **state)
 	assert_int_equal(identity_remove(&identity, dir, &err), 0);
 }
 
-/* A folder in place of a file makes the renewal stop there, as a crash would. */
+/* Replacing a file with a folder makes the renewal stop at that file, as a crash would. */
 static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 {
 	static const char *const files[] = {"ca.pem", "key.pem", "cert.pem"};

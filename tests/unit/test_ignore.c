@@ -77,7 +77,7 @@ static void patterns_match_the_expected_paths(void **state)
 		int rc = bld_ignore_new(patterns, &ignore, &err);
 
 		if ((rc < 0) != expects_error(test_case))
-			fail_msg("%s: gave %d", json_dumps(test_case, 0), rc);
+			fail_msg("%s: returned %d", json_dumps(test_case, 0), rc);
 		if (rc == 0 && bld_ignore_excludes(ignore, path) !=
 				       json_is_true(json_object_get(test_case, "match")))
 			fail_msg("%s: wrong match result", json_dumps(test_case, 0));
@@ -114,8 +114,8 @@ static bool contains(const json_t *array, const char *s)
 }
 
 /*
- * Cases marked legacy_walker are skipped, because we differ from them on purpose: like BuildKit, we
- * enter an excluded folder if a "!" pattern with a wildcard may match files in it.
+ * Cases marked legacy_walker are skipped, because our behavior deliberately differs: like BuildKit,
+ * we enter an excluded folder if a "!" pattern with a wildcard may match files in it.
  */
 static void ignored_files_are_left_out_of_the_context(void **state)
 {
@@ -132,7 +132,7 @@ static void ignored_files_are_left_out_of_the_context(void **state)
 		int rc = bld_ignore_new(patterns, &ignore, &err);
 
 		if ((rc < 0) != expects_error(test_case))
-			fail_msg("%s: gave %d",
+			fail_msg("%s: returned %d",
 				 json_string_value(json_object_get(test_case, "name")), rc);
 		if (rc == 0 && !json_is_true(json_object_get(test_case, "legacy_walker"))) {
 			json_array_foreach (tree, k, entry) {
@@ -140,7 +140,7 @@ static void ignored_files_are_left_out_of_the_context(void **state)
 
 				if (is_sent(ignore, path) !=
 				    contains(json_object_get(test_case, "sent"), path))
-					fail_msg("%s %s: %s",
+					fail_msg("%s %s: wrong result for %s",
 						 json_string_value(
 							 json_object_get(test_case, "name")),
 						 text, path);
@@ -184,7 +184,8 @@ static void globs_match_whole_characters_and_folders(void **state)
 
 		assert_int_equal(bld_glob_new(rows[i].pattern, rows[i].globstar, &g, NULL), 0);
 		if (bld_glob_match(g, rows[i].path) != rows[i].match)
-			fail_msg("%s against %s", rows[i].pattern, rows[i].path);
+			fail_msg("wrong result when matching %s against %s", rows[i].pattern,
+				 rows[i].path);
 		bld_glob_free(g);
 	}
 	assert_false(bld_glob_has_wildcard("a\\*\\"));

@@ -119,7 +119,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 	while (has_image(store, unused))
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	/*
-	 * Waits for the collection to end. A joined thread stays in /proc for a moment, and no
+	 * Wait for the collection to end. A joined thread stays in /proc for a moment, and no
 	 * event marks its disappearance, so the loop must not block.
 	 */
 	while (count_threads() > threads_before)

@@ -61,7 +61,7 @@ static void the_same_tag_may_be_written_differently(void **state)
 	assert_false(image_same_tag("app", "reg:5000/app"));
 }
 
-static void registries_are_recognised(void **state)
+static void registries_are_recognized(void **state)
 {
 	(void)state;
 	expect_and_free(image_host("app.v2:1"), "docker.io");
@@ -88,7 +88,7 @@ int main(void)
 		cmocka_unit_test(pinning_keeps_the_tag_and_replaces_the_digest),
 		cmocka_unit_test(lists_show_the_tag_or_else_the_digest),
 		cmocka_unit_test(the_same_tag_may_be_written_differently),
-		cmocka_unit_test(registries_are_recognised),
+		cmocka_unit_test(registries_are_recognized),
 		cmocka_unit_test(a_pattern_may_omit_the_digest_and_the_tag),
 	};
 

@@ -2,8 +2,8 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
  * How a node reports, serves, fetches and garbage-collects images. The store and the disk are
- * simulated, and the transcripts in data/image_sharing (lib/script.h) play the managers and the
- * other nodes.
+ * simulated, and the transcripts in data/image_sharing (lib/script.h) play the part of the managers
+ * and the other nodes.
  */
 #include "agent/image/answer.h"
 #include "agent/image/image_gc.h"
@@ -20,7 +20,7 @@ enum { PERCENT_PER_IMAGE = 3 }; /* disk space freed by removing one image */
 
 static Pb__ImageChange *images[MAX_IMAGES]; /* oldest first; removed images leave gaps */
 static size_t n_images;
-static size_t n_numbered; /* the count of additional images, whose IDs are plain numbers */
+static size_t n_numbered; /* additional images, whose IDs are plain numbers */
 static uint64_t change_count;
 static unsigned used_percent;
 static bool has_session;
@@ -198,7 +198,7 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 	return rc != 0 ? rc : script_injected_error("read", err);
 }
 
-/* ---- the thread of a pull ---- */
+/* ---- the thread that pulls an image ---- */
 
 static int pull_on_data(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
@@ -348,7 +348,7 @@ static const struct transcript_command commands[] = {
 	{"image", do_image},             /* FIELDS: adds or replaces an image */
 	{"remove", do_remove},           /* ID */
 	{"numbered", do_numbered},       /* N: the store also has this many numbered images */
-	{"certificate", do_certificate}, /* on|off: whether the node has one */
+	{"certificate", do_certificate}, /* on|off: adds or removes the certificate */
 	{"watermark", do_watermark},     /* PERCENT: replaces the collector */
 	{"changed", do_changed},         /* increments the store's change counter */
 	{"soon", do_report_soon},        /* asks for a report, as after a pull */

@@ -36,7 +36,7 @@ static struct img_store *store;
 static struct img_registry *registry;
 static struct sw_error error;
 static atomic_bool cancelled;
-static atomic_bool synced; /* fdatasync was called since the last "synced" command */
+static atomic_bool synced; /* fdatasync has been called since the last "synced" command */
 static atomic_uint locks_taken;
 static uint64_t last_change_count;
 
@@ -79,7 +79,10 @@ static void do_synced(char *args)
 	sandbox_print(atomic_exchange(&synced, false) ? "synced" : "not synced");
 }
 
-/* These two replace base/blocks.c, to count how often the store takes its lock. */
+/*
+ * The next two functions replace those in base/blocks.c, to count how often the store takes its
+ * lock.
+ */
 void sw_warn_if_on_loop(const char *function)
 {
 	locks_taken += sw_streq(function, "lock_store");
@@ -475,7 +478,7 @@ static void puller_on_closed(void *ctx)
 	(void)ctx;
 }
 
-/* Pulls all the named images at once. */
+/* Pulls all the named images concurrently. */
 static void do_pull(char *args)
 {
 	static const struct img_peers peers = {locate_image, send_documents, send_layer};

@@ -84,7 +84,7 @@ static Pb__ImageChange *make_change(uint64_t number, char letter, const char *na
  * Sends a report with one change on behalf of the node. A `full` report replaces the node's list of
  * images; any other report only updates it.
  */
-static int report(struct world *w, uint64_t node_id, bool full, Pb__ImageChange *takes_change)
+static int send_report(struct world *w, uint64_t node_id, bool full, Pb__ImageChange *takes_change)
 {
 	Pb__ImageReport r = PB__IMAGE_REPORT__INIT;
 	Pb__ImageReportReply reply = PB__IMAGE_REPORT_REPLY__INIT;
@@ -110,15 +110,15 @@ static void a_name_refers_to_the_most_recently_tagged_image(void **state)
 {
 	struct world *w = *state;
 
-	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
+	assert_int_equal(send_report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 1);
-	assert_int_equal(report(w, OTHER_MANAGER, false, make_change(2, 'a', "app:1", "")), 0);
+	assert_int_equal(send_report(w, OTHER_MANAGER, false, make_change(2, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 2);
 	assert_int_equal(store_image(w->store, 1)->n_names, 0);
 	/* A node that reconnects may report outdated names. */
-	assert_int_equal(report(w, MANAGER, true, make_change(1, 'a', "app:1", "")), 0);
+	assert_int_equal(send_report(w, MANAGER, true, make_change(1, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 2);
-	assert_int_equal(report(w, WORKER, false, make_change(3, 'a', "app:1", "")), 0);
+	assert_int_equal(send_report(w, WORKER, false, make_change(3, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 2);
 }
 
@@ -127,8 +127,8 @@ static void an_id_that_collides_with_a_known_image_is_ignored(void **state)
 	struct world *w = *state;
 	sw_autofree char *original = make_image_id(1, 'a');
 
-	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
-	assert_int_equal(report(w, WORKER, false, make_change(1, 'b', NULL, "sha256:bad")), 0);
+	assert_int_equal(send_report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
+	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'b', NULL, "sha256:bad")), 0);
 	assert_string_equal(store_image(w->store, 1)->image_id, original);
 	assert_string_equal(store_image(w->store, 1)->digest, "");
 	assert_int_equal(store_image(w->store, 1)->n_nodes, 1);
@@ -139,7 +139,7 @@ static void an_image_id_must_be_hexadecimal(void **state)
 	Pb__ImageChange *change = make_change(1ULL << 56, 'a', NULL, "");
 
 	change->image_id[strlen("sha256:") + 15] = 'x';
-	assert_int_equal(report(*state, WORKER, false, change), SW_EINVAL);
+	assert_int_equal(send_report(*state, WORKER, false, change), SW_EINVAL);
 }
 
 static void a_report_that_adds_nothing_is_not_written(void **state)
@@ -149,16 +149,16 @@ static void a_report_that_adds_nothing_is_not_written(void **state)
 			*gone = make_change(2, 'a', NULL, "");
 	uint64_t index_before;
 
-	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', NULL, "")), 0);
-	assert_int_equal(report(w, WORKER, false, make_change(1, 'a', NULL, "")), 0);
+	assert_int_equal(send_report(w, MANAGER, false, make_change(1, 'a', NULL, "")), 0);
+	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'a', NULL, "")), 0);
 	index_before = w->index;
 	change->local = gone->gone = true;
 	change->size = 9;
-	assert_int_equal(report(w, WORKER, false, change), 0);
-	assert_int_equal(report(w, WORKER, false, gone), 0);
+	assert_int_equal(send_report(w, WORKER, false, change), 0);
+	assert_int_equal(send_report(w, WORKER, false, gone), 0);
 	change = make_change(1, 'a', NULL, "");
 	change->size = 9;
-	assert_int_equal(report(w, MANAGER, false, change), 0);
+	assert_int_equal(send_report(w, MANAGER, false, change), 0);
 	assert_int_equal(w->index, index_before);
 }
 
@@ -187,7 +187,7 @@ static void names_and_digests_are_limited(void **state)
 
 			msg_add_str(&change->names, &change->n_names, name);
 		}
-		assert_int_equal(report(w, WORKER, false, msg_clone(&change->base)),
+		assert_int_equal(send_report(w, WORKER, false, msg_clone(&change->base)),
 				 rows[i].report_rc);
 		request.image_id = change->image_id;
 		request.digest = digest;
@@ -198,7 +198,8 @@ static void names_and_digests_are_limited(void **state)
 		assert_int_equal(reply.id, rows[i].naming_rc == 0 ? 1 : 0);
 		msg_free(&change->base);
 	}
-	assert_int_equal(report(w, WORKER, false, make_change(1, 'a', long_name, "")), SW_EINVAL);
+	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'a', long_name, "")),
+			 SW_EINVAL);
 }
 
 static void each_node_may_report_a_limited_number_of_images(void **state)
@@ -211,12 +212,14 @@ static void each_node_may_report_a_limited_number_of_images(void **state)
 	for (uint64_t i = 1; i <= MAX_IMAGES; i++)
 		msg_add(&r->images, &r->n_images, make_change(i, 'a', NULL, ""));
 	assert_int_equal(call(w, ctl_build_image_report, r, &reply), 0);
-	assert_int_equal(report(w, WORKER, false, make_change(MAX_IMAGES + 1, 'a', NULL, "")), 0);
-	assert_int_equal(report(w, WORKER, false, make_change(MAX_IMAGES + 2, 'a', NULL, "")),
+	assert_int_equal(send_report(w, WORKER, false, make_change(MAX_IMAGES + 1, 'a', NULL, "")),
+			 0);
+	assert_int_equal(send_report(w, WORKER, false, make_change(MAX_IMAGES + 2, 'a', NULL, "")),
 			 SW_EFULL);
-	assert_int_equal(report(w, MANAGER, false, make_change(MAX_IMAGES + 2, 'a', NULL, "")), 0);
+	assert_int_equal(send_report(w, MANAGER, false, make_change(MAX_IMAGES + 2, 'a', NULL, "")),
+			 0);
 	/* The images that a full report omits no longer count. */
-	assert_int_equal(report(w, WORKER, true, make_change(1, 'a', NULL, "")), 0);
+	assert_int_equal(send_report(w, WORKER, true, make_change(1, 'a', NULL, "")), 0);
 }
 
 static void a_name_can_move_from_an_image_that_the_same_report_removes(void **state)
@@ -224,12 +227,12 @@ static void a_name_can_move_from_an_image_that_the_same_report_removes(void **st
 	struct world *w = *state;
 	Pb__ImageChange *gone = make_change(2, 'a', "app:1", "");
 
-	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
-	assert_int_equal(report(w, MANAGER, true, make_change(2, 'a', "app:1", "")), 0);
+	assert_int_equal(send_report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
+	assert_int_equal(send_report(w, MANAGER, true, make_change(2, 'a', "app:1", "")), 0);
 	assert_null(store_image(w->store, 1));
 	assert_int_equal(resolve_name(w, "app:1"), 2);
 	gone->gone = true;
-	assert_int_equal(report(w, MANAGER, false, gone), 0);
+	assert_int_equal(send_report(w, MANAGER, false, gone), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 0);
 }
 
@@ -237,27 +240,29 @@ static void a_worker_cannot_change_a_digest(void **state)
 {
 	struct world *w = *state;
 
-	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', "app:1", "sha256:good")), 0);
-	assert_int_equal(report(w, WORKER, false, make_change(1, 'a', NULL, "sha256:bad")), 0);
+	assert_int_equal(
+		send_report(w, MANAGER, false, make_change(1, 'a', "app:1", "sha256:good")), 0);
+	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'a', NULL, "sha256:bad")), 0);
 	assert_string_equal(store_image(w->store, 1)->digest, "sha256:good");
 	assert_int_equal(store_image(w->store, 1)->n_nodes, 2);
-	/* If a worker reports no digest, there is nothing to confirm. */
-	assert_int_equal(report(w, WORKER, false, make_change(2, 'a', NULL, "")), 0);
+	/* If a worker reports no digest, there is nothing for a manager to confirm. */
+	assert_int_equal(send_report(w, WORKER, false, make_change(2, 'a', NULL, "")), 0);
 	assert_false(store_image(w->store, 2)->digest_unconfirmed);
 }
 
 /*
- * Services are pinned to the digest. If a worker could set it, the worker could choose their image.
+ * Services are pinned to the digest. If a worker could set it, that worker could choose which image
+ * they run.
  */
 static void a_worker_cannot_add_a_digest_to_an_imported_image(void **state)
 {
 	struct world *w = *state;
 
-	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
-	assert_int_equal(report(w, WORKER, false, make_change(1, 'a', NULL, "sha256:bad")), 0);
+	assert_int_equal(send_report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
+	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'a', NULL, "sha256:bad")), 0);
 	assert_string_equal(store_image(w->store, 1)->digest, "");
-	assert_int_equal(report(w, OTHER_MANAGER, false, make_change(1, 'a', NULL, "sha256:good")),
-			 0);
+	assert_int_equal(
+		send_report(w, OTHER_MANAGER, false, make_change(1, 'a', NULL, "sha256:good")), 0);
 	assert_string_equal(store_image(w->store, 1)->digest, "sha256:good");
 }
 
@@ -285,7 +290,8 @@ static void add_task(struct world *w, uint64_t node_id, const char *image)
 }
 
 /*
- * Otherwise a compromised worker could read every private image without the registry's credentials.
+ * Without this restriction, a compromised worker could read every private image without the
+ * registry's credentials.
  */
 static void only_nodes_that_run_an_image_may_fetch_it(void **state)
 {
@@ -295,9 +301,9 @@ static void only_nodes_that_run_an_image_may_fetch_it(void **state)
 	Pb__ImageChange *local_change = make_change(2, 'a', NULL, "");
 
 	local_change->local = true;
-	assert_int_equal(report(w, OTHER_MANAGER, false, make_change(1, 'a', NULL, "sha256:d1")),
-			 0);
-	assert_int_equal(report(w, OTHER_MANAGER, false, local_change), 0);
+	assert_int_equal(
+		send_report(w, OTHER_MANAGER, false, make_change(1, 'a', NULL, "sha256:d1")), 0);
+	assert_int_equal(send_report(w, OTHER_MANAGER, false, local_change), 0);
 	assert_true(ctl_may_fetch_image(w->store, MANAGER, pulled));
 	assert_true(ctl_may_fetch_image(w->store, WORKER, built));
 	assert_false(ctl_may_fetch_image(w->store, WORKER, pulled));

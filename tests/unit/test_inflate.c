@@ -14,7 +14,7 @@
 #include <cmocka.h>
 
 enum {
-	BUFFER_SIZE = 256 << 10, /* of the output buffers in the code under test */
+	BUFFER_SIZE = 256 << 10, /* the size of the output buffers in the code under test */
 	PLAIN_SIZE = 3 * BUFFER_SIZE,
 };
 
@@ -57,7 +57,7 @@ static void (*const compressors[])(struct sw_buf *, size_t, size_t) = {add_gzip,
 
 /*
  * Decompresses `b` in chunks. Output longer than `expected_size` gives SW_ETOOBIG. On success, the
- * output must equal that many bytes of `plain`.
+ * output must equal the first `expected_size` bytes of `plain`.
  */
 static int decompress(const struct sw_buf *b, size_t chunk_size, size_t expected_size)
 {

@@ -1,7 +1,7 @@
 // links: container
 /*
- * Tests the check for whether a container's file is on a network file system, where reading it
- * could block the event loop. The inputs are lines of /proc/PID/mountinfo.
+ * Detecting that a container's file is on a network file system, where reading the file could block
+ * the event loop. The inputs are lines of /proc/PID/mountinfo.
  */
 #include "runtime/container/inside.h"
 

@@ -2,12 +2,12 @@
 // with: lib/registry.c lib/transcript.c
 /*
  * The result of each Dockerfile instruction. In the transcripts in data/build (lib/transcript.h),
- * each line is appended to any "base …" lines and built as a Dockerfile; "\n" stands for a newline.
- * The build's results follow the line:
+ * each line is built as a Dockerfile, with the text of any earlier "base …" lines in front of it;
+ * "\n" stands for a newline. The build's results follow the line:
  *
  *     | sh -c make               the OCI runtime's command and settings (fake_runtime below)
- *     + /a 0644 5:6 text         the files of its layers
- *     {"Cmd": …}                 the configuration
+ *     + /a 0644 5:6 text         a file in the image's layers
+ *     {"Cmd": …}                 the image's configuration
  *     (cached)                   a step that came from the cache
  *     ! no such file             the error, if the build failed
  *
@@ -58,8 +58,8 @@ static struct {
 	struct img_store *store;
 	struct bld_context *context;
 	struct sw_buf base;       /* the "base …" lines so far */
-	struct sw_buf result;     /* of the current line */
-	char *image_id;           /* of the last image built */
+	struct sw_buf result;     /* the result of the current line */
+	char *image_id;           /* the ID of the last image built */
 	const char *http_address; /* what HOST stands for */
 	atomic_bool cancel;
 } fixture;
@@ -184,9 +184,9 @@ static void print_details(const json_t *config)
 }
 
 /*
- * Implements the runtime's `run` by printing the container's configuration. The command "write
- * FILE" creates a file, and "exit N" exits with status N. For a script from a here-document,
- * print_details is called too.
+ * Implements the runtime's `run` subcommand by printing the container's configuration. The command
+ * "write FILE" creates a file, and "exit N" exits with status N. If the command is a script from a
+ * here-document, print_details is called as well.
  */
 static int fake_runtime(int argc, char **argv)
 {
@@ -496,7 +496,7 @@ static void begin_file(const char *file)
 	sw_buf_reset(&fixture.base);
 }
 
-static void instructions_give_the_expected_configuration(void **state)
+static void instructions_give_the_expected_results(void **state)
 {
 	static const struct transcript_ops ops = {.begin = begin_file, .run = run_line};
 
@@ -537,7 +537,7 @@ static void add_file(const char *path, const char *text)
 
 static int setup(void **state)
 {
-	static const char *const texts[] = {"one", "", "two"}; /* of the entries a, d and d/b */
+	static const char *const texts[] = {"one", "", "two"}; /* the contents of a, d and d/b */
 	sw_autofree char *store_dir = NULL, *pool_dir = NULL;
 	struct sw_error err;
 	uint64_t bytes;
@@ -594,7 +594,7 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_download_is_bounded_and_can_be_cancelled),
-		cmocka_unit_test(instructions_give_the_expected_configuration)};
+		cmocka_unit_test(instructions_give_the_expected_results)};
 
 	if (argc > 1 && sw_streq(argv[1], "--root")) { /* started as the OCI runtime */
 		int status = fake_runtime(argc, argv);

@@ -16,9 +16,9 @@ static struct authority {
 	struct store *store;
 	struct ca *ca;
 	struct sw_rand rand;
-	struct sw_later applied; /* calls `cb` on the next turn of the loop */
+	struct sw_later applied; /* calls `cb` in the next loop iteration */
 	uint64_t index;
-	void (*cb)(void *arg, int rc, const struct sw_error *err); /* of the last proposal */
+	void (*cb)(void *arg, int rc, const struct sw_error *err); /* from the last proposal */
 	void *cb_arg;
 	/* The remaining members describe the CA's last reply. */
 	struct sw_error status;
@@ -128,7 +128,7 @@ static void issue_on_reply(const ProtobufCMessage *m, const struct sw_error *sta
 }
 
 /*
- * Calls the authority over a new connection, with a certificate for the role `ou`, or with none if
+ * Calls the CA over a new connection, with a certificate for the role `ou`, or with none if
  * `ou` is NULL. Returns the status code.
  */
 static int call_issue(struct world *w, const char *ou, const Pb__IssueRequest *request)
@@ -191,7 +191,7 @@ static void the_token_decides_the_role(void **state)
 	}
 }
 
-static void a_wrong_token_a_foreign_one_and_an_empty_one_are_refused(void **state)
+static void wrong_foreign_and_empty_tokens_are_refused(void **state)
 {
 	struct world *w = *state;
 	char *other_ca, *other_key;
@@ -210,7 +210,7 @@ static void a_wrong_token_a_foreign_one_and_an_empty_one_are_refused(void **stat
 	assert_int_equal(store_count(authority.store, PB__KIND__KIND_NODE), 1);
 }
 
-static void a_node_below_the_level_of_the_cluster_cannot_join(void **state)
+static void a_node_too_old_for_the_cluster_level_cannot_join(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *token =
@@ -265,10 +265,10 @@ static int request_with_expired(struct world *w, const char *cert, const char *k
 	return call_issue(w, NULL, &request);
 }
 
-static void ident_free(struct credentials *ident)
+static void credentials_fini(struct credentials *c)
 {
-	free(ident->cert);
-	pki_free_key(ident->key);
+	free(c->cert);
+	pki_free_key(c->key);
 }
 
 static void an_expired_certificate_is_renewed(void **state)
@@ -283,7 +283,7 @@ static void an_expired_certificate_is_renewed(void **state)
 	assert_int_equal(authority.node_id, NODE_ID);
 	assert_int_equal(authority.role, PB__NODE_ROLE__MANAGER); /* the node's stored role */
 	assert_true(store_node(authority.store, NODE_ID)->cert_expires_ms > 0);
-	ident_free(&old);
+	credentials_fini(&old);
 }
 
 static void the_most_recently_issued_certificate_can_be_renewed(void **state)
@@ -299,7 +299,7 @@ static void the_most_recently_issued_certificate_can_be_renewed(void **state)
 	apply_tx(tx);
 	store_tx_free(tx);
 	assert_int_equal(request_with_expired(w, old.cert, old.key), 0);
-	ident_free(&old);
+	credentials_fini(&old);
 }
 
 static void an_expired_certificate_that_names_no_node_is_refused(void **state)
@@ -315,7 +315,7 @@ static void an_expired_certificate_that_names_no_node_is_refused(void **state)
 	assert_int_equal(request_with_expired(w, old.cert, old.key), SW_EAUTH);
 	assert_string_equal(authority.status.msg,
 			    "the expired certificate of ann is not a node certificate");
-	ident_free(&old);
+	credentials_fini(&old);
 }
 
 static void expired_certificates_that_a_thief_might_hold_are_refused(void **state)
@@ -323,7 +323,7 @@ static void expired_certificates_that_a_thief_might_hold_are_refused(void **stat
 	struct world *w = *state;
 	struct credentials old =
 		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
-	struct credentials operator_ident =
+	struct credentials operator_creds =
 		make_credentials(w->ca, w->ca_key, PKI_OU_OPERATOR, "cluster1", -DAY_MS / 2);
 	struct credentials other_key_pair, foreign;
 	struct store_tx *tx;
@@ -336,7 +336,7 @@ static void expired_certificates_that_a_thief_might_hold_are_refused(void **stat
 	other_key_pair = make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	assert_int_equal(request_with_expired(w, old.cert, other_key_pair.key), SW_EAUTH);
 	assert_int_equal(request_with_expired(w, foreign.cert, foreign.key), SW_EAUTH);
-	assert_int_equal(request_with_expired(w, operator_ident.cert, operator_ident.key),
+	assert_int_equal(request_with_expired(w, operator_creds.cert, operator_creds.key),
 			 SW_EAUTH);
 
 	/* The node has since received a newer certificate. */
@@ -353,10 +353,10 @@ static void expired_certificates_that_a_thief_might_hold_are_refused(void **stat
 	apply_tx(tx);
 	store_tx_free(tx);
 	assert_int_equal(request_with_expired(w, old.cert, old.key), SW_EREVOKED);
-	ident_free(&old);
-	ident_free(&operator_ident);
-	ident_free(&other_key_pair);
-	ident_free(&foreign);
+	credentials_fini(&old);
+	credentials_fini(&operator_creds);
+	credentials_fini(&other_key_pair);
+	credentials_fini(&foreign);
 }
 
 /* ---- after a rotation of the CA ---- */
@@ -382,8 +382,9 @@ static void replace_ca(const char *cert, const char *key)
 }
 
 /*
- * A node that was offline presents a certificate from the former CA, and still has its last key.
- * The certificate alone proves nothing, because anyone who has the former CA's key can forge one.
+ * A node that was offline presents a certificate from the former CA, and proves that it still has
+ * the key that the store has on record. The certificate alone proves nothing, because anyone who
+ * has the former CA's key can forge one.
  */
 static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 {
@@ -414,8 +415,8 @@ static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 	assert_int_equal(request_with_expired(w, identity.cert, identity.key), 0);
 	free(ca);
 	pki_free_key(ca_key);
-	ident_free(&identity);
-	ident_free(&forged);
+	credentials_fini(&identity);
+	credentials_fini(&forged);
 }
 
 /* After each jump of the clock, the node's certificate is either expired or not yet valid. */
@@ -436,7 +437,7 @@ static void a_node_gets_a_valid_certificate_after_the_clock_jumps(void **state)
 		assert_true(pki_is_valid_at(&authority.subject, sw_wall_ms() + 89 * DAY_MS));
 		assert_false(pki_is_valid_at(&authority.subject, sw_wall_ms() + 91 * DAY_MS));
 	}
-	ident_free(&node);
+	credentials_fini(&node);
 }
 
 static void an_operator_named_after_a_node_gets_no_node_certificate(void **state)
@@ -446,15 +447,15 @@ static void an_operator_named_after_a_node_gets_no_node_certificate(void **state
 
 	for (size_t i = 0; i < SW_COUNT(ous); i++) {
 		sw_autofree char *csr = NULL;
-		struct credentials operator_ident;
+		struct credentials operator_creds;
 
-		assert_int_equal(pki_new_request(&operator_ident.key, &csr, NULL), 0);
+		assert_int_equal(pki_new_request(&operator_creds.key, &csr, NULL), 0);
 		assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(NODE_ID).s, ous[i],
-					  "cluster1", DAY_MS, &operator_ident.cert, NULL),
+					  "cluster1", DAY_MS, &operator_creds.cert, NULL),
 				 0);
-		assert_int_equal(request_with_expired(w, operator_ident.cert, operator_ident.key),
+		assert_int_equal(request_with_expired(w, operator_creds.cert, operator_creds.key),
 				 SW_EAUTH);
-		ident_free(&operator_ident);
+		credentials_fini(&operator_creds);
 	}
 }
 
@@ -463,11 +464,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(the_token_decides_the_role, fixture_setup,
 						fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_node_below_the_level_of_the_cluster_cannot_join,
+		cmocka_unit_test_setup_teardown(a_node_too_old_for_the_cluster_level_cannot_join,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(
-			a_wrong_token_a_foreign_one_and_an_empty_one_are_refused, fixture_setup,
-			fixture_teardown),
+		cmocka_unit_test_setup_teardown(wrong_foreign_and_empty_tokens_are_refused,
+						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(
 			a_renewed_certificate_has_the_stored_role_of_the_node, fixture_setup,
 			fixture_teardown),

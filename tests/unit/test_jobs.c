@@ -91,7 +91,7 @@ static void a_failing_job_is_retried_and_then_abandoned(void **state)
 	world_free(w);
 }
 
-/* A task's node was lost, so the task was given up and replaced, but it completed after all. */
+/* A task's node was lost, so the task was abandoned and replaced, but it completed after all. */
 static void a_late_completion_counts_and_survives_history_trimming(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);
@@ -111,7 +111,7 @@ static void a_late_completion_counts_and_survives_history_trimming(void **state)
 	assert_non_null(late_task);
 	late_id = late_task->id;
 	tx = store_tx_new(w->store, wall_ms(w));
-	/* The slot gets more ended tasks than its history keeps. */
+	/* The slot gets more finished tasks than its history can hold. */
 	for (uint64_t i = 0; i < 8; i++) {
 		t = msg_clone_of(Pb__Task, late_task);
 		t->id = late_id + 1 + i;
@@ -201,7 +201,7 @@ static void scheduled_runs_are_started_and_old_ones_are_removed(void **state)
 
 	(void)state;
 	run(w, 500);
-	assert_int_equal(web_service(w)->job->runs, 0); /* none before its first tick */
+	assert_int_equal(web_service(w)->job->runs, 0); /* no run before the first tick */
 	run(w, 20000);
 	assert_in_range(web_service(w)->job->runs, 9, 11);
 	assert_int_equal(web_service(w)->job->missed, 0);

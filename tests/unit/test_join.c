@@ -16,7 +16,7 @@ static const char cluster_id_text[] = "0000000000xyz";
 
 /* The node under test, and the settings of the fake managers that it talks to. */
 struct node {
-	bool replace_identity; /* the node gets another identity during its request */
+	bool replace_identity; /* the node's identity changes while it awaits its certificate */
 	struct world *world;
 	struct join_env env;
 	struct identity identity;
@@ -25,14 +25,14 @@ struct node {
 	char *token;
 	unsigned n_starts, n_issue_requests;
 	bool wrong_key;             /* the manager certifies the wrong key */
-	bool manager_starting;      /* a new cluster's manager refuses its next call */
+	bool manager_starting;      /* a new cluster's manager refuses the next call */
 	struct sw_error refusal;    /* if set, the CA answers with this error */
-	Pb__NodeRole granted_role;  /* in the CA's reply */
-	Pb__NodeRole reported_role; /* in the reply to join */
-	uint64_t node_id;           /* in the reply to join */
+	Pb__NodeRole granted_role;  /* the role in the CA's reply */
+	Pb__NodeRole reported_role; /* the role in the reply to `join` */
+	uint64_t node_id;           /* the node ID in the reply to `join` */
 	bool start_fails;
 	int64_t refusal_delay_ms; /* the time that passes before a starting manager refuses */
-	char reply[100];          /* a summary of the reply to init */
+	char reply[100];          /* a summary of the reply to `init` */
 };
 
 /* ---- the manager, and the node's own socket ---- */
@@ -59,7 +59,7 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 
 	n->n_issue_requests++;
 	if (n->replace_identity)
-		n->identity.cert = sw_strdup("of another cluster");
+		n->identity.cert = sw_strdup("another cluster's certificate");
 	if (n->wrong_key) {
 		char *key;
 
@@ -176,7 +176,7 @@ static int fixture_setup(void **state)
 				   .manager_dir = n->manager_dir,
 				   .run_dir = n->run_dir,
 				   .advertise = "127.0.0.7",
-				   .manager_user = "its user",
+				   .manager_user = "swarm",
 				   .manager_uid = geteuid(),
 				   .manager_gid = getegid(),
 				   .start_node = start_node,
@@ -297,7 +297,10 @@ static void a_refused_token_is_not_tried_on_the_next_manager(void **state)
 {
 	struct node *n = *state;
 
-	/* The manager is listed twice. A leading zero in the port hides the duplicate. */
+	/*
+	 * The manager is listed twice. A leading zero in the port makes the addresses look
+	 * different.
+	 */
 	sw_autofree char *alias = sw_asprintf("127.0.0.1:0%d", rpc_server_port(n->world->server));
 
 	sw_fail(&n->refusal, SW_EAUTH, "the token was rotated");
@@ -307,7 +310,7 @@ static void a_refused_token_is_not_tried_on_the_next_manager(void **state)
 	assert_int_equal(n->n_starts, 0);
 }
 
-static void a_manager_of_another_cluster_gets_no_token(void **state)
+static void the_token_is_not_sent_to_a_manager_of_another_cluster(void **state)
 {
 	struct node *n = *state;
 	sw_autofree char *secret = pki_token_new_secret(), *ca = NULL;
@@ -388,7 +391,7 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 	struct identity saved = {0};
 	struct sw_error err;
 
-	write_file(n->manager_dir, "old", "of an earlier cluster");
+	write_file(n->manager_dir, "old", "old cluster state");
 	request.address_pools = pools;
 	request.n_address_pools = 2;
 	request.subnet_size = 26;
@@ -418,7 +421,7 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 	assert_int_equal(n->n_starts, 1);
 }
 
-static void a_restored_cluster_keeps_its_authority_and_state(void **state)
+static void a_restored_cluster_keeps_its_ca_and_state(void **state)
 {
 	Pb__ManagerBootstrap header = PB__MANAGER_BOOTSTRAP__INIT, *bootstrap;
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
@@ -434,8 +437,8 @@ static void a_restored_cluster_keeps_its_authority_and_state(void **state)
 		(ProtobufCBinaryData){strlen(n->world->ca_key), (uint8_t *)n->world->ca_key};
 	request.restore.len = msg_pack(&header.base, &bytes);
 	request.restore.data = bytes;
-	assert_int_equal(call_init(n, &request),
-			 SW_EINVAL); /* a backup without a term is invalid */
+	/* A backup without a Raft term is invalid. */
+	assert_int_equal(call_init(n, &request), SW_EINVAL);
 	free(take_ptr(&bytes));
 	header.term = 7;
 	request.restore.len = msg_pack(&header.base, &bytes);
@@ -513,7 +516,7 @@ static void init_gives_up_on_a_manager_that_does_not_come_up(void **state)
 	assert_string_not_equal(strchr(n->world->client_status.msg, ':'), ": ");
 }
 
-static void the_files_for_the_first_manager_belong_to_its_user(void **state)
+static void the_bootstrap_file_belongs_to_the_manager_user(void **state)
 {
 	struct node *n = *state;
 	sw_autofree char *path = sw_asprintf("%s/bootstrap", n->manager_dir);
@@ -553,7 +556,7 @@ static void joining_saves_the_addresses_and_deletes_old_manager_state(void **sta
 	struct identity saved;
 	struct stat st;
 
-	write_file(n->manager_dir, "old", "of an earlier cluster");
+	write_file(n->manager_dir, "old", "old cluster state");
 	n->env.listen = "127.0.0.9:98";
 	if (geteuid() == 0)
 		n->env.manager_gid = 60002;
@@ -631,10 +634,10 @@ static void a_late_certificate_does_not_replace_a_newer_identity(void **state)
 {
 	struct node *n = *state;
 
-	write_file(n->manager_dir, "raft", "of the new cluster");
+	write_file(n->manager_dir, "raft", "new cluster state");
 	n->replace_identity = true;
 	assert_int_equal(call_join(n, NULL, ""), SW_EPRECOND);
-	assert_string_equal(n->identity.cert, "of another cluster");
+	assert_string_equal(n->identity.cert, "another cluster's certificate");
 	assert_true(sw_path_exists(n->manager_dir));
 }
 
@@ -659,11 +662,12 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_late_certificate_does_not_replace_a_newer_identity, fixture_setup,
 			fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_manager_of_another_cluster_gets_no_token,
-						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			the_token_is_not_sent_to_a_manager_of_another_cluster, fixture_setup,
+			fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_new_cluster_begins_with_this_node_as_its_manager,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_restored_cluster_keeps_its_authority_and_state,
+		cmocka_unit_test_setup_teardown(a_restored_cluster_keeps_its_ca_and_state,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(an_incomplete_backup_is_not_restored, fixture_setup,
 						fixture_teardown),
@@ -673,7 +677,7 @@ int main(void)
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(init_gives_up_on_a_manager_that_does_not_come_up,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(the_files_for_the_first_manager_belong_to_its_user,
+		cmocka_unit_test_setup_teardown(the_bootstrap_file_belongs_to_the_manager_user,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(init_advertises_the_port_that_it_listens_on,
 						fixture_setup, fixture_teardown),

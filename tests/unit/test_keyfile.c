@@ -48,7 +48,7 @@ static void expect_key(bool encrypted)
 	assert_true(stat("file", &st) == 0 && (st.st_mode & 0777) == 0640);
 }
 
-/* The ciphertexts in the next two tests were made by another implementation. */
+/* The ciphertexts in the next two tests were produced by an independent implementation. */
 static void the_format_of_key_files_is_stable(void **state)
 {
 	char file[HEADER_SIZE + 3 + PASS_TAG_SIZE] = "SWLOCK1\n" SALT;
@@ -117,7 +117,7 @@ static void encrypting_wipes_the_plain_key_and_decrypting_restores_it(void **sta
 	assert_int_equal(read(plain_fd, bytes, 3), 3);
 	assert_memory_equal(bytes, "\0\0\0", 3);
 	assert_int_equal(keyfile_write("file", "key", 3, 0640, NULL), 0);
-	assert_int_equal(mkdir("file.tmp", 0700), 0); /* This makes writing fail. */
+	assert_int_equal(mkdir("file.tmp", 0700), 0); /* makes writing fail */
 	assert_int_not_equal(keyfile_disable_encryption("file", 0640, NULL), 0);
 	assert_int_not_equal(keyfile_write("file", "new", 3, 0640, NULL), 0);
 	expect_key(true);

@@ -28,7 +28,7 @@ static const struct {
 	{"services.*.depends_on.*.required", "test_compose_parts: it concerns omitted services"},
 	{"services.*.build*", "test_compose: it is for `stack deploy --build`"},
 	{"services.*.credential_spec.*", "it is for Windows"},
-	{"services.*.env_file[].required", "test_dotenv: whether a missing file is an error"},
+	{"services.*.env_file[].required", "test_dotenv: it applies to missing files"},
 	{"services.*.isolation", "only one value is supported"},
 	{"services.*.runtime", "each node has a single runtime"},
 	{"services.*.volumes[].consistency", "it has no effect on Linux"},
@@ -38,7 +38,7 @@ static const struct {
 };
 
 /*
- * Further settings that a key needs in service "a" of `base_file`; null removes a setting. Rows
+ * Additional settings that a key needs in service "a" of `base_file`; null removes a setting. Rows
  * match by path prefix, and the last match applies.
  */
 #define JOB "\"deploy\": {\"mode\": \"replicated-job\""
@@ -67,7 +67,7 @@ static const struct {
 };
 
 /*
- * Pairs of values for the keys that value_by_type does not suit. "null" leaves the key
+ * Pairs of values for keys where the result of value_by_type is unsuitable. "null" leaves the key
  * out.
  */
 static const struct {
@@ -144,7 +144,7 @@ static const char base_file[] =
 	" \"secrets\": {\"s\": {\"content\": \"x\"}, \"s2\": {\"content\": \"x\"}},"
 	" \"configs\": {\"c\": {\"content\": \"x\"}, \"c2\": {\"content\": \"x\"}}}";
 
-/* `*` stands for any characters, `?` for one. */
+/* In the pattern, `*` matches any number of characters, and `?` matches exactly one. */
 static bool matches(const char *pattern, const char *path)
 {
 	if (*pattern == '*')
@@ -201,7 +201,7 @@ static const char *example_name(const char *parent)
 	for (size_t i = 0; i < SW_COUNT(names); i++)
 		if (sw_streq(names[i][0], parent))
 			return names[i][1];
-	fail_msg("no name for %s.*", parent);
+	fail_msg("no example name for %s.*", parent);
 	return NULL;
 }
 
@@ -339,7 +339,7 @@ static struct store *copy_via_snapshot(struct store *s)
 /*
  * Packs everything that a deploy creates, except the stored copy of the stack file. The task spec
  * in a service's row is left out: a task's settings must be in its revision, because agents receive
- * nothing else.
+ * only the revision.
  */
 static void pack_rows(struct store *s, struct sw_buf *out)
 {
@@ -416,7 +416,7 @@ static void check_key_is_stored(void *arg, const char *path, const struct schema
 {
 	struct tally *tally = arg;
 	struct sw_buf rows[2] = {SW_BUF_INIT(1 << 20), SW_BUF_INIT(1 << 20)};
-	/* A deploy would fail, because the external object does not exist. */
+	/* Deploying an external object would fail, because the object does not exist. */
 	bool should_deploy = !sw_ends_with(path, ".external");
 	char *error = NULL;
 
@@ -430,7 +430,7 @@ static void check_key_is_stored(void *arg, const char *path, const struct schema
 	}
 	if (error == NULL && rows[0].len == rows[1].len &&
 	    memcmp(rows[0].data, rows[1].data, rows[0].len) == 0)
-		error = sw_strdup("its value is lost");
+		error = sw_strdup("changing its value does not change the stored rows");
 	if (error != NULL)
 		print_message("%s: %s\n", path, error);
 	tally->n_lost += error != NULL;
@@ -471,8 +471,8 @@ static const char *const not_in_bundle[][2] = {
 	{"volumes[].volume.subpath", "test_bundle"},
 	{"volumes[].bind.create_host_path", "test_bundle"},
 	{"stdin_open", "api_host.sh: it is an option of the shim"},
-	{"*labels", "none: labels are only shown"},
-	{"userns_mode", "none: all containers are in the host's user namespace"},
+	{"*labels", "no test: labels are only displayed"},
+	{"userns_mode", "no test: all containers are in the host's user namespace"},
 	{"networks.*", "test_decisions"},
 };
 
@@ -553,7 +553,7 @@ static void clear_if_refused(void *arg, const char *path, const struct schema_ke
 		*name = NULL;
 }
 
-/* If these keys caused only a warning, a service would run without something that it depends on. */
+/* If these keys only caused a warning, a service would run without something that it depends on. */
 static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 {
 	sw_autostrv char **names = sw_strv_split(
@@ -563,11 +563,11 @@ static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 
 	(void)state;
 	for (char **name = names; *name != NULL; name++) {
-		const char *accepted = *name;
+		const char *not_refused = *name;
 
-		schema_walk(&schema_top, clear_if_refused, &accepted);
-		if (accepted != NULL)
-			fail_msg("%s is not refused", accepted);
+		schema_walk(&schema_top, clear_if_refused, &not_refused);
+		if (not_refused != NULL)
+			fail_msg("%s is not refused", not_refused);
 	}
 }
 

@@ -176,7 +176,7 @@ static void packed_attributes_are_portable_sorted_and_not_repeated(void **state)
 	assert_int_equal(setxattr(dir, "trusted.overlay.impure", "y", 1, 0), 0);
 	assert_int_equal(setxattr(sub, "trusted.overlay.opaque", "x", 1, 0), 0);
 	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &tar, &packed, NULL), 0);
-	assert_int_equal(packed.entries, 3); /* only "y" makes a folder opaque */
+	assert_int_equal(packed.entries, 3); /* only the value "y" makes a folder opaque */
 	assert_int_equal(getxattr(dir, "trusted.overlay.impure", NULL, 0), -1);
 	for (size_t i = 0; i < tar.len; i++) /* replaces NULs, so that strstr sees everything */
 		tar.data[i] = tar.data[i] ?: ' ';
@@ -243,7 +243,7 @@ static void a_layer_survives_a_round_trip(void **state)
 	struct img_unpack_result unpacked;
 	struct img_unpack *unpack;
 	struct sw_error err;
-	/* cap_net_raw, as on ping: struct vfs_cap_data, revision 2 */
+	/* A struct vfs_cap_data (revision 2) that grants cap_net_raw, as on /bin/ping. */
 	static const uint8_t caps[20] = {0, 0, 0, 2, 0, 0x20};
 	sw_autofree char *ping = sw_asprintf("%s/b", dir),
 			 *unpacked_path = sw_asprintf("%s/b", copy);
@@ -314,7 +314,7 @@ static void archives_from_other_tools_are_read(void **state)
 static void a_duplicate_name_in_an_archive_is_reported(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/twice", temp_dir);
-	sw_autofree char *dir = make_sample_folder("twice_of");
+	sw_autofree char *dir = make_sample_folder("twice_source");
 	struct sw_buf tar = SW_BUF_INIT(1 << 20), out = SW_BUF_INIT(1 << 20);
 	struct img_pack_result packed;
 	struct img_split *splitter;
@@ -430,10 +430,10 @@ static void a_removal_does_not_disturb_unfinished_work(void **state)
 
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
-	add_layer(store, "of a pull that was cut off", &partial);
-	add_layer(store, "of an image", &complete);
-	add_layer(store, "of a build", &built);
-	add_layer(store, "of an image without a name", &nameless);
+	add_layer(store, "from an interrupted pull", &partial);
+	add_layer(store, "from an image", &complete);
+	add_layer(store, "from a build", &built);
+	add_layer(store, "from an image without a name", &nameless);
 	add_image(store, "docker.io/library/whole:1", complete.diff_id);
 	add_image(store, "docker.io/library/moved:1", nameless.diff_id);
 	/* The name moves to another image. */
@@ -468,7 +468,7 @@ static void an_image_is_kept_while_it_has_a_name(void **state)
 
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
-	add_layer(store, "of an image with two names", &layer);
+	add_layer(store, "from an image with two names", &layer);
 	add_image(store, "docker.io/library/a:1", layer.diff_id);
 	add_image(store, "docker.io/library/b:1", layer.diff_id);
 	assert_int_equal(img_store_remove(store, "a:1", &err), 0);
@@ -493,8 +493,8 @@ static void images_in_use_are_not_removed(void **state)
 
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
-	add_layer(store, "of a pull in progress", &held);
-	add_layer(store, "of an image that runs", &running);
+	add_layer(store, "from a pull in progress", &held);
+	add_layer(store, "from a running image", &running);
 	add_image(store, "docker.io/library/run:1", running.diff_id);
 	img_store_hold_layer(store, held.diff_id);
 	assert_int_equal(img_store_get_pinned(store, "run:1", &image, &err), 0);
@@ -536,7 +536,7 @@ int syncfs(int fd)
 	return 0;
 }
 
-/* Otherwise a power failure would leave an image with empty files. */
+/* In the opposite order, a power failure could leave an image with empty files. */
 static void layers_are_synced_before_their_image_is_recorded(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/synced", temp_dir);
@@ -603,7 +603,7 @@ static void special_files_and_metadata_survive_packing_and_unpacking(void **stat
 		       "mkfifo p && mkdir -m 1777 d && seq 60000 >f && chown 5:6 * && chmod 6755 f "
 		       "&& touch -d @9 * && stat -c '%n %A %u:%g %t:%T %Y' * >../before"),
 		0);
-	assert_int_equal(mknod("special/socket", S_IFSOCK, 0), 0); /* Sockets are left out. */
+	assert_int_equal(mknod("special/socket", S_IFSOCK, 0), 0); /* sockets are not packed */
 	assert_int_equal(img_pack("special", 1000, NULL, buf_sink, &tar, &packed, &err), 0);
 	assert_int_equal(img_unpack_start("copy", TAR_ARCHIVE, NULL, &unpack, &err), 0);
 	assert_int_equal(img_unpack_add(unpack, tar.data, tar.len, &err), 0);

@@ -46,8 +46,8 @@ static void one_pass_creates_and_places_tasks(void **state)
 }
 
 /*
- * Otherwise the leader's timer would fire again and again with a deadline in the past. That would
- * starve the rest of the loop, and the leader would lose its leadership.
+ * If anything were due, the leader's timer would fire again and again with a deadline in the past.
+ * That would starve the rest of the loop, and the leader would lose its leadership.
  */
 static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 {
@@ -84,7 +84,10 @@ static const Pb__Task *first_task(struct world *w)
 	return store_next_service_task(w->store, web_id(w), &it);
 }
 
-/* An agent never repeats a report that has been acknowledged, so the leader must keep it. */
+/*
+ * An agent never repeats a report that has been acknowledged, so the leader must not drop the
+ * report.
+ */
 static void reports_in_a_refused_pass_are_not_lost(void **state)
 {
 	struct world *w = world_new();
@@ -107,7 +110,9 @@ static void reports_in_a_refused_pass_are_not_lost(void **state)
 	world_free(w);
 }
 
-/* A pass is refused if an operator's write was committed first, but its work must still be done. */
+/*
+ * A pass is refused if an operator's write was committed first. The pass's work must still be done.
+ */
 static void a_refused_pass_is_repeated(void **state)
 {
 	struct world *w = world_new();
@@ -172,7 +177,10 @@ static uint64_t due_in_ms(const struct world *w)
 	return leader_due_in(w->leader, wall_ms(w), w->now_ms);
 }
 
-/* Commits passes until nothing is left to do. The clock is frozen and no agent reports. */
+/*
+ * Commits passes until nothing is left to do. Meanwhile, the clock stands still and the agents send
+ * no reports.
+ */
 static void settle(struct world *w)
 {
 	do {
@@ -348,7 +356,7 @@ static void the_loss_of_many_nodes_is_spread_over_passes(void **state)
 	world_free(w);
 }
 
-/* A pass that can't be committed would be repeated forever, and nothing else would happen. */
+/* If an oversized pass were repeated unchanged, it would fail forever and block all other work. */
 static void a_pass_that_is_too_large_is_repeated_with_fewer_rows(void **state)
 {
 	struct world *w = world_new();
@@ -440,7 +448,7 @@ static void tasks_of_a_dead_node_are_replaced_and_then_stopped_if_it_returns(voi
 }
 
 /* When a paused machine resumes, the leader's timer fires before any heartbeat has been read. */
-static void a_leader_that_was_paused_declares_no_node_dead(void **state)
+static void a_paused_leader_marks_no_node_as_down_when_it_resumes(void **state)
 {
 	struct world *w = world_new();
 
@@ -693,8 +701,8 @@ static void a_task_that_runs_for_long_enough_resets_the_back_off(void **state)
 }
 
 /*
- * One failure among three tasks is tolerated; the second pauses the update, so the first must still
- * be counted after its task is deleted.
+ * One failure among three tasks is tolerated, and a second one pauses the update. That works only
+ * if the first failure is still counted after its task has been deleted.
  */
 static void an_update_counts_failures_even_without_task_history(void **state)
 {
@@ -717,7 +725,7 @@ static void an_update_counts_failures_even_without_task_history(void **state)
 
 /*
  * A thousand tasks are restarted in place by their agents, at different times and with the maximum
- * delay. Each crash produces two reports.
+ * restart delay. Each crash produces two reports.
  */
 static void a_thousand_crash_loops_need_few_log_entries(void **state)
 {
@@ -764,7 +772,7 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 			leader_finish_pass(w->leader, commit(w, tx));
 		}
 	}
-	print_message("%llu entries a second\n",
+	print_message("%llu log entries per second\n",
 		      (unsigned long long)(w->index - index_before) / SECONDS);
 	assert_true(w->index - index_before > SECONDS);
 	assert_true(w->index - index_before < 20 * SECONDS);
@@ -811,7 +819,7 @@ static void add_small_network(struct world *w)
  * A node's kernel may hang while its agent keeps running. The node then never confirms that it has
  * stopped sending connections to a task. That must not keep the task from stopping.
  */
-static void a_task_stops_even_if_a_node_never_confirms(void **state)
+static void a_task_stops_even_if_a_node_never_confirms_its_removal(void **state)
 {
 	struct world *w = world_new();
 
@@ -849,7 +857,11 @@ static void the_leader_continues_from_a_restored_snapshot(void **state)
 	assert_int_equal(store_restore(w->store, data, n, NULL), 0);
 	w->index = source->index;
 	assert_true(leader_has_work(w->leader));
-	assert_int_equal(due_in_ms(w), 0); /* to start waiting for the task to become reachable */
+	/*
+	 * A pass is due now, because the leader must start waiting for the task to become
+	 * reachable.
+	 */
+	assert_int_equal(due_in_ms(w), 0);
 	world_free(source);
 	world_free(w);
 }
@@ -862,15 +874,15 @@ static void addresses_of_removed_tasks_are_reused(void **state)
 	add_small_network(w);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 7, SMALL_NETWORK_ID);
 	run(w, 300);
-	/* Eight addresses, minus network, broadcast and gateway. */
+	/* Of the eight addresses, three are reserved: network, broadcast and gateway. */
 	assert_int_equal(count_running(w, ALL_NODES), 5);
 	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_NEW), 2);
 	struct store_iter it = {0};
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_NEW)
 			assert_non_null(strstr(t->message, "no free address"));
-	assert_int_equal(store_network(w->store, SMALL_NETWORK_ID)->vni,
-			 1 << 23); /* the first VNI */
+	/* The network gets the first VNI in the range. */
+	assert_int_equal(store_network(w->store, SMALL_NETWORK_ID)->vni, 1 << 23);
 	scale(w, 3);
 	run(w, 300);
 	scale(w, 5);
@@ -1002,7 +1014,7 @@ int main(void)
 		cmocka_unit_test(updating_the_messages_of_many_pending_tasks_is_spread_over_passes),
 		cmocka_unit_test(the_address_of_a_live_node_cannot_be_claimed),
 		cmocka_unit_test(tasks_of_a_dead_node_are_replaced_and_then_stopped_if_it_returns),
-		cmocka_unit_test(a_leader_that_was_paused_declares_no_node_dead),
+		cmocka_unit_test(a_paused_leader_marks_no_node_as_down_when_it_resumes),
 		cmocka_unit_test(a_refused_connection_restarts_the_grace_period),
 		cmocka_unit_test(a_new_leader_waits_while_nodes_are_still_connecting),
 		cmocka_unit_test(the_former_ca_is_trusted_while_a_node_needs_it),
@@ -1015,7 +1027,7 @@ int main(void)
 		cmocka_unit_test(an_update_counts_failures_even_without_task_history),
 		cmocka_unit_test(a_thousand_crash_loops_need_few_log_entries),
 		cmocka_unit_test(rejected_tasks_are_retried_with_a_back_off),
-		cmocka_unit_test(a_task_stops_even_if_a_node_never_confirms),
+		cmocka_unit_test(a_task_stops_even_if_a_node_never_confirms_its_removal),
 		cmocka_unit_test(the_leader_continues_from_a_restored_snapshot),
 		cmocka_unit_test(addresses_of_removed_tasks_are_reused),
 		cmocka_unit_test(a_removed_service_leaves_nothing_behind),

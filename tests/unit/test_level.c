@@ -57,7 +57,10 @@ static void an_explicit_zero_counts_as_using_a_field(void **state)
 	assert_non_null(level_find_newer(changes, LEVEL(0, 1), &p.base));
 }
 
-/* Otherwise a new field in an upgraded agent's report could make all the leader's writes fail. */
+/*
+ * Without the exemption, a new field in an upgraded agent's report could make all the leader's
+ * writes fail.
+ */
 static void agent_reports_are_exempt_from_the_level_check(void **state)
 {
 	static const struct level_change changes[] = {

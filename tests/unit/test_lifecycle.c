@@ -1,10 +1,10 @@
 // links: agent_task
 // with: lib/msg_text.c lib/transcript.c sim/sim_loop.c sim/sim_time.c
 /*
- * The life of a task on its node, in virtual time. The runtime, the image store and the network are
- * scripted fakes. The transcripts in data/lifecycle (lib/transcript.h) show the calls to these
- * fakes, the events (!) and the reported statuses (=). `commands` below lists the available
- * commands; after each command the agent gets 100 ms to act.
+ * The lifecycle of a task on its node, in virtual time. The runtime, the image store and the
+ * network are scripted fakes. The transcripts in data/lifecycle (lib/transcript.h) show the calls
+ * to these fakes, the events (!) and the reported statuses (=). `commands` below lists the
+ * available commands; after each command the agent gets 100 ms to act.
  */
 #include "agent/task/task.h"
 #include "base/fs.h"
@@ -52,7 +52,7 @@ struct rt_container {
 
 /* An agent is never freed: as on a real node, it is killed, and the next one takes over. */
 static struct agent {
-	struct sim_process life;
+	struct sim_process process;
 	struct tasks *tasks;
 } agents[MAX_AGENTS], *agent = agents;
 static struct sim sim;
@@ -404,7 +404,8 @@ uint64_t rt_accepted_count(pid_t pid)
 unsigned rt_accept_queue_length(pid_t pid)
 {
 	assert_int_equal(pid, FAKE_PID);
-	assert_int_not_equal(host.accepted, 0); /* else this slow call should have been skipped */
+	/* The agent must skip this slow call if the container has accepted no connections. */
+	assert_int_not_equal(host.accepted, 0);
 	return host.queued;
 }
 
@@ -469,15 +470,15 @@ static void do_restart_agent(char *args)
 
 	(void)args;
 	net = host.no_network ? NULL : (struct net *)&host;
-	agent++->life.dead = true;
+	agent++->process.dead = true;
 	assert_true(agent < agents + MAX_AGENTS);
 	for (size_t i = 0; i < MAX_TASKS; i++) {
 		host.containers[i].op = NULL;
 		host.containers[i].on_probe_done = NULL;
 	}
 	*host.held_op = 0;
-	sim_process_init(&agent->life, &sim);
-	agent->tasks = tasks_new(&(struct tasks_env){.loop = &agent->life.loop,
+	sim_process_init(&agent->process, &sim);
+	agent->tasks = tasks_new(&(struct tasks_env){.loop = &agent->process.loop,
 						     .rand = &sim.rand,
 						     .records_dir = dir,
 						     .hostname = "n1",
@@ -648,7 +649,7 @@ static void do_list(char *args)
 {
 	Pb__Container c;
 
-	sw_buf_addf(&out, "%zu of %zu run:", tasks_count_running(agent->tasks),
+	sw_buf_addf(&out, "%zu of %zu running:", tasks_count_running(agent->tasks),
 		    tasks_count(agent->tasks));
 	tasks_each_container(agent->tasks, print_container, args);
 	for (uint64_t id = 0; tasks_describe_next(agent->tasks, id, &c);) {
@@ -656,12 +657,12 @@ static void do_list(char *args)
 
 		id = c.assignment->task->id;
 		tasks_inspectable_container(agent->tasks, id, &err);
-		sw_buf_addf(
-			&out,
-			"\n%s (%s) pid=%u/%u dated=%d started=%d finished=%d oom=%d streak=%u: %s",
-			c.revision->task->container->image, c.image_id, c.pid, c.status->pid,
-			c.status->time_ms != 0, c.started_ms != 0, c.finished_ms != 0, c.oom,
-			c.failing_streak, err.msg);
+		sw_buf_addf(&out,
+			    "\n%s (%s) pid=%u/%u has_time=%d started=%d "
+			    "finished=%d oom=%d streak=%u: %s",
+			    c.revision->task->container->image, c.image_id, c.pid, c.status->pid,
+			    c.status->time_ms != 0, c.started_ms != 0, c.finished_ms != 0, c.oom,
+			    c.failing_streak, err.msg);
 	}
 	for (const Pb__Network *n = NULL;
 	     (n = tasks_next_network(agent->tasks, n != NULL ? n->id : 0)) != NULL;)
@@ -728,13 +729,13 @@ static const struct transcript_command commands[] = {
 	 */
 	{"exit", do_exit},
 	{"crash", do_crash}, /* N: task "a" exits N times with status 1 */
-	/* CODE|timeout OUTPUT: the result of health checks (every 10 s, 2 retries) */
+	/* CODE|timeout OUTPUT: sets the result of health checks (every 10 s, 2 retries) */
 	{"probe", do_probe},
-	/* ACCEPTED QUEUED: the connection counts of every container */
+	/* ACCEPTED QUEUED: sets the connection counts of every container */
 	{"connections", do_connections},
-	{"fail", do_fail},     /* [OPERATION]: it ends with an error from now on */
-	{"refuse", do_refuse}, /* [OPERATION]: it can't be started from now on */
-	{"hold", do_hold},     /* [OPERATION]: it hangs until the next "hold" */
+	{"fail", do_fail},     /* [OPERATION]: makes it end with an error from now on */
+	{"refuse", do_refuse}, /* [OPERATION]: makes it fail to start from now on */
+	{"hold", do_hold},     /* [OPERATION]: makes it hang until the next "hold" */
 	{"docker", do_docker}, /* start, stop, restart, kill N, exec or ps, applied to task "a" */
 	{"agent", do_restart_agent}, /* the agent is killed and started again */
 	{"reboot", do_reboot},       /* like "agent", but the network namespaces are lost */

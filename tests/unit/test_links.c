@@ -269,14 +269,15 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 	(void)state;
 	if (unshare(CLONE_NEWNS | CLONE_NEWNET) != 0 || access("/proc/sys/net/ipv6", F_OK) != 0)
 		skip();
-	sw_autoclose int home = ns_self();
+	sw_autoclose int original_ns = ns_self();
 	assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
 	assert_int_equal(mount("tmpfs", "/run", "tmpfs", 0, NULL), 0);
-	ns_set_sysctl("/proc/sys/net/ipv6/conf/default/hop_limit", "7"); /* marks `home` */
+	/* An unusual hop limit identifies the original namespace. */
+	ns_set_sysctl("/proc/sys/net/ipv6/conf/default/hop_limit", "7");
 	for (int ipv6 = 0; ipv6 <= 1; ipv6++) {
-		assert_int_equal(ns_create("/run/ns", home, ipv6, &fd, &err), 0);
-		assert_string_equal(read_ipv6_sysctl("default/hop_limit"),
-				    "7"); /* back in `home` */
+		assert_int_equal(ns_create("/run/ns", original_ns, ipv6, &fd, &err), 0);
+		/* ns_create has returned to the original namespace. */
+		assert_string_equal(read_ipv6_sysctl("default/hop_limit"), "7");
 		assert_int_equal(ns_enter(fd, &err), 0);
 		assert_string_equal(read_ipv6_sysctl("all/disable_ipv6"), ipv6 ? "0" : "1");
 		assert_string_equal(read_ipv6_sysctl("default/disable_ipv6"), ipv6 ? "0" : "1");
@@ -285,7 +286,7 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 			assert_string_equal(read_ipv6_sysctl("default/accept_dad"), "0");
 			assert_string_equal(read_ipv6_sysctl("default/addr_gen_mode"), "1");
 		}
-		ns_return(home);
+		ns_return(original_ns);
 		close(fd);
 		assert_int_equal(ns_remove("/run/ns", &err), 0);
 	}
@@ -293,7 +294,7 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 	assert_int_equal(ns_open("/run/ns", &fd, &err), SW_ENOTFOUND);
 	assert_non_null(strstr(err.msg, "open namespace /run/ns"));
 	assert_true(ns_enter(-1, &err) < 0);
-	assert_true(ns_create("/run/missing/ns", home, false, &fd, &err) < 0);
+	assert_true(ns_create("/run/missing/ns", original_ns, false, &fd, &err) < 0);
 	assert_non_null(strstr(err.msg, "create /run/missing/ns"));
 	assert_int_equal(mkdir("/run/folder", 0700), 0);
 	assert_true(ns_remove("/run/folder", &err) < 0);
@@ -315,17 +316,17 @@ static void interfaces_created_with_the_ip_command_are_read_correctly(void **sta
 		skip();
 	assert_int_equal(
 		system("ip link add br0 up type bridge && "
-		       "ip link add open master br0 mtu 1400 address 02:00:00:00:00:07 type veth "
-		       "&& "
-		       "ip link add tunnel master br0 type vxlan id 5 local 10.0.0.1 dstport 4790 "
-		       "&& "
+		       "ip link add veth9 master br0 mtu 1400 address 02:00:00:00:00:07 "
+		       "type veth && "
+		       "ip link add tunnel master br0 type vxlan id 5 local 10.0.0.1 "
+		       "dstport 4790 && "
 		       "ip link set tunnel type bridge_slave isolated on && "
 		       "ip address add 10.0.0.1/24 dev br0 && ip route add default via 10.0.0.9"),
 		0);
 	assert_int_equal(rtnetlink_open(&rtnl, &err), 0);
 	assert_int_equal(rtnetlink_read(rtnl, &actual, &err), 0);
 	bridge = plan_find_link(&actual, "br0");
-	veth = plan_find_link(&actual, "open");
+	veth = plan_find_link(&actual, "veth9");
 	tunnel = plan_find_link(&actual, "tunnel");
 	assert_true(bridge->kind == PLAN_BRIDGE && bridge->up);
 	assert_true(veth->master == bridge->index && !veth->up && !veth->isolated);
@@ -338,7 +339,7 @@ static void interfaces_created_with_the_ip_command_are_read_correctly(void **sta
 	plan_state_fini(&actual);
 	actual = (struct plan_state){0};
 	assert_int_equal(rtnetlink_find(rtnl, "missing", &actual, &err), 0);
-	assert_int_equal(rtnetlink_find(rtnl, "open", &actual, &err), 0);
+	assert_int_equal(rtnetlink_find(rtnl, "veth9", &actual, &err), 0);
 	assert_int_equal(actual.n_links, 1);
 	plan_state_fini(&actual);
 	rtnetlink_close(rtnl);

@@ -44,7 +44,7 @@ static int64_t log_time_ns(int s)
 	return (1797501600ll + s) * 1000000000; /* 2026-12-17T10:00:00Z */
 }
 
-/* The number of bytes that this process has read. */
+/* Returns the number of bytes that this process has read. */
 static long long bytes_read(void)
 {
 	FILE *f = fopen("/proc/self/io", "r");
@@ -142,7 +142,10 @@ static void each_call_reads_a_bounded_amount(void **state)
 	log_reader_close(r);
 }
 
-/* Otherwise the reader might never finish, because the container may write faster than it reads. */
+/*
+ * A reader that kept going might never finish, because the container may write faster than the
+ * reader reads.
+ */
 static void a_reader_that_does_not_follow_stops_at_the_original_end(void **state)
 {
 	struct log_reader *not_following = open_log(0, 2, /* follow */ false),
@@ -184,7 +187,7 @@ static void a_reader_that_does_not_follow_stops_if_its_last_file_is_gone(void **
 	log_reader_close(r);
 }
 
-/* A crash can leave a block of zeros, or half a line at the end of a file. */
+/* A crash can leave a block of zeros in a file, or half a line at its end. */
 static void damaged_parts_of_a_log_are_skipped(void **state)
 {
 	sw_autofree char *newest = sw_asprintf("%s/damaged", dir),
