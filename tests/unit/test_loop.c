@@ -22,7 +22,7 @@ struct fixture {
 	unsigned n_calls_before_later; /* the value of `n_calls` when later_on_run ran */
 };
 
-/* Stays busy for longer than one clock tick, like a pass over a large state. */
+/* Stays busy for longer than one clock tick, as the leader does in a large cluster. */
 static void busy_timer_on_due(struct sw_timer *t)
 {
 	struct fixture *f = container_of(t, struct fixture, timer);
@@ -85,7 +85,7 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
 	uv_loop_init(&loop);
 	sw_timer_init(&f.timer, &loop, NULL, counting_timer_on_due);
 	sw_later_init(&f.later, &loop, NULL, counting_later_on_run);
-	frozen_at_ms += 500; /* A slow callback must not shorten a timer that it sets. */
+	frozen_at_ms += 500; /* time spent before setting a timer must not shorten it */
 	sw_timer_set(&f.timer, 100);
 	loop_time_advance(&loop, 99);
 	assert_int_equal(f.n_calls, 0);
@@ -139,7 +139,7 @@ static void an_owner_is_closed_only_after_its_job(void **state)
 	}
 }
 
-static void a_resolver_error_is_not_taken_for_an_errno(void **state)
+static void a_resolver_error_is_not_mistaken_for_an_errno(void **state)
 {
 	struct sw_error err;
 
@@ -154,7 +154,7 @@ int main(void)
 		cmocka_unit_test(a_timer_that_is_always_due_does_not_block_the_loop),
 		cmocka_unit_test(callbacks_run_once_and_leave_the_loop_idle),
 		cmocka_unit_test(an_owner_is_closed_only_after_its_job),
-		cmocka_unit_test(a_resolver_error_is_not_taken_for_an_errno),
+		cmocka_unit_test(a_resolver_error_is_not_mistaken_for_an_errno),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -62,7 +62,7 @@ static struct rpc_stream *open_stream_as(struct group *g, uint64_t raft_id)
 	return s;
 }
 
-static void a_member_cannot_use_the_id_of_another(void **state)
+static void a_member_cannot_use_the_raft_id_of_another_member(void **state)
 {
 	struct group *g = *state;
 
@@ -107,7 +107,7 @@ static void a_follower_forwards_agent_reports(void **state)
 
 /* ---- after a power failure ---- */
 
-/* Whether every manager knows a leader and lists this member's current address. */
+/* Returns true if every manager knows a leader and lists this member's current address. */
 static bool is_known_everywhere(const struct group *g, const struct member *m)
 {
 	for (size_t i = 0; i < MANAGERS; i++) {
@@ -123,8 +123,8 @@ static bool is_known_everywhere(const struct group *g, const struct member *m)
 }
 
 /*
- * All managers know the first one's new address, as they would from DNS. The first one knows only
- * its own address.
+ * All managers know the first manager's new address, as they would from DNS. The first manager
+ * knows only its own address.
  */
 static void managers_find_each_other_after_all_their_addresses_change(void **state)
 {
@@ -208,7 +208,7 @@ static void raise_level(struct group *g, struct store_tx *tx)
 		->level = LEVEL(9, 0);
 }
 
-static void a_manager_below_the_cluster_level_cannot_join(void **state)
+static void a_manager_too_old_for_the_cluster_level_cannot_join(void **state)
 {
 	struct group *g = *state;
 
@@ -251,13 +251,13 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(only_managers_can_join_the_raft_group, group_setup,
 						group_teardown),
-		cmocka_unit_test_setup_teardown(a_member_cannot_use_the_id_of_another, group_setup,
-						group_teardown),
+		cmocka_unit_test_setup_teardown(a_member_cannot_use_the_raft_id_of_another_member,
+						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(managers_with_different_states_raise_an_alarm,
 						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(managers_report_which_level_they_support,
 						group_setup, group_teardown),
-		cmocka_unit_test_setup_teardown(a_manager_below_the_cluster_level_cannot_join,
+		cmocka_unit_test_setup_teardown(a_manager_too_old_for_the_cluster_level_cannot_join,
 						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(a_follower_forwards_agent_reports, group_setup,
 						group_teardown),

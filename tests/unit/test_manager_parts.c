@@ -45,7 +45,7 @@ static struct {
 	char **join; /* the addresses of the managers to join */
 	struct store_watcher watcher;
 	struct sw_buf out;    /* the results of the current line */
-	bool editing;         /* the transcript itself is changing the state */
+	bool editing;         /* a command is editing the store directly */
 	char *surviving_path; /* the next unlink of this file has no effect */
 	long http_status;     /* the response to webhook requests; 0 means no connection */
 } fixture = {.out = SW_BUF_INIT(TEXT_MAX)};
@@ -65,7 +65,7 @@ void mock_print(const char *format, ...)
 
 /*
  * Strips the leading zeros from IDs that the transcript chose, and replaces random IDs and other
- * long words with "…". The caller frees.
+ * long words with "…". The caller frees the result.
  */
 static char *abbreviate(const char *s)
 {
@@ -579,7 +579,10 @@ static void do_start(char *args)
 	store_watch(fixture.manager->store, &fixture.watcher);
 }
 
-/* A child process makes the attempt, because a manager that fails to start frees nothing. */
+/*
+ * Tries to start the manager in a child process, because a manager that fails to start frees
+ * nothing.
+ */
 static void do_fail_start(char *args)
 {
 	const struct manager_options o = {.state_dir = args, .identity_dir = "identity"};
@@ -625,7 +628,7 @@ static void do_reload(char *args)
 /* ---- transcripts ---- */
 
 static const struct transcript_command commands[] = {
-	{"start", do_start},           /* [ADDRESS…] of managers to join */
+	{"start", do_start},           /* [ADDRESS…]: the managers to join */
 	{"fail-start", do_fail_start}, /* STATE_DIR: shows why the manager does not start */
 	{"stop", do_stop},
 	{"reload", do_reload},
@@ -637,7 +640,7 @@ static const struct transcript_command commands[] = {
 	{"edit", do_edit},       /* KIND ID FIELDS */
 	{"remove", do_remove},   /* KIND ID */
 	{"show", do_show},       /* KIND */
-	{"cluster", do_cluster}, /* adds the cluster c */
+	{"cluster", do_cluster}, /* adds a cluster with the ID "c" */
 	{"node", do_node},       /* ID FIELDS: adds a ready node at the address ID:2 */
 	{"manager", do_manager}, /* N: adds the node nN with Raft ID N */
 	{"service", do_service}, /* ID FIELDS: adds a service and a revision with that ID */
@@ -645,7 +648,7 @@ static const struct transcript_command commands[] = {
 
 	{"as", mock_rpc_set_caller}, /* ROLE [NODE [forwarded]]: sets the caller of later calls */
 	{"open", mock_rpc_open},     /* LABEL METHOD FIELDS */
-	{"$", do_call},              /* METHOD FIELDS: opens a call with the label < */
+	{"$", do_call},              /* METHOD FIELDS: opens a call labeled "<" */
 	{"send", mock_rpc_send},     /* LABEL FIELDS */
 	{"half-close", mock_rpc_half_close}, /* LABEL */
 	{"end", mock_rpc_end},               /* LABEL [ERROR] */
@@ -661,7 +664,7 @@ static const struct transcript_command commands[] = {
 	{"report", do_report},     /* FIELDS: forwards a report from this manager's agents */
 
 	{"members", mock_raft_members}, /* N[,leader][,lost][,behind][,standby][,moved]… */
-	{"role", mock_raft_role},       /* announces the leader; until then there are no passes */
+	{"role", mock_raft_role},       /* announces the leader; no pass runs before this */
 	{"hold", mock_raft_hold},       /* [off]: makes proposals and barriers wait */
 	{"commit", mock_raft_commit},   /* [ERROR]: ends the oldest request */
 	{"snapshot", mock_raft_snapshot},
@@ -679,7 +682,7 @@ static const struct transcript_command commands[] = {
 	{"load-id", do_load_id},     /* reads the Raft ID file, and shows any error */
 };
 
-/* Expands <csr> and <N*text>. The caller frees. */
+/* Expands <csr> and <N*text>. The caller frees the result. */
 static char *expand_line(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);

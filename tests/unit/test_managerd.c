@@ -56,8 +56,8 @@ static void increment_counter(const char *state_dir, const char *counter)
 
 /*
  * Increments the counter "starts" once, and the counter "reloads" on each SIGHUP. Other counters
- * record the conditions that the process was started in. Exits at once if the parent of the state
- * folder has a file named "broken".
+ * record the conditions under which the process was started. Exits at once if the parent of the
+ * state folder has a file named "broken".
  */
 static int fake_manager_main(const char *state_dir)
 {
@@ -88,7 +88,9 @@ static int fake_manager_main(const char *state_dir)
 
 /* ---- the agent ---- */
 
-/* Selects which of the next three functions fails. They override those of the C library. */
+/*
+ * The next three functions override those of the C library. This variable selects which one fails.
+ */
 static enum { NO_CALL, SETGROUPS, SETRESGID, SETRESUID } failing_call;
 
 int setgroups(size_t n, const gid_t *groups)
@@ -108,7 +110,7 @@ int setresuid(uid_t real, uid_t effective, uid_t saved)
 
 static int last_signal;
 
-/* A pid of 0 or less would signal a whole group of processes. */
+/* Records the signal. Rejects a pid of 0 or less, which would signal a whole group of processes. */
 int kill(pid_t pid, int sig)
 {
 	assert_true(pid > 0);
@@ -360,7 +362,7 @@ static void a_manager_has_its_own_session_and_keeps_its_state_when_stopped(void 
 	assert_int_equal(count_starts(f), 1);
 }
 
-static void a_manager_runs_as_its_user_and_gets_the_addresses_of_all_others(void **state)
+static void a_manager_runs_as_its_user_and_is_given_all_known_manager_addresses(void **state)
 {
 	static char *known[] = {"a:1", "b:1", NULL}, *fallback[] = {"c:1", NULL};
 	struct fixture *f = *state;
@@ -417,7 +419,7 @@ static void a_manager_that_does_not_stop_is_killed(void **state)
 	while (f->n_stops == 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	/*
-	 * The fake manager's own alarm is not due yet, so the agent must have killed it.
+	 * The fake manager's own alarm is not due yet, so the agent must have killed the process.
 	 */
 	assert_true(sw_mono_ms() < deadline_ms);
 }
@@ -543,7 +545,7 @@ static void kill_manager(struct fixture *f)
 	assert_int_equal(sw_read_file(path, 32, &pid, NULL, NULL), 0);
 	kill(atoi(pid), SIGKILL);
 	LOOP_UNTIL(&f->loop, !sw_path_exists(path));
-	assert_int_equal(waitpid(atoi(pid), NULL, WNOHANG), -1); /* it has been reaped */
+	assert_int_equal(waitpid(atoi(pid), NULL, WNOHANG), -1); /* the agent has reaped it */
 }
 
 static void the_back_off_is_reset_after_a_second_of_uptime(void **state)
@@ -673,7 +675,7 @@ int main(int argc, char **argv)
 			a_manager_has_its_own_session_and_keeps_its_state_when_stopped, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_manager_runs_as_its_user_and_gets_the_addresses_of_all_others, setup,
+			a_manager_runs_as_its_user_and_is_given_all_known_manager_addresses, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(a_manager_that_does_not_stop_is_killed, setup,
 						teardown),

@@ -157,7 +157,7 @@ static void an_error_names_the_field(void **state)
 
 static void health_durations_become_milliseconds_and_retries_are_capped(void **state)
 {
-	/* the configured number and the parsed one */
+	/* Each row has the configured number of retries and the expected result. */
 	static const uint32_t retries[][2] = {{7, 7}, {1000001, 1000000}};
 
 	(void)state;

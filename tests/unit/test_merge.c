@@ -38,7 +38,7 @@ static int read_path_as_content(void *arg, const char *path, size_t max, char **
 	return 0;
 }
 
-/* Returns the merged file as JSON, or the error messages. The caller frees. */
+/* Returns the merged file as JSON, or the error messages. The caller frees the result. */
 static char *load_merged(const char *const *files, size_t n)
 {
 	struct compose_options o = {.files = files,
@@ -176,7 +176,10 @@ static const struct {
 	 WEB("ports: ['81:80']")},
 };
 
-/* Returns 1 if the result is not `merged`, and otherwise 0. `version` is prepended to each file. */
+/*
+ * Returns 1 if the result differs from `merged`, and 0 otherwise. `version` is prepended to each
+ * file.
+ */
 static unsigned check_merge(const char *name, const char *version, const char *base,
 			    const char *override, const char *merged)
 {

@@ -33,7 +33,8 @@ static void modes_are_applied(void **state)
 		if (bld_mode_parse(cases[i].text, &m, &err) != 0)
 			fail_msg("%s: %s", cases[i].text, err.msg);
 		if (bld_mode_apply(&m, cases[i].before, cases[i].is_folder) != cases[i].after)
-			fail_msg("%s of %o: %o, expected %o", cases[i].text, cases[i].before,
+			fail_msg("%s applied to %o: got %o, expected %o", cases[i].text,
+				 cases[i].before,
 				 bld_mode_apply(&m, cases[i].before, cases[i].is_folder),
 				 cases[i].after);
 	}

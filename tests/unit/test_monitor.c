@@ -62,7 +62,7 @@ static void expect_line(const char *line)
 	sw_autofree char *delimited = sw_asprintf("\n%s\n", line);
 
 	if (strstr(sw_buf_str(&text), delimited) == NULL)
-		fail_msg("no line %s", line);
+		fail_msg("missing line: %s", line);
 }
 
 static void labels_are_escaped_and_buckets_are_cumulative(void **state)
@@ -159,8 +159,8 @@ static void add_events(int64_t now_ms, size_t count, struct event e)
 }
 
 /*
- * Simulates the next delivery to the webhook. Returns the number of events in it, and leaves their
- * summary in `text`.
+ * Simulates the next delivery to the webhook. Returns the number of events delivered, and leaves
+ * their summary in `text`.
  */
 static size_t deliver(Pb__Webhook *webhook)
 {

@@ -108,7 +108,7 @@ static void empty_values_take_no_heap_but_list_slots_do(void **state)
 			 sizeof *c + sizeof(char *) + sizeof "A=1" + 3 * overhead);
 }
 
-static void the_last_of_two_equal_keys_wins(void **state)
+static void the_later_of_two_duplicate_keys_wins(void **state)
 {
 	sw_automsg Pb__Mount *m = msg_text_read(
 		&pb__mount__descriptor, "labels { key: \"a\" } labels { key: \"a\" value: \"1\" }");
@@ -175,7 +175,7 @@ int main(void)
 		cmocka_unit_test(messages_of_different_types_are_not_equal),
 		cmocka_unit_test(the_heap_size_includes_lists_strings_and_bytes),
 		cmocka_unit_test(empty_values_take_no_heap_but_list_slots_do),
-		cmocka_unit_test(the_last_of_two_equal_keys_wins),
+		cmocka_unit_test(the_later_of_two_duplicate_keys_wins),
 		cmocka_unit_test(a_merge_keeps_fields_that_the_client_cannot_see),
 	};
 

@@ -72,7 +72,7 @@ static void differences_within_list_items_are_named(void **state)
 
 static void every_kind_of_field_is_compared(void **state)
 {
-	/* the old spec, the new spec, and their difference */
+	/* Each row has the old spec, the new spec, and their difference. */
 	static const char *const cases[][3] = {
 		{"", "init: false", "init: (none) -> false\n"},
 		{"stop_grace_ms: 0", "", "stop_grace_ms: 0 -> (none)\n"},

@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * Tests the text of the host's nftables rules, the detection of UDP flows that outlive a rule
- * change, and the check for whether a port is free.
+ * Tests the text of the host's nftables rules, the detection of stale UDP flows after a rule
+ * change, and the check that a port is free.
  */
 #include "overlay/nat_flows.h"
 
@@ -88,7 +88,7 @@ static void ipv4_and_ipv6_have_the_same_rules(void **state)
 	sw_buf_fini(&b);
 }
 
-static void a_port_bound_to_an_address_exists_in_one_family_only(void **state)
+static void a_bound_port_is_published_only_in_the_family_of_its_address(void **state)
 {
 	struct sw_buf b;
 
@@ -200,8 +200,8 @@ static void our_nat_rules_precede_the_docker_rules(void **state)
 }
 
 /*
- * The addresses of dockerd's containers are not routable from other nodes, so replies would be
- * lost.
+ * The addresses of dockerd's containers are not routable from other nodes, so replies to those
+ * addresses would be lost.
  */
 static void connections_from_docker_containers_use_the_host_address(void **state)
 {
@@ -288,8 +288,8 @@ static void udp_flows_to_a_former_task_are_stale(void **state)
 		f.destination = make_binding(cases[i].destination, "").address;
 		f.receiver = make_binding(cases[i].receiver, "").address;
 		if (nat_flow_is_stale(&mappings, &f) != cases[i].stale)
-			fail_msg("%s %u, answered by %s", cases[i].destination, cases[i].port,
-				 cases[i].receiver);
+			fail_msg("wrong result for a flow to %s port %u that is answered by %s",
+				 cases[i].destination, cases[i].port, cases[i].receiver);
 	}
 }
 
@@ -319,7 +319,7 @@ static int bind_free_port(int type, struct nat_port *ret)
 static void a_port_is_probed_only_where_it_is_published(void **state)
 {
 	static const struct {
-		const char *in_use; /* the address at which another socket has the port */
+		const char *in_use; /* the address to which another socket is bound */
 		const char *address, *interface;
 		bool ipv6;
 		int result;
@@ -415,7 +415,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_host_without_ipv6_gets_no_ipv6_table),
 		cmocka_unit_test(ipv4_and_ipv6_have_the_same_rules),
-		cmocka_unit_test(a_port_bound_to_an_address_exists_in_one_family_only),
+		cmocka_unit_test(a_bound_port_is_published_only_in_the_family_of_its_address),
 		cmocka_unit_test(an_interface_and_an_address_must_both_match),
 		cmocka_unit_test(each_kind_of_binding_has_its_own_set_and_rule),
 		cmocka_unit_test(containers_cannot_reach_agents_tunnels_or_loopback),

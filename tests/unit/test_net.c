@@ -37,7 +37,7 @@ enum {
 	FIRST_SERVICE_ID = 5,
 	ROUNDS = 10,
 	FIRST_TASK_ID = 7,
-	/* FD_SETSIZE: passing select a descriptor this high aborts the process */
+	/* FD_SETSIZE; using a descriptor this high with select() aborts the process */
 	SELECT_MAX = 1024,
 	TIMEOUT_MS = 10000,
 	SILENCE_MS = 500, /* how long to wait for an answer that may never come */
@@ -124,7 +124,7 @@ static void run_in_last_task(const struct fixture *f, const char *command)
 	run_shell(line);
 }
 
-/** Creates a task in the given network, or in no network if it is 0. */
+/** Creates a task in the given network, or in no network if `network_id` is 0. */
 static void make_task(struct fixture *f, uint64_t network_id)
 {
 	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
@@ -387,8 +387,8 @@ static void containers_do_not_reach_agents(void **state)
 }
 
 /*
- * Clients may use any source port, so about one connection in 64,000 comes from the agent's port
- * number. It must still get an answer.
+ * Clients may use any source port, so about one connection in 64,000 has the same source port as
+ * the agent's listening port. Such a connection must still get an answer.
  */
 static void a_client_may_use_the_same_port_number_as_the_agent(void **state)
 {
@@ -408,8 +408,8 @@ static void a_client_may_use_the_same_port_number_as_the_agent(void **state)
 }
 
 /**
- * Retries after a timeout, because the kernel is slow to activate an interface when there are many
- * of them.
+ * Connects from the last task, and retries after a timeout. The kernel is slow to activate an
+ * interface when there are many of them.
  */
 static int connect_with_retries(const struct fixture *f, uint32_t address, uint16_t port)
 {

@@ -51,7 +51,7 @@ static Pb__PortConfig *make_port(uint32_t published, Pb__PublishMode mode, const
 
 /*
  * Adds a service with this port. Each node whose bit (1u << ID) is set in `node_mask` gets one of
- * its tasks, in the given state.
+ * the service's tasks, in the given state.
  */
 static void add_service(struct world *w, uint64_t id, Pb__PortConfig *takes_port,
 			unsigned node_mask, Pb__TaskState state)
@@ -87,7 +87,10 @@ static const Pb__TaskState running = PB__TASK_STATE__TASK_RUNNING;
 
 /* ---- checking the plan ---- */
 
-/* Plans a check of this service, or of all services if `service` is NULL. The caller frees. */
+/*
+ * Plans a check of this service, or of all services if `service` is NULL. The caller frees the
+ * plan.
+ */
 static Pb__NetCheckReply *make_plan(struct world *w, const char *service)
 {
 	Pb__NetCheckRequest request = PB__NET_CHECK_REQUEST__INIT;
@@ -102,7 +105,7 @@ static Pb__NetCheckReply *make_plan(struct world *w, const char *service)
 	return r;
 }
 
-/* Checks the list of probes, in which "n1>n2" means that n1 probes n2. Frees the fixture. */
+/* Checks the list of probes, in which "n1>n2" means that n1 probes n2. Frees the world. */
 static void expect_probes(struct world *takes_world, const char *expected)
 {
 	Pb__NetCheckReply *r = make_plan(takes_world, NULL);

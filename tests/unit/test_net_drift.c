@@ -1,7 +1,7 @@
 // links: overlay
 /*
  * Other programs may change what the agent has created in the kernel, so the agent periodically
- * compares all of it with the desired state.
+ * compares the kernel's state with the desired state.
  */
 #include "base/fs.h"
 #include "base/mem.h"

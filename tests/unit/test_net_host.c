@@ -6,10 +6,10 @@
  * 10.0.0.N.
  *
  * The test replaces the applier threads and the clock. After each transcript line, it completes
- * orders until none are left. In files named kernel_*, the orders change the real kernel; in the
- * others, they are simulated, and succeed unless "fail" says otherwise. Each command is described
- * above its function, here or in lib/net_probe.h. A line of the form "in NS COMMAND" runs a shell
- * command.
+ * orders (batches of network changes) until none are left. In files named kernel_*, the orders
+ * change the real kernel; in the others, they are simulated, and succeed unless "fail" says
+ * otherwise. Each command is described above its function, here or in lib/net_probe.h. A line of
+ * the form "in NS COMMAND" runs a shell command.
  */
 #include "base/fs.h"
 #include "base/id.h"

@@ -1,6 +1,7 @@
 // links: overlay
 /*
- * The orders that the agent passes to the applier thread, and what the agent does with the results.
+ * The orders (batches of network changes) that the agent passes to the applier thread, and what the
+ * agent does with the results.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -63,7 +64,7 @@ static void fixture_fini(struct fixture *f)
 	view_free(f->seen.view);
 }
 
-/* Otherwise the host would tunnel packets for its own tasks back to itself. */
+/* If local tasks were peers, the host would tunnel their packets back to itself. */
 static void tasks_of_this_host_are_not_peers(void **state)
 {
 	struct fixture f;
@@ -319,7 +320,7 @@ static void encryption_waits_for_node_numbers(void **state)
 	fixture_fini(&f);
 }
 
-/* Otherwise managers would believe that the sandbox can reach the network's services. */
+/* The managers must not conclude that the failed sandbox can reach the network's services. */
 static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state)
 {
 	Pb__TaskNetwork joined = PB__TASK_NETWORK__INIT;
@@ -347,7 +348,7 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 	net_lb_record_results(&f.net, f.order);
 	assert_int_equal(f.order->nets[0].err.code, SW_EIO);
 	assert_true(f.network.update_failed && f.net.retry_rules);
-	assert_int_equal(lb_generation, 0); /* 0 makes all rules load again */
+	assert_int_equal(lb_generation, 0); /* 0 forces a reload of all rules */
 	omap_fini(&f.net.sandboxes);
 	fixture_fini(&f);
 }
@@ -375,7 +376,7 @@ static void a_new_underlay_mtu_is_reported(void **state)
 	assert_int_equal(n_reports, 1);
 	net_check_underlay(&net, false);
 	assert_int_equal(n_reports, 1);
-	/* The MTU stays as it is while no interface has the address. */
+	/* The MTU is left unchanged while no interface has the underlay address. */
 	net.underlay_address = 0xffffffff;
 	net_check_underlay(&net, true);
 	assert_string_equal(net.underlay_name, "");

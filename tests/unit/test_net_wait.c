@@ -1,5 +1,8 @@
 // links: overlay
-/* Sandboxes time out if the managers never send a view of their networks. Needs root. */
+/*
+ * Sandboxes time out if the managers never send a view of the networks that the sandboxes use.
+ * Needs root.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "overlay/net.h"

@@ -210,7 +210,7 @@ static void a_name_takes_precedence_over_an_id_prefix(void **state)
 	}
 }
 
-static void an_action_is_answered_when_it_has_taken_effect(void **state)
+static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 {
 	/*
 	 * These events follow each request. The exit code is incremented before each event, so the
@@ -355,7 +355,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(a_name_takes_precedence_over_an_id_prefix,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(an_action_is_answered_when_it_has_taken_effect,
+		cmocka_unit_test_setup_teardown(the_reply_waits_until_the_action_has_taken_effect,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_start_request_fails_if_its_container_fails,
 						fixture_setup, fixture_teardown),

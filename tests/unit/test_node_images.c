@@ -44,7 +44,7 @@
 
 enum { TIMEOUT_MS = 20000, MAX_BYTES = 1 << 20, DIGEST_DIGITS = 64, TAR_BLOCK = 512 };
 
-static char file_content[300000]; /* of the file "a"; too large for one message */
+static char file_content[300000]; /* the content of "a"; too large for one message */
 
 static struct {
 	uv_loop_t loop;
@@ -186,7 +186,7 @@ static size_t entry_size(const char *header)
 
 static void put_archive(void)
 {
-	sw_buf_adds(&fixture.result, "an archive with");
+	sw_buf_adds(&fixture.result, "archive contents:");
 	for (size_t offset = 0;
 	     offset + TAR_BLOCK <= fixture.archive.len && fixture.archive.data[offset] != 0;) {
 		sw_buf_addf(&fixture.result, " %.100s", fixture.archive.data + offset);
@@ -254,7 +254,7 @@ static void send_needed_files(struct rpc_stream *s, const Pb__BuildNeed *need)
 		request.part_case = PB__BUILD_REQUEST__PART_FILE;
 		request.file = &file;
 		assert_true(rpc_stream_send(s, &request.base));
-		sw_buf_addf(&fixture.result, "asks for file %u\n", need->index[i]);
+		sw_buf_addf(&fixture.result, "the builder asks for file %u\n", need->index[i]);
 	}
 	if (need->last)
 		rpc_stream_half_close(s);
@@ -345,24 +345,25 @@ size_t tasks_count_running(const struct tasks *t)
 static int fake_rejoin(void *arg, char *const *managers, struct sw_error *err)
 {
 	(void)arg;
-	sw_buf_adds(&fixture.result, "looks for");
+	sw_buf_adds(&fixture.result, "the node rejoins through");
 	for (; *managers != NULL; managers++)
 		sw_buf_addf(&fixture.result, " %s", *managers);
 	sw_buf_addc(&fixture.result, '\n');
-	return fixture.id.role == PB__NODE_ROLE__WORKER ? 0 : sw_fail(err, SW_EPRECOND, "it leads");
+	return fixture.id.role == PB__NODE_ROLE__WORKER ? 0
+							: sw_fail(err, SW_EPRECOND, "not a worker");
 }
 
 static void fake_leave(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
 	(void)arg;
-	sw_buf_adds(&fixture.result, "leaves\n");
+	sw_buf_adds(&fixture.result, "the node leaves\n");
 	cb(cb_arg);
 }
 
 static void fake_stop(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
 	(void)arg;
-	sw_buf_adds(&fixture.result, "stops\n");
+	sw_buf_adds(&fixture.result, "the node stops\n");
 	cb(cb_arg);
 }
 
@@ -565,7 +566,7 @@ static int teardown(void **state)
 	while (!fixture.handle_closed)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	registry_stop();
-	/* The store stays open, as in the agent: the garbage collector's thread may be using it. */
+	/* The store stays open, as in the agent, because the garbage collector may be using it. */
 	sw_strv_free(fixture.digests);
 	sw_buf_fini(&fixture.archive);
 	sw_buf_fini(&fixture.result);

@@ -361,11 +361,11 @@ static void do_runtime(char *args)
 }
 
 static const struct transcript_command commands[] = {
-	{"node", do_node},       /* none|locked|worker|manager|invalid: the node's identity */
+	{"node", do_node},       /* none|locked|worker|manager|invalid: sets the identity */
 	{"leave", do_leave},     /* on|off: the node is leaving, and its networks are gone */
 	{"session", do_session}, /* start|stop|describe */
 	{"status", do_status},   /* FIELDS: a task's status changes */
-	{"ack", do_ack},         /* NETWORK: version 1 of its view has been applied */
+	{"ack", do_ack},         /* NETWORK: acknowledges version 1 of the network's view */
 	{"metrics", do_metrics}, /* ADDRESS: creates the metrics server */
 	{"http", do_http},       /* METHOD PATH */
 	{"sockets", do_sockets}, /* [GROUP]: opens Docker's sockets */

@@ -34,7 +34,7 @@ static const struct rt_container containers[] = {{"c1", RT_RUNNING, 100},
 						 {"c4", RT_RUNNING, 0}};
 
 static struct sw_buf output;        /* the last reply, as text */
-static Pb__TaskState desired_state; /* of every task */
+static Pb__TaskState desired_state; /* applies to every task */
 static bool caller_disconnects, vol_list_fails;
 static const struct rpc_stream_ops *stream_ops;
 static void *stream_arg;

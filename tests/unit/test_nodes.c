@@ -67,7 +67,7 @@ static void the_last_manager_cannot_be_demoted(void **state)
 	assert_non_null(strstr(w->err.msg, "is the last manager"));
 	/*
 	 * The demoted node can't be promoted again yet: it still has a manager's certificate and a
-	 * vote.
+	 * Raft vote.
 	 */
 	assert_int_equal(
 		update_node(w, FIRST_MANAGER, PB__NODE_ROLE__MANAGER, PB__AVAILABILITY__ACTIVE),
@@ -91,8 +91,8 @@ static void removal_is_refused_for_a_manager_and_needs_force_for_a_live_worker(v
 }
 
 /*
- * The deadline of a drain is measured from its start, so other changes to the node must not reset
- * that time.
+ * A drain's deadline is measured from the start of the drain, so other changes to the node must not
+ * reset the start time.
  */
 static void the_start_of_a_drain_is_recorded(void **state)
 {

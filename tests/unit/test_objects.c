@@ -35,7 +35,7 @@ static void expect_message(const void *m, const char *text)
 		fail_msg("expected %s, found %s", text, sw_buf_str(&actual));
 }
 
-static void a_service_is_labelled_with_its_most_important_state(void **state)
+static void a_service_is_labeled_with_its_most_important_state(void **state)
 {
 	static const struct {
 		const char *label, *service;
@@ -115,7 +115,7 @@ static void update_states_have_the_names_that_docker_uses(void **state)
 
 static void cluster_settings_have_exact_limits(void **state)
 {
-	/* the limit itself, and the first value beyond it */
+	/* Each row has the limit itself, and the first value beyond it. */
 	static const char *const cases[][2] = {
 		{"task_history_limit: -1", "task_history_limit: -2"},
 		{"heartbeat_ms: 500", "heartbeat_ms: 499"},
@@ -193,15 +193,15 @@ static void only_the_containers_of_services_get_swarm_labels(void **state)
 		"assignment { service_name: \"web\" task { id: 1 node_id: 2 service_id: 3 } } "
 		"revision { task { container { labels { key: \"a\" } labels { key: \"b\" } } } }");
 	/* These mounts exist only to hold the two label lists. */
-	sw_automsg Pb__Mount *of_service = READ_MSG(mount, ""), *standalone = READ_MSG(mount, "");
+	sw_automsg Pb__Mount *in_service = READ_MSG(mount, ""), *standalone = READ_MSG(mount, "");
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1000);
 
 	(void)state;
-	container_labels(c, &of_service->labels, &of_service->n_labels);
-	for (size_t i = 2; i < of_service->n_labels; i++)
+	container_labels(c, &in_service->labels, &in_service->n_labels);
+	for (size_t i = 2; i < in_service->n_labels; i++)
 		sw_buf_addf(&b, "%s=%s ",
-			    sw_skip_prefix(of_service->labels[i]->key, "com.docker.swarm.") ?: "",
-			    of_service->labels[i]->value);
+			    sw_skip_prefix(in_service->labels[i]->key, "com.docker.swarm.") ?: "",
+			    in_service->labels[i]->value);
 	assert_string_equal(b.data,
 			    "task= task.id=0000000000001 task.name=web.0000000000002.0000000000001 "
 			    "node.id=0000000000002 service.id=0000000000003 service.name=web ");
@@ -210,7 +210,7 @@ static void only_the_containers_of_services_get_swarm_labels(void **state)
 	expect_message(standalone, "labels { key: \"a\" } labels { key: \"b\" }");
 }
 
-static void both_docker_sockets_are_recognised(void **state)
+static void both_docker_sockets_are_recognized(void **state)
 {
 	sw_automsg Pb__Mount *m = READ_MSG(mount, "source: \"/run/docker.sock\"");
 
@@ -283,7 +283,9 @@ static void a_volume_name_may_contain_the_service_and_task_ids(void **state)
 
 static void other_grants_do_not_replace_a_missing_grant(void **state)
 {
-	/* a container's setting, and the grant (an explicit permission) that it needs */
+	/*
+	 * Each row has a container setting, and the grant (an explicit permission) that it needs.
+	 */
 	static const char *const cases[][2] = {
 		{"ipc_mode: \"host\"", "ipc-host"},
 		{"cgroupns_mode: \"host\"", "cgroupns-host"},
@@ -352,7 +354,7 @@ static void placeholders_are_expanded_in_every_list_item(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_service_is_labelled_with_its_most_important_state),
+		cmocka_unit_test(a_service_is_labeled_with_its_most_important_state),
 		cmocka_unit_test(a_changed_job_has_no_last_run_unless_it_is_scheduled),
 		cmocka_unit_test(task_states_are_classified_by_their_place_in_the_lifecycle),
 		cmocka_unit_test(update_states_have_the_names_that_docker_uses),
@@ -361,7 +363,7 @@ int main(void)
 		cmocka_unit_test(a_container_id_begins_with_its_task_id),
 		cmocka_unit_test(containers_are_sorted_newest_first_and_then_by_id),
 		cmocka_unit_test(only_the_containers_of_services_get_swarm_labels),
-		cmocka_unit_test(both_docker_sockets_are_recognised),
+		cmocka_unit_test(both_docker_sockets_are_recognized),
 		cmocka_unit_test(only_named_local_volumes_tie_a_task_to_its_node),
 		cmocka_unit_test(a_volume_name_may_contain_the_service_and_task_ids),
 		cmocka_unit_test(other_grants_do_not_replace_a_missing_grant),

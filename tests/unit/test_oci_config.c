@@ -95,7 +95,7 @@ static void expect_json(json_t *config, const char *path, const char *expected_t
 	if (!json_equal(expected, actual)) {
 		char *text = json_dumps(actual, JSON_ENCODE_ANY);
 
-		fail_msg("%s is %s", path, text);
+		fail_msg("unexpected value of %s: %s", path, text);
 	}
 	json_decref(expected);
 }

@@ -32,7 +32,7 @@ static int teardown(void **state)
 	return sw_remove_tree(dir, &err);
 }
 
-/* Returns the text of a context whose certificate has this lifetime. The caller frees. */
+/* Returns a context whose certificate has this lifetime, as text that the caller frees. */
 static char *make_context(int64_t lifetime_ms)
 {
 	sw_autofree char *csr = NULL;
@@ -116,7 +116,7 @@ static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
 	context_fini(&complete);
 }
 
-static void a_name_has_at_most_64_characters(void **state)
+static void a_context_name_has_at_most_64_characters(void **state)
 {
 	sw_autofree char *name = sw_asprintf("%065d", 0);
 
@@ -125,7 +125,7 @@ static void a_name_has_at_most_64_characters(void **state)
 	assert_true(context_name_is_valid(name + 1));
 }
 
-static void the_folder_follows_the_xdg_specification(void **state)
+static void the_context_folder_follows_the_xdg_specification(void **state)
 {
 	static const char *const rows[][2] = {{"/xdg", "/xdg/swarm"},
 					      {"relative", "/home/ann/.config/swarm"},
@@ -174,8 +174,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_saved_context_is_readable_only_by_its_owner),
 		cmocka_unit_test(a_context_needs_an_address_two_certificates_and_a_key),
-		cmocka_unit_test(a_name_has_at_most_64_characters),
-		cmocka_unit_test(the_folder_follows_the_xdg_specification),
+		cmocka_unit_test(a_context_name_has_at_most_64_characters),
+		cmocka_unit_test(the_context_folder_follows_the_xdg_specification),
 		cmocka_unit_test(invalid_contexts_are_refused),
 		cmocka_unit_test(the_current_context_is_remembered),
 	};

@@ -99,7 +99,7 @@ static void unknown_options_are_refused_with_their_line_number(void **state)
 	assert_int_equal(parse(f, "", positional), SW_EINVAL);
 }
 
-static void a_flag_takes_no_argument_and_the_last_value_wins(void **state)
+static void a_flag_needs_no_argument_and_the_last_value_of_an_option_wins(void **state)
 {
 	struct fixture *f = *state;
 
@@ -189,8 +189,9 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(unknown_options_are_refused_with_their_line_number,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_flag_takes_no_argument_and_the_last_value_wins,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_flag_needs_no_argument_and_the_last_value_of_an_option_wins, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(the_help_and_the_version_are_printed, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_missing_configuration_file_is_an_error, setup,
