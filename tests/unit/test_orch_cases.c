@@ -22,7 +22,7 @@ struct scenario_run {
 	struct world *world;
 	uint64_t old_task_ids[64]; /* the tasks that were running before the step */
 	size_t n_old_tasks;
-	uint64_t n_old_records; /* the service's tasks before the step, including dead ones */
+	uint64_t n_old_records; /* the number of tasks before the step, including dead ones */
 	const json_t *step;
 };
 
@@ -39,7 +39,7 @@ static const Pb__Service *web_service(struct world *w)
 	return store_service(w->store, web_id(w));
 }
 
-/* The ID is the number in the name: 2 for "node2". */
+/* A node's ID is the number in its name: 2 for "node2". */
 static uint64_t node_id_from_name(const char *name)
 {
 	const char *digits = name + strcspn(name, "0123456789");
@@ -172,7 +172,7 @@ static void end_task(struct scenario_run *r, const json_t *exit_spec)
 	}
 }
 
-/* A NULL `availability` or `state` is left unchanged. */
+/* Sets the node's availability and state. Pass NULL to leave either one unchanged. */
 static void update_node(struct scenario_run *r, uint64_t id, const char *availability,
 			const char *state)
 {
@@ -220,7 +220,7 @@ static void run_action(struct scenario_run *r)
 			json_object_foreach ((json_t *)value, node_name, setting)
 				update_node(r, node_id_from_name(node_name), NULL,
 					    json_string_value(setting));
-		else /* these need no action here; credentials are not part of any spec */
+		else /* the other keys need no action (credentials are not part of a spec) */
 			assert_true(sw_streq(key, "registry_auth") || sw_streq(key, "update") ||
 				    sw_streq(key, "task_timeout_ms"));
 	}
@@ -235,7 +235,7 @@ static int64_t expected_int(const struct scenario_run *r, const char *key, int64
 	return value != NULL ? json_integer_value(value) : fallback;
 }
 
-static const char *expected_text(const struct scenario_run *r, const char *key)
+static const char *expected_string(const struct scenario_run *r, const char *key)
 {
 	return json_string_value(json_object_get(json_object_get(r->step, "expect"), key));
 }
@@ -250,7 +250,7 @@ static void settle(struct scenario_run *r)
 		min_gap_ms = expected_int(r, "min_gap_ms", 0);
 	uint64_t duration_ms = r->world->never_stops ? 400000 : 12000, last_start_ms = 0;
 	size_t n_running_before = r->world->never_stops ? 0 : count_running(r->world, 0);
-	const char *image = expected_text(r, "all_images");
+	const char *image = expected_string(r, "all_images");
 	size_t n_updated_before =
 		image != NULL ? count_tasks(r->world, 0, image, PB__TASK_STATE__TASK_RUNNING) : 0;
 
@@ -289,9 +289,9 @@ static bool old_tasks_are_running(const struct scenario_run *r)
 /* If the step names a node under `key`, expects `count` running tasks on that node. */
 static void expect_running_on_node(const struct scenario_run *r, const char *key, size_t count)
 {
-	if (expected_text(r, key) != NULL)
-		assert_int_equal(count_running(r->world, node_id_from_name(expected_text(r, key))),
-				 count);
+	if (expected_string(r, key) != NULL)
+		assert_int_equal(
+			count_running(r->world, node_id_from_name(expected_string(r, key))), count);
 }
 
 static void expect_restart_delay(struct scenario_run *r)
@@ -308,7 +308,7 @@ static void expect_restart_delay(struct scenario_run *r)
 
 static void check_step(struct scenario_run *r)
 {
-	const char *image = expected_text(r, "all_images");
+	const char *image = expected_string(r, "all_images");
 
 	expect_restart_delay(r);
 	settle(r);

@@ -65,7 +65,7 @@ static void fixture_fini(struct fixture *f)
 	omap_fini(&f->outcome.tasks);
 }
 
-static void new_tasks_are_watched_for_the_monitor_time(void **state)
+static void new_tasks_must_stay_up_for_the_monitor_period(void **state)
 {
 	struct fixture f;
 
@@ -81,7 +81,7 @@ static void new_tasks_are_watched_for_the_monitor_time(void **state)
 	fixture_fini(&f);
 }
 
-static void the_spec_sets_the_monitor_time(void **state)
+static void the_spec_sets_the_monitor_period(void **state)
 {
 	struct fixture f;
 
@@ -101,8 +101,8 @@ static void the_spec_sets_the_monitor_time(void **state)
 	fixture_fini(&f);
 }
 
-/* When a job changes, its latest run belongs to the old revision until the leader's next pass. */
-static void an_old_run_does_not_complete_a_changed_job(void **state)
+/* After a job changes, its latest run still has the old revision until the leader's next pass. */
+static void an_old_run_does_not_decide_the_outcome_of_a_changed_job(void **state)
 {
 	static const Pb__JobState final_states[] = {PB__JOB_STATE__JOB_SUCCEEDED,
 						    PB__JOB_STATE__JOB_FAILED};
@@ -128,7 +128,7 @@ static void an_old_run_does_not_complete_a_changed_job(void **state)
 	fixture_fini(&f);
 }
 
-static void healthy_tasks_need_no_monitor_time(void **state)
+static void healthy_tasks_need_no_monitor_period(void **state)
 {
 	struct fixture f;
 
@@ -293,10 +293,10 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(new_tasks_are_watched_for_the_monitor_time),
-		cmocka_unit_test(the_spec_sets_the_monitor_time),
-		cmocka_unit_test(an_old_run_does_not_complete_a_changed_job),
-		cmocka_unit_test(healthy_tasks_need_no_monitor_time),
+		cmocka_unit_test(new_tasks_must_stay_up_for_the_monitor_period),
+		cmocka_unit_test(the_spec_sets_the_monitor_period),
+		cmocka_unit_test(an_old_run_does_not_decide_the_outcome_of_a_changed_job),
+		cmocka_unit_test(healthy_tasks_need_no_monitor_period),
 		cmocka_unit_test(scaling_up_a_stable_service_is_not_monitored),
 		cmocka_unit_test(scaling_down_waits_for_the_tasks_to_stop),
 		cmocka_unit_test(a_service_whose_tasks_keep_exiting_has_failed),

@@ -2,8 +2,8 @@
 /*
  * The parts of the overlay that do no I/O: views, name resolution and the text of the
  * load-balancing rules. The fixture is the network "net", with two services: shop_web has the
- * virtual address 10.0.0.5 and tasks at 10.0.0.10 and 10.0.0.11; shop_db has no virtual address,
- * and a task at 10.0.0.12.
+ * virtual address 10.0.0.5 and tasks at 10.0.0.10 and 10.0.0.11; shop_db has no virtual address and
+ * one task at 10.0.0.12.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -165,7 +165,7 @@ static void a_name_can_be_qualified_by_its_network(void **state)
 	lookup(*state, "shop_db.org", DNS_A, ZONE_FORWARD);
 }
 
-static void a_name_of_one_letter_can_be_qualified(void **state)
+static void a_one_letter_name_can_be_qualified(void **state)
 {
 	struct fixture *f = *state;
 
@@ -189,7 +189,7 @@ static void a_task_that_is_not_ready_is_left_out_of_answers(void **state)
 	assert_int_equal(lookup(*state, "shop_web", DNS_A, ZONE_ANSWER).n_addresses, 1);
 }
 
-/* Otherwise connections would be lost, because the kernel does not know the address yet. */
+/* If the answer came earlier, the client would connect to an address unknown to the kernel. */
 static void a_lookup_waits_until_the_view_is_applied(void **state)
 {
 	struct fixture *f = *state;
@@ -336,7 +336,7 @@ static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(voi
 	free(flows);
 }
 
-/* The node's tasks stay in the view, because they may still be running behind a partition. */
+/* The tasks of a down node stay in the view, because they may still run behind a partition. */
 static void all_connections_to_a_node_are_dropped_when_it_goes_down(void **state)
 {
 	struct fixture *f = *state;
@@ -481,10 +481,10 @@ static void removing_a_service_removes_its_chain(void **state)
 	assert_null(strstr(all, "s_"));
 }
 
-static void the_overlay_mtu_is_that_of_the_smallest_underlay(void **state)
+static void the_smallest_underlay_mtu_determines_the_overlay_mtu(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t ignored_id;
+	uint64_t ignored_node_id;
 	Pb__NodePeer large = PB__NODE_PEER__INIT, small = PB__NODE_PEER__INIT,
 		     legacy = PB__NODE_PEER__INIT;
 
@@ -496,34 +496,34 @@ static void the_overlay_mtu_is_that_of_the_smallest_underlay(void **state)
 	feed_peer(&f->seen, &large);
 	feed_peer(&f->seen, &small);
 	feed_peer(&f->seen, &legacy);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_id), 1400);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1280, &ignored_id), 1280);
+	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_node_id), 1400);
+	assert_int_equal(view_smallest_mtu(f->seen.view, 1280, &ignored_node_id), 1280);
 	feed_node_removal(&f->seen, 2);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_id), 1500);
-	assert_int_equal(ignored_id, 0);
+	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_node_id), 1500);
+	assert_int_equal(ignored_node_id, 0);
 }
 
 /*
- * Otherwise a node could keep the MTU of all containers low after it has gone down, or push that
- * MTU below the minimum for IPv6.
+ * A node must not keep the MTU of all containers low after it has gone down, nor push that MTU
+ * below the minimum for IPv6.
  */
 static void the_overlay_mtu_ignores_down_nodes_and_tiny_mtus(void **state)
 {
 	struct fixture *f = *state;
 	Pb__NodePeer down = PB__NODE_PEER__INIT, tiny = PB__NODE_PEER__INIT;
-	uint64_t ignored_id;
+	uint64_t ignored_node_id;
 
 	down.node_id = 1;
 	down.mtu = 1400;
 	down.down = true;
 	feed_peer(&f->seen, &down);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_id), 1500);
-	assert_int_equal(ignored_id, 0);
+	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_node_id), 1500);
+	assert_int_equal(ignored_node_id, 0);
 	tiny.node_id = 2;
 	tiny.mtu = 576;
 	feed_peer(&f->seen, &tiny);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_id), 1500);
-	assert_int_equal(ignored_id, 2);
+	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_node_id), 1500);
+	assert_int_equal(ignored_node_id, 2);
 }
 
 static void a_removed_service_is_kept_for_sandboxes_that_are_behind(void **state)
@@ -541,7 +541,7 @@ static void a_removed_service_is_kept_for_sandboxes_that_are_behind(void **state
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
-static void a_shared_alias_resolves_to_every_service(void **state)
+static void a_shared_alias_resolves_to_all_of_its_services(void **state)
 {
 	struct fixture *f = *state;
 	Pb__ServiceView web = PB__SERVICE_VIEW__INIT, db, *services[] = {&web, &db};
@@ -564,7 +564,7 @@ static void a_shared_alias_resolves_to_every_service(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(the_overlay_mtu_is_that_of_the_smallest_underlay),
+		TEST(the_smallest_underlay_mtu_determines_the_overlay_mtu),
 		TEST(the_overlay_mtu_ignores_down_nodes_and_tiny_mtus),
 		TEST(a_service_name_resolves_to_its_virtual_address),
 		TEST(tasks_have_their_own_names),
@@ -572,7 +572,7 @@ int main(void)
 		TEST(the_number_of_addresses_is_limited),
 		TEST(a_container_host_name_resolves_to_its_address),
 		TEST(a_name_can_be_qualified_by_its_network),
-		TEST(a_name_of_one_letter_can_be_qualified),
+		TEST(a_one_letter_name_can_be_qualified),
 		TEST(without_a_virtual_address_a_name_resolves_to_the_tasks),
 		TEST(a_task_that_is_not_ready_is_left_out_of_answers),
 		TEST(a_lookup_waits_until_the_view_is_applied),
@@ -592,8 +592,7 @@ int main(void)
 		TEST(a_service_without_tasks_can_reappear),
 		TEST(removing_a_service_removes_its_chain),
 		TEST(a_removed_service_is_kept_for_sandboxes_that_are_behind),
-		cmocka_unit_test_setup_teardown(a_shared_alias_resolves_to_every_service, setup,
-						teardown),
+		TEST(a_shared_alias_resolves_to_all_of_its_services),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -3,8 +3,8 @@
 /*
  * The overview: what its cells count, when each problem appears and disappears, and how the nodes
  * of a large cluster are folded into groups. A fold is a single row or column that stands for
- * several services or nodes. The fixture has three managers, n1 to n3, and the service "web" with
- * two running tasks.
+ * several services or nodes, and a picture is one OverviewReply. The fixture has three managers, n1
+ * to n3, and the service "web" with two running tasks.
  */
 #include "base/id.h"
 #include "base/str.h"
@@ -228,7 +228,7 @@ static void only_a_pending_task_with_a_message_counts_as_waiting(void **state)
 	assert_string_equal(cells_text(), "1:r 2:s");
 }
 
-static void a_crash_loop_is_shown_for_old_tasks_but_not_for_starting_ones(void **state)
+static void a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_task(void **state)
 {
 	(void)state;
 	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PREPARING attempt: 3");
@@ -425,7 +425,7 @@ static void groups_are_folded_if_they_fit_in_three_quarters_of_the_columns(void 
 
 static void nodes_without_zones_are_grouped_by_their_numbered_names(void **state)
 {
-	/* A host name, and its group. */
+	/* Each row: host name, expected group. */
 	static const char *const rows[][2] = {
 		{"fra-b-07.example.org", "fra-b"},
 		{"db_1", "db"},
@@ -445,7 +445,7 @@ static void nodes_without_zones_are_grouped_by_their_numbered_names(void **state
 	}
 }
 
-static void the_column_of_a_node_moves_when_its_zone_changes(void **state)
+static void changing_the_zone_of_a_node_moves_its_column(void **state)
 {
 	struct store_tx *tx;
 
@@ -476,8 +476,9 @@ static void an_expanded_range_hides_other_nodes_but_a_reversed_range_is_ignored(
 static void the_requested_number_of_rows_is_limited(void **state)
 {
 	/*
-	 * The services are folded into half as many rows as are allowed. In each case, the 120
-	 * services divide evenly among those rows.
+	 * The requested maximum is clamped to between 8 and 60 (the default), and the services are
+	 * folded into half that many rows. In each case, the 120 services divide evenly among the
+	 * rows.
 	 */
 	static const struct {
 		uint32_t requested, expected;
@@ -574,7 +575,7 @@ static void only_changes_are_sent(void **state)
 	assert_int_equal(fixture.reply->n_rows, 0);
 	assert_int_equal(fixture.reply->n_columns, 1);
 	assert_int_equal(fixture.reply->n_column_keys, 3);
-	/* A new column has no predecessor to be compared with. */
+	/* A new column is always sent, since the previous reply has nothing to compare it with. */
 	put_node(4, "READY", "");
 	build_picture();
 	overview_drop_unchanged(fixture.reply, before);
@@ -616,7 +617,7 @@ static void at_most_five_lost_nodes_are_named(void **state)
 	assert_string_equal(details_text(), "n2, n3, n4, n5, n6 and others swarmctl node ls");
 }
 
-static void a_node_that_cannot_run_tasks_is_not_said_to_have_lost_any(void **state)
+static void no_lost_tasks_are_reported_for_a_node_that_cannot_run_tasks(void **state)
 {
 	sw_autofree char *expected = sw_asprintf("Disk full. swarmctl explain %s", sw_id(2).s);
 
@@ -638,7 +639,7 @@ static void a_missing_leader_is_a_problem_even_if_all_managers_answer(void **sta
 	assert_string_equal(fixture.reply->needs[0]->details[0], "No answer from n2, n3.");
 }
 
-static void a_single_restart_is_worded_in_the_singular(void **state)
+static void a_single_restart_is_reported_in_the_singular(void **state)
 {
 	(void)state;
 	put_task(2, 2, 2, NEW_REV, FAILED "attempt: 1");
@@ -721,7 +722,7 @@ int main(void)
 		TEST(a_failure_is_shown_until_its_slot_recovers),
 		TEST(a_paused_update_shows_both_versions),
 		TEST(only_a_pending_task_with_a_message_counts_as_waiting),
-		TEST(a_crash_loop_is_shown_for_old_tasks_but_not_for_starting_ones),
+		TEST(a_crash_loop_is_shown_for_an_old_revision_but_not_for_a_starting_task),
 		TEST(a_service_being_removed_counts_only_running_tasks_as_desired),
 		TEST(a_global_task_on_a_removed_node_is_not_a_failure),
 		TEST(a_row_shows_the_state_of_its_service),
@@ -734,7 +735,7 @@ int main(void)
 		TEST(nodes_are_folded_only_if_they_outnumber_the_columns),
 		TEST(groups_are_folded_if_they_fit_in_three_quarters_of_the_columns),
 		TEST(nodes_without_zones_are_grouped_by_their_numbered_names),
-		TEST(the_column_of_a_node_moves_when_its_zone_changes),
+		TEST(changing_the_zone_of_a_node_moves_its_column),
 		TEST(an_expanded_range_hides_other_nodes_but_a_reversed_range_is_ignored),
 		TEST(the_requested_number_of_rows_is_limited),
 		TEST(services_outside_the_expanded_range_still_reserve_resources),
@@ -745,9 +746,9 @@ int main(void)
 		TEST(only_changes_are_sent),
 		TEST(only_replaceable_tasks_are_counted_for_a_lost_node),
 		TEST(at_most_five_lost_nodes_are_named),
-		TEST(a_node_that_cannot_run_tasks_is_not_said_to_have_lost_any),
+		TEST(no_lost_tasks_are_reported_for_a_node_that_cannot_run_tasks),
 		TEST(a_missing_leader_is_a_problem_even_if_all_managers_answer),
-		TEST(a_single_restart_is_worded_in_the_singular),
+		TEST(a_single_restart_is_reported_in_the_singular),
 		TEST(without_a_scheduler_waiting_tasks_show_their_own_message),
 		TEST(a_problem_states_its_cause_and_suggests_a_command),
 		TEST(only_failures_of_tasks_that_are_still_needed_are_shown),

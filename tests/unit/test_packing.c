@@ -33,7 +33,7 @@ static void deploy(struct world *w, uint64_t replicas, uint64_t memory, uint64_t
 	run(w, 2000);
 }
 
-static void tasks_with_reservations_fill_one_node_after_another(void **state)
+static void placement_follows_the_strategy_and_the_reservations(void **state)
 {
 	const Pb__PlacementStrategy spread = PB__PLACEMENT_STRATEGY__PLACEMENT_SPREAD,
 				    binpack = PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK;
@@ -100,8 +100,8 @@ static void spread_preferences_take_precedence_over_packing(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 2000);
 	assert_int_equal(count_running(w, 3), 3);
-	assert_int_equal(count_running(w, 1) * count_running(w, 2), 0); /* one is empty */
-	assert_int_equal(count_running(w, 0), 6);                       /* on all nodes */
+	assert_int_equal(count_running(w, 1) * count_running(w, 2), 0); /* one has no tasks */
+	assert_int_equal(count_running(w, 0), 6);                       /* the total */
 	world_free(w);
 }
 
@@ -149,7 +149,7 @@ static void packed_tasks_are_not_rebalanced(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(tasks_with_reservations_fill_one_node_after_another),
+		cmocka_unit_test(placement_follows_the_strategy_and_the_reservations),
 		cmocka_unit_test(spread_preferences_take_precedence_over_packing),
 		cmocka_unit_test(a_node_may_shrink_below_its_reservations),
 		cmocka_unit_test(packed_tasks_are_not_rebalanced),

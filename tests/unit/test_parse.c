@@ -165,8 +165,8 @@ static void each_command_takes_as_many_arguments_as_its_usage_says(void **state)
 		if (strstr(c->usage, "...") != NULL)
 			max = c->max_args >= MANY ? c->max_args : MANY;
 		if (min != c->min_args || max != c->max_args) {
-			print_message("%s %s: takes %zu to %zu\n", c->words, c->usage, c->min_args,
-				      c->max_args);
+			print_message("\"%s %s\" actually takes %zu to %zu arguments\n", c->words,
+				      c->usage, c->min_args, c->max_args);
 			mismatches++;
 		}
 	}

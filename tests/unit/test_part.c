@@ -80,7 +80,7 @@ static void a_partial_download_has_only_one_writer(void **state)
 	(void)state;
 	assert_non_null(p);
 	assert_null(img_part_open(store_dir, DIGEST, BLOB_SIZE));
-	img_parts_prune(store_dir, INT64_MAX); /* keeps a part that is in use */
+	img_parts_prune(store_dir, INT64_MAX); /* must skip a part that is in use */
 	assert_true(sw_path_exists(part_path));
 	img_part_close(p, false);
 }
@@ -171,7 +171,7 @@ static void unsuitable_blobs_get_no_part(void **state)
 	assert_null(no_part);
 	assert_null(img_part_open(store_dir, "sha512:00", BLOB_SIZE));
 	assert_null(img_part_open(store_dir, DIGEST, (1 << 20) - 1)); /* just too small */
-	assert_null(img_part_open(store_dir, DIGEST, INT64_MAX)); /* this one would fill the disk */
+	assert_null(img_part_open(store_dir, DIGEST, INT64_MAX));     /* would fill the disk */
 	img_part_add(no_part, blob, 10);
 	assert_int_equal(img_part_size(no_part), 0);
 	assert_int_equal(img_part_replay(no_part, buf_sink, &replayed, &err), 0);

@@ -59,8 +59,8 @@ static void a_chunk_opens_only_at_its_position_and_with_its_salt(void **state)
 
 	(void)state;
 	pass_seal(key, 1, false, plain, 4, sealed);
-	assert_false(pass_open(key, 257, false, sealed, 4, plain)); /* another index */
-	assert_false(pass_open(key, 1, true, sealed, 4, plain));    /* as the last chunk */
+	assert_false(pass_open(key, 257, false, sealed, 4, plain)); /* wrong index */
+	assert_false(pass_open(key, 1, true, sealed, 4, plain));    /* wrongly marked as last */
 	assert_false(pass_open(other_salt_key, 1, false, sealed, 4, plain));
 	assert_true(pass_open(key, 1, false, sealed, 4, plain));
 	assert_memory_equal(plain, "text", 4);

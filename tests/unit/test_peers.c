@@ -27,15 +27,15 @@ enum { PIECE_SIZE = 128 << 10, N_PIECES = 64 };
 
 static struct {
 	/*
-	 * The tests never free their worlds; `all_worlds` keeps the leak sanitizer from reporting
-	 * them.
+	 * The tests never free their fixtures (see main). Keeping them in `all_worlds` stops the
+	 * leak sanitizer from reporting them.
 	 */
 	struct world *world, *all_worlds[3];
 	size_t n_worlds;
 	atomic_uint n_refused; /* pieces that did not fit in the send queue */
 	size_t next_piece;
-	bool authorized;          /* the manager's answer: whether the caller may fetch the image */
-	char *image_id;           /* what the manager finds for app:1; NULL means "sha256:1" */
+	bool authorized; /* the manager's answer: whether the caller may fetch the image */
+	char *image_id;  /* the ID that the manager returns for app:1; if NULL, "sha256:1" */
 	struct sw_buf report_log; /* the reports that the manager has received, one per line */
 } fixture;
 
@@ -50,7 +50,7 @@ struct rpc_channel *session_channel(const struct session *s)
 	return fixture.world->channel;
 }
 
-/* ---- the manager, and the other node ---- */
+/* ---- the fake manager and the fake peer ---- */
 
 static void manager_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -417,6 +417,6 @@ int main(void)
 		cmocka_unit_test_setup(an_image_can_be_pulled_from_another_node, setup),
 	};
 
-	alarm(300); /* the deadline for the loops that poll */
+	alarm(300); /* ends the test if a polling loop never finishes */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

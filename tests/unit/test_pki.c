@@ -94,8 +94,8 @@ static void a_signed_certificate_has_the_given_subject(void **state)
 }
 
 /*
- * Otherwise a node would keep using, and never renew, a certificate that its peers no longer
- * accept.
+ * If a certificate outlived its root, peers would reject it, yet its node would see no reason to
+ * renew it.
  */
 static void no_certificate_outlives_its_root(void **state)
 {
@@ -116,7 +116,7 @@ static void no_certificate_outlives_its_root(void **state)
 	pki_free_key(key);
 }
 
-static void an_expired_certificate_is_not_valid(void **state)
+static void an_expired_certificate_is_rejected(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *csr = NULL;
@@ -133,7 +133,7 @@ static void an_expired_certificate_is_not_valid(void **state)
 	pki_free_key(key);
 }
 
-/* A manager that has been switched off for months extends its own certificate. */
+/* A manager that has been switched off for months has to extend its own certificate. */
 static void extending_a_certificate_changes_only_its_validity_period(void **state)
 {
 	struct ca *ca = *state;
@@ -238,7 +238,7 @@ static void invalid_requests_are_not_signed(void **state)
 	assert_int_equal(pki_sign(ca->cert, ca->other_key, csr, "x", PKI_OU_WORKER, "o", HOUR_MS,
 				  &cert, &err),
 			 SW_EINVAL);
-	/* Changes a character in the middle of the request, within its key or signature. */
+	/* Corrupt a character in the middle of the request, within its key or signature. */
 	p = strchr(csr, '\n') + 130;
 	*p = *p == 'A' ? 'B' : 'A';
 	assert_int_not_equal(
@@ -288,7 +288,7 @@ static void a_token_accepts_exactly_one_root(void **state)
 	assert_string_equal(cert, ca->cert);
 }
 
-static void a_mistyped_token_is_explained(void **state)
+static void the_error_says_what_is_wrong_with_a_mistyped_token(void **state)
 {
 	static const struct {
 		const char *token, *message;
@@ -366,7 +366,8 @@ static void only_identical_secrets_compare_equal(void **state)
 }
 
 /*
- * An agent compares the time of issue with the timestamp of its manager list, so it must be exact.
+ * The time of issue must be exact, because an agent compares it with the timestamp of its list of
+ * managers.
  */
 static void the_time_of_issue_is_not_backdated(void **state)
 {
@@ -535,7 +536,7 @@ static void a_certificate_can_be_extended_after_the_clock_is_set_back(void **sta
 	struct pki_subject before, after;
 
 	assert_int_equal(pki_subject_of(ca->cert, &before, NULL), 0);
-	/* Serial numbers are random, so several are checked. */
+	/* Repeat several times, because the new serial number is random. */
 	for (int i = 0; i < 16; i++) {
 		sw_autofree char *extended = NULL;
 		int rc;
@@ -685,14 +686,14 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_signed_certificate_has_the_given_subject),
 		cmocka_unit_test(no_certificate_outlives_its_root),
-		cmocka_unit_test(an_expired_certificate_is_not_valid),
+		cmocka_unit_test(an_expired_certificate_is_rejected),
 		cmocka_unit_test(extending_a_certificate_changes_only_its_validity_period),
 		cmocka_unit_test(a_request_proves_possession_of_the_key),
 		cmocka_unit_test(clocks_may_differ_by_an_hour),
 		cmocka_unit_test(invalid_requests_are_not_signed),
 		cmocka_unit_test(a_token_identifies_its_root),
 		cmocka_unit_test(a_token_accepts_exactly_one_root),
-		cmocka_unit_test(a_mistyped_token_is_explained),
+		cmocka_unit_test(the_error_says_what_is_wrong_with_a_mistyped_token),
 		cmocka_unit_test(cross_signing_links_the_new_root_to_the_former_one),
 		cmocka_unit_test(only_identical_secrets_compare_equal),
 		cmocka_unit_test(the_time_of_issue_is_not_backdated),

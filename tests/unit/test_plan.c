@@ -124,7 +124,7 @@ static void the_order_of_entries_does_not_matter(void **state)
 	plan_mac(ADDR_A, neighs[1].mac);
 	neighs[0].mac[0] = 6; /* a wrong MAC address */
 	plan_net_diff(&desired, &actual, &p);
-	assert_int_equal(p.n, 3); /* two forwarding entries, and the wrong neighbour */
+	assert_int_equal(p.n, 3); /* add two forwarding entries, and correct the neighbour entry */
 	assert_int_equal(p.steps[2].op, PLAN_PUT_NEIGH);
 	assert_int_equal(p.steps[2].address, ADDR_B);
 	plan_fini(&p);
@@ -183,7 +183,7 @@ static void a_device_that_differs_is_repaired_or_replaced(void **state)
 	}
 }
 
-/* The address belongs to interface 3, so interface 5 still needs it. */
+/* Interface 3 already has the address, but adding it to interface 5 still takes a step. */
 static void an_address_on_another_interface_does_not_count(void **state)
 {
 	struct plan p = {0};

@@ -6,8 +6,10 @@
  *
  *     set mtu 1400       changes the desired state (see set_field)
  *     peers 2 5          sets the other nodes, by number
- *     gate, link, branch gw1, net, sandbox    plans that object, then lists and applies the steps
- *     lose vx, down vx   removes an interface or shuts it down, as another program might
+ *     gate, link, branch gw1, net, sandbox
+ *                        plans the steps for that object, then lists and applies them
+ *     lose vx            removes an interface, as another program might
+ *     down vx            brings an interface down
  *     detach swe7        takes an interface out of its bridge
  *
  * Once the steps have been applied, planning again must find nothing to do.
@@ -26,7 +28,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_PEERS = 8, NET = 0x4e, MAX_TEXT = 1 << 16 };
+enum { MAX_PEERS = 8, NET = 0x4e, MAX_TEXT_SIZE = 1 << 16 };
 
 static struct {
 	struct plan_state host, gate, net, sandbox; /* the actual state of each namespace */
@@ -283,7 +285,7 @@ static void plan_object(const char *object, struct plan *p, struct plan_state **
 
 static void reconcile(struct transcript *t, const char *object)
 {
-	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
+	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_SIZE);
 	struct plan p = {0}, remaining = {0};
 	struct plan_state *outside, *inside;
 

@@ -149,7 +149,7 @@ static void a_silent_port_times_out(void **state)
 	for (size_t i = 0; i < b->n_probes; i++)
 		assert_int_equal(b->results[i]->outcome, PB__PROBE_OUTCOME__PROBE_SILENT);
 	assert_in_range(elapsed_ms, PROBE_TCP_TIMEOUT_MS,
-			2 * PROBE_TCP_TIMEOUT_MS - 1); /* all in parallel */
+			2 * PROBE_TCP_TIMEOUT_MS - 1); /* the probes ran in parallel */
 	black_hole_close(&hole);
 	batch_free(b);
 }
@@ -222,7 +222,7 @@ static void nothing_is_sent_after_the_deadline(void **state)
 	batch_free(b);
 }
 
-/* TCP refuses multicast addresses at once, without sending anything. */
+/* A TCP connection to a multicast address fails at once, without sending anything. */
 static void a_local_failure_is_reported_with_its_reason(void **state)
 {
 	struct batch *b = batch_new();

@@ -128,7 +128,7 @@ static void read_only_binds_are_read_only(void **state)
 	for (size_t i = 0; i < 2; i++) {
 		mounts[i].type = PB__MOUNT_TYPE__MOUNT_BIND;
 		mounts[i].source = tmp_dir;
-		mounts[i].target = (char *)(i == 0 ? "/read-only" : "/written");
+		mounts[i].target = (char *)(i == 0 ? "/read-only" : "/writable");
 		mounts[i].read_only = i == 0;
 	}
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
@@ -136,7 +136,7 @@ static void read_only_binds_are_read_only(void **state)
 		fail_msg("%s", err.msg);
 	config = json_load_file(config_path, 0, NULL);
 	assert_string_equal(mount_mode(config, "/read-only"), "ro");
-	assert_string_equal(mount_mode(config, "/written"), "rw");
+	assert_string_equal(mount_mode(config, "/writable"), "rw");
 	json_decref(config);
 }
 

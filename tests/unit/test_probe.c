@@ -25,7 +25,7 @@ static struct fixture {
 	unsigned n_started, n_reports; /* calls to rt_exec and to task_report_health */
 	char health_text[512];         /* from the last report */
 	rt_exec_done check_done;       /* the callback of the check that started last */
-	void *check_ctx;               /* its argument, which is the task */
+	void *check_ctx;               /* the argument for check_done, which is the task */
 } fixtures[3], *fixture;
 
 /* ---- stubs for the container runtime and the tasks ---- */

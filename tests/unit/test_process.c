@@ -18,8 +18,8 @@
 #include <cmocka.h>
 
 /*
- * Starts a shell without waiting for it. Its descriptor i is our fds[i], or /dev/null if fds[i] is
- * -1.
+ * Starts a shell without waiting for it. The shell's descriptor `i` is a copy of fds[i], or
+ * /dev/null if fds[i] is -1.
  */
 static pid_t spawn_script(const char *script, const int *fds, size_t n)
 {
@@ -228,7 +228,7 @@ static void fixture_free(struct fixture *f)
 	sw_closer_close(&f->closer, fixture_on_closed);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_true(f->closed);
-	assert_int_equal(waitpid(-1, NULL, WNOHANG), -1); /* all were reaped */
+	assert_int_equal(waitpid(-1, NULL, WNOHANG), -1); /* every child has been reaped */
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	free(f);
 }
@@ -298,7 +298,7 @@ static void a_reaped_process_cannot_be_watched(void **state)
 	fixture_free(f);
 }
 
-static void a_sibling_is_in_the_folder_of_this_program(void **state)
+static void a_sibling_path_is_in_the_same_folder_as_this_program(void **state)
 {
 	sw_autofree char *self = realpath("/proc/self/exe", NULL);
 	sw_autofree char *sibling = sw_sibling_path(strrchr(self, '/') + 1);
@@ -374,12 +374,12 @@ int main(void)
 		cmocka_unit_test(simultaneous_exits_are_each_reported_once),
 		cmocka_unit_test(the_exit_callback_may_watch_another_process),
 		cmocka_unit_test(a_reaped_process_cannot_be_watched),
-		cmocka_unit_test(a_sibling_is_in_the_folder_of_this_program),
+		cmocka_unit_test(a_sibling_path_is_in_the_same_folder_as_this_program),
 		cmocka_unit_test(the_status_is_unknown_if_the_process_is_not_our_child),
 		cmocka_unit_test(a_group_leader_is_watched_without_leaking_descriptors),
 		cmocka_unit_test(the_first_executable_on_the_path_is_found),
 	};
 
-	alarm(300); /* the deadline for the loops that poll */
+	alarm(300); /* ends the test if a polling loop never finishes */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

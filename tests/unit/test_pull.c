@@ -2,7 +2,7 @@
 // with: lib/registry.c
 /*
  * Pulling a layer from nodes that disconnect, send corrupt data, or both. The nodes are fakes that
- * follow a script and count the bytes they send.
+ * follow a script and count the bytes they send. A part is a partial download that is kept on disk.
  */
 #include "base/buf.h"
 #include "base/digest.h"
@@ -33,13 +33,13 @@ static struct {
 	char *config;
 	bool from_registry;    /* the image came from a registry, not from a build */
 	bool forged_by_all;    /* every node sends an altered configuration */
-	char *name, *manifest; /* NULL means IMAGE_NAME and no manifest, respectively */
+	char *name, *manifest; /* optional; the name defaults to IMAGE_NAME */
 	const char *forger;    /* if set, only this node sends an altered configuration */
 	struct img_store *store;
 	/* The nodes are named "a", "b" and "c". */
 	struct node {
-		unsigned good_calls;    /* this many calls succeed first */
-		unsigned failing_calls; /* then this many calls fail */
+		unsigned good_calls;    /* the number of initial calls that succeed */
+		unsigned failing_calls; /* the number of calls that fail after those */
 		int64_t fail_after;     /* the number of bytes sent before a call fails */
 		int64_t corrupt_at;     /* the position of a corrupted byte, or 0 for none */
 		bool stalls;            /* a failing call hangs instead of disconnecting */
@@ -303,7 +303,7 @@ static void only_pulls_with_the_same_credentials_are_shared(void **state)
 	const struct img_puller_options options = {0};
 	struct concurrent_pulls pulls = {0};
 	struct sw_error err;
-	size_t n_boundaries = 0;
+	size_t n_changes = 0;
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&pulls.state.loop), 0);
@@ -316,12 +316,12 @@ static void only_pulls_with_the_same_credentials_are_shared(void **state)
 	uv_run(&pulls.state.loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&pulls.state.loop), 0);
 	/*
-	 * The callbacks of a shared pull run consecutively, so with three distinct pulls there are
-	 * two boundaries.
+	 * The callbacks of a shared pull run consecutively, so three distinct pulls mean that the
+	 * reported pull changes twice.
 	 */
 	for (size_t i = 1; i < pulls.n_finished; i++)
-		n_boundaries += pulls.finished[i] != pulls.finished[i - 1];
-	assert_int_equal(n_boundaries, 2);
+		n_changes += pulls.finished[i] != pulls.finished[i - 1];
+	assert_int_equal(n_changes, 2);
 }
 
 static void pull_on_cancelled(struct img_pull *p, const char *id, const struct sw_error *err,
@@ -498,7 +498,10 @@ static void the_sender_of_a_corrupt_part_is_still_blamed_after_a_retry(void **st
 	fixture.nodes[1] =
 		(struct node){.good_calls = 1, .failing_calls = 1, .fail_after = 2500000};
 	assert_string_equal(run_pull().msg, "");
-	/* The second node resumes the download, then starts over and is cut off. */
+	/*
+	 * The second node resumes the download, which fails verification. It then starts over and
+	 * is cut off.
+	 */
 	assert_int_equal(fixture.nodes[1].calls, 2);
 	assert_int_equal(fixture.nodes[0].calls, 2); /* the first node completes the download */
 	expect_stored("a");
@@ -671,11 +674,9 @@ int main(void)
 		TEST(a_layer_that_is_corrupt_on_every_node_is_reported),
 		TEST(the_manifest_and_configuration_from_a_node_must_match_their_digests),
 		TEST(the_registry_is_asked_first_unless_the_image_was_built_in_the_cluster),
-		cmocka_unit_test_setup_teardown(
-			the_error_of_a_failed_layer_is_not_hidden_by_cancelled_layers, setup,
-			teardown),
+		TEST(the_error_of_a_failed_layer_is_not_hidden_by_cancelled_layers),
 	};
 
-	alarm(300); /* the deadline for the loops that poll */
+	alarm(300); /* ends the test if a polling loop never finishes */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

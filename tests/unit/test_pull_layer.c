@@ -31,10 +31,10 @@ static struct {
 	struct img_pack_result packed;
 	struct img_puller puller;
 	unsigned registry_calls;
-	int64_t last_offset; /* requested from the registry */
+	int64_t last_offset; /* the offset in the last request to the registry */
 	int registry_rc;     /* if not 0, the registry fails with this code */
 	const char *script;  /* the nodes' answers: see fake_get_layer */
-	char peer_log[32];   /* the nodes that were asked, in order; "!" marks an on_corrupt call */
+	char peer_log[32];   /* the nodes asked, in order; "!" marks an on_corrupt call */
 	int paused_ms;       /* the total of the pauses between retries */
 } fixture;
 
@@ -235,10 +235,13 @@ static void nodes_are_retried_while_they_make_progress_without_corruption(void *
 	assert_true(fixture.paused_ms > 0);
 	assert_int_equal(pull_from_nodes("cuuuupuuuu", NULL), SW_EUNAVAIL);
 	assert_string_equal(fixture.peer_log, "a!bbbbbbbbb");
-	/* A node is blamed for corrupt data only if a download from offset 0 fails as well. */
+	/*
+	 * The previous pull left a part behind, which might be what is corrupt. So the node is
+	 * blamed only after a download from offset 0 has failed as well.
+	 */
 	assert_int_equal(pull_from_nodes("cck", NULL), 0);
 	assert_string_equal(fixture.peer_log, "aa!b");
-	assert_int_equal(pull_from_nodes("", NULL), 0);
+	assert_int_equal(pull_from_nodes("", NULL), 0); /* the layer is already stored */
 	assert_string_equal(fixture.peer_log, "");
 }
 
@@ -285,7 +288,7 @@ static void a_complete_part_is_verified_without_a_request(void **state)
 	assert_int_equal(fixture.registry_calls, 0);
 }
 
-static void a_damaged_part_is_requested_again(void **state)
+static void a_damaged_part_is_downloaded_again(void **state)
 {
 	(void)state;
 	pull_with_part(PART_SIZE / 2);
@@ -307,7 +310,8 @@ int main(void)
 			failed_nodes_are_not_asked_again_after_the_registry_fails, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_complete_part_is_verified_without_a_request,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_damaged_part_is_requested_again, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_damaged_part_is_downloaded_again, setup,
+						teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

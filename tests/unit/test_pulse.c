@@ -1,5 +1,5 @@
 // links: base
-/* The pulse timer, which measures how long an event loop has stalled. */
+/* The stall detector: a timer that measures how long an event loop has stalled. */
 #include "base/pulse.h"
 #include "tests/unit/frozen_time.h"
 
@@ -11,31 +11,32 @@
 #include <cmocka.h>
 
 /* Fires the timer `late_ms` after it was due, and returns the total stall time so far. */
-static uint64_t total_stall_after_late_tick(struct sw_pulse *p, uv_loop_t *loop, uint64_t late_ms)
+static uint64_t total_stall_after_late_tick(struct sw_pulse *detector, uv_loop_t *loop,
+					    uint64_t late_ms)
 {
-	assert_true(sw_timer_is_set(&p->timer));
-	fake_now_ms = p->due_ms + late_ms;
-	sw_timer_set(&p->timer, 0);
-	while (p->due_ms <= fake_now_ms)
+	assert_true(sw_timer_is_set(&detector->timer));
+	fake_now_ms = detector->due_ms + late_ms;
+	sw_timer_set(&detector->timer, 0);
+	while (detector->due_ms <= fake_now_ms)
 		uv_run(loop, UV_RUN_ONCE);
-	return p->stalled_ms;
+	return detector->stalled_ms;
 }
 
 static void stalls_of_a_second_or_more_add_up(void **state)
 {
-	struct sw_pulse p = {0};
+	struct sw_pulse detector = {0};
 	uv_loop_t loop;
 
 	(void)state;
 	uv_loop_init(&loop);
-	sw_pulse_start(&p, &loop);
-	/* The timer does not keep the loop alive, but this test needs it to. */
+	sw_pulse_start(&detector, &loop);
+	/* The timer does not normally keep the loop alive, so the test references it. */
 	assert_false(uv_loop_alive(&loop));
-	uv_ref((uv_handle_t *)&p.timer.uv);
-	assert_int_equal(total_stall_after_late_tick(&p, &loop, 999), 0);
-	assert_int_equal(total_stall_after_late_tick(&p, &loop, 1000), 1000);
-	assert_int_equal(total_stall_after_late_tick(&p, &loop, 2500), 3500);
-	sw_pulse_stop(&p);
+	uv_ref((uv_handle_t *)&detector.timer.uv);
+	assert_int_equal(total_stall_after_late_tick(&detector, &loop, 999), 0);
+	assert_int_equal(total_stall_after_late_tick(&detector, &loop, 1000), 1000);
+	assert_int_equal(total_stall_after_late_tick(&detector, &loop, 2500), 3500);
+	sw_pulse_stop(&detector);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }

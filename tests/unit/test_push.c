@@ -50,9 +50,9 @@ static struct {
 	char host[32];
 	pthread_t thread;
 	/* the script */
-	int refused_kind;           /* the kind of request that is refused */
-	unsigned n_refusals;        /* how many times it is refused */
-	const char *refusal;        /* the response that refuses it */
+	int refused_kind;           /* the kind of request to refuse */
+	unsigned n_refusals;        /* how many such requests to refuse */
+	const char *refusal;        /* the response that they get */
 	const char *final_response; /* the response after the refusals, or NULL for success */
 	bool has_blob;              /* HEAD reports that the blob exists */
 	/* what the registry has received */
@@ -178,7 +178,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-/* ---- pushing to it ---- */
+/* ---- pushing ---- */
 
 static struct img_registry *make_client(void)
 {
@@ -291,7 +291,7 @@ static void a_permanent_failure_of_an_upload_is_reported(void **state)
 	assert_int_equal(registry.requests[PUT_UPLOAD], 1);
 }
 
-static void a_push_fails_at_once_if_the_registry_asks_to_wait_an_hour(void **state)
+static void a_push_fails_at_once_if_the_registry_asks_us_to_wait_an_hour(void **state)
 {
 	static const int refused_kinds[] = {POST_UPLOAD, PATCH_UPLOAD, PUT_UPLOAD};
 	struct sw_error err;
@@ -340,7 +340,7 @@ static void the_retry_after_header_is_honoured(void **state)
 	assert_int_equal(img_retry_next_delay(&retry, now_ms, 30, &rand), 30000);
 	now_ms += IMG_RETRY_TIMEOUT_MS;
 	assert_int_equal(img_retry_next_delay(&retry, now_ms, 1, &rand), -1);
-	img_retry_begin(&retry, now_ms); /* as happens when a chunk is accepted */
+	img_retry_begin(&retry, now_ms); /* an upload does this after each accepted chunk */
 	assert_int_equal(img_retry_next_delay(&retry, now_ms, 120, &rand), 120000);
 }
 
@@ -388,7 +388,7 @@ int main(void)
 		WITH_REGISTRY(the_final_put_is_retried_even_without_retry_after),
 		WITH_REGISTRY(an_upload_succeeds_if_only_its_response_was_lost),
 		WITH_REGISTRY(a_permanent_failure_of_an_upload_is_reported),
-		WITH_REGISTRY(a_push_fails_at_once_if_the_registry_asks_to_wait_an_hour),
+		WITH_REGISTRY(a_push_fails_at_once_if_the_registry_asks_us_to_wait_an_hour),
 		WITH_REGISTRY(the_retry_after_header_can_be_a_date),
 		cmocka_unit_test(the_retry_after_header_is_honoured),
 		cmocka_unit_test(attempts_are_limited_if_there_is_no_retry_after_header),

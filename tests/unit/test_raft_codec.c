@@ -103,11 +103,11 @@ static void an_entry_of_the_maximum_size_is_accepted(void **state)
 
 static void a_bare_or_partial_header_is_malformed(void **state)
 {
-	const uint8_t without_term[10] = {1, CONS_F_GONE}, other_version[9] = {2, CONS_F_GONE, 5};
+	const uint8_t without_term[10] = {1, CONS_F_GONE}, short_header[9] = {2, CONS_F_GONE, 5};
 
 	(void)state;
 	assert_int_equal(round_trip(without_term, sizeof without_term), SW_EINVAL);
-	assert_int_equal(round_trip(other_version, sizeof other_version), SW_EINVAL);
+	assert_int_equal(round_trip(short_header, sizeof short_header), SW_EINVAL);
 }
 
 static void impossible_frames_are_refused(void **state)

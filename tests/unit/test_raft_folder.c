@@ -40,15 +40,15 @@ static struct {
 	uv_loop_t loop;
 	struct cons *member;
 	struct cons_disk *disk;
-	struct cons_disk_state loaded; /* set by reopen, as is `snapshot` */
+	struct cons_disk_state loaded; /* reopen sets this and `snapshot` */
 	uint8_t *snapshot;
 	size_t snapshot_size;
 	struct sw_error err;
-	char state[32]; /* the state machine, which appends each command */
+	char state[32]; /* the state machine's state: all applied commands, concatenated */
 	bool snapshot_was_read;
 } fixture;
 
-/* Overrides libc's fsync: it syncs nothing, and fails while `sync_fails` is set. */
+/* Replaces libc's fsync with one that syncs nothing, and fails while `sync_fails` is set. */
 int fsync(int fd)
 {
 	(void)fd;
@@ -120,8 +120,8 @@ static void append_entries(uint64_t first_index, const char *letters)
 }
 
 /*
- * Queues a snapshot that covers the log up to entry 10. It is either received from the leader or
- * taken locally; a local one leaves entries 9 and up in the log.
+ * Queues a snapshot that covers the log up to entry 10. If `received` is set, the snapshot comes
+ * from the leader. Otherwise it is taken locally, and entries 9 and up stay in the log.
  */
 static void queue_snapshot(bool received)
 {
@@ -214,7 +214,7 @@ static void space_is_reserved_for_the_log(void **state)
 	assert_true(stat_of("raft/raft.db-wal").st_blocks * 512 >= 8 * MIB);
 }
 
-static void a_large_received_snapshot_becomes_durable_in_full(void **state)
+static void a_large_received_snapshot_is_written_completely(void **state)
 {
 	struct cons_meta meta = {.index = 10, .term = 3, .conf_index = 2};
 	sw_autofree uint8_t *data = sw_alloc(MIB + 1);
@@ -278,7 +278,7 @@ static void the_error_names_a_missing_or_unusable_path(void **state)
 	assert_non_null(strstr(fixture.err.msg, "opening raft/mark"));
 }
 
-static void a_write_counts_only_once_it_is_synced_and_is_retried_until_then(void **state)
+static void a_write_is_retried_and_is_not_durable_until_its_sync_succeeds(void **state)
 {
 	(void)state;
 	expect_log(1, "");
@@ -376,7 +376,7 @@ static void a_database_with_a_missing_table_is_refused(void **state)
 	}
 }
 
-static void a_read_error_is_not_taken_for_a_missing_row(void **state)
+static void a_read_error_is_not_mistaken_for_a_missing_row(void **state)
 {
 	(void)state;
 	create_populated_folder();
@@ -389,7 +389,7 @@ static void a_read_error_is_not_taken_for_a_missing_row(void **state)
 	assert_non_null(strstr(fixture.err.msg, "overflow"));
 }
 
-static void a_failed_statement_rolls_its_transaction_back(void **state)
+static void a_failed_statement_rolls_back_its_transaction(void **state)
 {
 	struct cons_entry *entry = cons_entry_new(3, CONS_COMMAND, "x", 1);
 	struct disk_job job = {
@@ -502,7 +502,7 @@ static size_t supply_next_quarter(void *arg, uint8_t *buf, size_t cap)
 	return ++*quarter <= 4 ? MIB / 2 : 0;
 }
 
-static void a_snapshot_is_read_at_any_offset_and_only_under_its_own_index(void **state)
+static void a_snapshot_can_be_read_at_any_offset_but_not_under_another_index(void **state)
 {
 	struct snapshot_file *f;
 	struct seal *seal;
@@ -516,7 +516,7 @@ static void a_snapshot_is_read_at_any_offset_and_only_under_its_own_index(void *
 	assert_int_equal(snapshot_read(f, 2 * MIB - 1, buf, 2, NULL), 1);
 	assert_int_equal(snapshot_read(f, MIB - 1, buf, 2, NULL), 2);
 	assert_memory_equal(buf, "bc", 2);
-	/* A chunk that fails to load does not spoil the one that was read before. */
+	/* Failing to load a chunk does not corrupt the previously loaded one. */
 	assert_int_equal(snapshot_read(f, 0, buf, 1, NULL), 1);
 	sw_autoclose int fd = open("snap-00000000000000000007", O_RDWR | O_CLOEXEC);
 	uint8_t saved[8];
@@ -753,7 +753,7 @@ static void receive_heartbeat(uint64_t sender_id, uint64_t term)
 }
 
 /* Lets a follower process its queue, and then returns the ID of its leader. */
-static uint64_t leader_after_next_turn(void)
+static uint64_t leader_after_processing_queue(void)
 {
 	int answer = PENDING;
 
@@ -768,19 +768,19 @@ static void a_follower_limits_queued_frames_and_forgets_a_lost_leader(void **sta
 
 	(void)state;
 	assert_int_equal(cons_open(&fixture.loop, &options, &fixture.member, NULL), 0);
-	assert_int_equal(leader_after_next_turn(), 0);
-	/* 64 MiB fill the queue, so the heartbeat is dropped. */
+	assert_int_equal(leader_after_processing_queue(), 0);
+	/* The queue is full at 64 MiB, so the heartbeat is dropped. */
 	for (int i = 0; i < 64; i++)
 		cons_receive(fixture.member, 2, "peer", junk, MIB);
 	receive_heartbeat(2, 5);
-	assert_int_equal(leader_after_next_turn(), 0);
+	assert_int_equal(leader_after_processing_queue(), 0);
 	/* Oversized frames take no room in the queue. */
 	for (int i = 0; i < 16; i++)
 		cons_receive(fixture.member, 2, "peer", junk, 4 * MIB);
 	receive_heartbeat(2, 5);
-	assert_int_equal(leader_after_next_turn(), 2);
+	assert_int_equal(leader_after_processing_queue(), 2);
 	cons_peer_lost(fixture.member, 2);
-	assert_int_equal(leader_after_next_turn(), 0);
+	assert_int_equal(leader_after_processing_queue(), 0);
 }
 
 static void proposals_of_a_deposed_leader_have_an_unknown_outcome(void **state)
@@ -795,7 +795,7 @@ static void proposals_of_a_deposed_leader_have_an_unknown_outcome(void **state)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	receive_heartbeat(2, 9);
 	expect_answer(&answer, SW_EUNKNOWN);
-	assert_int_equal(leader_after_next_turn(), 2);
+	assert_int_equal(leader_after_processing_queue(), 2);
 }
 
 static void closing_leaves_the_outcome_of_a_membership_change_unknown(void **state)
@@ -898,14 +898,14 @@ int main(void)
 		cmocka_unit_test_setup_teardown(the_folder_is_private_and_cannot_be_opened_twice,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(space_is_reserved_for_the_log, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_large_received_snapshot_becomes_durable_in_full,
+		cmocka_unit_test_setup_teardown(a_large_received_snapshot_is_written_completely,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_closed_folder_leaves_no_descriptor_open, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(the_error_names_a_missing_or_unusable_path, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			a_write_counts_only_once_it_is_synced_and_is_retried_until_then, setup,
+			a_write_is_retried_and_is_not_durable_until_its_sync_succeeds, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_failing_disk_cannot_record_a_vote_but_can_still_be_closed, setup,
@@ -916,9 +916,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(an_edited_database_is_refused, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_database_with_a_missing_table_is_refused, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_read_error_is_not_taken_for_a_missing_row, setup,
-						teardown),
-		cmocka_unit_test_setup_teardown(a_failed_statement_rolls_its_transaction_back,
+		cmocka_unit_test_setup_teardown(a_read_error_is_not_mistaken_for_a_missing_row,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_failed_statement_rolls_back_its_transaction,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_damaged_snapshot_header_and_an_oversized_key_file_are_refused, setup,
@@ -929,7 +929,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			nonces_and_keys_differ_and_every_byte_is_authenticated, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_snapshot_is_read_at_any_offset_and_only_under_its_own_index, setup,
+			a_snapshot_can_be_read_at_any_offset_but_not_under_another_index, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			recovery_applies_each_entry_once_and_jumps_ahead_of_the_old_group, setup,
@@ -963,6 +963,6 @@ int main(void)
 						setup, teardown),
 	};
 
-	alarm(300); /* the deadline for the loops that poll */
+	alarm(300); /* ends the test if a polling loop never finishes */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

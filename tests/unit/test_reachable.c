@@ -44,7 +44,7 @@ static void a_task_without_networks_is_reachable_as_soon_as_it_runs(void **state
 	world_free(w);
 }
 
-static void a_task_is_reachable_once_each_node_of_its_network_confirms_it(void **state)
+static void a_task_is_reachable_once_every_node_on_its_network_confirms_it(void **state)
 {
 	struct world *w = world_new();
 
@@ -141,7 +141,7 @@ static void a_node_is_waited_for_only_while_it_has_a_live_task_on_the_network(vo
 {
 	static const struct {
 		Pb__TaskState before, after; /* the states of task 12, on node 2 */
-		bool counts;                 /* whether task 11 must wait for node 2 */
+		bool must_wait;              /* whether task 11 must wait for node 2 */
 	} rows[] = {
 		{PB__TASK_STATE__TASK_PENDING, PB__TASK_STATE__TASK_PENDING, false},
 		{PB__TASK_STATE__TASK_PENDING, PB__TASK_STATE__TASK_ASSIGNED, true},
@@ -168,7 +168,7 @@ static void a_node_is_waited_for_only_while_it_has_a_live_task_on_the_network(vo
 		change.new = (const struct store_head *)&next;
 		drain_on_change(d, &change, w->index + 1);
 		drain_record_applied(d, 1, w->index);
-		assert_int_equal(pass_ends_wait(w, d, 11, 1), !rows[i].counts);
+		assert_int_equal(pass_ends_wait(w, d, 11, 1), !rows[i].must_wait);
 		drain_free(d);
 		world_free(w);
 	}
@@ -274,7 +274,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_task_without_networks_is_reachable_as_soon_as_it_runs),
-		cmocka_unit_test(a_task_is_reachable_once_each_node_of_its_network_confirms_it),
+		cmocka_unit_test(a_task_is_reachable_once_every_node_on_its_network_confirms_it),
 		cmocka_unit_test(only_live_nodes_on_the_network_are_waited_for),
 		cmocka_unit_test(a_node_is_waited_for_only_while_it_has_a_live_task_on_the_network),
 		cmocka_unit_test(a_wait_lasts_ten_seconds_from_its_first_check),

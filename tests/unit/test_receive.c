@@ -23,8 +23,8 @@ static struct {
 	size_t n_requested;
 	bool requests_complete; /* the receiver has sent its last request */
 	bool paused;
-	bool reject_last;         /* the queue is full when the last request is sent */
-	unsigned sends_to_reject; /* simulates a full send queue */
+	bool reject_last;         /* simulates a full send queue for the last request */
+	unsigned sends_to_reject; /* simulates a full send queue for this many sends */
 } stream;
 
 struct fixture {

@@ -156,7 +156,7 @@ static void a_record_from_an_earlier_version_is_loaded(void **state)
 	rt_record_fini(&r);
 }
 
-static void an_exit_file_counts_only_if_it_is_complete(void **state)
+static void an_exit_file_is_trusted_only_if_it_is_complete(void **state)
 {
 	const struct rt_record r = {.memory_cgroup = dir};
 	struct rt_exit failed = {0}, killed = {0}, truncated = {0};
@@ -200,7 +200,8 @@ static void the_default_grace_period_is_ten_seconds(void **state)
 }
 
 /*
- * JSON can't hold the invalid argument, so a restarted agent would silently drop it from the check.
+ * JSON can't represent an argument that is not UTF-8, so a restarted agent would silently run the
+ * check without that argument.
  */
 static void a_health_check_that_is_not_utf8_is_refused(void **state)
 {
@@ -223,8 +224,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_record_from_an_earlier_version_is_loaded, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(an_exit_file_counts_only_if_it_is_complete, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(an_exit_file_is_trusted_only_if_it_is_complete,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(dot_entries_are_not_listed_as_containers, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(the_default_grace_period_is_ten_seconds, setup,

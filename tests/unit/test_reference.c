@@ -48,7 +48,8 @@ static void run_name_cases(const char *file,
 		int rc = parse(string_field(test_case, "input"), &ref, &err);
 
 		if ((rc == 0) != sw_streq(string_field(test_case, "expect"), "ok"))
-			fail_msg("%s: \"%s\" gave %d", file, string_field(test_case, "input"), rc);
+			fail_msg("%s: parsing \"%s\" returned %d", file,
+				 string_field(test_case, "input"), rc);
 		if (rc == 0 && string_field(test_case, "full") != NULL) {
 			sw_autofree char *full = img_ref_full(&ref);
 
@@ -70,7 +71,10 @@ static void names_are_normalized(void **state)
 	run_name_cases("refs/normalize.json", img_ref_parse);
 	run_name_cases("refs/docker-ref.json", img_ref_parse_pull);
 	run_name_cases("refs/parse.json", img_ref_parse_raw);
-	/* It is the image store that tells IDs from names, so these cases use the usual parser. */
+	/*
+	 * The image store, not the parser, distinguishes IDs from names, so these cases use the
+	 * usual parser.
+	 */
 	run_name_cases("refs/any.json", img_ref_parse);
 }
 
@@ -172,7 +176,7 @@ static void a_digest_takes_precedence_over_a_tag(void **state)
 static void a_digest_has_an_algorithm_and_enough_hexadecimal_digits(void **state)
 {
 	static const char *const rows[][2] = {
-		/* a valid digest, an invalid one */
+		/* Each row: a valid digest, and a similar but invalid one. */
 		{"a:" HEX32, "a:" HEX31},
 		{"zZ9:" HEX32, ":" HEX32},
 		{"a:" HEX32 "F", "a:" HEX32 "g"},

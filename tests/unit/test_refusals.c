@@ -1,7 +1,7 @@
 // links: control
 // with: lib/msg_text.c
 /*
- * Which of an operator's writes are refused. The STEPS macro makes a series of calls to one
+ * Which write requests from an operator are refused. The STEPS macro makes a series of calls to one
  * cluster, and checks the result of each.
  */
 #include "base/str.h"
@@ -24,7 +24,8 @@ static void run_steps(struct world *w, build_fn build,
 		int rc = call(w, build, request, reply);
 
 		if (rc != step->code)
-			fail_msg("%s: %s %s", step->request, sw_code_name(rc), w->err.msg);
+			fail_msg("%s returned %s (%s)", step->request, sw_code_name(rc),
+				 w->err.msg);
 		run_pass(w);
 	}
 }
@@ -88,7 +89,7 @@ static int update_cluster(struct world *w, const char *fields)
 	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 	Pb__Cluster next = *store_cluster(w->store);
 
-	next.unlock_key = ""; /* operators never see it */
+	next.unlock_key = ""; /* the API never returns the key to operators */
 	next.autolock = change->autolock;
 	next.webhooks = change->webhooks;
 	next.n_webhooks = change->n_webhooks;

@@ -107,7 +107,7 @@ static void *serve(void *arg)
 	return NULL;
 }
 
-enum { N_MIRRORS = 20 }; /* however many there are, the registry itself is tried last */
+enum { N_MIRRORS = 20 }; /* all of them are tried before the registry itself */
 
 static void a_mirror_token_is_sent_only_to_the_mirror(void **state)
 {
