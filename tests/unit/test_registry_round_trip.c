@@ -103,9 +103,9 @@ static void push_on_line(void *ctx, const char *line)
 
 static int push(const char *name, const char *auth, struct sw_error *err)
 {
-	static const struct img_registries none;
+	static const struct img_registries no_settings;
 	const struct img_push_options options = {
-		.registries = &none, .auth = auth, .on_progress = push_on_line};
+		.registries = &no_settings, .auth = auth, .on_progress = push_on_line};
 	sw_autofree char *digest = NULL;
 
 	sw_buf_reset(&fixture.output);

@@ -27,7 +27,7 @@ struct fixture {
 	int peer_fd; /* the other end of the relay's socket */
 	struct sw_buf received;
 	int expected_error;
-	bool accepts_data; /* if false, relay_on_data refuses data, and the relay holds it */
+	bool accepts_data; /* if false, relay_on_data refuses data, which the relay then holds */
 	bool drained, eof, closed, timed_out;
 };
 
@@ -131,7 +131,7 @@ static void data_is_queued_until_the_socket_is_writable(void **state)
 	assert_false(relay_write(&f->relay, payload, LARGE_SIZE));
 	assert_false(relay_is_drained(&f->relay));
 	relay_end_output(&f->relay);
-	while (n != 0 && !f->timed_out) { /* until end of file, which follows all data */
+	while (n != 0 && !f->timed_out) { /* read up to EOF, which must come after all the data */
 		n = read(f->peer_fd, received + total, LARGE_SIZE + 1 - total);
 		total += n > 0 ? (size_t)n : 0;
 		uv_run(&f->loop, UV_RUN_NOWAIT);
@@ -279,7 +279,7 @@ static void a_relay_that_only_writes_ignores_input_and_needs_no_callbacks(void *
 	assert_int_equal(r->fd, -1);
 }
 
-static void a_relay_that_failed_to_open_is_inert(void **state)
+static void a_relay_that_failed_to_open_does_nothing(void **state)
 {
 	struct fixture *f = *state;
 	sw_autoclose int fd = open("/dev/null", O_RDWR);
@@ -374,7 +374,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_relay_that_only_writes_ignores_input_and_needs_no_callbacks, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(a_relay_that_failed_to_open_is_inert, setup,
+		cmocka_unit_test_setup_teardown(a_relay_that_failed_to_open_does_nothing, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_closed_relay_neither_offers_nor_writes_data,
 						setup, teardown),

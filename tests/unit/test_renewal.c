@@ -2,6 +2,10 @@
 /*
  * When a node renews its certificate, and when it restarts an outdated manager. The clock, the
  * timers and the RPC calls are all faked.
+ *
+ * A node is distrusted if a manager does not trust the root that signed the node's certificate. A
+ * manager is outdated if it still runs the previous release; its node then asks the leader for a
+ * turn to restart it.
  */
 #include "agent/cluster/renew.h"
 #include "agent/cluster/turn.h"
@@ -40,7 +44,7 @@ static struct {
 	void *reply_arg;
 	bool call_is_anonymous; /* the call was made without a certificate, outside the session */
 	bool manager_is_outdated;
-	bool detached; /* the node has no session with a manager */
+	bool no_session; /* the node is not connected to a manager */
 	char dialled_address[16];
 	const void *used_session, *restarted_manager;
 	unsigned installs, root_changes, removals, reloads, restarts;
@@ -87,7 +91,7 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 struct rpc_channel *session_channel(const struct session *s)
 {
 	fixture.used_session = s;
-	return fixture.detached ? NULL : (struct rpc_channel *)&fixture;
+	return fixture.no_session ? NULL : (struct rpc_channel *)&fixture;
 }
 
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o)
@@ -226,7 +230,7 @@ static void answer_call(const ProtobufCMessage *reply, int code)
 }
 
 /* Issues a manager certificate that is valid for 100 days. */
-static char *sign(const char *csr)
+static char *issue_certificate(const char *csr)
 {
 	char *cert;
 
@@ -248,7 +252,7 @@ static void grant_request(enum request_kind expected)
 
 	assert_non_null(request);
 	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len),
-			 *cert = sign(csr);
+			 *cert = issue_certificate(csr);
 
 	assert_int_equal(fixture.call_is_anonymous, expected == WITH_OLD_CERTIFICATE);
 	assert_int_equal(request->expired.len > 0, expected == WITH_OLD_CERTIFICATE);
@@ -280,9 +284,9 @@ static int setup(void **state)
 	snprintf(fixture.identity_dir, sizeof fixture.identity_dir, "%s/identity", fixture.dir);
 	assert_int_equal(pki_new_root(cluster_id, &fixture.ca, &fixture.ca_key, NULL), 0);
 	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
-	assert_int_equal(
-		identity_set_credentials(&fixture.id, sign(csr), key, sw_strdup(fixture.ca), NULL),
-		0);
+	assert_int_equal(identity_set_credentials(&fixture.id, issue_certificate(csr), key,
+						  sw_strdup(fixture.ca), NULL),
+			 0);
 	fixture.id.managers = sw_strv_add(NULL, "m:1");
 	fixture.renew = renew_new(&(struct renew_env){.rand = &fixture.rand,
 						      .id = &fixture.id,
@@ -312,7 +316,7 @@ static int teardown(void **state)
 
 /* ---- the tests ---- */
 
-static void a_certificate_is_renewed_in_the_second_half_of_its_life(void **state)
+static void a_certificate_is_renewed_in_the_second_half_of_its_lifetime(void **state)
 {
 	(void)state;
 	fake_now_ms += 49 * DAY_MS;
@@ -502,11 +506,11 @@ static void a_certificate_from_the_old_root_is_renewed_promptly(void **state)
 static void a_renewal_waits_for_a_session(void **state)
 {
 	(void)state;
-	fixture.detached = true;
+	fixture.no_session = true;
 	fake_now_ms += 81 * DAY_MS;
 	fire_timer();
 	assert_null(fixture.request);
-	fixture.detached = false;
+	fixture.no_session = false;
 	fire_timer();
 	grant_request(NEW_KEY);
 }
@@ -590,7 +594,7 @@ static void nothing_is_renewed_without_a_reason(void **state)
 	renew_on_distrusted(fixture.renew);
 	answer_call(NULL, SW_EUNAVAIL);
 	renew_set_roots(fixture.renew, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
-	renew_stop(fixture.renew); /* forgets both reasons to renew, as when the node leaves */
+	renew_stop(fixture.renew); /* forgets both the distrust and the new roots */
 	assert_null(fixture.timer);
 	renew_start(fixture.renew);
 	renew_set_role(fixture.renew, PB__NODE_ROLE__MANAGER);
@@ -609,7 +613,7 @@ static void an_outdated_manager_restarts_after_a_minute_without_a_session(void *
 	sw_autofree struct turn *t = turn_new(NULL, (void *)&session, (void *)&managerd);
 
 	(void)state;
-	fixture.manager_is_outdated = fixture.detached = true;
+	fixture.manager_is_outdated = fixture.no_session = true;
 	turn_request_if_outdated(t);
 	for (int second = 0; second <= 60; second++)
 		fire_timer();
@@ -650,7 +654,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-			a_certificate_is_renewed_in_the_second_half_of_its_life, setup, teardown),
+			a_certificate_is_renewed_in_the_second_half_of_its_lifetime, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_certificate_is_replaced_after_the_clock_jumps_either_way, setup,
 			teardown),

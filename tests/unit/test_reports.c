@@ -16,11 +16,12 @@ static void report(struct reports *reports, const Pb__Task *t, const char *text)
 }
 
 /*
- * Writes the pending reports to a transaction, without committing it. The text form of the task
- * must then contain `expected`. If `expected` is NULL, the task must not change.
+ * Simulates a leader pass: writes the pending reports to a transaction, without committing it. The
+ * text form of the task must then contain `expected`. If `expected` is NULL, the task must not
+ * change.
  */
-static void expect_pass(struct world *w, struct reports *reports, const Pb__Task *t,
-			const char *expected)
+static void expect_task_after_pass(struct world *w, struct reports *reports, const Pb__Task *t,
+				   const char *expected)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(4096);
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -66,7 +67,7 @@ static void each_status_change_is_stored(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		report(reports, t, rows[i][0]);
-		expect_pass(w, reports, t, rows[i][1]);
+		expect_task_after_pass(w, reports, t, rows[i][1]);
 		reports_finish_pass(reports, true);
 		assert_false(reports_are_waiting(reports));
 	}
@@ -84,12 +85,12 @@ static void the_newest_report_is_kept_if_a_pass_fails_to_commit(void **state)
 	report(reports, t, "state: TASK_RUNNING restarts: 1");
 	report(reports, t, "state: TASK_RUNNING restarts: 2");
 	report(reports, t, "state: TASK_STARTING");
-	expect_pass(w, reports, t, "restarts: 2");
+	expect_task_after_pass(w, reports, t, "restarts: 2");
 	reports_finish_pass(reports, false);
-	expect_pass(w, reports, t, "restarts: 2");
+	expect_task_after_pass(w, reports, t, "restarts: 2");
 	report(reports, t, "state: TASK_RUNNING restarts: 3");
 	reports_finish_pass(reports, false);
-	expect_pass(w, reports, t, "restarts: 3");
+	expect_task_after_pass(w, reports, t, "restarts: 3");
 	reports_free(reports);
 	world_free(w);
 }
@@ -102,10 +103,10 @@ static void a_report_from_the_wrong_node_is_ignored(void **state)
 
 	(void)state;
 	report(reports, &(Pb__Task){.id = t->id, .node_id = t->node_id + 1}, "state: TASK_FAILED");
-	expect_pass(w, reports, t, NULL);
+	expect_task_after_pass(w, reports, t, NULL);
 	/* The same goes for a report on a task that no longer exists. */
 	report(reports, &(Pb__Task){.id = t->id + 1, .node_id = t->node_id}, "state: TASK_FAILED");
-	expect_pass(w, reports, t, NULL);
+	expect_task_after_pass(w, reports, t, NULL);
 	reports_free(reports);
 	world_free(w);
 }
@@ -141,7 +142,7 @@ static void reports_in_flight_are_dropped_when_leadership_is_lost(void **state)
 
 	(void)state;
 	report(reports, t, "state: TASK_RUNNING restarts: 1");
-	expect_pass(w, reports, t, "restarts: 1");
+	expect_task_after_pass(w, reports, t, "restarts: 1");
 	reports_clear(reports);
 	reports_finish_pass(reports, false);
 	assert_false(reports_are_waiting(reports));

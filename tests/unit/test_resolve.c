@@ -163,7 +163,7 @@ static void a_pinned_image_is_kept_without_a_lookup(void **state)
 	msg_free(&other->base);
 }
 
-static void the_deployed_version_can_be_kept_without_the_registry(void **state)
+static void keeping_the_deployed_version_does_not_need_the_registry(void **state)
 {
 	(void)state;
 	registry.requests = 0;
@@ -182,7 +182,7 @@ int main(void)
 		cmocka_unit_test(the_digest_changes_only_if_the_content_has_changed),
 		cmocka_unit_test(after_a_failed_lookup_a_warning_says_which_version_will_run),
 		cmocka_unit_test(a_pinned_image_is_kept_without_a_lookup),
-		cmocka_unit_test(the_deployed_version_can_be_kept_without_the_registry),
+		cmocka_unit_test(keeping_the_deployed_version_does_not_need_the_registry),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -78,7 +78,7 @@ static void labels_match_by_key_or_by_key_and_value(void **state)
 	assert_false(matches("label=tier=fro") || matches("label=ti"));
 }
 
-static void values_of_one_key_are_alternatives_and_all_keys_must_match(void **state)
+static void every_key_must_match_at_least_one_of_its_values(void **state)
 {
 	(void)state;
 	assert_true(matches_both("name=db", "name=web"));
@@ -87,7 +87,7 @@ static void values_of_one_key_are_alternatives_and_all_keys_must_match(void **st
 	assert_false(matches_both("name=web", "id=2"));
 }
 
-static void filter_keys_are_listed_as_users_type_them(void **state)
+static void filter_keys_are_listed_in_their_command_line_spelling(void **state)
 {
 	sw_autofree char *keys = filter_keys(row);
 
@@ -106,8 +106,8 @@ int main(void)
 		TEST(numbers_never_match),
 		TEST(keys_with_a_common_prefix_are_distinct),
 		TEST(labels_match_by_key_or_by_key_and_value),
-		TEST(values_of_one_key_are_alternatives_and_all_keys_must_match),
-		TEST(filter_keys_are_listed_as_users_type_them),
+		TEST(every_key_must_match_at_least_one_of_its_values),
+		TEST(filter_keys_are_listed_in_their_command_line_spelling),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -58,7 +58,7 @@ static void streams_of_all_kinds_work(void **state)
  * Sends 6.4 MB to a reader that pauses after the first message. The server's queue must remain
  * bounded.
  */
-static void a_slow_reader_holds_the_sender_back(void **state)
+static void a_slow_reader_throttles_the_sender(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[FLOOD_REPLIES], 0, &caller_ops, w);
@@ -290,7 +290,7 @@ static void a_cancellation_reaches_the_other_side(void **state)
 	assert_int_equal(w->client_status.code, SW_ECANCELED);
 }
 
-/* A handler without on_end may answer long after the caller has left. */
+/* A handler without on_end may answer long after the caller has given up. */
 static void a_late_answer_is_dropped(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
@@ -399,7 +399,7 @@ static void reconnection_attempts_back_off(void **state)
 	rpc_channel_keep_connected(w->channel, true);
 	run_until(w, &accepted, 3);
 	uv_close((uv_handle_t *)listener, connection_on_close);
-	/* The delays are 100 and 200 ms; jitter shortens them by at most 25 %. */
+	/* The delays are 100 and 200 ms; jitter shortens them by at most 25%. */
 	assert_in_range(sw_mono_ms() - start_ms, 225, LIMIT_MS);
 }
 
@@ -663,7 +663,7 @@ static void other_users_may_not_use_a_unix_socket(void **state)
 	snprintf(addr.sun_path, sizeof addr.sun_path, "/tmp/test-rpc-%d.sock", (int)getpid());
 	assert_int_equal(rpc_server_listen_unix(w->server, addr.sun_path, 0666, &err), 0);
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0);
-	assert_int_equal(seteuid(65534), 0); /* nobody */
+	assert_int_equal(seteuid(65534), 0); /* the user "nobody" */
 	n = connect(fd, (struct sockaddr *)&addr, sizeof addr);
 	assert_int_equal(seteuid(0), 0);
 	assert_int_equal(n, 0);
@@ -675,23 +675,23 @@ static void other_users_may_not_use_a_unix_socket(void **state)
 
 int main(void)
 {
-#define TEST(f)   cmocka_unit_test_setup_teardown(f, setup, teardown)
-#define FROZEN(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
+#define TEST(f)              cmocka_unit_test_setup_teardown(f, setup, teardown)
+#define FROZEN_CLOCK_TEST(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
 	const struct CMUnitTest tests[] = {
 		TEST(unary_calls_work_over_tls),
 		TEST(streams_of_all_kinds_work),
-		TEST(a_slow_reader_holds_the_sender_back),
+		TEST(a_slow_reader_throttles_the_sender),
 		TEST(an_empty_queue_is_reported_on_request),
 		TEST(errors_keep_their_code_and_text),
 		TEST(a_refusal_names_the_required_role),
 		TEST(a_caller_without_a_certificate_can_use_only_public_methods),
-		FROZEN(an_expired_certificate_is_refused),
-		FROZEN(a_client_signed_by_a_foreign_ca_is_refused),
-		FROZEN(a_server_signed_by_a_foreign_ca_is_refused),
-		FROZEN(a_worker_that_poses_as_a_manager_is_refused),
-		FROZEN(a_peer_from_another_cluster_is_refused),
-		FROZEN(a_refused_peer_receives_the_reason),
-		FROZEN(a_deadline_ends_a_call_on_both_sides),
+		FROZEN_CLOCK_TEST(an_expired_certificate_is_refused),
+		FROZEN_CLOCK_TEST(a_client_signed_by_a_foreign_ca_is_refused),
+		FROZEN_CLOCK_TEST(a_server_signed_by_a_foreign_ca_is_refused),
+		FROZEN_CLOCK_TEST(a_worker_that_poses_as_a_manager_is_refused),
+		FROZEN_CLOCK_TEST(a_peer_from_another_cluster_is_refused),
+		FROZEN_CLOCK_TEST(a_refused_peer_receives_the_reason),
+		FROZEN_CLOCK_TEST(a_deadline_ends_a_call_on_both_sides),
 		TEST(the_earliest_deadline_expires_first),
 		TEST(a_cancellation_reaches_the_other_side),
 		TEST(a_late_answer_is_dropped),

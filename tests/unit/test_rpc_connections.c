@@ -18,10 +18,11 @@
 #include <cmocka.h>
 
 enum { HEALTH_CHECK, HEALTH_WATCH }; /* indexes into health_methods */
-enum { MAX_FIRST_BACKOFF_MS = 125 }; /* before the first reconnect: 100 ms, plus 25 % jitter */
+enum { MAX_FIRST_BACKOFF_MS = 125 }; /* the first reconnect delay: 100 ms plus 25% jitter */
 
 /*
- * Replaces the channel with one that fails fast. By default, it connects to the server as a worker.
+ * Replaces the channel with one that has `fail_fast` set. Unless `options` says otherwise, the new
+ * channel connects to the fixture's server as a worker.
  */
 static void reopen_channel(struct world *w, struct rpc_channel_options options)
 {
@@ -57,7 +58,7 @@ static bool is_closed(int fd)
 
 /*
  * Starts a call that the server leaves unanswered, and waits until the server has received it.
- * Returns the client's stream; the fixture keeps the server's.
+ * Returns the client's stream; the server's stream is w->held_stream.
  */
 static struct rpc_stream *hold_call(struct world *w)
 {
@@ -194,7 +195,7 @@ static void a_later_deadline_does_not_postpone_an_earlier_one(void **state)
 	assert_int_equal(w->client_ends, 5);
 }
 
-static void a_deadline_of_days_reaches_the_server(void **state)
+static void a_deadline_of_several_days_reaches_the_server(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
@@ -329,7 +330,7 @@ static void a_closing_server_refuses_new_calls_and_closes_once_its_calls_end(voi
 	uv_read_stop(&client->uv.stream);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
 	advance(w, 0);
-	assert_false(server->goaway); /* Requests may be in flight until the ping is answered. */
+	assert_false(server->goaway); /* The final GOAWAY waits for the answer to a ping. */
 	uv_read_start(&client->uv.stream, server->uv.stream.alloc_cb, server->uv.stream.read_cb);
 	UNTIL(server->goaway);
 	assert_false(nghttp2_session_check_request_allowed(client->h2));
@@ -390,7 +391,7 @@ static void a_channel_can_be_closed_while_it_connects(void **state)
 	}
 }
 
-static void a_lost_connection_is_explained(void **state)
+static void the_error_says_why_a_connection_was_lost(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	sw_autofree char *closed_message =
@@ -516,7 +517,7 @@ static void every_address_of_a_name_is_tried_eventually(void **state)
 	}
 }
 
-static void unusable_addresses_are_explained(void **state)
+static void the_error_says_why_an_address_is_unusable(void **state)
 {
 	static const char *const cases[][2] = {
 		{"unknown:1", "look up unknown:1"},
@@ -930,7 +931,7 @@ static void the_quota_counts_live_connections_with_the_same_name_and_role(void *
 	assert_true(c->dead);
 }
 
-static void calls_that_no_longer_wait_do_not_count_against_the_limit(void **state)
+static void only_calls_that_are_still_waiting_count_against_the_limit(void **state)
 {
 	static const struct rpc_stream_ops ops = {0};
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
@@ -1085,7 +1086,7 @@ static void a_peer_that_does_not_speak_http2_is_disconnected(void **state)
 	assert_int_equal(w->server->options.max_connections, 7);
 	c = add_conn(w, "10.0.0.1:1");
 	conn_start(c, NULL);
-	assert_int_equal(c->max_message, 1000); /* 1000 is below the limit for anonymous peers. */
+	assert_int_equal(c->max_message, 1000); /* stricter than the limit for anonymous peers */
 	conn_feed(c, request, strlen(request));
 	assert_true(c->dead);
 }
@@ -1208,7 +1209,7 @@ static void a_unary_call_needs_exactly_one_valid_reply(void **state)
 	}
 }
 
-static void plain_http_replies_are_errors(void **state)
+static void non_grpc_http_replies_are_errors(void **state)
 {
 	static const struct {
 		const char *status;
@@ -1333,7 +1334,7 @@ static void a_manager_acts_for_another_caller_only_with_all_three_headers(void *
 	expect_end(w, 5, SW_EAUTH, "the caller has the role none");
 }
 
-static void metadata_excludes_the_headers_of_the_transport(void **state)
+static void metadata_excludes_transport_headers(void **state)
 {
 	static const char *const names[] = {
 		"te",     "user-agent", "grpc-encoding", "grpc-accept-encoding", "accept-encoding",
@@ -1483,7 +1484,7 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	UNTIL(w->server->hub.n_streams == 0);
 }
 
-static void an_upload_gets_only_one_reply(void **state)
+static void a_client_streaming_call_gets_only_one_reply(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct rpc_method upload = methods[SLOW];
@@ -1607,7 +1608,7 @@ static void a_health_watch_reports_only_status_changes_of_a_known_service(void *
 	watch_health(w, "test.U", &unknown_status);
 	rpc_server_set_serving(w->server, true);
 	rpc_server_set_serving(w->server, false);
-	/* Two round trips let all pending messages arrive. */
+	/* Two round trips give all pending messages time to arrive. */
 	check_health(w, "");
 	check_health(w, "");
 	assert_int_equal(s->n_received, 2);
@@ -1650,7 +1651,7 @@ static void a_frame_may_be_as_large_as_the_limit(void **state)
 }
 
 /* A manager is unconfirmed until it appears in the server's copy of the cluster state. */
-static void a_peer_is_confirmed_as_soon_as_the_state_has_caught_up(void **state)
+static void a_peer_is_confirmed_as_soon_as_it_appears_in_the_cluster_state(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 
@@ -1672,7 +1673,7 @@ int main(void)
 		TEST(a_refused_peer_that_stays_connected_is_dropped),
 		TEST(each_call_ends_at_its_own_deadline),
 		TEST(a_later_deadline_does_not_postpone_an_earlier_one),
-		TEST(a_deadline_of_days_reaches_the_server),
+		TEST(a_deadline_of_several_days_reaches_the_server),
 		TEST(deadlines_are_capped_and_still_expire_after_other_calls_finish),
 		TEST(a_server_reports_an_expired_deadline_to_the_caller),
 		TEST(the_backoff_grows_from_100_ms_to_5_s),
@@ -1684,12 +1685,12 @@ int main(void)
 		TEST(a_closing_server_waits_for_a_handler_that_still_holds_a_call),
 		TEST(closing_a_channel_runs_its_callback_and_reports_no_lost_connection),
 		TEST(a_channel_can_be_closed_while_it_connects),
-		TEST(a_lost_connection_is_explained),
+		TEST(the_error_says_why_a_connection_was_lost),
 		TEST(a_goaway_with_an_error_ends_calls_with_its_reason),
 		TEST(closing_a_channel_cancels_open_and_later_calls),
 		TEST(a_connection_that_runs_out_of_stream_ids_is_replaced),
 		TEST(every_address_of_a_name_is_tried_eventually),
-		TEST(unusable_addresses_are_explained),
+		TEST(the_error_says_why_an_address_is_unusable),
 		TEST(the_address_of_a_node_is_never_a_local_socket),
 		TEST(an_overlong_host_name_is_refused),
 		TEST(both_ends_of_a_unix_socket_are_local_and_have_no_quota),
@@ -1711,7 +1712,7 @@ int main(void)
 		TEST(anonymous_connections_from_many_addresses_are_limited),
 		TEST(the_oldest_connection_is_evicted_unless_another_is_silent),
 		TEST(the_quota_counts_live_connections_with_the_same_name_and_role),
-		TEST(calls_that_no_longer_wait_do_not_count_against_the_limit),
+		TEST(only_calls_that_are_still_waiting_count_against_the_limit),
 		TEST(a_message_may_be_exactly_as_large_as_the_limit),
 		TEST(a_full_queue_becomes_writable_when_it_is_half_empty),
 		TEST(a_full_socket_delays_messages_without_losing_them),
@@ -1725,24 +1726,24 @@ int main(void)
 		TEST(packed_messages_respect_the_queue_limit),
 		TEST(a_paused_reader_gets_its_messages_before_the_call_ends),
 		TEST(a_unary_call_needs_exactly_one_valid_reply),
-		TEST(plain_http_replies_are_errors),
+		TEST(non_grpc_http_replies_are_errors),
 		TEST(the_status_from_a_third_party_grpc_server_is_understood),
 		TEST(only_grpc_post_requests_are_served),
 		TEST(a_manager_acts_for_another_caller_only_with_all_three_headers),
-		TEST(metadata_excludes_the_headers_of_the_transport),
+		TEST(metadata_excludes_transport_headers),
 		TEST(extreme_header_values_are_converted_correctly),
 		TEST(nothing_follows_the_end_of_a_reply),
 		TEST(a_handler_learns_how_its_call_ended),
 		TEST(a_reply_to_an_abandoned_call_is_ignored),
 		TEST(a_status_without_messages_is_a_complete_grpc_response),
 		TEST(callbacks_are_optional_and_a_half_close_is_reported_once),
-		TEST(an_upload_gets_only_one_reply),
+		TEST(a_client_streaming_call_gets_only_one_reply),
 		TEST(every_error_code_arrives_unchanged),
 		TEST(a_health_check_reports_the_state_of_a_known_service),
 		TEST(a_health_watch_reports_changes_from_either_initial_state),
 		TEST(a_health_watch_reports_only_status_changes_of_a_known_service),
 		TEST(a_frame_may_be_as_large_as_the_limit),
-		TEST(a_peer_is_confirmed_as_soon_as_the_state_has_caught_up),
+		TEST(a_peer_is_confirmed_as_soon_as_it_appears_in_the_cluster_state),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

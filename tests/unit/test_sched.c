@@ -60,7 +60,8 @@ static void constraints_are_parsed_and_matched(void **state)
 		int rc = constraint_parse(string_field(test_case, "input"), &constraint, NULL);
 
 		if ((rc == 0) != expects_ok(test_case))
-			fail_msg("%s: %d", string_field(test_case, "input"), rc);
+			fail_msg("parsing \"%s\" returned %d", string_field(test_case, "input"),
+				 rc);
 		if (rc == 0 && json_object_get(test_case, "match") != NULL)
 			assert_int_equal(constraint_matches_value(&constraint,
 								  string_field(test_case, "value")),
@@ -98,7 +99,7 @@ static Pb__Node *node_from_json(const json_t *json)
 {
 	Pb__Node *n = new_node();
 
-	n->id = 1; /* the cases call it "nodeid-1" */
+	n->id = 1; /* SwarmKit's cases call this node "nodeid-1" */
 	n->role = sw_streq(string_field(json, "role"), "manager") ? PB__NODE_ROLE__MANAGER
 								  : PB__NODE_ROLE__WORKER;
 	msg_set_str(&n->description->hostname, string_field(json, "hostname"));
@@ -111,7 +112,7 @@ static Pb__Node *node_from_json(const json_t *json)
 	return n;
 }
 
-/* Replaces the cases' node ID, "nodeid-1", with our ID 1. The caller frees the result. */
+/* Replaces "nodeid-1" in `expr` with the text form of ID 1. The caller frees the result. */
 static char *translate_node_id(const char *expr)
 {
 	const char *found = strstr(expr, "nodeid-1");
@@ -157,8 +158,8 @@ static void constraints_select_nodes(void **state)
 		if (sw_streq(string_field(test_case, "expect"), "err"))
 			assert_false(valid);
 		else if (matches != json_is_true(expected))
-			fail_msg("case %zu: %s: %d", i, json_string_value(json_array_get(list, 0)),
-				 matches);
+			fail_msg("case %zu (%s): unexpected match result %d", i,
+				 json_string_value(json_array_get(list, 0)), matches);
 		msg_free(&n->base);
 	}
 	json_decref(root);
@@ -217,7 +218,7 @@ static bool node_matches(const Pb__Node *n, const char *text)
 	return matches;
 }
 
-static void a_node_that_has_not_described_itself_matches_no_value(void **state)
+static void a_node_without_a_description_matches_no_value(void **state)
 {
 	static const char *const constraints[] = {
 		"node.hostname == a",          "node.ip == 10.0.0.1", "node.platform.os == linux",
@@ -285,7 +286,7 @@ static uint64_t find_id(const char *const *names, size_t n, const char *name)
 	for (size_t i = 0; i < n; i++)
 		if (sw_streq(names[i], name))
 			return i + 1;
-	fail_msg("no %s", name);
+	fail_msg("unknown node or service: %s", name);
 	return 0;
 }
 
@@ -552,7 +553,7 @@ static void run_step(struct fixture *f, const json_t *step)
 		if (json_is_object(expected))
 			check_counts(f, key, expected);
 		if (sw_streq(key, "different_nodes")) {
-			/* Each service has one task, and the two must be on different nodes. */
+			/* Services a and b have one task each, and no node may have both. */
 			for (size_t i = 0; i < f->n_nodes; i++)
 				assert_true(count_tasks(f, "a", i + 1, false) +
 						    count_tasks(f, "b", i + 1, false) <=
@@ -752,7 +753,7 @@ static void a_moving_task_does_not_count_towards_max_replicas(void **state)
  * Resources are freed when a task has exited, not when it is asked to stop. The waiting task must
  * get them even if the scheduler runs between the stop request and the exit.
  */
-static void waiting_tasks_get_freed_resources(void **state)
+static void freed_resources_go_to_a_waiting_task(void **state)
 {
 	json_t *scenario = parse_scenario(
 		"{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\","
@@ -785,14 +786,14 @@ int main(void)
 		cmocka_unit_test(constraints_are_parsed_and_matched),
 		cmocka_unit_test(constraints_select_nodes),
 		cmocka_unit_test(our_extended_constraint_operators_work),
-		cmocka_unit_test(a_node_that_has_not_described_itself_matches_no_value),
+		cmocka_unit_test(a_node_without_a_description_matches_no_value),
 		cmocka_unit_test(an_invalid_subnet_matches_no_address),
 		cmocka_unit_test(tasks_are_placed_as_in_swarmkit),
 		cmocka_unit_test(a_generic_resource_belongs_to_one_task),
 		cmocka_unit_test(tasks_placed_in_one_pass_get_different_named_resources),
 		cmocka_unit_test(a_stopping_task_counts_for_less_than_a_running_one),
 		cmocka_unit_test(a_moving_task_does_not_count_towards_max_replicas),
-		cmocka_unit_test(waiting_tasks_get_freed_resources),
+		cmocka_unit_test(freed_resources_go_to_a_waiting_task),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

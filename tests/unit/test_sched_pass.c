@@ -1,9 +1,9 @@
 // links: sched
 // with: lib/msg_text.c
 /*
- * The scheduler's passes: the order in which they place tasks, what they see of their own
- * transaction, and where they place tasks with local volumes. The cluster has two nodes, n1 and n2,
- * with 2 MiB of memory each. Objects are written in the format of lib/msg_text.h.
+ * A scheduler pass: the order in which it places tasks, how it takes account of uncommitted changes
+ * in its transaction, and where it places tasks with local volumes. The cluster has two nodes, n1
+ * and n2, with 2 MiB of memory each. Objects are written in the format of lib/msg_text.h.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -205,7 +205,7 @@ static void a_task_is_placed_once_it_becomes_pending(void **state)
 	assert_string_equal(schedule(), "1");
 }
 
-static void a_retry_examines_waiting_tasks_again(void **state)
+static void a_retry_reconsiders_waiting_tasks(void **state)
 {
 	(void)state;
 	put_service(1, "reservations { nano_cpus: 1 }", "");
@@ -222,7 +222,7 @@ static void a_retry_examines_waiting_tasks_again(void **state)
 			    "no suitable node (insufficient resources on 2 nodes)");
 }
 
-static void a_placed_task_counts_among_the_tasks_of_its_service(void **state)
+static void a_task_placed_in_a_pass_adds_to_the_task_count_of_its_service(void **state)
 {
 	(void)state;
 	put_service(1, "", "");
@@ -237,7 +237,7 @@ static void a_placed_task_counts_among_the_tasks_of_its_service(void **state)
 	assert_string_equal(schedule(), "111221");
 }
 
-static void a_placed_task_counts_among_the_tasks_of_its_node(void **state)
+static void a_task_placed_in_a_pass_adds_to_the_task_count_of_its_node(void **state)
 {
 	(void)state;
 	put_service(1, "", "");
@@ -358,7 +358,7 @@ static void a_task_waits_if_its_preassigned_node_does_not_exist(void **state)
 	assert_false(sched_node_accepts(fixture.sched, 1, 1, 9, fixture.now_ms));
 }
 
-static void failures_are_remembered_until_their_revision_is_removed(void **state)
+static void task_failures_are_remembered_until_the_revision_is_removed(void **state)
 {
 	(void)state;
 	put_service(1, "", "");
@@ -494,7 +494,7 @@ static void slots_stay_together_only_if_their_stack_shares_the_volume(void **sta
 	}
 }
 
-static void in_a_new_stack_services_with_a_common_volume_share_a_node(void **state)
+static void services_of_a_new_stack_that_share_a_volume_share_a_node(void **state)
 {
 	(void)state;
 	for (unsigned id = 1; id <= 2; id++) {
@@ -519,7 +519,7 @@ static void a_task_whose_service_or_revision_is_removed_holds_no_volume(void **s
 	assert_string_equal(schedule(), "112");
 }
 
-static void an_unavailable_node_is_explained_as_such_even_if_it_lacks_the_data(void **state)
+static void a_node_that_is_down_and_lacks_the_data_is_reported_as_unavailable(void **state)
 {
 	(void)state;
 	put_service(1, VOLUME, "");
@@ -550,9 +550,9 @@ int main(void)
 		TEST(tasks_are_placed_in_the_order_of_service_revision_and_id),
 		TEST(an_edited_task_is_placed_once_and_a_stopped_one_not_at_all),
 		TEST(a_task_is_placed_once_it_becomes_pending),
-		TEST(a_retry_examines_waiting_tasks_again),
-		TEST(a_placed_task_counts_among_the_tasks_of_its_service),
-		TEST(a_placed_task_counts_among_the_tasks_of_its_node),
+		TEST(a_retry_reconsiders_waiting_tasks),
+		TEST(a_task_placed_in_a_pass_adds_to_the_task_count_of_its_service),
+		TEST(a_task_placed_in_a_pass_adds_to_the_task_count_of_its_node),
 		TEST(the_replica_limit_holds_within_a_pass_and_ignores_stopping_tasks),
 		TEST(resource_usage_follows_a_task_to_another_node),
 		TEST(only_host_ports_conflict),
@@ -561,16 +561,16 @@ int main(void)
 		TEST(a_task_without_a_revision_has_no_requirements),
 		TEST(missing_networks_and_capacities_are_tolerated),
 		TEST(a_task_waits_if_its_preassigned_node_does_not_exist),
-		TEST(failures_are_remembered_until_their_revision_is_removed),
+		TEST(task_failures_are_remembered_until_the_revision_is_removed),
 		TEST(the_fit_score_is_that_of_the_scarcest_requested_resource),
 		TEST(a_slot_uses_only_the_volume_copy_on_the_node_where_it_last_started),
 		TEST(a_task_adopts_only_an_unused_volume_copy_on_an_existing_node),
 		TEST(a_pass_sees_the_volume_copies_that_its_transaction_adds_and_removes),
 		TEST(a_task_that_waits_for_its_data_is_not_rewritten_in_every_pass),
 		TEST(slots_stay_together_only_if_their_stack_shares_the_volume),
-		TEST(in_a_new_stack_services_with_a_common_volume_share_a_node),
+		TEST(services_of_a_new_stack_that_share_a_volume_share_a_node),
 		TEST(a_task_whose_service_or_revision_is_removed_holds_no_volume),
-		TEST(an_unavailable_node_is_explained_as_such_even_if_it_lacks_the_data),
+		TEST(a_node_that_is_down_and_lacks_the_data_is_reported_as_unavailable),
 		TEST(the_first_slot_that_leaves_its_data_behind_is_reported),
 	};
 

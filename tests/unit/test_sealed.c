@@ -24,7 +24,7 @@ struct fixture {
 };
 
 /*
- * Replaces the program with a copy of `from`. Like a package manager, renames the copy into place.
+ * Replaces the program with a copy of `from` by renaming it into place, as a package manager does.
  */
 static void install(const struct fixture *f, const char *from)
 {
@@ -101,7 +101,7 @@ static void an_upgraded_program_is_copied_again(void **state)
 	expect_output(f, "/memfd:program (deleted)\n");
 	rt_sealed_refresh(f->sealed);
 	expect_output(f, "/proc/self/exe\n");
-	/* The upgrade is undone. */
+	/* Undo the upgrade. */
 	assert_int_equal(rename(backup, f->program), 0);
 	rt_sealed_refresh(f->sealed);
 	expect_output(f, "/memfd:program (deleted)\n");

@@ -10,10 +10,11 @@ struct fields {
 	const char *service, *task, *container;
 };
 
-static Pb__ServiceSpec *make_spec(struct fields f)
+static Pb__ServiceSpec *make_spec(struct fields fields)
 {
-	sw_autofree char *text = sw_asprintf("name: web %s task { %s container { image: app %s } }",
-					     f.service ?: "", f.task ?: "", f.container ?: "");
+	sw_autofree char *text =
+		sw_asprintf("name: web %s task { %s container { image: app %s } }",
+			    fields.service ?: "", fields.task ?: "", fields.container ?: "");
 
 	return msg_text_read(&pb__service_spec__descriptor, text);
 }
@@ -108,12 +109,12 @@ static void services_have_stricter_names_than_other_objects(void **state)
 	world_free(w);
 }
 
-static const Pb__Service *put_service(struct world *w, struct fields f)
+static const Pb__Service *put_service(struct world *w, struct fields fields)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 	int changed;
 
-	ctl_put_service(&w->control, tx, make_spec(f), 0, &changed);
+	ctl_put_service(&w->control, tx, make_spec(fields), 0, &changed);
 	commit(w, tx);
 	store_tx_free(tx);
 	return find_service(w, "web");

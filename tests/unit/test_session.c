@@ -21,8 +21,8 @@ struct manager {
 	struct world *world;
 	struct rpc_stream *session;
 	unsigned hellos, session_ends, statuses, heartbeats, acks, certs_issued;
-	unsigned refusals_left; /* certificate requests that are still to be refused */
-	char last_ack[40];      /* the network ID, the version and the error, as in "5: 4" */
+	unsigned refusals_left; /* how many more certificate requests to refuse */
+	char last_ack[40];      /* "NETWORK_ID: VERSION", followed by the error if any */
 	uint64_t seen_version;  /* the newest assignment version, as reported in the hello */
 	Pb__TaskState last_state;
 	Pb__NodeRole role; /* the role for which certificates are issued */
@@ -35,7 +35,7 @@ struct node {
 	struct rpc_tls *tls;
 	struct session *session;
 	char dir[64];
-	unsigned attached, assigned, removed, role_changes; /* calls of each callback */
+	unsigned attached, assigned, removed, role_changes; /* counts of callback calls */
 	unsigned n_tasks;                                   /* in the latest assignments */
 	Pb__NodeRole role;
 };
@@ -256,7 +256,7 @@ static void the_newest_version_seen_is_forgotten_on_leaving_the_cluster(void **s
 	assert_int_equal(node->manager.seen_version, 7);
 	session_stop(node->session);
 	run_until(*state, &node->manager.session_ends, 2);
-	session_start(node->session); /* as after leaving and joining another cluster */
+	session_start(node->session); /* as if the node had joined another cluster */
 	run_until(*state, &node->attached, 3);
 	assert_int_equal(node->manager.seen_version, 0);
 	assert_int_equal(node_stop(node), 0);

@@ -211,7 +211,7 @@ static void a_node_is_not_attached_until_a_manager_answers(void **state)
 	assert_false(uv_loop_alive(&f->loop));
 }
 
-static void dialling_waits_for_credentials_and_a_manager(void **state)
+static void dialling_waits_for_credentials_and_a_manager_address(void **state)
 {
 	char **managers = take_ptr(&f->id.managers);
 	struct rpc_tls *tls;
@@ -253,7 +253,7 @@ static void a_restart_waits_for_the_previous_stream_to_end(void **state)
 	assert_int_equal(f->dials, 2);
 }
 
-static void a_stream_that_refuses_the_hello_is_cancelled(void **state)
+static void the_stream_is_cancelled_if_the_hello_cannot_be_sent(void **state)
 {
 	(void)state;
 	f->queue_full = true;
@@ -323,11 +323,11 @@ int main(void)
 		cmocka_unit_test_setup(reconnection_attempts_back_off_until_a_manager_answers,
 				       setup),
 		cmocka_unit_test_setup(a_node_is_not_attached_until_a_manager_answers, setup),
-		cmocka_unit_test_setup(dialling_waits_for_credentials_and_a_manager, setup),
+		cmocka_unit_test_setup(dialling_waits_for_credentials_and_a_manager_address, setup),
 		cmocka_unit_test_setup(an_error_on_the_stream_of_a_stopped_session_has_no_effect,
 				       setup),
 		cmocka_unit_test_setup(a_restart_waits_for_the_previous_stream_to_end, setup),
-		cmocka_unit_test_setup(a_stream_that_refuses_the_hello_is_cancelled, setup),
+		cmocka_unit_test_setup(the_stream_is_cancelled_if_the_hello_cannot_be_sent, setup),
 		cmocka_unit_test_setup(updates_wait_for_room_in_the_queue_and_are_sent_in_batches,
 				       setup),
 		cmocka_unit_test_setup(new_assignments_contain_no_leftovers_from_earlier_ones,

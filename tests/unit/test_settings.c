@@ -136,7 +136,7 @@ static void each_setting_can_be_changed(void **state)
 		after = read_settings(w);
 		assert_true(after->version > c->version);
 		assert_in_range(after->spec_version, c->version + 1, after->version);
-		/* Only these bookkeeping fields may differ from what was written. */
+		/* Only the fields that the manager maintains may differ from what was written. */
 		after->spec_version = c->spec_version;
 		after->version = c->version;
 		after->updated_ms = c->updated_ms;

@@ -42,7 +42,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_TEXT = 1 << 20, TIME_LIMIT_S = 60 };
+enum { MAX_TEXT_SIZE = 1 << 20, TIME_LIMIT_S = 60 };
 
 /* ---- the OCI runtime ---- */
 
@@ -68,7 +68,7 @@ static _Noreturn void run_script(char *script)
 		else if ((rest = sw_skip_prefix(line, "await ")) != NULL)
 			close(open(rest, O_RDONLY));
 		else if (sw_streq(line, "orphan") && fork() == 0)
-			/* The poll returns when the shim has exited. */
+			/* The poll returns when the shim exits and closes the other end. */
 			_exit(poll(&(struct pollfd){.fd = 1}, 1, -1));
 		else if ((rest = sw_skip_prefix(line, "exit ")) != NULL)
 			_exit(atoi(rest));
@@ -79,7 +79,8 @@ static _Noreturn void run_script(char *script)
 }
 
 /*
- * Creates a terminal as runtimes do: sends the master to the shim, and writes output to the slave.
+ * Creates a terminal as runtimes do: sends the master to the shim, and redirects stdout and stderr
+ * to the slave.
  */
 static void open_terminal(const char *socket_path)
 {
@@ -121,7 +122,7 @@ static int fake_runtime(int argc, char **argv)
 	char pid[16];
 	pid_t runtime_pid = getpid(), child;
 
-	if (sw_read_file(path, MAX_TEXT, &script, NULL, &err) != 0)
+	if (sw_read_file(path, MAX_TEXT_SIZE, &script, NULL, &err) != 0)
 		return 9;
 	if ((refusal = sw_skip_prefix(script, "refuse ")) != NULL) {
 		fputs(refusal, stderr);
@@ -131,7 +132,10 @@ static int fake_runtime(int argc, char **argv)
 		open_terminal(console);
 	child = fork();
 	if (child == 0) {
-		/* The shim reads the container's PID as soon as it has reaped the runtime. */
+		/*
+		 * Wait until the shim has reaped the runtime; only then does it read the
+		 * container's PID.
+		 */
 		while (kill(runtime_pid, 0) == 0)
 			usleep(1000);
 		run_script(script);
@@ -156,7 +160,7 @@ static char *read_text(const char *name)
 	struct sw_error err;
 	char *text = NULL;
 
-	(void)!sw_read_file(path, MAX_TEXT, &text, NULL, &err);
+	(void)!sw_read_file(path, MAX_TEXT_SIZE, &text, NULL, &err);
 	return text != NULL ? text : sw_strdup("");
 }
 
@@ -228,7 +232,7 @@ static void run_container(const char *script, const char *option)
 /* Compares the log with `expected`, ignoring timestamps. */
 static void expect_log(const char *expected)
 {
-	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
+	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_SIZE);
 
 	for (char *line = strtok(fixture.log, "\n"); line != NULL; line = strtok(NULL, "\n"))
 		sw_buf_addf(&b, "%s\n", strchr(line, ' ') + 1);
@@ -236,7 +240,7 @@ static void expect_log(const char *expected)
 	sw_buf_fini(&b);
 }
 
-static void the_shim_keeps_output_and_exit_status(void **state)
+static void the_shim_records_the_output_and_the_exit_status(void **state)
 {
 	sw_autofree char *pid = NULL, *expected_answer = NULL;
 
@@ -266,11 +270,11 @@ static int count_lines_slowly(const char *fifo)
 	return lines;
 }
 
-static void a_slow_disk_does_not_lose_the_last_output(void **state)
+static void the_last_output_is_not_lost_if_the_disk_is_slow(void **state)
 {
 	enum { LINES = 100 };
 	sw_autofree char *fifo = sw_asprintf("%s/log", fixture.dir);
-	struct sw_buf script = SW_BUF_INIT(MAX_TEXT);
+	struct sw_buf script = SW_BUF_INIT(MAX_TEXT_SIZE);
 	pid_t reader_pid;
 	int status;
 
@@ -349,7 +353,7 @@ static void unfinished_lines_are_logged_even_if_an_orphan_keeps_the_streams_open
 
 /*
  * Attaches a client, and stores the read ends of its stdout and stderr pipes in `ret`. If `ret` is
- * NULL, they are closed instead, as if the client had already disconnected.
+ * NULL, the read ends are closed instead, as if the client had already disconnected.
  */
 static void attach_client(int ret[2])
 {
@@ -418,8 +422,8 @@ static void disconnected_clients_do_not_count_towards_the_attach_limit(void **st
 /* ---- init (PID 1) ---- */
 
 /*
- * Runs a shell script under the shim's init. Once the script has printed something, sends `signum`
- * to init (0 sends nothing). Returns init's exit code.
+ * Runs a shell script under `swarm-shim init`. Once the script has printed something, sends
+ * `signum` to init (0 sends nothing). Returns init's exit code.
  */
 static int run_init(const char *script, int signum)
 {
@@ -494,14 +498,14 @@ int main(int argc, char **argv)
 		cmocka_unit_test_setup_teardown(
 			disconnected_clients_do_not_count_towards_the_attach_limit, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(a_slow_disk_does_not_lose_the_last_output, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(the_last_output_is_not_lost_if_the_disk_is_slow,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_container_does_not_inherit_ignored_signals, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(output_is_discarded_if_the_log_cannot_be_opened,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(the_shim_keeps_output_and_exit_status, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(the_shim_records_the_output_and_the_exit_status,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_signal_is_distinguished_from_an_exit_status,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_runtime_error_is_reported, setup, teardown),

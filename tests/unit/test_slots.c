@@ -30,7 +30,7 @@ static void add_reservation(struct world *w)
 enum { DEPENDENT_ID = 500 };
 
 /* Adds a service that depends on "web", and returns its ID. */
-static uint64_t add_dependent(struct world *w, Pb__Condition c)
+static uint64_t add_dependent(struct world *w, Pb__Condition condition)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	Pb__Service *s = sw_new(Pb__Service);
@@ -46,7 +46,7 @@ static uint64_t add_dependent(struct world *w, Pb__Condition c)
 	s->spec->replicas = 1;
 	pb__dependency__init(d);
 	msg_set_str(&d->service, "web");
-	d->condition = c;
+	d->condition = condition;
 	msg_add(&s->spec->depends_on, &s->spec->n_depends_on, d);
 	store_tx_create(tx, PB__KIND__KIND_REVISION, r);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);

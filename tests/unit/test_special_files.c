@@ -47,8 +47,8 @@ static int teardown(void **state)
 	return chdir("/") ?: sw_remove_tree(root_dir, NULL);
 }
 
-/* Skips the test on older kernels, whose inotify also reports O_PATH lookups as opens. */
-static void require_exact_events(void)
+/* On older kernels, inotify also reports O_PATH lookups as opens. */
+static void skip_unless_inotify_ignores_o_path(void)
 {
 	close(open("etc/passwd", O_PATH | O_CLOEXEC));
 	if (was_opened())
@@ -73,7 +73,7 @@ static void preparing_a_container_opens_no_special_file(void **state)
 	struct sw_error err;
 
 	(void)state;
-	require_exact_events();
+	skip_unless_inotify_ignores_o_path();
 	task.container = &c;
 	assert_int_equal(rt_prepare(&args, &overlay, &err), 0);
 	assert_false(was_opened());
@@ -85,7 +85,7 @@ static void a_build_opens_no_special_file(void **state)
 	struct bld_root root;
 
 	(void)state;
-	require_exact_events();
+	skip_unless_inotify_ignores_o_path();
 	assert_int_equal(bld_root_open_dir(root_dir, &root, NULL), 0);
 	text = bld_root_read_text(&root, "/etc/passwd");
 	bld_root_close(&root, NULL);
@@ -100,7 +100,7 @@ static void reading_from_a_container_opens_no_special_file(void **state)
 	sw_autoclose int root_fd = -1;
 
 	(void)state;
-	require_exact_events();
+	skip_unless_inotify_ignores_o_path();
 	root_fd = open(root_dir, O_PATH | O_CLOEXEC);
 	text = rt_inside_read_file(&c, root_fd, "/etc/passwd");
 	assert_string_equal(text, "");

@@ -30,7 +30,8 @@ static const struct {
 	 "MAC addresses are derived from the IP address"},
 	{"name=docknet1,link-local-ip=169.254.169.254,link-local-ip=169.254.10.10",
 	 "link-local addresses are not assigned"},
-	{"type=bind,source=/foo,target=/bar,bind-recursive=disabled", "binds are recursive"},
+	{"type=bind,source=/foo,target=/bar,bind-recursive=disabled",
+	 "bind mounts are always recursive"},
 };
 
 static const char *deviation_reason(const char *input)
@@ -57,10 +58,10 @@ static bool expects_ok(const json_t *test_case)
 }
 
 /*
- * Runs `check` on the cases in `file`. `check` returns false on a mismatch. Unless `fn` is NULL,
- * only the cases for the Go function of that name are run. There must be at least `min_cases`.
+ * Runs the cases in `file` through `check`, which returns false on a mismatch. If `go_function` is
+ * not NULL, only the cases for that upstream function are run. There must be at least `min_cases`.
  */
-static void run_cases(const char *file, const char *fn, unsigned min_cases,
+static void run_cases(const char *file, const char *go_function, unsigned min_cases,
 		      bool (*check)(const json_t *test_case))
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES, file);
@@ -74,7 +75,7 @@ static void run_cases(const char *file, const char *fn, unsigned min_cases,
 		const char *input = string_field(test_case, "input") ?: "";
 		bool intentional = deviation_reason(input) != NULL, matches;
 
-		if (fn && !sw_streq(string_field(test_case, "fn"), fn))
+		if (go_function && !sw_streq(string_field(test_case, "fn"), go_function))
 			continue;
 		ran++;
 		matches = check(test_case);
@@ -84,7 +85,7 @@ static void run_cases(const char *file, const char *fn, unsigned min_cases,
 		printf("%s: \"%s\"%s\n", file, input, matches ? " no longer differs" : "");
 	}
 	json_decref(root);
-	printf("%s %s: %u cases\n", file, fn ? fn : "", ran);
+	printf("%s %s: %u cases\n", file, go_function ? go_function : "", ran);
 	assert_true(ran >= min_cases);
 	assert_int_equal(failed, 0);
 }
@@ -248,7 +249,7 @@ static void words_are_split(void **state)
 		assert_string_equal(words[i], expected[i]);
 	sw_strv_free(words);
 	assert_null(unit_split_words("a 'b"));
-	/* Only the white space that Docker recognizes separates words. */
+	/* Words are separated only by the white space characters that Docker recognizes. */
 	words = unit_split_words("\v\n\a \f");
 	assert_int_equal(sw_strv_len(words), 3);
 	assert_string_equal(words[0], "\v");
@@ -528,7 +529,7 @@ static bool check_ulimit(const json_t *test_case)
 	return matches;
 }
 
-static void image_references_follow_docker_grammar(void **state)
+static void image_references_follow_the_same_grammar_as_in_docker(void **state)
 {
 	/* Each reference is `prefix` followed by the given number of zeros. */
 	static const struct {
@@ -563,7 +564,7 @@ static void a_device_needs_an_absolute_source_and_at_most_three_parts(void **sta
 	assert_int_equal(spec_parse_device("/dev/a:/dev/b:r:w", &d, NULL), SW_EINVAL);
 }
 
-static void a_file_reference_takes_a_mode_up_to_7777(void **state)
+static void the_mode_of_a_file_reference_is_at_most_7777(void **state)
 {
 	sw_automsg Pb__FileRef *r = NULL;
 
@@ -622,9 +623,9 @@ int main(void)
 		cmocka_unit_test(invalid_mounts_are_refused_with_a_reason),
 		cmocka_unit_test(mount_options_must_suit_the_type),
 		cmocka_unit_test(mounts_are_parsed),
-		cmocka_unit_test(image_references_follow_docker_grammar),
+		cmocka_unit_test(image_references_follow_the_same_grammar_as_in_docker),
 		cmocka_unit_test(a_device_needs_an_absolute_source_and_at_most_three_parts),
-		cmocka_unit_test(a_file_reference_takes_a_mode_up_to_7777),
+		cmocka_unit_test(the_mode_of_a_file_reference_is_at_most_7777),
 		cmocka_unit_test(file_references_networks_and_ulimits_are_parsed),
 		cmocka_unit_test(every_ulimit_that_docker_knows_is_accepted),
 		cmocka_unit_test(a_file_reference_refuses_unknown_options),

@@ -1,7 +1,8 @@
 // links: image
 /*
- * Split files (runtime/image/split.h): a tar archive in any format is reproduced byte for byte from
- * its split file and its unpacked files.
+ * A split file (runtime/image/split.h) holds everything in a tar archive except the contents of its
+ * files. Together with the unpacked files, it must reproduce an archive in any format byte for
+ * byte.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -57,7 +58,7 @@ static void a_split_archive_is_reassembled_exactly(void **state)
 		/* The entry is a contiguous file. */
 		("tar cf tar -C files a && "
 		 "printf 7 | dd of=tar bs=1 seek=156 conv=notrunc status=none"),
-		/* A GNU header has times where ustar has the name's prefix. */
+		/* A GNU header stores timestamps in the field that ustar uses for a name prefix. */
 		"tar cf tar -C files -H gnu --incremental a",
 		/* A long link target must not be mistaken for a long name. */
 		("ln -s $(printf %0200d 1) files/link && tar cf tar -C files link a"),
@@ -73,7 +74,7 @@ static void a_split_archive_is_reassembled_exactly(void **state)
 				">files/$long/$long"),
 			 0);
 	for (size_t i = 0; i < SW_COUNT(commands); i++) {
-		sw_auto(sw_buf) struct sw_buf joined = SW_BUF_INIT(1 << 20);
+		sw_auto(sw_buf) struct sw_buf rebuilt = SW_BUF_INIT(1 << 20);
 		sw_autofree char *tar = NULL;
 		struct img_split *s;
 		struct sw_error err;
@@ -81,16 +82,16 @@ static void a_split_archive_is_reassembled_exactly(void **state)
 
 		assert_int_equal(system("rm -f split; echo one >files/a") ?: system(commands[i]),
 				 0);
-		assert_int_equal(sw_read_file("tar", joined.max, &tar, &n, &err), 0);
+		assert_int_equal(sw_read_file("tar", rebuilt.max, &tar, &n, &err), 0);
 		assert_int_equal(img_split_new("split", &s, &err), 0);
 		for (size_t offset = 0; offset < n; offset += 100)
 			img_split_add(s, tar + offset, n - offset < 100 ? n - offset : 100);
 		assert_int_equal(img_split_end(s, &err), 0);
-		assert_int_equal(img_split_join("split", "files", buf_sink, &joined, &err), 0);
-		assert_int_equal(joined.len, n);
-		assert_memory_equal(joined.data, tar, n);
+		assert_int_equal(img_split_join("split", "files", buf_sink, &rebuilt, &err), 0);
+		assert_int_equal(rebuilt.len, n);
+		assert_memory_equal(rebuilt.data, tar, n);
 		assert_int_equal(truncate("files/a", 1), 0);
-		assert_int_not_equal(img_split_join("split", "files", buf_sink, &joined, &err), 0);
+		assert_int_not_equal(img_split_join("split", "files", buf_sink, &rebuilt, &err), 0);
 	}
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
@@ -113,10 +114,10 @@ static void add_entry(struct img_split *s, char type, const char *name, size_t s
 }
 
 /* Rebuilds the archive from the file "split" and the working folder, then removes "split". */
-static int join_and_remove(struct sw_error *err)
+static int rebuild_and_remove(struct sw_error *err)
 {
-	sw_auto(sw_buf) struct sw_buf joined = SW_BUF_INIT(4 << 20);
-	int rc = img_split_join("split", ".", buf_sink, &joined, err);
+	sw_auto(sw_buf) struct sw_buf rebuilt = SW_BUF_INIT(4 << 20);
+	int rc = img_split_join("split", ".", buf_sink, &rebuilt, err);
 
 	assert_int_equal(unlink("split"), 0);
 	return rc;
@@ -129,7 +130,7 @@ static void archives_that_cannot_be_reproduced_are_recognized(void **state)
 		const char *name;
 		size_t size;
 		const char *payload;
-		int expected; /* the result of joining if one empty file, "last", follows */
+		int expected; /* the result of rebuilding, if one empty file ("last") follows */
 	} rows[] = {
 		{'0', "first", 0, NULL, 0},
 		{'0', "./last", 0, NULL, SW_EUNSUPP},
@@ -161,7 +162,7 @@ static void archives_that_cannot_be_reproduced_are_recognized(void **state)
 			for (int k = 0; k <= repeated; k++)
 				add_entry(s, '0', "last", 0, NULL);
 			assert_int_equal(img_split_end(s, NULL), 0);
-			assert_int_equal(join_and_remove(NULL),
+			assert_int_equal(rebuild_and_remove(NULL),
 					 repeated ? SW_EUNSUPP : rows[i].expected);
 		}
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
@@ -181,7 +182,7 @@ static void an_archive_with_a_negative_size_cannot_be_reproduced(void **state)
 		assert_int_equal(img_split_new("split", &s, NULL), 0);
 		img_split_add(s, header, sizeof header);
 		assert_int_equal(img_split_end(s, NULL), 0);
-		assert_int_equal(join_and_remove(NULL), SW_EUNSUPP);
+		assert_int_equal(rebuild_and_remove(NULL), SW_EUNSUPP);
 	}
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
@@ -201,7 +202,7 @@ static void a_repeated_name_is_found_among_thousands(void **state)
 		add_entry(s, '0', name, 0, NULL);
 	}
 	assert_int_equal(img_split_end(s, NULL), 0);
-	assert_int_equal(join_and_remove(NULL), SW_EUNSUPP);
+	assert_int_equal(rebuild_and_remove(NULL), SW_EUNSUPP);
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
@@ -260,12 +261,12 @@ static void damaged_split_files_and_changed_layers_are_reported(void **state)
 		n = ZSTD_compress(compressed, sizeof compressed, rows[i].records,
 				  strlen(rows[i].records), 1);
 		assert_int_equal(sw_write_file_nosync("split", compressed, n, 0600, NULL), 0);
-		assert_int_equal(join_and_remove(&err), rows[i].code);
+		assert_int_equal(rebuild_and_remove(&err), rows[i].code);
 		assert_non_null(strstr(err.msg, rows[i].message));
 	}
 	n = ZSTD_compress(compressed, sizeof compressed, long_name, strlen(long_name), 1);
 	assert_int_equal(sw_write_file_nosync("split", compressed, n, 0600, NULL), 0);
-	assert_int_equal(join_and_remove(&err), SW_ECORRUPT);
+	assert_int_equal(rebuild_and_remove(&err), SW_ECORRUPT);
 	assert_int_equal(img_split_join("a", ".", buf_sink, NULL, &err), SW_ECORRUPT);
 	assert_non_null(strstr(err.msg, "split file is damaged"));
 	assert_int_equal(img_split_join("gone", ".", buf_sink, NULL, &err), SW_ENOTFOUND);
@@ -276,7 +277,7 @@ static void damaged_split_files_and_changed_layers_are_reported(void **state)
 static void incompressible_headers_are_kept_in_full(void **state)
 {
 	enum { NOISE_SIZE = 600000 };
-	sw_auto(sw_buf) struct sw_buf tar = SW_BUF_INIT(1 << 20), joined = SW_BUF_INIT(1 << 20);
+	sw_auto(sw_buf) struct sw_buf tar = SW_BUF_INIT(1 << 20), rebuilt = SW_BUF_INIT(1 << 20);
 	char dir[] = "/tmp/test_split.XXXXXX", header[512] = {[TAR_TYPE_OFFSET] = 'g'};
 	struct img_split *s;
 	struct sw_error err;
@@ -291,9 +292,9 @@ static void incompressible_headers_are_kept_in_full(void **state)
 	assert_int_equal(img_split_new("split", &s, &err), 0);
 	img_split_add(s, tar.data, tar.len);
 	assert_int_equal(img_split_end(s, &err), 0);
-	assert_int_equal(img_split_join("split", ".", buf_sink, &joined, &err), 0);
-	assert_int_equal(joined.len, tar.len);
-	assert_memory_equal(joined.data, tar.data, tar.len);
+	assert_int_equal(img_split_join("split", ".", buf_sink, &rebuilt, &err), 0);
+	assert_int_equal(rebuilt.len, tar.len);
+	assert_memory_equal(rebuilt.data, tar.data, tar.len);
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 

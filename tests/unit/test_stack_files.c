@@ -1,12 +1,16 @@
 // links: compose
 // with: lib/compose_fixture.c lib/msg_text.c lib/transcript.c
 /*
- * How stack files are converted to specs. In the transcripts in data/stack_files
- * (lib/transcript.h), "load TEXT" loads a file, and "service TEXT" loads a file with a single
- * service, "a", which has an image plus the keys in TEXT. " + " separates two files that are
- * merged, and "file NAME TEXT" creates a file that the next line can use. The output shows how the
- * result differs from a stack with just the bare service: "a" with only its image. "--OPTION VALUE"
- * parses the value of a command line option.
+ * How stack files are converted to specs. The transcripts in data/stack_files (see
+ * lib/transcript.h) use these commands:
+ *
+ *     load TEXT         loads TEXT as a stack file
+ *     service TEXT      loads a file with one service, "a", with an image and the keys in TEXT
+ *     file NAME TEXT    creates a file that the next load can use
+ *     --OPTION VALUE    parses the value of a command-line option
+ *
+ * For "load" and "service", TEXT may be two files to merge, separated by " + ". The output shows
+ * how the result differs from a stack with only the bare service: "a" with nothing but its image.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -87,7 +91,7 @@ static int parse_option(const char *name, const char *value, Pb__ServiceSpec *s,
 	LIST_OPTION("--ulimit", spec_parse_ulimit, c, ulimits)
 	LIST_OPTION("--device", spec_parse_device, c, devices)
 	LIST_OPTION("--network", spec_parse_network, s->task, networks)
-	return sw_fail(err, SW_EINVAL, "the test has no option %s", name);
+	return sw_fail(err, SW_EINVAL, "this test does not support the option %s", name);
 }
 
 static void run_option(struct transcript *t, const char *name, const char *value)

@@ -1,7 +1,7 @@
 // links: leader
 /*
- * The rules that every change to the stored state must follow, and what happens to a pass that
- * breaks one.
+ * The rules that every change to the stored state must follow, and what happens when a pass of the
+ * leader's loop breaks one.
  */
 #include "base/str.h"
 #include "manager/leader/rules.h"

@@ -45,7 +45,7 @@ static void a_stop_waits_for_a_gap_in_new_connections(void **state)
  * Regression test: when the whole host stalled, the stall counted as idle time, and connections in
  * flight were refused.
  */
-static void a_late_poll_adds_little_idle_time(void **state)
+static void only_part_of_a_long_gap_between_polls_counts_as_idle_time(void **state)
 {
 	struct stop_delay d = {0};
 
@@ -109,7 +109,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_task_without_connections_stops_at_once),
 		cmocka_unit_test(a_stop_waits_for_a_gap_in_new_connections),
-		cmocka_unit_test(a_late_poll_adds_little_idle_time),
+		cmocka_unit_test(only_part_of_a_long_gap_between_polls_counts_as_idle_time),
 		cmocka_unit_test(a_stop_waits_for_queued_connections),
 		cmocka_unit_test(queued_connections_are_counted_only_when_needed),
 		cmocka_unit_test(the_wait_is_bounded),

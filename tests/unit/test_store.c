@@ -166,7 +166,7 @@ static void a_prefix_matches_the_last_id_in_its_range_and_an_id_wins_over_a_name
 	store_free(s);
 }
 
-static void a_name_is_not_freed_by_removing_another_kind_with_the_same_id(void **state)
+static void removing_a_task_does_not_free_the_name_of_a_service_with_the_same_id(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct store_tx *tx = store_tx_new(s, 1);
@@ -650,7 +650,7 @@ static void a_snapshot_replaces_everything_and_must_be_intact(void **state)
 		assert_true(size != n || store_index(target) == 1);
 	}
 	assert_int_equal(store_count(target, PB__KIND__KIND_SERVICE), 0);
-	/* Changes the row's ID from 7 to 9. Only the digest can reveal this damage. */
+	/* Change the row's ID from 7 to 9. Only the digest can reveal this damage. */
 	row = memmem(data, n, "\7\0\0\0\0\0\0", 8);
 	*row = 9;
 	assert_int_equal(store_restore(target, data, n, NULL), SW_ECORRUPT);
@@ -683,7 +683,8 @@ int main(void)
 		cmocka_unit_test(references_resolve_by_id_then_name_then_prefix),
 		cmocka_unit_test(
 			a_prefix_matches_the_last_id_in_its_range_and_an_id_wins_over_a_name),
-		cmocka_unit_test(a_name_is_not_freed_by_removing_another_kind_with_the_same_id),
+		cmocka_unit_test(
+			removing_a_task_does_not_free_the_name_of_a_service_with_the_same_id),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),
 		cmocka_unit_test(a_snapshot_survives_a_round_trip),
 		cmocka_unit_test(a_snapshot_contains_every_kind_of_object),
