@@ -90,8 +90,8 @@ static void abort_connection(int fd)
 }
 
 /**
- * Reads an address from `in` and listens only on that address, so that a connection that misses NAT
- * is refused. Sends a byte on each connection. Clients wait for that byte, so the accept queue
+ * Reads an address from `in` and listens only on that address, so that any connection that bypasses
+ * NAT is refused. Sends a byte on each connection. Clients wait for that byte, so the accept queue
  * can't overflow while this process is starved of CPU.
  */
 static void serve(int in, int out)
@@ -214,14 +214,14 @@ static unsigned count_failures(struct fixture *f, struct in6_addr address, uint1
 	return results->failed;
 }
 
-/** A one-second kernel stall looks like a lost packet, so only a repeated failure counts. */
+/** A one-second kernel stall looks like a lost packet, so a run with failures is repeated once. */
 static void expect_no_failures(struct fixture *f, struct in6_addr address, uint16_t port,
 			       void (*change)(struct fixture *f, void *arg, unsigned round),
 			       void *arg)
 {
 	if (count_failures(f, address, port, change, arg) > 0 &&
 	    count_failures(f, address, port, change, arg) > 0)
-		fail_msg("%u of %u connections failed, the last: %s", results->failed,
+		fail_msg("%u of %u connections failed; the last error was: %s", results->failed,
 			 results->attempts, strerror(results->last_errno));
 }
 
@@ -384,7 +384,7 @@ static void move_port(struct fixture *f, void *arg, unsigned round)
 }
 
 /** Moves the port to a new service and removes the old service in the same update. */
-static void hand_over_port(struct fixture *f, void *arg, unsigned round)
+static void replace_port_owner(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
@@ -417,7 +417,7 @@ static struct gate_case {
 	{"a port stays open while another is added and removed", change_ports},
 	{"a port stays open while nodes join and leave", change_nodes},
 	{"a port stays open while it moves between services", move_port},
-	{"a port stays open while its service is replaced", hand_over_port},
+	{"a port stays open while its service is replaced", replace_port_owner},
 	{"a port stays open while a restarted agent takes over the gate", take_over_gate},
 };
 
@@ -440,7 +440,10 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 
 /* ---- published ports: the host ---- */
 
-/** Adds or removes a second published port. If `keep_base` is NULL, also reloads the base rules. */
+/**
+ * Adds or removes a second published port. The base rules are reloaded too if `keep_base` is NULL;
+ * any other pointer serves as "true".
+ */
 static void change_host_ports(struct fixture *f, void *keep_base, unsigned round)
 {
 	static const struct plan_host host = {.gateway = GATEWAY,

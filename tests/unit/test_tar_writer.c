@@ -49,7 +49,7 @@ static void headers_are_written_in_one_canonical_form(void **state)
 	static const struct {
 		struct img_tar_entry entry;
 		const char *pax; /* the extended header, if one is needed */
-		size_t offset;   /* of the header field to check */
+		size_t offset;   /* the offset of the header field to check */
 		const char *expected;
 	} rows[] = {
 		{{.type = '5', .path = "d"}, NULL, 0, "d/"},

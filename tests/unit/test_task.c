@@ -1,7 +1,7 @@
 // links: agent_task
 /*
- * The life of a task on its node, from assignment to removal. Images, networks and containers are
- * simulated: fixture->calls records the requests that a task makes, and the test answers them.
+ * The lifecycle of a task on its node, from assignment to removal. Images, networks and containers
+ * are simulated: fixture->calls records the requests that a task makes, and the test answers them.
  * Everything else is the agent's real code.
  */
 #include "agent/task/task.h"
@@ -207,7 +207,7 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 	    void *ctx, struct rt_exec **ret, struct sw_error *err)
 {
 	(void)c, (void)argv, (void)timeout_ms, (void)done, (void)ctx, (void)ret;
-	return sw_fail(err, SW_EINTERNAL, "no test has health checks");
+	return sw_fail(err, SW_EINTERNAL, "these tests do not use health checks");
 }
 
 void rt_exec_cancel(struct rt_exec *e)
@@ -410,7 +410,7 @@ static void expect_calls(const char *calls)
 
 static void expect_no_calls(void)
 {
-	run_until("something", SETTLE_MS);
+	run_until("never matches", SETTLE_MS);
 	assert_string_equal(fixture->calls, "");
 }
 
@@ -470,7 +470,7 @@ static int teardown(void **state)
 }
 
 /*
- * Advances a task, whose image is already present, until it asks for its container to be created.
+ * Assigns a task whose image is already present, and advances it until it requests a container.
  */
 static struct rt_container *prepare_task(uint64_t task_id, uint32_t slot)
 {
@@ -562,8 +562,8 @@ static void a_task_that_is_stopped_during_its_pull_gets_no_container(void **stat
 }
 
 /*
- * The managers distinguish FAILED from REJECTED: the successor of a failed task is prepared during
- * the restart delay, but that of a rejected task only after it.
+ * The managers distinguish FAILED from REJECTED: a failed task's successor is prepared during the
+ * restart delay, whereas a rejected task's successor is prepared only after the delay.
  */
 static void an_error_after_the_process_started_fails_the_task(void **state)
 {
@@ -693,8 +693,8 @@ static void a_restart_in_place_waits_for_the_secrets(void **state)
 }
 
 /*
- * Otherwise the stopping program would close its sockets, and the kernel would reset the
- * connections still in its accept queue.
+ * If the program were stopped earlier, it would close its sockets, and the kernel would reset the
+ * connections still in the accept queue.
  */
 static void a_stop_waits_until_the_accept_queue_is_empty(void **state)
 {
@@ -742,7 +742,7 @@ static void a_failed_container_removal_is_retried(void **state)
 	assert_false(sw_path_exists(record_path));
 }
 
-/* Otherwise both containers would use the slot's volumes at once. */
+/* The two containers must not use the slot's volumes at the same time. */
 static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 {
 	static const struct {

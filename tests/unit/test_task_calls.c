@@ -190,7 +190,7 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 	}
 	close(pair[0]);
 	helper_socket = pair[1];
-	/* Waits until the helper has closed its inherited files. */
+	/* Wait until the helper has closed its inherited files. */
 	SW_ASSERT(read(helper_socket, &digit, 1) == 1);
 	return 0;
 }
@@ -278,7 +278,7 @@ static void do_read(char *args)
 	static char text[1 << 16];
 	ssize_t n, total = 0;
 
-	/* A terminal delivers its input a little later. */
+	/* Wait for the input, since a terminal does not deliver it immediately. */
 	poll(&(struct pollfd){stdio_fds[IN], POLLIN, 0}, 1, -1);
 	for ((void)args; (n = read(stdio_fds[IN], text, sizeof text)) > 0; script_settle())
 		total += n;
@@ -356,8 +356,8 @@ static void do_leaks(char *args)
 static const struct transcript_command commands[] = {
 	{"container", do_container}, /* FIELDS: edits the only container (task "a") */
 	{"event", do_event},         /* NAME: adds the event to the journal */
-	{"out", do_out},             /* TEXT: the process writes it to stdout */
-	{"err", do_err},             /* TEXT: the process writes it to stderr */
+	{"out", do_out},             /* TEXT: the process writes TEXT to stdout */
+	{"err", do_err},             /* TEXT: the process writes TEXT to stderr */
 	{"read", do_read},           /* the process reads its input */
 	{"close", do_close},         /* the process closes its files */
 	{"terminal", do_terminal},   /* the process gets its terminal */

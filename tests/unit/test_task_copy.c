@@ -1,7 +1,7 @@
 // links: agent_call
 /*
- * The data and status that the caller of a copy receives. swarm-tar is replaced by child processes
- * of the test.
+ * Copying files out of a container: the data and the status that the caller receives. A child
+ * process of the test stands in for swarm-tar.
  */
 #include "agent/call/call.h"
 #include "base/process.h"
@@ -43,7 +43,7 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 	*ret = fork();
 	if (*ret != 0)
 		return 0;
-	alarm(LIMIT_MS / 1000); /* if the test fails, the writes would block forever */
+	alarm(LIMIT_MS / 1000); /* in case the test fails and the writes block forever */
 	for (size_t total = 0; total < archive_size;) {
 		static const char block[65536];
 		size_t remaining = archive_size - total;

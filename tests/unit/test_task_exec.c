@@ -66,7 +66,7 @@ void rt_process_stop(struct rt_process *p, uint64_t grace_ms)
 	process.n_stops++;
 }
 
-/* Counts the output, and stores the exit code in the fixture's byte counter. */
+/* Counts the output. The fixture's `bytes_received` is reused to hold the exit code. */
 static void client_on_reply(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ExecReply *r = (const Pb__ExecReply *)m;
@@ -187,7 +187,7 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	rpc_stream_pause(s, true);
 	assert_int_equal(write(fds[1], "e", 1), 1);
 	fcntl(fds[0], F_SETFL, O_NONBLOCK);
-	/* Writes until the pipe stays full, which shows that the agent has stopped reading. */
+	/* Write until the pipe stays full, which shows that the agent has stopped reading. */
 	for (int stalled = 0; stalled < 100; uv_run(&w->loop, UV_RUN_NOWAIT)) {
 		bool accepted = write(fds[0], chunk, sizeof chunk) > 0;
 

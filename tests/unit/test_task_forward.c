@@ -48,7 +48,7 @@ static void open_listener(bool is_busy)
 	assert_int_equal(setns(original_netns, CLONE_NEWNET), 0);
 }
 
-/* Sends a greeting, shuts down its sending side, and then reads what the client sends. */
+/* Sends a greeting, half-closes the connection, and then reads what the client sends. */
 static void *serve(void *arg)
 {
 	size_t n = 0;
@@ -122,7 +122,7 @@ static void forward_one_connection(struct world *w, bool is_busy)
 	request.start = &start;
 	s = rpc_call(w->channel, &served_methods[0], 0, &ops, w);
 	assert_true(rpc_stream_send(s, &request.base));
-	run_until(w, &w->messages, 1); /* until the service has shut down its sending side */
+	run_until(w, &w->messages, 1); /* until the service has half-closed the connection */
 	assert_int_equal(w->bytes_received, 5);
 	request.part_case = PB__FORWARD_REQUEST__PART_DATA;
 	request.data = (ProtobufCBinaryData){3, (uint8_t *)"bye"};

@@ -16,8 +16,8 @@ static struct {
 	char log_path[MAX_TASKS][80]; /* each path doubles as the task's container pointer */
 	size_t n;
 	bool all_ended;
-	unsigned n_scans;       /* following a log scans the tasks once per turn of the loop */
-	unsigned n_first_reads; /* reads in the first turn; each calls tasks_task_ended */
+	unsigned n_scans;       /* in follow mode, one scan per loop iteration */
+	unsigned n_first_reads; /* log reads during the first scan (each calls tasks_task_ended) */
 } tasks;
 
 const char *rt_log_path(const struct rt_container *c)

@@ -264,7 +264,7 @@ static void work_and_output_are_bounded(void **state)
 	sw_buf_fini(&deep);
 }
 
-static void fields_and_map_keys_are_distinguished(void **state)
+static void a_missing_field_is_an_error_but_a_missing_map_key_is_not(void **state)
 {
 	struct sw_buf out = SW_BUF_INIT(200);
 	struct sw_error err = {0};
@@ -399,7 +399,7 @@ static void variables_last_until_their_block_ends(void **state)
 			     "template:1:34: undefined variable \"$b\"");
 }
 
-static void the_examples_in_dockers_manual_work(void **state)
+static void the_examples_from_the_docker_manual_work(void **state)
 {
 	static const char *const rows[][2] = {
 		{"{{range $p, $conf := .Ports}}{{$p}} -> {{(index $conf 0).HostPort}} {{end}}",
@@ -476,14 +476,14 @@ int main(void)
 		cmocka_unit_test(branches_and_loops_work),
 		cmocka_unit_test(values_and_variables_are_bounded),
 		cmocka_unit_test(templates_exactly_at_the_limits_are_accepted),
-		cmocka_unit_test(the_examples_in_dockers_manual_work),
+		cmocka_unit_test(the_examples_from_the_docker_manual_work),
 		cmocka_unit_test(variables_last_until_their_block_ends),
 		cmocka_unit_test(errors_name_their_position),
 		cmocka_unit_test(unreached_branches_are_checked),
 		cmocka_unit_test(the_check_accepts_expressions_that_depend_on_unknown_values),
 		cmocka_unit_test(a_failed_lookup_fails_the_template),
 		cmocka_unit_test(work_and_output_are_bounded),
-		cmocka_unit_test(fields_and_map_keys_are_distinguished),
+		cmocka_unit_test(a_missing_field_is_an_error_but_a_missing_map_key_is_not),
 		cmocka_unit_test(only_the_branch_that_is_taken_prints),
 		cmocka_unit_test(functions_handle_every_kind_of_argument),
 		cmocka_unit_test(malformed_actions_are_refused),

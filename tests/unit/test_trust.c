@@ -50,7 +50,9 @@ static void removed_nodes_are_refused(void **state)
 	assert_int_equal(trust_admit(t, &removed, &err), SW_EAUTH);
 	assert_int_equal(trust_admit(t, &other, &err), 0);
 	assert_int_equal(other.role, RPC_ROLE_WORKER);
-	/* Operators are always refused: the agent can't know whether one was removed. */
+	/*
+	 * Operators are always refused, because the agent can't tell which ones have been removed.
+	 */
 	assert_int_equal(trust_admit(t, &user, &err), SW_EDENIED);
 	trust_free(t);
 }
@@ -76,8 +78,8 @@ static void a_former_manager_counts_as_a_worker(void **state)
 }
 
 /*
- * Otherwise a man in the middle could use a former manager's certificate to assign tasks to this
- * node.
+ * A man in the middle must not be able to use a former manager's certificate to assign tasks to
+ * this node.
  */
 static void assignments_from_a_former_manager_are_refused(void **state)
 {

@@ -75,10 +75,10 @@ static void a_task_that_no_longer_needs_its_turn_is_skipped(void **state)
 	turns_init(&t, PROCESSORS);
 	for (size_t i = 0; i < MAX_CONCURRENT + 2; i++)
 		turns_take(&t, &tasks[i]);
-	assert_false(turns_end(&t, &tasks[MAX_CONCURRENT])); /* it was still waiting */
+	assert_false(turns_end(&t, &tasks[MAX_CONCURRENT])); /* this task was still waiting */
 	assert_true(turns_end(&t, &tasks[0]));
 	assert_ptr_equal(turns_next(&t), &tasks[MAX_CONCURRENT + 1]);
-	assert_false(turns_end(&t, &tasks[0])); /* its turn has already ended */
+	assert_false(turns_end(&t, &tasks[0])); /* this task's turn has already ended */
 	assert_int_equal(t.n_granted, MAX_CONCURRENT - 1);
 }
 

@@ -1,8 +1,9 @@
 // links: store
 // with: lib/msg_text.c
 /*
- * A transaction may use a new field only once the cluster has reached that field's level. SW_NEXT
- * simulates release 0.2, in which Cluster.placement counts as new.
+ * A transaction may use a new field only once the cluster's level (the newest version of the stored
+ * state that all nodes support) includes that field. SW_NEXT simulates release 0.2, in which
+ * Cluster.placement counts as new.
  */
 #define SW_NEXT
 #include "proto/level.c"

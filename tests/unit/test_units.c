@@ -29,8 +29,8 @@ static void check_rows(bool (*parse)(const char *, int64_t *), const struct row 
 		bool valid = parse(rows[i].text, &value);
 
 		if (valid != (rows[i].value != INVALID) || (valid && value != rows[i].value))
-			fail_msg("\"%s\": valid %d, value %lld", rows[i].text, valid,
-				 (long long)value);
+			fail_msg("unexpected result for \"%s\": valid=%d value=%lld", rows[i].text,
+				 valid, (long long)value);
 	}
 }
 

@@ -108,14 +108,14 @@ static bool exists(const char *name)
 }
 
 /* Packs the items and unpacks them into "root". Sets `result` and `err`, and returns the status. */
-#define UNPACK(limits, ...)                                              \
-	({                                                               \
-		const struct item items_[] = {__VA_ARGS__};              \
-		struct packed t_ = pack_items(items_, SW_COUNT(items_)); \
-		int rc_ = unpack(&t_, limits, &result, &err);            \
-                                                                         \
-		free(t_.data);                                           \
-		rc_;                                                     \
+#define UNPACK(limits, ...)                                                   \
+	({                                                                    \
+		const struct item items_[] = {__VA_ARGS__};                   \
+		struct packed packed_ = pack_items(items_, SW_COUNT(items_)); \
+		int rc_ = unpack(&packed_, limits, &result, &err);            \
+                                                                              \
+		free(packed_.data);                                           \
+		rc_;                                                          \
 	})
 
 static struct img_unpack_result result;
@@ -139,7 +139,7 @@ static bool has_attribute(const char *file, const char *name)
 	return lgetxattr(path, name, NULL, 0) >= 0;
 }
 
-/* With these attributes, overlayfs would expose other host folders to a container. */
+/* If these attributes were applied, overlayfs would expose host folders to a container. */
 static void overlayfs_attributes_in_a_layer_are_not_applied(void **state)
 {
 	(void)state;
@@ -153,7 +153,9 @@ static void overlayfs_attributes_in_a_layer_are_not_applied(void **state)
 	assert_false(has_attribute("unprivileged", "user.overlay.redirect"));
 }
 
-/* A folder that was removed and then recreated must hide its contents in lower layers. */
+/*
+ * A folder that was removed and then recreated must hide its former contents in the lower layers.
+ */
 static void a_folder_that_replaces_a_whiteout_is_opaque(void **state)
 {
 	(void)state;
@@ -215,7 +217,7 @@ static void names_are_normalized_within_their_limits(void **state)
 static void entries_that_cannot_be_created_fail_the_layer(void **state)
 {
 	static const struct {
-		struct item item; /* follows the file "f" */
+		struct item item; /* comes after the file "f" in the archive */
 		const char *message;
 	} rows[] = {
 		{{'f', ".", "x"}, "an entry for the root is not a directory"},
@@ -319,7 +321,7 @@ static void a_missing_folder_or_unreadable_archive_leaves_nothing_behind(void **
 	img_unpack_abort(NULL);
 }
 
-/* A path that goes through a link either resolves inside the layer or gets the layer refused. */
+/* If a path goes through a link, either it resolves inside the layer or the layer is refused. */
 static void links_cannot_lead_outside_the_layer(void **state)
 {
 	sw_autofree char *target = sw_asprintf("%s", test_dir);
@@ -393,9 +395,8 @@ static void damage_is_detected(void **state)
 
 	(void)state;
 	/*
-	 * First corrupts each byte after the gzip header in turn. Then, separately, truncates the
-	 * archive to every seventh length. Neither may cause a crash, and truncation must cause an
-	 * error.
+	 * First corrupt each byte after the gzip header, one at a time. Then truncate the archive
+	 * at various lengths. Neither may cause a crash, and truncation must cause an error.
 	 */
 	for (size_t i = 10; i < packed.len; i++) {
 		packed.data[i] ^= 0xff;
@@ -422,8 +423,8 @@ static void *churn_locales(void *arg)
 }
 
 /*
- * A child forked while the other thread holds the locale lock inherits it in the locked state.
- * Unless the child calls exec, it may wait for that lock forever.
+ * If the unpacker is forked while another thread holds the locale lock, the child inherits that
+ * lock in the locked state. Unless the child calls exec, it may wait for that lock forever.
  */
 static void the_unpacker_cannot_deadlock_on_locks_of_other_threads(void **state)
 {

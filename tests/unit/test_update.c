@@ -62,7 +62,7 @@ static void an_update_to_a_missing_image_rolls_back_at_the_deadline(void **state
 	set_progress_deadline(w, 3000);
 	run(w, 2000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
-	/* No old task was stopped to make way for one that could not even be prepared. */
+	/* No old task has been stopped, because no new task has been prepared yet. */
 	assert_int_equal(count_running_image(w, "v1"), 5);
 	run(w, 9000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__ROLLBACK_COMPLETED);
@@ -130,8 +130,8 @@ static void an_update_that_continues_past_failures_reports_them(void **state)
 }
 
 /*
- * Start-first keeps the running task until its successor runs, even long after the update has
- * ended.
+ * With the start-first order, an old task keeps running until its successor runs, even long after
+ * the update has ended.
  */
 static void old_tasks_stop_once_their_successors_finally_run(void **state)
 {
@@ -147,7 +147,7 @@ static void old_tasks_stop_once_their_successors_finally_run(void **state)
 	assert_int_equal(count_running_image(w, "v1"), 4);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_RUNNING)
-			assert_true(t->moving); /* two tasks in a slot, intentionally */
+			assert_true(t->moving); /* so the slot is allowed to have two tasks */
 	w->fail_image = NULL;
 	run(w, 400000);
 	assert_int_equal(count_running_image(w, "bad"), 4);
@@ -174,14 +174,14 @@ static void a_failure_within_the_ratio_is_tolerated(void **state)
 	world_free(w);
 }
 
-static void a_failure_after_the_monitor_time_does_not_fail_the_update(void **state)
+static void a_failure_after_the_monitor_period_does_not_fail_the_update(void **state)
 {
 	struct world *w = setup_replicas(3);
 
 	(void)state;
 	w->short_lived_image = "v2";
 	w->short_lived_fails = true;
-	w->short_life_ms = 600; /* the monitor time is 500 ms */
+	w->short_life_ms = 600; /* the monitor period is 500 ms */
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, delay_ms, 1000);
@@ -336,8 +336,8 @@ static void a_start_first_update_may_exceed_max_replicas_per_node(void **state)
 }
 
 /*
- * The update of a global service skips a node that is down; that node's task is updated when it
- * returns.
+ * The update of a global service skips a node that is down; that node's task is updated when the
+ * node returns.
  */
 static void a_node_that_is_down_does_not_delay_an_update(void **state)
 {
@@ -467,7 +467,7 @@ static void report_new_task(struct world *w, Pb__TaskState state, uint32_t resta
 	s.state = state;
 	s.restarts = restarts;
 	leader_record_status(w->leader, t->node_id, &s);
-	w->now_ms += 300; /* reports of restarts are sent in batches */
+	w->now_ms += 300; /* the leader batches reports of restarts */
 	for (uint64_t id = 1; id <= NODES; id++)
 		leader_record_heartbeat(w->leader, id, w->now_ms);
 	while ((tx = leader_step(w->leader, wall_ms(w), w->now_ms)) != NULL)
@@ -538,7 +538,7 @@ static size_t count_all_running(struct world *w)
 	return n;
 }
 
-/* Otherwise the new task would find the port or the data still in use. */
+/* The new task must not start while the old one is still using its port or its data. */
 static void a_stop_first_update_waits_until_the_old_task_has_stopped(void **state)
 {
 	struct world *w = setup_replicas(3);
@@ -602,7 +602,7 @@ int main(void)
 		cmocka_unit_test(an_update_that_continues_past_failures_reports_them),
 		cmocka_unit_test(old_tasks_stop_once_their_successors_finally_run),
 		cmocka_unit_test(a_failure_within_the_ratio_is_tolerated),
-		cmocka_unit_test(a_failure_after_the_monitor_time_does_not_fail_the_update),
+		cmocka_unit_test(a_failure_after_the_monitor_period_does_not_fail_the_update),
 		cmocka_unit_test(a_paused_update_reports_the_reason_and_a_new_update_replaces_it),
 		cmocka_unit_test(new_tasks_start_at_least_the_update_delay_apart),
 		cmocka_unit_test(a_drain_keeps_the_replica_count_and_follows_the_update_order),

@@ -1,5 +1,8 @@
 // links: leader
-/* How soon the leader raises the cluster's level after the nodes have been upgraded. */
+/*
+ * How soon the leader raises the cluster's level after the nodes have been upgraded. The level is
+ * the version of the stored state that the cluster may use.
+ */
 #include "manager/leader/upgrade.h"
 
 #include "manager/leader/alive.h"
@@ -32,7 +35,9 @@ static uint32_t cluster_level(const struct world *w)
 	return level_of_cluster(store_cluster(w->store));
 }
 
-/* Advances the time by (one day - `remaining_ms`), and resets the nodes' heartbeat deadlines. */
+/*
+ * Advances the time by `remaining_ms` less than a day, and resets the nodes' heartbeat deadlines.
+ */
 static void skip_day(struct world *w, uint64_t remaining_ms)
 {
 	w->now_ms += UPGRADE_WAIT_MS - remaining_ms;

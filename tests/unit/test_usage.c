@@ -120,7 +120,7 @@ static void both_cgroup_versions_are_read(void **state)
 {
 	static const struct {
 		bool v2;
-		const char *script; /* edits the files left by the previous row */
+		const char *script; /* creates the files, or edits those left by the previous row */
 		uint64_t memory, limit, cpu_ns;
 	} rows[] = {
 		{false,

@@ -2,7 +2,7 @@
 /* An invalid request changes nothing, and is refused with a message that says what was expected. */
 #include "tests/unit/control_world.h"
 
-/* Otherwise tasks would wait forever for a network that no node can create. */
+/* If such a network were accepted, its tasks would wait for it forever. */
 static void networks_that_nodes_cannot_create_are_refused(void **state)
 {
 	static const struct {
@@ -39,7 +39,7 @@ static void networks_that_nodes_cannot_create_are_refused(void **state)
 		rc = call(w, ctl_build_network_create, &request, &reply);
 		if ((rc == 0) != (rows[i].message == NULL) ||
 		    (rc != 0 && strstr(w->err.msg, rows[i].message) == NULL))
-			fail_msg("row %zu: %d, %s", i, rc, w->err.msg);
+			fail_msg("row %zu returned %d (%s)", i, rc, w->err.msg);
 		net.n_ipam = 2; /* a second subnet is always refused */
 		assert_int_not_equal(call(w, ctl_build_network_create, &request, &reply), 0);
 	}

@@ -103,7 +103,7 @@ static void a_bind_mounted_folder_can_be_read_only(void **state)
 	device = sw_asprintf("device=%s", dir);
 	char *options[] = {(char *)"o=bind,ro", device, NULL};
 	assert_int_equal(vol_use(s, "data", options, "c1", &path, &err), 0);
-	/* The options may contain a password. */
+	/* The options file is private, because the options may contain a password. */
 	options_path = sw_asprintf("%s/../options", path);
 	assert_int_equal(stat(options_path, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0600);
@@ -171,7 +171,7 @@ static void a_volume_stays_mounted_while_it_is_used(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-/* Otherwise a database that does not run as root could not write to its volume. */
+/* A database that does not run as root must be able to write to its volume. */
 static void a_new_volume_has_the_owner_of_the_image_folder(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX";
@@ -273,8 +273,8 @@ static void filling_copies_large_files_keeps_timestamps_and_reports_failures(voi
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
-static const char
-	*mid_copy_command; /* a shell command that runs once, while a file is being copied */
+/* A shell command that the sendfile override below runs once, while a file is being copied. */
+static const char *mid_copy_command;
 
 ssize_t sendfile(int to, int from, off_t *offset, size_t n)
 {

@@ -58,10 +58,10 @@ int umount2(const char *target, int flags)
 	return 0;
 }
 
-static void options_become_flags_and_data(void **state)
+static void options_are_translated_into_mount_flags_and_data(void **state)
 {
 	static const struct {
-		const char *options, *expected; /* last_mount, or NULL if the options are refused */
+		const char *options, *expected; /* expected: last_mount, or NULL if refused */
 		unsigned long flags;
 	} rows[] = {
 		{"type=tmpfs o=size=1m,,noexec,uid=1", "tmpfs tmpfs size=1m,uid=1", MS_NOEXEC},
@@ -114,7 +114,7 @@ int fsync(int fd)
 	return 0;
 }
 
-static void failed_mounts_are_explained_and_undone(void **state)
+static void a_failed_mount_reports_its_reason_and_is_undone(void **state)
 {
 	sw_autofree char *long_option = sw_asprintf("o=%04001d", 1);
 	const struct {
@@ -188,8 +188,8 @@ static void a_dead_file_server_does_not_block_removals(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(options_become_flags_and_data),
-		cmocka_unit_test(failed_mounts_are_explained_and_undone),
+		cmocka_unit_test(options_are_translated_into_mount_flags_and_data),
+		cmocka_unit_test(a_failed_mount_reports_its_reason_and_is_undone),
 		cmocka_unit_test(the_options_of_a_new_volume_are_synced),
 		cmocka_unit_test(a_dead_file_server_does_not_block_removals),
 	};

@@ -310,7 +310,7 @@ static void a_wait_times_out_while_no_manager_answers(void **state)
 	assert_int_equal(fake.n_streams, 10);
 }
 
-static void the_monitor_time_is_set_by_the_environment_and_uses_the_cluster_clock(void **state)
+static void the_monitor_period_is_set_by_the_environment_and_uses_the_cluster_clock(void **state)
 {
 	struct service web;
 	const struct step *script = SCRIPT({PUT, &web.service}, {PUT, &web.task}, {SYNC, NULL});
@@ -328,7 +328,7 @@ static void the_monitor_time_is_set_by_the_environment_and_uses_the_cluster_cloc
 	unsetenv("SWARM_MONITOR");
 }
 
-static void objects_that_are_gone_no_longer_count(void **state)
+static void objects_that_are_gone_do_not_affect_the_outcome(void **state)
 {
 	struct service web, db;
 
@@ -434,7 +434,7 @@ static void a_progress_line_is_printed_only_when_it_changes(void **state)
 	assert_memory_equal(fake.printed, "db ", 3);
 	assert_int_equal(count_printed("db "), 1);
 	assert_int_equal(count_printed("0/1"), 1);
-	assert_int_equal(count_printed("1/1"), 2); /* before and after the monitor time */
+	assert_int_equal(count_printed("1/1"), 2); /* before and after the monitor period */
 }
 
 static void a_terminal_shows_one_table_that_fits_its_window(void **state)
@@ -504,7 +504,7 @@ static void the_wait_for_a_removal_ends_when_the_object_is_gone(void **state)
 	assert_int_equal(fake.exit_status, EXIT_INTERRUPTED);
 }
 
-static void a_task_that_runs_for_its_monitor_time_has_converged(void **state)
+static void a_task_that_runs_for_its_monitor_period_has_converged(void **state)
 {
 	uint64_t elapsed_ms;
 
@@ -547,14 +547,14 @@ int main(void)
 		cmocka_unit_test(a_wait_respects_its_timeout),
 		cmocka_unit_test(a_wait_times_out_while_no_manager_answers),
 		cmocka_unit_test(
-			the_monitor_time_is_set_by_the_environment_and_uses_the_cluster_clock),
-		cmocka_unit_test(objects_that_are_gone_no_longer_count),
+			the_monitor_period_is_set_by_the_environment_and_uses_the_cluster_clock),
+		cmocka_unit_test(objects_that_are_gone_do_not_affect_the_outcome),
 		cmocka_unit_test(an_update_that_is_resumed_during_the_wait_can_still_succeed),
 		cmocka_unit_test(a_failed_wait_shows_the_output_of_a_program_that_exited),
 		cmocka_unit_test(a_progress_line_is_printed_only_when_it_changes),
 		cmocka_unit_test(a_terminal_shows_one_table_that_fits_its_window),
 		cmocka_unit_test(the_wait_for_a_removal_ends_when_the_object_is_gone),
-		cmocka_unit_test(a_task_that_runs_for_its_monitor_time_has_converged),
+		cmocka_unit_test(a_task_that_runs_for_its_monitor_period_has_converged),
 		cmocka_unit_test(
 			progress_ignores_partial_snapshots_and_shows_a_past_failure_only_once),
 	};

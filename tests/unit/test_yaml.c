@@ -95,7 +95,7 @@ static void nodes_record_their_start_and_end_positions(void **state)
 	assert_span(yaml_new(pool, YAML_MAP, yaml_get(root, "list")), "2:7-3:6");
 }
 
-static void only_scalars_that_are_not_null_have_text(void **state)
+static void only_non_null_scalars_have_text(void **state)
 {
 	const struct yaml_node *root =
 		read_valid_yaml("{word: &w a, alias: *w, list: [], none: ~}");
@@ -107,7 +107,7 @@ static void only_scalars_that_are_not_null_have_text(void **state)
 	assert_null(yaml_get_text(root, "none"));
 }
 
-static void no_tag_other_than_reset_and_override_has_an_effect(void **state)
+static void only_the_reset_and_override_tags_have_an_effect(void **state)
 {
 	const struct yaml_node *root = read_valid_yaml("[!reset a, !override [], !other {}]");
 
@@ -186,8 +186,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_pool_returns_zeroed_and_aligned_blocks_of_any_size),
 		cmocka_unit_test(nodes_record_their_start_and_end_positions),
-		cmocka_unit_test(only_scalars_that_are_not_null_have_text),
-		cmocka_unit_test(no_tag_other_than_reset_and_override_has_an_effect),
+		cmocka_unit_test(only_non_null_scalars_have_text),
+		cmocka_unit_test(only_the_reset_and_override_tags_have_an_effect),
 		cmocka_unit_test(errors_name_their_position_and_reason),
 		cmocka_unit_test(a_file_has_at_most_100000_values),
 		cmocka_unit_test(only_the_first_10000_anchors_are_kept),

@@ -22,7 +22,7 @@ static void only_valid_zones_are_loaded_and_each_only_once(void **state)
 	assert_ptr_equal(zones_get(&m, "Etc/UTC"), zone);
 	assert_null(zones_get(&m, "../zoneinfo/Etc/UTC"));
 	assert_null(zones_get(&m, "Etc/Nowhere"));
-	assert_null(zones_get(&m, "leapseconds")); /* a text file */
+	assert_null(zones_get(&m, "leapseconds")); /* exists in tzdata, but is not a zone */
 	zones_close(&m);
 }
 

@@ -1,7 +1,7 @@
 /*
- * The wire test's server: wire_server FOLDER. Creates a CA and certificates in FOLDER (ca.pem,
- * worker.pem/.key, manager.pem/.key), prints its port, and serves until its standard input is
- * closed.
+ * The server for test_wire.py, run as "wire_server FOLDER". It creates a CA and certificates in
+ * FOLDER (ca.pem, worker.pem/.key, manager.pem/.key), prints its port, and serves until its
+ * standard input is closed.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -159,7 +159,7 @@ static void slow_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 
 /* Every role that may call the ordinary methods. */
 #define MEMBERS (RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL)
-#define ROW(name, call_kind, allowed_roles, fn)                                               \
+#define METHOD(name, call_kind, allowed_roles, fn)                                            \
 	{                                                                                     \
 		.path = "/wire.Echo/" name, .in = &wire__msg__descriptor,                     \
 		.out = &wire__msg__descriptor, .kind = (call_kind), .roles = (allowed_roles), \
@@ -167,13 +167,13 @@ static void slow_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	}
 
 static const struct rpc_method methods[] = {
-	ROW("Unary", RPC_UNARY, MEMBERS, unary_on_call),
-	ROW("Server", RPC_SERVER_STREAM, MEMBERS, repeat_on_call),
-	ROW("Client", RPC_CLIENT_STREAM, MEMBERS, count_on_call),
-	ROW("Bidi", RPC_BIDI, MEMBERS, bidi_on_call),
-	ROW("Error", RPC_UNARY, MEMBERS, error_on_call),
-	ROW("Slow", RPC_UNARY, MEMBERS, slow_on_call),
-	ROW("Manager", RPC_UNARY, RPC_ROLE_MANAGER, unary_on_call),
+	METHOD("Unary", RPC_UNARY, MEMBERS, unary_on_call),
+	METHOD("Server", RPC_SERVER_STREAM, MEMBERS, repeat_on_call),
+	METHOD("Client", RPC_CLIENT_STREAM, MEMBERS, count_on_call),
+	METHOD("Bidi", RPC_BIDI, MEMBERS, bidi_on_call),
+	METHOD("Error", RPC_UNARY, MEMBERS, error_on_call),
+	METHOD("Slow", RPC_UNARY, MEMBERS, slow_on_call),
+	METHOD("Manager", RPC_UNARY, RPC_ROLE_MANAGER, unary_on_call),
 	{0},
 };
 

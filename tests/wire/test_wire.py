@@ -69,10 +69,10 @@ def expect_error(call, code, text=""):
         assert e.code() == code, (e.code(), e.details())
         assert text in e.details(), e.details()
         return e
-    raise AssertionError("did not fail")
+    raise AssertionError("the call succeeded, but should have failed")
 
 
-def unary(fixture, channel):
+def unary_calls_work(fixture, channel):
     call = channel.unary_unary("/wire.Echo/Unary")
     for n in (0, 1, 1000, 3900000):
         assert call(msg(b"x" * n), timeout=10) == msg(b"x" * n)
@@ -80,29 +80,29 @@ def unary(fixture, channel):
         assert call(msg(b"abc")) == msg(b"abc")
 
 
-def server_stream(fixture, channel):
+def server_streaming_works(fixture, channel):
     received = list(channel.unary_stream("/wire.Echo/Server")(msg(b"y" * 16384, 500), timeout=20))
     assert len(received) == 500
     assert received[499] == msg(b"y" * 16384, 500)
 
 
-def client_stream(fixture, channel):
+def client_streaming_works(fixture, channel):
     received = channel.stream_unary("/wire.Echo/Client")((msg(b"z" * 10000) for _ in range(300)), timeout=20)
     assert received == msg(count=300), received
 
 
-def bidi(fixture, channel):
+def bidirectional_streaming_works(fixture, channel):
     messages = [msg(b"m%d" % i) for i in range(200)]
     assert list(channel.stream_stream("/wire.Echo/Bidi")(iter(messages), timeout=20)) == messages
 
 
-def error(fixture, channel):
+def an_error_keeps_its_code_and_text(fixture, channel):
     e = expect_error(lambda: channel.unary_unary("/wire.Echo/Error")(msg()), grpc.StatusCode.NOT_FOUND)
     assert e.details() == "no 100% m\u00e4tch", e.details()
     assert dict(e.trailing_metadata())["swarm-code"] == "SW_ENOTFOUND"
 
 
-def deadline(fixture, channel):
+def a_deadline_ends_the_call_on_both_sides(fixture, channel):
     started = time.monotonic()
     expect_error(lambda: channel.unary_unary("/wire.Echo/Slow")(msg(), timeout=0.3),
                  grpc.StatusCode.DEADLINE_EXCEEDED)
@@ -110,37 +110,37 @@ def deadline(fixture, channel):
     assert fixture.server.stdout.readline() in ("end SW_ECANCELED\n", "end SW_ETIMEOUT\n")
 
 
-def cancel(fixture, channel):
+def a_cancellation_reaches_the_server(fixture, channel):
     future = channel.unary_unary("/wire.Echo/Slow").future(msg(), wait_for_ready=True)
-    channel.unary_unary("/wire.Echo/Unary")(msg())  # follows the slow call on the same connection
+    channel.unary_unary("/wire.Echo/Unary")(msg())  # ensures that the slow call has reached the server
     future.cancel()
     assert fixture.server.stdout.readline() == "end SW_ECANCELED\n"
 
 
-def no_certificate(fixture, channel):
+def a_caller_without_a_certificate_is_refused(fixture, channel):
     with fixture.channel(None) as c:
         expect_error(lambda: c.unary_unary("/wire.Echo/Unary")(msg(), timeout=5),
                      grpc.StatusCode.UNAUTHENTICATED, "worker")
 
 
-def wrong_role(fixture, channel):
+def a_caller_with_the_wrong_role_is_refused(fixture, channel):
     with fixture.channel("worker") as c:
         expect_error(lambda: c.unary_unary("/wire.Echo/Manager")(msg(), timeout=5),
                      grpc.StatusCode.PERMISSION_DENIED, "requires the role manager")
     assert channel.unary_unary("/wire.Echo/Manager")(msg(b"a")) == msg(b"a")
 
 
-def too_large(fixture, channel):
+def an_oversized_message_is_refused(fixture, channel):
     expect_error(lambda: channel.unary_unary("/wire.Echo/Unary")(msg(b"x" * 5000000), timeout=10),
                  grpc.StatusCode.RESOURCE_EXHAUSTED, "at most 4194304")
 
 
-def unknown_method(fixture, channel):
+def an_unknown_method_is_unimplemented(fixture, channel):
     expect_error(lambda: channel.unary_unary("/wire.Echo/Nothing")(msg()), grpc.StatusCode.UNIMPLEMENTED)
     expect_error(lambda: channel.unary_unary("/no.Such/Thing")(msg()), grpc.StatusCode.UNIMPLEMENTED)
 
 
-def malformed_message(fixture, channel):
+def a_malformed_message_is_refused(fixture, channel):
     expect_error(lambda: channel.unary_unary("/wire.Echo/Unary")(b"\xff\xff"),
                  grpc.StatusCode.INVALID_ARGUMENT)
 
@@ -184,7 +184,7 @@ class RawClient:
             self.frame(self.DATA, self.END_STREAM, stream, struct.pack(">BI", 0, len(body)) + body)
 
     def frames(self):
-        """Yields (kind, flags, stream, body) of each frame; ends when the other end closes."""
+        """Yields (kind, flags, stream, body) for each frame, until the server closes the connection."""
         while True:
             while len(self.buffer) >= 9:
                 n = int.from_bytes(self.buffer[:3], "big")
@@ -215,18 +215,18 @@ class RawClient:
                 if kind == self.PING and flags & self.ACK:
                     break
             else:
-                raise AssertionError("closed without a GOAWAY")
+                raise AssertionError("the server closed the connection without a GOAWAY")
         return None
 
 
-def quick_cancels(fixture, channel):
+def quick_cancellations_are_tolerated(fixture, channel):
     """The server tolerates many cancelled calls. This needs RawClient: if a stock client cancels before sending
     its HEADERS, it resets a stream that is still idle, and that ends the connection (grpc/grpc#19655)."""
     with RawClient(fixture, "manager") as raw:
         assert raw.call_and_cancel(9000) is None
         raw.socket.sendall(raw.call_frames(20001, b"/wire.Echo/Unary", msg(b"ok")))
         assert any(kind == raw.DATA and stream == 20001 and body.endswith(msg(b"ok"))
-                   for kind, _, stream, body in raw.frames()), "no answer"
+                   for kind, _, stream, body in raw.frames()), "the server did not answer"
     repeat = channel.unary_stream("/wire.Echo/Server")
     for _ in range(300):
         call = repeat(msg(b"x", 100000))
@@ -235,16 +235,16 @@ def quick_cancels(fixture, channel):
     assert channel.unary_unary("/wire.Echo/Unary")(msg(b"ok"), timeout=10) == msg(b"ok")
 
 
-def reset_flood(fixture, channel):
+def a_flood_of_resets_ends_the_connection(fixture, channel):
     """A flood of cancellations counts as an attack (CVE-2023-44487), even if it comes from a manager."""
     with RawClient(fixture, "manager") as raw:
         try:
-            assert raw.call_and_cancel(50000) is not None, "50,000 streams reset without a GOAWAY"
+            assert raw.call_and_cancel(50000) is not None, "no GOAWAY after 50,000 stream resets"
         except OSError:  # the server closed the connection in the middle of a batch
             pass
 
 
-def health(fixture, channel):
+def health_can_be_checked_and_watched(fixture, channel):
     check = channel.unary_unary("/grpc.health.v1.Health/Check")
     serving = b"\x08\x01"  # a HealthCheckResponse with the status SERVING
     assert check(b"") == serving
@@ -255,7 +255,7 @@ def health(fixture, channel):
     watch.cancel()
 
 
-def raw_deadline(fixture, channel):
+def the_server_enforces_deadlines(fixture, channel):
     """The server enforces the deadline if the client does not reset the stream."""
     with RawClient(fixture, "worker") as raw:
         raw.socket.sendall(raw.call_frames(1, b"/wire.Echo/Slow", b"", [(b"grpc-timeout", b"300m")]))
@@ -264,14 +264,14 @@ def raw_deadline(fixture, channel):
             if kind == raw.HEADERS and stream == 1:
                 break
         else:
-            raise AssertionError("closed without an answer")
+            raise AssertionError("the server closed the connection without answering")
         elapsed = time.monotonic() - started
-        assert flags & raw.END_STREAM, "no END_STREAM"
+        assert flags & raw.END_STREAM, "the response did not end the stream"
         assert 0.25 < elapsed < 20, elapsed
         assert fixture.server.stdout.readline() == "end SW_ETIMEOUT\n"
 
 
-def wrong_alpn(fixture, channel):
+def http1_is_refused(fixture, channel):
     ctx = ssl.create_default_context(cafile=fixture.path("ca.pem"))
     ctx.check_hostname = False
     ctx.set_alpn_protocols(["http/1.1"])
@@ -283,9 +283,25 @@ def wrong_alpn(fixture, channel):
     raise AssertionError("http/1.1 was accepted")
 
 
-TESTS = [unary, server_stream, client_stream, bidi, error, deadline, cancel, no_certificate,
-         wrong_role, too_large, unknown_method, malformed_message, quick_cancels, reset_flood, health,
-         raw_deadline, wrong_alpn]
+TESTS = [
+    unary_calls_work,
+    server_streaming_works,
+    client_streaming_works,
+    bidirectional_streaming_works,
+    an_error_keeps_its_code_and_text,
+    a_deadline_ends_the_call_on_both_sides,
+    a_cancellation_reaches_the_server,
+    a_caller_without_a_certificate_is_refused,
+    a_caller_with_the_wrong_role_is_refused,
+    an_oversized_message_is_refused,
+    an_unknown_method_is_unimplemented,
+    a_malformed_message_is_refused,
+    quick_cancellations_are_tolerated,
+    a_flood_of_resets_ends_the_connection,
+    health_can_be_checked_and_watched,
+    the_server_enforces_deadlines,
+    http1_is_refused,
+]
 
 
 def main():
@@ -300,7 +316,7 @@ def main():
                 failed += 1
                 print("FAILED ", test.__name__, type(e).__name__, e, flush=True)
     rc = fixture.close()
-    print("%d passed, %d failed; server's exit status %d" % (len(TESTS) - failed, failed, rc))
+    print("%d passed, %d failed; the server exited with status %d" % (len(TESTS) - failed, failed, rc))
     return 1 if failed or rc else 0
 
 
