@@ -48,7 +48,7 @@ struct agent {
 	/* cluster/ */
 	struct session *session;
 	struct managerd *managerd;
-	struct turn *restarter; /* restarts the manager after an upgrade */
+	struct restarter *restarter; /* restarts the manager after an upgrade */
 	struct renew *renew;
 	struct autolock *autolock;
 	/* task/ */

@@ -15,7 +15,7 @@ static const struct rpc_method turn_method = {.path = "/swarm.v1.Dispatch/Turn",
 					      .out = &pb__turn_reply__descriptor,
 					      .kind = RPC_UNARY};
 
-struct turn {
+struct restarter {
 	const struct session *session;
 	struct managerd *managerd;
 	struct sw_timer timer;
@@ -23,7 +23,7 @@ struct turn {
 	char reason[80];         /* why the restart was last postponed */
 };
 
-static void postpone_restart(struct turn *r, const char *reason)
+static void postpone_restart(struct restarter *r, const char *reason)
 {
 	if (!sw_streq(r->reason, reason))
 		sw_info("manager restart postponed", SW_STR("reason", reason));
@@ -31,7 +31,7 @@ static void postpone_restart(struct turn *r, const char *reason)
 	sw_timer_set(&r->timer, POLL_MS);
 }
 
-static void handle_no_leader(struct turn *r, const char *reason)
+static void handle_no_leader(struct restarter *r, const char *reason)
 {
 	if (sw_mono_ms() < r->answered_at_ms + LEADERLESS_MAX_MS)
 		postpone_restart(r, reason);
@@ -42,7 +42,7 @@ static void handle_no_leader(struct turn *r, const char *reason)
 static void restarter_on_reply(const ProtobufCMessage *reply, const struct sw_error *status,
 			       void *arg)
 {
-	struct turn *r = arg;
+	struct restarter *r = arg;
 	const Pb__TurnReply *answer = (const Pb__TurnReply *)reply;
 
 	if (!managerd_is_outdated(r->managerd))
@@ -60,7 +60,7 @@ static void restarter_on_reply(const ProtobufCMessage *reply, const struct sw_er
 
 static void restarter_on_timer(struct sw_timer *timer)
 {
-	struct turn *r = container_of(timer, struct turn, timer);
+	struct restarter *r = container_of(timer, struct restarter, timer);
 	struct rpc_channel *c = session_channel(r->session);
 	Pb__TurnRequest request = PB__TURN_REQUEST__INIT;
 
@@ -72,16 +72,16 @@ static void restarter_on_timer(struct sw_timer *timer)
 		rpc_unary(c, &turn_method, &request.base, CALL_TIMEOUT_MS, restarter_on_reply, r);
 }
 
-void turn_request_if_outdated(struct turn *r)
+void turn_request_if_outdated(struct restarter *r)
 {
 	r->answered_at_ms = sw_mono_ms();
 	if (managerd_is_outdated(r->managerd))
 		sw_timer_set(&r->timer, 0);
 }
 
-struct turn *turn_new(uv_loop_t *loop, const struct session *session, struct managerd *managerd)
+struct restarter *turn_new(uv_loop_t *loop, const struct session *session, struct managerd *managerd)
 {
-	struct turn *r = sw_new(struct turn);
+	struct restarter *r = sw_new(struct restarter);
 
 	r->session = session;
 	r->managerd = managerd;

@@ -11,12 +11,12 @@
 #include "agent/cluster/managerd.h"
 #include "agent/cluster/session.h"
 
-struct turn;
+struct restarter;
 
 /** `session` and `managerd` must outlive the object. */
-struct turn *turn_new(uv_loop_t *loop, const struct session *session, struct managerd *managerd);
+struct restarter *turn_new(uv_loop_t *loop, const struct session *session, struct managerd *managerd);
 /**
  * Asks for permission to restart if the manager is from the previous release. Call this after
  * starting the manager.
  */
-void turn_request_if_outdated(struct turn *r);
+void turn_request_if_outdated(struct restarter *r);

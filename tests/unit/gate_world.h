@@ -149,7 +149,7 @@ static inline void gate_apply_next(struct gate_world *g, struct sw_buf *text)
 	gate_append_next(g, 0, text);
 }
 
-static inline void gate_end(struct gate_world *g, struct sw_buf *text)
+static inline void gate_teardown(struct gate_world *g, struct sw_buf *text)
 {
 	sw_buf_fini(text);
 	gate_world_fini(g);

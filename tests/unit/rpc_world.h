@@ -344,7 +344,7 @@ enum {
 	LEADER_IDEMPOTENT,
 	FORWARDED,
 	FORWARDED_UNARY,
-	NR /* the number of methods */
+	N_METHODS /* the number of methods */
 };
 
 static const struct rpc_method methods[] = {
@@ -363,7 +363,7 @@ static const struct rpc_method methods[] = {
 	[LEADER_IDEMPOTENT] = ROW("LeaderIdempotent", RPC_UNARY, MEMBERS, do_answer_retry),
 	[FORWARDED] = ROW("Forwarded", RPC_BIDI, MEMBERS, do_echo_stream),
 	[FORWARDED_UNARY] = ROW("ForwardedUnary", RPC_UNARY, MEMBERS, do_unary),
-	[NR] = {0},
+	[N_METHODS] = {0},
 };
 
 /* A method that the server does not have. */

@@ -190,13 +190,13 @@ struct journal *journal_new(const struct tasks *t)
 	return (void *)&journal;
 }
 
-struct turn *turn_new(uv_loop_t *loop, const struct session *s, struct managerd *m)
+struct restarter *turn_new(uv_loop_t *loop, const struct session *s, struct managerd *m)
 {
 	SW_ASSERT(s == (void *)&session && m == (void *)&managerd);
 	return (void *)&restarter;
 }
 
-void turn_request_if_outdated(struct turn *t)
+void turn_request_if_outdated(struct restarter *t)
 {
 	SW_ASSERT(t == (void *)&restarter);
 	script_print("turn_request_if_outdated");

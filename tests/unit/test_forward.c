@@ -6,10 +6,10 @@
 #include "tests/unit/rpc_frozen.h"
 
 /*
- * The follower's copy of the table of NR methods. In this copy, the LEADER_ methods are forwarded
+ * The follower's copy of the table of N_METHODS methods. In this copy, the LEADER_ methods are forwarded
  * to the leader.
  */
-static struct rpc_method follower_methods[NR + 1];
+static struct rpc_method follower_methods[N_METHODS + 1];
 
 static struct rpc_channel *find_leader(void *arg, struct sw_error *ret_err)
 {
@@ -39,7 +39,7 @@ static struct world *setup_follower(void **state, const char *ou)
 	struct rpc_channel_options to_leader = {0};
 	struct rpc_tls *tls;
 
-	for (int i = 0; i < NR; i++) {
+	for (int i = 0; i < N_METHODS; i++) {
 		follower_methods[i] = methods[i];
 		follower_methods[i].routing =
 			i >= LEADER_CALL && i < FORWARDED ? RPC_LEADER : RPC_ANY_MANAGER;

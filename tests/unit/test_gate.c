@@ -26,7 +26,7 @@ static void each_map_lookup_is_followed_by_a_fallback_rule(void **state)
 			     "dnat ip to numgen inc mod 2 map { 0 : 172.18.0.2, 1 : 172.18.0.3 }"));
 	assert_true(
 		contains(&text, "meta nfproto ipv4 meta l4proto tcp dnat ip to 172.18.0.3:80\n"));
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 /* Without brackets, nft reads the port as the last group of the address. */
@@ -38,7 +38,7 @@ static void an_ipv6_target_is_written_in_brackets(void **state)
 	(void)state;
 	gate_setup_with_web(&g, &text);
 	assert_true(contains(&text, "dnat ip6 to [fd6e:86b3:4c05::ac12:3]:80\n"));
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 /* Adds a task of WEB on node SELF + 1. */
@@ -80,7 +80,7 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 		assert_true(contains(&text, "c_tcp_8080 ct mark"));
 		assert_int_equal(contains(&text, " : 0x8,"), !peer.down);
 	}
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 /* If they all started at the same task, that task would get the first client of every node. */
@@ -101,7 +101,7 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 		put_remote_task(&g.seen, 2);
 		gate_append_next(&g, i, &text);
 		assert_true(contains(&text, choices[i]));
-		gate_end(&g, &text);
+		gate_teardown(&g, &text);
 	}
 }
 
@@ -173,7 +173,7 @@ static void the_rules_are_as_expected(void **state)
 	(void)state;
 	gate_setup_with_web(&g, &text);
 	assert_int_equal(strncmp(text.data, tables, strlen(tables)), 0);
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void changed_tasks_do_not_touch_shared_maps(void **state)
@@ -188,7 +188,7 @@ static void changed_tasks_do_not_touch_shared_maps(void **state)
 	assert_true(contains(&text, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&text, "element"));
 	assert_false(contains(&text, "delete"));
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 /* Another node may send connections for a new task before this node's view shows it as ready. */
@@ -222,7 +222,7 @@ static void the_local_state_of_a_task_overrides_the_view(void **state)
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.5:80"));
 	assert_false(contains(&text, "172.18.0.4"));
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void removing_a_port_removes_its_chains(void **state)
@@ -245,7 +245,7 @@ static void removing_a_port_removes_its_chains(void **state)
 	put_node(&g.seen, SELF + 1, UNDERLAY + 1);
 	gate_apply_next(&g, &text);
 	assert_false(contains(&text, "delete"));
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
@@ -259,7 +259,7 @@ static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&text, "delete"));
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void nodes_are_added_and_removed_as_map_elements(void **state)
@@ -277,7 +277,7 @@ static void nodes_are_added_and_removed_as_map_elements(void **state)
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "delete element netdev gate nodes { 0x8 : "));
 	assert_false(contains(&text, "table"));
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void a_new_node_number_rebuilds_the_gate(void **state)
@@ -291,7 +291,7 @@ static void a_new_node_number_rebuilds_the_gate(void **state)
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "delete table inet gate\n"));
 	assert_true(contains(&text, "identity { 198.18.0.57 }"));
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 /**
@@ -319,7 +319,7 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 		assert_int_equal(gate_node_number(g.gate), SELF);
 		gate_peers(g.gate, &n_peers);
 		assert_int_equal(n_peers, 0);
-		gate_end(&g, &text);
+		gate_teardown(&g, &text);
 	}
 }
 
@@ -348,8 +348,8 @@ static void rules_of_an_earlier_run_are_recognized(void **state)
 	gate_apply_next(&other, &text);
 	assert_false(contains(&text, add_hash_chain));
 	sw_buf_fini(&takeover);
-	gate_end(&other, &text);
-	gate_end(&g, &fresh);
+	gate_teardown(&other, &text);
+	gate_teardown(&g, &fresh);
 }
 
 /**
@@ -380,7 +380,7 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 	gate_stale_flows(g.gate, 0, &flows, &n, &cap);
 	assert_int_equal(n, 0);
 	free(flows);
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 /*
@@ -422,7 +422,7 @@ static void tcp_connections_last_until_their_task_is_gone(void **state)
 	expect_stale_flows(&g, "");
 	feed_service_removal(&g.seen, WEB);
 	expect_stale_flows(&g, "2/0/0/all 1/0/0/all ");
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void udp_flows_end_when_their_task_drains(void **state)
@@ -438,7 +438,7 @@ static void udp_flows_end_when_their_task_drains(void **state)
 	expect_stale_flows(&g, "1/0/0/udp ");
 	put_task(&g.seen, WEB, 2, 0, true);
 	expect_stale_flows(&g, "0/40000000/8080/udp ");
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
@@ -460,7 +460,7 @@ static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
 	}
 	feed_node_removal(&g.seen, SELF + 2);
 	expect_stale_flows(&g, "0/9/0/all 0/80000009/0/all ");
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void history_is_kept_until_its_state_is_applied(void **state)
@@ -481,7 +481,7 @@ static void history_is_kept_until_its_state_is_applied(void **state)
 	sw_buf_reset(&takeover);
 	gate_text_takeover(g.gate, &takeover);
 	assert_false(contains(&takeover, "8080"));
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void each_protocol_of_a_port_is_removed_separately(void **state)
@@ -498,7 +498,7 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
 	assert_true(contains(&text, "delete chain inet gate l_udp_8080"));
 	assert_false(contains(&text, "delete chain inet gate l_sctp_8080"));
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void only_ports_and_nodes_change_the_layout(void **state)
@@ -525,7 +525,7 @@ static void only_ports_and_nodes_change_the_layout(void **state)
 	feed_node_removal(&g.seen, SELF + 1);
 	gate_apply_next(&g, &text);
 	assert_int_equal(gate_layout_state(g.gate), before + 2);
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void a_task_gets_connections_only_once_its_node_is_known(void **state)
@@ -551,7 +551,7 @@ static void a_task_gets_connections_only_once_its_node_is_known(void **state)
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.2:80"));
 	assert_false(contains(&text, "172.18.0.3"));
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static uint32_t descending_address(void *arg, uint64_t task_id)
@@ -574,7 +574,7 @@ static void task_addresses_need_not_be_in_ascending_order(void **state)
 		put_task(&g.seen, WEB, id, 0, false);
 		expect_stale_flows(&g, "");
 	}
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void a_snapshot_replaces_all_services(void **state)
@@ -591,7 +591,7 @@ static void a_snapshot_replaces_all_services(void **state)
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
 	assert_false(g.seen.view->all_changed);
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void a_node_without_a_number_has_no_rules_or_ports(void **state)
@@ -608,7 +608,7 @@ static void a_node_without_a_number_has_no_rules_or_ports(void **state)
 	assert_string_equal(sw_buf_str(&text), "");
 	assert_int_equal(gate_ports(g.gate, true, &ports), 0);
 	free(ports);
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void ports_are_sorted_by_number_and_protocol(void **state)
@@ -629,7 +629,7 @@ static void ports_are_sorted_by_number_and_protocol(void **state)
 	assert_int_equal(ports[2].protocol, PB__PROTOCOL__UDP);
 	assert_false(gate_service_is_open(g.gate, OTHER + 2));
 	free(ports);
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 /** Even if commands fail forever, the gate's list of connections to end does not keep growing. */
@@ -661,7 +661,7 @@ static void stale_connections_are_recorded_once(void **state)
 	sw_buf_reset(&text);
 	gate_text(g.gate, g.applied_state, &text);
 	assert_true(text.len < 4096);
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static size_t count_ports(const struct gate *g, bool include_closed)
@@ -700,7 +700,7 @@ static void a_port_is_claimed_only_while_a_task_can_answer(void **state)
 	gate_apply_next(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_false(gate_service_is_open(g.gate, WEB));
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 int main(void)

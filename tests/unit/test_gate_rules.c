@@ -25,7 +25,7 @@ static void load_old_rules(struct rules_world *w)
 	put_service(&g.seen, WEB + 2, 0, PUBLISHED + 1);
 	gate_apply_next(&g, &text);
 	rules_load(w, &text);
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 }
 
 static void a_takeover_drops_a_port_that_was_removed_meanwhile(void **state)
@@ -49,7 +49,7 @@ static void a_takeover_drops_a_port_that_was_removed_meanwhile(void **state)
 	after_republish = rules_dump(&w);
 	assert_non_null(strstr(after_republish, "tcp . 8081 : jump c_tcp_8081"));
 	sw_buf_fini(&takeover);
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 	rules_leave_namespace(&w);
 }
 
@@ -73,7 +73,7 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 	assert_string_equal(before, after);
 	rules_load(&w, &text); /* creates the rules from scratch */
 	sw_buf_fini(&takeover);
-	gate_end(&g, &text);
+	gate_teardown(&g, &text);
 	rules_leave_namespace(&w);
 }
 

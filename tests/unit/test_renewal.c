@@ -376,7 +376,7 @@ static void a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root(voi
 
 static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(void **state)
 {
-	sw_autofree struct turn *t = turn_new(NULL, NULL, NULL);
+	sw_autofree struct restarter *t = turn_new(NULL, NULL, NULL);
 	Pb__TurnReply r = PB__TURN_REPLY__INIT;
 
 	(void)state;
@@ -610,7 +610,7 @@ static void nothing_is_renewed_without_a_reason(void **state)
 static void an_outdated_manager_restarts_after_a_minute_without_a_session(void **state)
 {
 	static max_align_t session, managerd; /* only their addresses matter */
-	sw_autofree struct turn *t = turn_new(NULL, (void *)&session, (void *)&managerd);
+	sw_autofree struct restarter *t = turn_new(NULL, (void *)&session, (void *)&managerd);
 
 	(void)state;
 	fixture.manager_is_outdated = fixture.no_session = true;
@@ -624,7 +624,7 @@ static void an_outdated_manager_restarts_after_a_minute_without_a_session(void *
 
 static void an_up_to_date_manager_does_not_ask_for_a_turn(void **state)
 {
-	sw_autofree struct turn *t = turn_new(NULL, NULL, NULL);
+	sw_autofree struct restarter *t = turn_new(NULL, NULL, NULL);
 
 	(void)state;
 	fixture.timer = NULL;
@@ -634,7 +634,7 @@ static void an_up_to_date_manager_does_not_ask_for_a_turn(void **state)
 
 static void a_manager_that_has_already_restarted_needs_no_turn(void **state)
 {
-	sw_autofree struct turn *t = turn_new(NULL, NULL, NULL);
+	sw_autofree struct restarter *t = turn_new(NULL, NULL, NULL);
 	Pb__TurnReply r = PB__TURN_REPLY__INIT;
 
 	(void)state;
