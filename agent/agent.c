@@ -7,7 +7,7 @@
 #include "agent/cluster/describe.h"
 #include "agent/cluster/egress.h"
 #include "agent/cluster/renew.h"
-#include "agent/cluster/turn.h"
+#include "agent/cluster/restarter.h"
 #include "agent/docker_socket.h"
 #include "agent/join.h"
 #include "agent/local.h"
@@ -49,7 +49,7 @@ struct agent {
 	struct session *session;
 	struct managerd *managerd;
 	struct restarter *restarter; /* restarts the manager after an upgrade */
-	struct renew *renew;
+	struct renewer *renew;
 	struct autolock *autolock;
 	/* task/ */
 	struct vol_store *volumes;
@@ -156,7 +156,7 @@ static int open_net(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *run_dir = sw_asprintf("%s/net", a->options.run_dir);
 	sw_autofree char *gate_link = net_gate_interface(a->interface_prefix);
-	char egress[EGRESS_TEXT_SIZE] = "";
+	char egress[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
 			 ? egress_subnet(a->identity_dir, gate_link, egress, err)
 			 : 0;
@@ -245,7 +245,7 @@ static int start_node(void *arg, struct sw_error *err)
 	else /* wipe any manager state that an earlier run left behind */
 		managerd_stop(a->managerd, true, NULL, NULL);
 	session_start(a->session);
-	turn_request_if_outdated(a->restarter);
+	restarter_request_if_outdated(a->restarter);
 	peers_reset_report(a->peers);
 	server_start(a->server);
 	renew_start(a->renew);
@@ -258,7 +258,7 @@ static int start_node(void *arg, struct sw_error *err)
 /* Starts the node from the identity on its disk, if it has one. `unlock_key` may be NULL. */
 static int resume_node(void *arg, const char *unlock_key, struct sw_error *err)
 {
-	SW_MAY_BLOCK(); /* the node has no session yet, so it can't miss a heartbeat */
+	SW_ALLOW_BLOCKING(); /* the node has no session yet, so it can't miss a heartbeat */
 	struct agent *a = arg;
 	int rc = autolock_unlock(a->autolock, unlock_key, err);
 
@@ -284,7 +284,7 @@ static int resume_node(void *arg, const char *unlock_key, struct sw_error *err)
  */
 static int rejoin(void *arg, char *const *managers, struct sw_error *err)
 {
-	SW_MAY_BLOCK(); /* this is rare, and the file is small */
+	SW_ALLOW_BLOCKING(); /* this is rare, and the file is small */
 	struct agent *a = arg;
 	char **merged = NULL;
 
@@ -308,11 +308,12 @@ struct teardown {
 
 static void forget_cluster(struct agent *a)
 {
-	SW_MAY_BLOCK(); /* the node has left, so it can't miss a heartbeat */
+	SW_ALLOW_BLOCKING(); /* the node has left, so it can't miss a heartbeat */
 	struct sw_error err;
 
 	if (identity_remove(&a->id, a->identity_dir, &err) != 0 ||
-	    sw_remove_tree(a->records_dir, &err) != 0 || records_open(a->records_dir, &err) != 0)
+	    sw_remove_tree(a->records_dir, &err) != 0 ||
+	    records_create_dir(a->records_dir, &err) != 0)
 		sw_err("failed to delete this node's identity or task records", SW_ERR(&err));
 	autolock_forget(a->autolock);
 	server_forget_cluster(a->server);
@@ -363,7 +364,7 @@ static void tear_down_node(struct agent *a, bool permanent, void (*cb)(void *arg
 	*t = (struct teardown){a, permanent, cb, arg};
 	renew_stop(a->renew);
 	session_stop(a->session);
-	tasks_drain(a->tasks, agent_on_tasks_removed, t);
+	tasks_remove_all(a->tasks, agent_on_tasks_removed, t);
 }
 
 static void leave_cluster(void *agent, void (*cb)(void *arg), void *arg)
@@ -391,7 +392,7 @@ static Pb__NodeDescription *build_description(void *arg)
 		.hostname = a->options.hostname,
 		.address = a->id.address,
 		.runtime = oci_version(a->oci),
-		.trouble = disk_error != NULL ? disk_error : oci_problem(a->oci),
+		.problem = disk_error != NULL ? disk_error : oci_problem(a->oci),
 		.disk_full = disk_error != NULL,
 		.labels = a->options.labels,
 		.allow = a->options.allow,
@@ -500,7 +501,7 @@ static void create_cluster_modules(struct agent *a)
 	a->autolock = autolock_new(&autolock_env);
 	a->session = session_new(&session_env);
 	a->managerd = managerd_new(&managerd_env);
-	a->restarter = turn_new(a->loop, a->session, a->managerd);
+	a->restarter = restarter_new(a->loop, a->session, a->managerd);
 
 	const struct renew_env renew_env = {
 		.loop = a->loop,
@@ -622,7 +623,7 @@ static int open_runtime(struct agent *a, struct sw_error *err)
 	 */
 	if (oci_problem(a->oci) != NULL)
 		sw_err("no OCI runtime", SW_STR("error", oci_problem(a->oci)));
-	build_sweep(a->options.run_dir, a->options.runtime);
+	build_remove_leftovers(a->options.run_dir, a->options.runtime);
 	if ((rc = img_store_open(images_dir, &a->images, err)) != 0 ||
 	    (rc = vol_open(volumes_dir, &a->volumes, err)) != 0)
 		return rc;
@@ -736,7 +737,7 @@ static void create_metrics(struct agent *a)
 		.id = &a->id,
 		.session = a->session,
 		.net = &a->net,
-		.pulse = a->options.pulse,
+		.stall_detector = a->options.stall_detector,
 	};
 
 	a->metrics = metrics_new(&env);
@@ -808,7 +809,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	if ((rc = find_manager_user(a, err)) != 0 ||
 	    (rc = sw_mkdir_p(o->state_dir, 0711, err)) != 0 ||
 	    (rc = sw_mkdir_p(o->run_dir, 0755, err)) != 0 || (rc = record_cgroup(a, err)) != 0 ||
-	    (rc = records_open(a->records_dir, err)) != 0)
+	    (rc = records_create_dir(a->records_dir, err)) != 0)
 		return rc; /* the process exits, so nothing needs to be cleaned up */
 	create_cluster_modules(a);
 	rc = open_runtime(a, err);

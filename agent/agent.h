@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/error.h"
-#include "base/pulse.h"
+#include "base/stall_detector.h"
 
 #include <uv.h>
 
@@ -38,7 +38,7 @@ struct agent_options {
 	uint64_t reserve_nano_cpus;     /* CPU reserved for the host, unavailable to tasks */
 	uint64_t reserve_memory;        /* bytes of memory reserved for the host */
 	const char *metrics_addr;       /* where /metrics is served, or "off" */
-	const struct sw_pulse *pulse;   /* detects stalls of the event loop */
+	const struct sw_stall_detector *stall_detector; /* detects stalls of the event loop */
 };
 
 int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret,

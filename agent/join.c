@@ -98,7 +98,7 @@ static void enrollment_free(struct enrollment *enrollment)
 {
 	drop_channel(enrollment);
 	if (enrollment->key != NULL)
-		pki_free_key(enrollment->key);
+		pki_free_secret(enrollment->key);
 	free(enrollment->ca);
 	free(enrollment->token);
 	free(enrollment->advertise);
@@ -276,7 +276,7 @@ static int bootstrap_cluster(struct enrollment *enrollment, const Pb__ManagerBoo
 {
 	sw_autofree char *csr = NULL;
 	char *cert = NULL;
-	int rc = pki_new_request(&enrollment->key, &csr, err);
+	int rc = pki_new_key_and_csr(&enrollment->key, &csr, err);
 
 	enrollment->node_id = sw_id_new(enrollment->env->rand);
 	if (rc == 0)
@@ -312,7 +312,7 @@ static int create_cluster(struct enrollment *enrollment, const Pb__InitRequest *
 	bootstrap.vxlan_port = r->vxlan_port;
 	bootstrap.availability = r->availability;
 	rc = bootstrap_cluster(enrollment, &bootstrap, ca_key, err);
-	pki_free_key(ca_key);
+	pki_free_secret(ca_key);
 	return rc;
 }
 
@@ -335,7 +335,7 @@ static int restore_cluster(struct enrollment *enrollment, const Pb__InitRequest 
 	enrollment->ca = sw_strndup((char *)bootstrap->ca_cert.data, bootstrap->ca_cert.len);
 	ca_key = sw_strndup((char *)bootstrap->ca_key.data, bootstrap->ca_key.len);
 	rc = bootstrap_cluster(enrollment, bootstrap, ca_key, err);
-	pki_free_key(ca_key);
+	pki_free_secret(ca_key);
 	explicit_bzero(bootstrap->ca_key.data, bootstrap->ca_key.len);
 	msg_free(&bootstrap->base);
 	return rc;
@@ -387,9 +387,9 @@ static void init_on_poll(struct sw_timer *t)
 	request_token(container_of(t, struct enrollment, poll));
 }
 
-void join_new_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r)
+void join_init_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r)
 {
-	SW_MAY_BLOCK(); /* the node has no heartbeats to miss yet */
+	SW_ALLOW_BLOCKING(); /* the node has no heartbeats to miss yet */
 	struct enrollment *enrollment = enrollment_new(env, s, init_on_poll);
 	struct sw_error err;
 
@@ -431,7 +431,7 @@ static void handle_failed_attempt(struct enrollment *enrollment, const struct sw
 static void join_on_issued(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
 {
 	struct enrollment *enrollment = arg;
-	SW_MAY_BLOCK(); /* the node has no heartbeats to miss yet */
+	SW_ALLOW_BLOCKING(); /* the node has no heartbeats to miss yet */
 	const Pb__IssueReply *r = (const Pb__IssueReply *)reply;
 	Pb__JoinReply join_reply = PB__JOIN_REPLY__INIT;
 	struct sw_error err;
@@ -467,9 +467,9 @@ static void request_certificate(struct enrollment *enrollment)
 
 	drop_channel(enrollment);
 	if (enrollment->key != NULL)
-		pki_free_key(take_ptr(&enrollment->key));
+		pki_free_secret(take_ptr(&enrollment->key));
 	enrollment->tls = rpc_tls_new(NULL, NULL, enrollment->ca, &err);
-	if (enrollment->tls == NULL || pki_new_request(&enrollment->key, &csr, &err) != 0) {
+	if (enrollment->tls == NULL || pki_new_key_and_csr(&enrollment->key, &csr, &err) != 0) {
 		enrollment_finish(enrollment, NULL, &err);
 		return;
 	}

@@ -30,5 +30,5 @@ struct join_env {
 extern const struct rpc_method join_root_method;
 
 /** These handle `init` and `join`, respectively. Both always end the stream, now or later. */
-void join_new_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r);
+void join_init_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r);
 void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__JoinRequest *r);

@@ -31,7 +31,7 @@ static void fail_call(struct rpc_stream *s, int code, const char *fmt, ...)
 
 static void local_on_init(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	join_new_cluster(((const struct local_env *)arg)->join, s, (const Pb__InitRequest *)m);
+	join_init_cluster(((const struct local_env *)arg)->join, s, (const Pb__InitRequest *)m);
 }
 
 static void local_on_join(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

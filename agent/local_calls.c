@@ -11,7 +11,7 @@
 const struct rpc_method local_call_methods[] = {
 	METHOD("Containers", containers_request, containers_reply, RPC_UNARY, containers_on_list),
 	METHOD("ContainerAct", container_act_request, container_act_reply, RPC_SERVER_STREAM,
-	       containers_on_act),
+	       containers_on_action),
 	METHOD("ContainerEvents", container_events_request, watch_event, RPC_SERVER_STREAM,
 	       journal_on_events),
 	METHOD("ContainerAttach", exec_request, exec_reply, RPC_BIDI, attach_on_call),

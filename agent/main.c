@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "base/options.h"
 #include "base/process.h"
-#include "base/pulse.h"
+#include "base/stall_detector.h"
 #include "base/str.h"
 #include "base/units.h"
 #include "proto/generic.h"
@@ -26,7 +26,7 @@ struct program {
 	uv_loop_t loop;
 	struct agent *agent;
 	uv_signal_t term, interrupt;
-	struct sw_pulse pulse;
+	struct sw_stall_detector stall_detector;
 };
 
 static void main_on_term(uv_signal_t *s, int signum)
@@ -85,13 +85,13 @@ static int parse_reservations(const char *cpus, const char *memory, struct agent
 	int64_t nano_cpus = 0, bytes = 0;
 
 	if (cpus != NULL && (!unit_parse_nano_cpus(cpus, &nano_cpus) || nano_cpus < 0 ||
-			     (uint64_t)nano_cpus >= describe_nano_cpus()))
+			     (uint64_t)nano_cpus >= describe_total_nano_cpus()))
 		return sw_fail(err, SW_EINVAL,
 			       "reserve-cpus %s: expected a number of CPUs, such as 0.5, that is "
 			       "less than the host's total",
 			       cpus);
 	if (memory != NULL && (!unit_parse_bytes(memory, 1024, &bytes) || bytes < 0 ||
-			       (uint64_t)bytes >= describe_memory()))
+			       (uint64_t)bytes >= describe_total_memory()))
 		return sw_fail(err, SW_EINVAL,
 			       "reserve-memory %s: expected a size, such as 512M, that is less "
 			       "than the host's total",
@@ -252,7 +252,7 @@ int main(int argc, char **argv)
 		.allow = allow,
 		.generic_resources = generic,
 		.metrics_addr = metrics_addr,
-		.pulse = &program.pulse,
+		.stall_detector = &program.stall_detector,
 		.docker_group = docker_group,
 	};
 	if (!unit_parse_bool(docker_socket, &config.docker_socket)) {
@@ -277,7 +277,7 @@ int main(int argc, char **argv)
 	if (notify_fd >= 0)
 		(void)send(notify_fd, "READY=1", strlen("READY=1"), 0);
 	sw_close_p(&notify_fd);
-	sw_pulse_start(&program.pulse, &program.loop);
+	sw_stall_detector_start(&program.stall_detector, &program.loop);
 	(void)sw_mark_loop_thread(true); /* from here on, this thread must not block */
 	return uv_run(&program.loop, UV_RUN_DEFAULT);
 }

@@ -71,7 +71,7 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 			*env->net != NULL ? net_count_pending(*env->net) : 0);
 	m = sw_metric_begin(out, "swarm_loop_stall_seconds_total", "counter",
 			    "Total duration of event loop stalls that lasted a second or more.");
-	sw_metric_add(m, (double)env->pulse->stalled_ms / 1000, NULL);
+	sw_metric_add(m, (double)env->stall_detector->stalled_ms / 1000, NULL);
 }
 
 static void write_health_problems(const struct metrics_env *env,

@@ -5,7 +5,7 @@
 #pragma once
 
 #include "agent/cluster/session.h"
-#include "base/pulse.h"
+#include "base/stall_detector.h"
 #include "overlay/net.h"
 
 struct metrics;
@@ -18,7 +18,7 @@ struct metrics_env {
 	const struct identity *id;
 	const struct session *session;
 	struct net *const *net; /* *net is NULL while this node is in no cluster */
-	const struct sw_pulse *pulse;
+	const struct sw_stall_detector *stall_detector;
 };
 
 /**

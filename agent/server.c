@@ -171,7 +171,7 @@ void server_start(struct server *s)
 		.arg = s,
 		.admit = admit_peer,
 		.max_connections = MAX_CONNECTIONS,
-		.need_certificate = true,
+		.require_certificate = true,
 	};
 	sw_autofree char *address = sw_asprintf("%s:%u", s->env.id->address, s->env.port);
 	struct sw_error err;

@@ -1,15 +1,15 @@
 /**
  * Keeps blocking calls off the event loop. A function that may wait for a disk, a server or another
- * program starts with SW_BLOCKS(). If such a function is called on an event loop's thread, it logs
- * a warning, which makes the integration tests fail. The rule matters because, on a slow disk, a
- * blocking call on the loop would make the node miss its heartbeats, and the managers would start
- * its tasks elsewhere.
+ * program starts with SW_WARN_IF_ON_LOOP(). If such a function is called on an event loop's thread,
+ * it logs a warning, which makes the integration tests fail. The rule matters because, on a slow
+ * disk, a blocking call on the loop would make the node miss its heartbeats, and the managers would
+ * start its tasks elsewhere.
  */
 #pragma once
 
 #include <stdbool.h>
 
-#define SW_BLOCKS() sw_warn_if_on_loop(__func__)
+#define SW_WARN_IF_ON_LOOP() sw_warn_if_on_loop(__func__)
 
 /** Logs a warning if this thread runs an event loop. */
 void sw_warn_if_on_loop(const char *function);
@@ -23,6 +23,6 @@ static inline void sw_restore_loop_mark(const bool *previous)
 }
 
 /** Allows blocking calls until the end of the scope. Explain each use in a comment. */
-#define SW_MAY_BLOCK()                                                                    \
+#define SW_ALLOW_BLOCKING()                                                               \
 	__attribute__((cleanup(sw_restore_loop_mark), unused)) bool sw_was_loop_thread_ = \
 		sw_mark_loop_thread(false)

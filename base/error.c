@@ -124,7 +124,7 @@ const char *sw_code_name(int code)
 	return info != NULL ? info->name : code == 0 ? "SW_OK" : "SW_E?";
 }
 
-int sw_code_grpc(int code)
+int sw_code_to_grpc(int code)
 {
 	const struct code_info *info = find_code(code);
 

@@ -62,6 +62,6 @@ int sw_wrap(struct sw_error *err, const char *fmt, ...) __attribute__((format(pr
 
 const char *sw_code_text(int code); /* such as "not found" */
 const char *sw_code_name(int code); /* such as "SW_ENOTFOUND" */
-int sw_code_grpc(int code);
+int sw_code_to_grpc(int code);
 int sw_code_from_grpc(int status);
 bool sw_code_is_retryable(int code);

@@ -151,7 +151,7 @@ static int write_file(const char *path, const void *p, size_t n, mode_t mode, bo
 
 int sw_write_file(const char *path, const void *p, size_t n, mode_t mode, struct sw_error *err)
 {
-	SW_BLOCKS();
+	SW_WARN_IF_ON_LOOP();
 	return write_file(path, p, n, mode, true, err);
 }
 
@@ -165,7 +165,7 @@ int sw_rename(const char *from, const char *to, struct sw_error *err)
 {
 	int rc;
 
-	SW_BLOCKS();
+	SW_WARN_IF_ON_LOOP();
 	rc = rename(from, to) < 0 ? -errno : sync_parent(to);
 	return rc == 0 ? 0 : sw_fail_sys(err, -rc, "rename %s to %s", from, to);
 }
@@ -294,7 +294,7 @@ int sw_remove_tree(const char *path, struct sw_error *err)
 {
 	int rc;
 
-	SW_BLOCKS();
+	SW_WARN_IF_ON_LOOP();
 	rc = remove_tree(path);
 	return rc < 0 ? sw_fail_sys(err, -rc, "remove %s", path) : 0;
 }

@@ -104,7 +104,7 @@ int sw_child_wait(pid_t pid)
 {
 	int status;
 
-	SW_BLOCKS();
+	SW_WARN_IF_ON_LOOP();
 	(void)reap_child(pid, 0, &status);
 	return status;
 }

@@ -49,7 +49,8 @@ void backup_put_head(struct sw_buf *content, const void *p, size_t n)
 	sw_buf_add(content, p, n);
 }
 
-static void encrypt_chunks(struct sw_buf *file, struct pass_key *key, const struct sw_buf *content)
+static void encrypt_chunks(struct sw_buf *file, struct passphrase_key *key,
+			   const struct sw_buf *content)
 {
 	size_t offset = 0;
 	uint64_t chunk_number = 0;
@@ -58,12 +59,12 @@ static void encrypt_chunks(struct sw_buf *file, struct pass_key *key, const stru
 		size_t n = content->len - offset < CHUNK_SIZE ? content->len - offset : CHUNK_SIZE;
 		uint8_t *sealed;
 
-		put_length(file, n + PASS_TAG_SIZE);
-		sealed = sw_buf_reserve(file, n + PASS_TAG_SIZE);
+		put_length(file, n + PASSPHRASE_TAG_SIZE);
+		sealed = sw_buf_reserve(file, n + PASSPHRASE_TAG_SIZE);
 		SW_ASSERT(sealed != NULL);
-		pass_seal(key, chunk_number++, offset + n == content->len,
-			  (const uint8_t *)content->data + offset, n, sealed);
-		file->len += n + PASS_TAG_SIZE;
+		passphrase_seal(key, chunk_number++, offset + n == content->len,
+				(const uint8_t *)content->data + offset, n, sealed);
+		file->len += n + PASSPHRASE_TAG_SIZE;
 		offset += n;
 	} while (offset < content->len);
 }
@@ -76,7 +77,7 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel
 	uint8_t salt[SALT_SIZE];
 	Pb__BackupLabel stored_label = *label;
 	sw_autofree uint8_t *packed_label = NULL;
-	struct pass_key *key = NULL;
+	struct passphrase_key *key = NULL;
 	size_t label_size;
 	int rc;
 
@@ -85,7 +86,7 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel
 	stored_label.salt = (ProtobufCBinaryData){sizeof salt, salt};
 	label_size = msg_pack(&stored_label.base, &packed_label);
 	/* The whole label serves as the salt, so changing the label makes decryption fail. */
-	rc = pass_key_new(passphrase, packed_label, label_size, &key, err);
+	rc = passphrase_key_new(passphrase, packed_label, label_size, &key, err);
 	if (rc != 0)
 		return rc;
 	sw_buf_add(&file, magic, sizeof magic);
@@ -93,12 +94,12 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel
 	sw_buf_add(&file, packed_label, label_size);
 	encrypt_chunks(&file, key, content);
 	rc = sw_write_file(path, file.data, file.len, 0600, err);
-	pass_key_free(key);
+	passphrase_key_free(key);
 	sw_buf_fini(&file);
 	return rc;
 }
 
-static int decrypt_chunks(struct backup *b, struct pass_key *key, const uint8_t *p,
+static int decrypt_chunks(struct backup *b, struct passphrase_key *key, const uint8_t *p,
 			  const uint8_t *end, const char *path, struct sw_error *err)
 {
 	bool first = true;
@@ -107,9 +108,10 @@ static int decrypt_chunks(struct backup *b, struct pass_key *key, const uint8_t 
 		size_t n;
 		const uint8_t *chunk = read_block(&p, end, &n);
 
-		if (chunk == NULL || n < PASS_TAG_SIZE || n > CHUNK_SIZE + PASS_TAG_SIZE ||
-		    !pass_open(key, i, p == end, chunk, n - PASS_TAG_SIZE,
-			       (uint8_t *)b->content + b->content_size)) {
+		if (chunk == NULL || n < PASSPHRASE_TAG_SIZE ||
+		    n > CHUNK_SIZE + PASSPHRASE_TAG_SIZE ||
+		    !passphrase_open(key, i, p == end, chunk, n - PASSPHRASE_TAG_SIZE,
+				     (uint8_t *)b->content + b->content_size)) {
 			if (i == 0)
 				return sw_fail(err, SW_EAUTH,
 					       "%s can't be decrypted: the passphrase is wrong, "
@@ -119,7 +121,7 @@ static int decrypt_chunks(struct backup *b, struct pass_key *key, const uint8_t 
 				       "%s is damaged or truncated after %llu MiB", path,
 				       (unsigned long long)i);
 		}
-		b->content_size += n - PASS_TAG_SIZE;
+		b->content_size += n - PASSPHRASE_TAG_SIZE;
 	}
 	return 0;
 }
@@ -138,7 +140,7 @@ static int split_sections(struct backup *b, const char *path, struct sw_error *e
 int backup_read(const char *path, const char *passphrase, struct backup *ret, struct sw_error *err)
 {
 	sw_autofree char *file = NULL;
-	struct pass_key *key = NULL;
+	struct passphrase_key *key = NULL;
 	const uint8_t *p, *end, *label;
 	struct backup b = {0};
 	size_t file_size = 0, label_size;
@@ -161,12 +163,12 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret, st
 			     "use release %s",
 			     path, b.label->format, FORMAT_VERSION, b.label->version);
 	if (rc == 0)
-		rc = pass_key_new(passphrase, label, label_size, &key, err);
+		rc = passphrase_key_new(passphrase, label, label_size, &key, err);
 	if (rc == 0)
 		rc = decrypt_chunks(&b, key, p, end, path, err);
 	if (rc == 0)
 		rc = split_sections(&b, path, err);
-	pass_key_free(key);
+	passphrase_key_free(key);
 	if (rc != 0)
 		backup_fini(&b);
 	else

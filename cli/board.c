@@ -109,7 +109,7 @@ static bool has_line(const char *text, const char *line, size_t n)
 	return false;
 }
 
-void board_add_changes(struct sw_buf *b, const char *before, const char *after)
+void board_add_changed_lines(struct sw_buf *b, const char *before, const char *after)
 {
 	for (const char *end; (end = strchr(after, '\n')) != NULL; after = end + 1)
 		if (!has_line(before, after, (size_t)(end - after)))

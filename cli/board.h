@@ -30,7 +30,7 @@ void board_format_plain(struct sw_buf *b, const struct board_row *rows, size_t n
 /**
  * Appends the lines of `after` that are not in `before`. Both texts come from board_format_plain.
  */
-void board_add_changes(struct sw_buf *b, const char *before, const char *after);
+void board_add_changed_lines(struct sw_buf *b, const char *before, const char *after);
 /**
  * Appends at most `height` lines of at most `width` columns, each ended by a line feed. A `height`
  * below 2 counts as 2, and a `width` below 10 as 10.

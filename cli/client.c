@@ -366,7 +366,7 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 	uv_timer_init(&c->loop, &c->slow_timer);
 	c->slow_timer.data = c;
 	c->call_channel = ch;
-	if (m < METHOD_CONTROL_NR && !c->quorum_warned)
+	if (m < METHOD_CONTROL_COUNT && !c->quorum_warned)
 		uv_timer_start(&c->slow_timer, client_on_slow_call, SLOW_CALL_MS, 0);
 	watch_signal(c, &c->sigint, SIGINT);
 	watch_signal(c, &c->sigterm, SIGTERM);
@@ -467,7 +467,7 @@ void client_backoff_sleep(struct sw_backoff *b)
  */
 bool client_may_retry(enum cli_method m, const struct sw_error *err)
 {
-	if (m >= METHOD_CONTROL_NR)
+	if (m >= METHOD_CONTROL_COUNT)
 		return false;
 	if (cli_methods[m].routing == RPC_LEADER_RETRY)
 		return err->code == SW_EUNAVAIL || err->code == SW_EUNKNOWN ||
@@ -513,7 +513,7 @@ static bool prepare_retry(struct client *c, enum cli_method m, struct retry *ret
 int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
 		  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
 {
-	bool to_manager = m < METHOD_CONTROL_NR;
+	bool to_manager = m < METHOD_CONTROL_COUNT;
 	int rc = to_manager ? connect_manager(c, err) : connect_agent(c, err);
 
 	return rc != 0 ? rc

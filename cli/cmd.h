@@ -51,7 +51,7 @@ cmd_handler cmd_stack_rollback;
 cmd_handler cmd_stack_history;
 cmd_handler cmd_run;
 cmd_handler cmd_stack_run;
-cmd_handler cmd_file_update; /* secret update, config update */
+cmd_handler cmd_secret_or_config_update; /* secret update, config update */
 cmd_handler cmd_rebalance;
 cmd_handler cmd_object_ls;
 cmd_handler cmd_object_rm;

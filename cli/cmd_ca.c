@@ -134,7 +134,7 @@ static int renew_context(struct cli *cli, struct client *c, struct sw_error *err
 		char *text = context_serialize(&renewed);
 
 		rc = context_save(cli->client_options.context, text, err);
-		pki_free_key(text);
+		pki_free_secret(text);
 	}
 	context_fini(&old);
 	context_fini(&renewed);

@@ -43,7 +43,7 @@ int cmd_operator_issue(struct cli *cli, struct sw_error *err)
 		char *text = context_serialize(&ctx);
 
 		rc = write_context(cli, text, err);
-		pki_free_key(text); /* wipes the text, which contains the private key */
+		pki_free_secret(text); /* wipes the text, which contains the private key */
 	}
 	context_fini(&ctx);
 	return rc;
@@ -91,7 +91,7 @@ int cmd_context_import(struct cli *cli, struct sw_error *err)
 		       "or make it the default with `swarmctl context use %s`\n",
 		       name, name, name);
 	if (text != NULL)
-		pki_free_key(text);
+		pki_free_secret(text);
 	return rc;
 }
 

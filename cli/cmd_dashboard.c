@@ -63,7 +63,7 @@ int cmd_dashboard(struct cli *cli, struct sw_error *err)
 	struct dashboard_env env = {
 		.allow_writes = cli_flag(cli, "write"),
 		.methods = cli_methods,
-		.n_methods = METHOD_CONTROL_NR,
+		.n_methods = METHOD_CONTROL_COUNT,
 		.connect = connect_manager,
 		.resolve_images = resolve_on_thread,
 		.arg = cli,

@@ -87,7 +87,7 @@ int cmd_login(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = registry_auth_save(host, auth, err);
 	if (rc == 0 && cli_flag(cli, "cluster"))
-		rc = registry_share_host(cli, host, err);
+		rc = registry_share_for_host(cli, host, err);
 	if (rc == 0 && verified)
 		puts("Login Succeeded");
 	else if (rc == 0)

@@ -25,7 +25,7 @@ enum { MAX_DATA_BYTES = 2 << 20 };
 struct object_kind {
 	const char *word; /* the first word of this kind's commands */
 	Pb__Kind kind;
-	enum cli_method create, remove; /* METHOD_NR if there is no such method */
+	enum cli_method create, remove; /* METHOD_COUNT if there is no such method */
 	const char *columns;            /* the default format of `ls` */
 	const char *const *headers;     /* column headers; see table_print */
 };
@@ -46,12 +46,12 @@ static const struct object_kind kinds[] = {
 	{"config", PB__KIND__KIND_CONFIG, METHOD_ConfigCreate, METHOD_ConfigRemove,
 	 "table {{.ID}}\t{{.Name}}\t{{.CreatedAt}}\t{{.UpdatedAt}}", timestamp_headers},
 	/* `volume ls` and `volume rm` are in cmd_volume.c. */
-	{"volume", PB__KIND__KIND_VOLUME, METHOD_VolumeCreate, METHOD_NR, NULL, NULL},
-	{"registry", PB__KIND__KIND_REGISTRY, METHOD_NR, METHOD_RegistryRemove,
+	{"volume", PB__KIND__KIND_VOLUME, METHOD_VolumeCreate, METHOD_COUNT, NULL, NULL},
+	{"registry", PB__KIND__KIND_REGISTRY, METHOD_COUNT, METHOD_RegistryRemove,
 	 "table {{.Name}}\t{{.CreatedAt}}\t{{.UpdatedAt}}", registry_headers},
-	{"operator", PB__KIND__KIND_OPERATOR, METHOD_NR, METHOD_OperatorRemove,
+	{"operator", PB__KIND__KIND_OPERATOR, METHOD_COUNT, METHOD_OperatorRemove,
 	 "table {{.Name}}\t{{.CreatedAt}}\t{{.Access}}", timestamp_headers},
-	{"service", PB__KIND__KIND_SERVICE, METHOD_NR, METHOD_ServiceRemove, NULL, NULL},
+	{"service", PB__KIND__KIND_SERVICE, METHOD_COUNT, METHOD_ServiceRemove, NULL, NULL},
 };
 
 static const struct object_kind *command_kind(const struct cli *cli)
@@ -100,8 +100,9 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 	human_ago(network->created_ms, sw_wall_ms(), created);
 	human_ago(network->updated_ms, sw_wall_ms(), updated);
 	row = json_pack("{ssssssssssss}", "ID",
-			kind == PB__KIND__KIND_NETWORK ? cmd_format_id(cli, network->id, id)
-						       : cmd_full_id_if_quiet(cli, network->id, id),
+			kind == PB__KIND__KIND_NETWORK
+				? cmd_format_id(cli, network->id, id)
+				: cmd_format_id_full_if_quiet(cli, network->id, id),
 			"Name", name, "Driver", driver, "Scope",
 			sw_streq(driver, "bridge") ? "local" : "swarm", "CreatedAt", created,
 			"UpdatedAt", updated);
@@ -360,7 +361,7 @@ static void remove_labels(struct cli *cli, Pb__SecretSpec *s)
 	}
 }
 
-int cmd_file_update(struct cli *cli, struct sw_error *err)
+int cmd_secret_or_config_update(struct cli *cli, struct sw_error *err)
 {
 	const struct object_kind *k = command_kind(cli);
 	Pb__Secret *object = NULL;

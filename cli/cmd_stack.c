@@ -60,7 +60,7 @@ static int apply_stack(struct client *c, const Pb__StackApplyRequest *request,
 		       struct sw_error *err)
 {
 	int rc = client_call(c, METHOD_StackApply, &request->base, ret, err);
-	const char *position = rc != 0 ? compose_place_of(loaded, err->msg) : NULL;
+	const char *position = rc != 0 ? compose_position_of(loaded, err->msg) : NULL;
 
 	return position != NULL ? sw_wrap(err, "%s", position) : rc;
 }

@@ -123,11 +123,11 @@ static json_t *task_row(const struct cli *cli, const struct named_task *named, b
 					  : sw_strdup("");
 
 	return json_pack("{sssssssssssssssssss{ssssss}}", "ID",
-			 cmd_full_id_if_quiet(cli, named->task->id, id), "Name", name, "Image",
-			 image, "Node", node, "DesiredState", desired, "CurrentState", current,
-			 "Error", error, "Ports", ports, "Health", health_text(named->task),
-			 "FilterOnly", "ID", sw_id(named->task->id).s, "Name", named->name, "Node",
-			 node_id.s);
+			 cmd_format_id_full_if_quiet(cli, named->task->id, id), "Name", name,
+			 "Image", image, "Node", node, "DesiredState", desired, "CurrentState",
+			 current, "Error", error, "Ports", ports, "Health",
+			 health_text(named->task), "FilterOnly", "ID", sw_id(named->task->id).s,
+			 "Name", named->name, "Node", node_id.s);
 }
 
 int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_error *err)

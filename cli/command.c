@@ -148,7 +148,7 @@ static int usage_error(const struct sw_error *err, const struct command *c)
 static int handle_unknown_command(int argc, char **argv)
 {
 	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
-	const char *advice = synonyms_advise_command(argc, argv);
+	const char *advice = synonyms_command_advice(argc, argv);
 	struct sw_error err;
 	int n_words;
 

@@ -16,7 +16,7 @@ void context_fini(struct context *c)
 	sw_strv_free(c->addresses);
 	free(c->ca);
 	free(c->cert);
-	pki_free_key(c->key);
+	pki_free_secret(c->key);
 	*c = (struct context){0};
 }
 

@@ -4,7 +4,7 @@
 #include "proto/control.pb-c.h"
 #include "proto/local.pb-c.h"
 
-const struct rpc_method cli_methods[METHOD_NR] = {
+const struct rpc_method cli_methods[METHOD_COUNT] = {
 #define X(name, lower, in_, out_, kind_, routing_)           \
 	[METHOD_##name] = {.path = CONTROL_PATH #name,       \
 			   .in = &pb__##in_##__descriptor,   \

@@ -41,13 +41,15 @@
 	X(ImageHistory, image_ref, image_inspect_reply, RPC_UNARY)                     \
 	X(ImagePrune, image_prune_request, image_prune_reply, RPC_UNARY)
 
-/** Methods listed before METHOD_CONTROL_NR go to a manager; the others go to this host's agent. */
+/**
+ * Methods listed before METHOD_CONTROL_COUNT go to a manager; the others go to this host's agent.
+ */
 enum cli_method {
 #define X(name, ...) METHOD_##name,
-	CONTROL_METHODS(X) METHOD_CONTROL_NR,
-	METHOD_CONTROL_LAST = METHOD_CONTROL_NR - 1, /* avoids a gap in the numbering */
-	LOCAL_METHODS(X) METHOD_NR
+	CONTROL_METHODS(X) METHOD_CONTROL_COUNT,
+	METHOD_CONTROL_LAST = METHOD_CONTROL_COUNT - 1, /* avoids a gap in the numbering */
+	LOCAL_METHODS(X) METHOD_COUNT
 #undef X
 };
 
-extern const struct rpc_method cli_methods[METHOD_NR];
+extern const struct rpc_method cli_methods[METHOD_COUNT];

@@ -14,7 +14,7 @@ int operator_issue(struct client *c, const char *name, bool read_only, struct co
 	sw_automsg Pb__OperatorIssueReply *reply = NULL;
 	sw_autofree char *csr = NULL;
 	struct context context = {0};
-	int rc = pki_new_request(&context.key, &csr, err);
+	int rc = pki_new_key_and_csr(&context.key, &csr, err);
 
 	if (rc != 0)
 		return rc;

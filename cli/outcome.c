@@ -64,7 +64,7 @@ static bool has_proved_stable(const struct outcome *o, const Pb__Service *s)
 	return false;
 }
 
-struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s)
+struct outcome_tally outcome_count_tasks(const struct outcome *o, const Pb__Service *s)
 {
 	struct outcome_tally tally = {0};
 	struct omap_iter it = omap_begin(&o->tasks);
@@ -102,7 +102,7 @@ struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s
 
 bool outcome_converged(const struct outcome *o, const Pb__Service *s)
 {
-	struct outcome_tally tally = outcome_count(o, s);
+	struct outcome_tally tally = outcome_count_tasks(o, s);
 
 	if (s->removing || (service_is_job(s) && s->spec->schedule != NULL))
 		return true;
@@ -139,7 +139,7 @@ static bool has_given_up(const struct outcome *o, const Pb__Service *s)
 		n_pending += task_is_live(t) && t->state != PB__TASK_STATE__TASK_RUNNING;
 	}
 	return n_failed > 0 && n_pending == 0 &&
-	       outcome_count(o, s).running + n_failed >= s->spec->replicas &&
+	       outcome_count_tasks(o, s).running + n_failed >= s->spec->replicas &&
 	       !outcome_converged(o, s) && !service_is_updating(s);
 }
 
@@ -167,7 +167,7 @@ bool outcome_failed(const struct outcome *o, const Pb__Service *s)
 
 const char *outcome_label(const struct outcome *o, const Pb__Service *s)
 {
-	struct outcome_tally tally = outcome_count(o, s);
+	struct outcome_tally tally = outcome_count_tasks(o, s);
 	const struct service_progress progress = {
 		.running = tally.running,
 		.desired = tally.desired,

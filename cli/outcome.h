@@ -27,7 +27,7 @@ struct outcome_tally {
 	const Pb__Task *failing_task; /* the last task to report a failure or why it is waiting */
 };
 
-struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s);
+struct outcome_tally outcome_count_tasks(const struct outcome *o, const Pb__Service *s);
 bool outcome_converged(const struct outcome *o, const Pb__Service *s);
 bool outcome_failed(const struct outcome *o, const Pb__Service *s);
 /** Whether the update was rolled back automatically, rather than at the user's request. */

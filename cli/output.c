@@ -19,7 +19,7 @@ char *cmd_format_id(const struct cli *cli, uint64_t id, char out[16])
 	return out;
 }
 
-char *cmd_full_id_if_quiet(const struct cli *cli, uint64_t id, char out[16])
+char *cmd_format_id_full_if_quiet(const struct cli *cli, uint64_t id, char out[16])
 {
 	return cli_flag(cli, "quiet") ? strcpy(out, sw_id(id).s) : cmd_format_id(cli, id, out);
 }

@@ -28,7 +28,7 @@ char *cmd_format_id(const struct cli *cli, uint64_t id, char out[16]);
  * Like cmd_format_id, but --quiet also disables truncation. This is how Docker prints the IDs of
  * nodes, tasks, secrets and configs.
  */
-char *cmd_full_id_if_quiet(const struct cli *cli, uint64_t id, char out[16]);
+char *cmd_format_id_full_if_quiet(const struct cli *cli, uint64_t id, char out[16]);
 /** Like client_call, using the command's client. */
 int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
 	     struct sw_error *err) SW_MUST_CHECK;

@@ -81,7 +81,7 @@ static bool is_bool(const char *s)
 static int fail_unknown_option(const struct command *c, char *takes_option, struct sw_error *err)
 {
 	sw_autofree char *option = takes_option;
-	const char *advice = synonyms_advise_option(c != NULL ? c->words : "", option);
+	const char *advice = synonyms_option_advice(c != NULL ? c->words : "", option);
 
 	return advice != NULL ? sw_fail(err, SW_EINVAL, "%s is not supported: %s", option, advice)
 			      : sw_fail(err, SW_EINVAL, "unknown option: %s", option);

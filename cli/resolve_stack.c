@@ -17,9 +17,9 @@ static int warn_about_relative_binds(struct cli *cli, const struct compose_resul
 				     struct sw_error *err)
 {
 	sw_auto(objects) struct objects nodes = {0};
-	int rc = loaded->local_folders ? cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err) : 0;
+	int rc = loaded->relative_binds ? cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err) : 0;
 
-	for (char **folder = loaded->local_folders; nodes.n > 1 && *folder != NULL; folder++)
+	for (char **folder = loaded->relative_binds; nodes.n > 1 && *folder != NULL; folder++)
 		cli_warn("%s: this is a different folder on each node; "
 			 "use configs to distribute files",
 			 *folder);

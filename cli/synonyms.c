@@ -111,7 +111,7 @@ char **synonyms_apply(int argc, char **argv)
 	return words;
 }
 
-const char *synonyms_advise_command(int argc, char **argv)
+const char *synonyms_command_advice(int argc, char **argv)
 {
 	for (size_t i = 0; i < SW_COUNT(missing_commands); i++)
 		if (cli_match_words(missing_commands[i].command, argc, argv) > 0)
@@ -119,7 +119,7 @@ const char *synonyms_advise_command(int argc, char **argv)
 	return NULL;
 }
 
-const char *synonyms_advise_option(const char *command, const char *option)
+const char *synonyms_option_advice(const char *command, const char *option)
 {
 	for (size_t i = 0; i < SW_COUNT(missing_options); i++)
 		if (sw_streq(missing_options[i].command, command) &&

@@ -10,9 +10,9 @@
  */
 char **synonyms_apply(int argc, char **argv);
 /** Returns advice on what to use instead of a Docker command that swarmctl lacks, or NULL. */
-const char *synonyms_advise_command(int argc, char **argv);
+const char *synonyms_command_advice(int argc, char **argv);
 /**
- * Like synonyms_advise_command, but for an option such as "-v" or "--volume". `command` is "" for a
+ * Like synonyms_command_advice, but for an option such as "-v" or "--volume". `command` is "" for a
  * global option.
  */
-const char *synonyms_advise_option(const char *command, const char *option);
+const char *synonyms_option_advice(const char *command, const char *option);

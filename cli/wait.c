@@ -98,7 +98,7 @@ static void evaluate_services(struct wait *w)
 
 static struct board_row progress_row(const struct wait *w, const Pb__Service *s)
 {
-	struct outcome_tally tally = outcome_count(&w->outcome, s);
+	struct outcome_tally tally = outcome_count_tasks(&w->outcome, s);
 	bool settled = outcome_converged(&w->outcome, s);
 
 	return (struct board_row){
@@ -143,8 +143,8 @@ static void print_changes(struct wait *w, const struct board_row *rows, size_t n
 				      changes = SW_BUF_INIT(1 << 20);
 
 	board_format_plain(&current, rows, n);
-	board_add_changes(&changes, w->last_printed != NULL ? w->last_printed : "",
-			  sw_buf_str(&current));
+	board_add_changed_lines(&changes, w->last_printed != NULL ? w->last_printed : "",
+				sw_buf_str(&current));
 	fputs(sw_buf_str(&changes), stdout);
 	free(w->last_printed);
 	w->last_printed = sw_strdup(sw_buf_str(&current));
@@ -177,7 +177,7 @@ static void print_reasons(const struct wait *w)
 	struct omap_iter it = omap_begin(&w->outcome.services);
 
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
-		struct outcome_tally tally = outcome_count(&w->outcome, s);
+		struct outcome_tally tally = outcome_count_tasks(&w->outcome, s);
 		struct omap_iter tasks = omap_begin(&w->outcome.tasks);
 
 		if (s->blocked[0] != 0)
@@ -218,7 +218,7 @@ static void print_log_tails(struct wait *w)
 
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
 		const Pb__Task *t = outcome_crashing_task(&w->outcome, s),
-			       *failing = outcome_count(&w->outcome, s).failing_task;
+			       *failing = outcome_count_tasks(&w->outcome, s).failing_task;
 		Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 		struct sw_id_text id;
 		struct sw_error ignored;

@@ -121,7 +121,7 @@ static int extend_certificate(struct manager *m, const char *ca_pem, char **cert
 			       "this manager does not have the root CA's key yet");
 	key = sw_strndup((char *)c->ca_key.data, c->ca_key.len);
 	rc = pki_extend(ca_pem, key, *cert, (int64_t)c->node_cert_ms, &extended, err);
-	pki_free_key(key);
+	pki_free_secret(key);
 	explicit_bzero(c->ca_key.data, c->ca_key.len);
 	msg_free(&c->base);
 	if (rc != 0)
@@ -156,13 +156,13 @@ int certificate_load(struct manager *m, struct sw_error *err)
 		rc = rpc_tls_renew(m->tls, cert, key, ca, err);
 	}
 	if (key != NULL)
-		pki_free_key(key);
+		pki_free_secret(key);
 	return rc;
 }
 
 void certificate_protect_log_key(struct manager *m)
 {
-	SW_MAY_BLOCK(); /* writes one small file, once */
+	SW_ALLOW_BLOCKING(); /* writes one small file, once */
 	struct sw_error err;
 
 	if (cons_protect_key(m->cons, &err) != 0)

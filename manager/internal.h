@@ -76,7 +76,7 @@ struct manager {
 	struct omap apply_errors;
 	bool leading, bootstrapping;
 	uint64_t leaderless_since_ms;    /* monotonic time at which the leader was lost, or 0 */
-	bool was_leaderless;             /* the last election followed a long time with no leader */
+	bool was_long_leaderless;        /* the last election followed a long time with no leader */
 	Pb__ManagerBootstrap *bootstrap; /* settings of a cluster yet to be created, or NULL */
 
 	struct omap links;     /* (Raft ID, 0) -> struct link */

@@ -5,7 +5,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/options.h"
-#include "base/pulse.h"
+#include "base/stall_detector.h"
 #include "base/str.h"
 #include "proto/pki/keyfile.h"
 
@@ -16,7 +16,7 @@ struct program {
 	uv_loop_t loop;
 	struct manager *manager;
 	uv_signal_t term, hup, interrupt;
-	struct sw_pulse pulse;
+	struct sw_stall_detector stall_detector;
 	bool stopping;
 	int status;
 };
@@ -39,7 +39,7 @@ static void program_stop(struct program *p)
 		return;
 	p->stopping = true;
 	close_signals(p);
-	sw_pulse_stop(&p->pulse);
+	sw_stall_detector_stop(&p->stall_detector);
 	manager_close(p->manager, main_on_closed, p);
 }
 
@@ -145,7 +145,7 @@ int main(int argc, char **argv)
 	mask_sighup(SIG_UNBLOCK);
 	sw_info("manager started", SW_STR("listen", settings.listen),
 		SW_STR("advertise", settings.advertise), SW_STR("version", SW_VERSION));
-	sw_pulse_start(&program.pulse, &program.loop);
+	sw_stall_detector_start(&program.stall_detector, &program.loop);
 	(void)sw_mark_loop_thread(true);
 	uv_run(&program.loop, UV_RUN_DEFAULT);
 	uv_loop_close(&program.loop);

@@ -261,12 +261,12 @@ static void maybe_bootstrap(struct manager *m)
 		.availability = m->bootstrap->availability,
 	};
 	tx = store_tx_new(m->store, sw_wall_ms());
-	ca_fill_bootstrap(tx, &m->rand, &params);
+	ca_add_initial_objects(tx, &m->rand, &params);
 	m->bootstrapping = true;
 	manager_propose(m, tx, manager_on_bootstrapped, m);
 	store_tx_free(tx);
 	sw_strv_free(pools);
-	pki_free_key(ca_key);
+	pki_free_secret(ca_key);
 }
 
 /* ---- the state machine ---- */
@@ -325,14 +325,15 @@ static void fsm_on_role(void *arg, bool leading, uint64_t leader_id)
 	 * leader itself.
 	 */
 	if (leader_id != 0 && m->leaderless_since_ms != 0)
-		m->was_leaderless = sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
-	if (leading && level_check_lowest(level_lowest, store_cluster(m->store), &err) != 0)
+		m->was_long_leaderless = sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
+	if (leading &&
+	    level_check_cluster_not_too_old(level_lowest, store_cluster(m->store), &err) != 0)
 		manager_fatal(m, &err);
 	if (leading && !m->leading) {
 		leader_begin(m->leader, sw_mono_ms());
 		turns_begin(&m->turns, sw_mono_ms());
 		compare_reset(m);
-		if (m->was_leaderless)
+		if (m->was_long_leaderless)
 			leader_allow_reconnect_time(m->leader);
 	} else if (!leading && m->leading) {
 		leader_end(m->leader);

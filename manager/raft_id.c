@@ -65,7 +65,7 @@ int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err)
 
 void raft_id_retire(const char *state_dir)
 {
-	SW_MAY_BLOCK(); /* the process is about to exit */
+	SW_ALLOW_BLOCKING(); /* the process is about to exit */
 	sw_autofree char *path = sw_asprintf(ID_PATH_FMT, state_dir);
 	sw_autofree char *old_id_path = sw_asprintf(ID_PATH_FMT RETIRED_SUFFIX, state_dir);
 	struct sw_error err;
@@ -76,7 +76,7 @@ void raft_id_retire(const char *state_dir)
 
 void raft_id_delete_old_log(const char *state_dir)
 {
-	SW_MAY_BLOCK(); /* deletes a few files at most, and usually none */
+	SW_ALLOW_BLOCKING(); /* deletes a few files at most, and usually none */
 	sw_autofree char *old_log_path = sw_asprintf(LOG_PATH_FMT RETIRED_SUFFIX, state_dir);
 	struct sw_error err;
 

@@ -132,7 +132,7 @@ static char *marker_path(const struct manager *m)
 
 int recovery_schedule(void *arg, struct sw_error *err)
 {
-	SW_MAY_BLOCK(); /* this is rare, and the file is small */
+	SW_ALLOW_BLOCKING(); /* this is rare, and the file is small */
 	sw_autofree char *path = marker_path(arg);
 	struct sw_buf lost_ids = SW_BUF_INIT(MARKER_MAX);
 	Pb__ManagerStatus managers[MAX_MEMBERS];

@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { ADDR_IPV6_PREFIX = 96 }; /* length in bits */
+enum { ADDR_IPV6_PREFIX_BITS = 96 }; /* length in bits */
 
 enum addr_family { ADDR_IPV4, ADDR_IPV6, ADDR_FAMILIES };
 

@@ -28,7 +28,7 @@ struct applier {
 	uv_poll_t poll;
 	/* the two ends of the socket pair; `thread_fd` is a descriptor in the appliers' table */
 	int loop_fd, thread_fd;
-	struct worker worker;
+	struct sync_worker worker;
 	void (*on_done)(void *arg, struct sync_order *order);
 	void (*on_stopped)(void *arg);
 	void *arg;
@@ -128,14 +128,14 @@ static void applier_run(void *arg)
 		sync_run(&a->worker, order);
 		send_results(a, order);
 	}
-	worker_fini(&a->worker);
+	sync_worker_fini(&a->worker);
 	close(a->thread_fd);
 }
 
 /* ---- startup ---- */
 
 struct startup {
-	struct applier *const *appliers; /* an array of length APPLIERS */
+	struct applier *const *appliers; /* an array of length APPLIER_COUNT */
 	int result;
 	struct sw_error *err;
 };
@@ -146,20 +146,20 @@ struct startup {
  */
 static int unshare_fd_table(const struct startup *s)
 {
-	int temporary_fds[APPLIERS];
+	int temporary_fds[APPLIER_COUNT];
 
 	if (unshare(CLONE_FILES) < 0)
 		return sw_fail_sys(s->err, errno, "unshare the file descriptor table");
-	for (size_t i = 0; i < APPLIERS; i++) {
-		temporary_fds[i] =
-			fcntl(s->appliers[i]->thread_fd, F_DUPFD_CLOEXEC, FIRST_FREE_FD + APPLIERS);
+	for (size_t i = 0; i < APPLIER_COUNT; i++) {
+		temporary_fds[i] = fcntl(s->appliers[i]->thread_fd, F_DUPFD_CLOEXEC,
+					 FIRST_FREE_FD + APPLIER_COUNT);
 		if (temporary_fds[i] < 0)
 			return sw_fail_sys(s->err, errno, "pass a socket to a thread");
 	}
-	for (size_t i = 0; i < APPLIERS; i++)
+	for (size_t i = 0; i < APPLIER_COUNT; i++)
 		s->appliers[i]->thread_fd =
 			dup3(temporary_fds[i], FIRST_FREE_FD + (int)i, O_CLOEXEC);
-	close_range(FIRST_FREE_FD + APPLIERS, ~0U, 0);
+	close_range(FIRST_FREE_FD + APPLIER_COUNT, ~0U, 0);
 	return 0;
 }
 
@@ -171,13 +171,13 @@ static void start_threads(void *arg)
 	struct startup *s = arg;
 
 	s->result = unshare_fd_table(s);
-	for (size_t i = 0; i < APPLIERS && s->result == 0; i++)
-		s->result = worker_init(&s->appliers[i]->worker, s->err);
-	for (size_t i = 0; i < APPLIERS && s->result == 0; i++)
+	for (size_t i = 0; i < APPLIER_COUNT && s->result == 0; i++)
+		s->result = sync_worker_init(&s->appliers[i]->worker, s->err);
+	for (size_t i = 0; i < APPLIER_COUNT && s->result == 0; i++)
 		SW_ASSERT(uv_thread_create(&s->appliers[i]->thread, applier_run, s->appliers[i]) ==
 			  0);
-	for (size_t i = 0; i < APPLIERS && s->result != 0; i++)
-		worker_fini(&s->appliers[i]->worker);
+	for (size_t i = 0; i < APPLIER_COUNT && s->result != 0; i++)
+		sync_worker_fini(&s->appliers[i]->worker);
 }
 
 /* ---- on the loop ---- */
@@ -218,14 +218,14 @@ static void applier_on_answer(uv_poll_t *poll, int status, int events)
 }
 
 int appliers_start(uv_loop_t *loop,
-		   void (*const on_done[APPLIERS])(void *arg, struct sync_order *order), void *arg,
-		   struct applier *ret[APPLIERS], struct sw_error *err)
+		   void (*const on_done[APPLIER_COUNT])(void *arg, struct sync_order *order),
+		   void *arg, struct applier *ret[APPLIER_COUNT], struct sw_error *err)
 {
 	struct startup startup = {.appliers = ret, .err = err};
-	int pairs[APPLIERS][2];
+	int pairs[APPLIER_COUNT][2];
 	uv_thread_t starter;
 
-	for (size_t i = 0; i < APPLIERS; i++) {
+	for (size_t i = 0; i < APPLIER_COUNT; i++) {
 		SW_ASSERT(socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pairs[i]) == 0);
 		ret[i] = sw_new(struct applier);
 		*ret[i] = (struct applier){.loop_fd = pairs[i][0],
@@ -235,7 +235,7 @@ int appliers_start(uv_loop_t *loop,
 	}
 	SW_ASSERT(uv_thread_create(&starter, start_threads, &startup) == 0);
 	uv_thread_join(&starter);
-	for (size_t i = 0; i < APPLIERS; i++) {
+	for (size_t i = 0; i < APPLIER_COUNT; i++) {
 		close(pairs[i][1]);
 		if (startup.result == 0) {
 			SW_ASSERT(uv_poll_init(loop, &ret[i]->poll, pairs[i][0]) == 0);

@@ -132,7 +132,7 @@ enum zone_verdict zone_answer(const struct view *const *views, size_t n_views,
 		const char *name = strip_network(views[i], q->name, buffer, sizeof buffer);
 
 		s.view = views[i];
-		n_matches += view_find_service(views[i], name, collect_vip, &s);
+		n_matches += view_find_services(views[i], name, collect_vip, &s);
 		n_matches += view_find_endpoints(views[i], name, collect_endpoint, &s);
 	}
 	if (n_matches == 0)

@@ -119,7 +119,7 @@ static void record_removal(struct gate *g, struct gate_removal removal)
 
 uint32_t gate_peer_number(const struct plan_peer *p)
 {
-	return p->address - plan_identity(0);
+	return p->address - plan_identity_address(0);
 }
 
 static int compare_peers(const void *a, const void *b)
@@ -164,7 +164,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 			record_stale_node_flows(g, p->number);
 		else
 			omap_remove(&g->down_nodes, omap_id(p->number));
-		peers[n++] = (struct plan_peer){plan_identity(p->number), p->address};
+		peers[n++] = (struct plan_peer){plan_identity_address(p->number), p->address};
 	}
 	qsort(peers, n, sizeof *peers, compare_peers);
 	unchanged = g->number == number && n == g->n_peers &&

@@ -148,7 +148,7 @@ static void add_node_elements(uint32_t number, const char *verb, struct sw_buf *
 {
 	uint8_t mac[6];
 
-	plan_mac(plan_identity(number), mac);
+	plan_mac(plan_identity_address(number), mac);
 	sw_buf_addf(out,
 		    "%s element inet gate entry { %02x:%02x:%02x:%02x:%02x:%02x : 0x%x }\n"
 		    "%s element netdev gate nodes { 0x%x : %02x:%02x:%02x:%02x:%02x:%02x }\n",
@@ -239,8 +239,8 @@ static uint64_t add_tables(const struct gate *g, struct sw_buf *out)
 	sw_buf_addf(out,
 		    "add element inet gate identity { %s }\n"
 		    "add element inet gate identity6 { %s }\n",
-		    addr_text(ADDR_IPV4, plan_identity(g->number)).s,
-		    addr_text(ADDR_IPV6, plan_identity(g->number)).s);
+		    addr_text(ADDR_IPV4, plan_identity_address(g->number)).s,
+		    addr_text(ADDR_IPV6, plan_identity_address(g->number)).s);
 	return sw_hash_str(sw_buf_str(out) + start);
 }
 

@@ -14,16 +14,16 @@
 enum { TEXT_MAX = 1 << 16, MTU = 1450 };
 
 static const struct plan_step test_devices[] = {
-	{.op = PLAN_ADD_BRIDGE, .name = "br0", .index = PLAN_BR_INDEX, .mtu = MTU},
+	{.op = PLAN_ADD_BRIDGE, .name = "br0", .index = PLAN_BRIDGE_INDEX, .mtu = MTU},
 	{.op = PLAN_ADD_VETH,
 	 .name = "v0",
 	 .inner_name = "eth0",
-	 .inner_index = PLAN_UP_INDEX,
+	 .inner_index = PLAN_UPLINK_INDEX,
 	 .mtu = MTU,
 	 .mac = {2, 0, 0, 0, 0, 1}},
 	{.op = PLAN_ADD_VXLAN,
 	 .name = "vxlan0",
-	 .index = PLAN_VX_INDEX,
+	 .index = PLAN_NET_VXLAN_INDEX,
 	 .mtu = MTU,
 	 .vni = 1,
 	 .port = 4789},
@@ -101,7 +101,7 @@ void net_check_kernel(char ***ret_dropping_chains, char ***ret_missing_features)
 		add_missing_feature(ret_missing_features, "network namespaces", &err);
 		return;
 	}
-	sw_autoclose int ns_fd = ns_self();
+	sw_autoclose int ns_fd = ns_open_current();
 	try_devices(ns_fd, ret_missing_features);
 	nft = nft_ctx_new(NFT_CTX_DEFAULT);
 	if (nft != NULL) {

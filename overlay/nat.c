@@ -133,7 +133,7 @@ static void add_ingress_rules(const char *prefix, const struct plan_host *host, 
 			    families[f].name, prefix, kind->has_interface ? "iifname . " : "",
 			    kind->has_address ? families[f].name : "",
 			    kind->has_address ? " daddr . " : "", kind->set_name,
-			    addr_text(f, plan_identity(host->node_number)).s);
+			    addr_text(f, plan_identity_address(host->node_number)).s);
 }
 
 /*
@@ -170,24 +170,25 @@ static void add_inbound_chains(enum addr_family f, struct sw_buf *out)
 }
 
 /*
- * A node's identity address (plan_identity) may only be reached through this table's NAT rules; a
- * client that addressed it directly would bypass the port's host_ip restriction. Containers must
- * not send VXLAN packets to a node, because they could impersonate other containers. Nor may they
- * connect to agents, whose only clients are managers and other agents. Containers may connect to
- * managers, however, because an operator's program may run in a container.
+ * A node's identity address (plan_identity_address) may only be reached through this table's NAT
+ * rules; a client that addressed it directly would bypass the port's host_ip restriction.
+ * Containers must not send VXLAN packets to a node, because they could impersonate other
+ * containers. Nor may they connect to agents, whose only clients are managers and other agents.
+ * Containers may connect to managers, however, because an operator's program may run in a
+ * container.
  */
 static void add_drop_rules(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
 {
-	unsigned extra_prefix_bits = f == ADDR_IPV6 ? ADDR_IPV6_PREFIX : 0;
+	unsigned extra_prefix_bits = f == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0;
 
 	sw_buf_addf(out,
 		    "chain raw { type filter hook prerouting priority raw;\n"
 		    "iifname != { \"lo\", \"%s\", \"%s\" } %s daddr %s/%u drop\n"
 		    "iifname \"%s\" %s daddr %s/%u drop\n",
 		    host->gate_interface, host->wireguard_interface, families[f].name,
-		    addr_text(f, plan_identity(0)).s, PLAN_IDENTITY_PREFIX + extra_prefix_bits,
-		    host->gate_interface, families[f].name, addr_text(f, plan_mesh_address(0)).s,
-		    16 + extra_prefix_bits);
+		    addr_text(f, plan_identity_address(0)).s,
+		    PLAN_IDENTITY_PREFIX + extra_prefix_bits, host->gate_interface,
+		    families[f].name, addr_text(f, plan_mesh_address(0)).s, 16 + extra_prefix_bits);
 	if (host->agent_port != 0)
 		sw_buf_addf(out,
 			    "iifname \"%s\" tcp dport %u tcp flags & (syn | ack) == syn drop\n",
@@ -228,7 +229,7 @@ static void add_forwarding(const struct plan_host *host, enum addr_family f, str
 	char subnet_text[INET6_ADDRSTRLEN + 4];
 
 	snprintf(subnet_text, sizeof subnet_text, "%s/%u", addr_text(f, subnet).s,
-		 host->prefix + (f == ADDR_IPV6 ? (unsigned)ADDR_IPV6_PREFIX : 0));
+		 host->prefix + (f == ADDR_IPV6 ? (unsigned)ADDR_IPV6_PREFIX_BITS : 0));
 	sw_buf_addf(out,
 		    "chain forward { type filter hook forward priority filter;\n"
 		    "oifname \"%s\" ct state new ct status & dnat == 0 drop\n}\n"
@@ -379,7 +380,8 @@ int nftables_run(struct nft_ctx *ctx, const char *commands, char **ret_output, s
 /*
  * Lists one table at a time: if asked for both in one run, nftables prints only the last one.
  */
-int nat_list(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret, struct sw_error *err)
+int nat_list_rules(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret,
+		   struct sw_error *err)
 {
 	sw_autofree char *listing = sw_strdup("");
 	int rc = 0;

@@ -37,8 +37,8 @@ void nat_foreign_subnets_text(const char *prefix, const struct plan_state *host,
 void nat_remove_table_text(const char *prefix, enum addr_family f, struct sw_buf *out);
 struct nft_ctx;
 /** Returns the rules as nftables prints them; the caller frees. */
-int nat_list(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret,
-	     struct sw_error *err) SW_MUST_CHECK;
+int nat_list_rules(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret,
+		   struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Tries to bind the port in the thread's namespace. If the port is already in use, the error names

@@ -55,8 +55,8 @@ bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 		return (is_ingress_port(m, f->port) || is_host_port(m, f->port, 0)) &&
 		       is_local(m, &f->destination);
 	/* A translated flow is stale if its port no longer leads to the same address. */
-	if (is_in_subnet(receiver, plan_identity(0), PLAN_IDENTITY_PREFIX))
-		return receiver != plan_identity(m->host->node_number) ||
+	if (is_in_subnet(receiver, plan_identity_address(0), PLAN_IDENTITY_PREFIX))
+		return receiver != plan_identity_address(m->host->node_number) ||
 		       !is_ingress_port(m, f->port);
 	return is_in_subnet(receiver, m->host->gateway, m->host->prefix) &&
 	       !is_host_port(m, f->port, receiver);

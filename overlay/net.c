@@ -226,7 +226,7 @@ static void net_on_later(struct sw_later *l)
 static void notify_applied(const struct net *n, struct network *network, uint64_t version,
 			   const struct sw_error *err)
 {
-	network->kernel_version = 0;
+	network->namespace_version = 0;
 	network->failed = err != NULL;
 	/*
 	 * The addresses are marked reachable even after an error, so that an unrelated failure does
@@ -252,12 +252,12 @@ static void record_network_results(struct net *n, const struct sync_order *order
 		if (network != NULL && result->err.code != 0)
 			notify_applied(n, network, result->version, &result->err);
 		else if (network != NULL)
-			network->kernel_version = result->version;
+			network->namespace_version = result->version;
 	}
 	for (struct network *network; order->update_all && (network = omap_next(&it)) != NULL;
-	     network->update_failed = false)
-		if (network->kernel_version != 0 && !network->update_failed)
-			notify_applied(n, network, network->kernel_version, NULL);
+	     network->sandbox_update_failed = false)
+		if (network->namespace_version != 0 && !network->sandbox_update_failed)
+			notify_applied(n, network, network->namespace_version, NULL);
 	dns_server_retry_deferred(n->dns);
 }
 
@@ -267,7 +267,7 @@ unsigned net_count_pending(const struct net *n)
 	unsigned pending = 0;
 
 	for (const struct network *network; (network = omap_next(&it)) != NULL;)
-		pending += network->dirty || network->kernel_version != 0 || network->failed;
+		pending += network->dirty || network->namespace_version != 0 || network->failed;
 	return pending;
 }
 
@@ -513,7 +513,7 @@ char *net_gate_interface(const char *prefix)
 static int net_setup(struct net *n, const struct net_options *options, struct sw_error *err)
 {
 	sw_autofree char *gate_interface = net_gate_interface(n->name_prefix);
-	void (*const on_done[APPLIERS])(void *, struct sync_order *) = {
+	void (*const on_done[APPLIER_COUNT])(void *, struct sync_order *) = {
 		[APPLIER_CREATE] = net_on_order_done,
 		[APPLIER_REMOVE] = net_on_cleanup_done,
 	};
@@ -568,7 +568,7 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	n->arg = options->arg;
 	sw_rand_init(&n->rand, sw_rand_seed());
 	n->gate = gate_new(gate_local_address, n);
-	n->rules_fd = rules_open();
+	n->rules_fd = rules_open_socket();
 	n->firewall_error = sw_strdup("");
 	n->verify_host = true;
 	rc = net_setup(n, options, err);
@@ -628,7 +628,7 @@ static void submit_teardown(struct net *n)
 		net_drop_namespace(n, sync_net_path(n->run_dir, network->view->network_id),
 				   network->view->network_id, 0, /* is_sandbox */ false);
 	gate_remove_saved(n);
-	wireguard_forget_key(n->run_dir);
+	wireguard_delete_key(n->run_dir);
 	order->host = n->host;
 	order->teardown = true;
 	add_drops(order, take_ptr(&n->drops), n->n_drops);

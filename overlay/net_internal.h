@@ -23,9 +23,9 @@ struct network {
 	bool dirty;        /* must be included in the next order */
 	bool leftover;     /* left by an earlier run, and not known to be needed yet */
 	/* a version applied to the network's namespace but not yet to all sandboxes; 0 = none */
-	uint64_t kernel_version;
-	bool failed;        /* the last attempt to apply it failed */
-	bool update_failed; /* a sandbox could not be updated */
+	uint64_t namespace_version;
+	bool failed;                /* the last attempt to apply it failed */
+	bool sandbox_update_failed; /* a sandbox could not be updated */
 };
 
 enum sandbox_state {
@@ -134,7 +134,7 @@ struct net {
 	struct omap notify_after_next, notify_after_current;
 	bool destroyed;   /* the order that removes everything has been submitted */
 	bool retry_rules; /* updating a sandbox or the gate failed; retry on the next tick */
-	struct applier *appliers[APPLIERS];
+	struct applier *appliers[APPLIER_COUNT];
 	struct dns_server *dns;
 	void (*on_closed)(void *arg);
 	void *closed_arg;
@@ -148,7 +148,7 @@ void sandbox_drop(struct net *n, struct sandbox *sandbox);
 /**
  * Whether the views of the sandbox's networks have arrived, and no conflicting removal is pending.
  */
-bool sandbox_can_be_created(const struct net *n, const struct sandbox *sandbox);
+bool sandbox_can_be_applied(const struct net *n, const struct sandbox *sandbox);
 /** Gives the resolver the views of a task's networks (dns_views_fn). */
 size_t sandbox_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset);
@@ -240,7 +240,7 @@ void net_update_cluster_mtu(struct net *n, const struct view *ingress);
 /** Checks this host's MTU. With `rescan`, also looks up the underlay's interface again. */
 void net_check_underlay(struct net *n, bool rescan);
 /** The MTU of the network's interfaces. */
-uint32_t net_mtu_of(const struct net *n, const struct view *v);
+uint32_t net_network_mtu(const struct net *n, const struct view *v);
 
 /* net_order.c */
 void order_add_networks(struct net *n, struct sync_order *order);

@@ -53,7 +53,7 @@ static void mark_update_failed(const struct net *n, struct sync_order *order, ui
 	struct network *network = network_get(n, network_id);
 
 	if (network != NULL)
-		network->update_failed = true;
+		network->sandbox_update_failed = true;
 	for (size_t i = 0; i < order->n_nets; i++)
 		if (order->nets[i].plan.id == network_id && order->nets[i].err.code == 0)
 			order->nets[i].err = *err;

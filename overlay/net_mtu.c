@@ -64,7 +64,7 @@ void net_check_underlay(struct net *n, bool rescan)
 		n->on_mtu_change(n->arg);
 }
 
-uint32_t net_mtu_of(const struct net *n, const struct view *v)
+uint32_t net_network_mtu(const struct net *n, const struct view *v)
 {
 	return view_mtu(v, view_is_overlay(v) ? n->smallest_mtu : n->underlay_mtu);
 }

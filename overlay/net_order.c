@@ -47,7 +47,7 @@ static void add_network(const struct net *n, const struct view *v, struct sync_o
 					   .has_vxlan = view_is_overlay(v),
 					   .vni = v->network->vni,
 					   .local_address = n->underlay_address,
-					   .mtu = net_mtu_of(n, v),
+					   .mtu = net_network_mtu(n, v),
 					   .port = (uint16_t)v->vxlan_port}};
 	if (item->encrypted) {
 		item->plan.local_address = wireguard_address(wireguard_own_number(n, v));
@@ -104,7 +104,7 @@ static void add_sandboxes_in_state(struct net *n, enum sandbox_state state,
 
 	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {
 		if (!sandbox->dirty || sandbox->state != state ||
-		    !sandbox_can_be_created(n, sandbox))
+		    !sandbox_can_be_applied(n, sandbox))
 			continue;
 		if (order->n_sandboxes == SANDBOXES_PER_ORDER) {
 			n->dirty = true; /* the others follow in the next order */

@@ -270,7 +270,7 @@ const char *net_sandbox_keep(struct net *n, const struct net_sandbox *spec)
 	return sandbox->path;
 }
 
-bool sandbox_can_be_created(const struct net *n, const struct sandbox *sandbox)
+bool sandbox_can_be_applied(const struct net *n, const struct sandbox *sandbox)
 {
 	if (net_is_removing(n, sandbox->task_id, REMOVAL_SANDBOX))
 		return false;
@@ -302,7 +302,7 @@ size_t sandbox_views(void *arg, uint64_t task_id, const struct view **ret, size_
 void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struct sync_order *order)
 {
 	struct sync_sandbox *item;
-	struct plan_if *interface;
+	struct plan_interface *interface;
 
 	sw_grow(order->sandboxes, order->cap_sandboxes, order->n_sandboxes + 1);
 	item = &order->sandboxes[order->n_sandboxes++];
@@ -311,7 +311,7 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 				      .is_new = sandbox->state == SANDBOX_CREATING,
 				      .nft_generation = sandbox->nft_generation,
 				      .needs_resolver = sandbox->resolver == NULL};
-	item->plan.ifs = sw_new_n(struct plan_if, sandbox->n_networks + 1);
+	item->plan.ifs = sw_new_n(struct plan_interface, sandbox->n_networks + 1);
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
 		const struct view *v = network_get(n, sandbox->networks[i].network_id)->view;
 
@@ -321,7 +321,7 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 		interface->network_id = v->network_id;
 		interface->address = sandbox->networks[i].address;
 		interface->prefix = (uint8_t)(v->network->prefix <= 32 ? v->network->prefix : 32);
-		interface->mtu = net_mtu_of(n, v);
+		interface->mtu = net_network_mtu(n, v);
 		snprintf(interface->outer_name, sizeof interface->outer_name, "v%s",
 			 sw_id(sandbox->task_id).s);
 		snprintf(interface->bridge_name, sizeof interface->bridge_name, "br0");

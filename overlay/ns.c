@@ -17,7 +17,7 @@ enum { NSFS_TYPE = 0x6e736673 }; /* NSFS_MAGIC of linux/magic.h */
 
 #define OWN_NAMESPACE_PATH "/proc/thread-self/ns/net"
 
-int ns_self(void)
+int ns_open_current(void)
 {
 	return open(OWN_NAMESPACE_PATH, O_RDONLY | O_CLOEXEC);
 }

@@ -2,15 +2,15 @@
  * Network namespaces that are bind-mounted on a file, so that they exist even without a process.
  *
  * Entering a namespace affects the whole calling thread, so do it only on helper threads, never on
- * the event loop. The thread first opens its own namespace with ns_self, and afterwards passes that
- * descriptor, `home_fd`, to ns_return.
+ * the event loop. The thread first opens its own namespace with ns_open_current, and afterwards
+ * passes that descriptor, `home_fd`, to ns_return.
  */
 #pragma once
 
 #include "base/error.h"
 
 /** Opens the thread's own namespace. Returns -1 if that fails. */
-int ns_self(void);
+int ns_open_current(void);
 /** Opens the namespace that is mounted at `path`. Returns SW_ENOTFOUND if there is none. */
 int ns_open(const char *path, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
 /**

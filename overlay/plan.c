@@ -24,7 +24,7 @@ void plan_fini(struct plan *p)
 bool plan_changes_state(const struct plan *p)
 {
 	for (size_t i = 0; i < p->n; i++)
-		if (p->steps[i].op != PLAN_PUT_ROUTE && p->steps[i].op != PLAN_PUT_RULE &&
+		if (p->steps[i].op != PLAN_PUT_ROUTE && p->steps[i].op != PLAN_PUT_MARK_RULE &&
 		    p->steps[i].op != PLAN_PUT_BLOCK_RULE && p->steps[i].op != PLAN_PUT_NEIGH)
 			return true;
 	return false;
@@ -43,7 +43,7 @@ const char *plan_op_name(enum plan_op op)
 		[PLAN_PUT_ADDR] = "add address",
 		[PLAN_PUT_GATEWAY] = "add default route",
 		[PLAN_PUT_ROUTE] = "add route",
-		[PLAN_PUT_RULE] = "add routing rule",
+		[PLAN_PUT_MARK_RULE] = "add routing rule",
 		[PLAN_PUT_BLOCK_RULE] = "isolate containers",
 		[PLAN_PUT_FDB] = "add forwarding entry",
 		[PLAN_DEL_FDB] = "remove forwarding entry",
@@ -147,7 +147,7 @@ static void bridge_diff(const struct plan_net *net, const struct plan_state *act
 	const struct plan_link *bridge = plan_find_link(actual, "br0");
 	struct plan_step *s;
 
-	if (bridge != NULL && bridge->kind == PLAN_BRIDGE && bridge->index == PLAN_BR_INDEX) {
+	if (bridge != NULL && bridge->kind == PLAN_BRIDGE && bridge->index == PLAN_BRIDGE_INDEX) {
 		if (bridge->mtu != net->mtu || !bridge->up)
 			plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "br0")->mtu = net->mtu;
 		return;
@@ -155,7 +155,7 @@ static void bridge_diff(const struct plan_net *net, const struct plan_state *act
 	if (bridge != NULL)
 		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "br0");
 	s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, "br0");
-	s->index = PLAN_BR_INDEX;
+	s->index = PLAN_BRIDGE_INDEX;
 	s->mtu = net->mtu;
 }
 
@@ -168,12 +168,12 @@ static bool vxlan_diff(const struct plan_net *net, const struct plan_state *actu
 
 	if (vxlan != NULL && net->has_vxlan && vxlan->kind == PLAN_VXLAN &&
 	    vxlan->vni == net->vni && vxlan->port == net->port &&
-	    vxlan->local_address == net->local_address && vxlan->index == PLAN_VX_INDEX) {
-		if (vxlan->mtu != net->mtu || !vxlan->up || vxlan->master != PLAN_BR_INDEX ||
+	    vxlan->local_address == net->local_address && vxlan->index == PLAN_NET_VXLAN_INDEX) {
+		if (vxlan->mtu != net->mtu || !vxlan->up || vxlan->master != PLAN_BRIDGE_INDEX ||
 		    bridge == NULL) {
 			s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vxlan0");
 			s->mtu = net->mtu;
-			s->master = PLAN_BR_INDEX;
+			s->master = PLAN_BRIDGE_INDEX;
 		}
 		return true;
 	}
@@ -182,14 +182,14 @@ static bool vxlan_diff(const struct plan_net *net, const struct plan_state *actu
 	if (!net->has_vxlan)
 		return false;
 	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_AT_BRIDGE, "vxlan0");
-	s->index = PLAN_VX_INDEX;
+	s->index = PLAN_NET_VXLAN_INDEX;
 	s->vni = net->vni;
 	s->port = net->port;
 	s->address = net->local_address;
 	s->mtu = net->mtu;
 	s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vxlan0");
 	s->mtu = net->mtu;
-	s->master = PLAN_BR_INDEX;
+	s->master = PLAN_BRIDGE_INDEX;
 	return false;
 }
 
@@ -220,7 +220,7 @@ static void forget_learned_mac(struct plan *p, const char *device, const uint8_t
 {
 	struct plan_step *s = plan_add_step(p, PLAN_FORGET_MAC, PLAN_AT_BRIDGE, device);
 
-	s->index = PLAN_VX_INDEX;
+	s->index = PLAN_NET_VXLAN_INDEX;
 	memcpy(s->mac, mac, 6);
 }
 
@@ -230,7 +230,7 @@ static void add_fdb_step(struct plan *p, enum plan_op op, const char *device, co
 	bool is_gate = strcmp(device, "vx") == 0; /* the gate's device is not on a bridge */
 	struct plan_step *s = plan_add_step(p, op, PLAN_AT_BRIDGE, device);
 
-	s->index = is_gate ? PLAN_MESH_INDEX : PLAN_VX_INDEX;
+	s->index = is_gate ? PLAN_MESH_INDEX : PLAN_NET_VXLAN_INDEX;
 	memcpy(s->mac, mac, 6);
 	s->node_address = node_address;
 	if (op == PLAN_DEL_FDB && !is_gate)
@@ -241,7 +241,7 @@ static void add_neigh_step(struct plan *p, enum plan_op op, uint32_t address)
 {
 	struct plan_step *s = plan_add_step(p, op, PLAN_AT_BRIDGE, "vxlan0");
 
-	s->index = PLAN_VX_INDEX;
+	s->index = PLAN_NET_VXLAN_INDEX;
 	s->address = address;
 	plan_mac(address, s->mac);
 }
@@ -329,10 +329,11 @@ void plan_net_diff(const struct plan_net *desired, const struct plan_state *actu
 	free(neighs);
 }
 
-void plan_if_diff(const struct plan_sandbox *sandbox, size_t i, const struct plan_state *actual,
-		  const struct plan_state *outer, struct plan *p)
+void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
+			 const struct plan_state *actual, const struct plan_state *outer,
+			 struct plan *p)
 {
-	const struct plan_if *desired = &sandbox->ifs[i];
+	const struct plan_interface *desired = &sandbox->ifs[i];
 	const struct plan_link *bridge = plan_find_link(outer, desired->bridge_name);
 	const struct plan_link *outer_link = plan_find_link(outer, desired->outer_name),
 			       *inner_link;

@@ -20,16 +20,16 @@
 enum {
 	PLAN_NAME_SIZE = 16,
 	/* Interfaces have fixed indexes, so that steps can refer to them before they exist. */
-	PLAN_BR_INDEX = 2, /* br0 and gw0 */
-	PLAN_UP_INDEX = 4, /* up0 */
+	PLAN_BRIDGE_INDEX = 2, /* br0 and gw0 */
+	PLAN_UPLINK_INDEX = 4, /* up0 */
 	/*
 	 * VXLAN devices are created through the host's namespace. Linux before 6.13 rejects an
 	 * index that is in use on the host, even though the new device ends up in another
 	 * namespace, so we use indexes that are too high for any host device to have.
 	 */
-	PLAN_VX_INDEX = 1000001,   /* a network's vxlan0 */
-	PLAN_MESH_INDEX = 1000000, /* the gate's vx */
-	PLAN_ETH_INDEX = 2,        /* eth0; eth1 and the others follow */
+	PLAN_NET_VXLAN_INDEX = 1000001, /* a network's vxlan0 */
+	PLAN_MESH_INDEX = 1000000,      /* the gate's vx */
+	PLAN_ETH_INDEX = 2,             /* eth0; eth1 and the others follow */
 	/* Base indexes of branches (overflow bridges in the gate) and of their links to gw0. */
 	PLAN_BRANCH_INDEX = 900000,
 	PLAN_BRANCH_LINK_INDEX = 800000,
@@ -117,7 +117,7 @@ struct plan_net {
 };
 
 /** An interface of a sandbox: a veth pair between the sandbox and a bridge. */
-struct plan_if {
+struct plan_interface {
 	uint64_t network_id; /* 0 = the egress bridge in the gate */
 	uint32_t address, mtu;
 	uint8_t prefix;
@@ -127,7 +127,7 @@ struct plan_if {
 
 struct plan_sandbox {
 	uint64_t task_id;
-	struct plan_if *ifs; /* eth0, eth1, … */
+	struct plan_interface *ifs; /* eth0, eth1, … */
 	size_t n_ifs;
 	uint32_t gateway; /* 0 = no egress */
 	bool ipv6;        /* egress supports IPv6 as well */
@@ -149,7 +149,10 @@ struct plan_host {
 	uint32_t node_number; /* this node's number in the ingress network; 0 = none yet */
 	uint32_t vni;         /* of the mesh between gates */
 	uint16_t vxlan_port;
-	/* the other gates, as pairs of plan_identity and underlay address; sorted by the former */
+	/*
+	 * the other gates, as pairs of plan_identity_address and underlay address; sorted by the
+	 * former
+	 */
 	struct plan_peer *peers;
 	size_t n_peers;
 };
@@ -166,7 +169,7 @@ void plan_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset);
  * A node's identity address: its address in the ingress network. It is routed into the node's gate,
  * but assigned to no interface.
  */
-uint32_t plan_identity(uint32_t node_number);
+uint32_t plan_identity_address(uint32_t node_number);
 /**
  * The address of a node's gate in the mesh, the network between gates. It is the source of ICMP
  * errors that originate in the gate.
@@ -192,7 +195,7 @@ enum plan_op {
 	PLAN_PUT_ADDR,
 	PLAN_PUT_GATEWAY,
 	PLAN_PUT_ROUTE,      /* uses address, prefix, gateway, index and table */
-	PLAN_PUT_RULE,       /* packets with a mark are routed by `table` */
+	PLAN_PUT_MARK_RULE,  /* packets with a mark are routed by `table` */
 	PLAN_PUT_BLOCK_RULE, /* packets that arrive on the interface can't reach address/prefix */
 	PLAN_PUT_FDB,
 	PLAN_DEL_FDB,
@@ -278,8 +281,9 @@ void plan_net_diff(const struct plan_net *desired, const struct plan_state *actu
  * Plans interface `i` of the sandbox. `actual` is the state inside the sandbox, and `outer` is the
  * state of the bridge's namespace.
  */
-void plan_if_diff(const struct plan_sandbox *sandbox, size_t i, const struct plan_state *actual,
-		  const struct plan_state *outer, struct plan *p);
+void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
+			 const struct plan_state *actual, const struct plan_state *outer,
+			 struct plan *p);
 /** Plans the loopback and the default route, once the interfaces exist. */
 void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_state *actual,
 		       struct plan *p);

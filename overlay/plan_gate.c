@@ -28,7 +28,7 @@ enum { NEXT_HOP = 0xa9fe6501 }; /* 169.254.101.1, a link-local address that no i
 /* Stands in for the actual state when a device is recreated, since the new one has no addresses. */
 static const struct plan_state empty_state;
 
-uint32_t plan_identity(uint32_t node_number)
+uint32_t plan_identity_address(uint32_t node_number)
 {
 	return (uint32_t)IDENTITY_SUBNET | node_number;
 }
@@ -59,19 +59,19 @@ static void gate_bridge_diff(const struct plan_host *h, const struct plan_state 
 	const struct plan_link *link = plan_find_link(actual, "gw0");
 	struct plan_step *s;
 
-	if (link != NULL && (link->kind != PLAN_BRIDGE || link->index != PLAN_BR_INDEX)) {
+	if (link != NULL && (link->kind != PLAN_BRIDGE || link->index != PLAN_BRIDGE_INDEX)) {
 		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "gw0");
 		link = NULL;
 	}
 	if (link == NULL) {
 		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, "gw0");
-		s->index = PLAN_BR_INDEX;
+		s->index = PLAN_BRIDGE_INDEX;
 		s->mtu = h->mtu;
 		plan_mac(h->gateway, s->mac);
 	} else if (link->mtu != h->mtu || !link->up) {
 		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "gw0")->mtu = h->mtu;
 	}
-	plan_put_addr(p, PLAN_AT_BRIDGE, link != NULL ? actual : &empty_state, PLAN_BR_INDEX,
+	plan_put_addr(p, PLAN_AT_BRIDGE, link != NULL ? actual : &empty_state, PLAN_BRIDGE_INDEX,
 		      h->gateway, h->prefix, h->ipv6);
 }
 
@@ -83,7 +83,7 @@ static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *
 	uint8_t mac[6];
 	struct plan_step *s;
 
-	plan_mac(plan_identity(h->node_number), mac);
+	plan_mac(plan_identity_address(h->node_number), mac);
 	if (link != NULL && h->node_number != 0 && link->kind == PLAN_VXLAN &&
 	    link->vni == h->vni && link->port == h->vxlan_port &&
 	    link->local_address == h->underlay_address && link->index == PLAN_MESH_INDEX &&
@@ -124,7 +124,7 @@ static void add_mesh_route(enum addr_family f, struct plan *p)
 	s->index = PLAN_MESH_INDEX;
 	s->gateway = NEXT_HOP;
 	s->table = PLAN_GATE_TABLE;
-	s = plan_add_step(p, PLAN_PUT_RULE, PLAN_AT_BRIDGE, NULL);
+	s = plan_add_step(p, PLAN_PUT_MARK_RULE, PLAN_AT_BRIDGE, NULL);
 	s->family = f;
 	s->table = PLAN_GATE_TABLE;
 }
@@ -160,7 +160,7 @@ static void branch_link_diff(const struct plan_host *h, unsigned branch,
 	s->master = PLAN_BRANCH_INDEX + (int)branch;
 	s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, gw0_end);
 	s->mtu = h->mtu;
-	s->master = PLAN_BR_INDEX;
+	s->master = PLAN_BRIDGE_INDEX;
 	plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, gw0_end)->isolated = true;
 }
 
@@ -278,14 +278,14 @@ void plan_host_link_diff(const struct plan_host *h, const struct plan_state *hos
 	uint32_t subnet = h->gateway & (UINT32_MAX << (32 - h->prefix));
 	struct plan_step *s;
 
-	if (host_end == NULL || gate_end == NULL || gate_end->index != PLAN_UP_INDEX) {
+	if (host_end == NULL || gate_end == NULL || gate_end->index != PLAN_UPLINK_INDEX) {
 		if (gate_end != NULL)
 			plan_add_step(p, PLAN_DEL_LINK, PLAN_IN_SANDBOX, "up0");
 		else if (host_end != NULL)
 			plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, h->gate_interface);
 		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, h->gate_interface);
 		snprintf(s->inner_name, sizeof s->inner_name, "up0");
-		s->inner_index = PLAN_UP_INDEX;
+		s->inner_index = PLAN_UPLINK_INDEX;
 		s->mtu = h->underlay_mtu;
 		plan_mac(plan_gate_end_address(h), s->mac);
 		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, "up0")->mtu = h->underlay_mtu;
@@ -298,12 +298,12 @@ void plan_host_link_diff(const struct plan_host *h, const struct plan_state *hos
 		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, "up0")->mtu = h->underlay_mtu;
 	plan_put_addr(p, PLAN_AT_BRIDGE, host, host_end->index, plan_host_end_address(h), 30,
 		      h->ipv6);
-	plan_put_addr(p, PLAN_IN_SANDBOX, gate, PLAN_UP_INDEX, plan_gate_end_address(h), 30,
+	plan_put_addr(p, PLAN_IN_SANDBOX, gate, PLAN_UPLINK_INDEX, plan_gate_end_address(h), 30,
 		      h->ipv6);
 	add_route(h, p, PLAN_IN_SANDBOX, 0, 0,
 		  plan_host_end_address(h)); /* the gate's default route */
 	add_route(h, p, PLAN_AT_BRIDGE, subnet, h->prefix, plan_gate_end_address(h));
 	if (h->node_number != 0)
-		add_route(h, p, PLAN_AT_BRIDGE, plan_identity(h->node_number), 32,
+		add_route(h, p, PLAN_AT_BRIDGE, plan_identity_address(h->node_number), 32,
 			  plan_gate_end_address(h));
 }

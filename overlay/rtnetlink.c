@@ -228,7 +228,7 @@ static unsigned char address_family(const struct plan_step *s)
 
 static uint8_t prefix_length(const struct plan_step *s)
 {
-	return (uint8_t)(s->prefix + (s->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX : 0));
+	return (uint8_t)(s->prefix + (s->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0));
 }
 
 static void put_address(struct nl_msg *m, int attribute, const struct plan_step *s,
@@ -374,7 +374,7 @@ static struct nl_msg *step_message(const struct plan_step *s,
 	case PLAN_PUT_GATEWAY:
 	case PLAN_PUT_ROUTE:
 		return route_message(s);
-	case PLAN_PUT_RULE:
+	case PLAN_PUT_MARK_RULE:
 		return mark_rule_message(s);
 	case PLAN_PUT_BLOCK_RULE:
 		return block_rule_message(s);
@@ -423,7 +423,8 @@ static bool is_benign_error(enum plan_op op, enum addr_family family, int error)
 			  op == PLAN_DEL_MARKED_LINKS || op == PLAN_DEL_FDB ||
 			  op == PLAN_DEL_NEIGH || op == PLAN_FORGET_MAC;
 
-	bool may_exist = op == PLAN_PUT_RULE || op == PLAN_PUT_BLOCK_RULE || op == PLAN_PUT_ROUTE;
+	bool may_exist =
+		op == PLAN_PUT_MARK_RULE || op == PLAN_PUT_BLOCK_RULE || op == PLAN_PUT_ROUTE;
 
 	return error == 0 || (may_exist && error == -EEXIST) ||
 	       (family == ADDR_IPV6 && error == -EACCES) ||
@@ -573,7 +574,8 @@ static void read_interface_address(struct plan_state *state, struct nlmsghdr *h)
 		.index = (int)m->ifa_index,
 		.family = f,
 		.address = address,
-		.prefix = (uint8_t)(m->ifa_prefixlen - (f == ADDR_IPV6 ? ADDR_IPV6_PREFIX : 0)),
+		.prefix =
+			(uint8_t)(m->ifa_prefixlen - (f == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0)),
 		.leased = (m->ifa_flags & IFA_F_PERMANENT) == 0,
 	};
 }
@@ -597,7 +599,7 @@ static void read_neigh(struct plan_state *state, struct nlmsghdr *h)
 	struct nlattr *attrs[NDA_MAX + 1];
 
 	if (nlmsg_parse(h, sizeof *m, attrs, NDA_MAX, NULL) < 0 ||
-	    (m->ndm_ifindex != PLAN_VX_INDEX && m->ndm_ifindex != PLAN_MESH_INDEX) ||
+	    (m->ndm_ifindex != PLAN_NET_VXLAN_INDEX && m->ndm_ifindex != PLAN_MESH_INDEX) ||
 	    attrs[NDA_DST] == NULL || nla_len(attrs[NDA_DST]) != 4 || attrs[NDA_LLADDR] == NULL ||
 	    nla_len(attrs[NDA_LLADDR]) != 6)
 		return;

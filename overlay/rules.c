@@ -15,7 +15,7 @@
 
 enum { REPLY_MAX = 4096 };
 
-int rules_open(void)
+int rules_open_socket(void)
 {
 	return socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
 }

@@ -8,7 +8,7 @@
  * the socket can be slow, because the kernel first completes pending rule deletions in that
  * namespace.
  */
-int rules_open(void);
+int rules_open_socket(void);
 /**
  * The kernel's count of rule changes in the socket's namespace, by any program (NFT_MSG_GETGEN of
  * linux/netfilter/nf_tables.h), or 0 if it is not available.

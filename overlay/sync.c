@@ -105,7 +105,7 @@ int netns_load(struct netns *netns, struct sw_error *err)
 	return rtnetlink_read(netns->rtnl, &netns->state, err);
 }
 
-int netns_open(struct worker *w, struct netns *netns, const char *path, enum netns_mode mode,
+int netns_open(struct sync_worker *w, struct netns *netns, const char *path, enum netns_mode mode,
 	       struct sw_error *err)
 {
 	struct sw_error ns_err;
@@ -124,7 +124,7 @@ int netns_open(struct worker *w, struct netns *netns, const char *path, enum net
 	return rc;
 }
 
-int execute_plan(struct worker *w, struct netns *bridge, struct netns *sandbox,
+int execute_plan(struct sync_worker *w, struct netns *bridge, struct netns *sandbox,
 		 const struct plan *p, struct sw_error *err)
 {
 	struct rtnetlink_namespaces namespaces = {bridge != NULL ? bridge->fd : -1,
@@ -164,7 +164,7 @@ bool sandbox_creation_failed(const struct sync_order *order, uint64_t task_id)
 /* ---- networks ---- */
 
 /** Network ID 0 stands for the gate. */
-static struct netns *find_cached_namespace(struct worker *w, uint64_t network_id)
+static struct netns *find_cached_namespace(struct sync_worker *w, uint64_t network_id)
 {
 	if (network_id == 0)
 		return &w->gate;
@@ -174,7 +174,7 @@ static struct netns *find_cached_namespace(struct worker *w, uint64_t network_id
 	return NULL;
 }
 
-static void close_namespaces(struct worker *w)
+static void close_namespaces(struct sync_worker *w)
 {
 	for (size_t i = 0; i < w->n_namespaces; i++)
 		netns_fini(&w->namespaces[i]);
@@ -182,7 +182,7 @@ static void close_namespaces(struct worker *w)
 }
 
 /** Returns a network's namespace. The pointer is valid until the next call. */
-static struct netns *get_namespace(struct worker *w, const struct sync_order *order,
+static struct netns *get_namespace(struct sync_worker *w, const struct sync_order *order,
 				   uint64_t network_id, enum netns_mode mode, struct sw_error *err)
 {
 	struct netns *netns = find_cached_namespace(w, network_id),
@@ -202,7 +202,7 @@ static struct netns *get_namespace(struct worker *w, const struct sync_order *or
 	return &w->namespaces[w->n_namespaces++];
 }
 
-static int apply_network(struct worker *w, const struct sync_order *order,
+static int apply_network(struct sync_worker *w, const struct sync_order *order,
 			 const struct plan_net *desired, struct sw_error *err)
 {
 	struct netns *netns = get_namespace(w, order, desired->id, NETNS_CREATE, err);
@@ -223,7 +223,7 @@ static int apply_network(struct worker *w, const struct sync_order *order,
 
 /* ---- sandboxes ---- */
 
-static int open_resolver_socket(struct worker *w, int ns_fd, int *ret_fd, struct sw_error *err)
+static int open_resolver_socket(struct sync_worker *w, int ns_fd, int *ret_fd, struct sw_error *err)
 {
 	struct sockaddr_in address = {.sin_family = AF_INET,
 				      .sin_port = htons(53),
@@ -249,7 +249,7 @@ static int open_resolver_socket(struct worker *w, int ns_fd, int *ret_fd, struct
 /**
  * Reads the state of two interfaces: the bridge, and the bridge's end of the sandbox's veth pair.
  */
-static int read_outer_links(const struct netns *bridge_ns, const struct plan_if *interface,
+static int read_outer_links(const struct netns *bridge_ns, const struct plan_interface *interface,
 			    struct plan_state *ret, struct sw_error *err)
 {
 	int rc = rtnetlink_find(bridge_ns->rtnl, interface->bridge_name, ret, err);
@@ -260,7 +260,7 @@ static int read_outer_links(const struct netns *bridge_ns, const struct plan_if 
 /**
  * Adds a branch: an overflow bridge linked to gw0. Each branch holds PLAN_BRANCH_SIZE sandboxes.
  */
-static int create_branch(struct worker *w, const struct plan_host *h, const char *name,
+static int create_branch(struct sync_worker *w, const struct plan_host *h, const char *name,
 			 struct sw_error *err)
 {
 	static const struct plan_state empty_state;
@@ -273,7 +273,7 @@ static int create_branch(struct worker *w, const struct plan_host *h, const char
 	return rc;
 }
 
-static int apply_interfaces(struct worker *w, const struct sync_order *order,
+static int apply_interfaces(struct sync_worker *w, const struct sync_order *order,
 			    const struct plan_sandbox *desired, struct netns *sandbox,
 			    struct sw_error *err)
 {
@@ -297,7 +297,7 @@ static int apply_interfaces(struct worker *w, const struct sync_order *order,
 				rc = read_outer_links(bridge_ns, &desired->ifs[i], &outer, err);
 		}
 		if (rc == 0) {
-			plan_if_diff(desired, i, &sandbox->state, &outer, &p);
+			plan_interface_diff(desired, i, &sandbox->state, &outer, &p);
 			rc = execute_plan(w, bridge_ns, sandbox, &p, err);
 		}
 		changed = changed || p.n > 0;
@@ -330,7 +330,7 @@ static void defer_close(struct sync_close_list *to_close, int fd)
 
 uint32_t current_rules_generation(struct sync_close_list *to_close)
 {
-	int fd = rules_open();
+	int fd = rules_open_socket();
 	uint32_t generation = rules_generation(fd);
 
 	if (fd >= 0 && to_close != NULL)
@@ -340,7 +340,7 @@ uint32_t current_rules_generation(struct sync_close_list *to_close)
 	return generation;
 }
 
-bool rules_unchanged(struct worker *w, struct sync_close_list *to_close, int ns_fd,
+bool rules_unchanged(struct sync_worker *w, struct sync_close_list *to_close, int ns_fd,
 		     uint32_t generation)
 {
 	uint32_t current;
@@ -352,7 +352,7 @@ bool rules_unchanged(struct worker *w, struct sync_close_list *to_close, int ns_
 	return current == 0 || current == generation;
 }
 
-static int apply_sandbox(struct worker *w, const struct sync_order *order,
+static int apply_sandbox(struct sync_worker *w, const struct sync_order *order,
 			 struct sync_sandbox *sandbox, struct sw_error *err)
 {
 	struct netns netns = {.fd = -1};
@@ -417,7 +417,7 @@ int run_nft(struct sync_close_list *to_close, const char *commands, struct sw_er
 	return rc;
 }
 
-static int apply_lb(struct worker *w, struct sync_order *order, struct sync_lb *lb,
+static int apply_lb(struct sync_worker *w, struct sync_order *order, struct sync_lb *lb,
 		    struct sw_error *err)
 {
 	sw_autoclose int fd = -1;
@@ -445,7 +445,7 @@ static int apply_lb(struct worker *w, struct sync_order *order, struct sync_lb *
  * running in the namespace would keep the interfaces alive, and a VXLAN device would keep its VNI
  * in use.
  */
-static int drop_namespace(struct worker *w, const struct sync_drop *d, struct sw_error *err)
+static int drop_namespace(struct sync_worker *w, const struct sync_drop *d, struct sw_error *err)
 {
 	struct netns netns = {.fd = -1};
 	struct plan plan = {0};
@@ -470,7 +470,7 @@ static int drop_namespace(struct worker *w, const struct sync_drop *d, struct sw
  * Removes the sandboxes' egress interfaces, all at once. A sandbox's other interfaces are removed
  * with its namespace or with their network.
  */
-static void drop_egress_links(struct worker *w, const struct sync_order *order)
+static void drop_egress_links(struct sync_worker *w, const struct sync_order *order)
 {
 	sw_autofree char *path = sync_gate_path(order->run_dir);
 	struct netns gate = {.fd = -1};
@@ -495,7 +495,7 @@ static void drop_egress_links(struct worker *w, const struct sync_order *order)
 	plan_fini(&plan);
 }
 
-static void tear_down(struct worker *w, struct sync_order *order, struct sw_error *err)
+static void tear_down(struct sync_worker *w, struct sync_order *order, struct sw_error *err)
 {
 	tear_down_wireguard(w, &order->host);
 	if (tear_down_gate(w, order, err) == 0 && tear_down_nat(w, order, err) == 0 &&
@@ -503,7 +503,7 @@ static void tear_down(struct worker *w, struct sync_order *order, struct sw_erro
 		err->code = 0;
 }
 
-static void drop_namespaces(struct worker *w, struct sync_order *order, bool sandboxes)
+static void drop_namespaces(struct sync_worker *w, struct sync_order *order, bool sandboxes)
 {
 	for (size_t i = 0; i < order->n_drops; i++)
 		if (order->drops[i].is_sandbox == sandboxes &&
@@ -512,7 +512,7 @@ static void drop_namespaces(struct worker *w, struct sync_order *order, bool san
 }
 
 /* Removes networks first, because a network with the same VNI may be waiting to be created. */
-static void clean_up(struct worker *w, struct sync_order *order)
+static void clean_up(struct sync_worker *w, struct sync_order *order)
 {
 	drop_namespaces(w, order, false); /* networks */
 	drop_egress_links(w, order);
@@ -522,7 +522,7 @@ static void clean_up(struct worker *w, struct sync_order *order)
 	order->to_close.n = 0;
 }
 
-void sync_run(struct worker *w, struct sync_order *order)
+void sync_run(struct sync_worker *w, struct sync_order *order)
 {
 	for (size_t i = 0; i < order->n_sandboxes; i++)
 		order->sandboxes[i].resolver_fd = -1;
@@ -567,17 +567,17 @@ void sync_run(struct worker *w, struct sync_order *order)
 	close_namespaces(w);
 }
 
-int worker_init(struct worker *w, struct sw_error *err)
+int sync_worker_init(struct sync_worker *w, struct sw_error *err)
 {
-	*w = (struct worker){.host.fd = -1, .gate.fd = -1};
-	w->home_fd = ns_self();
+	*w = (struct sync_worker){.host.fd = -1, .gate.fd = -1};
+	w->home_fd = ns_open_current();
 	if (w->home_fd < 0)
 		return sw_fail_sys(err, errno, "open this process's network namespace");
 	w->host.fd = fcntl(w->home_fd, F_DUPFD_CLOEXEC, 3);
 	return rtnetlink_open(&w->host.rtnl, err);
 }
 
-void worker_fini(struct worker *w)
+void sync_worker_fini(struct sync_worker *w)
 {
 	netns_fini(&w->host);
 	netns_fini(&w->gate);

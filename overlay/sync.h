@@ -124,15 +124,16 @@ char *sync_net_path(const char *run_dir, uint64_t network_id);
 char *sync_gate_path(const char *run_dir);
 
 struct applier;
-enum { APPLIER_CREATE, APPLIER_REMOVE, APPLIERS };
+enum { APPLIER_CREATE, APPLIER_REMOVE, APPLIER_COUNT };
 
 /**
  * Starts both appliers. `on_done[i]` is called on the loop with each order that applier i has
  * finished.
  */
 int appliers_start(uv_loop_t *loop,
-		   void (*const on_done[APPLIERS])(void *arg, struct sync_order *order), void *arg,
-		   struct applier *ret[APPLIERS], struct sw_error *err) SW_MUST_CHECK;
+		   void (*const on_done[APPLIER_COUNT])(void *arg, struct sync_order *order),
+		   void *arg, struct applier *ret[APPLIER_COUNT],
+		   struct sw_error *err) SW_MUST_CHECK;
 /** Takes ownership of the order. Call this only after `on_done` has run for the previous order. */
 void applier_submit(struct applier *a, struct sync_order *takes_order);
 /**

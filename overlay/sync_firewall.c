@@ -71,7 +71,7 @@ static int explain_table_error(const struct firewall_table *table, const struct 
 		path->gate_interface);
 }
 
-static int permit_in_table(struct worker *w, const struct firewall_table *table,
+static int permit_in_table(struct sync_worker *w, const struct firewall_table *table,
 			   const struct firewall_path *path, struct sw_error *err)
 {
 	sw_autofree char *command = sw_asprintf("list table %s %s\n", table->family, table->name);
@@ -88,7 +88,7 @@ static int permit_in_table(struct worker *w, const struct firewall_table *table,
 }
 
 /** Adds our rules to all other programs' tables, continuing past any that can't be changed. */
-static int permit_in_nftables(struct worker *w, const char *own_table,
+static int permit_in_nftables(struct sync_worker *w, const char *own_table,
 			      const struct firewall_path *path, struct sw_error *err)
 {
 	struct firewall *f = firewall_new();
@@ -152,7 +152,7 @@ static int permit_in_iptables(const struct family *family, const struct firewall
 	return text.len > 0 ? program_run(restore_argv, sw_buf_str(&text), NULL, err) : 0;
 }
 
-int apply_firewall(struct worker *w, struct sync_order *order, bool remove_all,
+int apply_firewall(struct sync_worker *w, struct sync_order *order, bool remove_all,
 		   struct sw_error *err)
 {
 	sw_autofree char *chain = firewall_chain_name(order->name_prefix);

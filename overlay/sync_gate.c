@@ -54,7 +54,7 @@ static void write_gate_settings(void)
 		ns_set_sysctl(settings[i][0], settings[i][1]);
 }
 
-static int apply_gate_settings(struct worker *w, struct sw_error *err)
+static int apply_gate_settings(struct sync_worker *w, struct sw_error *err)
 {
 	int rc = ns_enter(w->gate.fd, err);
 
@@ -118,7 +118,8 @@ static void write_host_settings(const struct plan_host *h)
 	enable_ipv6_forwarding();
 }
 
-static int apply_gate_devices(struct worker *w, const struct plan_host *h, struct sw_error *err)
+static int apply_gate_devices(struct sync_worker *w, const struct plan_host *h,
+			      struct sw_error *err)
 {
 	struct plan p = {0};
 	int rc;
@@ -149,7 +150,7 @@ static int check_subnet_conflict(const struct plan_host *h, const struct plan_st
  * Sets up the link between the host and the gate. A new link takes two rounds, because the host's
  * end has no index until it has been created.
  */
-static int apply_host_link(struct worker *w, const struct plan_host *h, struct sw_error *err)
+static int apply_host_link(struct sync_worker *w, const struct plan_host *h, struct sw_error *err)
 {
 	int rc = 0;
 
@@ -173,7 +174,7 @@ static int apply_host_link(struct worker *w, const struct plan_host *h, struct s
 	return rc == 0 ? check_subnet_conflict(h, &w->host.state, err) : rc;
 }
 
-int apply_gate(struct worker *w, struct sync_order *order, struct sw_error *err)
+int apply_gate(struct sync_worker *w, struct sync_order *order, struct sw_error *err)
 {
 	sw_autofree char *path = sync_gate_path(order->run_dir);
 	int rc = 0;
@@ -198,7 +199,7 @@ int apply_gate(struct worker *w, struct sync_order *order, struct sw_error *err)
 	return apply_gate_settings(w, err);
 }
 
-int apply_gate_ports(struct worker *w, struct sync_order *order, struct sw_error *err)
+int apply_gate_ports(struct sync_worker *w, struct sync_order *order, struct sw_error *err)
 {
 	struct sync_gate *gate = &order->gate;
 	int rc;
@@ -218,7 +219,7 @@ int apply_gate_ports(struct worker *w, struct sync_order *order, struct sw_error
 	return rc;
 }
 
-int tear_down_gate(struct worker *w, const struct sync_order *order, struct sw_error *err)
+int tear_down_gate(struct sync_worker *w, const struct sync_order *order, struct sw_error *err)
 {
 	sw_autofree char *path = sync_gate_path(order->run_dir);
 	struct plan_step step = {.op = PLAN_DEL_LINK};

@@ -15,34 +15,34 @@ struct netns {               /* an open network namespace */
 	struct plan_state state;
 };
 
-struct worker;
+struct sync_worker;
 
 /** sync_gate.c: creates or repairs the gate and its links. */
-int apply_gate(struct worker *w, struct sync_order *order, struct sw_error *err) SW_MUST_CHECK;
+int apply_gate(struct sync_worker *w, struct sync_order *order, struct sw_error *err) SW_MUST_CHECK;
 /** Loads the rules for published ports. Call it after the sandboxes have been created. */
-int apply_gate_ports(struct worker *w, struct sync_order *order,
+int apply_gate_ports(struct sync_worker *w, struct sync_order *order,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
  * sync_nat.c: loads the host's tables if they are out of date or another program has changed them.
  */
-int apply_nat(struct worker *w, struct sync_order *order, struct sw_error *err) SW_MUST_CHECK;
-int tear_down_nat(struct worker *w, const struct sync_order *order,
+int apply_nat(struct sync_worker *w, struct sync_order *order, struct sw_error *err) SW_MUST_CHECK;
+int tear_down_nat(struct sync_worker *w, const struct sync_order *order,
 		  struct sw_error *err) SW_MUST_CHECK;
-void nat_fini(struct worker *w);
+void nat_fini(struct sync_worker *w);
 /**
  * sync_firewall.c: adds rules to other programs' firewalls to let our traffic through, or removes
  * those rules if `remove_all` is set. Call it after apply_nat.
  */
-int apply_firewall(struct worker *w, struct sync_order *order, bool remove_all,
+int apply_firewall(struct sync_worker *w, struct sync_order *order, bool remove_all,
 		   struct sw_error *err) SW_MUST_CHECK;
 struct nft_ctx;
 /** The chains in the thread's namespace that drop packets by default (firewall_dropping_chains). */
 char **list_dropping_chains(struct nft_ctx *nft);
 /** sync_wireguard.c: creates the WireGuard interface if necessary, and configures it. */
-int apply_wireguard(struct worker *w, const struct plan_host *h,
+int apply_wireguard(struct sync_worker *w, const struct plan_host *h,
 		    const struct sync_wireguard *wireguard, struct sw_error *err) SW_MUST_CHECK;
-void tear_down_wireguard(struct worker *w, const struct plan_host *h);
-int tear_down_gate(struct worker *w, const struct sync_order *order,
+void tear_down_wireguard(struct sync_worker *w, const struct plan_host *h);
+int tear_down_gate(struct sync_worker *w, const struct sync_order *order,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 /* sync.c */
@@ -59,20 +59,20 @@ void netns_fini(struct netns *netns);
 int netns_load(struct netns *netns, struct sw_error *err) SW_MUST_CHECK;
 /** Whether to create a missing namespace, and whether to enable IPv6 in it. */
 enum netns_mode { NETNS_FIND, NETNS_CREATE, NETNS_CREATE_IPV6 };
-int netns_open(struct worker *w, struct netns *netns, const char *path, enum netns_mode mode,
+int netns_open(struct sync_worker *w, struct netns *netns, const char *path, enum netns_mode mode,
 	       struct sw_error *err) SW_MUST_CHECK;
 /**
  * Executes each step in the namespace `bridge` or `sandbox`, depending on the step's `side`. VXLAN
  * devices are created through the host's netlink socket.
  */
-int execute_plan(struct worker *w, struct netns *bridge, struct netns *sandbox,
+int execute_plan(struct sync_worker *w, struct netns *bridge, struct netns *sandbox,
 		 const struct plan *p, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Whether the namespace's rules_generation is still `generation`. Also returns true if either value
  * is unknown (0).
  */
-bool rules_unchanged(struct worker *w, struct sync_close_list *to_close, int ns_fd,
+bool rules_unchanged(struct sync_worker *w, struct sync_close_list *to_close, int ns_fd,
 		     uint32_t generation);
 /**
  * The kernel's count of rule changes in the thread's namespace. The socket that this opens is added
@@ -90,7 +90,7 @@ int run_nft(struct sync_close_list *to_close, const char *commands,
 enum { CACHED_NAMESPACES_MAX = 32 }; /* each namespace uses two file descriptors */
 
 /** What an applier thread keeps between orders. */
-struct worker {
+struct sync_worker {
 	int home_fd; /* descriptor of the host's namespace */
 	struct netns host;
 	struct netns gate;                              /* opened when first needed */
@@ -106,7 +106,7 @@ struct worker {
 	bool no_udp_ports; /* the current rules publish no UDP port */
 };
 
-int worker_init(struct worker *w, struct sw_error *err) SW_MUST_CHECK;
-void worker_fini(struct worker *w);
+int sync_worker_init(struct sync_worker *w, struct sw_error *err) SW_MUST_CHECK;
+void sync_worker_fini(struct sync_worker *w);
 /** Executes the order, and stores the results in it. */
-void sync_run(struct worker *w, struct sync_order *order);
+void sync_run(struct sync_worker *w, struct sync_order *order);

@@ -11,7 +11,7 @@
 
 enum { NAT_TEXT_MAX = 8 << 20 };
 
-static void clear_nat_cache(struct worker *w)
+static void clear_nat_cache(struct sync_worker *w)
 {
 	free(w->nat_base);
 	free(w->nat_ports);
@@ -20,7 +20,7 @@ static void clear_nat_cache(struct worker *w)
 }
 
 /** Creates the nftables context on first use, because one of the two appliers never uses it. */
-static int ensure_nft(struct worker *w, struct sw_error *err)
+static int ensure_nft(struct sync_worker *w, struct sw_error *err)
 {
 	if (w->nft == NULL)
 		w->nft = nft_ctx_new(NFT_CTX_DEFAULT);
@@ -28,16 +28,16 @@ static int ensure_nft(struct worker *w, struct sw_error *err)
 }
 
 /** Whether the host's tables are still exactly as we loaded them. */
-static bool tables_unchanged(struct worker *w, const struct sync_order *order)
+static bool tables_unchanged(struct sync_worker *w, const struct sync_order *order)
 {
 	sw_autofree char *current = NULL;
 
 	return w->nat_listing != NULL &&
-	       nat_list(w->nft, order->name_prefix, order->host.ipv6, &current, NULL) == 0 &&
+	       nat_list_rules(w->nft, order->name_prefix, order->host.ipv6, &current, NULL) == 0 &&
 	       sw_streq(current, w->nat_listing);
 }
 
-static int remove_table(struct worker *w, const struct sync_order *order, enum addr_family f,
+static int remove_table(struct sync_worker *w, const struct sync_order *order, enum addr_family f,
 			struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(NAT_TEXT_MAX);
@@ -61,7 +61,8 @@ static bool publishes_udp(const struct sync_order *order)
  * Ends the stale UDP flows, if the old or the new rules publish a UDP port. Call this after the
  * rules have changed.
  */
-static int end_host_flows(struct worker *w, const struct sync_order *order, struct sw_error *err)
+static int end_host_flows(struct sync_worker *w, const struct sync_order *order,
+			  struct sw_error *err)
 {
 	struct nat_mappings mappings = {.host = &order->host,
 					.ports = order->ports,
@@ -75,8 +76,8 @@ static int end_host_flows(struct worker *w, const struct sync_order *order, stru
 	return rc;
 }
 
-static int load_nat(struct worker *w, const struct sync_order *order, const struct sw_buf *base,
-		    const struct sw_buf *ports, struct sw_error *err)
+static int load_nat(struct sync_worker *w, const struct sync_order *order,
+		    const struct sw_buf *base, const struct sw_buf *ports, struct sw_error *err)
 {
 	bool reload_all = w->nat_base == NULL || !sw_streq(w->nat_base, sw_buf_str(base));
 	sw_autofree char *text = NULL;
@@ -92,7 +93,8 @@ static int load_nat(struct worker *w, const struct sync_order *order, const stru
 	clear_nat_cache(w);
 	rc = nftables_run(w->nft, text, NULL, err);
 	if (rc == 0)
-		rc = nat_list(w->nft, order->name_prefix, order->host.ipv6, &w->nat_listing, err);
+		rc = nat_list_rules(w->nft, order->name_prefix, order->host.ipv6, &w->nat_listing,
+				    err);
 	if (rc == 0)
 		rc = end_host_flows(w, order, err);
 	if (rc == 0) {
@@ -102,7 +104,7 @@ static int load_nat(struct worker *w, const struct sync_order *order, const stru
 	return rc;
 }
 
-int apply_nat(struct worker *w, struct sync_order *order, struct sw_error *err)
+int apply_nat(struct sync_worker *w, struct sync_order *order, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf base = SW_BUF_INIT(NAT_TEXT_MAX),
 				      ports = SW_BUF_INIT(NAT_TEXT_MAX);
@@ -122,7 +124,7 @@ int apply_nat(struct worker *w, struct sync_order *order, struct sw_error *err)
 	return rc;
 }
 
-int tear_down_nat(struct worker *w, const struct sync_order *order, struct sw_error *err)
+int tear_down_nat(struct sync_worker *w, const struct sync_order *order, struct sw_error *err)
 {
 	int rc = ensure_nft(w, err);
 
@@ -133,7 +135,7 @@ int tear_down_nat(struct worker *w, const struct sync_order *order, struct sw_er
 	return rc;
 }
 
-void nat_fini(struct worker *w)
+void nat_fini(struct sync_worker *w)
 {
 	clear_nat_cache(w);
 	if (w->nft != NULL)

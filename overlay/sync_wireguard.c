@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 /** Tries the kernel's WireGuard first, and falls back to wireguard-go. */
-static int create_device(struct worker *w, const char *name, struct sw_error *err)
+static int create_device(struct sync_worker *w, const char *name, struct sw_error *err)
 {
 	struct plan_step step = {.op = PLAN_ADD_WIREGUARD};
 	struct plan p = {.steps = &step, .n = 1};
@@ -19,7 +19,7 @@ static int create_device(struct worker *w, const char *name, struct sw_error *er
 	return wireguard_start_process(name, err);
 }
 
-static int configure_device(struct worker *w, const struct plan_host *h,
+static int configure_device(struct sync_worker *w, const struct plan_host *h,
 			    const struct sync_wireguard *wireguard, struct sw_error *err)
 {
 	const struct plan_link *link = plan_find_link(&w->host.state, h->wireguard_interface);
@@ -41,7 +41,7 @@ static int configure_device(struct worker *w, const struct plan_host *h,
 	return rc;
 }
 
-int apply_wireguard(struct worker *w, const struct plan_host *h,
+int apply_wireguard(struct sync_worker *w, const struct plan_host *h,
 		    const struct sync_wireguard *wireguard, struct sw_error *err)
 {
 	/* The lowest bit is always set, because a digest of 0 means "none". */
@@ -63,7 +63,7 @@ int apply_wireguard(struct worker *w, const struct plan_host *h,
 	return rc;
 }
 
-void tear_down_wireguard(struct worker *w, const struct plan_host *h)
+void tear_down_wireguard(struct sync_worker *w, const struct plan_host *h)
 {
 	struct plan_step step = {.op = PLAN_DEL_LINK};
 	struct plan p = {.steps = &step, .n = 1};

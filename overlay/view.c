@@ -438,8 +438,8 @@ static bool has_service_name(const Pb__ServiceView *s, const char *name)
 	return matches;
 }
 
-size_t view_find_service(const struct view *v, const char *name,
-			 void (*visit)(void *arg, const Pb__ServiceView *s), void *arg)
+size_t view_find_services(const struct view *v, const char *name,
+			  void (*visit)(void *arg, const Pb__ServiceView *s), void *arg)
 {
 	uint64_t hash = hash_name(name);
 	struct omap_iter it = omap_seek(&v->service_names, omap_id(hash));

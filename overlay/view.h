@@ -81,8 +81,8 @@ uint32_t view_mtu(const struct view *v, uint32_t underlay_mtu);
 size_t view_find_endpoints(const struct view *v, const char *name,
 			   void (*visit)(void *arg, const Pb__Endpoint *e), void *arg);
 /** Like view_find_endpoints, but finds services by name and alias. */
-size_t view_find_service(const struct view *v, const char *name,
-			 void (*visit)(void *arg, const Pb__ServiceView *s), void *arg);
+size_t view_find_services(const struct view *v, const char *name,
+			  void (*visit)(void *arg, const Pb__ServiceView *s), void *arg);
 const Pb__ServiceView *view_service(const struct view *v, uint64_t service_id);
 /** The service that has this virtual address, or NULL. */
 const Pb__ServiceView *view_service_at(const struct view *v, uint32_t address);

@@ -89,7 +89,7 @@ int wireguard_load_key(const char *run_dir, struct wireguard_key *ret, struct sw
 	return created ? sw_write_file_nosync(path, ret->private, WIREGUARD_KEY_LEN, 0600, err) : 0;
 }
 
-void wireguard_forget_key(const char *run_dir)
+void wireguard_delete_key(const char *run_dir)
 {
 	sw_autofree char *path = key_path(run_dir);
 

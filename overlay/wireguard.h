@@ -32,7 +32,7 @@ bool wireguard_is_key(const char *s);
 int wireguard_load_key(const char *run_dir, struct wireguard_key *ret,
 		       struct sw_error *err) SW_MUST_CHECK;
 /** Deletes the stored key. */
-void wireguard_forget_key(const char *run_dir);
+void wireguard_delete_key(const char *run_dir);
 
 /**
  * Checks that this host can encrypt; the error names the missing component. Blocks briefly, so call

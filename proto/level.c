@@ -52,7 +52,8 @@ uint32_t level_of_node(const Pb__Node *n)
 	return lower != UINT32_MAX ? lower : 0;
 }
 
-int level_check_highest(uint32_t level, const Pb__Cluster *cluster, struct sw_error *err)
+int level_check_program_not_too_old(uint32_t level, const Pb__Cluster *cluster,
+				    struct sw_error *err)
 {
 	uint32_t needed = level_of_cluster(cluster);
 
@@ -63,7 +64,8 @@ int level_check_highest(uint32_t level, const Pb__Cluster *cluster, struct sw_er
 		       level_text(needed).s);
 }
 
-int level_check_lowest(uint32_t lowest, const Pb__Cluster *cluster, struct sw_error *err)
+int level_check_cluster_not_too_old(uint32_t lowest, const Pb__Cluster *cluster,
+				    struct sw_error *err)
 {
 	uint32_t level = level_of_cluster(cluster);
 

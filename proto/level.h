@@ -54,11 +54,11 @@ uint32_t level_of_node(const Pb__Node *n);
 const struct level_change *level_find_newer(const struct level_change *changes, uint32_t level,
 					    const ProtobufCMessage *m);
 /** Returns SW_EPRECOND if a program whose highest level is `level` is too old for the cluster. */
-int level_check_highest(uint32_t level, const Pb__Cluster *cluster,
-			struct sw_error *err) SW_MUST_CHECK;
+int level_check_program_not_too_old(uint32_t level, const Pb__Cluster *cluster,
+				    struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns SW_EPRECOND if the cluster is too old for a program whose lowest supported level is
  * `lowest`.
  */
-int level_check_lowest(uint32_t lowest, const Pb__Cluster *cluster,
-		       struct sw_error *err) SW_MUST_CHECK;
+int level_check_cluster_not_too_old(uint32_t lowest, const Pb__Cluster *cluster,
+				    struct sw_error *err) SW_MUST_CHECK;

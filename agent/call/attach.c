@@ -49,7 +49,7 @@ static void io_on_eof(struct stdio *io)
 
 static int connect_to_container(struct attach *a, const Pb__Container *c, struct sw_error *err)
 {
-	static const bool wanted[STDIO_CHANNELS] = {[STDIO_OUT] = true, [STDIO_ERR] = true};
+	static const bool wanted[STDIO_N_CHANNELS] = {[STDIO_OUT] = true, [STDIO_ERR] = true};
 	const struct rt_container *container =
 		tasks_inspectable_container(a->call.env->tasks, a->watch.task_id, err);
 	const Pb__TaskSpec *spec = c->revision->task;
@@ -160,7 +160,7 @@ void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	static const struct rpc_stream_ops ops = {attach_on_message, attach_on_half_close,
 						  attach_on_writable, attach_on_end};
 	static const struct stdio_ops io_ops = {io_on_data, io_on_eof};
-	static struct call_kind kind = {.plural = "attached clients", .max_open = 256};
+	static struct call_kind kind = {.plural_name = "attached clients", .max_open = 256};
 	struct attach *a = call_new(arg, s, &ops, &kind, sizeof *a);
 
 	(void)m;

@@ -36,7 +36,7 @@ void copy_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* Called by programs on this host. */
 void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-void containers_on_act(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void containers_on_action(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void journal_on_events(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
@@ -44,7 +44,7 @@ void journal_on_events(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 
 /** Limits the number of concurrent calls of one kind. */
 struct call_kind {
-	const char *plural;        /* the name in error messages, such as "copies" */
+	const char *plural_name;   /* the name in error messages, such as "copies" */
 	unsigned max_open, n_open; /* how many such calls may be open, and how many are */
 };
 

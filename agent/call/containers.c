@@ -201,10 +201,10 @@ static void action_on_end(struct rpc_stream *s, const struct sw_error *status, v
 	action_close(arg);
 }
 
-void containers_on_act(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void containers_on_action(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = action_on_end};
-	static struct call_kind kind = {.plural = "container requests", .max_open = 1024};
+	static struct call_kind kind = {.plural_name = "container requests", .max_open = 1024};
 	const Pb__ContainerActRequest *request = (const Pb__ContainerActRequest *)m;
 	Pb__ContainerActReply accepted = PB__CONTAINER_ACT_REPLY__INIT;
 	struct action *a = call_new(arg, s, &ops, &kind, sizeof *a);

@@ -135,7 +135,7 @@ static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_erro
 	char *argv[] = {program, (char *)subcommand, start->path, NULL};
 	struct rt_container *container =
 		tasks_inspectable_container(c->call.env->tasks, start->at->task_id, err);
-	const bool wanted[STDIO_CHANNELS] = {
+	const bool wanted[STDIO_N_CHANNELS] = {
 		[STDIO_IN] = start->put, [STDIO_OUT] = !start->put, [STDIO_ERR] = true};
 	struct stdio_pipes pipes;
 	int rc;
@@ -227,7 +227,7 @@ void copy_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 						  .on_writable = copy_on_writable,
 						  .on_end = copy_on_end};
 	static const struct stdio_ops io_ops = {io_on_data, io_on_eof};
-	static struct call_kind kind = {.plural = "copies", .max_open = 16};
+	static struct call_kind kind = {.plural_name = "copies", .max_open = 16};
 	struct copy *c = call_new(arg, s, &ops, &kind, sizeof *c);
 
 	(void)m;

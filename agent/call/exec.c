@@ -103,7 +103,7 @@ static void exec_on_drain_timeout(struct sw_timer *t)
 {
 	struct exec *e = container_of(t, struct exec, drain_timer);
 
-	for (int i = STDIO_OUT; i < STDIO_CHANNELS; i++) {
+	for (int i = STDIO_OUT; i < STDIO_N_CHANNELS; i++) {
 		struct stdio_file *file = &e->io.files[i];
 
 		if (!file->open)
@@ -151,13 +151,13 @@ static void process_on_terminal(int fd, void *ctx)
 static bool task_is_gone(const struct exec *e)
 {
 	struct sw_error ignored;
-	struct rt_container *c = tasks_container(e->call.env->tasks, e->task_id, &ignored);
+	struct rt_container *c = tasks_running_container(e->call.env->tasks, e->task_id, &ignored);
 	sw_autoclose int root_fd = -1;
 
 	return c == NULL || rt_inside_open_root(c, &root_fd, &ignored) != 0;
 }
 
-static void process_on_end(const struct rt_process_end *end, void *ctx)
+static void process_on_end(const struct rt_process_result *end, void *ctx)
 {
 	struct exec *e = ctx;
 
@@ -179,11 +179,11 @@ static void process_on_end(const struct rt_process_end *end, void *ctx)
 static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_error *err)
 {
 	static const struct rt_process_ops ops = {process_on_terminal, process_on_end};
-	struct rt_container *c = tasks_container(e->call.env->tasks, e->task_id, err);
+	struct rt_container *c = tasks_running_container(e->call.env->tasks, e->task_id, err);
 	sw_autofree char **argv = sw_new_n(char *, start->n_command + 1);
 	sw_autofree char **env = sw_new_n(char *, start->n_env + 1);
 	bool piped = !start->tty && !start->detach;
-	const bool wanted[STDIO_CHANNELS] = {piped && start->input, piped, piped};
+	const bool wanted[STDIO_N_CHANNELS] = {piped && start->input, piped, piped};
 	struct stdio_pipes pipes;
 	int rc;
 	struct rt_process_spec spec = {.argv = argv,
@@ -322,7 +322,7 @@ void exec_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 						  .on_writable = exec_on_writable,
 						  .on_end = exec_on_end};
 	static const struct stdio_ops io_ops = {io_on_data, io_on_eof};
-	static struct call_kind kind = {.plural = "exec sessions", .max_open = 1024};
+	static struct call_kind kind = {.plural_name = "exec sessions", .max_open = 1024};
 	struct exec *e = call_new(arg, s, &ops, &kind, sizeof *e);
 
 	(void)m;

@@ -67,7 +67,7 @@ static void connect_work(struct sw_job *job)
 	const struct sockaddr_in addr = {.sin_family = AF_INET,
 					 .sin_port = htons((uint16_t)f->port),
 					 .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-	sw_autoclose int host_netns = ns_self();
+	sw_autoclose int host_netns = ns_open_current();
 	int on = 1;
 
 	if (host_netns < 0) {
@@ -182,7 +182,7 @@ static int forward_start(struct forward *f, const Pb__ForwardStart *start, struc
 			       "from 1 to 65535");
 	f->task_id = start->at->task_id;
 	f->port = start->port;
-	c = tasks_container(f->call.env->tasks, f->task_id, err);
+	c = tasks_running_container(f->call.env->tasks, f->task_id, err);
 	if (c == NULL)
 		return err->code;
 	rc = rt_inside_open_netns(c, &f->netns_fd, err);
@@ -254,7 +254,7 @@ void forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 						  .on_half_close = forward_on_half_close,
 						  .on_writable = forward_on_writable,
 						  .on_end = forward_on_end};
-	static struct call_kind kind = {.plural = "forwarded connections", .max_open = 1024};
+	static struct call_kind kind = {.plural_name = "forwarded connections", .max_open = 1024};
 	struct forward *f = call_new(arg, s, &ops, &kind, sizeof *f);
 
 	(void)m;

@@ -85,7 +85,7 @@ static uint64_t probe_duration_ms(const struct rpc_stream *s, uint64_t now_ms)
 void net_check_on_probe(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = net_check_on_end};
-	static struct call_kind kind = {.plural = "port checks", .max_open = 2};
+	static struct call_kind kind = {.plural_name = "port checks", .max_open = 2};
 	const Pb__ProbeRequest *request = (const Pb__ProbeRequest *)m;
 	const struct call_env *env = arg;
 	struct net_check *check;

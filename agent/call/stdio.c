@@ -55,11 +55,12 @@ void stdio_open(struct stdio *io, enum stdio_channel channel, int takes_fd)
 	sw_closer_hold(&io->call->closer);
 }
 
-int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_CHANNELS], struct sw_error *err)
+int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_N_CHANNELS],
+		     struct sw_error *err)
 {
-	for (int i = 0; i < STDIO_CHANNELS; i++)
+	for (int i = 0; i < STDIO_N_CHANNELS; i++)
 		p->child[i] = p->parent[i] = -1;
-	for (int i = 0; i < STDIO_CHANNELS; i++) {
+	for (int i = 0; i < STDIO_N_CHANNELS; i++) {
 		int fds[2];
 
 		if (!wanted[i])
@@ -74,7 +75,7 @@ int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_CHANNELS], s
 
 void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool started)
 {
-	for (int i = 0; i < STDIO_CHANNELS; i++) {
+	for (int i = 0; i < STDIO_N_CHANNELS; i++) {
 		sw_close_p(&p->child[i]);
 		if (started && p->parent[i] >= 0)
 			stdio_open(io, (enum stdio_channel)i, take_fd(&p->parent[i]));
@@ -97,14 +98,14 @@ void stdio_end_input(struct stdio *io)
 
 void stdio_resume(struct stdio *io)
 {
-	for (int i = STDIO_OUT; i < STDIO_CHANNELS; i++)
+	for (int i = STDIO_OUT; i < STDIO_N_CHANNELS; i++)
 		if (io->files[i].open)
 			relay_resume(&io->files[i].relay);
 }
 
 bool stdio_is_finished(const struct stdio *io)
 {
-	for (int i = STDIO_OUT; i < STDIO_CHANNELS; i++)
+	for (int i = STDIO_OUT; i < STDIO_N_CHANNELS; i++)
 		if (io->files[i].open && !relay_input_has_ended(&io->files[i].relay))
 			return false;
 	return true;
@@ -112,7 +113,7 @@ bool stdio_is_finished(const struct stdio *io)
 
 void stdio_close(struct stdio *io)
 {
-	for (int i = 0; i < STDIO_CHANNELS; i++)
+	for (int i = 0; i < STDIO_N_CHANNELS; i++)
 		if (io->files[i].open)
 			relay_close(&io->files[i].relay);
 }

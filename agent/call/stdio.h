@@ -10,7 +10,7 @@
 #include "agent/call/call.h"
 #include "base/relay.h"
 
-enum stdio_channel { STDIO_IN, STDIO_OUT, STDIO_ERR, STDIO_CHANNELS };
+enum stdio_channel { STDIO_IN, STDIO_OUT, STDIO_ERR, STDIO_N_CHANNELS };
 
 struct stdio;
 
@@ -34,19 +34,19 @@ struct stdio_file {
 struct stdio {
 	struct call *call;
 	const struct stdio_ops *ops;
-	struct stdio_file files[STDIO_CHANNELS];
+	struct stdio_file files[STDIO_N_CHANNELS];
 };
 
 /** The two ends of each channel's pipe. A descriptor is -1 if its pipe does not exist. */
 struct stdio_pipes {
-	int child[STDIO_CHANNELS], parent[STDIO_CHANNELS];
+	int child[STDIO_N_CHANNELS], parent[STDIO_N_CHANNELS];
 };
 
 /**
  * Creates a pipe for each channel set in `wanted`. Always call stdio_adopt_pipes afterwards, even
  * if this fails.
  */
-int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_CHANNELS],
+int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_N_CHANNELS],
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Closes our copies of the program's ends of the pipes. If the program was started, begins relaying

@@ -65,7 +65,7 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 		rc = keyfile_read_with(unlock_key, a->stored_path, &disk_key, NULL, err);
 	if (disk_key != NULL)
 		rc = publish_disk_key(a, disk_key, err);
-	pki_free_key(disk_key);
+	pki_free_secret(disk_key);
 	/*
 	 * The agent may have been killed after it rewrote the node's key, but before it set the
 	 * file's group.
@@ -84,7 +84,7 @@ static bool can_unlock_with(const struct autolock *a, const char *unlock_key)
 	char *disk_key = NULL;
 	int rc = keyfile_read_with(unlock_key, a->stored_path, &disk_key, NULL, NULL);
 
-	pki_free_key(disk_key);
+	pki_free_secret(disk_key);
 	return rc == 0;
 }
 
@@ -110,7 +110,7 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
 					0600, err);
 	if (rc == 0)
 		sw_info(unlock_key != NULL ? "unlock key changed" : "autolock turned off");
-	pki_free_key(disk_key);
+	pki_free_secret(disk_key);
 	return rc;
 }
 
@@ -151,7 +151,7 @@ static int discard_disk_key(struct autolock *a, struct sw_error *err)
 
 static void apply_setting(struct autolock *a)
 {
-	SW_MAY_BLOCK(); /* this is rare, and the files are small */
+	SW_ALLOW_BLOCKING(); /* this is rare, and the files are small */
 	struct sw_error err;
 	int rc = 0;
 

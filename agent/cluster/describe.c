@@ -54,11 +54,11 @@ static void add_label(Pb__NodeDescription *d, const char *label)
 static void add_routes(Pb__NodeDescription *d)
 {
 	size_t n = 0;
-	sw_autofree struct egress_route *routes = egress_routes(&n);
+	sw_autofree struct egress_route *routes = egress_read_routes(&n);
 
 	for (size_t i = 0; i < n && d->n_routes < MAX_ROUTES; i++) {
 		struct in_addr in = {htonl(routes[i].address)};
-		char text[EGRESS_TEXT_SIZE], address[INET_ADDRSTRLEN];
+		char text[EGRESS_CIDR_SIZE], address[INET_ADDRSTRLEN];
 		bool is_duplicate = false;
 
 		/*
@@ -100,12 +100,12 @@ static uint64_t unreserved(uint64_t total, uint64_t reserved)
 	return total > reserved ? total - reserved : 0;
 }
 
-uint64_t describe_nano_cpus(void)
+uint64_t describe_total_nano_cpus(void)
 {
 	return (uint64_t)sysconf(_SC_NPROCESSORS_ONLN) * 1000000000U;
 }
 
-uint64_t describe_memory(void)
+uint64_t describe_total_memory(void)
 {
 	struct sysinfo si;
 
@@ -131,8 +131,8 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 	description->resources = sw_new(Pb__Resources);
 	pb__resources__init(description->resources);
 	description->resources->nano_cpus =
-		unreserved(describe_nano_cpus(), input->reserve_nano_cpus);
-	description->resources->memory = unreserved(describe_memory(), input->reserve_memory);
+		unreserved(describe_total_nano_cpus(), input->reserve_nano_cpus);
+	description->resources->memory = unreserved(describe_total_memory(), input->reserve_memory);
 	for (size_t i = 0; labels != NULL && labels[i] != NULL; i++)
 		add_label(description, labels[i]);
 	/* main.c has already validated these resources. */
@@ -153,6 +153,6 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 	for (size_t i = 0; input->allow != NULL && input->allow[i] != NULL; i++)
 		msg_add_str(&description->allow, &description->n_allow, input->allow[i]);
 	description->disk_full = input->disk_full;
-	msg_set_str(&description->trouble, input->trouble != NULL ? input->trouble : "");
+	msg_set_str(&description->trouble, input->problem != NULL ? input->problem : "");
 	return description;
 }

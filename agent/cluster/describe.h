@@ -12,8 +12,8 @@ struct describe_input {
 	const char *hostname; /* if NULL, the kernel's host name is used */
 	const char *address;  /* this host's advertised address */
 	const char *runtime;  /* the OCI runtime's name and version, or "" if there is no runtime */
-	const char *trouble;  /* why no container can run here, or NULL */
-	bool disk_full;       /* the cause of `trouble` is a full disk */
+	const char *problem;  /* why no container can run here, or NULL */
+	bool disk_full;       /* the cause of `problem` is a full disk */
 	char *const *labels;  /* engine labels, "key=value" */
 	char *const *allow;   /* privileges that containers may have (proto/grant.h) */
 	char *const *generic_resources; /* generic resources, already validated */
@@ -26,8 +26,8 @@ struct describe_input {
 /** The caller frees the result. */
 Pb__NodeDescription *describe_node(const struct describe_input *input);
 /** The host's total CPUs (in billionths) and memory (in bytes), whether in use or not. */
-uint64_t describe_nano_cpus(void);
-uint64_t describe_memory(void);
+uint64_t describe_total_nano_cpus(void);
+uint64_t describe_total_memory(void);
 /**
  * The kernel's name for this host's architecture, such as x86_64. Service templates use this form,
  * as in Docker.

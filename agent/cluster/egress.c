@@ -38,7 +38,7 @@ static bool parse_route(const char *line, struct egress_route *ret)
 	return true;
 }
 
-struct egress_route *egress_routes(size_t *ret_n)
+struct egress_route *egress_read_routes(size_t *ret_n)
 {
 	struct egress_route *routes = NULL, route;
 	sw_autostrv char **lines = NULL;
@@ -73,7 +73,7 @@ static const struct egress_route *find_route(const struct egress_route *routes, 
 }
 
 void egress_choose(const char *previous, const char *gate_link, const struct egress_route *routes,
-		   size_t n, char ret[EGRESS_TEXT_SIZE])
+		   size_t n, char ret[EGRESS_CIDR_SIZE])
 {
 	uint32_t address;
 	unsigned prefix;
@@ -81,13 +81,13 @@ void egress_choose(const char *previous, const char *gate_link, const struct egr
 	if (previous != NULL && cidr_parse(previous, &address, &prefix, NULL) == 0 &&
 	    (find_route(routes, n, address, prefix, gate_link, true) != NULL ||
 	     find_route(routes, n, address, prefix, gate_link, false) == NULL)) {
-		snprintf(ret, EGRESS_TEXT_SIZE, "%s", previous);
+		snprintf(ret, EGRESS_CIDR_SIZE, "%s", previous);
 		return;
 	}
 	for (size_t i = 0; i < SW_COUNT(ranges); i++)
 		for (unsigned second_octet = ranges[i].second_octet_min;
 		     second_octet <= ranges[i].second_octet_max; second_octet++) {
-			snprintf(ret, EGRESS_TEXT_SIZE, "%u.%u.0.0/%d", ranges[i].first_octet,
+			snprintf(ret, EGRESS_CIDR_SIZE, "%u.%u.0.0/%d", ranges[i].first_octet,
 				 second_octet, PREFIX_LEN);
 			address = (uint32_t)ranges[i].first_octet << 24 | second_octet << 16;
 			if (find_route(routes, n, address, PREFIX_LEN, gate_link, false) == NULL)
@@ -97,11 +97,11 @@ void egress_choose(const char *previous, const char *gate_link, const struct egr
 	 * No subnet is free, so use the first anyway. The operator can override it with
 	 * egress-subnet.
 	 */
-	snprintf(ret, EGRESS_TEXT_SIZE, "%u.%u.0.0/%d", ranges[0].first_octet,
+	snprintf(ret, EGRESS_CIDR_SIZE, "%u.%u.0.0/%d", ranges[0].first_octet,
 		 ranges[0].second_octet_min, PREFIX_LEN);
 }
 
-int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_TEXT_SIZE],
+int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_CIDR_SIZE],
 		  struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/egress", dir), *previous = NULL;
@@ -109,8 +109,8 @@ int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_TEXT_S
 	size_t n = 0;
 
 	/* The file does not exist on the first run. */
-	(void)!sw_read_file(path, EGRESS_TEXT_SIZE - 1, &previous, NULL, NULL);
-	routes = egress_routes(&n);
+	(void)!sw_read_file(path, EGRESS_CIDR_SIZE - 1, &previous, NULL, NULL);
+	routes = egress_read_routes(&n);
 	egress_choose(previous, gate_link, routes, n, ret);
 	if (previous != NULL && sw_streq(ret, previous))
 		return 0;

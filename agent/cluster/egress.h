@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { EGRESS_TEXT_SIZE = 20 };
+enum { EGRESS_CIDR_SIZE = 20 };
 
 struct egress_route {
 	char interface[IF_NAMESIZE];
@@ -19,7 +19,7 @@ struct egress_route {
 };
 
 /** Returns this host's IPv4 routes, except default routes. The caller frees the result. */
-struct egress_route *egress_routes(size_t *ret_n);
+struct egress_route *egress_read_routes(size_t *ret_n);
 
 /**
  * Keeps the `previous` subnet (may be NULL) if it is still free, or if `gate_link` already uses it
@@ -28,10 +28,10 @@ struct egress_route *egress_routes(size_t *ret_n);
  * traffic passes. This function does no I/O.
  */
 void egress_choose(const char *previous, const char *gate_link, const struct egress_route *routes,
-		   size_t n, char ret[EGRESS_TEXT_SIZE]);
+		   size_t n, char ret[EGRESS_CIDR_SIZE]);
 
 /**
  * Calls egress_choose with this host's routes and the choice saved in `dir`, and saves the result.
  */
-int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_TEXT_SIZE],
+int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_CIDR_SIZE],
 		  struct sw_error *err) SW_MUST_CHECK;

@@ -17,7 +17,7 @@ void identity_fini(struct identity *id)
 {
 	free(id->cert);
 	if (id->key != NULL)
-		pki_free_key(id->key);
+		pki_free_secret(id->key);
 	free(id->ca);
 	sw_strv_free(id->managers);
 	sw_strv_free(id->fallbacks);
@@ -178,7 +178,7 @@ int identity_set_credentials(struct identity *id, char *takes_cert, char *takes_
 	free(id->cert);
 	free(id->ca);
 	if (id->key != NULL)
-		pki_free_key(id->key);
+		pki_free_secret(id->key);
 	id->cert = takes_cert;
 	id->key = takes_key;
 	id->ca = takes_ca;

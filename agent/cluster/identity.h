@@ -38,7 +38,7 @@ static inline bool identity_in_cluster(const struct identity *id)
 	return id->cert != NULL && !id->leaving;
 }
 /** Returns false if the certificate has expired, or is not valid yet (the clock is wrong). */
-static inline bool identity_is_valid(const struct identity *id, int64_t wall_ms)
+static inline bool identity_is_valid_at(const struct identity *id, int64_t wall_ms)
 {
 	return id->not_before_ms <= wall_ms && wall_ms < id->not_after_ms;
 }

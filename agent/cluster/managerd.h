@@ -3,7 +3,7 @@
  *
  * The manager outlives the agent, and a restarted agent takes it over. If the agent was stopped
  * gracefully, as in an upgrade, the manager is assumed to be from the previous release, and must be
- * restarted as well (turn.h). A single struct managerd lasts for the life of the program.
+ * restarted as well (restarter.h). A single struct managerd lasts for the life of the program.
  */
 #pragma once
 

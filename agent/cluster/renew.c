@@ -26,7 +26,7 @@ static const struct rpc_method issue_method = {.path = "/swarm.v1.Ca/Issue",
 					       .out = &pb__issue_reply__descriptor,
 					       .kind = RPC_UNARY};
 
-struct renew {
+struct renewer {
 	struct renew_env env;
 	struct sw_timer timer;
 	struct sw_backoff backoff;
@@ -41,7 +41,7 @@ struct renew {
 
 /* One attempt to obtain and install a certificate, or to install new root certificates. */
 struct renewal {
-	struct renew *owner;
+	struct renewer *owner;
 	struct sw_job job; /* writes the files */
 	char *key, *cert, *ca;
 	bool roots_only;             /* only `ca` has changed */
@@ -76,7 +76,7 @@ static void apply_role(const struct renew_env *env)
 static void renewal_free(struct renewal *renewal)
 {
 	if (renewal->key != NULL)
-		pki_free_key(renewal->key);
+		pki_free_secret(renewal->key);
 	free(renewal->cert);
 	free(renewal->ca);
 	free(renewal->manager);
@@ -86,7 +86,7 @@ static void renewal_free(struct renewal *renewal)
 	free(renewal);
 }
 
-static void retry_later(struct renew *r)
+static void retry_later(struct renewer *r)
 {
 	sw_timer_set(&r->timer, sw_backoff_next(&r->backoff, r->env.rand));
 }
@@ -110,17 +110,17 @@ static void write_work(struct sw_job *j)
 				      renewal->ca, &renewal->err);
 }
 
-static void schedule_renewal(struct renew *r);
+static void schedule_renewal(struct renewer *r);
 
 static void renewal_on_written(struct sw_job *j)
 {
 	struct renewal *renewal = container_of(j, struct renewal, job);
-	struct renew *owner = renewal->owner;
+	struct renewer *owner = renewal->owner;
 	const struct renew_env *env = &owner->env;
 	bool roots_only = renewal->roots_only;
 
 	if (!identity_in_cluster(env->id)) { /* the node left meanwhile: remove the new files */
-		SW_MAY_BLOCK();
+		SW_ALLOW_BLOCKING();
 		if (env->id->cert == NULL)
 			(void)!identity_remove(env->id, env->identity_dir, &renewal->err);
 		renewal_free(renewal);
@@ -158,7 +158,7 @@ static void install_credentials(struct renewal *renewal)
  * Returns a copy of the root certificates: those that the managers last sent, or else the stored
  * ones.
  */
-static char *current_roots(const struct renew *r)
+static char *current_roots(const struct renewer *r)
 {
 	return sw_strdup(r->roots != NULL ? r->roots : r->env.id->ca);
 }
@@ -211,7 +211,7 @@ static struct rpc_channel *open_anonymous_channel(struct renewal *renewal)
 	return renewal->channel;
 }
 
-static bool is_signed_by_old_root(const struct renew *r)
+static bool is_signed_by_old_root(const struct renewer *r)
 {
 	return r->roots != NULL && !pki_is_signed_by(r->env.id->cert, r->roots);
 }
@@ -220,9 +220,9 @@ static bool is_signed_by_old_root(const struct renew *r)
  * Whether the certificate is expired or untrusted. Such a certificate can't be used for TLS, so it
  * is sent inside the renewal request, which is signed with the certificate's key.
  */
-static bool cert_is_unusable(const struct renew *r)
+static bool cert_is_unusable(const struct renewer *r)
 {
-	return r->distrusted || !identity_is_valid(r->env.id, sw_wall_ms());
+	return r->distrusted || !identity_is_valid_at(r->env.id, sw_wall_ms());
 }
 
 /*
@@ -243,14 +243,14 @@ static int build_request(struct renewal *renewal, Pb__IssueRequest *request, cha
 		renewal->key = sw_strdup(id->key);
 		rc = pki_csr_for_key(renewal->key, ret_csr, err);
 	} else {
-		rc = pki_new_request(&renewal->key, ret_csr, err);
+		rc = pki_new_key_and_csr(&renewal->key, ret_csr, err);
 	}
 	if (rc == 0)
 		request->csr = (ProtobufCBinaryData){strlen(*ret_csr), (uint8_t *)*ret_csr};
 	return rc;
 }
 
-static void request_renewal(struct renew *r)
+static void request_renewal(struct renewer *r)
 {
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 	sw_autofree char *csr = NULL;
@@ -279,7 +279,7 @@ static void request_renewal(struct renew *r)
  * Stores the root certificates that the managers now trust. This node's certificate and key stay as
  * they are.
  */
-static void install_roots(struct renew *r)
+static void install_roots(struct renewer *r)
 {
 	struct renewal *renewal;
 
@@ -294,7 +294,7 @@ static void install_roots(struct renew *r)
 	install_credentials(renewal);
 }
 
-static void arm_renewal_timer(struct renew *r)
+static void arm_renewal_timer(struct renewer *r)
 {
 	int64_t delay_ms = r->renew_at_ms - sw_wall_ms();
 
@@ -303,12 +303,12 @@ static void arm_renewal_timer(struct renew *r)
 						     : (uint64_t)delay_ms);
 }
 
-static bool has_wrong_role(const struct renew *r)
+static bool has_wrong_role(const struct renewer *r)
 {
 	return (r->env.id->role == PB__NODE_ROLE__MANAGER) != r->should_be_manager;
 }
 
-static bool has_old_roots(const struct renew *r)
+static bool has_old_roots(const struct renewer *r)
 {
 	return r->roots != NULL && !sw_streq(r->roots, r->env.id->ca);
 }
@@ -317,7 +317,7 @@ static bool has_old_roots(const struct renew *r)
  * Schedules the next renewal. It is due soon if the role or the roots changed again during the last
  * renewal.
  */
-static void schedule_renewal(struct renew *r)
+static void schedule_renewal(struct renewer *r)
 {
 	r->renew_at_ms = identity_renewal_time_ms(r->env.id, sw_rand_u64(r->env.rand));
 	if (has_wrong_role(r) || has_old_roots(r) || is_signed_by_old_root(r)) {
@@ -334,7 +334,7 @@ static void schedule_renewal(struct renew *r)
  */
 static void renew_on_timer(struct sw_timer *t)
 {
-	struct renew *r = container_of(t, struct renew, timer);
+	struct renewer *r = container_of(t, struct renewer, timer);
 
 	if (!identity_in_cluster(r->env.id))
 		return;
@@ -351,7 +351,7 @@ static void renew_on_timer(struct sw_timer *t)
  * The random delay spreads the load: all nodes learn of a root rotation at the same time, and each
  * new certificate adds an entry to the managers' Raft log.
  */
-void renew_set_roots(struct renew *r, const ProtobufCBinaryData *roots)
+void renew_set_roots(struct renewer *r, const ProtobufCBinaryData *roots)
 {
 	if (roots->len == 0)
 		return;
@@ -361,15 +361,15 @@ void renew_set_roots(struct renew *r, const ProtobufCBinaryData *roots)
 		sw_timer_set(&r->timer, sw_rand_below(r->env.rand, JITTER_MS));
 }
 
-void renew_on_distrusted(struct renew *r)
+void renew_on_distrusted(struct renewer *r)
 {
 	r->distrusted = true;
 	request_renewal(r);
 }
 
-struct renew *renew_new(const struct renew_env *env)
+struct renewer *renew_new(const struct renew_env *env)
 {
-	struct renew *r = sw_new(struct renew);
+	struct renewer *r = sw_new(struct renewer);
 
 	r->env = *env;
 	r->backoff = (struct sw_backoff){.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS};
@@ -377,13 +377,13 @@ struct renew *renew_new(const struct renew_env *env)
 	return r;
 }
 
-void renew_start(struct renew *r)
+void renew_start(struct renewer *r)
 {
 	r->should_be_manager = r->env.id->role == PB__NODE_ROLE__MANAGER;
 	schedule_renewal(r);
 }
 
-void renew_set_role(struct renew *r, Pb__NodeRole role)
+void renew_set_role(struct renewer *r, Pb__NodeRole role)
 {
 	r->should_be_manager = role == PB__NODE_ROLE__MANAGER;
 	if (role == r->env.id->role)
@@ -392,7 +392,7 @@ void renew_set_role(struct renew *r, Pb__NodeRole role)
 	request_renewal(r);
 }
 
-void renew_stop(struct renew *r)
+void renew_stop(struct renewer *r)
 {
 	free(take_ptr(&r->roots)); /* another cluster will have different roots */
 	r->distrusted = false;

@@ -13,7 +13,7 @@
 #include "agent/cluster/managerd.h"
 #include "agent/cluster/session.h"
 
-struct renew;
+struct renewer;
 
 /** Everything referenced here must outlive the object. */
 struct renew_env {
@@ -37,20 +37,20 @@ struct renew_env {
 	void *arg;
 };
 
-struct renew *renew_new(const struct renew_env *env);
+struct renewer *renew_new(const struct renew_env *env);
 /** Keeps the node's certificate valid from now on. Call this once the node has an identity. */
-void renew_start(struct renew *r);
+void renew_start(struct renewer *r);
 /** Requests a certificate for the role that the managers have assigned to this node. */
-void renew_set_role(struct renew *r, Pb__NodeRole role);
+void renew_set_role(struct renewer *r, Pb__NodeRole role);
 /**
  * Records the root certificates (PEM) that the managers trust. The first root is the one that signs
  * new certificates.
  */
-void renew_set_roots(struct renew *r, const ProtobufCBinaryData *roots);
+void renew_set_roots(struct renewer *r, const ProtobufCBinaryData *roots);
 /**
  * Requests a new certificate. Call this when a manager does not trust the root that signed our
  * certificate.
  */
-void renew_on_distrusted(struct renew *r);
+void renew_on_distrusted(struct renewer *r);
 /** Stops renewing. Call this when the node leaves its cluster or is stopped. */
-void renew_stop(struct renew *r);
+void renew_stop(struct renewer *r);

@@ -369,7 +369,8 @@ static void dial(struct session *s)
 		return;
 	manager = manager_choice_next(&s->choice, s->env.id->managers, s->env.id->fallbacks,
 				      s->env.rand);
-	if (manager == NULL || *s->env.tls == NULL || !identity_is_valid(s->env.id, sw_wall_ms())) {
+	if (manager == NULL || *s->env.tls == NULL ||
+	    !identity_is_valid_at(s->env.id, sw_wall_ms())) {
 		retry_later(s);
 		return;
 	}

@@ -301,7 +301,7 @@ static void read_all_facts(void *arg)
 		read_port_owners(query, facts);
 		read_address(query, facts);
 	}
-	facts->routes = egress_routes(&facts->n_routes);
+	facts->routes = egress_read_routes(&facts->n_routes);
 	read_resolvers(facts);
 	read_controllers(facts);
 	facts->clock_unsynchronised = adjtimex(&clock) == TIME_ERROR;
@@ -320,7 +320,7 @@ static void read_all_facts(void *arg)
  */
 void host_facts_read(const struct host_query *query, struct host_facts *ret)
 {
-	SW_BLOCKS();
+	SW_WARN_IF_ON_LOOP();
 	struct collector collector = {query, ret};
 	uv_thread_t thread;
 

@@ -107,7 +107,7 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 	struct queued_event *event = sw_new(struct queued_event);
 
 	event->kind = e->kind;
-	event->vertex = e->vertex;
+	event->vertex = e->step_number;
 	event->ms = e->duration_ms;
 	event->name = sw_strdup(e->name);
 	event->text = sw_strdup(e->text);
@@ -723,9 +723,9 @@ void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	rpc_stream_set_ops(s, &build_ops, call);
 }
 
-void build_sweep(const char *run_dir, const char *runtime)
+void build_remove_leftovers(const char *run_dir, const char *runtime)
 {
 	sw_autofree char *build_dir = sw_asprintf("%s/build", run_dir);
 
-	bld_sweep(build_dir, runtime);
+	bld_remove_leftovers(build_dir, runtime);
 }

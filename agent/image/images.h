@@ -56,4 +56,4 @@ void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
  * Removes the leftovers of builds that were running when the agent was killed. Call this before
  * anything else uses the image store's folder.
  */
-void build_sweep(const char *run_dir, const char *runtime);
+void build_remove_leftovers(const char *run_dir, const char *runtime);

@@ -86,7 +86,7 @@ struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint
 			t->revision->task->standalone->name);
 		return NULL;
 	}
-	return tasks_container(tasks, task_id, err);
+	return tasks_running_container(tasks, task_id, err);
 }
 
 /*

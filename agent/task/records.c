@@ -13,7 +13,7 @@
 
 enum { RECORD_MAX = 4 << 20 };
 
-int records_open(const char *dir, struct sw_error *err)
+int records_create_dir(const char *dir, struct sw_error *err)
 {
 	return sw_mkdir_p(dir, 0700, err);
 }

@@ -10,7 +10,7 @@
 #include "proto/local.pb-c.h"
 
 /** Creates the folder if it is missing. */
-int records_open(const char *dir, struct sw_error *err) SW_MUST_CHECK;
+int records_create_dir(const char *dir, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Saves the record, unless it is unchanged since the last save. *last_digest is the digest from
  * that save, or 0 before the first; this function updates it.

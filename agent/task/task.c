@@ -708,7 +708,7 @@ static void end_cleanup(struct task *t, const struct sw_error *err)
 	 * The container's processes may be blocked on a file server that is temporarily down.
 	 * Return to STEP_ENDED, so that task_check_stall triggers another attempt.
 	 */
-	if (err != NULL && !tasks_is_draining(t->tasks) &&
+	if (err != NULL && !tasks_is_removing_all(t->tasks) &&
 	    ++t->cleanup_attempts < CLEANUP_ATTEMPTS_MAX) {
 		t->step = STEP_ENDED;
 		return;

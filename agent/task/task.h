@@ -163,8 +163,8 @@ bool restart_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_del
 uint64_t restart_due_ms(const struct task *t);
 
 /* tasks.c: functions for the other files in this folder. */
-/** Whether tasks_drain has been called and is still in progress. */
-bool tasks_is_draining(const struct tasks *tasks);
+/** Whether tasks_remove_all has been called and is still in progress. */
+bool tasks_is_removing_all(const struct tasks *tasks);
 /** The first task with an ID greater than `after`, or NULL. */
 struct task *tasks_first_after(const struct tasks *tasks, uint64_t after);
 /**

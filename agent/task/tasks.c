@@ -506,7 +506,7 @@ void tasks_on_exit(struct tasks *tasks, struct rt_container *c, const struct rt_
 		task_on_exit(t, e);
 }
 
-void tasks_drain(struct tasks *tasks, void (*cb)(void *), void *arg)
+void tasks_remove_all(struct tasks *tasks, void (*cb)(void *), void *arg)
 {
 	struct omap all = {0};
 	struct omap_iter it = omap_begin(&tasks->tasks);
@@ -529,7 +529,7 @@ struct probes *tasks_probes(const struct tasks *tasks)
 	return tasks->probes;
 }
 
-bool tasks_is_draining(const struct tasks *tasks)
+bool tasks_is_removing_all(const struct tasks *tasks)
 {
 	return tasks->on_all_removed != NULL;
 }
@@ -622,8 +622,8 @@ void tasks_each_container(const struct tasks *tasks,
 			cb(t->assignment, t->container, arg);
 }
 
-struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id,
-				     struct sw_error *err)
+struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t task_id,
+					     struct sw_error *err)
 {
 	const struct task *t = omap_get(&tasks->tasks, omap_id(task_id));
 

@@ -81,15 +81,15 @@ void tasks_on_exit(struct tasks *tasks, struct rt_container *c, const struct rt_
  * Stops and removes all tasks. cb is called when none are left; if there are none to begin with, it
  * is called before this function returns.
  */
-void tasks_drain(struct tasks *tasks, void (*cb)(void *), void *arg);
+void tasks_remove_all(struct tasks *tasks, void (*cb)(void *), void *arg);
 
 size_t tasks_count(const struct tasks *tasks);
 size_t tasks_count_running(const struct tasks *tasks);
 /** Whether the task's container has ended, or there is no such task. */
 bool tasks_task_ended(const struct tasks *tasks, uint64_t task_id);
 /** Returns the container of a running task. If there is none, returns NULL and sets `err`. */
-struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id,
-				     struct sw_error *err);
+struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t task_id,
+					     struct sw_error *err);
 /** The task's display name, such as "web.1". The caller frees the result. */
 char *task_display_name(const Pb__TaskAssignment *a);
 /** Calls back for every task that has a container, in order of task ID. */

@@ -246,13 +246,13 @@ static struct yaml_node *check_named_objects(struct check *c, const struct schem
 		if (pair->value->kind != YAML_MAP) {
 			report_wrong_type(c, pair->value, &child_path,
 					  needs_body ? "a mapping" : "a mapping or null");
-			n->damaged = true;
+			n->incomplete = true;
 			continue;
 		}
 		check_mapping(c, k->sublevel, pair->value, &child_path);
 		n->pairs[kept++] = *pair;
 	}
-	n->damaged |= kept < n->n;
+	n->incomplete |= kept < n->n;
 	n->n = kept;
 	return n;
 }
@@ -361,7 +361,7 @@ static bool check_entry(struct check *c, const struct schema_level *level, struc
 	if (n == NULL)
 		return false;
 	pair->value = n;
-	if (k->class == SC_WARNED && (c->stack_rules || !k->stack_rules_only))
+	if (k->class == SC_IGNORED && (c->stack_rules || !k->stack_rules_only))
 		diag_at(c->diag, DIAG_WARNING, pair->key, path, "has no effect: %s", k->note);
 	return true;
 }
@@ -377,10 +377,10 @@ static void check_mapping(struct check *c, const struct schema_level *level, str
 		if (check_entry(c, level, &map->pairs[i], map->synthetic, &child_path))
 			map->pairs[kept++] = map->pairs[i];
 		else
-			map->damaged = true;
+			map->incomplete = true;
 	}
 	map->n = kept;
-	for (size_t i = 0; i < level->n_keys && !map->damaged; i++)
+	for (size_t i = 0; i < level->n_keys && !map->incomplete; i++)
 		if (level->keys[i].required && yaml_get(map, level->keys[i].name) == NULL)
 			diag_at(c->diag, DIAG_ERROR, map, path, "%s is required",
 				level->keys[i].name);

@@ -22,10 +22,10 @@ void check_file(struct check *c, struct yaml_node *root);
 /* Functions that expand short forms, defined in normal.c. See schema_key.normalize. */
 typedef struct yaml_node *schema_normalizer(struct check *c, struct yaml_node *n,
 					    const struct compose_path *path);
-schema_normalizer normalize_health_test, normalize_env_file, normalize_extra_hosts, normalize_names,
-	normalize_ports, normalize_volumes, normalize_refs, normalize_depends_on, normalize_ulimits,
-	normalize_devices, normalize_external, normalize_build, normalize_include,
-	normalize_extends;
+schema_normalizer normalize_health_test, normalize_env_file, normalize_extra_hosts,
+	normalize_name_list, normalize_ports, normalize_volumes, normalize_file_refs,
+	normalize_depends_on, normalize_ulimits, normalize_devices, normalize_external,
+	normalize_build, normalize_include, normalize_extends;
 
 /** Reports an error and returns false if the list has more than YAML_MAP_MAX items. */
 bool check_list_length(struct check *c, const struct yaml_node *list,

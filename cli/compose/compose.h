@@ -88,7 +88,7 @@ struct compose_result {
 	 * The position (as in compose_place) of each bind mount whose source is a relative path. A
 	 * node that lacks the source folder creates an empty one.
 	 */
-	char **local_folders;
+	char **relative_binds;
 };
 
 /**
@@ -101,4 +101,4 @@ void compose_result_fini(struct compose_result *r);
  * Finds the object named at the start of `message`, an error from a manager. Returns the position
  * of its definition, or NULL if the stack has no such object.
  */
-const char *compose_place_of(const struct compose_result *r, const char *message);
+const char *compose_position_of(const struct compose_result *r, const char *message);

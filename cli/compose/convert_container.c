@@ -147,7 +147,7 @@ static void convert_file_refs(struct convert *c, const struct yaml_node *service
 
 		definition = source ? yaml_get(definitions, source) : NULL;
 		if (definition == NULL) {
-			if (!ref->damaged && (definitions == NULL || !definitions->damaged))
+			if (!ref->incomplete && (definitions == NULL || !definitions->incomplete))
 				convert_error(c, ref, &item_path, NULL,
 					      "undefined %.*s \"%.60s\"; "
 					      "declare it under the top-level %s key",
@@ -191,7 +191,7 @@ static void convert_ulimits(struct convert *c, Pb__ContainerSpec *out,
 		u->soft = convert_int(limits, "soft", 0);
 		u->hard = convert_int(limits, "hard", 0);
 		/* -1 means unlimited. */
-		if (!limits->damaged && u->hard != -1 && (u->soft == -1 || u->soft > u->hard))
+		if (!limits->incomplete && u->hard != -1 && (u->soft == -1 || u->soft > u->hard))
 			convert_error(c, limits, &item_path, NULL,
 				      "the soft limit exceeds the hard limit");
 		msg_add(&out->ulimits, &out->n_ulimits, u);

@@ -196,7 +196,7 @@ static void convert_generic_resources(struct convert *c, Pb__Resources *out,
 		Pb__GenericResource *g;
 
 		if (kind == NULL) {
-			if (!list->items[i]->damaged)
+			if (!list->items[i]->incomplete)
 				convert_error(c, list->items[i], &item_path, NULL,
 					      "kind is required");
 			continue;

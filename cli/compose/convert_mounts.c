@@ -25,7 +25,7 @@ static void resolve_volume(struct convert *c, Pb__Mount *m, const struct yaml_no
 	if (*m->source == 0)
 		return;
 	if (volume == NULL) {
-		if (volumes == NULL || !volumes->damaged)
+		if (volumes == NULL || !volumes->incomplete)
 			convert_error(c, entry, path, NULL,
 				      "undefined volume \"%.60s\"; "
 				      "declare it under the top-level volumes key",
@@ -78,9 +78,9 @@ static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct 
 static void record_relative_bind(struct load *l, const struct yaml_node *source,
 				 const struct compose_path *path)
 {
-	sw_autofree char *position = diag_format_place(l->diag, source, path);
+	sw_autofree char *position = diag_format_position(l->diag, source, path);
 
-	l->local_folders = sw_strv_add(l->local_folders, position);
+	l->relative_binds = sw_strv_add(l->relative_binds, position);
 }
 
 static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *entry,
@@ -97,7 +97,7 @@ static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struc
 	msg_set_str(&m->target, target ? target : "");
 	m->read_only = convert_bool(entry, "read_only");
 	convert_mount_options(c, m, entry, path);
-	problem = entry->damaged ? NULL : spec_mount_error(m);
+	problem = entry->incomplete ? NULL : spec_mount_error(m);
 	if (problem) {
 		convert_error(c, entry, path, NULL, "%s", problem);
 		return;

@@ -68,7 +68,7 @@ static void add_link(struct name_table *names, size_t service_index, const struc
 	const struct yaml_pair *service = yaml_get_pair(names->services, target);
 
 	if (service == NULL) {
-		if (!names->services->damaged)
+		if (!names->services->incomplete)
 			convert_error(names->convert, link, path, NULL,
 				      "undefined service \"%.60s\"", target);
 		return;

@@ -103,7 +103,7 @@ static bool read_data(struct convert *c, const struct yaml_node *object,
 	size_t len = 0;
 
 	if (!!file + !!content + !!variable != 1) {
-		if (!object->damaged)
+		if (!object->incomplete)
 			convert_error(
 				c, object, path, NULL,
 				"must have exactly one of the keys file, content and environment, "

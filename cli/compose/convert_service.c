@@ -20,7 +20,7 @@ static void convert_image(struct convert *c, Pb__ServiceSpec *out, const char *k
 	    yaml_get(service, "build") != NULL)
 		image = default_image;
 	if (image == NULL || *image == 0) {
-		if (!service->damaged)
+		if (!service->incomplete)
 			convert_error(c, service, path, NULL, "no image specified%s",
 				      yaml_get(service, "build") != NULL
 					      ? "; use --build to build one"
@@ -57,7 +57,7 @@ static void convert_ports(struct convert *c, Pb__ServiceSpec *out, const struct 
 		msg_set_str(&port->name, name ? name : "");
 		msg_set_str(&port->host_ip, ip ? ip : "");
 		msg_set_str(&port->interface, interface ? interface : "");
-		if (port->target == 0 && !entry->damaged)
+		if (port->target == 0 && !entry->incomplete)
 			convert_error(c, entry, &item_path, NULL, "target is required");
 		if (protocol && !spec_parse_protocol(protocol, &port->protocol))
 			convert_error(c, yaml_get(entry, "protocol"), &item_path, "protocol",
@@ -92,7 +92,7 @@ static void attach_network(struct convert *c, Pb__ServiceSpec *out, const char *
 	Pb__NetworkUse *attachment;
 
 	if (network == NULL && !sw_streq(network_key, "default")) {
-		if (networks == NULL || !networks->damaged)
+		if (networks == NULL || !networks->incomplete)
 			convert_error(c, origin, path, NULL,
 				      "undefined network \"%.60s\"; "
 				      "declare it under the top-level networks key",

@@ -235,8 +235,8 @@ static void append_location(struct sw_buf *b, const struct diag *d, uint16_t fil
 		sw_buf_addf(b, "%s:%u:%u: ", diag_source_name(d, file), line, col);
 }
 
-char *diag_format_place(const struct diag *d, const struct yaml_node *n,
-			const struct compose_path *path)
+char *diag_format_position(const struct diag *d, const struct yaml_node *n,
+			   const struct compose_path *path)
 {
 	sw_autofree char *path_text = compose_path_text(path);
 

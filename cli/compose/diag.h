@@ -56,8 +56,8 @@ size_t diag_error_count(const struct diag *d);
 size_t diag_warning_count(const struct diag *d);
 
 /** Returns text such as "stack.yml:12:7: services.web.ports[0]". The caller frees it. */
-char *diag_format_place(const struct diag *d, const struct yaml_node *n,
-			const struct compose_path *path);
+char *diag_format_position(const struct diag *d, const struct yaml_node *n,
+			   const struct compose_path *path);
 /** Returns text such as "services.web.ports[0]". The caller frees it. */
 char *compose_path_text(const struct compose_path *p);
 /**

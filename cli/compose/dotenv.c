@@ -15,7 +15,7 @@ struct parser {
 	const struct interpolate_env *env;
 	struct sw_strmap *variables;
 	size_t value_bytes; /* total size of the values */
-	struct dotenv_place *error_pos;
+	struct dotenv_position *error_pos;
 	struct sw_error *err;
 };
 
@@ -29,10 +29,11 @@ static const char *dotenv_lookup(void *arg, const char *name)
 
 static int syntax_error(struct parser *parser, const char *pos, const char *message)
 {
-	*parser->error_pos = (struct dotenv_place){1, 1};
+	*parser->error_pos = (struct dotenv_position){1, 1};
 	for (const char *p = parser->text; p < pos; p++) {
 		if (*p == '\n')
-			*parser->error_pos = (struct dotenv_place){parser->error_pos->line + 1, 1};
+			*parser->error_pos =
+				(struct dotenv_position){parser->error_pos->line + 1, 1};
 		else if (((unsigned char)*p & 0xc0) != 0x80) /* count characters, not bytes */
 			parser->error_pos->col++;
 	}
@@ -158,7 +159,7 @@ static int parse_line(struct parser *parser)
 }
 
 int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,
-		 struct dotenv_place *error_pos, struct sw_error *err)
+		 struct dotenv_position *error_pos, struct sw_error *err)
 {
 	struct parser parser = {
 		.env = env, .variables = variables, .error_pos = error_pos, .err = err};

@@ -16,7 +16,7 @@
 #include "base/strmap.h"
 #include "cli/compose/interpolate.h"
 
-struct dotenv_place {
+struct dotenv_position {
 	unsigned line, col; /* 1-based */
 };
 
@@ -26,4 +26,4 @@ struct dotenv_place {
  * receives the position of the error.
  */
 int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,
-		 struct dotenv_place *error_pos, struct sw_error *err) SW_MUST_CHECK;
+		 struct dotenv_position *error_pos, struct sw_error *err) SW_MUST_CHECK;

@@ -60,7 +60,7 @@ static int parse_raw_line(struct env_reader *r, char *line, struct sw_error *err
 	return 0;
 }
 
-static int parse_raw(struct env_reader *r, char *text, struct dotenv_place *error_pos,
+static int parse_raw(struct env_reader *r, char *text, struct dotenv_position *error_pos,
 		     struct sw_error *err)
 {
 	char *line = text, *next;
@@ -68,7 +68,7 @@ static int parse_raw(struct env_reader *r, char *text, struct dotenv_place *erro
 
 	if (strncmp(line, "\xef\xbb\xbf", 3) == 0) /* UTF-8 byte order mark */
 		line += 3;
-	for (*error_pos = (struct dotenv_place){0, 1}; line && rc == 0; line = next) {
+	for (*error_pos = (struct dotenv_position){0, 1}; line && rc == 0; line = next) {
 		size_t len;
 
 		next = strchr(line, '\n');
@@ -93,7 +93,7 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 	const char *format = yaml_get_text(item, "format");
 	const struct interpolate_env env = {.getenv = env_lookup, .arg = r};
 	sw_autofree char *absolute = NULL, *text = NULL;
-	struct dotenv_place error_pos = {0};
+	struct dotenv_position error_pos = {0};
 	struct sw_error err = {0};
 	size_t len = 0;
 	int rc;

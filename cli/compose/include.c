@@ -59,12 +59,12 @@ static struct yaml_node *load_included_project(struct load *l, const struct yaml
 	bool valid = true;
 
 	for (size_t i = 0; list && i < list->n; i++) {
-		sw_autofree char *path = load_local_path(l, list->items[i]);
+		sw_autofree char *path = load_resolve_file_path(l, list->items[i]);
 
 		valid &= path && may_include(l, list->items[i], path, include_chain);
 		paths = sw_strv_add(paths, path ? path : "");
 	}
-	if (paths == NULL && !item->damaged)
+	if (paths == NULL && !item->incomplete)
 		diag_at(l->diag, DIAG_ERROR, item, NULL, "an include entry needs a path");
 	if (valid && paths)
 		root = load_files(l, create_project_scope(l, item, paths[0]), paths, list,
@@ -99,7 +99,7 @@ static struct yaml_node *without_duplicates(struct load *l, const struct yaml_no
 		if (old == NULL || !nodes_equal(old, map->pairs[i].value))
 			yaml_append_pair(l->pool, out, map->pairs[i].key, map->pairs[i].value);
 	}
-	out->damaged = map->damaged;
+	out->incomplete = map->incomplete;
 	return out;
 }
 
@@ -135,7 +135,7 @@ struct yaml_node *include_apply(struct load *l, struct yaml_node *root,
 		if (project)
 			root = merge_files(l, included_objects(l, project, root), root);
 		else
-			root->damaged = true; /* suppress follow-up errors */
+			root->incomplete = true; /* suppress follow-up errors */
 	}
 	return root;
 }

@@ -60,7 +60,7 @@ bool load_count_values(struct load *l, size_t n_values, const struct yaml_node *
 	return l->n_values <= YAML_VALUES_MAX;
 }
 
-char *load_local_path(struct load *l, const struct yaml_node *file)
+char *load_resolve_file_path(struct load *l, const struct yaml_node *file)
 {
 	if (strstr(file->text, "://") == NULL && sw_skip_prefix(file->text, "git@") == NULL)
 		return scope_resolve_path(scope_of(l, file), file->text);
@@ -219,7 +219,7 @@ static void produce_result(struct load *l, const struct yaml_node *root, struct 
 		load_builds(l, l->stack_name, root, ret);
 		ret->spec = convert_stack(l, l->stack_name, root);
 		load_places(l, l->stack_name, root, ret);
-		ret->local_folders = l->local_folders;
+		ret->relative_binds = l->relative_binds;
 	} else if (!l->options->config_only) {
 		diag_at(l->diag, DIAG_ERROR, root, NULL,
 			"the stack has no name; "
@@ -270,7 +270,7 @@ void compose_result_fini(struct compose_result *r)
 		free(r->places[i].position);
 	}
 	free(r->places);
-	sw_strv_free(r->local_folders);
+	sw_strv_free(r->relative_binds);
 	if (r->spec)
 		msg_free(&r->spec->base);
 	free(r->config);

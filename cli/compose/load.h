@@ -40,7 +40,7 @@ struct load {
 	size_t n_values;              /* number of values so far, in all files */
 	size_t n_comparisons;         /* number of values compared while merging */
 	size_t bytes_read;            /* total size of the files read */
-	char **local_folders;         /* becomes compose_result.local_folders */
+	char **relative_binds;        /* becomes compose_result.relative_binds */
 	/*
 	 * Set if the first file has version 3.x. The rules of `docker stack deploy` then apply
 	 * instead of Compose's.
@@ -71,7 +71,7 @@ uint16_t load_add_source(struct load *l, const struct scope *scope, const char *
  * Resolves the text of `file` to the absolute path of a stack file, which the caller frees. Reports
  * an error and returns NULL if the node holds a URL or a Git address.
  */
-char *load_local_path(struct load *l, const struct yaml_node *file);
+char *load_resolve_file_path(struct load *l, const struct yaml_node *file);
 
 /**
  * Finds the default stack files. Returns a NULL-terminated list, or NULL if there are none. Free it

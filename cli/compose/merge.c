@@ -198,7 +198,7 @@ static struct yaml_node *shallow_copy(struct yaml_pool *pool, const struct yaml_
 			yaml_append_item(pool, result, n->items[i]);
 		else
 			yaml_append_pair(pool, result, n->pairs[i].key, n->pairs[i].value);
-	result->damaged = n->damaged;
+	result->incomplete = n->incomplete;
 	result->override = n->override;
 	return result;
 }
@@ -259,7 +259,7 @@ static struct yaml_node *merge_maps(struct load *l, const struct compose_path *p
 {
 	struct yaml_node *result = shallow_copy(l->pool, base);
 
-	result->damaged |= override->damaged;
+	result->incomplete |= override->incomplete;
 	for (size_t i = 0; i < override->n; i++) {
 		struct yaml_pair *pair = &override->pairs[i], *old;
 		struct compose_path child_path = {path, pair->key->text, 0};

@@ -176,7 +176,7 @@ static void check_bind_source(struct check *c, struct yaml_node *map,
 	if (type == NULL || !sw_streq(type, "bind") || (source && *source))
 		return;
 	diag_at(c->diag, DIAG_ERROR, map, path, "a bind mount needs a source (a path on the node)");
-	map->damaged = true;
+	map->incomplete = true;
 }
 
 struct yaml_node *normalize_volumes(struct check *c, struct yaml_node *n,
@@ -226,8 +226,8 @@ static struct yaml_node *wrap_items(struct check *c, struct yaml_node *n,
 	return list;
 }
 
-struct yaml_node *normalize_refs(struct check *c, struct yaml_node *n,
-				 const struct compose_path *path)
+struct yaml_node *normalize_file_refs(struct check *c, struct yaml_node *n,
+				      const struct compose_path *path)
 {
 	return wrap_items(c, n, path, "source");
 }
@@ -247,8 +247,8 @@ struct yaml_node *normalize_env_file(struct check *c, struct yaml_node *n,
 /* ---- lists of names ---- */
 
 /* A list of names becomes a mapping with empty values. */
-struct yaml_node *normalize_names(struct check *c, struct yaml_node *n,
-				  const struct compose_path *path)
+struct yaml_node *normalize_name_list(struct check *c, struct yaml_node *n,
+				      const struct compose_path *path)
 {
 	struct yaml_node *map;
 
@@ -276,7 +276,7 @@ struct yaml_node *normalize_names(struct check *c, struct yaml_node *n,
 struct yaml_node *normalize_depends_on(struct check *c, struct yaml_node *n,
 				       const struct compose_path *path)
 {
-	struct yaml_node *map = normalize_names(c, n, path);
+	struct yaml_node *map = normalize_name_list(c, n, path);
 
 	if (n->kind != YAML_SEQ)
 		return n;

@@ -21,7 +21,7 @@ static void record_place(struct load *l, const char *section, const char *kind, 
 
 	*ret = (struct compose_place){
 		.object = sw_asprintf("%s %s", kind, name),
-		.position = diag_format_place(l->diag, key, &path),
+		.position = diag_format_position(l->diag, key, &path),
 	};
 }
 
@@ -52,7 +52,7 @@ void load_places(struct load *l, const char *stack_name, const struct yaml_node 
 	}
 }
 
-const char *compose_place_of(const struct compose_result *r, const char *message)
+const char *compose_position_of(const struct compose_result *r, const char *message)
 {
 	const char *place = NULL;
 	size_t longest_match = 0;

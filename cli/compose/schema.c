@@ -23,8 +23,8 @@
 #define SPEC                  SCHEMA_COMPOSE_SPEC
 #define SUB(l)                .sublevel = &(l)
 #define NORMALIZE(f)          .normalize = (f)
-#define WARN(text)            .class = SC_WARNED, .note = (text)
-#define WARN_IN_STACKS(text)  .class = SC_WARNED, .stack_rules_only = true, .note = (text)
+#define WARN(text)            .class = SC_IGNORED, .note = (text)
+#define WARN_IN_STACKS(text)  .class = SC_IGNORED, .stack_rules_only = true, .note = (text)
 #define REFUSE(text)          .class = SC_REFUSED, .note = (text)
 #define NOTE(text)            .note = (text)
 #define REQUIRED              .required = true
@@ -170,13 +170,13 @@ EXTENSIBLE_LEVEL(
 	{"dns", ST_TEXT_LIST, 0}, {"dns_search", ST_TEXT_LIST, 0}, {"dns_opt", ST_TEXT_LIST, SPEC},
 	{"healthcheck", ST_OBJECT, 0, SUB(healthcheck)}, {"init", ST_BOOL, 7},
 	{"logging", ST_OBJECT, 0, SUB(logging)},
-	{"networks", ST_NAMED, 0, SUB(service_network), NORMALIZE(normalize_names)},
+	{"networks", ST_NAMED, 0, SUB(service_network), NORMALIZE(normalize_name_list)},
 	{"network_mode", ST_TEXT, 0, NOTE("host, none, bridge or default")},
 	{"ports", ST_LIST, 0, SUB(port), NORMALIZE(normalize_ports)},
 	{"volumes", ST_LIST, 0, SUB(mount), NORMALIZE(normalize_volumes)},
 	{"tmpfs", ST_TEXT_LIST, 0},
-	{"secrets", ST_LIST, 1, SUB(file_ref), NORMALIZE(normalize_refs)},
-	{"configs", ST_LIST, 3, SUB(file_ref), NORMALIZE(normalize_refs)},
+	{"secrets", ST_LIST, 1, SUB(file_ref), NORMALIZE(normalize_file_refs)},
+	{"configs", ST_LIST, 3, SUB(file_ref), NORMALIZE(normalize_file_refs)},
 	{"depends_on", ST_NAMED, 0, SUB(dependency), NORMALIZE(normalize_depends_on),
 	 NOTE("no task is created until the conditions have been met once")},
 	{"restart", ST_TEXT, 0, NOTE("used if deploy.restart_policy is absent")},

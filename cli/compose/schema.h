@@ -32,7 +32,7 @@ enum schema_type {
 /** What happens when a file uses a key. */
 enum schema_class {
 	SC_HONOURED,
-	SC_WARNED,  /* accepted, with a warning that it has no effect */
+	SC_IGNORED, /* accepted, with a warning that it has no effect */
 	SC_REFUSED, /* an error that suggests an alternative */
 };
 
@@ -57,7 +57,7 @@ struct schema_key {
 	bool required;
 	bool nullable;
 	/*
-	 * With SC_WARNED: warn only under the rules of `docker stack deploy`, because the key does
+	 * With SC_IGNORED: warn only under the rules of `docker stack deploy`, because the key does
 	 * have an effect under Compose's rules.
 	 */
 	bool stack_rules_only;

@@ -63,7 +63,7 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 			 bool required)
 {
 	sw_autofree char *text = NULL, *absolute = scope_resolve_path(s, path);
-	struct dotenv_place place = {0};
+	struct dotenv_position place = {0};
 	struct sw_error err = {0};
 	size_t len = 0;
 	int rc = load_read_file(s->load, absolute, DOTENV_BYTES_MAX, &text, &len, &err);

@@ -38,7 +38,7 @@ struct yaml_node {
 	uint16_t file;      /* the number that diag_add_source returned */
 	bool quoted;        /* a quoted or block scalar, or one in which variables were expanded */
 	bool open;          /* still being parsed, so an alias to it would be a cycle */
-	bool damaged;       /* an invalid child was removed, so don't report missing keys */
+	bool incomplete;    /* an invalid child was removed, so don't report missing keys */
 	bool bare_literal;  /* scalar: a number or boolean, printed without quotes */
 	bool synthetic;     /* map: generated from a short form; valid in any file version */
 	bool reset;         /* !reset: removes the value set by earlier files */

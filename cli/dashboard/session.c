@@ -238,11 +238,11 @@ static void session_handle_hello(struct session *s, const json_t *frame)
 	sw_autofree char *manager_name = NULL;
 
 	if (strlen(key) != strlen(d->key) || CRYPTO_memcmp(key, d->key, sizeof d->key) != 0) {
-		if (uv_now(d->env.loop) >= d->quiet_until_ms) {
+		if (uv_now(d->env.loop) >= d->next_warning_ms) {
 			fputs("warning: refused a connection with the wrong key: "
 			      "it came from an old tab or from someone else on this host\n",
 			      stderr);
-			d->quiet_until_ms = uv_now(d->env.loop) + WARNING_INTERVAL_MS;
+			d->next_warning_ms = uv_now(d->env.loop) + WARNING_INTERVAL_MS;
 		}
 		websocket_close(s->socket, CLOSE_WRONG_KEY);
 		return;

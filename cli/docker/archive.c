@@ -29,7 +29,7 @@ struct copy {
 /* Fills in `c`, and returns the metadata of the requested path as Docker's PathStat. */
 static json_t *prepare_and_stat(struct request *r, struct copy *c)
 {
-	sw_autofree char *path = sw_strdup(request_text(r, "path")), *line = NULL;
+	sw_autofree char *path = sw_strdup(request_param(r, "path")), *line = NULL;
 	const Pb__CopyReply *reply;
 	long long size, mtime_s;
 	unsigned mode;
@@ -50,7 +50,7 @@ static json_t *prepare_and_stat(struct request *r, struct copy *c)
 	c->first_message.start = &c->start;
 	pb__copy_start__init(&c->start);
 	c->start.at = &c->container.location;
-	c->start.path = request_text(r, "path");
+	c->start.path = request_param(r, "path");
 	c->start.stat = true;
 	if ((reply = ask(r, c->method, &c->first_message)) == NULL)
 		return NULL;

@@ -50,7 +50,7 @@ void ask_discard_last(struct request *r)
 	free(a);
 }
 
-void ask_close(struct request *r)
+void ask_free_all(struct request *r)
 {
 	while (r->n_answers > 0)
 		ask_discard_last(r);
@@ -136,8 +136,9 @@ static void begin_call(struct request *r, enum cli_method method, const void *me
 	a->reply = msg_new(cli_methods[method].out);
 	if (method == METHOD_List)
 		a->object_type = client_kind_descriptor(((const Pb__ListRequest *)message)->kind);
-	a->stream = rpc_call(method < METHOD_CONTROL_NR ? r->dockerd->manager : r->dockerd->agent,
-			     &cli_methods[method], timeout_ms, &ops, a);
+	a->stream =
+		rpc_call(method < METHOD_CONTROL_COUNT ? r->dockerd->manager : r->dockerd->agent,
+			 &cli_methods[method], timeout_ms, &ops, a);
 	(void)!rpc_stream_send(a->stream, message);
 	rpc_stream_half_close(a->stream);
 	sw_grow(r->answers, r->cap_answers, r->n_answers + 1);

@@ -243,7 +243,7 @@ static void builder_on_close(struct request *r)
  */
 static void read_pairs_parameter(struct request *r, const char *parameter, char ***list, size_t *n)
 {
-	const char *text = request_text(r, parameter), *key;
+	const char *text = request_param(r, parameter), *key;
 	sw_autojson json_t *pairs =
 		*text != 0 ? json_loads(text, JSON_DECODE_ANY, NULL) : json_null();
 	json_t *value;
@@ -302,10 +302,10 @@ static void read_options(struct request *r, Pb__BuildStart *start)
 			msg_add_str(&start->tags, &start->n_tags, tag);
 	read_pairs_parameter(r, "buildargs", &start->args, &start->n_args);
 	read_pairs_parameter(r, "labels", &start->labels, &start->n_labels);
-	msg_set_str(&start->target, request_text(r, "target"));
-	msg_set_str(&start->platform, request_text(r, "platform"));
-	if (!sw_streq(request_text(r, "networkmode"), "default"))
-		msg_set_str(&start->network, request_text(r, "networkmode"));
+	msg_set_str(&start->target, request_param(r, "target"));
+	msg_set_str(&start->platform, request_param(r, "platform"));
+	if (!sw_streq(request_param(r, "networkmode"), "default"))
+		msg_set_str(&start->network, request_param(r, "networkmode"));
 	start->no_cache = request_flag(r, "nocache");
 	start->pull = request_flag(r, "pull");
 	start->memory = memory > 0 ? (uint64_t)memory : 0;
@@ -337,7 +337,7 @@ void builder_build(struct request *r)
 							   .on_data_end = builder_on_data_end,
 							   .on_writable = builder_on_writable,
 							   .on_close = builder_on_close};
-	const char *dockerfile = request_text(r, "dockerfile");
+	const char *dockerfile = request_param(r, "dockerfile");
 	struct builder *b = sw_new(struct builder);
 
 	b->dockerd = r->dockerd;

@@ -193,7 +193,7 @@ void events_follow(struct request *r)
 	state.with_cluster = ask_is_manager(r) && !only_containers;
 	if (!request_ok(r))
 		return;
-	message.past = *request_text(r, "since") != 0 || state.until_ms != 0;
+	message.past = *request_param(r, "since") != 0 || state.until_ms != 0;
 	/*
 	 * With `until` but no `since`, message.past is 1. Resuming from 1 ms after the epoch
 	 * replays all past events.

@@ -67,7 +67,7 @@ json_t *find_volumes(struct request *r);
 /** Shares the request's credentials, if any, with the nodes that will pull the image. */
 void registry_share_auth(struct request *r, const char *image);
 /** Fails the request if the query parameter `platform` is not this node's platform. */
-void check_platform(struct request *r);
+void require_host_platform(struct request *r);
 
 /* ---- logs.c ---- */
 

@@ -39,7 +39,7 @@ const Pb__ImageListReply *find_images(struct request *r)
 
 char *image_with_tag(const struct request *r, const char *repository)
 {
-	const char *tag = request_text(r, "tag");
+	const char *tag = request_param(r, "tag");
 
 	return sw_asprintf("%s%s%s", repository,
 			   *tag == 0                  ? ""
@@ -86,9 +86,9 @@ void images_list(struct request *r)
 {
 	const Pb__ImageListReply *all = find_images(r);
 
-	if (*request_text(r, "filter") != 0) /* sent by clients older than API 1.41 */
+	if (*request_param(r, "filter") != 0) /* sent by clients older than API 1.41 */
 		map_set(r->filters, "reference",
-			json_pack("[o]", map_string(request_text(r, "filter"))));
+			json_pack("[o]", map_string(request_param(r, "filter"))));
 	if (all != NULL)
 		reply_list(r, all->n_images, image_list_item, all, sizeof *all);
 }
@@ -120,7 +120,7 @@ void images_history(struct request *r)
 
 void images_tag(struct request *r)
 {
-	sw_autofree char *target = image_with_tag(r, request_text(r, "repo"));
+	sw_autofree char *target = image_with_tag(r, request_param(r, "repo"));
 	Pb__ImageTagRequest req = PB__IMAGE_TAG_REQUEST__INIT;
 
 	req.source = r->name;
@@ -224,7 +224,7 @@ static void load_on_message(struct request *r, const ProtobufCMessage *m)
 	if (image == NULL)
 		return;
 	reply_begin(r, BODY_PROGRESS);
-	if (*request_text(r, "fromSrc") != 0)
+	if (*request_param(r, "fromSrc") != 0)
 		reply_line(r, json_pack("{ss}", "status", image->id));
 	else if (json_array_size(tags) == 0)
 		reply_line(r, json_pack("{ss++}", "stream", "Loaded image ID: ", image->id, "\n"));
@@ -239,12 +239,12 @@ void images_load(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = load_on_message,
 							   .on_data = load_on_data};
-	sw_autofree char *name = image_with_tag(r, request_text(r, "repo"));
-	const char *source = request_text(r, "fromSrc");
+	sw_autofree char *name = image_with_tag(r, request_param(r, "repo"));
+	const char *source = request_param(r, "fromSrc");
 	Pb__ImageLoadRequest req = PB__IMAGE_LOAD_REQUEST__INIT;
 
 	if (*source != 0 &&
-	    (!sw_streq(source, "-") || *name == 0 || *request_text(r, "changes") != 0)) {
+	    (!sw_streq(source, "-") || *name == 0 || *request_param(r, "changes") != 0)) {
 		sw_fail(&r->err, SW_EUNSUPP,
 			"only docker import FILE NAME is supported: "
 			"for a URL or --change, use ADD in a Dockerfile");

@@ -66,7 +66,7 @@ static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spe
 
 	l->since_ms = request_time(r, "since");
 	l->until_ms = request_time(r, "until");
-	l->tail = sw_streq(request_text(r, "tail"), "all") ? -1 : request_number(r, "tail", -1);
+	l->tail = sw_streq(request_param(r, "tail"), "all") ? -1 : request_number(r, "tail", -1);
 	l->with_stdout = request_flag(r, "stdout");
 	l->with_stderr = request_flag(r, "stderr");
 	l->timestamps = request_flag(r, "timestamps");

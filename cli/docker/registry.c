@@ -94,7 +94,7 @@ static void send_status_line(struct request *r, const char *prefix, const char *
 static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__ImageProgress *p = (const Pb__ImageProgress *)m;
-	sw_autofree char *full_name = image_with_tag(r, request_text(r, "fromImage")),
+	sw_autofree char *full_name = image_with_tag(r, request_param(r, "fromImage")),
 			 *name = image_familiar_name(full_name);
 
 	if (r->reply_format == BODY_NONE)
@@ -118,13 +118,13 @@ static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 static void pull_image(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = pull_on_message};
-	sw_autofree char *name = image_with_tag(r, request_text(r, "fromImage")),
+	sw_autofree char *name = image_with_tag(r, request_param(r, "fromImage")),
 			 *auth = request_auth(r);
 	sw_autojson json_t *previous = find_image(r, name);
 	Pb__ImagePullRequest req = PB__IMAGE_PULL_REQUEST__INIT;
 
 	request_ignore_error(r, SW_ENOTFOUND);
-	check_platform(r);
+	require_host_platform(r);
 	if (!request_ok(r))
 		return;
 	req.reference = name;
@@ -134,9 +134,9 @@ static void pull_image(struct request *r)
 	stream_open(r, &callbacks, METHOD_ImagePull, &req);
 }
 
-void check_platform(struct request *r)
+void require_host_platform(struct request *r)
 {
-	const char *requested = request_text(r, "platform");
+	const char *requested = request_param(r, "platform");
 	const Pb__InfoReply *host =
 		*requested != 0 && !sw_streq(requested, "linux") ? ask_host(r, true) : NULL;
 
@@ -149,7 +149,7 @@ void check_platform(struct request *r)
 /* POST /images/create serves both `docker pull` and, with `fromSrc`, `docker import`. */
 void registry_pull(struct request *r)
 {
-	if (*request_text(r, "fromSrc") != 0)
+	if (*request_param(r, "fromSrc") != 0)
 		images_load(r);
 	else
 		pull_image(r);
@@ -158,7 +158,7 @@ void registry_pull(struct request *r)
 static void push_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__ImageProgress *p = (const Pb__ImageProgress *)m;
-	const char *tag = request_text(r, "tag");
+	const char *tag = request_param(r, "tag");
 
 	if (p->image == NULL) {
 		send_status_line(r, p->line, "");

@@ -26,14 +26,14 @@ bool request_ignore_error(struct request *r, int code)
 	return matches;
 }
 
-char *request_text(const struct request *r, const char *name)
+char *request_param(const struct request *r, const char *name)
 {
 	return (char *)(http_query(r->http, name) ?: "");
 }
 
 bool request_flag(const struct request *r, const char *name)
 {
-	return query_flag(request_text(r, name));
+	return query_flag(request_param(r, name));
 }
 
 static void reject_parameter(struct request *r, const char *name, const char *expected)
@@ -41,12 +41,12 @@ static void reject_parameter(struct request *r, const char *name, const char *ex
 	if (request_ok(r))
 		sw_fail(&r->err, SW_EINVAL,
 			"invalid value for \"%s\": expected %s, found \"%.40s\"", name, expected,
-			request_text(r, name));
+			request_param(r, name));
 }
 
 int64_t request_number(struct request *r, const char *name, int64_t fallback)
 {
-	const char *text = request_text(r, name);
+	const char *text = request_param(r, name);
 	int64_t n = fallback;
 
 	if (*text != 0 && !sw_parse_i64(text, -1, INT64_MAX / 1000, &n))
@@ -58,7 +58,7 @@ int64_t request_time(struct request *r, const char *name)
 {
 	int64_t ms = 0;
 
-	if (!query_time(request_text(r, name), &ms))
+	if (!query_time(request_param(r, name), &ms))
 		reject_parameter(r, name, "seconds since 1970");
 	return ms;
 }
@@ -122,7 +122,7 @@ void stream_open(struct request *r, const struct request_callbacks *callbacks, e
 						  .on_writable = stream_on_writable,
 						  .on_end = stream_on_end};
 	struct rpc_stream *s =
-		rpc_call(m < METHOD_CONTROL_NR ? r->dockerd->manager : r->dockerd->agent,
+		rpc_call(m < METHOD_CONTROL_COUNT ? r->dockerd->manager : r->dockerd->agent,
 			 &cli_methods[m], 0, &ops, r);
 
 	r->callbacks = callbacks;
@@ -268,7 +268,7 @@ static void request_on_end(struct http_request *http, void *arg)
 	}
 	if (r->callbacks->on_close != NULL)
 		r->callbacks->on_close(r);
-	ask_close(r);
+	ask_free_all(r);
 	json_decref(r->json);
 	json_decref(r->filters);
 	free(r->state);

@@ -110,7 +110,7 @@ static inline bool request_ok(const struct request *r)
 /** Clears the error if it has this code; 0 matches any code. Returns whether it was cleared. */
 bool request_ignore_error(struct request *r, int code);
 /** Returns a query parameter; "" if it is absent. */
-char *request_text(const struct request *r, const char *name);
+char *request_param(const struct request *r, const char *name);
 bool request_flag(const struct request *r, const char *name);
 /** Returns a numeric query parameter. An invalid value fails the request. */
 int64_t request_number(struct request *r, const char *name, int64_t fallback);
@@ -173,7 +173,7 @@ const Pb__ClusterReply *ask_cluster(struct request *r);
 const Pb__InfoReply *ask_host(struct request *r, bool describe);
 bool ask_is_manager(struct request *r);
 /** Cancels the call in progress, and frees the answers. */
-void ask_close(struct request *r);
+void ask_free_all(struct request *r);
 
 /* ---- reply.c ---- */
 

@@ -172,7 +172,7 @@ static const struct route routes[] = {
 	{"GET", "/containers/*/json", containers_inspect},
 	{"GET", "/containers/*/logs", logs_of_container},
 	{"GET", "/containers/*/stats", stats_usage, ROUTE_CONFLICT},
-	{"GET", "/containers/*/top", stats_processes, ROUTE_CONFLICT},
+	{"GET", "/containers/*/top", stats_top, ROUTE_CONFLICT},
 	{"GET", "/containers/*/archive", archive_get, ROUTE_PRIVATE | ROUTE_CONFLICT},
 	{"PUT", "/containers/*/archive", archive_put, ROUTE_CONFLICT},
 	{"POST", "/containers/create", run_create, MANAGER_JSON},

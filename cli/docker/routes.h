@@ -57,4 +57,4 @@ handler run_create, run_start, run_stop, run_restart, run_kill, run_resize, run_
 	run_prune;
 handler exec_create, exec_start, exec_resize, exec_inspect, exec_attach;
 handler archive_get, archive_put;
-handler stats_usage, stats_processes;
+handler stats_usage, stats_top;

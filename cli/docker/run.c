@@ -54,7 +54,7 @@ static const Pb__Task *await_created(struct request *r, uint64_t service_id)
 void run_create(struct request *r)
 {
 	sw_automsg Pb__ServiceRunRequest *req = msg_new(&pb__service_run_request__descriptor);
-	const char *requested_name = request_text(r, "name"),
+	const char *requested_name = request_param(r, "name"),
 		   *image_name = map_text(r->json, "Image");
 	sw_autofree char *name = *requested_name != 0
 					 ? sw_strdup(requested_name + (*requested_name == '/'))
@@ -75,12 +75,12 @@ void run_create(struct request *r)
 		sw_fail(&r->err, SW_EUNSUPP,
 			"replacing a container is not supported: "
 			"run docker compose down, then docker compose up");
-	check_platform(r);
+	require_host_platform(r);
 	image = find_image(r, image_name); /* a 404 makes the client pull the image */
 	if ((host = ask_host(r, false)) == NULL ||
-	    docker_read_container(r->json,
-				  &(struct docker_run){name, image, host->node_id, warnings},
-				  &req->spec, &r->err) != 0)
+	    docker_read_container(
+		    r->json, &(struct docker_create_context){name, image, host->node_id, warnings},
+		    &req->spec, &r->err) != 0)
 		return;
 	service = ask(r, METHOD_ServiceRun, req);
 	if (r->err.code == SW_EEXIST)
@@ -111,10 +111,10 @@ static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 	Pb__ContainerActRequest req = action_request(find_local_container(r), verb);
 	int64_t seconds = request_number(r, "t", 0);
 
-	req.signal = request_text(r, "signal");
+	req.signal = request_param(r, "signal");
 	/* The parameter `t` overrides the container's grace period; negative means no limit. */
 	req.grace_ms =
-		*request_text(r, "t") == 0 ? -1 : 1000 * (seconds >= 0 ? seconds : INT32_MAX);
+		*request_param(r, "t") == 0 ? -1 : 1000 * (seconds >= 0 ? seconds : INT32_MAX);
 	ask_with_timeout(r, METHOD_ContainerAct, &req, 0);
 	/* SW_EEXIST means that the container is already in the requested state. */
 	reply_empty(r, request_ignore_error(r, SW_EEXIST) ? 304 : 204);
@@ -182,7 +182,7 @@ void run_wait(struct request *r)
 							   .on_end = wait_on_end};
 	Pb__ContainerActRequest req =
 		action_request(find_local_container(r), PB__CONTAINER_VERB__VERB_WAIT_NOT_RUNNING);
-	const char *condition = request_text(r, "condition");
+	const char *condition = request_param(r, "condition");
 
 	if (sw_streq(condition, "next-exit"))
 		req.verb = PB__CONTAINER_VERB__VERB_WAIT_NEXT_EXIT;

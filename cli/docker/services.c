@@ -151,7 +151,7 @@ void services_update(struct request *r)
 	const Pb__Service *s = find_service(r, r->name);
 
 	req->version = request_object_version(r);
-	req->rollback = sw_streq(request_text(r, "rollback"), "previous");
+	req->rollback = sw_streq(request_param(r, "rollback"), "previous");
 	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (!request_ok(r))
 		return;

@@ -141,10 +141,10 @@ static json_t *process_row(const char *pid)
  * Lists the processes in the container's cgroups. The columns are fixed, and `ps_args` only selects
  * the last column's title. As in ps, the title is CMD for -ef (the default) and COMMAND otherwise.
  */
-void stats_processes(struct request *r)
+void stats_top(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);
-	const char *args = request_text(r, "ps_args");
+	const char *args = request_param(r, "ps_args");
 	const char *title = *args == 0 || sw_streq(args, "-ef") ? "CMD" : "COMMAND";
 
 	if (c == NULL)

@@ -99,7 +99,7 @@ void docker_network_add_container(json_t *network, const Pb__Container *c,
 				  const struct docker_view *view);
 
 /** What docker_read_container needs besides the request body. */
-struct docker_run {
+struct docker_create_context {
 	const char *name;
 	const json_t *image; /* from docker_image */
 	uint64_t node_id;
@@ -109,8 +109,8 @@ struct docker_run {
  * Converts the body of POST /containers/create to the spec of a service whose only task runs that
  * container on the node run->node_id.
  */
-int docker_read_container(const json_t *j, const struct docker_run *run, Pb__ServiceSpec **ret,
-			  struct sw_error *err) SW_MUST_CHECK;
+int docker_read_container(const json_t *j, const struct docker_create_context *run,
+			  Pb__ServiceSpec **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Removes sensitive data from `j` and everything nested in it: the values of environment variables,

@@ -455,7 +455,7 @@ static int read_row(const struct map_row *row, const json_t *j, ProtobufCMessage
 	if (row->refusal != NULL)
 		return is_set(value) ? sw_fail(err, SW_EUNSUPP, "not supported: %s", row->refusal)
 				     : 0;
-	if ((row->flags & MAP_POSITIVE) != 0 && json_is_integer(value) &&
+	if ((row->flags & MAP_IF_POSITIVE) != 0 && json_is_integer(value) &&
 	    json_integer_value(value) < 1)
 		return 0;
 	f = row_field(m, row);

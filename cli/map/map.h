@@ -16,7 +16,7 @@
 enum map_flag {
 	MAP_ALWAYS = 1,      /* written even if it is zero or empty */
 	MAP_KEEP_EMPTY = 2,  /* an empty JSON object is read as an empty message, not as absent */
-	MAP_POSITIVE = 4,    /* a number below 1 is read as if it were absent */
+	MAP_IF_POSITIVE = 4, /* a number below 1 is read as if it were absent */
 	MAP_OUTPUT_ONLY = 8, /* written, but ignored in requests */
 };
 

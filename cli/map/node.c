@@ -125,8 +125,8 @@ int docker_read_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec *
 
 static const struct map_row cluster_spec_rows[] = {
 	{"Orchestration.TaskHistoryRetentionLimit", "task_history_limit", MAP_ALWAYS},
-	{"Dispatcher.HeartbeatPeriod", "heartbeat_ms", MAP_POSITIVE},
-	{"CAConfig.NodeCertExpiry", "node_cert_ms", MAP_POSITIVE},
+	{"Dispatcher.HeartbeatPeriod", "heartbeat_ms", MAP_IF_POSITIVE},
+	{"CAConfig.NodeCertExpiry", "node_cert_ms", MAP_IF_POSITIVE},
 	{"CAConfig.ForceRotate", "ca_number", MAP_OUTPUT_ONLY},
 	{"CAConfig.ExternalCAs", .refusal = "the managers sign all certificates"},
 	{"CAConfig.SigningCACert",

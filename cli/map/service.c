@@ -29,7 +29,7 @@ static const struct map_row update_config_rows[] = {
 	{"Parallelism", "parallelism", MAP_ALWAYS},
 	{"Delay", "delay_ms"},
 	{"FailureAction", "failure_action", MAP_WORDS("pause", "continue", "rollback")},
-	{"Monitor", "monitor_ms", MAP_POSITIVE},
+	{"Monitor", "monitor_ms", MAP_IF_POSITIVE},
 	{"MaxFailureRatio", "max_failure_ratio", MAP_ALWAYS},
 	{"Order", "order", MAP_WORDS("stop-first", "start-first")},
 	{0},

@@ -72,7 +72,7 @@ const struct map map_container_config = {container_config_rows};
 static const struct map_row container_limits_rows[] = {
 	{"Memory", "memory", MAP_ALWAYS},
 	{"NanoCpus", "nano_cpus", MAP_ALWAYS},
-	{"PidsLimit", "pids", MAP_POSITIVE},
+	{"PidsLimit", "pids", MAP_IF_POSITIVE},
 	{0},
 };
 const struct map map_container_limits = {container_limits_rows};
@@ -408,8 +408,8 @@ static int read_ports(const json_t *j, const json_t *image, Pb__ServiceSpec *s,
 	return 0;
 }
 
-int docker_read_container(const json_t *j, const struct docker_run *run, Pb__ServiceSpec **ret,
-			  struct sw_error *err)
+int docker_read_container(const json_t *j, const struct docker_create_context *run,
+			  Pb__ServiceSpec **ret, struct sw_error *err)
 {
 	Pb__ServiceSpec *s = *ret = msg_new(&pb__service_spec__descriptor);
 	Pb__TaskSpec *t = s->task = msg_new(&pb__task_spec__descriptor);

@@ -229,7 +229,7 @@ const struct map map_generic_resource = {generic_resource_rows, generic_resource
 static const struct map_row resources_rows[] = {
 	{"NanoCPUs", "nano_cpus"},
 	{"MemoryBytes", "memory"},
-	{"Pids", "pids", MAP_POSITIVE},
+	{"Pids", "pids", MAP_IF_POSITIVE},
 	{"GenericResources", "generic", .map = &map_generic_resource},
 	{0},
 };

@@ -66,8 +66,8 @@ void ca_add_first_manager(struct store_tx *tx, const struct ca_bootstrap *bootst
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);
 }
 
-void ca_fill_bootstrap(struct store_tx *tx, struct sw_rand *rng,
-		       const struct ca_bootstrap *bootstrap)
+void ca_add_initial_objects(struct store_tx *tx, struct sw_rand *rng,
+			    const struct ca_bootstrap *bootstrap)
 {
 	add_cluster(tx, bootstrap);
 	add_token(tx, rng, PB__NODE_ROLE__WORKER);

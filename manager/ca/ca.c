@@ -188,7 +188,7 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 	int rc;
 
 	if ((rc = pki_subject_of(cert, &subject, err)) != 0 ||
-	    (rc = pki_check_request(csr, cert, err)) != 0)
+	    (rc = pki_check_csr(csr, cert, err)) != 0)
 		return rc;
 	if (sw_streq(subject.ou, PKI_OU_OPERATOR) || sw_streq(subject.ou, PKI_OU_VIEWER) ||
 	    !sw_id_parse(subject.cn, ret_node_id))
@@ -227,7 +227,8 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 	if (req->token[0] != 0) {
 		rc = check_token(c, req->token, ret_role, err);
 		if (rc == 0)
-			rc = level_check_highest(req->level, store_cluster(c->env.store), err);
+			rc = level_check_program_not_too_old(req->level,
+							     store_cluster(c->env.store), err);
 		if (rc != 0)
 			return rc;
 		new_node = sw_new(Pb__Node);
@@ -266,7 +267,7 @@ static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t 
 			  role == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER,
 			  sw_id(cluster->id).s, (int64_t)cluster->node_cert_ms, &cert, err);
 
-	pki_free_key(ca_key);
+	pki_free_secret(ca_key);
 	if (rc == 0)
 		*ret_cert = sw_asprintf("%s%.*s", cert, (int)cluster->ca_bridges.len,
 					(const char *)cluster->ca_bridges.data);

@@ -51,8 +51,8 @@ struct ca_bootstrap {
 /** Records the node's latest certificate in its row. */
 void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_number);
 /** Adds a new cluster's initial objects to `tx`. */
-void ca_fill_bootstrap(struct store_tx *tx, struct sw_rand *rng,
-		       const struct ca_bootstrap *bootstrap);
+void ca_add_initial_objects(struct store_tx *tx, struct sw_rand *rng,
+			    const struct ca_bootstrap *bootstrap);
 /**
  * Adds only the manager's node object to `tx`. Ignores the cluster's settings in `bootstrap` (root
  * CA, pools and port).

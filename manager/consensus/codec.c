@@ -185,7 +185,7 @@ bool cons_conf_is_valid(const uint8_t *p, size_t n)
 	return r.remaining < 8;
 }
 
-static bool is_valid_entry(const struct cons_span *s, uint64_t min_term, uint64_t max_term)
+static bool is_valid_entry(const struct cons_frame_entry *s, uint64_t min_term, uint64_t max_term)
 {
 	if (s->type < CONS_COMMAND || s->type > CONS_CONF_CHANGE)
 		return false;
@@ -207,7 +207,7 @@ static void get_append(struct reader *r, struct cons_frame *f)
 		r->malformed = true;
 	if (r->malformed || f->append.n == 0)
 		return;
-	f->append.entries = sw_new_n(struct cons_span, f->append.n);
+	f->append.entries = sw_new_n(struct cons_frame_entry, f->append.n);
 	for (uint32_t i = 0; i < f->append.n; i++) {
 		f->append.entries[i].term = get_uint(r, 8);
 		f->append.entries[i].type = (uint8_t)get_uint(r, 1);
@@ -215,7 +215,7 @@ static void get_append(struct reader *r, struct cons_frame *f)
 	}
 	prev_term = f->append.prev_term;
 	for (uint32_t i = 0; i < f->append.n && !r->malformed; i++) {
-		struct cons_span *s = &f->append.entries[i];
+		struct cons_frame_entry *s = &f->append.entries[i];
 
 		s->p = get_bytes(r, s->n);
 		if (s->p == NULL || !is_valid_entry(s, prev_term, f->term))

@@ -30,7 +30,7 @@ enum cons_frame_type {
 };
 
 /** A log entry within a frame. `p` points into the frame's data. */
-struct cons_span {
+struct cons_frame_entry {
 	uint64_t term;
 	const uint8_t *p;
 	uint32_t n;
@@ -43,7 +43,7 @@ struct cons_frame {
 	union {
 		struct cons_append {
 			uint64_t prev_index, prev_term, commit_index;
-			struct cons_span *entries; /* freed by cons_frame_fini */
+			struct cons_frame_entry *entries; /* freed by cons_frame_fini */
 			uint32_t n;
 		} append;
 		struct cons_append_result {

@@ -104,7 +104,7 @@ static void io_snapshot_commit(void *arg, uint64_t seq, const struct cons_meta *
 static void io_snapshot_install(void *arg, uint64_t seq, const struct cons_meta *m,
 				const uint8_t *p, size_t n)
 {
-	cons_disk_install(((struct cons *)arg)->disk, seq, m, p, n);
+	cons_disk_snapshot_install(((struct cons *)arg)->disk, seq, m, p, n);
 }
 
 static size_t snapshot_on_read(void *arg, uint8_t *buf, size_t cap)
@@ -444,7 +444,7 @@ static void drop_events(struct cons *c)
 static void log_disk_health(struct cons *c)
 {
 	struct sw_error reason = {0};
-	bool disk_failing = cons_disk_error(c->disk, &reason);
+	bool disk_failing = cons_disk_get_error(c->disk, &reason);
 
 	if (disk_failing && !c->disk_failing)
 		sw_err("can't write the Raft log, retrying", SW_ERR(&reason));

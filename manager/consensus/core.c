@@ -174,7 +174,7 @@ static void start_raft(struct cons_core *c)
  * Restarts raft from disk once everything queued has been written. Until then, nothing is sent or
  * received.
  */
-void core_restart(struct cons_core *c)
+void core_restart_raft(struct cons_core *c)
 {
 	if (c->restarting)
 		return;
@@ -302,7 +302,7 @@ static void maybe_snapshot(struct cons_core *c)
 	cons_meta_copy(&c->new_snapshot, &c->applied_conf);
 	c->new_snapshot.index = c->applied_index;
 	c->new_snapshot.term = mlog_term(&c->log, c->applied_index);
-	c->new_snapshot_bytes = c->bytes_since_snapshot;
+	c->new_snapshot_log_bytes = c->bytes_since_snapshot;
 	c->taking_snapshot = true;
 	c->io.snapshot_take(c->io.arg, &c->new_snapshot);
 }
@@ -327,7 +327,7 @@ void core_after_event(struct cons_core *c)
 	 * S12: leadership was lost while our own write of a membership change was being held back.
 	 */
 	if (c->hold_from != 0 && !c->restarting && raft_state(&c->raft) != RAFT_LEADER)
-		core_restart(c);
+		core_restart_raft(c);
 	/* S12: the held-back write proceeds once the new voter has received the change. */
 	if (c->hold_from != 0 && !c->restarting) {
 		raft_index match = 0;
@@ -339,7 +339,7 @@ void core_after_event(struct cons_core *c)
 			c->hold_from = 0;
 			step_queue_write(c, from);
 		} else if (c->now >= c->hold_deadline_ms) {
-			core_restart(c);
+			core_restart_raft(c);
 		}
 	}
 	restart_if_disk_idle(c);
@@ -379,7 +379,7 @@ static void finish_snapshot_commit(struct cons_core *c)
 	cons_meta_fini(&c->snapshot);
 	c->snapshot = c->new_snapshot;
 	c->new_snapshot = (struct cons_meta){0};
-	mlog_compact_below(&c->log, c->snapshot.index - c->new_snapshot_keep + 1);
+	mlog_compact_below(&c->log, c->snapshot.index - c->n_entries_to_keep + 1);
 	c->log.snap_index = c->snapshot.index;
 	c->log.snap_term = c->snapshot.term;
 	c->io.snapshot_retire(c->io.arg, c->snapshot.index);
@@ -388,7 +388,7 @@ static void finish_snapshot_commit(struct cons_core *c)
 	ev.snapshot.metadata.index = c->snapshot.index;
 	ev.snapshot.metadata.term = c->snapshot.term;
 	ev.snapshot.metadata.configuration_index = c->snapshot.conf_index;
-	ev.snapshot.trailing = (unsigned)c->new_snapshot_keep;
+	ev.snapshot.trailing = (unsigned)c->n_entries_to_keep;
 	SW_ASSERT(core_decode_conf(c->snapshot.conf, c->snapshot.conf_len,
 				   &ev.snapshot.metadata.configuration));
 	core_step(c, &ev);
@@ -477,15 +477,15 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 		c->io.snapshot_discard(c->io.arg, c->new_snapshot.index);
 		cons_meta_fini(&c->new_snapshot);
 	} else {
-		c->new_snapshot_keep = mlog_count_fitting(&c->log, c->new_snapshot.index,
+		c->n_entries_to_keep = mlog_count_fitting(&c->log, c->new_snapshot.index,
 							  c->options.snapshot_keep_entries,
 							  c->options.snapshot_keep_bytes);
-		c->bytes_since_snapshot -= c->new_snapshot_bytes;
+		c->bytes_since_snapshot -= c->new_snapshot_log_bytes;
 		c->last_snapshot_size = size;
 		c->committing_snapshot = true;
 		c->io.snapshot_commit(c->io.arg, core_queue_disk_op(c, OP_SNAPSHOT, 0),
 				      &c->new_snapshot,
-				      c->new_snapshot.index - c->new_snapshot_keep + 1);
+				      c->new_snapshot.index - c->n_entries_to_keep + 1);
 	}
 	core_after_event(c);
 }
@@ -493,7 +493,7 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 static void receive_append(struct cons_core *c, uint64_t from, const char *address,
 			   struct cons_frame *f)
 {
-	struct cons_span *spans = f->append.entries;
+	struct cons_frame_entry *spans = f->append.entries;
 	uint32_t remaining;
 
 	if (!guard_trim_append(c, f))

@@ -218,7 +218,7 @@ enum {
 	CONS_S5 = 1 << 5,
 	CONS_S6 = 1 << 6,
 	CONS_S7_BARRIER = 1 << 7,
-	CONS_S7_GATE = 1 << 8,
+	CONS_S7_VOTERS = 1 << 8,
 	CONS_S9 = 1 << 10,
 	CONS_S12 = 1 << 12,
 	CONS_S13 = 1 << 13,

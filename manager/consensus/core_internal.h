@@ -104,9 +104,9 @@ struct cons_core {
 	struct incoming_snapshot *incoming; /* the snapshot being received or installed */
 	bool taking_snapshot, committing_snapshot;
 	/* bytes of entries applied since the last snapshot: in total, and up to `new_snapshot` */
-	size_t bytes_since_snapshot, new_snapshot_bytes;
+	size_t bytes_since_snapshot, new_snapshot_log_bytes;
 	size_t last_snapshot_size;  /* size of the last snapshot that this process took */
-	uint64_t new_snapshot_keep; /* how many entries covered by `new_snapshot` to keep */
+	uint64_t n_entries_to_keep; /* how many entries covered by `new_snapshot` to keep */
 	struct cons_meta new_snapshot;
 
 	/* S12: the first entry whose local write is held back, or 0 */
@@ -171,7 +171,7 @@ int core_submit(struct cons_core *c, uint8_t type, const void *p, size_t n, uint
 bool core_decode_conf(const uint8_t *p, size_t n, struct raft_configuration *ret);
 /** Records an operation that is about to be passed to cons_io, and returns its `seq`. */
 uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t last_index);
-void core_restart(struct cons_core *c);
+void core_restart_raft(struct cons_core *c);
 bool core_is_sole_voter(struct cons_core *c);
 const struct raft_server *core_find_server(const struct raft_configuration *conf, uint64_t id);
 unsigned core_count_voters(const struct raft_configuration *conf);
@@ -195,7 +195,8 @@ void step_queue_write(struct cons_core *c, uint64_t from);
 bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
 		      const struct cons_frame *f);
 bool guard_trim_append(struct cons_core *c, struct cons_frame *f);
-uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *entries, uint32_t n);
+uint32_t guard_batch_length(const struct cons_core *c, const struct cons_frame_entry *entries,
+			    uint32_t n);
 void guard_truncate_writes(struct cons_core *c, uint64_t from);
 void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *f);
 void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame *f);

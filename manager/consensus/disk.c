@@ -168,8 +168,8 @@ void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq, const struct c
 	push_job(d, j);
 }
 
-void cons_disk_install(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
-		       const uint8_t *p, size_t n)
+void cons_disk_snapshot_install(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
+				const uint8_t *p, size_t n)
 {
 	struct disk_job *j = sw_new(struct disk_job);
 
@@ -212,7 +212,7 @@ uint64_t cons_disk_durable_seq(struct cons_disk *d)
 	return seq;
 }
 
-bool cons_disk_error(struct cons_disk *d, struct sw_error *ret)
+bool cons_disk_get_error(struct cons_disk *d, struct sw_error *ret)
 {
 	bool failing;
 

@@ -5,8 +5,8 @@
  *
  * Writes are queued, each with a sequence number, `seq`. One worker thread processes the queue in
  * order, batching the waiting operations into one transaction. A failed transaction is repeated
- * until it succeeds, and its operations don't count as durable until then. cons_disk_error gives
- * the reason for the failure.
+ * until it succeeds, and its operations don't count as durable until then. cons_disk_get_error
+ * gives the reason for the failure.
  */
 #pragma once
 
@@ -36,14 +36,14 @@ void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from,
 void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
 			       uint64_t keep_from);
 /** `p` must stay valid until cons_disk_durable_seq reaches `seq`. */
-void cons_disk_install(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
-		       const uint8_t *p, size_t n);
+void cons_disk_snapshot_install(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
+				const uint8_t *p, size_t n);
 /**
  * Returns the highest durable `seq`. Call it on the loop's thread, because it also releases the
  * entries of finished writes.
  */
 uint64_t cons_disk_durable_seq(struct cons_disk *d);
 /** Returns true, and stores the reason in *ret, if writes are currently failing. */
-bool cons_disk_error(struct cons_disk *d, struct sw_error *ret);
+bool cons_disk_get_error(struct cons_disk *d, struct sw_error *ret);
 
 const char *cons_disk_dir(const struct cons_disk *d);

@@ -59,7 +59,8 @@ bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
  * a configuration change has the index of the batch's first entry, so a change must come first in
  * its batch.
  */
-uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *entries, uint32_t n)
+uint32_t guard_batch_length(const struct cons_core *c, const struct cons_frame_entry *entries,
+			    uint32_t n)
 {
 	if (!guard_enabled(c, CONS_S3))
 		return n;
@@ -213,7 +214,7 @@ bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_rol
 	if (guard_enabled(c, CONS_S7_BARRIER) &&
 	    (c->barrier_index == 0 || c->applied_index < c->barrier_index))
 		return false;
-	if (same_roles || !guard_enabled(c, CONS_S7_GATE))
+	if (same_roles || !guard_enabled(c, CONS_S7_VOTERS))
 		return true;
 	up_to_date = count_up_to_date_voters(c, member_id, &behind);
 	if (c->change.kind == CHANGE_REMOVE && !core_is_reachable(c, member_id))

@@ -21,8 +21,8 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 	const struct raft_append_entries *a = &m->append_entries;
 	struct cons_frame f = {.type = CONS_F_APPEND, .term = a->term};
 	uint64_t prev = a->prev_log_index, end = prev + a->n_entries;
-	struct cons_span *spans =
-		a->n_entries > 0 ? sw_new_n(struct cons_span, a->n_entries) : NULL;
+	struct cons_frame_entry *spans =
+		a->n_entries > 0 ? sw_new_n(struct cons_frame_entry, a->n_entries) : NULL;
 
 	/* S12: a change from two voters to one is sent only once it is on our own disk. */
 	if (c->unsent_from != 0 && end >= c->unsent_from)
@@ -40,7 +40,8 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 
 			if (e == NULL || (f.append.n > 0 && bytes + e->n > CONS_FRAME_SOFT_MAX))
 				break;
-			spans[f.append.n++] = (struct cons_span){e->term, e->data, e->n, e->type};
+			spans[f.append.n++] =
+				(struct cons_frame_entry){e->term, e->data, e->n, e->type};
 			bytes += e->n + 16u; /* allow for the entry's header */
 		}
 		if (!core_send(c, m->server_id, m->server_address, &f) || f.append.n == 0)

@@ -4,12 +4,12 @@
 #include "proto/msg.h"
 
 struct node_call {
-	struct ctl_ask *fanout;
+	struct ctl_fanout *fanout;
 	size_t index;
 };
 
 /* Counts one pending call as finished. After the last one, sends the reply and frees `fanout`. */
-static void finish_call(struct ctl_ask *fanout)
+static void finish_call(struct ctl_fanout *fanout)
 {
 	struct sw_closer *closer = &fanout->control->closer;
 
@@ -27,7 +27,7 @@ static void finish_call(struct ctl_ask *fanout)
 static void fanout_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	struct node_call *call = arg;
-	struct ctl_ask *fanout = call->fanout;
+	struct ctl_fanout *fanout = call->fanout;
 	struct sw_error reason = {0};
 
 	if (status->code == SW_ETIMEOUT)
@@ -39,7 +39,7 @@ static void fanout_on_reply(const ProtobufCMessage *m, const struct sw_error *st
 	finish_call(fanout);
 }
 
-static void ask_node(struct ctl_ask *fanout, size_t index, const Pb__Node *n)
+static void ask_node(struct ctl_fanout *fanout, size_t index, const Pb__Node *n)
 {
 	ProtobufCMessage *request = fanout->build_request(fanout, index, n);
 	struct sw_error err;
@@ -62,10 +62,10 @@ static void fanout_on_end(struct rpc_stream *s, const struct sw_error *status, v
 {
 	(void)s;
 	(void)status;
-	((struct ctl_ask *)arg)->stream = NULL;
+	((struct ctl_fanout *)arg)->stream = NULL;
 }
 
-void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_ask *fanout)
+void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *fanout)
 {
 	static const struct rpc_stream_ops ops = {.on_end = fanout_on_end};
 	struct store_iter it = {0};

@@ -86,10 +86,10 @@ int ctl_build_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufCM
 	former_cert = copy_as_string(&old->ca_cert);
 	former_key = copy_as_string(&old->ca_key);
 	rc = pki_cross_sign(cert, former_cert, former_key, &bridge, err);
-	pki_free_key(former_key);
+	pki_free_secret(former_key);
 	if (rc != 0) {
 		free(cert);
-		pki_free_key(key);
+		pki_free_secret(key);
 		return rc;
 	}
 	next = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, old->id);

@@ -118,7 +118,7 @@ static void renew_unlock_key(Pb__Cluster *c)
 	char *key = keyfile_new_secret();
 
 	msg_set_str(&c->unlock_key, c->autolock ? key : "");
-	pki_free_key(key);
+	pki_free_secret(key);
 }
 
 int ctl_build_cluster_update(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,

@@ -101,7 +101,7 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
  * `timeout_ms` make up the result. After the reply is sent, ask_nodes.c frees both `reply` and this
  * struct. If this struct is embedded in another, it must therefore be the first member.
  */
-struct ctl_ask {
+struct ctl_fanout {
 	const struct rpc_method *method; /* the method to call on the agents */
 	uint64_t timeout_ms;
 	const uint64_t *node_ids; /* the nodes to ask; all nodes if n_node_ids is 0 */
@@ -111,19 +111,19 @@ struct ctl_ask {
 	 * Creates a node's request, which ask_nodes.c frees. `index` is the node's position among
 	 * those that are asked, in order of ID.
 	 */
-	ProtobufCMessage *(*build_request)(struct ctl_ask *a, size_t index, const Pb__Node *n);
+	ProtobufCMessage *(*build_request)(struct ctl_fanout *a, size_t index, const Pb__Node *n);
 	/**
 	 * Receives a node's reply. If `m` is NULL, `error` is the reason, worded to follow the
 	 * node's name ("is down").
 	 */
-	void (*on_reply)(struct ctl_ask *a, size_t index, const ProtobufCMessage *m,
+	void (*on_reply)(struct ctl_fanout *a, size_t index, const ProtobufCMessage *m,
 			 const char *error);
 	/* for ask_nodes.c only */
 	struct control *control;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	size_t n_pending;
 };
-void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_ask *takes_ask);
+void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *takes_ask);
 
 /* net_check.c */
 void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

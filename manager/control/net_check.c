@@ -24,7 +24,7 @@ static const struct rpc_method probe_method = {
 	.kind = RPC_UNARY,
 };
 
-static ProtobufCMessage *build_probe_request(struct ctl_ask *fanout, size_t index,
+static ProtobufCMessage *build_probe_request(struct ctl_fanout *fanout, size_t index,
 					     const Pb__Node *n)
 {
 	(void)n;
@@ -33,7 +33,7 @@ static ProtobufCMessage *build_probe_request(struct ctl_ask *fanout, size_t inde
 			->base;
 }
 
-static void record_probe_reply(struct ctl_ask *fanout, size_t index, const ProtobufCMessage *m,
+static void record_probe_reply(struct ctl_fanout *fanout, size_t index, const ProtobufCMessage *m,
 			       const char *error)
 {
 	Pb__NetCheckNode *node = ((Pb__NetCheckReply *)fanout->reply)->nodes[index];
@@ -68,7 +68,7 @@ void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 	Pb__NetCheckReply *reply = sw_new(Pb__NetCheckReply);
 	struct control *c = arg;
 	struct sw_error err;
-	struct ctl_ask *fanout;
+	struct ctl_fanout *fanout;
 
 	pb__net_check_reply__init(reply);
 	if (ctl_plan_net_check(c, (const Pb__NetCheckRequest *)m, reply, &err) != 0) {
@@ -76,11 +76,11 @@ void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 		msg_free(&reply->base);
 		return;
 	}
-	fanout = sw_new(struct ctl_ask);
-	*fanout = (struct ctl_ask){.method = &probe_method,
-				   .timeout_ms = probe_timeout_ms(reply),
-				   .reply = &reply->base,
-				   .build_request = build_probe_request,
-				   .on_reply = record_probe_reply};
+	fanout = sw_new(struct ctl_fanout);
+	*fanout = (struct ctl_fanout){.method = &probe_method,
+				      .timeout_ms = probe_timeout_ms(reply),
+				      .reply = &reply->base,
+				      .build_request = build_probe_request,
+				      .on_reply = record_probe_reply};
 	ctl_ask_nodes(c, s, fanout);
 }

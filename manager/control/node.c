@@ -231,7 +231,7 @@ int ctl_build_operator_issue(struct control *c, struct store_tx *tx, const Proto
 	rc = pki_sign(ca_cert, ca_key, csr, r->name, r->read_only ? PKI_OU_VIEWER : PKI_OU_OPERATOR,
 		      sw_id(cluster->id).s, (int64_t)OPERATOR_CERT_DAYS * 24 * 3600 * 1000, &cert,
 		      err);
-	pki_free_key(ca_key);
+	pki_free_secret(ca_key);
 	if (rc != 0)
 		return rc;
 	struct pki_subject subject = {0};

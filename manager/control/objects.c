@@ -78,7 +78,7 @@ int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, con
 		((Pb__Network *)store_tx_edit(tx, kind, head->id))->retired = true;
 	else if (!store_is_retired(kind, head))
 		ctl_retire_file(tx, kind, head->id);
-	ctl_leave_stack(tx, store_stack_of(kind, head));
+	ctl_leave_stack(tx, store_stack_id_of(kind, head));
 	return 0;
 }
 

@@ -300,7 +300,7 @@ void ctl_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	struct sw_error err;
 	struct list *l;
 
-	if (r->kind <= 0 || r->kind >= STORE_KIND_NR) {
+	if (r->kind <= 0 || r->kind >= STORE_KIND_COUNT) {
 		sw_fail(&err, SW_EINVAL, "no such kind of object: %d", r->kind);
 		fail_read(s, &err);
 		return;

@@ -54,7 +54,7 @@ static bool has_objects(const struct store_tx *tx, Pb__Kind kind, uint64_t stack
 	     (head = store_next(store_tx_store(tx), kind, &it)) != NULL;) {
 		const struct store_head *current = store_tx_get(tx, kind, head->id);
 
-		if (current != NULL && store_stack_of(kind, current) == stack_id &&
+		if (current != NULL && store_stack_id_of(kind, current) == stack_id &&
 		    !store_is_retired(kind, current))
 			return true;
 	}

@@ -25,11 +25,11 @@ static const struct rpc_method volumes_method = {
 };
 
 struct usage_query {
-	struct ctl_ask ask;
+	struct ctl_fanout ask;
 	const ProtobufCMessage *request; /* valid until all requests are sent */
 };
 
-static ProtobufCMessage *build_usage_request(struct ctl_ask *a, size_t index, const Pb__Node *n)
+static ProtobufCMessage *build_usage_request(struct ctl_fanout *a, size_t index, const Pb__Node *n)
 {
 	Pb__UsageReply *r = (Pb__UsageReply *)a->reply;
 	Pb__NodeUsage *u = sw_new(Pb__NodeUsage);
@@ -42,7 +42,7 @@ static ProtobufCMessage *build_usage_request(struct ctl_ask *a, size_t index, co
 	return msg_clone(container_of(a, struct usage_query, ask)->request);
 }
 
-static void record_usage_reply(struct ctl_ask *a, size_t index, const ProtobufCMessage *m,
+static void record_usage_reply(struct ctl_fanout *a, size_t index, const ProtobufCMessage *m,
 			       const char *error)
 {
 	Pb__NodeUsage **entry = &((Pb__UsageReply *)a->reply)->nodes[index];
@@ -68,11 +68,11 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 
 	pb__usage_reply__init(reply);
 	query->request = request;
-	query->ask = (struct ctl_ask){.method = method,
-				      .timeout_ms = timeout_ms,
-				      .reply = &reply->base,
-				      .build_request = build_usage_request,
-				      .on_reply = record_usage_reply};
+	query->ask = (struct ctl_fanout){.method = method,
+					 .timeout_ms = timeout_ms,
+					 .reply = &reply->base,
+					 .build_request = build_usage_request,
+					 .on_reply = record_usage_reply};
 	if (method == &usage_method) {
 		query->ask.node_ids = ((const Pb__UsageRequest *)request)->nodes;
 		query->ask.n_node_ids = ((const Pb__UsageRequest *)request)->n_nodes;

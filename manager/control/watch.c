@@ -22,7 +22,7 @@ struct watch {
 	Pb__WatchRequest *request;
 	/*
 	 * The kind and ID of the last object that the snapshot has covered. `cursor_kind` is
-	 * STORE_KIND_NR once the snapshot is complete.
+	 * STORE_KIND_COUNT once the snapshot is complete.
 	 */
 	Pb__Kind cursor_kind;
 	uint64_t cursor_id;
@@ -147,7 +147,7 @@ static void send_page(struct watch *w)
 {
 	const struct store *st = w->control->env.store;
 
-	for (int n = 0; n < PAGE_OBJECTS && w->cursor_kind < STORE_KIND_NR &&
+	for (int n = 0; n < PAGE_OBJECTS && w->cursor_kind < STORE_KIND_COUNT &&
 			rpc_stream_queued(w->stream) < PAGE_BYTES;
 	     n++) {
 		const struct store_head *head =
@@ -163,7 +163,7 @@ static void send_page(struct watch *w)
 			break;
 		w->cursor_id = head != NULL ? head->id : 0;
 	}
-	w->synced = w->cursor_kind == STORE_KIND_NR &&
+	w->synced = w->cursor_kind == STORE_KIND_COUNT &&
 		    send_event(w, PB__KIND__KIND_NONE, PB__WATCH_EVENT__ACTION__SYNC, NULL,
 			       store_index(st));
 	if (!w->synced)
@@ -199,6 +199,6 @@ void ctl_on_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	w->request = msg_clone_of(Pb__WatchRequest, (const Pb__WatchRequest *)m);
 	sw_list_append(&c->watches, &w->link);
 	rpc_stream_set_ops(s, &watch_ops, w);
-	w->cursor_kind = w->request->snapshot ? PB__KIND__KIND_CLUSTER : STORE_KIND_NR;
+	w->cursor_kind = w->request->snapshot ? PB__KIND__KIND_CLUSTER : STORE_KIND_COUNT;
 	send_page(w);
 }

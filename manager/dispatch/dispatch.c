@@ -515,8 +515,8 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	(void)stream;
 	if (message->hello != NULL && message->hello->description != NULL &&
 	    (sanitize_description(message->hello->description, &err) != 0 ||
-	     level_check_highest(message->hello->description->level,
-				 store_cluster(s->dispatch->env.store), &err) != 0)) {
+	     level_check_program_not_too_old(message->hello->description->level,
+					     store_cluster(s->dispatch->env.store), &err) != 0)) {
 		end_session(s, err.code, err.msg);
 		return;
 	}

@@ -174,7 +174,7 @@ static uint64_t refusal_deadline(const struct alive *a, const struct contact *c)
 
 /*
  * The deadline of the node's next heartbeat, in listening time. A node that this leader has not
- * heard from yet gets up to ALIVE_GATHER_MS while other nodes keep arriving.
+ * heard from yet gets up to ALIVE_NEW_LEADER_WAIT_MS while other nodes keep arriving.
  */
 static uint64_t heartbeat_deadline(const struct alive *a, const struct contact *c)
 {
@@ -187,9 +187,9 @@ static uint64_t heartbeat_deadline(const struct alive *a, const struct contact *
 		deadline = a->reconnect_deadline_ms;
 	if (c->heard || gather_deadline <= deadline)
 		return deadline;
-	return gather_deadline < c->last_heard_ms + ALIVE_GATHER_MS
+	return gather_deadline < c->last_heard_ms + ALIVE_NEW_LEADER_WAIT_MS
 		       ? gather_deadline
-		       : c->last_heard_ms + ALIVE_GATHER_MS;
+		       : c->last_heard_ms + ALIVE_NEW_LEADER_WAIT_MS;
 }
 
 bool alive_is_node_alive(const struct alive *a, uint64_t node_id)

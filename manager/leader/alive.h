@@ -21,7 +21,7 @@ enum {
 	ALIVE_GRACE_HEARTBEATS = 4, /* heartbeats that a node may miss */
 	ALIVE_MAX_GAP_MS = 500, /* a longer gap between alive_set_time calls counts as a pause */
 	/* how long a new leader waits for nodes while others are still arriving */
-	ALIVE_GATHER_MS = 60000,
+	ALIVE_NEW_LEADER_WAIT_MS = 60000,
 	ALIVE_RESTART_MS = 60000, /* enough for a package upgrade or a slow start */
 	/* how long agents may need to reconnect: they back off, and may try dead managers first */
 	ALIVE_RECONNECT_MS = 30000,

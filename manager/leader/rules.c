@@ -55,7 +55,7 @@ static const char *check_network(const struct store_head *old_head,
 	return old->vni != 0 && next->vni != old->vni ? "a network must keep its VNI" : NULL;
 }
 
-static rule_check_fn *const checks[STORE_KIND_NR] = {
+static rule_check_fn *const checks[STORE_KIND_COUNT] = {
 	[PB__KIND__KIND_TASK] = check_task,
 	[PB__KIND__KIND_SERVICE] = check_service,
 	[PB__KIND__KIND_NODE] = check_node,
@@ -71,7 +71,7 @@ const char *rules_check_change(const struct store_change *c)
 
 const char *rules_check_tx(const struct store_tx *tx, uint64_t *ret_id)
 {
-	for (int kind = 0; kind < STORE_KIND_NR; kind++) {
+	for (int kind = 0; kind < STORE_KIND_COUNT; kind++) {
 		struct store_change c;
 		struct store_iter it = {0};
 

@@ -104,7 +104,7 @@ static size_t discard_response(char *p, size_t size, size_t n, void *arg)
 
 static void post_work(struct sw_job *j)
 {
-	SW_BLOCKS();
+	SW_WARN_IF_ON_LOOP();
 	struct sender *s = container_of(j, struct sender, job);
 	char message[CURL_ERROR_SIZE] = "";
 	struct curl_slist *headers;

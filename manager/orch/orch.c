@@ -135,7 +135,7 @@ void orch_on_change(struct orch *o, const struct store_change *c)
 		 * trigger its removal.
 		 */
 		if (c->new != NULL)
-			mark_stack(o, store_stack_of(c->kind, c->new));
+			mark_stack(o, store_stack_id_of(c->kind, c->new));
 		return;
 	case PB__KIND__KIND_STACK:
 		if (c->new != NULL)

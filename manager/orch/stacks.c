@@ -75,7 +75,7 @@ static bool remove_unused_objects(struct view *v, uint64_t stack_id, bool removi
 
 		for (const struct store_head *head;
 		     (head = store_next(v->orch->store, kinds[k], &it)) != NULL;) {
-			if (store_stack_of(kinds[k], head) != stack_id ||
+			if (store_stack_id_of(kinds[k], head) != stack_id ||
 			    (!removing && !store_is_retired(kinds[k], head)))
 				continue;
 			if (is_used_by_revision(v, head->id) ||

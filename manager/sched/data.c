@@ -365,7 +365,7 @@ static char *describe_node_problem(const struct node_info *n, int filter_index)
 			   (int)(strlen(reason) - strlen(strstr(reason, " %s") ?: "")), reason);
 }
 
-char *sched_explain_home_wait(const struct sched *s, const struct home *h, int filter_index)
+char *sched_home_wait_reason(const struct sched *s, const struct home *h, int filter_index)
 {
 	const struct node_info *n = node_info_get(s, h->node_id);
 	sw_autofree char *problem = describe_node_problem(n, filter_index);

@@ -12,7 +12,7 @@
 enum {
 	FAULTY_COUNT = 5, /* see sched_is_faulty */
 	FAULTY_MS = 5 * 60 * 1000,
-	SHARE_WHOLE = 1000000,  /* shares of a node are measured in millionths */
+	FULL_SHARE = 1000000,   /* shares of a node are measured in millionths */
 	SCHED_FILTERS_MAX = 16, /* an upper bound on sched_n_filters, for array sizes */
 };
 
@@ -105,7 +105,7 @@ uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, ui
 uint64_t sched_family_task_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id);
 /** Whether the revision's tasks have failed FAULTY_COUNT times on the node within FAULTY_MS. */
 bool sched_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id, int64_t now_ms);
-/** The share of the node in use, out of SHARE_WHOLE (share.c). */
+/** The share of the node in use, out of FULL_SHARE (share.c). */
 uint64_t sched_dominant_share(const struct node_info *n);
 /** Reserves a task's resources on its node (`sign` is 1), or releases them (-1). */
 void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
@@ -132,7 +132,7 @@ bool sched_must_colocate(const struct sched *s, const struct store_tx *tx, const
  * Explains why the task is waiting for its home node, which sched_filters[filter_index] has
  * refused. The caller frees the result.
  */
-char *sched_explain_home_wait(const struct sched *s, const struct home *h, int filter_index);
+char *sched_home_wait_reason(const struct sched *s, const struct home *h, int filter_index);
 /** Assigns the task the generic resources that it requests from the node (claims.c). */
 void sched_claim_generic(const struct sched *s, struct node_info *n, const Pb__Revision *r,
 			 Pb__Task *const *placed, size_t n_placed, Pb__Task *t);

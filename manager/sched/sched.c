@@ -68,7 +68,7 @@ static bool rank_less(const struct rank *a, const struct rank *b)
 static void rank_update_shares(struct rank *r, bool binpack)
 {
 	r->share = sched_dominant_share(r->info);
-	r->free_share = binpack ? SHARE_WHOLE - r->share + 1 : 0;
+	r->free_share = binpack ? FULL_SHARE - r->share + 1 : 0;
 }
 
 static void sift_down(struct rank *heap, size_t n, size_t i)
@@ -304,7 +304,7 @@ static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task 
 	} else if (n != NULL && refusal < 0) {
 		place_on_node(p, g, t->id, home.node_id);
 	} else if (n != NULL) {
-		sw_autofree char *reason = sched_explain_home_wait(p->sched, &home, refusal);
+		sw_autofree char *reason = sched_home_wait_reason(p->sched, &home, refusal);
 
 		wait_for_home(p, t,
 			      sched_filters[refusal].accepts == filter_node_is_ready ? home.node_id

@@ -11,8 +11,8 @@ static uint64_t share_of(uint64_t used, uint64_t total)
 {
 	/* A node's capacity may have dropped below what is already reserved. */
 	if (used >= total)
-		return used > 0 ? SHARE_WHOLE : 0;
-	return (uint64_t)((double)used / (double)total * SHARE_WHOLE);
+		return used > 0 ? FULL_SHARE : 0;
+	return (uint64_t)((double)used / (double)total * FULL_SHARE);
 }
 
 static uint64_t max_u64(uint64_t a, uint64_t b)

@@ -13,7 +13,7 @@ struct table {
 enum { RECENT_DIGESTS = 256 };
 
 struct store {
-	struct table tables[STORE_KIND_NR];
+	struct table tables[STORE_KIND_COUNT];
 	struct store_watcher *watchers;
 	uint64_t index, digest; /* see store_index and store_digest */
 	/* the most recent digests, stored at position index % RECENT_DIGESTS */

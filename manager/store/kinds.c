@@ -88,7 +88,7 @@ static uint64_t volume_copy_name_hash(const struct store_head *head)
  * The iterators in store.c rely on tasks being indexed by service in index[0], and by node in
  * index[1].
  */
-const struct store_kind store_kinds[STORE_KIND_NR] = {
+const struct store_kind store_kinds[STORE_KIND_COUNT] = {
 	[PB__KIND__KIND_CLUSTER] = {"cluster", &pb__cluster__descriptor, cluster_name},
 	[PB__KIND__KIND_NODE] = {"node", &pb__node__descriptor, NULL},
 	[PB__KIND__KIND_STACK] = {"stack", &pb__stack__descriptor, stack_name},
@@ -124,9 +124,9 @@ const struct store_kind store_kinds[STORE_KIND_NR] = {
 					{{volume_copy_name_hash}}},
 };
 
-#define X(KIND, name, type)                                             \
-	_Static_assert((int)PB__KIND__KIND_##KIND < (int)STORE_KIND_NR, \
-		       "STORE_KIND_NR is too small");
+#define X(KIND, name, type)                                                \
+	_Static_assert((int)PB__KIND__KIND_##KIND < (int)STORE_KIND_COUNT, \
+		       "STORE_KIND_COUNT is too small");
 STORE_KINDS(X)
 #undef X
 
@@ -141,7 +141,7 @@ const char *store_name_of(Pb__Kind kind, const struct store_head *head)
 	return store_kinds[kind].name_of != NULL ? store_kinds[kind].name_of(head) : "";
 }
 
-uint64_t store_stack_of(Pb__Kind kind, const struct store_head *head)
+uint64_t store_stack_id_of(Pb__Kind kind, const struct store_head *head)
 {
 	switch (kind) {
 	case PB__KIND__KIND_NETWORK:

@@ -27,10 +27,10 @@ struct store_snapshot *store_snapshot_begin(struct store *s)
 	struct store_snapshot *snap = sw_new(struct store_snapshot);
 	size_t total = 0;
 
-	for (int kind = 0; kind < STORE_KIND_NR; kind++)
+	for (int kind = 0; kind < STORE_KIND_COUNT; kind++)
 		total += omap_count(&s->tables[kind].by_id);
 	snap->objects = sw_new_n(struct store_obj *, total);
-	for (int kind = 0; kind < STORE_KIND_NR; kind++) {
+	for (int kind = 0; kind < STORE_KIND_COUNT; kind++) {
 		struct omap_iter it = omap_begin(&s->tables[kind].by_id);
 
 		for (struct store_obj *o; (o = omap_next(&it)) != NULL;) {
@@ -131,7 +131,7 @@ static int restore_row(struct store *s, const uint8_t *p, size_t n)
 	Pb__Row *r = msg_unpack(&pb__row__descriptor, p, n);
 	struct store_head *head = NULL;
 
-	if (r != NULL && r->kind > 0 && r->kind < STORE_KIND_NR)
+	if (r != NULL && r->kind > 0 && r->kind < STORE_KIND_COUNT)
 		head = msg_unpack(store_kinds[r->kind].descriptor, r->object.data, r->object.len);
 	if (head != NULL) {
 		head->id = r->id;

@@ -48,7 +48,7 @@ void store_obj_unref(struct store_obj *o)
 
 static void clear_tables(struct store *s)
 {
-	for (int k = 0; k < STORE_KIND_NR; k++) {
+	for (int k = 0; k < STORE_KIND_COUNT; k++) {
 		struct table *t = &s->tables[k];
 		struct omap_iter it = omap_begin(&t->by_id);
 
@@ -205,7 +205,7 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 	struct store_head *head;
 
 	/* check_entry_level catches this first, unless the kind is missing from level.c. */
-	if (r->kind >= STORE_KIND_NR)
+	if (r->kind >= STORE_KIND_COUNT)
 		return sw_fail(err, SW_EUNSUPP,
 			       "entry %" PRIu64 " has an object of kind %d, which this release "
 			       "does not support: upgrade this manager",

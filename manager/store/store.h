@@ -40,7 +40,7 @@
 	X(REGISTRY, registry, Pb__Registry)                        \
 	X(VOLUME_COPY, volume_copy, Pb__VolumeCopy)
 
-#define STORE_KIND_NR (PB__KIND__KIND_VOLUME_COPY + 1)
+#define STORE_KIND_COUNT (PB__KIND__KIND_VOLUME_COPY + 1)
 
 /**
  * The first fields of every object (checked against each type at compile time). `version` is the
@@ -201,9 +201,9 @@ struct store_kind {
 		uint64_t (*key)(const struct store_head *head);
 	} index[2];
 };
-extern const struct store_kind store_kinds[STORE_KIND_NR];
+extern const struct store_kind store_kinds[STORE_KIND_COUNT];
 const char *store_name_of(Pb__Kind kind, const struct store_head *head); /* "" if it has none */
 /** Returns the ID of the stack that a network, secret or config belongs to. */
-uint64_t store_stack_of(Pb__Kind kind, const struct store_head *head);
+uint64_t store_stack_id_of(Pb__Kind kind, const struct store_head *head);
 /** Whether a network, secret or config is retired: kept only as long as something uses it. */
 bool store_is_retired(Pb__Kind kind, const struct store_head *head);

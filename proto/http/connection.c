@@ -84,7 +84,7 @@ static void request_refuse(struct http_request *r, int status, const char *messa
 {
 	const struct http_server_options *options = &r->connection->server->options;
 
-	r->connection->last_request = true;
+	r->connection->no_more_requests = true;
 	if (r->output != HTTP_OUTPUT_NONE)
 		http_abort(r);
 	else if (options->on_refusal != NULL)
@@ -103,7 +103,7 @@ static void request_parse_head(struct http_request *r)
 {
 	struct http_connection *c = r->connection;
 	struct sw_error err;
-	enum http_parsed parsed = http_parser_feed(r->parser, &c->in, &r->body, &err);
+	enum http_parse_result parsed = http_parser_feed(r->parser, &c->in, &r->body, &err);
 
 	if (parsed == HTTP_PARSED_ERROR)
 		request_refuse(r, err.code == SW_ETOOBIG ? 431 : 400, err.msg);
@@ -136,7 +136,7 @@ static void request_deliver(struct http_request *r, struct sw_buf *bytes, bool a
 static void request_parse_body(struct http_request *r)
 {
 	struct sw_error err;
-	enum http_parsed parsed = HTTP_PARSED_END;
+	enum http_parse_result parsed = HTTP_PARSED_END;
 
 	if (!r->body_complete)
 		parsed = http_parser_feed(r->parser, &r->connection->in, &r->body, &err);
@@ -195,7 +195,7 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 static void connection_on_deadline(struct sw_timer *t)
 {
 	struct http_connection *c = container_of(t, struct http_connection, deadline);
-	bool expects_input = c->request != NULL || (queued_bytes(c) == 0 && !c->last_request);
+	bool expects_input = c->request != NULL || (queued_bytes(c) == 0 && !c->no_more_requests);
 
 	/*
 	 * Our own loop may have been stalled, in which case the client's bytes are waiting in the
@@ -275,7 +275,7 @@ static void connection_on_drained(struct http_connection *c)
 		sw_later_schedule(&c->step);
 	} else if (c->eof) {
 		c->broken = true;
-	} else if (c->last_request && !c->write_shut_down) {
+	} else if (c->no_more_requests && !c->write_shut_down) {
 		shutdown(c->fd, SHUT_WR);
 		c->write_shut_down = true;
 	}
@@ -288,7 +288,7 @@ static void connection_on_step(struct sw_later *l)
 	if (c->request != NULL)
 		request_advance(c->request);
 	c->expired = false;
-	if (c->request == NULL && c->last_request)
+	if (c->request == NULL && c->no_more_requests)
 		sw_buf_reset(&c->in);
 	connection_write(c);
 	if (!c->broken && queued_bytes(c) == 0)

@@ -34,12 +34,12 @@ struct http_connection {
 	size_t out_sent;              /* bytes at the start of `out` that have been written */
 	struct http_request *request; /* NULL between requests */
 	bool is_tcp;
-	bool over_limit;      /* this connection exceeds max_connections */
-	bool eof;             /* the client has closed its side */
-	bool expired;         /* the deadline has passed */
-	bool last_request;    /* no further request is read */
-	bool write_shut_down; /* we have closed our side */
-	bool broken;          /* the next step closes the connection */
+	bool over_limit;       /* this connection exceeds max_connections */
+	bool eof;              /* the client has closed its side */
+	bool expired;          /* the deadline has passed */
+	bool no_more_requests; /* no further request is read */
+	bool write_shut_down;  /* we have closed our side */
+	bool broken;           /* the next step closes the connection */
 };
 
 /* How the client's bytes are being handled. */

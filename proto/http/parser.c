@@ -134,8 +134,8 @@ static int finish_head(struct http_parser *p, struct sw_error *err)
 	return 0;
 }
 
-enum http_parsed http_parser_feed(struct http_parser *p, struct sw_buf *in, struct sw_buf *body,
-				  struct sw_error *err)
+enum http_parse_result http_parser_feed(struct http_parser *p, struct sw_buf *in,
+					struct sw_buf *body, struct sw_error *err)
 {
 	const char *text = sw_buf_str(in);
 	size_t n = in->len;

@@ -17,7 +17,7 @@ struct http_head {
 	bool has_body, keep_alive, is_http_1_0;
 };
 
-enum http_parsed {
+enum http_parse_result {
 	HTTP_PARSED_MORE,  /* all input was consumed, and more is needed */
 	HTTP_PARSED_HEAD,  /* the request line and headers are complete */
 	HTTP_PARSED_END,   /* the whole request is complete */
@@ -30,8 +30,8 @@ void http_parser_free(struct http_parser *p);
  * Consumes bytes from `in`, up to the end of the head or of the request, and appends any body bytes
  * to `body`. Don't call it again after HTTP_PARSED_END or HTTP_PARSED_ERROR.
  */
-enum http_parsed http_parser_feed(struct http_parser *p, struct sw_buf *in, struct sw_buf *body,
-				  struct sw_error *err);
+enum http_parse_result http_parser_feed(struct http_parser *p, struct sw_buf *in,
+					struct sw_buf *body, struct sw_error *err);
 /** The head is empty until http_parser_feed has returned HTTP_PARSED_HEAD. */
 const struct http_head *http_parser_head(const struct http_parser *p);
 

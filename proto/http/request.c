@@ -173,15 +173,15 @@ static void response_begin(struct http_request *r, int status, const char *type,
 	if (c == NULL || r->output == HTTP_OUTPUT_DONE)
 		return;
 	SW_ASSERT(r->output == HTTP_OUTPUT_NONE);
-	c->last_request |= close_after || !r->head->keep_alive;
+	c->no_more_requests |= close_after || !r->head->keep_alive;
 	/*
 	 * An unread body forces us to close the connection. Tell the client, or it would try to
 	 * reuse the connection.
 	 */
-	c->last_request |= r->input == HTTP_INPUT_PENDING && !r->body_complete;
+	c->no_more_requests |= r->input == HTTP_INPUT_PENDING && !r->body_complete;
 	if (type != NULL)
 		http_add_header(r, "Content-Type", type);
-	if (c->last_request && r->input != HTTP_INPUT_RAW)
+	if (c->no_more_requests && r->input != HTTP_INPUT_RAW)
 		http_add_header(r, "Connection", "close");
 	head = sw_asprintf("HTTP/1.1 %d %s\r\n%s%s%s\r\n", status, reason_phrase(status),
 			   c->server->options.headers, sw_buf_str(&r->response_headers), framing);
@@ -194,7 +194,7 @@ static void response_end(struct http_request *r)
 	r->output = HTTP_OUTPUT_DONE;
 	/* The rest of an unread body must not be mistaken for the next request. */
 	if (r->connection != NULL && !r->body_complete)
-		r->connection->last_request = true;
+		r->connection->no_more_requests = true;
 	request_wake(r);
 	if (r->abandoned)
 		request_free(r);

@@ -59,18 +59,19 @@ int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size
 
 	if (n < MAGIC_SIZE || memcmp(file, MAGIC, MAGIC_SIZE) != 0) {
 		memcpy(plain.data, file, n);
-	} else if (n < HEADER_SIZE + PASS_TAG_SIZE) {
+	} else if (n < HEADER_SIZE + PASSPHRASE_TAG_SIZE) {
 		return sw_fail(err, SW_ECORRUPT, "the file is truncated");
 	} else if (secret == NULL) {
 		return sw_fail(err, SW_EAUTH, "the file is encrypted: run swarmctl unlock");
 	} else {
-		struct pass_key *key = pass_key_from_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
+		struct passphrase_key *key =
+			passphrase_key_from_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
 		bool decrypted;
 
-		plain.len = n - HEADER_SIZE - PASS_TAG_SIZE;
-		decrypted = pass_open(key, 0, true, file + HEADER_SIZE, plain.len,
-				      (uint8_t *)plain.data);
-		pass_key_free(key);
+		plain.len = n - HEADER_SIZE - PASSPHRASE_TAG_SIZE;
+		decrypted = passphrase_open(key, 0, true, file + HEADER_SIZE, plain.len,
+					    (uint8_t *)plain.data);
+		passphrase_key_free(key);
 		if (!decrypted)
 			return sw_fail(err, SW_EAUTH,
 				       "the file is damaged or was encrypted with another key");
@@ -114,19 +115,19 @@ int keyfile_write_with(const char *secret, const char *path, const void *p, size
 {
 	sw_autofree uint8_t *file = NULL;
 	sw_autoclose int old_fd = -1;
-	struct pass_key *key;
+	struct passphrase_key *key;
 	int rc;
 
 	if (secret == NULL)
 		return sw_write_file(path, p, n, mode, err);
-	file = sw_alloc(HEADER_SIZE + n + PASS_TAG_SIZE);
+	file = sw_alloc(HEADER_SIZE + n + PASSPHRASE_TAG_SIZE);
 	memcpy(file, MAGIC, MAGIC_SIZE);
 	sw_rand_secret(file + MAGIC_SIZE, SALT_SIZE);
-	key = pass_key_from_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
-	pass_seal(key, 0, true, p, n, file + HEADER_SIZE);
-	pass_key_free(key);
+	key = passphrase_key_from_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
+	passphrase_seal(key, 0, true, p, n, file + HEADER_SIZE);
+	passphrase_key_free(key);
 	old_fd = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
-	rc = sw_write_file(path, file, HEADER_SIZE + n + PASS_TAG_SIZE, mode, err);
+	rc = sw_write_file(path, file, HEADER_SIZE + n + PASSPHRASE_TAG_SIZE, mode, err);
 	if (rc == 0 && old_fd >= 0)
 		wipe_unlinked_file(old_fd);
 	return rc;

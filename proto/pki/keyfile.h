@@ -39,7 +39,7 @@ int keyfile_disable_encryption(const char *path, mode_t mode, struct sw_error *e
 
 /**
  * A new secret in the form of Docker's unlock keys: SWMKEY-1-<256 bits in base64>. Free it with
- * pki_free_key.
+ * pki_free_secret.
  */
 char *keyfile_new_secret(void);
 /** Returns SW_EAUTH if the file is encrypted, but with a different secret. */

@@ -12,16 +12,16 @@ enum { KEY_SIZE = 32, NONCE_SIZE = 12 };
 /* scrypt's cost parameters. It needs about 128 * N * R bytes of memory. */
 enum { COST_N = 1 << 17, COST_R = 8, COST_P = 1 };
 
-struct pass_key {
+struct passphrase_key {
 	uint8_t key[KEY_SIZE];
 	EVP_CIPHER_CTX *cipher;
 };
 
-int pass_key_new(const char *passphrase, const void *salt, size_t salt_size, struct pass_key **ret,
-		 struct sw_error *err)
+int passphrase_key_new(const char *passphrase, const void *salt, size_t salt_size,
+		       struct passphrase_key **ret, struct sw_error *err)
 {
 	const uint64_t memory = (uint64_t)128 * COST_R * (COST_N + COST_P + 2);
-	struct pass_key *k = sw_new(struct pass_key);
+	struct passphrase_key *k = sw_new(struct passphrase_key);
 
 	if (EVP_PBE_scrypt(passphrase, strlen(passphrase), salt, salt_size, COST_N, COST_R, COST_P,
 			   memory, k->key, KEY_SIZE) != 1) {
@@ -37,9 +37,10 @@ int pass_key_new(const char *passphrase, const void *salt, size_t salt_size, str
 	return 0;
 }
 
-struct pass_key *pass_key_from_secret(const char *secret, const void *salt, size_t salt_size)
+struct passphrase_key *passphrase_key_from_secret(const char *secret, const void *salt,
+						  size_t salt_size)
 {
-	struct pass_key *k = sw_new(struct pass_key);
+	struct passphrase_key *k = sw_new(struct passphrase_key);
 
 	SW_ASSERT(HMAC(EVP_sha256(), secret, (int)strlen(secret), salt, salt_size, k->key, NULL) !=
 		  NULL);
@@ -48,7 +49,7 @@ struct pass_key *pass_key_from_secret(const char *secret, const void *salt, size
 	return k;
 }
 
-void pass_key_free(struct pass_key *k)
+void passphrase_key_free(struct passphrase_key *k)
 {
 	if (k == NULL)
 		return;
@@ -66,8 +67,8 @@ static void make_nonce(uint64_t index, bool last, uint8_t out[NONCE_SIZE])
 	out[8] = last;
 }
 
-void pass_seal(struct pass_key *k, uint64_t index, bool last, const uint8_t *p, size_t n,
-	       uint8_t *out)
+void passphrase_seal(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
+		     size_t n, uint8_t *out)
 {
 	uint8_t nonce[NONCE_SIZE];
 	int len;
@@ -76,12 +77,12 @@ void pass_seal(struct pass_key *k, uint64_t index, bool last, const uint8_t *p, 
 	SW_ASSERT(EVP_EncryptInit_ex(k->cipher, EVP_aes_256_gcm(), NULL, k->key, nonce) == 1);
 	SW_ASSERT(EVP_EncryptUpdate(k->cipher, out, &len, p, (int)n) == 1);
 	SW_ASSERT(EVP_EncryptFinal_ex(k->cipher, out + n, &len) == 1);
-	SW_ASSERT(EVP_CIPHER_CTX_ctrl(k->cipher, EVP_CTRL_GCM_GET_TAG, PASS_TAG_SIZE, out + n) ==
-		  1);
+	SW_ASSERT(EVP_CIPHER_CTX_ctrl(k->cipher, EVP_CTRL_GCM_GET_TAG, PASSPHRASE_TAG_SIZE,
+				      out + n) == 1);
 }
 
-bool pass_open(struct pass_key *k, uint64_t index, bool last, const uint8_t *p, size_t n,
-	       uint8_t *out)
+bool passphrase_open(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
+		     size_t n, uint8_t *out)
 {
 	uint8_t nonce[NONCE_SIZE];
 	int len;
@@ -89,7 +90,7 @@ bool pass_open(struct pass_key *k, uint64_t index, bool last, const uint8_t *p, 
 	make_nonce(index, last, nonce);
 	return EVP_DecryptInit_ex(k->cipher, EVP_aes_256_gcm(), NULL, k->key, nonce) == 1 &&
 	       EVP_DecryptUpdate(k->cipher, out, &len, p, (int)n) == 1 &&
-	       EVP_CIPHER_CTX_ctrl(k->cipher, EVP_CTRL_GCM_SET_TAG, PASS_TAG_SIZE,
+	       EVP_CIPHER_CTX_ctrl(k->cipher, EVP_CTRL_GCM_SET_TAG, PASSPHRASE_TAG_SIZE,
 				   (void *)(uintptr_t)(p + n)) == 1 &&
 	       EVP_DecryptFinal_ex(k->cipher, out + n, &len) == 1;
 }

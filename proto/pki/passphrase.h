@@ -10,27 +10,31 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { PASS_TAG_SIZE = 16 };
+enum { PASSPHRASE_TAG_SIZE = 16 };
 
-struct pass_key;
+struct passphrase_key;
 
 /**
  * Derives a key. This is deliberately slow and uses 128 MiB of memory, to resist brute-force
  * attacks. Each key derived from a passphrase needs its own salt.
  */
-int pass_key_new(const char *passphrase, const void *salt, size_t salt_size, struct pass_key **ret,
-		 struct sw_error *err) SW_MUST_CHECK;
+int passphrase_key_new(const char *passphrase, const void *salt, size_t salt_size,
+		       struct passphrase_key **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Like pass_key_new, but skips the slow derivation. Only for random secrets that can't be guessed.
+ * Like passphrase_key_new, but skips the slow derivation. Only for random secrets that can't be
+ * guessed.
  */
-struct pass_key *pass_key_from_secret(const char *secret, const void *salt, size_t salt_size);
-void pass_key_free(struct pass_key *k);
-/** Encrypts chunk number `index` into n + PASS_TAG_SIZE bytes. `last` marks the final chunk. */
-void pass_seal(struct pass_key *k, uint64_t index, bool last, const uint8_t *p, size_t n,
-	       uint8_t *out);
+struct passphrase_key *passphrase_key_from_secret(const char *secret, const void *salt,
+						  size_t salt_size);
+void passphrase_key_free(struct passphrase_key *k);
 /**
- * Decrypts n + PASS_TAG_SIZE bytes into n bytes. Returns false if the chunk is out of order or
- * damaged, or if the passphrase is wrong.
+ * Encrypts chunk number `index` into n + PASSPHRASE_TAG_SIZE bytes. `last` marks the final chunk.
  */
-bool pass_open(struct pass_key *k, uint64_t index, bool last, const uint8_t *p, size_t n,
-	       uint8_t *out);
+void passphrase_seal(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
+		     size_t n, uint8_t *out);
+/**
+ * Decrypts n + PASSPHRASE_TAG_SIZE bytes into n bytes. Returns false if the chunk is out of order
+ * or damaged, or if the passphrase is wrong.
+ */
+bool passphrase_open(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
+		     size_t n, uint8_t *out);

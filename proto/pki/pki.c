@@ -113,7 +113,7 @@ static char *key_to_pem(EVP_PKEY *pkey)
 	return bio_text(bio);
 }
 
-void pki_free_key(char *key_pem)
+void pki_free_secret(char *key_pem)
 {
 	if (key_pem != NULL)
 		OPENSSL_cleanse(key_pem, strlen(key_pem));
@@ -230,7 +230,7 @@ int pki_new_root(const char *cluster_id, char **ret_cert, char **ret_key, struct
 	key_pem = key_to_pem(key);
 	if (cert == NULL || key_pem == NULL) {
 		free(cert);
-		pki_free_key(key_pem);
+		pki_free_secret(key_pem);
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot encode the root certificate");
 	}
 	*ret_cert = cert;
@@ -279,7 +279,7 @@ int pki_csr_for_key(const char *key, char **ret_csr, struct sw_error *err)
 	return 0;
 }
 
-int pki_new_request(char **ret_key, char **ret_csr, struct sw_error *err)
+int pki_new_key_and_csr(char **ret_key, char **ret_csr, struct sw_error *err)
 {
 	auto_pkey *key = EVP_EC_gen("P-256");
 	char *key_pem = key != NULL ? key_to_pem(key) : NULL;
@@ -289,7 +289,7 @@ int pki_new_request(char **ret_key, char **ret_csr, struct sw_error *err)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot create a private key");
 	rc = pki_csr_for_key(key_pem, ret_csr, err);
 	if (rc != 0)
-		pki_free_key(key_pem);
+		pki_free_secret(key_pem);
 	else
 		*ret_key = key_pem;
 	return rc;
@@ -550,7 +550,7 @@ bool pki_is_signed_by(const char *cert, const char *ca)
 	return signed_by_root;
 }
 
-int pki_check_request(const char *csr, const char *cert, struct sw_error *err)
+int pki_check_csr(const char *csr, const char *cert, struct sw_error *err)
 {
 	auto_x509 *x509 = read_cert(cert, err);
 	auto_req *req = NULL;

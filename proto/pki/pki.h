@@ -4,7 +4,7 @@
  *
  * In a certificate, CN is the node ID (13 digits) or the operator's name, OU is the role, and O is
  * the cluster ID. Keys are ECDSA P-256. The caller frees returned strings; private keys are wiped
- * by pki_free_key.
+ * by pki_free_secret.
  */
 #pragma once
 
@@ -34,7 +34,7 @@ struct pki_subject {
 int pki_new_root(const char *cluster_id, char **ret_cert, char **ret_key,
 		 struct sw_error *err) SW_MUST_CHECK;
 /** Creates a key and a signing request for it (the request's subject is ignored by the signer). */
-int pki_new_request(char **ret_key, char **ret_csr, struct sw_error *err) SW_MUST_CHECK;
+int pki_new_key_and_csr(char **ret_key, char **ret_csr, struct sw_error *err) SW_MUST_CHECK;
 /** Creates a signing request for an existing key. */
 int pki_csr_for_key(const char *key, char **ret_csr, struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -75,9 +75,9 @@ int pki_check(const char *cert, const char *key, const char *ca,
 int pki_check_ignoring_time(const char *cert, const char *key, const char *ca,
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Checks that the request is signed with the certificate's key. */
-int pki_check_request(const char *csr, const char *cert, struct sw_error *err) SW_MUST_CHECK;
+int pki_check_csr(const char *csr, const char *cert, struct sw_error *err) SW_MUST_CHECK;
 /** Wipes and frees a private key or other secret string. NULL is allowed. */
-void pki_free_key(char *key_pem);
+void pki_free_secret(char *key_pem);
 
 /**
  * Returns a join token: SWMTKN-1-<50 base36 digits: SHA-256 of the root's DER>-<25 base36 digits:

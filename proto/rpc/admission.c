@@ -135,7 +135,7 @@ static void abort_forbidden_streams(struct conn *c)
 		bool is_forwarded = s->on_behalf_of != NULL;
 
 		if (s->method != NULL && (is_forwarded || (s->method->roles & c->peer.role) == 0))
-			stream_abort(s, &err);
+			stream_finish_with_error(s, &err);
 	}
 }
 

@@ -96,7 +96,7 @@ static void channel_on_conn_gone(struct conn *conn, const struct sw_error *reaso
 		if (!s->fail_fast)
 			continue;
 		sw_fail(&err,
-			conn->distrusted                ? SW_EAUTH
+			conn->our_root_rejected         ? SW_EAUTH
 			: c->reason.code == SW_EREVOKED ? SW_EREVOKED
 							: SW_EUNAVAIL,
 			"no connection to %s: %s", c->address, c->reason.msg);
@@ -346,7 +346,7 @@ static void notify_state(struct rpc_channel *c)
 		c->options.on_state(c, up, up ? NULL : &c->reason, c->options.arg);
 }
 
-static void channel_after_turn(struct hub *h)
+static void channel_after_hub_run(struct hub *h)
 {
 	struct rpc_channel *c = container_of(h, struct rpc_channel, hub);
 
@@ -384,7 +384,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	sw_list_init(&c->conns);
 	sw_list_init(&c->waiting);
 	sw_fail(&c->reason, SW_EUNAVAIL, "not connected yet");
-	hub_init(&c->hub, loop, &c->closer, channel_after_turn);
+	hub_init(&c->hub, loop, &c->closer, channel_after_hub_run);
 	sw_timer_init(&c->retry, loop, &c->closer, channel_on_retry);
 	return c;
 }

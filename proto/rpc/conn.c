@@ -93,7 +93,7 @@ static void fail_ssl(struct conn *c, const char *operation)
 
 	if (ERR_GET_REASON(ERR_peek_error()) == SSL_R_TLSV1_ALERT_UNKNOWN_CA) {
 		ERR_clear_error();
-		c->distrusted = true;
+		c->our_root_rejected = true;
 		sw_fail(&err, SW_EAUTH,
 			"the other end does not trust our certificate, which is from another "
 			"cluster or was issued before the root CA was rotated");

@@ -6,7 +6,7 @@
 /* Appends a frame for a message of `n` bytes. Returns where to write the message, or NULL. */
 static uint8_t *append_frame(struct sw_buf *out, size_t n)
 {
-	uint8_t *p = n <= UINT32_MAX ? sw_buf_reserve(out, RPC_FRAME_HEAD + n) : NULL;
+	uint8_t *p = n <= UINT32_MAX ? sw_buf_reserve(out, RPC_FRAME_PREFIX_BYTES + n) : NULL;
 
 	if (p == NULL)
 		return NULL;
@@ -15,8 +15,8 @@ static uint8_t *append_frame(struct sw_buf *out, size_t n)
 	p[2] = (uint8_t)(n >> 16);
 	p[3] = (uint8_t)(n >> 8);
 	p[4] = (uint8_t)n;
-	out->len += RPC_FRAME_HEAD + n;
-	return p + RPC_FRAME_HEAD;
+	out->len += RPC_FRAME_PREFIX_BYTES + n;
+	return p + RPC_FRAME_PREFIX_BYTES;
 }
 
 bool frame_pack(struct sw_buf *out, const ProtobufCMessage *m)
@@ -46,7 +46,7 @@ int frame_next(const struct sw_buf *in, size_t *offset, size_t max, const void *
 	size_t available = in->len - *offset, n;
 	const uint8_t *p;
 
-	if (available < RPC_FRAME_HEAD)
+	if (available < RPC_FRAME_PREFIX_BYTES)
 		return 0;
 	p = (const uint8_t *)in->data + *offset;
 	if (p[0] != 0)
@@ -55,10 +55,10 @@ int frame_next(const struct sw_buf *in, size_t *offset, size_t max, const void *
 	if (n > max)
 		return sw_fail(err, SW_ETOOBIG,
 			       "the message has %zu bytes; at most %zu are allowed", n, max);
-	if (available - RPC_FRAME_HEAD < n)
+	if (available - RPC_FRAME_PREFIX_BYTES < n)
 		return 0;
-	*ret_p = p + RPC_FRAME_HEAD;
+	*ret_p = p + RPC_FRAME_PREFIX_BYTES;
 	*ret_n = n;
-	*offset += RPC_FRAME_HEAD + n;
+	*offset += RPC_FRAME_PREFIX_BYTES + n;
 	return 1;
 }

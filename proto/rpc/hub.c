@@ -16,7 +16,7 @@ static void move_all(struct sw_list *from, struct sw_list *to)
 		sw_list_append(to, link);
 }
 
-void hub_turn(struct hub *h)
+void hub_run(struct hub *h)
 {
 	struct sw_list batch, *link;
 
@@ -30,12 +30,12 @@ void hub_turn(struct hub *h)
 	move_all(&h->dirty, &batch);
 	while ((link = sw_list_pop(&batch)) != NULL)
 		conn_flush(sw_list_entry(link, struct conn, dirty_link));
-	h->after_turn(h);
+	h->after_run(h);
 }
 
 static void hub_on_later(struct sw_later *later)
 {
-	hub_turn(container_of(later, struct hub, later));
+	hub_run(container_of(later, struct hub, later));
 }
 
 static void hub_on_timer(struct sw_timer *t)
@@ -90,7 +90,7 @@ void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer,
 {
 	h->loop = loop;
 	h->closer = closer;
-	h->after_turn = after_run;
+	h->after_run = after_run;
 	sw_list_init(&h->ready);
 	sw_list_init(&h->dirty);
 	sw_later_init(&h->later, loop, closer, hub_on_later);

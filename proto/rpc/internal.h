@@ -33,8 +33,8 @@ enum {
 	RPC_MAX_UNHANDLED_BYTES = 64 << 20, /* bytes received but not yet handled, per connection */
 	RPC_MAX_MESSAGE = 4 << 20,
 	RPC_MAX_MESSAGE_ANONYMOUS = 64 * 1024,
-	RPC_MAX_WAITING = 10000, /* calls waiting for a channel to connect */
-	RPC_FRAME_HEAD = 5,      /* gRPC's message prefix: a flags byte and the length */
+	RPC_MAX_WAITING = 10000,    /* calls waiting for a channel to connect */
+	RPC_FRAME_PREFIX_BYTES = 5, /* gRPC's message prefix: a flags byte and the length */
 	RPC_HANDSHAKE_MS = 10000,
 	/* a connection without a certificate is only for joining the cluster */
 	RPC_ANONYMOUS_LIFETIME_MS = 120000,
@@ -63,7 +63,7 @@ struct hub {
 	struct sw_list ready;     /* streams with events to deliver */
 	struct sw_list dirty;     /* connections with data to send */
 	size_t n_streams;
-	void (*after_turn)(struct hub *); /* called after each run */
+	void (*after_run)(struct hub *); /* called after each run */
 	char *read_buf;
 };
 
@@ -72,7 +72,7 @@ void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer,
 /** Schedules the hub to run at the end of the loop iteration. */
 void hub_wake(struct hub *h);
 /** Runs the hub at once. Outside hub.c, only tests call this. */
-void hub_turn(struct hub *h);
+void hub_run(struct hub *h);
 /**
  * Call this when no streams or connections are left. h->closer reports when the hub has closed.
  */
@@ -113,9 +113,10 @@ struct conn {
 	struct sw_closer closer;
 	SSL *ssl; /* NULL on unix sockets */
 	struct rpc_tls *tls;
-	unsigned tls_version; /* version of `tls` whose roots verified the peer's certificate */
-	BIO *in;              /* from the wire; owned by ssl */
-	BIO *out;             /* to the wire; owned by ssl if there is one */
+	unsigned
+		tls_config_version; /* version of `tls` whose roots verified the peer's certificate */
+	BIO *in;                    /* from the wire; owned by ssl */
+	BIO *out;                   /* to the wire; owned by ssl if there is one */
 	char expected_cluster[33]; /* cluster that the peer must belong to; "" = any */
 	char expected_node[14];    /* node ID that the peer must have; "" = any */
 	bool expect_manager;       /* client: the peer must be a manager */
@@ -131,7 +132,7 @@ struct conn {
 	bool ping_pending;   /* a keepalive PING is unanswered */
 	bool refused;        /* conn_refuse was called, so reading has stopped */
 	bool received_data;  /* the peer has sent something */
-	bool distrusted;     /* client: the server does not trust the root of our certificate */
+	bool our_root_rejected; /* client: the server does not trust the root of our certificate */
 	/* server: the peer's root certificate is no longer trusted, and `timer` is running */
 	bool has_old_root;
 	nghttp2_session *h2;
@@ -257,7 +258,7 @@ struct rpc_stream {
 	enum side local, remote;
 	bool server_side;
 	bool dispatched;   /* server: the call was passed to its handler, or is being forwarded */
-	bool answered;     /* the owner has finished or cancelled the call */
+	bool owner_done;   /* the owner has finished or cancelled the call */
 	bool headers_sent; /* used only by servers */
 	bool deferred;     /* the queue ran empty, so nghttp2 must be resumed when there is data */
 	bool paused;
@@ -270,7 +271,7 @@ struct rpc_stream {
 	struct sw_error *status;            /* how the call ended; NULL = OK */
 	struct sw_error *trailer_status;    /* server: what to put in the trailers; NULL = OK */
 	uint64_t deadline, deadline_serial; /* the stream's key in hub->deadlines */
-	size_t max_message, max_in;         /* size limits for outgoing and incoming messages */
+	size_t max_message, max_incoming;   /* size limits for outgoing and incoming messages */
 
 	/* Request and response headers. */
 	size_t headers_size;
@@ -304,7 +305,7 @@ void stream_on_deadline(struct rpc_stream *s);
  * Server: ends the call because of a local error. Reports the error to the client and, through
  * on_end, to the stream's owner.
  */
-void stream_abort(struct rpc_stream *s, const struct sw_error *err);
+void stream_finish_with_error(struct rpc_stream *s, const struct sw_error *err);
 /** `deadline` is a time on uv_now's clock; 0 cancels the deadline. */
 void stream_set_deadline(struct rpc_stream *s, uint64_t deadline);
 void stream_attach(struct rpc_stream *s, struct conn *c);

@@ -177,7 +177,7 @@ struct rpc_server_options {
 	void *arg;                      /* passed to the callbacks below */
 	size_t max_message;             /* 0 = 4 MiB */
 	unsigned max_connections;       /* 0 = 4096 */
-	bool need_certificate; /* refuse peers without a certificate during the handshake */
+	bool require_certificate; /* refuse peers without a certificate during the handshake */
 	/**
 	 * Returns the channel on which to forward calls to the leader, or NULL if we are the
 	 * leader. If there is no leader, returns NULL and sets *ret_err. It is called repeatedly

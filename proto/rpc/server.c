@@ -451,8 +451,8 @@ void server_accept_call(struct rpc_stream *s)
 		return;
 	}
 	s->method = entry->method;
-	if (s->method->max_request != 0 && s->method->max_request < s->max_in)
-		s->max_in = s->method->max_request;
+	if (s->method->max_request != 0 && s->method->max_request < s->max_incoming)
+		s->max_incoming = s->method->max_request;
 	if (route_to_leader(s))
 		return;
 	if (s->method->kind == RPC_CLIENT_STREAM || s->method->kind == RPC_BIDI)

@@ -39,9 +39,9 @@ struct rpc_stream *stream_new(struct hub *h, size_t max_message)
 	struct rpc_stream *s = sw_new(struct rpc_stream);
 
 	s->hub = h;
-	s->max_message = s->max_in = max_message;
-	s->in.max = max_message + RPC_FRAME_HEAD + 2 * RPC_STREAM_WINDOW;
-	s->out.max = 4 * (size_t)RPC_QUEUE_BYTES + 2 * (RPC_FRAME_HEAD + max_message);
+	s->max_message = s->max_incoming = max_message;
+	s->in.max = max_message + RPC_FRAME_PREFIX_BYTES + 2 * RPC_STREAM_WINDOW;
+	s->out.max = 4 * (size_t)RPC_QUEUE_BYTES + 2 * (RPC_FRAME_PREFIX_BYTES + max_message);
 	s->grpc_status = -1;
 	h->n_streams++;
 	return s;
@@ -155,7 +155,8 @@ static void submit_trailers(struct rpc_stream *s, bool trailers_only)
 	nghttp2_nv nv[5];
 	size_t n = 0;
 
-	snprintf(grpc_status, sizeof grpc_status, "%d", err != NULL ? sw_code_grpc(err->code) : 0);
+	snprintf(grpc_status, sizeof grpc_status, "%d",
+		 err != NULL ? sw_code_to_grpc(err->code) : 0);
 	if (trailers_only) {
 		nv[n++] = NV(":status", "200");
 		nv[n++] = NV("content-type", "application/grpc");
@@ -375,7 +376,7 @@ static void send_status(struct rpc_stream *s, const struct sw_error *err)
 	}
 }
 
-void stream_abort(struct rpc_stream *s, const struct sw_error *err)
+void stream_finish_with_error(struct rpc_stream *s, const struct sw_error *err)
 {
 	if (!stream_can_send(s))
 		return;
@@ -388,9 +389,9 @@ void stream_abort(struct rpc_stream *s, const struct sw_error *err)
 
 void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 {
-	if (s->answered)
+	if (s->owner_done)
 		return;
-	s->answered = true;
+	s->owner_done = true;
 	if (s->phase == PHASE_NOTIFIED) /* already ended: let stream_deliver_events free it */
 		stream_mark_ready(s);
 	else if (stream_can_send(s))
@@ -413,7 +414,7 @@ void rpc_stream_cancel(struct rpc_stream *s)
 		rpc_stream_finish(s, NULL);
 		return;
 	}
-	s->answered = true;
+	s->owner_done = true;
 	sw_fail(&err, SW_ECANCELED, "cancelled");
 	stream_end(s, &err, NGHTTP2_CANCEL);
 }
@@ -468,7 +469,7 @@ static void consume_window(struct rpc_stream *s, bool include_buffered)
 static void fail_call(struct rpc_stream *s, const struct sw_error *err)
 {
 	if (s->server_side)
-		stream_abort(s, err);
+		stream_finish_with_error(s, err);
 	else
 		stream_end(s, err, NGHTTP2_CANCEL);
 }
@@ -529,7 +530,7 @@ static void deliver_messages(struct rpc_stream *s)
 	int rc;
 
 	while (wants_input(s) && !s->paused) {
-		rc = frame_next(&s->in, &offset, s->max_in, &p, &n, &err);
+		rc = frame_next(&s->in, &offset, s->max_incoming, &p, &n, &err);
 		if (rc == 0)
 			break;
 		if (rc < 0) {
@@ -598,7 +599,7 @@ void stream_on_deadline(struct rpc_stream *s)
 	else
 		sw_fail(&err, SW_ETIMEOUT, "%s: timed out waiting for an answer", s->method->path);
 	if (s->server_side && s->local == SIDE_SENDING && s->conn != NULL)
-		stream_abort(s, &err);
+		stream_finish_with_error(s, &err);
 	else
 		stream_end(s, &err, NGHTTP2_CANCEL);
 }
@@ -607,14 +608,14 @@ static void notify_end(struct rpc_stream *s)
 {
 	static const struct sw_error ok = {0};
 	const struct rpc_stream_ops *ops = s->ops;
-	bool awaits_finish = s->server_side && s->dispatched && !s->answered &&
+	bool awaits_finish = s->server_side && s->dispatched && !s->owner_done &&
 			     (ops == NULL || ops->on_end == NULL);
 
 	/*
 	 * A call that the server has finished ends normally, even if the client disconnected before
 	 * it received the status.
 	 */
-	bool ended_normally = s->server_side && s->answered && s->local != SIDE_SENDING;
+	bool ended_normally = s->server_side && s->owner_done && s->local != SIDE_SENDING;
 
 	stream_set_phase(s, PHASE_NOTIFIED);
 	if (ops != NULL && ops->on_end != NULL)
@@ -657,7 +658,7 @@ static void dispatch_single_request(struct rpc_stream *s)
 void stream_deliver_events(struct rpc_stream *s)
 {
 	if (s->phase == PHASE_NOTIFIED) {
-		if (s->answered)
+		if (s->owner_done)
 			stream_free(s);
 		return;
 	}

@@ -254,12 +254,12 @@ void rpc_tls_prepare(struct rpc_tls *t, struct conn *c)
 {
 	SSL_set_app_data(c->ssl, c);
 	c->tls = rpc_tls_ref(t);
-	c->tls_version = t->version;
+	c->tls_config_version = t->version;
 	snprintf(c->expected_cluster, sizeof c->expected_cluster, "%s", t->cluster);
 	if (c->server != NULL) {
 		SSL_set_accept_state(c->ssl);
 		SSL_set_verify(c->ssl,
-			       SSL_VERIFY_PEER | (c->server->options.need_certificate
+			       SSL_VERIFY_PEER | (c->server->options.require_certificate
 							  ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT
 							  : 0),
 			       tls_on_verify);
@@ -277,12 +277,12 @@ bool rpc_tls_trusts_peer(struct conn *c)
 	struct sw_error ignored;
 
 	if (x509 == NULL || SSL_get_verify_mode(c->ssl) == SSL_VERIFY_NONE ||
-	    c->tls_version == c->tls->version)
+	    c->tls_config_version == c->tls->version)
 		return true;
 	if (pki_verify(SSL_CTX_get_cert_store(c->tls->ctx), x509, SSL_get_peer_cert_chain(c->ssl),
 		       X509_V_FLAG_NO_CHECK_TIME, &ignored) != 0)
 		return false;
-	c->tls_version = c->tls->version;
+	c->tls_config_version = c->tls->version;
 	return true;
 }
 

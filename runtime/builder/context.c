@@ -114,7 +114,7 @@ static int charge_quota(struct bld_context *c, size_t bytes, struct sw_error *er
 	size_t n = atomic_fetch_add(&total_entries, 1) + 1;
 	size_t total_bytes = atomic_fetch_add(&total_path_bytes, bytes) + bytes;
 
-	if (n <= BLD_CONTEXT_ENTRIES_MAX && total_bytes <= BLD_CONTEXT_PATHS_MAX) {
+	if (n <= BLD_CONTEXT_ENTRIES_MAX && total_bytes <= BLD_CONTEXT_PATH_QUOTA) {
 		c->path_bytes += bytes;
 		return 0;
 	}
@@ -124,7 +124,7 @@ static int charge_quota(struct bld_context *c, size_t bytes, struct sw_error *er
 		       "context: the builds on a node share a limit of %d entries and %d MiB of "
 		       "paths (entries in this context so far: %zu); exclude files with "
 		       ".dockerignore, or wait for other builds to finish",
-		       BLD_CONTEXT_ENTRIES_MAX, BLD_CONTEXT_PATHS_MAX >> 20, c->n);
+		       BLD_CONTEXT_ENTRIES_MAX, BLD_CONTEXT_PATH_QUOTA >> 20, c->n);
 }
 
 int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64_t size,

@@ -7,7 +7,7 @@
  *
  * Paths come from another machine, so they are checked: they must be clean, relative and free of
  * "..". All contexts of this process together hold at most BLD_CONTEXT_ENTRIES_MAX entries and
- * BLD_CONTEXT_PATHS_MAX bytes of paths. bld_context_tree is the only function that takes a lock.
+ * BLD_CONTEXT_PATH_QUOTA bytes of paths. bld_context_tree is the only function that takes a lock.
  */
 #pragma once
 
@@ -16,7 +16,7 @@
 
 #include <sys/types.h>
 
-enum { BLD_CONTEXT_PATHS_MAX = 256 << 20 }; /* bytes of paths in all contexts */
+enum { BLD_CONTEXT_PATH_QUOTA = 256 << 20 }; /* bytes of paths in all contexts */
 
 struct bld_context;
 

@@ -142,7 +142,7 @@ static int64_t source_mtime(const struct bld_copy *c, const char *rel, const str
 static int set_metadata(const struct bld_copy *c, int dir_fd, const char *name,
 			const struct stat *st, struct sw_error *err)
 {
-	int64_t mtime = st->st_mtime < c->epoch ? st->st_mtime : c->epoch;
+	int64_t mtime = st->st_mtime < c->max_mtime ? st->st_mtime : c->max_mtime;
 	const struct timespec ts[2] = {{.tv_sec = mtime}, {.tv_sec = mtime}};
 	uid_t uid = c->set_owner ? c->uid : st->st_uid;
 	gid_t gid = c->set_owner ? c->gid : st->st_gid;

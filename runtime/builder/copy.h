@@ -16,7 +16,7 @@ struct bld_copy {
 	bool set_owner;
 	uid_t uid, gid;       /* used if set_owner is true */
 	struct bld_mode mode; /* --chmod */
-	int64_t epoch; /* in seconds since 1970; later modification times are clamped to it */
+	int64_t max_mtime; /* in seconds since 1970; later modification times are clamped to it */
 	/* supplies the files' modification times; if NULL, those in `from` are used */
 	const struct bld_context *mtime_source;
 	const char *source;               /* set internally by bld_copy_path */

@@ -214,7 +214,7 @@ void bld_root_close(struct bld_root *r, char **ret_upper)
 	*r = (struct bld_root){.fd = -1};
 }
 
-void bld_root_sweep(const char *mounts_dir)
+void bld_root_remove_leftovers(const char *mounts_dir)
 {
 	DIR *d = opendir(mounts_dir);
 

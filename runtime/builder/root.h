@@ -37,7 +37,7 @@ int bld_root_overlay_dir(struct img_store *store, const char *mounts_dir, const 
  */
 void bld_root_close(struct bld_root *r, char **ret_upper);
 /** Removes mounts and mount points that a killed agent left behind. */
-void bld_root_sweep(const char *mounts_dir);
+void bld_root_remove_leftovers(const char *mounts_dir);
 
 /**
  * Calls openat2 inside the root. On failure, returns -1 and sets errno. Always pass O_PATH, because

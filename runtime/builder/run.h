@@ -51,8 +51,8 @@ int run_mounts_add_to_key(struct run *r) SW_MUST_CHECK;
 int run_mounts_prepare(struct run *r, const struct bld_root *root,
 		       bool has_resolv_conf) SW_MUST_CHECK;
 /** Adds a bind mount. Takes ownership of `takes_source`. */
-void run_bind_add(struct run *r, const struct bld_root *root, char *takes_source,
-		  const char *target, bool read_only);
+void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *takes_source,
+			 const char *target, bool read_only);
 /**
  * Undoes run_mounts_prepare: removes mount points that the image lacked, and releases caches and
  * sources.

@@ -34,7 +34,7 @@ static int write_script(struct run *r, const struct bld_root *root)
 		return 0;
 	rc = write_bundle_file(r, "script", r->script, 0755);
 	if (rc == 0)
-		run_bind_add(r, root, take_ptr(&path), "/dev/pipes/script", true);
+		run_mounts_add_bind(r, root, take_ptr(&path), "/dev/pipes/script", true);
 	return rc;
 }
 
@@ -111,7 +111,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 
 	fill_task_spec(r, &task, &container, &limits, mounts, mount_ptrs);
 	if (rc == 0)
-		rc = rt_config_json(&plan, &json, s->err);
+		rc = rt_build_config_json(&plan, &json, s->err);
 	if (rc == 0)
 		rc = write_bundle_file(r, "config.json", json, 0600);
 	rt_user_fini(&user);

@@ -356,8 +356,8 @@ static void remove_stubs(struct run *r, const struct bld_root *root)
 
 /* ---- making the mounts ---- */
 
-void run_bind_add(struct run *r, const struct bld_root *root, char *takes_source,
-		  const char *target, bool read_only)
+void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *takes_source,
+			 const char *target, bool read_only)
 {
 	struct stat st;
 	bool is_folder = stat(takes_source, &st) == 0 && S_ISDIR(st.st_mode);
@@ -399,7 +399,7 @@ static int bind_from_source(struct run *r, const struct bld_root *root, const st
 		return sw_fail(s->err, SW_ENOTFOUND, "RUN --mount: the source %s does not exist",
 			       m->source);
 	path[n] = 0;
-	run_bind_add(r, root, sw_strdup(path), m->target, m->read_only);
+	run_mounts_add_bind(r, root, sw_strdup(path), m->target, m->read_only);
 	return 0;
 }
 
@@ -474,7 +474,7 @@ static int bind_cache(struct run *r, const struct bld_root *root, const struct r
 	if (chown(c->dir, m->uid, m->gid) < 0 || chmod(c->dir, m->mode_given ? m->mode : 0755) < 0)
 		return sw_fail_sys(r->step->err, errno, "set the owner and mode of cache %s",
 				   c->id);
-	run_bind_add(r, root, sw_strdup(c->dir), m->target, m->read_only);
+	run_mounts_add_bind(r, root, sw_strdup(c->dir), m->target, m->read_only);
 	return 0;
 }
 
@@ -514,7 +514,7 @@ static int bind_secret(struct run *r, const struct bld_root *root, const struct 
 	if (rc == 0 && chown(path, m->uid, m->gid) < 0)
 		rc = sw_fail_sys(s->err, errno, "chown a secret");
 	if (rc == 0)
-		run_bind_add(r, root, take_ptr(&path), m->target, true);
+		run_mounts_add_bind(r, root, take_ptr(&path), m->target, true);
 	return rc;
 }
 

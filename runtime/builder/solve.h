@@ -29,7 +29,7 @@ enum bld_event_kind {
 
 struct bld_event {
 	enum bld_event_kind kind;
-	unsigned vertex;      /* counted from 1 across the whole build; 0 for WARNING */
+	unsigned step_number; /* counted from 1 across the whole build; 0 for WARNING */
 	const char *name;     /* such as "[build 2/5] RUN make"; set for START and CACHED */
 	const char *text;     /* a line of output, or the reason for a failure */
 	uint64_t duration_ms; /* the step's duration; set for DONE and FAILED */
@@ -97,4 +97,4 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
  * Removes the processes, mounts and secrets that builds left behind when the agent was killed. Call
  * before the first build.
  */
-void bld_sweep(const char *run_dir, const char *runtime);
+void bld_remove_leftovers(const char *run_dir, const char *runtime);

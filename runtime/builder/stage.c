@@ -149,8 +149,8 @@ int stage_load_image(struct step *s, const char *name, struct bld_state *ret)
 		pthread_mutex_lock(&b->lock);
 		b->pinned_images = sw_strv_add(b->pinned_images, image->id);
 		pthread_mutex_unlock(&b->lock);
-		rc = img_store_documents(b->host->store, image->id, &config, &config_len, &manifest,
-					 &manifest_len, s->err);
+		rc = img_store_get_documents(b->host->store, image->id, &config, &config_len,
+					     &manifest, &manifest_len, s->err);
 	}
 	if (rc == 0)
 		rc = bld_state_init(ret, config, config_len, NULL, s->err);

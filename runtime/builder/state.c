@@ -481,7 +481,7 @@ static int apply_onbuild(struct apply *a)
 	return 0;
 }
 
-static int (*const appliers[BLD_KIND_NR])(struct apply *) = {
+static int (*const appliers[BLD_KIND_COUNT])(struct apply *) = {
 	[BLD_ENV] = apply_env_or_label,
 	[BLD_LABEL] = apply_env_or_label,
 	[BLD_CMD] = apply_command,

@@ -395,7 +395,7 @@ static int copy_in_root(struct step *s, struct bld_root *root, void *arg)
 				.to = root,
 				.set_owner = c->owner != NULL,
 				.mode = c->mode,
-				.epoch = s->build->options->epoch,
+				.max_mtime = s->build->options->epoch,
 				.mtime_source = c->src.context,
 				.exclude = c->exclude,
 				.cancel = s->build->host->cancel};

@@ -357,7 +357,7 @@ int step_run(struct step *s)
 
 /* ---- cleaning up after a crash ---- */
 
-void bld_sweep(const char *run_dir, const char *runtime)
+void bld_remove_leftovers(const char *run_dir, const char *runtime)
 {
 	sw_autofree char *oci = sw_asprintf("%s/oci", run_dir);
 	sw_autofree char *mounts = sw_asprintf("%s/mounts", run_dir);
@@ -371,7 +371,7 @@ void bld_sweep(const char *run_dir, const char *runtime)
 			delete_container(runtime, run_dir, e->d_name);
 	if (d != NULL)
 		closedir(d);
-	bld_root_sweep(mounts);
+	bld_root_remove_leftovers(mounts);
 	(void)!sw_remove_tree(bundles, &ignored);
 	/* Empty the secrets folder but keep it, because it may be a mount point. */
 	d = opendir(secrets);

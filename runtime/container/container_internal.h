@@ -9,7 +9,7 @@
 #include "runtime/container/record.h"
 
 /* The comment at the top of ops.c explains why there are two lanes. */
-enum rt_lane_kind { RT_LANE_RUNTIME, RT_LANE_FILES, RT_LANES };
+enum rt_lane_kind { RT_LANE_RUNTIME, RT_LANE_FILES, RT_LANE_COUNT };
 
 /** A queue of blocking operations. A limited number of them run at once, each on its own thread. */
 struct rt_lane {
@@ -28,14 +28,15 @@ struct rt {
 	void (*on_exit)(struct rt_container *, const struct rt_exit *, void *);
 	struct img_store *images;
 	struct vol_store *volumes;
-	struct rt_filters *filters; /* compiled seccomp profiles; NULL unless the runtime is crun */
+	struct rt_filter_cache
+		*filters; /* compiled seccomp profiles; NULL unless the runtime is crun */
 	/*
 	 * The sealed copy of the OCI runtime (see sealed.h), or NULL if the installed program is
 	 * used. If there is a copy, `runtime` is its path.
 	 */
 	struct rt_sealed *sealed;
 	struct sw_strmap containers; /* ID -> struct rt_container */
-	struct rt_lane lanes[RT_LANES];
+	struct rt_lane lanes[RT_LANE_COUNT];
 	struct sw_list processes;     /* list of struct rt_process */
 	unsigned n_processes;         /* length of that list */
 	struct sw_later report_exits; /* reports the exits that rt_open has found */

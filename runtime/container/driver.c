@@ -58,7 +58,7 @@ int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out
 	bool in_time;
 	pid_t pid;
 
-	SW_BLOCKS();
+	SW_WARN_IF_ON_LOOP();
 	if (pipe2(fds, O_CLOEXEC) < 0)
 		return sw_fail_sys(err, errno, "pipe");
 	rc = sw_spawn_group(argv, (const int[]){-1, fds[1], fds[1]}, 3, &pid, err);
@@ -116,10 +116,10 @@ int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid, struct sw_erro
 	if (text == NULL)
 		return sw_fail(err, SW_EIO, "swarm-shim died before the container was created");
 	return sw_fail(err, SW_EPRECOND, "OCI runtime create failed: %s",
-		       rt_clean_message((char *)text));
+		       rt_strip_log_prefix((char *)text));
 }
 
-char *rt_clean_message(char *msg)
+char *rt_strip_log_prefix(char *msg)
 {
 	char *marker = strstr(msg, "msg=\"");
 	char *end;

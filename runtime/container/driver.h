@@ -28,7 +28,7 @@ int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid,
  * Strips the timestamp and log level from an OCI runtime's message, in place. Returns a pointer
  * into `msg`.
  */
-char *rt_clean_message(char *msg);
+char *rt_strip_log_prefix(char *msg);
 
 /** The name of Docker's AppArmor profile if this host has loaded it, else NULL. */
 const char *rt_apparmor_profile(void);

@@ -78,7 +78,7 @@ static void exec_on_deadline(struct sw_timer *t)
 	rt_process_stop(e->process, 0);
 }
 
-static void exec_on_end(const struct rt_process_end *end, void *ctx)
+static void exec_on_end(const struct rt_process_result *end, void *ctx)
 {
 	struct rt_exec *e = ctx;
 

@@ -20,20 +20,20 @@
  */
 enum { PROFILES_MAX = 32, PROGRAM_SIZE_MAX = 1 << 20, ARCH_NAME_MAX = 32 };
 
-struct rt_filters {
+struct rt_filter_cache {
 	uv_mutex_t lock;
 	struct sw_strmap programs; /* profile as JSON text -> compiled program in base64 */
 };
 
-struct rt_filters *rt_filters_new(void)
+struct rt_filter_cache *rt_filter_cache_new(void)
 {
-	struct rt_filters *f = sw_new(struct rt_filters);
+	struct rt_filter_cache *f = sw_new(struct rt_filter_cache);
 
 	SW_ASSERT(uv_mutex_init(&f->lock) == 0);
 	return f;
 }
 
-void rt_filters_free(struct rt_filters *f)
+void rt_filter_cache_free(struct rt_filter_cache *f)
 {
 	if (f == NULL)
 		return;
@@ -187,7 +187,7 @@ static char *compile_profile(const json_t *profile)
 	return program;
 }
 
-char *rt_filters_get(struct rt_filters *f, const json_t *profile)
+char *rt_filter_cache_get(struct rt_filter_cache *f, const json_t *profile)
 {
 	sw_autofree char *key = json_dumps(profile, JSON_COMPACT | JSON_SORT_KEYS);
 	char *program;

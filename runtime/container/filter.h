@@ -8,10 +8,10 @@
 
 #include <jansson.h>
 
-struct rt_filters; /* a cache of compiled profiles */
+struct rt_filter_cache; /* a cache of compiled profiles */
 
-struct rt_filters *rt_filters_new(void);
-void rt_filters_free(struct rt_filters *f);
+struct rt_filter_cache *rt_filter_cache_new(void);
+void rt_filter_cache_free(struct rt_filter_cache *f);
 
 /** The annotation in which crun expects the compiled profile. */
 #define RT_FILTER_ANNOTATION "run.oci.seccomp_bpf_data"
@@ -21,4 +21,4 @@ void rt_filters_free(struct rt_filters *f);
  * caller frees the result. Compiled profiles are cached in `f`. Returns NULL for an unsupported
  * profile, which the runtime then compiles itself. Thread-safe.
  */
-char *rt_filters_get(struct rt_filters *f, const json_t *profile);
+char *rt_filter_cache_get(struct rt_filter_cache *f, const json_t *profile);

@@ -59,7 +59,7 @@ static int run_runtime(const struct rt_container *c, const char *subcommand, con
 	rc = rt_run_program(argv, RUNTIME_TIMEOUT_MS, out, sizeof out, &code, err);
 	if (rc == 0 && code != 0)
 		rc = sw_fail(err, code < 0 ? SW_ETIMEOUT : SW_EPRECOND, "%s: %s", subcommand,
-			     rt_clean_message(out));
+			     rt_strip_log_prefix(out));
 	return rc;
 }
 
@@ -129,7 +129,7 @@ static int work_create(struct rt_op *op)
 		rt_sealed_refresh(rt->sealed);
 	if (rc == 0) {
 		prepare.image = op->image;
-		rt_record_add_image(&c->record, &op->spec, op->image);
+		rt_record_apply_image(&c->record, &op->spec, op->image);
 		rc = sw_mkdir_p(c->dir, 0700, &op->err);
 	}
 	if (rc == 0)
@@ -320,7 +320,7 @@ void rt_lanes_init(struct rt *rt)
 {
 	long cpus = sysconf(_SC_NPROCESSORS_ONLN);
 
-	for (int i = 0; i < RT_LANES; i++)
+	for (int i = 0; i < RT_LANE_COUNT; i++)
 		sw_list_init(&rt->lanes[i].queue);
 	rt->lanes[RT_LANE_RUNTIME].max_running =
 		(unsigned)MIN(MAX(cpus, 1) * RUNTIME_JOBS_PER_CPU, RUNTIME_JOBS_MAX);

@@ -198,7 +198,7 @@ static void poll_on_close(uv_handle_t *h)
 
 static void remove_dir(const struct rt_process *p)
 {
-	SW_MAY_BLOCK(); /* only a few small files on a tmpfs */
+	SW_ALLOW_BLOCKING(); /* only a few small files on a tmpfs */
 	struct sw_error ignored;
 
 	(void)!sw_remove_tree(p->dir, &ignored);
@@ -218,7 +218,7 @@ static void process_close(struct rt_process *p)
 	sw_closer_close(&p->closer, process_on_closed);
 }
 
-static void read_exit_result(const struct rt_process *p, int status, struct rt_process_end *end)
+static void read_exit_result(const struct rt_process *p, int status, struct rt_process_result *end)
 {
 	sw_autofree char *log_path = process_file_path(p, "log"),
 			 *pid_path = process_file_path(p, "pid"), *text = NULL;
@@ -234,7 +234,7 @@ static void read_exit_result(const struct rt_process *p, int status, struct rt_p
 		text = sw_asprintf("the OCI runtime's exec command exited with status %d",
 				   end->code);
 	}
-	snprintf(end->reason, sizeof end->reason, "%.290s", rt_clean_message(text));
+	snprintf(end->reason, sizeof end->reason, "%.290s", rt_strip_log_prefix(text));
 	not_found = strstr(text, "not found") != NULL || strstr(text, "No such file") != NULL ||
 		    strstr(text, "no such file") != NULL;
 	end->code = not_found ? 127 : 126; /* as in a shell: not found, or not executable */
@@ -243,7 +243,7 @@ static void read_exit_result(const struct rt_process *p, int status, struct rt_p
 static void exec_on_end(struct sw_child *exec, int status)
 {
 	struct rt_process *p = container_of(exec, struct rt_process, exec);
-	struct rt_process_end end = {0};
+	struct rt_process_result end = {0};
 
 	read_exit_result(p, status, &end);
 	process_close(p);

@@ -30,7 +30,7 @@ struct rt_process_spec {
 	int in, out, err;       /* still owned by the caller; -1 means /dev/null */
 };
 
-struct rt_process_end {
+struct rt_process_result {
 	bool started; /* the command was found and ran */
 	int code; /* 128 + signal if a signal killed it; 126 or 127 if it could not be started */
 	char reason[300]; /* why it could not be started; also written to the process's stderr */
@@ -43,7 +43,7 @@ struct rt_process_ops {
 	 */
 	void (*on_terminal)(int fd, void *ctx);
 	/** Called exactly once, as the last callback. The rt_process is freed afterwards. */
-	void (*on_end)(const struct rt_process_end *e, void *ctx);
+	void (*on_end)(const struct rt_process_result *e, void *ctx);
 };
 
 /**

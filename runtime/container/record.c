@@ -95,8 +95,8 @@ int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t de
 	return parse_log_options(r, log, err);
 }
 
-void rt_record_add_image(struct rt_record *r, const struct rt_spec *s,
-			 const struct img_image *image)
+void rt_record_apply_image(struct rt_record *r, const struct rt_spec *s,
+			   const struct img_image *image)
 {
 	r->image_id = sw_strdup(image->id);
 	r->health = rt_health_merge(s->task->container->healthcheck, &image->config);

@@ -31,8 +31,8 @@ void rt_record_fini(struct rt_record *r);
 int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t default_log_size,
 			int default_log_files, struct sw_error *err) SW_MUST_CHECK;
 /** Fills in the image's ID, and takes from the image any settings that the spec omits. */
-void rt_record_add_image(struct rt_record *r, const struct rt_spec *s,
-			 const struct img_image *image);
+void rt_record_apply_image(struct rt_record *r, const struct rt_spec *s,
+			   const struct img_image *image);
 int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Stores the path of the memory cgroup. rt_record_save omits this path, which is not known until

@@ -417,7 +417,7 @@ static int write_runtime_config(const struct rt_prepare_args *p, const char *etc
 	int rc = resolve_user(p, &user, err);
 
 	if (rc == 0)
-		rc = rt_config_json(&plan, &json, err);
+		rc = rt_build_config_json(&plan, &json, err);
 	if (rc == 0)
 		rc = write_file_in(p->dir, "config.json", json, err);
 	rt_user_fini(&user);

@@ -13,7 +13,7 @@ struct rt_prepare_args {
 	const char *shim, *cgroup_parent;
 	struct img_store *images;
 	struct vol_store *volumes;
-	struct rt_filters *filters; /* as in struct rt_plan */
+	struct rt_filter_cache *filters; /* as in struct rt_plan */
 	const struct img_image *image;
 };
 

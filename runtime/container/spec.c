@@ -644,7 +644,7 @@ static void add_seccomp_annotation(const struct draft *d, json_t *config)
 {
 	const json_t *seccomp = json_object_get(json_object_get(config, "linux"), "seccomp");
 	sw_autofree char *program = seccomp != NULL && d->plan->filters != NULL
-					    ? rt_filters_get(d->plan->filters, seccomp)
+					    ? rt_filter_cache_get(d->plan->filters, seccomp)
 					    : NULL;
 
 	if (program != NULL)
@@ -652,7 +652,7 @@ static void add_seccomp_annotation(const struct draft *d, json_t *config)
 				    json_pack("{s:s}", RT_FILTER_ANNOTATION, program));
 }
 
-int rt_config_json(const struct rt_plan *p, char **ret, struct sw_error *err)
+int rt_build_config_json(const struct rt_plan *p, char **ret, struct sw_error *err)
 {
 	struct draft d = {.plan = p, .spec = p->task->container, .mounts = json_array()};
 	json_t *caps = NULL, *process = NULL, *linux_config = NULL, *config;

@@ -33,12 +33,12 @@ struct rt_plan {
 	char *const *env; /* extra NAME=value pairs, which override all others; may be NULL */
 	const struct rt_mount *mounts; /* the bind mounts; tmpfs mounts come from `task` */
 	size_t n_mounts;
-	bool cgroup_v2, has_swap;   /* properties of the host */
-	const char *apparmor;       /* AppArmor profile, or NULL */
-	uint64_t host_caps;         /* from rt_host_caps */
-	uint64_t host_file_limit;   /* from rt_host_file_limit */
-	struct rt_filters *filters; /* if NULL, the runtime compiles the seccomp profile */
+	bool cgroup_v2, has_swap;        /* properties of the host */
+	const char *apparmor;            /* AppArmor profile, or NULL */
+	uint64_t host_caps;              /* from rt_host_caps */
+	uint64_t host_file_limit;        /* from rt_host_file_limit */
+	struct rt_filter_cache *filters; /* if NULL, the runtime compiles the seccomp profile */
 };
 
 /** *ret receives the JSON text, which the caller frees. */
-int rt_config_json(const struct rt_plan *p, char **ret, struct sw_error *err) SW_MUST_CHECK;
+int rt_build_config_json(const struct rt_plan *p, char **ret, struct sw_error *err) SW_MUST_CHECK;

@@ -125,8 +125,8 @@ int img_history_json(struct img_store *s, const char *name, char **ret, struct s
 	int rc = img_store_get(s, name, &image, err);
 
 	if (rc == 0)
-		rc = img_store_documents(s, image->id, &config, &config_n, &manifest, &manifest_n,
-					 err);
+		rc = img_store_get_documents(s, image->id, &config, &config_n, &manifest,
+					     &manifest_n, err);
 	doc = rc == 0 ? json_loadb(config, config_n, 0, NULL) : NULL;
 	entries = json_object_get(doc, "history");
 	for (size_t i = 0; rc == 0 && i < json_array_size(entries); i++) {

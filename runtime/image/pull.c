@@ -55,7 +55,7 @@ static void *layer_thread(void *ctx)
 	struct img_registry *registry = pull->peers_only ? NULL : open_registry(pull);
 
 	if (registry != NULL && pull->puller->options.peers != NULL)
-		img_registry_set_other_source(registry);
+		img_registry_set_has_other_source(registry);
 	atomic_store(&pull->layers_total, (unsigned)n_layers(pull));
 	for (size_t i; (i = atomic_fetch_add(&pull->next_layer, 1)) < n_layers(pull);) {
 		struct sw_error err = {0};

@@ -229,8 +229,8 @@ static char *sibling_repository(const struct img_image *image, const struct img_
 static int push_all(struct push *p, const struct img_ref *ref, char **ret_digest)
 {
 	size_t n = sw_strv_len(p->image->config.diff_ids);
-	int rc = img_store_documents(p->store, p->image->id, &p->config, &p->config_n, &p->manifest,
-				     &p->manifest_n, p->err);
+	int rc = img_store_get_documents(p->store, p->image->id, &p->config, &p->config_n,
+					 &p->manifest, &p->manifest_n, p->err);
 
 	if (rc == 0 && p->manifest != NULL)
 		rc = img_manifest_parse(p->manifest, p->manifest_n, &p->original, p->err);

@@ -536,7 +536,7 @@ int img_registry_login(struct img_registry *r, struct sw_error *err)
 	return rc;
 }
 
-void img_registry_set_other_source(struct img_registry *r)
+void img_registry_set_has_other_source(struct img_registry *r)
 {
 	r->has_other_source = true;
 }

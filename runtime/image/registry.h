@@ -68,7 +68,7 @@ int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t of
  * Declares that blobs are also available elsewhere. From then on, if the registry asks us to wait
  * for more than a few seconds, calls fail with SW_EUNAVAIL.
  */
-void img_registry_set_other_source(struct img_registry *r);
+void img_registry_set_has_other_source(struct img_registry *r);
 /**
  * If the last call failed with a Retry-After delay, returns the seconds left to wait, otherwise 0.
  */

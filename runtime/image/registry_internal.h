@@ -24,7 +24,7 @@ struct img_registry {
 	const struct curl *lib; /* NULL before the first request */
 	CURL *curl;             /* NULL before the first request */
 	struct sw_rand rand;
-	bool has_other_source; /* set by img_registry_set_other_source */
+	bool has_other_source; /* set by img_registry_set_has_other_source */
 	uint64_t retry_at_ms;  /* monotonic time at which Retry-After expires, or 0 */
 	bool push;             /* whether tokens must also allow pushing */
 	char *mount_from;      /* repository to mount blobs from, or NULL if there is none */

@@ -171,8 +171,8 @@ static int save_image(struct save *save, const char *ref)
 	if (rc == 0)
 		keep_requested_name(image, ref);
 	if (rc == 0)
-		rc = img_store_documents(save->store, image->id, &config, &config_n,
-					 &original_manifest, &original_manifest_n, save->err);
+		rc = img_store_get_documents(save->store, image->id, &config, &config_n,
+					     &original_manifest, &original_manifest_n, save->err);
 	for (char **diff_id = rc == 0 ? image->config.diff_ids : NULL;
 	     rc == 0 && diff_id != NULL && *diff_id != NULL; diff_id++) {
 		sw_autofree char *path = blob_path(*diff_id);

@@ -580,8 +580,8 @@ static int copy_records(struct join *j)
 	return rc;
 }
 
-int img_split_join(const char *path, const char *dir, img_sink sink, void *ctx,
-		   struct sw_error *err)
+int img_split_rebuild(const char *path, const char *dir, img_sink sink, void *ctx,
+		      struct sw_error *err)
 {
 	struct join *j = sw_new(struct join);
 	int rc = 0;

@@ -34,5 +34,5 @@ void img_split_abort(struct img_split *s);
  * Rebuilds the archive from the split file at `path` and the files under `dir`, and streams it to
  * `sink`. Returns SW_EUNSUPP if the archive can't be rebuilt. The caller checks the digest.
  */
-int img_split_join(const char *path, const char *dir, img_sink sink, void *ctx,
-		   struct sw_error *err) SW_MUST_CHECK;
+int img_split_rebuild(const char *path, const char *dir, img_sink sink, void *ctx,
+		      struct sw_error *err) SW_MUST_CHECK;

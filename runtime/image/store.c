@@ -42,7 +42,7 @@ struct img_store {
 
 static void lock_store(struct img_store *s)
 {
-	SW_BLOCKS();
+	SW_WARN_IF_ON_LOOP();
 	pthread_mutex_lock(&s->lock);
 }
 
@@ -145,7 +145,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	if (rc == 0)
 		rc = sw_read_file("/proc/sys/kernel/random/boot_id", 100, &boot_id, &n, err);
 	if (rc == 0)
-		rc = img_db_sweep(s->db, layers_dir, boot_id, err);
+		rc = img_db_remove_leftovers(s->db, layers_dir, boot_id, err);
 	if (rc == 0)
 		rc = remove_orphaned_splits(dir, err);
 	if (rc == 0)
@@ -342,8 +342,8 @@ static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, str
 /*
  * Removes layers that no image or build step uses, except those that are held, are listed in
  * `keep`, or were added after `before_ms`. Rows are deleted first, so a crash can leave only
- * orphaned folders, which img_db_sweep removes. This function just renames the folders and adds
- * them to *trash; empty_trash deletes them.
+ * orphaned folders, which img_db_remove_leftovers removes. This function just renames the folders
+ * and adds them to *trash; empty_trash deletes them.
  */
 static int drop_unused_layers(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
 			      char ***trash, struct sw_error *err)
@@ -644,7 +644,7 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 	if (rc == 0) {
 		dir = sw_asprintf("%s/l/%s", s->dir, dir_name);
 		split = sw_asprintf("%s/s/%s", s->dir, dir_name);
-		rc = img_split_join(split, dir, export_sink, &e, err);
+		rc = img_split_rebuild(split, dir, export_sink, &e, err);
 	}
 	img_store_release_layer(s, diff_id);
 	sw_sha256_end(e.hash, digest);
@@ -697,15 +697,15 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_n
 	return rc;
 }
 
-int img_store_documents(struct img_store *s, const char *id, char **ret_config,
-			size_t *ret_config_n, char **ret_manifest, size_t *ret_manifest_n,
-			struct sw_error *err)
+int img_store_get_documents(struct img_store *s, const char *id, char **ret_config,
+			    size_t *ret_config_n, char **ret_manifest, size_t *ret_manifest_n,
+			    struct sw_error *err)
 {
 	int rc;
 
 	lock_store(s);
-	rc = img_db_documents(s->db, id, ret_config, ret_config_n, ret_manifest, ret_manifest_n,
-			      err);
+	rc = img_db_get_documents(s->db, id, ret_config, ret_config_n, ret_manifest, ret_manifest_n,
+				  err);
 	unlock_store(s);
 	return rc;
 }

@@ -139,9 +139,9 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_n
  * Returns the image's configuration and manifest, which the caller frees. *ret_manifest is NULL if
  * the image has no manifest.
  */
-int img_store_documents(struct img_store *s, const char *id, char **ret_config,
-			size_t *ret_config_n, char **ret_manifest, size_t *ret_manifest_n,
-			struct sw_error *err) SW_MUST_CHECK;
+int img_store_get_documents(struct img_store *s, const char *id, char **ret_config,
+			    size_t *ret_config_n, char **ret_manifest, size_t *ret_manifest_n,
+			    struct sw_error *err) SW_MUST_CHECK;
 
 /* ---- the build cache: maps the cache key of a Dockerfile step to its layer ---- */
 

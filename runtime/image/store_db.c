@@ -259,8 +259,8 @@ uint64_t img_db_layer_bytes(struct img_db *db)
 		db_prepare(db, "SELECT coalesce(sum(size), 0) FROM layers", ""));
 }
 
-int img_db_sweep(struct img_db *db, const char *layers_dir, const char *boot_id,
-		 struct sw_error *err)
+int img_db_remove_leftovers(struct img_db *db, const char *layers_dir, const char *boot_id,
+			    struct sw_error *err)
 {
 	int rc = drop_unsynced(db, boot_id, err);
 	DIR *d = rc == 0 ? opendir(layers_dir) : NULL;
@@ -543,8 +543,8 @@ static char *column_blob(sqlite3_stmt *st, int col, size_t *ret_n)
 	return copy;
 }
 
-int img_db_documents(struct img_db *db, const char *id, char **ret_config, size_t *ret_config_n,
-		     char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err)
+int img_db_get_documents(struct img_db *db, const char *id, char **ret_config, size_t *ret_config_n,
+			 char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err)
 {
 	sqlite3_stmt *st =
 		db_prepare(db, "SELECT config, manifest FROM images WHERE id = ?", "s", id);

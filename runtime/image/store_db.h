@@ -15,8 +15,8 @@ void img_db_close(struct img_db *db);
  * from the stored value), recent layers may not have reached the disk. In that case, this function
  * first drops all unused layers and any build steps whose layers were never synced.
  */
-int img_db_sweep(struct img_db *db, const char *layers_dir, const char *boot_id,
-		 struct sw_error *err) SW_MUST_CHECK;
+int img_db_remove_leftovers(struct img_db *db, const char *layers_dir, const char *boot_id,
+			    struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns the newest layer's number. Call this before syncing the file system, and pass the result
  * to img_db_add_image, which records the layers up to that number as durable.
@@ -57,8 +57,8 @@ int img_db_add_image(struct img_db *db, const char *id, const char *digest, cons
 		     size_t config_n, const void *manifest, size_t manifest_n,
 		     char *const *diff_ids, char *const *names, int64_t last_synced_layer,
 		     struct sw_error *err);
-int img_db_documents(struct img_db *db, const char *id, char **ret_config, size_t *ret_config_n,
-		     char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err);
+int img_db_get_documents(struct img_db *db, const char *id, char **ret_config, size_t *ret_config_n,
+			 char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err);
 int img_db_step_find(struct img_db *db, const char *key, char **ret_diff_id, struct sw_error *err);
 int img_db_step_add(struct img_db *db, const char *key, const char *diff_id, struct sw_error *err);
 int img_db_step_prune(struct img_db *db, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,

@@ -149,7 +149,7 @@ static int start_child(struct img_unpack *u, const char *dir, enum tar_mode mode
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) < 0)
 		return sw_fail_sys(err, errno, "create a socket pair for %s", TAR_PROGRAM);
 	setsockopt(fds[0], SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
-	snprintf(mode_text, sizeof mode_text, "%u", (unsigned)mode % TAR_MODES);
+	snprintf(mode_text, sizeof mode_text, "%u", (unsigned)mode % TAR_MODE_COUNT);
 	snprintf(bytes, sizeof bytes, "%llu", (unsigned long long)u->limits.max_bytes);
 	snprintf(entries, sizeof entries, "%llu", (unsigned long long)u->limits.max_entries);
 	/* The child gets the socket as its standard input, and the folder as descriptor 3. */

@@ -14,7 +14,7 @@ static int unpack_main(char **argv)
 	struct tar_limits limits;
 	uint64_t mode;
 
-	if (!sw_parse_u64(argv[0], TAR_MODES - 1, &mode) ||
+	if (!sw_parse_u64(argv[0], TAR_MODE_COUNT - 1, &mode) ||
 	    !sw_parse_u64(argv[1], UINT64_MAX, &limits.max_bytes) ||
 	    !sw_parse_u64(argv[2], UINT64_MAX, &limits.max_entries))
 		return 2;

@@ -24,7 +24,7 @@ enum tar_mode {
 	TAR_LAYER, /* whiteouts are converted for overlayfs; keeps owners, modes, xattrs and devices */
 	TAR_ARCHIVE, /* like a layer, but without whiteouts; also accepts bzip2 and xz */
 	TAR_FILES,   /* plain files, folders and links only, without owners */
-	TAR_MODES,
+	TAR_MODE_COUNT,
 };
 
 struct tar_limits {

@@ -241,7 +241,7 @@ int vol_use(struct vol_store *s, const char *name, char *const *options, const c
 	sw_autofree char *dir = NULL, *path = NULL, *stored_options = NULL;
 	int rc;
 
-	SW_BLOCKS();
+	SW_WARN_IF_ON_LOOP();
 	if (!vol_name_is_valid(name))
 		return sw_fail(err, SW_EINVAL,
 			       "volume name \"%s\": only letters, digits, _, . and - are allowed",
@@ -278,7 +278,7 @@ void vol_release(struct vol_store *s, const char *user)
 	size_t user_len = strlen(user);
 	char **names = NULL;
 
-	SW_BLOCKS();
+	SW_WARN_IF_ON_LOOP();
 	pthread_mutex_lock(&s->lock);
 	for (size_t i = s->uses.n; i-- > 0;)
 		if (strncmp(s->uses.entries[i].key, user, user_len) == 0 &&
@@ -464,7 +464,7 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 	const char *use;
 	int rc = 0;
 
-	SW_BLOCKS();
+	SW_WARN_IF_ON_LOOP();
 	if (!vol_name_is_valid(name))
 		return sw_fail(err, SW_EINVAL, "volume name \"%s\" is not valid", name);
 	path = sw_asprintf("%s/%s", s->dir, name);

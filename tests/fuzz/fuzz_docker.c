@@ -102,7 +102,7 @@ static void try_other_objects(json_t *body, const char *name)
 
 	(void)!docker_read_spec(body, network, &err);
 	(void)!docker_read_spec(body, secret, &err);
-	(void)!docker_read_container(body, &(struct docker_run){name, NULL, 1, warnings},
+	(void)!docker_read_container(body, &(struct docker_create_context){name, NULL, 1, warnings},
 				     &container, &err);
 	docker_redact(body);
 }

@@ -25,7 +25,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 {
 	sw_auto(sw_buf) struct sw_buf unsent = SW_BUF_INIT(1 << 20), in = SW_BUF_INIT(1 << 20),
 				      body = SW_BUF_INIT(256);
-	enum http_parsed parsed = HTTP_PARSED_MORE;
+	enum http_parse_result parsed = HTTP_PARSED_MORE;
 	struct http_parser *parser;
 
 	if (n < 2)

@@ -88,14 +88,14 @@ static void feed(struct rpc_server *server, uv_loop_t *loop, const uint8_t *p, s
 		conn_feed(c, preface, sizeof preface - 1);
 	read_size = (size_t)(p[0] & 0x7f) * 4 + 1;
 	/*
-	 * Process only the RPC layer's pending work (hub_turn): running the whole event loop could
+	 * Process only the RPC layer's pending work (hub_run): running the whole event loop could
 	 * free `c`.
 	 */
 	for (size_t offset = 1; offset < n && !c->dead; offset += read_size) {
 		conn_feed(c, p + offset, n - offset < read_size ? n - offset : read_size);
 		if (c->dead)
 			break;
-		hub_turn(c->hub);
+		hub_run(c->hub);
 	}
 	uv_run(loop, UV_RUN_NOWAIT);
 }

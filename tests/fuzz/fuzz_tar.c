@@ -122,7 +122,7 @@ static void check_repack(const char *dir, const char *split_path, const char *di
 	uint8_t sum[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX_SIZE];
 	struct sw_error err;
-	int rc = img_split_join(split_path, dir, hash_sink, h, &err);
+	int rc = img_split_rebuild(split_path, dir, hash_sink, h, &err);
 
 	sw_sha256_end(h, sum);
 	for (size_t i = 0; i < sizeof sum; i++)

@@ -38,7 +38,7 @@ copy_pg_programs() {
 new_context() { # FOLDER: makes a build context from a copy of atsea/FOLDER and a base root file system
 	cp -r "$here/atsea/$1" "$work/$1"
 	mkdir -p "$work/$1/rootfs"
-	base_root "$work/$1/rootfs"
+	make_base_root "$work/$1/rootfs"
 }
 pack_rootfs() {
 	tar -C "$work/$1/rootfs" -cf "$work/$1/rootfs.tar" .
@@ -48,7 +48,7 @@ make_contexts() {
 	local root
 	new_context proxy
 	root=$work/proxy/rootfs
-	nginx_root "$root"
+	make_nginx_root "$root"
 	echo 'nginx:x:101:101:nginx:/var/www:/bin/false' >>"$root/etc/passwd"
 	echo 'nginx:x:101:' >>"$root/etc/group"
 	cp "$shop_dir/reverse_proxy/nginx.conf" "$work/proxy/"

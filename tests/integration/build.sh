@@ -31,7 +31,7 @@ has_no_build_leftovers() { # NODE: succeeds if builds left no processes, mounts,
 }
 
 mkdir -p "$work/ctx/src/deep" "$work/root"
-base_root "$work/root"
+make_base_root "$work/root"
 tar -C "$work/root" -cf "$work/ctx/rootfs.tar" .
 echo 'int main;' >"$work/ctx/src/main.c"
 echo 'x' >"$work/ctx/src/deep/x"

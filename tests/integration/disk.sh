@@ -26,7 +26,7 @@ build_noise_image() { # NAME MIB: builds an image on n1 with that much random da
 }
 
 mkdir -p "$work/small"
-base_root "$work/root"
+make_base_root "$work/root"
 tar -C "$work/root" -cf "$work/small/rootfs.tar" .
 printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCMD ["sleep", "100000"]\n' >"$work/small/Dockerfile"
 

@@ -43,7 +43,7 @@ refused() { # TITLE PATTERN ARGS...: expects the Dockerfile on stdin to be refus
 
 ctx=$work/ctx
 mkdir -p "$ctx/src/deep" "$ctx/node_modules/x" "$work/other" "$work/web" "$work/base"
-base_root "$work/root"
+make_base_root "$work/root"
 tar -C "$work/root" -cf "$work/base/rootfs.tar" .
 printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\n' >"$work/base/Dockerfile"
 echo one >"$ctx/src/1.txt"
@@ -381,7 +381,8 @@ FROM base
 COPY --from=big /out /out
 D
 truncate -s 100G "$work/odd/sparse"
-refused "a 100 GiB file is refused before it is read" 'more than 64 GiB .* sparse \(102400 MiB\).*dockerignore' "$work/odd" <<'D'
+refused "a 100 GiB file is refused before it is read" \
+	'more than 64 GiB .* sparse \(102400 MiB\).*dockerignore' "$work/odd" <<'D'
 FROM base
 COPY sparse /s
 D

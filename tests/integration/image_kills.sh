@@ -16,7 +16,7 @@ store=/var/lib/swarm-lab/$LAB/n2/images
 n2_run=$run/n2/run
 
 mkdir -p "$work/ctx/src" "$work/root"
-base_root "$work/root"
+make_base_root "$work/root"
 for i in 1 2 3 4 5 6 7 8; do head -c 4000000 /dev/urandom >"$work/ctx/src/$i"; done
 head -c 24000000 /dev/urandom >"$work/root/noise"
 tar -C "$work/root" -cf "$work/ctx/rootfs.tar" .

@@ -47,7 +47,7 @@ pulls_and_runs() { # DESCRIPTION IMAGE
 }
 
 "$top/deploy/install-deps" build run lab peer || { echo "skipped: the other tools can't be installed"; exit 77; }
-base_root "$work/root"
+make_base_root "$work/root"
 echo gone >"$work/root/etc/gone"
 mkdir -p "$work/root/etc/emptied" "$work/root/data"
 touch "$work/root/etc/emptied/a" "$work/root/etc/emptied/b"

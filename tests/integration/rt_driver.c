@@ -63,7 +63,7 @@ static void container_on_exit(struct rt_container *c, const struct rt_exit *e, v
 		d->exit_status = print_error(&err);
 }
 
-static void exec_on_end(const struct rt_process_end *e, void *ctx)
+static void exec_on_end(const struct rt_process_result *e, void *ctx)
 {
 	struct sw_error err;
 

@@ -408,12 +408,12 @@ static void ignore_end(struct rpc_stream *s, const struct sw_error *status, void
 	(void)s, (void)status, (void)arg;
 }
 
-static struct canned_method canned_methods[METHOD_NR];
+static struct canned_method canned_methods[METHOD_COUNT];
 
 static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static void (*const handlers[METHOD_NR])(struct rpc_stream *, const ProtobufCMessage *,
-						 void *) = {
+	static void (*const handlers[METHOD_COUNT])(struct rpc_stream *, const ProtobufCMessage *,
+						    void *) = {
 		[METHOD_List] = handle_list,
 		[METHOD_Watch] = handle_watch,
 		[METHOD_ImageResolve] = handle_image_resolve,
@@ -461,7 +461,7 @@ static void listen_for_operators(struct rpc_server *server)
 	char *key, *csr;
 
 	if (pki_new_root("c", &ca_cert, &ca_key, &err) != 0 ||
-	    pki_new_request(&key, &csr, &err) != 0 ||
+	    pki_new_key_and_csr(&key, &csr, &err) != 0 ||
 	    (tls = rpc_tls_new(sign_csr(csr, "1node10000000", PKI_OU_MANAGER), key, ca_cert,
 			       &err)) == NULL ||
 	    rpc_server_listen_tls(server, "127.0.0.1:0", tls, &err) != 0) {
@@ -473,14 +473,14 @@ static void listen_for_operators(struct rpc_server *server)
 
 static _Noreturn void serve(const char *dir, int ready_fd)
 {
-	static struct rpc_method methods[METHOD_NR][2];
-	static struct rpc_table tables[METHOD_NR + 1];
+	static struct rpc_method methods[METHOD_COUNT][2];
+	static struct rpc_table tables[METHOD_COUNT + 1];
 	const struct rpc_server_options options = {.tables = tables};
 	struct rpc_server *server;
 	struct sw_error err;
 	size_t n = 0;
 
-	for (size_t i = 0; i < METHOD_NR; i++) {
+	for (size_t i = 0; i < METHOD_COUNT; i++) {
 		struct rpc_method *m = methods[i];
 
 		if (cli_methods[i].path == NULL)

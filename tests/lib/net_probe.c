@@ -118,7 +118,8 @@ static char *link_text(const struct plan_state *s, const struct plan_link *l)
 
 		if (a->index == l->index)
 			sw_buf_addf(&b, " %s/%u%s", addr_text(a->family, a->address).s,
-				    a->prefix + (a->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX : 0),
+				    a->prefix +
+					    (a->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0),
 				    a->leased ? " leased" : "");
 	}
 	return sw_buf_take(&b);
@@ -368,7 +369,7 @@ void probe_reply(char *args)
 
 void probe_begin(uv_loop_t *loop, struct sw_buf *out)
 {
-	probe = (struct probe){.loop = loop, .out = out, .home_ns = ns_self()};
+	probe = (struct probe){.loop = loop, .out = out, .home_ns = ns_open_current()};
 	push_socket("host", SOCK_DGRAM, true, "127.0.0.2", 53);
 	push_socket("host", SOCK_DGRAM, true, "127.0.0.3", 53);
 }

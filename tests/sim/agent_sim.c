@@ -133,8 +133,9 @@ static void kill_agent(struct world *w)
 
 static const char *random_image(struct world *w)
 {
-	static const char *const images[] = {GOOD_IMAGE,     IMAGE_WITH_CHECK,  IMAGE_CRASHING,
-					     IMAGE_ONE_SHOT, IMAGE_UNSTARTABLE, IMAGE_UNHEALTHY};
+	static const char *const images[] = {GOOD_IMAGE,        IMAGE_WITH_HEALTH_CHECK,
+					     IMAGE_CRASHING,    IMAGE_ONE_SHOT,
+					     IMAGE_UNSTARTABLE, IMAGE_UNHEALTHY};
 
 	/* In the calm phase, only the first two are used, since their programs keep running. */
 	return images[sw_rand_below(&w->sim.rand, w->host.calm ? 2 : SW_COUNT(images))];
@@ -166,7 +167,7 @@ static void reconcile_slot(struct world *w, uint32_t slot)
 {
 	struct desired_task *t = omap_get(&w->tasks, omap_id(w->current_ids[slot]));
 	bool wont_keep_running = w->host.calm && t != NULL && !sw_streq(t->image, GOOD_IMAGE) &&
-				 !sw_streq(t->image, IMAGE_WITH_CHECK);
+				 !sw_streq(t->image, IMAGE_WITH_HEALTH_CHECK);
 
 	if (has_ended(t) || wont_keep_running || (!w->host.calm && sim_chance(&w->sim, 1)))
 		replace_task(w, slot, t);
@@ -315,7 +316,7 @@ static void leave_cluster(struct world *w)
 
 	w->former_tasks = w->tasks;
 	w->tasks = (struct omap){0};
-	tasks_drain(w->host.tasks, tasks_on_all_removed, &all_removed);
+	tasks_remove_all(w->host.tasks, tasks_on_all_removed, &all_removed);
 	while (sim_step(&w->sim, w->sim.now_ms + LEAVE_TIMEOUT_MS) && !all_removed)
 		;
 	if (!all_removed)

@@ -95,7 +95,7 @@ struct agent {
 	uint64_t last_not_ready_ms;   /* when a manager last considered this node not ready */
 	bool down;                    /* the host is down */
 	bool cut_off;                 /* cut off from all managers */
-	uint64_t login_version;       /* of the registry credentials that it last received, or 0 */
+	uint64_t credentials_version; /* of the registry credentials that it last received, or 0 */
 	bool network_stuck;           /* it applies no network changes, but otherwise works */
 };
 
@@ -128,7 +128,7 @@ struct world {
 	size_t n_services;
 	struct expected_file files[FILES];
 	/* the number of file versions written so far; version n contains the number n */
-	uint64_t last_content;
+	uint64_t last_file_version;
 	struct omap file_contents; /* (ID of a secret or config, 0) -> its content, as a pointer */
 	struct omap generation_digests; /* (stack ID, generation) -> its digest, as a pointer */
 	uint64_t n_deploys_checked;     /* the number of acknowledged deploys that were checked */
@@ -205,7 +205,7 @@ void views_drop(struct agent *a, bool also_applied);
 bool views_has_route(const struct agent *a, const struct store *s, const Pb__Task *t, bool ready);
 
 /* cluster_client.c */
-void clients_tick(struct world *w);
+void client_tick(struct world *w);
 /** Returns the context in which the manager handles an operator's request. */
 struct control control_of(struct manager *m);
 /** Completion callback for manager_propose: `arg` is a struct expected_service. */
@@ -219,9 +219,9 @@ void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, c
  * Returns an update config that continues after failures. No simulated operator would resume a
  * paused update.
  */
-Pb__UpdateConfig *clients_update_config(void);
+Pb__UpdateConfig *client_update_config(void);
 /** Suspends or resumes the scheduled job. */
-void clients_suspend_schedule(struct world *w, struct manager *leader, bool suspend);
+void client_suspend_schedule(struct world *w, struct manager *leader, bool suspend);
 /** Never returns a failing image once healing has begun. */
 const char *random_image(struct world *w);
 /** Whether the image always fails, so that an update to it must roll back. */

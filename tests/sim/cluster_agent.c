@@ -140,7 +140,7 @@ void agent_kill(struct agent *a, uint64_t ms)
 {
 	detach(a);
 	host_kill_agent(&a->host);
-	a->seen_version = a->login_version = 0;
+	a->seen_version = a->credentials_version = 0;
 	a->restart_at_ms = a->world->sim.now_ms + ms;
 }
 

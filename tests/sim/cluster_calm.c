@@ -350,7 +350,7 @@ static void resume_schedule(struct world *w)
 		if (s != NULL && !s->spec->schedule->suspend)
 			return;
 		if (s != NULL)
-			clients_suspend_schedule(w, leader, false);
+			client_suspend_schedule(w, leader, false);
 		world_run(w, 1000, false);
 	}
 }

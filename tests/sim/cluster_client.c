@@ -67,7 +67,7 @@ struct control control_of(struct manager *m)
 					.proposer = {.rand = &m->world->sim.rand}}};
 }
 
-Pb__UpdateConfig *clients_update_config(void)
+Pb__UpdateConfig *client_update_config(void)
 {
 	Pb__UpdateConfig *u = sw_new(Pb__UpdateConfig);
 
@@ -115,8 +115,8 @@ static Pb__ServiceSpec *new_spec(struct world *w, const struct expected_service 
 	if (sim_chance(&w->sim, 40))
 		spec->task->restart = manager_restart_policy();
 	files_add_refs(w, spec->task->container);
-	spec->update = clients_update_config();
-	spec->rollback = clients_update_config();
+	spec->update = client_update_config();
+	spec->rollback = client_update_config();
 	return spec;
 }
 
@@ -203,7 +203,7 @@ const char *random_image(struct world *w)
 
 	if (!w->healing && sim_chance(&w->sim, 30))
 		return failing[sw_rand_below(&w->sim.rand, SW_COUNT(failing))];
-	return sim_chance(&w->sim, 30) ? IMAGE_WITH_CHECK : "";
+	return sim_chance(&w->sim, 30) ? IMAGE_WITH_HEALTH_CHECK : "";
 }
 
 void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, const char *image)
@@ -298,7 +298,7 @@ static void create_network(struct world *w, struct manager *leader)
 	store_tx_free(tx);
 }
 
-void clients_suspend_schedule(struct world *w, struct manager *leader, bool suspend)
+void client_suspend_schedule(struct world *w, struct manager *leader, bool suspend)
 {
 	const Pb__Service *s = store_service(leader->store, w->job_ids[1]);
 	static struct expected_service ignored_result;
@@ -315,7 +315,7 @@ void clients_suspend_schedule(struct world *w, struct manager *leader, bool susp
 	store_tx_free(tx);
 }
 
-void clients_tick(struct world *w)
+void client_tick(struct world *w)
 {
 	struct manager *leader = find_leader(w);
 
@@ -336,7 +336,7 @@ void clients_tick(struct world *w)
 	else if (w->n_services > 0 && sim_chance(&w->sim, 70))
 		change_service(w, leader);
 	else if (sim_chance(&w->sim, 20))
-		clients_suspend_schedule(w, leader, sim_chance(&w->sim, 50));
+		client_suspend_schedule(w, leader, sim_chance(&w->sim, 50));
 	else if (sim_chance(&w->sim, 60))
 		files_rewrite(leader, &w->files[sw_rand_below(&w->sim.rand, FILES)]);
 	else

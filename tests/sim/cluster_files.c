@@ -33,7 +33,7 @@ static Pb__SecretSpec *new_file_spec(struct world *w, const struct expected_file
 	else
 		pb__config_spec__init((Pb__ConfigSpec *)s);
 	msg_set_str(&s->name, f->name);
-	snprintf(text, sizeof text, "%llu", (unsigned long long)++w->last_content);
+	snprintf(text, sizeof text, "%llu", (unsigned long long)++w->last_file_version);
 	s->data.data = (uint8_t *)sw_strdup(text);
 	s->data.len = strlen(text);
 	return s;

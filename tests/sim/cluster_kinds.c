@@ -34,7 +34,7 @@ static Pb__ServiceSpec *new_spec(const char *name, uint64_t replicas)
 	pb__task_spec__init(s->task);
 	s->task->container = sw_new(Pb__ContainerSpec);
 	pb__container_spec__init(s->task->container);
-	s->update = clients_update_config();
+	s->update = client_update_config();
 	return s;
 }
 
@@ -109,9 +109,9 @@ void kinds_log_in(struct world *w, struct manager *leader)
 void kinds_note_credentials(struct agent *a, const Pb__Assignments *m)
 {
 	for (size_t i = 0; i < m->n_registries; i++)
-		a->login_version = m->registries[i]->spec != NULL
-					   ? strtoull(m->registries[i]->spec->auth, NULL, 10)
-					   : 0;
+		a->credentials_version = m->registries[i]->spec != NULL
+						 ? strtoull(m->registries[i]->spec->auth, NULL, 10)
+						 : 0;
 }
 
 void kinds_check_pull(void *arg, const char *image, const char *auth)
@@ -119,9 +119,9 @@ void kinds_check_pull(void *arg, const char *image, const char *auth)
 	const struct agent *a = arg;
 
 	if (strncmp(image, REGISTRY, strlen(REGISTRY)) == 0 &&
-	    (auth != NULL ? strtoull(auth, NULL, 10) : 0) != a->login_version)
+	    (auth != NULL ? strtoull(auth, NULL, 10) : 0) != a->credentials_version)
 		world_fail(a->world, "a pull did not use the node's latest credentials", a->node_id,
-			   a->login_version);
+			   a->credentials_version);
 }
 
 /* Every node that runs a task of "device" must have the registry's newest credentials. */
@@ -136,9 +136,9 @@ static void check_credentials(struct manager *m)
 		const struct agent *a = agent_of(m->world, t->node_id);
 
 		if (t->state == PB__TASK_STATE__TASK_RUNNING && task_is_live(t) && a != NULL &&
-		    a->login_version != strtoull(r->spec->auth, NULL, 10))
+		    a->credentials_version != strtoull(r->spec->auth, NULL, 10))
 			world_fail(m->world, "a node lacks the registry's newest credentials",
-				   a->node_id, a->login_version);
+				   a->node_id, a->credentials_version);
 	}
 }
 

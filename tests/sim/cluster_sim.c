@@ -86,7 +86,7 @@ void world_run(struct world *w, uint64_t ms, bool faults)
 			manager_tick(&w->managers[i]);
 		for (int i = 0; i < AGENTS && w->sim.now_ms % 5 == 0; i++)
 			agent_tick(&w->agents[i]);
-		clients_tick(w);
+		client_tick(w);
 		releases_tick(w, faults);
 		if (faults && sw_rand_below(&w->sim.rand, 300) == 0)
 			inject_fault(w);

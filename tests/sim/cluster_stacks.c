@@ -191,7 +191,7 @@ static Pb__ServiceSpec *new_service(int i, uint64_t image_version)
 	snprintf(text, sizeof text, STACK "_%d", i);
 	msg_set_str(&s->name, text);
 	s->replicas = REPLICAS;
-	s->update = clients_update_config();
+	s->update = client_update_config();
 	s->task = sw_new(Pb__TaskSpec);
 	pb__task_spec__init(s->task);
 	s->task->container = c;

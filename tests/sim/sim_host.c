@@ -280,7 +280,7 @@ static void start_program(struct rt_container *c)
 	c->state = RT_RUNNING;
 	c->check_failed = false;
 	c->healthy_at_ms = sw_streq(c->image, IMAGE_UNHEALTHY) ? UINT64_MAX
-			   : sw_streq(c->image, IMAGE_WITH_CHECK)
+			   : sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK)
 				   ? h->sim->now_ms + random_delay(h, MAX_WARM_UP_MS)
 				   : 0;
 	if (omap_get(&h->sandboxes, omap_id(c->task_id)) == NULL)
@@ -518,9 +518,9 @@ const struct rt_health *rt_health(const struct rt_container *c)
 	static const struct rt_health lenient = {argv, 3000, 1000, MAX_WARM_UP_MS, 300, 3},
 				      quick = {argv, 500, 200, 500, 200, 2};
 
-	return sw_streq(c->image, IMAGE_WITH_CHECK)  ? &lenient
-	       : sw_streq(c->image, IMAGE_UNHEALTHY) ? &quick
-						     : NULL;
+	return sw_streq(c->image, IMAGE_WITH_HEALTH_CHECK) ? &lenient
+	       : sw_streq(c->image, IMAGE_UNHEALTHY)       ? &quick
+							   : NULL;
 }
 
 struct rt_exec {

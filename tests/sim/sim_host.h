@@ -13,13 +13,15 @@
 #include "tests/sim/sim_loop.h"
 
 /** Image names that select a behaviour. With any other name, the program just keeps running. */
-#define IMAGE_WITH_CHECK  "checked" /* the health check succeeds after a while */
-#define IMAGE_CRASHING    "crash"   /* exits with an error after a while */
-#define IMAGE_ONE_SHOT    "once"    /* exits successfully after a while */
-#define IMAGE_UNSTARTABLE "bad"     /* can't be started */
-#define IMAGE_UNHEALTHY   "sick"    /* the health check never succeeds */
+#define IMAGE_WITH_HEALTH_CHECK "checked" /* the health check succeeds after a while */
+#define IMAGE_CRASHING          "crash"   /* exits with an error after a while */
+#define IMAGE_ONE_SHOT          "once"    /* exits successfully after a while */
+#define IMAGE_UNSTARTABLE       "bad"     /* can't be started */
+#define IMAGE_UNHEALTHY         "sick"    /* the health check never succeeds */
 
-enum { MAX_WARM_UP_MS = 3000 }; /* how long IMAGE_WITH_CHECK takes to become healthy, at most */
+enum {
+	MAX_WARM_UP_MS = 3000
+}; /* how long IMAGE_WITH_HEALTH_CHECK takes to become healthy, at most */
 
 /** Callbacks for the agent's actions. All except `on_status` and `on_violation` may be NULL. */
 struct host_ops {

@@ -321,11 +321,11 @@ static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev_in
 {
 	struct cons_frame f = {.type = CONS_F_APPEND, .term = term};
 	uint8_t conf[8][CONF_MAX];
-	struct cons_span spans[8];
+	struct cons_frame_entry spans[8];
 
 	assert_true(n <= 8);
 	for (size_t i = 0; i < n; i++)
-		spans[i] = (struct cons_span){
+		spans[i] = (struct cons_frame_entry){
 			rows[i].term, conf[i],
 			rows[i].roles != NULL ? (uint32_t)encode_raft_conf(rows[i].roles, conf[i])
 					      : 1,

@@ -80,8 +80,8 @@ static inline void put_service(struct seen_view *s, uint64_t service_id, uint32_
 }
 
 /** Gives the published port to `owner_id`, updating both WEB and OTHER in one message. */
-static inline void put_protocol_port_owner(struct seen_view *s, Pb__Protocol protocol,
-					   uint64_t owner_id)
+static inline void put_port_owner_for_protocol(struct seen_view *s, Pb__Protocol protocol,
+					       uint64_t owner_id)
 {
 	Pb__ServiceView view[2] = {PB__SERVICE_VIEW__INIT, PB__SERVICE_VIEW__INIT};
 	Pb__ServiceView *both[] = {&view[0], &view[1]};
@@ -102,7 +102,7 @@ static inline void put_protocol_port_owner(struct seen_view *s, Pb__Protocol pro
 
 static inline void put_port_owner(struct seen_view *s, uint64_t owner_id)
 {
-	put_protocol_port_owner(s, PB__PROTOCOL__TCP, owner_id);
+	put_port_owner_for_protocol(s, PB__PROTOCOL__TCP, owner_id);
 }
 
 /** Creates this node's gate, with no rules applied yet. */

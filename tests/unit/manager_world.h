@@ -70,7 +70,7 @@ static inline struct credentials make_node_credentials(const struct world *w, ui
 	struct credentials creds = {0};
 	struct sw_error err;
 
-	assert_int_equal(pki_new_request(&creds.key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&creds.key, &csr, &err), 0);
 	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node_id).s, ou, test_cluster_id(),
 				  lifetime_ms, &creds.cert, &err),
 			 0);
@@ -95,7 +95,7 @@ static inline void write_identity(const struct world *w, const struct member *m,
 	write_file(m->identity_dir, "key.pem", creds.key, strlen(creds.key));
 	write_file(m->identity_dir, "ca.pem", w->ca, strlen(w->ca));
 	free(creds.cert);
-	pki_free_key(creds.key);
+	pki_free_secret(creds.key);
 }
 
 static inline void write_bootstrap(const struct world *w, const struct member *m)
@@ -209,7 +209,7 @@ static inline int group_setup(void **state)
 	setup(&world);
 	g->world = world;
 	free(g->world->ca);
-	pki_free_key(g->world->ca_key);
+	pki_free_secret(g->world->ca_key);
 	assert_int_equal(pki_new_root(test_cluster_id(), &g->world->ca, &g->world->ca_key, &err),
 			 0);
 	strcpy(g->dir, "/tmp/test_manager.XXXXXX");
@@ -272,7 +272,7 @@ static inline void connect_to(struct group *g, size_t i, uint64_t node_id, const
 	strcpy(g->world->address, g->members[i].address);
 	start_channel(g->world, rpc_tls_new(creds.cert, creds.key, g->world->ca, &err));
 	free(creds.cert);
-	pki_free_key(creds.key);
+	pki_free_secret(creds.key);
 }
 
 static inline void on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)

@@ -81,7 +81,7 @@ static inline struct credentials make_credentials(const char *ca, const char *ca
 	struct credentials creds = {0};
 	const char *cn = sw_streq(ou, PKI_OU_OPERATOR) ? "alice" : "0000000000abc";
 
-	assert_int_equal(pki_new_request(&creds.key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&creds.key, &csr, &err), 0);
 	assert_int_equal(
 		pki_sign(ca, ca_key, csr, cn, ou, organization, lifetime_ms, &creds.cert, &err), 0);
 	return creds;
@@ -97,7 +97,7 @@ static inline struct rpc_tls *make_tls(const struct world *w, const char *ou,
 
 	assert_non_null(t);
 	free(creds.cert);
-	pki_free_key(creds.key);
+	pki_free_secret(creds.key);
 	return t;
 }
 
@@ -137,7 +137,7 @@ static inline int teardown(void **state)
 	uv_run(&w->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&w->loop), 0);
 	free(w->ca);
-	pki_free_key(w->ca_key);
+	pki_free_secret(w->ca_key);
 	free(w);
 	return 0;
 }

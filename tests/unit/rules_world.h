@@ -19,7 +19,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_RULE_LINES = 1024, RULES_MAX = 1 << 20 };
+enum { MAX_RULE_LINES = 1024, MAX_RULES_BYTES = 1 << 20 };
 
 struct rules_world {
 	int original_ns; /* a descriptor of the original network namespace */
@@ -41,7 +41,7 @@ __attribute__((format(printf, 1, 2))) static inline void run(const char *format,
 
 static inline void rules_enter_namespace(struct rules_world *w)
 {
-	w->original_ns = ns_self();
+	w->original_ns = ns_open_current();
 	assert_true(w->original_ns >= 0);
 	assert_int_equal(unshare(CLONE_NEWNET), 0);
 	w->nft = nft_ctx_new(NFT_CTX_DEFAULT);
@@ -74,7 +74,7 @@ static inline int rules_compare_lines(const void *a, const void *b)
  */
 static inline char *rules_dump(struct rules_world *w)
 {
-	struct sw_buf out = SW_BUF_INIT(RULES_MAX);
+	struct sw_buf out = SW_BUF_INIT(MAX_RULES_BYTES);
 	sw_autofree char *ruleset = NULL;
 	char *lines[MAX_RULE_LINES], *rest;
 	struct sw_error err;

@@ -112,11 +112,11 @@ static size_t count_steps(const struct plan *plan, enum plan_op op, enum addr_fa
 	return n;
 }
 
-static struct plan_sandbox make_sandbox(struct plan_if ifs[2], bool ipv6)
+static struct plan_sandbox make_sandbox(struct plan_interface ifs[2], bool ipv6)
 {
-	ifs[0] =
-		(struct plan_if){.network_id = 9, .address = 0x0a000003, .mtu = 1450, .prefix = 20};
-	ifs[1] = (struct plan_if){.address = TASK_ADDRESS, .mtu = 1450, .prefix = 16};
+	ifs[0] = (struct plan_interface){
+		.network_id = 9, .address = 0x0a000003, .mtu = 1450, .prefix = 20};
+	ifs[1] = (struct plan_interface){.address = TASK_ADDRESS, .mtu = 1450, .prefix = 16};
 	return (struct plan_sandbox){
 		.task_id = 1, .ifs = ifs, .n_ifs = 2, .gateway = 0xac120001, .ipv6 = ipv6};
 }
@@ -124,15 +124,15 @@ static struct plan_sandbox make_sandbox(struct plan_if ifs[2], bool ipv6)
 static void a_sandbox_has_ipv6_only_for_egress(void **state)
 {
 	static const struct plan_state empty;
-	struct plan_if ifs[2];
+	struct plan_interface ifs[2];
 	struct plan_sandbox sandbox = make_sandbox(ifs, true);
 	struct plan plan = {0};
 
 	(void)state;
-	plan_if_diff(&sandbox, 0, &empty, &empty, &plan);
+	plan_interface_diff(&sandbox, 0, &empty, &empty, &plan);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV4), 1);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV6), 0);
-	plan_if_diff(&sandbox, 1, &empty, &empty, &plan);
+	plan_interface_diff(&sandbox, 1, &empty, &empty, &plan);
 	plan_sandbox_diff(&sandbox, &empty, &plan);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV4), 2);
 	assert_int_equal(count_steps(&plan, PLAN_PUT_ADDR, ADDR_IPV6), 1);
@@ -152,7 +152,7 @@ static void existing_addresses_are_not_added_again(void **state)
 				    .addrs = addrs,
 				    .n_addrs = 2,
 				    .gateways = {0xac120001, 0xac120001}};
-	struct plan_if ifs[2];
+	struct plan_interface ifs[2];
 	struct plan_sandbox sandbox = make_sandbox(ifs, true);
 	struct plan plan = {0};
 

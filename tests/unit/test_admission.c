@@ -44,7 +44,7 @@ static void a_server_can_require_a_certificate(void **state)
 	struct sw_error err;
 
 	start_server(w);
-	w->server->options.need_certificate = true;
+	w->server->options.require_certificate = true;
 	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
 	call(w, &methods[OPEN], "x", 500);
 	run_until(w, &w->client_ends, 1);
@@ -59,12 +59,12 @@ static struct rpc_tls *tls_of_another_worker(const struct world *w)
 	struct sw_error err;
 	char *key;
 
-	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
 	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, "0000000000abd", PKI_OU_WORKER, "cluster1",
 				  DAY_MS, &cert, &err),
 			 0);
 	t = rpc_tls_new(cert, key, w->ca, &err);
-	pki_free_key(key);
+	pki_free_secret(key);
 	return t;
 }
 
@@ -117,8 +117,8 @@ static void a_refused_peer_cannot_make_calls(void **state)
 		c->is_sink = true;
 		conn_start(c, NULL);
 		conn_feed(c, raw_call, sizeof raw_call - 1);
-		hub_turn(c->hub);
-		hub_turn(c->hub);
+		hub_run(c->hub);
+		hub_run(c->hub);
 		assert_int_equal(w->calls, 1); /* only the admitted peer's call counts */
 	}
 }
@@ -235,7 +235,7 @@ static void a_connection_that_relies_on_a_retired_root_is_closed_after_a_delay(v
 	sw_timer_set(&c->timer, 0);
 	run_until(w, &w->disconnects, 1);
 	free(creds.cert);
-	pki_free_key(creds.key);
+	pki_free_secret(creds.key);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)

@@ -11,7 +11,7 @@
 #include "agent/cluster/describe.h"
 #include "agent/cluster/egress.h"
 #include "agent/cluster/renew.h"
-#include "agent/cluster/turn.h"
+#include "agent/cluster/restarter.h"
 #include "agent/docker_socket.h"
 #include "agent/local.h"
 #include "agent/metrics.h"
@@ -87,7 +87,7 @@ PART(session)
 PART(tasks)
 RECORDED(autolock_apply_setting, struct autolock *a, const Pb__Autolock *setting)
 RECORDED(autolock_forget, struct autolock *a)
-RECORDED(build_sweep, const char *run_dir, const char *program)
+RECORDED(build_remove_leftovers, const char *run_dir, const char *program)
 RECORDED(docker_socket_prepare_mount, struct docker_socket *d, Pb__Mount *m)
 RECORDED(image_gc_now, struct image_gc *gc)
 RECORDED(journal_add, struct journal *j, uint64_t task, enum task_event what)
@@ -98,11 +98,11 @@ RECORDED(managerd_start, struct managerd *m)
 RECORDED(net_remove_leftovers, struct net *n)
 RECORDED(peers_report_soon, struct peers *p)
 RECORDED(peers_reset_report, struct peers *p)
-RECORDED(renew_on_distrusted, struct renew *r)
-RECORDED(renew_set_role, struct renew *r, Pb__NodeRole role)
-RECORDED(renew_set_roots, struct renew *r, const ProtobufCBinaryData *roots)
-RECORDED(renew_start, struct renew *r)
-RECORDED(renew_stop, struct renew *r)
+RECORDED(renew_on_distrusted, struct renewer *r)
+RECORDED(renew_set_role, struct renewer *r, Pb__NodeRole role)
+RECORDED(renew_set_roots, struct renewer *r, const ProtobufCBinaryData *roots)
+RECORDED(renew_start, struct renewer *r)
+RECORDED(renew_stop, struct renewer *r)
 RECORDED(rt_processes_kill, struct rt *rt)
 RECORDED(server_forget_cluster, struct server *s)
 RECORDED(server_on_roots_changed, struct server *s)
@@ -144,7 +144,7 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 {
 	script_print("%s at %s:%u with %s, %s, disk_full=%d net=%d, %s %s %s, reserves %d and %d",
 		     input->hostname, input->address, input->peer_port, input->runtime,
-		     input->trouble, input->disk_full, input->net != NULL, *input->labels,
+		     input->problem, input->disk_full, input->net != NULL, *input->labels,
 		     *input->allow, *input->generic_resources, (int)input->reserve_nano_cpus,
 		     (int)input->reserve_memory);
 	return NULL;
@@ -157,7 +157,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *options,
 	return script_injected_error("docker", err);
 }
 
-int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_TEXT_SIZE],
+int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_CIDR_SIZE],
 		  struct sw_error *err)
 {
 	strcpy(ret, "chosen");
@@ -190,16 +190,16 @@ struct journal *journal_new(const struct tasks *t)
 	return (void *)&journal;
 }
 
-struct restarter *turn_new(uv_loop_t *loop, const struct session *s, struct managerd *m)
+struct restarter *restarter_new(uv_loop_t *loop, const struct session *s, struct managerd *m)
 {
 	SW_ASSERT(s == (void *)&session && m == (void *)&managerd);
 	return (void *)&restarter;
 }
 
-void turn_request_if_outdated(struct restarter *t)
+void restarter_request_if_outdated(struct restarter *t)
 {
 	SW_ASSERT(t == (void *)&restarter);
-	script_print("turn_request_if_outdated");
+	script_print("restarter_request_if_outdated");
 }
 
 struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
@@ -292,9 +292,9 @@ int tasks_load(struct tasks *t, struct sw_error *err)
 	return script_injected_error("tasks", err);
 }
 
-void tasks_drain(struct tasks *t, void (*cb)(void *), void *arg)
+void tasks_remove_all(struct tasks *t, void (*cb)(void *), void *arg)
 {
-	script_print("tasks_drain");
+	script_print("tasks_remove_all");
 	cb(arg);
 }
 
@@ -310,13 +310,13 @@ static void do_identity(char *args)
 	char *ca_key, *key;
 
 	SW_ASSERT(pki_new_root("0000000000001", &ca, &ca_key, NULL) == 0 &&
-		  pki_new_request(&key, &csr, NULL) == 0);
+		  pki_new_key_and_csr(&key, &csr, NULL) == 0);
 	SW_ASSERT(pki_sign(ca, ca_key, csr, "0000000000007", args, "0000000000001", 60000, &cert,
 			   NULL) == 0);
 	SW_ASSERT(identity_write("state/identity", getgid(), cert, key, ca, NULL) == 0 &&
 		  identity_save_addresses(&id, "state/identity", NULL) == 0);
-	pki_free_key(ca_key);
-	pki_free_key(key);
+	pki_free_secret(ca_key);
+	pki_free_secret(key);
 }
 
 static void do_start(char *args)
@@ -343,7 +343,7 @@ static void do_start(char *args)
 					.peer_port = 2378,
 					.reserve_nano_cpus = 5,
 					.reserve_memory = 6,
-					.pulse = (void *)&stall_detector,
+					.stall_detector = (void *)&stall_detector,
 					.metrics_addr = "eth1"};
 	struct agent *started;
 	struct sw_error err;
@@ -419,7 +419,7 @@ static void do_wiring(char *args)
 		{&image_gc, {images->gc}, 1},
 		{&container_runtime, {tasks.rt}, 1},
 		{&journal, {calls->journal}, 1},
-		{&stall_detector, {metrics.pulse}, 1},
+		{&stall_detector, {metrics.stall_detector}, 1},
 	};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++)

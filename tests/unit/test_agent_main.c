@@ -18,12 +18,12 @@ static struct agent {
 } agent;
 static int notify_socket; /* stands in for systemd */
 
-uint64_t describe_nano_cpus(void)
+uint64_t describe_total_nano_cpus(void)
 {
 	return 2000000000;
 }
 
-uint64_t describe_memory(void)
+uint64_t describe_total_memory(void)
 {
 	return 1 << 30;
 }
@@ -45,7 +45,7 @@ static void timer_on_fire(uv_timer_t *t)
 	SW_ASSERT(getenv("NOTIFY_SOCKET") == NULL);
 	SW_ASSERT(getrlimit(RLIMIT_NOFILE, &file_limit) == 0 &&
 		  file_limit.rlim_cur == file_limit.rlim_max);
-	SW_ASSERT(sw_mark_loop_thread(true) && agent.options.pulse->due_ms != 0);
+	SW_ASSERT(sw_mark_loop_thread(true) && agent.options.stall_detector->due_ms != 0);
 	raise(SIGPIPE); /* must be ignored */
 	raise(sw_streq(agent.options.hostname ?: "", "interrupted") ? SIGINT : SIGTERM);
 }

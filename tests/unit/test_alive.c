@@ -198,7 +198,7 @@ static void a_new_leader_waits_longer_while_nodes_are_still_reconnecting(void **
 	assert_false(alive_is_node_alive(f.alive, NODES));
 
 	alive_begin(f.alive, f.now_ms);
-	for (uint64_t ms = 0; ms < ALIVE_GATHER_MS - 1000; ms += 1000) {
+	for (uint64_t ms = 0; ms < ALIVE_NEW_LEADER_WAIT_MS - 1000; ms += 1000) {
 		advance(&f, 1000, 1);
 		alive_record_heartbeat(f.alive, newcomer_id++);
 		assert_true(alive_is_node_alive(f.alive, NODES));

@@ -107,7 +107,7 @@ static void damage_is_detected(void **state)
 	 * Cut off the whole final chunk: its length, 4 + 4 bytes of content, and its tag. All the
 	 * remaining chunks are intact, but none of them is marked as the last.
 	 */
-	write_damaged(intact, n - (4 + 4 + 4 + PASS_TAG_SIZE), n);
+	write_damaged(intact, n - (4 + 4 + 4 + PASSPHRASE_TAG_SIZE), n);
 	expect_refused("right", SW_ECORRUPT, "truncated after 2 MiB");
 	free(intact);
 }
@@ -115,22 +115,22 @@ static void damage_is_detected(void **state)
 /* Both the content and the position of a chunk are authenticated. */
 static void chunks_cannot_be_swapped(void **state)
 {
-	struct pass_key *k;
-	uint8_t sealed[8 + PASS_TAG_SIZE], out[8];
+	struct passphrase_key *k;
+	uint8_t sealed[8 + PASSPHRASE_TAG_SIZE], out[8];
 
 	(void)state;
-	assert_int_equal(pass_key_new("p", "salt", 4, &k, NULL), 0);
-	pass_seal(k, 7, false, (const uint8_t *)"12345678", 8, sealed);
-	assert_true(pass_open(k, 7, false, sealed, 8, out));
+	assert_int_equal(passphrase_key_new("p", "salt", 4, &k, NULL), 0);
+	passphrase_seal(k, 7, false, (const uint8_t *)"12345678", 8, sealed);
+	assert_true(passphrase_open(k, 7, false, sealed, 8, out));
 	assert_memory_equal(out, "12345678", 8);
-	assert_false(pass_open(k, 7, true, sealed, 8, out));
-	assert_false(pass_open(k, 8, false, sealed, 8, out));
+	assert_false(passphrase_open(k, 7, true, sealed, 8, out));
+	assert_false(passphrase_open(k, 8, false, sealed, 8, out));
 	for (size_t i = 0; i < 8 * sizeof sealed; i++) {
 		sealed[i / 8] ^= (uint8_t)(1 << i % 8);
-		assert_false(pass_open(k, 7, false, sealed, 8, out));
+		assert_false(passphrase_open(k, 7, false, sealed, 8, out));
 		sealed[i / 8] ^= (uint8_t)(1 << i % 8);
 	}
-	pass_key_free(k);
+	passphrase_key_free(k);
 }
 
 static void the_description_counts_the_objects_of_each_kind(void **state)

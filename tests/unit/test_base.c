@@ -287,9 +287,9 @@ static void error_codes_map_to_grpc_codes_and_back(void **state)
 	(void)state;
 	/* SW_EREVOKED is the lowest code. */
 	for (int code = SW_EREVOKED; code <= SW_OK; code++) {
-		int decoded = sw_code_from_grpc(sw_code_grpc(code));
+		int decoded = sw_code_from_grpc(sw_code_to_grpc(code));
 
-		assert_int_equal(sw_code_grpc(decoded), sw_code_grpc(code));
+		assert_int_equal(sw_code_to_grpc(decoded), sw_code_to_grpc(code));
 		assert_string_not_equal(sw_code_text(code), "unknown error");
 	}
 	assert_int_equal(sw_code_from_grpc(5), SW_ENOTFOUND); /* NOT_FOUND */
@@ -299,9 +299,9 @@ static void error_codes_map_to_grpc_codes_and_back(void **state)
 	assert_string_equal(sw_code_text(SW_EREVOKED - 1), "unknown error");
 	assert_string_equal(sw_code_name(SW_OK), "SW_OK");
 	assert_string_equal(sw_code_name(1), "SW_E?");
-	assert_int_equal(sw_code_grpc(SW_OK), 0);
-	assert_int_equal(sw_code_grpc(SW_ENOTFOUND), 5);
-	assert_int_equal(sw_code_grpc(1), 2); /* UNKNOWN */
+	assert_int_equal(sw_code_to_grpc(SW_OK), 0);
+	assert_int_equal(sw_code_to_grpc(SW_ENOTFOUND), 5);
+	assert_int_equal(sw_code_to_grpc(1), 2); /* UNKNOWN */
 }
 
 static void system_errors_are_mapped_to_codes(void **state)
@@ -347,12 +347,12 @@ static const char *capture_stderr(void (*action)(void))
 
 static void call_blocking_function(void)
 {
-	SW_BLOCKS();
+	SW_WARN_IF_ON_LOOP();
 }
 
 static void call_blocking_function_with_permission(void)
 {
-	SW_MAY_BLOCK();
+	SW_ALLOW_BLOCKING();
 	call_blocking_function();
 }
 

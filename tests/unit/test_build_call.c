@@ -50,9 +50,10 @@ static int run_step(const struct bld_host *host, const char *step, struct sw_err
 		script_print("run in %s with %.21s", netns, resolv);
 	}
 	if (sw_streq(step, "print"))
-		host->on_event(host->ctx,
-			       &(struct bld_event){
-				       .vertex = 2, .duration_ms = 3, .name = "n", .text = "t"});
+		host->on_event(host->ctx, &(struct bld_event){.step_number = 2,
+							      .duration_ms = 3,
+							      .name = "n",
+							      .text = "t"});
 	while (sw_streq(step, "stall") && !*host->cancel)
 		usleep(200);
 	for (unsigned n = 0; sw_streq(step, "flood") && !*host->cancel; n++) {
@@ -105,7 +106,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	return 0;
 }
 
-void bld_sweep(const char *run_dir, const char *runtime)
+void bld_remove_leftovers(const char *run_dir, const char *runtime)
 {
 	script_print("sweep %s with %s", run_dir, runtime);
 }
@@ -225,7 +226,7 @@ static void do_finish(char *args)
 
 static void do_remove_leftovers(char *args)
 {
-	build_sweep(args, env.runtime);
+	build_remove_leftovers(args, env.runtime);
 }
 
 static void do_set_state_dir(char *args)

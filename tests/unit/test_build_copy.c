@@ -91,7 +91,7 @@ static int setup(void **state)
 	assert_int_equal(bld_root_open_dir("from", &src_root, NULL), 0);
 	assert_int_equal(bld_root_open_dir("to", &dest_root, NULL), 0);
 	copy = (struct bld_copy){
-		.from = &src_root, .to = &dest_root, .uid = 20, .gid = 30, .epoch = EPOCH};
+		.from = &src_root, .to = &dest_root, .uid = 20, .gid = 30, .max_mtime = EPOCH};
 	return 0;
 }
 
@@ -369,8 +369,8 @@ static void leftover_mounts_are_removed_but_their_parent_folder_is_kept(void **s
 	for (int i = 0; i < 2; i++)
 		assert_int_equal(mount("tmpfs", "to/left", "tmpfs", 0, NULL), 0);
 	write_file("to/kept", "");
-	bld_root_sweep("none");
-	bld_root_sweep("to");
+	bld_root_remove_leftovers("none");
+	bld_root_remove_leftovers("to");
 	assert_false(sw_path_exists("to/left"));
 	assert_true(sw_path_exists("to/kept"));
 }

@@ -199,7 +199,8 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 	fixture.n_done += e->kind == BLD_EV_DONE;
 	fixture.n_cached += e->kind == BLD_EV_CACHED;
 	if (has_option("events"))
-		sandbox_print("#%u %s%s%s", e->vertex, kinds[e->kind], *text != 0 ? " " : "", text);
+		sandbox_print("#%u %s%s%s", e->step_number, kinds[e->kind], *text != 0 ? " " : "",
+			      text);
 	else if (e->kind == BLD_EV_LINE && strlen(text) > 1000)
 		sandbox_print("| (%zu bytes)", strlen(text));
 	else if (e->kind == BLD_EV_LINE)
@@ -274,8 +275,8 @@ static void record_image(const char *id)
 		SW_ASSERT(symlink(image->layer_dirs[sw_strv_len(image->layer_dirs) - 1], "top") ==
 			  0);
 	img_image_free(image);
-	SW_ASSERT(img_store_documents(fixture.store, id, &config, &config_len, &manifest,
-				      &manifest_len, NULL) == 0);
+	SW_ASSERT(img_store_get_documents(fixture.store, id, &config, &config_len, &manifest,
+					  &manifest_len, NULL) == 0);
 	SW_ASSERT(sw_write_file_nosync("blobs/config", config, config_len, 0644, NULL) == 0);
 	SW_ASSERT(sw_write_file_nosync("manifest", manifest, manifest_len, 0644, NULL) == 0);
 	json_decref(fixture.config);
@@ -425,7 +426,7 @@ static void prune_pool(char *bytes)
 static void remove_leftovers(char *args)
 {
 	(void)args;
-	bld_sweep(fixture.run_dir, RUNTIME);
+	bld_remove_leftovers(fixture.run_dir, RUNTIME);
 	report_leftovers();
 }
 

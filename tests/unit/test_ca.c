@@ -246,7 +246,7 @@ static void a_new_cluster_keeps_the_chosen_network_settings(void **state)
 
 	(void)state;
 	sw_rand_init(&rand, 1);
-	ca_fill_bootstrap(tx, &rand, &bootstrap);
+	ca_add_initial_objects(tx, &rand, &bootstrap);
 	commit(f, tx);
 	assert_int_equal(store_cluster(f->store)->subnet_size, 26);
 	assert_int_equal(store_cluster(f->store)->vxlan_port, 4790);
@@ -269,7 +269,7 @@ static void a_new_cluster_has_its_first_node_and_default_settings(void **state)
 
 	(void)state;
 	sw_rand_init(&rand, 1);
-	ca_fill_bootstrap(tx, &rand, &bootstrap);
+	ca_add_initial_objects(tx, &rand, &bootstrap);
 	commit(f, tx);
 	n = store_node(f->store, NODE);
 	assert_int_equal(n->raft_id, 3);

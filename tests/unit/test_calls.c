@@ -147,7 +147,7 @@ static void start_agent(struct group *g)
 			 0);
 	rpc_tls_unref(tls);
 	free(creds.cert);
-	pki_free_key(creds.key);
+	pki_free_secret(creds.key);
 }
 
 /* Adds a service whose task runs on the agent's node. */

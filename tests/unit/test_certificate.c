@@ -124,8 +124,8 @@ static void a_certificate_that_names_no_node_is_refused(void **state)
 	char *key;
 
 	write_identity(w, &fixture.member, FIRST_MANAGER_ID, DAY_MS);
-	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
-	pki_free_key(key);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
+	pki_free_secret(key);
 	assert_int_equal(
 		pki_sign(w->ca, w->ca_key, csr, "ann", PKI_OU_MANAGER, "c", DAY_MS, &cert, &err),
 		0);

@@ -389,7 +389,7 @@ static void missing_and_undecodable_replies_are_errors(void **state)
 	assert_int_equal(client_get(client, PB__KIND__KIND_NODE, "a", &reply, &error), SW_ECORRUPT);
 	assert_null(client_kind_descriptor((Pb__Kind)1000));
 	assert_false(
-		client_may_retry(METHOD_CONTROL_NR, &(struct sw_error){.code = SW_ENOTLEADER}));
+		client_may_retry(METHOD_CONTROL_COUNT, &(struct sw_error){.code = SW_ENOTLEADER}));
 }
 
 /* ---- commands ---- */
@@ -517,7 +517,7 @@ struct dashboard *dashboard_start(const struct dashboard_env *env, struct sw_err
 	assert_true(env->allow_writes);
 	assert_int_equal(env->port, 8123);
 	assert_ptr_equal(env->methods, cli_methods);
-	assert_int_equal(env->n_methods, METHOD_CONTROL_NR);
+	assert_int_equal(env->n_methods, METHOD_CONTROL_COUNT);
 	check_resolver(env);
 	assert_ptr_equal(env->connect(env->arg, 0, &name), env->loop);
 	sw_fail(err, SW_EIO, "the port is taken");

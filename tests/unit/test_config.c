@@ -36,7 +36,7 @@ static json_t *generate_config(Pb__ContainerSpec *container)
 	json_t *config;
 
 	task.container = container;
-	assert_int_equal(rt_config_json(&plan, &text, &err), 0);
+	assert_int_equal(rt_build_config_json(&plan, &text, &err), 0);
 	config = json_loads(text, 0, NULL);
 	assert_non_null(config);
 	return config;

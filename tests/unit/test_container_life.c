@@ -297,7 +297,7 @@ static void do_resize(char *args)
 
 /* ---- additional processes ---- */
 
-static void process_on_end(const struct rt_process_end *e, void *ctx)
+static void process_on_end(const struct rt_process_result *e, void *ctx)
 {
 	sandbox_print("process %s, code %d \"%s\"", e->started ? "ended" : "not started", e->code,
 		      e->reason);

@@ -315,13 +315,13 @@ static void the_total_length_of_paths_is_bounded(void **state)
 	(void)state;
 	memset(path, 'a', sizeof path - 1);
 	path[sizeof path - 1] = 0;
-	while (n <= BLD_CONTEXT_PATHS_MAX / BLD_CONTEXT_PATH_MAX &&
+	while (n <= BLD_CONTEXT_PATH_QUOTA / BLD_CONTEXT_PATH_MAX &&
 	       bld_context_add(c, path, S_IFDIR | 0755, 0, 0, "", "", &err) == 0)
 		n++;
-	assert_int_equal(n, BLD_CONTEXT_PATHS_MAX / BLD_CONTEXT_PATH_MAX);
+	assert_int_equal(n, BLD_CONTEXT_PATH_QUOTA / BLD_CONTEXT_PATH_MAX);
 	assert_int_equal(err.code, SW_ETOOBIG);
 	/* A link's target counts too, and a total exactly at the limit is allowed. */
-	path[BLD_CONTEXT_PATHS_MAX % BLD_CONTEXT_PATH_MAX] = 0;
+	path[BLD_CONTEXT_PATH_QUOTA % BLD_CONTEXT_PATH_MAX] = 0;
 	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", path, &err), SW_ETOOBIG);
 	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", path + 1, &err), 0);
 	bld_context_free(c);

@@ -99,13 +99,13 @@ static struct rpc_tls *new_tls(const char *name, const char *ou)
 	struct sw_error err;
 	char *key;
 
-	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
 	assert_int_equal(pki_sign(fixture.ca_cert, fixture.ca_key, csr, name, ou, "1clu000000000",
 				  DAY_MS, &cert, &err),
 			 0);
 	tls = rpc_tls_new(cert, key, fixture.ca_cert, &err);
 	assert_non_null(tls);
-	pki_free_key(key);
+	pki_free_secret(key);
 	return tls;
 }
 
@@ -118,7 +118,7 @@ static void record_diff_line(void *arg, const char *line)
 
 static void record_changes(const struct store_tx *tx)
 {
-	for (int kind = 1; kind < STORE_KIND_NR; kind++) {
+	for (int kind = 1; kind < STORE_KIND_COUNT; kind++) {
 		const ProtobufCEnumValue *kind_value =
 			protobuf_c_enum_descriptor_get_value(&pb__kind__descriptor, kind);
 		const struct store_head *updated;
@@ -747,7 +747,7 @@ static void requests_out_of_range_are_refused(void **state)
 		assert_int_equal(reply != NULL, n == 1000);
 	}
 	assert_non_null(strstr(sw_buf_str(&fixture.replies), "SW_ETOOBIG 1001 images to resolve"));
-	list.kind = (Pb__Kind)STORE_KIND_NR;
+	list.kind = (Pb__Kind)STORE_KIND_COUNT;
 	assert_null(fetch_reply("ann", "List", &list));
 	assert_non_null(strstr(sw_buf_str(&fixture.replies), "SW_EINVAL no such kind of object"));
 	sw_buf_reset(&fixture.replies);
@@ -839,7 +839,7 @@ static int teardown(void **state)
 	sw_buf_fini(&fixture.replies);
 	free(fixture.canned);
 	free(fixture.ca_cert);
-	pki_free_key(fixture.ca_key);
+	pki_free_secret(fixture.ca_key);
 	return 0;
 }
 

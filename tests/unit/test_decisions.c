@@ -199,7 +199,7 @@ static void show_changes(struct store *takes_before, bool with_time)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 	sw_autofree char *time_label = sw_asprintf("at %llu:", (unsigned long long)fixture.now_ms);
 
-	for (int kind = 1; kind < STORE_KIND_NR; kind++) {
+	for (int kind = 1; kind < STORE_KIND_COUNT; kind++) {
 		const struct store_head *head;
 
 		if (kind == PB__KIND__KIND_EVENT && !fixture.show_events)

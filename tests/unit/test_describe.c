@@ -58,8 +58,8 @@ static void a_description_covers_the_agent_options_and_the_host(void **state)
 	assert_string_equal(describe_arch(), "x86_64");
 	assert_string_equal(description->kernel, "6.1.0");
 	assert_string_equal(description->cgroup, "v2");
-	assert_int_equal(description->resources->nano_cpus, describe_nano_cpus() - 1000);
-	assert_int_equal(description->resources->memory, describe_memory() - (1 << 20));
+	assert_int_equal(description->resources->nano_cpus, describe_total_nano_cpus() - 1000);
+	assert_int_equal(description->resources->memory, describe_total_memory() - (1 << 20));
 	assert_int_equal(description->resources->n_generic, 1);
 	assert_int_equal(description->n_engine_labels, 2);
 	assert_string_equal(description->engine_labels[1]->key, "ssd");
@@ -99,7 +99,7 @@ static void reservations_never_make_host_resources_negative(void **state)
 {
 	const struct describe_input input = {.address = "",
 					     .runtime = "",
-					     .trouble = "the disk is full",
+					     .problem = "the disk is full",
 					     .disk_full = true,
 					     .reserve_nano_cpus = UINT64_MAX,
 					     .reserve_memory = UINT64_MAX};

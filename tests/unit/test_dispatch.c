@@ -134,13 +134,13 @@ static struct rpc_tls *new_tls(struct fixture *f, const char *ou)
 	struct rpc_tls *tls;
 	char *key = NULL;
 
-	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
 	assert_int_equal(pki_sign(f->ca_cert, f->ca_key, csr, node_id_text, ou, "cluster1", DAY_MS,
 				  &cert, &err),
 			 0);
 	tls = rpc_tls_new(cert, key, f->ca_cert, &err);
 	assert_non_null(tls);
-	pki_free_key(key);
+	pki_free_secret(key);
 	return tls;
 }
 
@@ -295,7 +295,7 @@ static int teardown(void **state)
 	sw_buf_fini(&f->sent_text);
 	sw_buf_fini(&f->reported_text);
 	free(f->ca_cert);
-	pki_free_key(f->ca_key);
+	pki_free_secret(f->ca_key);
 	free(f);
 	return 0;
 }

@@ -175,8 +175,9 @@ static ProtobufCMessage *read_json(const char *type, const json_t *json, json_t 
 	int rc;
 
 	if (name != NULL) {
-		rc = docker_read_container(json, &(struct docker_run){name, image, 1, warnings},
-					   &service, err);
+		rc = docker_read_container(
+			json, &(struct docker_create_context){name, image, 1, warnings}, &service,
+			err);
 	} else if (sw_streq(type, "service") || sw_streq(type, "update")) {
 		rc = docker_read_service(json, sw_streq(type, "update") ? stored->spec : NULL,
 					 make_view(false, false), &service, err);

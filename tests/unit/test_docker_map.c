@@ -233,8 +233,9 @@ static void docker_run_becomes_a_service_on_this_node(void **state)
 	sw_automsg Pb__ServiceSpec *spec = NULL;
 
 	(void)state;
-	assert_int_equal(docker_read_container(json, &(struct docker_run){"w", image, 1, warnings},
-					       &spec, &err),
+	assert_int_equal(docker_read_container(
+				 json, &(struct docker_create_context){"w", image, 1, warnings},
+				 &spec, &err),
 			 0);
 	assert_message(spec,
 		       "name: 'w' replicas: 1 endpoint_mode: ENDPOINT_DNSRR ports { "
@@ -286,8 +287,8 @@ static int try_read_container(const char *name, const json_t *json)
 	sw_autojson json_t *warnings = json_array();
 	sw_automsg Pb__ServiceSpec *spec = NULL;
 
-	return docker_read_container(json, &(struct docker_run){name, NULL, 1, warnings}, &spec,
-				     &err);
+	return docker_read_container(json, &(struct docker_create_context){name, NULL, 1, warnings},
+				     &spec, &err);
 }
 
 static void a_container_name_has_at_most_253_characters(void **state)
@@ -586,9 +587,9 @@ static void lists_in_requests_are_bounded(void **state)
 		sw_automsg Pb__ServiceSpec *spec = NULL;
 
 		map_set(json, paths[i], make_string_list(10001, 1));
-		assert_int_equal(
-			docker_read_container(json, &(struct docker_run){"c"}, &spec, &err),
-			SW_EINVAL);
+		assert_int_equal(docker_read_container(json, &(struct docker_create_context){"c"},
+						       &spec, &err),
+				 SW_EINVAL);
 		assert_non_null(strstr(err.msg, "at most 10000 entries"));
 	}
 }

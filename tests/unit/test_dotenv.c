@@ -49,7 +49,7 @@ static void every_form_of_a_line_is_parsed(void **state)
 		{"USES", "one two-h1"}, {"a_b.c-9", "xqy\n"},
 	};
 	struct sw_strmap variables = {0};
-	struct dotenv_place place;
+	struct dotenv_position place;
 	struct sw_error err;
 
 	(void)state;
@@ -72,7 +72,7 @@ static void the_last_line_needs_no_newline(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct sw_strmap variables = {0};
-		struct dotenv_place place;
+		struct dotenv_position place;
 		struct sw_error err;
 
 		assert_int_equal(dotenv_parse(rows[i][0], &env, &variables, &place, &err), 0);
@@ -88,7 +88,7 @@ static void values_are_limited_to_one_megabyte_in_total(void **state)
 	for (int excess = 0; excess <= 1; excess++) {
 		sw_autofree char *text = sw_asprintf("A=%0*d\nB=$A%.*s\n", 1 << 19, 0, excess, "-");
 		struct sw_strmap variables = {0};
-		struct dotenv_place place;
+		struct dotenv_position place;
 		struct sw_error err;
 
 		assert_int_equal(dotenv_parse(text, &env, &variables, &place, &err),
@@ -114,7 +114,7 @@ static void errors_name_their_line(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct sw_strmap variables = {0};
-		struct dotenv_place place;
+		struct dotenv_position place;
 		struct sw_error err;
 
 		assert_int_equal(dotenv_parse(rows[i].text, &env, &variables, &place, &err),
@@ -134,7 +134,7 @@ static void values_that_expand_without_bound_are_refused(void **state)
 {
 	struct sw_buf b = SW_BUF_INIT(4096);
 	struct sw_strmap variables = {0};
-	struct dotenv_place place;
+	struct dotenv_position place;
 	struct sw_error err;
 
 	(void)state;

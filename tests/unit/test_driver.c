@@ -50,9 +50,9 @@ static void log_prefixes_are_stripped_from_runtime_messages(void **state)
 	char crun[] = "2026-01-02T10:11:12.123456Z: no such file\n", plain[] = "no\nfile \n";
 
 	(void)state;
-	assert_string_equal(rt_clean_message(runc), "no such file");
-	assert_string_equal(rt_clean_message(crun), "no such file");
-	assert_string_equal(rt_clean_message(plain), "no file");
+	assert_string_equal(rt_strip_log_prefix(runc), "no such file");
+	assert_string_equal(rt_strip_log_prefix(crun), "no such file");
+	assert_string_equal(rt_strip_log_prefix(plain), "no file");
 }
 
 static void only_a_leading_timestamp_is_removed_from_a_message(void **state)
@@ -70,10 +70,10 @@ static void only_a_leading_timestamp_is_removed_from_a_message(void **state)
 	for (size_t i = 0; i < SW_COUNT(messages); i++) {
 		sw_autofree char *copy = sw_strdup(messages[i]);
 
-		assert_string_equal(rt_clean_message(copy), messages[i]);
+		assert_string_equal(rt_strip_log_prefix(copy), messages[i]);
 	}
-	assert_string_equal(rt_clean_message(unclosed), "cut off");
-	assert_string_equal(rt_clean_message(blank), "");
+	assert_string_equal(rt_strip_log_prefix(unclosed), "cut off");
+	assert_string_equal(rt_strip_log_prefix(blank), "");
 }
 
 static void a_shim_must_reply_with_a_pid(void **state)

@@ -67,7 +67,7 @@ static void a_new_certificate_is_synced_before_its_key(void **state)
 static void node_addresses_are_synced(void **state)
 {
 	const struct identity id = {.advertise = "a", .address = "b", .listen = "c"};
-	char subnet[EGRESS_TEXT_SIZE];
+	char subnet[EGRESS_CIDR_SIZE];
 
 	(void)state;
 	expect_synced(identity_save_addresses(&id, "d", &err),

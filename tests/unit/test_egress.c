@@ -21,7 +21,7 @@ static const struct egress_route routes[] = {
 static void expect_subnet(const char *expected, const char *previous, const char *gate_link,
 			  size_t n_routes)
 {
-	char text[EGRESS_TEXT_SIZE];
+	char text[EGRESS_CIDR_SIZE];
 
 	egress_choose(previous, gate_link, routes, n_routes, text);
 	assert_string_equal(text, expected);
@@ -53,7 +53,7 @@ static void the_first_candidate_is_used_if_no_subnet_is_free(void **state)
 	static const struct egress_route lower_half = {"eth0", 0, 1},
 					 upper_half = {"eth0", 0x80000000, 1};
 	const struct egress_route both[] = {lower_half, upper_half};
-	char text[EGRESS_TEXT_SIZE];
+	char text[EGRESS_CIDR_SIZE];
 
 	(void)state;
 	egress_choose(NULL, "xup", both, 2, text);

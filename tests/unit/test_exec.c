@@ -37,7 +37,7 @@ struct fixture {
 	uv_loop_t loop;
 	struct rt rt;
 	struct rt_container container;
-	struct rt_process_end end;
+	struct rt_process_result end;
 	bool ended;
 };
 
@@ -84,7 +84,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-static void process_on_end(const struct rt_process_end *e, void *ctx)
+static void process_on_end(const struct rt_process_result *e, void *ctx)
 {
 	struct fixture *f = ctx;
 

@@ -6,7 +6,7 @@
 #include "tests/unit/rpc_frozen.h"
 
 /*
- * The follower's copy of the table of N_METHODS methods. In this copy, the LEADER_ methods are forwarded
+ * The follower's copy of the method table. In this copy, the LEADER_ methods are forwarded
  * to the leader.
  */
 static struct rpc_method follower_methods[N_METHODS + 1];

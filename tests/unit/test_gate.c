@@ -365,7 +365,7 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_protocol_port_owner(&g.seen, PB__PROTOCOL__UDP, WEB);
+	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, WEB);
 	gate_apply_next(&g, &text);
 	put_task(&g.seen, WEB, 1, 0, true);
 	gate_refresh(g.gate, g.seen.view, SELF, 0);
@@ -432,7 +432,7 @@ static void udp_flows_end_when_their_task_drains(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_protocol_port_owner(&g.seen, PB__PROTOCOL__UDP, WEB);
+	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, WEB);
 	expect_stale_flows(&g, "");
 	put_task(&g.seen, WEB, 1, 0, true);
 	expect_stale_flows(&g, "1/0/0/udp ");
@@ -491,9 +491,9 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_protocol_port_owner(&g.seen, PB__PROTOCOL__UDP, WEB);
+	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, WEB);
 	gate_refresh(g.gate, g.seen.view, SELF, 0);
-	put_protocol_port_owner(&g.seen, PB__PROTOCOL__SCTP, WEB);
+	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__SCTP, WEB);
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
 	assert_true(contains(&text, "delete chain inet gate l_udp_8080"));
@@ -569,7 +569,7 @@ static void task_addresses_need_not_be_in_ascending_order(void **state)
 	gate_world_init(&g);
 	gate_free(g.gate);
 	g.gate = gate_new(descending_address, NULL);
-	put_protocol_port_owner(&g.seen, PB__PROTOCOL__UDP, WEB);
+	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, WEB);
 	for (uint64_t id = 1; id <= 4; id++) {
 		put_task(&g.seen, WEB, id, 0, false);
 		expect_stale_flows(&g, "");
@@ -619,7 +619,7 @@ static void ports_are_sorted_by_number_and_protocol(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_protocol_port_owner(&g.seen, PB__PROTOCOL__UDP, WEB);
+	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, WEB);
 	put_service(&g.seen, OTHER, 0, PUBLISHED);
 	put_service(&g.seen, OTHER + 1, 0, PUBLISHED - 1);
 	gate_apply_next(&g, &text);
@@ -646,7 +646,7 @@ static void stale_connections_are_recorded_once(void **state)
 		uint64_t before = gate_state(g.gate);
 
 		put_task(&g.seen, WEB, 1, 0, i % 2 == 0);
-		put_protocol_port_owner(&g.seen, PB__PROTOCOL__UDP, i % 2 == 0 ? OTHER : WEB);
+		put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, i % 2 == 0 ? OTHER : WEB);
 		gate_refresh(g.gate, g.seen.view, SELF, 0);
 		assert_true(gate_state(g.gate) > before);
 	}

@@ -334,7 +334,7 @@ static void the_egress_subnet_is_kept_while_it_is_free(void **state)
 		{"ip route add 172.19.5.0/24 dev eth0", "172.20.0.0/16"},
 		{"ip route del 172.19.5.0/24", "172.20.0.0/16"},
 	};
-	char subnet[EGRESS_TEXT_SIZE];
+	char subnet[EGRESS_CIDR_SIZE];
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -366,7 +366,7 @@ static pid_t start_agent(const char *options)
 static void invalid_options_are_refused(void **state)
 {
 	sw_autofree char *all_memory =
-		sw_asprintf("--reserve-memory %llu", (unsigned long long)describe_memory());
+		sw_asprintf("--reserve-memory %llu", (unsigned long long)describe_total_memory());
 	const char *const rows[] = {
 		all_memory,
 		"--reserve-memory much",
@@ -453,8 +453,8 @@ static void an_agent_applies_its_options_and_notifies_systemd_when_ready(void **
 	assert_string_equal(d->resources->generic[0]->kind, "gpu");
 	assert_non_null(strstr(d->trouble, "/none"));
 	assert_int_equal(d->peer_port, 99);
-	assert_int_equal(d->resources->nano_cpus, describe_nano_cpus() - 500000000);
-	assert_int_equal(d->resources->memory, describe_memory() - (1 << 20));
+	assert_int_equal(d->resources->nano_cpus, describe_total_nano_cpus() - 500000000);
+	assert_int_equal(d->resources->memory, describe_total_memory() - (1 << 20));
 	assert_false(host_port_is_free(98));
 	assert_int_equal(stat("run/docker-ro.sock", &st), 0);
 	assert_int_equal(st.st_gid, getgrnam("daemon")->gr_gid);

@@ -69,23 +69,23 @@ static void an_expired_identity_can_be_loaded(void **state)
 	(void)state;
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(pki_new_root("0000000000001", &ca, &ca_key, &err), 0);
-	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
 	assert_int_equal(pki_sign(ca, ca_key, csr, "0000000000abc", PKI_OU_WORKER, "0000000000001",
 				  -60000 /* expired a minute ago */, &cert, &err),
 			 0);
 	assert_int_equal(identity_write(dir, getgid(), cert, key, ca, &err), 0);
 	assert_int_equal(identity_load(dir, &identity, &err), 0);
-	assert_false(identity_is_valid(&identity, sw_wall_ms()));
-	assert_true(identity_is_valid(&identity, sw_wall_ms() - 10 * 60000));
+	assert_false(identity_is_valid_at(&identity, sw_wall_ms()));
+	assert_true(identity_is_valid_at(&identity, sw_wall_ms() - 10 * 60000));
 	identity_fini(&identity);
 
 	/* The certificate must still be signed by the stored CA. */
 	assert_int_equal(pki_new_root("0000000000001", &other_ca, &other_key, &err), 0);
 	assert_int_equal(identity_write(dir, getgid(), cert, key, other_ca, &err), 0);
 	assert_int_equal(identity_load(dir, &identity, &err), SW_EAUTH);
-	pki_free_key(other_key);
-	pki_free_key(ca_key);
-	pki_free_key(key);
+	pki_free_secret(other_key);
+	pki_free_secret(ca_key);
+	pki_free_secret(key);
 	free(ca);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
@@ -96,13 +96,13 @@ static void write_identity(const char *dir, const char *node_id, const char *clu
 	char *ca_key, *key;
 
 	assert_int_equal(pki_new_root(cluster_id, &ca, &ca_key, NULL), 0);
-	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, NULL), 0);
 	assert_int_equal(
 		pki_sign(ca, ca_key, csr, node_id, PKI_OU_WORKER, cluster_id, 60000, &cert, NULL),
 		0);
 	assert_int_equal(identity_write(dir, getgid(), cert, key, ca, NULL), 0);
-	pki_free_key(ca_key);
-	pki_free_key(key);
+	pki_free_secret(ca_key);
+	pki_free_secret(key);
 }
 
 static void a_certificate_must_name_a_node_and_a_cluster(void **state)
@@ -159,7 +159,7 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 	for (int i = 0; i < 2; i++) {
 		sw_autofree char *csr = NULL;
 
-		assert_int_equal(pki_new_request(&keys[i], &csr, &err), 0);
+		assert_int_equal(pki_new_key_and_csr(&keys[i], &csr, &err), 0);
 		assert_int_equal(pki_sign(ca, ca_key, csr, "0000000000abc", PKI_OU_WORKER,
 					  "0000000000001", 60000, &certs[i], &err),
 				 0);
@@ -184,10 +184,10 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 	assert_int_equal(stat(key_path, &st), 0);
 	assert_int_equal(st.st_gid, group); /* the renewed key has the folder's group */
 	for (int i = 0; i < 2; i++) {
-		pki_free_key(keys[i]);
+		pki_free_secret(keys[i]);
 		free(certs[i]);
 	}
-	pki_free_key(ca_key);
+	pki_free_secret(ca_key);
 	free(ca);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }

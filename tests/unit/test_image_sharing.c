@@ -156,9 +156,9 @@ int bld_caches_prune(const char *caches, int64_t before_ms, uint64_t keep_bytes,
 	return print_pruning(caches, before_ms, keep_bytes, err);
 }
 
-int img_store_documents(struct img_store *s, const char *id, char **ret_config,
-			size_t *ret_config_n, char **ret_manifest, size_t *ret_manifest_n,
-			struct sw_error *err)
+int img_store_get_documents(struct img_store *s, const char *id, char **ret_config,
+			    size_t *ret_config_n, char **ret_manifest, size_t *ret_manifest_n,
+			    struct sw_error *err)
 {
 	(void)s;
 	if (script_injected_error("read", err) != 0)

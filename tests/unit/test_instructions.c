@@ -301,8 +301,8 @@ static void show_config(void)
 	struct sw_error err;
 	json_t *doc, *container_config;
 
-	assert_int_equal(img_store_documents(fixture.store, fixture.image_id, &config, &config_n,
-					     &manifest, &manifest_n, &err),
+	assert_int_equal(img_store_get_documents(fixture.store, fixture.image_id, &config,
+						 &config_n, &manifest, &manifest_n, &err),
 			 0);
 	doc = json_loadb(config, config_n, 0, NULL);
 	container_config = json_object_get(doc, "config");

@@ -87,7 +87,7 @@ static int fixture_setup(void **state)
 	b.ca_cert = w->ca;
 	b.ca_key = w->ca_key;
 	tx = store_tx_new(authority.store, 1);
-	ca_fill_bootstrap(tx, &authority.rand, &b);
+	ca_add_initial_objects(tx, &authority.rand, &b);
 	apply_tx(tx);
 	store_tx_free(tx);
 	tables[0].arg = authority.ca;
@@ -151,8 +151,8 @@ static int request_with_token(struct world *w, const char *ou, const char *token
 	sw_autofree char *csr = NULL;
 	char *key;
 
-	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
-	pki_free_key(key);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, NULL), 0);
+	pki_free_secret(key);
 	request.token = (char *)token;
 	request.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
 	return call_issue(w, ou, &request);
@@ -202,7 +202,7 @@ static void wrong_foreign_and_empty_tokens_are_refused(void **state)
 	assert_int_equal(pki_new_root("cluster1", &other_ca, &other_key, NULL), 0);
 	foreign = pki_token_format(other_ca, find_join_token(PB__NODE_ROLE__MANAGER)->secret, NULL);
 	free(other_ca);
-	pki_free_key(other_key);
+	pki_free_secret(other_key);
 	assert_int_equal(request_with_token(w, NULL, wrong), SW_EAUTH);
 	assert_int_equal(request_with_token(w, NULL, foreign), SW_EAUTH);
 	assert_non_null(strstr(authority.status.msg, "another cluster"));
@@ -268,7 +268,7 @@ static int request_with_expired(struct world *w, const char *cert, const char *k
 static void credentials_fini(struct credentials *c)
 {
 	free(c->cert);
-	pki_free_key(c->key);
+	pki_free_secret(c->key);
 }
 
 static void an_expired_certificate_is_renewed(void **state)
@@ -308,7 +308,7 @@ static void an_expired_certificate_that_names_no_node_is_refused(void **state)
 	sw_autofree char *csr = NULL;
 	struct credentials old;
 
-	assert_int_equal(pki_new_request(&old.key, &csr, NULL), 0);
+	assert_int_equal(pki_new_key_and_csr(&old.key, &csr, NULL), 0);
 	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, "ann", PKI_OU_WORKER, "cluster1",
 				  -DAY_MS / 2, &old.cert, NULL),
 			 0);
@@ -332,7 +332,7 @@ static void expired_certificates_that_a_thief_might_hold_are_refused(void **stat
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
 	foreign = make_credentials(ca, ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	free(ca);
-	pki_free_key(ca_key);
+	pki_free_secret(ca_key);
 	other_key_pair = make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	assert_int_equal(request_with_expired(w, old.cert, other_key_pair.key), SW_EAUTH);
 	assert_int_equal(request_with_expired(w, foreign.cert, foreign.key), SW_EAUTH);
@@ -414,7 +414,7 @@ static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 	 */
 	assert_int_equal(request_with_expired(w, identity.cert, identity.key), 0);
 	free(ca);
-	pki_free_key(ca_key);
+	pki_free_secret(ca_key);
 	credentials_fini(&identity);
 	credentials_fini(&forged);
 }
@@ -449,7 +449,7 @@ static void an_operator_named_after_a_node_gets_no_node_certificate(void **state
 		sw_autofree char *csr = NULL;
 		struct credentials operator_creds;
 
-		assert_int_equal(pki_new_request(&operator_creds.key, &csr, NULL), 0);
+		assert_int_equal(pki_new_key_and_csr(&operator_creds.key, &csr, NULL), 0);
 		assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(NODE_ID).s, ous[i],
 					  "cluster1", DAY_MS, &operator_creds.cert, NULL),
 				 0);

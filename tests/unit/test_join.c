@@ -64,8 +64,8 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 		char *key;
 
 		free(csr);
-		assert_int_equal(pki_new_request(&key, &csr, &err), 0);
-		pki_free_key(key);
+		assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
+		pki_free_secret(key);
 	}
 	assert_string_equal(request->token, n->token);
 	assert_int_equal(request->level, level_highest);
@@ -91,7 +91,7 @@ static void local_on_join(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 static void local_on_init(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	join_new_cluster(&((struct node *)arg)->env, s, (const Pb__InitRequest *)m);
+	join_init_cluster(&((struct node *)arg)->env, s, (const Pb__InitRequest *)m);
 }
 
 static void control_on_token(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -318,7 +318,7 @@ static void the_token_is_not_sent_to_a_manager_of_another_cluster(void **state)
 	struct sw_error err;
 
 	assert_int_equal(pki_new_root("cluster2", &ca, &key, &err), 0);
-	pki_free_key(key);
+	pki_free_secret(key);
 	free(n->token);
 	n->token = pki_token_format(ca, secret, &err);
 	assert_int_equal(call_join(n, NULL, ""), SW_EAUTH);

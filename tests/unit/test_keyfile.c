@@ -51,17 +51,17 @@ static void expect_key(bool encrypted)
 /* The ciphertexts in the next two tests were produced by an independent implementation. */
 static void the_format_of_key_files_is_stable(void **state)
 {
-	char file[HEADER_SIZE + 3 + PASS_TAG_SIZE] = "SWLOCK1\n" SALT;
+	char file[HEADER_SIZE + 3 + PASSPHRASE_TAG_SIZE] = "SWLOCK1\n" SALT;
 	sw_autofree char *key = NULL;
 
 	(void)state;
-	assert_true(sw_unhex("32a5580b5f2c4c3a343f18ec7b610ae4ee9fd3", 3 + PASS_TAG_SIZE,
+	assert_true(sw_unhex("32a5580b5f2c4c3a343f18ec7b610ae4ee9fd3", 3 + PASSPHRASE_TAG_SIZE,
 			     file + HEADER_SIZE));
+	assert_int_equal(keyfile_decode(SECRET, file, HEADER_SIZE + PASSPHRASE_TAG_SIZE - 1, &key,
+					NULL, NULL),
+			 SW_ECORRUPT);
 	assert_int_equal(
-		keyfile_decode(SECRET, file, HEADER_SIZE + PASS_TAG_SIZE - 1, &key, NULL, NULL),
-		SW_ECORRUPT);
-	assert_int_equal(
-		keyfile_decode(SECRET, file, HEADER_SIZE + PASS_TAG_SIZE, &key, NULL, NULL),
+		keyfile_decode(SECRET, file, HEADER_SIZE + PASSPHRASE_TAG_SIZE, &key, NULL, NULL),
 		SW_EAUTH);
 	assert_int_equal(keyfile_decode(SECRET "2", file, sizeof file, &key, NULL, NULL), SW_EAUTH);
 	assert_int_equal(keyfile_decode(SECRET, file, sizeof file, &key, NULL, NULL), 0);
@@ -71,16 +71,16 @@ static void the_format_of_key_files_is_stable(void **state)
 static void the_key_derived_from_a_passphrase_is_stable(void **state)
 {
 	enum { CHUNK_INDEX = 258 };
-	uint8_t sealed[3 + PASS_TAG_SIZE], plain[3];
-	struct pass_key *key;
+	uint8_t sealed[3 + PASSPHRASE_TAG_SIZE], plain[3];
+	struct passphrase_key *key;
 
 	(void)state;
 	assert_true(sw_unhex("c1bc3f1dce8241c2de9986d419de878c5f8783", sizeof sealed, sealed));
-	assert_int_equal(pass_key_new("a long passphrase", SALT, 16, &key, NULL), 0);
-	assert_true(pass_open(key, CHUNK_INDEX, false, sealed, 3, plain));
+	assert_int_equal(passphrase_key_new("a long passphrase", SALT, 16, &key, NULL), 0);
+	assert_true(passphrase_open(key, CHUNK_INDEX, false, sealed, 3, plain));
 	sealed[sizeof sealed - 1] ^= 1;
-	assert_false(pass_open(key, CHUNK_INDEX, false, sealed, 3, plain));
-	pass_key_free(key);
+	assert_false(passphrase_open(key, CHUNK_INDEX, false, sealed, 3, plain));
+	passphrase_key_free(key);
 }
 
 static void secrets_and_salts_are_never_reused(void **state)

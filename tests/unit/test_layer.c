@@ -252,7 +252,7 @@ static void a_layer_survives_a_round_trip(void **state)
 	(void)state;
 	assert_int_equal(setxattr(ping, "security.capability", caps, sizeof caps, 0), 0);
 	assert_int_equal(img_pack(dir, 1000, split, buf_sink, &original, &packed, &err), 0);
-	assert_int_equal(img_split_join(split, dir, buf_sink, &joined, &err), 0);
+	assert_int_equal(img_split_rebuild(split, dir, buf_sink, &joined, &err), 0);
 	assert_int_equal(original.len, joined.len);
 	assert_memory_equal(original.data, joined.data, original.len);
 	assert_int_equal(mkdir(copy, 0755), 0);
@@ -265,7 +265,7 @@ static void a_layer_survives_a_round_trip(void **state)
 		sizeof caps);
 	assert_memory_equal(actual_caps, caps, sizeof caps);
 	sw_buf_reset(&joined);
-	assert_int_equal(img_split_join(copy_split, copy, buf_sink, &joined, &err), 0);
+	assert_int_equal(img_split_rebuild(copy_split, copy, buf_sink, &joined, &err), 0);
 	assert_int_equal(original.len, joined.len);
 	assert_memory_equal(original.data, joined.data, original.len);
 	assert_int_equal(img_pack(copy, 1000, NULL, NULL, NULL, &repacked, &err), 0);
@@ -304,7 +304,7 @@ static void archives_from_other_tools_are_read(void **state)
 		assert_int_equal(img_unpack_fd(fd, unpack_dir, TAR_LAYER, NULL, &unpacked, &err),
 				 0);
 		close(fd);
-		assert_int_equal(img_split_join(split, unpack_dir, buf_sink, &joined, &err), 0);
+		assert_int_equal(img_split_rebuild(split, unpack_dir, buf_sink, &joined, &err), 0);
 		assert_int_equal(joined.len, n);
 		assert_memory_equal(joined.data, data, n);
 		sw_buf_fini(&joined);
@@ -327,7 +327,7 @@ static void a_duplicate_name_in_an_archive_is_reported(void **state)
 	img_split_add(splitter, tar.data, tar.len - 1024);
 	img_split_add(splitter, tar.data, tar.len);
 	assert_int_equal(img_split_end(splitter, &err), 0);
-	assert_int_equal(img_split_join(path, dir, buf_sink, &out, &err), SW_EUNSUPP);
+	assert_int_equal(img_split_rebuild(path, dir, buf_sink, &out, &err), SW_EUNSUPP);
 	sw_buf_fini(&tar);
 	sw_buf_fini(&out);
 }

@@ -94,7 +94,7 @@ static void every_new_field_has_a_level(void **state)
 	assert_int_equal(highest, level_highest);
 	assert_int_equal(sscanf(SW_VERSION, "%u.%u", &major, &minor), 2);
 	assert_true(LEVEL(major, minor) >= level_highest);
-	for (int kind = PB__KIND__KIND_VOLUME_COPY + 1; kind < STORE_KIND_NR; kind++) {
+	for (int kind = PB__KIND__KIND_VOLUME_COPY + 1; kind < STORE_KIND_COUNT; kind++) {
 		const struct level_change *c = level_changes;
 
 		while (c->since != 0 &&
@@ -143,15 +143,15 @@ static void the_error_for_an_unsupported_level_names_the_required_release(void *
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(level_check_highest(0, NULL, &err), 0);
-	assert_int_equal(level_check_lowest(level_highest + 1, NULL, &err), 0);
-	assert_int_equal(level_check_highest(0, &c, &err), 0);
+	assert_int_equal(level_check_program_not_too_old(0, NULL, &err), 0);
+	assert_int_equal(level_check_cluster_not_too_old(level_highest + 1, NULL, &err), 0);
+	assert_int_equal(level_check_program_not_too_old(0, &c, &err), 0);
 	c.level = LEVEL(1, 2);
-	assert_int_equal(level_check_highest(LEVEL(1, 2), &c, &err), 0);
-	assert_int_equal(level_check_highest(LEVEL(1, 1), &c, &err), SW_EPRECOND);
+	assert_int_equal(level_check_program_not_too_old(LEVEL(1, 2), &c, &err), 0);
+	assert_int_equal(level_check_program_not_too_old(LEVEL(1, 1), &c, &err), SW_EPRECOND);
 	assert_non_null(strstr(err.msg, "release 1.2 or later"));
-	assert_int_equal(level_check_lowest(LEVEL(1, 2), &c, &err), 0);
-	assert_int_equal(level_check_lowest(LEVEL(1, 3), &c, &err), SW_EPRECOND);
+	assert_int_equal(level_check_cluster_not_too_old(LEVEL(1, 2), &c, &err), 0);
+	assert_int_equal(level_check_cluster_not_too_old(LEVEL(1, 3), &c, &err), SW_EPRECOND);
 	assert_non_null(strstr(err.msg, "install release 1.3"));
 }
 

@@ -622,7 +622,7 @@ static void do_docker(char *args)
 	else if (sw_streq(verb, "kill"))
 		(void)!tasks_kill(agent->tasks, id, atoi(args), &err);
 	else if (sw_streq(verb, "exec"))
-		tasks_container(agent->tasks, id, &err);
+		tasks_running_container(agent->tasks, id, &err);
 	else if (!sw_streq(verb, "ps"))
 		(void)!tasks_stop(agent->tasks, id, 3, 500, sw_streq(verb, "restart"), &err);
 	else if (tasks_describe(agent->tasks, id, &c, &err) == 0) {
@@ -685,7 +685,7 @@ static void do_wait(char *args)
 static void do_drain(char *args)
 {
 	(void)args;
-	tasks_drain(agent->tasks, tasks_on_drained, agent);
+	tasks_remove_all(agent->tasks, tasks_on_drained, agent);
 }
 
 static void do_set(char *args)

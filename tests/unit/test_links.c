@@ -56,7 +56,7 @@ static void the_mtu_leaves_room_for_each_tunnel(void **state)
 	}
 }
 
-/* Enters a new namespace that has a bridge br0 with index PLAN_BR_INDEX. */
+/* Enters a new namespace that has a bridge br0 with index PLAN_BRIDGE_INDEX. */
 static struct rtnetlink *enter_new_namespace(void)
 {
 	struct rtnetlink *rtnl;
@@ -72,7 +72,7 @@ static struct rtnetlink *enter_new_namespace(void)
 static int apply_steps(struct rtnetlink *rtnl, const struct plan_step *steps, size_t n,
 		       struct sw_error *err)
 {
-	sw_autoclose int self = ns_self();
+	sw_autoclose int self = ns_open_current();
 	const struct rtnetlink_namespaces namespaces = {self, self};
 
 	for (size_t i = 0; i < n; i++)
@@ -114,7 +114,7 @@ static void devices_are_created_with_their_settings(void **state)
 		 .inner_index = 30,
 		 .mtu = 1430,
 		 .mac = {2, 0, 0, 0, 0, 3}},
-		{.op = PLAN_SET_LINK, .name = "outer", .master = PLAN_BR_INDEX},
+		{.op = PLAN_SET_LINK, .name = "outer", .master = PLAN_BRIDGE_INDEX},
 		{.op = PLAN_SET_LINK, .name = "outer", .isolated = true},
 	};
 	struct rtnetlink *rtnl = enter_new_namespace();
@@ -135,9 +135,12 @@ static void devices_are_created_with_their_settings(void **state)
 static void addresses_routes_and_rules_are_written(void **state)
 {
 	static const struct plan_step steps[] = {
-		{.op = PLAN_PUT_ADDR, .index = PLAN_BR_INDEX, .address = 0x0a000001, .prefix = 24},
-		{.op = PLAN_PUT_GATEWAY, .index = PLAN_BR_INDEX, .gateway = 0x0a000009},
-		{.op = PLAN_PUT_GATEWAY, .index = PLAN_BR_INDEX, .gateway = 0x0a070009},
+		{.op = PLAN_PUT_ADDR,
+		 .index = PLAN_BRIDGE_INDEX,
+		 .address = 0x0a000001,
+		 .prefix = 24},
+		{.op = PLAN_PUT_GATEWAY, .index = PLAN_BRIDGE_INDEX, .gateway = 0x0a000009},
+		{.op = PLAN_PUT_GATEWAY, .index = PLAN_BRIDGE_INDEX, .gateway = 0x0a070009},
 		{.op = PLAN_PUT_ROUTE, .address = 0x0a010000, .prefix = 16, .gateway = 0x0a000002},
 		{.op = PLAN_PUT_ROUTE,
 		 .address = 0x0a010000,
@@ -145,7 +148,7 @@ static void addresses_routes_and_rules_are_written(void **state)
 		 .gateway = 0x0a000003,
 		 .keep_existing = true},
 		{.op = PLAN_PUT_ROUTE, .gateway = 0x0a000004, .table = 77},
-		{.op = PLAN_PUT_RULE, .table = 77},
+		{.op = PLAN_PUT_MARK_RULE, .table = 77},
 		{.op = PLAN_PUT_BLOCK_RULE, .name = "br0", .address = 0x0a020000, .prefix = 16},
 	};
 	struct rtnetlink *rtnl = enter_new_namespace();
@@ -171,12 +174,12 @@ static void addresses_of_both_families_are_read(void **state)
 	static const struct plan_step steps[] = {
 		{.op = PLAN_PUT_ADDR,
 		 .family = ADDR_IPV6,
-		 .index = PLAN_BR_INDEX,
+		 .index = PLAN_BRIDGE_INDEX,
 		 .address = 0x0a000001,
 		 .prefix = 24},
 		{.op = PLAN_PUT_GATEWAY,
 		 .family = ADDR_IPV6,
-		 .index = PLAN_BR_INDEX,
+		 .index = PLAN_BRIDGE_INDEX,
 		 .gateway = 0x0a000009},
 	};
 	struct rtnetlink *rtnl = enter_new_namespace();
@@ -269,7 +272,7 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 	(void)state;
 	if (unshare(CLONE_NEWNS | CLONE_NEWNET) != 0 || access("/proc/sys/net/ipv6", F_OK) != 0)
 		skip();
-	sw_autoclose int original_ns = ns_self();
+	sw_autoclose int original_ns = ns_open_current();
 	assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
 	assert_int_equal(mount("tmpfs", "/run", "tmpfs", 0, NULL), 0);
 	/* An unusual hop limit identifies the original namespace. */

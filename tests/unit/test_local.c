@@ -40,7 +40,7 @@ size_t tasks_count_running(const struct tasks *t)
 	return tasks_count(t);
 }
 
-void join_new_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r)
+void join_init_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r)
 {
 	(void)env, (void)s, (void)r;
 	script_print("create a cluster");

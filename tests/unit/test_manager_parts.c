@@ -753,7 +753,7 @@ static void the_manager_behaves_as_in_its_transcripts(void **state)
 	assert_int_equal(chdir(folder), 0);
 	mock_loop_reset();
 	assert_int_equal(pki_new_root("000000000000c", &fixture.ca, &fixture.ca_key, NULL), 0);
-	assert_int_equal(pki_new_request(&fixture.key, &fixture.csr, NULL), 0);
+	assert_int_equal(pki_new_key_and_csr(&fixture.key, &fixture.csr, NULL), 0);
 	write_file("identity/key.pem", fixture.key, strlen(fixture.key));
 	write_file("identity/ca.pem", fixture.ca, strlen(fixture.ca));
 	n_mismatches = transcripts_replay("manager", &ops);

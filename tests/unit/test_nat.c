@@ -370,11 +370,11 @@ static void tables_are_listed_for_each_family_in_use(void **state)
 		skip();
 	nft = nft_ctx_new(NFT_CTX_DEFAULT);
 	assert_int_equal(nftables_run(nft, "table ip x_net\ntable ip6 x_net\n", NULL, &err), 0);
-	assert_int_equal(nat_list(nft, "x", false, &ipv4_only, &err), 0);
+	assert_int_equal(nat_list_rules(nft, "x", false, &ipv4_only, &err), 0);
 	assert_string_equal(ipv4_only, "table ip x_net {\n}\n");
-	assert_int_equal(nat_list(nft, "x", true, &both, &err), 0);
+	assert_int_equal(nat_list_rules(nft, "x", true, &both, &err), 0);
 	assert_string_equal(both, "table ip x_net {\n}\ntable ip6 x_net {\n}\n");
-	assert_int_equal(nat_list(nft, "y", true, &missing, &err), SW_EIO);
+	assert_int_equal(nat_list_rules(nft, "y", true, &missing, &err), SW_EIO);
 	assert_non_null(strstr(err.msg, "nftables: Error: "));
 	nft_ctx_free(nft);
 }

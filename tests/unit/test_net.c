@@ -146,7 +146,7 @@ static void make_task(struct fixture *f, uint64_t network_id)
 /** Opens a socket inside the most recently created task. */
 static int socket_in_last_task(const struct fixture *f, int type)
 {
-	int original_ns = ns_self(), ns, fd;
+	int original_ns = ns_open_current(), ns, fd;
 
 	assert_int_equal(ns_open(f->netns[f->n_tasks - 1], &ns, NULL), 0);
 	assert_int_equal(ns_enter(ns, NULL), 0);

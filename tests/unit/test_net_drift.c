@@ -30,8 +30,8 @@ static struct {
 } fixture;
 
 int appliers_start(uv_loop_t *loop,
-		   void (*const done[APPLIERS])(void *arg, struct sync_order *order), void *arg,
-		   struct applier *ret[APPLIERS], struct sw_error *err)
+		   void (*const done[APPLIER_COUNT])(void *arg, struct sync_order *order),
+		   void *arg, struct applier *ret[APPLIER_COUNT], struct sw_error *err)
 {
 	(void)loop, (void)ret, (void)err;
 	fixture.done = done[APPLIER_CREATE];

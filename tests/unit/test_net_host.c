@@ -40,7 +40,7 @@ enum { NODE_SUBNET = 0x0a000000 }; /* 10.0.0.0 */
 enum { MAX_ITEMS = 4, TEXT_MAX = 1 << 20, MAX_ORDERS = 100 };
 
 struct applier {
-	struct worker worker;
+	struct sync_worker worker;
 	void (*done)(void *arg, struct sync_order *order);
 	struct sync_order *order; /* the order in progress, or NULL */
 };
@@ -48,7 +48,7 @@ struct applier {
 static struct fixture {
 	uv_loop_t loop;
 	struct net *net;
-	struct applier appliers[APPLIERS];
+	struct applier appliers[APPLIER_COUNT];
 	struct sw_buf out;     /* the results of the current line */
 	bool use_kernel;       /* orders change the real kernel instead of being simulated */
 	uint64_t view_version; /* the last version that send_view generated */
@@ -96,7 +96,7 @@ static void put_network(const struct sync_net *network)
 static void put_sandbox(const struct sync_sandbox *sandbox)
 {
 	PUT("%s %s", sandbox->is_new ? "create" : "check", sw_id(sandbox->plan.task_id).s);
-	for (const struct plan_if *interface = sandbox->plan.ifs;
+	for (const struct plan_interface *interface = sandbox->plan.ifs;
 	     interface < sandbox->plan.ifs + sandbox->plan.n_ifs; interface++)
 		PUT(", %s/%u mtu %u as %s on %s", IP(interface->address), interface->prefix,
 		    interface->mtu, interface->outer_name, interface->bridge_name);
@@ -195,14 +195,14 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 }
 
 int appliers_start(uv_loop_t *loop,
-		   void (*const done[APPLIERS])(void *arg, struct sync_order *order), void *arg,
-		   struct applier *ret[APPLIERS], struct sw_error *err)
+		   void (*const done[APPLIER_COUNT])(void *arg, struct sync_order *order),
+		   void *arg, struct applier *ret[APPLIER_COUNT], struct sw_error *err)
 {
 	(void)loop, (void)arg;
-	for (size_t i = 0; i < APPLIERS; i++) {
+	for (size_t i = 0; i < APPLIER_COUNT; i++) {
 		ret[i] = &fixture.appliers[i];
 		ret[i]->done = done[i];
-		assert_int_equal(worker_init(&ret[i]->worker, err), 0);
+		assert_int_equal(sync_worker_init(&ret[i]->worker, err), 0);
 	}
 	return 0;
 }
@@ -217,7 +217,7 @@ void applier_submit(struct applier *a, struct sync_order *takes_order)
 void applier_stop(struct applier *a, void (*cb)(void *arg))
 {
 	assert_null(a->order);
-	worker_fini(&a->worker);
+	sync_worker_fini(&a->worker);
 	cb(fixture.net);
 }
 
@@ -389,7 +389,7 @@ static void run_report(char *args)
 static void run_check_kernel(char *args)
 {
 	sw_autostrv char **dropping_chains = NULL, **missing_features = NULL;
-	sw_autoclose int original_ns = ns_self();
+	sw_autoclose int original_ns = ns_open_current();
 
 	(void)args;
 	net_check_kernel(&dropping_chains, &missing_features);

@@ -171,14 +171,14 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	assert_ptr_equal(views[0], f.seen.view);
 	assert_int_equal(sandbox_views(&f.net, 2, views, 3), 0);
 	sandbox.n_networks = 1;
-	assert_false(sandbox_can_be_created(&f.net, &sandbox));
+	assert_false(sandbox_can_be_applied(&f.net, &sandbox));
 	assert_false(network_awaits_removal(&f.net, &without_view));
 	assert_int_equal(gate_local_address(&f.net, 1), 0); /* the task has no egress */
 	order_add_networks(&f.net, f.order);
 	assert_int_equal(f.order->n_nets, 1);
 	assert_true(without_view.dirty);
 	without_view.dirty = false;
-	f.network.kernel_version = 1;
+	f.network.namespace_version = 1;
 	/* The network is still pending, because its sandboxes are not up to date yet. */
 	assert_int_equal(net_count_pending(&f.net), 1);
 	view_free(without_view.view);
@@ -347,7 +347,7 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 	f.order->n_lbs = f.order->cap_lbs = 1;
 	net_lb_record_results(&f.net, f.order);
 	assert_int_equal(f.order->nets[0].err.code, SW_EIO);
-	assert_true(f.network.update_failed && f.net.retry_rules);
+	assert_true(f.network.sandbox_update_failed && f.net.retry_rules);
 	assert_int_equal(lb_generation, 0); /* 0 forces a reload of all rules */
 	omap_fini(&f.net.sandboxes);
 	fixture_fini(&f);
@@ -437,7 +437,7 @@ static void balancing_rules_are_rewritten_after_a_failure_or_an_outside_change(v
 	feed_task(&f.seen, 2, REMOTE_ADDR);
 	lb_refresh(f.network.lb, f.seen.view, 0);
 	assert_true(update_balancer(&f, &sandbox, SW_EIO));
-	assert_true(f.network.update_failed);
+	assert_true(f.network.sandbox_update_failed);
 	assert_true(update_balancer(&f, &sandbox, 0));
 	assert_false(update_balancer(&f, &sandbox, 0));
 	net_lb_reset(&f.net, &sandbox);

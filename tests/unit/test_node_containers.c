@@ -92,7 +92,7 @@ static const struct rpc_method server_methods[] = {
 	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, containers_on_list},
 	{"/test.T/Act", &pb__container_act_request__descriptor,
 	 &pb__container_act_reply__descriptor, RPC_SERVER_STREAM, MEMBERS, RPC_ANY_MANAGER,
-	 containers_on_act},
+	 containers_on_action},
 	{"/test.T/Events", &pb__container_events_request__descriptor, &pb__watch_event__descriptor,
 	 RPC_SERVER_STREAM, MEMBERS, RPC_ANY_MANAGER, journal_on_events},
 	{"/test.T/Probe", &pb__probe_request__descriptor, &pb__probe_reply__descriptor, RPC_UNARY,

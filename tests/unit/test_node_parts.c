@@ -179,7 +179,7 @@ void http_reply(struct http_request *r, int status, const char *type, const void
 
 static void do_metrics(char *args)
 {
-	static const struct sw_pulse pulse = {.stalled_ms = 1500};
+	static const struct sw_stall_detector detector = {.stalled_ms = 1500};
 
 	metrics_new(&(struct metrics_env){.loop = &script_loop,
 					  .address = sw_strdup(args),
@@ -188,7 +188,7 @@ static void do_metrics(char *args)
 					  .id = &identity,
 					  .session = session,
 					  .net = &net,
-					  .pulse = &pulse});
+					  .stall_detector = &detector});
 }
 
 static void do_http(char *args)

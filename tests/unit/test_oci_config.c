@@ -68,7 +68,7 @@ static json_t *make_config(const struct fixture *f)
 	char *text;
 	json_t *config;
 
-	if (rt_config_json(&f->plan, &text, &err) != 0)
+	if (rt_build_config_json(&f->plan, &text, &err) != 0)
 		fail_msg("%s", err.msg);
 	config = json_loads(text, 0, NULL);
 	free(text);
@@ -244,10 +244,10 @@ static void bind_mounts_are_validated_and_sorted_by_depth(void **state)
 	expect_json(config, "linux.rootfsPropagation", "\"rslave\"");
 	json_decref(config);
 	binds[1].target = "/\xe9";
-	assert_int_equal(rt_config_json(&f.plan, &text, &err), SW_EINVAL);
+	assert_int_equal(rt_build_config_json(&f.plan, &text, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "a mount's target is not valid UTF-8");
 	binds[1].source = "/\xe9";
-	assert_int_equal(rt_config_json(&f.plan, &text, &err), SW_EINVAL);
+	assert_int_equal(rt_build_config_json(&f.plan, &text, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "a mount's source is not valid UTF-8");
 }
 
@@ -308,7 +308,7 @@ static void all_socket_families_but_alg_and_vsock_are_allowed(void **state)
 static void only_a_confined_container_gets_a_compiled_filter(void **state)
 {
 	sw_autofree char *program = NULL;
-	struct rt_filters *filters = rt_filters_new();
+	struct rt_filter_cache *filters = rt_filter_cache_new();
 	struct fixture f;
 	json_t *config;
 
@@ -316,7 +316,7 @@ static void only_a_confined_container_gets_a_compiled_filter(void **state)
 	fixture_init(&f);
 	f.plan.filters = filters;
 	config = make_config(&f);
-	program = rt_filters_get(filters, json_at(config, "linux.seccomp"));
+	program = rt_filter_cache_get(filters, json_at(config, "linux.seccomp"));
 	assert_string_equal(json_string_value(json_object_get(json_at(config, "annotations"),
 							      RT_FILTER_ANNOTATION))
 				    ?: "",
@@ -326,7 +326,7 @@ static void only_a_confined_container_gets_a_compiled_filter(void **state)
 	config = make_config(&f);
 	assert_null(json_at(config, "annotations"));
 	json_decref(config);
-	rt_filters_free(filters);
+	rt_filter_cache_free(filters);
 }
 
 static void each_option_loosens_only_its_own_restriction(void **state)
@@ -532,12 +532,12 @@ static void a_device_gets_only_the_requested_permissions(void **state)
 	expect_json(json_array_get(json_at(config, "linux.devices"), 0), "path", "\"/dev/null\"");
 	json_decref(config);
 	d.source = "/dev/no-such-device";
-	assert_int_equal(rt_config_json(&f.plan, &text, &err), SW_ENOTFOUND);
+	assert_int_equal(rt_build_config_json(&f.plan, &text, &err), SW_ENOTFOUND);
 	d.permissions = "x";
-	assert_int_equal(rt_config_json(&f.plan, &text, &err), SW_EINVAL);
+	assert_int_equal(rt_build_config_json(&f.plan, &text, &err), SW_EINVAL);
 	d.permissions = "";
 	d.source = "/";
-	assert_int_equal(rt_config_json(&f.plan, &text, &err), SW_ENOTFOUND);
+	assert_int_equal(rt_build_config_json(&f.plan, &text, &err), SW_ENOTFOUND);
 }
 
 static void a_block_device_keeps_its_attributes(void **state)
@@ -692,7 +692,7 @@ static void text_that_is_not_utf8_is_refused(void **state)
 		*strchr(spec, '%') = '\xe9';
 		fixture_init(&f);
 		f.task.container = msg_text_read(&pb__container_spec__descriptor, spec);
-		rc = rt_config_json(&f.plan, &text, &err);
+		rc = rt_build_config_json(&f.plan, &text, &err);
 		msg_free(&f.task.container->base);
 		assert_int_equal(rc, SW_EINVAL);
 		assert_string_equal(err.msg, expected);

@@ -42,12 +42,12 @@ static char *make_context(int64_t lifetime_ms)
 	char *text;
 
 	assert_int_equal(pki_new_root("c", &c.ca, &ca_key, &err), 0);
-	assert_int_equal(pki_new_request(&c.key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&c.key, &csr, &err), 0);
 	assert_int_equal(pki_sign(c.ca, ca_key, csr, "alice", PKI_OU_OPERATOR, "c", lifetime_ms,
 				  &c.cert, &err),
 			 0);
 	text = context_serialize(&c);
-	pki_free_key(ca_key);
+	pki_free_secret(ca_key);
 	context_fini(&c);
 	return text;
 }
@@ -88,7 +88,7 @@ static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(pki_new_request(&other_key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&other_key, &csr, &err), 0);
 	text[strlen(text) - 1] = 0; /* the final newline is optional */
 	assert_int_equal(context_parse(text, &complete, &err), 0);
 	sw_autofree char *key = sw_asprintf("%s\n", complete.key);

@@ -281,9 +281,10 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 			omap_set(&o.tasks, omap_id(k), tasks[k]);
 		}
 		outcome = outcome_failed(&o, s) ? HAS_FAILED : outcome_converged(&o, s);
-		if (outcome != rows[i].outcome || outcome_count(&o, s).running != rows[i].running)
+		if (outcome != rows[i].outcome ||
+		    outcome_count_tasks(&o, s).running != rows[i].running)
 			fail_msg("row %zu: outcome %d with %d running", i, outcome,
-				 (int)outcome_count(&o, s).running);
+				 (int)outcome_count_tasks(&o, s).running);
 		msg_free(&tasks[0]->base);
 		msg_free(&tasks[1]->base);
 		omap_fini(&o.tasks);

@@ -53,19 +53,19 @@ static void a_new_passphrase_must_be_typed_twice(void **state)
 
 static void a_chunk_opens_only_at_its_position_and_with_its_salt(void **state)
 {
-	struct pass_key *key = pass_key_from_secret("secret", "a", 1),
-			*other_salt_key = pass_key_from_secret("secret", "b", 1);
-	uint8_t plain[4] = "text", sealed[4 + PASS_TAG_SIZE];
+	struct passphrase_key *key = passphrase_key_from_secret("secret", "a", 1),
+			      *other_salt_key = passphrase_key_from_secret("secret", "b", 1);
+	uint8_t plain[4] = "text", sealed[4 + PASSPHRASE_TAG_SIZE];
 
 	(void)state;
-	pass_seal(key, 1, false, plain, 4, sealed);
-	assert_false(pass_open(key, 257, false, sealed, 4, plain)); /* wrong index */
-	assert_false(pass_open(key, 1, true, sealed, 4, plain));    /* wrongly marked as last */
-	assert_false(pass_open(other_salt_key, 1, false, sealed, 4, plain));
-	assert_true(pass_open(key, 1, false, sealed, 4, plain));
+	passphrase_seal(key, 1, false, plain, 4, sealed);
+	assert_false(passphrase_open(key, 257, false, sealed, 4, plain)); /* wrong index */
+	assert_false(passphrase_open(key, 1, true, sealed, 4, plain)); /* wrongly marked as last */
+	assert_false(passphrase_open(other_salt_key, 1, false, sealed, 4, plain));
+	assert_true(passphrase_open(key, 1, false, sealed, 4, plain));
 	assert_memory_equal(plain, "text", 4);
-	pass_key_free(key);
-	pass_key_free(other_salt_key);
+	passphrase_key_free(key);
+	passphrase_key_free(other_salt_key);
 }
 
 int main(void)

@@ -55,9 +55,9 @@ static int teardown(void **state)
 	struct ca *ca = *state;
 
 	free(ca->cert);
-	pki_free_key(ca->key);
+	pki_free_secret(ca->key);
 	free(ca->other_cert);
-	pki_free_key(ca->other_key);
+	pki_free_secret(ca->other_key);
 	free(ca);
 	return 0;
 }
@@ -72,7 +72,7 @@ static void a_signed_certificate_has_the_given_subject(void **state)
 	char *key, *other_key;
 	sw_autofree char *other_csr = NULL;
 
-	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_WORKER,
 				  "cluster1", HOUR_MS, &cert, &err),
 			 0);
@@ -87,10 +87,10 @@ static void a_signed_certificate_has_the_given_subject(void **state)
 	assert_int_equal(pki_check(cert, NULL, ca->cert, &err), 0);
 
 	assert_int_equal(pki_check(cert, key, ca->other_cert, &err), SW_EAUTH);
-	assert_int_equal(pki_new_request(&other_key, &other_csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&other_key, &other_csr, &err), 0);
 	assert_int_equal(pki_check(cert, other_key, ca->cert, &err), SW_EAUTH);
-	pki_free_key(key);
-	pki_free_key(other_key);
+	pki_free_secret(key);
+	pki_free_secret(other_key);
 }
 
 /*
@@ -106,14 +106,14 @@ static void no_certificate_outlives_its_root(void **state)
 	struct sw_error err;
 	char *key;
 
-	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_WORKER,
 				  "cluster1", 50 * 365 * 24 * HOUR_MS, &cert, &err),
 			 0);
 	assert_int_equal(pki_subject_of(ca->cert, &root, &err), 0);
 	assert_int_equal(pki_subject_of(cert, &subject, &err), 0);
 	assert_int_equal(subject.not_after_ms, root.not_after_ms);
-	pki_free_key(key);
+	pki_free_secret(key);
 }
 
 static void an_expired_certificate_is_rejected(void **state)
@@ -124,13 +124,13 @@ static void an_expired_certificate_is_rejected(void **state)
 	struct sw_error err;
 	char *key;
 
-	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "x", PKI_OU_WORKER, "cluster1", -60000,
 				  &cert, &err),
 			 0);
 	assert_int_equal(pki_check(cert, key, ca->cert, &err), SW_EAUTH);
 	assert_non_null(strstr(err.msg, "expired"));
-	pki_free_key(key);
+	pki_free_secret(key);
 }
 
 /* A manager that has been switched off for months has to extend its own certificate. */
@@ -144,7 +144,7 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 	struct sw_error err;
 	char *key;
 
-	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
 	clock_offset_s = -100 * 24 * 3600;
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_MANAGER,
 				  "cluster1", 90 * 24 * HOUR_MS, &cert, &err),
@@ -164,7 +164,7 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 	/* The time of issue is kept, so an extended certificate is not mistaken for a newer one. */
 	assert_int_equal(after.issued_ms, before.issued_ms);
 	assert_string_not_equal(after.serial, before.serial);
-	pki_free_key(key);
+	pki_free_secret(key);
 }
 
 static void a_request_proves_possession_of_the_key(void **state)
@@ -177,16 +177,16 @@ static void a_request_proves_possession_of_the_key(void **state)
 	struct sw_error err;
 	char *key, *other_key;
 
-	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
-	assert_int_equal(pki_new_request(&other_key, &other_csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&other_key, &other_csr, &err), 0);
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "x", PKI_OU_WORKER, "cluster1", HOUR_MS,
 				  &cert, &err),
 			 0);
 	assert_int_equal(pki_csr_for_key(key, &same_key_csr, &err), 0);
-	assert_int_equal(pki_check_request(same_key_csr, cert, &err), 0);
-	assert_int_equal(pki_check_request(other_csr, cert, &err), SW_EAUTH);
-	pki_free_key(key);
-	pki_free_key(other_key);
+	assert_int_equal(pki_check_csr(same_key_csr, cert, &err), 0);
+	assert_int_equal(pki_check_csr(other_csr, cert, &err), SW_EAUTH);
+	pki_free_secret(key);
+	pki_free_secret(other_key);
 }
 
 /*
@@ -208,7 +208,7 @@ static void clocks_may_differ_by_an_hour(void **state)
 		char *key;
 		int rc;
 
-		assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+		assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
 		clock_offset_s = rows[i].offset_minutes * 60;
 		rc = pki_sign(ca->cert, ca->key, csr, "x", PKI_OU_WORKER, "cluster1", 2 * HOUR_MS,
 			      &cert, &err);
@@ -216,7 +216,7 @@ static void clocks_may_differ_by_an_hour(void **state)
 		assert_int_equal(rc, 0);
 		assert_int_equal(pki_check(cert, key, ca->cert, &err),
 				 rows[i].valid ? 0 : SW_EAUTH);
-		pki_free_key(key);
+		pki_free_secret(key);
 	}
 }
 
@@ -233,7 +233,7 @@ static void invalid_requests_are_not_signed(void **state)
 	assert_int_equal(pki_sign(ca->cert, ca->key, ca->cert, "x", PKI_OU_WORKER, "o", HOUR_MS,
 				  &cert, &err),
 			 SW_EINVAL);
-	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
 	/* The signing key belongs to another CA. */
 	assert_int_equal(pki_sign(ca->cert, ca->other_key, csr, "x", PKI_OU_WORKER, "o", HOUR_MS,
 				  &cert, &err),
@@ -244,7 +244,7 @@ static void invalid_requests_are_not_signed(void **state)
 	assert_int_not_equal(
 		pki_sign(ca->cert, ca->key, csr, "x", PKI_OU_WORKER, "o", HOUR_MS, &cert, &err), 0);
 	assert_null(cert);
-	pki_free_key(key);
+	pki_free_secret(key);
 }
 
 static void a_token_identifies_its_root(void **state)
@@ -332,7 +332,7 @@ static void cross_signing_links_the_new_root_to_the_former_one(void **state)
 	char *key;
 
 	assert_int_equal(pki_cross_sign(ca->other_cert, ca->cert, ca->key, &cross_signed, &err), 0);
-	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
 	assert_int_equal(pki_sign(ca->other_cert, ca->other_key, csr, "0000000000abc",
 				  PKI_OU_WORKER, "cluster1", HOUR_MS, &new_cert, &err),
 			 0);
@@ -350,7 +350,7 @@ static void cross_signing_links_the_new_root_to_the_former_one(void **state)
 	assert_int_equal(pki_check(old_cert, key, both_roots, &err), 0);
 	assert_true(pki_is_signed_by(chain, both_roots));
 	assert_false(pki_is_signed_by(old_cert, both_roots));
-	pki_free_key(key);
+	pki_free_secret(key);
 }
 
 static void only_identical_secrets_compare_equal(void **state)
@@ -377,7 +377,7 @@ static void the_time_of_issue_is_not_backdated(void **state)
 
 	(void)state;
 	assert_int_equal(pki_new_root("cluster", &root, &root_key, NULL), 0);
-	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, NULL), 0);
 	assert_int_equal(pki_sign(root, root_key, csr, "node", PKI_OU_WORKER, "cluster", 3600000,
 				  &cert, NULL),
 			 0);
@@ -427,7 +427,7 @@ static void a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity(void
 
 	(void)state;
 	assert_int_equal(pki_new_root("c", &root, &root_key, &err), 0);
-	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
 	assert_int_equal(
 		pki_sign(root, root_key, csr, "n", PKI_OU_WORKER, "c", 9000000, &node_cert, &err),
 		0);
@@ -592,7 +592,7 @@ static void a_leaf_certificate_has_restricted_key_usage_and_its_own_key_digest(v
 	struct pki_subject root, leaf, extended_leaf;
 	X509 *x509;
 
-	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, NULL), 0);
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "n", "u", "c", HOUR_MS, &cert, NULL), 0);
 	x509 = decode_certificate(cert);
 	assert_false(X509_get_extension_flags(x509) & EXFLAG_CA);
@@ -633,7 +633,7 @@ static void damaged_pem_never_passes_a_check(void **state)
 		assert_int_equal(pki_check(texts[i], NULL, ca->cert, &err), SW_EINVAL);
 		assert_int_equal(pki_check(ca->cert, texts[i], ca->cert, &err), SW_EINVAL);
 		assert_int_equal(pki_check(ca->cert, NULL, texts[i], &err), SW_EINVAL);
-		assert_int_equal(pki_check_request(texts[i], ca->cert, &err), SW_EINVAL);
+		assert_int_equal(pki_check_csr(texts[i], ca->cert, &err), SW_EINVAL);
 		assert_int_equal(pki_root_matching_digest(texts[i], digest, &out, &err), SW_EINVAL);
 		assert_false(pki_is_signed_by(texts[i], ca->cert));
 		assert_false(pki_is_signed_by(ca->cert, texts[i]));
@@ -647,7 +647,7 @@ static void damaged_pem_never_passes_a_check(void **state)
 			assert_int_equal(pki_check(text, NULL, ca->cert, err_or_null), SW_EINVAL);
 			assert_int_equal(pki_check(ca->cert, text, ca->cert, err_or_null),
 					 SW_EINVAL);
-			assert_int_equal(pki_check_request(text, text, err_or_null), SW_EINVAL);
+			assert_int_equal(pki_check_csr(text, text, err_or_null), SW_EINVAL);
 			assert_int_equal(
 				pki_subject_of(text, &(struct pki_subject){0}, err_or_null),
 				SW_EINVAL);

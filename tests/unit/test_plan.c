@@ -106,11 +106,11 @@ static void the_order_of_entries_does_not_matter(void **state)
 	struct plan_peer peers[] = {{ADDR_A, HOST}, {ADDR_B, HOST}},
 			 reversed[] = {{ADDR_B, HOST}, {ADDR_A, HOST}};
 	struct plan_link devices[] = {
-		{.name = "br0", .kind = PLAN_BRIDGE, .index = PLAN_BR_INDEX, .up = true},
+		{.name = "br0", .kind = PLAN_BRIDGE, .index = PLAN_BRIDGE_INDEX, .up = true},
 		{.name = "vxlan0",
 		 .kind = PLAN_VXLAN,
-		 .index = PLAN_VX_INDEX,
-		 .master = PLAN_BR_INDEX,
+		 .index = PLAN_NET_VXLAN_INDEX,
+		 .master = PLAN_BRIDGE_INDEX,
 		 .up = true}};
 	struct plan_neigh neighs[] = {{.address = ADDR_B}, {.address = ADDR_A}};
 	const struct plan_net desired = {.has_vxlan = true, .peers = peers, .n_peers = 2};
@@ -144,10 +144,11 @@ static void a_device_that_differs_is_repaired_or_replaced(void **state)
 		struct plan_link link;
 		enum plan_op op;
 	} rows[] = {
-		{{.name = "br0", .kind = PLAN_VETH, .index = PLAN_BR_INDEX}, PLAN_DEL_LINK},
-		{{.name = "vxlan0", .kind = PLAN_VETH, .index = PLAN_VX_INDEX}, PLAN_DEL_LINK},
+		{{.name = "br0", .kind = PLAN_VETH, .index = PLAN_BRIDGE_INDEX}, PLAN_DEL_LINK},
+		{{.name = "vxlan0", .kind = PLAN_VETH, .index = PLAN_NET_VXLAN_INDEX},
+		 PLAN_DEL_LINK},
 		{{.name = "vxlan0", .kind = PLAN_VXLAN, .index = 9}, PLAN_DEL_LINK},
-		{{.name = "gw0", .kind = PLAN_VETH, .index = PLAN_BR_INDEX}, PLAN_DEL_LINK},
+		{{.name = "gw0", .kind = PLAN_VETH, .index = PLAN_BRIDGE_INDEX}, PLAN_DEL_LINK},
 		{{.name = "vx",
 		  .kind = PLAN_VETH,
 		  .index = PLAN_MESH_INDEX,
@@ -156,7 +157,7 @@ static void a_device_that_differs_is_repaired_or_replaced(void **state)
 		{{.name = "vx", .kind = PLAN_VXLAN, .index = 9, .mac = {2, 0x42, 198, 18, 0, 3}},
 		 PLAN_DEL_LINK},
 		{{.name = "up0", .kind = PLAN_VETH, .index = 9}, PLAN_DEL_LINK},
-		{{.name = "up0", .kind = PLAN_VETH, .index = PLAN_UP_INDEX}, PLAN_SET_LINK},
+		{{.name = "up0", .kind = PLAN_VETH, .index = PLAN_UPLINK_INDEX}, PLAN_SET_LINK},
 		{{.name = "lo", .index = 1}, PLAN_SET_LINK},
 		{{.name = "gw1", .kind = PLAN_BRIDGE, .index = PLAN_BRANCH_INDEX + 1},
 		 PLAN_SET_LINK},
@@ -200,7 +201,7 @@ static void the_uplink_is_replaced_if_its_host_end_is_missing(void **state)
 {
 	const struct plan_host host = {
 		.gateway = 0xac130001, .prefix = 16, .gate_interface = "yup"};
-	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UP_INDEX};
+	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UPLINK_INDEX};
 	const struct plan_state gate = {.links = &uplink, .n_links = 1};
 	struct plan p = {0};
 
@@ -216,7 +217,7 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 		int inner_index;
 		bool has_outer;
 	} rows[] = {{PLAN_ETH_INDEX, false}, {9, true}};
-	struct plan_if interface = {
+	struct plan_interface interface = {
 		.network_id = 77, .address = ADDR_A, .prefix = 24, .outer_name = "va"};
 	struct plan_addr address = {.index = PLAN_ETH_INDEX, .address = ADDR_A, .prefix = 24};
 	const struct plan_sandbox sandbox = {.ifs = &interface, .n_ifs = 1};
@@ -231,7 +232,7 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 		struct plan p = {0};
 
 		plan_mac(ADDR_A, inner.mac);
-		plan_if_diff(&sandbox, 0, &inside, &outside, &p);
+		plan_interface_diff(&sandbox, 0, &inside, &outside, &p);
 		assert_true(has_step(&p, PLAN_DEL_LINK, "eth0") &&
 			    has_step(&p, PLAN_ADD_VETH, "va"));
 		assert_true(has_step(&p, PLAN_PUT_ADDR, ""));
@@ -248,7 +249,7 @@ static void foreign_routes_are_left_alone(void **state)
 		.gateway = 0xac120001, .prefix = 16, .gate_interface = "xup"};
 	struct plan_host no_conflict = {
 		.gateway = 0xac130001, .prefix = 16, .gate_interface = "xup"};
-	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UP_INDEX};
+	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UPLINK_INDEX};
 	const struct plan_state gate = {.links = &uplink, .n_links = 1};
 	struct plan p = {0};
 	unsigned n_routes = 0;

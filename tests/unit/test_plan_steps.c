@@ -35,7 +35,7 @@ static struct {
 	struct plan_host desired_host;
 	struct plan_net desired_net;
 	struct plan_sandbox desired_sandbox;
-	struct plan_if ifs[2];
+	struct plan_interface ifs[2];
 	struct plan_peer peer_gates[MAX_PEERS], peer_tasks[MAX_PEERS];
 	int last_ifindex;
 } fixture;
@@ -235,7 +235,7 @@ static void append_step(struct sw_buf *b, const struct plan_step *step)
 	append_address(b, step, "", step->address);
 	if (step->prefix != 0)
 		sw_buf_addf(b, "/%u",
-			    step->prefix + (step->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX : 0));
+			    step->prefix + (step->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0));
 	append_address(b, step, "by ", step->gateway);
 	append_address(b, step, "at ", step->node_address);
 	append_number(b, "index", (uint64_t)step->index);
@@ -275,8 +275,8 @@ static void plan_object(const char *object, struct plan *p, struct plan_state **
 		 */
 		*ret_inside = &fixture.sandbox;
 		for (size_t i = 0; i < fixture.desired_sandbox.n_ifs; i++)
-			plan_if_diff(&fixture.desired_sandbox, i, &fixture.sandbox, &fixture.gate,
-				     p);
+			plan_interface_diff(&fixture.desired_sandbox, i, &fixture.sandbox,
+					    &fixture.gate, p);
 		plan_sandbox_diff(&fixture.desired_sandbox, &fixture.sandbox, p);
 	} else {
 		fail_msg("unrecognized line: %s", object);
@@ -365,7 +365,8 @@ static void set_peers(const char *text)
 
 	for (uint32_t k; n < MAX_PEERS && (k = (uint32_t)strtoul(text, &end, 10)) != 0;
 	     text = end, n++) {
-		fixture.peer_gates[n] = (struct plan_peer){plan_identity(k), 0x0a000000 + k};
+		fixture.peer_gates[n] =
+			(struct plan_peer){plan_identity_address(k), 0x0a000000 + k};
 		fixture.peer_tasks[n] = (struct plan_peer){0x0a090000 + k, 0x0a000000 + k};
 	}
 	fixture.desired_host.n_peers = fixture.desired_net.n_peers = n;
@@ -415,11 +416,11 @@ static void begin_file(const char *file)
 						.mtu = 1450,
 						.port = 4789,
 						.peers = fixture.peer_tasks};
-	fixture.ifs[0] = (struct plan_if){.address = 0xac120007,
-					  .mtu = 1450,
-					  .prefix = 16,
-					  .outer_name = "swe7",
-					  .bridge_name = "gw0"};
+	fixture.ifs[0] = (struct plan_interface){.address = 0xac120007,
+						 .mtu = 1450,
+						 .prefix = 16,
+						 .outer_name = "swe7",
+						 .bridge_name = "gw0"};
 	fixture.desired_sandbox = (struct plan_sandbox){
 		.task_id = 7, .ifs = fixture.ifs, .n_ifs = 1, .gateway = 0xac120001};
 }

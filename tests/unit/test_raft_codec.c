@@ -8,15 +8,15 @@
  * An append frame in term 5 with one entry. The arguments are the previous entry's index and term,
  * and then the new entry's term, data, size and type.
  */
-#define APPEND(prev_index, prev_term, ...)                   \
-	{                                                    \
-		CONS_F_APPEND, 5, .append = {                \
-			prev_index,                          \
-			prev_term,                           \
-			7,                                   \
-			(struct cons_span[]){{__VA_ARGS__}}, \
-			1                                    \
-		}                                            \
+#define APPEND(prev_index, prev_term, ...)                          \
+	{                                                           \
+		CONS_F_APPEND, 5, .append = {                       \
+			prev_index,                                 \
+			prev_term,                                  \
+			7,                                          \
+			(struct cons_frame_entry[]){{__VA_ARGS__}}, \
+			1                                           \
+		}                                                   \
 	}
 /*
  * A snapshot frame in term 5 with a two-byte chunk. The arguments are the snapshot's index and

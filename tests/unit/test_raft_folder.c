@@ -129,7 +129,7 @@ static void queue_snapshot(bool received)
 
 	meta.conf = cons_core_initial_conf(1, "m1", &meta.conf_len);
 	if (received)
-		cons_disk_install(fixture.disk, 10, &meta, (const uint8_t *)"S", 1);
+		cons_disk_snapshot_install(fixture.disk, 10, &meta, (const uint8_t *)"S", 1);
 	else
 		cons_disk_snapshot_commit(fixture.disk, 10, &meta, 9);
 	cons_meta_fini(&meta);
@@ -224,7 +224,7 @@ static void a_large_received_snapshot_is_written_completely(void **state)
 	expect_log(1, "");
 	data[MIB] = 'z';
 	meta.conf = cons_core_initial_conf(1, "m1", &meta.conf_len);
-	cons_disk_install(fixture.disk, 4, &meta, data, MIB + 1);
+	cons_disk_snapshot_install(fixture.disk, 4, &meta, data, MIB + 1);
 	cons_meta_fini(&meta);
 	while (cons_disk_durable_seq(fixture.disk) != 4 && sw_mono_ms() < deadline_ms)
 		usleep(1000);
@@ -284,7 +284,7 @@ static void a_write_is_retried_and_is_not_durable_until_its_sync_succeeds(void *
 	expect_log(1, "");
 	sync_fails = true;
 	append_entries(1, "a");
-	while (!cons_disk_error(fixture.disk, &fixture.err))
+	while (!cons_disk_get_error(fixture.disk, &fixture.err))
 		usleep(1000);
 	assert_non_null(strstr(fixture.err.msg, "raft.db"));
 	assert_int_equal(cons_disk_durable_seq(fixture.disk), 0);
@@ -292,7 +292,7 @@ static void a_write_is_retried_and_is_not_durable_until_its_sync_succeeds(void *
 	append_entries(2, "b");
 	while (cons_disk_durable_seq(fixture.disk) != 2)
 		usleep(1000);
-	assert_false(cons_disk_error(fixture.disk, &fixture.err));
+	assert_false(cons_disk_get_error(fixture.disk, &fixture.err));
 	expect_log(1, "ab");
 }
 
@@ -302,7 +302,7 @@ static void a_failing_disk_cannot_record_a_vote_but_can_still_be_closed(void **s
 	expect_log(1, "");
 	sync_fails = true;
 	assert_false(cons_disk_set_term(fixture.disk, 7, 2));
-	assert_true(cons_disk_error(fixture.disk, &fixture.err));
+	assert_true(cons_disk_get_error(fixture.disk, &fixture.err));
 	assert_non_null(strstr(fixture.err.msg, "raft.db"));
 	append_entries(1, "a");
 	close_all();

@@ -56,7 +56,7 @@ static void a_record_that_could_not_be_written_is_written_later(void **state)
 	record.revision = &revision;
 	/* The folder does not exist yet. */
 	assert_int_not_equal(records_save(dir, &record, &last_digest, &err), 0);
-	assert_int_equal(records_open(dir, &err), 0);
+	assert_int_equal(records_create_dir(dir, &err), 0);
 	assert_int_equal(records_save(dir, &record, &last_digest, &err), 0);
 	assert_int_equal(sw_write_file_nosync(damaged_path, "x", 1, 0600, &err), 0);
 	assert_int_equal(records_load(dir, records_on_load, NULL, &n_damaged, &err), 0);
@@ -80,7 +80,7 @@ static void a_record_is_private_and_written_only_when_it_changes(void **state)
 	struct stat st;
 
 	(void)state;
-	assert_int_equal(records_open(dir, NULL), 0);
+	assert_int_equal(records_create_dir(dir, NULL), 0);
 	assert_true(stat(dir, &st) == 0 && (st.st_mode & 0777) == 0700);
 	assert_int_equal(records_save(dir, record, &last_digest, NULL), 0);
 	records_remove(dir, 5);

@@ -11,7 +11,7 @@ static const char cluster_id[] = "0000000000xyz";
 /* As in the agent, these objects live as long as the program. */
 static struct {
 	struct world *world;
-	struct renew *renew;
+	struct renewer *renew;
 	struct identity id;
 	struct rpc_tls *tls;
 	struct sw_rand rand;

@@ -8,7 +8,7 @@
  * turn to restart it.
  */
 #include "agent/cluster/renew.h"
-#include "agent/cluster/turn.h"
+#include "agent/cluster/restarter.h"
 #include "base/fs.h"
 #include "base/loop.h"
 #include "base/mem.h"
@@ -35,7 +35,7 @@ static struct {
 	char dir[32], identity_dir[48], *ca, *ca_key;
 	struct identity id;
 	struct sw_rand rand;
-	struct renew *renew;
+	struct renewer *renew;
 	struct sw_timer *timer;    /* the pending timer, or NULL */
 	uint64_t timer_delay_ms;   /* the delay with which the timer was last set */
 	struct sw_job *job;        /* a job whose `done` callback has not been called yet */
@@ -256,7 +256,7 @@ static void grant_request(enum request_kind expected)
 
 	assert_int_equal(fixture.call_is_anonymous, expected == WITH_OLD_CERTIFICATE);
 	assert_int_equal(request->expired.len > 0, expected == WITH_OLD_CERTIFICATE);
-	assert_int_equal(pki_check_request(csr, fixture.id.cert, NULL) != 0, expected == NEW_KEY);
+	assert_int_equal(pki_check_csr(csr, fixture.id.cert, NULL) != 0, expected == NEW_KEY);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	answer_call(&r.base, 0);
 	assert_int_equal(fixture.installs, installs_before + 1);
@@ -283,7 +283,7 @@ static int setup(void **state)
 	assert_non_null(mkdtemp(fixture.dir));
 	snprintf(fixture.identity_dir, sizeof fixture.identity_dir, "%s/identity", fixture.dir);
 	assert_int_equal(pki_new_root(cluster_id, &fixture.ca, &fixture.ca_key, NULL), 0);
-	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, NULL), 0);
 	assert_int_equal(identity_set_credentials(&fixture.id, issue_certificate(csr), key,
 						  sw_strdup(fixture.ca), NULL),
 			 0);
@@ -302,7 +302,7 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-	static struct renew *volatile retained[32]; /* never freed, as in the agent */
+	static struct renewer *volatile retained[32]; /* never freed, as in the agent */
 	static size_t n;
 
 	(void)state;
@@ -310,7 +310,7 @@ static int teardown(void **state)
 	renew_stop(retained[n++]);
 	identity_fini(&fixture.id);
 	free(fixture.ca);
-	pki_free_key(fixture.ca_key);
+	pki_free_secret(fixture.ca_key);
 	return sw_remove_tree(fixture.dir, NULL);
 }
 
@@ -357,7 +357,7 @@ static void a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root(voi
 	sw_autofree char *old_root = fixture.ca, *both_roots = NULL;
 
 	(void)state;
-	pki_free_key(fixture.ca_key);
+	pki_free_secret(fixture.ca_key);
 	assert_int_equal(pki_new_root(cluster_id, &fixture.ca, &fixture.ca_key, NULL), 0);
 	both_roots = sw_asprintf("%s%s", fixture.ca, old_root);
 	renew_set_roots(fixture.renew,
@@ -376,12 +376,12 @@ static void a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root(voi
 
 static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(void **state)
 {
-	sw_autofree struct restarter *t = turn_new(NULL, NULL, NULL);
+	sw_autofree struct restarter *t = restarter_new(NULL, NULL, NULL);
 	Pb__TurnReply r = PB__TURN_REPLY__INIT;
 
 	(void)state;
 	fixture.manager_is_outdated = true;
-	turn_request_if_outdated(t);
+	restarter_request_if_outdated(t);
 	/*
 	 * For 100 s the leader denies the manager its turn to restart. Then no leader answers for
 	 * 60 s.
@@ -393,7 +393,7 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 	}
 	assert_int_equal(fixture.restarts, 1);
 	r.granted = true;
-	turn_request_if_outdated(t);
+	restarter_request_if_outdated(t);
 	fire_timer();
 	answer_call(&r.base, 0);
 	assert_int_equal(fixture.restarts, 2);
@@ -491,7 +491,7 @@ static void a_certificate_from_the_old_root_is_renewed_promptly(void **state)
 
 	(void)state;
 	assert_int_equal(pki_new_root(cluster_id, &new_root, &key, NULL), 0);
-	pki_free_key(key);
+	pki_free_secret(key);
 	both_roots = sw_asprintf("%s%s", new_root, fixture.ca);
 	/* The roots are current, but the certificate is not. */
 	free(fixture.id.ca);
@@ -610,11 +610,11 @@ static void nothing_is_renewed_without_a_reason(void **state)
 static void an_outdated_manager_restarts_after_a_minute_without_a_session(void **state)
 {
 	static max_align_t session, managerd; /* only their addresses matter */
-	sw_autofree struct restarter *t = turn_new(NULL, (void *)&session, (void *)&managerd);
+	sw_autofree struct restarter *t = restarter_new(NULL, (void *)&session, (void *)&managerd);
 
 	(void)state;
 	fixture.manager_is_outdated = fixture.no_session = true;
-	turn_request_if_outdated(t);
+	restarter_request_if_outdated(t);
 	for (int second = 0; second <= 60; second++)
 		fire_timer();
 	assert_int_equal(fixture.restarts, 1);
@@ -624,25 +624,25 @@ static void an_outdated_manager_restarts_after_a_minute_without_a_session(void *
 
 static void an_up_to_date_manager_does_not_ask_for_a_turn(void **state)
 {
-	sw_autofree struct restarter *t = turn_new(NULL, NULL, NULL);
+	sw_autofree struct restarter *t = restarter_new(NULL, NULL, NULL);
 
 	(void)state;
 	fixture.timer = NULL;
-	turn_request_if_outdated(t);
+	restarter_request_if_outdated(t);
 	assert_null(fixture.timer);
 }
 
 static void a_manager_that_has_already_restarted_needs_no_turn(void **state)
 {
-	sw_autofree struct restarter *t = turn_new(NULL, NULL, NULL);
+	sw_autofree struct restarter *t = restarter_new(NULL, NULL, NULL);
 	Pb__TurnReply r = PB__TURN_REPLY__INIT;
 
 	(void)state;
 	fixture.manager_is_outdated = true;
 	r.granted = true;
-	turn_request_if_outdated(t);
+	restarter_request_if_outdated(t);
 	fire_timer();
-	turn_request_if_outdated(t);
+	restarter_request_if_outdated(t);
 	fixture.manager_is_outdated = false;
 	answer_call(&r.base, 0);
 	fire_timer();

@@ -183,9 +183,9 @@ static void a_client_signed_by_a_foreign_ca_is_refused(void **state)
 	/* The client trusts our server, so the server must be the one that refuses. */
 	expect_no_connection(w, rpc_tls_new(creds.cert, creds.key, w->ca, &err));
 	free(ca);
-	pki_free_key(key);
+	pki_free_secret(key);
 	free(creds.cert);
-	pki_free_key(creds.key);
+	pki_free_secret(creds.key);
 }
 
 static void a_server_signed_by_a_foreign_ca_is_refused(void **state)
@@ -198,7 +198,7 @@ static void a_server_signed_by_a_foreign_ca_is_refused(void **state)
 	assert_int_equal(pki_new_root("cluster1", &ca, &key, &err), 0);
 	expect_no_connection(w, rpc_tls_new(NULL, NULL, ca, &err));
 	free(ca);
-	pki_free_key(key);
+	pki_free_secret(key);
 }
 
 /*

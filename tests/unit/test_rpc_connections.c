@@ -384,7 +384,7 @@ static void a_channel_can_be_closed_while_it_connects(void **state)
 	for (unsigned i = 0; i < SW_COUNT(addresses); i++) {
 		w->channel_closed = false;
 		REOPEN(.address = addresses[i]);
-		hub_turn(start_call(w, &methods[UNARY])->hub);
+		hub_run(start_call(w, &methods[UNARY])->hub);
 		rpc_channel_close(take_ptr(&w->channel), set_flag, &w->channel_closed);
 		UNTIL(w->channel_closed);
 		expect_end(w, i + 1, SW_ECANCELED, "was closed");
@@ -755,7 +755,7 @@ static void a_node_certificate_must_name_a_node(void **state)
 	struct world *w = *state;
 	sw_autofree char *key = NULL, *csr = NULL, *cert = NULL;
 
-	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
+	assert_int_equal(pki_new_key_and_csr(&key, &csr, NULL), 0);
 	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, "not an id", PKI_OU_WORKER, "cluster1",
 				  DAY_MS, &cert, NULL),
 			 0);
@@ -993,7 +993,7 @@ static void a_full_queue_becomes_writable_when_it_is_half_empty(void **state)
 	strcpy(w->address, "no port");
 	start_channel(w, NULL);
 	s = rpc_call(w->channel, &methods[BIDI], 0, &caller_ops, w);
-	stream_force_send(s, bytes, RPC_QUEUE_BYTES - RPC_FRAME_HEAD);
+	stream_force_send(s, bytes, RPC_QUEUE_BYTES - RPC_FRAME_PREFIX_BYTES);
 	assert_true(s->queue_full);
 	assert_false(send_request(s, 1));
 	stream_provide_data(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
@@ -1155,10 +1155,11 @@ static void unprocessed_data_is_counted_and_limited(void **state)
 	newest_conn(w->server)->unhandled_bytes = RPC_MAX_UNHANDLED_BYTES;
 	expect_call(w, UNARY, SW_ETOOBIG, "too much unprocessed data");
 	/* This leaves just enough room for the request, which packs to 7 bytes. */
-	newest_conn(w->server)->unhandled_bytes = RPC_MAX_UNHANDLED_BYTES - RPC_FRAME_HEAD - 7;
+	newest_conn(w->server)->unhandled_bytes =
+		RPC_MAX_UNHANDLED_BYTES - RPC_FRAME_PREFIX_BYTES - 7;
 	expect_call(w, UNARY, 0, "");
 	assert_int_equal(newest_conn(w->server)->unhandled_bytes,
-			 RPC_MAX_UNHANDLED_BYTES - RPC_FRAME_HEAD - 7);
+			 RPC_MAX_UNHANDLED_BYTES - RPC_FRAME_PREFIX_BYTES - 7);
 }
 
 static void packed_messages_respect_the_queue_limit(void **state)
@@ -1389,7 +1390,7 @@ static void nothing_follows_the_end_of_a_reply(void **state)
 	rpc_stream_finish(w->held_stream, &(struct sw_error){.msg = "not an error"});
 	assert_true(send_reply(w->held_stream, 1) && rpc_stream_send_packed(w->held_stream, "", 0));
 	stream_force_send(w->held_stream, "", 0);
-	stream_abort(w->held_stream, &(struct sw_error){.code = SW_EIO});
+	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
 	reply(w->held_stream, "again");
 	UNTIL(w->client_ends == 1 && w->server_ends == 1);
 	assert_int_equal(w->client_status.code, 0);
@@ -1417,7 +1418,7 @@ static void a_handler_learns_how_its_call_ended(void **state)
 	UNTIL(w->server_ends == 1 && w->client_ends == 1);
 	hold_call(w);
 	assert_true(send_reply(w->held_stream, 1));
-	stream_abort(w->held_stream, &(struct sw_error){.code = SW_EIO});
+	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
 	expect_end(w, 2, SW_EIO, "");
 	assert_int_equal(w->messages, 1); /* The queued message was dropped. */
 	hold_call(w);
@@ -1616,7 +1617,7 @@ static void a_health_watch_reports_only_status_changes_of_a_known_service(void *
 			 PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
 
 	/* A watcher that has fallen too far behind is cancelled. */
-	for (int i = 0; i < RPC_QUEUE_BYTES / RPC_FRAME_HEAD; i++)
+	for (int i = 0; i < RPC_QUEUE_BYTES / RPC_FRAME_PREFIX_BYTES; i++)
 		rpc_server_set_serving(w->server, i % 2);
 	UNTIL(known_status == SW_ECANCELED);
 	rpc_server_set_serving(w->server, true);
@@ -1625,7 +1626,7 @@ static void a_health_watch_reports_only_status_changes_of_a_known_service(void *
 	rpc_stream_pause(s, true);
 	UNTIL(s->got_trailers);
 	/* The watcher receives a final message when the server stops serving. */
-	assert_int_equal(s->in.len, RPC_FRAME_HEAD + 2);
+	assert_int_equal(s->in.len, RPC_FRAME_PREFIX_BYTES + 2);
 	rpc_stream_cancel(s);
 	advance(w, DAY_MS);
 }
@@ -1633,13 +1634,13 @@ static void a_health_watch_reports_only_status_changes_of_a_known_service(void *
 static void a_frame_may_be_as_large_as_the_limit(void **state)
 {
 	static const char message[0x010203];
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(RPC_FRAME_HEAD + sizeof message);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(RPC_FRAME_PREFIX_BYTES + sizeof message);
 	size_t offset = 0, n;
 	const void *p;
 
 	(void)state;
 	assert_true(frame_wrap(&b, message, sizeof message));
-	assert_memory_equal(b.data, "\0\0\1\2\3", RPC_FRAME_HEAD);
+	assert_memory_equal(b.data, "\0\0\1\2\3", RPC_FRAME_PREFIX_BYTES);
 	assert_int_equal(frame_next(&b, &offset, sizeof message - 1, &p, &n, NULL), SW_ETOOBIG);
 	b.len--;
 	assert_int_equal(frame_next(&b, &offset, sizeof message, &p, &n, NULL), 0);

@@ -5,7 +5,7 @@
 
 static void load_commands(struct rules_world *w, const char *commands)
 {
-	struct sw_buf text = SW_BUF_INIT(RULES_MAX);
+	struct sw_buf text = SW_BUF_INIT(MAX_RULES_BYTES);
 
 	sw_buf_adds(&text, commands);
 	rules_load(w, &text);
@@ -20,7 +20,7 @@ static void changes_are_counted_per_namespace(void **state)
 
 	(void)state;
 	rules_enter_namespace(&w);
-	fd = rules_open();
+	fd = rules_open_socket();
 	load_commands(&w, "table ip a { }\n");
 	first = rules_generation(fd);
 	assert_int_not_equal(first, 0);

@@ -175,7 +175,7 @@ static struct node *node_new(struct world *w, const char *ou)
 	struct credentials creds;
 
 	free(w->ca);
-	pki_free_key(w->ca_key);
+	pki_free_secret(w->ca_key);
 	assert_int_equal(pki_new_root(cluster_id, &w->ca, &w->ca_key, &err), 0);
 	node->manager.world = w;
 	w->server = rpc_server_new(&w->loop, &options);
@@ -428,7 +428,7 @@ static void a_new_role_is_requested_until_it_is_granted(void **state)
 				      .session = node->session,
 				      .managerd = managerd_new(&managerd_env),
 				      .on_roots_changed = node_on_roots_changed};
-	static struct renew *renew;
+	static struct renewer *renew;
 
 	renew = renew_new(&env);
 	session_start(node->session);

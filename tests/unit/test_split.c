@@ -87,11 +87,12 @@ static void a_split_archive_is_reassembled_exactly(void **state)
 		for (size_t offset = 0; offset < n; offset += 100)
 			img_split_add(s, tar + offset, n - offset < 100 ? n - offset : 100);
 		assert_int_equal(img_split_end(s, &err), 0);
-		assert_int_equal(img_split_join("split", "files", buf_sink, &rebuilt, &err), 0);
+		assert_int_equal(img_split_rebuild("split", "files", buf_sink, &rebuilt, &err), 0);
 		assert_int_equal(rebuilt.len, n);
 		assert_memory_equal(rebuilt.data, tar, n);
 		assert_int_equal(truncate("files/a", 1), 0);
-		assert_int_not_equal(img_split_join("split", "files", buf_sink, &rebuilt, &err), 0);
+		assert_int_not_equal(img_split_rebuild("split", "files", buf_sink, &rebuilt, &err),
+				     0);
 	}
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
@@ -117,7 +118,7 @@ static void add_entry(struct img_split *s, char type, const char *name, size_t s
 static int rebuild_and_remove(struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf rebuilt = SW_BUF_INIT(4 << 20);
-	int rc = img_split_join("split", ".", buf_sink, &rebuilt, err);
+	int rc = img_split_rebuild("split", ".", buf_sink, &rebuilt, err);
 
 	assert_int_equal(unlink("split"), 0);
 	return rc;
@@ -267,10 +268,10 @@ static void damaged_split_files_and_changed_layers_are_reported(void **state)
 	n = ZSTD_compress(compressed, sizeof compressed, long_name, strlen(long_name), 1);
 	assert_int_equal(sw_write_file_nosync("split", compressed, n, 0600, NULL), 0);
 	assert_int_equal(rebuild_and_remove(&err), SW_ECORRUPT);
-	assert_int_equal(img_split_join("a", ".", buf_sink, NULL, &err), SW_ECORRUPT);
+	assert_int_equal(img_split_rebuild("a", ".", buf_sink, NULL, &err), SW_ECORRUPT);
 	assert_non_null(strstr(err.msg, "split file is damaged"));
-	assert_int_equal(img_split_join("gone", ".", buf_sink, NULL, &err), SW_ENOTFOUND);
-	assert_int_equal(img_split_join("a", "gone", buf_sink, NULL, &err), SW_ENOTFOUND);
+	assert_int_equal(img_split_rebuild("gone", ".", buf_sink, NULL, &err), SW_ENOTFOUND);
+	assert_int_equal(img_split_rebuild("a", "gone", buf_sink, NULL, &err), SW_ENOTFOUND);
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
@@ -292,7 +293,7 @@ static void incompressible_headers_are_kept_in_full(void **state)
 	assert_int_equal(img_split_new("split", &s, &err), 0);
 	img_split_add(s, tar.data, tar.len);
 	assert_int_equal(img_split_end(s, &err), 0);
-	assert_int_equal(img_split_join("split", ".", buf_sink, &rebuilt, &err), 0);
+	assert_int_equal(img_split_rebuild("split", ".", buf_sink, &rebuilt, &err), 0);
 	assert_int_equal(rebuilt.len, tar.len);
 	assert_memory_equal(rebuilt.data, tar.data, tar.len);
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);

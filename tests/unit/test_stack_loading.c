@@ -32,8 +32,8 @@ static void print_result(const struct compose_options *options, const struct com
 		sandbox_print("stack %s", result->spec->name);
 	for (size_t i = 0; i < result->n_places; i++)
 		sandbox_print("%s at %s", result->places[i].object, result->places[i].position);
-	for (size_t i = 0; i < sw_strv_len(result->local_folders); i++)
-		sandbox_print("local folder at %s", result->local_folders[i]);
+	for (size_t i = 0; i < sw_strv_len(result->relative_binds); i++)
+		sandbox_print("local folder at %s", result->relative_binds[i]);
 	for (const struct compose_build *b = result->builds;
 	     result->n_builds > (size_t)(b - result->builds); b++)
 		sandbox_print("build %s for %s: %s", b->image, b->service,

@@ -261,7 +261,7 @@ static void a_snapshot_contains_every_kind_of_object(void **state)
 
 	(void)state;
 	last_index = 0;
-	for (int k = 1; k < STORE_KIND_NR; k++) {
+	for (int k = 1; k < STORE_KIND_COUNT; k++) {
 		const ProtobufCMessageDescriptor *d = store_kinds[k].descriptor;
 		struct store_head *head = sw_alloc(d->sizeof_message);
 
@@ -272,7 +272,7 @@ static void a_snapshot_contains_every_kind_of_object(void **state)
 	assert_int_equal(commit(s, tx), 0);
 	if (store_restore(restored, buf, save_snapshot(s, buf, sizeof buf, 4096), &err) != 0)
 		fail_msg("%s", err.msg);
-	for (int k = 1; k < STORE_KIND_NR; k++)
+	for (int k = 1; k < STORE_KIND_COUNT; k++)
 		if (store_count(restored, (Pb__Kind)k) != 1)
 			fail_msg("%s is not in the snapshot", store_kinds[k].name);
 	store_free(s);
@@ -280,7 +280,7 @@ static void a_snapshot_contains_every_kind_of_object(void **state)
 	s = store_new();
 	assert_int_equal(
 		store_restore(restored, buf, save_snapshot(s, buf, sizeof buf, 4096), &err), 0);
-	for (int k = 1; k < STORE_KIND_NR; k++)
+	for (int k = 1; k < STORE_KIND_COUNT; k++)
 		assert_int_equal(store_count(restored, (Pb__Kind)k), 0);
 	store_free(s);
 	store_free(restored);
@@ -420,7 +420,7 @@ static void a_snapshot_with_an_invalid_row_is_reported_as_damaged(void **state)
 	 * unknown kind.
 	 */
 	static const uint8_t frames[][6] = {
-		{0}, {1, 0, 0, 0, 0xff}, {2, 0, 0, 0, 8, STORE_KIND_NR}};
+		{0}, {1, 0, 0, 0, 0xff}, {2, 0, 0, 0, 8, STORE_KIND_COUNT}};
 	struct store *s = store_with_service(7, "web");
 	uint8_t data[256];
 	size_t n = save_snapshot(s, data, sizeof data, sizeof data);
@@ -490,7 +490,7 @@ static void an_object_of_an_unknown_kind_stops_the_manager(void **state)
 	struct store *s = store_with_service(7, "web");
 	struct sw_error err;
 	uint8_t *packed;
-	size_t n = pack_row_with_unknown_field(&packed, STORE_KIND_NR);
+	size_t n = pack_row_with_unknown_field(&packed, STORE_KIND_COUNT);
 
 	(void)state;
 	assert_int_equal(store_apply(s, ++last_index, packed, n, &err), SW_EUNSUPP);

@@ -322,7 +322,7 @@ static void set_up_gate_network(struct fixture *f)
 	    "ip address add fd77::99/64 dev eth0 nodad && ip link set eth0 up && "
 	    "ip route add 198.18.0.0/15 via 192.168.77.1 && "
 	    "ip route add %s/111 via fd77::1'",
-	    f->client.pid, addr_text(ADDR_IPV6, plan_identity(0)).s);
+	    f->client.pid, addr_text(ADDR_IPV6, plan_identity_address(0)).s);
 	for (uint32_t i = 1; i <= 6; i++)
 		run("nsenter -t %d -n sh -c 'ip address add %s/16 dev eth0 && "
 		    "ip address add %s/112 dev eth0 nodad'",
@@ -433,8 +433,8 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 	for (uint64_t i = 1; i <= 3; i++)
 		put_task(&g.seen, WEB, i, 0, false);
 	apply_gate(f, &g, 0);
-	expect_no_failures(f, addr_mapped(plan_identity(SELF)), PUBLISHED, c->change, &g);
-	expect_no_failures(f, addr_to_ipv6(plan_identity(SELF)), PUBLISHED, c->change, &g);
+	expect_no_failures(f, addr_mapped(plan_identity_address(SELF)), PUBLISHED, c->change, &g);
+	expect_no_failures(f, addr_to_ipv6(plan_identity_address(SELF)), PUBLISHED, c->change, &g);
 	gate_world_fini(&g);
 }
 
@@ -480,7 +480,7 @@ static void no_connection_is_refused_while_host_ports_change(void **state)
 	run("ip address add 10.9.1.1/32 dev lo");
 	run("ip address add 198.18.0.%d/32 dev lo", SELF);
 	f->servers[f->n_servers++] = helper_start(false, serve);
-	serve_at(&f->servers[0], addr_mapped(plan_identity(SELF)), PUBLISHED);
+	serve_at(&f->servers[0], addr_mapped(plan_identity_address(SELF)), PUBLISHED);
 	f->client = helper_start(false, connect_repeatedly);
 	change_host_ports(f, NULL, 0);
 	expect_no_failures(f, addr_mapped(VIP), PUBLISHED, change_host_ports, f);

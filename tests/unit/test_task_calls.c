@@ -60,7 +60,8 @@ int tasks_describe(const struct tasks *t, uint64_t task_id, Pb__Container *ret,
 						    : sw_fail(err, SW_ENOTFOUND, "no such task");
 }
 
-struct rt_container *tasks_container(const struct tasks *t, uint64_t task_id, struct sw_error *err)
+struct rt_container *tasks_running_container(const struct tasks *t, uint64_t task_id,
+					     struct sw_error *err)
 {
 	Pb__Container c;
 
@@ -72,7 +73,7 @@ struct rt_container *tasks_container(const struct tasks *t, uint64_t task_id, st
 struct rt_container *tasks_inspectable_container(const struct tasks *t, uint64_t task_id,
 						 struct sw_error *err)
 {
-	return tasks_container(t, task_id, err);
+	return tasks_running_container(t, task_id, err);
 }
 
 void tasks_each_container(const struct tasks *t,
@@ -317,7 +318,7 @@ static void do_size(char *args)
 
 static void do_exit(char *args)
 {
-	const struct rt_process_end end = {atoi(args) != 127, atoi(args), "not found"};
+	const struct rt_process_result end = {atoi(args) != 127, atoi(args), "not found"};
 
 	process_ops->on_end(&end, take_ptr(&process_ctx));
 }

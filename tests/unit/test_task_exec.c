@@ -21,8 +21,8 @@ static struct {
 static int *output_fds;
 static size_t received_bytes[2]; /* from stdout and from stderr */
 
-struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id,
-				     struct sw_error *err)
+struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t task_id,
+					     struct sw_error *err)
 {
 	(void)tasks, (void)task_id, (void)err;
 	return (struct rt_container *)&process;
@@ -54,7 +54,7 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,
 
 static void end_process(int code)
 {
-	const struct rt_process_end end = {.started = true, .code = code};
+	const struct rt_process_result end = {.started = true, .code = code};
 
 	process.ops->on_end(&end, process.ctx);
 }

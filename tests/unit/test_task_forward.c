@@ -20,8 +20,8 @@ static struct {
 	char received[20];
 } service;
 
-struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id,
-				     struct sw_error *err)
+struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t task_id,
+					     struct sw_error *err)
 {
 	(void)tasks, (void)task_id, (void)err;
 	return (struct rt_container *)&service;

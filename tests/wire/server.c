@@ -196,7 +196,7 @@ static void issue_certificate(const char *folder, const char *ca, const char *ca
 	sw_autofree char *csr = NULL;
 	struct sw_error err;
 
-	if (pki_new_request(ret_key, &csr, &err) != 0 ||
+	if (pki_new_key_and_csr(ret_key, &csr, &err) != 0 ||
 	    pki_sign(ca, ca_key, csr, "0000000000abc", ou, "wire", DAY_MS, ret_cert, &err) != 0)
 		die(&err);
 	write_file(folder, cert_file, *ret_cert);
@@ -221,9 +221,9 @@ static struct rpc_tls *make_tls(const char *folder)
 	free(ca);
 	free(manager_cert);
 	free(worker_cert);
-	pki_free_key(ca_key);
-	pki_free_key(manager_key);
-	pki_free_key(worker_key);
+	pki_free_secret(ca_key);
+	pki_free_secret(manager_key);
+	pki_free_secret(worker_key);
 	return tls;
 }
 

@@ -2,7 +2,7 @@
 import { call, mayWrite, readOnlyReason, stream } from './cluster.js';
 import { button, commandBox, fill, h } from './dom.js';
 import { renderAnsi } from './logs.js';
-import { base64ToBytes, byName, shellQuote } from './text.js';
+import { base64ToBytes, compareByName, shellQuote } from './text.js';
 
 const OUTPUT_LENGTH_MAX = 100e3;
 
@@ -10,7 +10,7 @@ const OUTPUT_LENGTH_MAX = 100e3;
 const toArgv = line => /^[\w./:@,+ -]+$/.test(line) ? line.trim().split(/ +/) : ['sh', '-c', line];
 
 export async function commandPane(pane, { id }, signal) {
-	const tasks = (await call('Explain', { ref: id }, signal)).running.sort(byName);
+	const tasks = (await call('Explain', { ref: id }, signal)).running.sort(compareByName);
 
 	if (tasks.length === 0)
 		return fill(pane, h('p', 'This service has no running tasks.'));

@@ -24,7 +24,7 @@ function selectSubject(need, tab = 'why') {
 		task: need.task_id });
 }
 
-export function openNextNeed() {
+export function openNextAlert() {
 	const needs = cluster.picture?.needs.filter(objectIdOf) ?? [];
 	const next = needs[(needs.findIndex(need => objectIdOf(need) === cluster.selection?.id) + 1) % needs.length];
 

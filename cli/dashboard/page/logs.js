@@ -1,7 +1,7 @@
 // The "logs" pane: the output of a service's tasks, merged in chronological order.
 import { call, rowOf, stream } from './cluster.js';
 import { commandBox, fill, h } from './dom.js';
-import { base64ToText, byName, formatTime, shellQuote, shorten } from './text.js';
+import { base64ToText, compareByName, formatTime, shellQuote, shorten } from './text.js';
 
 const LINES_MAX = 1000, LINE_LENGTH_MAX = 2000, NOTICES_MAX = 3;
 const TASKS_MAX = 100; // the most that Explain lists; larger services show their logs one task at a time
@@ -48,7 +48,7 @@ export async function logsPane(pane, { id, name, task }, signal) {
 		task && h('option', { value: task }, 'The task that failed'),
 		Math.max(running.length, rowOf(id)?.wanted ?? 0) < TASKS_MAX &&
 			h('option', { value: name }, 'All tasks'),
-		failing.map(taskOption), running.toSorted(byName).map(taskOption));
+		failing.map(taskOption), running.toSorted(compareByName).map(taskOption));
 	const filter = h('input', { type: 'search', placeholder: 'Filter lines…', 'aria-label': 'Filter lines',
 		oninput: applyFilter });
 	const followCheckbox = h('input', { type: 'checkbox', checked: true, onchange: flush });

@@ -5,7 +5,7 @@ import { chooseFiles } from './deploy.js';
 import { showTab } from './desk.js';
 import { byId, commandBox, h } from './dom.js';
 import { focusBoard } from './grid.js';
-import { openNextNeed } from './lamps.js';
+import { openNextAlert } from './lamps.js';
 import { showSheet } from './sheet.js';
 
 const searchBox = byId('find'), root = document.documentElement;
@@ -78,7 +78,7 @@ const SHORTCUTS = {
 	l: ['show its logs', () => openServiceTab('logs')],
 	c: ['run a command in it', () => openServiceTab('command')],
 	v: ['show its versions', () => openServiceTab('versions')],
-	n: ['open the next alert', openNextNeed],
+	n: ['open the next alert', openNextAlert],
 	d: ['deploy a stack file', chooseFiles],
 	Escape: ['go back', goBack],
 	'?': ['show this list', showShortcuts],

@@ -17,7 +17,7 @@ export const formatPercent = share => `${Math.round(share * 100)}%`;
 export const formatTime = ms => new Date(ms).toTimeString().slice(0, 8);
 export const formatCpus = nanoCpus => `${Number((nanoCpus / 1e9).toFixed(2))} CPU${nanoCpus === 1e9 ? '' : 's'}`;
 export const sum = (list, valueOf) => list.reduce((total, item) => total + valueOf(item), 0);
-export const byName = (a, b) => a.name.localeCompare(b.name, 'en', { numeric: true });
+export const compareByName = (a, b) => a.name.localeCompare(b.name, 'en', { numeric: true });
 
 /** Turns TASK_RUNNING into "running". */
 export const enumWord = value => String(value).replace(/^[A-Z]+_/, '').toLowerCase();

@@ -5,7 +5,7 @@ import { call, cluster, getObject, on, rowOf, select } from './cluster.js';
 import { button, dataChanged, errorMessage, fill, h } from './dom.js';
 import { lastLogLine } from './logs.js';
 import {
-	byName, enumWord, formatBytes, formatCount, formatCpus, formatNumber, formatTime, shorten, versionNames,
+	compareByName, enumWord, formatBytes, formatCount, formatCpus, formatNumber, formatTime, shorten, versionNames,
 } from './text.js';
 
 const BLOCKS_MAX = 96, REFRESH_MS = 10e3, LOG_PREVIEWS_MAX = 3;
@@ -163,7 +163,7 @@ export async function nodePane(pane, { id, name }, signal) {
 		if (dataChanged(list, [isUp, tasks, omitted]))
 			fill(list, h('h3', tasks.length === 0 ? 'No tasks'
 				: isUp ? 'Tasks on this node' : 'Tasks that were on this node'),
-				factList(tasks.toSorted(byName).map(task => [task.name, outcome(task)])),
+				factList(tasks.toSorted(compareByName).map(task => [task.name, outcome(task)])),
 				omitted > 0 && h('p', `and ${formatNumber(omitted)} more`));
 	});
 }

@@ -15,7 +15,7 @@ enum flag_type { FLAG_TEXT, FLAG_BOOL, FLAG_LIST };
 static const struct {
 	const char *name;
 	enum flag_type type;
-} flags[BLD_FLAG_NR] = {
+} flags[BLD_FLAG_COUNT] = {
 	[BLD_F_PLATFORM] = {"platform", FLAG_TEXT},
 	[BLD_F_FROM] = {"from", FLAG_TEXT},
 	[BLD_F_CHOWN] = {"chown", FLAG_TEXT},
@@ -53,7 +53,7 @@ static const struct {
 	enum arity arity;
 	unsigned allowed_flags;
 	int (*check)(struct bld_instr *instr, struct sw_error *err);
-} kinds[BLD_KIND_NR] = {
+} kinds[BLD_KIND_COUNT] = {
 	[BLD_FROM] = {"FROM", ANY_ARGS, BIT(BLD_F_PLATFORM), check_from},
 	[BLD_ADD] = {"ADD", AT_LEAST_TWO,
 		     BIT(BLD_F_CHOWN) | BIT(BLD_F_CHMOD) | BIT(BLD_F_LINK) | BIT(BLD_F_KEEP_GIT) |
@@ -112,10 +112,10 @@ static int parse_flag(struct bld_instr *instr, const char *text, struct sw_error
 	const char *value = strchr(text, '=');
 	size_t f = 0;
 
-	while (f < BLD_FLAG_NR &&
+	while (f < BLD_FLAG_COUNT &&
 	       (!sw_streq(flags[f].name, name) || (kinds[instr->kind].allowed_flags & BIT(f)) == 0))
 		f++;
-	if (f == BLD_FLAG_NR)
+	if (f == BLD_FLAG_COUNT)
 		return sw_fail(err, SW_EINVAL, "unknown flag: --%.100s", name);
 	if (instr->flag[f] != NULL && flags[f].type != FLAG_LIST)
 		return sw_fail(err, SW_EINVAL, "duplicate flag specified: --%s", name);
@@ -364,7 +364,7 @@ static int fail_unknown_instruction(const char *name, struct sw_error *err)
 	char suggestion[32] = "";
 	int best_distance = SUGGESTION_THRESHOLD;
 
-	for (int k = 0; k < BLD_KIND_NR; k++) {
+	for (int k = 0; k < BLD_KIND_COUNT; k++) {
 		int d = edit_distance(name, kinds[k].name);
 
 		if (d < best_distance) {
@@ -412,9 +412,9 @@ int bld_instr_make(const struct bld_node *n, struct bld_instr *ret, struct sw_er
 	struct bld_instr instr = {.node = n};
 	int rc = 0;
 
-	while (instr.kind < BLD_KIND_NR && strcasecmp(kinds[instr.kind].name, n->name) != 0)
+	while (instr.kind < BLD_KIND_COUNT && strcasecmp(kinds[instr.kind].name, n->name) != 0)
 		instr.kind++;
-	if (instr.kind == BLD_KIND_NR)
+	if (instr.kind == BLD_KIND_COUNT)
 		return fail_unknown_instruction(n->name, err);
 	/* Errors in flags are reported before a wrong number of arguments. */
 	for (char **f = n->flags; rc == 0 && f != NULL && *f != NULL; f++)

@@ -29,7 +29,7 @@ enum bld_kind {
 	BLD_USER,
 	BLD_VOLUME,
 	BLD_WORKDIR,
-	BLD_KIND_NR
+	BLD_KIND_COUNT
 };
 
 enum bld_flag {
@@ -51,7 +51,7 @@ enum bld_flag {
 	BLD_F_START_PERIOD,
 	BLD_F_START_INTERVAL,
 	BLD_F_RETRIES,
-	BLD_FLAG_NR
+	BLD_FLAG_COUNT
 };
 
 struct bld_health {
@@ -66,7 +66,7 @@ struct bld_instr {
 	 * The value of each flag, or NULL if it was not given. Boolean flags are "true" or "false".
 	 * For flags that may be repeated, use bld_instr_flag_at.
 	 */
-	const char *flag[BLD_FLAG_NR];
+	const char *flag[BLD_FLAG_COUNT];
 	struct bld_health health; /* HEALTHCHECK's options */
 };
 

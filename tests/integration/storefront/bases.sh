@@ -11,10 +11,11 @@ base_context() { # DIR TAR: creates the build context for an image with TAR as i
 # storefront_bases DIR: creates build contexts for the images node, cc and small. Packages are fetched only once.
 storefront_bases() {
 	local tars=$top/build/lab-bases
-	debian_tar "$tars/node.tar" npm dash coreutils && debian_tar "$tars/cc.tar" gcc libc6-dev make dash coreutils || return 1
+	make_debian_tar "$tars/node.tar" npm dash coreutils &&
+		make_debian_tar "$tars/cc.tar" gcc libc6-dev make dash coreutils || return 1
 	base_context "$1/node" "$tars/node.tar"
 	base_context "$1/cc" "$tars/cc.tar"
-	base_root "$1/small-root"
+	make_base_root "$1/small-root"
 	tar -C "$1/small-root" --sort=name --mtime=@0 -cf "$1/small.tar" .
 	base_context "$1/small" "$1/small.tar"
 }

@@ -1,4 +1,4 @@
-#include "base/pulse.h"
+#include "base/stall_detector.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -6,7 +6,7 @@
 
 enum { INTERVAL_MS = 1000, STALL_THRESHOLD_MS = 1000 };
 
-static void schedule_check(struct sw_pulse *detector)
+static void schedule_check(struct sw_stall_detector *detector)
 {
 	detector->due_ms = sw_mono_ms() + INTERVAL_MS;
 	sw_timer_set(&detector->timer, INTERVAL_MS);
@@ -14,7 +14,7 @@ static void schedule_check(struct sw_pulse *detector)
 
 static void detector_on_timer(struct sw_timer *t)
 {
-	struct sw_pulse *detector = container_of(t, struct sw_pulse, timer);
+	struct sw_stall_detector *detector = container_of(t, struct sw_stall_detector, timer);
 	uint64_t now = sw_mono_ms();
 
 	if (now >= detector->due_ms + STALL_THRESHOLD_MS) {
@@ -24,14 +24,14 @@ static void detector_on_timer(struct sw_timer *t)
 	schedule_check(detector);
 }
 
-void sw_pulse_start(struct sw_pulse *detector, uv_loop_t *loop)
+void sw_stall_detector_start(struct sw_stall_detector *detector, uv_loop_t *loop)
 {
 	sw_timer_init(&detector->timer, loop, NULL, detector_on_timer);
 	schedule_check(detector);
 	uv_unref((uv_handle_t *)&detector->timer.uv);
 }
 
-void sw_pulse_stop(struct sw_pulse *detector)
+void sw_stall_detector_stop(struct sw_stall_detector *detector)
 {
 	sw_timer_close(&detector->timer);
 }

@@ -1,6 +1,6 @@
 // links: base
 /* The stall detector: a timer that measures how long an event loop has stalled. */
-#include "base/pulse.h"
+#include "base/stall_detector.h"
 #include "tests/unit/frozen_time.h"
 
 #include <setjmp.h>
@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 /* Fires the timer `late_ms` after it was due, and returns the total stall time so far. */
-static uint64_t total_stall_after_late_tick(struct sw_pulse *detector, uv_loop_t *loop,
+static uint64_t total_stall_after_late_tick(struct sw_stall_detector *detector, uv_loop_t *loop,
 					    uint64_t late_ms)
 {
 	assert_true(sw_timer_is_set(&detector->timer));
@@ -24,19 +24,19 @@ static uint64_t total_stall_after_late_tick(struct sw_pulse *detector, uv_loop_t
 
 static void stalls_of_a_second_or_more_add_up(void **state)
 {
-	struct sw_pulse detector = {0};
+	struct sw_stall_detector detector = {0};
 	uv_loop_t loop;
 
 	(void)state;
 	uv_loop_init(&loop);
-	sw_pulse_start(&detector, &loop);
+	sw_stall_detector_start(&detector, &loop);
 	/* The timer does not normally keep the loop alive, so the test references it. */
 	assert_false(uv_loop_alive(&loop));
 	uv_ref((uv_handle_t *)&detector.timer.uv);
 	assert_int_equal(total_stall_after_late_tick(&detector, &loop, 999), 0);
 	assert_int_equal(total_stall_after_late_tick(&detector, &loop, 1000), 1000);
 	assert_int_equal(total_stall_after_late_tick(&detector, &loop, 2500), 3500);
-	sw_pulse_stop(&detector);
+	sw_stall_detector_stop(&detector);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }

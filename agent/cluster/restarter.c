@@ -1,4 +1,4 @@
-#include "agent/cluster/turn.h"
+#include "agent/cluster/restarter.h"
 
 #include "base/clock.h"
 #include "base/log.h"
@@ -72,14 +72,15 @@ static void restarter_on_timer(struct sw_timer *timer)
 		rpc_unary(c, &turn_method, &request.base, CALL_TIMEOUT_MS, restarter_on_reply, r);
 }
 
-void turn_request_if_outdated(struct restarter *r)
+void restarter_request_if_outdated(struct restarter *r)
 {
 	r->answered_at_ms = sw_mono_ms();
 	if (managerd_is_outdated(r->managerd))
 		sw_timer_set(&r->timer, 0);
 }
 
-struct restarter *turn_new(uv_loop_t *loop, const struct session *session, struct managerd *managerd)
+struct restarter *restarter_new(uv_loop_t *loop, const struct session *session,
+				struct managerd *managerd)
 {
 	struct restarter *r = sw_new(struct restarter);
 

@@ -14,9 +14,10 @@
 struct restarter;
 
 /** `session` and `managerd` must outlive the object. */
-struct restarter *turn_new(uv_loop_t *loop, const struct session *session, struct managerd *managerd);
+struct restarter *restarter_new(uv_loop_t *loop, const struct session *session,
+				struct managerd *managerd);
 /**
  * Asks for permission to restart if the manager is from the previous release. Call this after
  * starting the manager.
  */
-void turn_request_if_outdated(struct restarter *r);
+void restarter_request_if_outdated(struct restarter *r);
