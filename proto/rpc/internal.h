@@ -113,8 +113,8 @@ struct conn {
 	struct sw_closer closer;
 	SSL *ssl; /* NULL on unix sockets */
 	struct rpc_tls *tls;
-	unsigned
-		tls_config_version; /* version of `tls` whose roots verified the peer's certificate */
+	/* The version of `tls` whose roots verified the peer's certificate. */
+	unsigned tls_config_version;
 	BIO *in;                    /* from the wire; owned by ssl */
 	BIO *out;                   /* to the wire; owned by ssl if there is one */
 	char expected_cluster[33]; /* cluster that the peer must belong to; "" = any */
