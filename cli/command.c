@@ -36,8 +36,8 @@ int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
 	cli->client_options.context = cli_context(cli);
 	rc = cli->client != NULL ? 0 : client_new(&cli->client_options, &cli->client, err);
 	/*
-	 * The context does not exist. Change the error code, because commands take SW_ENOTFOUND to
-	 * mean a missing object, and some of them ignore that error.
+	 * Here, SW_ENOTFOUND means that the context does not exist. Change the code, because
+	 * commands would take it to mean a missing object, which some of them ignore.
 	 */
 	if (rc == SW_ENOTFOUND)
 		rc = err->code = SW_EPRECOND;
@@ -95,8 +95,8 @@ static void write_and_free(struct sw_buf *b, FILE *f)
 }
 
 /*
- * Fails if a write to standard output failed. Pipes and sockets are exempt, because their reader
- * may exit early, as `head -1` does.
+ * Returns an error if any write to standard output failed. Pipes and sockets are exempt, because
+ * their reader may exit early, as `head -1` does.
  */
 static int check_stdout(struct sw_error *err)
 {

@@ -8,7 +8,7 @@
 
 /** Exit statuses. */
 enum {
-	EXIT_FAILED = 1,      /* the command failed, or a deployed service did */
+	EXIT_FAILED = 1,      /* the command or a deployed service failed */
 	EXIT_USAGE = 2,       /* the command line is invalid */
 	EXIT_TIMEOUT = 3,     /* --timeout expired; the change continues in the background */
 	EXIT_UNREACHABLE = 4, /* no manager or agent could be reached */
@@ -17,7 +17,7 @@ enum {
 	EXIT_INTERRUPTED = 130,
 };
 
-/** The exit statuses as the help and the manual list them. An empty entry ends the list. */
+/** The exit statuses, as listed in the help and the manual. An empty entry ends the list. */
 extern const struct cli_exit_status {
 	int status;
 	const char *meaning;

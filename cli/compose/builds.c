@@ -1,6 +1,6 @@
 /*
- * Reads each service's `build:` section for `stack deploy --build`: what to build, and under which
- * name.
+ * Reads each service's `build:` section for `stack deploy --build`: what to build, and what to name
+ * the image.
  */
 #include "base/mem.h"
 #include "base/str.h"

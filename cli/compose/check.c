@@ -137,8 +137,9 @@ static bool check_pair_value(struct check *c, struct yaml_node *n, const struct 
 }
 
 /*
- * Decides what happens to a name that has no value in the mapping under `k`. If true, the value
- * stays null and is looked up in the environment later. If false, it becomes "".
+ * In the mapping under `k`, a name may be given without a value. Returns true if the value should
+ * stay null, so that the name is looked up in the environment later, or false if it should become
+ * "".
  */
 static bool bare_name_is_null(const struct schema_key *k)
 {

@@ -60,7 +60,7 @@ struct compose_options {
 
 struct compose_build { /* a service's `build:` */
 	char *service; /* full name: STACK_SERVICE */
-	char *image;   /* name for the image: the service's `image`, or STACK-SERVICE */
+	char *image;   /* the service's `image`, or else STACK-SERVICE (with a hyphen) */
 	char *context; /* an absolute path or a URL */
 	char *dockerfile, *dockerfile_inline, *target, *network; /* empty if not specified */
 	char **args, **labels;                                   /* NAME=value */

@@ -12,9 +12,9 @@
 #include <stdio.h>
 
 /*
- * Each table lists keys, together with the schema level (the kind of mapping) that contains them.
- * The values in `absolute_paths` are made absolute, and those in `sizes_as_strings` are printed as
- * quoted numbers of bytes.
+ * Each of the four tables below lists keys, together with the schema level (the kind of mapping)
+ * that contains them. The values in `absolute_paths` are made absolute, and those in
+ * `sizes_as_strings` are printed as quoted numbers of bytes.
  */
 static const struct {
 	const char *level, *key;
@@ -100,7 +100,7 @@ static struct yaml_node *render_path(struct load *l, const struct yaml_node *n)
 	return yaml_new_text(l->pool, absolute, n);
 }
 
-/* The schema does not describe x- keys, so the scalars under them are typed by YAML's rules. */
+/* The schema does not describe x- keys, so YAML's rules decide the types of their values. */
 static struct yaml_node *render_untyped(struct load *l, const struct yaml_node *n)
 {
 	struct yaml_node *out = yaml_new(l->pool, n->kind, n);
@@ -252,8 +252,8 @@ static struct yaml_node *render_mapping(struct load *l, const struct schema_leve
 }
 
 /*
- * Doubles dollar signs, except in LOAD_NAME_PLACEHOLDER, which must still expand to the stack's
- * name at deploy time.
+ * Replaces each "$" with "$$", except in LOAD_NAME_PLACEHOLDER, which must still expand to the
+ * stack's name at deploy time.
  */
 static struct yaml_node *escape_text(struct load *l, struct yaml_node *n)
 {

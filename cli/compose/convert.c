@@ -149,7 +149,9 @@ static int compare_by_name(const void *pa, const void *pb)
 	return strcmp((*a)->name, (*b)->name);
 }
 
-/* Records the services that others depend on with the condition service_completed_successfully. */
+/*
+ * Records each service that another one waits for with `condition: service_completed_successfully`.
+ */
 static void find_awaited_services(struct convert *c, const struct yaml_node *services)
 {
 	for (size_t i = 0; services && i < services->n; i++) {

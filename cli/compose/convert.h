@@ -28,8 +28,9 @@ struct convert {
 void *convert_new(const void *initial);
 
 /*
- * These read the value under `key` in `map`. The value's type has already been checked. For a
- * missing value, convert_int returns `fallback`; the others yield 0, false or an empty list.
+ * The next six functions read the value under `key` in `map`. The value's type has already been
+ * checked. For a missing value, convert_int returns `fallback`; the others yield 0, false or an
+ * empty list.
  */
 int64_t convert_int(const struct yaml_node *map, const char *key, int64_t fallback);
 bool convert_bool(const struct yaml_node *map, const char *key);
@@ -68,7 +69,9 @@ void convert_service(struct convert *c, const char *key, const struct yaml_node 
  * converted.
  */
 void convert_aliases(struct convert *c);
-/** These convert one part of `service` into `out`. `path` is the service's path. */
+/**
+ * Each of these functions converts one part of `service` into `out`. `path` is the service's path.
+ */
 void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		       const struct compose_path *path);
 void convert_mounts(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
@@ -77,7 +80,9 @@ void convert_deploy(struct convert *c, Pb__ServiceSpec *out, const struct yaml_n
 		    const struct compose_path *path);
 /** Converts the top-level networks, volumes, secrets and configs. Call it after the services. */
 void convert_objects(struct convert *c);
-/** These warn about values that have no effect, and report unsupported ones as errors. */
+/**
+ * These functions warn about values that have no effect, and report errors for unsupported ones.
+ */
 void convert_check_service(struct convert *c, const struct yaml_node *service,
 			   const struct compose_path *path);
 void convert_check_network(struct convert *c, const struct yaml_node *network,

@@ -35,8 +35,8 @@ static void convert_mode(struct convert *c, Pb__ServiceSpec *out, const struct y
 {
 	/* The number of tasks comes from deploy.replicas, or else from the service's `scale`. */
 	bool in_deploy = yaml_get_text(deploy, "replicas") != NULL;
-	const struct yaml_node *count_map = in_deploy ? deploy : service;
-	const char *count_key = in_deploy ? "replicas" : "scale";
+	const struct yaml_node *replicas_parent = in_deploy ? deploy : service;
+	const char *replicas_key = in_deploy ? "replicas" : "scale";
 
 	out->mode = (Pb__ServiceMode)convert_choice(c, deploy, "mode", modes, deploy_path);
 	if (yaml_get_text(deploy, "mode") == NULL &&
@@ -49,14 +49,14 @@ static void convert_mode(struct convert *c, Pb__ServiceSpec *out, const struct y
 			      yaml_get_text(deploy, "replicas"));
 	if (out->mode == PB__SERVICE_MODE__REPLICATED ||
 	    out->mode == PB__SERVICE_MODE__REPLICATED_JOB) {
-		out->replicas = convert_uint(c, count_map, count_key, 1, TASKS_MAX,
+		out->replicas = convert_uint(c, replicas_parent, replicas_key, 1, TASKS_MAX,
 					     in_deploy ? deploy_path : deploy_path->parent);
 		if (out->mode == PB__SERVICE_MODE__REPLICATED_JOB)
 			out->max_concurrent = convert_uint(c, deploy, "max_concurrent",
 							   out->replicas, TASKS_MAX, deploy_path);
-	} else if (yaml_get_text(count_map, count_key)) {
-		convert_error(c, yaml_get(count_map, count_key),
-			      in_deploy ? deploy_path : deploy_path->parent, count_key,
+	} else if (yaml_get_text(replicas_parent, replicas_key)) {
+		convert_error(c, yaml_get(replicas_parent, replicas_key),
+			      in_deploy ? deploy_path : deploy_path->parent, replicas_key,
 			      "requires the mode to be replicated or replicated-job, not %s",
 			      modes[out->mode]);
 	}
@@ -87,7 +87,7 @@ static void convert_history(struct convert *c, Pb__Schedule *out, const struct y
 static Pb__Schedule *convert_schedule(struct convert *c, const struct yaml_node *parent,
 				      const char *key, const struct compose_path *path)
 {
-	static const char *const overlaps[] = {"allow", "forbid", "replace", NULL};
+	static const char *const overlap_policies[] = {"allow", "forbid", "replace", NULL};
 	const struct yaml_node *schedule = yaml_get(parent, key);
 	const char *cron = yaml_get_text(schedule, "cron"),
 		   *zone = yaml_get_text(schedule, "timezone");
@@ -101,7 +101,8 @@ static Pb__Schedule *convert_schedule(struct convert *c, const struct yaml_node 
 	out = CONVERT_NEW(Pb__Schedule, PB__SCHEDULE__INIT);
 	msg_set_str(&out->cron, cron ? cron : "");
 	msg_set_str(&out->timezone, zone ? zone : "");
-	out->overlap = (Pb__Overlap)convert_choice(c, schedule, "overlap", overlaps, &key_path);
+	out->overlap =
+		(Pb__Overlap)convert_choice(c, schedule, "overlap", overlap_policies, &key_path);
 	out->suspend = convert_bool(schedule, "suspend");
 	out->start_deadline_ms = convert_duration_ms(schedule, "start_deadline");
 	convert_history(c, out, schedule, &key_path);
@@ -114,14 +115,14 @@ static void convert_rebalance(struct convert *c, Pb__ServiceSpec *out,
 			      const struct yaml_node *service, const struct yaml_node *deploy,
 			      const struct compose_path *deploy_path)
 {
-	static const char *const words[] = {"never", "on-join", NULL};
+	static const char *const rebalance_modes[] = {"never", "on-join", NULL};
 
 	if (yaml_get_text(deploy, "rebalance"))
-		out->rebalance =
-			(Pb__Rebalance)convert_choice(c, deploy, "rebalance", words, deploy_path);
+		out->rebalance = (Pb__Rebalance)convert_choice(c, deploy, "rebalance",
+							       rebalance_modes, deploy_path);
 	else
-		out->rebalance = (Pb__Rebalance)convert_choice(c, service, "x-rebalance", words,
-							       deploy_path->parent);
+		out->rebalance = (Pb__Rebalance)convert_choice(
+			c, service, "x-rebalance", rebalance_modes, deploy_path->parent);
 }
 
 static Pb__UpdateConfig *convert_update_config(struct convert *c, const struct yaml_node *deploy,
@@ -219,9 +220,10 @@ static Pb__Resources *ensure_resources(Pb__Resources **field)
  * Sets *field to `value`, a service-level limit or reservation such as `cpus`. If deploy.resources
  * also sets this field (`deploy_value` is not NULL), the two values must be equal.
  */
-static void apply_service_limit(struct convert *c, const struct yaml_node *service, const char *key,
-				uint64_t value, const char *deploy_value, const char *deploy_key,
-				uint64_t *field, const struct compose_path *path)
+static void apply_service_level_resource(struct convert *c, const struct yaml_node *service,
+					 const char *key, uint64_t value, const char *deploy_value,
+					 const char *deploy_key, uint64_t *field,
+					 const struct compose_path *path)
 {
 	if (deploy_value != NULL && *field != value)
 		convert_error(c, yaml_get(service, key), path, key,
@@ -254,17 +256,17 @@ static void convert_resources(struct convert *c, Pb__TaskSpec *out, const struct
 		convert_generic_resources(c, out->reservations, reservations, &reservations_path);
 	}
 	if (yaml_get(service, "cpus"))
-		apply_service_limit(
+		apply_service_level_resource(
 			c, service, "cpus", convert_cpus(c, service, deploy_path->parent),
 			yaml_get_text(limits, "cpus"), "limits.cpus",
 			&ensure_resources(&out->limits)->nano_cpus, deploy_path->parent);
 	if (convert_int(service, "pids_limit", -1) > 0)
-		apply_service_limit(c, service, "pids_limit",
-				    (uint64_t)convert_int(service, "pids_limit", 0),
-				    yaml_get_text(limits, "pids"), "limits.pids",
-				    &ensure_resources(&out->limits)->pids, deploy_path->parent);
+		apply_service_level_resource(
+			c, service, "pids_limit", (uint64_t)convert_int(service, "pids_limit", 0),
+			yaml_get_text(limits, "pids"), "limits.pids",
+			&ensure_resources(&out->limits)->pids, deploy_path->parent);
 	if (yaml_get(service, "mem_reservation"))
-		apply_service_limit(
+		apply_service_level_resource(
 			c, service, "mem_reservation", convert_bytes(service, "mem_reservation"),
 			yaml_get_text(reservations, "memory"), "reservations.memory",
 			&ensure_resources(&out->reservations)->memory, deploy_path->parent);

@@ -56,8 +56,8 @@ static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct 
 
 	msg_set_str(&m->propagation, propagation ? propagation : "");
 	/*
-	 * By default, a missing host folder is created under Compose's rules, but not under those
-	 * of `docker stack deploy`.
+	 * By default, Compose creates a missing host folder and `docker stack deploy` does not.
+	 * Follow whichever rules apply to this file.
 	 */
 	m->create_host_path =
 		yaml_get(bind, "create_host_path")

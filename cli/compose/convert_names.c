@@ -11,7 +11,7 @@
 struct name_table {
 	struct convert *convert;
 	const struct yaml_node *services; /* in the same order as the spec's services */
-	struct sw_strmap owners; /* maps "NETWORK NAME" to the service that owns the name */
+	struct sw_strmap owners;          /* "<network> <name>" -> the service that owns the name */
 };
 
 /*

@@ -136,8 +136,9 @@ static void convert_networks(struct convert *c, Pb__ServiceSpec *out, const char
 		return;
 	}
 	/*
-	 * Sharing a network namespace is not supported. The user may rely on it for security (a
-	 * VPN, for example), so we report an error instead of falling back to another network.
+	 * Sharing a network namespace is not supported. The user may rely on it for security (to
+	 * route traffic through a VPN container, for example), so we report an error instead of
+	 * falling back to another network.
 	 */
 	if (mode &&
 	    (sw_skip_prefix(mode->text, "service:") || sw_skip_prefix(mode->text, "container:")))

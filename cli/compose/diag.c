@@ -33,7 +33,7 @@ struct diag {
 	struct message *messages;
 	size_t n_messages, cap_messages;
 	size_t n_errors, n_warnings;
-	bool last_was_stored; /* the latest message was stored, not just counted */
+	bool last_was_stored; /* false if the latest message was dropped as over the limit */
 };
 
 struct diag *diag_new(void)

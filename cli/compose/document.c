@@ -29,8 +29,9 @@ static bool is_version_3(const struct yaml_node *root)
 }
 
 /*
- * Sets *ret_minor to the minor version that determines which keys are valid. If the first file does
- * not have version 3.x, Compose's rules apply and the newest version is always used.
+ * Sets *ret_minor to the file's minor version, which determines the keys that are valid. If the
+ * stack's first file does not have version 3.x, Compose's rules apply and the newest version is
+ * always used.
  */
 static bool read_version(struct load *l, const struct yaml_node *root, unsigned *ret_minor)
 {
@@ -142,14 +143,14 @@ bool document_check(struct load *l, struct yaml_node *root)
 }
 
 /*
- * Reports that a file can't be read. The error points at `from`, the node that names the file, or
- * at the file itself if `from` is NULL.
+ * Reports that a file can't be read. The error points at `referrer`, the node that names the file,
+ * or at the file itself if `referrer` is NULL.
  */
 static void report_unreadable(struct load *l, const struct scope *scope, const char *path,
-			      const struct yaml_node *from, const char *reason)
+			      const struct yaml_node *referrer, const char *reason)
 {
-	if (from)
-		diag_at(l->diag, DIAG_ERROR, from, NULL, "%s", reason);
+	if (referrer)
+		diag_at(l->diag, DIAG_ERROR, referrer, NULL, "%s", reason);
 	else
 		diag_pos(l->diag, DIAG_ERROR, load_add_source(l, scope, path, "", 0), 0, 0, NULL,
 			 "%s", reason);

@@ -52,8 +52,8 @@ static void skip_line(struct parser *parser)
 }
 
 /*
- * Returns the text unchanged if it can't be interpolated, for example because of a stray dollar
- * sign.
+ * Expands the variables in `text`. Returns an unchanged copy if that fails, for example because of
+ * a stray dollar sign.
  */
 static char *expand_variables(struct parser *parser, const char *text)
 {
@@ -66,7 +66,7 @@ static char *expand_variables(struct parser *parser, const char *text)
 
 static int parse_quoted(struct parser *parser, char quote, char **ret)
 {
-	static const char escapes[] = "n\nr\rt\t"; /* pairs: a letter, and what it stands for */
+	static const char escapes[] = "n\nr\rt\t"; /* each letter is followed by its meaning */
 	struct sw_buf b = SW_BUF_INIT(VALUE_BYTES_MAX);
 	const char *start = parser->pos;
 	const char *escape;

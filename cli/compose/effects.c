@@ -1,7 +1,8 @@
 /*
  * Reports values that are valid in Compose but that we ignore or don't support. Checking them at
  * load time lets the message point to a position in the file; otherwise the problem would show up
- * later in a task, if at all. Keys that never have an effect are marked in the schema.
+ * later in a task, if at all. Keys that have no effect whatever their value are marked in schema.c
+ * instead.
  */
 #include "base/mem.h"
 #include "base/str.h"

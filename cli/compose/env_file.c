@@ -159,7 +159,10 @@ void env_resolve(struct load *l, struct yaml_node *service, const struct compose
 		weight += yaml_weight(variables.entries[i].value);
 	merged = yaml_new(l->pool, YAML_MAP, environment ? environment : files);
 	merged->override = reset || (environment && environment->override);
-	/* The first iteration adds `weight` to the total for all files; later ones add 0. */
+	/*
+	 * Count the variables towards the limit on the stack's size (YAML_VALUES_MAX). `weight`
+	 * covers all of them, so it is added only in the first iteration.
+	 */
 	for (size_t i = 0; load_count_values(l, weight, merged) && i < variables.n; i++, weight = 0)
 		yaml_append_pair(l->pool, merged,
 				 yaml_new_text(l->pool, variables.entries[i].key,

@@ -78,7 +78,8 @@ struct merge_state {
 	const struct compose_path *path;
 };
 
-static void apply_merge_key(struct expand *e, struct merge_state *m, const struct yaml_node *from);
+static void apply_merge_key(struct expand *e, struct merge_state *m,
+			    const struct yaml_node *source);
 
 /*
  * Adds the pairs whose keys are not yet present, so that explicit keys override those merged with
@@ -103,21 +104,21 @@ static void add_pairs(struct expand *e, struct merge_state *m, const struct yaml
 			apply_merge_key(e, m, from->pairs[i].value);
 }
 
-/* `from` is the value of a `<<` key. */
-static void apply_merge_key(struct expand *e, struct merge_state *m, const struct yaml_node *from)
+/* `source` is the value of a `<<` key. */
+static void apply_merge_key(struct expand *e, struct merge_state *m, const struct yaml_node *source)
 {
 	if (++e->depth > YAML_DEPTH_MAX || ++*e->n_values > YAML_VALUES_MAX) {
-		diag_at(e->diag, DIAG_ERROR, from, m->path,
+		diag_at(e->diag, DIAG_ERROR, source, m->path,
 			"merge keys (<<) are too numerous or nested too deeply");
 		e->too_large = true;
-	} else if (from->kind == YAML_MAP) {
-		add_pairs(e, m, from);
-	} else if (from->kind == YAML_SEQ) {
-		for (size_t i = 0; i < from->n && !e->too_large; i++)
-			apply_merge_key(e, m, from->items[i]);
+	} else if (source->kind == YAML_MAP) {
+		add_pairs(e, m, source);
+	} else if (source->kind == YAML_SEQ) {
+		for (size_t i = 0; i < source->n && !e->too_large; i++)
+			apply_merge_key(e, m, source->items[i]);
 	} else {
-		diag_at(e->diag, DIAG_ERROR, from, m->path,
-			"<< takes a mapping or a list of mappings, not %s", yaml_kind_name(from));
+		diag_at(e->diag, DIAG_ERROR, source, m->path,
+			"<< takes a mapping or a list of mappings, not %s", yaml_kind_name(source));
 	}
 	e->depth--;
 }

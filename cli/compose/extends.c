@@ -66,7 +66,7 @@ static struct base_file *load_base_file(struct load *l, const struct base_file *
 	return base_file;
 }
 
-/* Checks only this service, so that errors in the file's other services are ignored. */
+/* Checks and returns the service `name`. Errors in the file's other services are ignored. */
 static struct yaml_node *check_and_get_service(struct load *l, const struct yaml_node *root,
 					       const char *name)
 {
@@ -149,8 +149,8 @@ static struct yaml_node *extend_service(struct load *l, struct base_file *base_f
 	if (name && base_file)
 		base = resolve_extends(l, base_file, name->text, name, current);
 	/*
-	 * The first call adds nothing. It avoids tree_weight if the limit has already been
-	 * exceeded.
+	 * The copy of the base counts towards the limit on the stack's size. Check the limit first
+	 * by adding 0, to avoid walking the base's tree if the limit has already been exceeded.
 	 */
 	if (base && load_count_values(l, 0, extends) &&
 	    load_count_values(l, tree_weight(base), extends))

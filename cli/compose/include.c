@@ -8,8 +8,8 @@
 
 /*
  * Creates the scope (folder and variables) of an included project. The folder is
- * `project_directory` if given, and otherwise the one that holds the project's first file. The
- * including file's variables take precedence over the project's own.
+ * `project_directory` if given, and otherwise the folder of the project's first file. The including
+ * file's variables take precedence over the project's own.
  */
 static struct scope *create_project_scope(struct load *l, const struct yaml_node *item,
 					  const char *first_path)

@@ -11,7 +11,11 @@ enum { NESTING_MAX = 16, RESULT_BYTES_MAX = 1 << 20 };
 struct interpolation {
 	const struct interpolate_env *env;
 	int depth;
-	bool in_unused_word; /* in a word that will be discarded, so unset variables are ignored */
+	/*
+	 * A "word" is the text after an operator, as in ${NAME:-word}. This is set while parsing a
+	 * word whose result will be discarded; unset variables in it are ignored.
+	 */
+	bool in_unused_word;
 };
 
 static int expand_string(struct interpolation *state, const char **cursor, bool braced,

@@ -1,8 +1,9 @@
 /**
  * Expands variables in values. The forms are $V, ${V}, ${V:-default}, ${V:?error} and
- * ${V:+alternative}; the last three may omit the colon. $$ is a literal dollar sign. In the word
- * after an operator, ${…} can be nested, as in Compose. Within that word, a $ without braces is an
- * ordinary character, as in Docker, so that ${PASSWORD:-$2y$05$…} leaves the password hash intact.
+ * ${V:+alternative}; the last three may omit the colon. $$ is a literal dollar sign. The text after
+ * ":-", ":?" or ":+" may itself contain ${…}, as in Compose. Within that text, a $ without braces
+ * is an ordinary character, as in Docker, so that ${PASSWORD:-$2y$05$…} leaves the password hash
+ * intact.
  */
 #pragma once
 
@@ -12,7 +13,10 @@
 struct interpolate_env {
 	compose_getenv_fn getenv;
 	void *arg;
-	/* If not NULL, collects each name that has neither a value nor a default, once. */
+	/*
+	 * If not NULL, collects the names that have neither a value nor a default, without
+	 * duplicates.
+	 */
 	char ***unset_names;
 };
 

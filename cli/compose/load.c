@@ -169,8 +169,9 @@ static char *project_folder(char *const *paths)
 
 /*
  * Finds, reads and merges the stack files. Also reads the project's .env. (`docker stack deploy`
- * does not, so it turns "app:${TAG}" into "app:"; see moby/moby#29133.) If the user names no stack
- * file, the .env of the current folder is read as well, because it may contain COMPOSE_FILE.
+ * ignores that file, so "app:${TAG}" becomes "app:" if TAG is set only there; see moby/moby#29133.)
+ * If the user names no stack file, the .env of the current folder is read as well, because it may
+ * contain COMPOSE_FILE.
  */
 static struct yaml_node *load_project(struct load *l)
 {

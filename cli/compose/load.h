@@ -56,8 +56,8 @@ struct load {
 int load_read_file(struct load *l, const char *path, size_t max_bytes, char **ret, size_t *ret_len,
 		   struct sw_error *err) SW_MUST_CHECK;
 /**
- * Adds `n_values` to the total for all files. Returns false if the total exceeds YAML_VALUES_MAX;
- * the first time, it also reports an error at `origin`.
+ * Adds `n_values` to the number of YAML values in all files. Returns false if that number exceeds
+ * YAML_VALUES_MAX. The first time this happens, an error is reported at `origin`.
  */
 bool load_count_values(struct load *l, size_t n_values, const struct yaml_node *origin);
 /**
@@ -113,8 +113,8 @@ void extends_free_files(struct load *l);
 void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *project);
 
 /**
- * These fill in `environment`, for one service or for all of them: they read env_file, and look up
- * the names that have no value.
+ * These functions fill in `environment`, for one service or for all of them: they read env_file,
+ * and look up the names that have no value.
  */
 void env_resolve(struct load *l, struct yaml_node *service, const struct compose_path *path);
 void env_resolve_all(struct load *l, struct yaml_node *root);
@@ -140,6 +140,6 @@ Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml
  * restored. Returns a new tree; `root` does not change.
  */
 struct yaml_node *config_tree(struct load *l, const struct yaml_node *root);
-/** These format a tree as text, which the caller frees. */
+/** These functions format a tree as text, which the caller frees. */
 char *print_yaml(const struct yaml_node *root);
 char *print_json(const struct yaml_node *root);

@@ -16,14 +16,18 @@ enum merge_strategy {
 	MERGE_LOGGING,     /* merged deeply if the driver is the same, replaced otherwise */
 };
 
-struct merge_row {
+struct merge_policy {
 	/*
-	 * Whether the row applies under the rules of `docker stack deploy`, of Compose, or of both.
+	 * Which files this applies to: all, those read under the rules of `docker stack deploy`, or
+	 * those read under Compose's rules.
 	 */
 	enum { ALL_RULES, STACK_RULES, COMPOSE_RULES } applies_to;
 	const char *path; /* from the root; * matches any name */
 	enum merge_strategy strategy;
-	/* Returns the item's identity: a string that its duplicates share. The caller frees it. */
+	/*
+	 * Returns a list item's identity, a string that is equal for items that count as
+	 * duplicates. The caller frees it.
+	 */
 	char *(*identity)(const struct yaml_node *item);
 	int (*compare)(const void *a, const void *b); /* Docker's order for the merged items */
 };
@@ -36,7 +40,7 @@ static const char *text_or_default(const struct yaml_node *item, const char *key
 	return s ? s : fallback;
 }
 
-static char *published_identity(const struct yaml_node *item)
+static char *published_port_identity(const struct yaml_node *item)
 {
 	const char *published = yaml_get_text(item, "published");
 
@@ -133,10 +137,10 @@ static int compare_by_published(const void *pa, const void *pb)
 }
 
 /* By default, mappings are merged by key, lists are concatenated, and scalars are replaced. */
-static const struct merge_row rows[] = {
+static const struct merge_policy merge_policies[] = {
 	{ALL_RULES, "services.*.command", MERGE_REPLACE},
 	{ALL_RULES, "services.*.entrypoint", MERGE_REPLACE},
-	/* A mix of two commands would be meaningless. */
+	/* Concatenating two test commands would be meaningless. */
 	{ALL_RULES, "services.*.healthcheck.test", MERGE_REPLACE},
 	{ALL_RULES, "services.*.ulimits.*", MERGE_REPLACE},
 	{ALL_RULES, "services.*.logging", MERGE_LOGGING},
@@ -146,7 +150,7 @@ static const struct merge_row rows[] = {
 	{STACK_RULES, "secrets.*", MERGE_REPLACE},
 	{STACK_RULES, "configs.*", MERGE_REPLACE},
 	{STACK_RULES, "services.*.networks.*.aliases", MERGE_REPLACE},
-	{STACK_RULES, "services.*.ports", MERGE_BY_IDENTITY, published_identity,
+	{STACK_RULES, "services.*.ports", MERGE_BY_IDENTITY, published_port_identity,
 	 compare_by_published},
 	{STACK_RULES, "services.*.volumes", MERGE_BY_IDENTITY, target_identity, compare_by_target},
 	{STACK_RULES, "services.*.secrets", MERGE_BY_IDENTITY, source_identity, compare_by_source},
@@ -180,12 +184,13 @@ static bool path_matches(const struct compose_path *path, const char *pattern)
 	return false;
 }
 
-static const struct merge_row *find_row(const struct load *l, const struct compose_path *path)
+static const struct merge_policy *find_policy(const struct load *l, const struct compose_path *path)
 {
-	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		if (rows[i].applies_to != (l->stack_rules ? COMPOSE_RULES : STACK_RULES) &&
-		    path_matches(path, rows[i].path))
-			return &rows[i];
+	for (size_t i = 0; i < SW_COUNT(merge_policies); i++)
+		if (merge_policies[i].applies_to !=
+			    (l->stack_rules ? COMPOSE_RULES : STACK_RULES) &&
+		    path_matches(path, merge_policies[i].path))
+			return &merge_policies[i];
 	return NULL;
 }
 
@@ -205,19 +210,20 @@ static struct yaml_node *shallow_copy(struct yaml_pool *pool, const struct yaml_
 
 static struct yaml_node *merge_by_identity(struct yaml_pool *pool, const struct yaml_node *base,
 					   const struct yaml_node *override,
-					   const struct merge_row *row)
+					   const struct merge_policy *policy)
 {
 	struct yaml_node *result = shallow_copy(pool, base);
-	struct sw_strmap slots = {0}; /* identity -> address of the item in base->items */
+	/* identity -> address of the item in base->items */
+	struct sw_strmap item_by_identity = {0};
 
 	for (size_t i = base->n; i-- > 0;) {
-		sw_autofree char *identity = row->identity(result->items[i]);
+		sw_autofree char *identity = policy->identity(result->items[i]);
 
-		sw_strmap_set(&slots, identity, &base->items[i]);
+		sw_strmap_set(&item_by_identity, identity, &base->items[i]);
 	}
 	for (size_t i = 0; i < override->n; i++) {
-		sw_autofree char *identity = row->identity(override->items[i]);
-		struct yaml_node **slot = sw_strmap_get(&slots, identity);
+		sw_autofree char *identity = policy->identity(override->items[i]);
+		struct yaml_node **slot = sw_strmap_get(&item_by_identity, identity);
 
 		if (slot)
 			result->items[slot - base->items] = override->items[i];
@@ -225,8 +231,8 @@ static struct yaml_node *merge_by_identity(struct yaml_pool *pool, const struct 
 			yaml_append_item(pool, result, override->items[i]);
 	}
 	if (result->n > 1)
-		qsort(result->items, result->n, sizeof *result->items, row->compare);
-	sw_strmap_fini(&slots, NULL);
+		qsort(result->items, result->n, sizeof *result->items, policy->compare);
+	sw_strmap_fini(&item_by_identity, NULL);
 	return result;
 }
 
@@ -314,8 +320,8 @@ static bool exceeds_work_limit(struct load *l, const struct yaml_node *base,
 }
 
 /*
- * A null does not replace a list or a mapping, because commenting out the contents of `deploy:`
- * leaves a null.
+ * A null does not replace a list or a mapping, because it is often accidental: for example,
+ * `deploy:` is null if all of its contents are commented out.
  */
 static bool is_noop_override(const struct yaml_node *base, const struct yaml_node *override)
 {
@@ -327,7 +333,7 @@ static bool is_noop_override(const struct yaml_node *base, const struct yaml_nod
 static struct yaml_node *merge_value(struct load *l, const struct compose_path *path,
 				     struct yaml_node *base, struct yaml_node *override)
 {
-	const struct merge_row *row = find_row(l, path);
+	const struct merge_policy *policy = find_policy(l, path);
 
 	if (override->override) /* tagged !override */
 		return override;
@@ -335,12 +341,12 @@ static struct yaml_node *merge_value(struct load *l, const struct compose_path *
 		return base;
 	if (exceeds_work_limit(l, base, override))
 		return override;
-	if (row == NULL)
+	if (policy == NULL)
 		return merge_deep(l, path, base, override);
-	switch (row->strategy) {
+	switch (policy->strategy) {
 	case MERGE_BY_IDENTITY:
 		return base->kind == YAML_SEQ && override->kind == YAML_SEQ
-			       ? merge_by_identity(l->pool, base, override, row)
+			       ? merge_by_identity(l->pool, base, override, policy)
 			       : override;
 	case MERGE_KEEP_LAST:
 	case MERGE_COMBINE:
@@ -369,31 +375,32 @@ struct yaml_node *merge_services(struct load *l, struct yaml_node *base, struct 
 
 /* Keeps one item per identity, at the position where that identity first appears. */
 static void deduplicate(struct load *l, const struct compose_path *path, struct yaml_node *list,
-			const struct merge_row *row)
+			const struct merge_policy *policy)
 {
-	struct sw_strmap slots = {0}; /* identity -> address of the item in list->items */
+	/* identity -> address of the item in list->items */
+	struct sw_strmap item_by_identity = {0};
 	size_t kept = 0;
 
 	for (size_t i = 0; i < list->n; i++) {
 		struct yaml_node *item = list->items[i], **slot;
-		sw_autofree char *identity = row->identity(item);
+		sw_autofree char *identity = policy->identity(item);
 
-		slot = sw_strmap_get(&slots, identity);
+		slot = sw_strmap_get(&item_by_identity, identity);
 		if (slot == NULL) {
-			sw_strmap_set(&slots, identity, &list->items[kept]);
+			sw_strmap_set(&item_by_identity, identity, &list->items[kept]);
 			list->items[kept++] = item;
 		} else {
-			*slot = row->strategy == MERGE_COMBINE ? merge_maps(l, path, *slot, item)
-							       : item;
+			*slot = policy->strategy == MERGE_COMBINE ? merge_maps(l, path, *slot, item)
+								  : item;
 		}
 	}
 	list->n = kept;
-	sw_strmap_fini(&slots, NULL);
+	sw_strmap_fini(&item_by_identity, NULL);
 }
 
 static void finalize_value(struct load *l, const struct compose_path *path, struct yaml_node *n)
 {
-	const struct merge_row *row = n->kind == YAML_SEQ ? find_row(l, path) : NULL;
+	const struct merge_policy *policy = n->kind == YAML_SEQ ? find_policy(l, path) : NULL;
 	size_t kept = 0;
 
 	n->override = false;
@@ -402,8 +409,8 @@ static void finalize_value(struct load *l, const struct compose_path *path, stru
 
 		finalize_value(l, &child_path, n->items[i]);
 	}
-	if (row && (row->strategy == MERGE_KEEP_LAST || row->strategy == MERGE_COMBINE))
-		deduplicate(l, path, n, row);
+	if (policy && (policy->strategy == MERGE_KEEP_LAST || policy->strategy == MERGE_COMBINE))
+		deduplicate(l, path, n, policy);
 	if (n->kind != YAML_MAP)
 		return;
 	for (size_t i = 0; i < n->n; i++) {

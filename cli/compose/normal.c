@@ -36,7 +36,7 @@ static void put_true(struct check *c, struct yaml_node *map, const char *key)
 	yaml_set(c->pool, map, key, n);
 }
 
-/* A short form is always a non-null scalar. */
+/* Any scalar other than null counts as a short form. */
 static bool is_short_form(const struct yaml_node *n)
 {
 	return n->kind == YAML_SCALAR && !yaml_is_null(n);

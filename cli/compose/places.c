@@ -42,7 +42,7 @@ void load_places(struct load *l, const char *stack_name, const struct yaml_node 
 
 		for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 			const struct yaml_pair *pair = &map->pairs[i];
-			/* A `name` key overrides the name, except for services (k == 0). */
+			/* Objects other than services (k == 0) may have an explicit `name`. */
 			sw_autofree char *name =
 				convert_full_name(&c, k > 0 ? pair->value : NULL, pair->key->text);
 
@@ -54,7 +54,7 @@ void load_places(struct load *l, const char *stack_name, const struct yaml_node 
 
 const char *compose_position_of(const struct compose_result *r, const char *message)
 {
-	const char *place = NULL;
+	const char *position = NULL;
 	size_t longest_match = 0;
 
 	for (size_t i = 0; i < r->n_places; i++) {
@@ -62,9 +62,9 @@ const char *compose_position_of(const struct compose_result *r, const char *mess
 		const char *rest = sw_skip_prefix(message, r->places[i].object);
 
 		if (rest && (*rest == ':' || *rest == ' ') && n > longest_match) {
-			place = r->places[i].position;
+			position = r->places[i].position;
 			longest_match = n;
 		}
 	}
-	return place;
+	return position;
 }

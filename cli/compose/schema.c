@@ -9,8 +9,8 @@
 #include <stdio.h>
 
 /*
- * A level is a table of the keys allowed in one kind of mapping. Each row gives the key, its
- * type and the minor version of 3.x that introduced it (SPEC if it comes from the Compose
+ * A level is a table of the keys allowed in one kind of mapping. Each row gives the key, its type
+ * and the x of the file format version 3.x that introduced it (or SPEC if it comes from the Compose
  * specification), followed by any options. By default a key is honoured, is optional and has no
  * short form.
  */
@@ -18,17 +18,17 @@
 	static const struct schema_key var##_keys[] = {__VA_ARGS__};                     \
 	static const struct schema_level var = {title, var##_keys, SW_COUNT(var##_keys), \
 						unknown_keys}
-#define LEVEL(...)            LEVEL_OF(LEVEL_CLOSED, __VA_ARGS__)
-#define EXTENSIBLE_LEVEL(...) LEVEL_OF(LEVEL_EXTENSIBLE, __VA_ARGS__)
-#define SPEC                  SCHEMA_COMPOSE_SPEC
-#define SUB(l)                .sublevel = &(l)
-#define NORMALIZE(f)          .normalize = (f)
-#define WARN(text)            .class = SC_IGNORED, .note = (text)
-#define WARN_IN_STACKS(text)  .class = SC_IGNORED, .stack_rules_only = true, .note = (text)
-#define REFUSE(text)          .class = SC_REFUSED, .note = (text)
-#define NOTE(text)            .note = (text)
-#define REQUIRED              .required = true
-#define NULLABLE              .nullable = true
+#define LEVEL(...)                   LEVEL_OF(LEVEL_CLOSED, __VA_ARGS__)
+#define EXTENSIBLE_LEVEL(...)        LEVEL_OF(LEVEL_EXTENSIBLE, __VA_ARGS__)
+#define SPEC                         SCHEMA_COMPOSE_SPEC
+#define SUBLEVEL(l)                  .sublevel = &(l)
+#define NORMALIZE(f)                 .normalize = (f)
+#define WARN(text)                   .class = SC_IGNORED, .note = (text)
+#define WARN_UNDER_STACK_RULES(text) .class = SC_IGNORED, .stack_rules_only = true, .note = (text)
+#define REFUSE(text)                 .class = SC_REFUSED, .note = (text)
+#define NOTE(text)                   .note = (text)
+#define REQUIRED                     .required = true
+#define NULLABLE                     .nullable = true
 
 #define SINGLE_HOST_ONLY "it only makes sense on a single host"
 #define WINDOWS_ONLY     "it only applies to Windows"
@@ -46,16 +46,16 @@ LEVEL(update_config, "update_config", {"parallelism", ST_INT, 0}, {"delay", ST_D
 LEVEL(discrete_resource, "discrete_resource_spec", {"kind", ST_TEXT, 5}, {"value", ST_INT, 5});
 
 LEVEL(generic_resource, "generic_resources[]",
-      {"discrete_resource_spec", ST_OBJECT, 5, SUB(discrete_resource)});
+      {"discrete_resource_spec", ST_OBJECT, 5, SUBLEVEL(discrete_resource)});
 
 LEVEL(limits, "limits", {"cpus", ST_TEXT, 0}, {"memory", ST_BYTES, 0}, {"pids", ST_INT, 9});
 
 LEVEL(reservations, "reservations", {"cpus", ST_TEXT, 0}, {"memory", ST_BYTES, 0},
-      {"generic_resources", ST_LIST, 5, SUB(generic_resource)},
+      {"generic_resources", ST_LIST, 5, SUBLEVEL(generic_resource)},
       {"devices", ST_ANY, SPEC, REFUSE("use generic_resources and node labels instead")});
 
-LEVEL(resources, "resources", {"limits", ST_OBJECT, 0, SUB(limits)},
-      {"reservations", ST_OBJECT, 0, SUB(reservations)});
+LEVEL(resources, "resources", {"limits", ST_OBJECT, 0, SUBLEVEL(limits)},
+      {"reservations", ST_OBJECT, 0, SUBLEVEL(reservations)});
 
 LEVEL(restart_policy, "restart_policy", {"condition", ST_TEXT, 0}, {"delay", ST_DURATION, 0},
       {"max_attempts", ST_INT, 0}, {"window", ST_DURATION, 0});
@@ -63,7 +63,7 @@ LEVEL(restart_policy, "restart_policy", {"condition", ST_TEXT, 0}, {"delay", ST_
 LEVEL(preference, "preferences[]", {"spread", ST_TEXT, 3});
 
 LEVEL(placement, "placement", {"constraints", ST_TEXT_LIST, 0},
-      {"preferences", ST_LIST, 3, SUB(preference)}, {"max_replicas_per_node", ST_INT, 8});
+      {"preferences", ST_LIST, 3, SUBLEVEL(preference)}, {"max_replicas_per_node", ST_INT, 8});
 
 LEVEL(schedule_history, "history", {"success", ST_INT, SPEC}, {"failure", ST_INT, SPEC});
 
@@ -71,19 +71,20 @@ LEVEL(schedule, "schedule",
       {"cron", ST_TEXT, SPEC, REQUIRED, NOTE("[second] minute hour day month weekday")},
       {"timezone", ST_TEXT, SPEC, NOTE("a tzdata name, such as Europe/Berlin; defaults to UTC")},
       {"overlap", ST_TEXT, SPEC, NOTE("allow, forbid or replace")},
-      {"history", ST_OBJECT, SPEC, SUB(schedule_history),
-       NOTE("how many past runs keep their tasks")},
+      {"history", ST_OBJECT, SPEC, SUBLEVEL(schedule_history),
+       NOTE("the number of past runs whose tasks are kept")},
       {"suspend", ST_BOOL, SPEC},
       {"start_deadline", ST_DURATION, SPEC,
        NOTE("a run is skipped if it is delayed by more than this")});
 
 LEVEL(deploy, "deploy", {"mode", ST_TEXT, 0}, {"replicas", ST_INT, 0}, {"labels", ST_PAIRS, 0},
-      {"update_config", ST_OBJECT, 0, SUB(update_config)},
-      {"rollback_config", ST_OBJECT, 7, SUB(update_config)},
-      {"resources", ST_OBJECT, 0, SUB(resources)},
-      {"restart_policy", ST_OBJECT, 0, SUB(restart_policy)},
-      {"placement", ST_OBJECT, 0, SUB(placement)},
-      {"schedule", ST_OBJECT, SPEC, SUB(schedule), NOTE("extension: runs a job on a schedule")},
+      {"update_config", ST_OBJECT, 0, SUBLEVEL(update_config)},
+      {"rollback_config", ST_OBJECT, 7, SUBLEVEL(update_config)},
+      {"resources", ST_OBJECT, 0, SUBLEVEL(resources)},
+      {"restart_policy", ST_OBJECT, 0, SUBLEVEL(restart_policy)},
+      {"placement", ST_OBJECT, 0, SUBLEVEL(placement)},
+      {"schedule", ST_OBJECT, SPEC, SUBLEVEL(schedule),
+       NOTE("extension: runs a job on a schedule")},
       {"max_concurrent", ST_INT, SPEC, NOTE("extension: how many tasks of a job run at once")},
       {"rebalance", ST_TEXT, SPEC, NOTE("extension: never or on-join")},
       {"endpoint_mode", ST_TEXT, 2});
@@ -123,9 +124,9 @@ LEVEL(mount_tmpfs, "tmpfs", {"size", ST_BYTES, 6}, {"mode", ST_INT, SPEC});
 EXTENSIBLE_LEVEL(mount, "volumes[]", {"type", ST_TEXT, 2, REQUIRED}, {"source", ST_TEXT, 2},
 		 {"target", ST_TEXT, 2}, {"read_only", ST_BOOL, 2},
 		 {"consistency", ST_TEXT, 2, NOTE("no effect on Linux, as with Docker")},
-		 {"bind", ST_OBJECT, 2, SUB(mount_bind)},
-		 {"volume", ST_OBJECT, 2, SUB(mount_volume)},
-		 {"tmpfs", ST_OBJECT, 6, SUB(mount_tmpfs)},
+		 {"bind", ST_OBJECT, 2, SUBLEVEL(mount_bind)},
+		 {"volume", ST_OBJECT, 2, SUBLEVEL(mount_volume)},
+		 {"tmpfs", ST_OBJECT, 6, SUBLEVEL(mount_tmpfs)},
 		 {"image", ST_ANY, SPEC, REFUSE("images can't be mounted")});
 
 EXTENSIBLE_LEVEL(file_ref, "secrets[] and configs[]", {"source", ST_TEXT, 1},
@@ -159,31 +160,31 @@ LEVEL_OF(LEVEL_OPEN, build, "build", {"context", ST_TEXT, 0}, {"dockerfile", ST_
 EXTENSIBLE_LEVEL(
 	service, "services", {"image", ST_TEXT, 0}, {"entrypoint", ST_COMMAND, 0, NULLABLE},
 	{"command", ST_COMMAND, 0, NULLABLE}, {"environment", ST_PAIRS, 0},
-	{"env_file", ST_LIST, 0, SUB(env_file), NORMALIZE(normalize_env_file)},
-	{"labels", ST_PAIRS, 0}, {"deploy", ST_OBJECT, 0, SUB(deploy), NULLABLE},
-	{"x-cron", ST_OBJECT, 0, SUB(schedule),
+	{"env_file", ST_LIST, 0, SUBLEVEL(env_file), NORMALIZE(normalize_env_file)},
+	{"labels", ST_PAIRS, 0}, {"deploy", ST_OBJECT, 0, SUBLEVEL(deploy), NULLABLE},
+	{"x-cron", ST_OBJECT, 0, SUBLEVEL(schedule),
 	 NOTE("same as deploy.schedule, for files shared with other tools")},
 	{"x-rebalance", ST_TEXT, 0, NOTE("same as deploy.rebalance")}, {"hostname", ST_TEXT, 0},
 	{"domainname", ST_TEXT, 0}, {"user", ST_TEXT, 0}, {"working_dir", ST_TEXT, 0},
 	{"group_add", ST_TEXT_LIST, SPEC},
 	{"extra_hosts", ST_TEXT_LIST, 0, NORMALIZE(normalize_extra_hosts)},
 	{"dns", ST_TEXT_LIST, 0}, {"dns_search", ST_TEXT_LIST, 0}, {"dns_opt", ST_TEXT_LIST, SPEC},
-	{"healthcheck", ST_OBJECT, 0, SUB(healthcheck)}, {"init", ST_BOOL, 7},
-	{"logging", ST_OBJECT, 0, SUB(logging)},
-	{"networks", ST_NAMED, 0, SUB(service_network), NORMALIZE(normalize_name_list)},
+	{"healthcheck", ST_OBJECT, 0, SUBLEVEL(healthcheck)}, {"init", ST_BOOL, 7},
+	{"logging", ST_OBJECT, 0, SUBLEVEL(logging)},
+	{"networks", ST_NAMED, 0, SUBLEVEL(service_network), NORMALIZE(normalize_name_list)},
 	{"network_mode", ST_TEXT, 0, NOTE("host, none, bridge or default")},
-	{"ports", ST_LIST, 0, SUB(port), NORMALIZE(normalize_ports)},
-	{"volumes", ST_LIST, 0, SUB(mount), NORMALIZE(normalize_volumes)},
+	{"ports", ST_LIST, 0, SUBLEVEL(port), NORMALIZE(normalize_ports)},
+	{"volumes", ST_LIST, 0, SUBLEVEL(mount), NORMALIZE(normalize_volumes)},
 	{"tmpfs", ST_TEXT_LIST, 0},
-	{"secrets", ST_LIST, 1, SUB(file_ref), NORMALIZE(normalize_file_refs)},
-	{"configs", ST_LIST, 3, SUB(file_ref), NORMALIZE(normalize_file_refs)},
-	{"depends_on", ST_NAMED, 0, SUB(dependency), NORMALIZE(normalize_depends_on),
-	 NOTE("no task is created until the conditions have been met once")},
+	{"secrets", ST_LIST, 1, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
+	{"configs", ST_LIST, 3, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
+	{"depends_on", ST_NAMED, 0, SUBLEVEL(dependency), NORMALIZE(normalize_depends_on),
+	 NOTE("tasks are not created until the conditions are first met")},
 	{"restart", ST_TEXT, 0, NOTE("used if deploy.restart_policy is absent")},
 	{"isolation", ST_TEXT, 5}, {"read_only", ST_BOOL, 0}, {"stdin_open", ST_BOOL, 0},
 	{"tty", ST_BOOL, 0}, {"stop_grace_period", ST_DURATION, 0}, {"stop_signal", ST_TEXT, 0},
 	{"sysctls", ST_PAIRS, 0},
-	{"ulimits", ST_NAMED, 0, SUB(ulimit), NORMALIZE(normalize_ulimits)},
+	{"ulimits", ST_NAMED, 0, SUBLEVEL(ulimit), NORMALIZE(normalize_ulimits)},
 	{"cap_add", ST_TEXT_LIST, 0}, {"cap_drop", ST_TEXT_LIST, 0}, {"privileged", ST_BOOL, 0},
 	{"devices", ST_TEXT_LIST, 0, NORMALIZE(normalize_devices)},
 	{"security_opt", ST_TEXT_LIST, 0}, {"pid", ST_TEXT, 0}, {"ipc", ST_TEXT, 0},
@@ -195,23 +196,23 @@ EXTENSIBLE_LEVEL(
 	{"mac_address", ST_TEXT, 0, WARN("MAC addresses are derived from IP addresses")},
 	{"pull_policy", ST_TEXT, SPEC}, {"platform", ST_TEXT, SPEC},
 	{"runtime", ST_TEXT, SPEC,
-	 NOTE("runc or crun, but each node uses its own runtime regardless")},
+	 NOTE("runc and crun are accepted, but each node always uses its own runtime")},
 	{"scale", ST_INT, SPEC, NOTE("used if deploy.replicas is absent")},
 	{"cpus", ST_TEXT, SPEC, NOTE("used if deploy.resources.limits.cpus is absent")},
 	{"pids_limit", ST_INT, SPEC, NOTE("used if deploy.resources.limits.pids is absent")},
 	{"mem_reservation", ST_BYTES, SPEC,
 	 NOTE("used if deploy.resources.reservations.memory is absent")},
-	{"build", ST_OBJECT, 0, SUB(build), NORMALIZE(normalize_build), NULLABLE,
+	{"build", ST_OBJECT, 0, SUBLEVEL(build), NORMALIZE(normalize_build), NULLABLE,
 	 NOTE("for `stack deploy --build`")},
-	{"credential_spec", ST_OBJECT, 3, SUB(credential_spec), WARN(WINDOWS_ONLY)},
+	{"credential_spec", ST_OBJECT, 3, SUBLEVEL(credential_spec), WARN(WINDOWS_ONLY)},
 	{"container_name", ST_TEXT, 0,
-	 WARN_IN_STACKS("containers are named after their service and task; "
-			"in a file without `version`, this name becomes a DNS alias")},
+	 WARN_UNDER_STACK_RULES("containers are named after their service and task; "
+				"in a file without `version`, this name becomes a DNS alias")},
 	{"expose", ST_TEXT_LIST, 0,
 	 WARN("services on one network can reach all of each other's ports")},
 	{"external_links", ST_TEXT_LIST, 0, WARN("services reach each other by name on a network")},
 	{"links", ST_TEXT_LIST, 0,
-	 WARN_IN_STACKS("services reach each other by name on a network")},
+	 WARN_UNDER_STACK_RULES("services reach each other by name on a network")},
 	{"annotations", ST_PAIRS, SPEC, WARN("annotations are not supported")},
 	{"attach", ST_BOOL, SPEC, WARN("deploying never attaches to a service's output")},
 	{"blkio_config", ST_ANY, SPEC, WARN("disk I/O limits are not supported")},
@@ -233,7 +234,7 @@ EXTENSIBLE_LEVEL(
 	{"use_api_socket", ST_ANY, SPEC,
 	 REFUSE("it would give the container control of the whole cluster")},
 	{"uts", ST_TEXT, SPEC, REFUSE("the host's UTS namespace can't be shared")},
-	{"extends", ST_OBJECT, 0, SUB(extends), NORMALIZE(normalize_extends)},
+	{"extends", ST_OBJECT, 0, SUBLEVEL(extends), NORMALIZE(normalize_extends)},
 	{"volume_driver", ST_ANY, 0, REFUSE("set `driver` in the top-level `volumes` section")},
 	{"volumes_from", ST_ANY, 0, REFUSE("mount the same named volume in both services")},
 	{"cpu_quota", ST_ANY, 0, REFUSE(USE_LIMITS)},
@@ -250,11 +251,11 @@ LEVEL(ipam_config, "ipam.config[]", {"subnet", ST_TEXT, 0}, {"gateway", ST_TEXT,
       {"aux_addresses", ST_PAIRS, SPEC, WARN("addresses can't be reserved")});
 
 LEVEL(ipam, "ipam", {"driver", ST_TEXT, 0, NOTE("only the default driver is supported")},
-      {"config", ST_LIST, 0, SUB(ipam_config)},
+      {"config", ST_LIST, 0, SUBLEVEL(ipam_config)},
       {"options", ST_PAIRS, SPEC, WARN("the IPAM driver has no options")});
 
 EXTENSIBLE_LEVEL(network, "networks", {"name", ST_TEXT, 0}, {"driver", ST_TEXT, 0},
-		 {"driver_opts", ST_PAIRS, 0}, {"ipam", ST_OBJECT, 0, SUB(ipam)},
+		 {"driver_opts", ST_PAIRS, 0}, {"ipam", ST_OBJECT, 0, SUBLEVEL(ipam)},
 		 {"external", ST_BOOL, 0, NORMALIZE(normalize_external)}, {"internal", ST_BOOL, 0},
 		 {"attachable", ST_BOOL, 2}, {"labels", ST_PAIRS, 0},
 		 {"enable_ipv4", ST_BOOL, SPEC, WARN("networks always have IPv4")},
@@ -280,12 +281,12 @@ EXTENSIBLE_LEVEL(config, "configs", {"name", ST_TEXT, 0}, {"file", ST_TEXT, 3},
 static const struct schema_key top_keys[] = {
 	{"version", ST_TEXT, 0, NOTE("\"3\" to \"3.13\"; defaults to the newest")},
 	{"name", ST_TEXT, SPEC, NOTE("the stack's name, unless one is given on the command line")},
-	{"services", ST_NAMED, 0, SUB(service)},
-	{"networks", ST_NAMED, 0, SUB(network)},
-	{"volumes", ST_NAMED, 0, SUB(volume)},
-	{"secrets", ST_NAMED, 1, SUB(secret)},
-	{"configs", ST_NAMED, 3, SUB(config)},
-	{"include", ST_LIST, SPEC, SUB(include), NORMALIZE(normalize_include), NULLABLE},
+	{"services", ST_NAMED, 0, SUBLEVEL(service)},
+	{"networks", ST_NAMED, 0, SUBLEVEL(network)},
+	{"volumes", ST_NAMED, 0, SUBLEVEL(volume)},
+	{"secrets", ST_NAMED, 1, SUBLEVEL(secret)},
+	{"configs", ST_NAMED, 3, SUBLEVEL(config)},
+	{"include", ST_LIST, SPEC, SUBLEVEL(include), NORMALIZE(normalize_include), NULLABLE},
 	{"models", ST_ANY, SPEC, REFUSE(SINGLE_HOST_ONLY)},
 };
 

@@ -53,7 +53,8 @@ struct schema_key {
 	/* Replaces short forms with long ones before the type is checked. Returns NULL on error. */
 	struct yaml_node *(*normalize)(struct check *c, struct yaml_node *n,
 				       const struct compose_path *path);
-	const char *note; /* appended to the warning or error, if any; otherwise documentation */
+	/* Appended to the warning or error. For an honoured key, it is only documentation. */
+	const char *note;
 	bool required;
 	bool nullable;
 	/*

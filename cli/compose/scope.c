@@ -63,7 +63,7 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 			 bool required)
 {
 	sw_autofree char *text = NULL, *absolute = scope_resolve_path(s, path);
-	struct dotenv_position place = {0};
+	struct dotenv_position error_pos = {0};
 	struct sw_error err = {0};
 	size_t len = 0;
 	int rc = load_read_file(s->load, absolute, DOTENV_BYTES_MAX, &text, &len, &err);
@@ -71,15 +71,15 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 	if (rc == SW_ENOTFOUND && !required)
 		return;
 	if (rc == 0)
-		rc = dotenv_parse(text, &s->env, &s->vars, &place, &err);
-	if (rc && from && place.line)
-		diag_at(s->load->diag, DIAG_ERROR, from, NULL, "%s:%u:%u: %s", path, place.line,
-			place.col, err.msg);
+		rc = dotenv_parse(text, &s->env, &s->vars, &error_pos, &err);
+	if (rc && from && error_pos.line)
+		diag_at(s->load->diag, DIAG_ERROR, from, NULL, "%s:%u:%u: %s", path, error_pos.line,
+			error_pos.col, err.msg);
 	else if (rc && from)
 		diag_at(s->load->diag, DIAG_ERROR, from, NULL, "%s", err.msg);
 	else if (rc) /* don't quote the line: it may contain a password */
 		diag_pos(s->load->diag, DIAG_ERROR, load_add_source(s->load, s, absolute, "", 0),
-			 place.line, place.col, NULL, "%s", err.msg);
+			 error_pos.line, error_pos.col, NULL, "%s", err.msg);
 }
 
 void scope_read_dotenv(struct scope *s, const struct yaml_node *from)

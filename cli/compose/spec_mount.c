@@ -8,7 +8,7 @@
 
 #include <ctype.h>
 
-static bool is_propagation(const char *s)
+static bool is_propagation_mode(const char *s)
 {
 	static const char *const modes[] = {"rprivate", "private", "rshared",
 					    "shared",   "rslave",  "slave"};
@@ -37,7 +37,7 @@ const char *spec_mount_error(const Pb__Mount *m)
 		return "volume options are incompatible with this type of mount";
 	if (has_tmpfs_options && m->type != PB__MOUNT_TYPE__MOUNT_TMPFS)
 		return "tmpfs options are incompatible with this type of mount";
-	if (*m->propagation && !is_propagation(m->propagation))
+	if (*m->propagation && !is_propagation_mode(m->propagation))
 		return "propagation must be [r]private, [r]shared or [r]slave";
 	if (m->tmpfs_mode > 07777)
 		return "the mode of a tmpfs mount must be at most 07777";
@@ -48,7 +48,7 @@ const char *spec_mount_error(const Pb__Mount *m)
 
 enum { PARTS_MAX = 3 };
 
-static bool is_drive_colon(const char *start, const char *colon)
+static bool is_drive_letter_colon(const char *start, const char *colon)
 {
 	return colon == start + 1 && isalpha((unsigned char)*start);
 }
@@ -65,7 +65,7 @@ static size_t split_parts(char *text, char *parts[PARTS_MAX + 1])
 	for (char *p = text;; p++) {
 		bool at_end = *p == 0;
 
-		if (!at_end && (*p != ':' || is_drive_colon(start, p)))
+		if (!at_end && (*p != ':' || is_drive_letter_colon(start, p)))
 			continue;
 		if (p == start && !(at_end && n > 0))
 			return 0;
@@ -98,7 +98,7 @@ static void parse_short_options(Pb__Mount *m, const char *options)
 			m->read_only = false;
 		else if (sw_streq(list[i], "nocopy"))
 			m->no_copy = true;
-		else if (is_propagation(list[i]))
+		else if (is_propagation_mode(list[i]))
 			msg_set_str(&m->propagation, list[i]);
 	}
 	sw_strv_free(list);

@@ -53,7 +53,7 @@ static bool parse_range(const char *s, struct port_range *ret)
 }
 
 /* Removes any brackets around `s` in place, and returns whether it is an IP address. */
-static bool unbracket_ip(char *s)
+static bool unbracket_and_check_ip(char *s)
 {
 	unsigned char binary[16];
 	size_t n = strlen(s);
@@ -128,7 +128,7 @@ int spec_parse_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct s
 			       "where each port is a number from 1 to 65535 "
 			       "or a range such as 80-89",
 			       s);
-	if (ip && !unbracket_ip(ip))
+	if (ip && !unbracket_and_check_ip(ip))
 		return sw_fail(err, SW_EINVAL, "\"%s\" in port \"%s\" is not an IP address", ip, s);
 	if (!sw_is_empty(published_text) && !parse_range(published_text, &published))
 		return sw_fail(err, SW_EINVAL,

@@ -88,8 +88,8 @@ struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text,
 }
 
 /*
- * Grows an array in the pool. The old copies are not freed until the pool is, but since the size
- * doubles each time, together they are smaller than the current array.
+ * Grows an array in the pool. The old copies remain until the pool is freed. Since the size doubles
+ * each time, they waste less memory than the current array uses.
  */
 static void *grow_array(struct yaml_pool *p, void *old, size_t n, size_t *cap, size_t item_size)
 {

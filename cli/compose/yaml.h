@@ -40,7 +40,7 @@ struct yaml_node {
 	bool open;          /* still being parsed, so an alias to it would be a cycle */
 	bool incomplete;    /* an invalid child was removed, so don't report missing keys */
 	bool bare_literal;  /* scalar: a number or boolean, printed without quotes */
-	bool synthetic;     /* map: generated from a short form; valid in any file version */
+	bool synthetic;     /* mapping: replaces a short form; valid in any file version */
 	bool reset;         /* !reset: removes the value set by earlier files */
 	bool override;      /* !override: replaces the value instead of merging */
 	uint32_t line, col; /* 1-based */

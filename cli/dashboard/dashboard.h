@@ -19,8 +19,9 @@ struct dashboard_env {
 	const struct rpc_method *methods; /* the methods of the Control service */
 	size_t n_methods;
 	/**
-	 * Opens a channel to a manager; `attempt` selects the manager round-robin. The caller
-	 * closes the channel, and frees *ret_name, the manager's name as shown to the user.
+	 * Opens a channel to a manager; successive values of `attempt` select the managers in turn.
+	 * *ret_name receives the manager's name, for display. The caller closes the channel and
+	 * frees the name.
 	 */
 	struct rpc_channel *(*connect)(void *arg, size_t attempt, char **ret_name);
 	/**

@@ -10,7 +10,7 @@ struct dashboard {
 	struct dashboard_env env;
 	char key[2 * KEY_BYTES + 1]; /* the access key, in hex; the page must send it */
 	unsigned n_loading;          /* LoadStack calls in progress, each on a thread */
-	uint64_t next_warning_ms;    /* loop time; rate-limits the warning about a wrong key */
+	uint64_t next_warning_ms;    /* earliest loop time to warn again about a wrong key */
 };
 
 /** Takes over a request that was upgraded to a WebSocket. */

@@ -77,6 +77,7 @@ static void session_write(void *arg, const void *p, size_t n)
 		session_set_paused(s, true);
 }
 
+/* Sends {"id": id, field: value} to the page. Takes ownership of the value. */
 static void session_send(struct session *s, json_int_t id, const char *field, json_t *takes_value)
 {
 	sw_autojson json_t *frame = json_pack("{sI so}", "id", id, field, takes_value);
@@ -85,7 +86,7 @@ static void session_send(struct session *s, json_int_t id, const char *field, js
 	websocket_send(s->socket, text);
 }
 
-/* Sends the final message, if any, and ends the call. */
+/* Sends the final message, if any, and ends the call. Takes ownership of the message. */
 static void session_end_call(struct session *s, json_int_t id, json_t *takes_message,
 			     const struct sw_error *status)
 {

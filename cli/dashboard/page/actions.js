@@ -1,5 +1,5 @@
-// The changes that the page offers: rolling back, scaling, and draining or activating a node. Each call carries the
-// object version on which its plan was based, so the call fails if somebody else has changed the object since.
+// The changes that the page offers: rolling back, scaling, and draining or activating a node. Each change is first
+// previewed as a "plan". Applying it fails if somebody else has changed the object since the plan was made.
 import { call, getObject } from './cluster.js';
 import { h } from './dom.js';
 import { changeLine, planItem, proposeChange } from './sheet.js';

@@ -1,4 +1,5 @@
-// Shows tasks as blocks, as a bar or in words. `counts` is always an OverviewCell (proto/overview.proto).
+// Shows tasks in one of three ways: as small squares ("blocks"), as a bar, or in words. Throughout, `counts` is an
+// OverviewCell (proto/overview.proto), which holds the number of tasks in each state.
 import { h } from './dom.js';
 import { formatNumber, sum } from './text.js';
 

@@ -1,5 +1,6 @@
 // The board: services are rows, nodes are columns. It is rebuilt when the rows or columns change,
-// and otherwise updated cell by cell.
+// and otherwise updated cell by cell. Its data comes from `cluster.picture`, the latest overview of the cluster.
+// A row or column whose heading has `fold` set is a collapsed group of services or nodes.
 import { countTasks, describeTasks, legend, taskBar, taskBlocks } from './blocks.js';
 import { cluster, on, select, setOpenedGroups } from './cluster.js';
 import { button, byId, commandBox, dataChanged, fill, h, setClasses, setText } from './dom.js';
@@ -23,7 +24,7 @@ let layout, width = innerWidth, columnHeaders = [], rowViews = [], meterRows = [
 const isDown = column => column.down === column.heading.count;
 const gridColumnStyle = place => ({ 'grid-column': place.track });
 
-/** Selects a service or a node, or opens a collapsed group ("fold"). */
+/** Selects a service or a node, or opens a collapsed group. */
 export function openHeading(axis, heading) {
 	if (heading.fold)
 		setOpenedGroups([...cluster.openedGroups, { axis, heading }]);
@@ -81,7 +82,10 @@ function networkLines() {
 	return [...lines.values()].filter(line => line.lane >= 0);
 }
 
-/** Draws the parts of the network lines that cross one row. A stack's heading has a `rowIndex` such as 2.5. */
+/**
+ * Draws the parts of the network lines that cross one row. A stack's heading lies between two service rows, so its
+ * `rowIndex` is fractional, such as 2.5.
+ */
 const networkSegments = (lines, rowIndex, joinedNetworks) => h('span.networks',
 	{ 'aria-hidden': 'true', title: joinedNetworks.join(', ') },
 	lines.filter(line => line.first <= rowIndex && rowIndex <= line.last).map(line => h('i', {
@@ -191,27 +195,27 @@ function newMeterRow(resource) {
 	return { resource, element, total, cells };
 }
 
-const describeShares = (used, reserved) =>
+const describeUsage = (used, reserved) =>
 	[used >= 0 && `${formatPercent(used)} used`,
 		reserved > 0 && `${formatPercent(reserved)} reserved`].filter(Boolean).join(', ');
 
-/** Returns the mean of `shareOf(column)` over the nodes for which the share is known. */
-function meanShare(shareOf) {
-	const known = cluster.picture.columns.filter(column => Number.isFinite(shareOf(column)));
+/** Returns the mean of `fractionOf(column)` over the nodes for which it is known. */
+function meanFraction(fractionOf) {
+	const known = cluster.picture.columns.filter(column => Number.isFinite(fractionOf(column)));
 
-	return sum(known, column => shareOf(column) * column.heading.count) /
+	return sum(known, column => fractionOf(column) * column.heading.count) /
 		sum(known, column => column.heading.count);
 }
 
 function updateMeterRow({ resource, total, cells }) {
 	const usedOf = column => usedShare(column, resource.key);
 
-	setText(total, describeShares(meanShare(usedOf), meanShare(resource.reserved)));
+	setText(total, describeUsage(meanFraction(usedOf), meanFraction(resource.reserved)));
 	cluster.picture.columns.forEach((column, i) => {
 		const used = usedOf(column), reserved = resource.reserved(column);
 		const sampled = column.heading.fold && used >= 0
 			? ` (usage is sampled on ${formatCount(column.sample.length, 'node')})` : '';
-		const label = `${column.heading.name}: ${describeShares(used, reserved) || 'unknown'}${sampled}`;
+		const label = `${column.heading.name}: ${describeUsage(used, reserved) || 'unknown'}${sampled}`;
 
 		if (!dataChanged(cells[i], label))
 			return;
@@ -231,8 +235,8 @@ const gettingStarted = () => h('div.first-steps',
 	h('p', 'This command shows how to add nodes:'),
 	commandBox('swarmctl join-token worker'));
 
-const breadcrumbs = () => cluster.openedGroups.length > 0 && h('nav.trail', { 'aria-label': 'Opened groups' },
-	['Everything', ...cluster.openedGroups.map(fold => fold.heading.name)].map((name, depth) =>
+const breadcrumbs = () => cluster.openedGroups.length > 0 && h('nav.breadcrumbs', { 'aria-label': 'Opened groups' },
+	['Everything', ...cluster.openedGroups.map(group => group.heading.name)].map((name, depth) =>
 		depth < cluster.openedGroups.length
 			? button(name, () => setOpenedGroups(cluster.openedGroups.slice(0, depth)))
 			: h('b', name)));
@@ -274,7 +278,7 @@ function highlight() {
 	for (const [items, elements] of [[rows, rowViews.map(view => view.element)], [columns, columnHeaders]])
 		items.forEach((item, i) => {
 			elements[i].ariaSelected = item.heading.key === cluster.selection?.id;
-			setClasses(elements[i], { sought: cluster.search && matchesSearch(item) });
+			setClasses(elements[i], { 'search-match': cluster.search && matchesSearch(item) });
 		});
 }
 

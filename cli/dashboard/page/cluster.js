@@ -6,7 +6,7 @@ const FIRST_PICTURE_TIMEOUT_MS = 30e3;
 const LEADERLESS_TIMEOUT_MS = 15e3; // after this, try another manager: this one may be cut off from the rest
 
 export const cluster = {
-	picture: null, // an OverviewReply with all of its rows and columns
+	picture: null, // the latest overview: an OverviewReply with all of its rows and columns
 	connected: false, // whether pictures are arriving
 	outage: null, // why the connection was lost: { code, message, manager }
 	writeEnabled: false, // whether swarmctl dashboard was started with --write

@@ -1,5 +1,5 @@
 // The detail area ("desk") below the board. It shows one pane at a time. Each pane is drawn by a function that takes
-// (element, selection, signal); the pane's calls and listeners end when the signal is aborted.
+// (element, selection, signal); aborting the signal cancels the pane's requests and listeners.
 import { cluster, on, select } from './cluster.js';
 import { commandPane } from './command.js';
 import { button, byId, errorMessage, fill, h, setClasses } from './dom.js';
@@ -58,8 +58,8 @@ on('selection', () => {
 	if (cluster.selection)
 		desk.scrollIntoView({ block: 'nearest' });
 });
-// A pane keeps what it shows while the connection is lost, and reloads afterwards. A command's output can't be
-// fetched again, so the command pane is never reloaded.
+// While the connection is down, a pane keeps its contents. It reloads once the connection is back. A command's output
+// can't be fetched again, so the command pane is never reloaded.
 on('connection', () => {
 	if (cluster.selection?.tab !== 'command')
 		cluster.connected ? draw() : paneController.abort();

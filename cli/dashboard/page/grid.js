@@ -1,4 +1,4 @@
-// Keyboard and pointer navigation of the board. Only one cell at a time is a tab stop, and the arrow keys choose which.
+// Keyboard and pointer navigation of the board. The Tab key stops at only one cell, and the arrow keys move that stop.
 // A tooltip shows the label of the cell most recently reached with the keyboard or the mouse.
 import { byId, fill, h } from './dom.js';
 

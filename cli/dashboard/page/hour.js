@@ -23,8 +23,8 @@ const messageText = event => event.message.replace(UPDATE_STATE, '').replace('->
 // ---- the list ----
 
 /**
- * Events with the same key share a line. The key groups the events of one transaction, which have the same version. It
- * also groups identical task failures of one service, which would otherwise flood the list.
+ * Events with the same key share a line. Identical task failures of one service are grouped, since they would otherwise
+ * flood the list. Other events are grouped by version, which is the same for all events of one transaction.
  */
 const lineKey = event => event.kind === 'task' ? `${event.name.replace(/\d+$/, '')} ${event.message}` : event.version;
 
@@ -59,7 +59,7 @@ const agePosition = ageMs => 100 * (1 - Math.log1p(Math.max(ageMs, 0) / 60e3) / 
 function toMark(event, laterEvents, now) {
 	const lane = event.kind === 'node' ? 'Nodes' : event.name.split(/[_.]/)[0];
 	const name = stripPrefix(lane, event.name);
-	const tone = isFailure(event) ? 'fails' : 'neutral';
+	const tone = isFailure(event) ? 'failure' : 'neutral';
 	const mark = { lane, label: `${name} ${actionText(event)}`, tone, from: event.created_ms };
 	const endingActions = { down: ['ready'], drain: ['active', 'pause'], pause: ['active', 'drain'] }[event.action];
 
@@ -79,8 +79,9 @@ function toMark(event, laterEvents, now) {
 }
 
 /**
- * Draws a lane: the marks of one stack, or of all nodes. Spans that overlap go on separate tracks, and points are
- * drawn where there is room. A label that does not fit into its span is drawn to the left of the span.
+ * Draws a lane: the marks of one stack, or of all nodes. Spans (periods of time) that overlap go on separate rows
+ * ("tracks"), and points are drawn only where there is room. A label that does not fit inside its span is drawn to the
+ * left of it.
  */
 function laneElement(marks, now, percentPerCharacter) {
 	const tracks = [[]];
@@ -126,7 +127,7 @@ function timeline(events, now, width) {
 }
 
 export async function hourPane(pane, _, signal) {
-	const timelineBox = h('div.timeline', { 'aria-hidden': 'true' }), list = h('ol.story');
+	const timelineBox = h('div.timeline', { 'aria-hidden': 'true' }), list = h('ol.event-list');
 	let events, synced = false, listedRange, drawnAt = 0;
 
 	function draw() {

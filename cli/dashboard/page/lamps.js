@@ -1,5 +1,5 @@
 // Everything above the board: the headline, the alerts ("lamps"), the browser tab's title, and the outage banner. Each
-// lamp shows one Need (proto/overview.proto), a problem that needs an operator's attention.
+// lamp shows one "need": a problem that requires an operator's attention (the Need message in proto/overview.proto).
 import { rollBackService } from './actions.js';
 import { cluster, mayWrite, on, select } from './cluster.js';
 import { button, byId, commandBox, dataChanged, fill, h, setClasses, setText } from './dom.js';

@@ -7,15 +7,16 @@ const LABEL_PX = 300, NETWORKS_PX = 60, UNPLACED_PX = 36, CHARACTER_WIDTH_PX = 7
 export const narrowScreen = matchMedia('(max-width: 760px)');
 
 /**
- * Gives each column a section and a "place", which is its label and its CSS grid track. For example, node fra-b-07 gets
- * the label "07" in the section "fra-b". The layout is `roomy` if the columns are wide enough for full names.
+ * Groups the columns into sections, and gives each column a "place": its label and its CSS grid track. For example,
+ * node fra-b-07 gets the label "07" in the section "fra-b". The layout is `roomy` if the columns are wide enough for
+ * full names.
  */
 export function computeLayout(columns, width) {
 	const fixedWidths = narrowScreen.matches ? [16] : [LABEL_PX, NETWORKS_PX, UNPLACED_PX];
 	const gap = narrowScreen.matches ? 4 : 12;
 	const tracks = fixedWidths.map(px => `${px}px`), sections = [];
 	const freeWidth = width - sum(fixedWidths, px => px), roomy = freeWidth / columns.length >= ROOMY_COLUMN_PX;
-	// When each column is a whole group, the section is the common prefix of their names.
+	// If a column stands for a whole group of nodes, such as "fra-b", sections use the names' prefixes ("fra").
 	const sectionByPrefix = columns.some(({ heading }) => heading.fold && heading.name === heading.group);
 	const places = columns.map(({ heading }) => {
 		const name = sectionByPrefix ? heading.group.replace(/[-_.]?[^-_.]*$/, '') : heading.group;

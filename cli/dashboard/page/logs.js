@@ -4,9 +4,10 @@ import { commandBox, fill, h } from './dom.js';
 import { base64ToText, compareByName, formatTime, shellQuote, shorten } from './text.js';
 
 const LINES_MAX = 1000, LINE_LENGTH_MAX = 2000, NOTICES_MAX = 3;
-const TASKS_MAX = 100; // the most that Explain lists; larger services show their logs one task at a time
+// The Explain call lists at most this many tasks. For larger services, logs are shown one task at a time.
+const TASKS_MAX = 100;
 
-/** Applies an ANSI style (SGR) sequence to `style`. 256-colour and RGB codes become 99, which has no effect. */
+/** Applies an ANSI style (SGR) sequence to `style`. 256-colour and RGB codes are replaced by the unused code 99. */
 function applyStyleCodes(style, parameters) {
 	for (const code of parameters.replace(/(?<=^|;)[34]8;(5;\d+|2(;\d+){3})/g, '99').split(';').map(Number)) {
 		if (code === 0)

@@ -32,7 +32,7 @@ async function openTask(ref) {
 
 async function openBestMatch() {
 	const { rows, columns } = cluster.picture, matches = [...rows, ...columns].filter(matchesSearch);
-	const best = matches.find(line => line.heading.name === cluster.search) ?? matches[0];
+	const best = matches.find(item => item.heading.name === cluster.search) ?? matches[0];
 
 	if (best)
 		openHeading(rows.includes(best) ? 'services' : 'nodes', best.heading);
@@ -66,7 +66,7 @@ function goBack() {
 	}
 }
 
-/** Opens a tab for the focused service or, failing that, for the selected service. */
+/** Shows a detail tab, such as 'logs', for the focused service or, failing that, for the selected service. */
 function openServiceTab(tab) {
 	document.activeElement.closest('.service[aria-selected=false]')?.click();
 	showTab(tab);

@@ -6,8 +6,8 @@ const sheet = byId('sheet');
 let sheetController = new AbortController();
 
 /**
- * Opens the sheet with the focus on its close button, and returns a signal that fires when the sheet closes. In
- * `footer`, `confirm` is an optional button, and `before` is optional content to show before the buttons.
+ * Opens the sheet with the focus on its close button, and returns a signal that fires when the sheet closes. The footer
+ * may have a confirmation button (`footer.confirm`) and content that precedes the buttons (`footer.before`).
  */
 export function showSheet(title, body, footer = {}) {
 	const close = button(footer.confirm ? 'Cancel' : 'Close', () => sheet.close());

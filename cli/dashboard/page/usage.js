@@ -7,7 +7,7 @@ const POLL_INTERVAL_MS = 5000;
 
 let usageByNodeId = new Map(), inFlight = false, nextPollAt = 0;
 
-/** Returns the fraction of 'cpu', 'memory' or 'disk' that is in use on a column's nodes, or NaN if it is unknown. */
+/** Returns the fraction of 'cpu', 'memory' or 'disk' that is in use on a board column's nodes, or NaN if unknown. */
 export function usedShare(column, resource) {
 	const shares = column.sample.map(id => usageByNodeId.get(id)?.[resource]).filter(Number.isFinite);
 

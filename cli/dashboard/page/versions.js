@@ -1,5 +1,5 @@
-// The "versions" pane. It lists the generations of a service's stack, with what each one changed, who deployed it,
-// and a button to roll back. For a service without a stack, it shows the last change.
+// The "versions" pane. It lists the generations (deployed versions) of a service's stack, with what each one changed,
+// who deployed it, and a button to roll back. For a service without a stack, it shows the last change.
 import { rollBackService, rollBackStack } from './actions.js';
 import { call, cluster, getObject, on, rowOf, stream } from './cluster.js';
 import { button, dataChanged, errorMessage, fill, h } from './dom.js';
@@ -8,7 +8,7 @@ import { formatCount, formatDuration, stripPrefix } from './text.js';
 
 const CHANGES_MAX = 8;
 
-async function changeLines(generation, previous, signal) {
+async function describeGenerationChanges(generation, previous, signal) {
 	const { name: stack, services } = generation.spec, lines = [];
 
 	if (!previous)
@@ -31,7 +31,7 @@ async function changeLines(generation, previous, signal) {
 }
 
 async function generationRow(generation, previous, isCurrent, signal) {
-	const lines = (await changeLines(generation, previous, signal)).filter(Boolean);
+	const lines = (await describeGenerationChanges(generation, previous, signal)).filter(Boolean);
 
 	return h('tr',
 		h('th', { scope: 'row' }, h('b', generation.generation)),

@@ -11,8 +11,8 @@ import {
 const BLOCKS_MAX = 96, REFRESH_MS = 10e3, LOG_PREVIEWS_MAX = 3;
 
 /**
- * Fetches a service or node and its Explain reply, and passes both to `draw`. Repeats this periodically, and whenever
- * the result of `fingerprint()` changes.
+ * Fetches a service or node and the manager's explanation of its state, and passes both to `draw`. Repeats this
+ * periodically, and whenever the result of `fingerprint()` changes.
  */
 function followObject(pane, kind, id, signal, fingerprint, draw) {
 	const errorBox = h('div');
@@ -51,7 +51,7 @@ function tasksByVersion(row) {
 			h('small.muted', describeTasks(counts))));
 }
 
-/** Compares the memory or CPU that the task needs (whichever is scarcer) with what the emptiest nodes have free. */
+/** Charts a task's memory or CPU request (whichever is scarcer) against the free amount on the emptiest nodes. */
 function shortageChart({ wanted, nodes, count: nodeCount }) {
 	const shareOf = (node, resource) => wanted[resource] ? node[`free_${resource}`] / wanted[resource] : Infinity;
 	const [resource, format] = shareOf(nodes[0], 'memory') <= shareOf(nodes[0], 'nano_cpus')
@@ -66,7 +66,7 @@ function shortageChart({ wanted, nodes, count: nodeCount }) {
 			h('small.muted', `${format(node[`free_${resource}`])} free`),
 		]),
 		nodeCount > nodes.length && [h('span', `${formatNumber(nodeCount - nodes.length)} more`),
-			h('small.muted', 'with no more free than these')]);
+			h('small.muted', 'with the same amount free or less')]);
 }
 
 /** Shows why a group of nodes (an ExplainRefusal) can't take a task. */

@@ -15,7 +15,7 @@ export class Wire {
 	/** The server's greeting. Resolves to { write, manager }, or fails with the code WRONG_KEY or NO_SERVER. */
 	hello = this.#hello.promise;
 
-	/** `key` is the access key. `attempt` is the number of reconnections; it selects the manager. */
+	/** `key` is the access key. `attempt` counts reconnections; swarmctl uses it to pick the next manager. */
 	constructor(key, attempt) {
 		this.#socket.onopen = () => this.#send({ key, attempt });
 		this.#socket.onmessage = event => this.#receive(JSON.parse(event.data));
