@@ -1,5 +1,5 @@
 // Tests the dashboard on a lab of three real nodes, through an operator's context. The helpers are in lib.js.
-// In the selectors, ".lamp" is one of the dashboard's alerts, and ".story" is the list of recent events.
+// In the selectors, ".lamp" is one of the dashboard's alerts.
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
@@ -50,7 +50,7 @@ async function testChanges(page) {
 		await dropStack(page, 'http://pay');
 		await confirmDialog(page, 'Deploy');
 		await page.sees('h1', 'All 3 tasks are running.');
-		await page.sees('.story', 'stack shop created, by ann');
+		await page.sees('.event-list', 'stack shop created, by ann');
 		for (const resource of ['cpu', 'memory', 'disk'])
 			await page.sees(`.usage.${resource}`, /\d+% used/);
 	});
@@ -107,7 +107,7 @@ async function testChanges(page) {
 		await page.clickButton('Activate…');
 		await confirmDialog(page, 'Activate');
 		await page.keyboard.press('Escape');
-		await page.sees('.story', 'node n2 activated, by ann');
+		await page.sees('.event-list', 'node n2 activated, by ann');
 	});
 }
 
@@ -188,7 +188,7 @@ async function testHostileText(page) {
 			ctl('node', 'update', '--label-add', `zone=\u202e${MARKUP}${'x'.repeat(65536)}`, node);
 		await page.sees('.lamp samp', `red ^G <U+202E>gnp.exe ${MARKUP}`);
 		await page.sees('.sections', MARKUP);
-		await page.sees('.story', MARKUP);
+		await page.sees('.event-list', MARKUP);
 		await assertHarmless();
 		await page.click('.node[aria-label^=n2]');
 		await page.sees('.facts', MARKUP);
@@ -255,7 +255,7 @@ async function testFailures(page, server) {
 		await page.sees('h1', 'All 3 tasks are running.');
 		assert(sockets.length > 1 && growthMiB < 16, `${sockets.length} sockets, ${growthMiB} MiB`);
 		await page.keyboard.press('Escape');
-		await page.sees('.story', 'service flood removed, by ann');
+		await page.sees('.event-list', 'service flood removed, by ann');
 		return `40 MB of logs, swarmctl grew by ${growthMiB.toFixed(1)} MiB`;
 	});
 	await step('when a host dies, an alert is shown and the host\'s tasks appear on other nodes', async () => {
@@ -285,7 +285,7 @@ async function testFailures(page, server) {
 		lab('kill', connected, 'all');
 		await page.sees('.lamp', `${connected} is down`);
 		assert.equal(await page.evaluate('rowsWhileLost'), 1);
-		await page.sees('.story', new RegExp(`node ${connected} down.*stack shop created`));
+		await page.sees('.event-list', new RegExp(`node ${connected} down.*stack shop created`));
 		lab('kill', ['n1', 'n2', 'n3'].find(node => node !== connected && node !== managers.at(-1)), 'all');
 	});
 	await step('without a leader, the page keeps updating, and changes are disabled', async () => {

@@ -11,7 +11,7 @@ main(async () => {
 	ctl('service', 'update', '-d', '--entrypoint', 'sh -c "echo config: PAYMENT_URL is not set; exit 1"', 'shop_web');
 	try {
 		await page.sees('.lamp', /cannot update.*PAYMENT_URL/);
-		await page.sees('.span.fails', 'web paused');
+		await page.sees('.span.failure', 'web paused');
 		await page.sees('.cell .failing');
 		await page.screenshot({ path: `${top}/docs/dashboard.png`, caret: 'initial' });
 	} finally {

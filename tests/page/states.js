@@ -114,7 +114,7 @@ async function testFortyNodes() {
 	await step('the chosen theme overrides the system setting and survives a reload', async () => {
 		await page.click('#theme');
 		await page.reload();
-		await page.sees('.story li');
+		await page.sees('.event-list li');
 		assert.equal(await page.evaluate(() => getComputedStyle(document.body).colorScheme), 'dark');
 		await page.evaluate(() => { document.documentElement.dataset.theme = ''; });
 	});
@@ -155,11 +155,11 @@ async function testTenThousandNodes() {
 		await page.sees('.service[data-name=team7_s10]');
 		await inspect(page, 'expanded');
 		await press(page, 'Escape', 'Escape', 'Escape');
-		await until(async () => await page.countOf('.trail') === 0);
+		await until(async () => await page.countOf('.breadcrumbs') === 0);
 	});
 	await step('a search reveals a node in a collapsed group', async () => {
 		await page.fill('#find', 'waw-c-217');
-		await page.sees('.node.sought[aria-label="waw-c-217"]');
+		await page.sees('.node.search-match[aria-label="waw-c-217"]');
 	});
 }
 

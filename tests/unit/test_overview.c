@@ -69,11 +69,11 @@ static void put_node(unsigned id, const char *state, const char *spec)
 			       state, (long long)fixture.now_ms, spec, id));
 }
 
-static void put_web(const char *spec_fields, const char *service_fields)
+static void put_web(const char *extra_spec, const char *extra_service)
 {
 	put_object(PB__KIND__KIND_SERVICE, WEB,
 		   sw_asprintf("revision_id: %s spec { name: \"web\" replicas: 2 %s } %s",
-			       sw_id(NEW_REV).s, spec_fields, service_fields));
+			       sw_id(NEW_REV).s, extra_spec, extra_service));
 }
 
 /* Creates or replaces a task of "web". A `node_id` of 0 leaves it unassigned. */
