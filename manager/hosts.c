@@ -1,7 +1,7 @@
 /*
- * When a node misses heartbeats, finds out whether its whole host is down or only its agent. A host
- * that refuses connections to the agent's port is up, and its containers keep running; the leader
- * gives such an agent time to restart.
+ * When a node misses heartbeats, this file finds out whether the whole host is down or only its
+ * agent. A host that refuses connections to the agent's port is up, and its containers keep
+ * running; the leader gives such an agent time to restart.
  */
 #include "manager/internal.h"
 

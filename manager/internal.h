@@ -117,8 +117,8 @@ int certificate_load(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
 /** Encrypts the Raft log's encryption key, if the agent has turned autolock on. */
 void certificate_protect_log_key(struct manager *m);
 /**
- * Extends the certificate if it has expired, and calls certificate_protect_log_key. Then schedules
- * itself to run again in a minute.
+ * Reloads the certificate if it has expired (extending its validity if necessary), and calls
+ * certificate_protect_log_key. Then schedules itself to run again in a minute.
  */
 void certificate_check(struct manager *m);
 
@@ -194,8 +194,8 @@ void hosts_close(struct manager *m);
 /** Handles Raft.Status, which carries the reports of another manager's agents. */
 void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
 /**
- * Abandons the report that was sent to the former leader, because that call may hang and delay the
- * nodes' heartbeats.
+ * Abandons the report that is in flight to the former leader, because the call may hang and delay
+ * the nodes' heartbeats.
  */
 void batches_leader_changed(struct manager *m);
 /** Sends the reports to the leader. On success, cb gets the Raft index of the leader's store. */

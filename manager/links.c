@@ -3,7 +3,7 @@
  * one for Raft frames and heartbeat reports, and one for calls that are forwarded to the leader.
  *
  * A member's address is the one that it last announced, unless a later Raft configuration gives it
- * a different one. Announcements are needed in case all addresses change at once, because members
+ * a different one. Announcements are needed when all addresses change at once, because members
  * must find each other before they can agree on a new configuration.
  */
 #include "manager/internal.h"
@@ -144,7 +144,7 @@ bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t 
 	struct link *l = find_link(m, raft_id);
 	Pb__RaftFrame frame = PB__RAFT_FRAME__INIT;
 
-	/* There is no link yet if the member is only in a configuration that is not committed. */
+	/* There is no link yet if the member appears only in an uncommitted configuration. */
 	if (l == NULL && !m->closer.closing && !sw_is_empty(address))
 		l = link_add(m, raft_id, address);
 	if (l == NULL || !rpc_channel_is_up(l->channel))
@@ -206,8 +206,8 @@ void links_update(struct manager *m)
 			apply_configured_address(m, &members[i], conf_index);
 	}
 	/*
-	 * A new member has no configuration yet, and keeps its links to the managers that have sent
-	 * it frames.
+	 * If this manager has just joined, it has no configuration yet (n is 0), and keeps its
+	 * links to the managers that have sent it frames.
 	 */
 	it = omap_begin(&obsolete);
 	for (struct link *l; n > 0 && (l = omap_next(&it)) != NULL;)

@@ -117,8 +117,8 @@ int main(int argc, char **argv)
 
 	mask_sighup(SIG_BLOCK);
 	/*
-	 * Sets the process name, which would otherwise be a number if the program was executed
-	 * through a file descriptor.
+	 * Sets the process name. A program that is executed through a file descriptor would
+	 * otherwise be named after the descriptor's number.
 	 */
 	prctl(PR_SET_NAME, "swarm-managerd");
 	if (sw_options_parse("swarm-managerd", options, argc, argv, &err) != 0) {

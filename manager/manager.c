@@ -57,7 +57,7 @@ struct proposal {
 	uint64_t started_ns;
 };
 
-static void explain_failure(const struct proposal *p, int rc, struct sw_error *err)
+static void explain_proposal_failure(const struct proposal *p, int rc, struct sw_error *err)
 {
 	switch (rc) {
 	case SW_ENOTLEADER:
@@ -91,7 +91,7 @@ static void proposal_on_committed(void *arg, int status, uint64_t index)
 	struct sw_error err = {0}, *failure;
 
 	if (status != 0) {
-		explain_failure(p, status, &err);
+		explain_proposal_failure(p, status, &err);
 		proposal_finish(p, status, &err);
 		return;
 	}
@@ -109,7 +109,7 @@ static void proposal_on_too_big(void *arg, int rc)
 	struct proposal *p = arg;
 	struct sw_error err;
 
-	explain_failure(p, rc, &err);
+	explain_proposal_failure(p, rc, &err);
 	proposal_finish(p, rc, &err);
 }
 
@@ -419,7 +419,7 @@ static void manager_on_change(void *arg, const struct store_change *c, uint64_t 
 		recheck_admission(m);
 }
 
-/* After a Raft snapshot has been loaded, any caller may have a different role. */
+/* Loading a Raft snapshot may have changed the role of any connected caller. */
 static void manager_on_reset(void *arg)
 {
 	recheck_admission(arg);
@@ -437,15 +437,14 @@ int manager_reload(struct manager *m, struct sw_error *err)
 }
 
 /*
- * Creates the Raft group atomically, so that a crash leaves no partial group for the next start to
- * find.
+ * Creates the Raft group atomically, so that a crash can't leave a half-created group behind.
  */
 static int create_group(struct manager *m, const char *raft_dir, struct sw_error *err)
 {
 	sw_autofree char *temp_dir = sw_asprintf("%s.new", raft_dir);
 	int rc = sw_remove_tree(temp_dir, err);
 
-	if (rc == 0 && m->bootstrap->term != 0) /* only a backup has a term */
+	if (rc == 0 && m->bootstrap->term != 0) /* set only when restoring a backup */
 		rc = recovery_restore_backup(m, temp_dir, err);
 	else if (rc == 0)
 		rc = cons_bootstrap(temp_dir, m->raft_id, m->options.advertise, err);

@@ -23,7 +23,7 @@
 
 enum { JOIN_TIMEOUT_MS = 30000, NEXT_MANAGER_DELAY_MS = 100 };
 
-static const char *change_failure_text(int rc)
+static const char *membership_failure_text(int rc)
 {
 	return rc == SW_ETIMEOUT   ? "timed out; membership changes wait for unreachable managers, "
 				     "so start or demote those first"
@@ -73,7 +73,7 @@ static void record_member(struct join *j, void (*cb)(void *arg, int rc, const st
 }
 
 /* The row of an existing member has been updated, which completes the request. */
-static void join_on_updated(void *arg, int rc, const struct sw_error *err)
+static void join_on_row_updated(void *arg, int rc, const struct sw_error *err)
 {
 	join_finish(arg, rc != 0 ? err : NULL);
 }
@@ -86,13 +86,13 @@ static void join_on_added(void *arg, int rc, uint64_t index)
 	(void)index;
 	if (rc != 0) {
 		sw_fail(&err, rc, "the manager at %s could not be added: %s", j->address,
-			change_failure_text(rc));
+			membership_failure_text(rc));
 		join_finish(j, &err);
 		return;
 	}
 	sw_info(j->has_moved ? "member has moved" : "member added", SW_STR("address", j->address));
 	if (j->has_moved && store_node(j->manager->store, j->node_id) != NULL)
-		record_member(j, join_on_updated);
+		record_member(j, join_on_row_updated);
 	else
 		join_finish(j, NULL);
 }
@@ -101,7 +101,7 @@ static void join_on_added(void *arg, int rc, uint64_t index)
  * A new member is added to the group only after it has been recorded in its node's row; otherwise
  * membership_reconcile would remove it as an orphan.
  */
-static void join_on_recorded(void *arg, int rc, const struct sw_error *err)
+static void join_on_new_member_recorded(void *arg, int rc, const struct sw_error *err)
 {
 	struct join *j = arg;
 
@@ -209,21 +209,21 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	(void)links_record_address(m, node_id, req->raft_id, req->address);
 	rpc_stream_set_ops(s, &join_ops, j);
 	if (member.voter && sw_streq(member.address, req->address)) {
-		record_member(j, join_on_updated);
+		record_member(j, join_on_row_updated);
 		return;
 	}
 	j->has_moved = member.voter;
 	if (j->has_moved)
 		cons_add_member(m->cons, j->raft_id, j->address, join_on_added, j);
 	else
-		record_member(j, join_on_recorded);
+		record_member(j, join_on_new_member_recorded);
 }
 
 /* ---- joining, on the new manager ---- */
 
 /*
- * The next manager is asked after a short delay; the backoff applies only once every manager has
- * been tried.
+ * If a join request fails, the next manager is asked after a short delay; the backoff applies only
+ * once every manager has been tried.
  */
 static void schedule_join_retry(struct manager *m)
 {
@@ -278,7 +278,7 @@ void membership_join(struct manager *m)
 
 	if (n == 0 || m->joining)
 		return;
-	/* If the chosen manager does not answer, the next one is asked. */
+	/* Each attempt goes to the next manager in the list. */
 	const struct rpc_channel_options options = {
 		.address = m->options.join[m->join_address_index++ % n],
 		.tls = m->tls,
@@ -329,13 +329,14 @@ static void removal_on_done(void *arg, int rc, const struct sw_error *err)
 	sw_timer_set(&m->removal_timer, sw_backoff_next(&m->removal_backoff, &m->rand));
 }
 
-static void removal_on_removed(void *arg, int rc, uint64_t index)
+static void removal_on_raft_result(void *arg, int rc, uint64_t index)
 {
 	struct sw_error err = {0};
 
 	(void)index;
 	if (rc != 0)
-		sw_fail(&err, rc, "the member could not be removed: %s", change_failure_text(rc));
+		sw_fail(&err, rc, "the member could not be removed: %s",
+			membership_failure_text(rc));
 	removal_on_done(arg, rc, &err);
 }
 
@@ -400,7 +401,7 @@ void membership_reconcile(struct manager *m)
 	}
 	if (id_to_remove != 0) {
 		m->removing_member = true;
-		cons_remove_member(m->cons, id_to_remove, removal_on_removed, m);
+		cons_remove_member(m->cons, id_to_remove, removal_on_raft_result, m);
 	}
 }
 

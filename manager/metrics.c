@@ -1,5 +1,5 @@
 /*
- * Provides this manager's metrics and health to the agent on its host, which serves them
+ * Provides this manager's metrics and health to the agent on its host, which exposes them over HTTP
  * (agent/metrics.h).
  */
 #include "manager/internal.h"
@@ -27,8 +27,8 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 }
 
 /*
- * Only the leader reports on the whole cluster, so that summing over all nodes counts nothing
- * twice.
+ * Only the leader reports on the whole cluster, so that nothing is counted twice when the metrics
+ * of all nodes are summed.
  */
 static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 {

@@ -66,6 +66,7 @@ void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_
 	prune_generations(c->env.store, tx, stack_id, generation);
 }
 
+/* Works for configs as well as secrets, because the two messages have the same layout. */
 static void restore_data(const struct store *s, Pb__Kind kind, uint64_t id,
 			 ProtobufCBinaryData *content)
 {

@@ -54,7 +54,9 @@ void image_names_add(struct image_names *n, const char *text, uint64_t image_id)
 	name->image_id = image_id;
 }
 
-/* Whether the image keeps the name. If so, this is recorded in the name's entry. */
+/*
+ * Whether an image that already has the name may keep it. Also updates `stays` in the name's entry.
+ */
 static bool keeps_name(const struct image_names *n, const char *text, uint64_t image_id,
 		       bool keep_existing)
 {

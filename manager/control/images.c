@@ -16,8 +16,8 @@
 #include <stdio.h>
 
 /*
- * A hostile worker can report anything. These limits bound the leader's work, and the size of the
- * state.
+ * A hostile worker can report anything. These limits bound the leader's work and the size of the
+ * stored state.
  */
 enum { REPORT_BYTES_MAX = 2 << 20, REPORTED_IMAGES_MAX = 5000, NODE_IMAGES_MAX = 5000 };
 enum { NAMES_MAX = 1000, NAME_LEN_MAX = 1500, PEERS_MAX = 64 };
@@ -103,8 +103,8 @@ static void set_digest(Pb__Image *image, const char *digest, bool trusted)
 	image->digest_unconfirmed = !trusted && *digest != 0;
 }
 
-static bool changes_image(const Pb__Image *old, const Pb__ImageChange *change, uint64_t node_id,
-			  bool trusted)
+static bool would_change_image(const Pb__Image *old, const Pb__ImageChange *change,
+			       uint64_t node_id, bool trusted)
 {
 	return !has_node(old, node_id) || (trusted && change->local && !old->local) ||
 	       should_replace_digest(old, change->digest, trusted);
@@ -112,8 +112,8 @@ static bool changes_image(const Pb__Image *old, const Pb__ImageChange *change, u
 
 /*
  * Whether the node's reports may set image names and digests. Only operators may do that, and the
- * root user on a manager counts as an operator. A name assigned on a worker is valid on that node
- * alone.
+ * root user on a manager counts as an operator. A name assigned on a worker is valid only on that
+ * node.
  */
 static bool is_trusted_node(const struct store_tx *tx, uint64_t node_id)
 {
@@ -137,7 +137,7 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 			drop_node(tx, old, node_id);
 		return;
 	}
-	if (old != NULL && !changes_image(old, change, node_id, trusted))
+	if (old != NULL && !would_change_image(old, change, node_id, trusted))
 		return;
 	if (old == NULL) {
 		image = sw_new(Pb__Image);
@@ -152,13 +152,14 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 		set_digest(image, change->digest, trusted);
 	image->size = change->size;
 	/*
-	 * Every node may fetch a local image (one built or loaded in the cluster), so a worker
-	 * can't declare another node's image local.
+	 * Every node may fetch a local image (one built or loaded in the cluster), so a worker must
+	 * not be able to mark another node's image as local.
 	 */
 	image->local = image->local || (change->local && (trusted || old == NULL));
 	add_node(image, node_id);
 }
 
+/* Builds the transaction for Control.ImageName, which assigns names to an image. */
 int ctl_build_image_name(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			 ProtobufCMessage *reply, struct sw_error *err)
 {
@@ -216,7 +217,7 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 }
 
 /*
- * If this is a full report, removes the node from the rows of the images that the report omits.
+ * If this is a full report, removes the node from every image that the report does not list.
  * Returns how many images are still recorded for the node.
  */
 static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *r)

@@ -11,7 +11,7 @@ struct control {
 	struct store_watcher watcher;
 	struct sw_closer closer;
 	struct sw_later writes_later; /* retries the waiting writes */
-	/* fails a waiting write just before its deadline, so that the caller gets the reason */
+	/* fails a waiting write just before its deadline, so the caller learns why it waited */
 	struct sw_timer poll_timer;
 	/* writes that wait for the state to change, or for other writes to finish */
 	struct sw_list waiting_writes;
@@ -111,19 +111,20 @@ struct ctl_fanout {
 	 * Creates a node's request, which ask_nodes.c frees. `index` is the node's position among
 	 * those that are asked, in order of ID.
 	 */
-	ProtobufCMessage *(*build_request)(struct ctl_fanout *a, size_t index, const Pb__Node *n);
+	ProtobufCMessage *(*build_request)(struct ctl_fanout *fanout, size_t index,
+					   const Pb__Node *n);
 	/**
 	 * Receives a node's reply. If `m` is NULL, `error` is the reason, worded to follow the
 	 * node's name ("is down").
 	 */
-	void (*on_reply)(struct ctl_fanout *a, size_t index, const ProtobufCMessage *m,
+	void (*on_reply)(struct ctl_fanout *fanout, size_t index, const ProtobufCMessage *m,
 			 const char *error);
 	/* for ask_nodes.c only */
 	struct control *control;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	size_t n_pending;
 };
-void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *takes_ask);
+void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *takes_fanout);
 
 /* net_check.c */
 void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -150,7 +151,7 @@ void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* objects.c */
-/** Returns SW_EPRECOND if a service mounts the named volume. */
+/** Returns SW_EPRECOND if a service mounts the volume with this name. */
 int ctl_check_volume_unmounted(const struct control *c, const char *volume,
 			       struct sw_error *err) SW_MUST_CHECK;
 
@@ -189,10 +190,10 @@ void ctl_watch_reset(struct control *c);
 int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec,
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that no other service publishes the spec's ports. `self` is the service's ID, or 0 for a
- * new service. Ports and addresses that `tx` removes from other services count as free.
+ * Checks that no other service publishes the spec's ports. `service_id` is the service's ID, or 0
+ * for a new service. Ports and addresses that `tx` removes from other services count as free.
  */
-int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uint64_t self,
+int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uint64_t service_id,
 			 const Pb__ServiceSpec *s, struct sw_error *err) SW_MUST_CHECK;
 int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err) SW_MUST_CHECK;
 
@@ -220,7 +221,7 @@ enum ctl_file_change ctl_put_file(struct control *c, struct store_tx *tx, Pb__Ki
 				  const ProtobufCMessage *spec, uint64_t stack_id,
 				  uint64_t *ret_id);
 /**
- * Marks the object, so that it is removed once nothing uses it. Its name can be reused immediately.
+ * Marks the object for removal once nothing uses it. Its name can be reused immediately.
  */
 void ctl_retire_file(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
@@ -239,8 +240,8 @@ void ctl_leave_stack(struct store_tx *tx, uint64_t stack_id);
 
 /* spelling.c */
 /**
- * Where `next` differs from `old` only in order or notation, rewrites it to match `old`, so that no
- * task restarts.
+ * Makes `next` match `old` wherever the two differ only in order or notation, so that such
+ * differences restart no tasks.
  */
 void ctl_keep_spelling(const Pb__ServiceSpec *old, Pb__ServiceSpec *next);
 

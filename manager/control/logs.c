@@ -244,7 +244,10 @@ static void open_source(struct source *src)
 
 /* ---- choosing the nodes ---- */
 
-/* If the task has started, counts it in its node's source, which is created if necessary. */
+/*
+ * If the task has started, adds it to n_tasks in its node's source, creating the source if
+ * necessary.
+ */
 static void track_task(struct log_reader *r, const Pb__Task *t)
 {
 	struct source *src;
@@ -334,7 +337,7 @@ static bool is_behind(const struct log_reader *r)
 	       sw_wall_ms() - r->started_ms < CATCH_UP_MS;
 }
 
-/* Returns true if the logs have ended and `r` has been freed. */
+/* Opens missing streams. Returns true if the logs have ended and `r` has been freed. */
 static bool refresh_sources(struct log_reader *r)
 {
 	struct omap_iter it;

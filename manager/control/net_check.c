@@ -10,7 +10,7 @@
 #include "proto/probe.pb-c.h"
 
 /*
- * The time that an agent gets on top of what its probes need. An agent runs up to
+ * The extra time that an agent is given beyond what its probes need. An agent runs up to
  * PROBE_CONCURRENT_MAX probes at once, each for at most a second. One second before the deadline,
  * the agent replies with the results it has so far; the rest of the margin allows for slow
  * machines.

@@ -1,6 +1,6 @@
 /*
  * Decides which node probes which published port: each node probes its own ports, and those of the
- * next node in order of IDs. So every port is tried on every node, both locally and over the
+ * next node in ID order. Every port is thus tried on every node, both locally and over the
  * network, at a cost of two probes per node for each port, regardless of the cluster's size. Nodes
  * that are down are left out.
  */
@@ -85,13 +85,13 @@ struct candidate {
 	bool within_limit;
 };
 
-/* Wildcard addresses can't be probed. */
+/* Whether `host_ip` is a single address, as opposed to empty or a wildcard. */
 static bool is_specific_address(const char *host_ip)
 {
 	return *host_ip != 0 && !sw_streq(host_ip, "0.0.0.0") && !sw_streq(host_ip, "::");
 }
 
-static bool lacks_desired_task(const struct candidate *c)
+static bool is_unexpectedly_down(const struct candidate *c)
 {
 	return !c->task_running && c->task_desired;
 }
@@ -116,7 +116,10 @@ static bool is_bound_to_interface(const struct candidate *c)
 	return *c->port->interface != 0;
 }
 
-/* Probes go to the nodes' underlay addresses, which are IPv4, so they can't reach such a port. */
+/*
+ * Probes go to the nodes' underlay addresses, which are IPv4, so they can't reach a port that is
+ * published only on IPv6.
+ */
 static bool is_ipv6_only(const struct candidate *c)
 {
 	return sw_streq(c->port->host_ip, "::");
@@ -133,7 +136,7 @@ static const struct reason {
 	const char *text;
 	bool fault; /* the reason is a problem, not just a note */
 } reasons[] = {
-	{lacks_desired_task, "no running task", true},
+	{is_unexpectedly_down, "no running task", true},
 	{has_no_running_task, "no running task, and none is desired", false},
 	{has_no_published_port, "not probed: no port has been assigned yet", true},
 	{is_sctp, "not probed: SCTP probes are not supported", false},
@@ -163,7 +166,7 @@ static void plan_add_probe(struct plan *p, size_t from, size_t to)
 	msg_add(&p->reply->nodes[from]->probes, &p->reply->nodes[from]->n_probes, probe);
 }
 
-static void add_probes(struct plan *p, const Pb__PortConfig *port)
+static void plan_probes_for_port(struct plan *p, const Pb__PortConfig *port)
 {
 	bool everywhere = port->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS;
 
@@ -202,7 +205,7 @@ static void plan_add_port(struct plan *p, const struct candidate *c)
 		return;
 	}
 	p->ports_left--;
-	add_probes(p, c->port);
+	plan_probes_for_port(p, c->port);
 }
 
 /* ---- services ---- */
@@ -246,7 +249,7 @@ static void plan_add_service(struct plan *p, const Pb__Service *s)
 	}
 }
 
-static void plan_add_all(struct plan *p)
+static void plan_add_all_services(struct plan *p)
 {
 	struct store_iter it = {0};
 
@@ -255,8 +258,8 @@ static void plan_add_all(struct plan *p)
 		plan_add_service(p, (const Pb__Service *)head);
 }
 
-static int plan_add_named(struct control *c, struct plan *p, const Pb__NetCheckRequest *r,
-			  struct sw_error *err)
+static int plan_add_named_services(struct control *c, struct plan *p, const Pb__NetCheckRequest *r,
+				   struct sw_error *err)
 {
 	const Pb__Service *s;
 	sw_auto(omap) struct omap seen = {0};
@@ -292,9 +295,9 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 		plan_add_node(&p, (const Pb__Node *)head);
 	link_nodes(&p);
 	if (r->n_services > 0)
-		rc = plan_add_named(c, &p, r, err);
+		rc = plan_add_named_services(c, &p, r, err);
 	else
-		plan_add_all(&p);
+		plan_add_all_services(&p);
 	free(p.nodes);
 	free(p.successor);
 	free(p.has_task);
@@ -306,9 +309,9 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 }
 
 Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetCheckReply *plan,
-					size_t node)
+					size_t node_index)
 {
-	const Pb__NetCheckNode *from = plan->nodes[node];
+	const Pb__NetCheckNode *from = plan->nodes[node_index];
 	Pb__ProbeRequest *r = sw_new(Pb__ProbeRequest);
 
 	pb__probe_request__init(r);

@@ -29,7 +29,7 @@ int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const cha
  * Returns the first service whose current or previous revision refers to the object, or NULL. A
  * service that is being removed is returned only if no other service uses the object.
  */
-static const Pb__Service *find_using_service(const struct store *s, uint64_t object_id)
+static const Pb__Service *find_service_that_uses(const struct store *s, uint64_t object_id)
 {
 	struct store_iter it = {0};
 	const Pb__Service *user, *being_removed = NULL;
@@ -67,7 +67,7 @@ int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, con
 
 	if (rc != 0)
 		return rc;
-	user = find_using_service(c->env.store, head->id);
+	user = find_service_that_uses(c->env.store, head->id);
 	if (user != NULL && !user->removing)
 		return sw_fail(err, SW_EPRECOND, "%s %s is in use by service %s",
 			       store_kinds[kind].name, store_name_of(kind, head), user->spec->name);
@@ -203,8 +203,8 @@ static bool match_all(const struct control *c, const Pb__VolumeCopy *copy)
 }
 
 /*
- * Selects the copies that `volume forget` removes. Only a copy on an unavailable node makes tasks
- * wait.
+ * Selects the copies that `volume forget` removes: those on unavailable nodes, because they leave
+ * tasks waiting for their data.
  */
 static bool is_on_unavailable_node(const struct control *c, const Pb__VolumeCopy *copy)
 {

@@ -28,8 +28,9 @@ static void make_one_off(Pb__ServiceSpec *s)
 }
 
 /*
- * The task runs alongside the service, with the service's secrets, configs and networks, but
- * without its ports and under a new name. The last six characters of `id` make that name unique.
+ * Derives a one-off task's spec from a service's. The task runs alongside the service, with the
+ * service's secrets, configs and networks, but without its ports and under a new name. The last six
+ * characters of `id` make that name unique.
  */
 static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__ServiceRunRequest *r,
 				    uint64_t id)

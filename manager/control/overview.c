@@ -1,8 +1,8 @@
 /*
  * Control.Overview: once a second, sends each reader (a dashboard) a summary of the cluster's
  * state, called a picture (manager/overview/overview.h). Any manager can serve this call. No memory
- * is used while there are no readers. A slow reader misses some pictures, so that its queue does
- * not grow.
+ * is used while there are no readers. If a reader is slow, some pictures are skipped to keep its
+ * queue from growing.
  */
 #include "manager/overview/overview.h"
 #include "manager/control/internal.h"
@@ -23,7 +23,7 @@ struct reader {
 	struct control *control;
 	struct rpc_stream *stream;
 	struct overview *overview;
-	Pb__OverviewReply *last_picture; /* kept whole, though only the changes were sent */
+	Pb__OverviewReply *last_picture; /* complete, even if only its changes were sent */
 	/*
 	 * The leader's list of unreachable managers, or NULL. Followers don't talk to each other,
 	 * so only the leader knows which followers are reachable.

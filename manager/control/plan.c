@@ -42,7 +42,7 @@ static uint64_t family_of(const struct store_tx *tx, uint64_t revision_id)
  * A task is replaced unless the new revision is in the same family and the task's node still meets
  * the constraints.
  */
-static bool is_replaced(const struct store_tx *tx, const Pb__Service *next, const Pb__Task *t)
+static bool would_be_replaced(const struct store_tx *tx, const Pb__Service *next, const Pb__Task *t)
 {
 	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, t->node_id);
 
@@ -58,7 +58,7 @@ static uint64_t count_affected_tasks(const struct store_tx *tx, const Pb__Servic
 
 	for (const Pb__Task *t;
 	     (t = store_next_service_task(store_tx_store(tx), next->id, &it)) != NULL;)
-		n += task_is_live(t) && (next->removing || is_replaced(tx, next, t));
+		n += task_is_live(t) && (next->removing || would_be_replaced(tx, next, t));
 	return n;
 }
 

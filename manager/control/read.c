@@ -122,7 +122,7 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 /* ---- List ---- */
 
 /* A List call, whose reply is streamed in pages. */
-struct list {
+struct list_call {
 	struct control *control;
 	struct rpc_stream *stream;
 	Pb__ListRequest *request;
@@ -185,7 +185,7 @@ static bool is_listed(const struct store *store, const Pb__ListRequest *r,
 	       matches_request(&without_stack, head);
 }
 
-static const struct store_head *next_object(struct list *l, struct store_iter *it)
+static const struct store_head *next_object(struct list_call *l, struct store_iter *it)
 {
 	const struct store *store = l->control->env.store;
 	const Pb__ListRequest *r = l->request;
@@ -197,7 +197,7 @@ static const struct store_head *next_object(struct list *l, struct store_iter *i
 	return store_next(store, r->kind, it);
 }
 
-static void fill_page(struct list *l, Pb__ListReply *page)
+static void fill_page(struct list_call *l, Pb__ListReply *page)
 {
 	struct store_iter it = {0};
 	size_t bytes = 0;
@@ -223,13 +223,13 @@ static void fill_page(struct list *l, Pb__ListReply *page)
 	}
 }
 
-static void list_free(struct list *l)
+static void list_free(struct list_call *l)
 {
 	msg_free(&l->request->base);
 	free(l);
 }
 
-static void list_continue(struct list *l)
+static void list_continue(struct list_call *l)
 {
 	for (bool sent = true; sent && (!l->done || l->first_page);) {
 		Pb__ListReply page = PB__LIST_REPLY__INIT;
@@ -298,7 +298,7 @@ void ctl_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ListRequest *r = (const Pb__ListRequest *)m;
 	struct sw_error err;
-	struct list *l;
+	struct list_call *l;
 
 	if (r->kind <= 0 || r->kind >= STORE_KIND_COUNT) {
 		sw_fail(&err, SW_EINVAL, "no such kind of object: %d", r->kind);
@@ -309,7 +309,7 @@ void ctl_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		reply_with_object(arg, s, r);
 		return;
 	}
-	l = sw_new(struct list);
+	l = sw_new(struct list_call);
 	l->control = arg;
 	l->stream = s;
 	l->request = msg_clone_of(Pb__ListRequest, r);

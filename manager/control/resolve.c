@@ -17,7 +17,8 @@ enum {
 	LOOKUPS_MAX = 8,   /* in flight at once */
 	IMAGES_MAX = 1000, /* per request; enough for any stack */
 	REGISTRY_TIMEOUT_MS = 10000,
-	LOCAL_IMAGE_TIMEOUT_MS = 1000, /* used if an image in the cluster takes precedence */
+	/* the shorter registry timeout that applies if an image in the cluster takes precedence */
+	LOCAL_IMAGE_TIMEOUT_MS = 1000,
 };
 
 static const struct rpc_method resolve_method = {
@@ -27,6 +28,7 @@ static const struct rpc_method resolve_method = {
 	.kind = RPC_UNARY,
 };
 
+/* One ImageResolve call in progress. */
 struct resolve {
 	struct control *control;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
@@ -92,7 +94,7 @@ static void add_digests(Pb__ResolvedImage *result, const Pb__Image *image)
 	}
 }
 
-/* `digest` is the registry's answer. If it is NULL, `status` has the reason. */
+/* `digest` is the registry's answer. If it is NULL, `status` says why there is none. */
 static void set_result(struct resolve *r, size_t index, const char *digest,
 		       const struct sw_error *status)
 {

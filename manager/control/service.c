@@ -24,8 +24,8 @@ int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name,
 	}
 	committed = store_find_name(store_tx_store(tx), kind, name);
 	/*
-	 * If the transaction has changed the committed object, the object must have been removed or
-	 * renamed; otherwise the loop above would have found it.
+	 * If the transaction touched the committed object, it must have removed or renamed it;
+	 * otherwise the loop above would have found it.
 	 */
 	if (committed == NULL || store_tx_get(tx, kind, committed->id) != committed)
 		return SW_ENOTFOUND;
@@ -33,6 +33,7 @@ int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name,
 	return 0;
 }
 
+/* Sets object_id in each reference to a secret or config. */
 static int resolve_files(const struct store_tx *tx, const char *service_name, Pb__Kind kind,
 			 Pb__FileRef **refs, size_t n, struct sw_error *err)
 {
@@ -196,7 +197,7 @@ static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t se
 
 /*
  * Saves the current version as the rollback target. During an update, the target remains the
- * version from before that update. Takes ownership of s->spec.
+ * version from before that update. Moves or frees s->spec, so the caller must replace it.
  */
 static void save_rollback_target(Pb__Service *s, const Pb__ServiceSpec *next)
 {
@@ -256,10 +257,10 @@ static bool same_schedule(const Pb__ServiceSpec *a, const Pb__ServiceSpec *b)
 }
 
 /*
- * If an update is unfinished and `spec` goes back to the previous revision, returns that revision;
+ * If an update is unfinished and `spec` matches the previous revision, returns that revision;
  * otherwise returns NULL. Reusing it lets the tasks that have not been updated yet keep running.
  */
-static const Pb__Revision *find_reverted_revision(const struct store_tx *tx, const Pb__Service *s,
+static const Pb__Revision *find_revision_to_reuse(const struct store_tx *tx, const Pb__Service *s,
 						  const Pb__ServiceSpec *spec)
 {
 	const Pb__Revision *previous =
@@ -276,7 +277,7 @@ static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 {
 	const Pb__Revision *current = store_tx_get(tx, PB__KIND__KIND_REVISION, s->revision_id);
 	enum rollout rollout = required_rollout(current, takes_spec);
-	const Pb__Revision *reverted = find_reverted_revision(tx, s, takes_spec);
+	const Pb__Revision *reused = find_revision_to_reuse(tx, s, takes_spec);
 
 	if (s->job != NULL && !same_schedule(s->spec, takes_spec))
 		s->job->next_ms = 0; /* to be recomputed from the new schedule */
@@ -287,8 +288,8 @@ static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 		resume_or_clear_update(s, store_tx_now(tx));
 		return;
 	}
-	s->revision_id = reverted != NULL
-				 ? reverted->id
+	s->revision_id = reused != NULL
+				 ? reused->id
 				 : new_revision(c, tx, s->id, takes_spec,
 						rollout == ROLLOUT_PLACEMENT ? current : NULL);
 	if (is_job(takes_spec))

@@ -1,6 +1,6 @@
 /*
  * Deploys, rolls back and removes stacks. One call creates and updates everything in a stack file
- * as a single transaction. Existing networks stay as they are (Docker's rule). Secrets and configs
+ * as a single transaction. As in Docker, existing networks are left unchanged. Secrets and configs
  * with new content become new objects, so that only the services that use them get a new revision.
  */
 #include "manager/control/internal.h"
@@ -418,7 +418,7 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSp
  * Returns a hash of the state on which a plan is based: the stack's generation and its services'
  * specs. The hash is never 0.
  */
-static uint64_t plan_basis(const struct store *store, const char *name)
+static uint64_t plan_basis_hash(const struct store *store, const char *name)
 {
 	const Pb__Stack *stack =
 		(const Pb__Stack *)store_find_name(store, PB__KIND__KIND_STACK, name);
@@ -439,8 +439,8 @@ static uint64_t plan_basis(const struct store *store, const char *name)
 }
 
 /*
- * A dry run builds the complete transaction, and then discards it. `basis` is the plan_basis
- * of a plan that the caller has reviewed, or 0.
+ * A dry run builds the complete transaction, and then discards it. If the caller has reviewed a
+ * plan, `basis` is the hash that came with it (plan_basis_hash); otherwise it is 0.
  */
 static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__StackSpec *spec,
 			 bool prune, bool dry_run, uint64_t basis, Pb__StackApplyReply *reply,
@@ -449,13 +449,13 @@ static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__Stack
 	struct store_tx *draft;
 	int rc;
 
-	if (basis != 0 && basis != plan_basis(c->env.store, spec->name))
+	if (basis != 0 && basis != plan_basis_hash(c->env.store, spec->name))
 		return sw_fail(err, SW_ECONFLICT,
 			       "stack %s has changed since the plan was made: review a new plan",
 			       spec->name);
 	if (!dry_run)
 		return apply_stack(c, tx, spec, prune, reply, err);
-	reply->basis = plan_basis(c->env.store, spec->name);
+	reply->basis = plan_basis_hash(c->env.store, spec->name);
 	draft = store_tx_new(c->env.store, store_tx_now(tx));
 	rc = apply_stack(c, draft, spec, prune, reply, err);
 	if (rc == 0)

@@ -50,7 +50,7 @@ static const Pb__TaskLocation *task_location_of(const ProtobufCMessage *m)
 	return NULL;
 }
 
-/* The error messages lack a subject, because callers put the node's name in front of them. */
+/* The error messages are sentence fragments, because callers prefix them with the node's name. */
 struct rpc_channel *control_agent_channel(struct control *c, uint64_t node_id, struct sw_error *err)
 {
 	const Pb__Node *n = store_node(c->env.store, node_id);

@@ -25,13 +25,14 @@ static const struct rpc_method volumes_method = {
 };
 
 struct usage_query {
-	struct ctl_fanout ask;
+	struct ctl_fanout fanout;
 	const ProtobufCMessage *request; /* valid until all requests are sent */
 };
 
-static ProtobufCMessage *build_usage_request(struct ctl_fanout *a, size_t index, const Pb__Node *n)
+static ProtobufCMessage *build_usage_request(struct ctl_fanout *fanout, size_t index,
+					     const Pb__Node *n)
 {
-	Pb__UsageReply *r = (Pb__UsageReply *)a->reply;
+	Pb__UsageReply *r = (Pb__UsageReply *)fanout->reply;
 	Pb__NodeUsage *u = sw_new(Pb__NodeUsage);
 
 	(void)index;
@@ -39,13 +40,13 @@ static ProtobufCMessage *build_usage_request(struct ctl_fanout *a, size_t index,
 	u->node_id = n->id;
 	msg_set_str(&u->node, n->description != NULL ? n->description->hostname : "?");
 	msg_add(&r->nodes, &r->n_nodes, u);
-	return msg_clone(container_of(a, struct usage_query, ask)->request);
+	return msg_clone(container_of(fanout, struct usage_query, fanout)->request);
 }
 
-static void record_usage_reply(struct ctl_fanout *a, size_t index, const ProtobufCMessage *m,
+static void record_usage_reply(struct ctl_fanout *fanout, size_t index, const ProtobufCMessage *m,
 			       const char *error)
 {
-	Pb__NodeUsage **entry = &((Pb__UsageReply *)a->reply)->nodes[index];
+	Pb__NodeUsage **entry = &((Pb__UsageReply *)fanout->reply)->nodes[index];
 	Pb__NodeUsage *answer;
 
 	if (m == NULL) {
@@ -68,16 +69,16 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 
 	pb__usage_reply__init(reply);
 	query->request = request;
-	query->ask = (struct ctl_fanout){.method = method,
-					 .timeout_ms = timeout_ms,
-					 .reply = &reply->base,
-					 .build_request = build_usage_request,
-					 .on_reply = record_usage_reply};
+	query->fanout = (struct ctl_fanout){.method = method,
+					    .timeout_ms = timeout_ms,
+					    .reply = &reply->base,
+					    .build_request = build_usage_request,
+					    .on_reply = record_usage_reply};
 	if (method == &usage_method) {
-		query->ask.node_ids = ((const Pb__UsageRequest *)request)->nodes;
-		query->ask.n_node_ids = ((const Pb__UsageRequest *)request)->n_nodes;
+		query->fanout.node_ids = ((const Pb__UsageRequest *)request)->nodes;
+		query->fanout.n_node_ids = ((const Pb__UsageRequest *)request)->n_nodes;
 	}
-	ctl_ask_nodes(c, s, &query->ask);
+	ctl_ask_nodes(c, s, &query->fanout);
 }
 
 void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

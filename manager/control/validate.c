@@ -1,4 +1,7 @@
-/* Validates specs. Error messages name the object, the value and what is allowed. */
+/*
+ * Validates specs. Each error message names the object and the invalid value, and says what is
+ * allowed.
+ */
 #include "manager/control/internal.h"
 
 #include "base/cron.h"
@@ -237,11 +240,11 @@ static int check_placeholders(const Pb__ServiceSpec *s, struct sw_error *err)
 	return rc != 0 ? sw_wrap(err, "service %s", s->name) : 0;
 }
 
-int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uint64_t self,
+int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uint64_t service_id,
 			 const Pb__ServiceSpec *s, struct sw_error *err)
 {
-	if (alloc_check_ports(leader_alloc(c->env.leader), tx, self, s->ports, s->n_ports, err) !=
-	    0)
+	if (alloc_check_ports(leader_alloc(c->env.leader), tx, service_id, s->ports, s->n_ports,
+			      err) != 0)
 		return sw_wrap(err, "service %s", s->name);
 	return 0;
 }

@@ -1,11 +1,11 @@
 /*
- * Control.Watch: as changes are applied, sends them to every client that is watching. If a reader
+ * Control.Watch: as changes are applied, sends them to every client that is watching. If a client
  * is too slow, its stream ends with an error that asks it to start over, because the queue is
  * bounded and no change may be dropped silently.
  *
- * A snapshot is sent in pages, as fast as the reader consumes them. Meanwhile, changes are sent
- * only for the objects that the snapshot has already covered, so the reader has a consistent state
- * when the SYNC event marks the end of the snapshot.
+ * A client may ask for an initial snapshot. It is sent in pages, as fast as the client consumes
+ * them. Meanwhile, changes are sent only for the objects that the snapshot has already covered, so
+ * the client has a consistent state when the SYNC event marks the end of the snapshot.
  */
 #include "manager/control/internal.h"
 

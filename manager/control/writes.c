@@ -16,7 +16,8 @@ enum {
 	MAX_TRIES = 20,
 	POLL_MS = 250, /* how often waiting writes are checked */
 	/*
-	 * a waiting write fails this long before its deadline, so that the caller gets the reason
+	 * A waiting write fails this long before its deadline, so that the caller learns why it was
+	 * waiting instead of just timing out.
 	 */
 	DEADLINE_MARGIN_MS = 750,
 };

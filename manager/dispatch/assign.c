@@ -156,8 +156,8 @@ static Pb__TaskState desired_for_agent(const Pb__Task *t)
 }
 
 /*
- * The agent needs an update when a task is assigned or removed, or its desired state changes. All
- * other changes originate from the agent itself.
+ * The agent needs an update when a task is assigned or removed, or when its desired state changes.
+ * All other changes originate from the agent itself.
  */
 static bool agent_needs_update(const Pb__Task *old, const Pb__Task *next)
 {
@@ -207,7 +207,7 @@ static bool pulls_from(const Pb__Revision *r, const char *host)
  * A registry's new credentials are sent to the nodes that pull from it. If the credentials are
  * removed, all nodes are told.
  */
-static void login_changed(struct assign *a, uint64_t registry_id, const Pb__Registry *next)
+static void registry_login_changed(struct assign *a, uint64_t registry_id, const Pb__Registry *next)
 {
 	for (uint64_t node_id = 0; (node_id = assign_next_node(a, node_id)) != 0;) {
 		struct session *s = session_of(a, node_id);
@@ -239,7 +239,7 @@ static void assign_on_change(void *arg, const struct store_change *c, uint64_t i
 		views_service_changed(a, (const Pb__Service *)c->old, (const Pb__Service *)c->new);
 		return;
 	case PB__KIND__KIND_REGISTRY:
-		login_changed(a, c->id, (const Pb__Registry *)c->new);
+		registry_login_changed(a, c->id, (const Pb__Registry *)c->new);
 		return;
 	case PB__KIND__KIND_NETWORK:
 		if (c->new != NULL)
@@ -342,8 +342,8 @@ static void flush_logins(struct session *s, Pb__Assignments *m)
 }
 
 /*
- * The agent keeps a revision, with its secrets and configs, while one of its tasks uses it. The
- * session keeps the same count, and sends the revision only with the first such task.
+ * The agent keeps a revision, with its secrets and configs, as long as any of its tasks uses it.
+ * The session counts those tasks too, and sends the revision only with the first of them.
  */
 static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
 {
@@ -369,9 +369,9 @@ static void revision_unref(struct session *s, uint64_t id)
 }
 
 /*
- * A task that ended before the agent learned of it is still sent, so that the agent does not
- * delete what the task left on the node. Such a task takes no reference to its revision, because
- * the agent does not keep the revision for it.
+ * A task is sent even if it has already ended, so that the agent does not delete the data that the
+ * task left on the node. If it ended before it was first sent, it takes no reference to its
+ * revision, because the agent does not keep the revision for it.
  */
 static void add_task(struct session *s, Pb__Assignments *m, const Pb__Task *t)
 {

@@ -1,11 +1,11 @@
 /**
- * Computes the assignments of each attached agent: its tasks, their dependencies, and the networks
- * they use.
+ * Computes the assignments of each attached agent: its tasks, the objects that they need (such as
+ * secrets), and the networks they use.
  *
  * This module does no I/O. Changes to the store mark a session's items as dirty; assign_next builds
  * the next message. A change causes work only for the sessions that it affects: tasks are sent to
- * their node, and endpoints to the nodes that use their network. The first message of a session is
- * a snapshot.
+ * their node, and endpoints to the nodes that use their network. A session is the state kept for
+ * one attached agent; its first message is a snapshot.
  *
  * If a running task must stop, its agent is notified only after the leader has released the task,
  * that is, once no node sends new connections to the task (manager/leader/drain.h).
@@ -53,8 +53,8 @@ uint64_t assign_next_node(const struct assign *a, uint64_t after);
 
 /**
  * Returns the next message, which the caller frees with msg_free, or NULL. The message's size is
- * bounded, so call this again for the rest. Also call it periodically, because `on_wake` does
- * not run when a lagging store catches up.
+ * bounded, so call this again for the rest. Also call it periodically while assign_is_behind is
+ * true, because `on_wake` does not run when the store catches up.
  */
 Pb__Assignments *assign_next(struct assign *a, uint64_t node_id);
 

@@ -49,7 +49,7 @@ struct assign {
 void session_wake(struct session *s);
 void session_ref_network(struct session *s, uint64_t network_id);
 void session_unref_network(struct session *s, uint64_t network_id);
-/** True for an assigned task that has not ended: its node needs its networks. */
+/** Whether the task is assigned and has not ended, so that its node needs the task's networks. */
 bool task_uses_networks(const Pb__Task *t);
 void append_id(uint64_t **ids, size_t *n, uint64_t id);
 

@@ -29,7 +29,9 @@ enum { EMPTY_REPORT_INTERVAL_MS = 1000 };
  * between them.
  */
 enum { PART_BYTES = 1 << 20 };
-/* The most statuses kept for one node: enough for a thousand tasks with their history. */
+/*
+ * The maximum number of statuses kept for one node: enough for a thousand tasks with their history.
+ */
 enum { MAX_STATUSES = 20000 };
 /*
  * The limits of one report to the leader. They do not apply to heartbeats, which are always
@@ -50,7 +52,7 @@ struct session {
 	bool has_hello;         /* the agent's hello has arrived */
 	bool role_due;          /* the node's role and the managers' addresses must be sent */
 	bool roster_due;        /* the managers' IDs and the revocations must be sent */
-	bool heartbeat_pending; /* the next report with heartbeats must include the node */
+	bool heartbeat_pending; /* the node's heartbeat has yet to be sent to the leader */
 	bool agent_is_active;   /* a message has arrived since the last report */
 	bool resend_due;        /* resend all statuses when the agent's next message arrives */
 	bool in_report;         /* the node is included in the report that is in flight */
@@ -104,7 +106,10 @@ static bool send_role(struct session *s)
 	return ok;
 }
 
-/* Omits the revocations of expired certificates, because such certificates are refused anyway. */
+/*
+ * Sends the roster: the managers' IDs, the root certificates and the revocations. Omits the
+ * revocations of expired certificates, because those are refused anyway.
+ */
 static bool send_roster(const struct session *s)
 {
 	const struct store *st = s->dispatch->env.store;
@@ -157,7 +162,7 @@ static void wipe_packed(struct session *s)
 	free(take_ptr(&s->packed));
 }
 
-/* Called only when the stream's queue is empty, so the part fits. */
+/* Sends the next part of s->packed. The stream's queue must be empty, so that the part fits. */
 static void send_part(struct session *s)
 {
 	size_t remaining = s->packed_len - s->packed_offset;
@@ -396,9 +401,9 @@ static void dispatch_on_flush(struct sw_later *l)
 static void end_session(struct session *s, int code, const char *reason);
 
 /*
- * A manager that restarted, or is cut off from the others, may have a state that is older than the
- * one a node has already received. This function retries the node's session while the manager
- * catches up, and ends the session if that takes more than MAX_BEHIND_MS.
+ * If this manager has restarted or is cut off from the others, its state may be older than what a
+ * node has already received. This function retries the node's session while the manager catches up,
+ * and ends the session if that takes more than MAX_BEHIND_MS.
  */
 static void check_lagging_sessions(struct dispatch *d)
 {
@@ -696,9 +701,9 @@ static bool advances_task_state(const struct dispatch *d, const Pb__TaskStatus *
 
 /*
  * A session may be stale: if a host changes its address, the old connection stays open here until
- * it times out, while the agent already reports to another manager. Task states only advance, so a
- * status that advances one is always safe to repeat. Everything else waits for the agent's next
- * message.
+ * it times out, while the agent is already reporting to another manager. Task states never move
+ * backwards, so it is always safe to resend a status that is ahead of the stored state. Everything
+ * else waits for the agent's next message.
  */
 void dispatch_resend_reports(struct dispatch *d)
 {

@@ -2,8 +2,8 @@
  * Runs the agents' sessions on this manager, sending assignments and receiving reports. assign.c
  * decides what to send.
  *
- * Each session remembers the last reported status of each task, so that agents need not repeat
- * anything for a new leader: dispatch_resend_reports sends everything again.
+ * Each session remembers the last reported status of each task. Agents therefore need not repeat
+ * anything when the leader changes, because dispatch_resend_reports does it for them.
  */
 #pragma once
 

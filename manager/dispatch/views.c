@@ -268,7 +268,7 @@ static const Pb__Node *next_node_with_address(const struct store *s, const char 
  * A reinstalled host appears as two nodes with the same address. Views include only the node that
  * is up or, if both are down, the newer one.
  */
-static bool is_replaced(const struct store *s, const Pb__Node *n)
+static bool is_superseded(const struct store *s, const Pb__Node *n)
 {
 	struct store_iter it = {0};
 
@@ -337,8 +337,8 @@ void views_rebuild_indexes(struct assign *a)
 /* ---- messages ---- */
 
 /*
- * Returns 0 unless the address is in canonical form. The leader finds nodes with the
- * same address by comparing text, so any other form would evade that check.
+ * Returns 0 unless the address is in canonical form. The leader detects nodes that share an address
+ * by comparing strings, so a different notation would evade that check.
  */
 static uint32_t parse_ipv4(const char *s)
 {
@@ -457,7 +457,7 @@ static void view_add_peer(const struct assign *a, Pb__NetworkView *view, uint64_
 			  omap_has(&a->member_counts, omap_pair(view->network_id, node_id));
 	Pb__NodePeer *p;
 
-	if (n == NULL || n->description == NULL || !on_network || is_replaced(a->store, n)) {
+	if (n == NULL || n->description == NULL || !on_network || is_superseded(a->store, n)) {
 		append_id(&view->removed_peers, &view->n_removed_peers, node_id);
 		return;
 	}

@@ -10,7 +10,8 @@ struct contact {
 	/* when its host last refused a connection, in listening time; a heartbeat resets it to 0 */
 	uint64_t refused_at_ms;
 	/*
-	 * this leader has heard from the node; if not, last_heard_ms is when the leader took over
+	 * Whether this leader has heard from the node. If not, last_heard_ms is the time at which
+	 * it became the leader.
 	 */
 	bool heard;
 };
@@ -23,8 +24,8 @@ struct alive {
 	/* until this listening time, nodes count as alive even if they have not been heard from */
 	uint64_t reconnect_deadline_ms;
 	uint64_t listening_ms; /* the listening time as of `mono_ms` */
-	uint64_t
-		last_arrival_ms; /* the listening time when `heard` last became true for any node */
+	/* when a node most recently made first contact with this leader, in listening time */
+	uint64_t last_arrival_ms;
 };
 
 struct alive *alive_new(const struct store *s)
@@ -179,16 +180,16 @@ static uint64_t refusal_deadline(const struct alive *a, const struct contact *c)
 static uint64_t heartbeat_deadline(const struct alive *a, const struct contact *c)
 {
 	uint64_t grace = grace_ms(a), deadline = c->last_heard_ms + grace;
-	uint64_t gather_deadline = a->last_arrival_ms + grace / 2;
+	uint64_t straggler_deadline = a->last_arrival_ms + grace / 2;
 
 	if (refusal_deadline(a, c) > deadline)
 		return refusal_deadline(a, c);
 	if (!c->heard && a->reconnect_deadline_ms > deadline)
 		deadline = a->reconnect_deadline_ms;
-	if (c->heard || gather_deadline <= deadline)
+	if (c->heard || straggler_deadline <= deadline)
 		return deadline;
-	return gather_deadline < c->last_heard_ms + ALIVE_NEW_LEADER_WAIT_MS
-		       ? gather_deadline
+	return straggler_deadline < c->last_heard_ms + ALIVE_NEW_LEADER_WAIT_MS
+		       ? straggler_deadline
 		       : c->last_heard_ms + ALIVE_NEW_LEADER_WAIT_MS;
 }
 

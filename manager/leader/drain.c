@@ -8,7 +8,7 @@ enum wait_kind { WAIT_NONE, WAIT_REACHABLE, WAIT_RELEASE };
 
 struct waiter {
 	enum wait_kind kind;
-	uint64_t index;    /* the log entry with which the task began running or draining */
+	uint64_t index;    /* the log entry that marked the task as running or draining */
 	uint64_t since_ms; /* monotonic start of the wait; 0 until the first check */
 };
 
@@ -23,7 +23,7 @@ struct drain {
 	struct omap task_counts; /* (network, node) -> number of the node's tasks on that network */
 };
 
-static void free_with_values(struct omap *m)
+static void free_map_and_values(struct omap *m)
 {
 	struct omap_iter it = omap_begin(m);
 
@@ -44,8 +44,8 @@ void drain_free(struct drain *d)
 {
 	if (d == NULL)
 		return;
-	free_with_values(&d->waiting);
-	free_with_values(&d->progress);
+	free_map_and_values(&d->waiting);
+	free_map_and_values(&d->progress);
 	omap_fini(&d->task_counts);
 	free(d);
 }
@@ -117,8 +117,8 @@ void drain_reset(struct drain *d)
 {
 	struct store_iter it = {0};
 
-	free_with_values(&d->waiting);
-	free_with_values(&d->progress);
+	free_map_and_values(&d->waiting);
+	free_map_and_values(&d->progress);
 	omap_fini(&d->task_counts);
 	for (const struct store_head *head;
 	     (head = store_next(d->store, PB__KIND__KIND_TASK, &it)) != NULL;)
@@ -131,7 +131,7 @@ void drain_begin(struct drain *d)
 
 	for (struct waiter *w; (w = omap_next(&it)) != NULL;)
 		w->since_ms = 0;
-	free_with_values(&d->progress);
+	free_map_and_values(&d->progress);
 }
 
 bool drain_record_applied(struct drain *d, uint64_t node_id, uint64_t index)
@@ -241,7 +241,7 @@ static void end_wait(struct store_tx *tx, const Pb__Task *t)
 		edited->released = true;
 }
 
-/* If `tx` changes a task that need not wait, ends the wait in `tx` too, to avoid a second entry. */
+/* If a task edited in `tx` can skip its wait, ends the wait at once to save a Raft entry. */
 static void end_waits_in_tx(struct store_tx *tx)
 {
 	struct store_iter it = {0};

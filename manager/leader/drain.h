@@ -1,11 +1,11 @@
 /**
  * Makes a task wait until the nodes have applied their network views (the endpoints that they were
- * sent): once before it counts as reachable, and again before it may be stopped.
+ * sent). Each task waits twice: before it counts as reachable, and before it may be stopped.
  *
- * In the views, a task's endpoint becomes ready with the log entry that marks the task as running,
- * and starts draining with the entry that asks the task to stop. Each node reports the index up to
- * which its kernel has applied its views (NodeReport.applied). The wait ends once all ready nodes
- * that use one of the task's networks have reached that entry. If the task publishes an
+ * In the views, a task's endpoint is ready as of the log entry that marks the task as running, and
+ * is draining as of the entry that asks the task to stop. Each node reports the index up to which
+ * its kernel has applied its views (NodeReport.applied). The wait ends once all ready nodes that
+ * use one of the task's networks have reached the entry in question. If the task publishes an
  * ingress port, every ready node must reach it. A starting task is then marked as reachable. A
  * stopping task is marked as released, and only then is its agent told to stop it. Nodes that are
  * down don't count, and nothing waits longer than DRAIN_MS. This module does no I/O. The waits are

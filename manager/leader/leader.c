@@ -26,8 +26,8 @@
  */
 enum { MAX_ROWS = 2000 };
 /*
- * Reports of in-place restarts are batched, so that even many crash-looping tasks cause only a few
- * Raft entries per second.
+ * Reports of container restarts within a running task are batched, so that even many
+ * crash-looping tasks cause only a few Raft entries per second.
  */
 enum { BATCH_MS = 250 };
 /*
@@ -115,7 +115,7 @@ static void leader_on_reset(void *arg)
 		rescan_all(l);
 }
 
-static struct orch_placement placement_of(const struct leader *l)
+static struct orch_placement placement_callbacks(const struct leader *l)
 {
 	return (struct orch_placement){
 		.may_stay = sched_may_stay,
@@ -135,7 +135,7 @@ struct leader *leader_new(struct store *s, uint64_t seed)
 	sw_rand_init(&l->rand, seed);
 	l->alloc = alloc_new(s);
 	l->sched = sched_new(s);
-	placement = placement_of(l);
+	placement = placement_callbacks(l);
 	l->orch = orch_new(s, &placement);
 	l->drain = drain_new(s);
 	l->alive = alive_new(s);
@@ -341,7 +341,7 @@ static void update_liveness(struct leader *l, struct store_tx *tx, const Pb__Nod
 }
 
 /* Returns true if some changes had to be left for the next pass. */
-static bool update_all_liveness(struct leader *l, struct store_tx *tx)
+static bool update_liveness_of_all_nodes(struct leader *l, struct store_tx *tx)
 {
 	struct store_iter it = {0};
 
@@ -360,8 +360,8 @@ static bool must_wait(const struct leader *l, uint64_t mono_ms)
 }
 
 /*
- * Records in l->bug which rule the pass breaks, if any. Such a pass is dropped, and the next one
- * starts from rebuilt state.
+ * Records in l->bug which rule the pass breaks, if any. A pass that breaks a rule is dropped, and
+ * the next one starts from rebuilt state.
  */
 static bool breaks_rule(struct leader *l, const struct store_tx *tx)
 {
@@ -383,7 +383,7 @@ struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms
 	upgrade_run(tx);
 	if (!l->urgent)
 		l->batch_due_ms = UINT64_MAX;
-	more_work = update_all_liveness(l, tx);
+	more_work = update_liveness_of_all_nodes(l, tx);
 	rotation_run(l->store, tx);
 	more_work |= orch_run(l->orch, tx, &l->rand, l->max_rows);
 	drain_run(l->drain, tx, mono_ms, l->max_rows);
@@ -488,7 +488,7 @@ const struct alloc *leader_alloc(const struct leader *l)
 size_t leader_plan_moves(const struct leader *l, const Pb__Service *s, int64_t wall_ms,
 			 uint64_t *ret, size_t max)
 {
-	const struct orch_placement p = placement_of(l);
+	const struct orch_placement p = placement_callbacks(l);
 	int64_t unused_due_ms = INT64_MAX;
 
 	return orch_plan_moves(l->store, &p, s, wall_ms, /* min_run_ms */ 0, ret, max,

@@ -5,10 +5,10 @@
  * A pass applies the agents' reports, marks unresponsive nodes as down, and then calls the
  * orchestrators, the allocator and the scheduler, in that order. They share one transaction, so the
  * tasks of a new service are created, given addresses and placed by a single Raft entry. The pass
- * also releases any stopping task once no node sends traffic to it. Only one pass is in flight at a
- * time, so each sees the outcome of the previous one. Other writers continue meanwhile, and a pass
- * that conflicts with them is simply computed again. This module does no I/O: it is given the
- * current time and returns a transaction.
+ * also allows a task to stop (releases it) once no node sends traffic to it. Only one pass is in
+ * flight at a time, so each sees the outcome of the previous one. Other writers continue meanwhile,
+ * and a pass that conflicts with them is simply computed again. This module does no I/O: it is
+ * given the current time and returns a transaction.
  *
  * Every manager keeps the derived state (free resources, addresses, draining tasks) up to date, so
  * that a new leader need not scan a million tasks before its first pass.
@@ -62,8 +62,8 @@ void leader_record_description(struct leader *l, uint64_t node_id, const Pb__Nod
 
 /**
  * Computes a pass and returns its transaction. The caller proposes it, and reports the outcome to
- * leader_finish_pass. Returns NULL if there is nothing to propose. Even then, if leader_has_work is
- * true, the next call may find something.
+ * leader_finish_pass. Returns NULL if there is nothing to propose. In that case, call it again if
+ * leader_has_work is still true.
  */
 struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 /**

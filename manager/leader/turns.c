@@ -9,8 +9,8 @@ void turns_begin(struct turns *t, uint64_t mono_ms)
 
 /*
  * Whether all other managers are caught up, or at least enough of them to form a majority without
- * this one. If too few are, this manager stays on the old release, because the cluster would lose
- * its quorum if the new release failed to start.
+ * the one that wants to restart. Otherwise that manager stays on the old release, because the
+ * cluster would lose its quorum if the new release failed to start.
  */
 static bool is_safe_to_restart(const struct turn_request *r)
 {

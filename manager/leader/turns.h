@@ -28,7 +28,7 @@ struct turns {
 
 struct turn_request {
 	uint64_t node_id;
-	bool is_leader;       /* its manager is the leader */
+	bool is_leader;       /* the requesting manager is the leader */
 	unsigned n_others;    /* number of other managers */
 	unsigned n_caught_up; /* how many of them are up and have the whole log */
 };

@@ -85,8 +85,8 @@ static void write_tasks(const struct store *s, struct sw_buf *out)
 }
 
 /*
- * Skips services that are being removed, and also one-off services, because each of their random
- * names would leave a time series behind.
+ * Returns the next service to report on. Skips services that are being removed. Also skips one-off
+ * services, because each of their random names would leave a time series behind.
  */
 static const Pb__Service *next_service(const struct store *s, struct store_iter *it)
 {

@@ -7,7 +7,7 @@
 
 enum { LAST_LINE_BYTES = 32 }; /* room for "and 123 more" */
 
-/* Each entry of `only` is KIND or KIND.ACTION. An empty list matches all events. */
+/* Each entry of hook->only is KIND or KIND.ACTION. An empty list matches all events. */
 static bool matches_filter(const Pb__Webhook *hook, const Pb__Event *e)
 {
 	for (size_t i = 0; i < hook->n_only; i++) {

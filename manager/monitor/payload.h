@@ -4,7 +4,7 @@
 #include "manager/store/store.h"
 
 enum {
-	PAYLOAD_MAX_EVENTS = 100, /* exceeded only to keep one Raft entry's events together */
+	PAYLOAD_MAX_EVENTS = 100, /* may be exceeded to keep a Raft entry's events together */
 	PAYLOAD_MAX_TEXT = 2000,  /* bytes in the text summary; Discord's limit */
 };
 

@@ -11,7 +11,10 @@
 
 enum { BATCH_DELAY_MS = 2000, RETRY_MAX_MS = 60000, POST_TIMEOUT_S = 30 };
 
-/* Sends posts (HTTP POST requests). Sender i serves webhook i in the cluster's row. */
+/*
+ * Delivers one webhook's events in HTTP POST requests ("posts"). senders[i] serves webhooks[i] in
+ * the cluster's row.
+ */
 struct sender {
 	struct webhooks *owner;
 	struct sw_timer timer;
@@ -41,7 +44,9 @@ static bool is_active(const struct webhooks *w)
 	return w->leading && !w->closing && store_cluster(w->store) != NULL;
 }
 
-/* Returns NULL if there is no webhook at the sender's position, or posting is not active. */
+/*
+ * Returns the sender's webhook, or NULL if it has none or is_active is false.
+ */
 static const Pb__Webhook *sender_webhook(const struct sender *s)
 {
 	const Pb__Cluster *c = store_cluster(s->owner->store);
@@ -57,7 +62,7 @@ static void sender_reschedule(struct sender *s, uint64_t delay_ms)
 		sw_timer_set(&s->timer, delay_ms);
 }
 
-/* ---- recording a post ---- */
+/* ---- recording a delivery in the store ---- */
 
 static void record_delivery(struct sender *s);
 
@@ -102,7 +107,7 @@ static size_t discard_response(char *p, size_t size, size_t n, void *arg)
 	return size * n;
 }
 
-static void post_work(struct sw_job *j)
+static void send_post_in_thread(struct sw_job *j)
 {
 	SW_WARN_IF_ON_LOOP();
 	struct sender *s = container_of(j, struct sender, job);
@@ -164,7 +169,8 @@ static void sender_on_timer(struct sw_timer *t)
 	s->url = sw_strdup(hook->url);
 	s->err = (struct sw_error){0};
 	s->busy = true;
-	sw_job_start_dedicated(&s->job, s->owner->loop, s->owner->closer, post_work, post_on_done);
+	sw_job_start_dedicated(&s->job, s->owner->loop, s->owner->closer, send_post_in_thread,
+			       post_on_done);
 }
 
 /* ---- lifecycle ---- */

@@ -1,8 +1,8 @@
 /*
  * Rebalancing: moves tasks from the fullest nodes to the emptiest ones, as long as their loads
  * differ by at least two tasks. A task that is marked as `moving` is replaced as if its node were
- * being drained, except that its successor starts first. A service rebalances automatically only if
- * its spec enables that, and then moves one task at a time.
+ * being drained, except that its successor starts first. Automatic rebalancing must be enabled in
+ * the service's spec, and moves one task at a time.
  */
 #include "manager/orch/internal.h"
 
@@ -15,7 +15,7 @@ enum { MIN_RUN_MS = 30 * 1000 }; /* younger tasks are not moved automatically */
 struct load { /* of one node */
 	uint64_t node_id;
 	uint64_t n_tasks; /* live tasks of the service, except those that are moving */
-	bool accepts;     /* the node can take another task, ignoring the planned moves */
+	bool accepts;     /* it can take another task (not counting planned moves) */
 };
 
 struct balance {
@@ -82,7 +82,8 @@ static bool is_chosen(const uint64_t *ids, size_t n, uint64_t id)
 /*
  * Chooses the youngest task that has run long enough, because older tasks have built up more state
  * that a move would lose. A task has run long enough if it started no later than `latest_start_ms`.
- * *ret_due_ms is lowered to the time when the next task will have run long enough.
+ * *ret_due_ms is lowered to the earliest time at which one of the tasks that are too young can be
+ * moved.
  */
 static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc, uint64_t node_id,
 				   int64_t latest_start_ms, const uint64_t *chosen, size_t n_chosen,

@@ -31,8 +31,8 @@ static bool is_being_removed(const struct slot *s)
 
 /*
  * If a node is no longer allowed to run the service, the service's tasks there are stopped. If the
- * node is down, they are considered lost and are not replaced elsewhere. A paused node keeps its
- * tasks. `s` is NULL if the node has no slot yet.
+ * node is down, its tasks are considered lost and are not replaced elsewhere. A paused node keeps
+ * its tasks. `s` is NULL if the node has no slot yet.
  */
 static void reconcile_node(struct view *v, const Pb__Node *n, const struct slot *s)
 {

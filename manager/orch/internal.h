@@ -89,7 +89,10 @@ bool view_must_move(const struct view *v, const Pb__Task *t);
 bool view_is_excluded(const struct view *v, const Pb__Task *t);
 /** Whether the task is meant to be running, has not ended, and is on an available node. */
 bool view_is_live(const struct view *v, const Pb__Task *t);
-/** Whether the task has the service's current revision, or another of the same family. */
+/**
+ * Whether the task has the service's current revision, or another of the same family (revisions
+ * that differ only in placement).
+ */
 bool view_has_current_family(const struct view *v, const Pb__Task *t);
 /** Like view_has_current_family, but the task must also be allowed to stay on its node. */
 bool view_is_current(const struct view *v, const Pb__Task *t);
@@ -101,7 +104,7 @@ bool view_is_current(const struct view *v, const Pb__Task *t);
 Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, uint32_t attempt,
 			   bool wait_for_old);
 /**
- * Returns the ID of the first revision in `r`'s family (revisions that differ only in placement).
+ * Returns the ID of the first revision in `r`'s family.
  */
 uint64_t revision_family(const Pb__Revision *r);
 /**
@@ -132,7 +135,7 @@ void order_mark_dependents(struct orch *o, const Pb__Service *s,
 
 /* jobs.c */
 void job_reconcile(struct view *v);
-/** Returns an editable copy of the run's row. The run must be in the history. */
+/** Returns an editable record of one run of the job. The run must be in the job's history. */
 Pb__JobRun *job_edit_run(struct view *v, uint64_t run);
 
 /* run.c */
@@ -169,8 +172,8 @@ bool slot_is_restarting(const struct view *v, const struct slot *s);
 bool slot_starts_first(const struct view *v, const struct slot *s);
 enum { SLOT_OUTDATED = false, SLOT_CURRENT = true }; /* values of `current` below */
 /**
- * Returns the slot's most advanced live task, or NULL. `current` selects whether the current or the
- * outdated tasks are searched.
+ * Returns the slot's live task with the most advanced state, or NULL. Considers only current tasks
+ * (view_is_current) if `current` is set, and only outdated ones otherwise.
  */
 const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool current);
 

@@ -16,8 +16,8 @@
 #include <stdio.h>
 
 enum { KEEP_SUCCEEDED = 3, KEEP_FAILED = 1 }; /* runs kept in the history by default */
-enum { MAX_ACTIVE_RUNS = 100 };               /* the limit if the schedule lets runs overlap */
-enum { MAX_MISSED_TICKS = 10000 };            /* limits the counting after a long outage */
+enum { MAX_ACTIVE_RUNS = 100 };               /* applies if the schedule lets runs overlap */
+enum { MAX_MISSED_TICKS = 10000 };            /* counting stops here after a long outage */
 
 /* One-off services (`swarmctl run`) are kept this long after their run. */
 static const int64_t one_off_retention_ms = 3600 * 1000;
@@ -83,7 +83,7 @@ static void mark_active_runs_replaced(struct view *v)
 
 /* ---- jobs without a schedule ---- */
 
-static void ensure_unscheduled_run(struct view *v)
+static void ensure_run_for_revision(struct view *v)
 {
 	const Pb__JobStatus *job = v->service->job;
 	const Pb__JobRun *last =
@@ -125,7 +125,8 @@ static int64_t next_tick_ms(const struct sw_cron *cron, const struct sw_zone *zo
 }
 
 /*
- * Returns the last tick that is due. Only that one gets a run; earlier ones are counted as missed.
+ * Returns the most recent tick that is due. Only that one gets a run; earlier ones are counted as
+ * missed.
  */
 static int64_t last_due_tick(struct view *v, const struct sw_cron *cron, const struct sw_zone *zone,
 			     int64_t tick_ms, int64_t *ret_next_ms)
@@ -286,7 +287,7 @@ void job_reconcile(struct view *v)
 	if (v->service->spec->schedule != NULL)
 		follow_schedule(v);
 	else
-		ensure_unscheduled_run(v);
+		ensure_run_for_revision(v);
 	for (size_t i = 0; v->service->job != NULL && i < v->service->job->n_history; i++) {
 		const Pb__JobRun *r = v->service->job->history[i];
 

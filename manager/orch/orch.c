@@ -38,24 +38,24 @@ void orch_set_zones(struct orch *o, orch_zone_fn zone, void *arg)
 	o->zone_arg = arg;
 }
 
-static void mark_service(struct orch *o, uint64_t service_id)
+static void mark_service_dirty(struct orch *o, uint64_t service_id)
 {
 	omap_set(&o->dirty_services, omap_id(service_id), o);
 }
 
-static void mark_stack(struct orch *o, uint64_t stack_id)
+static void mark_stack_dirty(struct orch *o, uint64_t stack_id)
 {
 	omap_set(&o->dirty_stacks, omap_id(stack_id), o);
 }
 
-static void mark_all_stacks(struct orch *o)
+static void mark_all_stacks_dirty(struct orch *o)
 {
 	struct store_iter it = {0};
 
-	mark_stack(o, 0); /* the objects that belong to no stack */
+	mark_stack_dirty(o, 0); /* the objects that belong to no stack */
 	for (const struct store_head *head;
 	     (head = store_next(o->store, PB__KIND__KIND_STACK, &it)) != NULL;)
-		mark_stack(o, head->id);
+		mark_stack_dirty(o, head->id);
 }
 
 /* True for global services, and for services that rebalance onto new nodes. */
@@ -64,14 +64,14 @@ static bool depends_on_nodes(const Pb__Service *s)
 	return service_is_global(s) || s->spec->rebalance != PB__REBALANCE__REBALANCE_NEVER;
 }
 
-static void mark_node_dependents(struct orch *o)
+static void mark_services_depending_on_nodes(struct orch *o)
 {
 	struct store_iter it = {0};
 
 	for (const struct store_head *head;
 	     (head = store_next(o->store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
 		if (depends_on_nodes((const Pb__Service *)head))
-			mark_service(o, head->id);
+			mark_service_dirty(o, head->id);
 }
 
 /*
@@ -84,13 +84,13 @@ static void start_sweep(struct orch *o)
 	o->sweep_cursor = 0;
 }
 
-static void mark_node_services(struct orch *o, uint64_t node_id)
+static void mark_services_affected_by_node(struct orch *o, uint64_t node_id)
 {
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t; (t = store_next_node_task(o->store, node_id, &it)) != NULL;)
-		mark_service(o, t->service_id);
-	mark_node_dependents(o);
+		mark_service_dirty(o, t->service_id);
+	mark_services_depending_on_nodes(o);
 }
 
 void orch_reset(struct orch *o)
@@ -100,16 +100,16 @@ void orch_reset(struct orch *o)
 	omap_fini(&o->dirty_stacks);
 	omap_fini(&o->dependents);
 	start_sweep(o);
-	mark_all_stacks(o);
+	mark_all_stacks_dirty(o);
 }
 
 static void orch_task_changed(struct orch *o, const Pb__Task *t)
 {
 	const Pb__Service *s = store_service(o->store, t->service_id);
 
-	mark_service(o, t->service_id);
+	mark_service_dirty(o, t->service_id);
 	if (s != NULL)
-		order_mark_dependents(o, s, mark_service);
+		order_mark_dependents(o, s, mark_service_dirty);
 }
 
 void orch_on_change(struct orch *o, const struct store_change *c)
@@ -117,15 +117,15 @@ void orch_on_change(struct orch *o, const struct store_change *c)
 	switch (c->kind) {
 	case PB__KIND__KIND_SERVICE:
 		order_mark_dependents(o, (const Pb__Service *)(c->new != NULL ? c->new : c->old),
-				      mark_service);
+				      mark_service_dirty);
 		if (c->new != NULL)
-			mark_service(o, c->id);
+			mark_service_dirty(o, c->id);
 		else
-			mark_all_stacks(o); /* another stack's network may be unused now */
+			mark_all_stacks_dirty(o); /* another stack's network may be unused now */
 		return;
 	case PB__KIND__KIND_REVISION:
 		if (c->new == NULL)
-			mark_all_stacks(o);
+			mark_all_stacks_dirty(o);
 		return;
 	case PB__KIND__KIND_NETWORK:
 	case PB__KIND__KIND_CONFIG:
@@ -135,17 +135,17 @@ void orch_on_change(struct orch *o, const struct store_change *c)
 		 * trigger its removal.
 		 */
 		if (c->new != NULL)
-			mark_stack(o, store_stack_id_of(c->kind, c->new));
+			mark_stack_dirty(o, store_stack_id_of(c->kind, c->new));
 		return;
 	case PB__KIND__KIND_STACK:
 		if (c->new != NULL)
-			mark_stack(o, c->id);
+			mark_stack_dirty(o, c->id);
 		return;
 	case PB__KIND__KIND_TASK:
 		orch_task_changed(o, (const Pb__Task *)(c->new != NULL ? c->new : c->old));
 		return;
 	case PB__KIND__KIND_NODE:
-		mark_node_services(o, c->id);
+		mark_services_affected_by_node(o, c->id);
 		return;
 	case PB__KIND__KIND_CLUSTER:
 		if (!cluster_equal_ignoring_webhooks((const Pb__Cluster *)c->old,
@@ -163,9 +163,8 @@ static void remove_service(struct view *v)
 	struct store_iter it = {0};
 
 	/*
-	 * As in reaper.c, revisions outlive the last task by one pass. A single change may both
-	 * end and remove a task, and the revision is needed to look up the resources that the task
-	 * held.
+	 * As in reaper.c, revisions outlive the last task by one pass. When a task is removed, its
+	 * revision is still needed to look up the resources that the task held.
 	 */
 	if (!reaper_remove_all(v) || had_tasks)
 		return;
@@ -227,8 +226,9 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 }
 
 /*
- * Marks the sweep's next services, up to the limit for one call of orch_run. All are marked before
- * the first is reconciled, so that no service is checked twice in a transaction.
+ * Marks the next batch of services in the sweep as dirty, up to the limit for one call of orch_run.
+ * All are marked before the first is reconciled, so that no service is checked twice in a
+ * transaction.
  */
 static void continue_sweep(struct orch *o)
 {
@@ -238,7 +238,7 @@ static void continue_sweep(struct orch *o)
 
 		o->sweeping = head != NULL;
 		if (head != NULL)
-			mark_service(o, o->sweep_cursor = head->id);
+			mark_service_dirty(o, o->sweep_cursor = head->id);
 	}
 }
 
@@ -252,7 +252,7 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t m
 
 		if (omap_next(&it) == NULL || (int64_t)it.key.a > now_ms)
 			break;
-		mark_service(o, it.key.b);
+		mark_service_dirty(o, it.key.b);
 		omap_remove(&o->timers, it.key);
 	}
 	while (omap_count(&o->dirty_stacks) > 0) {

@@ -70,7 +70,7 @@ static bool is_condition_met(const struct view *v, const Pb__Service *s, Pb__Con
 }
 
 /* Returns NULL if the condition is met, or else a description of what is still missing. */
-static char *unmet_condition(const struct view *v, const Pb__Dependency *d)
+static char *describe_unmet_condition(const struct view *v, const Pb__Dependency *d)
 {
 	static const char *const phrases[] = {"to be started", "to be healthy",
 					      "to complete successfully"};
@@ -117,7 +117,7 @@ bool order_is_satisfied(struct view *v)
 		return true;
 	}
 	for (size_t i = 0; i < s->n_depends_on; i++) {
-		sw_autofree char *reason = unmet_condition(v, s->depends_on[i]);
+		sw_autofree char *reason = describe_unmet_condition(v, s->depends_on[i]);
 
 		if (reason == NULL)
 			continue;

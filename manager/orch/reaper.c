@@ -58,8 +58,8 @@ static bool is_history(const Pb__Task *t)
 }
 
 /*
- * The newest task is always kept, because an empty slot would be filled regardless of the restart
- * policy.
+ * Trims the slot's history to `keep` tasks. The newest task is never trimmed, because an empty slot
+ * would be refilled regardless of the restart policy.
  */
 static void trim_slot(struct view *v, const struct slot *s, int64_t keep)
 {

@@ -1,4 +1,4 @@
-/* Creates and removes slots until their number matches a replicated service's replica count. */
+/* Creates and removes slots until a replicated service has as many as its replica count. */
 #include "manager/orch/internal.h"
 
 #include "base/mem.h"
