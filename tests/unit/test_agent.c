@@ -55,13 +55,14 @@ static void print_list(const char *label, char *const *values)
 /* ---- stand-ins ---- */
 
 /* Defines NAME_new, which stores its `env` argument in a variable called NAME. */
-#define PART(name)                                            \
+#define PART_OF_TYPE(name, type)                              \
 	static struct name##_env name;                        \
-	struct name *name##_new(const struct name##_env *env) \
+	struct type *name##_new(const struct name##_env *env) \
 	{                                                     \
 		name = *env;                                  \
-		return (struct name *)&name;                  \
+		return (struct type *)&name;                  \
 	}
+#define PART(name) PART_OF_TYPE(name, name)
 /* Defines a function that only records its call. */
 #define RECORDED(name, ...)          \
 	void name(__VA_ARGS__)       \
@@ -81,7 +82,7 @@ PART(image_gc)
 PART(managerd)
 PART(metrics)
 PART(peers)
-PART(renew)
+PART_OF_TYPE(renew, renewer)
 PART(server)
 PART(session)
 PART(tasks)
