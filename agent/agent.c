@@ -49,7 +49,7 @@ struct agent {
 	struct session *session;
 	struct managerd *managerd;
 	struct restarter *restarter; /* restarts the manager after an upgrade */
-	struct renewer *renew;
+	struct renewer *renewer;
 	struct autolock *autolock;
 	/* task/ */
 	struct vol_store *volumes;
@@ -73,7 +73,7 @@ struct agent {
 	struct server *server;
 	struct metrics *metrics;
 	struct journal *journal;
-	struct docker_socket *docker; /* NULL if the Docker API is disabled */
+	struct docker_socket *docker_socket; /* NULL if the Docker API is disabled */
 };
 
 /* ---- names and users ---- */
@@ -248,7 +248,7 @@ static int start_node(void *arg, struct sw_error *err)
 	restarter_request_if_outdated(a->restarter);
 	peers_reset_report(a->peers);
 	server_start(a->server);
-	renew_start(a->renew);
+	renew_start(a->renewer);
 	sw_info("node started", SW_ID("node", a->id.node_id),
 		SW_STR("role", is_manager ? "manager" : "worker"),
 		SW_STR("address", a->id.address));
@@ -362,7 +362,7 @@ static void tear_down_node(struct agent *a, bool permanent, void (*cb)(void *arg
 	a->id.leaving = true;
 	t = sw_new(struct teardown);
 	*t = (struct teardown){a, permanent, cb, arg};
-	renew_stop(a->renew);
+	renew_stop(a->renewer);
 	session_stop(a->session);
 	tasks_remove_all(a->tasks, agent_on_tasks_removed, t);
 }
@@ -406,7 +406,7 @@ static Pb__NodeDescription *build_description(void *arg)
 	return describe_node(&input);
 }
 
-static void agent_on_attached(void *arg)
+static void agent_on_session_attached(void *arg)
 {
 	tasks_report_all(((struct agent *)arg)->tasks);
 }
@@ -422,7 +422,7 @@ static void agent_on_roster(void *arg, const Pb__Roster *roster, const Pb__Autol
 
 	if (!server_set_roster(a->server, roster))
 		return;
-	renew_set_roots(a->renew, &roster->roots);
+	renew_set_roots(a->renewer, &roster->roots);
 	if (autolock != NULL)
 		autolock_apply_setting(a->autolock, autolock);
 }
@@ -437,25 +437,25 @@ static void agent_on_roots_changed(void *arg)
 	server_on_roots_changed(((struct agent *)arg)->server);
 }
 
-static void agent_on_distrusted(void *arg)
+static void agent_on_cert_rejected(void *arg)
 {
-	renew_on_distrusted(((struct agent *)arg)->renew);
+	renew_on_distrusted(((struct agent *)arg)->renewer);
 }
 
 static void agent_on_role(void *arg, Pb__NodeRole role)
 {
-	renew_set_role(((struct agent *)arg)->renew, role);
+	renew_set_role(((struct agent *)arg)->renewer, role);
 }
 
-static void agent_on_left(void *arg)
+static void agent_on_left_cluster(void *arg)
 {
 	(void)arg;
 	sw_info("left the cluster: this node was removed");
 }
 
-static void agent_on_removed(void *arg)
+static void agent_on_node_removed(void *arg)
 {
-	leave_cluster(arg, agent_on_left, arg);
+	leave_cluster(arg, agent_on_left_cluster, arg);
 }
 
 static void create_cluster_modules(struct agent *a)
@@ -468,12 +468,12 @@ static void create_cluster_modules(struct agent *a)
 		.tls = &a->tls,
 		.verify_manager = verify_manager,
 		.describe = build_description,
-		.on_attached = agent_on_attached,
+		.on_attached = agent_on_session_attached,
 		.on_assign = agent_on_assign,
 		.on_roster = agent_on_roster,
 		.on_role = agent_on_role,
-		.on_removed = agent_on_removed,
-		.on_distrusted = agent_on_distrusted,
+		.on_removed = agent_on_node_removed,
+		.on_distrusted = agent_on_cert_rejected,
 		.arg = a,
 	};
 	const struct managerd_env managerd_env = {
@@ -513,11 +513,11 @@ static void create_cluster_modules(struct agent *a)
 		.session = a->session,
 		.managerd = a->managerd,
 		.verify_manager = verify_manager,
-		.on_removed = agent_on_removed,
+		.on_removed = agent_on_node_removed,
 		.on_roots_changed = agent_on_roots_changed,
 		.arg = a,
 	};
-	a->renew = renew_new(&renew_env);
+	a->renewer = renew_new(&renew_env);
 }
 
 /* ---- the modules in image/ ---- */
@@ -637,7 +637,7 @@ static void agent_on_task_status(void *arg, const Pb__TaskStatus *status)
 	session_send_status(((struct agent *)arg)->session, status);
 }
 
-static void agent_on_pulled(void *arg)
+static void agent_on_image_pulled(void *arg)
 {
 	struct agent *a = arg;
 
@@ -652,7 +652,7 @@ static void agent_on_task_event(void *arg, uint64_t task_id, enum task_event eve
 
 static void agent_on_docker_mount(void *arg, Pb__Mount *m)
 {
-	docker_socket_prepare_mount(((struct agent *)arg)->docker, m);
+	docker_socket_prepare_mount(((struct agent *)arg)->docker_socket, m);
 }
 
 static void agent_on_disk_changed(void *arg, bool full)
@@ -664,7 +664,7 @@ static void agent_on_disk_changed(void *arg, bool full)
 		image_gc_now(a->image_gc);
 }
 
-static void create_tasks(struct agent *a)
+static void create_task_modules(struct agent *a)
 {
 	const struct tasks_env tasks_env = {
 		.loop = a->loop,
@@ -679,7 +679,7 @@ static void create_tasks(struct agent *a)
 		.net = &a->net,
 		.address = &a->id.address,
 		.on_status = agent_on_task_status,
-		.on_pulled = agent_on_pulled,
+		.on_pulled = agent_on_image_pulled,
 		.on_event = agent_on_task_event,
 		.on_docker_mount = a->options.docker_socket ? agent_on_docker_mount : NULL,
 		.arg = a,
@@ -814,10 +814,10 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	create_cluster_modules(a);
 	rc = open_runtime(a, err);
 	if (rc == 0 && o->docker_socket)
-		rc = docker_socket_open(loop, &a->options, &a->docker, err);
+		rc = docker_socket_open(loop, &a->options, &a->docker_socket, err);
 	if (rc != 0)
 		return rc;
-	create_tasks(a);
+	create_task_modules(a);
 	create_server(a);
 	create_metrics(a);
 	rc = resume_node(a, NULL, err);

@@ -1,4 +1,7 @@
-/** The agent runs a node's manager session, its tasks and its local API on one event loop. */
+/**
+ * The agent runs a node's tasks, its local API and its session with a manager, all on one event
+ * loop.
+ */
 #pragma once
 
 #include "base/error.h"

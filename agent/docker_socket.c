@@ -46,7 +46,7 @@ static void await_client(struct docker_socket *d)
 		uv_poll_start(&d->polls[i], UV_READABLE, docker_on_client);
 }
 
-static void docker_on_timer(struct sw_timer *t)
+static void docker_on_restart_delay(struct sw_timer *t)
 {
 	await_client(container_of(t, struct docker_socket, restart_delay));
 }
@@ -146,7 +146,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 	*ret = d = sw_new(struct docker_socket);
 	d->loop = loop;
 	d->options = o;
-	sw_timer_init(&d->restart_delay, loop, NULL, docker_on_timer);
+	sw_timer_init(&d->restart_delay, loop, NULL, docker_on_restart_delay);
 	for (int i = 0; i < N_SOCKETS; i++)
 		d->paths[i] = sw_asprintf("%s/%s", o->run_dir, socket_names[i]);
 	inherited = take_over_sockets(d);

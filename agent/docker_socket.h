@@ -12,7 +12,8 @@
 #include "proto/types.pb-c.h"
 
 /**
- * A single instance lasts for the life of the program, and so must the options passed to it.
+ * A single instance lasts for the life of the program. It keeps a pointer to the agent's options,
+ * which must stay valid.
  */
 struct docker_socket;
 

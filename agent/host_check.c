@@ -65,6 +65,7 @@ static void host_check_on_padded_reply(const ProtobufCMessage *reply, const stru
 	contact_next_manager(check);
 }
 
+/* Handles the result of the first call to a manager, which asks for its root certificate. */
 static void host_check_on_root_reply(const ProtobufCMessage *reply, const struct sw_error *status,
 				     void *arg)
 {

@@ -11,7 +11,7 @@
 
 #include <uv.h>
 
-/** Everything referenced here must outlive the calls. */
+/** Everything referenced here must outlive any check in progress. */
 struct host_check_env {
 	uv_loop_t *loop;
 	const struct identity *id;

@@ -57,7 +57,7 @@ struct enrollment {
 	struct rpc_tls *tls;
 	char host[64];          /* this host's advertised address */
 	unsigned port;          /* the advertised port of this node's manager */
-	char *advertise;        /* what `host` was resolved from, or "" if nothing was given */
+	char *advertise;        /* the address or interface that the user gave, or "" */
 	char *listen;           /* listen address of this node's manager */
 	char *token;            /* the join token */
 	char *key, *ca;         /* this node's private key and the cluster's root certificate */

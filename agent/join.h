@@ -11,7 +11,7 @@
 
 #include <uv.h>
 
-/** Everything referenced here must outlive the calls. */
+/** Everything referenced here must outlive any `init` or `join` in progress. */
 struct join_env {
 	uv_loop_t *loop;
 	struct sw_rand *rand;

@@ -107,7 +107,7 @@ static void leave_on_end(struct rpc_stream *s, const struct sw_error *status, vo
 
 static const struct rpc_stream_ops leave_ops = {.on_end = leave_on_end};
 
-static void local_on_left(void *arg)
+static void reply_to_leave_call(void *arg)
 {
 	struct leave_call *leave = arg;
 	Pb__LeaveReply r = PB__LEAVE_REPLY__INIT;
@@ -149,7 +149,7 @@ static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void
 	call = sw_new(struct leave_call);
 	call->stream = s;
 	rpc_stream_set_ops(s, &leave_ops, call);
-	env->leave(env->arg, local_on_left, call);
+	env->leave(env->arg, reply_to_leave_call, call);
 }
 
 static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -172,9 +172,9 @@ static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, 
 	leave->stream = s;
 	rpc_stream_set_ops(s, &leave_ops, leave);
 	if (env->id->stopped)
-		local_on_left(leave);
+		reply_to_leave_call(leave);
 	else
-		env->stop(env->arg, local_on_left, leave);
+		env->stop(env->arg, reply_to_leave_call, leave);
 }
 
 static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -6,7 +6,7 @@
 #include "agent/join.h"
 #include "agent/task/tasks.h"
 
-/** Everything referenced here must outlive the server. */
+/** Everything referenced here must outlive the RPC server on that socket. */
 struct local_env {
 	uv_loop_t *loop;
 	const struct identity *id;

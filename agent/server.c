@@ -29,7 +29,7 @@ static const struct rpc_method peer_methods[] = {
 };
 
 /* The handlers' argument is the struct call_env. */
-static const struct rpc_method call_methods[] = {
+static const struct rpc_method task_methods[] = {
 	/* Managers make these calls on their own behalf. */
 	{"/swarm.v1.Peer/Logs", &pb__task_logs_request__descriptor, &pb__log_line__descriptor,
 	 RPC_SERVER_STREAM, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, logs_on_call},
@@ -93,7 +93,7 @@ int server_verify_manager(const struct server *s, const struct rpc_peer *manager
 	return trust_check_manager(s->trust, manager, err);
 }
 
-/* ---- saving and loading the roster ---- */
+/* ---- saving and loading the roster (the list of managers and revoked certificates) ---- */
 
 /* The roster's file is named "belonging" because it records which nodes belong to the cluster. */
 static char *roster_path(const struct server *s)
@@ -163,7 +163,7 @@ void server_on_roots_changed(struct server *s)
 void server_start(struct server *s)
 {
 	const struct rpc_table tables[] = {{peer_methods, s->env.peers},
-					   {call_methods, (void *)s->env.calls},
+					   {task_methods, (void *)s->env.calls},
 					   {image_methods, (void *)s->env.images},
 					   {0}};
 	const struct rpc_server_options o = {
@@ -188,7 +188,7 @@ void server_start(struct server *s)
 }
 
 /*
- * The port stays open. If it were closed, managers would take the refused connections to mean that
+ * The port stays open. If it were closed, managers would conclude from the refused connections that
  * the host is up and its agent is restarting, and for a minute they would keep placing tasks on
  * this node (manager/leader/alive.h).
  */

@@ -2,8 +2,8 @@
  * The agent's TLS server, which other nodes and managers call. This module defines the server's
  * methods and who may call them.
  *
- * Managers send the roster (the list of the cluster's members), and the server saves it so that it
- * survives a restart. A single server lasts for the life of the program.
+ * Managers send the roster (the list of managers and revoked certificates), and the server saves it
+ * so that it survives a restart. A single server lasts for the life of the program.
  */
 #pragma once
 
@@ -29,7 +29,7 @@ struct server_env {
 struct server *server_new(const struct server_env *env);
 /** Listens on the node's address. Call this once the node has an identity. */
 void server_start(struct server *s);
-/** Forgets the cluster's members. Call this when the node has left the cluster. */
+/** Forgets the roster. Call this when the node has left the cluster. */
 void server_forget_cluster(struct server *s);
 /**
  * Replaces the roster, which determines who may call. Returns false, and does nothing, if the

@@ -2,7 +2,7 @@
  * Handlers for the calls that access this node's tasks: exec, cp, port-forward, logs, usage and
  * port checks.
  *
- * The argument of each handler is the struct call_env. Handlers run on the loop; blocking work runs
+ * Each handler's `arg` points to the struct call_env. Handlers run on the loop; blocking work runs
  * on threads.
  */
 #pragma once
@@ -12,7 +12,7 @@
 #include "overlay/net.h"
 #include "proto/rpc/rpc.h"
 
-/** Everything referenced here must outlive the server. */
+/** Everything referenced here must outlive the RPC servers that use these handlers. */
 struct call_env {
 	uv_loop_t *loop;
 	struct tasks *tasks;

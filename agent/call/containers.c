@@ -14,7 +14,7 @@
 
 #include <signal.h>
 
-enum { PAGE_BYTES = 256 * 1024, DEFAULT_HOSTNAME_LEN = 12 };
+enum { REPLY_PAGE_BYTES = 256 * 1024, DEFAULT_HOSTNAME_LEN = 12 };
 
 /* ---- list ---- */
 
@@ -54,14 +54,15 @@ static int add_matching_container(const struct tasks *tasks, const char *ref,
 }
 
 /*
- * Adds about PAGE_BYTES of container descriptions to the reply, starting after the task `after_id`.
+ * Adds about REPLY_PAGE_BYTES of container descriptions to the reply, starting after the task
+ * `after_id`.
  */
 static void add_page(const struct tasks *tasks, uint64_t after_id, Pb__ContainersReply *reply)
 {
 	Pb__Container c;
 
-	for (size_t bytes = 0;
-	     (reply->more = tasks_describe_next(tasks, after_id, &c)) && bytes < PAGE_BYTES;) {
+	for (size_t bytes = 0; (reply->more = tasks_describe_next(tasks, after_id, &c)) &&
+			       bytes < REPLY_PAGE_BYTES;) {
 		msg_add(&reply->containers, &reply->n_containers, msg_clone(&c.base));
 		bytes += protobuf_c_message_get_packed_size(&c.base);
 		after_id = c.assignment->task->id;

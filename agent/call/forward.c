@@ -21,7 +21,8 @@
 #include <sys/socket.h>
 
 /*
- * Long enough for TCP's retries after 1, 3 and 7 seconds, in case the task's listen queue is full.
+ * If the task's listen queue is full, TCP retries after 1, 3 and 7 seconds. This timeout allows for
+ * all three retries.
  */
 enum { CONNECT_TIMEOUT_MS = 10000 };
 

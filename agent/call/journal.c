@@ -26,7 +26,10 @@ struct reader {
 	struct sw_list link;
 };
 
-/* Docker's action names. Events without a name are delivered only to watches. */
+/*
+ * Docker's names for the events. An event that is not listed here goes only to the watches (struct
+ * journal_watch), not to the readers or the history.
+ */
 static const char *const action_names[] = {
 	[TASK_EVENT_CREATE] = "create",
 	[TASK_EVENT_START] = "start",

@@ -22,7 +22,7 @@ struct source {
 	uint64_t last_scan;        /* value of n_scans when the container was last seen */
 };
 
-/* The state of one call. */
+/* The state of one Peer.Logs call. */
 struct subscription {
 	const struct call_env *env;
 	struct sw_closer closer;
@@ -82,7 +82,8 @@ static bool contains_id(uint64_t id, const uint64_t *ids, size_t n)
 	return false;
 }
 
-static void logs_on_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
+static void track_container_log(const Pb__TaskAssignment *a, const struct rt_container *c,
+				void *arg)
 {
 	uint64_t task_id = a->task->id, service_id = a->task->service_id;
 	struct subscription *sub = arg;
@@ -165,7 +166,7 @@ static int read_next_line(struct subscription *sub, struct source *src)
 	return result;
 }
 
-static bool is_finished(const struct subscription *sub)
+static bool subscription_is_finished(const struct subscription *sub)
 {
 	struct omap_iter it = omap_begin(&sub->sources);
 
@@ -178,8 +179,8 @@ static bool is_finished(const struct subscription *sub)
 }
 
 /*
- * Sends lines, task by task, until there are no more or the stream is full. The timer or
- * logs_on_writable resumes sending later.
+ * Sends lines, task by task, until there are no more or the stream is full. Sending resumes later,
+ * from the poll timer or from logs_on_writable.
  */
 static void send_lines(struct subscription *sub)
 {
@@ -188,7 +189,7 @@ static void send_lines(struct subscription *sub)
 
 	if (sub->n_scans == 0 || sub->request->follow) {
 		sub->n_scans++;
-		tasks_each_container(sub->env->tasks, logs_on_container, sub);
+		tasks_each_container(sub->env->tasks, track_container_log, sub);
 	}
 	while (send_held_line(sub)) {
 		struct omap_iter it = omap_seek(&sub->sources, omap_id(sub->current_task_id));
@@ -221,7 +222,7 @@ static void send_lines(struct subscription *sub)
 	}
 	if (sub->held_line != NULL)
 		return; /* logs_on_writable will resume sending */
-	if (is_finished(sub))
+	if (subscription_is_finished(sub))
 		subscription_finish(sub);
 	else
 		sw_timer_set(&sub->poll, POLL_MS);

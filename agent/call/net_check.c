@@ -36,7 +36,7 @@ static void probe_work(struct sw_job *job)
 		   check->deadline_ms, check->cancel_fd);
 }
 
-static void net_check_on_probed(struct sw_job *job)
+static void net_check_on_work_done(struct sw_job *job)
 {
 	struct net_check *check = container_of(job, struct net_check, job);
 
@@ -75,11 +75,11 @@ static Pb__ProbeReply *new_reply(size_t n)
 /* Returns how long probing may take, so that the reply still meets the call's deadline. */
 static uint64_t probe_duration_ms(const struct rpc_stream *s, uint64_t now_ms)
 {
-	uint64_t call_deadline_ms = rpc_stream_deadline(s), min_deadline_ms = now_ms + MARGIN_MS;
+	uint64_t call_deadline_ms = rpc_stream_deadline(s), now_plus_margin_ms = now_ms + MARGIN_MS;
 
-	if (call_deadline_ms == 0 || call_deadline_ms > min_deadline_ms + PROBE_BUDGET_MS)
+	if (call_deadline_ms == 0 || call_deadline_ms > now_plus_margin_ms + PROBE_BUDGET_MS)
 		return PROBE_BUDGET_MS;
-	return call_deadline_ms > min_deadline_ms ? call_deadline_ms - min_deadline_ms : 0;
+	return call_deadline_ms > now_plus_margin_ms ? call_deadline_ms - now_plus_margin_ms : 0;
 }
 
 void net_check_on_probe(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -107,5 +107,5 @@ void net_check_on_probe(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	if (*env->net != NULL)
 		msg_set_str(&check->reply->firewall, net_firewall_error(*env->net));
 	sw_job_start_dedicated(&check->job, env->loop, &check->call.closer, probe_work,
-			       net_check_on_probed);
+			       net_check_on_work_done);
 }

@@ -1,7 +1,7 @@
 /*
- * Each attempt uses one non-blocking socket, and lasts until poll reports a result or the attempt
- * times out. At most PROBE_CONCURRENT_MAX attempts run at once; when one ends, the next target is
- * tried.
+ * Each attempt to reach a port uses one non-blocking socket, and lasts until poll reports a result
+ * or the attempt times out. At most PROBE_CONCURRENT_MAX attempts run at once; when one ends, the
+ * next target is tried.
  */
 #include "agent/call/port_probe.h"
 

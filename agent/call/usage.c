@@ -24,7 +24,7 @@ struct usage {
 	uint64_t task_filter; /* the task to measure, or 0 for all tasks */
 };
 
-static void usage_on_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
+static void add_task_to_reply(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
 {
 	struct usage *u = arg;
 	Pb__TaskUsage *t;
@@ -149,7 +149,7 @@ void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	if (((const Pb__UsageRequest *)m)->host_only)
 		u->state_dir = env->state_dir;
 	else
-		tasks_each_container(env->tasks, usage_on_container, u);
+		tasks_each_container(env->tasks, add_task_to_reply, u);
 	rpc_stream_set_ops(s, &ops, u);
 	sw_job_start(&u->job, env->loop, NULL, usage_work, usage_on_measured);
 }

@@ -1,6 +1,6 @@
 /*
  * Peer.Volumes: lists or removes this node's volumes, and reports which tasks use each one. The
- * disk is accessed on a thread.
+ * disk is accessed on a worker thread.
  */
 #include "agent/call/call.h"
 
@@ -22,8 +22,7 @@ struct scan {
 	struct sw_strmap live_containers; /* IDs of containers that should keep running */
 };
 
-static void volumes_on_container(const Pb__TaskAssignment *a, const struct rt_container *c,
-				 void *arg)
+static void record_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
 {
 	struct scan *scan = arg;
 
@@ -119,7 +118,7 @@ void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	pb__node_usage__init(scan->reply);
 	scan->reply->node_id = *env->node_id;
 	scan->reply->node = sw_strdup(env->hostname);
-	tasks_each_container(env->tasks, volumes_on_container, scan);
+	tasks_each_container(env->tasks, record_container, scan);
 	rpc_stream_set_ops(s, &ops, scan);
 	sw_job_start_dedicated(&scan->job, env->loop, NULL, scan_work, volumes_on_scanned);
 }

@@ -90,8 +90,8 @@ static bool can_unlock_with(const struct autolock *a, const char *unlock_key)
 
 /*
  * Encrypts the disk key with `unlock_key` and stores it, creating a disk key first if there is
- * none. The disk key must be stored before anything is encrypted with it. If `unlock_key` is NULL,
- * the disk key is stored unencrypted.
+ * none. If `unlock_key` is NULL, the disk key is stored unencrypted. Call this before encrypting
+ * anything with the disk key.
  */
 static int store_disk_key(const struct autolock *a, const char *unlock_key, struct sw_error *err)
 {
@@ -115,8 +115,8 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
 }
 
 /*
- * Every step is idempotent, so if the agent is killed midway, it completes the work after
- * restarting.
+ * Encrypts the node's keys. Every step is idempotent, so if the agent is killed midway, it
+ * completes the work after restarting.
  */
 static int enable_lock(struct autolock *a, const char *unlock_key, struct sw_error *err)
 {

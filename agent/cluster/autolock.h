@@ -15,14 +15,14 @@
 
 struct autolock;
 
-/** Everything referenced here must outlive the object. */
+/** Everything referenced here must outlive the struct autolock. */
 struct autolock_env {
 	uv_loop_t *loop;
 	const char *identity_dir, *manager_dir, *run_dir;
 	gid_t manager_gid; /* group that may read the private keys */
 	/**
-	 * Called once a disk key exists. The manager must then use the disk key to encrypt the key
-	 * of its Raft log.
+	 * Called once a disk key exists. The manager must then use it to encrypt the key that
+	 * protects the Raft log.
 	 */
 	void (*on_disk_key)(void *arg);
 	void *arg;

@@ -95,7 +95,7 @@ const char *describe_arch(void)
 	return u.machine;
 }
 
-static uint64_t unreserved(uint64_t total, uint64_t reserved)
+static uint64_t subtract_reserved(uint64_t total, uint64_t reserved)
 {
 	return total > reserved ? total - reserved : 0;
 }
@@ -131,8 +131,9 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 	description->resources = sw_new(Pb__Resources);
 	pb__resources__init(description->resources);
 	description->resources->nano_cpus =
-		unreserved(describe_total_nano_cpus(), input->reserve_nano_cpus);
-	description->resources->memory = unreserved(describe_total_memory(), input->reserve_memory);
+		subtract_reserved(describe_total_nano_cpus(), input->reserve_nano_cpus);
+	description->resources->memory =
+		subtract_reserved(describe_total_memory(), input->reserve_memory);
 	for (size_t i = 0; labels != NULL && labels[i] != NULL; i++)
 		add_label(description, labels[i]);
 	/* main.c has already validated these resources. */

@@ -23,13 +23,13 @@ struct describe_input {
 	const struct net *net; /* NULL until the node joins a cluster */
 };
 
-/** The caller frees the result. */
+/** Builds this node's description. The caller frees the result. */
 Pb__NodeDescription *describe_node(const struct describe_input *input);
 /** The host's total CPUs (in billionths) and memory (in bytes), whether in use or not. */
 uint64_t describe_total_nano_cpus(void);
 uint64_t describe_total_memory(void);
 /**
- * The kernel's name for this host's architecture, such as x86_64. Service templates use this form,
- * as in Docker.
+ * The kernel's name for this host's architecture, such as x86_64. As in Docker, templates in a
+ * service's spec expand to this name rather than to amd64.
  */
 const char *describe_arch(void);

@@ -13,8 +13,9 @@
 enum { ROUTE_FILE_MAX_BYTES = 16 << 20, PREFIX_LEN = 16 };
 
 /*
- * The private ranges are tried first, then the carrier-grade NAT range (RFC 6598). 10.0.0.0/8 is
- * left out because clusters allocate their networks from it.
+ * The ranges from which the egress subnet is chosen. The private ranges are tried first, then the
+ * carrier-grade NAT range (RFC 6598). 10.0.0.0/8 is left out because clusters allocate their
+ * networks from it.
  */
 static const struct {
 	uint8_t first_octet, second_octet_min, second_octet_max;
@@ -62,12 +63,12 @@ struct egress_route *egress_read_routes(size_t *ret_n)
  * `gate_link` count; otherwise, only routes through other interfaces do.
  */
 static const struct egress_route *find_route(const struct egress_route *routes, size_t n,
-					     uint32_t address, unsigned prefix,
+					     uint32_t address, unsigned prefix_len,
 					     const char *gate_link, bool via_gate)
 {
 	for (size_t i = 0; i < n; i++)
 		if (sw_streq(routes[i].interface, gate_link) == via_gate &&
-		    cidr_overlaps(routes[i].address, routes[i].prefix_len, address, prefix))
+		    cidr_overlaps(routes[i].address, routes[i].prefix_len, address, prefix_len))
 			return &routes[i];
 	return NULL;
 }
@@ -76,11 +77,11 @@ void egress_choose(const char *previous, const char *gate_link, const struct egr
 		   size_t n, char ret[EGRESS_CIDR_SIZE])
 {
 	uint32_t address;
-	unsigned prefix;
+	unsigned prefix_len;
 
-	if (previous != NULL && cidr_parse(previous, &address, &prefix, NULL) == 0 &&
-	    (find_route(routes, n, address, prefix, gate_link, true) != NULL ||
-	     find_route(routes, n, address, prefix, gate_link, false) == NULL)) {
+	if (previous != NULL && cidr_parse(previous, &address, &prefix_len, NULL) == 0 &&
+	    (find_route(routes, n, address, prefix_len, gate_link, true) != NULL ||
+	     find_route(routes, n, address, prefix_len, gate_link, false) == NULL)) {
 		snprintf(ret, EGRESS_CIDR_SIZE, "%s", previous);
 		return;
 	}
@@ -94,8 +95,8 @@ void egress_choose(const char *previous, const char *gate_link, const struct egr
 				return;
 		}
 	/*
-	 * No subnet is free, so use the first anyway. The operator can override it with
-	 * egress-subnet.
+	 * No subnet is free, so use the first anyway. The operator can choose another with the
+	 * egress-subnet option.
 	 */
 	snprintf(ret, EGRESS_CIDR_SIZE, "%u.%u.0.0/%d", ranges[0].first_octet,
 		 ranges[0].second_octet_min, PREFIX_LEN);

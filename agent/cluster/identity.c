@@ -27,7 +27,7 @@ void identity_fini(struct identity *id)
 	*id = (struct identity){0};
 }
 
-/* Sets the IDs, the role and the validity period from the certificate. */
+/* Copies the node ID, cluster ID, role and validity period from the certificate into `id`. */
 static int read_subject(struct identity *id, struct sw_error *err)
 {
 	struct pki_subject s = {0};

@@ -1,8 +1,8 @@
 /**
  * Chooses the manager that a node attaches to: a random pick from those that have not failed since
  * the last success. Failures are remembered because a manager that hangs still accepts connections,
- * so each attempt to use it would cost a full timeout. The fallbacks (names from agent.conf) are
- * tried when all known addresses have failed, for example after a network was renumbered. This
+ * so each attempt to use it would cost a full timeout. The fallback addresses (from agent.conf) are
+ * tried when all known managers have failed, for example after a network was renumbered. This
  * module does no I/O.
  */
 #pragma once
@@ -14,7 +14,10 @@ struct manager_choice {
 	char **failed;
 };
 
-/** The result points into `managers` or `fallbacks`, or is NULL if both are empty. */
+/**
+ * Chooses the next manager to try. The result points into `managers` or `fallbacks`, or is NULL if
+ * both are empty.
+ */
 const char *manager_choice_next(struct manager_choice *c, char *const *managers,
 				char *const *fallbacks, struct sw_rand *r);
 void manager_choice_mark_failed(struct manager_choice *c, const char *manager);

@@ -69,8 +69,8 @@ static char *outdated_marker_path(const struct managerd *m)
 }
 
 /*
- * The marker file stays until a new manager process starts, so that the mark is not lost if the
- * next agent is killed before it restarts the manager.
+ * The marker file stays until a new manager process starts, so the manager still counts as outdated
+ * even if the next agent is killed before it can restart the manager.
  */
 void managerd_mark_outdated(const struct managerd *m)
 {
@@ -154,7 +154,7 @@ static void managerd_on_poll_closed(uv_handle_t *h)
 	handle_exit(m);
 }
 
-static void managerd_on_pidfd(uv_poll_t *p, int status, int events)
+static void managerd_on_process_exit(uv_poll_t *p, int status, int events)
 {
 	struct managerd *m = container_of(p, struct managerd, poll);
 	int wait_status;
@@ -176,7 +176,7 @@ static bool watch_process(struct managerd *m, pid_t pid)
 	fcntl(m->pidfd, F_SETFD, FD_CLOEXEC);
 	m->pid = pid;
 	uv_poll_init(m->env.loop, &m->poll, m->pidfd);
-	uv_poll_start(&m->poll, UV_READABLE, managerd_on_pidfd);
+	uv_poll_start(&m->poll, UV_READABLE, managerd_on_process_exit);
 	return true;
 }
 
@@ -188,8 +188,8 @@ char *managerd_address(const struct identity *id)
 }
 
 /*
- * Builds the first part of the manager's command line: the options that a running manager must
- * match in order to be kept.
+ * Builds the first part of the manager's command line. A running manager is restarted if it was
+ * started with different values for these options.
  */
 static char **build_arguments(const struct managerd *m)
 {

@@ -14,7 +14,7 @@
 
 struct managerd;
 
-/** Everything referenced here must outlive the object. */
+/** Everything referenced here must outlive the struct managerd. */
 struct managerd_env {
 	uv_loop_t *loop;
 	struct sw_rand *rand;
@@ -37,8 +37,8 @@ void managerd_mark_outdated(const struct managerd *m);
 /** Whether the running manager is from the previous release. */
 bool managerd_is_outdated(const struct managerd *m);
 /**
- * Stops the manager gracefully and starts it again with its current options, provided that it is
- * meant to be running.
+ * Stops the manager gracefully, and starts it again with up-to-date options. Does nothing unless
+ * the manager is meant to be running.
  */
 void managerd_restart(struct managerd *m);
 /**

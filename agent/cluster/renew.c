@@ -314,8 +314,8 @@ static bool has_old_roots(const struct renewer *r)
 }
 
 /*
- * Schedules the next renewal. It is due soon if the role or the roots changed again during the last
- * renewal.
+ * Schedules the next renewal. If the node's role or the root certificates changed while the last
+ * renewal was in progress, the next one follows after a short back-off.
  */
 static void schedule_renewal(struct renewer *r)
 {

@@ -15,7 +15,7 @@
 
 struct renewer;
 
-/** Everything referenced here must outlive the object. */
+/** Everything referenced here must outlive the renewer. */
 struct renew_env {
 	uv_loop_t *loop;
 	struct sw_rand *rand;

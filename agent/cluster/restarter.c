@@ -10,6 +10,7 @@
 
 enum { POLL_MS = 1000, CALL_TIMEOUT_MS = 10000, LEADERLESS_MAX_MS = 60000 };
 
+/* Asks the leader whether it is this manager's turn to restart. */
 static const struct rpc_method turn_method = {.path = "/swarm.v1.Dispatch/Turn",
 					      .in = &pb__turn_request__descriptor,
 					      .out = &pb__turn_reply__descriptor,

@@ -13,7 +13,7 @@
 
 struct restarter;
 
-/** `session` and `managerd` must outlive the object. */
+/** `session` and `managerd` must outlive the restarter. */
 struct restarter *restarter_new(uv_loop_t *loop, const struct session *session,
 				struct managerd *managerd);
 /**

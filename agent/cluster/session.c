@@ -1,6 +1,6 @@
 /*
- * manager_choice.h picks the manager to connect to. The latest status of each task is queued here
- * whenever the stream is closed or full.
+ * Maintains this node's stream to a manager, which is chosen by manager_choice_next. While the
+ * stream is closed or full, the latest status of each task waits in a queue.
  */
 #include "agent/cluster/session.h"
 
@@ -64,7 +64,7 @@ struct session {
 	bool description_changed; /* the hello message must be sent again */
 	struct sw_job save_job;   /* saves the managers' addresses to disk */
 	bool needs_save;          /* the addresses have changed since the last write began */
-	char **saving;            /* the list that is being written */
+	char **list_being_saved;  /* a copy of the addresses, for save_job */
 	struct sw_error save_err;
 };
 
@@ -192,7 +192,7 @@ static void save_work(struct sw_job *j)
 {
 	struct session *s = container_of(j, struct session, save_job);
 
-	(void)!identity_write_managers(s->env.identity_dir, s->saving, &s->save_err);
+	(void)!identity_write_managers(s->env.identity_dir, s->list_being_saved, &s->save_err);
 }
 
 static void session_on_saved(struct sw_job *j);
@@ -200,12 +200,12 @@ static void session_on_saved(struct sw_job *j);
 /* Only one write runs at a time; the next one saves the latest list. */
 static void save_managers(struct session *s)
 {
-	if (s->saving != NULL || !s->needs_save || !identity_in_cluster(s->env.id))
+	if (s->list_being_saved != NULL || !s->needs_save || !identity_in_cluster(s->env.id))
 		return;
 	s->needs_save = false;
 	s->save_err = (struct sw_error){0};
 	for (char **m = s->env.id->managers; m != NULL && *m != NULL; m++)
-		s->saving = sw_strv_add(s->saving, *m);
+		s->list_being_saved = sw_strv_add(s->list_being_saved, *m);
 	sw_job_start(&s->save_job, s->env.loop, NULL, save_work, session_on_saved);
 }
 
@@ -215,7 +215,7 @@ static void session_on_saved(struct sw_job *j)
 
 	if (s->save_err.code != 0)
 		sw_warn("failed to save the managers' addresses", SW_ERR(&s->save_err));
-	sw_strv_free(take_ptr(&s->saving));
+	sw_strv_free(take_ptr(&s->list_being_saved));
 	save_managers(s);
 }
 

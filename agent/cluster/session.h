@@ -28,13 +28,16 @@ struct session_env {
 	int (*verify_manager)(void *arg, struct rpc_peer *manager, struct sw_error *err);
 	/** Returns a current description of this host, which the session frees. */
 	Pb__NodeDescription *(*describe)(void *arg);
-	/** Called when a manager has answered. That manager needs every task's status. */
+	/**
+	 * Called when a manager first answers on a new stream. That manager must be sent the status
+	 * of every task.
+	 */
 	void (*on_attached)(void *arg);
 	/** Delivers the assignments that a manager has sent. */
 	void (*on_assign)(void *arg, const Pb__Assignments *m);
 	/**
 	 * Delivers the roster, which lists the managers and the revoked certificates. `autolock`
-	 * (may be NULL) is the autolock setting at the time of that roster.
+	 * (may be NULL) is the autolock setting from the same version of the cluster's state.
 	 */
 	void (*on_roster)(void *arg, const Pb__Roster *m, const Pb__Autolock *autolock);
 	/** Called with the role that the managers have assigned to this node. */
@@ -56,8 +59,8 @@ void session_stop(struct session *s);
 /** Queues a task's status for sending. It replaces any unsent status of the same task. */
 void session_send_status(struct session *s, const Pb__TaskStatus *status);
 /**
- * Reports that this version of the network is now configured in the kernel. If `err` is set,
- * reports that error instead.
+ * Reports that the given version of a network's configuration has been applied to the kernel. If
+ * `err` is set, reports that error instead.
  */
 void session_send_ack(struct session *s, uint64_t network_id, uint64_t version,
 		      const struct sw_error *err);

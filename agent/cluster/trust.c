@@ -6,6 +6,7 @@
 #include "base/str.h"
 #include "base/strmap.h"
 
+/* The contents of the last roster: the list of managers and revoked certificates. */
 struct trust {
 	uint64_t roster_index;    /* version of the last roster */
 	int64_t roster_time_ms;   /* when that roster was made, or 0 if none has arrived */
@@ -49,7 +50,7 @@ static int check_revoked(const struct trust *t, const struct rpc_peer *peer, str
 	if (!sw_strmap_has(&t->revoked, peer->name))
 		return 0;
 	return sw_fail(err, SW_EAUTH,
-		       "the certificate of %s was revoked: it was removed from the cluster",
+		       "the certificate of %s was revoked: the node was removed from the cluster",
 		       peer->name);
 }
 

@@ -140,8 +140,8 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 /* ---- addresses ---- */
 
 /**
- * If the address is leased (has a limited lifetime), returns the name of its interface. Otherwise
- * returns NULL.
+ * If the address is leased (has a limited lifetime, as with DHCP), returns the name of its
+ * interface. Otherwise returns NULL.
  */
 static char *find_leased_interface(uint32_t address)
 {

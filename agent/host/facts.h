@@ -1,4 +1,4 @@
-/** Collects the facts that findings.h evaluates. */
+/** Collects the facts about this host that host_evaluate_facts (findings.h) checks. */
 #pragma once
 
 #include "agent/host/findings.h"

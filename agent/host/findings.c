@@ -204,15 +204,15 @@ static void check_manager_access(const struct host_facts *facts, const struct it
 static const char *pool_containing(const struct host_facts *facts, uint32_t address)
 {
 	uint32_t pool;
-	unsigned prefix;
+	unsigned prefix_len;
 
 	for (size_t i = 0; i < facts->n_routes; i++)
 		if (cidr_overlaps(facts->routes[i].address, facts->routes[i].prefix_len, address,
 				  32))
 			return NULL;
 	for (char *const *p = facts->pools; p != NULL && *p != NULL; p++)
-		if (cidr_parse(*p, &pool, &prefix, NULL) == 0 &&
-		    cidr_overlaps(pool, prefix, address, 32))
+		if (cidr_parse(*p, &pool, &prefix_len, NULL) == 0 &&
+		    cidr_overlaps(pool, prefix_len, address, 32))
 			return *p;
 	return NULL;
 }

@@ -6,7 +6,7 @@
 
 #include <stdbool.h>
 
-enum host_port_use {
+enum host_port_kind {
 	HOST_PORT_MANAGER,
 	HOST_PORT_NODE, /* the agent's port for calls from other nodes */
 	HOST_PORT_VXLAN,

@@ -3,11 +3,11 @@
 #include "base/mem.h"
 #include "proto/msg.h"
 
-enum { SLOW_JOBS_MAX = 8 }; /* more would not be faster on a single disk */
+enum { SLOW_JOBS_MAX = 8 }; /* running more at once would be no faster on a single disk */
 
 static unsigned n_slow_jobs;
 
-static void answer_on_work(struct sw_job *j)
+static void answer_work(struct sw_job *j)
 {
 	struct answer *a = container_of(j, struct answer, job);
 
@@ -65,8 +65,7 @@ static struct answer *answer_new(void *owner, struct rpc_stream *s, const Protob
 void answer_in_pool(uv_loop_t *loop, void *owner, struct rpc_stream *s, const ProtobufCMessage *m,
 		    void (*work)(struct answer *))
 {
-	sw_job_start(&answer_new(owner, s, m, work)->job, loop, NULL, answer_on_work,
-		     answer_on_done);
+	sw_job_start(&answer_new(owner, s, m, work)->job, loop, NULL, answer_work, answer_on_done);
 }
 
 void answer_in_thread(uv_loop_t *loop, void *owner, struct rpc_stream *s, const ProtobufCMessage *m,
@@ -84,5 +83,5 @@ void answer_in_thread(uv_loop_t *loop, void *owner, struct rpc_stream *s, const 
 	a = answer_new(owner, s, m, work);
 	a->is_slow = true;
 	n_slow_jobs++;
-	sw_job_start_dedicated(&a->job, loop, NULL, answer_on_work, answer_on_done);
+	sw_job_start_dedicated(&a->job, loop, NULL, answer_work, answer_on_done);
 }

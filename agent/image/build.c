@@ -40,10 +40,10 @@ enum {
 struct queued_event { /* a copy of a struct bld_event, or a piece of the exported archive */
 	struct sw_list link;
 	enum bld_event_kind kind;
-	unsigned vertex;
-	uint64_t ms;
+	unsigned step_number;
+	uint64_t duration_ms;
 	char *name, *text;
-	void *output; /* if set, the other fields are unused */
+	void *output; /* a piece of the archive, or NULL if this is a bld_event */
 	size_t output_size;
 };
 
@@ -61,7 +61,7 @@ struct build_call {
 	const struct images_env *env;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	Pb__BuildStart *start;
-	struct receive *receive; /* set while the contexts are being received */
+	struct receive *receiver; /* set while the contexts are being received */
 	struct bld_context *contexts[CONTEXTS_MAX];
 	size_t n_contexts;
 	bool building;
@@ -107,8 +107,8 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 	struct queued_event *event = sw_new(struct queued_event);
 
 	event->kind = e->kind;
-	event->vertex = e->step_number;
-	event->ms = e->duration_ms;
+	event->step_number = e->step_number;
+	event->duration_ms = e->duration_ms;
 	event->name = sw_strdup(e->name);
 	event->text = sw_strdup(e->text);
 	enqueue_event(ctx, event);
@@ -136,7 +136,7 @@ static int write_output(void *ctx, const void *p, size_t n, struct sw_error *err
 }
 
 /* Hands the request to the loop, and waits until it is done. */
-static int call_on_loop(struct build_call *call, struct loop_request *r, struct sw_error *err)
+static int submit_and_wait(struct build_call *call, struct loop_request *r, struct sw_error *err)
 {
 	r->call = call;
 	pthread_mutex_lock(&call->lock);
@@ -151,8 +151,8 @@ static int call_on_loop(struct build_call *call, struct loop_request *r, struct 
 	return r->err.code;
 }
 
-static int build_on_image(void *ctx, const char *name, bool pull, struct img_image **ret,
-			  struct sw_error *err)
+static int provide_image(void *ctx, const char *name, bool pull, struct img_image **ret,
+			 struct sw_error *err)
 {
 	struct build_call *call = ctx;
 	struct loop_request r = {.kind = REQUEST_IMAGE, .name = name};
@@ -160,16 +160,16 @@ static int build_on_image(void *ctx, const char *name, bool pull, struct img_ima
 
 	if (!pull && img_store_get(call->env->store, name, ret, err) == 0)
 		return 0;
-	rc = call_on_loop(call, &r, err);
+	rc = submit_and_wait(call, &r, err);
 	return rc == 0 ? img_store_get(call->env->store, name, ret, err) : rc;
 }
 
-static int build_on_network(void *ctx, const char **ret_netns, const char **ret_resolv,
-			    struct sw_error *err)
+static int provide_network(void *ctx, const char **ret_netns, const char **ret_resolv,
+			   struct sw_error *err)
 {
 	struct build_call *call = ctx;
 	struct loop_request r = {.kind = REQUEST_NETWORK};
-	int rc = call_on_loop(call, &r, err);
+	int rc = submit_and_wait(call, &r, err);
 
 	if (rc == 0) {
 		*ret_netns = call->netns;
@@ -283,8 +283,8 @@ static void *build_thread(void *ctx)
 				      .shim = call->env->shim,
 				      .cgroup_parent = call->env->cgroup_parent,
 				      .max_parallel_steps = (unsigned)sysconf(_SC_NPROCESSORS_ONLN),
-				      .get_image = build_on_image,
-				      .get_network = build_on_network,
+				      .get_image = provide_image,
+				      .get_network = provide_network,
 				      .on_event = build_on_event,
 				      .ctx = call,
 				      .cancel = &call->cancel};
@@ -322,7 +322,7 @@ static void free_call(struct build_call *call)
 	msg_free(&call->start->base);
 	for (size_t i = 0; i < call->n_contexts; i++)
 		bld_context_free(call->contexts[i]);
-	receive_free(call->receive);
+	receive_free(call->receiver);
 	pthread_mutex_destroy(&call->lock);
 	pthread_cond_destroy(&call->changed);
 	free(call->dockerfile_name);
@@ -455,8 +455,8 @@ static bool send_event(struct build_call *call, const struct queued_event *event
 		m.output = (ProtobufCBinaryData){event->output_size, event->output};
 	} else {
 		step.kind = (Pb__BuildStepKind)event->kind;
-		step.vertex = event->vertex;
-		step.ms = event->ms;
+		step.vertex = event->step_number;
+		step.ms = event->duration_ms;
 		if (event->name != NULL)
 			step.name = event->name;
 		if (event->text != NULL)
@@ -588,8 +588,8 @@ static void build_on_received(void *arg, const struct sw_error *err)
 		abort_build(call, err);
 		return;
 	}
-	receive_take_contexts(call->receive, call->contexts);
-	receive_free(take_ptr(&call->receive));
+	receive_take_contexts(call->receiver, call->contexts);
+	receive_free(take_ptr(&call->receiver));
 	begin_build(call);
 }
 
@@ -610,8 +610,8 @@ static int handle_start(struct build_call *call, const Pb__BuildStart *start, st
 	msg_free(&call->start->base);
 	call->start = (Pb__BuildStart *)msg_clone(&start->base);
 	call->n_contexts = start->n_contexts;
-	call->receive = receive_new(call->env->loop, call->env->store, call->stream,
-				    call->n_contexts, build_on_received, call);
+	call->receiver = receive_new(call->env->loop, call->env->store, call->stream,
+				     call->n_contexts, build_on_received, call);
 	return 0;
 }
 
@@ -625,7 +625,7 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	(void)s;
 	if (call->building)
 		return;
-	if (call->receive == NULL && request->part_case != PB__BUILD_REQUEST__PART_START) {
+	if (call->receiver == NULL && request->part_case != PB__BUILD_REQUEST__PART_START) {
 		sw_fail(&err, SW_EINVAL, "the build has not been started");
 		abort_build(call, &err);
 		return;
@@ -635,10 +635,10 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 		rc = handle_start(call, request->start, &err);
 		break;
 	case PB__BUILD_REQUEST__PART_ENTRIES:
-		rc = receive_entries(call->receive, request->entries, &err);
+		rc = receive_entries(call->receiver, request->entries, &err);
 		break;
 	case PB__BUILD_REQUEST__PART_FILE:
-		rc = receive_file(call->receive, request->file, &err);
+		rc = receive_file(call->receiver, request->file, &err);
 		break;
 	default:
 		rc = sw_fail(&err, SW_EINVAL, "received an empty build message");
@@ -655,8 +655,8 @@ static void build_on_half_close(struct rpc_stream *s, void *arg)
 	(void)s;
 	if (call->building)
 		return;
-	if (call->receive != NULL) {
-		receive_finish(call->receive);
+	if (call->receiver != NULL) {
+		receive_finish(call->receiver);
 		return;
 	}
 	sw_fail(&err, SW_EINVAL, "the build has not been started");
@@ -670,8 +670,8 @@ static void build_on_writable(struct rpc_stream *s, void *arg)
 	(void)s;
 	if (call->building)
 		uv_async_send(&call->wake);
-	else if (call->receive != NULL)
-		receive_writable(call->receive);
+	else if (call->receiver != NULL)
+		receive_writable(call->receiver);
 }
 
 static void build_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)

@@ -95,13 +95,13 @@ static void describe_work(struct sw_job *j)
 	describe_images(container_of(j, struct fetch, job));
 }
 
-static void fetch_on_described(struct sw_job *j)
+static void pull_on_described(struct sw_job *j)
 {
 	fetch_finish(container_of(j, struct fetch, job));
 }
 
-static void fetch_on_pulled(struct img_pull *p, const char *image_id, const struct sw_error *err,
-			    void *ctx)
+static void pull_on_done(struct img_pull *p, const char *image_id, const struct sw_error *err,
+			 void *ctx)
 {
 	struct fetch *f = ctx;
 
@@ -112,10 +112,10 @@ static void fetch_on_pulled(struct img_pull *p, const char *image_id, const stru
 		f->err = *err;
 	else
 		f->image_ids = sw_strv_add(NULL, image_id);
-	sw_job_start(&f->job, f->env->loop, NULL, describe_work, fetch_on_described);
+	sw_job_start(&f->job, f->env->loop, NULL, describe_work, pull_on_described);
 }
 
-static void fetch_on_progress(struct sw_timer *t)
+static void pull_on_progress_timer(struct sw_timer *t)
 {
 	struct fetch *f = container_of(t, struct fetch, progress_timer);
 	Pb__ImageProgress progress = PB__IMAGE_PROGRESS__INIT;
@@ -138,11 +138,11 @@ void fetch_on_pull(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	f->fd = -1;
 	rpc_stream_set_ops(s, &ops, f);
 	if (img_pull(env->puller, request->reference, *request->auth != 0 ? request->auth : NULL,
-		     fetch_on_pulled, f, &f->err) != 0) {
+		     pull_on_done, f, &f->err) != 0) {
 		fetch_finish(f);
 		return;
 	}
-	sw_timer_init(&f->progress_timer, env->loop, &f->closer, fetch_on_progress);
+	sw_timer_init(&f->progress_timer, env->loop, &f->closer, pull_on_progress_timer);
 	if (request->progress)
 		sw_timer_set(&f->progress_timer, 0);
 }
@@ -169,7 +169,7 @@ static void load_on_reported(void *arg)
 	fetch_finish(arg);
 }
 
-static void fetch_on_loaded(struct sw_job *j)
+static void load_on_done(struct sw_job *j)
 {
 	struct fetch *f = container_of(j, struct fetch, job);
 
@@ -199,7 +199,7 @@ static void load_on_half_close(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	f->receiving = false;
-	sw_job_start_dedicated(&f->job, f->env->loop, NULL, load_work, fetch_on_loaded);
+	sw_job_start_dedicated(&f->job, f->env->loop, NULL, load_work, load_on_done);
 }
 
 void fetch_on_load(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

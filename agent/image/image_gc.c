@@ -38,7 +38,10 @@ enum {
 	HEADROOM_PERCENT = 5,
 };
 
-/* Limits on the build cache: a maximum age, and a maximum size in bytes for each kind of entry. */
+/*
+ * Limits on the build cache: a maximum age, and a maximum total size for each kind of entry (cached
+ * build steps, build contexts and cache folders).
+ */
 struct cache_limits {
 	int64_t age_ms; /* how long unused caches are kept */
 	uint64_t step_bytes, context_bytes, folder_bytes;
@@ -52,14 +55,14 @@ struct image_gc {
 	struct image_gc_env env;
 	struct sw_timer timer;
 	struct sw_job job;
-	bool busy;              /* a collection is in progress */
-	bool over_watermark;    /* as measured when the collection began */
-	bool trim_due;          /* it is time to trim the build cache */
-	uint64_t next_trim_ms;  /* when to trim it next, by uv_now */
-	struct sw_strmap keep;  /* the full names of the images that are needed */
-	struct sw_strmap spare; /* IDs of images built in the cluster that another node keeps */
-	bool has_keep_list;     /* a manager has answered, so both sets are valid */
-	/* for the job only */
+	bool busy;                       /* a collection is in progress */
+	bool over_watermark;             /* as measured when the collection began */
+	bool trim_due;                   /* it is time to trim the build cache */
+	uint64_t next_trim_ms;           /* when to trim it next, on the loop's clock */
+	struct sw_strmap needed_images;  /* by fully qualified name */
+	struct sw_strmap kept_elsewhere; /* IDs of cluster-built images that another node keeps */
+	bool has_keep_list;              /* a manager has answered, so both sets are valid */
+	/* the results of a collection, which the job writes */
 	size_t images_removed, steps_removed, folders_removed;
 	unsigned percent_before, percent_after; /* disk usage */
 	struct sw_error err;
@@ -97,16 +100,17 @@ static unsigned low_watermark(const struct image_gc_env *env)
 static bool must_keep(const struct image_gc *gc, const struct img_image *image)
 {
 	for (char **name = image->names; name != NULL && *name != NULL; name++)
-		if (sw_strmap_has(&gc->keep, *name))
+		if (sw_strmap_has(&gc->needed_images, *name))
 			return true;
-	for (size_t i = 0; i < gc->keep.n; i++) {
-		const char *at_sign = strchr(gc->keep.entries[i].key, '@');
+	for (size_t i = 0; i < gc->needed_images.n; i++) {
+		const char *at_sign = strchr(gc->needed_images.entries[i].key, '@');
 
 		if (at_sign != NULL && sw_streq(at_sign + 1, image->digest))
 			return true;
 	}
-	return sw_strmap_has(&gc->keep, image->id) ||
-	       (image->local && image->names != NULL && !sw_strmap_has(&gc->spare, image->id));
+	return sw_strmap_has(&gc->needed_images, image->id) ||
+	       (image->local && image->names != NULL &&
+		!sw_strmap_has(&gc->kept_elsewhere, image->id));
 }
 
 static void remove_unused_images(struct image_gc *gc)
@@ -187,22 +191,22 @@ static void image_gc_on_keep_list(const ProtobufCMessage *reply, const struct sw
 	struct image_gc *gc = arg;
 	const Pb__ImageKeepReply *r = (const Pb__ImageKeepReply *)reply;
 
-	sw_strmap_fini(&gc->keep, NULL);
-	gc->keep = (struct sw_strmap){0};
+	sw_strmap_fini(&gc->needed_images, NULL);
+	gc->needed_images = (struct sw_strmap){0};
 	gc->has_keep_list = status->code == 0 && r != NULL;
-	sw_strmap_fini(&gc->spare, NULL);
-	gc->spare = (struct sw_strmap){0};
+	sw_strmap_fini(&gc->kept_elsewhere, NULL);
+	gc->kept_elsewhere = (struct sw_strmap){0};
 	for (size_t i = 0; gc->has_keep_list && i < r->n_spare; i++)
-		sw_strmap_set(&gc->spare, r->spare[i], gc);
+		sw_strmap_set(&gc->kept_elsewhere, r->spare[i], gc);
 	for (size_t i = 0; gc->has_keep_list && i < r->n_images; i++) {
 		struct img_ref ref = {0};
 		struct sw_error ignored;
 
-		sw_strmap_set(&gc->keep, r->images[i], gc);
+		sw_strmap_set(&gc->needed_images, r->images[i], gc);
 		if (img_ref_parse_pull(r->images[i], &ref, &ignored) == 0) {
 			sw_autofree char *full_name = img_ref_full(&ref);
 
-			sw_strmap_set(&gc->keep, full_name, gc);
+			sw_strmap_set(&gc->needed_images, full_name, gc);
 		}
 		img_ref_fini(&ref);
 	}

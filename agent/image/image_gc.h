@@ -12,7 +12,7 @@ struct image_gc;
 
 #define BUILD_CACHE_KEEP_MS (14ll * 24 * 3600 * 1000) /* how long an unused build cache is kept */
 
-/** Everything referenced here must outlive the object. */
+/** Everything referenced here must outlive the struct image_gc. */
 struct image_gc_env {
 	uv_loop_t *loop;
 	struct img_store *store;

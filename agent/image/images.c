@@ -250,7 +250,7 @@ struct push_job {
 	char *ref, *auth, *digest;
 };
 
-struct line_sink { /* passes the push's progress lines to the pump */
+struct line_sink { /* passes progress lines from the push's thread to the stream */
 	img_sink sink;
 	void *ctx;
 };

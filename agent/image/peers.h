@@ -11,7 +11,7 @@
 
 struct peers;
 
-/** Everything referenced here must outlive the object. */
+/** Everything referenced here must outlive the struct peers. */
 struct peers_env {
 	uv_loop_t *loop;
 	struct img_store *store;

@@ -1,7 +1,7 @@
 /*
  * Asks managers which nodes have an image, and fetches it from those nodes. The threads that pull
- * images queue their requests under a lock and wait; the loop makes the calls, and passes the data
- * on piece by piece.
+ * images queue their requests under a lock and wait; the loop makes the calls, and hands the data
+ * to the waiting thread one piece at a time.
  */
 #include "agent/image/peers_internal.h"
 #include "base/clock.h"
@@ -25,7 +25,7 @@ struct piece {
 /* A request from a pull thread. It lives on that thread's stack while the thread waits. */
 struct peer_request {
 	struct sw_list link;
-	/* An image's documents are its config and its manifest. */
+	/* FETCH_LOCATION asks who has an image; FETCH_DOCUMENTS gets its config and manifest. */
 	enum { FETCH_LOCATION, FETCH_DOCUMENTS, FETCH_LAYER } kind;
 	struct peers *peers;
 	const char *peer; /* the other node's address */

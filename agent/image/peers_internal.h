@@ -29,7 +29,7 @@ struct peers {
 	size_t n_images;
 	struct sw_error list_error;
 	uint64_t listed_changes;          /* img_store_change_count() when `images` was listed */
-	uint64_t reported_changes;        /* listed_changes of the last successful report */
+	uint64_t reported_changes;        /* the same count, as of the last successful report */
 	struct sw_strmap reported_images; /* image ID -> fingerprint of what was last reported */
 	bool reporting;         /* images are being listed, or a report awaits its reply */
 	bool full_report_sent;  /* if false, the next report lists all images */

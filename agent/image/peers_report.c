@@ -10,17 +10,17 @@
 enum {
 	POLL_MS = 200,
 	/*
-	 * Used while there is nothing to report. It can be long, because image commands and pulls
-	 * trigger their own reports.
+	 * The polling interval while there is nothing to report. It can be long, because image
+	 * commands and pulls trigger their own reports.
 	 */
 	IDLE_POLL_MS = 2000,
 	REPORT_RETRY_MS = 3000,
-	CHANGES_MAX = 5000,
+	CHANGES_MAX = 5000, /* per report */
 };
 
 struct waiter { /* a caller that is waiting for the next report */
 	struct sw_list link;
-	uint64_t changes; /* the value of img_store_change_count() that the report must cover */
+	uint64_t change_count; /* img_store_change_count() when the caller began to wait */
 	void (*cb)(void *arg);
 	void *arg;
 };
@@ -113,7 +113,7 @@ static void notify_waiters(struct peers *p, bool all)
 	sw_list_each_safe (l, &p->waiters) {
 		struct waiter *w = sw_list_entry(l, struct waiter, link);
 
-		if (!all && w->changes > p->reported_changes)
+		if (!all && w->change_count > p->reported_changes)
 			continue;
 		sw_list_remove(&w->link);
 		w->cb(w->arg);
@@ -142,7 +142,8 @@ void peers_report(struct peers *p, void (*cb)(void *arg), void *arg)
 		return;
 	}
 	w = sw_new(struct waiter);
-	*w = (struct waiter){.changes = img_store_change_count(p->env.store), .cb = cb, .arg = arg};
+	*w = (struct waiter){
+		.change_count = img_store_change_count(p->env.store), .cb = cb, .arg = arg};
 	sw_list_append(&p->waiters, &w->link);
 	peers_report_on_timer(&p->report_timer);
 }

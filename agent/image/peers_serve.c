@@ -93,7 +93,7 @@ struct upload { /* a layer that is being sent to another node */
 	const atomic_bool *cancel;
 };
 
-/* Discards the bytes that the receiver already has, and passes the rest to the pump. */
+/* Discards the bytes that the receiver already has, and queues the rest for sending. */
 static int upload_remainder(void *arg, const void *p, size_t n, struct sw_error *err)
 {
 	struct upload *u = arg;

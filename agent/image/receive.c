@@ -16,14 +16,14 @@ enum {
 
 /* The files of one context that the client must send. */
 struct missing_files {
-	uint32_t *index; /* their positions among the context's entries */
+	uint32_t *indexes; /* their positions among the context's entries */
 	size_t n, n_requested;
 };
 
 struct piece { /* a part of a file */
 	struct piece *next;
 	uint32_t context, index;
-	bool end; /* this is the file's last piece */
+	bool is_last; /* this is the file's last piece */
 	size_t len;
 	uint8_t data[];
 };
@@ -82,11 +82,11 @@ static void free_pieces(struct piece *p)
 	}
 }
 
-static void receive_destroy(struct receive *r)
+static void receiver_destroy(struct receive *r)
 {
 	for (size_t i = 0; i < r->n_contexts; i++) {
 		bld_context_free(r->contexts[i]);
-		free(r->missing[i].index);
+		free(r->missing[i].indexes);
 	}
 	free_pieces(r->queued);
 	free_pieces(r->writing);
@@ -102,7 +102,7 @@ void receive_free(struct receive *r)
 	r->free_pending = true;
 	atomic_store(&r->stop, true);
 	if (!r->busy)
-		receive_destroy(r);
+		receiver_destroy(r);
 }
 
 void receive_take_contexts(struct receive *r, struct bld_context **ret)
@@ -119,7 +119,7 @@ static bool end_job(struct receive *r)
 {
 	r->busy = false;
 	if (r->free_pending)
-		receive_destroy(r);
+		receiver_destroy(r);
 	else if (r->err.code != 0)
 		r->ready(r->arg, &r->err);
 	else
@@ -147,14 +147,14 @@ void receive_finish(struct receive *r)
 
 /* ---- finding missing files ---- */
 
-static bool request_batch(struct receive *r, uint32_t context, uint32_t *index, size_t n,
+static bool request_batch(struct receive *r, uint32_t context, uint32_t *indexes, size_t n,
 			  bool is_last)
 {
 	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
 	Pb__BuildNeed need = PB__BUILD_NEED__INIT;
 
 	need.context = context;
-	need.index = index;
+	need.index = indexes;
 	need.n_index = n;
 	need.last = is_last;
 	m.need = &need;
@@ -172,12 +172,12 @@ static void request_missing_files(struct receive *r)
 					   ? missing->n - missing->n_requested
 					   : FILES_PER_REQUEST;
 
-			if (!request_batch(r, (uint32_t)i, missing->index + missing->n_requested, n,
-					   false))
+			if (!request_batch(r, (uint32_t)i, missing->indexes + missing->n_requested,
+					   n, false))
 				return;
 			missing->n_requested += n;
 		}
-		free(take_ptr(&missing->index));
+		free(take_ptr(&missing->indexes));
 	}
 	if (!request_batch(r, 0, NULL, 0, true)) /* an empty batch ends the list */
 		return;
@@ -223,7 +223,7 @@ static void find_missing_work(struct sw_job *j)
 
 		if (bld_context_seal(r->contexts[i], &r->err) < 0)
 			return;
-		missing->n = bld_context_find_missing(r->contexts[i], &missing->index, &bytes);
+		missing->n = bld_context_find_missing(r->contexts[i], &missing->indexes, &bytes);
 		r->n_missing += missing->n;
 		total_bytes = bytes <= UINT64_MAX - total_bytes ? total_bytes + bytes : UINT64_MAX;
 	}
@@ -271,10 +271,10 @@ static void write_work(struct sw_job *j)
 	while (r->writing != NULL && !atomic_load(&r->stop)) {
 		struct piece *p = r->writing;
 
-		if (bld_context_put(r->contexts[p->context], p->index, p->data, p->len, p->end,
+		if (bld_context_put(r->contexts[p->context], p->index, p->data, p->len, p->is_last,
 				    &r->err) < 0)
 			return;
-		r->files_written += p->end;
+		r->files_written += p->is_last;
 		r->writing = p->next;
 		free(p);
 	}
@@ -315,7 +315,7 @@ int receive_file(struct receive *r, const Pb__BuildFile *f, struct sw_error *err
 		return sw_fail(err, SW_EINVAL, "received a file that was not requested");
 	p = sw_alloc(sizeof *p + f->data.len);
 	*p = (struct piece){
-		.context = f->context, .index = f->index, .end = f->end, .len = f->data.len};
+		.context = f->context, .index = f->index, .is_last = f->end, .len = f->data.len};
 	if (p->len > 0)
 		memcpy(p->data, f->data.data, p->len);
 	*r->queue_tail = p;

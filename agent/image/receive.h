@@ -16,8 +16,8 @@
 struct receive;
 
 /**
- * `ready` is called exactly once: with NULL when all files have arrived, or with an error. The
- * caller still owns the stream.
+ * Starts receiving `n_contexts` contexts from the stream. `ready` is called exactly once: with NULL
+ * when all files have arrived, or with an error. The caller still owns the stream.
  */
 struct receive *receive_new(uv_loop_t *loop, struct img_store *store, struct rpc_stream *s,
 			    size_t n_contexts, void (*ready)(void *arg, const struct sw_error *err),

@@ -110,7 +110,9 @@ char **task_labels(const struct task *t)
 	return labels;
 }
 
-/* Whether claim `i` is the task's first claim on generic resources of its kind. */
+/*
+ * Whether claim `i` is the first of the task's claims to ask for that kind of generic resource.
+ */
 static bool is_first_of_kind(const Pb__Task *assigned, size_t i)
 {
 	for (size_t k = 0; k < i; k++)

@@ -160,7 +160,7 @@ static void disk_on_searched(struct sw_job *j)
 	d->env.changed(d->env.arg, true);
 }
 
-static void disk_on_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
+static void record_task_name(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
 {
 	struct disk *d = arg;
 
@@ -172,7 +172,7 @@ static void start_search(struct disk *d)
 	d->searching = true;
 	d->culprit_bytes = 0;
 	free(take_ptr(&d->culprit));
-	tasks_each_container(d->env.tasks, disk_on_container, d);
+	tasks_each_container(d->env.tasks, record_task_name, d);
 	sw_job_start_dedicated(&d->job, d->env.loop, NULL, search_work, disk_on_searched);
 }
 

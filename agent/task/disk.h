@@ -12,7 +12,7 @@
 
 struct disk;
 
-/** Everything referenced here must outlive the object. */
+/** Everything referenced here must outlive the struct disk. */
 struct disk_env {
 	uv_loop_t *loop;
 	const char *state_dir, *hostname;

@@ -7,8 +7,8 @@
  * `retries`, the start period and the intervals are settings of the health check. Until the first
  * success, probes run at the start interval, if that is shorter than the normal one. In that phase,
  * failures are ignored until one normal interval after the start period ends; from then on, at most
- * one failure per normal interval is counted. With the extra probes, a container can therefore be
- * declared healthy sooner, but is never declared unhealthy sooner.
+ * one failure per normal interval is counted. A shorter start interval can therefore make a
+ * container healthy sooner, but never makes it unhealthy sooner.
  */
 #pragma once
 

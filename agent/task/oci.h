@@ -12,7 +12,7 @@ struct oci;
 
 /**
  * Blocks during the first search. `changed` is called if a later search finds the runtime.
- * `program` must outlive the object.
+ * `program` is not copied, so it must stay valid.
  */
 struct oci *oci_new(uv_loop_t *loop, const char *program, void (*changed)(void *arg), void *arg);
 /** Returns the runtime's name and version, such as "crun 1.8.1", or "" if none has been found. */

@@ -1,7 +1,8 @@
 /*
- * Runs health checks when they are due (as computed by health.c). Between two probes, a container
- * costs only an entry in `schedule`. At most CONCURRENT_MAX probes run in parallel, so that hung
- * probes don't fill the host with processes. Further probes are delayed, but never skipped.
+ * Runs health checks when they are due (as computed by health.c). Between its probes, a container
+ * needs no timer or process, only an entry in `schedule`. At most CONCURRENT_MAX probes run in
+ * parallel, so that hung probes don't fill the host with processes. Further probes are delayed, but
+ * never skipped.
  */
 #include "agent/task/task.h"
 

@@ -1,8 +1,8 @@
 #include "agent/task/stop_delay.h"
 
 /*
- * Returns the time since the last new connection. However late a poll is, it adds at most two poll
- * intervals, because a host that is busy enough to delay the poll delays connections too.
+ * Returns the time since the last new connection. The gap since the last poll counts as at most two
+ * poll intervals, because a host that is busy enough to delay the poll also delays connections.
  */
 static uint64_t idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t accepted)
 {

@@ -1,13 +1,13 @@
 /**
  * Decides when to send the stop signal to a task.
  *
- * By this point the managers have stopped directing new connections to the task, but the last ones
- * may still be in transit on busy hosts, or in the accept queues of its sockets. The kernel would
- * reset them when the program stops listening. So the signal is sent when these queues are empty
- * and no connection has arrived for a moment, or at the latest after STOP_DELAY_MAX_MS. A task that
- * has never had a connection is stopped at once. If a poll runs late, only part of the wait counts
- * as idle time, because a host that is too busy to run the agent also delays connections. This
- * module does no I/O.
+ * By the time a task is told to stop, the managers have stopped directing new connections to the
+ * task, but the last ones may still be in transit on busy hosts, or in the accept queues of its
+ * sockets. The kernel would reset those connections when the program stops listening. So the signal
+ * is sent when these queues are empty and no connection has arrived for a moment, or at the latest
+ * after STOP_DELAY_MAX_MS. A task that has never had a connection is stopped at once. If a poll
+ * runs late, only part of the wait counts as idle time, because a host that is too busy to run the
+ * agent also delays connections. This module does no I/O.
  */
 #pragma once
 

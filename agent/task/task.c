@@ -109,8 +109,8 @@ bool task_check_stall(struct task *t)
 	if (t->polls_in_step >= STALL_POLLS && task_state_of(t->status.state)->live)
 		reason = wait_reason(t->step, activity, t->status.message);
 	/*
-	 * Mounting can block on a file server, so the task gives up its turn (turns.h) to let other
-	 * tasks proceed.
+	 * Mounting can block on a file server, so the task gives up its turn to create a container
+	 * (turns.h), which lets other tasks proceed.
 	 */
 	if (t->step == STEP_CREATING && t->container != NULL && rt_is_mounting(t->container))
 		tasks_end_turn(t->tasks, t);
@@ -572,7 +572,7 @@ static void begin_start(struct task *t)
  * Schedules a restart in place, or returns false if the task is not to be restarted. The task keeps
  * its files, log and addresses, and is reported as down until it runs again.
  */
-static bool schedule_restart(struct task *t, const struct rt_exit *e, const char *reason)
+static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const char *reason)
 {
 	uint64_t delay_ms;
 
@@ -584,9 +584,9 @@ static bool schedule_restart(struct task *t, const struct rt_exit *e, const char
 	t->step = STEP_AWAITING_RESTART;
 	t->status.down = true;
 	/*
-	 * A healthy task must pass its health check again; an unhealthy one stays unhealthy until
-	 * it restarts. If the task has a health check, its reported state is left unchanged,
-	 * because a task that was never healthy must not appear as RUNNING.
+	 * A task that was healthy must pass its health check again after the restart; an unhealthy
+	 * one stays unhealthy until the restart. If the task has a health check, its reported state
+	 * is left unchanged, because a task that was never healthy must not appear as RUNNING.
 	 */
 	if (t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY)
 		t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
@@ -683,7 +683,7 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 			 e->reason[0] != 0 ? ": " : "", e->reason);
 	free(take_ptr(&t->health_error));
 	if (!stop_requested &&
-	    (schedule_restart(t, &effective_exit, reason) || keep_exited_standalone(t)))
+	    (try_restart_in_place(t, &effective_exit, reason) || keep_exited_standalone(t)))
 		return;
 	t->step = STEP_ENDED;
 	t->status.down = false;

@@ -42,7 +42,7 @@ struct task {
 	unsigned polls_in_step;     /* how many times it was checked in that step */
 	struct rt_container *container;
 	char *netns;    /* path of its network namespace; "" = the host's, "none" = no network */
-	bool sandboxed; /* it has requested or taken over a sandbox that must be removed */
+	bool sandboxed; /* it has a sandbox, or has requested one, that must be removed later */
 	bool egress;    /* it may reach addresses outside its networks */
 	bool removed;   /* it is no longer assigned to this node, and must be cleaned up */
 	bool stop_requested;   /* it is being stopped because task_should_stop is true */

@@ -1,6 +1,7 @@
 /*
- * Compares the managers' assignments with the tasks that exist here; see tasks.h. Where an omap is
- * used as a set, the value `tasks` is only a non-NULL placeholder.
+ * Compares the managers' assignments with the tasks that exist here; see tasks.h. Some omaps in
+ * this file are used as sets: they store the pointer `tasks` as a dummy value, because values must
+ * not be NULL.
  */
 #include "agent/task/records.h"
 #include "agent/task/task.h"
@@ -410,7 +411,7 @@ static void remove_unlisted_tasks(struct tasks *tasks, const Pb__Assignments *m,
  * Runs after the whole message has been handled, because one message may start a task and also stop
  * the predecessor that it must wait for.
  */
-static void advance_changed(struct omap *changed)
+static void advance_changed_tasks(struct omap *changed)
 {
 	struct omap_iter it = omap_begin(changed);
 
@@ -483,7 +484,7 @@ void tasks_assign(struct tasks *tasks, const Pb__Assignments *m)
 		if (t != NULL)
 			mark_removed(t, &changed);
 	}
-	advance_changed(&changed);
+	advance_changed_tasks(&changed);
 	if (m->snapshot)
 		drop_unused_networks(tasks);
 	drop_unused_objects(tasks);
@@ -519,7 +520,7 @@ void tasks_remove_all(struct tasks *tasks, void (*cb)(void *), void *arg)
 	}
 	tasks->on_all_removed = cb;
 	tasks->all_removed_arg = arg;
-	advance_changed(&all);
+	advance_changed_tasks(&all);
 }
 
 /* ---- queries ---- */

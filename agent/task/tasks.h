@@ -34,7 +34,7 @@ enum task_event {
 	TASK_EVENT_DESTROY,
 };
 
-/** What tasks need from the rest of the program. Everything referenced here must outlive them. */
+/** What tasks need from the rest of the program. All of it must outlive the struct tasks. */
 struct tasks_env {
 	uv_loop_t *loop;
 	struct sw_rand *rand;
