@@ -77,9 +77,10 @@ int ca_admit(const struct ca *c, struct rpc_peer *peer, struct sw_error *err)
 	if (peer->role == RPC_ROLE_NONE || peer->role == RPC_ROLE_LOCAL)
 		return 0;
 	if (access_is_revoked(store, peer->name))
-		return sw_fail(err, SW_EAUTH,
-			       "the certificate of %s was revoked: it was removed from the cluster",
-			       peer->name);
+		return sw_fail(
+			err, SW_EAUTH,
+			"the certificate of %s was revoked: the node was removed from the cluster",
+			peer->name);
 	if (rpc_role_is_person(peer->role))
 		return admit_operator(store, peer, err);
 	if (peer->role == RPC_ROLE_MANAGER)
