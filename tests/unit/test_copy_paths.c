@@ -96,7 +96,8 @@ static void metadata_is_preserved_and_failures_are_reported(void **state)
 		"test \"$(from out / | tar t | grep -x -e ./ -e ./f | xargs)\" = './ ./f'",
 		"seq 999 | to in /new 2>&1 | grep -q 'read the stream: Unrecognized archive "
 		"format$'",
-		"tar cP -C a --transform=s,f,d/.., f | to in /new 2>&1 | grep -q 'leave the "
+		"tar cP -C a --transform=s,f,d/.., f | to in /new 2>&1 | grep -q 'outside the "
+		"destination "
 		"folder$'",
 		"tar cP -C a --transform=s,f,x./x., f | to extract / && test -f b/x./x.",
 		"tar cP -C a --no-recursion --transform=s,.*,/, . | to extract /",

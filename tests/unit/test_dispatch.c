@@ -449,7 +449,7 @@ static void long_descriptions_are_refused(void **state)
 	m.hello = &hello;
 	assert_true(rpc_stream_send(f->stream, &m.base));
 	expect_end(f, SW_ETOOBIG);
-	assert_non_null(strstr(f->end_status.msg, "65536 are allowed"));
+	assert_non_null(strstr(f->end_status.msg, "the limit is 65536"));
 }
 
 /* An empty status takes two bytes on the wire, but a hundred in memory. */
