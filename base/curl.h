@@ -38,7 +38,7 @@ struct curl {
 int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Resets the handle and sets the options that all requests share: HTTP and HTTPS only, a limit on
- * redirects, and timeouts. The request is also aborted when *cancel is set; `cancel` may be NULL.
+ * redirects, and timeouts. Setting *cancel aborts the request; `cancel` may be NULL.
  * libcurl writes the reason for a failure to `message`. Both `message` and `cancel` must stay valid
  * until the request has ended.
  */

@@ -134,8 +134,8 @@ int sw_code_to_grpc(int code)
 int sw_code_from_grpc(int status)
 {
 	/*
-	 * Several codes share status 8, and several share 14, so the switch picks one for each.
-	 * Other statuses map to the first matching row.
+	 * Several of our codes map to gRPC status 8, and several to 14, so the switch picks one for
+	 * each. Other statuses map to the first matching row.
 	 */
 	switch (status) {
 	case 0:

@@ -14,7 +14,7 @@
 int sw_read_file(const char *path, size_t max, char **ret, size_t *ret_n,
 		 struct sw_error *err) SW_MUST_CHECK;
 
-/** Replaces the file atomically: writes path.tmp, fsyncs it, renames it and fsyncs the folder. */
+/** Replaces the file atomically: writes PATH.tmp, fsyncs it, renames it and fsyncs the folder. */
 int sw_write_file(const char *path, const void *p, size_t n, mode_t mode,
 		  struct sw_error *err) SW_MUST_CHECK;
 
@@ -63,7 +63,8 @@ enum sw_links { SW_LINKS_ALL, SW_LINKS_NOT_LAST, SW_LINKS_NONE };
 /**
  * Opens a regular file in an untrusted tree, read-only and with O_NONBLOCK. No link can escape from
  * the folder `root_fd`. Other kinds of file are never opened, because merely opening a device can
- * affect the host. Returns a descriptor, or -1 with errno set: ENXIO if the file is not regular.
+ * affect the host. Returns a descriptor, or -1 with errno set (to ENXIO if the file is not a
+ * regular file).
  */
 int sw_open_regular(int root_fd, const char *path, enum sw_links links);
 /**

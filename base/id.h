@@ -2,8 +2,8 @@
  * Object IDs are 64 random bits, written as 13 base-36 digits (zero-padded, lower case).
  *
  * The ID 0 means "no object". IDs are generated when a change is proposed to the managers'
- * replicated log, never when it is applied, so that all managers get the same ID. Among a million
- * existing objects of one kind, the chance of a collision is 3 in 10^8. If two IDs do collide, the
+ * replicated log, never when it is applied, so that all managers get the same ID. With a million
+ * objects of one kind, the chance that any two IDs collide is 3 in 10^8. If two IDs do collide, the
  * second object can't be created.
  */
 #pragma once

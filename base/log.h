@@ -5,7 +5,8 @@
  *	sw_info("task started", SW_ID("task", t->id), SW_INT("pid", pid));
  *
  * The output is plain text on a terminal and JSON lines otherwise. Either log an error or return
- * it, but never do both. Pure code (see docs/style.md) never logs. Secrets must never be logged.
+ * it, but never do both. Code that must do no I/O ("pure" code; see docs/style.md) never logs.
+ * Secrets must never be logged.
  */
 #pragma once
 

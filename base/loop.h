@@ -13,8 +13,8 @@
 #include <uv.h>
 
 /**
- * Counts an object's open handles. The callback fires once, when closing has been requested and the
- * count has reached zero.
+ * Counts an object's open handles. The callback fires only once, as soon as closing has been
+ * requested and the count has reached zero.
  */
 struct sw_closer {
 	unsigned n_open;

@@ -187,7 +187,7 @@ struct omap_iter omap_seek(const struct omap *m, struct omap_key k)
 }
 
 /* Whether the entry with `it->key` is just before the iterator. */
-static bool is_after_key(const struct omap_iter *it)
+static bool is_just_after_key(const struct omap_iter *it)
 {
 	const struct chunk *chunk =
 		it->chunk < it->map->n_chunks ? it->map->branches[it->chunk].chunk : NULL;
@@ -200,7 +200,7 @@ void omap_resume(struct omap_iter *it)
 {
 	struct omap_key key = it->key;
 
-	if (is_after_key(it))
+	if (is_just_after_key(it))
 		return;
 	*it = omap_seek(it->map, key);
 	it->key = key;

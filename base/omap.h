@@ -1,5 +1,6 @@
 /**
- * An ordered map from a pair of 64-bit integers to a pointer: the basis of every table and index.
+ * An ordered map from a pair of 64-bit integers to a pointer: the basis of every table and index in
+ * the manager's store.
  *
  * Entries are kept sorted in fixed-size chunks, and a sorted array points to the chunks. A map with
  * a million entries takes about 26 bytes per entry, and iteration reads memory sequentially.

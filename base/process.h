@@ -1,6 +1,6 @@
 /**
- * Starts programs, and either waits for them or uses an event loop to report when they exit. This
- * is safe in a multithreaded process: no code of ours runs between fork and exec.
+ * Starts programs, and either waits for them or uses an event loop to report when they exit. These
+ * functions are safe in a multithreaded process: no code of ours runs between fork and exec.
  */
 #pragma once
 

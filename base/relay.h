@@ -47,7 +47,7 @@ struct relay {
 };
 
 /**
- * Takes ownership of the fd, which must be pollable; writing to it must not block. If `readable` is
+ * Takes ownership of `fd`, which must be pollable and must not block on writes. If `readable` is
  * false, the relay only writes. Returns SW_EUNSUPP if the fd can't be polled (a regular file, for
  * example), in which case the caller still owns it.
  */

@@ -17,7 +17,7 @@ struct sw_strmap {
 	size_t n, cap;
 };
 
-/** `free_value` may be NULL. */
+/** Frees the map, and calls `free_value` (unless it is NULL) on each value. */
 void sw_strmap_fini(struct sw_strmap *m, void (*free_value)(void *));
 /** Returns the previous value, or NULL. */
 void *sw_strmap_set(struct sw_strmap *m, const char *key, void *value);

@@ -21,7 +21,7 @@
 enum { MAX_STEPS = 1 << 20, STEP_BYTES = 64, MAX_VARIABLES = 32 };
 
 struct variable {
-	const char *name; /* points to its $ in the template's text */
+	const char *name; /* points to the leading $ in the template's text */
 	json_t *value;
 };
 
@@ -35,7 +35,7 @@ struct targets {
 /* The state of one evaluation. */
 struct eval {
 	const char *begin, *p; /* the template's text, and the current position in it */
-	const struct template_rules *rules; /* NULL when rendering for display */
+	const struct template_rules *rules; /* NULL in template_render */
 	struct sw_buf *out;
 	struct sw_error *err;
 	unsigned depth;
@@ -82,7 +82,7 @@ static void skip_spaces(struct eval *e)
 /* ---- variables ---- */
 
 /* The length of the variable name at `p`, including the $. */
-static size_t name_length(const char *p)
+static size_t variable_name_length(const char *p)
 {
 	size_t n = 1;
 
@@ -91,13 +91,13 @@ static size_t name_length(const char *p)
 	return n;
 }
 
-/* Fails and returns NULL if the variable is not in scope. */
+/* If the variable is not in scope, sets the error and returns NULL. */
 static struct variable *find_variable(struct eval *e, const char *name)
 {
-	size_t n = name_length(name);
+	size_t n = variable_name_length(name);
 
 	for (size_t i = e->n_variables; i-- > 0;)
-		if (name_length(e->variables[i].name) == n &&
+		if (variable_name_length(e->variables[i].name) == n &&
 		    strncmp(e->variables[i].name, name, n) == 0)
 			return &e->variables[i];
 	e->p = name;
@@ -124,7 +124,7 @@ static struct targets read_targets(struct eval *e)
 	skip_spaces(e);
 	for (start = e->p; *e->p == '$' && targets.n < SW_COUNT(targets.names); skip_spaces(e)) {
 		targets.names[targets.n++] = e->p;
-		e->p += name_length(e->p);
+		e->p += variable_name_length(e->p);
 		skip_spaces(e);
 		targets.declares = sw_skip_prefix(e->p, ":=") != NULL;
 		if (targets.declares || *e->p == '=') {
@@ -171,8 +171,8 @@ static int set_variable(struct eval *e, const char *name, bool declares, json_t 
 static int eval_pipeline(struct eval *e, const json_t *dot, json_t **ret);
 
 /*
- * Whether the object stands for a Go struct, which is assumed if all its keys begin with a capital
- * letter. Other objects, such as labels, are maps, in which a missing key is not an error.
+ * Whether the object stands for a Go struct. We assume that it does if all its keys begin with a
+ * capital letter. Other objects, such as labels, are maps, in which a missing key is not an error.
  */
 static bool is_go_struct(const json_t *v)
 {
@@ -266,10 +266,10 @@ static bool eval_boolean(struct eval *e, json_t **ret)
 	return true;
 }
 
-/* A lone $ is the template's data. */
+/* Evaluates a variable and any fields after it. A lone $ refers to the template's data. */
 static int eval_variable(struct eval *e, json_t **ret)
 {
-	size_t n = name_length(e->p);
+	size_t n = variable_name_length(e->p);
 	const struct variable *v = n > 1 ? find_variable(e, e->p) : NULL;
 
 	if (n > 1 && v == NULL)
@@ -319,6 +319,7 @@ static int eval_operand(struct eval *e, const json_t *dot, json_t **ret)
 	return fail_at(e, "expected a value");
 }
 
+/* Whether `name` is one of the extra functions that the caller supplies in template_rules. */
 static bool is_lookup_function(const struct eval *e, const char *name)
 {
 	const char *const *lookup = e->rules != NULL ? e->rules->lookup_names : NULL;
@@ -378,7 +379,7 @@ static int apply_function(struct eval *e, const char *name, json_t *const *args,
 	return 0;
 }
 
-static bool ends_arguments(const char *p)
+static bool is_end_of_arguments(const char *p)
 {
 	return *p == 0 || strchr("|)}", *p) != NULL || sw_skip_prefix(p, "-}}") != NULL;
 }
@@ -397,7 +398,7 @@ static int eval_call(struct eval *e, const json_t *dot, json_t *piped, json_t **
 	memcpy(name, e->p, name_len);
 	name[name_len] = 0;
 	e->p += name_len;
-	for (skip_spaces(e); rc == 0 && n_args < TEMPLATE_MAX_ARGS && !ends_arguments(e->p);
+	for (skip_spaces(e); rc == 0 && n_args < TEMPLATE_MAX_ARGS && !is_end_of_arguments(e->p);
 	     skip_spaces(e))
 		if ((rc = eval_operand(e, dot, &args[n_args])) == 0)
 			n_args++;

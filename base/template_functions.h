@@ -15,7 +15,7 @@ struct template_function {
 	json_t *(*call)(json_t *const *args, size_t n);
 };
 
-/** Returns NULL if there is no function with that name. */
+/** Looks up a built-in function by name. Returns NULL if there is none. */
 const struct template_function *template_function(const char *name);
 
 /** As in Go, everything is true except false, zero, null and empty values. */

@@ -36,7 +36,7 @@ struct sw_zone {
 	/* The file's footer gives the rule for all times after the last change. */
 	bool has_footer, has_dst;
 	int32_t standard_offset, dst_offset; /* seconds east of UTC; DST is daylight saving time */
-	/* Each rule is expressed in the local time that is in force before its change. */
+	/* A rule's time of day is given in the local time that applies before the change. */
 	struct rule dst_start, dst_end;
 };
 

@@ -1,7 +1,7 @@
 /**
  * Time zones, parsed from TZif files (RFC 8536). Does no I/O; the caller reads the file.
  *
- * For times after the last transition, the rule in the file's footer applies, such as
+ * For times after the last transition, the offset comes from the rule in the file's footer, such as
  * "EST5EDT,M3.2.0,M11.1.0". Only this form of POSIX rule is supported, because tzdata uses no
  * other.
  */
