@@ -28,7 +28,7 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel
 int backup_read(const char *path, const char *passphrase, struct backup *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 void backup_fini(struct backup *b);
-/** Begins an empty `content` with its head: a packed ManagerBootstrap message. */
+/** Writes the head, a packed ManagerBootstrap message, to `content`, which must be empty. */
 void backup_put_head(struct sw_buf *content, const void *p, size_t n);
 /**
  * Returns a summary for the user: the cluster's ID, and the backup's age and contents. The caller

@@ -158,7 +158,7 @@ static int emit_request(struct exchange *ex, Pb__BuildRequest__PartCase kind,
 }
 
 /* Sets *ret to the next batch of the file list. The final batch has `last` set. */
-static int next_entries(struct exchange *ex, ProtobufCMessage **ret)
+static int next_entry_batch(struct exchange *ex, ProtobufCMessage **ret)
 {
 	Pb__BuildEntries *message = &ex->entries;
 	const struct build_files *files = &ex->build->files[ex->context];
@@ -236,7 +236,7 @@ static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 		ex->request.start = ex->build->start;
 		return emit_request(ex, PB__BUILD_REQUEST__PART_START, ret);
 	case SEND_ENTRIES:
-		return next_entries(ex, ret);
+		return next_entry_batch(ex, ret);
 	case AWAIT_MISSING:
 		return CLIENT_NEXT_LATER;
 	case SEND_FILES:

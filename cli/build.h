@@ -13,7 +13,7 @@ struct build_request {
 	struct build_files *files;
 	bool live;        /* redraw the progress in place, for a terminal */
 	bool quiet;       /* show only warnings */
-	bool via_manager; /* a manager forwards the build to start->node (any node if empty) */
+	bool via_manager; /* a manager forwards the build to start->node (if empty, to any node) */
 	int output_fd;    /* file descriptor for --output, or -1 */
 };
 

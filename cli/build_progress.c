@@ -23,12 +23,12 @@ struct vertex {
 };
 
 struct build_progress {
-	bool live, quiet;
+	bool live, quiet; /* see build_progress_new */
 	struct vertex *vertices;
 	size_t n, cap;                 /* the length and capacity of `vertices` */
 	int drawn_lines;               /* lines drawn last time, which the next redraw overwrites */
 	uint64_t started_ms, drawn_ms; /* monotonic times of the start and the last redraw */
-	struct sw_buf warnings;        /* shown at the end if the display is live */
+	struct sw_buf warnings;        /* with `live`, warnings are kept for the end */
 };
 
 struct build_progress *build_progress_new(bool live, bool quiet)
@@ -154,7 +154,7 @@ static void draw_progress(struct build_progress *p)
 	p->drawn_ms = sw_mono_ms();
 }
 
-static void add_tail(struct vertex *v, const char *line)
+static void append_to_tail(struct vertex *v, const char *line)
 {
 	free(v->tail[0]);
 	memmove(v->tail, v->tail + 1, sizeof *v->tail * (TAIL_LINES - 1));
@@ -176,7 +176,7 @@ void build_progress_step(struct build_progress *p, const Pb__BuildStep *s)
 	v = find_or_add_vertex(p, s);
 	switch (s->kind) {
 	case PB__BUILD_STEP_KIND__BUILD_STEP_LINE:
-		add_tail(v, s->text);
+		append_to_tail(v, s->text);
 		break;
 	case PB__BUILD_STEP_KIND__BUILD_STEP_CACHED:
 		v->state = CACHED;

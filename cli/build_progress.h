@@ -12,6 +12,7 @@ struct build_progress;
  * are shown.
  */
 struct build_progress *build_progress_new(bool live, bool quiet);
+/** Reports an event from one step of the build, such as its start or a line of output. */
 void build_progress_step(struct build_progress *p, const Pb__BuildStep *s);
 /**
  * Redraws a live display, at most every 100 ms. Call it regularly: build_progress_step does not

@@ -30,9 +30,9 @@ struct client {
 	uv_loop_t loop;
 	char *run_dir;
 	struct context context;
-	bool remote; /* a context is in use, so managers are reached over TLS */
+	bool remote; /* a context (see context.h) is in use, so managers are reached over TLS */
 	struct rpc_tls *tls;
-	struct rpc_channel *control, *agent; /* to a manager, and to this host's agent */
+	struct rpc_channel *control, *agent; /* channels to a manager and to this host's agent */
 	/* The call in progress. */
 	struct rpc_channel *call_channel;
 	struct rpc_stream *stream;
@@ -309,8 +309,8 @@ void client_stop(struct client *c)
 		rpc_stream_cancel(c->stream);
 }
 
-static void client_on_quorum(const ProtobufCMessage *reply, const struct sw_error *status,
-			     void *arg)
+static void client_on_quorum_reply(const ProtobufCMessage *reply, const struct sw_error *status,
+				   void *arg)
 {
 	const Pb__QuorumReply *r = (const Pb__QuorumReply *)reply;
 	struct client *c = arg;
@@ -341,7 +341,7 @@ static void client_on_slow_call(uv_timer_t *t)
 	Pb__Empty request = PB__EMPTY__INIT;
 
 	rpc_unary(c->call_channel, &cli_methods[METHOD_Quorum], &request.base, QUORUM_TIMEOUT_MS,
-		  client_on_quorum, c);
+		  client_on_quorum_reply, c);
 }
 
 /* Makes one call, and runs the loop until it has ended. */
@@ -462,8 +462,8 @@ void client_backoff_sleep(struct sw_backoff *b)
 
 /*
  * Managers are briefly unavailable during an election or a restart. A call is retried for a few
- * seconds if it is idempotent or is known not to have run. With a context, the other managers are
- * tried too.
+ * seconds if it is idempotent or is known not to have run. If a context is in use, its other
+ * managers are tried too.
  */
 bool client_may_retry(enum cli_method m, const struct sw_error *err)
 {

@@ -59,8 +59,8 @@ static int save_backup(struct cli *cli, const char *path, const char *passphrase
 }
 
 /*
- * Tells the managers that a backup was made, because they export the time of the last backup as a
- * metric.
+ * Tells the managers that a backup was made, so that they can export the time of the last backup as
+ * a metric.
  */
 static void record_backup_time(struct cli *cli)
 {

@@ -1,4 +1,4 @@
-/* The `image` subcommands build, save, push, tag, history and prune. */
+/* Six of the `image` subcommands: build, save, push, tag, history and prune. */
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -157,7 +157,7 @@ struct output {
 	pid_t tar_pid; /* the process that unpacks into a local folder, or 0 */
 };
 
-/* Starts tar, which unpacks whatever is written to *ret_fd into o->dest. */
+/* Starts tar to unpack an archive into o->dest. The caller writes the archive to *ret_fd. */
 static int start_unpacker(struct output *o, int *ret_fd, struct sw_error *err)
 {
 	char *argv[] = {(char *)"tar", (char *)"-xpf", (char *)"-", (char *)"-C", o->dest, NULL};
@@ -221,8 +221,8 @@ static int open_output(const char *text, struct output *o, int *ret_fd, struct s
 }
 
 /*
- * Undoes open_output. Returns `rc` (the build's result), unless the build succeeded and unpacking
- * failed.
+ * Undoes open_output. Returns `rc` (the build's result), or a new error if the build succeeded but
+ * unpacking failed.
  */
 static int close_output(struct output *o, struct build_request *b, int rc, struct sw_error *err)
 {

@@ -28,7 +28,7 @@ static int read_cluster(struct client *c, Pb__ClusterReply **ret, struct sw_erro
 struct rotation_progress {
 	size_t n_rotated, n_nodes;
 	struct sw_buf down_nodes; /* names of nodes that are down and have old certificates */
-	struct sw_buf operators;  /* names of operators whose contexts no longer work */
+	struct sw_buf operators;  /* names of operators whose certificates no longer work */
 };
 
 static void append_name(struct sw_buf *list, const char *s)

@@ -205,8 +205,8 @@ int cmd_join_token(struct cli *cli, struct sw_error *err)
 }
 
 /*
- * Fails if this node is the only manager, because the cluster would be lost if it left. The error
- * uses Docker's wording, and lists the state that would be erased.
+ * Fails if this node is the only manager, because its departure would destroy the cluster. The
+ * error uses Docker's wording, and lists the state that would be erased.
  */
 static int fail_if_last_manager(struct cli *cli, struct client *c, struct sw_error *err)
 {

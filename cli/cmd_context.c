@@ -1,5 +1,5 @@
 /*
- * `operator issue` and the `context` commands, which let an operator use a personal certificate to
+ * The `operator issue` and `context` commands, which let an operator use a personal certificate to
  * manage a cluster from another host.
  */
 #include "cli/cmd.h"

@@ -1,6 +1,6 @@
 /*
  * cp: copies files between a task and this host, as a tar stream. One side is TASK:PATH, the other
- * a local path; "-" is a tar stream on standard input or output.
+ * a local path; the local path "-" means a tar stream on standard input or output.
  *
  * A helper thread packs or unpacks the local files, so that the event loop doesn't block on them. A
  * pipe carries the tar stream between the thread and the loop.

@@ -45,10 +45,11 @@ static json_t *event_row(const struct event_watcher *watcher, const Pb__Event *e
 }
 
 /*
- * Applies --filter. Docker also accepts event=ACTION, and filters such as service=NAME or
- * service=ID. The row has no such keys, so they are temporarily added under "FilterOnly", a member
- * that filters can match but that is never printed. An object can't hold the same key twice, so the
- * ID goes in a second "FilterOnly" object, nested inside the first.
+ * Applies --filter. Besides the row's own keys, we accept Docker's filters: event=ACTION, and
+ * KIND=NAME or KIND=ID (such as service=web). The row lacks these keys, so they are temporarily
+ * added under "FilterOnly", a member that filters can match but that is never printed. An object
+ * can't hold the same key twice, so the ID goes in a second "FilterOnly" object, nested inside the
+ * first.
  */
 static bool matches_filters(const struct event_watcher *watcher, json_t *row, const Pb__Event *e)
 {

@@ -112,7 +112,7 @@ static void exec_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 		e->status = *status;
 }
 
-/* ---- the command line ---- */
+/* ---- the session ---- */
 
 static bool send_start(struct exec *e, Pb__TaskLocation *location)
 {
@@ -150,7 +150,7 @@ static int open_input(struct exec *e, struct sw_error *err)
 	int fd, rc;
 
 	if (!cli_flag(e->cli, "interactive")) {
-		if (!e->tty) /* with a terminal, resizes must still be sent */
+		if (!e->tty) /* with -t, the stream stays open for resize messages */
 			rpc_stream_half_close(e->stream);
 		return 0;
 	}

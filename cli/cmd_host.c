@@ -31,8 +31,9 @@ static int run_host_check(struct cli *cli, char **managers, size_t n_managers,
 	request.listen = option_or_empty(cli, "listen-addr");
 	request.managers = managers;
 	request.n_managers = n_managers;
+	/* An invalid port is ignored here, and left for `init` to reject. */
 	if (sw_parse_u64(option_or_empty(cli, "data-path-port"), UINT16_MAX, &port))
-		request.vxlan_port = (uint32_t)port; /* `init` itself rejects an invalid port */
+		request.vxlan_port = (uint32_t)port;
 	for (size_t i = 0; (pool = cli_get_nth(cli, "default-addr-pool", i)) != NULL; i++)
 		msg_add_str(&request.address_pools, &request.n_address_pools, pool);
 	/* If no managers are given, the check is for `init`, which would use the default pool. */

@@ -18,7 +18,7 @@
 
 enum { CHUNK_SIZE = 128 * 1024, SHORT_ID_LEN = 12, FULL_ID_LEN = sizeof "sha256:" - 1 + 64 };
 
-static const char *bare_digest(const char *id)
+static const char *without_sha256_prefix(const char *id)
 {
 	const char *hex = sw_skip_prefix(id, "sha256:");
 
@@ -35,7 +35,7 @@ static size_t repository_len(const char *name)
 }
 
 /* As in Docker, REPOSITORY@DIGEST is listed only if the image has no tag in that repository. */
-static bool is_listed(const Pb__ImageSummary *image, const char *name)
+static bool should_list_name(const Pb__ImageSummary *image, const char *name)
 {
 	size_t repo_len = repository_len(name);
 
@@ -78,7 +78,7 @@ static json_t *image_row(const struct cli *cli, const Pb__ImageSummary *image, c
 	bool no_trunc = cli_flag(cli, "no-trunc");
 	size_t repo_len = repository_len(name);
 	sw_autofree char *id = sw_asprintf("%.*s", no_trunc ? FULL_ID_LEN : SHORT_ID_LEN,
-					   no_trunc ? image->id : bare_digest(image->id));
+					   no_trunc ? image->id : without_sha256_prefix(image->id));
 	sw_autofree char *full_repo = sw_strndup(name, repo_len),
 			 *repo = image_familiar_name(full_repo);
 
@@ -109,7 +109,7 @@ int cmd_image_ls(struct cli *cli, struct sw_error *err)
 		if (image->n_names == 0 && matches_name_argument(cli, ""))
 			json_array_append_new(rows, image_row(cli, image, ""));
 		for (size_t k = 0; k < image->n_names; k++)
-			if (is_listed(image, image->names[k]) &&
+			if (should_list_name(image, image->names[k]) &&
 			    matches_name_argument(cli, image->names[k]))
 				json_array_append_new(rows, image_row(cli, image, image->names[k]));
 	}

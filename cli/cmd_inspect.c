@@ -1,5 +1,5 @@
 /*
- * The commands inspect, `info --format` and `version --format`. They print Docker's JSON (see
+ * The commands `inspect`, `info --format` and `version --format`. They print Docker's JSON (see
  * cli/map), extended with our own fields.
  */
 #include "base/mem.h"
@@ -15,8 +15,8 @@
 enum { OUTPUT_MAX = 256 << 20 };
 
 /*
- * Two JSON forms of an object: `printed` omits unset fields, and `all_fields` includes them, so
- * that templates can refer to them.
+ * Two JSON forms of an object. `printed`, the form that is shown by default, omits unset fields.
+ * `all_fields` includes them, so that templates can refer to them.
  */
 struct json_forms {
 	json_t *printed, *all_fields;
@@ -33,7 +33,7 @@ struct inspection {
 	struct cli *cli;
 	struct docker_view view;
 	Pb__ClusterReply *cluster;
-	bool has_networks, has_revisions;
+	bool networks_loaded, revisions_loaded;
 	json_t *results;    /* the objects to print as a JSON array */
 	struct sw_buf text; /* the output of a template or --pretty */
 };
@@ -58,12 +58,14 @@ static int load_related(struct inspection *inspection, Pb__Kind kind, struct sw_
 			      &inspection->cluster, err);
 	inspection->view.cluster = inspection->cluster;
 	if ((kind == PB__KIND__KIND_SERVICE || kind == PB__KIND__KIND_TASK) &&
-	    !inspection->has_networks)
-		inspection->has_networks = (rc = cmd_list(inspection->cli, PB__KIND__KIND_NETWORK,
-							  &inspection->view.networks, err)) == 0;
-	if (rc == 0 && kind == PB__KIND__KIND_TASK && !inspection->has_revisions)
-		inspection->has_revisions = (rc = cmd_list(inspection->cli, PB__KIND__KIND_REVISION,
-							   &inspection->view.revisions, err)) == 0;
+	    !inspection->networks_loaded)
+		inspection->networks_loaded =
+			(rc = cmd_list(inspection->cli, PB__KIND__KIND_NETWORK,
+				       &inspection->view.networks, err)) == 0;
+	if (rc == 0 && kind == PB__KIND__KIND_TASK && !inspection->revisions_loaded)
+		inspection->revisions_loaded =
+			(rc = cmd_list(inspection->cli, PB__KIND__KIND_REVISION,
+				       &inspection->view.revisions, err)) == 0;
 	return rc;
 }
 
@@ -254,12 +256,13 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 
 /* ---- info and version ---- */
 
-static int print_formatted(struct cli *cli, json_t *takes_object, struct sw_error *err)
+/* Prints `object` with the --format template. Takes over the caller's reference to `object`. */
+static int print_formatted(struct cli *cli, json_t *object, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(OUTPUT_MAX);
-	int rc = render_object(cli_get(cli, "format"), takes_object, &out, err);
+	int rc = render_object(cli_get(cli, "format"), object, &out, err);
 
-	json_decref(takes_object);
+	json_decref(object);
 	fputs(sw_buf_str(&out), stdout);
 	return rc;
 }

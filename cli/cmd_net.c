@@ -13,7 +13,7 @@
 
 /* How each outcome of a probe is shown and counted. */
 static const struct outcome_info {
-	const char *text;    /* if NULL, the text is derived from the result */
+	const char *text;    /* if NULL, the probe's latency or error is shown */
 	bool passed, failed; /* both are false if the probe does not apply */
 } outcomes[] = {
 	[PB__PROBE_OUTCOME__PROBE_NOT_TRIED] = {"not tried: timed out", false, true},
@@ -205,7 +205,7 @@ static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 	}
 }
 
-/* Adds rows for the node's own problems. n->error continues the sentence "node NAME …". */
+/* Adds rows for the node's own problems. n->error is worded to follow "node NAME". */
 static void add_node_rows(struct report *r, const Pb__NetCheckNode *n)
 {
 	sw_autofree char *text = sw_asprintf("node %s %s", n->name, n->error);

@@ -1,4 +1,4 @@
-/* The commands `node ls`, `ps`, `update`, `promote`, `demote` and `rm`, and `rebalance`. */
+/* The `rebalance` command, and the `node` subcommands ls, ps, update, promote, demote and rm. */
 #include "cli/cmd.h"
 
 #include "base/clock.h"
@@ -231,7 +231,7 @@ static int update_node(struct cli *cli, const char *ref, const char *role, struc
 
 /*
  * Retries on two transient errors: a node can't be promoted until an earlier demotion has finished
- * (SW_EUNAVAIL), and its record may have changed since it was read (SW_ECONFLICT).
+ * (SW_EUNAVAIL), and the node's record may have changed since we read it (SW_ECONFLICT).
  */
 static int update_node_with_retry(struct cli *cli, const char *ref, const char *role,
 				  struct sw_error *err)

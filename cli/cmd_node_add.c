@@ -38,9 +38,9 @@ static void add_quoted(struct sw_buf *script, const char *word)
 }
 
 /*
- * Appends the commands that install the package on the remote host. The commands first copy this
- * machine's apt source file, which includes the signing key. If this machine has no such file, the
- * remote host's existing sources are used.
+ * Appends the commands that install the package on the remote host. They first copy this machine's
+ * apt source file, which includes the signing key. If this machine has no such file, the remote
+ * host's existing sources are used.
  */
 static int add_install_commands(const struct cli *cli, struct sw_buf *script, struct sw_error *err)
 {

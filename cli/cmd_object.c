@@ -69,7 +69,10 @@ static const struct object_kind *command_kind(const struct cli *cli)
 
 static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCMessage *object)
 {
-	/* All objects begin with an ID and timestamps, so `network` can read those for any kind. */
+	/*
+	 * Every kind of object begins with an ID and timestamps, so this cast gives access to those
+	 * fields whatever the kind.
+	 */
 	const Pb__Network *network = (const Pb__Network *)object;
 	char id[16], created[48], updated[48];
 	const char *name = "", *driver = "";

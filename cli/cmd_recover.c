@@ -69,7 +69,7 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	request.look = true; /* a dry run */
+	request.look = true; /* "look" means a dry run */
 	if (rc == 0)
 		rc = client_call(c, METHOD_Recover, &request.base, &preview, err);
 	if (rc != 0)

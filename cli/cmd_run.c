@@ -21,10 +21,10 @@ struct run {
 	struct cli *cli;
 	struct client *client;
 	uint64_t service_id;
-	Pb__Task *task;      /* the latest version of the task that was received */
+	Pb__Task *task;      /* the most recently received version of the task */
 	uint64_t task_index; /* the Raft index of that version */
-	bool until_end;      /* wait until the task ends, not just until it runs */
-	bool wait_done;      /* the task has ended, or it runs and `until_end` is false */
+	bool until_end;      /* wait until the task ends, not just until it starts */
+	bool wait_done;      /* the task has ended, or is running and `until_end` is false */
 	bool job_removed;    /* the job was removed while this command was watching it */
 	bool interrupted;
 };
@@ -243,7 +243,7 @@ static int run_one_off(struct cli *cli, int (*start)(struct run *r, struct sw_er
 		printf("%s\n", sw_id(r.service_id).s);
 		return 0;
 	}
-	rc = wait_for_task(&r, false, err); /* until it runs */
+	rc = wait_for_task(&r, false, err); /* until it starts */
 	if (rc == 0 && r.wait_done && !r.interrupted)
 		rc = follow_output(&r, err);
 	if (rc == 0 && !r.interrupted)

@@ -325,8 +325,8 @@ static int try_update(struct cli *cli, bool rollback, uint64_t *ret_id, struct s
 }
 
 /*
- * Retries on a conflict: another user or a running update may have changed the service since it was
- * read.
+ * Retries on a conflict: another user, or an update in progress, may have changed the service since
+ * we read it.
  */
 static int update_with_retry(struct cli *cli, bool rollback, struct sw_error *err)
 {
@@ -363,7 +363,7 @@ int cmd_service_rollback(struct cli *cli, struct sw_error *err)
 struct logs {
 	struct cli *cli;
 	struct client *client;
-	bool is_container; /* a container's lines are printed without a prefix */
+	bool is_container; /* the argument names one container, so lines get no prefix */
 	bool interrupted;
 	/*
 	 * Long lines arrive in pieces. While a line is only partly printed, these two fields hold

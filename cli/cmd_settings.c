@@ -94,7 +94,10 @@ static int remove_pool(Pb__Cluster *c, const char *value, struct sw_error *err)
 	return 0;
 }
 
-/* Handles --level. The level names the release whose storage format the managers may use. */
+/*
+ * Handles --level. The cluster's level is the newest version of the storage format that the
+ * managers may use.
+ */
 static int set_level(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	if (sw_streq(value, "now") && c->next_level == 0)

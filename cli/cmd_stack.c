@@ -201,7 +201,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0)
-		rc = client_connect_manager(c, &manager, &loop, err); /* fail before a long build */
+		rc = client_connect_manager(c, &manager, &loop, err); /* fail before building */
 	if (rc == 0 && options.with_builds)
 		rc = build_stack(cli, &loaded, err);
 	if (rc == 0)
@@ -347,7 +347,7 @@ int cmd_stack_services(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__Stack *s = NULL;
 	int rc = get_stack(cli, cli->args[0], &s, err);
 
-	if (rc == SW_ENOTFOUND) { /* as in Docker */
+	if (rc == SW_ENOTFOUND) { /* as in Docker, a missing stack is not an error */
 		fprintf(stderr, "Nothing found in stack: %s\n", cli->args[0]);
 		return 0;
 	}

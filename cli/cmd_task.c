@@ -102,7 +102,10 @@ static char *state_text(const Pb__Task *t)
 			   health[0] != 0 ? " (" : "", health, health[0] != 0 ? ")" : "");
 }
 
-/* `is_older` indents the row, to mark its task as a predecessor of the task in the row above. */
+/*
+ * If `is_older` is set, the row is indented to show that the task in the row above replaced this
+ * one.
+ */
 static json_t *task_row(const struct cli *cli, const struct named_task *named, bool is_older,
 			const Pb__Revision *r, const Pb__Node *n)
 {

@@ -46,7 +46,7 @@ static double cpu_percent(const Pb__UsageReply *before, const Pb__NodeUsage *n,
 	return 100.0 * (double)(t->cpu_ns - old->cpu_ns) / (double)(n->time_ns - old_time_ns);
 }
 
-/* `ref` may be a service, a stack, a node, or a prefix of a task's ID. */
+/* `ref` may be the name of a task, service, stack or node, or a prefix of a task's ID. */
 static bool matches_task(const char *ref, const Pb__NodeUsage *n, const Pb__TaskUsage *t)
 {
 	const char *rest = sw_skip_prefix(t->name, ref);

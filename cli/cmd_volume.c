@@ -310,8 +310,9 @@ static bool is_any_being_released(const struct cli *cli, const Pb__UsageReply *r
 }
 
 /*
- * First waits for the volumes to be released. They may still be in use just after `stack rm`: that
- * command returns once the tasks have stopped, but the nodes remove the containers a moment later.
+ * Waits for the volumes to be released, and then removes them. They may still be in use just after
+ * `stack rm`: that command returns once the tasks have stopped, but the nodes remove the containers
+ * a moment later.
  */
 int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 {
