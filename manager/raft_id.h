@@ -1,8 +1,8 @@
 /*
  * A manager's Raft ID, which is stored beside its log. Each ID is used for one membership only: a
- * manager that was removed from the group gets a new ID and an empty log. Its agent normally
- * deletes the manager's state folder on demotion, but the node may be promoted again before that
- * happens.
+ * manager that was removed from the group gets a new ID and an empty log. The manager has to see to
+ * this itself: the agent normally deletes the manager's state folder on demotion, but the node may
+ * be promoted again before that happens.
  */
 #pragma once
 

@@ -25,7 +25,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MARKER_MAX = 1024 };
+enum { MARKER_BYTES_MAX = 1024 };
 
 struct recovery {
 	struct manager *manager;
@@ -134,7 +134,7 @@ int recovery_schedule(void *arg, struct sw_error *err)
 {
 	SW_ALLOW_BLOCKING(); /* this is rare, and the file is small */
 	sw_autofree char *path = marker_path(arg);
-	struct sw_buf lost_ids = SW_BUF_INIT(MARKER_MAX);
+	struct sw_buf lost_ids = SW_BUF_INIT(MARKER_BYTES_MAX);
 	Pb__ManagerStatus managers[MAX_MEMBERS];
 	size_t n = membership_status(arg, managers, MAX_MEMBERS);
 	int rc;
@@ -182,7 +182,7 @@ int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw
 	size_t n = 0;
 	int rc;
 
-	if (sw_read_file(path, MARKER_MAX, &marker, &n, NULL) != 0 || n == 0)
+	if (sw_read_file(path, MARKER_BYTES_MAX, &marker, &n, NULL) != 0 || n == 0)
 		return 0;
 	r.lost_ids = marker;
 	r.store = store_new();
@@ -194,7 +194,7 @@ int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw
 	if (rc == 0)
 		sw_info("cluster recovered: this node is now the only manager");
 	/*
-	 * Pretends that the leader was lost long ago, so that agents get extra time to reconnect.
+	 * Pretend that the leader was lost long ago, so that agents get extra time to reconnect.
 	 */
 	m->leaderless_since_ms = 1;
 	return rc;

@@ -10,7 +10,7 @@
 
 #include "proto/task_state.h"
 
-enum { FIRST_DELAY_MS = 1000, MAX_DELAY_MS = 5 * 60 * 1000, STABLE_MS = 60 * 1000 };
+enum { FIRST_DELAY_MS = 1000, MAX_DELAY_MS = 5 * 60 * 1000, STABLE_LIFETIME_MS = 60 * 1000 };
 
 static bool condition_allows(const Pb__RestartPolicy *p, const Pb__Task *t, bool lost)
 {
@@ -57,7 +57,8 @@ static int64_t lifetime_ms(const Pb__Task *t)
 }
 
 /*
- * The number of consecutive tasks in this slot that died within STABLE_MS, not counting the first.
+ * The number of consecutive tasks in this slot that died within STABLE_LIFETIME_MS, not counting
+ * the first.
  */
 static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 {
@@ -70,7 +71,7 @@ static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 		if (t->revision_id != dead->revision_id || !task_is_dead(t))
 			continue;
 		is_only_dead_task = is_only_dead_task && t == dead;
-		if (lifetime_ms(t) >= STABLE_MS)
+		if (lifetime_ms(t) >= STABLE_LIFETIME_MS)
 			break;
 		n++;
 	}
@@ -92,14 +93,14 @@ bool restart_is_needed(const struct view *v, const struct slot *s, const Pb__Tas
 	/* A lost task did not end by itself, so its restart is neither counted nor delayed. */
 	bool lost = !task_is_dead(dead) || dead->state == PB__TASK_STATE__TASK_ORPHANED ||
 		    dead->state == PB__TASK_STATE__TASK_SHUTDOWN;
-	bool stable = lifetime_ms(dead) >= STABLE_MS;
+	bool stable = lifetime_ms(dead) >= STABLE_LIFETIME_MS;
 
 	if (!condition_allows(p, dead, lost))
 		return false;
 	if (!lost && p != NULL && p->max_attempts > 0 &&
 	    attempts_so_far(v, s, p, dead) >= p->max_attempts)
 		return false;
-	/* A task that lasted STABLE_MS resets the count, unless the policy limits the attempts. */
+	/* A stable task resets the count, unless the policy limits the attempts. */
 	*ret_attempt = lost                                            ? dead->attempt
 		       : stable && (p == NULL || p->max_attempts == 0) ? 1
 								       : dead->attempt + 1;

@@ -242,7 +242,7 @@ static void reconcile_global(struct view *v, const Pb__JobRun *run, const struct
 
 		if (!completed && is_node_lost(v, s->key))
 			continue;
-		/* On an excluded node, a successor could not stay either, so none is created. */
+		/* If the node is drained or fails the constraints, no successor is created. */
 		if (!completed && find_live(v, s) == NULL && view_is_excluded(v, s->tasks[0]))
 			slot_retire_dead_tasks(v, s);
 		else
@@ -285,7 +285,8 @@ void run_reconcile(struct view *v, const Pb__JobRun *run)
 }
 
 /*
- * Until they are removed, completed tasks keep their containers, so that their logs stay available.
+ * Completed tasks are left alone unless `desired` is REMOVE, so that their containers and logs stay
+ * available.
  */
 void run_stop(struct view *v, uint64_t run, Pb__TaskState desired)
 {

@@ -118,7 +118,7 @@ bool slot_starts_first(const struct view *v, const struct slot *s)
 /* With stop-first, the new task waits for the old one to end. */
 static void promote_in_order(struct view *v, const struct slot *s, const Pb__Task *t)
 {
-	/* update.c needs this timer too: it does not stop the old task before not_before_ms. */
+	/* The timer also wakes update.c, which waits for not_before_ms to stop the old task. */
 	if (t->not_before_ms > v->now_ms)
 		view_wake_at(v, t->not_before_ms);
 	if (t->desired == PB__TASK_STATE__TASK_READY && !slot_starts_first(v, s) &&
@@ -129,8 +129,8 @@ static void promote_in_order(struct view *v, const struct slot *s, const Pb__Tas
 
 /*
  * A slot needs at most two live tasks: one current and one outdated. Of each kind, the task that
- * has progressed furthest is kept. There are two outdated ones when an update begins before the
- * previous one has finished.
+ * has progressed furthest is kept. A slot can have two outdated tasks if an update begins before
+ * the previous one has finished.
  */
 static void stop_duplicates(struct view *v, const struct slot *s, bool current)
 {

@@ -1,8 +1,8 @@
 /*
  * Removes a stack's objects once nothing uses them. When a stack is removed, its services go first,
- * then its networks, secrets and configs, and finally its row. Volumes stay until they are removed
- * explicitly. A network stays as long as a service of another stack uses it. Old versions of
- * secrets and configs, and objects that the stack file no longer declares, are kept as long as a
+ * then its networks, secrets and configs, and finally the stack itself. Volumes stay until they are
+ * removed explicitly. A network stays as long as a service of another stack uses it. Old versions
+ * of secrets and configs, and objects that the stack file no longer declares, are kept as long as a
  * revision or a retained generation of their stack refers to them.
  */
 #include "manager/orch/internal.h"
@@ -62,7 +62,8 @@ static bool is_used_by_revision(const struct view *v, uint64_t object_id)
 
 /*
  * Removes the stack's unused objects: all of them if the stack is being removed, and otherwise only
- * the retired ones. Returns false if an object had to stay because it is in use.
+ * the retired ones (old versions, or no longer declared). Returns false if an object had to stay
+ * because it is in use.
  */
 static bool remove_unused_objects(struct view *v, uint64_t stack_id, bool removing)
 {

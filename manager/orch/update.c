@@ -3,12 +3,14 @@
  * tasks are replaced with current ones, as many at a time as the update settings allow. Progress is
  * derived from the tasks alone. A slot is in one of these states:
  *
- *	old     its live task has another revision or must move, and no task is current
+ *	old     its live task has an old revision or must move, and has no replacement yet
  *	busy    a current task is not running yet, or has run for less than the update delay
  *	new     a current task is running
  *	failed  its current task failed within the monitor time, or did not start in time
  *
- * As many old slots are updated at once as parallelism allows. With start-first, the old task is
+ * A "current" task has the new revision and may stay on its node.
+ *
+ * Parallelism limits how many slots are updated at once. With start-first, the old task is
  * stopped once the new one is running. With stop-first, it is stopped once the new one is prepared
  * (so the service stays up while the image is pulled), or if the new one can't be placed (the old
  * one may be in the way). The new task then waits for the old one to end.
@@ -204,9 +206,9 @@ static bool is_on_drained_node(const struct view *v, const Pb__Task *t)
 
 /*
  * With start-first, the old task stops when the new one runs; with stop-first, when the new one is
- * ready to run. If the new task can't be placed, the old one also stops if it may be blocking the
- * placement or must leave its node. However, if its node is being drained, the old task keeps
- * running.
+ * ready to run. If the new task can't be placed, the old one keeps running on a node that is being
+ * drained. On any other node, it stops if the order is stop-first (it may be in the way) or the
+ * constraints exclude the node.
  */
 static bool should_stop_old(const struct view *v, const struct slot *s, const Pb__Task *old,
 			    const Pb__Task *current)

@@ -174,8 +174,8 @@ bool view_must_move(const struct view *v, const Pb__Task *t)
 }
 
 /*
- * A task that must move counts as live only if it is running. Until it runs, it can be replaced at
- * no cost.
+ * A task that must move counts as live only if it is running, because one that has not started yet
+ * can be replaced at no cost.
  */
 bool view_is_live(const struct view *v, const Pb__Task *t)
 {

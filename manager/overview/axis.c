@@ -66,12 +66,12 @@ static void add_own_line(struct axis *a, size_t i)
 }
 
 /*
- * Adds a line for the fold, followed by a line for each item in the span that is marked in
- * `has_own_line`.
+ * Adds a fold (one line shared by the span's items), followed by a line for each item in the span
+ * that is marked in `has_own_line`.
  */
-static void add_fold(struct axis *a, struct span span, size_t number, const bool *has_own_line)
+static void add_fold(struct axis *a, struct span span, size_t fold_number, const bool *has_own_line)
 {
-	struct axis_line fold = {.key = UINT64_MAX - 1 - number,
+	struct axis_line fold = {.key = UINT64_MAX - 1 - fold_number,
 				 .first = span.from,
 				 .last = span.to - 1,
 				 .folded = true};
@@ -88,17 +88,18 @@ static void add_fold(struct axis *a, struct span span, size_t number, const bool
 }
 
 /*
- * Returns a flag for each item: whether it gets one of the free lines. The caller frees the array.
+ * Returns a flag for each item: whether it gets a line of its own. At most `spare_lines` items do.
+ * The caller frees the array.
  */
-static bool *choose_own_lines(const struct axis *a, struct span span, size_t free_lines)
+static bool *choose_own_lines(const struct axis *a, struct span span, size_t spare_lines)
 {
 	bool *has_own_line = sw_new_n(bool, a->n_items);
 
 	for (enum axis_priority priority = AXIS_SEARCH_MATCH; priority > AXIS_HEALTHY; priority--)
-		for (size_t i = span.from; i < span.to && free_lines > 0; i++)
+		for (size_t i = span.from; i < span.to && spare_lines > 0; i++)
 			if (a->items[i].priority == priority) {
 				has_own_line[i] = true;
-				free_lines--;
+				spare_lines--;
 			}
 	return has_own_line;
 }

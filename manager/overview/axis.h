@@ -17,7 +17,7 @@ enum axis_priority { AXIS_HEALTHY, AXIS_BUSY, AXIS_PROBLEM, AXIS_SEARCH_MATCH };
 
 struct axis_item {
 	uint64_t id;
-	char *group, *name; /* the group is a service's stack or, for example, a node's zone */
+	char *group, *name;          /* group: e.g. a service's stack or a node's zone */
 	enum axis_priority priority; /* set before axis_fold */
 	int line; /* set by axis_fold; AXIS_HIDDEN if the item is outside the range shown */
 };

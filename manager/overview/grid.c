@@ -1,6 +1,6 @@
 /*
- * Builds the dashboard's grid for a picture (one OverviewReply): nodes are columns, services are
- * rows, and each cell holds task counts.
+ * Builds the dashboard's grid for one OverviewReply (called a picture): nodes are columns, services
+ * are rows, and each cell holds task counts.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -10,8 +10,8 @@
 #include "proto/service_state.h"
 
 enum {
-	SAMPLE_MAX = 3,    /* nodes per column whose usage the dashboard may query */
-	NETWORKS_MAX = 16, /* networks listed per row */
+	SAMPLE_NODES_MAX = 3, /* nodes per column whose usage the dashboard may query */
+	NETWORKS_MAX = 16,    /* networks listed per row */
 	/* how long tasks are shown as lost after their node goes down */
 	SHOW_LOST_MS = 10 * 60 * 1000,
 };
@@ -31,7 +31,7 @@ static void column_add_node(Pb__OverviewColumn *c, const Pb__Node *n,
 		return;
 	c->nano_cpus += capacity->nano_cpus;
 	c->memory += capacity->memory;
-	if (c->n_sample < SAMPLE_MAX)
+	if (c->n_sample < SAMPLE_NODES_MAX)
 		c->sample[c->n_sample++] = n->id;
 }
 
@@ -45,7 +45,7 @@ static void add_columns(struct picture *p)
 		Pb__OverviewColumn *c = msg_new(&pb__overview_column__descriptor);
 
 		c->heading = axis_heading(nodes, i);
-		c->sample = sw_new_n(uint64_t, SAMPLE_MAX);
+		c->sample = sw_new_n(uint64_t, SAMPLE_NODES_MAX);
 		r->column_keys[r->n_column_keys++] = c->heading->key;
 		msg_add(&r->columns, &r->n_columns, c);
 	}

@@ -14,7 +14,7 @@ enum { TEXT_BYTES = 400 }; /* maximum length of a message or an image name */
 struct near_miss {
 	uint64_t task_id;
 	int64_t expires_ms;    /* wall-clock time at which this cache entry expires */
-	double fit_score;      /* see sched_fit_score; -1 if no node fails on resources alone */
+	double fit_score;      /* see sched_fit_score; -1 if there is no near miss */
 	char text[TEXT_BYTES]; /* empty unless the task is waiting for resources */
 };
 
@@ -44,7 +44,7 @@ struct verdict {
 	const Pb__Task *waiting_task; /* a task without a suitable node, or NULL */
 };
 
-/** A picture (one OverviewReply) under construction. */
+/** One OverviewReply (called a picture) under construction. */
 struct picture {
 	struct overview *overview;
 	const struct overview_context *context;

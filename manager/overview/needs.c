@@ -41,7 +41,7 @@ static struct number_text format_number(uint64_t n)
 	return text;
 }
 
-static const char *task_noun_and_verb(uint64_t n)
+static const char *task_is_or_tasks_are(uint64_t n)
 {
 	return n == 1 ? "task is" : "tasks are";
 }
@@ -111,7 +111,7 @@ static Pb__Need *service_need_new(struct picture *p, const Pb__Service *s, Pb__N
 static void need_add_running_count(Pb__Need *need, const struct verdict *v)
 {
 	need_add_detail(need, "%s of %s %s running.", format_number(v->running).s,
-			format_number(v->desired).s, task_noun_and_verb(v->desired));
+			format_number(v->desired).s, task_is_or_tasks_are(v->desired));
 }
 
 /* Returns the task's ID, or 0 if `t` is NULL or was rejected and therefore has no logs. */
@@ -156,6 +156,7 @@ static void add_failing_need(struct picture *p, const struct verdict *v)
 	need_add_running_count(need, v);
 }
 
+/* Called by sched_explain for each node. Remembers the node that fits the task best. */
 static void near_miss_on_answer(void *arg, const struct sched_answer *a)
 {
 	struct near_miss *m = arg;
@@ -296,7 +297,10 @@ static void add_node_need(struct picture *p, bool (*is_affected)(const Pb__Node 
 
 	need->node_id = n->id;
 	need->name = sw_strdup(first->name);
-	/* A node chooses its own hostname, so the name is not safe to paste into a shell. */
+	/*
+	 * The command uses the ID, because a node chooses its own hostname, which may not be safe
+	 * to paste into a shell.
+	 */
 	need->command = count == 1 ? sw_asprintf("swarmctl explain %s", sw_id(n->id).s)
 				   : sw_strdup("swarmctl node ls");
 	if (count > 1)
@@ -380,7 +384,7 @@ static char *tasks_sentence(const struct picture *p)
 	if (running == desired && desired > 1)
 		return sw_asprintf("All %s tasks are running.", format_number(desired).s);
 	return sw_asprintf("%s of %s %s running.", format_number(running).s,
-			   format_number(desired).s, task_noun_and_verb(desired));
+			   format_number(desired).s, task_is_or_tasks_are(desired));
 }
 
 static char *nodes_sentence(const struct store *s)

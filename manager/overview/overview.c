@@ -147,8 +147,8 @@ static enum axis_priority priority_of(const struct overview *o, const struct axi
 }
 
 /*
- * Computes each service's verdict and collapses the services into the allowed number of rows
- * (axis_fold). Also adds the nodes with failing tasks to the set `failing_nodes`.
+ * Computes each service's state (its verdict) and collapses the services into the allowed number of
+ * rows (axis_fold). Also adds the nodes with failing tasks to the set `failing_nodes`.
  */
 static void fold_services(struct picture *p, struct omap *failing_nodes)
 {
@@ -182,7 +182,10 @@ static void fold_nodes(struct overview *o, const struct omap *failing_nodes)
 	axis_fold(&o->nodes, o->request->nodes, o->request->max_columns);
 }
 
-/* Returns false if it stopped early, after recounting more than `max_tasks` tasks. */
+/*
+ * Tells the tally which column each node is in. Returns false if it stopped early, after recounting
+ * more than `max_tasks` tasks.
+ */
 static bool assign_columns(struct overview *o, size_t max_tasks)
 {
 	/* The unplaced tasks (node 0) are counted in column 0. */

@@ -1,7 +1,7 @@
 /**
- * Builds the overviews of the cluster that one dashboard shows. Each is called a picture, and is an
- * OverviewReply (proto/overview.proto): a grid of services and nodes, and a list of problems. Does
- * no I/O.
+ * Builds the stream of cluster overviews for one dashboard. Each overview, called a picture, is an
+ * OverviewReply (proto/overview.proto) with a grid of services and nodes and a list of problems.
+ * Does no I/O.
  *
  * The initial count of the tasks is spread over several calls; after that, the counts are updated
  * incrementally. The time to build a picture depends on the number of nodes, services and failed

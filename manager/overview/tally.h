@@ -1,9 +1,10 @@
 /**
  * Keeps up-to-date counts of tasks, by revision and by column of the dashboard's grid. Does no I/O.
  *
- * A task's class depends only on the task itself, so a change to a service or a node never
- * reclassifies tasks. The caller assigns each node to a column. Tasks are not counted until their
- * node has a column, which lets the initial count proceed in several steps.
+ * Tasks are counted by class (enum tally_class). A task's class depends only on the task itself, so
+ * a change to a service or a node never reclassifies tasks. The caller assigns each node to a
+ * column. Tasks are not counted until their node has a column, which lets the initial count proceed
+ * in several steps.
  */
 #pragma once
 

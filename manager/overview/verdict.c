@@ -37,7 +37,10 @@ static bool failure_matters(const struct tally *t, const Pb__Service *s, const P
 	return !tally_is_superseded(t, task);
 }
 
-/* Records whether a task from tally.suspects is failing now, and whether the failure persists. */
+/*
+ * Records whether a suspect (a task that is unhealthy, has failed or has crashed often) is failing
+ * now, and whether the failure persists.
+ */
 static void verdict_add_suspect(struct verdict *v, const struct tally *t, const Pb__Task *task,
 				int64_t now_ms)
 {

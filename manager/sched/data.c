@@ -6,8 +6,7 @@
  * 1. If the task's slot has used the volume before, the task returns to the node where the slot
  *    last used it.
  * 2. If another service in the same stack uses the volume, the task is placed on that service's
- * node, so
- *    that all tasks that share a volume stay together.
+ *    node, so that all tasks that share a volume stay together.
  * 3. If no service uses the volume now, the task is placed on the node where the volume was last
  *    used.
  * 4. Otherwise the task may run on any node, where an empty volume is created.
@@ -26,7 +25,9 @@
 
 /* ---- recording where the data is ---- */
 
-/* The ID of the VolumeCopy that records the volume `name` on that node. It is never 0. */
+/*
+ * The ID (never 0) of the VolumeCopy for the volume `name` on the given node.
+ */
 static uint64_t volume_copy_id(const char *name, uint64_t node_id)
 {
 	sw_autofree char *key = sw_asprintf("%s %llx", name, (unsigned long long)node_id);
@@ -128,7 +129,7 @@ void sched_record_data_location(struct store_tx *tx, const Pb__Task *t)
 
 /* ---- finding a task's home node ---- */
 
-/* How strongly a task is tied to a node: rules 4, 3, 2 and 1 above, weakest first. */
+/* How strongly a task is tied to a node, weakest first: rules 4 to 1 at the top of this file. */
 enum affinity { AFFINITY_NONE, AFFINITY_UNUSED, AFFINITY_SHARED, AFFINITY_OWN };
 
 struct search {
@@ -212,8 +213,8 @@ static const Pb__Revision *revision_of(const struct search *search, uint64_t id)
 
 /*
  * Whether another service of the stack uses the volume too, in which case the volume should exist
- * on only one node. An unshared volume has a separate copy on each node that runs one of the
- * service's tasks. Always false if the service limits its replicas per node.
+ * on only one node. (An unshared volume has a separate copy on each node that runs one of the
+ * service's tasks.) Always false if the service limits its replicas per node.
  */
 static bool volume_is_shared(const struct search *search, const char *volume)
 {

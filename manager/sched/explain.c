@@ -119,7 +119,7 @@ void explain_max_replicas(const struct group *g, const struct node_info *n, stru
 }
 
 /* Returns the filter's reason without the placeholder for the number of nodes. */
-static char *reason_of(const struct filter *f)
+static char *reason_without_placeholder(const struct filter *f)
 {
 	const char *placeholder = strstr(f->reason, " %s");
 
@@ -167,7 +167,7 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 		const Pb__Resources *capacity =
 			n->node->description != NULL ? n->node->description->resources : NULL;
 		const struct filter *f = refusing_filter(s, &g, n);
-		sw_autofree char *reason = f != NULL ? reason_of(f) : NULL;
+		sw_autofree char *reason = f != NULL ? reason_without_placeholder(f) : NULL;
 		sw_auto(sw_buf) struct sw_buf detail = SW_BUF_INIT(512);
 		struct sched_answer a = {.node = n->node, .reason = reason ?: "fits"};
 

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+/* A group holds what the waiting tasks of one revision have in common. */
 void group_init(struct group *g, const struct sched *s, const struct store_tx *tx,
 		const Pb__Task *t)
 {

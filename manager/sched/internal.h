@@ -99,8 +99,8 @@ char *filter_describe_refusals(const unsigned *counts);
 struct node_info *node_info_get(const struct sched *s, uint64_t id);
 uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, uint64_t node_id);
 /**
- * Counts the tasks of the revision's family on the node, except those that are to be stopped or
- * moved.
+ * Counts the node's tasks that belong to the revision's family, except those that are to be stopped
+ * or moved.
  */
 uint64_t sched_family_task_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id);
 /** Whether the revision's tasks have failed FAULTY_COUNT times on the node within FAULTY_MS. */
@@ -133,7 +133,7 @@ bool sched_must_colocate(const struct sched *s, const struct store_tx *tx, const
  * refused. The caller frees the result.
  */
 char *sched_home_wait_reason(const struct sched *s, const struct home *h, int filter_index);
-/** Assigns the task the generic resources that it requests from the node (claims.c). */
+/** Picks the node's generic resources (such as GPUs) that the task will use (claims.c). */
 void sched_claim_generic(const struct sched *s, struct node_info *n, const Pb__Revision *r,
 			 Pb__Task *const *placed, size_t n_placed, Pb__Task *t);
 /**

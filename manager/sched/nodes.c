@@ -7,7 +7,7 @@
 #include "proto/task_state.h"
 
 /* Linux's ephemeral port range, from which Docker also chooses host ports. */
-enum { PORT_FIRST = 32768, PORT_LAST = 60999 };
+enum { EPHEMERAL_PORT_FIRST = 32768, EPHEMERAL_PORT_LAST = 60999 };
 
 /* Adjusts a counter that the map stores in place of a pointer. Removes the entry at zero. */
 static void adjust_count(struct omap *m, struct omap_key key, int64_t delta)
@@ -78,7 +78,7 @@ uint64_t sched_family_task_count(const struct sched *s, const Pb__Revision *r, u
 	return (uint64_t)(uintptr_t)omap_get(&s->family_tasks, family_key(r, node_id));
 }
 
-/* Whether the task is on a node, and is neither to be stopped nor to be moved. */
+/* Whether the task is on a node, and is not due to be stopped or moved. */
 static bool will_stay(const Pb__Task *t)
 {
 	return t != NULL && task_holds_resources(t) && t->desired <= PB__TASK_STATE__TASK_RUNNING &&
@@ -161,11 +161,11 @@ void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t)
 {
 	for (size_t i = 0; r != NULL && i < r->n_ports; i++) {
 		const Pb__PortConfig *p = r->ports[i];
-		uint32_t port = PORT_FIRST;
+		uint32_t port = EPHEMERAL_PORT_FIRST;
 
 		if (p->mode != PB__PUBLISH_MODE__PUBLISH_HOST || p->published != 0)
 			continue;
-		while (port < PORT_LAST && omap_has(&n->ports, port_key(p, port)))
+		while (port < EPHEMERAL_PORT_LAST && omap_has(&n->ports, port_key(p, port)))
 			port++;
 		if (t->n_host_ports == 0) {
 			t->n_host_ports = r->n_ports;
@@ -278,8 +278,8 @@ void sched_on_change(struct sched *s, const struct store_change *c)
 		return;
 	case PB__KIND__KIND_VOLUME_COPY:
 		/*
-		 * Tasks that were waiting for this copy's node can run elsewhere once it is
-		 * removed.
+		 * Tasks that were waiting for the node with this data can run elsewhere once the
+		 * copy is removed.
 		 */
 		s->capacity_changed |= c->new == NULL;
 		return;

@@ -1,9 +1,10 @@
 /*
- * The waiting tasks are placed one group at a time; a group's tasks have the same service and
- * revision. The nodes that pass all filters are arranged in a tree with one level for each spread
- * preference; the tree's leaves are heaps of nodes, ordered by rank. Each task gets the best node
- * of the emptiest branch. Resources are reserved as tasks are placed. They are released at the end
- * of the pass, because applying the committed transaction reserves them again.
+ * Assigns waiting tasks to nodes. They are placed one group at a time; a group's tasks have the
+ * same service and revision. The nodes that pass all filters are arranged in a tree with one level
+ * for each spread preference; the tree's leaves are heaps of nodes, ordered by rank. Each task gets
+ * the best node of the emptiest branch. Resources are reserved as tasks are placed. They are
+ * released at the end of the pass (one call to sched_run), because applying the committed
+ * transaction reserves them again.
  */
 #include "manager/sched/internal.h"
 
@@ -22,7 +23,7 @@
 struct rank {
 	uint64_t faulty;       /* 1 if the revision keeps failing on the node */
 	uint64_t free_share;   /* free share of the node when bin packing; otherwise 0 */
-	uint64_t family_tasks; /* the family's tasks that will stay on the node */
+	uint64_t family_tasks; /* see sched_family_task_count */
 	uint64_t service_tasks, all_tasks;
 	uint64_t share; /* share of the node that is reserved */
 	struct node_info *info;
@@ -336,7 +337,7 @@ static size_t place_pinned_tasks(struct pass *p, const struct group *g, uint64_t
 	return n_unpinned;
 }
 
-/* Places the `n` tasks of one group. Some might not be committed yet. */
+/* Places the `n` tasks of one group. Some of them may exist only in the transaction. */
 static void place_group(struct pass *p, uint64_t *ids, size_t n)
 {
 	const Pb__Task *first = store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[0]);

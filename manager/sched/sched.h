@@ -21,7 +21,7 @@ struct sched *sched_new(struct store *store);
 void sched_free(struct sched *s);
 
 /**
- * Call this for every committed change, on every manager.
+ * Updates the nodes' usage. Call this for every committed change, on every manager.
  */
 void sched_on_change(struct sched *s, const struct store_change *c);
 /**
@@ -30,8 +30,8 @@ void sched_on_change(struct sched *s, const struct store_change *c);
  */
 void sched_reset(struct sched *s);
 /**
- * Makes the next pass retry every waiting task, because a new leader does not know what its
- * predecessor tried.
+ * Makes the next sched_run retry every waiting task. A new leader needs this, because it does not
+ * know what its predecessor tried.
  */
 void sched_retry_waiting(struct sched *s);
 

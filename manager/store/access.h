@@ -1,5 +1,5 @@
 /**
- * Looks up the current role of nodes and operators in the cluster's state. A certificate is not
+ * Looks up the current roles of nodes and operators in the cluster's state. A certificate is not
  * enough, because it shows only the role that its owner had at the time of signing.
  */
 #pragma once
@@ -13,7 +13,7 @@ Pb__NodeRole access_role(const Pb__Node *n);
 /** Whether the node or operator was removed, which revokes its certificate. */
 bool access_is_revoked(const struct store *s, const char *name);
 /**
- * Whether the change affects revocations, operators, the set of managers, the trusted roots or the
- * unlock key.
+ * Whether the change affects revocations, operators, the set of managers, the trusted root
+ * certificates or the unlock key.
  */
 bool access_is_affected_by(const struct store_change *c);

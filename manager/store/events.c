@@ -11,7 +11,7 @@
 #include <stdio.h>
 
 enum {
-	TRIM_SLACK = 200, /* trimming begins at this many events beyond EVENTS_KEPT */
+	TRIM_SLACK = 200, /* trimming begins when EVENTS_KEPT is exceeded by this many */
 	MESSAGE_MAX = 300,
 	RAND_BITS = 20, /* an event's ID is the time in ms, followed by this many random bits */
 };
@@ -136,7 +136,7 @@ static const struct {
 /*
  * If the transaction deletes the service or stack `id`, returns the operator who requested its
  * removal; otherwise returns NULL. The operator's name is kept in the object, because the deletion
- * and its event happen some time after the request.
+ * and its event come some time after the request.
  */
 static const char *remover_of(const struct store_tx *tx, uint64_t id)
 {

@@ -20,7 +20,7 @@ struct store {
 	struct {
 		uint64_t index, digest;
 	} recent[RECENT_DIGESTS];
-	uint32_t supported_level; /* the highest level (proto/level.h) that the store can apply */
+	uint32_t supported_level; /* the newest state version that it supports (proto/level.h) */
 };
 
 struct store_obj *store_obj_new(Pb__Kind kind, struct store_head *takes_head);
@@ -33,8 +33,8 @@ void store_notify_reset(struct store *s);
 /** Remembers the digest at the current index. */
 void store_record_digest(struct store *s);
 /**
- * Returns SW_EUNSUPP if data written at `level` needs a later release than this one. `subject`
- * names the data in the error message.
+ * Returns SW_EUNSUPP if data in state version `level` needs a later release than this one.
+ * `subject` names the data in the error message.
  */
 int store_check_level(const struct store *s, uint32_t level, const char *subject,
 		      struct sw_error *err) SW_MUST_CHECK;

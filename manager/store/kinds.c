@@ -40,19 +40,19 @@ static const char *cluster_name(const struct store_head *head)
 }
 
 /* Defines a function, such as service_name, that returns the name in an object's spec. */
-#define SPEC_NAME(kind, type)                                          \
+#define DEFINE_NAME_GETTER(kind, type)                                 \
 	static const char *kind##_name(const struct store_head *head)  \
 	{                                                              \
 		const type *object = (const type *)head;               \
                                                                        \
 		return object->spec != NULL ? object->spec->name : ""; \
 	}
-SPEC_NAME(service, Pb__Service)
-SPEC_NAME(network, Pb__Network)
-SPEC_NAME(secret, Pb__Secret)
-SPEC_NAME(config, Pb__Config)
-SPEC_NAME(volume, Pb__Volume)
-SPEC_NAME(registry, Pb__Registry)
+DEFINE_NAME_GETTER(service, Pb__Service)
+DEFINE_NAME_GETTER(network, Pb__Network)
+DEFINE_NAME_GETTER(secret, Pb__Secret)
+DEFINE_NAME_GETTER(config, Pb__Config)
+DEFINE_NAME_GETTER(volume, Pb__Volume)
+DEFINE_NAME_GETTER(registry, Pb__Registry)
 
 static uint64_t task_service_id(const struct store_head *head)
 {

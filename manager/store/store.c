@@ -204,7 +204,7 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 {
 	struct store_head *head;
 
-	/* check_entry_level catches this first, unless the kind is missing from level.c. */
+	/* An unknown kind gets past check_entry_level only if it was left out of proto/level.c. */
 	if (r->kind >= STORE_KIND_COUNT)
 		return sw_fail(err, SW_EUNSUPP,
 			       "entry %" PRIu64 " has an object of kind %d, which this release "
@@ -228,8 +228,8 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 }
 
 /* Whether the command removes or renames the object `id`, which currently has this name. */
-static bool frees_name(const Pb__Command *c, const struct plan *p, Pb__Kind kind, uint64_t id,
-		       const char *name)
+static bool command_releases_name(const Pb__Command *c, const struct plan *p, Pb__Kind kind,
+				  uint64_t id, const char *name)
 {
 	for (size_t i = 0; i < c->n_rows; i++)
 		if (c->rows[i]->kind == kind && c->rows[i]->id == id)
@@ -244,7 +244,8 @@ static int check_name_is_free(const struct store *s, const Pb__Command *c, const
 	const char *name = store_kinds[o->kind].name_of(o->head);
 	const struct store_head *other = store_find_name(s, o->kind, name);
 
-	if (other == NULL || other->id == o->head->id || frees_name(c, p, o->kind, other->id, name))
+	if (other == NULL || other->id == o->head->id ||
+	    command_releases_name(c, p, o->kind, other->id, name))
 		return 0;
 	return sw_fail(err, SW_EEXIST, "%s %s already exists", store_kinds[o->kind].name, name);
 }

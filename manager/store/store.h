@@ -84,15 +84,15 @@ struct store_watcher {
 struct store *store_new(void);
 void store_free(struct store *s);
 /**
- * Sets the highest level (proto/level.h) that the store supports; the default is level_highest.
- * This lets tests simulate managers of different releases.
+ * Sets the highest level (version of the stored state; see proto/level.h) that the store supports;
+ * the default is level_highest. This lets tests simulate managers of different releases.
  */
 void store_set_supported_level(struct store *s, uint32_t level);
 
 /* ---- changes and snapshots ---- */
 /**
- * The caller owns the watcher, which must stay valid until store_unwatch. Neither of these
- * functions may be called from a watcher's callback.
+ * These add and remove a watcher. The caller owns the watcher, which must stay valid until
+ * store_unwatch. Neither function may be called from a watcher's callback.
  */
 void store_watch(struct store *s, struct store_watcher *w);
 void store_unwatch(struct store *s, struct store_watcher *w);
@@ -100,9 +100,9 @@ void store_unwatch(struct store *s, struct store_watcher *w);
 /**
  * Applies the packed Pb__Command in Raft entry `index`, either completely or not at all. Returns
  * SW_ECONFLICT if a row is not at the version that the command expects, or SW_EEXIST if a name is
- * taken. The outcome is the same on every manager. The exception is SW_EUNSUPP, which means that
- * this release is too old to apply the entry. This manager must then stop, so that its state does
- * not diverge from the others'.
+ * taken. The outcome is the same on every manager, unless it is SW_EUNSUPP, which means that this
+ * release is too old to apply the entry. The manager must then stop, so that its state does not
+ * diverge from the others'.
  */
 int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct sw_error *err);
 
@@ -174,7 +174,7 @@ const Pb__Revision *store_next_revision(const struct store *s, uint64_t service_
 const Pb__Service *store_next_stack_service(const struct store *s, uint64_t stack_id,
 					    struct store_iter *it);
 
-/** Iterates over a stack's retained generations, ordered by ID, not generation number. */
+/** Iterates over a stack's retained generations, in order of ID rather than generation number. */
 const Pb__StackGeneration *store_next_generation(const struct store *s, uint64_t stack_id,
 						 struct store_iter *it);
 

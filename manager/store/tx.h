@@ -49,8 +49,8 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
 			  struct store_change *ret);
 
 /**
- * Returns SW_EPRECOND if the transaction contains anything that the cluster's level does not allow
- * yet (proto/level.h).
+ * Returns SW_EPRECOND if the transaction contains anything that is newer than the cluster's level,
+ * which is the state version that all nodes support (proto/level.h).
  */
 int store_tx_check(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
 /**
