@@ -1,8 +1,8 @@
 /**
  * Derives IPv6 addresses from IPv4 addresses, and formats both kinds as text. Does no I/O.
  *
- * Every IPv4 address that containers, the host and the gate (a node's routing namespace) use among
- * themselves has an IPv6 counterpart, so only IPv4 addresses need to be allocated. The counterpart
+ * Containers, the host and the gate (a node's routing namespace) reach each other at internal
+ * addresses. Only the IPv4 ones are allocated; each has an IPv6 counterpart. The counterpart
  * consists of a unique local prefix (RFC 4193), with the IPv4 address in the last 32 bits. All
  * clusters can share the prefix, because these addresses never leave a host except inside VXLAN
  * packets. The prefix length of an IPv6 subnet is that of its IPv4 counterpart plus 96.
@@ -13,7 +13,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { ADDR_IPV6_PREFIX_BITS = 96 }; /* length in bits */
+enum { ADDR_IPV6_PREFIX_BITS = 96 }; /* the bits that precede the embedded IPv4 address */
 
 enum addr_family { ADDR_IPV4, ADDR_IPV6, ADDR_FAMILIES };
 

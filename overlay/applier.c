@@ -34,7 +34,7 @@ struct applier {
 	void *arg;
 };
 
-/** A message from the thread: a socket for a sandbox's resolver, or the finished order. */
+/** A message from the thread: a socket for a container's DNS resolver, or the finished order. */
 struct answer {
 	struct sync_order *order;
 	struct sync_sandbox *sandbox; /* NULL if the order is complete */
@@ -48,7 +48,7 @@ union fd_message {
 
 /*
  * Orders pass between threads through a socket. C's memory model does not treat socket reads and
- * writes as synchronization, so these two functions provide it.
+ * writes as synchronization, so these two functions add the necessary memory barriers.
  */
 static void release_order(struct sync_order *order)
 {

@@ -9,7 +9,7 @@ enum { QR = 0x80, TC = 0x02, RD = 0x01, AA = 0x04, RA = 0x80 }; /* header flags 
 /* sizes in bytes */
 enum {
 	RECORD_FIELDS_SIZE = 10, /* a record's type, class, TTL and data length */
-	RECORD_HEADER_SIZE = 12, /* a name pointer and those fields */
+	RECORD_HEADER_SIZE = 12, /* a compressed name (2 bytes) plus the fields above */
 	OPT_RECORD_SIZE = 11,    /* an OPT record without options */
 };
 

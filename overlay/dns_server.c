@@ -16,7 +16,7 @@ enum {
 	UPSTREAM_TIMEOUT_MS = 4000,
 	DEFER_MAX_MS = 3000,  /* less than the five seconds after which resolvers retry */
 	IN_FLIGHT_MAX = 1024, /* forwarded and deferred queries of all sandboxes */
-	/* a sandbox with fewer queries than this may use the reserved half of IN_FLIGHT_MAX */
+	/* half of IN_FLIGHT_MAX is reserved for sandboxes with fewer queries than this */
 	FEW_QUERIES = 8,
 	NETWORKS_MAX = 64,
 	UDP_ANSWER_MAX = 4096,
@@ -32,7 +32,7 @@ struct dns_server {
 	struct sw_rand rand;
 	unsigned in_flight;
 	unsigned n_sandboxes;            /* the number of sandboxes with open handles */
-	struct sw_list deferred_queries; /* queries for names that can't be reached yet */
+	struct sw_list deferred_queries; /* queries for hosts that can't be reached yet */
 	char recv_buffer[DNS_MESSAGE_MAX + 1];
 	bool uses_resolv_conf; /* `upstreams` was read from /etc/resolv.conf */
 	/* These two identify the version of that file, so that changes are noticed. */
@@ -132,7 +132,7 @@ struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, cha
 	return server;
 }
 
-static void server_maybe_free(struct dns_server *server)
+static void server_free_if_unused(struct dns_server *server)
 {
 	struct sw_closer *closer = server->closer;
 
@@ -146,7 +146,7 @@ static void server_maybe_free(struct dns_server *server)
 void dns_server_close(struct dns_server *server)
 {
 	server->get_views = NULL;
-	server_maybe_free(server);
+	server_free_if_unused(server);
 }
 
 /*
@@ -170,7 +170,7 @@ static void forward_release_handle(struct forward *f)
 	free(f->query);
 	free(f);
 	server->in_flight--;
-	server_maybe_free(server);
+	server_free_if_unused(server);
 }
 
 static void forward_on_udp_close(uv_handle_t *h)
@@ -434,7 +434,7 @@ static void sandbox_on_close(uv_handle_t *h)
 	sw_strv_free(sandbox->upstreams);
 	free(sandbox);
 	server->n_sandboxes--;
-	server_maybe_free(server);
+	server_free_if_unused(server);
 }
 
 void dns_sandbox_close(struct dns_sandbox *sandbox)

@@ -1,8 +1,8 @@
 /**
- * The resolver at 127.0.0.11:53 in every sandbox (a container's network namespace). It resolves
- * names in the sandbox's networks from this node's view of them (view.h), and forwards all other
- * queries to upstream servers, using sockets in the host's namespace. It runs entirely on the event
- * loop's thread.
+ * The resolver at 127.0.0.11:53 in every sandbox (a container's network namespace). It resolves the
+ * names on the sandbox's networks, using this node's views of those networks (view.h), and forwards
+ * all other queries to upstream servers, using sockets in the host's namespace. It runs entirely on
+ * the event loop's thread.
  *
  * A query for a name inside the cluster is answered once its address is reachable. Until then, the
  * query is deferred, for a few seconds at most.
@@ -30,7 +30,7 @@ void dns_server_retry_deferred(struct dns_server *server);
 void dns_server_close(struct dns_server *server);
 
 /**
- * Starts answering one sandbox's queries on the socket `udp_fd`, and takes ownership of it.
+ * Starts answering one sandbox's queries on the socket `udp_fd`, and takes ownership of the socket.
  * `may_forward` allows queries to go upstream; it is false for sandboxes without external access.
  * `upstreams` is copied; if it is NULL, the server's list is used.
  */

@@ -1,4 +1,7 @@
-/** Resolves the names of the tasks and services on a sandbox's networks. Does no I/O. */
+/**
+ * Resolves the names of the tasks and services on the networks of a sandbox (a container's network
+ * namespace). Does no I/O.
+ */
 #pragma once
 
 #include "base/rand.h"

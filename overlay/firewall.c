@@ -137,8 +137,8 @@ static bool jumps_to_our_chain(const struct rule *r, const struct firewall_path 
 }
 
 /**
- * Finds the position for the jump: after all specific rules, and before the catch-all that denies
- * (or logs) the rest. Returns false if the chain has no default deny.
+ * Finds the position for the jump to our chain: after all specific rules, and before the catch-all
+ * that denies (or logs) the rest. Returns false if the chain has no default deny.
  */
 static bool find_jump_position(const struct firewall *f, const struct chain *c,
 			       const struct firewall_path *path, size_t *ret)
@@ -158,8 +158,8 @@ static bool find_jump_position(const struct firewall *f, const struct chain *c,
 }
 
 /*
- * Whether the rule accepts packets, or passes them to a chain (not a target such as LOG) that might
- * accept them.
+ * Whether the rule accepts packets, or passes them to a chain that might accept them. Targets such
+ * as LOG are not chains.
  */
 static bool may_accept(const struct firewall *f, const struct chain *c, const struct rule *r)
 {
@@ -168,8 +168,8 @@ static bool may_accept(const struct firewall *f, const struct chain *c, const st
 }
 
 /**
- * Whether another program's rules accept traffic from the gate, as firewalld's do if the gate's
- * interface is in one of its zones.
+ * Whether another program's rules accept traffic from the gate (our routing namespace), as
+ * firewalld's do if the gate's interface is in one of its zones.
  */
 static bool is_already_permitted(const struct firewall *f, const struct chain *c,
 				 const struct firewall_path *path)
@@ -323,8 +323,8 @@ static struct change diff_chain(const struct firewall *f, const struct chain *c,
 	return change;
 }
 
-static void add_interfaces(const struct rule *r, const char *in_format, const char *out_format,
-			   struct sw_buf *out)
+static void add_interface_matches(const struct rule *r, const char *in_format,
+				  const char *out_format, struct sw_buf *out)
 {
 	if (r->in_interface[0] != 0)
 		sw_buf_addf(out, in_format, r->in_interface);
@@ -346,7 +346,7 @@ static void add_nft_change(const struct change *change, struct sw_buf *out)
 			    our_chain);
 	for (size_t i = 0; change->write_chain && desired_rule(change->path, i, &r); i++) {
 		sw_buf_addf(out, "add rule %s %s ", table, our_chain);
-		add_interfaces(&r, "iifname \"%s\" ", "oifname \"%s\" ", out);
+		add_interface_matches(&r, "iifname \"%s\" ", "oifname \"%s\" ", out);
 		sw_buf_addf(out, "counter %s\n", r.verdict == ACCEPTS ? "accept" : "return");
 	}
 	for (size_t i = 0; change->remove_jumps && i < c->n_rules; i++)
@@ -394,7 +394,7 @@ static void add_iptables_change(const struct change *change, struct sw_buf *out)
 		sw_buf_addf(out, ":%s - [0:0]\n", our_chain);
 	for (size_t i = 0; change->write_chain && desired_rule(change->path, i, &r); i++) {
 		sw_buf_addf(out, "-A %s ", our_chain);
-		add_interfaces(&r, "-i %s ", "-o %s ", out);
+		add_interface_matches(&r, "-i %s ", "-o %s ", out);
 		sw_buf_addf(out, "-j %s\n", r.verdict == ACCEPTS ? "ACCEPT" : "RETURN");
 	}
 	for (size_t i = c->n_rules; change->remove_jumps && i > 0; i--)

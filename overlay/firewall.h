@@ -5,8 +5,8 @@
  * rule to their chains. This module only computes the commands: it does no I/O.
  *
  * If a chain drops packets by default (through its policy or a catch-all rule), we add a single
- * jump to our own chain, after all of the specific rules, so traffic that the administrator
- * explicitly forbids stays forbidden.
+ * jump to our own chain, after all of the specific rules. Whatever the administrator explicitly
+ * forbids therefore stays forbidden.
  */
 #pragma once
 
@@ -47,9 +47,9 @@ struct firewall_path {
 	bool remove_all;              /* remove our chain and all jumps to it */
 };
 
-/** Returns the name of our chain, given the agent's interface prefix. The caller frees. */
+/** Returns the name of our chain, given the agent's interface prefix. The caller frees it. */
 char *firewall_chain_name(const char *prefix);
-/** Returns the bridge names for firewall_path's `foreign_bridges`. The caller frees. */
+/** Returns the bridge names for firewall_path's `foreign_bridges`. The caller frees them. */
 char **firewall_foreign_bridges(const struct plan_state *host);
 
 /** Appends the nft commands, if any, that are needed to reach the desired state. */
@@ -58,5 +58,8 @@ void firewall_nft_text(const struct firewall *f, const struct firewall_path *pat
 /** Like firewall_nft_text, but writes input for `iptables-restore --noflush`. */
 void firewall_iptables_text(const struct firewall *f, const struct firewall_path *path,
 			    struct sw_buf *out);
-/** Lists the chains that drop packets by default, such as "ip filter FORWARD". The caller frees. */
+/**
+ * Lists the chains that drop packets by default, such as "ip filter FORWARD". The caller frees the
+ * list.
+ */
 char **firewall_dropping_chains(const struct firewall *f);

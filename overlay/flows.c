@@ -15,10 +15,10 @@
 
 struct search {
 	bool (*matches)(const struct search *s, const struct nf_conntrack *ct);
-	/* for matches_any_flow */
+	/* for matches_any_filter */
 	const struct flow_filter *flows;
 	size_t n_flows;
-	/* for matches_udp_callback */
+	/* for matches_udp_predicate */
 	bool (*should_end)(const void *arg, const struct udp_flow *f);
 	const void *arg;
 	/* copies of the matching entries */
@@ -45,7 +45,7 @@ static struct in6_addr reply_source(const struct nf_conntrack *ct)
 	return address_of(ct, ATTR_REPL_IPV4_SRC, ATTR_REPL_IPV6_SRC);
 }
 
-static bool flow_matches(const struct flow_filter *f, const struct nf_conntrack *ct)
+static bool filter_matches(const struct flow_filter *f, const struct nf_conntrack *ct)
 {
 	bool is_udp = nfct_get_attr_u8(ct, ATTR_L4PROTO) == IPPROTO_UDP;
 	struct in6_addr vip = original_destination(ct), backend = reply_source(ct);
@@ -57,7 +57,7 @@ static bool flow_matches(const struct flow_filter *f, const struct nf_conntrack 
 	       (f->port == 0 || ntohs(nfct_get_attr_u16(ct, ATTR_ORIG_PORT_DST)) == f->port);
 }
 
-static bool matches_any_flow(const struct search *s, const struct nf_conntrack *ct)
+static bool matches_any_filter(const struct search *s, const struct nf_conntrack *ct)
 {
 	/*
 	 * Most entries belong to closed connections. They need not be deleted, because the next SYN
@@ -66,12 +66,12 @@ static bool matches_any_flow(const struct search *s, const struct nf_conntrack *
 	if (nfct_get_attr_u8(ct, ATTR_TCP_STATE) == TCP_CONNTRACK_TIME_WAIT)
 		return false;
 	for (size_t i = 0; i < s->n_flows; i++)
-		if (flow_matches(&s->flows[i], ct))
+		if (filter_matches(&s->flows[i], ct))
 			return true;
 	return false;
 }
 
-static bool matches_udp_callback(const struct search *s, const struct nf_conntrack *ct)
+static bool matches_udp_predicate(const struct search *s, const struct nf_conntrack *ct)
 {
 	struct udp_flow f;
 
@@ -123,7 +123,7 @@ static bool is_established_tcp4(const struct nf_conntrack *ct)
  */
 static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 {
-	/* Each attribute of the original tuple is overwritten with that of the reply tuple. */
+	/* Each attribute of the original tuple is overwritten with its reply counterpart. */
 	static const enum nf_conntrack_attr tuple[][2] = {
 		{ATTR_ORIG_IPV4_SRC, ATTR_REPL_IPV4_SRC}, {ATTR_ORIG_IPV4_DST, ATTR_REPL_IPV4_DST},
 		{ATTR_ORIG_IPV6_SRC, ATTR_REPL_IPV6_SRC}, {ATTR_ORIG_IPV6_DST, ATTR_REPL_IPV6_DST},
@@ -198,7 +198,7 @@ static int search_and_end(struct search *s, struct sw_error *err)
 
 int flows_end(const struct flow_filter *flows, size_t n, struct sw_error *err)
 {
-	struct search s = {.matches = matches_any_flow, .flows = flows, .n_flows = n};
+	struct search s = {.matches = matches_any_filter, .flows = flows, .n_flows = n};
 
 	return n == 0 ? 0 : search_and_end(&s, err);
 }
@@ -206,7 +206,7 @@ int flows_end(const struct flow_filter *flows, size_t n, struct sw_error *err)
 int flows_end_udp(bool (*should_end)(const void *arg, const struct udp_flow *f), const void *arg,
 		  struct sw_error *err)
 {
-	struct search s = {.matches = matches_udp_callback, .should_end = should_end, .arg = arg};
+	struct search s = {.matches = matches_udp_predicate, .should_end = should_end, .arg = arg};
 
 	return search_and_end(&s, err);
 }

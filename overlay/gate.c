@@ -1,3 +1,7 @@
+/*
+ * Tracks which nodes and tasks should get the connections to published ports (see gate.h). Each
+ * version of the resulting rules is called a state, and states are numbered consecutively.
+ */
 #include "overlay/gate_internal.h"
 
 #include "base/mem.h"
@@ -77,7 +81,7 @@ uint64_t gate_layout_state(const struct gate *g)
 	return g->layout_state;
 }
 
-static bool is_same_flow(const struct flow_filter *a, const struct flow_filter *b)
+static bool is_same_filter(const struct flow_filter *a, const struct flow_filter *b)
 {
 	return a->vip == b->vip && a->backend == b->backend && a->mark == b->mark &&
 	       a->mask == b->mask && a->port == b->port && a->all_protocols == b->all_protocols;
@@ -90,7 +94,7 @@ static bool is_same_flow(const struct flow_filter *a, const struct flow_filter *
 static void record_stale_flow(struct gate *g, struct flow_filter flow)
 {
 	for (size_t i = 0; i < g->n_stale_flows; i++) {
-		if (is_same_flow(&g->stale_flows[i].flow, &flow)) {
+		if (is_same_filter(&g->stale_flows[i].flow, &flow)) {
 			g->stale_flows[i].state = g->state + 1;
 			return;
 		}
@@ -295,7 +299,7 @@ static void record_stale_service_flows(struct gate *g, const struct gate_service
 	}
 }
 
-/* The states of a local task, best first. Only the tasks in the best state get connections. */
+/* How ready a local task is, best first. Only a service's best-ranked tasks get connections. */
 enum readiness { ACCEPTING, DRAINING, STARTING, STOPPED, NO_TASK };
 
 static enum readiness readiness_of(const struct gate *g, const Pb__Endpoint *e)

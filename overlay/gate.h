@@ -31,8 +31,9 @@ struct gate *gate_new(uint32_t (*local_address)(void *arg, uint64_t task_id), vo
 void gate_free(struct gate *g);
 
 /**
- * Records whether a local task accepts connections, before the managers confirm it in the view
- * (view.h). The change takes effect when the task's service is next refreshed.
+ * Records whether a local task accepts connections, without waiting for the managers to confirm
+ * this in the network's view (view.h). The change takes effect when the task's service is next
+ * refreshed.
  */
 void gate_set_serving(struct gate *g, uint64_t task_id, bool serving);
 /** Undoes gate_set_serving, so that the task's state is again taken from the view alone. */
@@ -60,8 +61,8 @@ uint64_t gate_layout_state(const struct gate *g);
  */
 void gate_text(const struct gate *g, uint64_t since, struct sw_buf *out);
 /**
- * Like gate_text, but for a gate left by an earlier run of the agent. The contents of its maps do
- * not matter. If its tables have a different structure, the first command fails and aborts the
+ * Like gate_text, but for a gate left by an earlier run of the agent. That gate's maps may contain
+ * anything. If its tables have a different structure, the first command fails and aborts the
  * transaction; the gate must then be rebuilt from state 0. If ports were removed while the agent
  * was down, their chains stay behind but are unreachable.
  */
@@ -74,8 +75,8 @@ void gate_text_takeover(const struct gate *g, struct sw_buf *out);
 void gate_stale_flows(const struct gate *g, uint64_t since, struct flow_filter **flows, size_t *n,
 		      size_t *cap);
 /**
- * Discards the stale flows and removals recorded up to and including `state`. Call it once the gate
- * has reached that state and the stale connections have been ended.
+ * Discards the records of stale connections and of removed nodes and ports, up to and including
+ * `state`. Call it once the gate has reached that state and the stale connections have been ended.
  */
 void gate_trim_history(struct gate *g, uint64_t state);
 

@@ -1,4 +1,7 @@
-/** The definition of struct gate, private to gate.c (the model) and gate_text.c (the rules). */
+/**
+ * The definition of struct gate, private to gate.c (the model) and gate_text.c (the rules). A
+ * "state" is the number of one version of the rules; it increases with each change.
+ */
 #pragma once
 
 #include "base/omap.h"

@@ -6,8 +6,8 @@
  * up a map element after the new rules have taken effect. If the map was replaced along with the
  * rules, the lookup fails, even though both the old and the new map contain the element. Shared
  * maps are therefore never replaced, only changed one element at a time. A round-robin rule has an
- * inline map, which is replaced with it, so the rule is followed by a fallback rule that needs no
- * map. See tests/unit/test_swap.c.
+ * inline map, which is replaced along with the rule, so it is followed by a fallback rule that
+ * needs no map. See tests/unit/test_swap.c.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -89,10 +89,10 @@ static void add_service(const struct gate_service *s, struct sw_buf *out)
 }
 
 /*
- * The interfaces are up0 (to the host), vx (to other gates) and gw0 (to the sandboxes). The masks
- * are GATE_REMOTE and GATE_LOCAL (gate.h). The map "svc" leads to each port's c_ chain
- * (add_node_choice), "loc" leads to its l_ chain (add_task_choice), and "entry" translates another
- * gate's MAC address into a mark.
+ * The interfaces are up0 (to the host), vx (to other gates) and gw0 (to the sandboxes). The bits
+ * 0x80000000 and 0x40000000 are GATE_REMOTE and GATE_LOCAL (gate.h). The map "svc" leads to each
+ * port's c_ chain (add_node_choice), "loc" leads to its l_ chain (add_task_choice), and "entry"
+ * translates another gate's MAC address into a mark.
  *
  * "ct state new" matches every packet of a flow that has not had a reply yet, so "ct mark 0"
  * ensures that the choice is made only once. We use jump rather than goto because the rules that
@@ -113,9 +113,9 @@ static const char static_chains[] =
 	"ct mark & 0xc0000000 != 0 meta l4proto . th dport vmap @loc\n"
 	"}\n"
 	/*
-	 * Errors and resets that originate here carry the mark of the offending packet. They must
-	 * not be routed like that packet, but back to the host or to the node that the connection
-	 * came from.
+	 * Errors and resets that originate here carry the mark of the offending packet. Instead of
+	 * following that packet's route, they must go back to the host or to the node that the
+	 * connection came from.
 	 */
 	"chain leaving {\n"
 	"type route hook output priority mangle;\n"
@@ -157,9 +157,9 @@ static void add_node_elements(uint32_t number, const char *verb, struct sw_buf *
 }
 
 /**
- * Appends commands that create a port's chains and map elements. They succeed even if these already
- * exist. The chains' names do not depend on the service, so a port that moves to another service
- * keeps its elements and chains.
+ * Appends commands that create a port's chains and map elements. The commands succeed even if those
+ * already exist. The chains' names do not depend on the service, so a port that moves to another
+ * service keeps its elements and chains.
  */
 static void add_port_creation(Pb__Protocol protocol, unsigned published, struct sw_buf *out)
 {
@@ -199,7 +199,10 @@ static bool is_published(const struct gate *g, Pb__Protocol protocol, uint16_t p
 	return false;
 }
 
-/* Appends commands that remove a node or a port. It is added first, so deletion can't fail. */
+/*
+ * Appends commands that remove a node or a port. They add it first, so that the deletion can't
+ * fail.
+ */
 static void add_removal(const struct gate *g, const struct gate_removal *removal,
 			struct sw_buf *out)
 {
@@ -245,8 +248,8 @@ static uint64_t add_tables(const struct gate *g, struct sw_buf *out)
 }
 
 /*
- * An empty chain whose name records the hash of the tables. A takeover begins by flushing this
- * chain, so the takeover fails if the existing tables differ from ours.
+ * An empty chain whose name records the hash of the tables. A takeover (gate_text_takeover) begins
+ * by flushing this chain, so the takeover fails if the existing tables differ from ours.
  */
 static const char hash_chain_format[] = "%s chain inet gate as_%016" PRIx64 "\n";
 

@@ -14,7 +14,7 @@ struct backend { /* an endpoint of a service */
 
 struct service {
 	uint64_t id;
-	uint64_t changed_in; /* the generation in which it last changed */
+	uint64_t changed_in; /* the lb_generation in which it last changed */
 	uint32_t vip;
 	struct backend *backends; /* sorted by address */
 	size_t n_backends;
@@ -98,8 +98,8 @@ static size_t collect_backends(const struct view *v, uint64_t service_id, struct
 }
 
 /*
- * Updates an identical entry instead of adding another. This keeps the list bounded even when it
- * can't be trimmed because a sandbox keeps failing to apply its rules.
+ * If an identical entry exists, it is updated and no new one is added. This keeps the list bounded
+ * even when it can't be trimmed because a sandbox keeps failing to apply its rules.
  */
 static void record_stale_flow(struct lb *lb, uint32_t vip, uint32_t backend, bool all_protocols)
 {
@@ -271,9 +271,9 @@ static void append_backends(const struct lb *lb, const struct service *s, struct
 
 /*
  * The kernel uses chains of type nat only for connections that it tracks, and tracks connections
- * only if some rule contains "ct" or performs NAT. A service without backends has no NAT rule, so
- * without the "ct" match here, packets to it would be sent unchanged instead of being rejected, and
- * the client would wait for seconds.
+ * only if some rule contains "ct" or performs NAT. A service with no backends has no NAT rule. If
+ * the "ct" match here were missing, packets to such a service would be sent unchanged instead of
+ * being rejected, and the client would wait for seconds.
  */
 static const char dispatch_rule[] = "ct state new ip daddr vmap @vips";
 

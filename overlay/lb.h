@@ -1,6 +1,7 @@
 /**
  * Load balancing in one network: tracks the backends of each virtual address, and generates the
- * nftables commands that bring a sandbox's rules up to date. This module does no I/O.
+ * nftables commands that update the rules in a sandbox (a container's network namespace). This
+ * module does no I/O.
  *
  * Each sandbox has one table per network. In that table, a verdict map sends each virtual address
  * to the chain of its service. The map is used at the output hook, so connections are balanced in
@@ -48,7 +49,7 @@ void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
  */
 struct flow_filter {
 	uint32_t vip, backend; /* 0 = any */
-	uint32_t mark, mask;   /* the connection's mark, in the bits of `mask`; mask 0 = any */
+	uint32_t mark, mask;   /* matches if (conntrack mark & mask) == mark; both 0 = any */
 	uint16_t port;         /* 0 = any */
 	/* true: all protocols match (the backend is gone); false: only UDP (it is draining) */
 	bool all_protocols;

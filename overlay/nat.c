@@ -24,7 +24,7 @@ static const struct {
 /*
  * What differs between the address families. `forwardable` is an nftables match for the destination
  * addresses that can be forwarded to a container. Loopback addresses can be routed into the gate
- * for IPv4 only, and link-local addresses can't be routed at all.
+ * (our routing namespace) for IPv4 only, and link-local addresses can't be routed at all.
  */
 static const struct family {
 	const char *name, *set_type, *forwardable;
@@ -170,11 +170,11 @@ static void add_inbound_chains(enum addr_family f, struct sw_buf *out)
 }
 
 /*
- * A node's identity address (plan_identity_address) may only be reached through this table's NAT
- * rules; a client that addressed it directly would bypass the port's host_ip restriction.
- * Containers must not send VXLAN packets to a node, because they could impersonate other
- * containers. Nor may they connect to agents, whose only clients are managers and other agents.
- * Containers may connect to managers, however, because an operator's program may run in a
+ * A node's address in the ingress network (plan_identity_address) may only be reached through this
+ * table's NAT rules; a client that addressed it directly would bypass the port's host_ip
+ * restriction. Containers must not send VXLAN packets to a node, because they could impersonate
+ * other containers. Nor may they connect to agents, whose only clients are managers and other
+ * agents. Containers may connect to managers, however, because an operator's program may run in a
  * container.
  */
 static void add_drop_rules(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
@@ -198,7 +198,7 @@ static void add_drop_rules(const struct plan_host *host, enum addr_family f, str
 		 * We enable route_localnet on the link to the gate, so that the host can reach a
 		 * published port through 127.0.0.1. That would also expose the host's loopback
 		 * services to containers, so packets from the gate to a loopback address are
-		 * dropped before NAT. Traffic of encrypted networks may leave only through
+		 * dropped before NAT. Traffic on encrypted networks may leave only through
 		 * WireGuard, so that it can't take the default route if the WireGuard route is
 		 * missing. These rules need no IPv6 version, because VXLAN uses IPv4.
 		 */
@@ -218,9 +218,9 @@ static void add_drop_rules(const struct plan_host *host, enum addr_family f, str
 /*
  * Only connections to a published port may enter the gate. The client's source address is preserved
  * unless replies to it would not return through this host, which is the case for loopback addresses
- * and local containers (ours or another program's). Our source NAT must run before Docker's.
- * Docker's would masquerade its containers as the host's end of the link to the gate, and that
- * address is the same on every node.
+ * and local containers (ours or another program's). Our source NAT must run first, or Docker would
+ * give its containers' packets the address of the host's end of the link to the gate, which is the
+ * same on every node.
  */
 static void add_forwarding(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
 {
@@ -378,7 +378,8 @@ int nftables_run(struct nft_ctx *ctx, const char *commands, char **ret_output, s
 }
 
 /*
- * Lists one table at a time: if asked for both in one run, nftables prints only the last one.
+ * Lists the IPv4 and IPv6 tables separately: if asked for both at once, nftables prints only the
+ * last one.
  */
 int nat_list_rules(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret,
 		   struct sw_error *err)

@@ -17,7 +17,7 @@ struct nat_port {
 	Pb__Protocol protocol;
 	uint16_t published, target;
 	struct addr_bind binding;
-	uint32_t address; /* address of the container on the gate's bridge */
+	uint32_t address; /* the container's address in the egress subnet */
 };
 
 /**
@@ -36,7 +36,7 @@ void nat_foreign_subnets_text(const char *prefix, const struct plan_state *host,
 /** Removes the table for address family `f`, if it exists. */
 void nat_remove_table_text(const char *prefix, enum addr_family f, struct sw_buf *out);
 struct nft_ctx;
-/** Returns the rules as nftables prints them; the caller frees. */
+/** Returns the rules as nftables prints them. The caller frees *ret. */
 int nat_list_rules(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 

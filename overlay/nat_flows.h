@@ -10,7 +10,7 @@
 #include "overlay/flows.h"
 #include "overlay/nat.h"
 
-struct nat_mappings { /* the contents of the host's rules; borrowed */
+struct nat_mappings { /* what the host's rules forward; the struct owns none of its pointers */
 	const struct plan_host *host;
 	const struct nat_port *ports;          /* ports of local tasks */
 	const struct gate_port *ingress_ports; /* ports that are published on every node */

@@ -78,8 +78,8 @@ static void adjust_removal_count(struct net *n, uint64_t id, enum removal_kind k
 		omap_remove(&n->removals, key);
 }
 
-/** Counts the drop as a removal in progress (`delta` is 1), or stops counting it (-1). */
-static void track_drop(struct net *n, const struct sync_drop *d, intptr_t delta)
+/** Marks the removal of a namespace as in progress (`delta` is 1), or as finished (-1). */
+static void track_removal(struct net *n, const struct sync_drop *d, intptr_t delta)
 {
 	adjust_removal_count(n, d->id, d->is_sandbox ? REMOVAL_SANDBOX : REMOVAL_NETWORK, delta);
 	if (!d->is_sandbox)
@@ -113,7 +113,7 @@ void net_drop_namespace(struct net *n, char *takes_path, uint64_t id, uint32_t o
 						  .id = id,
 						  .offset_or_vni = offset_or_vni,
 						  .is_sandbox = is_sandbox};
-	track_drop(n, &n->drops[n->n_drops++], 1);
+	track_removal(n, &n->drops[n->n_drops++], 1);
 	net_schedule_order(n);
 }
 
@@ -164,15 +164,15 @@ static void start_cleanup(struct net *n)
 }
 
 /** Reports the queued creation failures. Any that a callback adds are left for the next call. */
-static void run_completions(struct sw_list *completions)
+static void report_creation_failures(struct sw_list *failures)
 {
 	struct sw_list *l, batch;
 
 	sw_list_init(&batch);
-	while ((l = sw_list_pop(completions)) != NULL)
+	while ((l = sw_list_pop(failures)) != NULL)
 		sw_list_append(&batch, l);
 	while ((l = sw_list_pop(&batch)) != NULL) {
-		struct completion *c = sw_list_entry(l, struct completion, link);
+		struct creation_failure *c = sw_list_entry(l, struct creation_failure, link);
 
 		if (c->on_created != NULL)
 			c->on_created(c->arg, NULL, &c->err);
@@ -203,7 +203,7 @@ static void maybe_submit_order(struct net *n)
 	n->order_started_ms = sw_mono_ms();
 	order_add_networks(n, order);
 	order_add_sandboxes(n, order);
-	if (order->update_all) { /* this order removes the rules that lead to `drops` */
+	if (order->update_all) { /* this order removes the rules that refer to dropped namespaces */
 		n->disconnecting = take_ptr(&n->drops);
 		n->n_disconnecting = n->n_drops;
 		n->n_drops = n->cap_drops = 0;
@@ -219,7 +219,7 @@ static void net_on_later(struct sw_later *l)
 {
 	struct net *n = container_of(l, struct net, later);
 
-	run_completions(&n->completions);
+	report_creation_failures(&n->completions);
 	maybe_submit_order(n);
 }
 
@@ -304,7 +304,10 @@ static void net_on_order_done(void *arg, struct sync_order *order)
 	}
 	queue_cleanup(n, order);
 	order->to_close.n = 0;
-	if (order->update_all) /* at most a third of the applier's time; see net_order.c */
+	/*
+	 * Updating all sandboxes may take up at most a third of the applier's time (net_order.c).
+	 */
+	if (order->update_all)
 		n->update_all_due_ms = sw_mono_ms() + 2 * (sw_mono_ms() - n->order_started_ms);
 	net_lb_record_results(n, order);
 	record_network_results(n, order);
@@ -323,8 +326,8 @@ static void net_on_order_done(void *arg, struct sync_order *order)
 }
 
 /*
- * Sandboxes that were waiting for these removals are still marked dirty, so the next order includes
- * them.
+ * Sandboxes that were waiting for this order's removals are still marked dirty, so the next order
+ * includes them.
  */
 static void net_on_cleanup_done(void *arg, struct sync_order *order)
 {
@@ -338,7 +341,7 @@ static void net_on_cleanup_done(void *arg, struct sync_order *order)
 
 		if (d->is_sandbox && d->offset_or_vni != 0)
 			omap_remove(&n->used_offsets, omap_id(d->offset_or_vni));
-		track_drop(n, d, -1);
+		track_removal(n, d, -1);
 	}
 	bool had_drops = order->n_drops > 0;
 	sync_free(order);
@@ -353,7 +356,7 @@ static void net_on_cleanup_done(void *arg, struct sync_order *order)
 
 static void time_out_sandbox(struct net *n, struct sandbox *sandbox)
 {
-	struct completion *c = sw_new(struct completion);
+	struct creation_failure *c = sw_new(struct creation_failure);
 
 	c->on_created = take_ptr(&sandbox->on_created);
 	c->arg = sandbox->created_arg;
@@ -639,7 +642,10 @@ static void submit_teardown(struct net *n)
 	applier_submit(n->appliers[APPLIER_CREATE], order);
 }
 
-/** Called by net_close, and again after each order that finishes, until no order is running. */
+/**
+ * Completes the shutdown once no order is running. Called by net_close, and again whenever an order
+ * finishes.
+ */
 static void continue_closing(struct net *n)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
@@ -653,14 +659,14 @@ static void continue_closing(struct net *n)
 	}
 	while ((sandbox = omap_next(&it)) != NULL)
 		if (sandbox->on_created != NULL) {
-			struct completion *c = sw_new(struct completion);
+			struct creation_failure *c = sw_new(struct creation_failure);
 
 			c->on_created = take_ptr(&sandbox->on_created);
 			c->arg = sandbox->created_arg;
 			(void)sw_fail(&c->err, SW_ECANCELED, "the agent is stopping");
 			sw_list_append(&n->completions, &c->link);
 		}
-	run_completions(&n->completions);
+	report_creation_failures(&n->completions);
 	free_sandboxes_and_networks(n);
 	dns_server_close(n->dns);
 	sw_later_close(&n->later);

@@ -1,12 +1,13 @@
 /**
- * The networks of this host: a namespace with a bridge and a VXLAN device for each cluster network,
- * a namespace (sandbox) for each container, a DNS resolver at 127.0.0.11, outbound traffic
- * (egress), and published ports.
+ * Manages this host's networking: for each cluster network, a namespace with a bridge and a VXLAN
+ * device; for each container, a namespace (its sandbox) and a DNS resolver at 127.0.0.11; outbound
+ * traffic (egress); and published ports.
  *
- * The caller declares the desired state (views of networks, sandboxes of containers), and one
- * reconciler applies it to the kernel at startup, after each change and periodically. After a kill
- * -9, everything can be recovered from the interface names and the mounts below run_dir. Call all
- * functions from the same libuv thread. Helper threads do the work in other namespaces.
+ * The caller declares the desired state (the sandboxes, and the managers' descriptions of the
+ * networks, called views), and one reconciler applies it to the kernel at startup, after each
+ * change and periodically. After a crash, everything can be recovered from the interface names and
+ * the mounts below run_dir. Call all functions from the same libuv thread. Helper threads do the
+ * work in other namespaces.
  */
 #pragma once
 
@@ -63,7 +64,7 @@ void net_destroy(struct net *n, void (*cb)(void *), void *arg);
 
 /**
  * The name of the interface that links the host to the gate (the namespace that routes egress and
- * published ports). The caller frees.
+ * published ports). The caller frees the name.
  */
 char *net_gate_interface(const char *prefix);
 

@@ -100,7 +100,10 @@ int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *
 	return 0;
 }
 
-/** Parses the name of a mount: "n-ID" for a network, or "s-ID-OFFSET" for a sandbox. */
+/**
+ * Records a leftover namespace. Its name is "n-ID" for a network, or "s-ID-OFFSET" for a
+ * container's sandbox.
+ */
 static void register_namespace(struct net *n, const char *name)
 {
 	const char *rest = sw_skip_prefix(name, "n-");

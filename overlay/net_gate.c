@@ -1,8 +1,8 @@
 /*
  * Keeps the gate (the namespace that routes published ports) in step with the view of the ingress
- * network, by adding work to the applier thread's orders. The lists of ports and nodes are saved on
- * tmpfs. Without them, an agent that restarts while no manager is reachable would remove the ports'
- * rules from the kernel.
+ * network, by adding work to the batches (orders) that are sent to the applier thread. The lists of
+ * ports and nodes are saved on tmpfs. Without them, an agent that restarts while no manager is
+ * reachable would remove the ports' rules from the kernel.
  */
 #include "base/fs.h"
 #include "base/log.h"

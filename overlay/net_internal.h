@@ -63,7 +63,7 @@ struct sandbox {
 enum removal_kind { REMOVAL_SANDBOX, REMOVAL_NETWORK, REMOVAL_VNI };
 
 /** A failure to create a sandbox, queued so that on_created runs on a later loop iteration. */
-struct completion {
+struct creation_failure {
 	struct sw_list link;
 	void (*on_created)(void *arg, const char *netns, const struct sw_error *err);
 	void *arg;
@@ -89,7 +89,7 @@ struct net {
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
-	bool gate_taken_over;        /* we tried to reuse an earlier run's rules */
+	bool gate_taken_over;        /* we have already tried to reuse an earlier run's rules */
 	bool gate_from_saved_state;  /* the ingress view came from gate_load_saved */
 	uint64_t gate_saved_layout;  /* the gate_layout_state that was last saved */
 	uint64_t gate_applied_state; /* the gate_state that is in the kernel */
@@ -108,10 +108,10 @@ struct net {
 	void *arg;
 	struct omap networks, sandboxes; /* (id, 0) → network, sandbox */
 	struct omap used_offsets;        /* (offset, 0) → non-NULL while the offset is in use */
-	/* namespaces to remove once an update_all order has removed the rules that lead to them */
+	/* "drops": namespaces that will be removed once no rule refers to them any more */
 	struct sync_drop *drops;
 	size_t n_drops, cap_drops;
-	struct sync_drop *disconnecting; /* drops whose rules the current order is removing */
+	struct sync_drop *disconnecting; /* drops that the current order is disconnecting */
 	size_t n_disconnecting;
 	struct sync_order *cleanup; /* removals waiting for the applier, or NULL */
 	/* (ID or VNI, enum removal_kind) -> number of removals in progress */
@@ -157,7 +157,7 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox,
 		       struct sync_order *order);
 /** Adds the sandbox's host-mode ports to the order. */
 void order_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
-/** Assigns the waiting on_serving callbacks to the order that is being submitted. */
+/** Arranges for the waiting on_serving callbacks to run after the order now being submitted. */
 void serving_callbacks_assign(struct net *n);
 /** Runs the on_serving callbacks of the order that has just finished. */
 void serving_callbacks_run(struct net *n);
@@ -188,7 +188,7 @@ uint32_t wireguard_own_number(const struct net *n, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */
 /**
- * Adds the sandbox's missing load-balancing rules to the order. Call it after
+ * Adds the load-balancing rules that the sandbox still lacks to the order. Call it after
  * order_add_sandbox.
  */
 void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
@@ -210,7 +210,7 @@ int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret,
 /** Whether IPv6 is enabled here, and `mtu` is large enough for it. */
 bool is_ipv6_usable(uint32_t mtu);
 int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *err) SW_MUST_CHECK;
-/** The folder in which namespaces are mounted. The caller frees. */
+/** The folder in which namespaces are mounted. The caller frees the path. */
 char *namespace_folder(const struct net *n);
 /** Registers the networks and sandboxes that an earlier run left mounted in namespace_folder. */
 int find_existing_namespaces(struct net *n, struct sw_error *err) SW_MUST_CHECK;

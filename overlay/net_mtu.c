@@ -37,8 +37,8 @@ void net_update_cluster_mtu(struct net *n, const struct view *ingress)
 
 /*
  * The interface's MTU may change, or the underlay address may move to another interface, so both
- * are checked periodically. While no interface has the address, the MTU is left unchanged, since
- * the node is disconnected anyway.
+ * are checked periodically. As long as no interface has the address, the MTU is left unchanged,
+ * since the node is disconnected anyway.
  */
 void net_check_underlay(struct net *n, bool rescan)
 {

@@ -86,8 +86,8 @@ void order_add_networks(struct net *n, struct sync_order *order)
 		}
 		/*
 		 * A network without devices has nothing to apply, so it is reported as applied at
-		 * once. The exception is the ingress network, which gate_record_result reports once
-		 * this node has been assigned a node number.
+		 * once. The exception is the ingress network: if this node has been assigned its
+		 * number, gate_record_result reports that network instead.
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||
@@ -126,7 +126,7 @@ void order_add_sandboxes(struct net *n, struct sync_order *order)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 
-	add_sandboxes_in_state(n, SANDBOX_WAITING, order); /* tasks are waiting for these */
+	add_sandboxes_in_state(n, SANDBOX_WAITING, order); /* first, since they delay tasks */
 	order->update_all = order->n_sandboxes == 0 || n->order_started_ms >= n->update_all_due_ms;
 	add_sandboxes_in_state(n, SANDBOX_READY, order);
 	n->dirty = n->dirty || !order->update_all;

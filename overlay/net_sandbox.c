@@ -1,7 +1,7 @@
 /*
  * Tracks sandboxes (the network namespaces of containers) on the event loop: handles requests to
- * create and remove sandboxes, adds the sandboxes to orders for the applier thread, and records the
- * results.
+ * create and remove sandboxes, adds the sandboxes to the applier thread's batches of work (orders),
+ * and records the results.
  */
 #include "base/clock.h"
 #include "base/id.h"
@@ -52,7 +52,7 @@ void sandbox_drop(struct net *n, struct sandbox *sandbox)
 
 static void fail_creation(struct net *n, struct sandbox *sandbox, const struct sw_error *err)
 {
-	struct completion *c = sw_new(struct completion);
+	struct creation_failure *c = sw_new(struct creation_failure);
 
 	c->on_created = sandbox->on_created;
 	c->arg = sandbox->created_arg;
@@ -79,8 +79,8 @@ static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox 
 
 /**
  * Allocates an offset, the position of a sandbox's address in the egress subnet. The offset also
- * determines which bridge the sandbox joins. Offsets on the main bridge are used round-robin, to
- * delay the reuse of addresses. The overflow bridges (branches) add a hop, so they are used only
+ * determines which bridge the sandbox joins. Offsets on the main bridge are assigned in rotation,
+ * to delay the reuse of addresses. The overflow bridges (branches) add a hop, so they are used only
  * when the main bridge is full.
  */
 static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)

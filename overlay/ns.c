@@ -42,8 +42,8 @@ int ns_open(const char *path, int *ret_fd, struct sw_error *err)
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "open namespace %s", path);
 	/*
-	 * The file has no mount if an earlier run of the agent died between creating the file and
-	 * mounting the namespace on it.
+	 * Nothing is mounted on the file if an earlier run of the agent died between creating the
+	 * file and mounting the namespace on it.
 	 */
 	if (fstatfs(fd, &st) < 0 || st.f_type != NSFS_TYPE)
 		return sw_fail(err, SW_ENOTFOUND, "no namespace is mounted at %s", path);
@@ -101,7 +101,7 @@ void ns_shorten_conntrack_timeouts(void)
 	/*
 	 * If a task ends before the client has acknowledged its last data, its connection stays in
 	 * LAST_ACK, by default for half a minute. That is long enough for a busy client to reuse
-	 * the source port, so this timeout is shortened as well.
+	 * the source port, so that timeout is shortened along with the ones for closed connections.
 	 */
 	static const char *const settings[][2] = {
 		{"nf_conntrack_tcp_timeout_time_wait", "1"},

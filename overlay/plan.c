@@ -250,8 +250,8 @@ static void add_neigh_step(struct plan *p, enum plan_op op, uint32_t address)
  * Our MAC addresses (plan_mac) sort in the same order as their IP addresses, so the peers and the
  * actual entries can be compared in a single scan.
  */
-static void fdb_merge(const struct plan_peer *peers, size_t n_peers, const char *device,
-		      const struct plan_fdb *actual, size_t n_actual, struct plan *p)
+static void diff_sorted_fdb(const struct plan_peer *peers, size_t n_peers, const char *device,
+			    const struct plan_fdb *actual, size_t n_actual, struct plan *p)
 {
 	static const uint8_t our_mac_prefix[2] = {0x02, 0x42};
 	size_t i = 0, j = 0;
@@ -286,7 +286,7 @@ void plan_fdb_diff(const struct plan_peer *peers, size_t n, const char *device,
 
 	if (actual->n_fdb > 0)
 		qsort(fdb, actual->n_fdb, sizeof *fdb, by_mac);
-	fdb_merge(peers, n, device, fdb, device_kept ? actual->n_fdb : 0, p);
+	diff_sorted_fdb(peers, n, device, fdb, device_kept ? actual->n_fdb : 0, p);
 	free(fdb);
 }
 
@@ -370,8 +370,8 @@ void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
 		s->master = master;
 	}
 	/*
-	 * Isolation is a setting of the bridge port, which exists only after the interface has
-	 * joined the bridge.
+	 * Isolation needs its own step: it is a setting of the bridge port, which exists only after
+	 * the interface has joined the bridge.
 	 */
 	if (outer_link == NULL ? isolated : outer_link->isolated != isolated) {
 		s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, desired->outer_name);
