@@ -37,7 +37,7 @@ static bool key_selects_field(const char *field, const char *key, size_t key_len
 	return key_equals(field, key, key_len);
 }
 
-static bool match_label(const json_t *labels, const char *pattern)
+static bool labels_match(const json_t *labels, const char *pattern)
 {
 	size_t key_len = strcspn(pattern, "=");
 	sw_autofree char *key = sw_strndup(pattern, key_len);
@@ -47,19 +47,19 @@ static bool match_label(const json_t *labels, const char *pattern)
 	       (pattern[key_len] == 0 || sw_streq(json_string_value(value), pattern + key_len + 1));
 }
 
-static bool match_filter(const json_t *row, const char *filter)
+static bool row_matches_one_filter(const json_t *row, const char *filter)
 {
 	size_t key_len = strcspn(filter, "=");
 	const char *pattern = filter[key_len] == '=' ? filter + key_len + 1 : "", *field;
 	json_t *value = json_object_get(row, "FilterOnly");
 
-	if (value != NULL && match_filter(value, filter))
+	if (value != NULL && row_matches_one_filter(value, filter))
 		return true;
 	json_object_foreach ((json_t *)row, field, value) {
 		if (!key_selects_field(field, filter, key_len))
 			continue;
 		if (json_is_object(value))
-			return match_label(value, pattern);
+			return labels_match(value, pattern);
 		if (json_is_array(value))
 			return strstr(json_string_value(json_array_get(value, 0)) ?: "", pattern) !=
 			       NULL;
@@ -84,7 +84,7 @@ bool filter_match(const json_t *row, const char *const *filters, size_t n)
 
 		for (size_t k = 0; !matched && k < n; k++)
 			matched = (is_label ? k == i : have_same_key(filters[i], filters[k])) &&
-				  match_filter(row, filters[k]);
+				  row_matches_one_filter(row, filters[k]);
 		if (!matched)
 			return false;
 	}

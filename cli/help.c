@@ -19,7 +19,7 @@ const struct cli_exit_status cli_exit_statuses[] = {
 };
 
 /*
- * The main help text lists each of these groups on a single line instead of listing its commands.
+ * Groups of commands. The main help text shows one line per group, not the individual commands.
  */
 static const struct {
 	const char *word, *summary;
@@ -38,7 +38,7 @@ static const struct {
 	{"volume", "Manage volumes"},
 };
 
-/* Formats an option as "--name VALUE"; the caller frees. */
+/* Formats an option as "--name VALUE"; the caller frees the result. */
 static char *format_option(const struct cli_option *o)
 {
 	return sw_asprintf("--%s%s%s", o->name, o->arg != NULL ? " " : "",

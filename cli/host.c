@@ -71,8 +71,8 @@ bool host_find_task(struct cli *cli, const char *ref, uint64_t *ret_task_id)
 	struct sw_error ignored;
 
 	/*
-	 * A container's name has two dots and ends with the task's ID. SERVICE.NODE also ends with
-	 * an ID, but has only one dot.
+	 * A container's name has two dots and ends with the task's ID. The name of a global
+	 * service's task, SERVICE.NODE, also ends with an ID, but has only one dot.
 	 */
 	if (container_id_parse(ref, ret_task_id) ||
 	    (dot != strchr(ref, '.') && sw_id_parse(dot + 1, ret_task_id)))

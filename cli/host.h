@@ -7,7 +7,8 @@
 #include <jansson.h>
 
 /**
- * Returns the container identified by `ref`. If `ref` is "", returns all containers, newest first.
+ * Lists this host's containers, newest first. Unless `ref` is "", the list holds only the container
+ * that `ref` identifies.
  */
 int host_list_containers(struct cli *cli, const char *ref, Pb__ContainersReply **ret,
 			 struct sw_error *err) SW_MUST_CHECK;

@@ -8,7 +8,8 @@ enum {
 };
 
 /*
- * Counts the completed tasks of the job's last run, including those that have since been deleted.
+ * Counts the tasks of the job's last run. For a job, tally.running is the number of completed
+ * tasks, including those that have since been deleted (run->trimmed).
  */
 static struct outcome_tally count_job_tasks(const struct outcome *o, const Pb__Service *s)
 {
@@ -51,7 +52,7 @@ static bool is_up(const Pb__Task *t)
 
 /*
  * Whether a task of the current revision had already been up for the monitor period when the watch
- * began. If so, additional tasks need no monitoring.
+ * began. If so, the service's other tasks need not wait out that period.
  */
 static bool has_proved_stable(const struct outcome *o, const Pb__Service *s)
 {

@@ -23,8 +23,9 @@ struct outcome {
 struct outcome_tally {
 	uint64_t running; /* for a job, the number of completed tasks */
 	uint64_t desired;
-	uint64_t ready; /* tasks that are reachable, and healthy or up for the monitor period */
-	const Pb__Task *failing_task; /* the last task to report a failure or why it is waiting */
+	/* Reachable tasks that either are healthy or have been up for the monitor period. */
+	uint64_t ready;
+	const Pb__Task *failing_task; /* the task with the latest error or reason for waiting */
 };
 
 struct outcome_tally outcome_count_tasks(const struct outcome *o, const Pb__Service *s);

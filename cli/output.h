@@ -25,8 +25,8 @@ int cmd_begin_and_await_each(struct cli *cli, cmd_arg_fn *begin, cmd_arg_fn *awa
 /** Formats an ID for display: its first 12 characters, unless --no-trunc is given. */
 char *cmd_format_id(const struct cli *cli, uint64_t id, char out[16]);
 /**
- * Like cmd_format_id, but --quiet also disables truncation. This is how Docker prints the IDs of
- * nodes, tasks, secrets and configs.
+ * Like cmd_format_id, but returns the full ID with --quiet too. This is how Docker prints the IDs
+ * of nodes, tasks, secrets and configs.
  */
 char *cmd_format_id_full_if_quiet(const struct cli *cli, uint64_t id, char out[16]);
 /** Like client_call, using the command's client. */

@@ -38,7 +38,8 @@ static const char *find_helper(const json_t *config, const char *host, const cha
 						       ?: json_object_get(helpers, host));
 
 	/*
-	 * If credsStore is set, "auths" has an empty entry for each registry in that store.
+	 * If credsStore is set, "auths" has an empty entry for each registry whose credentials are
+	 * in that store.
 	 */
 	if (helper == NULL && sw_is_empty(stored_auth) &&
 	    json_object_get(json_object_get(config, "auths"), config_key(host)) != NULL)

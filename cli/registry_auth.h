@@ -9,8 +9,8 @@
 #include "base/error.h"
 
 /**
- * Returns the base64-encoded "user:password" for the registry of an image, or NULL; the caller
- * frees.
+ * Returns the base64-encoded "user:password" for an image's registry, or NULL. The caller frees the
+ * result.
  */
 char *registry_auth(const char *image);
 /**

@@ -91,10 +91,10 @@ static int request_digests(struct cli *cli, const struct sw_strmap *names,
 	return rc;
 }
 
-static bool has_digest(const Pb__ResolvedImage *resolved, const char *image)
+static bool digest_matches(const Pb__ResolvedImage *resolved, const char *pinned_image)
 {
 	for (size_t i = 0; i < resolved->n_digests; i++)
-		if (sw_streq(resolved->digests[i], strchr(image, '@') + 1))
+		if (sw_streq(resolved->digests[i], strchr(pinned_image, '@') + 1))
 			return true;
 	return false;
 }
@@ -107,7 +107,7 @@ static void pin_image(char **image, const Pb__ResolvedImage *resolved, const cha
 {
 	warn_unresolved(*image, deployed, resolved);
 	if (deployed != NULL &&
-	    (*resolved->pinned == 0 || resolved->unverified || has_digest(resolved, deployed)))
+	    (*resolved->pinned == 0 || resolved->unverified || digest_matches(resolved, deployed)))
 		msg_set_str(image, deployed);
 	else if (*resolved->pinned != 0)
 		msg_set_str(image, resolved->pinned);

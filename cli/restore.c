@@ -67,10 +67,10 @@ static int first_reachable(char *const *managers, size_t n)
  * Fails if the original cluster is still running, because the two clusters would compete for the
  * same nodes.
  */
-static int check_old_cluster_down(const ProtobufCBinaryData *head, struct sw_error *err)
+static int check_old_cluster_down(const ProtobufCBinaryData *backup_header, struct sw_error *err)
 {
-	sw_automsg Pb__ManagerBootstrap *bootstrap =
-		msg_unpack(&pb__manager_bootstrap__descriptor, head->data, head->len);
+	sw_automsg Pb__ManagerBootstrap *bootstrap = msg_unpack(
+		&pb__manager_bootstrap__descriptor, backup_header->data, backup_header->len);
 	size_t n = bootstrap == NULL                      ? 0
 		   : bootstrap->n_managers < MAX_MANAGERS ? bootstrap->n_managers
 							  : MAX_MANAGERS;
@@ -114,7 +114,7 @@ int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryDat
 			       "a cluster must be restored on the new manager's host, "
 			       "without a context");
 	file = state_path(cli);
-	rc = passphrase_read(cli, false, &passphrase, err);
+	rc = passphrase_read(cli, false /* confirm */, &passphrase, err);
 	if (rc == 0)
 		rc = backup_read(backup_path, passphrase, &backup, err);
 	passphrase_free(passphrase);

@@ -15,8 +15,8 @@ static int check_health_options(const struct cli *cli, struct sw_error *err)
 }
 
 /*
- * Returns the target path of a secret, config or mount option, or NULL for any other option. The
- * caller frees it.
+ * Returns the target path given in a --secret, --config or --mount option (or its -add form), or
+ * NULL for any other option. The caller frees the result.
  */
 static char *target_path(const char *option, const char *value)
 {

@@ -1,5 +1,5 @@
 /**
- * The options of `service create` and `service update` that change a service's spec, one row each.
+ * Tables of the `service create` and `service update` options that change a service's spec.
  * An option that changes a list has three names: for example, --env for `create`, and --env-add and
  * --env-rm for `update`.
  *

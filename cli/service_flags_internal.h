@@ -39,7 +39,10 @@ SERVICE_SWITCHES(X)
 /** Compares capability names, ignoring case and the prefix CAP_. */
 bool flag_same_cap(const char *existing, const char *value);
 
-/* These change lists. The flag_rm_ functions return SW_ENOTFOUND if no item matches. */
+/*
+ * The flag_add_ and flag_rm_ functions edit a list. The latter return SW_ENOTFOUND if no item
+ * matches.
+ */
 #define X(name, arg, fn, help) \
 	int flag_add_##fn(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
 SERVICE_REPEATABLE(X)

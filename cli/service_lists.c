@@ -1,4 +1,4 @@
-/* Applies the --X-add and --X-rm options, which change the lists in a spec. */
+/* Applies options such as --env-add and --env-rm, which change the lists in a spec. */
 #include "cli/service_flags_internal.h"
 
 #include "base/id.h"
@@ -180,7 +180,7 @@ ADD(cap_drop)
 	return add_cap(&c->cap_drop, &c->n_cap_drop, c->cap_add, &c->n_cap_add, value);
 }
 
-/* Spaces in constraints are ignored. */
+/* Compares two constraints, ignoring spaces. */
 static bool same_constraint(const char *existing, const char *value)
 {
 	for (;; existing++, value++) {
@@ -443,7 +443,10 @@ ADD(network)
 		cli_warn("--network: ip6 has no effect: only IPv4 is supported");
 	if (rc != 0)
 		return rc;
-	/* Adding a network again by name alone preserves the service's aliases and address. */
+	/*
+	 * If the service already uses the network and only its name is given, keep the existing
+	 * aliases and address.
+	 */
 	if (strchr(value, '=') == NULL && find_network(s->task, value) != NULL)
 		msg_free(&network->base);
 	else
@@ -539,7 +542,7 @@ RM(ulimit)
 			 ulimit_matches, value, err);
 }
 
-static bool generic_matches(const ProtobufCMessage *m, const char *value)
+static bool resource_kind_matches(const ProtobufCMessage *m, const char *value)
 {
 	return sw_streq(((const Pb__GenericResource *)m)->kind, value);
 }
@@ -559,7 +562,7 @@ ADD(generic)
 	g->kind = sw_strndup(value, kind_len);
 	g->amount = amount;
 	upsert_item(&s->task->reservations->generic, &s->task->reservations->n_generic,
-		    generic_matches, g->kind, g);
+		    resource_kind_matches, g->kind, g);
 	return 0;
 }
 
@@ -567,5 +570,5 @@ RM(generic)
 {
 	ENSURE_MSG(s->task->reservations, Pb__Resources, resources);
 	return remove_if(s->task->reservations->generic, &s->task->reservations->n_generic,
-			 generic_matches, value, err);
+			 resource_kind_matches, value, err);
 }

@@ -206,8 +206,8 @@ static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
 }
 
 /*
- * Defines the setters of the --update-X or --rollback-X options. `config` is the spec's field,
- * `update` or `rollback`. `extra_action` is a failure action to accept besides "pause" and
+ * Defines the setters of the --update-* or --rollback-* options. `config` names the field of the
+ * spec: `update` or `rollback`. `extra_action` is a failure action to accept besides "pause" and
  * "continue", or NULL.
  */
 #define UPDATE_SETTERS(config, extra_action)                                                       \

@@ -1,4 +1,4 @@
-/** The cluster's settings, as set by the options of `init` and `update`. */
+/** The cluster's settings, as set by the options of `swarmctl init` and `swarmctl update`. */
 #pragma once
 
 #include "cli/command.h"

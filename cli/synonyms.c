@@ -8,8 +8,9 @@
 #define DOCKER_CLI "docker -H unix:///run/swarm/docker.sock"
 
 /*
- * The first matching row applies. If its `our_name` is empty, the matched words are dropped. A row
- * that maps a name to itself prevents later rows from matching.
+ * Docker's command names and our equivalents. The first matching row applies. If its `our_name` is
+ * empty, the matched words are dropped. A row that maps a name to itself prevents later rows from
+ * matching.
  */
 static const struct {
 	const char *docker_name, *our_name;

@@ -25,6 +25,7 @@ int terminal_prompt(const char *prompt, bool secret, char **ret,
 		    struct sw_error *err) SW_MUST_CHECK;
 /**
  * Opens a pollable descriptor that delivers the input of `fd`. Normally this is a duplicate of
- * `fd`. If `fd` can't be polled (a regular file, for example), it is a pipe fed by a thread.
+ * `fd`. If `fd` can't be polled (a regular file, for example), the result is a pipe that a thread
+ * feeds from `fd`.
  */
 int terminal_open_pollable(int fd, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;

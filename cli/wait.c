@@ -33,7 +33,7 @@ struct wait {
 	uint64_t deadline_ms; /* on the monotonic clock */
 	struct outcome outcome;
 	int64_t clock_offset_ms;          /* the managers' clock minus ours */
-	bool still_exists;                /* the object has not been removed yet */
+	bool still_exists;                /* the `removal_id` object still exists */
 	bool paused, rolled_back, failed; /* each is set if at least one service is in that state */
 	bool synced;                      /* the watch's snapshot is complete */
 	bool needs_redraw;
@@ -121,7 +121,7 @@ static int compare_by_name(const void *pa, const void *pb)
  * Replaces the previous table, which is just above the cursor. The terminal may have been resized
  * in the meantime.
  */
-static void redraw(struct wait *w, const struct board_row *rows, size_t n)
+static void redraw_in_place(struct wait *w, const struct board_row *rows, size_t n)
 {
 	struct winsize size = {0};
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 20);
@@ -150,7 +150,7 @@ static void print_changes(struct wait *w, const struct board_row *rows, size_t n
 	w->last_printed = sw_strdup(sw_buf_str(&current));
 }
 
-static void draw_board(struct wait *w)
+static void show_progress(struct wait *w)
 {
 	struct omap_iter it = omap_begin(&w->outcome.services);
 	sw_autofree struct board_row *rows = NULL;
@@ -165,7 +165,7 @@ static void draw_board(struct wait *w)
 	if (n > 1)
 		qsort(rows, n, sizeof *rows, compare_by_name);
 	if (w->is_terminal)
-		redraw(w, rows, n);
+		redraw_in_place(w, rows, n);
 	else
 		print_changes(w, rows, n);
 	fflush(stdout);
@@ -209,7 +209,7 @@ static void print_log_line(const ProtobufCMessage *m, void *arg)
 		fprintf(stderr, "    %.*s\n", (int)line->line.len, (const char *)line->line.data);
 }
 
-/* A program's last output usually explains why it exited. */
+/* Prints the last log lines of failing tasks, which usually explain why they exited. */
 static void print_log_tails(struct wait *w)
 {
 	const struct client_stream_ops ops = {.on_message = print_log_line,
@@ -278,7 +278,7 @@ static void on_watch_event(const ProtobufCMessage *m, void *arg)
 		w->done = true;
 	evaluate_services(w);
 	if (w->done) {
-		draw_board(w);
+		show_progress(w);
 		client_stop(w->client);
 	}
 }
@@ -289,7 +289,7 @@ static void on_tick(void *arg)
 
 	evaluate_services(w); /* the new tasks' monitoring period may have ended by now */
 	w->needs_redraw |= w->done;
-	draw_board(w);
+	show_progress(w);
 	if (w->done) {
 		client_stop(w->client);
 	} else if (sw_mono_ms() >= w->deadline_ms) {
@@ -362,7 +362,7 @@ static int wait_init(struct wait *w, struct cli *cli, struct sw_error *err)
 }
 
 /* Converts an unsuccessful wait into an error, and sets the matching exit status. */
-static int wait_to_error(struct wait *w, struct sw_error *err)
+static int fail_unconverged(struct wait *w, struct sw_error *err)
 {
 	if (w->paused) {
 		w->cli->exit_status = EXIT_PAUSED;
@@ -402,7 +402,7 @@ int wait_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id, bool
 	} else if (rc == 0 && (w.timed_out || w.failed)) {
 		print_reasons(&w);
 		print_log_tails(&w);
-		rc = wait_to_error(&w, err);
+		rc = fail_unconverged(&w, err);
 	}
 	clear_objects(&w.outcome.services);
 	clear_objects(&w.outcome.tasks);

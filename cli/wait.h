@@ -7,10 +7,10 @@
 int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Watches the services of a stack, or a single service (pass 0 for the ID that you don't use),
- * until each service runs according to its spec or, if it is a job, has completed. Returns 0 when
- * they have converged; SW_EPRECOND if an update or a job failed, with the exit status set to match;
- * or SW_ETIMEOUT. Set `rollback` if the user requested a rollback, so that its completion does not
+ * Waits until each service runs according to its spec or, if it is a job, has completed. Pass
+ * either `stack_id` or `service_id`, and 0 for the other. Returns 0 when the services have
+ * converged; SW_EPRECOND if an update or a job failed, with the exit status set to match; or
+ * SW_ETIMEOUT. Set `rollback` if the user requested a rollback, so that its completion does not
  * count as a failure. Progress is redrawn in place on a terminal, printed line by line elsewhere,
  * and suppressed by --quiet. After a failure or a timeout, the function explains why tasks are not
  * running.

@@ -8,16 +8,17 @@
 #include <limits.h>
 
 /*
- * The loader is told that the uploaded files are in UPLOAD_DIR, a folder that does not exist. It is
- * deeply nested, so that even a path with ".." resolves to somewhere below UPLOAD_ROOT. A resolved
- * path that starts with UPLOAD_ROOT was therefore relative in the stack file.
+ * The loader is told that the uploaded files are in UPLOAD_DIR, a folder that does not exist.
+ * UPLOAD_DIR is deeply nested, so that even a path with ".." resolves to somewhere below
+ * UPLOAD_ROOT. A resolved path that starts with UPLOAD_ROOT was therefore relative in the stack
+ * file.
  */
 #define UPLOAD_ROOT "/(uploaded)"
 #define UPLOAD_DIR  UPLOAD_ROOT "/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-"
 
 enum {
 	STACK_FILES_MAX = 16,
-	LOOKUPS_MAX = 200,
+	NAMES_PER_SET_MAX = 200,
 	CHANGES_MAX = 100,
 	DIAGNOSTICS_BYTES_MAX = 1 << 20
 };
@@ -31,7 +32,7 @@ struct upload {
 
 static void add_to_set(json_t *set, const char *name)
 {
-	if (json_object_size(set) < LOOKUPS_MAX)
+	if (json_object_size(set) < NAMES_PER_SET_MAX)
 		json_object_set_new(set, name, json_true());
 }
 

@@ -4,7 +4,7 @@
  *
  * A thread runs swarm-tar to unpack the archive into a folder, and then builds the image as
  * `swarmctl image build` would. The event loop sends the archive to the thread over a socket pair,
- * and reads the progress messages from it. Closing the loop's socket cancels the build.
+ * and reads the thread's progress messages. Closing the loop's end of the pair cancels the build.
  */
 #include "base/fs.h"
 #include "base/process.h"
@@ -127,7 +127,7 @@ static void builder_work(struct sw_job *job)
 
 /* ---- on the loop ---- */
 
-static void builder_on_done(struct sw_job *job)
+static void builder_on_job_done(struct sw_job *job)
 {
 	sw_close_p(&container_of(job, struct builder, job)->fd);
 }
@@ -176,8 +176,8 @@ static void send_image_id(struct request *r, const struct builder *b)
 }
 
 /*
- * EOF arrives only after builder_on_done has closed the socket. The thread has finished by then, so
- * its results are safe to read.
+ * EOF arrives only after builder_on_job_done has closed the socket. The thread has finished by
+ * then, so its results are safe to read.
  */
 static void relay_on_eof(struct relay *relay, int sys_errno)
 {
@@ -194,7 +194,7 @@ static void relay_on_drained(struct relay *relay)
 	http_pause(container_of(relay, struct builder, relay)->request->http, false);
 }
 
-static void builder_on_closed(struct sw_closer *closer)
+static void builder_free(struct sw_closer *closer)
 {
 	struct builder *b = container_of(closer, struct builder, closer);
 
@@ -208,7 +208,7 @@ static void builder_on_closed(struct sw_closer *closer)
 
 static void relay_on_closed(struct relay *relay)
 {
-	sw_closer_close(&container_of(relay, struct builder, relay)->closer, builder_on_closed);
+	sw_closer_close(&container_of(relay, struct builder, relay)->closer, builder_free);
 }
 
 static void builder_on_data(struct request *r, const void *p, size_t n)
@@ -227,7 +227,7 @@ static void builder_on_writable(struct request *r)
 	relay_resume(&((struct builder *)r->state)->relay);
 }
 
-static void builder_on_close(struct request *r)
+static void builder_on_request_close(struct request *r)
 {
 	struct builder *b = take_ptr(&r->state);
 
@@ -336,7 +336,7 @@ void builder_build(struct request *r)
 	static const struct request_callbacks callbacks = {.on_data = builder_on_data,
 							   .on_data_end = builder_on_data_end,
 							   .on_writable = builder_on_writable,
-							   .on_close = builder_on_close};
+							   .on_close = builder_on_request_close};
 	const char *dockerfile = request_param(r, "dockerfile");
 	struct builder *b = sw_new(struct builder);
 
@@ -352,12 +352,12 @@ void builder_build(struct request *r)
 		sw_fail(&r->err, SW_EFULL, "%d builds are already running: try again later",
 			BUILDS_MAX);
 	if (!request_ok(r) || open_socket_pair(b, &r->err) != 0) {
-		sw_closer_close(&b->closer, builder_on_closed);
+		sw_closer_close(&b->closer, builder_free);
 		return;
 	}
 	r->state = b;
 	r->callbacks = &callbacks;
 	http_stream_body(r->http);
 	sw_job_start_dedicated(&b->job, b->dockerd->loop, &b->closer, builder_work,
-			       builder_on_done);
+			       builder_on_job_done);
 }

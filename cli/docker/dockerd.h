@@ -10,8 +10,8 @@
 #include "proto/rpc/rpc.h"
 
 /**
- * The state of the program. Only exec instances outlive a request, so they are all that a restart
- * loses.
+ * The state of the program. Only exec instances outlive a request, so nothing else is lost in a
+ * restart.
  */
 struct dockerd {
 	uv_loop_t *loop;

@@ -13,12 +13,12 @@ enum { TICK_MS = 250 };
  * The response normally starts once all past events have arrived, so that they can be sorted. It
  * starts earlier if either of these limits is exceeded.
  */
-enum { SYNC_TIMEOUT_MS = 10000, BUFFERED_MAX = 10000 };
+enum { SYNC_TIMEOUT_MS = 10000, BUFFERED_EVENTS_MAX = 10000 };
 enum { AGENT_STREAM, MANAGER_STREAM }; /* indexes in r->streams */
 
 struct events {
 	int64_t since_ms, until_ms; /* Unix times; until_ms is 0 if there is no end time */
-	bool with_cluster;          /* also follow the cluster's events, from the manager */
+	bool follow_cluster;        /* also follow the cluster's events, from the manager */
 	/* bit mask of the streams that have not sent all their past events yet */
 	unsigned unsynced_streams;
 	/* (time, arrival order) -> JSON: events held back until the response starts */
@@ -69,8 +69,8 @@ static bool matches_filters(const struct request *r, const json_t *event)
 
 /* ---- the stream ---- */
 
-/* Frees the buffered events. Also called by flush_events. */
-static void events_on_close(struct request *r)
+/* Also serves as the on_close callback. */
+static void free_buffered_events(struct request *r)
 {
 	struct events *state = r->state;
 	struct omap_iter it = omap_begin(&state->buffered);
@@ -83,8 +83,8 @@ static void events_on_close(struct request *r)
 
 /*
  * Sends the headers, if not yet sent, and the buffered events. Ends the response if the `until`
- * time has passed. The headers are held back until now because a client takes them as a sign that
- * it is subscribed to all further events.
+ * time has passed. The headers must not be sent any earlier, because once a client has them, it
+ * assumes that it will receive all further events.
  */
 static void flush_events(struct request *r)
 {
@@ -94,7 +94,7 @@ static void flush_events(struct request *r)
 	reply_begin(r, BODY_JSON);
 	for (json_t *event; (event = omap_next(&it)) != NULL;)
 		reply_line(r, json_incref(event));
-	events_on_close(r);
+	free_buffered_events(r);
 	if (state->until_ms != 0 && state->until_ms < sw_wall_ms())
 		reply_end(r, NULL);
 }
@@ -143,7 +143,7 @@ static void events_on_message(struct request *r, const ProtobufCMessage *m)
 		state->resume_at_ms = state->resume_at_ms ?: update->time_ms;
 	}
 	if (r->reply_format == BODY_NONE &&
-	    (state->unsynced_streams == 0 || omap_count(&state->buffered) > BUFFERED_MAX))
+	    (state->unsynced_streams == 0 || omap_count(&state->buffered) > BUFFERED_EVENTS_MAX))
 		flush_events(r);
 }
 
@@ -170,7 +170,7 @@ static void events_on_tick(struct request *r)
 {
 	const struct events *state = r->state;
 
-	if (state->with_cluster && r->streams[MANAGER_STREAM] == NULL)
+	if (state->follow_cluster && r->streams[MANAGER_STREAM] == NULL)
 		watch_cluster(r);
 	if (r->reply_format != BODY_NONE ||
 	    uv_now(r->dockerd->loop) - r->began_ms > SYNC_TIMEOUT_MS)
@@ -183,14 +183,14 @@ void events_follow(struct request *r)
 	static const struct request_callbacks callbacks = {.on_message = events_on_message,
 							   .on_end = events_on_end,
 							   .on_timer = events_on_tick,
-							   .on_close = events_on_close};
+							   .on_close = free_buffered_events};
 	struct events state = {.since_ms = request_time(r, "since"),
 			       .until_ms = request_time(r, "until")};
 	Pb__ContainerEventsRequest message = PB__CONTAINER_EVENTS_REQUEST__INIT;
 	bool only_containers = filters_value(r->filters, "type", 1) == NULL &&
 			       sw_streq(filters_value(r->filters, "type", 0) ?: "", "container");
 
-	state.with_cluster = ask_is_manager(r) && !only_containers;
+	state.follow_cluster = ask_is_manager(r) && !only_containers;
 	if (!request_ok(r))
 		return;
 	message.past = *request_param(r, "since") != 0 || state.until_ms != 0;
@@ -199,7 +199,7 @@ void events_follow(struct request *r)
 	 * replays all past events.
 	 */
 	state.resume_at_ms = state.since_ms ?: message.past;
-	state.unsynced_streams = 1U << AGENT_STREAM | (unsigned)state.with_cluster
+	state.unsynced_streams = 1U << AGENT_STREAM | (unsigned)state.follow_cluster
 							      << MANAGER_STREAM;
 	r->state = sw_memdup(&state, sizeof state);
 	stream_open(r, &callbacks, METHOD_ContainerEvents, &message);

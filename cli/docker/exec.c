@@ -118,7 +118,7 @@ static const struct map_row exec_config_rows[] = {
 	{"Privileged", .refusal = "a command always runs with its container's capabilities"},
 	{0},
 };
-static const struct map exec_config = {exec_config_rows, .read = exec_config_read};
+static const struct map exec_config_map = {exec_config_rows, .read = exec_config_read};
 
 void exec_create(struct request *r)
 {
@@ -127,7 +127,7 @@ void exec_create(struct request *r)
 	uint8_t id[32];
 	struct exec *e;
 
-	if (!find_container(r, &found) || map_read(&exec_config, r->json, start, &r->err) != 0)
+	if (!find_container(r, &found) || map_read(&exec_config_map, r->json, start, &r->err) != 0)
 		return;
 	if (found.info->state != PB__CONTAINER_STATE__CONTAINER_RUNNING) {
 		sw_fail(&r->err, SW_EPRECOND, "container %s is not running", r->name);
@@ -215,8 +215,8 @@ static void exec_on_data(struct request *r, const void *p, size_t n)
 }
 
 /*
- * Forwards EOF only if the command's stdin is attached. Without stdin, the client closes its side
- * at once, but our RPC stream must stay open to carry terminal resizes.
+ * Forwards EOF only if the command's stdin is attached. If it is not, the client closes its side at
+ * once, but our RPC stream must stay open to carry terminal resizes.
  */
 static void exec_on_data_end(struct request *r)
 {

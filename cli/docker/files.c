@@ -24,8 +24,8 @@ static const struct file_kind *requested_kind(const struct request *r)
 }
 
 /*
- * Returns the i-th secret or config as JSON. Skips old versions, which are named NAME~ID. An update
- * leaves such a version behind, and the managers remove it later.
+ * Returns the i-th secret or config as JSON. Skips old versions, which are named NAME~ID. Updates
+ * leave these behind, and the managers remove them later.
  */
 static json_t *file_list_item(struct request *r, size_t i, const void *arg)
 {

@@ -53,7 +53,7 @@ json_t *find_image(struct request *r, const char *name);
 const Pb__ImageListReply *find_images(struct request *r);
 /**
  * Returns "repository:tag" or "repository@digest", using the query parameter `tag`. Without that
- * parameter, returns just the repository. The caller frees.
+ * parameter, returns just the repository. The caller frees the result.
  */
 char *image_with_tag(const struct request *r, const char *repository);
 

@@ -3,7 +3,7 @@
 #include "cli/human.h"
 #include "proto/image_name.h"
 
-static const void *ask_image(struct request *r, enum cli_method m, const char *name)
+static const void *ask_about_image(struct request *r, enum cli_method m, const char *name)
 {
 	Pb__ImageRef req = PB__IMAGE_REF__INIT;
 	const void *reply;
@@ -25,7 +25,7 @@ static const void *ask_image(struct request *r, enum cli_method m, const char *n
 
 json_t *find_image(struct request *r, const char *name)
 {
-	const Pb__ImageInspectReply *reply = ask_image(r, METHOD_ImageInspect, name);
+	const Pb__ImageInspectReply *reply = ask_about_image(r, METHOD_ImageInspect, name);
 
 	return reply != NULL ? docker_image(reply->json) : NULL;
 }
@@ -100,7 +100,7 @@ void images_inspect(struct request *r)
 
 void images_history(struct request *r)
 {
-	const Pb__ImageInspectReply *reply = ask_image(r, METHOD_ImageHistory, r->name);
+	const Pb__ImageInspectReply *reply = ask_about_image(r, METHOD_ImageHistory, r->name);
 	json_t *list = reply != NULL ? json_loads(reply->json, 0, NULL) : NULL;
 
 	for (size_t i = 0; i < json_array_size(list); i++) {
@@ -135,7 +135,7 @@ void images_tag(struct request *r)
  */
 static bool remove_image(struct request *r, const char *name, json_t *report)
 {
-	const Pb__ImageRemoveReply *reply = ask_image(r, METHOD_ImageRemove, name);
+	const Pb__ImageRemoveReply *reply = ask_about_image(r, METHOD_ImageRemove, name);
 
 	if (reply == NULL)
 		return false;

@@ -85,10 +85,10 @@ static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spe
 /*
  * Streams the log of the service or task `id`. `seen_version` is the object's version when we
  * looked it up. If the local manager has not reached that version yet, it catches up first. With
- * `until_end`, a task is followed only until it ends.
+ * `until_task_ends`, following stops when the task ends.
  */
 static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,
-				bool until_end)
+				bool until_task_ends)
 {
 	const struct log_options *l = r->state;
 	struct sw_id_text ref = sw_id(id);
@@ -97,7 +97,7 @@ static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_ve
 	req.ref = ref.s;
 	req.seen = seen_version;
 	req.follow = follow;
-	req.until_end = until_end;
+	req.until_end = until_task_ends;
 	req.tail = l->tail;
 	req.since_ms = l->since_ms;
 	stream_open(r, &callbacks, METHOD_ServiceLogs, &req);
@@ -113,7 +113,7 @@ static void send_service_logs(struct request *r, const Pb__Service *s, uint64_t 
 	if (l == NULL)
 		return;
 	l->service_id = request_flag(r, "details") ? s->id : 0;
-	stream_from_manager(r, id, seen_version, follow, false);
+	stream_from_manager(r, id, seen_version, follow, false /* until_task_ends */);
 }
 
 void logs_of_service(struct request *r)
@@ -142,7 +142,7 @@ void logs_send(struct request *r, const struct found_container *c, bool follow)
 		return;
 	if (!c->local) {
 		stream_from_manager(r, c->location.task_id, c->info->assignment->task->version,
-				    follow, true);
+				    follow, true /* until_task_ends */);
 		return;
 	}
 	req.task_ids = (uint64_t *)&c->location.task_id;

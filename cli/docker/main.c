@@ -16,8 +16,8 @@
 
 enum { N_SOCKETS = 2, FIRST_SOCKET_FD = 3, AGENT_TIMEOUT_MS = 30000, TRIM_DELAY_MS = 1000 };
 /*
- * The agent serves at most 256 log readers. Clients of the read-only socket must not be able to use
- * up that limit.
+ * The agent serves at most 256 log readers. Clients of the read-only socket get fewer connections
+ * than that, so that they can't lock out the other readers.
  */
 enum { CONNECTIONS_MAX = 256, READ_ONLY_CONNECTIONS_MAX = 128 };
 
@@ -37,7 +37,7 @@ struct program {
 
 /* ---- exiting when idle ---- */
 
-static bool any_mounts_socket(const Pb__ContainersReply *page)
+static bool any_container_mounts_socket(const Pb__ContainersReply *page)
 {
 	for (size_t i = 0; i < page->n_containers; i++) {
 		const Pb__ContainerSpec *c = page->containers[i]->revision->task->container;
@@ -63,7 +63,7 @@ static void main_on_containers(const ProtobufCMessage *m, const struct sw_error 
 	(void)status;
 	if (sw_timer_is_set(&p->idle_timer) ||
 	    p->listeners[0].n_clients + p->listeners[1].n_clients + p->dockerd.n_builds > 0 ||
-	    (page != NULL && any_mounts_socket(page)))
+	    (page != NULL && any_container_mounts_socket(page)))
 		sw_timer_set(&p->idle_timer, p->idle_timeout_ms);
 	else if (page != NULL && page->more)
 		fetch_containers(p, page->containers[page->n_containers - 1]->assignment->task->id);
@@ -155,13 +155,14 @@ static struct rpc_channel *open_channel(struct program *p, const char *name)
 
 static int program_start(struct program *p, int argc, char **argv, struct sw_error *err)
 {
-	static char *run_dir, *state_dir, *idle;
+	static char *run_dir, *state_dir, *idle_timeout;
 	const struct sw_option options[] = {
 		{"run-dir", SW_OPTION_STRING, &run_dir, "/run/swarm",
 		 "Folder that contains the agent and manager sockets"},
 		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm",
 		 "Folder for build contexts"},
-		{"idle", SW_OPTION_STRING, &idle, "10m", "Exit after being idle for this long"},
+		{"idle", SW_OPTION_STRING, &idle_timeout, "10m",
+		 "Exit after being idle for this long"},
 		{0},
 	};
 	int64_t idle_ns;
@@ -169,8 +170,9 @@ static int program_start(struct program *p, int argc, char **argv, struct sw_err
 
 	if (rc != 0)
 		return rc;
-	if (!unit_parse_duration(idle, &idle_ns) || idle_ns <= 0)
-		return sw_fail(err, SW_EINVAL, "--idle %s: expected a duration, such as 10m", idle);
+	if (!unit_parse_duration(idle_timeout, &idle_ns) || idle_ns <= 0)
+		return sw_fail(err, SW_EINVAL, "--idle %s: expected a duration, such as 10m",
+			       idle_timeout);
 	uv_loop_init(&p->loop);
 	p->idle_timeout_ms = unit_ns_to_ms(idle_ns);
 	p->dockerd = (struct dockerd){.loop = &p->loop,

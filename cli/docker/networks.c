@@ -7,9 +7,9 @@
 #include "proto/container.h"
 
 /* Returns the networks as a JSON object keyed by name. */
-static json_t *find_networks(struct request *r)
+static json_t *networks_by_name(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, false);
+	const Pb__InfoReply *host = ask_host(r, false /* describe */);
 	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 	const Pb__ContainersReply *page;
 	struct objects list = {0};
@@ -40,7 +40,7 @@ static bool is_predefined(const json_t *network)
 
 static json_t *find_network(struct request *r)
 {
-	sw_autojson json_t *all = find_networks(r);
+	sw_autojson json_t *all = networks_by_name(r);
 	json_t *found = json_object_get(all, r->name), *j;
 	const char *name;
 	unsigned n_matches = 0;
@@ -65,7 +65,7 @@ static json_t *find_network(struct request *r)
 
 void networks_list(struct request *r)
 {
-	sw_autojson json_t *all = find_networks(r);
+	sw_autojson json_t *all = networks_by_name(r);
 	json_t *list = json_array(), *j;
 	const char *name;
 
@@ -91,7 +91,7 @@ void networks_inspect(struct request *r)
 void networks_create(struct request *r)
 {
 	sw_automsg Pb__NetworkCreateRequest *req = msg_new(&pb__network_create_request__descriptor);
-	sw_autojson json_t *predefined = docker_predefined_networks(true);
+	sw_autojson json_t *predefined = docker_predefined_networks(true /* in_cluster */);
 	const Pb__IdReply *reply;
 
 	req->spec = msg_new(&pb__network_spec__descriptor);

@@ -10,15 +10,15 @@
 enum { PATTERN_LEN_MAX = 300, PATTERN_OPERATORS_MAX = 8 };
 /*
  * Limits on the number of values for one filter key. They are needed because every value is
- * compared with every object, which blocks other clients.
+ * compared with every object, and other clients have to wait meanwhile.
  */
 enum { VALUES_MAX = 2000, PATTERNS_MAX = 32 };
 
 /* ---- filters ---- */
 
 /*
- * Rejects back references and nested repetitions, for which the C library's regular expressions
- * need exponential time or memory.
+ * Rejects backreferences and nested repetitions, because they can make the C library's regex engine
+ * take exponential time or memory.
  */
 static bool is_safe_pattern(const char *pattern)
 {

@@ -40,7 +40,7 @@ void registry_share_auth(struct request *r, const char *image)
 	 * registry even if this one can't.
 	 */
 	if (r->err.code != SW_EAUTH)
-		request_ignore_error(r, 0);
+		request_ignore_error(r, 0 /* any error */);
 	spec.name = host;
 	spec.auth = auth;
 	req.spec = &spec;
@@ -89,7 +89,7 @@ static void send_status_line(struct request *r, const char *prefix, const char *
 /*
  * The response begins with the agent's first message, which arrives only once the image has been
  * found. A missing image or a wrong password can therefore be reported as an HTTP status. r->state
- * is the ID of the image that had this name before the pull.
+ * is the ID of the image that had the requested name before the pull.
  */
 static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 {
@@ -105,7 +105,7 @@ static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 					p->layers, "units", "layers"));
 		return;
 	}
-	/* This replaces the progress bar. */
+	/* The client displays this line in place of the progress bar. */
 	reply_line(r,
 		   json_pack("{sssss{}}", "id", name, "status", "Pull complete", "progressDetail"));
 	send_status_line(r, "Digest: ", *p->image->digest != 0 ? p->image->digest : p->image->id);
@@ -137,8 +137,9 @@ static void pull_image(struct request *r)
 void require_host_platform(struct request *r)
 {
 	const char *requested = request_param(r, "platform");
-	const Pb__InfoReply *host =
-		*requested != 0 && !sw_streq(requested, "linux") ? ask_host(r, true) : NULL;
+	const Pb__InfoReply *host = *requested != 0 && !sw_streq(requested, "linux")
+					    ? ask_host(r, true /* describe */)
+					    : NULL;
 
 	if (host != NULL && strstr(requested, host->description->platform->arch) == NULL)
 		sw_fail(&r->err, SW_EUNSUPP,

@@ -4,8 +4,8 @@
 #include <endian.h>
 
 /*
- * The charset is omitted because Go's client shows an error's message only if the content type is
- * exactly this string.
+ * The charset is omitted because Docker's Go client shows the message in an error response only if
+ * the content type is exactly this string.
  */
 #define JSON_TYPE "application/json"
 
@@ -33,8 +33,8 @@ static char *encode_json(json_t *takes_json, bool redact, const char *prefix, co
 
 void dockerd_reply_error(struct http_request *http, int status, const char *message)
 {
-	sw_autofree char *text =
-		encode_json(json_pack("{so}", "message", map_string(message)), false, "", "\n");
+	sw_autofree char *text = encode_json(json_pack("{so}", "message", map_string(message)),
+					     false /* redact */, "", "\n");
 
 	http_reply(http, status, JSON_TYPE, text, strlen(text));
 }

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 
-enum { BODY_MAX = 4 << 20 }; /* enough for the largest config in base64 */
+enum { REQUEST_BODY_MAX = 4 << 20 }; /* enough for the largest config in base64 */
 /*
  * We stop reading from the HTTP client once this many bytes are queued on an RPC stream. That is
  * far below the stream's limit, so the next message always fits.
@@ -154,7 +154,7 @@ void stream_send(struct request *r, const void *message)
  */
 static void require_manager(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, false);
+	const Pb__InfoReply *host = ask_host(r, false /* describe */);
 
 	if (host == NULL)
 		return;
@@ -305,7 +305,7 @@ void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only)
 	if (rc != 0)
 		reply_end(r, &r->err);
 	else if ((r->route->flags & ROUTE_JSON) != 0)
-		http_read_body(http, BODY_MAX);
+		http_read_body(http, REQUEST_BODY_MAX);
 	else
 		request_run(r);
 }

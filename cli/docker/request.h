@@ -80,7 +80,7 @@ struct request {
 	bool read_only;     /* the request arrived on the read-only socket */
 	uint64_t began_ms;  /* on the loop's clock */
 	int64_t began_wall_ms;
-	struct docker_view view;
+	struct docker_view view; /* related objects needed for conversions to and from JSON */
 	struct sw_error err;
 
 	const struct request_callbacks *callbacks;
@@ -121,7 +121,7 @@ int64_t request_time(struct request *r, const char *name);
  * and wants to update.
  */
 uint64_t request_object_version(struct request *r);
-/** Returns the credentials in X-Registry-Auth, or "". The caller frees. */
+/** Returns the credentials in X-Registry-Auth, or "". The caller frees the result. */
 char *request_auth(struct request *r);
 /** Whether the object passes the route's filters. */
 bool request_filters_match(const struct request *r, const json_t *object);

@@ -12,8 +12,8 @@
 /* ---- create ---- */
 
 /*
- * Prefixes the reason with the phrase that Docker's runtime would use, because Docker's CLI derives
- * its exit status, 126 or 127, from that phrase.
+ * Fails the request. `reason` is prefixed with the phrase that Docker's runtime would use, because
+ * Docker's CLI derives its exit status, 126 or 127, from that phrase.
  */
 static void report_create_error(struct request *r, const char *reason)
 {
@@ -77,7 +77,7 @@ void run_create(struct request *r)
 			"run docker compose down, then docker compose up");
 	require_host_platform(r);
 	image = find_image(r, image_name); /* a 404 makes the client pull the image */
-	if ((host = ask_host(r, false)) == NULL ||
+	if ((host = ask_host(r, false /* describe */)) == NULL ||
 	    docker_read_container(
 		    r->json, &(struct docker_create_context){name, image, host->node_id, warnings},
 		    &req->spec, &r->err) != 0)
@@ -97,7 +97,7 @@ void run_create(struct request *r)
 
 /* ---- start and stop ---- */
 
-static Pb__ContainerActRequest action_request(const Pb__Container *c, Pb__ContainerVerb verb)
+static Pb__ContainerActRequest make_action_request(const Pb__Container *c, Pb__ContainerVerb verb)
 {
 	Pb__ContainerActRequest req = PB__CONTAINER_ACT_REQUEST__INIT;
 
@@ -108,7 +108,7 @@ static Pb__ContainerActRequest action_request(const Pb__Container *c, Pb__Contai
 
 static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 {
-	Pb__ContainerActRequest req = action_request(find_local_container(r), verb);
+	Pb__ContainerActRequest req = make_action_request(find_local_container(r), verb);
 	int64_t seconds = request_number(r, "t", 0);
 
 	req.signal = request_param(r, "signal");
@@ -143,7 +143,7 @@ void run_kill(struct request *r)
 void run_resize(struct request *r)
 {
 	Pb__ContainerActRequest req =
-		action_request(find_local_container(r), PB__CONTAINER_VERB__VERB_RESIZE);
+		make_action_request(find_local_container(r), PB__CONTAINER_VERB__VERB_RESIZE);
 	Pb__TerminalSize size = PB__TERMINAL_SIZE__INIT;
 
 	size.rows = (uint32_t)request_number(r, "h", 0);
@@ -180,8 +180,8 @@ void run_wait(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = wait_on_message,
 							   .on_end = wait_on_end};
-	Pb__ContainerActRequest req =
-		action_request(find_local_container(r), PB__CONTAINER_VERB__VERB_WAIT_NOT_RUNNING);
+	Pb__ContainerActRequest req = make_action_request(
+		find_local_container(r), PB__CONTAINER_VERB__VERB_WAIT_NOT_RUNNING);
 	const char *condition = request_param(r, "condition");
 
 	if (sw_streq(condition, "next-exit"))
@@ -204,7 +204,7 @@ void run_wait(struct request *r)
  */
 static void act_if_exists(struct request *r, const Pb__Container *c, Pb__ContainerVerb verb)
 {
-	Pb__ContainerActRequest req = action_request(c, verb);
+	Pb__ContainerActRequest req = make_action_request(c, verb);
 
 	if (!request_ok(r))
 		return;
@@ -214,8 +214,8 @@ static void act_if_exists(struct request *r, const Pb__Container *c, Pb__Contain
 }
 
 /*
- * The service is removed first, so that the container goes away even if this process crashes. Waits
- * until the container's name, ports and volumes are free.
+ * Removes a standalone container, and waits until its name, ports and volumes are free. Its service
+ * is removed first, so that the container goes away even if this process crashes.
  */
 static void remove_standalone(struct request *r, const Pb__Container *c)
 {

@@ -138,8 +138,9 @@ static json_t *process_row(const char *pid)
 }
 
 /*
- * Lists the processes in the container's cgroups. The columns are fixed, and `ps_args` only selects
- * the last column's title. As in ps, the title is CMD for -ef (the default) and COMMAND otherwise.
+ * Lists the processes that are in the same cgroups as the container's main process. The columns are
+ * fixed, and `ps_args` only selects the last column's title. As in ps, the title is CMD for -ef
+ * (the default) and COMMAND otherwise.
  */
 void stats_top(struct request *r)
 {

@@ -21,8 +21,8 @@ static const char *ask_token(struct request *r, Pb__NodeRole role, bool rotate)
 void swarm_inspect(struct request *r)
 {
 	const Pb__ClusterReply *c = ask_cluster(r);
-	const char *worker_token = ask_token(r, PB__NODE_ROLE__WORKER, false);
-	const char *manager_token = ask_token(r, PB__NODE_ROLE__MANAGER, false);
+	const char *worker_token = ask_token(r, PB__NODE_ROLE__WORKER, false /* rotate */);
+	const char *manager_token = ask_token(r, PB__NODE_ROLE__MANAGER, false /* rotate */);
 	json_t *j;
 
 	if (!request_ok(r))
@@ -46,7 +46,8 @@ static const char *ask_unlock_key(struct request *r, bool rotate)
 void swarm_unlock_key(struct request *r)
 {
 	const Pb__ClusterReply *c = ask_cluster(r);
-	const char *key = c != NULL && c->cluster->autolock ? ask_unlock_key(r, false) : "";
+	const char *key =
+		c != NULL && c->cluster->autolock ? ask_unlock_key(r, false /* rotate */) : "";
 
 	if (request_ok(r))
 		reply_json(r, 200, json_pack("{ss}", "UnlockKey", key));
@@ -63,9 +64,9 @@ void swarm_unlock(struct request *r)
 
 /*
  * Applies Docker's `spec` to the settings in `stored`, which must come from the handler's most
- * recent `ask`. The managers' own writes can make `stored` stale at any time. In that case the
- * update fails with a conflict, this function frees `stored`, and the handler runs again to reread
- * the settings.
+ * recent `ask`. The managers' own writes can make `stored` stale at any time, in which case the
+ * update fails with a conflict. This function then frees `stored` and makes the handler run again
+ * to reread the settings.
  */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {
@@ -106,11 +107,11 @@ void swarm_update(struct request *r)
 	if (!request_ok(r)) /* after a conflict, `current` has been freed */
 		return;
 	if (request_flag(r, "rotateWorkerToken"))
-		ask_token(r, PB__NODE_ROLE__WORKER, true);
+		ask_token(r, PB__NODE_ROLE__WORKER, true /* rotate */);
 	if (request_flag(r, "rotateManagerToken"))
-		ask_token(r, PB__NODE_ROLE__MANAGER, true);
+		ask_token(r, PB__NODE_ROLE__MANAGER, true /* rotate */);
 	if (request_flag(r, "rotateManagerUnlockKey"))
-		ask_unlock_key(r, true);
+		ask_unlock_key(r, true /* rotate */);
 	if (json_integer_value(map_get(r->json, "CAConfig.ForceRotate")) >
 	    current->cluster->ca_number)
 		ask(r, METHOD_CaRotate, &empty);
@@ -119,7 +120,7 @@ void swarm_update(struct request *r)
 
 /*
  * Clients send Docker's default listen address unless the user chose another. We clear that address
- * so that our own default applies, which picks another port if Docker is using 2377.
+ * so that the agent chooses one itself; it picks another port if Docker is using 2377.
  */
 static void clear_default_listen_address(char **listen)
 {
@@ -139,7 +140,7 @@ static void check_host(struct request *r, const Pb__HostCheckRequest *req)
 
 static void require_no_cluster(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, false);
+	const Pb__InfoReply *host = ask_host(r, false /* describe */);
 
 	if (host != NULL && host->in_cluster)
 		sw_fail(&r->err, SW_EUNAVAIL,
@@ -161,8 +162,8 @@ static const struct map_row init_request_rows[] = {
 static const struct map init_request_map = {init_request_rows};
 
 /*
- * Validates the settings before the cluster is created. They can only be applied afterwards, when
- * it is too late to refuse the request.
+ * Validates the settings before the cluster is created. They can't be applied until the cluster
+ * exists, and by then it is too late to refuse the request.
  */
 static int check_settings(const json_t *spec, struct sw_error *err)
 {
@@ -240,7 +241,7 @@ void swarm_join(struct request *r)
 
 void swarm_leave(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, false);
+	const Pb__InfoReply *host = ask_host(r, false /* describe */);
 	Pb__LeaveRequest req = PB__LEAVE_REQUEST__INIT;
 
 	req.force = request_flag(r, "force");

@@ -5,7 +5,7 @@
 
 void system_ping(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, false);
+	const Pb__InfoReply *host = ask_host(r, false /* describe */);
 
 	if (host == NULL)
 		return;
@@ -20,7 +20,7 @@ void system_ping(struct request *r)
 
 void system_version(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, true);
+	const Pb__InfoReply *host = ask_host(r, true /* describe */);
 
 	if (host != NULL)
 		reply_json(r, 200, docker_version(host));
@@ -29,7 +29,7 @@ void system_version(struct request *r)
 /* Answers even when the cluster has no leader. The failure is then reported in Swarm.Error. */
 void system_info(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, true);
+	const Pb__InfoReply *host = ask_host(r, true /* describe */);
 	const Pb__ImageListReply *images = find_images(r);
 	struct objects nodes = {0};
 	json_t *j;
@@ -42,7 +42,7 @@ void system_info(struct request *r)
 	}
 	j = docker_info(host, images->n_images, nodes.n, &r->view);
 	map_set(j, "SystemTime", map_time(sw_wall_ms()));
-	if (request_ignore_error(r, 0))
+	if (request_ignore_error(r, 0 /* any error */))
 		map_set_text(j, "Swarm.Error", r->err.msg);
 	reply_json(r, 200, j);
 }

@@ -13,7 +13,7 @@ static const Pb__NodeUsage *ask_volumes(struct request *r, const char *name_to_r
 				      : ask(r, METHOD_NodeVolumes, &req);
 }
 
-static const Pb__VolumeUsage *find_usage(const Pb__NodeUsage *node, const char *name)
+static const Pb__VolumeUsage *find_volume_usage(const Pb__NodeUsage *node, const char *name)
 {
 	for (size_t i = 0; node != NULL && i < node->n_volumes; i++)
 		if (sw_streq(node->volumes[i]->name, name))
@@ -46,7 +46,7 @@ json_t *find_volumes(struct request *r)
 	for (size_t i = 0; i < stored.n; i++) {
 		const Pb__Volume *volume = (const Pb__Volume *)stored.items[i];
 
-		add_volume(all, volume, find_usage(node, volume->spec->name));
+		add_volume(all, volume, find_volume_usage(node, volume->spec->name));
 	}
 	return all;
 }
@@ -123,7 +123,7 @@ static void remove_from_cluster(struct request *r, const char *name, uint64_t th
 
 static void remove_volume(struct request *r, const json_t *volume)
 {
-	const Pb__InfoReply *host = ask_host(r, false);
+	const Pb__InfoReply *host = ask_host(r, false /* describe */);
 	const char *name = map_text(volume, "Name");
 	const Pb__VolumeUsage *result;
 
@@ -133,7 +133,7 @@ static void remove_volume(struct request *r, const json_t *volume)
 		sw_fail(&r->err, SW_EPRECOND, "remove %s: volume is in use", name);
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER)
 		remove_from_cluster(r, name, host->node_id);
-	result = find_usage(ask_volumes(r, name), name);
+	result = find_volume_usage(ask_volumes(r, name), name);
 	if (result != NULL && !result->removed)
 		sw_fail(&r->err, SW_EPRECOND, "remove %s: %s", name, result->error);
 }

@@ -14,9 +14,9 @@ static const char *const state_names[] = {"created", "running",  "restarting",
 					  "exited",  "removing", NULL};
 static const char *const health_names[] = {"none", "starting", "healthy", "unhealthy", NULL};
 
-/* ---- configuration: the spec overrides the image ---- */
+/* ---- configuration, in which the spec's settings override the image's ---- */
 
-/* Whether the spec sets the environment variable that `entry` (NAME=VALUE) names. */
+/* Whether the spec sets the same environment variable as `entry`, which is NAME=VALUE. */
 static bool has_env_variable(const Pb__ContainerSpec *c, const char *entry)
 {
 	for (size_t i = 0; i < c->n_env; i++)
@@ -179,8 +179,8 @@ static json_t *empty_endpoint_json(const char *network_id)
 			 "", "IPPrefixLen", 0, "Gateway", "", "MacAddress", "");
 }
 
-static json_t *network_endpoint(const Pb__NetworkUse *use, const Pb__Task *t,
-				const struct docker_view *view)
+static json_t *endpoint_json(const Pb__NetworkUse *use, const Pb__Task *t,
+			     const struct docker_view *view)
 {
 	const Pb__Network *n = cmd_find_by_id(&view->networks, use->network_id);
 	json_t *j = empty_endpoint_json(sw_id(use->network_id).s), *aliases = json_array();
@@ -195,8 +195,8 @@ static json_t *network_endpoint(const Pb__NetworkUse *use, const Pb__Task *t,
 	for (size_t i = 0; i < use->n_aliases; i++)
 		json_array_append_new(aliases, json_string(use->aliases[i]));
 	/*
-	 * docker-compose expects the container's short ID among the aliases, and would otherwise
-	 * disconnect the container in order to add it.
+	 * docker-compose expects the container's short ID among the aliases. If the alias is
+	 * missing, it disconnects the container in order to add it.
 	 */
 	json_array_append_new(aliases, json_sprintf("%.12s", container_id(t->id).s));
 	map_set(j, "Aliases", aliases);
@@ -211,7 +211,7 @@ static json_t *networks_json(const Pb__Container *c, const struct docker_view *v
 
 	for (size_t i = 0; i < spec->n_networks; i++)
 		json_object_set_new(j, spec->networks[i]->name,
-				    network_endpoint(spec->networks[i], c->assignment->task, view));
+				    endpoint_json(spec->networks[i], c->assignment->task, view));
 	if (spec->n_networks == 0)
 		json_object_set_new(j, mode, empty_endpoint_json(mode));
 	return j;
@@ -308,7 +308,7 @@ static json_t *command_text(const json_t *inspected)
 	return map_string(sw_buf_str(&text));
 }
 
-static json_t *port_list(json_t *ports)
+static json_t *port_summaries_json(json_t *ports)
 {
 	json_t *list = json_array(), *bindings;
 	const char *key;
@@ -353,7 +353,7 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 	map_set(j, "Names", json_pack("[s]", map_text(inspected, "Name")));
 	map_set(j, "Command", command_text(inspected));
 	map_set(j, "Created", json_integer(c->assignment->task->created_ms / 1000));
-	map_set(j, "Ports", port_list(map_get(inspected, "NetworkSettings.Ports")));
+	map_set(j, "Ports", port_summaries_json(map_get(inspected, "NetworkSettings.Ports")));
 	map_set(j, "Status", status_text(c, now_ms));
 	map_set_text(j, "Health.Status", words_lookup(health_names, c->status->health));
 	return j;

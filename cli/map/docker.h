@@ -27,7 +27,7 @@
 struct docker_view {
 	struct objects networks, revisions; /* borrowed; sorted by ID */
 	const Pb__ClusterReply *cluster;
-	bool with_extensions; /* also write our fields that Docker lacks */
+	bool with_extensions; /* also write the fields that we have and Docker lacks */
 	/*
 	 * Write unset fields too, so that a --format template can distinguish an unset field from a
 	 * misspelled one.
@@ -70,7 +70,7 @@ int docker_read_cluster(const json_t *j, Pb__Cluster *cluster, struct sw_error *
 
 /* ---- this host ---- */
 
-/** Docker's LocalNodeState. */
+/** Returns the node's state as a value of Docker's LocalNodeState, such as "active". */
 const char *docker_node_state(const Pb__InfoReply *host);
 /**
  * Builds the response to GET /version. `host` must come from an InfoRequest with `describe` set.
@@ -107,9 +107,9 @@ struct docker_create_context {
 };
 /**
  * Converts the body of POST /containers/create to the spec of a service whose only task runs that
- * container on the node run->node_id.
+ * container on the node context->node_id.
  */
-int docker_read_container(const json_t *j, const struct docker_create_context *run,
+int docker_read_container(const json_t *j, const struct docker_create_context *context,
 			  Pb__ServiceSpec **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**

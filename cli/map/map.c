@@ -20,7 +20,9 @@ enum { NS_PER_MS = 1000000, LIST_MAX = 10000 };
 
 /* ---- values by path ---- */
 
-/* Prefers an exact match of the name, and otherwise ignores case. */
+/*
+ * Returns the member with exactly this name or, failing that, one whose name differs only in case.
+ */
 static json_t *get_member(const json_t *j, const char *name, size_t name_len)
 {
 	json_t *value = json_object_getn(j, name, name_len);

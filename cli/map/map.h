@@ -21,7 +21,7 @@ enum map_flag {
 };
 
 struct map_row {
-	const char *json_path; /* such as "File.Name"; if NULL, only hooks convert the field */
+	const char *json_path; /* such as "File.Name"; if NULL, the field is left to the hooks */
 	const char *field;     /* the name in our message; NULL if `refusal` is set */
 	unsigned flags;
 	const struct map *map;    /* for a message field */

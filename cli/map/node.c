@@ -31,7 +31,7 @@ static const struct map_row node_spec_rows[] = {
 	{"Availability", "availability", .words = words_availability},
 	{0},
 };
-static const struct map node_spec = {node_spec_rows};
+static const struct map node_spec_map = {node_spec_rows};
 
 static void description_write(json_t *j, const void *message, const struct docker_view *view)
 {
@@ -60,7 +60,7 @@ static const struct map_row description_rows[] = {
 	{"Engine.Labels", "engine_labels"},
 	{0},
 };
-static const struct map description = {description_rows, description_write};
+static const struct map description_map = {description_rows, description_write};
 
 static json_t *manager_status(const Pb__Node *n, const Pb__ClusterReply *cluster)
 {
@@ -94,31 +94,31 @@ static void node_write(json_t *j, const void *message, const struct docker_view 
 
 static const struct map_row node_rows[] = {
 	MAP_COMMON_ROWS,
-	{"Spec", "spec", .map = &node_spec},
-	{"Description", "description", .map = &description},
+	{"Spec", "spec", .map = &node_spec_map},
+	{"Description", "description", .map = &description_map},
 	{"Status.State", "state", .words = words_node_state},
 	{"Status.Message", "message"},
 	{NULL, "manager_address"},
 	{NULL, "spec_version"},
 	{0},
 };
-static const struct map node = {node_rows, node_write};
+static const struct map node_map = {node_rows, node_write};
 
 json_t *docker_node(const Pb__Node *n, const struct docker_view *view)
 {
-	return map_write(&node, n, view);
+	return map_write(&node_map, n, view);
 }
 
 int docker_read_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec **ret,
 		     struct sw_error *err)
 {
 	*ret = NULL;
-	/* A missing field would get its default, which for Role would demote a manager. */
+	/* A missing field would get its default value, so omitting Role would demote a manager. */
 	if (!map_is_set(j, "Role") || !map_is_set(j, "Availability"))
 		return sw_fail(
 			err, SW_EINVAL,
 			"expected the node's complete spec, including Role and Availability");
-	return map_update(&node_spec, j, stored, ret, err);
+	return map_update(&node_spec_map, j, stored, ret, err);
 }
 
 /* ---- the cluster ---- */
@@ -137,13 +137,13 @@ static const struct map_row cluster_spec_rows[] = {
 	{"TaskDefaults.LogDriver", .refusal = "set the log driver on each service"},
 	{0},
 };
-static const struct map cluster_spec = {cluster_spec_rows};
+static const struct map cluster_spec_map = {cluster_spec_rows};
 
 static void cluster_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Cluster *c = message;
-	json_t *spec =
-		map_write(&cluster_spec, c, &(struct docker_view){.all_fields = view->all_fields});
+	json_t *spec = map_write(&cluster_spec_map, c,
+				 &(struct docker_view){.all_fields = view->all_fields});
 
 	json_object_update_missing_new(spec, json_pack("{sss{}s{}s{}}", "Name", "default", "Labels",
 						       "Raft", "TaskDefaults"));
@@ -159,16 +159,16 @@ static const struct map_row cluster_rows[] = {
 	{"DataPathPort", "vxlan_port"},
 	{0},
 };
-static const struct map cluster = {cluster_rows, cluster_write};
+static const struct map cluster_map = {cluster_rows, cluster_write};
 
 json_t *docker_cluster(const Pb__Cluster *c, const struct docker_view *view)
 {
-	return map_write(&cluster, c, view);
+	return map_write(&cluster_map, c, view);
 }
 
 int docker_read_cluster(const json_t *j, Pb__Cluster *c, struct sw_error *err)
 {
-	return map_read(&cluster_spec, j, c, err);
+	return map_read(&cluster_spec_map, j, c, err);
 }
 
 /* ---- this host ---- */
@@ -178,12 +178,12 @@ static const Pb__NodeDescription *host_description(const Pb__InfoReply *host)
 {
 	static Pb__Platform platform = PB__PLATFORM__INIT;
 	static Pb__Resources resources = PB__RESOURCES__INIT;
-	static Pb__NodeDescription none = PB__NODE_DESCRIPTION__INIT;
+	static Pb__NodeDescription empty = PB__NODE_DESCRIPTION__INIT;
 	const Pb__NodeDescription *desc = host->description;
 
-	none.platform = &platform;
-	none.resources = &resources;
-	return desc != NULL && desc->platform != NULL && desc->resources != NULL ? desc : &none;
+	empty.platform = &platform;
+	empty.resources = &resources;
+	return desc != NULL && desc->platform != NULL && desc->resources != NULL ? desc : &empty;
 }
 
 /* Extracts "crun" from "crun 1.8.1". */

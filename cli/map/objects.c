@@ -21,7 +21,7 @@ static const struct map_row ipam_rows[] = {
 	 .refusal = "addresses are allocated from the whole subnet, so use a smaller subnet"},
 	{0},
 };
-static const struct map ipam = {ipam_rows};
+static const struct map ipam_map = {ipam_rows};
 
 static int network_spec_read(const json_t *j, void *message, struct sw_error *err)
 {
@@ -40,7 +40,7 @@ static const struct map_row network_spec_rows[] = {
 	{"Name", "name"},
 	{"Driver", "driver"},
 	{"EnableIPv6", "enable_ipv6", MAP_ALWAYS},
-	{"IPAM.Config", "ipam", MAP_ALWAYS, &ipam},
+	{"IPAM.Config", "ipam", MAP_ALWAYS, &ipam_map},
 	{"Internal", "internal", MAP_ALWAYS},
 	{"Attachable", "attachable", MAP_ALWAYS},
 	{"Ingress", "ingress", MAP_ALWAYS},
@@ -50,14 +50,14 @@ static const struct map_row network_spec_rows[] = {
 	{"ConfigFrom.Network", .refusal = "set the options on the network itself"},
 	{0},
 };
-static const struct map network_spec = {network_spec_rows, .read = network_spec_read};
+static const struct map network_spec_map = {network_spec_rows, .read = network_spec_read};
 
 static void network_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Network *n = message;
 	const char *driver = *n->spec->driver != 0 ? n->spec->driver : "overlay";
 
-	json_object_update_new(j, map_write(&network_spec, n->spec, view));
+	json_object_update_new(j, map_write(&network_spec_map, n->spec, view));
 	map_set_text(j, "Driver", driver);
 	map_set_text(j, "Scope", sw_streq(driver, "overlay") ? "swarm" : "local");
 	map_set(j, "EnableIPv4", json_true());
@@ -81,11 +81,11 @@ static const struct map_row network_rows[] = {
 	{NULL, "gateway"},
 	{0},
 };
-static const struct map network = {network_rows, network_write};
+static const struct map network_map = {network_rows, network_write};
 
 json_t *docker_network(const Pb__Network *n, const struct docker_view *view)
 {
-	return map_write(&network, n, view);
+	return map_write(&network_map, n, view);
 }
 
 json_t *docker_predefined_networks(bool in_cluster)
@@ -124,14 +124,14 @@ static const struct map_row secret_or_config_spec_rows[] = {
 	{"Driver.Name", .refusal = "provide the secret's data instead of a driver"},
 	{0},
 };
-static const struct map secret_or_config_spec = {secret_or_config_spec_rows};
+static const struct map secret_or_config_spec_map = {secret_or_config_spec_rows};
 
 static const struct map_row secret_or_config_rows[] = {
 	MAP_COMMON_ROWS,
-	{"Spec", "spec", .map = &secret_or_config_spec},
+	{"Spec", "spec", .map = &secret_or_config_spec_map},
 	{0},
 };
-static const struct map secret_or_config = {secret_or_config_rows};
+static const struct map secret_or_config_map = {secret_or_config_rows};
 
 static const struct map_row volume_spec_rows[] = {
 	{"Name", "name"},
@@ -142,12 +142,12 @@ static const struct map_row volume_spec_rows[] = {
 	 .refusal = "use a local volume; to share it between nodes, set NFS or CIFS options"},
 	{0},
 };
-static const struct map volume_spec = {volume_spec_rows};
+static const struct map volume_spec_map = {volume_spec_rows};
 
 json_t *docker_volume(const Pb__Volume *stored, const Pb__VolumeUsage *local)
 {
-	static const Pb__VolumeSpec none = PB__VOLUME_SPEC__INIT;
-	const Pb__VolumeSpec *s = stored != NULL ? stored->spec : &none;
+	static const Pb__VolumeSpec empty_spec = PB__VOLUME_SPEC__INIT;
+	const Pb__VolumeSpec *s = stored != NULL ? stored->spec : &empty_spec;
 
 	return json_pack("{sssssssssososo}", "Name", local != NULL ? local->name : s->name,
 			 "Driver", "local", "Scope", "local", "Mountpoint",
@@ -160,9 +160,10 @@ json_t *docker_volume(const Pb__Volume *stored, const Pb__VolumeUsage *local)
 int docker_read_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *err)
 {
 	if (spec->descriptor == &pb__network_spec__descriptor)
-		return map_read(&network_spec, j, spec, err);
-	return map_read(spec->descriptor == &pb__volume_spec__descriptor ? &volume_spec
-									 : &secret_or_config_spec,
+		return map_read(&network_spec_map, j, spec, err);
+	return map_read(spec->descriptor == &pb__volume_spec__descriptor
+				? &volume_spec_map
+				: &secret_or_config_spec_map,
 			j, spec, err);
 }
 
@@ -174,7 +175,8 @@ json_t *docker_object(const ProtobufCMessage *o, const struct docker_view *view)
 		return docker_task((const Pb__Task *)o, view);
 	if (o->descriptor == &pb__node__descriptor)
 		return docker_node((const Pb__Node *)o, view);
-	return map_write(o->descriptor == &pb__network__descriptor ? &network : &secret_or_config,
+	return map_write(o->descriptor == &pb__network__descriptor ? &network_map
+								   : &secret_or_config_map,
 			 o, view);
 }
 
@@ -226,7 +228,7 @@ json_t *docker_image(const char *inspect_json)
  */
 static const struct {
 	const char *kind, *action, *docker_action;
-} events[] = {
+} visible_events[] = {
 	{"container"},      {"service"},
 	{"network"},        {"secret"},
 	{"config"},         {"volume", "remove", "destroy"},
@@ -234,22 +236,22 @@ static const struct {
 	{"node", "remove"}, {"node", NULL, "update"},
 };
 
-static const char *event_action(const Pb__Event *e)
+static const char *docker_action_for(const Pb__Event *e)
 {
 	/* A container from `docker run` is stored as a service. Hide that service's events. */
 	if (sw_streq(e->kind, "service") &&
 	    msg_kv_get(e->attributes, e->n_attributes, "container") != NULL)
 		return NULL;
-	for (size_t i = 0; i < SW_COUNT(events); i++)
-		if (sw_streq(events[i].kind, e->kind) &&
-		    sw_streq(events[i].action ?: e->action, e->action))
-			return events[i].docker_action ?: e->action;
+	for (size_t i = 0; i < SW_COUNT(visible_events); i++)
+		if (sw_streq(visible_events[i].kind, e->kind) &&
+		    sw_streq(visible_events[i].action ?: e->action, e->action))
+			return visible_events[i].docker_action ?: e->action;
 	return NULL;
 }
 
 json_t *docker_event(const Pb__Event *e)
 {
-	const char *action = event_action(e);
+	const char *action = docker_action_for(e);
 	bool is_local = sw_streq(e->kind, "container");
 	json_t *j;
 

@@ -34,34 +34,34 @@ static const struct map_row update_config_rows[] = {
 	{"Order", "order", MAP_WORDS("stop-first", "start-first")},
 	{0},
 };
-static const struct map update_config = {update_config_rows};
+static const struct map update_config_map = {update_config_rows};
 
 static const struct map_row no_settings_rows[] = {
 	{NULL, "mode"},
 	{0},
 };
-static const struct map no_settings = {no_settings_rows};
+static const struct map no_settings_map = {no_settings_rows};
 static const struct map_row replicated_rows[] = {
 	{"Replicas", "replicas", MAP_ALWAYS},
 	{0},
 };
-static const struct map replicated = {replicated_rows};
+static const struct map replicated_map = {replicated_rows};
 static const struct map_row replicated_job_rows[] = {
 	{"MaxConcurrent", "max_concurrent"},
 	{"TotalCompletions", "replicas", MAP_ALWAYS},
 	{0},
 };
-static const struct map replicated_job = {replicated_job_rows};
+static const struct map replicated_job_map = {replicated_job_rows};
 
 /* Indexed by ServiceMode. */
 static const struct {
 	const char *json_path;
 	const struct map *map;
 } modes[] = {
-	{"Mode.Replicated", &replicated},
-	{"Mode.Global", &no_settings},
-	{"Mode.ReplicatedJob", &replicated_job},
-	{"Mode.GlobalJob", &no_settings},
+	{"Mode.Replicated", &replicated_map},
+	{"Mode.Global", &no_settings_map},
+	{"Mode.ReplicatedJob", &replicated_job_map},
+	{"Mode.GlobalJob", &no_settings_map},
 };
 
 static void spec_write(json_t *j, const void *message, const struct docker_view *view)
@@ -71,8 +71,8 @@ static void spec_write(json_t *j, const void *message, const struct docker_view 
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
 		if (i != s->mode)
 			map_set_absent(j, modes[i].json_path, view);
-		else if (view->all_fields && modes[i].map == &no_settings)
-			map_set_text(j, modes[i].json_path, "{}"); /* makes {{if}} true */
+		else if (view->all_fields && modes[i].map == &no_settings_map)
+			map_set_text(j, modes[i].json_path, "{}"); /* true in a template's {{if}} */
 		else
 			map_set(j, modes[i].json_path,
 				map_write(modes[i].map, s, &(struct docker_view){0}));
@@ -96,11 +96,12 @@ static int spec_read(const json_t *j, void *message, struct sw_error *err)
 		if (n_modes++ > 0)
 			return sw_fail(err, SW_EINVAL, "must specify only one service mode");
 		s->mode = (Pb__ServiceMode)i;
-		s->replicas = modes[i].map != &no_settings ? 1 : 0;
-		s->max_concurrent = modes[i].map == &replicated_job ? 1 : 0;
+		s->replicas = modes[i].map != &no_settings_map ? 1 : 0;
+		s->max_concurrent = modes[i].map == &replicated_job_map ? 1 : 0;
 		if (map_read(modes[i].map, mode, s, err) != 0)
 			return sw_wrap(err, "%s", modes[i].json_path);
-		if (modes[i].map == &replicated_job && map_get(mode, "TotalCompletions") == NULL)
+		if (modes[i].map == &replicated_job_map &&
+		    map_get(mode, "TotalCompletions") == NULL)
 			s->replicas = s->max_concurrent;
 	}
 	if (s->task == NULL || s->task->container == NULL || *s->task->container->image == 0)
@@ -116,17 +117,17 @@ static const struct map_row spec_rows[] = {
 	{NULL, "mode"},
 	{NULL, "replicas"},
 	{NULL, "max_concurrent"},
-	{"UpdateConfig", "update", MAP_KEEP_EMPTY, &update_config},
-	{"RollbackConfig", "rollback", MAP_KEEP_EMPTY, &update_config},
+	{"UpdateConfig", "update", MAP_KEEP_EMPTY, &update_config_map},
+	{"RollbackConfig", "rollback", MAP_KEEP_EMPTY, &update_config_map},
 	{"EndpointSpec.Mode", "endpoint_mode", MAP_WORDS("vip", "dnsrr")},
 	{"EndpointSpec.Ports", "ports", .map = &map_port},
 	{0},
 };
-static const struct map spec = {spec_rows, spec_write, spec_read};
+static const struct map spec_map = {spec_rows, spec_write, spec_read};
 
 /*
- * Rewrites the list of networks to match our responses: inside TaskTemplate, and with IDs
- * instead of names. Otherwise an unchanged list would look like a change.
+ * Rewrites the request's list of networks in the form that our responses use: inside TaskTemplate,
+ * and with IDs instead of names. Otherwise an unchanged list would look like a change.
  */
 static void normalize_networks(json_t *j, const struct docker_view *view)
 {
@@ -166,9 +167,9 @@ int docker_read_service(const json_t *body, const Pb__ServiceSpec *stored,
 	normalize_networks(j, view);
 	if (stored == NULL) {
 		*ret = msg_new(&pb__service_spec__descriptor);
-		return map_read(&spec, j, *ret, err);
+		return map_read(&spec_map, j, *ret, err);
 	}
-	if (map_update(&spec, j, stored, ret, err) != 0)
+	if (map_update(&spec_map, j, stored, ret, err) != 0)
 		return err->code;
 	restore_default_parallelism(j, "UpdateConfig", (*ret)->update);
 	restore_default_parallelism(j, "RollbackConfig", (*ret)->rollback);
@@ -197,7 +198,7 @@ static void write_job_status(json_t *j, const Pb__Service *s)
 					     : NULL;
 	/*
 	 * A client that waits for a job reads the iteration number once, perhaps before the run has
-	 * begun. The number therefore includes a run that is about to begin.
+	 * begun. The number therefore already counts a run that is about to begin.
 	 */
 	bool run_pending = s->spec->schedule == NULL &&
 			   (last_run == NULL || last_run->revision_id != s->revision_id);
@@ -237,23 +238,23 @@ static const struct map_row update_status_rows[] = {
 	{"Message", "message"},
 	{0},
 };
-static const struct map update_status = {update_status_rows};
+static const struct map update_status_map = {update_status_rows};
 
 static const struct map_row service_rows[] = {
 	MAP_COMMON_ROWS,
-	{"Spec", "spec", .map = &spec},
-	{"PreviousSpec", "prev_spec", .map = &spec},
+	{"Spec", "spec", .map = &spec_map},
+	{"PreviousSpec", "prev_spec", .map = &spec_map},
 	{"Endpoint.Ports", "ports", .map = &map_port},
 	{NULL, "vips"},
 	{NULL, "spec_version"},
-	{"UpdateStatus", "update", .map = &update_status},
+	{"UpdateStatus", "update", .map = &update_status_map},
 	{0},
 };
-static const struct map service = {service_rows, service_write};
+static const struct map service_map = {service_rows, service_write};
 
 json_t *docker_service(const Pb__Service *s, const struct docker_view *view)
 {
-	return map_write(&service, s, view);
+	return map_write(&service_map, s, view);
 }
 
 /* ---- tasks ---- */
@@ -359,9 +360,9 @@ static const struct map_row task_rows[] = {
 	{NULL, "host_ports"},
 	{0},
 };
-static const struct map task = {task_rows, task_write};
+static const struct map task_map = {task_rows, task_write};
 
 json_t *docker_task(const Pb__Task *t, const struct docker_view *view)
 {
-	return map_write(&task, t, view);
+	return map_write(&task_map, t, view);
 }

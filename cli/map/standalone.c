@@ -22,7 +22,7 @@ static const struct map_row device_rows[] = {
 	{"CgroupPermissions", "permissions"},
 	{0},
 };
-static const struct map device = {device_rows};
+static const struct map device_map = {device_rows};
 
 static const struct map_row container_config_rows[] = {
 	{"Hostname", "hostname", MAP_ALWAYS},
@@ -41,7 +41,7 @@ static const struct map_row container_config_rows[] = {
 	{"HostConfig.CapAdd", "cap_add", MAP_ALWAYS},
 	{"HostConfig.CapDrop", "cap_drop", MAP_ALWAYS},
 	{"HostConfig.CgroupnsMode", "cgroupns_mode", MAP_ALWAYS},
-	{"HostConfig.Devices", "devices", MAP_ALWAYS, &device},
+	{"HostConfig.Devices", "devices", MAP_ALWAYS, &device_map},
 	{"HostConfig.Dns", "dns", MAP_ALWAYS},
 	{"HostConfig.DnsOptions", "dns_options", MAP_ALWAYS},
 	{"HostConfig.DnsSearch", "dns_search", MAP_ALWAYS},
@@ -82,14 +82,14 @@ static const struct map_row log_config_rows[] = {
 	{"Config", "options"},
 	{0},
 };
-static const struct map log_config = {log_config_rows};
+static const struct map log_config_map = {log_config_rows};
 
 static const struct map_row task_rows[] = {
 	{"HostConfig", "limits", .map = &map_container_limits},
-	{"HostConfig.LogConfig", "log", .map = &log_config},
+	{"HostConfig.LogConfig", "log", .map = &log_config_map},
 	{0},
 };
-static const struct map task = {task_rows};
+static const struct map task_map = {task_rows};
 
 static const struct map_row standalone_rows[] = {
 	{"Image", "image"},
@@ -97,13 +97,13 @@ static const struct map_row standalone_rows[] = {
 	{"HostConfig.AutoRemove", "auto_remove"},
 	{0},
 };
-static const struct map standalone = {standalone_rows};
+static const struct map standalone_map = {standalone_rows};
 
 static const struct map_row restart_rows[] = {
 	{"HostConfig.RestartPolicy.MaximumRetryCount", "max_attempts"},
 	{0},
 };
-static const struct map restart = {restart_rows};
+static const struct map restart_map = {restart_rows};
 
 static const struct map_row endpoint_rows[] = {
 	{"Aliases", "aliases"},
@@ -111,7 +111,7 @@ static const struct map_row endpoint_rows[] = {
 	{"DriverOpts", "driver_opts"},
 	{0},
 };
-static const struct map endpoint = {endpoint_rows};
+static const struct map endpoint_map = {endpoint_rows};
 
 /*
  * The expected types of the fields that the functions below read directly, without a mapping table.
@@ -229,7 +229,7 @@ static int read_limits_and_logging(const json_t *j, Pb__ServiceSpec *s, struct s
 	json_int_t quota = json_integer_value(map_get(j, "HostConfig.CpuQuota"));
 	json_int_t period = json_integer_value(map_get(j, "HostConfig.CpuPeriod"));
 	Pb__TaskSpec *t = s->task;
-	int rc = map_read(&task, j, t, err);
+	int rc = map_read(&task_map, j, t, err);
 
 	if (rc != 0 || quota <= 0 || quota > INT32_MAX)
 		return rc;
@@ -253,7 +253,7 @@ static int read_restart(const json_t *j, Pb__ServiceSpec *s, struct sw_error *er
 			       "invalid restart policy: unknown policy '%.40s'; use one of 'no', "
 			       "'always', 'on-failure', or 'unless-stopped'",
 			       name);
-	return map_read(&restart, j, p, err);
+	return map_read(&restart_map, j, p, err);
 }
 
 /* ---- mounts ---- */
@@ -341,8 +341,9 @@ static int add_network(Pb__ServiceSpec *s, const char *name, const json_t *setti
 	/* The container's name must resolve even if the service's name differs (see read_name). */
 	if (!sw_streq(s->name, s->task->standalone->name))
 		msg_add_str(&use->aliases, &use->n_aliases, s->task->standalone->name);
-	return settings != NULL && !json_is_null(settings) ? map_read(&endpoint, settings, use, err)
-							   : 0;
+	return settings != NULL && !json_is_null(settings)
+		       ? map_read(&endpoint_map, settings, use, err)
+		       : 0;
 }
 
 static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
@@ -408,7 +409,7 @@ static int read_ports(const json_t *j, const json_t *image, Pb__ServiceSpec *s,
 	return 0;
 }
 
-int docker_read_container(const json_t *j, const struct docker_create_context *run,
+int docker_read_container(const json_t *j, const struct docker_create_context *context,
 			  Pb__ServiceSpec **ret, struct sw_error *err)
 {
 	Pb__ServiceSpec *s = *ret = msg_new(&pb__service_spec__descriptor);
@@ -419,19 +420,19 @@ int docker_read_container(const json_t *j, const struct docker_create_context *r
 	t->standalone = msg_new(&pb__standalone_container__descriptor);
 	t->placement = msg_new(&pb__placement__descriptor);
 	msg_add(&t->placement->constraints, &t->placement->n_constraints,
-		sw_asprintf("node.id==%s", sw_id(run->node_id).s));
+		sw_asprintf("node.id==%s", sw_id(context->node_id).s));
 	t->container = msg_new(&pb__container_spec__descriptor);
 	/*
 	 * The image is pinned by ID, because the container's files depend on this exact image, and
 	 * the tag may point to a different image by the time the container restarts.
 	 */
-	msg_set_str(&t->container->image, map_text(run->image, "Id"));
+	msg_set_str(&t->container->image, map_text(context->image, "Id"));
 	msg_set_str(&t->container->pull_policy, "never");
-	if (map_read(&standalone, j, t->standalone, err) != 0 ||
-	    check_fields(j, run->warnings, err) != 0 || read_name(run->name, s, err) != 0 ||
+	if (map_read(&standalone_map, j, t->standalone, err) != 0 ||
+	    check_fields(j, context->warnings, err) != 0 || read_name(context->name, s, err) != 0 ||
 	    read_container_config(j, s, err) != 0 || read_limits_and_logging(j, s, err) != 0 ||
 	    read_restart(j, s, err) != 0 || read_mounts(j, s, err) != 0 ||
 	    read_networks(j, s, err) != 0)
 		return err->code;
-	return read_ports(j, run->image, s, err);
+	return read_ports(j, context->image, s, err);
 }

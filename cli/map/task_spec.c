@@ -55,7 +55,7 @@ static const struct map_row secret_ref_rows[] = {
 	{"SecretName", "name"},
 	{0},
 };
-static const struct map secret_ref = {secret_ref_rows};
+static const struct map secret_ref_map = {secret_ref_rows};
 
 static int config_ref_read(const json_t *j, void *message, struct sw_error *err)
 {
@@ -81,7 +81,7 @@ static const struct map_row config_ref_rows[] = {
 	{"ConfigName", "name"},
 	{0},
 };
-static const struct map config_ref = {config_ref_rows, .read = config_ref_read};
+static const struct map config_ref_map = {config_ref_rows, .read = config_ref_read};
 
 /* Maps our security options to the fields of Docker's Privileges object. */
 static const struct {
@@ -191,8 +191,8 @@ static const struct map_row container_rows[] = {
 	{"DNSConfig.Nameservers", "dns"},
 	{"DNSConfig.Search", "dns_search"},
 	{"DNSConfig.Options", "dns_options"},
-	{"Secrets", "secrets", .map = &secret_ref},
-	{"Configs", "configs", .map = &config_ref},
+	{"Secrets", "secrets", .map = &secret_ref_map},
+	{"Configs", "configs", .map = &config_ref_map},
 	{"Isolation", "isolation"},
 	{"Sysctls", "sysctls"},
 	{"CapabilityAdd", "cap_add"},
@@ -201,7 +201,7 @@ static const struct map_row container_rows[] = {
 	{"OomScoreAdj", "oom_score_adj"},
 	{0},
 };
-static const struct map container = {container_rows, container_write, container_read};
+static const struct map container_map = {container_rows, container_write, container_read};
 
 /* ---- resources and placement ---- */
 
@@ -268,16 +268,16 @@ static const struct map_row platform_rows[] = {
 	{"OS", "os"},
 	{0},
 };
-static const struct map platform = {platform_rows};
+static const struct map platform_map = {platform_rows};
 
 static const struct map_row placement_rows[] = {
 	{"Constraints", "constraints"},
 	{NULL, "spread"},
 	{"MaxReplicas", "max_replicas_per_node"},
-	{"Platforms", "platforms", .map = &platform},
+	{"Platforms", "platforms", .map = &platform_map},
 	{0},
 };
-static const struct map placement = {placement_rows, placement_write, placement_read};
+static const struct map placement_map = {placement_rows, placement_write, placement_read};
 
 /* ---- the complete object ---- */
 
@@ -288,14 +288,14 @@ static const struct map_row restart_rows[] = {
 	{"Window", "window_ms"},
 	{0},
 };
-static const struct map restart = {restart_rows};
+static const struct map restart_map = {restart_rows};
 
 static const struct map_row log_driver_rows[] = {
 	{"Name", "name"},
 	{"Options", "options"},
 	{0},
 };
-static const struct map log_driver = {log_driver_rows};
+static const struct map log_driver_map = {log_driver_rows};
 
 /*
  * Target is the network's ID in responses. In requests it may also be a name, which the managers
@@ -313,7 +313,7 @@ static const struct map_row network_use_rows[] = {
 	{"DriverOpts", "driver_opts"},
 	{0},
 };
-static const struct map network_use = {network_use_rows, .read = network_use_read};
+static const struct map network_use_map = {network_use_rows, .read = network_use_read};
 
 static void task_spec_write(json_t *j, const void *message, const struct docker_view *view)
 {
@@ -344,15 +344,15 @@ static int task_spec_read(const json_t *j, void *message, struct sw_error *err)
 }
 
 static const struct map_row task_spec_rows[] = {
-	{"ContainerSpec", "container", .map = &container},
+	{"ContainerSpec", "container", .map = &container_map},
 	{"PluginSpec", .refusal = "services run containers, not plugins"},
 	{"Resources.Limits", "limits", .map = &map_resources},
 	{"Resources.Reservations", "reservations", .map = &map_resources},
-	{"RestartPolicy", "restart", MAP_KEEP_EMPTY, &restart},
-	{"Placement", "placement", .map = &placement},
-	{"Networks", "networks", .map = &network_use},
+	{"RestartPolicy", "restart", MAP_KEEP_EMPTY, &restart_map},
+	{"Placement", "placement", .map = &placement_map},
+	{"Networks", "networks", .map = &network_use_map},
 	{NULL, "network_mode"},
-	{"LogDriver", "log", .map = &log_driver},
+	{"LogDriver", "log", .map = &log_driver_map},
 	{"ForceUpdate", "force_update", MAP_ALWAYS},
 	{NULL, "runtime"},
 	{0},
