@@ -22,7 +22,7 @@ function(sw_library NAME)
 	target_link_libraries(sw_${NAME} PRIVATE sw_flags PUBLIC ${deps} ${ARG_PACKAGES})
 endfunction()
 
-# sw_program(NAME MAIN DEP...): builds an executable from the source file MAIN and the libraries sw_DEP.
+# sw_program(NAME MAIN DEP...): builds an executable from the source file MAIN, and links it with sw_DEP for each DEP.
 function(sw_program NAME MAIN)
 	add_executable(${NAME} ${MAIN})
 	target_link_libraries(${NAME} PRIVATE sw_flags)
