@@ -94,9 +94,9 @@ struct plan_state {
 void plan_state_fini(struct plan_state *s);
 const struct plan_link *plan_find_link(const struct plan_state *s, const char *name);
 /**
- * Whether the interface is a bridge with nothing but containers on it, such as docker0. In
- * contrast, a bridge that leads to other hosts either has one of the host's interfaces attached or
- * is on the subnet of the host's gateway.
+ * Whether the interface is another program's bridge for containers, such as docker0. A bridge that
+ * leads to other hosts does not count: it either has one of the host's interfaces attached or is on
+ * the subnet of the host's gateway.
  */
 bool plan_is_foreign_bridge(const struct plan_state *host, int index);
 
@@ -150,8 +150,8 @@ struct plan_host {
 	uint32_t vni;         /* of the mesh between gates */
 	uint16_t vxlan_port;
 	/*
-	 * the other gates, as pairs of plan_identity_address and underlay address; sorted by the
-	 * former
+	 * the other nodes' gates, each with its plan_identity_address and its host's address;
+	 * sorted by identity address
 	 */
 	struct plan_peer *peers;
 	size_t n_peers;
@@ -195,7 +195,7 @@ enum plan_op {
 	PLAN_PUT_ADDR,
 	PLAN_PUT_GATEWAY,
 	PLAN_PUT_ROUTE,      /* uses address, prefix, gateway, index and table */
-	PLAN_PUT_MARK_RULE,  /* packets with a mark are routed by `table` */
+	PLAN_PUT_MARK_RULE,  /* packets with an fwmark are routed by `table` */
 	PLAN_PUT_BLOCK_RULE, /* packets that arrive on the interface can't reach address/prefix */
 	PLAN_PUT_FDB,
 	PLAN_DEL_FDB,
@@ -207,7 +207,10 @@ enum plan_op {
 	PLAN_OP_COUNT,
 };
 
-/** Where a step runs: in the namespace that has the bridge, or in the sandbox. */
+/**
+ * Where a step runs: in the namespace that has the bridge, or in the sandbox. Steps on the host
+ * also use PLAN_AT_BRIDGE.
+ */
 enum plan_side { PLAN_AT_BRIDGE, PLAN_IN_SANDBOX };
 
 struct plan_step {
@@ -231,8 +234,8 @@ struct plan {
 
 void plan_fini(struct plan *p);
 /**
- * Whether the plan changes the namespace's state. Steps that add routes, rules and neighbours don't
- * count, because the gate's plans always include them.
+ * Whether the namespace's state must be read again after the plan has run. Steps that add routes,
+ * rules and neighbours don't count, because the gate's plans always include them.
  */
 bool plan_changes_state(const struct plan *p);
 const char *plan_op_name(enum plan_op op);
@@ -257,18 +260,20 @@ void plan_fdb_diff(const struct plan_peer *peers, size_t n, const char *device,
 		   const struct plan_state *actual, bool device_kept, struct plan *p);
 
 /**
- * Plans the steps within the gate (plan_gate.c). Routes and rules are written every time, which
- * does not count as a change.
+ * Plans the steps within the gate (plan_gate.c). Routes and rules are always included, even if they
+ * already exist.
  */
 void plan_gate_diff(const struct plan_host *desired, const struct plan_state *gate, struct plan *p);
 /**
- * Plans the named branch: an overflow bridge, linked to gw0, for sandboxes that do not fit on gw0.
+ * Plans the branch `name`. A branch is an overflow bridge, linked to gw0, for sandboxes that do not
+ * fit on gw0.
  */
 void plan_branch_diff(const struct plan_host *desired, const char *name,
 		      const struct plan_state *gate, struct plan *p);
 /**
  * Returns the name of a host interface, other than the link to the gate, that has an address in the
- * sandboxes' subnet and so would receive replies meant for them. Returns NULL if there is none.
+ * sandboxes' subnet and so would receive replies meant for the sandboxes. Returns NULL if there is
+ * none.
  */
 const char *plan_conflicting_interface(const struct plan_host *desired,
 				       const struct plan_state *host);

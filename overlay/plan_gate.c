@@ -7,9 +7,9 @@
  *
  * The sandboxes' egress traffic leaves through the gate, and connections to published ports enter
  * through it: on up0 if this host accepted them, or on vx if another node did. In both cases the
- * client's source address is preserved (docs/protocols/ingress.md). The destination of a packet on
- * vx depends on its mark, not on its address: there is a single route, to a next hop that does not
- * exist, and the MAC address of the right gate is inserted as the packet leaves
+ * client's source address is preserved (docs/protocols/ingress.md). Which gate a packet on vx goes
+ * to depends on its fwmark, not on its IP address: there is a single route, to a next hop that does
+ * not exist, and the MAC address of the right gate is inserted as the packet leaves
  * (overlay/gate_text.c).
  */
 #include "overlay/plan.h"
@@ -129,13 +129,13 @@ static void add_mesh_route(enum addr_family f, struct plan *p)
 	s->table = PLAN_GATE_TABLE;
 }
 
-/** Returns the number in a branch's name: 7 for "gw7". */
+/** Returns the number in the name of a branch (an overflow bridge): 7 for "gw7". */
 static unsigned branch_number(const char *name)
 {
 	return (unsigned)strtoul(name + strlen("gw"), NULL, 10);
 }
 
-/** Plans the veth pair that links a branch (an overflow bridge) to gw0. */
+/** Plans the veth pair that links a branch to gw0. */
 static void branch_link_diff(const struct plan_host *h, unsigned branch,
 			     const struct plan_state *actual, struct plan *p)
 {
@@ -195,8 +195,8 @@ static void branches_diff(const struct plan_host *h, const struct plan_state *ac
 }
 
 /**
- * Sandboxes must not reach each other directly through their egress interfaces, only through their
- * networks or through published ports, which the host forwards. The routing rule for marked packets
+ * Keeps sandboxes from reaching each other directly through their egress interfaces. They must use
+ * their networks, or published ports, which the host forwards. The routing rule for marked packets
  * has priority, so marked ICMP errors are not blocked.
  */
 static void add_isolation(const struct plan_host *h, struct plan *p)
@@ -236,6 +236,7 @@ void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, 
 	plan_fdb_diff(h->peers, h->n_peers, "vx", actual, vxlan_kept, p);
 }
 
+/** With a prefix of 0, adds the default route. */
 static void add_route(const struct plan_host *h, struct plan *p, enum plan_side side,
 		      uint32_t address, uint8_t prefix, uint32_t gateway)
 {
@@ -268,7 +269,7 @@ const char *plan_conflicting_interface(const struct plan_host *h, const struct p
 
 /*
  * The kernel chooses the interface index of the host's end, so a plan that creates the link can't
- * also assign its addresses. That takes a second call.
+ * also assign its addresses. They are planned by a second call, once the link exists.
  */
 void plan_host_link_diff(const struct plan_host *h, const struct plan_state *host,
 			 const struct plan_state *gate, struct plan *p)
@@ -300,8 +301,7 @@ void plan_host_link_diff(const struct plan_host *h, const struct plan_state *hos
 		      h->ipv6);
 	plan_put_addr(p, PLAN_IN_SANDBOX, gate, PLAN_UPLINK_INDEX, plan_gate_end_address(h), 30,
 		      h->ipv6);
-	add_route(h, p, PLAN_IN_SANDBOX, 0, 0,
-		  plan_host_end_address(h)); /* the gate's default route */
+	add_route(h, p, PLAN_IN_SANDBOX, 0, 0, plan_host_end_address(h));
 	add_route(h, p, PLAN_AT_BRIDGE, subnet, h->prefix, plan_gate_end_address(h));
 	if (h->node_number != 0)
 		add_route(h, p, PLAN_AT_BRIDGE, plan_identity_address(h->node_number), 32,

@@ -221,12 +221,12 @@ static struct nl_msg *set_link_message(const struct plan_step *s)
 	return m;
 }
 
-static unsigned char address_family(const struct plan_step *s)
+static unsigned char step_address_family(const struct plan_step *s)
 {
 	return s->family == ADDR_IPV6 ? AF_INET6 : AF_INET;
 }
 
-static uint8_t prefix_length(const struct plan_step *s)
+static uint8_t step_prefix_length(const struct plan_step *s)
 {
 	return (uint8_t)(s->prefix + (s->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0));
 }
@@ -246,8 +246,8 @@ static void put_address(struct nl_msg *m, int attribute, const struct plan_step 
 static struct nl_msg *address_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE);
-	struct ifaddrmsg h = {.ifa_family = address_family(s),
-			      .ifa_prefixlen = prefix_length(s),
+	struct ifaddrmsg h = {.ifa_family = step_address_family(s),
+			      .ifa_prefixlen = step_prefix_length(s),
 			      .ifa_flags = s->family == ADDR_IPV6 ? IFA_F_NODAD : 0,
 			      .ifa_index = (unsigned)s->index};
 	uint32_t host_bits = s->prefix >= 32 ? 0 : UINT32_MAX >> s->prefix;
@@ -268,8 +268,8 @@ static struct nl_msg *route_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(
 		RTM_NEWROUTE, NLM_F_CREATE | (s->keep_existing ? NLM_F_EXCL : NLM_F_REPLACE));
-	struct rtmsg h = {.rtm_family = address_family(s),
-			  .rtm_dst_len = s->prefix != 0 ? prefix_length(s) : 0,
+	struct rtmsg h = {.rtm_family = step_address_family(s),
+			  .rtm_dst_len = s->prefix != 0 ? step_prefix_length(s) : 0,
 			  .rtm_table = RT_TABLE_MAIN,
 			  .rtm_protocol = RTPROT_STATIC,
 			  .rtm_scope = RT_SCOPE_UNIVERSE,
@@ -291,7 +291,7 @@ static struct nl_msg *route_message(const struct plan_step *s)
 static struct nl_msg *mark_rule_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(RTM_NEWRULE, NLM_F_CREATE | NLM_F_EXCL);
-	struct fib_rule_hdr h = {.family = address_family(s),
+	struct fib_rule_hdr h = {.family = step_address_family(s),
 				 .table = (uint8_t)s->table,
 				 .action = FR_ACT_TO_TBL,
 				 .flags = FIB_RULE_INVERT};
@@ -306,8 +306,8 @@ static struct nl_msg *mark_rule_message(const struct plan_step *s)
 static struct nl_msg *block_rule_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(RTM_NEWRULE, NLM_F_CREATE | NLM_F_EXCL);
-	struct fib_rule_hdr h = {.family = address_family(s),
-				 .dst_len = prefix_length(s),
+	struct fib_rule_hdr h = {.family = step_address_family(s),
+				 .dst_len = step_prefix_length(s),
 				 .action = FR_ACT_PROHIBIT};
 
 	nlmsg_append(m, &h, sizeof h, NLMSG_ALIGNTO);
@@ -323,7 +323,7 @@ static struct nl_msg *neigh_message(const struct plan_step *s)
 	bool is_put = s->op == PLAN_PUT_FDB || s->op == PLAN_PUT_NEIGH;
 	struct nl_msg *m = new_message(is_put ? RTM_NEWNEIGH : RTM_DELNEIGH,
 				       is_put ? NLM_F_CREATE | NLM_F_REPLACE : 0);
-	struct ndmsg h = {.ndm_family = is_fdb ? AF_BRIDGE : address_family(s),
+	struct ndmsg h = {.ndm_family = is_fdb ? AF_BRIDGE : step_address_family(s),
 			  .ndm_ifindex = s->index,
 			  .ndm_state = is_fdb ? NUD_PERMANENT | NUD_NOARP : NUD_PERMANENT,
 			  .ndm_flags = is_fdb ? NTF_SELF : 0};
@@ -414,8 +414,8 @@ int rtnetlink_add(struct rtnetlink *rtnl, const struct plan_step *s,
 }
 
 /**
- * These are not failures: removing an object that is missing, adding a rule or route that exists,
- * and an IPv6 step that is refused because IPv6 is disabled.
+ * A step has not failed if the object to remove is missing, if the rule or route to add already
+ * exists, or if it is an IPv6 step and IPv6 is disabled.
  */
 static bool is_benign_error(enum plan_op op, enum addr_family family, int error)
 {
@@ -556,7 +556,7 @@ static bool parse_family(unsigned char af, enum addr_family *ret)
 	return af == AF_INET6 || af == AF_INET;
 }
 
-/* An IPv6 address without a peer is reported only in IFA_ADDRESS. */
+/* The kernel omits IFA_LOCAL for most IPv6 addresses, so IFA_ADDRESS is the fallback. */
 static void read_interface_address(struct plan_state *state, struct nlmsghdr *h)
 {
 	struct ifaddrmsg *m = nlmsg_data(h);

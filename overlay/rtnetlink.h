@@ -18,8 +18,8 @@ int rtnetlink_open(struct rtnetlink **ret, struct sw_error *err) SW_MUST_CHECK;
 void rtnetlink_close(struct rtnetlink *rtnl);
 
 /**
- * Reads the parts of the namespace's state that planning needs. The caller frees the contents of
- * `ret`.
+ * Reads the namespace's interfaces, addresses, default routes and VXLAN entries. The caller frees
+ * the contents of `ret`.
  */
 int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret,
 		   struct sw_error *err) SW_MUST_CHECK;

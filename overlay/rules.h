@@ -10,8 +10,8 @@
  */
 int rules_open_socket(void);
 /**
- * The kernel's count of rule changes in the socket's namespace, by any program (NFT_MSG_GETGEN of
- * linux/netfilter/nf_tables.h), or 0 if it is not available.
+ * Returns the kernel's count of the rule changes that any program has made in the socket's
+ * namespace, or 0 if it is not available. See NFT_MSG_GETGEN in linux/netfilter/nf_tables.h.
  */
 uint32_t rules_generation(int fd);
 /**

@@ -30,7 +30,7 @@ enum { DEFERRED_FD_MAX = 511 };
  * Removals are split into batches, because the kernel can't create interfaces while it is removing
  * others.
  */
-enum { DROP_BATCH = 100 };
+enum { REMOVAL_BATCH_SIZE = 100 };
 enum { RESOLVER_ADDRESS = INADDR_LOOPBACK + 10 }; /* 127.0.0.11 */
 
 struct sync_order *sync_new(const char *run_dir, const char *prefix)
@@ -60,8 +60,8 @@ void sync_free(struct sync_order *order)
 	}
 	free(order->lbs);
 	/*
-	 * These descriptors belong to the appliers' own descriptor table. Closing the same numbers
-	 * on this thread would close unrelated files.
+	 * The descriptors in to_close are not closed here. The applier threads have their own
+	 * descriptor table, so on this thread the same numbers refer to unrelated files.
 	 */
 	free(order->to_close.fds);
 	free(order->host.peers);
@@ -377,7 +377,7 @@ static int apply_sandbox(struct sync_worker *w, const struct sync_order *order,
 	return rc;
 }
 
-/* ---- virtual addresses ---- */
+/* ---- load-balancing rules ---- */
 
 static bool is_nft_socket(int fd)
 {
@@ -482,7 +482,7 @@ static void drop_egress_links(struct sync_worker *w, const struct sync_order *or
 			continue;
 		plan_outer_name(plan_add_step(&plan, PLAN_MARK_LINK, PLAN_AT_BRIDGE, NULL)->name,
 				order->name_prefix, order->drops[i].offset_or_vni);
-		if (plan.n % DROP_BATCH == 0)
+		if (plan.n % REMOVAL_BATCH_SIZE == 0)
 			plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
 	}
 	if (plan.n > 0)

@@ -56,14 +56,15 @@ struct sync_wireguard { /* the WireGuard interface, if a network needs it */
 	struct sw_error err;
 };
 
-struct sync_gate {           /* an update of the gate's rules for published ports */
-	char *text;          /* nftables commands, or NULL if there are none; owned */
-	char *takeover_text; /* tried first, to reuse an earlier run's rules; or NULL; owned */
+struct sync_gate {  /* an update of the gate's rules for published ports */
+	char *text; /* nftables commands, or NULL if there are none; owned */
+	/* commands to try before `text`; they reuse the rules of the agent's previous run */
+	char *takeover_text; /* owned; may be NULL */
 	struct flow_filter *flows;
 	size_t n_flows, cap_flows;
 	/* the gate_state and the version of the ingress view that this update applies */
 	uint64_t state, version;
-	uint32_t nft_generation; /* rules_generation after our last update; in and out */
+	uint32_t nft_generation; /* in/out: rules_generation after our last update */
 	bool rules_changed;      /* result: another program changed the rules */
 	struct sw_error err;
 };
@@ -97,7 +98,7 @@ struct sync_order {
 	struct sync_net *nets;
 	struct sync_sandbox *sandboxes;
 	struct sync_drop *drops;         /* what a cleanup or teardown order removes */
-	struct sync_close_list to_close; /* closed by a cleanup order; filled by other orders */
+	struct sync_close_list to_close; /* a cleanup order closes these; others add to them */
 	struct sync_lb *lbs;
 	struct nat_port *ports; /* ports of all sandboxes, even those not in this order */
 	size_t n_nets, cap_nets, n_sandboxes, cap_sandboxes, n_lbs, cap_lbs, n_drops, cap_drops,

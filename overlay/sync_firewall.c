@@ -71,8 +71,8 @@ static int explain_table_error(const struct firewall_table *table, const struct 
 		path->gate_interface);
 }
 
-static int permit_in_table(struct sync_worker *w, const struct firewall_table *table,
-			   const struct firewall_path *path, struct sw_error *err)
+static int allow_traffic_in_table(struct sync_worker *w, const struct firewall_table *table,
+				  const struct firewall_path *path, struct sw_error *err)
 {
 	sw_autofree char *command = sw_asprintf("list table %s %s\n", table->family, table->name);
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
@@ -88,8 +88,8 @@ static int permit_in_table(struct sync_worker *w, const struct firewall_table *t
 }
 
 /** Adds our rules to all other programs' tables, continuing past any that can't be changed. */
-static int permit_in_nftables(struct sync_worker *w, const char *own_table,
-			      const struct firewall_path *path, struct sw_error *err)
+static int allow_traffic_in_nftables(struct sync_worker *w, const char *own_table,
+				     const struct firewall_path *path, struct sw_error *err)
 {
 	struct firewall *f = firewall_new();
 	struct firewall_table table;
@@ -100,7 +100,7 @@ static int permit_in_nftables(struct sync_worker *w, const char *own_table,
 	while (listed && firewall_next_table(f, &position, &table))
 		if (!sw_streq(table.name, own_table)) {
 			struct sw_error reason;
-			int table_rc = permit_in_table(w, &table, path, &reason);
+			int table_rc = allow_traffic_in_table(w, &table, path, &reason);
 
 			if (table_rc < 0)
 				*err = reason;
@@ -112,7 +112,7 @@ static int permit_in_nftables(struct sync_worker *w, const char *own_table,
 
 /* ---- iptables-legacy ---- */
 
-static const struct family {
+static const struct ip_family {
 	const char *name, *tables_path, *list_program, *restore_program;
 } families[] = {
 	{"ip", "/proc/self/net/ip_tables_names", "iptables-legacy", "iptables-legacy-restore"},
@@ -122,7 +122,7 @@ static const struct family {
 /**
  * Reads the table names from /proc, because listing the filter table with iptables would create it.
  */
-static bool has_filter_table(const struct family *f)
+static bool has_filter_table(const struct ip_family *f)
 {
 	sw_autofree char *names = NULL;
 	sw_autostrv char **lines = NULL;
@@ -133,8 +133,8 @@ static bool has_filter_table(const struct family *f)
 	return sw_strv_has(lines, "filter");
 }
 
-static int permit_in_iptables(const struct family *family, const struct firewall_path *path,
-			      struct sw_error *err)
+static int allow_traffic_in_iptables(const struct ip_family *family,
+				     const struct firewall_path *path, struct sw_error *err)
 {
 	char *list_argv[] = {(char *)family->list_program, "-w", "5", "-S", NULL};
 	char *restore_argv[] = {(char *)family->restore_program, "-w", "5", "--noflush", NULL};
@@ -162,12 +162,12 @@ int apply_firewall(struct sync_worker *w, struct sync_order *order, bool remove_
 					   .chain_name = chain,
 					   .foreign_bridges = foreign_bridges,
 					   .remove_all = remove_all};
-	int rc = permit_in_nftables(w, own_table, &path, err);
+	int rc = allow_traffic_in_nftables(w, own_table, &path, err);
 
 	for (size_t i = 0; i < SW_COUNT(families); i++)
 		if (has_filter_table(&families[i])) {
 			struct sw_error reason;
-			int family_rc = permit_in_iptables(&families[i], &path, &reason);
+			int family_rc = allow_traffic_in_iptables(&families[i], &path, &reason);
 
 			order->has_legacy_iptables = true;
 			if (family_rc < 0)

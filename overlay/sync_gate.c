@@ -17,9 +17,9 @@
 #include <unistd.h>
 
 /**
- * Writes the gate's sysctls. A new namespace may use reverse-path filtering and pass bridged
- * packets to iptables. Both are turned off, because they would drop packets that come from other
- * gates or travel between two containers.
+ * Writes the gate's sysctls. A new namespace might use reverse-path filtering and pass bridged
+ * packets to iptables. We turn both off, because they would drop packets that come from other gates
+ * or travel between two containers.
  */
 static void write_gate_settings(void)
 {
@@ -27,8 +27,8 @@ static void write_gate_settings(void)
 		{"/proc/sys/net/ipv4/ip_forward", "1"},
 		{"/proc/sys/net/ipv4/fwmark_reflect", "1"},
 		/*
-		 * Only gw0 may answer ARP requests for the gateway's address. A branch (an overflow
-		 * bridge) that answered would receive the packets but not forward them.
+		 * Only gw0 may answer ARP requests for the gateway's address. If a branch (an
+		 * overflow bridge) answered, it would receive the packets but not forward them.
 		 */
 		{"/proc/sys/net/ipv4/conf/all/arp_ignore", "1"},
 		{"/proc/sys/net/ipv4/conf/all/rp_filter", "0"},

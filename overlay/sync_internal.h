@@ -93,14 +93,15 @@ enum { CACHED_NAMESPACES_MAX = 32 }; /* each namespace uses two file descriptors
 struct sync_worker {
 	int home_fd; /* descriptor of the host's namespace */
 	struct netns host;
-	struct netns gate;                              /* opened when first needed */
-	struct netns namespaces[CACHED_NAMESPACES_MAX]; /* of networks; kept for one order */
+	struct netns gate; /* opened when first needed */
+	struct netns namespaces
+		[CACHED_NAMESPACES_MAX]; /* networks' namespaces; closed after each order */
 	size_t n_namespaces;
 	struct nft_ctx *nft;
 	uint64_t wireguard_digest; /* digest of the WireGuard settings; 0 = none yet */
 	/*
 	 * The commands that we last loaded into the host's tables (nat_base_text, nat_ports_text),
-	 * and the tables as nftables then printed them; NULL = not known.
+	 * and nftables' listing of the tables afterwards; NULL = not known.
 	 */
 	char *nat_base, *nat_ports, *nat_listing;
 	bool no_udp_ports; /* the current rules publish no UDP port */

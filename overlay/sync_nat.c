@@ -19,7 +19,9 @@ static void clear_nat_cache(struct sync_worker *w)
 	w->nat_base = w->nat_ports = w->nat_listing = NULL;
 }
 
-/** Creates the nftables context on first use, because one of the two appliers never uses it. */
+/**
+ * Creates the nftables context on first use, because only one of the two applier threads needs it.
+ */
 static int ensure_nft(struct sync_worker *w, struct sw_error *err)
 {
 	if (w->nft == NULL)

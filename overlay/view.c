@@ -70,9 +70,10 @@ static bool is_task_specific_hostname(const Pb__Endpoint *e, const char *hostnam
 
 /**
  * Calls `visit` with every name of the endpoint. Stops and returns false as soon as `visit` returns
- * false. If `with_shared` is set, the name and aliases of the endpoint's service are included.
+ * false. If `with_service_names` is set, the name and aliases of the endpoint's service are
+ * included.
  */
-static bool visit_names(const Pb__Endpoint *e, bool with_shared,
+static bool visit_names(const Pb__Endpoint *e, bool with_service_names,
 			bool (*visit)(void *arg, const char *name), void *arg)
 {
 	char name[NAME_SIZE + 64], slot[SW_ID_SIZE];
@@ -84,7 +85,7 @@ static bool visit_names(const Pb__Endpoint *e, bool with_shared,
 		if (sw_is_empty(base) || strlen(base) >= NAME_SIZE)
 			continue;
 		snprintf(name, sizeof name, "tasks.%s", base);
-		if ((with_shared && !visit(arg, base)) || !visit(arg, name))
+		if ((with_service_names && !visit(arg, base)) || !visit(arg, name))
 			return false;
 		snprintf(name, sizeof name, "%s.%s", base, slot);
 		if (!visit(arg, name))
@@ -104,10 +105,10 @@ static bool visit_names(const Pb__Endpoint *e, bool with_shared,
 static bool visit_all_names(const Pb__Endpoint *e, bool (*visit)(void *arg, const char *name),
 			    void *arg)
 {
-	return visit_names(e, /* with_shared */ true, visit, arg);
+	return visit_names(e, /* with_service_names */ true, visit, arg);
 }
 
-struct index_arg {
+struct name_index_update {
 	struct view *view;
 	Pb__Endpoint *endpoint;
 	bool add; /* false = remove */
@@ -115,7 +116,7 @@ struct index_arg {
 
 static bool update_name_index(void *arg, const char *name)
 {
-	struct index_arg *a = arg;
+	struct name_index_update *a = arg;
 	struct omap_key key = {hash_name(name), a->endpoint->task_id};
 
 	if (a->add)
@@ -136,7 +137,7 @@ bool view_drop_endpoint(struct view *v, uint64_t task_id)
 
 	if (e == NULL)
 		return false;
-	visit_all_names(e, update_name_index, &(struct index_arg){v, e, .add = false});
+	visit_all_names(e, update_name_index, &(struct name_index_update){v, e, .add = false});
 	omap_remove(&v->addresses, omap_pair(e->address, task_id));
 	omap_remove(&v->members, omap_pair(e->service_id, task_id));
 	mark_service_changed(v, e->service_id);
@@ -194,7 +195,7 @@ static void put_endpoint(struct view *v, const Pb__Endpoint *update)
 	omap_set(&v->addresses, omap_pair(e->address, e->task_id), e);
 	omap_set(&v->members, omap_pair(e->service_id, e->task_id), e);
 	mark_service_changed(v, e->service_id);
-	visit_all_names(e, update_name_index, &(struct index_arg){v, e, .add = true});
+	visit_all_names(e, update_name_index, &(struct name_index_update){v, e, .add = true});
 }
 
 /* ---- services and peers ---- */

@@ -13,7 +13,7 @@
 
 struct view {
 	uint64_t network_id, version;
-	Pb__Network *network;      /* NULL until the first view arrives */
+	Pb__Network *network;      /* NULL until the first snapshot arrives */
 	uint32_t vxlan_port;       /* never 0 */
 	struct omap endpoints;     /* (task id, 0) → Pb__Endpoint, owned */
 	struct omap names;         /* (hash of the lower-case name, task id) → Pb__Endpoint */
@@ -44,7 +44,10 @@ bool view_drop_endpoint(struct view *v, uint64_t task_id);
 bool view_merge(struct view *v, const Pb__NetworkView *update);
 /** Records that this version has been applied to the kernel. */
 void view_mark_applied(struct view *v, uint64_t version);
-/** Whether the version that added the address has been applied to the kernel. */
+/**
+ * Whether the address is usable: the version of the view that added it has been applied to the
+ * kernel.
+ */
 bool view_can_reach(const struct view *v, uint32_t address);
 
 /**
