@@ -6,7 +6,7 @@
 
 enum {
 	CLUSTER_HEARTBEAT_MS = 1000, /* agents send two heartbeats per period */
-	CLUSTER_TASK_HISTORY = 5,    /* tasks kept for each slot, including the live one */
+	CLUSTER_TASK_HISTORY = 5,    /* tasks kept per slot, including the live one */
 	CLUSTER_SUBNET_SIZE = 20,    /* prefix length of a network's subnet */
 	CLUSTER_CERT_HOURS = 90 * 24,
 	CLUSTER_WEBHOOKS_MAX = 8,

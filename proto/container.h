@@ -8,8 +8,8 @@
 #define STACK_LABEL "com.docker.stack.namespace"
 
 /**
- * 64 hex digits. The first 16 are the task's ID, so that a manager can find any container in the
- * cluster from its ID alone.
+ * A container ID has 64 hex digits. The first 16 are the task's ID, so that a manager can find any
+ * container in the cluster from its ID alone.
  */
 struct container_id {
 	char s[65];

@@ -210,8 +210,8 @@ static int lookup_file(const struct expand_files *files, bool is_secret, const c
 	return 0;
 }
 
-static int template_lookup(void *arg, const char *function, const char *key, json_t **ret,
-			   struct sw_error *err)
+static int lookup_env_or_file(void *arg, const char *function, const char *key, json_t **ret,
+			      struct sw_error *err)
 {
 	const struct expand_files *files = arg;
 	size_t key_len = strlen(key);
@@ -246,8 +246,9 @@ static int render_content(const ProtobufCBinaryData *in, const struct template_r
 int expand_content(const ProtobufCBinaryData *in, const struct expand_files *files,
 		   const json_t *data, char **ret, size_t *ret_n, struct sw_error *err)
 {
-	const struct template_rules rules = {
-		.lookup_names = lookup_functions, .lookup = template_lookup, .arg = (void *)files};
+	const struct template_rules rules = {.lookup_names = lookup_functions,
+					     .lookup = lookup_env_or_file,
+					     .arg = (void *)files};
 	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT);
 	int rc = render_content(in, &rules, data, &out, err);
 

@@ -6,7 +6,7 @@
 
 #include <ctype.h>
 
-static Pb__GenericResource *new_generic(const char *kind, uint64_t amount, const char *value)
+static Pb__GenericResource *new_resource(const char *kind, uint64_t amount, const char *value)
 {
 	Pb__GenericResource *g = sw_new(Pb__GenericResource);
 
@@ -56,7 +56,7 @@ int generic_parse_and_add(Pb__Resources *r, const char *text, struct sw_error *e
 				"each kind takes either one number or a list of distinct names",
 				text);
 	}
-	msg_add(&r->generic, &r->n_generic, new_generic(kind, amount, is_number ? "" : value));
+	msg_add(&r->generic, &r->n_generic, new_resource(kind, amount, is_number ? "" : value));
 	return 0;
 }
 
@@ -94,13 +94,13 @@ void generic_claim(const Pb__Resources *available, const Pb__Resources *requeste
 			if (!sw_streq(g->kind, request->kind))
 				continue;
 			if (g->value[0] == 0) {
-				msg_add(ret, ret_n, new_generic(request->kind, remaining, ""));
+				msg_add(ret, ret_n, new_resource(request->kind, remaining, ""));
 				break;
 			}
 			if (has_named_resource(taken, n_taken, g) ||
 			    has_named_resource(*ret, *ret_n, g))
 				continue;
-			msg_add(ret, ret_n, new_generic(request->kind, 0, g->value));
+			msg_add(ret, ret_n, new_resource(request->kind, 0, g->value));
 			remaining--;
 		}
 	}

@@ -66,8 +66,8 @@ static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 		const char *pattern = sw_skip_prefix(allowed[i], "devices=");
 
 		/*
-		 * Paths with ".." never match, because they could escape the allowed folder through
-		 * a wildcard.
+		 * Paths with ".." are refused, because a wildcard could match ".." and let them
+		 * escape the allowed folder.
 		 */
 		if (pattern != NULL && strstr(path, "/..") == NULL &&
 		    fnmatch(pattern, path, FNM_PATHNAME) == 0)

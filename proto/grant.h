@@ -8,8 +8,8 @@
  *	unconfined        any security_opt that disables confinement
  *
  * This protects against accidents, not against a hostile stack file. As with Docker, anybody who
- * can deploy a stack has full control of the nodes: no grant is needed to bind-mount /, to back a
- * volume with /dev/sda1, to set `cap_add: ALL` or to use the host's network.
+ * can deploy a stack has full control of the nodes: no grant is needed to bind-mount the host's
+ * root, to back a volume with /dev/sda1, to set `cap_add: ALL` or to use the host's network.
  */
 #pragma once
 

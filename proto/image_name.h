@@ -4,8 +4,8 @@
 #include <stdbool.h>
 
 /**
- * The host of the image's registry, under which credentials are stored: the part before the first
- * slash if that looks like a host, or else "docker.io". The caller frees the result.
+ * Returns the host of the image's registry: the part before the first slash if that looks like a
+ * host, or else "docker.io". Credentials are stored under this name. The caller frees the result.
  */
 char *image_host(const char *image);
 /**

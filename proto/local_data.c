@@ -7,8 +7,8 @@
 #include <string.h>
 
 /*
- * A volume is excluded if its name has a .Node placeholder, because that name refers to a different
- * volume on each node.
+ * Whether the mount is a volume whose content exists on one node only. A name with a .Node
+ * placeholder does not count, because it refers to a different volume on each node.
  */
 static bool is_local_volume(const Pb__Mount *m)
 {

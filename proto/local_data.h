@@ -9,7 +9,7 @@
 
 #include <stdbool.h>
 
-/** Whether the spec mounts such a volume. */
+/** Whether the spec mounts a volume whose content exists on one node only. */
 bool local_data_is_used(const Pb__TaskSpec *spec);
 /**
  * Returns the names of the task's local volumes, with placeholders expanded; free the list with

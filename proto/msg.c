@@ -24,10 +24,10 @@ size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret)
 
 /*
  * An empty submessage takes two bytes when packed but about a hundred in memory, so a small hostile
- * message could exhaust memory. Unpacking may therefore allocate at most MAX_GROWTH times the
+ * message could exhaust memory. Unpacking may therefore allocate at most MAX_UNPACK_RATIO times the
  * packed size, plus BASE_BUDGET. Our own messages stay far below that.
  */
-enum { MAX_GROWTH = 32, BASE_BUDGET = 64 * 1024 };
+enum { MAX_UNPACK_RATIO = 32, BASE_BUDGET = 64 * 1024 };
 enum { MALLOC_OVERHEAD = 16 }; /* estimated bytes per allocation */
 
 static void *bounded_alloc(void *budget, size_t n)
@@ -48,7 +48,7 @@ static void bounded_free(void *budget, void *p)
 
 void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n)
 {
-	size_t budget = n * MAX_GROWTH + BASE_BUDGET;
+	size_t budget = n * MAX_UNPACK_RATIO + BASE_BUDGET;
 	ProtobufCAllocator allocator = {bounded_alloc, bounded_free, &budget};
 
 	return protobuf_c_message_unpack(d, &allocator, n, p);

@@ -17,7 +17,7 @@ struct diff {
 	void *arg;
 };
 
-/* Emits "path: a -> b" or, if `b` is NULL, "path: " followed by `mark` and `a`. */
+/* Emits "path: a -> b" or, if `b` is NULL, "path: <mark><a>". */
 static void emit_change(struct diff *d, const char *path, const char *mark, const char *a,
 			const char *b)
 {
@@ -40,8 +40,8 @@ static uint32_t element_count(const ProtobufCMessage *m, const ProtobufCFieldDes
 	return (uint32_t) * (const size_t *)((const char *)m + f->quantifier_offset);
 }
 
-/* Returns true unless the field is an unselected member of a oneof. */
-static bool is_set(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
+/* Every field is active, except the members of a oneof that are not selected. */
+static bool is_active_field(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0)
 		return true;
@@ -99,7 +99,7 @@ static void format_value(const ProtobufCFieldDescriptor *f, const void *p, struc
 
 static bool is_empty(const ProtobufCFieldDescriptor *f, const void *p)
 {
-	static const ProtobufCBinaryData none;
+	static const ProtobufCBinaryData no_bytes;
 
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_STRING:
@@ -107,7 +107,7 @@ static bool is_empty(const ProtobufCFieldDescriptor *f, const void *p)
 	case PROTOBUF_C_TYPE_MESSAGE:
 		return *(ProtobufCMessage *const *)p == NULL;
 	case PROTOBUF_C_TYPE_BYTES:
-		return ((const ProtobufCBinaryData *)p)->len == none.len;
+		return ((const ProtobufCBinaryData *)p)->len == no_bytes.len;
 	case PROTOBUF_C_TYPE_BOOL:
 		return !*(const protobuf_c_boolean *)p;
 	case PROTOBUF_C_TYPE_INT64:
@@ -141,7 +141,7 @@ static void format_message(const ProtobufCMessage *m, struct sw_buf *out)
 		const ProtobufCFieldDescriptor *f = &m->descriptor->fields[i];
 
 		if (f->label == PROTOBUF_C_LABEL_REPEATED || f->type == PROTOBUF_C_TYPE_FIXED64 ||
-		    !is_set(m, f) || is_empty(f, field_pointer(m, f)))
+		    !is_active_field(m, f) || is_empty(f, field_pointer(m, f)))
 			continue;
 		sw_buf_addf(out, "%s%s: ", sep, f->name);
 		format_value(f, field_pointer(m, f), out);
@@ -198,8 +198,8 @@ static void free_texts(char **texts, uint32_t n)
 	free(texts);
 }
 
-static bool same_messages(const ProtobufCMessage *a, const ProtobufCMessage *b,
-			  const ProtobufCFieldDescriptor *f, uint32_t n)
+static bool same_message_elements(const ProtobufCMessage *a, const ProtobufCMessage *b,
+				  const ProtobufCFieldDescriptor *f, uint32_t n)
 {
 	ProtobufCMessage *const *x = *(ProtobufCMessage * *const *)field_pointer(a, f);
 	ProtobufCMessage *const *y = *(ProtobufCMessage * *const *)field_pointer(b, f);
@@ -228,7 +228,7 @@ static void diff_list(struct diff *d, const char *path, const ProtobufCMessage *
 	n_changes += emit_missing(d, path, "+ ", new, n_new, old, n_old);
 	if (n_changes == 0 && !same_texts(old, new, n_old))
 		emit_change(d, path, "", "reordered", NULL);
-	else if (n_changes == 0 && !same_messages(a, b, f, n_old))
+	else if (n_changes == 0 && !same_message_elements(a, b, f, n_old))
 		emit_change(d, path, "", "same entries, new content", NULL);
 	free_texts(old, n_old);
 	free_texts(new, n_new);
@@ -242,9 +242,9 @@ static void diff_field(struct diff *d, const char *path, const ProtobufCMessage 
 {
 	struct sw_buf old = SW_BUF_INIT(MAX_VALUE_LEN), new = SW_BUF_INIT(MAX_VALUE_LEN);
 
-	if (is_set(a, f))
+	if (is_active_field(a, f))
 		format_value(f, field_pointer(a, f), &old);
-	if (is_set(b, f))
+	if (is_active_field(b, f))
 		format_value(f, field_pointer(b, f), &new);
 	if (!sw_streq(sw_buf_str(&old), sw_buf_str(&new)))
 		emit_change(d, path, "", old.len > 0 ? sw_buf_str(&old) : "(none)",

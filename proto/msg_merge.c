@@ -83,8 +83,8 @@ static void swap_field(ProtobufCMessage *a, ProtobufCMessage *b, const ProtobufC
 }
 
 /*
- * The three messages of a merge. `result` begins as a copy of the stored message, and changed
- * fields are moved into it from `sent`.
+ * The three messages of a merge (see msg_merge.h). `result` begins as a copy of the stored message,
+ * and changed fields are moved into it from `sent`.
  */
 struct merge {
 	ProtobufCMessage *result, *sent;

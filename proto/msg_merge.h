@@ -13,8 +13,8 @@
  * the differences between `shown` and `sent` applied to it.
  *
  * Reordering a list of messages does not count as a change. Each element of such a list is merged
- * with the stored element that has the same `target` (or `name`, if its type has no `target`). This
- * requires `shown` and `stored` to list the elements in the same order.
+ * with the stored element that has the same `target` (or `name`, if its type has no `target`). For
+ * that to work, `shown` and `stored` must list the elements in the same order.
  */
 void *msg_merge(const ProtobufCMessage *stored, const ProtobufCMessage *shown,
 		const ProtobufCMessage *sent);

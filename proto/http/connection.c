@@ -73,8 +73,8 @@ static void connection_read(struct http_connection *c)
 	else
 		sw_buf_add(&c->in, bytes, (size_t)n);
 	/*
-	 * New bytes extend the deadline, except while the head is being read: the whole head must
-	 * arrive before one deadline.
+	 * New bytes restart the timeout, except in the head (the request line and headers), which
+	 * must arrive within a single timeout.
 	 */
 	if (n > 0 && c->request != NULL && c->request->input != HTTP_INPUT_HEAD)
 		sw_timer_stop(&c->deadline);

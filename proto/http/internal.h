@@ -27,7 +27,7 @@ struct http_connection {
 	struct sw_list link;
 	int fd;
 	uv_poll_t poll;
-	struct sw_later step; /* all of a request's callbacks are called from here */
+	struct sw_later step; /* deferred work; calls all of a request's callbacks */
 	struct sw_timer deadline;
 	struct sw_closer closer;
 	struct sw_buf in, out;
@@ -44,7 +44,7 @@ struct http_connection {
 
 /* How the client's bytes are being handled. */
 enum http_input {
-	HTTP_INPUT_HEAD,
+	HTTP_INPUT_HEAD,    /* reading the request line and headers */
 	HTTP_INPUT_PENDING, /* the handler has not asked for the body */
 	HTTP_INPUT_COLLECT, /* after http_read_body */
 	HTTP_INPUT_STREAM,  /* after http_stream_body */

@@ -129,7 +129,7 @@ static int finish_head(struct http_parser *p, struct sw_error *err)
 	h->has_body = h->content_length > 0 || (p->llhttp.flags & F_TRANSFER_ENCODING) != 0;
 	h->is_http_1_0 = p->llhttp.http_minor == 0;
 	h->keep_alive = !h->is_http_1_0 && llhttp_should_keep_alive(&p->llhttp);
-	if (http_head_header(h, "Host", 1) != NULL) /* a second one */
+	if (http_head_header(h, "Host", 1) != NULL) /* looks for a second Host header */
 		return sw_fail(err, SW_EINVAL, "expected one Host header, found several");
 	return 0;
 }

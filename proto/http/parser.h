@@ -1,6 +1,6 @@
 /**
- * Turns the bytes of one HTTP/1.1 request into its head and its body. It is a wrapper around
- * llhttp, and does no I/O.
+ * Turns the bytes of one HTTP/1.1 request into its head (the request line and headers) and its
+ * body. It is a wrapper around llhttp, and does no I/O.
  */
 #pragma once
 

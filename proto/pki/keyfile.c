@@ -16,7 +16,10 @@
 
 #define MAGIC "SWLOCK1\n"
 
-/* An encrypted file has a header (MAGIC and a salt), followed by a single sealed chunk. */
+/*
+ * An encrypted file has a header (MAGIC and a salt), followed by its contents, encrypted as a
+ * single chunk (passphrase.h).
+ */
 enum { MAGIC_SIZE = sizeof MAGIC - 1, SALT_SIZE = 16, HEADER_SIZE = MAGIC_SIZE + SALT_SIZE };
 enum { SECRET_SIZE = 32, MAX_FILE_SIZE = 64 * 1024 };
 
@@ -133,7 +136,7 @@ int keyfile_write_with(const char *secret, const char *path, const void *p, size
 	return rc;
 }
 
-/* ---- with the disk key ---- */
+/* ---- functions that use the disk key (see keyfile.h) ---- */
 
 void keyfile_init(const char *path)
 {

@@ -35,7 +35,7 @@ int keyfile_encrypt(const char *path, mode_t mode, struct sw_error *err) SW_MUST
  */
 int keyfile_disable_encryption(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 
-/* ---- with an explicit secret, or NULL for no encryption ---- */
+/* ---- functions that take an explicit secret (NULL = no encryption) ---- */
 
 /**
  * A new secret in the form of Docker's unlock keys: SWMKEY-1-<256 bits in base64>. Free it with

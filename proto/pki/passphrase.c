@@ -58,7 +58,7 @@ void passphrase_key_free(struct passphrase_key *k)
 	free(k);
 }
 
-/* Each key seals only one file, so the chunk number makes the nonce unique. */
+/* Each key encrypts only one file, so the chunk number makes the nonce unique. */
 static void make_nonce(uint64_t index, bool last, uint8_t out[NONCE_SIZE])
 {
 	memset(out, 0, NONCE_SIZE);

@@ -1,6 +1,6 @@
 /**
- * Data sealed with a passphrase: AES-256-GCM with a key derived by scrypt. The data is split into
- * chunks, none of which can be changed, omitted, added or reordered without detection.
+ * Encrypts data with a passphrase, using AES-256-GCM with a key derived by scrypt. The data is
+ * split into chunks, none of which can be changed, omitted, added or reordered without detection.
  */
 #pragma once
 

@@ -238,10 +238,10 @@ int pki_new_root(const char *cluster_id, char **ret_cert, char **ret_key, struct
 	return 0;
 }
 
-int pki_cross_sign(const char *new_ca, const char *ca_cert, const char *ca_key, char **ret_cert,
-		   struct sw_error *err)
+int pki_cross_sign(const char *new_ca_cert, const char *ca_cert, const char *ca_key,
+		   char **ret_cert, struct sw_error *err)
 {
-	auto_x509 *new_root = read_cert(new_ca, err);
+	auto_x509 *new_root = read_cert(new_ca_cert, err);
 	auto_x509 *ca = new_root != NULL ? read_cert(ca_cert, err) : NULL;
 	auto_pkey *key = ca != NULL ? read_key(ca_key, err) : NULL;
 	auto_x509 *x509 = X509_new();
@@ -368,8 +368,8 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 /* ---- Reading certificates ---- */
 
 /*
- * Requires exactly one entry of `nid`: with two OUs, the signer and the verifier could disagree
- * about the role.
+ * Fails unless the name has exactly one entry of type `nid`. If it had two OUs, for example, the
+ * signer and the verifier could disagree about the role.
  */
 static bool get_name_entry(const X509_NAME *name, int nid, char *out, size_t size)
 {
@@ -447,17 +447,17 @@ int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_
 				 : pki_fail_ssl(err, SW_EINTERNAL, "cannot encode the certificate");
 }
 
-static void free_stack(STACK_OF(X509) * *p)
+static void free_cert_stack(STACK_OF(X509) * *p)
 {
 	sk_X509_pop_free(*p, X509_free);
 }
-#define auto_stack __attribute__((cleanup(free_stack))) STACK_OF(X509)
+#define auto_cert_stack __attribute__((cleanup(free_cert_stack))) STACK_OF(X509)
 
 /* Reads all the certificates in a PEM string. Fails if there are none. */
 static STACK_OF(X509) * read_certs(const char *pem, struct sw_error *err)
 {
 	auto_bio *bio = pem_bio(pem, "certificate", err);
-	auto_stack *certs = sk_X509_new_null();
+	auto_cert_stack *certs = sk_X509_new_null();
 
 	if (bio == NULL)
 		return NULL;
@@ -506,8 +506,8 @@ static X509_STORE *new_trust_store(STACK_OF(X509) * roots)
 static int check_certificate(const char *cert, const char *key, const char *ca, unsigned long flags,
 			     struct sw_error *err)
 {
-	auto_stack *chain = read_certs(cert, err);
-	auto_stack *roots = chain != NULL ? read_certs(ca, err) : NULL;
+	auto_cert_stack *chain = read_certs(cert, err);
+	auto_cert_stack *roots = chain != NULL ? read_certs(ca, err) : NULL;
 	auto_pkey *pkey = NULL;
 	X509_STORE *store;
 	int rc;

@@ -3,8 +3,8 @@
  * text, so that only this module and proto/rpc handle OpenSSL's types.
  *
  * In a certificate, CN is the node ID (13 digits) or the operator's name, OU is the role, and O is
- * the cluster ID. Keys are ECDSA P-256. The caller frees returned strings; private keys are wiped
- * by pki_free_secret.
+ * the cluster ID. Keys are ECDSA P-256. The caller frees returned strings; for private keys, use
+ * pki_free_secret, which also wipes them.
  */
 #pragma once
 
@@ -55,8 +55,8 @@ int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_
  * new root also presents the cross-signed certificate, so that peers that trust only the previous
  * root can still verify the node.
  */
-int pki_cross_sign(const char *new_ca, const char *ca_cert, const char *ca_key, char **ret_cert,
-		   struct sw_error *err) SW_MUST_CHECK;
+int pki_cross_sign(const char *new_ca_cert, const char *ca_cert, const char *ca_key,
+		   char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
 int pki_subject_of(const char *cert, struct pki_subject *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Whether `cert` was signed directly by the first certificate in `ca`. */
 bool pki_is_signed_by(const char *cert, const char *ca);
@@ -80,8 +80,8 @@ int pki_check_csr(const char *csr, const char *cert, struct sw_error *err) SW_MU
 void pki_free_secret(char *key_pem);
 
 /**
- * Returns a join token: SWMTKN-1-<50 base36 digits: SHA-256 of the root's DER>-<25 base36 digits:
- * the secret>.
+ * Returns a join token, SWMTKN-1-<digest>-<secret>. The digest is the SHA-256 of the root
+ * certificate's DER encoding, as 50 base36 digits. The secret has 25 base36 digits.
  */
 char *pki_token_format(const char *ca_cert, const char *secret, struct sw_error *err);
 /** A new secret of 25 base36 digits. */

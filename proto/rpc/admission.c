@@ -1,10 +1,10 @@
 /*
  * Decides which peers may be connected to a server, and in which role.
  *
- * A connection is anonymous until it has presented a certificate. Anybody can open such
+ * A connection is anonymous until it has presented a certificate. Anybody can open anonymous
  * connections, so their number is limited. At the limit, a connection that has sent nothing is
- * evicted. If all have sent something, the oldest is evicted, since a legitimate handshake takes
- * only milliseconds.
+ * evicted. If they have all sent something, the oldest is evicted, since a legitimate handshake
+ * takes only milliseconds.
  *
  * A certificate records the role that its owner had when it was signed. The current role is
  * determined by the server's `admit` callback, which is called when a connection begins, and again
@@ -19,9 +19,9 @@ enum {
 	/* A thousand nodes may reconnect at once after a manager restarts. */
 	ANONYMOUS_MAX = 1024,
 	/* Several nodes can share an address, and a laptop can run many commands in parallel. */
-	ANONYMOUS_PER_ADDRESS = 64,
+	ANONYMOUS_PER_ADDRESS_MAX = 64,
 	/* A stolen key must not be able to exhaust the server's connections. */
-	CONNECTIONS_PER_PEER = 128,
+	CONNECTIONS_PER_PEER_MAX = 128,
 };
 
 size_t host_length(const char *address)
@@ -60,10 +60,10 @@ static void evict_if_full(struct rpc_server *s, const struct conn *c)
 			same_host_victim = other;
 		n_same_host++;
 	}
-	if (n_same_host < ANONYMOUS_PER_ADDRESS && s->n_anonymous < ANONYMOUS_MAX)
+	if (n_same_host < ANONYMOUS_PER_ADDRESS_MAX && s->n_anonymous < ANONYMOUS_MAX)
 		return;
 	sw_fail(&err, SW_EFULL, "too many connections without a certificate");
-	conn_fail(n_same_host >= ANONYMOUS_PER_ADDRESS ? same_host_victim : victim, &err);
+	conn_fail(n_same_host >= ANONYMOUS_PER_ADDRESS_MAX ? same_host_victim : victim, &err);
 }
 
 void admission_begin(struct conn *c)
@@ -93,10 +93,10 @@ static int check_quota(const struct conn *c, struct sw_error *err)
 		n += !other->dead && other->cert_role == c->cert_role &&
 		     sw_streq(other->name, c->name);
 	}
-	if (n <= CONNECTIONS_PER_PEER)
+	if (n <= CONNECTIONS_PER_PEER_MAX)
 		return 0;
 	return sw_fail(err, SW_EFULL, "%s has more than %d connections", c->name,
-		       CONNECTIONS_PER_PEER);
+		       CONNECTIONS_PER_PEER_MAX);
 }
 
 /*

@@ -302,7 +302,8 @@ static void start_waiting_calls(struct rpc_channel *c)
 		if (stream_start_request(s) > 0)
 			continue;
 		/*
-		 * The connection has used up its 2^30 stream IDs, so this call waits for a new one.
+		 * The connection has used up its 2^30 stream IDs, so this call waits for a new
+		 * connection.
 		 */
 		s->id = 0;
 		stream_detach(s);
@@ -448,7 +449,7 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 /* ---- Calls ---- */
 
 struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *m,
-				uint64_t deadline_ms, struct rpc_peer *on_behalf_of,
+				uint64_t timeout_ms, struct rpc_peer *on_behalf_of,
 				const struct rpc_stream_ops *ops, void *arg)
 {
 	struct rpc_stream *s = stream_new(&c->hub, c->options.max_message);
@@ -465,11 +466,11 @@ struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *
 		stream_end(s, &err, NGHTTP2_NO_ERROR);
 		return s;
 	}
-	if (deadline_ms != 0) {
-		uint64_t timeout_ms =
-			deadline_ms < RPC_MAX_TIMEOUT_MS ? deadline_ms : RPC_MAX_TIMEOUT_MS;
+	if (timeout_ms != 0) {
+		uint64_t capped_ms =
+			timeout_ms < RPC_MAX_TIMEOUT_MS ? timeout_ms : RPC_MAX_TIMEOUT_MS;
 
-		stream_set_deadline(s, uv_now(c->hub.loop) + timeout_ms);
+		stream_set_deadline(s, uv_now(c->hub.loop) + capped_ms);
 	}
 	if (c->n_waiting >= RPC_MAX_WAITING) {
 		sw_fail(&err, SW_EFULL, "%zu calls are already waiting for %s", c->n_waiting,
@@ -494,10 +495,10 @@ const char *channel_error(const struct rpc_channel *c)
 	return c->reason.msg;
 }
 
-struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t deadline_ms,
+struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t timeout_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
-	return channel_call(c, m, deadline_ms, NULL, ops, arg);
+	return channel_call(c, m, timeout_ms, NULL, ops, arg);
 }
 
 /* ---- Unary calls ---- */
@@ -538,7 +539,7 @@ static const struct rpc_stream_ops unary_ops = {
 };
 
 void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t deadline_ms,
+	       uint64_t timeout_ms,
 	       void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg),
 	       void *arg)
 {
@@ -547,7 +548,7 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 
 	u->cb = cb;
 	u->arg = arg;
-	s = rpc_call(c, m, deadline_ms, &unary_ops, u);
+	s = rpc_call(c, m, timeout_ms, &unary_ops, u);
 	if (!rpc_stream_send(s, request))
 		rpc_stream_cancel(s);
 	rpc_stream_half_close(s);

@@ -158,7 +158,7 @@ static void relay_bytes(struct rpc_stream *from, struct rpc_stream *to, const vo
 		rpc_stream_pause(from, true);
 }
 
-static void in_on_raw(struct rpc_stream *s, const void *p, size_t n, void *arg)
+static void caller_on_raw(struct rpc_stream *s, const void *p, size_t n, void *arg)
 {
 	struct forward *f = arg;
 	struct sw_error err;
@@ -185,7 +185,7 @@ static void in_on_raw(struct rpc_stream *s, const void *p, size_t n, void *arg)
 	relay_bytes(s, f->out, p, n);
 }
 
-static void in_on_half_close(struct rpc_stream *s, void *arg)
+static void caller_on_half_close(struct rpc_stream *s, void *arg)
 {
 	struct forward *f = arg;
 
@@ -197,7 +197,7 @@ static void in_on_half_close(struct rpc_stream *s, void *arg)
 		recheck_leader(f);
 }
 
-static void in_on_writable(struct rpc_stream *s, void *arg)
+static void caller_on_writable(struct rpc_stream *s, void *arg)
 {
 	struct forward *f = arg;
 
@@ -206,7 +206,7 @@ static void in_on_writable(struct rpc_stream *s, void *arg)
 		rpc_stream_pause(f->out, false);
 }
 
-static void in_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void caller_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct forward *f = arg;
 
@@ -217,15 +217,15 @@ static void in_on_end(struct rpc_stream *s, const struct sw_error *status, void 
 	forward_maybe_free(f);
 }
 
-static const struct rpc_stream_ops in_ops = {
-	.on_half_close = in_on_half_close,
-	.on_writable = in_on_writable,
-	.on_end = in_on_end,
+static const struct rpc_stream_ops caller_ops = {
+	.on_half_close = caller_on_half_close,
+	.on_writable = caller_on_writable,
+	.on_end = caller_on_end,
 };
 
 /* ---- the upstream side ---- */
 
-static void out_on_raw(struct rpc_stream *s, const void *p, size_t n, void *arg)
+static void upstream_on_raw(struct rpc_stream *s, const void *p, size_t n, void *arg)
 {
 	struct forward *f = arg;
 
@@ -233,7 +233,7 @@ static void out_on_raw(struct rpc_stream *s, const void *p, size_t n, void *arg)
 	relay_bytes(s, f->in, p, n);
 }
 
-static void out_on_writable(struct rpc_stream *s, void *arg)
+static void upstream_on_writable(struct rpc_stream *s, void *arg)
 {
 	struct forward *f = arg;
 
@@ -257,7 +257,7 @@ static bool is_unprocessed(const struct rpc_stream *out, const struct sw_error *
 	return out->id == 0 || out->refused;
 }
 
-static void out_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void upstream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct forward *f = arg;
 	bool can_retry = is_unprocessed(s, status) || s->method->routing == RPC_LEADER_RETRY;
@@ -290,9 +290,9 @@ static void out_on_end(struct rpc_stream *s, const struct sw_error *status, void
 	}
 }
 
-static const struct rpc_stream_ops out_ops = {
-	.on_writable = out_on_writable,
-	.on_end = out_on_end,
+static const struct rpc_stream_ops upstream_ops = {
+	.on_writable = upstream_on_writable,
+	.on_end = upstream_on_end,
 };
 
 static struct rpc_peer *copy_peer(const struct rpc_peer *p)
@@ -314,9 +314,9 @@ static void start_upstream_call(struct forward *f, struct rpc_channel *to)
 	if (s->deadline != 0)
 		timeout_ms = s->deadline > now ? s->deadline - now : 1;
 	f->upstream = to;
-	f->out =
-		channel_call(to, s->method, timeout_ms, copy_peer(rpc_stream_peer(s)), &out_ops, f);
-	f->out->on_raw = out_on_raw;
+	f->out = channel_call(to, s->method, timeout_ms, copy_peer(rpc_stream_peer(s)),
+			      &upstream_ops, f);
+	f->out->on_raw = upstream_on_raw;
 	f->out->fail_fast = true;
 	if (f->request != NULL)
 		stream_force_send(f->out, f->request, f->request_size);
@@ -329,8 +329,8 @@ static struct forward *forward_new(struct rpc_stream *s)
 	struct forward *f = sw_new(struct forward);
 
 	f->in = s;
-	rpc_stream_set_ops(s, &in_ops, f);
-	s->on_raw = in_on_raw;
+	rpc_stream_set_ops(s, &caller_ops, f);
+	s->on_raw = caller_on_raw;
 	s->dispatched = true;
 	return f;
 }
@@ -395,7 +395,7 @@ static void recheck_leader(struct forward *f)
 	if (we_are_leader) {
 		handle_locally(f);
 	} else if (!f->half_closed) {
-		return; /* in_on_half_close checks again */
+		return; /* caller_on_half_close checks again */
 	} else if (leader != NULL && !timed_out) {
 		start_upstream_call(f, leader);
 	} else if (timed_out) {

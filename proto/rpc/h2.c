@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { MAX_REASON_LEN = 200 }; /* how much of a GOAWAY's text is quoted */
+enum { MAX_REASON_LEN = 200 }; /* how much of a GOAWAY's text is quoted in errors */
 
 static struct rpc_stream *find_stream(nghttp2_session *h2, int32_t id)
 {

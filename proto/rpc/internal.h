@@ -27,7 +27,7 @@ enum {
 	RPC_STREAM_WINDOW = 1 << 20,
 	RPC_CONN_WINDOW = 4 << 20,
 	RPC_MAX_STREAMS = 1000,
-	/* for a peer without a certificate, such as a joining node (one call at a time) */
+	/* for a peer without a certificate; a joining node needs only one call at a time */
 	RPC_MAX_STREAMS_ANONYMOUS = 4,
 	RPC_MAX_HEADER_BYTES = 16 * 1024,
 	RPC_MAX_UNHANDLED_BYTES = 64 << 20, /* bytes received but not yet handled, per connection */
@@ -42,8 +42,8 @@ enum {
 	RPC_LINGER_MS = 1000, /* how long a refused peer has to read the reason */
 	/*
 	 * How long a connection may stay open once the peer's root certificate is no longer
-	 * trusted. Clients check whether the root has changed each time their keepalive timer
-	 * fires, so a legitimate peer reconnects within this time.
+	 * trusted. Each time its keepalive timer fires, a client checks whether the root has
+	 * changed, so a legitimate peer reconnects within this time.
 	 */
 	RPC_OLD_ROOT_GRACE_MS = 60000,
 };
@@ -107,7 +107,7 @@ struct conn {
 	uv_connect_t connect_req;
 	/*
 	 * Enforces the handshake's timeout. After the handshake, a client uses it for keepalives,
-	 * and a server to disconnect a peer that is anonymous or no longer trusted.
+	 * and a server uses it to disconnect a peer that is anonymous or no longer trusted.
 	 */
 	struct sw_timer timer;
 	struct sw_closer closer;
@@ -115,8 +115,8 @@ struct conn {
 	struct rpc_tls *tls;
 	/* The version of `tls` whose roots verified the peer's certificate. */
 	unsigned tls_config_version;
-	BIO *in;                    /* from the wire; owned by ssl */
-	BIO *out;                   /* to the wire; owned by ssl if there is one */
+	BIO *in;                   /* from the wire; owned by ssl */
+	BIO *out;                  /* to the wire; owned by ssl if there is one */
 	char expected_cluster[33]; /* cluster that the peer must belong to; "" = any */
 	char expected_node[14];    /* node ID that the peer must have; "" = any */
 	bool expect_manager;       /* client: the peer must be a manager */
@@ -403,13 +403,13 @@ const char *role_name(enum rpc_role r);
 
 /**
  * Starts a call. Takes ownership of `on_behalf_of`, which is the original caller of a forwarded
- * call, or NULL for our own calls. `deadline_ms` is relative to now; 0 means none.
+ * call, or NULL for our own calls. A `timeout_ms` of 0 means no deadline.
  */
 struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *m,
-				uint64_t deadline_ms, struct rpc_peer *on_behalf_of,
+				uint64_t timeout_ms, struct rpc_peer *on_behalf_of,
 				const struct rpc_stream_ops *ops, void *arg);
 /**
- * After the handshake: passes the server to the channel's `admit` callback, which may refuse it.
+ * After the handshake: asks the channel's `admit` callback whether to accept the server.
  */
 int channel_admit(struct conn *conn, struct sw_error *err) SW_MUST_CHECK;
 /** Call this when a stream ends while it is still waiting for a connection. */

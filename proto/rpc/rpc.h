@@ -141,7 +141,7 @@ void rpc_stream_cancel(struct rpc_stream *s);
 void rpc_stream_pause(struct rpc_stream *s, bool paused);
 /**
  * Returns the peer, or the original caller if the call was forwarded. Once the call has ended, it
- * may return an anonymous peer instead, so copy in advance any details that on_end will need.
+ * may return an anonymous peer instead. If on_end needs any details, copy them earlier.
  */
 const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s);
 /** Returns the absolute deadline on uv_now's clock, or 0 if there is none. */
@@ -153,9 +153,8 @@ const char *rpc_stream_metadata(const struct rpc_stream *s, const char *name);
 
 /**
  * Forwards a call of any kind to another server that has the same method; this takes ownership of
- * the stream. The identity of the original caller is passed on too; the other server believes it
- * only if we are a manager. `first` (may be NULL) is a message that was already read from the
- * stream.
+ * the stream. The identity of the original caller is passed on too; the other server trusts it only
+ * if we are a manager. `first` (may be NULL) is a message that was already read from the stream.
  */
 void rpc_forward(struct rpc_stream *s, struct rpc_channel *to, const ProtobufCMessage *first);
 
@@ -234,8 +233,8 @@ struct rpc_channel_options {
 	size_t max_message;  /* 0 = 4 MiB */
 	uint64_t connect_ms; /* 0 = 5000 */
 	/*
-	 * The idle time after which a PING is sent; 0 = 20000. The peer must answer within 1.5
-	 * times this interval or 10 s, whichever is shorter.
+	 * The idle time after which a PING is sent; 0 = 20000. The peer then has 1.5 times this
+	 * interval to answer, but at most 10 s.
 	 */
 	uint64_t keepalive_ms;
 	/**
@@ -252,8 +251,8 @@ struct rpc_channel_options {
 	bool any_node;
 	uint64_t node_id;
 	/**
-	 * Refuses a manager whose certificate is no longer valid, or lowers its role, like
-	 * rpc_server_options.admit. No call is sent to a refused manager. May be NULL.
+	 * Decides whether to accept the server, like rpc_server_options.admit. If it refuses the
+	 * server or lowers its role, no call is sent to that server. May be NULL.
 	 */
 	int (*admit)(void *arg, struct rpc_peer *peer, struct sw_error *err);
 	/** Called when the connection is established or lost. May be NULL. */
@@ -276,17 +275,17 @@ const struct rpc_peer *rpc_channel_peer(const struct rpc_channel *c);
 void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg);
 
 /**
- * Starts a call. `deadline_ms` is relative to now; a streaming call may pass 0 for no deadline.
+ * Starts a call. For a streaming call, `timeout_ms` may be 0, which means no deadline.
  * Never returns NULL; a failure is reported by on_end.
  */
-struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t deadline_ms,
+struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t timeout_ms,
 			    const struct rpc_stream_ops *ops, void *arg);
 /**
  * Starts a unary call. cb is called exactly once, with the reply (NULL on failure), which is valid
  * until cb returns.
  */
 void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t deadline_ms,
+	       uint64_t timeout_ms,
 	       void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg),
 	       void *arg);
 

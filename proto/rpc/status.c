@@ -1,4 +1,6 @@
-/* gRPC's header formats: grpc-message, grpc-timeout, and how HTTP status codes map to gRPC's. */
+/*
+ * Encodes and parses the grpc-message and grpc-timeout headers, and maps HTTP errors to our codes.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/rpc/internal.h"
@@ -6,7 +8,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* Printable ASCII except '%' is left unchanged; every other byte becomes %XX. */
+/*
+ * Encodes grpc-message. Printable ASCII except '%' is left unchanged; every other byte becomes %XX.
+ */
 char *status_encode(const char *msg)
 {
 	static const char hex[] = "0123456789ABCDEF";
@@ -28,8 +32,8 @@ char *status_encode(const char *msg)
 }
 
 /*
- * Invalid escapes are kept: the gRPC specification says that they must not cause the message to be
- * dropped.
+ * Decodes grpc-message. Invalid escapes are kept as they are, because the gRPC specification
+ * forbids dropping the message.
  */
 char *status_decode(const char *p, size_t n)
 {
