@@ -15,8 +15,8 @@ bool service_is_updating(const Pb__Service *s);
 /** Whether an update or a rollback has failed and is waiting for an operator. */
 bool service_update_is_paused(const Pb__Service *s);
 /**
- * A job's latest run. Returns NULL if it has never run, or if it is an unscheduled job that has
- * changed since that run.
+ * A job's latest run. Returns NULL if it has never run, or if it has no cron schedule and has been
+ * modified since its latest run.
  */
 const Pb__JobRun *service_last_run(const Pb__Service *s);
 bool service_last_run_is(const Pb__Service *s, Pb__JobState state);

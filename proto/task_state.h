@@ -58,9 +58,9 @@ static inline bool task_holds_resources(const Pb__Task *t)
 }
 
 /**
- * Returns the host port for `p`, a host-mode port at index `i` of the task's revision. This is the
- * port set in the spec, or else the one chosen when the task was placed. Returns 0 if none has been
- * chosen yet.
+ * Returns the host port for the host-mode port `p`, which is at index `i` in the port list of the
+ * task's revision. This is the port set in the spec, or else the one chosen when the task was
+ * placed. Returns 0 if none has been chosen yet.
  */
 static inline uint32_t task_host_port(const Pb__Task *t, const Pb__PortConfig *p, size_t i)
 {

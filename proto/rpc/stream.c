@@ -122,6 +122,7 @@ static struct sw_error *copy_error(const struct sw_error *err)
 	return err != NULL && err->code != 0 ? sw_memdup(err, sizeof *err) : NULL;
 }
 
+/* Aborts the call, dropping any pending messages in both directions. */
 void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t h2_error)
 {
 	struct conn *c = s->conn;
@@ -283,8 +284,8 @@ bool stream_can_send(const struct rpc_stream *s)
 static void fail_call(struct rpc_stream *s, const struct sw_error *err);
 
 /*
- * If the message was queued, schedules its transmission. Otherwise, the message was too big, so
- * fails the call.
+ * Schedules transmission if the message was queued. Fails the call if the message was too big to
+ * queue.
  */
 static void send_or_fail(struct rpc_stream *s, bool queued)
 {
@@ -358,8 +359,8 @@ void rpc_stream_half_close(struct rpc_stream *s)
 }
 
 /*
- * Sends the status after any queued messages. If the call has produced no messages, the status is
- * the whole response.
+ * Sends the status once any queued messages have been sent. If the call has produced no messages,
+ * the status is the whole response.
  */
 static void send_status(struct rpc_stream *s, const struct sw_error *err)
 {
@@ -451,8 +452,8 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
 
 /*
  * Credits received bytes to the stream's flow-control window, so that the peer can send more. The
- * bytes that are still in s->in are credited only if `include_buffered` is true. A paused stream
- * passes false, which holds the sender back.
+ * bytes that are still in s->in are credited only if `include_buffered` is true. It is false while
+ * the stream is paused, which holds the sender back.
  */
 static void consume_window(struct rpc_stream *s, bool include_buffered)
 {
@@ -548,7 +549,7 @@ static void deliver_messages(struct rpc_stream *s)
 /* ---- Ending and event delivery ---- */
 
 /* Returns the status from the trailers (NULL for OK), or an error if they are missing. */
-static struct sw_error *client_status(const struct rpc_stream *s)
+static struct sw_error *status_from_response(const struct rpc_stream *s)
 {
 	struct sw_error err = {0};
 
@@ -575,7 +576,7 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 		sw_fail(&err, SW_ECANCELED, "the caller has cancelled the call");
 		stream_end(s, &err, NGHTTP2_NO_ERROR);
 	} else if (s->got_trailers || h2_error == NGHTTP2_NO_ERROR) {
-		s->status = client_status(s);
+		s->status = status_from_response(s);
 		stream_set_phase(s, PHASE_CLOSED);
 		stream_on_remote_end(s);
 		stream_detach(s);

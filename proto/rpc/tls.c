@@ -22,14 +22,15 @@ struct rpc_tls {
 	unsigned refs;
 	unsigned version; /* increases when the certificate or the roots change */
 	SSL_CTX *ctx;
-	char cluster[33]; /* cluster ID: the O field of our certificate or, without one, the CA's */
+	char cluster[33]; /* cluster ID: the O field of our certificate, or else of the CA's */
 	bool has_cert, has_ca;
 };
 
 /* ---- Building a context ---- */
 
-/* The "" below is an empty passphrase, which keeps OpenSSL from prompting for one. */
-static int use_cert(SSL_CTX *ctx, const char *cert_pem, const char *key_pem, struct sw_error *err)
+/* Passes an empty passphrase ("") so that OpenSSL does not prompt for one. */
+static int load_cert_and_key(SSL_CTX *ctx, const char *cert_pem, const char *key_pem,
+			     struct sw_error *err)
 {
 	BIO *cert_bio = BIO_new_mem_buf(cert_pem, -1);
 	BIO *key_bio = BIO_new_mem_buf(key_pem, -1);
@@ -54,7 +55,7 @@ static int use_cert(SSL_CTX *ctx, const char *cert_pem, const char *key_pem, str
 }
 
 /* Trusts one root certificate, or several during a root rotation. */
-static int use_ca(SSL_CTX *ctx, const char *ca_pem, struct sw_error *err)
+static int load_trusted_roots(SSL_CTX *ctx, const char *ca_pem, struct sw_error *err)
 {
 	X509_STORE *store = SSL_CTX_get_cert_store(ctx);
 	BIO *bio = BIO_new_mem_buf(ca_pem, -1);
@@ -127,9 +128,9 @@ static int build_context(struct rpc_tls *t, const char *cert, const char *key, c
 	if (ctx == NULL)
 		return SW_EINTERNAL;
 	if (cert != NULL)
-		rc = use_cert(ctx, cert, key, err);
+		rc = load_cert_and_key(ctx, cert, key, err);
 	if (rc == 0 && ca != NULL)
-		rc = use_ca(ctx, ca, err);
+		rc = load_trusted_roots(ctx, ca, err);
 	if (rc != 0) {
 		SSL_CTX_free(ctx);
 		return rc;
@@ -198,7 +199,7 @@ static const struct {
 	{PKI_OU_VIEWER, RPC_ROLE_VIEWER},
 };
 
-/* Checks that the certificate has the expected cluster and node, and an acceptable role. */
+/* Checks that the certificate names the expected cluster and node, and has an acceptable role. */
 static int check_subject(const struct conn *c, const X509 *x509, struct pki_subject *ret,
 			 enum rpc_role *ret_role, struct sw_error *err)
 {
