@@ -17,10 +17,10 @@ struct build {
 	const struct bld_options *options;
 	struct bld_file file;
 	struct bld_program program;
-	char **global_args;             /* NAME=value of the ARGs before the first FROM */
+	char **global_args;             /* the ARGs before the first FROM, as NAME=value */
 	char created[32];               /* SOURCE_DATE_EPOCH in RFC 3339 format, or "" if unset */
 	char *mounts_dir, *secrets_dir; /* folders that hold mount points and secret files */
-	struct stage *stages;           /* one for each of program.stages */
+	struct stage *stages;           /* one for each element of program.stages */
 	pthread_mutex_t lock;
 	pthread_cond_t changed;    /* signalled when a step or a stage ends */
 	unsigned free_slots;       /* how many more steps may run concurrently */

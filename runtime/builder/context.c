@@ -1,7 +1,8 @@
 /*
  * A build context is the list of files that a client sends for a build. Their contents are stored
- * in the pool, a folder that all builds share. Files in the pool are named after their digests. The
- * tree is the context as a real folder, made on demand from hard links into the pool.
+ * in the pool, a folder that all builds share. Files in the pool are named after their digests.
+ * When a real folder with the context's files is needed, it is built from hard links into the pool.
+ * That folder is called the tree.
  */
 #include "runtime/builder/context.h"
 
@@ -351,8 +352,8 @@ static void digest_entry(struct sw_sha256 *hash, const struct entry *e, const ch
  * Hashes everything below a folder. For a folder "a", the binary search looks for "a/" rather than
  * "a", because a sibling such as "a.b" sorts between the folder and its entries.
  */
-static void digest_below(struct sw_sha256 *hash, const struct bld_context *c, const char *dir,
-			 const struct bld_ignore *exclude)
+static void digest_folder_contents(struct sw_sha256 *hash, const struct bld_context *c,
+				   const char *dir, const struct bld_ignore *exclude)
 {
 	sw_autofree char *prefix = *dir != 0 ? sw_asprintf("%s/", dir) : sw_strdup("");
 	size_t prefix_len = strlen(prefix), lo = 0, hi = c->n;
@@ -374,8 +375,8 @@ static void digest_below(struct sw_sha256 *hash, const struct bld_context *c, co
 }
 
 /*
- * Whether the path or one of its parents is a symbolic link. Such a path can only be resolved in
- * the tree.
+ * Whether the path or one of its parents is a symbolic link. Resolving such a path requires the
+ * tree on disk.
  */
 static bool crosses_link(const struct bld_context *c, const char *path)
 {
@@ -409,7 +410,7 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 	int rc = 0;
 
 	if (*path == 0) {
-		digest_below(hash, c, "", exclude);
+		digest_folder_contents(hash, c, "", exclude);
 		n_matches = 1;
 	} else if (crosses_link(c, path)) {
 		rc = sw_fail(err, SW_EUNSUPP, "the path contains a link");
@@ -420,7 +421,7 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 		if (e != NULL)
 			digest_entry(hash, e, S_ISDIR(e->mode) ? "" : path);
 		if (e != NULL && S_ISDIR(e->mode))
-			digest_below(hash, c, path, exclude);
+			digest_folder_contents(hash, c, path, exclude);
 	} else {
 		rc = bld_glob_new(path, false, &glob, err);
 		for (size_t i = 0; rc == 0 && i < c->n; i++) {
@@ -433,7 +434,7 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 				rc = sw_fail(err, SW_EUNSUPP, "the path contains a link");
 			digest_entry(hash, e, e->path);
 			if (S_ISDIR(e->mode))
-				digest_below(hash, c, e->path, exclude);
+				digest_folder_contents(hash, c, e->path, exclude);
 		}
 		bld_glob_free(glob);
 	}
@@ -556,7 +557,7 @@ int bld_context_tree(struct bld_context *c, struct img_store *store, const char 
 	return rc;
 }
 
-/* ---- keeping the pool small ---- */
+/* ---- pruning the pool ---- */
 
 struct pool_file {
 	char *path;

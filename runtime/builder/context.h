@@ -5,8 +5,8 @@
  * assembled from the list and the pool only when a Dockerfile instruction needs it, so a fully
  * cached build never creates one.
  *
- * Paths come from another machine, so they are checked: they must be clean, relative and free of
- * "..". All contexts of this process together hold at most BLD_CONTEXT_ENTRIES_MAX entries and
+ * Paths come from another machine, so they are checked: they must be normalized, relative and free
+ * of "..". All contexts of this process together hold at most BLD_CONTEXT_ENTRIES_MAX entries and
  * BLD_CONTEXT_PATH_QUOTA bytes of paths. bld_context_tree is the only function that takes a lock.
  */
 #pragma once

@@ -127,7 +127,7 @@ static void copy_xattrs(int in, int out)
 }
 
 /*
- * Returns the modification time that c->mtime_source has for the file, or else the one in `st`.
+ * Returns the file's modification time from c->mtime_source, falling back to the time in `st`.
  * `rel` is the file's path relative to c->source.
  */
 static int64_t source_mtime(const struct bld_copy *c, const char *rel, const struct stat *st)
@@ -191,8 +191,9 @@ static int copy_file(const struct bld_copy *c, int from_dir, const char *name, i
 	return copy_data_and_attrs(c, in, out, to_name, err);
 }
 
-static int copy_special_file(int from_dir, const char *name, int to_dir, const char *to_name,
-			     const struct stat *st, struct sw_error *err)
+static int copy_link_or_special_file(int from_dir, const char *name, int to_dir,
+				     const char *to_name, const struct stat *st,
+				     struct sw_error *err)
 {
 	char target[LINK_TARGET_MAX];
 	ssize_t n;
@@ -269,7 +270,7 @@ static int copy_entry(const struct bld_copy *c, int from_dir, const char *name, 
 	else if (rc == 0 && S_ISREG(st.st_mode))
 		rc = copy_file(c, from_dir, name, to_dir, to_name, err);
 	else if (rc == 0)
-		rc = copy_special_file(from_dir, name, to_dir, to_name, &st, err);
+		rc = copy_link_or_special_file(from_dir, name, to_dir, to_name, &st, err);
 	return rc == 0 ? set_metadata(c, to_dir, to_name, &st, err) : rc;
 }
 
@@ -330,20 +331,20 @@ static bool dest_is_folder(const struct bld_copy *c, const char *dest)
 static int open_dest_parent(const struct bld_copy *c, const char *source, const char *dest,
 			    int *ret_fd, char **ret_name, struct sw_error *err)
 {
-	sw_autofree char *inside = NULL;
+	sw_autofree char *path_in_dest = NULL;
 
 	if (!dest_is_folder(c, dest))
 		return open_parent(c, dest, ret_fd, ret_name, err);
-	inside = sw_asprintf("%s/%s", dest, base_name(source));
-	return open_parent(c, inside, ret_fd, ret_name, err);
+	path_in_dest = sw_asprintf("%s/%s", dest, base_name(source));
+	return open_parent(c, path_in_dest, ret_fd, ret_name, err);
 }
 
 /*
  * `path_fd` is an O_PATH descriptor of the source. A link at the destination is replaced, not
  * followed.
  */
-static int copy_one_file(const struct bld_copy *c, int path_fd, const struct stat *st,
-			 const char *source, const char *dest, struct sw_error *err)
+static int copy_source_file(const struct bld_copy *c, int path_fd, const struct stat *st,
+			    const char *source, const char *dest, struct sw_error *err)
 {
 	sw_autoclose int to_dir = -1, out = -1, in = -1;
 	sw_autofree char *name = NULL;
@@ -381,7 +382,7 @@ int bld_copy_path(const struct bld_copy *options, const char *source, const char
 	with_source.source = source;
 	st.st_mtime = source_mtime(c, "", &st);
 	if (S_ISREG(st.st_mode))
-		return copy_one_file(c, in, &st, source, dest, err);
+		return copy_source_file(c, in, &st, source, dest, err);
 	if (!S_ISDIR(st.st_mode)) {
 		sw_autofree char *name = NULL;
 

@@ -26,12 +26,12 @@ struct bld_copy {
 
 /**
  * Copies one source path (not a pattern) to the absolute path `dest`. A folder's contents are
- * copied into dest. A file is copied to dest itself, or into it if dest ends with a slash or is a
- * folder.
+ * copied into dest. A file is copied into dest if dest is a folder or ends with a slash; otherwise,
+ * dest is the name of the copy.
  */
 int bld_copy_path(const struct bld_copy *c, const char *source, const char *dest,
 		  struct sw_error *err) SW_MUST_CHECK;
-/** Writes the bytes to the file `dest`. Its permissions are `mode`, with c->mode applied on top. */
+/** Writes the bytes to the file `dest`. Its permissions are `mode`, as modified by c->mode. */
 int bld_copy_bytes(const struct bld_copy *c, const void *p, size_t n, mode_t mode, const char *dest,
 		   struct sw_error *err) SW_MUST_CHECK;
 /**

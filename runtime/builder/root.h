@@ -28,7 +28,7 @@ int bld_root_open(struct img_store *store, const char *mounts_dir, char *const *
 		  bool writable, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Uses an existing folder as a root, without a mount. The caller must not write to it. */
 int bld_root_open_dir(const char *dir, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
-/** Mounts a writable overlay on an existing folder, which stays unchanged. */
+/** Mounts a writable overlay with `dir` as its lower layer. `dir` itself is never modified. */
 int bld_root_overlay_dir(struct img_store *store, const char *mounts_dir, const char *dir,
 			 struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /**

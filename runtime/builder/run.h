@@ -29,7 +29,7 @@ struct run {
 	/* Used by run_mounts.c while the command runs: */
 	struct rt_mount *binds;
 	size_t n_binds, cap_binds;
-	struct bld_root *sources; /* the open sources of the bind mounts */
+	struct bld_root *sources; /* the trees that the bind mounts come from */
 	size_t n_sources;
 	struct run_stub *stubs; /* mount points that the image lacks */
 	size_t n_stubs, cap_stubs;
@@ -45,12 +45,12 @@ int run_mounts_parse(struct run *r) SW_MUST_CHECK;
  */
 int run_mounts_add_to_key(struct run *r) SW_MUST_CHECK;
 /**
- * Prepares r->binds. Waits if another step has locked one of the caches. `has_resolv_conf` says
+ * Fills in r->binds. Waits if another step has locked one of the caches. `has_resolv_conf` says
  * whether /etc/resolv.conf will be mounted too.
  */
 int run_mounts_prepare(struct run *r, const struct bld_root *root,
 		       bool has_resolv_conf) SW_MUST_CHECK;
-/** Adds a bind mount. Takes ownership of `takes_source`. */
+/** Adds a bind mount. Takes ownership of `takes_source`, the path to mount at `target`. */
 void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *takes_source,
 			 const char *target, bool read_only);
 /**
@@ -60,5 +60,7 @@ void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *takes
 void run_mounts_release(struct run *r, const struct bld_root *root);
 void run_mounts_fini(struct run *r);
 
-/** Creates the mounts, and writes everything that the OCI runtime reads to r->bundle. */
+/**
+ * Prepares the mounts, and fills the folder r->bundle with the files that the OCI runtime needs.
+ */
 int run_bundle_write(struct run *r, const struct bld_root *root) SW_MUST_CHECK;

@@ -1,6 +1,6 @@
 /*
- * Implements a Dockerfile's RUN --mount. The OCI runtime creates the mount points that the image
- * lacks, as empty files and folders ("stubs"). They are removed once the command has run, so that
+ * Implements a Dockerfile's RUN --mount. If the image lacks a mount point, the OCI runtime creates
+ * it as an empty file or folder, called a stub. Stubs are removed once the command has run, so that
  * they don't become part of the layer.
  */
 #include "runtime/builder/run.h"
@@ -168,7 +168,7 @@ static int parse_field(struct step *s, const char *key, const char *value, struc
 	return sw_fail(s->err, SW_EINVAL, "RUN --mount: unexpected key '%.60s'", key);
 }
 
-/* Fills in a secret's defaults, checks the target and makes it absolute. */
+/* Fills in the defaults if the mount is a secret. Then checks the target and makes it absolute. */
 static int complete_mount(struct step *s, struct run_mount *m)
 {
 	sw_autofree char *path = NULL;
@@ -417,7 +417,7 @@ static int compare_caches(const void *a, const void *b)
 	return cmp != 0 ? cmp : (int)y->sharing - (int)x->sharing;
 }
 
-/* Waits while another step holds the cache's lock. */
+/* Opens the cache, waiting while another step holds its lock. */
 static int open_cache(struct run *r, const struct run_mount *m, struct run_cache *ret)
 {
 	struct step *s = r->step;

@@ -61,7 +61,7 @@ static int format_manifest(struct build *b, const struct bld_state *image, const
 	return rc;
 }
 
-static int write_image(struct build *b, struct stage *stage, char **ret_id, struct sw_error *err)
+static int store_image(struct build *b, struct stage *stage, char **ret_id, struct sw_error *err)
 {
 	struct bld_state *image = &stage->image;
 	sw_autofree char *config = NULL, *manifest = NULL;
@@ -140,7 +140,7 @@ static int build_target(struct build *b, char **ret_id, struct sw_error *err)
 			err, SW_EINVAL,
 			"the Dockerfile treats warnings as errors (check=error=true); found %zu",
 			b->warnings.n);
-	return rc == 0 ? write_image(b, &b->stages[target], ret_id, err) : rc;
+	return rc == 0 ? store_image(b, &b->stages[target], ret_id, err) : rc;
 }
 
 static int create_dirs(struct build *b, struct sw_error *err)

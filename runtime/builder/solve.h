@@ -1,6 +1,7 @@
 /**
- * Builds an image from a Dockerfile. Each stage that the target needs has its own thread. A step
- * (one instruction) takes its layer from the cache, or else runs in its own overlay mount.
+ * Builds an image from a Dockerfile. The target stage, and each stage that it depends on, runs on
+ * its own thread. A step (one instruction) takes its layer from the cache, or else runs in its own
+ * overlay mount.
  *
  * A step's cache key is a digest of three things: the layers below the step, the instruction with
  * its variables expanded, and the content of the files that the step reads.

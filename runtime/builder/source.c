@@ -8,7 +8,7 @@
 #include "runtime/builder/stage.h"
 #include "runtime/builder/step.h"
 
-static char **copy_list(char *const *list)
+static char **copy_strings(char *const *list)
 {
 	char **out = NULL;
 
@@ -35,7 +35,7 @@ int source_find(struct step *s, const char *name, struct source *ret)
 	if (stage_index >= 0) {
 		rc = stage_wait(b, (size_t)stage_index, s->err);
 		if (rc == 0)
-			ret->layers = copy_list(b->stages[stage_index].image.layers);
+			ret->layers = copy_strings(b->stages[stage_index].image.layers);
 		return rc;
 	}
 	if (sw_streq(name, "scratch"))

@@ -84,8 +84,9 @@ int stage_resolve_global_args(struct build *b, struct sw_error *err)
 	return rc;
 }
 
-/* Expands a word of a FROM line, where only the global ARGs are in scope. */
-static int expand_global_args(struct build *b, const char *text, char **ret, struct sw_error *err)
+/* Expands one word in a FROM line, where only the global ARGs are in scope. */
+static int expand_with_global_args(struct build *b, const char *text, char **ret,
+				   struct sw_error *err)
 {
 	struct scope scope = {b->global_args};
 	struct bld_shell shell = {.escape = b->file.escape, .get_var = scope_get, .ctx = &scope};
@@ -180,10 +181,10 @@ static int load_base(struct stage *stage, struct bld_state *ret, struct sw_error
 	struct step s = {.build = b, .stage = stage, .err = err};
 	sw_autofree char *base = NULL, *platform = NULL;
 	const struct bld_named_context *named;
-	int base_index, rc = expand_global_args(b, parsed->base, &base, err);
+	int base_index, rc = expand_with_global_args(b, parsed->base, &base, err);
 
 	if (rc == 0)
-		rc = expand_global_args(
+		rc = expand_with_global_args(
 			b, parsed->platform != NULL ? parsed->platform : b->options->platform,
 			&platform, err);
 	if (rc == 0 && *base == 0)
@@ -390,26 +391,26 @@ static void *stage_thread(void *ctx)
 }
 
 /*
- * Starts a stage and its dependencies. Variables have not been expanded yet, so a dependency that
- * is named through a variable is missed here; stage_wait starts it later.
+ * Starts a stage and its dependencies. Variables have not been expanded yet, so a dependency whose
+ * name contains a variable is missed here; stage_wait starts it later.
  */
 static void start_needed_stages(struct build *b, size_t index, bool *seen)
 {
 	const struct bld_stage *parsed = &b->program.stages[index];
-	int needed = bld_stage_find(&b->program, parsed->base, index);
+	int dependency = bld_stage_find(&b->program, parsed->base, index);
 
 	if (seen[index])
 		return;
 	seen[index] = true;
-	if (needed >= 0 && b->program.stages[needed].name != NULL)
-		start_needed_stages(b, (size_t)needed, seen);
+	if (dependency >= 0 && b->program.stages[dependency].name != NULL)
+		start_needed_stages(b, (size_t)dependency, seen);
 	for (size_t k = 0; k < parsed->n_instrs; k++) {
 		const char *from_flag = parsed->instrs[k].flag[BLD_F_FROM];
 		const char *mount;
 
-		needed = from_flag != NULL ? bld_stage_find(&b->program, from_flag, index) : -1;
-		if (needed >= 0 && build_find_named_context(b, from_flag) == NULL)
-			start_needed_stages(b, (size_t)needed, seen);
+		dependency = from_flag != NULL ? bld_stage_find(&b->program, from_flag, index) : -1;
+		if (dependency >= 0 && build_find_named_context(b, from_flag) == NULL)
+			start_needed_stages(b, (size_t)dependency, seen);
 		for (size_t m = 0;
 		     (mount = bld_instr_flag_at(&parsed->instrs[k], BLD_F_MOUNT, m)) != NULL; m++) {
 			const char *option = strstr(mount, "from=");
@@ -417,9 +418,9 @@ static void start_needed_stages(struct build *b, size_t index, bool *seen)
 			sw_autofree char *name =
 				value != NULL ? sw_strndup(value, strcspn(value, ",")) : NULL;
 
-			needed = name != NULL ? bld_stage_find(&b->program, name, index) : -1;
-			if (needed >= 0)
-				start_needed_stages(b, (size_t)needed, seen);
+			dependency = name != NULL ? bld_stage_find(&b->program, name, index) : -1;
+			if (dependency >= 0)
+				start_needed_stages(b, (size_t)dependency, seen);
 		}
 	}
 	start_thread(b, index);

@@ -23,8 +23,8 @@ struct stage {
 };
 
 /**
- * Sets the global arguments: the predefined ones and the ARGs before the first FROM. Call this
- * before any stage starts.
+ * Sets the global build arguments: the predefined ones, such as TARGETARCH, and the ARGs before the
+ * first FROM. Call this before any stage starts.
  */
 int stage_resolve_global_args(struct build *b, struct sw_error *err) SW_MUST_CHECK;
 /**

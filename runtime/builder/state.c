@@ -195,14 +195,14 @@ void bld_state_add_step(struct bld_state *s, const char *created_by, const char 
 }
 
 /* The arguments of the apply_* functions, each of which executes one kind of instruction. */
-struct apply {
+struct apply_args {
 	struct bld_state *state;
 	const struct bld_instr *instr;
 	struct bld_shell shell;
 	struct sw_error *err;
 };
 
-static int check_utf8(struct apply *a, const char *text, const char *description)
+static int check_utf8(struct apply_args *a, const char *text, const char *description)
 {
 	return sw_utf8_check(text, description, a->err) == 0
 		       ? 0
@@ -210,7 +210,7 @@ static int check_utf8(struct apply *a, const char *text, const char *description
 }
 
 /* Checks that the arguments are UTF-8, for instructions that store them unexpanded. */
-static int check_args(struct apply *a)
+static int check_args_utf8(struct apply_args *a)
 {
 	int rc = 0;
 
@@ -219,12 +219,12 @@ static int check_args(struct apply *a)
 	return rc;
 }
 
-static int expand_word(struct apply *a, const char *text, char **ret)
+static int expand_word(struct apply_args *a, const char *text, char **ret)
 {
 	return bld_shell_expand(&a->shell, text, ret, a->err) ?: check_utf8(a, *ret, "the value");
 }
 
-static json_t *ensure_config_object(struct apply *a, const char *key)
+static json_t *ensure_config_object(struct apply_args *a, const char *key)
 {
 	json_t *config = bld_state_config(a->state), *object = json_object_get(config, key);
 
@@ -235,7 +235,7 @@ static json_t *ensure_config_object(struct apply *a, const char *key)
 	return object;
 }
 
-static int set_env(struct apply *a, const char *name, const char *value)
+static int set_env(struct apply_args *a, const char *name, const char *value)
 {
 	json_t *config = bld_state_config(a->state), *env = json_object_get(config, "Env"), *entry;
 	sw_autofree char *text = sw_asprintf("%s=%s", name, value);
@@ -259,7 +259,7 @@ static int set_env(struct apply *a, const char *name, const char *value)
 	return 0;
 }
 
-static int set_label(struct apply *a, const char *name, const char *value)
+static int set_label(struct apply_args *a, const char *name, const char *value)
 {
 	int rc = check_utf8(a, name, "a name") ?: check_utf8(a, value, "a value");
 
@@ -269,7 +269,7 @@ static int set_label(struct apply *a, const char *name, const char *value)
 }
 
 /* All values in one ENV are expanded before any of its variables is set. */
-static int apply_env_or_label(struct apply *a)
+static int apply_env_or_label(struct apply_args *a)
 {
 	char **args = a->instr->node->args, **expanded = NULL;
 	int rc = 0;
@@ -292,10 +292,10 @@ static int apply_env_or_label(struct apply *a)
 }
 
 /*
- * The instruction's arguments from index `first` on. In the shell form, they are preceded by the
- * shell, such as "/bin/sh -c".
+ * Returns a JSON array of the instruction's arguments, starting at index `first`. If the
+ * instruction is in shell form, the array begins with the shell, such as "/bin/sh -c".
  */
-static json_t *command_json(const struct apply *a, size_t first)
+static json_t *command_json(const struct apply_args *a, size_t first)
 {
 	char **args = a->instr->node->args;
 	json_t *command = json_array();
@@ -320,11 +320,11 @@ static json_t *command_json(const struct apply *a, size_t first)
  * ENTRYPOINT clears a CMD inherited from the base image, but not one set in this stage. The
  * temporary key "swarm.cmd" records that this stage has set CMD.
  */
-static int apply_command(struct apply *a)
+static int apply_command(struct apply_args *a)
 {
 	json_t *config = bld_state_config(a->state);
 
-	if (check_args(a) < 0)
+	if (check_args_utf8(a) < 0)
 		return a->err->code;
 	if (a->instr->kind == BLD_CMD) {
 		json_object_set_new(config, "Cmd", command_json(a, 0));
@@ -337,7 +337,7 @@ static int apply_command(struct apply *a)
 	return 0;
 }
 
-static int apply_healthcheck(struct apply *a)
+static int apply_healthcheck(struct apply_args *a)
 {
 	const struct bld_health *h = &a->instr->health;
 	const struct {
@@ -349,7 +349,7 @@ static int apply_healthcheck(struct apply *a)
 			 {"StartInterval", h->start_interval_ns}};
 	json_t *check, *test;
 
-	if (check_args(a) < 0)
+	if (check_args_utf8(a) < 0)
 		return a->err->code;
 	if (strcasecmp(a->instr->node->args[0], "NONE") == 0) {
 		json_object_set_new(bld_state_config(a->state), "Healthcheck",
@@ -371,7 +371,7 @@ static int apply_healthcheck(struct apply *a)
 }
 
 /* Exposes a port or a range, such as "80", "80/tcp" or "8000-8010/udp". */
-static int expose_port_range(struct apply *a, const char *text)
+static int expose_port_range(struct apply_args *a, const char *text)
 {
 	size_t n = strcspn(text, "/");
 	const char *proto = text[n] == '/' ? text + n + 1 : "tcp";
@@ -400,7 +400,7 @@ static int expose_port_range(struct apply *a, const char *text)
 	return 0;
 }
 
-static int apply_expose(struct apply *a)
+static int apply_expose(struct apply_args *a)
 {
 	int rc = 0;
 
@@ -415,7 +415,7 @@ static int apply_expose(struct apply *a)
 	return rc;
 }
 
-static int apply_volumes(struct apply *a)
+static int apply_volumes(struct apply_args *a)
 {
 	int rc = 0;
 
@@ -430,15 +430,15 @@ static int apply_volumes(struct apply *a)
 	return rc;
 }
 
-/* MAINTAINER, USER and STOPSIGNAL. */
-static int apply_single_value(struct apply *a)
+/* Handles MAINTAINER, USER and STOPSIGNAL. */
+static int apply_single_value(struct apply_args *a)
 {
 	json_t *config = bld_state_config(a->state);
 	sw_autofree char *value = NULL;
 	int rc = 0;
 
 	if (a->instr->kind == BLD_MAINTAINER) {
-		if (check_args(a) < 0)
+		if (check_args_utf8(a) < 0)
 			return a->err->code;
 		json_object_set_new(a->state->doc, "author", json_string(a->instr->node->args[0]));
 		return 0;
@@ -453,11 +453,11 @@ static int apply_single_value(struct apply *a)
 	return rc;
 }
 
-static int apply_shell(struct apply *a)
+static int apply_shell(struct apply_args *a)
 {
 	json_t *shell;
 
-	if (check_args(a) < 0)
+	if (check_args_utf8(a) < 0)
 		return a->err->code;
 	shell = json_array();
 	for (char **s = a->instr->node->args; *s != NULL; s++)
@@ -466,7 +466,7 @@ static int apply_shell(struct apply *a)
 	return 0;
 }
 
-static int apply_onbuild(struct apply *a)
+static int apply_onbuild(struct apply_args *a)
 {
 	json_t *config = bld_state_config(a->state), *list = json_object_get(config, "OnBuild");
 	sw_autofree char *text = bld_instr_trigger_text(a->instr);
@@ -481,7 +481,7 @@ static int apply_onbuild(struct apply *a)
 	return 0;
 }
 
-static int (*const appliers[BLD_KIND_COUNT])(struct apply *) = {
+static int (*const appliers[BLD_KIND_COUNT])(struct apply_args *) = {
 	[BLD_ENV] = apply_env_or_label,
 	[BLD_LABEL] = apply_env_or_label,
 	[BLD_CMD] = apply_command,
@@ -499,10 +499,10 @@ static int (*const appliers[BLD_KIND_COUNT])(struct apply *) = {
 bool bld_state_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
 		     const char *created, int *ret_rc, struct sw_error *err)
 {
-	struct apply a = {.state = s,
-			  .instr = instr,
-			  .shell = {.escape = escape, .get_var = bld_state_get_var, .ctx = s},
-			  .err = err};
+	struct apply_args a = {.state = s,
+			       .instr = instr,
+			       .shell = {.escape = escape, .get_var = bld_state_get_var, .ctx = s},
+			       .err = err};
 
 	if (appliers[instr->kind] == NULL)
 		return false;

@@ -11,7 +11,7 @@
 struct bld_state {
 	json_t *doc;       /* the image's OCI configuration document */
 	char **layers;     /* diff IDs, lowest first; NULL-terminated, or NULL if empty */
-	char **args;       /* NAME=value of ARGs in scope */
+	char **args;       /* the ARGs in scope, as NAME=value */
 	char **unset_vars; /* names of variables that are used but not set */
 };
 
@@ -29,17 +29,17 @@ json_t *bld_state_config(const struct bld_state *s);
 /** Returns a string field of "config", or "" if it is missing. */
 const char *bld_state_config_string(const struct bld_state *s, const char *key);
 /**
- * Looks a variable up in the image's environment, then in the ARGs. If it is unset, records the
+ * Looks up a variable in the image's environment, then in the ARGs. If it is unset, records the
  * name for a later warning and returns NULL. This function is the `get_var` callback of struct
  * bld_shell.
  */
 const char *bld_state_get_var(void *state, const char *name);
-/** These set and look up a variable in a NULL-terminated list of NAME=value strings. */
+/** Accessors for a NULL-terminated list of NAME=value strings. */
 void bld_env_set(char ***list, const char *name, const char *value);
 const char *bld_env_get(char *const *list, const char *name);
 /**
- * The environment of a RUN: the image's variables plus the build arguments; the caller frees the
- * result.
+ * Returns the environment for a RUN instruction: the image's variables plus the build arguments.
+ * The caller frees the result.
  */
 char **bld_state_env(const struct bld_state *s);
 /** Returns the shell set by SHELL, or the default shell; the caller frees the result. */

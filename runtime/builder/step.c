@@ -89,7 +89,7 @@ void step_begin(struct step *s, enum bld_event_kind kind)
 
 /*
  * Returns SOURCE_DATE_EPOCH as a timestamp if it is set, or else the creation time of the last
- * layer. Unlike the current time, this stays the same when all steps come from the cache.
+ * layer. The current time is not used, so that a fully cached build produces the same image again.
  */
 const char *step_created_at(const struct step *s)
 {
@@ -100,7 +100,7 @@ const char *step_created_at(const struct step *s)
 					 : "1970-01-01T00:00:00Z";
 }
 
-/* Records that the build holds a layer, so that the layer is released when the build ends. */
+/* Records a layer on which the build has taken a hold, to release it when the build ends. */
 static void record_held_layer(struct build *b, const char *diff_id)
 {
 	pthread_mutex_lock(&b->lock);

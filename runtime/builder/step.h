@@ -27,7 +27,7 @@ struct step {
 	struct sw_error *err;
 };
 
-/** These add a named string or list to the cache key. */
+/** These two functions add a named value (a string or a list) to the cache key. */
 void step_key_add(struct step *s, const char *name, const char *value);
 void step_key_add_list(struct step *s, const char *name, char *const *list);
 /** Expands the stage's variables in a word. The caller frees *ret. */
@@ -55,7 +55,7 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 		   int (*work)(struct step *s, struct bld_root *root, void *arg),
 		   void *arg) SW_MUST_CHECK;
 
-/* These execute the instructions that may change files. */
+/* These functions execute the instructions that may change files. */
 int step_copy(struct step *s) SW_MUST_CHECK;    /* step_copy.c: ADD, COPY */
 int step_run(struct step *s) SW_MUST_CHECK;     /* step_run.c */
 int step_workdir(struct step *s) SW_MUST_CHECK; /* step_copy.c */

@@ -22,7 +22,7 @@
 enum { DOWNLOAD_MAX = 1 << 30, MAGIC_BYTES = 512 };
 
 /* A parsed ADD or COPY instruction. */
-struct copy {
+struct copy_instr {
 	struct source src; /* the tree that the files come from */
 	char **patterns;   /* the source paths, with variables expanded; NULL if there are none */
 	char *dest;        /* absolute; a trailing slash is kept */
@@ -32,7 +32,7 @@ struct copy {
 	bool parents, unpack; /* --parents and --unpack */
 	struct bld_ignore *exclude;
 	char **urls;     /* the sources that are URLs */
-	char **heredocs; /* the names and texts of heredocs, alternating */
+	char **heredocs; /* two strings for each heredoc: its name, then its text */
 	struct download {
 		char *name, *data;
 		size_t size;
@@ -40,7 +40,7 @@ struct copy {
 	size_t n_downloads;
 };
 
-static void copy_fini(struct copy *c)
+static void copy_fini(struct copy_instr *c)
 {
 	source_fini(&c->src);
 	sw_strv_free(c->patterns);
@@ -70,7 +70,7 @@ static bool is_git_url(const char *s)
 
 /* ---- parsing the instruction ---- */
 
-static int add_heredoc(struct step *s, struct copy *c, const struct bld_heredoc *h)
+static int add_heredoc(struct step *s, struct copy_instr *c, const struct bld_heredoc *h)
 {
 	struct bld_shell shell = {.escape = s->escape,
 				  .literal_quotes = true,
@@ -88,7 +88,7 @@ static int add_heredoc(struct step *s, struct copy *c, const struct bld_heredoc 
 	return rc;
 }
 
-static int parse_source(struct step *s, struct copy *c, size_t arg_index)
+static int parse_source(struct step *s, struct copy_instr *c, size_t arg_index)
 {
 	int heredoc_index = bld_heredoc_index(s->instr->node, arg_index);
 	sw_autofree char *word = NULL;
@@ -113,7 +113,7 @@ static int parse_source(struct step *s, struct copy *c, size_t arg_index)
 	return 0;
 }
 
-static int parse_dest(struct step *s, struct copy *c, const char *arg)
+static int parse_dest(struct step *s, struct copy_instr *c, const char *arg)
 {
 	sw_autofree char *word = NULL, *path = NULL;
 	bool is_folder;
@@ -135,7 +135,7 @@ static int parse_dest(struct step *s, struct copy *c, const char *arg)
 	return 0;
 }
 
-static int parse_mode(struct step *s, struct copy *c)
+static int parse_mode(struct step *s, struct copy_instr *c)
 {
 	const char *flag = s->instr->flag[BLD_F_CHMOD];
 	int rc = flag != NULL ? step_expand_word(s, flag, &c->mode_text) : 0;
@@ -143,7 +143,7 @@ static int parse_mode(struct step *s, struct copy *c)
 	return rc == 0 && flag != NULL ? bld_mode_parse(c->mode_text, &c->mode, s->err) : rc;
 }
 
-static int parse_excludes(struct step *s, struct copy *c)
+static int parse_excludes(struct step *s, struct copy_instr *c)
 {
 	char **patterns = NULL;
 	const char *value;
@@ -164,7 +164,7 @@ static int parse_excludes(struct step *s, struct copy *c)
 	return rc;
 }
 
-static int parse_instruction(struct step *s, struct copy *c)
+static int parse_instruction(struct step *s, struct copy_instr *c)
 {
 	const char *from = s->instr->flag[BLD_F_FROM], *chown = s->instr->flag[BLD_F_CHOWN];
 	char **args = s->instr->node->args;
@@ -228,10 +228,10 @@ static int verify_checksum(struct step *s, const struct download *download, cons
 }
 
 /*
- * Downloads ADD's URLs. Their content is part of the cache key, so they are downloaded even if the
- * step turns out to be cached.
+ * Downloads the URLs of an ADD instruction. Their content is part of the cache key, so they are
+ * downloaded even if the step turns out to be cached.
  */
-static int fetch_urls(struct step *s, struct copy *c)
+static int fetch_urls(struct step *s, struct copy_instr *c)
 {
 	int rc = 0;
 
@@ -288,10 +288,11 @@ static bool is_archive(const unsigned char *p, size_t n)
 }
 
 /* Returns 1 after unpacking the source into dest, or 0 if the source is not an archive. */
-static int unpack_if_archive(struct step *s, const struct bld_copy *copy, const char *source,
+static int unpack_if_archive(struct step *s, const struct bld_copy *options, const char *source,
 			     const char *dest)
 {
-	sw_autoclose int fd = sw_open_regular(copy->from->fd, source, SW_LINKS_ALL), dest_fd = -1;
+	sw_autoclose int fd = sw_open_regular(options->from->fd, source, SW_LINKS_ALL),
+			 dest_fd = -1;
 	unsigned char magic[MAGIC_BYTES];
 	struct img_unpack_result result;
 	struct stat st;
@@ -305,8 +306,8 @@ static int unpack_if_archive(struct step *s, const struct bld_copy *copy, const 
 	n = pread(fd, magic, sizeof magic, 0);
 	if (n <= 0 || !is_archive(magic, (size_t)n))
 		return 0;
-	dest_existed = bld_root_stat(copy->to, dest, &st);
-	rc = bld_root_mkdir(copy->to, dest, 0, 0, &dest_fd, s->err);
+	dest_existed = bld_root_stat(options->to, dest, &st);
+	rc = bld_root_mkdir(options->to, dest, 0, 0, &dest_fd, s->err);
 	if (rc < 0)
 		return rc;
 	/* The unpacking process does not inherit dest_fd, so it needs the folder's path. */
@@ -344,23 +345,24 @@ static char *dest_with_parents(const char *pattern, const char *match, const cha
 	return sw_asprintf("%s/%s", dest, match + prefix_len);
 }
 
-static int copy_matched_path(struct step *s, struct copy *c, const struct bld_copy *copy,
+static int copy_matched_path(struct step *s, struct copy_instr *c, const struct bld_copy *options,
 			     const char *pattern, const char *match)
 {
 	sw_autofree char *dest =
 		c->parents ? dest_with_parents(pattern, match, c->dest) : sw_strdup(c->dest);
-	int rc = c->unpack && c->src.context != NULL ? unpack_if_archive(s, copy, match, dest) : 0;
+	int rc = c->unpack && c->src.context != NULL ? unpack_if_archive(s, options, match, dest)
+						     : 0;
 
-	return rc == 0 ? bld_copy_path(copy, match, dest, s->err) : rc < 0 ? rc : 0;
+	return rc == 0 ? bld_copy_path(options, match, dest, s->err) : rc < 0 ? rc : 0;
 }
 
-static int copy_sources(struct step *s, struct copy *c, const struct bld_copy *copy)
+static int copy_sources(struct step *s, struct copy_instr *c, const struct bld_copy *options)
 {
 	int rc = 0;
 
 	for (char **pattern = c->patterns; rc == 0 && pattern != NULL && *pattern != NULL;
 	     pattern++) {
-		char **matches = bld_copy_find_matches(copy->from, *pattern);
+		char **matches = bld_copy_find_matches(options->from, *pattern);
 
 		if (matches == NULL)
 			rc = sw_fail(s->err, SW_ENOTFOUND, "\"%s\": not found", *pattern);
@@ -369,48 +371,48 @@ static int copy_sources(struct step *s, struct copy *c, const struct bld_copy *c
 				     "\"%s\" matches %zu files: the destination must end with a /",
 				     *pattern, sw_strv_len(matches));
 		for (char **match = matches; rc == 0 && *match != NULL; match++)
-			rc = copy_matched_path(s, c, copy, *pattern, *match);
+			rc = copy_matched_path(s, c, options, *pattern, *match);
 		sw_strv_free(matches);
 	}
 	return rc;
 }
 
-static int write_to_dest(struct step *s, struct copy *c, const struct bld_copy *copy,
+static int write_to_dest(struct step *s, struct copy_instr *c, const struct bld_copy *options,
 			 const char *name, const void *p, size_t n, mode_t mode)
 {
 	struct stat st;
 	bool dest_is_folder = sw_ends_with(c->dest, "/") ||
-			      (bld_root_stat(copy->to, c->dest, &st) && S_ISDIR(st.st_mode));
+			      (bld_root_stat(options->to, c->dest, &st) && S_ISDIR(st.st_mode));
 	sw_autofree char *dest =
 		dest_is_folder ? sw_asprintf("%s/%s", c->dest, name) : sw_strdup(c->dest);
 
-	return bld_copy_bytes(copy, p, n, mode, dest, s->err);
+	return bld_copy_bytes(options, p, n, mode, dest, s->err);
 }
 
-static int copy_in_root(struct step *s, struct bld_root *root, void *arg)
+static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 {
-	struct copy *c = arg;
+	struct copy_instr *c = arg;
 	struct bld_root from = {.fd = -1};
-	struct bld_copy copy = {.from = &from,
-				.to = root,
-				.set_owner = c->owner != NULL,
-				.mode = c->mode,
-				.max_mtime = s->build->options->epoch,
-				.mtime_source = c->src.context,
-				.exclude = c->exclude,
-				.cancel = s->build->host->cancel};
+	struct bld_copy options = {.from = &from,
+				   .to = root,
+				   .set_owner = c->owner != NULL,
+				   .mode = c->mode,
+				   .max_mtime = s->build->options->epoch,
+				   .mtime_source = c->src.context,
+				   .exclude = c->exclude,
+				   .cancel = s->build->host->cancel};
 	int rc = 0;
 
 	if (c->owner != NULL)
-		rc = resolve_owner(s, root, c->owner, &copy.uid, &copy.gid);
+		rc = resolve_owner(s, root, c->owner, &options.uid, &options.gid);
 	if (rc == 0 && c->patterns != NULL)
 		rc = source_open(s, &c->src, false, &from);
 	if (rc == 0)
-		rc = copy_sources(s, c, &copy);
+		rc = copy_sources(s, c, &options);
 	for (char **h = c->heredocs; rc == 0 && h != NULL && *h != NULL; h += 2)
-		rc = write_to_dest(s, c, &copy, h[0], h[1], strlen(h[1]), 0644);
+		rc = write_to_dest(s, c, &options, h[0], h[1], strlen(h[1]), 0644);
 	for (size_t k = 0; rc == 0 && k < c->n_downloads; k++)
-		rc = write_to_dest(s, c, &copy,
+		rc = write_to_dest(s, c, &options,
 				   c->downloads[k].name != NULL ? c->downloads[k].name : "",
 				   c->downloads[k].data, c->downloads[k].size, 0600);
 	if (from.path != NULL)
@@ -418,7 +420,7 @@ static int copy_in_root(struct step *s, struct bld_root *root, void *arg)
 	return rc;
 }
 
-static int fill_cache_key(struct step *s, struct copy *c)
+static int fill_cache_key(struct step *s, struct copy_instr *c)
 {
 	char options[16];
 	int rc = 0;
@@ -443,7 +445,7 @@ static int fill_cache_key(struct step *s, struct copy *c)
 
 int step_copy(struct step *s)
 {
-	struct copy c = {0};
+	struct copy_instr c = {0};
 	char epoch[24];
 	int rc = parse_instruction(s, &c);
 
@@ -460,7 +462,7 @@ int step_copy(struct step *s)
 	if (rc == 0)
 		rc = step_add_layer(s,
 				    bld_instr_flag_is_true(s->instr, BLD_F_LINK) && c.owner == NULL,
-				    s->instr->node->original, copy_in_root, &c);
+				    s->instr->node->original, copy_into_root, &c);
 	copy_fini(&c);
 	return rc;
 }

@@ -29,8 +29,8 @@ enum {
 /* ---- the command and its cache key ---- */
 
 /*
- * With a bare "RUN <<EOF", the heredoc is the script. With "RUN cat <<EOF", the shell reads the
- * heredoc itself.
+ * Sets r->argv. With a bare "RUN <<EOF", the heredoc is the script to run. With "RUN cat <<EOF",
+ * the shell reads the heredoc itself.
  */
 static void prepare_command(struct run *r)
 {
@@ -103,8 +103,8 @@ static int select_network(struct run *r)
 		return sw_fail(r->step->err, SW_EINVAL,
 			       "network \"%.40s\": expected default, none or host", network);
 	/*
-	 * The author of a Dockerfile is not trusted with the node's network: whoever starts the
-	 * build must allow access to it.
+	 * A Dockerfile can't grant itself access to the node's network: whoever starts the build
+	 * must allow it.
 	 */
 	if (sw_streq(network, "host") && !sw_streq(r->step->build->options->network, "host"))
 		return sw_fail(r->step->err, SW_EDENIED,

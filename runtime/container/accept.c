@@ -7,8 +7,9 @@
 enum { LINE_MAX_LEN = 512, STATE_LISTEN = 0x0a /* the kernel's TCP_LISTEN */ };
 
 /*
- * Lines have the form "SLOT: LOCAL:PORT REMOTE:PORT STATE TXQUEUE:RXQUEUE ..." in hexadecimal. The
- * kernel lists listening sockets first; for those, RXQUEUE is the length of the accept queue.
+ * Lines in /proc/net/tcp have the form "SLOT: LOCAL:PORT REMOTE:PORT STATE TXQUEUE:RXQUEUE ..." in
+ * hexadecimal. The kernel lists listening sockets first; for those, RXQUEUE is the length of the
+ * accept queue.
  */
 unsigned rt_parse_accept_queue_length(FILE *tcp)
 {
@@ -26,8 +27,8 @@ unsigned rt_parse_accept_queue_length(FILE *tcp)
 }
 
 /*
- * The file has one "Tcp:" line with names and another with values. The sixth value, PassiveOpens,
- * counts the incoming connections.
+ * /proc/net/snmp has one "Tcp:" line with names and another with values. The sixth value,
+ * PassiveOpens, counts the incoming connections.
  */
 uint64_t rt_parse_accepted_count(FILE *snmp)
 {

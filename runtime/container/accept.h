@@ -9,8 +9,8 @@
 
 /**
  * The number of connections in the accept queues of TCP sockets in the network namespace of process
- * `pid`. The peer considers these connections established; when the program exits, the kernel
- * resets them. Returns 0 if the number can't be read.
+ * `pid`. Clients see these connections as established, but the kernel resets them if the server
+ * exits before accepting them. Returns 0 if the number can't be read.
  */
 unsigned rt_accept_queue_length(pid_t pid);
 
@@ -20,6 +20,9 @@ unsigned rt_accept_queue_length(pid_t pid);
  */
 uint64_t rt_accepted_count(pid_t pid);
 
-/** These compute the same counts from the contents of /proc/net/tcp and /proc/net/snmp. */
+/**
+ * These functions compute the two counts above from the contents of /proc/net/tcp and
+ * /proc/net/snmp.
+ */
 unsigned rt_parse_accept_queue_length(FILE *tcp);
 uint64_t rt_parse_accepted_count(FILE *snmp);

@@ -36,8 +36,8 @@ const char *rt_state_name(enum rt_state s)
 /* ---- container exit ---- */
 
 /*
- * Processes can remain for two reasons: the container outlives its shim if the shim is killed, and
- * processes in the host's PID namespace can outlive the container's first process.
+ * A container's processes can outlive its shim in two cases: the shim was killed, or the container
+ * shares the host's PID namespace, so that they survive the exit of its first process.
  */
 bool rt_kill_remaining(const struct rt_container *c, int pid_fd)
 {
@@ -69,7 +69,9 @@ static void finish_exit(struct rt_container *c)
 {
 	c->killing_remaining = rt_kill_remaining(c, c->pid_fd);
 	if (c->killing_remaining) {
-		/* A process that is blocked on a file server can take a long time to exit. */
+		/*
+		 * A process that is waiting for a network file system can take a long time to exit.
+		 */
 		c->poll_delay_ms = c->poll_delay_ms == 0 ? RT_POLL_MS : c->poll_delay_ms * 2;
 		c->poll_delay_ms =
 			c->poll_delay_ms < RT_POLL_MAX_MS ? c->poll_delay_ms : RT_POLL_MAX_MS;
@@ -101,7 +103,7 @@ static void watch_shim(struct rt_container *c)
 	(void)!sw_child_watch(&c->shim, c->rt->loop, &c->closer, pid, shim_on_end);
 }
 
-static void open_first_process(struct rt_container *c, pid_t pid)
+static void track_first_process(struct rt_container *c, pid_t pid)
 {
 	c->pid = pid;
 	c->pid_fd = pid > 0 ? (int)syscall(SYS_pidfd_open, pid, 0) : -1;
@@ -137,7 +139,7 @@ static void finish_create(struct rt_op *op)
 	watch_shim(c);
 	if (op->rc == 0) {
 		c->state = RT_CREATED;
-		open_first_process(c, op->pid);
+		track_first_process(c, op->pid);
 		return;
 	}
 	c->state = RT_EXITED;
@@ -156,7 +158,7 @@ static void container_on_op_ended(struct rt_op *op)
 		c->state = op->rc == 0 ? RT_RUNNING : RT_CREATED;
 	bool was_reset = op->kind == RT_OP_RESET && op->rc == 0;
 	if (was_reset)
-		forget_container(c); /* first, because the callback may reuse the ID */
+		forget_container(c); /* before the callback, which may reuse the ID */
 	op->done(was_reset ? NULL : c, err, op->ctx);
 	if (op->kind == RT_OP_REMOVE && op->rc == 0)
 		forget_container(c);
@@ -220,7 +222,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	if (spec->task->container == NULL)
 		return sw_fail(err, SW_EINVAL, "container %s: the task has no container spec",
 			       spec->id);
-	/* Never fall back to the host's network when none is given. */
+	/* A missing namespace is an error: never fall back to the host's network. */
 	if (spec->netns == NULL)
 		return sw_fail(err, SW_EINVAL, "container %s: no network namespace was given",
 			       spec->id);
@@ -417,7 +419,7 @@ static void adopt_container(struct rt *rt, const char *id)
 		return;
 	}
 	watch_shim(c);
-	open_first_process(c, rt_read_pid_file(c->dir, "pid"));
+	track_first_process(c, rt_read_pid_file(c->dir, "pid"));
 	c->state = c->pid > 0 && rt_command_has_started(c->pid) ? RT_RUNNING : RT_CREATED;
 }
 
@@ -435,7 +437,7 @@ static void mark_anonymous_volumes_used(struct rt *rt, char *const *volumes)
 	}
 }
 
-static void rt_on_report_exits(struct sw_later *l)
+static void report_pending_exits(struct sw_later *l)
 {
 	struct rt *rt = container_of(l, struct rt, report_exits);
 
@@ -482,7 +484,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	rt->volumes = volumes;
 	rt_lanes_init(rt);
 	sw_list_init(&rt->processes);
-	sw_later_init(&rt->report_exits, loop, NULL, rt_on_report_exits);
+	sw_later_init(&rt->report_exits, loop, NULL, report_pending_exits);
 	rc = rt_processes_clean_up(rt, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(containers_dir, 0700, err);

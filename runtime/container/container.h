@@ -2,7 +2,7 @@
  * Manages this node's containers for the agent. All calls are made on the event loop's thread;
  * blocking work runs on other threads.
  *
- * A container's folder and the kernel hold everything that is needed to find the container again.
+ * Everything needed to find a container again is stored in its folder or in the kernel.
  * When an agent is killed, its containers keep running and logging, and the next rt_open takes them
  * over.
  *
@@ -25,7 +25,7 @@ enum rt_state { RT_CREATING, RT_CREATED, RT_STARTING, RT_RUNNING, RT_EXITED, RT_
 const char *rt_state_name(enum rt_state s);
 
 struct rt_exit {
-	int code;         /* 128 + signal if a signal killed it */
+	int code;         /* the exit code, or 128 + the signal that killed it */
 	int signal;       /* 0 if the container exited normally */
 	bool oom;         /* the OOM killer killed it or one of its children */
 	bool lost;        /* its exit status is unknown; `reason` says why */
@@ -39,7 +39,7 @@ struct rt_options {
 	const char *run_dir;       /* need not survive a reboot: runtime state and secrets */
 	const char *runtime;       /* the OCI runtime's name or path; NULL selects "crun" */
 	const char *shim;          /* path of swarm-shim */
-	const char *cgroup_parent; /* "/swarm-NODE"; unique to each agent on a host */
+	const char *cgroup_parent; /* such as "/swarm-NODE"; unique to each agent on a host */
 	int64_t log_max_size;      /* bytes per file; 0 selects the default of 10 MiB */
 	int log_max_files;         /* 0 selects the default of 3 */
 	void *ctx;
@@ -153,8 +153,8 @@ const struct rt_exit *rt_exit_of(const struct rt_container *c);
  */
 const char *rt_activity(const struct rt_container *c);
 /**
- * Whether the container's volumes are being mounted. This can last for as long as a file server is
- * down.
+ * Whether the container's volumes are being mounted. If a volume's file server is down, this can
+ * last until the server returns.
  */
 bool rt_is_mounting(const struct rt_container *c);
 pid_t rt_pid(const struct rt_container *c); /* 0 before creation and after the exit */
@@ -166,5 +166,5 @@ const char *rt_image_id(const struct rt_container *c);
  */
 const struct rt_health *rt_health(const struct rt_container *c);
 const char *rt_label(const struct rt_container *c, const char *key); /* NULL if it is not set */
-void *rt_ctx(const struct rt_container *c);                          /* for the caller's use */
+void *rt_ctx(const struct rt_container *c);                          /* as set by rt_set_ctx */
 void rt_set_ctx(struct rt_container *c, void *ctx);

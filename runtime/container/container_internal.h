@@ -8,7 +8,7 @@
 #include "runtime/container/filter.h"
 #include "runtime/container/record.h"
 
-/* The comment at the top of ops.c explains why there are two lanes. */
+/* A lane is a queue of operations. The comment at the top of ops.c explains why there are two. */
 enum rt_lane_kind { RT_LANE_RUNTIME, RT_LANE_FILES, RT_LANE_COUNT };
 
 /** A queue of blocking operations. A limited number of them run at once, each on its own thread. */
@@ -44,7 +44,7 @@ struct rt {
 
 struct rt_container {
 	struct rt *rt;
-	struct rt_record record; /* the state that is also stored on disk */
+	struct rt_record record; /* the part that is also stored on disk */
 	char *dir, *log_path;    /* its folder and its log file */
 	char *files_dir;         /* the folder of its secrets and configs */
 	enum rt_state state;
@@ -52,7 +52,7 @@ struct rt_container {
 	bool exit_unreported; /* on_exit has yet to be called */
 	pid_t pid;            /* the PID of its first process */
 	int pid_fd;
-	int lock_fd; /* its lock file; we hold the lock during creation, then the shim does */
+	int lock_fd; /* its lock file; we lock it during creation, and the shim inherits it */
 	struct sw_child shim;
 	struct sw_timer stop_timer; /* sends SIGKILL, or polls for remaining processes */
 	struct sw_closer closer;    /* frees the container once the handles above are closed */
@@ -66,7 +66,7 @@ struct rt_container {
 /** The path of a file in the container's folder. The caller frees the result. */
 char *rt_container_path(const struct rt_container *c, const char *name);
 
-/* How long killed processes may take to exit, and the shortest and longest delay between checks. */
+/* How long to wait for killed processes to exit, and the shortest and longest polling intervals. */
 enum { RT_KILL_TIMEOUT_MS = 10000, RT_POLL_MS = 20, RT_POLL_MAX_MS = 1000 };
 /**
  * Kills the container's remaining processes. Returns false if there are none. A worker thread must
@@ -94,7 +94,7 @@ struct rt_op {
 	struct img_image *image;
 	pid_t pid;
 	/* private to ops.c */
-	int pid_fd, shim_fd; /* duplicates, because the loop may close the originals at any time */
+	int pid_fd, shim_fd; /* duplicated, because the loop may close the originals at any time */
 	struct sw_list link;
 	struct sw_job job;
 	unsigned stage; /* index of the operation's current stage */

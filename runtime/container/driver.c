@@ -184,7 +184,7 @@ static bool has_controller(const char *names, const char *controller)
 	return false;
 }
 
-/* Lines have the form "ID:CONTROLLERS:PATH"; with cgroup v2, "0::PATH". */
+/* Lines in /proc/PID/cgroup have the form "ID:CONTROLLERS:PATH", or "0::PATH" with cgroup v2. */
 char *rt_cgroup_parse(char *text, bool v2, const char *controller)
 {
 	for (char *save = NULL, *line = strtok_r(text, "\n", &save); line != NULL;

@@ -33,7 +33,7 @@ char *rt_strip_log_prefix(char *msg);
 /** The name of Docker's AppArmor profile if this host has loaded it, else NULL. */
 const char *rt_apparmor_profile(void);
 
-/** The highest limit on open files that a container can get: the hard limit of this process. */
+/** This process's hard limit on open files, which is the most that a container can be given. */
 uint64_t rt_host_file_limit(void);
 
 /** Whether this host uses the unified cgroup v2 hierarchy. */

@@ -1,5 +1,5 @@
 /*
- * Runs a command in a container with a deadline, and captures its output. The result is reported as
+ * Runs a time-limited command in a container, and captures its output. The result is reported as
  * soon as the command exits, even if another process, such as a daemon started by the command,
  * still holds the output pipe open.
  */
@@ -26,7 +26,7 @@ struct rt_exec {
 	void *ctx;
 };
 
-static void exec_on_handle_closed(struct rt_exec *e)
+static void free_after_last_handle(struct rt_exec *e)
 {
 	if (--e->n_open_handles > 0)
 		return;
@@ -34,14 +34,14 @@ static void exec_on_handle_closed(struct rt_exec *e)
 	free(e);
 }
 
-static void readable_on_close(uv_handle_t *h)
+static void poll_on_close(uv_handle_t *h)
 {
-	exec_on_handle_closed(container_of((uv_poll_t *)h, struct rt_exec, readable));
+	free_after_last_handle(container_of((uv_poll_t *)h, struct rt_exec, readable));
 }
 
-static void deadline_on_close(uv_handle_t *h)
+static void timer_on_close(uv_handle_t *h)
 {
-	exec_on_handle_closed(container_of((uv_timer_t *)h, struct rt_exec, deadline.uv));
+	free_after_last_handle(container_of((uv_timer_t *)h, struct rt_exec, deadline.uv));
 }
 
 /* Reads available data. Returns false at the end of the stream. */
@@ -78,16 +78,16 @@ static void exec_on_deadline(struct sw_timer *t)
 	rt_process_stop(e->process, 0);
 }
 
-static void exec_on_end(const struct rt_process_result *end, void *ctx)
+static void exec_on_end(const struct rt_process_result *outcome, void *ctx)
 {
 	struct rt_exec *e = ctx;
 
 	(void)read_output(e);
-	e->result.code = end->code;
-	if (!end->started && e->output_len == 0)
-		snprintf(e->result.output, sizeof e->result.output, "%s", end->reason);
-	uv_close((uv_handle_t *)&e->readable, readable_on_close);
-	uv_close((uv_handle_t *)&e->deadline.uv, deadline_on_close);
+	e->result.code = outcome->code;
+	if (!outcome->started && e->output_len == 0)
+		snprintf(e->result.output, sizeof e->result.output, "%s", outcome->reason);
+	uv_close((uv_handle_t *)&e->readable, poll_on_close);
+	uv_close((uv_handle_t *)&e->deadline.uv, timer_on_close);
 	if (e->done != NULL)
 		e->done(&e->result, e->ctx);
 }

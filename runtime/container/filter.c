@@ -15,7 +15,7 @@
 #include <uv.h>
 
 /*
- * A container's profile depends only on its capabilities, so a host sees just a handful of
+ * A container's seccomp profile depends only on its capabilities, so a host sees just a handful of
  * profiles. The cache holds at most PROFILES_MAX.
  */
 enum { PROFILES_MAX = 32, PROGRAM_SIZE_MAX = 1 << 20, ARCH_NAME_MAX = 32 };
@@ -177,8 +177,8 @@ static char *compile_profile(const json_t *profile)
 	if (ctx == NULL)
 		return NULL;
 	/*
-	 * Build a binary tree instead of a list. A tree loads faster, because the kernel evaluates
-	 * each new filter once for every system call number.
+	 * Arrange the rules as a binary tree instead of a list. This also speeds up loading,
+	 * because the kernel evaluates each new filter once for every system call number.
 	 */
 	(void)seccomp_attr_set(ctx, SCMP_FLTATR_CTL_OPTIMIZE, 2);
 	if (fill_filter(ctx, profile))

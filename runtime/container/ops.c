@@ -2,10 +2,10 @@
  * Runs blocking container operations on worker threads. Operations wait in two queues ("lanes"),
  * each with its own limit on how many run at once.
  *
- * The runtime lane's limit is proportional to the number of processors, because the OCI runtime is
- * mostly CPU-bound and more parallelism only adds latency. Mounting volumes and deleting files may
- * wait for a server or a disk for minutes. These jobs get a lane of their own, so that one dead
- * file server does not keep other containers from starting.
+ * One lane is for jobs that run the OCI runtime. Its limit is proportional to the number of
+ * processors, because these jobs are mostly CPU-bound and more parallelism only adds latency. The
+ * other lane is for mounting volumes and deleting files, which can block for minutes on a server or
+ * a disk. It is separate so that one dead file server does not keep other containers from starting.
  */
 #include "runtime/container/container_internal.h"
 
@@ -35,7 +35,7 @@ enum {
 	RUNTIME_JOBS_PER_CPU = 2,
 	/* More jobs would only contend for the kernel's mount and cgroup locks. */
 	RUNTIME_JOBS_MAX = 16,
-	/* File jobs spend most of their time waiting. */
+	/* This limit is high because file jobs spend most of their time waiting. */
 	FILE_JOBS_MAX = 64,
 	REMOVAL_NICENESS = 10,
 };
@@ -161,8 +161,8 @@ static int work_start(struct rt_op *op)
 }
 
 /*
- * The shim writes the file "exit" as it ends, so the container's folder must not be removed before
- * then.
+ * The shim writes the file "exit" just before it terminates, so the container's folder must not be
+ * removed while the shim is running.
  */
 static void wait_for_shim(const struct rt_op *op)
 {

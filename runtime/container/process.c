@@ -1,8 +1,8 @@
 /*
- * Runs additional processes in a running container. Each process runs under the OCI runtime's exec
- * command, which is our child, and has a folder for that command's files (process.json, pid, log,
- * console.sock). If the process has a terminal, the runtime passes the terminal to us through
- * console.sock.
+ * Runs additional processes in a running container. For each one, we spawn the OCI runtime's exec
+ * command, which in turn starts the process. That command's files (process.json, pid, log,
+ * console.sock) are kept in a separate folder for each process. If the process has a terminal, the
+ * runtime passes the terminal to us through console.sock.
  *
  *	STARTING --PID file--> RUNNING --exec exits--> on_end
  *
@@ -218,36 +218,37 @@ static void process_close(struct rt_process *p)
 	sw_closer_close(&p->closer, process_on_closed);
 }
 
-static void read_exit_result(const struct rt_process *p, int status, struct rt_process_result *end)
+static void read_exit_result(const struct rt_process *p, int status,
+			     struct rt_process_result *result)
 {
 	sw_autofree char *log_path = process_file_path(p, "log"),
 			 *pid_path = process_file_path(p, "pid"), *text = NULL;
 	struct sw_error ignored;
 	bool not_found;
 
-	end->started = sw_path_exists(pid_path);
-	end->code = status;
-	if (end->started)
+	result->started = sw_path_exists(pid_path);
+	result->code = status;
+	if (result->started)
 		return;
 	if (sw_read_file(log_path, 65536, &text, NULL, &ignored) < 0 || *text == 0) {
 		free(text);
 		text = sw_asprintf("the OCI runtime's exec command exited with status %d",
-				   end->code);
+				   result->code);
 	}
-	snprintf(end->reason, sizeof end->reason, "%.290s", rt_strip_log_prefix(text));
+	snprintf(result->reason, sizeof result->reason, "%.290s", rt_strip_log_prefix(text));
 	not_found = strstr(text, "not found") != NULL || strstr(text, "No such file") != NULL ||
 		    strstr(text, "no such file") != NULL;
-	end->code = not_found ? 127 : 126; /* as in a shell: not found, or not executable */
+	result->code = not_found ? 127 : 126; /* as in a shell: not found, or not executable */
 }
 
 static void exec_on_end(struct sw_child *exec, int status)
 {
 	struct rt_process *p = container_of(exec, struct rt_process, exec);
-	struct rt_process_result end = {0};
+	struct rt_process_result result = {0};
 
-	read_exit_result(p, status, &end);
+	read_exit_result(p, status, &result);
 	process_close(p);
-	p->ops->on_end(&end, p->ctx);
+	p->ops->on_end(&result, p->ctx);
 }
 
 /* ---- the terminal ---- */
@@ -349,9 +350,8 @@ static bool signal_process(const struct rt_process *p, int sig)
 	if (text == NULL || sscanf(text, ") %*c %ld %ld", &ppid, &pgid) != 2 || ppid != p->exec.pid)
 		return false;
 	/*
-	 * Signal the whole process group. (With crun, its leader is an intermediate process, so its
-	 * ID may differ from `pid`.) But if the runtime's exec command leads the group, signal only
-	 * the process itself.
+	 * Signal the whole process group, unless the runtime's exec command is the group's leader.
+	 * `pgid` may differ from `pid`, because with crun an intermediate process leads the group.
 	 */
 	if (pgid > 1 && pgid != p->exec.pid)
 		(void)kill((pid_t)-pgid, sig);

@@ -1,9 +1,10 @@
 /**
  * Additional processes in a running container: shells, probes, one-off commands.
  *
- * Each runs under the OCI runtime's `exec`, which is our child and exits as soon as the process
- * does, with the same status. Nothing blocks, and no thread waits for a process. Processes are
- * killed when their container exits, and when the agent shuts down gracefully.
+ * Each is started by the OCI runtime's `exec` command, which runs as our child. That command exits
+ * as soon as the process does, with the same status. Nothing blocks, and no thread waits for a
+ * process. Processes are killed when their container exits, and when the agent shuts down
+ * gracefully.
  */
 #pragma once
 
@@ -32,7 +33,10 @@ struct rt_process_spec {
 
 struct rt_process_result {
 	bool started; /* the command was found and ran */
-	int code; /* 128 + signal if a signal killed it; 126 or 127 if it could not be started */
+	/*
+	 * The exit code, or 128 + the signal that killed it; 126 or 127 if it could not be started.
+	 */
+	int code;
 	char reason[300]; /* why it could not be started; also written to the process's stderr */
 };
 
@@ -43,7 +47,7 @@ struct rt_process_ops {
 	 */
 	void (*on_terminal)(int fd, void *ctx);
 	/** Called exactly once, as the last callback. The rt_process is freed afterwards. */
-	void (*on_end)(const struct rt_process_result *e, void *ctx);
+	void (*on_end)(const struct rt_process_result *result, void *ctx);
 };
 
 /**

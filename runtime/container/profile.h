@@ -1,6 +1,6 @@
 /**
- * Builds Docker's default capabilities and seccomp profile as JSON for the OCI config, and parses
- * signal names. Does no I/O.
+ * Builds a container's capability list and seccomp profile from Docker's defaults, as JSON for the
+ * OCI config. Also parses signal names. Does no I/O.
  */
 #pragma once
 

@@ -157,7 +157,7 @@ static char *load_memory_cgroup(const char *dir, const json_t *json)
 
 	if (sw_read_file(path, 4096, &text, NULL, &ignored) == 0)
 		return text;
-	/* Earlier versions stored the cgroup in container.json. */
+	/* Earlier releases stored the cgroup's path in container.json. */
 	return sw_strdup(json_string_value(json_object_get(json, "memory_cgroup")));
 }
 
@@ -238,7 +238,7 @@ void rt_record_read_exit(const char *dir, const struct rt_record *r, struct rt_e
 	    sscanf(text, "%d %d %lld", &e->code, &e->signal, &exit_ms) == 3) {
 		e->at_ms = exit_ms;
 		/*
-		 * The OOM killer may have hit a child and thereby caused the parent to fail. So if
+		 * The OOM killer may have killed a child process, causing the parent to fail. So if
 		 * the container failed, any OOM kill in its cgroup is taken to be the cause.
 		 */
 		e->oom = e->code != 0 && r->memory_cgroup != NULL &&

@@ -26,11 +26,12 @@ struct rt_record {
 
 void rt_record_fini(struct rt_record *r);
 /**
- * Fills in the fields that come from the spec. The spec's log options override the two defaults.
+ * Fills in the fields that come from the spec. The spec's log options, if any, override
+ * `default_log_size` and `default_log_files`.
  */
 int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t default_log_size,
 			int default_log_files, struct sw_error *err) SW_MUST_CHECK;
-/** Fills in the image's ID, and takes from the image any settings that the spec omits. */
+/** Fills in the image's ID. Settings that the spec omits are taken from the image. */
 void rt_record_apply_image(struct rt_record *r, const struct rt_spec *s,
 			   const struct img_image *image);
 int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *err) SW_MUST_CHECK;

@@ -210,8 +210,8 @@ static int populate_volume(const struct rt_prepare_args *p, const char *overlay,
 }
 
 /*
- * A bind mount does not inherit its source's read-only flag, so the caller has to set the flag
- * explicitly.
+ * A bind mount does not inherit its source's read-only flag, so the caller checks the source and
+ * sets the flag explicitly.
  */
 static bool is_read_only_mount(const char *path)
 {
@@ -252,8 +252,8 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 		if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && *m->source != 0)
 			rc = use_volume(volumes, m, m->source, s->id, &path, err);
 		/*
-		 * Access the path now, so that an unresponsive file server blocks this stage of the
-		 * creation rather than a later one.
+		 * Access the path now, so that any wait for an unresponsive file server happens
+		 * here, and not in a later stage of creating the container.
 		 */
 		if (rc == 0)
 			(void)is_read_only_mount(path != NULL ? path : m->source);
@@ -356,8 +356,8 @@ static int prepare_mounts(const struct rt_prepare_args *p, const char *overlay, 
 		}
 	}
 	/*
-	 * Each VOLUME of the image gets an anonymous volume, unless something is already mounted
-	 * there.
+	 * Each VOLUME path in the image gets an anonymous volume, unless something is already
+	 * mounted there.
 	 */
 	for (size_t i = 0; rc == 0 && i < sw_strv_len(p->image->config.volumes); i++) {
 		const char *target = p->image->config.volumes[i];

@@ -13,7 +13,7 @@ struct rt_prepare_args {
 	const char *shim, *cgroup_parent;
 	struct img_store *images;
 	struct vol_store *volumes;
-	struct rt_filter_cache *filters; /* as in struct rt_plan */
+	struct rt_filter_cache *filters; /* compiled seccomp profiles, or NULL */
 	const struct img_image *image;
 };
 
@@ -29,7 +29,9 @@ int rt_prepare(const struct rt_prepare_args *p, char **ret_overlay,
  */
 void rt_unmount_subpaths(const char *dir);
 
-/** Creates and mounts the named volumes. Call this before rt_prepare. May wait for file servers. */
+/**
+ * Creates and mounts the named volumes. Call this before rt_prepare. May block on a file server.
+ */
 int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s,
 		     struct sw_error *err) SW_MUST_CHECK;
 

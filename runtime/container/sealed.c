@@ -24,7 +24,7 @@ struct rt_sealed {
 	char *link_path;      /* the symbolic link to the copy */
 	pthread_mutex_t lock; /* guards the fields below */
 	struct stat copied;   /* the installed file's status when it was copied */
-	int fd;               /* the copy; the link points to this number, so it must not change */
+	int fd;               /* the copy; the link contains this number, which must never change */
 };
 
 static bool is_unchanged(const struct stat *a, const struct stat *b)
@@ -34,8 +34,8 @@ static bool is_unchanged(const struct stat *a, const struct stat *b)
 }
 
 /*
- * Returns a sealed memfd, or -1 if the file can't be read completely or the kernel can't execute a
- * memfd.
+ * Copies the file into a sealed (unmodifiable) memfd. Returns the memfd, or -1 if the file can't be
+ * read completely or the kernel can't execute a memfd.
  */
 static int copy_to_memfd(const char *file, struct stat *st)
 {

@@ -371,7 +371,7 @@ static const char *const always_allowed[] = {
 	"writev",
 };
 
-/* Calls that are allowed only with a capability. */
+/* System calls that are allowed only if the container has a particular capability. */
 static const struct {
 	const char *cap;
 	const char *calls[30];
@@ -423,7 +423,7 @@ static json_t *new_rule(json_t *names, const char *action, json_t *args)
 	return r;
 }
 
-static json_t *single_name(const char *name)
+static json_t *single_name_array(const char *name)
 {
 	return json_pack("[s]", name);
 }
@@ -436,29 +436,30 @@ static json_t *arg_condition(json_int_t value, json_int_t value_two, const char 
 }
 
 /* Adds the rules for calls that are allowed only with certain arguments. */
-static void add_filtered_calls(const json_t *caps, json_t *rules)
+static void add_conditional_rules(const json_t *caps, json_t *rules)
 {
 	for (size_t i = 0; i < SW_COUNT(personalities); i++)
 		json_array_append_new(rules,
-				      new_rule(single_name("personality"), "SCMP_ACT_ALLOW",
+				      new_rule(single_name_array("personality"), "SCMP_ACT_ALLOW",
 					       arg_condition(personalities[i], 0, "SCMP_CMP_EQ")));
 	/*
 	 * All address families are allowed except AF_ALG (the kernel's crypto API) and AF_VSOCK
-	 * (which reaches the hypervisor).
+	 * (which reaches the hypervisor). The three rules allow the numbers below, between and
+	 * above those two.
 	 */
-	json_array_append_new(rules, new_rule(single_name("socket"), "SCMP_ACT_ALLOW",
+	json_array_append_new(rules, new_rule(single_name_array("socket"), "SCMP_ACT_ALLOW",
 					      arg_condition(FAMILY_ALG, 0, "SCMP_CMP_LT")));
-	json_array_append_new(rules, new_rule(single_name("socket"), "SCMP_ACT_ALLOW",
+	json_array_append_new(rules, new_rule(single_name_array("socket"), "SCMP_ACT_ALLOW",
 					      arg_condition(FAMILY_ALG + 1, 0, "SCMP_CMP_EQ")));
-	json_array_append_new(rules, new_rule(single_name("socket"), "SCMP_ACT_ALLOW",
+	json_array_append_new(rules, new_rule(single_name_array("socket"), "SCMP_ACT_ALLOW",
 					      arg_condition(FAMILY_VSOCK, 0, "SCMP_CMP_GT")));
 	if (has_capability(caps, "CAP_SYS_ADMIN"))
 		return;
 	/* Without CAP_SYS_ADMIN, clone must not create namespaces. */
 	json_array_append_new(rules,
-			      new_rule(single_name("clone"), "SCMP_ACT_ALLOW",
+			      new_rule(single_name_array("clone"), "SCMP_ACT_ALLOW",
 				       arg_condition(NAMESPACE_FLAGS, 0, "SCMP_CMP_MASKED_EQ")));
-	json_t *clone3 = new_rule(single_name("clone3"), "SCMP_ACT_ERRNO", NULL);
+	json_t *clone3 = new_rule(single_name_array("clone3"), "SCMP_ACT_ERRNO", NULL);
 
 	json_object_set_new(clone3, "errnoRet", json_integer(ENOSYS));
 	json_array_append_new(rules, clone3);
@@ -490,7 +491,7 @@ json_t *rt_seccomp_profile(const json_t *caps)
 		     has_capability(caps, allowed_with_cap[i].cap) && *call != NULL; call++)
 			json_array_append_new(names, json_string(*call));
 	json_array_append_new(rules, new_rule(names, "SCMP_ACT_ALLOW", NULL));
-	add_filtered_calls(caps, rules);
+	add_conditional_rules(caps, rules);
 	json_object_set_new(profile, "syscalls", rules);
 	if (archs != NULL)
 		json_object_set_new(profile, "architectures", archs);

@@ -34,8 +34,8 @@ static const char *const read_only_paths[] = {
 };
 
 /*
- * Every container gets these mounts, in this order. In privileged containers, sysfs and cgroup are
- * writable.
+ * Every container gets these mounts, in this order. In privileged containers, the sysfs and cgroup
+ * mounts are made writable.
  */
 static const struct {
 	const char *target, *type, *source, *options;
@@ -159,7 +159,10 @@ static void extend_array(json_t *array, json_t *takes_items)
 	json_decref(takes_items);
 }
 
-/* Combines the entrypoint and the command. Setting the entrypoint clears the image's command. */
+/*
+ * Combines the entrypoint and the command. If the spec sets an entrypoint, the image's command is
+ * ignored.
+ */
 static int build_args(const struct draft *d, json_t **ret, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = d->spec;
@@ -199,9 +202,9 @@ static void add_rlimit(json_t *rlimits, const char *type, int64_t soft, int64_t 
 }
 
 /*
- * Unless the spec sets a limit on open files, this applies systemd's default limits, which Docker's
- * containers also get. Otherwise containers would inherit the agent's limit, and programs that
- * close all descriptors up to the limit would take seconds to start.
+ * Applies systemd's default limits on open files, as Docker does, unless the spec sets its own.
+ * Without a default, containers would inherit the agent's limit, and programs that close all
+ * descriptors up to the limit would take seconds to start.
  */
 static void add_default_nofile(const struct draft *d, json_t *rlimits)
 {
@@ -283,8 +286,8 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 			    has_security_opt(d, "no-new-privileges") ||
 				    has_security_opt(d, "no-new-privileges=true"));
 	/*
-	 * A user other than root has no capabilities until it runs a set-uid program, so for such a
-	 * user, only the bounding set is filled in.
+	 * A user other than root has no capabilities until it runs a set-uid program, so it gets
+	 * only the bounding set.
 	 */
 	json_t *cap_sets = json_object();
 	json_object_set(cap_sets, "bounding", (json_t *)caps);
@@ -340,8 +343,9 @@ static int add_tmpfs_mount(const struct draft *d, const Pb__Mount *m)
 
 /*
  * Shallow targets are mounted first, so that /a does not hide /a/b. The tmpfs mounts come from
- * d->spec, and the bind mounts from d->plan. The spec's volumes and bind mounts are duplicated in
- * d->plan, so the first iteration just subtracts them from `remaining`.
+ * d->spec, and the bind mounts from d->plan. d->spec also lists volumes and bind mounts, but
+ * d->plan already covers them, so they are skipped (and subtracted from `remaining` once, at depth
+ * 0).
  */
 static void add_user_mounts(const struct draft *d)
 {
@@ -521,9 +525,9 @@ static json_t *build_resources(const struct draft *d)
 }
 
 /*
- * Returns the propagation mode for the container's root, or NULL if no bind mount needs one.
- * Without it, the OCI runtime makes all mounts private, so nothing can propagate between the host
- * and a bind mount.
+ * Returns the propagation mode for the container's root, or NULL if no bind mount needs one. If the
+ * root has no such mode, the OCI runtime makes all mounts private, so nothing can propagate between
+ * the host and a bind mount.
  */
 static const char *root_propagation(const struct draft *d)
 {
@@ -590,8 +594,8 @@ static int build_linux(const struct draft *d, const json_t *caps, json_t **ret,
 }
 
 /*
- * Text from the image's configuration is not checked, because it came from JSON and is therefore
- * valid UTF-8.
+ * Checks that the text that goes into config.json is valid UTF-8. The image's configuration needs
+ * no check, because it was parsed from JSON.
  */
 static int check_encoding(const struct draft *d, struct sw_error *err)
 {

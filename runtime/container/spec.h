@@ -22,7 +22,7 @@ struct rt_plan {
 	const struct Pb__TaskSpec *task;
 	const struct img_config *image;
 	const struct rt_user *user;
-	const char *rootfs, *netns, *cgroup; /* netns as in struct rt_spec */
+	const char *rootfs, *netns, *cgroup; /* for `netns`, see struct rt_spec */
 	/*
 	 * The folder that contains the file "hostname", as well as "hosts" and "resolv.conf" if the
 	 * flags below are set.
@@ -40,5 +40,5 @@ struct rt_plan {
 	struct rt_filter_cache *filters; /* if NULL, the runtime compiles the seccomp profile */
 };
 
-/** *ret receives the JSON text, which the caller frees. */
+/** Generates config.json and stores its text in *ret, which the caller frees. */
 int rt_build_config_json(const struct rt_plan *p, char **ret, struct sw_error *err) SW_MUST_CHECK;

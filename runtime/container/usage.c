@@ -14,7 +14,7 @@
 enum { TEXT_MAX = 1 << 20 };
 
 /* cgroup v1 reports "no limit" as a huge number, just below 2^63. */
-#define UNLIMITED_MIN (1ull << 62)
+#define NO_LIMIT_THRESHOLD (1ull << 62)
 
 static char *read_text(const char *folder, const char *name)
 {
@@ -46,8 +46,8 @@ uint64_t rt_usage_parse_field(const char *text, const char *key)
 }
 
 /*
- * The text has two header lines, then a line per interface: its name, eight receive counters and
- * eight transmit counters. Each group begins with the byte count.
+ * /proc/net/dev has two header lines, then a line per interface: its name, eight receive counters
+ * and eight transmit counters. Each group begins with the byte count.
  */
 void rt_usage_parse_net(const char *text, uint64_t *ret_received, uint64_t *ret_sent)
 {
@@ -80,7 +80,7 @@ static void read_memory(pid_t pid, bool v2, struct rt_usage *u)
 	u->memory = read_number(folder, v2 ? "memory.current" : "memory.usage_in_bytes");
 	u->memory -= cache < u->memory ? cache : u->memory;
 	u->memory_limit = read_number(folder, v2 ? "memory.max" : "memory.limit_in_bytes");
-	if (u->memory_limit >= UNLIMITED_MIN)
+	if (u->memory_limit >= NO_LIMIT_THRESHOLD)
 		u->memory_limit = 0;
 }
 
@@ -98,7 +98,7 @@ static void read_cpu(pid_t pid, bool v2, struct rt_usage *u)
 	u->cpu_ns = rt_usage_parse_field(stat, "usage_usec") * 1000;
 }
 
-static void read_processes(pid_t pid, struct rt_usage *u)
+static void read_process_count(pid_t pid, struct rt_usage *u)
 {
 	sw_autofree char *folder = rt_cgroup_path(pid, "pids");
 
@@ -127,6 +127,6 @@ void rt_usage(pid_t pid, struct rt_usage *ret)
 	*ret = (struct rt_usage){0};
 	read_memory(pid, v2, ret);
 	read_cpu(pid, v2, ret);
-	read_processes(pid, ret);
+	read_process_count(pid, ret);
 	read_network(pid, ret);
 }

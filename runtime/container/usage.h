@@ -1,4 +1,7 @@
-/** Reads a container's resource usage from the kernel's counters, for cgroups v1, v2 and hybrid. */
+/**
+ * Reads a container's resource usage from the kernel's counters. Supports cgroup v1, cgroup v2 and
+ * hybrid setups.
+ */
 #pragma once
 
 #include <stdbool.h>

@@ -145,7 +145,7 @@ static int resolve_ids(const char *name, const char *group_name, char *const *ex
 	struct lookup s = {.name = name, .user = u};
 	int rc = 0;
 
-	/* As in Docker, a number is looked up as a name first. */
+	/* As in Docker, even a numeric user is first looked up by name, and only then by ID. */
 	for_each_line(passwd_text, 4, match_passwd, &s);
 	if (!s.found && parse_id(name, &s.id)) {
 		u->uid = s.id;

@@ -1,6 +1,6 @@
 /**
- * Resolves a container's user and groups from the image's passwd and group files, which may be
- * hostile. Does no I/O.
+ * Resolves a container's user and groups from the image's passwd and group files, whose contents
+ * are not trusted. Does no I/O.
  */
 #pragma once
 

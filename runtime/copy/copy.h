@@ -4,7 +4,8 @@
  *
  * These functions block and may change the process's working folder. On a node, swarm-tar runs them
  * after a chroot into the container, so that no path or symbolic link can escape from the
- * container. In the command-line client, they follow no symbolic links below the destination.
+ * container. When the command-line client runs them, they do not follow symbolic links inside the
+ * destination.
  */
 #pragma once
 
@@ -31,9 +32,9 @@ char *copy_top_name(const char *path);
  * contents, they go into `dest`, which is created if necessary. With `keep_owners`, the owners
  * recorded in the stream are kept; otherwise files belong to the caller.
  *
- * `source` is the path that was requested from the sender. This path, rather than the stream,
- * determines which name is created in `dest` and whether only a folder's contents are being copied.
- * If `source` is NULL, the sender is trusted to decide both.
+ * `source` is the path that was requested from the sender. It determines the name that is created
+ * in `dest`, and whether the copy is of a whole folder or only its contents. If `source` is NULL,
+ * the sender is trusted, and both are taken from the stream.
  */
 int copy_in(int fd, const char *source, const char *dest, bool keep_owners,
 	    struct sw_error *err) SW_MUST_CHECK;

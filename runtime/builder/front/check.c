@@ -1,6 +1,7 @@
 /*
  * Implements Docker's build checks, which warn about questionable Dockerfiles. Each function checks
- * one rule, or several rules about the same instruction. The rule names and messages are Docker's.
+ * one rule, or several rules about the same instruction. The rule names and the wording of the
+ * messages are copied from Docker.
  */
 #include "runtime/builder/front/check.h"
 
@@ -66,8 +67,7 @@ bool bld_check_skips(const struct bld_file *f, const char *rule)
 enum letter_case { LOWER = 1, UPPER = 2 };
 
 /*
- * Tells whether the string has lowercase letters, uppercase letters or both, as a mask of enum
- * letter_case.
+ * Returns a mask of LOWER and UPPER, according to which cases occur among the string's letters.
  */
 static unsigned letter_cases(const char *s)
 {
@@ -135,7 +135,7 @@ static void check_from_variables(const struct check *c, const struct bld_node *n
 	}
 }
 
-static void check_stage(const struct check *c, size_t index)
+static void check_from_instruction(const struct check *c, size_t index)
 {
 	static const char *const reserved[] = {"scratch", "context"};
 	const struct bld_stage *s = &c->program->stages[index];
@@ -156,7 +156,10 @@ static void check_stage(const struct check *c, size_t index)
 	}
 	if (s->name == NULL)
 		return;
-	/* The arguments are the base, "AS" and the stage's name as written. */
+	/*
+	 * node->args holds the base image, the word "AS" and the stage's name, as the user wrote
+	 * them.
+	 */
 	if (letter_cases(node->args[2]) & UPPER)
 		WARN(c, node->pos, "StageNameCasing", "Stage name '%s' should be lowercase",
 		     node->args[2]);
@@ -198,7 +201,8 @@ static bool looks_like_secret(const char *name)
 	return secret;
 }
 
-static void check_secret(const struct check *c, const struct bld_instr *instr, const char *arg)
+static void check_name_not_secret(const struct check *c, const struct bld_instr *instr,
+				  const char *arg)
 {
 	sw_autofree char *name = sw_strndup(arg, strcspn(arg, "="));
 
@@ -245,11 +249,11 @@ static void check_instr(const struct check *c, const struct bld_instr *instr)
 			     "format",
 			     bld_kind_name(instr->kind), bld_kind_name(instr->kind));
 		for (char **arg = node->args; instr->kind == BLD_ENV && *arg != NULL; arg += 2)
-			check_secret(c, instr, *arg);
+			check_name_not_secret(c, instr, *arg);
 		return;
 	case BLD_ARG:
 		for (char **arg = node->args; *arg != NULL; arg++)
-			check_secret(c, instr, *arg);
+			check_name_not_secret(c, instr, *arg);
 		return;
 	case BLD_EXPOSE:
 		check_expose(c, instr);
@@ -317,7 +321,7 @@ void bld_check(const struct bld_file *f, const struct bld_program *p, struct bld
 	for (size_t i = 0; i < p->n_global_args; i++)
 		check_instr(&c, &p->global_args[i]);
 	for (size_t i = 0; i < p->n_stages; i++) {
-		check_stage(&c, i);
+		check_from_instruction(&c, i);
 		check_stage_body(&c, &p->stages[i]);
 	}
 }

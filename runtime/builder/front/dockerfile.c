@@ -20,7 +20,7 @@ enum {
 
 struct line_reader {
 	const char *cursor, *end;
-	int line_number; /* of the last line that was read */
+	int line_number; /* the number of the line read most recently */
 };
 
 struct parser {
@@ -409,8 +409,8 @@ int bld_file_parse(const char *text, size_t n, struct bld_file *ret, struct bld_
 		rc = sw_fail(err, SW_EINVAL, "file with no instructions");
 	if (rc < 0) {
 		/*
-		 * Report the position of the most recent instruction or, if the parser has read
-		 * past it, of the current line.
+		 * Report the most recent instruction's position, or the current line if the parser
+		 * has already read past that instruction.
 		 */
 		if (ret_pos != NULL)
 			*ret_pos =

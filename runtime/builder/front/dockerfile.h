@@ -45,7 +45,7 @@ struct bld_node {
 	char **args;                  /* for ENV and LABEL: name, value, name, value, … */
 	enum bld_pair_form pair_form; /* for ENV and LABEL */
 	bool is_json;                 /* written as ["a", "b"] */
-	struct bld_node *trigger;     /* ONBUILD's instruction */
+	struct bld_node *trigger;     /* for ONBUILD: the instruction that follows it */
 	struct bld_heredoc *heredocs;
 	size_t n_heredocs;
 };

@@ -37,10 +37,10 @@ static char *trimmed_copy(const char *s)
 }
 
 /*
- * Parses one --flag[=value]. Quotes protect white space and are removed; a backslash escapes the
- * next character. Returns the end of the flag.
+ * Parses one --flag[=value]. White space inside quotes is kept, and the quotes are removed. A
+ * backslash escapes the next character. Returns a pointer just past the flag.
  */
-static const char *parse_flag(const char *s, char **ret)
+static const char *parse_one_flag(const char *s, char **ret)
 {
 	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX);
 	char quote = 0;
@@ -74,7 +74,7 @@ static const char *parse_flags(const char *s, char ***flags)
 		s = skip_blank(s);
 		if (s[0] != '-' || s[1] != '-')
 			return s;
-		s = parse_flag(s, &flag);
+		s = parse_one_flag(s, &flag);
 		if (sw_streq(flag, "--"))
 			return s;
 		*flags = sw_strv_add(*flags, flag);

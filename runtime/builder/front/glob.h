@@ -25,7 +25,7 @@ bool bld_glob_has_wildcard(const char *pattern);
  */
 char *bld_path_clean(const char *path);
 /**
- * Returns base/path, or just `path` if it is absolute, cleaned as by bld_path_clean. The caller
- * frees the result.
+ * Joins `base` and `path`, ignoring `base` if `path` is absolute, and applies bld_path_clean. The
+ * caller frees the result.
  */
 char *bld_path_join(const char *base, const char *path);

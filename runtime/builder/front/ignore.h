@@ -1,5 +1,5 @@
 /**
- * Decides which files .dockerignore excludes, by Docker's rules, and defines the limits of a build
+ * Decides which files .dockerignore excludes, by Docker's rules, and defines the limits on a build
  * context.
  */
 #pragma once
@@ -10,7 +10,7 @@
 
 struct bld_ignore;
 
-/* Limits of a .dockerignore file: its size in bytes, and the number of patterns. */
+/* Limits on a .dockerignore file: its size in bytes, and the number of patterns. */
 enum { BLD_IGNORE_FILE_MAX = 1 << 20, BLD_IGNORE_PATTERNS_MAX = 10000 };
 
 /*

@@ -45,8 +45,8 @@ static bool parse_bits(const char **s, struct bld_mode_op *op)
 }
 
 /*
- * Parses a clause such as "go=rX" or "u+w-x": user classes, followed by operations that apply to
- * them.
+ * Parses a clause such as "go=rX" or "u+w-x". A clause lists classes of users (u, g, o, a), then
+ * the operations that apply to them.
  */
 static bool parse_clause(const char **s, struct bld_mode *m)
 {
@@ -102,7 +102,7 @@ int bld_mode_parse(const char *text, struct bld_mode *ret, struct sw_error *err)
  * For modes like "g=u": returns the rwx bits of the user class `from`, replicated in all three
  * classes.
  */
-static mode_t copied_bits(mode_t mode, char from)
+static mode_t replicate_class_bits(mode_t mode, char from)
 {
 	mode_t rwx = (from == 'u' ? mode >> 6 : from == 'g' ? mode >> 3 : mode) & 7;
 
@@ -114,7 +114,8 @@ mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool is_folder)
 	mode &= ALL_BITS;
 	for (size_t i = 0; i < m->n_ops; i++) {
 		const struct bld_mode_op *op = &m->ops[i];
-		mode_t bits = op->copy_from != 0 ? copied_bits(mode, op->copy_from) : op->bits;
+		mode_t bits =
+			op->copy_from != 0 ? replicate_class_bits(mode, op->copy_from) : op->bits;
 
 		if (op->conditional_exec && (is_folder || (mode & 0111) != 0))
 			bits |= 0111;

@@ -15,7 +15,7 @@ enum flag_type { FLAG_TEXT, FLAG_BOOL, FLAG_LIST };
 static const struct {
 	const char *name;
 	enum flag_type type;
-} flags[BLD_FLAG_COUNT] = {
+} flag_defs[BLD_FLAG_COUNT] = {
 	[BLD_F_PLATFORM] = {"platform", FLAG_TEXT},
 	[BLD_F_FROM] = {"from", FLAG_TEXT},
 	[BLD_F_CHOWN] = {"chown", FLAG_TEXT},
@@ -42,7 +42,7 @@ enum arity { ANY_ARGS, AT_LEAST_ONE, EXACTLY_ONE, AT_LEAST_TWO };
 
 static int check_from(struct bld_instr *instr, struct sw_error *err);
 static int check_arg(struct bld_instr *instr, struct sw_error *err);
-static int check_pairs(struct bld_instr *instr, struct sw_error *err);
+static int check_name_value_pairs(struct bld_instr *instr, struct sw_error *err);
 static int parse_healthcheck(struct bld_instr *instr, struct sw_error *err);
 static int check_onbuild(struct bld_instr *instr, struct sw_error *err);
 static int check_shell(struct bld_instr *instr, struct sw_error *err);
@@ -64,13 +64,13 @@ static const struct {
 		      BIT(BLD_F_FROM) | BIT(BLD_F_CHOWN) | BIT(BLD_F_CHMOD) | BIT(BLD_F_LINK) |
 			      BIT(BLD_F_PARENTS) | BIT(BLD_F_EXCLUDE)},
 	[BLD_ENTRYPOINT] = {"ENTRYPOINT", ANY_ARGS, 0},
-	[BLD_ENV] = {"ENV", AT_LEAST_ONE, 0, check_pairs},
+	[BLD_ENV] = {"ENV", AT_LEAST_ONE, 0, check_name_value_pairs},
 	[BLD_EXPOSE] = {"EXPOSE", AT_LEAST_ONE, 0},
 	[BLD_HEALTHCHECK] = {"HEALTHCHECK", AT_LEAST_ONE,
 			     BIT(BLD_F_INTERVAL) | BIT(BLD_F_TIMEOUT) | BIT(BLD_F_START_PERIOD) |
 				     BIT(BLD_F_START_INTERVAL) | BIT(BLD_F_RETRIES),
 			     parse_healthcheck},
-	[BLD_LABEL] = {"LABEL", AT_LEAST_ONE, 0, check_pairs},
+	[BLD_LABEL] = {"LABEL", AT_LEAST_ONE, 0, check_name_value_pairs},
 	[BLD_MAINTAINER] = {"MAINTAINER", EXACTLY_ONE, 0},
 	[BLD_ONBUILD] = {"ONBUILD", ANY_ARGS, 0, check_onbuild},
 	[BLD_RUN] = {"RUN", ANY_ARGS, BIT(BLD_F_MOUNT) | BIT(BLD_F_NETWORK) | BIT(BLD_F_SECURITY)},
@@ -90,7 +90,7 @@ const char *bld_kind_name(enum bld_kind k)
 
 const char *bld_instr_flag_at(const struct bld_instr *instr, enum bld_flag flag, size_t k)
 {
-	sw_autofree char *prefix = sw_asprintf("--%s=", flags[flag].name);
+	sw_autofree char *prefix = sw_asprintf("--%s=", flag_defs[flag].name);
 
 	for (char **f = instr->node->flags; f != NULL && *f != NULL; f++) {
 		const char *value = sw_skip_prefix(*f, prefix);
@@ -112,14 +112,14 @@ static int parse_flag(struct bld_instr *instr, const char *text, struct sw_error
 	const char *value = strchr(text, '=');
 	size_t f = 0;
 
-	while (f < BLD_FLAG_COUNT &&
-	       (!sw_streq(flags[f].name, name) || (kinds[instr->kind].allowed_flags & BIT(f)) == 0))
+	while (f < BLD_FLAG_COUNT && (!sw_streq(flag_defs[f].name, name) ||
+				      (kinds[instr->kind].allowed_flags & BIT(f)) == 0))
 		f++;
 	if (f == BLD_FLAG_COUNT)
 		return sw_fail(err, SW_EINVAL, "unknown flag: --%.100s", name);
-	if (instr->flag[f] != NULL && flags[f].type != FLAG_LIST)
+	if (instr->flag[f] != NULL && flag_defs[f].type != FLAG_LIST)
 		return sw_fail(err, SW_EINVAL, "duplicate flag specified: --%s", name);
-	if (flags[f].type == FLAG_BOOL) {
+	if (flag_defs[f].type == FLAG_BOOL) {
 		bool on = value == NULL || strcasecmp(value + 1, "true") == 0;
 
 		if (!on && strcasecmp(value + 1, "false") != 0)
@@ -175,7 +175,7 @@ static int check_arg(struct bld_instr *instr, struct sw_error *err)
 	return 0;
 }
 
-static int check_pairs(struct bld_instr *instr, struct sw_error *err)
+static int check_name_value_pairs(struct bld_instr *instr, struct sw_error *err)
 {
 	for (char **pair = instr->node->args; *pair != NULL; pair += 2)
 		if (**pair == 0)
@@ -252,7 +252,7 @@ static int parse_health_duration(const struct bld_instr *instr, enum bld_flag f,
 	rc = bld_parse_duration(instr->flag[f], ret_ns, err);
 	if (rc == 0 && *ret_ns != 0 && *ret_ns < 1000000)
 		return sw_fail(err, SW_EINVAL, "Interval \"%s\" cannot be less than 1ms",
-			       flags[f].name);
+			       flag_defs[f].name);
 	return rc;
 }
 

@@ -2,7 +2,8 @@
  * Interprets a Dockerfile's instructions: identifies their kinds, checks their flags, and groups
  * them into stages. Variables are not expanded yet. Does no I/O.
  *
- * Strings point into the bld_file that the program was made from, which must outlive the program.
+ * The result is a struct bld_program. Its strings point into the parsed file (struct bld_file),
+ * which must therefore outlive it.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /*
  * Matches the patterns in variable substitutions such as ${x#p}. The matcher avoids backtracking by
  * tracking the set of pattern positions that are reachable at each character. A match takes
- * O(pattern length * value length) steps, and fails after STEPS_MAX.
+ * O(pattern length * value length) steps, and is abandoned if it needs more than STEPS_MAX.
  */
 #include "runtime/builder/front/shellpattern.h"
 
@@ -84,8 +84,8 @@ static void add_position(const struct matcher *m, bool *set, size_t position)
 }
 
 /*
- * Returns the end of the shortest (or `longest`) match that starts at `from`. On failure, returns
- * NO_MATCH or TOO_MANY_STEPS.
+ * Returns the end of the shortest match that starts at `from`, or of the longest if `longest` is
+ * set. On failure, returns NO_MATCH or TOO_MANY_STEPS.
  */
 static ssize_t match_at(struct matcher *m, size_t from, bool longest)
 {

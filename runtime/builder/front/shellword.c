@@ -194,7 +194,7 @@ static int expand_braced(struct lexer *lex, char **ret)
 	sw_autofree char *name = NULL;
 	const char *value;
 	bool has_colon;
-	char op[3] = {0}; /* such as "-" or ":-"; op[has_colon] skips the colon */
+	char op[3] = {0}; /* such as "-" or ":-"; op[has_colon] is the operator without the colon */
 
 	if (*lex->cursor == 0)
 		return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '}'");
@@ -252,7 +252,7 @@ static int expand_dollar(struct lexer *lex, char **ret)
 
 /*
  * Reads a quoted string; the cursor is on the opening quote. Some calls to append_literal pass a
- * bool as the length, so that the character is kept only if the bool is true.
+ * bool as the length: true appends one character, and false appends none.
  */
 static int lex_quoted(struct lexer *lex, char quote, struct output *o)
 {

@@ -1,9 +1,9 @@
 /**
  * Expands the words of a Dockerfile: quotes, escapes and every ${…} form, as Docker's builder does.
  *
- * This is not a shell: there are no commands, and only bld_shell_expand_words splits fields. Does
- * no I/O. The output size and nesting depth are limited, so the worst that a hostile file can cause
- * is an error.
+ * This is not a shell: there are no commands, and only bld_shell_expand_words splits the result
+ * into words. Does no I/O. The output size and nesting depth are limited, so a hostile file can
+ * cause nothing worse than an error.
  */
 #pragma once
 
