@@ -1,4 +1,4 @@
-# Shell functions that deploy/ and tests/ share. Set `top` to the project's root before sourcing this file.
+# Shell functions shared by deploy/ and tests/. Set `top` to the project's root before sourcing this file.
 # shellcheck shell=bash
 
 say() { printf '\033[1m==>\033[0m %s\n' "$*" >&2; }
