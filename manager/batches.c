@@ -47,7 +47,7 @@ void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *
 	rpc_stream_reply(s, &reply.base);
 }
 
-/* A call to batches_send whose callback has not been called yet. */
+/* A pending report: a call to batches_send whose callback has not run yet. */
 struct report {
 	struct manager *manager;
 	/* Set to NULL when the report is abandoned. */

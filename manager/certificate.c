@@ -60,10 +60,10 @@ static int load_subject(struct manager *m, const char *cert, struct sw_error *er
 /* ---- expired certificates ---- */
 
 /*
- * A search for a cluster row that holds the private key of this node's trusted root CA.
+ * A search for a cluster row that holds the private key of the root CA that this node trusts.
  */
 struct root_search {
-	const char *ca_pem;   /* the text of ca.pem, which begins with that root */
+	const char *ca_pem;   /* the text of ca.pem, which begins with the trusted root */
 	Pb__Cluster *cluster; /* the result, or NULL */
 };
 

@@ -1,6 +1,6 @@
 /*
  * Compares the managers' states. Each manager sends a digest of its state to the leader, along with
- * its agents' heartbeats. If the leader had a different digest at the same entry of the Raft log,
+ * its agents' heartbeats. If the leader's own digest at the same Raft index was different,
  * one of the two managers has not applied the log correctly, and an event alerts the operators.
  */
 #include "manager/internal.h"

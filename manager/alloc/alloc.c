@@ -80,7 +80,7 @@ static void alloc_task_changed(struct alloc *a, const Pb__Task *old, const Pb__T
 		omap_set(&a->waiting_tasks, omap_id(new->id), a);
 }
 
-/* Services can request addresses only in a subnet that the user chose. */
+/* Whether the user chose the network's subnet. Only then can services request addresses in it. */
 static bool has_explicit_subnet(const Pb__NetworkSpec *spec)
 {
 	return spec->n_ipam > 0 && spec->ipam[0]->subnet[0] != 0;
@@ -103,8 +103,8 @@ static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const
 		omap_remove(&a->waiting_networks, omap_id(new->id));
 		pool_ensure(a, new->id);
 		/*
-		 * Services may have requested addresses before the network had a subnet. Those
-		 * services are not changing, so their addresses must be reserved here.
+		 * Services may have requested addresses before the network had a subnet. No change
+		 * is reported for those services, so their addresses must be reserved here.
 		 */
 		if (old != NULL && old->prefix == 0 && has_explicit_subnet(new->spec))
 			alloc_reserve_claims(a, NULL, new->id);

@@ -5,7 +5,7 @@
 #include "manager/alloc/alloc.h"
 
 enum {
-	/* avoids Docker's VNIs (4096 and up), as Docker may use the same hosts and UDP port */
+	/* far above Docker's VNIs, which start at 4096: Docker may share our hosts and UDP port */
 	VNI_FIRST = 1 << 23,
 	VNI_LAST = (1 << 24) - 1,
 	/* the range from which a published port is chosen if the spec does not specify one */

@@ -50,8 +50,9 @@ bool alloc_needs_vip(const Pb__Service *s, uint64_t network_id)
 }
 
 /*
- * A service that is being removed releases its ports. It accepts no new connections, and another
- * service may publish the ports immediately, as with Docker.
+ * Returns 0 for a service that is being removed, so that its ports are released. Such a service
+ * accepts no new connections, and another service may publish the ports immediately, as with
+ * Docker.
  */
 static size_t n_requested_ports(const Pb__Service *s)
 {
@@ -74,7 +75,10 @@ static bool ports_need_update(const Pb__Service *s)
 	return false;
 }
 
-/* The "host" and "none" networks have no subnet, so a service needs no virtual IP in them. */
+/*
+ * Whether the service lacks a virtual IP, or has one that it no longer needs. It needs none in the
+ * "host" and "none" networks, which have no subnet.
+ */
 static bool vips_need_update(const struct store *store, const struct store_tx *tx,
 			     const Pb__Service *s)
 {

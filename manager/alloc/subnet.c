@@ -47,7 +47,8 @@ const Pb__Network *subnet_find_overlapping_network(const struct alloc *a, uint32
 	return NULL;
 }
 
-static bool overlaps_network_in_tx(const struct store_tx *tx, uint32_t subnet, unsigned prefix)
+static bool overlaps_subnet_assigned_in_tx(const struct store_tx *tx, uint32_t subnet,
+					   unsigned prefix)
 {
 	struct store_iter it = {0};
 	const struct store_head *object;
@@ -127,7 +128,7 @@ int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *re
 							    subnet_prefix) != NULL ||
 			    subnet_find_overlapping_route(a, (uint32_t)candidate, subnet_prefix,
 							  &route, &route_prefix) != NULL ||
-			    overlaps_network_in_tx(tx, (uint32_t)candidate, subnet_prefix))
+			    overlaps_subnet_assigned_in_tx(tx, (uint32_t)candidate, subnet_prefix))
 				continue;
 			*ret_subnet = (uint32_t)candidate;
 			*ret_prefix = subnet_prefix;

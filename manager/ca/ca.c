@@ -34,7 +34,10 @@ void ca_free(struct ca *c)
 	free(c);
 }
 
-/* Only the certificate whose serial number is stored in the operator's row is valid. */
+/*
+ * Admits an operator only if the certificate has the serial number that is stored in the operator's
+ * row.
+ */
 static int admit_operator(const struct store *store, const struct rpc_peer *peer,
 			  struct sw_error *err)
 {
@@ -172,9 +175,9 @@ static bool has_certified_key(const Pb__Node *n, const struct pki_subject *subje
  * Checks a certificate that TLS no longer accepts, because it has expired or the CA was rotated
  * while the node was offline. The node therefore sends the certificate in its request, and the
  * signing request (CSR) must be signed with the certificate's key. Only the node's latest
- * certificate is accepted, so an old copy is useless. The node must also still have a row: checking
- * for a revocation is not enough, because revocations are deleted once the node's last certificate
- * has expired.
+ * certificate is accepted, so an old copy is useless. The node must also still exist in the store:
+ * checking for a revocation is not enough, because revocations are deleted once the node's last
+ * certificate has expired.
  */
 static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 			      uint64_t *ret_node_id, struct sw_error *err)
@@ -306,8 +309,8 @@ static void issue_on_end(struct rpc_stream *s, const struct sw_error *status, vo
 static const struct rpc_stream_ops issue_ops = {.on_end = issue_on_end};
 
 /*
- * manager_cert_ms lets admit_manager tell a newly promoted manager from a demoted one, even when
- * this manager's state is stale.
+ * The node's manager_cert_ms field lets admit_manager tell a newly promoted manager from a demoted
+ * one, even when this manager's state is stale.
  */
 void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_number)
 {
@@ -396,12 +399,12 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	store_tx_free(tx);
 }
 
-enum { ANY_NODE_ROLES = RPC_ROLE_NONE | RPC_ROLE_WORKER | RPC_ROLE_MANAGER };
+enum { NODE_OR_ANONYMOUS_ROLES = RPC_ROLE_NONE | RPC_ROLE_WORKER | RPC_ROLE_MANAGER };
 
 const struct rpc_method ca_methods[] = {
 	{"/swarm.v1.Ca/Root", &pb__root_request__descriptor, &pb__root_reply__descriptor, RPC_UNARY,
-	 ANY_NODE_ROLES, RPC_ANY_MANAGER, ca_on_root},
+	 NODE_OR_ANONYMOUS_ROLES, RPC_ANY_MANAGER, ca_on_root},
 	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
-	 RPC_UNARY, ANY_NODE_ROLES, RPC_LEADER, ca_on_issue},
+	 RPC_UNARY, NODE_OR_ANONYMOUS_ROLES, RPC_LEADER, ca_on_issue},
 	{0},
 };

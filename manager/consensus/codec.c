@@ -127,8 +127,8 @@ static uint64_t get_uint(struct reader *r, size_t bytes)
 	return value;
 }
 
-/* Reads a log index or a term. */
-static uint64_t get_index(struct reader *r)
+/* Reads a log index or a term, and marks the frame as malformed if it exceeds INDEX_MAX. */
+static uint64_t get_index_or_term(struct reader *r)
 {
 	uint64_t value = get_uint(r, 8);
 
@@ -185,22 +185,22 @@ bool cons_conf_is_valid(const uint8_t *p, size_t n)
 	return r.remaining < 8;
 }
 
-static bool is_valid_entry(const struct cons_frame_entry *s, uint64_t min_term, uint64_t max_term)
+static bool is_valid_entry(const struct cons_frame_entry *e, uint64_t min_term, uint64_t max_term)
 {
-	if (s->type < CONS_COMMAND || s->type > CONS_CONF_CHANGE)
+	if (e->type < CONS_COMMAND || e->type > CONS_CONF_CHANGE)
 		return false;
-	if (s->n > CONS_MAX_ENTRY || s->term < min_term || s->term > max_term || s->term == 0)
+	if (e->n > CONS_MAX_ENTRY || e->term < min_term || e->term > max_term || e->term == 0)
 		return false;
-	return s->type != CONS_CONF_CHANGE || cons_conf_is_valid(s->p, s->n);
+	return e->type != CONS_CONF_CHANGE || cons_conf_is_valid(e->p, e->n);
 }
 
 static void get_append(struct reader *r, struct cons_frame *f)
 {
 	uint64_t prev_term;
 
-	f->append.prev_index = get_index(r);
-	f->append.prev_term = get_index(r);
-	f->append.commit_index = get_index(r);
+	f->append.prev_index = get_index_or_term(r);
+	f->append.prev_term = get_index_or_term(r);
+	f->append.commit_index = get_index_or_term(r);
 	f->append.n = (uint32_t)get_uint(r, 4);
 	if (f->append.n > r->remaining / ENTRY_HEADER_BYTES ||
 	    (f->append.prev_index == 0) != (f->append.prev_term == 0))
@@ -215,20 +215,20 @@ static void get_append(struct reader *r, struct cons_frame *f)
 	}
 	prev_term = f->append.prev_term;
 	for (uint32_t i = 0; i < f->append.n && !r->malformed; i++) {
-		struct cons_frame_entry *s = &f->append.entries[i];
+		struct cons_frame_entry *e = &f->append.entries[i];
 
-		s->p = get_bytes(r, s->n);
-		if (s->p == NULL || !is_valid_entry(s, prev_term, f->term))
+		e->p = get_bytes(r, e->n);
+		if (e->p == NULL || !is_valid_entry(e, prev_term, f->term))
 			r->malformed = true;
-		prev_term = s->term;
+		prev_term = e->term;
 	}
 }
 
 static void get_snapshot(struct reader *r, struct cons_frame *f)
 {
-	f->snapshot.index = get_index(r);
-	f->snapshot.last_term = get_index(r);
-	f->snapshot.conf_index = get_index(r);
+	f->snapshot.index = get_index_or_term(r);
+	f->snapshot.last_term = get_index_or_term(r);
+	f->snapshot.conf_index = get_index_or_term(r);
 	f->snapshot.total = get_uint(r, 8);
 	f->snapshot.offset = get_uint(r, 8);
 	f->snapshot.conf_len = (uint32_t)get_uint(r, 4);
@@ -253,14 +253,14 @@ static void get_body(struct reader *r, struct cons_frame *f)
 		get_append(r, f);
 		return;
 	case CONS_F_APPEND_RESULT:
-		f->append_result.rejected_index = get_index(r);
-		f->append_result.last_index = get_index(r);
+		f->append_result.rejected_index = get_index_or_term(r);
+		f->append_result.last_index = get_index_or_term(r);
 		f->append_result.features = (uint16_t)get_uint(r, 2);
 		return;
 	case CONS_F_VOTE:
 		f->vote.candidate_id = get_uint(r, 8);
-		f->vote.last_index = get_index(r);
-		f->vote.last_term = get_index(r);
+		f->vote.last_index = get_index_or_term(r);
+		f->vote.last_term = get_index_or_term(r);
 		flags = get_uint(r, 1);
 		f->vote.disrupt_leader = (flags & FLAG_DISRUPT) != 0;
 		f->vote.pre_vote = (flags & FLAG_PRE_VOTE) != 0;
@@ -275,15 +275,15 @@ static void get_body(struct reader *r, struct cons_frame *f)
 		get_snapshot(r, f);
 		return;
 	case CONS_F_TIMEOUT_NOW:
-		f->timeout_now.last_index = get_index(r);
-		f->timeout_now.last_term = get_index(r);
+		f->timeout_now.last_index = get_index_or_term(r);
+		f->timeout_now.last_term = get_index_or_term(r);
 		return;
 	case CONS_F_SNAPSHOT_ACK:
-		f->ack.index = get_index(r);
+		f->ack.index = get_index_or_term(r);
 		f->ack.received_bytes = get_uint(r, 8);
 		return;
 	case CONS_F_GONE:
-		f->gone.conf_index = get_index(r);
+		f->gone.conf_index = get_index_or_term(r);
 		return;
 	}
 	r->malformed = true;
@@ -296,7 +296,7 @@ int cons_frame_decode(const uint8_t *p, size_t n, struct cons_frame *ret, struct
 	uint64_t version = get_uint(&r, 1);
 
 	f.type = (enum cons_frame_type)get_uint(&r, 1);
-	f.term = get_index(&r);
+	f.term = get_index_or_term(&r);
 	if (!r.malformed && version != FRAME_VERSION)
 		return sw_fail(err, SW_EUNSUPP,
 			       "received a Raft frame of version %u, but this manager speaks "

@@ -12,7 +12,7 @@
 enum {
 	CONS_FRAME_SOFT_MAX = 1024 * 1024, /* frames are filled with entries up to this size */
 	CONS_FRAME_MAX = 2 * CONS_FRAME_SOFT_MAX,
-	CONS_CONF_MAX = 64 * 1024,
+	CONS_CONF_MAX = 64 * 1024, /* bytes in an encoded configuration (list of members) */
 	CONS_MEMBERS_MAX = 64,
 	CONS_ADDRESS_MAX = 127,
 };

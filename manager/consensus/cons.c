@@ -26,12 +26,13 @@ enum { MAX_IN_FLIGHT = 8192, MAX_INBOUND_BYTES = 64 * 1024 * 1024 };
 typedef void (*done_cb)(void *arg, int status, uint64_t index);
 
 /*
- * A call to cons_propose, or to cons_barrier (a "reader"), whose callback has not been called yet.
- * The results of membership changes are delivered through this struct too.
+ * A call to cons_propose or cons_barrier whose callback has not run yet. A call to cons_barrier is
+ * known as a "reader", because its caller is waiting to read the state. The results of membership
+ * changes are delivered through this struct too.
  */
 struct proposal {
 	struct sw_list link;
-	struct cons_entry *entry; /* NULL for a reader; the readers of one turn share a barrier */
+	struct cons_entry *entry; /* NULL for a reader; a turn's readers share a barrier entry */
 	uint64_t index, term;
 	int status;
 	done_cb cb;
@@ -374,8 +375,8 @@ static void move_pending(struct cons *c, bool proposals, uint64_t index, uint64_
 }
 
 /*
- * Submits all of this turn's proposals in one batch. If readers are waiting, one shared barrier is
- * appended.
+ * Submits all of this turn's proposals in one batch. If readers are waiting, one barrier (an empty
+ * entry) is appended for all of them.
  */
 static void submit_proposals(struct cons *c)
 {

@@ -126,7 +126,7 @@ int cons_protect_key(struct cons *c, struct sw_error *err) SW_MUST_CHECK;
 void cons_receive(struct cons *c, uint64_t from, const char *address, const uint8_t *p, size_t n);
 /**
  * Reports that the connection to a member broke. If that member was the leader, a quick fail-over
- * follows (docs/protocols/raft.md).
+ * follows: the voters start an election without waiting for the timeout (timing.c).
  */
 void cons_peer_lost(struct cons *c, uint64_t raft_id);
 /** Reports that the leader no longer considers us a member. This leads to `on_fatal`. */
@@ -180,16 +180,16 @@ size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap);
 /** The index of the last applied configuration. */
 uint64_t cons_members_index(const struct cons *c);
 /**
- * Only the leader can change the membership, and only one change at a time (SW_EPRECOND while
- * another is in progress). cb is called in the same way as by cons_propose. cons_add_member adds
- * the member as a standby (without a vote), lets it catch up and then makes it a voter. If the
- * member is already a voter, only its address is changed.
+ * Adds the member as a standby (without a vote), lets it catch up and then makes it a voter. If the
+ * member is already a voter, only its address is changed. Only the leader can add or remove
+ * members, and only one at a time (SW_EPRECOND while another change is in progress). cb is called
+ * in the same way as by cons_propose.
  */
 void cons_add_member(struct cons *c, uint64_t raft_id, const char *address,
 		     void (*cb)(void *arg, int status, uint64_t index), void *arg);
 /**
- * If the leader is asked to remove itself, it transfers leadership, and the call fails with
- * SW_ENOTLEADER. The caller must repeat the request on the new leader.
+ * Removes a member. If the leader is asked to remove itself, it transfers leadership, and the call
+ * fails with SW_ENOTLEADER. The caller must repeat the request on the new leader.
  */
 void cons_remove_member(struct cons *c, uint64_t raft_id,
 			void (*cb)(void *arg, int status, uint64_t index), void *arg);

@@ -1,9 +1,9 @@
 /*
  * Handles the events of the core, which is the I/O-free part of a Raft member (core.h): frames from
- * peers, completed disk writes, proposals, and startup. Each becomes one or more steps of libraft,
- * called "raft" below (step.c). After that, the core applies any committed entries, and begins a
- * snapshot if one is due. Labels such as S5 refer to the guards (workarounds for libraft's flaws)
- * in guards.c.
+ * peers, completed disk writes, proposals, and startup. Each event is passed to libraft (called
+ * "raft" below) in one or more steps; see step.c. After that, the core applies any committed
+ * entries, and begins a snapshot if one is due. Labels such as S5 refer to guards (workarounds for
+ * libraft's flaws); see guards.c.
  */
 #include "manager/consensus/core.h"
 
@@ -128,7 +128,9 @@ static void start_raft(struct cons_core *c)
 	struct raft_snapshot_metadata meta = {0};
 	struct raft_entry *entries = NULL;
 
-	/* S5: a sole voter would lead again in its old term, so begin a new term first. */
+	/*
+	 * S5: libraft would let a sole voter lead again in its old term, so begin a new term first.
+	 */
 	if (is_sole_voter_in_log(c) && guard_enabled(c, CONS_S5)) {
 		if (!c->io.set_term(c->io.arg, c->term + 1, c->options.raft_id))
 			return; /* retried on the next tick */
@@ -139,7 +141,7 @@ static void start_raft(struct cons_core *c)
 	raft_seed(&c->raft, (unsigned)sw_rand_u64(&c->rand));
 	raft_set_pre_vote(&c->raft, true);
 	raft_set_election_timeout(&c->raft, (unsigned)c->options.election_ms);
-	raft_set_heartbeat_timeout(&c->raft, 1); /* S11: the leader is paced by our own timer */
+	raft_set_heartbeat_timeout(&c->raft, 1); /* S11: our own timer paces the heartbeats */
 	raft_set_install_snapshot_timeout(&c->raft, (unsigned)c->options.install_timeout_ms);
 	raft_set_max_inflight_entries(&c->raft, MAX_INFLIGHT_ENTRIES);
 	c->started = true;
@@ -282,9 +284,9 @@ static void apply_committed(struct cons_core *c)
 }
 
 /*
- * A snapshot writes the whole state, so we wait until the log is as large as the last snapshot.
- * That keeps the cost per entry independent of the cluster's size. The log's memory limit can still
- * force an earlier snapshot.
+ * Taking a snapshot means writing the whole state, so we wait until the log is as large as the last
+ * snapshot. That keeps the cost per entry independent of the cluster's size. A snapshot is taken
+ * earlier if the log reaches its size limit.
  */
 static bool is_snapshot_due(const struct cons_core *c)
 {
@@ -493,14 +495,14 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 static void receive_append(struct cons_core *c, uint64_t from, const char *address,
 			   struct cons_frame *f)
 {
-	struct cons_frame_entry *spans = f->append.entries;
+	struct cons_frame_entry *frame_entries = f->append.entries;
 	uint32_t remaining;
 
 	if (!guard_trim_append(c, f))
 		return;
 	remaining = f->append.n;
 	do {
-		uint32_t n = guard_batch_length(c, spans, remaining);
+		uint32_t n = guard_batch_length(c, frame_entries, remaining);
 		struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
 		struct raft_event ev = {.type = RAFT_RECEIVE};
 		struct raft_entry *entries = n > 0 ? sw_new_n(struct raft_entry, n) : NULL;
@@ -511,10 +513,10 @@ static void receive_append(struct cons_core *c, uint64_t from, const char *addre
 		void *dummy_batch = n > 0 ? raft_malloc(1) : NULL;
 
 		for (uint32_t i = 0; i < n; i++) {
-			entries[i].term = spans[i].term;
-			entries[i].type = spans[i].type;
-			entries[i].buf.base = (void *)(uintptr_t)spans[i].p;
-			entries[i].buf.len = spans[i].n;
+			entries[i].term = frame_entries[i].term;
+			entries[i].type = frame_entries[i].type;
+			entries[i].buf.base = (void *)(uintptr_t)frame_entries[i].p;
+			entries[i].buf.len = frame_entries[i].n;
 			entries[i].batch = dummy_batch;
 		}
 		m.server_id = from;
@@ -533,8 +535,8 @@ static void receive_append(struct cons_core *c, uint64_t from, const char *addre
 		if (n == 0)
 			break;
 		f->append.prev_index += n;
-		f->append.prev_term = spans[n - 1].term;
-		spans += n;
+		f->append.prev_term = frame_entries[n - 1].term;
+		frame_entries += n;
 		remaining -= n;
 	} while (remaining > 0 && !c->stalled && !c->failed);
 }
@@ -596,7 +598,7 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 	core_step(c, &ev);
 }
 
-/* Records when the sender was last heard from. A new sender replaces the oldest record. */
+/* Records when the sender was last heard from. A new sender takes over the oldest record. */
 static void record_contact(struct cons_core *c, uint64_t from)
 {
 	size_t slot = 0;
@@ -618,8 +620,8 @@ static void record_contact(struct cons_core *c, uint64_t from)
  * removed member keeps asking for votes until it is notified. Only a leader that has applied an
  * entry of its own term can be sure that the sender is not a member.
  */
-static bool send_gone(struct cons_core *c, uint64_t from, const char *address,
-		      const struct cons_frame *f)
+static bool notify_if_removed(struct cons_core *c, uint64_t from, const char *address,
+			      const struct cons_frame *f)
 {
 	struct cons_frame gone = {.type = CONS_F_GONE, .term = raft_current_term(&c->raft)};
 
@@ -664,7 +666,7 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const c
 	if (cons_frame_decode(p, n, &f, NULL) != 0)
 		return;
 	record_contact(c, from);
-	if (guard_stale_term(c, from, address, &f) || send_gone(c, from, address, &f)) {
+	if (guard_stale_term(c, from, address, &f) || notify_if_removed(c, from, address, &f)) {
 		cons_frame_fini(&f);
 		return;
 	}

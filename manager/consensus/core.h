@@ -37,8 +37,8 @@ struct cons_entry *cons_entry_ref(struct cons_entry *e);
 void cons_entry_unref(struct cons_entry *e);
 
 /**
- * The index, term and members that a snapshot covers. `conf` is an encoded configuration (codec.h)
- * and is owned by the struct.
+ * A snapshot's metadata: the index and term of its last entry, and the members at that point.
+ * `conf` is an encoded configuration (codec.h) and is owned by the struct.
  */
 struct cons_meta {
 	uint64_t index, term, conf_index;
@@ -101,11 +101,11 @@ struct cons_io {
 	void (*snapshot_take)(void *arg, const struct cons_meta *m);
 	/** Deletes a finished snapshot that is already out of date. */
 	void (*snapshot_discard)(void *arg, uint64_t index);
-	/** Snapshots older than `index` are no longer needed. */
+	/** Deletes the snapshots older than `index`, which are no longer needed. */
 	void (*snapshot_retire)(void *arg, uint64_t index);
 	/**
 	 * Opens a snapshot for sending, or returns NULL if it does not exist. An open snapshot
-	 * stays readable after it is retired.
+	 * stays readable after snapshot_retire has deleted it.
 	 */
 	void *(*snapshot_open)(void *arg, uint64_t index, uint64_t *ret_size);
 	/** Returns the number of bytes read, or 0 on an error. */

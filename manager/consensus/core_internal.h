@@ -19,7 +19,7 @@ enum op_kind { OP_WRITE, OP_SNAPSHOT, OP_INSTALL };
 struct disk_op {
 	enum op_kind kind;
 	uint64_t seq;
-	uint64_t last_index; /* OP_WRITE: its last entry that is still valid (S4) */
+	uint64_t last_index; /* OP_WRITE: the last of its entries that is still valid (S4) */
 	bool superseded;     /* OP_WRITE: a snapshot was installed after it */
 };
 
@@ -103,11 +103,11 @@ struct cons_core {
 	bool installing;                    /* a received snapshot is being written to disk */
 	struct incoming_snapshot *incoming; /* the snapshot being received or installed */
 	bool taking_snapshot, committing_snapshot;
-	/* bytes of entries applied since the last snapshot: in total, and up to `new_snapshot` */
-	size_t bytes_since_snapshot, new_snapshot_log_bytes;
-	size_t last_snapshot_size;  /* size of the last snapshot that this process took */
-	uint64_t n_entries_to_keep; /* how many entries covered by `new_snapshot` to keep */
-	struct cons_meta new_snapshot;
+	size_t bytes_since_snapshot;   /* size of the entries applied since the last snapshot */
+	size_t new_snapshot_log_bytes; /* how many of those bytes `new_snapshot` covers */
+	size_t last_snapshot_size;     /* size of the last snapshot that this process took */
+	uint64_t n_entries_to_keep;    /* entries to keep although `new_snapshot` covers them */
+	struct cons_meta new_snapshot; /* the snapshot being taken or committed */
 
 	/* S12: the first entry whose local write is held back, or 0 */
 	uint64_t hold_from;
@@ -116,7 +116,7 @@ struct cons_core {
 	/* S12: entries from this index on are not sent until they are on our own disk. */
 	uint64_t unsent_from;
 
-	bool was_leader; /* raft's state was RAFT_LEADER at the end of the last event */
+	bool was_leader; /* raft's state was RAFT_LEADER after the last step */
 	/* what was last reported to cons_io.on_role */
 	bool notified_leading;
 	uint64_t notified_leader_id;
@@ -191,7 +191,7 @@ bool step_resume(struct cons_core *c);
 /** Queues a write of the entries from index `from` on. */
 void step_queue_write(struct cons_core *c, uint64_t from);
 
-/* guards.c */
+/* guards.c, where each of these functions is explained */
 bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
 		      const struct cons_frame *f);
 bool guard_trim_append(struct cons_core *c, struct cons_frame *f);

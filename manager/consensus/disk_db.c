@@ -64,7 +64,7 @@ struct disk_db {
 	size_t cap_sealed;
 };
 
-static void file_path(const struct disk_db *d, const char *name, char out[PATH_MAX])
+static void build_path(const struct disk_db *d, const char *name, char out[PATH_MAX])
 {
 	snprintf(out, PATH_MAX, "%s/%s", d->dir, name);
 }
@@ -123,8 +123,8 @@ static void reserve_space(struct disk_db *d)
 	for (size_t i = 0; i < SW_COUNT(d->reservations); i++) {
 		struct reservation *r = &d->reservations[i];
 		/*
-		 * Uses lseek because, on Linux 6.13+, an fstat forces the next write to update the
-		 * inode.
+		 * Gets the size with lseek because, on Linux 6.13+, an fstat forces the next write
+		 * to update the inode.
 		 */
 		off_t size = lseek(r->fd, 0, SEEK_END);
 
@@ -141,7 +141,7 @@ static void open_reservations(struct disk_db *d)
 	for (size_t i = 0; i < SW_COUNT(names); i++) {
 		char path[PATH_MAX];
 
-		file_path(d, names[i], path);
+		build_path(d, names[i], path);
 		d->reservations[i].fd = open(path, O_WRONLY | O_CLOEXEC);
 	}
 	reserve_space(d);
@@ -370,7 +370,7 @@ static int open_sqlite(struct disk_db *d, bool is_new, struct sw_error *err)
 	uint64_t version = 0;
 	int rc;
 
-	file_path(d, "raft.db", path);
+	build_path(d, "raft.db", path);
 	if (sqlite3_open_v2(path, &d->db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, NULL) !=
 	    SQLITE_OK)
 		return fail_db(d, err, "opening the database");
@@ -418,16 +418,16 @@ static int open_files(struct disk_db *d, bool is_new, struct sw_error *err)
 	char path[PATH_MAX], db_path[PATH_MAX];
 	int rc;
 
-	file_path(d, "raft.db", db_path);
+	build_path(d, "raft.db", db_path);
 	if (!is_new && !sw_path_exists(db_path))
 		return sw_fail(err, SW_ECORRUPT,
 			       "%s is missing, but the folder is not empty: " REJOIN_ADVICE,
 			       db_path);
-	file_path(d, "key", path);
+	build_path(d, "key", path);
 	rc = seal_open(path, is_new, &d->seal, err);
 	if (rc != 0)
 		return rc;
-	file_path(d, "mark", path);
+	build_path(d, "mark", path);
 	d->mark_fd = open(path, O_RDWR | O_CLOEXEC | (is_new ? O_CREAT : 0), 0600);
 	if (d->mark_fd < 0)
 		return sw_fail_sys(err, errno, "opening %s, without which the log can't be trusted",
@@ -456,7 +456,7 @@ int disk_db_open(const char *dir, uint64_t raft_id, struct disk_db **ret, struct
 	d = sw_new(struct disk_db);
 	strncpy(d->dir, dir, sizeof d->dir - 1);
 	d->lock_fd = d->mark_fd = d->reservations[0].fd = d->reservations[1].fd = -1;
-	file_path(d, "lock", path);
+	build_path(d, "lock", path);
 	rc = sw_lock_file(path, &d->lock_fd, err);
 	is_new = rc == 0 && is_folder_empty(d);
 	if (rc == 0)

@@ -88,10 +88,10 @@ void guard_truncate_writes(struct cons_core *c, uint64_t from)
 
 /*
  * S17: after asking us to send a snapshot, libraft waits for a result that names that snapshot's
- * index. Meanwhile, its heartbeats refer to the newest snapshot. If a newer snapshot overtakes the
- * transfer, or the result is lost, no rejection ever names the awaited index, and nothing is sent
- * until install_snapshot_timeout. To avoid that wait, the next rejection is rewritten to name the
- * lost snapshot.
+ * index. Meanwhile, libraft's heartbeats refer to the newest snapshot. If a newer snapshot is taken
+ * during the transfer, or the result is lost, no rejection ever names the awaited index, and
+ * nothing is sent until install_snapshot_timeout. To avoid that wait, the next rejection is
+ * rewritten to name the lost snapshot.
  */
 void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *f)
 {

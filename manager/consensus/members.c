@@ -21,8 +21,9 @@ static void change_end(struct cons_core *c, int status, uint64_t index)
 }
 
 /*
- * Returns the address to record for `s`. If the member being added has taken that address, `s` gets
- * a placeholder until it reports its new address, because libraft refuses duplicate addresses.
+ * Returns the address to record for the existing member `s`. If the member being added has taken
+ * over the address of `s`, then `s` gets a placeholder until it reports its new address, because
+ * libraft refuses duplicate addresses.
  */
 static const char *address_to_record(const struct cons_core *c, const struct raft_server *s,
 				     char buf[64])

@@ -3,8 +3,8 @@
  *
  * The new group begins with a snapshot of everything in that member's log, at an index and a term
  * that the old group never reached. Agents accept only a manager whose state is at least as new as
- * what they have seen, so this lets them accept the new group at once. A lost member that comes
- * back finds a higher term and a newer configuration, and steps down.
+ * what they have seen, so the high index lets them accept the new group at once. A lost member that
+ * comes back finds a higher term and a newer configuration, and steps down.
  */
 #include "manager/consensus/cons.h"
 

@@ -1,4 +1,7 @@
-/** AES-256-GCM for data on disk, so that damaged data is detected and never used. */
+/**
+ * Seals (encrypts and authenticates) data on disk with AES-256-GCM, so that damaged data is
+ * detected and never used.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -6,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct seal;
+struct seal; /* a key, with its cipher state */
 
 enum { SEAL_OVERHEAD = 30 }; /* format (1 byte), key ID (1), nonce (12) and tag (16) */
 

@@ -12,7 +12,7 @@
 
 /**
  * Writes a snapshot, calling `next` for more data until it returns 0. The file is created
- * atomically and durably. Each thread needs its own seal.
+ * atomically and durably. Threads must not share `seal`, which encrypts the data.
  */
 int snapshot_write(const char *dir, struct seal *seal, uint64_t index,
 		   size_t (*next)(void *arg, uint8_t *buf, size_t cap), void *arg,

@@ -1,8 +1,8 @@
 /*
  * Passes one event to libraft ("raft" below), and carries out the resulting update in the order
- * that libraft requires. The term and vote are made durable first. Then come the entries, the
- * snapshot, the messages, the state and the commit index. Labels such as S12 refer to guards
- * (workarounds for libraft's flaws); see guards.c.
+ * that libraft requires. The term and vote are made durable first. Then the entries, the snapshot,
+ * the messages, the commit index and any change of leadership are handled. Labels such as S12 refer
+ * to guards (workarounds for libraft's flaws); see guards.c.
  */
 #include "manager/consensus/core.h"
 
@@ -11,7 +11,7 @@
 #include "base/str.h"
 #include "manager/consensus/core_internal.h"
 
-enum { HOLD_MS = 2000 }; /* S12: how long to delay a write for a new voter's ack */
+enum { MAX_WRITE_DELAY_MS = 2000 }; /* S12: how long a write may wait for a new voter's ack */
 
 /*
  * Sends the message's entries in one or more frames, each of up to about CONS_FRAME_SOFT_MAX bytes.
@@ -21,7 +21,7 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 	const struct raft_append_entries *a = &m->append_entries;
 	struct cons_frame f = {.type = CONS_F_APPEND, .term = a->term};
 	uint64_t prev = a->prev_log_index, end = prev + a->n_entries;
-	struct cons_frame_entry *spans =
+	struct cons_frame_entry *frame_entries =
 		a->n_entries > 0 ? sw_new_n(struct cons_frame_entry, a->n_entries) : NULL;
 
 	/* S12: a change from two voters to one is sent only once it is on our own disk. */
@@ -30,7 +30,7 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 	f.append.prev_index = prev;
 	f.append.prev_term = a->prev_log_term;
 	f.append.commit_index = a->leader_commit;
-	f.append.entries = spans;
+	f.append.entries = frame_entries;
 	do {
 		size_t bytes = 0;
 
@@ -40,7 +40,7 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 
 			if (e == NULL || (f.append.n > 0 && bytes + e->n > CONS_FRAME_SOFT_MAX))
 				break;
-			spans[f.append.n++] =
+			frame_entries[f.append.n++] =
 				(struct cons_frame_entry){e->term, e->data, e->n, e->type};
 			bytes += e->n + 16u; /* allow for the entry's header */
 		}
@@ -48,9 +48,9 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 			break;
 		prev += f.append.n;
 		f.append.prev_index = prev;
-		f.append.prev_term = spans[f.append.n - 1].term;
+		f.append.prev_term = frame_entries[f.append.n - 1].term;
 	} while (prev < end);
-	free(spans);
+	free(frame_entries);
 }
 
 static void send_message(struct cons_core *c, struct raft_message *m)
@@ -131,8 +131,8 @@ static void collect_entries(struct cons_core *c, struct raft_update *u)
 /*
  * S12: detects when this leader changes the number of voters from one to two, or from two to one.
  * In the first case, we delay writing the change until the new voter has it, because no member
- * could lead if we crashed while holding the only copy. In the second case, we delay sending the
- * change until we have written it.
+ * could become leader if we crashed while holding the only copy. In the second case, we delay
+ * sending the change until we have written it.
  */
 static void check_voter_count_change(struct cons_core *c, uint64_t index,
 				     const struct cons_entry *e)
@@ -151,7 +151,7 @@ static void check_voter_count_change(struct cons_core *c, uint64_t index,
 	if (new_voters == 2 && old_voters == 1) {
 		c->hold_from = index;
 		c->hold_voter_id = c->change.raft_id;
-		c->hold_deadline_ms = c->now + HOLD_MS;
+		c->hold_deadline_ms = c->now + MAX_WRITE_DELAY_MS;
 	} else if (new_voters == 1 && old_voters == 2) {
 		c->unsent_from = index;
 	}
@@ -194,10 +194,10 @@ static void append_held_entries(struct cons_core *c, uint64_t from)
 		 * new leader's log includes the change, so it is safe to write now. If the change
 		 * has just been overwritten instead, this writes its replacement.
 		 */
-		uint64_t hold_from = c->hold_from;
+		uint64_t delayed_from = c->hold_from;
 
 		c->hold_from = 0;
-		step_queue_write(c, hold_from);
+		step_queue_write(c, delayed_from);
 	}
 }
 

@@ -70,7 +70,7 @@ static bool is_excluded(const struct cons_core *c)
 
 /*
  * Asks the leader whether we were removed, by sending a pre-vote request. The request changes no
- * term, and the leader answers if we are no longer a member (send_gone in core.c).
+ * term, and the leader answers if we are no longer a member (notify_if_removed in core.c).
  */
 static void tick_removal_check(struct cons_core *c)
 {

@@ -1,6 +1,6 @@
 /*
- * Transfers snapshots between Raft members. When libraft ("raft" below) asks for a snapshot, its
- * file is sent in chunks, one at a time, and each chunk is resent until it is acknowledged. The
+ * Transfers snapshots between Raft members. When libraft ("raft" below) asks us to send a snapshot,
+ * the file is sent in chunks, one at a time, and each chunk is resent until it is acknowledged. The
  * receiver assembles the chunks in memory, and raft gets a single InstallSnapshot at the end. S8
  * and S9 are guards (workarounds for libraft's flaws); see guards.c.
  */
@@ -275,8 +275,8 @@ void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
 		return;
 	if (f->snapshot.index <= c->commit_index) {
 		/*
-		 * We already have everything in this snapshot, so acknowledge all of it. The
-		 * leader's raft learns this from our answer to its next heartbeat, which refers to
+		 * We already have everything in this snapshot, so acknowledge all of it. On the
+		 * leader, raft learns this from our answer to its next heartbeat, which refers to
 		 * the snapshot's index.
 		 */
 		ack.ack.index = f->snapshot.index;

@@ -71,21 +71,21 @@ static const struct rpc_stream_ops backup_ops = {.on_writable = backup_on_writab
  */
 static void pack_header(struct control *c, const Pb__Cluster *cluster, ProtobufCBinaryData *ret)
 {
-	Pb__ManagerBootstrap head = PB__MANAGER_BOOTSTRAP__INIT;
+	Pb__ManagerBootstrap header = PB__MANAGER_BOOTSTRAP__INIT;
 	Pb__ManagerStatus statuses[16];
 	char *managers[SW_COUNT(statuses)];
 	uint64_t last_index;
 
-	head.cluster_id = cluster->id;
-	head.ca_key = cluster->ca_key;
-	head.ca_cert = cluster->ca_cert;
-	head.saved_ms = sw_wall_ms();
-	head.n_managers = c->env.list_managers(c->env.arg, statuses, SW_COUNT(statuses));
-	for (size_t i = 0; i < head.n_managers; i++)
+	header.cluster_id = cluster->id;
+	header.ca_key = cluster->ca_key;
+	header.ca_cert = cluster->ca_cert;
+	header.saved_ms = sw_wall_ms();
+	header.n_managers = c->env.list_managers(c->env.arg, statuses, SW_COUNT(statuses));
+	for (size_t i = 0; i < header.n_managers; i++)
 		managers[i] = statuses[i].address;
-	head.managers = managers;
-	c->env.get_last_entry(c->env.arg, &head.term, &last_index);
-	ret->len = msg_pack(&head.base, &ret->data);
+	header.managers = managers;
+	c->env.get_last_entry(c->env.arg, &header.term, &last_index);
+	ret->len = msg_pack(&header.base, &ret->data);
 }
 
 /*

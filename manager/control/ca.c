@@ -42,6 +42,7 @@ static char *add_bridge(const char *bridge, const ProtobufCBinaryData *old)
 	return bridges;
 }
 
+/* Returns the next ready node whose certificate was signed by a former authority, or NULL. */
 static const Pb__Node *next_unrotated_node(const struct store *s, const Pb__Cluster *c,
 					   struct store_iter *it)
 {

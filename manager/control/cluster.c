@@ -113,7 +113,7 @@ static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *nex
 				 "can be changed");
 }
 
-static void renew_unlock_key(Pb__Cluster *c)
+static void replace_or_clear_unlock_key(Pb__Cluster *c)
 {
 	char *key = keyfile_new_secret();
 
@@ -157,7 +157,7 @@ int ctl_build_cluster_update(struct control *c, struct store_tx *tx, const Proto
 	edited->longest_cert_ms = ctl_longest_cert_ms(old);
 	copy_settings(edited, next);
 	if (edited->autolock != old->autolock)
-		renew_unlock_key(edited);
+		replace_or_clear_unlock_key(edited);
 	for (size_t i = 0; i < edited->n_webhooks; i++)
 		if (edited->webhooks[i]->delivered == 0) /* a new webhook gets no past events */
 			edited->webhooks[i]->delivered = store_index(c->env.store);
@@ -176,7 +176,7 @@ int ctl_build_unlock_key_get(struct control *c, struct store_tx *tx, const Proto
 			err, SW_EPRECOND,
 			"no unlock key is set: turn autolock on with swarmctl update --autolock");
 	if (((const Pb__UnlockKeyRequest *)m)->rotate)
-		renew_unlock_key(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, cluster->id));
+		replace_or_clear_unlock_key(store_tx_edit(tx, PB__KIND__KIND_CLUSTER, cluster->id));
 	cluster = store_tx_get(tx, PB__KIND__KIND_CLUSTER, cluster->id);
 	msg_set_str(&((Pb__UnlockKeyReply *)reply)->key, cluster->unlock_key);
 	return 0;

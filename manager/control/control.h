@@ -3,7 +3,7 @@
  * and sends the replies.
  *
  * Each kind of object has one file of pure functions, which turn a request and the current state
- * into a transaction or an error. writes.c proposes the transactions. After a conflict, the
+ * into a transaction or an error. writes.c proposes the transactions to Raft. After a conflict, the
  * transaction is built again on the new state.
  */
 #pragma once

@@ -3,9 +3,10 @@
  * secrets, configs, networks and volumes. A write that removes or replaces such an object first
  * checks that nothing uses it. But a service that is created at the same time could end up
  * referring to an object that no longer exists, and no version check would notice. The same applies
- * to resources that can have only one owner: published ports, subnets and addresses. Writes of
- * either kind are "exclusive": writes.c proposes an exclusive write only when no other write is in
- * flight, and holds back later writes until it has completed.
+ * to resources that can have only one owner: published ports, subnets and addresses. Writes that
+ * remove or replace such objects, or claim such resources, are "exclusive": writes.c proposes an
+ * exclusive write only when no other write is in flight, and holds back later writes until it has
+ * completed.
  */
 #include "manager/control/internal.h"
 
@@ -66,8 +67,8 @@ static bool claims_resources(const struct store_tx *tx)
 			return true;
 	it = (struct store_iter){0};
 	/*
-	 * A stack that is created from an object's label (stack_label.c) has generation 0. Two
-	 * concurrent writes with the same label would each create that stack.
+	 * A stack with generation 0 is created implicitly, because an object's label names it
+	 * (stack_label.c). Two concurrent writes with the same label would each create that stack.
 	 */
 	while (store_tx_next_edit(tx, PB__KIND__KIND_STACK, &it, &id, &next))
 		if (next != NULL && store_stack(s, id) == NULL &&

@@ -43,7 +43,10 @@ static double fit_score(const Pb__Resources *requested, const Pb__ExplainNode *n
 	return sched_fit_score(requested, n->free_nano_cpus, n->free_memory);
 }
 
-/* Nodes that lack resources are sorted by how nearly the task fits; other nodes, by name. */
+/*
+ * Nodes that lack resources are sorted by how close they come to fitting the task. Other nodes are
+ * sorted by name.
+ */
 static bool ranks_before(const Pb__Resources *requested, const Pb__ExplainNode *a,
 			 const Pb__ExplainNode *b)
 {
