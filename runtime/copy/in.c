@@ -16,8 +16,8 @@ struct copy_in {
 	struct archive *tar, *disk; /* the reader and the writer */
 	const char *source;         /* the path requested from the sender, or NULL */
 	char *prefix;               /* replaces the first component of each name in the stream */
-	bool dest_chosen;           /* the working folder and `prefix` are set */
-	bool keep_names;            /* for copy_extract: `prefix` is not used */
+	bool dest_chosen;           /* we have entered the destination and set `prefix` */
+	bool keep_names;            /* use the names in the stream as is (copy_extract) */
 };
 
 static int fail_archive(struct archive *a, const char *context, struct sw_error *err)
@@ -41,7 +41,7 @@ static bool is_safe_path(const char *name)
 }
 
 /*
- * Maps a name in the stream to a path relative to the working folder. The caller frees the result.
+ * Maps a name in the stream to a path relative to the current folder. The caller frees the result.
  */
 static char *to_local_path(const struct copy_in *in, const char *name)
 {

@@ -104,7 +104,7 @@ static int load_layer(const struct loader *l, const char *path, const char *dige
 }
 
 /*
- * Loads the image's layers, and protects them all from removal. The caller must call
+ * Loads the image's layers and holds them, so that they can't be removed. The caller must call
  * release_layers, even on failure.
  */
 static int load_layers(const struct loader *l, const struct img_config *c, char *const *paths,
@@ -204,8 +204,8 @@ static int load_manifest(struct loader *l, const char *digest, const char *name,
 }
 
 /*
- * The entry `d` is either a manifest or the index of a multi-platform image. Indexes nested any
- * deeper are not followed.
+ * Loads the image that `d` refers to. `d` describes either a manifest or the index of a
+ * multi-platform image. Indexes nested any deeper are not followed.
  */
 static int load_index_entry(struct loader *l, const struct img_desc *d, const char *name,
 			    struct sw_error *err)

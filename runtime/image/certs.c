@@ -56,8 +56,8 @@ static int add_ca(struct img_certs *c, const char *path, struct sw_error *err)
 }
 
 /* Checks that the other half of a certificate/key pair exists, and optionally returns its path. */
-static int check_pair(const char *path, const char *suffix, const char *other_suffix,
-		      char **ret_other, struct sw_error *err)
+static int find_counterpart(const char *path, const char *suffix, const char *other_suffix,
+			    char **ret_other, struct sw_error *err)
 {
 	sw_autofree char *other =
 		sw_asprintf("%.*s%s", (int)(strlen(path) - strlen(suffix)), path, other_suffix);
@@ -129,7 +129,7 @@ static int add_client_cert(struct img_certs *c, const char *path, struct sw_erro
 {
 	sw_autofree char *key_path = NULL;
 	struct img_cert cert = {0};
-	int rc = check_pair(path, ".cert", ".key", &key_path, err);
+	int rc = find_counterpart(path, ".cert", ".key", &key_path, err);
 
 	if (rc == 0 && c->n_client_certs == CLIENT_CERTS_MAX)
 		rc = sw_fail(err, SW_ETOOBIG, "%s: more than %d certificates", c->dir,
@@ -164,7 +164,7 @@ static int add_file(struct img_certs *c, const char *name, struct sw_error *err)
 	if (sw_streq(dot, ".cert"))
 		return add_client_cert(c, path, err);
 	if (sw_streq(dot, ".key"))
-		return check_pair(path, ".key", ".cert", NULL, err);
+		return find_counterpart(path, ".key", ".cert", NULL, err);
 	return 0;
 }
 

@@ -16,13 +16,13 @@ static json_t *list_json(char *const *list)
 	return array;
 }
 
-static json_t *list_or_null(char *const *list)
+static json_t *list_json_or_null(char *const *list)
 {
 	return list != NULL ? list_json(list) : json_null();
 }
 
 /* Converts "key=value" strings to an object; keys without a value get "". */
-static json_t *pairs_json(char *const *list)
+static json_t *key_value_json(char *const *list)
 {
 	json_t *object = json_object();
 
@@ -79,11 +79,11 @@ static json_t *config_json(const struct img_config *c)
 	json_object_set_new(object, "User", string_or_empty(c->user));
 	json_object_set_new(object, "ExposedPorts", string_set_json(c->ports));
 	json_object_set_new(object, "Env", list_json(c->env));
-	json_object_set_new(object, "Cmd", list_or_null(c->cmd));
+	json_object_set_new(object, "Cmd", list_json_or_null(c->cmd));
 	json_object_set_new(object, "Volumes", string_set_json(c->volumes));
 	json_object_set_new(object, "WorkingDir", string_or_empty(c->workdir));
-	json_object_set_new(object, "Entrypoint", list_or_null(c->entrypoint));
-	json_object_set_new(object, "Labels", pairs_json(c->labels));
+	json_object_set_new(object, "Entrypoint", list_json_or_null(c->entrypoint));
+	json_object_set_new(object, "Labels", key_value_json(c->labels));
 	if (c->stop_signal != NULL)
 		json_object_set_new(object, "StopSignal", json_string(c->stop_signal));
 	if (c->health_test != NULL)
@@ -121,13 +121,13 @@ int img_history_json(struct img_store *s, const char *name, char **ret, struct s
 	sw_autofree char *config = NULL, *manifest = NULL;
 	struct img_image *image = NULL;
 	json_t *doc, *entries, *history = json_array();
-	size_t config_n, manifest_n, layer = 0;
+	size_t config_len, manifest_len, layer = 0;
 	int rc = img_store_get(s, name, &image, err);
 
 	if (rc == 0)
-		rc = img_store_get_documents(s, image->id, &config, &config_n, &manifest,
-					     &manifest_n, err);
-	doc = rc == 0 ? json_loadb(config, config_n, 0, NULL) : NULL;
+		rc = img_store_get_documents(s, image->id, &config, &config_len, &manifest,
+					     &manifest_len, err);
+	doc = rc == 0 ? json_loadb(config, config_len, 0, NULL) : NULL;
 	entries = json_object_get(doc, "history");
 	for (size_t i = 0; rc == 0 && i < json_array_size(entries); i++) {
 		json_t *entry = json_array_get(entries, i);

@@ -5,6 +5,6 @@
 
 /** Returns the image as an indented JSON object; the caller frees the result. */
 char *img_image_json(const struct img_image *image);
-/** Returns the image's history as a JSON list, newest entry first; the caller frees the result. */
+/** Sets *ret to the image's history as a JSON list, newest entry first; the caller frees it. */
 int img_history_json(struct img_store *s, const char *name, char **ret,
 		     struct sw_error *err) SW_MUST_CHECK;

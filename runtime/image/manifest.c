@@ -9,7 +9,7 @@
 #include <sys/utsname.h>
 
 struct parse_ctx {
-	const char *prefix; /* starts each error message, such as "image manifest: layers[3]" */
+	const char *prefix; /* for error messages, such as "image manifest: layers[3]" */
 	struct sw_error *err;
 };
 
@@ -177,7 +177,7 @@ void img_config_fini(struct img_config *c)
 	*c = (struct img_config){0};
 }
 
-/* RFC 6838: type "/" subtype, each a restricted name of at most 127 characters. */
+/* Checks for the form "type/subtype" of RFC 6838, in which each part has 1 to 127 characters. */
 static bool is_valid_media_type(const char *s)
 {
 	for (int part = 0; part < 2; part++) {
@@ -275,8 +275,8 @@ static int parse_desc_fields(const struct parse_ctx *c, const json_t *object, st
 	     !is_valid_media_type(json_string_value(json_object_get(object, "artifactType")))))
 		return fail_field(c, "artifactType", "not a media type");
 	const char *data = json_string_value(json_object_get(object, "data"));
-	size_t data_n;
-	sw_autofree void *raw = data != NULL ? sw_unbase64(data, &data_n) : NULL;
+	size_t data_len;
+	sw_autofree void *raw = data != NULL ? sw_unbase64(data, &data_len) : NULL;
 
 	if (json_object_get(object, "data") != NULL && raw == NULL)
 		return fail_field(c, "data", "not base64");
@@ -581,7 +581,7 @@ const struct img_desc *img_index_choose(const struct img_index *index,
 			best = &index->manifests[i];
 		}
 	}
-	/* Accept a single manifest without a platform, which is common in image layouts. */
+	/* Accept a single manifest without a platform, which is common in OCI archives. */
 	if (best == NULL && index->n_manifests == 1 && index->manifests[0].platform.os == NULL)
 		best = &index->manifests[0];
 	return best;

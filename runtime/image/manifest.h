@@ -12,7 +12,7 @@
 
 enum {
 	IMG_DOC_MAX = 4 << 20, /* maximum size of a document in bytes */
-	IMG_LAYERS_MAX = 500,  /* the most lower folders that overlayfs accepts */
+	IMG_LAYERS_MAX = 500,  /* overlayfs's limit on the number of lower layers */
 	IMG_INDEX_MAX = 1000,  /* maximum number of manifests in an index */
 	IMG_LIST_MAX = 4096,   /* maximum length of any list in a configuration */
 };

@@ -40,7 +40,7 @@ struct pack {
 	img_sink sink;
 	void *ctx;
 	uint64_t size, entries;
-	int64_t epoch;      /* later modification times are clamped to this, in seconds */
+	int64_t epoch;      /* upper limit for modification times, in seconds */
 	struct omap links;  /* hard-linked files: (device, inode) -> first name */
 	struct sw_buf path; /* of the current entry, relative to the layer's root */
 	unsigned depth;
@@ -64,7 +64,7 @@ static int write_outputs(void *ctx, const void *p, size_t n, struct sw_error *er
 struct xattrs {
 	struct img_tar_xattr *items;
 	size_t n, cap;
-	bool opaque; /* the folder hides the folder of the same name in lower layers */
+	bool opaque; /* this folder hides its counterparts in the lower layers */
 };
 
 static void xattrs_free(struct xattrs *x)

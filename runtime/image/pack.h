@@ -14,7 +14,7 @@ struct img_pack_result {
 	uint64_t entries; /* number of entries in the archive; 0 if the folder is empty */
 };
 
-#define IMG_KEEP_TIMES INT64_MAX /* pass this as `epoch` to clamp nothing */
+#define IMG_KEEP_TIMES INT64_MAX /* pass this as `epoch` to disable clamping */
 
 /**
  * Packs `dir` into an archive. This call blocks. `split_path` (may be NULL) is where to write the

@@ -79,7 +79,7 @@ static int config_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 
 /* Fetches the text of this platform's manifest, going through the index if there is one. */
 static int fetch_manifest(struct img_registry *registry, const struct img_ref *ref, char **ret,
-			  size_t *ret_n, struct sw_error *err)
+			  size_t *ret_len, struct sw_error *err)
 {
 	struct img_platform host = img_platform_host();
 	sw_autofree char *doc = NULL, *type = NULL;
@@ -106,7 +106,7 @@ static int fetch_manifest(struct img_registry *registry, const struct img_ref *r
 	}
 	if (rc == 0) {
 		*ret = take_ptr(&doc);
-		*ret_n = n;
+		*ret_len = n;
 	}
 	return rc;
 }
@@ -163,7 +163,7 @@ static int fetch_layers(struct img_pull *pull, struct sw_error *err)
 }
 
 static int fetch_and_store(struct img_pull *pull, const struct sw_buf *config, const char *manifest,
-			   size_t manifest_n, struct sw_error *err)
+			   size_t manifest_len, struct sw_error *err)
 {
 	sw_autofree char *full_name = img_ref_full(&pull->ref);
 	char *names[] = {full_name, pull->tagged_name, NULL};
@@ -174,7 +174,7 @@ static int fetch_and_store(struct img_pull *pull, const struct sw_buf *config, c
 	rc = fetch_layers(pull, err);
 	if (rc == 0)
 		rc = img_store_add_image(pull->puller->store, config->data, config->len, manifest,
-					 manifest_n, names, &pull->image_id, err);
+					 manifest_len, names, &pull->image_id, err);
 	for (size_t i = 0; i < n_layers(pull); i++)
 		img_store_release_layer(pull->puller->store, pull->config.diff_ids[i]);
 	return rc;
@@ -185,15 +185,15 @@ static int pull_from_registry(struct img_pull *pull, struct img_registry *regist
 {
 	struct sw_buf config = SW_BUF_INIT(IMG_DOC_MAX);
 	sw_autofree char *manifest = NULL;
-	size_t manifest_n = 0;
-	int rc = fetch_manifest(registry, &pull->ref, &manifest, &manifest_n, err);
+	size_t manifest_len = 0;
+	int rc = fetch_manifest(registry, &pull->ref, &manifest, &manifest_len, err);
 
 	if (rc == 0)
-		rc = img_manifest_parse(manifest, manifest_n, &pull->manifest, err);
+		rc = img_manifest_parse(manifest, manifest_len, &pull->manifest, err);
 	if (rc == 0)
 		rc = fetch_config(pull, registry, &config, err);
 	if (rc == 0)
-		rc = fetch_and_store(pull, &config, manifest, manifest_n, err);
+		rc = fetch_and_store(pull, &config, manifest, manifest_len, err);
 	sw_buf_fini(&config);
 	return rc;
 }
@@ -202,11 +202,11 @@ static int pull_from_registry(struct img_pull *pull, struct img_registry *regist
  * Checks that the manifest belongs to the image. A node could otherwise combine a manifest with
  * another image's configuration, and so make a digest resolve to an image of its choice.
  */
-static int check_manifest(const struct img_pull *pull, const char *manifest, size_t manifest_n,
+static int check_manifest(const struct img_pull *pull, const char *manifest, size_t manifest_len,
 			  struct sw_error *err)
 {
 	struct img_manifest m = {0};
-	int rc = img_manifest_parse(manifest, manifest_n, &m, err);
+	int rc = img_manifest_parse(manifest, manifest_len, &m, err);
 
 	if (rc == 0 && !sw_streq(m.config.digest, pull->location.id))
 		rc = sw_fail(err, SW_ECORRUPT, "the manifest belongs to image %.19s, not to %.19s",
@@ -217,7 +217,7 @@ static int check_manifest(const struct img_pull *pull, const char *manifest, siz
 
 /* Verifies the configuration and manifest that a node sent, and parses the configuration. */
 static int check_documents(struct img_pull *pull, const struct sw_buf *config, const char *manifest,
-			   size_t manifest_n, struct sw_error *err)
+			   size_t manifest_len, struct sw_error *err)
 {
 	char hex[SW_SHA256_HEX_SIZE];
 
@@ -228,33 +228,33 @@ static int check_documents(struct img_pull *pull, const struct sw_buf *config, c
 			       pull->location.id, hex);
 	/* An image that has no manifest is referred to by the digest of its configuration. */
 	if (pull->ref.digest != NULL && !sw_streq(pull->ref.digest, pull->location.id) &&
-	    (manifest == NULL || !sw_streq(sw_sha256_hex(manifest, manifest_n, hex),
+	    (manifest == NULL || !sw_streq(sw_sha256_hex(manifest, manifest_len, hex),
 					   pull->ref.digest + strlen("sha256:"))))
 		return sw_fail(err, SW_ECORRUPT,
 			       "the manifest does not match the requested digest %.19s",
 			       pull->ref.digest);
-	if (manifest != NULL && check_manifest(pull, manifest, manifest_n, err) != 0)
+	if (manifest != NULL && check_manifest(pull, manifest, manifest_len, err) != 0)
 		return err->code;
 	return img_config_parse(sw_buf_str(config), config->len, &pull->config, err);
 }
 
 static int fetch_documents(struct img_pull *pull, const char *peer, struct sw_buf *config,
-			   char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err)
+			   char **ret_manifest, size_t *ret_manifest_len, struct sw_error *err)
 {
 	const struct img_peers *peers = pull->puller->options.peers;
 	sw_autofree char *config_text = NULL, *manifest = NULL;
-	size_t config_n = 0, manifest_n = 0;
+	size_t config_len = 0, manifest_len = 0;
 	int rc = peers->get_documents(peers->ctx, peer, pull->location.id, &pull->stop,
-				      &config_text, &config_n, &manifest, &manifest_n, err);
+				      &config_text, &config_len, &manifest, &manifest_len, err);
 
 	if (rc < 0)
 		return sw_wrap(err, "from %s", peer);
 	sw_buf_reset(config);
-	sw_buf_add(config, config_text, config_n);
-	rc = check_documents(pull, config, manifest, manifest_n, err);
+	sw_buf_add(config, config_text, config_len);
+	rc = check_documents(pull, config, manifest, manifest_len, err);
 	if (rc == 0) {
 		*ret_manifest = take_ptr(&manifest);
-		*ret_manifest_n = manifest_n;
+		*ret_manifest_len = manifest_len;
 	}
 	return rc < 0 ? sw_wrap(err, "from %s", peer) : 0;
 }
@@ -263,15 +263,15 @@ static int pull_from_peers(struct img_pull *pull, struct sw_error *err)
 {
 	struct sw_buf config = SW_BUF_INIT(IMG_DOC_MAX);
 	sw_autofree char *manifest = NULL;
-	size_t manifest_n = 0;
+	size_t manifest_len = 0;
 	int rc = sw_fail(err, SW_ENOTFOUND, "no node has the image");
 
 	for (char **peer = pull->location.peers;
 	     rc < 0 && rc != SW_ECANCELED && peer != NULL && *peer != NULL; peer++)
-		rc = fetch_documents(pull, *peer, &config, &manifest, &manifest_n, err);
+		rc = fetch_documents(pull, *peer, &config, &manifest, &manifest_len, err);
 	if (rc == 0) {
 		pull->peers_only = true;
-		rc = fetch_and_store(pull, &config, manifest, manifest_n, err);
+		rc = fetch_and_store(pull, &config, manifest, manifest_len, err);
 		pull->peers_only = false;
 	}
 	if (rc == 0 && pull->location.local)
@@ -407,7 +407,7 @@ static void start_queued(struct img_puller *p)
 	}
 }
 
-static void on_wake_closed(uv_handle_t *h)
+static void puller_on_wake_closed(uv_handle_t *h)
 {
 	struct img_puller *p = container_of((uv_async_t *)h, struct img_puller, wake);
 	void (*on_closed)(void *) = p->on_closed;
@@ -444,7 +444,7 @@ static void puller_on_wake(uv_async_t *h)
 	if (!p->closing)
 		start_queued(p);
 	else if (sw_list_empty(&p->pulls) && !uv_is_closing((uv_handle_t *)h))
-		uv_close((uv_handle_t *)h, on_wake_closed);
+		uv_close((uv_handle_t *)h, puller_on_wake_closed);
 }
 
 struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,

@@ -32,8 +32,8 @@ struct img_peers {
 	 * NULL if the image has no manifest.
 	 */
 	int (*get_documents)(void *ctx, const char *peer, const char *image_id,
-			     const atomic_bool *cancel, char **ret_config, size_t *ret_config_n,
-			     char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err);
+			     const atomic_bool *cancel, char **ret_config, size_t *ret_config_len,
+			     char **ret_manifest, size_t *ret_manifest_len, struct sw_error *err);
 	/**
 	 * Gets a layer as an uncompressed archive, starting at `offset`. Returns SW_EUNAVAIL
 	 * if the node is unreachable or busy; the puller then keeps the bytes received so far, and

@@ -46,13 +46,13 @@ struct img_pull {
 
 /**
  * Asks the managers which nodes have the image, and stores the answer in pull->location. Returns
- * true if there is at least one.
+ * true if at least one node has it.
  */
 bool img_pull_find_peers(struct img_pull *pull);
 
 /**
  * Fetches the layer at index `layer` into the store, from any source. If `registry` is NULL, only
- * nodes are used. May be called on any of the pull's threads.
+ * other nodes are tried. May be called on any of the pull's threads.
  */
 int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t layer,
 		   struct sw_error *err) SW_MUST_CHECK;

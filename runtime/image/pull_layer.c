@@ -175,19 +175,20 @@ struct sources { /* the nodes that one layer can be fetched from */
 	int64_t high_water; /* the largest size that the part has reached */
 	bool progressed;    /* `high_water` rose in this round of attempts */
 	/*
-	 * These are set when a resumed download was corrupt; either the kept part or the new bytes
-	 * may be at fault. `suspect`, the node that supplied the kept part, is blamed if the layer
-	 * is then downloaded successfully from the beginning.
+	 * The next two fields are set when a resumed download was corrupt; either the kept part or
+	 * the new bytes may be at fault. `suspect`, the node that supplied the kept part, is blamed
+	 * if the layer is then downloaded successfully from the beginning.
 	 */
 	struct sw_error suspect_error;
 	const char *suspect;
 };
 
 /*
- * Gets the layer from one node. If a resumed layer has the wrong digest, requests the whole layer
- * again, because the kept part may have come from another node or been damaged by a power failure.
+ * Gets the layer from one node. If a resumed download has the wrong digest, this requests the whole
+ * layer again, because the kept part may have come from another node or been damaged by a power
+ * failure.
  */
-static int get_from_peer(struct sources *src, size_t peer_index, struct sw_error *err)
+static int try_peer(struct sources *src, size_t peer_index, struct sw_error *err)
 {
 	const struct img_peers *peers = src->pull->puller->options.peers;
 	const char *peer = src->peers[peer_index];
@@ -223,7 +224,8 @@ static int get_from_peer(struct sources *src, size_t peer_index, struct sw_error
  * Tries each node once, beginning at index `start`, which varies from layer to layer to spread the
  * load. Sets *ret_unavailable if a node was temporarily unavailable.
  */
-static int try_peers(struct sources *src, size_t start, bool *ret_unavailable, struct sw_error *err)
+static int try_each_peer(struct sources *src, size_t start, bool *ret_unavailable,
+			 struct sw_error *err)
 {
 	int rc = sw_fail(err, SW_ENOTFOUND, "no node has layer %.19s", src->diff_id);
 
@@ -233,7 +235,7 @@ static int try_peers(struct sources *src, size_t start, bool *ret_unavailable, s
 
 		if (src->excluded[peer_index])
 			continue;
-		rc = get_from_peer(src, peer_index, err);
+		rc = try_peer(src, peer_index, err);
 		if (rc == 0 || is_local_error(rc))
 			return rc;
 		sw_wrap(err, "from %s", src->peers[peer_index]);
@@ -263,7 +265,7 @@ static int get_from_peers(struct img_pull *pull, size_t layer, bool may_retry, s
 	sw_rand_init(&rand, sw_rand_seed());
 	img_retry_begin(&retry, sw_mono_ms());
 	for (;;) {
-		int rc = try_peers(&src, layer, &any_unavailable, err);
+		int rc = try_each_peer(&src, layer, &any_unavailable, err);
 		int64_t delay_ms;
 
 		if (rc == 0 || is_local_error(rc) || !any_unavailable || !may_retry)
@@ -301,8 +303,8 @@ static int get_from_registry(struct img_pull *pull, struct img_registry *registr
  * Waits for `ms` milliseconds, and meanwhile polls for nodes that now have the image. Returns true
  * if one of them supplied the layer. Once *peer_err holds an error, the nodes are not tried again.
  */
-static bool wait_polling_peers(struct img_pull *pull, size_t layer, int64_t ms,
-			       struct sw_error *peer_err)
+static bool wait_and_poll_peers(struct img_pull *pull, size_t layer, int64_t ms,
+				struct sw_error *peer_err)
 {
 	while (ms > 0 && !atomic_load(&pull->stop)) {
 		int64_t step_ms = ms < PEER_POLL_MS ? ms : PEER_POLL_MS;
@@ -352,7 +354,7 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 				   : -1;
 		if (delay_ms < 0)
 			return rc;
-		if (wait_polling_peers(pull, layer, delay_ms, &peer_err))
+		if (wait_and_poll_peers(pull, layer, delay_ms, &peer_err))
 			return 0;
 	}
 }

@@ -27,7 +27,7 @@ struct push {
 	struct img_registry *registry;
 	struct img_image *image;
 	char *config, *manifest;
-	size_t config_n, manifest_n;
+	size_t config_len, manifest_len;
 	/* the manifest that the image was pulled with; empty if there is none */
 	struct img_manifest original;
 	struct layer *layers;
@@ -104,8 +104,8 @@ static int compress_layer(struct push *p, const char *diff_id, int *ret_fd, stru
 /* ---- uploading ---- */
 
 /*
- * Returns true if the repository already has the blob, or has just mounted it from another
- * repository.
+ * Returns true if the repository already has the blob, or if the registry agrees to link ("mount")
+ * it from another repository.
  */
 static bool reuse_blob(struct push *p, const char *digest)
 {
@@ -162,10 +162,10 @@ static int push_config(struct push *p)
 	fd = open(dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return sw_fail_sys(p->err, errno, "create a temporary file in %s", dir);
-	rc = sw_write_all(fd, p->config, p->config_n);
+	rc = sw_write_all(fd, p->config, p->config_len);
 	if (rc < 0)
 		return sw_fail_sys(p->err, -rc, "write the image config to a temporary file");
-	return img_registry_send_blob(p->registry, p->image->id, fd, p->config_n, p->err);
+	return img_registry_send_blob(p->registry, p->image->id, fd, p->config_len, p->err);
 }
 
 static char *new_manifest(struct push *p)
@@ -180,7 +180,7 @@ static char *new_manifest(struct push *p)
 							(json_int_t)p->layers[k].size));
 	m = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:o}", "schemaVersion", 2, "mediaType",
 		      IMG_MT_OCI_MANIFEST, "config", "mediaType", IMG_MT_OCI_CONFIG, "digest",
-		      p->image->id, "size", (json_int_t)p->config_n, "layers", layers);
+		      p->image->id, "size", (json_int_t)p->config_len, "layers", layers);
 	text = json_dumps(m, JSON_COMPACT | JSON_SORT_KEYS);
 	json_decref(m);
 	return text;
@@ -190,7 +190,7 @@ static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_d
 {
 	sw_autofree char *generated = NULL;
 	const char *text = p->manifest, *type = p->original.media_type;
-	size_t n = p->manifest_n;
+	size_t n = p->manifest_len;
 	char hex[SW_SHA256_HEX_SIZE];
 	int rc;
 
@@ -209,7 +209,7 @@ static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_d
 	return 0;
 }
 
-/* Returns another repository, on the same registry, that occurs in the image's names, or NULL. */
+/* Searches the image's names for another repository on the same registry; NULL if there is none. */
 static char *sibling_repository(const struct img_image *image, const struct img_ref *ref)
 {
 	char *found = NULL;
@@ -229,11 +229,11 @@ static char *sibling_repository(const struct img_image *image, const struct img_
 static int push_all(struct push *p, const struct img_ref *ref, char **ret_digest)
 {
 	size_t n = sw_strv_len(p->image->config.diff_ids);
-	int rc = img_store_get_documents(p->store, p->image->id, &p->config, &p->config_n,
-					 &p->manifest, &p->manifest_n, p->err);
+	int rc = img_store_get_documents(p->store, p->image->id, &p->config, &p->config_len,
+					 &p->manifest, &p->manifest_len, p->err);
 
 	if (rc == 0 && p->manifest != NULL)
-		rc = img_manifest_parse(p->manifest, p->manifest_n, &p->original, p->err);
+		rc = img_manifest_parse(p->manifest, p->manifest_len, &p->original, p->err);
 	p->layers = sw_new_n(struct layer, n + 1);
 	for (size_t k = 0; rc == 0 && k < n; k++) {
 		if (p->options->cancel != NULL && atomic_load(p->options->cancel))

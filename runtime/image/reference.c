@@ -163,7 +163,7 @@ static int fail_reference(struct sw_error *err, const char *s, const char *reaso
 	return sw_fail(err, SW_EINVAL, "image reference \"%.200s\": %s", s, reason);
 }
 
-/* Removes "@digest" and ":tag" from `name` (a copy of s), and stores them in *r. */
+/* Removes "@digest" and ":tag" from `name` (a copy of `s`), and stores them in *r. */
 static int cut_suffixes(const char *s, char *name, struct img_ref *r, struct sw_error *err)
 {
 	char *at = strchr(name, '@');

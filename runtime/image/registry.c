@@ -16,8 +16,8 @@
 
 enum {
 	ATTEMPTS_MAX = 5,
-	RETRY_AFTER_MAX_S = 60,  /* the longest Retry-After delay that we wait for */
-	RETRY_AFTER_SHORT_S = 5, /* the longest one if there is another source */
+	RETRY_AFTER_MAX_S = 60,      /* the longest Retry-After delay that we wait for */
+	RETRY_AFTER_SHORT_MAX_S = 5, /* the same limit if there is another source */
 };
 
 #define ACCEPT_MANIFESTS                                                             \
@@ -475,10 +475,10 @@ static int prefix_retry_after(struct img_registry *r, int64_t seconds, struct sw
 }
 
 /*
- * Tries each base URL in order, and repeats this up to ATTEMPTS_MAX times in all while a retry can
- * help. `kind` is "manifests" or "blobs". A manifest request that gets no response fails at once,
- * because other nodes may have the image. A blob request is retried, because a registry that
- * disappears in the middle of a pull may be restarting.
+ * Tries each base URL in order. As long as a retry might help, it goes through the list again, for
+ * up to ATTEMPTS_MAX rounds. `kind` is "manifests" or "blobs". A manifest request that gets no
+ * response fails at once, so that other nodes can be asked for the image. A blob request is
+ * retried, because a registry that disappears in the middle of a pull may be restarting.
  */
 static int fetch_with_retry(struct call *c, const char *kind, const char *reference,
 			    const char *accept, struct sw_error *err)
@@ -512,7 +512,7 @@ static int fetch_with_retry(struct call *c, const char *kind, const char *refere
 		if (!retry)
 			return rc;
 		if (c->retry_after_s > RETRY_AFTER_MAX_S || attempt == ATTEMPTS_MAX ||
-		    (c->retry_after_s > RETRY_AFTER_SHORT_S && r->has_other_source))
+		    (c->retry_after_s > RETRY_AFTER_SHORT_MAX_S && r->has_other_source))
 			return c->retry_after_s > 0 ? prefix_retry_after(r, c->retry_after_s, err)
 						    : rc;
 		img_sleep(c->retry_after_s > 0 ? (uint64_t)c->retry_after_s * 1000
@@ -549,7 +549,7 @@ int64_t img_registry_retry_after_s(const struct img_registry *r)
 }
 
 int img_registry_get_manifest(struct img_registry *r, const char *reference, char **ret,
-			      size_t *ret_n, char **ret_type, struct sw_error *err)
+			      size_t *ret_len, char **ret_type, struct sw_error *err)
 {
 	struct call c = {.registry = r, .body = SW_BUF_INIT(IMG_DOC_MAX)};
 	char hex[SW_SHA256_HEX_SIZE];
@@ -562,7 +562,7 @@ int img_registry_get_manifest(struct img_registry *r, const char *reference, cha
 			     "registry %s: manifest %s does not match its digest: got sha256:%s",
 			     r->urls[r->current_url], reference, hex);
 	if (rc == 0) {
-		*ret_n = c.body.len;
+		*ret_len = c.body.len;
 		*ret = c.body.data != NULL ? sw_buf_take(&c.body) : sw_strdup("");
 		*ret_type = take_ptr(&c.response_type);
 	}

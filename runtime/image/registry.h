@@ -49,7 +49,7 @@ int img_registry_login(struct img_registry *r, struct sw_error *err) SW_MUST_CHE
  * that digest. The caller frees the result.
  */
 int img_registry_get_manifest(struct img_registry *r, const char *reference, char **ret,
-			      size_t *ret_n, char **ret_type, struct sw_error *err) SW_MUST_CHECK;
+			      size_t *ret_len, char **ret_type, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns the digest that the tag currently points to. For a multi-platform image, this is the
  * digest of the index. The caller frees the result.
@@ -77,15 +77,15 @@ int64_t img_registry_retry_after_s(const struct img_registry *r);
 /* ---- pushing ---- */
 
 /**
- * Prepares the client for pushing. Layers may be mounted from the repository `mount_from`, unless
- * that is NULL.
+ * Prepares the client for pushing. Layers may be linked ("mounted") from the repository
+ * `mount_from`, unless that is NULL.
  */
 void img_registry_enable_push(struct img_registry *r, const char *mount_from);
 /** Whether the registry has the blob; also false if the registry can't be reached. */
 bool img_registry_has_blob(struct img_registry *r, const char *digest);
 /**
- * Asks the registry to link ("mount") a blob from the repository `mount_from` into this one.
- * Returns false if the blob must be uploaded instead.
+ * Asks the registry to link ("mount") a blob into this repository from the one given to
+ * img_registry_enable_push. Returns false if the blob must be uploaded instead.
  */
 bool img_registry_mount(struct img_registry *r, const char *digest);
 /**

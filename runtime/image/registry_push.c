@@ -73,7 +73,7 @@ static int wait_for_retry(const struct call *c, struct img_retry *retry, int rc,
 	return 0;
 }
 
-/* *ret_failures receives the number of failed attempts. */
+/* Sets *ret_failures to the number of attempts that failed and were retried. */
 static int call_with_retry(struct call *c, const char *path, unsigned *ret_failures,
 			   struct sw_error *err)
 {
@@ -200,7 +200,7 @@ static int send_chunk(struct upload *u, struct sw_error *err)
 			free(u->location);
 			u->location = take_ptr(&c.location);
 		}
-	} else if (sw_code_is_retryable(rc)) { /* or the registry rejected the offset */
+	} else if (sw_code_is_retryable(rc)) { /* this includes a rejected offset (416) */
 		rc = wait_for_retry(&c, &u->retry, rc, err);
 		if (rc == 0)
 			rc = query_upload_offset(u, err);

@@ -1,8 +1,7 @@
 /**
  * Decides how long to keep retrying when a registry refuses a request or a node is unreachable. A
  * Retry-After delay is honored if it ends before the deadline, and reported as an error if not.
- * Without Retry-After, there are a few attempts with exponential backoff. None of these functions
- * blocks, except img_sleep.
+ * Without Retry-After, there are a few attempts with exponential backoff. Only img_sleep blocks.
  */
 #pragma once
 

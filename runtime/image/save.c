@@ -83,11 +83,12 @@ static char *digest_of(const char *text)
 }
 
 /* The archive's layers are uncompressed, so the image's original manifest can't be used. */
-static char *build_manifest(const struct img_image *image, size_t config_n, json_t *layers)
+static char *build_manifest(const struct img_image *image, size_t config_len, json_t *layers)
 {
-	json_t *m = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:O}", "schemaVersion", 2, "mediaType",
-			      IMG_MT_OCI_MANIFEST, "config", "mediaType", IMG_MT_OCI_CONFIG,
-			      "digest", image->id, "size", (json_int_t)config_n, "layers", layers);
+	json_t *m =
+		json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:O}", "schemaVersion", 2, "mediaType",
+			  IMG_MT_OCI_MANIFEST, "config", "mediaType", IMG_MT_OCI_CONFIG, "digest",
+			  image->id, "size", (json_int_t)config_len, "layers", layers);
 	char *text = json_dumps(m, JSON_COMPACT | JSON_SORT_KEYS);
 
 	json_decref(m);
@@ -95,10 +96,10 @@ static char *build_manifest(const struct img_image *image, size_t config_n, json
 }
 
 static void add_index_entry(struct save *save, const char *name, const char *digest,
-			    size_t manifest_n)
+			    size_t manifest_len)
 {
 	json_t *desc = json_pack("{s:s, s:s, s:I}", "mediaType", IMG_MT_OCI_MANIFEST, "digest",
-				 digest, "size", (json_int_t)manifest_n);
+				 digest, "size", (json_int_t)manifest_len);
 
 	if (name != NULL)
 		json_object_set_new(desc, "annotations",
@@ -110,15 +111,15 @@ static void add_index_entry(struct save *save, const char *name, const char *dig
 
 /* Adds one entry per tag, or a single unnamed entry if the image has no tags. */
 static void add_index_entries(struct save *save, const struct img_image *image, const char *digest,
-			      size_t manifest_n)
+			      size_t manifest_len)
 {
 	size_t n_before = json_array_size(save->index_entries);
 
 	for (char **name = image->names; name != NULL && *name != NULL; name++)
 		if (strchr(*name, '@') == NULL)
-			add_index_entry(save, *name, digest, manifest_n);
+			add_index_entry(save, *name, digest, manifest_len);
 	if (json_array_size(save->index_entries) == n_before)
-		add_index_entry(save, NULL, digest, manifest_n);
+		add_index_entry(save, NULL, digest, manifest_len);
 }
 
 static void add_docker_entry(struct save *save, const struct img_image *image, json_t *layer_paths)
@@ -165,14 +166,14 @@ static int save_image(struct save *save, const char *ref)
 			 *digest = NULL;
 	json_t *layers = json_array(), *layer_paths = json_array();
 	struct img_image *image = NULL;
-	size_t config_n = 0, original_manifest_n;
+	size_t config_len = 0, original_manifest_len;
 	int rc = img_store_get(save->store, ref, &image, save->err);
 
 	if (rc == 0)
 		keep_requested_name(image, ref);
 	if (rc == 0)
-		rc = img_store_get_documents(save->store, image->id, &config, &config_n,
-					     &original_manifest, &original_manifest_n, save->err);
+		rc = img_store_get_documents(save->store, image->id, &config, &config_len,
+					     &original_manifest, &original_manifest_len, save->err);
 	for (char **diff_id = rc == 0 ? image->config.diff_ids : NULL;
 	     rc == 0 && diff_id != NULL && *diff_id != NULL; diff_id++) {
 		sw_autofree char *path = blob_path(*diff_id);
@@ -186,9 +187,9 @@ static int save_image(struct save *save, const char *ref)
 		json_array_append_new(layer_paths, json_string(path));
 	}
 	if (rc == 0)
-		rc = put_blob(save, image->id, config, config_n);
+		rc = put_blob(save, image->id, config, config_len);
 	if (rc == 0) {
-		manifest = build_manifest(image, config_n, layers);
+		manifest = build_manifest(image, config_len, layers);
 		digest = digest_of(manifest);
 		rc = put_blob(save, digest, manifest, strlen(manifest));
 	}

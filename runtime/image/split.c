@@ -424,7 +424,7 @@ void img_split_abort(struct img_split *s)
 
 /* ---- rebuilding the archive from a split file ---- */
 
-struct join {
+struct rebuild {
 	int dir_fd; /* the layer's folder */
 	FILE *in;
 	ZSTD_DStream *zstd;
@@ -440,82 +440,82 @@ struct join {
  * Decompresses more of the split file if `plain` is used up. Returns 1 if there are bytes to read,
  * 0 at the end of the file, or an error.
  */
-static int refill(struct join *j)
+static int refill(struct rebuild *r)
 {
-	while (j->position == j->len) {
-		ZSTD_outBuffer out = {j->plain, sizeof j->plain, 0};
+	while (r->position == r->len) {
+		ZSTD_outBuffer out = {r->plain, sizeof r->plain, 0};
 		size_t rc;
 
-		if (j->zstd_in.pos == j->zstd_in.size) {
-			size_t n = fread(j->compressed, 1, sizeof j->compressed, j->in);
+		if (r->zstd_in.pos == r->zstd_in.size) {
+			size_t n = fread(r->compressed, 1, sizeof r->compressed, r->in);
 
 			if (n == 0)
 				return 0;
-			j->zstd_in = (ZSTD_inBuffer){j->compressed, n, 0};
+			r->zstd_in = (ZSTD_inBuffer){r->compressed, n, 0};
 		}
-		rc = ZSTD_decompressStream(j->zstd, &out, &j->zstd_in);
+		rc = ZSTD_decompressStream(r->zstd, &out, &r->zstd_in);
 		if (ZSTD_isError(rc))
-			return sw_fail(j->err, SW_ECORRUPT, "split file is damaged: %s",
+			return sw_fail(r->err, SW_ECORRUPT, "split file is damaged: %s",
 				       ZSTD_getErrorName(rc));
-		j->len = out.pos;
-		j->position = 0;
+		r->len = out.pos;
+		r->position = 0;
 	}
 	return 1;
 }
 
-static int fail_truncated(const struct join *j)
+static int fail_truncated(const struct rebuild *r)
 {
-	return sw_fail(j->err, SW_ECORRUPT, "split file is truncated");
+	return sw_fail(r->err, SW_ECORRUPT, "split file is truncated");
 }
 
-static int read_varint(struct join *j, uint64_t *ret)
+static int read_varint(struct rebuild *r, uint64_t *ret)
 {
 	uint64_t v = 0;
 
 	for (unsigned shift = 0; shift < 63; shift += 7) {
-		int rc = refill(j);
+		int rc = refill(r);
 
 		if (rc <= 0)
-			return rc < 0 ? rc : fail_truncated(j);
-		v |= (uint64_t)(j->plain[j->position] & 0x7f) << shift;
-		if ((j->plain[j->position++] & 0x80) == 0) {
+			return rc < 0 ? rc : fail_truncated(r);
+		v |= (uint64_t)(r->plain[r->position] & 0x7f) << shift;
+		if ((r->plain[r->position++] & 0x80) == 0) {
 			*ret = v;
 			return 0;
 		}
 	}
-	return fail_truncated(j);
+	return fail_truncated(r);
 }
 
-static int copy_raw_record(struct join *j, uint64_t n)
+static int copy_raw_record(struct rebuild *r, uint64_t n)
 {
 	while (n > 0) {
-		int rc = refill(j);
-		size_t chunk = j->len - j->position < n ? j->len - j->position : (size_t)n;
+		int rc = refill(r);
+		size_t chunk = r->len - r->position < n ? r->len - r->position : (size_t)n;
 
 		if (rc <= 0)
-			return rc < 0 ? rc : fail_truncated(j);
-		rc = j->sink(j->ctx, j->plain + j->position, chunk, j->err);
+			return rc < 0 ? rc : fail_truncated(r);
+		rc = r->sink(r->ctx, r->plain + r->position, chunk, r->err);
 		if (rc < 0)
 			return rc;
-		j->position += chunk;
+		r->position += chunk;
 		n -= chunk;
 	}
 	return 0;
 }
 
-static int read_path(struct join *j, char path[PATH_MAX_LEN])
+static int read_path(struct rebuild *r, char path[PATH_MAX_LEN])
 {
 	uint64_t n;
-	int rc = read_varint(j, &n);
+	int rc = read_varint(r, &n);
 
 	if (rc == 0 && (n == 0 || n >= PATH_MAX_LEN))
-		rc = fail_truncated(j);
+		rc = fail_truncated(r);
 	for (uint64_t i = 0; rc == 0 && i < n; i++) {
-		rc = refill(j);
+		rc = refill(r);
 		if (rc == 0)
-			rc = fail_truncated(j);
+			rc = fail_truncated(r);
 		if (rc > 0) {
-			path[i] = (char)j->plain[j->position++];
+			path[i] = (char)r->plain[r->position++];
 			rc = 0;
 		}
 	}
@@ -524,21 +524,21 @@ static int read_path(struct join *j, char path[PATH_MAX_LEN])
 	return rc;
 }
 
-static int copy_file_record(struct join *j, uint64_t size)
+static int copy_file_record(struct rebuild *r, uint64_t size)
 {
 	sw_autoclose int fd = -1;
 	char block[64 << 10];
 	char path[PATH_MAX_LEN];
 	struct stat st;
-	int rc = read_path(j, path);
+	int rc = read_path(r, path);
 
 	if (rc < 0)
 		return rc;
-	fd = sw_open_regular(j->dir_fd, path, SW_LINKS_NOT_LAST);
+	fd = sw_open_regular(r->dir_fd, path, SW_LINKS_NOT_LAST);
 	if (fd < 0 ? errno != ENXIO : fstat(fd, &st) < 0)
-		return sw_fail_sys(j->err, errno, "open layer file %s", path);
+		return sw_fail_sys(r->err, errno, "open layer file %s", path);
 	if (fd < 0 || (uint64_t)st.st_size != size)
-		return sw_fail(j->err, SW_ECORRUPT,
+		return sw_fail(r->err, SW_ECORRUPT,
 			       "layer file %s was changed after it was unpacked", path);
 	while (size > 0) {
 		ssize_t n = read(fd, block, sizeof block);
@@ -546,8 +546,8 @@ static int copy_file_record(struct join *j, uint64_t size)
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n <= 0 || (uint64_t)n > size)
-			return sw_fail(j->err, SW_EIO, "failed to read layer file %s", path);
-		rc = j->sink(j->ctx, block, (size_t)n, j->err);
+			return sw_fail(r->err, SW_EIO, "failed to read layer file %s", path);
+		rc = r->sink(r->ctx, block, (size_t)n, r->err);
 		if (rc < 0)
 			return rc;
 		size -= (uint64_t)n;
@@ -555,25 +555,25 @@ static int copy_file_record(struct join *j, uint64_t size)
 	return 0;
 }
 
-static int copy_records(struct join *j)
+static int copy_records(struct rebuild *r)
 {
 	int rc;
 
-	while ((rc = refill(j)) > 0) {
-		char kind = (char)j->plain[j->position++];
+	while ((rc = refill(r)) > 0) {
+		char kind = (char)r->plain[r->position++];
 		uint64_t n;
 
-		rc = read_varint(j, &n);
+		rc = read_varint(r, &n);
 		if (rc == 0 && kind == 'R')
-			rc = copy_raw_record(j, n);
+			rc = copy_raw_record(r, n);
 		else if (rc == 0 && kind == 'F')
-			rc = copy_file_record(j, n);
+			rc = copy_file_record(r, n);
 		else if (rc == 0 && kind == 'X')
-			rc = sw_fail(j->err, SW_EUNSUPP,
+			rc = sw_fail(r->err, SW_EUNSUPP,
 				     "the layer's archive can't be rebuilt, because it contains "
 				     "duplicate names or sparse files");
 		else if (rc == 0)
-			rc = fail_truncated(j);
+			rc = fail_truncated(r);
 		if (rc < 0)
 			return rc;
 	}
@@ -583,23 +583,23 @@ static int copy_records(struct join *j)
 int img_split_rebuild(const char *path, const char *dir, img_sink sink, void *ctx,
 		      struct sw_error *err)
 {
-	struct join *j = sw_new(struct join);
+	struct rebuild *r = sw_new(struct rebuild);
 	int rc = 0;
 
-	j->sink = sink;
-	j->ctx = ctx;
-	j->err = err;
-	j->in = fopen(path, "re");
-	j->dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-	if (j->in == NULL || j->dir_fd < 0)
+	r->sink = sink;
+	r->ctx = ctx;
+	r->err = err;
+	r->in = fopen(path, "re");
+	r->dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	if (r->in == NULL || r->dir_fd < 0)
 		rc = sw_fail_sys(err, errno, "open layer %s", dir);
-	j->zstd = ZSTD_createDStream();
+	r->zstd = ZSTD_createDStream();
 	if (rc == 0)
-		rc = copy_records(j);
-	if (j->in != NULL)
-		fclose(j->in);
-	sw_close_p(&j->dir_fd);
-	ZSTD_freeDStream(j->zstd);
-	free(j);
+		rc = copy_records(r);
+	if (r->in != NULL)
+		fclose(r->in);
+	sw_close_p(&r->dir_fd);
+	ZSTD_freeDStream(r->zstd);
+	free(r);
 	return rc;
 }

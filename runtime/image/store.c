@@ -35,9 +35,9 @@ struct img_store {
 	pthread_mutex_t lock; /* protects the database and `damaged` */
 	int lock_fd;          /* the lock file, which keeps other processes out */
 	atomic_uint_fast64_t changes;
-	struct sw_strmap damaged;     /* diff IDs of layers whose content was found to be wrong */
-	pthread_mutex_t uses_lock;    /* protects `pins` and `holds`; never held during I/O */
-	struct sw_strmap pins, holds; /* image ID or diff ID -> count, cast to a pointer */
+	struct sw_strmap damaged; /* diff IDs of layers whose content was found to be wrong */
+	pthread_mutex_t use_counts_lock; /* protects `pins` and `holds`; never held during I/O */
+	struct sw_strmap pins, holds;    /* image ID or diff ID -> count, cast to a pointer */
 };
 
 static void lock_store(struct img_store *s)
@@ -96,7 +96,7 @@ static int remove_orphaned_splits(const char *dir, struct sw_error *err)
 	return 0;
 }
 
-/* Removes the mounts left behind by a process that was killed while combining an image's layers. */
+/* Removes any overlay mounts left behind by a process that was killed during img_save_rootfs. */
 static void unmount_all(const char *tmp_dir)
 {
 	DIR *d = opendir(tmp_dir);
@@ -127,7 +127,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	s->dir = sw_strdup(dir);
 	s->lock_fd = -1;
 	pthread_mutex_init(&s->lock, NULL);
-	pthread_mutex_init(&s->uses_lock, NULL);
+	pthread_mutex_init(&s->use_counts_lock, NULL);
 	rc = sw_mkdir_p(layers_dir, 0700, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(splits_dir, 0700, err);
@@ -168,7 +168,7 @@ void img_store_close(struct img_store *s)
 	sw_strmap_fini(&s->damaged, NULL);
 	sw_strmap_fini(&s->pins, NULL);
 	sw_strmap_fini(&s->holds, NULL);
-	pthread_mutex_destroy(&s->uses_lock);
+	pthread_mutex_destroy(&s->use_counts_lock);
 	pthread_mutex_destroy(&s->lock);
 	free(s->dir);
 	free(s);
@@ -189,7 +189,9 @@ static int normalize_name(const char *name, char **ret, struct sw_error *err)
 	return rc;
 }
 
-/* *ret_full_name is the full reference if `name` matched a stored name, and NULL otherwise. */
+/*
+ * Sets *ret_full_name to the full reference if `name` matched a stored name, and to NULL otherwise.
+ */
 static int find_image_id(struct img_store *s, const char *name, char **ret_id, char **ret_full_name,
 			 struct sw_error *err)
 {
@@ -306,9 +308,9 @@ static bool is_in_use(struct img_store *s, const struct sw_strmap *counts, const
 {
 	bool found;
 
-	pthread_mutex_lock(&s->uses_lock);
+	pthread_mutex_lock(&s->use_counts_lock);
 	found = sw_strmap_has(counts, key);
-	pthread_mutex_unlock(&s->uses_lock);
+	pthread_mutex_unlock(&s->use_counts_lock);
 	return found;
 }
 
@@ -497,9 +499,9 @@ int img_store_prune_unfinished(struct img_store *s, int64_t before_ms, struct sw
 static void adjust_use_count(struct img_store *s, struct sw_strmap *counts, const char *key,
 			     intptr_t delta)
 {
-	pthread_mutex_lock(&s->uses_lock);
+	pthread_mutex_lock(&s->use_counts_lock);
 	add_to_count(counts, key, delta);
-	pthread_mutex_unlock(&s->uses_lock);
+	pthread_mutex_unlock(&s->use_counts_lock);
 }
 
 void img_store_pin(struct img_store *s, const char *id)
@@ -661,23 +663,23 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 	return rc;
 }
 
-int img_store_add_image(struct img_store *s, const void *config, size_t config_n,
-			const void *manifest, size_t manifest_n, char *const *names, char **ret_id,
-			struct sw_error *err)
+int img_store_add_image(struct img_store *s, const void *config, size_t config_len,
+			const void *manifest, size_t manifest_len, char *const *names,
+			char **ret_id, struct sw_error *err)
 {
 	char hex[SW_SHA256_HEX_SIZE];
-	sw_autofree char *id = sw_asprintf("sha256:%s", sw_sha256_hex(config, config_n, hex));
+	sw_autofree char *id = sw_asprintf("sha256:%s", sw_sha256_hex(config, config_len, hex));
 	sw_autofree char *digest = NULL;
 	struct img_config parsed = {0};
 	sw_autoclose int fd = -1;
 	int64_t last_synced_layer;
-	int rc = img_config_parse(config, config_n, &parsed, err);
+	int rc = img_config_parse(config, config_len, &parsed, err);
 
 	if (rc < 0)
 		return rc;
 	digest = manifest == NULL
 			 ? sw_strdup("")
-			 : sw_asprintf("sha256:%s", sw_sha256_hex(manifest, manifest_n, hex));
+			 : sw_asprintf("sha256:%s", sw_sha256_hex(manifest, manifest_len, hex));
 	lock_store(s);
 	last_synced_layer = img_db_last_layer(s->db);
 	unlock_store(s);
@@ -687,7 +689,7 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_n
 		rc = sw_fail_sys(err, errno, "sync %s", s->dir);
 	lock_store(s);
 	if (rc == 0)
-		rc = img_db_add_image(s->db, id, digest, config, config_n, manifest, manifest_n,
+		rc = img_db_add_image(s->db, id, digest, config, config_len, manifest, manifest_len,
 				      parsed.diff_ids, names, last_synced_layer, err);
 	unlock_store(s);
 	img_config_fini(&parsed);
@@ -698,14 +700,14 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_n
 }
 
 int img_store_get_documents(struct img_store *s, const char *id, char **ret_config,
-			    size_t *ret_config_n, char **ret_manifest, size_t *ret_manifest_n,
+			    size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
 			    struct sw_error *err)
 {
 	int rc;
 
 	lock_store(s);
-	rc = img_db_get_documents(s->db, id, ret_config, ret_config_n, ret_manifest, ret_manifest_n,
-				  err);
+	rc = img_db_get_documents(s->db, id, ret_config, ret_config_len, ret_manifest,
+				  ret_manifest_len, err);
 	unlock_store(s);
 	return rc;
 }

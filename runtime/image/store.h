@@ -50,7 +50,7 @@ int img_store_get_pinned(struct img_store *s, const char *name, struct img_image
 int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 		   struct sw_error *err) SW_MUST_CHECK;
 
-/** Adds a name to the image. If another image has that name, it loses it. */
+/** Adds a name to the image. A name that belongs to another image is moved to this one. */
 int img_store_tag(struct img_store *s, const char *id, const char *name,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -60,10 +60,10 @@ int img_store_tag(struct img_store *s, const char *id, const char *name,
  */
 int img_store_remove(struct img_store *s, const char *name, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes unused images that have no name or, with `all`, every unused image. Returns the number of
- * removed images in *ret_n, and the size of the removed layers in *ret_bytes. Also removes whatever
- * interrupted pulls and builds left behind, if it is older than IMG_UNFINISHED_KEEP_MS or `all` is
- * set.
+ * Removes the unused images that have no name. With `all`, removes every unused image. Returns the
+ * number of removed images in *ret_n, and the size of the removed layers in *ret_bytes. Also
+ * removes whatever interrupted pulls and builds left behind, if it is older than
+ * IMG_UNFINISHED_KEEP_MS or `all` is set.
  */
 int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_bytes,
 		    struct sw_error *err) SW_MUST_CHECK;
@@ -131,16 +131,16 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
  * Adds an image whose layers are all in the store. The image is durable when this function returns.
  * `manifest` may be NULL.
  */
-int img_store_add_image(struct img_store *s, const void *config, size_t config_n,
-			const void *manifest, size_t manifest_n, char *const *names, char **ret_id,
-			struct sw_error *err) SW_MUST_CHECK;
+int img_store_add_image(struct img_store *s, const void *config, size_t config_len,
+			const void *manifest, size_t manifest_len, char *const *names,
+			char **ret_id, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Returns the image's configuration and manifest, which the caller frees. *ret_manifest is NULL if
  * the image has no manifest.
  */
 int img_store_get_documents(struct img_store *s, const char *id, char **ret_config,
-			    size_t *ret_config_n, char **ret_manifest, size_t *ret_manifest_n,
+			    size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
 			    struct sw_error *err) SW_MUST_CHECK;
 
 /* ---- the build cache: maps the cache key of a Dockerfile step to its layer ---- */

@@ -36,7 +36,9 @@ static const char schema[] =
 	" key TEXT PRIMARY KEY, layer INTEGER REFERENCES layers(n), used_ms INTEGER NOT NULL)"
 	" WITHOUT ROWID;"
 	"CREATE INDEX IF NOT EXISTS by_step_layer ON steps(layer);"
-	/* A single row: the host's last boot ID, and the number of the last synced layer. */
+	/*
+	 * `life` has one row: the ID of the host's last boot, and the last synced layer's number.
+	 */
 	"CREATE TABLE IF NOT EXISTS life("
 	" one INTEGER PRIMARY KEY CHECK (one = 1), boot TEXT NOT NULL, synced INTEGER NOT NULL);"
 	"INSERT OR IGNORE INTO life VALUES(1, '', 0);";
@@ -202,8 +204,8 @@ void img_db_close(struct img_db *db)
 }
 
 /*
- * A folder's name is its row number in base 36. The names must be short so that many of them fit in
- * overlayfs's lowerdir option.
+ * A layer's folder is named after the layer's row number, in base 36. The names must be short so
+ * that many of them fit in overlayfs's lowerdir option.
  */
 static char *layer_dir_name(int64_t n)
 {
@@ -228,8 +230,9 @@ static int64_t query_number(sqlite3_stmt *st)
 }
 
 /*
- * After a reboot, drops unused layers and unsynced build steps, whose files may be incomplete. The
- * table `life` holds the last boot ID, and the number of the last layer that was synced.
+ * If the host has rebooted, drops unused layers and unsynced build steps, because their files may
+ * be incomplete. The table `life` holds the last boot ID, and the number of the last layer that was
+ * synced.
  */
 static int drop_unsynced(struct img_db *db, const char *boot_id, struct sw_error *err)
 {
@@ -495,7 +498,7 @@ int img_db_drop_layer(struct img_db *db, const char *dir_name, struct sw_error *
 }
 
 int img_db_add_image(struct img_db *db, const char *id, const char *digest, const void *config,
-		     size_t config_n, const void *manifest, size_t manifest_n,
+		     size_t config_len, const void *manifest, size_t manifest_len,
 		     char *const *diff_ids, char *const *names, int64_t last_synced_layer,
 		     struct sw_error *err)
 {
@@ -510,7 +513,7 @@ int img_db_add_image(struct img_db *db, const char *id, const char *digest, cons
 			       " digest = CASE excluded.digest WHEN '' THEN digest ELSE "
 			       "excluded.digest END,"
 			       " manifest = coalesce(excluded.manifest, manifest)",
-			       "ssbbi", id, digest, config, config_n, manifest, manifest_n,
+			       "ssbbi", id, digest, config, config_len, manifest, manifest_len,
 			       sw_wall_ms()),
 		    err);
 	for (size_t i = 0; rc == 0 && diff_ids != NULL && diff_ids[i] != NULL; i++)
@@ -543,16 +546,17 @@ static char *column_blob(sqlite3_stmt *st, int col, size_t *ret_n)
 	return copy;
 }
 
-int img_db_get_documents(struct img_db *db, const char *id, char **ret_config, size_t *ret_config_n,
-			 char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err)
+int img_db_get_documents(struct img_db *db, const char *id, char **ret_config,
+			 size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
+			 struct sw_error *err)
 {
 	sqlite3_stmt *st =
 		db_prepare(db, "SELECT config, manifest FROM images WHERE id = ?", "s", id);
 	int rc = st != NULL ? sqlite3_step(st) : SQLITE_ERROR;
 
 	if (rc == SQLITE_ROW) {
-		*ret_config = column_blob(st, 0, ret_config_n);
-		*ret_manifest = column_blob(st, 1, ret_manifest_n);
+		*ret_config = column_blob(st, 0, ret_config_len);
+		*ret_manifest = column_blob(st, 1, ret_manifest_len);
 		rc = 0;
 	} else {
 		rc = rc == SQLITE_DONE ? sw_fail(err, SW_ENOTFOUND, "no such image: %.19s", id)

@@ -35,7 +35,7 @@ int img_db_load_image(struct img_db *db, const char *store_dir, const char *id,
 int img_db_set_name(struct img_db *db, const char *full_name, const char *id, struct sw_error *err);
 int img_db_drop_name(struct img_db *db, const char *full_name, struct sw_error *err);
 /**
- * Counts the image's tags other than the reference `full_name`. Names with a digest don't count.
+ * Counts the image's names, excluding `full_name` and any names with a digest.
  */
 int img_db_count_other_tags(struct img_db *db, const char *id, const char *full_name, size_t *ret,
 			    struct sw_error *err);
@@ -54,11 +54,12 @@ int img_db_layer_info(struct img_db *db, const char *diff_id, char **ret_dir_nam
 		      uint64_t *ret_size, struct sw_error *err);
 int img_db_drop_layer(struct img_db *db, const char *dir_name, struct sw_error *err);
 int img_db_add_image(struct img_db *db, const char *id, const char *digest, const void *config,
-		     size_t config_n, const void *manifest, size_t manifest_n,
+		     size_t config_len, const void *manifest, size_t manifest_len,
 		     char *const *diff_ids, char *const *names, int64_t last_synced_layer,
 		     struct sw_error *err);
-int img_db_get_documents(struct img_db *db, const char *id, char **ret_config, size_t *ret_config_n,
-			 char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err);
+int img_db_get_documents(struct img_db *db, const char *id, char **ret_config,
+			 size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
+			 struct sw_error *err);
 int img_db_step_find(struct img_db *db, const char *key, char **ret_diff_id, struct sw_error *err);
 int img_db_step_add(struct img_db *db, const char *key, const char *diff_id, struct sw_error *err);
 int img_db_step_prune(struct img_db *db, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,

@@ -27,8 +27,8 @@ struct img_tar_entry {
 	uid_t uid;
 	gid_t gid;
 	int64_t mtime;      /* seconds */
-	uint64_t size;      /* of a regular file; pass its content to img_tar_data */
-	const char *target; /* of a link, otherwise NULL */
+	uint64_t size;      /* regular files only; pass the content to img_tar_data */
+	const char *target; /* where a link points; NULL for other types */
 	unsigned major, minor;
 	const struct img_tar_xattr *xattrs; /* sorted by name */
 	size_t n_xattrs;

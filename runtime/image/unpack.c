@@ -40,7 +40,7 @@ static int report_child_death(const struct img_unpack *u, struct sw_error *err)
 	return sw_fail(err, SW_EIO, "%s was killed by signal %d", TAR_PROGRAM, info.si_status);
 }
 
-/* Waits until the socket is ready; fails when the child makes no progress. */
+/* Waits until the socket is ready. Fails if the child makes no progress for `stall_ms`. */
 static int wait_for_child(const struct img_unpack *u, short events, struct sw_error *err)
 {
 	struct pollfd p = {.fd = u->sock, .events = events};

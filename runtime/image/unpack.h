@@ -1,10 +1,10 @@
 /**
  * Unpacks untrusted layers and archives with swarm-tar (runtime/tar). That program runs with the
- * target folder as its root, so no name in the archive can reach anything outside it.
+ * target folder as its root, so no path in the archive can lead outside that folder.
  *
- * The caller passes compressed bytes as they arrive. Hashing and decompression happen in the
- * caller's thread, and swarm-tar, a child process, writes the files. The two are connected by a
- * socket, with no other buffering.
+ * The caller passes in compressed bytes as they arrive. The caller's thread hashes and decompresses
+ * them, while swarm-tar, a child process, writes the files. The two are connected by a socket, with
+ * no other buffering.
  */
 #pragma once
 

@@ -135,7 +135,8 @@ static ssize_t read_at(struct log_reader *r, char *buf, size_t n, off_t offset)
  * Whether the first record after `offset` is older than `since_ns`. *ret_line_offset receives that
  * record's offset.
  */
-static bool is_before_since(struct log_reader *r, char *chunk, off_t offset, off_t *ret_line_offset)
+static bool is_record_too_old(struct log_reader *r, char *chunk, off_t offset,
+			      off_t *ret_line_offset)
 {
 	ssize_t n = read_at(r, chunk, 2 * LINE_MAX_LEN, offset);
 	const char *line = offset == 0 ? chunk : n > 0 ? memchr(chunk, '\n', (size_t)n) : NULL;
@@ -152,19 +153,19 @@ static bool is_before_since(struct log_reader *r, char *chunk, off_t offset, off
 }
 
 /*
- * Finds the offset of `since_ns` by binary search. The result may be slightly too early; the
- * surplus records are skipped while reading.
+ * Finds the offset of `since_ns` by binary search. The result may be slightly too early; any
+ * records that are too old are skipped while reading.
  */
 static off_t find_since_offset(struct log_reader *r, char *chunk, off_t end)
 {
 	off_t low = 0, line_offset;
 
-	if (r->options.since_ns == 0 || !is_before_since(r, chunk, 0, &line_offset))
+	if (r->options.since_ns == 0 || !is_record_too_old(r, chunk, 0, &line_offset))
 		return 0;
 	while (end - low > CHUNK_BYTES) {
 		off_t mid = low + (end - low) / 2;
 
-		if (is_before_since(r, chunk, mid, &line_offset))
+		if (is_record_too_old(r, chunk, mid, &line_offset))
 			low = line_offset;
 		else
 			end = mid;
@@ -183,7 +184,10 @@ static bool find_tail_start(struct log_reader *r, char *chunk)
 			r->pos - r->min_offset > CHUNK_BYTES ? r->pos - CHUNK_BYTES : r->min_offset;
 		ssize_t n = read_at(r, chunk, (size_t)(r->pos - offset), offset);
 
-		/* The log ends with a newline, so `tail` lines begin after newline `tail` + 1. */
+		/*
+		 * The log ends with a newline, so the last N lines follow the (N+1)th newline from
+		 * the end.
+		 */
 		for (ssize_t i = n; i > 0; i--)
 			if (chunk[i - 1] == '\n' && r->lines++ == r->options.tail) {
 				r->pos = offset + i;

@@ -1,6 +1,6 @@
 /**
- * The protocol with which the agent attaches a client to a container's input and output. The other
- * party is the container's parent process, the shim. Neither side waits for the other.
+ * The protocol between the agent and the shim (a container's parent process) for attaching a client
+ * to the container's input and output. Neither side waits for the other.
  *
  * For the input, the agent uses pidfd_getfd to copy the shim's descriptor ATTACH_INPUT_FD (a pipe
  * or the terminal). For the output, the agent sends a one-byte datagram to the socket in the

@@ -149,10 +149,10 @@ static void parse_arguments(struct shim *s, char **argv)
 
 /*
  * Unmounts the network namespaces of all other containers. The runtime copies and reads the mount
- * table several times, so containers would otherwise start more slowly the more of them there are.
- * Nothing is done unless the namespaces' folder is a mount point (see ns_isolate_folder).
+ * table several times, so without this, each running container would slow down the start of the
+ * next. Nothing is done unless the namespaces' folder is a mount point (see ns_isolate_folder).
  */
-static int keep_only_netns(const char *path)
+static int unmount_other_netns(const char *path)
 {
 	char folder[PATH_BUF_SIZE], source[32];
 	int fd = open(path, O_RDONLY | O_CLOEXEC), rc = 0;
@@ -179,7 +179,7 @@ static int mount_root(const struct shim *s)
 	if (!s->shared_mounts &&
 	    (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0))
 		return -1;
-	if (!s->shared_mounts && s->netns != NULL && keep_only_netns(s->netns) < 0)
+	if (!s->shared_mounts && s->netns != NULL && unmount_other_netns(s->netns) < 0)
 		return -1;
 	return mount("overlay", s->merged, "overlay", 0, s->overlay);
 }
@@ -288,7 +288,7 @@ static void switch_to_console(struct shim *s)
 	dup3(fd, ATTACH_INPUT_FD, O_CLOEXEC);
 }
 
-/* Death by a signal gives 128 plus the signal number, as in a shell. */
+/* For a process killed by a signal, returns 128 plus the signal number, as a shell does. */
 static int exit_code(int wait_status)
 {
 	return WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : 128 + WTERMSIG(wait_status);

@@ -11,7 +11,7 @@
 static int run_command(const char *command, const char *path, struct sw_error *err)
 {
 	if (sw_streq(command, "in"))
-		return copy_in(STDIN_FILENO, NULL, path, /* owners */ true, err);
+		return copy_in(STDIN_FILENO, NULL, path, /* keep_owners */ true, err);
 	if (sw_streq(command, "extract"))
 		return copy_extract(STDIN_FILENO, path, err);
 	if (sw_streq(command, "out") || sw_streq(command, "follow"))
@@ -29,8 +29,8 @@ int tar_copy(const char *command, const char *path)
 	struct sw_error err;
 	int rc;
 
-	umask(sw_streq(command, "extract") ? 022
-					   : 0); /* for folders that the archive does not list */
+	/* The umask applies to parent folders that have no entry in the archive. */
+	umask(sw_streq(command, "extract") ? 022 : 0);
 	rc = tar_confine(writes ? TAR_JOB_IN : TAR_JOB_OUT, &err);
 	if (rc == 0)
 		rc = run_command(command, path, &err);

@@ -21,14 +21,14 @@
 enum { TAR_ROOT_FD = 3 };
 
 enum tar_mode {
-	TAR_LAYER, /* whiteouts are converted for overlayfs; keeps owners, modes, xattrs and devices */
+	TAR_LAYER,   /* converts whiteouts for overlayfs; keeps owners, modes, xattrs and devices */
 	TAR_ARCHIVE, /* like a layer, but without whiteouts; also accepts bzip2 and xz */
 	TAR_FILES,   /* plain files, folders and links only, without owners */
 	TAR_MODE_COUNT,
 };
 
 struct tar_limits {
-	uint64_t max_bytes;   /* limits the decompressed archive and the files; 0 means 64 GiB */
+	uint64_t max_bytes;   /* limit on the decompressed size; 0 means 64 GiB */
 	uint64_t max_entries; /* limit on the number of entries; 0 means 4 million */
 	uint32_t stall_ms;    /* how long to wait for progress; 0 means two minutes */
 };
@@ -47,7 +47,7 @@ bool tar_normalize_name(const char *name, char *out);
 
 /* ---- internal to swarm-tar ---- */
 
-/** The process's work: unpacking an archive, or copying into or out of a container. */
+/** What this process is doing: unpacking an archive, or copying into or out of a container. */
 enum tar_job { TAR_JOB_UNPACK, TAR_JOB_IN, TAR_JOB_OUT };
 
 /** Chroots to TAR_ROOT_FD, then permanently drops all privileges that the job does not need. */

@@ -56,7 +56,8 @@ __attribute__((format(printf, 3, 4))) static int fail_sys(const struct unpacker 
 #define fail(u, ...) fail_sys(u, 0, __VA_ARGS__)
 
 /*
- * libarchive's message names the operation but not always the cause, so errno's text is appended.
+ * Reports a write error. Appends errno's text, because libarchive's message names the operation but
+ * not always the cause.
  */
 static int fail_write(const struct unpacker *u, const char *context)
 {
@@ -266,7 +267,8 @@ static int unpack_entries(struct unpacker *u)
 	if (archive_write_close(u->out) != ARCHIVE_OK)
 		return fail_write(u, "set the folders' modes and times");
 	/*
-	 * Discard the trailing padding. The parent sends it because it hashes the whole stream.
+	 * Discard the trailing padding. The parent passes on the whole stream, since it has to hash
+	 * all of it.
 	 */
 	while (read(u->sock, padding, sizeof padding) > 0)
 		;

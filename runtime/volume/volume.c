@@ -146,8 +146,7 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 }
 
 /*
- * Searches the mount table, because a bind mount within one file system can't be detected
- * otherwise.
+ * Searches the mount table, which is the only way to detect a bind mount from the same file system.
  */
 static bool is_mounted(const char *path)
 {
@@ -205,7 +204,9 @@ static const char *find_use(const struct vol_store *s, const char *name)
 	return NULL;
 }
 
-/* The caller holds the lock. It is released while this thread waits for another's claim to end. */
+/*
+ * The caller must hold the lock, which is released while waiting for another thread's claim to end.
+ */
 static void claim_volume(struct vol_store *s, const char *name)
 {
 	while (sw_strmap_has(&s->claims, name))
@@ -220,8 +221,9 @@ static void release_claim(struct vol_store *s, const char *name)
 }
 
 /*
- * The caller holds the lock and a claim. The lock is released during the unmount. Unmounting writes
- * back cached data, which can take seconds on a disk, and longer if a file server is down.
+ * The caller must hold the lock and have claimed the volume. The lock is released during the
+ * unmount. Unmounting writes back cached data, which can take seconds on a disk, and longer if a
+ * file server is down.
  */
 static void unmount_if_unused(struct vol_store *s, const char *name)
 {
@@ -290,8 +292,8 @@ void vol_release(struct vol_store *s, const char *user)
 		}
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		/*
-		 * Only the last user unmounts. The others don't claim the volume, because the
-		 * thread that holds the claim may be waiting for a file server.
+		 * Only the last user unmounts the volume. Other users don't even claim it, because
+		 * that could block them behind a thread that is waiting for a file server.
 		 */
 		if (find_use(s, *name) != NULL)
 			continue;
@@ -365,7 +367,7 @@ static int copy_link(int from_dir_fd, int to_dir_fd, const char *name, const str
 	return utimensat(to_dir_fd, name, times, AT_SYMLINK_NOFOLLOW) < 0 ? -errno : 0;
 }
 
-/* Devices, FIFOs and sockets are left out: they are not data. */
+/* Skips devices, FIFOs and sockets, which hold no data. */
 static int copy_tree(int from_dir_fd, int to_dir_fd, int depth)
 {
 	DIR *d = fdopendir(dup(from_dir_fd));

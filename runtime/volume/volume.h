@@ -17,10 +17,10 @@ void vol_close(struct vol_store *s);
 bool vol_name_is_valid(const char *name);
 
 /**
- * Creates the volume when it is first used, and marks it as used by `user`. *ret_path is the data
- * folder. `options` (options.h) are stored with a new volume; later users must pass the same
- * options or none. A volume with options is mounted until its last user releases it; mounting may
- * wait for a file server. Call vol_release even after a failure.
+ * Creates the volume when it is first used, and marks it as used by `user`. *ret_path receives the
+ * path of its data folder. `options` (options.h) are stored with a new volume; later users must
+ * pass the same options or none. A volume with options stays mounted until its last user releases
+ * it; mounting may wait for a file server. Call vol_release even after a failure.
  */
 int vol_use(struct vol_store *s, const char *name, char *const *options, const char *user,
 	    char **ret_path, struct sw_error *err) SW_MUST_CHECK;
