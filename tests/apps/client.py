@@ -6,7 +6,7 @@ client.py use PORT JOURNAL FLAG_FILE RATE ADDRESS...
     file. Prints "N requests, F failed" and each kind of failure, with the time and address of its first and last
     occurrence. Exits with 1 if any request failed.
 client.py read PORT FLAG_FILE RATE ADDRESS...
-    Like "use", but only reads the edition. As a user would, it retries once after a timeout or a lost connection; the
+    Like "use", but only reads the edition. After a timeout or a lost connection it retries once, as a user would; the
     first line also reports "R retried".
 client.py compare PORT JOURNAL ADDRESS
     Compares JOURNAL with the application's data, and prints "R rows, F files, M missing". Exits with 1 if anything is
@@ -101,14 +101,14 @@ def compare(port, journal, address):
     expected = [line.split() for line in open(journal, encoding="ascii")]
     try:
         rows = set(request(address, port, "GET", "/rows").decode().split("\n"))
-        missing = [w for w in expected if w[0] == "row" and w[1] not in rows]
-        for _, name, digest in (w for w in expected if w[0] == "file"):
+        missing = [entry for entry in expected if entry[0] == "row" and entry[1] not in rows]
+        for _, name, digest in (entry for entry in expected if entry[0] == "file"):
             if hashlib.sha256(request(address, port, "GET", f"/files/{name}") or b"").hexdigest() != digest:
                 missing.append(["file", name])
     except (OSError, ValueError, http.client.HTTPException) as e:
         print(f"no answer: {type(e).__name__}: {e}")
         return 2
-    kinds = collections.Counter(w[0] for w in expected)
+    kinds = collections.Counter(entry[0] for entry in expected)
     print(f"{kinds['row']} rows, {kinds['file']} files, {len(missing)} missing")
     for item in missing[:5]:
         print("  missing:", *item)

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Measures the Docker API: its memory when idle, the time to list many tasks, and the time for `docker service ls`,
+# Measures the Docker API: swarm-dockerd's memory use, the time to list many tasks, and the time for `docker service ls`
 # compared with Docker's own daemon.
-# SERVICES (1000) and TASKS (10000) set the sizes.
+# SERVICES (default 1000) and TASKS (default 10000) set the sizes.
 set -uo pipefail
 LAB=${LAB:-bapi}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"

@@ -28,7 +28,7 @@ enum {
 
 static struct net *net;
 static unsigned n_created, n_requested, n_sandboxes;
-static bool joined;
+static bool joined; /* whether the sandboxes share a network */
 static uint64_t last_version;
 
 static double cpu_ms(void)

@@ -1,11 +1,11 @@
 /*
- * Measures writes through a manager: keeps IN-FLIGHT requests open for SECONDS seconds. Each
- * request creates a service with 0 replicas. Prints how many were accepted, and the longest gap
- * between two accepted writes.
+ * Measures writes through a manager for SECONDS seconds. IN-FLIGHT is the number of concurrent
+ * requests, each of which creates a service with 0 replicas. Prints how many were accepted, and the
+ * longest gap between two accepted writes.
  *
  *	bench_writes IN-FLIGHT SECONDS SOCKET...
  *
- * With several sockets, the writes are divided among them. A failed write is followed by a new one.
+ * With several sockets, the writes are divided among them. Failed writes don't stop the run.
  */
 #include "base/clock.h"
 #include "base/mem.h"

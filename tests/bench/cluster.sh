@@ -17,8 +17,8 @@ elapsed_ms() { # COMMAND...
 median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
 rss() { awk '/^VmRSS/ { s += $2 } END { printf "%.1f MiB", s / 1024 }' /proc/"$1"/status; }
-# The memory of several processes, counting shared pages once. For each mapped file, it adds the largest number of
-# clean pages that any one process has, plus the dirty pages of all processes.
+# Prints the memory of several processes, counting shared pages once. For each mapped file, it counts the dirty pages
+# of every process, but the clean pages of only the process that has the most.
 combined_memory() { # PID...
 	local p
 	for p; do sed "s/^/$p /" "/proc/$p/smaps"; done | awk '

@@ -29,6 +29,7 @@ measure() {
 	done | median >"$work/ms"
 	print_row "$label" "$(cat "$work/ms") ms" "$target"
 }
+# outside COMMAND...: runs the command outside the nodes, in the registry's network namespace.
 outside() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
 build() { ctl "$1" image build -q "${@:2}"; }
 prune_images() { local n; for n; do ctl "$n" image prune -a --build-cache; done; }

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Measures throughput and latency of plain and encrypted overlays between two nodes, compared with veth and a hand-built
 # VXLAN. Also measures connections per second to a task: directly, through its service's virtual address, and
-# through its published port on the other node. SECONDS_EACH (3) sets the length of each measurement.
+# through its published port on the other node. SECONDS_EACH (default 3) sets the length of each measurement.
 set -uo pipefail
 LAB=${LAB:-bnet}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"

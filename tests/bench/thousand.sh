@@ -1,7 +1,7 @@
 #!/bin/bash
 # Starts a thousand containers of one service on one node, then adds a hundred stacks, each with a network and a
 # port. Measures what a container costs, and whether anything grows faster than the number of containers.
-# REPLICAS (1000) and STACKS (100) set the sizes.
+# REPLICAS (default 1000) and STACKS (default 100) set the sizes.
 set -uo pipefail
 LAB=${LAB:-b1000}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"

@@ -3,7 +3,8 @@
 # connection, through every node, during rolling updates, scaling and a drain. The service has a health
 # check, since without one a task gets connections before its server is listening. The script also measures
 # how long updates take.
-# UPDATES (100) and RATE (1000) set the load. CLIENT_PORTS="20000 22000" makes clients reuse their ports within seconds.
+# UPDATES (default 100) and RATE (default 1000) set the load. CLIENT_PORTS narrows the clients' range of source ports;
+# with "20000 22000", for example, each port is reused within seconds.
 set -uo pipefail
 LAB=${LAB:-bupd}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"

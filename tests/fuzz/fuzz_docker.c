@@ -1,9 +1,8 @@
 // links: dockerd
 /*
- * Fuzzes requests from Docker clients. The input is tried as a path, a filter and a header. Random
- * bytes are seldom JSON, so to fuzz request bodies, the input is read as a list of changes to a
- * valid body. A service that is accepted must be unchanged after it is rendered as JSON and parsed
- * again.
+ * Fuzzes requests from Docker clients. The input is tried as a path, a filter and a header. It is
+ * also read as a list of changes to a valid request body, since random bytes are seldom valid JSON.
+ * A service that is accepted must be unchanged after it is rendered as JSON and parsed again.
  */
 #include "base/assert.h"
 #include "base/mem.h"

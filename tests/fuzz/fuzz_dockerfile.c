@@ -1,5 +1,5 @@
 // links: front
-/* Fuzzes the Dockerfile parser, and runs the checks on every file that parses. */
+/* Fuzzes the Dockerfile parser, and runs the lint checks on every file that parses. */
 #include "base/mem.h"
 #include "runtime/builder/front/check.h"
 

@@ -1,7 +1,7 @@
 // links: http
 /*
- * Fuzzes the HTTP parser. The first input byte selects a prefix, and the second sets the size of
- * each read.
+ * Fuzzes the HTTP parser. The first input byte selects how the request begins (see `prefixes`), and
+ * the second sets the size of each read.
  */
 #include "base/assert.h"
 #include "proto/http/parser.h"

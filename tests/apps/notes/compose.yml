@@ -1,4 +1,4 @@
-# Notes: a Node.js service and its database, nothing else.
+# A note-taking application: just a Node.js service and its database.
 services:
   web:
     image: notes/web
