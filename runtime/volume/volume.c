@@ -11,6 +11,8 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <mntent.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <sys/mount.h>
@@ -147,26 +149,27 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 
 /*
  * Searches the mount table, which is the only way to detect a bind mount from the same file system.
+ * The table lists resolved paths. Only the parent is resolved here, because looking at the mount
+ * point itself can block on a file server.
  */
 static bool is_mounted(const char *path)
 {
-	FILE *f = fopen("/proc/self/mountinfo", "re");
+	const char *last_slash = strrchr(path, '/');
+	sw_autofree char *parent = sw_strndup(path, (size_t)(last_slash - path));
+	sw_autofree char *real_parent = realpath(parent, NULL), *real_path = NULL;
+	char line[4 * PATH_MAX];
+	struct mntent entry;
 	bool found = false;
-	char *line = NULL;
-	size_t cap = 0;
+	FILE *f;
 
-	if (f == NULL)
+	if (real_parent == NULL && errno == ENOENT)
+		return false;
+	if (real_parent == NULL || (f = setmntent("/proc/self/mounts", "r")) == NULL)
 		return true; /* the safe answer: nothing gets mounted twice or removed */
-	while (!found && getline(&line, &cap, f) > 0) {
-		char *save = NULL, *field = strtok_r(line, " ", &save);
-
-		/* The mount point is the fifth field. */
-		for (int i = 0; field != NULL && i < 4; i++)
-			field = strtok_r(NULL, " ", &save);
-		found = field != NULL && sw_streq(field, path);
-	}
-	free(line);
-	fclose(f);
+	real_path = sw_asprintf("%s%s", real_parent, last_slash);
+	while (!found && getmntent_r(f, &entry, line, sizeof line) != NULL)
+		found = sw_streq(entry.mnt_dir, real_path);
+	endmntent(f);
 	return found;
 }
 

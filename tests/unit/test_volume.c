@@ -115,6 +115,37 @@ static void a_bind_mounted_folder_can_be_read_only(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
+/* The mount table resolves links and escapes spaces, so it spells these paths differently. */
+static void a_volume_is_unmounted_however_the_path_of_the_store_is_spelled(void **state)
+{
+	static const char *const stores[] = {"link", "with space", "with-slash/"};
+	char dir[] = "/tmp/test-volume-XXXXXX";
+	sw_autofree char *device = NULL;
+
+	(void)state;
+	if (geteuid() != 0)
+		skip();
+	assert_int_equal(chdir(mkdtemp(dir)), 0);
+	assert_int_equal(mkdir("real", 0700) + symlink("real", "link") + mkdir("files", 0700), 0);
+	assert_int_equal(sw_write_file_nosync("files/precious", "x", 1, 0600, NULL), 0);
+	device = sw_asprintf("device=%s/files", dir);
+	for (size_t i = 0; i < SW_COUNT(stores); i++) {
+		sw_autofree char *store_dir = sw_asprintf("%s/%s", dir, stores[i]), *path = NULL;
+		char *options[] = {(char *)"o=bind", device, NULL};
+		struct vol_store *s;
+
+		assert_int_equal(vol_open(store_dir, &s, NULL), 0);
+		assert_int_equal(vol_use(s, "data", options, "c1", &path, NULL), 0);
+		vol_release(s, "c1");
+		int rc = vol_remove(s, "data", NULL);
+
+		vol_close(s);
+		assert_true(sw_path_exists("files/precious"));
+		assert_int_equal(rc, 0);
+	}
+	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
+}
+
 enum { THREADS = 8, ROUNDS = 100 };
 
 static struct vol_store *shared_store;
@@ -340,6 +371,7 @@ int main(void)
 		cmocka_unit_test(a_volume_stays_mounted_while_it_is_used),
 		cmocka_unit_test(a_new_volume_has_the_owner_of_the_image_folder),
 		cmocka_unit_test(a_bind_mounted_folder_can_be_read_only),
+		cmocka_unit_test(a_volume_is_unmounted_however_the_path_of_the_store_is_spelled),
 		cmocka_unit_test(names_are_limited_to_255_characters),
 		cmocka_unit_test(filling_handles_missing_folders_conflicts_and_deep_trees),
 		cmocka_unit_test(a_folder_with_any_entry_is_not_empty),
