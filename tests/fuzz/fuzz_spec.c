@@ -41,7 +41,7 @@ static const char *fake_getenv(void *arg, const char *name)
 	return *name == 'A' ? "" : *name == 'B' ? "b" : NULL;
 }
 
-static void try_strings(const char *s, struct sw_error *err)
+static void try_other_parsers(const char *s, struct sw_error *err)
 {
 	struct interpolate_env env = {fake_getenv, NULL};
 	struct img_ref ref;
@@ -99,7 +99,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 		TRY_PARSER(Pb__Device, spec_parse_device);
 		break;
 	default:
-		try_strings(s, &err);
+		try_other_parsers(s, &err);
 		break;
 	}
 	return 0;

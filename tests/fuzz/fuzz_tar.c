@@ -1,8 +1,9 @@
 // links: image
 /*
- * Fuzzes layers made of arbitrary entries. A split file (split.h) is written for every layer.
- * Unpacking is slow because it starts a process (which needs root), so only one layer in sixteen is
- * also unpacked and reassembled; the result must equal the original archive. The input gives each
+ * Fuzzes the handling of image layers, using tar archives with arbitrary entries. For every layer,
+ * it writes a split file, which records how to reassemble the archive (see split.h). Unpacking is
+ * slow because it starts a process (which needs root), so only one layer in sixteen is also
+ * unpacked and reassembled; the result must equal the original archive. The input gives each
  * entry's type, name, link target and size, and can overwrite bytes anywhere in the entry's header.
  * Checksums are computed here, since the fuzzer would never guess them.
  */

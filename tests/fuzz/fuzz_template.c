@@ -18,7 +18,7 @@ static const ProtobufCBinaryData *stub_file_data(void *arg, const Pb__FileRef *r
 	return NULL;
 }
 
-static void try_content(const uint8_t *p, size_t n)
+static void try_as_config_content(const uint8_t *p, size_t n)
 {
 	static const Pb__ContainerSpec container = {
 		.base = PROTOBUF_C_MESSAGE_INIT(&pb__container_spec__descriptor),
@@ -49,6 +49,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	(void)!template_render(text, row, &out, &err);
 	sw_buf_fini(&out);
 	json_decref(row);
-	try_content(p, n);
+	try_as_config_content(p, n);
 	return 0;
 }

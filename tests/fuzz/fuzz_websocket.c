@@ -1,5 +1,5 @@
 // links: dashboard
-/* Fuzzes a client's WebSocket frames. The first input byte sets the size of each read. */
+/* Fuzzes the WebSocket frame parser. The first input byte sets the size of each read. */
 #include "base/assert.h"
 #include "base/str.h"
 #include "cli/dashboard/websocket.h"

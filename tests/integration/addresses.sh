@@ -10,7 +10,7 @@ deploy() { # NAME: deploys the stack file on standard input
 	cat >"$work/$1.yml"
 	ctl n1 stack deploy -c "$work/$1.yml" "$1"
 }
-inside() { # NODE SERVICE COMMAND...
+inside() { # NODE SERVICE COMMAND...: runs the command in the network namespace of the service's task on the node
 	local node=$1 ns
 	ns=$(netns "$1" "$2")
 	shift 2

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Checks that swarmctl's output and exit status can be trusted: no command may exit with 0 if its output is wrong.
-# RUNS (60) sets how many times `swarmctl run` is repeated.
+# RUNS (default: 60) sets how many times `swarmctl run` is repeated.
 set -uo pipefail
 LAB=${LAB:-tanswer}
 SWARM_MONITOR=

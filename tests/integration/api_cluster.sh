@@ -260,7 +260,8 @@ set_history_limit() { # LIMIT [QUERY]
 echo "correct horse battery" >"$work/passphrase"
 check "a backup is made" ctl n1 cluster backup --passphrase-file "$work/passphrase" "$work/backup"
 check "the backup changes the version that GET /swarm reports" within 60 not is "$version" swarm_version
-check "an update with an impossible key rotation is refused" is 400 set_history_limit 6 '&rotateManagerUnlockKey=true'
+check "an update that rotates the unlock key is refused, because autolock is off" \
+	is 400 set_history_limit 6 '&rotateManagerUnlockKey=true'
 check "neither the backup nor the refused update invalidates the earlier version" is 200 set_history_limit 7
 check "changing a setting does invalidate that version" is 500 set_history_limit 8
 

@@ -1,14 +1,14 @@
 #!/bin/bash
 # Tests Docker's own clients against the containers and images of a host: ps, exec, cp, build, run, docker-compose.
 # It also tests misbehaving clients, and kills managers and the agent while clients are connected.
-# `d` runs the docker CLI; it and the other helpers are in api/lib.sh.
+# The helpers, including `d`, which runs the docker CLI, are in api/lib.sh.
 set -uo pipefail
 LAB=${LAB:-apih}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$here/api/lib.sh"
 
 docker_in_terminal() { timeout 300 python3 "$here/typist.py" "$1" "$docker" "${@:2}"; } # SCRIPT ARG...
-fault() { timeout 300 python3 "$here/api/faults.py" "$@"; }
+fault() { timeout 300 python3 "$here/api/faults.py" "$@"; } # NAME [ARG...]: runs a misbehaving client
 state() { d inspect -f '{{.State.Status}}' "$1"; }
 in_background() { # FILE ARG...: runs docker in the background; $! is its pid
 	rm -f "$work/$1" # so that a check can't match an earlier command's output
@@ -263,7 +263,7 @@ never_crashed
 kill -9 "$(dockerd_pid n4)"
 check "if swarm-dockerd is killed, the next client starts it again" within 60 is OK at n4 api /_ping
 run_idle_dockerd() { # SECONDS: exits with 124 if swarm-dockerd is still running after that time
-	timeout "$1" python3 "$here/api/faults.py" activate "$work/idle$1" \
+	timeout "$1" python3 "$here/api/faults.py" run_with_sockets "$work/idle$1" \
 		"$(cat "$run/bin")/swarm-dockerd" --run-dir "$run/n4/run" --state-dir "$work" --idle 10ms
 }
 check "swarm-dockerd keeps running while a container has its socket mounted" exits 124 run_idle_dockerd 2

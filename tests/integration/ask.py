@@ -1,7 +1,7 @@
 """Makes HTTP requests on demand, as a program in a task would.
 
-Each line of input is "NAME PORT"; NAME may be an address. A name is first resolved at 127.0.0.11, and then a page is
-fetched. Each line of output gives the elapsed milliseconds, preceded by the error if there was one.
+Each line of input is "NAME PORT"; NAME may be an address. The script looks up the name with the task's DNS server
+(127.0.0.11), and fetches a page. Each line of output gives the elapsed milliseconds, preceded by any error.
 """
 import socket
 import struct

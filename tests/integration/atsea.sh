@@ -1,6 +1,6 @@
 #!/bin/bash
-# Deploys the AtSea shop's unmodified docker-stack.yml on 1 manager and 2 workers. The images in atsea/ replace the
-# original ones, and are built with `swarmctl image build` on one node.
+# Deploys the unmodified docker-stack.yml of AtSea, Docker's sample shop, on 1 manager and 2 workers.
+# The images in atsea/ replace the original ones, and are built with `swarmctl image build` on one node.
 set -uo pipefail
 LAB=${LAB:-atsea}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

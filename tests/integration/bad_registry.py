@@ -1,4 +1,4 @@
-"""A misbehaving registry. The repository's name selects the fault; faults.sh explains most of the names.
+"""A misbehaving registry. The repository's name selects the fault; a table in faults.sh explains most of the names.
 
 Usage: bad_registry.py ADDRESS PORT
 

@@ -202,7 +202,8 @@ echo "== networks and limits"
 check "a build has egress and DNS" build_inline 'FROM app:1\nUSER root\nRUN ip addr | grep -q eth && grep -q 127.0.0.11 /etc/resolv.conf\n'
 check "a step with --network=none has no connectivity" \
 	build_inline 'FROM app:1\nUSER root\nRUN --network=none [ "$(ls /sys/class/net | wc -l)" = 1 ]\n'
-refused "a Dockerfile alone can't get the host's network" 'image build --network host' build_inline 'FROM app:1\nUSER root\nRUN --network=host true\n'
+refused "a step can't use the host's network unless the build allows it" \
+	'image build --network host' build_inline 'FROM app:1\nUSER root\nRUN --network=host true\n'
 check "a step gets the host's network if the build has --network host" build_inline \
 	'FROM app:1\nUSER root\nRUN --network=host [ "$(ls /sys/class/net | wc -l)" -gt 1 ]\n' --network host
 refused "the memory limit is enforced" 'exit code' build_inline 'FROM app:1\nUSER root\nRUN dd if=/dev/zero of=/dev/null bs=200M count=1\n' --memory 50m

@@ -8,7 +8,7 @@ LAB=${LAB:-chaos}
 seconds=${1:-60} RANDOM=${2:-$$} seed=${2:-$$}
 nodes=4 names=(ant bee cat dog eel)
 
-# deploy() builds the stack file from these arrays.
+# The function `deploy` builds the stack file from these arrays.
 declare -A replicas version removed
 for s in "${names[@]}"; do replicas[$s]=2 version[$s]=1 removed[$s]=; done
 deploy() { # NODE TIMEOUT-SECONDS DEPLOY-OPTION
@@ -57,7 +57,8 @@ inject_fault() { # kill|cut NODE
 	esac
 	fault="$1 $2" heal_at=$((SECONDS + 1 + RANDOM % 10))
 }
-heal() { # kills the agent before starting it, because another action may have started it already
+# Ends the current fault. To restart a killed node, it first kills the agent, which another action may have started.
+heal() {
 	case $fault in
 	kill*) "$lab" kill "${fault#kill }" agent && "$lab" start "${fault#kill }" ;;
 	cut*) "$lab" heal ;;

@@ -34,7 +34,7 @@ start 2 1
 check "a small image is built" build n1 -q -t small "$work/small"
 build_noise_image big 110
 ctl n1 image tag big:1 "$registry/disk/big:1" && ctl n1 image push "$registry/disk/big:1" >/dev/null
-check "the image is copied to a name that only the registry knows" \
+check "the image is copied within the registry, so that no node knows its new name" \
 	nsenter --net="/run/netns/swl-$LAB-reg" skopeo copy -q --src-tls-verify=false \
 	--dest-tls-verify=false "docker://$registry/disk/big:1" "docker://$registry/other/big:1"
 ctl n1 service create -q -d --name steady --constraint node.hostname==n2 small >/dev/null
@@ -90,7 +90,8 @@ ctl n2 image prune -a --build-cache >/dev/null
 rm -rf "$images"/pool/*
 for i in one two three four; do build_noise_image $i 19; done
 ctl n1 service create -q -d --name kept --constraint node.hostname==n1 one:1 >/dev/null
-check "a service has two revisions" ctl n1 service update -d --image two:1 kept
+check "a service is updated from one:1 to two:1, so that its revisions refer to both" \
+	ctl n1 service update -d --image two:1 kept
 check "a build creates a cache folder" build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x\n'
 check "the cache folder is kept" find_cached_file
 check "an image that no other node has is built" build_inline n2 'FROM small\nRUN head -c 3000000 /dev/urandom > /noise\n' -t own:1

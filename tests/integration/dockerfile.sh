@@ -334,7 +334,8 @@ D
 echo "== large and unusual contexts"
 mkdir -p "$run/many/a" # on tmpfs, so that only the builder uses the disk
 (cd "$run/many/a" && seq -f '%06g' 70000 | xargs touch)
-build_produces "70,000 identical files are copied, although that exceeds the hard link limit" out=70000 -- "$run/many" <<'D'
+build_produces "70,000 identical files are copied, although one file can't have that many hard links" \
+	out=70000 -- "$run/many" <<'D'
 FROM base
 COPY a /a
 RUN ls /a | wc -l > /out && rm -r /a

@@ -27,7 +27,8 @@ repeatedly() { for _ in 1 2 3 4; do "$@" || return 1; done; }
 fetch_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -o /dev/null -m 1 http://192.168.77.1:8080/; }
 vip=
 fetch_vip() { in_sandbox curl -sf -o /dev/null -m 1 "http://$vip/"; }
-list_rules() { "$@" nft list ruleset | grep -v handle | sort; } # PREFIX...: the prefix selects a network namespace
+# list_rules WRAPPER...: prints the rules of the network namespace that WRAPPER (such as `in_gate`) enters.
+list_rules() { "$@" nft list ruleset | grep -v handle | sort; }
 in_gate() { on n1 nsenter --net="$run/n1/run/net/netns/gate" "$@"; }
 
 ctl n1 stack deploy -q -c "$work/stack.yml" t >/dev/null || bad "the stack could not be deployed"

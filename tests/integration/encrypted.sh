@@ -67,7 +67,7 @@ echo "== packet sizes"
 mtu=$(on n1 nsenter --net="$(netns n1 e_secretclient)" ip -o link show eth0 | sed 's/.*mtu \([0-9]*\).*/\1/')
 check "the MTU leaves room for the VXLAN and WireGuard headers (got $mtu)" test "$mtu" = 1370
 check "a full-size packet is sent unfragmented" send_datagram 1342
-check "sending a larger packet fails, so the packet is not silently lost" bash -c "! send_datagram 1343"
+check "a larger packet causes an error instead of being silently dropped" bash -c "! send_datagram 1343"
 
 echo "== no failure exposes plaintext"
 wg_link=$(on n1 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*wg\):.*/\1/p')

@@ -26,20 +26,37 @@ check_pull_error() {
 	ctl n1 service rm "$1" >/dev/null
 }
 
-# The name of an image selects how bad_registry.py misbehaves. Names and descriptions are in matching order.
-#   nothere, denied, locked, broken  answers 404, 403, 401, 500
-#   tokens                           its token server answers 500
-#   limited, later                   always answers 429, with a Retry-After of 1 s (limited) or 300 s (later)
-#   hurried, pause                   answers 429 at first, for the manifest (hurried) or the layer (pause)
-#   busy, rush                       serves the layer once, and answers the second request with 429
-#   silent, noanswer, slow           never answers; hangs up; delays each blob by 2 s
-#   garbage, deep, empty, nolayers   the manifest is HTML; is nested too deeply; is {}; has no list of layers
-#   huge                             the manifest is 20 MiB long
-#   lying, badconfig, wrongdiff      a digest does not match: the layer's, the config's, the unpacked layer's
-#   wrongsize, toolong               the layer's size in the manifest is too small; too large
-#   short, flaky, stall              the layer's download is always cut off; is cut off unless resumed; stalls halfway
-#   climb, link, hard                the layer tries to escape with "..", a symlink, a hard link
-#   good                             nothing is wrong
+# The name of an image selects how bad_registry.py misbehaves:
+#   good        nothing is wrong
+#   nothere     the registry answers 404
+#   denied      the registry answers 403
+#   locked      the registry answers 401
+#   broken      the registry answers 500
+#   tokens      the token server answers 500
+#   limited     the registry always answers 429, with a Retry-After of 1 s
+#   later       the registry always answers 429, with a Retry-After of 300 s
+#   hurried     the first requests for the manifest get 429
+#   pause       the first request for the layer gets 429
+#   busy, rush  the second request for the layer gets 429
+#   silent      the registry never answers
+#   noanswer    the registry hangs up without answering
+#   slow        each blob is delayed by 2 s
+#   garbage     the manifest is HTML
+#   deep        the manifest is nested too deeply
+#   empty       the manifest is {}
+#   nolayers    the manifest has no list of layers
+#   huge        the manifest is 20 MiB long
+#   lying       the layer does not match its digest
+#   badconfig   the config does not match its digest
+#   wrongdiff   the uncompressed layer does not match its digest
+#   wrongsize   the manifest understates the layer's size
+#   toolong     the manifest overstates the layer's size
+#   short       the layer's download is always cut off
+#   flaky       the layer's download is cut off, but can be resumed
+#   stall       the layer's download stalls halfway
+#   climb       the layer tries to escape its folder with ".."
+#   link        the layer tries to escape with a symlink
+#   hard        the layer tries to escape with a hard link
 ctl n1 image pull -q $reg/stall:1 >/dev/null 2>"$work/stall" & # checked at the end
 stall_pid=$!
 ctl n1 service create -d --name silent $reg/silent:1 >/dev/null # checked at the end

@@ -218,7 +218,7 @@ table inet host {
 NFT
 check "three nftables rules are documented" test "$(documented_commands 'ip saddr' | wc -l)" = 3
 check "n3 stays ready with these rules" throughout 5 node_is n3 ready # a silent node is marked as down after 4 s
-check "net check passes between all nodes" ctl n1 net check
+check "swarmctl net check passes between all nodes" ctl n1 net check
 
 echo "== cleanup"
 our_rules() { # prints our remaining rules on a node

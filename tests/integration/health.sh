@@ -4,7 +4,7 @@ set -uo pipefail
 LAB=${LAB:-ihealth}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-# states and all_states print the state and error of each task of a service; all_states includes tasks that have ended.
+# These two functions print the state and error of each task of a service; `all_states` includes tasks that have ended.
 states() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.CurrentState}} {{.Error}}'; }
 all_states() { ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'; }
 task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }

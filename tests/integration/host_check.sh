@@ -15,8 +15,8 @@ time.sleep(1000)" >"$work/held$3" &
 	servers+=($!)
 	within 60 test -s "$work/held$3"
 }
-# check_reports ITEM RESULT PATTERN: succeeds if n2's host check, run with $options, prints a matching line
-check_reports() { says "^$1 +$2 +.*$3" ctl n2 host check "${options[@]}"; }
+# host_check_says ITEM RESULT PATTERN: succeeds if n2's host check, run with $options, prints a matching line
+host_check_says() { says "^$1 +$2 +.*$3" ctl n2 host check "${options[@]}"; }
 refuses() { # PATTERN COMMAND...: expects the command to fail with matching output
 	local pattern=$1 out
 	shift
@@ -36,7 +36,7 @@ token=$(ctl n1 join-token -q manager)
 echo "== ports"
 check "a program holds port 2377" hold_port n2 tcp 2377
 check "the check warns that the fallback port will be used" \
-	check_reports ports warning '2377/tcp is in use by python3.*2387'
+	host_check_says ports warning '2377/tcp is in use by python3.*2387'
 options=(--listen-addr 0.0.0.0:2377)
 check "a port in use is an error if it was requested explicitly" \
 	refuses '2377/tcp is in use by python3' ctl n2 host check "${options[@]}"
@@ -58,13 +58,13 @@ check "a route that drops large packets causes a warning" \
 on n2 nft delete table ip narrow
 on n2 ip addr add 192.168.78.2/24 dev eth0 valid_lft 3600 preferred_lft 3600
 options=(--advertise-addr 192.168.78.2)
-check "a DHCP address causes a warning" check_reports address warning '--advertise-addr eth0'
+check "a DHCP address causes a warning" host_check_says address warning '--advertise-addr eth0'
 on n2 ip addr del 192.168.78.2/24 dev eth0
 check "a missing interface is an error" refuses 'eth7 is neither' ctl n2 host check --advertise-addr eth7
 options=()
 on n2 sh -c "echo nameserver 10.200.0.1 >'$work/resolv' && mount --bind '$work/resolv' /etc/resolv.conf"
 check "a name server within the address pool causes a warning" \
-	check_reports pools warning 'name server 10.200.0.1 is within the address pool 10.0.0.0/8'
+	host_check_says pools warning 'name server 10.200.0.1 is within the address pool 10.0.0.0/8'
 
 echo "== firewall and clock"
 on n1 sh -c "(
@@ -77,7 +77,7 @@ check "an nftables table owned by another program causes a warning" within 10 sa
 	'firewall +warning .*table inet own can.t be changed .*accept traffic forwarded' ctl n1 host check
 check "net check reports that table too" says 'n1 +table inet own can.t be changed' ctl n1 net check
 on n2 iptables -P FORWARD DROP
-check "a firewall with a DROP policy is accepted" check_reports firewall ok 'ip filter FORWARD'
+check "a firewall with a DROP policy is accepted" host_check_says firewall ok 'ip filter FORWARD'
 "$lab" kill n3 agent
 SWARM_AGENT_ENV="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=-2h FAKETIME_DONT_FAKE_MONOTONIC=1" "$lab" start n3
 check "a clock two hours behind is an error" refuses 'clock +error +.* 7[12][0-9][0-9] s behind that of the manager' ctl n3 host check 192.168.77.1

@@ -1,5 +1,5 @@
-"""Sends hostile traffic, with a stolen key or with none. HTTP/2 and messages are encoded by hand, since our own
-client would refuse to send them. hostile.sh checks the effects.
+"""Sends hostile traffic, with a stolen key or with none. HTTP/2 frames and protobuf messages are encoded by hand,
+because our own client would refuse to send such traffic. hostile.sh checks the effects.
 
     hostile.py idle ADDRESS COUNT              opens silent connections, and reopens those that are closed
     hostile.py unfinished ADDRESS COUNT        begins COUNT certificate requests, and never completes them
@@ -7,7 +7,8 @@ client would refuse to send them. hostile.sh checks the effects.
                                                manager that forwards an operator's call
     hostile.py node KEY ADDRESS PAYLOAD [ARG]  attaches as the key's owner, and sends one of PAYLOADS
     hostile.py images KEY ADDRESS...           reports a million image names
-    hostile.py impostor ADDRESS ROOT CERT      sends joining nodes the real root certificate followed by CERT
+    hostile.py impostor ADDRESS ROOT CERT      poses as a manager: answers a joining node with the real root
+                                               certificate ROOT, followed by its own certificate CERT
 
 KEY is a node's identity folder. The modes "idle", "unfinished", "node" and "impostor" run until they are killed.
 """
@@ -53,18 +54,19 @@ def frame(kind, flags=0, stream=0, body=b""):
     return struct.pack(">I", len(body))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + body
 
 
-def headers(lines):
+def encode_headers(lines):
     """Encodes headers as HPACK literals, without indexing or Huffman coding."""
     return b"".join(b"\x00" + varint(len(k)) + k + varint(len(v)) + v for k, v in lines)
 
 
 def request(stream, path, extra_headers=()):
-    return frame(HEADERS, END_HEADERS, stream, headers([
+    """Returns the HEADERS frame that begins a gRPC call."""
+    return frame(HEADERS, END_HEADERS, stream, encode_headers([
         (b":method", b"POST"), (b":scheme", b"https"), (b":path", path), (b":authority", b"x"),
         (b"te", b"trailers"), (b"content-type", b"application/grpc"), *extra_headers]))
 
 
-def message(body):
+def grpc_message(body):
     """Adds gRPC's length prefix."""
     return struct.pack(">BI", 0, len(body)) + body
 
@@ -197,7 +199,7 @@ def unfinished(address, count):
 
 def early(key, address, path, body):
     forwarded = [(b"swarm-forwarded", b"1"), (b"swarm-role", b"operator"), (b"swarm-caller", b"joe")]
-    call = request(1, path.encode(), forwarded) + frame(DATA, END_STREAM, 1, message(bytes.fromhex(body)))
+    call = request(1, path.encode(), forwarded) + frame(DATA, END_STREAM, 1, grpc_message(bytes.fromhex(body)))
     c = Connection(address, key, call)
     deadline = time.monotonic() + 1
     while time.monotonic() < deadline and not c.answered and c.receive(0.1):
@@ -211,7 +213,7 @@ def hello(**description):
     return field(1, field(1, d) + field(2, 1)) + field(4, 1)
 
 
-def status(task_id, state, text=""):
+def task_status(task_id, state, text=""):
     """Encodes an AgentMessage with one task's status."""
     return field(2, field(1, Id(task_id)) + field(2, state) + field(3, text))
 
@@ -220,27 +222,27 @@ TASK_FAILED = 704
 # Each payload is a list of AgentMessages.
 PAYLOADS = {
     "nothing": lambda: [],
-    "huge-status": lambda: [status("1", TASK_FAILED, "x" * (16 << 20))],
-    "many-statuses": lambda: [b"".join(status(str(i * 1000 + k), TASK_FAILED, "x" * 1000) for k in range(1000))
+    "huge-status": lambda: [task_status("1", TASK_FAILED, "x" * (16 << 20))],
+    "many-statuses": lambda: [b"".join(task_status(str(i * 1000 + k), TASK_FAILED, "x" * 1000) for k in range(1000))
                               for i in range(1, 40)],
     "empty-statuses": lambda: [b"\x12\x00" * (8 << 20)],
     "huge-hostname": lambda: [hello(hostname="x" * 1040000)],
     "address": lambda address: [hello(hostname="stolen", address=address)],
-    "tasks": lambda *tasks: [b"".join(status(t, TASK_FAILED, "gone") for t in tasks)] * 50,
+    "tasks": lambda *tasks: [b"".join(task_status(t, TASK_FAILED, "gone") for t in tasks)] * 50,
 }
 
 
 def node(key, address, payload, *args):
     c = Connection(address, key, request(1, b"/swarm.v1.Dispatch/Session"))
-    c.send(1, message(hello(hostname="stolen")))
+    c.send(1, grpc_message(hello(hostname="stolen")))
     print("attached", flush=True)
     for m in PAYLOADS[payload](*args):
-        if not c.send(1, message(m)):
+        if not c.send(1, grpc_message(m)):
             break
     if payload == "huge-hostname":
         time.sleep(3600)
     while c.receive(0.5):
-        c.send(1, message(field(4, 1)))  # a heartbeat
+        c.send(1, grpc_message(field(4, 1)))  # a heartbeat
 
 
 def images(key, *addresses):
@@ -249,7 +251,7 @@ def images(key, *addresses):
               b"".join(field(3, "x%d:%d" % (i, k)) for k in range(200))) for i in range(5000))
     for address in addresses:
         c = Connection(address, key, request(1, b"/swarm.v1.Images/Report"))
-        if c.send(1, message(report), last=True):
+        if c.send(1, grpc_message(report), last=True):
             c.receive(1)
 
 
@@ -273,10 +275,11 @@ def impostor(address, root, cert):
                 if b"SWMTKN" in received:
                     print("received the token:", received[received.index(b"SWMTKN"):][:85].decode(), flush=True)
                 elif len(received) > 150:  # enough for a whole request
-                    head = headers([(b":status", b"200"), (b"content-type", b"application/grpc")])
+                    head = encode_headers([(b":status", b"200"), (b"content-type", b"application/grpc")])
                     c.sendall(frame(HEADERS, END_HEADERS, 1, head) +
-                              frame(DATA, 0, 1, message(field(1, roots))) +
-                              frame(HEADERS, END_HEADERS | END_STREAM, 1, headers([(b"grpc-status", b"0")])))
+                              frame(DATA, 0, 1, grpc_message(field(1, roots))) +
+                              frame(HEADERS, END_HEADERS | END_STREAM, 1,
+                                    encode_headers([(b"grpc-status", b"0")])))
                     received = b""
         except (OSError, ssl.SSLError):
             continue

@@ -23,8 +23,8 @@ stop_attack() {
 	wait "$attack_pid" 2>/dev/null
 }
 
-# check_undisturbed, below, compares the number of elections and the agents' pids with those from record_baseline.
 count_elections() { cat "$run"/n[123]/agent.log | grep -c '"event":"leading"'; }
+# Succeeds if there has been no election since `record_baseline`.
 # A busy machine may cause an occasional election by itself, whereas an effective attack causes one every time.
 # So after an election, this function repeats the attacks, and fails only if a second election follows.
 same_leader() {
@@ -35,7 +35,7 @@ same_leader() {
 	$repeat_attacks
 	is "$elections" count_elections
 }
-record_baseline() {
+record_baseline() { # saves the number of elections and the agents' pids, for `check_undisturbed` to compare
 	elections=$(count_elections)
 	agent_pids=$(cat "$run"/n[123]/agent.pid)
 }
@@ -47,8 +47,9 @@ check_undisturbed() { # ATTACKER [FUNCTION]: FUNCTION repeats the attacks
 	check "no agent has died" \
 		is "$agent_pids" sh -c "cat $run/n[123]/agent.pid | xargs -n 1 sh -c 'kill -0 \$0 && echo \$0'"
 }
-# answers NODE-NUMBER: succeeds if that manager answers a call from n5. As a worker, n5 expects PERMISSION_DENIED.
-answers() {
+# manager_answers NODE-NUMBER: succeeds if that manager answers a call from n5. Because n5 is only a worker, the
+# expected answer is PERMISSION_DENIED.
+manager_answers() {
 	says '^grpc-status: 7' "$lab" exec n5 curl -sk -m 3 --http2 --cert "$work/n5/cert.pem" --key "$work/n5/key.pem" -X POST \
 		-H 'content-type: application/grpc' -H 'te: trailers' --data-binary "@$work/empty" -o /dev/null -D - \
 		"https://$(node_ip "$1"):2377/swarm.v1.Control/ClusterGet"
@@ -57,7 +58,7 @@ answers() {
 managers_keep_answering() {
 	local end=$((SECONDS + 5)) i
 	while [ $SECONDS -lt $end ]; do
-		for i in 1 2 3; do within 10 answers $i || return 1; done # the machine may be busy
+		for i in 1 2 3; do within 10 manager_answers $i || return 1; done # the machine may be busy
 	done
 }
 
@@ -81,7 +82,8 @@ stranger_attacks() {
 		stop_attack
 		# shellcheck disable=SC2086
 		start_attack $launcher "${hostile[@]}" idle "$(node_ip 3):2378" 1200
-		check "idle connections do not crash an agent when ports change" within 15 ctl n1 service update -q --publish-add 8080:80 web
+		check "an agent flooded with idle connections survives a change of published ports" \
+			within 15 ctl n1 service update -q --publish-add 8080:80 web
 		within 15 ctl n1 service update -d --publish-rm 80 web # the service may still be changing
 		stop_attack
 		# shellcheck disable=SC2086

@@ -207,7 +207,7 @@ check "the port is closed on another node, and over IPv4" \
 	bash -c "ask tcp fd77::2 5434 | grep -q Refused && ask tcp 192.168.77.1 5434 | grep -q Refused"
 check "a port bound to an interface answers over IPv4 and IPv6" \
 	bash -c "ask tcp 192.168.77.1 9700 | grep -q '^at $client ' && ask tcp fd77::3 9700 | grep -q '^at $client6 '"
-check "such a port is closed on other interfaces, and everywhere if its interface is missing" bash -c \
+check "a port is closed on other interfaces, and a port bound to a missing interface is closed everywhere" bash -c \
 	"ask tcp 192.168.77.1 9701 | grep -q Refused &&
 	on n1 python3 $here/echo.py ask tcp 127.0.0.1 9700 | grep -q Refused"
 check "a port can be bound to both an interface and an address" \
@@ -240,7 +240,7 @@ check "TCP is refused at once" bash -c "ask tcp 192.168.77.1 9500 | grep -q Refu
 check "UDP is refused at once" bash -c "ask udp 192.168.77.1 9500 | grep -q Refused"
 check "both are refused at once over IPv6" \
 	bash -c "ask tcp fd77::1 9500 | grep -q Refused && ask udp fd77::1 9500 | grep -q Refused"
-check "the mesh refuses connections if the task is not listening" bash -c \
+check "the routing mesh refuses connections if the task is not listening" bash -c \
 	"ctl n1 service create -q --name closed -p 9600:9777 --constraint node.hostname==n2 busybox sleep 100000 &&
 	within 10 bash -c \"ask tcp 192.168.77.1 9600 | grep -q Refused\" && ask udp 192.168.77.1 9600 >/dev/null;
 	ask tcp 192.168.77.1 9600 | grep -q Refused && ask tcp fd77::1 9600 | grep -q Refused"
@@ -343,7 +343,7 @@ except OSError as e:
     print(type(e).__name__, e.errno)
 PY
 for a in 192.168.77.1 fd77::1; do
-	check "a client of $a learns the smaller path MTU" \
+	check "a client that sends to $a learns the smaller path MTU" \
 		bash -c "outside python3 $work/edge.py $a | grep -q 'OSError 90'" # EMSGSIZE
 done
 
@@ -362,7 +362,9 @@ check "a long-lived connection is opened" test "${line%% *}" = remote
 for n in n1 n2 n3; do "$lab" kill $n agent; "$lab" start $n; done
 # Publish a new port as a marker: once an agent has a rule for it, it has also rewritten the rules for the old ports.
 ctl n1 service create -q -d --name marker --constraint node.hostname==n1 --stop-signal KILL -p 9377:9000 busybox sleep 100000 >/dev/null
-for n in n1 n2 n3; do check "the new agent of $n has written its rules" within 30 says '\b9377\b' on $n nft list ruleset; done
+for n in n1 n2 n3; do
+	check "the restarted agent on $n has written its rules" within 30 says '\b9377\b' on $n nft list ruleset
+done
 ctl n1 service rm marker >/dev/null
 echo >&"${HELD[1]}"
 read -r -t "$(scaled 5)" line <&"${HELD[0]}"

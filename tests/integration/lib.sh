@@ -13,7 +13,7 @@ top=$(dirname "$(dirname "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")")")
 . "$top/deploy/lib/common.sh"
 cores=$(nproc)
 export LAB cores
-export SWARM_MONITOR=${SWARM_MONITOR-0s} # how long updates monitor new tasks; a test sets "" to get the default
+export SWARM_MONITOR=${SWARM_MONITOR-0s} # how long updates monitor new tasks; "" selects the normal period
 lab=$top/deploy/lab
 run=/run/swarm-lab/$LAB # the lab's sockets, pids and logs, in one folder per node
 [ "$(id -u)" = 0 ] || { echo "skipped: not root"; exit 77; }
@@ -38,7 +38,7 @@ clean_up() {
 }
 trap clean_up EXIT
 
-start() { # NODES MANAGERS [OPTION...]
+start() { # NODES MANAGERS [OPTION...]: starts the lab with that many nodes, of which MANAGERS are managers
 	echo "== starting the lab (nodes: $1, managers: $2)"
 	"$lab" up --nodes "$1" --managers "$2" "${@:3}" || { echo "FAIL the lab did not start"; failed=1; exit 1; }
 }
@@ -125,7 +125,9 @@ runs() { is "$3" running "$1" "$2"; } # NODE SERVICE COUNT: succeeds if that man
 leader() { ctl "${1:-n1}" node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null | awk '$2 == "Leader" { print $1 }'; }
 node_state() { ctl "${2:-n1}" node ls --format '{{.Hostname}} {{.Status}}' | awk -v n="$1" '$1 == n { print tolower($2) }'; }
 node_is() { is "$2" node_state "$1" "${3:-n1}"; } # NODE STATE
+# manager_state NODE: prints "leader", "reachable" or "unreachable" for a manager, and nothing for a worker.
 manager_state() { ctl n1 node ls --format '{{.Hostname}} {{.ManagerStatus}}' | awk -v n="$1" '$1 == n { print tolower($2) }'; }
+# nodes_of SERVICE: lists the nodes that have a current task of the service.
 nodes_of() { ctl n1 service ps "$1" --filter desired-state=running --format '{{.Node}}' | sort -u; }
 
 # ---- querying the hosts ----

@@ -1,8 +1,7 @@
 """Sends requests at a steady rate, each on a new connection: load.py RATE SECONDS HOST PORT [FILE]
 
-Stops early when FILE disappears. Prints "N requests, F failed, D answered", where D is the number of distinct
-response bodies, and then the most common failures. Exits with 1 if any request failed. A truncated response counts as
-a failure.
+Stops early when FILE disappears. Prints "N requests, F failed, D distinct responses", and then the most common
+failures. Exits with 1 if any request failed. A truncated response counts as a failure.
 """
 import collections
 import os
@@ -63,7 +62,7 @@ for t in threads:
     t.start()
 for t in threads:
     t.join()
-print(f"{request_count} requests, {sum(failures.values())} failed, {len(bodies)} answered")
+print(f"{request_count} requests, {sum(failures.values())} failed, {len(bodies)} distinct responses")
 for error_text, n in failures.most_common(9):
     print(f"  {n} x {error_text}")
 sys.exit(1 if failures or not request_count else 0)

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Tests exec, cp, port-forward, top and logs, from every manager and on every node, as well as their access control.
+# Tests exec, cp, port-forward, top and logs, from every manager to tasks on every node. Also tests access control.
 set -uo pipefail
 LAB=${LAB:-ilook}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

@@ -11,7 +11,7 @@ SPARE_FDS=60        # descriptors for images, databases and connections
 count_descriptors() { find "/proc/$agent_pid/fd" -type l 2>/dev/null | wc -l; }
 count_sandboxes() { ls -d "$run"/n1/run/net/netns/s-* 2>/dev/null | wc -l; }
 # Prints the largest number of network namespaces in the mount table of any shim.
-namespaces_per_shim() {
+max_namespaces_per_shim() {
 	local pid
 	for pid in $(pgrep -P "$agent_pid" -x swarm-shim); do grep -c '/net/netns/' "/proc/$pid/mountinfo"; done |
 		sort -n | tail -n 1
@@ -32,7 +32,7 @@ check "all $replicas run" within 120 is "$replicas" running_replicas
 check "the agent has not restarted" is "$agent_pid" pgrep -F "$run/n1/agent.pid" -f swarm-agentd
 check "the agent uses few descriptors per container" \
 	descriptors_at_most $((before + FDS_PER_CONTAINER * replicas + SPARE_FDS))
-check "a shim mounts only its own network namespace" is 1 namespaces_per_shim
+check "a shim mounts only its own network namespace" is 1 max_namespaces_per_shim
 check "the service is removed" ctl n1 service rm many
 check "the tasks' sandboxes are gone" within 60 is 0 count_sandboxes
 check "the agent has closed their descriptors" within 20 descriptors_at_most $((before + SPARE_FDS))

@@ -9,7 +9,7 @@ LAB=${LAB:-imembers}
 state=/var/lib/swarm-lab/$LAB
 raft_id() { cat "$state/$1/manager/raft-id"; }
 count_members() { ctl "$1" node ls --format '{{.ManagerStatus}}' | grep -cE '^(Leader|Reachable)'; }
-all_are_serving() { # NODE...: succeeds if each node answers, and counts as many live managers as there are arguments
+all_are_serving() { # NODE...: succeeds if each node reports as many live managers as there are arguments
 	local n
 	for n; do is $# count_members "$n" || return; done
 }

@@ -8,7 +8,7 @@ LAB=${LAB:-mishap}
 answers() { # NODE: succeeds if the published port answers on that node
 	nsenter --net="/run/netns/swl-$LAB" curl -s -m 3 "http://192.168.77.${1#n}:8080/" | grep -q nginx
 }
-count_updated() { # prints how many tasks of the web service run with the new variable
+count_updated() { # prints how many running tasks of the web service are new, that is, not listed in $work/old
 	ctl n1 service ps m_web --no-trunc -q --filter desired-state=running | while read -r t; do
 		ctl n1 task inspect "$t" 2>/dev/null | grep -q '"State": "running"' && echo "$t"
 	done | sort | comm -23 - "$work/old" | wc -l

@@ -17,12 +17,14 @@ events_at() { jq -r '.events[] | "\(.kind).\(.action) \(.name)"' "$work/$1" | so
 # make_secret NODE NAME: creates the secret unless it exists. This must be safe to retry, because on a busy host an
 # election can leave the outcome of a write unknown.
 make_secret() { ctl "$1" secret inspect "$2" || ctl "$1" secret create "$2" "$0"; }
-# promtool objects to gauges whose names end in _total. We took those names from Docker, so strip the suffix first.
+# Checks the leader's metrics with promtool. It rejects gauges whose names end in _total, but we took those names from
+# Docker, so the suffix is stripped first.
 lint() {
 	get "$(leader)" /metrics >"$work/metrics"
 	grep -q '^swarm_manager_leader 1' "$work/metrics" &&
 		sed -E 's/(swarm_manager_[a-z]+)_total/\1/' "$work/metrics" | promtool check metrics
 }
+# unknown_metrics FILE...: prints the metrics that these files mention but the leader does not export.
 unknown_metrics() { grep -ohE 'swarm_[a-z_]+' "$@" | while read -r m; do grep -q "^# TYPE $m " "$work/metrics" || echo "$m"; done; }
 
 check "each alert fires when its condition is met, and no earlier" promtool test rules "$here/alerts.yml"

@@ -91,7 +91,9 @@ check "a shell with open stdin waits for input" \
 	task_says open 'tr "\0" " " </proc/1/cmdline; ls -l /proc/1/fd/0' 'pipe:'
 
 echo "== privileges that a node must allow"
-for s in privileged fuse unconfined host; do check "$s runs on the node that allows it" is n1 nodes_of s_$s; done
+for s in privileged fuse unconfined host; do
+	check "service $s runs on the node that allows it" is n1 nodes_of s_$s
+done
 check "a privileged container has CAP_SYS_ADMIN" cap_bit_is privileged 21 1
 check "a device appears at its target path" in_task fuse 'test -c /dev/f'
 check "seccomp=unconfined removes the filter" task_says unconfined 'grep Seccomp: /proc/1/status' '0$'

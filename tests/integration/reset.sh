@@ -21,7 +21,7 @@ except OSError as e:
     outcome = type(e).__name__
 print(outcome, int(time.monotonic() - began), flush=True)
 PY
-hold_connection() { # NAME HOST PORT COMMAND...: connects in the background; COMMAND enters the client's namespace
+hold_connection() { # ROUTE HOST PORT COMMAND...: connects in the background; COMMAND enters the client's namespace
 	"${@:4}" python3 "$work/wait.py" "$2" "$3" >"$work/$1" 2>&1 &
 	servers+=($!)
 	check "a connection is opened $1" within 10 says open cat "$work/$1"

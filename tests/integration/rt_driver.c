@@ -90,7 +90,7 @@ static void exec_on_terminal(int fd, void *ctx)
 /*
  * RT_EXEC is a script to run in the container once it has started; with RT_EXEC_PLAIN, it is a
  * program to run without a shell. RT_EXEC_USER sets the user, and RT_EXEC_TTY provides a terminal.
- * RT_EXEC_STOP stops the script once it has printed something, which shows that its traps are set.
+ * RT_EXEC_STOP stops the script after its first output, which signals that its traps are set.
  * The container is killed afterwards.
  */
 static void exec_inside(struct rt_container *c)

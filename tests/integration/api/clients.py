@@ -94,7 +94,7 @@ def conflicting_updates(name):
 
 
 def update_from_stale_version(name):
-    """Updates a service from a stale version. This must succeed, because only the managers have changed it since."""
+    """Updates a service from a stale version. This must succeed, because no client has changed the service since."""
     services = connect().services
     services.get(name).force_update()
     stale = services.get(name)

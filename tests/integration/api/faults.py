@@ -55,7 +55,7 @@ def unread_listings(path):
     assert error_status(connections[-1]) == 503
 
 
-def activate(path, *command):
+def run_with_sockets(path, *command):
     """Runs a command with two Unix sockets as descriptors 3 and 4, the way the agent starts swarm-dockerd."""
     sockets = [socket.socket(socket.AF_UNIX) for _ in range(2)]
     # Copy the sockets to high descriptors first, because they may already occupy 3 or 4.

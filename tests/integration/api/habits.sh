@@ -101,7 +101,7 @@ while read -r number line; do
 	fi ;;
 	esac
 done <"$here/api/habits.txt"
-check "no number from 1 to 180 is missing" \
+check "habits.txt covers all 180 commands" \
 	is "$(seq 180)" sort -nu <(grep -oE '^[0-9,]+' "$here/api/habits.txt" | tr , '\n')
 never_crashed
 finish

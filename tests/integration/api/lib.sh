@@ -12,7 +12,8 @@ at() { DOCKER_HOST=unix://$run/$1/run/docker.sock "${@:2}"; } # NODE COMMAND...
 api() { curl -sS -m 120 --unix-socket "${DOCKER_HOST#unix://}" "http://docker$1" "${@:2}"; }
 status() { api "$@" -o /dev/null -w '%{http_code}'; }
 read_only() { DOCKER_HOST=${DOCKER_HOST%.sock}-ro.sock "$@"; } # COMMAND...: runs it with the read-only socket
-client() { timeout 300 /usr/bin/python3 "$here/api/clients.py" "$@"; } # Debian's Python has docker-py
+# client NAME [ARG...]: runs a function from clients.py. It uses Debian's Python, for which docker-py is installed.
+client() { timeout 300 /usr/bin/python3 "$here/api/clients.py" "$@"; }
 outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs it outside the cluster
 join() { at "$1" d swarm join --token "$(d swarm join-token -q "$2")" 192.168.77.1:2377; } # NODE ROLE
 sorted() { "$@" | sort | xargs; } # COMMAND...: prints its output sorted, on one line

@@ -44,7 +44,8 @@ networks: { default: { attachable: true } }
 YML
 # backends HOST: sends six requests through Traefik, and prints the distinct responses.
 backends() { for _ in {1..6}; do outside curl -s -m 5 -H "Host: $1" 192.168.77.4:8080; done | sort -u | xargs; }
-check "the image is pulled" d pull busybox # pull now, so that the container is the first row of sen's list
+# Pull the image early, so that the container that `docker run` starts below is the first row in sen's list.
+check "the image is pulled" d pull busybox
 check "the stack is deployed" d stack deploy -c "$work/stack.yml" t
 check "Traefik balances requests across the tasks" within 120 is "t_tasks-1 t_tasks-2" backends t-tasks
 check "Traefik can use the virtual IP instead" within 60 is t_vip-1 backends t-vip
