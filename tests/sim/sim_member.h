@@ -8,7 +8,9 @@
 #include "tests/sim/sim_net.h"
 
 struct sim_member_ops {
-	/** Returns the current state as a snapshot of *ret_n bytes. The member frees it. */
+	/**
+	 * Returns the current state as a snapshot of *ret_n bytes. The member frees the snapshot.
+	 */
 	uint8_t *(*take_snapshot)(void *arg, size_t *ret_n);
 	void (*apply)(void *arg, uint64_t index, const struct cons_entry *e);
 	int (*restore)(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err);
@@ -33,8 +35,8 @@ struct sim_member {
 };
 
 /**
- * Creates a member that is down. Its disk holds one log entry: the initial configuration, with
- * `members` voters. If `members` is 0, the disk is empty and the member waits to join.
+ * Creates a member without starting it. Its disk holds one log entry: the initial configuration,
+ * with `members` voters. If `members` is 0, the disk is empty and the member waits to join.
  */
 void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, int members,
 		     const struct sim_member_ops *ops, void *arg);

@@ -1,4 +1,4 @@
-/** Virtual time, driven by one seed. Events fire in order of due time, then of creation. */
+/** Virtual time and seeded randomness. Events that are due together fire in order of creation. */
 #pragma once
 
 #include "base/rand.h"
@@ -20,8 +20,8 @@ struct sim {
 void sim_init(struct sim *s, uint64_t seed);
 void sim_fini(struct sim *s); /* calls fn(arg, false) for events that have not fired */
 /**
- * Schedules a call of fn(arg, true) in `ms` milliseconds. If the simulation ends first, `fire` is
- * false, and `fn` must only clean up.
+ * Schedules a call of fn(arg, true) in `ms` milliseconds. If the simulation ends first, `fn` is
+ * called with `fire` set to false, and must only clean up.
  */
 void sim_after(struct sim *s, uint64_t ms, void (*fn)(void *arg, bool fire), void *arg);
 /**
@@ -29,5 +29,5 @@ void sim_after(struct sim *s, uint64_t ms, void (*fn)(void *arg, bool fire), voi
  * to `until` and returns false.
  */
 bool sim_step(struct sim *s, uint64_t until);
-/** Returns true with this probability. */
+/** Returns true with a probability of `percent` in 100. */
 bool sim_chance(struct sim *s, unsigned percent);

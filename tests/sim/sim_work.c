@@ -44,7 +44,10 @@ uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *n
 	return id;
 }
 
-/* Each change must advance the schedule by exactly the number of ticks that were run or missed. */
+/*
+ * A tick is a time at which a scheduled job is due. Each change must advance the schedule by
+ * exactly the number of ticks that were run or missed.
+ */
 static const char *check_ticks(const Pb__JobStatus *before, const Pb__JobStatus *after,
 			       bool suspended, int64_t now)
 {
@@ -67,8 +70,8 @@ static const char *check_ticks(const Pb__JobStatus *before, const Pb__JobStatus 
 }
 
 /*
- * When the run counter advances, the history must contain that run. At most one run may be active,
- * unless the schedule allows overlaps.
+ * When the run counter advances, the history must contain the new run. At most one run may be
+ * active, unless the schedule allows overlaps.
  */
 static const char *check_runs(const Pb__Service *old, const Pb__Service *new)
 {

@@ -17,7 +17,7 @@
 
 enum { SERVICE = 101, REVISION, TASK, REGISTRY }; /* IDs */
 
-/* Commits and frees `tx`. *index is the store's last index, and is incremented. */
+/* Commits and frees `tx`. Increments *index, the Raft index of the last commit. */
 static inline void commit_to_store(struct store *s, uint64_t *index, struct store_tx *tx)
 {
 	sw_autofree uint8_t *entry = NULL;

@@ -69,7 +69,7 @@ static inline void world_free(struct world *w)
 	free(w);
 }
 
-/* One of the ctl_build_ functions, which turn a request into a transaction. */
+/* The type of the ctl_build_* functions, which turn a request into a transaction. */
 typedef int (*build_fn)(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			ProtobufCMessage *reply, struct sw_error *err);
 

@@ -32,8 +32,8 @@ static struct core_world {
 	uint64_t now_ms, id;
 	uint64_t term, vote;              /* as stored on disk */
 	uint64_t queued_seq, durable_seq; /* sequence numbers of disk operations */
-	bool slow_disk;                   /* writes wait for complete_disk_writes */
-	size_t n_written;                 /* counts the entries that were written */
+	bool slow_disk;                   /* only complete_disk_writes() finishes writes */
+	size_t n_written;                 /* the number of entries written */
 	uint64_t last_written_index;
 	struct sent_frame sent[MAX_SENT];
 	size_t n_sent;
@@ -53,7 +53,7 @@ static struct core_world {
 /* The initial options and state of the next core that is started. */
 static struct cons_core_options next_options;
 static uint64_t next_vote;
-static uint64_t next_snapshot_overlap; /* the number of log entries that the snapshot also covers */
+static uint64_t next_snapshot_overlap; /* entries in both the snapshot and the log */
 
 /* ---- the core's callbacks ---- */
 
@@ -217,7 +217,7 @@ static inline void settle(void)
 		complete_disk_writes();
 }
 
-/* Advances the clock in steps of a millisecond, as cons.c does. */
+/* Advances the clock in steps of a millisecond, and ticks the core when a tick is due. */
 static inline void advance(uint64_t ms)
 {
 	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
@@ -241,8 +241,9 @@ static inline void receive_frame(uint64_t from, struct cons_frame f)
 }
 
 /*
- * Finds the last frame of this type that was sent since clear_sent. `to` is the recipient, or 0 for
- * any peer. The entries that `ret` points to are already freed, so don't read them.
+ * Finds the last frame of this type that was sent since the last clear_sent(). `to` is the
+ * recipient, or 0 for any peer. The entries that `ret` points to are already freed, so don't read
+ * them.
  */
 static inline bool find_sent_frame(uint64_t to, enum cons_frame_type type, struct cons_frame *ret)
 {
@@ -261,7 +262,7 @@ static inline bool find_sent_frame(uint64_t to, enum cons_frame_type type, struc
 	return false;
 }
 
-/* Whether this entry was sent to any peer since clear_sent. */
+/* Whether the entry at `index` was sent to any peer since the last clear_sent(). */
 static inline bool entry_was_sent(uint64_t index)
 {
 	bool found = false;
@@ -321,11 +322,11 @@ static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev_in
 {
 	struct cons_frame f = {.type = CONS_F_APPEND, .term = term};
 	uint8_t conf[8][CONF_MAX];
-	struct cons_frame_entry spans[8];
+	struct cons_frame_entry entries[8];
 
 	assert_true(n <= 8);
 	for (size_t i = 0; i < n; i++)
-		spans[i] = (struct cons_frame_entry){
+		entries[i] = (struct cons_frame_entry){
 			rows[i].term, conf[i],
 			rows[i].roles != NULL ? (uint32_t)encode_raft_conf(rows[i].roles, conf[i])
 					      : 1,
@@ -333,7 +334,7 @@ static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev_in
 	f.append.prev_index = prev_index;
 	f.append.prev_term = prev_term;
 	f.append.commit_index = commit_index;
-	f.append.entries = spans;
+	f.append.entries = entries;
 	f.append.n = (uint32_t)n;
 	receive_frame(from, f);
 }

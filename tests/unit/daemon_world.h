@@ -1,6 +1,7 @@
 /*
  * Runs a daemon's main function in a child process. The test includes main.c with `main` renamed to
- * daemon_main. Each line of a transcript is a command line.
+ * daemon_main. Each line of the test's transcripts (lib/transcript.h) is a command line for the
+ * daemon.
  */
 #pragma once
 

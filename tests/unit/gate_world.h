@@ -1,4 +1,4 @@
-/* A fixture for testing the transitions between the states of a node's gate. */
+/* A fixture for testing how the nftables rules of a node's gate change from state to state. */
 #pragma once
 
 #include "base/buf.h"
@@ -21,7 +21,7 @@ enum {
 struct gate_world {
 	struct seen_view seen;
 	struct gate *gate;
-	uint64_t applied_state; /* the gate_state that was applied last */
+	uint64_t applied_state; /* the number of the state that was applied last */
 };
 
 static inline uint32_t address_of_task(void *arg, uint64_t task_id)
@@ -79,7 +79,9 @@ static inline void put_service(struct seen_view *s, uint64_t service_id, uint32_
 	feed_services(s, &views, 1);
 }
 
-/** Gives the published port to `owner_id`, updating both WEB and OTHER in one message. */
+/**
+ * Gives the published port to the service `owner_id`, updating both WEB and OTHER in one message.
+ */
 static inline void put_port_owner_for_protocol(struct seen_view *s, Pb__Protocol protocol,
 					       uint64_t owner_id)
 {
@@ -131,7 +133,7 @@ static inline void gate_append_next(struct gate_world *g, uint64_t rotation, str
 	gate_trim_history(g->gate, g->applied_state);
 }
 
-/** Sets up and applies a state in which WEB has the port and two local tasks. */
+/** Sets up and applies a state in which WEB owns the published port and has two local tasks. */
 static inline void gate_setup_with_web(struct gate_world *g, struct sw_buf *text)
 {
 	*text = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);

@@ -1,7 +1,7 @@
 /*
  * A fixture (struct world) that runs the leader's logic with simulated agents, in virtual time and
- * without Raft or I/O. Passes are applied at once. Each agent advances its tasks by one state per
- * tick, and the fields of struct world control how tasks misbehave.
+ * without Raft or I/O. Each pass of the leader is committed immediately. Each agent advances its
+ * tasks by one state per tick, and the fields of struct world control how tasks misbehave.
  */
 #pragma once
 
@@ -31,11 +31,11 @@ struct world {
 	uint64_t now_ms;                /* monotonic time; see also wall_ms */
 	bool node_is_silent[NODES + 1]; /* indexed by node ID, from 1 to NODES */
 	const char *fail_image;         /* tasks with this image fail to start */
-	bool fails_early;               /* those tasks fail earlier, during preparation */
+	bool fails_early;               /* tasks with `fail_image` fail during preparation */
 	const char *hang_image;         /* tasks with this image remain in preparation */
 	const char *short_lived_image;  /* tasks with this image end after `short_life_ms` */
 	uint64_t short_life_ms;
-	size_t max_pass_rows;   /* passes with more rows are refused; 0 for no limit */
+	size_t max_pass_rows;   /* a pass that changes more objects is refused; 0 = no limit */
 	bool short_lived_fails; /* short-lived tasks end with an error */
 	bool never_stops;       /* tasks ignore requests to stop */
 	bool tasks_are_down;    /* running tasks are between restarts, or unhealthy */

@@ -29,7 +29,7 @@ struct group {
 	struct member members[MANAGERS];
 	unsigned n_writes, n_replies;
 	int rc;           /* result of the last write */
-	uint64_t node_id; /* this and `role` are the arguments for fill_node */
+	uint64_t node_id; /* node_id and role are the arguments for fill_node */
 	Pb__NodeRole role;
 	struct sw_error last_status; /* of the last call that on_reply saw */
 };
@@ -147,8 +147,8 @@ static inline void on_written(void *arg, int rc, const struct sw_error *err)
 }
 
 /**
- * Fills a transaction and proposes it. Retries if the leader has meanwhile changed one of the same
- * rows.
+ * Proposes a transaction with the changes that `fill` adds to it. Retries if the leader has
+ * meanwhile changed one of the same objects.
  */
 static inline void write_rows(struct group *g, void (*fill)(struct group *g, struct store_tx *tx))
 {

@@ -60,7 +60,7 @@ struct world {
 	/* For the tests of forwarding and admission. */
 	struct rpc_channel *leader_channel;
 	bool no_leader, leading, refuse_all;
-	enum rpc_role demoted_role; /* the role that admit() assigns; 0 keeps the certificate's */
+	enum rpc_role demoted_role; /* the role that admit() assigns, or 0 for no change */
 	bool peers_are_unknown;
 	unsigned leader_lookups;
 };
@@ -319,7 +319,7 @@ static inline void do_flood(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	send_flood(s, arg);
 }
 
-#define ROW(name, k, r, fn)                                                                     \
+#define TEST_METHOD(name, k, r, fn)                                                             \
 	{                                                                                       \
 		.path = "/test.T/" name, .in = &pb__issue_request__descriptor,                  \
 		.out = &pb__issue_reply__descriptor, .kind = (k), .roles = (r), .handle = (fn), \
@@ -344,30 +344,30 @@ enum {
 	LEADER_IDEMPOTENT,
 	FORWARDED,
 	FORWARDED_UNARY,
-	N_METHODS /* the number of methods */
+	N_METHODS
 };
 
 static const struct rpc_method methods[] = {
-	[UNARY] = ROW("Unary", RPC_UNARY, MEMBERS, do_unary),
-	[ERROR] = ROW("Error", RPC_UNARY, MEMBERS, do_error),
-	[SLOW] = ROW("Slow", RPC_UNARY, MEMBERS, do_hold),
-	[SLOW_WITHOUT_OPS] = ROW("SlowWithoutOps", RPC_UNARY, MEMBERS, do_hold_without_ops),
-	[BIDI] = ROW("Bidi", RPC_BIDI, MEMBERS, do_echo_stream),
-	[COUNT] = ROW("Count", RPC_CLIENT_STREAM, MEMBERS, do_count),
-	[FLOOD_REPLIES] = ROW("Flood", RPC_SERVER_STREAM, MEMBERS, do_flood),
-	[MANAGER] = ROW("Manager", RPC_UNARY, RPC_ROLE_MANAGER, do_unary),
-	[MANAGER_BIDI] = ROW("ManagerBidi", RPC_BIDI, RPC_ROLE_MANAGER, do_echo_stream),
-	[OPEN] = ROW("Open", RPC_UNARY, MEMBERS | RPC_ROLE_NONE, do_unary),
-	[LEADER_CALL] = ROW("Leader", RPC_UNARY, MEMBERS, do_unary),
-	[LEADER_SLOW] = ROW("LeaderSlow", RPC_UNARY, MEMBERS, do_hold),
-	[LEADER_IDEMPOTENT] = ROW("LeaderIdempotent", RPC_UNARY, MEMBERS, do_answer_retry),
-	[FORWARDED] = ROW("Forwarded", RPC_BIDI, MEMBERS, do_echo_stream),
-	[FORWARDED_UNARY] = ROW("ForwardedUnary", RPC_UNARY, MEMBERS, do_unary),
+	[UNARY] = TEST_METHOD("Unary", RPC_UNARY, MEMBERS, do_unary),
+	[ERROR] = TEST_METHOD("Error", RPC_UNARY, MEMBERS, do_error),
+	[SLOW] = TEST_METHOD("Slow", RPC_UNARY, MEMBERS, do_hold),
+	[SLOW_WITHOUT_OPS] = TEST_METHOD("SlowWithoutOps", RPC_UNARY, MEMBERS, do_hold_without_ops),
+	[BIDI] = TEST_METHOD("Bidi", RPC_BIDI, MEMBERS, do_echo_stream),
+	[COUNT] = TEST_METHOD("Count", RPC_CLIENT_STREAM, MEMBERS, do_count),
+	[FLOOD_REPLIES] = TEST_METHOD("Flood", RPC_SERVER_STREAM, MEMBERS, do_flood),
+	[MANAGER] = TEST_METHOD("Manager", RPC_UNARY, RPC_ROLE_MANAGER, do_unary),
+	[MANAGER_BIDI] = TEST_METHOD("ManagerBidi", RPC_BIDI, RPC_ROLE_MANAGER, do_echo_stream),
+	[OPEN] = TEST_METHOD("Open", RPC_UNARY, MEMBERS | RPC_ROLE_NONE, do_unary),
+	[LEADER_CALL] = TEST_METHOD("Leader", RPC_UNARY, MEMBERS, do_unary),
+	[LEADER_SLOW] = TEST_METHOD("LeaderSlow", RPC_UNARY, MEMBERS, do_hold),
+	[LEADER_IDEMPOTENT] = TEST_METHOD("LeaderIdempotent", RPC_UNARY, MEMBERS, do_answer_retry),
+	[FORWARDED] = TEST_METHOD("Forwarded", RPC_BIDI, MEMBERS, do_echo_stream),
+	[FORWARDED_UNARY] = TEST_METHOD("ForwardedUnary", RPC_UNARY, MEMBERS, do_unary),
 	[N_METHODS] = {0},
 };
 
 /* A method that the server does not have. */
-static const struct rpc_method unknown = ROW("Nothing", RPC_UNARY, MEMBERS, do_unary);
+static const struct rpc_method unknown = TEST_METHOD("Nothing", RPC_UNARY, MEMBERS, do_unary);
 
 /* The admission callback. The test controls it through the fields of struct world. */
 static inline int admit(void *arg, struct rpc_peer *peer, struct sw_error *err)

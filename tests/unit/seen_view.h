@@ -1,4 +1,4 @@
-/* A network view to which the test feeds updates, as managers would. */
+/* A node's view of a network. The test feeds it updates, as a manager would. */
 #pragma once
 
 #include "overlay/view.h"

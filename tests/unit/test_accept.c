@@ -22,7 +22,7 @@
 	"  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  " \
 	"timeout inode\n"
 /* A line of /proc/net/tcp. State 0A is LISTEN and 01 is ESTABLISHED; `queues` is TX:RX in hex. */
-#define ROW(state, queues)                                    \
+#define SOCKET_LINE(state, queues)                            \
 	"   0: 0B00007F:A1B2 00000000:0000 " state " " queues \
 	" 00:00000000 00000000     0        0 4242 1 0000000000000000 100 0 0 10 0\n"
 
@@ -38,19 +38,19 @@ static unsigned count_waiting(const char *text)
 static void accept_queues_are_added_up(void **state)
 {
 	(void)state;
-	assert_int_equal(count_waiting(HEADER ROW("0A", "00000000:00000000")), 0);
-	assert_int_equal(
-		count_waiting(HEADER ROW("0A", "00000000:0000000B") ROW("0A", "00000000:00000002")),
-		13);
+	assert_int_equal(count_waiting(HEADER SOCKET_LINE("0A", "00000000:00000000")), 0);
+	assert_int_equal(count_waiting(HEADER SOCKET_LINE("0A", "00000000:0000000B")
+					       SOCKET_LINE("0A", "00000000:00000002")),
+			 13);
 }
 
 static void bytes_waiting_in_open_connections_do_not_count(void **state)
 {
 	(void)state;
-	assert_int_equal(
-		count_waiting(HEADER ROW("0A", "00000000:00000001") ROW("01", "00000000:00000700")),
-		1);
-	assert_int_equal(count_waiting(HEADER ROW("01", "00000000:00000700")), 0);
+	assert_int_equal(count_waiting(HEADER SOCKET_LINE("0A", "00000000:00000001")
+					       SOCKET_LINE("01", "00000000:00000700")),
+			 1);
+	assert_int_equal(count_waiting(HEADER SOCKET_LINE("01", "00000000:00000700")), 0);
 }
 
 static void unexpected_text_counts_as_zero(void **state)

@@ -199,8 +199,9 @@ static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 	host.ipv6 = true;
 	plan_gate_diff(&host, &empty, &plan);
 	/*
-	 * Two steps add addresses to the interfaces gw0 and vx. Three add a next hop, a route and a
-	 * rule for traffic between gates. The last adds the filter between sandboxes.
+	 * Two steps add addresses to the gate's interfaces (gw0 and vx). Three more add a next hop,
+	 * a route and a rule for traffic between gates. The sixth adds the filter for traffic
+	 * between sandboxes.
 	 */
 	assert_int_equal(count_ipv6_steps(&plan), 6);
 	plan_fini(&plan);

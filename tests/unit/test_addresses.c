@@ -39,9 +39,9 @@ static void use_network(Pb__TaskSpec *t, uint64_t network_id, const char *addres
 }
 
 /*
- * Adds a service without a virtual IP. `second_network_id` may be 0. `address` is the address
- * that it requests for its first slot, or "" for any. To keep the new service from getting tasks,
- * set `depends_on` to a name that does not exist.
+ * Adds a service without a virtual IP. `second_network_id` may be 0. `address` is the address that
+ * the service requests for its first slot, or "" for any. To keep the new service from getting
+ * tasks, set `depends_on` to a name that does not exist.
  */
 static void add_service(struct world *w, uint64_t id, uint64_t replicas, uint64_t network_id,
 			uint64_t second_network_id, const char *address, const char *depends_on)
@@ -93,7 +93,7 @@ static void set_replicas(struct world *w, uint64_t service_id, uint64_t replicas
 	assert_int_equal(commit(w, tx), 0);
 }
 
-/* Makes `other` the leader. It stands for a manager that has applied every entry so far. */
+/* Hands leadership to `other`, which represents a manager that has applied every entry so far. */
 static void switch_leader(struct world *w, struct leader *other)
 {
 	leader_free(w->leader);
@@ -405,7 +405,7 @@ static void the_gateway_is_at_the_configured_address(void **state)
 	n = store_tx_edit(tx, PB__KIND__KIND_NETWORK, NETWORK);
 	msg_set_str(&n->spec->ipam[0]->gateway, "10.9.0.3");
 	assert_int_equal(commit(w, tx), 0);
-	add_service(w, SERVICE, 5, NETWORK, 0, "", NULL); /* uses all other addresses */
+	add_service(w, SERVICE, 5, NETWORK, 0, "", NULL); /* fills the subnet */
 	run(w, 500);
 	assert_int_equal(store_network(w->store, NETWORK)->gateway, GATEWAY);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, SERVICE, &it)) != NULL;) {

@@ -97,7 +97,7 @@ static void connections_per_certificate_are_limited(void **state)
 	assert_int_equal(w->client_status.code, 0);
 }
 
-/* The peer's call arrives together with the last packet of the handshake. */
+/* Simulates a call that arrives together with the last packet of the handshake. */
 static void a_refused_peer_cannot_make_calls(void **state)
 {
 	/* Raw HTTP/2: the preface, SETTINGS, and the HEADERS and DATA of a call to Open. */
@@ -164,7 +164,7 @@ static void a_demoted_manager_can_still_make_worker_calls(void **state)
  * Makes a call over a new channel, and checks that it ends with `code`. The channel expects the
  * server to be node `node_id`, or any node if that is 0.
  */
-static void expect_server_call(struct world *w, uint64_t node_id, int code)
+static void expect_call_on_new_channel(struct world *w, uint64_t node_id, int code)
 {
 	struct rpc_channel_options options = {.address = w->address,
 					      .node_id = node_id,
@@ -190,8 +190,8 @@ static void a_call_for_one_node_reaches_no_other_node(void **state)
 
 	assert_true(sw_id_parse("0000000000abc", &id));
 	start_server(w);
-	expect_server_call(w, id, 0);
-	expect_server_call(w, id + 1, SW_EUNAVAIL);
+	expect_call_on_new_channel(w, id, 0);
+	expect_call_on_new_channel(w, id + 1, SW_EUNAVAIL);
 	assert_non_null(strstr(w->client_status.msg, "expected"));
 	assert_int_equal(w->calls, 1);
 }
@@ -202,12 +202,12 @@ static void a_channel_refuses_a_former_manager(void **state)
 
 	start_server(w);
 	w->server->options.admit = NULL;
-	expect_server_call(w, 0, 0);
+	expect_call_on_new_channel(w, 0, 0);
 	w->demoted_role = RPC_ROLE_WORKER;
-	expect_server_call(w, 0, SW_EUNAVAIL);
+	expect_call_on_new_channel(w, 0, SW_EUNAVAIL);
 	w->demoted_role = 0;
 	w->refuse_all = true;
-	expect_server_call(w, 0, SW_EUNAVAIL);
+	expect_call_on_new_channel(w, 0, SW_EUNAVAIL);
 	assert_int_equal(w->calls, 1);
 }
 

@@ -29,7 +29,7 @@
 
 #pragma GCC diagnostic ignored "-Wunused-parameter" /* most stand-ins ignore their parameters */
 
-/* Agents are never freed, so all are kept here. `agent` points to the newest one. */
+/* Agents are never freed, so all are kept here. `*agent` is the newest one. */
 static struct agent *agents[32], **agent = agents;
 static bool is_locked, is_disk_full;
 static struct net_options net;
@@ -54,15 +54,15 @@ static void print_list(const char *label, char *const *values)
 
 /* ---- stand-ins ---- */
 
-/* Defines NAME_new, which stores its `env` argument in a variable called NAME. */
-#define PART_OF_TYPE(name, type)                              \
+/* Defines a stand-in for NAME_new, which copies its `env` argument to a global called NAME. */
+#define FAKE_PART_OF_TYPE(name, type)                         \
 	static struct name##_env name;                        \
 	struct type *name##_new(const struct name##_env *env) \
 	{                                                     \
 		name = *env;                                  \
 		return (struct type *)&name;                  \
 	}
-#define PART(name) PART_OF_TYPE(name, name)
+#define FAKE_PART(name) FAKE_PART_OF_TYPE(name, name)
 /* Defines a function that only records its call. */
 #define RECORDED(name, ...)          \
 	void name(__VA_ARGS__)       \
@@ -76,16 +76,16 @@ static void print_list(const char *label, char *const *values)
 		return result; \
 	}
 
-PART(autolock)
-PART(disk)
-PART(image_gc)
-PART(managerd)
-PART(metrics)
-PART(peers)
-PART_OF_TYPE(renew, renewer)
-PART(server)
-PART(session)
-PART(tasks)
+FAKE_PART(autolock)
+FAKE_PART(disk)
+FAKE_PART(image_gc)
+FAKE_PART(managerd)
+FAKE_PART(metrics)
+FAKE_PART(peers)
+FAKE_PART_OF_TYPE(renew, renewer)
+FAKE_PART(server)
+FAKE_PART(session)
+FAKE_PART(tasks)
 RECORDED(autolock_apply_setting, struct autolock *a, const Pb__Autolock *setting)
 RECORDED(autolock_forget, struct autolock *a)
 RECORDED(build_remove_leftovers, const char *run_dir, const char *program)
@@ -553,7 +553,7 @@ static void do_terminate(char *args)
 static const struct transcript_command commands[] = {
 	{"modes", do_modes},         /* PATH...: shows their permissions */
 	{"terminate", do_terminate}, /* ends the agent, as SIGTERM does */
-	{"identity", do_identity},   /* OU: writes an identity with that role to the disk */
+	{"identity", do_identity},   /* ROLE: writes an identity with that role to disk */
 	{"start", do_start},         /* [locked|configured|bare]: starts another agent */
 	{"settings", do_settings},   /* shows each part's settings */
 	{"wiring", do_wiring},       /* checks that the parts refer to each other */
@@ -561,7 +561,7 @@ static const struct transcript_command commands[] = {
 	{"operator", do_operator},   /* unlock KEY|rejoin|join|stop|leave */
 	{"removed", do_removed},     /* session|renew: that part reports the node's removal */
 	{"disk", do_disk},           /* full|free: reports the state of the disk */
-	{"reports", do_reports},     /* each part calls each of its simple callbacks */
+	{"reports", do_reports},     /* invokes the callbacks that the parts were given */
 	{"manager", do_roster},      /* FIELDS: delivers a roster (outdated if its index is 0) */
 	{0},
 };

@@ -32,12 +32,12 @@ static int group_setup(void **state)
 
 /*
  * Calls a method and returns the status. No request is sent, so a call that passes access control
- * fails with SW_EINVAL before it reaches a handler.
+ * fails with SW_EINVAL before it reaches a handler. Takes ownership of `tls`.
  */
-static int call_status(const char *method_name, struct rpc_tls *takes_tls)
+static int call_status(const char *method_name, struct rpc_tls *tls)
 {
 	const struct rpc_channel_options options = {
-		.address = fixture->address, .tls = takes_tls, .fail_fast = true};
+		.address = fixture->address, .tls = tls, .fail_fast = true};
 	struct rpc_channel *channel = rpc_channel_new(&fixture->loop, &options);
 	sw_autofree char *path = sw_asprintf("/swarm.v1.%s", method_name);
 	struct rpc_method method = methods[BIDI];
@@ -48,7 +48,7 @@ static int call_status(const char *method_name, struct rpc_tls *takes_tls)
 	run_until(fixture, &fixture->client_ends, 1);
 	rpc_channel_close(channel, NULL, NULL);
 	uv_run(&fixture->loop, UV_RUN_NOWAIT);
-	rpc_tls_unref(takes_tls);
+	rpc_tls_unref(tls);
 	return fixture->client_status.code;
 }
 

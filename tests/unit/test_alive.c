@@ -145,8 +145,8 @@ static void set_heartbeat_interval(struct fixture *f, uint64_t raft_index, uint6
 	store_tx_free(tx);
 }
 
-/* A node that still uses the old interval of 30 s does not count as dead after 4 s. */
-static void a_shorter_heartbeat_interval_applies_once_the_node_has_received_it(void **state)
+/* A node that still uses the old 30 s interval gets a fresh grace period to learn the new one. */
+static void a_shorter_heartbeat_interval_restarts_the_grace_period(void **state)
 {
 	struct fixture f = fixture_new();
 
@@ -219,7 +219,7 @@ static void a_connected_node_gets_no_extra_time_while_others_reconnect(void **st
 	alive_record_heartbeat(f.alive, 1);
 	advance(&f, GRACE_MS - 100, 0);
 	alive_record_heartbeat(f.alive, 2);
-	assert_int_equal(alive_due_in(f.alive, f.now_ms - 1), 100); /* time can't run backwards */
+	assert_int_equal(alive_due_in(f.alive, f.now_ms - 1), 100); /* a past time counts as now */
 	advance(&f, 100, 0);
 	assert_false(alive_is_node_alive(f.alive, 1));
 	fixture_free(&f);
@@ -237,7 +237,7 @@ static void extra_time_for_reconnecting_does_not_carry_over_to_the_next_term(voi
 	fixture_free(&f);
 }
 
-/* Each agent must find a working manager again, and may try dead ones first. */
+/* After a long election, each agent must find a working manager, and may try dead ones first. */
 static void nodes_have_more_time_after_a_long_election(void **state)
 {
 	struct fixture f = fixture_new();
@@ -280,8 +280,7 @@ int main(void)
 		cmocka_unit_test(a_node_is_dead_after_the_grace_period),
 		cmocka_unit_test(a_host_that_refuses_connections_is_up),
 		cmocka_unit_test(a_host_that_goes_silent_after_refusing_connections_is_down),
-		cmocka_unit_test(
-			a_shorter_heartbeat_interval_applies_once_the_node_has_received_it),
+		cmocka_unit_test(a_shorter_heartbeat_interval_restarts_the_grace_period),
 		cmocka_unit_test(a_leader_that_stalled_marks_no_node_as_down),
 		cmocka_unit_test(a_new_leader_waits_longer_while_nodes_are_still_reconnecting),
 		cmocka_unit_test(a_connected_node_gets_no_extra_time_while_others_reconnect),

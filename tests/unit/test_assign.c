@@ -88,7 +88,7 @@ static void an_agent_that_is_ahead_of_its_manager_waits(void **state)
 	expect_auth_sent(f, PULLING_NODE, "two");
 }
 
-/* The host has just booted, so only the leader knows which state the agent needs. */
+/* After its host boots, an agent has no state, so only the leader knows what is up to date. */
 static void an_agent_without_state_waits_for_the_leader(void **state)
 {
 	struct fixture *f = *state;
@@ -187,7 +187,7 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 	expect_auth_sent(f, PULLING_NODE, "one");
 }
 
-/* The last task on a network ends, and another one is assigned before the agent is notified. */
+/* A node's last task on a network ends, and another is assigned before the agent is notified. */
 static void a_network_that_is_still_used_is_not_removed(void **state)
 {
 	struct fixture *f = *state;
@@ -246,7 +246,7 @@ static void an_agent_is_not_sent_its_own_reports(void **state)
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->desired =
 		PB__TASK_STATE__TASK_SHUTDOWN;
 	commit(f, tx);
-	expect_auth_sent(f, PULLING_NODE, "-"); /* other nodes still send connections to it */
+	expect_auth_sent(f, PULLING_NODE, "-"); /* the task still receives connections */
 	tx = store_tx_new(f->store, 1);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->released = true;
 	commit(f, tx);
@@ -446,8 +446,8 @@ static void ended_tasks_are_left_out_of_a_rebuilt_view(void **state)
 }
 
 /*
- * These are all unusual spellings of PULLING_NODE's address. The leader compares addresses as text,
- * so it would not notice the duplicate.
+ * THIRD_NODE claims PULLING_NODE's address in unusual spellings. The leader compares addresses as
+ * text, so it would not notice the duplicate.
  */
 static void a_noncanonical_address_is_not_announced(void **state)
 {
@@ -466,7 +466,7 @@ static void a_noncanonical_address_is_not_announced(void **state)
 	}
 }
 
-/* This matters because the applied index decides when tasks may stop or count as reachable. */
+/* A node's applied index decides when tasks may stop or count as reachable. */
 static void an_unsent_version_does_not_count_as_applied(void **state)
 {
 	struct fixture *f = *state;

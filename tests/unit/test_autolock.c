@@ -1,7 +1,9 @@
 // links: agent_cluster
 /*
  * Tests what a manager stores on disk when autolock is enabled, and which key unlocks the manager
- * after a reboot.
+ * after a reboot. The private key is encrypted with the disk key (identity/disk-key), which is in
+ * turn encrypted with the unlock key. While the node is unlocked, run/disk-key holds the decrypted
+ * disk key.
  */
 #include "agent/cluster/autolock.h"
 #include "agent/cluster/identity.h"
@@ -278,7 +280,8 @@ static void only_the_manager_can_read_the_keys(void **state)
 	assert_access("run/disk-key", 0640, manager_group());
 	assert_access("identity/disk-key", 0600, getegid());
 	/*
-	 * An agent that was killed after rewriting the key may have left it with the wrong group.
+	 * An agent that was killed after rewriting the key file may have left the file with the
+	 * wrong group.
 	 */
 	assert_int_equal(chown(KEY_FILE, (uid_t)-1, getegid()), 0);
 	assert_int_equal(autolock_unlock(autolock, NULL, &err), 0);

@@ -104,8 +104,8 @@ static void damage_is_detected(void **state)
 	write_damaged(intact, n - 1, n);
 	expect_refused("right", SW_ECORRUPT, "truncated");
 	/*
-	 * Cut off the whole final chunk: its length, 4 + 4 bytes of content, and its tag. All the
-	 * remaining chunks are intact, but none of them is marked as the last.
+	 * Cut off the whole final chunk: its 4-byte length, the last 4 + 4 bytes of content, and
+	 * its tag. All the remaining chunks are intact, but none of them is marked as the last.
 	 */
 	write_damaged(intact, n - (4 + 4 + 4 + PASSPHRASE_TAG_SIZE), n);
 	expect_refused("right", SW_ECORRUPT, "truncated after 2 MiB");
@@ -141,7 +141,8 @@ static void the_description_counts_the_objects_of_each_kind(void **state)
 
 	(void)state;
 	/*
-	 * Build a snapshot. backup_put_head adds the length prefix that its header and rows need.
+	 * Build a snapshot. Its header and rows each need a length prefix, so they are written with
+	 * backup_put_head, which adds one.
 	 */
 	backup_put_head(&rows, "header", 6);
 	backup_put_head(&rows, "\xff", 1); /* a row that can't be decoded */

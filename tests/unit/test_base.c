@@ -350,7 +350,7 @@ static void call_blocking_function(void)
 	SW_WARN_IF_ON_LOOP();
 }
 
-static void call_blocking_function_with_permission(void)
+static void allow_and_call_blocking_function(void)
 {
 	SW_ALLOW_BLOCKING();
 	call_blocking_function();
@@ -361,7 +361,7 @@ static void a_blocking_call_is_reported_only_on_an_event_loop_thread(void **stat
 	(void)state;
 	assert_string_equal(capture_stderr(call_blocking_function), "");
 	sw_mark_loop_thread(true);
-	assert_string_equal(capture_stderr(call_blocking_function_with_permission), "");
+	assert_string_equal(capture_stderr(allow_and_call_blocking_function), "");
 	assert_non_null(
 		strstr(capture_stderr(call_blocking_function), "blocking call on the event loop"));
 	assert_true(sw_mark_loop_thread(false));
@@ -462,8 +462,8 @@ static void random_values_cover_their_range(void **state)
 }
 
 /*
- * How many more getrandom calls misbehave. They alternate between failing with EINTR and returning
- * just one byte, which is this count as a digit.
+ * The number of upcoming getrandom calls that will misbehave. These calls alternate between failing
+ * with EINTR and returning a single byte: the counter's current value as an ASCII digit.
  */
 static int faulty_getrandom_calls;
 

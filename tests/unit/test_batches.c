@@ -90,7 +90,7 @@ static void batch_on_reported(void *arg, int rc, uint64_t index)
 	outcome->last_rc = rc;
 }
 
-/* The report carries the agents' heartbeats, which the next leader needs at once. */
+/* Reports carry the agents' heartbeats, so they must not wait for a former leader to answer. */
 static void a_report_is_abandoned_when_the_leader_changes(void **state)
 {
 	struct manager m = {.store = store_new()};

@@ -107,8 +107,8 @@ static void add_entry(struct fixture *f, const char *path, mode_t mode, const ch
 }
 
 /*
- * Seals the context and uploads its files. `texts` holds the contents of all entries, in the order
- * in which they were added.
+ * Seals the context and uploads its files. `texts` holds the contents of each entry, in the order
+ * in which the entries were added.
  */
 static void finish_context(struct fixture *f, const char *const *texts)
 {

@@ -57,7 +57,7 @@ static int run_step(const struct bld_host *host, const char *step, struct sw_err
 	while (sw_streq(step, "stall") && !*host->cancel)
 		usleep(200);
 	for (unsigned n = 0; sw_streq(step, "flood") && !*host->cancel; n++) {
-		/* The stream is full, so on_event must block once 512 events are queued. */
+		/* The RPC stream is full, so on_event must block once 512 events are queued. */
 		SW_ASSERT(n < 1000);
 		if (n == 512)
 			script_print("the queue is full");
@@ -240,7 +240,7 @@ static const struct transcript_command commands[] = {
 	{"network", do_set_network}, /* on|off: a node has networks only while it is in a cluster */
 	{"disk", do_set_disk},       /* full|free: whether files can grow */
 	{"sweep", do_remove_leftovers}, /* FOLDER: cleans up after interrupted builds */
-	{"state", do_set_state_dir},    /* missing|present: the state folder */
+	{"state", do_set_state_dir},    /* missing|present: whether the state folder exists */
 	{0},
 };
 

@@ -49,7 +49,7 @@ static void assert_text(const char *path, const char *expected)
 	assert_string_equal(text, expected);
 }
 
-/* `expected` is the mode in octal and the owner. A negative `mtime` is not compared. */
+/* `expected` is "MODE UID:GID", with the mode in octal. A negative `mtime` is not compared. */
 static void assert_attributes(const char *path, const char *expected, time_t mtime)
 {
 	sw_autofree char *actual = NULL;
@@ -262,7 +262,7 @@ static void the_depth_of_folders_is_limited(void **state)
 
 static void wildcard_matches_are_sorted_and_relative(void **state)
 {
-	/* Each row is a pattern and its matches. */
+	/* Each row holds a pattern and the paths that it matches. */
 	static const char *const rows[][2] = {{"/*/*", "d/file d/link d/more d/pipe "},
 					      {"d/*e", "d/file d/more d/pipe "},
 					      {"/d/../d/file", "d/file "},

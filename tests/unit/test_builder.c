@@ -177,7 +177,8 @@ static void prune_store(char *args)
 
 /*
  * `text` is a step's name or a line of its output. The options "cancel", "unlock" and "prune" each
- * hold a prefix; when `text` starts with it, that action is performed.
+ * hold a prefix. When `text` starts with an option's prefix, the action that the option names is
+ * performed.
  */
 static void run_triggers(const char *text)
 {
@@ -339,7 +340,7 @@ static void run_build(const char *text, size_t text_len)
 
 /* ---- commands ---- */
 
-static void build_file(char *args)
+static void build_dockerfile(char *args)
 {
 	sw_autofree char *text = NULL;
 	size_t n;
@@ -355,18 +356,18 @@ static void build_file(char *args)
 	run_build(text ?: args, n);
 }
 
-static void build_stage(char *args)
+static void build_from_scratch(char *args)
 {
 	sw_autofree char *text = sw_asprintf("FROM scratch\n%s", args);
 
-	build_file(text);
+	build_dockerfile(text);
 }
 
-/* Like build_stage, but hides warnings, since one of them would repeat the error. */
-static void build_faulty_stage(char *args)
+/* Like build_from_scratch, but hides warnings, since one of them would repeat the error. */
+static void build_expecting_failure(char *args)
 {
 	fixture.options = sw_strv_add(fixture.options, "fails=1");
-	build_stage(args);
+	build_from_scratch(args);
 }
 
 static void show_config(char *args)
@@ -453,11 +454,16 @@ static void end_transcript(void)
 int main(int argc, char **argv)
 {
 	static const struct transcript_command commands[] = {
-		{"with", add_options},          {"build", build_stage},
-		{"refuse", build_faulty_stage}, {"file", build_file},
-		{"show", show_config},          {"image", add_image},
-		{"use-cache", lock_cache},      {"prune", prune_store},
-		{"prune-pool", prune_pool},     {"sweep", remove_leftovers},
+		{"with", add_options},
+		{"build", build_from_scratch},
+		{"refuse", build_expecting_failure},
+		{"file", build_dockerfile},
+		{"show", show_config},
+		{"image", add_image},
+		{"use-cache", lock_cache},
+		{"prune", prune_store},
+		{"prune-pool", prune_pool},
+		{"sweep", remove_leftovers},
 		{"stack", stack_layers},
 	};
 

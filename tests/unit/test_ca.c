@@ -101,8 +101,8 @@ static struct rpc_peer manager_peer(int64_t signed_at_ms)
 }
 
 /*
- * The role changes only when the node has left the Raft group (its raft_id is 0). Until then, its
- * Raft messages must be accepted.
+ * A demoted manager keeps its role until it has left the Raft group (its raft_id is 0), because its
+ * Raft messages must be accepted until then.
  */
 static void a_demoted_manager_is_admitted_as_a_worker(void **state)
 {

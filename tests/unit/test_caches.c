@@ -218,8 +218,8 @@ static void a_symlink_in_place_of_a_cache_is_neither_followed_nor_pruned(void **
 }
 
 /*
- * Before a cache is removed, it is renamed with a leading dot. Here, that name is still taken by an
- * earlier cache with the same ID.
+ * Before a cache is removed, it is renamed with a leading dot. In this test, the new name is still
+ * taken by an earlier cache with the same ID.
  */
 static void a_cache_is_not_pruned_while_its_predecessor_is_being_removed(void **state)
 {
@@ -244,7 +244,7 @@ static void pruning_continues_after_failures_and_reports_the_first(void **state)
 	(void)state;
 	free(make_cache("a", 1000));
 	for (int i = 1; i <= 2; i++) {
-		/* Removal fails, because this name is too long to take a leading dot. */
+		/* Removal first adds a leading dot, and fails because the name gets too long. */
 		sw_autofree char *dir = sw_asprintf("%s/%d%0254d", cache_root, i, 0);
 
 		assert_int_equal(mkdir(dir, 0755), 0);

@@ -189,7 +189,7 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
 }
 
-/* Runs the loop once and sends the agent's heartbeat. */
+/* Records a heartbeat from the agent, and runs the loop once. */
 static void run_with_heartbeat(struct group *g)
 {
 	leader_record_heartbeat(g->members[0].manager->leader, WORKER, sw_mono_ms());

@@ -43,7 +43,7 @@ static void capabilities_are_added_and_dropped(void **state)
 	assert_false(has_cap("ALL", "CHOWN", ALL_CAPS, "CAP_CHOWN"));
 }
 
-/* The OCI runtime would refuse to start a container with such a capability. */
+/* The OCI runtime refuses to start a container that asks for a capability the host lacks. */
 static void a_container_gets_no_capability_that_the_host_lacks(void **state)
 {
 	char *add[] = {(char *)"SYS_ADMIN"};

@@ -54,7 +54,10 @@ static int fixture_teardown(void **state)
 	return teardown(state);
 }
 
-/* Adds a row to the log entry. Whatever its `kind`, the row holds a cluster with this root CA. */
+/*
+ * Adds a row to the log entry. The row always holds a cluster object with the given root CA, even
+ * if `kind` says otherwise.
+ */
 static void add_row(Pb__Kind kind, const char *ca_cert, const char *ca_key,
 		    int64_t cert_lifetime_ms)
 {

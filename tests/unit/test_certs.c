@@ -42,7 +42,7 @@ static void write_file(const char *host, const char *name, const char *text)
 	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0600, NULL), 0);
 }
 
-/* Loads the host's certificates from three locations, of which only certs_dir has any. */
+/* Loads the certificates for `host`. Three locations are searched, but only certs_dir has any. */
 static int load(const char *host, struct img_certs *certs)
 {
 	img_certs_fini(certs);

@@ -28,7 +28,7 @@ static struct rpc_stream {
 	const struct rpc_stream_ops *ops; /* NULL when the call has ended */
 	void *arg;
 	unsigned port, refused_sends;
-	bool full; /* data is refused */
+	bool full; /* rpc_stream_send refuses data */
 	bool paused, half_closed, cancelled;
 	char received[16];
 } peer;

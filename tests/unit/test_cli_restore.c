@@ -73,7 +73,7 @@ char *backup_describe(const struct backup *b)
  * Calls restore_prepare and returns its result. Checks that the backup's state is written to a
  * private file for the agent if, and only if, the call succeeds.
  */
-static int check_prepare(struct sw_error *err)
+static int prepare_and_check(struct sw_error *err)
 {
 	char dir[] = "/tmp/test_cli_restore.XXXXXX";
 	sw_autofree char *file = sw_asprintf("%s/restore", mkdtemp(dir));
@@ -109,16 +109,16 @@ static void a_cluster_is_not_restored_while_one_of_its_first_16_managers_answers
 	managers[15] = address;
 	bootstrap.managers = managers;
 	bootstrap.n_managers = SW_COUNT(managers);
-	assert_int_equal(check_prepare(&err), 0); /* nothing listens yet */
+	assert_int_equal(prepare_and_check(&err), 0); /* nothing listens yet */
 	assert_int_equal(listen(listener, 8), 0);
-	assert_int_equal(check_prepare(&err), SW_EPRECOND);
+	assert_int_equal(prepare_and_check(&err), SW_EPRECOND);
 	assert_non_null(strstr(err.msg, address));
 	is_forced = true;
-	assert_int_equal(check_prepare(&err), 0);
+	assert_int_equal(prepare_and_check(&err), 0);
 	is_forced = false;
 	managers[15] = managers[0];
 	managers[16] = address;
-	assert_int_equal(check_prepare(&err), 0);
+	assert_int_equal(prepare_and_check(&err), 0);
 	bootstrap.n_managers = 0;
 }
 
@@ -128,7 +128,7 @@ static void a_cluster_is_not_restored_through_a_remote_context(void **state)
 
 	(void)state;
 	is_remote = true;
-	assert_int_equal(check_prepare(&err), SW_EPRECOND);
+	assert_int_equal(prepare_and_check(&err), SW_EPRECOND);
 	is_remote = false;
 	assert_non_null(strstr(err.msg, "without a context"));
 }

@@ -144,7 +144,7 @@ static void exec_forwards_every_keystroke_and_the_size_of_the_terminal(void **st
 	assert_non_null(strstr(manager->canned.requests, "Exec size { rows: 5 columns: 9 }"));
 }
 
-/* Polling the input makes the terminal non-blocking, which affects output too. */
+/* `exec` makes the terminal non-blocking in order to poll its input; this affects output too. */
 static void exec_waits_for_a_slow_terminal(void **state)
 {
 	enum { SIZE = 200000 };

@@ -38,7 +38,7 @@ static struct rpc_stream {
 	bool full, input_ended, paused, was_paused;
 	unsigned calls;
 	unsigned failing_call; /* the first call that fails, counting from 1; 0 for none */
-	const ProtobufCMessage *const *replies; /* a call gets those that match its reply type */
+	const ProtobufCMessage *const *replies; /* sent if their type suits the call */
 	const struct rpc_method *method;
 	int upload_fd, download_fd; /* where the peer saves uploads and reads downloads */
 } peer;
@@ -194,7 +194,7 @@ static void calls_have_deadlines_and_only_safe_ones_are_retried(void **state)
 	client_free(c);
 }
 
-/* The ranges allow for the jitter of the delays. */
+/* The delays have jitter, so the expected times and call counts are ranges. */
 static void commands_retry_with_growing_delays_and_then_give_up(void **state)
 {
 	static const struct {
@@ -307,10 +307,10 @@ static int run_command(const char *line, const char *download_path)
 {
 	sw_autostrv char **words = sw_strv_split(line, ' ');
 	sw_autoclose int input_fd = open("big", O_RDONLY), sent_fd = creat("sent", 0600),
-			 source_fd = open(download_path, O_RDONLY);
+			 download_fd = open(download_path, O_RDONLY);
 
 	dup2(input_fd, 0);
-	peer = (struct rpc_stream){.upload_fd = sent_fd, .download_fd = source_fd};
+	peer = (struct rpc_stream){.upload_fd = sent_fd, .download_fd = download_fd};
 	return cli_main((int)sw_strv_len(words), words);
 }
 
@@ -446,7 +446,7 @@ void passphrase_free(char *p)
 {
 }
 
-/* A typing mistake would make the backup useless. */
+/* A mistyped passphrase would make a new backup useless. */
 static void only_the_passphrase_of_a_new_backup_is_confirmed(void **state)
 {
 	assert_int_equal(run_command("swarmctl cluster backup file", ""), 1);

@@ -58,7 +58,7 @@ static void sizes_use_decimal_units_and_memory_uses_binary_units(void **state)
 	assert_string_equal(human_memory(1234567, text), "1.177MiB");
 }
 
-static void times_are_parsed_with_or_without_their_smaller_units(void **state)
+static void timestamps_may_omit_the_seconds_or_the_time_of_day(void **state)
 {
 	static const char *const valid[] = {"1970-01-02Z", "1970-01-02T00:00Z",
 					    "1970-01-02T01:00:00+01:00",
@@ -90,7 +90,7 @@ static void help_aligns_the_options_of_a_command_with_the_global_ones(void **sta
 	assert_non_null(strstr(b.data, "\n  -h, --help                           Print"));
 }
 
-static void only_a_whole_word_names_a_group_of_commands(void **state)
+static void a_command_group_name_cannot_be_abbreviated(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(4096);
 
@@ -301,9 +301,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(durations_are_rounded_as_in_docker),
 		cmocka_unit_test(sizes_use_decimal_units_and_memory_uses_binary_units),
-		cmocka_unit_test(times_are_parsed_with_or_without_their_smaller_units),
+		cmocka_unit_test(timestamps_may_omit_the_seconds_or_the_time_of_day),
 		cmocka_unit_test(help_aligns_the_options_of_a_command_with_the_global_ones),
-		cmocka_unit_test(only_a_whole_word_names_a_group_of_commands),
+		cmocka_unit_test(a_command_group_name_cannot_be_abbreviated),
 		cmocka_unit_test(the_manual_ends_with_the_exit_statuses),
 		cmocka_unit_test(only_tables_are_aligned_and_last_cells_do_not_widen_columns),
 		cmocka_unit_test(a_port_with_an_unknown_protocol_is_still_shown),

@@ -39,7 +39,7 @@ static struct rpc_stream {
 	/* These are set by the test. */
 	unsigned duration_ms;    /* of each call, unless it is cancelled */
 	const char *reply;       /* sent once in each call */
-	const char *first_reply; /* if set, sent in the first call, which ends in SW_ENOTLEADER */
+	const char *first_reply; /* if set, the first call sends this and fails (SW_ENOTLEADER) */
 	unsigned reply_after_ms;
 	const char *resolve_reply; /* the reply to ImageResolve */
 	const char *quorum_reply;  /* the reply to Quorum, or NULL for a failure */
@@ -406,7 +406,7 @@ static void the_events_command_exits_at_the_first_tick_after_its_end_time(void *
 		/* Past events may still arrive until the snapshot is complete. */
 		{"swarmctl events --until 1970-01-02Z",
 		 "action: PUT kind: KIND_EVENT object: garbage", 3000},
-		/* A failing template ends the command, but is applied only to new events. */
+		/* A faulty template ends the command, but only when an event is printed. */
 		{"swarmctl events --format {{x}}", "action: PUT kind: KIND_EVENT", 1},
 		{"swarmctl events --format {{x}}", "action: REMOVE kind: KIND_EVENT", 3000},
 		{"swarmctl events --format {{x}}", "action: PUT kind: KIND_NODE", 3000},

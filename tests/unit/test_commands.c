@@ -10,14 +10,14 @@
  *     ! warning: …               a line of standard error
  *     = 1                        an exit status that is not 0
  *
- * The lines before a command set up the managers (lib/fake_manager.h): objects last for the rest of
- * the file, and answers apply to the next command only. "file NAME TEXT" creates a file, "stdin
- * TEXT" sets the input of the next command, and "look NAME" shows a file. The remaining kinds of
- * lines are:
+ * The lines before a command set up the managers (lib/fake_manager.h). An "object" line stays in
+ * effect for the rest of the file; an "answer" line applies only to the next command. "file NAME
+ * TEXT" creates a file, "stdin TEXT" sets the input of the next command, and "look NAME" shows a
+ * file. The remaining kinds of lines are:
  *
  *     % node ls          runs a command like "$", but does not show its requests
  *     env NAME=VALUE     sets a variable for the next command
- *     terminal 1         connects this descriptor of the next command to a 60x20 terminal
+ *     terminal 1         connects the next command's descriptor 1 to a 60x20 terminal
  *     disk-full          makes the next command's writes to standard output fail
  *     sh COMMAND         runs a shell command and shows its output
  *     no-reruns          from here on, the file's commands are not rerun
@@ -93,7 +93,7 @@ static char dir[] = "/tmp/test_commands.XXXXXX";
 static struct fake_manager *manager;
 /*
  * Records what the transcripts have covered. Each key is a command or option, such as "node rm
- * --force". Its value is NULL for an option that had no effect, and a dummy pointer otherwise.
+ * --force". The value is NULL for an option that had no effect, and a dummy pointer otherwise.
  * check_failures adds keys of its own, to avoid repeating its reruns.
  */
 static struct sw_strmap coverage;
@@ -120,7 +120,7 @@ static char *read_all(int fd)
 
 static int test_stderr_fd; /* the real standard error, saved while a command runs */
 static char *current_command;
-static int terminal_fd = -1; /* the next command gets a terminal on this descriptor, or -1 */
+static int terminal_fd = -1; /* where the next command gets a terminal; -1 for none */
 static bool disk_full;
 
 /* Replaces `fd` with a terminal, and returns the side that receives the output. */

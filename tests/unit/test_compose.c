@@ -1,10 +1,10 @@
 // links: compose
 // with: lib/docker_api.c
 /*
- * Loads the stack files in the folder SW_CASES (see cases.h). The output of `stack config` and
- * the objects that a deploy would create are compared with the results of Docker's CLI for the same
- * files. Cases that differ on purpose are listed with their reasons; the test fails if one of them
- * stops differing.
+ * Loads the stack files in the folder SW_CASES (see cases.h). Two results are compared with those
+ * of Docker's CLI for the same files: the output of `stack config`, and the objects that a deploy
+ * would create. Cases that differ on purpose are listed with their reasons; the test fails if one
+ * of them stops differing.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -126,7 +126,7 @@ struct files {
 	const char *stack_name; /* NULL for the default */
 };
 
-static const char *case_getenv(void *arg, const char *name)
+static const char *fake_getenv(void *arg, const char *name)
 {
 	const struct files *f = arg;
 
@@ -141,8 +141,8 @@ static const json_t *find_text(const struct files *f, const char *name)
 	return text ? text : json_object_get(f->texts, dotted);
 }
 
-static int case_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
-		     struct sw_error *err)
+static int fake_read_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
+			  struct sw_error *err)
 {
 	const struct files *f = arg;
 	const char *name = sw_skip_prefix(path, WORKING_DIR "/");
@@ -168,8 +168,8 @@ static struct compose_options make_options(const struct files *f, const char *co
 		.n_files = n_files,
 		.name = f->stack_name ? f->stack_name : "stk",
 		.working_dir = WORKING_DIR,
-		.getenv = case_getenv,
-		.read = case_read,
+		.getenv = fake_getenv,
+		.read = fake_read_file,
 		.arg = (void *)f,
 	};
 }
@@ -240,8 +240,8 @@ static char *describe_difference(const json_t *expected, const json_t *actual, c
  * Loads `text` in place of the files in `options`. Returns how the resulting stack differs from
  * `expected`, or NULL.
  */
-static char *check_deploy_of_text(const struct compose_options *options, const char *text,
-				  const json_t *expected)
+static char *check_reloaded_config(const struct compose_options *options, const char *text,
+				   const json_t *expected)
 {
 	const char *const file_names[] = {"printed.yml"};
 	struct files f = *(const struct files *)options->arg;
@@ -271,8 +271,8 @@ static char *check_deploy_of_text(const struct compose_options *options, const c
 
 /*
  * The output of `stack config` must deploy the same stack as the files themselves. The check is
- * skipped if the output has both a version and dollar signs: like Docker, we don't escape them in
- * that case, so they would be read back as variables.
+ * skipped if the output has both a version and dollar signs: like Docker, we don't escape the
+ * dollar signs in that case, so they would be read back as variables.
  */
 static char *check_printed_config(const struct compose_options *options, const json_t *expected)
 {
@@ -285,7 +285,7 @@ static char *check_printed_config(const struct compose_options *options, const j
 	if (compose_load(&o, &result) != 0)
 		failure = sw_asprintf("stack config failed: %.300s", result.diagnostics);
 	else if (strstr(result.config, "\nversion:") == NULL || strchr(result.config, '$') == NULL)
-		failure = check_deploy_of_text(options, result.config, expected);
+		failure = check_reloaded_config(options, result.config, expected);
 	compose_result_fini(&result);
 	return failure;
 }
@@ -553,7 +553,7 @@ static void spec_cases_pass(void **state)
 
 /* ---- files written for Compose ---- */
 
-/* Sorts a list of mappings or strings whose order has no meaning. */
+/* Sorts a list of mappings or strings, so that comparisons ignore their order. */
 static void sort_list(json_t *list)
 {
 	size_t n = json_array_size(list);
@@ -633,8 +633,8 @@ static void normalize_service(json_t *s)
 }
 
 /*
- * The default network exists without being declared. Drops its name, and the network too if it has
- * no other settings.
+ * Drops the default network's name, and the network itself if it has no other settings, since it
+ * exists without being declared.
  */
 static void drop_default_network(json_t *config)
 {
@@ -713,7 +713,7 @@ static char *check_round_trip(struct compose_options *options)
 	return failure;
 }
 
-static char *check_compose(const json_t *test_case, struct compose_options *options)
+static char *check_compose_case(const json_t *test_case, struct compose_options *options)
 {
 	bool expect_error =
 		sw_streq(json_string_value(json_object_get(test_case, "expect")), "err");
@@ -787,14 +787,14 @@ static void compose_cases_pass(void **state)
 				get_strings(test_case, "profiles", profiles, SW_COUNT(profiles)),
 			.name = declares_project_name(f.texts) ? NULL : "stk",
 			.working_dir = WORKING_DIR,
-			.getenv = case_getenv,
-			.read = case_read,
+			.getenv = fake_getenv,
+			.read = fake_read_file,
 			.arg = &f,
 		};
 
 		record_result(&t, "spec.json",
 			      json_string_value(json_object_get(test_case, "name")),
-			      check_compose(test_case, &options));
+			      check_compose_case(test_case, &options));
 	}
 	json_decref(json);
 	check_tally(&t, "spec.json", 34);
