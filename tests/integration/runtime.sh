@@ -1,7 +1,7 @@
 #!/bin/sh
 # Tests containers and images with the real OCI runtime, through rt_driver.c. Usage: runtime.sh BIN_DIR (as root).
 set -eu
-# This script's mounts are private. Otherwise a concurrent test could use the hugetlb mount that is removed at exit.
+# Use a private mount namespace, so that a concurrent test can't come to rely on our temporary hugetlb mount.
 [ -n "${RT_UNSHARED:-}" ] || RT_UNSHARED=1 exec unshare --mount "$0" "$@"
 bin=$(readlink -f "$1")
 work=$(mktemp -d)

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Cluster-wide settings of `init` and `update`, and their effects: placement, task history, heartbeats and address
+# Tests the cluster-wide settings that `init` and `update` accept: placement, task history, heartbeats and address
 # pools. Each host reserves some resources for itself.
 set -uo pipefail
 LAB=${LAB:-iset}
@@ -83,7 +83,7 @@ check "only the running task remains" within 5 is 1 count_tasks slot
 echo "== how soon a silent node is detected"
 check "a slow heartbeat is configured" ctl n1 update --dispatcher-heartbeat 20s
 all_ready() { is $'Ready\nReady\nReady' ctl n1 node ls --format '{{.Status}}'; }
-# By the end of this check, the last heartbeats are too old for the fast period that is set next. Even so, shortening
+# After the next check, each node's last heartbeat is older than the 500 ms period would allow. Even so, shortening
 # the period must not mark any node as down.
 check "nodes stay ready between heartbeats" throughout 4 all_ready
 check "a fast heartbeat is configured" ctl n1 update --dispatcher-heartbeat 500ms

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Once a tag points to a new image, a deploy rolls that image out on every node. Otherwise it changes nothing.
+# If a tag has moved to a new image, a deploy rolls that image out on every node; if it hasn't, nothing changes.
 # The service "app" uses an image from the registry, and "own" uses one that is built in the cluster.
 set -uo pipefail
 LAB=${LAB:-ttags}

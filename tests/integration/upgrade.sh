@@ -1,5 +1,5 @@
 #!/bin/bash
-# Two releases in one cluster, under a steady load: nodes are upgraded one by one, all managers are downgraded at
+# Tests two releases in one cluster, under a steady load: nodes are upgraded one by one, all managers are downgraded at
 # once and upgraded again, and then the cluster's level (the version of its stored state) is raised, which rules out
 # a downgrade. The new release is this source tree with proto/level.c compiled differently, so that changing the
 # placement strategy requires level 0.2.
@@ -17,7 +17,7 @@ services:
 YML
 release_of() { ctl n1 node ls --format '{{.Hostname}} {{.EngineVersion}}' | awk -v n="$1" '$1 == n { print $2 }'; }
 manager_pid() { cat "$run/$1/run/manager.pid"; }
-# runs_program NODE FOLDER: succeeds if the node's manager runs from the folder and responds.
+# runs_program NODE FOLDER: succeeds if the node runs the swarm-managerd in FOLDER, and that manager responds.
 runs_program() { is "$2/swarm-managerd" readlink "/proc/$(manager_pid "$1")/exe" && ctl "$1" node ls; }
 level() { ctl n1 cluster inspect --format '{{.Level}}'; }
 inspect_cluster() { ctl n1 cluster inspect; }

@@ -1,6 +1,7 @@
 #!/bin/bash
 # A node is cut off while services change. Soon after it reconnects, its DNS records and virtual addresses match the
-# managers' state. If it was marked as down, it gets new tasks. CUTS="5 60" sets the length of each cut, in seconds.
+# managers' state. If it was marked as down, it gets new tasks.
+# CUTS lists how long the node is cut off in each round, in seconds (for example, CUTS="5 60").
 set -uo pipefail
 LAB=${LAB:-views}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Virtual addresses: names, load balancing, refused connections, and no lost request while tasks are replaced.
+# Tests virtual addresses: names, load balancing and refused connections. No request may be lost while tasks are
+# being replaced.
 set -uo pipefail
 LAB=${LAB:-vip}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -90,7 +91,7 @@ requests_per_task() { # sends nine requests, and prints how many each task has a
 }
 check "requests are spread evenly (got $(requests_per_task))" test "$(requests_per_task)" = "3 3 3 "
 check "a task reaches itself through the virtual address" bash -c "[ \"\$(for i in 1 2 3 4 5 6; do inside \$(ctl n1 service ps v_web --filter desired-state=running --format '{{.Node}}' | head -n 1) v_web curl -s -m 3 http://$vip/; done | sort -u | wc -l)\" = 3 ]"
-# Connections to a virtual address keep the kernel's default timeout of five days.
+# Idle connections to a virtual address keep the kernel's default timeout of five days.
 idle_timeout() { inside n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_established; }
 closed_timeout() { inside n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_time_wait; }
 check "conntrack forgets a closed connection after a second" is 1 closed_timeout
@@ -150,7 +151,7 @@ began = time.monotonic()
 report("waiting")
 sys.stdin.readline()
 time.sleep(0.4)  # the task must not be stopped during this time
-# The agent waits at most one second. On a busy machine, that second may already be over.
+# The agent delays the stop by at most one second. On a busy machine, that second may already be over.
 report("waited" if alive() or time.monotonic() - began >= 1 else "stopped early")
 s.accept()
 deadline = time.monotonic() + int(sys.argv[2]) / 1000

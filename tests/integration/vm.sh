@@ -38,7 +38,7 @@ make_initrd() {
 	(cd "$root" && find . | cpio -o -H newc --quiet) >"$work/initrd.cpio"
 }
 
-# Prints the console's output without the heartbeats (vm/guest.sh), and kills the machine if it goes silent.
+# Prints the console's output except for the heartbeat lines of vm/guest.sh. Kills the machine if it goes silent.
 watch_console() {
 	local line status
 	while IFS= read -r -t "$(scaled 45)" line; status=$?; [ $status = 0 ]; do

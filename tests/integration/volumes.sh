@@ -82,7 +82,7 @@ create_link() {
 	proc_dir=$(dirname "$(task_root s_web)")
 	nsenter -t "${proc_dir#/proc/}" -m -- busybox ln -s / /mem/out
 }
-check "a task with the volume creates the link" create_link
+check "a task that uses the volume creates the link" create_link
 ctl n1 service create -q -d --name thief --constraint node.hostname==n2 --mount type=volume,source=s_mem,target=/x,volume-subpath=out \
 	busybox sleep 100000 >/dev/null
 check "a task mounts the link as a subpath" within 10 runs n1 thief 1

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Unmodified stack files from other projects either come up, or are refused with the expected error. A single
-# stand-in replaces all their images: it has the programs and ports that their health checks need.
+# Unmodified stack files from other projects either come up, or are refused with the expected error. A single stand-in
+# image replaces all their images: it has the programs and ports that their health checks need.
 set -uo pipefail
 LAB=${LAB:-wild}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

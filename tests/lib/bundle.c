@@ -48,7 +48,8 @@ int bundle_teardown(void **state)
 }
 
 /*
- * Flattens JSON to lines of "PATH VALUE". The seccomp profile is too long, so its VALUE is omitted.
+ * Flattens JSON to lines of "PATH VALUE". The seccomp profile is too long to show, so only its PATH
+ * is written.
  */
 static void put_json(const char *path, json_t *j, struct sw_buf *out)
 {

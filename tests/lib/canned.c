@@ -61,7 +61,7 @@ bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *
 	return true;
 }
 
-/* Sends all of the method's answers, or its refusal. */
+/* Sends the method's canned refusal if it has one, and its canned answers otherwise. */
 static void send_answers(struct rpc_stream *s, const struct canned_method *method)
 {
 	const struct rpc_method *m = method->method;

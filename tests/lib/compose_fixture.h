@@ -8,7 +8,7 @@
 
 struct fixture {
 	const char *const *files;    /* alternating names and contents; NULL-terminated */
-	const char *const *shell;    /* alternating variable names and values; NULL-terminated */
+	const char *const *shell;    /* the environment, in the same format as `files` */
 	const char *const *profiles; /* values of --profile; NULL-terminated */
 };
 

@@ -155,7 +155,7 @@ static json_t *hosts_json(char *const *hosts, size_t n)
 	return list;
 }
 
-static json_t *add_container_lists(const Pb__ContainerSpec *c, json_t *object)
+static json_t *add_mounts_files_and_ulimits(const Pb__ContainerSpec *c, json_t *object)
 {
 	json_t *mounts = json_array(), *secrets = json_array(), *configs = json_array();
 	json_t *ulimits = json_array();
@@ -208,7 +208,7 @@ static json_t *container_json(const Pb__ContainerSpec *c)
 	put_json(object, "CapabilityAdd", strings_json(c->cap_add, c->n_cap_add));
 	put_json(object, "CapabilityDrop", strings_json(c->cap_drop, c->n_cap_drop));
 	put_json(object, "OomScoreAdj", json_integer(c->oom_score_adj));
-	return add_container_lists(c, object);
+	return add_mounts_files_and_ulimits(c, object);
 }
 
 /* ---- the task ---- */
@@ -314,9 +314,9 @@ static json_t *update_config_json(const Pb__UpdateConfig *u)
 }
 
 /*
- * Docker writes a global mode as an empty object, which docker_api_trim would drop. A dummy member,
- * {"is": "wanted"}, prevents that. test_compose.c adjusts Docker's output to match: it adds the
- * same member, and turns Init and Replicas into text.
+ * Docker writes each of the global modes as an empty object, which docker_api_trim would drop. A
+ * dummy member, {"is": "wanted"}, prevents that. test_compose.c adjusts Docker's output to match:
+ * it adds the same member, and turns Init and Replicas into text.
  */
 static json_t *mode_json(const Pb__ServiceSpec *s)
 {

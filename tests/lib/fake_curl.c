@@ -23,7 +23,7 @@ struct request {
 	bool skip_verify_peer, skip_verify_host, custom_ca;
 };
 
-/* The replies that fake_curl_reply has set. */
+/* Replies that replace the default ones; see fake_curl_reply. */
 static struct {
 	int uses_left;
 	char substring[100], text[300];

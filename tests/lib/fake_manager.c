@@ -86,7 +86,7 @@ static ProtobufCMessage *next_object(Pb__Kind kind, uint64_t id)
 	return best;
 }
 
-/* A task belongs to its service's stack. */
+/* Returns the ID of the object's stack. For a task, that is the stack of its service. */
 static uint64_t stack_id_of(const ProtobufCMessage *object)
 {
 	uint64_t service_id = id_field(object, "service_id"),
@@ -317,7 +317,7 @@ static void handle_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m
 	sw_buf_fini(&b);
 }
 
-static void send_row(struct rpc_stream *s, Pb__Kind kind)
+static void send_backup_row(struct rpc_stream *s, Pb__Kind kind)
 {
 	Pb__BackupPart part = PB__BACKUP_PART__INIT;
 	Pb__Row row = PB__ROW__INIT;
@@ -342,10 +342,10 @@ static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	canned_record(&fake->canned, "Backup", m);
 	part.head.len = msg_pack(header, &part.head.data);
 	(void)!rpc_stream_send(s, &part.base);
-	send_row(s, PB__KIND__KIND_NODE); /* stands in for the snapshot's header */
-	send_row(s, PB__KIND__KIND_NODE);
-	send_row(s, PB__KIND__KIND_NODE);
-	send_row(s, PB__KIND__KIND_SECRET);
+	send_backup_row(s, PB__KIND__KIND_NODE); /* stands in for the snapshot's header */
+	send_backup_row(s, PB__KIND__KIND_NODE);
+	send_backup_row(s, PB__KIND__KIND_NODE);
+	send_backup_row(s, PB__KIND__KIND_SECRET);
 	rpc_stream_finish(s, NULL);
 	free(part.head.data);
 	msg_free(header);
@@ -518,7 +518,9 @@ struct fake_manager *fake_manager_start(const char *dir)
 	fake = mmap(NULL, sizeof *fake, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (fake == MAP_FAILED || pipe(ready) != 0)
 		return NULL;
-	/* fake->pid is shared, so assigning fork's result to it would let the child store 0. */
+	/*
+	 * Don't assign directly to fake->pid: it is shared, so the child would overwrite it with 0.
+	 */
 	pid = fork();
 	if (pid == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);

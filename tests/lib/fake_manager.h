@@ -1,7 +1,7 @@
 /**
  * A process that serves all calls from swarmctl, on manager.sock and agent.sock in a folder. It
- * records requests and answers as described in lib/canned.h. List and Watch calls return the
- * objects that the test has declared with lines such as
+ * records each request, and answers it as described in lib/canned.h. List and Watch calls return
+ * the objects that the test has declared with lines such as
  *
  *     object SERVICE id: 5 spec { name: "web" }
  *
@@ -28,7 +28,7 @@ struct fake_manager {
 	unsigned calls;         /* counts the calls; the test resets it */
 	unsigned failing_call;  /* number of the call that fails with FAKE_FAILURE, or 0 */
 	char failed_method[64]; /* the method of that call */
-	int port;               /* of the operator's API, on 127.0.0.1 */
+	int port;               /* where the operator's API listens, on 127.0.0.1 */
 	pid_t pid;
 };
 

@@ -1,7 +1,7 @@
 /*
- * Replaces the client side of proto/rpc. List calls (served from `objects`) and calls that have a
- * preset answer are answered without being printed. Other calls are printed after ">", and stay
- * open until the transcript ends them.
+ * Replaces the client side of proto/rpc. Calls to the List method (served from `objects`) and calls
+ * that have a preset answer complete without being printed. Other calls are printed after ">", and
+ * stay open until the transcript ends them.
  */
 #include "base/assert.h"
 #include "base/id.h"
@@ -32,7 +32,7 @@ struct rpc_stream {
 };
 
 static struct sw_list streams = {&streams, &streams};
-static json_t *answers; /* preset answers by method name; JSON null keeps the calls open */
+static json_t *answers; /* preset answers by method name; a JSON null means "don't answer" */
 static ProtobufCMessage *objects[OBJECTS_MAX]; /* the cluster's state, as the transcript set it */
 static size_t n_objects;
 

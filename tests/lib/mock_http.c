@@ -25,7 +25,7 @@ char mock_http_last_id[65];
 
 static struct sw_list requests = {&requests, &requests};
 static json_t *headers; /* request headers by name; they apply to every request */
-static char etag[80];   /* of the latest response; transcripts refer to it as $ETAG */
+static char etag[80];   /* the latest response's ETag; $ETAG in transcripts */
 static bool stalled;    /* the client has stopped reading */
 
 struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_options *o)

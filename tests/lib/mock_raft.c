@@ -237,6 +237,7 @@ void mock_raft_break_disk(char *args)
 
 /* ---- members ---- */
 
+/* Replaces the members. Each word of `args` is "ID[,leader][,lost][,behind][,standby][,moved]". */
 void mock_raft_members(char *args)
 {
 	raft.n_members = raft.leader_id = 0;

@@ -42,7 +42,9 @@ struct rpc_stream {
 static struct rpc_server {
 	struct rpc_server_options options;
 	struct rpc_table tables[16];
-	/* These describe the next incoming call; the commands "as" and "room" set them. */
+	/*
+	 * These describe the next incoming call. The transcript commands "as" and "room" set them.
+	 */
 	struct rpc_peer caller;
 	struct sw_id_text caller_name;
 	bool forwarded;
@@ -308,7 +310,7 @@ void rpc_tls_unref(struct rpc_tls *t)
 
 /* ---- commands ---- */
 
-static _Noreturn void not_found(const char *kind, const char *name)
+static _Noreturn void abort_not_found(const char *kind, const char *name)
 {
 	fprintf(stderr, "no such %s: %s\n", kind, name);
 	abort();
@@ -322,7 +324,7 @@ static const struct rpc_method *find_method(const char *name, void **ret_arg)
 				*ret_arg = t->arg;
 				return m;
 			}
-	not_found("method", name);
+	abort_not_found("method", name);
 }
 
 /* Returns the oldest stream with this label. */
@@ -331,7 +333,7 @@ static struct rpc_stream *find_stream(const char *label)
 	sw_list_each (l, &streams)
 		if (sw_streq(sw_list_entry(l, struct rpc_stream, link)->label, label))
 			return sw_list_entry(l, struct rpc_stream, link);
-	not_found("stream", label);
+	abort_not_found("stream", label);
 }
 
 void mock_rpc_set_caller(char *args)

@@ -265,8 +265,9 @@ static void read_value(const ProtobufCFieldDescriptor *f, void *p, const char **
 }
 
 /*
- * Resets a field to its default. The old value is moved into a scratch message and freed with it,
- * which works for every type. If the field has an item count or a oneof case, that is moved too.
+ * Resets a field to its default. To free an old value of any type, this moves it into a scratch
+ * message and frees that message. If the field has an item count or a oneof case, that is moved
+ * too.
  */
 static void clear_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {

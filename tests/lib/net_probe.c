@@ -36,7 +36,7 @@ static struct probe {
 	int home_ns;              /* the namespace in which the test runs */
 	int sockets[MAX_SOCKETS]; /* a stack, with the DNS servers at the bottom */
 	size_t n_sockets;
-	char **flows; /* the arguments of each probe_add_flow; entry i uses FIRST_CLIENT_PORT + i */
+	char **flows; /* each added flow's arguments; flow i uses port FIRST_CLIENT_PORT + i */
 	char **lines; /* result lines, not yet sorted */
 } probe;
 
@@ -287,9 +287,9 @@ void probe_query(char *args)
 	int fd = push_socket(transcript_word(&args), SOCK_DGRAM, false, "127.0.0.11", 53);
 	char *name = transcript_word(&args);
 	/*
-	 * The header has the ID bytes 7 and 9, then the STATUS opcode or "recursion desired", the
-	 * number of questions (byte 5) and the number of additional records (byte 11), which is 1
-	 * with EDNS.
+	 * Bytes 0 and 1 are an arbitrary ID. Byte 2 has either the STATUS opcode or the "recursion
+	 * desired" flag. Byte 5 is the number of questions, and byte 11 the number of additional
+	 * records (1 with EDNS).
 	 */
 	uint8_t query[DNS_UDP_SIZE] = {
 		7, 9,

@@ -22,7 +22,7 @@ void probe_shell(char *args);
 void probe_links(char *args);
 /**
  * NS udp|tcp|closed DESTINATION PORT RECEIVER [MARK]: adds a conntrack entry for a connection to
- * DESTINATION that was translated to RECEIVER.
+ * DESTINATION that NAT has redirected to RECEIVER.
  */
 void probe_add_flow(char *args);
 /** NS: lists the connections that probe_add_flow added and that still exist. */

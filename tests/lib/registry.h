@@ -1,9 +1,8 @@
 /**
  * An image registry that runs on threads of the test process. It speaks plain HTTP, and stores
- * whatever is pushed. Repositories share blobs only through cross-repository mounts, and every
- * request needs REGISTRY_AUTH. As an exception, any path below /files/ is public, and returns the
- * path itself as its content. Reads from the repository "busy" get status 429, with a Retry-After
- * of one minute.
+ * whatever is pushed. Repositories share blobs only through cross-repository mounts. Requests need
+ * the credentials REGISTRY_AUTH, except below /files/, where the response is the requested path
+ * itself. Reads from the repository "busy" get status 429, with a Retry-After of one minute.
  */
 #pragma once
 

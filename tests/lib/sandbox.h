@@ -1,6 +1,7 @@
 /**
- * Transcripts (lib/transcript.h) that work with real files and processes. They run in their own
- * mount, PID and cgroup namespaces, and each file starts in an empty working folder on a tmpfs.
+ * Runs transcripts (lib/transcript.h) that work with real files and processes. The "sandbox" here
+ * is not a task's network namespace, but the test's own mount, PID and cgroup namespaces. Each
+ * transcript starts in an empty working folder on a tmpfs.
  *
  * A line that starts with "$ " is a shell command, which can use the functions in the helpers.sh
  * next to the transcript. In commands and results, {NAME} stands for the SHA-256 hash of the file

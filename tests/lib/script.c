@@ -30,7 +30,7 @@ static struct sw_buf results = SW_BUF_INIT(MAX_TEXT), thread_results = SW_BUF_IN
 /* `stream` points to the stream that was opened last. */
 static struct rpc_stream streams[MAX_STREAMS], *stream = streams;
 static bool stream_is_full, ignore_threads;
-static unsigned baseline_asyncs; /* async handles that exist while no thread is working */
+static unsigned baseline_asyncs; /* the number of async handles while no thread is working */
 static unsigned refused_sends;
 static uint64_t deadline_ms; /* of incoming calls, on the frozen clock */
 static struct unary_call {
@@ -373,8 +373,8 @@ static const struct transcript_command commands[] = {
 	{"refuse", do_refuse},       /* TEXT: fails that call */
 	{"wait", do_wait},           /* MS: advances the clock */
 	{"fail", do_fail},           /* OPERATION: makes it fail for the rest of the line */
-	{"busy", do_ignore_threads}, /* skips waiting for threads until the line ends */
-	{"until", do_until},         /* TEXT|blocked: waits for that result or a refused send */
+	{"busy", do_ignore_threads}, /* don't wait for threads before the line ends */
+	{"until", do_until},         /* TEXT: waits for it; "blocked" means a refused send */
 	{"repeat", do_repeat},       /* N COMMAND: repeats it without running the loop */
 	{"...", do_hide},            /* hides the line's results so far */
 };

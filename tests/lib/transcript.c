@@ -36,14 +36,14 @@ static char *replay(const char *text, const struct transcript_ops *ops)
 	struct transcript t = {.out = SW_BUF_INIT(MAX_TEXT)};
 
 	while (*text != 0) {
-		bool continues = sw_skip_prefix(text, "object ") != NULL ||
-				 sw_skip_prefix(text, "answer ") != NULL;
+		bool is_multiline = sw_skip_prefix(text, "object ") != NULL ||
+				    sw_skip_prefix(text, "answer ") != NULL;
 		struct sw_buf line = SW_BUF_INIT(MAX_TEXT);
 
 		do {
 			size_t n = strcspn(text, "\n");
 
-			if (line.len == 0 || continues) {
+			if (line.len == 0 || is_multiline) {
 				sw_buf_addf(&t.out, "%.*s\n", (int)n, text);
 				sw_buf_add(&line, text, n);
 			}

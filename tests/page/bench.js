@@ -53,7 +53,7 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 		await page?.context().close();
 		page = await newPage();
 		await page.addInitScript(installTimers);
-		await page.goto(server.line);
+		await page.goto(server.line); // the link that `swarmctl dashboard` printed
 		loadTimes.push(await page.evaluate('firstRender'));
 	}
 	const withPage = { load: await cpuLoad(manager.pid), memory: memoryMiB(manager.pid) };

@@ -1,8 +1,8 @@
 /*
  * A manager for the dashboard's tests. Its store, leader loop and operator API are real, but its
- * nodes are simulated. There is no Raft and no agent: proposals are applied directly, and tasks run
- * at once, unless their first environment variable is BROKEN=1. SIGUSR1 stops the heartbeats of one
- * node.
+ * nodes are simulated. There is no Raft and no agent: proposals are applied directly, and tasks
+ * start running at once, or fail if their first environment variable is BROKEN=1. SIGUSR1 stops the
+ * heartbeats of one node.
  *
  *	invented_cluster SOCKET NODES ZONES
  */
@@ -19,7 +19,7 @@
 
 #include <stdio.h>
 
-enum { MANAGERS = 3, SILENCED_NODE_ID = 20, TICK_MS = 200 };
+enum { MANAGERS = 3, NODE_TO_SILENCE = 20, TICK_MS = 200 };
 #define NODE_MEMORY (UINT64_C(64) << 30)
 
 static struct {
@@ -162,7 +162,7 @@ static void handle_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *
 static void cluster_on_signal(uv_signal_t *s, int signum)
 {
 	(void)s, (void)signum;
-	cluster.silent_node_id = SILENCED_NODE_ID;
+	cluster.silent_node_id = NODE_TO_SILENCE;
 }
 
 /* ---- stand-ins for Raft and the rest of the manager ---- */

@@ -1,5 +1,6 @@
 // Tests the dashboard on a lab of three real nodes, through an operator's context. The helpers are in lib.js.
-// In the selectors, ".lamp" is one of the dashboard's alerts.
+// In the selectors, ".lamp" is one of the dashboard's alerts. `server.line` is the link that `swarmctl dashboard`
+// prints. `inspect` saves screenshots and checks the page's accessibility.
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
@@ -30,10 +31,10 @@ function issueContext(name, ...options) {
 	swarmctl().ctl('context', 'import', `${work}/${name}.ctx`);
 }
 
-async function dropStack(page, url) {
+async function dropStackFile(page, paymentUrl) {
 	await page.dropFiles({ 'stack.yml': STACK });
 	await page.getByLabel('Stack name').fill('shop');
-	await page.getByLabel('$PAYMENT_URL').fill(url);
+	await page.getByLabel('$PAYMENT_URL').fill(paymentUrl);
 	await page.getByLabel('bin/serve.sh')
 		.setInputFiles({ name: 'serve.sh', mimeType: 'text/plain', buffer: Buffer.from(SERVE_SCRIPT) });
 	await page.sees('dialog h2', 'This file changes 1 service in shop');
@@ -45,9 +46,9 @@ async function confirmDialog(page, verb) {
 }
 
 async function testChanges(page) {
-	await step('a dropped stack file is deployed once its variable and config are supplied', async () => {
+	await step('dropping a stack file deploys it once its variable and config are supplied', async () => {
 		await page.sees('h1', 'Nothing is running.');
-		await dropStack(page, 'http://pay');
+		await dropStackFile(page, 'http://pay');
 		await confirmDialog(page, 'Deploy');
 		await page.sees('h1', 'All 3 tasks are running.');
 		await page.sees('.event-list', 'stack shop created, by ann');
@@ -70,7 +71,7 @@ async function testChanges(page) {
 		await inspect(page, 'command');
 	});
 	await step('a failed update raises an alert with the last log line, and is rolled back', async () => {
-		await dropStack(page, '');
+		await dropStackFile(page, '');
 		await confirmDialog(page, 'Deploy');
 		await page.sees('.lamp', /shop_web cannot update.*config: PAYMENT_URL is not set/);
 		assert.match(status().stdout, /shop_web cannot update/);
@@ -114,7 +115,7 @@ async function testChanges(page) {
 async function testAccess(page, server) {
 	const { origin, port, hash } = new URL(server.line);
 
-	await step('the key leaves the address bar; it survives a reload, but not closing the tab', async () => {
+	await step('the key is removed from the address bar, survives a reload, and is lost with the tab', async () => {
 		assert.equal(page.url(), `${origin}/`);
 		await page.reload();
 		await page.sees('.service');

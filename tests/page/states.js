@@ -1,5 +1,6 @@
-// Tests every state of the dashboard on simulated clusters (invented_cluster.c). SIGUSR1 makes the manager lose a
-// node, and tasks with BROKEN=1 fail. On the page, the board is the grid of services and nodes, and a lamp is an alert.
+// Tests every state of the dashboard on simulated clusters (invented_cluster.c). SIGUSR1 makes one node go down,
+// and tasks with BROKEN=1 fail. On the page, the "board" is the grid of services and nodes, and a "lamp" is an alert.
+// `server.line` is the link that `swarmctl dashboard` prints. `inspect` saves screenshots and checks accessibility.
 const assert = require('node:assert/strict');
 const { inspect, inventedCluster, main, newPage, plainStack, step, until } = require('./lib.js');
 

@@ -17,7 +17,7 @@ foreach(mode hostile inorder members members-inorder)
 	add_test(NAME sim.raft.${mode} COMMAND raft_sim --mode ${mode} --seeds 100 --from 1)
 	set_tests_properties(sim.raft.${mode} PROPERTIES TIMEOUT 1800 LABELS sim)
 endforeach()
-# Under sanitizers, each seed takes several seconds, so fewer are run.
+# Under sanitizers, each seed takes several seconds, so the tests use fewer seeds.
 set(cluster_seeds 100)
 if(SW_SANITIZE)
 	set(cluster_seeds 12)

@@ -1,7 +1,7 @@
 /*
  * Simulates one node's tasks in virtual time; a seed determines the run. The agent's real code
- * (agent/task) runs on a host where everything fails now and then. Managers replace tasks, the
- * session breaks, and the agent is killed at random moments.
+ * (agent/task) runs on a host where everything fails now and then. At random moments, managers
+ * replace tasks, the session breaks, or the agent is killed.
  *
  *	agent_sim [--seeds N --from S]
  *
@@ -48,7 +48,7 @@ struct world {
 	struct sim sim;
 	struct host host;
 	struct omap tasks;           /* (id, 0) -> struct desired_task */
-	struct omap former_tasks;    /* `tasks` is moved here when the node leaves */
+	struct omap former_tasks;    /* takes over `tasks` when the node leaves */
 	uint64_t current_ids[SLOTS]; /* each slot's task, or 0 if it has none yet */
 	uint64_t next_step_ms;       /* when the managers act next */
 	uint64_t restart_at_ms;      /* when the agent restarts after a kill */
@@ -137,7 +137,7 @@ static const char *random_image(struct world *w)
 					     IMAGE_CRASHING,    IMAGE_ONE_SHOT,
 					     IMAGE_UNSTARTABLE, IMAGE_UNHEALTHY};
 
-	/* In the calm phase, only the first two are used, since their programs keep running. */
+	/* The calm phase uses only the first two images, whose programs keep running. */
 	return images[sw_rand_below(&w->sim.rand, w->host.calm ? 2 : SW_COUNT(images))];
 }
 
@@ -349,8 +349,8 @@ static bool run_seed(void *arg, uint64_t seed)
 	run_for(w, FAULT_PHASE_MS);
 	w->host.calm = true;
 	/*
-	 * Restart the agent. If it has failed to remove a container that has no task record, it
-	 * tries again only after a restart.
+	 * Restart the agent, because only a restart makes it retry the removal of a container that
+	 * has no task record.
 	 */
 	if (w->host.tasks != NULL)
 		kill_agent(w);

@@ -47,7 +47,7 @@ enum {
 	FILES = 4,                    /* a "file" is a secret or a config */
 	REPORT_MS = 300,              /* the interval between an agent's reports */
 	MAX_AGENT_DOWNTIME_MS = 8000, /* between a kill and the restart */
-	NODE_MEMORY = 600,            /* seven nodes have room for all possible tasks */
+	NODE_MEMORY = 600,            /* all possible tasks fit on seven of the nodes */
 	MAX_TASK_MEMORY = 25,         /* the largest reservation of a task */
 };
 
@@ -80,7 +80,7 @@ struct agent {
 	struct world *world;
 	struct host host;
 	uint64_t node_id; /* IDs start at 1 */
-	/* the ID that the host may have been assigned by an unanswered join request, or 0 */
+	/* the new ID in a join request whose outcome is not yet known, or 0 */
 	uint64_t next_node_id;
 	uint32_t level;    /* the level that its release supports */
 	int manager_index; /* the manager it is attached to, or -1 */
@@ -90,12 +90,12 @@ struct agent {
 	/* (task ID, network ID) -> struct endpoint_state: which tasks get connections */
 	struct omap endpoints;
 	struct sw_list pending_views; /* changes not yet applied by the kernel */
-	uint64_t seen_version;        /* of the latest assignments; 0 after a restart */
+	uint64_t seen_version;        /* its latest assignments' version; 0 after a restart */
 	uint64_t highest_version;     /* like `seen_version`, but kept when the agent restarts */
 	uint64_t last_not_ready_ms;   /* when a manager last considered this node not ready */
 	bool down;                    /* the host is down */
 	bool cut_off;                 /* cut off from all managers */
-	uint64_t credentials_version; /* of the registry credentials that it last received, or 0 */
+	uint64_t credentials_version; /* identifies its latest registry credentials, or 0 */
 	bool network_stuck;           /* it applies no network changes, but otherwise works */
 };
 
@@ -105,9 +105,9 @@ struct expected_service { /* what operators expect of a service after their ackn
 	uint64_t replicas;      /* as of the last acknowledged write */
 	bool acked, removing;   /* whether its creation and its removal were acknowledged */
 	bool uncertain;         /* the outcome of a write is unknown */
-	bool had_failing_image; /* its image was a failing one when the calm phase began */
+	bool had_failing_image; /* it had a failing image when the calm phase began */
 	uint64_t min_running;   /* the fewest running tasks allowed in the calm phase */
-	uint64_t tasks_digest;  /* of its live tasks, before a step of the calm phase */
+	uint64_t tasks_digest;  /* identifies its live tasks before a calm-phase step */
 	bool task_failed; /* the calm phase has made one of its tasks crash or turn unhealthy */
 };
 
@@ -129,20 +129,22 @@ struct world {
 	struct expected_file files[FILES];
 	/* the number of file versions written so far; version n contains the number n */
 	uint64_t last_file_version;
-	struct omap file_contents; /* (ID of a secret or config, 0) -> its content, as a pointer */
-	struct omap generation_digests; /* (stack ID, generation) -> its digest, as a pointer */
-	uint64_t n_deploys_checked;     /* the number of acknowledged deploys that were checked */
-	uint64_t job_ids[2];            /* a job and a scheduled job */
-	uint64_t data_service_id;       /* created by cluster_data.c */
+	/* (ID of a secret or config, 0) -> its content, cast to a pointer */
+	struct omap file_contents;
+	/* (stack ID, generation) -> its digest, cast to a pointer */
+	struct omap generation_digests;
+	uint64_t n_deploys_checked; /* the number of acknowledged deploys that were checked */
+	uint64_t job_ids[2];        /* [0] is a plain job, [1] a scheduled one */
+	uint64_t data_service_id;   /* created by cluster_data.c */
 	uint64_t global_service_id, device_service_id,
 		dependent_service_id;  /* created by cluster_kinds.c */
 	uint32_t started_device_slots; /* bitmask: the device service's slots that have started */
 	uint64_t last_node_id;         /* the highest ID that a node ever had */
 	uint64_t n_logins;             /* how many times the registry credentials have changed */
 	uint64_t n_extra_networks;     /* unused networks that operators have created */
-	/* (task ID, 0) -> the time at which its stop was first requested, plus 1, as a pointer */
+	/* (task ID, 0) -> 1 + the time when it was first asked to stop, cast to a pointer */
 	struct omap stopping_since;
-	/* (task ID, 0) -> the start of its current uninterrupted run, plus 1, as a pointer */
+	/* (task ID, 0) -> 1 + the time when it last started running, cast to a pointer */
 	struct omap running_since;
 	uint64_t digests[MAX_INDEX]; /* the first state digest seen at each index */
 	uint64_t max_applied;        /* the highest index that a manager has applied */
@@ -154,7 +156,10 @@ struct world {
 	char failure[600];  /* empty until a check fails */
 };
 
-/** Fails the run. Only the first failure is kept; `a` and `b` are printed after its message. */
+/**
+ * Fails the run. Only the first failure is kept. `a` and `b` are any two numbers that help with
+ * debugging; they are printed after the message.
+ */
 void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b);
 /** Runs the simulation for `ms`, injecting faults if `faults` is set. */
 void world_run(struct world *w, uint64_t ms, bool faults);
@@ -195,7 +200,7 @@ void views_receive(void *arg, const Pb__NetworkView *v);
 void views_forget(void *arg, uint64_t network_id);
 /** Applies the changes that are due, and acknowledges them. Returns false if there were none. */
 bool views_apply_due(struct agent *a);
-/** Drops pending changes, and also the applied state if `also_applied` is set. */
+/** Drops the pending changes. If `also_applied` is set, drops the applied ones too. */
 void views_drop(struct agent *a, bool also_applied);
 /**
  * If `ready` is true, returns whether the host sends new connections to the task; otherwise,
@@ -222,7 +227,7 @@ void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, c
 Pb__UpdateConfig *client_update_config(void);
 /** Suspends or resumes the scheduled job. */
 void client_suspend_schedule(struct world *w, struct manager *leader, bool suspend);
-/** Never returns a failing image once healing has begun. */
+/** Picks an image at random. Once healing has begun, it never picks a failing one. */
 const char *random_image(struct world *w);
 /** Whether the image always fails, so that an update to it must roll back. */
 bool is_failing_image(const char *image);
@@ -255,6 +260,7 @@ void kinds_note_credentials(struct agent *a, const Pb__Assignments *m);
 /** A callback for struct host_ops; `arg` is the agent. */
 void kinds_check_pull(void *arg, const char *image, const char *auth);
 void kinds_create(struct world *w, struct store_tx *tx, struct control *c);
+/** Attaches the task to a network. `id` may be 0 if the name will be resolved later. */
 void kinds_use_network(Pb__TaskSpec *t, const char *name, uint64_t id);
 void kinds_check_task_change(struct manager *m, const Pb__Task *old, const Pb__Task *next);
 void kinds_check_devices(struct manager *m, const Pb__Node *n);
@@ -265,7 +271,7 @@ void nodes_add(struct store_tx *tx, uint64_t id);
 /** Returns NULL if no host currently has this ID. */
 struct agent *agent_of(struct world *w, uint64_t node_id);
 void nodes_replace(struct world *w, struct manager *leader);
-/** After the faults, gives each host whose join request went unanswered its new ID. */
+/** After the faults, completes each join that was committed but never answered. */
 void nodes_finish_joins(struct world *w, const struct store *s);
 
 /* cluster_releases.c */
@@ -299,7 +305,7 @@ extern const Pb__OverviewRequest sim_overview_request;
  * is running.
  */
 const struct store *newest_store(const struct world *w);
-/** The first message of a session must name all tasks of the node. */
+/** Checks that a snapshot (a session's first message) lists every task that the node should run. */
 void check_snapshot(const struct agent *a, const Pb__Assignments *m);
 /** The agent must record each task that it accepts. */
 void check_accepted(const struct agent *a, const Pb__Assignments *m);

@@ -96,8 +96,8 @@ static void attach(struct agent *a)
 }
 
 /*
- * Tells the leader that the host is up but refuses connections to the agent's port, as
- * manager/hosts.c does.
+ * Stands in for manager/hosts.c: tells the leader that the host is up but refuses connections to
+ * the agent's port.
  */
 static void report_refused_connection(const struct agent *a)
 {

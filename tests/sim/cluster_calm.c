@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-static uint64_t min_running_of(const Pb__Service *s)
+static uint64_t required_running_tasks(const Pb__Service *s)
 {
 	const Pb__UpdateConfig *u = s->spec->update;
 	uint64_t budget = u == NULL ? 1 : u->parallelism == 0 ? s->spec->replicas : u->parallelism;
@@ -19,7 +19,7 @@ static uint64_t min_running_of(const Pb__Service *s)
 	return s->spec->replicas > budget ? s->spec->replicas - budget : 0;
 }
 
-static void run_checking_budgets(struct world *w, uint64_t ms)
+static void run_and_check_budgets(struct world *w, uint64_t ms)
 {
 	for (uint64_t end = w->sim.now_ms + ms; w->sim.now_ms < end && w->failure[0] == 0;) {
 		struct manager *leader = find_leader(w);
@@ -56,7 +56,7 @@ static void update_all_services(struct world *w, const char *image)
 			continue;
 		begin_update(leader, tx, s->id, image != NULL ? image : random_image(w));
 		w->services[i].min_running =
-			min_running_of(store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id));
+			required_running_tasks(store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id));
 	}
 	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
@@ -137,7 +137,7 @@ static void fail_one_task_per_service(struct world *w, bool unhealthy, uint64_t 
 		w->services[i].tasks_digest = live_tasks_digest(leader->store, s->id);
 		w->services[i].task_failed = fail_one_task(w, leader->store, s->id, unhealthy);
 	}
-	run_checking_budgets(w, ms);
+	run_and_check_budgets(w, ms);
 	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
@@ -167,7 +167,7 @@ static void restart_agents(struct world *w)
 	}
 	for (int i = 0; i < AGENTS; i++)
 		agent_kill(&w->agents[i], sw_rand_below(&w->sim.rand, MAX_AGENT_DOWNTIME_MS));
-	run_checking_budgets(w, MAX_AGENT_DOWNTIME_MS + 5000);
+	run_and_check_budgets(w, MAX_AGENT_DOWNTIME_MS + 5000);
 	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++)
 		if (live_tasks_digest(leader->store, w->services[i].id) !=
@@ -192,12 +192,12 @@ static void rewrite_file(struct world *w)
 
 		if (s == NULL)
 			continue;
-		w->services[i].min_running = min_running_of(s);
+		w->services[i].min_running = required_running_tasks(s);
 		w->services[i].tasks_digest = live_tasks_digest(leader->store, s->id);
 	}
 	if (leader != NULL)
 		files_rewrite(leader, f);
-	run_checking_budgets(w, 60000);
+	run_and_check_budgets(w, 60000);
 	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
@@ -254,15 +254,15 @@ static void drain_two_nodes(struct world *w)
 			->spec->availability = PB__AVAILABILITY__DRAIN;
 	for (size_t i = 0; i < w->n_services; i++)
 		if (store_service(leader->store, w->services[i].id) != NULL)
-			w->services[i].min_running =
-				min_running_of(store_service(leader->store, w->services[i].id));
+			w->services[i].min_running = required_running_tasks(
+				store_service(leader->store, w->services[i].id));
 	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
 	/*
 	 * Allow plenty of time: bin packing may have put all of a service's tasks on one node, and
 	 * they move one by one.
 	 */
-	run_checking_budgets(w, 60000);
+	run_and_check_budgets(w, 60000);
 	leader = find_leader(w);
 	for (int i = 0; i < 2; i++) {
 		struct omap_iter it = omap_begin(&w->agents[i].host.containers);
@@ -312,7 +312,7 @@ static void run_calm_phase(struct world *w)
 	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
 	update_all_services(w, NULL);
-	run_checking_budgets(w, 60000);
+	run_and_check_budgets(w, 60000);
 	for (size_t i = 0; i < w->n_services; i++)
 		w->services[i].had_failing_image = false; /* every service has a good version now */
 	if (w->failure[0] == 0)
@@ -325,7 +325,7 @@ static void run_calm_phase(struct world *w)
 		check_end(w);
 	scale_down_with_stuck_networks(w);
 	update_all_services(w, IMAGE_UNHEALTHY);
-	run_checking_budgets(w, 60000);
+	run_and_check_budgets(w, 60000);
 	if (w->failure[0] == 0)
 		check_rolled_back(w);
 	drain_two_nodes(w);
@@ -370,8 +370,8 @@ void world_heal(struct world *w)
 			manager_boot(&w->managers[i]);
 	}
 	/*
-	 * Wait until every proposal has been answered. That takes a while, as a disk may hang for 8
-	 * s.
+	 * Wait until every proposal has been answered. That takes a while, because a disk may hang
+	 * for up to eight seconds.
 	 */
 	world_run(w, 10000, false);
 	leader = find_leader(w);

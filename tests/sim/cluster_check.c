@@ -63,8 +63,8 @@ static bool lists_task(const Pb__Assignments *m, uint64_t task_id)
 }
 
 /*
- * A manager that lags behind does not know about the newest tasks, but it must not make a node drop
- * them.
+ * A manager that lags behind does not know about the newest tasks. Even so, its snapshot of the
+ * assignments must not make a node drop them.
  */
 void check_snapshot(const struct agent *a, const Pb__Assignments *m)
 {
@@ -80,8 +80,8 @@ void check_snapshot(const struct agent *a, const Pb__Assignments *m)
 }
 
 /*
- * Managers send each revision only once (manager/dispatch/assign.c), and an agent rejects a task
- * whose revision it lacks.
+ * Checks that the agent has accepted each task. It would reject a task whose revision it lacks, and
+ * managers send each revision only once (manager/dispatch/assign.c).
  */
 void check_accepted(const struct agent *a, const Pb__Assignments *m)
 {
@@ -116,8 +116,8 @@ void check_start(void *arg, uint64_t task_id)
 }
 
 /*
- * A healthy program may be stopped only at the managers' request, and only after all ready nodes
- * have stopped sending it new connections, or after DRAIN_MS.
+ * A healthy program may be stopped only at the managers' request, and only once all ready nodes
+ * have stopped sending it new connections or DRAIN_MS has passed.
  */
 void check_stop(void *arg, uint64_t task_id)
 {
@@ -392,8 +392,9 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 }
 
 /*
- * Whether an update may still be unfinished at the end. If a service is rolled back to a version
- * that also crashes, the rollback has to wait for in-place restarts, whose delays keep growing.
+ * Whether the service's update is allowed to be unfinished at the end of the run. If a service is
+ * rolled back to a version that also crashes, the rollback has to wait for in-place restarts, whose
+ * delays keep growing.
  */
 static bool waits_for_restarts(const struct store *store, const Pb__Service *s)
 {

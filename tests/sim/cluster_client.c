@@ -78,10 +78,10 @@ Pb__UpdateConfig *client_update_config(void)
 }
 
 /*
- * Returns a restart policy with a time window. Only managers can enforce one, so agents don't
+ * Returns a restart policy with a time window. Only managers can enforce a window, so agents don't
  * restart such tasks in place (agent/task/restart.c).
  */
-static Pb__RestartPolicy *manager_restart_policy(void)
+static Pb__RestartPolicy *new_windowed_restart_policy(void)
 {
 	Pb__RestartPolicy *p = sw_new(Pb__RestartPolicy);
 
@@ -113,7 +113,7 @@ static Pb__ServiceSpec *new_spec(struct world *w, const struct expected_service 
 		spec->task->reservations->memory = 1 + sw_rand_below(&w->sim.rand, MAX_TASK_MEMORY);
 	}
 	if (sim_chance(&w->sim, 40))
-		spec->task->restart = manager_restart_policy();
+		spec->task->restart = new_windowed_restart_policy();
 	files_add_refs(w, spec->task->container);
 	spec->update = client_update_config();
 	spec->rollback = client_update_config();

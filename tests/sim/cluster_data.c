@@ -37,9 +37,9 @@ uint64_t data_create(struct store_tx *tx, struct control *c)
 }
 
 /*
- * Returns the node that holds the data of `t`'s slot: that of the newest task that was ever started
- * in the slot. Returns 0 if there is no such task, or if its node was removed. Tasks are compared
- * by creation time, because reports may arrive out of order.
+ * Returns the node that holds the data of `t`'s slot. This is the node of the newest task that was
+ * ever started in the slot. Returns 0 if there is no such task, or if its node was removed. Tasks
+ * are compared by creation time, because reports may arrive out of order.
  */
 static uint64_t data_node_of(const struct store *s, const Pb__Task *t)
 {

@@ -1,11 +1,11 @@
 /*
- * Secrets and configs. A version's content is a number that no other version has, so that a
- * container with the wrong version can be detected. Changes go through the code of the operator's
- * API (manager/control/files.c).
+ * Secrets and configs. Both are called "files" here. The content of each version of a file is a
+ * unique number, so that a container with the wrong version can be detected. Changes go through the
+ * code of the operator's API (manager/control/files.c).
  *
- * Checked: a version's content never changes; no version that a revision uses is removed; new
- * content creates a revision for exactly the services that use the file; no container starts with a
- * version other than its revision's. At the end: no unused version is left.
+ * The invariants: a version's content never changes; no version that a revision uses is removed;
+ * new content creates a revision for exactly the services that use the file; no container starts
+ * with a version other than its revision's. At the end, no unused version may be left.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -83,7 +83,7 @@ void files_add_refs(struct world *w, Pb__ContainerSpec *c)
 }
 
 /* Returns the version of the file that the spec uses, or 0 if it uses none. */
-static uint64_t version_in(const Pb__TaskSpec *t, const struct expected_file *f)
+static uint64_t file_version_in(const Pb__TaskSpec *t, const struct expected_file *f)
 {
 	const Pb__ContainerSpec *c = t->container;
 	Pb__FileRef **refs = f->kind == PB__KIND__KIND_SECRET ? c->secrets : c->configs;
@@ -105,7 +105,7 @@ static void check_updated_services(struct manager *m, const struct store_tx *tx,
 	     (head = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
 		const Pb__Service *old = (const Pb__Service *)head,
 				  *new = store_tx_get(tx, PB__KIND__KIND_SERVICE, head->id);
-		bool uses = version_in(old->spec->task, f) != 0 && !old->removing;
+		bool uses = file_version_in(old->spec->task, f) != 0 && !old->removing;
 
 		if (uses != (new->revision_id != old->revision_id))
 			world_fail(m->world,
@@ -128,7 +128,7 @@ static void check_services_use_version(struct manager *m, const struct expected_
 	     (head = store_next(m->store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
 		const Pb__Service *s = (const Pb__Service *)head;
 		const Pb__Revision *r = store_revision(m->store, s->revision_id);
-		uint64_t used_version = r != NULL ? version_in(r->task, f) : 0;
+		uint64_t used_version = r != NULL ? file_version_in(r->task, f) : 0;
 
 		if (used_version != 0 && used_version != version_id && !s->removing)
 			world_fail(m->world, "a service still uses an old version of a file", s->id,
@@ -175,7 +175,7 @@ static uint64_t parse_number(const void *data, size_t n)
 	return strtoull(text, NULL, 10);
 }
 
-static void note_version(struct world *w, const Pb__Secret *s)
+static void check_version_unchanged(struct world *w, const Pb__Secret *s)
 {
 	uintptr_t previous = (uintptr_t)omap_get(&w->file_contents, omap_id(s->id)),
 		  current = (uintptr_t)parse_number(s->spec->data.data, s->spec->data.len);
@@ -213,7 +213,7 @@ void files_check_change(struct manager *m, const struct store_change *c)
 	bool is_file = c->kind == PB__KIND__KIND_SECRET || c->kind == PB__KIND__KIND_CONFIG;
 
 	if (is_file && c->new != NULL)
-		note_version(m->world, (const Pb__Secret *)c->new);
+		check_version_unchanged(m->world, (const Pb__Secret *)c->new);
 	if (is_file && c->new == NULL)
 		check_all_refs(m);
 	if (c->kind == PB__KIND__KIND_REVISION && c->new != NULL)
@@ -224,7 +224,7 @@ bool files_is_used(const struct manager *m, const struct expected_file *f, uint6
 {
 	const Pb__Service *s = store_service(m->store, service_id);
 
-	return s != NULL && version_in(s->spec->task, f) != 0;
+	return s != NULL && file_version_in(s->spec->task, f) != 0;
 }
 
 static bool is_used_by_revision(const struct store *store, const struct expected_file *f,
@@ -234,7 +234,7 @@ static bool is_used_by_revision(const struct store *store, const struct expected
 
 	for (const struct store_head *head;
 	     (head = store_next(store, PB__KIND__KIND_REVISION, &it)) != NULL;)
-		if (version_in(((const Pb__Revision *)head)->task, f) == version_id)
+		if (file_version_in(((const Pb__Revision *)head)->task, f) == version_id)
 			return true;
 	return false;
 }

@@ -1,6 +1,6 @@
 /*
  * The managers' indexes of reservations and addresses must always equal indexes rebuilt from the
- * store. A leader's indexes may be one pass ahead of its store.
+ * store. Only followers are checked, because a leader's indexes may be one pass ahead of its store.
  */
 #include "manager/alloc/internal.h"
 #include "manager/sched/internal.h"
@@ -21,7 +21,7 @@ static bool same_keys(const struct omap *a, const struct omap *b)
 	return true;
 }
 
-/* Compares maps whose values are counts or owner IDs instead of pointers. */
+/* Use this for maps whose values are not real pointers, but counts or owner IDs. */
 static bool same_keys_and_values(const struct omap *a, const struct omap *b)
 {
 	struct omap_iter it_a = omap_begin(a), it_b = omap_begin(b);

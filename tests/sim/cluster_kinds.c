@@ -2,11 +2,11 @@
  * One service of each special kind:
  *
  *	"global"     is global, and is on the second network
- *	"device"     needs a device for each task, and each node has one; its image is in a
+ *	"device"     needs one device per task (each node has one); its image is in a
  *	             registry that requires credentials
  *	"dependent"  depends on "device", spreads over zones, and is on both networks
  *
- * Checked: no device is assigned twice; no task of "dependent" exists before all tasks of
+ * The invariants: no device is assigned twice; no task of "dependent" exists before all tasks of
  * "device" have been started; at the end each service runs wherever it can, and every node that
  * pulls from the registry has the newest credentials.
  */

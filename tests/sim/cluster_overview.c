@@ -16,7 +16,7 @@ const Pb__OverviewRequest sim_overview_request = {
 };
 
 /* Whether the reply shows as many running tasks as the store has. */
-static bool counts_running_tasks(const Pb__OverviewReply *reply, const struct store *s)
+static bool running_count_is_correct(const Pb__OverviewReply *reply, const struct store *s)
 {
 	struct store_iter it = {0};
 	int64_t surplus = 0;
@@ -35,9 +35,9 @@ static bool counts_running_tasks(const Pb__OverviewReply *reply, const struct st
 }
 
 /*
- * Whether the reply reports a node problem if and only if a node is down and has not been drained.
+ * The reply must report a node problem if, and only if, a node is down and has not been drained.
  */
-static bool reports_lost_nodes(const Pb__OverviewReply *reply, const struct store *s)
+static bool lost_nodes_are_reported_correctly(const Pb__OverviewReply *reply, const struct store *s)
 {
 	struct store_iter it = {0};
 	bool lost = false, reported = false;
@@ -68,9 +68,9 @@ void check_overview(struct manager *m)
 	overview_free(recount);
 	if (incremental != NULL && !msg_equal(&incremental->base, &expected->base))
 		violation = "the overview differs from a recount";
-	else if (!counts_running_tasks(expected, m->store))
+	else if (!running_count_is_correct(expected, m->store))
 		violation = "the overview miscounts the running tasks";
-	else if (!reports_lost_nodes(expected, m->store))
+	else if (!lost_nodes_are_reported_correctly(expected, m->store))
 		violation = "the overview is wrong about lost nodes";
 	if (violation != NULL)
 		world_fail(m->world, violation, (uint64_t)m->net_index, store_index(m->store));

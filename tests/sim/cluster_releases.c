@@ -1,14 +1,14 @@
 /*
  * Agents and managers are upgraded at random moments. In some runs they are also downgraded; in all
- * other runs, operators raise the cluster's level as soon as they can. No manager may encounter an
- * entry or a snapshot that its release does not understand (cluster_manager.c).
+ * other runs, operators raise the cluster's level as soon as they can. cluster_manager.c checks
+ * that no manager encounters an entry or a snapshot that its release does not understand.
  */
 #include "base/mem.h"
 #include "proto/level.h"
 #include "proto/msg.h"
 #include "tests/sim/cluster.h"
 
-enum { OLD_LEVEL = LEVEL(0, 1), NEW_LEVEL = LEVEL(0, 2), RECORD_LEVELS_MS = 100 };
+enum { OLD_LEVEL = LEVEL(0, 1), NEW_LEVEL = LEVEL(0, 2), RECORD_LEVELS_INTERVAL_MS = 100 };
 
 void releases_init(struct world *w)
 {
@@ -108,7 +108,7 @@ void releases_tick(struct world *w, bool faults)
 	struct manager *leader = find_leader(w);
 	uint32_t level = w->may_downgrade && sim_chance(&w->sim, 50) ? OLD_LEVEL : NEW_LEVEL;
 
-	if (leader != NULL && w->sim.now_ms % RECORD_LEVELS_MS == 0)
+	if (leader != NULL && w->sim.now_ms % RECORD_LEVELS_INTERVAL_MS == 0)
 		record_manager_levels(w, leader);
 	if (!faults)
 		return;

@@ -4,10 +4,10 @@
  * deploy is described by two numbers: the image's version and the secret's content. Both have few
  * possible values, so identical deploys occur as well.
  *
- * Checked: a generation never changes, and its secret versions are kept as long as it is; at most
- * ten generations are kept; the services match a deploy or rollback as soon as it is acknowledged;
- * an identical deploy changes nothing. At the end: the stack matches its newest generation, and all
- * of its tasks are running.
+ * The invariants: a generation never changes; its secret versions are kept for as long as the
+ * generation itself; at most ten generations are kept; the services match a deploy or rollback as
+ * soon as it is acknowledged; an identical deploy changes nothing. At the end, the stack matches
+ * its newest generation, and all of its tasks are running.
  */
 #include "base/mem.h"
 #include "proto/control.pb-c.h"
@@ -42,7 +42,7 @@ static uint64_t parse_number(const char *text)
 	return strtoull(text + strcspn(text, "0123456789"), NULL, 10);
 }
 
-static uint64_t content_of(const Pb__Secret *s)
+static uint64_t secret_content(const Pb__Secret *s)
 {
 	char text[24] = "";
 
@@ -70,7 +70,7 @@ static uint64_t current_digest(const struct store *store, uint64_t stack_id)
 		uint64_t digest = c == NULL || c->n_secrets != 1
 					  ? 0
 					  : spec_digest(parse_number(c->image),
-							content_of(store_secret(
+							secret_content(store_secret(
 								store, c->secrets[0]->object_id)));
 
 		if (n > 0 && digest != common)
@@ -80,7 +80,7 @@ static uint64_t current_digest(const struct store *store, uint64_t stack_id)
 	return n == SERVICES ? common : 0;
 }
 
-static struct omap_key key_of(const Pb__StackGeneration *g)
+static struct omap_key generation_key(const Pb__StackGeneration *g)
 {
 	return omap_pair(g->stack_id, g->generation);
 }
@@ -108,13 +108,13 @@ static size_t check_generations(struct manager *m, uint64_t stack_id)
 	return n;
 }
 
-static void note_generation(struct manager *m, const Pb__StackGeneration *g)
+static void check_generation_unchanged(struct manager *m, const Pb__StackGeneration *g)
 {
 	uint64_t content = g->n_secret_ids == 1
-				   ? content_of(store_secret(m->store, g->secret_ids[0]))
+				   ? secret_content(store_secret(m->store, g->secret_ids[0]))
 				   : 0,
 		 image_version = parse_number(g->spec->services[0]->task->container->image);
-	uintptr_t previous = (uintptr_t)omap_get(&m->world->generation_digests, key_of(g)),
+	uintptr_t previous = (uintptr_t)omap_get(&m->world->generation_digests, generation_key(g)),
 		  current = (uintptr_t)spec_digest(image_version, content);
 
 	/* A snapshot restores rows in any order, so the secret may not exist yet. */
@@ -122,7 +122,7 @@ static void note_generation(struct manager *m, const Pb__StackGeneration *g)
 		return;
 	if (previous != 0 && previous != current)
 		world_fail(m->world, "a stored generation was modified", g->generation, current);
-	omap_set(&m->world->generation_digests, key_of(g), (void *)current);
+	omap_set(&m->world->generation_digests, generation_key(g), (void *)current);
 }
 
 void stacks_check_change(struct manager *m, const struct store_change *c)
@@ -131,7 +131,7 @@ void stacks_check_change(struct manager *m, const struct store_change *c)
 			*old = s != NULL ? (const Pb__Stack *)c->old : NULL;
 
 	if (c->kind == PB__KIND__KIND_STACK_GENERATION && c->new != NULL)
-		note_generation(m, (const Pb__StackGeneration *)c->new);
+		check_generation_unchanged(m, (const Pb__StackGeneration *)c->new);
 	if (old != NULL && s->generation < old->generation)
 		world_fail(m->world, "a stack's generation decreased", old->generation,
 			   s->generation);
@@ -313,7 +313,7 @@ static void roll_back(struct world *w, struct manager *leader, const Pb__Stack *
 	rc = ctl_build_stack_rollback(&c, tx, &request.base, &reply->base, &err);
 	if (rc == 0)
 		propose_deploy(leader, tx, reply,
-			       (uintptr_t)omap_get(&w->generation_digests, key_of(target)));
+			       (uintptr_t)omap_get(&w->generation_digests, generation_key(target)));
 	else if (rc != SW_EUNAVAIL)
 		world_fail(w, err.msg, target->generation, s->generation);
 	msg_free(&reply->base);

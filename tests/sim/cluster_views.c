@@ -117,7 +117,7 @@ void views_drop(struct agent *a, bool also_applied)
 }
 
 /* Whether the host runs a container that may connect to the task. */
-static bool runs_client_of(const struct agent *a, const struct store *s, const Pb__Task *t)
+static bool runs_potential_client(const struct agent *a, const struct store *s, const Pb__Task *t)
 {
 	struct omap_iter it = omap_begin(&a->host.containers);
 
@@ -148,5 +148,5 @@ bool views_has_route(const struct agent *a, const struct store *s, const Pb__Tas
 		omap_get(&a->endpoints, omap_pair(t->id, PB__NETWORK_ID__NETWORK_INGRESS));
 
 	return !a->down && ((e != NULL && e->ready == ready) ||
-			    (has_endpoint(a, t->id, ready) && runs_client_of(a, s, t)));
+			    (has_endpoint(a, t->id, ready) && runs_potential_client(a, s, t)));
 }

@@ -4,9 +4,9 @@
  *
  *     raft_sim [--seeds N --from S] [--mode MODE] [--off MASK]
  *
- * Modes: `hostile`; `inorder`, where links neither lose nor reorder packets; `members` and
- * `members-inorder`, where members also join and leave. Each new member gets a fresh host number,
- * so a removed member never returns under its old ID.
+ * Modes: `hostile`, the default; `inorder`, where links neither lose nor reorder packets; `members`
+ * and `members-inorder`, where members also join and leave. Each new member gets a fresh host
+ * number, so a removed member never returns under its old ID.
  *
  * MASK is a bitmask of the guards to disable (see cons_core_disable_guards).
  */
@@ -220,8 +220,8 @@ static void boot_new_node(struct cluster *cluster)
 }
 
 /*
- * Picks a member to add or remove; request_changes then asks the leader to do so. The last host
- * number is reserved for check_member_can_join.
+ * Picks a member to add or remove; request_changes later asks the leader to make the change. The
+ * last host number is reserved for check_member_can_join.
  */
 static void plan_member_change(struct cluster *cluster)
 {
@@ -239,7 +239,7 @@ static void plan_member_change(struct cluster *cluster)
 		node->membership = LEAVING;
 }
 
-/* Asks the leader to carry out a planned change. This is repeated until the change succeeds. */
+/* Asks the leader to carry out a planned change. The caller retries until the change succeeds. */
 static void request_changes(struct cluster *cluster)
 {
 	struct node *subject =

@@ -12,7 +12,7 @@ struct op { /* a queued write of log entries or of a snapshot */
 	uint64_t from; /* the first log index to write or, for a snapshot, to keep */
 	struct cons_entry **entries;
 	size_t n;
-	struct cons_meta meta; /* snapshot metadata; the index is 0 for a log write */
+	struct cons_meta meta; /* snapshot metadata; meta.index is 0 for a log write */
 	uint8_t *data;
 	size_t size;
 };
@@ -22,7 +22,7 @@ struct sim_disk {
 	void (*done)(void *arg, uint64_t seq);
 	void *arg;
 	unsigned hang_percent, refuse_percent;
-	uint64_t n_crashes; /* completions from before the last crash are ignored */
+	uint64_t n_crashes; /* used to ignore completions from before the last crash */
 	uint64_t term, vote;
 	struct mlog log;
 	struct cons_meta snapshot_meta;

@@ -16,6 +16,7 @@ void sim_disk_free(struct sim_disk *d);
  * writing the term and vote fails (`refuse_percent`).
  */
 void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent, unsigned refuse_percent);
+/** Simulates a power cut: the first few queued operations may survive, and the rest are lost. */
 void sim_disk_crash(struct sim_disk *d);
 /**
  * Reads the stored state, as a member does when it boots. *ret_snapshot still belongs to the disk.
@@ -23,7 +24,7 @@ void sim_disk_crash(struct sim_disk *d);
 void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret,
 		   const uint8_t **ret_snapshot, size_t *ret_size);
 
-/** Returns false if the write fails. */
+/** Stores the term and vote at once, bypassing the queue. Returns false if the write fails. */
 bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote);
 /** Queues a write that replaces the log from index `from` on. `seq` is later passed to `done`. */
 void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t from,

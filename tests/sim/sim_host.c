@@ -32,7 +32,7 @@ struct agent_run {
 	struct agent_run *previous;
 };
 
-static struct agent_run *all_runs; /* keeps every run reachable for the leak sanitizer */
+static struct agent_run *all_runs; /* a list, so that the leak sanitizer does not report them */
 
 struct rt_container {
 	struct rt_container *next;
@@ -87,7 +87,7 @@ void img_image_free(struct img_image *image)
 struct pending_result {
 	struct host *host;
 	struct sim_process *process;
-	uint64_t id; /* ID of the task, or the hash of an image's name */
+	uint64_t id; /* the task's ID, or the hash of the image's name */
 	img_pull_done pull_done;
 	void (*sandbox_done)(void *arg, const char *netns, const struct sw_error *err);
 	void *ctx;
@@ -334,7 +334,7 @@ static void finish_removal(struct rt_container *c)
 		c->state = RT_EXITED;
 		return;
 	}
-	forget_container(c); /* first, because the callback may reuse the container's ID */
+	forget_container(c); /* before the callback, which may reuse the container's ID */
 	if (reset) {
 		sw_autofree struct op *op = take_ptr(&c->op);
 
@@ -562,6 +562,7 @@ void rt_exec_cancel(struct rt_exec *e)
 
 /* ---- records ---- */
 
+/* `dir` is not a real path, but a pointer to the host, printed as text (see host_init). */
 static struct host *host_from_dir(const char *dir)
 {
 	void *h = NULL;

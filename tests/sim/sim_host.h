@@ -19,9 +19,8 @@
 #define IMAGE_UNSTARTABLE       "bad"     /* can't be started */
 #define IMAGE_UNHEALTHY         "sick"    /* the health check never succeeds */
 
-enum {
-	MAX_WARM_UP_MS = 3000
-}; /* how long IMAGE_WITH_HEALTH_CHECK takes to become healthy, at most */
+/** The longest time that IMAGE_WITH_HEALTH_CHECK takes to become healthy. */
+enum { MAX_WARM_UP_MS = 3000 };
 
 /** Callbacks for the agent's actions. All except `on_status` and `on_violation` may be NULL. */
 struct host_ops {

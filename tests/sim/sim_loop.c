@@ -53,8 +53,8 @@ struct one_shot { /* the pending callback of a timer, a deferred call or a job *
 };
 
 /*
- * Events of killed programs. They are never freed, so this list keeps them reachable for the leak
- * sanitizer.
+ * The events of killed programs are never freed. They are kept in this list so that the leak
+ * sanitizer does not report them.
  */
 static struct one_shot *orphaned_events;
 

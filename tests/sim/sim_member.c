@@ -157,14 +157,14 @@ static void disk_on_written(void *arg, uint64_t seq)
  * Encodes a configuration of voters as libraft does: a version byte and a 64-bit count, then each
  * member's 64-bit ID, its address ("m0", "m1", ...) and its role, padded to a multiple of 8 bytes.
  */
-static size_t encode_configuration(int members, uint8_t out[128])
+static size_t encode_configuration(int n_members, uint8_t out[128])
 {
 	size_t offset = 9;
 
 	memset(out, 0, 128);
 	out[0] = 1;
-	out[1] = (uint8_t)members;
-	for (int i = 0; i < members; i++, offset += 12) {
+	out[1] = (uint8_t)n_members;
+	for (int i = 0; i < n_members; i++, offset += 12) {
 		out[offset] = (uint8_t)(i + 1);
 		out[offset + 8] = 'm';
 		out[offset + 9] = (uint8_t)('0' + i);

@@ -2,20 +2,21 @@
 # Source this file after setting `top` and sourcing deploy/lib/images.sh.
 # shellcheck shell=bash
 
-base_context() { # DIR TAR: creates the build context for an image with TAR as its root file system
+make_base_context() { # DIR TAR: creates the build context for an image with TAR as its root file system
 	mkdir -p "$1"
 	ln "$2" "$1/rootfs.tar" 2>/dev/null || cp "$2" "$1/rootfs.tar"
 	printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin\nCMD ["/bin/sh"]\n' >"$1/Dockerfile"
 }
 
-# storefront_bases DIR: creates build contexts for the images node, cc and small. Packages are fetched only once.
+# storefront_bases DIR: creates build contexts for the base images "node", "cc" and "small".
+# Packages are fetched only once.
 storefront_bases() {
 	local tars=$top/build/lab-bases
 	make_debian_tar "$tars/node.tar" npm dash coreutils &&
 		make_debian_tar "$tars/cc.tar" gcc libc6-dev make dash coreutils || return 1
-	base_context "$1/node" "$tars/node.tar"
-	base_context "$1/cc" "$tars/cc.tar"
+	make_base_context "$1/node" "$tars/node.tar"
+	make_base_context "$1/cc" "$tars/cc.tar"
 	make_base_root "$1/small-root"
 	tar -C "$1/small-root" --sort=name --mtime=@0 -cf "$1/small.tar" .
-	base_context "$1/small" "$1/small.tar"
+	make_base_context "$1/small" "$1/small.tar"
 }

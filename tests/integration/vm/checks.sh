@@ -1,5 +1,6 @@
 #!/bin/bash
-# Runs in vm.sh's machine: two nodes on a Debian kernel with cgroup v2, WireGuard and NFS.
+# Runs inside the virtual machine that vm.sh boots.
+# Tests two nodes on a Debian kernel with cgroup v2, WireGuard and NFS.
 set -uo pipefail
 LAB=vm
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/lib.sh"
@@ -18,8 +19,8 @@ read_file() { cat "$(task_root "$1" "$2")$3"; } # NODE SERVICE FILE
 
 modprobe -a tun nfsd || exit 1
 start 2 1
-check "the heartbeat period is lengthened" ctl n1 update --dispatcher-heartbeat 10s # emulation stalls for seconds
-# Connects this machine to the lab's switch, so that the nodes can reach its NFS server.
+check "the heartbeat period is lengthened" ctl n1 update --dispatcher-heartbeat 10s # the emulator can stall for seconds
+# Connect this machine to the lab's switch, so that the nodes can reach its NFS server.
 ip link add files type veth peer name files-hub
 ip link set files-hub netns "swl-$LAB"
 nsenter --net="/run/netns/swl-$LAB" ip link set files-hub master br0 up

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Runs in vm.sh's machine: mounts the usual system file systems, runs checks.sh, and powers off.
+# Runs inside the virtual machine that vm.sh boots.
+# Mounts the usual kernel file systems, runs checks.sh, and powers off.
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TERM=dumb
 export SWARM_SLOWDOWN=10 # scales all timeouts: the processor is emulated, and the host's load can't be measured here
 mount -t sysfs sysfs /sys
