@@ -257,7 +257,7 @@ static void manager_errors_are_traced_to_a_line_in_the_file(void **state)
 			    "stack.yml:7:3: networks.n");
 	assert_string_equal(compose_position_of(&r, "secret the.key: template"),
 			    "stack.yml:9:3: secrets.key");
-	assert_null(compose_position_of(&r, "service s_webx: of another"));
+	assert_null(compose_position_of(&r, "service s_webx: not in this file"));
 	assert_null(compose_position_of(&r, "no manager answers"));
 	compose_result_fini(&r);
 }
@@ -296,6 +296,7 @@ static void an_error_is_traced_to_the_object_with_the_longest_matching_name(void
 	compose_result_fini(&r);
 }
 
+/* Checks that `takes_diag` is rendered as `expected`, and frees it. */
 static void expect_report(struct diag *takes_diag, const char *expected)
 {
 	sw_autofree char *report = diag_render(takes_diag);
@@ -370,6 +371,7 @@ static char *repeat(const char *s, size_t n)
 	return sw_buf_take(&b);
 }
 
+/* Loading the text must fail with an error that contains `expected`. Frees `takes_text`. */
 static void expect_error(char *takes_text, const char *expected)
 {
 	sw_autofree char *diagnostics = load_errors(takes_text);

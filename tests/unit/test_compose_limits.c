@@ -100,7 +100,7 @@ static void no_more_files_are_read_once_the_total_size_exceeds_the_limit(void **
 
 static void the_work_of_merging_is_limited(void **state)
 {
-	/* Each list costs 2 * (1 + 100) comparisons. */
+	/* Merging each of the two lists counts as 202 comparisons. */
 	static const char text[] = "services: {a: {dns: [x, y], cap_add: [x, y]}, "
 				   "b: {extends: a, dns: [z], cap_add: [z]}}";
 

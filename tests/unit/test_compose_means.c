@@ -1,8 +1,8 @@
 // links: compose
 // with: lib/compose_fixture.c
 /*
- * Tests that files written for `docker compose` mean what they mean to Compose. Files with version
- * "3.x" follow the rules of `docker stack deploy` instead.
+ * Tests that files written for `docker compose` are interpreted as Compose interprets them. Files
+ * with version "3.x" follow the rules of `docker stack deploy` instead.
  */
 #include "base/error.h"
 #include "base/mem.h"
@@ -182,20 +182,20 @@ static void additional_yaml_documents_are_merged(void **state)
 }
 
 /*
- * Under the rules of `docker stack deploy` (the file "old"), a second mapping of port 80 replaces
- * the first. Under Compose's rules (the files "two" and "new"), both are kept.
+ * Under the rules of `docker stack deploy` (version 3), a second mapping of port 80 replaces the
+ * first. Under Compose's rules (version 2, or no version), both are kept.
  */
 static void the_first_file_decides_between_compose_and_stack_rules(void **state)
 {
 	static const char *const files[] = {
-		"old", "version: '3.8'\nservices: {a: {image: x, ports: ['80:80']}}",
-		"two", "version: '2.4'\nservices: {a: {image: x, ports: ['80:80']}}",
-		"new", "services: {a: {image: x, ports: ['80:81']}}",
+		"v3",          "version: '3.8'\nservices: {a: {image: x, ports: ['80:80']}}",
+		"v2",          "version: '2.4'\nservices: {a: {image: x, ports: ['80:80']}}",
+		"unversioned", "services: {a: {image: x, ports: ['80:81']}}",
 		NULL};
 	static const struct {
 		const char *first, *second;
 		size_t n_ports;
-	} rows[] = {{"old", "new", 1}, {"new", "old", 2}, {"two", "new", 2}};
+	} rows[] = {{"v3", "unversioned", 1}, {"unversioned", "v3", 2}, {"v2", "unversioned", 2}};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -239,7 +239,7 @@ static void the_environment_key_overrides_every_env_file(void **state)
 	compose_result_fini(&r);
 }
 
-static void an_env_file_may_have_any_line_endings(void **state)
+static void an_env_file_may_have_crlf_line_endings(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",
@@ -452,7 +452,7 @@ static void one_port_can_be_published_for_tcp_and_udp(void **state)
 	compose_result_fini(&r);
 }
 
-static void external_objects_are_needed_only_if_used(void **state)
+static void external_objects_are_required_only_if_a_service_uses_them(void **state)
 {
 #define SECRETS "secrets: {s: {external: true}, t: {external: true}}"
 	struct compose_result r;
@@ -465,7 +465,7 @@ static void external_objects_are_needed_only_if_used(void **state)
 #undef SECRETS
 }
 
-static void build_tags_are_added(void **state)
+static void a_build_can_have_additional_tags(void **state)
 {
 	struct compose_result r;
 
@@ -495,7 +495,7 @@ int main(void)
 		cmocka_unit_test(additional_yaml_documents_are_merged),
 		cmocka_unit_test(the_first_file_decides_between_compose_and_stack_rules),
 		cmocka_unit_test(the_environment_key_overrides_every_env_file),
-		cmocka_unit_test(an_env_file_may_have_any_line_endings),
+		cmocka_unit_test(an_env_file_may_have_crlf_line_endings),
 		cmocka_unit_test(a_dependency_that_must_complete_becomes_a_job),
 		cmocka_unit_test(container_names_and_links_become_aliases),
 		cmocka_unit_test(missing_bind_sources_are_created),
@@ -503,8 +503,8 @@ int main(void)
 		cmocka_unit_test(an_optional_dependency_may_be_missing),
 		cmocka_unit_test(port_ranges_work_in_short_and_long_form),
 		cmocka_unit_test(one_port_can_be_published_for_tcp_and_udp),
-		cmocka_unit_test(external_objects_are_needed_only_if_used),
-		cmocka_unit_test(build_tags_are_added),
+		cmocka_unit_test(external_objects_are_required_only_if_a_service_uses_them),
+		cmocka_unit_test(a_build_can_have_additional_tags),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

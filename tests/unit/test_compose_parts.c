@@ -197,12 +197,13 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 	"  db: {image: x, profiles: [data, all]}\n"                                            \
 	"  tool: {image: x, profiles: [tools], depends_on: [db]}\n"
 	static const char *const files[] = {"a.yml", STACK, NULL};
-	static const char *const files_with_env[] = {"a.yml", STACK, ".env",
-						     "COMPOSE_PROFILES=data\n", NULL};
+	static const char *const files_with_dotenv[] = {"a.yml", STACK, ".env",
+							"COMPOSE_PROFILES=data\n", NULL};
 #undef STACK
 	static const char *const data[] = {"data", NULL}, *const tools[] = {"tools", NULL},
 				 *const tools_and_all[] = {"tools", "all", NULL},
-				 *const shell[] = {"COMPOSE_PROFILES", " all , tools", NULL};
+				 *const shell_variables[] = {"COMPOSE_PROFILES", " all , tools",
+							     NULL};
 	const struct {
 		struct fixture fixture;
 		/* the expected numbers of services, and of dependencies of "web" */
@@ -211,9 +212,9 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 		{{.files = files}, 1, 0},
 		{{.files = files, .profiles = data}, 2, 1},
 		{{.files = files, .profiles = tools_and_all}, 3, 1},
-		{{.files = files, .shell = shell}, 3, 1},
-		{{.files = files, .shell = shell, .profiles = data}, 2, 1},
-		{{.files = files_with_env}, 2, 1},
+		{{.files = files, .shell = shell_variables}, 3, 1},
+		{{.files = files, .shell = shell_variables, .profiles = data}, 2, 1},
+		{{.files = files_with_dotenv}, 2, 1},
 	};
 	struct compose_result r;
 
@@ -401,12 +402,13 @@ static void include_and_extends_are_bounded(void **state)
 		repeat_line("include:\n", "  - {path: many.yml, env_file: []} #%d\n", 999);
 	sw_autofree char *labeled_base =
 		repeat_line("services:\n  b:\n    image: x\n    labels:\n", "      l%d: x\n", 1000);
-	sw_autofree char *extenders = repeat_line(labeled_base, "  s%d: {extends: b}\n", 1000);
+	sw_autofree char *extending_services =
+		repeat_line(labeled_base, "  s%d: {extends: b}\n", 1000);
 	sw_autofree char *caps = repeat_line("services:\n  b:\n    image: x\n    cap_add:\n",
 					     "      - c%d\n", 50000);
 	sw_autofree char *more_caps = sw_asprintf("%s      - more\n", caps);
 	const char *const many_includes[] = {"a.yml", includes, "many.yml", large_file, NULL};
-	const char *const many_extends[] = {"a.yml", extenders, NULL};
+	const char *const many_extends[] = {"a.yml", extending_services, NULL};
 	const char *const long_lists[] = {
 		"a.yml", "include: [b.yml, c.yml]\n", "b.yml", caps, "c.yml", more_caps, NULL};
 

@@ -48,7 +48,7 @@ static const char *apparmor_profile(const json_t *config)
 		json_object_get(json_object_get(config, "process"), "apparmorProfile"));
 }
 
-static void a_container_is_confined(void **state)
+static void a_container_is_confined_by_default(void **state)
 {
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	json_t *config = generate_config(&container),
@@ -62,7 +62,7 @@ static void a_container_is_confined(void **state)
 	json_decref(config);
 }
 
-static void each_confinement_can_be_disabled_separately(void **state)
+static void apparmor_and_seccomp_can_be_disabled_separately(void **state)
 {
 	char *option[] = {(char *)"apparmor=unconfined"};
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
@@ -85,8 +85,8 @@ static void each_confinement_can_be_disabled_separately(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_container_is_confined),
-		cmocka_unit_test(each_confinement_can_be_disabled_separately),
+		cmocka_unit_test(a_container_is_confined_by_default),
+		cmocka_unit_test(apparmor_and_seccomp_can_be_disabled_separately),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

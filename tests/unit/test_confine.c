@@ -64,7 +64,7 @@ static int write_layer_entries(void)
 	return setxattr("/dir", "trusted.overlay.opaque", "y", 1, 0);
 }
 
-static int open_device(void)
+static int create_and_open_device(void)
 {
 	return mknod("/null", S_IFCHR | 0600, makedev(1, 3)) == 0 && open("/null", O_RDWR) >= 0
 		       ? 0
@@ -122,7 +122,7 @@ static void no_job_can_make_dangerous_system_calls(void **state)
 static void the_unpacker_can_create_devices_but_not_open_them(void **state)
 {
 	(void)state;
-	assert_int_equal(run_confined(TAR_JOB_UNPACK, open_device), EACCES);
+	assert_int_equal(run_confined(TAR_JOB_UNPACK, create_and_open_device), EACCES);
 }
 
 static int setup(void **state)

@@ -63,7 +63,7 @@ struct snapshot_reader {
 	size_t offset;
 };
 
-/* A snapshot of this size takes several chunks. */
+/* A snapshot of this size is split into several chunks. */
 enum { SNAPSHOT_SIZE = 1300000 };
 
 static unsigned n_snapshots_begun;
@@ -471,7 +471,8 @@ static void a_database_with_a_flipped_bit_is_refused(void **state)
 	snprintf(path, sizeof path, "%s/raft.db", members[1].dir);
 	assert_int_equal(stat(path, &st), 0);
 	/*
-	 * Damage to a free page goes unnoticed. If the member starts, all entries must be intact.
+	 * Damage to an unused database page goes unnoticed, so the member may start. If it does,
+	 * all entries must be intact.
 	 */
 	for (off_t offset = 300; offset < st.st_size; offset += st.st_size / 20, tries++) {
 		struct sw_error err = {0};
@@ -536,9 +537,9 @@ static void a_member_does_not_start_if_its_database_is_missing(void **state)
 }
 
 /*
- * Unlike the error for a corrupt log, the error for a newer log must not advise discarding the log
- * and joining again. If all managers had been downgraded, following that advice would destroy the
- * cluster's state.
+ * If the log is corrupt, the error message advises discarding it and joining again. It must not do
+ * so if the log is merely from a later release: if all managers had been downgraded, following that
+ * advice would destroy the cluster's state.
  */
 static void a_log_written_by_a_later_release_is_refused_but_kept(void **state)
 {
@@ -649,8 +650,11 @@ static void a_replaced_proposal_is_not_reported_as_written(void **state)
 	assert_true(run_until(all_have_converged, &members[find_leader()].machine));
 }
 
-/* Repeats the request, because a handover may time out on a busy host. */
-static bool has_handed_over(void *arg)
+/*
+ * Asks member 1 to hand over leadership, and returns whether member 2 is now the leader. It asks
+ * again on every call, because a handover may time out on a busy host.
+ */
+static bool try_handover(void *arg)
 {
 	(void)arg;
 	if (find_leader() == 1)
@@ -663,7 +667,7 @@ static void leadership_is_transferred_on_request(void **state)
 	(void)state;
 	start_first_member();
 	add_member(1, 2);
-	assert_true(run_until(has_handed_over, NULL));
+	assert_true(run_until(try_handover, NULL));
 }
 
 static void set_member_address(int id, const char *address)
@@ -694,7 +698,7 @@ static const char *address_of(int id, char buf[128])
 /* As with DHCP, one member may get the former address of another. */
 static void members_can_change_their_addresses(void **state)
 {
-	char buf[128], other[128];
+	char buf[128], other_buf[128];
 
 	(void)state;
 	start_first_member();
@@ -704,7 +708,7 @@ static void members_can_change_their_addresses(void **state)
 	assert_string_equal(address_of(1, buf), "x1:1");
 	set_member_address(2, "m3:1");
 	assert_string_equal(address_of(2, buf), "m3:1");
-	assert_string_not_equal(address_of(3, other), "m3:1");
+	assert_string_not_equal(address_of(3, other_buf), "m3:1");
 	propose(find_leader(), 10, 10);
 	set_member_address(3, "m2:1");
 	assert_string_equal(address_of(3, buf), "m2:1");
@@ -768,7 +772,7 @@ static void a_member_that_was_partitioned_catches_up_from_a_snapshot(void **stat
 	members[3].partitioned = false;
 	assert_true(run_until(all_have_converged, &members[1].machine));
 	assert_true(members[3].n_restores > 0);
-	/* After a restart, it restores the snapshot from its own disk. */
+	/* After a restart, the member restores the snapshot from its own disk. */
 	stop_member(3);
 	start_member(3);
 	assert_int_equal(members[3].n_restores, 1);

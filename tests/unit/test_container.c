@@ -127,7 +127,7 @@ static int setup(void **state)
 	return rt_open(&fixture.loop, &options, fixture.images, fixture.volumes, &fixture.rt, &err);
 }
 
-/* struct rt is never freed, so the loop stays open. */
+/* The loop is left open, because there is no way to free the runtime that uses it. */
 static int teardown(void **state)
 {
 	sw_autofree char *files = path_of("run/files");
@@ -225,7 +225,7 @@ static void secrets_are_kept_in_memory(void **state)
 	assert_int_equal(fs.f_type, TMPFS_MAGIC);
 }
 
-static void a_runtime_that_fails_has_no_version(void **state)
+static void getting_the_version_fails_if_the_runtime_fails(void **state)
 {
 	char text[100];
 
@@ -242,7 +242,7 @@ int main(void)
 		cmocka_unit_test(a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log),
 		cmocka_unit_test(operations_wait_while_their_lane_is_full),
 		cmocka_unit_test(secrets_are_kept_in_memory),
-		cmocka_unit_test(a_runtime_that_fails_has_no_version),
+		cmocka_unit_test(getting_the_version_fails_if_the_runtime_fails),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

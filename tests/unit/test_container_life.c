@@ -26,7 +26,10 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
-/* A struct rt is never freed, so the loops of earlier agents are simply abandoned. */
+/*
+ * The agents started so far. A `struct rt` can't be freed, so when a new agent starts, the previous
+ * one is simply abandoned, along with its loop.
+ */
 static struct agent {
 	uv_loop_t loop;
 	struct rt *rt;
@@ -366,7 +369,10 @@ static void do_exec(char *args)
 		rt_process_start(container, &spec, &ops, &process_done, &process, &last_error));
 }
 
-/* "exec-with ARGUMENT VARIABLE FOLDER" starts a process. "%" stands for an invalid UTF-8 byte. */
+/*
+ * "exec-with ARGUMENT VARIABLE FOLDER" starts a process. In the arguments, "%" stands for a byte
+ * that is not valid UTF-8.
+ */
 static void do_exec_with(char *args)
 {
 	static const struct rt_process_ops ops = {.on_end = process_on_end};

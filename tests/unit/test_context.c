@@ -1,7 +1,8 @@
 // links: build
 /*
- * Tests a build context on the node that builds it: which entries are accepted, which file contents
- * are requested from the client, the digests, and the pool that keeps file contents between builds.
+ * Tests how the node that runs a build handles the build context: which entries are accepted, which
+ * file contents are requested from the client, the digests, and the pool that keeps file contents
+ * between builds.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -93,10 +94,10 @@ static void duplicate_paths_are_refused(void **state)
 	bld_context_free(c);
 }
 
-static void each_file_content_is_requested_once(void **state)
+static void identical_files_are_requested_only_once(void **state)
 {
 	struct bld_context *c = bld_context_new(pool_dir);
-	sw_autofree uint32_t *missing = NULL, *none = NULL;
+	sw_autofree uint32_t *missing = NULL, *still_missing = NULL;
 	struct sw_error err;
 	uint64_t bytes;
 
@@ -111,7 +112,7 @@ static void each_file_content_is_requested_once(void **state)
 	assert_int_equal(bld_context_put(c, missing[0], "same!", 5, false, &err), SW_ECONFLICT);
 	assert_int_equal(bld_context_put(c, missing[0], "sa", 2, false, &err), 0);
 	assert_int_equal(bld_context_put(c, missing[0], "me", 2, true, &err), 0);
-	assert_int_equal(bld_context_find_missing(c, &none, &bytes), 0);
+	assert_int_equal(bld_context_find_missing(c, &still_missing, &bytes), 0);
 	assert_int_equal(bytes, 0);
 	bld_context_free(c);
 }
@@ -234,7 +235,7 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 	sw_autofree char *store_dir = sw_asprintf("%s/tree-store", pool_dir), *folder = NULL;
 	sw_autofree char *text = NULL;
 	struct bld_context *c = bld_context_new(dir);
-	const char *tree, *again;
+	const char *tree, *tree_again;
 	struct img_store *store;
 	struct sw_error err;
 	struct stat st;
@@ -253,8 +254,8 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 	assert_int_equal(bld_context_put(c, 0, "x", 1, true, &err), 0);
 	set_age(content, 1000);
 	assert_int_equal(bld_context_tree(c, store, &tree, &err), 0);
-	assert_int_equal(bld_context_tree(c, store, &again, &err), 0);
-	assert_ptr_equal(tree, again);
+	assert_int_equal(bld_context_tree(c, store, &tree_again, &err), 0);
+	assert_ptr_equal(tree, tree_again);
 	folder = sw_asprintf("%s/a/b", tree);
 	assert_int_equal(stat(folder, &st), 0);
 	assert_int_equal(st.st_mode, S_IFDIR | 01770);
@@ -467,7 +468,7 @@ static void a_digest_covers_names_modes_contents_and_targets(void **state)
 	}
 }
 
-/* A link's digest would stay the same when the file that it points to changes. */
+/* The digest of a symlink would not reflect changes to the file that it points to. */
 static void a_path_that_involves_a_symlink_has_no_digest(void **state)
 {
 	static const struct {
@@ -499,7 +500,7 @@ int main(void)
 		cmocka_unit_test(a_symlink_cannot_be_created_through_another_symlink),
 		cmocka_unit_test(paths_outside_the_context_are_refused),
 		cmocka_unit_test(duplicate_paths_are_refused),
-		cmocka_unit_test(each_file_content_is_requested_once),
+		cmocka_unit_test(identical_files_are_requested_only_once),
 		cmocka_unit_test(truncated_content_is_requested_again),
 		cmocka_unit_test(content_is_identified_by_digest_mode_and_size),
 		cmocka_unit_test(pruning_removes_the_least_recently_used_content),

@@ -38,7 +38,7 @@ static void a_changed_secret_updates_only_services_that_use_it(void **state)
 	assert_true(find_service(w, "shop_db")->revision_id == db_revision_id);
 	assert_true(find_secret(w, "shop_key")->id != key_id);
 	assert_true(has_content(find_secret(w, "shop_key"), "k2"));
-	/* This counts as a single update, so a rollback restores the state before the deploy. */
+	/* The deploy counts as a single update, so a rollback restores the earlier revision. */
 	assert_true(find_service(w, "shop_web")->prev_revision_id == web_revision_id);
 	assert_int_equal(find_service(w, "shop_web")->update->state,
 			 PB__UPDATE_STATE__UPDATE_RUNNING);
@@ -190,7 +190,7 @@ static void prune_removes_objects_that_are_no_longer_in_the_file(void **state)
 	(void)state;
 	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
-	/* Without web, nothing uses the secret. */
+	/* Remove the service "web" from the file, and also the secret, which only it uses. */
 	msg_free(&spec->services[0]->base);
 	spec->services[0] = spec->services[--spec->n_services];
 	msg_free(&spec->secrets[--spec->n_secrets]->base);
@@ -212,10 +212,10 @@ static void prune_removes_objects_that_are_no_longer_in_the_file(void **state)
 }
 
 /*
- * Creation is refused until the removal is complete, so that the old service's stopping tasks can't
- * become tasks of the new one.
+ * A service can't be created again until its removal is complete. Otherwise the new service could
+ * inherit old tasks that are still stopping.
  */
-static void a_removed_service_can_be_created_again(void **state)
+static void a_service_can_be_created_again_once_it_is_fully_removed(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackApplyReply *reply = new_reply();
@@ -352,8 +352,8 @@ static void a_rollback_cannot_be_rolled_back(void **state)
 }
 
 /*
- * The service must return to its original revision, because tasks that were not updated still refer
- * to it.
+ * A rollback must reuse the service's original revision, because the tasks that were not updated
+ * still refer to that revision.
  */
 static void a_rollback_keeps_the_tasks_that_were_not_updated(void **state)
 {
@@ -429,7 +429,7 @@ int main(void)
 		cmocka_unit_test(old_generations_are_removed),
 		cmocka_unit_test(a_dry_run_shows_a_plan_and_changes_nothing),
 		cmocka_unit_test(prune_removes_objects_that_are_no_longer_in_the_file),
-		cmocka_unit_test(a_removed_service_can_be_created_again),
+		cmocka_unit_test(a_service_can_be_created_again_once_it_is_fully_removed),
 		cmocka_unit_test(a_placement_change_keeps_the_revision_family),
 		cmocka_unit_test(changing_a_secret_updates_services_but_relabelling_it_does_not),
 		cmocka_unit_test(unused_old_secrets_are_removed),

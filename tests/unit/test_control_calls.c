@@ -221,8 +221,8 @@ static int64_t fake_wall_ms(void *arg)
 }
 
 /*
- * Every node with a Raft ID is a manager, and is reachable if it is ready. The first manager leads
- * if a majority is reachable.
+ * Every node with a Raft ID is a manager. A manager is reachable if its node is ready. If a
+ * majority is reachable, the first manager is the leader.
  */
 static size_t fake_list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 {
@@ -292,7 +292,7 @@ static void create_object(const char *text)
 	store_tx_free(tx);
 }
 
-/* Runs the leader, treating the agents of all ready nodes as reachable. */
+/* Runs the leader's loop until it is idle, after recording a heartbeat from every ready node. */
 static void run_pass(void)
 {
 	struct leader *leader = fixture.control->env.leader;
@@ -476,7 +476,7 @@ static void call_on_timeout(uv_timer_t *t)
 	abort();
 }
 
-/* Returns NULL for callers on the Unix socket. */
+/* Returns the caller's TLS credentials, or NULL if the caller uses the Unix socket. */
 static struct rpc_tls *tls_of_caller(const char *caller)
 {
 	static const char *const known[][3] = {{"1", "1node10000000", PKI_OU_MANAGER},
@@ -668,7 +668,7 @@ static void reply_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 }
 
 /*
- * Calls the method over TLS. Returns the reply, which the caller frees, or NULL on failure.
+ * Calls `method` over TLS. Returns the reply, which the caller frees, or NULL on failure.
  */
 static void *fetch_reply(const char *caller, const char *method, const void *request)
 {
@@ -693,11 +693,12 @@ static void *fetch_reply(const char *caller, const char *method, const void *req
 
 static void replies_list_a_limited_number_of_tasks_and_peers(void **state)
 {
-	sw_automsg Pb__Ref *web = msg_text_read(&pb__ref__descriptor, "ref: web");
-	sw_automsg Pb__ImageFind *find = msg_text_read(&pb__image_find__descriptor, "name: app");
+	sw_automsg Pb__Ref *explain_request = msg_text_read(&pb__ref__descriptor, "ref: web");
+	sw_automsg Pb__ImageFind *find_request =
+		msg_text_read(&pb__image_find__descriptor, "name: app");
 	sw_auto(sw_buf) struct sw_buf image = SW_BUF_INIT(4096);
-	sw_automsg Pb__ExplainReply *explained = NULL;
-	sw_automsg Pb__ImageFindReply *found = NULL;
+	sw_automsg Pb__ExplainReply *explain_reply = NULL;
+	sw_automsg Pb__ImageFindReply *find_reply = NULL;
 
 	(void)state;
 	begin_file("");
@@ -718,21 +719,21 @@ static void replies_list_a_limited_number_of_tasks_and_peers(void **state)
 		sw_buf_addf(&image, " nodes: n%d", i);
 	}
 	create_object(sw_buf_str(&image));
-	explained = fetch_reply("ann", "Explain", web);
-	found = fetch_reply("2", "Find", find);
+	explain_reply = fetch_reply("ann", "Explain", explain_request);
+	find_reply = fetch_reply("2", "Find", find_request);
 	end_file();
-	assert_int_equal(explained->n_running, 100);
-	assert_string_equal(explained->lines[0], "service web: 101 of 101 tasks running");
-	assert_int_equal(found->n_peers, 64);
-	assert_string_equal(found->digest, "sha256:0a");
-	assert_true(found->local);
+	assert_int_equal(explain_reply->n_running, 100);
+	assert_string_equal(explain_reply->lines[0], "service web: 101 of 101 tasks running");
+	assert_int_equal(find_reply->n_peers, 64);
+	assert_string_equal(find_reply->digest, "sha256:0a");
+	assert_true(find_reply->local);
 }
 
-static void requests_out_of_range_are_refused(void **state)
+static void too_many_images_and_unknown_object_kinds_are_refused(void **state)
 {
 	sw_automsg Pb__ImageResolveRequest *request =
 		msg_new(&pb__image_resolve_request__descriptor);
-	Pb__ListRequest list = PB__LIST_REQUEST__INIT;
+	Pb__ListRequest list_request = PB__LIST_REQUEST__INIT;
 
 	(void)state;
 	begin_file("");
@@ -747,8 +748,8 @@ static void requests_out_of_range_are_refused(void **state)
 		assert_int_equal(reply != NULL, n == 1000);
 	}
 	assert_non_null(strstr(sw_buf_str(&fixture.replies), "SW_ETOOBIG 1001 images to resolve"));
-	list.kind = (Pb__Kind)STORE_KIND_COUNT;
-	assert_null(fetch_reply("ann", "List", &list));
+	list_request.kind = (Pb__Kind)STORE_KIND_COUNT;
+	assert_null(fetch_reply("ann", "List", &list_request));
 	assert_non_null(strstr(sw_buf_str(&fixture.replies), "SW_EINVAL no such kind of object"));
 	sw_buf_reset(&fixture.replies);
 	end_file();
@@ -880,7 +881,7 @@ int main(void)
 		cmocka_unit_test(calls_behave_as_in_their_transcripts),
 		cmocka_unit_test(a_watch_snapshot_larger_than_the_send_queue_arrives_intact),
 		cmocka_unit_test(replies_list_a_limited_number_of_tasks_and_peers),
-		cmocka_unit_test(requests_out_of_range_are_refused),
+		cmocka_unit_test(too_many_images_and_unknown_object_kinds_are_refused),
 		cmocka_unit_test(viewers_are_read_only),
 		cmocka_unit_test(a_list_that_spans_many_pages_contains_each_object_once),
 	};

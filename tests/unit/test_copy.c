@@ -30,8 +30,9 @@ struct entry {
 };
 
 /*
- * Creates the test's folder and makes it the working folder. It has two subfolders: copies go to
- * "in", and must never write to "outside". *state is the folder's path.
+ * Creates the test's folder and makes it the working folder. It has two subfolders: "in" is the
+ * destination of copies, and "outside" is a place that they must never write to. Sets *state to the
+ * folder's path.
  */
 static int setup(void **state)
 {
@@ -191,6 +192,7 @@ static void each_source_and_destination_follows_the_rules_of_cp(void **state)
 	}
 }
 
+/* The "top name" is the name of the archive's top-level entry. */
 static void the_top_name_is_the_last_component_or_a_dot(void **state)
 {
 	static const char *const rows[][2] = {{"/a/b//", "b"}, {"a.", "a."}, {"a/.", "."},
@@ -205,13 +207,13 @@ static void the_top_name_is_the_last_component_or_a_dot(void **state)
 	}
 }
 
-/* These exist only under the leak sanitizer. */
+/* These functions exist only in builds with the leak sanitizer. */
 __attribute__((weak)) void __lsan_disable(void);
 __attribute__((weak)) void __lsan_enable(void);
 
 /*
- * Suspends leak checking, because libarchive does not free its output buffer after
- * archive_write_fail.
+ * Calls copy_out with leak checking suspended, because libarchive does not free its output buffer
+ * after archive_write_fail.
  */
 static int copy_out_to_full_device(const char *path, int fd, struct sw_error *err)
 {

@@ -1,9 +1,9 @@
 // links: base
 // runs: swarm-tar
 /*
- * Checks that cp follows Docker's rules for each kind of source and destination. Both ends use
- * swarm-tar, whose root is the folder open on descriptor 3: "a" for the source, and "b" for the
- * destination.
+ * Checks that cp follows Docker's rules for each kind of source and destination. Both ends of a
+ * copy run swarm-tar, which treats the folder open on descriptor 3 as its root. That folder is "a"
+ * for the source and "b" for the destination.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -71,7 +71,7 @@ static void copies_arrive_where_docker_puts_them(void **state)
 
 /*
  * Each row is a shell command that must succeed. Later rows depend on earlier ones. The shell
- * functions `from` and `to` run swarm-tar in the folders a and b.
+ * functions `from` and `to` run swarm-tar in the folders "a" and "b", respectively.
  */
 static void metadata_is_preserved_and_failures_are_reported(void **state)
 {

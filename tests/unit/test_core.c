@@ -4,9 +4,9 @@
  * frames, and those guards (S1, S2, …) in manager/consensus/guards.c that simulated clusters never
  * trigger.
  *
- * The fixture is in core_world.h. ROWS lists log entries as {term, NULL} for a command, or {term,
- * roles} for a configuration. The roles have one letter per member, from ID 1 on: V for a voter, s
- * for a standby, and "-" for an unused ID. The most common calls are:
+ * The fixture, `w`, is in core_world.h. ROWS lists log entries as {term, NULL} for a command, or
+ * {term, roles} for a configuration. `roles` has one character per member, starting with ID 1: "V"
+ * for a voter, "s" for a standby, and "-" for an unused ID. The most common calls are:
  *
  *     start_core(own ID, term, entries on disk)
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
@@ -23,8 +23,9 @@ static void receive_removal_notice(uint64_t from, uint64_t term, uint64_t conf_i
 }
 
 /*
- * The leader was lost before this member's addition was committed. The member asks the new leader
- * whether it was removed, but ignores the removal notice and waits to be added again.
+ * The leader is lost before this member's addition is committed. The member asks the new leader
+ * whether it is still a member, and gets a removal notice. It must ignore the notice and wait to be
+ * added again.
  */
 static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 {
@@ -138,7 +139,7 @@ static void a_follower_with_a_short_log_reports_its_last_index(void **state)
 	assert_int_equal(f.append_result.last_index, 3);
 }
 
-/* S1: a rejected_index of 0 means success. */
+/* S1: the sender would take a rejected_index of 0 to mean success. */
 static void an_append_from_an_older_leader_is_never_rejected_at_index_zero(void **state)
 {
 	struct cons_frame f;
@@ -281,7 +282,10 @@ static void one_snapshot_is_installed_at_a_time(void **state)
 	assert_int_equal(w.restored_index, 60);
 }
 
-/* S14: if libraft saw this vote, it would read fields that only a candidate has. */
+/*
+ * S14: if a follower passed a late vote to libraft, libraft would read fields that only a candidate
+ * has.
+ */
 static void a_late_vote_does_not_disturb_a_follower(void **state)
 {
 	struct cons_frame f = {.type = CONS_F_VOTE_RESULT, .term = 9};
@@ -293,8 +297,8 @@ static void a_late_vote_does_not_disturb_a_follower(void **state)
 }
 
 /*
- * S15: the connection to the leader breaks while its entries are being written, so the leader's ID
- * is 0 by the time they can be acknowledged.
+ * S15: the connection to the leader breaks while its entries are being written. By the time they
+ * can be acknowledged, no leader is known, so the recipient's ID would be 0.
  */
 static void no_frame_is_sent_to_member_zero(void **state)
 {
@@ -348,7 +352,7 @@ static void terms_never_decrease_in_a_log(void **state)
 
 /* ---- the core as leader ---- */
 
-/* S7: a voter that has not answered may not know yet that it is a voter. */
+/* S7: until a voter has answered, the leader can't be sure that it has the latest configuration. */
 static void membership_changes_wait_until_all_voters_are_up_to_date(void **state)
 {
 	uint64_t last_index;
@@ -365,7 +369,7 @@ static void membership_changes_wait_until_all_voters_are_up_to_date(void **state
 	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
 }
 
-/* Advances the time while members 2 and 3 answer. */
+/* Advances the clock while members 2 and 3 answer. */
 static void advance_with_two_followers(uint64_t ms)
 {
 	for (uint64_t end_ms = w.now_ms + ms; w.now_ms < end_ms;) {
@@ -374,7 +378,10 @@ static void advance_with_two_followers(uint64_t ms)
 	}
 }
 
-/* S7: if removing one dead voter had to wait for the other to answer, neither could be replaced. */
+/*
+ * S7: if the removal of each dead voter waited for the other one to answer, neither could ever be
+ * removed.
+ */
 static void two_dead_voters_do_not_block_each_others_removal(void **state)
 {
 	uint64_t last_index;
@@ -396,8 +403,8 @@ static void two_dead_voters_do_not_block_each_others_removal(void **state)
 }
 
 /*
- * S3: without the guard, libraft would record the configuration under the wrong index, and never
- * see it as committed.
+ * S3: without this guard, libraft would record a configuration in the middle of a batch under the
+ * wrong index, and never see it as committed.
  */
 static void a_configuration_inside_a_batch_does_not_block_the_next_change(void **state)
 {
@@ -514,8 +521,8 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 }
 
 /*
- * S12: if the only voter crashed after writing the promotion, but before the new voter received it,
- * no member could lead.
+ * S12: a sole voter promotes a second member. If it wrote that entry first and then crashed before
+ * the new voter received it, no member could lead.
  */
 static void a_second_voter_writes_its_promotion_before_the_leader_does(void **state)
 {
@@ -538,8 +545,9 @@ static void a_second_voter_writes_its_promotion_before_the_leader_does(void **st
 }
 
 /*
- * S12: the first voter has held back its write of the promotion. The new leader's log contains that
- * entry, so the first voter must now write it along with the later ones.
+ * S12: the first voter has postponed writing the entry that promotes the second. When the second
+ * voter becomes the leader, its log contains that entry, so the first must now write it along with
+ * the later ones.
  */
 static void a_held_promotion_is_written_when_the_second_voter_takes_over(void **state)
 {

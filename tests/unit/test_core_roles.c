@@ -3,10 +3,10 @@
  * Tests the normal operation of a single consensus core: elections, replication, snapshots and
  * membership changes.
  *
- * The fixture is in core_world.h. ROWS lists log entries as {term, NULL} for a command, or {term,
- * roles} for a configuration. The roles have one letter per member, from ID 1 on: V for a voter, s
- * for a standby, and "-" for an unused ID. A barrier is the empty entry with which a leader begins
- * its term. The most common calls are:
+ * The fixture, `w`, is in core_world.h. ROWS lists log entries as {term, NULL} for a command, or
+ * {term, roles} for a configuration. `roles` has one character per member, starting with ID 1: "V"
+ * for a voter, "s" for a standby, and "-" for an unused ID. A barrier is the empty entry with which
+ * a leader begins its term. The most common calls are:
  *
  *     start_core(own ID, term, entries on disk)
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
@@ -15,7 +15,7 @@
  */
 #include "tests/unit/core_world.h"
 
-/* Starts the core as member 1 of three voters, following member 2 in term 5. */
+/* Starts the core as member 1 in a group of three voters. Member 2 is the leader of term 5. */
 static void start_as_follower(void)
 {
 	start_core(1, 5, ROWS({1, "VVV"}));
@@ -50,10 +50,10 @@ static int try_propose(void)
 	return rc;
 }
 
-static void expect_not_leader(int proposal_status)
+static void expect_not_leader(int expected_proposal_status)
 {
 	assert_false(cons_core_is_raft_leader(w.core) || cons_core_is_leader(w.core));
-	assert_int_equal(try_propose(), proposal_status);
+	assert_int_equal(try_propose(), expected_proposal_status);
 	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), SW_ENOTLEADER);
 }
@@ -66,8 +66,8 @@ static uint64_t ms_until_tick(void)
 /* ---- elections ---- */
 
 /*
- * Requests the core's vote. The frame claims to be from candidate 99, which the core must ignore in
- * favour of the real sender.
+ * Requests the core's vote, and returns whether it is granted. The frame names 99 as the candidate;
+ * the core must ignore that and use the real sender's ID.
  */
 static bool grants_vote(uint64_t candidate, uint64_t term, uint64_t last_index, uint64_t last_term)
 {
@@ -175,7 +175,7 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 }
 
 /* A member that becomes the sole voter restarts libraft in order to begin a new term (guard S5). */
-static void a_sole_voter_restarts_only_after_its_writes_are_durable(void **state)
+static void a_sole_voter_restarts_libraft_only_after_its_writes_are_durable(void **state)
 {
 	(void)state;
 	start_core(1, 5, ROWS({1, "VV"}));
@@ -215,7 +215,7 @@ static void a_partitioned_member_does_not_raise_its_term(void **state)
 	assert_int_equal(w.term, 5);
 }
 
-static void only_a_handover_overrides_a_live_leader(void **state)
+static void a_follower_of_a_live_leader_votes_only_in_a_handover(void **state)
 {
 	(void)state;
 	start_as_follower();
@@ -332,8 +332,9 @@ static void a_stall_of_twenty_milliseconds_postpones_the_election(void **state)
 }
 
 /*
- * The first voter campaigns after 5 ms, and each of the others 30 ms after the one before. Each
- * makes four attempts, with one frame per peer.
+ * When the leader is lost, the first of the remaining voters campaigns after 5 ms, and the others
+ * follow at intervals of 30 ms. Each voter makes four attempts, and each attempt sends one frame to
+ * every peer.
  */
 static void followers_take_turns_to_replace_a_lost_leader(void **state)
 {
@@ -351,7 +352,7 @@ static void followers_take_turns_to_replace_a_lost_leader(void **state)
 	assert_int_equal(w.n_sent, 2);
 	advance(350);
 	assert_int_equal(w.n_sent, 4 * 2);
-	/* The next loss of the leader gets the same number of attempts. */
+	/* If the leader is lost again, there are another four attempts. */
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	cons_core_peer_lost(w.core, w.now_ms, 2);
 	clear_sent();
@@ -467,7 +468,7 @@ static void a_leader_that_is_elected_again_writes_a_new_barrier(void **state)
 	assert_int_equal(cons_core_last_term(w.core), 8);
 }
 
-static void a_late_rejection_of_matching_entries_changes_nothing(void **state)
+static void a_late_rejection_of_entries_already_acknowledged_changes_nothing(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
@@ -481,7 +482,7 @@ static void a_late_rejection_of_matching_entries_changes_nothing(void **state)
 	assert_int_equal(last_sent(3, CONS_F_APPEND).append.prev_index, 3);
 }
 
-static void a_maximum_size_entry_is_sent_and_is_appended_without_a_copy(void **state)
+static void an_entry_of_the_maximum_size_is_appended_without_copying_and_sent(void **state)
 {
 	sw_autofree void *data = sw_alloc(CONS_MAX_ENTRY);
 	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, data, CONS_MAX_ENTRY);
@@ -826,7 +827,7 @@ static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **
 	assert_false(find_sent_frame(2, CONS_F_SNAPSHOT_ACK, NULL));
 }
 
-static void a_transfer_restarts_if_its_sender_term_or_size_changes(void **state)
+static void a_transfer_restarts_if_the_sender_the_term_or_the_size_changes(void **state)
 {
 	static const struct {
 		uint64_t from, term, total;
@@ -886,7 +887,8 @@ static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
 }
 
 /*
- * Makes the core the leader of term 6, and has it begin sending the snapshot at index 100 to member
+ * Makes the core the leader of term 6, and gets it to start sending the snapshot at index 100 to
+ * member
  * 3. The snapshot's 10 bytes are sent in chunks of 4.
  */
 static void begin_snapshot_transfer(void)
@@ -957,7 +959,7 @@ static void reject_heartbeat(void)
 	advance_with_acks(2, 100);
 }
 
-static void a_delivered_snapshot_is_not_resent_while_its_result_is_pending(void **state)
+static void a_delivered_snapshot_is_not_resent_while_it_is_being_installed(void **state)
 {
 	(void)state;
 	begin_snapshot_transfer();
@@ -1372,8 +1374,8 @@ static void only_a_non_member_receives_a_removal_notice(void **state)
 }
 
 /*
- * If a member is missing from its own newest configuration, it sends pre-votes to learn whether it
- * was removed.
+ * If the newest configuration in a member's log does not include that member, it sends pre-votes to
+ * learn whether it was removed.
  */
 static void an_excluded_member_checks_for_its_removal_once_per_timeout(void **state)
 {
@@ -1431,10 +1433,11 @@ int main(void)
 		cmocka_unit_test_teardown(entries_wait_for_their_term_to_be_written, teardown),
 		cmocka_unit_test_teardown(a_sole_voter_waits_for_its_new_term_to_be_written,
 					  teardown),
-		cmocka_unit_test_teardown(a_sole_voter_restarts_only_after_its_writes_are_durable,
-					  teardown),
+		cmocka_unit_test_teardown(
+			a_sole_voter_restarts_libraft_only_after_its_writes_are_durable, teardown),
 		cmocka_unit_test_teardown(a_partitioned_member_does_not_raise_its_term, teardown),
-		cmocka_unit_test_teardown(only_a_handover_overrides_a_live_leader, teardown),
+		cmocka_unit_test_teardown(a_follower_of_a_live_leader_votes_only_in_a_handover,
+					  teardown),
 		cmocka_unit_test_teardown(the_chosen_successor_campaigns_at_once, teardown),
 		cmocka_unit_test_teardown(a_handover_goes_to_the_named_voter_and_blocks_new_entries,
 					  teardown),
@@ -1457,10 +1460,11 @@ int main(void)
 			each_frame_of_a_batch_names_the_term_of_the_entry_before_it, teardown),
 		cmocka_unit_test_teardown(a_leader_that_is_elected_again_writes_a_new_barrier,
 					  teardown),
-		cmocka_unit_test_teardown(a_late_rejection_of_matching_entries_changes_nothing,
-					  teardown),
 		cmocka_unit_test_teardown(
-			a_maximum_size_entry_is_sent_and_is_appended_without_a_copy, teardown),
+			a_late_rejection_of_entries_already_acknowledged_changes_nothing, teardown),
+		cmocka_unit_test_teardown(
+			an_entry_of_the_maximum_size_is_appended_without_copying_and_sent,
+			teardown),
 		cmocka_unit_test_teardown(only_durable_entries_are_acknowledged, teardown),
 		cmocka_unit_test_teardown(the_commands_of_a_frame_are_written_together, teardown),
 		cmocka_unit_test_teardown(committed_entries_that_are_sent_again_are_skipped,
@@ -1490,8 +1494,8 @@ int main(void)
 			nothing_is_applied_or_compacted_while_installing_a_snapshot, teardown),
 		cmocka_unit_test_teardown(
 			chunks_are_dropped_while_our_own_snapshot_is_being_committed, teardown),
-		cmocka_unit_test_teardown(a_transfer_restarts_if_its_sender_term_or_size_changes,
-					  teardown),
+		cmocka_unit_test_teardown(
+			a_transfer_restarts_if_the_sender_the_term_or_the_size_changes, teardown),
 		cmocka_unit_test_teardown(a_snapshot_waits_for_its_term_to_be_written, teardown),
 		cmocka_unit_test_teardown(a_snapshot_that_cannot_be_restored_stops_the_member,
 					  teardown),
@@ -1499,7 +1503,7 @@ int main(void)
 		cmocka_unit_test_teardown(
 			a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over, teardown),
 		cmocka_unit_test_teardown(
-			a_delivered_snapshot_is_not_resent_while_its_result_is_pending, teardown),
+			a_delivered_snapshot_is_not_resent_while_it_is_being_installed, teardown),
 		cmocka_unit_test_teardown(two_members_receive_a_snapshot_at_the_same_time,
 					  teardown),
 		cmocka_unit_test_teardown(a_transfer_ends_when_its_receiver_is_removed, teardown),

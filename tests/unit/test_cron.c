@@ -198,7 +198,10 @@ static void offsets_are_computed_for_times_after_the_last_transition(void **stat
 	sw_zone_free(sydney);
 }
 
-/* The rule says "week 5", meaning the last; but March 2046 has only four Sundays. */
+/*
+ * Berlin's daylight saving rule says "Sunday in week 5", which means the last Sunday of the month.
+ * March 2046 has only four Sundays.
+ */
 static void the_last_sunday_of_a_month_is_found(void **state)
 {
 	struct sw_zone *zone = load_zone("Europe/Berlin");
@@ -228,11 +231,12 @@ static void every_date_in_four_centuries_survives_a_round_trip(void **state)
 
 /* Describes a TZif file (RFC 8536) for make_zone to generate. */
 struct zone_file {
-	uint32_t isut, isstd, leap, times, types, chars; /* the counts in the header */
-	int32_t offset;    /* the last local time type's offset in seconds; the others have 0 */
+	/* The header's counts. The RFC calls them isutcnt, isstdcnt, leapcnt and so on. */
+	uint32_t n_ut_flags, n_std_flags, n_leap_seconds, n_transitions, n_types, n_chars;
+	int32_t offset;    /* in seconds, for the last local time type; the others have 0 */
 	uint8_t type;      /* the local time type that every transition leads to */
 	bool simultaneous; /* all transitions are at time 0, instead of one second apart */
-	char version;      /* 0 selects '2' */
+	char version;      /* defaults to '2' */
 	const char *footer;
 };
 
@@ -248,10 +252,11 @@ static void put_bytes(struct sw_buf *b, uint8_t byte, size_t n)
 		sw_buf_addc(b, (char)byte);
 }
 
-/* Returns NULL if the file is refused. */
+/* Generates the file and parses it. Returns NULL if the parser refuses it. */
 static struct sw_zone *make_zone(const struct zone_file *f)
 {
-	const uint32_t counts[] = {f->isut, f->isstd, f->leap, f->times, f->types, f->chars};
+	const uint32_t counts[] = {f->n_ut_flags,    f->n_std_flags, f->n_leap_seconds,
+				   f->n_transitions, f->n_types,     f->n_chars};
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 20);
 	sw_autofree void *file = NULL;
 	struct sw_zone *zone;
@@ -262,16 +267,18 @@ static struct sw_zone *make_zone(const struct zone_file *f)
 		put_bytes(&b, 0, 15);
 		for (size_t i = 0; i < SW_COUNT(counts); i++)
 			put_be32(&b, counts[i]);
-		for (uint32_t i = 0; i < f->times; i++) {
+		for (uint32_t i = 0; i < f->n_transitions; i++) {
 			put_bytes(&b, 0, width - 4);
 			put_be32(&b, f->simultaneous ? 0 : i);
 		}
-		put_bytes(&b, f->type, f->times);
-		for (uint32_t i = 1; i <= f->types; i++) {
-			put_be32(&b, i == f->types ? (uint32_t)f->offset : 0);
+		put_bytes(&b, f->type, f->n_transitions);
+		for (uint32_t i = 1; i <= f->n_types; i++) {
+			put_be32(&b, i == f->n_types ? (uint32_t)f->offset : 0);
 			put_bytes(&b, 0, 2);
 		}
-		put_bytes(&b, 0, f->chars + f->leap * (width + 4) + f->isstd + f->isut);
+		put_bytes(&b, 0,
+			  f->n_chars + f->n_leap_seconds * (width + 4) + f->n_std_flags +
+				  f->n_ut_flags);
 	}
 	sw_buf_adds(&b, f->footer ?: "");
 	file = sw_memdup(b.data, b.len);
@@ -280,27 +287,27 @@ static struct sw_zone *make_zone(const struct zone_file *f)
 
 static void zone_files_are_accepted_up_to_their_limits(void **state)
 {
-	enum { PADDING = SW_ZONE_MAX_FILE / 2 - 44 - 6 }; /* minus the header and one type */
+	enum { PADDING = SW_ZONE_MAX_FILE / 2 - 44 - 6 }; /* 44: the header; 6: one type */
 	static const struct zone_file valid[] = {
-		{.types = 256, .isut = 256, .isstd = 256},
-		{.types = 1, .times = 4000},
-		{.types = 1, .leap = 3000},
-		{.types = 1, .chars = PADDING},
-		{.types = 1, .offset = 26 * 3600},
-		{.types = 1, .offset = -26 * 3600},
+		{.n_types = 256, .n_ut_flags = 256, .n_std_flags = 256},
+		{.n_types = 1, .n_transitions = 4000},
+		{.n_types = 1, .n_leap_seconds = 3000},
+		{.n_types = 1, .n_chars = PADDING},
+		{.n_types = 1, .offset = 26 * 3600},
+		{.n_types = 1, .offset = -26 * 3600},
 	};
 	static const struct zone_file invalid[] = {
-		{.types = 0},
-		{.types = 257},
-		{.types = 1, .isut = 257},
-		{.types = 1, .isstd = 257},
-		{.types = 1, .times = 4001},
-		{.types = 1, .chars = PADDING, .footer = "\n"},
-		{.types = 1, .offset = 26 * 3600 + 1},
-		{.types = 1, .offset = -26 * 3600 - 1},
-		{.types = 1, .times = 1, .type = 1, .chars = 6},
-		{.types = 1, .times = 2, .simultaneous = true},
-		{.types = 1, .version = '1'},
+		{.n_types = 0},
+		{.n_types = 257},
+		{.n_types = 1, .n_ut_flags = 257},
+		{.n_types = 1, .n_std_flags = 257},
+		{.n_types = 1, .n_transitions = 4001},
+		{.n_types = 1, .n_chars = PADDING, .footer = "\n"},
+		{.n_types = 1, .offset = 26 * 3600 + 1},
+		{.n_types = 1, .offset = -26 * 3600 - 1},
+		{.n_types = 1, .n_transitions = 1, .type = 1, .n_chars = 6},
+		{.n_types = 1, .n_transitions = 2, .simultaneous = true},
+		{.n_types = 1, .version = '1'},
 	};
 
 	(void)state;
@@ -317,12 +324,17 @@ static void zone_files_are_accepted_up_to_their_limits(void **state)
 
 enum { FALLBACK_OFFSET = 77 }; /* applies if the footer is ignored */
 
-/* Asserts the offset at `time`, in two files: one with a transition at time 0, one with none. */
+/*
+ * Checks the offset at `time` in two files that end with `footer`: one with a transition at time 0,
+ * and one without transitions.
+ */
 static void expect_footer_offset(const char *footer, int64_t time, int32_t expected)
 {
-	for (uint32_t times = 0; times <= 1; times++) {
-		struct sw_zone *zone = make_zone(&(struct zone_file){
-			.types = 1, .times = times, .offset = FALLBACK_OFFSET, .footer = footer});
+	for (uint32_t n = 0; n <= 1; n++) {
+		struct sw_zone *zone = make_zone(&(struct zone_file){.n_types = 1,
+								     .n_transitions = n,
+								     .offset = FALLBACK_OFFSET,
+								     .footer = footer});
 
 		if (sw_zone_offset(zone, time) != expected)
 			fail_msg("%s: expected offset %d, got %d", footer, expected,

@@ -42,10 +42,10 @@ static void only_our_own_host_and_origin_are_allowed(void **state)
 static void only_listed_calls_are_forwarded(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf always_allowed = SW_BUF_INIT(1024),
-				      allowed_with_write = SW_BUF_INIT(1024);
-	Pb__StackApplyRequest plan = {.dry_run = true};
-	Pb__ListRequest nodes = {.kind = PB__KIND__KIND_NODE},
-			configs = {.kind = PB__KIND__KIND_CONFIG};
+				      allowed_with_write_access = SW_BUF_INIT(1024);
+	Pb__StackApplyRequest dry_run = {.dry_run = true};
+	Pb__ListRequest list_nodes = {.kind = PB__KIND__KIND_NODE},
+			list_configs = {.kind = PB__KIND__KIND_CONFIG};
 
 	(void)state;
 	for (unsigned i = 0; i < pb__control__descriptor.n_methods; i++) {
@@ -55,15 +55,15 @@ static void only_listed_calls_are_forwarded(void **state)
 		if (allow_policy_for_call(m->name, request) != ALLOW_NEVER)
 			sw_buf_addf(allow_policy_for_call(m->name, request) == ALLOW_ALWAYS
 					    ? &always_allowed
-					    : &allowed_with_write,
+					    : &allowed_with_write_access,
 				    " %s", m->name);
 	}
 	assert_string_equal(always_allowed.data, " Explain Overview ServiceLogs Usage");
-	assert_string_equal(allowed_with_write.data,
+	assert_string_equal(allowed_with_write_access.data,
 			    " StackApply StackRollback ServiceUpdate NodeUpdate Exec");
-	assert_int_equal(allow_policy_for_call("StackApply", &plan.base), ALLOW_ALWAYS);
-	assert_int_equal(allow_policy_for_call("List", &nodes.base), ALLOW_ALWAYS);
-	assert_int_equal(allow_policy_for_call("List", &configs.base), ALLOW_NEVER);
+	assert_int_equal(allow_policy_for_call("StackApply", &dry_run.base), ALLOW_ALWAYS);
+	assert_int_equal(allow_policy_for_call("List", &list_nodes.base), ALLOW_ALWAYS);
+	assert_int_equal(allow_policy_for_call("List", &list_configs.base), ALLOW_NEVER);
 }
 
 static void record_text(void *log, const char *text, size_t n)
@@ -124,7 +124,7 @@ static void frames_are_read_byte_by_byte(void **state)
 	 */
 	static const char *const cases[][2] = {
 		{"818537fa213d7f9f4d5158", "<Hello>"},
-		{"0181000000006180810000000062", "<ab>"},        /* fragments */
+		{"0181000000006180810000000062", "<ab>"},        /* two fragments */
 		{"89810000000061", "8a0161"},                    /* a ping */
 		{"810161", "880203ea."},                         /* no mask */
 		{"82810000000061", "880203eb."},                 /* not text */
@@ -210,7 +210,7 @@ static json_t *load_dropped(const char *text, unsigned copies)
 	return specs_load_stack(&env, request, &err);
 }
 
-static void dropped_files_are_limited_in_size_and_variables(void **state)
+static void the_size_of_a_dropped_file_and_the_variables_listed_for_it_are_limited(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf many_variables = SW_BUF_INIT(1 << 16);
 	sw_autofree char *too_large = sw_asprintf("%*s", (4 << 20) + 1, "");
@@ -251,7 +251,8 @@ int main(void)
 		cmocka_unit_test(a_long_frame_arrives_whole_and_a_close_frame_is_sent_only_once),
 		cmocka_unit_test(frames_are_read_byte_by_byte),
 		cmocka_unit_test(a_dropped_file_can_use_only_the_files_and_variables_sent_with_it),
-		cmocka_unit_test(dropped_files_are_limited_in_size_and_variables),
+		cmocka_unit_test(
+			the_size_of_a_dropped_file_and_the_variables_listed_for_it_are_limited),
 		cmocka_unit_test(the_page_never_parses_text_as_markup),
 	};
 

@@ -63,7 +63,9 @@ static void place_task(struct world *w, uint64_t service_id, uint64_t task_id, u
 	store_tx_free(tx);
 }
 
-/* Acts as if the node had reported the task's start, which records where its volume is. */
+/*
+ * Marks the task as running and records where its volume is, as if its node had reported the start.
+ */
 static void start_task(struct world *w, uint64_t task_id)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms++);
@@ -75,7 +77,10 @@ static void start_task(struct world *w, uint64_t task_id)
 	store_tx_free(tx);
 }
 
-/* Updates the constraint, and checks the warning. `expected` is NULL if there must be none. */
+/*
+ * Gives the service a new constraint, and checks the resulting warning. `expected` is NULL if there
+ * must be none.
+ */
 static void expect_update_warning(struct world *w, uint64_t service_id, const char *constraint,
 				  const char *expected)
 {
@@ -131,10 +136,10 @@ static void a_constraint_that_excludes_the_node_with_the_data_causes_a_warning(v
 }
 
 /*
- * Node 1 was lost before it could report that its task had started. It returns after the task has
- * been replaced.
+ * Node 1 is lost before it can report that its task has started. Its report arrives after the task
+ * has been replaced by one on node 2.
  */
-static void a_late_report_does_not_move_the_data_of_a_newer_task(void **state)
+static void a_late_report_does_not_change_the_recorded_data_location(void **state)
 {
 	struct world *w = world_new();
 	uint64_t service_id = create_database(w);
@@ -195,7 +200,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
 			a_constraint_that_excludes_the_node_with_the_data_causes_a_warning),
-		cmocka_unit_test(a_late_report_does_not_move_the_data_of_a_newer_task),
+		cmocka_unit_test(a_late_report_does_not_change_the_recorded_data_location),
 		cmocka_unit_test(a_task_goes_to_the_node_where_its_volume_was_used_last),
 	};
 

@@ -2,13 +2,13 @@
 // with: lib/msg_text.c lib/transcript.c
 /*
  * Tests the leader's decisions and the messages to agents, one rule at a time. The transcripts in
- * data/decisions (lib/transcript.h) set up a state and show how it changes; `commands` below lists
- * the commands that they may use, and "; " separates commands on a line. Fields are written as in
- * lib/msg_text.h. Transcripts use words as IDs. The IDs that the leader generates are shown as @1,
- * @2…
+ * data/decisions (see lib/transcript.h) set up a state and show how it changes. The table
+ * `commands` below lists the commands that they may use; several on one line are separated by "; ".
+ * Fields are written as described in lib/msg_text.h. The IDs that a transcript chooses are words;
+ * those that the leader generates are shown as @1, @2 and so on.
  *
- * As in a real manager, a pass runs only when the leader asks for one. If the leader forgets to
- * ask, a change is missing from the transcript.
+ * As in a real manager, a pass runs only when the leader asks for one. So if the leader fails to
+ * ask, the test notices, because an expected change does not happen.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -156,7 +156,7 @@ static struct store *copy_store_to(struct store *target)
 	return target;
 }
 
-/* Returns a copy of the object without its ID, version and timestamps. The caller frees. */
+/* Returns a copy of the object without its ID, version and timestamps. The caller frees it. */
 static void *without_timestamps(const struct store_head *head)
 {
 	struct store_head *copy = msg_clone(&head->base);
@@ -304,7 +304,7 @@ static void do_task(char *args)
 	char *states;
 
 	t->revision_id = parse_id(&args);
-	t->service_id = t->revision_id / 36; /* drops the revision's last digit */
+	t->service_id = t->revision_id / 36; /* the revision ID without its last base-36 digit */
 	t->slot = (uint32_t)atoi(transcript_word(&args));
 	t->node_id = parse_id(&args);
 	states = transcript_word(&args);
@@ -392,8 +392,8 @@ static void do_restore(char *args)
 
 /*
  * Runs until nothing is left to do. Each pass is tried three times. The first attempt is refused.
- * The second is lost in a change of leader. The third is committed, but the leadership ends before
- * the leader hears of it.
+ * The second is lost when the leader changes. The third is committed, but the leader is deposed
+ * before it learns of the commit.
  */
 static void do_run_interrupted(char *args)
 {
@@ -461,7 +461,9 @@ static void do_pass(char *args)
 /* The only time zone is "East", which is an hour ahead of UTC. */
 static const struct sw_zone *find_zone(void *arg, const char *name)
 {
-	/* A TZif header and data block with a single local time type. A file has two of them. */
+	/*
+	 * A TZif header and data block with a single local time type. A file contains this twice.
+	 */
 	static const uint8_t block[51] = {
 		'T', 'Z', 'i', 'f', '2', [39] = 1, [43] = 1, [46] = 3600 >> 8, 3600 & 255};
 	sw_auto(sw_buf) struct sw_buf file = SW_BUF_INIT(MAX_TEXT);
@@ -678,7 +680,10 @@ static void format_message(const char *name, void *m, const char *edit, struct s
 	sw_buf_addc(out, '\n');
 }
 
-/* Shows only the ID of an object that is sent unchanged from the store. */
+/*
+ * Formats a message that an agent is sent. Objects that are copied unchanged from the store are
+ * shown only by their IDs.
+ */
 static void format_assignments(Pb__Assignments *m, struct sw_buf *b)
 {
 	assert_int_equal(m->version, store_index(fixture.store));
@@ -793,9 +798,10 @@ static void do_repeat(char *args)
 	}
 }
 
+/* Each comment gives the command's arguments, if any, and then its effect. */
 static const struct transcript_command commands[] = {
-	{"case", do_case}, /* TITLE: a new cluster with the nodes n1, n2 and n3, at time 100000 */
-	{"put", do_put},   /* KIND ID FIELDS: creates or edits an object */
+	{"case", do_case},     /* TITLE: starts a cluster of nodes n1 to n3, at time 100000 */
+	{"put", do_put},       /* KIND ID FIELDS: creates or edits an object */
 	{"remove", do_remove}, /* KIND ID… */
 	/* NAME SPEC: creates a service with the revision NAME1, or edits its spec */
 	{"service", do_service},
@@ -807,20 +813,20 @@ static const struct transcript_command commands[] = {
 	{"run-interrupted", do_run_interrupted}, /* like run, but every pass is interrupted */
 	/* [MS]: a new term begins, after MS milliseconds without a leader */
 	{"elect", do_elect},
-	{"restore", do_restore},   /* the state is replaced by its own snapshot */
+	{"restore", do_restore},   /* takes a snapshot of the state and restores it */
 	{"moves", do_moves},       /* SERVICE: shows the tasks that a rebalance would move */
 	{"events", do_events},     /* shows events from now on */
-	{"report", do_report},     /* TASK STATE FIELDS: a status from the task's node */
+	{"report", do_report},     /* TASK STATE FIELDS: the task's node sends a status */
 	{"describe", do_describe}, /* NODE FIELDS: the node sends its description */
 	{"silence", do_silence},   /* NODE: its heartbeats stop */
 	{"revive", do_revive},     /* NODE: its heartbeats resume */
 	{"refused", do_refused},   /* NODE: its host refuses a connection to the agent */
 	{"down", do_down},         /* NODE: a new leader finds it down */
-	{"applied", do_applied},   /* NODE…: they have applied the current state */
+	{"applied", do_applied},   /* NODE…: these nodes have applied the current state */
 	{"attach", do_attach},     /* NODE: its agent opens a session */
-	{"send", do_send},         /* [quietly]: shows what attached agents are sent */
+	{"send", do_send},         /* [quietly]: shows the messages to attached agents */
 	{"repeat", do_repeat},     /* N COMMAND: runs it N times, with % replaced by 1 to N */
-	/* refuses passes as too large, until the leader limits each to one row */
+	/* refuses each pass as too large, until the leader limits passes to one row of the store */
 	{"limit-rows", do_limit_rows},
 	{"pass", do_pass},       /* shows a single pass */
 	{"count", do_count},     /* KIND: shows how many such objects exist */

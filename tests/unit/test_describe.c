@@ -16,7 +16,10 @@
 
 #include <cmocka.h>
 
-/* uname and statfs are replaced with fakes, so that the results don't depend on the host. */
+/*
+ * The C library's uname() and statfs() are replaced with fakes, so that the results don't depend on
+ * the host.
+ */
 static const char *fake_machine = "x86_64";
 
 int uname(struct utsname *ret)

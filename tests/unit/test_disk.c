@@ -49,7 +49,7 @@ int uv_timer_start(uv_timer_t *t, uv_timer_cb cb, uint64_t timeout, uint64_t rep
 	return real_start(t, cb, 1, repeat);
 }
 
-/* A fake container is just its ID string. */
+/* A pointer to a fake container is really a pointer to its ID string. */
 void tasks_each_container(const struct tasks *tasks,
 			  void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
 				     void *arg),
@@ -78,7 +78,7 @@ static void disk_on_changed(void *arg, bool full)
 }
 
 /* Sets the free space and waits for 20 checks. Returns the number of state changes so far. */
-static unsigned set_free_and_count_changes(uv_loop_t *loop, uint64_t free_bytes)
+static unsigned set_free_space_and_count_changes(uv_loop_t *loop, uint64_t free_bytes)
 {
 	fake_disk.free = free_bytes;
 	for (unsigned end = fake_disk.n_checks + 20; fake_disk.n_checks < end;)
@@ -88,7 +88,9 @@ static unsigned set_free_and_count_changes(uv_loop_t *loop, uint64_t free_bytes)
 
 static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 {
-	/* These are never freed. They are static so that the leak sanitizer can reach them. */
+	/*
+	 * These are never freed. They are static so that the leak sanitizer does not report them.
+	 */
 	static uv_loop_t loop;
 	static const struct disk *disk;
 	char dir[] = "/tmp/test_disk.XXXXXX";
@@ -102,17 +104,17 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	assert_int_equal(vol_open(dir, &env.volumes, &err), 0);
 	fake_disk.free = 40 * MB;
 	disk = disk_new(&env);
-	assert_int_equal(set_free_and_count_changes(&loop, 32 * MB), 0);
+	assert_int_equal(set_free_space_and_count_changes(&loop, 32 * MB), 0);
 	fake_disk.unreadable = true;
-	assert_int_equal(set_free_and_count_changes(&loop, 0), 0);
+	assert_int_equal(set_free_space_and_count_changes(&loop, 0), 0);
 	fake_disk.unreadable = false;
 	fake_disk.free = 32 * MB - 1;
 	while (fake_disk.n_changes == 0) /* waits for the scan of the disk to end */
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_true(fake_disk.reported_full);
 	assert_string_equal(disk_problem(disk), "the disk of node n1 is full");
-	assert_int_equal(set_free_and_count_changes(&loop, 64 * MB - 1), 1);
-	assert_int_equal(set_free_and_count_changes(&loop, 64 * MB), 2);
+	assert_int_equal(set_free_space_and_count_changes(&loop, 64 * MB - 1), 1);
+	assert_int_equal(set_free_space_and_count_changes(&loop, 64 * MB), 2);
 	assert_false(fake_disk.reported_full);
 	assert_null(disk_problem(disk));
 	vol_close(env.volumes);
@@ -152,7 +154,7 @@ static void the_largest_consumer_of_a_full_disk_is_named(void **state)
 	fake_disk.free = 10 * MB;
 	fake_disk.n_changes = 0;
 	disk = disk_new(&env);
-	assert_int_equal(set_free_and_count_changes(&loop, 10 * MB), 0);
+	assert_int_equal(set_free_space_and_count_changes(&loop, 10 * MB), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *folder = sw_asprintf("%s/%s", dir, rows[i][0]),
 				 *file = sw_asprintf("%s/file", folder);
@@ -161,11 +163,11 @@ static void the_largest_consumer_of_a_full_disk_is_named(void **state)
 		assert_int_equal(sw_write_file_nosync(file, content, sizeof content, 0600, NULL),
 				 0);
 		fake_disk.n_changes = 0;
-		while (set_free_and_count_changes(&loop, 9 * MB) == 0)
+		while (set_free_space_and_count_changes(&loop, 9 * MB) == 0)
 			continue;
 		assert_non_null(strstr(disk_problem(disk), rows[i][1]));
-		assert_int_equal(set_free_and_count_changes(&loop, 19 * MB), 1);
-		assert_int_equal(set_free_and_count_changes(&loop, 20 * MB), 2);
+		assert_int_equal(set_free_space_and_count_changes(&loop, 19 * MB), 1);
+		assert_int_equal(set_free_space_and_count_changes(&loop, 20 * MB), 2);
 		unlink(file);
 	}
 	vol_close(env.volumes);

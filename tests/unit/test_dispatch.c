@@ -36,15 +36,15 @@ struct fixture {
 	uint64_t index, node_id;
 	void (*report_cb)(void *arg, int rc, uint64_t index);
 	void *report_arg;
-	/* What the agent and the leader have received. */
-	char auth_letter;             /* first letter of the latest registry credentials */
-	unsigned n_auth_messages;     /* messages with credentials */
-	unsigned n_reports;           /* reports that the leader received */
-	size_t max_report_bytes;      /* packed size of the largest report */
-	unsigned n_statuses_received; /* statuses in the reports */
-	bool fail_next_report;        /* makes the next report with statuses fail */
-	bool report_fails;            /* the report in flight will fail */
-	size_t message_length;        /* the length of the status message in the last report */
+	/* What the agent and the leader have received, and how the leader responds. */
+	char credentials_letter;         /* first letter of the latest registry credentials */
+	unsigned n_credentials_received; /* counts the messages with credentials */
+	unsigned n_reports;              /* reports that the leader received */
+	size_t max_report_bytes;         /* packed size of the largest report */
+	unsigned n_statuses_received;    /* statuses in the reports */
+	bool fail_next_report;           /* makes the next report with statuses fail */
+	bool report_fails;               /* the report in flight will fail */
+	size_t message_length;           /* the length of the status message in the last report */
 	bool autolock, has_unlock_key;
 	bool isolated; /* there is no leader, so all reports fail */
 	/* as text: messages to the agent (except assignments), and reports to the leader */
@@ -116,8 +116,8 @@ static void add_cluster_and_node(struct fixture *f, struct store_tx *tx)
 }
 
 /*
- * Stores registry credentials that consist of `n` copies of `letter`. The agent's task needs them,
- * so this causes new assignments.
+ * Stores registry credentials that consist of `n` copies of `letter`. The agent's task needs these
+ * credentials, so the agent is sent new assignments.
  */
 static void store_credentials(struct fixture *f, char letter, size_t n)
 {
@@ -148,8 +148,8 @@ static void record_assignments(struct fixture *f, const Pb__Assignments *a)
 {
 	if (a->n_registries == 0)
 		return;
-	f->auth_letter = a->registries[0]->spec->auth[0];
-	f->n_auth_messages++;
+	f->credentials_letter = a->registries[0]->spec->auth[0];
+	f->n_credentials_received++;
 }
 
 static void agent_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -229,7 +229,7 @@ static void attach(struct fixture *f)
 	m.hello = &hello;
 	f->stream = rpc_call(f->channel, &dispatch_methods[0], 0, &agent_ops, f);
 	assert_true(rpc_stream_send(f->stream, &m.base));
-	while (f->n_auth_messages == 0 || f->n_reports == 0)
+	while (f->n_credentials_received == 0 || f->n_reports == 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
 }
 
@@ -306,7 +306,7 @@ static void an_agent_that_sends_nothing_gets_each_change(void **state)
 
 	for (char c = 'b'; c <= 'e'; c++) {
 		store_credentials(f, c, 1);
-		while (f->auth_letter != c)
+		while (f->credentials_letter != c)
 			uv_run(&f->loop, UV_RUN_ONCE);
 		settle(f);
 	}
@@ -316,28 +316,28 @@ static void an_agent_that_sends_nothing_gets_each_change(void **state)
 static void changes_wait_until_a_queued_message_has_been_sent(void **state)
 {
 	struct fixture *f = *state;
-	unsigned n_before = f->n_auth_messages;
+	unsigned n_before = f->n_credentials_received;
 
 	rpc_stream_pause(f->stream, true);
 	store_credentials(f, 'b', LARGE_SIZE);
 	settle(f);
 	store_credentials(f, 'c', 1);
 	settle(f);
-	assert_int_equal(f->n_auth_messages, n_before);
+	assert_int_equal(f->n_credentials_received, n_before);
 	rpc_stream_pause(f->stream, false);
-	while (f->auth_letter != 'c')
+	while (f->credentials_letter != 'c')
 		uv_run(&f->loop, UV_RUN_ONCE);
-	assert_int_equal(f->n_auth_messages, n_before + 2);
+	assert_int_equal(f->n_credentials_received, n_before + 2);
 }
 
-/* The list of managers is queued before the assignments. */
+/* The new list of managers is queued first, and the assignments must still follow it. */
 static void a_change_of_managers_does_not_hold_up_assignments(void **state)
 {
 	struct fixture *f = *state;
 
 	dispatch_managers_changed(f->dispatch);
 	store_credentials(f, 'b', 1);
-	while (f->auth_letter != 'b')
+	while (f->credentials_letter != 'b')
 		uv_run(&f->loop, UV_RUN_ONCE);
 }
 
@@ -347,10 +347,10 @@ static void assignments_of_any_size_arrive(void **state)
 	struct fixture *f = *state;
 
 	store_credentials(f, 'b', 40 << 20);
-	while (f->auth_letter != 'b')
+	while (f->credentials_letter != 'b')
 		uv_run(&f->loop, UV_RUN_ONCE);
 	store_credentials(f, 'c', 1);
-	while (f->auth_letter != 'c')
+	while (f->credentials_letter != 'c')
 		uv_run(&f->loop, UV_RUN_ONCE);
 	assert_false(f->ended);
 }
@@ -381,7 +381,7 @@ static bool send_statuses(struct fixture *f, uint64_t first_task_id, size_t n, s
 	return rpc_stream_send(f->stream, &m.base);
 }
 
-/* A report over the RPC size limit would never arrive, and neither would the heartbeats in it. */
+/* If a report exceeded the RPC size limit, it and the heartbeats in it would never arrive. */
 static void a_report_to_the_leader_fits_in_one_message(void **state)
 {
 	struct fixture *f = *state;
@@ -412,7 +412,7 @@ static void unacknowledged_reports_are_repeated(void **state)
 	assert_int_equal(f->n_statuses_received, 2);
 }
 
-static void reports_on_tasks_of_other_nodes_are_ignored(void **state)
+static void statuses_for_tasks_of_other_nodes_are_ignored(void **state)
 {
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, 1);
@@ -433,7 +433,9 @@ static void expect_end(struct fixture *f, int code)
 	assert_int_equal(f->end_status.code, code);
 }
 
-/* A description is stored in the node's object, so a long one would bloat every write to it. */
+/*
+ * The description is part of the stored node, so a long one would bloat every write of that node.
+ */
 static void long_descriptions_are_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -467,7 +469,7 @@ static void a_flood_of_empty_statuses_is_refused(void **state)
 	expect_end(f, SW_EINVAL);
 }
 
-static void the_size_of_a_message_is_bounded(void **state)
+static void an_oversized_message_from_an_agent_ends_its_session(void **state)
 {
 	struct fixture *f = *state;
 
@@ -608,13 +610,16 @@ static void a_session_ends_when_it_is_replaced_or_cannot_be_served(void **state)
 {
 	struct fixture *f = *state;
 
-	/* The new session replaces the old one, and is ahead of the manager's state. */
+	/*
+	 * The new session replaces the old one. It can't be served, because the agent has seen a
+	 * newer state than the manager has.
+	 */
 	attach_again(f, "hello { seen: 1000 }");
 	expect_end(f, SW_ECANCELED);
 	f->ended = false;
 	mono_shift_ms += 3000;
 	expect_end(f, SW_EUNAVAIL);
-	assert_int_equal(f->n_auth_messages, 1);
+	assert_int_equal(f->n_credentials_received, 1);
 	put_object(f, PB__KIND__KIND_NODE, f->node_id, NULL);
 	attach_again(f, "hello { }");
 	expect_end(f, SW_ENOTFOUND);
@@ -634,12 +639,13 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(unacknowledged_reports_are_repeated, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(reports_on_tasks_of_other_nodes_are_ignored, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(statuses_for_tasks_of_other_nodes_are_ignored,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(long_descriptions_are_refused, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_flood_of_empty_statuses_is_refused, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(the_size_of_a_message_is_bounded, setup, teardown),
+		cmocka_unit_test_setup_teardown(an_oversized_message_from_an_agent_ends_its_session,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_worker_does_not_get_the_unlock_key, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(an_agent_learns_of_roles_keys_and_revocations,

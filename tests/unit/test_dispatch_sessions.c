@@ -303,7 +303,7 @@ static void a_removed_worker_is_notified_at_once(void **state)
 }
 
 /* The first agent must receive `text`, but not while its stream is full. */
-static void expect_sent_once_writable(const char *text)
+static void expect_sent_when_writable(const char *text)
 {
 	agent1->full = true;
 	assert_false(has_received(agent1, text));
@@ -315,11 +315,11 @@ static void messages_that_a_full_stream_refused_are_sent_later(void **state)
 {
 	(void)state;
 	dispatch_managers_changed(fixture.dispatch);
-	expect_sent_once_writable("m1");
+	expect_sent_when_writable("m1");
 	put_object(PB__KIND__KIND_REVOCATION, 1, "");
-	expect_sent_once_writable("roster");
+	expect_sent_when_writable("roster");
 	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_FAILED");
-	expect_sent_once_writable("TASK_FAILED");
+	expect_sent_when_writable("TASK_FAILED");
 }
 
 /* A batch of changes has at most 500 tasks. */
@@ -333,7 +333,7 @@ static void changes_are_sent_in_batches_but_a_snapshot_is_one_message(void **sta
 	assert_non_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
 	sw_buf_reset(&agent1->received);
 	open_session(agent1);
-	agent1->status = STILL_OPEN; /* ending the old session changed this status */
+	agent1->status = STILL_OPEN; /* reset, because the old session ended on this stream */
 	agent_sends(agent1, "hello { seen: 1 }");
 	assert_true(has_received(agent1, "last"));
 	assert_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
@@ -351,7 +351,7 @@ static void changes_are_merged_while_a_message_is_queued(void **state)
 	assert_false(has_received(agent1, "first"));
 }
 
-/* Returns `prefix` followed by a word of `n` letters. The caller frees. */
+/* Returns `prefix` followed by a word of `n` letters. The caller frees the result. */
 static char *with_long_word(const char *prefix, size_t n)
 {
 	char *text = sw_asprintf("%s%*s", prefix, (int)n, "");
@@ -369,7 +369,7 @@ static void each_large_message_is_sent_in_parts_from_offset_zero(void **state)
 	for (uint64_t id = 1; id <= 3; id += 2) {
 		put_object(PB__KIND__KIND_TASK, id, task);
 		put_object(PB__KIND__KIND_TASK, id + 1, task);
-		expect_sent_once_writable("last_part: true");
+		expect_sent_when_writable("last_part: true");
 		if (first_received == NULL)
 			first_received = sw_strdup(sw_buf_str(&agent1->received));
 		assert_string_equal(sw_buf_str(&agent1->received), first_received);
@@ -562,7 +562,7 @@ static void current_statuses_are_resent_after_a_failure_or_a_change_of_leader(vo
 	put_object(PB__KIND__KIND_TASK, 3, NULL);
 	run_loop_once();
 	dispatch_resend_reports(fixture.dispatch);
-	send_statuses(agent1, 1); /* nothing new, but shows that the agents are alive */
+	send_statuses(agent1, 1); /* nothing new; it only shows that the agent is alive */
 	send_statuses(agent2, 1);
 	run_loop_once();
 	expect_two_statuses_per_node();
@@ -582,10 +582,10 @@ static void a_description_is_resent_after_a_failure(void **state)
 }
 
 /*
- * The agent has moved to another manager, where it reported a new address and that task 1 is down.
- * Its old session must not overwrite either.
+ * The agent has moved to another manager, and has reported there that its address has changed and
+ * that task 1 is down. Its old session on this manager must not overwrite either fact.
  */
-static void a_stale_session_sends_a_new_leader_only_newer_task_states(void **state)
+static void a_stale_session_resends_only_task_states_newer_than_the_stored_ones(void **state)
 {
 	(void)state;
 	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_RUNNING down: true");
@@ -629,7 +629,7 @@ static void a_flood_of_statuses_is_bounded_and_does_not_hold_up_other_nodes(void
 	assert_int_equal(total, 20000 + 1);
 }
 
-static void a_report_has_at_most_two_thousand_rows(void **state)
+static void a_report_has_at_most_2000_statuses_and_descriptions_in_total(void **state)
 {
 	(void)state;
 	send_statuses(agent1, 2001);
@@ -786,7 +786,7 @@ static void an_agent_can_leave_while_its_report_is_in_flight(void **state)
 	assert_int_equal(fixture.report->n_nodes, 0);
 }
 
-static void an_agent_below_the_level_of_the_cluster_is_refused(void **state)
+static void an_agent_that_does_not_support_the_level_of_the_cluster_is_refused(void **state)
 {
 	(void)state;
 	store_set_supported_level(fixture.store, 2);
@@ -806,7 +806,8 @@ static void a_manager_without_state_refuses_agents(void **state)
 }
 
 /*
- * A Raft snapshot may contain revocations and role changes that this manager never saw as entries.
+ * A Raft snapshot may contain revocations and role changes whose log entries this manager never
+ * saw.
  */
 static void agents_are_brought_up_to_date_after_a_raft_snapshot(void **state)
 {
@@ -878,14 +879,16 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_description_is_resent_after_a_failure, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			a_stale_session_sends_a_new_leader_only_newer_task_states, setup, teardown),
+			a_stale_session_resends_only_task_states_newer_than_the_stored_ones, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_live_session_corrects_a_stale_description_in_the_store, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_flood_of_statuses_is_bounded_and_does_not_hold_up_other_nodes, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(a_report_has_at_most_two_thousand_rows, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			a_report_has_at_most_2000_statuses_and_descriptions_in_total, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(the_size_of_a_report_is_limited_to_one_mebibyte,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
@@ -910,8 +913,9 @@ int main(void)
 			a_new_session_on_an_isolated_manager_lasts_ten_seconds, setup, teardown),
 		cmocka_unit_test_setup_teardown(an_agent_can_leave_while_its_report_is_in_flight,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(an_agent_below_the_level_of_the_cluster_is_refused,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			an_agent_that_does_not_support_the_level_of_the_cluster_is_refused, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(a_manager_without_state_refuses_agents, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(agents_are_brought_up_to_date_after_a_raft_snapshot,

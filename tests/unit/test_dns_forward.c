@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * How a sandbox's queries for external names are forwarded. The test runs in its own network
- * namespace so that it can listen on port 53.
+ * Tests how a sandbox's queries for external names are forwarded. The program runs in its own
+ * network namespace so that it can listen on port 53.
  */
 #include "base/mem.h"
 #include "overlay/dns_msg.h"
@@ -74,10 +74,10 @@ static void answer_query(int fd, uint8_t rcode)
 }
 
 /*
- * When the container has its own DNS servers, there are three: the first has a closed port, the
- * second never answers, and the third works.
+ * In the rows that give the container its own DNS servers, the first server's port is closed, the
+ * second server never answers, and the third works.
  */
-static void queries_are_forwarded_unless_the_container_is_internal(void **state)
+static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 {
 	/* The response code shows which server has answered. */
 	enum { SERVFAIL = 2, FROM_HOST = 8, FROM_CONTAINER = 9 };
@@ -247,7 +247,7 @@ static void forwarded_queries_have_random_ids(void **state)
 	assert_true(varies);
 }
 
-static void truncated_headers_and_responses_are_ignored(void **state)
+static void responses_and_truncated_headers_from_a_client_are_ignored(void **state)
 {
 	static const uint8_t fragment[DNS_HEADER_SIZE - 1] = {7};
 	static const uint8_t response[DNS_HEADER_SIZE] = {8, 0, 0x80};
@@ -374,14 +374,15 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(queries_are_forwarded_unless_the_container_is_internal),
+		cmocka_unit_test(queries_are_forwarded_only_if_the_container_has_egress),
 		cmocka_unit_test_teardown(at_most_three_servers_are_tried_for_four_seconds_each,
 					  teardown),
 		cmocka_unit_test_teardown(a_dotless_name_gets_nxdomain_if_no_server_answers,
 					  teardown),
 		cmocka_unit_test_teardown(unusable_servers_are_skipped_immediately, teardown),
 		cmocka_unit_test_teardown(forwarded_queries_have_random_ids, teardown),
-		cmocka_unit_test_teardown(truncated_headers_and_responses_are_ignored, teardown),
+		cmocka_unit_test_teardown(responses_and_truncated_headers_from_a_client_are_ignored,
+					  teardown),
 		cmocka_unit_test_teardown(
 			other_sandboxes_may_have_eight_pending_queries_during_a_flood, teardown),
 		cmocka_unit_test_teardown(changes_to_resolv_conf_take_effect, teardown),

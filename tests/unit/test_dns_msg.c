@@ -1,5 +1,5 @@
 // links: overlay
-/* Reading and writing DNS messages, checked byte by byte (RFC 1035, RFC 6891). */
+/* Tests reading and writing DNS messages, byte by byte (RFC 1035, RFC 6891). */
 #include "base/mem.h"
 #include "overlay/dns_msg.h"
 
@@ -20,7 +20,7 @@
 /* An EDNS record. `size` is the largest UDP answer that the sender accepts, as two bytes. */
 #define OPT(size) "\0\0\51" size "\0\0\0\0\0\0"
 
-/* ID 0x0102, recursion desired, answers of up to 1,024 bytes. */
+/* A query with ID 0x0102 that asks for recursion and accepts answers of up to 1,024 bytes. */
 static const uint8_t query[] = "\1\2\1\0"
 			       "\0\1\0\0\0\0\0\1" QUESTION OPT("\4\0");
 enum { QUERY_SIZE = sizeof query - 1, QUESTION_END = DNS_HEADER_SIZE + sizeof QUESTION - 1 };
@@ -51,10 +51,10 @@ static void truncated_and_malformed_queries_are_refused(void **state)
 		{2, 0x81},           /* a response */
 		{5, 2},              /* two questions */
 		{7, 1},              /* an answer */
-		{9, 1},              /* a missing record */
+		{9, 1},              /* announces a record that is missing */
 		{12, 0xc0},          /* a compression pointer */
 		{14, '.'},           /* a dot in a label */
-		{QUERY_SIZE - 1, 1}, /* data beyond the end */
+		{QUERY_SIZE - 1, 1}, /* a data length that runs past the end */
 	};
 	struct dns_query q;
 	uint8_t copy[QUERY_SIZE];
@@ -93,7 +93,7 @@ static void nothing_is_read_beyond_the_end_of_a_message(void **state)
 	munmap(pages, 2 * page);
 }
 
-static void messages_and_record_labels_have_a_maximum_length(void **state)
+static void oversized_messages_and_oversized_labels_in_records_are_refused(void **state)
 {
 	static uint8_t packet[DNS_MESSAGE_MAX + 1];
 	struct dns_query q;
@@ -237,7 +237,7 @@ static void service_names_may_contain_underscores_and_hyphens(void **state)
 	assert_string_equal(q.name, "s_w-1");
 }
 
-static void names_and_labels_have_a_maximum_length(void **state)
+static void oversized_names_and_labels_in_the_question_are_refused(void **state)
 {
 	static const struct {
 		uint8_t label_lengths[5];
@@ -279,8 +279,8 @@ int main(void)
 		cmocka_unit_test(the_name_in_a_query_is_converted_to_lower_case),
 		cmocka_unit_test(truncated_and_malformed_queries_are_refused),
 		cmocka_unit_test(nothing_is_read_beyond_the_end_of_a_message),
-		cmocka_unit_test(messages_and_record_labels_have_a_maximum_length),
-		cmocka_unit_test(names_and_labels_have_a_maximum_length),
+		cmocka_unit_test(oversized_messages_and_oversized_labels_in_records_are_refused),
+		cmocka_unit_test(oversized_names_and_labels_in_the_question_are_refused),
 		cmocka_unit_test(other_records_are_skipped_but_a_second_opt_is_refused),
 		cmocka_unit_test(an_answer_repeats_the_question),
 		cmocka_unit_test(an_answer_has_no_flags_or_records_that_were_not_requested),

@@ -1,5 +1,8 @@
 // links: overlay
-/* The embedded DNS server: the order of shutdown, and queries that must wait for network rules. */
+/*
+ * Tests the embedded DNS server: the order of shutdown, and queries that must wait for network
+ * rules.
+ */
 #include "base/mem.h"
 #include "overlay/dns_msg.h"
 #include "overlay/dns_server.h"
@@ -36,7 +39,7 @@ static size_t stub_no_views(void *arg, uint64_t task_id, const struct view **ret
 
 /*
  * When the agent exits, it closes the sockets and the server in one loop iteration, but libuv
- * finishes closing their handles only in the next.
+ * does not finish closing their handles until the next iteration.
  */
 static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 {
@@ -77,7 +80,8 @@ static size_t stub_one_view(void *arg, uint64_t task_id, const struct view **ret
 	return 1;
 }
 
-static void feed_web_endpoint(void)
+/* Creates a view with one task of the service "web", whose network rules are not applied yet. */
+static void create_view_with_web_task(void)
 {
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
 
@@ -129,7 +133,7 @@ static void a_query_waits_for_the_network_rules_but_not_forever(void **state)
 		int server_fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0), client_fd, code = -1;
 		uv_loop_t loop;
 
-		feed_web_endpoint();
+		create_view_with_web_task();
 		assert_int_equal(uv_loop_init(&loop), 0);
 		server = dns_server_new(&loop, &closer, upstreams, stub_one_view, NULL);
 		assert_int_equal(
@@ -167,7 +171,7 @@ static void a_sandbox_may_have_512_deferred_queries(void **state)
 	uv_loop_t loop;
 
 	(void)state;
-	feed_web_endpoint();
+	create_view_with_web_task();
 	assert_int_equal(uv_loop_init(&loop), 0);
 	server = dns_server_new(&loop, &closer, (char *[]){"192.0.2.1", NULL}, stub_one_view, NULL);
 	assert_int_equal(bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);

@@ -62,7 +62,7 @@ static void edit_object(char *args)
 	msg_text_edit(objects[current_type], args);
 }
 
-/* ---- writing ---- */
+/* ---- converting to JSON ---- */
 
 static json_t *current_to_json(const struct docker_view *view)
 {
@@ -87,7 +87,9 @@ static json_t *current_to_json(const struct docker_view *view)
 	}
 }
 
-/* Prints a value on one line. An object that is too long for that is printed member by member. */
+/*
+ * Prints a value on one line. If an object does not fit, each of its members is printed separately.
+ */
 static void print_value(const char *path, json_t *json)
 {
 	sw_autofree char *text = json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY);
@@ -163,7 +165,7 @@ static void set_image(char *args)
 	print_paths(json_incref(image), (char[]){"RepoTags RepoDigests"});
 }
 
-/* ---- reading ---- */
+/* ---- converting from JSON ---- */
 
 static ProtobufCMessage *read_json(const char *type, const json_t *json, json_t *warnings,
 				   struct sw_error *err)

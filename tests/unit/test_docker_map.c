@@ -2,7 +2,8 @@
 // with: lib/msg_text.c
 /*
  * Tests the conversion between Docker's JSON and our messages, and the parsing of API paths and
- * queries. The JSON in this file uses single quotes.
+ * queries. For readability, the JSON in this file uses single quotes, which are converted before
+ * parsing.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -122,7 +123,10 @@ static void every_docker_field_survives_a_round_trip(void **state)
 static void an_update_keeps_fields_that_docker_lacks(void **state)
 {
 	static const struct {
-		/* A NULL `result` means that the stored spec is unchanged. */
+		/*
+		 * The spec `stored` is converted to JSON, `path` is set to `value`, and the JSON is
+		 * read back. `result` is the expected spec, or NULL if the spec must be unchanged.
+		 */
 		const char *stored, *path, *value, *result;
 	} cases[] = {
 		{IMAGE "depends_on { service: 'db' }", "Mode.Replicated.Replicas", "5",
@@ -143,7 +147,10 @@ static void an_update_keeps_fields_that_docker_lacks(void **state)
 		{IMAGE "update { parallelism: 3 progress_ms: 9 }", "UpdateConfig", "null",
 		 IMAGE "update { parallelism: 1 progress_ms: 9 }"},
 		{IMAGE "update { parallelism: 3 }", "UpdateConfig", "null", IMAGE},
-		/* Go omits zero values, and the CLI adds empty objects. */
+		/*
+		 * Clients written in Go omit zero values, and Docker's CLI adds empty objects.
+		 * Neither counts as a change.
+		 */
 		{IMAGE "update { monitor_ms: 0 }", "UpdateConfig", "{}"},
 		{IMAGE, "TaskTemplate.Resources", "{'Limits':{},'Reservations':{}}"},
 		{"task { container { image: 'i' } networks { network_id: 1net100000000 name: "
@@ -458,54 +465,54 @@ static void assert_routes(const char *const *requests, int rc, unsigned mask, un
 
 static void only_cluster_requests_need_a_manager(void **state)
 {
-	static const char *const cluster[] = {"GET /swarm",
-					      "GET /swarm/unlockkey",
-					      "GET /nodes",
-					      "GET /nodes/a",
-					      "GET /services",
-					      "GET /services/a",
-					      "GET /services/a/logs",
-					      "GET /tasks",
-					      "GET /tasks/a",
-					      "GET /tasks/a/logs",
-					      "GET /secrets",
-					      "GET /secrets/a",
-					      "GET /configs",
-					      "GET /configs/a",
-					      "GET /distribution/a/json",
-					      "POST /swarm/update",
-					      "POST /nodes/a/update",
-					      "POST /services/create",
-					      "POST /services/a/update",
-					      "POST /secrets/create",
-					      "POST /secrets/a/update",
-					      "POST /configs/create",
-					      "POST /configs/a/update",
-					      "POST /networks/create",
-					      "POST /volumes/create",
-					      "POST /containers/create",
-					      "DELETE /nodes/a",
-					      "DELETE /services/a",
-					      "DELETE /secrets/a",
-					      "DELETE /configs/a",
-					      "DELETE /networks/a",
-					      NULL};
-	static const char *const local[] = {"GET /info",
-					    "GET /events",
-					    "GET /system/df",
-					    "GET /networks/a",
-					    "GET /volumes",
-					    "GET /images/json",
-					    "GET /containers/json",
-					    "GET /containers/a/logs",
-					    "POST /swarm/unlock",
-					    "POST /build",
-					    "POST /images/create",
-					    NULL};
+	static const char *const cluster_requests[] = {"GET /swarm",
+						       "GET /swarm/unlockkey",
+						       "GET /nodes",
+						       "GET /nodes/a",
+						       "GET /services",
+						       "GET /services/a",
+						       "GET /services/a/logs",
+						       "GET /tasks",
+						       "GET /tasks/a",
+						       "GET /tasks/a/logs",
+						       "GET /secrets",
+						       "GET /secrets/a",
+						       "GET /configs",
+						       "GET /configs/a",
+						       "GET /distribution/a/json",
+						       "POST /swarm/update",
+						       "POST /nodes/a/update",
+						       "POST /services/create",
+						       "POST /services/a/update",
+						       "POST /secrets/create",
+						       "POST /secrets/a/update",
+						       "POST /configs/create",
+						       "POST /configs/a/update",
+						       "POST /networks/create",
+						       "POST /volumes/create",
+						       "POST /containers/create",
+						       "DELETE /nodes/a",
+						       "DELETE /services/a",
+						       "DELETE /secrets/a",
+						       "DELETE /configs/a",
+						       "DELETE /networks/a",
+						       NULL};
+	static const char *const local_requests[] = {"GET /info",
+						     "GET /events",
+						     "GET /system/df",
+						     "GET /networks/a",
+						     "GET /volumes",
+						     "GET /images/json",
+						     "GET /containers/json",
+						     "GET /containers/a/logs",
+						     "POST /swarm/unlock",
+						     "POST /build",
+						     "POST /images/create",
+						     NULL};
 
 	(void)state;
-	assert_routes(cluster, 0, ROUTE_MANAGER, ROUTE_MANAGER);
-	assert_routes(local, 0, ROUTE_MANAGER | ROUTE_PRIVATE, 0);
+	assert_routes(cluster_requests, 0, ROUTE_MANAGER, ROUTE_MANAGER);
+	assert_routes(local_requests, 0, ROUTE_MANAGER | ROUTE_PRIVATE, 0);
 }
 
 static void container_routes_report_a_wrong_state_as_a_conflict(void **state)

@@ -1,5 +1,5 @@
 // links: agent
-/* Containers keep their access to the Docker API when the agent restarts. */
+/* Tests that containers keep their access to the Docker API when the agent restarts. */
 #include "agent/docker_socket.h"
 #include "base/fs.h"
 #include "base/listen.h"
@@ -57,8 +57,8 @@ static struct docker_socket *open_sockets(void)
 }
 
 /*
- * Starts a process that listens on `n` of the sockets. Each socket gets a hard link, which
- * simulates a container's mount.
+ * Starts a process that listens on `n` of the sockets. Each socket gets a hard link, which stands
+ * in for a bind mount into a container.
  */
 static pid_t start_listener(int n)
 {
@@ -158,7 +158,7 @@ static int enter_namespace(void **state)
 {
 	(void)state;
 	if (geteuid() != 0)
-		exit(77);
+		exit(77); /* CTest's code for a skipped test */
 	return unshare(CLONE_NEWNS) ?: mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) ?: uv_loop_init(&loop);
 }
 

@@ -2,9 +2,9 @@
 // with: lib/fake_manager.c lib/canned.c lib/msg_text.c lib/transcript.c
 // runs: swarm-dockerd swarm-tar
 /*
- * The Docker API, served by swarm-dockerd in front of a fake manager and agent
- * (lib/fake_manager.h). A request in the transcripts in data/dockerd (lib/transcript.h) has the
- * form
+ * Tests the Docker API by running swarm-dockerd against a fake manager and agent (see
+ * lib/fake_manager.h). The transcripts are in data/dockerd (see lib/transcript.h). A request in a
+ * transcript has the form
  *
  *     [read-only] METHOD PATH [BODY] [| FIELD...]
  *
@@ -14,8 +14,9 @@
  * the fake's replies, and "header" adds an HTTP header. These lines apply only to the next request;
  * "keep" makes the preceding answers the defaults for the rest of the file.
  *
- * A successful request is then repeated with each of its calls failing in turn. Failures that are
- * not reported to the client, or that are followed by more calls, are listed after "!".
+ * A request that succeeds is then repeated, with each of its RPC calls failing in turn. If the
+ * server hides such a failure from the client, or goes on to make more calls, the result says so on
+ * a line that begins with "!".
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -212,8 +213,9 @@ static void run_request(struct transcript *t, const char *line)
 	put_lines(t, "> ", fake->canned.requests, lookups, false);
 	put_response(t, response, fields);
 	/*
-	 * Some requests are not repeated with failures: an exec can start only once, HEAD can't
-	 * return an error message, and filters add no new calls.
+	 * Some requests are not repeated with failures: an exec instance can be started only once,
+	 * a response to HEAD can't carry an error message, and a request with filters makes the
+	 * same calls as one without.
 	 */
 	if (read_only_line == NULL && sw_skip_prefix(response, "HTTP/1.1 2") != NULL &&
 	    sw_skip_prefix(path, "/exec/") == NULL && !sw_streq(method, "HEAD") &&
@@ -260,7 +262,7 @@ static void requests_are_answered_as_in_their_transcripts(void **state)
 	assert_int_equal(transcripts_replay("dockerd", &ops), 0);
 }
 
-static int open_socket(int i)
+static int listen_on_socket(int i)
 {
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
@@ -284,7 +286,7 @@ static void start_dockerd(char *idle_timeout)
 	sw_autofree char *program = sw_sibling_path("swarm-dockerd");
 	char *argv[] = {program, "--run-dir", dir,          "--state-dir",
 			dir,     "--idle",    idle_timeout, NULL};
-	sw_autoclose int read_write_fd = open_socket(0), read_only_fd = open_socket(1);
+	sw_autoclose int read_write_fd = listen_on_socket(0), read_only_fd = listen_on_socket(1);
 	struct sw_error err;
 
 	stop_dockerd();
@@ -419,7 +421,7 @@ static void top_omits_the_processes_of_other_cgroups(void **state)
 	set_answers(answer);
 	assert_response(request, row);
 
-	/* This process now appears to be in another cgroup. */
+	/* Make this process appear to be in another cgroup. */
 	assert_int_equal(sw_write_file_nosync(fake_cgroup_file, "0::/other\n", 10, 0644, NULL), 0);
 	assert_int_equal(mount(fake_cgroup_file, own_cgroup_file, NULL, MS_BIND, NULL), 0);
 	response = send_request(false, request, &(struct sw_buf){0});
@@ -507,7 +509,7 @@ static void a_mounted_socket_or_a_client_keeps_the_server_running(void **state)
 		assert_int_equal(await_exit_or_calls(5), -1);
 		assert_int_equal(connect(fd, (struct sockaddr *)&sockets[i], sizeof *sockets), 0);
 		assert_int_equal(await_exit_or_calls(5), -1);
-		/* Comment out the answer, so that there are no containers. */
+		/* Turn the fake's "answer" line into a comment, so that it lists no containers. */
 		fake->canned.lines[0] = '#';
 		assert_int_equal(await_exit_or_calls(5), -1);
 		close(fd);
