@@ -59,7 +59,7 @@ check "every task runs version three" is "three " versions st_app
 check "--resolve-image rejects other values" says "expected always, changed or never" deploy --resolve-image sometimes
 
 echo "== the tag moves in the cluster"
-check "the image is built again under the same name" sh -c "sed -i 's/echo a/echo b/' '$work/ctx/Dockerfile'; printf 'FROM busybox\nRUN echo b >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n1 image build -q -t own/app:1 '$work/ctx'"
+check "the image is built again under the same name" sh -c "printf 'FROM busybox\nRUN echo b >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n1 image build -q -t own/app:1 '$work/ctx'"
 check "the stack is deployed" deploy
 check "every node runs the new image" is "b " versions st_own
 before=$(task_ids st_own)

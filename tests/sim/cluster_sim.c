@@ -179,7 +179,7 @@ static bool run_seed(void *arg, uint64_t seed)
 		world_heal(w);
 	passed = w->failure[0] == 0;
 	printf("seed %llu: %s, %llu entries, %zu services; checked %llu task stops, "
-	       "%llu task starts, %llu deploys\n",
+	       "%llu reachable tasks, %llu deploys\n",
 	       (unsigned long long)seed, passed ? "passed" : w->failure,
 	       (unsigned long long)w->max_applied, w->n_services,
 	       (unsigned long long)w->n_stops_checked, (unsigned long long)w->n_arrivals_checked,
