@@ -1,7 +1,7 @@
 // links: front
 /*
  * The Dockerfile front end: word expansion, parsing and build checks. Many cases come from the
- * tests of BuildKit, whose parser is our reference, and are read from the folder SW_CASES.
+ * tests of BuildKit, whose parser is our reference. They are read from the folder SW_CASES.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -40,7 +40,7 @@ static const char *string_field(const json_t *test_case, const char *key)
 /* ---- words ---- */
 
 /* Looks up a variable in `ctx`, a JSON array of "NAME=VALUE" strings. The last match wins. */
-static const char *env_get(void *ctx, const char *name)
+static const char *get_env_var(void *ctx, const char *name)
 {
 	size_t i;
 	json_t *entry;
@@ -64,7 +64,7 @@ static void run_word_cases(const char *file, bool split)
 	json_array_foreach (json_object_get(json, "cases"), i, test_case) {
 		json_t *env = json_object_get(test_case, "env"),
 		       *expected = json_object_get(test_case, "words"), *item;
-		struct bld_shell shell = {.get_var = env_get, .ctx = env};
+		struct bld_shell shell = {.get_var = get_env_var, .ctx = env};
 		const char *input = string_field(test_case, "input");
 		bool expect_ok = sw_streq(string_field(test_case, "expect"), "ok");
 		struct sw_error err = {0};
@@ -115,7 +115,7 @@ static const char *get_constant_var(void *ctx, const char *name)
 static void words_are_expanded_according_to_the_options(void **state)
 {
 	static const struct {
-		const char *text, *result; /* the word, or the end of the error message */
+		const char *text, *result; /* result: the expansion, or the end of the error */
 		struct bld_shell shell;
 	} rows[] = {
 		{"$u ${u} ${u/a/b} ${u//a/b}", "$u ${u} ${u/a/b} ${u//a/b}", {.keep_unset = true}},
@@ -144,7 +144,7 @@ static void words_are_expanded_according_to_the_options(void **state)
 		sw_autofree char *word = NULL;
 		struct sw_error err;
 
-		shell.get_var = env_get;
+		shell.get_var = get_env_var;
 		shell.ctx = env;
 		if (bld_shell_expand(&shell, rows[i].text, &word, &err) == 0)
 			assert_string_equal(word, rows[i].result);
@@ -228,7 +228,7 @@ static void put_quoted(struct sw_buf *b, const char *s)
 	sw_buf_addc(b, '"');
 }
 
-/* Prints an instruction as the reference parser's S-expression. */
+/* Prints an instruction as an S-expression, in the format of the reference parser. */
 static void dump_node(struct sw_buf *b, const struct bld_node *n)
 {
 	bool has_pairs = strcasecmp(n->name, "env") == 0 || strcasecmp(n->name, "label") == 0;
@@ -409,7 +409,7 @@ static void put_run_fields(json_t *object, const struct bld_instr *instr)
 	json_decref(used_flags);
 }
 
-static void put_health_fields(json_t *object, const struct bld_instr *instr)
+static void put_healthcheck_fields(json_t *object, const struct bld_instr *instr)
 {
 	char **args = instr->node->args;
 	json_t *health = json_object(), *test;
@@ -498,7 +498,7 @@ static json_t *instr_to_json(const struct bld_instr *instr)
 		json_object_set_new(object, "args", build_args_to_json(args));
 		break;
 	case BLD_HEALTHCHECK:
-		put_health_fields(object, instr);
+		put_healthcheck_fields(object, instr);
 		break;
 	case BLD_ONBUILD:
 		trigger = bld_instr_trigger_text(instr);
@@ -676,7 +676,7 @@ static void invalid_files_are_refused(void **state)
 static void unusual_files_are_parsed_or_refused(void **state)
 {
 	static const char *const rows[][2] = {
-		/* Each row has a file, and then either its last instruction or the error. */
+		/* Each row has a Dockerfile, and the dump of its last instruction or the error. */
 		{"FROM a AS Zz09-_.", "(from \"a\" \"AS\" \"Zz09-_.\")"},
 		{"FROM a\rAS\rb", "(from \"a\" \"AS\" \"b\")"},
 		{"FROM a\nCOPY --chown='a b'\\c -x y", "(copy [\"--chown=a bc\"] \"-x\" \"y\")"},
@@ -765,8 +765,8 @@ static void the_file_size_and_the_number_of_warnings_are_limited(void **state)
 }
 
 /*
- * Only stages with an index below `before` are searched. If two have the same name, the later one
- * wins.
+ * bld_stage_find searches only the stages with an index below `before`. If two have the same name,
+ * the later one wins.
  */
 static void stages_are_found_by_name_and_number(void **state)
 {
@@ -821,7 +821,7 @@ static void instructions_have_the_right_line_numbers(void **state)
 	json_decref(json);
 }
 
-static void a_message_shows_the_line_and_a_caret(void **state)
+static void a_diagnostic_shows_the_line_and_a_caret(void **state)
 {
 	static const char text[] = "FROM a\n\tFNTRYPOINT [\"x\"]\n";
 	struct bld_file f = {0};
@@ -1029,7 +1029,7 @@ int main(void)
 		cmocka_unit_test(the_file_size_and_the_number_of_warnings_are_limited),
 		cmocka_unit_test(stages_are_found_by_name_and_number),
 		cmocka_unit_test(instructions_have_the_right_line_numbers),
-		cmocka_unit_test(a_message_shows_the_line_and_a_caret),
+		cmocka_unit_test(a_diagnostic_shows_the_line_and_a_caret),
 		cmocka_unit_test(the_caret_marks_the_column_if_the_line_exists),
 		cmocka_unit_test(an_onbuild_trigger_owns_its_heredocs),
 		cmocka_unit_test(heredocs_keep_their_text),

@@ -49,11 +49,11 @@ static void every_form_of_a_line_is_parsed(void **state)
 		{"USES", "one two-h1"}, {"a_b.c-9", "xqy\n"},
 	};
 	struct sw_strmap variables = {0};
-	struct dotenv_position place;
+	struct dotenv_position position;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(dotenv_parse(text, &env, &variables, &place, &err), 0);
+	assert_int_equal(dotenv_parse(text, &env, &variables, &position, &err), 0);
 	assert_int_equal(variables.n, SW_COUNT(expected));
 	for (size_t i = 0; i < variables.n; i++) {
 		assert_string_equal(variables.entries[i].key, expected[i][0]);
@@ -72,10 +72,10 @@ static void the_last_line_needs_no_newline(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct sw_strmap variables = {0};
-		struct dotenv_position place;
+		struct dotenv_position position;
 		struct sw_error err;
 
-		assert_int_equal(dotenv_parse(rows[i][0], &env, &variables, &place, &err), 0);
+		assert_int_equal(dotenv_parse(rows[i][0], &env, &variables, &position, &err), 0);
 		assert_int_equal(variables.n, 1);
 		assert_string_equal(sw_strmap_get(&variables, "HOST"), rows[i][1]);
 		sw_strmap_fini(&variables, free);
@@ -88,16 +88,16 @@ static void values_are_limited_to_one_megabyte_in_total(void **state)
 	for (int excess = 0; excess <= 1; excess++) {
 		sw_autofree char *text = sw_asprintf("A=%0*d\nB=$A%.*s\n", 1 << 19, 0, excess, "-");
 		struct sw_strmap variables = {0};
-		struct dotenv_position place;
+		struct dotenv_position position;
 		struct sw_error err;
 
-		assert_int_equal(dotenv_parse(text, &env, &variables, &place, &err),
+		assert_int_equal(dotenv_parse(text, &env, &variables, &position, &err),
 				 excess ? SW_EINVAL : 0);
 		sw_strmap_fini(&variables, free);
 	}
 }
 
-static void errors_name_their_line(void **state)
+static void errors_give_their_line_and_column(void **state)
 {
 	static const struct {
 		const char *text;
@@ -114,14 +114,14 @@ static void errors_name_their_line(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct sw_strmap variables = {0};
-		struct dotenv_position place;
+		struct dotenv_position position;
 		struct sw_error err;
 
-		assert_int_equal(dotenv_parse(rows[i].text, &env, &variables, &place, &err),
+		assert_int_equal(dotenv_parse(rows[i].text, &env, &variables, &position, &err),
 				 SW_EINVAL);
 		assert_string_equal(err.msg, rows[i].message);
-		assert_int_equal(place.line, rows[i].line);
-		assert_int_equal(place.col, rows[i].col);
+		assert_int_equal(position.line, rows[i].line);
+		assert_int_equal(position.col, rows[i].col);
 		sw_strmap_fini(&variables, free);
 	}
 }
@@ -134,16 +134,17 @@ static void values_that_expand_without_bound_are_refused(void **state)
 {
 	struct sw_buf b = SW_BUF_INIT(4096);
 	struct sw_strmap variables = {0};
-	struct dotenv_position place;
+	struct dotenv_position position;
 	struct sw_error err;
 
 	(void)state;
 	sw_buf_adds(&b, "A0=0123456789abcdef\n");
 	for (int i = 1; i < 30; i++)
 		sw_buf_addf(&b, "A%d=$A%d$A%d\n", i, i - 1, i - 1);
-	assert_int_equal(dotenv_parse(sw_buf_str(&b), &env, &variables, &place, &err), SW_EINVAL);
+	assert_int_equal(dotenv_parse(sw_buf_str(&b), &env, &variables, &position, &err),
+			 SW_EINVAL);
 	assert_string_equal(err.msg, "the total size of the values exceeds 1 MB");
-	assert_int_equal(place.line, 17);
+	assert_int_equal(position.line, 17);
 	sw_buf_fini(&b);
 	sw_strmap_fini(&variables, free);
 }
@@ -155,7 +156,7 @@ int main(void)
 		cmocka_unit_test(the_last_line_needs_no_newline),
 		cmocka_unit_test(values_are_limited_to_one_megabyte_in_total),
 		cmocka_unit_test(values_that_expand_without_bound_are_refused),
-		cmocka_unit_test(errors_name_their_line),
+		cmocka_unit_test(errors_give_their_line_and_column),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -91,7 +91,7 @@ static void a_shim_must_reply_with_a_pid(void **state)
 	assert_int_equal(pid, 0);
 }
 
-static void the_host_file_limit_is_our_hard_rlimit(void **state)
+static void the_open_file_limit_is_the_hard_rlimit_of_this_process(void **state)
 {
 	struct rlimit limit;
 
@@ -105,7 +105,7 @@ static void the_host_file_limit_is_our_hard_rlimit(void **state)
 
 /*
  * A cgroup lists processes from other PID namespaces as PID 0. Signalling PID 0 would kill the
- * caller's process group, so the call is made in a child with its own session.
+ * caller's process group, so this test calls rt_cgroup_kill in a child with its own session.
  */
 static void processes_in_other_pid_namespaces_are_not_killed(void **state)
 {
@@ -162,7 +162,7 @@ int main(void)
 		cmocka_unit_test(log_prefixes_are_stripped_from_runtime_messages),
 		cmocka_unit_test(only_a_leading_timestamp_is_removed_from_a_message),
 		cmocka_unit_test(a_shim_must_reply_with_a_pid),
-		cmocka_unit_test(the_host_file_limit_is_our_hard_rlimit),
+		cmocka_unit_test(the_open_file_limit_is_the_hard_rlimit_of_this_process),
 		cmocka_unit_test(processes_in_other_pid_namespaces_are_not_killed),
 		cmocka_unit_test(a_runtime_reports_its_status_or_is_killed_at_the_deadline),
 		cmocka_unit_test(the_output_of_a_runtime_is_read_to_its_end),

@@ -1,7 +1,7 @@
 // links: agent manager cli
 /*
- * Tests that files which must survive a power failure are synced in the right order, and have the
- * right modes.
+ * Some files must survive a power failure. These tests check that they are synced in the right
+ * order, and have the right modes.
  */
 #include "agent/cluster/egress.h"
 #include "agent/cluster/identity.h"
@@ -48,7 +48,7 @@ int fdatasync(int fd)
 	return fsync(fd);
 }
 
-/* Checks that a call succeeded and synced the expected files, and then clears the record. */
+/* Checks that `rc` is 0 and that the expected files were synced, and then clears `synced`. */
 static void expect_synced(int rc, const char *expected)
 {
 	assert_int_equal(rc, 0);

@@ -17,7 +17,9 @@ static const struct egress_route routes[] = {
 	{"xup", 0xac160000, 16},             /* 172.22.0.0/16, on our own link to the gate */
 };
 
-/* Checks the choice on a host that has only the first `n_routes` of the routes above. */
+/*
+ * Checks which subnet is chosen on a host that has only the first `n_routes` of the routes above.
+ */
 static void expect_subnet(const char *expected, const char *previous, const char *gate_link,
 			  size_t n_routes)
 {
@@ -39,7 +41,7 @@ static void the_previous_subnet_is_kept_if_it_is_still_free(void **state)
 {
 	(void)state;
 	expect_subnet("172.25.0.0/16", "172.25.0.0/16", "xup", SW_COUNT(routes));
-	/* After a reboot, docker_gwbridge took our subnet first. */
+	/* After a reboot, docker_gwbridge took our previous subnet, so another one is chosen. */
 	expect_subnet("172.20.0.0/16", "172.18.0.0/16", "xup", SW_COUNT(routes));
 	/* The only route to this subnet is on our own interface, so the subnet is kept. */
 	expect_subnet("172.22.0.0/16", "172.22.0.0/16", "xup", SW_COUNT(routes));

@@ -99,7 +99,7 @@ static void creations_and_removals_produce_events(void **state)
 	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), 2);
 }
 
-static void an_update_event_has_the_state_and_an_optional_message(void **state)
+static void a_service_update_event_gives_the_state_and_any_message(void **state)
 {
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
@@ -212,7 +212,7 @@ static void the_oldest_events_are_removed(void **state)
 	assert_int_equal(last_event(f)->object_id, EVENTS_KEPT + 1000);
 }
 
-static void editing_a_generation_keeps_its_original_actor(void **state)
+static void editing_a_stack_generation_keeps_its_original_actor(void **state)
 {
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
@@ -237,14 +237,14 @@ int main(void)
 		cmocka_unit_test_setup_teardown(creations_and_removals_produce_events, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			an_update_event_has_the_state_and_an_optional_message, setup, teardown),
+			a_service_update_event_gives_the_state_and_any_message, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_event_for_a_failed_task_gives_the_reason, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(events_beyond_the_limit_are_summarized, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(events_are_trimmed_in_batches, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_oldest_events_are_removed, setup, teardown),
-		cmocka_unit_test_setup_teardown(editing_a_generation_keeps_its_original_actor,
+		cmocka_unit_test_setup_teardown(editing_a_stack_generation_keeps_its_original_actor,
 						setup, teardown),
 	};
 

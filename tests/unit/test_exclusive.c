@@ -52,7 +52,7 @@ static void a_write_that_removes_a_name_is_exclusive(void **state)
 	world_free(w);
 }
 
-/* Neither service is in the store yet, so they are checked against each other. */
+/* A new stack's services are not in the store yet, so they must be checked against each other. */
 static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void **state)
 {
 	const Pb__PublishMode ingress = PB__PUBLISH_MODE__PUBLISH_INGRESS,
@@ -100,8 +100,8 @@ static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void *
 	world_free(w);
 }
 
-/* Deploys the stack with these published ports; 0 means none. */
-static void deploy_ports(struct world *w, uint32_t web_port, uint32_t db_port)
+/* Deploys a stack whose services "web" and "db" publish the given ports; 0 means no port. */
+static void deploy_with_ports(struct world *w, uint32_t web_port, uint32_t db_port)
 {
 	Pb__StackSpec *spec = new_stack("web:1", "one");
 
@@ -141,8 +141,8 @@ static void a_port_can_move_between_services_in_one_deploy(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(deploys); i++) {
-		deploy_ports(w, deploys[i].web, deploys[i].db);
-		for (int passes = 0; passes < 2; passes++) {
+		deploy_with_ports(w, deploys[i].web, deploys[i].db);
+		for (int pass = 0; pass < 2; pass++) {
 			if (deploys[i].web != 0)
 				expect_port_owner(w, deploys[i].web, "shop_web");
 			if (deploys[i].db != 0)
@@ -161,7 +161,7 @@ static void the_port_of_a_pruned_service_is_free(void **state)
 	Pb__StackApplyReply *reply = new_reply();
 
 	(void)state;
-	deploy_ports(w, 8080, 0);
+	deploy_with_ports(w, 8080, 0);
 	run_pass(w);
 	msg_set_str(&spec->services[0]->name, "shop_front");
 	publish(spec->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
@@ -178,8 +178,8 @@ static void the_port_of_a_pruned_service_is_free(void **state)
 }
 
 /*
- * A node holds a host-mode port until the task has ended. A single deploy cannot both remove the
- * service and wait for that, so the service must be removed beforehand.
+ * A node holds a host-mode port until the task that uses it has ended. A single deploy cannot both
+ * remove the service and wait for its tasks to end, so the service must be removed beforehand.
  */
 static void a_host_port_is_free_only_after_its_service_is_removed(void **state)
 {
@@ -226,8 +226,9 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	create_network.spec = &net;
 	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
 	/*
-	 * Of these three edits, only the one that retires the network (step 1) is exclusive:
-	 * retiring releases the network's name, while the other edits claim and release nothing.
+	 * Step 1 retires the network, that is, marks it for removal once it is unused. Only that
+	 * edit is exclusive: retiring releases the network's name, while the other edits claim and
+	 * release nothing.
 	 */
 	for (int step = 0; step < 3; step++) {
 		Pb__Network *n;
@@ -253,7 +254,7 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	world_free(w);
 }
 
-static void a_stack_write_is_exclusive_only_if_a_label_creates_the_stack(void **state)
+static void a_stack_change_is_exclusive_only_if_a_label_creates_the_stack(void **state)
 {
 	struct world *w = world_new();
 	Pb__SecretCreateRequest create = PB__SECRET_CREATE_REQUEST__INIT;
@@ -284,7 +285,7 @@ static void a_stack_write_is_exclusive_only_if_a_label_creates_the_stack(void **
 	world_free(w);
 }
 
-/* If such writes were not exclusive, two of them could both see the same port as free. */
+/* If writes that claim a port were not exclusive, two of them could see the same port as free. */
 static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 {
 	struct world *w = world_new();
@@ -380,8 +381,8 @@ static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 }
 
 /*
- * In Docker, a removed service disappears immediately. Here it releases its port immediately, but
- * keeps its name and its network for a moment longer.
+ * In Docker, a removed service disappears immediately. In this project, it releases its port
+ * immediately, but keeps its name and its network for a moment longer.
  */
 static void a_removed_service_frees_its_port_before_its_name(void **state)
 {
@@ -447,7 +448,7 @@ int main(void)
 		cmocka_unit_test(the_port_of_a_pruned_service_is_free),
 		cmocka_unit_test(a_host_port_is_free_only_after_its_service_is_removed),
 		cmocka_unit_test(requesting_an_address_or_retiring_a_network_is_exclusive),
-		cmocka_unit_test(a_stack_write_is_exclusive_only_if_a_label_creates_the_stack),
+		cmocka_unit_test(a_stack_change_is_exclusive_only_if_a_label_creates_the_stack),
 		cmocka_unit_test(a_write_that_claims_a_unique_value_is_exclusive),
 		cmocka_unit_test(fixed_addresses_of_different_services_must_not_overlap),
 		cmocka_unit_test(a_removed_service_frees_its_port_before_its_name),

@@ -37,7 +37,7 @@ struct fixture {
 	uv_loop_t loop;
 	struct rt rt;
 	struct rt_container container;
-	struct rt_process_result end;
+	struct rt_process_result result;
 	bool ended;
 };
 
@@ -84,11 +84,11 @@ static int teardown(void **state)
 	return 0;
 }
 
-static void process_on_end(const struct rt_process_result *e, void *ctx)
+static void process_on_end(const struct rt_process_result *result, void *ctx)
 {
 	struct fixture *f = ctx;
 
-	f->end = *e;
+	f->result = *result;
 	f->ended = true;
 }
 
@@ -118,8 +118,8 @@ static void a_command_adds_its_environment_to_that_of_the_container(void **state
 	json_t *process;
 
 	run_process(f, copying_runtime, &spec);
-	assert_true(f->end.started);
-	assert_int_equal(f->end.code, 3);
+	assert_true(f->result.started);
+	assert_int_equal(f->result.code, 3);
 	assert_int_equal(sw_read_file(path, 4096, &text, NULL, &err), 0);
 	process = json_loads(text, 0, NULL);
 	free(take_ptr(&text));
@@ -139,9 +139,9 @@ static void a_missing_command_is_reported(void **state)
 	struct fixture *f = *state;
 
 	run_process(f, failing_runtime, &spec);
-	assert_false(f->end.started);
-	assert_int_equal(f->end.code, 127);
-	assert_string_equal(f->end.reason, "exec: \"nothing\": not found");
+	assert_false(f->result.started);
+	assert_int_equal(f->result.code, 127);
+	assert_string_equal(f->result.reason, "exec: \"nothing\": not found");
 }
 
 static void a_node_runs_at_most_256_commands_and_only_in_running_containers(void **state)

@@ -14,9 +14,9 @@
 
 #include <cmocka.h>
 
-static Pb__KeyValue tier = {PROTOBUF_C_MESSAGE_INIT(&pb__key_value__descriptor), (char *)"tier",
-			    (char *)"front"};
-static Pb__KeyValue *const labels[] = {&tier};
+static Pb__KeyValue tier_label = {PROTOBUF_C_MESSAGE_INIT(&pb__key_value__descriptor),
+				  (char *)"tier", (char *)"front"};
+static Pb__KeyValue *const labels[] = {&tier_label};
 static const struct expand_values values = {
 	.service_id = 1,
 	.task_id = 2,
@@ -92,7 +92,7 @@ static void the_slot_of_a_global_task_is_its_node_id(void **state)
 	msg_free(&c->base);
 }
 
-static void errors_name_the_position(void **state)
+static void errors_say_which_setting_is_wrong(void **state)
 {
 	Pb__ContainerSpec *c = make_container();
 	json_t *data = expand_build_data(&values);
@@ -181,7 +181,7 @@ static int render(const char *text, char **ret, size_t *ret_len, struct sw_error
 	return rc;
 }
 
-static void assert_content(const char *text, const char *expected, size_t expected_len)
+static void assert_renders_as(const char *text, const char *expected, size_t expected_len)
 {
 	const ProtobufCBinaryData in = {strlen(text), (uint8_t *)text};
 	struct sw_error err = {0};
@@ -198,12 +198,12 @@ static void assert_content(const char *text, const char *expected, size_t expect
 static void templates_can_read_env_secrets_and_configs(void **state)
 {
 	(void)state;
-	assert_content("p={{env \"PORT\"}}{{env \"NONE\"}}", "p=80", 4);
-	assert_content("{{secret \"pw\"}}{{secret \"shop_pw\"}}", "pw\npw\n", 6);
-	assert_content("{{config \"/etc/bin\"}}!", "a\0\xff!", 4);
-	assert_content("{{.Service.Name}}", "shop_web", 8);
-	/* A target takes precedence over a name. */
-	assert_content("{{config \"away\"}}", "a\0\xff", 3);
+	assert_renders_as("p={{env \"PORT\"}}{{env \"NONE\"}}", "p=80", 4);
+	assert_renders_as("{{secret \"pw\"}}{{secret \"shop_pw\"}}", "pw\npw\n", 6);
+	assert_renders_as("{{config \"/etc/bin\"}}!", "a\0\xff!", 4);
+	assert_renders_as("{{.Service.Name}}", "shop_web", 8);
+	/* "away" is the target of one config and the name of another; the target wins. */
+	assert_renders_as("{{config \"away\"}}", "a\0\xff", 3);
 }
 
 static void a_template_that_fails_gives_the_reason(void **state)
@@ -227,7 +227,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_placeholder_expands_to_its_value),
 		cmocka_unit_test(the_slot_of_a_global_task_is_its_node_id),
-		cmocka_unit_test(errors_name_the_position),
+		cmocka_unit_test(errors_say_which_setting_is_wrong),
 		cmocka_unit_test(long_hostnames_are_refused),
 		cmocka_unit_test(templates_can_read_env_secrets_and_configs),
 		cmocka_unit_test(a_template_that_fails_gives_the_reason),

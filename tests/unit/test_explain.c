@@ -185,7 +185,7 @@ static void a_node_without_a_runtime_is_explained(void **state)
 	expect_reason(f, "not available for new tasks (OCI runtime x is missing)");
 }
 
-static void a_full_node_is_explained(void **state)
+static void a_node_with_insufficient_resources_is_explained(void **state)
 {
 	struct fixture *f = *state;
 
@@ -259,7 +259,7 @@ static void a_node_at_the_replica_limit_is_explained(void **state)
 }
 
 /*
- * Regression test: this reason has no details, which used to crash the manager.
+ * Regression test: an explanation without details, like the one below, used to crash the manager.
  */
 static void a_node_that_cannot_encrypt_is_explained(void **state)
 {
@@ -289,7 +289,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_node_that_is_down_is_explained, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_node_without_a_runtime_is_explained, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_full_node_is_explained, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_node_with_insufficient_resources_is_explained,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_node_that_denies_a_privilege_is_explained, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_node_that_allows_a_privilege_is_suitable, setup,

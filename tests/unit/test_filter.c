@@ -22,7 +22,10 @@
 
 #include <cmocka.h>
 
-/* Returns the default profile for a container with this capability, or with none if it is NULL. */
+/*
+ * Returns the default profile for a container with the capability `cap`, or with no capabilities if
+ * `cap` is NULL.
+ */
 static json_t *profile_with_cap(const char *cap)
 {
 	json_t *caps = cap != NULL ? json_pack("[ss]", "CAP_KILL", cap) : json_array();
@@ -109,7 +112,7 @@ static json_t *profile_with_conditions(json_t *conditions)
  * Runs in the child. Calls getppid with 4, 5 and 6 as its third argument, and returns a mask of the
  * calls that were refused: 0x4 for the first, 0x2 for the second, 0x1 for the third.
  */
-static int refused_arguments(const char *program)
+static int find_refused_arguments(const char *program)
 {
 	size_t n = 0;
 	struct sock_filter *code = sw_unbase64(program, &n);
@@ -148,7 +151,7 @@ static void a_rule_compares_the_specified_argument(void **state)
 		assert_non_null(program);
 		pid = fork();
 		if (pid == 0)
-			_exit(refused_arguments(program));
+			_exit(find_refused_arguments(program));
 		assert_int_equal(waitpid(pid, &status, 0), pid);
 		assert_int_equal(status, W_EXITCODE(rows[i].refused_mask, 0));
 	}

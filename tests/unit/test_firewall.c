@@ -17,7 +17,8 @@
 
 enum { TEXT_MAX = 1 << 16 };
 
-static const struct firewall_path our_path = {.gate_interface = "abcup", .chain_name = "swarm-abc"};
+static const struct firewall_path our_traffic_path = {.gate_interface = "abcup",
+						      .chain_name = "swarm-abc"};
 
 /* Returns the changes that are needed, given this `iptables -S` output. */
 static char *changes_for(const char *listing, const struct firewall_path *path)
@@ -34,7 +35,7 @@ static char *changes_for(const char *listing, const struct firewall_path *path)
 /* Checks that the changes for this listing contain the expected text. */
 static void expect_change(const char *listing, const char *expected)
 {
-	sw_autofree char *text = changes_for(listing, &our_path);
+	sw_autofree char *text = changes_for(listing, &our_traffic_path);
 
 	if (text == NULL || strstr(text, expected) == NULL)
 		fail_msg("expected %s\nfor\n%s\ngot\n%s", expected, listing, text);
@@ -42,17 +43,20 @@ static void expect_change(const char *listing, const char *expected)
 
 static void expect_no_change(const char *listing)
 {
-	sw_autofree char *text = changes_for(listing, &our_path);
+	sw_autofree char *text = changes_for(listing, &our_traffic_path);
 
 	if (!sw_is_empty(text))
 		fail_msg("expected no change for\n%s\ngot\n%s", listing, text);
 }
 
-/* Parts of listings. OWN_RULES is the content of our chain, and JUMP is our rule in FORWARD. */
+/*
+ * Parts of listings. OWN_RULES is the content of our chain, and JUMP is our rule in FORWARD.
+ * OWN_CHAIN_ENDING_IN is a whole listing, in which `rule` replaces the last of OWN_RULES.
+ */
 #define OWN_RULES                           \
 	"-A swarm-abc -o abcup -j ACCEPT\n" \
 	"-A swarm-abc -i abcup -j ACCEPT\n"
-#define LISTING_ENDING_IN(rule) \
+#define OWN_CHAIN_ENDING_IN(rule) \
 	"-P FORWARD DROP\n" JUMP "-A swarm-abc -o abcup -j ACCEPT\n-A swarm-abc " rule "\n"
 #define JUMP "-A FORWARD -m comment --comment \"swarm: a \\\"quoted\\\" word\" -j swarm-abc\n"
 
@@ -116,7 +120,10 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
 	/* Another program already accepts the interface's traffic, as firewalld's zones do. */
 	expect_no_change(
 		"-P FORWARD DROP\n-N zone\n-A FORWARD -i abcup -g zone\n-A zone -j ACCEPT\n");
-	/* Rules that only log the interface's traffic, or exclude it, do not accept it. */
+	/*
+	 * A rule that only logs or counts our traffic, or excludes our interface, does not replace
+	 * our rule.
+	 */
 	expect_no_change("-P FORWARD DROP\n" JUMP "-A FORWARD -i abcup -j LOG\n" OWN_RULES);
 	expect_no_change("-P FORWARD DROP\n" JUMP "-A FORWARD -i abcup\n" OWN_RULES);
 	expect_change("-P FORWARD DROP\n-A FORWARD ! -i abcup -j ACCEPT\n", "-I FORWARD 2 ");
@@ -125,9 +132,9 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
 		      ":swarm-abc - [0:0]\n-A swarm-abc -o abcup -j ACCEPT\n");
 	/* Our chain was edited. */
 	expect_change("-P FORWARD DROP\n" JUMP OWN_RULES "-A swarm-abc -j ACCEPT\n", ":swarm-abc");
-	expect_change(LISTING_ENDING_IN("-i abcup -j DROP"), ":swarm-abc");
-	expect_change(LISTING_ENDING_IN("-i eth0 -j ACCEPT"), ":swarm-abc");
-	expect_change(LISTING_ENDING_IN("-i abcup -p tcp -j ACCEPT"), ":swarm-abc");
+	expect_change(OWN_CHAIN_ENDING_IN("-i abcup -j DROP"), ":swarm-abc");
+	expect_change(OWN_CHAIN_ENDING_IN("-i eth0 -j ACCEPT"), ":swarm-abc");
+	expect_change(OWN_CHAIN_ENDING_IN("-i abcup -p tcp -j ACCEPT"), ":swarm-abc");
 	/* Nothing is dropped any more, so our rules are removed. */
 	expect_change("-P FORWARD ACCEPT\n-N swarm-abc\n" JUMP OWN_RULES,
 		      "-D FORWARD 1\n-X swarm-abc\n");
@@ -147,7 +154,7 @@ static void docker_containers_are_reachable_only_at_published_ports(void **state
 	};
 	const struct plan_state host = {.links = links, .n_links = SW_COUNT(links)};
 	sw_autostrv char **bridges = firewall_foreign_bridges(&host);
-	struct firewall_path path = our_path;
+	struct firewall_path path = our_traffic_path;
 
 	(void)state;
 	assert_int_equal(sw_strv_len(bridges), 1);
@@ -160,7 +167,7 @@ static void docker_containers_are_reachable_only_at_published_ports(void **state
 
 static void our_rules_are_removed_completely(void **state)
 {
-	struct firewall_path path = our_path;
+	struct firewall_path path = our_traffic_path;
 
 	(void)state;
 	path.remove_all = true;
@@ -191,7 +198,7 @@ static void only_rules_that_differ_are_changed(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *text = changes_for(rows[i][0], &our_path);
+		sw_autofree char *text = changes_for(rows[i][0], &our_traffic_path);
 
 		assert_string_equal(text, rows[i][1]);
 	}
@@ -237,14 +244,14 @@ static void tables_do_not_affect_each_other(void **state)
 		firewall_ensure_chain(firewall, "ip", "t", "c")->on_forward_hook = true;
 		other = firewall_ensure_chain(firewall, others[i][0], others[i][1], "c");
 		other->on_forward_hook = other->drops_by_policy = true;
-		firewall_nft_text(firewall, &our_path, &text);
+		firewall_nft_text(firewall, &our_traffic_path, &text);
 		assert_non_null(strstr(sw_buf_str(&text), "delete chain ip t swarm-abc\n"));
 		/* A packet that one table accepts can still be dropped by another. */
 		*firewall_add_rule(other) =
 			(struct rule){.verdict = ACCEPTS, .in_interface = "abcup"};
 		firewall_ensure_chain(firewall, "ip", "t", "c")->drops_by_policy = true;
 		sw_buf_reset(&text);
-		firewall_nft_text(firewall, &our_path, &text);
+		firewall_nft_text(firewall, &our_traffic_path, &text);
 		assert_non_null(
 			strstr(sw_buf_str(&text), "add rule ip t c counter jump swarm-abc"));
 		firewall_free(firewall);
@@ -274,7 +281,7 @@ static const char nft_listing[] =
 	"\"bytes\": 0}},"
 	" {\"xt\": {\"type\": \"target\", \"name\": \"REJECT\"}}]}}]}";
 
-static void nftables_is_read_and_written(void **state)
+static void an_nftables_listing_is_read_and_our_rules_are_added(void **state)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct firewall *firewall = firewall_new();
@@ -288,7 +295,7 @@ static void nftables_is_read_and_written(void **state)
 	assert_string_equal(table.family, "ip");
 	assert_string_equal(table.name, "filter");
 	assert_false(firewall_next_table(firewall, &cursor, &table));
-	firewall_nft_text(firewall, &our_path, &text);
+	firewall_nft_text(firewall, &our_traffic_path, &text);
 	assert_string_equal(sw_buf_str(&text),
 			    "add chain ip filter swarm-abc\nflush chain ip filter swarm-abc\n"
 			    "add rule ip filter swarm-abc oifname \"abcup\" counter accept\n"
@@ -389,7 +396,7 @@ static void iptables_options_are_parsed(void **state)
 	}
 }
 
-/* We add one chain to a table, and each of the table's dropping chains jumps to it. */
+/* We add one chain to a table, and each of the table's chains that drop packets jumps to it. */
 static void two_chains_of_a_table_share_our_chain(void **state)
 {
 	static const char listing[] =
@@ -405,7 +412,7 @@ static void two_chains_of_a_table_share_our_chain(void **state)
 
 	(void)state;
 	assert_int_equal(firewall_read_nft(firewall, listing, &err), 0);
-	firewall_nft_text(firewall, &our_path, &text);
+	firewall_nft_text(firewall, &our_traffic_path, &text);
 	assert_non_null(strstr(sw_buf_str(&text), "add rule inet t a counter jump swarm-abc"));
 	assert_null(strstr(sw_buf_str(&text), "delete chain"));
 	sw_buf_fini(&text);
@@ -449,7 +456,7 @@ int main(void)
 		cmocka_unit_test(only_rules_that_differ_are_changed),
 		cmocka_unit_test(each_table_with_a_forward_chain_is_listed_once),
 		cmocka_unit_test(tables_do_not_affect_each_other),
-		cmocka_unit_test(nftables_is_read_and_written),
+		cmocka_unit_test(an_nftables_listing_is_read_and_our_rules_are_added),
 		cmocka_unit_test(nftables_statements_are_parsed),
 		cmocka_unit_test(iptables_options_are_parsed),
 		cmocka_unit_test(two_chains_of_a_table_share_our_chain),

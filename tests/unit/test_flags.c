@@ -21,7 +21,8 @@
 #include <cmocka.h>
 
 /*
- * Splits the command line at spaces and applies it to `spec`. "~" stands for a literal space.
+ * Parses the command line "COMMAND FLAGS ARG", and applies its flags to `spec`. The line is split
+ * at spaces; "~" stands for a space within a word.
  */
 static int apply_flags(const char *command, const char *flags, const char *arg,
 		       Pb__ServiceSpec *spec, struct sw_error *err)
@@ -51,7 +52,7 @@ static int apply_flags(const char *command, const char *flags, const char *arg,
  * Applies the flags of `service create` and then, unless `update` is NULL, those of `service
  * update`. Returns the resulting spec as JSON, or the error message. The caller frees the result.
  */
-static char *spec_after(const char *create, const char *update)
+static char *spec_json_after_flags(const char *create, const char *update)
 {
 	Pb__ServiceSpec *spec = service_flags_new_spec();
 	struct sw_error err = {0};
@@ -68,11 +69,11 @@ static char *spec_after(const char *create, const char *update)
 	return text;
 }
 
-/* The result of spec_after must contain `expected`, and must not contain `forbidden`. */
+/* The result of spec_json_after_flags must contain `expected`, and must not contain `forbidden`. */
 static const struct {
 	const char *create, *update, *expected, *forbidden;
 } cases[] = {
-	/* variables */
+	/* environment variables */
 	{"-e A=1 -e A=2", NULL, "\"Env\":[\"A=2\"]", NULL},
 	{"-e L:A=1 -e L:B=2", NULL, "\"Env\":[\"L:A=1\",\"L:B=2\"]", NULL},
 	{"-e L:A=1", "--env-rm L", "\"Env\":[\"L:A=1\"]", NULL},
@@ -89,7 +90,7 @@ static const struct {
 	{"--label a=1", "--label-rm b --mount-rm /x --dns-rm 1.1.1.1 --constraint-rm a==b",
 	 "\"Labels\":{\"a\":\"1\"}", NULL},
 
-	/* nothing else changes: no empty messages appear, and the order is preserved */
+	/* an update leaves no empty objects in the spec, and keeps lists in order */
 	{"", "--constraint-rm a==b --generic-resource-rm gpu --placement-pref-rm spread=a",
 	 "\"Task\":{\"Container\":{}}", NULL},
 	{"--limit-cpu 1 --reserve-memory 9M --constraint a==b --replicas-max-per-node 2",
@@ -174,7 +175,7 @@ static const struct {
 	{"--restart-delay 0s --update-monitor 0s", NULL, "\"DelayMs\":0", NULL},
 	{"--init=false", NULL, "\"Init\":false", NULL},
 
-	/* two mounts with the same target */
+	/* mounts, secrets and configs with the same target */
 	{"--secret source=a,target=x --secret source=b,target=x", NULL,
 	 "--secret: \"source=b,target=x\" has the same target as an earlier option: x", NULL},
 	{"--mount type=volume,target=/a --mount type=tmpfs,target=/a", NULL,
@@ -195,7 +196,7 @@ static void flags_set_the_expected_fields(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_autofree char *actual = spec_after(cases[i].create, cases[i].update);
+		sw_autofree char *actual = spec_json_after_flags(cases[i].create, cases[i].update);
 
 		if (strstr(actual, cases[i].expected) != NULL &&
 		    (cases[i].forbidden == NULL || strstr(actual, cases[i].forbidden) == NULL))
@@ -309,7 +310,7 @@ static void values_are_checked_at_their_limits(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		for (size_t k = 1; k <= 2; k++) {
 			sw_autofree char *flag = sw_asprintf("--%s=%s", rows[i][0], rows[i][k]),
-					 *result = spec_after(flag, NULL);
+					 *result = spec_json_after_flags(flag, NULL);
 
 			/* A valid value gives JSON, and an invalid one an error message. */
 			if ((*result == '{') != (k == 1))
@@ -340,8 +341,8 @@ static void timestamps_are_named_as_in_docker(void **state)
 	}
 }
 
-static void assert_described(const ProtobufCMessage *m, bool all_fields, const char *name,
-			     const char *expected)
+static void assert_json_field(const ProtobufCMessage *m, bool all_fields, const char *name,
+			      const char *expected)
 {
 	json_t *json = describe_object(m, all_fields);
 	sw_autofree char *text = json_dumps(json_object_get(json, name), JSON_ENCODE_ANY);
@@ -350,7 +351,7 @@ static void assert_described(const ProtobufCMessage *m, bool all_fields, const c
 	assert_string_equal(text ?: "absent", expected);
 }
 
-static void values_are_described_according_to_their_type(void **state)
+static void values_are_converted_to_json_according_to_their_type(void **state)
 {
 	Pb__UpdateConfig update = PB__UPDATE_CONFIG__INIT;
 	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
@@ -358,25 +359,25 @@ static void values_are_described_according_to_their_type(void **state)
 	Pb__ConfigSpec config = PB__CONFIG_SPEC__INIT;
 
 	(void)state;
-	assert_described(&update.base, false, "MaxFailureRatio", "absent");
-	assert_described(&network.base, false, "Address", "absent");
-	assert_described(&cluster.base, false, "Level", "absent");
-	assert_described(&config.base, false, "Data", "absent");
-	assert_described(&config.base, true, "Labels", "{}");
+	assert_json_field(&update.base, false, "MaxFailureRatio", "absent");
+	assert_json_field(&network.base, false, "Address", "absent");
+	assert_json_field(&cluster.base, false, "Level", "absent");
+	assert_json_field(&config.base, false, "Data", "absent");
+	assert_json_field(&config.base, true, "Labels", "{}");
 	update.max_failure_ratio = 0.5;
 	update.order = (Pb__UpdateOrder)99;
 	update._monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
 	network.address = 0x0a010203;
 	cluster.level = 1 << 16 | 2;
 	config.data = (ProtobufCBinaryData){4, (uint8_t *)"text"};
-	assert_described(&update.base, false, "MaxFailureRatio", "0.5");
-	assert_described(&update.base, false, "Order", "\"unknown\"");
-	assert_described(&update.base, false, "MonitorMs", "0");
-	assert_described(&network.base, false, "Address", "\"10.1.2.3\"");
-	assert_described(&cluster.base, false, "Level", "\"1.2\"");
-	assert_described(&config.base, false, "Data", "\"dGV4dA==\"");
+	assert_json_field(&update.base, false, "MaxFailureRatio", "0.5");
+	assert_json_field(&update.base, false, "Order", "\"unknown\"");
+	assert_json_field(&update.base, false, "MonitorMs", "0");
+	assert_json_field(&network.base, false, "Address", "\"10.1.2.3\"");
+	assert_json_field(&cluster.base, false, "Level", "\"1.2\"");
+	assert_json_field(&config.base, false, "Data", "\"dGV4dA==\"");
 	update.monitor_ms = 7;
-	assert_described(&update.base, false, "MonitorMs", "7");
+	assert_json_field(&update.base, false, "MonitorMs", "7");
 }
 
 static void lists_keep_their_empty_strings(void **state)
@@ -386,7 +387,7 @@ static void lists_keep_their_empty_strings(void **state)
 	(void)state;
 	msg_add_str(&spec->command, &spec->n_command, "");
 	msg_add_str(&spec->command, &spec->n_command, "a");
-	assert_described(&spec->base, false, "Command", "[\"\", \"a\"]");
+	assert_json_field(&spec->base, false, "Command", "[\"\", \"a\"]");
 }
 
 static void the_word_id_is_capitalized_only_when_it_stands_alone(void **state)
@@ -394,7 +395,7 @@ static void the_word_id_is_capitalized_only_when_it_stands_alone(void **state)
 	Pb__FileRef ref = PB__FILE_REF__INIT;
 
 	(void)state;
-	assert_described(&ref.base, true, "Uid", "\"\"");
+	assert_json_field(&ref.base, true, "Uid", "\"\"");
 }
 
 static void negative_numbers_keep_their_sign(void **state)
@@ -416,7 +417,7 @@ int main(void)
 		cmocka_unit_test(invalid_command_lines_fail_before_connecting),
 		cmocka_unit_test(values_are_checked_at_their_limits),
 		cmocka_unit_test(timestamps_are_named_as_in_docker),
-		cmocka_unit_test(values_are_described_according_to_their_type),
+		cmocka_unit_test(values_are_converted_to_json_according_to_their_type),
 		cmocka_unit_test(lists_keep_their_empty_strings),
 		cmocka_unit_test(the_word_id_is_capitalized_only_when_it_stands_alone),
 		cmocka_unit_test(negative_numbers_keep_their_sign),

@@ -1,5 +1,5 @@
 // links: overlay
-/* Removing conntrack entries, in the test's own network namespace. */
+/* Ending flows by removing their conntrack entries. Each test has its own network namespace. */
 #include "overlay/addr.h"
 #include "overlay/flows.h"
 #include "overlay/nat_flows.h"

@@ -191,8 +191,8 @@ static void calls_that_wait_for_a_leader_are_bounded(void **state)
 }
 
 /*
- * If calls were forwarded earlier, one whose request never arrives would block the connection to
- * the leader.
+ * If calls were forwarded as soon as they began, a call whose request never arrives would block the
+ * connection to the leader.
  */
 static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
 {
@@ -213,7 +213,7 @@ static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
 	assert_int_equal(w->calls, 2);
 }
 
-/* Calls beyond a client's quota are refused, and other clients are served. */
+/* Calls beyond a client's quota are refused, but other clients are still served. */
 static void forwarded_calls_per_caller_are_limited(void **state)
 {
 	enum { CALLS = 200 };
@@ -332,7 +332,7 @@ static void a_call_with_a_short_deadline_reports_no_leader_before_it_expires(voi
 	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
 }
 
-static void the_leader_sees_the_deadline_and_the_caller_and_notices_a_disconnect(void **state)
+static void the_deadline_the_caller_and_a_disconnect_are_passed_on_to_the_leader(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_WORKER);
 
@@ -370,19 +370,19 @@ static void a_newly_elected_leader_validates_its_waiting_requests(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
-	for (unsigned messages = 0; messages < 2; messages++) {
+	for (unsigned n_messages = 0; n_messages < 2; n_messages++) {
 		struct rpc_stream *s =
 			rpc_call(w->channel, &methods[LEADER_CALL], 0, &caller_ops, w);
 
 		w->no_leader = true;
-		assert_true(messages == 0 || rpc_stream_send_packed(s, "\xff", 1));
+		assert_true(n_messages == 0 || rpc_stream_send_packed(s, "\xff", 1));
 		rpc_stream_half_close(s);
 		expect_call(w, UNARY, 0, "");
 		w->no_leader = false;
 		w->leading = true;
 		advance(w, 50);
-		expect_end(w, 2 * messages + 2, SW_EINVAL,
-			   messages == 0 ? "but got none" : "can't be decoded");
+		expect_end(w, 2 * n_messages + 2, SW_EINVAL,
+			   n_messages == 0 ? "but got none" : "can't be decoded");
 		UNTIL(w->second_server->n_forwards == 0);
 	}
 }
@@ -444,7 +444,7 @@ static void a_revoked_follower_reports_the_reason_at_once(void **state)
 	expect_call(w, LEADER_CALL, SW_EREVOKED, "revoked yesterday");
 }
 
-static void a_call_that_cannot_be_retried_in_time_ends_with_the_error_of_the_leader(void **state)
+static void a_call_that_cannot_be_retried_in_time_ends_with_the_last_error(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -523,7 +523,7 @@ static void an_election_that_keeps_the_leader_does_not_disturb_calls(void **stat
 	expect_end(w, 2, 0, "");
 }
 
-static void a_recheck_that_demotes_nobody_does_not_disturb_forwarded_calls(void **state)
+static void an_admission_recheck_that_demotes_nobody_does_not_disturb_calls(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -648,10 +648,10 @@ static void a_slow_receiver_throttles_a_forwarded_upload(void **state)
 
 int main(void)
 {
-#define REAL_TIME(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
-#define FROZEN(f)    cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
+#define REAL_TIME(f)   cmocka_unit_test_setup_teardown(f, setup, teardown)
+#define FROZEN_TIME(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
 	const struct CMUnitTest tests[] = {
-		FROZEN(a_follower_forwards_calls_to_the_leader),
+		FROZEN_TIME(a_follower_forwards_calls_to_the_leader),
 		REAL_TIME(a_follower_reports_that_there_is_no_leader),
 		REAL_TIME(a_call_waits_for_a_leader),
 		REAL_TIME(calls_that_wait_for_a_leader_are_bounded),
@@ -662,27 +662,27 @@ int main(void)
 		REAL_TIME(a_call_does_not_wait_for_a_deposed_leader),
 		REAL_TIME(a_call_is_retried_with_the_next_leader),
 		REAL_TIME(forwarding_does_not_loop),
-		FROZEN(a_call_with_a_short_deadline_reports_no_leader_before_it_expires),
-		FROZEN(the_leader_sees_the_deadline_and_the_caller_and_notices_a_disconnect),
-		FROZEN(a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near),
-		FROZEN(a_newly_elected_leader_validates_its_waiting_requests),
-		FROZEN(a_follower_accepts_calls_up_to_its_limits),
-		FROZEN(operators_may_have_more_calls_in_progress_than_workers),
-		FROZEN(a_call_forwarded_to_a_specific_server_is_never_repeated),
-		FROZEN(a_revoked_follower_reports_the_reason_at_once),
-		FROZEN(a_call_that_cannot_be_retried_in_time_ends_with_the_error_of_the_leader),
-		FROZEN(only_a_confirmed_manager_may_call_on_behalf_of_others),
-		FROZEN(a_forwarded_call_does_not_gain_the_role_of_the_follower),
-		FROZEN(a_write_is_repeated_only_if_the_leader_did_not_begin_it),
-		FROZEN(an_election_that_keeps_the_leader_does_not_disturb_calls),
-		FROZEN(a_recheck_that_demotes_nobody_does_not_disturb_forwarded_calls),
-		FROZEN(the_leader_handles_a_call_that_was_forwarded_to_it),
-		FROZEN(a_closing_follower_lets_forwarded_calls_finish),
-		FROZEN(a_partly_answered_call_is_not_repeated),
-		FROZEN(a_follower_refuses_a_second_or_oversized_request),
-		FROZEN(anonymous_callers_share_the_quota_of_their_address),
-		FROZEN(a_slow_caller_throttles_the_leader),
-		FROZEN(a_slow_receiver_throttles_a_forwarded_upload),
+		FROZEN_TIME(a_call_with_a_short_deadline_reports_no_leader_before_it_expires),
+		FROZEN_TIME(the_deadline_the_caller_and_a_disconnect_are_passed_on_to_the_leader),
+		FROZEN_TIME(a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near),
+		FROZEN_TIME(a_newly_elected_leader_validates_its_waiting_requests),
+		FROZEN_TIME(a_follower_accepts_calls_up_to_its_limits),
+		FROZEN_TIME(operators_may_have_more_calls_in_progress_than_workers),
+		FROZEN_TIME(a_call_forwarded_to_a_specific_server_is_never_repeated),
+		FROZEN_TIME(a_revoked_follower_reports_the_reason_at_once),
+		FROZEN_TIME(a_call_that_cannot_be_retried_in_time_ends_with_the_last_error),
+		FROZEN_TIME(only_a_confirmed_manager_may_call_on_behalf_of_others),
+		FROZEN_TIME(a_forwarded_call_does_not_gain_the_role_of_the_follower),
+		FROZEN_TIME(a_write_is_repeated_only_if_the_leader_did_not_begin_it),
+		FROZEN_TIME(an_election_that_keeps_the_leader_does_not_disturb_calls),
+		FROZEN_TIME(an_admission_recheck_that_demotes_nobody_does_not_disturb_calls),
+		FROZEN_TIME(the_leader_handles_a_call_that_was_forwarded_to_it),
+		FROZEN_TIME(a_closing_follower_lets_forwarded_calls_finish),
+		FROZEN_TIME(a_partly_answered_call_is_not_repeated),
+		FROZEN_TIME(a_follower_refuses_a_second_or_oversized_request),
+		FROZEN_TIME(anonymous_callers_share_the_quota_of_their_address),
+		FROZEN_TIME(a_slow_caller_throttles_the_leader),
+		FROZEN_TIME(a_slow_receiver_throttles_a_forwarded_upload),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

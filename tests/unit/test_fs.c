@@ -26,7 +26,7 @@ enum { TREE_DEPTH = 5000, LOW_FD_LIMIT = 64, SMALL_STACK = 128 << 10 };
 
 static char test_dir[64];
 
-/* Puts a file into each folder, because non-empty folders are harder to remove. */
+/* Creates `depth` nested folders. Each gets a file, which makes the tree harder to remove. */
 static void make_deep_tree(const char *parent, int depth)
 {
 	int fd = open(parent, O_RDONLY | O_DIRECTORY);
@@ -97,8 +97,8 @@ static void removal_does_not_enter_mounts(void **state)
 }
 
 /*
- * The next write succeeds despite the leftover temporary file, and does not inherit that file's
- * mode.
+ * An interrupted write leaves a temporary file behind. The next write still succeeds, and does not
+ * inherit that file's mode.
  */
 static void leftovers_of_an_interrupted_write_are_harmless(void **state)
 {
@@ -200,7 +200,7 @@ static void expect_content(const char *path, const char *expected)
 
 static int writes_left = -1; /* writes left until the disk is full; -1 for no limit */
 
-/* While there is a limit, calls alternate between failing with EINTR and writing one byte. */
+/* Unless writes_left is -1, calls alternate between failing with EINTR and writing one byte. */
 ssize_t write(int fd, const void *p, size_t n)
 {
 	if (writes_left < 0)
@@ -337,8 +337,8 @@ static void removal_does_not_follow_links(void **state)
 }
 
 /*
- * Makes one unlinkat call for "tree/victim" fail. If the error is ENOENT, the folder is actually
- * removed first.
+ * Selects one unlinkat call for the folder "tree/victim", which will fail with `error`. For ENOENT,
+ * the folder is actually removed first.
  */
 static struct unlink_fault {
 	int nth_call, error; /* calls are counted from 1 */

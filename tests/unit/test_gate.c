@@ -57,8 +57,8 @@ static void put_remote_task(struct seen_view *s, uint64_t id)
 }
 
 /*
- * After a node is marked as down, its tasks can stay in the view. Connections to that node are
- * ended only once, so any that were sent to it later would hang.
+ * After a node is marked as down, its tasks can stay in the view. The gate ends the connections to
+ * that node only once, so a connection that it sent there afterwards would hang.
  */
 static void a_node_that_is_down_gets_no_connections(void **state)
 {
@@ -83,7 +83,10 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 	gate_teardown(&g, &text);
 }
 
-/* If they all started at the same task, that task would get the first client of every node. */
+/*
+ * If all nodes started their round robin at the same task, that task would get the first client of
+ * every node.
+ */
 static void nodes_start_their_round_robin_at_different_tasks(void **state)
 {
 	static const char *const choices[] = {"map { 0 : 0x8, 1 : 0x40000000 }",
@@ -106,8 +109,8 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 }
 
 /*
- * Update this test whenever a rule changes. Without it, only the cluster tests would notice
- * a missing rule. overlay/gate_text.c explains each rule.
+ * Update this test whenever a rule changes. It is the only unit test that notices a missing rule.
+ * overlay/gate_text.c explains each rule.
  */
 static void the_rules_are_as_expected(void **state)
 {
@@ -324,9 +327,9 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 }
 
 /**
- * A table is taken over only if it has the expected structure. A hash of the structure is stored in
- * the name of an empty chain ("as_HASH"). A takeover begins by flushing that chain, so it fails if
- * the chain is missing.
+ * A restarted agent takes over an existing table only if the table has the expected structure. A
+ * hash of the structure is stored in the name of an empty chain ("as_HASH"). A takeover begins by
+ * flushing that chain, so it fails if the chain is missing.
  */
 static void rules_of_an_earlier_run_are_recognized(void **state)
 {
@@ -353,8 +356,8 @@ static void rules_of_an_earlier_run_are_recognized(void **state)
 }
 
 /**
- * After a failed command, the next one creates everything again, and does the work that the failed
- * command left undone.
+ * If an update of the gate fails, the next update creates all rules again, and also ends the
+ * connections that the failed one should have ended.
  */
 static void ending_connections_is_retried_until_it_succeeds(void **state)
 {
@@ -372,7 +375,7 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 	gate_stale_flows(g.gate, g.applied_state, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_int_equal(flows[0].backend, GATEWAY + 1);
-	n = 0; /* assume that the command failed, so the next one starts from state 0 */
+	n = 0; /* assume that the update failed, so the next one starts from state 0 */
 	gate_stale_flows(g.gate, 0, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	gate_trim_history(g.gate, gate_state(g.gate));
@@ -463,7 +466,7 @@ static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
 	gate_teardown(&g, &text);
 }
 
-static void history_is_kept_until_its_state_is_applied(void **state)
+static void a_removal_is_remembered_until_it_has_been_applied(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf takeover = SW_BUF_INIT(TEXT_MAX);
 	struct gate_world g;
@@ -632,7 +635,7 @@ static void ports_are_sorted_by_number_and_protocol(void **state)
 	gate_teardown(&g, &text);
 }
 
-/** Even if commands fail forever, the gate's list of connections to end does not keep growing. */
+/** Even if every update fails, the gate's list of stale connections does not keep growing. */
 static void stale_connections_are_recorded_once(void **state)
 {
 	struct flow_filter *flows = NULL;
@@ -723,7 +726,7 @@ int main(void)
 		cmocka_unit_test(tcp_connections_last_until_their_task_is_gone),
 		cmocka_unit_test(udp_flows_end_when_their_task_drains),
 		cmocka_unit_test(connections_to_and_from_a_lost_node_are_ended_once),
-		cmocka_unit_test(history_is_kept_until_its_state_is_applied),
+		cmocka_unit_test(a_removal_is_remembered_until_it_has_been_applied),
 		cmocka_unit_test(each_protocol_of_a_port_is_removed_separately),
 		cmocka_unit_test(only_ports_and_nodes_change_the_layout),
 		cmocka_unit_test(a_task_gets_connections_only_once_its_node_is_known),

@@ -10,8 +10,8 @@
 /* ---- leftovers of an earlier run ---- */
 
 /**
- * Loads the rules of an earlier run: WEB's port, and the port of a service that will be gone when
- * the agent restarts.
+ * Loads the rules of an earlier run of the agent. They publish two ports: that of the service WEB,
+ * and that of a service that will be gone when the agent restarts.
  */
 static void load_old_rules(struct rules_world *w)
 {
@@ -85,7 +85,7 @@ enum { SERVICES = 3, NODES = 3, PORTS = 4, NO_OWNER = SERVICES, ROUNDS = 300 };
 struct fixture {
 	struct gate_world g;
 	struct sw_rand rand;
-	/* Both arrays have the TCP ports first, followed by the UDP ports. */
+	/* The next two arrays have an entry for each TCP port, then one for each UDP port. */
 	unsigned owner[2 * PORTS]; /* the service's index, or NO_OWNER */
 	uint32_t target[2 * PORTS];
 	uint32_t own_number;    /* this node's number */
@@ -221,7 +221,7 @@ static void load_next_state(struct fixture *f, struct rules_world *w)
 	sw_buf_fini(&text);
 }
 
-/** Takes over the rules like a restarted agent, which knows only the maps' names. */
+/** Takes over the rules like a restarted agent, which does not know what the maps contain. */
 static void take_over(struct fixture *f, struct rules_world *w)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);

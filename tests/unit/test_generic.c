@@ -1,7 +1,7 @@
 // links: proto
 /*
  * Generic resources: parsing a node's options, and assigning resources to tasks. Some cases come
- * from swarmkit's tests, and are read from the folder SW_CASES.
+ * from swarmkit's tests. They are read from the folder SW_CASES.
  */
 #include "base/fs.h"
 #include "base/mem.h"

@@ -49,7 +49,7 @@ static void each_privilege_needs_its_own_grant(void **state)
 	expect_missing_grant(&c, NULL, "unconfined");
 }
 
-static void device_grants_are_matched(void **state)
+static void a_device_grant_can_be_limited_to_a_path_pattern(void **state)
 {
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
 	Pb__Device d = PB__DEVICE__INIT, *list[] = {&d};
@@ -86,7 +86,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_privilege_needs_its_own_grant),
-		cmocka_unit_test(device_grants_are_matched),
+		cmocka_unit_test(a_device_grant_can_be_limited_to_a_path_pattern),
 		cmocka_unit_test(grant_syntax_is_validated),
 	};
 

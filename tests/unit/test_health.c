@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-static const struct rt_health check = {
+static const struct rt_health default_check = {
 	.interval_ms = 30000,
 	.timeout_ms = 30000,
 	.start_interval_ms = 5000,
@@ -22,22 +22,22 @@ static const struct rt_health check = {
 
 static void the_first_success_makes_a_task_healthy_and_slows_the_probes(void **state)
 {
-	struct health h = health_begin(&check, 1000, 1000);
+	struct health h = health_begin(&default_check, 1000, 1000);
 
 	(void)state;
 	assert_int_equal(h.next_probe_ms, 6000);
-	assert_true(health_record_probe(&h, &check, true, 6000, 6100));
+	assert_true(health_record_probe(&h, &default_check, true, 6000, 6100));
 	assert_int_equal(h.state, HEALTH_HEALTHY);
 	assert_int_equal(h.next_probe_ms, 36100);
 }
 
 static void early_failures_do_not_count(void **state)
 {
-	struct health h = health_begin(&check, 1000, 1000);
+	struct health h = health_begin(&default_check, 1000, 1000);
 
 	(void)state;
 	for (uint64_t now_ms = 6000; now_ms < 31000; now_ms += 5000) {
-		assert_false(health_record_probe(&h, &check, false, now_ms, now_ms));
+		assert_false(health_record_probe(&h, &default_check, false, now_ms, now_ms));
 		assert_int_equal(h.state, HEALTH_STARTING);
 		assert_int_equal(h.next_probe_ms, now_ms + 5000);
 	}
@@ -62,7 +62,7 @@ static uint64_t ms_until_unhealthy(const struct rt_health *config, uint64_t star
 
 static void a_task_that_never_becomes_healthy_fails_after_its_retries(void **state)
 {
-	struct rt_health config = check;
+	struct rt_health config = default_check;
 
 	(void)state;
 	assert_int_equal(ms_until_unhealthy(&config, 7), 90000);
@@ -77,15 +77,15 @@ static void a_task_that_never_becomes_healthy_fails_after_its_retries(void **sta
 
 static void every_failure_counts_after_the_task_has_been_healthy(void **state)
 {
-	struct health h = health_begin(&check, 0, 0);
+	struct health h = health_begin(&default_check, 0, 0);
 
 	(void)state;
-	health_record_probe(&h, &check, true, 5000, 5000);
-	assert_true(health_record_probe(&h, &check, false, 35000, 35000));
-	assert_true(health_record_probe(&h, &check, false, 65000, 65000));
+	health_record_probe(&h, &default_check, true, 5000, 5000);
+	assert_true(health_record_probe(&h, &default_check, false, 35000, 35000));
+	assert_true(health_record_probe(&h, &default_check, false, 65000, 65000));
 	assert_int_equal(h.state, HEALTH_HEALTHY);
 	assert_int_equal(h.failing_streak, 2);
-	assert_true(health_record_probe(&h, &check, false, 95000, 95000));
+	assert_true(health_record_probe(&h, &default_check, false, 95000, 95000));
 	assert_int_equal(h.state, HEALTH_UNHEALTHY);
 }
 
@@ -95,11 +95,11 @@ static void a_success_ends_a_failing_streak(void **state)
 
 	(void)state;
 	assert_int_equal(h.next_probe_ms, 10);
-	health_record_probe(&h, &check, false, 10, 10);
-	health_record_probe(&h, &check, false, 20, 20);
-	health_record_probe(&h, &check, true, 30, 30);
-	health_record_probe(&h, &check, false, 40, 40);
-	health_record_probe(&h, &check, false, 50, 50);
+	health_record_probe(&h, &default_check, false, 10, 10);
+	health_record_probe(&h, &default_check, false, 20, 20);
+	health_record_probe(&h, &default_check, true, 30, 30);
+	health_record_probe(&h, &default_check, false, 40, 40);
+	health_record_probe(&h, &default_check, false, 50, 50);
 	assert_int_equal(h.state, HEALTH_HEALTHY);
 	assert_int_equal(h.failing_streak, 2);
 }
@@ -107,7 +107,7 @@ static void a_success_ends_a_failing_streak(void **state)
 /* The start period counts from the container's start, which a restarted agent still knows. */
 static void an_agent_restart_does_not_reset_the_start_period(void **state)
 {
-	struct rt_health config = check;
+	struct rt_health config = default_check;
 	struct health h;
 
 	(void)state;
@@ -119,7 +119,7 @@ static void an_agent_restart_does_not_reset_the_start_period(void **state)
 
 /* ---- which check applies: runtime/container/health.h ---- */
 
-static char *bracket_words(const char *const *words)
+static char *join_in_brackets(const char *const *words)
 {
 	char *s = sw_strdup("");
 
@@ -159,8 +159,8 @@ static void assert_check_command(const Pb__Healthcheck *spec, const struct img_c
 	struct rt_health h = rt_health_merge(spec, image);
 	json_t *json = rt_health_to_json(&h);
 	struct rt_health loaded = rt_health_from_json(json);
-	sw_autofree char *original_argv = bracket_words((const char *const *)h.argv);
-	sw_autofree char *loaded_argv = bracket_words((const char *const *)loaded.argv);
+	sw_autofree char *original_argv = join_in_brackets((const char *const *)h.argv);
+	sw_autofree char *loaded_argv = join_in_brackets((const char *const *)loaded.argv);
 
 	assert_string_equal(original_argv, expected);
 	assert_string_equal(loaded_argv, expected);

@@ -189,8 +189,11 @@ static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
 	}
 }
 
-/* The trial mount needs a folder named "check", so a file with that name makes it fail. */
-static void a_failed_trial_mount_is_blamed_only_on_a_kernel_without_overlayfs(void **state)
+/*
+ * The host check tests overlayfs with a trial mount. That needs a folder named "check", so a file
+ * with that name makes it fail.
+ */
+static void a_failed_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs(void **state)
 {
 	static const struct {
 		const char *script;
@@ -259,12 +262,12 @@ static void the_kernel_and_the_configuration_are_read(void **state)
 		    strstr(f->overlayfs_error, "No such file") == NULL);
 	assert_in_range(f->free_bytes, 60 << 20, 64 << 20);
 	assert_false(sw_path_exists("check"));
-	run_shell("touch check"); /* makes the trial mount fail */
+	run_shell("touch check"); /* makes the trial overlayfs mount fail */
 	f = read_facts("", true);
 	assert_true(f->overlayfs_error != NULL || sw_strv_has(f->missing_features, "overlayfs"));
 }
 
-static void a_description_lists_each_routed_subnet_once(void **state)
+static void a_node_description_lists_each_routed_subnet_once(void **state)
 {
 	struct describe_input input = {.address = "", .runtime = "", .net = (struct net *)"key"};
 	sw_automsg Pb__NodeDescription *d = describe_node(&input), *keyless = NULL;
@@ -285,7 +288,7 @@ static void a_description_lists_each_routed_subnet_once(void **state)
 	assert_string_equal(keyless->wireguard_error, "a reason");
 }
 
-static void a_description_has_at_most_256_routes(void **state)
+static void a_node_description_has_at_most_256_routes(void **state)
 {
 	const struct describe_input input = {.address = "", .runtime = ""};
 	sw_automsg Pb__NodeDescription *d = NULL;
@@ -297,7 +300,7 @@ static void a_description_has_at_most_256_routes(void **state)
 	assert_int_equal(d->n_routes, 256);
 }
 
-static void a_host_with_a_unified_hierarchy_next_to_v1_is_hybrid(void **state)
+static void a_host_with_both_cgroup_versions_is_described_as_hybrid(void **state)
 {
 	const struct describe_input input = {.address = "", .runtime = ""};
 	sw_automsg Pb__NodeDescription *d = NULL;
@@ -346,7 +349,7 @@ static void the_egress_subnet_is_kept_while_it_is_free(void **state)
 
 /* ---- swarm-agentd ---- */
 
-/* Disables the leak sanitizer, because the agent exits without freeing its options. */
+/* Starts swarm-agentd. Leak detection is off, because the agent never frees its options. */
 static pid_t start_agent(const char *options)
 {
 	sw_autofree char *program = sw_sibling_path("swarm-agentd");
@@ -500,13 +503,13 @@ int main(void)
 		cmocka_unit_test(ports_in_use_by_other_programs_are_found),
 		cmocka_unit_test(ipv6_and_kernel_sockets_are_found),
 		cmocka_unit_test(missing_controllers_are_found_in_both_cgroup_versions),
-		cmocka_unit_test(a_failed_trial_mount_is_blamed_only_on_a_kernel_without_overlayfs),
+		cmocka_unit_test(a_failed_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs),
 		cmocka_unit_test(a_host_can_be_checked_without_any_address_options),
 		cmocka_unit_test(a_dhcp_address_is_reported_unless_its_interface_was_given),
 		cmocka_unit_test(the_kernel_and_the_configuration_are_read),
-		cmocka_unit_test(a_description_lists_each_routed_subnet_once),
-		cmocka_unit_test(a_description_has_at_most_256_routes),
-		cmocka_unit_test(a_host_with_a_unified_hierarchy_next_to_v1_is_hybrid),
+		cmocka_unit_test(a_node_description_lists_each_routed_subnet_once),
+		cmocka_unit_test(a_node_description_has_at_most_256_routes),
+		cmocka_unit_test(a_host_with_both_cgroup_versions_is_described_as_hybrid),
 		cmocka_unit_test(
 			the_default_route_is_used_if_the_previous_address_no_longer_exists),
 		cmocka_unit_test(the_egress_subnet_is_kept_while_it_is_free),

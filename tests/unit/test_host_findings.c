@@ -26,8 +26,9 @@ static struct host_facts good_host(void)
 }
 
 /**
- * Evaluates the facts. The finding for `item` must have this verdict and contain `substring`, and
- * all other findings must be FINE. If `substring` is empty, the finding's text must be empty too.
+ * Evaluates the facts. The finding for `item` must have the given verdict and contain `substring`,
+ * and all other findings must be FINE. If `substring` is empty, the finding's text must be empty
+ * too.
  */
 static void expect_finding(const struct host_facts *f, const char *item, int verdict,
 			   const char *substring)
@@ -175,8 +176,8 @@ static void an_ambiguous_address_is_refused_and_a_dhcp_address_gives_a_warning(v
 }
 
 /*
- * Subnets are chosen so that they do not overlap the host's routes, but a subnet can still cut off
- * a name server that is reached through the default route.
+ * The subnets of our networks are chosen so that they do not overlap the host's routes, but a
+ * subnet can still cut off a name server that is reached through the default route.
  */
 static void a_pool_that_contains_a_name_server_is_reported(void **state)
 {

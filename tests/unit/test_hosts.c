@@ -17,7 +17,7 @@
 
 enum { NODE_ID = 7 };
 
-static unsigned n_refusals;
+static unsigned n_refused_probes;
 
 /*
  * The next two functions stand in for the leader. There is one node, and its heartbeat is always
@@ -35,7 +35,7 @@ void leader_record_refusal(struct leader *l, uint64_t node_id, uint64_t mono_ms)
 {
 	(void)l, (void)mono_ms;
 	assert_int_equal(node_id, NODE_ID);
-	n_refusals++;
+	n_refused_probes++;
 }
 
 /* Returns a store with one node, whose agent is at `port` on this host. */
@@ -88,14 +88,14 @@ static void only_a_refused_connection_shows_that_a_host_is_up(void **state)
 	sw_list_init(&m.probes);
 	hosts_probe_late_nodes(&m); /* nothing is listening */
 	uv_run(&loop, UV_RUN_DEFAULT);
-	assert_int_equal(n_refusals, 1);
+	assert_int_equal(n_refused_probes, 1);
 	assert_int_equal(listen(fd, 1), 0);
 	hosts_probe_late_nodes(&m);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	hosts_probe_late_nodes(&m);
 	hosts_close(&m); /* abandons the probe, as a timeout would */
 	uv_run(&loop, UV_RUN_DEFAULT);
-	assert_int_equal(n_refusals, 1);
+	assert_int_equal(n_refused_probes, 1);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	close(fd);
 	store_free(store);

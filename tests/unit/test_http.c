@@ -122,7 +122,7 @@ static void server_on_request(struct http_request *r, void *arg)
 	}
 }
 
-static void server_on_connections(unsigned n, void *arg)
+static void server_on_connection_count(unsigned n, void *arg)
 {
 	(void)arg;
 	fixture.n_connections = n;
@@ -131,7 +131,7 @@ static void server_on_connections(unsigned n, void *arg)
 static void start_server(int family, uint64_t timeout_ms)
 {
 	struct http_server_options o = {.on_request = server_on_request,
-					.on_connections = server_on_connections,
+					.on_connections = server_on_connection_count,
 					.max_connections = MAX_CONNECTIONS,
 					.max_head = MAX_HEAD,
 					.timeout_ms = timeout_ms};
@@ -181,7 +181,7 @@ static bool read_and_check_eof(int fd)
 	return n == 0;
 }
 
-/* Returns everything that the server sends until it closes the connection. */
+/* Returns everything that the server sends until it closes the connection. Closes `takes_fd`. */
 static const char *read_response(int takes_fd)
 {
 	sw_buf_reset(&fixture.received);
@@ -190,6 +190,7 @@ static const char *read_response(int takes_fd)
 	return sw_buf_str(&fixture.received);
 }
 
+/* Sends the request on a new connection, and returns the response. */
 static const char *exchange(const char *request)
 {
 	int fd = connect_client(request);
@@ -811,7 +812,7 @@ static void server_on_closed(void *arg)
 	*(bool *)arg = true;
 }
 
-static void a_restarted_server_uses_its_own_headers_and_error_format(void **state)
+static void a_server_can_restart_with_custom_headers_and_error_format(void **state)
 {
 	const struct http_server_options o = {
 		.on_refusal = server_on_refusal, .arg = (char *)"{}", .headers = "A: b\r\n"};
@@ -866,7 +867,7 @@ int main(void)
 		cmocka_unit_test(a_half_closed_client_still_gets_its_response),
 		cmocka_unit_test(connections_far_over_the_limit_are_closed_at_once),
 		cmocka_unit_test(accepting_pauses_while_descriptors_are_exhausted),
-		cmocka_unit_test(a_restarted_server_uses_its_own_headers_and_error_format),
+		cmocka_unit_test(a_server_can_restart_with_custom_headers_and_error_format),
 		cmocka_unit_test(a_body_gets_the_full_timeout_even_after_slow_headers),
 	};
 

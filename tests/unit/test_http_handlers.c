@@ -24,7 +24,7 @@
 enum { TEXT_MAX = 1 << 15 };
 
 static struct rpc_channel agent = {"agent"}, manager = {"manager"};
-/* builds_dir can't be created, so the thread of every build fails immediately. */
+/* The folder in `builds_dir` can't be created, so the thread of every build fails immediately. */
 static struct dockerd dockerd = {.agent = &agent,
 				 .manager = &manager,
 				 .builds_dir = "/dev/null/builds",
@@ -67,12 +67,12 @@ struct sw_error mock_parse_error(char *args)
 
 /* ---- the Docker API ---- */
 
-static void request_api(char *args)
+static void send_api_request(char *args)
 {
 	dockerd_serve(&dockerd, mock_http_request(args), false);
 }
 
-static void request_read_only(char *args)
+static void send_read_only_request(char *args)
 {
 	dockerd_serve(&dockerd, mock_http_request(args), true);
 }
@@ -210,7 +210,7 @@ static void print_common_headers(char *args)
 		mock_print("%.*s", (int)strcspn(p, "\r"), p);
 }
 
-static void request_dashboard(char *args)
+static void send_dashboard_request(char *args)
 {
 	mock_http_server_options.on_request(mock_http_request(args), mock_http_server_options.arg);
 }
@@ -246,22 +246,22 @@ static void run_quietly(char *args)
 }
 
 static const struct transcript_command commands[] = {
-	{"api", request_api},             /* REQUEST, as for mock_http_request */
-	{"read-only", request_read_only}, /* REQUEST */
-	{"page", request_dashboard},      /* REQUEST to the dashboard */
-	{"header", mock_http_header},     /* NAME [VALUE], for all later requests */
-	{"input", mock_http_input},       /* TEXT */
+	{"api", send_api_request},             /* REQUEST, as for mock_http_request */
+	{"read-only", send_read_only_request}, /* REQUEST */
+	{"page", send_dashboard_request},      /* REQUEST to the dashboard */
+	{"header", mock_http_header},          /* NAME [VALUE], for all later requests */
+	{"input", mock_http_input},            /* TEXT */
 	{"input-end", mock_http_input_end},
 	{"frame", send_frame},      /* TEXT */
 	{"stall", mock_http_stall}, /* the client stops reading */
 	{"drain", mock_http_drain}, /* the client has caught up */
 	{"hang-up", mock_http_hang_up},
 	{"object", mock_calls_object},          /* KIND FIELDS: adds or replaces an object */
-	{"answer", mock_calls_answer},          /* METHOD FIELDS: answers every such call */
+	{"answer", mock_calls_answer},          /* METHOD FIELDS: presets METHOD's reply */
 	{"hold", mock_calls_hold},              /* METHOD: removes the answer set by "answer" */
 	{"send", mock_calls_send},              /* METHOD FIELDS */
 	{"event", mock_calls_event},            /* METHOD FIELDS: sends an Event */
-	{"reply", mock_calls_reply},            /* METHOD FIELDS: sends the last message */
+	{"reply", mock_calls_reply},            /* METHOD FIELDS: replies and ends the call */
 	{"end", mock_calls_end},                /* METHOD [CODE MESSAGE] */
 	{"queue", mock_calls_queue},            /* METHOD BYTES: sets the amount of unsent data */
 	{"held-bytes", add_read_only_bytes},    /* N: adds to the read-only memory use */

@@ -17,8 +17,8 @@
 #include <cmocka.h>
 
 /*
- * Rewriting the file costs two fsyncs, so identity_set_managers returns whether a rewrite is
- * needed.
+ * Rewriting the file that lists the managers costs two fsyncs, so identity_set_managers returns
+ * whether a rewrite is needed.
  */
 static void an_unchanged_manager_list_is_not_written_again(void **state)
 {

@@ -91,7 +91,7 @@ static void patterns_match_the_expected_paths(void **state)
  * Returns true if the client would send `path` in a build context. The client enters an excluded
  * folder only if a "!" pattern may match something in it.
  */
-static bool is_sent(const struct bld_ignore *ignore, const char *path)
+static bool is_sent_in_context(const struct bld_ignore *ignore, const char *path)
 {
 	sw_autofree char *copy = sw_strdup(path);
 
@@ -138,7 +138,7 @@ static void ignored_files_are_left_out_of_the_context(void **state)
 			json_array_foreach (tree, k, entry) {
 				const char *path = json_string_value(entry);
 
-				if (is_sent(ignore, path) !=
+				if (is_sent_in_context(ignore, path) !=
 				    contains(json_object_get(test_case, "sent"), path))
 					fail_msg("%s %s: wrong result for %s",
 						 json_string_value(
@@ -208,7 +208,7 @@ static void malformed_and_overlong_globs_are_refused(void **state)
 	bld_glob_free(g);
 }
 
-static void an_excluded_folder_is_entered_only_if_it_may_hold_an_exception(void **state)
+static void an_excluded_folder_is_entered_only_if_its_files_may_be_reincluded(void **state)
 {
 	char **lines = bld_ignore_parse("/ \n", 3);
 	char *patterns[] = {"out", " ", "!src/keep", "!doc*/a", NULL};
@@ -232,7 +232,7 @@ static void an_excluded_folder_is_entered_only_if_it_may_hold_an_exception(void 
 	bld_ignore_free(ignore);
 }
 
-static void only_relative_paths_are_joined(void **state)
+static void an_absolute_path_is_not_appended_to_the_base(void **state)
 {
 	sw_autofree char *relative = bld_path_join("/a", "b"),
 			 *absolute = bld_path_join("/a", "/b");
@@ -304,8 +304,8 @@ int main(void)
 		cmocka_unit_test(ignored_files_are_left_out_of_the_context),
 		cmocka_unit_test(globs_match_whole_characters_and_folders),
 		cmocka_unit_test(malformed_and_overlong_globs_are_refused),
-		cmocka_unit_test(an_excluded_folder_is_entered_only_if_it_may_hold_an_exception),
-		cmocka_unit_test(only_relative_paths_are_joined),
+		cmocka_unit_test(an_excluded_folder_is_entered_only_if_its_files_may_be_reincluded),
+		cmocka_unit_test(an_absolute_path_is_not_appended_to_the_base),
 		cmocka_unit_test(paths_are_cleaned),
 		cmocka_unit_test(a_pattern_with_many_stars_does_not_take_exponential_time),
 		cmocka_unit_test(the_number_of_patterns_is_limited),

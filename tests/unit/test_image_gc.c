@@ -14,7 +14,7 @@
 static struct {
 	struct world *world;
 	char *images[4]; /* names of images that services use */
-	char *spare[4];  /* IDs of local images that another node also has */
+	char *spare[4];  /* IDs of locally built images that another node also has */
 	size_t n_images, n_spare;
 } manager;
 
@@ -24,7 +24,7 @@ struct rpc_channel *session_channel(const struct session *s)
 	return manager.world->channel;
 }
 
-static void manager_on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void manager_on_keep_request(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__ImageKeepReply r = PB__IMAGE_KEEP_REPLY__INIT;
 
@@ -38,7 +38,7 @@ static void manager_on_keep(struct rpc_stream *s, const ProtobufCMessage *m, voi
 
 static const struct rpc_method manager_methods[] = {
 	{"/swarm.v1.Images/Keep", &pb__image_keep__descriptor, &pb__image_keep_reply__descriptor,
-	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, manager_on_keep},
+	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, manager_on_keep_request},
 	{0},
 };
 
@@ -103,7 +103,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 	start_channel(w, make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS));
 
 	sw_autofree char *unused = add_image(store, "docker.io/library/unused:1", false);
-	sw_autofree char *in_service = add_image(store, "docker.io/library/web:1", false);
+	sw_autofree char *used_by_service = add_image(store, "docker.io/library/web:1", false);
 	sw_autofree char *pinned = add_image(store, "docker.io/library/pinned:1", false);
 	sw_autofree char *last_copy = add_image(store, "docker.io/library/only:1", true);
 	sw_autofree char *spare_copy = add_image(store, "docker.io/library/twice:1", true);
@@ -126,7 +126,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	assert_false(has_image(store, unused));
 	assert_false(has_image(store, spare_copy));
-	assert_true(has_image(store, in_service));
+	assert_true(has_image(store, used_by_service));
 	assert_true(has_image(store, pinned));
 	assert_true(has_image(store, last_copy));
 	img_store_close(store);

@@ -42,7 +42,7 @@ static void pinning_keeps_the_tag_and_replaces_the_digest(void **state)
 	expect_and_free(image_pin("app:1@" DIGEST1, DIGEST2), "app:1@" DIGEST2);
 }
 
-static void lists_show_the_tag_or_else_the_digest(void **state)
+static void names_are_shortened_for_display(void **state)
 {
 	(void)state;
 	expect_and_free(image_without_digest("app:1@" DIGEST1), "app:1");
@@ -86,7 +86,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(full_names_have_a_host_a_namespace_and_a_tag),
 		cmocka_unit_test(pinning_keeps_the_tag_and_replaces_the_digest),
-		cmocka_unit_test(lists_show_the_tag_or_else_the_digest),
+		cmocka_unit_test(names_are_shortened_for_display),
 		cmocka_unit_test(the_same_tag_may_be_written_differently),
 		cmocka_unit_test(registries_are_recognized),
 		cmocka_unit_test(a_pattern_may_omit_the_digest_and_the_tag),

@@ -20,7 +20,7 @@ enum { PERCENT_PER_IMAGE = 3 }; /* disk space freed by removing one image */
 
 static Pb__ImageChange *images[MAX_IMAGES]; /* oldest first; removed images leave gaps */
 static size_t n_images;
-static size_t n_numbered; /* additional images, whose IDs are plain numbers */
+static size_t n_filler_images; /* in addition to `images`; their IDs are plain numbers */
 static uint64_t change_count;
 static unsigned used_percent;
 static bool has_session;
@@ -72,8 +72,8 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 	/* "fail session" ends the session while the images are being listed. */
 	if (script_injected_error("session", &(struct sw_error){0}) != 0)
 		has_session = false;
-	*ret = sw_new_n(struct img_image *, MAX_IMAGES + n_numbered);
-	for (*ret_n = 0; *ret_n < n_numbered; ++*ret_n) {
+	*ret = sw_new_n(struct img_image *, MAX_IMAGES + n_filler_images);
+	for (*ret_n = 0; *ret_n < n_filler_images; ++*ret_n) {
 		struct img_image *image = (*ret)[*ret_n] = sw_new(struct img_image);
 
 		*image = (struct img_image){.id = sw_asprintf("%zu", *ret_n),
@@ -261,7 +261,7 @@ static void do_cancel(char *args)
 	pull.cancel = true;
 }
 
-static void do_hold(char *args)
+static void do_stall_pull(char *args)
 {
 	pull.stalled = sw_streq(args, "on");
 }
@@ -275,9 +275,9 @@ static void do_image(char *args)
 	images[n_images++] = c;
 }
 
-static void do_numbered(char *args)
+static void do_set_filler_images(char *args)
 {
-	n_numbered = (size_t)atoi(args);
+	n_filler_images = (size_t)atoi(args);
 }
 
 static void do_certificate(char *args)
@@ -291,7 +291,7 @@ static void do_report_soon(char *args)
 	peers_report_soon(peers);
 }
 
-static void do_changed(char *args)
+static void do_count_change(char *args)
 {
 	(void)args;
 	change_count++;
@@ -345,18 +345,18 @@ static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m,
 }
 
 static const struct transcript_command commands[] = {
-	{"image", do_image},             /* FIELDS: adds or replaces an image */
-	{"remove", do_remove},           /* ID */
-	{"numbered", do_numbered},       /* N: the store also has this many numbered images */
-	{"certificate", do_certificate}, /* on|off: adds or removes the certificate */
-	{"watermark", do_watermark},     /* PERCENT: replaces the collector */
-	{"changed", do_changed},         /* increments the store's change counter */
-	{"soon", do_report_soon},        /* asks for a report, as after a pull */
-	{"session", do_session},         /* on|off|new: "new" is a session with another cluster */
-	{"report", do_report},           /* a caller waits until the images have been reported */
-	{"pull", do_pull},               /* find|documents|layer */
-	{"cancel", do_cancel},           /* cancels the pull */
-	{"hold", do_hold},               /* on|off: stalls the pull's writes to disk */
+	{"image", do_image},                /* FIELDS: adds or replaces an image */
+	{"remove", do_remove},              /* ID */
+	{"numbered", do_set_filler_images}, /* N: sets the number of filler images */
+	{"certificate", do_certificate},    /* on|off: adds or removes the certificate */
+	{"watermark", do_watermark},        /* PERCENT: replaces the collector */
+	{"changed", do_count_change},       /* increments the store's change counter */
+	{"soon", do_report_soon},           /* asks for a report, as after a pull */
+	{"session", do_session}, /* on|off|new: "new" is a session with another cluster */
+	{"report", do_report},   /* reports the images, then prints "reported" */
+	{"pull", do_pull},       /* find|documents|layer */
+	{"cancel", do_cancel},   /* cancels the pull */
+	{"hold", do_stall_pull}, /* on|off: stalls the pull's writes to disk */
 	{"collect", do_collect}, /* PERCENT: creates or runs the collector at this disk usage */
 	{0},
 };

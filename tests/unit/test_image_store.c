@@ -73,7 +73,7 @@ int fdatasync(int fd)
 	return 0;
 }
 
-static void do_synced(char *args)
+static void do_print_synced(char *args)
 {
 	(void)args;
 	sandbox_print(atomic_exchange(&synced, false) ? "synced" : "not synced");
@@ -81,7 +81,7 @@ static void do_synced(char *args)
 
 /*
  * The next two functions replace those in base/blocks.c, to count how often the store takes its
- * lock.
+ * lock: lock_store calls sw_warn_if_on_loop each time.
  */
 void sw_warn_if_on_loop(const char *function)
 {
@@ -93,7 +93,7 @@ bool sw_mark_loop_thread(bool enable)
 	return enable;
 }
 
-static void do_locks(char *args)
+static void do_print_locks(char *args)
 {
 	unsigned n = atomic_exchange(&locks_taken, 0);
 
@@ -172,7 +172,7 @@ static void do_get(char *args)
 		print_image(image);
 }
 
-/* "get-prefix N HASH" looks an image up by the first N digits of HASH. */
+/* "get-prefix N HASH" looks up an image by the first N digits of HASH. */
 static void do_get_prefix(char *args)
 {
 	int n = atoi(transcript_word(&args));
@@ -225,13 +225,13 @@ static void do_prune(char *args)
 	sandbox_print("pruned %zu image%s, %ju bytes", n, n == 1 ? "" : "s", (uintmax_t)bytes);
 }
 
-static void do_tidy(char *args)
+static void do_prune_unfinished(char *args)
 {
 	(void)args;
 	succeeded(img_store_prune_unfinished(store, INT64_MAX, &error));
 }
 
-static void do_changed(char *args)
+static void do_print_changed(char *args)
 {
 	(void)args;
 	sandbox_print(last_change_count != img_store_change_count(store) ? "changed" : "unchanged");
@@ -248,12 +248,12 @@ static void do_unpin(char *args)
 	img_store_unpin(store, args);
 }
 
-static void do_hold(char *args)
+static void do_hold_layer(char *args)
 {
 	img_store_hold_layer(store, args);
 }
 
-static void do_release(char *args)
+static void do_release_layer(char *args)
 {
 	img_store_release_layer(store, args);
 }
@@ -303,7 +303,7 @@ static void do_import(char *args)
 	succeeded(img_import(store, fd, null_if_empty(args), &id, &error));
 }
 
-/* "save oci|docker|root NAME…" */
+/* "save oci|docker|root NAME…", where "root" saves only the image's root file system */
 static void do_save(char *args)
 {
 	const char *format = transcript_word(&args);
@@ -532,8 +532,8 @@ static void end_file(void)
 int main(void)
 {
 	static const struct transcript_command commands[] = {
-		{"synced", do_synced},
-		{"locks", do_locks},
+		{"synced", do_print_synced},
+		{"locks", do_print_locks},
 		{"clock", do_clock},
 		{"reopen", do_reopen},
 		{"open-twice", do_open_twice},
@@ -545,12 +545,12 @@ int main(void)
 		{"mark-local", do_mark_local},
 		{"remove", do_remove},
 		{"prune", do_prune},
-		{"tidy", do_tidy},
-		{"changed", do_changed},
+		{"tidy", do_prune_unfinished},
+		{"changed", do_print_changed},
 		{"pin", do_pin},
 		{"unpin", do_unpin},
-		{"hold", do_hold},
-		{"release", do_release},
+		{"hold", do_hold_layer},
+		{"release", do_release_layer},
 		{"step-add", do_step_add},
 		{"step-find", do_step_find},
 		{"step-prune", do_step_prune},

@@ -56,7 +56,7 @@ static int teardown(void **state)
 
 /*
  * Returns an image ID that begins with `number` and is padded with `letter`. The caller frees it.
- * The store uses the first 16 digits as the row's ID, so the image is stored in row `number`.
+ * The store uses the first 16 digits as the row's ID, so that row's ID will be `number`.
  */
 static char *make_image_id(uint64_t number, char letter)
 {
@@ -251,8 +251,8 @@ static void a_worker_cannot_change_a_digest(void **state)
 }
 
 /*
- * Services are pinned to the digest. If a worker could set it, that worker could choose which image
- * they run.
+ * Services are pinned to their image's digest. A worker that could set the digest could therefore
+ * choose which image those services run.
  */
 static void a_worker_cannot_add_a_digest_to_an_imported_image(void **state)
 {
@@ -290,8 +290,8 @@ static void add_task(struct world *w, uint64_t node_id, const char *image)
 }
 
 /*
- * Without this restriction, a compromised worker could read every private image without the
- * registry's credentials.
+ * If any node could fetch any image from other nodes, a compromised worker could read private
+ * images without the registry's credentials.
  */
 static void only_nodes_that_run_an_image_may_fetch_it(void **state)
 {

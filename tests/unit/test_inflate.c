@@ -38,7 +38,7 @@ static int append_to_buf(void *ctx, const void *p, size_t n, struct sw_error *er
 }
 
 /* Compresses the range [from, to) of `plain`, and appends the result to `b`. */
-static void add_gzip(struct sw_buf *b, size_t from, size_t to)
+static void append_gzip(struct sw_buf *b, size_t from, size_t to)
 {
 	struct img_deflate *z = img_deflate_new(append_to_buf, b);
 
@@ -47,13 +47,13 @@ static void add_gzip(struct sw_buf *b, size_t from, size_t to)
 	img_deflate_free(z);
 }
 
-static void add_zstd(struct sw_buf *b, size_t from, size_t to)
+static void append_zstd(struct sw_buf *b, size_t from, size_t to)
 {
 	b->len += ZSTD_compress(sw_buf_reserve(b, PLAIN_SIZE), PLAIN_SIZE, plain + from, to - from,
 				1);
 }
 
-static void (*const compressors[])(struct sw_buf *, size_t, size_t) = {add_gzip, add_zstd};
+static void (*const compressors[])(struct sw_buf *, size_t, size_t) = {append_gzip, append_zstd};
 
 /*
  * Decompresses `b` in chunks. Output longer than `expected_size` gives SW_ETOOBIG. On success, the
@@ -102,7 +102,7 @@ static void gzip_may_be_padded_but_its_checksum_must_match(void **state)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(PLAIN_SIZE);
 
 	(void)state;
-	add_gzip(&b, 0, 1000);
+	append_gzip(&b, 0, 1000);
 	sw_buf_add(&b, (char[20]){0}, 20);
 	assert_int_equal(decompress(&b, PLAIN_SIZE, 1000), 0);
 	b.data[b.len - 28] ^= 1; /* the checksum, which starts 8 bytes before the padding */

@@ -48,7 +48,7 @@ static void files_on_network_file_systems_are_recognized(void **state)
 			 RT_PATH_REMOTE);
 	/* Incomplete lines are skipped. */
 	assert_int_equal(passwd_locality(ROOT_MOUNT "2 1 0:2 / /etc rw\n3 - nfs\n"), RT_PATH_LOCAL);
-	/* The nearest mount applies. If two have the same target, the later one wins. */
+	/* The innermost mount applies. If two have the same mount point, the later one wins. */
 	assert_int_equal(passwd_locality(ROOT_MOUNT
 					 "2 1 0:2 / /etc rw - nfs s:/x rw\n"
 					 "3 2 8:1 /f /etc/passwd rw - ext4 /dev/sda1 rw\n"),

@@ -11,10 +11,11 @@
  *     (cached)                   a step that came from the cache
  *     ! no such file             the error, if the build failed
  *
- * "steps …" also builds, but shows only how many steps came from the cache. "image …" shows the
- * last image as `swarmctl image …` would. The build context has the files "a" and "d/b", which
- * contain "one" and "two", and a symbolic link "l" to "a". http://HOST/files/ serves any file
- * (lib/registry.h). Each build gets `build_args` and a secret named "pass".
+ * A line that begins with "steps" is also built, but its result is only how many steps came from
+ * the cache. "image …" shows the last image as `swarmctl image …` would. The build context has the
+ * files "a" and "d/b", which contain "one" and "two", and a symbolic link "l" to "a".
+ * http://HOST/files/ serves any file (lib/registry.h). Each build gets `build_args` and a secret
+ * named "pass".
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -145,15 +146,15 @@ static void print_mounts(const json_t *config, const char *root)
 
 static void print_memory_and_network(const json_t *config)
 {
-	const json_t *linux_ = json_object_get(config, "linux"), *ns;
-	const json_t *resources = json_object_get(linux_, "resources");
+	const json_t *linux_config = json_object_get(config, "linux"), *ns;
+	const json_t *resources = json_object_get(linux_config, "resources");
 	json_int_t memory =
 		json_integer_value(json_object_get(json_object_get(resources, "memory"), "limit"));
 	size_t i;
 
 	if (memory > 0)
 		printf("memory %lld\n", memory);
-	json_array_foreach (json_object_get(linux_, "namespaces"), i, ns)
+	json_array_foreach (json_object_get(linux_config, "namespaces"), i, ns)
 		if (sw_streq(json_string_value(json_object_get(ns, "type")), "network"))
 			printf("network %s\n",
 			       json_object_get(ns, "path") != NULL
@@ -161,7 +162,10 @@ static void print_memory_and_network(const json_t *config)
 				       : "of its own");
 }
 
-/* Prints the settings that are the same for every command, and the files of the bundle. */
+/*
+ * Prints the settings that are the same for every command, and the files that the builder
+ * generates: /etc/hosts, /etc/hostname and the script.
+ */
 static void print_details(const json_t *config)
 {
 	json_int_t pids = 0, quota = 0, period = 0;
@@ -222,7 +226,7 @@ static int fake_runtime(int argc, char **argv)
 	return rest != NULL ? atoi(rest) : 0;
 }
 
-/* ---- the builder's host ---- */
+/* ---- callbacks for the builder (struct bld_host) ---- */
 
 static int find_image(void *ctx, const char *name, bool pull, struct img_image **ret,
 		      struct sw_error *err)

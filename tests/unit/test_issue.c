@@ -253,8 +253,8 @@ static void a_renewed_certificate_has_the_stored_role_of_the_node(void **state)
 
 /* ---- expired certificates, as on a node that was powered off for months ---- */
 
-/* Sends a request, signed with `key`, that presents `cert` as the expired certificate. */
-static int request_with_expired(struct world *w, const char *cert, const char *key)
+/* Asks the CA to renew the expired certificate `cert`. The request is signed with `key`. */
+static int request_renewal(struct world *w, const char *cert, const char *key)
 {
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 	sw_autofree char *csr = NULL;
@@ -279,7 +279,7 @@ static void an_expired_certificate_is_renewed(void **state)
 	struct sw_error err;
 
 	assert_int_not_equal(pki_check(old.cert, old.key, w->ca, &err), 0);
-	assert_int_equal(request_with_expired(w, old.cert, old.key), 0);
+	assert_int_equal(request_renewal(w, old.cert, old.key), 0);
 	assert_int_equal(authority.node_id, NODE_ID);
 	assert_int_equal(authority.role, PB__NODE_ROLE__MANAGER); /* the node's stored role */
 	assert_true(store_node(authority.store, NODE_ID)->cert_expires_ms > 0);
@@ -298,7 +298,7 @@ static void the_most_recently_issued_certificate_can_be_renewed(void **state)
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID))->cert_ms = s.issued_ms;
 	apply_tx(tx);
 	store_tx_free(tx);
-	assert_int_equal(request_with_expired(w, old.cert, old.key), 0);
+	assert_int_equal(request_renewal(w, old.cert, old.key), 0);
 	credentials_fini(&old);
 }
 
@@ -312,7 +312,7 @@ static void an_expired_certificate_that_names_no_node_is_refused(void **state)
 	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, "ann", PKI_OU_WORKER, "cluster1",
 				  -DAY_MS / 2, &old.cert, NULL),
 			 0);
-	assert_int_equal(request_with_expired(w, old.cert, old.key), SW_EAUTH);
+	assert_int_equal(request_renewal(w, old.cert, old.key), SW_EAUTH);
 	assert_string_equal(authority.status.msg,
 			    "the expired certificate of ann is not a node certificate");
 	credentials_fini(&old);
@@ -334,10 +334,9 @@ static void expired_certificates_that_a_thief_might_hold_are_refused(void **stat
 	free(ca);
 	pki_free_secret(ca_key);
 	other_key_pair = make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
-	assert_int_equal(request_with_expired(w, old.cert, other_key_pair.key), SW_EAUTH);
-	assert_int_equal(request_with_expired(w, foreign.cert, foreign.key), SW_EAUTH);
-	assert_int_equal(request_with_expired(w, operator_creds.cert, operator_creds.key),
-			 SW_EAUTH);
+	assert_int_equal(request_renewal(w, old.cert, other_key_pair.key), SW_EAUTH);
+	assert_int_equal(request_renewal(w, foreign.cert, foreign.key), SW_EAUTH);
+	assert_int_equal(request_renewal(w, operator_creds.cert, operator_creds.key), SW_EAUTH);
 
 	/* The node has since received a newer certificate. */
 	tx = store_tx_new(authority.store, 1);
@@ -345,14 +344,14 @@ static void expired_certificates_that_a_thief_might_hold_are_refused(void **stat
 		sw_wall_ms() + DAY_MS;
 	apply_tx(tx);
 	store_tx_free(tx);
-	assert_int_equal(request_with_expired(w, old.cert, old.key), SW_EAUTH);
+	assert_int_equal(request_renewal(w, old.cert, old.key), SW_EAUTH);
 	assert_non_null(strstr(authority.status.msg, "latest"));
 
 	tx = store_tx_new(authority.store, 1);
 	store_tx_remove(tx, PB__KIND__KIND_NODE, NODE_ID);
 	apply_tx(tx);
 	store_tx_free(tx);
-	assert_int_equal(request_with_expired(w, old.cert, old.key), SW_EREVOKED);
+	assert_int_equal(request_renewal(w, old.cert, old.key), SW_EREVOKED);
 	credentials_fini(&old);
 	credentials_fini(&operator_creds);
 	credentials_fini(&other_key_pair);
@@ -404,15 +403,15 @@ static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
 	replace_ca(ca, ca_key);
 
-	assert_int_equal(request_with_expired(w, forged.cert, forged.key), SW_EAUTH);
-	assert_int_equal(request_with_expired(w, identity.cert, forged.key), SW_EAUTH);
-	assert_int_equal(request_with_expired(w, identity.cert, identity.key), 0);
+	assert_int_equal(request_renewal(w, forged.cert, forged.key), SW_EAUTH);
+	assert_int_equal(request_renewal(w, identity.cert, forged.key), SW_EAUTH);
+	assert_int_equal(request_renewal(w, identity.cert, identity.key), 0);
 	assert_int_equal(authority.node_id, NODE_ID);
 	assert_int_equal(store_node(authority.store, NODE_ID)->ca_number, 1);
 	/*
 	 * The request can be repeated, in case the node crashed before saving the new certificate.
 	 */
-	assert_int_equal(request_with_expired(w, identity.cert, identity.key), 0);
+	assert_int_equal(request_renewal(w, identity.cert, identity.key), 0);
 	free(ca);
 	pki_free_secret(ca_key);
 	credentials_fini(&identity);
@@ -427,11 +426,11 @@ static void a_node_gets_a_valid_certificate_after_the_clock_jumps(void **state)
 	struct credentials node =
 		make_credentials(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
 
-	assert_int_equal(request_with_expired(w, node.cert, node.key), 0);
+	assert_int_equal(request_renewal(w, node.cert, node.key), 0);
 	for (size_t i = 0; i < SW_COUNT(days_ahead); i++) {
 		wall_shift_ms = days_ahead[i] * DAY_MS;
 		assert_false(pki_is_valid_at(&authority.subject, sw_wall_ms()));
-		assert_int_equal(request_with_expired(w, authority.cert, node.key), 0);
+		assert_int_equal(request_renewal(w, authority.cert, node.key), 0);
 		assert_int_equal(authority.node_id, NODE_ID);
 		assert_true(pki_is_valid_at(&authority.subject, sw_wall_ms()));
 		assert_true(pki_is_valid_at(&authority.subject, sw_wall_ms() + 89 * DAY_MS));
@@ -453,7 +452,7 @@ static void an_operator_named_after_a_node_gets_no_node_certificate(void **state
 		assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(NODE_ID).s, ous[i],
 					  "cluster1", DAY_MS, &operator_creds.cert, NULL),
 				 0);
-		assert_int_equal(request_with_expired(w, operator_creds.cert, operator_creds.key),
+		assert_int_equal(request_renewal(w, operator_creds.cert, operator_creds.key),
 				 SW_EAUTH);
 		credentials_fini(&operator_creds);
 	}

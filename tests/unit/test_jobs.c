@@ -91,7 +91,7 @@ static void a_failing_job_is_retried_and_then_abandoned(void **state)
 	world_free(w);
 }
 
-/* A task's node was lost, so the task was abandoned and replaced, but it completed after all. */
+/* A task was abandoned and replaced because its node was lost, but later completed after all. */
 static void a_late_completion_counts_and_survives_history_trimming(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);
@@ -186,7 +186,7 @@ static struct world *cluster_with_cron_job(const char *cron, Pb__Overlap overlap
 	struct store_tx *tx;
 	Pb__Service *s = edit_service(w, &tx);
 
-	/* No pass has run yet, so the leader sees the schedule from the start. */
+	/* The leader has not run yet, so it will never see the job without its schedule. */
 	s->spec->schedule = sw_new(Pb__Schedule);
 	pb__schedule__init(s->spec->schedule);
 	msg_set_str(&s->spec->schedule->cron, cron);
@@ -201,7 +201,7 @@ static void scheduled_runs_are_started_and_old_ones_are_removed(void **state)
 
 	(void)state;
 	run(w, 500);
-	assert_int_equal(web_service(w)->job->runs, 0); /* no run before the first tick */
+	assert_int_equal(web_service(w)->job->runs, 0); /* no run is due yet */
 	run(w, 20000);
 	assert_in_range(web_service(w)->job->runs, 9, 11);
 	assert_int_equal(web_service(w)->job->missed, 0);
@@ -213,7 +213,7 @@ static void scheduled_runs_are_started_and_old_ones_are_removed(void **state)
 	world_free(w);
 }
 
-static void a_change_of_leader_neither_skips_nor_repeats_a_tick(void **state)
+static void a_change_of_leader_neither_skips_nor_repeats_a_scheduled_run(void **state)
 {
 	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
 	uint64_t runs_before;
@@ -221,13 +221,13 @@ static void a_change_of_leader_neither_skips_nor_repeats_a_tick(void **state)
 	(void)state;
 	run(w, 4000);
 	runs_before = web_service(w)->job->runs;
-	/* There is no leader when a tick is due. The next leader starts that run exactly once. */
+	/* There is no leader when a run is due. The next leader starts that run exactly once. */
 	leader_end(w->leader);
 	w->now_ms += 1500;
 	leader_begin(w->leader, w->now_ms);
 	run(w, 1500);
 	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed, runs_before + 2);
-	/* After several missed ticks, only the last one runs; the others count as missed. */
+	/* If several runs fall due without a leader, the last one starts; the others are missed. */
 	leader_end(w->leader);
 	w->now_ms += 10000;
 	leader_begin(w->leader, w->now_ms);
@@ -325,7 +325,7 @@ static void an_unknown_time_zone_is_reported(void **state)
 /* ---- depends_on ---- */
 
 /* Creates a service "app" that depends on "web", which need not exist yet. */
-static uint64_t new_dependent(struct world *w, Pb__Condition condition)
+static uint64_t new_dependent_service(struct world *w, Pb__Condition condition)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	Pb__Service *s = sw_new(Pb__Service);
@@ -364,7 +364,7 @@ static size_t count_service_tasks(struct world *w, uint64_t service_id)
 static void a_dependency_blocks_only_the_first_start_and_the_reason_is_shown(void **state)
 {
 	struct world *w = world_new();
-	uint64_t app_id = new_dependent(w, PB__CONDITION__SERVICE_HEALTHY);
+	uint64_t app_id = new_dependent_service(w, PB__CONDITION__SERVICE_HEALTHY);
 
 	(void)state;
 	run(w, 200);
@@ -391,7 +391,7 @@ static void a_dependency_blocks_only_the_first_start_and_the_reason_is_shown(voi
 static void a_dependency_on_completion_waits_for_the_job(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 2, 1);
-	uint64_t app_id = new_dependent(w, PB__CONDITION__SERVICE_COMPLETED);
+	uint64_t app_id = new_dependent_service(w, PB__CONDITION__SERVICE_COMPLETED);
 
 	(void)state;
 	w->short_life_ms = 2000;
@@ -444,7 +444,7 @@ int main(void)
 		cmocka_unit_test(a_global_job_does_not_wait_for_a_node_that_is_down),
 		cmocka_unit_test(a_changed_job_starts_a_new_run),
 		cmocka_unit_test(scheduled_runs_are_started_and_old_ones_are_removed),
-		cmocka_unit_test(a_change_of_leader_neither_skips_nor_repeats_a_tick),
+		cmocka_unit_test(a_change_of_leader_neither_skips_nor_repeats_a_scheduled_run),
 		cmocka_unit_test(the_overlap_policy_is_respected),
 		cmocka_unit_test(at_most_a_hundred_runs_overlap),
 		cmocka_unit_test(a_suspended_schedule_starts_nothing),

@@ -31,11 +31,11 @@ struct node {
 	Pb__NodeRole reported_role; /* the role in the reply to `join` */
 	uint64_t node_id;           /* the node ID in the reply to `join` */
 	bool start_fails;
-	int64_t refusal_delay_ms; /* the time that passes before a starting manager refuses */
-	char reply[100];          /* a summary of the reply to `init` */
+	int64_t refusal_delay_ms; /* how long a starting manager takes to refuse the call */
+	char init_reply[100];     /* a summary of the reply to `init` */
 };
 
-/* ---- the manager, and the node's own socket ---- */
+/* ---- the RPC methods of the fake managers, and of the node's local API ---- */
 
 static void ca_on_root(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -124,7 +124,7 @@ static const struct rpc_method server_methods[] = {
 	{0},
 };
 
-static const struct rpc_method first_manager_methods[] = {
+static const struct rpc_method new_cluster_manager_methods[] = {
 	{"/swarm.v1.Control/JoinTokenGet", &pb__join_token_request__descriptor,
 	 &pb__join_token_reply__descriptor, RPC_UNARY, RPC_ROLE_LOCAL, RPC_ANY_MANAGER,
 	 control_on_token},
@@ -134,7 +134,7 @@ static const struct rpc_method first_manager_methods[] = {
 static int start_node(void *arg, struct sw_error *err)
 {
 	struct node *n = arg;
-	const struct rpc_table tables[] = {{first_manager_methods, n}, {0}};
+	const struct rpc_table tables[] = {{new_cluster_manager_methods, n}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
 	sw_autofree char *dir = sw_asprintf("%s/manager", n->run_dir),
 			 *path = sw_asprintf("%s/manager.sock", dir);
@@ -213,7 +213,7 @@ static void join_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 	n->world->client_ends++;
 }
 
-/* `first` is an address to try before that of the real manager, or NULL. */
+/* Asks the node to join. If `first` is not NULL, it tries that address before the manager's. */
 static int call_join(struct node *n, const char *first, const char *advertise)
 {
 	char *managers[] = {(char *)first, n->world->address};
@@ -333,7 +333,7 @@ static void init_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 	struct node *n = arg;
 
 	if (r != NULL)
-		snprintf(n->reply, sizeof n->reply, "%s at %s, token %s",
+		snprintf(n->init_reply, sizeof n->init_reply, "%s at %s, token %s",
 			 r->node_id == n->identity.node_id ? "the node" : "another node",
 			 r->address, r->worker_token);
 	n->world->client_status = *status;
@@ -342,11 +342,11 @@ static void init_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 
 static int call_init(struct node *n, const Pb__InitRequest *request)
 {
-	unsigned ends = n->world->client_ends;
+	unsigned ends_before = n->world->client_ends;
 
 	rpc_unary(n->world->channel, &server_methods[INIT], &request->base, LIMIT_MS, init_on_reply,
 		  n);
-	run_until(n->world, &n->world->client_ends, ends + 1);
+	run_until(n->world, &n->world->client_ends, ends_before + 1);
 	return n->world->client_status.code;
 }
 
@@ -359,7 +359,7 @@ static void write_file(const char *dir, const char *name, const char *text)
 	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0644, &err), 0);
 }
 
-/* Reads a file in the manager's folder. Returns NULL unless the file's mode is 0600. */
+/* Returns the contents of the file `name` in `dir`, or NULL if its mode is not 0600. */
 static char *read_private_file(const char *dir, const char *name, size_t *ret_n)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
@@ -398,7 +398,7 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 	request.vxlan_port = 4790;
 	request.availability = PB__AVAILABILITY__DRAIN;
 	assert_int_equal(call_init(n, &request), 0);
-	assert_string_equal(n->reply, "the node at 127.0.0.7:2377, token SWMTKN-1");
+	assert_string_equal(n->init_reply, "the node at 127.0.0.7:2377, token SWMTKN-1");
 	assert_int_equal(identity_load(n->identity_dir, &saved, &err), 0);
 	assert_int_equal(saved.role, PB__NODE_ROLE__MANAGER);
 	assert_int_equal(saved.node_id, n->identity.node_id);
@@ -459,14 +459,14 @@ static void an_incomplete_backup_is_not_restored(void **state)
 {
 	Pb__ManagerBootstrap header = PB__MANAGER_BOOTSTRAP__INIT;
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
-	sw_autofree uint8_t *without_root = NULL, *without_state = NULL;
+	sw_autofree uint8_t *without_ca = NULL, *without_state = NULL;
 	struct node *n = *state;
 
 	request.restore = (ProtobufCBinaryData){1, (uint8_t *)"\377"};
 	assert_int_equal(call_init(n, &request), SW_EINVAL);
 	header.term = 7;
-	request.restore.len = msg_pack(&header.base, &without_root);
-	request.restore.data = without_root;
+	request.restore.len = msg_pack(&header.base, &without_ca);
+	request.restore.data = without_ca;
 	assert_int_equal(call_init(n, &request), SW_EINVAL);
 	assert_string_equal(n->world->client_status.msg, "the backup's header is invalid");
 	header.ca_cert = (ProtobufCBinaryData){strlen(n->world->ca), (uint8_t *)n->world->ca};
@@ -622,7 +622,7 @@ static void init_avoids_the_port_of_a_docker_manager(void **state)
 
 	assert_int_equal(sw_listen_tcp("127.0.0.1:2377", &docker_fd, NULL), 0);
 	assert_int_equal(call_init(n, &request), 0);
-	assert_string_equal(n->reply, "the node at 127.0.0.7:2387, token SWMTKN-1");
+	assert_string_equal(n->init_reply, "the node at 127.0.0.7:2387, token SWMTKN-1");
 	assert_string_equal(n->identity.listen, "0.0.0.0:2387");
 	assert_true(stat(n->manager_dir, &st) == 0 && (st.st_mode & 0777) == 0700);
 }

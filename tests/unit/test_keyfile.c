@@ -34,7 +34,10 @@ static int teardown(void **state)
 	return sw_remove_tree(dir, NULL);
 }
 
-/* Checks that "file" holds the text "key", has mode 0640, and is encrypted or not as specified. */
+/*
+ * Checks that the file named "file" holds the text "key" and has mode 0640. It must be encrypted if
+ * and only if `encrypted` is true.
+ */
 static void expect_key(bool encrypted)
 {
 	sw_autofree char *key = NULL, *plain = NULL;
@@ -129,7 +132,7 @@ static void encrypting_wipes_the_plain_key_and_decrypting_restores_it(void **sta
 	}
 }
 
-static void a_truncated_file_is_reported_by_name(void **state)
+static void the_error_for_a_truncated_file_includes_its_name(void **state)
 {
 	sw_autofree char *key = NULL;
 	struct sw_error err;
@@ -169,8 +172,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			encrypting_wipes_the_plain_key_and_decrypting_restores_it, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_truncated_file_is_reported_by_name, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(the_error_for_a_truncated_file_includes_its_name,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_file_with_a_second_hard_link_is_not_wiped, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(nothing_is_written_if_the_disk_key_is_unreadable,

@@ -5,7 +5,7 @@
  * supported key, the stack is deployed twice, with different values. The rows that the managers
  * store must then differ, even after a snapshot is restored. New keys are picked up automatically.
  * If sensible values cannot be derived from a key's type, the test fails until the key gets an
- * entry in `values`.
+ * entry in `value_pairs`.
  */
 #include "base/buf.h"
 #include "base/str.h"
@@ -16,7 +16,10 @@
 
 #include <jansson.h>
 
-/* Keys whose values are never stored. Some reasons start with the test that covers the key. */
+/*
+ * Keys whose values are never stored. If another test covers the key, `reason` starts with its
+ * name.
+ */
 static const struct {
 	const char *path, *reason;
 } not_stored[] = {
@@ -67,12 +70,12 @@ static const struct {
 };
 
 /*
- * Pairs of values for keys where the result of value_by_type is unsuitable. "null" leaves the key
- * out.
+ * The two values to deploy, for keys that can't use the default values from value_by_type. "null"
+ * leaves the key out.
  */
 static const struct {
 	const char *path, *first, *second;
-} values[] = {
+} value_pairs[] = {
 	{"services.*.deploy.mode", "\"replicated\"", "\"global\""},
 	{"services.*.deploy.*_config.failure_action", "\"pause\"", "\"continue\""},
 	{"services.*.deploy.*_config.order", "\"stop-first\"", "\"start-first\""},
@@ -185,9 +188,9 @@ static const char *value_by_type(enum schema_type t, bool second)
 
 static json_t *value_of(const char *path, const struct schema_key *k, bool second)
 {
-	for (size_t i = 0; i < SW_COUNT(values); i++)
-		if (matches(values[i].path, path))
-			return parse_json(second ? values[i].second : values[i].first);
+	for (size_t i = 0; i < SW_COUNT(value_pairs); i++)
+		if (matches(value_pairs[i].path, path))
+			return parse_json(second ? value_pairs[i].second : value_pairs[i].first);
 	return parse_json(value_by_type(k->type, second));
 }
 
@@ -300,7 +303,7 @@ static int fake_read_file(void *arg, const char *path, size_t max, char **ret, s
 	return 0;
 }
 
-static int load_text(const char *text, struct compose_result *ret)
+static int load_stack_file(const char *text, struct compose_result *ret)
 {
 	static const char *const names[] = {"stack.yml"};
 	const struct compose_options o = {.files = names,
@@ -370,12 +373,12 @@ static void pack_rows(struct store *s, struct sw_buf *out)
  * Loads and deploys the file, and appends the stored rows to `out`. If `should_deploy` is false,
  * appends the loaded spec instead. Returns an error message, or NULL on success.
  */
-static char *store_file(const char *text, bool should_deploy, struct sw_buf *out)
+static char *pack_stored_stack(const char *text, bool should_deploy, struct sw_buf *out)
 {
 	struct compose_result r;
 	char *error = NULL;
 
-	if (load_text(text, &r) != 0) {
+	if (load_stack_file(text, &r) != 0) {
 		error = sw_strdup(r.diagnostics);
 	} else if (!should_deploy) {
 		append_packed(out, &r.spec->base);
@@ -425,7 +428,7 @@ static void check_key_is_stored(void *arg, const char *path, const struct schema
 	for (int i = 0; i < 2 && error == NULL; i++) {
 		char *text = make_file_with_key(path, value_of(path, k, i == 1));
 
-		error = store_file(text, should_deploy, &rows[i]);
+		error = pack_stored_stack(text, should_deploy, &rows[i]);
 		free(text);
 	}
 	if (error == NULL && rows[0].len == rows[1].len &&
@@ -452,7 +455,8 @@ static void every_key_is_stored(void **state)
 }
 
 /*
- * Service keys that take effect outside the container's bundle, each with the test that covers it.
+ * Service keys that take effect outside the container's OCI bundle, each with the test that covers
+ * it.
  */
 static const char *const not_in_bundle[][2] = {
 	{"deploy.resources.reservations.*", "test_sched"},
@@ -491,10 +495,10 @@ static void check_key_reaches_runtime(void *arg, const char *path, const struct 
 	for (int i = 0; i < 2; i++) {
 		sw_autofree char *text = make_file_with_key(path, value_of(path, k, i == 1));
 
-		assert_int_equal(load_text(text, &loaded[i]), 0);
+		assert_int_equal(load_stack_file(text, &loaded[i]), 0);
 		revisions[i].task = loaded[i].spec->services[0]->task;
 	}
-	/* Nodes get only the task's spec; the other keys are for the managers. */
+	/* A key that does not change the task's spec is only for the managers, so it is skipped. */
 	if (!msg_equal(&revisions[0].base, &revisions[1].base)) {
 		sw_autostrv char **first = bundle_describe(&revisions[0]),
 				 **second = bundle_describe(&revisions[1]);
@@ -553,7 +557,10 @@ static void clear_if_refused(void *arg, const char *path, const struct schema_ke
 		*name = NULL;
 }
 
-/* If these keys only caused a warning, a service would run without something that it depends on. */
+/*
+ * If the keys listed below only caused a warning, a service would run without something that it
+ * depends on.
+ */
 static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 {
 	sw_autostrv char **names = sw_strv_split(
