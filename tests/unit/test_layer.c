@@ -151,7 +151,7 @@ static void the_archive_has_links_whiteouts_and_clamped_times(void **state)
 				     "a 0 0\nb 120 120\nlink 600 600\nsub 600 600\n");
 }
 
-static void packed_attributes_are_portable_sorted_and_not_repeated(void **state)
+static void only_portable_attributes_are_packed_in_order_and_only_once(void **state)
 {
 	/* A POSIX ACL: version 2, then entries for the owner, the group and others. */
 	static const char acl[] = "\2\0\0\0\1\0\7\0\0\0\0\0\4\0\5\0\0\0\0\0\40\0\5\0\0\0\0\0";
@@ -229,32 +229,32 @@ static void the_depth_limit_does_not_count_sibling_folders(void **state)
 }
 
 /*
- * Packs a folder, unpacks it elsewhere, rebuilds the archive from the split file, and packs the
- * copy: the bytes are the same each time.
+ * Packs a folder, unpacks it elsewhere, rebuilds the archive from the split file (which holds
+ * everything but the files' contents), and packs the copy. The bytes must be the same each time.
  */
 static void a_layer_survives_a_round_trip(void **state)
 {
 	sw_autofree char *dir = make_sample_folder("round"),
-			 *split = sw_asprintf("%s/split", temp_dir);
+			 *split_path = sw_asprintf("%s/split", temp_dir);
 	sw_autofree char *copy = sw_asprintf("%s/to", temp_dir),
-			 *copy_split = sw_asprintf("%s/to.split", temp_dir);
-	struct sw_buf original = SW_BUF_INIT(1 << 20), joined = SW_BUF_INIT(1 << 20);
+			 *copy_split_path = sw_asprintf("%s/to.split", temp_dir);
+	struct sw_buf original = SW_BUF_INIT(1 << 20), rebuilt = SW_BUF_INIT(1 << 20);
 	struct img_pack_result packed, repacked;
 	struct img_unpack_result unpacked;
 	struct img_unpack *unpack;
 	struct sw_error err;
 	/* A struct vfs_cap_data (revision 2) that grants cap_net_raw, as on /bin/ping. */
 	static const uint8_t caps[20] = {0, 0, 0, 2, 0, 0x20};
-	sw_autofree char *ping = sw_asprintf("%s/b", dir),
+	sw_autofree char *file_with_caps = sw_asprintf("%s/b", dir),
 			 *unpacked_path = sw_asprintf("%s/b", copy);
 	uint8_t actual_caps[sizeof caps];
 
 	(void)state;
-	assert_int_equal(setxattr(ping, "security.capability", caps, sizeof caps, 0), 0);
-	assert_int_equal(img_pack(dir, 1000, split, buf_sink, &original, &packed, &err), 0);
-	assert_int_equal(img_split_rebuild(split, dir, buf_sink, &joined, &err), 0);
-	assert_int_equal(original.len, joined.len);
-	assert_memory_equal(original.data, joined.data, original.len);
+	assert_int_equal(setxattr(file_with_caps, "security.capability", caps, sizeof caps, 0), 0);
+	assert_int_equal(img_pack(dir, 1000, split_path, buf_sink, &original, &packed, &err), 0);
+	assert_int_equal(img_split_rebuild(split_path, dir, buf_sink, &rebuilt, &err), 0);
+	assert_int_equal(original.len, rebuilt.len);
+	assert_memory_equal(original.data, rebuilt.data, original.len);
 	assert_int_equal(mkdir(copy, 0755), 0);
 	assert_int_equal(img_unpack_start(copy, TAR_LAYER, NULL, &unpack, &err), 0);
 	assert_int_equal(img_unpack_add(unpack, original.data, original.len, &err), 0);
@@ -264,14 +264,14 @@ static void a_layer_survives_a_round_trip(void **state)
 		getxattr(unpacked_path, "security.capability", actual_caps, sizeof actual_caps),
 		sizeof caps);
 	assert_memory_equal(actual_caps, caps, sizeof caps);
-	sw_buf_reset(&joined);
-	assert_int_equal(img_split_rebuild(copy_split, copy, buf_sink, &joined, &err), 0);
-	assert_int_equal(original.len, joined.len);
-	assert_memory_equal(original.data, joined.data, original.len);
+	sw_buf_reset(&rebuilt);
+	assert_int_equal(img_split_rebuild(copy_split_path, copy, buf_sink, &rebuilt, &err), 0);
+	assert_int_equal(original.len, rebuilt.len);
+	assert_memory_equal(original.data, rebuilt.data, original.len);
 	assert_int_equal(img_pack(copy, 1000, NULL, NULL, NULL, &repacked, &err), 0);
 	assert_string_equal(repacked.diff_id, packed.diff_id);
 	sw_buf_fini(&original);
-	sw_buf_fini(&joined);
+	sw_buf_fini(&rebuilt);
 }
 
 /* An archive written by the system's tar command is reproduced exactly, whatever its format. */
@@ -288,10 +288,10 @@ static void archives_from_other_tools_are_read(void **state)
 	for (size_t i = 0; i < SW_COUNT(formats); i++) {
 		sw_autofree char *tar_path = sw_asprintf("%s/%s.tar", temp_dir, formats[i]);
 		sw_autofree char *unpack_dir = sw_asprintf("%s/%s", temp_dir, formats[i]);
-		sw_autofree char *split = sw_asprintf("%s.split", unpack_dir), *data = NULL;
+		sw_autofree char *split_path = sw_asprintf("%s.split", unpack_dir), *data = NULL;
 		sw_autofree char *cmd =
 			sw_asprintf("tar -C %s --format=%s -cf %s .", dir, formats[i], tar_path);
-		struct sw_buf joined = SW_BUF_INIT(1 << 20);
+		struct sw_buf rebuilt = SW_BUF_INIT(1 << 20);
 		struct img_unpack_result unpacked;
 		size_t n;
 		int fd;
@@ -304,10 +304,11 @@ static void archives_from_other_tools_are_read(void **state)
 		assert_int_equal(img_unpack_fd(fd, unpack_dir, TAR_LAYER, NULL, &unpacked, &err),
 				 0);
 		close(fd);
-		assert_int_equal(img_split_rebuild(split, unpack_dir, buf_sink, &joined, &err), 0);
-		assert_int_equal(joined.len, n);
-		assert_memory_equal(joined.data, data, n);
-		sw_buf_fini(&joined);
+		assert_int_equal(
+			img_split_rebuild(split_path, unpack_dir, buf_sink, &rebuilt, &err), 0);
+		assert_int_equal(rebuilt.len, n);
+		assert_memory_equal(rebuilt.data, data, n);
+		sw_buf_fini(&rebuilt);
 	}
 }
 
@@ -419,7 +420,7 @@ static void add_image(struct img_store *store, const char *name, const char *dif
 		img_store_add_image(store, config, strlen(config), NULL, 0, names, NULL, &err), 0);
 }
 
-static void a_removal_does_not_disturb_unfinished_work(void **state)
+static void removing_an_image_keeps_the_layers_of_unfinished_pulls_and_builds(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/unfinished", temp_dir);
 	struct img_pack_result partial, complete, built, nameless;
@@ -518,7 +519,7 @@ static void images_in_use_are_not_removed(void **state)
 static struct {
 	struct img_store *store; /* the store to which an image is being added */
 	unsigned calls;
-	bool image_was_recorded;
+	bool image_recorded_before_sync;
 } sync_spy;
 
 /* Overrides libc's syncfs to record when the store calls it. */
@@ -530,13 +531,16 @@ int syncfs(int fd)
 	(void)fd;
 	sync_spy.calls++;
 	if (sync_spy.store != NULL && img_store_get(sync_spy.store, "new:1", &image, &err) == 0) {
-		sync_spy.image_was_recorded = true;
+		sync_spy.image_recorded_before_sync = true;
 		img_image_free(image);
 	}
 	return 0;
 }
 
-/* In the opposite order, a power failure could leave an image with empty files. */
+/*
+ * If an image were recorded before its layers were synced, a power failure could leave it with
+ * empty files.
+ */
 static void layers_are_synced_before_their_image_is_recorded(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/synced", temp_dir);
@@ -552,7 +556,7 @@ static void layers_are_synced_before_their_image_is_recorded(void **state)
 	add_image(store, "docker.io/library/new:1", packed.diff_id);
 	sync_spy.store = NULL;
 	assert_int_equal(sync_spy.calls, 1);
-	assert_false(sync_spy.image_was_recorded);
+	assert_false(sync_spy.image_recorded_before_sync);
 	img_store_close(store);
 }
 
@@ -619,14 +623,14 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(identical_files_give_identical_archives),
 		cmocka_unit_test(the_archive_has_links_whiteouts_and_clamped_times),
-		cmocka_unit_test(packed_attributes_are_portable_sorted_and_not_repeated),
+		cmocka_unit_test(only_portable_attributes_are_packed_in_order_and_only_once),
 		cmocka_unit_test(a_missing_folder_or_an_overlong_path_is_not_packed),
 		cmocka_unit_test(the_depth_limit_does_not_count_sibling_folders),
 		cmocka_unit_test(a_layer_survives_a_round_trip),
 		cmocka_unit_test(archives_from_other_tools_are_read),
 		cmocka_unit_test(a_duplicate_name_in_an_archive_is_reported),
 		cmocka_unit_test(the_store_keeps_the_layers_of_cached_build_steps),
-		cmocka_unit_test(a_removal_does_not_disturb_unfinished_work),
+		cmocka_unit_test(removing_an_image_keeps_the_layers_of_unfinished_pulls_and_builds),
 		cmocka_unit_test(images_in_use_are_not_removed),
 		cmocka_unit_test(an_image_is_kept_while_it_has_a_name),
 		cmocka_unit_test(layers_are_synced_before_their_image_is_recorded),

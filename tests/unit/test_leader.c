@@ -46,8 +46,9 @@ static void one_pass_creates_and_places_tasks(void **state)
 }
 
 /*
- * If anything were due, the leader's timer would fire again and again with a deadline in the past.
- * That would starve the rest of the loop, and the leader would lose its leadership.
+ * If anything were due while a pass is being committed, the leader's timer would fire again and
+ * again with a deadline in the past. That would starve the rest of the loop, and the leader would
+ * lose its leadership.
  */
 static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 {
@@ -85,8 +86,8 @@ static const Pb__Task *first_task(struct world *w)
 }
 
 /*
- * An agent never repeats a report that has been acknowledged, so the leader must not drop the
- * report.
+ * An agent never repeats a report that has been acknowledged, so the leader must keep it until it
+ * has been committed.
  */
 static void reports_in_a_refused_pass_are_not_lost(void **state)
 {
@@ -111,7 +112,7 @@ static void reports_in_a_refused_pass_are_not_lost(void **state)
 }
 
 /*
- * A pass is refused if an operator's write was committed first. The pass's work must still be done.
+ * A pass is refused if an operator's write was committed first. The pass must then be repeated.
  */
 static void a_refused_pass_is_repeated(void **state)
 {
@@ -207,7 +208,7 @@ static size_t refuse_pass(struct world *w, int rc)
 	return n;
 }
 
-static void the_batch_time_depends_on_the_number_of_replicas(void **state)
+static void the_batching_delay_depends_on_the_number_of_replicas(void **state)
 {
 	static const struct {
 		uint64_t replicas, batch_ms;
@@ -266,7 +267,7 @@ static void the_pause_after_failed_passes_doubles_up_to_five_seconds(void **stat
 	world_free(w);
 }
 
-static void the_row_limit_doubles_after_each_committed_pass(void **state)
+static void a_reduced_pass_size_doubles_after_each_committed_pass(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
@@ -337,7 +338,7 @@ static void removed_tasks_and_nodes_are_forgotten(void **state)
 	world_free(w);
 }
 
-static void the_loss_of_many_nodes_is_spread_over_passes(void **state)
+static void marking_many_nodes_as_down_is_spread_over_passes(void **state)
 {
 	enum { TOTAL_NODES = 100 };
 	struct world *w = world_new();
@@ -357,7 +358,7 @@ static void the_loss_of_many_nodes_is_spread_over_passes(void **state)
 }
 
 /* If an oversized pass were repeated unchanged, it would fail forever and block all other work. */
-static void a_pass_that_is_too_large_is_repeated_with_fewer_rows(void **state)
+static void a_pass_that_is_too_large_is_repeated_with_fewer_changes(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
@@ -509,7 +510,7 @@ static void a_new_leader_waits_while_nodes_are_still_connecting(void **state)
 	world_free(w);
 }
 
-/* ---- a rotation of the CA ---- */
+/* ---- CA rotation ---- */
 
 static void set_ca_number(struct world *w, uint64_t node_id, uint32_t ca_number)
 {
@@ -541,7 +542,9 @@ static void the_former_ca_is_trusted_while_a_node_needs_it(void **state)
 	world_free(w);
 }
 
-static void drain_moves_tasks_and_pause_does_not(void **state)
+/* ---- services and their tasks ---- */
+
+static void draining_a_node_moves_its_tasks_but_pausing_it_does_not(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
@@ -680,7 +683,7 @@ static void a_crash_loop_backs_off_and_history_is_bounded(void **state)
 	}
 }
 
-static void a_task_that_runs_for_long_enough_resets_the_back_off(void **state)
+static void a_task_that_runs_long_enough_resets_the_back_off(void **state)
 {
 	struct world *w = world_new();
 
@@ -1003,13 +1006,13 @@ int main(void)
 		cmocka_unit_test(a_node_can_only_report_on_its_own_tasks),
 		cmocka_unit_test(
 			progress_reports_of_a_large_service_are_batched_but_failures_are_not),
-		cmocka_unit_test(the_batch_time_depends_on_the_number_of_replicas),
+		cmocka_unit_test(the_batching_delay_depends_on_the_number_of_replicas),
 		cmocka_unit_test(the_pause_after_failed_passes_doubles_up_to_five_seconds),
-		cmocka_unit_test(the_row_limit_doubles_after_each_committed_pass),
+		cmocka_unit_test(a_reduced_pass_size_doubles_after_each_committed_pass),
 		cmocka_unit_test(a_former_leader_drops_its_pass_and_its_reports),
 		cmocka_unit_test(removed_tasks_and_nodes_are_forgotten),
-		cmocka_unit_test(the_loss_of_many_nodes_is_spread_over_passes),
-		cmocka_unit_test(a_pass_that_is_too_large_is_repeated_with_fewer_rows),
+		cmocka_unit_test(marking_many_nodes_as_down_is_spread_over_passes),
+		cmocka_unit_test(a_pass_that_is_too_large_is_repeated_with_fewer_changes),
 		cmocka_unit_test(an_update_of_all_tasks_at_once_is_spread_over_passes),
 		cmocka_unit_test(updating_the_messages_of_many_pending_tasks_is_spread_over_passes),
 		cmocka_unit_test(the_address_of_a_live_node_cannot_be_claimed),
@@ -1018,12 +1021,12 @@ int main(void)
 		cmocka_unit_test(a_refused_connection_restarts_the_grace_period),
 		cmocka_unit_test(a_new_leader_waits_while_nodes_are_still_connecting),
 		cmocka_unit_test(the_former_ca_is_trusted_while_a_node_needs_it),
-		cmocka_unit_test(drain_moves_tasks_and_pause_does_not),
+		cmocka_unit_test(draining_a_node_moves_its_tasks_but_pausing_it_does_not),
 		cmocka_unit_test(a_global_service_has_one_task_on_each_available_node),
 		cmocka_unit_test(an_update_replaces_tasks_one_by_one),
 		cmocka_unit_test(a_failing_update_pauses_or_rolls_back),
 		cmocka_unit_test(a_crash_loop_backs_off_and_history_is_bounded),
-		cmocka_unit_test(a_task_that_runs_for_long_enough_resets_the_back_off),
+		cmocka_unit_test(a_task_that_runs_long_enough_resets_the_back_off),
 		cmocka_unit_test(an_update_counts_failures_even_without_task_history),
 		cmocka_unit_test(a_thousand_crash_loops_need_few_log_entries),
 		cmocka_unit_test(rejected_tasks_are_retried_with_a_back_off),

@@ -58,8 +58,8 @@ static void an_explicit_zero_counts_as_using_a_field(void **state)
 }
 
 /*
- * Without the exemption, a new field in an upgraded agent's report could make all the leader's
- * writes fail.
+ * If agents' reports were checked against the level, a new field from an upgraded agent could make
+ * all of the leader's writes fail.
  */
 static void agent_reports_are_exempt_from_the_level_check(void **state)
 {
@@ -122,7 +122,7 @@ static void a_node_supports_the_lower_of_its_agent_and_manager_levels(void **sta
 	assert_int_equal(level_of_node(&n), LEVEL(0, 3));
 }
 
-static void the_first_change_above_the_level_is_reported(void **state)
+static void the_first_change_newer_than_the_given_level_is_returned(void **state)
 {
 	static const struct level_change changes[] = {
 		{LEVEL(0, 2), &pb__mount__descriptor, "cache"},
@@ -155,7 +155,7 @@ static void the_error_for_an_unsupported_level_names_the_required_release(void *
 	assert_non_null(strstr(err.msg, "install release 1.3"));
 }
 
-static void only_the_named_field_is_found_and_every_list_item_is_searched(void **state)
+static void every_list_item_is_searched_for_the_named_field_only(void **state)
 {
 	static const struct level_change changes[] = {
 		{LEVEL(0, 2), &pb__mount__descriptor, "cache"}, {0}};
@@ -179,9 +179,9 @@ int main(void)
 		cmocka_unit_test(agent_reports_are_exempt_from_the_level_check),
 		cmocka_unit_test(every_new_field_has_a_level),
 		cmocka_unit_test(a_node_supports_the_lower_of_its_agent_and_manager_levels),
-		cmocka_unit_test(the_first_change_above_the_level_is_reported),
+		cmocka_unit_test(the_first_change_newer_than_the_given_level_is_returned),
 		cmocka_unit_test(the_error_for_an_unsupported_level_names_the_required_release),
-		cmocka_unit_test(only_the_named_field_is_found_and_every_list_item_is_searched),
+		cmocka_unit_test(every_list_item_is_searched_for_the_named_field_only),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

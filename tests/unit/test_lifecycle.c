@@ -3,8 +3,8 @@
 /*
  * The lifecycle of a task on its node, in virtual time. The runtime, the image store and the
  * network are scripted fakes. The transcripts in data/lifecycle (lib/transcript.h) show the calls
- * to these fakes, the events (!) and the reported statuses (=). `commands` below lists the
- * available commands; after each command the agent gets 100 ms to act.
+ * to these fakes, the events (marked "!") and the reported statuses (marked "="). The table at the
+ * end of this file lists the available commands; after each command the agent gets 100 ms to act.
  */
 #include "agent/task/task.h"
 #include "base/fs.h"
@@ -70,9 +70,9 @@ static struct {
 
 /*
  * Adds `text` to the results of the current line. If there was a pause, the elapsed time comes
- * first. The text is followed by @LETTER if `c` belongs to a task other than "a".
+ * first. If `c` belongs to a task other than "a", the text is followed by "@" and that task's ID.
  */
-static void print_item(const struct rt_container *c, const char *text)
+static void print_result(const struct rt_container *c, const char *text)
 {
 	if (sim.now_ms >= host.last_output_ms + STEP_MS) {
 		sw_buf_addf(&out,
@@ -112,7 +112,7 @@ static void op_on_due(void *arg, bool fire)
 
 static int begin_op(struct rt_container *c, const char *op, void *ctx, struct sw_error *err)
 {
-	print_item(c, op);
+	print_result(c, op);
 	if (sw_streq(op, host.refused_op))
 		return sw_fail(err, SW_EINVAL, "refused");
 	c->op = op;
@@ -176,7 +176,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 const char *net_sandbox_keep(struct net *n, const struct net_sandbox *s)
 {
 	(void)n;
-	print_item(&host.containers[s->task_id], "keep");
+	print_result(&host.containers[s->task_id], "keep");
 	print_sandbox(s);
 	return host.containers[s->task_id].has_sandbox ? "/ns" : NULL;
 }
@@ -188,7 +188,7 @@ bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
 
 	(void)n;
 	if (host.published)
-		print_item(c, serving ? "serving" : "not-serving");
+		print_result(c, serving ? "serving" : "not-serving");
 	c->on_serving = applied;
 	c->serving_arg = arg;
 	return host.published;
@@ -197,20 +197,20 @@ bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
 void net_sandbox_remove(struct net *n, uint64_t task_id)
 {
 	(void)n;
-	print_item(&host.containers[task_id], "leave");
+	print_result(&host.containers[task_id], "leave");
 	host.containers[task_id].has_sandbox = false;
 }
 
 void net_apply_view(struct net *n, const Pb__NetworkView *v)
 {
 	(void)n;
-	print_item(&host.containers[v->network_id], "view");
+	print_result(&host.containers[v->network_id], "view");
 }
 
 void net_forget_network(struct net *n, uint64_t network_id)
 {
 	(void)n;
-	print_item(&host.containers[network_id], "forget");
+	print_result(&host.containers[network_id], "forget");
 }
 
 /* ---- the runtime ---- */
@@ -276,7 +276,7 @@ int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *e
 
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 {
-	print_item(c, "stop");
+	print_result(c, "stop");
 	if (signal != 0 || grace_ms != -1)
 		sw_buf_addf(&out, "(%d, %d ms)", signal, (int)grace_ms);
 }
@@ -284,7 +284,7 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
 {
 	(void)err;
-	print_item(c, "kill");
+	print_result(c, "kill");
 	sw_buf_addf(&out, "(%d)", signal);
 	return 0;
 }
@@ -304,7 +304,7 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 {
 	(void)argv;
 	assert_int_equal(timeout_ms, rt_health(c)->timeout_ms);
-	print_item(c, "probe");
+	print_result(c, "probe");
 	if (sw_streq(host.refused_op, "probe"))
 		return sw_fail(err, SW_EINVAL, "refused");
 	c->on_probe_done = done;
@@ -319,7 +319,7 @@ void rt_exec_cancel(struct rt_exec *e)
 {
 	struct rt_container *c = (struct rt_container *)e;
 
-	print_item(c, "cancel");
+	print_result(c, "cancel");
 	c->on_probe_done = NULL;
 }
 
@@ -420,7 +420,7 @@ static void tasks_on_status(void *arg, const Pb__TaskStatus *s)
 	(void)arg;
 	msg_text_edit(other_fields, "-task_id -state -time_ms -pid");
 	msg_text_put(other_fields, &b);
-	print_item(&host.containers[s->task_id], word);
+	print_result(&host.containers[s->task_id], word);
 	if (b.len > 0)
 		sw_buf_addf(&out, "(%s)", b.data);
 }
@@ -432,19 +432,19 @@ static void tasks_on_event(void *arg, uint64_t task_id, enum task_event event)
 					    "!oom",     "!die",       "!destroy"};
 
 	(void)arg;
-	print_item(&host.containers[task_id], words[event]);
+	print_result(&host.containers[task_id], words[event]);
 }
 
 static void tasks_on_pulled(void *arg)
 {
 	(void)arg;
-	print_item(NULL, "!pulled");
+	print_result(NULL, "!pulled");
 }
 
 static void tasks_on_drained(void *arg)
 {
 	assert_ptr_equal(arg, agent);
-	print_item(NULL, "!drained");
+	print_result(NULL, "!drained");
 }
 
 static void tasks_on_docker_mount(void *arg, Pb__Mount *m)
@@ -519,7 +519,7 @@ static void do_spec(char *args)
 	msg_text_edit(staged->revisions[0]->task, args);
 }
 
-static void do_with(char *args)
+static void do_stage_fields(char *args)
 {
 	msg_text_edit(staged, args);
 }
@@ -626,15 +626,15 @@ static void do_docker(char *args)
 	else if (!sw_streq(verb, "ps"))
 		(void)!tasks_stop(agent->tasks, id, 3, 500, sw_streq(verb, "restart"), &err);
 	else if (tasks_describe(agent->tasks, id, &c, &err) == 0) {
-		print_item(NULL, protobuf_c_enum_descriptor_get_value(
-					 &pb__container_state__descriptor, c.state)
-					 ->name);
+		print_result(NULL, protobuf_c_enum_descriptor_get_value(
+					   &pb__container_state__descriptor, c.state)
+					   ->name);
 		sw_buf_adds(&out, tasks_task_ended(agent->tasks, id) ? "(logs end)" : "");
 	} else {
 		assert_true(tasks_task_ended(agent->tasks, id));
 	}
 	if (err.code != 0)
-		print_item(NULL, err.msg);
+		print_result(NULL, err.msg);
 }
 
 static void print_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
@@ -642,7 +642,7 @@ static void print_container(const Pb__TaskAssignment *a, const struct rt_contain
 	sw_autofree char *name = task_display_name(a);
 
 	(void)arg;
-	print_item(c, name);
+	print_result(c, name);
 }
 
 static void do_list(char *args)
@@ -666,7 +666,7 @@ static void do_list(char *args)
 	}
 	for (const Pb__Network *n = NULL;
 	     (n = tasks_next_network(agent->tasks, n != NULL ? n->id : 0)) != NULL;)
-		print_item(&host.containers[n->id], "network");
+		print_result(&host.containers[n->id], "network");
 }
 
 static void do_rename(char *args)
@@ -696,7 +696,7 @@ static void do_set(char *args)
 	host.published |= sw_streq(args, "published");
 }
 
-static void do_route(char *args)
+static void do_finish_routing(char *args)
 {
 	const struct rt_container *c = &host.containers[msg_text_id("a")];
 
@@ -714,15 +714,15 @@ static void do_hide(char *args)
 static const struct transcript_command commands[] = {
 	{"case", do_case}, /* TITLE: starts over with an empty node */
 	/*
-	 * no-image: removes the image; verbose: shows the specs; published: publishes a port;
-	 * no-network: the next agent has no network layer
+	 * FLAG: "no-image" removes the image, "verbose" shows the container specs, "published"
+	 * publishes a port, and "no-network" starts the next agent without networking
 	 */
 	{"set", do_set},
-	{"spec", do_spec}, /* FIELDS: edits the TaskSpec of new tasks */
-	{"with", do_with}, /* FIELDS: adds to the next assignment */
-	/* LETTERS FIELDS: one task for each letter; results for tasks other than "a" get @LETTER */
+	{"spec", do_spec},         /* FIELDS: edits the TaskSpec of new tasks */
+	{"with", do_stage_fields}, /* FIELDS: adds them to what the next "assign" sends */
+	/* LETTERS FIELDS: assigns one task per letter, with that letter as its ID */
 	{"assign", do_assign},
-	{"send", do_send}, /* FIELDS: any other assignment */
+	{"send", do_send}, /* FIELDS: sends an arbitrary Assignments message */
 	/*
 	 * TASK CODE [oom] [lost] [incomplete] [unseen] [: REASON]; with "unseen", the agent is not
 	 * notified of the exit
@@ -731,20 +731,20 @@ static const struct transcript_command commands[] = {
 	{"crash", do_crash}, /* N: task "a" exits N times with status 1 */
 	/* CODE|timeout OUTPUT: sets the result of health checks (every 10 s, 2 retries) */
 	{"probe", do_probe},
-	/* ACCEPTED QUEUED: sets the connection counts of every container */
+	/* ACCEPTED QUEUED: sets these two connection counts for every container */
 	{"connections", do_connections},
 	{"fail", do_fail},     /* [OPERATION]: makes it end with an error from now on */
 	{"refuse", do_refuse}, /* [OPERATION]: makes it fail to start from now on */
 	{"hold", do_hold},     /* [OPERATION]: makes it hang until the next "hold" */
 	{"docker", do_docker}, /* start, stop, restart, kill N, exec or ps, applied to task "a" */
-	{"agent", do_restart_agent}, /* the agent is killed and started again */
-	{"reboot", do_reboot},       /* like "agent", but the network namespaces are lost */
-	{"list", do_list},           /* describes all containers and networks */
-	{"rename", do_rename},       /* LETTER: renames the record of task "a" */
-	{"drain", do_drain},         /* the node leaves the cluster */
-	{"route", do_route},         /* completes the pending change to the port of task "a" */
-	{"wait", do_wait},           /* SECONDS */
-	{"...", do_hide},            /* hides the line's results so far */
+	{"agent", do_restart_agent},  /* the agent is killed and started again */
+	{"reboot", do_reboot},        /* like "agent", but the network namespaces are lost */
+	{"list", do_list},            /* describes all containers and networks */
+	{"rename", do_rename},        /* LETTER: renames the record of task "a" */
+	{"drain", do_drain},          /* the node leaves the cluster */
+	{"route", do_finish_routing}, /* completes the pending routing change for task "a" */
+	{"wait", do_wait},            /* SECONDS */
+	{"...", do_hide},             /* hides the line's results so far */
 };
 
 static void run_line(struct transcript *t, const char *line)

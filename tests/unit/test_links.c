@@ -253,7 +253,7 @@ static void the_first_real_error_of_a_batch_is_reported(void **state)
 	rtnetlink_close(rtnl);
 }
 
-/* Returns the first character of the setting, as a string. */
+/* Returns the first character of the sysctl's value, as a string. */
 static const char *read_ipv6_sysctl(const char *name)
 {
 	static char value[8];

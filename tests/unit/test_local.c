@@ -2,8 +2,8 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 // wraps: vol_list vol_remove
 /*
- * Tests the calls on the agent's socket that depend on other parts of the node. Those parts are
- * simulated. The transcripts are in data/local (lib/script.h).
+ * Tests those calls on the agent's socket that depend on other parts of the node, which are
+ * simulated here. The transcripts are in data/local (lib/script.h).
  */
 #include "agent/local.h"
 #include "tests/lib/script.h"
@@ -98,7 +98,7 @@ static void leave(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 	on_left_arg = cb_arg;
 }
 
-static void do_left(char *args)
+static void do_finish_leaving(char *args)
 {
 	(void)args;
 	script_print("left");
@@ -142,9 +142,9 @@ static void dispatch(struct rpc_stream *s, const ProtobufCMessage *request, void
 }
 
 static const struct transcript_command commands[] = {
-	{"node", do_node},       /* [locked] [leaving]: sets the node's state */
-	{"left", do_left},       /* the node has finished leaving or stopping */
-	{"methods", do_methods}, /* lists the methods, and checks that they are all local */
+	{"node", do_node},           /* [locked] [leaving]: sets the node's state */
+	{"left", do_finish_leaving}, /* the node has finished leaving or stopping */
+	{"methods", do_methods},     /* lists the methods, and checks that they are all local */
 	{0},
 };
 

@@ -143,10 +143,10 @@ static void each_call_reads_a_bounded_amount(void **state)
 }
 
 /*
- * A reader that kept going might never finish, because the container may write faster than the
- * reader reads.
+ * A reader that went past the original end of the log might never finish, because the container may
+ * write faster than the log is read.
  */
-static void a_reader_that_does_not_follow_stops_at_the_original_end(void **state)
+static void a_non_following_reader_stops_at_the_original_end(void **state)
 {
 	struct log_reader *not_following = open_log(0, 2, /* follow */ false),
 			  *following = open_log(0, 2, /* follow */ true);
@@ -168,7 +168,7 @@ static void a_reader_that_does_not_follow_stops_at_the_original_end(void **state
 	log_reader_close(following);
 }
 
-static void a_reader_that_does_not_follow_stops_if_its_last_file_is_gone(void **state)
+static void a_non_following_reader_stops_if_its_last_file_is_gone(void **state)
 {
 	sw_autofree char *newest = sw_asprintf("%s/gone", dir),
 			 *older = sw_asprintf("%s.1", newest),
@@ -210,7 +210,7 @@ static void damaged_parts_of_a_log_are_skipped(void **state)
 	log_reader_close(r);
 }
 
-static void all_lines_at_the_starting_time_are_included(void **state)
+static void all_lines_stamped_exactly_at_the_since_time_are_included(void **state)
 {
 	sw_autofree char *name = sw_asprintf("%s/burst", dir);
 	struct log_reader *r = log_reader_open(
@@ -254,10 +254,7 @@ static void a_read_error_is_reported(void **state)
 	log_reader_close(r);
 }
 
-/*
- * The file being read was removed by a rotation, so reading continues with the oldest remaining
- * file.
- */
+/* If a rotation removes the file being read, reading continues with the oldest remaining file. */
 static void a_slow_reader_continues_after_its_file_is_rotated_away(void **state)
 {
 	sw_autofree char *log_path = sw_asprintf("%s/own", dir),
@@ -318,7 +315,7 @@ static void old_lines_are_found_while_a_rotation_is_in_progress(void **state)
 	log_reader_close(r);
 }
 
-static void a_line_with_any_damaged_part_is_not_a_record(void **state)
+static void a_line_with_a_damaged_prefix_fails_to_parse(void **state)
 {
 	static const char valid[] = "1970-01-02T00:00:01.000000005Z stderr P x";
 	static const size_t offsets[] = {0, 4, 5, 8, 10, 11, 14, 17, 19, 20, 30, 31, 36, 37, 39};
@@ -344,15 +341,15 @@ int main(void)
 		cmocka_unit_test(the_last_lines_are_found_without_reading_the_whole_log),
 		cmocka_unit_test(the_log_is_read_completely_and_in_order),
 		cmocka_unit_test(each_call_reads_a_bounded_amount),
-		cmocka_unit_test(a_reader_that_does_not_follow_stops_at_the_original_end),
-		cmocka_unit_test(a_reader_that_does_not_follow_stops_if_its_last_file_is_gone),
+		cmocka_unit_test(a_non_following_reader_stops_at_the_original_end),
+		cmocka_unit_test(a_non_following_reader_stops_if_its_last_file_is_gone),
 		cmocka_unit_test(damaged_parts_of_a_log_are_skipped),
-		cmocka_unit_test(all_lines_at_the_starting_time_are_included),
+		cmocka_unit_test(all_lines_stamped_exactly_at_the_since_time_are_included),
 		cmocka_unit_test(skipping_a_large_damaged_part_takes_several_calls),
 		cmocka_unit_test(a_read_error_is_reported),
 		cmocka_unit_test(a_slow_reader_continues_after_its_file_is_rotated_away),
 		cmocka_unit_test(old_lines_are_found_while_a_rotation_is_in_progress),
-		cmocka_unit_test(a_line_with_any_damaged_part_is_not_a_record),
+		cmocka_unit_test(a_line_with_a_damaged_prefix_fails_to_parse),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

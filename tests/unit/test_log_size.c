@@ -49,8 +49,7 @@ static void member_on_fatal(void *arg, const struct sw_error *reason)
 	fail_msg("%s", reason->msg);
 }
 
-/* Advances the time by a millisecond. */
-static void step(struct sim *s)
+static void advance_one_ms(struct sim *s)
 {
 	uint64_t until_ms = s->now_ms + 1;
 
@@ -62,7 +61,7 @@ static void run_until(struct sim *s, struct sim_member *m,
 		      bool (*condition)(const struct cons_core *c))
 {
 	while (!condition(m->core)) {
-		step(s);
+		advance_one_ms(s);
 		sim_member_tick(m);
 	}
 }
@@ -102,7 +101,7 @@ static void the_log_is_bounded_in_bytes(void **state)
 	sim_init(&s, 1);
 	sim_member_init(&m, &net, /* net_index */ 0, /* members */ 1, &ops, &applied_index);
 	for (unsigned ms = 0; ms < 50; ms++) /* until the first entry is on disk */
-		step(&s);
+		advance_one_ms(&s);
 	assert_true(sim_member_boot(&m, (struct cons_core_options){.seed = 1}));
 	run_until(&s, &m, is_leader);
 	for (unsigned i = 0; i < ENTRIES; i++) {

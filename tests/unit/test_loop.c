@@ -1,5 +1,5 @@
 // links: base
-/* What base/loop.h guarantees in addition to libuv. */
+/* The guarantees that base/loop.h adds to those of libuv. */
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/mem.h"
@@ -17,9 +17,9 @@ enum { MAX_FIRINGS = 100 };
 struct fixture {
 	struct sw_closer closer;
 	struct sw_timer timer;
-	struct sw_later later;
-	unsigned n_calls;              /* how often the callbacks have run */
-	unsigned n_calls_before_later; /* the value of `n_calls` when later_on_run ran */
+	struct sw_later deferred_call;    /* runs at the end of a loop iteration */
+	unsigned n_calls;                 /* how often the callbacks have run */
+	unsigned n_calls_before_deferred; /* `n_calls` when the deferred callback ran */
 };
 
 /* Stays busy for longer than one clock tick, as the leader does in a large cluster. */
@@ -34,13 +34,13 @@ static void busy_timer_on_due(struct sw_timer *t)
 		sw_timer_set(t, 0);
 }
 
-static void later_on_run(struct sw_later *l)
+static void deferred_call_on_run(struct sw_later *l)
 {
-	struct fixture *f = container_of(l, struct fixture, later);
+	struct fixture *f = container_of(l, struct fixture, deferred_call);
 
-	f->n_calls_before_later = f->n_calls;
+	f->n_calls_before_deferred = f->n_calls;
 	sw_timer_close(&f->timer);
-	sw_later_close(&f->later);
+	sw_later_close(&f->deferred_call);
 }
 
 static void fixture_on_closed(struct sw_closer *c)
@@ -56,13 +56,13 @@ static void a_timer_that_is_always_due_does_not_block_the_loop(void **state)
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
 	sw_timer_init(&f.timer, &loop, &f.closer, busy_timer_on_due);
-	sw_later_init(&f.later, &loop, &f.closer, later_on_run);
+	sw_later_init(&f.deferred_call, &loop, &f.closer, deferred_call_on_run);
 	sw_timer_set(&f.timer, 0);
-	sw_later_schedule(&f.later);
+	sw_later_schedule(&f.deferred_call);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	sw_closer_close(&f.closer, fixture_on_closed);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	assert_in_range(f.n_calls_before_later, 0, 2);
+	assert_in_range(f.n_calls_before_deferred, 0, 2);
 }
 
 static void counting_timer_on_due(struct sw_timer *t)
@@ -70,9 +70,9 @@ static void counting_timer_on_due(struct sw_timer *t)
 	container_of(t, struct fixture, timer)->n_calls++;
 }
 
-static void counting_later_on_run(struct sw_later *l)
+static void counting_deferred_call_on_run(struct sw_later *l)
 {
-	container_of(l, struct fixture, later)->n_calls++;
+	container_of(l, struct fixture, deferred_call)->n_calls++;
 }
 
 static void callbacks_run_once_and_leave_the_loop_idle(void **state)
@@ -84,7 +84,7 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
 	loop_time_freeze();
 	uv_loop_init(&loop);
 	sw_timer_init(&f.timer, &loop, NULL, counting_timer_on_due);
-	sw_later_init(&f.later, &loop, NULL, counting_later_on_run);
+	sw_later_init(&f.deferred_call, &loop, NULL, counting_deferred_call_on_run);
 	frozen_at_ms += 500; /* time spent before setting a timer must not shorten it */
 	sw_timer_set(&f.timer, 100);
 	loop_time_advance(&loop, 99);
@@ -93,13 +93,13 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
 	assert_int_equal(f.n_calls, 1);
 	sw_timer_set(&f.timer, 100);
 	sw_timer_stop(&f.timer);
-	sw_later_schedule(&f.later);
-	sw_later_schedule(&f.later);
+	sw_later_schedule(&f.deferred_call);
+	sw_later_schedule(&f.deferred_call);
 	loop_time_advance(&loop, 100);
 	assert_int_equal(f.n_calls, 2);
 	assert_false(uv_loop_alive(&loop));
 	sw_timer_close(&f.timer);
-	sw_later_close(&f.later);
+	sw_later_close(&f.deferred_call);
 	loop_time_resume();
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);

@@ -123,8 +123,8 @@ static bool is_known_everywhere(const struct group *g, const struct member *m)
 }
 
 /*
- * All managers know the first manager's new address, as they would from DNS. The first manager
- * knows only its own address.
+ * The other managers are told the first manager's new address, as if by DNS. The first manager
+ * knows only its own.
  */
 static void managers_find_each_other_after_all_their_addresses_change(void **state)
 {
@@ -172,7 +172,7 @@ static bool has_event(const struct store *s, const char *action)
 	return false;
 }
 
-static void managers_with_different_states_raise_an_alarm(void **state)
+static void managers_whose_states_diverge_raise_an_alarm(void **state)
 {
 	struct group *g = *state;
 	struct manager *m = g->members[0].manager;
@@ -253,7 +253,7 @@ int main(void)
 						group_teardown),
 		cmocka_unit_test_setup_teardown(a_member_cannot_use_the_raft_id_of_another_member,
 						group_setup, group_teardown),
-		cmocka_unit_test_setup_teardown(managers_with_different_states_raise_an_alarm,
+		cmocka_unit_test_setup_teardown(managers_whose_states_diverge_raise_an_alarm,
 						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(managers_report_which_level_they_support,
 						group_setup, group_teardown),

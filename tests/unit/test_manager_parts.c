@@ -5,7 +5,8 @@
  * transcripts in data/manager. A transcript can therefore force any order of events, such as a slow
  * reader, a late reply or a proposal that is still in flight.
  *
- * A line consists of commands from the `commands` table below, separated by "; ". It may also use:
+ * A line consists of commands from the `commands` table below, separated by "; ". It may also
+ * contain:
  *
  *   | REGEX    at the end: shows only matching results, plus any failed calls (marked with "!")
  *   | !        at the end: shows only failed calls
@@ -37,17 +38,17 @@
 
 #include <cmocka.h>
 
-enum { TEXT_MAX = 4 << 20, ONE_LINE_MAX = 120, DAY_MS = 24 * 3600 * 1000 };
+enum { TEXT_MAX = 4 << 20, MAX_SINGLE_LINE_LEN = 120, DAY_MS = 24 * 3600 * 1000 };
 
 static struct {
 	char *ca, *ca_key, *key, *csr;
 	struct manager *manager;
 	char **join; /* the addresses of the managers to join */
 	struct store_watcher watcher;
-	struct sw_buf out;    /* the results of the current line */
-	bool editing;         /* a command is editing the store directly */
-	char *surviving_path; /* the next unlink of this file has no effect */
-	long http_status;     /* the response to webhook requests; 0 means no connection */
+	struct sw_buf out;            /* the results of the current line */
+	bool editing;                 /* a command is editing the store directly */
+	char *path_to_survive_unlink; /* the next unlink of this file has no effect */
+	long http_status;             /* the response to webhook requests; 0 means no connection */
 } fixture = {.out = SW_BUF_INIT(TEXT_MAX)};
 
 /* ---- results ---- */
@@ -95,7 +96,7 @@ static void print_fields(const char *label, const ProtobufCMessage *m)
 
 	msg_text_put(m, &text);
 	field = text.len > 0 ? sw_buf_str(&text) : "{ }";
-	for (const char *p = field; text.len > ONE_LINE_MAX && *p != 0; p++) {
+	for (const char *p = field; text.len > MAX_SINGLE_LINE_LEN && *p != 0; p++) {
 		quoted ^= *p == '"';
 		depth += quoted ? 0 : (*p == '{' || *p == '<') - (*p == '}' || *p == '>');
 		if (*p == ' ' && !quoted && depth == 0 && p[-1] != ':' && p[1] != '{') {
@@ -298,7 +299,7 @@ static void do_respond(char *args)
 	assert_true(mock_loop_run_job());
 }
 
-/* ---- the state ---- */
+/* ---- the cluster's state ---- */
 
 static Pb__Kind parse_kind(char **args)
 {
@@ -488,15 +489,16 @@ static void write_file(const char *path, const void *p, size_t n)
 /* Overrides the C library's function to implement the "lose-unlink" command. */
 int unlink(const char *path)
 {
-	if (fixture.surviving_path == NULL || !sw_streq(path, fixture.surviving_path))
+	if (fixture.path_to_survive_unlink == NULL ||
+	    !sw_streq(path, fixture.path_to_survive_unlink))
 		return unlinkat(AT_FDCWD, path, 0);
-	free(take_ptr(&fixture.surviving_path));
+	free(take_ptr(&fixture.path_to_survive_unlink));
 	return 0;
 }
 
 static void do_lose_unlink(char *args)
 {
-	fixture.surviving_path = sw_strdup(args);
+	fixture.path_to_survive_unlink = sw_strdup(args);
 }
 
 static void do_write(char *args)
@@ -580,8 +582,8 @@ static void do_start(char *args)
 }
 
 /*
- * Tries to start the manager in a child process, because a manager that fails to start frees
- * nothing.
+ * Tries to start the manager in a child process, because a manager that fails to start leaks its
+ * memory.
  */
 static void do_fail_start(char *args)
 {
@@ -664,9 +666,9 @@ static const struct transcript_command commands[] = {
 	{"report", do_report},     /* FIELDS: forwards a report from this manager's agents */
 
 	{"members", mock_raft_members}, /* N[,leader][,lost][,behind][,standby][,moved]… */
-	{"role", mock_raft_role},       /* announces the leader; no pass runs before this */
+	{"role", mock_raft_role},       /* announces the leader; until then, no pass runs */
 	{"hold", mock_raft_hold},       /* [off]: makes proposals and barriers wait */
-	{"commit", mock_raft_commit},   /* [ERROR]: ends the oldest request */
+	{"commit", mock_raft_commit},   /* [ERROR]: completes the oldest waiting request */
 	{"snapshot", mock_raft_snapshot},
 	{"install", mock_raft_install},  /* restores the snapshot */
 	{"frame", mock_raft_send_frame}, /* N [ADDRESS]: sends a Raft message */
@@ -678,8 +680,9 @@ static const struct transcript_command commands[] = {
 	/* PATH: the next unlink of this file is lost, as in a power failure */
 	{"lose-unlink", do_lose_unlink},
 	{"certificate", do_certificate}, /* ROLE LIFETIME_MS: replaces n1's certificate */
-	{"bootstrap", do_bootstrap}, /* FIELDS: if they set a term, restores the saved snapshot */
-	{"load-id", do_load_id},     /* reads the Raft ID file, and shows any error */
+	/* FIELDS: writes the bootstrap file; if they set a term, the saved snapshot is restored */
+	{"bootstrap", do_bootstrap},
+	{"load-id", do_load_id}, /* reads the Raft ID file, and shows any error */
 };
 
 /* Expands <csr> and <N*text>. The caller frees the result. */

@@ -56,8 +56,8 @@ static void increment_counter(const char *state_dir, const char *counter)
 
 /*
  * Increments the counter "starts" once, and the counter "reloads" on each SIGHUP. Other counters
- * record the conditions under which the process was started. Exits at once if the parent of the
- * state folder has a file named "broken".
+ * record the conditions under which the process was started. Exits at once if the state folder's
+ * parent contains a file named "broken".
  */
 static int fake_manager_main(const char *state_dir)
 {
@@ -88,9 +88,7 @@ static int fake_manager_main(const char *state_dir)
 
 /* ---- the agent ---- */
 
-/*
- * The next three functions override those of the C library. This variable selects which one fails.
- */
+/* Selects which of the three C library overrides below fails. */
 static enum { NO_CALL, SETGROUPS, SETRESGID, SETRESUID } failing_call;
 
 int setgroups(size_t n, const gid_t *groups)
@@ -592,7 +590,7 @@ static void a_manager_that_cannot_drop_its_privileges_does_not_run(void **state)
 	}
 }
 
-static void a_pid_file_without_a_process_is_ignored(void **state)
+static void a_pid_file_that_names_no_live_process_is_ignored(void **state)
 {
 	static const char *const contents[] = {"", "nonsense\n", "0\n", "2147483647\n"};
 	struct fixture *f = *state;
@@ -695,8 +693,8 @@ int main(int argc, char **argv)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_manager_that_cannot_drop_its_privileges_does_not_run, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_pid_file_without_a_process_is_ignored, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(a_pid_file_that_names_no_live_process_is_ignored,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_manager_gets_five_seconds_to_stop, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(

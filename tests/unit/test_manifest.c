@@ -155,7 +155,7 @@ static void an_error_names_the_field(void **state)
 	assert_string_equal(err.msg, "oci-layout: imageLayoutVersion: must be \"1.0.0\"");
 }
 
-static void health_durations_become_milliseconds_and_retries_are_capped(void **state)
+static void health_check_durations_become_milliseconds_and_retries_are_capped(void **state)
 {
 	/* Each row has the configured number of retries and the expected result. */
 	static const uint32_t retries[][2] = {{7, 7}, {1000001, 1000000}};
@@ -179,7 +179,7 @@ static void health_durations_become_milliseconds_and_retries_are_capped(void **s
 	}
 }
 
-static void the_lists_of_a_configuration_are_limited(void **state)
+static void the_length_of_each_list_in_a_configuration_is_limited(void **state)
 {
 	static const struct {
 		/* Each item consists of `item_start`, a sequence number and `item_end`. */
@@ -225,7 +225,7 @@ static void the_closest_platform_is_chosen(void **state)
 	assert_ptr_equal(img_index_choose(&no_platform, &entries[4].platform), &entries[5]);
 }
 
-static void an_empty_variant_counts_as_none_and_the_first_best_entry_wins(void **state)
+static void an_empty_variant_counts_as_none_and_ties_go_to_the_first_entry(void **state)
 {
 	struct img_desc entries[] = {{0},
 				     {.platform = {"linux", "arm64", "v9"}},
@@ -321,8 +321,8 @@ static void the_number_of_layers_is_limited(void **state)
 }
 
 /*
- * Two parsers could read a repeated key differently, and would then see different images for the
- * same digest.
+ * Repeated keys are refused because two parsers could read them differently, and would then see
+ * different images for the same digest.
  */
 static void a_document_is_one_object_of_limited_size_with_unique_keys(void **state)
 {
@@ -345,10 +345,10 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(malformed_fields_are_refused),
 		cmocka_unit_test(an_error_names_the_field),
-		cmocka_unit_test(health_durations_become_milliseconds_and_retries_are_capped),
-		cmocka_unit_test(the_lists_of_a_configuration_are_limited),
+		cmocka_unit_test(health_check_durations_become_milliseconds_and_retries_are_capped),
+		cmocka_unit_test(the_length_of_each_list_in_a_configuration_is_limited),
 		cmocka_unit_test(the_closest_platform_is_chosen),
-		cmocka_unit_test(an_empty_variant_counts_as_none_and_the_first_best_entry_wins),
+		cmocka_unit_test(an_empty_variant_counts_as_none_and_ties_go_to_the_first_entry),
 		cmocka_unit_test(each_machine_type_maps_to_its_oci_platform),
 		cmocka_unit_test(an_index_is_recognized_by_its_type_or_else_by_its_content),
 		cmocka_unit_test(docker_and_oci_layer_types_are_accepted),

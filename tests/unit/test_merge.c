@@ -23,8 +23,8 @@ static const char *stub_getenv(void *arg, const char *name)
 }
 
 /*
- * Returns the path itself as the file's content. Absolute paths, such as that of .env, are reported
- * as missing.
+ * The tests pass each file's text as its path, so this returns the path as the content. Absolute
+ * paths, such as that of .env, are reported as missing.
  */
 static int read_path_as_content(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 				struct sw_error *err)
@@ -65,7 +65,7 @@ static const struct {
 	const char *name, *base, *override, *merged;
 	const char *merged_as_stack; /* the result under Docker's stack rules, if it differs */
 } cases[] = {
-	/* a service's name is not confused with a key */
+	/* user-chosen names are not confused with Compose's own keys */
 	{"a service called test", "services: {test: {image: i, user: u}}",
 	 "services: {test: {image: j}}", "services: {test: {image: j, user: u}}"},
 	{"a service called command", "services: {command: {image: i, user: u}}",
@@ -123,7 +123,7 @@ static const struct {
 	 OVERRIDE("ports: ['90:9090', {target: 80, published: 80, mode: ingress, protocol: tcp}]"),
 	 WEB("ports: ['127.0.0.1:90:9090', '80:80', '90:9090']"),
 	 WEB("ports: ['80:80', '90:9090']")},
-	{"another port in the container", WEB("ports: ['80:80']"), OVERRIDE("ports: ['80:8080']"),
+	{"a different target port", WEB("ports: ['80:80']"), OVERRIDE("ports: ['80:8080']"),
 	 WEB("ports: ['80:80', '80:8080']"), WEB("ports: ['80:8080']")},
 	{"one secret with two targets", WEB("secrets: [k]"),
 	 OVERRIDE("secrets: [{source: k, target: o}]"), WEB("secrets: [k, {source: k, target: o}]"),
@@ -152,7 +152,7 @@ static const struct {
 	 "10.2.0.0/24}]}}}",
 	 "networks: {n: {ipam: {config: [{subnet: 10.1.0.0/24, gateway: 10.1.0.9}, {subnet: "
 	 "10.2.0.0/24}]}}}"},
-	{"a gateway that is not repeated",
+	{"a gateway that the override omits",
 	 "networks: {n: {ipam: {config: [{subnet: 10.1.0.0/24, gateway: 10.1.0.9}]}}}",
 	 "networks: {n: {ipam: {config: [{subnet: 10.1.0.0/24}]}}}",
 	 "networks: {n: {ipam: {config: [{subnet: 10.1.0.0/24, gateway: 10.1.0.9}]}}}",

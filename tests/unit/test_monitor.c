@@ -44,7 +44,7 @@ static void commit(struct store_tx *tx)
 	store_tx_free(tx);
 }
 
-/* Objects get the IDs 1, 2, 3 and so on. Every task belongs to service 1. */
+/* Stores an object. IDs are assigned in order from 1, and every task belongs to service 1. */
 static void add_object(Pb__Kind kind, const char *fields)
 {
 	struct store_head *object = msg_text_read(store_kinds[kind].descriptor, fields);
@@ -225,7 +225,7 @@ static void a_delivery_is_split_after_a_hundred_events(void **state)
 	assert_int_equal(deliver(&webhook), 1);
 }
 
-static void a_summary_ends_at_the_first_line_that_does_not_fit(void **state)
+static void a_summary_ends_before_the_first_line_that_does_not_fit(void **state)
 {
 	const struct event short_line = {"node", "down", 1, "node1", ""}; /* 16 bytes */
 	const struct event long_line = {"node", "down", 1, "worker-0001",
@@ -256,7 +256,7 @@ static void a_backlog_is_split_at_log_entry_boundaries(void **state)
 	assert_int_equal(deliver(&webhook), 70);
 }
 
-static void misspelled_events_are_refused(void **state)
+static void misspelled_event_names_are_refused(void **state)
 {
 	static const char *const invalid[] = {"", "nodes", "node.", "task.failed", "task.down"};
 
@@ -279,9 +279,9 @@ int main(void)
 		TEST(a_filter_matches_whole_words_only),
 		TEST(every_non_ascii_byte_of_invalid_utf8_is_replaced),
 		TEST(a_delivery_is_split_after_a_hundred_events),
-		TEST(a_summary_ends_at_the_first_line_that_does_not_fit),
+		TEST(a_summary_ends_before_the_first_line_that_does_not_fit),
 		TEST(a_backlog_is_split_at_log_entry_boundaries),
-		TEST(misspelled_events_are_refused),
+		TEST(misspelled_event_names_are_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

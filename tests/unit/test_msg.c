@@ -90,7 +90,7 @@ static void the_heap_size_includes_lists_strings_and_bytes(void **state)
 	assert_in_range(msg_heap_size(&c->base) - before, 2000, 2100);
 }
 
-static void empty_values_take_no_heap_but_list_slots_do(void **state)
+static void empty_values_use_no_heap_memory_but_list_items_do(void **state)
 {
 	sw_automsg Pb__Cluster *empty = msg_new(&pb__cluster__descriptor);
 	sw_automsg Pb__Cluster *copy = msg_clone(&empty->base);
@@ -174,7 +174,7 @@ int main(void)
 		cmocka_unit_test(a_copy_owns_every_string_of_a_list),
 		cmocka_unit_test(messages_of_different_types_are_not_equal),
 		cmocka_unit_test(the_heap_size_includes_lists_strings_and_bytes),
-		cmocka_unit_test(empty_values_take_no_heap_but_list_slots_do),
+		cmocka_unit_test(empty_values_use_no_heap_memory_but_list_items_do),
 		cmocka_unit_test(the_later_of_two_duplicate_keys_wins),
 		cmocka_unit_test(a_merge_keeps_fields_that_the_client_cannot_see),
 	};

@@ -52,7 +52,7 @@ static void each_difference_is_reported_once(void **state)
 	expect_diff(&a, &b, 1, "image: web:1 -> web:2\n… and 2 more\n");
 }
 
-static void differences_within_list_items_are_named(void **state)
+static void a_changed_list_item_is_shown_as_removed_and_added(void **state)
 {
 	Pb__Mount old_mount = PB__MOUNT__INIT, new_mount = PB__MOUNT__INIT,
 		  *old_mounts[] = {&old_mount}, *new_mounts[] = {&new_mount};
@@ -130,7 +130,7 @@ static void bytes_are_compared_but_not_shown(void **state)
 			    "ca_cert: (0 bytes) -> (2 bytes)\nca_key: new content\n");
 }
 
-static void a_change_of_a_long_value_is_reported(void **state)
+static void long_values_are_truncated_in_the_diff(void **state)
 {
 	sw_autofree char *old_value = sw_asprintf("A=1%5000s", ""),
 			 *new_value = sw_asprintf("A=2%5000s", "");
@@ -149,11 +149,11 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_difference_is_reported_once),
-		cmocka_unit_test(differences_within_list_items_are_named),
+		cmocka_unit_test(a_changed_list_item_is_shown_as_removed_and_added),
 		cmocka_unit_test(every_kind_of_field_is_compared),
 		cmocka_unit_test(fractions_and_unknown_enum_values_are_shown),
 		cmocka_unit_test(bytes_are_compared_but_not_shown),
-		cmocka_unit_test(a_change_of_a_long_value_is_reported),
+		cmocka_unit_test(long_values_are_truncated_in_the_diff),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

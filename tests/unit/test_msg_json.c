@@ -11,14 +11,14 @@
 
 #include <cmocka.h>
 
-static void *make_filled(const ProtobufCMessageDescriptor *d, int byte);
+static void *make_filled_message(const ProtobufCMessageDescriptor *d, int byte);
 
 static void fill_value(const ProtobufCFieldDescriptor *f, void *p, int byte)
 {
 	const ProtobufCEnumDescriptor *e = f->descriptor;
 
 	if (f->type == PROTOBUF_C_TYPE_MESSAGE)
-		*(void **)p = make_filled(f->descriptor, byte);
+		*(void **)p = make_filled_message(f->descriptor, byte);
 	else if (f->type == PROTOBUF_C_TYPE_STRING)
 		*(char **)p = sw_strdup("\"ü\n");
 	else if (f->type == PROTOBUF_C_TYPE_BYTES)
@@ -33,7 +33,7 @@ static void fill_value(const ProtobufCFieldDescriptor *f, void *p, int byte)
  * Returns a message with every field set, except that each oneof has only its first field. Every
  * byte of a numeric field is set to `byte`.
  */
-static void *make_filled(const ProtobufCMessageDescriptor *d, int byte)
+static void *make_filled_message(const ProtobufCMessageDescriptor *d, int byte)
 {
 	char *m = msg_new(d);
 
@@ -77,7 +77,7 @@ static void every_message_of_the_api_survives_a_round_trip(void **state)
 
 		expect_round_trip(msg_new(d));
 		for (int byte = 0; byte <= 0xfe; byte += 0x7f)
-			expect_round_trip(make_filled(d, byte));
+			expect_round_trip(make_filled_message(d, byte));
 	}
 }
 
@@ -183,7 +183,7 @@ static void numbers_must_fit_their_fields(void **state)
 	}
 }
 
-static void large_numbers_are_exact_and_unknown_enum_names_are_refused(void **state)
+static void large_numbers_stay_exact_and_unknown_enum_names_are_refused(void **state)
 {
 	sw_autojson json_t *in = json_pack("{sI sI}", "memory", (1LL << 53) - 1, "pids", 1LL << 53);
 	sw_automsg ProtobufCMessage *m = msg_from_json(&pb__resources__descriptor, in, NULL);
@@ -204,7 +204,7 @@ int main(void)
 		cmocka_unit_test(an_enum_value_of_a_newer_release_is_shown_as_a_number),
 		cmocka_unit_test(errors_name_the_field),
 		cmocka_unit_test(numbers_must_fit_their_fields),
-		cmocka_unit_test(large_numbers_are_exact_and_unknown_enum_names_are_refused),
+		cmocka_unit_test(large_numbers_stay_exact_and_unknown_enum_names_are_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

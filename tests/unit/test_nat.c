@@ -88,7 +88,7 @@ static void ipv4_and_ipv6_have_the_same_rules(void **state)
 	sw_buf_fini(&b);
 }
 
-static void a_bound_port_is_published_only_in_the_family_of_its_address(void **state)
+static void a_port_bound_to_an_address_is_published_only_for_that_ip_version(void **state)
 {
 	struct sw_buf b;
 
@@ -127,7 +127,7 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 	const struct nat_port unknown_protocol = {.protocol = PB__PROTOCOL__SCTP + 1,
 						  .binding = make_binding("", "")};
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
-	struct plan_host unnumbered = host;
+	struct plan_host host_without_number = host;
 
 	(void)state;
 	nat_ports_text("x", &host, &unknown_protocol, 1, ingress_ports, SW_COUNT(ingress_ports),
@@ -149,8 +149,8 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 		"add rule ip x_net published iifname . ip daddr . "
 		"meta l4proto . th dport @bound_at dnat to 198.18.0.3\n");
 	sw_buf_reset(&b);
-	unnumbered.node_number = 0;
-	nat_ports_text("x", &unnumbered, NULL, 0, NULL, 0, &b);
+	host_without_number.node_number = 0;
+	nat_ports_text("x", &host_without_number, NULL, 0, NULL, 0, &b);
 	assert_false(contains(&b, "add rule"));
 	sw_buf_fini(&b);
 }
@@ -183,8 +183,8 @@ static void containers_cannot_reach_agents_tunnels_or_loopback(void **state)
 }
 
 /*
- * dockerd's chains have the usual priorities. If ours had the same priority, whichever chain was
- * created last would run first.
+ * dockerd's chains have the standard NAT priorities. If ours had the same priority, whichever chain
+ * was created last would run first.
  */
 static void our_nat_rules_precede_the_docker_rules(void **state)
 {
@@ -240,7 +240,7 @@ static void udp_flows_to_a_former_task_are_stale(void **state)
 		uint16_t port;
 		bool stale;
 	} cases[] = {
-		/* the host's own connection, from before the port was published */
+		/* flows that the host itself answered before the port was published */
 		{"10.0.0.1", "10.0.0.1", 53, true},
 		{"10.0.0.1", "10.0.0.1", 514, true},
 		{"fd77::1", "fd77::1", 514, true},
@@ -296,7 +296,7 @@ static void udp_flows_to_a_former_task_are_stale(void **state)
 /* ---- checks against the kernel ---- */
 
 /*
- * Binds a socket to a free port and returns the socket. *ret describes the port, for
+ * Returns a socket bound to a free port, and fills in `ret` so that it can be passed to
  * nat_probe_port.
  */
 static int bind_free_port(int type, struct nat_port *ret)
@@ -359,7 +359,7 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 	assert_int_equal(nat_probe_port(&(struct nat_port){0}, false, &err), SW_EINVAL);
 }
 
-static void tables_are_listed_for_each_family_in_use(void **state)
+static void tables_are_listed_for_each_ip_version_in_use(void **state)
 {
 	sw_autofree char *ipv4_only = NULL, *both = NULL, *missing = NULL;
 	struct sw_error err;
@@ -415,7 +415,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_host_without_ipv6_gets_no_ipv6_table),
 		cmocka_unit_test(ipv4_and_ipv6_have_the_same_rules),
-		cmocka_unit_test(a_bound_port_is_published_only_in_the_family_of_its_address),
+		cmocka_unit_test(a_port_bound_to_an_address_is_published_only_for_that_ip_version),
 		cmocka_unit_test(an_interface_and_an_address_must_both_match),
 		cmocka_unit_test(each_kind_of_binding_has_its_own_set_and_rule),
 		cmocka_unit_test(containers_cannot_reach_agents_tunnels_or_loopback),
@@ -423,7 +423,7 @@ int main(void)
 		cmocka_unit_test(connections_from_docker_containers_use_the_host_address),
 		cmocka_unit_test(udp_flows_to_a_former_task_are_stale),
 		cmocka_unit_test(a_port_is_probed_only_where_it_is_published),
-		cmocka_unit_test(tables_are_listed_for_each_family_in_use),
+		cmocka_unit_test(tables_are_listed_for_each_ip_version_in_use),
 		cmocka_unit_test(a_port_is_free_once_its_socket_is_closed),
 	};
 

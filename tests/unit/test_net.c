@@ -1,5 +1,5 @@
 // links: overlay
-/* A host's networks in the real kernel, in the test's own network namespace. Needs root. */
+/* Tests a host's networks against the real kernel, in a private network namespace. Needs root. */
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -37,7 +37,7 @@ enum {
 	FIRST_SERVICE_ID = 5,
 	ROUNDS = 10,
 	FIRST_TASK_ID = 7,
-	/* FD_SETSIZE; using a descriptor this high with select() aborts the process */
+	/* Equals FD_SETSIZE. Using a descriptor this high with select() aborts the process. */
 	SELECT_MAX = 1024,
 	TIMEOUT_MS = 10000,
 	SILENCE_MS = 500, /* how long to wait for an answer that may never come */
@@ -182,8 +182,8 @@ static int resolve_web(struct fixture *f)
 }
 
 /*
- * An agent can exceed FD_SETSIZE: it has several descriptors for each container, and clients may
- * open any number of connections.
+ * An agent may have more than FD_SETSIZE open descriptors: it needs several for each container, and
+ * clients may open any number of connections.
  */
 static void networking_works_with_a_thousand_open_files(void **state)
 {
@@ -204,7 +204,7 @@ static void networking_works_with_a_thousand_open_files(void **state)
 		close(fds[i]);
 }
 
-static void feed_network(struct fixture *f)
+static void apply_network_view(struct fixture *f)
 {
 	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
 	Pb__Network network = PB__NETWORK__INIT;
@@ -220,7 +220,7 @@ static void feed_network(struct fixture *f)
 }
 
 /** Replaces the previous round's service with one that has a different virtual IP. */
-static void feed_service(struct fixture *f, unsigned round)
+static void replace_service(struct fixture *f, unsigned round)
 {
 	uint64_t previous_id = FIRST_SERVICE_ID + round - 1;
 	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
@@ -262,8 +262,8 @@ static int connect_from_last_task(const struct fixture *f, uint32_t address, uin
 }
 
 /*
- * If a packet leaves before the rule for its virtual address exists, the kernel sends an ARP
- * request for that address, which is never answered.
+ * If a packet is sent to a virtual IP before the rule for that IP exists, the kernel sends an ARP
+ * request that is never answered.
  */
 static void a_name_resolves_only_once_its_address_is_reachable(void **state)
 {
@@ -271,10 +271,10 @@ static void a_name_resolves_only_once_its_address_is_reachable(void **state)
 
 	(void)state;
 	fixture_init(&f);
-	feed_network(&f);
+	apply_network_view(&f);
 	make_task(&f, NETWORK_ID);
 	for (unsigned round = 0; round < ROUNDS; round++) {
-		feed_service(&f, round);
+		replace_service(&f, round);
 		assert_int_equal(resolve_web(&f), DNS_OK);
 		assert_int_equal(connect_from_last_task(&f, FIRST_VIP + round, 80), ECONNREFUSED);
 	}
@@ -306,7 +306,7 @@ static void the_vxlan_port_and_the_broadcast_address_are_configured(void **state
 
 	(void)state;
 	fixture_init(&f);
-	feed_network(&f);
+	apply_network_view(&f);
 	make_task(&f, NETWORK_ID);
 	run_in_last_task(&f, "ip -4 addr | grep -q 'brd 10.8.8.255'");
 	command = sw_asprintf("for n in $(find %s -type f); do nsenter --net=$n ip -d link "
@@ -358,7 +358,7 @@ static void an_encrypted_network_is_not_created_without_wireguard(void **state)
  * A packet addressed to the gateway's MAC address must not be forwarded to a container that shares
  * no network with the sender.
  */
-static void containers_do_not_reach_each_other_through_the_gateway(void **state)
+static void containers_cannot_reach_each_other_through_the_gateway(void **state)
 {
 	struct fixture f;
 
@@ -371,7 +371,7 @@ static void containers_do_not_reach_each_other_through_the_gateway(void **state)
 	fixture_fini(&f);
 }
 
-static void containers_do_not_reach_agents(void **state)
+static void containers_cannot_reach_agents(void **state)
 {
 	struct fixture f;
 
@@ -387,8 +387,8 @@ static void containers_do_not_reach_agents(void **state)
 }
 
 /*
- * Clients may use any source port, so about one connection in 64,000 has the same source port as
- * the agent's listening port. Such a connection must still get an answer.
+ * Clients may use any source port, so about one connection in 64,000 has a source port equal to the
+ * agent's listening port. Such a connection must still get an answer.
  */
 static void a_client_may_use_the_same_port_number_as_the_agent(void **state)
 {
@@ -441,11 +441,11 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(networking_works_with_a_thousand_open_files),
 		cmocka_unit_test(a_name_resolves_only_once_its_address_is_reachable),
-		cmocka_unit_test(containers_do_not_reach_each_other_through_the_gateway),
+		cmocka_unit_test(containers_cannot_reach_each_other_through_the_gateway),
 		cmocka_unit_test(a_sandbox_can_be_recreated_while_its_predecessor_is_being_removed),
 		cmocka_unit_test(the_vxlan_port_and_the_broadcast_address_are_configured),
 		cmocka_unit_test(an_encrypted_network_is_not_created_without_wireguard),
-		cmocka_unit_test(containers_do_not_reach_agents),
+		cmocka_unit_test(containers_cannot_reach_agents),
 		cmocka_unit_test(more_than_a_thousand_containers_fit_on_a_node),
 		cmocka_unit_test(a_client_may_use_the_same_port_number_as_the_agent),
 	};

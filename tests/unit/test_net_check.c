@@ -121,7 +121,7 @@ static void expect_probes(struct world *takes_world, const char *expected)
 	world_free(takes_world);
 }
 
-static void each_node_probes_itself_and_the_next(void **state)
+static void each_node_probes_itself_and_the_next_node(void **state)
 {
 	struct world *w = world_with_nodes(3, 0);
 
@@ -248,7 +248,7 @@ static void probes_carry_the_address_and_port_of_their_target(void **state)
 	world_free(w);
 }
 
-static void ports_that_are_not_probed_have_a_reason(void **state)
+static void a_reason_is_given_for_each_port_that_is_not_probed(void **state)
 {
 	static const struct {
 		const char *host_ip, *interface;
@@ -426,7 +426,7 @@ static void results_of_a_large_cluster_fit_in_a_message(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(each_node_probes_itself_and_the_next),
+		cmocka_unit_test(each_node_probes_itself_and_the_next_node),
 		cmocka_unit_test(a_single_node_probes_only_itself),
 		cmocka_unit_test(nodes_that_are_down_are_not_probed),
 		cmocka_unit_test(nodes_without_an_address_are_not_probed),
@@ -435,7 +435,7 @@ int main(void)
 		cmocka_unit_test(a_port_bound_to_one_address_is_probed_only_locally),
 		cmocka_unit_test(a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes),
 		cmocka_unit_test(probes_carry_the_address_and_port_of_their_target),
-		cmocka_unit_test(ports_that_are_not_probed_have_a_reason),
+		cmocka_unit_test(a_reason_is_given_for_each_port_that_is_not_probed),
 		cmocka_unit_test(the_check_can_be_limited_to_named_services),
 		cmocka_unit_test(ports_beyond_the_probe_limit_are_marked_as_unprobed),
 		cmocka_unit_test(a_check_covers_a_limited_number_of_services_and_ports),

@@ -18,7 +18,7 @@
 
 enum { NETWORK_ID = 77, LOCAL_ADDR = 0x0a000001, TICKS_PER_MINUTE = 60 };
 
-/* The applier threads are simulated: each order completes at once. */
+/* The applier threads are simulated: each order (batch of network changes) completes at once. */
 static struct {
 	void (*done)(void *arg, struct sync_order *order);
 	void *arg;
@@ -72,7 +72,7 @@ static void settle(uv_loop_t *loop)
 	}
 }
 
-static void feed_network(struct net *n)
+static void apply_network_view(struct net *n)
 {
 	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
 	Pb__Network network = PB__NETWORK__INIT;
@@ -102,7 +102,7 @@ static int setup(void **state)
 	uv_loop_init(&fixture.loop);
 	if (net_open(&fixture.loop, &o, &n, &err) != 0)
 		fail_msg("%s", err.msg);
-	feed_network(n);
+	apply_network_view(n);
 	settle(&fixture.loop);
 	fixture.n_orders = fixture.n_full_checks = 0;
 	*state = n;

@@ -74,7 +74,7 @@ static void a_lack_of_descriptors_is_reported(void **state)
 static struct {
 	int recv_errno;         /* if set, recv fails with this error */
 	int reply_errno;        /* if set, the kernel appears to reply with this error */
-	unsigned interruptions; /* the number of dumps to mark as interrupted by a change */
+	unsigned interruptions; /* how many more dumps to mark as interrupted */
 	uint32_t last_seq;      /* the sequence number of the last marked dump */
 } faults;
 

@@ -128,8 +128,8 @@ static void put_ports(const struct sync_order *order)
 	}
 }
 
-static void put_update(const char *target, const char *text, const struct flow_filter *flows,
-		       size_t n_flows)
+static void put_rule_update(const char *target, const char *text, const struct flow_filter *flows,
+			    size_t n_flows)
 {
 	/* Skip the fixed tables at the start of the text; test_gate.c checks those. */
 	const char *rest = strstr(text, "add element inet gate identity ");
@@ -165,12 +165,12 @@ static void put_order(const struct sync_order *order)
 	for (size_t i = 0; i < order->n_sandboxes && is_shown("sandboxes"); i++)
 		put_sandbox(&order->sandboxes[i]);
 	for (size_t i = 0; i < order->n_lbs; i++)
-		put_update(sw_id(order->lbs[i].task_id).s, order->lbs[i].text, order->lbs[i].flows,
-			   order->lbs[i].n_flows);
+		put_rule_update(sw_id(order->lbs[i].task_id).s, order->lbs[i].text,
+				order->lbs[i].flows, order->lbs[i].n_flows);
 	if (order->gate.takeover_text != NULL && is_shown("updates"))
 		PUT("try to take over the gate\n");
 	if (order->gate.text != NULL)
-		put_update("gate", order->gate.text, order->gate.flows, order->gate.n_flows);
+		put_rule_update("gate", order->gate.text, order->gate.flows, order->gate.n_flows);
 	if (is_shown("ports"))
 		put_ports(order);
 	for (size_t i = 0; i < order->n_drops && is_shown("removals"); i++)
@@ -287,7 +287,7 @@ static void run_fail(char *args)
 	set_words(&fixture.failing, args);
 }
 
-/* orders|removals|nothing: selects what stays in progress from now on. */
+/* orders|removals|nothing: selects which kind of work is left unfinished from now on. */
 static void run_hold(char *args)
 {
 	set_words(&fixture.held, args);
@@ -365,8 +365,8 @@ static void run_close(char *args)
 		complete_orders();
 }
 
-/* Removes what an earlier run left behind, except for the sandboxes passed to "keep". */
-static void run_settle(char *args)
+/* Removes what an earlier agent left behind, except for the sandboxes passed to "keep". */
+static void run_remove_leftovers(char *args)
 {
 	(void)args;
 	net_remove_leftovers(fixture.net);
@@ -432,7 +432,7 @@ static void run_view(char *args)
 	send_view(network, sw_strdup(args));
 }
 
-/* NETWORK VNI [FIELDS of the spec]: sends an empty snapshot. */
+/* NETWORK VNI [SPEC_FIELDS]: sends a snapshot of a network that has no tasks. */
 static void run_network(char *args)
 {
 	const char *name = transcript_word(&args), *vni = transcript_word(&args);
@@ -477,8 +477,8 @@ static void run_task(char *args)
 			      id, service, service, node_id, NODE_SUBNET + node_id, address, args));
 }
 
-/* NETWORK COUNT: adds tasks of the service "many" on node 2. */
-static void run_many(char *args)
+/* NETWORK COUNT: adds COUNT tasks on node 2, all in a service named "many". */
+static void run_many_tasks(char *args)
 {
 	const char *network = transcript_word(&args);
 
@@ -515,7 +515,7 @@ static struct net_port parse_port(Pb__Protocol protocol, char *text)
 }
 
 /*
- * Implements "create" and "keep"; the latter adopts a sandbox from an earlier run. Both take:
+ * Implements "create" and "keep"; the latter adopts a sandbox from an earlier agent. Both take:
  *
  *   ID [internal] [NETWORK=ADDRESS]... [tcp=PORT]... [udp=PORT]... [dns=ADDRESS]...
  */
@@ -582,16 +582,35 @@ static void run_resolve(char *args)
 /* ---- transcripts ---- */
 
 static const struct transcript_command commands[] = {
-	{"show", run_show},         {"fail", run_fail},          {"hold", run_hold},
-	{"tick", run_tick},         {"open", run_open},          {"close", run_close},
-	{"settle", run_settle},     {"report", run_report},      {"check-kernel", run_check_kernel},
-	{"path", run_path},         {"view", run_view},          {"network", run_network},
-	{"node", run_node},         {"service", run_service},    {"task", run_task},
-	{"many", run_many},         {"forget", run_forget},      {"create", run_create},
-	{"keep", run_keep},         {"remove", run_remove},      {"resolve", run_resolve},
-	{"query", probe_query},     {"reply", probe_reply},      {"links", probe_links},
-	{"track", probe_add_flow},  {"flows", probe_list_flows}, {"listen", probe_listen},
-	{"connect", probe_connect}, {"read", probe_read},
+	{"show", run_show},
+	{"fail", run_fail},
+	{"hold", run_hold},
+	{"tick", run_tick},
+	{"open", run_open},
+	{"close", run_close},
+	{"settle", run_remove_leftovers},
+	{"report", run_report},
+	{"check-kernel", run_check_kernel},
+	{"path", run_path},
+	{"view", run_view},
+	{"network", run_network},
+	{"node", run_node},
+	{"service", run_service},
+	{"task", run_task},
+	{"many", run_many_tasks},
+	{"forget", run_forget},
+	{"create", run_create},
+	{"keep", run_keep},
+	{"remove", run_remove},
+	{"resolve", run_resolve},
+	{"query", probe_query},
+	{"reply", probe_reply},
+	{"links", probe_links},
+	{"track", probe_add_flow},
+	{"flows", probe_list_flows},
+	{"listen", probe_listen},
+	{"connect", probe_connect},
+	{"read", probe_read},
 };
 
 static void run_line(struct transcript *t, const char *line)
@@ -615,7 +634,10 @@ static void run_line(struct transcript *t, const char *line)
 	transcript_put(t, "", result);
 }
 
-/* The WireGuard programs are replaced by scripts, and the private key is Alice's from RFC 7748. */
+/*
+ * The WireGuard programs are replaced by scripts, and the private key is a test vector from RFC
+ * 7748.
+ */
 static const char setup_script[] =
 	"set -e; cd /run; mkdir bin\n"
 	"ip link set lo up mtu 1500; ip address add 10.0.0.1 dev lo\n"

@@ -24,7 +24,7 @@ enum { NETWORK_ID = 77, VNI = 4100, LOCAL_ADDR = 0x0a000001, REMOTE_ADDR = 0x0a0
 struct fixture {
 	struct net net;
 	struct network network;
-	struct seen_view seen;
+	struct seen_view seen; /* the network as this node sees it */
 	struct sync_order *order;
 };
 
@@ -90,7 +90,7 @@ static void a_network_waits_until_its_predecessor_is_removed(void **state)
 		enum removal_kind kind;
 		bool waits;
 	} rows[] = {{VNI, REMOVAL_VNI, true},
-		    /* left by an earlier run, so it may have any VNI */
+		    /* a network left by an earlier run, which may have any VNI */
 		    {0, REMOVAL_VNI, true},
 		    {NETWORK_ID, REMOVAL_NETWORK, true},
 		    {VNI + 1, REMOVAL_VNI, false},
@@ -154,11 +154,11 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 
 static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 {
-	Pb__TaskNetwork joined[] = {{.network_id = NETWORK_ID + 1},
-				    {.network_id = NETWORK_ID + 2},
-				    {.network_id = NETWORK_ID}};
+	Pb__TaskNetwork task_networks[] = {{.network_id = NETWORK_ID + 1},
+					   {.network_id = NETWORK_ID + 2},
+					   {.network_id = NETWORK_ID}};
 	struct sandbox sandbox = {
-		.task_id = 1, .state = SANDBOX_READY, .networks = joined, .n_networks = 3};
+		.task_id = 1, .state = SANDBOX_READY, .networks = task_networks, .n_networks = 3};
 	struct network without_view = {.view = view_new(NETWORK_ID + 1), .dirty = true};
 	const struct view *views[3];
 	struct fixture f;
@@ -186,7 +186,7 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	fixture_fini(&f);
 }
 
-static void an_order_has_the_ports_and_rules_of_existing_sandboxes(void **state)
+static void an_order_includes_the_ports_and_rules_of_existing_sandboxes(void **state)
 {
 	struct net_port port = {.published = 8080, .target = 80};
 	struct sandbox sandbox = {.task_id = 5,
@@ -320,15 +320,18 @@ static void encryption_waits_for_node_numbers(void **state)
 	fixture_fini(&f);
 }
 
-/* The managers must not conclude that the failed sandbox can reach the network's services. */
+/*
+ * The managers must not conclude that a sandbox whose update failed can reach the network's
+ * services.
+ */
 static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state)
 {
-	Pb__TaskNetwork joined = PB__TASK_NETWORK__INIT;
+	Pb__TaskNetwork task_network = PB__TASK_NETWORK__INIT;
 	uint64_t lb_generation = 7;
 	struct sandbox sandbox = {.task_id = 1,
 				  .state = SANDBOX_READY,
 				  .path = (char *)"x",
-				  .networks = &joined,
+				  .networks = &task_network,
 				  .lb_generations = &lb_generation,
 				  .n_networks = 1};
 	struct sync_lb *lb = sw_new(struct sync_lb);
@@ -336,7 +339,7 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 
 	(void)state;
 	fixture_init(&f);
-	joined.network_id = NETWORK_ID;
+	task_network.network_id = NETWORK_ID;
 	omap_set(&f.net.sandboxes, omap_id(1), &sandbox);
 	order_add_networks(&f.net, f.order);
 	lb->task_id = 1;
@@ -358,7 +361,10 @@ static void net_on_mtu_change(void *arg)
 	++*(unsigned *)arg;
 }
 
-/* The other nodes must be notified, because overlays use the smallest underlay MTU. */
+/*
+ * When a node's MTU changes, the others must be notified, because overlays use the smallest MTU of
+ * all nodes.
+ */
 static void a_new_underlay_mtu_is_reported(void **state)
 {
 	unsigned n_reports = 0;
@@ -459,18 +465,19 @@ static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
 	*(int *)arg = err != NULL ? err->code : APPLIED;
 }
 
-static void history_is_kept_for_the_sandbox_that_is_furthest_behind(void **state)
+static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **state)
 {
-	Pb__TaskNetwork joined[] = {{.network_id = NETWORK_ID}, {.network_id = NETWORK_ID + 1}};
+	Pb__TaskNetwork task_networks[] = {{.network_id = NETWORK_ID},
+					   {.network_id = NETWORK_ID + 1}};
 	uint64_t behind[] = {2, 0}, current[] = {3, 0};
 	struct sandbox sandboxes[] = {{.task_id = 1,
 				       .path = "/ns",
-				       .networks = joined,
+				       .networks = task_networks,
 				       .n_networks = 2,
 				       .lb_generations = behind},
 				      {.task_id = 2,
 				       .path = "/ns",
-				       .networks = joined,
+				       .networks = task_networks,
 				       .n_networks = 2,
 				       .lb_generations = current}};
 	struct fixture f;
@@ -519,7 +526,7 @@ static void fixture_init_with_gate(struct fixture *f, char *run_dir, int *report
 	gate_refresh(f->net.gate, f->seen.view, 1, 0);
 }
 
-static void the_gate_is_taken_over_once_and_its_generation_is_tracked(void **state)
+static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked(void **state)
 {
 	static const struct {
 		int gate_code, host_code;
@@ -633,7 +640,7 @@ static void count_call(void *arg)
 	++*(int *)arg;
 }
 
-static void a_serving_change_is_confirmed_only_by_an_order_that_began_after_it(void **state)
+static void a_change_of_serving_state_is_confirmed_only_by_a_later_order(void **state)
 {
 	struct sandbox sandbox = {.task_id = 3, .state = SANDBOX_READY, .offset = 2};
 	int reported = 0, calls = 0;
@@ -660,7 +667,7 @@ static void a_serving_change_is_confirmed_only_by_an_order_that_began_after_it(v
 	assert_true(net_sandbox_set_serving(&f.net, 3, true, count_call, &calls));
 	serving_callbacks_assign(&f.net);
 	omap_remove(&f.net.sandboxes, omap_id(3));
-	serving_callbacks_run(&f.net); /* the task may have been freed with its sandbox */
+	serving_callbacks_run(&f.net); /* no callback: the task may have been freed */
 	assert_int_equal(calls, 1);
 
 	omap_set(&f.net.sandboxes, omap_id(3), &sandbox);
@@ -671,7 +678,7 @@ static void a_serving_change_is_confirmed_only_by_an_order_that_began_after_it(v
 	fixture_fini(&f);
 }
 
-static void a_saved_state_reserves_ports_but_leaves_the_rules_alone(void **state)
+static void a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone(void **state)
 {
 	struct fixture f;
 
@@ -752,7 +759,7 @@ int main(void)
 		cmocka_unit_test(a_network_waits_until_its_predecessor_is_removed),
 		cmocka_unit_test(egress_addresses_are_reused_as_late_as_possible),
 		cmocka_unit_test(a_sandbox_uses_only_networks_whose_views_have_arrived),
-		cmocka_unit_test(an_order_has_the_ports_and_rules_of_existing_sandboxes),
+		cmocka_unit_test(an_order_includes_the_ports_and_rules_of_existing_sandboxes),
 		cmocka_unit_test(many_sandboxes_are_created_in_several_batches),
 		cmocka_unit_test(freeing_an_order_closes_no_descriptors),
 		cmocka_unit_test(only_other_hosts_become_wireguard_peers),
@@ -761,13 +768,13 @@ int main(void)
 		cmocka_unit_test(a_new_underlay_mtu_is_reported),
 		cmocka_unit_test(
 			balancing_rules_are_rewritten_after_a_failure_or_an_outside_change),
-		cmocka_unit_test(history_is_kept_for_the_sandbox_that_is_furthest_behind),
-		cmocka_unit_test(the_gate_is_taken_over_once_and_its_generation_is_tracked),
+		cmocka_unit_test(rule_history_is_kept_for_the_sandbox_that_is_furthest_behind),
+		cmocka_unit_test(
+			old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked),
 		cmocka_unit_test(open_ports_are_saved_for_the_next_run),
 		cmocka_unit_test(the_gate_is_open_for_a_local_task_only_while_its_sandbox_is_ready),
-		cmocka_unit_test(
-			a_serving_change_is_confirmed_only_by_an_order_that_began_after_it),
-		cmocka_unit_test(a_saved_state_reserves_ports_but_leaves_the_rules_alone),
+		cmocka_unit_test(a_change_of_serving_state_is_confirmed_only_by_a_later_order),
+		cmocka_unit_test(a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone),
 		cmocka_unit_test(a_failed_gate_update_is_retried_and_acknowledged_once),
 		cmocka_unit_test(a_service_missing_from_a_snapshot_loses_its_rules),
 	};

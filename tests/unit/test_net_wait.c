@@ -1,8 +1,5 @@
 // links: overlay
-/*
- * Sandboxes time out if the managers never send a view of the networks that the sandboxes use.
- * Needs root.
- */
+/* Creating a sandbox times out if the managers never send its networks' views. Needs root. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "overlay/net.h"

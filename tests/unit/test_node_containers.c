@@ -11,12 +11,12 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/rpc_world.h"
 
-/* The IDs of the two tasks. The standalone container is named "00", which is also an ID prefix. */
+/* The IDs of the two tasks. The standalone container's name, "00", is also a prefix of both IDs. */
 enum { SERVICE_TASK = 1, STANDALONE_TASK, TASKS = STANDALONE_TASK };
 
 static Pb__Container *containers[TASKS];
 static struct call_env env;
-/* A log of the calls to the fake tasks_ functions, and of the replies that the client receives. */
+/* A log of the calls to the fakes below, and of the replies that the client receives. */
 static struct sw_buf trace = SW_BUF_INIT(1 << 20);
 
 bool tasks_describe_next(const struct tasks *tasks, uint64_t after_id, Pb__Container *ret)
@@ -213,8 +213,8 @@ static void a_name_takes_precedence_over_an_id_prefix(void **state)
 static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 {
 	/*
-	 * These events follow each request. The exit code is incremented before each event, so the
-	 * N in "done N" is the number of events that preceded the answer.
+	 * The test emits these events after each request, and increments the exit code before each
+	 * one. The N in "done N" is therefore the number of events that preceded the reply.
 	 */
 	static const enum task_event events[] = {TASK_EVENT_DIE, TASK_EVENT_START, TASK_EVENT_FAIL,
 						 TASK_EVENT_DESTROY};
@@ -247,7 +247,7 @@ static void the_reply_waits_until_the_action_has_taken_effect(void **state)
 
 		status->exit_code = 0;
 		call_method(*state, ACT, request);
-		/* An event of the other task must be ignored. */
+		/* An event for the other task must be ignored. */
 		journal_add(env.journal,
 			    rows[i].task_id == STANDALONE_TASK ? SERVICE_TASK : STANDALONE_TASK,
 			    TASK_EVENT_DESTROY);
@@ -293,7 +293,7 @@ static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
 	assert_in_range(w->messages, 100, 500);
 }
 
-static void finished_requests_do_not_count_towards_the_limit(void **state)
+static void finished_requests_do_not_count_towards_the_open_request_limit(void **state)
 {
 	enum { MAX_OPEN_REQUESTS = 1024 };
 
@@ -303,7 +303,7 @@ static void finished_requests_do_not_count_towards_the_limit(void **state)
 	}
 }
 
-/* The targets have no address, so nothing is sent to them. */
+/* The probe targets in this test have no address, so nothing is actually sent. */
 static void the_number_of_ports_in_a_probe_is_limited(void **state)
 {
 	static struct net *const no_network;
@@ -361,8 +361,9 @@ int main(void)
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(readers_get_new_events_and_can_ask_for_recent_ones,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(finished_requests_do_not_count_towards_the_limit,
-						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			finished_requests_do_not_count_towards_the_open_request_limit,
+			fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(the_number_of_ports_in_a_probe_is_limited,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_long_list_is_paginated, fixture_setup,

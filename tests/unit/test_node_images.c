@@ -11,10 +11,10 @@
  *   cache ID           creates a small cache folder, as RUN --mount=type=cache does
  *   pin ID, unpin ID   marks an image as used, or no longer used, by a container
  *
- * An archive in a reply becomes the current archive, which ImageLoad sends. The initial archive
- * contains only the file "a", which begins with "one". That file also serves as the build context.
- * HOST stands for the registry's address, AUTH for its credentials, and #N for the Nth distinct
- * digest that has appeared.
+ * The current archive is the one that ImageLoad sends; any archive in a reply replaces it. The
+ * initial archive contains only the file "a", whose content begins with "one". That file also
+ * serves as the build context. HOST stands for the registry's address, AUTH for its credentials,
+ * and #N for the Nth distinct digest that has appeared.
  */
 #include "agent/local.h"
 #include "base/digest.h"
@@ -184,7 +184,7 @@ static size_t entry_size(const char *header)
 	return TAR_BLOCK + (strtoul(header + 124, NULL, 8) + TAR_BLOCK - 1) / TAR_BLOCK * TAR_BLOCK;
 }
 
-static void put_archive(void)
+static void print_archive_contents(void)
 {
 	sw_buf_adds(&fixture.result, "archive contents:");
 	for (size_t offset = 0;
@@ -291,7 +291,7 @@ static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, v
 
 	(void)s;
 	if (*has_archive)
-		put_archive();
+		print_archive_contents();
 	if (status->code != 0)
 		sw_buf_addf(&fixture.result, "! %s %s\n", sw_code_name(status->code), status->msg);
 	fixture.call_ended = true;

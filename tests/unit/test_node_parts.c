@@ -337,7 +337,7 @@ static void do_mount(char *args)
 	docker_socket_prepare_mount(docker, m);
 }
 
-/* ---- the runtime ---- */
+/* ---- the OCI runtime ---- */
 
 static struct oci *oci;
 

@@ -56,7 +56,7 @@ FILE *fopen(const char *path, const char *mode)
 	return text != NULL ? fmemopen((char *)text, strlen(text), "r") : NULL;
 }
 
-/* Fails whenever the test simulates a missing /proc/stat. */
+/* Overrides libc's statvfs. For simplicity, it fails whenever /proc/stat is missing too. */
 int statvfs(const char *path, struct statvfs *ret)
 {
 	*ret = (struct statvfs){

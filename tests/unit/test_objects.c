@@ -1,6 +1,8 @@
 // links: proto
 // with: lib/msg_text.c
-/* Properties that all programs derive from services, tasks, containers and cluster settings. */
+/*
+ * The shared helpers that derive properties from services, tasks, containers and cluster settings.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/cluster.h"
@@ -68,7 +70,7 @@ static void a_service_is_labeled_with_its_most_important_state(void **state)
 	}
 }
 
-static void a_changed_job_has_no_last_run_unless_it_is_scheduled(void **state)
+static void changing_a_job_clears_its_last_run_unless_it_has_a_schedule(void **state)
 {
 	sw_automsg Pb__Service *s = READ_MSG(
 		service,
@@ -115,7 +117,7 @@ static void update_states_have_the_names_that_docker_uses(void **state)
 
 static void cluster_settings_have_exact_limits(void **state)
 {
-	/* Each row has the limit itself, and the first value beyond it. */
+	/* Each row has a setting at its limit, and the same setting just beyond it. */
 	static const char *const cases[][2] = {
 		{"task_history_limit: -1", "task_history_limit: -2"},
 		{"heartbeat_ms: 500", "heartbeat_ms: 499"},
@@ -281,7 +283,7 @@ static void a_volume_name_may_contain_the_service_and_task_ids(void **state)
 	assert_null(local_data_volumes(s, NULL, t));
 }
 
-static void other_grants_do_not_replace_a_missing_grant(void **state)
+static void other_grants_cannot_substitute_for_a_missing_grant(void **state)
 {
 	/*
 	 * Each row has a container setting, and the grant (an explicit permission) that it needs.
@@ -355,7 +357,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_service_is_labeled_with_its_most_important_state),
-		cmocka_unit_test(a_changed_job_has_no_last_run_unless_it_is_scheduled),
+		cmocka_unit_test(changing_a_job_clears_its_last_run_unless_it_has_a_schedule),
 		cmocka_unit_test(task_states_are_classified_by_their_place_in_the_lifecycle),
 		cmocka_unit_test(update_states_have_the_names_that_docker_uses),
 		cmocka_unit_test(cluster_settings_have_exact_limits),
@@ -366,7 +368,7 @@ int main(void)
 		cmocka_unit_test(both_docker_sockets_are_recognized),
 		cmocka_unit_test(only_named_local_volumes_tie_a_task_to_its_node),
 		cmocka_unit_test(a_volume_name_may_contain_the_service_and_task_ids),
-		cmocka_unit_test(other_grants_do_not_replace_a_missing_grant),
+		cmocka_unit_test(other_grants_cannot_substitute_for_a_missing_grant),
 		cmocka_unit_test(generic_resources_of_different_kinds_are_independent),
 		cmocka_unit_test(placeholders_are_expanded_in_every_list_item),
 	};

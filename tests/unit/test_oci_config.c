@@ -305,7 +305,7 @@ static void all_socket_families_but_alg_and_vsock_are_allowed(void **state)
 	json_decref(profile);
 }
 
-static void only_a_confined_container_gets_a_compiled_filter(void **state)
+static void only_a_confined_container_gets_a_compiled_seccomp_filter(void **state)
 {
 	sw_autofree char *program = NULL;
 	struct rt_filter_cache *filters = rt_filter_cache_new();
@@ -329,7 +329,7 @@ static void only_a_confined_container_gets_a_compiled_filter(void **state)
 	rt_filter_cache_free(filters);
 }
 
-static void each_option_loosens_only_its_own_restriction(void **state)
+static void each_security_option_affects_only_its_own_restriction(void **state)
 {
 	static const struct {
 		const char *option;
@@ -707,8 +707,8 @@ int main(void)
 		cmocka_unit_test(bind_mounts_are_validated_and_sorted_by_depth),
 		cmocka_unit_test(the_seccomp_profile_covers_every_abi_of_the_machine),
 		cmocka_unit_test(all_socket_families_but_alg_and_vsock_are_allowed),
-		cmocka_unit_test(only_a_confined_container_gets_a_compiled_filter),
-		cmocka_unit_test(each_option_loosens_only_its_own_restriction),
+		cmocka_unit_test(only_a_confined_container_gets_a_compiled_seccomp_filter),
+		cmocka_unit_test(each_security_option_affects_only_its_own_restriction),
 		cmocka_unit_test(a_non_root_user_starts_without_capabilities),
 		cmocka_unit_test(a_custom_entrypoint_clears_the_image_command),
 		cmocka_unit_test(resource_limits_are_set),

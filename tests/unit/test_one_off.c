@@ -35,7 +35,7 @@ static void a_one_off_command_becomes_a_job(void **state)
 }
 
 /* Connections to the service must not reach the one-off task. */
-static void a_one_off_task_inherits_no_names_or_ports_from_its_service(void **state)
+static void a_one_off_task_inherits_no_aliases_or_ports_from_its_service(void **state)
 {
 	struct world *w = world_new();
 	Pb__NetworkCreateRequest network_request = PB__NETWORK_CREATE_REQUEST__INIT;
@@ -115,7 +115,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_one_off_command_becomes_a_job),
-		cmocka_unit_test(a_one_off_task_inherits_no_names_or_ports_from_its_service),
+		cmocka_unit_test(a_one_off_task_inherits_no_aliases_or_ports_from_its_service),
 		cmocka_unit_test(a_task_with_its_own_spec_joins_only_attachable_networks),
 	};
 

@@ -1,5 +1,8 @@
 // links: cli
-/* Operator contexts: files in the user's configuration folder that hold a private key. */
+/*
+ * Operator contexts: files in the user's configuration folder, each holding a cluster's addresses
+ * and the credentials to access it.
+ */
 #include "base/buf.h"
 #include "base/fs.h"
 #include "base/mem.h"

@@ -167,7 +167,7 @@ static void a_flag_on_the_command_line_overrides_the_file(void **state)
 	assert_false(f->quiet);
 }
 
-static void a_flag_is_true_or_false(void **state)
+static void a_flag_accepts_only_boolean_values(void **state)
 {
 	struct fixture *f = *state;
 
@@ -198,7 +198,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_flag_on_the_command_line_overrides_the_file,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_flag_is_true_or_false, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_flag_accepts_only_boolean_values, setup,
+						teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 // links: leader
 /*
- * Tests the orchestrators against SwarmKit's scenarios (sched/orchestrator.json in the shared
- * cases). A scenario creates one service and then runs a series of steps, each with an action
+ * Tests the orchestrators against SwarmKit's scenarios (sched/orchestrator.json in the SW_CASES
+ * folder). A scenario creates one service and then runs a series of steps, each with an action
  * ("do") and its expected result ("expect"). `deviations` lists the scenarios in which we
  * deliberately differ from SwarmKit.
  */
@@ -127,7 +127,10 @@ static void update_image(struct scenario_run *r, const json_t *action)
 	assert_int_equal(commit(r->world, tx), 0);
 }
 
-/* Adds a revision of the same family, as the API does when only the placement changes. */
+/*
+ * Adds a revision that differs only in placement. As in the API, it joins the old revision's
+ * family.
+ */
 static void add_constraint(struct scenario_run *r)
 {
 	struct store_tx *tx;
