@@ -205,16 +205,16 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	"} "
 
 /*
- * Each row starts from a service with two replicas whose tasks have been running for a long time,
- * and applies the row's edits (see msg_text_edit). In the edits, the time 1000000 is START_MS,
- * which means "just now".
+ * Each row starts with a service whose two tasks have been running for a long time, and edits the
+ * service and the tasks (see msg_text_edit). In the edits, the time 1000000 is START_MS, which
+ * means "just now".
  */
 static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 {
 	enum { WAITING, CONVERGED, HAS_FAILED };
 	static const struct {
 		int outcome;
-		unsigned running;
+		unsigned n_running;
 		const char *service_edit, *task_edits[2];
 	} rows[] = {
 		{CONVERGED, 2, ""},
@@ -282,7 +282,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		}
 		outcome = outcome_failed(&o, s) ? HAS_FAILED : outcome_converged(&o, s);
 		if (outcome != rows[i].outcome ||
-		    outcome_count_tasks(&o, s).running != rows[i].running)
+		    outcome_count_tasks(&o, s).running != rows[i].n_running)
 			fail_msg("row %zu: outcome %d with %d running", i, outcome,
 				 (int)outcome_count_tasks(&o, s).running);
 		msg_free(&tasks[0]->base);

@@ -25,7 +25,7 @@
 enum { NET = 77, WEB = 5, DB = 6, VIP = 0x0a000005 };
 
 struct fixture {
-	struct seen_view seen;
+	struct seen_view seen; /* the network as this node sees it */
 	struct lb *lb;
 	struct sw_rand rand;
 };
@@ -189,7 +189,10 @@ static void a_task_that_is_not_ready_is_left_out_of_answers(void **state)
 	assert_int_equal(lookup(*state, "shop_web", DNS_A, ZONE_ANSWER).n_addresses, 1);
 }
 
-/* If the answer came earlier, the client would connect to an address unknown to the kernel. */
+/*
+ * Answering before the view is applied would send the client to an address that the kernel does not
+ * know yet.
+ */
 static void a_lookup_waits_until_the_view_is_applied(void **state)
 {
 	struct fixture *f = *state;
@@ -336,7 +339,10 @@ static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(voi
 	free(flows);
 }
 
-/* The tasks of a down node stay in the view, because they may still run behind a partition. */
+/*
+ * When a node goes down, its tasks stay in the view, because they may still be running on the other
+ * side of a network partition.
+ */
 static void all_connections_to_a_node_are_dropped_when_it_goes_down(void **state)
 {
 	struct fixture *f = *state;
@@ -504,8 +510,8 @@ static void the_smallest_underlay_mtu_determines_the_overlay_mtu(void **state)
 }
 
 /*
- * A node must not keep the MTU of all containers low after it has gone down, nor push that MTU
- * below the minimum for IPv6.
+ * One node's small MTU lowers the MTU of all containers, unless that node is down or the result
+ * would be below the minimum for IPv6.
  */
 static void the_overlay_mtu_ignores_down_nodes_and_tiny_mtus(void **state)
 {

@@ -3,8 +3,9 @@
 /*
  * The overview: what its cells count, when each problem appears and disappears, and how the nodes
  * of a large cluster are folded into groups. A fold is a single row or column that stands for
- * several services or nodes, and a picture is one OverviewReply. The fixture has three managers, n1
- * to n3, and the service "web" with two running tasks.
+ * several services or nodes. A picture is one OverviewReply, and its `needs` are the problems that
+ * need attention. The fixture has three managers, n1 to n3, and the service "web" with two running
+ * tasks.
  */
 #include "base/id.h"
 #include "base/str.h"
@@ -319,7 +320,7 @@ static void the_headline_counts_tasks_or_problems(void **state)
 
 static void notices_expire_after_an_hour(void **state)
 {
-	/* Each row: spec fields, service fields, expected notice. */
+	/* Each case: spec fields, service fields, expected notice. */
 	static const char *const cases[][3] = {
 		{"", "update { state: ROLLBACK_COMPLETED completed_ms: 1 }", ""},
 		{"", "update { state: ROLLBACK_COMPLETED completed_ms: 1 automatic: true }",
@@ -407,7 +408,8 @@ static void put_zones(unsigned zones, unsigned nodes_per_zone)
 	}
 }
 
-static void groups_are_folded_if_they_fit_in_three_quarters_of_the_columns(void **state)
+/* The groups may take at most three quarters of the columns: here, six of eight. */
+static void nodes_are_folded_by_group_if_the_groups_need_few_enough_columns(void **state)
 {
 	(void)state;
 	put_zones(6, 3);
@@ -476,24 +478,24 @@ static void an_expanded_range_hides_other_nodes_but_a_reversed_range_is_ignored(
 static void the_requested_number_of_rows_is_limited(void **state)
 {
 	/*
-	 * The requested maximum is clamped to between 8 and 60 (the default), and the services are
+	 * The requested maximum is clamped to the range 8 to 60, and 0 means 60. The services are
 	 * folded into half that many rows. In each case, the 120 services divide evenly among the
 	 * rows.
 	 */
 	static const struct {
 		uint32_t requested, expected;
-	} rows[] = {{0, 30}, {1, 4}, {20, 10}, {1000, 30}};
+	} cases[] = {{0, 30}, {1, 4}, {20, 10}, {1000, 30}};
 
 	(void)state;
 	for (unsigned id = 2; id <= 120; id++)
 		put_object(PB__KIND__KIND_SERVICE, id, sw_asprintf("spec { name: \"s%u\" }", id));
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		Pb__OverviewRequest request = PB__OVERVIEW_REQUEST__INIT;
 
-		request.max_rows = rows[i].requested;
+		request.max_rows = cases[i].requested;
 		overview_free(fixture.overview);
 		fixture.overview = overview_new(fixture.store, &request);
-		assert_int_equal(build_picture()->n_rows, rows[i].expected);
+		assert_int_equal(build_picture()->n_rows, cases[i].expected);
 	}
 }
 
@@ -733,7 +735,7 @@ int main(void)
 		TEST(problems_are_sorted_by_urgency),
 		TEST(healthy_nodes_are_folded),
 		TEST(nodes_are_folded_only_if_they_outnumber_the_columns),
-		TEST(groups_are_folded_if_they_fit_in_three_quarters_of_the_columns),
+		TEST(nodes_are_folded_by_group_if_the_groups_need_few_enough_columns),
 		TEST(nodes_without_zones_are_grouped_by_their_numbered_names),
 		TEST(changing_the_zone_of_a_node_moves_its_column),
 		TEST(an_expanded_range_hides_other_nodes_but_a_reversed_range_is_ignored),

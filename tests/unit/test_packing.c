@@ -100,8 +100,9 @@ static void spread_preferences_take_precedence_over_packing(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 2000);
 	assert_int_equal(count_running(w, 3), 3);
-	assert_int_equal(count_running(w, 1) * count_running(w, 2), 0); /* one has no tasks */
-	assert_int_equal(count_running(w, 0), 6);                       /* the total */
+	/* Either node 1 or node 2 has no tasks. */
+	assert_int_equal(count_running(w, 1) * count_running(w, 2), 0);
+	assert_int_equal(count_running(w, 0), 6); /* on all nodes */
 	world_free(w);
 }
 

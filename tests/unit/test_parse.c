@@ -173,7 +173,7 @@ static void each_command_takes_as_many_arguments_as_its_usage_says(void **state)
 	assert_int_equal(mismatches, 0);
 }
 
-/* These are the letters that scripts written for Docker rely on. */
+/* Scripts written for Docker rely on the option letters listed below. */
 static void short_options_use_the_same_letters_as_docker(void **state)
 {
 	static const char *const rows[][2] = {

@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-/* The stubs below simulate a terminal at which the user types these lines. */
+/* The stubs below simulate a terminal at which the user types the lines in `typed_answers`. */
 static const char *const *typed_answers;
 
 int isatty(int fd)

@@ -35,7 +35,7 @@ static struct {
 	atomic_uint n_refused; /* pieces that did not fit in the send queue */
 	size_t next_piece;
 	bool authorized; /* the manager's answer: whether the caller may fetch the image */
-	char *image_id;  /* the ID that the manager returns for app:1; if NULL, "sha256:1" */
+	char *image_id;  /* the ID that the manager returns for app:1; NULL means "sha256:1" */
 	struct sw_buf report_log; /* the reports that the manager has received, one per line */
 } fixture;
 
@@ -223,7 +223,7 @@ static void a_layer_larger_than_the_queue_arrives_intact(void **state)
 	assert_null(pull.missing.id);
 	assert_int_equal(pull.bytes, (size_t)N_PIECES * PIECE_SIZE);
 	assert_true(pull.in_order);
-	/* The callback runs only after the report's thread has exited. */
+	/* The callback runs only after the thread that prepares the report has exited. */
 	peers_report(peers, report_on_done, &n_reports);
 	run_until(w, &n_reports, 1);
 	img_location_fini(&pull.found);
@@ -407,7 +407,7 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	rpc_tls_unref(tls);
 }
 
-/* The tests have no teardown, because a struct peers can't be freed and its handles stay open. */
+/* The tests have no teardown, because `struct peers` can't be freed and its handles stay open. */
 int main(void)
 {
 	const struct CMUnitTest tests[] = {

@@ -1,5 +1,5 @@
 // links: pki
-/* Certificates and join tokens are valid as issued, and invalid once tampered with. */
+/* Certificates and join tokens: how they are issued and checked, and that tampering is detected. */
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -270,7 +270,7 @@ static void a_token_identifies_its_root(void **state)
 }
 
 /* An impostor sends the genuine root certificate, followed by its own. */
-static void a_token_accepts_exactly_one_root(void **state)
+static void a_root_matches_a_token_only_if_it_is_sent_alone(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *both = sw_asprintf("%s%s", ca->cert, ca->other_cert);
@@ -317,9 +317,9 @@ static void the_error_says_what_is_wrong_with_a_mistyped_token(void **state)
 }
 
 /*
- * A peer that trusts only the former root accepts a new certificate if the cross-signed new root is
- * attached. The reverse does not hold: a peer that trusts only the new root rejects an old
- * certificate.
+ * A peer that trusts only the former root accepts a new certificate if it comes with the
+ * cross-signed copy of the new root. The reverse does not hold: a peer that trusts only the new
+ * root rejects an old certificate.
  */
 static void cross_signing_links_the_new_root_to_the_former_one(void **state)
 {
@@ -386,8 +386,8 @@ static void the_time_of_issue_is_not_backdated(void **state)
 }
 
 /*
- * Asks a new CA to sign a request for a key on the given curve. A `forged` request is signed with a
- * different key.
+ * Asks a new CA to sign a request for a key on the given curve. If `forged` is set, the request is
+ * signed with a key other than the one it contains.
  */
 static int sign_request_on_curve(const char *curve, bool forged)
 {
@@ -456,7 +456,7 @@ static void an_ambiguous_role_is_refused(void **state)
 	static const struct {
 		const char *role;
 		int length;
-		bool replaces; /* the existing OU field is removed first */
+		bool replace_existing; /* the existing OU field is removed first */
 		int code;
 	} cases[] = {{"a", 1, true, 0}, {"a", 1, false, SW_EINVAL}, {"a\0b", 3, true, SW_EINVAL}};
 	struct ca *ca = *state;
@@ -466,7 +466,7 @@ static void an_ambiguous_role_is_refused(void **state)
 		X509_NAME *name = X509_get_subject_name(x509);
 		struct pki_subject subject;
 
-		if (cases[i].replaces)
+		if (cases[i].replace_existing)
 			X509_NAME_ENTRY_free(X509_NAME_delete_entry(name, 1));
 		X509_NAME_add_entry_by_txt(name, "OU", MBSTRING_UTF8,
 					   (const uint8_t *)cases[i].role, cases[i].length, -1, 0);
@@ -692,7 +692,7 @@ int main(void)
 		cmocka_unit_test(clocks_may_differ_by_an_hour),
 		cmocka_unit_test(invalid_requests_are_not_signed),
 		cmocka_unit_test(a_token_identifies_its_root),
-		cmocka_unit_test(a_token_accepts_exactly_one_root),
+		cmocka_unit_test(a_root_matches_a_token_only_if_it_is_sent_alone),
 		cmocka_unit_test(the_error_says_what_is_wrong_with_a_mistyped_token),
 		cmocka_unit_test(cross_signing_links_the_new_root_to_the_former_one),
 		cmocka_unit_test(only_identical_secrets_compare_equal),

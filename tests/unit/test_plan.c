@@ -15,7 +15,7 @@
 #include <cmocka.h>
 
 /* Three endpoints, 10.9.0.1 to 10.9.0.3, and two nodes, 10.0.0.1 and 10.0.0.2. */
-enum { ADDR_A = 0x0a090001, ADDR_B, ADDR_C, HOST = 0x0a000001, OTHER_HOST };
+enum { ADDR_A = 0x0a090001, ADDR_B, ADDR_C, NODE = 0x0a000001, OTHER_NODE };
 
 /*
  * Checks the steps that turn the `existing` forwarding entries into the `desired` ones. In `steps`,
@@ -50,11 +50,11 @@ static void expect_steps(const struct plan_peer *desired, size_t n_desired,
 	plan_fini(&p);
 }
 
-static void only_differences_are_changed(void **state)
+static void only_entries_that_differ_are_changed(void **state)
 {
-	const struct plan_peer a_and_b[] = {{ADDR_A, HOST}, {ADDR_B, HOST}},
-			       b_moved[] = {{ADDR_A, HOST}, {ADDR_B, OTHER_HOST}},
-			       b_and_c[] = {{ADDR_B, HOST}, {ADDR_C, HOST}};
+	const struct plan_peer a_and_b[] = {{ADDR_A, NODE}, {ADDR_B, NODE}},
+			       b_moved[] = {{ADDR_A, NODE}, {ADDR_B, OTHER_NODE}},
+			       b_and_c[] = {{ADDR_B, NODE}, {ADDR_C, NODE}};
 
 	(void)state;
 	expect_steps(a_and_b, 2, a_and_b, 2, "");
@@ -92,6 +92,7 @@ static const struct plan_state docker_host = {.links = links,
 					      .n_addrs = SW_COUNT(addrs),
 					      .gateways = {0xc0a801fe}}; /* 192.168.1.254 */
 
+/* A foreign bridge is one that another program has created for its containers. */
 static void only_a_container_bridge_counts_as_foreign(void **state)
 {
 	(void)state;
@@ -103,8 +104,8 @@ static void only_a_container_bridge_counts_as_foreign(void **state)
 
 static void the_order_of_entries_does_not_matter(void **state)
 {
-	struct plan_peer peers[] = {{ADDR_A, HOST}, {ADDR_B, HOST}},
-			 reversed[] = {{ADDR_B, HOST}, {ADDR_A, HOST}};
+	struct plan_peer peers[] = {{ADDR_A, NODE}, {ADDR_B, NODE}},
+			 reversed[] = {{ADDR_B, NODE}, {ADDR_A, NODE}};
 	struct plan_link devices[] = {
 		{.name = "br0", .kind = PLAN_BRIDGE, .index = PLAN_BRIDGE_INDEX, .up = true},
 		{.name = "vxlan0",
@@ -271,7 +272,7 @@ static void foreign_routes_are_left_alone(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(only_differences_are_changed),
+		cmocka_unit_test(only_entries_that_differ_are_changed),
 		cmocka_unit_test(only_a_container_bridge_counts_as_foreign),
 		cmocka_unit_test(the_order_of_entries_does_not_matter),
 		cmocka_unit_test(a_device_that_differs_is_repaired_or_replaced),

@@ -7,7 +7,7 @@
  *     set mtu 1400       changes the desired state (see set_field)
  *     peers 2 5          sets the other nodes, by number
  *     gate, link, branch gw1, net, sandbox
- *                        plans the steps for that object, then lists and applies them
+ *                        plans the steps for the named object, prints them and applies them
  *     lose vx            removes an interface, as another program might
  *     down vx            brings an interface down
  *     detach swe7        takes an interface out of its bridge
@@ -295,7 +295,9 @@ static void reconcile(struct transcript *t, const char *object)
 		apply_step(&p.steps[i], outside, inside);
 	}
 	plan_object(object, &remaining, &outside, &inside);
-	/* The host's end of the link gets its address in a second round. */
+	/*
+	 * The link between the host and the gate needs a second round to get its host-side address.
+	 */
 	for (size_t i = 0; i < remaining.n; i++) {
 		struct plan single_step = {&remaining.steps[i], 1, 1};
 

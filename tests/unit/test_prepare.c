@@ -140,7 +140,7 @@ static void read_only_binds_are_read_only(void **state)
 	json_decref(config);
 }
 
-static void the_stop_signal_of_the_image_is_used(void **state)
+static void the_stop_signal_defaults_to_that_of_the_image(void **state)
 {
 	static const struct {
 		const char *spec_signal;
@@ -466,7 +466,7 @@ static void each_of_many_layers_gets_a_separate_folder(void **state)
 
 		assert_int_equal(img_store_create_tmp(image_store, &layer_dir, &err), 0);
 		split_path = sw_asprintf("%s.split", layer_dir);
-		/* Each folder holds a file, so that reusing a folder's name would fail. */
+		/* Each folder holds a file, so an attempt to reuse its name would fail. */
 		file = sw_asprintf("%s/file", layer_dir);
 		assert_int_equal(sw_write_file_nosync(split_path, "", 0, 0600, &err), 0);
 		assert_int_equal(sw_write_file_nosync(file, "", 0, 0600, &err), 0);
@@ -478,7 +478,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(read_only_binds_are_read_only),
-		cmocka_unit_test(the_stop_signal_of_the_image_is_used),
+		cmocka_unit_test(the_stop_signal_defaults_to_that_of_the_image),
 		cmocka_unit_test(a_user_name_is_refused_if_an_upper_layer_removes_passwd),
 		cmocka_unit_test(a_new_volume_is_filled_from_the_image_unless_nocopy_is_set),
 		cmocka_unit_test(a_filled_volume_has_the_owner_and_mode_of_the_image_folder),

@@ -1,5 +1,5 @@
 // links: agent_task
-/* Health checks of many tasks at once. The containers are simulated. */
+/* Running the health checks (probes) of many tasks at once. The containers are simulated. */
 #include "agent/task/task.h"
 #include "runtime/container/health.h"
 

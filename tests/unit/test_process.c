@@ -209,7 +209,7 @@ struct fixture {
 	bool closed;
 };
 
-static void watched_on_end(struct sw_child *c, int status)
+static void child_on_end(struct sw_child *c, int status)
 {
 	struct watched *watched = container_of(c, struct watched, child);
 
@@ -250,7 +250,7 @@ static void simultaneous_exits_are_each_reported_once(void **state)
 		sw_autofree char *script = sw_asprintf(i % 10 == 9 ? "kill -9 $$" : "exit %d", i);
 
 		assert_true(sw_child_watch(&f->watched[i].child, &f->loop, &f->closer,
-					   spawn_script(script, NULL, 0), watched_on_end));
+					   spawn_script(script, NULL, 0), child_on_end));
 	}
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	for (int i = 0; i < N_CHILDREN; i++) {
@@ -261,14 +261,15 @@ static void simultaneous_exits_are_each_reported_once(void **state)
 	fixture_free(f);
 }
 
-static void rewatch_on_end(struct sw_child *c, int status)
+static void respawning_child_on_end(struct sw_child *c, int status)
 {
 	struct watched *watched = container_of(c, struct watched, child);
 
-	watched_on_end(c, status);
+	child_on_end(c, status);
 	if (watched->n_exits < 3)
 		assert_true(sw_child_watch(c, c->poll.loop, c->closer,
-					   spawn_script("exit 5", NULL, 0), rewatch_on_end));
+					   spawn_script("exit 5", NULL, 0),
+					   respawning_child_on_end));
 }
 
 static void the_exit_callback_may_watch_another_process(void **state)
@@ -278,7 +279,7 @@ static void the_exit_callback_may_watch_another_process(void **state)
 
 	(void)state;
 	assert_true(sw_child_watch(&watched->child, &f->loop, &f->closer,
-				   spawn_script("exit 4", NULL, 0), rewatch_on_end));
+				   spawn_script("exit 4", NULL, 0), respawning_child_on_end));
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(watched->n_exits, 3);
 	assert_int_equal(watched->status, 5);
@@ -292,9 +293,8 @@ static void a_reaped_process_cannot_be_watched(void **state)
 
 	(void)state;
 	assert_int_equal(sw_child_wait(pid), 0);
-	assert_false(
-		sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, pid, watched_on_end));
-	assert_false(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, 0, watched_on_end));
+	assert_false(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, pid, child_on_end));
+	assert_false(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, 0, child_on_end));
 	fixture_free(f);
 }
 
@@ -311,13 +311,13 @@ static void a_sibling_path_is_in_the_same_folder_as_this_program(void **state)
 static void the_status_is_unknown_if_the_process_is_not_our_child(void **state)
 {
 	struct fixture *f = fixture_new();
-	char out[40];
+	char pid_text[40];
 
 	(void)state;
-	read_output("sleep 60 >/dev/null 2>&1 3>&- & echo $! >&3", out, sizeof out);
-	assert_true(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, atoi(out),
-				   watched_on_end));
-	kill(atoi(out), SIGKILL);
+	read_output("sleep 60 >/dev/null 2>&1 3>&- & echo $! >&3", pid_text, sizeof pid_text);
+	assert_true(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, atoi(pid_text),
+				   child_on_end));
+	kill(atoi(pid_text), SIGKILL);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(f->watched[0].n_exits, 1);
 	assert_int_equal(f->watched[0].status, -1);
@@ -334,8 +334,7 @@ static void a_group_leader_is_watched_without_leaking_descriptors(void **state)
 	(void)state;
 	assert_int_equal(sw_spawn_group(argv, (const int[]){2}, 1, &pid, NULL), 0);
 	assert_int_equal(getsid(pid), getsid(0));
-	assert_true(
-		sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, pid, watched_on_end));
+	assert_true(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, pid, child_on_end));
 	pidfd = f->watched[0].child.pidfd;
 	assert_true(pidfd > STDERR_FILENO);
 	assert_int_equal(kill(-pid, SIGKILL), 0);

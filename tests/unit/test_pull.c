@@ -31,21 +31,21 @@ static struct {
 	struct sw_buf layer;
 	struct img_pack_result packed;
 	char *config;
-	bool from_registry;    /* the image came from a registry, not from a build */
-	bool forged_by_all;    /* every node sends an altered configuration */
-	char *name, *manifest; /* optional; the name defaults to IMAGE_NAME */
-	const char *forger;    /* if set, only this node sends an altered configuration */
+	bool from_registry;       /* the image came from a registry, not from a build */
+	bool all_nodes_forge;     /* every node sends an altered configuration */
+	char *name, *manifest;    /* optional; the name defaults to IMAGE_NAME */
+	const char *forging_node; /* if set, only this node sends an altered configuration */
 	struct img_store *store;
 	/* The nodes are named "a", "b" and "c". */
 	struct node {
-		unsigned good_calls;    /* the number of initial calls that succeed */
-		unsigned failing_calls; /* the number of calls that fail after those */
-		int64_t fail_after;     /* the number of bytes sent before a call fails */
-		int64_t corrupt_at;     /* the position of a corrupted byte, or 0 for none */
-		bool stalls;            /* a failing call hangs instead of disconnecting */
+		unsigned n_good_calls;    /* this many calls succeed first */
+		unsigned n_failing_calls; /* then this many calls fail */
+		int64_t fail_after_bytes; /* how much a failing call sends */
+		int64_t corrupt_at;       /* the position of a corrupted byte, or 0 for none */
+		bool stalls;              /* a failing call hangs instead of disconnecting */
 		/* a failing call reports a shutdown instead of disconnecting */
 		bool shuts_down;
-		unsigned calls;
+		unsigned n_calls;
 		int64_t bytes_sent;
 	} nodes[MAX_NODES];
 	size_t n_nodes;
@@ -135,8 +135,8 @@ static int fake_get_documents(void *ctx, const char *peer, const char *id,
 			      const atomic_bool *cancel, char **ret_config, size_t *ret_config_len,
 			      char **ret_manifest, size_t *ret_manifest_len, struct sw_error *err)
 {
-	bool forged =
-		fixture.forged_by_all || (fixture.forger != NULL && sw_streq(peer, fixture.forger));
+	bool forged = fixture.all_nodes_forge ||
+		      (fixture.forging_node != NULL && sw_streq(peer, fixture.forging_node));
 
 	(void)ctx, (void)id, (void)cancel, (void)err;
 	*ret_config = sw_asprintf("%s%s", fixture.config, forged ? " " : "");
@@ -173,8 +173,8 @@ static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int6
 {
 	struct node *node = &fixture.nodes[*peer - 'a'];
 	int64_t size = (int64_t)fixture.layer.len;
-	bool fails = node->calls >= node->good_calls &&
-		     node->calls < node->good_calls + node->failing_calls;
+	bool fails = node->n_calls >= node->n_good_calls &&
+		     node->n_calls < node->n_good_calls + node->n_failing_calls;
 	int rc;
 
 	(void)ctx;
@@ -184,9 +184,11 @@ static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int6
 		return sw_fail(err, SW_ECANCELED, "cancelled");
 	}
 	rc = send_range(node, from,
-			fails && from + node->fail_after < size ? from + node->fail_after : size,
+			fails && from + node->fail_after_bytes < size
+				? from + node->fail_after_bytes
+				: size,
 			sink, sink_ctx, err);
-	node->calls++;
+	node->n_calls++;
 	if (rc < 0 || !fails)
 		return rc;
 	atomic_store(&fixture.stalled, node->stalls);
@@ -369,7 +371,7 @@ static void four_pulls_run_concurrently_and_closing_cancels_the_queued_ones(void
 	assert_int_equal(atomic_load(&started), 4);
 }
 
-/* No thread can start while the default stack is larger than the address space. */
+/* No thread can start while the default stack size is larger than the address space. */
 static void a_pull_fails_if_its_thread_cannot_start(void **state)
 {
 	pthread_attr_t original, too_large;
@@ -424,9 +426,9 @@ static void another_node_resumes_an_interrupted_download(void **state)
 {
 	(void)state;
 	fixture.n_nodes = 3;
-	fixture.nodes[0] = (struct node){.failing_calls = 9, .fail_after = 1000000};
-	fixture.nodes[1] =
-		(struct node){.failing_calls = 9, .fail_after = 2000000, .shuts_down = true};
+	fixture.nodes[0] = (struct node){.n_failing_calls = 9, .fail_after_bytes = 1000000};
+	fixture.nodes[1] = (struct node){
+		.n_failing_calls = 9, .fail_after_bytes = 2000000, .shuts_down = true};
 	assert_string_equal(run_pull().msg, "");
 	assert_int_equal(total_bytes_sent(), fixture.packed.size);
 	assert_int_equal(fixture.nodes[1].bytes_sent, 2000000);
@@ -437,10 +439,10 @@ static void a_node_that_reconnects_resumes_the_download(void **state)
 {
 	(void)state;
 	fixture.n_nodes = 1;
-	fixture.nodes[0] = (struct node){.failing_calls = 3, .fail_after = 1000000};
+	fixture.nodes[0] = (struct node){.n_failing_calls = 3, .fail_after_bytes = 1000000};
 	assert_string_equal(run_pull().msg, "");
 	assert_int_equal(total_bytes_sent(), fixture.packed.size);
-	assert_int_equal(fixture.nodes[0].calls, 4);
+	assert_int_equal(fixture.nodes[0].n_calls, 4);
 	expect_stored("");
 }
 
@@ -448,7 +450,8 @@ static void a_restarted_agent_resumes_a_download(void **state)
 {
 	(void)state;
 	fixture.n_nodes = 1;
-	fixture.nodes[0] = (struct node){.failing_calls = 1, .fail_after = 3000000, .stalls = true};
+	fixture.nodes[0] =
+		(struct node){.n_failing_calls = 1, .fail_after_bytes = 3000000, .stalls = true};
 	assert_int_equal(run_pull().code, SW_ECANCELED);
 	assert_true(has_part());
 	assert_string_equal(run_pull().msg, "");
@@ -460,9 +463,9 @@ static void a_node_that_keeps_disconnecting_is_abandoned(void **state)
 {
 	(void)state;
 	fixture.n_nodes = 1;
-	fixture.nodes[0] = (struct node){.failing_calls = 1000, .fail_after = 0};
+	fixture.nodes[0] = (struct node){.n_failing_calls = 1000, .fail_after_bytes = 0};
 	assert_non_null(strstr(run_pull().msg, "the connection was lost"));
-	assert_in_range(fixture.nodes[0].calls, 2, 9);
+	assert_in_range(fixture.nodes[0].n_calls, 2, 9);
 	assert_int_equal(total_bytes_sent(), 0);
 }
 
@@ -472,7 +475,7 @@ static void a_corrupt_layer_is_fetched_again_from_another_node(void **state)
 	fixture.n_nodes = 2;
 	fixture.nodes[0] = (struct node){.corrupt_at = 2000000};
 	assert_string_equal(run_pull().msg, "");
-	assert_int_equal(fixture.nodes[0].calls, 1);
+	assert_int_equal(fixture.nodes[0].n_calls, 1);
 	expect_stored("a");
 }
 
@@ -480,11 +483,11 @@ static void a_corrupt_part_is_fetched_again_from_another_node(void **state)
 {
 	(void)state;
 	fixture.n_nodes = 2;
-	fixture.nodes[0] =
-		(struct node){.failing_calls = 9, .fail_after = 3000000, .corrupt_at = 2000000};
+	fixture.nodes[0] = (struct node){
+		.n_failing_calls = 9, .fail_after_bytes = 3000000, .corrupt_at = 2000000};
 	assert_string_equal(run_pull().msg, "");
-	assert_int_equal(fixture.nodes[0].calls, 1);
-	assert_int_equal(fixture.nodes[1].calls, 2);
+	assert_int_equal(fixture.nodes[0].n_calls, 1);
+	assert_int_equal(fixture.nodes[1].n_calls, 2);
 	assert_int_equal(fixture.nodes[1].bytes_sent, 2 * (int64_t)fixture.packed.size - 3000000);
 	expect_stored("a");
 }
@@ -493,26 +496,28 @@ static void the_sender_of_a_corrupt_part_is_still_blamed_after_a_retry(void **st
 {
 	(void)state;
 	fixture.n_nodes = 2;
-	fixture.nodes[0] =
-		(struct node){.failing_calls = 1, .fail_after = 3000000, .corrupt_at = 2000000};
+	fixture.nodes[0] = (struct node){
+		.n_failing_calls = 1, .fail_after_bytes = 3000000, .corrupt_at = 2000000};
 	fixture.nodes[1] =
-		(struct node){.good_calls = 1, .failing_calls = 1, .fail_after = 2500000};
+		(struct node){.n_good_calls = 1, .n_failing_calls = 1, .fail_after_bytes = 2500000};
 	assert_string_equal(run_pull().msg, "");
 	/*
-	 * The second node resumes the download, which fails verification. It then starts over and
-	 * is cut off.
+	 * The second node sends the rest of the layer, which then fails verification. Its second
+	 * call starts from the beginning and is cut off.
 	 */
-	assert_int_equal(fixture.nodes[1].calls, 2);
-	assert_int_equal(fixture.nodes[0].calls, 2); /* the first node completes the download */
+	assert_int_equal(fixture.nodes[1].n_calls, 2);
+	assert_int_equal(fixture.nodes[0].n_calls, 2); /* the first node completes the download */
 	expect_stored("a");
 }
 
-static void a_corrupt_saved_part_is_fetched_again(void **state)
+static void a_corrupt_part_from_an_earlier_pull_is_fetched_again(void **state)
 {
 	(void)state;
 	fixture.n_nodes = 1;
-	fixture.nodes[0] = (struct node){
-		.failing_calls = 1, .fail_after = 3000000, .corrupt_at = 2000000, .stalls = true};
+	fixture.nodes[0] = (struct node){.n_failing_calls = 1,
+					 .fail_after_bytes = 3000000,
+					 .corrupt_at = 2000000,
+					 .stalls = true};
 	assert_int_equal(run_pull().code, SW_ECANCELED);
 	fixture.nodes[0].corrupt_at = 0;
 	assert_string_equal(run_pull().msg, "");
@@ -576,7 +581,7 @@ static void a_forged_configuration_is_fetched_again_from_another_node(void **sta
 
 	(void)state;
 	fixture.n_nodes = 2;
-	fixture.forger = "a";
+	fixture.forging_node = "a";
 	fixture.from_registry = true;
 	pin_manifest(sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
 	pinned = take_ptr(&fixture.name);
@@ -594,8 +599,8 @@ static void a_layer_that_is_corrupt_on_every_node_is_reported(void **state)
 
 	(void)state;
 	fixture.n_nodes = 2;
-	fixture.nodes[0] =
-		(struct node){.failing_calls = 1, .fail_after = 1000000, .corrupt_at = 2000000};
+	fixture.nodes[0] = (struct node){
+		.n_failing_calls = 1, .fail_after_bytes = 1000000, .corrupt_at = 2000000};
 	fixture.nodes[1] = (struct node){.corrupt_at = 3000000};
 	err = run_pull();
 	assert_int_equal(err.code, SW_ECORRUPT);
@@ -611,9 +616,9 @@ static void the_manifest_and_configuration_from_a_node_must_match_their_digests(
 
 	(void)state;
 	fixture.n_nodes = 1;
-	fixture.forged_by_all = true;
+	fixture.all_nodes_forge = true;
 	assert_int_not_equal(run_pull().code, 0);
-	fixture.forged_by_all = false;
+	fixture.all_nodes_forge = false;
 	pin_manifest(sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
 	strstr(fixture.manifest, ":1}")[1] = '2'; /* the manifest no longer matches its digest */
 	assert_int_not_equal(run_pull().code, 0);
@@ -667,7 +672,7 @@ int main(void)
 		TEST(a_corrupt_layer_is_fetched_again_from_another_node),
 		TEST(a_corrupt_part_is_fetched_again_from_another_node),
 		TEST(the_sender_of_a_corrupt_part_is_still_blamed_after_a_retry),
-		TEST(a_corrupt_saved_part_is_fetched_again),
+		TEST(a_corrupt_part_from_an_earlier_pull_is_fetched_again),
 		TEST(a_manifest_must_match_its_configuration),
 		TEST(an_image_without_a_manifest_is_pinned_by_its_id),
 		TEST(a_forged_configuration_is_fetched_again_from_another_node),

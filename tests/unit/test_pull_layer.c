@@ -236,7 +236,7 @@ static void nodes_are_retried_while_they_make_progress_without_corruption(void *
 	assert_int_equal(pull_from_nodes("cuuuupuuuu", NULL), SW_EUNAVAIL);
 	assert_string_equal(fixture.peer_log, "a!bbbbbbbbb");
 	/*
-	 * The previous pull left a part behind, which might be what is corrupt. So the node is
+	 * The corruption might be in the part that the previous pull left behind, so the node is
 	 * blamed only after a download from offset 0 has failed as well.
 	 */
 	assert_int_equal(pull_from_nodes("cck", NULL), 0);

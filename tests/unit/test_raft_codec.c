@@ -101,7 +101,7 @@ static void an_entry_of_the_maximum_size_is_accepted(void **state)
 	assert_int_equal(round_trip(b.data, b.len), 0);
 }
 
-static void a_bare_or_partial_header_is_malformed(void **state)
+static void a_header_that_has_no_term_or_is_cut_short_is_malformed(void **state)
 {
 	const uint8_t without_term[10] = {1, CONS_F_GONE}, short_header[9] = {2, CONS_F_GONE, 5};
 
@@ -192,7 +192,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_complete_frames_of_our_version_are_accepted),
 		cmocka_unit_test(an_entry_of_the_maximum_size_is_accepted),
-		cmocka_unit_test(a_bare_or_partial_header_is_malformed),
+		cmocka_unit_test(a_header_that_has_no_term_or_is_cut_short_is_malformed),
 		cmocka_unit_test(impossible_frames_are_refused),
 		cmocka_unit_test(damaged_configurations_are_refused),
 	};

@@ -40,7 +40,7 @@ static struct {
 	uv_loop_t loop;
 	struct cons *member;
 	struct cons_disk *disk;
-	struct cons_disk_state loaded; /* reopen sets this and `snapshot` */
+	struct cons_disk_state loaded; /* reopen() sets this and `snapshot` */
 	uint8_t *snapshot;
 	size_t snapshot_size;
 	struct sw_error err;
@@ -106,7 +106,10 @@ static int teardown(void **state)
 	return uv_loop_close(&fixture.loop) ?: chdir("/") ?: sw_remove_tree(fixture.dir, NULL);
 }
 
-/* Queues one entry per letter, all in term 3. `first_index` is also the write's sequence number. */
+/*
+ * Queues a write of one log entry for each letter, all in term 3. `first_index` is also the write's
+ * sequence number.
+ */
 static void append_entries(uint64_t first_index, const char *letters)
 {
 	struct cons_entry *entries[8] = {0};
@@ -458,7 +461,7 @@ static void truncated_zeroed_and_missing_files_are_refused(void **state)
 
 static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 {
-	const struct seal_name name = {1, 2, 3}, others[] = {{9, 2, 3}, {1, 9, 3}, {1, 2, 9}};
+	const struct seal_name name = {1, 2, 3}, other_names[] = {{9, 2, 3}, {1, 9, 3}, {1, 2, 9}};
 	uint8_t plain[8] = {0}, sealed[3][sizeof plain + SEAL_OVERHEAD] = {0};
 	struct seal *first, *restarted, *other_key;
 	const size_t n = sizeof sealed[0];
@@ -479,8 +482,8 @@ static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 	assert_memory_not_equal(sealed[0] + 10, sealed[1] + 10, 4);
 	assert_true(seal_decrypt(restarted, name, sealed[0], n, plain));
 	assert_false(seal_decrypt(other_key, name, sealed[0], n, plain));
-	for (size_t i = 0; i < SW_COUNT(others); i++)
-		assert_false(seal_decrypt(first, others[i], sealed[0], n, plain));
+	for (size_t i = 0; i < SW_COUNT(other_names); i++)
+		assert_false(seal_decrypt(first, other_names[i], sealed[0], n, plain));
 	for (size_t i = 0; i < n; i++) {
 		assert_false(seal_decrypt(first, name, sealed[0], i, plain));
 		sealed[0][i] ^= 1;
@@ -502,7 +505,7 @@ static size_t supply_next_quarter(void *arg, uint8_t *buf, size_t cap)
 	return ++*quarter <= 4 ? MIB / 2 : 0;
 }
 
-static void a_snapshot_can_be_read_at_any_offset_but_not_under_another_index(void **state)
+static void a_snapshot_can_be_read_at_any_offset_but_not_after_being_renamed(void **state)
 {
 	struct snapshot_file *f;
 	struct seal *seal;
@@ -623,8 +626,8 @@ static void start_leader(void)
 }
 
 /*
- * A new group's index and term exceed the old group's by 2^32 and 1000 respectively (see
- * recovery.c).
+ * Expects the folder to hold a new Raft group whose snapshot contains `state`. A new group starts
+ * 2^32 indexes and 1000 terms ahead of the old one (see recovery.c).
  */
 static void expect_new_group(uint64_t old_index, uint64_t old_term, const char *state)
 {
@@ -705,7 +708,7 @@ static void a_barrier_waits_for_earlier_writes_and_entries_are_limited_in_size(v
 
 static void a_non_leader_refuses_requests_and_limits_how_many_are_queued(void **state)
 {
-	int answer = PENDING, barrier = PENDING;
+	int answer = PENDING, barrier_answer = PENDING;
 
 	(void)state;
 	assert_int_equal(cons_open(&fixture.loop, &options, &fixture.member, NULL), 0);
@@ -715,32 +718,32 @@ static void a_non_leader_refuses_requests_and_limits_how_many_are_queued(void **
 	expect_answer(&answer, SW_ENOTLEADER);
 	for (int i = 0; i < 8192; i++) /* fills the queue (MAX_IN_FLIGHT) */
 		cons_barrier(fixture.member, NULL, NULL);
-	cons_barrier(fixture.member, request_on_answer, &barrier);
+	cons_barrier(fixture.member, request_on_answer, &barrier_answer);
 	cons_propose(fixture.member, NULL, 0, request_on_answer, &answer);
 	expect_answer(&answer, SW_EUNAVAIL);
-	assert_int_equal(barrier, SW_EUNAVAIL);
+	assert_int_equal(barrier_answer, SW_EUNAVAIL);
 	assert_int_equal(cons_in_flight(fixture.member), 0);
 }
 
 static void closing_answers_every_request(void **state)
 {
-	int submitted = PENDING, queued = PENDING, change = PENDING;
+	int submitted_answer = PENDING, queued_answer = PENDING, change_answer = PENDING;
 
 	(void)state;
 	start_leader();
 	sync_fails = true;
-	cons_propose(fixture.member, (const uint8_t *)"a", 1, request_on_answer, &submitted);
+	cons_propose(fixture.member, (const uint8_t *)"a", 1, request_on_answer, &submitted_answer);
 	while (!cons_has_disk_error(fixture.member))
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_string_equal(fixture.state, "");
 	cons_for_each_unapplied(fixture.member, fsm_apply, NULL);
 	assert_string_equal(fixture.state, "a");
-	cons_propose(fixture.member, NULL, 0, request_on_answer, &queued);
-	cons_remove_member(fixture.member, 2, request_on_answer, &change);
+	cons_propose(fixture.member, NULL, 0, request_on_answer, &queued_answer);
+	cons_remove_member(fixture.member, 2, request_on_answer, &change_answer);
 	close_all();
-	assert_int_equal(submitted, SW_EUNKNOWN);
-	assert_int_equal(queued, SW_ENOTLEADER);
-	assert_int_equal(change, SW_ENOTLEADER);
+	assert_int_equal(submitted_answer, SW_EUNKNOWN);
+	assert_int_equal(queued_answer, SW_ENOTLEADER);
+	assert_int_equal(change_answer, SW_ENOTLEADER);
 }
 
 static void receive_heartbeat(uint64_t sender_id, uint64_t term)
@@ -752,7 +755,7 @@ static void receive_heartbeat(uint64_t sender_id, uint64_t term)
 	sw_buf_fini(&b);
 }
 
-/* Lets a follower process its queue, and then returns the ID of its leader. */
+/* Waits until the follower has processed its queue, and then returns the ID of its leader. */
 static uint64_t leader_after_processing_queue(void)
 {
 	int answer = PENDING;
@@ -800,15 +803,15 @@ static void proposals_of_a_deposed_leader_have_an_unknown_outcome(void **state)
 
 static void closing_leaves_the_outcome_of_a_membership_change_unknown(void **state)
 {
-	int change = PENDING, barrier = PENDING;
+	int change_answer = PENDING, barrier_answer = PENDING;
 
 	(void)state;
 	start_leader();
-	cons_add_member(fixture.member, 2, "m2", request_on_answer, &change);
-	cons_barrier(fixture.member, request_on_answer, &barrier);
-	expect_answer(&barrier, 0);
+	cons_add_member(fixture.member, 2, "m2", request_on_answer, &change_answer);
+	cons_barrier(fixture.member, request_on_answer, &barrier_answer);
+	expect_answer(&barrier_answer, 0);
 	close_all();
-	assert_int_equal(change, SW_EUNKNOWN);
+	assert_int_equal(change_answer, SW_EUNKNOWN);
 }
 
 static void request_on_index(void *arg, int status, uint64_t index)
@@ -872,16 +875,16 @@ static void a_large_log_is_replaced_by_a_snapshot(void **state)
 
 static void a_member_stops_when_its_membership_is_revoked(void **state)
 {
-	int answer = PENDING, change = PENDING;
+	int answer = PENDING, change_answer = PENDING;
 
 	(void)state;
 	start_leader();
-	cons_add_member(fixture.member, 2, "m2", request_on_answer, &change);
+	cons_add_member(fixture.member, 2, "m2", request_on_answer, &change_answer);
 	cons_membership_revoked(fixture.member);
 	cons_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
 	assert_int_equal(fixture.err.code, SW_EREVOKED);
-	assert_int_equal(change, SW_EUNKNOWN);
+	assert_int_equal(change_answer, SW_EUNKNOWN);
 	assert_false(cons_is_leader(fixture.member));
 	cons_add_member(fixture.member, 2, "m2", request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
@@ -929,7 +932,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			nonces_and_keys_differ_and_every_byte_is_authenticated, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_snapshot_can_be_read_at_any_offset_but_not_under_another_index, setup,
+			a_snapshot_can_be_read_at_any_offset_but_not_after_being_renamed, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			recovery_applies_each_entry_once_and_jumps_ahead_of_the_old_group, setup,

@@ -1,7 +1,8 @@
 // links: leader
 /*
  * A task counts as reachable once all nodes that may connect to it have applied the network view
- * that contains it. See manager/leader/drain.h.
+ * that contains it. A stopping task waits in the same way until it is released, which means that it
+ * may be stopped. Both waits are managed by `struct drain` (see manager/leader/drain.h).
  */
 #include "manager/leader/drain.h"
 #include "tests/unit/leader_world.h"
@@ -64,7 +65,7 @@ static void a_task_is_reachable_once_every_node_on_its_network_confirms_it(void 
 	world_free(w);
 }
 
-/* The task is already running, so one silent node must not hold up a deploy forever. */
+/* Once a task is running, a single silent node must not hold up its deployment forever. */
 static void the_wait_for_a_node_that_never_confirms_times_out(void **state)
 {
 	struct world *w = world_new();
@@ -123,7 +124,7 @@ static void only_live_nodes_on_the_network_are_waited_for(void **state)
 	world_free(w);
 }
 
-/* Whether a pass at `mono_ms` would end the task's wait. */
+/* Whether a leader pass at `mono_ms` would end the task's wait. */
 static bool pass_ends_wait(struct world *w, struct drain *d, uint64_t task_id, uint64_t mono_ms)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -193,7 +194,7 @@ static void a_wait_lasts_ten_seconds_from_its_first_check(void **state)
 	assert_true(pass_ends_wait(w, d, 11, 10500));
 	assert_int_equal(drain_due_in(d, 10501), 0);
 	tx = store_tx_new(w->store, wall_ms(w));
-	drain_run(d, tx, 10500, 1); /* both waits are over, but only one row may change */
+	drain_run(d, tx, 10500, 1); /* both waits are over, but only one task may be edited */
 	assert_int_equal(store_tx_row_count(tx), 1);
 	store_tx_free(tx);
 

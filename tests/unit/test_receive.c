@@ -1,5 +1,5 @@
 // links: agent_image
-/* Receiving a build's context. The stream is simulated. */
+/* Receiving a build context (the files that an image is built from) over a simulated stream. */
 #include "agent/image/receive.h"
 #include "base/digest.h"
 #include "base/fs.h"

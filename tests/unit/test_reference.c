@@ -1,7 +1,8 @@
 // links: image
 /*
- * Parsing of image names and documents, and normalization of the paths in a layer. The parsers are
- * checked against the test cases of distribution/reference and the OCI image specification.
+ * Parsing of image names and of JSON documents such as manifests, and normalization of the paths in
+ * a layer. The parsers are checked against upstream test cases, taken from the Go package
+ * distribution/reference and from the OCI image specification.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -72,8 +73,8 @@ static void names_are_normalized(void **state)
 	run_name_cases("refs/docker-ref.json", img_ref_parse_pull);
 	run_name_cases("refs/parse.json", img_ref_parse_raw);
 	/*
-	 * The image store, not the parser, distinguishes IDs from names, so these cases use the
-	 * usual parser.
+	 * Upstream has a special parser for input that may be either an ID or a name. We make that
+	 * distinction in the image store, so these cases use the usual parser.
 	 */
 	run_name_cases("refs/any.json", img_ref_parse);
 }
@@ -108,7 +109,8 @@ static bool matches_rule(const char *test_name, const char *input, struct img_re
 }
 
 /*
- * Checks submatch `i`, unless the case gives a Go expression instead of a string (one case does).
+ * Compares `actual` with the test case's regexp submatch `i`. One case is not checked, because it
+ * gives a Go expression instead of a string.
  */
 static void expect_submatch(const json_t *test_case, size_t i, const char *part, const char *actual)
 {
@@ -252,7 +254,10 @@ static void a_reference_has_at_most_1024_characters(void **state)
 	img_ref_fini(&ref);
 }
 
-/* Upstream's ParseNamed accepts only canonical names, which are those that we print unchanged. */
+/*
+ * Upstream's ParseNamed accepts only canonical names: the ones that img_ref_full returns
+ * unchanged.
+ */
 static void names_are_split_into_domain_and_path(void **state)
 {
 	json_t *json = load_cases("refs/split.json"), *test_case;

@@ -30,7 +30,10 @@ static void run_steps(struct world *w, build_fn build,
 	}
 }
 
-/* Runs the steps through ctl_build_<name>. `reply` names the reply's type: "id" for IdReply. */
+/*
+ * Runs the steps through ctl_build_<name>. `reply` names the reply's type; for example, "id" stands
+ * for IdReply.
+ */
 #define STEPS(name, reply, ...)                                           \
 	run_steps(w, ctl_build_##name, &pb__##name##_request__descriptor, \
 		  &pb__##reply##_reply__descriptor, (const struct step[]){__VA_ARGS__, {0}})

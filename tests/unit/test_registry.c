@@ -109,7 +109,7 @@ static void *serve(void *arg)
 
 enum { N_MIRRORS = 20 }; /* all of them are tried before the registry itself */
 
-static void a_mirror_token_is_sent_only_to_the_mirror(void **state)
+static void a_token_for_a_mirror_is_sent_only_to_that_mirror(void **state)
 {
 	struct sockaddr_in addr = {.sin_family = AF_INET,
 				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -154,7 +154,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_localhost_is_insecure_by_default),
-		cmocka_unit_test(a_mirror_token_is_sent_only_to_the_mirror),
+		cmocka_unit_test(a_token_for_a_mirror_is_sent_only_to_that_mirror),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,8 @@
 // links: base
-/* A relay loses no data when one side is slower than the other. */
+/*
+ * A relay passes data between a file descriptor and callbacks. It must lose nothing when one side
+ * is slower than the other.
+ */
 #include "base/fs.h"
 #include "base/loop.h"
 #include "base/mem.h"

@@ -11,7 +11,7 @@ static const char cluster_id[] = "0000000000xyz";
 /* As in the agent, these objects live as long as the program. */
 static struct {
 	struct world *world;
-	struct renewer *renew;
+	struct renewer *renewer;
 	struct identity id;
 	struct rpc_tls *tls;
 	struct sw_rand rand;
@@ -58,7 +58,7 @@ static void node_on_roots_changed(void *arg)
 static void assign_role(Pb__NodeRole role)
 {
 	node.assigned_role = role;
-	renew_set_role(node.renew, role);
+	renew_set_role(node.renewer, role);
 }
 
 /* Issues a certificate for the assigned role, and promotes the node before the reply arrives. */
@@ -100,14 +100,14 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 		0);
 	node.tls = rpc_tls_new(node.id.cert, node.id.key, w->ca, &err);
 	sw_rand_init(&node.rand, 1);
-	node.renew = renew_new(&(struct renew_env){.loop = &w->loop,
-						   .rand = &node.rand,
-						   .id = &node.id,
-						   .identity_dir = identity_dir,
-						   .manager_gid = getgid(),
-						   .tls = &node.tls,
-						   .on_roots_changed = node_on_roots_changed});
-	renew_start(node.renew);
+	node.renewer = renew_new(&(struct renew_env){.loop = &w->loop,
+						     .rand = &node.rand,
+						     .id = &node.id,
+						     .identity_dir = identity_dir,
+						     .manager_gid = getgid(),
+						     .tls = &node.tls,
+						     .on_roots_changed = node_on_roots_changed});
+	renew_start(node.renewer);
 }
 
 /*

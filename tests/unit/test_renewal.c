@@ -4,8 +4,8 @@
  * timers and the RPC calls are all faked.
  *
  * A node is distrusted if a manager does not trust the root that signed the node's certificate. A
- * manager is outdated if it still runs the previous release; its node then asks the leader for a
- * turn to restart it.
+ * manager is outdated if it still runs the previous release. Outdated managers take turns to
+ * restart, so each node asks the leader when its turn has come.
  */
 #include "agent/cluster/renew.h"
 #include "agent/cluster/restarter.h"
@@ -35,7 +35,7 @@ static struct {
 	char dir[32], identity_dir[48], *ca, *ca_key;
 	struct identity id;
 	struct sw_rand rand;
-	struct renewer *renew;
+	struct renewer *renewer;
 	struct sw_timer *timer;    /* the pending timer, or NULL */
 	uint64_t timer_delay_ms;   /* the delay with which the timer was last set */
 	struct sw_job *job;        /* a job whose `done` callback has not been called yet */
@@ -240,6 +240,10 @@ static char *issue_certificate(const char *csr)
 	return cert;
 }
 
+/*
+ * Whether a request is for a new key or the same key, or is made anonymously with the old
+ * certificate attached.
+ */
 enum request_kind { NEW_KEY, SAME_KEY, WITH_OLD_CERTIFICATE };
 
 /* Answers the pending request with a certificate, and checks that the node installs it. */
@@ -288,15 +292,15 @@ static int setup(void **state)
 						  sw_strdup(fixture.ca), NULL),
 			 0);
 	fixture.id.managers = sw_strv_add(NULL, "m:1");
-	fixture.renew = renew_new(&(struct renew_env){.rand = &fixture.rand,
-						      .id = &fixture.id,
-						      .identity_dir = fixture.identity_dir,
-						      .manager_gid = getgid(),
-						      .tls = &tls,
-						      .verify_manager = trust_any_manager,
-						      .on_removed = node_on_removed,
-						      .on_roots_changed = node_on_roots_changed});
-	renew_start(fixture.renew);
+	fixture.renewer = renew_new(&(struct renew_env){.rand = &fixture.rand,
+							.id = &fixture.id,
+							.identity_dir = fixture.identity_dir,
+							.manager_gid = getgid(),
+							.tls = &tls,
+							.verify_manager = trust_any_manager,
+							.on_removed = node_on_removed,
+							.on_roots_changed = node_on_roots_changed});
+	renew_start(fixture.renewer);
 	return 0;
 }
 
@@ -306,7 +310,7 @@ static int teardown(void **state)
 	static size_t n;
 
 	(void)state;
-	retained[n] = fixture.renew;
+	retained[n] = fixture.renewer;
 	renew_stop(retained[n++]);
 	identity_fini(&fixture.id);
 	free(fixture.ca);
@@ -344,10 +348,10 @@ static void a_certificate_is_replaced_after_the_clock_jumps_either_way(void **st
 static void a_distrusted_node_renews_or_learns_that_it_was_removed(void **state)
 {
 	(void)state;
-	renew_on_distrusted(fixture.renew);
-	renew_on_distrusted(fixture.renew);
+	renew_on_distrusted(fixture.renewer);
+	renew_on_distrusted(fixture.renewer);
 	grant_request(WITH_OLD_CERTIFICATE);
-	renew_on_distrusted(fixture.renew);
+	renew_on_distrusted(fixture.renewer);
 	answer_call(NULL, SW_EREVOKED);
 	assert_int_equal(fixture.removals, 1);
 }
@@ -360,13 +364,13 @@ static void a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root(voi
 	pki_free_secret(fixture.ca_key);
 	assert_int_equal(pki_new_root(cluster_id, &fixture.ca, &fixture.ca_key, NULL), 0);
 	both_roots = sw_asprintf("%s%s", fixture.ca, old_root);
-	renew_set_roots(fixture.renew,
+	renew_set_roots(fixture.renewer,
 			&(ProtobufCBinaryData){strlen(both_roots), (uint8_t *)both_roots});
 	assert_true(fixture.timer_delay_ms < 1000);
 	fire_timer();
 	grant_request(SAME_KEY);
 	assert_string_equal(fixture.id.ca, both_roots);
-	renew_set_roots(fixture.renew,
+	renew_set_roots(fixture.renewer,
 			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
 	assert_true(fixture.timer_delay_ms < 1000);
 	fire_timer();
@@ -376,12 +380,12 @@ static void a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root(voi
 
 static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(void **state)
 {
-	sw_autofree struct restarter *t = restarter_new(NULL, NULL, NULL);
+	sw_autofree struct restarter *restarter = restarter_new(NULL, NULL, NULL);
 	Pb__TurnReply r = PB__TURN_REPLY__INIT;
 
 	(void)state;
 	fixture.manager_is_outdated = true;
-	restarter_request_if_outdated(t);
+	restarter_request_if_outdated(restarter);
 	/*
 	 * For 100 s the leader denies the manager its turn to restart. Then no leader answers for
 	 * 60 s.
@@ -393,7 +397,7 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 	}
 	assert_int_equal(fixture.restarts, 1);
 	r.granted = true;
-	restarter_request_if_outdated(t);
+	restarter_request_if_outdated(restarter);
 	fire_timer();
 	answer_call(&r.base, 0);
 	assert_int_equal(fixture.restarts, 2);
@@ -405,7 +409,7 @@ static void retries_back_off_until_a_renewal_succeeds(void **state)
 
 	(void)state;
 	for (int round = 0; round < 2; round++) {
-		renew_on_distrusted(fixture.renew);
+		renew_on_distrusted(fixture.renewer);
 		for (size_t i = 0; i < SW_COUNT(delays_ms); i++) {
 			answer_call(NULL, SW_EUNAVAIL);
 			assert_in_range(fixture.timer_delay_ms, delays_ms[i] * 3 / 4,
@@ -421,7 +425,7 @@ static void an_overdue_renewal_starts_at_once(void **state)
 {
 	(void)state;
 	fake_now_ms += 81 * DAY_MS;
-	renew_start(fixture.renew);
+	renew_start(fixture.renewer);
 	assert_int_equal(fixture.timer_delay_ms, 0);
 	fire_timer();
 	grant_request(NEW_KEY);
@@ -432,7 +436,7 @@ static void a_distrusted_node_waits_until_it_knows_a_manager(void **state)
 	char **managers = take_ptr(&fixture.id.managers);
 
 	(void)state;
-	renew_on_distrusted(fixture.renew);
+	renew_on_distrusted(fixture.renewer);
 	assert_null(fixture.request);
 	fixture.id.managers = managers;
 	fire_timer();
@@ -443,7 +447,7 @@ static void no_request_is_sent_while_the_private_key_is_damaged(void **state)
 {
 	(void)state;
 	fixture.id.key[0] = '?';
-	renew_on_distrusted(fixture.renew);
+	renew_on_distrusted(fixture.renewer);
 	assert_null(fixture.request);
 	fixture.id.key[0] = '-';
 	fire_timer();
@@ -456,13 +460,13 @@ static void roots_that_change_during_a_renewal_are_installed_after_it(void **sta
 	struct sw_job *write_job;
 
 	(void)state;
-	renew_set_roots(fixture.renew, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
+	renew_set_roots(fixture.renewer, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
 	fixture.timer->cb(fixture.timer);
 	write_job = take_ptr(&fixture.job);
-	renew_set_roots(fixture.renew, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
+	renew_set_roots(fixture.renewer, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
 	fire_timer();
 	assert_int_equal(fixture.installs, 0); /* only one write runs at a time */
-	renew_set_roots(fixture.renew,
+	renew_set_roots(fixture.renewer,
 			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
 	write_job->done(write_job);
 	assert_string_equal(fixture.id.ca, roots);
@@ -478,7 +482,7 @@ static void a_renewal_starts_exactly_when_it_is_due(void **state)
 
 	(void)state;
 	fake_now_ms = (uint64_t)due_ms - 1234;
-	renew_start(fixture.renew);
+	renew_start(fixture.renewer);
 	assert_int_equal(fixture.timer_delay_ms, 1234);
 	fire_timer();
 	grant_request(NEW_KEY);
@@ -496,10 +500,10 @@ static void a_certificate_from_the_old_root_is_renewed_promptly(void **state)
 	/* The roots are current, but the certificate is not. */
 	free(fixture.id.ca);
 	fixture.id.ca = sw_strdup(both_roots);
-	renew_set_roots(fixture.renew,
+	renew_set_roots(fixture.renewer,
 			&(ProtobufCBinaryData){strlen(both_roots), (uint8_t *)both_roots});
 	assert_true(fixture.timer_delay_ms < 1000);
-	renew_start(fixture.renew);
+	renew_start(fixture.renewer);
 	assert_true(fixture.timer_delay_ms < 1000);
 }
 
@@ -519,7 +523,7 @@ static void a_failed_renewal_is_retried_with_another_manager(void **state)
 {
 	(void)state;
 	fixture.id.fallbacks = sw_strv_add(NULL, "fallback:1");
-	renew_on_distrusted(fixture.renew);
+	renew_on_distrusted(fixture.renewer);
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	assert_string_equal(fixture.dialled_address, "fallback:1");
@@ -528,7 +532,7 @@ static void a_failed_renewal_is_retried_with_another_manager(void **state)
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	grant_request(WITH_OLD_CERTIFICATE);
-	renew_on_distrusted(fixture.renew); /* a success clears the earlier failures */
+	renew_on_distrusted(fixture.renewer); /* a success clears the earlier failures */
 	assert_string_equal(fixture.dialled_address, "m:1");
 	grant_request(WITH_OLD_CERTIFICATE);
 }
@@ -562,14 +566,14 @@ static void a_certificate_for_another_key_is_not_installed(void **state)
 static void a_renewal_does_not_restore_the_identity_of_a_node_that_left(void **state)
 {
 	(void)state;
-	renew_on_distrusted(fixture.renew);
+	renew_on_distrusted(fixture.renewer);
 	fixture.id.leaving = true;
 	reissue_certificate();
 	assert_null(fixture.job);
 	fire_timer();
 	assert_null(fixture.request);
 	fixture.id.leaving = false;
-	renew_on_distrusted(fixture.renew);
+	renew_on_distrusted(fixture.renewer);
 	reissue_certificate();
 	identity_fini(&fixture.id);
 	finish_job();
@@ -580,7 +584,7 @@ static void a_renewal_does_not_restore_the_identity_of_a_node_that_left(void **s
 static void a_node_that_is_stopped_during_a_renewal_keeps_its_identity_on_disk(void **state)
 {
 	(void)state;
-	renew_on_distrusted(fixture.renew);
+	renew_on_distrusted(fixture.renewer);
 	reissue_certificate();
 	fixture.id.leaving = true;
 	finish_job();
@@ -591,16 +595,16 @@ static void a_node_that_is_stopped_during_a_renewal_keeps_its_identity_on_disk(v
 static void nothing_is_renewed_without_a_reason(void **state)
 {
 	(void)state;
-	renew_on_distrusted(fixture.renew);
+	renew_on_distrusted(fixture.renewer);
 	answer_call(NULL, SW_EUNAVAIL);
-	renew_set_roots(fixture.renew, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
-	renew_stop(fixture.renew); /* forgets both the distrust and the new roots */
+	renew_set_roots(fixture.renewer, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
+	renew_stop(fixture.renewer); /* forgets both reasons to renew */
 	assert_null(fixture.timer);
-	renew_start(fixture.renew);
-	renew_set_role(fixture.renew, PB__NODE_ROLE__MANAGER);
-	renew_set_roots(fixture.renew, &(ProtobufCBinaryData){0, (uint8_t *)""});
+	renew_start(fixture.renewer);
+	renew_set_role(fixture.renewer, PB__NODE_ROLE__MANAGER);
+	renew_set_roots(fixture.renewer, &(ProtobufCBinaryData){0, (uint8_t *)""});
 	fire_timer();
-	renew_set_roots(fixture.renew,
+	renew_set_roots(fixture.renewer,
 			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
 	fire_timer();
 	assert_null(fixture.request);
@@ -610,11 +614,12 @@ static void nothing_is_renewed_without_a_reason(void **state)
 static void an_outdated_manager_restarts_after_a_minute_without_a_session(void **state)
 {
 	static max_align_t session, managerd; /* only their addresses matter */
-	sw_autofree struct restarter *t = restarter_new(NULL, (void *)&session, (void *)&managerd);
+	sw_autofree struct restarter *restarter =
+		restarter_new(NULL, (void *)&session, (void *)&managerd);
 
 	(void)state;
 	fixture.manager_is_outdated = fixture.no_session = true;
-	restarter_request_if_outdated(t);
+	restarter_request_if_outdated(restarter);
 	for (int second = 0; second <= 60; second++)
 		fire_timer();
 	assert_int_equal(fixture.restarts, 1);
@@ -624,25 +629,25 @@ static void an_outdated_manager_restarts_after_a_minute_without_a_session(void *
 
 static void an_up_to_date_manager_does_not_ask_for_a_turn(void **state)
 {
-	sw_autofree struct restarter *t = restarter_new(NULL, NULL, NULL);
+	sw_autofree struct restarter *restarter = restarter_new(NULL, NULL, NULL);
 
 	(void)state;
 	fixture.timer = NULL;
-	restarter_request_if_outdated(t);
+	restarter_request_if_outdated(restarter);
 	assert_null(fixture.timer);
 }
 
 static void a_manager_that_has_already_restarted_needs_no_turn(void **state)
 {
-	sw_autofree struct restarter *t = restarter_new(NULL, NULL, NULL);
+	sw_autofree struct restarter *restarter = restarter_new(NULL, NULL, NULL);
 	Pb__TurnReply r = PB__TURN_REPLY__INIT;
 
 	(void)state;
 	fixture.manager_is_outdated = true;
 	r.granted = true;
-	restarter_request_if_outdated(t);
+	restarter_request_if_outdated(restarter);
 	fire_timer();
-	restarter_request_if_outdated(t);
+	restarter_request_if_outdated(restarter);
 	fixture.manager_is_outdated = false;
 	answer_call(&r.base, 0);
 	fire_timer();

@@ -111,7 +111,7 @@ static void a_report_from_the_wrong_node_is_ignored(void **state)
 	world_free(w);
 }
 
-/* The timestamp matters, because it decides which of two nodes keeps a contested address. */
+/* If two nodes claim the same address, the timestamp in `address_ms` decides which one keeps it. */
 static void the_address_timestamp_changes_only_with_the_address(void **state)
 {
 	static const char *const descriptions[] = {"address: a", "address: a mtu: 1400",
@@ -133,7 +133,7 @@ static void the_address_timestamp_changes_only_with_the_address(void **state)
 	world_free(w);
 }
 
-/* The reports may be out of date by the time this manager leads again. */
+/* Uncommitted reports could be out of date by the time this manager is the leader again. */
 static void reports_in_flight_are_dropped_when_leadership_is_lost(void **state)
 {
 	struct world *w = world_new();

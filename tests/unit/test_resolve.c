@@ -98,16 +98,16 @@ static Pb__Service *make_service(const char *image)
 /* Checks how "app:1" in a stack file is resolved when the service already runs `deployed`. */
 static void expect_resolved(const char *deployed, enum resolve_policy policy, const char *expected)
 {
-	Pb__Service *old = make_service(deployed), *next = make_service("app:1");
-	ProtobufCMessage *list[] = {&old->base};
+	Pb__Service *old_service = make_service(deployed), *new_service = make_service("app:1");
+	ProtobufCMessage *list[] = {&old_service->base};
 	const struct objects existing = {list, 1};
 	struct cli cli = {0};
 	struct sw_error err;
 
-	assert_int_equal(resolve_images(&cli, &next->spec, 1, &existing, policy, &err), 0);
-	assert_string_equal(next->spec->task->container->image, expected);
-	msg_free(&old->base);
-	msg_free(&next->base);
+	assert_int_equal(resolve_images(&cli, &new_service->spec, 1, &existing, policy, &err), 0);
+	assert_string_equal(new_service->spec->task->container->image, expected);
+	msg_free(&old_service->base);
+	msg_free(&new_service->base);
 }
 
 static void the_digest_changes_only_if_the_content_has_changed(void **state)

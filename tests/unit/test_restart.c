@@ -31,8 +31,11 @@ static struct task new_task(void)
 	return (struct task){.env = &env, .assignment = &assignment, .revision = &revision};
 }
 
-/* Simulates a run that fails after the given time. Returns false if the task is not restarted. */
-static bool run_and_restart(struct task *t, uint64_t run_time_ms, uint64_t *ret_delay_ms)
+/*
+ * Simulates a container that fails after running for `run_time_ms`. Returns false if the task is
+ * not restarted.
+ */
+static bool fail_and_restart(struct task *t, uint64_t run_time_ms, uint64_t *ret_delay_ms)
 {
 	const struct rt_exit failure = {.code = 1};
 
@@ -48,7 +51,7 @@ static void a_long_run_resets_the_backoff(void **state)
 
 	(void)state;
 	for (int i = 0; i < 3 * MAX_CONSECUTIVE_RESTARTS; i++) {
-		assert_true(run_and_restart(&t, MINUTE_MS, &delay_ms));
+		assert_true(fail_and_restart(&t, MINUTE_MS, &delay_ms));
 		assert_in_range(delay_ms, 1000, 1100);
 	}
 }
@@ -60,14 +63,14 @@ static void restarts_stop_after_too_many_in_a_row(void **state)
 
 	(void)state;
 	for (int i = 0; i < MAX_CONSECUTIVE_RESTARTS; i++) {
-		assert_true(run_and_restart(&t, MINUTE_MS - 1, &delay_ms));
+		assert_true(fail_and_restart(&t, MINUTE_MS - 1, &delay_ms));
 		assert_in_range(delay_ms, min_delay_ms, min_delay_ms + min_delay_ms / 10);
 		min_delay_ms = min_delay_ms * 2 < 5 * MINUTE_MS ? min_delay_ms * 2 : 5 * MINUTE_MS;
 	}
-	assert_false(run_and_restart(&t, MINUTE_MS - 1, &delay_ms));
+	assert_false(fail_and_restart(&t, MINUTE_MS - 1, &delay_ms));
 }
 
-static void max_attempts_counts_all_restarts(void **state)
+static void all_restarts_count_towards_max_attempts(void **state)
 {
 	struct task t = new_task();
 	Pb__RestartPolicy policy = PB__RESTART_POLICY__INIT;
@@ -79,10 +82,10 @@ static void max_attempts_counts_all_restarts(void **state)
 	policy._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
 	policy.delay_ms = 7;
 	stored_task.attempt = 1; /* the task replaces one that failed on another node */
-	assert_true(run_and_restart(&t, MINUTE_MS, &delay_ms));
+	assert_true(fail_and_restart(&t, MINUTE_MS, &delay_ms));
 	assert_int_equal(delay_ms, 7);
-	assert_true(run_and_restart(&t, MINUTE_MS, &delay_ms));
-	assert_false(run_and_restart(&t, MINUTE_MS, &delay_ms));
+	assert_true(fail_and_restart(&t, MINUTE_MS, &delay_ms));
+	assert_false(fail_and_restart(&t, MINUTE_MS, &delay_ms));
 }
 
 int main(void)
@@ -90,7 +93,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_long_run_resets_the_backoff),
 		cmocka_unit_test(restarts_stop_after_too_many_in_a_row),
-		cmocka_unit_test(max_attempts_counts_all_restarts),
+		cmocka_unit_test(all_restarts_count_towards_max_attempts),
 	};
 
 	sw_rand_init(&rng, 1);

@@ -290,7 +290,7 @@ static void a_cancellation_reaches_the_other_side(void **state)
 	assert_int_equal(w->client_status.code, SW_ECANCELED);
 }
 
-/* A handler without on_end may answer long after the caller has given up. */
+/* A handler that has no on_end callback may answer long after the caller has given up. */
 static void a_late_answer_is_dropped(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
@@ -361,7 +361,7 @@ static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void
 	assert_int_equal(w->connects, 2);
 }
 
-static void connection_on_close(uv_handle_t *h)
+static void handle_on_close(uv_handle_t *h)
 {
 	free(h);
 }
@@ -375,7 +375,7 @@ static void listener_on_connection(uv_stream_t *listener, int status)
 	assert_int_equal(status, 0);
 	uv_tcp_init(listener->loop, connection);
 	assert_int_equal(uv_accept(listener, (uv_stream_t *)connection), 0);
-	uv_close((uv_handle_t *)connection, connection_on_close);
+	uv_close((uv_handle_t *)connection, handle_on_close);
 	++*accepted;
 }
 
@@ -398,7 +398,7 @@ static void reconnection_attempts_back_off(void **state)
 	start_channel(w, make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS));
 	rpc_channel_keep_connected(w->channel, true);
 	run_until(w, &accepted, 3);
-	uv_close((uv_handle_t *)listener, connection_on_close);
+	uv_close((uv_handle_t *)listener, handle_on_close);
 	/* The delays are 100 and 200 ms; jitter shortens them by at most 25%. */
 	assert_in_range(sw_mono_ms() - start_ms, 225, LIMIT_MS);
 }

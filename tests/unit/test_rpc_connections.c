@@ -37,11 +37,11 @@ static void reopen_channel(struct world *w, struct rpc_channel_options options)
 
 #define REOPEN(...) reopen_channel(w, (struct rpc_channel_options){__VA_ARGS__})
 
-/* Opens a TCP connection from 127.0.0.`host`. */
-static int connect_from(struct world *w, unsigned host)
+/* Opens a TCP connection from 127.0.0.N, where N is `last_octet`. */
+static int connect_from(struct world *w, unsigned last_octet)
 {
 	struct sockaddr_in from = {.sin_family = AF_INET,
-				   .sin_addr.s_addr = htonl(127U << 24 | host)};
+				   .sin_addr.s_addr = htonl(127U << 24 | last_octet)};
 	int fd = socket(AF_INET, SOCK_STREAM, 0);
 	struct sockaddr_storage to;
 
@@ -247,7 +247,10 @@ static void the_backoff_grows_from_100_ms_to_5_s(void **state)
 	rpc_channel_keep_connected(w->channel, true);
 	advance(w, 0);
 	for (unsigned i = 0; i < 12; i++) {
-		/* The call fails when the next connection attempt does, which reveals the delay. */
+		/*
+		 * The call fails as soon as the next connection attempt fails, so its duration is
+		 * the back-off delay.
+		 */
 		start_call(w, &methods[UNARY]);
 		for (delay_ms = 0; w->client_ends == i; delay_ms += 25) {
 			assert_true(delay_ms < (i == 0 ? MAX_FIRST_BACKOFF_MS : 6250));
@@ -308,7 +311,7 @@ static void idle_clients_and_watchers_do_not_delay_closing(void **state)
 	UNTIL(w->server_closed && is_closed(silent_fd) && w->client_ends == 1);
 }
 
-static void calls_in_flight_get_the_whole_grace_period(void **state)
+static void a_closing_server_gives_its_calls_the_whole_grace_period(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
@@ -445,7 +448,7 @@ static void a_goaway_with_an_error_ends_calls_with_its_reason(void **state)
 	}
 }
 
-static void closing_a_channel_cancels_open_and_later_calls(void **state)
+static void closing_a_channel_cancels_current_and_future_calls(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
@@ -915,7 +918,10 @@ static void the_quota_counts_live_connections_with_the_same_name_and_role(void *
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct conn *c = NULL;
 
-	/* The quota is 128. The first two connections differ from the client in role or name. */
+	/*
+	 * The quota is 128. The first two connections do not count, because their role or name
+	 * differs from the client's.
+	 */
 	for (int i = 0; i < 129; i++) {
 		c = add_conn(w, "10.0.0.1:1");
 		admission_end(c);
@@ -969,11 +975,11 @@ static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 		assert_int_equal(n, 100 + excess);
 		call(w, &methods[UNARY], request.token, 0);
 		expect_end(w, w->client_ends + 1, code, error);
-		for (int forced = 0; forced < 2; forced++) {
+		for (int force_send = 0; force_send < 2; force_send++) {
 			struct rpc_stream *s =
 				rpc_call(w->channel, &methods[UNARY], 0, &caller_ops, w);
 
-			if (forced)
+			if (force_send)
 				stream_force_send(s, packed, n);
 			else
 				assert_true(rpc_stream_send_packed(s, packed, n));
@@ -1232,13 +1238,14 @@ static void non_grpc_http_replies_are_errors(void **state)
 }
 
 /* Fills `nv` from a NULL-terminated list of names and values. Returns the number of headers. */
-static size_t make_headers(nghttp2_nv *nv, const char *const *words)
+static size_t make_headers(nghttp2_nv *nv, const char *const *names_and_values)
 {
 	size_t n = 0;
 
-	for (; *words != NULL; words += 2)
-		nv[n++] = (nghttp2_nv){(uint8_t *)words[0], (uint8_t *)words[1], strlen(words[0]),
-				       strlen(words[1]), 0};
+	for (; *names_and_values != NULL; names_and_values += 2)
+		nv[n++] =
+			(nghttp2_nv){(uint8_t *)names_and_values[0], (uint8_t *)names_and_values[1],
+				     strlen(names_and_values[0]), strlen(names_and_values[1]), 0};
 	return n;
 }
 
@@ -1349,7 +1356,10 @@ static void metadata_excludes_transport_headers(void **state)
 			stream_receive_header(w->held_stream, names[i], strlen(names[i]), "x", 1));
 		assert_null(rpc_stream_metadata(w->held_stream, names[i]));
 	}
-	/* This header reaches the limit exactly: its name and HTTP/2's overhead take 33 bytes. */
+	/*
+	 * This header brings the total to exactly the limit. Its name and HTTP/2's overhead take 33
+	 * bytes.
+	 */
 	assert_true(
 		stream_receive_header(w->held_stream, "t", 1, filler,
 				      RPC_MAX_HEADER_BYTES - w->held_stream->headers_size - 33));
@@ -1681,14 +1691,14 @@ int main(void)
 		TEST(a_channel_without_calls_does_not_reconnect),
 		TEST(a_successful_connection_resets_the_backoff),
 		TEST(idle_clients_and_watchers_do_not_delay_closing),
-		TEST(calls_in_flight_get_the_whole_grace_period),
+		TEST(a_closing_server_gives_its_calls_the_whole_grace_period),
 		TEST(a_closing_server_refuses_new_calls_and_closes_once_its_calls_end),
 		TEST(a_closing_server_waits_for_a_handler_that_still_holds_a_call),
 		TEST(closing_a_channel_runs_its_callback_and_reports_no_lost_connection),
 		TEST(a_channel_can_be_closed_while_it_connects),
 		TEST(the_error_says_why_a_connection_was_lost),
 		TEST(a_goaway_with_an_error_ends_calls_with_its_reason),
-		TEST(closing_a_channel_cancels_open_and_later_calls),
+		TEST(closing_a_channel_cancels_current_and_future_calls),
 		TEST(a_connection_that_runs_out_of_stream_ids_is_replaced),
 		TEST(every_address_of_a_name_is_tried_eventually),
 		TEST(the_error_says_why_an_address_is_unusable),

@@ -52,7 +52,10 @@ static void the_size_of_a_description_is_limited(void **state)
 	assert_int_equal(sanitize_description(&d, &err), 0);
 }
 
-/* The scheduler's work for a node grows with the square of the number of its generic resources. */
+/*
+ * The time that the scheduler spends on a node is quadratic in the node's number of generic
+ * resources.
+ */
 static void the_number_of_generic_resources_is_limited(void **state)
 {
 	Pb__GenericResource resource = PB__GENERIC_RESOURCE__INIT, *list[GENERIC_MAX + 1];
