@@ -1,8 +1,8 @@
 // links: leader
 /*
- * Tests constraints and placement, with cases from SwarmKit and with our own. SwarmKit's cases are
- * JSON files (see cases.h). A placement case lists nodes, services and steps. Each step lists the
- * tasks that are already running ("given"), the actions ("do") and the outcome ("expect").
+ * Tests constraints and placement, using both SwarmKit's test cases and our own. SwarmKit's cases
+ * are JSON files (see cases.h). A placement case lists nodes, services and steps. Each step lists
+ * the tasks that are already running ("given"), the actions ("do") and the outcome ("expect").
  */
 #include "base/fs.h"
 #include "base/id.h"
@@ -254,7 +254,7 @@ struct fixture {
 	struct store *store;
 	struct sched *sched;
 	struct store_watcher watcher;
-	uint64_t index; /* of the last committed transaction */
+	uint64_t index; /* the index of the last committed transaction */
 	uint64_t last_task_id;
 	const char *node_names[16]; /* entry i belongs to the node with ID i + 1 */
 	size_t n_nodes;
@@ -420,11 +420,11 @@ static void add_running_tasks(struct fixture *f, const json_t *given)
 {
 	struct store_tx *tx = store_tx_new(f->store, 1);
 	const char *svc, *node;
-	json_t *per_node, *n;
+	json_t *per_node, *count;
 
 	json_object_foreach (json_object_get(given, "running"), svc, per_node) {
-		json_object_foreach (per_node, node, n) {
-			for (json_int_t i = 0; i < json_integer_value(n); i++)
+		json_object_foreach (per_node, node, count) {
+			for (json_int_t i = 0; i < json_integer_value(count); i++)
 				add_task(f, tx, find_service_id(f, svc), find_node_id(f, node));
 		}
 	}
@@ -435,19 +435,19 @@ static void run_actions(struct fixture *f, const json_t *actions, const json_t *
 {
 	struct store_tx *tx = store_tx_new(f->store, 1);
 	const char *svc;
-	json_t *n;
+	json_t *count;
 
 	f->first_new_task_id = f->last_task_id + 1;
-	json_object_foreach (json_object_get(actions, "create"), svc, n) {
-		for (json_int_t i = 0; i < json_integer_value(n); i++)
+	json_object_foreach (json_object_get(actions, "create"), svc, count) {
+		for (json_int_t i = 0; i < json_integer_value(count); i++)
 			add_task(f, tx, find_service_id(f, svc), 0);
 	}
 	commit(f, tx);
 	if (json_object_get(actions, "add_node") != NULL)
 		add_node(f, json_object_get(actions, "add_node"));
 	run_scheduler(f);
-	json_object_foreach (json_object_get(actions, "create_and_fail"), svc, n) {
-		for (json_int_t i = 0; i < json_integer_value(n); i++) {
+	json_object_foreach (json_object_get(actions, "create_and_fail"), svc, count) {
+		for (json_int_t i = 0; i < json_integer_value(count); i++) {
 			json_t *expected_node =
 				json_array_get(json_object_get(expect, "sequence"), (size_t)i);
 			Pb__Task *t;
@@ -636,7 +636,7 @@ static uint64_t add_one_task(struct fixture *f, uint64_t node_id)
 	return f->last_task_id;
 }
 
-/* A `moving` task will be stopped once its successor runs on another node. */
+/* `moving` marks a task that will be stopped once its replacement is running on another node. */
 static void set_task_state(struct fixture *f, uint64_t task_id, Pb__TaskState desired,
 			   Pb__TaskState state, bool moving)
 {

@@ -21,8 +21,9 @@
 #define PUT(kind, id, ...) put_object(PB__KIND__KIND_##kind, id, sw_asprintf(__VA_ARGS__))
 #define TEST(name)         cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+/* Fragments of object text. "rows" is the name of the volume that most tests use. */
 #define MOUNT(name)   "mounts { type: MOUNT_VOLUME source: \"" name "\" } "
-#define VOLUME        "container { " MOUNT("rows") "} "
+#define WITH_VOLUME   "container { " MOUNT("rows") "} "
 #define ON_N1         "placement { constraints: \"node.hostname == n1\" } "
 #define IN_STACK      "stack_id: 1"
 #define RUNS_ON(node) "state: TASK_RUNNING node_id: " #node " "
@@ -81,7 +82,7 @@ static void put_task(unsigned id, unsigned service_id, const char *extra_fields)
 	PUT(TASK, id, "%s", extra_fields);
 }
 
-static void record_start(unsigned task_id)
+static void record_task_start(unsigned task_id)
 {
 	sched_record_data_location(fixture.tx,
 				   store_tx_get(fixture.tx, PB__KIND__KIND_TASK, task_id));
@@ -115,7 +116,7 @@ static void explanation_on_answer(void *arg, const struct sched_answer *a)
 }
 
 /* Commits, and returns "REASON (DETAIL);" for each node: why the task does or does not fit. */
-static const char *explain(unsigned task_id)
+static const char *commit_and_explain(unsigned task_id)
 {
 	commit();
 	sw_buf_reset(&fixture.text);
@@ -277,9 +278,10 @@ static void resource_usage_follows_a_task_to_another_node(void **state)
 	put_task(3, 1, "");
 	assert_string_equal(schedule(), "210");
 	PUT(NODE, 2, "description { resources { memory: 1048576 } }");
-	assert_non_null(strstr(explain(3), "max replicas"));
+	assert_non_null(strstr(commit_and_explain(3), "max replicas"));
 	PUT(REVISION, 1, "task { -placement }");
-	assert_non_null(strstr(explain(3), "(memory: 2 MiB requested, 0 of 1 MiB free)"));
+	assert_non_null(
+		strstr(commit_and_explain(3), "(memory: 2 MiB requested, 0 of 1 MiB free)"));
 }
 
 static void only_host_ports_conflict(void **state)
@@ -298,7 +300,8 @@ static void only_host_ports_conflict(void **state)
 	    "ports { published: 80 mode: PUBLISH_INGRESS } ports { published: 81 mode: "
 	    "PUBLISH_HOST }");
 	assert_string_equal(schedule(), "1110");
-	assert_non_null(sw_skip_prefix(explain(4), "host-mode port already in use (81/tcp);"));
+	assert_non_null(
+		sw_skip_prefix(commit_and_explain(4), "host-mode port already in use (81/tcp);"));
 }
 
 static void an_invalid_stored_constraint_is_ignored(void **state)
@@ -307,8 +310,9 @@ static void an_invalid_stored_constraint_is_ignored(void **state)
 	put_service(1, "placement { constraints: invalid constraints: \"node.hostname == n2\" }",
 		    "");
 	put_task(1, 1, "");
-	assert_string_equal(explain(1), "scheduling constraints not satisfied (node.hostname == "
-					"n2, but the node's value is n1);fits ();");
+	assert_string_equal(commit_and_explain(1),
+			    "scheduling constraints not satisfied (node.hostname == "
+			    "n2, but the node's value is n1);fits ();");
 	assert_string_equal(schedule(), "2");
 }
 
@@ -319,7 +323,7 @@ static void a_node_without_a_description_has_no_resources(void **state)
 	PUT(NODE, 2, "-description spec { availability: PAUSE }");
 	put_service(1, "reservations { memory: 1048576 }", "");
 	put_task(1, 1, "");
-	assert_string_equal(explain(1),
+	assert_string_equal(commit_and_explain(1),
 			    "insufficient resources (memory: 1 MiB requested, 0 of 0 MiB free);"
 			    "not available for new tasks (it is paused);");
 	assert_true(sched_may_stay(store_revision(fixture.store, 1)->task,
@@ -330,9 +334,9 @@ static void a_task_without_a_revision_has_no_requirements(void **state)
 {
 	(void)state;
 	put_task(1, 1, "");
-	assert_string_equal(explain(1), "fits ();fits ();");
+	assert_string_equal(commit_and_explain(1), "fits ();fits ();");
 	assert_string_equal(schedule(), "1");
-	record_start(1);
+	record_task_start(1);
 	assert_true(store_tx_is_empty(fixture.tx));
 }
 
@@ -405,28 +409,28 @@ static size_t count_volume_users(unsigned node_id)
 static void a_slot_uses_only_the_volume_copy_on_the_node_where_it_last_started(void **state)
 {
 	(void)state;
-	put_service(1, VOLUME, "");
+	put_service(1, WITH_VOLUME, "");
 	put_task(1, 1, RUNS_ON(1));
 	put_task(2, 1, RUNS_ON(2));
 	for (unsigned i = 0; i < 4; i++) {
-		record_start(1 + i % 2);
+		record_task_start(1 + i % 2);
 		assert_int_equal(count_volume_users(1), 1);
 	}
 	assert_int_equal(count_volume_users(2), 1);
 	put_task(3, 1, RUNS_ON(2) "slot: 1");
-	record_start(3);
+	record_task_start(3);
 	assert_int_equal(count_volume_users(1), 0);
-	/* The newer task has run, even though it has failed since. */
+	/* Task 3 has run, so a late start report from task 1 is ignored even after task 3 fails. */
 	PUT(TASK, 3, "state: TASK_REJECTED running_ms: 1");
-	record_start(1);
+	record_task_start(1);
 	assert_int_equal(count_volume_users(2), 2);
 }
 
 static void a_task_adopts_only_an_unused_volume_copy_on_an_existing_node(void **state)
 {
 	(void)state;
-	put_service(1, VOLUME, "");
-	put_service(2, VOLUME, "");
+	put_service(1, WITH_VOLUME, "");
+	put_service(2, WITH_VOLUME, "");
 	PUT(VOLUME_COPY, 1, "name: rows node_id: 9 used_ms: 30");
 	PUT(VOLUME_COPY, 2, "name: rows node_id: 1 used_ms: 20 users { service_id: 2 slot: 1 }");
 	PUT(VOLUME_COPY, 3, "name: rows node_id: 2 used_ms: 10 users { service_id: 9 slot: 1 }");
@@ -438,7 +442,7 @@ static void a_task_adopts_only_an_unused_volume_copy_on_an_existing_node(void **
 static void a_pass_sees_the_volume_copies_that_its_transaction_adds_and_removes(void **state)
 {
 	(void)state;
-	put_service(1, VOLUME, "");
+	put_service(1, WITH_VOLUME, "");
 	PUT(VOLUME_COPY, 1, "name: rows node_id: 1 used_ms: 30");
 	commit();
 	store_tx_remove(fixture.tx, PB__KIND__KIND_VOLUME_COPY, 1);
@@ -451,12 +455,13 @@ static void a_pass_sees_the_volume_copies_that_its_transaction_adds_and_removes(
 static void a_task_that_waits_for_its_data_is_not_rewritten_in_every_pass(void **state)
 {
 	(void)state;
-	put_service(1, VOLUME, "");
+	put_service(1, WITH_VOLUME, "");
 	PUT(NODE, 2, "state: NODE_DOWN -description");
 	PUT(VOLUME_COPY, 1, "name: rows node_id: 2");
 	put_task(1, 1, "");
-	assert_string_equal(explain(1), "does not have the task's data (volume rows);not available "
-					"for new tasks (it is down);");
+	assert_string_equal(commit_and_explain(1),
+			    "does not have the task's data (volume rows);not available "
+			    "for new tasks (it is down);");
 	assert_string_equal(schedule(), "0");
 	assert_int_equal(store_task(fixture.store, 1)->home_id, 2);
 	assert_non_null(
@@ -471,24 +476,25 @@ static void slots_stay_together_only_if_their_stack_shares_the_volume(void **sta
 	static const struct {
 		const char *task, *other_task; /* the task specs of services 1 and 2 */
 		const char *stack, *expected_nodes;
-	} rows[] = {
-		{VOLUME, VOLUME, IN_STACK, "111"},
-		{VOLUME "placement { }", VOLUME, IN_STACK, "111"},
-		{"container { " MOUNT("rows") MOUNT("logs") "}", VOLUME, IN_STACK, "111"},
-		{VOLUME "placement { max_replicas_per_node: 2 }", VOLUME, IN_STACK, "121"},
-		{VOLUME, "", IN_STACK, "121"},
-		{VOLUME, VOLUME, "", "121"},
+	} cases[] = {
+		{WITH_VOLUME, WITH_VOLUME, IN_STACK, "111"},
+		{WITH_VOLUME "placement { }", WITH_VOLUME, IN_STACK, "111"},
+		{"container { " MOUNT("rows") MOUNT("logs") "}", WITH_VOLUME, IN_STACK, "111"},
+		{WITH_VOLUME "placement { max_replicas_per_node: 2 }", WITH_VOLUME, IN_STACK,
+		 "121"},
+		{WITH_VOLUME, "", IN_STACK, "121"},
+		{WITH_VOLUME, WITH_VOLUME, "", "121"},
 	};
 
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		put_service(1, rows[i].task, rows[i].stack);
-		put_service(2, rows[i].other_task, rows[i].stack);
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		put_service(1, cases[i].task, cases[i].stack);
+		put_service(2, cases[i].other_task, cases[i].stack);
 		commit();
 		put_task(1, 1, "");
 		put_task(2, 1, "");
 		schedule();
 		put_task(3, 1, "");
-		assert_string_equal(schedule(), rows[i].expected_nodes);
+		assert_string_equal(schedule(), cases[i].expected_nodes);
 		teardown(state);
 		setup(state);
 	}
@@ -498,19 +504,20 @@ static void services_of_a_new_stack_that_share_a_volume_share_a_node(void **stat
 {
 	(void)state;
 	for (unsigned id = 1; id <= 2; id++) {
-		put_service(id, VOLUME, IN_STACK);
+		put_service(id, WITH_VOLUME, IN_STACK);
 		put_task(id, id, "");
 	}
 	assert_string_equal(schedule(), "11");
 	put_task(3, 2, "");
-	assert_string_equal(explain(3), "fits ();does not have the task's data (volume rows);");
+	assert_string_equal(commit_and_explain(3),
+			    "fits ();does not have the task's data (volume rows);");
 }
 
-static void a_task_whose_service_or_revision_is_removed_holds_no_volume(void **state)
+static void a_task_without_its_service_or_revision_does_not_tie_a_volume_to_its_node(void **state)
 {
 	(void)state;
 	for (unsigned id = 1; id <= 3; id++)
-		put_service(id, VOLUME, IN_STACK);
+		put_service(id, WITH_VOLUME, IN_STACK);
 	put_task(1, 1, RUNS_ON(1));
 	put_task(2, 2, RUNS_ON(1) "revision_id: 9");
 	commit();
@@ -522,11 +529,12 @@ static void a_task_whose_service_or_revision_is_removed_holds_no_volume(void **s
 static void a_node_that_is_down_and_lacks_the_data_is_reported_as_unavailable(void **state)
 {
 	(void)state;
-	put_service(1, VOLUME, "");
+	put_service(1, WITH_VOLUME, "");
 	PUT(NODE, 1, "state: NODE_DOWN");
 	PUT(VOLUME_COPY, 1, "name: rows node_id: 2");
 	put_task(1, 1, "");
-	assert_string_equal(explain(1), "not available for new tasks (it is down);fits ();");
+	assert_string_equal(commit_and_explain(1),
+			    "not available for new tasks (it is down);fits ();");
 }
 
 static void the_first_slot_that_leaves_its_data_behind_is_reported(void **state)
@@ -569,7 +577,7 @@ int main(void)
 		TEST(a_task_that_waits_for_its_data_is_not_rewritten_in_every_pass),
 		TEST(slots_stay_together_only_if_their_stack_shares_the_volume),
 		TEST(services_of_a_new_stack_that_share_a_volume_share_a_node),
-		TEST(a_task_whose_service_or_revision_is_removed_holds_no_volume),
+		TEST(a_task_without_its_service_or_revision_does_not_tie_a_volume_to_its_node),
 		TEST(a_node_that_is_down_and_lacks_the_data_is_reported_as_unavailable),
 		TEST(the_first_slot_that_leaves_its_data_behind_is_reported),
 	};

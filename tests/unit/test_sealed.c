@@ -1,7 +1,7 @@
 // links: container
 /*
- * The in-memory copy of the OCI runtime, tested with readlink in place of the runtime. Given the
- * argument /proc/self/exe, readlink prints the path of its own executable.
+ * The sealed in-memory copy (a memfd) of the OCI runtime, tested with readlink in place of the
+ * runtime. Given the argument /proc/self/exe, readlink prints the path of its own executable.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -26,7 +26,7 @@ struct fixture {
 /*
  * Replaces the program with a copy of `from` by renaming it into place, as a package manager does.
  */
-static void install(const struct fixture *f, const char *from)
+static void install_program(const struct fixture *f, const char *from)
 {
 	sw_autofree char *command =
 		sw_asprintf("cp %s %s/new && mv %s/new %s", from, f->dir, f->dir, f->program);
@@ -41,7 +41,7 @@ static int setup(void **state)
 	strcpy(f->dir, "/tmp/test_sealed.XXXXXX");
 	assert_non_null(mkdtemp(f->dir));
 	snprintf(f->program, sizeof f->program, "%s/program", f->dir);
-	install(f, "/bin/readlink");
+	install_program(f, "/bin/readlink");
 	*state = f;
 	return 0;
 }
@@ -97,7 +97,7 @@ static void an_upgraded_program_is_copied_again(void **state)
 	f->sealed = rt_sealed_new(f->program, run_dir);
 	assert_non_null(f->sealed);
 	assert_int_equal(linkat(AT_FDCWD, f->program, AT_FDCWD, backup, 0), 0);
-	install(f, "/bin/echo");
+	install_program(f, "/bin/echo");
 	expect_output(f, "/memfd:program (deleted)\n");
 	rt_sealed_refresh(f->sealed);
 	expect_output(f, "/proc/self/exe\n");

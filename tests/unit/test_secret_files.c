@@ -13,7 +13,7 @@
 static Pb__SecretSpec secret_spec = PB__SECRET_SPEC__INIT;
 static Pb__ConfigSpec config_spec = PB__CONFIG_SPEC__INIT;
 
-/* In these fakes, the only secret has ID 1, and the only config has ID 2. */
+/* Fakes of the agent's lookup functions. The only secret has ID 1, and the only config has ID 2. */
 const Pb__Secret *tasks_secret(const struct tasks *tasks, uint64_t id)
 {
 	static Pb__Secret s = PB__SECRET__INIT;

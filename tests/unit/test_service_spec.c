@@ -81,7 +81,7 @@ static void each_limit_of_a_spec_is_enforced(void **state)
 
 #define SIXTY_CHARS "123456789012345678901234567890123456789012345678901234567890"
 
-static void services_have_stricter_names_than_other_objects(void **state)
+static void naming_rules_are_stricter_for_services_than_for_other_objects(void **state)
 {
 	static const struct {
 		const char *name;
@@ -171,7 +171,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_limit_of_a_spec_is_enforced),
-		cmocka_unit_test(services_have_stricter_names_than_other_objects),
+		cmocka_unit_test(naming_rules_are_stricter_for_services_than_for_other_objects),
 		cmocka_unit_test(only_some_changes_replace_tasks),
 		cmocka_unit_test(each_constraint_key_reads_its_own_field),
 	};

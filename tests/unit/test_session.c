@@ -1,7 +1,7 @@
 // links: agent_cluster
 /*
  * A node's session with a manager, and the renewal of its certificate. A fake manager runs in the
- * same process. Sessions are never freed, so each test has a separate loop.
+ * same process. Sessions are never freed, so each test uses its own event loop.
  */
 #include "agent/cluster/renew.h"
 #include "agent/cluster/session.h"
@@ -35,8 +35,8 @@ struct node {
 	struct rpc_tls *tls;
 	struct session *session;
 	char dir[64];
-	unsigned attached, assigned, removed, role_changes; /* counts of callback calls */
-	unsigned n_tasks;                                   /* in the latest assignments */
+	unsigned attached, assigned, removed, role_changes; /* how often each callback has run */
+	unsigned n_tasks;                                   /* the number of tasks last assigned */
 	Pb__NodeRole role;
 };
 
@@ -125,7 +125,7 @@ static const struct rpc_method manager_methods[] = {
 
 /* ---- the node ---- */
 
-static Pb__NodeDescription *describe(void *arg)
+static Pb__NodeDescription *describe_node(void *arg)
 {
 	Pb__NodeDescription *d = sw_new(Pb__NodeDescription);
 
@@ -199,7 +199,7 @@ static struct node *node_new(struct world *w, const char *ou)
 					.id = &node->id,
 					.identity_dir = node->dir,
 					.tls = &node->tls,
-					.describe = describe,
+					.describe = describe_node,
 					.on_attached = node_on_attached,
 					.on_assign = node_on_assign,
 					.on_role = node_on_role,
@@ -371,7 +371,7 @@ static void the_session_reports_the_host_and_its_networks(void **state)
 	assert_null(session_manager(node->session));
 }
 
-static void the_manager_sets_the_heartbeat_and_the_role(void **state)
+static void the_manager_sets_the_heartbeat_interval_and_the_role(void **state)
 {
 	struct node *node = node_new(*state, PKI_OU_WORKER);
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
@@ -428,19 +428,19 @@ static void a_new_role_is_requested_until_it_is_granted(void **state)
 				      .session = node->session,
 				      .managerd = managerd_new(&managerd_env),
 				      .on_roots_changed = node_on_roots_changed};
-	static struct renewer *renew;
+	static struct renewer *renewer;
 
-	renew = renew_new(&env);
+	renewer = renew_new(&env);
 	session_start(node->session);
 	run_until(*state, &node->attached, 1);
-	renew_start(renew);
+	renew_start(renewer);
 	node->manager.refusals_left = 2;
 	node->manager.role = PB__NODE_ROLE__WORKER;
-	renew_set_role(renew, PB__NODE_ROLE__WORKER);
+	renew_set_role(renewer, PB__NODE_ROLE__WORKER);
 	while (node->id.role != PB__NODE_ROLE__WORKER)
 		uv_run(managerd_env.loop, UV_RUN_ONCE);
 	assert_int_equal(node->manager.certs_issued, 1);
-	renew_stop(renew);
+	renew_stop(renewer);
 	assert_int_equal(node_stop(node), 0);
 }
 
@@ -466,7 +466,7 @@ int main(void)
 		cmocka_unit_test_setup(assignments_can_arrive_in_parts, setup),
 		cmocka_unit_test_setup(manager_addresses_are_saved, setup),
 		cmocka_unit_test_setup(the_session_reports_the_host_and_its_networks, setup),
-		cmocka_unit_test_setup(the_manager_sets_the_heartbeat_and_the_role, setup),
+		cmocka_unit_test_setup(the_manager_sets_the_heartbeat_interval_and_the_role, setup),
 		cmocka_unit_test_setup(a_revoked_certificate_means_that_the_node_was_removed,
 				       setup),
 		cmocka_unit_test_setup(a_new_role_is_requested_until_it_is_granted, setup),

@@ -1,5 +1,5 @@
 // links: agent_cluster
-/* The timers and flow control of a node's session, with a frozen clock and fake calls. */
+/* The timers and flow control of a node's session, tested with a frozen clock and fake RPCs. */
 #include "agent/cluster/session.h"
 #include "base/loop.h"
 #include "base/mem.h"
@@ -15,8 +15,8 @@
 #include <cmocka.h>
 
 /*
- * Each test uses the next fixture. Sessions are never freed; the static array keeps them reachable
- * for the leak sanitizer.
+ * Each test gets a fresh fixture from this array, and `f` points to the current one. Sessions are
+ * never freed; the array keeps them reachable so that they are not reported as leaks.
  */
 static struct fixture {
 	uv_loop_t loop;
@@ -88,7 +88,7 @@ int uv_queue_work(uv_loop_t *loop, uv_work_t *request, uv_work_cb work, uv_after
 	return 0;
 }
 
-static Pb__NodeDescription *describe(void *arg)
+static Pb__NodeDescription *describe_node(void *arg)
 {
 	(void)arg;
 	return msg_new(&pb__node_description__descriptor);
@@ -118,7 +118,7 @@ static void node_on_distrusted(void *arg)
 	f->distrusted++;
 }
 
-/* ---- steps ---- */
+/* ---- helpers ---- */
 
 static void advance(int64_t ms)
 {
@@ -158,7 +158,7 @@ static int setup(void **state)
 						       .rand = &f->rand,
 						       .id = &f->id,
 						       .tls = &f->tls,
-						       .describe = describe,
+						       .describe = describe_node,
 						       .on_attached = node_on_attached,
 						       .on_assign = node_on_assign,
 						       .on_removed = node_on_removed,

@@ -1,6 +1,6 @@
 // links: control
 // with: lib/msg_text.c
-/* Which changes to the cluster's settings are accepted, and what they preserve. */
+/* Which changes to the cluster's settings are accepted, and what an update leaves intact. */
 #include "proto/pki/pki.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_world.h"
@@ -30,7 +30,7 @@ static void set_heartbeat(Pb__Cluster *c)
 	c->heartbeat_ms = 5000;
 }
 
-static void set_cert_expiry(Pb__Cluster *c)
+static void set_one_hour_cert_expiry(Pb__Cluster *c)
 {
 	c->node_cert_ms = 3600 * 1000;
 }
@@ -123,8 +123,9 @@ static void set_stale_version(Pb__Cluster *c)
 
 static void each_setting_can_be_changed(void **state)
 {
-	void (*const changes[])(Pb__Cluster *) = {set_history_limit, set_heartbeat, set_cert_expiry,
-						  set_placement, add_pool};
+	void (*const changes[])(Pb__Cluster *) = {set_history_limit, set_heartbeat,
+						  set_one_hour_cert_expiry, set_placement,
+						  add_pool};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(changes); i++) {
@@ -200,7 +201,7 @@ static void a_removed_node_is_refused_for_as_long_as_its_certificate_lasts(void 
 	commit(w, tx);
 	store_tx_free(tx);
 	c = read_settings(w);
-	set_cert_expiry(c);
+	set_one_hour_cert_expiry(c);
 	assert_int_equal(write_settings(w, c), 0);
 	msg_free(&c->base);
 	request.ref = (char *)sw_id(99).s;
@@ -213,7 +214,7 @@ static void a_removed_node_is_refused_for_as_long_as_its_certificate_lasts(void 
 	world_free(w);
 }
 
-/* Only managers have the key: operators never receive it, and an update leaves it unchanged. */
+/* Only managers have the CA key: operators never receive it, and an update leaves it unchanged. */
 static void the_ca_key_cannot_be_changed(void **state)
 {
 	struct world *w = world_new();

@@ -79,8 +79,8 @@ static _Noreturn void run_script(char *script)
 }
 
 /*
- * Creates a terminal as runtimes do: sends the master to the shim, and redirects stdout and stderr
- * to the slave.
+ * Creates a terminal as runtimes do: sends the master side to the shim, and redirects stdout and
+ * stderr to the slave side.
  */
 static void open_terminal(const char *socket_path)
 {
@@ -113,7 +113,7 @@ static void open_terminal(const char *socket_path)
 	dup2(slave, 2);
 }
 
-static int fake_runtime(int argc, char **argv)
+static int fake_runtime_main(int argc, char **argv)
 {
 	const char *bundle = option_value(argc, argv, "--bundle"), *refusal;
 	const char *console = option_value(argc, argv, "--console-socket");
@@ -133,8 +133,8 @@ static int fake_runtime(int argc, char **argv)
 	child = fork();
 	if (child == 0) {
 		/*
-		 * Wait until the shim has reaped the runtime; only then does it read the
-		 * container's PID.
+		 * Wait until the shim has reaped the runtime; the shim reads the container's PID
+		 * only after that.
 		 */
 		while (kill(runtime_pid, 0) == 0)
 			usleep(1000);
@@ -145,7 +145,7 @@ static int fake_runtime(int argc, char **argv)
 				    &err);
 }
 
-/* ---- the tests, which act as the agent ---- */
+/* ---- the tests, which play the role of the agent ---- */
 
 static struct {
 	char dir[40];
@@ -255,7 +255,7 @@ static void the_shim_records_the_output_and_the_exit_status(void **state)
 	assert_non_null(strstr(fixture.log, "stderr F two\n"));
 }
 
-/* Reads the log from a FIFO, as slowly as a busy disk would write it, and counts its lines. */
+/* Simulates a busy disk by reading the log slowly from a FIFO. Returns the number of lines. */
 static int count_lines_slowly(const char *fifo)
 {
 	sw_autoclose int fd = open(fifo, O_RDONLY);
@@ -352,10 +352,10 @@ static void unfinished_lines_are_logged_even_if_an_orphan_keeps_the_streams_open
 }
 
 /*
- * Attaches a client, and stores the read ends of its stdout and stderr pipes in `ret`. If `ret` is
- * NULL, the read ends are closed instead, as if the client had already disconnected.
+ * Attaches a client, and stores the read ends of its stdout and stderr pipes in `ret_fds`. If
+ * `ret_fds` is NULL, the read ends are closed instead, as if the client had already disconnected.
  */
-static void attach_client(int ret[2])
+static void attach_client(int ret_fds[2])
 {
 	struct sockaddr_un addr = {.sun_family = AF_UNIX};
 	union {
@@ -377,8 +377,8 @@ static void attach_client(int ret[2])
 
 		assert_int_equal(pipe2(fds, O_CLOEXEC | O_NONBLOCK), 0);
 		write_ends[i] = fds[1];
-		if (ret != NULL)
-			ret[i] = fds[0];
+		if (ret_fds != NULL)
+			ret_fds[i] = fds[0];
 		else
 			close(fds[0]);
 	}
@@ -520,7 +520,7 @@ int main(int argc, char **argv)
 	};
 
 	if (argc > 1 && sw_streq(argv[1], "--root")) /* the shim has started us as its runtime */
-		_exit(fake_runtime(argc, argv));
+		_exit(fake_runtime_main(argc, argv));
 	alarm(TIME_LIMIT_S);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -30,7 +30,7 @@ static void add_reservation(struct world *w)
 enum { DEPENDENT_ID = 500 };
 
 /* Adds a service that depends on "web", and returns its ID. */
-static uint64_t add_dependent(struct world *w, Pb__Condition condition)
+static uint64_t add_dependent_service(struct world *w, Pb__Condition condition)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	Pb__Service *s = sw_new(Pb__Service);
@@ -61,7 +61,7 @@ static bool has_tasks(struct world *w, uint64_t service_id)
 	return store_next_service_task(w->store, service_id, &it) != NULL;
 }
 
-static void a_dependency_is_met_when_all_replicas_run(void **state)
+static void a_dependency_is_met_once_all_replicas_are_running(void **state)
 {
 	struct world *w = world_new();
 	uint64_t dependent_id;
@@ -70,7 +70,7 @@ static void a_dependency_is_met_when_all_replicas_run(void **state)
 	set_capacity(w, 1);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 2, 0);
 	add_reservation(w);
-	dependent_id = add_dependent(w, PB__CONDITION__SERVICE_STARTED);
+	dependent_id = add_dependent_service(w, PB__CONDITION__SERVICE_STARTED);
 	run(w, 500);
 	assert_int_equal(count_running(w, 0), 1);
 	assert_false(has_tasks(w, dependent_id));
@@ -88,7 +88,7 @@ static void tasks_that_are_down_do_not_count_as_healthy(void **state)
 	(void)state;
 	w->tasks_are_down = true;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
-	dependent_id = add_dependent(w, PB__CONDITION__SERVICE_HEALTHY);
+	dependent_id = add_dependent_service(w, PB__CONDITION__SERVICE_HEALTHY);
 	run(w, 1000);
 	assert_int_equal(count_running(w, 0), 1);
 	assert_false(has_tasks(w, dependent_id));
@@ -199,7 +199,7 @@ static void a_dependency_delays_only_the_first_start(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
-	dependent_id = add_dependent(w, PB__CONDITION__SERVICE_HEALTHY);
+	dependent_id = add_dependent_service(w, PB__CONDITION__SERVICE_HEALTHY);
 	run(w, 1000);
 	w->tasks_are_down = true;
 	run(w, 1000);
@@ -215,7 +215,7 @@ static void a_dependency_delays_only_the_first_start(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_dependency_is_met_when_all_replicas_run),
+		cmocka_unit_test(a_dependency_is_met_once_all_replicas_are_running),
 		cmocka_unit_test(tasks_that_are_down_do_not_count_as_healthy),
 		cmocka_unit_test(scaling_down_removes_pending_tasks_first),
 		cmocka_unit_test(scaling_down_balances_the_nodes),

@@ -52,7 +52,7 @@ static bool can_load(struct seal *seal, uint64_t max_size)
 	return snapshot_load("s", seal, SNAPSHOT_INDEX, max_size, &p, &n, &err) == 0;
 }
 
-static void a_snapshot_is_synced_on_writing_and_verified_on_loading(void **state)
+static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **state)
 {
 	char dir[] = "/tmp/test_snapshot_file.XXXXXX";
 	size_t remaining = SNAPSHOT_SIZE;
@@ -90,7 +90,7 @@ static void a_snapshot_is_synced_on_writing_and_verified_on_loading(void **state
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_snapshot_is_synced_on_writing_and_verified_on_loading),
+		cmocka_unit_test(a_snapshot_is_synced_when_written_and_verified_when_loaded),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

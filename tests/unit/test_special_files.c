@@ -1,8 +1,8 @@
 // links: build
 /*
- * Special files in an image are never opened. An image may have a device where a file is expected,
- * and merely opening a device can affect the host. FIFOs stand in for devices here, and inotify
- * shows whether they were opened.
+ * Special files in an image are never opened. An image may contain a device node where a regular
+ * file is expected, and merely opening a device can affect the host. FIFOs stand in for devices
+ * here, and inotify shows whether they were opened.
  */
 #include "base/fs.h"
 #include "base/mem.h"

@@ -59,14 +59,15 @@ static bool expects_ok(const json_t *test_case)
 
 /*
  * Runs the cases in `file` through `check`, which returns false on a mismatch. If `go_function` is
- * not NULL, only the cases for that upstream function are run. There must be at least `min_cases`.
+ * not NULL, only the cases for the Docker function of that name are run. There must be at least
+ * `min_cases`.
  */
 static void run_cases(const char *file, const char *go_function, unsigned min_cases,
 		      bool (*check)(const json_t *test_case))
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES, file);
 	json_t *root = json_load_file(path, JSON_DECODE_INT_AS_REAL, NULL), *test_case;
-	unsigned ran = 0, failed = 0;
+	unsigned n_run = 0, n_failed = 0;
 	size_t i;
 
 	if (root == NULL)
@@ -77,17 +78,17 @@ static void run_cases(const char *file, const char *go_function, unsigned min_ca
 
 		if (go_function && !sw_streq(string_field(test_case, "fn"), go_function))
 			continue;
-		ran++;
+		n_run++;
 		matches = check(test_case);
 		if (matches == !intentional)
 			continue;
-		failed++;
+		n_failed++;
 		printf("%s: \"%s\"%s\n", file, input, matches ? " no longer differs" : "");
 	}
 	json_decref(root);
-	printf("%s %s: %u cases\n", file, go_function ? go_function : "", ran);
-	assert_true(ran >= min_cases);
-	assert_int_equal(failed, 0);
+	printf("%s %s: %u cases\n", file, go_function ? go_function : "", n_run);
+	assert_true(n_run >= min_cases);
+	assert_int_equal(n_failed, 0);
 }
 
 /* ---- variables ---- */
@@ -162,7 +163,7 @@ static void files_are_checked_against_the_schema(void **state)
 
 /* ---- sizes and ages ---- */
 
-static bool check_size(const json_t *test_case, unsigned base)
+static bool check_parsed_size(const json_t *test_case, unsigned base)
 {
 	int64_t bytes = -1;
 	bool ok = unit_parse_bytes(string_field(test_case, "input"), base, &bytes);
@@ -172,17 +173,17 @@ static bool check_size(const json_t *test_case, unsigned base)
 
 static bool check_decimal_size(const json_t *test_case)
 {
-	return check_size(test_case, 1000);
+	return check_parsed_size(test_case, 1000);
 }
 
 static bool check_binary_size(const json_t *test_case)
 {
-	return check_size(test_case, 1024);
+	return check_parsed_size(test_case, 1024);
 }
 
 /*
- * We print three significant digits, so cases with four digits are skipped, as are sizes that need
- * more than 64 bits.
+ * We print only three significant digits, so cases that expect four are skipped, as are sizes that
+ * need more than 64 bits.
  */
 static bool check_printed_size(const json_t *test_case)
 {
@@ -216,7 +217,7 @@ static void ages_are_printed(void **state)
 	run_cases("specs/human-duration.json", NULL, 23, check_age);
 }
 
-/* Go's notations for durations, from its documentation. */
+/* The duration formats are taken from Go's documentation. */
 static void durations_are_parsed(void **state)
 {
 	static const struct {
@@ -237,7 +238,7 @@ static void durations_are_parsed(void **state)
 	}
 }
 
-static void words_are_split(void **state)
+static void a_command_line_is_split_into_words(void **state)
 {
 	char **words = unit_split_words("/bin/sh -c \"a ; \\ b\" 'c\\d' e\\ f # g\nh");
 	static const char *const expected[] = {"/bin/sh", "-c", "a ;  b", "c\\d", "e f", "h"};
@@ -617,7 +618,7 @@ int main(void)
 		cmocka_unit_test(sizes_are_parsed_and_printed),
 		cmocka_unit_test(ages_are_printed),
 		cmocka_unit_test(durations_are_parsed),
-		cmocka_unit_test(words_are_split),
+		cmocka_unit_test(a_command_line_is_split_into_words),
 		cmocka_unit_test(malformed_ports_are_refused),
 		cmocka_unit_test(ports_are_parsed),
 		cmocka_unit_test(invalid_mounts_are_refused_with_a_reason),

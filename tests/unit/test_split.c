@@ -1,8 +1,8 @@
 // links: image
 /*
  * A split file (runtime/image/split.h) holds everything in a tar archive except the contents of its
- * files. Together with the unpacked files, it must reproduce an archive in any format byte for
- * byte.
+ * files. Given the split file and the unpacked files, it must be possible to rebuild the archive,
+ * whatever its format, byte for byte.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -46,16 +46,16 @@ static void a_split_archive_is_reassembled_exactly(void **state)
 		 */
 		"cd files && touch $(seq 600) && tar cf ../tar a $(seq 600)",
 		"tar cf tar -C files a && truncate -s 1100 tar", /* the archive ends in mid-block */
-		/* Only the extended header has the size, as for a file of 8 GiB. */
+		/* The size is only in the extended header, as it is for files of 8 GiB or more. */
 		("tar cf tar -C files -H pax --pax-option=size:=4 a && "
 		 "printf 00000000000 | dd of=tar bs=1 seek=1148 conv=notrunc status=none"),
-		/* An extended size applies only to the next entry. */
+		/* The size in an extended header applies only to the next entry. */
 		("seq 500 >files/b && tar cf tar -C files -H pax --pax-option=size:=4 a && "
 		 "truncate -s 2048 tar && tar c -C files b >>tar"),
 		/* The size has leading spaces. */
 		("tar cf tar -C files a && "
 		 "printf '   ' | dd of=tar bs=1 seek=124 conv=notrunc status=none"),
-		/* The entry is a contiguous file. */
+		/* The entry has tar type '7' ("contiguous file"). */
 		("tar cf tar -C files a && "
 		 "printf 7 | dd of=tar bs=1 seek=156 conv=notrunc status=none"),
 		/* A GNU header stores timestamps in the field that ustar uses for a name prefix. */
@@ -131,7 +131,7 @@ static void archives_that_cannot_be_reproduced_are_recognized(void **state)
 		const char *name;
 		size_t size;
 		const char *payload;
-		int expected; /* the result of rebuilding, if one empty file ("last") follows */
+		int expected; /* the result of rebuilding this entry plus an empty file, "last" */
 	} rows[] = {
 		{'0', "first", 0, NULL, 0},
 		{'0', "./last", 0, NULL, SW_EUNSUPP},
@@ -190,15 +190,15 @@ static void an_archive_with_a_negative_size_cannot_be_reproduced(void **state)
 
 static void a_repeated_name_is_found_among_thousands(void **state)
 {
-	enum { NAMES = 3000 };
+	enum { N_NAMES = 3000 };
 	char dir[] = "/tmp/test_split.XXXXXX";
 	struct img_split *s;
 
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
 	assert_int_equal(img_split_new("split", &s, NULL), 0);
-	for (int i = 0; i <= NAMES; i++) {
-		sw_autofree char *name = sw_asprintf("%d", i % NAMES);
+	for (int i = 0; i <= N_NAMES; i++) {
+		sw_autofree char *name = sw_asprintf("%d", i % N_NAMES);
 
 		add_entry(s, '0', name, 0, NULL);
 	}

@@ -5,12 +5,12 @@
  * lib/transcript.h) use these commands:
  *
  *     load TEXT         loads TEXT as a stack file
- *     service TEXT      loads a file with one service, "a", with an image and the keys in TEXT
+ *     service TEXT      loads a file whose only service, "a", has an image and the keys in TEXT
  *     file NAME TEXT    creates a file that the next load can use
  *     --OPTION VALUE    parses the value of a command-line option
  *
  * For "load" and "service", TEXT may be two files to merge, separated by " + ". The output shows
- * how the result differs from a stack with only the bare service: "a" with nothing but its image.
+ * how the result differs from a stack whose only service, "a", has nothing but an image.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -42,8 +42,8 @@ static void print_build(const struct compose_build *b, struct sw_buf *out)
 }
 
 /*
- * Prints how the stack differs from one with only the bare service. As a side effect, removes the
- * services from `s`.
+ * Prints how the stack differs from one whose only service has nothing but an image. As a side
+ * effect, removes the services from `s`.
  */
 static void print_stack(Pb__StackSpec *s, struct sw_buf *out)
 {

@@ -2,10 +2,10 @@
 // with: lib/sandbox.c lib/transcript.c
 /*
  * Loading stack files from disk, tested with the transcripts in data/stack_loading (see
- * lib/sandbox.h). "config ARGUMENTS" prints the merged file, and "load ARGUMENTS" prints what a
- * deployment needs besides the specs. An argument is a file, an option, or NAME=VALUE for an
- * environment variable. "--in FOLDER" sets the working folder, and "<FILE" redirects standard
- * input.
+ * lib/sandbox.h). "config ARGUMENTS" prints the merged file, and "load ARGUMENTS" prints the
+ * stack's name, its builds, and the source positions of its objects and relative bind mounts. An
+ * argument is a file, an option, or NAME=VALUE for an environment variable. "--in FOLDER" sets the
+ * working folder, and "<FILE" redirects standard input.
  */
 #include "base/assert.h"
 #include "base/mem.h"

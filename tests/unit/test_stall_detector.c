@@ -30,7 +30,7 @@ static void stalls_of_a_second_or_more_add_up(void **state)
 	(void)state;
 	uv_loop_init(&loop);
 	sw_stall_detector_start(&detector, &loop);
-	/* The timer does not normally keep the loop alive, so the test references it. */
+	/* The timer does not normally keep the loop alive, so the test calls uv_ref on it. */
 	assert_false(uv_loop_alive(&loop));
 	uv_ref((uv_handle_t *)&detector.timer.uv);
 	assert_int_equal(total_stall_after_late_tick(&detector, &loop, 999), 0);

@@ -7,7 +7,7 @@
 #include "manager/leader/rules.h"
 #include "tests/unit/leader_world.h"
 
-static const char *broken_rule(Pb__Kind kind, void *old, void *next)
+static const char *find_broken_rule(Pb__Kind kind, void *old, void *next)
 {
 	struct store_change c = {.kind = kind, .old = old, .new = next};
 
@@ -44,7 +44,7 @@ static void the_state_of_a_task_only_advances(void **state)
 		next.desired = (Pb__TaskState)changes[i].desired;
 		next.slot = changes[i].slot;
 		next.node_id = changes[i].node_id;
-		rule = broken_rule(PB__KIND__KIND_TASK, &old, &next);
+		rule = find_broken_rule(PB__KIND__KIND_TASK, &old, &next);
 		if (changes[i].rule == NULL)
 			assert_null(rule);
 		else
@@ -52,15 +52,16 @@ static void the_state_of_a_task_only_advances(void **state)
 	}
 	next = old;
 	next.service_id = 9;
-	assert_string_equal(broken_rule(PB__KIND__KIND_TASK, &old, &next),
+	assert_string_equal(find_broken_rule(PB__KIND__KIND_TASK, &old, &next),
 			    "a task must stay in its slot");
-	assert_null(broken_rule(PB__KIND__KIND_EVENT, &old, &next)); /* this kind has no rules */
+	/* Events have no rules. */
+	assert_null(find_broken_rule(PB__KIND__KIND_EVENT, &old, &next));
 	old.node_id = 0;
 	next = old;
 	next.node_id = 7;
-	assert_null(broken_rule(PB__KIND__KIND_TASK, &old, &next)); /* the task is placed */
-	assert_null(broken_rule(PB__KIND__KIND_TASK, NULL, &next));
-	assert_null(broken_rule(PB__KIND__KIND_TASK, &old, NULL));
+	assert_null(find_broken_rule(PB__KIND__KIND_TASK, &old, &next)); /* the first placement */
+	assert_null(find_broken_rule(PB__KIND__KIND_TASK, NULL, &next));
+	assert_null(find_broken_rule(PB__KIND__KIND_TASK, &old, NULL));
 }
 
 static void a_virtual_address_never_changes(void **state)
@@ -77,14 +78,14 @@ static void a_virtual_address_never_changes(void **state)
 	old.n_vips = next.n_vips = 1;
 	old.vips = &old_vip;
 	next.vips = &new_vip;
-	assert_null(broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
+	assert_null(find_broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
 	new_vip->address = 101;
-	assert_non_null(broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
+	assert_non_null(find_broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
 	spec.endpoint_mode = PB__ENDPOINT_MODE__ENDPOINT_DNSRR;
-	assert_null(broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
+	assert_null(find_broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
 	spec.endpoint_mode = PB__ENDPOINT_MODE__ENDPOINT_VIP;
 	new_vip->network_id = 6; /* the service moves to another network */
-	assert_null(broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
+	assert_null(find_broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
 }
 
 static void node_numbers_and_subnets_never_change(void **state)
@@ -94,23 +95,23 @@ static void node_numbers_and_subnets_never_change(void **state)
 
 	(void)state;
 	renumbered.number = 2;
-	assert_null(broken_rule(PB__KIND__KIND_NODE, &node, &renumbered));
+	assert_null(find_broken_rule(PB__KIND__KIND_NODE, &node, &renumbered));
 	node.number = 1;
-	assert_non_null(broken_rule(PB__KIND__KIND_NODE, &node, &renumbered));
+	assert_non_null(find_broken_rule(PB__KIND__KIND_NODE, &node, &renumbered));
 	changed.prefix = 24;
 	changed.subnet = 0x0a000000;
 	changed.vni = 4097;
-	assert_null(broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
+	assert_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
 	net = changed;
-	assert_null(broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
+	assert_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
 	changed.prefix = 25;
-	assert_non_null(broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
+	assert_non_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
 	changed = net;
 	changed.subnet = 0x0a000100;
-	assert_non_null(broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
+	assert_non_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
 	changed = net;
 	changed.vni = 4098;
-	assert_non_null(broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
+	assert_non_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
 }
 
 /*

@@ -21,7 +21,7 @@ static void a_task_without_connections_stops_at_once(void **state)
 	assert_int_equal(d.next_poll_ms, 0);
 }
 
-/* Polls at the agent's interval; returns the time at which the signal is sent. */
+/* Polls as often as the agent does; returns the time at which the signal is sent. */
 static uint64_t poll_until_stop(struct stop_delay *d, uint64_t now_ms, uint64_t accepted,
 				unsigned queue_length)
 {

@@ -143,7 +143,7 @@ static void references_resolve_by_id_then_name_then_prefix(void **state)
 	store_free(s);
 }
 
-static void a_prefix_matches_the_last_id_in_its_range_and_an_id_wins_over_a_name(void **state)
+static void a_prefix_matches_even_its_highest_id_and_ids_take_precedence_over_names(void **state)
 {
 	enum { HIGHEST_ID = 2 * 36 - 1 }; /* 000000000001z, the highest ID with the prefix below */
 	struct store *s = store_with_service(HIGHEST_ID, "web");
@@ -330,7 +330,7 @@ static void watcher_on_reset(void *arg)
 	++*(int *)arg;
 }
 
-/* Watchers must be told, because they keep pointers to objects that a restore frees. */
+/* Watchers keep pointers to objects that a restore frees, so they must be told about a restore. */
 static void watchers_are_notified_of_a_restored_snapshot(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *restored = store_new();
@@ -428,7 +428,7 @@ static void a_snapshot_with_an_invalid_row_is_reported_as_damaged(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(frames); i++) {
-		/* The invalid row is followed by a byte that is not a frame. */
+		/* One stray byte follows the invalid row. */
 		memset(data + n, 0, sizeof data - n);
 		memcpy(data + n, frames[i], sizeof frames[i]);
 		assert_int_equal(store_restore(s, data, n + 4 + frames[i][0] + 1, &err),
@@ -438,7 +438,7 @@ static void a_snapshot_with_an_invalid_row_is_reported_as_damaged(void **state)
 	store_free(s);
 }
 
-/* Packs a row with an unknown field, as a later release would write it. */
+/* Packs a command whose only row has an unknown field, as if a later release had written it. */
 static size_t pack_row_with_unknown_field(uint8_t **ret, int kind)
 {
 	uint8_t extra[] = {0x80, 0x7d, 0x2a}; /* field 2000, a varint: 42 */
@@ -484,7 +484,7 @@ static void fields_of_a_newer_release_survive_an_edit(void **state)
 	store_free(s);
 }
 
-/* If this manager skipped the log entry, its state would differ from that of the other managers. */
+/* Skipping the log entry instead of stopping would make this manager diverge from the others. */
 static void an_object_of_an_unknown_kind_stops_the_manager(void **state)
 {
 	struct store *s = store_with_service(7, "web");
@@ -594,12 +594,12 @@ static void a_revocation_makes_managers_check_their_peers_again(void **state)
 static void an_edit_conflicts_with_a_removal_in_either_order(void **state)
 {
 	(void)state;
-	for (int removal_index = 0; removal_index < 2; removal_index++) {
+	for (int removal_tx_index = 0; removal_tx_index < 2; removal_tx_index++) {
 		struct store *s = store_with_service(7, "web");
 		struct store_tx *tx[] = {store_tx_new(s, 1), store_tx_new(s, 1)};
 
-		store_tx_remove(tx[removal_index], PB__KIND__KIND_SERVICE, 7);
-		store_tx_edit(tx[!removal_index], PB__KIND__KIND_SERVICE, 7);
+		store_tx_remove(tx[removal_tx_index], PB__KIND__KIND_SERVICE, 7);
+		store_tx_edit(tx[!removal_tx_index], PB__KIND__KIND_SERVICE, 7);
 		assert_int_equal(commit(s, tx[0]), 0);
 		assert_int_equal(commit(s, tx[1]), SW_ECONFLICT);
 		store_free(s);
@@ -636,7 +636,7 @@ static void a_snapshot_replaces_everything_and_must_be_intact(void **state)
 {
 	struct store *target = store_with_service(8, "old"), *source = store_with_service(7, "web");
 	struct store_snapshot *snapshot = store_snapshot_begin(source);
-	uint8_t data[256] = {0}, *row;
+	uint8_t data[256] = {0}, *row_id;
 	size_t n = store_snapshot_next(snapshot, data, sizeof data);
 
 	(void)state;
@@ -651,8 +651,8 @@ static void a_snapshot_replaces_everything_and_must_be_intact(void **state)
 	}
 	assert_int_equal(store_count(target, PB__KIND__KIND_SERVICE), 0);
 	/* Change the row's ID from 7 to 9. Only the digest can reveal this damage. */
-	row = memmem(data, n, "\7\0\0\0\0\0\0", 8);
-	*row = 9;
+	row_id = memmem(data, n, "\7\0\0\0\0\0\0", 8);
+	*row_id = 9;
 	assert_int_equal(store_restore(target, data, n, NULL), SW_ECORRUPT);
 	store_free(source);
 	store_free(target);
@@ -682,7 +682,7 @@ int main(void)
 		cmocka_unit_test(names_are_unique_but_can_be_reused_in_the_same_transaction),
 		cmocka_unit_test(references_resolve_by_id_then_name_then_prefix),
 		cmocka_unit_test(
-			a_prefix_matches_the_last_id_in_its_range_and_an_id_wins_over_a_name),
+			a_prefix_matches_even_its_highest_id_and_ids_take_precedence_over_names),
 		cmocka_unit_test(
 			removing_a_task_does_not_free_the_name_of_a_service_with_the_same_id),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),

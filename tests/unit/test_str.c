@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-static void a_number_must_be_in_range_with_nothing_around_it(void **state)
+static void a_number_must_be_in_range_and_have_no_extra_characters(void **state)
 {
 	static const char *const invalid[] = {"", "-", "1x", "1 ", " 1", "+1", "0x1", "11", "-6"};
 	uint64_t u = 0;
@@ -119,7 +119,7 @@ static void a_stale_errno_does_not_affect_parsing(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_number_must_be_in_range_with_nothing_around_it),
+		cmocka_unit_test(a_number_must_be_in_range_and_have_no_extra_characters),
 		cmocka_unit_test(malformed_hex_and_base64_are_refused),
 		cmocka_unit_test(text_is_truncated_at_a_character_boundary),
 		cmocka_unit_test(interface_names_must_be_short_and_safe_in_firewall_rules),

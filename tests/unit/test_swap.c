@@ -1,9 +1,9 @@
 // links: overlay
 /*
  * Changes nftables rules in the real kernel while clients connect, and checks that no connection is
- * refused. A packet that arrives just as new rules take effect may miss its map element in both the
- * old rules and the new. That is why each map lookup has a fallback rule, and why maps are never
- * recreated.
+ * refused. A packet that arrives just as new rules take effect may fail its map lookup in both the
+ * old ruleset and the new one. That is why each map lookup has a fallback rule, and why maps are
+ * never recreated.
  */
 #include "overlay/lb.h"
 #include "tests/unit/gate_world.h"
@@ -40,7 +40,7 @@ static struct client_results {
 	int last_errno;
 } * results;
 
-/** Starts a helper, in a new network namespace if `new_netns` is set. */
+/** Runs `body` in a helper process, which gets its own network namespace if `new_netns` is set. */
 static struct helper helper_start(bool new_netns, void (*body)(int in, int out))
 {
 	int in[2], out[2];
@@ -109,7 +109,7 @@ static void serve(int in, int out)
 	}
 }
 
-static void serve_at(const struct helper *h, struct in6_addr address, uint16_t port)
+static void start_serving_at(const struct helper *h, struct in6_addr address, uint16_t port)
 {
 	struct sockaddr_in6 a = make_sockaddr(address, port);
 	char byte;
@@ -214,7 +214,9 @@ static unsigned count_failures(struct fixture *f, struct in6_addr address, uint1
 	return results->failed;
 }
 
-/** A one-second kernel stall looks like a lost packet, so a run with failures is repeated once. */
+/**
+ * Retries once if any connection fails, because a one-second kernel stall looks like a lost packet.
+ */
 static void expect_no_failures(struct fixture *f, struct in6_addr address, uint16_t port,
 			       void (*change)(struct fixture *f, void *arg, unsigned round),
 			       void *arg)
@@ -246,7 +248,7 @@ static void apply_backends(struct fixture *f, struct vip_fixture *v, unsigned ro
 }
 
 /** Drains the third task in even rounds, and restores it in odd rounds. */
-static void change_backends(struct fixture *f, void *arg, unsigned round)
+static void toggle_one_backend(struct fixture *f, void *arg, unsigned round)
 {
 	struct vip_fixture *v = arg;
 
@@ -255,12 +257,12 @@ static void change_backends(struct fixture *f, void *arg, unsigned round)
 }
 
 /** Scales from three tasks to one and back. */
-static void change_two_backends(struct fixture *f, void *arg, unsigned round)
+static void toggle_two_backends(struct fixture *f, void *arg, unsigned round)
 {
 	struct vip_fixture *v = arg;
 
 	put_task(&v->seen, WEB, 2, VIP + 2, round % 4 >= 2);
-	change_backends(f, v, round);
+	toggle_one_backend(f, v, round);
 }
 
 /** Adds another service, with up to three tasks, and later removes it. */
@@ -288,13 +290,13 @@ static void no_connection_is_refused_while_load_balancing_rules_change(void **st
 	for (uint32_t i = 1; i <= 3; i++) {
 		run("ip address add 10.9.1.%u/32 dev lo", i + 1);
 		f->servers[f->n_servers++] = helper_start(false, serve);
-		serve_at(&f->servers[i - 1], addr_mapped(VIP + i), PORT);
+		start_serving_at(&f->servers[i - 1], addr_mapped(VIP + i), PORT);
 		put_task(&v.seen, WEB, i, VIP + i, false);
 	}
 	f->client = helper_start(false, connect_repeatedly);
 	apply_backends(f, &v, 1);
-	expect_no_failures(f, addr_mapped(VIP), PORT, change_backends, &v);
-	expect_no_failures(f, addr_mapped(VIP), PORT, change_two_backends, &v);
+	expect_no_failures(f, addr_mapped(VIP), PORT, toggle_one_backend, &v);
+	expect_no_failures(f, addr_mapped(VIP), PORT, toggle_two_backends, &v);
 	expect_no_failures(f, addr_mapped(VIP), PORT, change_other_service, &v);
 	lb_free(v.lb);
 	view_free(v.seen.view);
@@ -331,7 +333,7 @@ static void set_up_gate_network(struct fixture *f)
 	run("nsenter -t %d -n sh -c 'ip link set eth0 up && ip route add default via 172.18.0.1 && "
 	    "ip route add default via %s'",
 	    f->servers[0].pid, addr_text(ADDR_IPV6, GATEWAY).s);
-	serve_at(&f->servers[0], in6addr_any, PORT);
+	start_serving_at(&f->servers[0], in6addr_any, PORT);
 }
 
 static void apply_gate(struct fixture *f, struct gate_world *g, unsigned round)
@@ -373,7 +375,7 @@ static void change_nodes(struct fixture *f, void *arg, unsigned round)
 	apply_gate(f, g, round);
 }
 
-/** Moves the port from one service to another in one update. */
+/** Moves the published port from one service to another in one update. */
 static void move_port(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
@@ -383,7 +385,7 @@ static void move_port(struct fixture *f, void *arg, unsigned round)
 	apply_gate(f, g, round);
 }
 
-/** Moves the port to a new service and removes the old service in the same update. */
+/** Moves the published port to a new service and removes the old service in the same update. */
 static void replace_port_owner(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
@@ -395,7 +397,7 @@ static void replace_port_owner(struct fixture *f, void *arg, unsigned round)
 	apply_gate(f, g, round);
 }
 
-/** Takes over the rules, as a restarted agent does. */
+/** Takes over the gate's existing rules, as a restarted agent does. */
 static void take_over_gate(struct fixture *f, void *arg, unsigned round)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
@@ -441,8 +443,8 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 /* ---- published ports: the host ---- */
 
 /**
- * Adds or removes a second published port. The base rules are reloaded too if `keep_base` is NULL;
- * any other pointer serves as "true".
+ * Adds or removes a second published port. `keep_base` is used as a boolean: if it is NULL, the
+ * base NAT rules are reloaded too.
  */
 static void change_host_ports(struct fixture *f, void *keep_base, unsigned round)
 {
@@ -480,7 +482,7 @@ static void no_connection_is_refused_while_host_ports_change(void **state)
 	run("ip address add 10.9.1.1/32 dev lo");
 	run("ip address add 198.18.0.%d/32 dev lo", SELF);
 	f->servers[f->n_servers++] = helper_start(false, serve);
-	serve_at(&f->servers[0], addr_mapped(plan_identity_address(SELF)), PUBLISHED);
+	start_serving_at(&f->servers[0], addr_mapped(plan_identity_address(SELF)), PUBLISHED);
 	f->client = helper_start(false, connect_repeatedly);
 	change_host_ports(f, NULL, 0);
 	expect_no_failures(f, addr_mapped(VIP), PUBLISHED, change_host_ports, f);

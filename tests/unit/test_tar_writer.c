@@ -1,5 +1,8 @@
 // links: image
-/* Our tar writer. Its output is read back with libarchive. */
+/*
+ * Our tar writer. Its output is read back with libarchive. The entry types used here are '0'
+ * (file), '2' (symbolic link) and '5' (folder).
+ */
 #include "base/buf.h"
 #include "base/mem.h"
 #include "runtime/image/tar.h"
@@ -20,7 +23,7 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 	return sw_buf_add(ctx, p, n) ? 0 : SW_ETOOBIG;
 }
 
-/* In these tests, the entry type '0' is a file, '2' a symbolic link and '5' a folder. */
+/* Checks that libarchive reads the entry back unchanged. */
 static void assert_round_trips(const struct img_tar_entry *e)
 {
 	sw_auto(sw_buf) struct sw_buf bytes = SW_BUF_INIT(1 << 16);
@@ -40,7 +43,7 @@ static void assert_round_trips(const struct img_tar_entry *e)
 	archive_read_free(reader);
 }
 
-/* The digest of a layer depends on every byte, even those that readers ignore. */
+/* The digest of a layer depends on every byte, even those that tar readers ignore. */
 static void headers_are_written_in_one_canonical_form(void **state)
 {
 	/* Offsets in a tar header. */

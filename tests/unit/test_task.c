@@ -1,8 +1,8 @@
 // links: agent_task
 /*
  * The lifecycle of a task on its node, from assignment to removal. Images, networks and containers
- * are simulated: fixture->calls records the requests that a task makes, and the test answers them.
- * Everything else is the agent's real code.
+ * are simulated: `fixture->calls` records the requests that a task makes, and the test answers
+ * them. Everything else is the agent's real code.
  */
 #include "agent/task/task.h"
 #include "base/clock.h"
@@ -34,7 +34,7 @@ struct rt_container {
 	bool removing; /* a removal or reset was requested, and its callback has not returned */
 };
 
-/* Each test has its own fixture. Tasks are never freed, so neither are their fixtures. */
+/* Each test has its own fixture. Tasks are never freed, so the fixtures are not freed either. */
 static struct fixture {
 	struct fixture *previous; /* keeps earlier fixtures from being reported as leaks */
 	uv_loop_t loop;
@@ -319,7 +319,7 @@ struct desired_task {
  * Assigns one or two tasks of a service in one message. If they use a secret, the message is a
  * snapshot, like the first message of a session.
  */
-static void assign_all(const struct desired_task *desired, size_t n)
+static void assign_tasks(const struct desired_task *desired_tasks, size_t n)
 {
 	Pb__SecretSpec secret_spec = PB__SECRET_SPEC__INIT;
 	Pb__Secret secret = PB__SECRET__INIT, *secrets[] = {&secret};
@@ -349,11 +349,11 @@ static void assign_all(const struct desired_task *desired, size_t n)
 	revision.task = &spec;
 	for (size_t i = 0; i < n; i++) {
 		pb__task__init(&stored[i]);
-		stored[i].id = desired[i].id;
+		stored[i].id = desired_tasks[i].id;
 		stored[i].service_id = SERVICE_ID;
 		stored[i].revision_id = revision.id;
-		stored[i].slot = desired[i].slot;
-		stored[i].desired = desired[i].desired;
+		stored[i].slot = desired_tasks[i].slot;
+		stored[i].desired = desired_tasks[i].desired;
 		pb__task_assignment__init(&assignments[i]);
 		assignments[i].task = &stored[i];
 		tasks[i] = &assignments[i];
@@ -367,7 +367,7 @@ static void assign_all(const struct desired_task *desired, size_t n)
 
 static void assign(uint64_t task_id, uint32_t slot, Pb__TaskState desired)
 {
-	assign_all(&(struct desired_task){task_id, slot, desired}, 1);
+	assign_tasks(&(struct desired_task){task_id, slot, desired}, 1);
 }
 
 static void unassign(uint64_t task_id)
@@ -547,7 +547,10 @@ static void an_image_is_pulled_according_to_the_policy(void **state)
 	}
 }
 
-/* Other tasks may share the pull, so the pull continues, but this task ignores the result. */
+/*
+ * A pull continues after its task is stopped, since other tasks may share it. The stopped task
+ * ignores the result.
+ */
 static void a_task_that_is_stopped_during_its_pull_gets_no_container(void **state)
 {
 	(void)state;
@@ -565,7 +568,7 @@ static void a_task_that_is_stopped_during_its_pull_gets_no_container(void **stat
  * The managers distinguish FAILED from REJECTED: a failed task's successor is prepared during the
  * restart delay, whereas a rejected task's successor is prepared only after the delay.
  */
-static void an_error_after_the_process_started_fails_the_task(void **state)
+static void an_error_while_starting_the_process_fails_the_task(void **state)
 {
 	struct rt_container *c = prepare_task(5, 1);
 	struct sw_error err;
@@ -579,7 +582,7 @@ static void an_error_after_the_process_started_fails_the_task(void **state)
 	assert_non_null(strstr(fixture->message, "no such program"));
 }
 
-static void a_task_whose_process_never_started_is_rejected(void **state)
+static void a_task_whose_container_cannot_be_created_is_rejected(void **state)
 {
 	struct rt_container *c = prepare_task(5, 1);
 	struct sw_error err;
@@ -630,8 +633,8 @@ static void a_task_that_exits_while_unhealthy_counts_as_failed(void **state)
 }
 
 /*
- * The container keeps its files and networks: the image is not pulled again, nor are the networks
- * joined again.
+ * A container that is restarted in place keeps its files and networks: the image is not pulled
+ * again, nor are the networks joined again.
  */
 static void a_container_that_exits_is_restarted_in_place(void **state)
 {
@@ -693,8 +696,8 @@ static void a_restart_in_place_waits_for_the_secrets(void **state)
 }
 
 /*
- * If the program were stopped earlier, it would close its sockets, and the kernel would reset the
- * connections still in the accept queue.
+ * A program closes its sockets when it stops, and the kernel then resets any connections still in
+ * the accept queue.
  */
 static void a_stop_waits_until_the_accept_queue_is_empty(void **state)
 {
@@ -717,7 +720,8 @@ static void a_task_that_had_no_connections_stops_at_once(void **state)
 }
 
 /*
- * The container's processes may be stuck waiting for a file server that is only temporarily down.
+ * Removal can fail temporarily, such as when a container's processes are stuck waiting for a file
+ * server that is down.
  */
 static void a_failed_container_removal_is_retried(void **state)
 {
@@ -742,7 +746,7 @@ static void a_failed_container_removal_is_retried(void **state)
 	assert_false(sw_path_exists(record_path));
 }
 
-/* The two containers must not use the slot's volumes at the same time. */
+/* An old task and its replacement must not use the slot's volumes at the same time. */
 static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 {
 	static const struct {
@@ -772,7 +776,7 @@ static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 	}
 }
 
-/* The order of the tasks in the message does not matter. */
+/* One message stops the old task and starts the new one. The order of their IDs must not matter. */
 static void a_task_waits_for_a_predecessor_stopped_by_the_same_message(void **state)
 {
 	for (uint64_t next_id = 4; next_id <= 6; next_id += 2) { /* a lower ID, then a higher one */
@@ -787,7 +791,7 @@ static void a_task_waits_for_a_predecessor_stopped_by_the_same_message(void **st
 		fixture->join_done(fixture->join_arg, "/ns", NULL);
 		expect_calls("create");
 		complete_op(fixture->containers, NULL);
-		assign_all(both, 2);
+		assign_tasks(both, 2);
 		expect_calls("stop");
 		expect_no_calls();
 		exit_container(old, 0);
@@ -861,8 +865,8 @@ int main(void)
 		TEST(a_task_pulls_its_image_joins_its_networks_and_starts),
 		cmocka_unit_test(an_image_is_pulled_according_to_the_policy),
 		TEST(a_task_that_is_stopped_during_its_pull_gets_no_container),
-		TEST(an_error_after_the_process_started_fails_the_task),
-		TEST(a_task_whose_process_never_started_is_rejected),
+		TEST(an_error_while_starting_the_process_fails_the_task),
+		TEST(a_task_whose_container_cannot_be_created_is_rejected),
 		cmocka_unit_test(a_task_that_exits_while_unhealthy_counts_as_failed),
 		TEST(a_container_that_exits_is_restarted_in_place),
 		TEST(a_restart_in_place_waits_for_the_secrets),

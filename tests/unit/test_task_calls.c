@@ -1,9 +1,9 @@
 // links: agent_call
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * The agent's calls that access a task: exec, attach, cp, port forwarding, logs, events and port
- * checks. The transcripts in data/task_calls (see lib/script.h for their format) act as both the
- * caller and the process inside the task.
+ * The RPCs through which the agent gives access to a task: exec, attach, cp, port forwarding, logs,
+ * events and port checks. The transcripts in data/task_calls (see lib/script.h for their format)
+ * play the roles of both the caller and the process inside the task.
  */
 #include "agent/call/call.h"
 #include "agent/call/journal.h"
@@ -247,7 +247,7 @@ void port_probe(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results
 
 /* ---- commands ---- */
 
-static void do_container(char *args)
+static void do_edit_container(char *args)
 {
 	msg_text_edit(container, args);
 }
@@ -264,12 +264,12 @@ static void do_event(char *args)
 				    (enum task_event)i);
 }
 
-static void do_out(char *args)
+static void do_write_stdout(char *args)
 {
 	SW_ASSERT(write(stdio_fds[OUT], args, strlen(args)) > 0);
 }
 
-static void do_err(char *args)
+static void do_write_stderr(char *args)
 {
 	SW_ASSERT(write(stdio_fds[ERR], args, strlen(args)) > 0);
 }
@@ -293,7 +293,7 @@ static void do_close(char *args)
 		set_stdio_fd(i, -1);
 }
 
-static void do_terminal(char *args)
+static void do_open_terminal(char *args)
 {
 	struct termios modes;
 	int master;
@@ -307,7 +307,7 @@ static void do_terminal(char *args)
 	process_ops->on_terminal(master, process_ctx);
 }
 
-static void do_size(char *args)
+static void do_print_size(char *args)
 {
 	struct winsize size;
 
@@ -323,7 +323,7 @@ static void do_exit(char *args)
 	process_ops->on_end(&end, take_ptr(&process_ctx));
 }
 
-static void do_helper(char *args)
+static void do_end_helper(char *args)
 {
 	if (!sw_streq(args, "killed"))
 		SW_ASSERT(write(helper_socket, args, 1) == 1);
@@ -340,7 +340,7 @@ static void do_log(char *args)
 	dprintf(fd, "1970-01-01T00:00:%s.000000000Z %s\n", seconds, args);
 }
 
-static void do_leaks(char *args)
+static void do_count_leaks(char *args)
 {
 	static int baseline;
 	int n_open = 0;
@@ -355,18 +355,18 @@ static void do_leaks(char *args)
 }
 
 static const struct transcript_command commands[] = {
-	{"container", do_container}, /* FIELDS: edits the only container (task "a") */
-	{"event", do_event},         /* NAME: adds the event to the journal */
-	{"out", do_out},             /* TEXT: the process writes TEXT to stdout */
-	{"err", do_err},             /* TEXT: the process writes TEXT to stderr */
-	{"read", do_read},           /* the process reads its input */
-	{"close", do_close},         /* the process closes its files */
-	{"terminal", do_terminal},   /* the process gets its terminal */
-	{"size", do_size},           /* prints the size of the terminal */
-	{"exit", do_exit},     /* CODE: the process exits; 127 means that it could not start */
-	{"helper", do_helper}, /* CODE|killed: swarm-tar exits, and the agent reaps it */
-	{"log", do_log},       /* SECONDS STREAM F|P TEXT: logs a full or partial line */
-	{"leaks", do_leaks},   /* counts the files and handles that the agent left open */
+	{"container", do_edit_container}, /* FIELDS: edits the only container (task "a") */
+	{"event", do_event},              /* NAME: adds the event to the journal */
+	{"out", do_write_stdout},         /* TEXT: the process writes TEXT to stdout */
+	{"err", do_write_stderr},         /* TEXT: the process writes TEXT to stderr */
+	{"read", do_read},                /* the process reads its input */
+	{"close", do_close},              /* the process closes its files */
+	{"terminal", do_open_terminal},   /* the process gets its terminal */
+	{"size", do_print_size},          /* prints the size of the terminal */
+	{"exit", do_exit},         /* CODE: the process exits; 127 means that it could not start */
+	{"helper", do_end_helper}, /* CODE|killed: swarm-tar exits, and the agent reaps it */
+	{"log", do_log},           /* SECONDS STREAM F|P TEXT: logs a full or partial line */
+	{"leaks", do_count_leaks}, /* counts the files and handles that the agent left open */
 	{0},
 };
 
@@ -395,6 +395,6 @@ int main(void)
 	container = msg_text_read(&pb__container__descriptor,
 				  "assignment { service_name: web task { id: a service_id: s } } "
 				  "status { } revision { task { container { } } }");
-	do_leaks(NULL);
+	do_count_leaks(NULL);
 	return script_replay(&(struct script){"task_calls", methods, commands, &env});
 }

@@ -17,7 +17,7 @@ static struct {
 	void *ctx;
 	unsigned n_starts, n_stops;
 } process;
-/* If set, this array receives duplicates of the next process's stdout and stderr. */
+/* If not NULL, receives duplicates of the stdout and stderr descriptors of the next process. */
 static int *output_fds;
 static size_t received_bytes[2]; /* from stdout and from stderr */
 
@@ -170,7 +170,7 @@ static void timer_on_tick(uv_timer_t *t)
 	++*(unsigned *)t->data;
 }
 
-/* The pipes stay open, as if the command had left a child process running. */
+/* The output pipes stay open after the command exits, as if it had left a child process running. */
 static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 {
 	static const char chunk[4096];
@@ -197,8 +197,8 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	}
 	end_process(3);
 	/*
-	 * Timers fire in order, so the agent's 200 ms wait for the last output ends before this
-	 * timer fires.
+	 * The agent waits 200 ms for a command's last output. Timers fire in order, so that wait is
+	 * over by the time this one fires.
 	 */
 	uv_timer_init(&w->loop, &timer);
 	timer.data = &ticks;

@@ -18,33 +18,33 @@ static struct {
 	int listen_fd, netns_fd;
 	int blocker_fd; /* a connection that fills the listen queue, or -1 */
 	char received[20];
-} service;
+} task_server;
 
 struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t task_id,
 					     struct sw_error *err)
 {
 	(void)tasks, (void)task_id, (void)err;
-	return (struct rt_container *)&service;
+	return (struct rt_container *)&task_server;
 }
 
 int rt_inside_open_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	(void)c, (void)err;
-	*ret_fd = dup(service.netns_fd);
+	*ret_fd = dup(task_server.netns_fd);
 	return 0;
 }
 
-/* The service's socket is in a separate network namespace, like a task's socket. */
+/* Opens the server's socket in a separate network namespace, as if it were inside a task. */
 static void open_listener(bool is_busy)
 {
 	sw_autoclose int original_netns = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
 	struct ifreq up = {.ifr_name = "lo", .ifr_flags = IFF_UP};
 
 	assert_int_equal(unshare(CLONE_NEWNET), 0);
-	service.netns_fd = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
-	service.listen_fd = socket(AF_INET, SOCK_STREAM, 0);
-	service.blocker_fd = is_busy ? socket(AF_INET, SOCK_STREAM, 0) : -1;
-	assert_int_equal(ioctl(service.listen_fd, SIOCSIFFLAGS, &up), 0);
+	task_server.netns_fd = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
+	task_server.listen_fd = socket(AF_INET, SOCK_STREAM, 0);
+	task_server.blocker_fd = is_busy ? socket(AF_INET, SOCK_STREAM, 0) : -1;
+	assert_int_equal(ioctl(task_server.listen_fd, SIOCSIFFLAGS, &up), 0);
 	assert_int_equal(setns(original_netns, CLONE_NEWNET), 0);
 }
 
@@ -55,16 +55,17 @@ static void *serve(void *arg)
 	int fd;
 
 	(void)arg;
-	if (service.blocker_fd >= 0) {
-		uv_sleep(1500); /* the service is busy until after TCP's first retransmission */
-		close(accept(service.listen_fd, NULL, NULL));
-		close(service.blocker_fd);
+	if (task_server.blocker_fd >= 0) {
+		uv_sleep(1500); /* the server is busy until after TCP's first retransmission */
+		close(accept(task_server.listen_fd, NULL, NULL));
+		close(task_server.blocker_fd);
 	}
-	fd = accept(service.listen_fd, NULL, NULL);
-	memset(service.received, 0, sizeof service.received);
+	fd = accept(task_server.listen_fd, NULL, NULL);
+	memset(task_server.received, 0, sizeof task_server.received);
 	assert_int_equal(write(fd, "hello", 5), 5);
 	shutdown(fd, SHUT_WR);
-	for (ssize_t r; (r = read(fd, service.received + n, sizeof service.received - 1 - n)) > 0;)
+	for (ssize_t r;
+	     (r = read(fd, task_server.received + n, sizeof task_server.received - 1 - n)) > 0;)
 		n += (size_t)r;
 	close(fd);
 	return NULL;
@@ -105,11 +106,12 @@ static void forward_one_connection(struct world *w, bool is_busy)
 	if (geteuid() != 0)
 		skip();
 	open_listener(is_busy);
-	assert_int_equal(bind(service.listen_fd, (struct sockaddr *)&address, len), 0);
-	assert_int_equal(getsockname(service.listen_fd, (struct sockaddr *)&address, &len), 0);
-	assert_int_equal(listen(service.listen_fd, is_busy ? 0 : 1), 0);
+	assert_int_equal(bind(task_server.listen_fd, (struct sockaddr *)&address, len), 0);
+	assert_int_equal(getsockname(task_server.listen_fd, (struct sockaddr *)&address, &len), 0);
+	assert_int_equal(listen(task_server.listen_fd, is_busy ? 0 : 1), 0);
 	if (is_busy)
-		assert_int_equal(connect(service.blocker_fd, (struct sockaddr *)&address, len), 0);
+		assert_int_equal(connect(task_server.blocker_fd, (struct sockaddr *)&address, len),
+				 0);
 	assert_int_equal(pthread_create(&thread, NULL, serve, NULL), 0);
 	w->server = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->server, "127.0.0.1:0");
@@ -122,7 +124,7 @@ static void forward_one_connection(struct world *w, bool is_busy)
 	request.start = &start;
 	s = rpc_call(w->channel, &served_methods[0], 0, &ops, w);
 	assert_true(rpc_stream_send(s, &request.base));
-	run_until(w, &w->messages, 1); /* until the service has half-closed the connection */
+	run_until(w, &w->messages, 1); /* until the server has half-closed the connection */
 	assert_int_equal(w->bytes_received, 5);
 	request.part_case = PB__FORWARD_REQUEST__PART_DATA;
 	request.data = (ProtobufCBinaryData){3, (uint8_t *)"bye"};
@@ -132,9 +134,9 @@ static void forward_one_connection(struct world *w, bool is_busy)
 	run_until(w, &w->client_ends, 1);
 	assert_int_equal(w->client_status.code, 0);
 	pthread_join(thread, NULL);
-	assert_string_equal(service.received, "bye");
-	close(service.listen_fd);
-	close(service.netns_fd);
+	assert_string_equal(task_server.received, "bye");
+	close(task_server.listen_fd);
+	close(task_server.netns_fd);
 }
 
 static void each_direction_is_closed_separately(void **state)

@@ -16,8 +16,8 @@ static struct {
 	char log_path[MAX_TASKS][80]; /* each path doubles as the task's container pointer */
 	size_t n;
 	bool all_ended;
-	unsigned n_scans;       /* in follow mode, one scan per loop iteration */
-	unsigned n_first_reads; /* log reads during the first scan (each calls tasks_task_ended) */
+	unsigned n_scans; /* calls of tasks_each_container; one per loop iteration when following */
+	unsigned n_first_reads; /* log reads in the first scan, counted in tasks_task_ended */
 } tasks;
 
 const char *rt_log_path(const struct rt_container *c)
@@ -142,7 +142,7 @@ static int fixture_setup(void **state)
 	return setup(state);
 }
 
-static void tail_applies_to_each_task(void **state)
+static void the_tail_limit_applies_to_each_task_separately(void **state)
 {
 	struct world *w = *state;
 	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
@@ -223,7 +223,7 @@ static void a_long_log_arrives_in_full(void **state)
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 
-static bool is_open(const char *path)
+static bool is_file_open(const char *path)
 {
 	for (int fd = 0; fd < 256; fd++) {
 		sw_autofree char *link = sw_asprintf("/proc/self/fd/%d", fd);
@@ -255,11 +255,11 @@ static void the_log_of_a_removed_task_is_closed(void **state)
 	tasks.n = 1;
 	tasks.all_ended = true;
 	run_until(w, &received.lines, 4);
-	assert_true(is_open(tasks.log_path[0]));
-	assert_false(is_open(tasks.log_path[1]));
+	assert_true(is_file_open(tasks.log_path[0]));
+	assert_false(is_file_open(tasks.log_path[1]));
 	rpc_stream_set_ops(s, NULL, NULL);
 	rpc_stream_cancel(s);
-	while (is_open(tasks.log_path[0]))
+	while (is_file_open(tasks.log_path[0]))
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
@@ -291,7 +291,8 @@ static void skipping_many_damaged_lines_yields_to_the_loop(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(tail_applies_to_each_task, fixture_setup, teardown),
+		cmocka_unit_test_setup_teardown(the_tail_limit_applies_to_each_task_separately,
+						fixture_setup, teardown),
 		cmocka_unit_test_setup_teardown(following_logs_picks_up_new_tasks_and_final_lines,
 						fixture_setup, teardown),
 		cmocka_unit_test_setup_teardown(

@@ -1,7 +1,7 @@
 // links: base
 /*
- * Template rendering, and the position and reason given in each error. "The check" is the
- * check_only mode, which validates a template before its values are known.
+ * Template rendering, and the position and reason given in each error. In "check mode"
+ * (`check_only`), a template is validated before its values are known.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -23,7 +23,7 @@ static json_t *sample_data(void)
 			 "Unknown");
 }
 
-/* Returns "FUNCTION:KEY", or fails for the key "none". Counts its calls in `*arg`. */
+/* A fake lookup: yields "FUNCTION:KEY", or fails if the key is "none". Counts calls in `*arg`. */
 static int lookup(void *arg, const char *function, const char *key, json_t **ret,
 		  struct sw_error *err)
 {
@@ -61,10 +61,10 @@ static void assert_renders(const char *text, const char *expected)
 	sw_autofree char *checked = expand(text, true, &n_lookups);
 
 	assert_string_equal(rendered, expected);
-	assert_null(strstr(checked, "template:")); /* a valid template passes the check */
+	assert_null(strstr(checked, "template:")); /* check mode accepts it too */
 }
 
-static void assert_refused(const char *text, const char *expected)
+static void assert_render_fails(const char *text, const char *expected)
 {
 	unsigned n_lookups = 0;
 	sw_autofree char *message = expand(text, false, &n_lookups);
@@ -73,17 +73,17 @@ static void assert_refused(const char *text, const char *expected)
 }
 
 /*
- * Asserts that both rendering and the check refuse the template, and that the check performs no
- * lookups.
+ * Asserts that the template is refused both when rendered and in check mode, and that check mode
+ * performs no lookups.
  */
-static void assert_check_refuses(const char *text, const char *expected)
+static void assert_always_refused(const char *text, const char *expected)
 {
 	unsigned n_lookups = 0;
 	sw_autofree char *message = expand(text, true, &n_lookups);
 
 	assert_string_equal(message, expected);
 	assert_int_equal(n_lookups, 0);
-	assert_refused(text, expected);
+	assert_render_fails(text, expected);
 }
 
 static void text_and_fields_are_printed(void **state)
@@ -174,24 +174,24 @@ static void branches_and_loops_work(void **state)
 	assert_renders("{{if false}}{{lt 1 \"a\" | not}}{{end}}", "");
 }
 
-static void errors_name_their_position(void **state)
+static void errors_report_their_position(void **state)
 {
 	(void)state;
-	assert_check_refuses("{{.Nope}}", "template:1:3: can't evaluate field Nope");
-	assert_check_refuses("a\nbc {{ .Sub.Nope }}", "template:2:11: can't evaluate field Nope");
-	assert_check_refuses("{{.Name.X}}", "template:1:8: can't evaluate field X");
-	assert_check_refuses("a {{", "template:1:5: expected a value");
-	assert_check_refuses("{{.Name", "template:1:8: expected }}");
-	assert_check_refuses("{{nope}}", "template:1:3: function \"nope\" not defined");
-	assert_check_refuses("{{upper}}", "template:1:3: wrong number of args for upper");
-	assert_check_refuses("{{if .Name}}", "template:1:13: {{if}} without {{end}}");
-	assert_check_refuses("{{end}}", "template:1:8: unexpected {{end}}");
-	assert_check_refuses("{{\"a}}", "template:1:7: unterminated quoted string");
-	assert_check_refuses("{{/* a }}", "template:1:3: unclosed comment");
-	assert_check_refuses("{{$x}}", "template:1:3: undefined variable \"$x\"");
-	assert_check_refuses("{{env 1}}", "template:1:3: env: expected one string");
-	assert_check_refuses("{{env}}", "template:1:3: env: expected one string");
-	assert_check_refuses("{{.Name .Name}}", "template:1:9: expected }}");
+	assert_always_refused("{{.Nope}}", "template:1:3: can't evaluate field Nope");
+	assert_always_refused("a\nbc {{ .Sub.Nope }}", "template:2:11: can't evaluate field Nope");
+	assert_always_refused("{{.Name.X}}", "template:1:8: can't evaluate field X");
+	assert_always_refused("a {{", "template:1:5: expected a value");
+	assert_always_refused("{{.Name", "template:1:8: expected }}");
+	assert_always_refused("{{nope}}", "template:1:3: function \"nope\" not defined");
+	assert_always_refused("{{upper}}", "template:1:3: wrong number of args for upper");
+	assert_always_refused("{{if .Name}}", "template:1:13: {{if}} without {{end}}");
+	assert_always_refused("{{end}}", "template:1:8: unexpected {{end}}");
+	assert_always_refused("{{\"a}}", "template:1:7: unterminated quoted string");
+	assert_always_refused("{{/* a }}", "template:1:3: unclosed comment");
+	assert_always_refused("{{$x}}", "template:1:3: undefined variable \"$x\"");
+	assert_always_refused("{{env 1}}", "template:1:3: env: expected one string");
+	assert_always_refused("{{env}}", "template:1:3: env: expected one string");
+	assert_always_refused("{{.Name .Name}}", "template:1:9: expected }}");
 }
 
 static void unreached_branches_are_checked(void **state)
@@ -208,10 +208,10 @@ static void unreached_branches_are_checked(void **state)
 	assert_string_equal(unknown_function, "template:1:24: function \"nope\" not defined");
 	assert_null(strstr(null_value, "template:"));
 	/* Only rendering can detect this error, because it depends on the value. */
-	assert_refused("{{.Unknown.what}}", "template:1:11: can't evaluate field what");
+	assert_render_fails("{{.Unknown.what}}", "template:1:11: can't evaluate field what");
 }
 
-static void the_check_accepts_expressions_that_depend_on_unknown_values(void **state)
+static void check_mode_accepts_expressions_that_depend_on_unknown_values(void **state)
 {
 	static const char *const texts[] = {
 		"{{env .Unknown}}",
@@ -230,15 +230,15 @@ static void the_check_accepts_expressions_that_depend_on_unknown_values(void **s
 		if (strstr(result, "template:") != NULL)
 			fail_msg("%s: %s", texts[i], result);
 	}
-	assert_refused("{{env .Unknown}}", "template:1:3: env: expected one string");
-	assert_check_refuses("{{with (.Sub)}}{{.Nope}}{{end}}",
-			     "template:1:18: can't evaluate field Nope");
+	assert_render_fails("{{env .Unknown}}", "template:1:3: env: expected one string");
+	assert_always_refused("{{with (.Sub)}}{{.Nope}}{{end}}",
+			      "template:1:18: can't evaluate field Nope");
 }
 
 static void a_failed_lookup_fails_the_template(void **state)
 {
 	(void)state;
-	assert_refused("a{{secret \"none\"}}", "template:1:4: there is no secret \"none\"");
+	assert_render_fails("a{{secret \"none\"}}", "template:1:4: there is no secret \"none\"");
 }
 
 static void work_and_output_are_bounded(void **state)
@@ -249,18 +249,19 @@ static void work_and_output_are_bounded(void **state)
 	(void)state;
 	memset(text, 'x', sizeof text);
 	text[sizeof text - 1] = 0;
-	assert_refused(text, "template:1:400: the result is longer than 200 bytes");
+	assert_render_fails(text, "template:1:400: the result is longer than 200 bytes");
 	strcpy(text + 201, "{{1}}{{nope}}"); /* evaluation stops once the output is full */
-	assert_refused(text, "template:1:207: the result is too long");
+	assert_render_fails(text, "template:1:207: the result is too long");
 	for (int i = 0; i < 100; i++)
 		sw_buf_adds(&deep, "{{if true}}");
-	assert_check_refuses(sw_buf_str(&deep),
-			     "template:1:171: nested too deeply, or too complex");
+	assert_always_refused(sw_buf_str(&deep),
+			      "template:1:171: nested too deeply, or too complex");
 	sw_buf_reset(&deep);
 	sw_buf_adds(&deep, "{{");
 	for (int i = 0; i < 100; i++)
 		sw_buf_addc(&deep, '(');
-	assert_check_refuses(sw_buf_str(&deep), "template:1:18: nested too deeply, or too complex");
+	assert_always_refused(sw_buf_str(&deep),
+			      "template:1:18: nested too deeply, or too complex");
 	sw_buf_fini(&deep);
 }
 
@@ -286,7 +287,7 @@ static void a_missing_field_is_an_error_but_a_missing_map_key_is_not(void **stat
 	json_decref(row);
 }
 
-static void only_the_branch_that_is_taken_prints(void **state)
+static void only_the_branch_that_is_taken_produces_output(void **state)
 {
 	(void)state;
 	assert_renders("{{if .N}}{{.Name}}{{else}}{{.N}}{{end}}", "web");
@@ -315,32 +316,32 @@ static void functions_handle_every_kind_of_argument(void **state)
 static void malformed_actions_are_refused(void **state)
 {
 	(void)state;
-	assert_check_refuses("{{upper 1 2}}", "template:1:3: wrong number of args for upper");
-	assert_check_refuses("{{env \"a\" \"b\"}}", "template:1:3: env: expected one string");
-	assert_check_refuses("{{.No_2}}", "template:1:3: can't evaluate field No_2");
-	assert_check_refuses("{{ending}}", "template:1:3: function \"ending\" not defined");
-	assert_check_refuses("{{(1}}", "template:1:5: unclosed left paren");
-	assert_check_refuses("{{1|2}}", "template:1:5: expected a function");
-	assert_check_refuses("{{with 1}}", "template:1:11: {{with}} without {{end}}");
-	assert_check_refuses("{{range .List}}", "template:1:16: {{range}} without {{end}}");
-	assert_check_refuses("{{\"a\\", "template:1:6: unterminated quoted string");
-	assert_check_refuses("{{trueish}}", "template:1:3: function \"trueish\" not defined");
-	assert_check_refuses("{{1 | true}}", "template:1:7: function \"true\" not defined");
-	assert_check_refuses("{{-x}}", "template:1:3: bad number syntax");
-	assert_check_refuses("{{/ a */}}", "template:1:3: expected a value");
-	assert_check_refuses("{{1* a */}}", "template:1:4: expected }}");
-	assert_check_refuses("{{if true}}{{nope}}{{end}}",
-			     "template:1:14: function \"nope\" not defined");
-	assert_check_refuses("{{if true}}{{else range 1}}{{end}}", "template:1:19: expected }}");
-	assert_check_refuses("{{if true}}{{end if true}}{{end}}", "template:1:18: expected }}");
-	assert_check_refuses("{{range nope}}{{end}}",
-			     "template:1:9: function \"nope\" not defined");
-	assert_check_refuses("{{range .List 1}}{{end}}", "template:1:15: expected }}");
-	assert_check_refuses("{{a := 1}}", "template:1:5: expected a value");
-	assert_check_refuses("{{range $a|$b := .List}}{{end}}",
-			     "template:1:9: undefined variable \"$a\"");
-	assert_check_refuses("{{range $a, $b, $c := .List}}{{end}}",
-			     "template:1:9: undefined variable \"$a\"");
+	assert_always_refused("{{upper 1 2}}", "template:1:3: wrong number of args for upper");
+	assert_always_refused("{{env \"a\" \"b\"}}", "template:1:3: env: expected one string");
+	assert_always_refused("{{.No_2}}", "template:1:3: can't evaluate field No_2");
+	assert_always_refused("{{ending}}", "template:1:3: function \"ending\" not defined");
+	assert_always_refused("{{(1}}", "template:1:5: unclosed left paren");
+	assert_always_refused("{{1|2}}", "template:1:5: expected a function");
+	assert_always_refused("{{with 1}}", "template:1:11: {{with}} without {{end}}");
+	assert_always_refused("{{range .List}}", "template:1:16: {{range}} without {{end}}");
+	assert_always_refused("{{\"a\\", "template:1:6: unterminated quoted string");
+	assert_always_refused("{{trueish}}", "template:1:3: function \"trueish\" not defined");
+	assert_always_refused("{{1 | true}}", "template:1:7: function \"true\" not defined");
+	assert_always_refused("{{-x}}", "template:1:3: bad number syntax");
+	assert_always_refused("{{/ a */}}", "template:1:3: expected a value");
+	assert_always_refused("{{1* a */}}", "template:1:4: expected }}");
+	assert_always_refused("{{if true}}{{nope}}{{end}}",
+			      "template:1:14: function \"nope\" not defined");
+	assert_always_refused("{{if true}}{{else range 1}}{{end}}", "template:1:19: expected }}");
+	assert_always_refused("{{if true}}{{end if true}}{{end}}", "template:1:18: expected }}");
+	assert_always_refused("{{range nope}}{{end}}",
+			      "template:1:9: function \"nope\" not defined");
+	assert_always_refused("{{range .List 1}}{{end}}", "template:1:15: expected }}");
+	assert_always_refused("{{a := 1}}", "template:1:5: expected a value");
+	assert_always_refused("{{range $a|$b := .List}}{{end}}",
+			      "template:1:9: undefined variable \"$a\"");
+	assert_always_refused("{{range $a, $b, $c := .List}}{{end}}",
+			      "template:1:9: undefined variable \"$a\"");
 }
 
 static void loops_without_output_are_bounded(void **state)
@@ -388,15 +389,15 @@ static void variables_last_until_their_block_ends(void **state)
 	assert_renders("{{$a := 1}}{{range .List}}{{$a = .}}{{end}}{{$a}}", "b");
 	assert_renders("{{$a := 1}}{{if false}}{{$a = 2}}{{$b := 3}}{{$b}}{{end}}{{$a}}", "1");
 	assert_renders("{{$a := 1}}{{if true}}{{$a = .Sub}}{{end}}{{$a.Deep}}", "x");
-	assert_check_refuses("{{if $a := 1}}{{end}}{{$a}}",
-			     "template:1:24: undefined variable \"$a\"");
-	assert_check_refuses("{{$a = 1}}", "template:1:3: undefined variable \"$a\"");
-	assert_check_refuses("{{$a, $b := 1}}",
-			     "template:1:3: only range can declare two variables");
+	assert_always_refused("{{if $a := 1}}{{end}}{{$a}}",
+			      "template:1:24: undefined variable \"$a\"");
+	assert_always_refused("{{$a = 1}}", "template:1:3: undefined variable \"$a\"");
+	assert_always_refused("{{$a, $b := 1}}",
+			      "template:1:3: only range can declare two variables");
 	assert_renders("{{$a_b := 1}}{{$a_b=23}}{{$a_b}}", "23");
 	assert_renders("{{$v := 0}}{{range $v = .List}}{{end}}{{$v}}", "b");
-	assert_check_refuses("{{if false}}{{$b := 1}}{{else}}{{$b}}{{end}}",
-			     "template:1:34: undefined variable \"$b\"");
+	assert_always_refused("{{if false}}{{$b := 1}}{{else}}{{$b}}{{end}}",
+			      "template:1:34: undefined variable \"$b\"");
 }
 
 static void the_examples_from_the_docker_manual_work(void **state)
@@ -423,8 +424,8 @@ static void the_examples_from_the_docker_manual_work(void **state)
 		assert_string_equal(sw_buf_str(&out), rows[i][1]);
 	}
 	json_decref(data);
-	assert_refused("{{lt 1 \"a\"}}", "template:1:3: invalid arguments for lt");
-	assert_refused("{{slice \"ab\" 1 3}}", "template:1:3: invalid arguments for slice");
+	assert_render_fails("{{lt 1 \"a\"}}", "template:1:3: invalid arguments for lt");
+	assert_render_fails("{{slice \"ab\" 1 3}}", "template:1:3: invalid arguments for slice");
 }
 
 static void values_and_variables_are_bounded(void **state)
@@ -433,21 +434,22 @@ static void values_and_variables_are_bounded(void **state)
 
 	(void)state;
 	/* Each call to the json function doubles the number of backslashes. */
-	assert_refused("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = json "
-		       "$a}}{{end}}",
-		       "template:1:67: an argument of json is too long");
-	/* An operation on a large value counts as many steps toward the work limit. */
-	assert_refused(
+	assert_render_fails(
+		"{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = json "
+		"$a}}{{end}}",
+		"template:1:67: an argument of json is too long");
+	/* A single operation on a large value uses up many steps of the work limit. */
+	assert_render_fails(
 		"{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
 		"$a}}{{end}}{{range split `,,,,,,,,,` `,`}}{{if split $a `a`}}{{end}}{{end}}",
 		"template:1:130: too complex to evaluate");
-	assert_refused("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
-		       "$a}}{{end}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{if eq $a $a $a "
-		       "$a}}{{end}}{{end}}",
-		       "template:1:128: too complex to evaluate");
+	assert_render_fails("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
+			    "$a}}{{end}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{if eq $a $a $a "
+			    "$a}}{{end}}{{end}}",
+			    "template:1:128: too complex to evaluate");
 	for (int i = 0; i < 33; i++)
 		sw_buf_adds(&declarations, "{{$a:=1}}");
-	assert_check_refuses(sw_buf_str(&declarations), "template:1:291: too many variables");
+	assert_always_refused(sw_buf_str(&declarations), "template:1:291: too many variables");
 }
 
 static void templates_exactly_at_the_limits_are_accepted(void **state)
@@ -459,7 +461,7 @@ static void templates_exactly_at_the_limits_are_accepted(void **state)
 		sw_buf_adds(&declarations, "{{$a:=1}}");
 	sw_buf_adds(&declarations, "{{$a = 2}}{{$a}}");
 	assert_renders(sw_buf_str(&declarations), "2");
-	/* A loop's variables count once, no matter how many iterations it has. */
+	/* A loop's variables count toward the limit only once, not once per iteration. */
 	assert_renders("{{range $i, $v := split `,,,,,,,,,,,,,,,,,,,,` `,`}}{{$v}}{{end}}", "");
 	assert_renders("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
 		       "$a}}{{end}}{{len $a}}",
@@ -478,13 +480,13 @@ int main(void)
 		cmocka_unit_test(templates_exactly_at_the_limits_are_accepted),
 		cmocka_unit_test(the_examples_from_the_docker_manual_work),
 		cmocka_unit_test(variables_last_until_their_block_ends),
-		cmocka_unit_test(errors_name_their_position),
+		cmocka_unit_test(errors_report_their_position),
 		cmocka_unit_test(unreached_branches_are_checked),
-		cmocka_unit_test(the_check_accepts_expressions_that_depend_on_unknown_values),
+		cmocka_unit_test(check_mode_accepts_expressions_that_depend_on_unknown_values),
 		cmocka_unit_test(a_failed_lookup_fails_the_template),
 		cmocka_unit_test(work_and_output_are_bounded),
 		cmocka_unit_test(a_missing_field_is_an_error_but_a_missing_map_key_is_not),
-		cmocka_unit_test(only_the_branch_that_is_taken_prints),
+		cmocka_unit_test(only_the_branch_that_is_taken_produces_output),
 		cmocka_unit_test(functions_handle_every_kind_of_argument),
 		cmocka_unit_test(malformed_actions_are_refused),
 		cmocka_unit_test(loops_without_output_are_bounded),

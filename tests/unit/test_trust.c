@@ -124,6 +124,7 @@ static void an_older_roster_is_ignored(void **state)
 	trust_free(t);
 }
 
+/* A fake that counts its calls. */
 void rpc_server_recheck_admission(struct rpc_server *s)
 {
 	++*(unsigned *)s; /* the test passes a counter in place of a server */

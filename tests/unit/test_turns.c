@@ -36,7 +36,7 @@ static void turns_are_limited_and_granted_in_order(void **state)
 	assert_null(turns_next(&t));
 }
 
-static void the_limit_is_four_turns_per_processor_but_at_least_eight(void **state)
+static void the_limit_is_four_turns_per_processor_with_a_minimum_of_eight(void **state)
 {
 	static const unsigned rows[][2] = {{1, 8}, {3, 12}, {16, 64}}; /* processors, turns */
 	struct turns t;
@@ -86,7 +86,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(turns_are_limited_and_granted_in_order),
-		cmocka_unit_test(the_limit_is_four_turns_per_processor_but_at_least_eight),
+		cmocka_unit_test(the_limit_is_four_turns_per_processor_with_a_minimum_of_eight),
 		cmocka_unit_test(a_task_that_asks_again_is_queued_only_once),
 		cmocka_unit_test(a_task_that_no_longer_needs_its_turn_is_skipped),
 	};

@@ -28,6 +28,7 @@
 
 #include <cmocka.h>
 
+/* A gzipped tar archive in memory. */
 struct packed {
 	uint8_t *data;
 	size_t len;
@@ -139,7 +140,7 @@ static bool has_attribute(const char *file, const char *name)
 	return lgetxattr(path, name, NULL, 0) >= 0;
 }
 
-/* If these attributes were applied, overlayfs would expose host folders to a container. */
+/* By setting overlayfs's own attributes, a layer could expose host folders to a container. */
 static void overlayfs_attributes_in_a_layer_are_not_applied(void **state)
 {
 	(void)state;
@@ -359,7 +360,9 @@ static void size_limits_are_enforced(void **state)
 			 SW_ECORRUPT);
 }
 
-/* A few kilobytes expand to gigabytes. Unpacking stops at the limit, before the disk is full. */
+/*
+ * Less than 1 MiB expands to 512 MiB. Unpacking must stop at the limit, before the disk fills up.
+ */
 static void a_decompression_bomb_is_stopped(void **state)
 {
 	enum { CHUNK = 1 << 20, CHUNKS = 512 };
@@ -426,7 +429,7 @@ static void *churn_locales(void *arg)
  * If the unpacker is forked while another thread holds the locale lock, the child inherits that
  * lock in the locked state. Unless the child calls exec, it may wait for that lock forever.
  */
-static void the_unpacker_cannot_deadlock_on_locks_of_other_threads(void **state)
+static void the_unpacker_cannot_deadlock_on_locks_held_by_other_threads(void **state)
 {
 	pthread_t thread;
 
@@ -440,7 +443,7 @@ static void the_unpacker_cannot_deadlock_on_locks_of_other_threads(void **state)
 }
 
 /* Returns the only child process of this thread. */
-static pid_t only_child(void)
+static pid_t only_child_pid(void)
 {
 	FILE *f = fopen("/proc/thread-self/children", "r");
 	int pid = 0;
@@ -451,7 +454,7 @@ static pid_t only_child(void)
 	return pid;
 }
 
-/* The error must say whether the child stalled or was killed by a signal. */
+/* The error must say whether the unpacker process stalled or was killed by a signal. */
 static void a_stalled_or_killed_unpacker_causes_an_error(void **state)
 {
 	const struct item items[] = {{'f', "a", "x"}};
@@ -462,8 +465,8 @@ static void a_stalled_or_killed_unpacker_causes_an_error(void **state)
 	(void)state;
 	for (int stalls = 0; stalls < 2; stalls++) {
 		/*
-		 * The killed child gets the default stall timeout, because on a busy machine it may
-		 * take longer than 300 ms to exit.
+		 * When the unpacker is killed, use the default stall timeout, because on a busy
+		 * machine it may take longer than 300 ms to exit.
 		 */
 		const struct tar_limits limits = {.stall_ms = stalls ? 300 : 0};
 		sw_autofree char *dir = sw_asprintf("%s/stuck%d", test_dir, stalls);
@@ -471,7 +474,7 @@ static void a_stalled_or_killed_unpacker_causes_an_error(void **state)
 
 		assert_int_equal(mkdir(dir, 0755), 0);
 		assert_int_equal(img_unpack_start(dir, TAR_FILES, &limits, &u, &err), 0);
-		kill(only_child(), stalls ? SIGSTOP : SIGKILL);
+		kill(only_child_pid(), stalls ? SIGSTOP : SIGKILL);
 		rc = img_unpack_add(u, stalls ? zeros : packed.data,
 				    stalls ? sizeof zeros : packed.len, &err);
 		if (rc == 0)
@@ -501,7 +504,7 @@ static int teardown(void **state)
 	return sw_remove_tree(test_dir, &err);
 }
 
-static void a_whiteout_hides_only_lower_layers(void **state)
+static void a_whiteout_hides_only_files_in_lower_layers(void **state)
 {
 	(void)state;
 	assert_int_equal(UNPACK(NULL, {'d', "d/", ""}, {'f', "d/kept", "x"}, {'f', ".wh.d", ""},
@@ -531,9 +534,9 @@ int main(void)
 		cmocka_unit_test(size_limits_are_enforced),
 		cmocka_unit_test(a_decompression_bomb_is_stopped),
 		cmocka_unit_test(damage_is_detected),
-		cmocka_unit_test(the_unpacker_cannot_deadlock_on_locks_of_other_threads),
+		cmocka_unit_test(the_unpacker_cannot_deadlock_on_locks_held_by_other_threads),
 		cmocka_unit_test(a_stalled_or_killed_unpacker_causes_an_error),
-		cmocka_unit_test(a_whiteout_hides_only_lower_layers),
+		cmocka_unit_test(a_whiteout_hides_only_files_in_lower_layers),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

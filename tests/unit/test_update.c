@@ -1,7 +1,8 @@
 // links: leader
 /*
  * How the leader performs updates, rollbacks, drains and rebalancing: parallelism, failures and
- * deadlines. The fixture simulates three nodes and the service "web"; run() takes milliseconds.
+ * deadlines. The fixture simulates three nodes and the service "web"; run(w, ms) advances the
+ * simulation by `ms` milliseconds.
  */
 #include "tests/unit/leader_world.h"
 
@@ -74,7 +75,7 @@ static void an_update_to_a_missing_image_rolls_back_at_the_deadline(void **state
 	world_free(w);
 }
 
-/* The revision is kept even when it has no tasks left, because `service rollback` needs it. */
+/* The previous revision is kept even without tasks, because `service rollback` needs it. */
 static void the_previous_revision_is_kept_after_an_update(void **state)
 {
 	struct world *w = setup_replicas(2);
@@ -130,8 +131,8 @@ static void an_update_that_continues_past_failures_reports_them(void **state)
 }
 
 /*
- * With the start-first order, an old task keeps running until its successor runs, even long after
- * the update has ended.
+ * With the start-first order, an old task keeps running until its successor is running, even if
+ * that is long after the update has ended.
  */
 static void old_tasks_stop_once_their_successors_finally_run(void **state)
 {
@@ -147,7 +148,7 @@ static void old_tasks_stop_once_their_successors_finally_run(void **state)
 	assert_int_equal(count_running_image(w, "v1"), 4);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_RUNNING)
-			assert_true(t->moving); /* so the slot is allowed to have two tasks */
+			assert_true(t->moving); /* this flag allows two tasks in one slot */
 	w->fail_image = NULL;
 	run(w, 400000);
 	assert_int_equal(count_running_image(w, "bad"), 4);
@@ -155,7 +156,7 @@ static void old_tasks_stop_once_their_successors_finally_run(void **state)
 	world_free(w);
 }
 
-static void a_failure_within_the_ratio_is_tolerated(void **state)
+static void failures_up_to_the_max_failure_ratio_are_tolerated(void **state)
 {
 	struct world *w = setup_replicas(4);
 
@@ -420,7 +421,9 @@ static void tasks_move_to_a_node_that_returns(void **state)
 	}
 }
 
-/* A task stays put if it does not fit on the other node. Balance is not worth losing a replica. */
+/*
+ * A task stays put if it does not fit on the emptier node; rebalancing must never cost a replica.
+ */
 static void rebalancing_ignores_full_nodes(void **state)
 {
 	struct world *w = world_new();
@@ -452,7 +455,7 @@ static void rebalancing_ignores_full_nodes(void **state)
  * Runs a pass in which the agent reports the given status for the first running task of the new
  * revision.
  */
-static void report_new_task(struct world *w, Pb__TaskState state, uint32_t restarts)
+static void report_new_task_status(struct world *w, Pb__TaskState state, uint32_t restarts)
 {
 	struct store_iter it = {0};
 	const Pb__Task *t = store_next_service_task(w->store, web_id(w), &it);
@@ -489,12 +492,12 @@ static void a_restart_in_place_fails_an_update(void **state)
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run_until_updated(w, 1);
-	report_new_task(w, PB__TASK_STATE__TASK_RUNNING, 1);
+	report_new_task_status(w, PB__TASK_STATE__TASK_RUNNING, 1);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
 	world_free(w);
 }
 
-/* As in Docker, an update fails only when the ratio is exceeded, not when it is reached. */
+/* As in Docker, an update fails only when max_failure_ratio is exceeded, not when it is reached. */
 static void an_update_continues_at_exactly_the_failure_ratio(void **state)
 {
 	struct world *w = setup_replicas(4);
@@ -504,7 +507,7 @@ static void an_update_continues_at_exactly_the_failure_ratio(void **state)
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, max_failure_ratio, 0.25F);
 	run_until_updated(w, 1);
-	report_new_task(w, PB__TASK_STATE__TASK_FAILED, 0);
+	report_new_task_status(w, PB__TASK_STATE__TASK_FAILED, 0);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
 	run(w, 10000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
@@ -522,13 +525,13 @@ static void the_last_task_is_monitored_as_well(void **state)
 	run_until_updated(w, 3);
 	run(w, 50);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
-	report_new_task(w, PB__TASK_STATE__TASK_FAILED, 0);
+	report_new_task_status(w, PB__TASK_STATE__TASK_FAILED, 0);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
 	world_free(w);
 }
 
 /* Counts all running tasks, including those that have been asked to stop. */
-static size_t count_all_running(struct world *w)
+static size_t count_running_or_stopping(struct world *w)
 {
 	struct store_iter it = {0};
 	size_t n = 0;
@@ -549,13 +552,13 @@ static void a_stop_first_update_waits_until_the_old_task_has_stopped(void **stat
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	for (int i = 0; i < 50; i++) {
 		run(w, 10);
-		assert_int_equal(count_all_running(w), 3);
+		assert_int_equal(count_running_or_stopping(w), 3);
 	}
 	assert_int_equal(count_running(w, ANY_NODE), 2);
 	w->never_stops = false;
 	for (int i = 0; i < 500; i++) {
 		run(w, 10);
-		assert_true(count_all_running(w) <= 3);
+		assert_true(count_running_or_stopping(w) <= 3);
 	}
 	assert_int_equal(count_running_image(w, "v2"), 3);
 	world_free(w);
@@ -601,7 +604,7 @@ int main(void)
 		cmocka_unit_test(the_progress_deadline_does_not_limit_the_whole_update),
 		cmocka_unit_test(an_update_that_continues_past_failures_reports_them),
 		cmocka_unit_test(old_tasks_stop_once_their_successors_finally_run),
-		cmocka_unit_test(a_failure_within_the_ratio_is_tolerated),
+		cmocka_unit_test(failures_up_to_the_max_failure_ratio_are_tolerated),
 		cmocka_unit_test(a_failure_after_the_monitor_period_does_not_fail_the_update),
 		cmocka_unit_test(a_paused_update_reports_the_reason_and_a_new_update_replaces_it),
 		cmocka_unit_test(new_tasks_start_at_least_the_update_delay_apart),

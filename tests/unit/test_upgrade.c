@@ -9,7 +9,7 @@
 #include "proto/level.h"
 #include "tests/unit/leader_world.h"
 
-enum { OLD = LEVEL(0, 1), NEW = LEVEL(0, 2), NEWER = LEVEL(0, 3) };
+enum { OLD_LEVEL = LEVEL(0, 1), NEW_LEVEL = LEVEL(0, 2), NEWEST_LEVEL = LEVEL(0, 3) };
 
 static void report_level(struct world *w, uint64_t node_id, uint32_t level)
 {
@@ -24,9 +24,9 @@ static struct world *setup_old_cluster(void)
 {
 	struct world *w = world_new();
 
-	store_set_supported_level(w->store, NEWER);
+	store_set_supported_level(w->store, NEWEST_LEVEL);
 	for (uint64_t id = 1; id <= NODES; id++)
-		report_level(w, id, OLD);
+		report_level(w, id, OLD_LEVEL);
 	return w;
 }
 
@@ -36,11 +36,11 @@ static uint32_t cluster_level(const struct world *w)
 }
 
 /*
- * Advances the time by `remaining_ms` less than a day, and resets the nodes' heartbeat deadlines.
+ * Advances the time by one day minus `short_by_ms`, and resets the nodes' heartbeat deadlines.
  */
-static void skip_day(struct world *w, uint64_t remaining_ms)
+static void skip_day(struct world *w, uint64_t short_by_ms)
 {
-	w->now_ms += UPGRADE_WAIT_MS - remaining_ms;
+	w->now_ms += UPGRADE_WAIT_MS - short_by_ms;
 	leader_begin(w->leader, w->now_ms);
 }
 
@@ -49,17 +49,17 @@ static void the_level_rises_a_day_after_all_nodes_support_it(void **state)
 	struct world *w = setup_old_cluster();
 
 	(void)state;
-	report_level(w, 1, NEWER);
-	report_level(w, 2, NEW);
+	report_level(w, 1, NEWEST_LEVEL);
+	report_level(w, 2, NEW_LEVEL);
 	assert_int_equal(upgrade_due_ms(w->store), INT64_MAX);
-	assert_int_equal(upgrade_highest_level(w->store), NEWER);
-	report_level(w, 3, NEWER);
-	assert_int_equal(store_cluster(w->store)->next_level, NEW);
+	assert_int_equal(upgrade_highest_level(w->store), NEWEST_LEVEL);
+	report_level(w, 3, NEWEST_LEVEL);
+	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
 	skip_day(w, 1000);
 	run(w, 500);
-	assert_int_equal(cluster_level(w), OLD);
+	assert_int_equal(cluster_level(w), OLD_LEVEL);
 	run(w, 1000);
-	assert_int_equal(cluster_level(w), NEW);
+	assert_int_equal(cluster_level(w), NEW_LEVEL);
 	assert_int_equal(store_cluster(w->store)->next_level, 0);
 	world_free(w);
 }
@@ -70,21 +70,21 @@ static void a_downgrade_restarts_the_waiting_period(void **state)
 
 	(void)state;
 	for (uint64_t id = 1; id <= NODES; id++)
-		report_level(w, id, NEW);
+		report_level(w, id, NEW_LEVEL);
 	skip_day(w, 1000);
-	report_level(w, 2, OLD);
+	report_level(w, 2, OLD_LEVEL);
 	assert_int_equal(store_cluster(w->store)->next_level, 0);
 	run(w, 2000);
-	report_level(w, 2, NEW);
+	report_level(w, 2, NEW_LEVEL);
 	run(w, 2000);
-	assert_int_equal(cluster_level(w), OLD);
+	assert_int_equal(cluster_level(w), OLD_LEVEL);
 	skip_day(w, 0);
 	run(w, 100);
-	assert_int_equal(cluster_level(w), NEW);
+	assert_int_equal(cluster_level(w), NEW_LEVEL);
 	world_free(w);
 }
 
-static void the_leader_wakes_up_when_the_level_is_due(void **state)
+static void the_leader_wakes_up_when_the_level_is_due_to_rise(void **state)
 {
 	struct world *w = setup_old_cluster();
 	struct store_tx *tx;
@@ -92,7 +92,7 @@ static void the_leader_wakes_up_when_the_level_is_due(void **state)
 
 	(void)state;
 	for (uint64_t id = 1; id <= NODES; id++)
-		report_level(w, id, NEW);
+		report_level(w, id, NEW_LEVEL);
 	due_ms = upgrade_due_ms(w->store);
 	assert_int_equal(leader_due_in(w->leader, due_ms - 60000, w->now_ms), ALIVE_MAX_GAP_MS);
 	assert_int_equal(leader_due_in(w->leader, due_ms - 7, w->now_ms), 7);
@@ -101,7 +101,7 @@ static void the_leader_wakes_up_when_the_level_is_due(void **state)
 	tx = leader_step(w->leader, due_ms, w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
-	assert_int_equal(cluster_level(w), NEW);
+	assert_int_equal(cluster_level(w), NEW_LEVEL);
 	assert_int_equal(store_cluster(w->store)->next_level, 0);
 	assert_int_equal(store_cluster(w->store)->next_level_ms, 0);
 	world_free(w);
@@ -115,13 +115,13 @@ static void removed_nodes_and_nodes_that_never_reported_do_not_count(void **stat
 	(void)state;
 	add_node(w, tx, NODES + 1);
 	assert_int_equal(commit(w, tx), 0);
-	report_level(w, 1, NEW);
-	report_level(w, 3, NEW);
+	report_level(w, 1, NEW_LEVEL);
+	report_level(w, 3, NEW_LEVEL);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
 	upgrade_run(tx);
 	assert_int_equal(commit(w, tx), 0);
-	assert_int_equal(store_cluster(w->store)->next_level, NEW);
+	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
 	world_free(w);
 }
 
@@ -133,8 +133,8 @@ static void a_node_that_is_down_still_holds_the_level_back(void **state)
 	w->node_is_silent[3] = true;
 	run(w, 6000);
 	assert_int_equal(store_node(w->store, 3)->state, PB__NODE_STATE__NODE_DOWN);
-	report_level(w, 1, NEW);
-	report_level(w, 2, NEW);
+	report_level(w, 1, NEW_LEVEL);
+	report_level(w, 2, NEW_LEVEL);
 	assert_int_equal(store_cluster(w->store)->next_level, 0);
 	world_free(w);
 }
@@ -148,12 +148,12 @@ static void the_level_does_not_rise_while_it_is_on_hold(void **state)
 	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->level_held = true;
 	assert_int_equal(commit(w, tx), 0);
 	for (uint64_t id = 1; id <= NODES; id++)
-		report_level(w, id, NEW);
+		report_level(w, id, NEW_LEVEL);
 	skip_day(w, 0);
 	run(w, 1000);
-	assert_int_equal(cluster_level(w), OLD);
+	assert_int_equal(cluster_level(w), OLD_LEVEL);
 	/* The next level is still recorded, because `update --level now` needs it. */
-	assert_int_equal(store_cluster(w->store)->next_level, NEW);
+	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
 	world_free(w);
 }
 
@@ -162,7 +162,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_level_rises_a_day_after_all_nodes_support_it),
 		cmocka_unit_test(a_downgrade_restarts_the_waiting_period),
-		cmocka_unit_test(the_leader_wakes_up_when_the_level_is_due),
+		cmocka_unit_test(the_leader_wakes_up_when_the_level_is_due_to_rise),
 		cmocka_unit_test(removed_nodes_and_nodes_that_never_reported_do_not_count),
 		cmocka_unit_test(a_node_that_is_down_still_holds_the_level_back),
 		cmocka_unit_test(the_level_does_not_rise_while_it_is_on_hold),

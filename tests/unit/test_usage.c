@@ -103,7 +103,7 @@ char *rt_cgroup_path(pid_t pid, const char *controller)
 	return pid != NO_PROCESS ? sw_strdup(controller) : NULL;
 }
 
-static void a_process_that_has_ended_uses_nothing(void **state)
+static void an_exited_process_has_zero_usage(void **state)
 {
 	struct rt_usage u;
 
@@ -157,7 +157,7 @@ int main(void)
 		cmocka_unit_test(traffic_is_summed_over_all_interfaces_except_loopback),
 		cmocka_unit_test(network_counters_are_read_from_the_namespace_of_the_process),
 		cmocka_unit_test(fields_are_whole_words_at_the_beginning_of_a_line),
-		cmocka_unit_test(a_process_that_has_ended_uses_nothing),
+		cmocka_unit_test(an_exited_process_has_zero_usage),
 		cmocka_unit_test(both_cgroup_versions_are_read),
 	};
 

@@ -2,7 +2,7 @@
 /* An invalid request changes nothing, and is refused with a message that says what was expected. */
 #include "tests/unit/control_world.h"
 
-/* If such a network were accepted, its tasks would wait for it forever. */
+/* Tasks would wait forever for a network that the nodes cannot create. */
 static void networks_that_nodes_cannot_create_are_refused(void **state)
 {
 	static const struct {

@@ -1,7 +1,7 @@
 // links: volume
 /*
  * A node's volumes: tracking their users (the containers that mount them), checking their driver
- * options, and filling them from an image.
+ * options, and populating them from an image.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -84,8 +84,8 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 }
 
 /*
- * The kernel ignores flags such as "ro" when it creates a bind mount, so they need a second mount
- * call.
+ * The kernel ignores flags such as "ro" when it creates a bind mount, so applying them takes a
+ * second mount call.
  */
 static void a_bind_mounted_folder_can_be_read_only(void **state)
 {
@@ -115,8 +115,11 @@ static void a_bind_mounted_folder_can_be_read_only(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-/* The mount table resolves links and escapes spaces, so it spells these paths differently. */
-static void a_volume_is_unmounted_however_the_path_of_the_store_is_spelled(void **state)
+/*
+ * A path in the mount table may differ from the one given: links are resolved and spaces are
+ * escaped.
+ */
+static void a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled(void **state)
 {
 	static const char *const stores[] = {"link", "with space", "with-slash/"};
 	char dir[] = "/tmp/test-volume-XXXXXX";
@@ -238,15 +241,15 @@ static void names_are_limited_to_255_characters(void **state)
 	assert_false(vol_name_is_valid(name));
 	assert_true(vol_name_is_valid(name + 1));
 	assert_false(vol_name_is_valid(""));
-	/* These names only resemble those of anonymous volumes. */
+	/* These look like the names of anonymous volumes, but are not. */
 	assert_null(vol_anonymous_user("anon-ymous"));
 	assert_null(vol_anonymous_user("data-1"));
 }
 
-static void filling_handles_missing_folders_conflicts_and_deep_trees(void **state)
+static void populating_handles_missing_folders_conflicts_and_deep_trees(void **state)
 {
 	static const struct {
-		const char *script, *message; /* `message` is NULL if filling succeeds */
+		const char *script, *message; /* `message` is NULL on success */
 	} rows[] = {
 		{"mkdir to", NULL},
 		{"mkdir to; : >from", NULL},
@@ -271,7 +274,7 @@ static void filling_handles_missing_folders_conflicts_and_deep_trees(void **stat
 	}
 }
 
-static void a_folder_with_any_entry_is_not_empty(void **state)
+static void a_hidden_entry_makes_a_folder_non_empty_but_is_not_a_volume(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX", *stale[] = {NULL}, **names = stale;
 	struct vol_store *s;
@@ -289,7 +292,7 @@ static void a_folder_with_any_entry_is_not_empty(void **state)
 	vol_close(s);
 }
 
-static void filling_copies_large_files_keeps_timestamps_and_reports_failures(void **state)
+static void populating_copies_large_files_keeps_timestamps_and_reports_failures(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX";
 
@@ -316,7 +319,7 @@ ssize_t sendfile(int to, int from, off_t *offset, size_t n)
 }
 
 /* A running container that shares the volume can replace anything in it at any time. */
-static void filling_does_not_follow_a_link_that_appears_during_the_copy(void **state)
+static void populating_does_not_follow_a_link_that_appears_during_the_copy(void **state)
 {
 	static const char *const attacks[] = {"ln -sf ../../host volume/d/f",
 					      "mv volume/d volume/e && ln -s ../host volume/d"};
@@ -371,12 +374,13 @@ int main(void)
 		cmocka_unit_test(a_volume_stays_mounted_while_it_is_used),
 		cmocka_unit_test(a_new_volume_has_the_owner_of_the_image_folder),
 		cmocka_unit_test(a_bind_mounted_folder_can_be_read_only),
-		cmocka_unit_test(a_volume_is_unmounted_however_the_path_of_the_store_is_spelled),
+		cmocka_unit_test(a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled),
 		cmocka_unit_test(names_are_limited_to_255_characters),
-		cmocka_unit_test(filling_handles_missing_folders_conflicts_and_deep_trees),
-		cmocka_unit_test(a_folder_with_any_entry_is_not_empty),
-		cmocka_unit_test(filling_copies_large_files_keeps_timestamps_and_reports_failures),
-		cmocka_unit_test(filling_does_not_follow_a_link_that_appears_during_the_copy),
+		cmocka_unit_test(populating_handles_missing_folders_conflicts_and_deep_trees),
+		cmocka_unit_test(a_hidden_entry_makes_a_folder_non_empty_but_is_not_a_volume),
+		cmocka_unit_test(
+			populating_copies_large_files_keeps_timestamps_and_reports_failures),
+		cmocka_unit_test(populating_does_not_follow_a_link_that_appears_during_the_copy),
 		cmocka_unit_test(users_are_listed_only_for_the_exact_volume_name),
 	};
 

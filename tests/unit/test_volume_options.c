@@ -24,8 +24,8 @@ static unsigned long refused_flags; /* mount() fails if it is given any of these
 static unsigned unmounts;
 
 /*
- * While this is set, access() and mount() release a container's volumes in that store. This
- * deadlocks if the store holds its lock during I/O.
+ * While this is set, the fake access() and mount() call vol_release on this store, which deadlocks
+ * if the store holds its lock during I/O.
  */
 static struct vol_store *busy_store;
 static unsigned data_accesses; /* calls of access() on a volume's _data folder */
@@ -61,7 +61,8 @@ int umount2(const char *target, int flags)
 static void options_are_translated_into_mount_flags_and_data(void **state)
 {
 	static const struct {
-		const char *options, *expected; /* expected: last_mount, or NULL if refused */
+		const char *options;
+		const char *expected; /* the value of last_mount, or NULL if refused */
 		unsigned long flags;
 	} rows[] = {
 		{"type=tmpfs o=size=1m,,noexec,uid=1", "tmpfs tmpfs size=1m,uid=1", MS_NOEXEC},
@@ -145,7 +146,7 @@ static void a_failed_mount_reports_its_reason_and_is_undone(void **state)
 	}
 }
 
-/* If a power failure lost the options, the volume would turn into an empty local folder. */
+/* If the options were lost in a power failure, the volume would turn into an empty local folder. */
 static void the_options_of_a_new_volume_are_synced(void **state)
 {
 	char dir[] = "/tmp/test_volume_options.XXXXXX";

@@ -26,7 +26,7 @@ enum { MINUTE_MS = 60 * 1000 };
 
 /*
  * One event of a scripted watch stream. SYNC completes a snapshot, BREAK breaks the stream once,
- * and OUTAGE breaks it again after every reconnect. After END, time passes until the wait stops.
+ * and OUTAGE breaks it after every reconnect. After END, time passes until the wait stops.
  */
 struct step {
 	enum { END, PUT, DELETE, SYNC, TICK, BREAK, OUTAGE, INTERRUPT } action;
@@ -34,9 +34,10 @@ struct step {
 };
 
 static struct {
-	const struct step *script; /* the steps that remain, or NULL for the default stream */
-	Pb__WatchRequest request;  /* the most recent request */
-	int64_t clock_offset_ms;   /* how far the managers' clock is ahead */
+	/* The remaining steps. If NULL, client_stream sends a default stream. */
+	const struct step *script;
+	Pb__WatchRequest request; /* the most recent request */
+	int64_t clock_offset_ms;  /* how far the managers' clock is ahead */
 	bool is_terminal;
 	struct winsize window;
 	char printed[4000];
@@ -269,8 +270,8 @@ static void reset_fake(const char *timeout)
 }
 
 /*
- * Waits for the object with ID 5 to be removed or, if `removed_kind` is KIND_NONE, to converge. The
- * output is stored in `fake.printed`.
+ * Plays `script` while waiting for the object with ID 5 to be removed or, if `removed_kind` is
+ * KIND_NONE, to converge. The output is stored in `fake.printed`.
  */
 static int run_script(Pb__Kind removed_kind, const struct step *script)
 {
@@ -310,7 +311,7 @@ static void a_wait_times_out_while_no_manager_answers(void **state)
 	assert_int_equal(fake.n_streams, 10);
 }
 
-static void the_monitor_period_is_set_by_the_environment_and_uses_the_cluster_clock(void **state)
+static void the_monitor_period_is_set_by_a_variable_and_measured_on_the_cluster_clock(void **state)
 {
 	struct service web;
 	const struct step *script = SCRIPT({PUT, &web.service}, {PUT, &web.task}, {SYNC, NULL});
@@ -343,7 +344,10 @@ static void objects_that_are_gone_do_not_affect_the_outcome(void **state)
 	expect_wait(SCRIPT({PUT, &db.service}, {SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
 			   {PUT, &web.task}, {SYNC, NULL}),
 		    0, 100);
-	/* The outcome must not be decided from the old snapshot, or from an incomplete new one. */
+	/*
+	 * After a reconnect, neither the old snapshot nor an incomplete new one may decide the
+	 * outcome.
+	 */
 	expect_wait(SCRIPT({PUT, &web.task}, {SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
 			   {SYNC, NULL}),
 		    SW_ETIMEOUT, 1000);
@@ -382,7 +386,7 @@ static void a_failed_wait_shows_the_output_of_a_program_that_exited(void **state
 		{false, PB__TASK_HEALTH__HEALTH_NONE, "web.1: failed: oops\n"},
 	};
 	struct service web, db;
-	Pb__Task replaced;
+	Pb__Task failed_db_task;
 
 	(void)state;
 	reset_fake("1s");
@@ -391,19 +395,22 @@ static void a_failed_wait_shows_the_output_of_a_program_that_exited(void **state
 		web.task.desired = PB__TASK_STATE__TASK_SHUTDOWN;
 		web.task.state = PB__TASK_STATE__TASK_FAILED;
 		web.task.message = (char *)"oops";
-		replaced = web.task;
+		failed_db_task = web.task;
 		web.task.health = rows[i].health;
 		web.task.running_ms = rows[i].started ? sw_wall_ms() : 0;
 		/* The failure in db is not reported, because that service has recovered. */
 		service_init(&db, 6, "db");
 		db.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-		replaced.id = 7;
-		replaced.service_id = 6;
-		replaced.running_ms = 0;
-		/* The failure is reported even though it happened before the stream reconnected. */
+		failed_db_task.id = 7;
+		failed_db_task.service_id = 6;
+		failed_db_task.running_ms = 0;
+		/*
+		 * The failure in web is reported even though it happened before the stream
+		 * reconnected.
+		 */
 		expect_wait(SCRIPT({SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
 				   {PUT, &web.task}, {PUT, &db.service}, {PUT, &db.task},
-				   {PUT, &replaced}, {SYNC, NULL}),
+				   {PUT, &failed_db_task}, {SYNC, NULL}),
 			    SW_ETIMEOUT, 1000);
 		assert_string_equal(fake.printed, rows[i].printed);
 	}
@@ -547,7 +554,7 @@ int main(void)
 		cmocka_unit_test(a_wait_respects_its_timeout),
 		cmocka_unit_test(a_wait_times_out_while_no_manager_answers),
 		cmocka_unit_test(
-			the_monitor_period_is_set_by_the_environment_and_uses_the_cluster_clock),
+			the_monitor_period_is_set_by_a_variable_and_measured_on_the_cluster_clock),
 		cmocka_unit_test(objects_that_are_gone_do_not_affect_the_outcome),
 		cmocka_unit_test(an_update_that_is_resumed_during_the_wait_can_still_succeed),
 		cmocka_unit_test(a_failed_wait_shows_the_output_of_a_program_that_exited),

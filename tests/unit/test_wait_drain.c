@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-enum { END_OF_SNAPSHOT = 0 };
+enum { END_OF_SNAPSHOT = 0 }; /* a special task ID; see send_task */
 
 static struct {
 	unsigned n_streams;

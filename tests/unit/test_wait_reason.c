@@ -22,7 +22,7 @@ static void each_step_has_a_description(void **state)
 	}
 }
 
-static void running_and_ended_tasks_wait_for_nothing(void **state)
+static void running_and_ended_tasks_have_no_wait_reason(void **state)
 {
 	(void)state;
 	assert_null(wait_reason(STEP_RUNNING, NULL, ""));
@@ -48,7 +48,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_step_has_a_description),
-		cmocka_unit_test(running_and_ended_tasks_wait_for_nothing),
+		cmocka_unit_test(running_and_ended_tasks_have_no_wait_reason),
 		cmocka_unit_test(the_most_specific_reason_is_reported),
 	};
 

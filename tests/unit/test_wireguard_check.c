@@ -1,5 +1,8 @@
 // links: overlay
-/* The check for WireGuard on a host that has not loaded the module yet. The kernel is simulated. */
+/*
+ * How WireGuard support is detected on a host that has not loaded the kernel module yet. The kernel
+ * is simulated.
+ */
 #include "base/str.h"
 #include "overlay/wireguard.h"
 
@@ -24,7 +27,7 @@ int access(const char *path, int mode)
 	return sw_ends_with(path, "/wg") ? 0 : -1;
 }
 
-/* A lookup of the netlink family loads the module. */
+/* As in the real kernel, a netlink lookup of the "wireguard" family loads the module. */
 ssize_t send(int fd, const void *data, size_t n, int flags)
 {
 	const struct nlmsghdr *netlink_header = data;

@@ -1,5 +1,5 @@
 // links: compose
-/* The YAML reader: its tree, its limits and its messages. */
+/* The YAML reader: the tree that it builds, its limits and its error messages. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/yaml.h"
@@ -118,7 +118,7 @@ static void only_the_reset_and_override_tags_have_an_effect(void **state)
 	}
 }
 
-static void errors_name_their_position_and_reason(void **state)
+static void errors_report_their_position_and_reason(void **state)
 {
 	static const char *const rows[][2] = {
 		{"a: &x [*x]", "f:1:8: alias *x refers to a value that contains it"},
@@ -188,7 +188,7 @@ int main(void)
 		cmocka_unit_test(nodes_record_their_start_and_end_positions),
 		cmocka_unit_test(only_non_null_scalars_have_text),
 		cmocka_unit_test(only_the_reset_and_override_tags_have_an_effect),
-		cmocka_unit_test(errors_name_their_position_and_reason),
+		cmocka_unit_test(errors_report_their_position_and_reason),
 		cmocka_unit_test(a_file_has_at_most_100000_values),
 		cmocka_unit_test(only_the_first_10000_anchors_are_kept),
 		cmocka_unit_test(a_file_is_limited_to_4_mb),

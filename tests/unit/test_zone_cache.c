@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-static void only_valid_zones_are_loaded_and_each_only_once(void **state)
+static void valid_zones_are_loaded_once_and_invalid_ones_are_refused(void **state)
 {
 	static struct manager m;
 	const struct sw_zone *zone;
@@ -29,7 +29,7 @@ static void only_valid_zones_are_loaded_and_each_only_once(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(only_valid_zones_are_loaded_and_each_only_once),
+		cmocka_unit_test(valid_zones_are_loaded_once_and_invalid_ones_are_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -28,13 +28,13 @@ static void unary_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 /* ---- Server stream: sends the same message `count` times ---- */
 
-/* The state of a server stream. Client streams reuse it, but need only `count`. */
+/* The state of a server stream. Client streams use the same struct, but only its `count`. */
 struct counter {
 	ProtobufCBinaryData data;
 	uint32_t sent, count;
 };
 
-static void repeat_send(struct rpc_stream *s, void *arg)
+static void send_remaining_messages(struct rpc_stream *s, void *arg)
 {
 	struct counter *counter = arg;
 
@@ -58,7 +58,7 @@ static void counter_on_end(struct rpc_stream *s, const struct sw_error *status, 
 	free(counter);
 }
 
-static const struct rpc_stream_ops repeat_ops = {.on_writable = repeat_send,
+static const struct rpc_stream_ops repeat_ops = {.on_writable = send_remaining_messages,
 						 .on_end = counter_on_end};
 
 static void repeat_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -72,7 +72,7 @@ static void repeat_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void
 		counter->data.data = sw_memdup(request->data.data, request->data.len);
 	counter->data.len = request->data.len;
 	rpc_stream_set_ops(s, &repeat_ops, counter);
-	repeat_send(s, counter);
+	send_remaining_messages(s, counter);
 }
 
 /* ---- Client stream: counts the messages ---- */
@@ -157,8 +157,8 @@ static void slow_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	rpc_stream_set_ops(s, &slow_ops, arg);
 }
 
-/* Every role that may call the ordinary methods. */
-#define MEMBERS (RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL)
+/* The roles that may call every method except "Manager". */
+#define MEMBER_ROLES (RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL)
 #define METHOD(name, call_kind, allowed_roles, fn)                                            \
 	{                                                                                     \
 		.path = "/wire.Echo/" name, .in = &wire__msg__descriptor,                     \
@@ -167,12 +167,12 @@ static void slow_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	}
 
 static const struct rpc_method methods[] = {
-	METHOD("Unary", RPC_UNARY, MEMBERS, unary_on_call),
-	METHOD("Server", RPC_SERVER_STREAM, MEMBERS, repeat_on_call),
-	METHOD("Client", RPC_CLIENT_STREAM, MEMBERS, count_on_call),
-	METHOD("Bidi", RPC_BIDI, MEMBERS, bidi_on_call),
-	METHOD("Error", RPC_UNARY, MEMBERS, error_on_call),
-	METHOD("Slow", RPC_UNARY, MEMBERS, slow_on_call),
+	METHOD("Unary", RPC_UNARY, MEMBER_ROLES, unary_on_call),
+	METHOD("Server", RPC_SERVER_STREAM, MEMBER_ROLES, repeat_on_call),
+	METHOD("Client", RPC_CLIENT_STREAM, MEMBER_ROLES, count_on_call),
+	METHOD("Bidi", RPC_BIDI, MEMBER_ROLES, bidi_on_call),
+	METHOD("Error", RPC_UNARY, MEMBER_ROLES, error_on_call),
+	METHOD("Slow", RPC_UNARY, MEMBER_ROLES, slow_on_call),
 	METHOD("Manager", RPC_UNARY, RPC_ROLE_MANAGER, unary_on_call),
 	{0},
 };

@@ -49,7 +49,7 @@ class Fixture:
 
     def channel(self, role):
         key, cert = (self.read(role + ".key"), self.read(role + ".pem")) if role else (None, None)
-        # Our certificates name nodes, not hosts, so the client is told to expect the node's ID as the host name.
+        # Our certificates contain a node ID instead of a host name, so the client is told to expect that ID.
         credentials = grpc.ssl_channel_credentials(self.read("ca.pem"), key, cert)
         return grpc.secure_channel("127.0.0.1:%d" % self.port, credentials, [
             ("grpc.ssl_target_name_override", "0000000000abc"),
@@ -256,7 +256,7 @@ def health_can_be_checked_and_watched(fixture, channel):
 
 
 def the_server_enforces_deadlines(fixture, channel):
-    """The server enforces the deadline if the client does not reset the stream."""
+    """The server ends a call at its deadline, even if the client does not reset the stream."""
     with RawClient(fixture, "worker") as raw:
         raw.socket.sendall(raw.call_frames(1, b"/wire.Echo/Slow", b"", [(b"grpc-timeout", b"300m")]))
         started = time.monotonic()
