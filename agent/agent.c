@@ -158,7 +158,7 @@ static int open_net(struct agent *a, struct sw_error *err)
 	sw_autofree char *gate_link = net_gate_interface(a->interface_prefix);
 	char egress[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
-			 ? egress_subnet(a->identity_dir, gate_link, egress, err)
+			 ? egress_choose_and_save(a->identity_dir, gate_link, egress, err)
 			 : 0;
 	const struct net_options options = {
 		.run_dir = run_dir,

@@ -165,7 +165,7 @@ static int resolve_addresses(struct enrollment *enrollment, const char *advertis
 	enrollment->advertise = sw_strdup(requested != NULL ? requested : "");
 	listen = !sw_is_empty(listen) ? listen : enrollment->env->listen;
 	if (enrollment->port == 0)
-		enrollment->port = listen != NULL ? host_port(listen, MANAGER_PORT) : choose_port();
+		enrollment->port = listen != NULL ? host_address_port(listen, MANAGER_PORT) : choose_port();
 	enrollment->listen =
 		listen != NULL ? sw_strdup(listen) : sw_asprintf("0.0.0.0:%u", enrollment->port);
 	return 0;
@@ -177,7 +177,7 @@ static int resolve_addresses(struct enrollment *enrollment, const char *advertis
  */
 static int check_port_free(const struct enrollment *enrollment, struct sw_error *err)
 {
-	unsigned port = host_port(enrollment->listen, MANAGER_PORT);
+	unsigned port = host_address_port(enrollment->listen, MANAGER_PORT);
 
 	return host_port_is_free(port)
 		       ? 0

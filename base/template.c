@@ -354,7 +354,7 @@ static size_t value_cost(const json_t *v)
 static int apply_function(struct eval *e, const char *name, json_t *const *args, size_t n,
 			  json_t **ret)
 {
-	const struct template_function *f = template_function(name);
+	const struct template_function *f = template_find_function(name);
 
 	if (is_lookup_function(e, name))
 		return call_lookup(e, name, args, n, ret);

@@ -400,7 +400,7 @@ static const struct template_function functions[] = {
 	{"not", 1, 1, fn_not},
 };
 
-const struct template_function *template_function(const char *name)
+const struct template_function *template_find_function(const char *name)
 {
 	for (size_t i = 0; i < SW_COUNT(functions); i++)
 		if (sw_streq(functions[i].name, name))

@@ -16,7 +16,7 @@ struct template_function {
 };
 
 /** Looks up a built-in function by name. Returns NULL if there is none. */
-const struct template_function *template_function(const char *name);
+const struct template_function *template_find_function(const char *name);
 
 /** As in Go, everything is true except false, zero, null and empty values. */
 bool template_is_true(const json_t *v);

@@ -85,7 +85,7 @@ static void pin_built_image(Pb__StackSpec *spec, const struct compose_build *bui
 	}
 }
 
-int build_stack(struct cli *cli, struct compose_result *r, struct sw_error *err)
+int build_stack_images(struct cli *cli, struct compose_result *r, struct sw_error *err)
 {
 	int rc = 0;
 

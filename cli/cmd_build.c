@@ -281,7 +281,7 @@ static int push_image(struct cli *cli, const char *name, bool quiet, struct sw_e
 {
 	static const struct client_stream_ops ops = {.on_message = push_on_progress};
 	Pb__ImagePushRequest request = PB__IMAGE_PUSH_REQUEST__INIT;
-	sw_autofree char *auth = registry_auth(name);
+	sw_autofree char *auth = registry_auth_for_image(name);
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 

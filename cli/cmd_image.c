@@ -224,7 +224,7 @@ int cmd_image_pull(struct cli *cli, struct sw_error *err)
 {
 	static const struct client_stream_ops ops = {.on_message = pull_on_progress};
 	Pb__ImagePullRequest request = PB__IMAGE_PULL_REQUEST__INIT;
-	sw_autofree char *auth = registry_auth(cli->args[0]);
+	sw_autofree char *auth = registry_auth_for_image(cli->args[0]);
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 

@@ -194,7 +194,7 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 		rc = cli_client(cli, &c, err);
 	request.spec = spec;
 	if (rc == 0)
-		rc = resolve_image(cli, spec, err);
+		rc = resolve_single_image(cli, spec, err);
 	if (rc == 0 && cli_flag(cli, "with-registry-auth"))
 		rc = registry_share(cli, &spec->task->container->image, 1, err);
 	if (rc == 0)
@@ -306,7 +306,7 @@ static int try_update(struct cli *cli, bool rollback, uint64_t *ret_id, struct s
 	if (rc == 0 && !rollback)
 		rc = apply_update_options(cli, s->spec, err);
 	if (rc == 0 && !rollback && cli_get(cli, "image") != NULL)
-		rc = resolve_image(cli, s->spec, err);
+		rc = resolve_single_image(cli, s->spec, err);
 	if (rc == 0 && !rollback && cli_flag(cli, "with-registry-auth"))
 		rc = registry_share(cli, &s->spec->task->container->image, 1, err);
 	if (rc == 0) {

@@ -203,7 +203,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = client_connect_manager(c, &manager, &loop, err); /* fail before building */
 	if (rc == 0 && options.with_builds)
-		rc = build_stack(cli, &loaded, err);
+		rc = build_stack_images(cli, &loaded, err);
 	if (rc == 0)
 		rc = resolve_stack(cli, &loaded, policy, err);
 	if (rc == 0 && cli_flag(cli, "with-registry-auth"))

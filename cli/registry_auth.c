@@ -79,7 +79,7 @@ char *registry_auth_for_host(const char *host)
 	return result;
 }
 
-char *registry_auth(const char *image)
+char *registry_auth_for_image(const char *image)
 {
 	sw_autofree char *host = image_host(image);
 

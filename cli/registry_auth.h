@@ -12,9 +12,9 @@
  * Returns the base64-encoded "user:password" for an image's registry, or NULL. The caller frees the
  * result.
  */
-char *registry_auth(const char *image);
+char *registry_auth_for_image(const char *image);
 /**
- * Like registry_auth, but takes the registry's host name. If a credential helper fails, its message
+ * Like registry_auth_for_image, but takes the registry's host name. If a credential helper fails, its message
  * is shown as a warning.
  */
 char *registry_auth_for_host(const char *host);

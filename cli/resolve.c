@@ -74,7 +74,7 @@ static int request_digests(struct cli *cli, const struct sw_strmap *names,
 	pb__image_resolve_request__init(req);
 	for (size_t i = 0; i < names->n; i++) {
 		Pb__ImageToResolve *image = sw_new(Pb__ImageToResolve);
-		sw_autofree char *auth = registry_auth(names->entries[i].key);
+		sw_autofree char *auth = registry_auth_for_image(names->entries[i].key);
 
 		pb__image_to_resolve__init(image);
 		msg_set_str(&image->name, names->entries[i].key);
@@ -156,7 +156,7 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 	return rc;
 }
 
-int resolve_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err)
+int resolve_single_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err)
 {
 	static const struct objects no_services;
 

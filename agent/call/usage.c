@@ -103,7 +103,7 @@ static void usage_work(struct sw_job *job)
 		Pb__TaskUsage *t = u->reply->tasks[i];
 		struct rt_usage counters;
 
-		rt_usage(u->pids[i], &counters);
+		rt_read_usage(u->pids[i], &counters);
 		t->cpu_ns = counters.cpu_ns;
 		t->memory = counters.memory;
 		t->memory_limit = counters.memory_limit;

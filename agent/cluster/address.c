@@ -113,7 +113,7 @@ int host_address_resolve(const char *advertise, const char *previous, char ret_h
 	return err->code;
 }
 
-unsigned host_port(const char *address, unsigned default_port)
+unsigned host_address_port(const char *address, unsigned default_port)
 {
 	const char *colon = strrchr(address, ':');
 	uint64_t port;

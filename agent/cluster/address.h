@@ -20,6 +20,6 @@ int host_address_parse(const char *text, unsigned default_port, char ret_host[64
 int host_address_resolve(const char *advertise, const char *previous, char ret_host[64],
 			 struct sw_error *err) SW_MUST_CHECK;
 /** Returns the port of an address such as "0.0.0.0:2377", or `default_port` if it has none. */
-unsigned host_port(const char *address, unsigned default_port);
+unsigned host_address_port(const char *address, unsigned default_port);
 /** Whether the TCP port is free to listen on. */
 bool host_port_is_free(unsigned port);

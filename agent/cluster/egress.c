@@ -102,7 +102,7 @@ void egress_choose(const char *previous, const char *gate_link, const struct egr
 		 ranges[0].second_octet_min, PREFIX_LEN);
 }
 
-int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_CIDR_SIZE],
+int egress_choose_and_save(const char *dir, const char *gate_link, char ret[EGRESS_CIDR_SIZE],
 		  struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/egress", dir), *previous = NULL;

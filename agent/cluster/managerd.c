@@ -184,7 +184,7 @@ static bool watch_process(struct managerd *m, pid_t pid)
 
 char *managerd_address(const struct identity *id)
 {
-	return sw_asprintf("%s:%u", id->address, host_port(id->listen, MANAGER_PORT));
+	return sw_asprintf("%s:%u", id->address, host_address_port(id->listen, MANAGER_PORT));
 }
 
 /*

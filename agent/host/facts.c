@@ -129,7 +129,7 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 
 	facts->has_listen_addr = listen != NULL;
 	read_port_owner(&facts->ports[HOST_PORT_MANAGER],
-			host_port(listen != NULL ? listen : "", MANAGER_PORT), false, "the kernel");
+			host_address_port(listen != NULL ? listen : "", MANAGER_PORT), false, "the kernel");
 	read_port_owner(&facts->ports[HOST_PORT_NODE], query->peer_port, false, "the kernel");
 	/* The kernel shares this port between VXLAN devices, such as Docker's and ours. */
 	read_port_owner(&facts->ports[HOST_PORT_VXLAN], vxlan_port, true, NULL);

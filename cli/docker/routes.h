@@ -32,10 +32,7 @@ struct route_match {
 int routes_find(const char *method, const char *path, bool read_only, struct route_match *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 
-/*
- * The handlers, grouped by file. The files_* handlers serve secrets and configs. The run_* handlers
- * create, start, stop and remove containers.
- */
+/* The handlers, grouped by file. The files_* handlers serve secrets and configs. */
 handler system_ping, system_version, system_info, system_df, system_plugin_list,
 	system_plugin_inspect;
 handler events_follow;
@@ -53,8 +50,8 @@ handler images_list, images_inspect, images_history, images_tag, images_remove, 
 handler registry_login, registry_resolve, registry_pull, registry_push;
 handler builder_build;
 handler containers_list, containers_inspect;
-handler run_create, run_start, run_stop, run_restart, run_kill, run_resize, run_wait, run_remove,
-	run_prune;
+handler containers_create, containers_start, containers_stop, containers_restart, containers_kill, containers_resize, containers_wait, containers_remove,
+	containers_prune;
 handler exec_create, exec_start, exec_resize, exec_inspect, exec_attach;
 handler archive_get, archive_put;
 handler stats_usage, stats_top;

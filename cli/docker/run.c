@@ -51,7 +51,7 @@ static const Pb__Task *await_created(struct request *r, uint64_t service_id)
 	return request_ok(r) ? t : NULL;
 }
 
-void run_create(struct request *r)
+void containers_create(struct request *r)
 {
 	sw_automsg Pb__ServiceRunRequest *req = msg_new(&pb__service_run_request__descriptor);
 	const char *requested_name = request_param(r, "name"),
@@ -120,27 +120,27 @@ static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 	reply_empty(r, request_ignore_error(r, SW_EEXIST) ? 304 : 204);
 }
 
-void run_start(struct request *r)
+void containers_start(struct request *r)
 {
 	act_on_container(r, PB__CONTAINER_VERB__VERB_START);
 }
 
-void run_stop(struct request *r)
+void containers_stop(struct request *r)
 {
 	act_on_container(r, PB__CONTAINER_VERB__VERB_STOP);
 }
 
-void run_restart(struct request *r)
+void containers_restart(struct request *r)
 {
 	act_on_container(r, PB__CONTAINER_VERB__VERB_RESTART);
 }
 
-void run_kill(struct request *r)
+void containers_kill(struct request *r)
 {
 	act_on_container(r, PB__CONTAINER_VERB__VERB_KILL);
 }
 
-void run_resize(struct request *r)
+void containers_resize(struct request *r)
 {
 	Pb__ContainerActRequest req =
 		make_action_request(find_local_container(r), PB__CONTAINER_VERB__VERB_RESIZE);
@@ -176,7 +176,7 @@ static void wait_on_end(struct request *r, const struct sw_error *status)
 	reply_end(r, r->reply_format == BODY_NONE ? status : NULL);
 }
 
-void run_wait(struct request *r)
+void containers_wait(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = wait_on_message,
 							   .on_end = wait_on_end};
@@ -235,7 +235,7 @@ static void remove_standalone(struct request *r, const Pb__Container *c)
 	request_ignore_error(r, SW_ENOTFOUND);
 }
 
-void run_remove(struct request *r)
+void containers_remove(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);
 
@@ -260,7 +260,7 @@ void run_remove(struct request *r)
  * Prunes only standalone containers. The containers of old tasks are part of their service's task
  * history, and are removed when the managers trim that history.
  */
-void run_prune(struct request *r)
+void containers_prune(struct request *r)
 {
 	int64_t cutoff_ms = prune_cutoff_ms(r);
 	sw_autofree const Pb__Container **all = find_local_containers(r);

@@ -120,7 +120,7 @@ static void read_network(pid_t pid, struct rt_usage *u)
 	rt_usage_parse_net(text, &u->received_bytes, &u->sent_bytes);
 }
 
-void rt_usage(pid_t pid, struct rt_usage *ret)
+void rt_read_usage(pid_t pid, struct rt_usage *ret)
 {
 	bool v2 = rt_has_cgroup_v2();
 

@@ -21,7 +21,7 @@ struct rt_usage {
  * Reads the usage of the container whose first process is `pid`. Blocks briefly, so call it on a
  * worker thread. Counters that can't be read are 0.
  */
-void rt_usage(pid_t pid, struct rt_usage *ret);
+void rt_read_usage(pid_t pid, struct rt_usage *ret);
 
 /**
  * Adds up the traffic of the interfaces in the text of /proc/net/dev, except for the loopback

@@ -180,7 +180,7 @@ static int put_whiteout(struct pack *pack, const char *dir, const char *name)
 	const struct img_tar_entry e = {.path = path, .type = TYPE_FILE, .mode = 0};
 
 	pack->entries++;
-	return img_tar_entry(&pack->tar, &e, pack->err);
+	return img_tar_begin_entry(&pack->tar, &e, pack->err);
 }
 
 static int pack_tree(struct pack *pack, int fd);
@@ -249,7 +249,7 @@ static int put_entry(struct pack *pack, int dir_fd, const char *name, const stru
 	e.xattrs = xattrs.items;
 	e.n_xattrs = first_name != NULL ? 0 : xattrs.n;
 	if (rc == 0)
-		rc = img_tar_entry(&pack->tar, &e, pack->err);
+		rc = img_tar_begin_entry(&pack->tar, &e, pack->err);
 	pack->entries++;
 	if (rc == 0 && e.size > 0)
 		rc = put_content(pack, dir_fd, name, e.size);

@@ -31,7 +31,7 @@ struct save {
 static int put_file(struct save *save, const char *path, const void *p, size_t n)
 {
 	const struct img_tar_entry e = {.path = path, .type = TYPE_FILE, .mode = 0644, .size = n};
-	int rc = img_tar_entry(&save->tar, &e, save->err);
+	int rc = img_tar_begin_entry(&save->tar, &e, save->err);
 
 	return rc == 0 && n > 0 ? img_tar_data(&save->tar, p, n, save->err) : rc;
 }
@@ -66,7 +66,7 @@ static int put_layer(struct save *save, const char *diff_id, uint64_t *ret_size)
 	if (rc < 0 || sw_strmap_has(&save->blobs, diff_id))
 		return rc;
 	sw_strmap_set(&save->blobs, diff_id, save);
-	rc = img_tar_entry(&save->tar, &e, save->err);
+	rc = img_tar_begin_entry(&save->tar, &e, save->err);
 	if (rc == 0)
 		rc = img_store_export_layer(save->store, diff_id, tar_sink, &save->tar, save->err);
 	if (rc == 0 && save->tar.remaining != 0)

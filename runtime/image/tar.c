@@ -130,7 +130,7 @@ static int put_pax(struct img_tar *t, const struct sw_buf *pax, struct sw_error 
 	return rc == 0 ? put_padding(t, pax->len, err) : rc;
 }
 
-int img_tar_entry(struct img_tar *t, const struct img_tar_entry *e, struct sw_error *err)
+int img_tar_begin_entry(struct img_tar *t, const struct img_tar_entry *e, struct sw_error *err)
 {
 	struct sw_buf pax = SW_BUF_INIT(PAX_MAX);
 	sw_autofree char *path = sw_asprintf("%s%s", e->path, e->type == DIRTYPE ? "/" : "");

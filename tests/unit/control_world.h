@@ -88,7 +88,7 @@ static inline int call(struct world *w, build_fn build, const void *request, voi
 }
 
 /* Runs the leader's passes until nothing is left to do. This also removes unused objects. */
-static inline void run_pass(struct world *w)
+static inline void run_until_idle(struct world *w)
 {
 	struct store_tx *tx;
 

@@ -292,13 +292,13 @@ static inline void do_count(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	rpc_stream_set_ops(s, &count_ops, arg);
 }
 
-enum { FLOOD = 400, FLOOD_BYTES = 16 * 1024 }; /* the number of replies, and the size of each */
+enum { FLOOD_COUNT = 400, FLOOD_BYTES = 16 * 1024 }; /* the number of replies, and the size of each */
 
 static inline void send_flood(struct rpc_stream *s, void *arg)
 {
 	struct world *w = arg;
 
-	while (w->flood_sent < FLOOD) {
+	while (w->flood_sent < FLOOD_COUNT) {
 		if (!send_reply(s, FLOOD_BYTES)) {
 			w->refused_sends++;
 			assert_true(rpc_stream_queued(s) < RPC_QUEUE_BYTES + FLOOD_BYTES + 64);
@@ -325,7 +325,7 @@ static inline void do_flood(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		.out = &pb__issue_reply__descriptor, .kind = (k), .roles = (r), .handle = (fn), \
 	}
 /* The roles of all authenticated callers. */
-#define MEMBERS (RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL | RPC_ROLE_OPERATOR)
+#define AUTHENTICATED_ROLES (RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL | RPC_ROLE_OPERATOR)
 
 /* Indexes into `methods`. */
 enum {
@@ -348,26 +348,26 @@ enum {
 };
 
 static const struct rpc_method methods[] = {
-	[UNARY] = TEST_METHOD("Unary", RPC_UNARY, MEMBERS, do_unary),
-	[ERROR] = TEST_METHOD("Error", RPC_UNARY, MEMBERS, do_error),
-	[SLOW] = TEST_METHOD("Slow", RPC_UNARY, MEMBERS, do_hold),
-	[SLOW_WITHOUT_OPS] = TEST_METHOD("SlowWithoutOps", RPC_UNARY, MEMBERS, do_hold_without_ops),
-	[BIDI] = TEST_METHOD("Bidi", RPC_BIDI, MEMBERS, do_echo_stream),
-	[COUNT] = TEST_METHOD("Count", RPC_CLIENT_STREAM, MEMBERS, do_count),
-	[FLOOD_REPLIES] = TEST_METHOD("Flood", RPC_SERVER_STREAM, MEMBERS, do_flood),
+	[UNARY] = TEST_METHOD("Unary", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
+	[ERROR] = TEST_METHOD("Error", RPC_UNARY, AUTHENTICATED_ROLES, do_error),
+	[SLOW] = TEST_METHOD("Slow", RPC_UNARY, AUTHENTICATED_ROLES, do_hold),
+	[SLOW_WITHOUT_OPS] = TEST_METHOD("SlowWithoutOps", RPC_UNARY, AUTHENTICATED_ROLES, do_hold_without_ops),
+	[BIDI] = TEST_METHOD("Bidi", RPC_BIDI, AUTHENTICATED_ROLES, do_echo_stream),
+	[COUNT] = TEST_METHOD("Count", RPC_CLIENT_STREAM, AUTHENTICATED_ROLES, do_count),
+	[FLOOD_REPLIES] = TEST_METHOD("Flood", RPC_SERVER_STREAM, AUTHENTICATED_ROLES, do_flood),
 	[MANAGER] = TEST_METHOD("Manager", RPC_UNARY, RPC_ROLE_MANAGER, do_unary),
 	[MANAGER_BIDI] = TEST_METHOD("ManagerBidi", RPC_BIDI, RPC_ROLE_MANAGER, do_echo_stream),
-	[OPEN] = TEST_METHOD("Open", RPC_UNARY, MEMBERS | RPC_ROLE_NONE, do_unary),
-	[LEADER_CALL] = TEST_METHOD("Leader", RPC_UNARY, MEMBERS, do_unary),
-	[LEADER_SLOW] = TEST_METHOD("LeaderSlow", RPC_UNARY, MEMBERS, do_hold),
-	[LEADER_IDEMPOTENT] = TEST_METHOD("LeaderIdempotent", RPC_UNARY, MEMBERS, do_answer_retry),
-	[FORWARDED] = TEST_METHOD("Forwarded", RPC_BIDI, MEMBERS, do_echo_stream),
-	[FORWARDED_UNARY] = TEST_METHOD("ForwardedUnary", RPC_UNARY, MEMBERS, do_unary),
+	[OPEN] = TEST_METHOD("Open", RPC_UNARY, AUTHENTICATED_ROLES | RPC_ROLE_NONE, do_unary),
+	[LEADER_CALL] = TEST_METHOD("Leader", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
+	[LEADER_SLOW] = TEST_METHOD("LeaderSlow", RPC_UNARY, AUTHENTICATED_ROLES, do_hold),
+	[LEADER_IDEMPOTENT] = TEST_METHOD("LeaderIdempotent", RPC_UNARY, AUTHENTICATED_ROLES, do_answer_retry),
+	[FORWARDED] = TEST_METHOD("Forwarded", RPC_BIDI, AUTHENTICATED_ROLES, do_echo_stream),
+	[FORWARDED_UNARY] = TEST_METHOD("ForwardedUnary", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
 	[N_METHODS] = {0},
 };
 
 /* A method that the server does not have. */
-static const struct rpc_method unknown = TEST_METHOD("Nothing", RPC_UNARY, MEMBERS, do_unary);
+static const struct rpc_method unknown = TEST_METHOD("Nothing", RPC_UNARY, AUTHENTICATED_ROLES, do_unary);
 
 /* The admission callback. The test controls it through the fields of struct world. */
 static inline int admit(void *arg, struct rpc_peer *peer, struct sw_error *err)

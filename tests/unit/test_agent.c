@@ -158,7 +158,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *options,
 	return script_injected_error("docker", err);
 }
 
-int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_CIDR_SIZE],
+int egress_choose_and_save(const char *dir, const char *gate_link, char ret[EGRESS_CIDR_SIZE],
 		  struct sw_error *err)
 {
 	strcpy(ret, "chosen");

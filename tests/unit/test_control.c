@@ -54,9 +54,9 @@ static void a_rollback_restores_images_and_secrets(void **state)
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	run_pass(w);
+	run_until_idle(w);
 	deploy_ok(w, new_stack("web:2", "k2"));
-	run_pass(w);
+	run_until_idle(w);
 	request.ref = (char *)"shop";
 	assert_int_equal(call(w, ctl_build_stack_rollback, &request, reply), 0);
 	assert_int_equal(reply->generation, 3);
@@ -115,7 +115,7 @@ static void old_generations_are_removed(void **state)
 
 		snprintf(key, sizeof key, "key%d", i);
 		deploy_ok(w, new_stack("web:1", key));
-		run_pass(w);
+		run_until_idle(w);
 	}
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_STACK_GENERATION), 10);
 	assert_in_range(store_count(w->store, PB__KIND__KIND_SECRET), 10, 12);
@@ -153,7 +153,7 @@ static void a_dry_run_shows_a_plan_and_changes_nothing(void **state)
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	run_pass(w);
+	run_until_idle(w);
 	index_before = w->index;
 	spec = new_stack("web:2", "k2");
 	spec->services[0]->replicas = 3;
@@ -203,7 +203,7 @@ static void prune_removes_objects_that_are_no_longer_in_the_file(void **state)
 	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ false, reply), 0);
 	assert_int_equal(reply->n_removed, 2);
 	msg_free(&reply->base);
-	run_pass(w);
+	run_until_idle(w);
 	assert_null(find_service(w, "shop_web"));
 	assert_non_null(find_service(w, "shop_db"));
 	assert_null(find_secret(w, "shop_key"));
@@ -234,7 +234,7 @@ static void a_service_can_be_created_again_once_it_is_fully_removed(void **state
 	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply),
 			 SW_EUNAVAIL);
 	assert_string_equal(w->err.msg, "service shop_db is still being removed");
-	run_pass(w);
+	run_until_idle(w);
 	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
 	msg_free(&spec->base);
@@ -298,13 +298,13 @@ static void unused_old_secrets_are_removed(void **state)
 
 	(void)state;
 	assert_int_equal(create_secret(w, "key", 3, ""), 0);
-	run_pass(w);
+	run_until_idle(w);
 	request.ref = (char *)"key";
 	request.spec = new_secret("", "new");
 	assert_int_equal(call(w, ctl_build_secret_update, &request, &reply), 0);
 	msg_free(&request.spec->base);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_SECRET), 2);
-	run_pass(w);
+	run_until_idle(w);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_SECRET), 1);
 	assert_true(has_content(find_secret(w, "key"), "new"));
 	world_free(w);
@@ -386,7 +386,7 @@ static void a_rollback_cannot_claim_a_port_that_is_in_use(void **state)
 
 		publish(spec->services[owner], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 		deploy_ok(w, spec);
-		run_pass(w);
+		run_until_idle(w);
 	}
 	request.id = find_service(w, "shop_web")->id;
 	request.rollback = true;

@@ -293,7 +293,7 @@ static void create_object(const char *text)
 }
 
 /* Runs the leader's loop until it is idle, after recording a heartbeat from every ready node. */
-static void run_pass(void)
+static void run_until_idle(void)
 {
 	struct leader *leader = fixture.control->env.leader;
 	struct store_iter it = {0};
@@ -567,7 +567,7 @@ static void run_line(struct transcript *t, const char *line)
 	} else if (sw_streq(line, "depose")) {
 		fixture.deposed = true;
 	} else if (sw_streq(line, "pass")) {
-		run_pass();
+		run_until_idle();
 	} else {
 		fail_msg("unrecognized line: %s", line);
 	}

@@ -187,7 +187,7 @@ static void a_task_goes_to_the_node_where_its_volume_was_used_last(void **state)
 		request.spec->replicas = 1;
 		assert_int_equal(call(w, ctl_build_service_create, &request, &reply), 0);
 		msg_free(&request.spec->base);
-		run_pass(w);
+		run_until_idle(w);
 		t = store_next_service_task(w->store, reply.id, &it);
 		assert_non_null(t);
 		assert_int_equal(t->node_id, newer_node_id);

@@ -147,7 +147,7 @@ static void a_port_can_move_between_services_in_one_deploy(void **state)
 				expect_port_owner(w, deploys[i].web, "shop_web");
 			if (deploys[i].db != 0)
 				expect_port_owner(w, deploys[i].db, "shop_db");
-			run_pass(w);
+			run_until_idle(w);
 		}
 	}
 	world_free(w);
@@ -162,14 +162,14 @@ static void the_port_of_a_pruned_service_is_free(void **state)
 
 	(void)state;
 	deploy_with_ports(w, 8080, 0);
-	run_pass(w);
+	run_until_idle(w);
 	msg_set_str(&spec->services[0]->name, "shop_front");
 	publish(spec->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 	assert_int_equal(try_deploy(w, spec, false, false, reply), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "port 8080 is already published by service shop_web"));
 	assert_int_equal(try_deploy(w, spec, true, false, reply), 0);
 	expect_port_owner(w, 8080, "shop_front");
-	run_pass(w);
+	run_until_idle(w);
 	expect_port_owner(w, 8080, "shop_front");
 	assert_int_equal(find_service(w, "shop_front")->ports[0]->published, 8080);
 	msg_free(&reply->base);
@@ -200,7 +200,7 @@ static void a_host_port_is_free_only_after_its_service_is_removed(void **state)
 	assert_int_equal(call(w, ctl_build_service_remove, &web_ref, &remove_reply), 0);
 	assert_int_equal(try_deploy(w, spec, true, false, reply), SW_EUNAVAIL);
 	assert_non_null(strstr(w->err.msg, "still published in host mode by service shop_web"));
-	run_pass(w);
+	run_until_idle(w);
 	assert_int_equal(try_deploy(w, spec, true, false, reply), 0);
 	msg_free(&reply->base);
 	msg_free(&spec->base);
@@ -409,7 +409,7 @@ static void a_removed_service_frees_its_port_before_its_name(void **state)
 	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
 	create.spec = old;
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
-	run_pass(w);
+	run_until_idle(w);
 
 	/* The service still exists, so these requests are refused. */
 	create.spec = same_name;
@@ -430,7 +430,7 @@ static void a_removed_service_frees_its_port_before_its_name(void **state)
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
 	assert_int_equal(call(w, ctl_build_network_remove, &net_ref, &reply), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "in use by service other"));
-	run_pass(w);
+	run_until_idle(w);
 	assert_int_equal(find_service(w, "next")->ports[0]->published, 8080);
 	msg_free(&old->base);
 	msg_free(&same_name->base);

@@ -620,10 +620,10 @@ static void a_slow_caller_throttles_the_leader(void **state)
 	UNTIL(s->in.len == RPC_STREAM_WINDOW && only_stream(w->second_server)->queue_full);
 	for (int i = 0; i < 10; i++)
 		advance(w, 0);
-	assert_true(w->flood_sent < FLOOD);
+	assert_true(w->flood_sent < FLOOD_COUNT);
 	rpc_stream_pause(s, false);
 	expect_end(w, 1, 0, "");
-	assert_int_equal(w->bytes_received, FLOOD * FLOOD_BYTES);
+	assert_int_equal(w->bytes_received, FLOOD_COUNT * FLOOD_BYTES);
 }
 
 static void a_slow_receiver_throttles_a_forwarded_upload(void **state)
@@ -638,7 +638,7 @@ static void a_slow_receiver_throttles_a_forwarded_upload(void **state)
 	rpc_stream_pause(only_stream(w->server), true);
 	for (; !only_stream(w->second_server)->paused; uv_run(&w->loop, UV_RUN_NOWAIT)) {
 		sent += send_request(s, FLOOD_BYTES);
-		assert_true(sent < FLOOD);
+		assert_true(sent < FLOOD_COUNT);
 	}
 	rpc_stream_half_close(s);
 	rpc_stream_pause(only_stream(w->server), false);

@@ -152,10 +152,10 @@ static void a_port_is_in_use_while_a_socket_listens_on_it(void **state)
 	socklen_t addr_len = sizeof addr;
 
 	(void)state;
-	assert_int_equal(host_port("0.0.0.0:2387", 2377), 2387);
-	assert_int_equal(host_port("0.0.0.0", 2377), 2377);
-	assert_int_equal(host_port("0.0.0.0:0", 2377), 2377);
-	assert_int_equal(host_port("eth0:http", 2377), 2377);
+	assert_int_equal(host_address_port("0.0.0.0:2387", 2377), 2387);
+	assert_int_equal(host_address_port("0.0.0.0", 2377), 2377);
+	assert_int_equal(host_address_port("0.0.0.0:0", 2377), 2377);
+	assert_int_equal(host_address_port("eth0:http", 2377), 2377);
 	assert_int_equal(bind(fd, (struct sockaddr *)&addr, sizeof addr), 0);
 	assert_int_equal(listen(fd, 1), 0);
 	assert_int_equal(getsockname(fd, (struct sockaddr *)&addr, &addr_len), 0);

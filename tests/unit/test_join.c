@@ -114,13 +114,13 @@ enum { JOIN = 2, INIT }; /* indexes into server_methods */
 
 static const struct rpc_method server_methods[] = {
 	{"/swarm.v1.Ca/Root", &pb__root_request__descriptor, &pb__root_reply__descriptor, RPC_UNARY,
-	 MEMBERS | RPC_ROLE_NONE, RPC_ANY_MANAGER, ca_on_root},
+	 AUTHENTICATED_ROLES | RPC_ROLE_NONE, RPC_ANY_MANAGER, ca_on_root},
 	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
-	 RPC_UNARY, MEMBERS | RPC_ROLE_NONE, RPC_ANY_MANAGER, ca_on_issue},
+	 RPC_UNARY, AUTHENTICATED_ROLES | RPC_ROLE_NONE, RPC_ANY_MANAGER, ca_on_issue},
 	{"/swarm.v1.Local/ClusterJoin", &pb__join_request__descriptor, &pb__join_reply__descriptor,
-	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, local_on_join},
+	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, local_on_join},
 	{"/swarm.v1.Local/ClusterInit", &pb__init_request__descriptor, &pb__init_reply__descriptor,
-	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, local_on_init},
+	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, local_on_init},
 	{0},
 };
 

@@ -89,14 +89,14 @@ int rt_attach_resize(const struct rt_container *c, unsigned rows, unsigned colum
 enum { LIST, ACT, EVENTS, PROBE };
 static const struct rpc_method server_methods[] = {
 	{"/test.T/List", &pb__containers_request__descriptor, &pb__containers_reply__descriptor,
-	 RPC_UNARY, MEMBERS, RPC_ANY_MANAGER, containers_on_list},
+	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, containers_on_list},
 	{"/test.T/Act", &pb__container_act_request__descriptor,
-	 &pb__container_act_reply__descriptor, RPC_SERVER_STREAM, MEMBERS, RPC_ANY_MANAGER,
+	 &pb__container_act_reply__descriptor, RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_ANY_MANAGER,
 	 containers_on_action},
 	{"/test.T/Events", &pb__container_events_request__descriptor, &pb__watch_event__descriptor,
-	 RPC_SERVER_STREAM, MEMBERS, RPC_ANY_MANAGER, journal_on_events},
+	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, journal_on_events},
 	{"/test.T/Probe", &pb__probe_request__descriptor, &pb__probe_reply__descriptor, RPC_UNARY,
-	 MEMBERS, RPC_ANY_MANAGER, net_check_on_probe},
+	 AUTHENTICATED_ROLES, RPC_ANY_MANAGER, net_check_on_probe},
 	{0},
 };
 

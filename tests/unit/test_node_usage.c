@@ -105,7 +105,7 @@ const char *rt_id(const struct rt_container *c)
 	return c->id;
 }
 
-void rt_usage(pid_t pid, struct rt_usage *ret)
+void rt_read_usage(pid_t pid, struct rt_usage *ret)
 {
 	uint64_t n = (uint64_t)pid;
 

@@ -26,7 +26,7 @@ static void run_steps(struct world *w, build_fn build,
 		if (rc != step->code)
 			fail_msg("%s returned %s (%s)", step->request, sw_code_name(rc),
 				 w->err.msg);
-		run_pass(w);
+		run_until_idle(w);
 	}
 }
 

@@ -49,7 +49,7 @@ bool cli_flag(const struct cli *cli, const char *name)
 	return false;
 }
 
-char *registry_auth(const char *image)
+char *registry_auth_for_image(const char *image)
 {
 	(void)image;
 	return NULL;

@@ -73,13 +73,13 @@ static void a_slow_reader_throttles_the_sender(void **state)
 	while (uv_run(&w->loop, UV_RUN_NOWAIT) != 0 &&
 	       (w->refused_sends == 0 || sent != w->flood_sent));
 	assert_true(w->refused_sends > 0);
-	assert_true(w->flood_sent < FLOOD);
+	assert_true(w->flood_sent < FLOOD_COUNT);
 	assert_int_equal(w->client_ends, 0);
 	rpc_stream_pause(s, false);
 	run_until(w, &w->client_ends, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->messages, FLOOD);
-	assert_int_equal(w->bytes_received, FLOOD * FLOOD_BYTES);
+	assert_int_equal(w->messages, FLOOD_COUNT);
+	assert_int_equal(w->bytes_received, FLOOD_COUNT * FLOOD_BYTES);
 }
 
 /* A caller that sends one message at a time needs on_writable to know when to send the next. */

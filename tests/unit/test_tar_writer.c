@@ -31,7 +31,7 @@ static void assert_round_trips(const struct img_tar_entry *e)
 	struct archive *reader = archive_read_new();
 	struct archive_entry *read_back;
 
-	assert_int_equal(img_tar_entry(&t, e, NULL), 0);
+	assert_int_equal(img_tar_begin_entry(&t, e, NULL), 0);
 	archive_read_support_format_tar(reader);
 	assert_int_equal(archive_read_open_memory(reader, bytes.data, bytes.len), ARCHIVE_OK);
 	assert_int_equal(archive_read_next_header(reader, &read_back), ARCHIVE_OK);
@@ -83,7 +83,7 @@ static void headers_are_written_in_one_canonical_form(void **state)
 		struct img_tar t = {.sink = buf_sink, .ctx = &bytes};
 		const char *out;
 
-		assert_int_equal(img_tar_entry(&t, &rows[i].entry, NULL), 0);
+		assert_int_equal(img_tar_begin_entry(&t, &rows[i].entry, NULL), 0);
 		assert_int_equal(t.remaining, rows[i].entry.type == '0' ? rows[i].entry.size : 0);
 		assert_int_equal(bytes.len, rows[i].pax != NULL ? 3 * 512 : 512);
 		out = sw_buf_str(&bytes);
@@ -104,11 +104,11 @@ static void excess_data_and_oversized_attributes_are_refused(void **state)
 	struct img_tar_entry e = {.type = '0', .path = "a", .size = 2};
 
 	(void)state;
-	assert_int_equal(img_tar_entry(&t, &e, NULL), 0);
+	assert_int_equal(img_tar_begin_entry(&t, &e, NULL), 0);
 	assert_int_equal(img_tar_data(&t, "abc", 3, NULL), SW_ECORRUPT);
 	e.xattrs = &(struct img_tar_xattr){"user.large", value, 2 << 20};
 	e.n_xattrs = 1;
-	assert_int_equal(img_tar_entry(&t, &e, NULL), SW_ETOOBIG);
+	assert_int_equal(img_tar_begin_entry(&t, &e, NULL), SW_ETOOBIG);
 	assert_int_equal(bytes.len, 512);
 }
 

@@ -69,7 +69,7 @@ static void client_on_data(struct rpc_stream *s, const ProtobufCMessage *m, void
 
 static const struct rpc_method served_methods[] = {
 	{"/swarm.v1.Control/Copy", &pb__copy_request__descriptor, &pb__copy_reply__descriptor,
-	 RPC_BIDI, MEMBERS, RPC_ANY_MANAGER, copy_on_call},
+	 RPC_BIDI, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, copy_on_call},
 	{0},
 };
 

@@ -69,7 +69,7 @@ static void network_counters_are_read_from_the_namespace_of_the_process(void **s
 	(void)state;
 	if (geteuid() != 0)
 		skip();
-	rt_usage(getpid(), &u);
+	rt_read_usage(getpid(), &u);
 	assert_false(u.has_own_netns);
 	assert_int_equal(u.received_bytes + u.sent_bytes, 0);
 	assert_int_equal(pipe(ready), 0);
@@ -80,7 +80,7 @@ static void network_counters_are_read_from_the_namespace_of_the_process(void **s
 		pause();
 	}
 	assert_int_equal(read(ready[0], &byte, 1), 1);
-	rt_usage(pid, &u);
+	rt_read_usage(pid, &u);
 	kill(pid, SIGKILL);
 	waitpid(pid, NULL, 0);
 	assert_true(u.has_own_netns);
@@ -109,7 +109,7 @@ static void an_exited_process_has_zero_usage(void **state)
 
 	(void)state;
 	memset(&u, 1, sizeof u);
-	rt_usage(NO_PROCESS, &u);
+	rt_read_usage(NO_PROCESS, &u);
 	assert_false(u.has_own_netns);
 	assert_int_equal(u.memory | u.memory_limit | u.cpu_ns | u.n_processes | u.received_bytes |
 				 u.sent_bytes,
@@ -142,7 +142,7 @@ static void both_cgroup_versions_are_read(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		cgroup_v2 = rows[i].v2;
 		assert_int_equal(system(rows[i].script), 0);
-		rt_usage(getpid(), &u);
+		rt_read_usage(getpid(), &u);
 		assert_int_equal(u.memory, rows[i].memory);
 		assert_int_equal(u.memory_limit, rows[i].limit);
 		assert_int_equal(u.cpu_ns, rows[i].cpu_ns);
