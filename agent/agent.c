@@ -155,7 +155,7 @@ static uint32_t parse_ipv4(const char *s)
 static int open_net(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *run_dir = sw_asprintf("%s/net", a->options.run_dir);
-	sw_autofree char *gate_link = net_gate_interface(a->interface_prefix);
+	sw_autofree char *gate_link = net_gate_interface_name(a->interface_prefix);
 	char egress[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
 			 ? egress_choose_and_save(a->identity_dir, gate_link, egress, err)
@@ -748,7 +748,7 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 	sw_autofree char *path = sw_asprintf("%s/agent.sock", a->options.run_dir);
 	const struct rpc_table tables[] = {{local_methods, &a->local_env},
 					   {local_image_methods, &a->images_env},
-					   {local_call_methods, &a->call_env},
+					   {local_task_methods, &a->call_env},
 					   {0}};
 	const struct rpc_server_options options = {.tables = tables, .arg = a};
 

@@ -165,7 +165,8 @@ static int resolve_addresses(struct enrollment *enrollment, const char *advertis
 	enrollment->advertise = sw_strdup(requested != NULL ? requested : "");
 	listen = !sw_is_empty(listen) ? listen : enrollment->env->listen;
 	if (enrollment->port == 0)
-		enrollment->port = listen != NULL ? host_address_port(listen, MANAGER_PORT) : choose_port();
+		enrollment->port =
+			listen != NULL ? host_address_port(listen, MANAGER_PORT) : choose_port();
 	enrollment->listen =
 		listen != NULL ? sw_strdup(listen) : sw_asprintf("0.0.0.0:%u", enrollment->port);
 	return 0;
@@ -395,7 +396,7 @@ void join_init_cluster(const struct join_env *env, struct rpc_stream *s, const P
 
 	if (check_not_in_cluster(env, &err) != 0 ||
 	    cidr_check_pools(r->address_pools, r->n_address_pools,
-			     r->subnet_size != 0 ? r->subnet_size : CLUSTER_SUBNET_SIZE,
+			     r->subnet_size != 0 ? r->subnet_size : CLUSTER_DEFAULT_SUBNET_SIZE,
 			     &err) != 0 ||
 	    resolve_addresses(enrollment, r->advertise, r->listen, &err) != 0 ||
 	    check_port_free(enrollment, &err) != 0 ||

@@ -229,7 +229,7 @@ static void list_volumes(struct answer *a)
 
 static void local_on_volume_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_pool(((const struct local_env *)arg)->loop, arg, s, m, list_volumes);
+	answer_in_thread_pool(((const struct local_env *)arg)->loop, arg, s, m, list_volumes);
 }
 
 static void remove_volume(struct answer *a)
@@ -244,7 +244,7 @@ static void remove_volume(struct answer *a)
 
 static void local_on_volume_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_thread(((const struct local_env *)arg)->loop, arg, s, m, remove_volume);
+	answer_in_own_thread(((const struct local_env *)arg)->loop, arg, s, m, remove_volume);
 }
 
 #define METHOD(name, in_, out_, kind, fn)                                                     \

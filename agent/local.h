@@ -40,4 +40,4 @@ struct local_env {
 /* The comment on each table names the argument that its handlers receive. */
 extern const struct rpc_method local_methods[];       /* struct local_env */
 extern const struct rpc_method local_image_methods[]; /* struct images_env */
-extern const struct rpc_method local_call_methods[];  /* struct call_env */
+extern const struct rpc_method local_task_methods[];  /* struct call_env */

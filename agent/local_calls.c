@@ -8,7 +8,7 @@
 			kind, RPC_ROLE_LOCAL, RPC_ANY_MANAGER, fn                             \
 	}
 
-const struct rpc_method local_call_methods[] = {
+const struct rpc_method local_task_methods[] = {
 	METHOD("Containers", containers_request, containers_reply, RPC_UNARY, containers_on_list),
 	METHOD("ContainerAct", container_act_request, container_act_reply, RPC_SERVER_STREAM,
 	       containers_on_action),

@@ -62,8 +62,8 @@ static void encrypt_chunks(struct sw_buf *file, struct passphrase_key *key,
 		put_length(file, n + PASSPHRASE_TAG_SIZE);
 		sealed = sw_buf_reserve(file, n + PASSPHRASE_TAG_SIZE);
 		SW_ASSERT(sealed != NULL);
-		passphrase_seal(key, chunk_number++, offset + n == content->len,
-				(const uint8_t *)content->data + offset, n, sealed);
+		passphrase_encrypt(key, chunk_number++, offset + n == content->len,
+				   (const uint8_t *)content->data + offset, n, sealed);
 		file->len += n + PASSPHRASE_TAG_SIZE;
 		offset += n;
 	} while (offset < content->len);
@@ -110,8 +110,8 @@ static int decrypt_chunks(struct backup *b, struct passphrase_key *key, const ui
 
 		if (chunk == NULL || n < PASSPHRASE_TAG_SIZE ||
 		    n > CHUNK_SIZE + PASSPHRASE_TAG_SIZE ||
-		    !passphrase_open(key, i, p == end, chunk, n - PASSPHRASE_TAG_SIZE,
-				     (uint8_t *)b->content + b->content_size)) {
+		    !passphrase_decrypt(key, i, p == end, chunk, n - PASSPHRASE_TAG_SIZE,
+					(uint8_t *)b->content + b->content_size)) {
 			if (i == 0)
 				return sw_fail(err, SW_EAUTH,
 					       "%s can't be decrypted: the passphrase is wrong, "

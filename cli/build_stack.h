@@ -11,7 +11,8 @@
  * Builds the image of each service that has a build section. The spec then names the exact image
  * that was built, so a service is not updated if its image is unchanged.
  */
-int build_stack_images(struct cli *cli, struct compose_result *r, struct sw_error *err) SW_MUST_CHECK;
+int build_stack_images(struct cli *cli, struct compose_result *r,
+		       struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Suggests --build if a service has a build section but its image could not be resolved to a

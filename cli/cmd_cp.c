@@ -197,7 +197,7 @@ static int copy_files(struct cp *c, const char *task_ref, char *path, struct sw_
 	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
 	struct sw_error ignored;
 	struct rpc_channel *channel;
-	int rc = cmd_open_task(c->cli, task_ref, &location, &channel, &c->loop, err);
+	int rc = cmd_find_task_and_connect(c->cli, task_ref, &location, &channel, &c->loop, err);
 
 	if (rc != 0)
 		return rc;

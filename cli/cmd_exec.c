@@ -224,7 +224,8 @@ int cmd_exec(struct cli *cli, struct sw_error *err)
 	int rc = check_exec_options(&e, err);
 
 	if (rc == 0)
-		rc = cmd_open_task(cli, cli->args[0], &location, &channel, &e.loop, err);
+		rc = cmd_find_task_and_connect(cli, cli->args[0], &location, &channel, &e.loop,
+					       err);
 	if (rc != 0)
 		return rc;
 	e.stream = rpc_call(channel, &cli_methods[METHOD_Exec], 0, &ops, &e);

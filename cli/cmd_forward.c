@@ -266,7 +266,8 @@ int cmd_port_forward(struct cli *cli, struct sw_error *err)
 			rc = parse_mapping(cli->args[i + 1], &f.listeners[i], err);
 	}
 	if (rc == 0)
-		rc = cmd_open_task(cli, cli->args[0], &f.location, &f.channel, &f.loop, err);
+		rc = cmd_find_task_and_connect(cli, cli->args[0], &f.location, &f.channel, &f.loop,
+					       err);
 	if (rc == 0)
 		rc = run_forwarder(&f, err);
 	for (size_t i = 0; i < f.n_listeners; i++)

@@ -57,25 +57,25 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 		cmd_format_ports(c->revision->ports, container_is_up(c) ? c->revision->n_ports : 0,
 				 c->assignment->task);
 	bool no_trunc = cli_flag(cli, "no-trunc");
-	sw_autofree char *command = quote_command(map_text(summary, "Command"), no_trunc);
+	sw_autofree char *command = quote_command(map_get_text(summary, "Command"), no_trunc);
 	json_t *row = json_object();
 	char ago[48];
 
 	map_set(row, "ID",
-		json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID_LEN, map_text(summary, "Id")));
+		json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID_LEN, map_get_text(summary, "Id")));
 	map_set_text(row, "Image", no_trunc ? container_image(c) : image);
 	map_set_text(row, "Command", command);
 	map_set_text(row, "RunningFor",
 		     human_ago(c->assignment->task->created_ms, sw_wall_ms(), ago));
-	map_set_text(row, "State", map_text(summary, "State"));
-	map_set_text(row, "Status", map_text(summary, "Status"));
+	map_set_text(row, "State", map_get_text(summary, "State"));
+	map_set_text(row, "Status", map_get_text(summary, "Status"));
 	map_set_text(row, "Ports", ports);
 	map_set_text(row, "Names", name);
 	map_set(row, "LabelMap", json_incref(map_get(summary, "Labels")));
 	map_set(row, "FilterOnly",
-		json_pack("{s[s]ssssss}", "Name", name, "ID", map_text(summary, "Id"), "Status",
-			  map_text(summary, "State"), "Health",
-			  map_text(summary, "Health.Status")));
+		json_pack("{s[s]ssssss}", "Name", name, "ID", map_get_text(summary, "Id"), "Status",
+			  map_get_text(summary, "State"), "Health",
+			  map_get_text(summary, "Health.Status")));
 	return row;
 }
 

@@ -33,7 +33,7 @@ int host_list_containers(struct cli *cli, const char *ref, Pb__ContainersReply *
 	}
 	if (all->n_containers > 1)
 		qsort(all->containers, all->n_containers, sizeof *all->containers,
-		      container_newest_first);
+		      container_compare_newest_first);
 	*ret = take_ptr(&all);
 	return 0;
 }

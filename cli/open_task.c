@@ -116,8 +116,9 @@ static int find_by_id(struct client *c, const char *ref, Pb__TaskLocation *ret,
 	return rc;
 }
 
-int cmd_open_task(struct cli *cli, const char *ref, Pb__TaskLocation *ret,
-		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop, struct sw_error *err)
+int cmd_find_task_and_connect(struct cli *cli, const char *ref, Pb__TaskLocation *ret,
+			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
+			      struct sw_error *err)
 {
 	struct objects services = {0};
 	const Pb__Service *s;

@@ -72,9 +72,9 @@ bool cmd_count_completed(const Pb__Service *s, const struct objects *tasks, uint
  * is preferred. Also returns an RPC channel for calls about the task, and the channel's event loop
  * (see client_connect_manager).
  */
-int cmd_open_task(struct cli *cli, const char *ref, struct Pb__TaskLocation *ret,
-		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
-		  struct sw_error *err) SW_MUST_CHECK;
+int cmd_find_task_and_connect(struct cli *cli, const char *ref, struct Pb__TaskLocation *ret,
+			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
+			      struct sw_error *err) SW_MUST_CHECK;
 /** Prints tasks for `service ps`, `stack ps` and `node ps`. */
 int cmd_print_tasks(struct cli *cli, const struct objects *tasks,
 		    struct sw_error *err) SW_MUST_CHECK;

@@ -14,8 +14,8 @@
  */
 char *registry_auth_for_image(const char *image);
 /**
- * Like registry_auth_for_image, but takes the registry's host name. If a credential helper fails, its message
- * is shown as a warning.
+ * Like registry_auth_for_image, but takes the registry's host name. If a credential helper fails,
+ * its message is shown as a warning.
  */
 char *registry_auth_for_host(const char *host);
 

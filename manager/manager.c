@@ -67,7 +67,7 @@ static void explain_proposal_failure(const struct proposal *p, int rc, struct sw
 		sw_fail(err, rc,
 			"the change is too large (%zu bytes; the limit is %d): split it into "
 			"smaller changes",
-			p->size, CONS_MAX_ENTRY);
+			p->size, CONS_MAX_ENTRY_BYTES);
 		return;
 	case SW_EUNKNOWN:
 		sw_fail(err, rc,
@@ -125,7 +125,7 @@ void manager_propose(void *arg, const struct store_tx *tx,
 	p->arg = cb_arg;
 	p->started_ns = uv_hrtime();
 	p->size = store_tx_pack(tx, &bytes);
-	if (p->size > CONS_MAX_ENTRY)
+	if (p->size > CONS_MAX_ENTRY_BYTES)
 		manager_defer(m, proposal_on_too_big, p, SW_ETOOBIG);
 	else
 		cons_propose(m->cons, bytes, p->size, proposal_on_committed, p);
@@ -170,7 +170,7 @@ static void pass_on_done(void *arg, int rc, const struct sw_error *err)
 
 static void run_pass(struct manager *m)
 {
-	struct store_tx *tx = leader_step(m->leader, sw_wall_ms(), sw_mono_ms());
+	struct store_tx *tx = leader_compute_pass(m->leader, sw_wall_ms(), sw_mono_ms());
 
 	hosts_probe_late_nodes(m);
 	if (leader_bug(m->leader) != NULL)

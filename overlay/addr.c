@@ -42,7 +42,7 @@ struct addr_text addr_text(enum addr_family family, uint32_t address)
 	return t;
 }
 
-struct in6_addr addr_mapped(uint32_t address)
+struct in6_addr addr_to_v4_mapped(uint32_t address)
 {
 	struct in6_addr a = {.s6_addr = {[10] = 0xff, [11] = 0xff}};
 	uint32_t low = htonl(address);
@@ -74,7 +74,7 @@ bool addr_bind_parse(const char *text, const char *interface, struct addr_bind *
 		return true;
 	if (inet_pton(AF_INET, text, &ipv4) != 1)
 		return inet_pton(AF_INET6, text, &ret->address) == 1;
-	ret->address = addr_mapped(ntohl(ipv4.s_addr));
+	ret->address = addr_to_v4_mapped(ntohl(ipv4.s_addr));
 	return true;
 }
 

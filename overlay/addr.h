@@ -28,7 +28,7 @@ struct in6_addr addr_to_ipv6(uint32_t address);
 /** Returns the IPv4 counterpart of an address with our prefix, or 0 for any other. */
 uint32_t addr_from_ipv6(const void *ipv6);
 /** Returns the IPv4-mapped IPv6 address, ::ffff:a.b.c.d. */
-struct in6_addr addr_mapped(uint32_t address);
+struct in6_addr addr_to_v4_mapped(uint32_t address);
 /** Returns the IPv4 address inside a mapped address or an address with our prefix, otherwise 0. */
 uint32_t addr_embedded_ipv4(const struct in6_addr *a);
 

@@ -32,7 +32,7 @@ static struct in6_addr address_of(const struct nf_conntrack *ct, enum nf_conntra
 {
 	if (nfct_attr_is_set(ct, ipv6) > 0)
 		return *(const struct in6_addr *)nfct_get_attr(ct, ipv6);
-	return addr_mapped(ntohl(nfct_get_attr_u32(ct, ipv4)));
+	return addr_to_v4_mapped(ntohl(nfct_get_attr_u32(ct, ipv4)));
 }
 
 static struct in6_addr original_destination(const struct nf_conntrack *ct)

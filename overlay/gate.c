@@ -473,8 +473,8 @@ void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rot
 		g->nodes_state = g->state;
 }
 
-void gate_stale_flows(const struct gate *g, uint64_t since, struct flow_filter **flows, size_t *n,
-		      size_t *cap)
+void gate_collect_stale_flows(const struct gate *g, uint64_t since, struct flow_filter **flows,
+			      size_t *n, size_t *cap)
 {
 	for (size_t i = 0; i < g->n_stale_flows; i++) {
 		if (g->stale_flows[i].state <= since)

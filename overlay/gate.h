@@ -72,8 +72,8 @@ void gate_text_takeover(const struct gate *g, struct sw_buf *out);
  * those connections after applying the commands. *flows is a growing array of length *n and
  * capacity *cap.
  */
-void gate_stale_flows(const struct gate *g, uint64_t since, struct flow_filter **flows, size_t *n,
-		      size_t *cap);
+void gate_collect_stale_flows(const struct gate *g, uint64_t since, struct flow_filter **flows,
+			      size_t *n, size_t *cap);
 /**
  * Discards the records of stale connections and of removed nodes and ports, up to and including
  * `state`. Call it once the gate has reached that state and the stale connections have been ended.

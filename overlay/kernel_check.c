@@ -50,7 +50,7 @@ static void try_devices(int ns_fd, char ***missing_features)
 		return;
 	}
 	for (size_t i = 0; i < SW_COUNT(test_devices); i++)
-		if (rtnetlink_add(rtnl, &test_devices[i], &namespaces, &err) < 0 ||
+		if (rtnetlink_queue_step(rtnl, &test_devices[i], &namespaces, &err) < 0 ||
 		    rtnetlink_flush(rtnl, &err) < 0)
 			add_missing_feature(missing_features, "network devices", &err);
 	rtnetlink_close(rtnl);

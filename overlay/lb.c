@@ -336,8 +336,8 @@ void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
 			append_service(lb, s, out);
 }
 
-void lb_stale_flows(const struct lb *lb, uint64_t since, struct flow_filter **flows, size_t *n,
-		    size_t *cap)
+void lb_collect_stale_flows(const struct lb *lb, uint64_t since, struct flow_filter **flows,
+			    size_t *n, size_t *cap)
 {
 	for (size_t i = 0; since != 0 && i < lb->n_stale; i++) {
 		if (lb->stale[i].generation <= since)

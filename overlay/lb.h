@@ -58,5 +58,5 @@ struct flow_filter {
  * Appends the filters for the connections that have become stale after generation `since`; none if
  * `since` is 0. `*flows` is a dynamic array with length `*n` and capacity `*cap`.
  */
-void lb_stale_flows(const struct lb *lb, uint64_t since, struct flow_filter **flows, size_t *n,
-		    size_t *cap);
+void lb_collect_stale_flows(const struct lb *lb, uint64_t since, struct flow_filter **flows,
+			    size_t *n, size_t *cap);

@@ -80,7 +80,7 @@ static size_t copy_addresses(const struct ifaddrs *interfaces, struct in6_addr *
 			out[n] =
 				((const struct sockaddr_in6 *)(const void *)a->ifa_addr)->sin6_addr;
 		else if (out != NULL)
-			out[n] = addr_mapped(
+			out[n] = addr_to_v4_mapped(
 				ntohl(((const struct sockaddr_in *)(const void *)a->ifa_addr)
 					      ->sin_addr.s_addr));
 		n++;

@@ -121,7 +121,7 @@ void net_drop_namespace(struct net *n, char *takes_path, uint64_t id, uint32_t o
 static struct sync_order *pending_cleanup(struct net *n)
 {
 	if (n->cleanup == NULL) {
-		n->cleanup = sync_new(n->run_dir, n->name_prefix);
+		n->cleanup = sync_order_new(n->run_dir, n->name_prefix);
 		n->cleanup->cleanup = true;
 	}
 	return n->cleanup;
@@ -196,7 +196,7 @@ static void maybe_submit_order(struct net *n)
 	    omap_count(&n->sandboxes) == 0)
 		return;
 	n->dirty = false;
-	order = sync_new(n->run_dir, n->name_prefix);
+	order = sync_order_new(n->run_dir, n->name_prefix);
 	order->host = n->host;
 	order->verify_host = n->verify_host;
 	n->verify_host = false;
@@ -219,7 +219,7 @@ static void net_on_later(struct sw_later *l)
 {
 	struct net *n = container_of(l, struct net, later);
 
-	report_creation_failures(&n->completions);
+	report_creation_failures(&n->creation_failures);
 	maybe_submit_order(n);
 }
 
@@ -315,7 +315,7 @@ static void net_on_order_done(void *arg, struct sync_order *order)
 	record_firewall_result(n, order);
 	for (size_t i = 0; i < order->n_sandboxes; i++)
 		sandbox_record_result(n, &order->sandboxes[i]);
-	sync_free(order);
+	sync_order_free(order);
 	if (n->closing) {
 		continue_closing(n);
 		return;
@@ -344,7 +344,7 @@ static void net_on_cleanup_done(void *arg, struct sync_order *order)
 		track_removal(n, d, -1);
 	}
 	bool had_drops = order->n_drops > 0;
-	sync_free(order);
+	sync_order_free(order);
 	if (n->closing) {
 		continue_closing(n);
 		return;
@@ -362,7 +362,7 @@ static void time_out_sandbox(struct net *n, struct sandbox *sandbox)
 	c->arg = sandbox->created_arg;
 	(void)sw_fail(&c->err, SW_ETIMEOUT,
 		      "the managers did not send the task's networks within 30 s");
-	sw_list_append(&n->completions, &c->link);
+	sw_list_append(&n->creation_failures, &c->link);
 	sandbox_drop(n, sandbox);
 	net_schedule_order(n);
 }
@@ -494,7 +494,7 @@ static void net_free(struct net *n)
 	omap_fini(&n->notify_after_next);
 	omap_fini(&n->notify_after_current);
 	if (n->cleanup != NULL)
-		sync_free(n->cleanup);
+		sync_order_free(n->cleanup);
 	for (size_t i = 0; i < n->n_drops; i++)
 		free(n->drops[i].path);
 	free(n->drops);
@@ -508,14 +508,14 @@ static void net_free(struct net *n)
 	free(n);
 }
 
-char *net_gate_interface(const char *prefix)
+char *net_gate_interface_name(const char *prefix)
 {
 	return sw_asprintf("%.5sup", prefix);
 }
 
 static int net_setup(struct net *n, const struct net_options *options, struct sw_error *err)
 {
-	sw_autofree char *gate_interface = net_gate_interface(n->name_prefix);
+	sw_autofree char *gate_interface = net_gate_interface_name(n->name_prefix);
 	void (*const on_done[APPLIER_COUNT])(void *, struct sync_order *) = {
 		[APPLIER_CREATE] = net_on_order_done,
 		[APPLIER_REMOVE] = net_on_cleanup_done,
@@ -580,11 +580,11 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 		net_free(n);
 		return rc;
 	}
-	sw_list_init(&n->completions);
+	sw_list_init(&n->creation_failures);
 	sw_later_init(&n->later, loop, &n->closer, net_on_later);
 	sw_timer_init(&n->tick, loop, &n->closer, net_on_tick);
 	sw_timer_set(&n->tick, TICK_MS);
-	n->dns = dns_server_new(loop, &n->closer, options->upstream_dns, sandbox_views, n);
+	n->dns = dns_server_new(loop, &n->closer, options->upstream_dns, sandbox_get_views, n);
 	gate_load_saved(n);
 	*ret = n;
 	return 0;
@@ -622,7 +622,7 @@ static void submit_teardown(struct net *n)
 	struct network *network;
 	struct sandbox *sandbox;
 
-	order = order != NULL ? order : sync_new(n->run_dir, n->name_prefix);
+	order = order != NULL ? order : sync_order_new(n->run_dir, n->name_prefix);
 	while ((sandbox = omap_next(&it)) != NULL)
 		net_drop_namespace(n, sw_strdup(sandbox->path), sandbox->task_id, sandbox->offset,
 				   /* is_sandbox */ true);
@@ -664,9 +664,9 @@ static void continue_closing(struct net *n)
 			c->on_created = take_ptr(&sandbox->on_created);
 			c->arg = sandbox->created_arg;
 			(void)sw_fail(&c->err, SW_ECANCELED, "the agent is stopping");
-			sw_list_append(&n->completions, &c->link);
+			sw_list_append(&n->creation_failures, &c->link);
 		}
-	report_creation_failures(&n->completions);
+	report_creation_failures(&n->creation_failures);
 	free_sandboxes_and_networks(n);
 	dns_server_close(n->dns);
 	sw_later_close(&n->later);

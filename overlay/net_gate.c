@@ -154,8 +154,8 @@ void order_add_gate(struct net *n, struct sync_order *order)
 		gate_text_takeover(n->gate, &takeover);
 		order->gate.takeover_text = sw_buf_take(&takeover);
 	}
-	gate_stale_flows(n->gate, n->gate_applied_state, &order->gate.flows, &order->gate.n_flows,
-			 &order->gate.cap_flows);
+	gate_collect_stale_flows(n->gate, n->gate_applied_state, &order->gate.flows,
+				 &order->gate.n_flows, &order->gate.cap_flows);
 	order->gate.text = text.len > 0 ? sw_buf_take(&text) : sw_strdup("");
 }
 

@@ -116,7 +116,7 @@ struct net {
 	struct sync_order *cleanup; /* removals waiting for the applier, or NULL */
 	/* (ID or VNI, enum removal_kind) -> number of removals in progress */
 	struct omap removals;
-	struct sw_list completions; /* creation failures that have yet to be reported */
+	struct sw_list creation_failures; /* creation failures that have yet to be reported */
 	struct sw_later later;
 	struct sw_timer tick;
 	unsigned ticks;
@@ -150,7 +150,7 @@ void sandbox_drop(struct net *n, struct sandbox *sandbox);
  */
 bool sandbox_can_be_applied(const struct net *n, const struct sandbox *sandbox);
 /** Gives the resolver the views of a task's networks (dns_views_fn). */
-size_t sandbox_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
+size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset);
 /** Adds the sandbox's desired state to the order. */
 void order_add_sandbox(const struct net *n, const struct sandbox *sandbox,
@@ -184,7 +184,7 @@ void gate_record_result(struct net *n, const struct sync_order *order);
 void wireguard_init_key(struct net *n);
 void order_add_wireguard(const struct net *n, struct sync_order *order);
 /** This node's number in the ingress network according to the view, or 0 if it is not known. */
-uint32_t wireguard_own_number(const struct net *n, const struct view *v);
+uint32_t wireguard_own_node_number(const struct net *n, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */
 /**

@@ -28,8 +28,8 @@ void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct syn
 		if (generations[i] == sandbox->lb_generations[i])
 			continue;
 		lb_append_commands(network->lb, sandbox->lb_generations[i], &text);
-		lb_stale_flows(network->lb, sandbox->lb_generations[i], &flows, &n_flows,
-			       &cap_flows);
+		lb_collect_stale_flows(network->lb, sandbox->lb_generations[i], &flows, &n_flows,
+				       &cap_flows);
 	}
 	if (text.len == 0 && n_flows == 0) {
 		sw_buf_fini(&text);

@@ -50,7 +50,7 @@ static void add_network(const struct net *n, const struct view *v, struct sync_o
 					   .mtu = net_network_mtu(n, v),
 					   .port = (uint16_t)v->vxlan_port}};
 	if (item->encrypted) {
-		item->plan.local_address = wireguard_address(wireguard_own_number(n, v));
+		item->plan.local_address = wireguard_address(wireguard_own_node_number(n, v));
 		item->plan.port = n->host.encrypted_vxlan_port;
 	}
 	item->plan.peers = sw_new_n(struct plan_peer, omap_count(&v->endpoints) + 1);

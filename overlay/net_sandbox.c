@@ -58,7 +58,7 @@ static void fail_creation(struct net *n, struct sandbox *sandbox, const struct s
 	c->arg = sandbox->created_arg;
 	c->err = *err;
 	sandbox->on_created = NULL;
-	sw_list_append(&n->completions, &c->link);
+	sw_list_append(&n->creation_failures, &c->link);
 	sw_later_schedule(&n->later);
 }
 
@@ -284,7 +284,7 @@ bool sandbox_can_be_applied(const struct net *n, const struct sandbox *sandbox)
 	return true;
 }
 
-size_t sandbox_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
+size_t sandbox_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {
 	const struct net *n = arg;
 	const struct sandbox *sandbox = sandbox_get(n, task_id);

@@ -31,7 +31,7 @@ static int by_number(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-uint32_t wireguard_own_number(const struct net *n, const struct view *v)
+uint32_t wireguard_own_node_number(const struct net *n, const struct view *v)
 {
 	const Pb__NodePeer *self = omap_get(&v->peers, omap_id(n->node_id));
 
@@ -68,7 +68,7 @@ void order_add_wireguard(const struct net *n, struct sync_order *order)
 		if (network->view->network == NULL || !view_is_encrypted(network->view))
 			continue;
 		order->wireguard.needed = true;
-		order->wireguard.node_number = wireguard_own_number(n, network->view);
+		order->wireguard.node_number = wireguard_own_node_number(n, network->view);
 		add_peers(n, network->view, &peers, &n_peers, &cap);
 	}
 	if (!order->wireguard.needed)

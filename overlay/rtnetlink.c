@@ -385,8 +385,8 @@ static struct nl_msg *step_message(const struct plan_step *s,
 	}
 }
 
-int rtnetlink_add(struct rtnetlink *rtnl, const struct plan_step *s,
-		  const struct rtnetlink_namespaces *namespaces, struct sw_error *err)
+int rtnetlink_queue_step(struct rtnetlink *rtnl, const struct plan_step *s,
+			 const struct rtnetlink_namespaces *namespaces, struct sw_error *err)
 {
 	struct nl_msg *m;
 	struct nlmsghdr *h;
@@ -707,8 +707,8 @@ int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret, struct sw_err
 	return 0;
 }
 
-int rtnetlink_find(struct rtnetlink *rtnl, const char *name, struct plan_state *ret,
-		   struct sw_error *err)
+int rtnetlink_find_link(struct rtnetlink *rtnl, const char *name, struct plan_state *ret,
+			struct sw_error *err)
 {
 	struct nl_msg *m = link_message(RTM_GETLINK, 0, 0, name, false);
 	uint32_t seq = rtnl->seq++;

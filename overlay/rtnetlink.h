@@ -28,8 +28,8 @@ int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret,
  * If an interface with this name exists, adds it to `ret`. Unlike rtnetlink_read, this does not get
  * slower as the number of interfaces grows.
  */
-int rtnetlink_find(struct rtnetlink *rtnl, const char *name, struct plan_state *ret,
-		   struct sw_error *err) SW_MUST_CHECK;
+int rtnetlink_find_link(struct rtnetlink *rtnl, const char *name, struct plan_state *ret,
+			struct sw_error *err) SW_MUST_CHECK;
 
 /** File descriptors of the namespaces that a step may need. */
 struct rtnetlink_namespaces {
@@ -41,8 +41,8 @@ struct rtnetlink_namespaces {
  * earlier step. Queue PLAN_ADD_VXLAN steps on the host's socket, so that the devices' UDP sockets
  * stay in the host's namespace.
  */
-int rtnetlink_add(struct rtnetlink *rtnl, const struct plan_step *s,
-		  const struct rtnetlink_namespaces *namespaces,
-		  struct sw_error *err) SW_MUST_CHECK;
+int rtnetlink_queue_step(struct rtnetlink *rtnl, const struct plan_step *s,
+			 const struct rtnetlink_namespaces *namespaces,
+			 struct sw_error *err) SW_MUST_CHECK;
 /** Sends the queued steps and waits for the replies. Returns the first error. */
 int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err) SW_MUST_CHECK;

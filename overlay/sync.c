@@ -33,7 +33,7 @@ enum { DEFERRED_FD_MAX = 511 };
 enum { REMOVAL_BATCH_SIZE = 100 };
 enum { RESOLVER_ADDRESS = INADDR_LOOPBACK + 10 }; /* 127.0.0.11 */
 
-struct sync_order *sync_new(const char *run_dir, const char *prefix)
+struct sync_order *sync_order_new(const char *run_dir, const char *prefix)
 {
 	struct sync_order *order = sw_new(struct sync_order);
 
@@ -42,7 +42,7 @@ struct sync_order *sync_new(const char *run_dir, const char *prefix)
 	return order;
 }
 
-void sync_free(struct sync_order *order)
+void sync_order_free(struct sync_order *order)
 {
 	for (size_t i = 0; i < order->n_nets; i++)
 		free(order->nets[i].plan.peers);
@@ -142,7 +142,7 @@ int execute_plan(struct sync_worker *w, struct netns *bridge, struct netns *sand
 		if (previous != NULL && rtnl != previous)
 			rc = rtnetlink_flush(previous, err);
 		if (rc == 0)
-			rc = rtnetlink_add(rtnl, s, &namespaces, err);
+			rc = rtnetlink_queue_step(rtnl, s, &namespaces, err);
 		previous = rtnl;
 	}
 	if (previous != NULL) {
@@ -252,9 +252,9 @@ static int open_resolver_socket(struct sync_worker *w, int ns_fd, int *ret_fd, s
 static int read_outer_links(const struct netns *bridge_ns, const struct plan_interface *interface,
 			    struct plan_state *ret, struct sw_error *err)
 {
-	int rc = rtnetlink_find(bridge_ns->rtnl, interface->bridge_name, ret, err);
+	int rc = rtnetlink_find_link(bridge_ns->rtnl, interface->bridge_name, ret, err);
 
-	return rc == 0 ? rtnetlink_find(bridge_ns->rtnl, interface->outer_name, ret, err) : rc;
+	return rc == 0 ? rtnetlink_find_link(bridge_ns->rtnl, interface->outer_name, ret, err) : rc;
 }
 
 /**
@@ -581,6 +581,6 @@ void sync_worker_fini(struct sync_worker *w)
 {
 	netns_fini(&w->host);
 	netns_fini(&w->gate);
-	nat_fini(w);
+	sync_worker_fini_nat(w);
 	sw_close_p(&w->home_fd);
 }

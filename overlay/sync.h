@@ -117,8 +117,8 @@ struct sync_order {
 	atomic_uint handovers; /* synchronizes handovers between threads; see applier.c */
 };
 
-struct sync_order *sync_new(const char *run_dir, const char *prefix);
-void sync_free(struct sync_order *order);
+struct sync_order *sync_order_new(const char *run_dir, const char *prefix);
+void sync_order_free(struct sync_order *order);
 
 /** The mount point of a network's namespace, or of the gate. The caller frees. */
 char *sync_net_path(const char *run_dir, uint64_t network_id);

@@ -28,7 +28,7 @@ int apply_gate_ports(struct sync_worker *w, struct sync_order *order,
 int apply_nat(struct sync_worker *w, struct sync_order *order, struct sw_error *err) SW_MUST_CHECK;
 int tear_down_nat(struct sync_worker *w, const struct sync_order *order,
 		  struct sw_error *err) SW_MUST_CHECK;
-void nat_fini(struct sync_worker *w);
+void sync_worker_fini_nat(struct sync_worker *w);
 /**
  * sync_firewall.c: adds rules to other programs' firewalls to let our traffic through, or removes
  * those rules if `remove_all` is set. Call it after apply_nat.

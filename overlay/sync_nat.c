@@ -137,7 +137,7 @@ int tear_down_nat(struct sync_worker *w, const struct sync_order *order, struct 
 	return rc;
 }
 
-void nat_fini(struct sync_worker *w)
+void sync_worker_fini_nat(struct sync_worker *w)
 {
 	clear_nat_cache(w);
 	if (w->nft != NULL)

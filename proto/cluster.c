@@ -8,15 +8,15 @@ static const uint64_t HOUR_MS = 3600ULL * 1000, MAX_CERT_HOURS = 10 * 365 * 24;
 
 void cluster_set_defaults(Pb__Cluster *c)
 {
-	c->task_history_limit = CLUSTER_TASK_HISTORY;
-	c->heartbeat_ms = CLUSTER_HEARTBEAT_MS;
-	c->node_cert_ms = CLUSTER_CERT_HOURS * HOUR_MS;
+	c->task_history_limit = CLUSTER_DEFAULT_TASK_HISTORY;
+	c->heartbeat_ms = CLUSTER_DEFAULT_HEARTBEAT_MS;
+	c->node_cert_ms = CLUSTER_DEFAULT_CERT_HOURS * HOUR_MS;
 	c->placement = PB__PLACEMENT_STRATEGY__PLACEMENT_SPREAD;
 }
 
 uint64_t cluster_heartbeat_ms(const Pb__Cluster *c)
 {
-	return c != NULL && c->heartbeat_ms != 0 ? c->heartbeat_ms : CLUSTER_HEARTBEAT_MS;
+	return c != NULL && c->heartbeat_ms != 0 ? c->heartbeat_ms : CLUSTER_DEFAULT_HEARTBEAT_MS;
 }
 
 int cluster_check(const Pb__Cluster *c, struct sw_error *err)

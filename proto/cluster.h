@@ -5,10 +5,10 @@
 #include "proto/types.pb-c.h"
 
 enum {
-	CLUSTER_HEARTBEAT_MS = 1000, /* agents send two heartbeats per period */
-	CLUSTER_TASK_HISTORY = 5,    /* tasks kept per slot, including the live one */
-	CLUSTER_SUBNET_SIZE = 20,    /* prefix length of a network's subnet */
-	CLUSTER_CERT_HOURS = 90 * 24,
+	CLUSTER_DEFAULT_HEARTBEAT_MS = 1000, /* agents send two heartbeats per period */
+	CLUSTER_DEFAULT_TASK_HISTORY = 5,    /* tasks kept per slot, including the live one */
+	CLUSTER_DEFAULT_SUBNET_SIZE = 20,    /* prefix length of a network's subnet */
+	CLUSTER_DEFAULT_CERT_HOURS = 90 * 24,
 	CLUSTER_WEBHOOKS_MAX = 8,
 	CLUSTER_STATE_MAX = 1 << 30, /* maximum size in bytes of the state in a backup */
 };

@@ -45,7 +45,7 @@ bool container_is_short_id(const char *text)
 	return text[n] == 0 && n >= SHORT_ID_DIGITS && n < TASK_ID_DIGITS;
 }
 
-int container_newest_first(const void *a, const void *b)
+int container_compare_newest_first(const void *a, const void *b)
 {
 	const Pb__Task *x = (*(const Pb__Container *const *)a)->assignment->task,
 		       *y = (*(const Pb__Container *const *)b)->assignment->task;
@@ -77,7 +77,7 @@ const char *container_image(const Pb__Container *c)
 	return spec->standalone != NULL ? spec->standalone->image : spec->container->image;
 }
 
-void container_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***list, size_t *n)
+void container_add_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***list, size_t *n)
 {
 	sw_autofree char *name = task_name(a);
 
@@ -89,14 +89,14 @@ void container_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***list, si
 	msg_kv_set(list, n, "com.docker.swarm.service.name", a->service_name);
 }
 
-void container_labels(const Pb__Container *c, Pb__KeyValue ***list, size_t *n)
+void container_add_labels(const Pb__Container *c, Pb__KeyValue ***list, size_t *n)
 {
 	const Pb__ContainerSpec *spec = c->revision->task->container;
 
 	for (size_t i = 0; i < spec->n_labels; i++)
 		msg_add(list, n, msg_clone(&spec->labels[i]->base));
 	if (c->revision->task->standalone == NULL)
-		container_task_labels(c->assignment, list, n);
+		container_add_task_labels(c->assignment, list, n);
 }
 
 bool mount_is_docker_socket(const Pb__Mount *m)

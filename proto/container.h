@@ -31,7 +31,7 @@ static inline bool container_is_up(const Pb__Container *c)
 }
 
 /** A qsort comparator for an array of `Pb__Container *`. */
-int container_newest_first(const void *a, const void *b);
+int container_compare_newest_first(const void *a, const void *b);
 
 /**
  * Returns a name such as "web.1.TASK", or the name of a standalone container (one created by
@@ -41,9 +41,9 @@ char *container_name(const Pb__Container *c);
 /** The container's image as the user named it. */
 const char *container_image(const Pb__Container *c);
 /** Adds a task's com.docker.swarm.* labels to the list. */
-void container_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***list, size_t *n);
+void container_add_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***list, size_t *n);
 /** Adds all the container's labels to the list. */
-void container_labels(const Pb__Container *c, Pb__KeyValue ***list, size_t *n);
+void container_add_labels(const Pb__Container *c, Pb__KeyValue ***list, size_t *n);
 
 /** Whether this is a bind mount of a Docker API socket, regardless of the socket's folder. */
 bool mount_is_docker_socket(const Pb__Mount *m);

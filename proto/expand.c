@@ -26,7 +26,7 @@ char *expand_task_name(const struct expand_values *values)
 			   sw_id(values->task_id).s);
 }
 
-json_t *expand_build_data(const struct expand_values *values)
+json_t *expand_new_template_data(const struct expand_values *values)
 {
 	sw_autofree char *name = NULL, *slot = NULL;
 	json_t *labels;
@@ -163,7 +163,7 @@ int expand_text(const char *text, const json_t *data, char **ret, struct sw_erro
 
 int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err)
 {
-	json_t *empty_data = expand_build_data(NULL);
+	json_t *empty_data = expand_new_template_data(NULL);
 	const struct expansion e = {&check_only_rules, empty_data, err};
 	int rc = expand_fields(&e, (Pb__ContainerSpec *)c); /* a check does not modify the spec */
 
@@ -265,7 +265,7 @@ int expand_check_content(const ProtobufCBinaryData *in, struct sw_error *err)
 {
 	const struct template_rules rules = {.check_only = true, .lookup_names = lookup_functions};
 	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT);
-	json_t *empty_data = expand_build_data(NULL);
+	json_t *empty_data = expand_new_template_data(NULL);
 	int rc = render_content(in, &rules, empty_data, &out, err);
 
 	json_decref(empty_data);

@@ -33,7 +33,7 @@ char *expand_task_name(const struct expand_values *values);
  * Builds the JSON object in which placeholders are looked up: the `data` argument of the functions
  * below. If `values` is NULL, all the object's fields are empty. The caller owns the reference.
  */
-json_t *expand_build_data(const struct expand_values *values);
+json_t *expand_new_template_data(const struct expand_values *values);
 /** Expands one string; the caller frees *ret. */
 int expand_text(const char *text, const json_t *data, char **ret,
 		struct sw_error *err) SW_MUST_CHECK;

@@ -48,7 +48,7 @@ static char *expand_volume_name(const char *source, const Pb__Service *s, const 
 
 	if (strstr(source, "{{") == NULL)
 		return sw_strdup(source);
-	data = expand_build_data(&values);
+	data = expand_new_template_data(&values);
 	(void)!expand_text(source, data, &name, &ignored);
 	json_decref(data);
 	return name;

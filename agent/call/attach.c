@@ -51,7 +51,7 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 {
 	static const bool wanted[STDIO_N_CHANNELS] = {[STDIO_OUT] = true, [STDIO_ERR] = true};
 	const struct rt_container *container =
-		tasks_inspectable_container(a->call.env->tasks, a->watch.task_id, err);
+		tasks_created_or_running_container(a->call.env->tasks, a->watch.task_id, err);
 	const Pb__TaskSpec *spec = c->revision->task;
 	bool stdin_once = a->has_input && spec->standalone->stdin_once && !spec->container->tty;
 	struct stdio_pipes pipes;
@@ -61,7 +61,7 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 		return err->code;
 	rc = stdio_make_pipes(&pipes, wanted, err);
 	if (a->has_input && spec->container->stdin_open)
-		pipes.parent[STDIO_IN] = rt_attach_input(container);
+		pipes.parent[STDIO_IN] = rt_attach_open_input(container);
 	if (rc == 0)
 		rc = rt_attach_output(container, pipes.child[STDIO_OUT], pipes.child[STDIO_ERR],
 				      stdin_once, err);

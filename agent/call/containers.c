@@ -142,7 +142,8 @@ static void action_on_event(struct journal_watch *w, const Pb__Container *c, enu
 static int resize_terminal(struct tasks *tasks, const Pb__ContainerActRequest *request,
 			   struct sw_error *err)
 {
-	const struct rt_container *c = tasks_inspectable_container(tasks, request->task_id, err);
+	const struct rt_container *c =
+		tasks_created_or_running_container(tasks, request->task_id, err);
 
 	if (c == NULL)
 		return err->code;

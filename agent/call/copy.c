@@ -134,7 +134,7 @@ static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_erro
 	sw_autofree char *program = sw_sibling_path(TAR_PROGRAM);
 	char *argv[] = {program, (char *)subcommand, start->path, NULL};
 	struct rt_container *container =
-		tasks_inspectable_container(c->call.env->tasks, start->at->task_id, err);
+		tasks_created_or_running_container(c->call.env->tasks, start->at->task_id, err);
 	const bool wanted[STDIO_N_CHANNELS] = {
 		[STDIO_IN] = start->put, [STDIO_OUT] = !start->put, [STDIO_ERR] = true};
 	struct stdio_pipes pipes;

@@ -97,7 +97,7 @@ static struct entry *entry_new(const Pb__Container *c, enum task_event event)
 	e->name = container_name(c);
 	msg_set_str(&e->kind, "container");
 	msg_set_str(&e->action, action_names[event]);
-	container_labels(c, &e->attributes, &e->n_attributes);
+	container_add_labels(c, &e->attributes, &e->n_attributes);
 	msg_kv_set(&e->attributes, &e->n_attributes, "image", container_image(c));
 	if (event == TASK_EVENT_DIE)
 		msg_kv_set(&e->attributes, &e->n_attributes, "exitCode", exit_code);

@@ -62,7 +62,7 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 		return 0;
 	}
 	if (!sw_path_exists(a->decrypted_path))
-		rc = keyfile_read_with(unlock_key, a->stored_path, &disk_key, NULL, err);
+		rc = keyfile_read_with_secret(unlock_key, a->stored_path, &disk_key, NULL, err);
 	if (disk_key != NULL)
 		rc = publish_disk_key(a, disk_key, err);
 	pki_free_secret(disk_key);
@@ -82,7 +82,7 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 static bool can_unlock_with(const struct autolock *a, const char *unlock_key)
 {
 	char *disk_key = NULL;
-	int rc = keyfile_read_with(unlock_key, a->stored_path, &disk_key, NULL, NULL);
+	int rc = keyfile_read_with_secret(unlock_key, a->stored_path, &disk_key, NULL, NULL);
 
 	pki_free_secret(disk_key);
 	return rc == 0;
@@ -102,12 +102,12 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
 	if (can_unlock_with(a, unlock_key) && (unlock_key == NULL || !can_unlock_with(a, NULL)))
 		return 0;
 	if (sw_path_exists(a->stored_path))
-		rc = keyfile_read_with(NULL, a->decrypted_path, &disk_key, NULL, err);
+		rc = keyfile_read_with_secret(NULL, a->decrypted_path, &disk_key, NULL, err);
 	else
 		disk_key = keyfile_new_secret();
 	if (rc == 0)
-		rc = keyfile_write_with(unlock_key, a->stored_path, disk_key, strlen(disk_key),
-					0600, err);
+		rc = keyfile_write_with_secret(unlock_key, a->stored_path, disk_key,
+					       strlen(disk_key), 0600, err);
 	if (rc == 0)
 		sw_info(unlock_key != NULL ? "unlock key changed" : "autolock turned off");
 	pki_free_secret(disk_key);

@@ -103,7 +103,7 @@ void egress_choose(const char *previous, const char *gate_link, const struct egr
 }
 
 int egress_choose_and_save(const char *dir, const char *gate_link, char ret[EGRESS_CIDR_SIZE],
-		  struct sw_error *err)
+			   struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/egress", dir), *previous = NULL;
 	sw_autofree struct egress_route *routes = NULL;

@@ -34,4 +34,4 @@ void egress_choose(const char *previous, const char *gate_link, const struct egr
  * Calls egress_choose with this host's routes and the choice saved in `dir`, and saves the result.
  */
 int egress_choose_and_save(const char *dir, const char *gate_link, char ret[EGRESS_CIDR_SIZE],
-		  struct sw_error *err) SW_MUST_CHECK;
+			   struct sw_error *err) SW_MUST_CHECK;

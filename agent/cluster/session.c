@@ -435,7 +435,7 @@ struct session *session_new(const struct session_env *env)
 	struct session *s = sw_new(struct session);
 
 	s->env = *env;
-	s->heartbeat_ms = CLUSTER_HEARTBEAT_MS;
+	s->heartbeat_ms = CLUSTER_DEFAULT_HEARTBEAT_MS;
 	reset_parts(s);
 	s->backoff = (struct sw_backoff){.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS};
 	sw_timer_init(&s->retry_timer, env->loop, NULL, session_on_retry);

@@ -105,7 +105,7 @@ static char *socket_owner(uint64_t inode)
  * Records which program, if any, uses the port. `kernel_label` is the name to report if the socket
  * belongs to the kernel itself; pass NULL to ignore such sockets.
  */
-static void read_port_owner(struct host_port *p, unsigned number, bool udp,
+static void read_port_owner(struct host_port_status *p, unsigned number, bool udp,
 			    const char *kernel_label)
 {
 	uint64_t inode = find_socket(udp ? "/proc/net/udp" : "/proc/net/tcp", number, !udp);
@@ -129,7 +129,8 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 
 	facts->has_listen_addr = listen != NULL;
 	read_port_owner(&facts->ports[HOST_PORT_MANAGER],
-			host_address_port(listen != NULL ? listen : "", MANAGER_PORT), false, "the kernel");
+			host_address_port(listen != NULL ? listen : "", MANAGER_PORT), false,
+			"the kernel");
 	read_port_owner(&facts->ports[HOST_PORT_NODE], query->peer_port, false, "the kernel");
 	/* The kernel shares this port between VXLAN devices, such as Docker's and ours. */
 	read_port_owner(&facts->ports[HOST_PORT_VXLAN], vxlan_port, true, NULL);

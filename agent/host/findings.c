@@ -93,7 +93,7 @@ static void check_encryption(const struct host_facts *facts, const struct item *
 static void check_listen_ports(const struct host_facts *facts, const struct item *item,
 			       Pb__HostCheckReply *reply)
 {
-	const struct host_port *ports = facts->ports;
+	const struct host_port_status *ports = facts->ports;
 	const char *program;
 
 	if ((program = ports[HOST_PORT_MANAGER].used_by) != NULL && facts->has_listen_addr)

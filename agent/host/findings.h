@@ -14,7 +14,7 @@ enum host_port_kind {
 	HOST_PORT_COUNT
 };
 
-struct host_port {
+struct host_port_status {
 	unsigned number; /* 0 if this node does not need the port */
 	char *used_by;   /* the other program that is using the port, or NULL */
 };
@@ -34,7 +34,7 @@ struct host_facts {
 	char **missing_features;    /* networking features that the kernel lacks */
 	char **missing_controllers; /* cgroup controllers that are missing */
 	char *encryption_error;     /* why this host can't encrypt networks */
-	struct host_port ports[HOST_PORT_COUNT];
+	struct host_port_status ports[HOST_PORT_COUNT];
 	bool has_listen_addr;   /* the manager's port was chosen by the user */
 	char **dropping_chains; /* firewall chains that drop forwarded packets */
 	char *firewall_error;   /* why the firewall may block container traffic */

@@ -62,14 +62,14 @@ static struct answer *answer_new(void *owner, struct rpc_stream *s, const Protob
 	return a;
 }
 
-void answer_in_pool(uv_loop_t *loop, void *owner, struct rpc_stream *s, const ProtobufCMessage *m,
-		    void (*work)(struct answer *))
+void answer_in_thread_pool(uv_loop_t *loop, void *owner, struct rpc_stream *s,
+			   const ProtobufCMessage *m, void (*work)(struct answer *))
 {
 	sw_job_start(&answer_new(owner, s, m, work)->job, loop, NULL, answer_work, answer_on_done);
 }
 
-void answer_in_thread(uv_loop_t *loop, void *owner, struct rpc_stream *s, const ProtobufCMessage *m,
-		      void (*work)(struct answer *))
+void answer_in_own_thread(uv_loop_t *loop, void *owner, struct rpc_stream *s,
+			  const ProtobufCMessage *m, void (*work)(struct answer *))
 {
 	struct answer *a;
 	struct sw_error err;

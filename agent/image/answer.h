@@ -9,7 +9,7 @@
 #include "base/loop.h"
 
 struct answer {
-	void *owner;               /* as passed to answer_in_pool or answer_in_thread */
+	void *owner;               /* as passed to answer_in_thread_pool or answer_in_own_thread */
 	ProtobufCMessage *request; /* a copy */
 	ProtobufCMessage *reply;   /* `work` sets it on success; freed with msg_free */
 	struct sw_error err;       /* `work` sets it on failure */
@@ -22,15 +22,15 @@ struct answer {
 	struct sw_job job;
 	struct rpc_stream *stream;
 	void (*work)(struct answer *);
-	bool is_slow; /* started by answer_in_thread */
+	bool is_slow; /* started by answer_in_own_thread */
 };
 
 /** For lookups that take milliseconds: `work` runs on the shared thread pool. */
-void answer_in_pool(uv_loop_t *loop, void *owner, struct rpc_stream *s, const ProtobufCMessage *m,
-		    void (*work)(struct answer *));
+void answer_in_thread_pool(uv_loop_t *loop, void *owner, struct rpc_stream *s,
+			   const ProtobufCMessage *m, void (*work)(struct answer *));
 /**
  * For work that may delete gigabytes: `work` runs on its own thread. The call is refused if too
  * many such jobs are running.
  */
-void answer_in_thread(uv_loop_t *loop, void *owner, struct rpc_stream *s, const ProtobufCMessage *m,
-		      void (*work)(struct answer *));
+void answer_in_own_thread(uv_loop_t *loop, void *owner, struct rpc_stream *s,
+			  const ProtobufCMessage *m, void (*work)(struct answer *));

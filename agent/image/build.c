@@ -61,7 +61,7 @@ struct build_call {
 	const struct images_env *env;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	Pb__BuildStart *start;
-	struct receive *receiver; /* set while the contexts are being received */
+	struct receiver *receiver; /* set while the contexts are being received */
 	struct bld_context *contexts[CONTEXTS_MAX];
 	size_t n_contexts;
 	bool building;
@@ -322,7 +322,7 @@ static void free_call(struct build_call *call)
 	msg_free(&call->start->base);
 	for (size_t i = 0; i < call->n_contexts; i++)
 		bld_context_free(call->contexts[i]);
-	receive_free(call->receiver);
+	receiver_free(call->receiver);
 	pthread_mutex_destroy(&call->lock);
 	pthread_cond_destroy(&call->changed);
 	free(call->dockerfile_name);
@@ -588,8 +588,8 @@ static void build_on_received(void *arg, const struct sw_error *err)
 		abort_build(call, err);
 		return;
 	}
-	receive_take_contexts(call->receiver, call->contexts);
-	receive_free(take_ptr(&call->receiver));
+	receiver_take_contexts(call->receiver, call->contexts);
+	receiver_free(take_ptr(&call->receiver));
 	begin_build(call);
 }
 
@@ -610,8 +610,8 @@ static int handle_start(struct build_call *call, const Pb__BuildStart *start, st
 	msg_free(&call->start->base);
 	call->start = (Pb__BuildStart *)msg_clone(&start->base);
 	call->n_contexts = start->n_contexts;
-	call->receiver = receive_new(call->env->loop, call->env->store, call->stream,
-				     call->n_contexts, build_on_received, call);
+	call->receiver = receiver_new(call->env->loop, call->env->store, call->stream,
+				      call->n_contexts, build_on_received, call);
 	return 0;
 }
 
@@ -656,7 +656,7 @@ static void build_on_half_close(struct rpc_stream *s, void *arg)
 	if (call->building)
 		return;
 	if (call->receiver != NULL) {
-		receive_finish(call->receiver);
+		receiver_end_input(call->receiver);
 		return;
 	}
 	sw_fail(&err, SW_EINVAL, "the build has not been started");
@@ -671,7 +671,7 @@ static void build_on_writable(struct rpc_stream *s, void *arg)
 	if (call->building)
 		uv_async_send(&call->wake);
 	else if (call->receiver != NULL)
-		receive_writable(call->receiver);
+		receiver_on_writable(call->receiver);
 }
 
 static void build_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)

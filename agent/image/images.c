@@ -66,7 +66,7 @@ static void list_images(struct answer *a)
 
 void images_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_pool(loop_of(arg), arg, s, m, list_images);
+	answer_in_thread_pool(loop_of(arg), arg, s, m, list_images);
 }
 
 static const char *ref_of(const struct answer *a)
@@ -94,7 +94,7 @@ static void inspect_image(struct answer *a)
 
 void images_on_inspect(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_pool(loop_of(arg), arg, s, m, inspect_image);
+	answer_in_thread_pool(loop_of(arg), arg, s, m, inspect_image);
 }
 
 static void read_history(struct answer *a)
@@ -107,7 +107,7 @@ static void read_history(struct answer *a)
 
 void images_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_pool(loop_of(arg), arg, s, m, read_history);
+	answer_in_thread_pool(loop_of(arg), arg, s, m, read_history);
 }
 
 static void tag_image(struct answer *a)
@@ -131,7 +131,7 @@ static void tag_image(struct answer *a)
 
 void images_on_tag(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_pool(loop_of(arg), arg, s, m, tag_image);
+	answer_in_thread_pool(loop_of(arg), arg, s, m, tag_image);
 }
 
 /* ---- remove, prune ---- */
@@ -162,7 +162,7 @@ static void remove_one_image(struct answer *a)
 
 void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_thread(loop_of(arg), arg, s, m, remove_one_image);
+	answer_in_own_thread(loop_of(arg), arg, s, m, remove_one_image);
 }
 
 static void prune_images(struct answer *a)
@@ -193,7 +193,7 @@ static void prune_images(struct answer *a)
 
 void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_thread(loop_of(arg), arg, s, m, prune_images);
+	answer_in_own_thread(loop_of(arg), arg, s, m, prune_images);
 }
 
 /* ---- save ---- */

@@ -43,8 +43,8 @@ static void peers_serve_on_authorized(const ProtobufCMessage *reply, const struc
 	struct sw_error err;
 
 	if (reply != NULL && ((const Pb__ImageAccessReply *)reply)->may) {
-		answer_in_pool(pending->peers->env.loop, pending->peers, pending->stream,
-			       pending->request, read_image_documents);
+		answer_in_thread_pool(pending->peers->env.loop, pending->peers, pending->stream,
+				      pending->request, read_image_documents);
 	} else {
 		if (reply != NULL)
 			sw_fail(&err, SW_ENOTFOUND,

@@ -28,7 +28,7 @@ struct piece { /* a part of a file */
 	uint8_t data[];
 };
 
-struct receive {
+struct receiver {
 	uv_loop_t *loop;
 	struct img_store *store;
 	struct rpc_stream *stream;
@@ -38,8 +38,8 @@ struct receive {
 	struct missing_files *missing; /* one for each context */
 	size_t n_contexts, n_missing;
 	enum { ENTRIES, FINDING_MISSING, REQUESTING, FILES } phase;
-	bool free_pending;                  /* receive_free has been called */
-	bool client_finished;               /* receive_finish has been called */
+	bool free_pending;                  /* receiver_free has been called */
+	bool client_finished;               /* receiver_end_input has been called */
 	struct piece *queued, **queue_tail; /* pieces for the next write job */
 	size_t queued_bytes;
 	/* in use by the job while it runs */
@@ -51,12 +51,12 @@ struct receive {
 	struct sw_error err;
 };
 
-struct receive *receive_new(uv_loop_t *loop, struct img_store *store, struct rpc_stream *s,
-			    size_t n_contexts, void (*ready)(void *arg, const struct sw_error *err),
-			    void *arg)
+struct receiver *receiver_new(uv_loop_t *loop, struct img_store *store, struct rpc_stream *s,
+			      size_t n_contexts,
+			      void (*ready)(void *arg, const struct sw_error *err), void *arg)
 {
 	sw_autofree char *pool_dir = sw_asprintf("%s/pool", img_store_dir(store));
-	struct receive *r = sw_new(struct receive);
+	struct receiver *r = sw_new(struct receiver);
 
 	r->loop = loop;
 	r->store = store;
@@ -82,7 +82,7 @@ static void free_pieces(struct piece *p)
 	}
 }
 
-static void receiver_destroy(struct receive *r)
+static void receiver_destroy(struct receiver *r)
 {
 	for (size_t i = 0; i < r->n_contexts; i++) {
 		bld_context_free(r->contexts[i]);
@@ -95,7 +95,7 @@ static void receiver_destroy(struct receive *r)
 	free(r);
 }
 
-void receive_free(struct receive *r)
+void receiver_free(struct receiver *r)
 {
 	if (r == NULL)
 		return;
@@ -105,17 +105,17 @@ void receive_free(struct receive *r)
 		receiver_destroy(r);
 }
 
-void receive_take_contexts(struct receive *r, struct bld_context **ret)
+void receiver_take_contexts(struct receiver *r, struct bld_context **ret)
 {
 	for (size_t i = 0; i < r->n_contexts; i++)
 		ret[i] = take_ptr(&r->contexts[i]);
 }
 
 /*
- * Returns false if the job failed, or if receive_free was called while the job ran. In both cases,
+ * Returns false if the job failed, or if receiver_free was called while the job ran. In both cases,
  * `r` must not be used afterwards.
  */
-static bool end_job(struct receive *r)
+static bool end_job(struct receiver *r)
 {
 	r->busy = false;
 	if (r->free_pending)
@@ -127,14 +127,14 @@ static bool end_job(struct receive *r)
 	return false;
 }
 
-static void start_job(struct receive *r, void (*work)(struct sw_job *),
+static void start_job(struct receiver *r, void (*work)(struct sw_job *),
 		      void (*done)(struct sw_job *))
 {
 	r->busy = true;
 	sw_job_start(&r->job, r->loop, NULL, work, done);
 }
 
-void receive_finish(struct receive *r)
+void receiver_end_input(struct receiver *r)
 {
 	struct sw_error err;
 
@@ -147,7 +147,7 @@ void receive_finish(struct receive *r)
 
 /* ---- finding missing files ---- */
 
-static bool request_batch(struct receive *r, uint32_t context, uint32_t *indexes, size_t n,
+static bool request_batch(struct receiver *r, uint32_t context, uint32_t *indexes, size_t n,
 			  bool is_last)
 {
 	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
@@ -161,8 +161,8 @@ static bool request_batch(struct receive *r, uint32_t context, uint32_t *indexes
 	return rpc_stream_send(r->stream, &m.base);
 }
 
-/* Sends as many batches as the stream accepts; receive_writable sends the rest. */
-static void request_missing_files(struct receive *r)
+/* Sends as many batches as the stream accepts; receiver_on_writable sends the rest. */
+static void request_missing_files(struct receiver *r)
 {
 	for (size_t i = 0; i < r->n_contexts; i++) {
 		struct missing_files *missing = &r->missing[i];
@@ -185,17 +185,17 @@ static void request_missing_files(struct receive *r)
 	if (r->n_missing == 0)
 		r->ready(r->arg, NULL);
 	else if (r->client_finished)
-		receive_finish(r);
+		receiver_end_input(r);
 }
 
-void receive_writable(struct receive *r)
+void receiver_on_writable(struct receiver *r)
 {
 	if (r->phase == REQUESTING)
 		request_missing_files(r);
 }
 
 /* Checks in advance that the files to be received will fit on the disk. */
-static int check_disk_space(const struct receive *r, uint64_t bytes, struct sw_error *err)
+static int check_disk_space(const struct receiver *r, uint64_t bytes, struct sw_error *err)
 {
 	struct statvfs fs;
 	uint64_t free_bytes;
@@ -214,7 +214,7 @@ static int check_disk_space(const struct receive *r, uint64_t bytes, struct sw_e
 
 static void find_missing_work(struct sw_job *j)
 {
-	struct receive *r = container_of(j, struct receive, job);
+	struct receiver *r = container_of(j, struct receiver, job);
 	uint64_t total_bytes = 0;
 
 	for (size_t i = 0; i < r->n_contexts && !atomic_load(&r->stop); i++) {
@@ -232,7 +232,7 @@ static void find_missing_work(struct sw_job *j)
 
 static void receive_on_missing_found(struct sw_job *j)
 {
-	struct receive *r = container_of(j, struct receive, job);
+	struct receiver *r = container_of(j, struct receiver, job);
 
 	if (!end_job(r))
 		return;
@@ -240,7 +240,7 @@ static void receive_on_missing_found(struct sw_job *j)
 	request_missing_files(r);
 }
 
-int receive_entries(struct receive *r, const Pb__BuildEntries *batch, struct sw_error *err)
+int receive_entries(struct receiver *r, const Pb__BuildEntries *batch, struct sw_error *err)
 {
 	int rc = 0;
 
@@ -266,7 +266,7 @@ int receive_entries(struct receive *r, const Pb__BuildEntries *batch, struct sw_
 
 static void write_work(struct sw_job *j)
 {
-	struct receive *r = container_of(j, struct receive, job);
+	struct receiver *r = container_of(j, struct receiver, job);
 
 	while (r->writing != NULL && !atomic_load(&r->stop)) {
 		struct piece *p = r->writing;
@@ -282,7 +282,7 @@ static void write_work(struct sw_job *j)
 
 static void receive_on_written(struct sw_job *j);
 
-static void write_queued(struct receive *r)
+static void write_queued(struct receiver *r)
 {
 	r->writing = take_ptr(&r->queued);
 	r->queue_tail = &r->queued;
@@ -293,7 +293,7 @@ static void write_queued(struct receive *r)
 
 static void receive_on_written(struct sw_job *j)
 {
-	struct receive *r = container_of(j, struct receive, job);
+	struct receiver *r = container_of(j, struct receiver, job);
 
 	if (!end_job(r))
 		return;
@@ -304,10 +304,10 @@ static void receive_on_written(struct sw_job *j)
 	else if (r->queued != NULL)
 		write_queued(r);
 	else if (r->client_finished)
-		receive_finish(r);
+		receiver_end_input(r);
 }
 
-int receive_file(struct receive *r, const Pb__BuildFile *f, struct sw_error *err)
+int receive_file(struct receiver *r, const Pb__BuildFile *f, struct sw_error *err)
 {
 	struct piece *p;
 

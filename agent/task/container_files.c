@@ -100,7 +100,7 @@ char **task_labels(const struct task *t)
 	sw_automsg Pb__ContainerSpec *spec = msg_new(&pb__container_spec__descriptor);
 	char **labels = NULL;
 
-	container_task_labels(t->assignment, &spec->labels, &spec->n_labels);
+	container_add_task_labels(t->assignment, &spec->labels, &spec->n_labels);
 	for (size_t i = 0; i < spec->n_labels; i++) {
 		sw_autofree char *line =
 			sw_asprintf("%s=%s", spec->labels[i]->key, spec->labels[i]->value);

@@ -74,8 +74,8 @@ int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *r
 	return 0;
 }
 
-struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint64_t task_id,
-						 struct sw_error *err)
+struct rt_container *tasks_created_or_running_container(const struct tasks *tasks, uint64_t task_id,
+							struct sw_error *err)
 {
 	const struct task *t = lookup_task(tasks, task_id, NULL);
 
@@ -98,7 +98,7 @@ static void set_desired_running(struct task *t, bool running)
 	if (!task_is_standalone(t))
 		return;
 	t->desired_running = running;
-	tasks_save(t->tasks, t);
+	tasks_save_record(t->tasks, t);
 	if (t->step != STEP_AWAITING_RESTART)
 		return;
 	t->restart_at_ms = running ? sw_mono_ms() : UINT64_MAX;

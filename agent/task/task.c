@@ -368,7 +368,7 @@ static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_e
 	const struct expand_values template_values = task_template_values(t);
 	Pb__ContainerSpec *container_spec = task_spec->container;
 	struct sw_id_text id = sw_id(t->id);
-	json_t *values = expand_build_data(&template_values);
+	json_t *values = expand_new_template_data(&template_values);
 	struct rt_file *files = NULL;
 	size_t n_files = 0;
 	char short_id[13];
@@ -440,7 +440,7 @@ static void begin_health_checks(struct task *t)
 	t->up_since_ms = 0; /* set when the first probe succeeds */
 	t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
 	probes_begin(tasks_probes(t->tasks), t, false);
-	tasks_save(t->tasks, t);
+	tasks_save_record(t->tasks, t);
 	/*
 	 * As in Docker, the health of a standalone container is only informational: healthy or
 	 * not, the container counts as running and its name resolves.
@@ -459,7 +459,7 @@ static void mark_healthy(struct task *t)
 	if (became_healthy) {
 		task_emit_event(t, TASK_EVENT_HEALTHY);
 		t->up_since_ms = sw_mono_ms();
-		tasks_save(t->tasks, t);
+		tasks_save_record(t->tasks, t);
 	}
 	report_state(t, PB__TASK_STATE__TASK_RUNNING, "");
 }
@@ -475,7 +475,7 @@ static void stop_unhealthy(struct task *t, const char *probe_output)
 	t->status.health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 	t->status.down = true;
 	sw_warn("task unhealthy", SW_ID("task", t->id), SW_STR("text", probe_output));
-	tasks_save(t->tasks, t);
+	tasks_save_record(t->tasks, t);
 	report_state(t, t->status.state, t->health_error);
 	rt_stop(t->container, 0, -1); /* default signal and grace period */
 }
@@ -516,7 +516,7 @@ static void record_start(struct task *t)
 {
 	t->started_wall_ms = sw_wall_ms();
 	if (task_is_standalone(t))
-		tasks_save(t->tasks, t);
+		tasks_save_record(t->tasks, t);
 	task_emit_event(t, TASK_EVENT_START);
 }
 
@@ -590,7 +590,7 @@ static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const 
 	 */
 	if (t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY)
 		t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
-	tasks_save(t->tasks, t);
+	tasks_save_record(t->tasks, t);
 	report_state(t,
 		     t->status.health == PB__TASK_HEALTH__HEALTH_NONE ? PB__TASK_STATE__TASK_RUNNING
 								      : t->status.state,
@@ -612,7 +612,7 @@ static bool keep_exited_standalone(struct task *t)
 	t->restart_at_ms = UINT64_MAX;
 	t->desired_running = false;
 	t->status.down = true;
-	tasks_save(t->tasks, t);
+	tasks_save_record(t->tasks, t);
 	report_state(t, PB__TASK_STATE__TASK_RUNNING, "exited");
 	return true;
 }
@@ -814,7 +814,7 @@ static void advance_startup(struct task *t)
 			begin_join(t);
 		return;
 	case STEP_CREATING:
-		if (tasks_files_pending(t->tasks, t->revision->task->container)) {
+		if (tasks_awaiting_secrets(t->tasks, t->revision->task->container)) {
 			tasks_end_turn(t->tasks, t); /* don't hold up other tasks */
 			return;
 		}

@@ -176,7 +176,7 @@ const char *tasks_registry_auth(const struct tasks *tasks, const char *image);
  * Whether the container needs secrets or configs, but no manager has sent them since this agent
  * started. task_advance is called when they arrive.
  */
-bool tasks_files_pending(const struct tasks *tasks, const Pb__ContainerSpec *c);
+bool tasks_awaiting_secrets(const struct tasks *tasks, const Pb__ContainerSpec *c);
 const Pb__Secret *tasks_secret(const struct tasks *tasks, uint64_t id);
 const Pb__Config *tasks_config(const struct tasks *tasks, uint64_t id);
 /**
@@ -193,7 +193,7 @@ void tasks_save_if_needed(struct tasks *tasks, struct task *t);
 void tasks_delete_task(struct tasks *tasks, struct task *t);
 struct probes *tasks_probes(const struct tasks *tasks);
 /** Writes the task's record to disk, if it has changed. */
-void tasks_save(struct tasks *tasks, struct task *t);
+void tasks_save_record(struct tasks *tasks, struct task *t);
 /**
  * Sets the timer for the earliest pending restart or stop. Call this when a task starts to wait for
  * its restart or for its connections to drain.

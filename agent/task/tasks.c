@@ -164,7 +164,7 @@ struct tasks *tasks_new(const struct tasks_env *env)
 
 /* ---- records ---- */
 
-void tasks_save(struct tasks *tasks, struct task *t)
+void tasks_save_record(struct tasks *tasks, struct task *t)
 {
 	Pb__TaskRecord record = PB__TASK_RECORD__INIT;
 	struct sw_error err;
@@ -200,7 +200,7 @@ void tasks_save_if_needed(struct tasks *tasks, struct task *t)
 	 */
 	if ((t->status.state <= PB__TASK_STATE__TASK_PREPARING && !queued) ||
 	    (!task_state_of(t->status.state)->live && !being_removed))
-		tasks_save(tasks, t);
+		tasks_save_record(tasks, t);
 }
 
 void tasks_delete_task(struct tasks *tasks, struct task *t)
@@ -381,7 +381,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 	 */
 	if (t->step > STEP_IDLE && t->step < STEP_ENDED &&
 	    assigned->desired > PB__TASK_STATE__TASK_RUNNING)
-		tasks_save(tasks, t);
+		tasks_save_record(tasks, t);
 	omap_set(changed, omap_id(t->id), t);
 }
 
@@ -542,7 +542,7 @@ const char *tasks_registry_auth(const struct tasks *tasks, const char *image)
 	return r != NULL ? r->spec->auth : NULL;
 }
 
-bool tasks_files_pending(const struct tasks *tasks, const Pb__ContainerSpec *c)
+bool tasks_awaiting_secrets(const struct tasks *tasks, const Pb__ContainerSpec *c)
 {
 	return !tasks->has_snapshot && c->n_secrets + c->n_configs > 0;
 }

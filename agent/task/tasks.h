@@ -113,8 +113,8 @@ const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after)
  * Returns the task's container if it is running or waiting to be started. Otherwise returns NULL
  * and sets `err`.
  */
-struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint64_t task_id,
-						 struct sw_error *err);
+struct rt_container *tasks_created_or_running_container(const struct tasks *tasks, uint64_t task_id,
+							struct sw_error *err);
 
 /*
  * The functions below only begin an operation; its result is reported as a task_event. tasks_start

@@ -64,7 +64,7 @@ static char **read_tags(struct load *l, const struct yaml_node *build,
 	return tags;
 }
 
-char *load_build_context(const struct load *l, const struct yaml_node *context)
+char *load_resolve_build_context(const struct load *l, const struct yaml_node *context)
 {
 	if (strstr(context->text, "://") != NULL)
 		return sw_strdup(context->text);
@@ -101,7 +101,7 @@ static void fill_build(struct load *l, const struct yaml_node *build,
 {
 	const struct yaml_node *context = yaml_get(build, "context");
 
-	b->context = context != NULL ? load_build_context(l, context)
+	b->context = context != NULL ? load_resolve_build_context(l, context)
 				     : scope_resolve_path(scope_of(l, build), ".");
 	b->dockerfile = copy_text(build, "dockerfile");
 	b->dockerfile_inline = copy_text(build, "dockerfile_inline");

@@ -325,7 +325,7 @@ static bool check_key(struct check *c, const struct schema_level *level, const s
 	const char *suggestion;
 
 	if (k == NULL) {
-		suggestion = schema_nearest(level, pair->key->text);
+		suggestion = schema_suggest_key(level, pair->key->text);
 		diag_at(c->diag, DIAG_ERROR, pair->key, path, "unknown key%s%s%s",
 			suggestion ? "; did you mean \"" : "", suggestion ? suggestion : "",
 			suggestion ? "\"?" : "");
@@ -389,5 +389,5 @@ static void check_mapping(struct check *c, const struct schema_level *level, str
 
 void check_file(struct check *c, struct yaml_node *root)
 {
-	check_mapping(c, &schema_top, root, NULL);
+	check_mapping(c, &schema_top_level, root, NULL);
 }

@@ -88,7 +88,7 @@ static struct yaml_node *render_bytes(struct load *l, const char *level, const c
 /* Compose prints a build context as an absolute path; `docker stack config` leaves it as it is. */
 static struct yaml_node *render_build_context(struct load *l, struct yaml_node *n)
 {
-	sw_autofree char *absolute = l->stack_rules ? NULL : load_build_context(l, n);
+	sw_autofree char *absolute = l->stack_rules ? NULL : load_resolve_build_context(l, n);
 
 	return absolute ? yaml_new_text(l->pool, absolute, n) : n;
 }
@@ -286,13 +286,13 @@ static struct yaml_node *escape_tree(struct load *l, struct yaml_node *n)
 	return out;
 }
 
-struct yaml_node *config_tree(struct load *l, const struct yaml_node *root)
+struct yaml_node *render_config_tree(struct load *l, const struct yaml_node *root)
 {
-	struct yaml_node *out = render_mapping(l, &schema_top, root);
+	struct yaml_node *out = render_mapping(l, &schema_top_level, root);
 	const char *version = yaml_get_text(root, "version");
 	char latest_version[16];
 
-	snprintf(latest_version, sizeof latest_version, "3.%d", SCHEMA_LATEST);
+	snprintf(latest_version, sizeof latest_version, "3.%d", SCHEMA_LATEST_MINOR);
 	if (version == NULL || *version == 0 || sw_streq(version, "3"))
 		version = latest_version;
 	/*

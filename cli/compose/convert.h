@@ -47,8 +47,8 @@ uint64_t convert_uint(struct convert *c, const struct yaml_node *map, const char
  * Looks up the value of `key` in `names` (NULL-terminated) and returns its index. Returns 0 if the
  * key is missing. If the value is not listed, reports an error and returns 0.
  */
-int convert_choice(struct convert *c, const struct yaml_node *map, const char *key,
-		   const char *const *names, const struct compose_path *path);
+int convert_choice_index(struct convert *c, const struct yaml_node *map, const char *key,
+			 const char *const *names, const struct compose_path *path);
 /** Reports an error at `node`. The message begins with `path`, and then `key` if given. */
 void convert_error(struct convert *c, const struct yaml_node *node, const struct compose_path *path,
 		   const char *key, const char *fmt, ...) __attribute__((format(printf, 5, 6)));

@@ -92,7 +92,7 @@ static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struc
 	const char *problem;
 
 	msg_add(&out->mounts, &out->n_mounts, m);
-	m->type = (Pb__MountType)convert_choice(c, entry, "type", mount_types, path);
+	m->type = (Pb__MountType)convert_choice_index(c, entry, "type", mount_types, path);
 	msg_set_str(&m->source, source ? source : "");
 	msg_set_str(&m->target, target ? target : "");
 	m->read_only = convert_bool(entry, "read_only");

@@ -190,8 +190,8 @@ static void convert_depends_on(struct convert *c, Pb__ServiceSpec *out, const ch
 			convert_error(c, map->pairs[i].key, &item_path, NULL,
 				      "a service can't depend on itself");
 		Pb__Dependency *dep = CONVERT_NEW(Pb__Dependency, PB__DEPENDENCY__INIT);
-		dep->condition = (Pb__Condition)convert_choice(c, map->pairs[i].value, "condition",
-							       conditions, &item_path);
+		dep->condition = (Pb__Condition)convert_choice_index(
+			c, map->pairs[i].value, "condition", conditions, &item_path);
 		msg_set_str(&dep->service, name);
 		msg_add(&out->depends_on, &out->n_depends_on, dep);
 	}

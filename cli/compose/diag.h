@@ -46,8 +46,8 @@ void diag_at(struct diag *d, enum diag_severity severity, const struct yaml_node
 	     const struct compose_path *path, const char *fmt, ...)
 	__attribute__((format(printf, 5, 6)));
 /** Adds a message at a 1-based position. If `line` is 0, the message applies to the whole file. */
-void diag_pos(struct diag *d, enum diag_severity severity, uint16_t file, uint32_t line,
-	      uint32_t col, const struct compose_path *path, const char *fmt, ...)
+void diag_at_position(struct diag *d, enum diag_severity severity, uint16_t file, uint32_t line,
+		      uint32_t col, const struct compose_path *path, const char *fmt, ...)
 	__attribute__((format(printf, 7, 8)));
 /** Attaches a note, such as "first defined here", to the latest message. The note points at `n`. */
 void diag_note(struct diag *d, const struct yaml_node *n, const char *text);

@@ -11,10 +11,11 @@
  */
 static bool parse_version(const char *text, char *ret_major, unsigned *ret_minor)
 {
-	uint64_t minor = SCHEMA_LATEST;
+	uint64_t minor = SCHEMA_LATEST_MINOR;
 
 	if ((*text != '2' && *text != '3') ||
-	    (text[1] != 0 && (text[1] != '.' || !sw_parse_u64(text + 2, SCHEMA_LATEST, &minor))))
+	    (text[1] != 0 &&
+	     (text[1] != '.' || !sw_parse_u64(text + 2, SCHEMA_LATEST_MINOR, &minor))))
 		return false;
 	*ret_major = *text;
 	*ret_minor = (unsigned)minor;
@@ -39,7 +40,7 @@ static bool read_version(struct load *l, const struct yaml_node *root, unsigned 
 	struct compose_path path = {NULL, "version", 0};
 	char major = 0;
 
-	*ret_minor = SCHEMA_LATEST;
+	*ret_minor = SCHEMA_LATEST_MINOR;
 	if (version == NULL ||
 	    (version->kind == YAML_SCALAR && version->quoted && *version->text == 0))
 		return true;
@@ -48,11 +49,11 @@ static bool read_version(struct load *l, const struct yaml_node *root, unsigned 
 			"unsupported Compose file version: %.40s; "
 			"expected \"2\" to \"3.%d\", or no version",
 			version->kind == YAML_SCALAR ? version->text : yaml_kind_name(version),
-			SCHEMA_LATEST);
+			SCHEMA_LATEST_MINOR);
 		return false;
 	}
 	if (!l->stack_rules || major == '2')
-		*ret_minor = SCHEMA_LATEST;
+		*ret_minor = SCHEMA_LATEST_MINOR;
 	return true;
 }
 
@@ -152,8 +153,8 @@ static void report_unreadable(struct load *l, const struct scope *scope, const c
 	if (referrer)
 		diag_at(l->diag, DIAG_ERROR, referrer, NULL, "%s", reason);
 	else
-		diag_pos(l->diag, DIAG_ERROR, load_add_source(l, scope, path, "", 0), 0, 0, NULL,
-			 "%s", reason);
+		diag_at_position(l->diag, DIAG_ERROR, load_add_source(l, scope, path, "", 0), 0, 0,
+				 NULL, "%s", reason);
 }
 
 bool document_read(struct load *l, const struct scope *scope, const char *path,
@@ -196,6 +197,6 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 	}
 	yaml_close(reader);
 	if (valid && docs->n == n_docs_before)
-		diag_pos(l->diag, DIAG_ERROR, file, 0, 0, NULL, "the file is empty");
+		diag_at_position(l->diag, DIAG_ERROR, file, 0, 0, NULL, "the file is empty");
 	return valid && docs->n > n_docs_before;
 }

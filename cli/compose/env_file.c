@@ -163,7 +163,8 @@ void env_resolve(struct load *l, struct yaml_node *service, const struct compose
 	 * Count the variables towards the limit on the stack's size (YAML_VALUES_MAX). `weight`
 	 * covers all of them, so it is added only in the first iteration.
 	 */
-	for (size_t i = 0; load_count_values(l, weight, merged) && i < variables.n; i++, weight = 0)
+	for (size_t i = 0; load_add_to_value_count(l, weight, merged) && i < variables.n;
+	     i++, weight = 0)
 		yaml_append_pair(l->pool, merged,
 				 yaml_new_text(l->pool, variables.entries[i].key,
 					       variables.entries[i].value),

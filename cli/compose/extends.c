@@ -152,8 +152,8 @@ static struct yaml_node *extend_service(struct load *l, struct base_file *base_f
 	 * The copy of the base counts towards the limit on the stack's size. Check the limit first
 	 * by adding 0, to avoid walking the base's tree if the limit has already been exceeded.
 	 */
-	if (base && load_count_values(l, 0, extends) &&
-	    load_count_values(l, tree_weight(base), extends))
+	if (base && load_add_to_value_count(l, 0, extends) &&
+	    load_add_to_value_count(l, tree_weight(base), extends))
 		service = merge_services(l, base, service);
 	service->incomplete |= base == NULL;
 	yaml_remove(service, "extends");

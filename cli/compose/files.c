@@ -32,7 +32,7 @@ static char *first_existing(struct load *l, const char *folder, const char *cons
 	return NULL;
 }
 
-char **files_find_default(const struct scope *cwd_scope)
+char **find_default_stack_files(const struct scope *cwd_scope)
 {
 	const char *compose_file = scope_get(cwd_scope, "COMPOSE_FILE");
 	const char *separator = scope_get(cwd_scope, "COMPOSE_PATH_SEPARATOR");

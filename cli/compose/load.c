@@ -47,7 +47,7 @@ int load_read_file(struct load *l, const char *path, size_t max_bytes, char **re
 	return rc;
 }
 
-bool load_count_values(struct load *l, size_t n_values, const struct yaml_node *origin)
+bool load_add_to_value_count(struct load *l, size_t n_values, const struct yaml_node *origin)
 {
 	bool was_within_limit = l->n_values <= YAML_VALUES_MAX;
 
@@ -192,12 +192,12 @@ static struct yaml_node *load_project(struct load *l)
 	for (size_t i = 0; i < options->n_files; i++)
 		paths = sw_strv_add(paths, options->files[i]);
 	if (paths == NULL)
-		paths = files_find_default(cwd_scope);
+		paths = find_default_stack_files(cwd_scope);
 	if (paths == NULL) {
-		diag_pos(l->diag, DIAG_ERROR, load_add_source(l, cwd_scope, "compose.yaml", "", 0),
-			 0, 0, NULL,
-			 "not found in this folder or any parent folder; "
-			 "specify a stack file with -c");
+		diag_at_position(l->diag, DIAG_ERROR,
+				 load_add_source(l, cwd_scope, "compose.yaml", "", 0), 0, 0, NULL,
+				 "not found in this folder or any parent folder; "
+				 "specify a stack file with -c");
 		return NULL;
 	}
 	dir = options->working_dir ? sw_strdup(".") : project_folder(paths);
@@ -229,9 +229,9 @@ static void produce_result(struct load *l, const struct yaml_node *root, struct 
 	if (diag_error_count(l->diag) > 0)
 		return;
 	if (l->options->config_format == COMPOSE_YAML)
-		ret->config = print_yaml(config_tree(l, root));
+		ret->config = print_yaml(render_config_tree(l, root));
 	else if (l->options->config_format == COMPOSE_JSON)
-		ret->config = print_json(config_tree(l, root));
+		ret->config = print_json(render_config_tree(l, root));
 }
 
 int compose_load(const struct compose_options *options, struct compose_result *ret)

@@ -59,7 +59,7 @@ int load_read_file(struct load *l, const char *path, size_t max_bytes, char **re
  * Adds `n_values` to the number of YAML values in all files. Returns false if that number exceeds
  * YAML_VALUES_MAX. The first time this happens, an error is reported at `origin`.
  */
-bool load_count_values(struct load *l, size_t n_values, const struct yaml_node *origin);
+bool load_add_to_value_count(struct load *l, size_t n_values, const struct yaml_node *origin);
 /**
  * Like diag_add_source, but also records that the file's relative paths and variables are resolved
  * in `scope`.
@@ -77,7 +77,7 @@ char *load_resolve_file_path(struct load *l, const struct yaml_node *file);
  * Finds the default stack files. Returns a NULL-terminated list, or NULL if there are none. Free it
  * with sw_strv_free.
  */
-char **files_find_default(const struct scope *cwd_scope);
+char **find_default_stack_files(const struct scope *cwd_scope);
 
 /**
  * Reads a file and appends its YAML documents to `docs` (only the first, if l->stack_rules is set).
@@ -128,7 +128,7 @@ void merge_finalize(struct load *l, struct yaml_node *root);
 void load_builds(struct load *l, const char *stack, const struct yaml_node *root,
 		 struct compose_result *ret);
 /** Resolves a build context to an absolute path or a URL, which the caller frees. */
-char *load_build_context(const struct load *l, const struct yaml_node *context);
+char *load_resolve_build_context(const struct load *l, const struct yaml_node *context);
 /** Adds the position of every service, network, volume, secret and config to ret->places. */
 void load_places(struct load *l, const char *stack, const struct yaml_node *root,
 		 struct compose_result *ret);
@@ -139,7 +139,7 @@ Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml
  * normalised, paths are absolute, empty and default values are omitted, and some short forms are
  * restored. Returns a new tree; `root` does not change.
  */
-struct yaml_node *config_tree(struct load *l, const struct yaml_node *root);
+struct yaml_node *render_config_tree(struct load *l, const struct yaml_node *root);
 /** These functions format a tree as text, which the caller frees. */
 char *print_yaml(const struct yaml_node *root);
 char *print_json(const struct yaml_node *root);

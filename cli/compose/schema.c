@@ -290,8 +290,8 @@ static const struct schema_key top_keys[] = {
 	{"models", ST_ANY, SPEC, REFUSE(SINGLE_HOST_ONLY)},
 };
 
-const struct schema_level schema_top = {"top level", top_keys, SW_COUNT(top_keys),
-					LEVEL_EXTENSIBLE};
+const struct schema_level schema_top_level = {"top level", top_keys, SW_COUNT(top_keys),
+					      LEVEL_EXTENSIBLE};
 
 const struct schema_key *schema_find(const struct schema_level *level, const char *name)
 {
@@ -301,7 +301,7 @@ const struct schema_key *schema_find(const struct schema_level *level, const cha
 	return NULL;
 }
 
-const char *schema_nearest(const struct schema_level *level, const char *name)
+const char *schema_suggest_key(const struct schema_level *level, const char *name)
 {
 	size_t len = strlen(name);
 	/* A suggestion's edit distance must be below this. Longer names may have more typos. */

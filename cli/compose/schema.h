@@ -36,8 +36,8 @@ enum schema_class {
 	SC_REFUSED, /* an error that suggests an alternative */
 };
 
-/* Values for schema_key.since_minor. SCHEMA_LATEST is the newest minor version of 3.x. */
-enum { SCHEMA_COMPOSE_SPEC = 255, SCHEMA_LATEST = 13 };
+/* Values for schema_key.since_minor. SCHEMA_LATEST_MINOR is the newest minor version of 3.x. */
+enum { SCHEMA_COMPOSE_SPEC = 255, SCHEMA_LATEST_MINOR = 13 };
 
 struct schema_key {
 	const char *name;
@@ -75,13 +75,13 @@ struct schema_level {
 	} unknown_keys;           /* the policy for keys that are not in the table */
 };
 
-extern const struct schema_level schema_top;
+extern const struct schema_level schema_top_level;
 
 const struct schema_key *schema_find(const struct schema_level *level, const char *name);
 /**
  * Returns the most similar key for a "did you mean" suggestion, or NULL if none is close enough.
  */
-const char *schema_nearest(const struct schema_level *level, const char *name);
+const char *schema_suggest_key(const struct schema_level *level, const char *name);
 /** Returns a phrase for error messages, such as "a whole number". */
 const char *schema_type_text(enum schema_type t);
 /**

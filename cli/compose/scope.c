@@ -78,8 +78,9 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 	else if (rc && from)
 		diag_at(s->load->diag, DIAG_ERROR, from, NULL, "%s", err.msg);
 	else if (rc) /* don't quote the line: it may contain a password */
-		diag_pos(s->load->diag, DIAG_ERROR, load_add_source(s->load, s, absolute, "", 0),
-			 error_pos.line, error_pos.col, NULL, "%s", err.msg);
+		diag_at_position(s->load->diag, DIAG_ERROR,
+				 load_add_source(s->load, s, absolute, "", 0), error_pos.line,
+				 error_pos.col, NULL, "%s", err.msg);
 }
 
 void scope_read_dotenv(struct scope *s, const struct yaml_node *from)

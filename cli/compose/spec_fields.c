@@ -57,7 +57,7 @@ static int emit_field(const char *field, spec_field_fn on_field, void *arg, stru
 	return on_field(arg, key, value, err);
 }
 
-int spec_fields(const char *s, spec_field_fn on_field, void *arg, struct sw_error *err)
+int for_each_option_field(const char *s, spec_field_fn on_field, void *arg, struct sw_error *err)
 {
 	for (;;) {
 		struct sw_buf b = SW_BUF_INIT(FIELD_BYTES_MAX);

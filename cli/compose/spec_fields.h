@@ -10,5 +10,5 @@
 typedef int (*spec_field_fn)(void *arg, const char *key, const char *value, struct sw_error *err);
 
 /** Calls `on_field` for each comma-separated field of `s`. */
-int spec_fields(const char *s, spec_field_fn on_field, void *arg,
-		struct sw_error *err) SW_MUST_CHECK;
+int for_each_option_field(const char *s, spec_field_fn on_field, void *arg,
+			  struct sw_error *err) SW_MUST_CHECK;

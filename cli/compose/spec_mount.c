@@ -270,7 +270,7 @@ int spec_parse_mount(const char *s, Pb__Mount **ret, struct sw_error *err)
 	int rc;
 
 	parser.mount->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
-	rc = spec_fields(s, parse_mount_field, &parser, err);
+	rc = for_each_option_field(s, parse_mount_field, &parser, err);
 	if (rc == 0 && parser.has_volume_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_VOLUME)
 		rc = sw_fail(err, SW_EINVAL, "cannot mix 'volume-*' options with this mount type");
 	if (rc == 0 && parser.has_bind_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_BIND)

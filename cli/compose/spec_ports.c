@@ -187,7 +187,7 @@ int spec_parse_publish(const char *s, Pb__PortConfig ***ports, size_t *n, struct
 
 	if (strchr(s, '=') == NULL)
 		return spec_parse_ports(s, ports, n, err);
-	rc = spec_fields(s, parse_publish_field, &p, err);
+	rc = for_each_option_field(s, parse_publish_field, &p, err);
 	if (rc == 0 && p.target == 0)
 		rc = sw_fail(err, SW_EINVAL, "missing mandatory field \"target\" in \"%s\"", s);
 	if (rc == 0)

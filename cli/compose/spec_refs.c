@@ -50,7 +50,7 @@ int spec_parse_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err)
 	if (strchr(s, '=') == NULL && strchr(s, ',') == NULL)
 		msg_set_str(&ref->name, s);
 	else
-		rc = spec_fields(s, parse_ref_field, ref, err);
+		rc = for_each_option_field(s, parse_ref_field, ref, err);
 	if (rc == 0 && *ref->name == 0)
 		rc = sw_fail(err, SW_EINVAL, "source is required in \"%s\"", s);
 	if (rc) {
@@ -103,7 +103,7 @@ int spec_parse_network(const char *s, Pb__NetworkUse **ret, struct sw_error *err
 	if (strchr(s, '=') == NULL)
 		msg_set_str(&network->name, s);
 	else
-		rc = spec_fields(s, parse_network_field, network, err);
+		rc = for_each_option_field(s, parse_network_field, network, err);
 	if (rc == 0 && *network->name == 0)
 		rc = sw_fail(err, SW_EINVAL, "network \"%s\" has no name", s);
 	if (rc) {

@@ -211,8 +211,8 @@ struct yaml_reader {
 
 static void fail_at(struct yaml_reader *r, const yaml_mark_t *mark, const char *message)
 {
-	diag_pos(r->diag, DIAG_ERROR, r->file, (uint32_t)mark->line + 1, (uint32_t)mark->column + 1,
-		 NULL, "%s", message);
+	diag_at_position(r->diag, DIAG_ERROR, r->file, (uint32_t)mark->line + 1,
+			 (uint32_t)mark->column + 1, NULL, "%s", message);
 	r->failed = true;
 }
 
@@ -221,7 +221,7 @@ static struct yaml_node *new_node_at_event(struct yaml_reader *r, enum yaml_kind
 {
 	struct yaml_node *n;
 
-	if (++r->n_nodes > YAML_NODES_MAX) {
+	if (++r->n_nodes > YAML_FILE_NODES_MAX) {
 		fail_at(r, &e->start_mark, "the file has more than 100000 values; split it");
 		return NULL;
 	}
@@ -427,14 +427,14 @@ static void report_parser_error(struct yaml_reader *r)
 	const yaml_mark_t *m = &p->problem_mark;
 
 	if (p->error == YAML_READER_ERROR)
-		diag_pos(r->diag, DIAG_ERROR, r->file, 0, 0, NULL,
-			 "invalid UTF-8 text at byte %zu: %s", p->problem_offset,
-			 p->problem ? p->problem : "bad character");
+		diag_at_position(r->diag, DIAG_ERROR, r->file, 0, 0, NULL,
+				 "invalid UTF-8 text at byte %zu: %s", p->problem_offset,
+				 p->problem ? p->problem : "bad character");
 	else
-		diag_pos(r->diag, DIAG_ERROR, r->file, (uint32_t)m->line + 1,
-			 (uint32_t)m->column + 1, NULL, "invalid YAML: %s%s%s",
-			 p->problem ? p->problem : "syntax error", p->context ? " " : "",
-			 p->context ? p->context : "");
+		diag_at_position(r->diag, DIAG_ERROR, r->file, (uint32_t)m->line + 1,
+				 (uint32_t)m->column + 1, NULL, "invalid YAML: %s%s%s",
+				 p->problem ? p->problem : "syntax error", p->context ? " " : "",
+				 p->context ? p->context : "");
 	r->failed = true;
 }
 
@@ -450,7 +450,7 @@ struct yaml_reader *yaml_open(struct yaml_pool *p, struct diag *d, uint16_t file
 		abort(); /* out of memory */
 	yaml_parser_set_input_string(&r->parser, (const unsigned char *)text, n);
 	if (n > YAML_BYTES_MAX) {
-		diag_pos(d, DIAG_ERROR, file, 0, 0, NULL, "the file is larger than 4 MB");
+		diag_at_position(d, DIAG_ERROR, file, 0, 0, NULL, "the file is larger than 4 MB");
 		r->failed = true;
 	}
 	return r;
@@ -490,8 +490,8 @@ void yaml_warn_extra_document(struct yaml_reader *r)
 	if (r->failed || !yaml_parser_parse(&r->parser, &e))
 		return;
 	if (e.type == YAML_DOCUMENT_START_EVENT)
-		diag_pos(r->diag, DIAG_WARNING, r->file, (uint32_t)e.start_mark.line + 1, 1, NULL,
-			 "a second document begins here; only the first is read");
+		diag_at_position(r->diag, DIAG_WARNING, r->file, (uint32_t)e.start_mark.line + 1, 1,
+				 NULL, "a second document begins here; only the first is read");
 	yaml_event_delete(&e);
 }
 

@@ -10,7 +10,7 @@
 
 enum {
 	YAML_DEPTH_MAX = 64,
-	YAML_NODES_MAX = 100000, /* values in one file, not counting copies */
+	YAML_FILE_NODES_MAX = 100000, /* values in one file, not counting copies */
 	/* values in all files, including copies made by aliases, `<<` and `extends` */
 	YAML_VALUES_MAX = 1000000,
 	YAML_MAP_MAX = 10000, /* keys of one mapping */

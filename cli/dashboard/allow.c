@@ -21,7 +21,7 @@ bool allow_origin(const char *origin, const char *host)
 	return rest != NULL && sw_streq(rest, host);
 }
 
-const ProtobufCMessageDescriptor *allow_kind_descriptor(Pb__Kind kind)
+const ProtobufCMessageDescriptor *allow_descriptor_for_kind(Pb__Kind kind)
 {
 	static const ProtobufCMessageDescriptor *const kinds[] = {
 		[PB__KIND__KIND_NODE] = &pb__node__descriptor,
@@ -35,14 +35,14 @@ const ProtobufCMessageDescriptor *allow_kind_descriptor(Pb__Kind kind)
 
 static bool lists_allowed_kind(const void *request)
 {
-	return allow_kind_descriptor(((const Pb__ListRequest *)request)->kind) != NULL;
+	return allow_descriptor_for_kind(((const Pb__ListRequest *)request)->kind) != NULL;
 }
 
 static bool watches_allowed_kind(const void *request)
 {
 	const Pb__WatchRequest *r = request;
 
-	return r->n_kinds == 1 && allow_kind_descriptor(r->kinds[0]) != NULL;
+	return r->n_kinds == 1 && allow_descriptor_for_kind(r->kinds[0]) != NULL;
 }
 
 static bool is_dry_run_apply(const void *request)

@@ -24,4 +24,4 @@ enum allow_policy allow_policy_for_call(const char *method, const ProtobufCMessa
 /**
  * Returns the message descriptor for `kind`, or NULL if the page may not list or watch that kind.
  */
-const ProtobufCMessageDescriptor *allow_kind_descriptor(Pb__Kind kind);
+const ProtobufCMessageDescriptor *allow_descriptor_for_kind(Pb__Kind kind);

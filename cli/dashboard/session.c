@@ -103,7 +103,7 @@ static void session_end_call(struct session *s, json_int_t id, json_t *takes_mes
 
 static json_t *object_to_json(Pb__Kind kind, const ProtobufCBinaryData *packed)
 {
-	const ProtobufCMessageDescriptor *type = allow_kind_descriptor(kind);
+	const ProtobufCMessageDescriptor *type = allow_descriptor_for_kind(kind);
 	sw_automsg ProtobufCMessage *object =
 		type != NULL ? msg_unpack(type, packed->data, packed->len) : NULL;
 

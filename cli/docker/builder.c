@@ -263,7 +263,8 @@ static void read_pairs_parameter(struct request *r, const char *parameter, char 
  */
 static void read_registry_logins(const struct request *r, Pb__BuildStart *start)
 {
-	sw_autojson json_t *configs = query_header_json(http_header(r->http, "X-Registry-Config"));
+	sw_autojson json_t *configs =
+		query_decode_json_header(http_header(r->http, "X-Registry-Config"));
 	const char *address;
 	json_t *config;
 
@@ -271,7 +272,7 @@ static void read_registry_logins(const struct request *r, Pb__BuildStart *start)
 		sw_autofree char *auth = NULL;
 		Pb__RegistrySpec *login;
 
-		if (query_credentials(config, &auth, NULL) != 0 || *auth == 0)
+		if (query_parse_credentials(config, &auth, NULL) != 0 || *auth == 0)
 			continue;
 		login = msg_new(&pb__registry_spec__descriptor);
 		login->name = image_registry_host(address);

@@ -26,7 +26,7 @@ static const Pb__ContainersReply *ask_containers(struct request *r, const char *
 	return page;
 }
 
-const Pb__Container **find_local_containers(struct request *r)
+const Pb__Container **list_local_containers(struct request *r)
 {
 	const Pb__Container **all = sw_new(const Pb__Container *);
 	const Pb__ContainersReply *page;
@@ -41,7 +41,7 @@ const Pb__Container **find_local_containers(struct request *r)
 			break;
 	}
 	all[n] = NULL;
-	qsort(all, n, sizeof *all, container_newest_first);
+	qsort(all, n, sizeof *all, container_compare_newest_first);
 	return all;
 }
 
@@ -183,7 +183,7 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 	sw_autofree char *exit_code = sw_asprintf("%d", c->status->exit_code);
 	const Pb__TaskSpec *spec = c->revision->task;
 	bool network_ok = filters_allow(r->filters, "network", FILTER_EQUAL,
-					map_text(summary, "HostConfig.NetworkMode"));
+					map_get_text(summary, "HostConfig.NetworkMode"));
 	bool volume_ok = filters_value(r->filters, "volume", 0) == NULL;
 	bool image_ok = filters_allow(r->filters, "ancestor", FILTER_EQUAL, c->image_id);
 
@@ -208,7 +208,7 @@ void containers_list(struct request *r)
 	int64_t limit = request_number(r, "limit", 0);
 	bool include_stopped = request_flag(r, "all") || limit > 0 ||
 			       filters_value(r->filters, "status", 0) != NULL;
-	sw_autofree const Pb__Container **all = find_local_containers(r);
+	sw_autofree const Pb__Container **all = list_local_containers(r);
 	sw_autojson json_t *images = json_object();
 	json_t *list = json_array();
 

@@ -44,13 +44,13 @@ const Pb__Container *find_local_container(struct request *r);
  * Returns this node's containers as a NULL-terminated array, newest first. The caller frees the
  * array. Sets r->view.networks, like find_container.
  */
-const Pb__Container **find_local_containers(struct request *r);
+const Pb__Container **list_local_containers(struct request *r);
 
 /* ---- images.c ---- */
 
 /** Returns the image as `docker image inspect` shows it. */
 json_t *find_image(struct request *r, const char *name);
-const Pb__ImageListReply *find_images(struct request *r);
+const Pb__ImageListReply *list_local_images(struct request *r);
 /**
  * Returns "repository:tag" or "repository@digest", using the query parameter `tag`. Without that
  * parameter, returns just the repository. The caller frees the result.
@@ -60,7 +60,7 @@ char *image_with_tag(const struct request *r, const char *repository);
 /* ---- volumes.c ---- */
 
 /** Returns the volumes of this node and of the cluster, keyed by name. */
-json_t *find_volumes(struct request *r);
+json_t *list_all_volumes(struct request *r);
 
 /* ---- registry.c ---- */
 

@@ -30,7 +30,7 @@ json_t *find_image(struct request *r, const char *name)
 	return reply != NULL ? docker_image(reply->json) : NULL;
 }
 
-const Pb__ImageListReply *find_images(struct request *r)
+const Pb__ImageListReply *list_local_images(struct request *r)
 {
 	Pb__ImageListRequest req = PB__IMAGE_LIST_REQUEST__INIT;
 
@@ -84,7 +84,7 @@ static json_t *image_list_item(struct request *r, size_t i, const void *arg)
 
 void images_list(struct request *r)
 {
-	const Pb__ImageListReply *all = find_images(r);
+	const Pb__ImageListReply *all = list_local_images(r);
 
 	if (*request_param(r, "filter") != 0) /* sent by clients older than API 1.41 */
 		map_set(r->filters, "reference",
@@ -107,9 +107,9 @@ void images_history(struct request *r)
 		json_t *step = json_array_get(list, i);
 		int64_t created_ms = 0;
 
-		(void)!human_parse_time(map_text(step, "Created"), 0, &created_ms, NULL);
+		(void)!human_parse_time(map_get_text(step, "Created"), 0, &created_ms, NULL);
 		map_set(step, "Created", json_integer(created_ms / 1000));
-		map_set_text(step, "Id", i == 0 ? map_text(step, "ID") : "<missing>");
+		map_set_text(step, "Id", i == 0 ? map_get_text(step, "ID") : "<missing>");
 		map_set(step, "Tags", json_null());
 		json_object_del(step, "ID");
 	}
@@ -167,8 +167,8 @@ void images_prune(struct request *r)
 {
 	bool include_tagged = !filters_allow_flag(r->filters, "dangling", true);
 	int64_t cutoff_ms = prune_cutoff_ms(r);
-	const Pb__ImageListReply *all = find_images(r);
-	sw_autofree const Pb__Container **containers = find_local_containers(r);
+	const Pb__ImageListReply *all = list_local_images(r);
+	sw_autofree const Pb__Container **containers = list_local_containers(r);
 	json_t *report = json_array();
 	uint64_t reclaimed_bytes = 0;
 

@@ -35,7 +35,7 @@ static json_t *networks_by_name(struct request *r)
 /* Only predefined networks have their name as their ID. */
 static bool is_predefined(const json_t *network)
 {
-	return sw_streq(map_text(network, "Id"), map_text(network, "Name"));
+	return sw_streq(map_get_text(network, "Id"), map_get_text(network, "Name"));
 }
 
 static json_t *find_network(struct request *r)
@@ -50,7 +50,7 @@ static json_t *find_network(struct request *r)
 	if (found != NULL)
 		return json_incref(found);
 	json_object_foreach (all, name, j) {
-		if (!is_predefined(j) && sw_skip_prefix(map_text(j, "Id"), r->name) != NULL &&
+		if (!is_predefined(j) && sw_skip_prefix(map_get_text(j, "Id"), r->name) != NULL &&
 		    n_matches++ == 0)
 			found = j;
 	}
@@ -81,7 +81,7 @@ void networks_list(struct request *r)
 void networks_inspect(struct request *r)
 {
 	sw_autojson json_t *j = find_network(r);
-	sw_autofree const Pb__Container **containers = find_local_containers(r);
+	sw_autofree const Pb__Container **containers = list_local_containers(r);
 
 	for (size_t i = 0; request_ok(r) && containers[i] != NULL; i++)
 		docker_network_add_container(j, containers[i], &r->view);
@@ -113,7 +113,7 @@ void networks_remove(struct request *r)
 	if (j != NULL && is_predefined(j))
 		sw_fail(&r->err, SW_EDENIED, "%s is a pre-defined network and cannot be removed",
 			r->name);
-	ask_by_ref(r, METHOD_NetworkRemove, map_text(j, "Id"));
+	ask_by_ref(r, METHOD_NetworkRemove, map_get_text(j, "Id"));
 	reply_empty(r, 204);
 }
 

@@ -131,7 +131,7 @@ bool filters_allow_flag(const json_t *filters, const char *key, bool value)
 {
 	const char *text = filters_value(filters, key, 0);
 
-	return text == NULL || query_flag(text) == value;
+	return text == NULL || query_parse_flag(text) == value;
 }
 
 bool filters_allow_labels(const json_t *filters, const char *key, const json_t *labels)
@@ -156,7 +156,7 @@ bool filters_allow_object(const json_t *filters, const struct filter *known, con
 		if (f->match == FILTER_LABEL
 			    ? !filters_allow_labels(filters, f->key, map_get(object, f->json_path))
 			    : !filters_allow(filters, f->key, f->match,
-					     map_text(object, f->json_path)))
+					     map_get_text(object, f->json_path)))
 			return false;
 	}
 	return true;
@@ -164,7 +164,7 @@ bool filters_allow_object(const json_t *filters, const struct filter *known, con
 
 /* ---- single values ---- */
 
-bool query_flag(const char *text)
+bool query_parse_flag(const char *text)
 {
 	static const char *const false_words[] = {"", "0", "no", "false", "none"};
 
@@ -174,7 +174,7 @@ bool query_flag(const char *text)
 	return text != NULL;
 }
 
-bool query_time(const char *text, int64_t *ret_ms)
+bool query_parse_time(const char *text, int64_t *ret_ms)
 {
 	char *end;
 	double seconds = strtod(text ?: "", &end);
@@ -185,10 +185,10 @@ bool query_time(const char *text, int64_t *ret_ms)
 	return true;
 }
 
-int query_credentials(const json_t *config, char **ret, struct sw_error *err)
+int query_parse_credentials(const json_t *config, char **ret, struct sw_error *err)
 {
-	sw_autofree char *pair =
-		sw_asprintf("%s:%s", map_text(config, "username"), map_text(config, "password"));
+	sw_autofree char *pair = sw_asprintf("%s:%s", map_get_text(config, "username"),
+					     map_get_text(config, "password"));
 
 	if (map_is_set(config, "identitytoken") || map_is_set(config, "registrytoken"))
 		return sw_fail(err, SW_EUNSUPP,
@@ -198,7 +198,7 @@ int query_credentials(const json_t *config, char **ret, struct sw_error *err)
 	return 0;
 }
 
-json_t *query_header_json(const char *header)
+json_t *query_decode_json_header(const char *header)
 {
 	const char *encoded = header ?: "";
 	sw_autofree char *base64 =
@@ -214,9 +214,9 @@ json_t *query_header_json(const char *header)
 }
 
 /* As in Docker, an invalid header is ignored. */
-int query_registry_auth(const char *header, char **ret, struct sw_error *err)
+int query_parse_registry_auth(const char *header, char **ret, struct sw_error *err)
 {
-	sw_autojson json_t *config = query_header_json(header);
+	sw_autojson json_t *config = query_decode_json_header(header);
 
-	return query_credentials(config, ret, err);
+	return query_parse_credentials(config, ret, err);
 }

@@ -48,17 +48,17 @@ bool filters_allow_labels(const json_t *filters, const char *key, const json_t *
 bool filters_allow_object(const json_t *filters, const struct filter *known, const json_t *object);
 
 /** Parses a boolean as Docker does; NULL is false. */
-bool query_flag(const char *text);
+bool query_parse_flag(const char *text);
 /** Parses seconds since 1970, such as "1700000000.5". NULL and "" give 0. */
-bool query_time(const char *text, int64_t *ret_ms);
+bool query_parse_time(const char *text, int64_t *ret_ms);
 /**
  * Decodes a header that contains JSON in base64url. Returns NULL if the header is NULL or invalid.
  */
-json_t *query_header_json(const char *header);
+json_t *query_decode_json_header(const char *header);
 /**
  * Converts Docker's AuthConfig to USER:PASSWORD in base64, or to "" if it has no username. The
  * caller frees *ret.
  */
-int query_credentials(const json_t *config, char **ret, struct sw_error *err) SW_MUST_CHECK;
-/** Like query_credentials, for the X-Registry-Auth header, which may be NULL. */
-int query_registry_auth(const char *header, char **ret, struct sw_error *err) SW_MUST_CHECK;
+int query_parse_credentials(const json_t *config, char **ret, struct sw_error *err) SW_MUST_CHECK;
+/** Like query_parse_credentials, for the X-Registry-Auth header, which may be NULL. */
+int query_parse_registry_auth(const char *header, char **ret, struct sw_error *err) SW_MUST_CHECK;

@@ -14,10 +14,10 @@ static void check_login(struct request *r, char *host, char *auth)
 /* Only verifies the credentials; the client stores them itself. */
 void registry_login(struct request *r)
 {
-	sw_autofree char *host = image_registry_host(map_text(r->json, "serveraddress")),
+	sw_autofree char *host = image_registry_host(map_get_text(r->json, "serveraddress")),
 			 *auth = NULL;
 
-	if (query_credentials(r->json, &auth, &r->err) == 0)
+	if (query_parse_credentials(r->json, &auth, &r->err) == 0)
 		check_login(r, host, auth);
 	reply_json(r, 200, json_pack("{ssss}", "Status", "Login Succeeded", "IdentityToken", ""));
 }
@@ -130,7 +130,7 @@ static void pull_image(struct request *r)
 	req.reference = name;
 	req.auth = auth;
 	req.progress = true;
-	r->state = sw_strdup(map_text(previous, "Id"));
+	r->state = sw_strdup(map_get_text(previous, "Id"));
 	stream_open(r, &callbacks, METHOD_ImagePull, &req);
 }
 

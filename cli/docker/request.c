@@ -33,7 +33,7 @@ char *request_param(const struct request *r, const char *name)
 
 bool request_flag(const struct request *r, const char *name)
 {
-	return query_flag(request_param(r, name));
+	return query_parse_flag(request_param(r, name));
 }
 
 static void reject_parameter(struct request *r, const char *name, const char *expected)
@@ -58,7 +58,7 @@ int64_t request_time(struct request *r, const char *name)
 {
 	int64_t ms = 0;
 
-	if (!query_time(request_param(r, name), &ms))
+	if (!query_parse_time(request_param(r, name), &ms))
 		reject_parameter(r, name, "seconds since 1970");
 	return ms;
 }
@@ -77,7 +77,7 @@ char *request_auth(struct request *r)
 	char *auth = NULL;
 
 	if (!request_ok(r) ||
-	    query_registry_auth(http_header(r->http, "X-Registry-Auth"), &auth, &r->err) != 0)
+	    query_parse_registry_auth(http_header(r->http, "X-Registry-Auth"), &auth, &r->err) != 0)
 		return sw_strdup("");
 	return auth;
 }

@@ -99,7 +99,7 @@ static const struct route routes[] = {
 	{"POST", "/swarm/join", swarm_join, ROUTE_JSON},
 	{"POST", "/swarm/leave", swarm_leave},
 	{"POST", "/swarm/update", swarm_update, MANAGER_JSON},
-	{"GET", "/swarm/unlockkey", swarm_unlock_key, ROUTE_MANAGER | ROUTE_PRIVATE},
+	{"GET", "/swarm/unlockkey", swarm_get_unlock_key, ROUTE_MANAGER | ROUTE_PRIVATE},
 	{"POST", "/swarm/unlock", swarm_unlock, ROUTE_JSON},
 
 	{"GET", "/nodes", nodes_list, ROUTE_MANAGER, node_filters},

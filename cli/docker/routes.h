@@ -37,7 +37,7 @@ handler system_ping, system_version, system_info, system_df, system_plugin_list,
 	system_plugin_inspect;
 handler events_follow;
 handler swarm_inspect, swarm_init, swarm_join, swarm_leave, swarm_update;
-handler swarm_unlock, swarm_unlock_key;
+handler swarm_unlock, swarm_get_unlock_key;
 handler nodes_list, nodes_inspect, nodes_update, nodes_remove;
 handler services_list, services_inspect, services_create, services_update, services_remove;
 handler tasks_list, tasks_inspect;
@@ -50,8 +50,8 @@ handler images_list, images_inspect, images_history, images_tag, images_remove, 
 handler registry_login, registry_resolve, registry_pull, registry_push;
 handler builder_build;
 handler containers_list, containers_inspect;
-handler containers_create, containers_start, containers_stop, containers_restart, containers_kill, containers_resize, containers_wait, containers_remove,
-	containers_prune;
+handler containers_create, containers_start, containers_stop, containers_restart, containers_kill,
+	containers_resize, containers_wait, containers_remove, containers_prune;
 handler exec_create, exec_start, exec_resize, exec_inspect, exec_attach;
 handler archive_get, archive_put;
 handler stats_usage, stats_top;

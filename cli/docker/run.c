@@ -55,7 +55,7 @@ void containers_create(struct request *r)
 {
 	sw_automsg Pb__ServiceRunRequest *req = msg_new(&pb__service_run_request__descriptor);
 	const char *requested_name = request_param(r, "name"),
-		   *image_name = map_text(r->json, "Image");
+		   *image_name = map_get_text(r->json, "Image");
 	sw_autofree char *name = *requested_name != 0
 					 ? sw_strdup(requested_name + (*requested_name == '/'))
 					 : cmd_generate_name(image_name);
@@ -263,7 +263,7 @@ void containers_remove(struct request *r)
 void containers_prune(struct request *r)
 {
 	int64_t cutoff_ms = prune_cutoff_ms(r);
-	sw_autofree const Pb__Container **all = find_local_containers(r);
+	sw_autofree const Pb__Container **all = list_local_containers(r);
 	json_t *deleted = json_array();
 
 	for (size_t i = 0; request_ok(r) && all[i] != NULL; i++) {

@@ -70,7 +70,7 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 void stats_usage(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);
-	bool stream = query_flag(http_query(r->http, "stream") ?: "true"),
+	bool stream = query_parse_flag(http_query(r->http, "stream") ?: "true"),
 	     is_first_sample = r->state == NULL;
 	Pb__UsageRequest req = PB__USAGE_REQUEST__INIT;
 	sw_autojson json_t *j = NULL;

@@ -43,7 +43,7 @@ static const char *ask_unlock_key(struct request *r, bool rotate)
 	return reply != NULL ? reply->key : "";
 }
 
-void swarm_unlock_key(struct request *r)
+void swarm_get_unlock_key(struct request *r)
 {
 	const Pb__ClusterReply *c = ask_cluster(r);
 	const char *key =
@@ -224,7 +224,7 @@ void swarm_join(struct request *r)
 	if (map_read(&join_request_map, r->json, req, &r->err) != 0)
 		return;
 	if (map_is_set(r->json, "Availability") &&
-	    !sw_streq(map_text(r->json, "Availability"), "active"))
+	    !sw_streq(map_get_text(r->json, "Availability"), "active"))
 		sw_fail(&r->err, SW_EUNSUPP,
 			"a node always joins with availability \"active\": "
 			"change it afterwards with docker node update --availability");

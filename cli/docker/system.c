@@ -30,7 +30,7 @@ void system_version(struct request *r)
 void system_info(struct request *r)
 {
 	const Pb__InfoReply *host = ask_host(r, true /* describe */);
-	const Pb__ImageListReply *images = find_images(r);
+	const Pb__ImageListReply *images = list_local_images(r);
 	struct objects nodes = {0};
 	json_t *j;
 
@@ -62,9 +62,9 @@ static json_t *image_usage(const Pb__ImageSummary *image, const Pb__Container *c
 /* Sizes are reported for images only. A shared layer is counted in every image that uses it. */
 void system_df(struct request *r)
 {
-	const Pb__ImageListReply *images = find_images(r);
-	sw_autofree const Pb__Container **containers = find_local_containers(r);
-	sw_autojson json_t *volumes = find_volumes(r);
+	const Pb__ImageListReply *images = list_local_images(r);
+	sw_autofree const Pb__Container **containers = list_local_containers(r);
+	sw_autojson json_t *volumes = list_all_volumes(r);
 	json_int_t size = 0;
 	json_t *j, *volume;
 	const char *name;

@@ -28,10 +28,10 @@ static void add_volume(json_t *all, const Pb__Volume *stored, const Pb__VolumeUs
 	map_set(j, "UsageData",
 		json_pack("{sisI}", "Size", -1, "RefCount",
 			  (json_int_t)(local != NULL ? local->n_users : 0)));
-	json_object_set_new(all, map_text(j, "Name"), j);
+	json_object_set_new(all, map_get_text(j, "Name"), j);
 }
 
-json_t *find_volumes(struct request *r)
+json_t *list_all_volumes(struct request *r)
 {
 	struct objects stored =
 		ask_is_manager(r) ? ask_list(r, PB__KIND__KIND_VOLUME, 0) : (struct objects){0};
@@ -53,7 +53,7 @@ json_t *find_volumes(struct request *r)
 
 static json_t *find_volume(struct request *r, const char *name)
 {
-	sw_autojson json_t *all = find_volumes(r);
+	sw_autojson json_t *all = list_all_volumes(r);
 
 	if (all != NULL && json_object_get(all, name) == NULL)
 		sw_fail(&r->err, SW_ENOTFOUND, "get %s: no such volume", name);
@@ -67,7 +67,7 @@ static bool is_used(const json_t *volume)
 
 void volumes_list(struct request *r)
 {
-	sw_autojson json_t *all = find_volumes(r);
+	sw_autojson json_t *all = list_all_volumes(r);
 	json_t *list = json_array(), *j;
 	const char *name;
 
@@ -124,7 +124,7 @@ static void remove_from_cluster(struct request *r, const char *name, uint64_t th
 static void remove_volume(struct request *r, const json_t *volume)
 {
 	const Pb__InfoReply *host = ask_host(r, false /* describe */);
-	const char *name = map_text(volume, "Name");
+	const char *name = map_get_text(volume, "Name");
 	const Pb__VolumeUsage *result;
 
 	if (host == NULL)
@@ -154,8 +154,9 @@ void volumes_remove(struct request *r)
  */
 void volumes_prune(struct request *r)
 {
-	bool include_named = query_flag(filters_value(r->filters, "all", 0)) && ask_is_manager(r);
-	sw_autojson json_t *all = find_volumes(r);
+	bool include_named =
+		query_parse_flag(filters_value(r->filters, "all", 0)) && ask_is_manager(r);
+	sw_autojson json_t *all = list_all_volumes(r);
 	json_t *deleted = json_array(), *j;
 	const char *name;
 

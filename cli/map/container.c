@@ -57,7 +57,7 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 
 	map_set(j, "HostConfig", json_incref(map_get(config, "HostConfig")));
 	json_object_del(config, "HostConfig");
-	container_labels(c, &label_holder->labels, &label_holder->n_labels);
+	container_add_labels(c, &label_holder->labels, &label_holder->n_labels);
 	map_set(config, "Labels", cmd_labels_to_json(label_holder->labels, label_holder->n_labels));
 	map_set_text(config, "Image", container_image(c));
 	if (*spec->container->hostname == 0)
@@ -157,8 +157,8 @@ static void write_ports(json_t *j, const Pb__Container *c)
 	}
 	for (size_t i = 0; i < c->revision->n_ports; i++) {
 		const Pb__PortConfig *p = c->revision->ports[i];
-		sw_autofree char *key =
-			sw_asprintf("%u/%s", p->target, words_lookup(map_protocols, p->protocol));
+		sw_autofree char *key = sw_asprintf("%u/%s", p->target,
+						    words_lookup(map_protocol_names, p->protocol));
 
 		if (p->mode != PB__PUBLISH_MODE__PUBLISH_HOST)
 			continue;
@@ -299,7 +299,7 @@ static json_t *command_text(const json_t *inspected)
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(64 * 1024);
 	const json_t *args = map_get(inspected, "Args");
 
-	sw_buf_adds(&text, map_text(inspected, "Path"));
+	sw_buf_adds(&text, map_get_text(inspected, "Path"));
 	for (size_t i = 0; i < json_array_size(args); i++) {
 		const char *arg = json_string_value(json_array_get(args, i)) ?: "";
 
@@ -323,9 +323,9 @@ static json_t *port_summaries_json(json_t *ports)
 			const json_t *b = json_array_get(bindings, i);
 
 			json_array_append_new(
-				list, json_pack("{sssisiss}", "IP", map_text(b, "HostIp"),
+				list, json_pack("{sssisiss}", "IP", map_get_text(b, "HostIp"),
 						"PrivatePort", atoi(key), "PublicPort",
-						atoi(map_text(b, "HostPort")), "Type", type));
+						atoi(map_get_text(b, "HostPort")), "Type", type));
 		}
 	}
 	return list;
@@ -350,7 +350,7 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 
 	for (size_t i = 0; i < SW_COUNT(copied); i++)
 		map_set(j, copied[i][0], json_incref(map_get(inspected, copied[i][1])));
-	map_set(j, "Names", json_pack("[s]", map_text(inspected, "Name")));
+	map_set(j, "Names", json_pack("[s]", map_get_text(inspected, "Name")));
 	map_set(j, "Command", command_text(inspected));
 	map_set(j, "Created", json_integer(c->assignment->task->created_ms / 1000));
 	map_set(j, "Ports", port_summaries_json(map_get(inspected, "NetworkSettings.Ports")));
@@ -364,13 +364,13 @@ void docker_network_add_container(json_t *network, const Pb__Container *c,
 {
 	sw_autojson json_t *all = networks_json(c, view);
 	sw_autofree char *name = container_name(c);
-	const json_t *endpoint = json_object_get(all, map_text(network, "Name"));
+	const json_t *endpoint = json_object_get(all, map_get_text(network, "Name"));
 	json_t *address;
 
 	if (endpoint == NULL || c->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return;
 	address = map_is_set(endpoint, "IPAddress")
-			  ? json_sprintf("%s/%lld", map_text(endpoint, "IPAddress"),
+			  ? json_sprintf("%s/%lld", map_get_text(endpoint, "IPAddress"),
 					 json_integer_value(map_get(endpoint, "IPPrefixLen")))
 			  : json_string("");
 	map_set(map_get(network, "Containers"), container_id(c->assignment->task->id).s,

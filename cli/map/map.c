@@ -47,7 +47,7 @@ json_t *map_get(const json_t *j, const char *path)
 	return json_is_null(value) ? NULL : value;
 }
 
-const char *map_text(const json_t *j, const char *path)
+const char *map_get_text(const json_t *j, const char *path)
 {
 	return json_string_value(map_get(j, path)) ?: "";
 }

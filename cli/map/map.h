@@ -66,7 +66,7 @@ int map_update(const struct map *map, const json_t *j, const void *stored, void 
 /** Returns NULL if the value is absent or null. */
 json_t *map_get(const json_t *j, const char *path);
 /** Returns "" if the value is not a string. */
-const char *map_text(const json_t *j, const char *path);
+const char *map_get_text(const json_t *j, const char *path);
 /** Whether the value is present and is neither false, zero nor empty. */
 bool map_is_set(const json_t *j, const char *path);
 /** Fails with SW_EINVAL if the value is present but is not of type `type`. */
@@ -90,4 +90,4 @@ json_t *map_address(uint32_t address, unsigned prefix_len);
 /* Tables that several files use. */
 extern const struct map map_task_spec, map_port, map_mount, map_healthcheck, map_ulimit,
 	map_resources, map_generic_resource, map_container_config, map_container_limits;
-extern const char *const map_protocols[];
+extern const char *const map_protocol_names[];

@@ -268,8 +268,8 @@ json_t *docker_event(const Pb__Event *e)
 	map_set_text(j, "Actor.Attributes.name", e->name);
 	if (is_local) { /* for clients older than API 1.22 */
 		map_set_text(j, "status", action);
-		map_set_text(j, "id", map_text(j, "Actor.ID"));
-		map_set_text(j, "from", map_text(j, "Actor.Attributes.image"));
+		map_set_text(j, "id", map_get_text(j, "Actor.ID"));
+		map_set_text(j, "from", map_get_text(j, "Actor.Attributes.image"));
 	}
 	return j;
 }

@@ -13,11 +13,11 @@
 
 /* ---- the spec ---- */
 
-const char *const map_protocols[] = {"tcp", "udp", "sctp", NULL};
+const char *const map_protocol_names[] = {"tcp", "udp", "sctp", NULL};
 
 static const struct map_row port_rows[] = {
 	{"Name", "name"},
-	{"Protocol", "protocol", .words = map_protocols},
+	{"Protocol", "protocol", .words = map_protocol_names},
 	{"TargetPort", "target"},
 	{"PublishedPort", "published"},
 	{"PublishMode", "mode", MAP_WORDS("ingress", "host")},
@@ -142,7 +142,7 @@ static void normalize_networks(json_t *j, const struct docker_view *view)
 		for (size_t k = 0; k < view->networks.n; k++) {
 			const Pb__Network *n = (const Pb__Network *)view->networks.items[k];
 
-			if (sw_streq(n->spec->name, map_text(use, "Target")))
+			if (sw_streq(n->spec->name, map_get_text(use, "Target")))
 				map_set_text(use, "Target", sw_id(n->id).s);
 		}
 	}

@@ -168,7 +168,7 @@ static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 				       direct_fields[i].json_path, ENTRIES_MAX);
 	}
 	for (size_t i = 0; i < SW_COUNT(namespaces); i++)
-		if (sw_skip_prefix(map_text(host_config, namespaces[i]), "container:") != NULL)
+		if (sw_skip_prefix(map_get_text(host_config, namespaces[i]), "container:") != NULL)
 			return sw_fail(err, SW_EUNSUPP,
 				       "%s: containers can't share a namespace; use docker exec, "
 				       "or put them on the same network",
@@ -241,7 +241,7 @@ static int read_limits_and_logging(const json_t *j, Pb__ServiceSpec *s, struct s
 
 static int read_restart(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	const char *name = map_text(j, "HostConfig.RestartPolicy.Name");
+	const char *name = map_get_text(j, "HostConfig.RestartPolicy.Name");
 	Pb__RestartPolicy *p = s->task->restart = msg_new(&pb__restart_policy__descriptor);
 
 	if (*name == 0 || sw_streq(name, "no"))
@@ -349,7 +349,7 @@ static int add_network(Pb__ServiceSpec *s, const char *name, const json_t *setti
 static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	json_t *endpoints = map_get(j, "NetworkingConfig.EndpointsConfig"), *settings;
-	const char *name, *mode = map_text(j, "HostConfig.NetworkMode");
+	const char *name, *mode = map_get_text(j, "HostConfig.NetworkMode");
 
 	if (map_is_set(j, "NetworkDisabled"))
 		return add_network(s, "none", NULL, err);
@@ -367,7 +367,7 @@ static int read_networks(const json_t *j, Pb__ServiceSpec *s, struct sw_error *e
 static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 		    struct sw_error *err)
 {
-	const char *slash = strchrnul(key, '/'), *host_port = map_text(binding, "HostPort");
+	const char *slash = strchrnul(key, '/'), *host_port = map_get_text(binding, "HostPort");
 	sw_autofree char *target_text = sw_strndup(key, (size_t)(slash - key));
 	Pb__PortConfig *p = msg_new(&pb__port_config__descriptor);
 	uint64_t target, published = 0;
@@ -384,7 +384,7 @@ static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 	p->mode = PB__PUBLISH_MODE__PUBLISH_HOST;
 	p->target = (uint32_t)target;
 	p->published = (uint32_t)published;
-	msg_set_str(&p->host_ip, map_text(binding, "HostIp"));
+	msg_set_str(&p->host_ip, map_get_text(binding, "HostIp"));
 	return 0;
 }
 
@@ -426,7 +426,7 @@ int docker_read_container(const json_t *j, const struct docker_create_context *c
 	 * The image is pinned by ID, because the container's files depend on this exact image, and
 	 * the tag may point to a different image by the time the container restarts.
 	 */
-	msg_set_str(&t->container->image, map_text(context->image, "Id"));
+	msg_set_str(&t->container->image, map_get_text(context->image, "Id"));
 	msg_set_str(&t->container->pull_policy, "never");
 	if (map_read(&standalone_map, j, t->standalone, err) != 0 ||
 	    check_fields(j, context->warnings, err) != 0 || read_name(context->name, s, err) != 0 ||

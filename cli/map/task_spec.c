@@ -158,7 +158,7 @@ static int container_read(const json_t *j, void *message, struct sw_error *err)
 		msg_set_str(&c->isolation, "");
 	for (size_t i = 0; i < SW_COUNT(privileges); i++)
 		if (privileges[i].mode != NULL
-			    ? sw_streq(map_text(j, privileges[i].json_path), privileges[i].mode)
+			    ? sw_streq(map_get_text(j, privileges[i].json_path), privileges[i].mode)
 			    : map_is_set(j, privileges[i].json_path))
 			msg_add_str(&c->security_opt, &c->n_security_opt, privileges[i].option);
 	return read_hosts(c, err);
@@ -253,7 +253,8 @@ static int placement_read(const json_t *j, void *message, struct sw_error *err)
 	Pb__Placement *p = message;
 
 	for (size_t i = 0; i < json_array_size(list); i++) {
-		const char *label = map_text(json_array_get(list, i), "Spread.SpreadDescriptor");
+		const char *label =
+			map_get_text(json_array_get(list, i), "Spread.SpreadDescriptor");
 
 		if (*label == 0)
 			return sw_fail(err, SW_EINVAL,
@@ -303,7 +304,7 @@ static const struct map log_driver_map = {log_driver_rows};
  */
 static int network_use_read(const json_t *j, void *message, struct sw_error *err)
 {
-	msg_set_str(&((Pb__NetworkUse *)message)->name, map_text(j, "Target"));
+	msg_set_str(&((Pb__NetworkUse *)message)->name, map_get_text(j, "Target"));
 	return map_check_type(j, "Target", JSON_STRING, err);
 }
 

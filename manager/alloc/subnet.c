@@ -114,7 +114,7 @@ int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *re
 {
 	const Pb__Cluster *c = store_cluster(a->store);
 	unsigned subnet_prefix =
-		c != NULL && c->subnet_size != 0 ? c->subnet_size : CLUSTER_SUBNET_SIZE;
+		c != NULL && c->subnet_size != 0 ? c->subnet_size : CLUSTER_DEFAULT_SUBNET_SIZE;
 
 	for (size_t i = 0; c != NULL && i < c->n_address_pools; i++) {
 		uint32_t base, step = 1U << (32 - subnet_prefix), route;

@@ -29,7 +29,8 @@ static void add_cluster(struct store_tx *tx, const struct ca_bootstrap *bootstra
 		msg_add_str(&c->address_pools, &c->n_address_pools, *p);
 	if (c->n_address_pools == 0)
 		msg_add_str(&c->address_pools, &c->n_address_pools, "10.0.0.0/8");
-	c->subnet_size = bootstrap->subnet_size != 0 ? bootstrap->subnet_size : CLUSTER_SUBNET_SIZE;
+	c->subnet_size =
+		bootstrap->subnet_size != 0 ? bootstrap->subnet_size : CLUSTER_DEFAULT_SUBNET_SIZE;
 	c->vxlan_port = bootstrap->vxlan_port != 0 ? bootstrap->vxlan_port : DEFAULT_VXLAN_PORT;
 	cluster_set_defaults(c);
 	c->level = level_highest;

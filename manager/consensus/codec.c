@@ -189,7 +189,7 @@ static bool is_valid_entry(const struct cons_frame_entry *e, uint64_t min_term, 
 {
 	if (e->type < CONS_COMMAND || e->type > CONS_CONF_CHANGE)
 		return false;
-	if (e->n > CONS_MAX_ENTRY || e->term < min_term || e->term > max_term || e->term == 0)
+	if (e->n > CONS_MAX_ENTRY_BYTES || e->term < min_term || e->term > max_term || e->term == 0)
 		return false;
 	return e->type != CONS_CONF_CHANGE || cons_conf_is_valid(e->p, e->n);
 }

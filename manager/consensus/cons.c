@@ -96,13 +96,13 @@ static void io_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry *
 	cons_disk_write(((struct cons *)arg)->disk, seq, from, entries, n);
 }
 
-static void io_snapshot_commit(void *arg, uint64_t seq, const struct cons_meta *m,
+static void io_snapshot_commit(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
 			       uint64_t keep_from)
 {
 	cons_disk_snapshot_commit(((struct cons *)arg)->disk, seq, m, keep_from);
 }
 
-static void io_snapshot_install(void *arg, uint64_t seq, const struct cons_meta *m,
+static void io_snapshot_install(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
 				const uint8_t *p, size_t n)
 {
 	cons_disk_snapshot_install(((struct cons *)arg)->disk, seq, m, p, n);
@@ -145,7 +145,7 @@ static void snapshot_on_done(struct sw_job *j)
 	run_turn(c);
 }
 
-static void io_snapshot_take(void *arg, const struct cons_meta *m)
+static void io_snapshot_take(void *arg, const struct cons_snapshot_meta *m)
 {
 	struct cons *c = arg;
 
@@ -687,7 +687,7 @@ static void refuse_proposal(struct cons *c, done_cb cb, void *arg, int status)
 
 void cons_propose(struct cons *c, const uint8_t *p, size_t n, done_cb cb, void *arg)
 {
-	if (n > CONS_MAX_ENTRY)
+	if (n > CONS_MAX_ENTRY_BYTES)
 		refuse_proposal(c, cb, arg, SW_ETOOBIG);
 	else if (c->n_in_flight >= MAX_IN_FLIGHT)
 		refuse_proposal(c, cb, arg, SW_EUNAVAIL);

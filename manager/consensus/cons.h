@@ -16,7 +16,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-enum { CONS_MAX_ENTRY = 1024 * 1024 }; /* maximum size of a proposal in bytes */
+enum { CONS_MAX_ENTRY_BYTES = 1024 * 1024 }; /* maximum size of a proposal in bytes */
 
 struct cons;
 

@@ -146,11 +146,11 @@ static void start_raft(struct cons_core *c)
 	raft_set_max_inflight_entries(&c->raft, MAX_INFLIGHT_ENTRIES);
 	c->started = true;
 	c->restarting = false;
-	c->was_leader = false;
+	c->is_elected = false;
 	c->barrier_index = 0;
-	c->hold_from = c->unsent_from = 0;
+	c->delayed_write_from = c->delayed_send_from = 0;
 	c->reported_conf_index = c->snapshot.index;
-	c->durable_index = mlog_last(&c->log);
+	c->durable_index = mlog_last_index(&c->log);
 	if (c->snapshot.index > 0) {
 		meta.index = c->snapshot.index;
 		meta.term = c->snapshot.term;
@@ -182,9 +182,9 @@ void core_restart_raft(struct cons_core *c)
 		return;
 	c->restarting = true;
 	transfer_stop_all(c);
-	if (c->hold_from != 0)
-		mlog_truncate_from(&c->log, c->hold_from);
-	c->hold_from = c->unsent_from = 0;
+	if (c->delayed_write_from != 0)
+		mlog_truncate_from(&c->log, c->delayed_write_from);
+	c->delayed_write_from = c->delayed_send_from = 0;
 	members_abort_change(c);
 	if (!c->installing) {
 		incoming_free(c->incoming);
@@ -228,7 +228,7 @@ static void report_applied_confs(struct cons_core *c)
 	}
 }
 
-static bool conf_has_member(const struct cons_meta *m, uint64_t id)
+static bool conf_has_member(const struct cons_snapshot_meta *m, uint64_t id)
 {
 	struct raft_configuration conf;
 	bool found;
@@ -301,7 +301,7 @@ static void maybe_snapshot(struct cons_core *c)
 	    c->applied_conf.conf == NULL || !is_snapshot_due(c) ||
 	    mlog_term(&c->log, c->applied_index) == 0)
 		return;
-	cons_meta_copy(&c->new_snapshot, &c->applied_conf);
+	cons_snapshot_meta_copy(&c->new_snapshot, &c->applied_conf);
 	c->new_snapshot.index = c->applied_index;
 	c->new_snapshot.term = mlog_term(&c->log, c->applied_index);
 	c->new_snapshot_log_bytes = c->bytes_since_snapshot;
@@ -328,19 +328,19 @@ void core_after_event(struct cons_core *c)
 	/*
 	 * S12: leadership was lost while our own write of a membership change was being held back.
 	 */
-	if (c->hold_from != 0 && !c->restarting && raft_state(&c->raft) != RAFT_LEADER)
+	if (c->delayed_write_from != 0 && !c->restarting && raft_state(&c->raft) != RAFT_LEADER)
 		core_restart_raft(c);
 	/* S12: the held-back write proceeds once the new voter has received the change. */
-	if (c->hold_from != 0 && !c->restarting) {
+	if (c->delayed_write_from != 0 && !c->restarting) {
 		raft_index match = 0;
 
-		if (raft_match_index(&c->raft, c->hold_voter_id, &match) == 0 &&
-		    match >= c->hold_from) {
-			uint64_t from = c->hold_from;
+		if (raft_match_index(&c->raft, c->awaited_voter_id, &match) == 0 &&
+		    match >= c->delayed_write_from) {
+			uint64_t from = c->delayed_write_from;
 
-			c->hold_from = 0;
+			c->delayed_write_from = 0;
 			step_queue_write(c, from);
-		} else if (c->now >= c->hold_deadline_ms) {
+		} else if (c->now >= c->delayed_write_deadline_ms) {
 			core_restart_raft(c);
 		}
 	}
@@ -367,8 +367,8 @@ static void report_entries_written(struct cons_core *c, uint64_t last_index)
 	if (guard_enabled(c, CONS_S4) && last_index <= c->durable_index)
 		return;
 	c->durable_index = last_index;
-	if (c->unsent_from != 0 && c->durable_index >= c->unsent_from)
-		c->unsent_from = 0;
+	if (c->delayed_send_from != 0 && c->durable_index >= c->delayed_send_from)
+		c->delayed_send_from = 0;
 	ev.persisted_entries.index = last_index;
 	core_step(c, &ev);
 }
@@ -378,9 +378,9 @@ static void finish_snapshot_commit(struct cons_core *c)
 	struct raft_event ev = {.type = RAFT_SNAPSHOT};
 
 	c->committing_snapshot = false;
-	cons_meta_fini(&c->snapshot);
+	cons_snapshot_meta_fini(&c->snapshot);
 	c->snapshot = c->new_snapshot;
-	c->new_snapshot = (struct cons_meta){0};
+	c->new_snapshot = (struct cons_snapshot_meta){0};
 	mlog_compact_below(&c->log, c->snapshot.index - c->n_entries_to_keep + 1);
 	c->log.snap_index = c->snapshot.index;
 	c->log.snap_term = c->snapshot.term;
@@ -408,8 +408,8 @@ static void finish_snapshot_install(struct cons_core *c)
 			   (unsigned long long)incoming->meta.index, err.msg);
 		return;
 	}
-	cons_meta_copy(&c->snapshot, &incoming->meta);
-	cons_meta_copy(&c->applied_conf, &incoming->meta);
+	cons_snapshot_meta_copy(&c->snapshot, &incoming->meta);
+	cons_snapshot_meta_copy(&c->applied_conf, &incoming->meta);
 	c->applied_index = incoming->meta.index;
 	c->bytes_since_snapshot = 0;
 	c->reported_conf_index = incoming->meta.index;
@@ -477,7 +477,7 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 	 */
 	if (!ok || c->installing || c->snapshot.index >= c->new_snapshot.index) {
 		c->io.snapshot_discard(c->io.arg, c->new_snapshot.index);
-		cons_meta_fini(&c->new_snapshot);
+		cons_snapshot_meta_fini(&c->new_snapshot);
 	} else {
 		c->n_entries_to_keep = mlog_count_fitting(&c->log, c->new_snapshot.index,
 							  c->options.snapshot_keep_entries,
@@ -700,7 +700,7 @@ static int submit_entries(struct cons_core *c, struct cons_entry **entries, size
 {
 	struct raft_event ev = {.type = RAFT_SUBMIT};
 	uint64_t term = raft_current_term(&c->raft);
-	uint64_t first_index = mlog_last(&c->log) + 1;
+	uint64_t first_index = mlog_last_index(&c->log) + 1;
 	struct raft_entry *raft_entries;
 	int rc;
 
@@ -760,7 +760,7 @@ int cons_core_transfer_leadership(struct cons_core *c, uint64_t now, uint64_t vo
 
 	c->now = now;
 	if (c->failed || c->stalled || c->restarting || !c->started ||
-	    raft_state(&c->raft) != RAFT_LEADER || c->hold_from != 0)
+	    raft_state(&c->raft) != RAFT_LEADER || c->delayed_write_from != 0)
 		return SW_ENOTLEADER;
 	ev.transfer.server_id = voter_id;
 	if (core_step(c, &ev) != 0)
@@ -807,9 +807,9 @@ int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 	c->term = disk->term;
 	c->vote = disk->vote;
 	c->snapshot = disk->snapshot;
-	disk->snapshot = (struct cons_meta){0};
+	disk->snapshot = (struct cons_snapshot_meta){0};
 	if (c->snapshot.index > 0)
-		cons_meta_copy(&c->applied_conf, &c->snapshot);
+		cons_snapshot_meta_copy(&c->applied_conf, &c->snapshot);
 	c->applied_index = c->commit_index = c->snapshot.index;
 	mlog_reset(&c->log, c->snapshot.index, c->snapshot.term);
 	if (disk->n_entries > 0)
@@ -838,9 +838,9 @@ void cons_core_free(struct cons_core *c)
 	free(c->held_entries);
 	sw_strv_free(c->held_addresses);
 	incoming_free(c->incoming);
-	cons_meta_fini(&c->snapshot);
-	cons_meta_fini(&c->applied_conf);
-	cons_meta_fini(&c->new_snapshot);
+	cons_snapshot_meta_fini(&c->snapshot);
+	cons_snapshot_meta_fini(&c->applied_conf);
+	cons_snapshot_meta_fini(&c->new_snapshot);
 	mlog_fini(&c->log);
 	sw_buf_fini(&c->frame_buf);
 	free(c->ops);

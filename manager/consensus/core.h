@@ -40,14 +40,14 @@ void cons_entry_unref(struct cons_entry *e);
  * A snapshot's metadata: the index and term of its last entry, and the members at that point.
  * `conf` is an encoded configuration (codec.h) and is owned by the struct.
  */
-struct cons_meta {
+struct cons_snapshot_meta {
 	uint64_t index, term, conf_index;
 	uint8_t *conf;
 	size_t conf_len;
 };
 
-void cons_meta_fini(struct cons_meta *m);
-void cons_meta_copy(struct cons_meta *to, const struct cons_meta *from);
+void cons_snapshot_meta_fini(struct cons_snapshot_meta *m);
+void cons_snapshot_meta_copy(struct cons_snapshot_meta *to, const struct cons_snapshot_meta *from);
 
 /**
  * The content of a Raft folder. `snapshot.index` is 0 if there is no snapshot. There is no gap
@@ -55,7 +55,7 @@ void cons_meta_copy(struct cons_meta *to, const struct cons_meta *from);
  */
 struct cons_disk_state {
 	uint64_t term, vote;
-	struct cons_meta snapshot;
+	struct cons_snapshot_meta snapshot;
 	uint64_t first_index;
 	struct cons_entry **entries;
 	size_t n_entries;
@@ -85,20 +85,20 @@ struct cons_io {
 	 * Makes a finished snapshot the current one and deletes the entries below keep_from,
 	 * atomically.
 	 */
-	void (*snapshot_commit)(void *arg, uint64_t seq, const struct cons_meta *m,
+	void (*snapshot_commit)(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
 				uint64_t keep_from);
 	/**
 	 * Stores a received snapshot, makes it current, and deletes every entry. `p` stays valid
 	 * until the operation is durable.
 	 */
-	void (*snapshot_install)(void *arg, uint64_t seq, const struct cons_meta *m,
+	void (*snapshot_install)(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
 				 const uint8_t *p, size_t n);
 
 	/**
 	 * Writes the current state of the state machine to a snapshot file, bypassing the disk
 	 * queue. The result is reported to cons_core_snapshot_taken.
 	 */
-	void (*snapshot_take)(void *arg, const struct cons_meta *m);
+	void (*snapshot_take)(void *arg, const struct cons_snapshot_meta *m);
 	/** Deletes a finished snapshot that is already out of date. */
 	void (*snapshot_discard)(void *arg, uint64_t index);
 	/** Deletes the snapshots older than `index`, which are no longer needed. */

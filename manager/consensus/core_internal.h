@@ -39,7 +39,7 @@ struct transfer {
 /** A snapshot being received. */
 struct incoming_snapshot {
 	uint64_t leader_id, term; /* ID and term of the leader that sends it */
-	struct cons_meta meta;
+	struct cons_snapshot_meta meta;
 	uint8_t *p;
 	size_t n, cap, total; /* bytes received, allocated and expected */
 };
@@ -79,10 +79,11 @@ struct cons_core {
 	uint64_t applied_index;
 	/* the configurations up to this index have been reported to raft as applied */
 	uint64_t reported_conf_index;
-	uint64_t durable_index;    /* the last index reported to raft as durable */
-	struct cons_meta snapshot; /* the current snapshot; its index is 0 if there is none */
+	uint64_t durable_index; /* the last index reported to raft as durable */
+	struct cons_snapshot_meta
+		snapshot; /* the current snapshot; its index is 0 if there is none */
 	/* the last applied configuration; `index` and `term` are unused */
-	struct cons_meta applied_conf;
+	struct cons_snapshot_meta applied_conf;
 
 	struct disk_op *ops; /* in order of seq */
 	size_t n_ops, cap_ops;
@@ -107,16 +108,16 @@ struct cons_core {
 	size_t new_snapshot_log_bytes; /* how many of those bytes `new_snapshot` covers */
 	size_t last_snapshot_size;     /* size of the last snapshot that this process took */
 	uint64_t n_entries_to_keep;    /* entries to keep although `new_snapshot` covers them */
-	struct cons_meta new_snapshot; /* the snapshot being taken or committed */
+	struct cons_snapshot_meta new_snapshot; /* the snapshot being taken or committed */
 
 	/* S12: the first entry whose local write is held back, or 0 */
-	uint64_t hold_from;
+	uint64_t delayed_write_from;
 	/* The write waits until this new voter has the entry. At the deadline, raft restarts. */
-	uint64_t hold_voter_id, hold_deadline_ms;
+	uint64_t awaited_voter_id, delayed_write_deadline_ms;
 	/* S12: entries from this index on are not sent until they are on our own disk. */
-	uint64_t unsent_from;
+	uint64_t delayed_send_from;
 
-	bool was_leader; /* raft's state was RAFT_LEADER after the last step */
+	bool is_elected; /* raft's state was RAFT_LEADER after the last step */
 	/* what was last reported to cons_io.on_role */
 	bool notified_leading;
 	uint64_t notified_leader_id;

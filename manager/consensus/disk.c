@@ -37,7 +37,7 @@ static void job_free(struct disk_job *j)
 	for (size_t i = 0; i < j->n_entries; i++)
 		cons_entry_unref(j->entries[i]);
 	free(j->entries);
-	cons_meta_fini(&j->meta);
+	cons_snapshot_meta_fini(&j->meta);
 	free(j);
 }
 
@@ -156,20 +156,20 @@ void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from,
 	push_job(d, j);
 }
 
-void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
-			       uint64_t keep_from)
+void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq,
+			       const struct cons_snapshot_meta *m, uint64_t keep_from)
 {
 	struct disk_job *j = sw_new(struct disk_job);
 
 	j->kind = DISK_SNAPSHOT;
 	j->seq = seq;
 	j->from_index = keep_from;
-	cons_meta_copy(&j->meta, m);
+	cons_snapshot_meta_copy(&j->meta, m);
 	push_job(d, j);
 }
 
-void cons_disk_snapshot_install(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
-				const uint8_t *p, size_t n)
+void cons_disk_snapshot_install(struct cons_disk *d, uint64_t seq,
+				const struct cons_snapshot_meta *m, const uint8_t *p, size_t n)
 {
 	struct disk_job *j = sw_new(struct disk_job);
 
@@ -177,7 +177,7 @@ void cons_disk_snapshot_install(struct cons_disk *d, uint64_t seq, const struct 
 	j->seq = seq;
 	j->p = p;
 	j->n = n;
-	cons_meta_copy(&j->meta, m);
+	cons_snapshot_meta_copy(&j->meta, m);
 	push_job(d, j);
 }
 

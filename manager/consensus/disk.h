@@ -33,11 +33,11 @@ bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote);
 /** Queues a write. This function and the next two implement the disk queue of cons_io (core.h). */
 void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from,
 		     struct cons_entry *const *entries, size_t n);
-void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
-			       uint64_t keep_from);
+void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq,
+			       const struct cons_snapshot_meta *m, uint64_t keep_from);
 /** `p` must stay valid until cons_disk_durable_seq reaches `seq`. */
-void cons_disk_snapshot_install(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
-				const uint8_t *p, size_t n);
+void cons_disk_snapshot_install(struct cons_disk *d, uint64_t seq,
+				const struct cons_snapshot_meta *m, const uint8_t *p, size_t n);
 /**
  * Returns the highest durable `seq`. Call it on the loop's thread, because it also releases the
  * entries of finished writes.

@@ -222,7 +222,7 @@ static int put_term(struct disk_db *d, uint64_t term, uint64_t vote, struct sw_e
 	return put_state(d, SEAL_TERM, buf, sizeof buf, err);
 }
 
-static int put_meta(struct disk_db *d, const struct cons_meta *m, struct sw_error *err)
+static int put_meta(struct disk_db *d, const struct cons_snapshot_meta *m, struct sw_error *err)
 {
 	sw_autofree uint8_t *buf = sw_alloc(META_HEADER_BYTES + m->conf_len);
 
@@ -534,7 +534,7 @@ static int load_state(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
 	return rc;
 }
 
-static int load_meta(struct disk_db *d, struct cons_meta *m, struct sw_error *err)
+static int load_meta(struct disk_db *d, struct cons_snapshot_meta *m, struct sw_error *err)
 {
 	sw_autofree uint8_t *p = NULL;
 	size_t n = 0;
@@ -572,7 +572,7 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state
 			       d->dir,
 			       (unsigned long long)(state->first_index + state->n_entries - 1),
 			       (unsigned long long)index);
-	if (n < SEAL_OVERHEAD || n > CONS_MAX_ENTRY + SEAL_OVERHEAD)
+	if (n < SEAL_OVERHEAD || n > CONS_MAX_ENTRY_BYTES + SEAL_OVERHEAD)
 		return sw_fail(err, SW_ECORRUPT,
 			       "entry %llu in %s/raft.db is damaged: " REJOIN_ADVICE,
 			       (unsigned long long)index, d->dir);

@@ -16,7 +16,7 @@ struct disk_job {
 	uint64_t from_index;
 	struct cons_entry **entries; /* the job holds a reference to each entry */
 	size_t n_entries;
-	struct cons_meta meta;
+	struct cons_snapshot_meta meta;
 	const uint8_t *p; /* the snapshot's data for DISK_INSTALL; not owned */
 	size_t n;
 };

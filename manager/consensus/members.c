@@ -233,7 +233,7 @@ int cons_core_remove_member(struct cons_core *c, uint64_t now, uint64_t id)
 
 bool cons_core_is_raft_leader(const struct cons_core *c)
 {
-	return c->started && !c->failed && !c->restarting && !c->stalled && c->was_leader;
+	return c->started && !c->failed && !c->restarting && !c->stalled && c->is_elected;
 }
 
 bool cons_core_is_leader(const struct cons_core *c)
@@ -272,12 +272,12 @@ uint64_t cons_core_commit_index(const struct cons_core *c)
 
 uint64_t cons_core_last_index(const struct cons_core *c)
 {
-	return mlog_last(&c->log);
+	return mlog_last_index(&c->log);
 }
 
 uint64_t cons_core_last_term(const struct cons_core *c)
 {
-	return mlog_term(&c->log, mlog_last(&c->log));
+	return mlog_term(&c->log, mlog_last_index(&c->log));
 }
 
 const struct cons_entry *cons_core_entry(const struct cons_core *c, uint64_t index)

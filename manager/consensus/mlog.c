@@ -32,17 +32,17 @@ void cons_entry_unref(struct cons_entry *e)
 		free(e);
 }
 
-void cons_meta_fini(struct cons_meta *m)
+void cons_snapshot_meta_fini(struct cons_snapshot_meta *m)
 {
 	free(m->conf);
-	*m = (struct cons_meta){0};
+	*m = (struct cons_snapshot_meta){0};
 }
 
-void cons_meta_copy(struct cons_meta *to, const struct cons_meta *from)
+void cons_snapshot_meta_copy(struct cons_snapshot_meta *to, const struct cons_snapshot_meta *from)
 {
 	uint8_t *conf = sw_memdup(from->conf, from->conf_len);
 
-	cons_meta_fini(to);
+	cons_snapshot_meta_fini(to);
 	*to = *from;
 	to->conf = conf;
 }
@@ -52,7 +52,7 @@ void cons_disk_state_fini(struct cons_disk_state *s)
 	for (size_t i = 0; i < s->n_entries; i++)
 		cons_entry_unref(s->entries[i]);
 	free(s->entries);
-	cons_meta_fini(&s->snapshot);
+	cons_snapshot_meta_fini(&s->snapshot);
 	*s = (struct cons_disk_state){0};
 }
 
@@ -131,7 +131,7 @@ uint64_t mlog_count_fitting(const struct mlog *l, uint64_t index, uint64_t max_e
 
 void mlog_truncate_from(struct mlog *l, uint64_t index)
 {
-	while (l->n > 0 && mlog_last(l) >= index) {
+	while (l->n > 0 && mlog_last_index(l) >= index) {
 		release_entry(l, l->n - 1);
 		l->n--;
 	}

@@ -15,7 +15,7 @@ struct mlog {
 };
 
 void mlog_fini(struct mlog *l);
-static inline uint64_t mlog_last(const struct mlog *l)
+static inline uint64_t mlog_last_index(const struct mlog *l)
 {
 	return l->first + l->n - 1;
 }

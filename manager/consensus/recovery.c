@@ -58,7 +58,7 @@ static int serialize_snapshot(const struct cons_fsm *fsm, struct sw_buf *out, st
  * Writes the new term, and then the snapshot. If the process dies between the two writes, this
  * manager remains a member of the old group with a high term, which does no harm.
  */
-static int write_group(struct disk_db *db, uint64_t term, const struct cons_meta *meta,
+static int write_group(struct disk_db *db, uint64_t term, const struct cons_snapshot_meta *meta,
 		       const struct sw_buf *state, struct sw_error *err)
 {
 	struct disk_job job = {.kind = DISK_INSTALL,
@@ -81,7 +81,7 @@ struct new_group {
 static int create_group(struct disk_db *db, const struct new_group *g, struct sw_error *err)
 {
 	struct sw_buf state = SW_BUF_INIT(CONS_SNAPSHOT_MAX + CHUNK_BYTES);
-	struct cons_meta meta = {0};
+	struct cons_snapshot_meta meta = {0};
 	int rc;
 
 	meta.index = meta.conf_index = g->index + INDEX_AHEAD;
@@ -94,7 +94,7 @@ static int create_group(struct disk_db *db, const struct new_group *g, struct sw
 	rc = serialize_snapshot(g->fsm, &state, err);
 	if (rc == 0)
 		rc = write_group(db, meta.term, &meta, &state, err);
-	cons_meta_fini(&meta);
+	cons_snapshot_meta_fini(&meta);
 	sw_buf_fini(&state);
 	return rc;
 }

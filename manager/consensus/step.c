@@ -25,8 +25,8 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 		a->n_entries > 0 ? sw_new_n(struct cons_frame_entry, a->n_entries) : NULL;
 
 	/* S12: a change from two voters to one is sent only once it is on our own disk. */
-	if (c->unsent_from != 0 && end >= c->unsent_from)
-		end = prev >= c->unsent_from ? prev : c->unsent_from - 1;
+	if (c->delayed_send_from != 0 && end >= c->delayed_send_from)
+		end = prev >= c->delayed_send_from ? prev : c->delayed_send_from - 1;
 	f.append.prev_index = prev;
 	f.append.prev_term = a->prev_log_term;
 	f.append.commit_index = a->leader_commit;
@@ -149,18 +149,18 @@ static void check_voter_count_change(struct cons_core *c, uint64_t index,
 		old_voters = new_voters + (c->change.kind == CHANGE_REMOVE) -
 			     (c->change.step == STEP_PROMOTE);
 	if (new_voters == 2 && old_voters == 1) {
-		c->hold_from = index;
-		c->hold_voter_id = c->change.raft_id;
-		c->hold_deadline_ms = c->now + MAX_WRITE_DELAY_MS;
+		c->delayed_write_from = index;
+		c->awaited_voter_id = c->change.raft_id;
+		c->delayed_write_deadline_ms = c->now + MAX_WRITE_DELAY_MS;
 	} else if (new_voters == 1 && old_voters == 2) {
-		c->unsent_from = index;
+		c->delayed_send_from = index;
 	}
 	raft_configuration_close(&conf);
 }
 
 void step_queue_write(struct cons_core *c, uint64_t from)
 {
-	uint64_t last = mlog_last(&c->log);
+	uint64_t last = mlog_last_index(&c->log);
 	size_t n = (size_t)(last + 1 - from);
 	struct cons_entry **entries = sw_new_n(struct cons_entry *, n > 0 ? n : 1);
 
@@ -174,9 +174,9 @@ void step_queue_write(struct cons_core *c, uint64_t from)
 static void append_held_entries(struct cons_core *c, uint64_t from)
 {
 	mlog_truncate_from(&c->log, from);
-	SW_ASSERT(from == mlog_last(&c->log) + 1);
-	if (c->unsent_from != 0 && from <= c->unsent_from && c->n_submitted == 0)
-		c->unsent_from = 0;
+	SW_ASSERT(from == mlog_last_index(&c->log) + 1);
+	if (c->delayed_send_from != 0 && from <= c->delayed_send_from && c->n_submitted == 0)
+		c->delayed_send_from = 0;
 	for (size_t i = 0; i < c->n_held_entries; i++) {
 		mlog_append(&c->log, c->held_entries[i]);
 		check_voter_count_change(c, from + i, c->held_entries[i]);
@@ -185,8 +185,8 @@ static void append_held_entries(struct cons_core *c, uint64_t from)
 			c->barrier_index = from + i;
 	}
 	c->n_held_entries = 0;
-	if (c->hold_from == 0 || from < c->hold_from) {
-		c->hold_from = 0;
+	if (c->delayed_write_from == 0 || from < c->delayed_write_from) {
+		c->delayed_write_from = 0;
 		step_queue_write(c, from);
 	} else if (raft_state(&c->raft) != RAFT_LEADER) {
 		/*
@@ -194,9 +194,9 @@ static void append_held_entries(struct cons_core *c, uint64_t from)
 		 * new leader's log includes the change, so it is safe to write now. If the change
 		 * has just been overwritten instead, this writes its replacement.
 		 */
-		uint64_t delayed_from = c->hold_from;
+		uint64_t delayed_from = c->delayed_write_from;
 
-		c->hold_from = 0;
+		c->delayed_write_from = 0;
 		step_queue_write(c, delayed_from);
 	}
 }
@@ -207,7 +207,7 @@ static void install_snapshot(struct cons_core *c)
 
 	SW_ASSERT(incoming != NULL);
 	c->installing = true;
-	c->hold_from = c->unsent_from = 0;
+	c->delayed_write_from = c->delayed_send_from = 0;
 	for (size_t i = 0; i < c->n_ops; i++)
 		c->ops[i].superseded = c->ops[i].kind == OP_WRITE;
 	mlog_reset(&c->log, incoming->meta.index, incoming->meta.term);
@@ -221,13 +221,13 @@ static void check_leadership_change(struct cons_core *c)
 	bool is_leader = raft_state(&c->raft) == RAFT_LEADER;
 	uint64_t index;
 
-	if (is_leader == c->was_leader)
+	if (is_leader == c->is_elected)
 		return;
-	c->was_leader = is_leader;
+	c->is_elected = is_leader;
 	c->failover_due_ms = 0;
 	if (!is_leader) {
 		c->barrier_index = 0;
-		c->unsent_from = 0;
+		c->delayed_send_from = 0;
 		transfer_stop_all(c);
 		return;
 	}

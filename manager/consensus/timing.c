@@ -181,11 +181,11 @@ uint64_t cons_core_next_tick(const struct cons_core *c)
 		return UINT64_MAX;
 	if (c->stalled || c->restarting || !c->started)
 		return c->now + STALL_RETRY_MS;
-	next = c->was_leader ? c->next_heartbeat_ms : next_election_due(c);
+	next = c->is_elected ? c->next_heartbeat_ms : next_election_due(c);
 	if (c->failover_due_ms != 0 && c->failover_due_ms < next)
 		next = c->failover_due_ms;
-	if (c->hold_from != 0 && c->hold_deadline_ms < next)
-		next = c->hold_deadline_ms;
+	if (c->delayed_write_from != 0 && c->delayed_write_deadline_ms < next)
+		next = c->delayed_write_deadline_ms;
 	if (is_excluded(c) && c->next_removal_check_ms < next)
 		next = c->next_removal_check_ms;
 	due = transfer_next_tick(c);

@@ -204,7 +204,7 @@ void incoming_free(struct incoming_snapshot *incoming)
 {
 	if (incoming == NULL)
 		return;
-	cons_meta_fini(&incoming->meta);
+	cons_snapshot_meta_fini(&incoming->meta);
 	free(incoming->p);
 	free(incoming);
 }

@@ -474,7 +474,7 @@ bool assign_is_behind(const struct assign *a, uint64_t node_id)
 	return s != NULL && s->needs_snapshot && store_index(a->store) < s->seen_index;
 }
 
-Pb__Assignments *assign_next(struct assign *a, uint64_t node_id)
+Pb__Assignments *assign_next_message(struct assign *a, uint64_t node_id)
 {
 	struct session *s = session_of(a, node_id);
 	Pb__Assignments *m;

@@ -2,10 +2,10 @@
  * Computes the assignments of each attached agent: its tasks, the objects that they need (such as
  * secrets), and the networks they use.
  *
- * This module does no I/O. Changes to the store mark a session's items as dirty; assign_next builds
- * the next message. A change causes work only for the sessions that it affects: tasks are sent to
- * their node, and endpoints to the nodes that use their network. A session is the state kept for
- * one attached agent; its first message is a snapshot.
+ * This module does no I/O. Changes to the store mark a session's items as dirty;
+ * assign_next_message builds the next message. A change causes work only for the sessions that it
+ * affects: tasks are sent to their node, and endpoints to the nodes that use their network. A
+ * session is the state kept for one attached agent; its first message is a snapshot.
  *
  * If a running task must stop, its agent is notified only after the leader has released the task,
  * that is, once no node sends new connections to the task (manager/leader/drain.h).
@@ -22,7 +22,7 @@ void assign_free(struct assign *a);
 
 /**
  * Sets the callback that runs when a session has something to send. It does not run again for that
- * session until assign_next has returned NULL.
+ * session until assign_next_message has returned NULL.
  */
 void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint64_t node_id),
 			      void *arg);
@@ -56,7 +56,7 @@ uint64_t assign_next_node(const struct assign *a, uint64_t after);
  * bounded, so call this again for the rest. Also call it periodically while assign_is_behind is
  * true, because `on_wake` does not run when the store catches up.
  */
-Pb__Assignments *assign_next(struct assign *a, uint64_t node_id);
+Pb__Assignments *assign_next_message(struct assign *a, uint64_t node_id);
 
 /** Records that the node's kernel has applied this version of the network's view. */
 void assign_ack(struct assign *a, uint64_t node_id, uint64_t network_id, uint64_t version);

@@ -18,9 +18,9 @@ struct net_use {
 struct session {
 	struct assign *owner;
 	uint64_t node_id;
-	uint64_t seen_index;     /* no snapshot is sent until the store reaches this index */
-	bool needs_snapshot;     /* the initial snapshot is still to be sent */
-	bool awake;              /* on_wake was called; assign_next has not returned NULL since */
+	uint64_t seen_index; /* no snapshot is sent until the store reaches this index */
+	bool needs_snapshot; /* the initial snapshot is still to be sent */
+	bool awake; /* on_wake was called; assign_next_message has not returned NULL since */
 	struct omap dirty_tasks; /* (task, 0): tasks to be sent or removed */
 	/* (task, 0) -> revision ID, or this session if the task ended before it was first sent */
 	struct omap sent_tasks;

@@ -180,15 +180,15 @@ static void send_part(struct session *s)
 
 /*
  * Sends one message at a time: changes that happen while a message is queued are merged into the
- * next one. assign_next must be called after each message, because `on_wake` is not called again
- * until assign_next has returned NULL.
+ * next one. assign_next_message must be called after each message, because `on_wake` is not called
+ * again until assign_next_message has returned NULL.
  */
 static void send_assignments(struct session *s)
 {
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
 	if (rpc_stream_queued(s->stream) == 0 && s->packed == NULL) {
-		m.assignments = assign_next(s->dispatch->assign, s->node_id);
+		m.assignments = assign_next_message(s->dispatch->assign, s->node_id);
 		if (m.assignments == NULL)
 			return;
 		if (protobuf_c_message_get_packed_size(&m.assignments->base) > PART_BYTES) {
@@ -519,7 +519,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 
 	(void)stream;
 	if (message->hello != NULL && message->hello->description != NULL &&
-	    (sanitize_description(message->hello->description, &err) != 0 ||
+	    (sanitize_check_description(message->hello->description, &err) != 0 ||
 	     level_check_program_not_too_old(message->hello->description->level,
 					     store_cluster(s->dispatch->env.store), &err) != 0)) {
 		end_session(s, err.code, err.msg);

@@ -370,7 +370,7 @@ static bool breaks_rule(struct leader *l, const struct store_tx *tx)
 	return l->bug.rule != NULL;
 }
 
-struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms)
+struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t mono_ms)
 {
 	struct store_tx *tx;
 	bool more_work;

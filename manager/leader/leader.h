@@ -65,7 +65,7 @@ void leader_record_description(struct leader *l, uint64_t node_id, const Pb__Nod
  * leader_finish_pass. Returns NULL if there is nothing to propose. In that case, call it again if
  * leader_has_work is still true.
  */
-struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms);
+struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 /**
  * The rule (manager/leader/rules.h) that the last pass would have broken, and the offending object.
  * leader_bug returns NULL if no rule was broken. A pass that breaks one is dropped, and computed
@@ -86,9 +86,9 @@ bool leader_has_work(const struct leader *l);
 /** Whether reports are being held back for batching. leader_due_in accounts for their deadline. */
 bool leader_is_batching(const struct leader *l);
 /**
- * Returns the milliseconds until leader_step must be called, or UINT64_MAX if no call is scheduled
- * or if leader_finish_pass must come first. If leader_step is called late, the leader assumes that
- * its process was paused, and extends the nodes' heartbeat deadlines.
+ * Returns the milliseconds until leader_compute_pass must be called, or UINT64_MAX if no call is
+ * scheduled or if leader_finish_pass must come first. If leader_compute_pass is called late, the
+ * leader assumes that its process was paused, and extends the nodes' heartbeat deadlines.
  */
 uint64_t leader_due_in(const struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 

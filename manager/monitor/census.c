@@ -60,7 +60,7 @@ static void write_nodes(const struct store *s, struct sw_buf *out)
 static void write_tasks(const struct store *s, struct sw_buf *out)
 {
 	const ProtobufCEnumDescriptor *state_enum = &pb__task_state__descriptor;
-	unsigned counts[PB__TASK_STATE__TASK_ORPHANED + 1] = {0}, blocked[SCHED_REASONS] = {0};
+	unsigned counts[PB__TASK_STATE__TASK_ORPHANED + 1] = {0}, blocked[SCHED_N_REASONS] = {0};
 	struct store_iter it = {0};
 	struct sw_metric m;
 
@@ -80,7 +80,7 @@ static void write_tasks(const struct store *s, struct sw_buf *out)
 		sw_metric_add(m, counts[state->state], "state", state->name, NULL);
 	}
 	m = sw_metric_begin(out, "swarm_tasks_blocked", "gauge", "Tasks that no node can take.");
-	for (size_t i = 0; i < SCHED_REASONS; i++)
+	for (size_t i = 0; i < SCHED_N_REASONS; i++)
 		sw_metric_add(m, blocked[i], "reason", sched_reason_name(i), NULL);
 }
 

@@ -93,8 +93,8 @@ bool view_is_live(const struct view *v, const Pb__Task *t);
  * Whether the task has the service's current revision, or another of the same family (revisions
  * that differ only in placement).
  */
-bool view_has_current_family(const struct view *v, const Pb__Task *t);
-/** Like view_has_current_family, but the task must also be allowed to stay on its node. */
+bool view_is_in_current_family(const struct view *v, const Pb__Task *t);
+/** Like view_is_in_current_family, but the task must also be allowed to stay on its node. */
 bool view_is_current(const struct view *v, const Pb__Task *t);
 /**
  * Creates a task in the slot `key`. The task does not start before the wall-clock time

@@ -15,7 +15,7 @@ static int64_t history_limit(const struct view *v)
 	const Pb__RestartPolicy *p = v->revision != NULL && v->revision->task != NULL
 					     ? v->revision->task->restart
 					     : NULL;
-	int64_t keep = c != NULL ? c->task_history_limit : CLUSTER_TASK_HISTORY;
+	int64_t keep = c != NULL ? c->task_history_limit : CLUSTER_DEFAULT_TASK_HISTORY;
 
 	/* restart.c needs enough history to count the restart attempts. */
 	if (keep >= 0 && p != NULL && p->max_attempts > 0 && keep < (int64_t)p->max_attempts + 1)

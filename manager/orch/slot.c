@@ -35,7 +35,7 @@ static const Pb__Task *last_dead_task(const struct view *v, const struct slot *s
 	for (size_t i = s->n_tasks; i-- > 0;) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (view_has_current_family(v, t) && !view_is_live(v, t))
+		if (view_is_in_current_family(v, t) && !view_is_live(v, t))
 			return t->state == PB__TASK_STATE__TASK_SHUTDOWN ? NULL : t;
 	}
 	return NULL;
@@ -111,7 +111,7 @@ bool slot_starts_first(const struct view *v, const struct slot *s)
 	const Pb__Task *old = slot_live_task(v, s, SLOT_OUTDATED);
 
 	return update_starts_first(v) ||
-	       (old != NULL && old->moving && view_has_current_family(v, old) &&
+	       (old != NULL && old->moving && view_is_in_current_family(v, old) &&
 		!view_is_excluded(v, old));
 }
 

@@ -87,7 +87,7 @@ static const Pb__Task *find_failed_task(const struct view *v, const struct slot 
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (!view_has_current_family(v, t) ||
+		if (!view_is_in_current_family(v, t) ||
 		    t->created_ms < v->service->update->started_ms)
 			continue;
 		if (task_state_of(t->state)->failed &&
@@ -110,7 +110,7 @@ static bool is_stuck(struct view *v, const struct slot *s)
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (!view_has_current_family(v, t) ||
+		if (!view_is_in_current_family(v, t) ||
 		    t->created_ms < v->service->update->started_ms)
 			continue;
 		if (t->created_ms + timeout_ms <= v->now_ms)
@@ -252,7 +252,7 @@ static void start_replacements(struct view *v, size_t max_slots)
 		/* An old task that never ran is stopped at once. */
 		if (old->state < PB__TASK_STATE__TASK_RUNNING)
 			view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
-		else if (view_has_current_family(v, old) && !old->moving)
+		else if (view_is_in_current_family(v, old) && !old->moving)
 			/* The move continues even if the node becomes eligible again. */
 			view_edit_task(v, old)->moving = true;
 		view_create_task(v, s->key, /* not_before_ms */ 0, /* attempt */ 0, wait_for_old);

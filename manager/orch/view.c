@@ -154,7 +154,7 @@ bool view_is_node_lost(const struct view *v, const Pb__Task *t)
 static bool is_excluded_from(const struct view *v, const Pb__Task *t, const Pb__Node *n)
 {
 	const Pb__Revision *r =
-		view_has_current_family(v, t)
+		view_is_in_current_family(v, t)
 			? v->revision
 			: store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id);
 
@@ -190,7 +190,7 @@ bool view_is_live(const struct view *v, const Pb__Task *t)
 	       !(t->moving || is_excluded_from(v, t, n));
 }
 
-bool view_has_current_family(const struct view *v, const Pb__Task *t)
+bool view_is_in_current_family(const struct view *v, const Pb__Task *t)
 {
 	const Pb__Revision *r;
 
@@ -202,7 +202,7 @@ bool view_has_current_family(const struct view *v, const Pb__Task *t)
 
 bool view_is_current(const struct view *v, const Pb__Task *t)
 {
-	return view_has_current_family(v, t) && !view_must_move(v, t);
+	return view_is_in_current_family(v, t) && !view_must_move(v, t);
 }
 
 Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, uint32_t attempt,

@@ -136,7 +136,7 @@ static void set_image(char **field, const Pb__ServiceSpec *spec)
 	if (spec != NULL && spec->task != NULL && spec->task->container != NULL) {
 		sw_autofree char *image = image_without_digest(spec->task->container->image);
 
-		*field = sw_shorten(image, TEXT_BYTES);
+		*field = sw_shorten(image, TEXT_BYTES_MAX);
 	}
 }
 
@@ -155,7 +155,7 @@ static void row_describe_service(Pb__OverviewRow *row, const struct verdict *v)
 			   s->spec->schedule == NULL),
 	};
 
-	row->state = sw_shorten(service_state_label(s, &progress), TEXT_BYTES);
+	row->state = sw_shorten(service_state_label(s, &progress), TEXT_BYTES_MAX);
 	row->version = s->version;
 	row->job = service_is_job(s);
 	row->updating = service_is_updating(s) || service_update_is_paused(s);

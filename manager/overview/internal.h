@@ -8,14 +8,14 @@
 #include "manager/overview/overview.h"
 #include "manager/overview/tally.h"
 
-enum { TEXT_BYTES = 400 }; /* maximum length of a message or an image name */
+enum { TEXT_BYTES_MAX = 400 }; /* maximum length of a message or an image name */
 
 /** The node that comes closest to having room for a task. */
 struct near_miss {
 	uint64_t task_id;
-	int64_t expires_ms;    /* wall-clock time at which this cache entry expires */
-	double fit_score;      /* see sched_fit_score; -1 if there is no near miss */
-	char text[TEXT_BYTES]; /* empty unless the task is waiting for resources */
+	int64_t expires_ms;        /* wall-clock time at which this cache entry expires */
+	double fit_score;          /* see sched_fit_score; -1 if there is no near miss */
+	char text[TEXT_BYTES_MAX]; /* empty unless the task is waiting for resources */
 };
 
 struct overview {

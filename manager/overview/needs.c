@@ -73,14 +73,14 @@ static Pb__Need *need_new(struct picture *p, Pb__NeedKind kind, int64_t since_ms
 __attribute__((format(printf, 2, 3))) static void need_add_detail(Pb__Need *need,
 								  const char *format, ...)
 {
-	char text[2 * TEXT_BYTES];
+	char text[2 * TEXT_BYTES_MAX];
 	va_list ap;
 
 	va_start(ap, format);
 	vsnprintf(text, sizeof text, format, ap);
 	va_end(ap);
 	if (text[0] != 0)
-		msg_add(&need->details, &need->n_details, sw_shorten(text, TEXT_BYTES));
+		msg_add(&need->details, &need->n_details, sw_shorten(text, TEXT_BYTES_MAX));
 }
 
 /* Adds a status message as a detail, with a capital letter and a full stop. */
@@ -274,7 +274,7 @@ static void add_node_need(struct picture *p, bool (*is_affected)(const Pb__Node 
 			  const char *singular, const char *plural)
 {
 	const struct overview *o = p->overview;
-	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(TEXT_BYTES);
+	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(TEXT_BYTES_MAX);
 	const struct axis_item *first = NULL;
 	size_t count = 0;
 
@@ -322,7 +322,7 @@ static const char *manager_name(const struct picture *p, const Pb__ManagerStatus
 
 static void add_quorum_need(struct picture *p)
 {
-	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(TEXT_BYTES);
+	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(TEXT_BYTES_MAX);
 	size_t total = p->context->n_managers, unreachable = 0;
 	const char *leader = NULL;
 	Pb__Need *need;

@@ -18,11 +18,11 @@ enum tally_class {
 	TALLY_STANDBY,  /* waiting out its restart delay, or for its predecessor to stop */
 	TALLY_STOPPING, /* told to stop; includes tasks whose node is down */
 	TALLY_ENDED,
-	TALLY_CLASSES,
+	TALLY_N_CLASSES,
 };
 
 struct tally_cell {
-	uint32_t tasks[TALLY_CLASSES];
+	uint32_t tasks[TALLY_N_CLASSES];
 	uint32_t reserving; /* tasks that have resources reserved on their nodes */
 };
 

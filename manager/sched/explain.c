@@ -13,7 +13,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-void explain_ready(const struct group *g, const struct node_info *n, struct sw_buf *b)
+void explain_availability(const struct group *g, const struct node_info *n, struct sw_buf *b)
 {
 	static const char *const states[] = {"in an unknown state", "ready", "down",
 					     "disconnected"};

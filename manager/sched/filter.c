@@ -181,7 +181,8 @@ static bool privileges_ok(const struct sched *s, const struct group *g, const st
 }
 
 const struct filter sched_filters[] = {
-	{"availability", filter_node_is_ready, "not available for new tasks", true, explain_ready},
+	{"availability", filter_node_is_ready, "not available for new tasks", true,
+	 explain_availability},
 	{"encryption", encryption_ok, "cannot encrypt the task's network: install wireguard-go",
 	 true, NULL},
 	{"resources", resources_ok, "insufficient resources %s", false, explain_resources},
@@ -197,7 +198,8 @@ const struct filter sched_filters[] = {
 const size_t sched_n_filters = SW_COUNT(sched_filters);
 
 enum { REASON_VOLUME = SW_COUNT(sched_filters), REASON_OTHER };
-_Static_assert(REASON_OTHER + 1 == SCHED_REASONS, "SCHED_REASONS does not match the filter table");
+_Static_assert(REASON_OTHER + 1 == SCHED_N_REASONS,
+	       "SCHED_N_REASONS does not match the filter table");
 
 /*
  * Uses the first reason in the task's message, because filter_describe_refusals starts with the

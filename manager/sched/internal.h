@@ -10,8 +10,8 @@
 #include "manager/sched/sched.h"
 
 enum {
-	FAULTY_COUNT = 5, /* see sched_is_faulty */
-	FAULTY_MS = 5 * 60 * 1000,
+	FAULTY_MIN_FAILURES = 5, /* see sched_is_faulty */
+	FAULTY_WINDOW_MS = 5 * 60 * 1000,
 	FULL_SHARE = 1000000,   /* shares of a node are measured in millionths */
 	SCHED_FILTERS_MAX = 16, /* an upper bound on sched_n_filters, for array sizes */
 };
@@ -38,7 +38,7 @@ struct sched {
 
 /* The failures of one revision's tasks on one node. */
 struct failures {
-	int64_t times_ms[FAULTY_COUNT]; /* ring buffer of the latest failure times */
+	int64_t times_ms[FAULTY_MIN_FAILURES]; /* ring buffer of the latest failure times */
 	unsigned n_recorded;
 };
 
@@ -78,7 +78,7 @@ struct filter {
 extern const struct filter sched_filters[];
 extern const size_t sched_n_filters;
 
-void explain_ready(const struct group *g, const struct node_info *n, struct sw_buf *b);
+void explain_availability(const struct group *g, const struct node_info *n, struct sw_buf *b);
 void explain_resources(const struct group *g, const struct node_info *n, struct sw_buf *b);
 void explain_constraints(const struct group *g, const struct node_info *n, struct sw_buf *b);
 void explain_privileges(const struct group *g, const struct node_info *n, struct sw_buf *b);
@@ -103,7 +103,10 @@ uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, ui
  * or moved.
  */
 uint64_t sched_family_task_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id);
-/** Whether the revision's tasks have failed FAULTY_COUNT times on the node within FAULTY_MS. */
+/**
+ * Whether the revision's tasks have failed FAULTY_MIN_FAILURES times on the node within
+ * FAULTY_WINDOW_MS.
+ */
 bool sched_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id, int64_t now_ms);
 /** The share of the node in use, out of FULL_SHARE (share.c). */
 uint64_t sched_dominant_share(const struct node_info *n);
@@ -146,4 +149,4 @@ void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t)
  * Both changes are undone at the end of the pass, because the task is counted again when the
  * transaction is applied.
  */
-void sched_account_placed(struct sched *s, const Pb__Task *t, const Pb__Revision *r, int sign);
+void sched_account_placed_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r, int sign);

@@ -106,9 +106,9 @@ bool sched_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_
 	const struct failures *f = omap_get(&s->failures, omap_pair(revision_id, node_id));
 	unsigned recent = 0;
 
-	for (unsigned i = 0; f != NULL && i < FAULTY_COUNT && i < f->n_recorded; i++)
-		recent += f->times_ms[i] > now_ms - FAULTY_MS;
-	return recent >= FAULTY_COUNT;
+	for (unsigned i = 0; f != NULL && i < FAULTY_MIN_FAILURES && i < f->n_recorded; i++)
+		recent += f->times_ms[i] > now_ms - FAULTY_WINDOW_MS;
+	return recent >= FAULTY_MIN_FAILURES;
 }
 
 static void record_failure(struct sched *s, const Pb__Task *t)
@@ -120,7 +120,7 @@ static void record_failure(struct sched *s, const Pb__Task *t)
 		f = sw_new(struct failures);
 		omap_set(&s->failures, key, f);
 	}
-	f->times_ms[f->n_recorded++ % FAULTY_COUNT] = t->state_ms;
+	f->times_ms[f->n_recorded++ % FAULTY_MIN_FAILURES] = t->state_ms;
 }
 
 static struct omap_key port_key(const Pb__PortConfig *p, uint32_t number)
@@ -176,7 +176,7 @@ void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t)
 	}
 }
 
-void sched_account_placed(struct sched *s, const Pb__Task *t, const Pb__Revision *r, int sign)
+void sched_account_placed_task(struct sched *s, const Pb__Task *t, const Pb__Revision *r, int sign)
 {
 	sched_account_task(s, node_info_get(s, t->node_id), t, r, sign);
 	if (r != NULL)

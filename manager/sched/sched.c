@@ -182,7 +182,7 @@ static struct node_info *tree_place_task(struct pass *p, const struct group *g, 
 	}
 	n = b->heap[0].info;
 	t->node_id = n->id;
-	sched_account_placed(p->sched, t, g->revision, 1);
+	sched_account_placed_task(p->sched, t, g->revision, 1);
 	b->family_tasks++;
 	b->heap[0].family_tasks++;
 	b->heap[0].service_tasks++;
@@ -255,7 +255,7 @@ static void place_on_node(struct pass *p, const struct group *g, uint64_t task_i
 
 	t->node_id = node_id;
 	t->home_id = 0;
-	sched_account_placed(p->sched, t, g->revision, 1);
+	sched_account_placed_task(p->sched, t, g->revision, 1);
 	assign_task(p, g, t);
 }
 
@@ -459,7 +459,7 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 	}
 	s->capacity_changed = next < n; /* tasks that were not reached must be checked again */
 	for (size_t i = 0; i < p.n_placed; i++)
-		sched_account_placed(
+		sched_account_placed_task(
 			s, p.placed[i],
 			store_tx_get(tx, PB__KIND__KIND_REVISION, p.placed[i]->revision_id), -1);
 	free(p.placed);

@@ -90,8 +90,8 @@ double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
 void sched_explain(const struct sched *s, const Pb__Task *t,
 		   void (*on_answer)(void *arg, const struct sched_answer *a), void *arg);
 
-enum { SCHED_REASONS = 10 };
-/** The main reason why a pending task has no node, as a number below SCHED_REASONS. */
+enum { SCHED_N_REASONS = 10 };
+/** The main reason why a pending task has no node, as a number below SCHED_N_REASONS. */
 size_t sched_reason_of(const Pb__Task *t);
 /** The reason's label in metrics, such as "resources". */
 const char *sched_reason_name(size_t reason);

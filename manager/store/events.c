@@ -217,7 +217,7 @@ void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
 			draft_event(i, c.old, c.new, &draft);
 			if (draft.action == NULL)
 				continue;
-			if (n_events++ >= EVENTS_PER_TX) {
+			if (n_events++ >= EVENTS_PER_TX_MAX) {
 				omitted++;
 				continue;
 			}

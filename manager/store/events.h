@@ -8,7 +8,7 @@
 #include "base/rand.h"
 #include "manager/store/tx.h"
 
-enum { EVENTS_KEPT = 2000, EVENTS_PER_TX = 100 };
+enum { EVENTS_KEPT = 2000, EVENTS_PER_TX_MAX = 100 };
 
 struct event {
 	const char *kind, *action;
@@ -22,8 +22,8 @@ void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *e
 /**
  * Adds an event for each change in the transaction that is of interest to operators, for example
  * when an object is created or removed, a service is updated, a node goes up or down, or a task
- * fails. If there are more than EVENTS_PER_TX, a final event records how many were omitted. Event
- * IDs increase with time.
+ * fails. If there are more than EVENTS_PER_TX_MAX, a final event records how many were omitted.
+ * Event IDs increase with time.
  */
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
 /**
@@ -32,8 +32,8 @@ void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
  */
 void events_set_actor(struct store_tx *tx, const char *actor);
 /**
- * Removes the oldest events, in batches, so that about EVENTS_KEPT remain. Only leader_step calls
- * this, because two writers would conflict if they removed the same row.
+ * Removes the oldest events, in batches, so that about EVENTS_KEPT remain. Only leader_compute_pass
+ * calls this, because two writers would conflict if they removed the same row.
  */
 void events_trim(struct store_tx *tx);
 /**

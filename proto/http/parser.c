@@ -160,7 +160,7 @@ enum http_parse_result http_parser_feed(struct http_parser *p, struct sw_buf *in
 	}
 	sw_buf_drop(in, rc == HPE_OK ? n : (size_t)(llhttp_get_error_pos(&p->llhttp) - text));
 	if (rc == HPE_OK)
-		return HTTP_PARSED_MORE;
+		return HTTP_PARSED_INCOMPLETE;
 	if (p->ended)
 		return HTTP_PARSED_END;
 	llhttp_resume(&p->llhttp);

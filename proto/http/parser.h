@@ -18,10 +18,10 @@ struct http_head {
 };
 
 enum http_parse_result {
-	HTTP_PARSED_MORE,  /* all input was consumed, and more is needed */
-	HTTP_PARSED_HEAD,  /* the request line and headers are complete */
-	HTTP_PARSED_END,   /* the whole request is complete */
-	HTTP_PARSED_ERROR, /* SW_ETOOBIG for a head over the limit, else SW_EINVAL */
+	HTTP_PARSED_INCOMPLETE, /* all input was consumed, and more is needed */
+	HTTP_PARSED_HEAD,       /* the request line and headers are complete */
+	HTTP_PARSED_END,        /* the whole request is complete */
+	HTTP_PARSED_ERROR,      /* SW_ETOOBIG for a head over the limit, else SW_EINVAL */
 };
 
 struct http_parser *http_parser_new(size_t max_head);

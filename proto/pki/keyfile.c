@@ -72,8 +72,8 @@ int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size
 		bool decrypted;
 
 		plain.len = n - HEADER_SIZE - PASSPHRASE_TAG_SIZE;
-		decrypted = passphrase_open(key, 0, true, file + HEADER_SIZE, plain.len,
-					    (uint8_t *)plain.data);
+		decrypted = passphrase_decrypt(key, 0, true, file + HEADER_SIZE, plain.len,
+					       (uint8_t *)plain.data);
 		passphrase_key_free(key);
 		if (!decrypted)
 			return sw_fail(err, SW_EAUTH,
@@ -85,8 +85,8 @@ int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size
 	return 0;
 }
 
-int keyfile_read_with(const char *secret, const char *path, char **ret, size_t *ret_n,
-		      struct sw_error *err)
+int keyfile_read_with_secret(const char *secret, const char *path, char **ret, size_t *ret_n,
+			     struct sw_error *err)
 {
 	sw_auto(secret_buf) struct secret_buf file = {0};
 	int rc = sw_read_file(path, MAX_FILE_SIZE, &file.data, &file.len, err);
@@ -113,8 +113,8 @@ static void wipe_unlinked_file(int fd)
 		(void)fdatasync(fd);
 }
 
-int keyfile_write_with(const char *secret, const char *path, const void *p, size_t n, mode_t mode,
-		       struct sw_error *err)
+int keyfile_write_with_secret(const char *secret, const char *path, const void *p, size_t n,
+			      mode_t mode, struct sw_error *err)
 {
 	sw_autofree uint8_t *file = NULL;
 	sw_autoclose int old_fd = -1;
@@ -127,7 +127,7 @@ int keyfile_write_with(const char *secret, const char *path, const void *p, size
 	memcpy(file, MAGIC, MAGIC_SIZE);
 	sw_rand_secret(file + MAGIC_SIZE, SALT_SIZE);
 	key = passphrase_key_from_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
-	passphrase_seal(key, 0, true, p, n, file + HEADER_SIZE);
+	passphrase_encrypt(key, 0, true, p, n, file + HEADER_SIZE);
 	passphrase_key_free(key);
 	old_fd = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
 	rc = sw_write_file(path, file, HEADER_SIZE + n + PASSPHRASE_TAG_SIZE, mode, err);
@@ -159,7 +159,7 @@ int keyfile_read(const char *path, char **ret, size_t *ret_n, struct sw_error *e
 	pthread_mutex_lock(&lock);
 	rc = read_disk_key(&disk_key, err);
 	if (rc == 0)
-		rc = keyfile_read_with(disk_key.data, path, ret, ret_n, err);
+		rc = keyfile_read_with_secret(disk_key.data, path, ret, ret_n, err);
 	pthread_mutex_unlock(&lock);
 	return rc;
 }
@@ -172,7 +172,7 @@ int keyfile_write(const char *path, const void *p, size_t n, mode_t mode, struct
 	pthread_mutex_lock(&lock);
 	rc = read_disk_key(&disk_key, err);
 	if (rc == 0)
-		rc = keyfile_write_with(disk_key.data, path, p, n, mode, err);
+		rc = keyfile_write_with_secret(disk_key.data, path, p, n, mode, err);
 	pthread_mutex_unlock(&lock);
 	return rc;
 }
@@ -187,7 +187,7 @@ int keyfile_encrypt(const char *path, mode_t mode, struct sw_error *err)
 	if (rc == 0 && disk_key.data != NULL)
 		rc = sw_read_file(path, MAX_FILE_SIZE, &file.data, &file.len, err);
 	if (rc == 0 && file.data != NULL && sw_skip_prefix(file.data, MAGIC) == NULL)
-		rc = keyfile_write_with(disk_key.data, path, file.data, file.len, mode, err);
+		rc = keyfile_write_with_secret(disk_key.data, path, file.data, file.len, mode, err);
 	pthread_mutex_unlock(&lock);
 	return rc;
 }
@@ -200,7 +200,7 @@ int keyfile_disable_encryption(const char *path, mode_t mode, struct sw_error *e
 	pthread_mutex_lock(&lock);
 	rc = read_disk_key(&disk_key, err);
 	if (rc == 0)
-		rc = keyfile_read_with(disk_key.data, path, &plain.data, &plain.len, err);
+		rc = keyfile_read_with_secret(disk_key.data, path, &plain.data, &plain.len, err);
 	if (rc == 0)
 		rc = sw_write_file(path, plain.data, plain.len, mode, err);
 	if (rc == 0 && disk_key.data != NULL && unlink(disk_key_path) != 0)

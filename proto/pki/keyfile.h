@@ -43,11 +43,11 @@ int keyfile_disable_encryption(const char *path, mode_t mode, struct sw_error *e
  */
 char *keyfile_new_secret(void);
 /** Returns SW_EAUTH if the file is encrypted, but with a different secret. */
-int keyfile_read_with(const char *secret, const char *path, char **ret, size_t *ret_n,
-		      struct sw_error *err) SW_MUST_CHECK;
+int keyfile_read_with_secret(const char *secret, const char *path, char **ret, size_t *ret_n,
+			     struct sw_error *err) SW_MUST_CHECK;
 /** If `secret` is not NULL, this also wipes the old file's blocks. */
-int keyfile_write_with(const char *secret, const char *path, const void *p, size_t n, mode_t mode,
-		       struct sw_error *err) SW_MUST_CHECK;
-/** Like keyfile_read_with, for file contents that are already in memory. Does no I/O. */
+int keyfile_write_with_secret(const char *secret, const char *path, const void *p, size_t n,
+			      mode_t mode, struct sw_error *err) SW_MUST_CHECK;
+/** Like keyfile_read_with_secret, for file contents that are already in memory. Does no I/O. */
 int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size_t *ret_n,
 		   struct sw_error *err) SW_MUST_CHECK;

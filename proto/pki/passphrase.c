@@ -67,8 +67,8 @@ static void make_nonce(uint64_t index, bool last, uint8_t out[NONCE_SIZE])
 	out[8] = last;
 }
 
-void passphrase_seal(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
-		     size_t n, uint8_t *out)
+void passphrase_encrypt(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
+			size_t n, uint8_t *out)
 {
 	uint8_t nonce[NONCE_SIZE];
 	int len;
@@ -81,8 +81,8 @@ void passphrase_seal(struct passphrase_key *k, uint64_t index, bool last, const 
 				      out + n) == 1);
 }
 
-bool passphrase_open(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
-		     size_t n, uint8_t *out)
+bool passphrase_decrypt(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
+			size_t n, uint8_t *out)
 {
 	uint8_t nonce[NONCE_SIZE];
 	int len;

@@ -30,11 +30,11 @@ void passphrase_key_free(struct passphrase_key *k);
 /**
  * Encrypts chunk number `index` into n + PASSPHRASE_TAG_SIZE bytes. `last` marks the final chunk.
  */
-void passphrase_seal(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
-		     size_t n, uint8_t *out);
+void passphrase_encrypt(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
+			size_t n, uint8_t *out);
 /**
  * Decrypts n + PASSPHRASE_TAG_SIZE bytes into n bytes. Returns false if the chunk is out of order
  * or damaged, or if the passphrase is wrong.
  */
-bool passphrase_open(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
-		     size_t n, uint8_t *out);
+bool passphrase_decrypt(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
+			size_t n, uint8_t *out);

@@ -151,7 +151,7 @@ static void check_root(struct conn *c)
 	sw_timer_set(&c->timer, RPC_OLD_ROOT_GRACE_MS);
 }
 
-void admission_recheck(struct rpc_server *s)
+void admission_recheck_now(struct rpc_server *s)
 {
 	struct sw_error err;
 

@@ -485,7 +485,7 @@ struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *
 	return s;
 }
 
-void channel_forget_waiting(struct rpc_channel *c)
+void channel_on_waiting_call_ended(struct rpc_channel *c)
 {
 	c->n_waiting--;
 }

@@ -186,7 +186,7 @@ void admission_end(struct conn *c);
 /** The length of the host in "host:port". */
 size_t host_length(const char *address);
 /** Calls the server's `admit` callback again for every connection. */
-void admission_recheck(struct rpc_server *s);
+void admission_recheck_now(struct rpc_server *s);
 
 /* ---- h2.c ---- */
 
@@ -357,7 +357,7 @@ struct rpc_server {
 	struct sw_list watchers;  /* streams that watch the health service */
 	struct sw_list anonymous; /* connections without a certificate, oldest first */
 	unsigned n_anonymous;
-	bool recheck_admission;           /* call admission_recheck after the hub's next run */
+	bool recheck_admission;           /* call admission_recheck_now after the hub's next run */
 	struct sw_list forwards;          /* calls being forwarded to the leader */
 	uint64_t leader_wait_ms;          /* how long a call waits for a leader */
 	size_t n_forwards, forward_bytes; /* length of `forwards`; size of their requests */
@@ -413,6 +413,6 @@ struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *
  */
 int channel_admit(struct conn *conn, struct sw_error *err) SW_MUST_CHECK;
 /** Call this when a stream ends while it is still waiting for a connection. */
-void channel_forget_waiting(struct rpc_channel *c);
+void channel_on_waiting_call_ended(struct rpc_channel *c);
 /** The reason for the last failure to connect. */
 const char *channel_error(const struct rpc_channel *c);

@@ -49,7 +49,7 @@ static void server_after_hub_run(struct hub *h)
 	struct rpc_server *s = container_of(h, struct rpc_server, hub);
 
 	if (s->recheck_admission)
-		admission_recheck(s);
+		admission_recheck_now(s);
 	if (!s->closing || s->hub_closed || s->n_conns > 0 || h->n_streams > 0 ||
 	    !sw_list_empty(&s->listeners))
 		return;

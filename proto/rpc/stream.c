@@ -104,7 +104,7 @@ void stream_detach(struct rpc_stream *s)
 	struct conn *c = s->conn;
 
 	if (c == NULL && s->channel != NULL && sw_list_linked(&s->link))
-		channel_forget_waiting(s->channel);
+		channel_on_waiting_call_ended(s->channel);
 	sw_list_remove(&s->link);
 	if (c == NULL)
 		return;

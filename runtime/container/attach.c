@@ -12,7 +12,7 @@
 #include <sys/syscall.h>
 #include <sys/un.h>
 
-int rt_attach_input(const struct rt_container *c)
+int rt_attach_open_input(const struct rt_container *c)
 {
 	return sw_child_is_watched(&c->shim)
 		       ? (int)syscall(SYS_pidfd_getfd, c->shim.pidfd, ATTACH_INPUT_FD, 0)
@@ -56,7 +56,7 @@ int rt_attach_resize(const struct rt_container *c, unsigned rows, unsigned colum
 {
 	const struct winsize size = {.ws_row = (unsigned short)rows,
 				     .ws_col = (unsigned short)columns};
-	sw_autoclose int fd = rt_attach_input(c);
+	sw_autoclose int fd = rt_attach_open_input(c);
 
 	return ioctl(fd, TIOCSWINSZ, &size) == 0
 		       ? 0

@@ -8,11 +8,11 @@
 #include "runtime/container/container.h"
 
 /** Returns a descriptor for writing to the container's input, or -1 if it has no open input. */
-int rt_attach_input(const struct rt_container *c);
+int rt_attach_open_input(const struct rt_container *c);
 /**
  * Asks the shim to copy the container's stdout and stderr to the pipes `out_fd` and `err_fd` from
  * now on. The caller still owns both descriptors. If `close_input` is set, the container's input
- * reaches EOF once the descriptors from rt_attach_input are closed.
+ * reaches EOF once the descriptors from rt_attach_open_input are closed.
  */
 int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool close_input,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -137,7 +137,7 @@ static int work_create(struct rt_op *op)
 	if (rc == 0)
 		rc = rt_record_save(c->dir, &c->record, &op->err);
 	if (rc == 0)
-		rc = rt_prepare(&prepare, &overlay_options, &op->err);
+		rc = rt_prepare_bundle(&prepare, &overlay_options, &op->err);
 	if (rc == 0)
 		rc = spawn_shim(op, overlay_options, &op->err);
 	if (rc == 0 && (memory_cgroup = rt_cgroup_path(op->pid, "memory")) != NULL) {

@@ -424,7 +424,7 @@ static int write_runtime_config(const struct rt_prepare_args *p, const char *etc
 	return rc;
 }
 
-int rt_prepare(const struct rt_prepare_args *p, char **ret_overlay, struct sw_error *err)
+int rt_prepare_bundle(const struct rt_prepare_args *p, char **ret_overlay, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = p->spec->task->container;
 	sw_autofree char *etc_dir = sw_asprintf("%s/etc", p->dir);

@@ -21,16 +21,17 @@ struct rt_prepare_args {
  * Prepares folders, /etc files, secrets, volumes and config.json. *ret_overlay receives the
  * overlayfs mount options for the container's root; the caller frees the string.
  */
-int rt_prepare(const struct rt_prepare_args *p, char **ret_overlay,
-	       struct sw_error *err) SW_MUST_CHECK;
+int rt_prepare_bundle(const struct rt_prepare_args *p, char **ret_overlay,
+		      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes the temporary mounts that rt_prepare made for subfolders of volumes. Call it once the OCI
- * runtime has created the container. `dir` is the container's folder.
+ * Removes the temporary mounts that rt_prepare_bundle made for subfolders of volumes. Call it once
+ * the OCI runtime has created the container. `dir` is the container's folder.
  */
 void rt_unmount_subpaths(const char *dir);
 
 /**
- * Creates and mounts the named volumes. Call this before rt_prepare. May block on a file server.
+ * Creates and mounts the named volumes. Call this before rt_prepare_bundle. May block on a file
+ * server.
  */
 int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s,
 		     struct sw_error *err) SW_MUST_CHECK;

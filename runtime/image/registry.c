@@ -300,7 +300,7 @@ static int send_request(struct call *c, const char *auth_header, const char *acc
 	}
 	if (c->method != NULL && !sw_streq(c->method, "HEAD")) {
 		lib->easy_setopt(handle, CURLOPT_POSTFIELDS, c->data != NULL ? c->data : "");
-		lib->easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)c->data_n);
+		lib->easy_setopt(handle, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)c->data_len);
 		lib->easy_setopt(handle, CURLOPT_CUSTOMREQUEST, c->method);
 	} else if (c->method != NULL) {
 		lib->easy_setopt(handle, CURLOPT_NOBODY, 1L);

@@ -36,7 +36,7 @@ struct call {
 	const char *url;
 	const char *method; /* NULL means GET */
 	const void *data;   /* the request body, or NULL if there is none */
-	size_t data_n;
+	size_t data_len;
 	const char *content_type; /* Content-Type of the request */
 	const char *range;        /* Content-Range of the request, or NULL */
 	char *location;           /* Location header of the response */

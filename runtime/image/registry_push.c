@@ -184,7 +184,7 @@ static int send_chunk(struct upload *u, struct sw_error *err)
 	struct call c = {.registry = u->registry,
 			 .method = "PATCH",
 			 .data = u->chunk,
-			 .data_n = n,
+			 .data_len = n,
 			 .range = range,
 			 .body = SW_BUF_INIT(BODY_MAX)};
 	int rc = read_chunk(u->fd, u->chunk, n, u->offset, err);
@@ -257,7 +257,7 @@ int img_registry_send_manifest(struct img_registry *r, const char *reference,
 	struct call c = {.registry = r,
 			 .method = "PUT",
 			 .data = p,
-			 .data_n = n,
+			 .data_len = n,
 			 .content_type = media_type,
 			 .body = SW_BUF_INIT(BODY_MAX)};
 	unsigned failures;

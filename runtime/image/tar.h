@@ -44,7 +44,7 @@ struct img_tar {
 
 /** Writes an entry's header. */
 int img_tar_begin_entry(struct img_tar *t, const struct img_tar_entry *e,
-		  struct sw_error *err) SW_MUST_CHECK;
+			struct sw_error *err) SW_MUST_CHECK;
 /** Writes the next bytes of the current entry's content. */
 int img_tar_data(struct img_tar *t, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 /** Writes the end-of-archive marker. */

@@ -26,8 +26,8 @@
 
 static const uint64_t job_caps[] = {
 	[TAR_JOB_UNPACK] = WRITE_CAPS | CAP(SETFCAP) | CAP(SYS_ADMIN),
-	[TAR_JOB_IN] = WRITE_CAPS,
-	[TAR_JOB_OUT] = CAP(DAC_READ_SEARCH),
+	[TAR_JOB_COPY_IN] = WRITE_CAPS,
+	[TAR_JOB_COPY_OUT] = CAP(DAC_READ_SEARCH),
 };
 
 /* libseccomp ignores system calls that the architecture does not have. */

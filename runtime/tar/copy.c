@@ -31,7 +31,7 @@ int tar_copy(const char *command, const char *path)
 
 	/* The umask applies to parent folders that have no entry in the archive. */
 	umask(sw_streq(command, "extract") ? 022 : 0);
-	rc = tar_confine(writes ? TAR_JOB_IN : TAR_JOB_OUT, &err);
+	rc = tar_confine(writes ? TAR_JOB_COPY_IN : TAR_JOB_COPY_OUT, &err);
 	if (rc == 0)
 		rc = run_command(command, path, &err);
 	if (rc != 0)

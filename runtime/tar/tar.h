@@ -48,7 +48,7 @@ bool tar_normalize_name(const char *name, char *out);
 /* ---- internal to swarm-tar ---- */
 
 /** What this process is doing: unpacking an archive, or copying into or out of a container. */
-enum tar_job { TAR_JOB_UNPACK, TAR_JOB_IN, TAR_JOB_OUT };
+enum tar_job { TAR_JOB_UNPACK, TAR_JOB_COPY_IN, TAR_JOB_COPY_OUT };
 
 /** Chroots to TAR_ROOT_FD, then permanently drops all privileges that the job does not need. */
 int tar_confine(enum tar_job job, struct sw_error *err) SW_MUST_CHECK;

@@ -107,7 +107,7 @@ int main(int argc, char **argv)
 	heap_before = heap_bytes();
 	start_us = sw_mono_us();
 	while (leader_has_work(b.leader)) {
-		tx = leader_step(b.leader, /* wall_ms */ 1000, /* mono_ms */ 0);
+		tx = leader_compute_pass(b.leader, /* wall_ms */ 1000, /* mono_ms */ 0);
 		if (tx == NULL)
 			continue;
 		leader_finish_pass(b.leader, commit(&b, tx, &apply_us));
@@ -123,7 +123,7 @@ int main(int argc, char **argv)
 	leader_end(b.leader);
 	start_us = sw_mono_us();
 	leader_begin(b.leader, 1);
-	tx = leader_step(b.leader, /* wall_ms */ 2000, /* mono_ms */ 1);
+	tx = leader_compute_pass(b.leader, /* wall_ms */ 2000, /* mono_ms */ 1);
 	printf("a new leader finishes its first pass %.1f ms after its election\n",
 	       (double)(sw_mono_us() - start_us) / 1e3);
 	store_tx_free(tx);

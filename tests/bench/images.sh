@@ -41,7 +41,7 @@ stop_docker() {
 trap 'stop_docker; clean_up' EXIT
 
 "$top/deploy/install-deps" build run lab peer || { echo "skipped: the required packages can't be installed"; exit 77; }
-storefront_bases "$work" || exit 1
+make_storefront_bases "$work" || exit 1
 mkdir -p "$work/cc-root" "$work/node-root" "$work/three"
 tar -C "$work/cc-root" -xf "$top/build/lab-bases/cc.tar"
 tar -C "$work/node-root" -xf "$top/build/lab-bases/node.tar"

@@ -116,8 +116,8 @@ static void try_query(const char *text)
 
 	(void)!routes_find("GET", text, /* read_only */ false, &m, &err);
 	free(m.name);
-	query_time(text, &(int64_t){0});
-	(void)!query_registry_auth(text, &auth, &err);
+	query_parse_time(text, &(int64_t){0});
+	(void)!query_parse_registry_auth(text, &auth, &err);
 	(void)!filters_parse(text, known_filters, &raw_filters, &err);
 	if (filters_parse(pattern, known_filters, &name_filters, &err) == 0)
 		filters_allow(name_filters, "name", FILTER_PATTERN, "shop_web.1");
@@ -133,6 +133,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	sw_autojson json_t *body = mutated_body(text);
 
 	try_service(body);
-	try_other_objects(body, map_text(body, "Name"));
+	try_other_objects(body, map_get_text(body, "Name"));
 	return 0;
 }

@@ -29,7 +29,7 @@ build_bases() { # NODE
 }
 
 "$top/deploy/install-deps" build run lab peer || { echo "skipped: a dependency can't be installed"; exit 77; }
-check "the Debian packages for the base images are fetched" storefront_bases "$work"
+check "the Debian packages for the base images are fetched" make_storefront_bases "$work"
 [ $failed = 0 ] || exit 1
 app=$work/app
 cp -a "$here/storefront" "$app"

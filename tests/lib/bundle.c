@@ -156,7 +156,8 @@ char **bundle_describe(const Pb__Revision *revision)
 	struct sw_error err;
 	json_t *config;
 
-	if (sw_mkdir_p(prepare.dir, 0700, &err) != 0 || rt_prepare(&prepare, &overlay, &err) != 0)
+	if (sw_mkdir_p(prepare.dir, 0700, &err) != 0 ||
+	    rt_prepare_bundle(&prepare, &overlay, &err) != 0)
 		return sw_strv_add(NULL, err.msg);
 	rt_unmount_subpaths(prepare.dir);
 	config = json_load_file("bundle/config.json", 0, NULL);

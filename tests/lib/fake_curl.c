@@ -23,7 +23,7 @@ struct request {
 	bool skip_verify_peer, skip_verify_host, custom_ca;
 };
 
-/* Replies that replace the default ones; see fake_curl_reply. */
+/* Replies that replace the default ones; see fake_curl_set_reply. */
 static struct {
 	int uses_left;
 	char substring[100], text[300];
@@ -31,7 +31,7 @@ static struct {
 static size_t n_overrides;
 static enum { TRACE_OFF, TRACE_URLS, TRACE_HEADERS } trace;
 
-void fake_curl_reply(char *args)
+void fake_curl_set_reply(char *args)
 {
 	size_t i = n_overrides++;
 
@@ -52,7 +52,7 @@ bool fake_curl_is_tracing(void)
 	return trace != TRACE_OFF;
 }
 
-/* Returns the reply as "STATUS|ITEM|…" (see fake_curl_reply). The caller frees. */
+/* Returns the reply as "STATUS|ITEM|…" (see fake_curl_set_reply). The caller frees. */
 static char *choose_reply(const struct request *r)
 {
 	sw_autofree char *line = sw_asprintf("%s %s", r->method, r->url), *name = NULL;

@@ -12,7 +12,7 @@
  * "METHOD URL" contains SUBSTRING. An item is a header, "=TEXT" or "@BLOB" for the body, or
  * "!MESSAGE" for a transport error.
  */
-void fake_curl_reply(char *args);
+void fake_curl_set_reply(char *args);
 /** Selects what is printed for each request: "off", "urls" or "headers". */
 void fake_curl_trace(char *level);
 /**

@@ -46,7 +46,7 @@ void mock_rpc_send(char *args);
 void mock_rpc_half_close(char *args);
 void mock_rpc_end(char *args);
 void mock_rpc_set_capacity(char *args);
-void mock_rpc_deadline(char *args);
+void mock_rpc_set_deadline(char *args);
 void mock_rpc_disconnect(char *args);
 void mock_rpc_accept(char *args);
 void mock_rpc_print_methods(char *args);
@@ -59,13 +59,13 @@ extern struct sw_buf mock_raft_last_snapshot;
 /** Applies an entry to the manager's state, as if Raft had committed it. */
 void mock_raft_apply(const uint8_t *entry, size_t n);
 /** Fails all waiting proposals, barriers and membership changes. */
-void mock_raft_abandon(void);
-void mock_raft_members(char *args);
-void mock_raft_role(char *args);
+void mock_raft_fail_waiting(void);
+void mock_raft_set_members(char *args);
+void mock_raft_announce_role(char *args);
 void mock_raft_hold(char *args);
 void mock_raft_commit(char *args);
-void mock_raft_snapshot(char *args);
-void mock_raft_install(char *args);
+void mock_raft_take_snapshot(char *args);
+void mock_raft_install_snapshot(char *args);
 void mock_raft_send_frame(char *args);
 void mock_raft_break_disk(char *args);
-void mock_raft_fatal(char *args);
+void mock_raft_report_fatal(char *args);

@@ -195,7 +195,7 @@ void mock_calls_reset(void)
 		msg_free(objects[--n_objects]);
 }
 
-void mock_calls_object(char *args)
+void mock_calls_put_object(char *args)
 {
 	sw_autofree char *name = sw_asprintf("KIND_%s", transcript_word(&args));
 	int kind = protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor, name)->value;
@@ -212,7 +212,7 @@ void mock_calls_object(char *args)
 	objects[i] = object;
 }
 
-void mock_calls_answer(char *args)
+void mock_calls_preset_answer(char *args)
 {
 	const char *name = transcript_word(&args);
 
@@ -233,7 +233,7 @@ void mock_calls_send(char *args)
 	s->ops.on_message(s, m, s->arg);
 }
 
-void mock_calls_event(char *args)
+void mock_calls_send_event(char *args)
 {
 	struct rpc_stream *s = find_stream(&args);
 	sw_automsg ProtobufCMessage *event = msg_text_read(&pb__event__descriptor, args);
@@ -259,7 +259,7 @@ void mock_calls_end(char *args)
 	stream_end(s, NULL);
 }
 
-void mock_calls_queue(char *args)
+void mock_calls_set_queued_bytes(char *args)
 {
 	struct rpc_stream *s = find_stream(&args);
 

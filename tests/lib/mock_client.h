@@ -19,12 +19,12 @@ extern char mock_http_last_id[65];
  * Creates a request from "METHOD PATH [BODY] [| FIELD...]". If fields are listed, only those fields
  * of a JSON response are printed.
  */
-struct http_request *mock_http_request(const char *line);
+struct http_request *mock_http_new_request(const char *line);
 /** Delivers bytes from the client to the handler. */
 void mock_http_feed(const void *p, size_t n);
 /** Ends all requests, and forgets the headers. */
 void mock_http_reset(void);
-void mock_http_header(char *args);
+void mock_http_set_header(char *args);
 void mock_http_input(char *args);
 void mock_http_input_end(char *args);
 void mock_http_stall(char *args);
@@ -39,11 +39,11 @@ struct rpc_channel {
 
 /** Forgets the objects and answers. All calls must have ended. */
 void mock_calls_reset(void);
-void mock_calls_object(char *args);
-void mock_calls_answer(char *args);
+void mock_calls_put_object(char *args);
+void mock_calls_preset_answer(char *args);
 void mock_calls_hold(char *args);
 void mock_calls_send(char *args);
-void mock_calls_event(char *args);
+void mock_calls_send_event(char *args);
 void mock_calls_reply(char *args);
 void mock_calls_end(char *args);
-void mock_calls_queue(char *args);
+void mock_calls_set_queued_bytes(char *args);

@@ -40,7 +40,7 @@ void http_server_listen(struct http_server *s, int takes_fd)
 
 /* ---- the request ---- */
 
-struct http_request *mock_http_request(const char *line)
+struct http_request *mock_http_new_request(const char *line)
 {
 	struct http_request *r = sw_new(struct http_request);
 	char *query;
@@ -161,8 +161,8 @@ static void print_body(const struct http_request *r, const char *p, size_t n)
 	sw_autojson json_t *j = json_loadb(p + comma_len, n - comma_len, 0, NULL);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
-	if (*map_text(j, "Id") != 0)
-		snprintf(mock_http_last_id, sizeof mock_http_last_id, "%s", map_text(j, "Id"));
+	if (*map_get_text(j, "Id") != 0)
+		snprintf(mock_http_last_id, sizeof mock_http_last_id, "%s", map_get_text(j, "Id"));
 	if (r->fields != NULL) {
 		print_fields(r, j);
 		return;
@@ -246,7 +246,7 @@ static struct http_request *newest_request(void)
 	return sw_list_entry(requests.prev, struct http_request, link);
 }
 
-void mock_http_header(char *args)
+void mock_http_set_header(char *args)
 {
 	const char *name = transcript_word(&args);
 

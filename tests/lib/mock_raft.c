@@ -60,12 +60,12 @@ static void load_state(const struct cons_fsm *fsm)
 			       mock_raft_last_snapshot.len, NULL) == 0);
 }
 
-void mock_raft_snapshot(char *args)
+void mock_raft_take_snapshot(char *args)
 {
 	save_state(&raft.options.fsm, raft.index);
 }
 
-void mock_raft_install(char *args)
+void mock_raft_install_snapshot(char *args)
 {
 	load_state(&raft.options.fsm);
 }
@@ -115,7 +115,7 @@ int cons_open(uv_loop_t *loop, const struct cons_options *options, struct cons *
 
 void cons_close(struct cons *c, void (*cb)(void *), void *arg)
 {
-	mock_raft_abandon();
+	mock_raft_fail_waiting();
 	mock_loop_defer(cb, arg);
 }
 
@@ -125,7 +125,7 @@ int cons_protect_key(struct cons *c, struct sw_error *err)
 	return 0;
 }
 
-void mock_raft_fatal(char *args)
+void mock_raft_report_fatal(char *args)
 {
 	struct sw_error reason = mock_parse_error(args);
 
@@ -200,7 +200,7 @@ void mock_raft_commit(char *args)
 	finish_oldest(mock_parse_error(args).code);
 }
 
-void mock_raft_abandon(void)
+void mock_raft_fail_waiting(void)
 {
 	while (!sw_list_empty(&raft.waiting))
 		finish_oldest(SW_EUNKNOWN);
@@ -238,7 +238,7 @@ void mock_raft_break_disk(char *args)
 /* ---- members ---- */
 
 /* Replaces the members. Each word of `args` is "ID[,leader][,lost][,behind][,standby][,moved]". */
-void mock_raft_members(char *args)
+void mock_raft_set_members(char *args)
 {
 	raft.n_members = raft.leader_id = 0;
 	for (const char *word; *(word = transcript_word(&args)) != 0;) {
@@ -259,7 +259,7 @@ void mock_raft_members(char *args)
 	raft.options.fsm.on_members(raft.options.fsm.arg);
 }
 
-void mock_raft_role(char *args)
+void mock_raft_announce_role(char *args)
 {
 	raft.options.fsm.on_role(raft.options.fsm.arg, cons_is_leader(&raft), raft.leader_id);
 }

@@ -425,7 +425,7 @@ void mock_rpc_set_capacity(char *args)
 	}
 }
 
-void mock_rpc_deadline(char *args)
+void mock_rpc_set_deadline(char *args)
 {
 	struct rpc_stream *s = find_stream(transcript_word(&args));
 

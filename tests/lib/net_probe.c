@@ -125,7 +125,7 @@ static char *link_text(const struct plan_state *s, const struct plan_link *l)
 	return sw_buf_take(&b);
 }
 
-void probe_links(char *args)
+void probe_list_links(char *args)
 {
 	struct plan_state s;
 	struct rtnetlink *rtnl;
@@ -270,7 +270,7 @@ void probe_connect(char *args)
 	assert_int_equal(poll(&(struct pollfd){listener, POLLIN}, 1, -1), 1);
 }
 
-void probe_read(char *args)
+void probe_await_close(char *args)
 {
 	sw_autoclose int fd = probe.sockets[--probe.n_sockets];
 	char c;
@@ -336,7 +336,7 @@ static char *record_text(const uint8_t *r)
 	return sw_buf_take(&b);
 }
 
-void probe_reply(char *args)
+void probe_await_reply(char *args)
 {
 	static const char *const rcode_names[16] = {"no records", "FORMERR", "SERVFAIL", "NXDOMAIN",
 						    "NOTIMP"};

@@ -19,7 +19,7 @@ void probe_end(void);
 /** NS COMMAND: runs a shell command. */
 void probe_shell(char *args);
 /** NS: lists interfaces with their addresses, and the entries of the VXLAN device. */
-void probe_links(char *args);
+void probe_list_links(char *args);
 /**
  * NS udp|tcp|closed DESTINATION PORT RECEIVER [MARK]: adds a conntrack entry for a connection to
  * DESTINATION that NAT has redirected to RECEIVER.
@@ -30,14 +30,14 @@ void probe_list_flows(char *args);
 /** NS tcp|udp ADDRESS PORT: occupies a port until the end of the transcript. */
 void probe_listen(char *args);
 /**
- * NS ADDRESS PORT: connects to the newest listener. probe_read then waits until the connection
- * ends.
+ * NS ADDRESS PORT: connects to the newest listener. probe_await_close then waits until the
+ * connection ends.
  */
 void probe_connect(char *args);
-void probe_read(char *args);
+void probe_await_close(char *args);
 /**
- * NS NAME [ptr|aaaa|chaos|status|edns]: sends a DNS query. probe_reply waits for the reply to the
- * newest pending query, and prints it.
+ * NS NAME [ptr|aaaa|chaos|status|edns]: sends a DNS query. probe_await_reply waits for the reply to
+ * the newest pending query, and prints it.
  */
 void probe_query(char *args);
-void probe_reply(char *args);
+void probe_await_reply(char *args);

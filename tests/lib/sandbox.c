@@ -162,5 +162,5 @@ int sandbox_replay(const struct sandbox *s)
 	setenv("TZ", "UTC", 1);
 	umask(022);
 	sandbox = s;
-	return transcripts_replay(s->folder, &ops) != 0;
+	return transcript_replay_folder(s->folder, &ops) != 0;
 }

@@ -424,6 +424,7 @@ int script_replay(const struct script *s)
 
 	script = s;
 	baseline_asyncs = count_asyncs();
-	n_different = transcripts_replay(s->folder, &(struct transcript_ops){.run = run_line});
+	n_different =
+		transcript_replay_folder(s->folder, &(struct transcript_ops){.run = run_line});
 	return sw_remove_tree(temp_dir, NULL) != 0 || n_different > 0;
 }

@@ -95,7 +95,7 @@ static int compare_names(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-unsigned transcripts_replay(const char *folder, const struct transcript_ops *ops)
+unsigned transcript_replay_folder(const char *folder, const struct transcript_ops *ops)
 {
 	sw_autofree char *dir = sw_asprintf("%s/%s", SW_TEST_DATA, folder);
 	sw_autostrv char **files = NULL;

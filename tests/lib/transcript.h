@@ -25,7 +25,7 @@ struct transcript_ops {
  * Replays all files of tests/data/FOLDER in alphabetical order. Prints differences; returns how
  * many files differ.
  */
-unsigned transcripts_replay(const char *folder, const struct transcript_ops *ops);
+unsigned transcript_replay_folder(const char *folder, const struct transcript_ops *ops);
 
 /* ---- for lines of the form "COMMAND ARGUMENTS; COMMAND ARGUMENTS" ---- */
 

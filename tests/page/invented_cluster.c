@@ -74,7 +74,7 @@ static void create_cluster(unsigned n_zones)
 
 	c->id = 1;
 	cluster_set_defaults(c);
-	c->subnet_size = CLUSTER_SUBNET_SIZE;
+	c->subnet_size = CLUSTER_DEFAULT_SUBNET_SIZE;
 	msg_set_str(&c->name, "harbour");
 	msg_add_str(&c->address_pools, &c->n_address_pools, "10.0.0.0/8");
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
@@ -127,7 +127,7 @@ static void cluster_on_tick(struct sw_timer *timer)
 			report_task_status(t);
 	}
 	omap_fini(&cluster.changed_tasks);
-	tx = leader_step(cluster.leader, sw_wall_ms(), sw_mono_ms());
+	tx = leader_compute_pass(cluster.leader, sw_wall_ms(), sw_mono_ms());
 	sw_timer_set(timer, tx != NULL ? 0 : TICK_MS);
 	if (tx != NULL) {
 		leader_finish_pass(cluster.leader, apply_tx(tx, NULL));

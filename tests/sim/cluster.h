@@ -249,13 +249,13 @@ bool files_is_used(const struct manager *m, const struct expected_file *f, uint6
 void files_check_end(struct manager *m);
 
 /* cluster_data.c */
-uint64_t data_create(struct store_tx *tx, struct control *c);
+uint64_t data_create_service(struct store_tx *tx, struct control *c);
 void data_check_placement(struct manager *m, const Pb__Task *old, const Pb__Task *next);
 void data_check_end(struct manager *m);
 
 /* cluster_kinds.c */
 /** Changes the registry's credentials. */
-void kinds_log_in(struct world *w, struct manager *leader);
+void kinds_change_credentials(struct world *w, struct manager *leader);
 void kinds_note_credentials(struct agent *a, const Pb__Assignments *m);
 /** A callback for struct host_ops; `arg` is the agent. */
 void kinds_check_pull(void *arg, const char *image, const char *auth);

@@ -125,8 +125,8 @@ void agent_tick(struct agent *a)
 	if (a->manager_index < 0 && now >= a->next_attach_ms)
 		attach(a);
 	while (a->manager_index >= 0 &&
-	       (assignments = assign_next(a->world->managers[a->manager_index].assign,
-					  a->node_id)) != NULL) {
+	       (assignments = assign_next_message(a->world->managers[a->manager_index].assign,
+						  a->node_id)) != NULL) {
 		apply_assignments(a, assignments);
 		msg_free(&assignments->base);
 	}

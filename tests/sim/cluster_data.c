@@ -11,7 +11,7 @@
 
 enum { REPLICAS = 4 };
 
-uint64_t data_create(struct store_tx *tx, struct control *c)
+uint64_t data_create_service(struct store_tx *tx, struct control *c)
 {
 	Pb__ServiceSpec *spec = sw_new(Pb__ServiceSpec);
 	Pb__Mount *per_slot = sw_new(Pb__Mount), *shared = sw_new(Pb__Mount);

@@ -82,7 +82,7 @@ void kinds_create(struct world *w, struct store_tx *tx, struct control *c)
 	w->dependent_service_id = ctl_create_service(c, tx, dependent, 0);
 }
 
-void kinds_log_in(struct world *w, struct manager *leader)
+void kinds_change_credentials(struct world *w, struct manager *leader)
 {
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	static struct expected_service ignored_result;

@@ -173,7 +173,7 @@ static void pass_on_done(void *arg, int rc)
 static void run_pass(struct manager *m)
 {
 	uint64_t now = m->world->sim.now_ms;
-	struct store_tx *tx = leader_step(m->leader, sw_wall_ms(), now);
+	struct store_tx *tx = leader_compute_pass(m->leader, sw_wall_ms(), now);
 	uint64_t delay_ms = leader_due_in(m->leader, sw_wall_ms(), now);
 
 	m->next_pass_ms = delay_ms < UINT64_MAX - now ? now + delay_ms : UINT64_MAX;

@@ -12,7 +12,7 @@ struct op { /* a queued write of log entries or of a snapshot */
 	uint64_t from; /* the first log index to write or, for a snapshot, to keep */
 	struct cons_entry **entries;
 	size_t n;
-	struct cons_meta meta; /* snapshot metadata; meta.index is 0 for a log write */
+	struct cons_snapshot_meta meta; /* snapshot metadata; meta.index is 0 for a log write */
 	uint8_t *data;
 	size_t size;
 };
@@ -25,7 +25,7 @@ struct sim_disk {
 	uint64_t n_crashes; /* used to ignore completions from before the last crash */
 	uint64_t term, vote;
 	struct mlog log;
-	struct cons_meta snapshot_meta;
+	struct cons_snapshot_meta snapshot_meta;
 	uint8_t *data; /* the snapshot's content */
 	size_t size;
 	struct sw_list queue;
@@ -43,7 +43,7 @@ static void op_free(struct op *op)
 		cons_entry_unref(op->entries[i]);
 	free(op->entries);
 	free(op->data);
-	cons_meta_fini(&op->meta);
+	cons_snapshot_meta_fini(&op->meta);
 	free(op);
 }
 
@@ -55,7 +55,7 @@ static void op_apply(struct sim_disk *d, struct op *op)
 			mlog_append(&d->log, cons_entry_ref(op->entries[i]));
 		return;
 	}
-	cons_meta_copy(&d->snapshot_meta, &op->meta);
+	cons_snapshot_meta_copy(&d->snapshot_meta, &op->meta);
 	free(d->data);
 	d->data = take_ptr(&op->data);
 	d->size = op->size;
@@ -142,7 +142,7 @@ void sim_disk_free(struct sim_disk *d)
 {
 	sim_disk_crash(d);
 	mlog_fini(&d->log);
-	cons_meta_fini(&d->snapshot_meta);
+	cons_snapshot_meta_fini(&d->snapshot_meta);
 	free(d->data);
 	free(d);
 }
@@ -152,7 +152,7 @@ void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret,
 {
 	*ret = (struct cons_disk_state){.term = d->term, .vote = d->vote, .n_entries = d->log.n};
 	if (d->snapshot_meta.index > 0)
-		cons_meta_copy(&ret->snapshot, &d->snapshot_meta);
+		cons_snapshot_meta_copy(&ret->snapshot, &d->snapshot_meta);
 	ret->first_index = d->log.first;
 	ret->entries = sw_new_n(struct cons_entry *, d->log.n + 1);
 	for (size_t i = 0; i < d->log.n; i++)
@@ -186,7 +186,7 @@ void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t from,
 	start_next_op(d);
 }
 
-void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq, const struct cons_meta *m,
+void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq, const struct cons_snapshot_meta *m,
 			     uint64_t keep_from, const uint8_t *p, size_t n)
 {
 	struct op *op = sw_new(struct op);
@@ -195,7 +195,7 @@ void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq, const struct cons
 	op->from = keep_from;
 	op->data = sw_memdup(p, n);
 	op->size = n;
-	cons_meta_copy(&op->meta, m);
+	cons_snapshot_meta_copy(&op->meta, m);
 	sw_list_append(&d->queue, &op->link);
 	start_next_op(d);
 }

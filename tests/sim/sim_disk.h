@@ -33,5 +33,5 @@ void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t from,
  * Writes a snapshot, and deletes the log entries below `keep_from`. If `keep_from` is 0, the
  * snapshot came from the leader and replaces the whole log.
  */
-void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq, const struct cons_meta *m,
+void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq, const struct cons_snapshot_meta *m,
 			     uint64_t keep_from, const uint8_t *p, size_t n);

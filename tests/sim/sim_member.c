@@ -16,7 +16,7 @@ static void io_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry *
 	sim_disk_write(((struct sim_member *)arg)->disk, seq, from, e, n);
 }
 
-static void io_commit_snapshot(void *arg, uint64_t seq, const struct cons_meta *meta,
+static void io_commit_snapshot(void *arg, uint64_t seq, const struct cons_snapshot_meta *meta,
 			       uint64_t keep_from)
 {
 	struct sim_member *m = arg;
@@ -24,13 +24,13 @@ static void io_commit_snapshot(void *arg, uint64_t seq, const struct cons_meta *
 	sim_disk_write_snapshot(m->disk, seq, meta, keep_from, m->snapshot, m->snapshot_size);
 }
 
-static void io_install_snapshot(void *arg, uint64_t seq, const struct cons_meta *meta,
+static void io_install_snapshot(void *arg, uint64_t seq, const struct cons_snapshot_meta *meta,
 				const uint8_t *p, size_t n)
 {
 	sim_disk_write_snapshot(((struct sim_member *)arg)->disk, seq, meta, 0, p, n);
 }
 
-static void io_take_snapshot(void *arg, const struct cons_meta *meta)
+static void io_take_snapshot(void *arg, const struct cons_snapshot_meta *meta)
 {
 	struct sim_member *m = arg;
 

@@ -53,7 +53,7 @@ static inline struct world *world_new(void)
 	pb__cluster__init(cluster);
 	cluster->id = 1;
 	cluster_set_defaults(cluster);
-	cluster->subnet_size = CLUSTER_SUBNET_SIZE;
+	cluster->subnet_size = CLUSTER_DEFAULT_SUBNET_SIZE;
 	msg_add_str(&cluster->address_pools, &cluster->n_address_pools, "10.0.0.0/8");
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, cluster);
 	commit(w, tx);
@@ -93,7 +93,8 @@ static inline void run_until_idle(struct world *w)
 	struct store_tx *tx;
 
 	w->now_ms++;
-	while ((tx = leader_step(w->control.env.leader, w->now_ms, (uint64_t)w->now_ms)) != NULL) {
+	while ((tx = leader_compute_pass(w->control.env.leader, w->now_ms, (uint64_t)w->now_ms)) !=
+	       NULL) {
 		commit(w, tx);
 		store_tx_free(tx);
 		leader_finish_pass(w->control.env.leader, 0);

@@ -18,7 +18,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_SENT = 512, CONF_MAX = 16 + 12 * CONS_MEMBERS_MAX };
+enum { MAX_SENT = 512, MAX_RAFT_CONF_SIZE = 16 + 12 * CONS_MEMBERS_MAX };
 
 struct sent_frame {
 	uint64_t to;
@@ -41,11 +41,11 @@ static struct core_world {
 	uint64_t restored_index;
 	struct sw_error fatal; /* the reason passed to on_fatal */
 	int change_status;     /* the status of the last membership change, or -1 */
-	bool term_fails, send_fails, restore_fails, open_fails, read_fails;
+	bool term_write_fails, send_fails, restore_fails, open_fails, read_fails;
 	/* the arguments of the latest calls to the snapshot callbacks */
-	uint64_t taken_index, taken_term, discarded_index, retired_index, keep_from;
+	uint64_t taken_index, taken_term, discarded_index, retired_index, first_kept_index;
 	char restored_state[16]; /* the content of the last restored snapshot */
-	unsigned snapshots_closed, role_calls, member_calls;
+	unsigned snapshots_closed, n_role_callbacks, n_membership_callbacks;
 	bool leading;
 	uint64_t leader_id;
 } w;
@@ -60,7 +60,7 @@ static uint64_t next_snapshot_overlap; /* entries in both the snapshot and the l
 static bool fake_set_term(void *arg, uint64_t term, uint64_t vote)
 {
 	(void)arg;
-	if (w.term_fails)
+	if (w.term_write_fails)
 		return false;
 	w.term = term;
 	w.vote = vote;
@@ -77,16 +77,16 @@ static void fake_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry
 	w.last_written_index = from + n - 1;
 }
 
-static void fake_commit_snapshot(void *arg, uint64_t seq, const struct cons_meta *m,
+static void fake_commit_snapshot(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
 				 uint64_t keep_from)
 {
 	(void)arg;
 	(void)m;
-	w.keep_from = keep_from;
+	w.first_kept_index = keep_from;
 	w.queued_seq = seq;
 }
 
-static void fake_install_snapshot(void *arg, uint64_t seq, const struct cons_meta *m,
+static void fake_install_snapshot(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
 				  const uint8_t *p, size_t n)
 {
 	(void)arg;
@@ -96,7 +96,7 @@ static void fake_install_snapshot(void *arg, uint64_t seq, const struct cons_met
 	w.queued_seq = seq;
 }
 
-static void fake_take_snapshot(void *arg, const struct cons_meta *m)
+static void fake_take_snapshot(void *arg, const struct cons_snapshot_meta *m)
 {
 	(void)arg;
 	w.taken_index = m->index;
@@ -169,7 +169,7 @@ static int fake_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, s
 static void fake_on_role(void *arg, bool leading, uint64_t leader)
 {
 	(void)arg;
-	w.role_calls++;
+	w.n_role_callbacks++;
 	w.leading = leading;
 	w.leader_id = leader;
 }
@@ -177,7 +177,7 @@ static void fake_on_role(void *arg, bool leading, uint64_t leader)
 static void fake_on_members(void *arg)
 {
 	(void)arg;
-	w.member_calls++;
+	w.n_membership_callbacks++;
 }
 
 static void fake_on_change_done(void *arg, int status, uint64_t index)
@@ -284,11 +284,11 @@ static inline bool entry_was_sent(uint64_t index)
  * Encodes a configuration as libraft does. `roles` has one character for each ID, starting at 1:
  * 'V' for a voter, 's' for a standby, '-' for an unused ID.
  */
-static inline size_t encode_raft_conf(const char *roles, uint8_t out[CONF_MAX])
+static inline size_t encode_raft_conf(const char *roles, uint8_t out[MAX_RAFT_CONF_SIZE])
 {
 	size_t offset = 9;
 
-	memset(out, 0, CONF_MAX);
+	memset(out, 0, MAX_RAFT_CONF_SIZE);
 	out[0] = 1;
 	for (int id = 1; roles[id - 1] != 0; id++) {
 		if (roles[id - 1] == '-')
@@ -321,7 +321,7 @@ static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev_in
 				  size_t n)
 {
 	struct cons_frame f = {.type = CONS_F_APPEND, .term = term};
-	uint8_t conf[8][CONF_MAX];
+	uint8_t conf[8][MAX_RAFT_CONF_SIZE];
 	struct cons_frame_entry entries[8];
 
 	assert_true(n <= 8);
@@ -358,7 +358,7 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 				       .vote = next_vote,
 				       .first_index = snapshot_index + 1 - next_snapshot_overlap,
 				       .n_entries = n};
-	uint8_t conf[CONF_MAX];
+	uint8_t conf[MAX_RAFT_CONF_SIZE];
 
 	options.raft_id = options.seed = id;
 	options.address = "me";
@@ -370,8 +370,8 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 	w.term = term;
 	w.change_status = -1;
 	if (snapshot_index > 0) {
-		disk.snapshot =
-			(struct cons_meta){.index = snapshot_index, .term = 1, .conf_index = 1};
+		disk.snapshot = (struct cons_snapshot_meta){
+			.index = snapshot_index, .term = 1, .conf_index = 1};
 		disk.snapshot.conf_len = encode_raft_conf(snapshot_roles, conf);
 		disk.snapshot.conf = sw_memdup(conf, disk.snapshot.conf_len);
 	}
@@ -464,7 +464,7 @@ static inline void advance_with_acks(uint64_t follower, uint64_t ms)
 }
 
 /* Advances the clock. Meanwhile, `follower` replies to appends and is otherwise silent. */
-static inline void advance_with_replies(uint64_t follower, uint64_t ms)
+static inline void advance_with_append_replies(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
 		advance(1);

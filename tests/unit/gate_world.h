@@ -102,7 +102,7 @@ static inline void put_port_owner_for_protocol(struct seen_view *s, Pb__Protocol
 	feed_services(s, both, 2);
 }
 
-static inline void put_port_owner(struct seen_view *s, uint64_t owner_id)
+static inline void put_tcp_port_owner(struct seen_view *s, uint64_t owner_id)
 {
 	put_port_owner_for_protocol(s, PB__PROTOCOL__TCP, owner_id);
 }
@@ -138,7 +138,7 @@ static inline void gate_setup_with_web(struct gate_world *g, struct sw_buf *text
 {
 	*text = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);
 	gate_world_init(g);
-	put_port_owner(&g->seen, WEB);
+	put_tcp_port_owner(&g->seen, WEB);
 	put_task(&g->seen, WEB, 1, 0, false);
 	put_task(&g->seen, WEB, 2, 0, false);
 	gate_append_next(g, 0, text);

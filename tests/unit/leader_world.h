@@ -179,7 +179,7 @@ static inline void run(struct world *w, uint64_t ms)
 		struct store_tx *tx;
 
 		agents_tick(w);
-		while ((tx = leader_step(w->leader, wall_ms(w), w->now_ms)) != NULL) {
+		while ((tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms)) != NULL) {
 			if (w->max_pass_rows != 0 && store_tx_row_count(tx) > w->max_pass_rows) {
 				store_tx_free(tx);
 				leader_finish_pass(w->leader, SW_ETOOBIG);

@@ -150,7 +150,8 @@ static inline void on_written(void *arg, int rc, const struct sw_error *err)
  * Proposes a transaction with the changes that `fill` adds to it. Retries if the leader has
  * meanwhile changed one of the same objects.
  */
-static inline void write_rows(struct group *g, void (*fill)(struct group *g, struct store_tx *tx))
+static inline void commit_changes(struct group *g,
+				  void (*fill)(struct group *g, struct store_tx *tx))
 {
 	do {
 		struct store_tx *tx = store_tx_new(store_of(g), 1);
@@ -186,7 +187,7 @@ static inline void write_node(struct group *g, uint64_t id, Pb__NodeRole role)
 {
 	g->node_id = id;
 	g->role = role;
-	write_rows(g, fill_node);
+	commit_changes(g, fill_node);
 }
 
 static inline size_t count_voters(const struct group *g)

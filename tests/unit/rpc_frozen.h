@@ -11,7 +11,7 @@ static inline int setup_frozen(void **state)
 	loop_time_freeze();
 	setup(state);
 	sw_timer_stop(&((struct world *)*state)->watchdog);
-	alarm(2 * LIMIT_MS / 1000);
+	alarm(2 * TEST_TIMEOUT_MS / 1000);
 	return 0;
 }
 

@@ -27,7 +27,7 @@
 
 #include <cmocka.h>
 
-enum { LIMIT_MS = 60000 }; /* the time limit of one test */
+enum { TEST_TIMEOUT_MS = 60000 }; /* the time limit of one test */
 #define DAY_MS (24LL * 3600 * 1000)
 
 /* ---- the fixture: a loop, a CA, servers and channels ---- */
@@ -68,7 +68,7 @@ struct world {
 static inline void watchdog_on_timeout(struct sw_timer *t)
 {
 	(void)t;
-	fprintf(stderr, "the test timed out after %d ms\n", LIMIT_MS);
+	fprintf(stderr, "the test timed out after %d ms\n", TEST_TIMEOUT_MS);
 	abort();
 }
 
@@ -108,7 +108,7 @@ static inline int setup(void **state)
 
 	assert_int_equal(uv_loop_init(&w->loop), 0);
 	sw_timer_init(&w->watchdog, &w->loop, &w->closer, watchdog_on_timeout);
-	sw_timer_set(&w->watchdog, LIMIT_MS);
+	sw_timer_set(&w->watchdog, TEST_TIMEOUT_MS);
 	uv_unref((uv_handle_t *)&w->watchdog.uv);
 	assert_int_equal(pki_new_root("cluster1", &w->ca, &w->ca_key, &err), 0);
 	*state = w;
@@ -292,7 +292,10 @@ static inline void do_count(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	rpc_stream_set_ops(s, &count_ops, arg);
 }
 
-enum { FLOOD_COUNT = 400, FLOOD_BYTES = 16 * 1024 }; /* the number of replies, and the size of each */
+enum {
+	FLOOD_COUNT = 400,
+	FLOOD_BYTES = 16 * 1024
+}; /* the number of replies, and the size of each */
 
 static inline void send_flood(struct rpc_stream *s, void *arg)
 {
@@ -325,7 +328,8 @@ static inline void do_flood(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		.out = &pb__issue_reply__descriptor, .kind = (k), .roles = (r), .handle = (fn), \
 	}
 /* The roles of all authenticated callers. */
-#define AUTHENTICATED_ROLES (RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL | RPC_ROLE_OPERATOR)
+#define AUTHENTICATED_ROLES \
+	(RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL | RPC_ROLE_OPERATOR)
 
 /* Indexes into `methods`. */
 enum {
@@ -351,7 +355,8 @@ static const struct rpc_method methods[] = {
 	[UNARY] = TEST_METHOD("Unary", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
 	[ERROR] = TEST_METHOD("Error", RPC_UNARY, AUTHENTICATED_ROLES, do_error),
 	[SLOW] = TEST_METHOD("Slow", RPC_UNARY, AUTHENTICATED_ROLES, do_hold),
-	[SLOW_WITHOUT_OPS] = TEST_METHOD("SlowWithoutOps", RPC_UNARY, AUTHENTICATED_ROLES, do_hold_without_ops),
+	[SLOW_WITHOUT_OPS] =
+		TEST_METHOD("SlowWithoutOps", RPC_UNARY, AUTHENTICATED_ROLES, do_hold_without_ops),
 	[BIDI] = TEST_METHOD("Bidi", RPC_BIDI, AUTHENTICATED_ROLES, do_echo_stream),
 	[COUNT] = TEST_METHOD("Count", RPC_CLIENT_STREAM, AUTHENTICATED_ROLES, do_count),
 	[FLOOD_REPLIES] = TEST_METHOD("Flood", RPC_SERVER_STREAM, AUTHENTICATED_ROLES, do_flood),
@@ -360,14 +365,16 @@ static const struct rpc_method methods[] = {
 	[OPEN] = TEST_METHOD("Open", RPC_UNARY, AUTHENTICATED_ROLES | RPC_ROLE_NONE, do_unary),
 	[LEADER_CALL] = TEST_METHOD("Leader", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
 	[LEADER_SLOW] = TEST_METHOD("LeaderSlow", RPC_UNARY, AUTHENTICATED_ROLES, do_hold),
-	[LEADER_IDEMPOTENT] = TEST_METHOD("LeaderIdempotent", RPC_UNARY, AUTHENTICATED_ROLES, do_answer_retry),
+	[LEADER_IDEMPOTENT] =
+		TEST_METHOD("LeaderIdempotent", RPC_UNARY, AUTHENTICATED_ROLES, do_answer_retry),
 	[FORWARDED] = TEST_METHOD("Forwarded", RPC_BIDI, AUTHENTICATED_ROLES, do_echo_stream),
 	[FORWARDED_UNARY] = TEST_METHOD("ForwardedUnary", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
 	[N_METHODS] = {0},
 };
 
 /* A method that the server does not have. */
-static const struct rpc_method unknown = TEST_METHOD("Nothing", RPC_UNARY, AUTHENTICATED_ROLES, do_unary);
+static const struct rpc_method unknown =
+	TEST_METHOD("Nothing", RPC_UNARY, AUTHENTICATED_ROLES, do_unary);
 
 /* The admission callback. The test controls it through the fields of struct world. */
 static inline int admit(void *arg, struct rpc_peer *peer, struct sw_error *err)

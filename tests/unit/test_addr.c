@@ -29,7 +29,7 @@ static void an_ipv6_address_embeds_the_ipv4_address(void **state)
 	assert_int_equal(addr_from_ipv6(&other), 0);
 	assert_int_equal(addr_embedded_ipv4(&other), 0);
 	assert_int_equal(addr_embedded_ipv4(&ipv6), TASK_ADDRESS);
-	other = addr_mapped(TASK_ADDRESS);
+	other = addr_to_v4_mapped(TASK_ADDRESS);
 	assert_int_equal(addr_embedded_ipv4(&other), TASK_ADDRESS);
 }
 

@@ -228,7 +228,7 @@ static void a_connection_that_relies_on_a_retired_root_is_closed_after_a_delay(v
 		assert_int_equal(rpc_tls_renew(c->tls, creds.cert, creds.key,
 					       retired ? ca : both_roots, NULL),
 				 0);
-		admission_recheck(w->server);
+		admission_recheck_now(w->server);
 		assert_int_equal(c->has_old_root, retired);
 	}
 	assert_true(sw_timer_is_set(&c->timer));

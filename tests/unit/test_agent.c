@@ -39,7 +39,7 @@ static const struct local_env *local;
 static void (*on_runtime_changed)(void *arg);
 /* These objects are only compared by address. */
 static max_align_t image_store, volume_store, container_runtime, journal, restarter, stall_detector;
-const struct rpc_method local_methods[1], local_image_methods[1], local_call_methods[1];
+const struct rpc_method local_methods[1], local_image_methods[1], local_task_methods[1];
 
 static const char *or_none(const char *s)
 {
@@ -118,7 +118,7 @@ RECORDED(tasks_report_all, struct tasks *t)
 RETURNS("x86_64", const char *describe_arch(void))
 RETURNS(is_disk_full ? "disk full" : NULL, const char *disk_problem(const struct disk *d))
 RETURNS(sw_strdup("this host"), char *managerd_address(const struct identity *id))
-RETURNS(NULL, char *net_gate_interface(const char *prefix))
+RETURNS(NULL, char *net_gate_interface_name(const char *prefix))
 RETURNS("no runtime", const char *oci_problem(const struct oci *options))
 RETURNS("crun 1", const char *oci_version(const struct oci *options))
 RETURNS((const void *)p, const struct img_peers *peers_source(const struct peers *p))
@@ -159,7 +159,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *options,
 }
 
 int egress_choose_and_save(const char *dir, const char *gate_link, char ret[EGRESS_CIDR_SIZE],
-		  struct sw_error *err)
+			   struct sw_error *err)
 {
 	strcpy(ret, "chosen");
 	return script_injected_error("egress", err);

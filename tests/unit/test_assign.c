@@ -59,7 +59,7 @@ static void log_in(struct fixture *f, const char *auth)
  */
 static void expect_auth_sent(struct fixture *f, uint64_t node_id, const char *auth)
 {
-	Pb__Assignments *m = assign_next(f->assign, node_id);
+	Pb__Assignments *m = assign_next_message(f->assign, node_id);
 
 	if (m == NULL) {
 		assert_string_equal(auth, "-");
@@ -160,7 +160,7 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 	t->desired = PB__TASK_STATE__TASK_SHUTDOWN;
 	commit(f, tx);
 	assign_attach(f->assign, PULLING_NODE, 0);
-	m = assign_next(f->assign, PULLING_NODE);
+	m = assign_next_message(f->assign, PULLING_NODE);
 	assert_int_equal(m->n_tasks, 1); /* so that the agent keeps the task's container */
 	assert_int_equal(m->n_revisions, 0);
 	msg_free(&m->base);
@@ -172,7 +172,7 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 	t->desired = PB__TASK_STATE__TASK_RUNNING;
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
 	commit(f, tx);
-	m = assign_next(f->assign, PULLING_NODE);
+	m = assign_next_message(f->assign, PULLING_NODE);
 	assert_int_equal(m->n_revisions, 1);
 	msg_free(&m->base);
 
@@ -180,7 +180,7 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 	tx = store_tx_new(f->store, 1);
 	store_tx_remove(tx, PB__KIND__KIND_TASK, TASK);
 	commit(f, tx);
-	m = assign_next(f->assign, PULLING_NODE);
+	m = assign_next_message(f->assign, PULLING_NODE);
 	assert_int_equal(m->n_removed_tasks, 1);
 	msg_free(&m->base);
 	log_in(f, "one");
@@ -220,7 +220,7 @@ static void a_network_that_is_still_used_is_not_removed(void **state)
 	tx = store_tx_new(f->store, 1);
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
 	commit(f, tx);
-	m = assign_next(f->assign, PULLING_NODE);
+	m = assign_next_message(f->assign, PULLING_NODE);
 	assert_int_equal(m->n_networks, 1);
 	assert_int_equal(m->n_removed_networks, 0);
 	msg_free(&m->base);
@@ -250,7 +250,7 @@ static void an_agent_is_not_sent_its_own_reports(void **state)
 	tx = store_tx_new(f->store, 1);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->released = true;
 	commit(f, tx);
-	m = assign_next(f->assign, PULLING_NODE);
+	m = assign_next_message(f->assign, PULLING_NODE);
 	assert_int_equal(m->n_tasks, 1);
 	assert_int_equal(m->tasks[0]->task->desired, PB__TASK_STATE__TASK_SHUTDOWN);
 	msg_free(&m->base);
@@ -321,7 +321,7 @@ static void publish_port(struct store_tx *tx)
  */
 static uint64_t expect_single_peer(struct fixture *f, size_t n_removed)
 {
-	Pb__Assignments *m = assign_next(f->assign, OTHER_NODE);
+	Pb__Assignments *m = assign_next_message(f->assign, OTHER_NODE);
 	uint64_t id;
 
 	assert_non_null(m);
@@ -378,7 +378,7 @@ static void add_two_nodes(struct fixture *f)
 	commit(f, tx);
 	set_node_address(f, THIRD_NODE, "10.0.0.3");
 	assign_attach(f->assign, OTHER_NODE, 1);
-	m = assign_next(f->assign, OTHER_NODE);
+	m = assign_next_message(f->assign, OTHER_NODE);
 	assert_int_equal(m->networks[0]->n_peers, 2);
 	msg_free(&m->base);
 	assign_ack(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
@@ -440,7 +440,7 @@ static void ended_tasks_are_left_out_of_a_rebuilt_view(void **state)
 	assign_free(f->assign);
 	f->assign = assign_new(f->store);
 	assign_attach(f->assign, PULLING_NODE, 0);
-	m = assign_next(f->assign, PULLING_NODE);
+	m = assign_next_message(f->assign, PULLING_NODE);
 	assert_int_equal(m->networks[0]->n_endpoints, 1);
 	assert_int_equal(m->networks[0]->endpoints[0]->task_id, TASK);
 }
@@ -459,7 +459,7 @@ static void a_noncanonical_address_is_not_announced(void **state)
 		Pb__Assignments *m;
 
 		set_node_address(f, THIRD_NODE, spellings[i]);
-		m = assign_next(f->assign, OTHER_NODE);
+		m = assign_next_message(f->assign, OTHER_NODE);
 		assert_int_equal(m->networks[0]->n_peers, 1);
 		assert_int_equal(m->networks[0]->peers[0]->address, 0);
 		msg_free(&m->base);
@@ -515,7 +515,7 @@ static void large_networks_are_sent_in_separate_messages(void **state)
 	commit(f, tx);
 	assign_attach(f->assign, OTHER_NODE, 0);
 	for (uint64_t id = NETWORK; id <= SECOND_NETWORK; id++) {
-		sw_automsg Pb__Assignments *m = assign_next(f->assign, OTHER_NODE);
+		sw_automsg Pb__Assignments *m = assign_next_message(f->assign, OTHER_NODE);
 
 		assert_non_null(m);
 		assert_int_equal(m->n_networks, 1);

@@ -210,7 +210,8 @@ static void a_damaged_key_file_is_detected(void **state)
 	size_t n;
 
 	(void)state;
-	assert_int_equal(keyfile_write_with("secret", "file", KEY, strlen(KEY), 0600, &err), 0);
+	assert_int_equal(keyfile_write_with_secret("secret", "file", KEY, strlen(KEY), 0600, &err),
+			 0);
 	assert_int_equal(sw_read_file("file", 1000, &file, &n, &err), 0);
 	for (size_t i = strlen("SWLOCK1\n"); i < n; i++) {
 		assert_int_not_equal(keyfile_decode("secret", file, i, &key, NULL, &err), 0);

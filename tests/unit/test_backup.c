@@ -120,14 +120,14 @@ static void chunks_cannot_be_swapped(void **state)
 
 	(void)state;
 	assert_int_equal(passphrase_key_new("p", "salt", 4, &k, NULL), 0);
-	passphrase_seal(k, 7, false, (const uint8_t *)"12345678", 8, sealed);
-	assert_true(passphrase_open(k, 7, false, sealed, 8, out));
+	passphrase_encrypt(k, 7, false, (const uint8_t *)"12345678", 8, sealed);
+	assert_true(passphrase_decrypt(k, 7, false, sealed, 8, out));
 	assert_memory_equal(out, "12345678", 8);
-	assert_false(passphrase_open(k, 7, true, sealed, 8, out));
-	assert_false(passphrase_open(k, 8, false, sealed, 8, out));
+	assert_false(passphrase_decrypt(k, 7, true, sealed, 8, out));
+	assert_false(passphrase_decrypt(k, 8, false, sealed, 8, out));
 	for (size_t i = 0; i < 8 * sizeof sealed; i++) {
 		sealed[i / 8] ^= (uint8_t)(1 << i % 8);
-		assert_false(passphrase_open(k, 7, false, sealed, 8, out));
+		assert_false(passphrase_decrypt(k, 7, false, sealed, 8, out));
 		sealed[i / 8] ^= (uint8_t)(1 << i % 8);
 	}
 	passphrase_key_free(k);

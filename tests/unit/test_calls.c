@@ -205,7 +205,7 @@ static void following_a_log_resumes_where_the_stream_broke(void **state)
 
 	start_agent(g);
 	write_node(g, WORKER, PB__NODE_ROLE__WORKER);
-	write_rows(g, add_service_with_task);
+	commit_changes(g, add_service_with_task);
 	while (store_node(store_of(g), WORKER)->state != PB__NODE_STATE__NODE_READY)
 		run_with_heartbeat(g);
 	connect_as_operator(g);

@@ -42,8 +42,9 @@ static struct {
 	size_t bytes_in_transit; /* sent by the task, but not yet read by the client */
 } fixture;
 
-int cmd_open_task(struct cli *cli, const char *word, Pb__TaskLocation *ret,
-		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop, struct sw_error *err)
+int cmd_find_task_and_connect(struct cli *cli, const char *word, Pb__TaskLocation *ret,
+			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
+			      struct sw_error *err)
 {
 	ret->task_id = TASK;
 	*ret_loop = &fixture.loop;

@@ -153,8 +153,9 @@ void rpc_stream_cancel(struct rpc_stream *s)
 	s->cancels++;
 }
 
-int cmd_open_task(struct cli *cli, const char *word, Pb__TaskLocation *ret,
-		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop, struct sw_error *err)
+int cmd_find_task_and_connect(struct cli *cli, const char *word, Pb__TaskLocation *ret,
+			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
+			      struct sw_error *err)
 {
 	return client_connect_manager(client, ret_channel, ret_loop, err);
 }

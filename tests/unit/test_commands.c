@@ -507,7 +507,7 @@ static void commands_behave_as_in_their_transcripts(void **state)
 	static const struct transcript_ops ops = {.begin = begin_file, .run = handle_line};
 
 	(void)state;
-	assert_int_equal(transcripts_replay("commands", &ops), 0);
+	assert_int_equal(transcript_replay_folder("commands", &ops), 0);
 	assert_int_equal(misreported_failures, 0);
 }
 

@@ -311,11 +311,11 @@ static void messages_are_sorted_by_position_and_then_in_the_order_reported(void 
 	uint16_t a = diag_add_source(d, "a", "", 0), b = diag_add_source(d, "b", "", 0);
 
 	(void)state;
-	diag_pos(d, DIAG_ERROR, b, 1, 1, NULL, "fifth");
-	diag_pos(d, DIAG_ERROR, a, 3, 1, NULL, "fourth");
-	diag_pos(d, DIAG_ERROR, a, 2, 5, NULL, "second");
-	diag_pos(d, DIAG_ERROR, a, 2, 5, NULL, "third");
-	diag_pos(d, DIAG_ERROR, a, 2, 4, NULL, "first");
+	diag_at_position(d, DIAG_ERROR, b, 1, 1, NULL, "fifth");
+	diag_at_position(d, DIAG_ERROR, a, 3, 1, NULL, "fourth");
+	diag_at_position(d, DIAG_ERROR, a, 2, 5, NULL, "second");
+	diag_at_position(d, DIAG_ERROR, a, 2, 5, NULL, "third");
+	diag_at_position(d, DIAG_ERROR, a, 2, 4, NULL, "first");
 	diag_note(d, &(struct yaml_node){.file = b, .line = 7, .col = 8}, "see here");
 	expect_report(d, "a:2:4: first\nb:7:8: note: see here\na:2:5: second\na:2:5: third\n"
 			 "a:3:1: fourth\nb:1:1: fifth\n");
@@ -333,9 +333,9 @@ static void excerpts_omit_control_characters_and_long_lines(void **state)
 	uint16_t file = diag_add_source(d, "a", text, strlen(text));
 
 	(void)state;
-	diag_pos(d, DIAG_ERROR, file, 0, 0, NULL, "whole file");
+	diag_at_position(d, DIAG_ERROR, file, 0, 0, NULL, "whole file");
 	for (uint32_t line = 1; line <= 5; line++)
-		diag_pos(d, DIAG_ERROR, file, line, 1, NULL, "bad");
+		diag_at_position(d, DIAG_ERROR, file, line, 1, NULL, "bad");
 	expect_report(d, expected);
 }
 
@@ -349,9 +349,9 @@ static void at_most_100_errors_and_200_warnings_are_shown(void **state)
 		uint16_t file = diag_add_source(d, "a", "", 0);
 
 		for (int i = 0; i < 100 + excess; i++)
-			diag_pos(d, DIAG_ERROR, file, 0, 0, NULL, "bad");
+			diag_at_position(d, DIAG_ERROR, file, 0, 0, NULL, "bad");
 		for (int i = 0; i < 200 + 2 * excess; i++)
-			diag_pos(d, DIAG_WARNING, file, 0, 0, NULL, "odd");
+			diag_at_position(d, DIAG_WARNING, file, 0, 0, NULL, "odd");
 		for (int i = 0; i < 300; i++)
 			sw_buf_adds(&expected, i < 100 ? "a: bad\n" : "a: warning: odd\n");
 		if (excess) {
@@ -396,7 +396,7 @@ static void oversized_input_is_refused(void **state)
 	expect_error(repeat("{a: ", 10000), "stack.yml:1:");
 	expect_error(sw_strdup(billion_laughs), "too large");
 	expect_error(repeat("# a comment that says nothing\n", YAML_BYTES_MAX / 30 + 1), "bytes");
-	expect_error(repeat("- x\n", YAML_NODES_MAX + 1), "stack.yml");
+	expect_error(repeat("- x\n", YAML_FILE_NODES_MAX + 1), "stack.yml");
 	expect_error(sw_strdup("\xff\xfe\x00"), "stack.yml");
 	expect_error(sw_strdup("x: \xc3\x28\n"), "stack.yml");
 	expect_error(sw_strdup(""), "the file is empty");

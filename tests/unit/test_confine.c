@@ -105,7 +105,7 @@ static void the_unpacker_has_the_privileges_to_write_a_layer(void **state)
 {
 	(void)state;
 	assert_int_equal(run_confined(TAR_JOB_UNPACK, write_layer_entries), 0);
-	assert_int_equal(run_confined(TAR_JOB_IN, write_file), 0);
+	assert_int_equal(run_confined(TAR_JOB_COPY_IN, write_file), 0);
 }
 
 static void no_job_can_make_dangerous_system_calls(void **state)
@@ -114,7 +114,7 @@ static void no_job_can_make_dangerous_system_calls(void **state)
 					       create_namespace, open_socket};
 
 	(void)state;
-	for (enum tar_job job = TAR_JOB_UNPACK; job <= TAR_JOB_OUT; job++)
+	for (enum tar_job job = TAR_JOB_UNPACK; job <= TAR_JOB_COPY_OUT; job++)
 		for (size_t i = 0; i < SW_COUNT(actions); i++)
 			assert_int_equal(run_confined(job, actions[i]), ENOSYS);
 }
@@ -164,8 +164,8 @@ static void each_job_has_only_the_privileges_that_it_needs(void **state)
 {
 	(void)state;
 	assert_int_equal(run_confined(TAR_JOB_UNPACK, map_executable_memory), ENOSYS);
-	assert_int_equal(run_confined(TAR_JOB_IN, mark_opaque), EPERM);
-	assert_int_equal(run_confined(TAR_JOB_OUT, change_owner), EPERM);
+	assert_int_equal(run_confined(TAR_JOB_COPY_IN, mark_opaque), EPERM);
+	assert_int_equal(run_confined(TAR_JOB_COPY_OUT, change_owner), EPERM);
 }
 
 int main(void)

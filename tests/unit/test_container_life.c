@@ -262,7 +262,7 @@ static void do_read(char *args)
 static void do_attach(char *args)
 {
 	bool close_input = sw_streq(transcript_word(&args), "close");
-	sw_autoclose int in = rt_attach_input(container);
+	sw_autoclose int in = rt_attach_open_input(container);
 	int out[2], err[2];
 
 	SW_ASSERT(pipe2(out, O_CLOEXEC) == 0 && pipe2(err, O_CLOEXEC) == 0);

@@ -303,7 +303,7 @@ static void run_until_idle(void)
 	     (head = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (((const Pb__Node *)head)->state == PB__NODE_STATE__NODE_READY)
 			leader_record_heartbeat(leader, head->id, NOW_MS);
-	while ((tx = leader_step(leader, NOW_MS, NOW_MS)) != NULL) {
+	while ((tx = leader_compute_pass(leader, NOW_MS, NOW_MS)) != NULL) {
 		leader_finish_pass(leader, apply_tx(tx, NULL));
 		store_tx_free(tx);
 	}
@@ -581,7 +581,7 @@ static void calls_behave_as_in_their_transcripts(void **state)
 		.begin = begin_file, .run = run_line, .end = end_file};
 
 	(void)state;
-	assert_int_equal(transcripts_replay("control", &ops), 0);
+	assert_int_equal(transcript_replay_folder("control", &ops), 0);
 }
 
 enum { MANY_EVENTS = 20000 };

@@ -58,7 +58,8 @@ static void a_removed_member_is_notified(void **state)
 /* ---- frames from peers ---- */
 
 /* Returns a frame with a whole snapshot in one chunk. The frame points into `conf`. */
-static struct cons_frame snapshot_frame(uint64_t term, uint64_t index, uint8_t conf[CONF_MAX])
+static struct cons_frame snapshot_frame(uint64_t term, uint64_t index,
+					uint8_t conf[MAX_RAFT_CONF_SIZE])
 {
 	struct cons_frame f = {.type = CONS_F_SNAPSHOT, .term = term};
 
@@ -78,7 +79,7 @@ static struct cons_frame snapshot_frame(uint64_t term, uint64_t index, uint8_t c
 static void a_snapshot_from_an_older_leader_is_rejected(void **state)
 {
 	struct cons_frame f;
-	uint8_t conf[CONF_MAX];
+	uint8_t conf[MAX_RAFT_CONF_SIZE];
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
@@ -265,7 +266,7 @@ static void a_sole_voter_starts_in_a_new_term(void **state)
 /* S8: chunks that arrive while a snapshot is being installed are not acknowledged. */
 static void one_snapshot_is_installed_at_a_time(void **state)
 {
-	uint8_t conf[CONF_MAX];
+	uint8_t conf[MAX_RAFT_CONF_SIZE];
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
@@ -513,7 +514,7 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 	start_core(1, 5, ROWS({1, "VV"}));
 	become_leader(2);
 	for (uint64_t idle_ms = 10; idle_ms < 400; idle_ms += 10) {
-		advance_with_replies(2, idle_ms);
+		advance_with_append_replies(2, idle_ms);
 		propose();
 		assert_true(find_sent_frame(2, CONS_F_APPEND, &f));
 		assert_int_equal(f.append.n, 1);

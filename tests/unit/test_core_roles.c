@@ -102,12 +102,12 @@ static void nothing_is_sent_until_the_vote_is_on_disk(void **state)
 {
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
-	w.term_fails = true;
+	w.term_write_fails = true;
 	assert_false(grants_vote(2, 6, 1, 1));
 	receive_append(2, 6, 1, 1, 1, NULL, 0);
 	advance(250);
 	assert_int_equal(w.n_sent, 0);
-	w.term_fails = false;
+	w.term_write_fails = false;
 	advance(100);
 	assert_true(last_sent(2, CONS_F_VOTE_RESULT).vote_result.granted);
 	assert_int_equal(w.vote, 2);
@@ -119,7 +119,7 @@ static void a_leader_that_cannot_write_a_new_term_suspends_all_work(void **state
 	start_as_leader("VVV");
 	w.slow_disk = true;
 	propose();
-	w.term_fails = true;
+	w.term_write_fails = true;
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
 	clear_sent();
 	expect_not_leader(SW_EUNAVAIL);
@@ -130,7 +130,7 @@ static void a_leader_that_cannot_write_a_new_term_suspends_all_work(void **state
 	advance(1000);
 	assert_int_equal(w.n_sent, 0);
 	assert_int_equal(cons_core_applied_index(w.core), 2);
-	w.term_fails = false;
+	w.term_write_fails = false;
 	cons_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.term, 7);
 	assert_int_equal(w.leader_id, 2);
@@ -143,11 +143,11 @@ static void entries_wait_for_their_term_to_be_written(void **state)
 {
 	(void)state;
 	start_as_follower();
-	w.term_fails = true;
+	w.term_write_fails = true;
 	receive_append(3, 6, 1, 1, 1, ROWS({6, NULL}, {6, "VVVs"}));
 	cons_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.n_written, 0);
-	w.term_fails = false;
+	w.term_write_fails = false;
 	cons_core_tick(w.core, w.now_ms);
 	complete_disk_writes();
 	assert_int_equal(last_sent(3, CONS_F_APPEND_RESULT).append_result.last_index, 2);
@@ -158,7 +158,7 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VV"}));
 	receive_append(2, 5, 1, 1, 1, ROWS({5, "V"}));
-	w.term_fails = true;
+	w.term_write_fails = true;
 	advance(2000);
 	cons_core_tick(w.core, w.now_ms);
 	expect_not_leader(SW_ENOTLEADER);
@@ -167,7 +167,7 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 	assert_int_equal(ms_until_tick(), 100);
 	assert_false(grants_vote(2, 9, 9, 9));
 	assert_int_equal(w.n_sent, 0);
-	w.term_fails = false;
+	w.term_write_fails = false;
 	cons_core_tick(w.core, w.now_ms);
 	complete_disk_writes();
 	assert_true(w.leading);
@@ -406,10 +406,10 @@ static void leadership_is_announced_once_and_only_after_the_barrier(void **state
 	receive_frame(2, (struct cons_frame){CONS_F_VOTE_RESULT, 6, .vote_result.granted = true});
 	assert_true(cons_core_is_raft_leader(w.core));
 	assert_false(w.leading);
-	calls_before = w.role_calls;
+	calls_before = w.n_role_callbacks;
 	advance_with_acks(2, 200);
 	assert_true(w.leading);
-	assert_int_equal(w.role_calls, calls_before + 1);
+	assert_int_equal(w.n_role_callbacks, calls_before + 1);
 }
 
 /* ---- replication ---- */
@@ -484,8 +484,8 @@ static void a_late_rejection_of_entries_already_acknowledged_changes_nothing(voi
 
 static void an_entry_of_the_maximum_size_is_appended_without_copying_and_sent(void **state)
 {
-	sw_autofree void *data = sw_alloc(CONS_MAX_ENTRY);
-	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, data, CONS_MAX_ENTRY);
+	sw_autofree void *data = sw_alloc(CONS_MAX_ENTRY_BYTES);
+	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, data, CONS_MAX_ENTRY_BYTES);
 	uint64_t first_index, term;
 
 	(void)state;
@@ -543,7 +543,7 @@ static void committed_entries_that_are_sent_again_are_skipped(void **state)
 	receive_append(2, 5, 1, 1, 3, ROWS({2, NULL}, {3, NULL}, {5, NULL}));
 	assert_int_equal(cons_core_last_index(w.core), 4);
 	assert_int_equal(cons_core_last_term(w.core), 5);
-	assert_int_equal(w.member_calls, 1);
+	assert_int_equal(w.n_membership_callbacks, 1);
 }
 
 static void a_log_that_differs_in_a_committed_entry_stops_the_member(void **state)
@@ -584,7 +584,7 @@ static void the_rest_of_a_batch_is_not_sent_after_a_frame_was_refused(void **sta
 
 static void frames_from_impossible_senders_are_ignored(void **state)
 {
-	uint8_t conf[CONF_MAX];
+	uint8_t conf[MAX_RAFT_CONF_SIZE];
 	uint32_t conf_len = (uint32_t)encode_raft_conf("VVV", conf);
 
 	(void)state;
@@ -624,10 +624,10 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	w.taken_index = 0;
 	cons_core_snapshot_taken(w.core, w.now_ms, false, 0);
 	assert_int_equal(w.discarded_index, 4);
-	assert_int_equal(w.keep_from, 0);
+	assert_int_equal(w.first_kept_index, 0);
 	assert_int_equal(w.taken_index, 4);
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
-	assert_int_equal(w.keep_from, 3);
+	assert_int_equal(w.first_kept_index, 3);
 	assert_int_equal(w.retired_index, 0);
 	complete_disk_writes();
 	assert_int_equal(w.retired_index, 4);
@@ -660,7 +660,7 @@ static void size_limits_trigger_snapshots_and_bound_the_kept_entries(void **stat
 		(struct cons_core_options){.snapshot_bytes = 3, .snapshot_keep_bytes = 2}, 4);
 	assert_int_equal(w.taken_index, 13);
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
-	assert_int_equal(w.keep_from, 12);
+	assert_int_equal(w.first_kept_index, 12);
 	commit_entry();
 	assert_int_equal(w.taken_index, 13);
 	commit_entry();
@@ -672,7 +672,7 @@ static void a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot(void
 	(void)state;
 	start_follower_with_snapshot((struct cons_core_options){.snapshot_entries = 2}, 2);
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 3);
-	assert_int_equal(w.keep_from, 11);
+	assert_int_equal(w.first_kept_index, 11);
 	commit_entry();
 	commit_entry();
 	assert_int_equal(w.taken_index, 12);
@@ -708,7 +708,7 @@ static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(voi
  */
 static uint64_t receive_chunk(uint64_t index, uint64_t offset, const char *bytes)
 {
-	uint8_t conf[CONF_MAX];
+	uint8_t conf[MAX_RAFT_CONF_SIZE];
 	uint32_t conf_len = (uint32_t)encode_raft_conf("VVVs", conf);
 
 	clear_sent();
@@ -736,7 +736,7 @@ static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **stat
 	assert_int_equal(receive_chunk(50, 2, "cd"), 4);
 	assert_string_equal(w.restored_state, "abcd");
 	assert_int_equal(w.retired_index, 50);
-	assert_int_equal(w.member_calls, 2);
+	assert_int_equal(w.n_membership_callbacks, 2);
 	assert_int_equal(cons_core_applied_index(w.core), 50);
 	assert_int_equal(cons_core_commit_index(w.core), 50);
 	assert_int_equal(cons_core_last_term(w.core), 4);
@@ -806,7 +806,7 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 
 static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **state)
 {
-	uint8_t conf[CONF_MAX];
+	uint8_t conf[MAX_RAFT_CONF_SIZE];
 	struct cons_frame f = {CONS_F_SNAPSHOT, 5,
 			       .snapshot = {.index = 50,
 					    .last_term = 4,
@@ -832,7 +832,7 @@ static void a_transfer_restarts_if_the_sender_the_term_or_the_size_changes(void 
 	static const struct {
 		uint64_t from, term, total;
 	} rows[] = {{3, 5, 4}, {2, 6, 4}, {2, 5, 6}};
-	uint8_t conf[CONF_MAX];
+	uint8_t conf[MAX_RAFT_CONF_SIZE];
 	uint32_t conf_len = (uint32_t)encode_raft_conf("VVV", conf);
 
 	(void)state;
@@ -861,11 +861,11 @@ static void a_snapshot_waits_for_its_term_to_be_written(void **state)
 {
 	(void)state;
 	start_core(1, 4, ROWS({1, "VVV"}));
-	w.term_fails = true;
+	w.term_write_fails = true;
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
 	assert_int_equal(w.restored_index, 0);
-	w.term_fails = false;
+	w.term_write_fails = false;
 	cons_core_tick(w.core, w.now_ms);
 	complete_disk_writes();
 	assert_string_equal(w.restored_state, "abcd");
@@ -1067,7 +1067,7 @@ static void the_member_list_shows_which_members_are_reachable_and_up_to_date(voi
 	assert_false(get_member(4).voter || get_member(4).reachable || get_member(4).caught_up);
 	for (int i = 0; i < 65; i++)
 		propose();
-	advance_with_replies(2, 900);
+	advance_with_append_replies(2, 900);
 	assert_true(get_member(2).reachable && get_member(2).caught_up);
 	assert_false(get_member(3).reachable || get_member(3).caught_up);
 	assert_int_equal(cons_core_members(w.core, &first_member, 1), 1);
@@ -1101,7 +1101,7 @@ static void the_thresholds_for_reachable_and_caught_up_are_exact(void **state)
 	for (int i = 0; i < 64; i++)
 		propose();
 	assert_true(get_member(3).caught_up);
-	advance_with_replies(2, 799);
+	advance_with_append_replies(2, 799);
 	cons_core_tick(w.core, w.now_ms);
 	assert_true(get_member(3).reachable);
 	cons_core_tick(w.core, ++w.now_ms);
@@ -1133,7 +1133,7 @@ static void a_blocked_removal_is_polled_and_times_out_after_ten_seconds(void **s
 	assert_int_equal(ms_until_tick(), 0);
 	cons_core_tick(w.core, w.now_ms);
 	assert_int_equal(ms_until_tick(), 20);
-	advance_with_replies(2, 9999);
+	advance_with_append_replies(2, 9999);
 	assert_int_equal(w.change_status, -1);
 	advance(1);
 	assert_int_equal(w.change_status, SW_ETIMEOUT);
@@ -1308,16 +1308,16 @@ static void a_standby_that_never_catches_up_is_not_promoted_and_can_be_removed(v
 	(void)state;
 	start_as_leader("VV");
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
-	advance_with_replies(2, 59999);
+	advance_with_append_replies(2, 59999);
 	assert_int_equal(w.change_status, -1);
-	advance_with_replies(2, 101);
+	advance_with_append_replies(2, 101);
 	assert_int_equal(w.change_status, SW_ETIMEOUT);
 	assert_false(get_member(3).voter);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
-	advance_with_replies(2, 100);
+	advance_with_append_replies(2, 100);
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
 	assert_int_equal(w.change_status, SW_ECANCELED);
-	advance_with_replies(2, 200);
+	advance_with_append_replies(2, 200);
 	assert_int_equal(w.change_status, 0);
 }
 
@@ -1327,11 +1327,11 @@ static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address
 	start_core(1, 5, ROWS({1, "VVV"}));
 	become_leader(2);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m3"), 0);
-	advance_with_replies(2, 200);
+	advance_with_append_replies(2, 200);
 	assert_string_equal(get_member(3).address, "moved-3.invalid:1");
 	assert_string_equal(get_member(1).address, "m1");
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
-	advance_with_replies(2, 200);
+	advance_with_append_replies(2, 200);
 	assert_int_equal(cons_core_members_index(w.core), 4);
 }
 

@@ -84,7 +84,7 @@ static void only_kinds_that_the_page_shows_have_a_descriptor(void **state)
 
 	(void)state;
 	for (int kind = -1; kind < 100; kind++)
-		n += allow_kind_descriptor((Pb__Kind)kind) != NULL;
+		n += allow_descriptor_for_kind((Pb__Kind)kind) != NULL;
 	assert_int_equal(n, 4);
 }
 

@@ -331,8 +331,8 @@ static void settle(void)
 	for (int i = 0; leader_has_work(fixture.leader) ||
 			leader_due_in(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms) == 0;
 	     i++) {
-		struct store_tx *tx =
-			leader_step(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms);
+		struct store_tx *tx = leader_compute_pass(fixture.leader, (int64_t)fixture.now_ms,
+							  fixture.now_ms);
 
 		assert_null(leader_bug(fixture.leader));
 		if (tx != NULL) {
@@ -400,8 +400,8 @@ static void do_run_interrupted(char *args)
 	struct store *before = copy_store_to(store_new());
 	struct store_tx *tx;
 
-	for (int i = 0;
-	     (tx = leader_step(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms)) != NULL;
+	for (int i = 0; (tx = leader_compute_pass(fixture.leader, (int64_t)fixture.now_ms,
+						  fixture.now_ms)) != NULL;
 	     i++) {
 		assert_true(i < MAX_PASSES);
 		if (i % 3 == 0)
@@ -439,9 +439,11 @@ static void do_limit_rows(char *args)
 {
 	(void)args;
 	for (int i = 0; i < 6; i++) {
-		store_tx_free(leader_step(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms));
+		store_tx_free(leader_compute_pass(fixture.leader, (int64_t)fixture.now_ms,
+						  fixture.now_ms));
 		leader_finish_pass(fixture.leader, SW_ETOOBIG);
-		assert_null(leader_step(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms));
+		assert_null(leader_compute_pass(fixture.leader, (int64_t)fixture.now_ms,
+						fixture.now_ms));
 		fixture.now_ms +=
 			leader_due_in(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms);
 	}
@@ -453,7 +455,7 @@ static void do_pass(char *args)
 	struct store *before = copy_store_to(store_new());
 
 	(void)args;
-	commit(leader_step(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms));
+	commit(leader_compute_pass(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms));
 	leader_finish_pass(fixture.leader, 0);
 	show_changes(before, /* with_time */ false);
 }
@@ -724,7 +726,7 @@ static void do_send(char *args)
 		bool woken = omap_remove(&fixture.woken_nodes, omap_id(node_id)) != NULL;
 
 		for (Pb__Assignments *m;
-		     woken && (m = assign_next(fixture.assign, node_id)) != NULL;) {
+		     woken && (m = assign_next_message(fixture.assign, node_id)) != NULL;) {
 			format_assignments(m, &b);
 			msg_free(&m->base);
 			assert_false(b.overflow);
@@ -853,7 +855,7 @@ static void decisions_match_their_transcripts(void **state)
 	static const struct transcript_ops ops = {.run = run_line, .end = end_case};
 
 	(void)state;
-	assert_int_equal(transcripts_replay("decisions", &ops), 0);
+	assert_int_equal(transcript_replay_folder("decisions", &ops), 0);
 }
 
 int main(void)

@@ -237,5 +237,5 @@ int main(void)
 {
 	static const struct transcript_ops ops = {.run = run_line, .end = end_file};
 
-	return transcripts_replay("docker_json", &ops) != 0;
+	return transcript_replay_folder("docker_json", &ops) != 0;
 }

@@ -603,17 +603,18 @@ static void lists_in_requests_are_bounded(void **state)
 
 static void request_values_are_parsed_as_in_docker(void **state)
 {
-	sw_autojson json_t *header = query_header_json("eyJhIjoiPz8_Pj4-In0"),
+	sw_autojson json_t *header = query_decode_json_header("eyJhIjoiPz8_Pj4-In0"),
 			   *text = map_string("a\x7f\x80\xff");
 	int64_t ms;
 
 	(void)state;
 	assert_json(header, "a", "'?\?\?>>>'");
 	assert_string_equal(json_string_value(text), "a\x7f??");
-	assert_false(query_flag("False") || query_flag("no") || query_flag("none") ||
-		     query_flag(NULL));
-	assert_null(query_header_json("not base64!"));
-	assert_false(query_time("-1", &ms) || query_time("1e10", &ms) || query_time("nan", &ms));
+	assert_false(query_parse_flag("False") || query_parse_flag("no") ||
+		     query_parse_flag("none") || query_parse_flag(NULL));
+	assert_null(query_decode_json_header("not base64!"));
+	assert_false(query_parse_time("-1", &ms) || query_parse_time("1e10", &ms) ||
+		     query_parse_time("nan", &ms));
 }
 
 int main(void)

@@ -259,7 +259,7 @@ static void requests_are_answered_as_in_their_transcripts(void **state)
 	static const struct transcript_ops ops = {.begin = begin_file, .run = handle_line};
 
 	(void)state;
-	assert_int_equal(transcripts_replay("dockerd", &ops), 0);
+	assert_int_equal(transcript_replay_folder("dockerd", &ops), 0);
 }
 
 static int listen_on_socket(int i)

@@ -169,10 +169,10 @@ static void events_beyond_the_limit_are_summarized(void **state)
 	const struct store_head *head;
 	bool has_summary = false;
 
-	for (uint64_t id = 1; id <= EVENTS_PER_TX + 25; id++)
+	for (uint64_t id = 1; id <= EVENTS_PER_TX_MAX + 25; id++)
 		add_secret(tx, id);
 	commit(f, tx);
-	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), EVENTS_PER_TX + 1);
+	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), EVENTS_PER_TX_MAX + 1);
 	while ((head = store_next(f->store, PB__KIND__KIND_EVENT, &it)) != NULL)
 		has_summary |=
 			strcmp(((const Pb__Event *)head)->message, "25 more events omitted") == 0;

@@ -144,7 +144,7 @@ static void a_call_waits_for_a_leader(void **state)
 	 * Waiting callers receive an error when the server closes, unless they have cancelled
 	 * first.
 	 */
-	w->second_server->leader_wait_ms = LIMIT_MS / 2;
+	w->second_server->leader_wait_ms = TEST_TIMEOUT_MS / 2;
 	w->no_leader = true;
 	w->leader_lookups = 0;
 	s = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &caller_ops, w);
@@ -152,7 +152,7 @@ static void a_call_waits_for_a_leader(void **state)
 	call(w, &methods[LEADER_CALL], "hello", 60000);
 	run_until(w, &w->leader_lookups, 5);
 	rpc_stream_cancel(s);
-	rpc_server_close(w->second_server, 10 * LIMIT_MS, NULL, NULL);
+	rpc_server_close(w->second_server, 10 * TEST_TIMEOUT_MS, NULL, NULL);
 	w->second_server = NULL;
 	run_until(w, &w->client_ends, 4);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
@@ -466,7 +466,7 @@ static void only_a_confirmed_manager_may_call_on_behalf_of_others(void **state)
 	newest_conn(w->server)->peer.unconfirmed = true;
 	expect_call(w, LEADER_CALL, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_MANAGER);
-	admission_recheck(w->server);
+	admission_recheck_now(w->server);
 	expect_call(w, LEADER_CALL, 0, "");
 	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
 	w->demoted_role = RPC_ROLE_WORKER;
@@ -529,9 +529,9 @@ static void an_admission_recheck_that_demotes_nobody_does_not_disturb_calls(void
 
 	start_call(w, &methods[LEADER_SLOW]);
 	UNTIL(w->held_stream != NULL);
-	admission_recheck(w->server);
+	admission_recheck_now(w->server);
 	w->held_stream->conn->peer.role = RPC_ROLE_WORKER; /* The next recheck restores the role. */
-	admission_recheck(w->server);
+	admission_recheck_now(w->server);
 	reply(w->held_stream, "done");
 	expect_end(w, 1, 0, "");
 }

@@ -68,7 +68,7 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 
 	(void)state;
 	gate_world_init(&g);
-	put_port_owner(&g.seen, WEB);
+	put_tcp_port_owner(&g.seen, WEB);
 	put_task(&g.seen, WEB, 1, 0, false);
 	put_remote_task(&g.seen, 2);
 	peer.node_id = peer.number = SELF + 1;
@@ -98,7 +98,7 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 		struct gate_world g;
 
 		gate_world_init(&g);
-		put_port_owner(&g.seen, WEB);
+		put_tcp_port_owner(&g.seen, WEB);
 		put_task(&g.seen, WEB, 1, 0, false);
 		put_node(&g.seen, SELF + 1, UNDERLAY + 1);
 		put_remote_task(&g.seen, 2);
@@ -258,7 +258,7 @@ static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_port_owner(&g.seen, OTHER);
+	put_tcp_port_owner(&g.seen, OTHER);
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&text, "delete"));
@@ -372,15 +372,15 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 	gate_apply_next(&g, &text);
 	put_task(&g.seen, WEB, 1, 0, true);
 	gate_refresh(g.gate, g.seen.view, SELF, 0);
-	gate_stale_flows(g.gate, g.applied_state, &flows, &n, &cap);
+	gate_collect_stale_flows(g.gate, g.applied_state, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_int_equal(flows[0].backend, GATEWAY + 1);
 	n = 0; /* assume that the update failed, so the next one starts from state 0 */
-	gate_stale_flows(g.gate, 0, &flows, &n, &cap);
+	gate_collect_stale_flows(g.gate, 0, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	gate_trim_history(g.gate, gate_state(g.gate));
 	n = 0;
-	gate_stale_flows(g.gate, 0, &flows, &n, &cap);
+	gate_collect_stale_flows(g.gate, 0, &flows, &n, &cap);
 	assert_int_equal(n, 0);
 	free(flows);
 	gate_teardown(&g, &text);
@@ -397,7 +397,7 @@ static void expect_stale_flows(struct gate_world *g, const char *expected)
 	size_t n = 0, cap = 0;
 
 	gate_refresh(g->gate, g->seen.view, SELF, 0);
-	gate_stale_flows(g->gate, g->applied_state, &flows, &n, &cap);
+	gate_collect_stale_flows(g->gate, g->applied_state, &flows, &n, &cap);
 	for (size_t i = 0; i < n; i++) {
 		assert_int_equal(flows[i].mask, flows[i].mark != 0 ? UINT32_MAX : 0);
 		sw_buf_addf(&text, "%u/%x/%u/%s ",
@@ -653,7 +653,7 @@ static void stale_connections_are_recorded_once(void **state)
 		gate_refresh(g.gate, g.seen.view, SELF, 0);
 		assert_true(gate_state(g.gate) > before);
 	}
-	gate_stale_flows(g.gate, g.applied_state, &flows, &n, &cap);
+	gate_collect_stale_flows(g.gate, g.applied_state, &flows, &n, &cap);
 	assert_in_range(n, 1, 8);
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < i; k++)
@@ -688,7 +688,7 @@ static void a_port_is_claimed_only_while_a_task_can_answer(void **state)
 
 	(void)state;
 	gate_world_init(&g);
-	put_port_owner(&g.seen, WEB);
+	put_tcp_port_owner(&g.seen, WEB);
 	gate_apply_next(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_int_equal(count_ports(g.gate, true), 1);

@@ -88,19 +88,19 @@ static void ports_in_use_are_reported(void **state)
 	struct host_facts f = good_host();
 
 	(void)state;
-	f.ports[HOST_PORT_MANAGER] = (struct host_port){2377, (char *)"dockerd"};
+	f.ports[HOST_PORT_MANAGER] = (struct host_port_status){2377, (char *)"dockerd"};
 	expect_finding(&f, "ports", WARNING,
 		       "2377/tcp is in use by dockerd; this host's manager will listen on 2387");
 	f.has_listen_addr = true;
 	expect_finding(&f, "ports", REFUSED, "--listen-addr");
 	f = good_host();
-	f.ports[HOST_PORT_NODE] = (struct host_port){2378, (char *)"nginx"};
+	f.ports[HOST_PORT_NODE] = (struct host_port_status){2378, (char *)"nginx"};
 	expect_finding(&f, "ports", REFUSED, "peer-port");
 	f = good_host();
-	f.ports[HOST_PORT_VXLAN] = (struct host_port){4789, (char *)"ovs"};
+	f.ports[HOST_PORT_VXLAN] = (struct host_port_status){4789, (char *)"ovs"};
 	expect_finding(&f, "ports", REFUSED, "--data-path-port");
 	f = good_host();
-	f.ports[HOST_PORT_WIREGUARD] = (struct host_port){51820, (char *)"another"};
+	f.ports[HOST_PORT_WIREGUARD] = (struct host_port_status){51820, (char *)"another"};
 	expect_finding(&f, "ports", WARNING, "encrypted");
 }
 

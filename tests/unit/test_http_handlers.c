@@ -69,12 +69,12 @@ struct sw_error mock_parse_error(char *args)
 
 static void send_api_request(char *args)
 {
-	dockerd_serve(&dockerd, mock_http_request(args), false);
+	dockerd_serve(&dockerd, mock_http_new_request(args), false);
 }
 
 static void send_read_only_request(char *args)
 {
-	dockerd_serve(&dockerd, mock_http_request(args), true);
+	dockerd_serve(&dockerd, mock_http_new_request(args), true);
 }
 
 static void add_read_only_bytes(char *args)
@@ -212,7 +212,8 @@ static void print_common_headers(char *args)
 
 static void send_dashboard_request(char *args)
 {
-	mock_http_server_options.on_request(mock_http_request(args), mock_http_server_options.arg);
+	mock_http_server_options.on_request(mock_http_new_request(args),
+					    mock_http_server_options.arg);
 }
 
 /* Sends a WebSocket text frame. Its masking key is zero, so the payload is sent unchanged. */
@@ -246,24 +247,24 @@ static void run_quietly(char *args)
 }
 
 static const struct transcript_command commands[] = {
-	{"api", send_api_request},             /* REQUEST, as for mock_http_request */
+	{"api", send_api_request},             /* REQUEST, as for mock_http_new_request */
 	{"read-only", send_read_only_request}, /* REQUEST */
 	{"page", send_dashboard_request},      /* REQUEST to the dashboard */
-	{"header", mock_http_header},          /* NAME [VALUE], for all later requests */
+	{"header", mock_http_set_header},      /* NAME [VALUE], for all later requests */
 	{"input", mock_http_input},            /* TEXT */
 	{"input-end", mock_http_input_end},
 	{"frame", send_frame},      /* TEXT */
 	{"stall", mock_http_stall}, /* the client stops reading */
 	{"drain", mock_http_drain}, /* the client has caught up */
 	{"hang-up", mock_http_hang_up},
-	{"object", mock_calls_object},          /* KIND FIELDS: adds or replaces an object */
-	{"answer", mock_calls_answer},          /* METHOD FIELDS: presets METHOD's reply */
+	{"object", mock_calls_put_object},      /* KIND FIELDS: adds or replaces an object */
+	{"answer", mock_calls_preset_answer},   /* METHOD FIELDS: presets METHOD's reply */
 	{"hold", mock_calls_hold},              /* METHOD: removes the answer set by "answer" */
 	{"send", mock_calls_send},              /* METHOD FIELDS */
-	{"event", mock_calls_event},            /* METHOD FIELDS: sends an Event */
+	{"event", mock_calls_send_event},       /* METHOD FIELDS: sends an Event */
 	{"reply", mock_calls_reply},            /* METHOD FIELDS: replies and ends the call */
 	{"end", mock_calls_end},                /* METHOD [CODE MESSAGE] */
-	{"queue", mock_calls_queue},            /* METHOD BYTES: sets the amount of unsent data */
+	{"queue", mock_calls_set_queued_bytes}, /* METHOD BYTES: sets the amount of unsent data */
 	{"held-bytes", add_read_only_bytes},    /* N: adds to the read-only memory use */
 	{"exec-bytes", add_exec_bytes},         /* N: adds to the execs' memory use */
 	{"build-prints", deliver_build_output}, /* TEXT, in which ~ is a newline */
@@ -322,5 +323,5 @@ int main(void)
 {
 	static const struct transcript_ops ops = {begin_file, run_line, end_file};
 
-	return transcripts_replay("http_handlers", &ops) != 0;
+	return transcript_replay_folder("http_handlers", &ops) != 0;
 }

@@ -567,7 +567,7 @@ int main(void)
 		{"nodes", do_nodes},
 		{"pull", do_pull},
 		{"push", do_push},
-		{"reply", fake_curl_reply},
+		{"reply", fake_curl_set_reply},
 		{"trace", fake_curl_trace},
 	};
 

@@ -505,7 +505,7 @@ static void instructions_give_the_expected_results(void **state)
 	static const struct transcript_ops ops = {.begin = begin_file, .run = run_line};
 
 	(void)state;
-	assert_int_equal(transcripts_replay("build", &ops), 0);
+	assert_int_equal(transcript_replay_folder("build", &ops), 0);
 }
 
 static void a_download_is_bounded_and_can_be_cancelled(void **state)

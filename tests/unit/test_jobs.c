@@ -408,7 +408,7 @@ static void a_dependency_on_completion_waits_for_the_job(void **state)
 static void a_large_job_is_created_in_several_passes(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 20000, 0);
-	struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+	struct store_tx *tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 
 	(void)state;
 	assert_non_null(tx);

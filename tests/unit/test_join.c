@@ -223,8 +223,8 @@ static int call_join(struct node *n, const char *first, const char *advertise)
 	request.managers = first != NULL ? managers : managers + 1;
 	request.n_managers = first != NULL ? 2 : 1;
 	request.advertise = (char *)advertise;
-	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, LIMIT_MS, join_on_reply,
-		  n);
+	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, TEST_TIMEOUT_MS,
+		  join_on_reply, n);
 	run_until(n->world, &n->world->client_ends, 1);
 	return n->world->client_status.code;
 }
@@ -280,15 +280,15 @@ static void joining_needs_a_valid_token_and_a_manager(void **state)
 	struct node *n = *state;
 
 	request.token = n->token;
-	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, LIMIT_MS, join_on_reply,
-		  n);
+	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, TEST_TIMEOUT_MS,
+		  join_on_reply, n);
 	run_until(n->world, &n->world->client_ends, 1);
 	assert_int_equal(n->world->client_status.code, SW_EINVAL);
 	assert_string_equal(n->world->client_status.msg,
 			    "the address of a manager (HOST:PORT) is required");
 	request.token = (char *)"nonsense";
-	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, LIMIT_MS, join_on_reply,
-		  n);
+	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, TEST_TIMEOUT_MS,
+		  join_on_reply, n);
 	run_until(n->world, &n->world->client_ends, 2);
 	assert_non_null(strstr(n->world->client_status.msg, "token"));
 }
@@ -344,8 +344,8 @@ static int call_init(struct node *n, const Pb__InitRequest *request)
 {
 	unsigned ends_before = n->world->client_ends;
 
-	rpc_unary(n->world->channel, &server_methods[INIT], &request->base, LIMIT_MS, init_on_reply,
-		  n);
+	rpc_unary(n->world->channel, &server_methods[INIT], &request->base, TEST_TIMEOUT_MS,
+		  init_on_reply, n);
 	run_until(n->world, &n->world->client_ends, ends_before + 1);
 	return n->world->client_status.code;
 }

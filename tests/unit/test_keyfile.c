@@ -46,7 +46,7 @@ static void expect_key(bool encrypted)
 
 	assert_int_equal(keyfile_read("file", &key, &n, NULL), 0);
 	assert_true(n == 3 && sw_streq(key, "key"));
-	assert_int_equal(keyfile_read_with(NULL, "file", &plain, &n, NULL),
+	assert_int_equal(keyfile_read_with_secret(NULL, "file", &plain, &n, NULL),
 			 encrypted ? SW_EAUTH : 0);
 	assert_true(stat("file", &st) == 0 && (st.st_mode & 0777) == 0640);
 }
@@ -80,9 +80,9 @@ static void the_key_derived_from_a_passphrase_is_stable(void **state)
 	(void)state;
 	assert_true(sw_unhex("c1bc3f1dce8241c2de9986d419de878c5f8783", sizeof sealed, sealed));
 	assert_int_equal(passphrase_key_new("a long passphrase", SALT, 16, &key, NULL), 0);
-	assert_true(passphrase_open(key, CHUNK_INDEX, false, sealed, 3, plain));
+	assert_true(passphrase_decrypt(key, CHUNK_INDEX, false, sealed, 3, plain));
 	sealed[sizeof sealed - 1] ^= 1;
-	assert_false(passphrase_open(key, CHUNK_INDEX, false, sealed, 3, plain));
+	assert_false(passphrase_decrypt(key, CHUNK_INDEX, false, sealed, 3, plain));
 	passphrase_key_free(key);
 }
 
@@ -95,7 +95,8 @@ static void secrets_and_salts_are_never_reused(void **state)
 	assert_int_equal(strlen(secret), 52);
 	assert_string_not_equal(secret + 40, other_secret + 40); /* even the tail is random */
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(keyfile_write_with(secret, "file", "key", 3, 0600, NULL), 0);
+		assert_int_equal(keyfile_write_with_secret(secret, "file", "key", 3, 0600, NULL),
+				 0);
 		assert_int_equal(
 			sw_read_file("file", 100, i == 0 ? &first_file : &second_file, NULL, NULL),
 			0);
@@ -139,7 +140,7 @@ static void the_error_for_a_truncated_file_includes_its_name(void **state)
 
 	(void)state;
 	assert_int_equal(sw_write_file_nosync("file", "SWLOCK1\n", 8, 0600, NULL), 0);
-	assert_int_equal(keyfile_read_with(SECRET, "file", &key, NULL, &err), SW_ECORRUPT);
+	assert_int_equal(keyfile_read_with_secret(SECRET, "file", &key, NULL, &err), SW_ECORRUPT);
 	assert_string_equal(err.msg, "file: the file is truncated");
 	/* An incomplete magic number does not mark a file as encrypted. */
 	assert_int_equal(keyfile_decode(SECRET, "SWLOCK1\n", 7, &key, NULL, NULL), 0);
@@ -150,7 +151,7 @@ static void a_file_with_a_second_hard_link_is_not_wiped(void **state)
 {
 	(void)state;
 	assert_int_equal(keyfile_write("file", "key", 3, 0640, NULL) ?: link("file", "other"), 0);
-	assert_int_equal(keyfile_write_with(SECRET, "other", "new", 3, 0640, NULL), 0);
+	assert_int_equal(keyfile_write_with_secret(SECRET, "other", "new", 3, 0640, NULL), 0);
 	expect_key(false);
 }
 

@@ -448,7 +448,7 @@ static void every_key_is_stored(void **state)
 	struct tally tally = {0};
 
 	(void)state;
-	schema_walk(&schema_top, check_key_is_stored, &tally);
+	schema_walk(&schema_top_level, check_key_is_stored, &tally);
 	print_message("%u keys\n", tally.n_keys);
 	assert_true(tally.n_keys > 100);
 	assert_int_equal(tally.n_lost, 0);
@@ -523,7 +523,7 @@ static void every_key_of_a_task_reaches_the_runtime(void **state)
 	struct tally tally = {0};
 
 	(void)state;
-	schema_walk(&schema_top, check_key_reaches_runtime, &tally);
+	schema_walk(&schema_top_level, check_key_reaches_runtime, &tally);
 	print_message("%u keys\n", tally.n_keys);
 	assert_true(tally.n_keys > 40);
 	assert_int_equal(tally.n_lost, 0);
@@ -572,7 +572,7 @@ static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 	for (char **name = names; *name != NULL; name++) {
 		const char *not_refused = *name;
 
-		schema_walk(&schema_top, clear_if_refused, &not_refused);
+		schema_walk(&schema_top_level, clear_if_refused, &not_refused);
 		if (not_refused != NULL)
 			fail_msg("%s is not refused", not_refused);
 	}

@@ -38,7 +38,7 @@ static void one_pass_creates_and_places_tasks(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 100, NO_NETWORK);
-	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_ASSIGNED), 100);
@@ -60,7 +60,7 @@ static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 	run(w, 200);
 	w->node_is_silent[2] = true;
 	scale(w, 2);
-	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	w->now_ms += 60000;
 	assert_true(leader_due_in(w->leader, wall_ms(w), w->now_ms) == UINT64_MAX);
@@ -96,15 +96,15 @@ static void reports_in_a_refused_pass_are_not_lost(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
-	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	leader_finish_pass(w->leader, commit(w, tx));
 	report_state(w, first_task(w)->node_id, first_task(w), PB__TASK_STATE__TASK_RUNNING);
-	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	store_tx_free(tx);
 	leader_finish_pass(w->leader, SW_ECONFLICT);
 	assert_true(leader_has_work(w->leader));
-	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(first_task(w)->state, PB__TASK_STATE__TASK_RUNNING);
@@ -122,12 +122,12 @@ static void a_refused_pass_is_repeated(void **state)
 	(void)state;
 	run(w, 100);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 10, NO_NETWORK);
-	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	store_tx_free(tx);
 	leader_finish_pass(w->leader, SW_ECONFLICT);
 	assert_true(leader_has_work(w->leader));
-	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_ASSIGNED), 10);
@@ -142,12 +142,12 @@ static void a_node_can_only_report_on_its_own_tasks(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
-	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	leader_finish_pass(w->leader, commit(w, tx));
 	owner_id = first_task(w)->node_id;
 	report_state(w, owner_id % NODES + 1, first_task(w), PB__TASK_STATE__TASK_FAILED);
 	report_state(w, owner_id, first_task(w), PB__TASK_STATE__TASK_RUNNING);
-	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(first_task(w)->state, PB__TASK_STATE__TASK_RUNNING);
@@ -162,7 +162,8 @@ static void progress_reports_of_a_large_service_are_batched_but_failures_are_not
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 500, NO_NETWORK);
-	for (struct store_tx *tx; (tx = leader_step(w->leader, wall_ms(w), w->now_ms)) != NULL;)
+	for (struct store_tx *tx;
+	     (tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms)) != NULL;)
 		leader_finish_pass(w->leader, commit(w, tx));
 	t = store_next_service_task(w->store, web_id(w), &it);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_RUNNING);
@@ -185,7 +186,7 @@ static uint64_t due_in_ms(const struct world *w)
 static void settle(struct world *w)
 {
 	do {
-		struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+		struct store_tx *tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 
 		if (tx != NULL)
 			leader_finish_pass(w->leader, commit(w, tx));
@@ -195,7 +196,7 @@ static void settle(struct world *w)
 /* Runs a pass and fails it with `rc`. Returns the number of tasks that it would have written. */
 static size_t refuse_pass(struct world *w, int rc)
 {
-	struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+	struct store_tx *tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	struct store_iter it = {0};
 	const struct store_head *head;
 	size_t n = 0;
@@ -280,7 +281,7 @@ static void a_reduced_pass_size_doubles_after_each_committed_pass(void **state)
 		w->now_ms += due_in_ms(w);
 	}
 	assert_in_range(refuse_pass(w, SW_ECONFLICT), 120, 125);
-	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_in_range(refuse_pass(w, SW_ECONFLICT), 240, 250);
 	world_free(w);
@@ -296,7 +297,7 @@ static void a_former_leader_drops_its_pass_and_its_reports(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	run(w, 200);
 	scale(w, 2);
-	store_tx_free(leader_step(w->leader, wall_ms(w), w->now_ms));
+	store_tx_free(leader_compute_pass(w->leader, wall_ms(w), w->now_ms));
 	t = first_task(w);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_RUNNING);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_FAILED);
@@ -373,7 +374,7 @@ static void a_pass_that_is_too_large_is_repeated_with_fewer_changes(void **state
 		assert_true(i == 0 || !leader_has_work(w->leader));
 		w->now_ms += i > 0 ? wait_ms : 0;
 		leader_record_heartbeat(w->leader, 1, w->now_ms);
-		tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+		tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 		assert_non_null(tx);
 		assert_true(i < 2 || store_tx_row_count(tx) < previous_rows);
 		previous_rows = store_tx_row_count(tx);
@@ -457,7 +458,7 @@ static void a_paused_leader_marks_no_node_as_down_when_it_resumes(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, NO_NETWORK);
 	run(w, 1000);
 	w->now_ms += 60000;
-	assert_null(leader_step(w->leader, wall_ms(w), w->now_ms));
+	assert_null(leader_compute_pass(w->leader, wall_ms(w), w->now_ms));
 	w->node_is_silent[2] = true;
 	run(w, 3000);
 	for (uint64_t id = 1; id <= NODES; id++)
@@ -768,7 +769,7 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 		}
 		while (leader_has_work(w->leader) ||
 		       leader_due_in(w->leader, wall_ms(w), w->now_ms) == 0) {
-			struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+			struct store_tx *tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 
 			if (tx == NULL)
 				break;
@@ -946,12 +947,12 @@ static void a_new_leader_checks_all_services_in_small_passes(void **state)
 	leader_end(w->leader);
 	leader_begin(w->leader, w->now_ms);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
-	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_ASSIGNED), 3);
 	for (; leader_has_work(w->leader); steps++) {
-		tx = leader_step(w->leader, wall_ms(w), w->now_ms);
+		tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 		if (tx != NULL)
 			leader_finish_pass(w->leader, commit(w, tx));
 		assert_true(steps < IDLE_SERVICES);

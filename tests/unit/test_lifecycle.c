@@ -656,7 +656,7 @@ static void do_list(char *args)
 		struct sw_error err = {.msg = "accessible"};
 
 		id = c.assignment->task->id;
-		tasks_inspectable_container(agent->tasks, id, &err);
+		tasks_created_or_running_container(agent->tasks, id, &err);
 		sw_buf_addf(&out,
 			    "\n%s (%s) pid=%u/%u has_time=%d started=%d "
 			    "finished=%d oom=%d streak=%u: %s",
@@ -769,7 +769,7 @@ static void tasks_behave_as_in_their_transcripts(void **state)
 	sim_init(&sim, 1);
 	sim.now_ms = 1000000;
 	sim_set_clocks(&sim);
-	n_mismatches = transcripts_replay("lifecycle", &ops);
+	n_mismatches = transcript_replay_folder("lifecycle", &ops);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 	assert_int_equal(n_mismatches, 0);
 }

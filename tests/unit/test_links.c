@@ -76,7 +76,7 @@ static int apply_steps(struct rtnetlink *rtnl, const struct plan_step *steps, si
 	const struct rtnetlink_namespaces namespaces = {self, self};
 
 	for (size_t i = 0; i < n; i++)
-		assert_int_equal(rtnetlink_add(rtnl, &steps[i], &namespaces, err), 0);
+		assert_int_equal(rtnetlink_queue_step(rtnl, &steps[i], &namespaces, err), 0);
 	return rtnetlink_flush(rtnl, err);
 }
 
@@ -341,8 +341,8 @@ static void interfaces_created_with_the_ip_command_are_read_correctly(void **sta
 	assert_int_equal(veth->kind, PLAN_VETH);
 	plan_state_fini(&actual);
 	actual = (struct plan_state){0};
-	assert_int_equal(rtnetlink_find(rtnl, "missing", &actual, &err), 0);
-	assert_int_equal(rtnetlink_find(rtnl, "veth9", &actual, &err), 0);
+	assert_int_equal(rtnetlink_find_link(rtnl, "missing", &actual, &err), 0);
+	assert_int_equal(rtnetlink_find_link(rtnl, "veth9", &actual, &err), 0);
 	assert_int_equal(actual.n_links, 1);
 	plan_state_fini(&actual);
 	rtnetlink_close(rtnl);

@@ -214,7 +214,7 @@ static void a_manager_too_old_for_the_cluster_level_cannot_join(void **state)
 
 	write_node(g, WORKER, PB__NODE_ROLE__MANAGER);
 	store_set_supported_level(g->members[0].manager->store, LEVEL(9, 0));
-	write_rows(g, raise_level);
+	commit_changes(g, raise_level);
 	assert_int_equal(request_raft_join(g, WORKER), SW_EPRECOND);
 	assert_non_null(strstr(g->last_status.msg, "needs release 9.0"));
 }

@@ -63,5 +63,6 @@ void manager_close(struct manager *m, void (*cb)(void *), void *arg)
 
 int main(void)
 {
-	return transcripts_replay("manager_main", &(struct transcript_ops){.run = run_daemon}) != 0;
+	return transcript_replay_folder("manager_main",
+					&(struct transcript_ops){.run = run_daemon}) != 0;
 }

@@ -611,7 +611,7 @@ static void do_stop(char *args)
 {
 	store_unwatch(fixture.manager->store, &fixture.watcher);
 	manager_close(fixture.manager, manager_on_closed, NULL);
-	mock_raft_abandon();
+	mock_raft_fail_waiting();
 	do
 		mock_loop_settle();
 	while (mock_loop_run_job());
@@ -656,7 +656,7 @@ static const struct transcript_command commands[] = {
 	{"end", mock_rpc_end},               /* LABEL [ERROR] */
 	/* MESSAGES [LABEL [silently]]: sets how many more messages a stream accepts */
 	{"room", mock_rpc_set_capacity},
-	{"deadline", mock_rpc_deadline},     /* LABEL MS */
+	{"deadline", mock_rpc_set_deadline}, /* LABEL MS */
 	{"disconnect", mock_rpc_disconnect}, /* ADDRESS ERROR */
 	{"accept", mock_rpc_accept},         /* ADDRESS: answers with the caller's certificate */
 	{"methods", mock_rpc_print_methods},
@@ -665,15 +665,15 @@ static const struct transcript_command commands[] = {
 	{"enroll", do_enroll},     /* SECRET FIELDS: calls Issue with a join token */
 	{"report", do_report},     /* FIELDS: forwards a report from this manager's agents */
 
-	{"members", mock_raft_members}, /* N[,leader][,lost][,behind][,standby][,moved]… */
-	{"role", mock_raft_role},       /* announces the leader; until then, no pass runs */
-	{"hold", mock_raft_hold},       /* [off]: makes proposals and barriers wait */
-	{"commit", mock_raft_commit},   /* [ERROR]: completes the oldest waiting request */
-	{"snapshot", mock_raft_snapshot},
-	{"install", mock_raft_install},  /* restores the snapshot */
-	{"frame", mock_raft_send_frame}, /* N [ADDRESS]: sends a Raft message */
+	{"members", mock_raft_set_members}, /* N[,leader][,lost][,behind][,standby][,moved]… */
+	{"role", mock_raft_announce_role},  /* announces the leader; until then, no pass runs */
+	{"hold", mock_raft_hold},           /* [off]: makes proposals and barriers wait */
+	{"commit", mock_raft_commit},       /* [ERROR]: completes the oldest waiting request */
+	{"snapshot", mock_raft_take_snapshot},
+	{"install", mock_raft_install_snapshot}, /* restores the snapshot */
+	{"frame", mock_raft_send_frame},         /* N [ADDRESS]: sends a Raft message */
 	{"break-disk", mock_raft_break_disk},
-	{"fatal", mock_raft_fatal}, /* ERROR */
+	{"fatal", mock_raft_report_fatal}, /* ERROR */
 
 	{"write", do_write}, /* PATH TEXT */
 	{"files", do_files}, /* lists the state folder, with file modes */
@@ -759,7 +759,7 @@ static void the_manager_behaves_as_in_its_transcripts(void **state)
 	assert_int_equal(pki_new_key_and_csr(&fixture.key, &fixture.csr, NULL), 0);
 	write_file("identity/key.pem", fixture.key, strlen(fixture.key));
 	write_file("identity/ca.pem", fixture.ca, strlen(fixture.ca));
-	n_mismatches = transcripts_replay("manager", &ops);
+	n_mismatches = transcript_replay_folder("manager", &ops);
 	assert_int_equal(sw_remove_tree(folder, NULL), 0);
 	assert_int_equal(n_mismatches, 0);
 }

@@ -48,7 +48,7 @@ static void entries_keep_their_indexes_when_the_log_is_trimmed(void **state)
 	assert_int_equal(mlog_term(&l, 99), 0);
 	assert_int_equal(mlog_term(&l, 100), 100);
 	mlog_truncate_from(&l, 150);
-	assert_int_equal(mlog_last(&l), 149);
+	assert_int_equal(mlog_last_index(&l), 149);
 	assert_int_equal(l.bytes, 50 * ENTRY_SIZE);
 	for (uint64_t i = 150; i <= 300; i++)
 		mlog_append(&l, cons_entry_new(i + 1, 0, "x", 1));

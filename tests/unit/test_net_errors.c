@@ -119,12 +119,12 @@ static void netlink_failures_are_retried_or_reported(void **state)
 	assert_int_equal(rtnetlink_read(rtnl, &actual, &err), 0);
 	assert_int_equal(faults.interruptions, 0);
 	faults.recv_errno = ENOBUFS;
-	expect_error(rtnetlink_find(rtnl, "lo", &actual, &err), &err, "read from netlink");
-	assert_int_equal(rtnetlink_add(rtnl, &step, NULL, &err), 0);
+	expect_error(rtnetlink_find_link(rtnl, "lo", &actual, &err), &err, "read from netlink");
+	assert_int_equal(rtnetlink_queue_step(rtnl, &step, NULL, &err), 0);
 	expect_error(rtnetlink_flush(rtnl, &err), &err, "read from netlink");
 	faults.recv_errno = 0;
 	faults.reply_errno = EPERM;
-	expect_error(rtnetlink_find(rtnl, "lo", &actual, &err), &err, "look up interface lo");
+	expect_error(rtnetlink_find_link(rtnl, "lo", &actual, &err), &err, "look up interface lo");
 	expect_error(rtnetlink_read(rtnl, &actual, &err), &err, "read a netlink dump of type");
 	faults.reply_errno = 0;
 	plan_state_fini(&actual);

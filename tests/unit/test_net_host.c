@@ -576,7 +576,7 @@ static void run_remove(char *args)
 static void run_resolve(char *args)
 {
 	probe_query(args);
-	probe_reply(args);
+	probe_await_reply(args);
 }
 
 /* ---- transcripts ---- */
@@ -604,13 +604,13 @@ static const struct transcript_command commands[] = {
 	{"remove", run_remove},
 	{"resolve", run_resolve},
 	{"query", probe_query},
-	{"reply", probe_reply},
-	{"links", probe_links},
+	{"reply", probe_await_reply},
+	{"links", probe_list_links},
 	{"track", probe_add_flow},
 	{"flows", probe_list_flows},
 	{"listen", probe_listen},
 	{"connect", probe_connect},
-	{"read", probe_read},
+	{"read", probe_await_close},
 };
 
 static void run_line(struct transcript *t, const char *line)
@@ -679,7 +679,7 @@ static void the_host_behaves_as_in_its_transcripts(void **state)
 	(void)state;
 	assert_int_equal(unshare(CLONE_NEWNS), 0);
 	assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
-	assert_int_equal(transcripts_replay("net", &ops), 0);
+	assert_int_equal(transcript_replay_folder("net", &ops), 0);
 }
 
 int main(void)

@@ -53,12 +53,12 @@ static void fixture_init(struct fixture *f)
 	f->network.view = f->seen.view;
 	f->network.dirty = true;
 	omap_set(&f->net.networks, omap_id(NETWORK_ID), &f->network);
-	f->order = sync_new("/run/x", "x");
+	f->order = sync_order_new("/run/x", "x");
 }
 
 static void fixture_fini(struct fixture *f)
 {
-	sync_free(f->order);
+	sync_order_free(f->order);
 	omap_fini(&f->net.networks);
 	omap_fini(&f->net.removals);
 	view_free(f->seen.view);
@@ -167,9 +167,9 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	fixture_init(&f);
 	omap_set(&f.net.networks, omap_id(NETWORK_ID + 1), &without_view);
 	omap_set(&f.net.sandboxes, omap_id(1), &sandbox);
-	assert_int_equal(sandbox_views(&f.net, 1, views, 3), 1);
+	assert_int_equal(sandbox_get_views(&f.net, 1, views, 3), 1);
 	assert_ptr_equal(views[0], f.seen.view);
-	assert_int_equal(sandbox_views(&f.net, 2, views, 3), 0);
+	assert_int_equal(sandbox_get_views(&f.net, 2, views, 3), 0);
 	sandbox.n_networks = 1;
 	assert_false(sandbox_can_be_applied(&f.net, &sandbox));
 	assert_false(network_awaits_removal(&f.net, &without_view));
@@ -234,7 +234,7 @@ static void freeing_an_order_closes_no_descriptors(void **state)
 	(void)state;
 	sw_grow(order->to_close.fds, order->to_close.cap, 1);
 	order->to_close.fds[order->to_close.n++] = fd;
-	sync_free(order);
+	sync_order_free(order);
 	assert_int_equal(close(fd), 0);
 }
 
@@ -244,7 +244,8 @@ static void many_sandboxes_are_created_in_several_batches(void **state)
 	enum { SANDBOXES = 20, BATCH_SIZE = 16 };
 	struct net net = {0};
 	struct sandbox sandboxes[SANDBOXES];
-	struct sync_order *first = sync_new("/run/x", "x"), *second = sync_new("/run/x", "x");
+	struct sync_order *first = sync_order_new("/run/x", "x"),
+			  *second = sync_order_new("/run/x", "x");
 
 	(void)state;
 	for (uint64_t i = 0; i < SANDBOXES; i++) {
@@ -261,8 +262,8 @@ static void many_sandboxes_are_created_in_several_batches(void **state)
 	order_add_sandboxes(&net, second);
 	assert_int_equal(second->n_sandboxes, SANDBOXES - BATCH_SIZE);
 	assert_false(net.dirty);
-	sync_free(first);
-	sync_free(second);
+	sync_order_free(first);
+	sync_order_free(second);
 	omap_fini(&net.sandboxes);
 }
 
@@ -408,7 +409,7 @@ static void feed_service(struct seen_view *s)
  */
 static bool update_balancer(struct fixture *f, struct sandbox *sandbox, int code)
 {
-	struct sync_order *order = sync_new("/run/x", "x");
+	struct sync_order *order = sync_order_new("/run/x", "x");
 	bool written;
 
 	order_add_lb(&f->net, sandbox, order);
@@ -421,7 +422,7 @@ static bool update_balancer(struct fixture *f, struct sandbox *sandbox, int code
 	assert_int_equal(sandbox->nft_generation, code == 0 ? 7 : 0);
 	net_lb_trim_history(&f->net);
 	assert_int_equal(f->net.retry_rules, code != 0);
-	sync_free(order);
+	sync_order_free(order);
 	return written;
 }
 
@@ -545,7 +546,7 @@ static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked
 	(void)state;
 	fixture_init_with_gate(&f, "/nonexistent", &reported);
 	for (size_t i = 0; i < SW_COUNT(rounds); i++) {
-		struct sync_order *order = sync_new("/run/x", "x");
+		struct sync_order *order = sync_order_new("/run/x", "x");
 
 		order_add_gate(&f.net, order);
 		assert_int_equal(order->gate.takeover_text != NULL, rounds[i].takeover);
@@ -557,7 +558,7 @@ static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked
 		gate_record_result(&f.net, order);
 		assert_int_equal(reported, rounds[i].reported);
 		assert_true(f.net.gate_taken_over);
-		sync_free(order);
+		sync_order_free(order);
 	}
 	gate_free(f.net.gate);
 	fixture_fini(&f);
@@ -568,7 +569,7 @@ static void open_ports_are_saved_for_the_next_run(void **state)
 	char folder[] = "/tmp/net-order-XXXXXX";
 	sw_autofree char *path = sw_asprintf("%s/ingress", mkdtemp(folder)), *data = NULL;
 	struct net next_run = {.run_dir = folder, .closing = true};
-	struct sync_order *unchanged = sync_new("/run/x", "x");
+	struct sync_order *unchanged = sync_order_new("/run/x", "x");
 	Pb__NetworkView *saved;
 	struct fixture f;
 	size_t size;
@@ -590,7 +591,7 @@ static void open_ports_are_saved_for_the_next_run(void **state)
 	assert_false(next_run.gate_from_saved_state);
 	gate_remove_saved(&next_run);
 	assert_int_equal(rmdir(folder), 0);
-	sync_free(unchanged);
+	sync_order_free(unchanged);
 	gate_free(f.net.gate);
 	fixture_fini(&f);
 }
@@ -710,7 +711,7 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 	(void)state;
 	fixture_init_with_gate(&f, "/nonexistent", &reported);
 	for (size_t i = 0; i < SW_COUNT(rounds); i++) {
-		struct sync_order *order = sync_new("/run/x", "x");
+		struct sync_order *order = sync_order_new("/run/x", "x");
 
 		order_add_gate(&f.net, order);
 		assert_int_equal(order->n_ingress, 1);
@@ -725,7 +726,7 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 		gate_record_result(&f.net, order);
 		assert_int_equal(reported, rounds[i].reported);
 		assert_int_equal(f.net.retry_rules, rounds[i].code != 0);
-		sync_free(order);
+		sync_order_free(order);
 	}
 	gate_free(f.net.gate);
 	fixture_fini(&f);

@@ -44,8 +44,8 @@ const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after_
 	return after_id < PB__NETWORK_ID__NETWORK_INGRESS + 2 ? &network : NULL;
 }
 
-struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint64_t task_id,
-						 struct sw_error *err)
+struct rt_container *tasks_created_or_running_container(const struct tasks *tasks, uint64_t task_id,
+							struct sw_error *err)
 {
 	(void)tasks;
 	if (task_id == STANDALONE_TASK)
@@ -91,8 +91,8 @@ static const struct rpc_method server_methods[] = {
 	{"/test.T/List", &pb__containers_request__descriptor, &pb__containers_reply__descriptor,
 	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, containers_on_list},
 	{"/test.T/Act", &pb__container_act_request__descriptor,
-	 &pb__container_act_reply__descriptor, RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_ANY_MANAGER,
-	 containers_on_action},
+	 &pb__container_act_reply__descriptor, RPC_SERVER_STREAM, AUTHENTICATED_ROLES,
+	 RPC_ANY_MANAGER, containers_on_action},
 	{"/test.T/Events", &pb__container_events_request__descriptor, &pb__watch_event__descriptor,
 	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, journal_on_events},
 	{"/test.T/Probe", &pb__probe_request__descriptor, &pb__probe_reply__descriptor, RPC_UNARY,

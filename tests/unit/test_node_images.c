@@ -460,7 +460,7 @@ static void image_calls_behave_as_in_their_transcripts(void **state)
 	static const struct transcript_ops ops = {.begin = begin_file, .run = run_line};
 
 	(void)state;
-	assert_int_equal(transcripts_replay("node", &ops), 0);
+	assert_int_equal(transcript_replay_folder("node", &ops), 0);
 }
 
 static void start_server(void)

@@ -130,7 +130,7 @@ static void cluster_settings_have_exact_limits(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		cluster_set_defaults(&c);
-		assert_int_equal(c.task_history_limit, CLUSTER_TASK_HISTORY);
+		assert_int_equal(c.task_history_limit, CLUSTER_DEFAULT_TASK_HISTORY);
 		msg_text_edit(&c, cases[i][0]);
 		assert_int_equal(cluster_check(&c, NULL), 0);
 		assert_int_equal(cluster_heartbeat_ms(&c), c.heartbeat_ms);
@@ -182,7 +182,7 @@ static void containers_are_sorted_newest_first_and_then_by_id(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(sorted); i++)
 		for (size_t k = 0; k < SW_COUNT(sorted); k++)
-			assert_int_equal(container_newest_first(&sorted[i], &sorted[k]),
+			assert_int_equal(container_compare_newest_first(&sorted[i], &sorted[k]),
 					 (i > k) - (i < k));
 	for (size_t i = 0; i < SW_COUNT(sorted); i++)
 		msg_free(&sorted[i]->base);
@@ -199,7 +199,7 @@ static void only_the_containers_of_services_get_swarm_labels(void **state)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1000);
 
 	(void)state;
-	container_labels(c, &in_service->labels, &in_service->n_labels);
+	container_add_labels(c, &in_service->labels, &in_service->n_labels);
 	for (size_t i = 2; i < in_service->n_labels; i++)
 		sw_buf_addf(&b, "%s=%s ",
 			    sw_skip_prefix(in_service->labels[i]->key, "com.docker.swarm.") ?: "",
@@ -208,7 +208,7 @@ static void only_the_containers_of_services_get_swarm_labels(void **state)
 			    "task= task.id=0000000000001 task.name=web.0000000000002.0000000000001 "
 			    "node.id=0000000000002 service.id=0000000000003 service.name=web ");
 	msg_text_edit(c, "revision { task { standalone { } } }");
-	container_labels(c, &standalone->labels, &standalone->n_labels);
+	container_add_labels(c, &standalone->labels, &standalone->n_labels);
 	expect_message(standalone, "labels { key: \"a\" } labels { key: \"b\" }");
 }
 

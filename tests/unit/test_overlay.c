@@ -327,13 +327,13 @@ static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(voi
 
 	put_task(f, 1, WEB, "shop_web", 0x0a00000a, false);
 	between = lb_generation(f->lb);
-	lb_stale_flows(f->lb, before, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, before, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_false(flows[0].all_protocols);
 	assert_int_equal(flows[0].backend, 0x0a00000a);
 	n = 0;
 	remove_task(f, 1);
-	lb_stale_flows(f->lb, between, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, between, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_true(flows[0].all_protocols);
 	free(flows);
@@ -365,7 +365,7 @@ static void all_connections_to_a_node_are_dropped_when_it_goes_down(void **state
 	node.down = true;
 	feed_peer(&f->seen, &node);
 	refresh_lb(f);
-	lb_stale_flows(f->lb, before, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, before, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_true(flows[0].all_protocols);
 	assert_int_equal(flows[0].backend, 0x0a00000d);
@@ -393,11 +393,11 @@ static void stale_flows_are_recorded_once(void **state)
 		remove_task(f, 1);
 		put_task(f, 1, WEB, "shop_web", 0x0a00000a, true);
 	}
-	lb_stale_flows(f->lb, before, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, before, &flows, &n, &cap);
 	assert_int_equal(n, 2);
 	assert_true(flows[0].all_protocols != flows[1].all_protocols);
 	n = 0;
-	lb_stale_flows(f->lb, lb_generation(f->lb), &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, lb_generation(f->lb), &flows, &n, &cap);
 	assert_int_equal(n, 0);
 	free(flows);
 }
@@ -427,7 +427,7 @@ static void a_sandbox_that_missed_trimmed_changes_gets_the_whole_table(void **st
 	assert_string_equal(rules, whole);
 	assert_non_null(strstr(rules, "dnat to 10.0.0.11\n"));
 	assert_null(strstr(strstr(rules, "dnat to") + 1, "dnat to")); /* and no second dnat rule */
-	lb_stale_flows(f->lb, before, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, before, &flows, &n, &cap);
 	assert_int_equal(n, 0);
 }
 

@@ -58,11 +58,12 @@ static void a_chunk_opens_only_at_its_position_and_with_its_salt(void **state)
 	uint8_t plain[4] = "text", sealed[4 + PASSPHRASE_TAG_SIZE];
 
 	(void)state;
-	passphrase_seal(key, 1, false, plain, 4, sealed);
-	assert_false(passphrase_open(key, 257, false, sealed, 4, plain)); /* wrong index */
-	assert_false(passphrase_open(key, 1, true, sealed, 4, plain)); /* wrongly marked as last */
-	assert_false(passphrase_open(other_salt_key, 1, false, sealed, 4, plain));
-	assert_true(passphrase_open(key, 1, false, sealed, 4, plain));
+	passphrase_encrypt(key, 1, false, plain, 4, sealed);
+	assert_false(passphrase_decrypt(key, 257, false, sealed, 4, plain)); /* wrong index */
+	assert_false(
+		passphrase_decrypt(key, 1, true, sealed, 4, plain)); /* wrongly marked as last */
+	assert_false(passphrase_decrypt(other_salt_key, 1, false, sealed, 4, plain));
+	assert_true(passphrase_decrypt(key, 1, false, sealed, 4, plain));
 	assert_memory_equal(plain, "text", 4);
 	passphrase_key_free(key);
 	passphrase_key_free(other_salt_key);

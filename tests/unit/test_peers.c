@@ -265,11 +265,11 @@ static void an_image_is_served_only_to_nodes_that_the_manager_approves(void **st
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
-	rpc_unary(w->channel, &peer_methods[0], &request.base, LIMIT_MS, client_on_image, w);
+	rpc_unary(w->channel, &peer_methods[0], &request.base, TEST_TIMEOUT_MS, client_on_image, w);
 	run_until(w, &w->client_ends, 1);
 	assert_int_equal(w->client_status.code, SW_ENOTFOUND);
 	fixture.authorized = true;
-	rpc_unary(w->channel, &peer_methods[0], &request.base, LIMIT_MS, client_on_image, w);
+	rpc_unary(w->channel, &peer_methods[0], &request.base, TEST_TIMEOUT_MS, client_on_image, w);
 	run_until(w, &w->client_ends, 2);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, strlen(config));

@@ -132,7 +132,7 @@ static void read_only_binds_are_read_only(void **state)
 		mounts[i].read_only = i == 0;
 	}
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
-	if (rt_prepare(&args, &overlay_options, &err) != 0)
+	if (rt_prepare_bundle(&args, &overlay_options, &err) != 0)
 		fail_msg("%s", err.msg);
 	config = json_load_file(config_path, 0, NULL);
 	assert_string_equal(mount_mode(config, "/read-only"), "ro");
@@ -211,11 +211,11 @@ static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state
 	layered.layer_dirs = layers;
 	task.container = &container;
 	container.user = (char *)"app";
-	assert_int_equal(rt_prepare(&args, &overlay_options, &err), 0);
+	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), 0);
 	assert_int_equal(img_store_layer_info(image_store, upper.diff_id, &layers[1], NULL, &err),
 			 0);
 	free(take_ptr(&overlay_options));
-	assert_int_equal(rt_prepare(&args, &overlay_options, &err), SW_EINVAL);
+	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), SW_EINVAL);
 	free(layers[0]);
 	free(layers[1]);
 }
@@ -227,7 +227,7 @@ static bool new_volume_is_filled(const struct rt_prepare_args *args, Pb__Mount *
 	struct sw_error err;
 
 	m->source = (char *)name;
-	if (rt_prepare(args, &overlay_options, &err) != 0)
+	if (rt_prepare_bundle(args, &overlay_options, &err) != 0)
 		fail_msg("%s", err.msg);
 	assert_int_equal(vol_use(args->volumes, name, NULL, "test", &path, &err), 0);
 	return !vol_is_empty(path);
@@ -328,14 +328,14 @@ static void secrets_are_read_only_and_have_the_requested_owner_and_mode(void **s
 	(void)state;
 	task.container = &container;
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
-	assert_int_equal(rt_prepare(&args, &overlay_options, &err), 0);
+	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), 0);
 	assert_owner_and_mode(files_dir, ".", 0, 0, S_IFDIR | 0700);
 	assert_owner_and_mode(files_dir, "0", 5, 6, S_IFREG | 0440);
 	config = json_load_file(config_path, 0, NULL);
 	assert_string_equal(mount_mode(config, secret.path), "ro");
 	json_decref(config);
 	secret.path = "relative";
-	assert_int_equal(rt_prepare(&args, &overlay_options, &err), SW_EINVAL);
+	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "file target \"relative\" is not absolute");
 }
 
@@ -357,14 +357,14 @@ static void the_layers_of_an_image_must_fit_in_one_mount(void **state)
 	(void)state;
 	task.container = &container;
 	layered.layer_dirs = (char *[]){long_name, NULL};
-	assert_int_equal(rt_prepare(&args, &overlay_options, NULL), SW_ETOOBIG);
+	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, NULL), SW_ETOOBIG);
 	layered.layer_dirs = (char *[]){"/bottom", "/top", NULL};
-	assert_int_equal(rt_prepare(&args, &overlay_options, NULL), 0);
+	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, NULL), 0);
 	assert_non_null(strstr(overlay_options, "lowerdir=/top:/bottom,"));
 	free(take_ptr(&overlay_options));
 	/* An overlay needs a lower folder even if the image has no layers. */
 	layered.layer_dirs = NULL;
-	assert_int_equal(rt_prepare(&args, &overlay_options, NULL), 0);
+	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, NULL), 0);
 	expected = sw_asprintf(
 		"index=off,metacopy=off,lowerdir=%s/empty,upperdir=%s/upper,workdir=%s/work", dir,
 		dir, dir);
@@ -445,7 +445,7 @@ static void hosts_and_resolver_files_are_mounted_only_if_the_spec_has_them(void 
 
 		task.container = &container;
 		assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
-		assert_int_equal(rt_prepare(&args, &overlay_options, &err), 0);
+		assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), 0);
 		config = json_load_file(config_path, 0, NULL);
 		assert_string_equal(mount_mode(config, "/etc/hosts"),
 				    spec.hosts != NULL ? "rw" : "none");

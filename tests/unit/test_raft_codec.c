@@ -38,7 +38,7 @@
  * "m".
  */
 static const uint8_t one_voter[24] = {1, 1, [9] = 1, [17] = 'm', 0, 1};
-static uint8_t zeros[CONS_MAX_ENTRY + 1];
+static uint8_t zeros[CONS_MAX_ENTRY_BYTES + 1];
 
 /*
  * Decodes a frame and returns the status. If the frame is valid, checks that re-encoding it yields
@@ -93,7 +93,7 @@ static void only_complete_frames_of_our_version_are_accepted(void **state)
 
 static void an_entry_of_the_maximum_size_is_accepted(void **state)
 {
-	const struct cons_frame frame = APPEND(3, 2, 5, zeros, CONS_MAX_ENTRY, CONS_COMMAND);
+	const struct cons_frame frame = APPEND(3, 2, 5, zeros, CONS_MAX_ENTRY_BYTES, CONS_COMMAND);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONS_FRAME_MAX);
 
 	(void)state;
@@ -160,7 +160,7 @@ static void damaged_configurations_are_refused(void **state)
 		{21, 1}, /* a duplicate ID */
 		{32, 3}, /* an unknown role */
 	};
-	uint8_t conf[2 * CONF_MAX] = {0};
+	uint8_t conf[2 * MAX_RAFT_CONF_SIZE] = {0};
 	char roles[CONS_MEMBERS_MAX + 2] = "";
 
 	(void)state;

@@ -128,14 +128,14 @@ static void append_entries(uint64_t first_index, const char *letters)
  */
 static void queue_snapshot(bool received)
 {
-	struct cons_meta meta = {.index = 10, .term = 3, .conf_index = 2};
+	struct cons_snapshot_meta meta = {.index = 10, .term = 3, .conf_index = 2};
 
 	meta.conf = cons_core_initial_conf(1, "m1", &meta.conf_len);
 	if (received)
 		cons_disk_snapshot_install(fixture.disk, 10, &meta, (const uint8_t *)"S", 1);
 	else
 		cons_disk_snapshot_commit(fixture.disk, 10, &meta, 9);
-	cons_meta_fini(&meta);
+	cons_snapshot_meta_fini(&meta);
 }
 
 /*
@@ -219,7 +219,7 @@ static void space_is_reserved_for_the_log(void **state)
 
 static void a_large_received_snapshot_is_written_completely(void **state)
 {
-	struct cons_meta meta = {.index = 10, .term = 3, .conf_index = 2};
+	struct cons_snapshot_meta meta = {.index = 10, .term = 3, .conf_index = 2};
 	sw_autofree uint8_t *data = sw_alloc(MIB + 1);
 	uint64_t deadline_ms = sw_mono_ms() + 60000;
 
@@ -228,7 +228,7 @@ static void a_large_received_snapshot_is_written_completely(void **state)
 	data[MIB] = 'z';
 	meta.conf = cons_core_initial_conf(1, "m1", &meta.conf_len);
 	cons_disk_snapshot_install(fixture.disk, 4, &meta, data, MIB + 1);
-	cons_meta_fini(&meta);
+	cons_snapshot_meta_fini(&meta);
 	while (cons_disk_durable_seq(fixture.disk) != 4 && sw_mono_ms() < deadline_ms)
 		usleep(1000);
 	assert_int_equal(cons_disk_durable_seq(fixture.disk), 4);
@@ -690,15 +690,15 @@ static void startup_and_recovery_fail_if_the_state_machine_refuses_the_snapshot(
 
 static void a_barrier_waits_for_earlier_writes_and_entries_are_limited_in_size(void **state)
 {
-	sw_autofree uint8_t *large = sw_alloc(CONS_MAX_ENTRY + 1);
+	sw_autofree uint8_t *large = sw_alloc(CONS_MAX_ENTRY_BYTES + 1);
 	int answer = PENDING;
 
 	(void)state;
 	start_leader();
 	*large = 'a';
-	cons_propose(fixture.member, large, CONS_MAX_ENTRY + 1, request_on_answer, &answer);
+	cons_propose(fixture.member, large, CONS_MAX_ENTRY_BYTES + 1, request_on_answer, &answer);
 	expect_answer(&answer, SW_ETOOBIG);
-	cons_propose(fixture.member, large, CONS_MAX_ENTRY, NULL, NULL);
+	cons_propose(fixture.member, large, CONS_MAX_ENTRY_BYTES, NULL, NULL);
 	cons_propose(fixture.member, (const uint8_t *)"b", 1, NULL, NULL);
 	cons_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, 0);

@@ -31,7 +31,7 @@ struct fixture {
 	uv_loop_t loop;
 	char dir[40];
 	struct img_store *store;
-	struct receive *receive;
+	struct receiver *receive;
 	unsigned ready_calls;
 	struct sw_error err;
 };
@@ -77,7 +77,7 @@ static int setup(void **state)
 	if (mkdtemp(f->dir) == NULL || uv_loop_init(&f->loop) != 0 ||
 	    img_store_open(f->dir, &f->store, &f->err) != 0)
 		return -1;
-	f->receive = receive_new(&f->loop, f->store, NULL, 1, receive_on_ready, f);
+	f->receive = receiver_new(&f->loop, f->store, NULL, 1, receive_on_ready, f);
 	return 0;
 }
 
@@ -86,7 +86,7 @@ static int teardown(void **state)
 	struct fixture *f = *state;
 
 	if (f->receive != NULL)
-		receive_free(f->receive);
+		receiver_free(f->receive);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	img_store_close(f->store);
@@ -179,12 +179,12 @@ static void files_that_arrive_during_a_write_are_not_lost(void **state)
 		send_file(f, i);
 	assert_false(stream.paused);
 	run_jobs(f);
-	receive_writable(f->receive);
+	receiver_on_writable(f->receive);
 	assert_int_equal(receive_file(f->receive, &(Pb__BuildFile)PB__BUILD_FILE__INIT, NULL),
 			 SW_EINVAL);
 	assert_int_equal(f->ready_calls, 1);
 	assert_int_equal(f->err.code, 0);
-	receive_take_contexts(f->receive, &context);
+	receiver_take_contexts(f->receive, &context);
 	assert_int_equal(bld_context_read_file(context, "three", 100, &text, &n, &f->err), 0);
 	assert_int_equal(n, 5);
 	bld_context_free(context);
@@ -216,8 +216,8 @@ static void each_context_gets_its_own_files(void **state)
 {
 	struct fixture *f = *state;
 
-	receive_free(f->receive);
-	f->receive = receive_new(&f->loop, f->store, NULL, 2, receive_on_ready, f);
+	receiver_free(f->receive);
+	f->receive = receiver_new(&f->loop, f->store, NULL, 2, receive_on_ready, f);
 	assert_int_equal(send_entry(f, 2, first_data, first_data.len, false), SW_EINVAL);
 	assert_int_equal(send_entry(f, 0, first_data, first_data.len, false), 0);
 	assert_int_equal(send_entry(f, 1, second_data, second_data.len, true), 0);
@@ -241,10 +241,10 @@ static void file_requests_wait_until_the_stream_is_writable(void **state)
 	send_all_entries(f);
 	assert_false(stream.requests_complete);
 	stream.reject_last = true;
-	receive_writable(f->receive);
+	receiver_on_writable(f->receive);
 	assert_false(stream.requests_complete);
 	stream.reject_last = false;
-	receive_writable(f->receive);
+	receiver_on_writable(f->receive);
 	assert_true(stream.requests_complete);
 	assert_int_equal(stream.n_requested, N_FILES);
 }
@@ -265,7 +265,7 @@ static void a_receiver_that_is_freed_during_a_job_reports_nothing(void **state)
 	struct fixture *f = *state;
 
 	assert_int_equal(send_entry(f, 0, first_data, first_data.len, true), 0);
-	receive_free(take_ptr(&f->receive));
+	receiver_free(take_ptr(&f->receive));
 	run_jobs(f);
 	assert_false(stream.requests_complete);
 	assert_int_equal(f->ready_calls, 0);
@@ -277,7 +277,7 @@ static void a_sender_that_stops_early_gets_an_error(void **state)
 
 	send_all_entries(f);
 	send_file(f, 0);
-	receive_finish(f->receive);
+	receiver_end_input(f->receive);
 	assert_int_equal(f->ready_calls, 0); /* the file is still being written */
 	run_jobs(f);
 	assert_int_equal(f->ready_calls, 1);

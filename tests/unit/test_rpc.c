@@ -262,7 +262,7 @@ static void the_earliest_deadline_expires_first(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	call(w, &methods[SLOW], "", 10 * LIMIT_MS);
+	call(w, &methods[SLOW], "", 10 * TEST_TIMEOUT_MS);
 	call(w, &methods[SLOW], "", 50);
 	run_until(w, &w->client_ends, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
@@ -400,7 +400,7 @@ static void reconnection_attempts_back_off(void **state)
 	run_until(w, &accepted, 3);
 	uv_close((uv_handle_t *)listener, handle_on_close);
 	/* The delays are 100 and 200 ms; jitter shortens them by at most 25%. */
-	assert_in_range(sw_mono_ms() - start_ms, 225, LIMIT_MS);
+	assert_in_range(sw_mono_ms() - start_ms, 225, TEST_TIMEOUT_MS);
 }
 
 static void a_closing_server_lets_calls_finish(void **state)
@@ -624,7 +624,7 @@ static void an_undecodable_request_is_blamed_on_the_caller(void **state)
 
 	m.in = wrong_type.base.descriptor;
 	wrong_type.node_id = 1;
-	rpc_unary(w->channel, &m, &wrong_type.base, LIMIT_MS, caller_on_reply, w);
+	rpc_unary(w->channel, &m, &wrong_type.base, TEST_TIMEOUT_MS, caller_on_reply, w);
 	run_until(w, &w->client_ends, 1);
 	assert_int_equal(w->client_status.code, SW_EINVAL);
 	assert_int_equal(w->calls, 0);

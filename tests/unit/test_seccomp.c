@@ -42,5 +42,6 @@ static void list_syscalls(struct transcript *t, const char *cap)
 
 int main(void)
 {
-	return transcripts_replay("seccomp", &(struct transcript_ops){.run = list_syscalls}) != 0;
+	return transcript_replay_folder("seccomp",
+					&(struct transcript_ops){.run = list_syscalls}) != 0;
 }

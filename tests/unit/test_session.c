@@ -117,7 +117,8 @@ static void manager_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, 
 
 static const struct rpc_method manager_methods[] = {
 	{"/swarm.v1.Dispatch/Session", &pb__agent_message__descriptor,
-	 &pb__manager_message__descriptor, RPC_BIDI, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, manager_on_session},
+	 &pb__manager_message__descriptor, RPC_BIDI, AUTHENTICATED_ROLES, RPC_ANY_MANAGER,
+	 manager_on_session},
 	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
 	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, manager_on_issue},
 	{0},

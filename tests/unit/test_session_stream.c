@@ -173,7 +173,7 @@ static void heartbeats_are_sent_twice_per_period(void **state)
 	(void)state;
 	attach();
 	for (unsigned n = 0; n < 2; n++) {
-		advance(CLUSTER_HEARTBEAT_MS / 2 - 1);
+		advance(CLUSTER_DEFAULT_HEARTBEAT_MS / 2 - 1);
 		assert_int_equal(f->heartbeats, n);
 		advance(1);
 		assert_int_equal(f->heartbeats, n + 1);

@@ -75,7 +75,7 @@ static void preparing_a_container_opens_no_special_file(void **state)
 	(void)state;
 	skip_unless_inotify_ignores_o_path();
 	task.container = &c;
-	assert_int_equal(rt_prepare(&args, &overlay, &err), 0);
+	assert_int_equal(rt_prepare_bundle(&args, &overlay, &err), 0);
 	assert_false(was_opened());
 }
 

@@ -149,7 +149,8 @@ static void files_load_as_in_their_transcripts(void **state)
 {
 	(void)state;
 	assert_int_equal(
-		transcripts_replay("stack_files", &(struct transcript_ops){.run = run_line}), 0);
+		transcript_replay_folder("stack_files", &(struct transcript_ops){.run = run_line}),
+		0);
 }
 
 static const char binary_secret[] = "a\0$b\r\n";

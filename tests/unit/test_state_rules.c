@@ -135,7 +135,7 @@ static void a_pass_that_breaks_a_rule_is_dropped(void **state)
 	msg_set_str(&n->spec->name, "odd");
 	store_tx_create(tx, PB__KIND__KIND_NETWORK, n);
 	assert_int_equal(commit(w, tx), 0);
-	assert_null(leader_step(w->leader, wall_ms(w), w->now_ms));
+	assert_null(leader_compute_pass(w->leader, wall_ms(w), w->now_ms));
 	assert_non_null(leader_bug(w->leader));
 	assert_int_equal(leader_bug(w->leader)->id, 77);
 	assert_false(leader_has_work(w->leader)); /* the pass is not retried immediately */

@@ -290,14 +290,14 @@ static void no_connection_is_refused_while_load_balancing_rules_change(void **st
 	for (uint32_t i = 1; i <= 3; i++) {
 		run("ip address add 10.9.1.%u/32 dev lo", i + 1);
 		f->servers[f->n_servers++] = helper_start(false, serve);
-		start_serving_at(&f->servers[i - 1], addr_mapped(VIP + i), PORT);
+		start_serving_at(&f->servers[i - 1], addr_to_v4_mapped(VIP + i), PORT);
 		put_task(&v.seen, WEB, i, VIP + i, false);
 	}
 	f->client = helper_start(false, connect_repeatedly);
 	apply_backends(f, &v, 1);
-	expect_no_failures(f, addr_mapped(VIP), PORT, toggle_one_backend, &v);
-	expect_no_failures(f, addr_mapped(VIP), PORT, toggle_two_backends, &v);
-	expect_no_failures(f, addr_mapped(VIP), PORT, change_other_service, &v);
+	expect_no_failures(f, addr_to_v4_mapped(VIP), PORT, toggle_one_backend, &v);
+	expect_no_failures(f, addr_to_v4_mapped(VIP), PORT, toggle_two_backends, &v);
+	expect_no_failures(f, addr_to_v4_mapped(VIP), PORT, change_other_service, &v);
 	lb_free(v.lb);
 	view_free(v.seen.view);
 }
@@ -380,7 +380,7 @@ static void move_port(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
-	put_port_owner(&g->seen, WEB + round % 2);
+	put_tcp_port_owner(&g->seen, WEB + round % 2);
 	put_task(&g->seen, OTHER, 4, 0, false);
 	apply_gate(f, g, round);
 }
@@ -390,7 +390,7 @@ static void replace_port_owner(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
-	put_port_owner(&g->seen, WEB + round % 2);
+	put_tcp_port_owner(&g->seen, WEB + round % 2);
 	feed_service_removal(&g->seen, WEB + (round + 1) % 2);
 	for (uint64_t i = 1; i <= 4; i++)
 		put_task(&g->seen, WEB + round % 2, i, 0, false);
@@ -435,7 +435,8 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 	for (uint64_t i = 1; i <= 3; i++)
 		put_task(&g.seen, WEB, i, 0, false);
 	apply_gate(f, &g, 0);
-	expect_no_failures(f, addr_mapped(plan_identity_address(SELF)), PUBLISHED, c->change, &g);
+	expect_no_failures(f, addr_to_v4_mapped(plan_identity_address(SELF)), PUBLISHED, c->change,
+			   &g);
 	expect_no_failures(f, addr_to_ipv6(plan_identity_address(SELF)), PUBLISHED, c->change, &g);
 	gate_world_fini(&g);
 }
@@ -482,11 +483,11 @@ static void no_connection_is_refused_while_host_ports_change(void **state)
 	run("ip address add 10.9.1.1/32 dev lo");
 	run("ip address add 198.18.0.%d/32 dev lo", SELF);
 	f->servers[f->n_servers++] = helper_start(false, serve);
-	start_serving_at(&f->servers[0], addr_mapped(plan_identity_address(SELF)), PUBLISHED);
+	start_serving_at(&f->servers[0], addr_to_v4_mapped(plan_identity_address(SELF)), PUBLISHED);
 	f->client = helper_start(false, connect_repeatedly);
 	change_host_ports(f, NULL, 0);
-	expect_no_failures(f, addr_mapped(VIP), PUBLISHED, change_host_ports, f);
-	expect_no_failures(f, addr_mapped(VIP), PUBLISHED, recreate_host_rules, f);
+	expect_no_failures(f, addr_to_v4_mapped(VIP), PUBLISHED, change_host_ports, f);
+	expect_no_failures(f, addr_to_v4_mapped(VIP), PUBLISHED, recreate_host_rules, f);
 }
 
 int main(void)

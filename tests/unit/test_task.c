@@ -843,7 +843,7 @@ static void a_standalone_container_runs_only_on_request(void **state)
 	assert_int_equal(tasks_stop(fixture->tasks, 5, 0, -1, false, &err), 0);
 	expect_calls("kill stop");
 	exit_container(c, 0);
-	assert_null(tasks_inspectable_container(fixture->tasks, 5, &err));
+	assert_null(tasks_created_or_running_container(fixture->tasks, 5, &err));
 	assert_false(c->task->desired_running);
 	/* This stop also requests a restart. */
 	assert_int_equal(tasks_stop(fixture->tasks, 5, 0, -1, true, &err), 0);

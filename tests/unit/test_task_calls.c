@@ -70,8 +70,8 @@ struct rt_container *tasks_running_container(const struct tasks *t, uint64_t tas
 	return (struct rt_container *)container;
 }
 
-struct rt_container *tasks_inspectable_container(const struct tasks *t, uint64_t task_id,
-						 struct sw_error *err)
+struct rt_container *tasks_created_or_running_container(const struct tasks *t, uint64_t task_id,
+							struct sw_error *err)
 {
 	return tasks_running_container(t, task_id, err);
 }
@@ -143,7 +143,7 @@ void rt_process_stop(struct rt_process *p, uint64_t grace_ms)
 	script_print("stop within %d ms", (int)grace_ms);
 }
 
-int rt_attach_input(const struct rt_container *c)
+int rt_attach_open_input(const struct rt_container *c)
 {
 	int fds[2];
 

@@ -18,8 +18,8 @@ static const char *error_text; /* if set, swarm-tar prints this to stderr and fa
 static int fatal_signal;       /* if set, swarm-tar is killed by this signal */
 static size_t archive_size;    /* the number of bytes that swarm-tar writes */
 
-struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint64_t task_id,
-						 struct sw_error *err)
+struct rt_container *tasks_created_or_running_container(const struct tasks *tasks, uint64_t task_id,
+							struct sw_error *err)
 {
 	(void)tasks, (void)task_id, (void)err;
 	return (struct rt_container *)&error_text; /* any non-NULL pointer will do */
@@ -43,7 +43,7 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 	*ret = fork();
 	if (*ret != 0)
 		return 0;
-	alarm(LIMIT_MS / 1000); /* in case the test fails and the writes block forever */
+	alarm(TEST_TIMEOUT_MS / 1000); /* in case the test fails and the writes block forever */
 	for (size_t total = 0; total < archive_size;) {
 		static const char block[65536];
 		size_t remaining = archive_size - total;

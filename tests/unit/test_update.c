@@ -473,7 +473,7 @@ static void report_new_task_status(struct world *w, Pb__TaskState state, uint32_
 	w->now_ms += 300; /* the leader batches reports of restarts */
 	for (uint64_t id = 1; id <= NODES; id++)
 		leader_record_heartbeat(w->leader, id, w->now_ms);
-	while ((tx = leader_step(w->leader, wall_ms(w), w->now_ms)) != NULL)
+	while ((tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms)) != NULL)
 		leader_finish_pass(w->leader, commit(w, tx));
 }
 

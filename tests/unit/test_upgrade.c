@@ -97,8 +97,8 @@ static void the_leader_wakes_up_when_the_level_is_due_to_rise(void **state)
 	assert_int_equal(leader_due_in(w->leader, due_ms - 60000, w->now_ms), ALIVE_MAX_GAP_MS);
 	assert_int_equal(leader_due_in(w->leader, due_ms - 7, w->now_ms), 7);
 	assert_int_equal(leader_due_in(w->leader, due_ms + 1, w->now_ms), 0);
-	assert_null(leader_step(w->leader, due_ms - 1, w->now_ms));
-	tx = leader_step(w->leader, due_ms, w->now_ms);
+	assert_null(leader_compute_pass(w->leader, due_ms - 1, w->now_ms));
+	tx = leader_compute_pass(w->leader, due_ms, w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(cluster_level(w), NEW_LEVEL);

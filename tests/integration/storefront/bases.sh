@@ -8,9 +8,9 @@ make_base_context() { # DIR TAR: creates the build context for an image with TAR
 	printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin\nCMD ["/bin/sh"]\n' >"$1/Dockerfile"
 }
 
-# storefront_bases DIR: creates build contexts for the base images "node", "cc" and "small".
+# make_storefront_bases DIR: creates build contexts for the base images "node", "cc" and "small".
 # Packages are fetched only once.
-storefront_bases() {
+make_storefront_bases() {
 	local tars=$top/build/lab-bases
 	make_debian_tar "$tars/node.tar" npm dash coreutils &&
 		make_debian_tar "$tars/cc.tar" gcc libc6-dev make dash coreutils || return 1
