@@ -508,7 +508,7 @@ static void join_on_root(const ProtobufCMessage *reply, const struct sw_error *s
 	}
 	explicit_bzero(secret, sizeof secret);
 	free(take_ptr(&enrollment->ca));
-	if (pki_root_matching_digest(received_roots, digest, &enrollment->ca, &reason) != 0) {
+	if (pki_check_received_root(received_roots, digest, &enrollment->ca, &reason) != 0) {
 		sw_fail(&err, SW_EAUTH,
 			"the manager at %s is not in the cluster that issued the join token: %s",
 			enrollment->managers[enrollment->current_manager], reason.msg);

@@ -578,8 +578,8 @@ int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *e
 	return 0;
 }
 
-int pki_root_matching_digest(const char *received, const char digest[51], char **ret_cert,
-			     struct sw_error *err)
+int pki_check_received_root(const char *received, const char digest[51], char **ret_cert,
+			    struct sw_error *err)
 {
 	auto_x509 *x509 = read_cert(received, err);
 	sw_autofree char *cert = x509 != NULL ? cert_to_pem(x509) : NULL;

@@ -97,7 +97,7 @@ int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *e
  * `received` contains anything besides that certificate, since extra certificates would be trusted
  * too.
  */
-int pki_root_matching_digest(const char *received, const char digest[51], char **ret_cert,
-			     struct sw_error *err) SW_MUST_CHECK;
+int pki_check_received_root(const char *received, const char digest[51], char **ret_cert,
+			    struct sw_error *err) SW_MUST_CHECK;
 /** Compares in constant time. */
 bool pki_secret_equal(const char *a, const char *b);

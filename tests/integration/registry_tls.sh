@@ -36,8 +36,8 @@ YML
 at_registry() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
 nsenter --net="/run/netns/swl-$LAB-reg" docker-registry serve "$work/registry.yml" >"$work/registry.log" 2>&1 &
 servers+=($!)
-answers() { at_registry curl -sf --cacert "$work/pki/servers.crt" --cert "$work/pki/agent.crt" --key "$work/pki/agent.key" "https://$reg/v2/"; }
-check "the registry answers a client with a certificate" within 10 answers
+registry_is_up() { at_registry curl -sf --cacert "$work/pki/servers.crt" --cert "$work/pki/agent.crt" --key "$work/pki/agent.key" "https://$reg/v2/"; }
+check "the registry answers a client with a certificate" within 10 registry_is_up
 printf 'FROM scratch\nADD Dockerfile /\nCMD ["x"]\n' >"$work/ctx/Dockerfile"
 check "an image is built" ctl n1 image build -q -t $reg/team/app:1 "$work/ctx"
 push() { ctl n1 image push $reg/team/app:1; }

@@ -193,10 +193,11 @@ static void run_request(struct transcript *t, const char *line)
 	static const char *const lookups[] = {
 		"Info", "List", "ClusterGet", "Containers", "ImageList", "ImageInspect", NULL};
 	const char *read_only_line = sw_skip_prefix(line, "read-only ");
-	sw_autofree char *method = replace_first(read_only_line ?: line, "$ID", exec_id),
+	sw_autofree char *words = replace_first(read_only_line ?: line, "$ID", exec_id),
 			 *request = NULL, *response = NULL;
-	char *fields = split_at(method, " | "), *path = split_at(method, " "),
+	char *fields = split_at(words, " | "), *path = split_at(words, " "),
 	     *body = split_at(path, " ");
+	const char *method = words; /* only the first word is left */
 	sw_auto(sw_buf) struct sw_buf content = SW_BUF_INIT(MAX_TEXT);
 
 	if (sw_streq(body, "tar"))

@@ -1,7 +1,7 @@
 // links: container
 /*
- * How commands are run in a container: the arguments for the OCI runtime, and the exit code. A
- * script acts as the runtime.
+ * Tests how commands are run in a container: the arguments for the OCI runtime, and the exit code.
+ * A script acts as the runtime.
  */
 #include "base/fs.h"
 #include "base/mem.h"

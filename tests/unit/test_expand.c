@@ -1,5 +1,5 @@
 // links: proto base
-/* How template placeholders are expanded in container specs, secrets and configs. */
+/* Tests how template placeholders are expanded in container specs, secrets and configs. */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"

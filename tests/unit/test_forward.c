@@ -1,7 +1,7 @@
 // links: rpc
 /*
- * How a follower handles calls for the leader: it forwards them, queues them, retries them, and
- * reports unknown outcomes.
+ * Tests how a follower handles calls for the leader: it forwards them, queues them, retries them,
+ * and reports unknown outcomes.
  */
 #include "tests/unit/rpc_frozen.h"
 

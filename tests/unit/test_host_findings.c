@@ -1,5 +1,7 @@
 // links: agent_host
-/* How the host check turns the facts about a host into findings, and how severe each one is. */
+/*
+ * Tests how the host check turns the facts about a host into findings, and how severe each one is.
+ */
 #include "agent/host/findings.h"
 
 #include "base/mem.h"

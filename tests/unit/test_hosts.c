@@ -1,7 +1,7 @@
 // links: manager
 /*
- * How a manager finds out whether a host is still up when its agent falls silent. The leader is
- * simulated.
+ * Tests how a manager finds out whether a host is still up when its agent falls silent. The leader
+ * is simulated.
  */
 #include "manager/internal.h"
 #include "proto/msg.h"

@@ -1,5 +1,5 @@
 // links: agent_image
-/* Which images are removed when the disk is full. */
+/* Tests which images are removed when the disk is full. */
 #include "agent/cluster/session.h"
 #include "agent/image/image_gc.h"
 #include "base/fs.h"

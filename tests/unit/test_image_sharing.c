@@ -1,7 +1,7 @@
 // links: agent_image
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * How a node reports, serves, fetches and garbage-collects images. The store and the disk are
+ * Tests how a node reports, serves, fetches and garbage-collects images. The store and the disk are
  * simulated, and the transcripts in data/image_sharing (lib/script.h) play the part of the managers
  * and the other nodes.
  */

@@ -1,5 +1,8 @@
 // links: control
-/* How the managers keep track of images: which reports they accept, and the limits that apply. */
+/*
+ * Tests how the managers keep track of images: which reports they accept, and the limits that
+ * apply.
+ */
 #include "base/str.h"
 #include "proto/peer.pb-c.h"
 #include "tests/unit/control_world.h"

@@ -1,7 +1,7 @@
 // links: ca
 /*
- * How the certificate authority answers nodes that join or renew their certificates: which of them
- * get a certificate, and for which role.
+ * Tests how the certificate authority answers nodes that join or renew their certificates: which of
+ * them get a certificate, and for which role.
  */
 #include "base/clock.h"
 #include "manager/ca/ca.h"

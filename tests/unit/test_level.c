@@ -1,5 +1,5 @@
 // links: store
-/* Which fields may be stored at each cluster level. */
+/* Tests which fields may be stored at each cluster level. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/store.h"

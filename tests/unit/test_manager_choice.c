@@ -1,5 +1,5 @@
 // links: agent_cluster
-/* Which manager an agent connects to next. */
+/* Tests which manager an agent connects to next. */
 #include "agent/cluster/manager_choice.h"
 
 #include "base/str.h"

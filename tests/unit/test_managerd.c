@@ -1,7 +1,7 @@
 // links: agent_cluster
 /*
- * How the agent supervises swarm-managerd. If this test program is started with arguments, it acts
- * as the manager.
+ * Tests how the agent supervises swarm-managerd. If this test program is started with arguments, it
+ * acts as the manager.
  */
 #include "agent/cluster/managerd.h"
 #include "base/clock.h"

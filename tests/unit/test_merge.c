@@ -1,7 +1,8 @@
 // links: compose
 /*
- * How stack files are merged. Each case has two files and the expected result, and runs twice:
- * first under Compose's rules, and then with a `version` key, which selects Docker's stack rules.
+ * Tests how stack files are merged. Each case has two files and the expected result, and runs
+ * twice: first under Compose's rules, and then with a `version` key, which selects Docker's stack
+ * rules.
  */
 #include "base/error.h"
 #include "base/mem.h"

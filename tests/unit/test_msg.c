@@ -1,6 +1,6 @@
 // links: proto
 // with: lib/msg_text.c
-/* How messages are decoded, copied and merged. */
+/* Tests how messages are decoded, copied and merged. */
 #include "base/mem.h"
 #include "proto/local.pb-c.h"
 #include "proto/msg.h"

@@ -1,5 +1,5 @@
 // links: control
-/* How a manager plans a network check: which nodes probe each published port. */
+/* Tests how a manager plans a network check: which nodes probe each published port. */
 #include "base/buf.h"
 #include "proto/probe.h"
 #include "tests/unit/control_world.h"

@@ -1,5 +1,5 @@
 // links: base
-/* How a daemon reads its options from the command line and from a configuration file. */
+/* Tests how a daemon reads its options from the command line and from a configuration file. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/options.h"

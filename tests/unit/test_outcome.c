@@ -1,6 +1,8 @@
 // links: cli
 // with: lib/msg_text.c
-/* How the CLI decides whether a service has converged, has failed, or is still in progress. */
+/*
+ * Tests how the CLI decides whether a service has converged, has failed, or is still in progress.
+ */
 #include "base/mem.h"
 #include "cli/outcome.h"
 #include "tests/lib/msg_text.h"

@@ -1,5 +1,7 @@
 // links: cli
-/* How a passphrase is prompted for, and how a sealed chunk is bound to its position and salt. */
+/*
+ * Tests how a passphrase is prompted for, and how a sealed chunk is bound to its position and salt.
+ */
 #include "base/mem.h"
 #include "cli/passphrase.h"
 #include "cli/terminal.h"

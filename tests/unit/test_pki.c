@@ -280,11 +280,11 @@ static void a_root_matches_a_token_only_if_it_is_sent_alone(void **state)
 	struct sw_error err;
 
 	assert_int_equal(pki_root_digest(ca->cert, digest, &err), 0);
-	assert_int_equal(pki_root_matching_digest(both, digest, &cert, &err), SW_EAUTH);
-	assert_int_equal(pki_root_matching_digest(reversed, digest, &cert, &err), SW_EAUTH);
-	assert_int_equal(pki_root_matching_digest(ca->other_cert, digest, &cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_received_root(both, digest, &cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_received_root(reversed, digest, &cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_received_root(ca->other_cert, digest, &cert, &err), SW_EAUTH);
 	assert_null(cert);
-	assert_int_equal(pki_root_matching_digest(ca->cert, digest, &cert, &err), 0);
+	assert_int_equal(pki_check_received_root(ca->cert, digest, &cert, &err), 0);
 	assert_string_equal(cert, ca->cert);
 }
 
@@ -634,7 +634,7 @@ static void damaged_pem_never_passes_a_check(void **state)
 		assert_int_equal(pki_check(ca->cert, texts[i], ca->cert, &err), SW_EINVAL);
 		assert_int_equal(pki_check(ca->cert, NULL, texts[i], &err), SW_EINVAL);
 		assert_int_equal(pki_check_csr(texts[i], ca->cert, &err), SW_EINVAL);
-		assert_int_equal(pki_root_matching_digest(texts[i], digest, &out, &err), SW_EINVAL);
+		assert_int_equal(pki_check_received_root(texts[i], digest, &out, &err), SW_EINVAL);
 		assert_false(pki_is_signed_by(texts[i], ca->cert));
 		assert_false(pki_is_signed_by(ca->cert, texts[i]));
 		assert_int_equal(ERR_peek_error(), 0);
@@ -653,7 +653,7 @@ static void damaged_pem_never_passes_a_check(void **state)
 				SW_EINVAL);
 			assert_int_equal(pki_csr_for_key(text, &out, err_or_null), SW_EINVAL);
 			assert_int_equal(pki_root_digest(text, digest, err_or_null), SW_EINVAL);
-			assert_int_equal(pki_root_matching_digest(text, digest, &out, err_or_null),
+			assert_int_equal(pki_check_received_root(text, digest, &out, err_or_null),
 					 SW_EINVAL);
 			assert_int_equal(pki_cross_sign(text, ca->cert, ca->key, &out, err_or_null),
 					 SW_EINVAL);

@@ -1,8 +1,8 @@
 // links: control
 // with: lib/msg_text.c
 /*
- * Which write requests from an operator are refused. The STEPS macro makes a series of calls to one
- * cluster, and checks the result of each.
+ * Tests which write requests from an operator are refused. The STEPS macro makes a series of calls
+ * to one cluster, and checks the result of each.
  */
 #include "base/str.h"
 #include "proto/pki/pki.h"
@@ -64,7 +64,7 @@ static void a_stack_with_conflicting_or_missing_objects_is_refused(void **state)
 	world_free(w);
 }
 
-static void a_fixed_address_needs_a_subnet_one_replica_and_stop_first_updates(void **state)
+static void a_fixed_address_is_refused_unless_exactly_one_task_can_hold_it(void **state)
 {
 	struct world *w = world_new();
 
@@ -295,7 +295,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_stack_with_conflicting_or_missing_objects_is_refused),
-		cmocka_unit_test(a_fixed_address_needs_a_subnet_one_replica_and_stop_first_updates),
+		cmocka_unit_test(a_fixed_address_is_refused_unless_exactly_one_task_can_hold_it),
 		cmocka_unit_test(webhooks_have_distinct_http_urls_and_get_no_past_events),
 		cmocka_unit_test(the_url_and_filter_list_of_a_webhook_are_limited_in_length),
 		cmocka_unit_test(a_cluster_has_at_most_64_address_pools),

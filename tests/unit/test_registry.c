@@ -1,5 +1,5 @@
 // links: image
-/* Which registries are accessed without verified TLS, and which servers receive a token. */
+/* Tests which registries are accessed without verified TLS, and which servers receive a token. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/image/registry_internal.h"

@@ -1,6 +1,6 @@
 // links: leader
 // with: lib/msg_text.c
-/* How the leader stores the task statuses that agents report. */
+/* Tests how the leader stores the task statuses that agents report. */
 #include "base/str.h"
 #include "manager/leader/reports.h"
 #include "tests/lib/msg_text.h"

@@ -1,5 +1,5 @@
 // links: cli
-/* Which version of an image a deployed service gets. The managers' answers are simulated. */
+/* Tests which version of an image a deployed service gets. The managers' answers are simulated. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/command.h"

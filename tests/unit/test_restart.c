@@ -1,5 +1,5 @@
 // links: agent_task
-/* How many times a container is restarted in place, and after what delay. */
+/* Tests how many times a container is restarted in place, and after what delay. */
 #include "agent/task/task.h"
 #include "base/rand.h"
 #include "tests/unit/frozen_time.h"

@@ -1,6 +1,6 @@
 // links: control
 // with: lib/msg_text.c
-/* Which service specs are valid, and which changes to a spec start an update. */
+/* Tests which service specs are valid, and which changes to a spec start an update. */
 #include "manager/sched/constraint.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_world.h"

@@ -1,6 +1,6 @@
 // links: control
 // with: lib/msg_text.c
-/* Which changes to the cluster's settings are accepted, and what an update leaves intact. */
+/* Tests which changes to the cluster's settings are accepted, and what an update leaves intact. */
 #include "proto/pki/pki.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_world.h"

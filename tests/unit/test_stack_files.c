@@ -1,7 +1,7 @@
 // links: compose
 // with: lib/compose_fixture.c lib/msg_text.c lib/transcript.c
 /*
- * How stack files are converted to specs. The transcripts in data/stack_files (see
+ * Tests how stack files are converted to specs. The transcripts in data/stack_files (see
  * lib/transcript.h) use these commands:
  *
  *     load TEXT         loads TEXT as a stack file

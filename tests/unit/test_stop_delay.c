@@ -1,7 +1,7 @@
 // links: agent_task
 /*
- * How long a task's stop signal is delayed, so that the task can accept its last connections. The
- * arguments of stop_delay_poll are the time, the number of connections accepted so far, and the
+ * Tests how long a task's stop signal is delayed, so that the task can accept its last connections.
+ * The arguments of stop_delay_poll are the time, the number of connections accepted so far, and the
  * number still queued.
  */
 #include "agent/task/stop_delay.h"

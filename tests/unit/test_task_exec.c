@@ -1,7 +1,7 @@
 // links: agent_call
 // with: lib/msg_text.c
 /*
- * How a caller starts, reads from and cancels a command in a container. The processes are
+ * Tests how a caller starts, reads from and cancels a command in a container. The processes are
  * simulated.
  */
 #include "agent/call/call.h"

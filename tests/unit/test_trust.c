@@ -1,6 +1,6 @@
 // links: agent_cluster
 /*
- * Which callers an agent accepts, given the roster: the list of current managers and revoked
+ * Tests which callers an agent accepts, given the roster: the list of current managers and revoked
  * certificates.
  */
 #include "agent/cluster/trust.h"

@@ -1,7 +1,7 @@
 // links: leader
 /*
- * How the leader performs updates, rollbacks, drains and rebalancing: parallelism, failures and
- * deadlines. The fixture simulates three nodes and the service "web"; run(w, ms) advances the
+ * Tests how the leader performs updates, rollbacks, drains and rebalancing: parallelism, failures
+ * and deadlines. The fixture simulates three nodes and the service "web"; run(w, ms) advances the
  * simulation by `ms` milliseconds.
  */
 #include "tests/unit/leader_world.h"

@@ -1,7 +1,7 @@
 // links: leader
 /*
- * How soon the leader raises the cluster's level after the nodes have been upgraded. The level is
- * the version of the stored state that the cluster may use.
+ * Tests how soon the leader raises the cluster's level after the nodes have been upgraded. The
+ * level is the version of the stored state that the cluster may use.
  */
 #include "manager/leader/upgrade.h"
 

@@ -1,5 +1,5 @@
 // links: volume
-/* How a volume's driver options are translated into mount calls. The kernel is simulated. */
+/* Tests how a volume's driver options are translated into mount calls. The kernel is simulated. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"

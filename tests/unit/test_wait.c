@@ -1,7 +1,7 @@
 // links: cli
 /*
- * How a CLI command waits for its changes to take effect, and what it prints meanwhile. The client
- * and the clock are simulated. The command waits for the service with ID 5.
+ * Tests how a CLI command waits for its changes to take effect, and what it prints meanwhile. The
+ * client and the clock are simulated. The command waits for the service with ID 5.
  */
 #include "base/backoff.h"
 #include "cli/client.h"

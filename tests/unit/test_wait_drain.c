@@ -1,5 +1,5 @@
 // links: cli
-/* How the CLI waits until a drained node has no running tasks. The client is simulated. */
+/* Tests how the CLI waits until a drained node has no running tasks. The client is simulated. */
 #include "base/backoff.h"
 #include "cli/client.h"
 #include "cli/command.h"

@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * How WireGuard support is detected on a host that has not loaded the kernel module yet. The kernel
- * is simulated.
+ * Tests how WireGuard support is detected on a host that has not loaded the kernel module yet. The
+ * kernel is simulated.
  */
 #include "base/str.h"
 #include "overlay/wireguard.h"

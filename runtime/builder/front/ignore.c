@@ -120,7 +120,7 @@ void bld_ignore_free(struct bld_ignore *ignore)
  * is never marked as matching this folder. Docker takes the same shortcut, and some results depend
  * on it.
  */
-static bool is_prefix_excluded(const struct bld_ignore *ignore, const char *path, bool *matched)
+static bool apply_patterns(const struct bld_ignore *ignore, const char *path, bool *matched)
 {
 	bool excluded = false;
 
@@ -147,10 +147,10 @@ bool bld_ignore_excludes(const struct bld_ignore *ignore, const char *path)
 		return false;
 	for (char *s = strchr(prefix + 1, '/'); s != NULL; s = strchr(s + 1, '/')) {
 		*s = 0;
-		is_prefix_excluded(ignore, prefix, matched);
+		apply_patterns(ignore, prefix, matched);
 		*s = '/';
 	}
-	return is_prefix_excluded(ignore, prefix, matched);
+	return apply_patterns(ignore, prefix, matched);
 }
 
 bool bld_ignore_may_reinclude(const struct bld_ignore *ignore, const char *dir)
