@@ -41,7 +41,7 @@ check "the file that the backup would have replaced is intact" on n1 cmp "$work/
 on n1 umount "$work/small"
 check "a secret is created after the backup" ctl n1 secret create late "$work/pass"
 check "a restore is refused while the cluster is running" \
-	says "answers" not ctl n1 init --from-backup "$work/backup" --passphrase-file "$work/pass"
+	says "still responds" not ctl n1 init --from-backup "$work/backup" --passphrase-file "$work/pass"
 check "a cluster member refuses to restore a backup, even with --force" \
 	not ctl n1 init --from-backup "$work/backup" --passphrase-file "$work/pass" --force
 check "no decrypted data is left behind" is "" find "$run/n1" -name restore

@@ -52,7 +52,7 @@ check "a pool that is too small is refused" \
 	update_is_refused "a network's subnet is a /20" --addr-pool-add 192.168.5.0/24
 check "an invalid pool is refused" update_is_refused 'not an IPv4 address' --addr-pool-add nonsense/16
 check "an unknown pool can't be removed" update_is_refused 'has no address pool' --addr-pool-rm 172.16.0.0/12
-check "the last pool can't be removed" update_is_refused '0 address pools' --addr-pool-rm 10.0.0.0/8
+check "the last pool can't be removed" update_is_refused 'address pools \(0\)' --addr-pool-rm 10.0.0.0/8
 
 echo "== placement"
 check "a service is created with the spread strategy" create_service spread --replicas 3 --reserve-memory 20M

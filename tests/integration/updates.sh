@@ -65,7 +65,7 @@ check "a rollback can't be combined with other changes" says "rollback can't be 
 check "service rollback succeeds" ctl n1 service rollback shop_web
 check "the variable is gone" not says '"A=1"' ctl n1 service inspect shop_web
 check "there is no earlier version to roll back to" says "no earlier version" ctl n1 service rollback shop_web
-check "removing an absent value is a no-op" says 'warning.*no "B"' ctl n1 service update --env-rm B shop_web
+check "removing an absent value is a no-op" says 'warning.*nothing matches "B"' ctl n1 service update --env-rm B shop_web
 check "no task is replaced" \
 	is "" tasks_replaced_by service update --publish-rm 9999 --constraint-rm a==b --generic-resource-rm gpu shop_web
 ctl n1 service create -q -d --name many busybox sleep 100000 >/dev/null
