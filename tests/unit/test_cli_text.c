@@ -114,6 +114,21 @@ static void the_manual_ends_with_the_exit_statuses(void **state)
 					 ".TP\n130\nThe command was interrupted\n"));
 }
 
+static void the_help_ends_with_the_exit_statuses_and_a_hint(void **state)
+{
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 20);
+
+	(void)state;
+	cli_help(NULL, &b);
+	assert_true(sw_ends_with(b.data, "  3    The command timed out\n"
+					 "  4    No manager or agent could be reached\n"
+					 "  5    An update failed and was paused\n"
+					 "  6    An update failed and was rolled back\n"
+					 "  130  The command was interrupted\n\n"
+					 "Run 'swarmctl COMMAND --help' for more information on a "
+					 "command.\n"));
+}
+
 static void only_tables_are_aligned_and_last_cells_do_not_widen_columns(void **state)
 {
 	static const char *const rows[][2] = {
@@ -305,6 +320,7 @@ int main(void)
 		cmocka_unit_test(help_aligns_the_options_of_a_command_with_the_global_ones),
 		cmocka_unit_test(a_command_group_name_cannot_be_abbreviated),
 		cmocka_unit_test(the_manual_ends_with_the_exit_statuses),
+		cmocka_unit_test(the_help_ends_with_the_exit_statuses_and_a_hint),
 		cmocka_unit_test(only_tables_are_aligned_and_last_cells_do_not_widen_columns),
 		cmocka_unit_test(a_port_with_an_unknown_protocol_is_still_shown),
 		cmocka_unit_test(a_job_counts_only_its_own_completed_tasks),
