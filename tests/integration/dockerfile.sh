@@ -155,14 +155,14 @@ touch "$(dirname "$(find_marker_file)")/go"
 check "the first build succeeds" wait $holder
 check "then the second build succeeds" wait $second
 hold_cache locked
-"$lab" ctl n1 image build --progress plain -f - "$ctx" >"$work/second.log" 2>&1 <<'D' &
+"$lab" ctl n1 image build --progress plain -f - "$ctx" >"$work/waiter.log" 2>&1 <<'D' &
 FROM base
 RUN --mount=type=cache,id=of-locked,sharing=locked,target=/c echo never
 D
-second=$!
-within 60 grep -q 'waiting for the cache of-locked' "$work/second.log"
-kill -TERM $(ps -o pid= --ppid $second)
-check "a waiting build can be cancelled" within 30 grep -q cancelled "$work/second.log"
+waiter=$!
+check "another build waits for the cache" within 60 grep -q 'waiting for the cache of-locked' "$work/waiter.log"
+kill -TERM $(ps -o pid= --ppid $waiter)
+check "a waiting build can be cancelled" within 30 grep -q cancelled "$work/waiter.log"
 touch "$(dirname "$(find_marker_file)")/go"
 check "the first build succeeds" wait $holder
 build_produces "several mounts work together for a non-root user" "out=one 6 9" -- --secret "id=key,src=$work/key" "$ctx" <<'D'
