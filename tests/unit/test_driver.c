@@ -1,5 +1,5 @@
 // links: container
-/* Running OCI runtimes, and parsing their error messages and /proc/PID/cgroup. */
+/* Tests how OCI runtimes are run, and how their error messages and /proc/PID/cgroup are parsed. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"

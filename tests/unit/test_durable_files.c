@@ -109,7 +109,7 @@ static void every_change_of_the_raft_id_is_synced(void **state)
 	assert_int_equal(access("d/raft-id.removed", F_OK), -1);
 }
 
-static void operator_files_are_private_and_synced(void **state)
+static void files_written_by_the_cli_are_private_and_synced(void **state)
 {
 	const Pb__BackupLabel label = PB__BACKUP_LABEL__INIT;
 	sw_auto(sw_buf) struct sw_buf content = SW_BUF_INIT(100);
@@ -146,7 +146,7 @@ int main(void)
 		cmocka_unit_test(node_addresses_are_synced),
 		cmocka_unit_test(a_plaintext_key_is_erased_once_its_encrypted_copy_is_synced),
 		cmocka_unit_test(every_change_of_the_raft_id_is_synced),
-		cmocka_unit_test(operator_files_are_private_and_synced),
+		cmocka_unit_test(files_written_by_the_cli_are_private_and_synced),
 	};
 
 	alarm(300);

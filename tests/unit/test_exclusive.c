@@ -226,9 +226,9 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	create_network.spec = &net;
 	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
 	/*
-	 * Step 1 retires the network, that is, marks it for removal once it is unused. Only that
-	 * edit is exclusive: retiring releases the network's name, while the other edits claim and
-	 * release nothing.
+	 * The network is edited three times. The second edit retires it, that is, marks it for
+	 * removal once it is unused. Only that edit is exclusive, because it releases the network's
+	 * name. The other two neither claim nor release anything.
 	 */
 	for (int step = 0; step < 3; step++) {
 		Pb__Network *n;
@@ -254,7 +254,11 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	world_free(w);
 }
 
-static void a_stack_change_is_exclusive_only_if_a_label_creates_the_stack(void **state)
+/*
+ * A stack is created implicitly when an object's com.docker.stack.namespace label names a stack
+ * that does not exist yet.
+ */
+static void a_stack_change_is_exclusive_only_if_it_creates_the_stack_implicitly(void **state)
 {
 	struct world *w = world_new();
 	Pb__SecretCreateRequest create = PB__SECRET_CREATE_REQUEST__INIT;
@@ -448,7 +452,8 @@ int main(void)
 		cmocka_unit_test(the_port_of_a_pruned_service_is_free),
 		cmocka_unit_test(a_host_port_is_free_only_after_its_service_is_removed),
 		cmocka_unit_test(requesting_an_address_or_retiring_a_network_is_exclusive),
-		cmocka_unit_test(a_stack_change_is_exclusive_only_if_a_label_creates_the_stack),
+		cmocka_unit_test(
+			a_stack_change_is_exclusive_only_if_it_creates_the_stack_implicitly),
 		cmocka_unit_test(a_write_that_claims_a_unique_value_is_exclusive),
 		cmocka_unit_test(fixed_addresses_of_different_services_must_not_overlap),
 		cmocka_unit_test(a_removed_service_frees_its_port_before_its_name),

@@ -137,14 +137,14 @@ static void long_hostnames_are_refused(void **state)
 
 /* ---- the contents of secrets and configs ---- */
 
-/* A secret or config named "away" has not arrived from the manager yet. */
+/* A secret or config named "pending" has not arrived from the manager yet. */
 static const ProtobufCBinaryData *fake_file_data(void *arg, const Pb__FileRef *ref, bool is_secret)
 {
 	static const ProtobufCBinaryData binary = {3, (uint8_t *)"a\0\xff"};
 	static const ProtobufCBinaryData password = {3, (uint8_t *)"pw\n"};
 
 	(void)arg;
-	if (sw_streq(ref->name, "away"))
+	if (sw_streq(ref->name, "pending"))
 		return NULL;
 	return is_secret ? &password : &binary;
 }
@@ -171,10 +171,10 @@ static int render(const char *text, char **ret, size_t *ret_len, struct sw_error
 	msg_add_str(&c->env, &c->n_env, "PORT=80");
 	msg_add_str(&c->env, &c->n_env, "PORTS=90");
 	msg_add(&c->secrets, &c->n_secrets, make_ref("shop_pw", "pw"));
-	msg_add(&c->secrets, &c->n_secrets, make_ref("away", "away"));
+	msg_add(&c->secrets, &c->n_secrets, make_ref("pending", "pending"));
 	msg_add(&c->configs, &c->n_configs, make_ref("shop_bin", "/etc/bin"));
-	msg_add(&c->configs, &c->n_configs, make_ref("away", "/away"));
-	msg_add(&c->configs, &c->n_configs, make_ref("other", "away"));
+	msg_add(&c->configs, &c->n_configs, make_ref("pending", "/pending"));
+	msg_add(&c->configs, &c->n_configs, make_ref("other", "pending"));
 	rc = expand_content(&in, &files, data, ret, ret_len, err);
 	json_decref(data);
 	msg_free(&c->base);
@@ -202,8 +202,8 @@ static void templates_can_read_env_secrets_and_configs(void **state)
 	assert_renders_as("{{secret \"pw\"}}{{secret \"shop_pw\"}}", "pw\npw\n", 6);
 	assert_renders_as("{{config \"/etc/bin\"}}!", "a\0\xff!", 4);
 	assert_renders_as("{{.Service.Name}}", "shop_web", 8);
-	/* "away" is the target of one config and the name of another; the target wins. */
-	assert_renders_as("{{config \"away\"}}", "a\0\xff", 3);
+	/* "pending" is the target of one config and the name of another; the target wins. */
+	assert_renders_as("{{config \"pending\"}}", "a\0\xff", 3);
 }
 
 static void a_template_that_fails_gives_the_reason(void **state)
@@ -216,7 +216,7 @@ static void a_template_that_fails_gives_the_reason(void **state)
 	(void)state;
 	assert_int_equal(render("{{secret \"none\"}}", &actual, &len, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "template:1:3: the service has no secret \"none\"");
-	assert_int_equal(render("{{secret \"away\"}}", &actual, &len, &err), SW_EINVAL);
+	assert_int_equal(render("{{secret \"pending\"}}", &actual, &len, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "has not arrived from the manager"));
 	assert_int_equal(expand_check_content(&with_zero_byte, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "a template may not contain a zero byte");

@@ -156,12 +156,12 @@ static void expect_reason(struct fixture *f, const char *expected)
 		fail_msg("expected \"%s\", got \"%s\"", expected, actual);
 }
 
-static void a_suitable_node_is_explained(void **state)
+static void a_suitable_node_is_reported_as_a_fit(void **state)
 {
 	expect_reason(*state, "fits");
 }
 
-static void a_drained_node_is_explained(void **state)
+static void a_drained_node_is_reported_as_unavailable(void **state)
 {
 	struct fixture *f = *state;
 
@@ -169,7 +169,7 @@ static void a_drained_node_is_explained(void **state)
 	expect_reason(f, "not available for new tasks (it is drained)");
 }
 
-static void a_node_that_is_down_is_explained(void **state)
+static void a_node_that_is_down_is_reported_as_unavailable(void **state)
 {
 	struct fixture *f = *state;
 
@@ -177,7 +177,7 @@ static void a_node_that_is_down_is_explained(void **state)
 	expect_reason(f, "not available for new tasks (it is down)");
 }
 
-static void a_node_without_a_runtime_is_explained(void **state)
+static void a_missing_runtime_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
@@ -185,7 +185,7 @@ static void a_node_without_a_runtime_is_explained(void **state)
 	expect_reason(f, "not available for new tasks (OCI runtime x is missing)");
 }
 
-static void a_node_with_insufficient_resources_is_explained(void **state)
+static void insufficient_resources_are_reported(void **state)
 {
 	struct fixture *f = *state;
 
@@ -197,7 +197,7 @@ static void a_node_with_insufficient_resources_is_explained(void **state)
 		"requested, 1024 of 1024 MiB free)");
 }
 
-static void a_node_that_denies_a_privilege_is_explained(void **state)
+static void a_denied_privilege_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
@@ -214,7 +214,7 @@ static void a_node_that_allows_a_privilege_is_suitable(void **state)
 	expect_reason(f, "fits");
 }
 
-static void a_node_with_the_wrong_label_value_is_explained(void **state)
+static void a_wrong_label_value_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
@@ -223,7 +223,7 @@ static void a_node_with_the_wrong_label_value_is_explained(void **state)
 			 "node's value is hdd)");
 }
 
-static void a_node_without_the_label_is_explained(void **state)
+static void a_missing_label_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
@@ -232,7 +232,7 @@ static void a_node_without_the_label_is_explained(void **state)
 			 "node has no such value)");
 }
 
-static void a_node_of_another_platform_is_explained(void **state)
+static void an_unsupported_platform_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
@@ -240,7 +240,7 @@ static void a_node_of_another_platform_is_explained(void **state)
 	expect_reason(f, "unsupported platform (the node is linux/arm64)");
 }
 
-static void a_node_whose_port_is_taken_is_explained(void **state)
+static void a_port_conflict_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
@@ -248,7 +248,7 @@ static void a_node_whose_port_is_taken_is_explained(void **state)
 	expect_reason(f, "host-mode port already in use (8081/tcp)");
 }
 
-static void a_node_at_the_replica_limit_is_explained(void **state)
+static void a_node_at_the_replica_limit_is_reported(void **state)
 {
 	struct fixture *f = *state;
 
@@ -261,7 +261,7 @@ static void a_node_at_the_replica_limit_is_explained(void **state)
 /*
  * Regression test: an explanation without details, like the one below, used to crash the manager.
  */
-static void a_node_that_cannot_encrypt_is_explained(void **state)
+static void a_node_that_cannot_encrypt_is_reported(void **state)
 {
 	struct fixture *f = *state;
 	Pb__Network *n = sw_new(Pb__Network);
@@ -284,28 +284,26 @@ static void a_node_that_cannot_encrypt_is_explained(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(a_suitable_node_is_explained, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_drained_node_is_explained, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_node_that_is_down_is_explained, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_node_without_a_runtime_is_explained, setup,
+		cmocka_unit_test_setup_teardown(a_suitable_node_is_reported_as_a_fit, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_node_with_insufficient_resources_is_explained,
+		cmocka_unit_test_setup_teardown(a_drained_node_is_reported_as_unavailable, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_node_that_is_down_is_reported_as_unavailable,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_node_that_denies_a_privilege_is_explained, setup,
+		cmocka_unit_test_setup_teardown(a_missing_runtime_is_reported, setup, teardown),
+		cmocka_unit_test_setup_teardown(insufficient_resources_are_reported, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(a_denied_privilege_is_reported, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_node_that_allows_a_privilege_is_suitable, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_node_with_the_wrong_label_value_is_explained,
-						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_node_without_the_label_is_explained, setup,
+		cmocka_unit_test_setup_teardown(a_wrong_label_value_is_reported, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_missing_label_is_reported, setup, teardown),
+		cmocka_unit_test_setup_teardown(an_unsupported_platform_is_reported, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_node_of_another_platform_is_explained, setup,
+		cmocka_unit_test_setup_teardown(a_port_conflict_is_reported, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_node_at_the_replica_limit_is_reported, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_node_whose_port_is_taken_is_explained, setup,
-						teardown),
-		cmocka_unit_test_setup_teardown(a_node_at_the_replica_limit_is_explained, setup,
-						teardown),
-		cmocka_unit_test_setup_teardown(a_node_that_cannot_encrypt_is_explained, setup,
+		cmocka_unit_test_setup_teardown(a_node_that_cannot_encrypt_is_reported, setup,
 						teardown),
 	};
 

@@ -396,7 +396,7 @@ static void iptables_options_are_parsed(void **state)
 	}
 }
 
-/* We add one chain to a table, and each of the table's chains that drop packets jumps to it. */
+/* We add only one chain per table, and jump to it from every chain that drops packets. */
 static void two_chains_of_a_table_share_our_chain(void **state)
 {
 	static const char listing[] =

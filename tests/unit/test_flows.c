@@ -55,7 +55,7 @@ static int add_port_to_sum(enum nf_conntrack_msg_type type, struct nf_conntrack 
 }
 
 /*
- * Returns the sum of the destination ports of all entries, from which a test can tell which ones
+ * Returns the sum of the destination ports of all entries. The sum tells a test which entries
  * remain.
  */
 static unsigned sum_of_ports(void)
