@@ -77,8 +77,8 @@ static int admit_peer(void *arg, struct rpc_peer *peer, struct sw_error *err)
 	const struct server *s = arg;
 
 	/*
-	 * After the node has left, peers get no role: TLS still trusts the former cluster's root,
-	 * but we no longer know which certificates were revoked.
+	 * After the node has left, peers get no role: TLS still trusts the former cluster's root
+	 * certificate, but we no longer know which certificates were revoked.
 	 */
 	if (s->has_left) {
 		peer->role = RPC_ROLE_NONE;

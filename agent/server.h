@@ -27,7 +27,7 @@ struct server_env {
 };
 
 struct server *server_new(const struct server_env *env);
-/** Listens on the node's address. Call this once the node has an identity. */
+/** Listens on the node's address. The node must already have an identity. */
 void server_start(struct server *s);
 /** Forgets the roster. Call this when the node has left the cluster. */
 void server_forget_cluster(struct server *s);

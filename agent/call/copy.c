@@ -28,8 +28,8 @@ struct copy {
 	int pidfd;
 	int wait_status; /* from waitpid */
 	uv_poll_t exit_poll;
-	bool started; /* the caller's first message has been handled */
-	bool running; /* the child has not been reaped yet */
+	bool got_first_message; /* from the caller */
+	bool child_running;     /* the child has not been reaped yet */
 	struct stdio io;
 	size_t stderr_len;
 	char stderr_text[400]; /* the child's error message */
@@ -38,7 +38,7 @@ struct copy {
 /* Closes the call once both the caller and the child are gone. */
 static void copy_maybe_close(struct copy *c)
 {
-	if (c->call.stream != NULL || c->running || c->call.closer.closing)
+	if (c->call.stream != NULL || c->child_running || c->call.closer.closing)
 		return;
 	stdio_close(&c->io);
 	call_close(&c->call);
@@ -56,7 +56,8 @@ static void copy_maybe_finish(struct copy *c)
 	struct sw_error err;
 	bool failed = !WIFEXITED(c->wait_status) || WEXITSTATUS(c->wait_status) != 0;
 
-	if (c->call.stream == NULL || !c->started || c->running || !stdio_is_finished(&c->io))
+	if (c->call.stream == NULL || !c->got_first_message || c->child_running ||
+	    !stdio_is_finished(&c->io))
 		return;
 	if (failed)
 		sw_fail(&err, SW_EPRECOND, "%s",
@@ -105,7 +106,7 @@ static void copy_on_child_exit(uv_poll_t *h, int status, int events)
 	(void)events;
 	while (waitpid(c->pid, &c->wait_status, 0) < 0 && errno == EINTR)
 		;
-	c->running = false;
+	c->child_running = false;
 	uv_close((uv_handle_t *)h, exit_poll_on_close);
 	copy_maybe_finish(c);
 	copy_maybe_close(c);
@@ -113,7 +114,7 @@ static void copy_on_child_exit(uv_poll_t *h, int status, int events)
 
 static void watch_child(struct copy *c)
 {
-	c->running = true;
+	c->child_running = true;
 	c->pidfd = (int)syscall(SYS_pidfd_open, c->pid, 0);
 	SW_ASSERT(c->pidfd >= 0 && uv_poll_init(c->call.env->loop, &c->exit_poll, c->pidfd) == 0);
 	sw_closer_hold(&c->call.closer);
@@ -172,16 +173,16 @@ static void copy_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, v
 		stdio_write(&c->io, STDIO_IN, m->data.data, m->data.len);
 		return;
 	}
-	if (m->part_case != PB__COPY_REQUEST__PART_START || c->started || m->start->at == NULL ||
-	    *m->start->path == 0)
+	if (m->part_case != PB__COPY_REQUEST__PART_START || c->got_first_message ||
+	    m->start->at == NULL || *m->start->path == 0)
 		rc = sw_fail(&err, SW_EINVAL,
 			     "expected a single start message that names a task and a path");
 	if (rc == 0)
 		rc = copy_start(c, m->start, &err);
-	c->started = true;
+	c->got_first_message = true;
 	if (rc == 0)
 		return;
-	if (c->running)
+	if (c->child_running)
 		kill(c->pid, SIGKILL);
 	copy_finish(c, &err);
 }
@@ -191,7 +192,7 @@ static void copy_on_half_close(struct rpc_stream *s, void *arg)
 	struct copy *c = arg;
 
 	(void)s;
-	if (!c->started) {
+	if (!c->got_first_message) {
 		call_fail_no_request(&c->call);
 		copy_maybe_close(c);
 	} else {
@@ -215,7 +216,7 @@ static void copy_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 	(void)s;
 	(void)status;
 	c->call.stream = NULL;
-	if (c->running)
+	if (c->child_running)
 		kill(c->pid, SIGKILL); /* not reaped yet, so the pid has not been reused */
 	copy_maybe_close(c);
 }

@@ -157,17 +157,20 @@ static bool task_is_gone(const struct exec *e)
 	return c == NULL || rt_inside_open_root(c, &root_fd, &ignored) != 0;
 }
 
-static void process_on_end(const struct rt_process_result *end, void *ctx)
+static void process_on_end(const struct rt_process_result *result, void *ctx)
 {
 	struct exec *e = ctx;
 
 	e->process = NULL;
 	e->ended = true;
-	e->exit_reply.code = end->code;
-	/* Without a terminal, the reason has already been written to standard error. */
-	if (!end->started && (e->tty || e->detach))
-		snprintf(e->reason, sizeof e->reason, "%s", end->reason);
-	else if (end->started && task_is_gone(e))
+	e->exit_reply.code = result->code;
+	/*
+	 * If a command with pipes fails to start, the reason has already been written to its
+	 * standard error.
+	 */
+	if (!result->started && (e->tty || e->detach))
+		snprintf(e->reason, sizeof e->reason, "%s", result->reason);
+	else if (result->started && task_is_gone(e))
 		snprintf(e->reason, sizeof e->reason, "task %s ended on node %s",
 			 sw_id(e->task_id).s, e->call.env->hostname);
 	e->exit_reply.reason = e->reason;

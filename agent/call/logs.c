@@ -144,8 +144,8 @@ static bool send_held_line(struct subscription *sub)
 static int read_next_line(struct subscription *sub, struct source *src)
 {
 	/*
-	 * `finished` is computed before the read. Otherwise the container could write more and exit
-	 * between the read and that check, and its last lines would be lost.
+	 * First check whether the task has ended, then read. In the opposite order, the container
+	 * could write more and exit between the two steps, and its last lines would be lost.
 	 */
 	bool finished = !sub->request->follow || (sub->request->until_end &&
 						  tasks_task_ended(sub->env->tasks, src->task_id));

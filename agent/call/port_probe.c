@@ -170,6 +170,7 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 		set_failure(result, size == 0 ? "invalid address or port" : "unsupported protocol");
 		return;
 	}
+	/* If `own` is set, the target is probed only if its address belongs to this host. */
 	if (t->own && !is_host_address(&addr)) {
 		result->outcome = PB__PROBE_OUTCOME__PROBE_ELSEWHERE;
 		return;

@@ -45,8 +45,8 @@ static void add_task_to_reply(const Pb__TaskAssignment *a, const struct rt_conta
 static void read_host_cpu(Pb__HostUsage *h)
 {
 	/*
-	 * Columns of /proc/stat. The later columns hold guest time, which the first eight already
-	 * include.
+	 * Columns of /proc/stat. Only the first eight are summed: the rest hold guest time, which
+	 * is already counted in those eight.
 	 */
 	enum { IDLE = 3, IOWAIT, N_COLUMNS = 8 };
 	FILE *f = fopen("/proc/stat", "re");
@@ -65,13 +65,13 @@ static void read_host_cpu(Pb__HostUsage *h)
 static void read_host_memory(Pb__HostUsage *h)
 {
 	FILE *f = fopen("/proc/meminfo", "re");
-	uint64_t total, available;
+	uint64_t total_kb, available_kb;
 
 	if (f == NULL)
 		return;
-	if (fscanf(f, "MemTotal: %" SCNu64 " kB MemFree: %*s kB MemAvailable: %" SCNu64, &total,
-		   &available) == 2)
-		h->memory_used = (total - available) << 10;
+	if (fscanf(f, "MemTotal: %" SCNu64 " kB MemFree: %*s kB MemAvailable: %" SCNu64, &total_kb,
+		   &available_kb) == 2)
+		h->memory_used = (total_kb - available_kb) << 10;
 	fclose(f);
 }
 

@@ -10,7 +10,7 @@
 #include "proto/look.pb-c.h"
 #include "proto/msg.h"
 
-enum { REMOVE_MAX = 1000 };
+enum { MAX_REMOVALS_PER_CALL = 1000 };
 
 struct scan {
 	const struct call_env *env;
@@ -44,6 +44,7 @@ static void add_volume_usage(struct scan *scan, const char *name, const char *er
 	msg_set_str(&v->mountpoint, mountpoint);
 	msg_set_str(&v->error, error);
 	v->removed = removed;
+	/* `releasing` means that the volume is in use, but only by tasks that are stopping. */
 	v->releasing = sw_strv_len(users) > 0;
 	v->users = sw_new_n(char *, sw_strv_len(users));
 	for (size_t i = 0; users != NULL && users[i] != NULL; i++) {
@@ -63,7 +64,7 @@ static void scan_work(struct sw_job *job)
 	char **names = NULL;
 	struct sw_error err;
 
-	for (size_t i = 0; i < scan->request->n_remove && i < REMOVE_MAX; i++) {
+	for (size_t i = 0; i < scan->request->n_remove && i < MAX_REMOVALS_PER_CALL; i++) {
 		const char *name = scan->request->remove[i];
 		int rc = vol_remove(scan->env->volumes, name, &err);
 

@@ -21,8 +21,8 @@ struct autolock_env {
 	const char *identity_dir, *manager_dir, *run_dir;
 	gid_t manager_gid; /* group that may read the private keys */
 	/**
-	 * Called once a disk key exists. The manager must then use it to encrypt the key that
-	 * protects the Raft log.
+	 * Called when the disk key is available. The manager must then encrypt its Raft log key
+	 * with the disk key.
 	 */
 	void (*on_disk_key)(void *arg);
 	void *arg;

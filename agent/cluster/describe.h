@@ -17,10 +17,10 @@ struct describe_input {
 	char *const *labels;  /* engine labels, "key=value" */
 	char *const *allow;   /* privileges that containers may have (proto/grant.h) */
 	char *const *generic_resources; /* generic resources, already validated */
-	uint64_t reserve_nano_cpus;     /* reserved for the host */
-	uint64_t reserve_memory;
-	unsigned peer_port;    /* port where other nodes fetch layers */
-	const struct net *net; /* NULL until the node joins a cluster */
+	uint64_t reserve_nano_cpus;     /* CPU reserved for the host */
+	uint64_t reserve_memory;        /* bytes of memory reserved for the host */
+	unsigned peer_port;             /* port from which other nodes fetch image layers */
+	const struct net *net;          /* NULL until the node joins a cluster */
 };
 
 /** Builds this node's description. The caller frees the result. */
@@ -29,7 +29,7 @@ Pb__NodeDescription *describe_node(const struct describe_input *input);
 uint64_t describe_total_nano_cpus(void);
 uint64_t describe_total_memory(void);
 /**
- * The kernel's name for this host's architecture, such as x86_64. As in Docker, templates in a
- * service's spec expand to this name rather than to amd64.
+ * The kernel's name for this host's architecture, such as x86_64. As in Docker, the template
+ * {{.Node.Platform.Architecture}} expands to this name rather than to amd64.
  */
 const char *describe_arch(void);
