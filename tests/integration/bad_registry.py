@@ -2,7 +2,7 @@
 
 Usage: bad_registry.py ADDRESS PORT
 
-The names "seen", "sent", "reset" and "size" are not repositories: tests use them to query the registry's counters.
+The names "requests", "sent", "reset" and "size" are not repositories: tests use them to query the registry's counters.
 """
 
 import collections
@@ -74,23 +74,23 @@ HARD_LINK_LAYER = make_tar(("passwd", tarfile.LNKTYPE, "../../../../../../../etc
 MANIFESTS = {
     "good": make_manifest(PLAIN_LAYER),
     "slow": make_manifest(PLAIN_LAYER + b"\0" * 10240),
-    "lying": make_manifest(make_tar(("x", tarfile.REGTYPE, b"true content"))),
+    "corrupt": make_manifest(make_tar(("x", tarfile.REGTYPE, b"true content"))),
     "short": make_manifest(make_tar(("x", tarfile.REGTYPE, b"y" * 100000))),
     "wrongsize": make_manifest(make_tar(("z", tarfile.REGTYPE, b"z")), size=7),
     "toolong": make_manifest(make_tar(("t", tarfile.REGTYPE, b"t")), size=100000),
     "wrongdiff": make_manifest(PLAIN_LAYER, diff_id="sha256:" + "0" * 64),
-    "climb": make_manifest(DOT_DOT_LAYER),
+    "dotdot": make_manifest(DOT_DOT_LAYER),
     "link": make_manifest(SYMLINK_LAYER),
     "hard": make_manifest(HARD_LINK_LAYER),
     "garbage": b"<html>not a manifest</html>",
     "deep": b"[" * 100000,
     "empty": b"{}",
-    "hurried": make_manifest(make_tar(("h", tarfile.REGTYPE, b"h"))),
+    "manifest429": make_manifest(make_tar(("h", tarfile.REGTYPE, b"h"))),
     "flaky": make_manifest(make_tar(("f", tarfile.REGTYPE, bytes(range(256)) * 4000))),
     "badconfig": make_manifest(make_tar(("c", tarfile.REGTYPE, b"c"))),
-    "busy": make_manifest(make_tar(("b", tarfile.REGTYPE, b"b"))),
-    "rush": make_manifest(make_tar(("r", tarfile.REGTYPE, b"r"))),
-    "pause": make_manifest(make_tar(("p", tarfile.REGTYPE, b"p"))),
+    "second429": make_manifest(make_tar(("b", tarfile.REGTYPE, b"b"))),
+    "parallel429": make_manifest(make_tar(("r", tarfile.REGTYPE, b"r"))),
+    "layer429": make_manifest(make_tar(("p", tarfile.REGTYPE, b"p"))),
     "nolayers": b'{"schemaVersion":2,"layers":"none"}',
     "huge": b"{" + b" " * (20 << 20) + b"}",
 }
@@ -107,12 +107,12 @@ def merge_manifests(first, second):
     return json.dumps(parts[0]).encode()
 
 
-# The large layers of these repositories stall halfway on the first request. "deaf" also ignores Range headers.
-STALLING_REPOS = "trickle", "deaf", "pair", "stall"
+# The large layers of these repositories stall halfway on the first request. "norange" also ignores Range headers.
+STALLING_REPOS = "resumable", "norange", "twolayers", "stall"
 for name in STALLING_REPOS:
     noise = b"".join(hashlib.sha256(b"%s %d" % (name.encode(), i)).digest() for i in range(1 << 18))
     MANIFESTS[name] = make_manifest(make_tar(("noise", tarfile.REGTYPE, noise)))
-MANIFESTS["pair"] = merge_manifests(MANIFESTS["good"], MANIFESTS["pair"])
+MANIFESTS["twolayers"] = merge_manifests(MANIFESTS["good"], MANIFESTS["twolayers"])
 STALL_OFFSET = 4 << 20  # half of such a layer
 BYTES_SENT = collections.Counter()  # blob bytes sent, per repository
 
@@ -123,14 +123,14 @@ def layer_of(name):
 
 # repository -> (layer, number of requests that succeed before one is refused, Retry-After value)
 RATE_LIMITS = {
-    "busy": (layer_of("busy"), 1, "50"),
-    "rush": (layer_of("rush"), 1, "50"),
-    "pause": (layer_of("pause"), 0, "7"),
+    "second429": (layer_of("second429"), 1, "50"),
+    "parallel429": (layer_of("parallel429"), 1, "50"),
+    "layer429": (layer_of("layer429"), 0, "7"),
 }
 LAYER_REQUESTS = collections.Counter()  # requests for those layers, per repository
 REQUEST_COUNTS = collections.Counter()  # all requests, per repository
 BAD_CONFIG_DIGEST = json.loads(MANIFESTS["badconfig"])["config"]["digest"]
-LYING_DIGEST, FLAKY_DIGEST, SHORT_DIGEST = map(layer_of, ("lying", "flaky", "short"))
+CORRUPT_DIGEST, FLAKY_DIGEST, SHORT_DIGEST = map(layer_of, ("corrupt", "flaky", "short"))
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -169,7 +169,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if repo == "noanswer":  # hangs up without a response
             self.close_connection = True
             return None
-        if repo == "seen":  # /v2/seen/REPOSITORY/: the number of requests
+        if repo == "requests":  # /v2/requests/REPOSITORY/: the number of requests
             return self.respond(200, str(REQUEST_COUNTS[section]).encode(), "text/plain")
         if repo == "sent":  # /v2/sent/REPOSITORY/: the number of blob bytes sent
             return self.respond(200, str(BYTES_SENT[section]).encode(), "text/plain")
@@ -179,7 +179,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if repo == "size":  # /v2/size/REPOSITORY/: the size of the first layer
             size = json.loads(MANIFESTS[section])["layers"][0]["size"]
             return self.respond(200, str(size).encode(), "text/plain")
-        if repo == "hurried" and section == "manifests" and REQUEST_COUNTS[repo] <= 2:
+        if repo == "manifest429" and section == "manifests" and REQUEST_COUNTS[repo] <= 2:
             return self.fail(429, "TOOMANYREQUESTS", "slow down", Retry_After="1")
         if repo == "later":
             return self.fail(429, "TOOMANYREQUESTS", "pull rate limit reached", Retry_After="300")
@@ -204,7 +204,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             LAYER_REQUESTS[repo] += 1
             if LAYER_REQUESTS[repo] == RATE_LIMITS[repo][1] + 1:
                 return self.fail(429, "TOOMANYREQUESTS", "slow down", Retry_After=RATE_LIMITS[repo][2])
-        if digest == LYING_DIGEST:
+        if digest == CORRUPT_DIGEST:
             data = data[:-9] + b"\0" + data[-8:]
         if digest == SHORT_DIGEST:
             self.send_response(200)
@@ -235,7 +235,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def send_with_stall(self, repo, data):
         start, byte_range = 0, self.headers.get("Range")
         whole = byte_range is None
-        if byte_range and repo != "deaf":
+        if byte_range and repo != "norange":
             start = int(byte_range.removeprefix("bytes=").removesuffix("-"))
         end = STALL_OFFSET if whole and BYTES_SENT[repo] < STALL_OFFSET else len(data)
         self.send_response(206 if start else 200)

@@ -6,7 +6,7 @@ set -uo pipefail
 LAB=${LAB:-chaos}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 seconds=${1:-60} RANDOM=${2:-$$} seed=${2:-$$}
-nodes=4 names=(ant bee cat dog eel)
+node_count=4 names=(ant bee cat dog eel)
 
 # The function `deploy` builds the stack file from these arrays.
 declare -A replicas version removed
@@ -40,7 +40,7 @@ start_clients() { # FILE: the clients write to FILE.N until `stop_clients`
 	local i
 	for i in 1 2 3; do
 		# shellcheck disable=SC2046
-		python3 "$here/chaos_client.py" "$run" "/run/netns/swl-$LAB" $nodes $(service_ports) >"$1.$i" 2>&1 &
+		python3 "$here/chaos_client.py" "$run" "/run/netns/swl-$LAB" $node_count $(service_ports) >"$1.$i" 2>&1 &
 		clients+=($!)
 	done
 	servers+=("${clients[@]}")
@@ -57,7 +57,8 @@ inject_fault() { # kill|cut NODE
 	esac
 	fault="$1 $2" heal_at=$((SECONDS + 1 + RANDOM % 10))
 }
-# Ends the current fault. To restart a killed node, it first kills the agent, which another action may have started.
+# Ends the current fault. Another action may have started a killed node's agent in the meantime, so the agent is killed
+# again before the node is restarted.
 heal() {
 	case $fault in
 	kill*) "$lab" kill "${fault#kill }" agent && "$lab" start "${fault#kill }" ;;
@@ -80,7 +81,7 @@ random_action() {
 	esac
 }
 
-start $nodes 3
+start $node_count 3
 check "the stack is deployed" deploy n1 "$(scaled 60)" ""
 echo "== $seconds seconds of chaos, seed $seed"
 start_clients "$work/chaos"
@@ -89,7 +90,7 @@ while [ $SECONDS -lt $end ]; do
 	random_action >>"$work/actions" 2>&1
 	actions=$((actions + 1))
 	[ -z "$fault" ] || [ $SECONDS -lt $heal_at ] || heal >>"$work/actions" 2>&1
-	sleep "0.$((RANDOM % 10))" # the next fault is injected at a random moment
+	sleep "0.$((RANDOM % 10))" # the next action runs at a random moment
 done
 stop_clients
 heal >>"$work/actions" 2>&1
@@ -99,8 +100,8 @@ check "no answer came from another service" is "" grep -h ' wrong ' "$work"/chao
 
 echo "== after recovery"
 for s in "${names[@]}"; do removed[$s]='' replicas[$s]=3; done
-all_ready() { is $nodes sh -c "'$lab' ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
-check "all nodes are back" within 30 all_ready
+all_nodes_ready() { is $node_count sh -c "'$lab' ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
+check "all nodes are back" within 30 all_nodes_ready
 check "the stack converges" deploy n1 "$(scaled 60)" ""
 for s in "${names[@]}"; do check "$s runs" within 10 runs n1 "c_$s" 3; done
 start_clients "$work/calm"

@@ -2,7 +2,7 @@
 It connects to published ports from outside, and to service names from inside containers. It prints "wrong ..." when
 another service answers, "error ..." when a request fails, and the number of requests at the end.
 
-Usage: chaos_client.py LAB-FOLDER SWITCH-NAMESPACE NODES SERVICE=PORT...
+Usage: chaos_client.py LAB-FOLDER SWITCH-NAMESPACE NODE-COUNT SERVICE=PORT...
 """
 import ctypes
 import glob
@@ -36,8 +36,8 @@ def is_container_init(pid):
 def container_pids():
     """Returns the host PID of the init process of each container in the lab."""
     pids = []
-    for name in glob.glob(run_dir + "/n*/run/cgroup"):
-        with open(name) as f:
+    for path in glob.glob(run_dir + "/n*/run/cgroup"):
+        with open(path) as f:
             prefix = f.read().strip()
         for procs in glob.glob(f"/sys/fs/cgroup/pids/{prefix}/*/cgroup.procs") + glob.glob(
                 f"/sys/fs/cgroup/{prefix}/*/cgroup.procs"):
@@ -78,7 +78,7 @@ def fetch(address, port):
 
 
 def enter_random_container(pids):
-    """Enters the network namespace of a random one of these processes, skipping those that have exited."""
+    """Picks a live process from `pids` at random, enters its network namespace, and returns its PID."""
     while True:
         pid = random.choice(pids)
         try:

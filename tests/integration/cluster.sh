@@ -142,16 +142,17 @@ check "its containers are gone" within 15 is 0 count_containers n4
 check "all tasks run elsewhere" within 15 runs n1 shop_web 20
 
 echo "== a manager is stopped before it has joined"
-cat >"$work/mute.py" <<'E' # accepts a connection, and never answers
+cat >"$work/mute_server.py" <<'E' # accepts a connection, and never answers
 import socket, sys, time
 s = socket.create_server(("127.0.0.1", 2399))
 c = s.accept()
 open(sys.argv[1], "w").close()
 time.sleep(120)
 E
-python3 "$work/mute.py" "$work/connected" &
+python3 "$work/mute_server.py" "$work/connected" &
 servers+=($!)
-run_lone_manager() { # stops a manager while it waits for mute.py to answer its join request, and prints its exit status
+# Starts a manager, stops it while it waits for mute_server.py to answer its join request, and prints its exit status.
+stop_joining_manager() {
 	local pid
 	mkdir -p "$work/lone"
 	"$(cat "$run/bin")/swarm-managerd" --state-dir "$work/lone" --socket "$work/lone.sock" \
@@ -163,7 +164,7 @@ run_lone_manager() { # stops a manager while it waits for mute.py to answer its 
 	wait "$pid"
 	echo $?
 }
-check "the manager exits cleanly" is 0 run_lone_manager
+check "the manager exits cleanly" is 0 stop_joining_manager
 
 echo "== removing the stack"
 check "stack rm waits until everything is gone" ctl n1 stack rm shop

@@ -6,7 +6,7 @@ LAB=${LAB:-idash}
 
 start 3 3
 # swarmctl on an operator's laptop, outside the cluster. The dashboard must not expand $SECRET in stack files.
-laptop=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work" SECRET=of-the-laptop "$(cat "$run/bin")/swarmctl")
+laptop=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work" SECRET=laptop-secret "$(cat "$run/bin")/swarmctl")
 with_context() { "${laptop[@]}" --context "$@"; }
 ip -n "swl-$LAB" link set lo up
 
@@ -37,20 +37,22 @@ check "a writable dashboard starts" serve write ann --write
 check "a writable dashboard with a viewer's context starts" serve wall wall --write
 check "all three listen on the loopback address only" \
 	is 3 sh -c "ip netns exec swl-$LAB ss -Hltnp | grep -c ' 127.0.0.1:.*swarmctl'"
-check "requests with a bad Host, Origin, key or WebSocket frame are refused" within 180 browse readonly hostile
+check "requests with a bad Host, Origin, key or WebSocket frame are refused" \
+	within 180 browse readonly bad-requests
 check "a wrong key is reported in the terminal" grep -q "wrong key" "$work/readonly.log"
 check "the overview counts the tasks" within 60 says '"headline":"1 of 1 task is running."' \
 	browse readonly Overview '{"once":true}'
 check "hosts report their resource usage" within 60 says '"disk_used":[1-9]' browse wall Usage '{"host_only":true}'
-label='{"ref":"n2","spec":{"role":"MANAGER","labels":[{"key":"by","value":"page"}]}}'
-check "changes are refused without --write" says "with --write" browse readonly NodeUpdate "$label"
-check "changes are refused with a viewer's context" within 60 says "wall is read-only" browse wall NodeUpdate "$label"
-check "changes are accepted with --write" within 60 says '"end":\{\}' browse write NodeUpdate "$label"
+label_request='{"ref":"n2","spec":{"role":"MANAGER","labels":[{"key":"by","value":"page"}]}}'
+check "changes are refused without --write" says "with --write" browse readonly NodeUpdate "$label_request"
+check "changes are refused with a viewer's context" \
+	within 60 says "wall is read-only" browse wall NodeUpdate "$label_request"
+check "changes are accepted with --write" within 60 says '"end":\{\}' browse write NodeUpdate "$label_request"
 check "backups are refused even with --write" says "does not allow this" browse write Backup '{}'
 # shellcheck disable=SC2016
-file=$(echo 'services: { a: { image: busybox, environment: ["A=${SECRET:-unset}"] } }' | base64 -w0)
+stack_base64=$(echo 'services: { a: { image: busybox, environment: ["A=${SECRET:-unset}"] } }' | base64 -w0)
 check "loading a stack file pins its images and ignores the environment" within 60 says 'busybox:latest@sha256:.*A=unset' \
-	browse readonly LoadStack '{"name":"s","stack_files":["s.yml"],"files":{"s.yml":"'"$file"'"}}'
+	browse readonly LoadStack '{"name":"s","stack_files":["s.yml"],"files":{"s.yml":"'"$stack_base64"'"}}'
 check "the service is removed" with_context ann service rm web
 check "the event names the operator who removed it" within 120 says "service remove .* web \(by ann\)" ctl n1 events --since 1h --until now
 

@@ -1,7 +1,7 @@
 """A dashboard client for dashboard.sh. LINK is the URL that `swarmctl dashboard` prints.
 
 dashboard_client.py LINK METHOD JSON   makes one call over the WebSocket, and prints the frames of the reply
-dashboard_client.py LINK hostile       checks that bad requests are refused
+dashboard_client.py LINK bad-requests  checks that bad requests are refused
 """
 import json
 import socket
@@ -28,6 +28,7 @@ class Request:
 
     def send(self, *values):
         for text in (json.dumps(value).encode() for value in values):
+            # 128 is the mask bit. 254 is that bit plus 126, which means that a 16-bit length follows.
             length = struct.pack("!B", 128 + len(text)) if len(text) < 126 else struct.pack("!BH", 254, len(text))
             self.socket.sendall(b"\x81" + length + bytes(4) + text)  # a text frame with an all-zero mask
         return self
@@ -89,7 +90,7 @@ def call_once(method, message):
         print(frame)
 
 
-if sys.argv[2] == "hostile":
+if sys.argv[2] == "bad-requests":
     check_bad_requests()
 else:
     call_once(*sys.argv[2:])

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Follows the README: runs the demo twice, then the commands that a new user would try next.
+# Follows the README: runs the demo (a small web shop) twice, then the commands that a new user would try next.
 set -uo pipefail
 LAB=demo
 SWARM_MONITOR= # use the default monitoring period, which gives the shop's servers time to start listening

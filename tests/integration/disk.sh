@@ -69,16 +69,16 @@ check "a build works again" within 10 build_inline n2 'FROM small\nRUN echo more
 check "no partial result is kept" within 10 no_partial_files
 
 echo "== build cache folders"
-find_cached_file() { ls -d "$images"/cache/*/x; } # prints the path of the file that the builds below cache
+find_cached_file() { ls -d "$images"/cache/*/x; } # prints the path of the file x in a cache folder
 not_cached() { ! find_cached_file; }
 prune_says() { says "$1" ctl n2 image prune --build-cache; }
 build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x; until [ -e /c/go ]; do sleep 0.1; done\n' >"$work/slow.log" 2>&1 &
-slow=$!
+build_pid=$!
 check "a running build uses a cache folder" within 20 find_cached_file
 check "a prune does not remove the folder" prune_says 'and 0 cache folders'
 check "the folder still exists" find_cached_file
 touch "$(dirname "$(find_cached_file)")/go" # lets the build finish
-check "the build completes" wait $slow
+check "the build completes" wait $build_pid
 check "now a prune removes the folder" prune_says 'and 1 cache folder$'
 check "it is gone" not_cached
 check "a build with a private cache succeeds" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c echo mine > /c/x\n'
@@ -94,7 +94,8 @@ check "a service is updated from one:1 to two:1, so that its revisions refer to 
 	ctl n1 service update -d --image two:1 kept
 check "a build creates a cache folder" build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x\n'
 check "the cache folder is kept" find_cached_file
-check "an image that no other node has is built" build_inline n2 'FROM small\nRUN head -c 3000000 /dev/urandom > /noise\n' -t own:1
+check "n2 builds an image that no other node has" \
+	build_inline n2 'FROM small\nRUN head -c 3000000 /dev/urandom > /noise\n' -t own:1
 for i in one two three; do check "there is room for image $i:1" ctl n2 image pull $i:1; done
 for i in one two three; do check "image $i:1 is present" has_image $i:1; done
 check "another pull uses more space" ctl n2 image pull four:1

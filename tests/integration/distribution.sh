@@ -1,5 +1,5 @@
 #!/bin/bash
-# Images reach nodes from other nodes and from registries, even if one source fails. KILLS (default: 6) sets how
+# Nodes get images from one another and from registries, even if one source fails. KILLS (default: 6) sets how
 # many times an agent is killed during a pull.
 set -uo pipefail
 
@@ -47,17 +47,17 @@ part_exceeds() { [ "$(part_size)" -gt "$1" ]; }
 start_slow_pull() { # TITLE: starts a pull on n3, waits until 8 MB have arrived, and sets $client to the pull's pid
 	remove_image n3 shop/app:1
 	within 10 lacks_image n3 shop/app
-	before=$(bytes_received)
+	bytes_before=$(bytes_received)
 	ctl n3 image pull shop/app:1 >"$work/client" 2>&1 &
 	client=$!
 	check "$1: the transfer has started" within 20 part_exceeds 8000000
 }
 layer_was_sent_once() { # succeeds if n3 has received only slightly more than the layer's size since start_slow_pull
-	local got=$(($(bytes_received) - before))
+	local got=$(($(bytes_received) - bytes_before))
 	echo "received $got bytes for a layer of $layer_size"
 	[ $got -gt "$layer_size" ] && [ $got -lt $((layer_size + layer_size / 10 + 1000000)) ]
 }
-disconnected() { is "" on n3 ss -tnH state established dst 192.168.77.2 dport = :2378; }
+n3_disconnected_from_n2() { is "" on n3 ss -tnH state established dst 192.168.77.2 dport = :2378; }
 layer_is_intact() { cmp "$work/root/noise" "$(image_dir n3)"/l/*/noise; }
 remove_image n1 loaded:1; remove_image n1 shop/app:1; remove_image n3 loaded:1
 on n2 tc qdisc add dev eth0 root tbf rate 24mbit burst 64kb latency 50ms
@@ -79,7 +79,7 @@ check "the received image is correct" layer_is_intact
 
 start_slow_pull "the connection is lost"
 "$lab" cut n2 n3
-check "the receiver closes the connection" within 30 disconnected
+check "the receiver closes the connection" within 30 n3_disconnected_from_n2
 "$lab" heal
 check "the same pull resumes" wait $client
 check "no byte was sent twice" layer_was_sent_once

@@ -10,8 +10,8 @@ registry=192.168.77.250:5000
 outside_ip=192.168.77.254
 
 outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-ask() { outside python3 "$here/echo.py" ask tcp "$@"; } # HOST PORT
-serve() { # NODE NETNS NAME PORT
+ask() { outside python3 "$here/echo.py" ask tcp "$@"; } # HOST PORT: sends a request from outside the cluster
+serve() { # NODE NETNS NAME PORT: starts an echo.py server in that network namespace
 	on "$1" nsenter --net="$2" python3 "$here/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
 	servers+=($!)
 }
@@ -44,7 +44,7 @@ docker_netns() {
 }
 # docker_address NODE SERVICE NETWORK: prints that task's address on an overlay network.
 docker_address() { run_docker "$1" inspect -f "{{.NetworkSettings.Networks.$3.IPAddress}}" "$(run_docker "$1" ps -q --filter name="$2".)"; }
-docker_runs() { # SERVICE COUNT
+docker_runs() { # SERVICE COUNT: succeeds if that many tasks of the Docker service are running
 	[ "$(run_docker n1 service ps "$1" --filter desired-state=running --format '{{.CurrentState}}' | grep -c ^Running)" = "$2" ]
 }
 create_docker_service() { # NAME NETWORK PORT: starts a task on each node, and runs echo.py in it

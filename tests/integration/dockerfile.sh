@@ -243,7 +243,7 @@ build_produces "a named context replaces an image" c=from-other -- --build-conte
 FROM scratch
 COPY --from=base f /c
 D
-build_produces "heredocs work as files and as scripts" "a=v is 5" 'b=v is $V' c=script d=python -- "$ctx" <<'D'
+build_produces "heredocs work as files and as scripts" "a=v is 5" 'b=v is $V' c=script d=shebang -- "$ctx" <<'D'
 FROM base
 ENV V=5
 COPY <<E <<'Q' /
@@ -258,7 +258,7 @@ echo script > /c
 S
 RUN <<S
 #!/bin/busybox sh
-echo python > /d
+echo shebang > /d
 S
 D
 
@@ -334,8 +334,8 @@ D
 echo "== large and unusual contexts"
 mkdir -p "$run/many/a" # on tmpfs, so that only the builder uses the disk
 (cd "$run/many/a" && seq -f '%06g' 70000 | xargs touch)
-build_produces "70,000 identical files are copied, although one file can't have that many hard links" \
-	out=70000 -- "$run/many" <<'D'
+# The builder stores identical files as hard links to a single file, but a file can't have this many links.
+build_produces "70,000 identical files are copied" out=70000 -- "$run/many" <<'D'
 FROM base
 COPY a /a
 RUN ls /a | wc -l > /out && rm -r /a

@@ -21,6 +21,7 @@ services:
 networks:
   net:
 YML
+# Runs a command in the sandbox (network namespace) of the client's task.
 in_sandbox() { on n1 nsenter --net="$(netns n1 t_client)" "$@"; }
 # repeatedly COMMAND...: requires several successes in a row, so that each backend gets a request.
 repeatedly() { for _ in 1 2 3 4; do "$@" || return 1; done; }
@@ -29,6 +30,7 @@ vip=
 fetch_vip() { in_sandbox curl -sf -o /dev/null -m 1 "http://$vip/"; }
 # list_rules WRAPPER...: prints the rules of the network namespace that WRAPPER (such as `in_gate`) enters.
 list_rules() { "$@" nft list ruleset | grep -v handle | sort; }
+# Runs a command in n1's gate, the network namespace through which published ports and egress pass.
 in_gate() { on n1 nsenter --net="$run/n1/run/net/netns/gate" "$@"; }
 
 ctl n1 stack deploy -q -c "$work/stack.yml" t >/dev/null || bad "the stack could not be deployed"

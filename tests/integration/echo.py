@@ -35,6 +35,7 @@ def serve(name, port):
             elif key.data == "udp":
                 data, peer = udp.recvfrom(65535)
                 answer = f"{name} {unmapped(peer[0])} {peer[1]} {len(data)}".encode()
+                # A large request gets an answer that is padded to the same size.
                 udp.sendto(answer.ljust(len(data)) if len(data) > 100 else answer, peer)
             else:
                 c = key.fileobj

@@ -35,9 +35,10 @@ check_pull_error() {
 #   tokens      the token server answers 500
 #   limited     the registry always answers 429, with a Retry-After of 1 s
 #   later       the registry always answers 429, with a Retry-After of 300 s
-#   hurried     the first requests for the manifest get 429
-#   pause       the first request for the layer gets 429
-#   busy, rush  the second request for the layer gets 429
+#   manifest429 the first requests for the manifest get 429
+#   layer429    the first request for the layer gets 429
+#   second429   the second request for the layer gets 429
+#   parallel429 the same as second429, for two nodes that pull at once
 #   silent      the registry never answers
 #   noanswer    the registry hangs up without answering
 #   slow        each blob is delayed by 2 s
@@ -46,7 +47,7 @@ check_pull_error() {
 #   empty       the manifest is {}
 #   nolayers    the manifest has no list of layers
 #   huge        the manifest is 20 MiB long
-#   lying       the layer does not match its digest
+#   corrupt     the layer does not match its digest
 #   badconfig   the config does not match its digest
 #   wrongdiff   the uncompressed layer does not match its digest
 #   wrongsize   the manifest understates the layer's size
@@ -54,7 +55,7 @@ check_pull_error() {
 #   short       the layer's download is always cut off
 #   flaky       the layer's download is cut off, but can be resumed
 #   stall       the layer's download stalls halfway
-#   climb       the layer tries to escape its folder with ".."
+#   dotdot      the layer tries to escape its folder with ".."
 #   link        the layer tries to escape with a symlink
 #   hard        the layer tries to escape with a hard link
 ctl n1 image pull -q $reg/stall:1 >/dev/null 2>"$work/stall" & # checked at the end
@@ -74,13 +75,13 @@ check_pull_error deep $reg/deep:1 "manifest"
 check_pull_error empty $reg/empty:1 "manifest|config"
 check_pull_error nolayers $reg/nolayers:1 "manifest|layers"
 check_pull_error huge $reg/huge:1 "large|more than|bytes"
-check_pull_error lying $reg/lying:1 "digest|compressed data" 20
+check_pull_error corrupt $reg/corrupt:1 "digest|compressed data" 20
 check_pull_error short $reg/short:1 "bytes|cut|end|closed|transfer" 60
 check_pull_error wrongsize $reg/wrongsize:1 "size|bytes" 20
 check_pull_error toolong $reg/toolong:1 "has [0-9]+ bytes, expected 100000" 20
 check_pull_error badconfig $reg/badconfig:1 "config .* does not match its digest"
 check_pull_error wrongdiff $reg/wrongdiff:1 "diff"
-check_pull_error climb $reg/climb:1 "\\.\\."
+check_pull_error dotdot $reg/dotdot:1 "\\.\\."
 check_pull_error hard $reg/hard:1 "\\.\\.|link"
 check_pull_error down 192.168.77.250:5009/x:1 "refused|connect" 30
 check "a manifest that does not match its digest is refused" \
@@ -90,21 +91,22 @@ ctl n1 image pull $reg/link:1 >/dev/null 2>&1
 check "a symlink can't escape the layer" test ! -e /tmp/swarm-escaped
 check "a pull waits for a slow registry" sh -c "'$lab' ctl n1 image pull $reg/slow:1 || '$lab' ctl n1 image pull $reg/slow:1"
 
-check "a pull waits out a temporary rate limit" ctl n1 image pull $reg/hurried:1
+check "a pull waits out a temporary rate limit" ctl n1 image pull $reg/manifest429:1
 check "a pull says when to retry" says "again in 300 s, at 20[0-9-]+T[0-9:]+Z.*rate limit" not ctl n1 image pull $reg/later:1
-check "a rate-limited layer is retried" ctl n1 image pull $reg/pause:1
-check "one node pulls an image" ctl n1 image pull $reg/busy:1
-check "when rate-limited, a second node gets the layer from the first node" timeout "$(scaled 20)" "$lab" ctl n2 image pull $reg/busy:1
-ctl n2 image pull $reg/rush:1 >"$work/rush" 2>&1 &
-rush_pid=$!
+check "a rate-limited layer is retried" ctl n1 image pull $reg/layer429:1
+check "one node pulls an image" ctl n1 image pull $reg/second429:1
+check "when rate-limited, a second node gets the layer from the first node" \
+	timeout "$(scaled 20)" "$lab" ctl n2 image pull $reg/second429:1
+ctl n2 image pull $reg/parallel429:1 >"$work/parallel429" 2>&1 &
+parallel_pid=$!
 check "when both nodes pull at once and one is rate-limited, n1's pull succeeds" \
-	timeout "$(scaled 30)" "$lab" ctl n1 image pull $reg/rush:1
-check "n2's pull finishes without waiting for the registry" timeout "$(scaled 30)" tail --pid=$rush_pid -f /dev/null
-check "n2's pull succeeds" wait $rush_pid
+	timeout "$(scaled 30)" "$lab" ctl n1 image pull $reg/parallel429:1
+check "n2's pull finishes without waiting for the registry" timeout "$(scaled 30)" tail --pid=$parallel_pid -f /dev/null
+check "n2's pull succeeds" wait $parallel_pid
 check "an interrupted download resumes" ctl n1 image pull $reg/flaky:1
 check "a pull fails if the registry hangs up and no node has the image" \
 	says "no node has the image" ctl n2 image pull $reg/noanswer:1
-check "the request is not retried endlessly" is 1 registry_get seen/noanswer/x
+check "the request is not retried endlessly" is 1 registry_get requests/noanswer/x
 ctl n1 image tag busybox $reg/denied/mine:1
 check "a rejected push is reported" says "403 DENIED.*your plan ended" not ctl n1 image push $reg/denied/mine:1
 for i in locked:401.*log.in.first tokens:token.server.*500 broken:500.*on.fire later:retry.in.300; do

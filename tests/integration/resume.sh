@@ -1,7 +1,7 @@
 #!/bin/bash
-# A pull that was interrupted by the agent's death resumes where it stopped. In bad_registry.py, the
-# repositories "trickle", "deaf" and "pair" stall halfway through an 8 MiB layer on the first request. "deaf" also
-# ignores Range headers, and "pair" has a small layer before the large one.
+# A pull that was interrupted by the agent's death resumes where it stopped. In bad_registry.py, the repositories
+# "resumable", "norange" and "twolayers" stall halfway through an 8 MiB layer on the first request. "norange" also
+# ignores Range headers, and "twolayers" has a small layer before the large one.
 set -uo pipefail
 LAB=${LAB:-tres}
 reg=192.168.77.250:5001
@@ -38,33 +38,34 @@ sys.stdout.buffer.write(b"".join(hashlib.sha256(b"%s %d" % (name, i)).digest() f
 remove_image() { ctl n1 image rm "$reg/$1:1" >/dev/null; }
 
 echo "== a registry with Range support"
-write_expected_file trickle
-interrupt_pull trickle
+write_expected_file resumable
+interrupt_pull resumable
 check "the partial blob survives the agent's death" partial_size_is $half_size
-check "the pull resumes" ctl n1 image pull $reg/trickle:1
-check "no byte was sent twice" is "$(query_registry size/trickle/x)" query_registry sent/trickle/x
+check "the pull resumes" ctl n1 image pull $reg/resumable:1
+check "no byte was sent twice" is "$(query_registry size/resumable/x)" query_registry sent/resumable/x
 check "the content is correct" layer_is_intact
 check "the partial blob is gone" is "" partial_blobs
-remove_image trickle
+remove_image resumable
 
 echo "== a registry without Range support"
-write_expected_file deaf
-interrupt_pull deaf
-check "the pull works" ctl n1 image pull $reg/deaf:1
-check "everything was sent again" is "$((half_size + $(query_registry size/deaf/x)))" query_registry sent/deaf/x
+write_expected_file norange
+interrupt_pull norange
+check "the pull works" ctl n1 image pull $reg/norange:1
+check "everything was sent again" \
+	is "$((half_size + $(query_registry size/norange/x)))" query_registry sent/norange/x
 check "the content is correct" layer_is_intact
 check "the partial blob is gone" is "" partial_blobs
-remove_image deaf
+remove_image norange
 
 echo "== a corrupt partial blob"
-query_registry reset/trickle/x >/dev/null
-write_expected_file trickle
-interrupt_pull trickle
+query_registry reset/resumable/x >/dev/null
+write_expected_file resumable
+interrupt_pull resumable
 printf 'xxxx' | dd of="$(ls "$store"/part/*)" conv=notrunc bs=1 seek=2000000 2>/dev/null
-check "the pull works" ctl n1 image pull $reg/trickle:1
+check "the pull works" ctl n1 image pull $reg/resumable:1
 check "the content is correct" layer_is_intact
 check "the partial blob is gone" is "" partial_blobs
-remove_image trickle
+remove_image resumable
 
 echo "== completed layers"
 count_layers() { ls "$store/l" | wc -l; }
@@ -78,7 +79,7 @@ db.commit()' "$store/images.db" "$1"
 fake_host_crash() { query_store "UPDATE life SET boot = 'another'" >/dev/null; }
 check "another image is pulled" ctl n1 image pull busybox
 other_layers=$(count_layers)
-interrupt_pull pair
+interrupt_pull twolayers
 check "completed layers are kept if the host did not crash" is $((other_layers + 1)) count_layers
 mkdir "$work/ctx"
 printf 'FROM scratch\nADD Dockerfile /\nCOPY nothing /\n' >"$work/ctx/Dockerfile"
@@ -92,7 +93,7 @@ fake_host_crash
 "$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
 check "they are dropped after a host crash, as they may not have been synced" is 0 count_layers
 check "cached build steps are dropped too" is "(0,)" query_store "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
-check "the pull resumes" ctl n1 image pull $reg/pair:1
+check "the pull resumes" ctl n1 image pull $reg/twolayers:1
 printf 'FROM scratch\nADD Dockerfile /\n' >"$work/ctx/Dockerfile"
 check "a build completes" ctl n1 image build -q -t whole:1 "$work/ctx"
 "$lab" kill n1 agent
@@ -100,17 +101,17 @@ fake_host_crash
 "$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
 check "the layers of complete images survive a host crash" is 3 count_layers
 check "their build steps survive too" is "(1,)" query_store "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
-remove_image pair
+remove_image twolayers
 
 echo "== an abandoned download"
-query_registry reset/trickle/x >/dev/null
-interrupt_pull trickle
+query_registry reset/resumable/x >/dev/null
+interrupt_pull resumable
 "$lab" kill n1 agent
 touch -d '25 hours ago' "$store"/part/*
 "$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
 check "a partial blob is removed after a day" is "" partial_blobs
-query_registry reset/trickle/x >/dev/null
-interrupt_pull trickle
+query_registry reset/resumable/x >/dev/null
+interrupt_pull resumable
 check "prune without -a succeeds" ctl n1 image prune
 check "the partial blob is kept" partial_size_is $half_size
 check "prune -a succeeds" ctl n1 image prune -a
