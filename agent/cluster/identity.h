@@ -26,7 +26,7 @@ struct identity {
 	char **fallbacks;
 	char *advertise; /* from `init` or `join`: an address, an interface or "" */
 	char *address;   /* the address of this host that `advertise` resolves to */
-	char *listen;    /* address:port that this node's manager listens on, if there is one */
+	char *listen;    /* address:port to listen on while this node is a manager */
 	bool locked;     /* the node is waiting for its unlock key; no other field is set */
 	bool leaving;    /* the node is leaving: nothing more may be written or renewed */
 	bool stopped;    /* `swarmctl host stop` has finished; `leaving` also stays set */

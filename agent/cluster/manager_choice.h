@@ -1,6 +1,6 @@
 /**
  * Chooses the manager that a node attaches to: a random pick from those that have not failed since
- * the last success. Failures are remembered because a manager that hangs still accepts connections,
+ * the node last reached a manager. Failures are remembered because a manager that hangs still accepts connections,
  * so each attempt to use it would cost a full timeout. The fallback addresses (from agent.conf) are
  * tried when all known managers have failed, for example after a network was renumbered. This
  * module does no I/O.
@@ -9,7 +9,7 @@
 
 #include "base/rand.h"
 
-/** In a zeroed struct, no manager has failed yet. */
+/** The managers that have failed. A zeroed struct is ready to use. */
 struct manager_choice {
 	char **failed;
 };

@@ -119,7 +119,7 @@ static void renewal_on_written(struct sw_job *j)
 	const struct renew_env *env = &owner->env;
 	bool roots_only = renewal->roots_only;
 
-	if (!identity_in_cluster(env->id)) { /* the node left meanwhile: remove the new files */
+	if (!identity_in_cluster(env->id)) { /* the node has since left: remove the new files */
 		SW_ALLOW_BLOCKING();
 		if (env->id->cert == NULL)
 			(void)!identity_remove(env->id, env->identity_dir, &renewal->err);

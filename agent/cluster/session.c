@@ -61,7 +61,7 @@ struct session {
 	struct sw_timer retry_timer, heartbeat_timer;
 	struct sw_later flush;
 	struct sw_backoff backoff;
-	bool description_changed; /* the hello message must be sent again */
+	bool description_changed; /* the host's description must be resent in a hello message */
 	struct sw_job save_job;   /* saves the managers' addresses to disk */
 	bool needs_save;          /* the addresses have changed since the last write began */
 	char **list_being_saved;  /* a copy of the addresses, for save_job */

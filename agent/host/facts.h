@@ -11,7 +11,7 @@ struct host_query {
 };
 
 /**
- * Collects all facts except those about managers and the firewall; the caller must set
+ * Collects all facts except `managers` and `firewall_error`. The caller must set
  * `ret->is_member` first. Kernel features are probed in throwaway namespaces. This function blocks
  * for about 100 ms, so don't call it on the loop's thread.
  */

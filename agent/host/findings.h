@@ -19,7 +19,7 @@ struct host_port_status {
 	char *used_by;   /* the other program that is using the port, or NULL */
 };
 
-struct host_manager {             /* a manager of the cluster being joined */
+struct host_probed_manager {      /* a manager of the cluster being joined */
 	char *address, *error;    /* `error` is NULL or a phrase such as "does not answer" */
 	bool drops_large_packets; /* it answers small packets, but not full-size ones */
 	int64_t clock_ahead_ms;   /* how far its clock is ahead of this host's */
@@ -48,7 +48,7 @@ struct host_facts {
 	char **resolvers;            /* addresses of name servers */
 	struct egress_route *routes; /* this host's routes */
 	size_t n_routes;
-	struct host_manager *managers;
+	struct host_probed_manager *managers;
 	size_t n_managers;
 };
 

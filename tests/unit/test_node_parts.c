@@ -228,7 +228,8 @@ void host_evaluate_facts(const struct host_facts *f, Pb__HostCheckReply *ret)
 {
 	(void)ret;
 	script_print("firewall: %s", f->firewall_error ?: "fine");
-	for (const struct host_manager *m = f->managers; m < f->managers + f->n_managers; m++)
+	for (const struct host_probed_manager *m = f->managers; m < f->managers + f->n_managers;
+	     m++)
 		script_print("%s %s, ahead_ms=%d drops_large_packets=%d", m->address,
 			     m->error ?: "answers", (int)m->clock_ahead_ms, m->drops_large_packets);
 }
