@@ -10,11 +10,14 @@ replicas=${REPLICAS:-1000} stacks=${STACKS:-100}
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
 cpu_ms() { awk '{ print ($14 + $15) * 10 }' "/proc/$1/stat"; }
-count_running() { ctl n1 service ls --format '{{.Name}} {{.Replicas}}' 2>/dev/null | awk -v n="$1" '$1 ~ n { split($2, r, "/"); s += r[1] } END { print s + 0 }'; }
+sum_running_replicas() { # PATTERN
+	ctl n1 service ls --format '{{.Name}} {{.Replicas}}' 2>/dev/null |
+		awk -v n="$1" '$1 ~ n { split($2, r, "/"); s += r[1] } END { print s + 0 }'
+}
 # wait_until_running PATTERN COUNT: waits until the matching services run COUNT tasks, then prints the current time.
 # Each poll costs as much CPU time as starting a container, so polls are infrequent.
 wait_until_running() {
-	until [ "$(count_running "$1")" -ge "$2" ]; do sleep "$([ "$2" = 1 ] && echo 0.02 || echo 0.5)"; done
+	until [ "$(sum_running_replicas "$1")" -ge "$2" ]; do sleep "$([ "$2" = 1 ] && echo 0.02 || echo 0.5)"; done
 	now_ms
 }
 

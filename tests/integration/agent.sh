@@ -54,7 +54,7 @@ echo "== a file server whose name does not resolve"
 printf 'nameserver 127.0.0.9\noptions timeout:12 attempts:1\n' >"$work/resolv.conf"
 on n2 mount --bind "$work/resolv.conf" /etc/resolv.conf
 on n2 python3 -c 'import socket, time; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(("127.0.0.9", 53)); time.sleep(300)' &
-servers+=($!)
+background_pids+=($!)
 within 30 says '127.0.0.9:53' on n2 ss -Hlnu
 ctl n1 service create -q -d --stop-grace-period 100ms --name hung --replicas 12 --constraint node.hostname==n2 \
 	--mount 'type=volume,source=far,target=/x,volume-opt=type=nfs,volume-opt=device=:/data,volume-opt=o=addr=files.test' \

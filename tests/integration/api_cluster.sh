@@ -102,7 +102,7 @@ done | sed '1i scrape_configs:' >"$work/prometheus.yml"
 nsenter --net="/run/netns/swl-$LAB" prometheus --config.file "$work/prometheus.yml" --storage.tsdb.path "$work/tsdb" \
 	--web.listen-address 127.0.0.1:9090 >"$work/prometheus.log" 2>&1 &
 prometheus=$!
-servers+=($!)
+background_pids+=($!)
 count_targets() {
 	outside curl -s http://127.0.0.1:9090/api/v1/targets |
 		jq -c '.data.activeTargets | group_by(.scrapePool) | map(length)'
@@ -224,7 +224,7 @@ check "a job runs to completion" says "job complete|3 out of 3 complete" d servi
 check "swarm-cronjob's calls work" client cronjob
 
 echo "== a registry with a password"
-private_registry $registry gordon horse
+start_private_registry $registry gordon horse
 login() { d login -u gordon --password-stdin $registry <<<"$1"; }
 build_and_push() { # VERSION
 	printf 'FROM busybox\nLABEL v=%s\n' "$1" | d build -q -t $registry/app - &&

@@ -13,7 +13,7 @@ state() { d inspect -f '{{.State.Status}}' "$1"; }
 in_background() { # FILE ARG...: runs docker in the background; $! is its pid
 	rm -f "$work/$1" # so that a check can't match an earlier command's output
 	"$docker" "${@:2}" >"$work/$1" 2>&1 &
-	servers+=($!)
+	background_pids+=($!)
 }
 # A script for typist.py: it resizes the terminal, waits until the shell sees the new size, and exits with 3.
 resize_script='expect / #

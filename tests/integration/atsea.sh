@@ -142,7 +142,7 @@ fetch_across_nodes() { # calls the gateway from the application's task on the ot
 }
 gateway=$(on n2 nsenter --net="$(netns n2 atsea_payment_gateway)" ip -o -4 addr show dev eth0 | grep -oE '10(\.[0-9]+){3}' | head -n 1)
 nsenter --net="/run/netns/swl-$LAB" tcpdump -U -i br0 -w "$work/pcap" >/dev/null 2>&1 &
-servers+=($!)
+background_pids+=($!)
 within 5 test -s "$work/pcap"
 check "the gateway is reachable from the other worker" within 10 says "token $digest" fetch_across_nodes
 check "both application tasks answer through the proxy" is 2 count_answering_tasks n1

@@ -43,7 +43,7 @@ start_clients() { # FILE: the clients write to FILE.N until `stop_clients`
 		python3 "$here/chaos_client.py" "$run" "/run/netns/swl-$LAB" $node_count $(service_ports) >"$1.$i" 2>&1 &
 		clients+=($!)
 	done
-	servers+=("${clients[@]}")
+	background_pids+=("${clients[@]}")
 }
 stop_clients() { kill "${clients[@]}"; wait "${clients[@]}" 2>/dev/null; clients=(); }
 

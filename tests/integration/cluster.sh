@@ -150,7 +150,7 @@ open(sys.argv[1], "w").close()
 time.sleep(120)
 E
 python3 "$work/mute_server.py" "$work/connected" &
-servers+=($!)
+background_pids+=($!)
 # Starts a manager, stops it while it waits for mute_server.py to answer its join request, and prints its exit status.
 stop_joining_manager() {
 	local pid

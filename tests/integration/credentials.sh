@@ -22,7 +22,7 @@ services:
 YML
 
 start 2 1
-private_registry $reg gordon $password
+start_private_registry $reg gordon $password
 check "the registry asks for a password" within 10 says "401" at_registry curl -s -o /dev/null -w '%{http_code}' "http://$reg/v2/"
 check "an image is pushed to the registry" at_registry skopeo copy -q --dest-tls-verify=false --dest-creds "gordon:$password" \
 	"oci:$top/build/lab-images:busybox" "docker://$reg/private/web:latest"

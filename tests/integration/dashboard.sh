@@ -12,7 +12,7 @@ ip -n "swl-$LAB" link set lo up
 
 serve() { # NAME CONTEXT [OPTION]: starts a dashboard, and waits until it has printed its link
 	"${laptop[@]}" --context "$2" dashboard "${@:3}" >"$work/$1.link" 2>"$work/$1.log" &
-	servers+=($!)
+	background_pids+=($!)
 	within 60 test -s "$work/$1.link"
 }
 # browse NAME ARGS...: runs dashboard_client.py against the dashboard with that name
@@ -68,7 +68,7 @@ check "the viewer is removed" within 60 ctl n1 operator rm wall
 check "the viewer's access is revoked" within 60 says revoked with_context wall status
 "$lab" kill n2 all
 check "status works without a leader" within 120 says "No leader" ctl n1 status
-kill "${servers[@]}"
-wait "${servers[@]}" 2>/dev/null
-servers=()
+kill "${background_pids[@]}"
+wait "${background_pids[@]}" 2>/dev/null
+background_pids=()
 finish

@@ -27,7 +27,7 @@ echo "== the lab's processes are killed, but its files remain"
 # an unrelated process, as if that pid had been reused. The lab must not kill that process.
 sleep 1000 &
 bystander=$!
-servers+=("$bystander")
+background_pids+=("$bystander")
 lab_pids() { for name in reg n1 n2 n3; do ip netns pids "swl-$LAB-$name"; done; }
 kill_lab() { lab_pids | xargs -r kill -9; is "" lab_pids; }
 check "the processes are killed" within 10 kill_lab

@@ -13,7 +13,7 @@ outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
 ask() { outside python3 "$here/echo.py" ask tcp "$@"; } # HOST PORT: sends a request from outside the cluster
 serve() { # NODE NETNS NAME PORT: starts an echo.py server in that network namespace
 	on "$1" nsenter --net="$2" python3 "$here/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
-	servers+=($!)
+	background_pids+=($!)
 }
 run_docker() { # NODE ARGS...
 	local node=$1
@@ -78,7 +78,7 @@ start 2 2 --empty # two nodes that have not formed a cluster yet
 # A server outside both clusters, for the egress checks. It is not started through outside(), which would set $! to the
 # pid of a subshell instead of the server's.
 nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >/dev/null 2>&1 &
-servers+=($!)
+background_pids+=($!)
 
 echo "== Docker starts first"
 for n in n1 n2; do check "dockerd starts on $n" start_docker $n; done

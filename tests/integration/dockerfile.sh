@@ -61,7 +61,7 @@ printf secret >"$work/key"
 start 2 1
 check "a base image is built" ctl n1 image build -q -t base "$work/base"
 nsenter --net="/run/netns/swl-$LAB-reg" busybox httpd -f -p 192.168.77.250:8000 -h "$work/web" &
-servers+=($!)
+background_pids+=($!)
 url=http://192.168.77.250:8000
 
 echo "== RUN --mount"

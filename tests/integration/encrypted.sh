@@ -48,7 +48,7 @@ check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" e
 
 echo "== traffic on the wire"
 nsenter --net="/run/netns/swl-$LAB" tcpdump -U -i br0 -w "$work/pcap" >/dev/null 2>&1 &
-servers+=($!)
+background_pids+=($!)
 within 5 test -s "$work/pcap"
 export secret_ip
 secret_ip=$(address n2 e_secretweb) open_ip=$(address n2 e_openweb)

@@ -10,7 +10,7 @@ outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
 ask() { outside python3 "$here/echo.py" ask "$@"; } # tcp|udp HOST PORT
 serve() { # NODE SERVICE NAME PORT: starts echo.py in the network of the service's task
 	on "$1" nsenter --net="$(netns "$1" "$2")" python3 "$here/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
-	servers+=($!)
+	background_pids+=($!)
 }
 # These functions add the rules of each kind of firewall to a node's network namespace.
 add_docker_rules() { # IPTABLES-PROGRAM NODE: adds the rules that dockerd 20.10 creates
@@ -51,7 +51,7 @@ start_docker_container() { # NODE
 	ip -n "swl-$LAB-docker" link set dock0 up
 	ip -n "swl-$LAB-docker" route add default via 172.17.0.1
 	nsenter --net="/run/netns/swl-$LAB-docker" python3 "$here/echo.py" serve docker 7000 >/dev/null 2>&1 &
-	servers+=($!)
+	background_pids+=($!)
 }
 in_docker() { nsenter --net="/run/netns/swl-$LAB-docker" "$@"; }
 
@@ -72,7 +72,7 @@ mount_overlay() { # NODE
 		mount -t overlay -o 'lowerdir=$work/root/etc:/etc,upperdir=$work/upper/etc,workdir=$work/upper/w1' etc /etc &&
 		mount -t overlay -o 'lowerdir=$work/root/usr:/usr,upperdir=$work/upper/usr,workdir=$work/upper/w2' usr /usr &&
 		mount -t tmpfs run /run && mkdir /run/dbus && echo \$\$ >'$work/over' && exec sleep infinity" &
-	servers+=($!)
+	background_pids+=($!)
 	within 10 test -s "$work/over" && overlay_pid=$(cat "$work/over")
 }
 in_overlay() { nsenter --target "$overlay_pid" --mount --net --uts -- "$@"; }
@@ -111,7 +111,7 @@ serve n2 t_web web 9000
 for n in n1 n2 n3; do serve $n t_all $n 9000; done
 # A server for the egress checks. It is not started through outside(), which would set $! to the pid of a subshell.
 nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >/dev/null 2>&1 &
-servers+=($!)
+background_pids+=($!)
 
 egress_works() { # NODE
 	says '^outside ' on "$1" nsenter --net="$(netns "$1" t_all)" python3 "$here/echo.py" ask tcp $client 7000
@@ -188,10 +188,10 @@ if unpack_firewalls && mount_overlay n2; then
 		</busconfig>
 	XML
 	in_overlay dbus-daemon --config-file="$work/dbus.conf" --nofork >"$work/dbus" 2>&1 &
-	servers+=($!)
+	background_pids+=($!)
 	within 10 in_overlay test -S /run/dbus/system_bus_socket
 	in_overlay /usr/sbin/firewalld --nofork >"$work/firewalld" 2>&1 &
-	servers+=($!)
+	background_pids+=($!)
 	check "firewalld starts" within 20 in_overlay firewall-cmd --state
 	check "the documented firewalld rules are applied" run_documented 'firewall-cmd'
 	check "n2 lets our traffic pass" within 5 traffic_passes n2

@@ -38,10 +38,10 @@ start_clients() {
 	for n in 1 2 3; do
 		ns=$(netns n$n caller_client)
 		on n$n nsenter --net="$ns" python3 "$here/ask.py" <"$work/in$n" >"$work/out$n" &
-		servers+=($!)
+		background_pids+=($!)
 	done
 	nsenter --net="/run/netns/swl-$LAB" python3 "$here/ask.py" <"$work/inp" >"$work/outp" &
-	servers+=($!)
+	background_pids+=($!)
 	exec 11>"$work/in1" 12>"$work/in2" 13>"$work/in3" 14>"$work/inp"
 	exec 21<"$work/out1" 22<"$work/out2" 23<"$work/out3" 24<"$work/outp"
 }

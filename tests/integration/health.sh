@@ -175,7 +175,7 @@ check "the stack is deployed" ctl n1 stack deploy -c "$work/web.yml" w
 before=$(task_ids w_web)
 for order in start-first stop-first; do
 	rm -f "$work/stop"
-	(until [ -e "$work/stop" ]; do running n1 w_web; sleep 0.1; done) >"$work/counts" &
+	(until [ -e "$work/stop" ]; do count_running n1 w_web; sleep 0.1; done) >"$work/counts" &
 	watcher=$!
 	write_web_stack /never $order
 	check "$order: the deploy is rolled back" is 6 exit_status_of ctl n1 stack deploy -c "$work/web.yml" w

@@ -12,7 +12,7 @@ s.bind(('0.0.0.0', $3))
 if '$2' == 'tcp': s.listen()
 print('held', flush=True)
 time.sleep(1000)" >"$work/held$3" &
-	servers+=($!)
+	background_pids+=($!)
 	within 60 test -s "$work/held$3"
 }
 # host_check_says ITEM RESULT PATTERN: succeeds if n2's host check, run with $options, prints a matching line
@@ -72,7 +72,7 @@ on n1 sh -c "(
 	echo 'add chain inet own f { type filter hook forward priority 0; policy drop; }'
 	exec sleep 1000
 ) | nft -i" >/dev/null 2>&1 &
-servers+=($!)
+background_pids+=($!)
 check "an nftables table owned by another program causes a warning" within 10 says \
 	'firewall +warning .*table inet own can.t be changed .*accept traffic forwarded' ctl n1 host check
 check "net check reports that table too" says 'n1 +table inet own can.t be changed' ctl n1 net check

@@ -15,7 +15,7 @@ start_attack() { # PROGRAM ARGUMENTS...
 	rm -f "$work/attack" # otherwise the previous attack's output would end the wait
 	"$@" >"$work/attack" 2>&1 &
 	attack_pid=$!
-	servers+=("$attack_pid")
+	background_pids+=("$attack_pid")
 	within 20 test -s "$work/attack" || cat "$work/attack"
 }
 stop_attack() {
@@ -64,7 +64,7 @@ managers_keep_answering() {
 
 echo 0 >"$work/max-delay"
 python3 "$here/late.py" "$work/max-delay" &
-servers+=($!)
+background_pids+=($!)
 start 5 4
 printf '\0\0\0\0\0' >"$work/empty" # a message without fields
 for i in 1 4 5; do mkdir "$work/n$i" && cp "/var/lib/swarm-lab/$LAB/n$i/identity/"*.pem "$work/n$i/"; done

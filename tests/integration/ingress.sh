@@ -22,7 +22,7 @@ serve_with_retries() {
 	for try in 1 2 3 4 5 6 7 8 9 10; do
 		serve "$@"
 		within 2 answers "$@" && return 0
-		kill "${servers[-1]}" 2>/dev/null
+		kill "${background_pids[-1]}" 2>/dev/null
 	done
 	return 1
 }
@@ -31,7 +31,7 @@ serve() {
 	local ns
 	ns=$(netns "$1" "$2")
 	on "$1" nsenter --net="$ns" python3 "$here/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
-	servers+=($!)
+	background_pids+=($!)
 }
 export -f ctl outside ask on netns within
 export lab here LAB work run

@@ -12,7 +12,7 @@ deploy() { # NAME [STACK]: deploys the stack file on standard input
 }
 in_task() { ctl n1 exec "k_$1.1" sh -c "$2"; } # SERVICE SHELL-COMMAND
 task_says() { says "$3" in_task "$1" "$2"; } # SERVICE SHELL-COMMAND PATTERN
-outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
+outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs the command outside the cluster
 # refused PATTERN: expects the stack file on stdin to be refused with this position and message
 refused() {
 	local pattern=$1
@@ -84,7 +84,8 @@ for p in 0 1 2; do
 	check "port 800$p of a range answers" within 10 says "port 8$p" outside curl -s -m 3 http://192.168.77.2:800$p/
 done
 for p in 0 1; do
-	check "host-mode port 801$p answers with dnsrr" within 10 says "host 8$p" outside curl -s -m 3 http://192.168.77.2:801$p/
+	check "host-mode port 801$p of a dnsrr service answers" \
+		within 10 says "host 8$p" outside curl -s -m 3 http://192.168.77.2:801$p/
 done
 check "the port is closed on the other node" not outside curl -s -m 3 http://192.168.77.1:8010/
 ctl n1 service scale -d k_arm=1 >/dev/null
@@ -167,11 +168,11 @@ check "running services are unaffected" runs n1 k_web 1
 echo "== concurrent requests for one port"
 for i in $(seq 8); do
 	ctl n1 service create -d -q --name "race$i" -p 8099:80 busybox sleep 100000 >"$work/race$i" 2>&1 &
-	races[i]=$!
+	race_pids[i]=$!
 done
-won=0
-for i in $(seq 8); do wait "${races[i]}" && won=$((won + 1)); done
-check "exactly one of eight services gets the port (got $won)" test $won = 1
+winners=0
+for i in $(seq 8); do wait "${race_pids[i]}" && winners=$((winners + 1)); done
+check "exactly one of eight services gets the port (got $winners)" test $winners = 1
 check "the other seven get an error that names the port's owner" is 7 sh -c "grep -l 'port 8099 is already published by service race' $work/race? | wc -l"
 ctl n1 stack rm k >/dev/null
 

@@ -4,7 +4,7 @@ set -uo pipefail
 LAB=${LAB:-ilaptop}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-# Run the programs from a folder that only root can enter. This must work although the manager does not run as root.
+# Run the programs from a folder that only root can enter. This must work even though the manager does not run as root.
 mkdir -m 700 "$work/programs"
 cp "$(build_programs)"/swarm* "$work/programs/"
 export SWARM_BIN=$work/programs
@@ -55,7 +55,7 @@ check "nothing runs" is 0 count_containers
 echo "== the laptop is stolen"
 laptop events >"$work/events" 2>&1 &
 stream_pid=$!
-servers+=("$stream_pid")
+background_pids+=("$stream_pid")
 check "operators are listed" says ann ctl n1 operator ls
 check "the operator is removed" ctl n1 operator rm ann
 stream_ended() { ! kill -0 "$stream_pid"; }

@@ -9,7 +9,7 @@
 # outside the cluster (192.168.77.254). The namespace swl-$LAB-reg holds the registry (192.168.77.250).
 # shellcheck shell=bash
 
-top=$(dirname "$(dirname "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")")")
+top=$(dirname "$(dirname "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")")") # the root of the repository
 . "$top/deploy/lib/common.sh"
 cores=$(nproc)
 export LAB cores
@@ -21,7 +21,7 @@ run=/run/swarm-lab/$LAB # the lab's sockets, pids and logs, in one folder per no
 work=$(mktemp -d)
 failed=0 # becomes 1 when a check fails
 n_checks=0
-servers=() # pids of servers and other background processes, which are killed when the test ends
+background_pids=() # these processes are killed when the test ends
 here=$top/tests/integration
 
 clean_up() {
@@ -30,8 +30,8 @@ clean_up() {
 		echo "--- log of $n"
 		tail -n 8 "$run/$n/agent.log"
 	done
-	for n in $(pgrep -P $$); do # only our children: another test may have reused an exited server's pid
-		[[ " ${servers[*]} " != *" $n "* ]] || kill "$n" 2>/dev/null
+	for n in $(pgrep -P $$); do # only our children: the pid of an exited process may now belong to another test
+		[[ " ${background_pids[*]} " != *" $n "* ]] || kill "$n" 2>/dev/null
 	done
 	"$lab" down >/dev/null 2>&1
 	rm -rf "$work"
@@ -117,10 +117,10 @@ on() { "$lab" exec "$@"; } # NODE COMMAND...: runs the command in the node's nam
 
 # ---- querying the cluster ----
 
-running() { # NODE SERVICE: asks the node how many of the service's tasks are running in the cluster
+count_running() { # NODE SERVICE: asks the node how many of the service's tasks are running in the cluster
 	ctl "$1" service ps "$2" --filter desired-state=running --format '{{.CurrentState}}' 2>/dev/null | grep -ci '^running'
 }
-runs() { is "$3" running "$1" "$2"; } # NODE SERVICE COUNT: succeeds if that many tasks are running
+runs() { is "$3" count_running "$1" "$2"; } # NODE SERVICE COUNT: succeeds if that many tasks are running
 # `leader`, `node_state` and `node_is` ask n1, unless an extra argument names another node.
 leader() { ctl "${1:-n1}" node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null | awk '$2 == "Leader" { print $1 }'; }
 node_state() { ctl "${2:-n1}" node ls --format '{{.Hostname}} {{.Status}}' | awk -v n="$1" '$1 == n { print tolower($2) }'; }
@@ -159,7 +159,7 @@ containers() {
 }
 count_containers() { containers "$@" | wc -l; }
 
-private_registry() { # ADDRESS USER PASSWORD: starts a second registry, which requires a password
+start_private_registry() { # ADDRESS USER PASSWORD: starts a second registry, which requires a password
 	mkdir "$work/blobs"
 	python3 -W ignore -c "import crypt; print('$2:' + crypt.crypt('$3', '\$2y\$05\$abcdefghijklmnopqrstuu'))" >"$work/htpasswd"
 	cat >"$work/registry.yml" <<YML
@@ -170,5 +170,5 @@ auth: { htpasswd: { realm: the lab, path: $work/htpasswd } }
 http: { addr: "$1" }
 YML
 	nsenter --net="/run/netns/swl-$LAB-reg" docker-registry serve "$work/registry.yml" >"$work/registry.log" 2>&1 &
-	servers+=($!)
+	background_pids+=($!)
 }

@@ -91,7 +91,7 @@ check "an unknown task is reported" says 'no such task: nosuch' ctl n1 exec nosu
 check "an unknown slot is reported" says 'has no task s_web.9' ctl n1 exec s_web.9 true
 check "an unknown user is reported" says 'user "nosuch" is not in' ctl n1 exec -u nosuch s_web.1 true
 mkdir "$work/home"
-remote_ctl() { on n4 env HOME="$work/home" "$(cat "$run/bin")/swarmctl" "$@"; } # an operator on a worker
+remote_ctl() { on n4 env HOME="$work/home" "$(cat "$run/bin")/swarmctl" "$@"; } # runs swarmctl as a remote operator
 check "an operator's context is issued" ctl n1 operator issue joe -o "$work/joe.ctx"
 check "the context is imported" remote_ctl context import "$work/joe.ctx"
 check "a remote operator can use exec" is red remote_ctl --context joe exec s_web.1 sh -c 'echo $COLOR'
@@ -122,10 +122,10 @@ check "a command runs" within 30 is 1 count_processes "sleep 7261 $"
 kill $(find_pids ".*swarmctl --run-dir $run/n1/run exec s_web.1 sleep 7261")
 check "the command does not outlive its caller" within 10 is 0 count_processes "sleep 7261 $"
 ctl n1 exec s_web.2 sleep 7263 >"$work/ended" 2>&1 &
-caller=$!
+caller_pid=$!
 check "a command runs in a task" within 30 is 1 count_processes "sleep 7263 $"
 ctl n1 service scale -d s_web=1 >/dev/null
-check "exec returns when the task ends" within 20 not kill -0 $caller
+check "exec returns when the task ends" within 20 not kill -0 $caller_pid
 check "the caller receives the reason" grep -q "task .* ended on node n4" "$work/ended"
 check "exec is refused for a task that has ended" says "has no task s_web.2|has ended" ctl n1 exec s_web.2 true
 
@@ -139,7 +139,7 @@ chmod 751 "$work/tree/deep"
 chmod 4755 "$work/tree/one"
 check "a folder is copied into a task" ctl n2 cp "$work/tree" s_web.1:/tmp
 check "contents, links and modes are preserved" is "$(cd "$work/tree" && echo $(sha256sum deep/er/data one)) ../one 751 4755" ctl n1 exec -w /tmp/tree s_web.1 sh -c 'echo $(sha256sum deep/er/data one) $(readlink deep/link) $(stat -c %a deep) $(stat -c %a one)'
-check "cp copies it back out through another manager" ctl n3 cp s_web.1:/tmp/tree "$work/local"
+check "the folder is copied back out through another manager" ctl n3 cp s_web.1:/tmp/tree "$work/local"
 check "the content is unchanged" diff -r --no-dereference "$work/tree" "$work/local/tree"
 check "modes are preserved" is "751" stat -c %a "$work/local/tree/deep"
 check "a folder is copied under a new name" ctl n1 cp s_web.1:/tmp/tree "$work/local/new"
@@ -248,8 +248,8 @@ check "exec reports that the node is down" says "on node n4, which is down" \
 check "top also reports that the node is down" says "^node n4 is down" ctl n2 top
 check "swarmctl logs names the missing node" says "node n4 is down: the logs of 1 task are missing" ctl n1 logs s_much
 check "logs -f reports it too" within 10 grep -q "node n4 .*: the logs of .* missing" "$work/follow"
-lines=$(wc -l <"$work/follow")
-has_more_lines() { [ "$(wc -l <"$work/follow")" -gt $((lines + 10)) ]; }
+lines_before=$(wc -l <"$work/follow")
+has_more_lines() { [ "$(wc -l <"$work/follow")" -gt $((lines_before + 10)) ]; }
 check "logs -f continues with the other nodes" within 10 has_more_lines
 "$lab" heal
 check "n4 is back" within 30 node_is n4 ready
@@ -281,16 +281,18 @@ call_method() {
 		END { if (!found) print "refused, curl exit status " rc }'
 	: >"$work/headers"
 }
-operator=('swarm-forwarded: 1' 'swarm-role: operator' 'swarm-caller: joe')
+operator_headers=('swarm-forwarded: 1' 'swarm-role: operator' 'swarm-caller: joe')
 check "a node may ask for an image" is 5 call_method n4 Peer/Image none
 check "a worker may not ask for logs" is 7 call_method n4 Peer/Logs empty
 check "a worker may not ask for resource usage" is 7 call_method n4 Peer/Usage empty
 check "a worker may not run commands" is 7 call_method n4 Control/Exec empty
-check "a worker may not run commands on behalf of an operator" is 7 call_method n4 Control/Exec empty "${operator[@]}"
+check "a worker may not run commands on behalf of an operator" \
+	is 7 call_method n4 Control/Exec empty "${operator_headers[@]}"
 check "a manager may not run commands on its own behalf" is 7 call_method n3 Control/Exec empty
-check "a manager may forward an operator's command" is 3 call_method n3 Control/Exec empty "${operator[@]}"
+check "a manager may forward an operator's command" is 3 call_method n3 Control/Exec empty "${operator_headers[@]}"
 check "a manager is demoted" ctl n1 node demote n3
-check "its old certificate can't forward calls" within 10 is 7 call_method n3 Control/Exec empty "${operator[@]}"
+check "its old certificate can't forward calls" \
+	within 10 is 7 call_method n3 Control/Exec empty "${operator_headers[@]}"
 check "its old certificate can't request logs" is 7 call_method n3 Peer/Logs empty
 check "it is still accepted as a node" is 5 call_method n3 Peer/Image none
 check "exec still reaches its tasks" \

@@ -18,22 +18,23 @@ max_namespaces_per_shim() {
 }
 at_most() { [ "$1" -le "$2" ] || { echo "expected at most $2, found $1"; return 1; }; }
 descriptors_at_most() { at_most "$(count_descriptors)" "$1"; }
-running_replicas() { ctl n1 service ls --format '{{.Replicas}}' | cut -d/ -f1; }
-any_running() { [ "$(running_replicas)" -ge 1 ]; }
+count_running_replicas() { ctl n1 service ls --format '{{.Replicas}}' | cut -d/ -f1; }
+any_running() { [ "$(count_running_replicas)" -ge 1 ]; }
 
 start 1 1
 agent_pid=$(cat "$run/n1/agent.pid")
-before=$(count_descriptors)
+fds_before=$(count_descriptors)
 ctl n1 service create -q -d --name many --replicas "$replicas" busybox \
 	sh -c 'trap "exit 0" TERM; sleep 100000 & wait' >/dev/null
 check "the first tasks run" within 20 any_running
-check "they run before most others have started" at_most "$(count_sandboxes)" $((replicas * 2 / 3))
-check "all $replicas run" within 120 is "$replicas" running_replicas
+check "at most two thirds of the tasks have started by then" \
+	at_most "$(count_sandboxes)" $((replicas * 2 / 3))
+check "all $replicas run" within 120 is "$replicas" count_running_replicas
 check "the agent has not restarted" is "$agent_pid" pgrep -F "$run/n1/agent.pid" -f swarm-agentd
 check "the agent uses few descriptors per container" \
-	descriptors_at_most $((before + FDS_PER_CONTAINER * replicas + SPARE_FDS))
+	descriptors_at_most $((fds_before + FDS_PER_CONTAINER * replicas + SPARE_FDS))
 check "a shim mounts only its own network namespace" is 1 max_namespaces_per_shim
 check "the service is removed" ctl n1 service rm many
 check "the tasks' sandboxes are gone" within 60 is 0 count_sandboxes
-check "the agent has closed their descriptors" within 20 descriptors_at_most $((before + SPARE_FDS))
+check "the agent has closed their descriptors" within 20 descriptors_at_most $((fds_before + SPARE_FDS))
 finish

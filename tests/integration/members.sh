@@ -55,7 +55,7 @@ for round in $(seq "${ROUNDS:-4}"); do
 	[ $failed = 0 ] || break
 done
 
-echo "== two of five managers die, and one of them was the leader"
+echo "== two of five managers die, including the leader"
 "$lab" down
 start 5 5
 within 30 find_leader n1

@@ -42,7 +42,7 @@ check "the update completes" within 60 says "completed" update_state
 check "six tasks run" within 20 runs n1 m_web 6
 check "all six are updated" within 10 is 6 count_updated
 check "no task is on the dead node" not says n3 nodes_of m_web
-check "it answers on n1" within 5 answers n1
+check "the service answers on n1" within 5 answers n1
 check "it answers on n2" within 5 answers n2
 "$lab" start n3
 check "the node comes back" within 20 node_is n3 ready
@@ -91,9 +91,9 @@ pause_managers() {
 	kill -CONT "${pids[@]}"
 }
 has_leader() { [ -n "$(leader)" ]; }
-count_node_downs() { ctl n1 events --since 1h --until 0s | grep -c 'node down'; }
+count_node_down_events() { ctl n1 events --since 1h --until 0s | grep -c 'node down'; }
 tasks_of_web() { ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort; }
-before=$(tasks_of_web) downs=$(count_node_downs)
+before=$(tasks_of_web) down_events_before=$(count_node_down_events)
 leader_node=$(leader)
 follower=$([ "$leader_node" = n2 ] && echo n3 || echo n2)
 pause_managers 6 "$follower"
@@ -103,7 +103,7 @@ check "there is a leader after the leader stalls" within 10 has_leader
 pause_managers 10 n1 n2 n3
 check "there is a leader after all three stall" within 10 has_leader
 check "a manager logs that it stalled" says "event loop stalled" cat "$run/n1/agent.log"
-check "no node was marked as down" is "$downs" count_node_downs
+check "no node was marked as down" is "$down_events_before" count_node_down_events
 check "the tasks are the same" is "$before" tasks_of_web
 check "the tasks answer" answers n1
 
@@ -145,13 +145,13 @@ check "the first one runs" within 10 runs n1 slow 1
 check "the second one runs too" within 10 runs n1 slower 1
 slow_pid=$(containers | awk -v id="$(ctl n1 service ps slow -q --no-trunc)" '$1 == id { print $2 }')
 ctl n1 service rm slower >/dev/null 2>&1 &
-servers+=($!)
+background_pids+=($!)
 within 5 says "being removed" ctl n1 explain slower >/dev/null
 # This command waits for the name "slower", which is never freed. Its result is checked at the end.
 create_slow_to_stop slower 1 >"$work/slower" 2>&1 &
-waiting_create=$!
+waiting_create_pid=$!
 ctl n1 service rm slow >/dev/null 2>&1 &
-servers+=($!)
+background_pids+=($!)
 within 5 says "being removed" ctl n1 explain slow >/dev/null
 check "a new service can take the port of a removed one immediately" \
 	ctl n1 service create -d --name next --publish 8085:80 nginx
@@ -162,8 +162,8 @@ check "the old service's name can be reused once its task is gone" create_slow_t
 check "the service that took the port runs" within 20 runs n1 next 1
 check "the service that reuses the name runs" within 10 runs n1 slow 1
 ctl n1 service rm slow >/dev/null 2>&1 &
-servers+=($!)
+background_pids+=($!)
 check "a network can be removed once its last service is gone" within 20 ctl n1 network rm way
-check "creating a service fails if its name is not freed in time" not wait $waiting_create
+check "creating a service fails if its name is not freed in time" not wait $waiting_create_pid
 check "the timeout error names the service" says "timed out: service slower is still being removed" cat "$work/slower"
 finish

@@ -6,7 +6,7 @@ LAB=${LAB:-monitor}
 "$top/deploy/install-deps" alerts || exit 1
 
 rules=$top/deploy/prometheus/swarm.rules.yml
-hooks=http://192.168.77.254:8000
+receiver_url=http://192.168.77.254:8000
 alive="n1 n2 n3"
 get() { on "$1" curl -s -m 30 "${@:3}" "http://127.0.0.1:9323$2"; } # NODE PATH [OPTION...]
 scrape() { for n in $alive; do get "$n" /metrics; done; }
@@ -50,12 +50,13 @@ check "other hosts can't read the metrics" not on n1 curl -s -m 30 http://192.16
 
 echo "== webhooks"
 nsenter --net="/run/netns/swl-$LAB" python3 "$here/webhook.py" 8000 "$work" 2>/dev/null &
-servers+=($!)
+background_pids+=($!)
 touch "$work/all"
 check "a webhook URL that is not HTTP is refused" \
 	within 60 says "expected an http" ctl n1 update --webhook-add file:///etc/passwd
-check "a webhook for all events is added" within 120 ctl n1 update --webhook-add $hooks/all
-check "a webhook for secrets is added while its server is down" within 120 ctl n1 update --webhook-add $hooks/late --webhook-only secret.create
+check "a webhook for all events is added" within 120 ctl n1 update --webhook-add $receiver_url/all
+check "a webhook for secrets is added while its URL returns errors" \
+	within 120 ctl n1 update --webhook-add $receiver_url/late --webhook-only secret.create
 check "a secret is created" within 120 make_secret n1 first
 check "its event is delivered" within 120 says "secret.create first" events_at all
 check "earlier events are not delivered" not says service.create events_at all
@@ -64,13 +65,13 @@ check "each webhook's delivery position is stored" \
 check "the failing webhook is reported" reports 'swarm_webhooks_failing 1'
 
 echo "== the leader is lost"
-find_leader() { lost=$(leader) && [ -n "$lost" ]; }
+find_leader() { old_leader=$(leader) && [ -n "$old_leader" ]; }
 check "there is a leader" within 120 find_leader
-"$lab" kill "$lost" all
+"$lab" kill "$old_leader" all
 touch "$work/late" # webhook.py now accepts posts to /late
-alive=${alive/$lost/}
+alive=${alive/$old_leader/}
 read -r survivor second_victim <<<"$alive"
-check "the new leader posts the node.down event" within 180 says "node.down $lost" events_at all
+check "the new leader posts the node.down event" within 180 says "node.down $old_leader" events_at all
 check "the new leader posts the pending events" within 120 is "secret.create first" events_at late
 check "the metrics show the unreachable manager" reports 'swarm_raft_members{state="unreachable"} 1'
 

@@ -23,7 +23,7 @@ mtu_in() { # NODE INTERFACE: prints the MTU of that interface in the node's task
 	on "$1" nsenter --net="$(netns "$1" t_all)" ip -o link show dev "$2" | sed -n 's/.* mtu \([0-9]*\) .*/\1/p'
 }
 address_in() { on "$1" nsenter --net="$(netns "$1" t_all)" ip -o -4 addr show dev "$2" | awk '{ sub("/.*", "", $4); print $4 }'; }
-ask_from() { # NODE tcp|udp HOST BYTES
+ask_from() { # NODE tcp|udp HOST BYTES: sends that many bytes from the node's task to the echo server on HOST
 	on "$1" nsenter --net="$(netns "$1" t_all)" python3 "$here/echo.py" ask "$2" "$3" 9000 0 "$4"
 }
 bulk_transfer() { # NODE HOST: sends 64 KiB each way
@@ -73,7 +73,7 @@ for n in n1 n2 n3; do
 	for server in "$here/echo.py serve $n 9000" "$work/mirror.py"; do
 		# shellcheck disable=SC2086
 		on $n nsenter --net="$(netns $n t_all)" python3 $server >/dev/null 2>&1 &
-		servers+=($!)
+		background_pids+=($!)
 	done
 done
 check_mtu() { # SMALLEST-MTU: the VXLAN header takes up 50 bytes, and WireGuard's another 80

@@ -20,7 +20,7 @@ uncached_steps() { # prints the uncached steps in $work/output, except FROM
 runs_on_nodes() { # N: succeeds if the service's tasks run on exactly N nodes
 	[ "$(nodes_of shop_app | wc -l)" = "$1" ]
 }
-tasks_have_printed() { # N: succeeds if at least N tasks printed the output of both stages
+tasks_have_printed() { # N: succeeds if at least N tasks printed text from both the server and the front end
 	[ "$(ctl n1 service logs shop_app 2>/dev/null | grep -c 'profile postgres serves welcome to the storefront, 42$')" -ge "$1" ]
 }
 build_bases() { # NODE
@@ -67,7 +67,7 @@ check "every step comes from the cache" is "" uncached_steps
 echo "== five replicas"
 check "the tasks run" ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$work/stack.yml" shop
 check "they run on all nodes" runs_on_nodes 3
-check "each task prints the output of both stages" within 10 tasks_have_printed 5
+check "each task prints text from both the server and the front end" within 10 tasks_have_printed 5
 
 echo "== building on n2 with an empty cache"
 ctl n1 stack rm shop >/dev/null

@@ -51,7 +51,7 @@ in_task() {
 }
 
 nsenter --net="/run/netns/swl-$LAB" tcpdump -i any -w "$work/wire.pcap" -U 2>/dev/null &
-tcpdump=$!
+tcpdump_pid=$!
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" shop
 ctl n1 secret create word - <<<"verysecretword" >/dev/null
 check "a service's short name resolves" within 10 in_task n3 shop_client nslookup server 127.0.0.11
@@ -89,13 +89,13 @@ s.bind(("192.168.77.3", 53))
 while True:
     query, client = s.recvfrom(512)
     name_end = query.index(b"\0", 12) + 1
-    has_address = query[name_end:name_end + 2] == b"\0\1"
-    answer = b"\xc0\x0c\0\1\0\1\0\0\0\5\0\4" + socket.inet_aton("192.0.2.77") if has_address else b""
-    header = query[:2] + b"\x81\x80\0\1" + bytes([0, has_address]) + b"\0\0\0\0"
+    is_address_query = query[name_end:name_end + 2] == b"\0\1"
+    answer = b"\xc0\x0c\0\1\0\1\0\0\0\5\0\4" + socket.inet_aton("192.0.2.77") if is_address_query else b""
+    header = query[:2] + b"\x81\x80\0\1" + bytes([0, is_address_query]) + b"\0\0\0\0"
     s.sendto(header + query[12:name_end + 4] + answer, client)
 PY
 on n3 python3 "$work/dns.py" &
-servers+=($!)
+background_pids+=($!)
 check "an external name does not resolve yet" not says 192.0.2.77 in_task n3 shop_client nslookup www.example.test 127.0.0.11
 echo "nameserver 192.168.77.3" >"$work/resolv.conf"
 on n3 mount --bind "$work/resolv.conf" /etc/resolv.conf
@@ -109,8 +109,8 @@ check "names resolve" within 10 in_task n3 shop_client nslookup server 127.0.0.1
 check "traffic passes" within 10 in_task n3 shop_client wget -q -O- http://server/
 echo "     ${ns:+namespace of the network: ${ns##*/}}"
 
-kill $tcpdump
-wait $tcpdump 2>/dev/null
+kill $tcpdump_pid
+wait $tcpdump_pid 2>/dev/null
 check "the capture contains cluster traffic" sh -c "tcpdump -nn -r '$work/wire.pcap' 'tcp port 2377' 2>/dev/null | head -n 50 | grep -q 2377"
 # Leave out registry traffic and overlay traffic. The latter is plaintext unless the network is encrypted.
 tcpdump -r "$work/wire.pcap" -w "$work/control.pcap" 'not udp port 4789 and not tcp port 5000' 2>/dev/null

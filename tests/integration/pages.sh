@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-pages}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-examples() { # prints the indented lines in docs/operate, which are commands or settings for agent.conf
+examples() { # prints the indented lines in docs/operate; each is a command or an agent.conf setting
 	local page
 	for page in "$top"/docs/operate/*.md; do
 		[[ $page == */firewall.md ]] || sed -nE '/^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"

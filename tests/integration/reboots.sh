@@ -46,6 +46,7 @@ answers() { # NODE: succeeds if its ports answer, and names and virtual addresse
 		[ "$(in_task_netns "$1" busybox nslookup tasks.web 127.0.0.11 | grep -c '^Address.* 10\.')" = 4 ]
 }
 all_answer() { answers n1 && answers n2 && answers n3; }
+# count_starts NODE: prints how many times the node's global task has started, as recorded in its volume.
 count_starts() { fetch -m "$(scaled 2)" "http://192.168.77.${1#n}:8081/" | wc -l; }
 
 start 3 3
@@ -98,18 +99,18 @@ check "they elect a leader" within 20 says 'n[23]' leader n2
 check "everything answers" within 30 all_answer
 
 echo "== $rounds rounds, SEED=$SEED"
-slowest=0
+slowest_seconds=0
 for round in $(seq "$rounds"); do
 	victims=n$((RANDOM % 3 + 1))
 	[ $((round % 5)) = 0 ] && victims="n1 n2 n3"
 	before=$(count_starts "${victims%% *}")
 	# shellcheck disable=SC2086
 	"$lab" reboot $victims || { bad "round $round: $victims failed to reboot"; break; }
-	since=$SECONDS
+	began=$SECONDS
 	check "round $round: everything answers after a reboot of $victims" within 60 all_answer
-	[ $((SECONDS - since)) -gt $slowest ] && slowest=$((SECONDS - since))
+	[ $((SECONDS - began)) -gt $slowest_seconds ] && slowest_seconds=$((SECONDS - began))
 	check "round $round: the volume has kept its data" test "$(count_starts "${victims%% *}")" -gt "$before"
 	[ $failed = 0 ] || break
 done
-echo "slowest: $slowest s"
+echo "slowest: $slowest_seconds s"
 finish

@@ -50,7 +50,7 @@ for round in $(seq "${ROUNDS:-1}"); do
 	for n in n2 n3; do check "$n rejoins as a worker" within 30 node_is $n ready; done
 	check "there is one manager" is 1 count_managers
 	check "every container kept running" is "$(cat "$work/before")" surviving_containers
-	check "both are promoted" ctl n1 node promote n2 n3
+	check "n2 and n3 are promoted" ctl n1 node promote n2 n3
 	check "there are three managers again" within 30 is 3 count_managers
 	check "five tasks run" within 40 runs n1 shop_web 5
 done

@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-ttls}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 host=192.168.77.250
-reg=$host:5003 dir=$work/certs.d/$host:5003
+reg=$host:5003 cert_dir=$work/certs.d/$host:5003
 export SWARM_AGENT_OPTIONS="--registry-certs $work/certs.d"
 
 mkdir -p "$work/pki" "$work/blobs" "$work/ctx"
@@ -35,7 +35,7 @@ http:
 YML
 at_registry() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
 nsenter --net="/run/netns/swl-$LAB-reg" docker-registry serve "$work/registry.yml" >"$work/registry.log" 2>&1 &
-servers+=($!)
+background_pids+=($!)
 registry_is_up() { at_registry curl -sf --cacert "$work/pki/servers.crt" --cert "$work/pki/agent.crt" --key "$work/pki/agent.key" "https://$reg/v2/"; }
 check "the registry answers a client with a certificate" within 10 registry_is_up
 printf 'FROM scratch\nADD Dockerfile /\nCMD ["x"]\n' >"$work/ctx/Dockerfile"
@@ -44,36 +44,36 @@ push() { ctl n1 image push $reg/team/app:1; }
 pull() { ctl n1 image pull $reg/team/app:1; }
 
 check "the error for an unknown CA says where to install it" says "certificate.*certs\.d/$reg/ca\.crt" not push
-mkdir -p "$dir"
-cp "$work/pki/others.crt" "$dir/ca.crt"
+mkdir -p "$cert_dir"
+cp "$work/pki/others.crt" "$cert_dir/ca.crt"
 check "the push fails with the wrong CA" says "certificate" not push
-cp "$work/pki/servers.crt" "$dir/second.crt"
+cp "$work/pki/servers.crt" "$cert_dir/second.crt"
 check "with the right CA, the push still needs a client certificate" says "certificate" not push
-cp "$work/pki/agent.crt" "$dir/client.cert"
+cp "$work/pki/agent.crt" "$cert_dir/client.cert"
 check "the error for a missing key names the file" says "client\.key is missing" not push
-cp "$work/pki/stranger.key" "$dir/client.key"
+cp "$work/pki/stranger.key" "$cert_dir/client.key"
 check "the error for a mismatched key names both files" says "client\.key is not the key of .*client\.cert" not push
-cp "$work/ctx/Dockerfile" "$dir/client.cert"
+cp "$work/ctx/Dockerfile" "$cert_dir/client.cert"
 check "the error for an invalid certificate names the file" says "client\.cert.*no certificate" not push
-cp "$work/pki/stranger.crt" "$dir/client.cert"
+cp "$work/pki/stranger.crt" "$cert_dir/client.cert"
 check "the push fails if the registry rejects the certificate" says "certificate|tls" not push
-cp "$work/pki/agent.crt" "$dir/client.cert"
-cp "$work/pki/agent.key" "$dir/client.key"
+cp "$work/pki/agent.crt" "$cert_dir/client.cert"
+cp "$work/pki/agent.key" "$cert_dir/client.key"
 check "the push succeeds with the CA and a certificate" push
-cp "$work/pki/stranger.crt" "$dir/a.cert"
-cp "$work/pki/stranger.key" "$dir/a.key"
+cp "$work/pki/stranger.crt" "$cert_dir/a.cert"
+cp "$work/pki/stranger.key" "$cert_dir/a.key"
 check "the agent picks the certificate issued by a CA that the registry accepts" push
-rm "$dir"/client.*
+rm "$cert_dir"/client.*
 check "the push fails if no certificate is from that CA" says "certificate" not push
-mv "$dir/a.cert" "$dir/client.cert"
-mv "$dir/a.key" "$dir/client.key"
-cp "$work/pki/agent.crt" "$dir/z.cert"
-cp "$work/pki/agent.key" "$dir/z.key"
+mv "$cert_dir/a.cert" "$cert_dir/client.cert"
+mv "$cert_dir/a.key" "$cert_dir/client.key"
+cp "$work/pki/agent.crt" "$cert_dir/z.cert"
+cp "$work/pki/agent.key" "$cert_dir/z.key"
 ctl n1 image rm $reg/team/app:1 >/dev/null
 ctl n1 image prune -a --build-cache >/dev/null
 check "the pull succeeds" pull
-check "skopeo accepts the same folder" at_registry skopeo inspect --cert-dir "$dir" "docker://$reg/team/app:1"
-rm "$dir/second.crt"
+check "skopeo accepts the same folder" at_registry skopeo inspect --cert-dir "$cert_dir" "docker://$reg/team/app:1"
+rm "$cert_dir/second.crt"
 check "removing a CA takes effect immediately" says "certificate" not push
 mv "$work/certs.d/$reg" "$work/certs.d/$host:5004"
 check "certificates for another port are not used" says "certificate" not push

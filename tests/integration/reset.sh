@@ -23,7 +23,7 @@ print(outcome, int(time.monotonic() - began), flush=True)
 PY
 hold_connection() { # ROUTE HOST PORT COMMAND...: connects in the background; COMMAND enters the client's namespace
 	"${@:4}" python3 "$work/wait.py" "$2" "$3" >"$work/$1" 2>&1 &
-	servers+=($!)
+	background_pids+=($!)
 	check "a connection is opened $1" within 10 says open cat "$work/$1"
 }
 

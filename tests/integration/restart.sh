@@ -49,10 +49,10 @@ query_was_unanswered() { in_sandbox awk '$1 == "Udp:" && $3 + 0 > 0 { seen = 1 }
 printf 'nameserver 127.0.0.11\noptions timeout:%s attempts:5\n' "$(scaled 2)" >"$work/resolv.conf"
 "$lab" kill n2 agent
 in_sandbox unshare -m sh -c "mount --bind '$work/resolv.conf' /etc/resolv.conf && getent ahostsv4 asker." >"$work/lookup" 2>&1 &
-lookup=$!
+lookup_pid=$!
 check "the first query goes unanswered" within 10 query_was_unanswered
 "$lab" start n2
-check "the lookup succeeds when the agent is back" wait $lookup
+check "the lookup succeeds when the agent is back" wait $lookup_pid
 ctl n1 service rm asker >/dev/null
 
 echo "== a host loses power"

@@ -11,7 +11,7 @@ start 1 1
 store=/var/lib/swarm-lab/$LAB/n1/images
 
 nsenter --net="/run/netns/swl-$LAB-reg" python3 "$here/bad_registry.py" 192.168.77.250 5001 &
-servers+=($!)
+background_pids+=($!)
 # query_registry PATH: fetches a path from the registry. "size/REPO/x" returns the layer's size, "sent/REPO/x" returns
 # the number of bytes sent so far, and "reset/REPO/x" resets that number.
 query_registry() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$reg/v2/$1"; }

@@ -41,7 +41,7 @@ touch "$work/load"
 # 100 requests a second, for 300 seconds at most, until $work/load is removed
 outside python3 "$here/load.py" 100 300 "$(node_ip 1)" 8080 "$work/load" >"$work/load.out" 2>&1 &
 load_pid=$!
-servers+=("$load_pid")
+background_pids+=("$load_pid")
 check "joe rotates the CA from a laptop" says 'rotated the root CA: 3 of 4 nodes' laptop --context joe ca rotate
 check "joe's context still works, with its new certificate" laptop --context joe node ls
 check "ann's context is refused with an explanation" within 5 says 'root CA was rotated' laptop --context ann node ls

@@ -115,7 +115,7 @@ check "a secret that is too large is refused" \
 
 echo "== drain"
 check "web is stable" within 20 runs n1 shop_web 4
-(while [ ! -e "$work/drained" ]; do running n1 shop_web; sleep 0.1; done) >"$work/counts" &
+(while [ ! -e "$work/drained" ]; do count_running n1 shop_web; sleep 0.1; done) >"$work/counts" &
 watcher=$!
 check "a drain with --wait completes" ctl n1 node update --availability drain --wait n3
 touch "$work/drained"

@@ -50,7 +50,7 @@ check "the cluster starts at level 0.1" is 0.1 level
 touch "$work/load"
 for n in 1 4; do # 20 requests a second to the current leader and to a worker, until $work/load is removed
 	nsenter --net="/run/netns/swl-$LAB" python3 "$here/load.py" 20 1800 192.168.77.$n 8080 "$work/load" >"$work/load.$n" 2>&1 &
-	servers+=($!)
+	background_pids+=($!)
 	eval "load_$n=$!"
 done
 containers_before=$(containers)

@@ -107,7 +107,7 @@ start_load() { # NAME HOST PORT WRAPPER...: runs load.py under the wrapper comma
 	touch "$work/load.$1"
 	# At more than 50 requests a second, httpd's backlog of 9 connections would overflow on a busy machine.
 	"${@:4}" python3 "$here/load.py" 50 300 "$2" "$3" "$work/load.$1" >"$work/load.$1.out" 2>&1 &
-	servers+=($!)
+	background_pids+=($!)
 	eval "load_$1=$!"
 }
 stop_load() { rm -f "$work/load.$1"; eval "wait \$load_$1"; }
@@ -180,7 +180,7 @@ within 20 echo_tasks_run
 for n in n2 n3; do
 	ns=$(netns $n v_echo)
 	on $n nsenter --net="$ns" python3 "$here/echo.py" serve $n 9000 >/dev/null 2>&1 &
-	servers+=($!)
+	background_pids+=($!)
 	within 10 says ':9000' on $n nsenter --net="$ns" ss -Hlnu
 done
 echo_vip=$(resolve echo)
@@ -190,7 +190,7 @@ coproc FIRST { run_sender; }
 first_in=${FIRST[1]} first_out=${FIRST[0]}
 mkfifo "$work/in" "$work/out2"
 run_sender <"$work/in" >"$work/out2" &
-servers+=($!)
+background_pids+=($!)
 exec 8>"$work/in" 9<"$work/out2"
 query_first() { echo >&"$first_in" && read -r -t "$(scaled 5)" line <&"$first_out" && echo "${line%% *}"; }
 query_second() { echo >&8 && read -r -t "$(scaled 5)" line <&9 && echo "${line%% *}"; }
@@ -200,7 +200,7 @@ for i in 1 2 3 4 5 6; do
 	# Other clients also advance the round robin, so both senders may get the same task. Try a new sender.
 	exec 8>&- 9<&-
 	run_sender <"$work/in" >"$work/out2" &
-	servers+=($!)
+	background_pids+=($!)
 	exec 8>"$work/in" 9<"$work/out2"
 done
 check "two senders reach different tasks (got $first_node $second_node)" \

@@ -53,9 +53,9 @@ watch_console() {
 # omits the memory barriers that virtiofsd relies on. The kernel passes unknown parameters, here SWARM_BIN, to init as
 # environment variables.
 run_machine() {
-	local socket=$work/files.${#servers[@]}
+	local socket=$work/files.${#background_pids[@]}
 	$virtiofsd --socket-path="$socket" -o source=/ -o sandbox=chroot -o cache=always >"$work/virtiofsd.log" 2>&1 &
-	servers+=($!)
+	background_pids+=($!)
 	within 5 test -S "$socket"
 	timeout 1500 qemu-system-x86_64 -accel tcg,thread=multi -smp 1,maxcpus=2 -m 3072 -nic none -nographic -no-reboot \
 		-object memory-backend-memfd,id=memory,size=3072M,share=on -numa node,memdev=memory \

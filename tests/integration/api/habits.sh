@@ -67,7 +67,7 @@ both_match_patterns() { # LINE "PATTERN[ => DOCKER_PATTERN]"
 
 export SWARM_AGENT_OPTIONS="--insecure-registry $reg"
 start 5 3 --empty
-private_registry $reg gordon horse
+start_private_registry $reg gordon horse
 cd "$work" || exit 1
 echo hello >page
 mkdir app

@@ -85,7 +85,7 @@ echo 10 >/proc/fs/nfsd/nfsv4leasetime
 echo "$work/nfs *(rw,fsid=0,no_root_squash,no_subtree_check,insecure)" >/etc/exports
 mkdir -p /var/lib/nfs && touch /var/lib/nfs/etab
 rpc.mountd -F -N 3 >"$work/mountd.log" 2>&1 &
-servers+=($!)
+background_pids+=($!)
 exportfs -r
 rpc.nfsd -N 3 2 || echo "the NFS server failed to start"
 cat >"$work/files.yml" <<YML
@@ -107,7 +107,7 @@ check "the stack is removed" ctl n1 stack rm f
 check "nothing stays mounted" within 20 not grep -q ' nfs4 ' "/proc/$(cat "$run/n1/agent.pid")/mounts"
 check "the data remains on the server" is hello cat "$work/nfs/word"
 rpc.nfsd 0
-kill "${servers[@]}"
+kill "${background_pids[@]}"
 umount /proc/fs/nfsd
 umount "$work/nfs"
 ip link del files
