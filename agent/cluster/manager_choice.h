@@ -1,9 +1,9 @@
 /**
  * Chooses the manager that a node attaches to: a random pick from those that have not failed since
- * the node last reached a manager. Failures are remembered because a manager that hangs still accepts connections,
- * so each attempt to use it would cost a full timeout. The fallback addresses (from agent.conf) are
- * tried when all known managers have failed, for example after a network was renumbered. This
- * module does no I/O.
+ * the node last reached a manager. Failures are remembered because a manager that hangs still
+ * accepts connections, so each attempt to use it would cost a full timeout. The fallback addresses
+ * (from agent.conf) are tried when all known managers have failed, for example after a network was
+ * renumbered. This module does no I/O.
  */
 #pragma once
 

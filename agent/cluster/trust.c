@@ -8,7 +8,7 @@
 
 /* The contents of the last roster: the list of managers and revoked certificates. */
 struct trust {
-	uint64_t roster_version;  /* version of the last roster */
+	uint64_t roster_index;    /* Raft index of the last roster */
 	int64_t roster_time_ms;   /* when that roster was made, or 0 if none has arrived */
 	struct omap managers;     /* the set of the managers' node IDs */
 	struct sw_strmap revoked; /* the common names of revoked certificates */
@@ -28,9 +28,9 @@ void trust_free(struct trust *t)
 
 bool trust_set_roster(struct trust *t, const Pb__Roster *roster, struct rpc_server *server)
 {
-	if (roster->index < t->roster_version)
+	if (roster->index < t->roster_index)
 		return false;
-	t->roster_version = roster->index;
+	t->roster_index = roster->index;
 	t->roster_time_ms = roster->time_ms;
 	omap_fini(&t->managers);
 	t->managers = (struct omap){0};

@@ -2,8 +2,6 @@
  * Handles the ImageBuild call: receives the build contexts (receive.c), runs runtime/builder on
  * threads, and reports progress.
  *
- *	RECEIVING → BUILDING → DONE
- *
  * The build's threads never touch the loop: they queue their events and their requests (for an
  * image or a network) under a lock, and wake the loop with an async handle. A thread that makes a
  * request waits on a condition variable for the answer.
@@ -33,7 +31,7 @@ enum {
 	CONTEXTS_MAX = 32,
 	EVENTS_MAX = 512, /* the build blocks when this many events are queued */
 	OUTPUT_CHUNK_BYTES = 256 << 10,
-	DOCKERFILE_MAX = 1 << 20,
+	DOCKERFILE_MAX_BYTES = 1 << 20,
 	BUILDS_MAX = 16,
 };
 
@@ -60,7 +58,7 @@ struct loop_request {
 struct build_call {
 	const struct images_env *env;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
-	Pb__BuildStart *start;
+	Pb__BuildStart *start;     /* the caller's first message, with the build's options */
 	struct receiver *receiver; /* set while the contexts are being received */
 	struct bld_context *contexts[CONTEXTS_MAX];
 	size_t n_contexts;
@@ -164,7 +162,7 @@ static int provide_image(void *ctx, const char *name, bool pull, struct img_imag
 	return rc == 0 ? img_store_get(call->env->store, name, ret, err) : rc;
 }
 
-static int provide_network(void *ctx, const char **ret_netns, const char **ret_resolv,
+static int provide_network(void *ctx, const char **ret_netns, const char **ret_resolv_conf,
 			   struct sw_error *err)
 {
 	struct build_call *call = ctx;
@@ -173,7 +171,7 @@ static int provide_network(void *ctx, const char **ret_netns, const char **ret_r
 
 	if (rc == 0) {
 		*ret_netns = call->netns;
-		*ret_resolv = "nameserver 127.0.0.11\noptions ndots:0\n";
+		*ret_resolv_conf = "nameserver 127.0.0.11\noptions ndots:0\n";
 	}
 	return rc;
 }
@@ -558,7 +556,7 @@ static int load_dockerfile(struct build_call *call, struct sw_error *err)
 		call->dockerfile_size = start->text.len;
 		return 0;
 	}
-	rc = bld_context_read_file(call->contexts[0], call->dockerfile_name, DOCKERFILE_MAX,
+	rc = bld_context_read_file(call->contexts[0], call->dockerfile_name, DOCKERFILE_MAX_BYTES,
 				   &call->dockerfile, &call->dockerfile_size, err);
 	return rc < 0 ? sw_wrap(err, "Dockerfile") : 0;
 }

@@ -25,9 +25,9 @@ const struct img_peers *peers_source(const struct peers *p);
 /** Makes the next report list all images. Call this when the node has joined a cluster. */
 void peers_reset_report(struct peers *p);
 /**
- * Calls cb once all current images have been reported to the managers, or the report has failed. If
- * the managers are already up to date, cb is called immediately. After a successful report, any
- * node can find the images.
+ * Calls `cb` when all current images have been reported to the managers, or when the report has
+ * failed. If the managers are already up to date, `cb` is called immediately. After a successful
+ * report, any node can find the images.
  */
 void peers_report(struct peers *p, void (*cb)(void *arg), void *arg);
 /** Schedules a report without waiting for it. Call this when an image may have been added. */

@@ -138,10 +138,10 @@ static char *copy_as_string(const ProtobufCBinaryData *data, size_t *ret_len)
 	return s;
 }
 
-static int peers_fetch_on_documents(void *ctx, const char *peer, const char *image_id,
-				    const atomic_bool *cancel, char **ret_config,
-				    size_t *ret_config_len, char **ret_manifest,
-				    size_t *ret_manifest_len, struct sw_error *err)
+static int peers_fetch_on_get_documents(void *ctx, const char *peer, const char *image_id,
+					const atomic_bool *cancel, char **ret_config,
+					size_t *ret_config_len, char **ret_manifest,
+					size_t *ret_manifest_len, struct sw_error *err)
 {
 	struct peer_request req = {.kind = FETCH_DOCUMENTS,
 				   .peers = ctx,
@@ -189,9 +189,9 @@ static struct piece *next_piece(struct peer_request *req, bool cancelled)
 	return piece;
 }
 
-static int peers_fetch_on_layer(void *ctx, const char *peer, const char *diff_id, int64_t offset,
-				const atomic_bool *cancel, img_sink sink, void *sink_ctx,
-				struct sw_error *err)
+static int peers_fetch_on_get_layer(void *ctx, const char *peer, const char *diff_id,
+				    int64_t offset, const atomic_bool *cancel, img_sink sink,
+				    void *sink_ctx, struct sw_error *err)
 {
 	struct peers *p = ctx;
 	struct peer_request req = {.kind = FETCH_LAYER,
@@ -398,8 +398,8 @@ static void peers_fetch_on_wake(uv_async_t *h)
 
 void peers_fetch_init(struct peers *p)
 {
-	p->source = (struct img_peers){peers_fetch_on_find, peers_fetch_on_documents,
-				       peers_fetch_on_layer, peers_fetch_on_corrupt, p};
+	p->source = (struct img_peers){peers_fetch_on_find, peers_fetch_on_get_documents,
+				       peers_fetch_on_get_layer, peers_fetch_on_corrupt, p};
 	sw_list_init(&p->requests);
 	sw_list_init(&p->layer_requests);
 	pthread_mutex_init(&p->lock, NULL);

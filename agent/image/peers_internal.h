@@ -1,4 +1,4 @@
-/** The state of struct peers, for peers*.c only. */
+/** The definition of struct peers. Only the peers*.c files may include this header. */
 #pragma once
 
 #include "agent/image/peers.h"
@@ -28,8 +28,8 @@ struct peers {
 	struct img_image **images;
 	size_t n_images;
 	struct sw_error list_error;
-	uint64_t listed_changes;          /* img_store_change_count() when `images` was listed */
-	uint64_t reported_changes;        /* the same count, as of the last successful report */
+	uint64_t listed_change_count;     /* img_store_change_count() when `images` was read */
+	uint64_t reported_change_count;   /* the same count, as of the last successful report */
 	struct sw_strmap reported_images; /* image ID -> fingerprint of what was last reported */
 	bool reporting;         /* images are being listed, or a report awaits its reply */
 	bool full_report_sent;  /* if false, the next report lists all images */

@@ -43,7 +43,7 @@ static uint64_t fingerprint_of(const struct img_image *image)
 		sw_buf_addf(&b, " %s", *name);
 	hash = sw_hash(sw_buf_str(&b), b.len);
 	sw_buf_fini(&b);
-	return hash | 1; /* never 0, which in the map means a missing entry */
+	return hash | 1; /* never 0, because the map returns 0 for a missing entry */
 }
 
 static void free_images(struct peers *p)
@@ -113,7 +113,7 @@ static void notify_waiters(struct peers *p, bool all)
 	sw_list_each_safe (l, &p->waiters) {
 		struct waiter *w = sw_list_entry(l, struct waiter, link);
 
-		if (!all && w->change_count > p->reported_changes)
+		if (!all && w->change_count > p->reported_change_count)
 			continue;
 		sw_list_remove(&w->link);
 		w->cb(w->arg);
@@ -125,7 +125,8 @@ static void peers_report_on_timer(struct sw_timer *t);
 
 static bool is_up_to_date(const struct peers *p)
 {
-	return p->full_report_sent && p->reported_changes == img_store_change_count(p->env.store);
+	return p->full_report_sent &&
+	       p->reported_change_count == img_store_change_count(p->env.store);
 }
 
 void peers_report_soon(struct peers *p)
@@ -162,7 +163,7 @@ static void peers_report_on_reply(const ProtobufCMessage *reply, const struct sw
 			sw_strmap_set(&p->reported_images, p->images[i]->id,
 				      (void *)(uintptr_t)fingerprint_of(p->images[i]));
 		p->full_report_sent = true;
-		p->reported_changes = p->listed_changes;
+		p->reported_change_count = p->listed_change_count;
 	}
 	free_images(p);
 	notify_waiters(p, status->code != 0);
@@ -175,7 +176,7 @@ static void list_work(struct sw_job *j)
 {
 	struct peers *p = container_of(j, struct peers, list_job);
 
-	p->listed_changes = img_store_change_count(p->env.store);
+	p->listed_change_count = img_store_change_count(p->env.store);
 	p->list_error.code = 0;
 	if (img_store_list(p->env.store, &p->images, &p->n_images, &p->list_error) != 0)
 		p->n_images = 0;

@@ -72,7 +72,7 @@ void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 	if (manager == NULL) {
 		sw_fail(&err, SW_EUNAVAIL,
-			"no manager is connected to authorize access to the image");
+			"cannot authorize access to the image: not connected to a manager");
 		rpc_stream_finish(s, &err);
 		return;
 	}

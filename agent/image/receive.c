@@ -46,7 +46,7 @@ struct receiver {
 	struct sw_job job;
 	bool busy; /* the job is running */
 	atomic_bool stop;
-	struct piece *writing;
+	struct piece *being_written;
 	size_t files_written;
 	struct sw_error err;
 };
@@ -89,7 +89,7 @@ static void receiver_destroy(struct receiver *r)
 		free(r->missing[i].indexes);
 	}
 	free_pieces(r->queued);
-	free_pieces(r->writing);
+	free_pieces(r->being_written);
 	free(r->contexts);
 	free(r->missing);
 	free(r);
@@ -268,14 +268,14 @@ static void write_work(struct sw_job *j)
 {
 	struct receiver *r = container_of(j, struct receiver, job);
 
-	while (r->writing != NULL && !atomic_load(&r->stop)) {
-		struct piece *p = r->writing;
+	while (r->being_written != NULL && !atomic_load(&r->stop)) {
+		struct piece *p = r->being_written;
 
 		if (bld_context_put(r->contexts[p->context], p->index, p->data, p->len, p->is_last,
 				    &r->err) < 0)
 			return;
 		r->files_written += p->is_last;
-		r->writing = p->next;
+		r->being_written = p->next;
 		free(p);
 	}
 }
@@ -284,7 +284,7 @@ static void receive_on_written(struct sw_job *j);
 
 static void write_queued(struct receiver *r)
 {
-	r->writing = take_ptr(&r->queued);
+	r->being_written = take_ptr(&r->queued);
 	r->queue_tail = &r->queued;
 	r->queued_bytes = 0;
 	r->files_written = 0;

@@ -2,7 +2,7 @@
  * Receives the contexts (source folders) of a build. The client first lists their entries, and then
  * sends the files that are missing from the file pool (this node's cache of files from earlier
  * builds). Everything that blocks, such as looking up entries or writing files, runs in jobs on
- * worker threads. The stream is paused when the jobs fall behind.
+ * worker threads. The stream is paused when the jobs fall behind. The phases are:
  *
  *	ENTRIES → FINDING_MISSING → REQUESTING → FILES → `ready` is called
  */

@@ -50,11 +50,11 @@ char *task_resolv_conf(const struct task *t)
 {
 	const Pb__ContainerSpec *spec = t->revision->task->container;
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
-	char *host_file = NULL;
+	char *node_resolv_conf = NULL;
 
 	if (!task_has_sandbox(t) && spec->n_dns == 0) {
-		(void)!sw_read_file("/etc/resolv.conf", TEXT_MAX, &host_file, NULL, NULL);
-		return host_file;
+		(void)!sw_read_file("/etc/resolv.conf", TEXT_MAX, &node_resolv_conf, NULL, NULL);
+		return node_resolv_conf;
 	}
 	if (task_has_sandbox(t))
 		sw_buf_adds(&b, "nameserver 127.0.0.11\n");
@@ -110,9 +110,7 @@ char **task_labels(const struct task *t)
 	return labels;
 }
 
-/*
- * Whether claim `i` is the first of the task's claims to ask for that kind of generic resource.
- */
+/* Whether none of the task's claims before claim `i` is for the same kind of generic resource. */
 static bool is_first_of_kind(const Pb__Task *assigned, size_t i)
 {
 	for (size_t k = 0; k < i; k++)

@@ -91,7 +91,7 @@ struct rt_container *tasks_created_or_running_container(const struct tasks *task
 
 /*
  * Saves the desired state to disk before the caller starts or stops the container. If the agent is
- * killed before that is done, the restarted agent finds the record and can finish the operation.
+ * killed partway through the operation, the restarted agent finds the saved state and can finish.
  */
 static void set_desired_running(struct task *t, bool running)
 {

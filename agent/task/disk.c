@@ -153,7 +153,7 @@ static void disk_on_searched(struct sw_job *j)
 	free(d->problem);
 	d->problem =
 		d->culprit != NULL
-			? sw_asprintf("the disk of node %s is full: %s holds %.1f GB of it",
+			? sw_asprintf("the disk of node %s is full: %s takes up %.1f GB",
 				      d->env.hostname, d->culprit, (double)d->culprit_bytes / 1e9)
 			: sw_asprintf("the disk of node %s is full", d->env.hostname);
 	sw_err("disk full", SW_STR("reason", d->problem));

@@ -29,7 +29,7 @@ struct disk_env {
 /** Starts watching. */
 struct disk *disk_new(const struct disk_env *env);
 /**
- * Returns a message such as "the disk of node n1 is full: task web.1 holds 3.2 GB of it", or NULL
+ * Returns a message such as "the disk of node n1 is full: task web.1 takes up 3.2 GB", or NULL
  * if the disk is not full.
  */
 const char *disk_problem(const struct disk *d);

@@ -28,7 +28,8 @@ check "an unrelated service runs" within 10 runs n1 steady 1
 echo "== one disk is full"
 fill greedy --constraint node.hostname==n1
 check "a task fills the disk of n1" within 20 is_full n1
-check "the node reports its full disk" within 3 says "disk of node n1 is full: task greedy[.]1 holds" ctl n1 node inspect n1
+check "the node reports its full disk" within 3 \
+	says "disk of node n1 is full: task greedy[.]1 takes up" ctl n1 node inspect n1
 if [ "$managers" -gt 1 ]; then
 	check "the cluster still accepts writes" timeout "$(scaled 5)" "$lab" ctl n1 service create -q -d --name more busybox sleep 100000
 	check "new tasks run" within 10 runs n1 more 1

@@ -125,11 +125,11 @@ static void the_largest_consumer_of_a_full_disk_is_named(void **state)
 {
 	/* Each row has the folder of the only large file, and part of the expected message. */
 	static const char *const rows[][2] = {
-		{"containers/containers/a/upper/deep", "task web holds"},
-		{"containers/containers/b/log", "task db holds"},
-		{"volumes/unused/_data", "volume unused (not used by any task) holds"},
-		{"volumes/used/_data", "task db (via volume used) holds"},
-		{"containers/containers/a/log", "task web holds"},
+		{"containers/containers/a/upper/deep", "task web takes up"},
+		{"containers/containers/b/log", "task db takes up"},
+		{"volumes/unused/_data", "volume unused (not used by any task) takes up"},
+		{"volumes/used/_data", "task db (via volume used) takes up"},
+		{"containers/containers/a/log", "task web takes up"},
 	};
 	static char content[256 << 10];
 	static uv_loop_t loop;
