@@ -5,7 +5,7 @@ LAB=${LAB:-encrypt}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 [ -e /dev/net/tun ] || { echo "skipped: no /dev/net/tun"; exit 77; }
 
-address() { # NODE SERVICE: prints the task's first address
+task_address() { # NODE SERVICE: prints the task's first address
 	on "$1" nsenter --net="$(netns "$1" "$2")" ip -o -4 addr show dev eth0 | awk '{ sub("/.*", "", $4); print $4 }'
 }
 # get SERVICE ADDRESS [PATH]: fetches a page from inside the service's task on n1
@@ -18,7 +18,7 @@ s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 s.setsockopt(socket.IPPROTO_IP, 10, 2)  # IP_MTU_DISCOVER, IP_PMTUDISC_DO
 s.sendto(b'x' * $1, ('$secret_ip', 9))"
 }
-export -f ctl on netns address get send_datagram within
+export -f ctl on netns task_address get send_datagram within
 export lab run LAB work
 
 for kind in secret open; do
@@ -51,7 +51,7 @@ nsenter --net="/run/netns/swl-$LAB" tcpdump -U -i br0 -w "$work/pcap" >/dev/null
 background_pids+=($!)
 within 5 test -s "$work/pcap"
 export secret_ip
-secret_ip=$(address n2 e_secretweb) open_ip=$(address n2 e_openweb)
+secret_ip=$(task_address n2 e_secretweb) open_ip=$(task_address n2 e_openweb)
 check "the encrypted network carries traffic" \
 	within 5 bash -c "get e_secretclient $secret_ip | grep -q payload-of-secret-network"
 check "the unencrypted network carries traffic" \

@@ -109,7 +109,7 @@ check "a pull fails if the registry hangs up and no node has the image" \
 check "the request is not retried endlessly" is 1 registry_get requests/noanswer/x
 ctl n1 image tag busybox $reg/denied/mine:1
 check "a rejected push is reported" says "403 DENIED.*your plan ended" not ctl n1 image push $reg/denied/mine:1
-for i in locked:401.*log.in.first tokens:token.server.*500 broken:500.*on.fire later:retry.in.300; do
+for i in locked:401.*log.in.first tokens:token.server.*500 broken:500.*on.fire later:retry.in.300; do # IMAGE:PATTERN
 	ctl n1 image tag busybox "$reg/${i%%:*}/mine:1"
 	check "${i%%:*}: a push reports the error" says "${i#*:}" not ctl n1 image push "$reg/${i%%:*}/mine:1"
 done
@@ -167,6 +167,7 @@ check "swarmctl explain names the missing runtime" within 10 says "late-runtime"
 ln -s "$(command -v crun)" "$work/late-runtime"
 check "the runtime is found once it is installed" within 20 runs n1 late 1
 
+# The next three checks are for the two pulls that were started at the beginning of the test.
 check "a stalled blob is requested again" wait $stall_pid
 check "the download resumes where it stopped" is "$(registry_get size/stall/x)" registry_get sent/stall/x
 check "a pull from a silent registry times out" within 60 says "too slow|time" ctl n1 service ps --no-trunc silent

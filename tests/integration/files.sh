@@ -5,7 +5,7 @@ LAB=${LAB:-ifiles}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
-# task_root SERVICE [SLOT]: prints the path on this host of the task's root folder
+# task_root SERVICE [SLOT]: prints the path to the task's root folder, as seen from this host
 task_root() {
 	local id node
 	read -r id node < <(ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.Name}} {{.ID}} {{.Node}}' |
@@ -21,7 +21,7 @@ file_attributes() {
 	nsenter -t "${p%/root}" -m -- busybox stat -c '%u %g %a' "$2" | tr '\n' ' '
 	nsenter -t "${p%/root}" -m -- busybox stat -f -c %T "$2"
 }
-env_of() { # SERVICE NAME [SLOT]
+env_of() { # SERVICE NAME [SLOT]: prints the value of the task's environment variable NAME
 	local p
 	p=$(task_root "$1" "${3:-1}")
 	tr '\0' '\n' <"${p%/root}/environ" | sed -n "s/^$2=//p"
@@ -77,21 +77,24 @@ T
 printf 'db://u:{{secret "pw"}}@{{.Node.Hostname}}' >"$work/url"
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
 check "two tasks run" within 10 runs n1 s_web 2
-node1=$(ctl n1 service ps s_web --filter desired-state=running --format '{{.Name}} {{.Node}}' | awk '$1 == "s_web.1" { print $2 }')
-task1=$(ctl n1 service ps s_web --no-trunc --filter desired-state=running --format '{{.Name}} {{.ID}}' | awk '$1 == "s_web.1" { print $2 }')
-check "the first task has its hostname" is s_web-1 read_task_file s_web /etc/hostname
-check "the second task has its hostname" is s_web-2 read_task_file s_web /etc/hostname 2
+first_task_node=$(ctl n1 service ps s_web --filter desired-state=running --format '{{.Name}} {{.Node}}' | awk '$1 == "s_web.1" { print $2 }')
+first_task_id=$(ctl n1 service ps s_web --no-trunc --filter desired-state=running --format '{{.Name}} {{.ID}}' | awk '$1 == "s_web.1" { print $2 }')
+check "the first task's hostname is expanded" is s_web-1 read_task_file s_web /etc/hostname
+check "the second task's hostname is expanded" is s_web-2 read_task_file s_web /etc/hostname 2
 check "the hostname is in the hosts file" says "s_web-1" read_task_file s_web /etc/hosts
-check "the node's name, OS and architecture are expanded" is "$node1 linux $(uname -m)" env_of s_web WHERE
-check "the task's name is expanded" is "s_web.1.$task1" env_of s_web WHO
+check "the node's name, OS and architecture are expanded" \
+	is "$first_task_node linux $(uname -m)" env_of s_web WHERE
+check "the task's name is expanded" is "s_web.1.$first_task_id" env_of s_web WHO
 check "a label is expanded" is front env_of s_web TIER
 check "text that is not a placeholder is unchanged" is '{ not one }' env_of s_web PLAIN
-check "each slot has its own volume" says "data-1" sh -c "ls /var/lib/swarm-lab/$LAB/$node1/volumes 2>/dev/null; find /var/lib/swarm-lab/$LAB/$node1 -maxdepth 3 -name 'data-*'"
+check "each slot has its own volume" says "data-1" \
+	sh -c "ls /var/lib/swarm-lab/$LAB/$first_task_node/volumes 2>/dev/null;
+	find /var/lib/swarm-lab/$LAB/$first_task_node -maxdepth 3 -name 'data-*'"
 check "the mount path depends on the slot" test -d "$(task_root s_web 2)/data/2"
 check "a config template is expanded" is $'name=s_web slot=1\nfirst { not one }' read_task_file s_web /etc/app.conf
 check "the second task has its own config" \
 	is $'name=s_web slot=2\nlater { not one }' read_task_file s_web /etc/app.conf 2
-check "a secret can include another" is "db://u:hunter2unique@$node1" read_task_file s_web /run/url
+check "a secret can include another" is "db://u:hunter2unique@$first_task_node" read_task_file s_web /run/url
 
 echo "== files"
 check "a secret has the default path, owner and mode" is "0 0 444 tmpfs" file_attributes s_web /run/secrets/pw
@@ -100,16 +103,16 @@ check "an absolute target is used as given" is "0 0 400 tmpfs" file_attributes s
 check "the secret is read-only" not write_task_file s_web /run/secrets/pw
 check "its content is correct" is hunter2unique read_task_file s_web /run/secrets/pw
 check "the secret is not on the worker's disk" is "" grep -rla hunter2unique "/var/lib/swarm-lab/$LAB/n2"
-web=$(task_ids s_web) other=$(task_ids s_other)
+web_tasks=$(task_ids s_web) other_tasks=$(task_ids s_other)
 printf 'hunter3' >"$work/pw"
 check "the stack is deployed with a changed secret" ctl n1 stack deploy -c "$work/stack.yml" s
-check "the tasks that use the secret are replaced" not says "$(head -n 1 <<<"$web")" task_ids s_web
-check "other tasks are kept" is "$other" task_ids s_other
+check "the tasks that use the secret are replaced" not says "$(head -n 1 <<<"$web_tasks")" task_ids s_web
+check "other tasks are kept" is "$other_tasks" task_ids s_other
 check "the new tasks see the new content" is hunter3 read_task_file s_web /run/secrets/pw
 check "templates that include the secret are updated" says "u:hunter3@" read_task_file s_web /run/url
 
 echo "== invalid templates"
-web=$(task_ids s_web)
+web_tasks=$(task_ids s_web)
 sed -i 's/{{.Task.Name}}/{{.Task.Nome}}/' "$work/stack.yml"
 check "an unknown field is refused" \
 	says 'service s_web: environment variable WHO: template:1:12: can.t evaluate field Nome' \
@@ -118,7 +121,7 @@ sed -i 's/{{.Task.Nome}}/{{.Task.Name}}/' "$work/stack.yml"
 printf 'a\nb {{if}}' >"$work/conf"
 check "a config with a syntax error is refused" \
 	says 'config s_conf: template:2:7: expected a value' ctl n1 stack deploy -c "$work/stack.yml" s
-check "nothing was changed" is "$web" task_ids s_web
+check "nothing was changed" is "$web_tasks" task_ids s_web
 check "a service is created with -e HOSTNAME, which is unset on the client" \
 	env -u HOSTNAME "$lab" ctl n1 service create -q --name bare -e HOSTNAME -e B=1 busybox sleep 100000
 check "the task gets no HOSTNAME from the node or the image either" is "" env_of bare HOSTNAME
@@ -131,12 +134,13 @@ check "the task is rejected on the node, with the reason" within 10 says '^rejec
 	ctl n1 service ps late --no-trunc --format '{{.CurrentState}} {{.Error}}'
 
 echo "== configs that don't fit in one message"
-large=()
+config_options=()
 for i in $(seq 20); do
 	head -c 1000000 /dev/urandom | ctl n1 config create "large$i" - >/dev/null
-	large+=(--config "source=large$i,target=/large$i")
+	config_options+=(--config "source=large$i,target=/large$i")
 done
-check "a task starts with 20 MB of configs" ctl n1 service create -q --name large "${large[@]}" busybox sleep 100000
+check "a task starts with 20 MB of configs" \
+	ctl n1 service create -q --name large "${config_options[@]}" busybox sleep 100000
 check "all the configs are mounted" is 20 sh -c "ls $(task_root large)/large* | wc -l"
 check "the worker is still ready" node_is n2 ready
 finish

@@ -96,9 +96,9 @@ start_docker_container n1
 add_docker_rules iptables-nft n1
 on n1 ip6tables-nft -P FORWARD DROP
 add_nft_rules n2
-legacy=
+legacy_node=
 if has_iptables_legacy; then
-	legacy=n3
+	legacy_node=n3
 	add_docker_rules iptables-legacy n3
 fi
 cat >"$work/stack.yml" <<'YML'
@@ -116,7 +116,7 @@ background_pids+=($!)
 egress_works() { # NODE
 	says '^outside ' on "$1" nsenter --net="$(netns "$1" t_all)" python3 "$here/echo.py" ask tcp $client 7000
 }
-traffic_passes() { # NODE: tries the mesh port over TCP and UDP, the host-mode port, and egress
+traffic_passes() { # NODE: tries the ingress-mode port over TCP and UDP, the host-mode port, and egress
 	says "^web $client " ask tcp "192.168.77.${1#n}" 9000 &&
 		says "^web $client " ask udp "192.168.77.${1#n}" 9000 &&
 		says "^$1 $client " ask tcp "192.168.77.${1#n}" 9100 && egress_works "$1"
@@ -131,7 +131,7 @@ add_docker_rules iptables-nft n1 >/dev/null 2>&1
 check "n2: all rules are replaced" on n2 nft delete table inet filter
 add_nft_rules n2
 check "traffic passes again" within 5 traffic_passes n2
-if [ -n "$legacy" ]; then
+if [ -n "$legacy_node" ]; then
 	check "n3: FORWARD is flushed in iptables-legacy" on n3 iptables-legacy -F FORWARD
 	check "traffic passes again" within 5 traffic_passes n3
 else
@@ -221,9 +221,9 @@ check "n3 stays ready with these rules" throughout 5 node_is n3 ready # a silent
 check "swarmctl net check passes between all nodes" ctl n1 net check
 
 echo "== cleanup"
-our_rules() { # prints our remaining rules on a node
+our_rules() { # NODE: prints our rules on the node
 	on "$1" nft list ruleset 2>/dev/null | grep -E 'swarm|_net'
-	[ -z "$legacy" ] || on "$1" iptables-legacy-save | grep swarm
+	[ -z "$legacy_node" ] || on "$1" iptables-legacy-save | grep swarm
 	true
 }
 check "our rules are present" says 'swarm-' our_rules n1

@@ -30,7 +30,7 @@ networks:
 YML
 
 # Starts the clients ahead of time, so that no process has to start between a deploy and its first request. Clients 1
-# to 3 run in a task on n1 to n3; client p connects to the published port from outside. Requests are written to the
+# to 3 run in a task on n1 to n3; client p connects to the published port from outside. Requests are written to
 # descriptors 11 to 14, and results are read from 21 to 24.
 start_clients() {
 	local n ns
@@ -75,9 +75,9 @@ for ((i = 1; i <= deploys; i++)); do
 	deploy_and_ask >"$work/out" 2>&1 || { bad "deploy $i"; cat "$work/out"; break; }
 done
 exec 11>&- 12>&- 13>&- 14>&- # the clients exit
-sort -n "$work/latencies" | awk '{ v[NR] = $1; late += $1 > 100 } END {
+sort -n "$work/latencies" | awk '{ v[NR] = $1; slow += $1 > 100 } END {
 	if (NR) printf "%d answered: median %d ms, longest %d ms, %d slower than 100 ms\n",
-		NR, v[int((NR + 1) / 2)], v[NR], late
+		NR, v[int((NR + 1) / 2)], v[NR], slow
 }'
 check "$deploys deploys: each first request is answered within $AT_MOST_MS ms" is "" cat "$work/failures"
 finish

@@ -16,7 +16,7 @@ node_and_pid() {
 }
 root_of() { local p; p=$(node_and_pid "$1"); echo "/proc/${p#* }/root"; }
 # touch_in SERVICE FILE: creates the file in the service's container. Fails while the container is being created,
-# because until then the process's root is the host's.
+# because at that stage its process still has the host's root folder.
 touch_in() {
 	local root
 	root=$(root_of "$1")
@@ -88,18 +88,18 @@ check "inspect shows the task as healthy" \
 	says '"health": *"healthy"' sh -c "'$lab' ctl n1 task inspect $(task_ids h_db)"
 
 echo "== the agent dies"
-db=$(node_and_pid h_db)
-node=${db% *}
+db_node_and_pid=$(node_and_pid h_db)
+node=${db_node_and_pid% *}
 "$lab" kill "$node" agent
 "$lab" start "$node"
 check "the node is back" within 20 node_is "$node" ready
-check "the container is the same" is "$db" node_and_pid h_db
+check "the container is the same" is "$db_node_and_pid" node_and_pid h_db
 check "the task did not go back to the state 'starting'" not says starting all_states h_db
 check "it is healthy" within 10 says '^running .*\(healthy\)' states h_db
 
 echo "== a task becomes unhealthy"
 task=$(task_ids h_db)
-rm "/proc/${db#* }/root/ok"
+rm "/proc/${db_node_and_pid#* }/root/ok"
 check "the failures are reported" within 20 says 'no file' states h_db
 check "the task is restarted in place" within 20 says '"restarts": *1' sh -c "'$lab' ctl n1 task inspect $task"
 check "it is shown as restarting, with the health check's output" \
@@ -176,12 +176,12 @@ before=$(task_ids w_web)
 for order in start-first stop-first; do
 	rm -f "$work/stop"
 	(until [ -e "$work/stop" ]; do count_running n1 w_web; sleep 0.1; done) >"$work/counts" &
-	watcher=$!
+	watcher_pid=$!
 	write_web_stack /never $order
 	check "$order: the deploy is rolled back" is 6 exit_status_of ctl n1 stack deploy -c "$work/web.yml" w
 	check "the reason names the health check" says "unhealthy|health check failed" cat "$work/output"
 	touch "$work/stop"
-	wait $watcher
+	wait $watcher_pid
 	check "four tasks run" within 20 runs n1 w_web 4
 	[ $order = start-first ] && minimum=4 || minimum=2
 	check "at least $minimum tasks ran throughout" is 0 sh -c "awk '\$1 < $minimum' '$work/counts' | wc -l"

@@ -17,7 +17,7 @@ time.sleep(1000)" >"$work/held$3" &
 }
 # host_check_says ITEM RESULT PATTERN: succeeds if n2's host check, run with $options, prints a matching line
 host_check_says() { says "^$1 +$2 +.*$3" ctl n2 host check "${options[@]}"; }
-refuses() { # PATTERN COMMAND...: expects the command to fail with matching output
+fails_with() { # PATTERN COMMAND...: expects the command to fail with matching output
 	local pattern=$1 out
 	shift
 	out=$("$@" 2>&1) && { echo "succeeded: $out"; return 1; }
@@ -39,17 +39,19 @@ check "the check warns that the fallback port will be used" \
 	host_check_says ports warning '2377/tcp is in use by python3.*2387'
 options=(--listen-addr 0.0.0.0:2377)
 check "a port in use is an error if it was requested explicitly" \
-	refuses '2377/tcp is in use by python3' ctl n2 host check "${options[@]}"
+	fails_with '2377/tcp is in use by python3' ctl n2 host check "${options[@]}"
 options=()
 check "a program holds port 4789" hold_port n2 udp 4789
-check "the port conflict is an error" refuses '4789/udp is in use by python3' ctl n2 host check
+check "the port conflict is an error" fails_with '4789/udp is in use by python3' ctl n2 host check
 check "the conflict makes join fail too" \
-	refuses 'ERROR: ports: 4789/udp.*' ctl n2 join --token "$token" 192.168.77.1:2377
-check "the error says what to do" refuses '--skip-check ports' ctl n2 join --token "$token" 192.168.77.1:2377
+	fails_with 'ERROR: ports: 4789/udp.*' ctl n2 join --token "$token" 192.168.77.1:2377
+check "the error says what to do" fails_with '--skip-check ports' ctl n2 join --token "$token" 192.168.77.1:2377
 
 echo "== addresses"
-check "an unreachable manager is an error" refuses '192.168.77.99:2377 does not answer' ctl n2 host check 192.168.77.99
-check "a manager that refuses connections is reported" refuses '192.168.77.3:2377 refuses connections' ctl n2 host check 192.168.77.3
+check "an unreachable manager is an error" \
+	fails_with '192.168.77.99:2377 does not answer' ctl n2 host check 192.168.77.99
+check "a manager that refuses connections is reported" \
+	fails_with '192.168.77.3:2377 refuses connections' ctl n2 host check 192.168.77.3
 on n2 nft -f - <<'NFT'
 table ip narrow { chain out { type filter hook output priority 0; ip length > 1400 tcp dport 2377 drop; }; }
 NFT
@@ -60,7 +62,7 @@ on n2 ip addr add 192.168.78.2/24 dev eth0 valid_lft 3600 preferred_lft 3600
 options=(--advertise-addr 192.168.78.2)
 check "a DHCP address causes a warning" host_check_says address warning '--advertise-addr eth0'
 on n2 ip addr del 192.168.78.2/24 dev eth0
-check "a missing interface is an error" refuses 'eth7 is neither' ctl n2 host check --advertise-addr eth7
+check "a missing interface is an error" fails_with 'eth7 is neither' ctl n2 host check --advertise-addr eth7
 options=()
 on n2 sh -c "echo nameserver 10.200.0.1 >'$work/resolv' && mount --bind '$work/resolv' /etc/resolv.conf"
 check "a name server within the address pool causes a warning" \
@@ -80,8 +82,9 @@ on n2 iptables -P FORWARD DROP
 check "a firewall with a DROP policy is accepted" host_check_says firewall ok 'ip filter FORWARD'
 "$lab" kill n3 agent
 SWARM_AGENT_ENV="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=-2h FAKETIME_DONT_FAKE_MONOTONIC=1" "$lab" start n3
-check "a clock two hours behind is an error" refuses 'clock +error +.* 7[12][0-9][0-9] s behind that of the manager' ctl n3 host check 192.168.77.1
-check "--skip-check rejects an unknown item" refuses 'no such check' \
+check "a clock two hours behind is an error" \
+	fails_with 'clock +error +.* 7[12][0-9][0-9] s behind that of the manager' ctl n3 host check 192.168.77.1
+check "--skip-check rejects an unknown item" fails_with 'no such check' \
 	ctl n2 join --skip-check time --token "$token" 192.168.77.1:2377
 check "the node can still be forced to join" ctl n2 join --skip-check ports --token "$token" 192.168.77.1:2377
 check "its manager listens on the fallback port" within 20 on n1 bash -c '</dev/tcp/192.168.77.2/2387'

@@ -5,7 +5,7 @@ because our own client would refuse to send such traffic. hostile.sh checks the 
     hostile.py unfinished ADDRESS COUNT        begins COUNT certificate requests, and never completes them
     hostile.py early KEY ADDRESS PATH HEX      sends a call in the last packet of the handshake, posing as a
                                                manager that forwards an operator's call
-    hostile.py node KEY ADDRESS PAYLOAD [ARG]  attaches as the key's owner, and sends one of PAYLOADS
+    hostile.py node KEY ADDRESS PAYLOAD [ARG]  opens a session as the key's owner, and sends one of PAYLOADS
     hostile.py images KEY ADDRESS...           reports a million image names
     hostile.py impostor ADDRESS ROOT CERT      poses as a manager: answers a joining node with the real root
                                                certificate ROOT, followed by its own certificate CERT
@@ -54,9 +54,9 @@ def frame(kind, flags=0, stream=0, body=b""):
     return struct.pack(">I", len(body))[1:] + bytes([kind, flags]) + struct.pack(">I", stream) + body
 
 
-def encode_headers(lines):
+def encode_headers(headers):
     """Encodes headers as HPACK literals, without indexing or Huffman coding."""
-    return b"".join(b"\x00" + varint(len(k)) + k + varint(len(v)) + v for k, v in lines)
+    return b"".join(b"\x00" + varint(len(k)) + k + varint(len(v)) + v for k, v in headers)
 
 
 def request(stream, path, extra_headers=()):
@@ -208,8 +208,8 @@ def early(key, address, path, body):
 
 def hello(**description):
     """Encodes an AgentMessage (proto/dispatch.proto) with a hello and a heartbeat."""
-    numbers = {"hostname": 1, "version": 5, "address": 8, "peer_port": 16}
-    d = b"".join(field(numbers[k], v) for k, v in description.items())
+    field_numbers = {"hostname": 1, "version": 5, "address": 8, "peer_port": 16}
+    d = b"".join(field(field_numbers[k], v) for k, v in description.items())
     return field(1, field(1, d) + field(2, 1)) + field(4, 1)
 
 

@@ -10,7 +10,7 @@ node_ip() { echo "192.168.77.$1"; }
 outside=(nsenter --net="/run/netns/swl-$LAB")
 hostile=(python3 "$here/hostile.py")
 # Starts an attack that lasts until `stop_attack`, and waits for its first output. Don't pass a shell function:
-# it would run in a subshell, and `stop_attack` would kill only that.
+# it would run in a subshell, and `stop_attack` would kill only the subshell.
 start_attack() { # PROGRAM ARGUMENTS...
 	rm -f "$work/attack" # otherwise the previous attack's output would end the wait
 	"$@" >"$work/attack" 2>&1 &
@@ -39,11 +39,11 @@ record_baseline() { # saves the number of elections and the agents' pids, for `c
 	elections=$(count_elections)
 	agent_pids=$(cat "$run"/n[123]/agent.pid)
 }
-count_node_downs() { ctl n1 events --since 10m --until now --filter type=node --format '{{json .}}' | grep -E '"n[123]"' | grep -ci down; }
+count_node_down_events() { ctl n1 events --since 10m --until now --filter type=node --format '{{json .}}' | grep -E '"n[123]"' | grep -ci down; }
 check_undisturbed() { # ATTACKER [FUNCTION]: FUNCTION repeats the attacks
 	repeat_attacks=${2:-}
 	check "$1: the leader is unchanged" same_leader
-	check "no other node went down" is 0 count_node_downs
+	check "no other node went down" is 0 count_node_down_events
 	check "no agent has died" \
 		is "$agent_pids" sh -c "cat $run/n[123]/agent.pid | xargs -n 1 sh -c 'kill -0 \$0 && echo \$0'"
 }
@@ -121,7 +121,8 @@ echo "== a key stolen from a worker"
 tasks=$(ctl n1 service ps web --no-trunc -q --filter desired-state=running)
 as_n5=("$lab" exec n5 "${hostile[@]}" node "$work/n5" "$(node_ip 2):2377")
 start_attack "${as_n5[@]}" nothing
-check "the attacker attaches as that node" within 10 says '^stolen Ready' ctl n1 node ls --format '{{.Hostname}} {{.Status}}'
+check "the attacker opens a session as that node" \
+	within 10 says '^stolen Ready' ctl n1 node ls --format '{{.Hostname}} {{.Status}}'
 stop_attack
 worker_sends_too_much() {
 	for payload in huge-status many-statuses empty-statuses huge-hostname; do
@@ -150,8 +151,8 @@ worker_attacks() { worker_sends_too_much && worker_reports_images; }
 check_undisturbed "a thief with a worker's key" worker_attacks
 
 echo "== a man in the middle during a join"
-cluster=$(openssl x509 -in "$work/n1/cert.pem" -noout -subject -nameopt multiline | awk '/organizationName/ { print $3 }')
-openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj "/O=$cluster/OU=swarm-manager/CN=0000000000001" \
+cluster_id=$(openssl x509 -in "$work/n1/cert.pem" -noout -subject -nameopt multiline | awk '/organizationName/ { print $3 }')
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj "/O=$cluster_id/OU=swarm-manager/CN=0000000000001" \
 	-keyout "$work/key" -out "$work/own.pem" 2>/dev/null
 cat "$work/key" >>"$work/own.pem"
 "$lab" start n4

@@ -46,6 +46,7 @@ pull() { ctl n2 image pull "$1"; }
 remove_image() { ctl n2 image prune -a --build-cache; ctl n2 image rm "$1"; ctl n2 image prune -a --build-cache; }
 image_index() { ctl "$1" image save "$registry/kill/app:1" | tar -xOf - index.json; }
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
+# elapsed_ms COMMAND...: runs the command, and prints how long it took.
 elapsed_ms() { local t; t=$(now_ms); "$@" >"$work/out" 2>&1 || { bad "$*"; cat "$work/out"; exit 1; }; echo $(($(now_ms) - t)); }
 
 # Lists anything that a build on n2 has left behind, one item per line.
@@ -116,10 +117,10 @@ for ((i = 0; i < kills; i++)); do
 		pull "$registry/kill/app:1" >"$work/client" 2>&1 &
 		;;
 	esac
-	client=$!
+	client_pid=$!
 	sleep "$(printf '%d.%03d' $((delay_ms / 1000)) $((delay_ms % 1000)))"
 	"$lab" kill n2 agent
-	wait $client
+	wait $client_pid
 	"$lab" heal
 	"$lab" start n2 >/dev/null 2>&1 || bad "n2 does not start after kill $i, during a $kind after $delay_ms ms"
 	check "kill $((i + 1)), during a $kind after $delay_ms ms: nothing is left behind" \

@@ -118,13 +118,13 @@ echo "== the task sees the client's address"
 for n in 1 2 3; do
 	check "TCP via n$n reaches a task on n2" \
 		within 5 bash -c "ask tcp 192.168.77.$n 9000 | grep -q '^remote $client '"
-	check "UDP via n$n reaches a different target port on n2" \
+	check "UDP via n$n reaches a task on n2 whose port differs from the published one" \
 		within 5 bash -c "ask udp 192.168.77.$n 9001 | grep -q '^remote $client '"
 done
 for n in 1 2 3; do
 	check "TCP over IPv6 via n$n reaches a task on n2" \
 		within 5 bash -c "ask tcp fd77::$n 9000 | grep -q '^remote $client6 '"
-	check "UDP over IPv6 via n$n reaches a different target port on n2" \
+	check "UDP over IPv6 via n$n reaches a task on n2 whose port differs from the published one" \
 		within 5 bash -c "ask udp fd77::$n 9001 | grep -q '^remote $client6 '"
 done
 check "the client's port is preserved over IPv6" bash -c \
@@ -207,7 +207,7 @@ check "the port is closed on another node, and over IPv4" \
 	bash -c "ask tcp fd77::2 5434 | grep -q Refused && ask tcp 192.168.77.1 5434 | grep -q Refused"
 check "a port bound to an interface answers over IPv4 and IPv6" \
 	bash -c "ask tcp 192.168.77.1 9700 | grep -q '^at $client ' && ask tcp fd77::3 9700 | grep -q '^at $client6 '"
-check "a port is closed on other interfaces, and a port bound to a missing interface is closed everywhere" bash -c \
+check "a port bound to an interface is closed on all others, even if its own interface is missing" bash -c \
 	"ask tcp 192.168.77.1 9701 | grep -q Refused &&
 	on n1 python3 $here/echo.py ask tcp 127.0.0.1 9700 | grep -q Refused"
 check "a port can be bound to both an interface and an address" \
@@ -231,9 +231,9 @@ check "a host-mode port answers on the task's node" bash -c "ask tcp 192.168.77.
 check "a host-mode port answers over IPv6" bash -c "ask tcp fd77::3 9300 | grep -q '^host $client6 '"
 check "a host-mode port is closed on other nodes" bash -c "ask tcp 192.168.77.1 9300 | grep -q Refused"
 check "a host-mode port can be restricted to 127.0.0.1" bash -c "on n3 python3 $here/echo.py ask tcp 127.0.0.1 9301 | grep -q ^host && ! ask tcp 192.168.77.3 9301"
-auto=$(ctl n1 service ls --format '{{.Name}} {{.Ports}}' | sed -n 's/^t_auto .*:\([0-9]*\)->.*/\1/p')
-check "the assigned port is 30000 or higher" test "${auto:-0}" -ge 30000
-check "it answers on another node" bash -c "ask tcp 192.168.77.1 ${auto:-1} | grep -q '^auto $client '"
+assigned_port=$(ctl n1 service ls --format '{{.Name}} {{.Ports}}' | sed -n 's/^t_auto .*:\([0-9]*\)->.*/\1/p')
+check "the assigned port is 30000 or higher" test "${assigned_port:-0}" -ge 30000
+check "it answers on another node" bash -c "ask tcp 192.168.77.1 ${assigned_port:-1} | grep -q '^auto $client '"
 
 echo "== a service without tasks"
 check "TCP is refused at once" bash -c "ask tcp 192.168.77.1 9500 | grep -q Refused"
@@ -247,7 +247,7 @@ check "the routing mesh refuses connections if the task is not listening" bash -
 
 echo "== swarmctl net check probes the published ports"
 net_check() { ctl n1 net check "$@"; }
-fails() { # PATTERN COMMAND...: succeeds if the command exits with 1 and its output matches the pattern
+fails_with() { # PATTERN COMMAND...: succeeds if the command exits with 1 and its output matches the pattern
 	local pattern=$1 out status
 	shift
 	out=$("$@" 2>&1)
@@ -273,8 +273,8 @@ check "a port without a task is not probed" \
 check "--all lists every probe: from each node to itself and to the next node" bash -c \
 	"[ \"\$(ctl n1 net check --all t_remote |
 	grep -cE '^t_remote +9000/tcp +n[123] +n[123] +ok [0-9.]+ ms')\" = 6 ]"
-check "refused probes are listed" fails '^closed +9600/tcp +n1 +n1 +refused' net_check closed
-check "failed probes are counted" fails 'net check: 6 of 6 probes failed' net_check closed
+check "refused probes are listed" fails_with '^closed +9600/tcp +n1 +n1 +refused' net_check closed
+check "failed probes are counted" fails_with 'net check: 6 of 6 probes failed' net_check closed
 on n2 nft -f - <<'NFT'
 table ip wall {
 	chain in { type filter hook prerouting priority -310; iifname "eth0" tcp dport 9000 drop; }
@@ -282,14 +282,14 @@ table ip wall {
 NFT
 # shellcheck disable=SC2086
 check "a firewall in front of one node is reported" \
-	fails '^t_remote +9000/tcp +n[13] +n2 +no answer in 1 s' net_check $working_services
+	fails_with '^t_remote +9000/tcp +n[13] +n2 +no answer in 1 s' net_check $working_services
 # shellcheck disable=SC2086
-check "the other probes pass" fails 'net check: 1 of [0-9]+ probes failed$' net_check $working_services
+check "the other probes pass" fails_with 'net check: 1 of [0-9]+ probes failed$' net_check $working_services
 on n2 nft delete table ip wall
 # shellcheck disable=SC2086
 check "all probes pass without the firewall" net_check $working_services
 check "net check also works through another manager" ctl n3 net check t_remote
-check "an unknown service is reported" fails 'nothing' net_check nothing
+check "an unknown service is reported" fails_with 'nothing' net_check nothing
 
 echo "== datagrams from a client that keeps sending from one port"
 for a in 192.168.77.3 fd77::3; do
@@ -371,9 +371,10 @@ read -r -t "$(scaled 5)" line <&"${HELD[0]}"
 check "the connection survives the restart of all agents" test "${line%% *}" = remote
 "$lab" cut n2
 check "only the task's node is down" within 10 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -i down | tr '\n' ' ' | grep -qix 'n2 down '"
-check "net check reports the dead node" fails '^- +- +n2 +- +node n2 is down' net_check
+check "net check reports the dead node" fails_with '^- +- +n2 +- +node n2 is down' net_check
 # This is retried, because a probe may be sent to n2 until n2's tasks have been removed from the rules.
-check "net check probes the other nodes" within 5 fails '^t_all +9100/tcp +\* +\* +ok on 2 nodes' net_check t_all
+check "net check probes the other nodes" \
+	within 5 fails_with '^t_all +9100/tcp +\* +\* +ok on 2 nodes' net_check t_all
 echo >&"${HELD[1]}"
 read -r -t "$(scaled 5)" line <&"${HELD[0]}"
 check "a connection to a dead node is reset (got: $line)" test "$line" = ConnectionResetError
@@ -399,10 +400,10 @@ pid=$(cat "$run/n2/agent.pid")
 kill -STOP "$pid"
 began=$SECONDS
 check "net check names the node whose agent hangs" \
-	fails '^- +- +n2 +- +node n2 (did not answer|is down)' net_check t_all
+	fails_with '^- +- +n2 +- +node n2 (did not answer|is down)' net_check t_all
 check "net check waits only a few seconds for it (got: $((SECONDS - began)))" \
 	test $((SECONDS - began)) -le "$(scaled 15)"
-check "the other nodes still run their probes" fails '^t_all +9100/tcp +n1 +n1 ' net_check --all t_all
+check "the other nodes still run their probes" fails_with '^t_all +9100/tcp +n1 +n1 ' net_check --all t_all
 kill -CONT "$pid"
 
 finish

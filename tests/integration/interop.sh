@@ -28,7 +28,7 @@ start_docker() {
 		>"$work/dock/log" 2>&1 </dev/null &
 	within 30 run_docker version
 }
-# Lists a folder: type, mode, owner, name, link target, content.
+# Lists the type, mode, owner, name and link target of everything in a folder, and then each file's checksum.
 list_tree() {
 	(cd "$1" && find . -mindepth 1 -printf '%y %m %U:%G %P -> %l\n' | sed 's/ -> $//' | sort &&
 		find . -type f -exec sha256sum {} + | sort)
@@ -58,13 +58,13 @@ cat >"$work/ctx/start" <<'EOF'
 echo "started as $(id -u):$(id -g) in $(pwd) with $*, v=$V"
 EOF
 chmod 755 "$work/ctx/start"
-long=$(printf 'a-long-name-%.0s' 1 2 3 4 5 6 7 8 9 10 11 12)
+long_name=$(printf 'a-long-name-%.0s' 1 2 3 4 5 6 7 8 9 10 11 12)
 cat >"$work/ctx/Dockerfile" <<DOCKERFILE
 FROM scratch
 ADD rootfs.tar /
 ENV PATH=/bin V="one two"
 RUN rm /etc/gone && rm -r /etc/emptied && mkdir /etc/emptied && touch /etc/emptied/c
-RUN mkdir /odd && cd /odd && echo hard > a && ln a b && ln -s ../etc/passwd link && touch $long "with space" && chmod 4755 a && mkdir -m 1777 sticky && mknod null c 1 3 && mkfifo fifo && chown -h 3:4 link
+RUN mkdir /odd && cd /odd && echo hard > a && ln a b && ln -s ../etc/passwd link && touch $long_name "with space" && chmod 4755 a && mkdir -m 1777 sticky && mknod null c 1 3 && mkfifo fifo && chown -h 3:4 link
 COPY --chown=5:6 start /start
 LABEL of=interop
 EXPOSE 80/tcp 53/udp
@@ -76,7 +76,7 @@ USER 7:8
 ENTRYPOINT ["/start"]
 CMD ["x", "y"]
 DOCKERFILE
-expected="^started as 7:8 in /work with x y, v=one two\$"
+expected_output="^started as 7:8 in /work with x y, v=one two\$"
 
 start 2 2
 check "Docker's daemon starts" start_docker
@@ -93,25 +93,27 @@ check "skopeo reads the configuration" is '{"User":"7:8","ExposedPorts":{"53/udp
 check "skopeo copies it" outside skopeo copy -q --src-tls-verify=false "docker://$registry/team/ours:1" "oci:$work/layout:1"
 check "umoci unpacks it" umoci unpack --image "$work/layout:1" "$work/bundle"
 check "umoci gets the same files" same_tree "$work/bundle/rootfs" "$work/local"
-check "podman runs it" says "$expected" run_podman run --rm --tls-verify=false --network=none --cgroups=disabled $limits "$registry/team/ours:1"
+check "podman runs it" says "$expected_output" run_podman run --rm --tls-verify=false --network=none --cgroups=disabled $limits "$registry/team/ours:1"
 check "Docker pulls it" run_docker pull -q "$registry/team/ours:1"
-check "Docker runs it" says "$expected" run_docker run --rm --network=none "$registry/team/ours:1"
+check "Docker runs it" says "$expected_output" run_docker run --rm --network=none "$registry/team/ours:1"
 ctl n1 image save "$registry/team/ours:1" >"$work/ours.tar"
 check "podman loads the saved archive" run_podman load -i "$work/ours.tar"
 run_docker image rm "$registry/team/ours:1" >/dev/null
 check "Docker loads the saved archive" run_docker load -i "$work/ours.tar"
-check "Docker runs the loaded image" says "$expected" run_docker run --rm --network=none "$registry/team/ours:1"
+check "Docker runs the loaded image" \
+	says "$expected_output" run_docker run --rm --network=none "$registry/team/ours:1"
 check "an OCI archive is written" ctl n1 image build -q -o "type=oci,dest=$work/oci.tar" "$work/ctx"
-check "podman runs the archive" sh -c "true && $(declare -f outside run_podman); LAB=$LAB work=$work; id=\$(run_podman pull -q oci-archive:$work/oci.tar) && run_podman run --rm --network=none --cgroups=disabled $limits \$id | grep -q '$expected'"
+check "podman runs the archive" sh -c "true && $(declare -f outside run_podman); LAB=$LAB work=$work; id=\$(run_podman pull -q oci-archive:$work/oci.tar) && run_podman run --rm --network=none --cgroups=disabled $limits \$id | grep -q '$expected_output'"
 
 echo "== images from skopeo and umoci"
 cp -a "$work/layout" "$work/umoci"
 check "umoci changes the image's configuration" umoci config --image "$work/umoci:1" --tag 2 --config.label by=umoci
 for format in "oci gzip" "oci zstd" "v2s2 gzip"; do
 	set -- $format
-	check "skopeo pushes $1, $2" outside skopeo copy -q --format "$1" --dest-compress-format "$2" --dest-tls-verify=false \
+	check "skopeo pushes the image in $1 format with $2" \
+		outside skopeo copy -q --format "$1" --dest-compress-format "$2" --dest-tls-verify=false \
 		"oci:$work/umoci:2" "docker://$registry/skopeo/$1-$2:1"
-	pulls_and_runs "skopeo's $1 with $2" "$registry/skopeo/$1-$2:1"
+	pulls_and_runs "skopeo's $1 image with $2" "$registry/skopeo/$1-$2:1"
 done
 check "skopeo writes a Docker archive" outside skopeo copy -q "oci:$work/umoci:2" "docker-archive:$work/skopeo.tar:from/skopeo:1"
 check "the archive is loaded" sh -c "'$lab' ctl n2 image load <'$work/skopeo.tar'"
@@ -120,10 +122,10 @@ check "the image runs on our node" runs_on_node n2 from/skopeo:1
 echo "== images from podman"
 check "podman builds the image" run_podman build -q --isolation chroot --cap-add MKNOD --network host -t "$registry/podman/app:1" "$work/ctx"
 for format in oci v2s2; do
-	check "podman pushes $format" \
+	check "podman pushes the image in $format format" \
 		run_podman push -q --tls-verify=false --format $format \
 		"$registry/podman/app:1" "$registry/podman/$format:1"
-	pulls_and_runs "podman's $format" "$registry/podman/$format:1"
+	pulls_and_runs "podman's $format image" "$registry/podman/$format:1"
 done
 check "podman pushes an image index" \
 	sh -c "$(declare -f outside run_podman); LAB=$LAB work=$work;
@@ -132,7 +134,7 @@ check "podman pushes an image index" \
 	run_podman manifest push -q --all --tls-verify=false many docker://$registry/podman/many:1"
 pulls_and_runs "podman's index" "$registry/podman/many:1"
 for format in docker-archive oci-archive; do
-	check "podman saves $format" \
+	check "podman saves the image in $format format" \
 		run_podman save -q --format $format -o "$work/podman-$format.tar" "$registry/podman/app:1"
 	ctl n2 image rm "$registry/podman/app:1" >/dev/null 2>&1
 	check "the archive is loaded" sh -c "'$lab' ctl n2 image load <'$work/podman-$format.tar'"
