@@ -3,8 +3,8 @@
  *
  * If the cluster has been switched off for months, all certificates have expired: the managers
  * refuse each other, and no leader can issue new ones. However, each manager has the root CA's key
- * in its Raft log, so it can sign an extended copy of its own certificate. It keeps that copy in
- * memory and uses it until the agent has obtained a new certificate.
+ * in its Raft log, so it can extend its own certificate by signing a copy that expires later. It
+ * keeps that copy in memory and uses it until the agent has obtained a new certificate.
  */
 #include "manager/internal.h"
 
@@ -59,15 +59,13 @@ static int load_subject(struct manager *m, const char *cert, struct sw_error *er
 
 /* ---- expired certificates ---- */
 
-/*
- * A search for a cluster row that holds the private key of the root CA that this node trusts.
- */
+/* A search for the private key of this node's trusted root CA. The key is in the cluster's row. */
 struct root_search {
 	const char *ca_pem;   /* the text of ca.pem, which begins with the trusted root */
 	Pb__Cluster *cluster; /* the result, or NULL */
 };
 
-static bool has_trusted_root(const struct root_search *search, const Pb__Cluster *c)
+static bool root_search_matches(const struct root_search *search, const Pb__Cluster *c)
 {
 	return c->ca_cert.len > 0 &&
 	       strncmp(search->ca_pem, (const char *)c->ca_cert.data, c->ca_cert.len) == 0;
@@ -85,7 +83,7 @@ static void search_on_entry(void *arg, uint64_t index, const uint8_t *data, size
 
 		if (row->kind == PB__KIND__KIND_CLUSTER && row->object.len > 0)
 			c = msg_unpack(&pb__cluster__descriptor, row->object.data, row->object.len);
-		if (c != NULL && has_trusted_root(search, c))
+		if (c != NULL && root_search_matches(search, c))
 			search->cluster = take_ptr(&c);
 		msg_free(c != NULL ? &c->base : NULL);
 	}
@@ -94,15 +92,15 @@ static void search_on_entry(void *arg, uint64_t index, const uint8_t *data, size
 
 /*
  * After a restart, no entries are applied until there is a leader, so the cluster's row may exist
- * only in an unapplied entry of the Raft log. The entry need not be committed, because this node
- * already trusts the root CA in it. The caller frees the result.
+ * only in an unapplied entry of the Raft log. The entry need not be committed, because the row is
+ * used only if this node already trusts its root CA. The caller frees the result.
  */
-static Pb__Cluster *find_cluster_with_root(const struct manager *m, const char *ca_pem)
+static Pb__Cluster *find_cluster_with_trusted_root(const struct manager *m, const char *ca_pem)
 {
 	struct root_search search = {.ca_pem = ca_pem};
 	const Pb__Cluster *c = store_cluster(m->store);
 
-	if (c != NULL && has_trusted_root(&search, c))
+	if (c != NULL && root_search_matches(&search, c))
 		return msg_clone_of(Pb__Cluster, c);
 	cons_for_each_unapplied(m->cons, search_on_entry, &search);
 	return search.cluster;
@@ -112,7 +110,7 @@ static Pb__Cluster *find_cluster_with_root(const struct manager *m, const char *
 static int extend_certificate(struct manager *m, const char *ca_pem, char **cert,
 			      struct sw_error *err)
 {
-	Pb__Cluster *c = find_cluster_with_root(m, ca_pem);
+	Pb__Cluster *c = find_cluster_with_trusted_root(m, ca_pem);
 	char *key, *extended = NULL;
 	int rc;
 
@@ -128,7 +126,7 @@ static int extend_certificate(struct manager *m, const char *ca_pem, char **cert
 		return rc;
 	free(*cert);
 	*cert = extended;
-	sw_info("expired certificate extended until the agent obtains a new one");
+	sw_info("extended the expired certificate for temporary use");
 	return load_subject(m, *cert, err);
 }
 
@@ -136,7 +134,7 @@ int certificate_load(struct manager *m, struct sw_error *err)
 {
 	sw_autofree char *cert = NULL;
 	sw_autofree char *ca = NULL;
-	struct sw_error reason;
+	struct sw_error extend_err;
 	char *key = NULL;
 	int rc = read_identity(m, &cert, &key, &ca, err);
 
@@ -147,8 +145,8 @@ int certificate_load(struct manager *m, struct sw_error *err)
 	 * here (on a new manager, for example), the agent gets a certificate from another manager.
 	 */
 	if (rc == 0 && m->cons != NULL && !pki_is_valid_at(&m->cert, sw_wall_ms()) &&
-	    extend_certificate(m, ca, &cert, &reason) != 0)
-		sw_warn("certificate has expired", SW_ERR(&reason));
+	    extend_certificate(m, ca, &cert, &extend_err) != 0)
+		sw_warn("certificate has expired", SW_ERR(&extend_err));
 	if (rc == 0 && m->tls == NULL) {
 		m->tls = rpc_tls_new(cert, key, ca, err);
 		rc = m->tls != NULL ? 0 : err->code;
@@ -160,28 +158,28 @@ int certificate_load(struct manager *m, struct sw_error *err)
 	return rc;
 }
 
-void certificate_protect_log_key(struct manager *m)
+void certificate_encrypt_raft_key(struct manager *m)
 {
-	SW_ALLOW_BLOCKING(); /* writes one small file, once */
+	SW_ALLOW_BLOCKING(); /* writes one small file, and only if it is not encrypted yet */
 	struct sw_error err;
 
-	if (cons_protect_key(m->cons, &err) != 0)
+	if (cons_encrypt_key_file(m->cons, &err) != 0)
 		sw_err("can't encrypt the Raft log's key, will retry", SW_ERR(&err));
 }
 
-void certificate_check(struct manager *m)
+void certificate_maintain(struct manager *m)
 {
 	struct sw_error err;
 
 	if (!pki_is_valid_at(&m->cert, sw_wall_ms()) && certificate_load(m, &err) != 0)
 		sw_err("can't reload the node's identity", SW_ERR(&err));
-	certificate_protect_log_key(m);
+	certificate_encrypt_raft_key(m);
 	sw_timer_set(&m->cert_timer, CHECK_INTERVAL_MS);
 }
 
 static void certificate_on_timer(struct sw_timer *t)
 {
-	certificate_check(container_of(t, struct manager, cert_timer));
+	certificate_maintain(container_of(t, struct manager, cert_timer));
 }
 
 void certificate_init(struct manager *m)

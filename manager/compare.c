@@ -1,7 +1,7 @@
 /*
- * Compares the managers' states. Each manager sends a digest of its state to the leader, along with
- * its agents' heartbeats. If the leader's own digest at the same Raft index was different,
- * one of the two managers has not applied the log correctly, and an event alerts the operators.
+ * Compares the managers' states. Each manager sends the leader a digest of its state whenever it
+ * forwards agents' heartbeats. If the leader's own digest at the same Raft index was different, one
+ * of the two managers has not applied the log correctly, and an event alerts the operators.
  */
 #include "manager/internal.h"
 
@@ -13,7 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-static void compare_on_event_recorded(void *arg, int rc, const struct sw_error *err)
+static void divergence_on_recorded(void *arg, int rc, const struct sw_error *err)
 {
 	(void)arg;
 	if (rc != 0)
@@ -35,7 +35,7 @@ static void report_divergence(struct manager *m, uint64_t node_id, uint64_t inde
 	events_add(tx, &m->rand,
 		   &(struct event){"node", "diverged", node_id,
 				   n != NULL ? store_name_of(PB__KIND__KIND_NODE, n) : "", reason});
-	manager_propose(m, tx, compare_on_event_recorded, m);
+	manager_propose(m, tx, divergence_on_recorded, m);
 	store_tx_free(tx);
 }
 
@@ -50,7 +50,7 @@ void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *
 	report_divergence(m, node_id, batch->index);
 }
 
-void compare_reset(struct manager *m)
+void forget_diverged_managers(struct manager *m)
 {
 	omap_fini(&m->diverged);
 	m->diverged = (struct omap){0};

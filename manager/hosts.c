@@ -1,14 +1,14 @@
 /*
- * When a node misses heartbeats, this file finds out whether the whole host is down or only its
- * agent. A host that refuses connections to the agent's port is up, and its containers keep
- * running; the leader gives such an agent time to restart.
+ * A node is late if its heartbeats are overdue. For each late node, this file finds out whether the
+ * whole host is down or only its agent. A host that refuses connections to the agent's port is up,
+ * and its containers keep running; the leader gives such an agent time to restart.
  */
 #include "manager/internal.h"
 
 #include "base/clock.h"
 
 enum {
-	LATE_NODES_MAX = 256,      /* maximum number of nodes probed in one pass */
+	LATE_NODES_MAX = 256,      /* maximum number of probes started at once */
 	CONNECT_TIMEOUT_MS = 1500, /* a host that is up answers at once */
 };
 
@@ -52,7 +52,7 @@ static void probe_on_connect(uv_connect_t *c, int status)
 	struct probe *p = container_of(c, struct probe, connect);
 
 	if (status == UV_ECONNREFUSED)
-		leader_record_refusal(p->manager->leader, p->node_id, sw_mono_ms());
+		leader_record_connection_refused(p->manager->leader, p->node_id, sw_mono_ms());
 	probe_close(p);
 }
 

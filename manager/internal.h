@@ -1,6 +1,7 @@
 /*
  * The state and functions that the files of swarm-managerd share. A "member" is a manager in the
- * Raft group, and a "link" is our pair of connections to another member.
+ * Raft group, and a "link" is our pair of connections to another member. The leader makes its
+ * decisions in "passes", each of which produces at most one transaction.
  */
 #pragma once
 
@@ -27,7 +28,7 @@ struct link {
 	struct manager *manager;
 	uint64_t raft_id;
 	char address[MAX_ADDRESS];
-	/* the last index of our Raft log at the time the member announced its address, or 0 */
+	/* the index at which our Raft log ended when the member announced its address, or 0 */
 	uint64_t index_at_announcement;
 	char configured_address[MAX_ADDRESS]; /* from the latest Raft configuration */
 	struct rpc_channel *channel;          /* for Raft frames and agents' reports */
@@ -37,7 +38,7 @@ struct link {
 	unsigned n_closing;        /* number of channels that are still closing */
 };
 
-/** A callback to be called at the end of this turn of the event loop. */
+/** A callback that runs at the end of this iteration of the event loop. */
 struct deferred {
 	struct sw_list link;
 	void (*cb)(void *arg, int rc);
@@ -63,24 +64,24 @@ struct manager {
 	struct ca *ca;
 	struct rpc_server *server;
 	struct webhooks *webhooks;
-	struct census census;                 /* used only by the leader */
+	struct census census;                 /* leader only: task counters for the metrics */
 	struct sw_histogram proposal_latency; /* covers only our own proposals */
 
 	struct store_watcher watcher;
-	struct sw_later pass; /* runs the next pass of the leader's loop */
-	struct sw_later members_changed;
-	struct sw_timer pass_timer;   /* fires when the leader's next pass is due */
-	struct sw_later run_deferred; /* runs the callbacks in `deferred` */
+	struct sw_later pass;           /* runs the leader's next pass */
+	struct sw_later members_update; /* runs after a change to the Raft configuration */
+	struct sw_timer pass_timer;     /* fires when the leader's next pass is due */
+	struct sw_later run_deferred;   /* runs the callbacks in `deferred` */
 	struct sw_list deferred;
 	/* (Raft index, 0) -> struct sw_error: our own entries that the store refused to apply */
 	struct omap apply_errors;
 	bool leading, bootstrapping;
 	uint64_t leaderless_since_ms;    /* monotonic time at which the leader was lost, or 0 */
-	bool was_long_leaderless;        /* the last election followed a long time with no leader */
+	bool was_leaderless_for_long;    /* the latest period without a leader was long */
 	Pb__ManagerBootstrap *bootstrap; /* settings of a cluster yet to be created, or NULL */
 
 	struct omap links;     /* (Raft ID, 0) -> struct link */
-	struct report *report; /* the report in flight to the leader, or NULL */
+	struct report *report; /* the batch of agents' reports in flight to the leader, or NULL */
 	struct rpc_channel *join_channel;
 	size_t join_address_index; /* selects the manager in options.join to ask next */
 	struct sw_timer join_timer;
@@ -89,7 +90,7 @@ struct manager {
 	struct sw_backoff join_backoff;
 	bool joining, removing_member, membership_closed;
 
-	struct turns turns;     /* leader only: whose turn it is to restart */
+	struct turns turns;     /* leader only: which manager may restart next after an upgrade */
 	struct omap diverged;   /* (node ID, 0): managers already reported as diverged */
 	struct sw_list probes;  /* probes of hosts that miss heartbeats */
 	struct sw_strmap zones; /* name -> struct sw_zone */
@@ -98,7 +99,7 @@ struct manager {
 };
 
 /* manager.c */
-/** Calls cb(arg, rc) at the end of this turn of the event loop. */
+/** Calls cb(arg, rc) at the end of this iteration of the event loop. */
 void manager_defer(struct manager *m, void (*cb)(void *arg, int rc), void *arg, int rc);
 /** Proposes the transaction to Raft. cb is called once it has been applied here or has failed. */
 void manager_propose(void *arg, const struct store_tx *tx,
@@ -106,6 +107,7 @@ void manager_propose(void *arg, const struct store_tx *tx,
 int64_t manager_wall_ms(void *arg);
 /** Sets the timer for the leader's next pass. */
 void manager_arm_pass_timer(struct manager *m);
+/** Passes the error to options.on_fatal, which should end the process. */
 void manager_fatal(struct manager *m, const struct sw_error *reason);
 
 /* certificate.c */
@@ -114,13 +116,13 @@ void certificate_init(struct manager *m);
  * Reads the node's certificate, key and CA from the identity folder, and starts using them.
  */
 int certificate_load(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
-/** Encrypts the Raft log's encryption key, if the agent has turned autolock on. */
-void certificate_protect_log_key(struct manager *m);
+/** Encrypts the Raft log's key file, if the agent has turned autolock on. */
+void certificate_encrypt_raft_key(struct manager *m);
 /**
  * Reloads the certificate if it has expired (extending its validity if necessary), and calls
- * certificate_protect_log_key. Then schedules itself to run again in a minute.
+ * certificate_encrypt_raft_key. Then schedules itself to run again in a minute.
  */
-void certificate_check(struct manager *m);
+void certificate_maintain(struct manager *m);
 
 /* links.c */
 enum { RAFT_STREAM, RAFT_JOIN, RAFT_STATUS };  /* indexes into raft_methods */
@@ -159,7 +161,7 @@ void membership_join(struct manager *m);
 void membership_reconcile(struct manager *m);
 /** Returns the node ID of the member with that Raft ID, or 0 if there is no such member. */
 uint64_t membership_node_id(const struct manager *m, uint64_t raft_id);
-/** Returns the members' current addresses. The caller frees the vector. */
+/** Returns the members' current addresses. The caller frees them with sw_strv_free. */
 char **membership_addresses(void *arg);
 /**
  * Fills `out` with the status of each member, and returns the number of members. The addresses are
@@ -169,8 +171,8 @@ size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap);
 
 /* recovery.c */
 /**
- * Schedules a recovery and shuts the program down cleanly. On its next start, this manager creates
- * a new Raft group in which it is the only member.
+ * Schedules a recovery from the loss of quorum, and shuts the program down cleanly. On its next
+ * start, this manager creates a new Raft group in which it is the only member.
  */
 int recovery_schedule(void *arg, struct sw_error *err);
 /** Carries out the recovery at startup, if recovery_schedule has requested one. */
@@ -191,14 +193,14 @@ void hosts_probe_late_nodes(struct manager *m);
 void hosts_close(struct manager *m);
 
 /* batches.c */
-/** Handles Raft.Status, which carries the reports of another manager's agents. */
+/** Handles Raft.Status, in which another manager forwards a batch of agents' reports. */
 void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
 /**
- * Abandons the report that is in flight to the former leader, because the call may hang and delay
+ * Abandons the batch that is in flight to the former leader, because the call may hang and delay
  * the nodes' heartbeats.
  */
 void batches_leader_changed(struct manager *m);
-/** Sends the reports to the leader. On success, cb gets the Raft index of the leader's store. */
+/** Sends a batch to the leader. On success, cb gets the last Raft index that the leader applied. */
 void batches_send(void *arg, const Pb__StatusBatch *batch,
 		  void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg);
 
@@ -208,7 +210,7 @@ void batches_send(void *arg, const Pb__StatusBatch *batch,
  */
 void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch);
 /** Forgets which managers were reported as diverged, so that they can be reported again. */
-void compare_reset(struct manager *m);
+void forget_diverged_managers(struct manager *m);
 
 /* restarts.c */
 extern const struct rpc_method restart_methods[]; /* the handlers take a struct manager */

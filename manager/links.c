@@ -1,10 +1,10 @@
 /*
  * Maintains the connections to the other managers: two channels to each member of the Raft group,
- * one for Raft frames and heartbeat reports, and one for calls that are forwarded to the leader.
+ * one for Raft frames and agents' reports, and one for calls that are forwarded to the leader.
  *
  * A member's address is the one that it last announced, unless a later Raft configuration gives it
- * a different one. Announcements are needed when all addresses change at once, because members
- * must find each other before they can agree on a new configuration.
+ * a different one. Announcements are needed when all addresses change at once, because members must
+ * find each other before they can agree on a new configuration.
  */
 #include "manager/internal.h"
 
@@ -51,7 +51,7 @@ static void outbound_on_end(struct rpc_stream *s, const struct sw_error *status,
 
 static const struct rpc_stream_ops outbound_ops = {.on_end = outbound_on_end};
 
-/* Opens the outgoing stream and sends its first frame, which identifies this member. */
+/* Opens the outgoing stream and sends its first frame, which identifies us. */
 static bool open_stream(struct link *l)
 {
 	Pb__RaftFrame hello = PB__RAFT_FRAME__INIT;
@@ -81,7 +81,7 @@ static void link_on_state(struct rpc_channel *c, bool up, const struct sw_error 
  * Checks the peer of an outgoing connection. Without this check, a removed manager that has taken
  * over a member's address would receive the log.
  */
-static int admit_link(void *arg, struct rpc_peer *peer, struct sw_error *err)
+static int admit_link_peer(void *arg, struct rpc_peer *peer, struct sw_error *err)
 {
 	return ca_admit(((struct link *)arg)->manager->ca, peer, err);
 }
@@ -95,7 +95,7 @@ static struct link *link_add(struct manager *m, uint64_t raft_id, const char *ad
 		.max_message = 16 << 20,
 		.connect_ms = 1000,
 		.on_state = link_on_state,
-		.admit = admit_link,
+		.admit = admit_link_peer,
 		.arg = l,
 	};
 
@@ -167,13 +167,13 @@ static void link_move(struct link *l, const char *address)
 	moved = link_add(l->manager, l->raft_id, address);
 	snprintf(moved->configured_address, sizeof moved->configured_address, "%s",
 		 l->configured_address);
-	sw_later_schedule(&l->manager->members_changed); /* agents need the address, too */
+	sw_later_schedule(&l->manager->members_update); /* agents need the address, too */
 }
 
 /*
- * Adopts the configured address only if it has changed. A new configuration that concerns some
- * other member still lists this member's old address, which must not override one that this member
- * has announced in the meantime.
+ * Adopts the configured address only if it has changed. A new configuration that concerns someone
+ * else still lists the old address of `member`, and must not override an address that `member` has
+ * announced in the meantime.
  */
 static void apply_configured_address(struct manager *m, const struct cons_member *member,
 				     uint64_t conf_index)
@@ -290,8 +290,8 @@ bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 /*
  * Ends the stream and returns true if the caller is not a manager. A manager that was demoted while
  * it was cut off keeps asking for votes until it receives SW_EREVOKED, which means "you are no
- * longer a member". Only the leader may send that code, because another member's state may predate
- * the caller's promotion.
+ * longer a member". Only the leader sends that code, because a follower's state may predate the
+ * caller's promotion.
  */
 static bool refuse_former_member(const struct manager *m, struct rpc_stream *s)
 {
@@ -328,7 +328,7 @@ static void inbound_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 		return;
 	}
 	/*
-	 * Ensures that there is a link for the reply, even if the sender is not in our
+	 * Ensures that we have a link on which to reply, even if the sender is not in our
 	 * configuration yet, or has been removed and must be told so.
 	 */
 	apply_announced_address(in->manager, in->raft_id, in->address);

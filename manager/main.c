@@ -15,10 +15,10 @@
 struct program {
 	uv_loop_t loop;
 	struct manager *manager;
-	uv_signal_t term, hup, interrupt;
+	uv_signal_t sigterm, sighup, sigint;
 	struct sw_stall_detector stall_detector;
 	bool stopping;
-	int status;
+	int exit_status;
 };
 
 static void main_on_closed(void *arg)
@@ -28,9 +28,9 @@ static void main_on_closed(void *arg)
 
 static void close_signals(struct program *p)
 {
-	uv_close((uv_handle_t *)&p->term, NULL);
-	uv_close((uv_handle_t *)&p->hup, NULL);
-	uv_close((uv_handle_t *)&p->interrupt, NULL);
+	uv_close((uv_handle_t *)&p->sigterm, NULL);
+	uv_close((uv_handle_t *)&p->sighup, NULL);
+	uv_close((uv_handle_t *)&p->sigint, NULL);
 }
 
 static void program_stop(struct program *p)
@@ -43,13 +43,13 @@ static void program_stop(struct program *p)
 	manager_close(p->manager, main_on_closed, p);
 }
 
-static void main_on_term(uv_signal_t *s, int signum)
+static void main_on_stop_signal(uv_signal_t *s, int signum)
 {
 	(void)signum;
 	program_stop(s->data);
 }
 
-static void main_on_hup(uv_signal_t *s, int signum)
+static void main_on_sighup(uv_signal_t *s, int signum)
 {
 	struct program *p = s->data;
 	struct sw_error err;
@@ -77,8 +77,8 @@ static void install_signal(struct program *p, uv_signal_t *s, int signum, uv_sig
 }
 
 /*
- * SIGHUP is blocked during startup, because the agent may request a reload before the handler is
- * installed.
+ * Blocks or unblocks SIGHUP. The signal is blocked during startup, because the agent may request a
+ * reload before the handler is installed.
  */
 static void mask_sighup(int how)
 {
@@ -92,11 +92,11 @@ static void mask_sighup(int how)
 int main(int argc, char **argv)
 {
 	static struct program program;
-	struct manager_options settings = {.on_fatal = main_on_fatal, .arg = &program};
+	struct manager_options manager_options = {.on_fatal = main_on_fatal, .arg = &program};
 	char *state_dir = NULL, *identity_dir = NULL, *socket_path = NULL, *disk_key_path = NULL;
 	char *listen = NULL, *advertise = NULL, **join = NULL;
 	bool debug = false;
-	const struct sw_option options[] = {
+	const struct sw_option cli_options[] = {
 		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm/manager",
 		 "Folder for persistent state"},
 		{"identity-dir", SW_OPTION_STRING, &identity_dir, "/var/lib/swarm/identity",
@@ -121,30 +121,30 @@ int main(int argc, char **argv)
 	 * otherwise be named after the descriptor's number.
 	 */
 	prctl(PR_SET_NAME, "swarm-managerd");
-	if (sw_options_parse("swarm-managerd", options, argc, argv, &err) != 0) {
+	if (sw_options_parse("swarm-managerd", cli_options, argc, argv, &err) != 0) {
 		sw_err("bad options", SW_ERR(&err));
 		return 2;
 	}
 	sw_log_init("manager", debug ? SW_LOG_DEBUG : SW_LOG_INFO);
 	signal(SIGPIPE, SIG_IGN);
 	keyfile_init(disk_key_path);
-	settings.state_dir = state_dir;
-	settings.identity_dir = identity_dir;
-	settings.socket = socket_path;
-	settings.listen = listen;
-	settings.advertise = advertise != NULL ? advertise : listen;
-	settings.join = join;
+	manager_options.state_dir = state_dir;
+	manager_options.identity_dir = identity_dir;
+	manager_options.socket = socket_path;
+	manager_options.listen = listen;
+	manager_options.advertise = advertise != NULL ? advertise : listen;
+	manager_options.join = join;
 	uv_loop_init(&program.loop);
-	if (manager_new(&program.loop, &settings, &program.manager, &err) != 0) {
+	if (manager_new(&program.loop, &manager_options, &program.manager, &err) != 0) {
 		sw_err("manager can't start", SW_ERR(&err));
 		return 1;
 	}
-	install_signal(&program, &program.term, SIGTERM, main_on_term);
-	install_signal(&program, &program.interrupt, SIGINT, main_on_term);
-	install_signal(&program, &program.hup, SIGHUP, main_on_hup);
+	install_signal(&program, &program.sigterm, SIGTERM, main_on_stop_signal);
+	install_signal(&program, &program.sigint, SIGINT, main_on_stop_signal);
+	install_signal(&program, &program.sighup, SIGHUP, main_on_sighup);
 	mask_sighup(SIG_UNBLOCK);
-	sw_info("manager started", SW_STR("listen", settings.listen),
-		SW_STR("advertise", settings.advertise), SW_STR("version", SW_VERSION));
+	sw_info("manager started", SW_STR("listen", manager_options.listen),
+		SW_STR("advertise", manager_options.advertise), SW_STR("version", SW_VERSION));
 	sw_stall_detector_start(&program.stall_detector, &program.loop);
 	(void)sw_mark_loop_thread(true);
 	uv_run(&program.loop, UV_RUN_DEFAULT);
@@ -156,5 +156,5 @@ int main(int argc, char **argv)
 	free(advertise);
 	free(disk_key_path);
 	sw_strv_free(join);
-	return program.status;
+	return program.exit_status;
 }

@@ -20,7 +20,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MAX_PEM = 64 * 1024, MAX_APPLY_ERRORS = 4096, CLOSE_GRACE_MS = 1000 };
+enum { MAX_PEM_BYTES = 64 * 1024, MAX_APPLY_ERRORS = 4096, CLOSE_GRACE_MS = 1000 };
 /* After this long without a leader, agents have backed off and are slow to reconnect. */
 enum { LONG_LEADERLESS_MS = 5000 };
 
@@ -137,7 +137,7 @@ int64_t manager_wall_ms(void *arg)
 	return sw_wall_ms();
 }
 
-/* ---- the leader's passes ---- */
+/* ---- the leader's passes (rounds of decisions, each producing one transaction) ---- */
 
 static void schedule_pass_if_needed(struct manager *m)
 {
@@ -173,10 +173,10 @@ static void run_pass(struct manager *m)
 	struct store_tx *tx = leader_compute_pass(m->leader, sw_wall_ms(), sw_mono_ms());
 
 	hosts_probe_late_nodes(m);
-	if (leader_bug(m->leader) != NULL)
+	if (leader_violation(m->leader) != NULL)
 		sw_err("leader's pass discarded: it would violate a state rule",
-		       SW_STR("rule", leader_bug(m->leader)->rule),
-		       SW_ID("object", leader_bug(m->leader)->id));
+		       SW_STR("rule", leader_violation(m->leader)->rule),
+		       SW_ID("object", leader_violation(m->leader)->id));
 	if (tx == NULL) {
 		schedule_pass_if_needed(m);
 		manager_arm_pass_timer(m);
@@ -240,7 +240,7 @@ static void maybe_bootstrap(struct manager *m)
 		drop_bootstrap(m);
 		return;
 	}
-	if (sw_read_file(ca_path, MAX_PEM, &ca_cert, NULL, &err) != 0) {
+	if (sw_read_file(ca_path, MAX_PEM_BYTES, &ca_cert, NULL, &err) != 0) {
 		manager_fatal(m, &err);
 		return;
 	}
@@ -325,15 +325,16 @@ static void fsm_on_role(void *arg, bool leading, uint64_t leader_id)
 	 * leader itself.
 	 */
 	if (leader_id != 0 && m->leaderless_since_ms != 0)
-		m->was_long_leaderless = sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
+		m->was_leaderless_for_long =
+			sw_mono_ms() > m->leaderless_since_ms + LONG_LEADERLESS_MS;
 	if (leading &&
 	    level_check_cluster_not_too_old(level_lowest, store_cluster(m->store), &err) != 0)
 		manager_fatal(m, &err);
 	if (leading && !m->leading) {
 		leader_begin(m->leader, sw_mono_ms());
 		turns_begin(&m->turns, sw_mono_ms());
-		compare_reset(m);
-		if (m->was_long_leaderless)
+		forget_diverged_managers(m);
+		if (m->was_leaderless_for_long)
 			leader_allow_reconnect_time(m->leader);
 	} else if (!leading && m->leading) {
 		leader_end(m->leader);
@@ -364,9 +365,9 @@ static void fsm_on_role(void *arg, bool leading, uint64_t leader_id)
  * If several Raft configurations are applied together (after a restart, for example), this runs
  * only once, because only the latest configuration matters.
  */
-static void manager_on_members_changed(struct sw_later *l)
+static void manager_on_members_update(struct sw_later *l)
 {
-	struct manager *m = container_of(l, struct manager, members_changed);
+	struct manager *m = container_of(l, struct manager, members_update);
 
 	if (m->closer.closing || m->cons == NULL)
 		return;
@@ -381,7 +382,7 @@ static void fsm_on_members(void *arg)
 	struct manager *m = arg;
 
 	if (!m->closer.closing)
-		sw_later_schedule(&m->members_changed);
+		sw_later_schedule(&m->members_update);
 }
 
 static void fsm_on_fatal(void *arg, const struct sw_error *reason)
@@ -404,7 +405,7 @@ static void recheck_admission(struct manager *m)
 		rpc_server_recheck_admission(m->server);
 }
 
-static void manager_on_change(void *arg, const struct store_change *c, uint64_t index)
+static void manager_on_store_change(void *arg, const struct store_change *c, uint64_t index)
 {
 	struct manager *m = arg;
 
@@ -420,7 +421,7 @@ static void manager_on_change(void *arg, const struct store_change *c, uint64_t 
 }
 
 /* Loading a Raft snapshot may have changed the role of any connected caller. */
-static void manager_on_reset(void *arg)
+static void manager_on_store_reset(void *arg)
 {
 	recheck_admission(arg);
 }
@@ -431,7 +432,7 @@ int manager_reload(struct manager *m, struct sw_error *err)
 {
 	int rc = certificate_load(m, err);
 
-	certificate_protect_log_key(m);
+	certificate_encrypt_raft_key(m);
 	recheck_admission(m); /* a root CA may have been dropped */
 	return rc;
 }
@@ -444,7 +445,7 @@ static int create_group(struct manager *m, const char *raft_dir, struct sw_error
 	sw_autofree char *temp_dir = sw_asprintf("%s.new", raft_dir);
 	int rc = sw_remove_tree(temp_dir, err);
 
-	if (rc == 0 && m->bootstrap->term != 0) /* set only when restoring a backup */
+	if (rc == 0 && m->bootstrap->term != 0) /* `term` is set only when restoring a backup */
 		rc = recovery_restore_backup(m, temp_dir, err);
 	else if (rc == 0)
 		rc = cons_bootstrap(temp_dir, m->raft_id, m->options.advertise, err);
@@ -512,6 +513,7 @@ static int admit_caller(void *arg, struct rpc_peer *peer, struct sw_error *err)
 	return ca_admit(((struct manager *)arg)->ca, peer, err);
 }
 
+/* A read barrier in progress: `cb` is called once the store is up to date, or on failure. */
 struct barrier {
 	void (*cb)(void *arg, int rc);
 	void *arg;
@@ -623,10 +625,10 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	leader_set_zones(m->leader, zones_get, m);
 	sw_later_init(&m->pass, loop, &m->closer, manager_on_pass);
 	sw_later_init(&m->run_deferred, loop, &m->closer, manager_on_run_deferred);
-	sw_later_init(&m->members_changed, loop, &m->closer, manager_on_members_changed);
+	sw_later_init(&m->members_update, loop, &m->closer, manager_on_members_update);
 	sw_timer_init(&m->pass_timer, loop, &m->closer, manager_on_pass_timer);
 	m->watcher = (struct store_watcher){
-		.on_change = manager_on_change, .on_reset = manager_on_reset, .arg = m};
+		.on_change = manager_on_store_change, .on_reset = manager_on_store_reset, .arg = m};
 	store_watch(m->store, &m->watcher);
 	if ((rc = sw_mkdir_p(options->state_dir, 0700, err)) != 0 ||
 	    (rc = certificate_load(m, err)) != 0 ||
@@ -638,7 +640,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	create_components(m);
 	if ((rc = open_consensus(m, err)) != 0)
 		return rc;
-	certificate_check(m); /* peers would refuse an expired certificate */
+	certificate_maintain(m); /* peers would refuse an expired certificate */
 	if ((rc = open_server(m, err)) != 0)
 		return rc;
 	links_update(m);
@@ -649,8 +651,9 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 }
 
 /*
- * The last step of closing. The steps appear in reverse order, so read upwards from manager_close:
- * the RPC server closes first, then the agents' sessions, the operator's API, and Raft.
+ * The last step of closing. The functions below appear in reverse order of execution. manager_close
+ * closes the RPC server first, followed by the agents' sessions (dispatch), the operators' API
+ * (control), and finally Raft (cons).
  */
 static void manager_on_all_closed(struct sw_closer *c)
 {
@@ -663,7 +666,7 @@ static void manager_on_all_closed(struct sw_closer *c)
 		free(failure);
 	omap_fini(&m->apply_errors);
 	omap_fini(&m->links);
-	compare_reset(m);
+	forget_diverged_managers(m);
 	ca_free(m->ca);
 	webhooks_free(m->webhooks);
 	census_fini(&m->census);
@@ -683,7 +686,7 @@ static void cons_on_closed(void *arg)
 	store_unwatch(m->store, &m->watcher);
 	sw_later_close(&m->pass);
 	sw_later_close(&m->run_deferred);
-	sw_later_close(&m->members_changed);
+	sw_later_close(&m->members_update);
 	sw_timer_close(&m->pass_timer);
 	sw_timer_close(&m->cert_timer);
 	sw_closer_close(&m->closer, manager_on_all_closed);
@@ -720,8 +723,8 @@ void manager_close(struct manager *m, void (*cb)(void *), void *arg)
 	m->close_arg = arg;
 	if (cons_is_leader(m->cons))
 		cons_transfer_leadership(m->cons);
-	control_end_logs(m->control);
-	control_end_overviews(m->control);
+	control_end_log_streams(m->control);
+	control_end_overview_streams(m->control);
 	hosts_close(m);
 	webhooks_close(m->webhooks);
 	rpc_server_close(m->server, CLOSE_GRACE_MS, server_on_closed, m);

@@ -13,11 +13,14 @@ struct manager;
 struct manager_options {
 	const char *state_dir;    /* contains raft/, raft-id and bootstrap */
 	const char *identity_dir; /* contains this node's cert.pem, key.pem and ca.pem */
-	const char *socket;       /* unix socket for local operators */
+	const char *socket;       /* Unix socket for local operators */
 	const char *listen;       /* address:port */
 	const char *advertise;    /* address:port at which others reach us */
-	char *const *join;        /* NULL-terminated addresses of the managers to join through */
-	/** Called when the manager can't continue or was removed. The process should exit. */
+	char *const *join;        /* NULL-terminated array of manager addresses to join through */
+	/**
+	 * Called when the manager can't continue or has been removed from the Raft group. The
+	 * process should exit.
+	 */
 	void (*on_fatal)(void *arg, const struct sw_error *reason);
 	void *arg;
 };
@@ -26,5 +29,5 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 		struct sw_error *err) SW_MUST_CHECK;
 /** Reads the certificate, key and CA again from `identity_dir`. */
 int manager_reload(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
-/** Transfers leadership, ends open calls and closes everything; cb is called last. */
+/** Transfers leadership, ends open calls and closes everything, then calls cb. */
 void manager_close(struct manager *m, void (*cb)(void *), void *arg);

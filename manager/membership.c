@@ -1,13 +1,13 @@
 /*
  * Maintains the members of the Raft group and their addresses. Every manager asks to join when it
- * starts: a new manager becomes a member, and an existing member has its current address and
- * supported cluster level (proto/level.h) recorded. The request may go to any manager, which
- * records the caller's address and forwards the call to the leader, if there is one. A node that
- * should no longer be a manager leaves the group.
+ * starts. A new manager becomes a member. For an existing member, the leader records the current
+ * address and the highest cluster level (the release number in proto/level.h) that the member
+ * supports. The request may go to any manager, which records the caller's address and forwards the
+ * call to the leader, if there is one. A node that should no longer be a manager leaves the group.
  *
- * The nodes' rows in the store are the desired state: a member whose Raft ID is in no row is
- * removed. A manager that has lost its state therefore joins with a new Raft ID, and the member
- * with its old ID is removed.
+ * The nodes' rows in the store are the desired state: a member whose Raft ID is in no row is an
+ * orphan, and is removed. A manager that has lost its state therefore joins with a new Raft ID, and
+ * the member with its old ID is removed.
  */
 #include "manager/internal.h"
 
@@ -26,12 +26,12 @@ enum { JOIN_TIMEOUT_MS = 30000, NEXT_MANAGER_DELAY_MS = 100 };
 static const char *membership_failure_text(int rc)
 {
 	return rc == SW_ETIMEOUT   ? "timed out; membership changes wait for unreachable managers, "
-				     "so start or demote those first"
+				     "so start or demote them first"
 	       : rc == SW_EPRECOND ? "another membership change is in progress"
 				   : sw_code_text(rc);
 }
 
-/* ---- joining, on the leader ---- */
+/* ---- joining: the leader's side ---- */
 
 /* A join request that the leader is processing. */
 struct join {
@@ -120,7 +120,7 @@ static void join_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 
 static const struct rpc_stream_ops join_ops = {.on_end = join_on_end};
 
-/* Returns the member with that ID, or one with raft_id 0 if there is none. */
+/* Returns the member with that Raft ID, or a zeroed struct if there is none. */
 static struct cons_member find_member(const struct manager *m, uint64_t raft_id)
 {
 	struct cons_member members[MAX_MEMBERS];
@@ -155,8 +155,8 @@ static int check_join(const struct manager *m, const Pb__Node *n, const Pb__Raft
 }
 
 /*
- * A call is forwarded only once; otherwise it could loop between two managers that disagree on the
- * leader.
+ * A call is forwarded only once; otherwise it could loop between two managers that disagree about
+ * who the leader is.
  */
 static void forward_to_leader(struct manager *m, struct rpc_stream *s, const ProtobufCMessage *msg)
 {
@@ -198,7 +198,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	j->raft_id = req->raft_id;
 	j->level = req->level;
 	snprintf(j->address, sizeof j->address, "%s", req->address);
-	turns_release(&m->turns, node_id);
+	turns_release(&m->turns, node_id); /* the caller is up, so another manager may restart */
 	/* A member whose Raft ID is not in its node's row must join like a new one. */
 	member.voter &= n->raft_id == req->raft_id;
 	if (member.voter && sw_streq(member.address, req->address) &&
@@ -219,7 +219,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 		record_member(j, join_on_new_member_recorded);
 }
 
-/* ---- joining, on the new manager ---- */
+/* ---- joining: the requesting manager's side ---- */
 
 /*
  * If a join request fails, the next manager is asked after a short delay; the backoff applies only
@@ -258,8 +258,8 @@ static void join_on_reply(const ProtobufCMessage *reply, const struct sw_error *
 		return;
 	drop_join_channel(m);
 	if (reply != NULL) {
-		raft_id_delete_old_log(m->options.state_dir);
-		sw_info("joined the managers");
+		raft_id_delete_retired_log(m->options.state_dir);
+		sw_info("joined the Raft group");
 		return;
 	}
 	sw_warn("join request failed, retrying", SW_ERR(status));

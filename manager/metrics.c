@@ -8,7 +8,7 @@ enum { MAX_METRICS_BYTES = 15 << 20 };
 
 static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 {
-	uint64_t term, last_index, applied = cons_applied_index(m->cons);
+	uint64_t term, last_index, applied_index = cons_applied_index(m->cons);
 	const char *leader_address;
 
 	cons_last_entry(m->cons, &term, &last_index);
@@ -18,7 +18,7 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 			cons_leader(m->cons, &leader_address) != 0);
 	sw_metric_gauge(out, "swarm_raft_behind_entries",
 			"Entries in this manager's log that it has not applied yet.",
-			last_index > applied ? (double)(last_index - applied) : 0);
+			last_index > applied_index ? (double)(last_index - applied_index) : 0);
 	sw_metric_gauge(out, "swarm_raft_disk_trouble",
 			"Whether writes to the Raft log are failing.",
 			cons_has_disk_error(m->cons));
@@ -34,23 +34,23 @@ static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 {
 	struct cons_member members[MAX_MEMBERS];
 	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
-	unsigned voters = 0, reachable = 0, diverged = 0;
+	unsigned n_voters = 0, n_reachable = 0, n_diverged = 0;
 	struct sw_metric metric;
 
 	for (size_t i = 0; i < n; i++) {
-		voters += members[i].voter;
-		reachable += members[i].voter && (members[i].self || members[i].reachable);
-		diverged +=
+		n_voters += members[i].voter;
+		n_reachable += members[i].voter && (members[i].self || members[i].reachable);
+		n_diverged +=
 			omap_has(&m->diverged, omap_id(membership_node_id(m, members[i].raft_id)));
 	}
 	metric = sw_metric_begin(out, "swarm_raft_members", "gauge", "Voting managers.");
-	sw_metric_add(metric, reachable, "state", "reachable", NULL);
-	sw_metric_add(metric, voters - reachable, "state", "unreachable", NULL);
+	sw_metric_add(metric, n_reachable, "state", "reachable", NULL);
+	sw_metric_add(metric, n_voters - n_reachable, "state", "unreachable", NULL);
 	sw_metric_gauge(out, "swarm_store_diverged",
-			"Managers whose state differs from the leader's.", diverged);
+			"Managers whose state differs from the leader's.", n_diverged);
 	sw_metric_gauge(out, "swarm_webhooks_failing", "Webhooks whose last delivery failed.",
 			webhooks_count_failing(m->webhooks));
-	census_write(&m->census, m->store, out);
+	census_write_metrics(&m->census, m->store, out);
 }
 
 static void metrics_on_call(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)

@@ -16,21 +16,22 @@
 #define RETIRED_SUFFIX ".removed"
 
 /*
- * Moves the log of a retired ID out of the way. This is safe to repeat after a crash, because the
- * file with the retired ID is deleted last.
+ * An ID is retired when the Raft group removes this manager. If that has happened, this function
+ * moves the retired ID's log out of the way. It is safe to repeat after a crash, because the file
+ * with the retired ID is deleted last.
  */
-static int set_old_log_aside(const char *state_dir, struct sw_error *err)
+static int set_retired_log_aside(const char *state_dir, struct sw_error *err)
 {
-	sw_autofree char *old_id_path = sw_asprintf(ID_PATH_FMT RETIRED_SUFFIX, state_dir);
-	sw_autofree char *old_log_path = sw_asprintf(LOG_PATH_FMT RETIRED_SUFFIX, state_dir);
+	sw_autofree char *retired_id_path = sw_asprintf(ID_PATH_FMT RETIRED_SUFFIX, state_dir);
+	sw_autofree char *retired_log_path = sw_asprintf(LOG_PATH_FMT RETIRED_SUFFIX, state_dir);
 	sw_autofree char *log_path = sw_asprintf(LOG_PATH_FMT, state_dir);
 	int rc = 0;
 
-	if (!sw_path_exists(old_id_path))
+	if (!sw_path_exists(retired_id_path))
 		return 0;
-	if (sw_path_exists(log_path) && (rc = sw_remove_tree(old_log_path, err)) == 0)
-		rc = sw_rename(log_path, old_log_path, err);
-	return rc == 0 ? sw_remove_tree(old_id_path, err) : rc;
+	if (sw_path_exists(log_path) && (rc = sw_remove_tree(retired_log_path, err)) == 0)
+		rc = sw_rename(log_path, retired_log_path, err);
+	return rc == 0 ? sw_remove_tree(retired_id_path, err) : rc;
 }
 
 static int generate_id(const char *path, uint64_t *ret, struct sw_error *err)
@@ -48,7 +49,7 @@ int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf(ID_PATH_FMT, state_dir);
 	sw_autofree char *text = NULL;
-	int rc = set_old_log_aside(state_dir, err);
+	int rc = set_retired_log_aside(state_dir, err);
 
 	if (rc != 0)
 		return rc;
@@ -67,19 +68,19 @@ void raft_id_retire(const char *state_dir)
 {
 	SW_ALLOW_BLOCKING(); /* the process is about to exit */
 	sw_autofree char *path = sw_asprintf(ID_PATH_FMT, state_dir);
-	sw_autofree char *old_id_path = sw_asprintf(ID_PATH_FMT RETIRED_SUFFIX, state_dir);
+	sw_autofree char *retired_id_path = sw_asprintf(ID_PATH_FMT RETIRED_SUFFIX, state_dir);
 	struct sw_error err;
 
-	if (sw_rename(path, old_id_path, &err) != 0)
+	if (sw_rename(path, retired_id_path, &err) != 0)
 		sw_warn("can't retire the Raft ID", SW_ERR(&err));
 }
 
-void raft_id_delete_old_log(const char *state_dir)
+void raft_id_delete_retired_log(const char *state_dir)
 {
 	SW_ALLOW_BLOCKING(); /* deletes a few files at most, and usually none */
-	sw_autofree char *old_log_path = sw_asprintf(LOG_PATH_FMT RETIRED_SUFFIX, state_dir);
+	sw_autofree char *retired_log_path = sw_asprintf(LOG_PATH_FMT RETIRED_SUFFIX, state_dir);
 	struct sw_error err;
 
-	if (sw_remove_tree(old_log_path, &err) != 0)
-		sw_warn("can't delete the old Raft log", SW_ERR(&err));
+	if (sw_remove_tree(retired_log_path, &err) != 0)
+		sw_warn("can't delete the retired Raft log", SW_ERR(&err));
 }

@@ -1,8 +1,8 @@
 /*
- * A manager's Raft ID, which is stored beside its log. Each ID is used for one membership only: a
- * manager that was removed from the group gets a new ID and an empty log. The manager has to see to
- * this itself: the agent normally deletes the manager's state folder on demotion, but the node may
- * be promoted again before that happens.
+ * A manager's Raft ID, which is stored beside its Raft log. A manager that is removed from the Raft
+ * group retires its ID, and starts again with a new ID and an empty log. It can't rely on the agent
+ * for this: the agent normally deletes the manager's state folder on demotion, but the node may be
+ * promoted again before that happens.
  */
 #pragma once
 
@@ -15,7 +15,7 @@
  * "raft.removed".
  */
 int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err);
-/* Marks the ID as retired, because the group has removed this member. */
+/* Marks the ID as retired, because the group has removed this manager. */
 void raft_id_retire(const char *state_dir);
 /* Deletes the log of a retired ID. Call this after the manager has rejoined the group. */
-void raft_id_delete_old_log(const char *state_dir);
+void raft_id_delete_retired_log(const char *state_dir);

@@ -1,9 +1,10 @@
 /*
- * Disaster recovery: continues an existing cluster in a new Raft group with this manager as its
- * only member, either after a permanent loss of quorum or from a backup.
+ * Disaster recovery: moves an existing cluster's state into a new Raft group, whose only member is
+ * this manager. The state comes from this manager's log (after a permanent loss of quorum) or from
+ * a backup.
  *
  * After a loss of quorum, the operator's call writes a marker file to the state folder, and the
- * manager exits. On its next start it creates the group and then removes the marker. After a crash
+ * manager exits. On its next start it creates the group and then removes the marker. If it crashes
  * between these two steps, the recovery is repeated, which is safe because no other manager has
  * joined yet.
  */
@@ -29,8 +30,11 @@ enum { MARKER_BYTES_MAX = 1024 };
 
 struct recovery {
 	struct manager *manager;
-	struct store *store; /* a temporary store */
-	/* the lost managers' node IDs, one per line, or NULL if all other managers are lost */
+	struct store *store; /* a temporary store in which the state is rebuilt */
+	/*
+	 * Node IDs of the managers that are lost (unreachable), one per line. NULL means that all
+	 * other managers are lost.
+	 */
 	const char *lost_ids;
 };
 
@@ -58,8 +62,8 @@ static void recovery_snapshot_end(void *snapshot)
 	store_snapshot_end(snapshot);
 }
 
-static int recovery_restore(void *arg, uint64_t index, const uint8_t *data, size_t n,
-			    struct sw_error *err)
+static int recovery_restore_snapshot(void *arg, uint64_t index, const uint8_t *data, size_t n,
+				     struct sw_error *err)
 {
 	(void)index;
 	return store_restore(((struct recovery *)arg)->store, data, n, err);
@@ -169,7 +173,7 @@ static struct cons_fsm recovery_fsm(struct recovery *r)
 				 .snapshot_begin = recovery_snapshot_begin,
 				 .snapshot_next = recovery_snapshot_next,
 				 .snapshot_end = recovery_snapshot_end,
-				 .restore = recovery_restore,
+				 .restore = recovery_restore_snapshot,
 				 .arg = r};
 }
 

@@ -1,4 +1,7 @@
-/* Tells agents when their manager may restart after an upgrade (manager/leader/turns.h). */
+/*
+ * After an upgrade, managers take turns to restart (manager/leader/turns.h). This file tells an
+ * agent whether its manager's turn has come.
+ */
 #include "manager/internal.h"
 
 #include "base/clock.h"
@@ -13,20 +16,20 @@ static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessag
 	struct turn_request req = {.node_id = rpc_stream_peer(s)->node_id};
 	struct cons_member members[MAX_MEMBERS];
 	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
-	const char *reason;
+	const char *reason_to_wait;
 
 	(void)msg;
 	req.is_leader = req.node_id == m->node_id;
 	for (size_t i = 0; i < n; i++) {
-		bool is_other = membership_node_id(m, members[i].raft_id) != req.node_id;
+		bool is_other_manager = membership_node_id(m, members[i].raft_id) != req.node_id;
 
-		req.n_others += is_other;
-		req.n_caught_up += is_other && members[i].reachable && members[i].caught_up;
+		req.n_others += is_other_manager;
+		req.n_caught_up += is_other_manager && members[i].reachable && members[i].caught_up;
 	}
-	reason = turns_request(&m->turns, &req, sw_mono_ms());
-	reply.granted = reason == NULL;
-	if (reason != NULL)
-		reply.why = (char *)reason;
+	reason_to_wait = turns_request(&m->turns, &req, sw_mono_ms());
+	reply.granted = reason_to_wait == NULL;
+	if (reason_to_wait != NULL)
+		reply.why = (char *)reason_to_wait;
 	else
 		sw_info("manager may restart", SW_ID("node", req.node_id));
 	rpc_stream_reply(s, &reply.base);

@@ -53,7 +53,7 @@ static bool needs_allocation(const Pb__Task *t)
 	return t->state == PB__TASK_STATE__TASK_NEW && t->desired <= PB__TASK_STATE__TASK_RUNNING;
 }
 
-static void mark_addresses(struct alloc *a, const Pb__Task *t, bool used)
+static void set_addresses_used(struct alloc *a, const Pb__Task *t, bool used)
 {
 	for (size_t i = 0; i < t->n_networks; i++) {
 		struct pool *p = pool_ensure(a, t->networks[i]->network_id);
@@ -69,18 +69,21 @@ static void alloc_task_changed(struct alloc *a, const Pb__Task *old, const Pb__T
 	bool has_addresses = new != NULL && !task_is_dead(new) && new->n_networks > 0;
 
 	if (had_addresses && !has_addresses) {
-		mark_addresses(a, old, false);
-		a->retry_tasks = true;
+		set_addresses_used(a, old, false);
+		a->should_retry_tasks = true;
 	}
 	if (has_addresses)
-		mark_addresses(a, new, true);
+		set_addresses_used(a, new, true);
 	if (old != NULL && needs_allocation(old))
 		omap_remove(&a->waiting_tasks, omap_id(old->id));
 	if (new != NULL && needs_allocation(new))
 		omap_set(&a->waiting_tasks, omap_id(new->id), a);
 }
 
-/* Whether the user chose the network's subnet. Only then can services request addresses in it. */
+/*
+ * Whether the user chose the network's subnet. Only then can services claim addresses in it, that
+ * is, request fixed addresses for their tasks.
+ */
 static bool has_explicit_subnet(const Pb__NetworkSpec *spec)
 {
 	return spec->n_ipam > 0 && spec->ipam[0]->subnet[0] != 0;
@@ -93,7 +96,7 @@ static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const
 	if (old != NULL && new == NULL) {
 		pool_remove(a, old->id);
 		omap_remove(&a->waiting_networks, omap_id(old->id));
-		a->retry_tasks = true;
+		a->should_retry_tasks = true;
 	}
 	if (new == NULL)
 		return;
@@ -103,20 +106,22 @@ static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const
 		omap_remove(&a->waiting_networks, omap_id(new->id));
 		pool_ensure(a, new->id);
 		/*
-		 * Services may have requested addresses before the network had a subnet. No change
-		 * is reported for those services, so their addresses must be reserved here.
+		 * Services may have claimed addresses before the network had a subnet. Those
+		 * services have not changed, so alloc_service_changed will not run for them, and
+		 * their claims must be reserved here.
 		 */
 		if (old != NULL && old->prefix == 0 && has_explicit_subnet(new->spec))
 			alloc_reserve_claims(a, NULL, new->id);
-		a->retry_tasks = true;
+		a->should_retry_tasks = true;
 	} else if (network_uses_subnet(new->spec)) {
 		omap_set(&a->waiting_networks, omap_id(new->id), a);
 	}
 }
 
 /*
- * Node numbers are reused as late as possible. The remaining nodes may still track a removed node's
- * connections, and must not attribute them to a new node.
+ * Each node has a number that identifies it in the ingress network. Numbers are reused as late as
+ * possible, because the remaining nodes may still be tracking a removed node's connections, and
+ * must not attribute them to a new node.
  */
 static void alloc_node_changed(struct alloc *a, const Pb__Node *old, const Pb__Node *new)
 {
@@ -179,7 +184,7 @@ void alloc_reset(struct alloc *a)
 
 void alloc_retry(struct alloc *a)
 {
-	a->retry_tasks = true;
+	a->should_retry_tasks = true;
 }
 
 /* ---- allocation ---- */
@@ -249,14 +254,15 @@ static void allocate_node_number(struct alloc *a, struct store_tx *tx, uint64_t 
 }
 
 /*
- * Allocates the address that the service requests for this slot, or else any free address. On
- * failure, returns 0 and sets `err`.
+ * Allocates the address that the service claims for the task's slot (its replica number), or any
+ * free address if there is no claim. On failure, returns 0 and sets `err`.
  */
-static uint32_t choose_address(struct alloc *a, const Pb__Network *n, const Pb__NetworkUse *use,
-			       const Pb__Task *t, struct sw_error *err)
+static uint32_t allocate_task_address(struct alloc *a, const Pb__Network *n,
+				      const Pb__NetworkUse *use, const Pb__Task *t,
+				      struct sw_error *err)
 {
 	struct pool *p = pool_get(a, n->id);
-	uint32_t address = alloc_requested_address(use, t->slot);
+	uint32_t address = alloc_claimed_address(use, t->slot);
 
 	if (p == NULL) {
 		(void)sw_fail(err, SW_EFULL,
@@ -266,7 +272,7 @@ static uint32_t choose_address(struct alloc *a, const Pb__Network *n, const Pb__
 		return 0;
 	}
 	if (address != 0) {
-		if (pool_allocate_address(p, address))
+		if (pool_allocate_specific(p, address))
 			return address;
 		(void)sw_fail(err, SW_EEXIST,
 			      "address %s of network %s, which this slot needs, is still in use by "
@@ -274,7 +280,7 @@ static uint32_t choose_address(struct alloc *a, const Pb__Network *n, const Pb__
 			      alloc_format_ip(address).s, n->spec->name);
 		return 0;
 	}
-	address = pool_allocate(p);
+	address = pool_allocate_any(p);
 	if (address == 0)
 		(void)sw_fail(err, SW_EFULL, "network %s has no free address (capacity: %u)",
 			      n->spec->name, p->size - 3 /* network, gateway and broadcast */);
@@ -307,7 +313,7 @@ static int allocate_addresses(struct alloc *a, const struct store_tx *tx, const 
 				       spec->networks[i]->name);
 		if (!network_uses_subnet(n->spec))
 			continue;
-		address = choose_address(a, n, spec->networks[i], t, err);
+		address = allocate_task_address(a, n, spec->networks[i], t, err);
 		if (address == 0)
 			return SW_EFULL;
 		attachment = sw_new(Pb__TaskNetwork);
@@ -326,7 +332,7 @@ static int allocate_addresses(struct alloc *a, const struct store_tx *tx, const 
 
 static void release_addresses(struct alloc *a, Pb__Task *t)
 {
-	mark_addresses(a, t, false);
+	set_addresses_used(a, t, false);
 	for (size_t i = 0; i < t->n_networks; i++)
 		msg_free(&t->networks[i]->base);
 	t->n_networks = 0;
@@ -357,8 +363,8 @@ static void allocate_task(struct alloc *a, struct store_tx *tx, uint64_t id)
 }
 
 /*
- * Returns the IDs of objects of this kind that `tx` edits or that are in `waiting`. `waiting` may
- * be NULL. The caller frees the result.
+ * Returns the IDs of the objects of this kind that `tx` edits, followed by the IDs in `waiting`
+ * (which may be NULL). The caller frees the result.
  */
 static uint64_t *collect_candidates(const struct store_tx *tx, Pb__Kind kind,
 				    const struct omap *waiting, size_t *ret_n)
@@ -405,7 +411,7 @@ bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows)
 		 * Tasks that could not get an address are retried only when an address may have
 		 * become available.
 		 */
-		bool retry = steps[k].kind != PB__KIND__KIND_TASK || a->retry_tasks;
+		bool retry = steps[k].kind != PB__KIND__KIND_TASK || a->should_retry_tasks;
 		sw_autofree uint64_t *ids =
 			collect_candidates(tx, steps[k].kind, retry ? waiting[k] : NULL, &n);
 
@@ -418,6 +424,6 @@ bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows)
 			steps[k].allocate(a, tx, ids[i]);
 		}
 	}
-	a->retry_tasks = has_more;
+	a->should_retry_tasks = has_more;
 	return has_more;
 }

@@ -1,6 +1,6 @@
 /**
- * The allocator assigns subnets and VXLAN IDs (VNIs) to networks, addresses to tasks, and published
- * ports to services.
+ * The allocator assigns subnets and VXLAN IDs (VNIs) to networks, addresses to tasks, published
+ * ports and virtual IPs to services, and numbers to nodes.
  *
  * It does no I/O. The set of resources in use is derived from the stored objects (alloc_reset), so
  * nothing can leak: an address is free when no live task has it, and a subnet is free when no
@@ -28,10 +28,11 @@ void alloc_reset(struct alloc *a);
 void alloc_retry(struct alloc *a);
 
 /**
- * Allocates resources to objects that are committed or that `tx` creates: networks get a VNI and a
- * subnet, services get their published ports, and NEW tasks get their addresses and become PENDING.
- * If a task can't get its addresses, its message says why. Returns true if some tasks were left for
- * the next call because `tx` already has more than 2 * `max_rows` rows.
+ * Allocates resources to the objects in the store and in `tx`: nodes get a number, networks get a
+ * VNI and a subnet, services get their published ports and virtual IPs, and NEW tasks get their
+ * addresses and become PENDING. If a task can't get its addresses, its message says why. Returns
+ * true if some tasks were left for the next call because `tx` already has more than 2 * `max_rows`
+ * rows.
  */
 bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows);
 
@@ -42,14 +43,15 @@ bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows);
 int alloc_check_network(const struct alloc *a, const struct store_tx *tx,
 			const Pb__NetworkSpec *spec, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks services that are created or changed together: no two of them may request the same
- * address, or publish the same port unless both use host mode.
+ * Checks for conflicts among services that are created or changed together. No two of them may
+ * request the same address. Two may publish the same port only if both use host mode.
  */
 int alloc_check_conflicts(Pb__ServiceSpec *const *specs, size_t n,
 			  struct sw_error *err) SW_MUST_CHECK;
 /**
  * Checks that a service's claims (the fixed addresses that it requests) are available for its
- * tasks. `service_id` is 0 for a new service. The networks in `spec` must already be resolved.
+ * tasks. `service_id` is 0 for a new service. The network names in `spec` must already be resolved
+ * to IDs.
  */
 int alloc_check_claims(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
 		       const Pb__ServiceSpec *spec, struct sw_error *err) SW_MUST_CHECK;

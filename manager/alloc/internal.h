@@ -5,24 +5,28 @@
 #include "manager/alloc/alloc.h"
 
 enum {
-	/* far above Docker's VNIs, which start at 4096: Docker may share our hosts and UDP port */
+	/*
+	 * Our VXLAN IDs (VNIs) are far above Docker's, which start at 4096, because Docker may use
+	 * the same hosts and UDP port.
+	 */
 	VNI_FIRST = 1 << 23,
 	VNI_LAST = (1 << 24) - 1,
 	/* the range from which a published port is chosen if the spec does not specify one */
 	PORT_FIRST = 30000,
 	PORT_LAST = 32767,
-	NODE_NUMBER_MAX = 65534, /* each node needs an address in the ingress network, a /16 */
+	/* a node's number identifies it in the ingress network, a /16 with one address per node */
+	NODE_NUMBER_MAX = 65534,
 };
 
 /**
- * The addresses of one network. Not to be confused with the cluster's address pools, from which
- * subnets are taken.
+ * The addresses of one network. (The cluster's address pools, from which subnets are taken, are a
+ * different thing.) A service can claim a fixed address for each of its slots (replicas).
  */
 struct pool {
 	uint64_t network_id;
 	uint32_t subnet, size; /* size counts every address in the subnet */
 	uint64_t *used;        /* bitmap of the addresses in use */
-	uint64_t *claimed;     /* bitmap of the addresses that services request for their slots */
+	uint64_t *claimed;     /* bitmap of the addresses that services claim */
 	/* where the next search starts, so that freed addresses are not reused immediately */
 	uint32_t next_offset;
 };
@@ -34,12 +38,12 @@ struct alloc {
 	struct omap port_owners;      /* (protocol << 16 | port, 0) -> service ID as a pointer */
 	struct omap waiting_tasks;    /* (task ID, 0): NEW tasks that need addresses */
 	struct omap waiting_networks; /* (network ID, 0): networks without a subnet */
-	struct omap waiting_services; /* (service ID, 0): those lacking ports or virtual IPs */
+	struct omap waiting_services; /* (service ID, 0): services that need ports or virtual IPs */
 	struct omap node_numbers;     /* (node number, 0): the numbers in use */
 	struct omap waiting_nodes;    /* (node ID, 0): nodes without a number */
 	struct omap routes;           /* (address << 8 | prefix, node ID): the hosts' routes */
 	/* a resource has become available, so the next alloc_run retries waiting tasks */
-	bool retry_tasks;
+	bool should_retry_tasks;
 	uint32_t next_vni, next_node_number;
 };
 
@@ -54,11 +58,11 @@ struct pool *pool_add(struct alloc *a, uint64_t network_id, uint32_t subnet, uns
 		      uint32_t gateway);
 void pool_remove(struct alloc *a, uint64_t network_id);
 /** Allocates a free address. Returns 0 if there is none. */
-uint32_t pool_allocate(struct pool *p);
+uint32_t pool_allocate_any(struct pool *p);
 /** Allocates this specific address. Returns false if it is already in use or not in the pool. */
-bool pool_allocate_address(struct pool *p, uint32_t address);
+bool pool_allocate_specific(struct pool *p, uint32_t address);
 void pool_set_used(struct pool *p, uint32_t address, bool used);
-/** Reserves the address for the service that requests it, so that pool_allocate skips it. */
+/** Marks the address as claimed or unclaimed. pool_allocate_any skips claimed addresses. */
 void pool_set_claimed(struct pool *p, uint32_t address, bool claimed);
 
 /** An IPv4 address in dotted notation. */
@@ -72,16 +76,16 @@ void alloc_service_changed(struct alloc *a, const Pb__Service *old, const Pb__Se
 /** Brings the service's ports and virtual IPs in line with its spec. */
 void allocate_service(struct alloc *a, struct store_tx *tx, uint64_t id);
 /**
- * Reserves the addresses that services request in this network, whose pool has just been created.
+ * Reserves the addresses that services claim in this network, whose pool has just been created.
  * Includes the services in `tx`, unless `tx` is NULL.
  */
 void alloc_reserve_claims(struct alloc *a, const struct store_tx *tx, uint64_t network_id);
 /** Whether the service should have a virtual IP in the network. */
 bool alloc_needs_vip(const Pb__Service *s, uint64_t network_id);
-/** The address requested for a slot, or 0 if any address will do. */
-uint32_t alloc_requested_address(const Pb__NetworkUse *use, uint32_t slot);
+/** The address claimed for a slot, or 0 if any address will do. */
+uint32_t alloc_claimed_address(const Pb__NetworkUse *use, uint32_t slot);
 
-/** Chooses a free subnet from the cluster's pools. Returns SW_EFULL if there is none. */
+/** Chooses a free subnet from the cluster's address pools. Returns SW_EFULL if there is none. */
 int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *ret_subnet,
 		  unsigned *ret_prefix, struct sw_error *err);
 /**

@@ -102,7 +102,7 @@ static bool vips_need_update(const struct store *store, const struct store_tx *t
 
 /* ---- resources in use ---- */
 
-uint32_t alloc_requested_address(const Pb__NetworkUse *use, uint32_t slot)
+uint32_t alloc_claimed_address(const Pb__NetworkUse *use, uint32_t slot)
 {
 	struct in_addr in;
 
@@ -125,12 +125,12 @@ static void mark_claims(struct alloc *a, const Pb__Service *s, uint64_t network_
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++) {
 		struct pool *p = pool_ensure(a, t->networks[i]->network_id);
 
-		if (p == NULL || alloc_requested_address(t->networks[i], 1) == 0 ||
+		if (p == NULL || alloc_claimed_address(t->networks[i], 1) == 0 ||
 		    (network_id != 0 && p->network_id != network_id))
 			continue;
 		for (uint32_t slot = 1; slot <= n_claims(s->spec); slot++)
-			pool_set_claimed(p, alloc_requested_address(t->networks[i], slot), in_use);
-		a->retry_tasks |= !in_use;
+			pool_set_claimed(p, alloc_claimed_address(t->networks[i], slot), in_use);
+		a->should_retry_tasks |= !in_use;
 	}
 }
 
@@ -214,7 +214,7 @@ void alloc_service_changed(struct alloc *a, const Pb__Service *old, const Pb__Se
 	mark_service(a, old, false);
 	mark_service(a, new, true);
 	if (old != NULL && old->n_vips > (new != NULL ? new->n_vips : 0))
-		a->retry_tasks = true;
+		a->should_retry_tasks = true;
 	if (new != NULL && (ports_need_update(new) || vips_need_update(a->store, NULL, new)))
 		omap_set(&a->waiting_services, omap_id(new->id), a);
 	else
@@ -315,7 +315,7 @@ static void allocate_vips(struct alloc *a, Pb__Service *s)
 
 		if (!alloc_needs_vip(s, network_id) || find_vip(s, network_id) != NULL || p == NULL)
 			continue;
-		address = pool_allocate(p);
+		address = pool_allocate_any(p);
 		if (address == 0)
 			continue; /* the service's tasks will report the failure */
 		vip = sw_new(Pb__TaskNetwork);
@@ -341,7 +341,7 @@ static bool can_update_vips(struct alloc *a, const Pb__Service *s)
 
 		if (!alloc_needs_vip(s, network_id) || find_vip(s, network_id) != NULL || p == NULL)
 			continue;
-		address = pool_allocate(p);
+		address = pool_allocate_any(p);
 		if (address == 0)
 			continue;
 		pool_set_used(p, address, false);
@@ -481,11 +481,11 @@ static const Pb__ServiceSpec *find_address_conflict(struct omap *claims, const P
 	for (size_t i = 0; s->task != NULL && i < s->task->n_networks; i++) {
 		const Pb__NetworkUse *use = s->task->networks[i];
 
-		for (uint32_t slot = 1; alloc_requested_address(use, 1) != 0 && slot <= n_claims(s);
+		for (uint32_t slot = 1; alloc_claimed_address(use, 1) != 0 && slot <= n_claims(s);
 		     slot++) {
 			const Pb__ServiceSpec *other;
 
-			*ret_address = alloc_requested_address(use, slot);
+			*ret_address = alloc_claimed_address(use, slot);
 			other = omap_set(claims, omap_pair(sw_hash_str(use->name), *ret_address),
 					 (void *)s);
 			if (other != NULL && other != s)
@@ -534,7 +534,7 @@ static const Pb__Service *find_claimant(const struct alloc *a, uint64_t service_
 		const Pb__TaskSpec *t = s->spec->task;
 
 		for (size_t i = 0; s->id != service_id && t != NULL && i < t->n_networks; i++) {
-			uint32_t other_first = alloc_requested_address(t->networks[i], 1);
+			uint32_t other_first = alloc_claimed_address(t->networks[i], 1);
 
 			if (t->networks[i]->network_id == network_id && other_first != 0 &&
 			    other_first < first + n && first < other_first + n_claims(s->spec))
@@ -549,7 +549,7 @@ static int check_claim(const struct alloc *a, const struct store_tx *tx, uint64_
 {
 	const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK, use->network_id);
 	const Pb__IpamConfig *ipam = n != NULL && n->spec->n_ipam > 0 ? n->spec->ipam[0] : NULL;
-	uint32_t first = alloc_requested_address(use, 1), subnet, gateway;
+	uint32_t first = alloc_claimed_address(use, 1), subnet, gateway;
 	struct in_addr in;
 	uint64_t count = n_claims(spec) > 0 ? n_claims(spec) : 1;
 	const Pb__Service *other;

@@ -297,7 +297,7 @@ void pool_remove(struct alloc *a, uint64_t network_id)
 	free(p);
 }
 
-bool pool_allocate_address(struct pool *p, uint32_t address)
+bool pool_allocate_specific(struct pool *p, uint32_t address)
 {
 	uint32_t i = address - p->subnet;
 
@@ -319,7 +319,7 @@ void pool_set_claimed(struct pool *p, uint32_t address, bool claimed)
 		p->claimed[i / 64] &= ~(1ULL << (i % 64));
 }
 
-uint32_t pool_allocate(struct pool *p)
+uint32_t pool_allocate_any(struct pool *p)
 {
 	for (uint32_t k = 0; k < p->size; k++) {
 		uint32_t i = (p->next_offset + k) % p->size;

@@ -743,7 +743,7 @@ uint64_t cons_leader(const struct cons *c, const char **ret_address)
 	return cons_core_leader(c->core, ret_address);
 }
 
-int cons_protect_key(struct cons *c, struct sw_error *err)
+int cons_encrypt_key_file(struct cons *c, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/key", cons_disk_dir(c->disk));
 

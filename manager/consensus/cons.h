@@ -120,7 +120,7 @@ void cons_close(struct cons *c, void (*cb)(void *), void *arg);
  * Encrypts the file that holds the log's encryption key, if this node now has a disk key
  * (proto/pki/keyfile.h). May block.
  */
-int cons_protect_key(struct cons *c, struct sw_error *err) SW_MUST_CHECK;
+int cons_encrypt_key_file(struct cons *c, struct sw_error *err) SW_MUST_CHECK;
 
 /** Receives a frame from the member with Raft ID `from`, which the transport has authenticated. */
 void cons_receive(struct cons *c, uint64_t from, const char *address, const uint8_t *p, size_t n);

@@ -50,7 +50,7 @@ void control_free(struct control *c, void (*cb)(void *), void *arg)
 	c->closed_arg = arg;
 	store_unwatch(c->env.store, &c->watcher);
 	ctl_watch_reset(c);
-	control_end_overviews(c);
+	control_end_overview_streams(c);
 	ctl_close_agent_channels(c);
 	ctl_writes_close(c);
 	ctl_logs_close(c);

@@ -39,9 +39,9 @@ struct control_env {
 
 struct control *control_new(const struct control_env *env);
 /** Ends the log streams, which would otherwise delay closing the server. */
-void control_end_logs(struct control *c);
-/** Like control_end_logs, for the Overview streams. */
-void control_end_overviews(struct control *c);
+void control_end_log_streams(struct control *c);
+/** Like control_end_log_streams, for the Overview streams. */
+void control_end_overview_streams(struct control *c);
 /** Fails pending writes with SW_ECANCELED, and calls cb once `c` has been freed. */
 void control_free(struct control *c, void (*cb)(void *), void *arg);
 

@@ -447,7 +447,7 @@ void ctl_logs_init(struct control *c)
 	sw_timer_init(&c->logs_retry, c->env.loop, &c->closer, logs_on_retry);
 }
 
-void control_end_logs(struct control *c)
+void control_end_log_streams(struct control *c)
 {
 	struct sw_error err;
 
@@ -458,7 +458,7 @@ void control_end_logs(struct control *c)
 
 void ctl_logs_close(struct control *c)
 {
-	control_end_logs(c);
+	control_end_log_streams(c);
 	sw_later_close(&c->logs_later);
 	sw_timer_close(&c->logs_retry);
 }

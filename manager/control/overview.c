@@ -193,7 +193,7 @@ void ctl_on_overview(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	sw_timer_set(&r->timer, 0);
 }
 
-void control_end_overviews(struct control *c)
+void control_end_overview_streams(struct control *c)
 {
 	struct sw_error err;
 

@@ -58,7 +58,7 @@ struct leader {
 	bool urgent;           /* some waiting reports must not be delayed for batching */
 	uint64_t mono_ms;      /* as of the last set_clock */
 	uint64_t batch_due_ms; /* when the batched reports are due, or UINT64_MAX */
-	struct leader_bug bug;
+	struct leader_violation violation;
 };
 
 static void set_clock(struct leader *l, uint64_t mono_ms)
@@ -268,7 +268,7 @@ size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
 	return l->leading ? alive_late_nodes(l->alive, ret, max) : 0;
 }
 
-void leader_record_refusal(struct leader *l, uint64_t node_id, uint64_t mono_ms)
+void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64_t mono_ms)
 {
 	if (!l->leading)
 		return;
@@ -360,14 +360,14 @@ static bool must_wait(const struct leader *l, uint64_t mono_ms)
 }
 
 /*
- * Records in l->bug which rule the pass breaks, if any. A pass that breaks a rule is dropped, and
- * the next one starts from rebuilt state.
+ * Records in l->violation which rule the pass breaks, if any. A pass that breaks a rule is dropped,
+ * and the next one starts from rebuilt state.
  */
 static bool breaks_rule(struct leader *l, const struct store_tx *tx)
 {
-	l->bug = (struct leader_bug){0};
-	l->bug.rule = rules_check_tx(tx, &l->bug.id);
-	return l->bug.rule != NULL;
+	l->violation = (struct leader_violation){0};
+	l->violation.rule = rules_check_tx(tx, &l->violation.id);
+	return l->violation.rule != NULL;
 }
 
 struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t mono_ms)
@@ -406,9 +406,9 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	return tx;
 }
 
-const struct leader_bug *leader_bug(const struct leader *l)
+const struct leader_violation *leader_violation(const struct leader *l)
 {
-	return l->bug.rule != NULL ? &l->bug : NULL;
+	return l->violation.rule != NULL ? &l->violation : NULL;
 }
 
 /*

@@ -52,7 +52,7 @@ void leader_record_heartbeat(struct leader *l, uint64_t node_id, uint64_t mono_m
 /** Fills `ret` with the IDs of the nodes whose heartbeats are overdue, and returns their number. */
 size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max);
 /** Records that the node's host is up, but nothing is listening on the agent's port. */
-void leader_record_refusal(struct leader *l, uint64_t node_id, uint64_t mono_ms);
+void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64_t mono_ms);
 /**
  * Records that the node's kernel has applied its network views up to this index
  * (manager/leader/drain.h).
@@ -68,14 +68,14 @@ void leader_record_description(struct leader *l, uint64_t node_id, const Pb__Nod
 struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 /**
  * The rule (manager/leader/rules.h) that the last pass would have broken, and the offending object.
- * leader_bug returns NULL if no rule was broken. A pass that breaks one is dropped, and computed
- * again after a pause.
+ * leader_violation returns NULL if no rule was broken. A pass that breaks one is dropped, and
+ * computed again after a pause.
  */
-struct leader_bug {
+struct leader_violation {
 	const char *rule;
 	uint64_t id; /* of the offending object */
 };
-const struct leader_bug *leader_bug(const struct leader *l);
+const struct leader_violation *leader_violation(const struct leader *l);
 /**
  * Ends the pass that is in flight. `rc` is the result of its proposal. The caller frees the pass's
  * transaction.

@@ -162,7 +162,7 @@ static void write_failures(const struct census *c, const struct store *s, struct
 	}
 }
 
-void census_write(const struct census *c, const struct store *s, struct sw_buf *out)
+void census_write_metrics(const struct census *c, const struct store *s, struct sw_buf *out)
 {
 	static const struct {
 		const char *name;

@@ -14,4 +14,4 @@ void census_fini(struct census *c);
 /** Updates the counters if the change shows that a task has failed or restarted. */
 void census_count_change(struct census *c, const struct store_change *change);
 /** Writes the metrics to `out`. Takes time in proportion to the number of tasks. */
-void census_write(const struct census *c, const struct store *s, struct sw_buf *out);
+void census_write_metrics(const struct census *c, const struct store *s, struct sw_buf *out);

@@ -13,7 +13,7 @@ all_are_serving() { # NODE...: succeeds if each node reports as many live manage
 	local n
 	for n; do is $# count_members "$n" || return; done
 }
-count_joins() { grep -c '"joined the managers"' "$run/$1/agent.log"; }
+count_joins() { grep -c '"joined the Raft group"' "$run/$1/agent.log"; }
 has_joined_since() { [ "$(count_joins "$1")" -gt "$2" ]; } # NODE COUNT
 # rejoins NODE COMMAND...: succeeds if the command makes the node rejoin the Raft group as a voter.
 rejoins() {

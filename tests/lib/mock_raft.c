@@ -119,7 +119,7 @@ void cons_close(struct cons *c, void (*cb)(void *), void *arg)
 	mock_loop_defer(cb, arg);
 }
 
-int cons_protect_key(struct cons *c, struct sw_error *err)
+int cons_encrypt_key_file(struct cons *c, struct sw_error *err)
 {
 	mock_print("raft: protect the key");
 	return 0;

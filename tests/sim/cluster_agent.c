@@ -104,7 +104,7 @@ static void report_refused_connection(const struct agent *a)
 	struct manager *leader = find_leader(a->world);
 
 	if (leader != NULL && !a->cut_off)
-		leader_record_refusal(leader->leader, a->node_id, a->world->sim.now_ms);
+		leader_record_connection_refused(leader->leader, a->node_id, a->world->sim.now_ms);
 }
 
 void agent_tick(struct agent *a)

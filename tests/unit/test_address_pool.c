@@ -54,10 +54,10 @@ static void compare_with_model(unsigned prefix)
 
 		switch (rand_r(&seed) % 6) {
 		case 0:
-			assert_int_equal(pool_allocate(pool), model_allocate(&m));
+			assert_int_equal(pool_allocate_any(pool), model_allocate(&m));
 			break;
 		case 1:
-			assert_int_equal(pool_allocate_address(pool, SUBNET + i),
+			assert_int_equal(pool_allocate_specific(pool, SUBNET + i),
 					 !m.used[i] && model_mark_used(&m, i));
 			break;
 		case 2:
@@ -69,8 +69,8 @@ static void compare_with_model(unsigned prefix)
 			pool_set_used(pool, SUBNET + i, false);
 		}
 	}
-	assert_false(pool_allocate_address(pool, SUBNET - 1));
-	assert_false(pool_allocate_address(pool, SUBNET + m.size));
+	assert_false(pool_allocate_specific(pool, SUBNET - 1));
+	assert_false(pool_allocate_specific(pool, SUBNET + m.size));
 	pool_remove(&alloc, NETWORK);
 	omap_fini(&alloc.pools);
 }

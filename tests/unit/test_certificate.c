@@ -24,7 +24,7 @@ void cons_for_each_unapplied(const struct cons *c,
 	cb(arg, 2, data, n);
 }
 
-int cons_protect_key(struct cons *c, struct sw_error *err)
+int cons_encrypt_key_file(struct cons *c, struct sw_error *err)
 {
 	(void)c, (void)err;
 	return 0;

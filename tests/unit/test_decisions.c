@@ -334,7 +334,7 @@ static void settle(void)
 		struct store_tx *tx = leader_compute_pass(fixture.leader, (int64_t)fixture.now_ms,
 							  fixture.now_ms);
 
-		assert_null(leader_bug(fixture.leader));
+		assert_null(leader_violation(fixture.leader));
 		if (tx != NULL) {
 			commit(tx);
 			leader_finish_pass(fixture.leader, 0);
@@ -415,7 +415,7 @@ static void do_run_interrupted(char *args)
 		if (i % 3 != 0)
 			do_elect(args);
 	}
-	assert_null(leader_bug(fixture.leader));
+	assert_null(leader_violation(fixture.leader));
 	show_changes(before, /* with_time */ false);
 }
 
@@ -645,7 +645,7 @@ static void do_revive(char *args)
 
 static void do_refused(char *args)
 {
-	leader_record_refusal(fixture.leader, parse_id(&args), fixture.now_ms);
+	leader_record_connection_refused(fixture.leader, parse_id(&args), fixture.now_ms);
 }
 
 static void do_down(char *args)

@@ -31,7 +31,7 @@ size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
 	return 1;
 }
 
-void leader_record_refusal(struct leader *l, uint64_t node_id, uint64_t mono_ms)
+void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64_t mono_ms)
 {
 	(void)l, (void)mono_ms;
 	assert_int_equal(node_id, NODE_ID);

@@ -332,7 +332,7 @@ static void removed_tasks_and_nodes_are_forgotten(void **state)
 	for (uint64_t id = 1; id <= NODES; id++)
 		store_tx_remove(tx, PB__KIND__KIND_NODE, id);
 	assert_int_equal(commit(w, tx), 0);
-	leader_record_refusal(w->leader, 1, w->now_ms);
+	leader_record_connection_refused(w->leader, 1, w->now_ms);
 	settle(w);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_NODE), 0);
 	assert_int_equal(due_in_ms(w), UINT64_MAX);
@@ -478,7 +478,7 @@ static void a_refused_connection_restarts_the_grace_period(void **state)
 	w->node_is_silent[2] = true;
 	run(w, 3000);
 	w->now_ms += 400;
-	leader_record_refusal(w->leader, 2, w->now_ms);
+	leader_record_connection_refused(w->leader, 2, w->now_ms);
 	run(w, 4000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
 	run(w, 10);

@@ -102,7 +102,7 @@ static void metrics_reflect_the_cluster_state(void **state)
 	census_count_change(&census, &change);
 	change.old = change.new;
 	census_count_change(&census, &change);
-	census_write(&census, store, &text);
+	census_write_metrics(&census, store, &text);
 	expect_line("swarm_manager_nodes{state=\"down\"} 1");
 	expect_line("swarm_manager_tasks_total{state=\"running\"} 3");
 	expect_line("swarm_service_replicas{service=\"web\",kind=\"wanted\"} 3");
@@ -138,14 +138,14 @@ static void failure_counts_last_as_long_as_their_service(void **state)
 	for (size_t i = 0; i < SW_COUNT(changes); i++) {
 		census_count_change(&census, &changes[i]);
 		sw_buf_reset(&text);
-		census_write(&census, store, &text);
+		census_write_metrics(&census, store, &text);
 		expect_line(expected);
 	}
 	census_count_change(&census, &(struct store_change){
 					     .kind = PB__KIND__KIND_SERVICE,
 					     .id = 1,
 					     .old = store_get(store, PB__KIND__KIND_SERVICE, 1)});
-	census_write(&census, store, &text);
+	census_write_metrics(&census, store, &text);
 	expect_line("swarm_task_failures_total{service=\"web\",reason=\"restarted\"} 0");
 }
 
