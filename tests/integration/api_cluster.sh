@@ -91,7 +91,7 @@ done
 for v in "" /v1.24 /v1.41 /v1.51; do check "GET $v/services lists both services" is "shop_data shop_web" sorted jq -r '.[].Spec.Name' <(api $v/services); done
 check "the visualizer's calls work" is "4 3" read_only client visualizer
 check "Portainer's calls work" client portainer
-check "docker-py's models work" client models
+check "docker-py's high-level classes work" client high_level_classes
 addresses=$(read_only client traefik)
 check "Traefik's calls find a virtual address and two tasks" is 3 wc -w <<<"$addresses"
 for a in $addresses; do check "the address $a answers" within 60 is first ctl n1 exec shop_data wget -qO- "$a"; done
@@ -221,7 +221,7 @@ check "ten concurrent updates by swarmctl succeed" update_ten_times_at_once
 check "none of their changes is lost" \
 	is 10 service_field web '.Spec.Labels | keys | map(select(startswith("person"))) | length'
 check "a job runs to completion" says "job complete|3 out of 3 complete" d service create --name job --mode replicated-job --replicas 3 busybox true
-check "swarm-cronjob's calls work" client cronjob
+check "swarm-cronjob's calls work" client swarm_cronjob
 
 echo "== a registry with a password"
 start_private_registry $registry gordon horse

@@ -89,7 +89,7 @@ touch -d 2026-01-01 "$work/app/"*
 check "build uses the build argument" says "made for you" d build --build-arg WHO=you "$work/app"
 check "build accepts a tag" d build -t app --iidfile "$work/iid" "$work/app"
 check "swarmctl builds the same image" is "$(cat "$work/iid")" ctl n1 image build -q "$work/app"
-check "docker-py builds the same image" is "$(cat "$work/iid")" client build "$work/app"
+check "docker-py builds the same image" is "$(cat "$work/iid")" client build_image "$work/app"
 check "docker history lists the steps" says "COPY text" d history app
 check "a failed build is reported" refused "exit|code" d build - <<<$'FROM busybox\nRUN exit 3'
 
@@ -195,7 +195,7 @@ check "a filter with too many patterns is refused" \
 	says "at most 32" read_only api "/networks?filters=$(jq -rn '{name: [range(33) | tostring]} | tojson | @uri')"
 check "large services are created" client create_large_services
 check "memory stays bounded when read-only clients request listings and never read them" \
-	read_only fault unread_listings /services
+	read_only fault leave_lists_unread /services
 check "the listings are freed when their clients hang up" within 60 is 200 read_only status /services
 check "the large services are removed" ctl n1 service rm heavy{0..19}
 

@@ -1,11 +1,12 @@
 #!/bin/bash
-# A pull that was interrupted by the agent's death resumes where it stopped. In bad_registry.py, the repositories
-# "resumable", "norange" and "twolayers" stall halfway through an 8 MiB layer on the first request. "norange" also
-# ignores Range headers, and "twolayers" has a small layer before the large one.
+# If the agent is killed during a pull, the next pull resumes where the first one stopped. The registry,
+# bad_registry.py, has the repositories "resumable", "norange" and "twolayers". Each of them stalls halfway through an
+# 8 MiB layer the first time that layer is requested. "norange" also ignores Range headers, and "twolayers" has a small
+# layer before the large one.
 set -uo pipefail
 LAB=${LAB:-tres}
-reg=192.168.77.250:5001
-export SWARM_AGENT_OPTIONS="--insecure-registry $reg"
+registry=192.168.77.250:5001
+export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 start 1 1
 store=/var/lib/swarm-lab/$LAB/n1/images
@@ -13,35 +14,35 @@ store=/var/lib/swarm-lab/$LAB/n1/images
 nsenter --net="/run/netns/swl-$LAB-reg" python3 "$here/bad_registry.py" 192.168.77.250 5001 &
 background_pids+=($!)
 # query_registry PATH: fetches a path from the registry. "size/REPO/x" returns the layer's size, "sent/REPO/x" returns
-# the number of bytes sent so far, and "reset/REPO/x" resets that number.
-query_registry() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$reg/v2/$1"; }
+# the number of bytes sent so far, and "reset/REPO/x" sets that count back to zero.
+query_registry() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$registry/v2/$1"; }
 within 60 query_registry "" || exit 1
 
 partial_blobs() { ls "$store/part" 2>/dev/null; }
 partial_size_is() { is "$1" stat -c %s "$store"/part/*; }
-half_size=$((4 << 20))
+half_blob_bytes=$((4 << 20))
 interrupt_pull() { # REPOSITORY: kills the agent in the middle of a blob, and restarts it
-	ctl n1 image pull "$reg/$1:1" >"$work/client" 2>&1 &
-	local client=$!
-	check "$1: half of the blob is kept" within 20 partial_size_is $half_size
+	ctl n1 image pull "$registry/$1:1" >"$work/client" 2>&1 &
+	local pull_pid=$!
+	check "$1: half of the blob is kept" within 20 partial_size_is $half_blob_bytes
 	"$lab" kill n1 agent
-	wait $client
+	wait $pull_pid
 	"$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
 }
 layer_is_intact() { cmp <(cat "$store"/l/*/noise) "$work/noise"; }
-write_expected_file() { # REPOSITORY: generates the file that its layer contains, as bad_registry.py does
+write_expected_file() { # REPOSITORY: writes the file that bad_registry.py puts in the repository's large layer
 	python3 -c 'import hashlib, sys
 name = sys.argv[1].encode()
 sys.stdout.buffer.write(b"".join(hashlib.sha256(b"%s %d" % (name, i)).digest() for i in range(1 << 18)))' \
 		"$1" >"$work/noise"
 }
-remove_image() { ctl n1 image rm "$reg/$1:1" >/dev/null; }
+remove_image() { ctl n1 image rm "$registry/$1:1" >/dev/null; }
 
 echo "== a registry with Range support"
 write_expected_file resumable
 interrupt_pull resumable
-check "the partial blob survives the agent's death" partial_size_is $half_size
-check "the pull resumes" ctl n1 image pull $reg/resumable:1
+check "the partial blob survives the agent's restart" partial_size_is $half_blob_bytes
+check "the pull resumes" ctl n1 image pull $registry/resumable:1
 check "no byte was sent twice" is "$(query_registry size/resumable/x)" query_registry sent/resumable/x
 check "the content is correct" layer_is_intact
 check "the partial blob is gone" is "" partial_blobs
@@ -50,9 +51,9 @@ remove_image resumable
 echo "== a registry without Range support"
 write_expected_file norange
 interrupt_pull norange
-check "the pull works" ctl n1 image pull $reg/norange:1
-check "everything was sent again" \
-	is "$((half_size + $(query_registry size/norange/x)))" query_registry sent/norange/x
+check "the pull works" ctl n1 image pull $registry/norange:1
+check "the whole blob was sent again" \
+	is "$((half_blob_bytes + $(query_registry size/norange/x)))" query_registry sent/norange/x
 check "the content is correct" layer_is_intact
 check "the partial blob is gone" is "" partial_blobs
 remove_image norange
@@ -62,7 +63,7 @@ query_registry reset/resumable/x >/dev/null
 write_expected_file resumable
 interrupt_pull resumable
 printf 'xxxx' | dd of="$(ls "$store"/part/*)" conv=notrunc bs=1 seek=2000000 2>/dev/null
-check "the pull works" ctl n1 image pull $reg/resumable:1
+check "the pull works" ctl n1 image pull $registry/resumable:1
 check "the content is correct" layer_is_intact
 check "the partial blob is gone" is "" partial_blobs
 remove_image resumable
@@ -75,7 +76,7 @@ db = sqlite3.connect(sys.argv[1])
 print(db.execute(sys.argv[2]).fetchone() or "")
 db.commit()' "$store/images.db" "$1"
 }
-# The store records the host's boot ID, so a different ID looks like a crash of the host.
+# The store keeps the host's boot ID in the table `life`. A different ID makes it look as if the host has crashed.
 fake_host_crash() { query_store "UPDATE life SET boot = 'another'" >/dev/null; }
 check "another image is pulled" ctl n1 image pull busybox
 other_layers=$(count_layers)
@@ -91,16 +92,17 @@ check "the layers of the unfinished pull and build are still kept" is 2 count_la
 "$lab" kill n1 agent
 fake_host_crash
 "$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
-check "they are dropped after a host crash, as they may not have been synced" is 0 count_layers
+check "those layers are dropped after a host crash, as they may not have been synced" is 0 count_layers
 check "cached build steps are dropped too" is "(0,)" query_store "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
-check "the pull resumes" ctl n1 image pull $reg/twolayers:1
+check "the pull resumes" ctl n1 image pull $registry/twolayers:1
 printf 'FROM scratch\nADD Dockerfile /\n' >"$work/ctx/Dockerfile"
 check "a build completes" ctl n1 image build -q -t whole:1 "$work/ctx"
 "$lab" kill n1 agent
 fake_host_crash
 "$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
 check "the layers of complete images survive a host crash" is 3 count_layers
-check "their build steps survive too" is "(1,)" query_store "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
+check "the completed build's cached step survives too" \
+	is "(1,)" query_store "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
 remove_image twolayers
 
 echo "== an abandoned download"
@@ -113,7 +115,7 @@ check "a partial blob is removed after a day" is "" partial_blobs
 query_registry reset/resumable/x >/dev/null
 interrupt_pull resumable
 check "prune without -a succeeds" ctl n1 image prune
-check "the partial blob is kept" partial_size_is $half_size
+check "the partial blob is kept" partial_size_is $half_blob_bytes
 check "prune -a succeeds" ctl n1 image prune -a
 check "the partial blob is gone" is "" partial_blobs
 

@@ -1,37 +1,40 @@
 #!/bin/bash
-# `ca rotate`: the cluster gets a new certificate authority while services run and a node is down. Certificates
-# from the old CA are then refused.
+# `ca rotate`: the cluster gets a new root certificate authority (CA) while services run and a node is down.
+# Certificates from the old CA are then refused.
 set -uo pipefail
 LAB=${LAB:-rotate}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 node_ip() { echo "192.168.77.$1"; }
-# issuer NODE: prints the key identifier of the root that signed the node's certificate.
-issuer() { openssl x509 -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" -noout -ext authorityKeyIdentifier | tail -n 1; }
-outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-# key_is_accepted FOLDER NODE_NUMBER: succeeds if that manager accepts the key and certificate in the folder. Only
+# issuer_key_id NODE: prints the key identifier of the CA that signed the node's certificate.
+issuer_key_id() {
+	openssl x509 -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" -noout -ext authorityKeyIdentifier | tail -n 1
+}
+outside_cluster() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
+# cert_is_accepted FOLDER N: succeeds if the manager on node number N accepts the node certificate in FOLDER. Only
 # operators may call ClusterGet, so a node that passes authentication gets gRPC status 7 (permission denied).
-key_is_accepted() {
-	outside curl -sk -m 5 --http2 --cert "$1/cert.pem" --key "$1/key.pem" -X POST -H 'content-type: application/grpc' \
-		-H 'te: trailers' --data-binary "@$work/empty" -o /dev/null -D - \
+cert_is_accepted() {
+	outside_cluster curl -sk -m 5 --http2 --cert "$1/cert.pem" --key "$1/key.pem" -X POST \
+		-H 'content-type: application/grpc' -H 'te: trailers' --data-binary "@$work/empty" -o /dev/null -D - \
 		"https://$(node_ip "$2"):2377/swarm.v1.Control/ClusterGet" | grep -qi '^grpc-status: 7'
 }
 # Runs swarmctl outside the cluster, as an operator would.
-laptop() { XDG_CONFIG_HOME="$work/laptop" outside "$(cat "$run/bin")/swarmctl" "$@"; }
+laptop_ctl() { XDG_CONFIG_HOME="$work/laptop" outside_cluster "$(cat "$run/bin")/swarmctl" "$@"; }
 count_elections() { cat "$run"/n*/agent.log | grep -c '"event":"leading"'; }
 
 start 4 3
 printf '\0\0\0\0\0' >"$work/empty" # an empty gRPC message
 check "a service is created" ctl n1 service create -q --name web --replicas 4 --publish 8080:80 --update-monitor 100ms busybox \
 	sh -c 'echo hello >/tmp/index.html; exec httpd -f -p 80 -h /tmp'
-pids=$(for i in 1 2 3; do containers "n$i"; done)
+containers_before=$(for i in 1 2 3; do containers "n$i"; done)
 for operator in joe ann; do
-	check "a context is issued for $operator" eval "ctl n1 operator issue $operator >'$work/$operator.ctx'"
-	check "the context is imported" laptop context import "$work/$operator.ctx"
+	check "a client context is issued for the operator $operator" \
+		eval "ctl n1 operator issue $operator >'$work/$operator.ctx'"
+	check "the context is imported" laptop_ctl context import "$work/$operator.ctx"
 done
-old_root=$(issuer n1)
+old_ca_id=$(issuer_key_id n1)
 for i in 1 4; do mkdir "$work/n$i" && cp "/var/lib/swarm-lab/$LAB/n$i/identity/"*.pem "$work/n$i/"; done
-for i in 1 4; do check "the key of n$i is accepted" within 10 key_is_accepted "$work/n$i" 2; done
+for i in 1 4; do check "the certificate of n$i is accepted" within 10 cert_is_accepted "$work/n$i" 2; done
 
 echo "== rotation under load, with one node down"
 "$lab" kill n4 agent
@@ -39,16 +42,18 @@ check "n4 is down" within 90 node_is n4 down
 elections=$(count_elections)
 touch "$work/load"
 # 100 requests a second, for 300 seconds at most, until $work/load is removed
-outside python3 "$here/load.py" 100 300 "$(node_ip 1)" 8080 "$work/load" >"$work/load.out" 2>&1 &
+outside_cluster python3 "$here/load.py" 100 300 "$(node_ip 1)" 8080 "$work/load" >"$work/load.out" 2>&1 &
 load_pid=$!
 background_pids+=("$load_pid")
-check "joe rotates the CA from a laptop" says 'rotated the root CA: 3 of 4 nodes' laptop --context joe ca rotate
-check "joe's context still works, with its new certificate" laptop --context joe node ls
-check "ann's context is refused with an explanation" within 5 says 'root CA was rotated' laptop --context ann node ls
-check "ann gets a new context" eval "ctl n1 operator issue ann >'$work/ann.ctx' && laptop context import --name ann2 '$work/ann.ctx' && laptop --context ann2 node ls"
+check "joe rotates the CA from a laptop" says 'rotated the root CA: 3 of 4 nodes' laptop_ctl --context joe ca rotate
+check "joe's context still works, with its new certificate" laptop_ctl --context joe node ls
+check "ann's context is refused with an explanation" \
+	within 5 says 'root CA was rotated' laptop_ctl --context ann node ls
+check "ann gets a new context" eval "ctl n1 operator issue ann >'$work/ann.ctx' &&
+	laptop_ctl context import --name ann2 '$work/ann.ctx' && laptop_ctl --context ann2 node ls"
 for i in 1 2 3; do
-	check "n$i has a certificate from the new root" not is "$old_root" issuer "n$i"
-	check "n$i refuses a certificate from the old root" within 5 not key_is_accepted "$work/n1" $i
+	check "n$i has a certificate from the new CA" not is "$old_ca_id" issuer_key_id "n$i"
+	check "n$i refuses a certificate from the old CA" within 5 not cert_is_accepted "$work/n1" $i
 done
 rm "$work/load"
 wait "$load_pid"
@@ -59,24 +64,25 @@ check "the leader has not changed" is "$elections" count_elections
 echo "== the node that was down returns"
 "$lab" start n4
 check "n4 is ready" within 30 node_is n4 ready
-check "n4 has a certificate from the new root" within 10 not is "$old_root" issuer n4
-check "every container kept running" is "$pids" eval 'for i in 1 2 3; do containers "n$i"; done | grep -F "$pids"'
+check "n4 has a certificate from the new CA" within 10 not is "$old_ca_id" issuer_key_id n4
+check "every container kept running" \
+	is "$containers_before" eval 'for i in 1 2 3; do containers "n$i"; done | grep -F "$containers_before"'
 
 echo "== rotation with all nodes up, followed by a restart"
-old_root=$(issuer n1)
+old_ca_id=$(issuer_key_id n1)
 check "the CA is rotated again" says '4 of 4 nodes' ctl n2 ca rotate
 for i in 1 2 3 4; do "$lab" kill "n$i" agent; done
 for i in 1 2 3 4; do "$lab" start "n$i"; done
 check "the nodes reconnect" within 60 node_is n4 ready
-check "n3 uses the new root" not is "$old_root" issuer n3
+check "n3 uses the new CA" not is "$old_ca_id" issuer_key_id n3
 
 echo "== rotation while a manager is cut off"
-old_root=$(issuer n3)
-check "n3 has a session" within 60 says "State: attached" ctl n3 info
+old_ca_id=$(issuer_key_id n3)
+check "n3 has a session with a manager" within 60 says "State: attached" ctl n3 info
 "$lab" cut n3
-check "n3 is unreachable" within 90 node_is n3 down
+check "n3 is down" within 90 node_is n3 down
 check "the CA is rotated without n3" ctl n1 ca rotate
 "$lab" heal
-check "n3 gets a certificate from the new root" within 120 not is "$old_root" issuer n3
+check "n3 gets a certificate from the new CA" within 120 not is "$old_ca_id" issuer_key_id n3
 check "n3 is a manager again" within 120 says '^(reachable|leader)' manager_state n3
 finish

@@ -2,14 +2,14 @@
  * A minimal stand-in for the agent. runtime.sh uses it to test the container runtime:
  *
  *	rt_driver DIR SHIM RUNTIME load FILE | pull NAME | images
- *	rt_driver DIR SHIM RUNTIME run ID IMAGE MEMORY COMMAND…
+ *	rt_driver DIR SHIM RUNTIME run ID IMAGE MEMORY_BYTES COMMAND…
  *		prints "running", waits, and prints "exit ID CODE [oom] REASON"
  *	rt_driver DIR SHIM RUNTIME wait
- *		adopts existing containers, waits for them and removes them
+ *		adopts existing containers, waits for them to exit, and removes them
  *
  * The environment sets further options: RT_CGROUP (the parent cgroup), RT_MIRROR (a mirror of
  * Docker Hub), RT_USER (the container's user), RT_INIT (adds an init process) and RT_VOLUME
- * (mounts a volume at /etc). The RT_EXEC variables are described at exec_inside.
+ * (mounts a volume at /etc). For the RT_EXEC variables, see exec_in_container.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -63,18 +63,17 @@ static void container_on_exit(struct rt_container *c, const struct rt_exit *e, v
 		d->exit_status = print_error(&err);
 }
 
-static void exec_on_end(const struct rt_process_result *e, void *ctx)
+static void exec_on_end(const struct rt_process_result *result, void *ctx)
 {
 	struct sw_error err;
 
-	printf("exec %d %s %s\n", e->code, e->started ? "started" : "not started", e->reason);
+	printf("exec %d %s %s\n", result->code, result->started ? "started" : "not started",
+	       result->reason);
 	fflush(stdout);
 	(void)!rt_kill(ctx, SIGKILL, &err);
 }
 
-/*
- * Tells the shell to exit with a status of 20 plus its user ID, and prints the terminal's output.
- */
+/* Tells the shell to exit with the status UID + 20, and prints the terminal's output. */
 static void exec_on_terminal(int fd, void *ctx)
 {
 	char buf[4096];
@@ -88,12 +87,12 @@ static void exec_on_terminal(int fd, void *ctx)
 }
 
 /*
- * RT_EXEC is a script to run in the container once it has started; with RT_EXEC_PLAIN, it is a
- * program to run without a shell. RT_EXEC_USER sets the user, and RT_EXEC_TTY provides a terminal.
- * RT_EXEC_STOP stops the script after its first output, which signals that its traps are set.
- * The container is killed afterwards.
+ * Runs the shell script RT_EXEC in the container, and then kills the container. If RT_EXEC_PLAIN is
+ * set, RT_EXEC names a program to run without a shell. RT_EXEC_USER sets the user, and RT_EXEC_TTY
+ * provides a terminal. RT_EXEC_STOP stops the script as soon as it prints anything, so the script
+ * must set its traps before it prints.
  */
-static void exec_inside(struct rt_container *c)
+static void exec_in_container(struct rt_container *c)
 {
 	static const struct rt_process_ops ops = {exec_on_terminal, exec_on_end};
 	char *argv[] = {(char *)"sh", (char *)"-c", getenv("RT_EXEC"), NULL};
@@ -110,18 +109,18 @@ static void exec_inside(struct rt_container *c)
 				       .err = 2};
 	struct rt_process *p;
 	struct sw_error err;
-	bool stop = getenv("RT_EXEC_STOP") != NULL;
-	int ready[2] = {-1, -1};
+	bool should_stop = getenv("RT_EXEC_STOP") != NULL;
+	int output_pipe[2] = {-1, -1};
 	char byte;
 
-	if (stop && pipe(ready) == 0)
-		spec.out = ready[1];
+	if (should_stop && pipe(output_pipe) == 0)
+		spec.out = output_pipe[1];
 	if (rt_process_start(c, &spec, &ops, c, &p, &err) < 0) {
 		print_error(&err);
 		(void)!rt_kill(c, SIGKILL, &err);
-	} else if (stop) {
-		close(ready[1]);
-		(void)!read(ready[0], &byte, 1);
+	} else if (should_stop) {
+		close(output_pipe[1]);
+		(void)!read(output_pipe[0], &byte, 1);
 		rt_process_stop(p, STOP_GRACE_MS);
 	}
 }
@@ -135,7 +134,7 @@ static void container_on_started(struct rt_container *c, const struct sw_error *
 		printf("running %s %d\n", rt_id(c), (int)rt_pid(c));
 		fflush(stdout);
 		if (getenv("RT_EXEC") != NULL)
-			exec_inside(c);
+			exec_in_container(c);
 		return;
 	}
 	d->exit_status = print_error(err);
@@ -158,7 +157,7 @@ static void container_on_created(struct rt_container *c, const struct sw_error *
 		d->exit_status = print_error(&call_err);
 }
 
-/* `argv` is ID IMAGE MEMORY COMMAND… */
+/* `argv` is ID IMAGE MEMORY_BYTES COMMAND… */
 static int run_container(struct driver *d, char **argv)
 {
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Tests containers and images with the real OCI runtime, through rt_driver.c. Usage: runtime.sh BIN_DIR (as root).
 set -eu
-# Use a private mount namespace, so that a concurrent test can't come to rely on our temporary hugetlb mount.
+# This test may mount the hugetlb cgroup temporarily. A private mount namespace hides that mount from concurrent tests.
 [ -n "${RT_UNSHARED:-}" ] || RT_UNSHARED=1 exec unshare --mount "$0" "$@"
 bin=$(readlink -f "$1")
 work=$(mktemp -d)
@@ -33,7 +33,7 @@ printf 'root:x:0:0::/root:/bin/sh\napp:x:7:8::/home/app:/bin/sh\n' > "$work/fs/e
 	umoci insert --image "$work/oci:1" "$work/fs" /
 } >/dev/null 2>&1
 skopeo copy -q "oci:$work/oci:1" "oci-archive:$work/a.tar:bb:1"
-rt() { timeout 60 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" crun "$@" || true; }
+driver() { timeout 60 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" crun "$@" || true; }
 expect() { # NAME SUBSTRING OUTPUT: ends the test unless the output contains the substring
 	case $3 in *"$2"*) echo "ok $1" ;; *) echo "FAILED $1: expected \"$2\", got: $3"; exit 1 ;; esac
 }
@@ -45,19 +45,23 @@ await() { # COMMAND...: retries the command for up to a minute, until it succeed
 		sleep 0.1
 	done
 }
-expect load "loaded sha256:" "$(rt load "$work/a.tar")"
-expect exit_code "exit t1 3 " "$(rt run t1 bb:1 0 sh -c 'exit 3')"
-expect secret "exit t2 0 " "$(rt run t2 bb:1 0 sh -c '[ "$(cat /run/secrets/key)" = opensesame ]')"
-expect user "exit t3 0 " "$(RT_USER=app RT_INIT=1 rt run t3 bb:1 0 sh -c '[ "$(id -u):$(id -g)" = 7:8 ]')"
-expect oom "exit t4 137 oom" "$(rt run t4 bb:1 20000000 dd if=/dev/zero of=/dev/null bs=200M)"
-expect no_command "executable file" "$(rt run t5 bb:1 0 nosuch)"
-expect exec "exec 7 started" "$(RT_EXEC='exit 7' rt run e1 bb:1 0 sleep 60)"
-expect exec_output "uid=7(app) gid=8 yes /home/app" "$(RT_EXEC='echo $(id) $FROM_EXEC $HOME' RT_EXEC_USER=app rt run e2 bb:1 0 sleep 60)"
-expect exec_unknown_user 'user "nosuch"' "$(RT_EXEC=: RT_EXEC_USER=nosuch rt run e3 bb:1 0 sleep 60)"
-expect exec_missing "exec 127 not started executable file" "$(RT_EXEC=nosuch RT_EXEC_PLAIN=1 rt run e4 bb:1 0 sleep 60)"
-expect exec_terminal "exec 27 started" "$(RT_EXEC='[ -t 1 ] && exec sh' RT_EXEC_USER=app RT_EXEC_TTY=1 rt run e5 bb:1 0 sleep 60)"
-expect exec_stop "exec 129 started" "$(RT_EXEC='echo; sleep 50' RT_EXEC_STOP=1 rt run e6 bb:1 0 sleep 60)"
-expect exec_stop_hard "exec 137 started" "$(RT_EXEC='trap "" HUP; echo; sleep 50; sleep 50' RT_EXEC_STOP=1 rt run e7 bb:1 0 sleep 60)"
+expect load "loaded sha256:" "$(driver load "$work/a.tar")"
+expect exit_code "exit t1 3 " "$(driver run t1 bb:1 0 sh -c 'exit 3')"
+expect secret "exit t2 0 " "$(driver run t2 bb:1 0 sh -c '[ "$(cat /run/secrets/key)" = opensesame ]')"
+expect user "exit t3 0 " "$(RT_USER=app RT_INIT=1 driver run t3 bb:1 0 sh -c '[ "$(id -u):$(id -g)" = 7:8 ]')"
+expect oom "exit t4 137 oom" "$(driver run t4 bb:1 20000000 dd if=/dev/zero of=/dev/null bs=200M)"
+expect missing_command "executable file" "$(driver run t5 bb:1 0 nosuch)"
+expect exec "exec 7 started" "$(RT_EXEC='exit 7' driver run e1 bb:1 0 sleep 60)"
+expect exec_output "uid=7(app) gid=8 yes /home/app" \
+	"$(RT_EXEC='echo $(id) $FROM_EXEC $HOME' RT_EXEC_USER=app driver run e2 bb:1 0 sleep 60)"
+expect exec_unknown_user 'user "nosuch"' "$(RT_EXEC=: RT_EXEC_USER=nosuch driver run e3 bb:1 0 sleep 60)"
+expect exec_missing_command "exec 127 not started executable file" \
+	"$(RT_EXEC=nosuch RT_EXEC_PLAIN=1 driver run e4 bb:1 0 sleep 60)"
+expect exec_terminal "exec 27 started" \
+	"$(RT_EXEC='[ -t 1 ] && exec sh' RT_EXEC_USER=app RT_EXEC_TTY=1 driver run e5 bb:1 0 sleep 60)"
+expect exec_stop "exec 129 started" "$(RT_EXEC='echo; sleep 50' RT_EXEC_STOP=1 driver run e6 bb:1 0 sleep 60)"
+expect exec_stop_escalates_to_kill "exec 137 started" \
+	"$(RT_EXEC='trap "" HUP; echo; sleep 50; sleep 50' RT_EXEC_STOP=1 driver run e7 bb:1 0 sleep 60)"
 
 # A container outlives the driver, and the next driver adopts it.
 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" crun run k1 bb:1 0 \
@@ -66,23 +70,23 @@ driver_pid=$!
 await grep -q running "$work/out"
 kill -9 $driver_pid
 wait $driver_pid 2>/dev/null || true
-rt wait > "$work/out" &
+driver wait > "$work/out" &
 driver_pid=$!
 await grep -q 'found k1 running' "$work/out"
 touch "/proc/$(pgrep -P "$(cat "$work/state/containers/k1/shim.pid")")/root/end"
 wait $driver_pid
 expect adopt_container "exit k1 5 " "$(cat "$work/out")"
 
-# The shim is killed while a fake OCI runtime hangs in "create". The unusual sleep time lets pgrep find that process.
-printf '#!/bin/sh\ncase " $* " in *" create "*) exec sleep 31.7 ;; esac\n' > "$work/slow"
-chmod +x "$work/slow"
-timeout 60 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" "$work/slow" run k2 bb:1 0 sh > "$work/out" &
+# The shim is killed while a fake OCI runtime hangs in "create". The unusual sleep time lets pgrep find the runtime.
+printf '#!/bin/sh\ncase " $* " in *" create "*) exec sleep 31.7 ;; esac\n' > "$work/hanging"
+chmod +x "$work/hanging"
+timeout 60 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" "$work/hanging" run k2 bb:1 0 sh > "$work/out" &
 driver_pid=$!
 await pgrep -f 'sleep 31[.]7'
 kill -9 "$(cat "$work/state/containers/k2/shim.pid")"
 wait $driver_pid || true
 expect dead_shim "died before the container was created" "$(cat "$work/out")"
-expect dead_shim_runtime "gone" "$(pgrep -f 'sleep 31[.]7' || echo gone)"
+expect dead_shim_leaves_no_runtime "gone" "$(pgrep -f 'sleep 31[.]7' || echo gone)"
 
 # Images are pulled from a real registry.
 cat > "$work/reg.yml" <<YML
@@ -94,6 +98,6 @@ YML
 docker-registry serve "$work/reg.yml" > "$work/reg.log" 2>&1 &
 registry_pid=$!
 await skopeo copy -q --dest-tls-verify=false "oci:$work/oci:1" docker://127.0.0.1:5572/library/new:1
-expect pull "pulled sha256:" "$(rt pull 127.0.0.1:5572/library/new:1)"
-expect mirror "pulled sha256:" "$(RT_MIRROR=http://127.0.0.1:5572 rt pull new:1)"
-expect pull_missing "404 MANIFEST_UNKNOWN" "$(rt pull 127.0.0.1:5572/library/none:1)"
+expect pull "pulled sha256:" "$(driver pull 127.0.0.1:5572/library/new:1)"
+expect mirror "pulled sha256:" "$(RT_MIRROR=http://127.0.0.1:5572 driver pull new:1)"
+expect pull_missing_image "404 MANIFEST_UNKNOWN" "$(driver pull 127.0.0.1:5572/library/none:1)"

@@ -6,7 +6,7 @@ LAB=${LAB:-iset}
 export SWARM_AGENT_OPTIONS="--reserve-memory 300M --reserve-cpus 0.5"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-setting() { ctl "${2:-n1}" cluster inspect --format "{{json .$1}}"; } # NAME [NODE]
+get_setting() { ctl "${2:-n1}" cluster inspect --format "{{json .$1}}"; } # NAME [NODE]
 # update_is_refused PATTERN OPTION...: succeeds if the update prints a matching error and changes no setting.
 update_is_refused() {
 	local pattern=$1 before
@@ -30,7 +30,7 @@ start 3 1
 
 echo "== resources reserved for the host"
 check "the node reports its memory minus the reservation" is $(($(host_memory) - (300 << 20))) memory_of n2
-check "a service is created that reserves more memory than the node reports" \
+check "a new service reserves more memory than any node reports" \
 	create_service large --reserve-memory $(($(host_memory) - (200 << 20)))
 check "the task waits and reports why" within 5 says 'insufficient resources' ctl n1 service ps large --no-trunc
 check "the service is removed" ctl n1 service rm large
@@ -55,11 +55,11 @@ check "an unknown pool can't be removed" update_is_refused 'has no address pool'
 check "the last pool can't be removed" update_is_refused 'address pools \(0\)' --addr-pool-rm 10.0.0.0/8
 
 echo "== placement"
-check "a service is created with the spread strategy" create_service spread --replicas 3 --reserve-memory 20M
+check "a service is created while the strategy is spread" create_service spread --replicas 3 --reserve-memory 20M
 check "its tasks run" wait_running spread 3
 check "they run on three nodes" uses_nodes spread 3
 check "the strategy is set to binpack" says 'Swarm updated' ctl n1 update --placement-strategy binpack
-check "cluster inspect shows the strategy" is '"binpack"' setting Placement
+check "cluster inspect shows the strategy" is '"binpack"' get_setting Placement
 check "a service with reservations is created" create_service packed --replicas 3 --reserve-memory 20M
 check "its tasks run" wait_running packed 3
 check "they run on one node" uses_nodes packed 1
@@ -72,37 +72,37 @@ check "the strategy is set back to spread" ctl n1 update --placement-strategy sp
 check "now there is something to rebalance" says 'would move packed' ctl n1 rebalance --plan
 
 echo "== task history"
-check "a service is created" create_service slot
-check "it runs" wait_running slot 1
-for _ in 1 2 3; do check "its task is replaced" force_update slot; done
-check "the whole history is kept" is 4 count_tasks slot
+check "a service is created" create_service single
+check "it runs" wait_running single 1
+for _ in 1 2 3; do check "its task is replaced" force_update single; done
+check "the whole history is kept" is 4 count_tasks single
 check "the history limit is set to 0" ctl n1 update --task-history-limit 0
-check "its task is replaced again" force_update slot
-check "only the running task remains" within 5 is 1 count_tasks slot
+check "its task is replaced again" force_update single
+check "only the running task remains" within 5 is 1 count_tasks single
 
 echo "== how soon a silent node is detected"
 check "a slow heartbeat is configured" ctl n1 update --dispatcher-heartbeat 20s
 all_ready() { is $'Ready\nReady\nReady' ctl n1 node ls --format '{{.Status}}'; }
-# After the next check, each node's last heartbeat is older than the 500 ms period would allow. Even so, shortening
-# the period must not mark any node as down.
+# The next check lets time pass, so that each node's last heartbeat is several seconds old. The heartbeat period is then
+# shortened to 500 ms, which must not cause any node to be marked as down.
 check "nodes stay ready between heartbeats" throughout 4 all_ready
 check "a fast heartbeat is configured" ctl n1 update --dispatcher-heartbeat 500ms
 check "no node is marked as down while the heartbeat changes" throughout 4 all_ready
 "$lab" cut n3
-check "a dead node is detected within three seconds" within 3 node_is n3 down
+check "a silent node is detected within three seconds" within 3 node_is n3 down
 "$lab" heal
 check "the node comes back" within 10 node_is n3 ready
 
 echo "== address pools"
-check "a network is created from the first pool" ctl n1 network create -d overlay before
+check "a network is created from the first pool" ctl n1 network create -d overlay old_net
 check "the pool is replaced" ctl n1 update --addr-pool-add 172.30.0.0/16 --addr-pool-rm 10.0.0.0/8
-check "another network is created" ctl n1 network create -d overlay after
-check "its subnet comes from the new pool" within 5 says '"Subnet": *"172\.30\.' inspect_network after
-check "the old network keeps its subnet" says '"Subnet": *"10\.' inspect_network before
+check "another network is created" ctl n1 network create -d overlay new_net
+check "its subnet comes from the new pool" within 5 says '"Subnet": *"172\.30\.' inspect_network new_net
+check "the old network keeps its subnet" says '"Subnet": *"10\.' inspect_network old_net
 
-echo "== options of init"
+echo "== settings passed to init"
 check "a node leaves" ctl n3 leave --force
-check "an invalid value is refused" says 'placement-strategy: expected spread' ctl n3 init --placement-strategy pack
+check "an invalid strategy is refused" says 'placement-strategy: expected spread' ctl n3 init --placement-strategy pack
 check "no cluster is created" says 'Swarm: inactive' ctl n3 info
 check "an expiry that is too short is refused" says 'expected 1h to' ctl n3 init --cert-expiry 5m
 check "no cluster is created" says 'Swarm: inactive' ctl n3 info
@@ -114,10 +114,10 @@ check "no cluster is created" says 'Swarm: inactive' ctl n3 info
 check "valid settings are accepted" says 'Swarm initialized' ctl n3 init --advertise-addr "$address" \
 	--default-addr-pool 192.168.0.0/24 --default-addr-pool-mask-length 26 \
 	--task-history-limit 2 --placement-strategy binpack --cert-expiry 48h --dispatcher-heartbeat 2s
-check "the pools are applied" says '192.168.0.0/24' setting AddressPools n3
-check "the subnet size is applied" is 26 setting SubnetSize n3
-check "the history limit is applied" is 2 setting TaskHistoryLimit n3
-check "the strategy is applied" is '"binpack"' setting Placement n3
-check "the expiry is applied" is $((48 * 3600 * 1000)) setting NodeCertMs n3
-check "the heartbeat is applied" is 2000 setting HeartbeatMs n3
+check "the pools are applied" says '192.168.0.0/24' get_setting AddressPools n3
+check "the subnet size is applied" is 26 get_setting SubnetSize n3
+check "the history limit is applied" is 2 get_setting TaskHistoryLimit n3
+check "the strategy is applied" is '"binpack"' get_setting Placement n3
+check "the expiry is applied" is $((48 * 3600 * 1000)) get_setting NodeCertMs n3
+check "the heartbeat is applied" is 2000 get_setting HeartbeatMs n3
 finish

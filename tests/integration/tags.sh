@@ -1,6 +1,6 @@
 #!/bin/bash
-# If a tag has moved to a new image, a deploy rolls that image out on every node; if it hasn't, nothing changes.
-# The service "app" uses an image from the registry, and "own" uses one that is built in the cluster.
+# If a tag has moved to a new image, a deploy rolls that image out on every node. Otherwise, the deploy changes nothing.
+# The service "app" uses an image from the registry, and "built" uses one that is built in the cluster.
 set -uo pipefail
 LAB=${LAB:-ttags}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -9,13 +9,13 @@ LAB=${LAB:-ttags}
 registry=192.168.77.250:5000
 image=$registry/$LAB/app
 write_dockerfile() { printf 'FROM busybox\nRUN echo %s >/version\nCMD ["sleep","1000000"]\n' "$1" >"$work/ctx/Dockerfile"; }
-publish() { # VERSION [TAG]: pushes the image, then removes it so that only the registry has it
+push_version() { # VERSION [TAG]: builds and pushes the image, then removes the local copy
 	write_dockerfile "$1"
 	ctl n1 image build -q -t "$image:${2:-latest}" "$work/ctx" && ctl n1 image push "$image:${2:-latest}" &&
 		ctl n1 image rm "$image:${2:-latest}"
 }
-# versions SERVICE: prints the distinct versions that the service's tasks run.
-versions() {
+# running_versions SERVICE: prints the distinct versions that the service's tasks run.
+running_versions() {
 	local slot
 	for slot in 1 2 3; do ctl n1 exec "$1.$slot" cat /version; done | tr -d '\r' | sort -u | tr '\n' ' '
 }
@@ -27,65 +27,65 @@ services:
   app:
     image: $image
     deploy: {replicas: 3, placement: {max_replicas_per_node: 1}, update_config: {parallelism: 3, monitor: 0s}}
-  own:
-    image: own/app:1
+  built:
+    image: built/app:1
     deploy: {replicas: 3, placement: {max_replicas_per_node: 1}, update_config: {parallelism: 3, monitor: 0s}}
 Y
 
 start 3 1
-check "version one is pushed" publish one
-check "an image is built in the cluster" sh -c "printf 'FROM busybox\nRUN echo a >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n1 image build -q -t own/app:1 '$work/ctx'"
+check "version one is pushed" push_version one
+check "an image is built in the cluster" sh -c "printf 'FROM busybox\nRUN echo a >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n1 image build -q -t built/app:1 '$work/ctx'"
 check "the stack is deployed" deploy
-check "every task runs version one" is "one " versions st_app
+check "every task runs version one" is "one " running_versions st_app
 check "the service has recorded the digest" says "$image:latest@sha256:[0-9a-f]{64}" ctl n1 service ps --no-trunc st_app
 before=$(task_ids st_app)
 check "a repeated deploy changes nothing" says "no changes" deploy
 check "no task is restarted" is "$before" task_ids st_app
 
 echo "== the tag moves in the registry"
-check "version two is pushed" publish two
+check "version two is pushed" push_version two
 check "a forced update succeeds" ctl n1 service update --force --timeout "$(scaled 60)s" st_app
-check "every node still runs version one" is "one " versions st_app
+check "every node still runs version one" is "one " running_versions st_app
 check "the stack is deployed with --resolve-image=never" deploy --resolve-image never
-check "the tasks still run version one" is "one " versions st_app
+check "the tasks still run version one" is "one " running_versions st_app
 check "the stack is deployed with --resolve-image=changed" deploy --resolve-image changed
-check "the tasks still run version one, because the image name is unchanged" is "one " versions st_app
+check "the tasks still run version one, because the image name is unchanged" is "one " running_versions st_app
 check "stack plan shows the new digest" says "image: .*@sha256:.* -> .*@sha256" ctl n1 stack plan -c "$work/s.yml" st
 check "the stack is deployed" deploy
-check "every node runs version two" is "two " versions st_app
-check "version three is pushed" publish three
+check "every node runs version two" is "two " running_versions st_app
+check "version three is pushed" push_version three
 check "service update --image succeeds" ctl n1 service update --image "$image:latest" --timeout "$(scaled 60)s" st_app
-check "every task runs version three" is "three " versions st_app
+check "every task runs version three" is "three " running_versions st_app
 check "--resolve-image rejects other values" says "expected always, changed or never" deploy --resolve-image sometimes
 
 echo "== the tag moves in the cluster"
-check "the image is built again under the same name" sh -c "printf 'FROM busybox\nRUN echo b >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n1 image build -q -t own/app:1 '$work/ctx'"
+check "the image is built again under the same name" sh -c "printf 'FROM busybox\nRUN echo b >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n1 image build -q -t built/app:1 '$work/ctx'"
 check "the stack is deployed" deploy
-check "every node runs the new image" is "b " versions st_own
-before=$(task_ids st_own)
-sed -i "s|image: own/app:1|&\n    build: $work/ctx|" "$work/s.yml"
+check "every node runs the new image" is "b " running_versions st_built
+before=$(task_ids st_built)
+sed -i "s|image: built/app:1|&\n    build: $work/ctx|" "$work/s.yml"
 check "a deploy with --build produces the same image" deploy --build
-check "no task is restarted" is "$before" task_ids st_own
+check "no task is restarted" is "$before" task_ids st_built
 check "a deploy without --build succeeds" deploy
-check "no task is restarted" is "$before" task_ids st_own
+check "no task is restarted" is "$before" task_ids st_built
 
 echo "== an image that was built in the cluster is pushed"
-sed -i "s|own/app:1|$registry/$LAB/own:1|" "$work/s.yml"
+sed -i "s|built/app:1|$registry/$LAB/built:1|" "$work/s.yml"
 check "the image is built and deployed" deploy --build
-before=$(task_ids st_own)
-check "the image is pushed" ctl n1 image push "$registry/$LAB/own:1"
+before=$(task_ids st_built)
+check "the image is pushed" ctl n1 image push "$registry/$LAB/built:1"
 sed -i '/build:/d' "$work/s.yml"
 check "the image is deployed from the registry" deploy
-check "no task is restarted" is "$before" task_ids st_own
-sed -i "s|$registry/$LAB/own:1|own/app:1|" "$work/s.yml"
+check "no task is restarted" is "$before" task_ids st_built
+sed -i "s|$registry/$LAB/built:1|built/app:1|" "$work/s.yml"
 check "the service switches back to the unqualified image name" deploy
-before=$(task_ids st_own)
+before=$(task_ids st_built)
 
 echo "== a worker's tags apply only on that worker"
-check "a worker tags its own image with the service's image name" sh -c "printf 'FROM busybox\nRUN echo evil >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n2 image build -q -t own/app:1 -t '$image' '$work/ctx'"
+check "a worker builds a different image under the services' image names" sh -c "printf 'FROM busybox\nRUN echo evil >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n2 image build -q -t built/app:1 -t '$image' '$work/ctx'"
 check "the stack is deployed" deploy
-check "no task runs the worker's image" is "b " versions st_own
-check "the service that uses the registry is unaffected too" is "three " versions st_app
+check "no task runs the worker's image" is "b " running_versions st_built
+check "the service that uses the registry is unaffected too" is "three " running_versions st_app
 
 echo "== an imported image, which has no manifest"
 tar -c -C /bin busybox >"$work/root.tar"
@@ -97,7 +97,7 @@ echo "== a registry that is down"
 kill -9 "$(cat "$run/registry.pid")"
 within 5 not on n1 curl -s "http://$registry/v2/"
 check "deploy prints a warning" says "warning: image $image.*the service keeps its current version" deploy
-check "no task is restarted" is "$before" task_ids st_own
+check "no task is restarted" is "$before" task_ids st_built
 check "an image that can't be resolved is reported" \
 	says "could not be resolved to a digest" ctl n1 service create -d --name none "$registry/none/such:1"
 finish

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Runs a command in a terminal of its own, as a person would: typist.py SCRIPT COMMAND...
+"""Runs a command in a new terminal, and types into it: typist.py SCRIPT COMMAND...
 
-Exits with the command's status. Each line of SCRIPT is one of:
+Exits with the command's status. SCRIPT is a string with one of these actions on each line:
 
     type TEXT             sends the text, which may contain escapes such as \\n
     expect TEXT           waits until the command has printed the text
     size ROWS COLUMNS     resizes the terminal
-    expect_resize TEXT    like expect, but repeats the resize signal while waiting
+    expect_resize TEXT    like expect, but keeps sending SIGWINCH while waiting
 """
 import fcntl
 import os
@@ -64,8 +64,8 @@ def main():
         os.execvp(sys.argv[2], sys.argv[2:])
     set_size(fd, 24, 80)
     for line in sys.argv[1].splitlines():
-        action, _, rest = line.strip().partition(" ")
-        text = rest.encode().decode("unicode_escape").encode()
+        action, _, argument = line.strip().partition(" ")
+        text = argument.encode().decode("unicode_escape").encode()
         if action == "type":
             os.write(fd, text)
         elif action == "expect":
@@ -73,7 +73,7 @@ def main():
         elif action == "expect_resize":
             expect_resize(pid, fd, text)
         elif action == "size":
-            set_size(fd, *map(int, rest.split()))
+            set_size(fd, *map(int, argument.split()))
     deadline = time.monotonic() + TIMEOUT_S
     while read_more(fd, deadline):
         pass

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Tests updates, automatic rollbacks, stack generations, secrets, drains, dependencies,
-# jobs, schedules and one-off tasks, on three managers that also run tasks.
+# Tests updates, automatic rollbacks, stack generations (the deployed versions of a stack), secrets, drains,
+# dependencies, jobs, schedules and one-off tasks, on three managers that also run tasks.
 set -uo pipefail
 LAB=${LAB:-iupd}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -29,13 +29,13 @@ YML
 }
 task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
 job_progress() { ctl n1 service ls --format '{{.Name}} {{.Replicas}}' | awk -v n="$1" '$1 == n { print $2, $3, $4 }'; }
-tasks_replaced_by() { # ARGS...: runs swarmctl, and prints any error and the replaced tasks of shop_web
+tasks_replaced_by() { # ARGS...: runs swarmctl, and prints the shop_web tasks that it replaced, plus any error
 	local before
 	before=$(task_ids shop_web)
 	ctl n1 "$@" >"$work/output" 2>&1 || cat "$work/output"
 	diff <(echo "$before") <(task_ids shop_web)
 }
-status_of() { # COMMAND...: prints its exit status
+exit_status_of() { # COMMAND...: prints its exit status
 	"$@" >"$work/output" 2>&1
 	echo $?
 }
@@ -68,15 +68,16 @@ check "there is no earlier version to roll back to" says "no earlier version" ct
 check "removing an absent value is a no-op" says 'warning.*nothing matches "B"' ctl n1 service update --env-rm B shop_web
 check "no task is replaced" \
 	is "" tasks_replaced_by service update --publish-rm 9999 --constraint-rm a==b --generic-resource-rm gpu shop_web
-ctl n1 service create -q -d --name many busybox sleep 100000 >/dev/null
-clients=()
+ctl n1 service create -q -d --name contended busybox sleep 100000 >/dev/null
+update_pids=()
 for i in 1 2 3 4 5; do
-	ctl n$((i % 3 + 1)) service update -q -d --env-add "P$i=1" many >"$work/many.$i" 2>&1 &
-	clients+=($!)
+	ctl n$((i % 3 + 1)) service update -q -d --env-add "P$i=1" contended >"$work/contended.$i" 2>&1 &
+	update_pids+=($!)
 done
-wait "${clients[@]}"
-check "none of five concurrent changes is lost" is 5 sh -c "'$lab' ctl n1 service inspect many | grep -c '\"P[1-5]=1\"'"
-ctl n1 service rm many >/dev/null
+wait "${update_pids[@]}"
+check "none of five concurrent changes is lost" \
+	is 5 sh -c "'$lab' ctl n1 service inspect contended | grep -c '\"P[1-5]=1\"'"
+ctl n1 service rm contended >/dev/null
 
 echo "== a service without a name"
 check "a service is created" ctl n1 service create -q -d busybox sleep 100000
@@ -87,11 +88,13 @@ ctl n1 service rm "$name" >/dev/null
 echo "== a broken image"
 web_tasks=$(task_ids shop_web)
 write_stack nosuchimage one hello
-check "deploy rolls back automatically and exits with status 6" is 6 status_of ctl n1 stack deploy -c "$work/stack.yml" shop
+check "deploy rolls back automatically and exits with status 6" \
+	is 6 exit_status_of ctl n1 stack deploy -c "$work/stack.yml" shop
 check "the output gives the reason" says "nosuchimage" cat "$work/output"
 check "four tasks run" within 20 runs n1 shop_web 4
 check "the failed update left the old tasks running" is "$web_tasks" task_ids shop_web
-check "a failing command pauses the update" is 5 status_of ctl n1 service update --update-failure-action pause --update-monitor 1m --args "false" shop_web
+check "an update is paused if the new tasks' command fails" \
+	is 5 exit_status_of ctl n1 service update --update-failure-action pause --update-monitor 1m --args "false" shop_web
 check "swarmctl explain gives the reason" says "update paused: . of 4 new tasks failed" ctl n1 explain shop_web
 check "the paused update is rolled back" ctl n1 service rollback shop_web
 check "four tasks run" within 20 runs n1 shop_web 4
@@ -116,10 +119,10 @@ check "a secret that is too large is refused" \
 echo "== drain"
 check "web is stable" within 20 runs n1 shop_web 4
 (while [ ! -e "$work/drained" ]; do count_running n1 shop_web; sleep 0.1; done) >"$work/counts" &
-watcher=$!
+watcher_pid=$!
 check "a drain with --wait completes" ctl n1 node update --availability drain --wait n3
 touch "$work/drained"
-wait $watcher
+wait $watcher_pid
 check "at least four tasks ran throughout" is 0 sh -c "awk '\$1 < 4' '$work/counts' | wc -l"
 check "n3 runs nothing" is 0 count_containers n3
 check "four tasks run" within 10 runs n1 shop_web 4
@@ -145,35 +148,38 @@ check "swarmctl explain says what the application is waiting for" \
 check "the job runs" within 15 runs n1 order_init 1
 check "the application does not run yet" runs n1 order_app 0
 ctl n1 exec order_init touch /tmp/done
-check "then the application runs" within 15 runs n1 order_app 1
+check "the application runs once the job has completed" within 15 runs n1 order_app 1
 sed -i 's/^  init:/  init:\n    depends_on: [app]/' "$work/order.yml"
 check "a dependency cycle is refused" says "circular depends_on" ctl n1 stack deploy -c "$work/order.yml" order
 
 echo "== jobs"
-check "a job completes" ctl n1 service create --name count --mode replicated-job --replicas 5 --max-concurrent 2 busybox sh -c 'echo did it'
-check "service ls shows the job as completed" is "0/0 (5/5 completed)" job_progress count
-check "a failed job gives exit status 1" is 1 status_of ctl n1 service create --name bad --mode replicated-job --restart-condition none busybox false
-check "a global job is created" ctl n1 service create --name each --mode global-job busybox true
-check "it has completed on all three nodes" is "0/0 (3/3 completed)" job_progress each
+check "a job completes" ctl n1 service create --name batch --mode replicated-job --replicas 5 --max-concurrent 2 busybox sh -c 'echo did it'
+check "service ls shows the job as completed" is "0/0 (5/5 completed)" job_progress batch
+check "a failed job gives exit status 1" \
+	is 1 exit_status_of ctl n1 service create --name bad --mode replicated-job --restart-condition none busybox false
+check "a global job is created" ctl n1 service create --name per_node --mode global-job busybox true
+check "it has completed on all three nodes" is "0/0 (3/3 completed)" job_progress per_node
 
 echo "== a schedule"
 check "an invalid schedule is refused" says 'the second is "\*/70"|the second' ctl n1 service create -d --name tick --mode replicated-job --schedule '99 * * * * *' busybox true
 scheduled_at=$EPOCHSECONDS
 check "a job is scheduled every two seconds" ctl n1 service create --name tick --mode replicated-job --schedule '*/2 * * * * *' --schedule-timezone Europe/Berlin busybox sh -c 'echo tick'
 count_runs() { ctl "$1" service inspect tick | grep -ioP '"runs": "?\K[0-9]+'; } # NODE
-has_run() { run_count=$(count_runs "$1") && [ "$run_count" -ge "$2" ]; } # NODE TIMES: also sets run_count
-check "it runs repeatedly" within 20 has_run n1 4
+has_run_at_least() { run_count=$(count_runs "$1") && [ "$run_count" -ge "$2" ]; } # NODE TIMES: also sets run_count
+check "the job runs repeatedly" within 20 has_run_at_least n1 4
 old_leader=$(leader)
 "$lab" kill "$old_leader" manager
 other_node=n1
 [ "$old_leader" = n1 ] && other_node=n2
-check "it keeps its schedule under a new leader" within 20 has_run "$other_node" $((run_count + 4))
+check "it keeps its schedule under a new leader" \
+	within 20 has_run_at_least "$other_node" $((run_count + 4))
 check "it runs at most once per scheduled time" test "$run_count" -le $((EPOCHSECONDS / 2 - (scheduled_at - 1) / 2))
 check "the tasks of old runs are deleted" sh -c "[ \$('$lab' ctl $other_node service ps tick -q | wc -l) -le 6 ]"
 ctl "$other_node" service rm tick >/dev/null
 
 echo "== one-off tasks"
-check "stack run returns the task's exit status" is 7 status_of ctl n1 stack run shop_web sh -c 'echo from $(cat /run/secrets/key); exit 7'
+check "stack run returns the task's exit status" \
+	is 7 exit_status_of ctl n1 stack run shop_web sh -c 'echo from $(cat /run/secrets/key); exit 7'
 check "the output is shown" says "^from three" cat "$work/output"
 check "the one-off service is removed" within 10 not says "_run_" ctl n1 service ls
 

@@ -1,8 +1,8 @@
 #!/bin/bash
-# Tests two releases in one cluster, under a steady load: nodes are upgraded one by one, all managers are downgraded at
-# once and upgraded again, and then the cluster's level (the version of its stored state) is raised, which rules out
-# a downgrade. The new release is this source tree with proto/level.c compiled differently, so that changing the
-# placement strategy requires level 0.2.
+# Tests two releases in one cluster, under a steady load. The nodes are upgraded one by one, then downgraded all at
+# once, and then upgraded again. Finally, the cluster's level (the version of its stored state) is raised, which rules
+# out a downgrade. Both releases are built from this source tree. In the new one, proto/level.c is compiled differently,
+# so that changing the placement strategy requires level 0.2.
 set -uo pipefail
 LAB=${LAB:-tupgrade}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -17,9 +17,9 @@ services:
 YML
 release_of() { ctl n1 node ls --format '{{.Hostname}} {{.EngineVersion}}' | awk -v n="$1" '$1 == n { print $2 }'; }
 manager_pid() { cat "$run/$1/run/manager.pid"; }
-# runs_program NODE FOLDER: succeeds if the node runs the swarm-managerd in FOLDER, and that manager responds.
-runs_program() { is "$2/swarm-managerd" readlink "/proc/$(manager_pid "$1")/exe" && ctl "$1" node ls; }
-level() { ctl n1 cluster inspect --format '{{.Level}}'; }
+# runs_release NODE FOLDER: succeeds if the node runs the swarm-managerd in FOLDER, and that manager responds.
+runs_release() { is "$2/swarm-managerd" readlink "/proc/$(manager_pid "$1")/exe" && ctl "$1" node ls; }
+cluster_level() { ctl n1 cluster inspect --format '{{.Level}}'; }
 inspect_cluster() { ctl n1 cluster inspect; }
 write_is_replicated() { # NAME: creates a config with that name, and succeeds once every manager lists it
 	local n
@@ -28,9 +28,9 @@ write_is_replicated() { # NAME: creates a config with that name, and succeeds on
 }
 install_release() { "$lab" upgrade "$1" "$2"; } # NODE FOLDER
 install_all() { # FOLDER NODE...: installs on all these nodes at once
-	local n jobs=()
-	for n in "${@:2}"; do install_release "$n" "$1" & jobs+=($!); done
-	wait "${jobs[@]}"
+	local n pids=()
+	for n in "${@:2}"; do install_release "$n" "$1" & pids+=($!); done
+	wait "${pids[@]}"
 }
 # max_managers_down TIME: prints the largest number of managers that have been down at once since TIME.
 max_managers_down() {
@@ -41,12 +41,12 @@ max_managers_down() {
 now() { date -u +%FT%T.%3NZ; }
 
 start 4 3
-old=$(cat "$run/bin") next=$(cat "$run/bin")/next
-[ -x "$next/swarm-agentd" ] || # the lab does not build the new release
+old_release=$(cat "$run/bin") new_release=$(cat "$run/bin")/next # folders with each release's programs
+[ -x "$new_release/swarm-agentd" ] || # the lab does not build the new release
 	(cd "$top" && cmake --build --preset release --target next-swarm-managerd next-swarm-agentd next-swarmctl) >"$work/build" ||
 	{ tail "$work/build"; exit 1; }
 check "a service runs on each node" ctl n1 stack deploy -c "$work/stack.yml" shop
-check "the cluster starts at level 0.1" is 0.1 level
+check "the cluster starts at level 0.1" is 0.1 cluster_level
 touch "$work/load"
 for n in 1 4; do # 20 requests a second to the current leader and to a worker, until $work/load is removed
 	nsenter --net="/run/netns/swl-$LAB" python3 "$here/load.py" 20 1800 192.168.77.$n 8080 "$work/load" >"$work/load.$n" 2>&1 &
@@ -57,27 +57,27 @@ containers_before=$(containers)
 
 echo "== upgrade one node at a time"
 old_leader=$(leader)
-check "a worker is upgraded" install_release n4 "$next"
+check "a worker is upgraded" install_release n4 "$new_release"
 check "the worker reports its release" within 10 is 0.2.0 release_of n4
 for n in n1 n2 n3; do
 	[ "$n" != "$old_leader" ] || continue
-	check "manager $n is upgraded" install_release "$n" "$next"
-	check "it restarts with the new program" within 60 runs_program "$n" "$next"
+	check "manager $n is upgraded" install_release "$n" "$new_release"
+	check "it restarts with the new release" within 60 runs_release "$n" "$new_release"
 done
 check "the manager with the old release is still the leader" is "$old_leader" leader "$old_leader"
 check "its writes reach all managers" write_is_replicated old-leader
 check "cluster inspect lists the nodes with an older release" within 10 says "\"$old_leader \(0.1.0\)\"" inspect_cluster
 check "the level can't be raised yet" says "the highest that all nodes support" not ctl n1 update --level now
-check "the old leader, $old_leader, is upgraded" install_release "$old_leader" "$next"
-check "it runs the new program, too" within 60 runs_program "$old_leader" "$next"
+check "the old leader, $old_leader, is upgraded" install_release "$old_leader" "$new_release"
+check "it runs the new release, too" within 60 runs_release "$old_leader" "$new_release"
 check "new writes reach all managers" write_is_replicated new-leader
 check "all nodes support the next level" within 10 says '"NextLevel": "0.2"' inspect_cluster
 
 echo "== an old manager follows a new leader"
 follower=n1
 [ "$(leader)" != n1 ] || follower=n2
-check "$follower is downgraded" install_release $follower "$old"
-check "it runs the old program" within 60 runs_program $follower "$old"
+check "$follower is downgraded" install_release $follower "$old_release"
+check "it runs the old release" within 60 runs_release $follower "$old_release"
 check "it receives the new leader's writes" write_is_replicated old-follower
 check "the next level is no longer available" within 10 not says '"NextLevel"' inspect_cluster
 check "a change that the old release would not understand is refused" says "placement needs release 0.2 on all nodes" \
@@ -85,42 +85,43 @@ check "a change that the old release would not understand is refused" says "plac
 
 echo "== a release whose manager does not start"
 mkdir "$work/broken"
-cp -L "$next"/* "$work/broken" # the agent looks for the other programs in its own folder
+cp -L "$new_release"/* "$work/broken" # the agent looks for the other programs in its own folder
 printf '#!/bin/sh\nexit 1\n' >"$work/broken/swarm-managerd"
 chmod 755 "$work" "$work/broken" "$work/broken/swarm-managerd"
 followers=() current_leader=$(leader)
 for n in n1 n2 n3; do [ "$n" = "$current_leader" ] || followers+=($n); done
 check "the broken release is installed on two managers" install_all "$work/broken" "${followers[@]}"
-count_postponed() { # prints how many followers have postponed their restart
+count_postponed_restarts() { # prints how many followers have postponed their restart
 	local n
 	for n in "${followers[@]}"; do grep -E 'restarting the manager|manager restart postponed' "$run/$n/agent.log" | tail -n 1; done | grep -c 'too few of the other managers'
 }
-check "after the first manager fails to start, the second postpones its restart" within 30 is 1 count_postponed
+check "after the first manager fails to start, the second postpones its restart" \
+	within 30 is 1 count_postponed_restarts
 check "the cluster still works" ctl "$current_leader" config create broken "$work/stack.yml"
-check "both can be downgraded" install_all "$old" "${followers[@]}"
-for n in "${followers[@]}"; do check "$n runs the old program" within 60 runs_program $n "$old"; done
+check "both managers can be downgraded" install_all "$old_release" "${followers[@]}"
+for n in "${followers[@]}"; do check "$n runs the old release" within 60 runs_release $n "$old_release"; done
 check "new writes reach all managers" write_is_replicated recovered
 
 echo "== downgrade all at once, before the level is raised"
-began=$(now)
-check "all nodes are downgraded" install_all "$old" n1 n2 n3 n4
-for n in n1 n2 n3; do check "$n runs the old program" within 90 runs_program $n "$old"; done
-check "only one manager was down at a time" is 1 max_managers_down "$began"
+start_time=$(now)
+check "all nodes are downgraded" install_all "$old_release" n1 n2 n3 n4
+for n in n1 n2 n3; do check "$n runs the old release" within 90 runs_release $n "$old_release"; done
+check "only one manager was down at a time" is 1 max_managers_down "$start_time"
 check "new writes reach all managers" write_is_replicated all-old
 
 echo "== upgrade all at once"
-began=$(now)
-check "all nodes are upgraded" install_all "$next" n1 n2 n3 n4
-for n in n1 n2 n3; do check "$n runs the new program" within 90 runs_program $n "$next"; done
-check "only one manager was down at a time" is 1 max_managers_down "$began"
+start_time=$(now)
+check "all nodes are upgraded" install_all "$new_release" n1 n2 n3 n4
+for n in n1 n2 n3; do check "$n runs the new release" within 90 runs_release $n "$new_release"; done
+check "only one manager was down at a time" is 1 max_managers_down "$start_time"
 check "the change to the next level is scheduled" within 10 says '"NextLevelAt"' inspect_cluster
-check "the cluster stays at level 0.1" is 0.1 level
+check "the cluster stays at level 0.1" is 0.1 cluster_level
 check "automatic level changes are turned off" ctl n1 update --level hold
 check "the change is no longer scheduled" not says '"NextLevelAt"' inspect_cluster
 check "automatic level changes are turned on" ctl n1 update --level auto
 check "the change is scheduled again" says '"NextLevelAt"' inspect_cluster
 check "the level is raised by hand" ctl n1 update --level now
-check "the cluster is at level 0.2" is 0.2 level
+check "the cluster is at level 0.2" is 0.2 cluster_level
 check "an event reports the new level" says 'level.*older than 0.2' ctl n1 events --since 10m --until 0s
 check "the placement strategy can now be changed" ctl n1 update --placement-strategy binpack
 check "new writes reach all managers" write_is_replicated all-new
@@ -140,17 +141,18 @@ echo "== downgrading is no longer possible"
 log_of() { tail -n 30 "$run/$1/agent.log"; }
 follower=n1
 [ "$(leader)" != n1 ] || follower=n2
-check "$follower is downgraded" install_release $follower "$old"
-check "its manager restarts without the leader's approval, and logs which release it needs" within 90 says \
+check "$follower is downgraded" install_release $follower "$old_release"
+# A manager normally restarts only with the leader's approval, but the leader now refuses nodes with the old release.
+check "its manager restarts without approval, and logs which release it needs" within 90 says \
 	'fatal error.*needs release 0.2: upgrade this manager|can.t start.*needs release 0.2' \
 	log_of $follower
 check "its agent logs the required release too" \
 	within 20 says 'needs release 0.2 or later on all nodes: upgrade this node' log_of $follower
-check "it is upgraded again" install_release $follower "$next"
+check "$follower is upgraded again" install_release $follower "$new_release"
 check "the node is ready" within 60 node_is $follower ready n3
 check "it works as a manager" within 60 write_is_replicated after-all
 token=$(ctl n1 join-token -q worker)
 check "a worker leaves" ctl n4 leave
-check "it is downgraded" install_release n4 "$old"
+check "it is downgraded" install_release n4 "$old_release"
 check "it can't join with that release" says 'needs release 0.2 or later on all nodes' not ctl n4 join --token "$token" 192.168.77.1:2377
 finish

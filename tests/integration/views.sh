@@ -1,6 +1,6 @@
 #!/bin/bash
 # A node is cut off while services change. Soon after it reconnects, its DNS records and virtual addresses match the
-# managers' state. If it was marked as down, it gets new tasks.
+# managers' state. If the node was marked as down in the meantime, it gets new tasks.
 # CUTS lists how long the node is cut off in each round, in seconds (for example, CUTS="5 60").
 set -uo pipefail
 LAB=${LAB:-views}
@@ -36,31 +36,32 @@ task_addresses() { # prints the addresses of the running tasks, according to the
 	done | sort
 }
 dns_is_current() { [ -n "$(task_addresses)" ] && [ "$(resolved_addresses n3 tasks.web)" = "$(task_addresses)" ]; }
-vip_reaches_all() { # succeeds if every request is answered, and every task answers at least one
-	local vip hosts
+# Succeeds if every request to the virtual address (VIP) is answered, and every task answers at least one request.
+vip_reaches_all_tasks() {
+	local vip responders
 	vip=$(resolved_addresses n3 web)
-	hosts=$(for _ in {1..10}; do in_client n3 curl -sf -m 2 "http://$vip/" || echo none; done | sort -u)
-	[ "$(wc -l <<<"$hosts")" = "$(task_addresses | wc -l)" ] && ! grep -q none <<<"$hosts"
+	responders=$(for _ in {1..10}; do in_client n3 curl -sf -m 2 "http://$vip/" || echo none; done | sort -u)
+	[ "$(wc -l <<<"$responders")" = "$(task_addresses | wc -l)" ] && ! grep -q none <<<"$responders"
 }
 client_exists() { [ -n "$(netns n3 t_client)" ]; }
 
 start 3 1
 check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
 check "n3 resolves the tasks that the managers list" within 5 dns_is_current
-for cut_s in ${CUTS:-2 5 20}; do
+for cut_seconds in ${CUTS:-2 5 20}; do
 	"$lab" cut n3
-	heal_at=$((SECONDS + cut_s))
+	heal_at=$((SECONDS + cut_seconds))
 	for replicas in 1 5 2 4; do
 		ctl n1 service scale -d t_web=$replicas >/dev/null || bad "the service could not be scaled to $replicas"
 	done
 	ctl n1 service update --force t_web >/dev/null || bad "the tasks could not be replaced"
-	update_s=$((SECONDS - heal_at + cut_s))
+	update_seconds=$((SECONDS - heal_at + cut_seconds))
 	while [ $SECONDS -lt $heal_at ]; do sleep 0.2; done
 	"$lab" heal
 	check "n3 is back" within 10 node_is n3 ready
-	echo "   the update took $update_s s during the partition"
-	check "cut off for $cut_s s: n3 has a client task" within 15 client_exists
-	check "cut off for $cut_s s: n3's DNS records are current within 5 s" within 5 dns_is_current
-	check "cut off for $cut_s s: virtual addresses reach every task" within 5 vip_reaches_all
+	echo "   the update took $update_seconds s during the partition"
+	check "cut off for $cut_seconds s: n3 has a client task" within 15 client_exists
+	check "cut off for $cut_seconds s: n3's DNS records are current within 5 s" within 5 dns_is_current
+	check "cut off for $cut_seconds s: the virtual address reaches every task" within 5 vip_reaches_all_tasks
 done
 finish

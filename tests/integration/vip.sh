@@ -1,11 +1,11 @@
 #!/bin/bash
-# Tests virtual addresses: names, load balancing and refused connections. No request may be lost while tasks are
-# being replaced.
+# Tests the virtual addresses (VIPs) of services: name resolution, load balancing and refused connections. No request
+# may be lost while tasks are being replaced.
 set -uo pipefail
 LAB=${LAB:-vip}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-inside() { # NODE SERVICE COMMAND...: runs the command in the network namespace of the service's task on NODE
+in_task_netns() { # NODE SERVICE COMMAND...: runs the command in the network namespace of the service's task on NODE
 	local node=$1 ns
 	ns=$(netns "$1" "$2")
 	shift 2
@@ -13,7 +13,7 @@ inside() { # NODE SERVICE COMMAND...: runs the command in the network namespace 
 }
 # resolve NAME: prints the addresses that the client on n1 gets for the name
 resolve() {
-	inside n1 v_client python3 - "$1" <<'PY'
+	in_task_netns n1 v_client python3 - "$1" <<'PY'
 import socket, struct, sys
 name = sys.argv[1]
 header = struct.pack(">6H", 7, 0x100, 1, 0, 0, 0)  # ID 7, recursion desired, one question
@@ -33,7 +33,7 @@ for _ in range(n_records):
     offset += 12 + size
 PY
 }
-export -f ctl on netns inside resolve within
+export -f ctl on netns in_task_netns resolve within
 export lab here LAB work run
 
 deploy_version() { # VERSION UPDATE_ORDER REPLICAS
@@ -47,7 +47,7 @@ services:
     networks: { net: { aliases: [ shopfront ] } }
     ports: [ "8080:80" ]
     deploy: { replicas: $3, update_config: { order: $2, parallelism: 1, monitor: 0s } }
-  rr:
+  dnsrr:
     image: busybox
     command: sleep 100000
     networks: [net]
@@ -57,7 +57,7 @@ services:
     command: sleep 100000
     networks: [net]
     deploy: { replicas: 2, placement: { max_replicas_per_node: 1, constraints: [ "node.hostname != n1" ] } }
-  none:
+  taskless:
     image: busybox
     command: sleep 100000
     networks: [net]
@@ -82,28 +82,29 @@ vip=$(resolve web)
 check "a service's name resolves to one address" test "$(echo "$vip" | wc -l)" = 1
 check "its full name and its alias resolve to the same address" bash -c "[ \"\$(resolve v_web)\" = $vip ] && [ \"\$(resolve shopfront)\" = $vip ]"
 check "tasks.web resolves to every task" test "$(resolve tasks.web | sort -u | wc -l)" = 3
-check "a dnsrr service's name resolves to every task" test "$(resolve rr | sort -u | wc -l)" = 2
+check "a dnsrr service's name resolves to every task" test "$(resolve dnsrr | sort -u | wc -l)" = 2
 
 echo "== load balancing"
 requests_per_task() { # sends nine requests, and prints how many each task has answered
-	for i in $(seq 9); do inside n1 v_client curl -s -m 3 "http://$vip/"; done |
+	for i in $(seq 9); do in_task_netns n1 v_client curl -s -m 3 "http://$vip/"; done |
 		sort | uniq -c | awk '{ printf "%s ", $1 }'
 }
 check "requests are spread evenly (got $(requests_per_task))" test "$(requests_per_task)" = "3 3 3 "
-check "a task reaches itself through the virtual address" bash -c "[ \"\$(for i in 1 2 3 4 5 6; do inside \$(ctl n1 service ps v_web --filter desired-state=running --format '{{.Node}}' | head -n 1) v_web curl -s -m 3 http://$vip/; done | sort -u | wc -l)\" = 3 ]"
-# Idle connections to a virtual address keep the kernel's default timeout of five days.
-idle_timeout() { inside n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_established; }
-closed_timeout() { inside n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_time_wait; }
+check "a task reaches itself through the virtual address" bash -c "[ \"\$(for i in 1 2 3 4 5 6; do in_task_netns \$(ctl n1 service ps v_web --filter desired-state=running --format '{{.Node}}' | head -n 1) v_web curl -s -m 3 http://$vip/; done | sort -u | wc -l)\" = 3 ]"
+# Both timeouts are in seconds. Idle connections to a virtual address keep the kernel's default of five days.
+idle_timeout() { in_task_netns n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_established; }
+closed_timeout() { in_task_netns n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_time_wait; }
 check "conntrack forgets a closed connection after a second" is 1 closed_timeout
 check "conntrack keeps an idle connection for days (got $(idle_timeout) s)" test "$(idle_timeout)" -ge 432000
-taskless_vip=$(resolve none)
+taskless_vip=$(resolve taskless)
 check "TCP to a service without tasks is refused at once" \
-	bash -c "inside n1 v_client python3 $here/echo.py ask tcp $taskless_vip 80 | grep -q Refused"
+	bash -c "in_task_netns n1 v_client python3 $here/echo.py ask tcp $taskless_vip 80 | grep -q Refused"
 check "UDP to a service without tasks is refused at once" \
-	bash -c "inside n1 v_client python3 $here/echo.py ask udp $taskless_vip 80 | grep -qE 'Refused|Permission'"
+	bash -c "in_task_netns n1 v_client python3 $here/echo.py ask udp $taskless_vip 80 |
+		grep -qE 'Refused|Permission'"
 
 echo "== no request is lost"
-start_load() { # NAME HOST PORT WRAPPER...: runs load.py under the wrapper command until stop_load
+start_load() { # NAME HOST PORT WRAPPER...: runs load.py under the wrapper command until stop_load is called
 	touch "$work/load.$1"
 	# At more than 50 requests a second, httpd's backlog of 9 connections would overflow on a busy machine.
 	"${@:4}" python3 "$here/load.py" 50 300 "$2" "$3" "$work/load.$1" >"$work/load.$1.out" 2>&1 &
@@ -133,10 +134,10 @@ sed -n '2,$p' "$work/load.port.out" | sed 's/^/     /'
 echo "== a task is not stopped until it has accepted its queued connections"
 # queue.py PID TIMEOUT_MS runs in the task's network namespace. It connects to its own listening socket, waits for a
 # line of input, and accepts the connection shortly afterwards. Before and after accepting, it reports whether the
-# task's process is alive.
+# task's process, PID, is alive. The second report waits up to TIMEOUT_MS for that process to exit.
 cat >"$work/queue.py" <<'PY'
 import os, socket, sys, time
-def alive():
+def task_is_alive():
     try:
         return open("/proc/%s/stat" % sys.argv[1]).read().rsplit(")", 1)[1].split()[0] != "Z"
     except OSError:
@@ -147,36 +148,38 @@ s = socket.socket()
 s.bind(("127.0.0.1", 7777))
 s.listen(5)
 c = socket.create_connection(("127.0.0.1", 7777))
-began = time.monotonic()
-report("waiting")
+connected_at = time.monotonic()
+report("queued")
 sys.stdin.readline()
 time.sleep(0.4)  # the task must not be stopped during this time
 # The agent delays the stop by at most one second. On a busy machine, that second may already be over.
-report("waited" if alive() or time.monotonic() - began >= 1 else "stopped early")
+report("not stopped early" if task_is_alive() or time.monotonic() - connected_at >= 1 else "stopped early")
 s.accept()
 deadline = time.monotonic() + int(sys.argv[2]) / 1000
-while alive() and time.monotonic() < deadline:
+while task_is_alive() and time.monotonic() < deadline:
     time.sleep(0.01)
-report("alive" if alive() else "dead")
+report("alive" if task_is_alive() else "dead")
 PY
-check "a task is created" ctl n1 service create -q --name late --constraint node.hostname==n1 --network v_net busybox sh -c 'trap "exit 0" TERM; sleep 100000 & wait'
-late_pid=$(containers n1 | grep -F "$(ctl n1 service ps late -q --no-trunc | head -n 1)" | awk '{ print $2 }')
-coproc QUEUE { inside n1 late python3 "$work/queue.py" "$late_pid" "$(scaled 500)"; }
-exec {queue_in}>&"${QUEUE[1]}" {queue_out}<&"${QUEUE[0]}" # bash closes its own copies when the process ends
+check "a task is created" ctl n1 service create -q --name listener --constraint node.hostname==n1 --network v_net \
+	busybox sh -c 'trap "exit 0" TERM; sleep 100000 & wait'
+task_pid=$(containers n1 | grep -F "$(ctl n1 service ps listener -q --no-trunc | head -n 1)" | awk '{ print $2 }')
+coproc QUEUE { in_task_netns n1 listener python3 "$work/queue.py" "$task_pid" "$(scaled 500)"; }
+# Duplicate the coprocess's descriptors, because bash closes the originals when the coprocess ends.
+exec {queue_in}>&"${QUEUE[1]}" {queue_out}<&"${QUEUE[0]}"
 next_report() { read -r -t 60 line <&"$queue_out" && echo "$line"; }
-check "a connection waits in the task's accept queue" is waiting next_report
-ctl n1 service scale -d late=0 >/dev/null
+check "a connection waits in the task's accept queue" is queued next_report
+ctl n1 service scale -d listener=0 >/dev/null
 echo >&"$queue_in"
-check "the task is not stopped before it accepts the connection" is waited next_report
+check "the task is not stopped before it accepts the connection" is "not stopped early" next_report
 check "the task is stopped promptly afterwards" is dead next_report
-ctl n1 service rm late >/dev/null
+ctl n1 service rm listener >/dev/null
 
-echo "== when the task that a UDP client talks to is removed, the client switches to the remaining task"
-echo_tasks_run() {
+echo "== a UDP sender switches to the remaining task when its current task is removed"
+echo_tasks_are_running() {
 	[ "$(ctl n1 service ps v_echo --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' |
 		grep -c Running)" = 2 ]
 }
-within 20 echo_tasks_run
+within 20 echo_tasks_are_running
 for n in n2 n3; do
 	ns=$(netns $n v_echo)
 	on $n nsenter --net="$ns" python3 "$here/echo.py" serve $n 9000 >/dev/null 2>&1 &
@@ -184,7 +187,7 @@ for n in n2 n3; do
 	within 10 says ':9000' on $n nsenter --net="$ns" ss -Hlnu
 done
 echo_vip=$(resolve echo)
-# For each line of input, a sender sends a datagram from the same socket, and prints the node that answered.
+# For each line of input, a sender sends a datagram and prints the node that answered. It always uses the same socket.
 run_sender() { on n1 nsenter --net="$client_ns" python3 "$here/echo.py" hold udp "$echo_vip" 9000; }
 coproc FIRST { run_sender; }
 first_in=${FIRST[1]} first_out=${FIRST[0]}
@@ -192,10 +195,10 @@ mkfifo "$work/in" "$work/out2"
 run_sender <"$work/in" >"$work/out2" &
 background_pids+=($!)
 exec 8>"$work/in" 9<"$work/out2"
-query_first() { echo >&"$first_in" && read -r -t "$(scaled 5)" line <&"$first_out" && echo "${line%% *}"; }
-query_second() { echo >&8 && read -r -t "$(scaled 5)" line <&9 && echo "${line%% *}"; }
+query_first_sender() { echo >&"$first_in" && read -r -t "$(scaled 5)" line <&"$first_out" && echo "${line%% *}"; }
+query_second_sender() { echo >&8 && read -r -t "$(scaled 5)" line <&9 && echo "${line%% *}"; }
 for i in 1 2 3 4 5 6; do
-	first_node=$(query_first) second_node=$(query_second)
+	first_node=$(query_first_sender) second_node=$(query_second_sender)
 	[ "$first_node" = "$second_node" ] || break
 	# Other clients also advance the round robin, so both senders may get the same task. Try a new sender.
 	exec 8>&- 9<&-
@@ -207,7 +210,7 @@ check "two senders reach different tasks (got $first_node $second_node)" \
 	test "$(printf '%s\n' "$first_node" "$second_node" | sort | tr '\n' ' ')" = "n2 n3 "
 ctl n1 service scale v_echo=1 >/dev/null
 survivor=$(ctl n1 service ps v_echo --filter desired-state=running --format '{{.Node}}')
-both_reach_survivor() { [ "$(query_first) $(query_second)" = "$survivor $survivor" ]; }
-check "both reach the remaining task within 3 s" within 3 both_reach_survivor
+both_reach_survivor() { [ "$(query_first_sender) $(query_second_sender)" = "$survivor $survivor" ]; }
+check "both senders reach the remaining task within 3 s" within 3 both_reach_survivor
 
 finish

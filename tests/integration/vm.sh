@@ -1,15 +1,15 @@
 #!/bin/bash
-# Tests kernel features that this host may lack. It runs vm/checks.sh in an emulated machine (qemu) that has
+# Tests kernel features that this host may lack. The checks, in vm/checks.sh, run in a QEMU virtual machine that has
 # Debian's cloud kernel and this host's files. The kernel is downloaded once, to build/lab-vm.
 set -uo pipefail
 LAB=${LAB:-vm}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 "$top/deploy/install-deps" build run lab vm || { echo "skipped: the required packages can't be installed"; exit 77; }
-vm=$top/build/lab-vm
+cache_dir=$top/build/lab-vm
 virtiofsd=/usr/lib/qemu/virtiofsd
 PATH=$PATH:/usr/sbin:/sbin
 
-# Downloads the kernel that the metapackage depends on. Only a failed download causes the test to be skipped.
+# Downloads the kernel package that linux-image-cloud-amd64 depends on. If this fails, the test is skipped.
 download_kernel() {
 	local package
 	flock "$top/deploy/packages.list" apt-get -qq update || return 1
@@ -17,10 +17,10 @@ download_kernel() {
 	[ -n "$package" ] && (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download "$package")
 }
 unpack_kernel() {
-	rm -rf "$vm/kernel" && mkdir -p "$vm/kernel" &&
-		dpkg -x "$work"/linux-image-*.deb "$vm/kernel" &&
-		depmod -b "$vm/kernel" "$(ls "$vm/kernel/lib/modules")" &&
-		touch "$vm/kernel/.done"
+	rm -rf "$cache_dir/kernel" && mkdir -p "$cache_dir/kernel" &&
+		dpkg -x "$work"/linux-image-*.deb "$cache_dir/kernel" &&
+		depmod -b "$cache_dir/kernel" "$(ls "$cache_dir/kernel/lib/modules")" &&
+		touch "$cache_dir/kernel/.done"
 }
 # The initrd holds the modules needed to mount the host's files.
 make_initrd() {
@@ -30,7 +30,8 @@ make_initrd() {
 	cp "$here/vm/init" "$root/"
 	echo "$top" >"$root/top"
 	for module in virtio_pci virtiofs overlay; do
-		modprobe -d "$vm/kernel" -S "$(ls "$vm/kernel/lib/modules")" --show-depends $module | awk '$1 == "insmod" { print $2 }'
+		modprobe -d "$cache_dir/kernel" -S "$(ls "$cache_dir/kernel/lib/modules")" --show-depends $module |
+			awk '$1 == "insmod" { print $2 }'
 	done | awk '!seen[$0]++' | while read -r file; do
 		cp "$file" "$root/modules/"
 		echo "${file##*/}" >>"$root/modules/order"
@@ -49,9 +50,9 @@ watch_console() {
 	touch "$work/frozen"
 	kill -9 "$(cat "$work/qemu.pid")"
 }
-# The machine has one processor, because it sometimes froze with two. maxcpus=2 is needed nevertheless: without it, QEMU
-# omits the memory barriers that virtiofsd relies on. The kernel passes unknown parameters, here SWARM_BIN, to init as
-# environment variables.
+# The machine has one processor, because it sometimes froze with two. It still needs maxcpus=2: otherwise, QEMU omits
+# the memory barriers that virtiofsd relies on. SWARM_BIN is not a kernel parameter, so the kernel passes it to init as
+# an environment variable.
 run_machine() {
 	local socket=$work/files.${#background_pids[@]}
 	$virtiofsd --socket-path="$socket" -o source=/ -o sandbox=chroot -o cache=always >"$work/virtiofsd.log" 2>&1 &
@@ -60,23 +61,23 @@ run_machine() {
 	timeout 1500 qemu-system-x86_64 -accel tcg,thread=multi -smp 1,maxcpus=2 -m 3072 -nic none -nographic -no-reboot \
 		-object memory-backend-memfd,id=memory,size=3072M,share=on -numa node,memdev=memory \
 		-chardev socket,id=files,path="$socket" -device vhost-user-fs-pci,chardev=files,tag=host \
-		-kernel "$vm"/kernel/boot/vmlinuz-* -initrd "$work/initrd.cpio" -pidfile "$work/qemu.pid" \
+		-kernel "$cache_dir"/kernel/boot/vmlinuz-* -initrd "$work/initrd.cpio" -pidfile "$work/qemu.pid" \
 		-append "console=ttyS0 quiet panic=-1 SWARM_BIN=$SWARM_BIN" </dev/null 2>&1 | watch_console | tee "$work/console" |
 		grep -E --line-buffered '^(ok|FAIL|==|     |---|\{)'
 }
 
-if [ ! -e "$vm/kernel/.done" ]; then
+if [ ! -e "$cache_dir/kernel/.done" ]; then
 	download_kernel || { echo "skipped: the kernel can't be downloaded"; exit 77; }
 	check "the kernel is unpacked" unpack_kernel
 fi
 check "virtiofsd is installed" test -x $virtiofsd
 make_initrd
 SWARM_BIN=${SWARM_BIN:-$top/build/release/bin}
-start 1 1 # only to fill the lab's registry, whose files the machine reuses
+start 1 1 # The lab is started only to fill its registry with images, which the machine reuses.
 "$lab" down
 run_machine
 if [ -e "$work/frozen" ] && ! grep -q '^FAIL' "$work/console"; then
-	echo "== the emulator froze before any check failed; booting it again"
+	echo "== the machine froze before any check failed; booting it again"
 	run_machine
 fi
 check "the checks in the virtual machine passed" grep -qx "exit 0" "$work/console"

@@ -20,13 +20,13 @@ write_file() { # SERVICE FILE WORD
 	nsenter -t "${proc_dir#/proc/}" -m -- busybox sh -c "echo $3 >$2"
 }
 data_dir() { echo "/var/lib/swarm-lab/$LAB/$1/volumes/$2/_data"; } # NODE VOLUME
-is_rejected() { # SERVICE PATTERN: succeeds if a task was rejected with a matching error
+task_is_rejected() { # SERVICE PATTERN: succeeds if a task was rejected with a matching error
 	says "^rejected .*$2" ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'
 }
 
 start 2 1
 mkdir -p "$work/srv/sub"
-echo theirs >"$work/srv/file"
+echo from-host >"$work/srv/file"
 echo deep >"$work/srv/sub/file"
 
 echo "== kinds of volumes"
@@ -39,11 +39,11 @@ services:
     init: true
     volumes:
       - { type: volume, source: plain, target: /etc }
-      - { type: volume, source: bare, target: /var, volume: { nocopy: true } }
+      - { type: volume, source: empty, target: /var, volume: { nocopy: true } }
       - { type: volume, source: mem, target: /mem }
-      - { type: volume, source: bound, target: /bound }
-      - { type: volume, source: bound, target: /deep, volume: { subpath: sub } }
-      - { type: volume, source: fixed, target: /fixed }
+      - { type: volume, source: hostdir, target: /hostdir }
+      - { type: volume, source: hostdir, target: /deep, volume: { subpath: sub } }
+      - { type: volume, source: readonly, target: /readonly }
       - { type: volume, source: slot, target: /slot }
     deploy: *on-n2
   second:
@@ -54,41 +54,41 @@ services:
     deploy: *on-n2
 volumes:
   plain: { labels: { keep: "yes" } }
-  bare: {}
+  empty: {}
   mem: { driver: local, driver_opts: { type: tmpfs, device: tmpfs, o: "size=1m,mode=750" } }
-  bound: { driver_opts: { type: none, o: bind, device: $work/srv } }
-  fixed: { driver_opts: { o: "bind,ro", device: $work/srv } }
+  hostdir: { driver_opts: { type: none, o: bind, device: $work/srv } }
+  readonly: { driver_opts: { o: "bind,ro", device: $work/srv } }
   slot: { name: '{{.Service.Name}}-{{.Task.Slot}}' }
 YML
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
 check "an empty volume is filled from the image" says root read_file s_web /etc/passwd
 check "the files are on the node" test -e "$(data_dir n2 s_plain)/passwd"
-check "a nocopy volume stays empty" is "" ls -A "$(data_dir n2 s_bare)"
+check "a nocopy volume stays empty" is "" ls -A "$(data_dir n2 s_empty)"
 check "a tmpfs has the requested size and mode" says '^tmpfs .*size=1024k,mode=750' mount_info s_web /mem
 check "a file is written to the tmpfs" write_file s_web /mem/f shared
 check "the file is visible to the other service" is shared read_file s_second /mem/f
-check "a bind mount shows the host's files" is theirs read_file s_web /bound/file
+check "a bind mount shows the host's files" is from-host read_file s_web /hostdir/file
 check "a subfolder can be mounted" is deep read_file s_web /deep/file
-check "the bind mount is writable" write_file s_web /bound/new ours
-check "the file appears on the host" is ours cat "$work/srv/new"
-check "a read-only bind mount shows the host's files" is theirs read_file s_web /fixed/file
-check "the read-only mount refuses writes" not write_file s_web /fixed/new x
+check "the bind mount is writable" write_file s_web /hostdir/new from-task
+check "the file appears on the host" is from-task cat "$work/srv/new"
+check "a read-only bind mount shows the host's files" is from-host read_file s_web /readonly/file
+check "the read-only mount refuses writes" not write_file s_web /readonly/new x
 check "a template in the name is expanded" test -d "$(data_dir n2 s_web-1)"
 check "volume inspect shows the label" says keep ctl n1 volume inspect s_plain
 
 echo "== a subpath that is a symbolic link to /"
-create_link() {
+create_link_to_root() {
 	local proc_dir
 	proc_dir=$(dirname "$(task_root s_web)")
 	nsenter -t "${proc_dir#/proc/}" -m -- busybox ln -s / /mem/out
 }
-check "a task that uses the volume creates the link" create_link
-ctl n1 service create -q -d --name thief --constraint node.hostname==n2 --mount type=volume,source=s_mem,target=/x,volume-subpath=out \
+check "a task that uses the volume creates the link" create_link_to_root
+ctl n1 service create -q -d --name attacker --constraint node.hostname==n2 --mount type=volume,source=s_mem,target=/x,volume-subpath=out \
 	busybox sleep 100000 >/dev/null
-check "a task mounts the link as a subpath" within 10 runs n1 thief 1
-check "the task sees the volume" is shared read_file thief /x/f
-check "the task does not see the host" not read_file thief /x/etc/passwd
-ctl n1 service rm thief >/dev/null
+check "a task mounts the link as a subpath" within 10 runs n1 attacker 1
+check "the task sees the volume" is shared read_file attacker /x/f
+check "the task does not see the host" not read_file attacker /x/etc/passwd
+ctl n1 service rm attacker >/dev/null
 
 echo "== volume lifetime"
 check "a task writes data" write_file s_web /etc/mine kept
@@ -96,8 +96,9 @@ check "a task writes data" write_file s_web /etc/mine kept
 check "the agent restarts" "$lab" start n2
 check "a tmpfs is not mounted twice" is 1 sh -c \
 	"grep -c ' $(data_dir n2 s_mem) ' /proc/$(cat "$run/n2/agent.pid" 2>/dev/null || echo self)/mountinfo"
-check "volume ls shows the nodes and tasks that use a volume" within 10 is 's_bound n2 s_web.1' \
-	ctl n1 volume ls --filter name=s_bound --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
+check "volume ls shows the nodes and tasks that use a volume" within 10 is 's_hostdir n2 s_web.1' \
+	ctl n1 volume ls --filter name=s_hostdir --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
+# The managers have no record of the volume s_web-1, because its name comes from a template.
 check "volume ls shows a volume that the managers have no record of" \
 	is 's_web-1 n2 s_web.1' ctl n1 volume ls --filter name=s_web-1 --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
 check "no volume is listed as unused" is "" ctl n1 volume ls --filter dangling=true -q
@@ -107,43 +108,56 @@ check "volume rm refuses a volume that is in use" \
 	says 'volume s_plain is used by task s_web.1 on node n2' ctl n1 volume rm s_plain
 check "the stack is removed" ctl n1 stack rm s
 check "the volume's data is kept" is kept cat "$(data_dir n2 s_plain)/mine"
-check "the bind mount's data is kept" is ours cat "$work/srv/new"
+check "the bind mount's data is kept" is from-task cat "$work/srv/new"
 check "the stack is deployed again" ctl n1 stack deploy -c "$work/stack.yml" s
 check "the new task sees the old data" is kept read_file s_web /etc/mine
 check "the tmpfs starts empty" not read_file s_web /mem/f
 
 echo "== a volume made with volume create"
-check "a volume is created with options" is declared ctl n1 volume create --driver local \
-	-o type=none -o o=bind --opt "device=$work/srv" --label keep=too declared
+check "a volume is created with options" is precreated ctl n1 volume create --driver local \
+	-o type=none -o o=bind --opt "device=$work/srv" --label keep=too precreated
 check "a service mounts it by name alone" ctl n1 service create -q --name consumer --constraint node.hostname==n2 \
-	--mount type=volume,source=declared,target=/d busybox sleep 100000
+	--mount type=volume,source=precreated,target=/d busybox sleep 100000
 check "the service sees its files" is deep read_file consumer /d/sub/file
 check "another driver is refused" says 'has the driver "rexray": only local' ctl n1 volume create -d rexray other
 check "the service is removed" ctl n1 service rm consumer
-check "then the volume can be removed" within 20 is declared ctl n1 volume rm declared
+check "the volume can now be removed" within 20 is precreated ctl n1 volume rm precreated
 
 echo "== invalid mounts"
 create_with_mount() { ctl n1 service create -d --name "$1" --restart-condition none --constraint node.hostname==n2 --mount "$2" busybox sleep 100000; }
-check "a service is created with a missing bind source" create_with_mount gone type=bind,source=/no/such/place,target=/x
-check "the error names the path" within 20 is_rejected gone 'bind mount source /no/such/place does not exist'
-check "a service is created with a missing device" create_with_mount device 'type=volume,source=d1,target=/x,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=/no/dev'
-check "the error names the device" within 20 is_rejected device 'volume d1: device /no/dev does not exist'
-check "a service is created with an invalid option" create_with_mount option 'type=volume,source=d2,target=/x,volume-opt=colour=red'
-check "the error names the option" within 20 is_rejected option 'driver option "colour=red": the local driver accepts'
-check "a service is created with an unknown file system" create_with_mount fs 'type=volume,source=d3,target=/x,volume-opt=type=nosuchfs,volume-opt=device=/dev/x'
-check "the error shows the attempted mount" within 20 is_rejected fs 'volume d3: mount /dev/x as type nosuchfs'
-check "a service is created with an NFS server given by name" create_with_mount nfs 'type=volume,source=d5,target=/x,volume-opt=type=nfs,volume-opt=device=:/data,"volume-opt=o=addr=localhost,nfsvers=4"'
+check "a service is created with a missing bind source" \
+	create_with_mount no_source type=bind,source=/no/such/place,target=/x
+check "the error names the path" \
+	within 20 task_is_rejected no_source 'bind mount source /no/such/place does not exist'
+check "a service is created with a missing device" \
+	create_with_mount no_device 'type=volume,source=d1,target=/x,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=/no/dev'
+check "the error names the device" \
+	within 20 task_is_rejected no_device 'volume d1: device /no/dev does not exist'
+check "a service is created with an invalid option" \
+	create_with_mount bad_option 'type=volume,source=d2,target=/x,volume-opt=colour=red'
+check "the error names the option" \
+	within 20 task_is_rejected bad_option 'driver option "colour=red": the local driver accepts'
+check "a service is created with an unknown file system" \
+	create_with_mount bad_fs 'type=volume,source=d3,target=/x,volume-opt=type=nosuchfs,volume-opt=device=/dev/x'
+check "the error shows the attempted mount" \
+	within 20 task_is_rejected bad_fs 'volume d3: mount /dev/x as type nosuchfs'
+check "a service is created with an NFS server given by name" \
+	create_with_mount nfs 'type=volume,source=d5,target=/x,volume-opt=type=nfs,volume-opt=device=:/data,"volume-opt=o=addr=localhost,nfsvers=4"'
 check "the mount fails if no server answers, and the error describes the mount" \
-	within 60 is_rejected nfs 'volume d5: mount :/data as type nfs'
-check "a service is created with a password in its mount options" create_with_mount cifs 'type=volume,source=d6,target=/x,volume-opt=type=cifs,volume-opt=device=//localhost/share,"volume-opt=o=username=u,password=hunter2"'
-check "that mount fails too" within 60 is_rejected cifs 'volume d6: mount //localhost/share as type cifs'
+	within 60 task_is_rejected nfs 'volume d5: mount :/data as type nfs'
+check "a service is created with a password in its mount options" \
+	create_with_mount cifs 'type=volume,source=d6,target=/x,volume-opt=type=cifs,volume-opt=device=//localhost/share,"volume-opt=o=username=u,password=hunter2"'
+check "the CIFS mount fails too" within 60 task_is_rejected cifs 'volume d6: mount //localhost/share as type cifs'
 check "the error does not reveal the password" not says hunter2 ctl n1 service ps cifs --no-trunc --format '{{.CurrentState}} {{.Error}}'
-check "a service is created with different options for an existing volume" create_with_mount other 'type=volume,source=s_bound,target=/x,volume-opt=type=tmpfs'
+check "a service is created with different options for an existing volume" \
+	create_with_mount conflicting 'type=volume,source=s_hostdir,target=/x,volume-opt=type=tmpfs'
 check "the conflicting options are reported" \
-	within 20 is_rejected other 'volume s_bound was created with other driver options'
-check "a service is created with a missing subpath" create_with_mount sub 'type=volume,source=s_plain,target=/x,volume-subpath=nope'
-check "the error names the subpath" within 20 is_rejected sub 'volume s_plain has no folder nope'
-check "an unknown driver is refused" says 'volume d4 has the driver "rexray": only local' create_with_mount driver type=volume,source=d4,target=/x,volume-driver=rexray
+	within 20 task_is_rejected conflicting 'volume s_hostdir was created with other driver options'
+check "a service is created with a missing subpath" \
+	create_with_mount no_subpath 'type=volume,source=s_plain,target=/x,volume-subpath=nope'
+check "the error names the subpath" \
+	within 20 task_is_rejected no_subpath 'volume s_plain has no folder nope'
+check "an unknown driver is refused" says 'volume d4 has the driver "rexray": only local' create_with_mount bad_driver type=volume,source=d4,target=/x,volume-driver=rexray
 cat >"$work/bad.yml" <<'YML'
 services: { web: { image: busybox, volumes: [ "nowhere:/x" ] } }
 YML
@@ -151,21 +165,21 @@ check "an undefined volume is refused" says 'undefined volume "nowhere"' ctl n1 
 check "the stack's tasks still run" runs n1 s_web 1
 
 echo "== removing volumes"
-ctl n1 service rm other device option fs gone sub nfs cifs >/dev/null
-check "the service is scaled to zero" ctl n1 service scale s_web=0
-check "no task uses the volume any more" within 20 is "" ctl n1 volume ls --filter name=s_plain --format '{{.UsedBy}}'
+ctl n1 service rm conflicting no_device bad_option bad_fs no_source no_subpath nfs cifs >/dev/null
+check "s_web is scaled to zero" ctl n1 service scale s_web=0
+check "no task uses s_plain any more" within 20 is "" ctl n1 volume ls --filter name=s_plain --format '{{.UsedBy}}'
 check "volume rm refuses a volume that a service refers to" \
 	says 'volume s_plain is in use by service s_web' ctl n1 volume rm s_plain
 check "the volume's data is kept" is kept cat "$(data_dir n2 s_plain)/mine"
 check "a service starts with an anonymous volume" ctl n1 service create --name nameless --constraint node.hostname==n2 --mount type=volume,target=/x busybox sleep 100000
-anon=$(ctl n1 volume ls --format '{{.Name}}' | grep '^anon-')
-check "volume prune keeps the volume while it is in use" is "" ctl n1 volume prune
+anonymous_volume=$(ctl n1 volume ls --format '{{.Name}}' | grep '^anon-')
+check "volume prune keeps the anonymous volume while it is in use" is "" ctl n1 volume prune
 check "its service is removed" ctl n1 service rm nameless
-check "the anonymous volume is removed with its service" within 20 not says "$anon" ctl n1 volume ls
+check "the anonymous volume is removed with its service" within 20 not says "$anonymous_volume" ctl n1 volume ls
 check "volume prune removes nothing else" is "" ctl n1 volume prune
 check "a named volume is kept" is kept cat "$(data_dir n2 s_plain)/mine"
 check "the stack is removed" ctl n1 stack rm s
-check "a bind volume can be removed right afterwards" is s_bound ctl n1 volume rm s_bound
+check "a bind volume can be removed right afterwards" is s_hostdir ctl n1 volume rm s_hostdir
 check "its source folder is kept" is deep cat "$work/srv/sub/file"
 check "a volume with data is removed" is s_plain ctl n1 volume rm s_plain
 check "its data is gone" not test -e "$(data_dir n2 s_plain)"

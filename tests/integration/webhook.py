@@ -1,6 +1,6 @@
 """Receives webhooks: webhook.py PORT FOLDER
 
-A POST to /NAME appends its JSON body to FOLDER/NAME. Until that file exists, the answer is 503.
+The JSON body of each POST to /NAME is appended to FOLDER/NAME. If that file does not exist, the response is a 503.
 """
 import http.server
 import pathlib
@@ -12,11 +12,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         body = self.rfile.read(int(self.headers["Content-Length"]))
         path = pathlib.Path(sys.argv[2] + self.path)
-        accept = path.exists() and self.headers["Content-Type"] == "application/json"
-        if accept:
+        is_accepted = path.exists() and self.headers["Content-Type"] == "application/json"
+        if is_accepted:
             with path.open("ab") as file:
                 file.write(body + b"\n")
-        self.send_response(204 if accept else 503)
+        self.send_response(204 if is_accepted else 503)
         self.end_headers()
 
 

@@ -1,14 +1,14 @@
 #!/bin/bash
-# Unmodified stack files from other projects either come up, or are refused with the expected error. A single stand-in
-# image replaces all their images: it has the programs and ports that their health checks need.
+# Unmodified stack files from other projects must either deploy or be refused with the expected error. A single
+# stand-in image replaces all their images. It has the programs and ports that their health checks need.
 set -uo pipefail
 LAB=${LAB:-wild}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 cases=$top/../shared/cases/compose/wild
 [ -d "$cases" ] || { echo "skipped: ../shared/cases is missing"; exit 77; }
 
-# Each row has a file's name, then "up" or the expected error. The list omits most stacks that need other files, or
-# that bind-mount folders from their author's host.
+# Each row has a file's name, then the expected error, or "up" if the stack should come up. The list omits most of the
+# stacks that need other files or that bind-mount folders from their author's host.
 expectations='dockerswarm.rocks__docs_traefik-host-v1                           up
 dockerswarm.rocks__docs_traefik-v1                                       up
 dockerswarm.rocks__docs_traefik-v3                                       up
@@ -34,8 +34,8 @@ export DOMAIN=example.org USERNAME=u HASHED_PASSWORD=h EMAIL=e@example.org CONSU
 
 # Prints the image names in all listed files, except names that contain variables.
 image_names() {
-	local f
-	while read -r f _; do grep -hE '^ +image:' "$cases/$f.yml"; done <<<"$expectations" |
+	local file
+	while read -r file _; do grep -hE '^ +image:' "$cases/$file.yml"; done <<<"$expectations" |
 		awk '{ print $2 }' | tr -d "\"'" | grep -v '\$' | sort -u
 }
 build_stand_in() {
@@ -53,7 +53,7 @@ trap "exit 0" TERM
 httpd -f -p 8080 -h /tmp/www &
 wait
 SH
-	printf '#!/bin/sh\nfor last; do :; done\nexec wget -q -O /dev/null "$last"\n' >"$work/standin/curl"
+	printf '#!/bin/sh\nfor last_arg; do :; done\nexec wget -q -O /dev/null "$last_arg"\n' >"$work/standin/curl"
 	# shellcheck disable=SC2046
 	ctl n1 image build -q $(image_names | sed 's/^/-t /') "$work/standin"
 }
@@ -61,18 +61,20 @@ SH
 start 2 1
 check "the stand-in image is built and tagged with every name" build_stand_in
 for n in proxy traefik-public swarmstack_net; do check "network $n is created" ctl n1 network create -d overlay --attachable $n; done
+# Some of the stacks have placement constraints that need these labels.
 check "the manager is labelled" ctl n1 node update --label-add traefik-public.traefik-public-certificates=true n1
 check "the worker is labelled" ctl n1 node update --label-add ssd=true n2
 
 i=0
-while read -r f expected; do
+while read -r file expected; do
 	i=$((i + 1))
 	if [ "$expected" = up ]; then
-		check "$f comes up" ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$cases/$f.yml" w$i </dev/null
+		check "$file comes up" ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$cases/$file.yml" w$i </dev/null
 		check "the stack is removed" ctl n1 stack rm w$i </dev/null
 	else
-		check "$f is refused" \
-			says "$expected" ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$cases/$f.yml" w$i </dev/null
+		check "$file is refused" \
+			says "$expected" ctl n1 stack deploy --timeout "$(scaled 60)s" \
+			-c "$cases/$file.yml" w$i </dev/null
 		check "nothing is created" says 'nothing found' ctl n1 stack services -q w$i </dev/null
 	fi
 done <<<"$expectations"

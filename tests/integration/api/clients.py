@@ -2,7 +2,7 @@
 """clients.py NAME [ARG...]: runs the function NAME, a client of the Docker API at $DOCKER_HOST.
 
 A function either tests docker-py itself, or imitates the program that it is named after. Debian does not package
-those programs, so the functions make the same calls and read the same fields instead.
+those programs, so each imitation makes the same calls and reads the same fields as the real program.
 """
 import io
 import ipaddress
@@ -25,7 +25,7 @@ def wait_until(condition):
 
 
 def visualizer():
-    """Prints the number of nodes and the number of running tasks that the visualizer would draw."""
+    """Prints how many nodes and how many running tasks Docker Swarm Visualizer would draw."""
     api = connect().api
     nodes, tasks, services = (api.get(f"{api.base_url}/{kind}").json() for kind in ("nodes", "tasks", "services"))
     hosts = {n["ID"]: (n["Description"]["Hostname"], n["Spec"]["Role"], n["Status"]["State"], n["Spec"]["Labels"],
@@ -38,7 +38,7 @@ def visualizer():
 
 
 def traefik():
-    """Prints the virtual address and the task addresses of each labelled service."""
+    """Prints the virtual address and the task addresses of each service that has Traefik enabled."""
     api = connect("1.24").api
     assert float(api.version()["ApiVersion"]) >= 1.29
     networks = {n["Id"]: n["Name"] for n in api.networks(filters={"scope": "swarm"})}
@@ -65,7 +65,7 @@ def portainer():
 
 
 def portainer_agent(hostname):
-    """Finds its own container and overlay network, and prints the name of its service."""
+    """Finds the container with this hostname, checks its overlay network, and prints the name of its service."""
     client = connect()
     container = client.containers.get(hostname)
     for endpoint in container.attrs["NetworkSettings"]["Networks"].values():
@@ -76,7 +76,7 @@ def portainer_agent(hostname):
         print(container.labels["com.docker.swarm.service.name"])
 
 
-def models():
+def high_level_classes():
     """Uses docker-py's high-level classes for services, nodes and the swarm."""
     client = connect()
     assert client.services.list()[0].tasks() and len(client.nodes.list()) == 4
@@ -94,7 +94,7 @@ def conflicting_updates(name):
 
 
 def update_from_stale_version(name):
-    """Updates a service from a stale version. This must succeed, because no client has changed the service since."""
+    """Updates a service from a stale version. This must succeed, since the newer versions came only from managers."""
     services = connect().services
     services.get(name).force_update()
     stale = services.get(name)
@@ -110,24 +110,25 @@ def create_large_services():
         api.create_service({"ContainerSpec": container}, name=f"heavy{i}", mode={"Replicated": {"Replicas": 0}})
 
 
-def cronjob():
-    """Watches the events, and triggers a labelled service twice, as swarm-cronjob does."""
+def swarm_cronjob():
+    """Watches events, and triggers two runs of a labelled service, as swarm-cronjob does."""
     client = connect()
     events = client.events(decode=True, filters={"type": "service"})
     client.services.create("busybox", "true", name="tick", labels={"cron.enable": "true", "cron.schedule": "* * * * *"},
                            mode=docker.types.ServiceMode("replicated", 0), restart_policy={"Condition": "none"})
     next(e for e in events if e["Actor"]["Attributes"]["name"] == "tick" and e["Action"] == "create")
-    for tick in 1, 2:
+    for n_runs in 1, 2:
         (s,) = client.api.services({"label": ["cron.enable", "cron.schedule"]})
         s["Spec"]["Mode"]["Replicated"]["Replicas"] = 1
         s["Spec"]["TaskTemplate"]["ForceUpdate"] = version = s["Version"]["Index"]
         client.api.post(f"{client.api.base_url}/services/tick/update?version={version}", json=s["Spec"]).raise_for_status()
-        wait_until(lambda: [t["Status"]["State"] for t in client.api.tasks({"service": "tick"})] == ["complete"] * tick)
+        wait_until(lambda: [t["Status"]["State"] for t in client.api.tasks({"service": "tick"})]
+                   == ["complete"] * n_runs)
     next(e for e in events if e["Actor"]["Attributes"].get("replicas.new") == "1")
     client.api.remove_service("tick")
 
 
-def build(folder):
+def build_image(folder):
     """Builds an image from a compressed context, and prints its ID."""
     print(connect().images.build(path=folder, gzip=True)[0].id)
 
@@ -147,7 +148,7 @@ def ctop(name):
 
 
 def testcontainers():
-    """Copies files into a container that has not started."""
+    """Copies files into a container that has not started, as Testcontainers does."""
     client = connect()
     assert "bridge" in [n.name for n in client.networks.list()]
     c = client.containers.create("busybox", "cat /a/one /two")

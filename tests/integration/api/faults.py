@@ -6,7 +6,7 @@ import socket
 import sys
 
 
-def send(text):
+def connect_and_send(text):
     """Sends the text on a new connection, and returns the socket."""
     s = socket.socket(socket.AF_UNIX)
     s.connect(os.environ["DOCKER_HOST"].removeprefix("unix://"))
@@ -24,30 +24,31 @@ def error_status(s):
 
 def bad_requests():
     """Sends truncated, malformed and oversized requests."""
-    create = '{"Name":"half","TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}'
+    service_json = '{"Name":"half","TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}'
     for text in ("POST /services/cre", "\x16\x03\x01 nonsense\r\n\r\n",
-                 f"POST /services/create HTTP/1.1\r\nHost: d\r\nContent-Length: 999\r\n\r\n{create}",
+                 f"POST /services/create HTTP/1.1\r\nHost: d\r\nContent-Length: 999\r\n\r\n{service_json}",
                  "POST /build HTTP/1.1\r\nHost: d\r\nTransfer-Encoding: chunked\r\n\r\n400\r\nabc",
                  "POST /images/load HTTP/1.1\r\nHost: d\r\nContent-Length: 999\r\n\r\nabc"):
-        s = send(text)
+        s = connect_and_send(text)
         s.shutdown(socket.SHUT_WR)
         assert error_status(s) == 400, text
-        send(text).close()
-    assert error_status(send("POST /services/create HTTP/1.1\r\nHost: d\r\nContent-Length: 9999999\r\n\r\n")) == 413
+        connect_and_send(text).close()
+    assert error_status(
+        connect_and_send("POST /services/create HTTP/1.1\r\nHost: d\r\nContent-Length: 9999999\r\n\r\n")) == 413
 
 
 def too_many_connections(limit):
     """Opens as many connections as the server allows, and expects the next one to be refused."""
-    connections = [send("GET /events HTTP/1.1\r\nHost: d\r\n\r\n") for _ in range(int(limit))]
+    connections = [connect_and_send("GET /events HTTP/1.1\r\nHost: d\r\n\r\n") for _ in range(int(limit))]
     assert all(s.recv(12) == b"HTTP/1.1 200" for s in connections)
-    assert error_status(send("GET /_ping HTTP/1.1\r\nHost: d\r\n\r\n")) == 503
+    assert error_status(connect_and_send("GET /_ping HTTP/1.1\r\nHost: d\r\n\r\n")) == 503
 
 
-def unread_listings(path):
+def leave_lists_unread(path):
     """Requests a large list on one connection after another, until the server refuses. Reads none of the lists."""
     connections = []
     for _ in range(100):
-        connections.append(send(f"GET {path} HTTP/1.0\r\n\r\n"))
+        connections.append(connect_and_send(f"GET {path} HTTP/1.0\r\n\r\n"))
         if connections[-1].recv(12, socket.MSG_PEEK) != b"HTTP/1.1 200":
             break
     else:
@@ -55,13 +56,13 @@ def unread_listings(path):
     assert error_status(connections[-1]) == 503
 
 
-def run_with_sockets(path, *command):
+def run_with_sockets(path_prefix, *command):
     """Runs a command with two Unix sockets as descriptors 3 and 4, the way the agent starts swarm-dockerd."""
     sockets = [socket.socket(socket.AF_UNIX) for _ in range(2)]
     # Copy the sockets to high descriptors first, because they may already occupy 3 or 4.
     copies = [os.dup2(s.fileno(), 100 + i) for i, s in enumerate(sockets)]
     for i, s in enumerate(sockets):
-        s.bind(f"{path}{i}")
+        s.bind(f"{path_prefix}{i}")
     for i, fd in enumerate(copies):
         os.dup2(fd, 3 + i)
     os.execv(command[0], command)

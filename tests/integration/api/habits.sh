@@ -9,25 +9,29 @@ LAB=${LAB:-apib}
 # ---- helpers for the lines of habits.txt ----
 
 node=n1
-reg=192.168.77.250:5001
+registry=192.168.77.250:5001
 # Runs the tool under test, $tool, on $node.
 docker() { if [ "$tool" = docker ]; then at $node d "$@"; else ctl $node "$@"; fi; }
 on_spare_node() { node=n5 "$@"; } # n5 is not part of the cluster
 quiet() { "$@" >"$work/quiet" 2>&1 || { cat "$work/quiet"; return 1; }; }
-# Each tool changes a service of its own, which is named $tool. The next two functions apply a jq filter to it.
+# Each tool changes its own service, which is named $tool. The next two functions apply a jq filter to that service.
 service_field() { api "/services/$tool" | jq -cS "$1"; }
 container_field() { service_field ".Spec.TaskTemplate.ContainerSpec$1"; }
-create() { quiet docker service create -q --update-monitor 10ms --rollback-monitor 10ms --stop-signal KILL "$@"; }
-update() { quiet docker service update -q "$@" "$tool"; }
-changes() { # PROBE COMMAND...: prints "changed" if the command changes the output of the shell command PROBE
+create_service() {
+	quiet docker service create -q --update-monitor 10ms --rollback-monitor 10ms --stop-signal KILL "$@"
+}
+update_service() { quiet docker service update -q "$@" "$tool"; }
+# detect_change PROBE COMMAND...: prints "changed" if running COMMAND changes the output of the shell command PROBE.
+detect_change() {
 	local before
 	before=$(eval "$1") && quiet "${@:2}" && [ "$(eval "$1")" != "$before" ] && echo changed
 }
 push_new_image() {
-	printf 'FROM busybox\nLABEL v=%s\n' "$(date +%s%N)" | quiet d build -t $reg/app - &&
-		quiet d push $reg/app && quiet d rmi $reg/app
+	printf 'FROM busybox\nLABEL v=%s\n' "$(date +%s%N)" | quiet d build -t $registry/app - &&
+		quiet d push $registry/app && quiet d rmi $registry/app
 }
-in_terminal() { # ARG...: types a calculation into the shell that the command starts, and prints 42 if it answers
+# try_interactive_shell ARG...: runs the tool, which must start a shell. Prints 42 if that shell can calculate 6 * 7.
+try_interactive_shell() {
 	local program=("$docker")
 	[ "$tool" = docker ] || program=("$lab" ctl n1)
 	timeout 300 python3 "$here/typist.py" $'expect / #\ntype echo $((6 * 7))\\n\nexpect 42\ntype exit\\n' "${program[@]}" "$@" && echo 42
@@ -65,9 +69,9 @@ both_match_patterns() { # LINE "PATTERN[ => DOCKER_PATTERN]"
 	output_matches docker "$1" "${2#* => }" && return $rc
 }
 
-export SWARM_AGENT_OPTIONS="--insecure-registry $reg"
+export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 start 5 3 --empty
-start_private_registry $reg gordon horse
+start_private_registry $registry gordon horse # user and password
 cd "$work" || exit 1
 echo hello >page
 mkdir app
@@ -88,7 +92,9 @@ services:
 secrets: { key: { file: page } }
 volumes: { data: {} }
 YML
-for s in a b; do echo "{ version: '3.9', services: { $s: { image: '$reg/app', deploy: { replicas: 0 } } } }" >$s.yml; done
+for s in a b; do
+	echo "{ version: '3.9', services: { $s: { image: '$registry/app', deploy: { replicas: 0 } } } }" >$s.yml
+done
 
 while read -r number line; do
 	case $number in
@@ -101,7 +107,7 @@ while read -r number line; do
 	fi ;;
 	esac
 done <"$here/api/habits.txt"
-check "habits.txt covers all 180 commands" \
+check "habits.txt has every command number from 1 to 180" \
 	is "$(seq 180)" sort -nu <(grep -oE '^[0-9,]+' "$here/api/habits.txt" | tr , '\n')
 never_crashed
 finish
