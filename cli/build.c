@@ -16,19 +16,21 @@
 enum { BATCH_ENTRIES = 1000, CHUNK_SIZE = 256 << 10, TICK_MS = 100 };
 
 struct missing_file {
-	uint32_t context, index; /* a build context, and an entry in its file list */
+	/* The build context that holds the file, and the file's position in that context's list. */
+	uint32_t context_index, entry_index;
 };
 
 /*
- * The state of one call to the builder. The client sends the start message and the file list, waits
- * for the builder to list the files it lacks, sends those, and then follows the build.
+ * The state of one call to the builder. The client sends the start message, followed by a file list
+ * for each build context. The builder replies with the files that it is missing. The client sends
+ * those files, and then receives progress events until the build ends.
  */
 struct exchange {
 	struct client *client;
 	struct build_request *build;
 	const struct build_observer *observer;
 	enum { SEND_START, SEND_ENTRIES, AWAIT_MISSING, SEND_FILES, DONE } phase;
-	size_t context, entry; /* the next entry to send: its context, and its index there */
+	size_t context_index, entry_index; /* the position of the next file list entry to send */
 	struct missing_file *missing;
 	size_t n_missing, cap_missing;
 	size_t next_missing; /* index of the next file to send */
@@ -83,14 +85,14 @@ static Pb__BuildContext *add_context(struct build_request *b, const char *name)
 	return c;
 }
 
-int build_add_files(struct build_request *b, const char *name, const char *root,
-		    const struct bld_ignore *ignore, struct sw_error *err)
+int build_add_folder_context(struct build_request *b, const char *name, const char *root,
+			     const struct bld_ignore *ignore, struct sw_error *err)
 {
 	add_context(b, name);
 	return build_files_read(root, ignore, &b->files[b->start->n_contexts - 1], err);
 }
 
-void build_add_image(struct build_request *b, const char *name, const char *image)
+void build_add_image_context(struct build_request *b, const char *name, const char *image)
 {
 	msg_set_str(&add_context(b, name)->image, image);
 }
@@ -118,15 +120,15 @@ static int read_dockerfile(struct build_request *b, const char *path, struct sw_
 	return 0;
 }
 
-int build_read_inputs(struct build_request *b, const char *context, const char *file,
+int build_read_inputs(struct build_request *b, const char *context, const char *dockerfile,
 		      struct sw_error *err)
 {
 	sw_autofree char *default_path = sw_asprintf("%s/Dockerfile", context);
-	const char *path = file != NULL ? file : default_path;
+	const char *path = dockerfile != NULL ? dockerfile : default_path;
 	struct bld_ignore *ignore = NULL;
 	int rc;
 
-	if (sw_streq(context, "-") && file == NULL) {
+	if (sw_streq(context, "-") && dockerfile == NULL) {
 		/* The Dockerfile comes from standard input, and the context is empty. */
 		msg_set_str(&b->start->file, "Dockerfile");
 		add_context(b, "");
@@ -136,23 +138,26 @@ int build_read_inputs(struct build_request *b, const char *context, const char *
 		return sw_fail(err, SW_EUNSUPP,
 			       "context %s is not a local folder: clone the repository first",
 			       context);
-	msg_set_str(&b->start->file, file != NULL ? file : "Dockerfile");
+	msg_set_str(&b->start->file, dockerfile != NULL ? dockerfile : "Dockerfile");
 	rc = read_dockerfile(b, path, err);
 	if (rc == 0)
 		rc = build_ignore_read(context, path, &ignore, err);
 	if (rc == 0)
-		rc = build_add_files(b, "", context, ignore, err);
+		rc = build_add_folder_context(b, "", context, ignore, err);
 	bld_ignore_free(ignore);
 	return rc;
 }
 
 /* ---- sending ---- */
 
-/* Sets *ret to ex->request. The caller has already filled in the member that `kind` selects. */
-static int emit_request(struct exchange *ex, Pb__BuildRequest__PartCase kind,
-			ProtobufCMessage **ret)
+/*
+ * Makes ex->request the next message to send. The caller must already have filled in the member
+ * that corresponds to `part_case`.
+ */
+static int yield_request(struct exchange *ex, Pb__BuildRequest__PartCase part_case,
+			 ProtobufCMessage **ret)
 {
-	ex->request.part_case = kind;
+	ex->request.part_case = part_case;
 	*ret = &ex->request.base;
 	return CLIENT_NEXT_MESSAGE;
 }
@@ -161,12 +166,13 @@ static int emit_request(struct exchange *ex, Pb__BuildRequest__PartCase kind,
 static int next_entry_batch(struct exchange *ex, ProtobufCMessage **ret)
 {
 	Pb__BuildEntries *message = &ex->entries;
-	const struct build_files *files = &ex->build->files[ex->context];
+	const struct build_files *files = &ex->build->files[ex->context_index];
 
-	message->context = (uint32_t)ex->context;
+	message->context = (uint32_t)ex->context_index;
 	message->n_entries = 0;
-	for (; ex->entry < files->n && message->n_entries < BATCH_ENTRIES; ex->entry++) {
-		const struct build_file *file = &files->items[ex->entry];
+	for (; ex->entry_index < files->n && message->n_entries < BATCH_ENTRIES;
+	     ex->entry_index++) {
+		const struct build_file *file = &files->items[ex->entry_index];
 		Pb__BuildEntry *entry = &ex->batch[message->n_entries];
 
 		pb__build_entry__init(entry);
@@ -182,47 +188,47 @@ static int next_entry_batch(struct exchange *ex, ProtobufCMessage **ret)
 		ex->batch_ptrs[message->n_entries++] = entry;
 	}
 	message->entries = ex->batch_ptrs;
-	if (ex->entry == files->n) {
-		ex->entry = 0;
-		ex->context++;
+	if (ex->entry_index == files->n) {
+		ex->entry_index = 0;
+		ex->context_index++;
 	}
-	message->last = ex->context == ex->build->start->n_contexts;
+	message->last = ex->context_index == ex->build->start->n_contexts;
 	if (message->last)
 		ex->phase = AWAIT_MISSING;
 	ex->request.entries = message;
-	return emit_request(ex, PB__BUILD_REQUEST__PART_ENTRIES, ret);
+	return yield_request(ex, PB__BUILD_REQUEST__PART_ENTRIES, ret);
 }
 
 static int next_file_chunk(struct exchange *ex, ProtobufCMessage **ret, struct sw_error *err)
 {
 	const struct missing_file *missing = &ex->missing[ex->next_missing];
-	const struct build_files *files = &ex->build->files[missing->context];
+	const struct build_files *files = &ex->build->files[missing->context_index];
 	ssize_t n;
 
 	if (ex->fd < 0) {
-		ex->fd = openat(files->root_fd, files->items[missing->index].path,
+		ex->fd = openat(files->root_fd, files->items[missing->entry_index].path,
 				O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 		if (ex->fd < 0)
 			return sw_fail_sys(err, errno, "open %s",
-					   files->items[missing->index].path);
+					   files->items[missing->entry_index].path);
 		ex->bytes_sent = 0;
 	}
 	do
 		n = read(ex->fd, ex->data, sizeof ex->data);
 	while (n < 0 && errno == EINTR);
 	if (n < 0)
-		return sw_fail_sys(err, errno, "read %s", files->items[missing->index].path);
-	ex->file.context = missing->context;
-	ex->file.index = missing->index;
+		return sw_fail_sys(err, errno, "read %s", files->items[missing->entry_index].path);
+	ex->file.context = missing->context_index;
+	ex->file.index = missing->entry_index;
 	ex->file.data = (ProtobufCBinaryData){(size_t)n, ex->data};
 	ex->bytes_sent += (uint64_t)n;
-	ex->file.end = n == 0 || ex->bytes_sent == files->items[missing->index].size;
+	ex->file.end = n == 0 || ex->bytes_sent == files->items[missing->entry_index].size;
 	if (ex->file.end) {
 		close(take_fd(&ex->fd));
 		ex->next_missing++;
 	}
 	ex->request.file = &ex->file;
-	return emit_request(ex, PB__BUILD_REQUEST__PART_FILE, ret);
+	return yield_request(ex, PB__BUILD_REQUEST__PART_FILE, ret);
 }
 
 /* Implements client_stream_ops.next. */
@@ -234,7 +240,7 @@ static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 	case SEND_START:
 		ex->phase = SEND_ENTRIES;
 		ex->request.start = ex->build->start;
-		return emit_request(ex, PB__BUILD_REQUEST__PART_START, ret);
+		return yield_request(ex, PB__BUILD_REQUEST__PART_START, ret);
 	case SEND_ENTRIES:
 		return next_entry_batch(ex, ret);
 	case AWAIT_MISSING:
@@ -301,7 +307,7 @@ static void build_on_tick(void *arg)
 		build_on_interrupt(ex);
 }
 
-static void warn_skipped(const struct build_files *f)
+static void warn_about_skipped_files(const struct build_files *f)
 {
 	if (f->n_skipped == 1)
 		fprintf(stderr, "skipped a socket, pipe or device in the context: %s\n",
@@ -321,8 +327,8 @@ static bool is_requested_tag(const Pb__BuildStart *s, const char *name)
 }
 
 /*
- * Drops tags that were not requested. The build may have run on a worker node, which is not trusted
- * to choose tags: it could hijack the tags of other images.
+ * Drops tags that were not requested. The build may have run on a worker node, and a malicious
+ * worker could otherwise take over the tags of other images.
  */
 static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image)
 {
@@ -356,8 +362,8 @@ static int register_tags(struct client *c, const Pb__ImageSummary *image, struct
 }
 
 /*
- * Reads SOURCE_DATE_EPOCH from the build arguments or, failing that, from the environment. If it is
- * not set, files keep their timestamps.
+ * Reads SOURCE_DATE_EPOCH from the build arguments or, failing that, from the environment. If
+ * neither sets it, files keep their timestamps.
  */
 static int read_source_date_epoch(Pb__BuildStart *s, struct sw_error *err)
 {
@@ -375,8 +381,9 @@ static int read_source_date_epoch(Pb__BuildStart *s, struct sw_error *err)
 	return 0;
 }
 
-int build_send(struct client *client, struct build_request *b,
-	       const struct build_observer *observer, Pb__ImageSummary **ret, struct sw_error *err)
+int build_run_with_observer(struct client *client, struct build_request *b,
+			    const struct build_observer *observer, Pb__ImageSummary **ret,
+			    struct sw_error *err)
 {
 	const struct client_stream_ops ops = {
 		.on_message = build_on_event,
@@ -420,7 +427,7 @@ int build_send(struct client *client, struct build_request *b,
 
 static void progress_on_step(const Pb__BuildStep *s, void *arg)
 {
-	build_progress_step(arg, s);
+	build_progress_on_event(arg, s);
 }
 
 static bool progress_on_tick(void *arg)
@@ -440,9 +447,9 @@ int build_run(struct cli *cli, struct build_request *b, Pb__ImageSummary **ret,
 	if (rc != 0)
 		return rc;
 	for (size_t k = 0; k < b->start->n_contexts; k++)
-		warn_skipped(&b->files[k]);
-	observer.arg = build_progress_new(b->live, b->quiet);
-	rc = build_send(client, b, &observer, ret, err);
+		warn_about_skipped_files(&b->files[k]);
+	observer.arg = build_progress_new(b->live_progress, b->quiet);
+	rc = build_run_with_observer(client, b, &observer, ret, err);
 	build_progress_end(observer.arg);
 	return rc;
 }

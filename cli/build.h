@@ -1,5 +1,6 @@
 /**
- * The client side of a build: reads the Dockerfile and the contexts, and sends them to the builder.
+ * The client side of a build: reads the Dockerfile and the build contexts, and sends them to the
+ * builder.
  */
 #pragma once
 
@@ -11,27 +12,34 @@ struct build_request {
 	Pb__BuildStart *start; /* owned; contexts[0] is the main context */
 	/* One file list for each of start->contexts. The list is empty for an image context. */
 	struct build_files *files;
-	bool live;        /* redraw the progress in place, for a terminal */
-	bool quiet;       /* show only warnings */
-	bool via_manager; /* a manager forwards the build to start->node (if empty, to any node) */
-	int output_fd;    /* file descriptor for --output, or -1 */
+	bool live_progress; /* redraw the progress display in place (needs a terminal) */
+	bool quiet;         /* show only warnings */
+	/*
+	 * If true, the request goes to a manager, which forwards it to start->node, or to any node
+	 * if start->node is empty.
+	 */
+	bool via_manager;
+	int output_fd; /* file descriptor for --output, or -1 */
 };
 
 /** Returns an empty request; free it with build_request_fini. */
 struct build_request build_request_new(void);
 void build_request_fini(struct build_request *b);
-/** Adds the files of a context. An empty `name` means the main context. */
-int build_add_files(struct build_request *b, const char *name, const char *root,
-		    const struct bld_ignore *ignore, struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Adds a context made of the files under `root`, except those that `ignore` excludes. An empty
+ * `name` means the main context.
+ */
+int build_add_folder_context(struct build_request *b, const char *name, const char *root,
+			     const struct bld_ignore *ignore, struct sw_error *err) SW_MUST_CHECK;
 /** Adds a named context whose files come from an image. */
-void build_add_image(struct build_request *b, const char *name, const char *image);
+void build_add_image_context(struct build_request *b, const char *name, const char *image);
 /** Appends to one of the string lists in the BuildStart message. */
 void build_add_string(char ***list, size_t *n, const char *text);
 /**
- * Reads the Dockerfile, its ignore file and the context's files. `file` is the Dockerfile's path;
- * NULL means CONTEXT/Dockerfile.
+ * Reads the Dockerfile, its ignore file and the files in the folder `context`. `dockerfile` is the
+ * Dockerfile's path; NULL means CONTEXT/Dockerfile.
  */
-int build_read_inputs(struct build_request *b, const char *context, const char *file,
+int build_read_inputs(struct build_request *b, const char *context, const char *dockerfile,
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
  * Sends the request and its files, and shows the progress until the build ends. Unless `ret` is
@@ -40,15 +48,17 @@ int build_read_inputs(struct build_request *b, const char *context, const char *
 int build_run(struct cli *cli, struct build_request *b, Pb__ImageSummary **ret,
 	      struct sw_error *err) SW_MUST_CHECK;
 
+/** Callbacks that follow the progress of a build. */
 struct build_observer {
+	/** Called for each event in a build step, such as its start or a line of output. */
 	void (*on_step)(const Pb__BuildStep *s, void *arg);
 	/** Called frequently. Returning false cancels the build. */
 	bool (*on_tick)(void *arg);
 	void *arg;
-	bool interruptible; /* Ctrl-C and SIGTERM cancel the build */
+	bool interruptible; /* if true, Ctrl-C and SIGTERM cancel the build */
 };
 
 /** Like build_run, but reports progress to an observer instead of the terminal. */
-int build_send(struct client *client, struct build_request *b,
-	       const struct build_observer *observer, Pb__ImageSummary **ret,
-	       struct sw_error *err) SW_MUST_CHECK;
+int build_run_with_observer(struct client *client, struct build_request *b,
+			    const struct build_observer *observer, Pb__ImageSummary **ret,
+			    struct sw_error *err) SW_MUST_CHECK;

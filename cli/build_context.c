@@ -47,7 +47,10 @@ static int digest_file(struct walk *w, int fd, struct build_file *file)
 	return 0;
 }
 
-/* Checks the builder's limits before the file is read. */
+/*
+ * Adds a file's size to the total, and fails if the file would exceed one of the builder's limits.
+ * This is done before the file is read.
+ */
 static int check_limits(struct walk *w, const char *rel_path, const struct stat *st)
 {
 	uint64_t size = S_ISREG(st->st_mode) ? (uint64_t)st->st_size : 0;
@@ -196,9 +199,10 @@ void build_files_fini(struct build_files *f)
 int build_ignore_read(const char *root, const char *dockerfile, struct bld_ignore **ret,
 		      struct sw_error *err)
 {
-	sw_autofree char *dockerfile_ignore = sw_asprintf("%s.dockerignore", dockerfile);
-	sw_autofree char *context_ignore = sw_asprintf("%s/.dockerignore", root), *text = NULL;
-	const char *path = sw_path_exists(dockerfile_ignore) ? dockerfile_ignore : context_ignore;
+	sw_autofree char *dockerfile_ignore_path = sw_asprintf("%s.dockerignore", dockerfile);
+	sw_autofree char *context_ignore_path = sw_asprintf("%s/.dockerignore", root), *text = NULL;
+	const char *path = sw_path_exists(dockerfile_ignore_path) ? dockerfile_ignore_path
+								  : context_ignore_path;
 	char **lines;
 	size_t n;
 	int rc;

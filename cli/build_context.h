@@ -27,15 +27,15 @@ struct build_files {
 };
 
 /**
- * Lists and hashes the files under `root`, except those excluded by `ignore` (may be NULL). Fails
- * as soon as one of the BLD_CONTEXT_* limits would be exceeded.
+ * Lists and hashes the files under `root`, except those that `ignore` excludes. `ignore` may be
+ * NULL. Fails as soon as one of the BLD_CONTEXT_* limits would be exceeded.
  */
 int build_files_read(const char *root, const struct bld_ignore *ignore, struct build_files *ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 void build_files_fini(struct build_files *f);
 /**
- * Reads DOCKERFILE.dockerignore or, if that does not exist, ROOT/.dockerignore. Sets *ret to NULL
- * if neither exists.
+ * Reads the ignore patterns from <dockerfile>.dockerignore or, if that file does not exist, from
+ * <root>/.dockerignore. Sets *ret to NULL if neither file exists.
  */
 int build_ignore_read(const char *root, const char *dockerfile, struct bld_ignore **ret,
 		      struct sw_error *err) SW_MUST_CHECK;

@@ -11,12 +11,15 @@
 
 enum { TAIL_LINES = 4, REDRAW_INTERVAL_MS = 100, WIDTH_MIN = 20 };
 
-enum state { RUNNING, CACHED, DONE, FAILED };
+enum step_state { RUNNING, CACHED, DONE, FAILED };
 
-/* One step of the build, such as a RUN instruction. "Vertex" is BuildKit's term. */
-struct vertex {
-	unsigned number;
-	enum state state;
+/*
+ * One step of the build, such as a RUN instruction. A Pb__BuildStep message is an event in one of
+ * these steps.
+ */
+struct step {
+	unsigned number; /* matches the `vertex` field of the step's events */
+	enum step_state state;
 	char *name;
 	char *tail[TAIL_LINES]; /* the last lines of its output, oldest first */
 	uint64_t started_ms, duration_ms;
@@ -24,11 +27,11 @@ struct vertex {
 
 struct build_progress {
 	bool live, quiet; /* see build_progress_new */
-	struct vertex *vertices;
-	size_t n, cap;                 /* the length and capacity of `vertices` */
-	int drawn_lines;               /* lines drawn last time, which the next redraw overwrites */
-	uint64_t started_ms, drawn_ms; /* monotonic times of the start and the last redraw */
-	struct sw_buf warnings;        /* with `live`, warnings are kept for the end */
+	struct step *steps;
+	size_t n, cap;   /* the length and capacity of `steps` */
+	int drawn_lines; /* lines drawn last time, which the next redraw overwrites */
+	uint64_t started_ms, last_drawn_ms; /* monotonic times */
+	struct sw_buf warnings; /* if `live` is set, these are printed when the build ends */
 };
 
 struct build_progress *build_progress_new(bool live, bool quiet)
@@ -42,42 +45,44 @@ struct build_progress *build_progress_new(bool live, bool quiet)
 	return p;
 }
 
-static struct vertex *find_or_add_vertex(struct build_progress *p, const Pb__BuildStep *s)
+static struct step *find_or_add_step(struct build_progress *p, const Pb__BuildStep *event)
 {
 	for (size_t k = p->n; k-- > 0;)
-		if (p->vertices[k].number == s->vertex)
-			return &p->vertices[k];
-	sw_grow(p->vertices, p->cap, p->n + 1);
-	p->vertices[p->n] = (struct vertex){
-		.number = s->vertex, .name = sw_strdup(s->name), .started_ms = sw_mono_ms()};
-	return &p->vertices[p->n++];
+		if (p->steps[k].number == event->vertex)
+			return &p->steps[k];
+	sw_grow(p->steps, p->cap, p->n + 1);
+	p->steps[p->n] = (struct step){.number = event->vertex,
+				       .name = sw_strdup(event->name),
+				       .started_ms = sw_mono_ms()};
+	return &p->steps[p->n++];
 }
 
 /* ---- plain lines ---- */
 
-char *build_progress_text(const Pb__BuildStep *s)
+char *build_progress_format_event(const Pb__BuildStep *event)
 {
-	switch (s->kind) {
+	switch (event->kind) {
 	case PB__BUILD_STEP_KIND__BUILD_STEP_WARNING:
-		return sw_strdup(s->text);
+		return sw_strdup(event->text);
 	case PB__BUILD_STEP_KIND__BUILD_STEP_START:
-		return sw_asprintf("#%u %s\n", s->vertex, s->name);
+		return sw_asprintf("#%u %s\n", event->vertex, event->name);
 	case PB__BUILD_STEP_KIND__BUILD_STEP_CACHED:
-		return sw_asprintf("#%u %s\n#%u CACHED\n", s->vertex, s->name, s->vertex);
+		return sw_asprintf("#%u %s\n#%u CACHED\n", event->vertex, event->name,
+				   event->vertex);
 	case PB__BUILD_STEP_KIND__BUILD_STEP_LINE:
-		return sw_asprintf("#%u %s\n", s->vertex, s->text);
+		return sw_asprintf("#%u %s\n", event->vertex, event->text);
 	case PB__BUILD_STEP_KIND__BUILD_STEP_DONE:
-		return sw_asprintf("#%u DONE %.1fs\n", s->vertex, (double)s->ms / 1000);
+		return sw_asprintf("#%u DONE %.1fs\n", event->vertex, (double)event->ms / 1000);
 	default:
-		return sw_asprintf("#%u ERROR: %s\n", s->vertex, s->text);
+		return sw_asprintf("#%u ERROR: %s\n", event->vertex, event->text);
 	}
 }
 
-static void print_plain(const struct build_progress *p, const Pb__BuildStep *s)
+static void print_plain(const struct build_progress *p, const Pb__BuildStep *event)
 {
-	sw_autofree char *text = build_progress_text(s);
+	sw_autofree char *text = build_progress_format_event(event);
 
-	if (!p->quiet || s->kind == PB__BUILD_STEP_KIND__BUILD_STEP_WARNING)
+	if (!p->quiet || event->kind == PB__BUILD_STEP_KIND__BUILD_STEP_WARNING)
 		fputs(text, stderr);
 }
 
@@ -96,8 +101,8 @@ static void get_terminal_size(int *rows, int *columns)
 }
 
 /*
- * Appends a line that overwrites the one on the screen, and increments *n_lines. `right` is aligned
- * with the right margin.
+ * Appends one line of the display to `b`, and increments *n_lines. When printed, the line replaces
+ * what was on that row of the screen. The text in `right` is right-aligned.
  */
 static void add_line(struct sw_buf *b, int *n_lines, int columns, const char *left,
 		     const char *right)
@@ -108,19 +113,19 @@ static void add_line(struct sw_buf *b, int *n_lines, int columns, const char *le
 	(*n_lines)++;
 }
 
-static void draw_vertex(struct sw_buf *b, int *n_lines, int columns, const struct vertex *v)
+static void draw_step(struct sw_buf *b, int *n_lines, int columns, const struct step *step)
 {
-	static const char *const marks[] = {
+	static const char *const state_prefixes[] = {
 		[RUNNING] = "=>", [CACHED] = "=> CACHED", [DONE] = "=>", [FAILED] = "=> ERROR"};
-	uint64_t ms = v->state == RUNNING ? sw_mono_ms() - v->started_ms : v->duration_ms;
-	sw_autofree char *left = sw_asprintf(" %s %s", marks[v->state], v->name);
+	uint64_t ms = step->state == RUNNING ? sw_mono_ms() - step->started_ms : step->duration_ms;
+	sw_autofree char *left = sw_asprintf(" %s %s", state_prefixes[step->state], step->name);
 	char right[32];
 
 	snprintf(right, sizeof right, "%.1fs", (double)ms / 1000);
 	add_line(b, n_lines, columns, left, right);
-	for (int k = 0; k < TAIL_LINES && (v->state == RUNNING || v->state == FAILED); k++) {
+	for (int k = 0; k < TAIL_LINES && (step->state == RUNNING || step->state == FAILED); k++) {
 		sw_autofree char *text =
-			v->tail[k] != NULL ? sw_asprintf(" => => # %s", v->tail[k]) : NULL;
+			step->tail[k] != NULL ? sw_asprintf(" => => # %s", step->tail[k]) : NULL;
 
 		if (text != NULL)
 			add_line(b, n_lines, columns, text, "");
@@ -136,7 +141,7 @@ static void draw_progress(struct build_progress *p)
 
 	get_terminal_size(&rows, &columns);
 	for (size_t k = 0; k < p->n; k++)
-		n_finished += p->vertices[k].state != RUNNING;
+		n_finished += p->steps[k].state != RUNNING;
 	header = sw_asprintf("[+] Building %.1fs (%zu/%zu)",
 			     (double)(sw_mono_ms() - p->started_ms) / 1000, n_finished, p->n);
 	if (p->drawn_lines > 0)
@@ -146,48 +151,48 @@ static void draw_progress(struct build_progress *p)
 	if (p->n > (size_t)rows / 2)
 		first_shown = p->n - (size_t)rows / 2;
 	for (size_t k = first_shown; k < p->n && n_lines < rows - 2; k++)
-		draw_vertex(&b, &n_lines, columns, &p->vertices[k]);
+		draw_step(&b, &n_lines, columns, &p->steps[k]);
 	sw_buf_adds(&b, "\x1b[J"); /* erases the rest of the screen */
 	fputs(sw_buf_str(&b), stderr);
 	sw_buf_fini(&b);
 	p->drawn_lines = n_lines;
-	p->drawn_ms = sw_mono_ms();
+	p->last_drawn_ms = sw_mono_ms();
 }
 
-static void append_to_tail(struct vertex *v, const char *line)
+static void append_to_tail(struct step *step, const char *line)
 {
-	free(v->tail[0]);
-	memmove(v->tail, v->tail + 1, sizeof *v->tail * (TAIL_LINES - 1));
-	v->tail[TAIL_LINES - 1] = sw_strdup(line);
+	free(step->tail[0]);
+	memmove(step->tail, step->tail + 1, sizeof *step->tail * (TAIL_LINES - 1));
+	step->tail[TAIL_LINES - 1] = sw_strdup(line);
 }
 
-void build_progress_step(struct build_progress *p, const Pb__BuildStep *s)
+void build_progress_on_event(struct build_progress *p, const Pb__BuildStep *event)
 {
-	struct vertex *v;
+	struct step *step;
 
 	if (!p->live) {
-		print_plain(p, s);
+		print_plain(p, event);
 		return;
 	}
-	if (s->kind == PB__BUILD_STEP_KIND__BUILD_STEP_WARNING) {
-		sw_buf_adds(&p->warnings, s->text);
+	if (event->kind == PB__BUILD_STEP_KIND__BUILD_STEP_WARNING) {
+		sw_buf_adds(&p->warnings, event->text);
 		return;
 	}
-	v = find_or_add_vertex(p, s);
-	switch (s->kind) {
+	step = find_or_add_step(p, event);
+	switch (event->kind) {
 	case PB__BUILD_STEP_KIND__BUILD_STEP_LINE:
-		append_to_tail(v, s->text);
+		append_to_tail(step, event->text);
 		break;
 	case PB__BUILD_STEP_KIND__BUILD_STEP_CACHED:
-		v->state = CACHED;
+		step->state = CACHED;
 		break;
 	case PB__BUILD_STEP_KIND__BUILD_STEP_DONE:
-		v->state = DONE;
-		v->duration_ms = s->ms;
+		step->state = DONE;
+		step->duration_ms = event->ms;
 		break;
 	case PB__BUILD_STEP_KIND__BUILD_STEP_FAILED:
-		v->state = FAILED;
-		v->duration_ms = s->ms;
+		step->state = FAILED;
+		step->duration_ms = event->ms;
 		break;
 	default:
 		break;
@@ -196,7 +201,7 @@ void build_progress_step(struct build_progress *p, const Pb__BuildStep *s)
 
 void build_progress_tick(struct build_progress *p)
 {
-	if (p->live && sw_mono_ms() - p->drawn_ms >= REDRAW_INTERVAL_MS)
+	if (p->live && sw_mono_ms() - p->last_drawn_ms >= REDRAW_INTERVAL_MS)
 		draw_progress(p);
 }
 
@@ -209,11 +214,11 @@ void build_progress_end(struct build_progress *p)
 		fputs(sw_buf_str(&p->warnings), stderr);
 	}
 	for (size_t k = 0; k < p->n; k++) {
-		free(p->vertices[k].name);
+		free(p->steps[k].name);
 		for (int line = 0; line < TAIL_LINES; line++)
-			free(p->vertices[k].tail[line]);
+			free(p->steps[k].tail[line]);
 	}
-	free(p->vertices);
+	free(p->steps);
 	sw_buf_fini(&p->warnings);
 	free(p);
 }

@@ -13,15 +13,15 @@ struct build_progress;
  */
 struct build_progress *build_progress_new(bool live, bool quiet);
 /** Reports an event from one step of the build, such as its start or a line of output. */
-void build_progress_step(struct build_progress *p, const Pb__BuildStep *s);
+void build_progress_on_event(struct build_progress *p, const Pb__BuildStep *event);
 /**
- * Redraws a live display, at most every 100 ms. Call it regularly: build_progress_step does not
+ * Redraws a live display, at most every 100 ms. Call it regularly: build_progress_on_event does not
  * redraw.
  */
 void build_progress_tick(struct build_progress *p);
 /** Draws the final state and frees `p`, which may be NULL. */
 void build_progress_end(struct build_progress *p);
 /**
- * Formats a step as plain lines, for output that is not a terminal. The caller frees the result.
+ * Formats an event as plain lines, for output that is not a terminal. The caller frees the result.
  */
-char *build_progress_text(const Pb__BuildStep *s);
+char *build_progress_format_event(const Pb__BuildStep *event);

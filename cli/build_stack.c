@@ -9,75 +9,76 @@
 #include <stdio.h>
 #include <unistd.h>
 
-static void fill_request(struct build_request *b, const struct compose_build *build)
+/* Copies the settings of a service's `build:` section into the request. */
+static void fill_request(struct build_request *request, const struct compose_build *section)
 {
-	Pb__BuildStart *s = b->start;
+	Pb__BuildStart *s = request->start;
 
-	for (char **arg = build->args; arg != NULL && *arg != NULL; arg++)
+	for (char **arg = section->args; arg != NULL && *arg != NULL; arg++)
 		build_add_string(&s->args, &s->n_args, *arg);
-	for (char **label = build->labels; label != NULL && *label != NULL; label++)
+	for (char **label = section->labels; label != NULL && *label != NULL; label++)
 		build_add_string(&s->labels, &s->n_labels, *label);
-	build_add_string(&s->tags, &s->n_tags, build->image);
-	for (char **tag = build->tags; tag != NULL && *tag != NULL; tag++)
+	build_add_string(&s->tags, &s->n_tags, section->image);
+	for (char **tag = section->tags; tag != NULL && *tag != NULL; tag++)
 		build_add_string(&s->tags, &s->n_tags, *tag);
-	msg_set_str(&s->target, build->target);
-	msg_set_str(&s->network, build->network);
-	s->no_cache = build->no_cache;
-	s->pull = build->pull;
+	msg_set_str(&s->target, section->target);
+	msg_set_str(&s->network, section->network);
+	s->no_cache = section->no_cache;
+	s->pull = section->pull;
 }
 
-static int read_files(struct build_request *b, const struct compose_build *build,
-		      struct sw_error *err)
+static int read_dockerfile_and_context(struct build_request *request,
+				       const struct compose_build *section, struct sw_error *err)
 {
 	sw_autofree char *path = NULL;
 
-	if (*build->dockerfile_inline != 0) {
+	if (*section->dockerfile_inline != 0) {
 		struct bld_ignore *ignore;
 		int rc;
 
-		b->start->text =
-			(ProtobufCBinaryData){strlen(build->dockerfile_inline),
-					      (uint8_t *)sw_strdup(build->dockerfile_inline)};
-		msg_set_str(&b->start->file, "dockerfile_inline");
-		path = sw_asprintf("%s/Dockerfile", build->context);
-		rc = build_ignore_read(build->context, path, &ignore, err);
+		request->start->text =
+			(ProtobufCBinaryData){strlen(section->dockerfile_inline),
+					      (uint8_t *)sw_strdup(section->dockerfile_inline)};
+		msg_set_str(&request->start->file, "dockerfile_inline");
+		path = sw_asprintf("%s/Dockerfile", section->context);
+		rc = build_ignore_read(section->context, path, &ignore, err);
 		if (rc == 0)
-			rc = build_add_files(b, "", build->context, ignore, err);
+			rc = build_add_folder_context(request, "", section->context, ignore, err);
 		bld_ignore_free(ignore);
 		return rc;
 	}
-	if (*build->dockerfile != 0)
-		path = *build->dockerfile == '/'
-			       ? sw_strdup(build->dockerfile)
-			       : sw_asprintf("%s/%s", build->context, build->dockerfile);
-	return build_read_inputs(b, build->context, path, err);
+	if (*section->dockerfile != 0)
+		path = *section->dockerfile == '/'
+			       ? sw_strdup(section->dockerfile)
+			       : sw_asprintf("%s/%s", section->context, section->dockerfile);
+	return build_read_inputs(request, section->context, path, err);
 }
 
-static int build_service_image(struct cli *cli, const struct compose_build *build,
+static int build_service_image(struct cli *cli, const struct compose_build *section,
 			       Pb__ImageSummary **ret, struct sw_error *err)
 {
-	struct build_request b = build_request_new();
+	struct build_request request = build_request_new();
 	int rc;
 
-	fill_request(&b, build);
-	b.quiet = cli_flag(cli, "quiet");
-	b.live = isatty(STDERR_FILENO);
-	b.via_manager = cli_is_remote(cli);
-	rc = read_files(&b, build, err);
+	fill_request(&request, section);
+	request.quiet = cli_flag(cli, "quiet");
+	request.live_progress = isatty(STDERR_FILENO);
+	request.via_manager = cli_is_remote(cli);
+	rc = read_dockerfile_and_context(&request, section, err);
 	if (rc == 0)
-		rc = build_run(cli, &b, ret, err);
-	build_request_fini(&b);
-	return rc < 0 ? sw_wrap(err, "failed to build %s", build->service) : 0;
+		rc = build_run(cli, &request, ret, err);
+	build_request_fini(&request);
+	return rc < 0 ? sw_wrap(err, "failed to build %s", section->service) : 0;
 }
 
 /* Pins the service's image to the digest that was just built. */
-static void pin_built_image(Pb__StackSpec *spec, const struct compose_build *build,
+static void pin_built_image(Pb__StackSpec *spec, const struct compose_build *section,
 			    const Pb__ImageSummary *image)
 {
 	for (size_t i = 0; i < spec->n_services; i++) {
 		Pb__ContainerSpec *container = spec->services[i]->task->container;
 
-		if (!sw_streq(spec->services[i]->name, build->service) || *image->digest == 0)
+		if (!sw_streq(spec->services[i]->name, section->service) || *image->digest == 0)
 			continue;
 		sw_autofree char *pinned = image_pin(container->image, image->digest);
 
@@ -85,30 +86,30 @@ static void pin_built_image(Pb__StackSpec *spec, const struct compose_build *bui
 	}
 }
 
-int build_stack_images(struct cli *cli, struct compose_result *r, struct sw_error *err)
+int build_stack_images(struct cli *cli, struct compose_result *stack, struct sw_error *err)
 {
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && i < r->n_builds; i++) {
+	for (size_t i = 0; rc == 0 && i < stack->n_builds; i++) {
 		Pb__ImageSummary *image = NULL;
 
-		rc = build_service_image(cli, &r->builds[i], &image, err);
+		rc = build_service_image(cli, &stack->builds[i], &image, err);
 		if (rc == 0)
-			pin_built_image(r->spec, &r->builds[i], image);
+			pin_built_image(stack->spec, &stack->builds[i], image);
 		if (rc == 0 && !cli_flag(cli, "quiet"))
-			printf("Built %s: %.19s\n", r->builds[i].image, image->id);
+			printf("Built %s: %.19s\n", stack->builds[i].image, image->id);
 		msg_free(image != NULL ? &image->base : NULL);
 	}
 	return rc;
 }
 
-void build_stack_warn_unbuilt(const struct compose_result *r)
+void build_stack_warn_unbuilt(const struct compose_result *stack)
 {
-	for (size_t i = 0; i < r->n_builds; i++)
-		for (size_t k = 0; k < r->spec->n_services; k++) {
-			const Pb__ServiceSpec *s = r->spec->services[k];
+	for (size_t i = 0; i < stack->n_builds; i++)
+		for (size_t k = 0; k < stack->spec->n_services; k++) {
+			const Pb__ServiceSpec *s = stack->spec->services[k];
 
-			if (sw_streq(s->name, r->builds[i].service) &&
+			if (sw_streq(s->name, stack->builds[i].service) &&
 			    !image_is_pinned(s->task->container->image))
 				cli_warn("service %s: "
 					 "to build its image, use `stack deploy --build`",

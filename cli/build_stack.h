@@ -9,13 +9,13 @@
 
 /**
  * Builds the image of each service that has a build section. The spec then names the exact image
- * that was built, so a service is not updated if its image is unchanged.
+ * that was built, so rebuilding an identical image does not cause the service to be updated.
  */
-int build_stack_images(struct cli *cli, struct compose_result *r,
+int build_stack_images(struct cli *cli, struct compose_result *stack,
 		       struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Suggests --build if a service has a build section but its image could not be resolved to a
  * digest.
  */
-void build_stack_warn_unbuilt(const struct compose_result *r);
+void build_stack_warn_unbuilt(const struct compose_result *stack);

@@ -21,18 +21,18 @@
 enum { RETRY_WINDOW_MS = 10000, MANAGER_START_TIMEOUT_MS = 5000, MANAGER_POLL_MS = 50 };
 /* The timeout for calls that delete many files or stop containers. */
 enum { LONG_CALL_TIMEOUT_MS = 30 * 60 * 1000 };
-enum { SLOW_CALL_MS = 2000, QUORUM_TIMEOUT_MS = 1000 };
-enum { SEND_HIGH_WATER = 256 * 1024 }; /* half of the send queue's limit */
-enum { CALL_TIMEOUT_MS = 30000, CONNECT_TIMEOUT_MS = 4000, PROBE_TIMEOUT_MS = 6000 };
-enum { MAX_OBJECTS = 4 << 20 };
+enum { SLOW_CALL_MS = 2000, QUORUM_QUERY_TIMEOUT_MS = 1000 };
+enum { SEND_HIGH_WATER_BYTES = 256 * 1024 }; /* half of the send queue's limit */
+enum { CALL_TIMEOUT_MS = 30000, CONNECT_TIMEOUT_MS = 4000, MANAGER_PROBE_TIMEOUT_MS = 6000 };
+enum { MAX_LISTED_OBJECTS = 4 << 20 };
 
 struct client {
 	uv_loop_t loop;
 	char *run_dir;
-	struct context context;
-	bool remote; /* a context (see context.h) is in use, so managers are reached over TLS */
+	struct context context; /* the addresses and credentials of a remote cluster */
+	bool is_remote;         /* `context` is in use, so the managers are reached over TLS */
 	struct rpc_tls *tls;
-	struct rpc_channel *control, *agent; /* channels to a manager and to this host's agent */
+	struct rpc_channel *manager, *agent; /* channels to a manager and to this host's agent */
 	/* The call in progress. */
 	struct rpc_channel *call_channel;
 	struct rpc_stream *stream;
@@ -40,9 +40,10 @@ struct client {
 	void *arg;
 	bool finished; /* the call has ended */
 	bool stopped;  /* client_stop was called */
+	/* Whether a signal arrived, and whether we have finished sending. */
 	bool interrupted, half_closed;
 	struct sw_error status;
-	uv_timer_t tick_timer, slow_timer;
+	uv_timer_t tick_timer, slow_call_timer;
 	bool quorum_warned; /* the user was warned that quorum is lost */
 	uv_signal_t sigint, sigterm;
 };
@@ -52,10 +53,10 @@ int client_new(const struct client_options *o, struct client **ret, struct sw_er
 	struct client *c = sw_new(struct client);
 	int rc = 0;
 
-	c->remote = !sw_is_empty(o->context);
-	if (c->remote)
+	c->is_remote = !sw_is_empty(o->context);
+	if (c->is_remote)
 		rc = context_load(o->context, &c->context, err);
-	if (rc == 0 && c->remote) {
+	if (rc == 0 && c->is_remote) {
 		c->tls = rpc_tls_new(c->context.cert, c->context.key, c->context.ca, err);
 		rc = c->tls == NULL ? err->code : 0;
 	}
@@ -74,8 +75,8 @@ void client_free(struct client *c)
 {
 	if (c == NULL)
 		return;
-	if (c->control != NULL)
-		rpc_channel_close(c->control, NULL, NULL);
+	if (c->manager != NULL)
+		rpc_channel_close(c->manager, NULL, NULL);
 	if (c->agent != NULL)
 		rpc_channel_close(c->agent, NULL, NULL);
 	uv_run(&c->loop, UV_RUN_DEFAULT);
@@ -138,7 +139,7 @@ static int connect_agent(struct client *c, struct sw_error *err)
 
 	if (c->agent != NULL)
 		return 0;
-	if (c->remote)
+	if (c->is_remote)
 		return sw_fail(err, SW_EPRECOND,
 			       "this command acts on a single host: "
 			       "run it on that host, without a context");
@@ -201,7 +202,7 @@ static int connect_local_manager(struct client *c, struct sw_error *err)
 	uint64_t deadline_ms = sw_mono_ms() + MANAGER_START_TIMEOUT_MS;
 	bool starting;
 
-	while (open_unix(c, path, false /* fail_fast */, &c->control, err) != 0) {
+	while (open_unix(c, path, false /* fail_fast */, &c->manager, err) != 0) {
 		if (err->sys_errno == EACCES)
 			return sw_fail(err, SW_EDENIED,
 				       "%s: permission denied; run this command as root", path);
@@ -267,7 +268,7 @@ static void send_more(struct client *c)
 			return;
 		}
 		/* Stop well below the queue's limit, so that the next message always fits. */
-		if (rpc_stream_queued(c->stream) >= SEND_HIGH_WATER)
+		if (rpc_stream_queued(c->stream) >= SEND_HIGH_WATER_BYTES)
 			return;
 	}
 }
@@ -277,7 +278,7 @@ static void client_on_tick(uv_timer_t *t)
 	struct client *c = t->data;
 
 	if (c->ops->next != NULL && !c->half_closed && c->stream != NULL &&
-	    rpc_stream_queued(c->stream) < SEND_HIGH_WATER)
+	    rpc_stream_queued(c->stream) < SEND_HIGH_WATER_BYTES)
 		send_more(c);
 	if (!c->stopped && c->ops->on_tick != NULL)
 		c->ops->on_tick(c->arg);
@@ -332,16 +333,17 @@ static void client_on_quorum_reply(const ProtobufCMessage *reply, const struct s
 }
 
 /*
- * Managers delay calls while there is no leader, so a slow call may mean that quorum is lost. This
- * callback asks the manager about the quorum, so that the user can be warned.
+ * Managers delay calls while there is no leader, so a slow call may mean that they have lost their
+ * majority (the quorum). This callback asks the manager whether that is so, so that the user can be
+ * warned.
  */
 static void client_on_slow_call(uv_timer_t *t)
 {
 	struct client *c = t->data;
 	Pb__Empty request = PB__EMPTY__INIT;
 
-	rpc_unary(c->call_channel, &cli_methods[METHOD_Quorum], &request.base, QUORUM_TIMEOUT_MS,
-		  client_on_quorum_reply, c);
+	rpc_unary(c->call_channel, &cli_methods[METHOD_Quorum], &request.base,
+		  QUORUM_QUERY_TIMEOUT_MS, client_on_quorum_reply, c);
 }
 
 /* Makes one call, and runs the loop until it has ended. */
@@ -363,11 +365,12 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 	c->tick_timer.data = c;
 	if (tick_ms != 0)
 		uv_timer_start(&c->tick_timer, client_on_tick, tick_ms, tick_ms);
-	uv_timer_init(&c->loop, &c->slow_timer);
-	c->slow_timer.data = c;
+	uv_timer_init(&c->loop, &c->slow_call_timer);
+	c->slow_call_timer.data = c;
 	c->call_channel = ch;
-	if (m < METHOD_CONTROL_COUNT && !c->quorum_warned)
-		uv_timer_start(&c->slow_timer, client_on_slow_call, SLOW_CALL_MS, 0);
+	/* The managers' methods come first in enum cli_method; the rest are the agent's. */
+	if (m < MANAGER_METHOD_COUNT && !c->quorum_warned)
+		uv_timer_start(&c->slow_call_timer, client_on_slow_call, SLOW_CALL_MS, 0);
 	watch_signal(c, &c->sigint, SIGINT);
 	watch_signal(c, &c->sigterm, SIGTERM);
 	if (request != NULL) {
@@ -378,7 +381,7 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 	while (!c->finished)
 		uv_run(&c->loop, UV_RUN_ONCE);
 	close_handle(&c->tick_timer);
-	close_handle(&c->slow_timer);
+	close_handle(&c->slow_call_timer);
 	close_handle(&c->sigint);
 	close_handle(&c->sigterm);
 	uv_run(&c->loop, UV_RUN_NOWAIT);
@@ -387,7 +390,7 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 	return c->status.code;
 }
 
-static void keep_reply(const ProtobufCMessage *m, void *arg)
+static void save_first_reply(const ProtobufCMessage *m, void *arg)
 {
 	ProtobufCMessage **reply = arg;
 
@@ -402,13 +405,13 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 
 	for (char **address = c->context.addresses; *address != NULL; address++) {
 		Pb__Empty request = PB__EMPTY__INIT;
-		const struct client_stream_ops ops = {.timeout_ms = PROBE_TIMEOUT_MS};
+		const struct client_stream_ops ops = {.timeout_ms = MANAGER_PROBE_TIMEOUT_MS};
 		struct rpc_channel *ch = open_channel(c, *address);
 		int rc = run_call(c, ch, METHOD_ClusterGet, &request.base, &ops, NULL, err);
 
 		/* Even an error reply shows that the manager is up. */
 		if (rc == 0 || (rc != SW_EUNAVAIL && rc != SW_ETIMEOUT && rc != SW_EIO)) {
-			c->control = ch;
+			c->manager = ch;
 			return 0;
 		}
 		if (first_err.code == 0)
@@ -422,9 +425,9 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 
 static int connect_manager(struct client *c, struct sw_error *err)
 {
-	if (c->control != NULL)
+	if (c->manager != NULL)
 		return 0;
-	return c->remote ? connect_remote_manager(c, err) : connect_local_manager(c, err);
+	return c->is_remote ? connect_remote_manager(c, err) : connect_local_manager(c, err);
 }
 
 int client_connect_manager(struct client *c, struct rpc_channel **ret, uv_loop_t **ret_loop,
@@ -432,7 +435,7 @@ int client_connect_manager(struct client *c, struct rpc_channel **ret, uv_loop_t
 {
 	int rc = connect_manager(c, err);
 
-	*ret = c->control;
+	*ret = c->manager;
 	*ret_loop = &c->loop;
 	return rc;
 }
@@ -442,13 +445,14 @@ struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **
 	sw_autofree char *local_address = sw_asprintf("unix:%s/manager.sock", c->run_dir);
 	char **addresses = c->context.addresses;
 	const struct rpc_channel_options o = {
-		.address = c->remote ? addresses[attempt % sw_strv_len(addresses)] : local_address,
+		.address =
+			c->is_remote ? addresses[attempt % sw_strv_len(addresses)] : local_address,
 		.tls = c->tls,
 		.connect_ms = CONNECT_TIMEOUT_MS,
 		.fail_fast = true,
 	};
 
-	*ret_name = sw_strdup(c->remote ? o.address : "this host's manager");
+	*ret_name = sw_strdup(c->is_remote ? o.address : "this host's manager");
 	return rpc_channel_new(&c->loop, &o);
 }
 
@@ -461,13 +465,12 @@ void client_backoff_sleep(struct sw_backoff *b)
 }
 
 /*
- * Managers are briefly unavailable during an election or a restart. A call is retried for a few
- * seconds if it is idempotent or is known not to have run. If a context is in use, its other
- * managers are tried too.
+ * Managers are briefly unavailable during an election or a restart. A call to a manager may be
+ * retried if it is idempotent or is known not to have run.
  */
 bool client_may_retry(enum cli_method m, const struct sw_error *err)
 {
-	if (m >= METHOD_CONTROL_COUNT)
+	if (m >= MANAGER_METHOD_COUNT)
 		return false;
 	if (cli_methods[m].routing == RPC_LEADER_RETRY)
 		return err->code == SW_EUNAVAIL || err->code == SW_EUNKNOWN ||
@@ -477,35 +480,35 @@ bool client_may_retry(enum cli_method m, const struct sw_error *err)
 
 /* A zeroed struct means that the call has not been retried yet. */
 struct retry {
-	uint64_t until_ms; /* the monotonic time after which there are no more retries */
+	uint64_t deadline_ms; /* the monotonic time after which there are no more retries */
 	struct sw_backoff backoff;
 };
 
 /*
- * Returns whether to repeat the failed call. Before returning true, it sleeps, and then reconnects
- * if a context is in use.
+ * Returns whether to repeat the failed call. Before returning true, it sleeps. If a context is in
+ * use, it also reconnects, possibly to another of the context's managers.
  */
 static bool prepare_retry(struct client *c, enum cli_method m, struct retry *retry,
 			  struct sw_error *err)
 {
-	struct sw_error ignored;
+	struct sw_error ignored_err;
 
-	if (!client_may_retry(m, err) || c->control == NULL || c->interrupted)
+	if (!client_may_retry(m, err) || c->manager == NULL || c->interrupted)
 		return false;
-	if (retry->until_ms == 0)
-		*retry = (struct retry){.until_ms = sw_mono_ms() + RETRY_WINDOW_MS,
+	if (retry->deadline_ms == 0)
+		*retry = (struct retry){.deadline_ms = sw_mono_ms() + RETRY_WINDOW_MS,
 					.backoff = {.first_ms = 50, .max_ms = 1000}};
-	if (sw_mono_ms() >= retry->until_ms)
+	if (sw_mono_ms() >= retry->deadline_ms)
 		return false;
 	client_backoff_sleep(&retry->backoff);
-	if (c->remote) {
-		struct rpc_channel *old = c->control;
+	if (c->is_remote) {
+		struct rpc_channel *old = c->manager;
 
-		c->control = NULL;
-		if (connect_remote_manager(c, &ignored) == 0)
+		c->manager = NULL;
+		if (connect_remote_manager(c, &ignored_err) == 0)
 			rpc_channel_close(old, NULL, NULL);
 		else
-			c->control = old;
+			c->manager = old;
 	}
 	return true;
 }
@@ -513,21 +516,21 @@ static bool prepare_retry(struct client *c, enum cli_method m, struct retry *ret
 int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
 		  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
 {
-	bool to_manager = m < METHOD_CONTROL_COUNT;
+	bool to_manager = m < MANAGER_METHOD_COUNT;
 	int rc = to_manager ? connect_manager(c, err) : connect_agent(c, err);
 
 	return rc != 0 ? rc
-		       : run_call(c, to_manager ? c->control : c->agent, m, request, ops, arg, err);
+		       : run_call(c, to_manager ? c->manager : c->agent, m, request, ops, arg, err);
 }
 
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
 		struct sw_error *err)
 {
-	bool is_long = m == METHOD_ImagePrune || m == METHOD_ImageRemove || m == METHOD_HostStop ||
-		       m == METHOD_ClusterLeave;
-	const struct client_stream_ops ops = {.on_message = keep_reply,
-					      .timeout_ms = is_long ? LONG_CALL_TIMEOUT_MS
-								    : CALL_TIMEOUT_MS};
+	bool is_long_call = m == METHOD_ImagePrune || m == METHOD_ImageRemove ||
+			    m == METHOD_HostStop || m == METHOD_ClusterLeave;
+	const struct client_stream_ops ops = {.on_message = save_first_reply,
+					      .timeout_ms = is_long_call ? LONG_CALL_TIMEOUT_MS
+									 : CALL_TIMEOUT_MS};
 	ProtobufCMessage *reply = NULL;
 	struct retry retry = {0};
 	int rc;
@@ -572,7 +575,7 @@ const ProtobufCMessageDescriptor *client_kind_descriptor(Pb__Kind kind)
 	return kind > 0 && (size_t)kind < SW_COUNT(kinds) ? kinds[kind] : NULL;
 }
 
-struct collector {
+struct page_collector {
 	const ProtobufCMessageDescriptor *descriptor;
 	struct objects objects;
 	size_t cap;
@@ -586,7 +589,7 @@ bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDesc
 		ProtobufCMessage *object =
 			msg_unpack(descriptor, page->objects[i].data, page->objects[i].len);
 
-		if (object == NULL || o->n >= MAX_OBJECTS) {
+		if (object == NULL || o->n >= MAX_LISTED_OBJECTS) {
 			msg_free(object);
 			return false;
 		}
@@ -598,7 +601,7 @@ bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDesc
 
 static void collect_page(const ProtobufCMessage *m, void *arg)
 {
-	struct collector *collector = arg;
+	struct page_collector *collector = arg;
 
 	collector->decode_failed |=
 		!objects_add_page(&collector->objects, &collector->cap, collector->descriptor,
@@ -618,7 +621,7 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct objects
 {
 	static const struct client_stream_ops ops = {.on_message = collect_page,
 						     .timeout_ms = CALL_TIMEOUT_MS};
-	struct collector collector = {.descriptor = client_kind_descriptor(request->kind)};
+	struct page_collector collector = {.descriptor = client_kind_descriptor(request->kind)};
 	struct retry retry = {0};
 	int rc;
 

@@ -1,7 +1,8 @@
 /**
  * A blocking RPC client with its own event loop. By default, calls go over this host's Unix
- * sockets. With a context (an operator's file of addresses and credentials; see context.h), they go
- * over TLS to the managers that it lists. If one manager is down, the next is tried.
+ * sockets. If a context is selected, calls go over TLS to a remote cluster instead. A context is a
+ * file that holds the managers' addresses and an operator's credentials (see context.h). If one
+ * manager is down, the client tries the next.
  */
 #pragma once
 
@@ -61,6 +62,7 @@ struct client_stream_ops {
 int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
 		  const struct client_stream_ops *ops, void *arg,
 		  struct sw_error *err) SW_MUST_CHECK;
+/** Cancels the call in progress. */
 void client_stop(struct client *c);
 /** Whether a call that failed with `err` can safely be repeated, and may then succeed. */
 bool client_may_retry(enum cli_method m, const struct sw_error *err);
@@ -69,17 +71,17 @@ void client_backoff_sleep(struct sw_backoff *b);
 
 /**
  * Connects to a manager, and returns the channel and the client's loop. This is for callers that
- * run the loop themselves, to handle files and sockets at the same time. The client owns the
- * channel and the loop.
+ * run the loop themselves, so that they can do other I/O while a call is in progress. The client
+ * owns the channel and the loop.
  */
 int client_connect_manager(struct client *c, struct rpc_channel **ret, uv_loop_t **ret_loop,
 			   struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Opens another channel on the client's loop. It connects to this host's manager or, with a
- * context, to one of the context's managers, which `attempt` selects round-robin. While that
- * manager is down, calls fail at once. The caller closes the channel and frees *ret_name, the
- * manager's name for use in messages.
+ * Opens another channel on the client's loop. The channel connects to this host's manager or, if a
+ * context is in use, to one of the context's managers; successive values of `attempt` cycle through
+ * them. Calls fail at once while the chosen manager is down. *ret_name is set to the manager's
+ * name, for use in messages. The caller closes the channel and frees the name.
  */
 struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **ret_name);
 
@@ -88,6 +90,7 @@ struct objects {
 	ProtobufCMessage **items;
 	size_t n;
 };
+/** Fetches the objects that match `request`. Free *ret with objects_fini. */
 int client_list(struct client *c, const Pb__ListRequest *request, struct objects *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -98,8 +101,8 @@ int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;
 void objects_fini(struct objects *o);
 /**
- * Appends the objects of one reply to `o`, whose allocated capacity is *cap. Returns false if an
- * object can't be decoded, or there are too many.
+ * Appends the objects in one page of a listing to `o`, whose allocated capacity is *cap. Returns
+ * false if an object can't be decoded or the list grows too long.
  */
 bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDescriptor *descriptor,
 		      const Pb__ListReply *page);

@@ -15,14 +15,14 @@ cmd_handler cmd_unlock;
 cmd_handler cmd_unlock_key;
 cmd_handler cmd_cluster_backup;
 cmd_handler cmd_cluster_recover;
-cmd_handler cmd_ca;
+cmd_handler cmd_ca; /* shows the root CA's certificate, or rotates the CA */
 cmd_handler cmd_ca_rotate;
 cmd_handler cmd_cluster_update;
 cmd_handler cmd_cluster_inspect;
 cmd_handler cmd_info;
 cmd_handler cmd_version;
 cmd_handler cmd_completion;
-cmd_handler cmd_manual;
+cmd_handler cmd_manual; /* prints the manual page */
 cmd_handler cmd_explain;
 cmd_handler cmd_host_check;
 cmd_handler cmd_host_stop;
@@ -53,13 +53,13 @@ cmd_handler cmd_run;
 cmd_handler cmd_stack_run;
 cmd_handler cmd_secret_or_config_update; /* secret update, config update */
 cmd_handler cmd_rebalance;
-cmd_handler cmd_object_ls;
-cmd_handler cmd_object_rm;
+cmd_handler cmd_object_ls; /* `ls` for networks, secrets, configs, registries and operators */
+cmd_handler cmd_object_rm; /* `rm` for the same kinds, and for services */
 cmd_handler cmd_inspect;
-cmd_handler cmd_info_formatted;
-cmd_handler cmd_version_formatted;
+cmd_handler cmd_info_formatted;    /* info --format */
+cmd_handler cmd_version_formatted; /* version --format */
 cmd_handler cmd_ps;
-cmd_handler cmd_object_create;
+cmd_handler cmd_object_create; /* `create` for networks, secrets, configs and volumes */
 cmd_handler cmd_image_ls;
 cmd_handler cmd_image_pull;
 cmd_handler cmd_image_load;

@@ -11,23 +11,26 @@
 #include <stdio.h>
 #include <string.h>
 
+/* A backup that is being received from a manager. */
 struct download {
-	struct sw_buf content;
-	Pb__BackupLabel label;
+	struct sw_buf content; /* the data that will be encrypted */
+	Pb__BackupLabel label; /* the file's unencrypted header */
 };
 
 static void backup_on_part(const ProtobufCMessage *m, void *arg)
 {
 	const Pb__BackupPart *p = (const Pb__BackupPart *)m;
 	struct download *d = arg;
-	Pb__ManagerBootstrap *head;
+	Pb__ManagerBootstrap *bootstrap;
 
+	/* The first part carries the head: a packed ManagerBootstrap message. */
 	if (p->head.len > 0) {
-		head = msg_unpack(&pb__manager_bootstrap__descriptor, p->head.data, p->head.len);
-		if (head != NULL) {
-			d->label.cluster_id = head->cluster_id;
-			d->label.saved_ms = head->saved_ms;
-			msg_free(&head->base);
+		bootstrap =
+			msg_unpack(&pb__manager_bootstrap__descriptor, p->head.data, p->head.len);
+		if (bootstrap != NULL) {
+			d->label.cluster_id = bootstrap->cluster_id;
+			d->label.saved_ms = bootstrap->saved_ms;
+			msg_free(&bootstrap->base);
 		}
 		backup_put_head(&d->content, p->head.data, p->head.len);
 	}
@@ -59,8 +62,8 @@ static int save_backup(struct cli *cli, const char *path, const char *passphrase
 }
 
 /*
- * Tells the managers that a backup was made, so that they can export the time of the last backup as
- * a metric.
+ * Tells the managers that a backup was made, because they export the time of the last backup as a
+ * metric.
  */
 static void record_backup_time(struct cli *cli)
 {
@@ -95,7 +98,7 @@ int cmd_cluster_backup(struct cli *cli, struct sw_error *err)
 	if (!check_only) {
 		record_backup_time(cli);
 		printf("You will need the passphrase to restore this backup. "
-		       "Keep both outside the cluster.\n");
+		       "Keep the backup and the passphrase outside the cluster.\n");
 	}
 	backup_fini(&b);
 	return 0;

@@ -1,4 +1,4 @@
-/* Six of the `image` subcommands: build, save, push, tag, history and prune. */
+/* The `image` subcommands build, save, push, tag, history and prune. */
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -17,7 +17,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-enum { SECRET_MAX = 500 << 10 };
+enum { SECRET_BYTES_MAX = 500 << 10 };
 
 /* ---- build options ---- */
 
@@ -25,7 +25,7 @@ enum { SECRET_MAX = 500 << 10 };
  * Reads --build-arg, --tag and --label. A build argument without "=" takes its value from the
  * environment.
  */
-static void read_list_options(struct cli *cli, Pb__BuildStart *s)
+static void read_args_tags_and_labels(struct cli *cli, Pb__BuildStart *s)
 {
 	const char *option;
 
@@ -75,7 +75,7 @@ static int read_secret(char *const *fields, Pb__BuildSecret *s, struct sw_error 
 		s->data = (ProtobufCBinaryData){strlen(value), (uint8_t *)sw_strdup(value)};
 		return 0;
 	}
-	rc = sw_read_file(src, SECRET_MAX, &text, &n, err);
+	rc = sw_read_file(src, SECRET_BYTES_MAX, &text, &n, err);
 	if (rc < 0)
 		return sw_wrap(err, "--secret %s", id);
 	s->data = (ProtobufCBinaryData){n, (uint8_t *)text};
@@ -118,9 +118,9 @@ static int read_named_contexts(struct cli *cli, struct build_request *b, struct 
 				     "expected NAME=FOLDER or NAME=docker-image://IMAGE",
 				     option);
 		else if (image != NULL)
-			build_add_image(b, name, image);
+			build_add_image_context(b, name, image);
 		else
-			rc = build_add_files(b, name, equals + 1, NULL, err);
+			rc = build_add_folder_context(b, name, equals + 1, NULL, err);
 	}
 	return rc;
 }
@@ -151,8 +151,9 @@ static int read_limits(struct cli *cli, Pb__BuildStart *s, struct sw_error *err)
 
 /* ---- output ---- */
 
+/* Where --output sends the result of the build. */
 struct output {
-	const char *type; /* the value of BuildStart.output */
+	const char *type; /* the archive format: "tar", "oci" or "docker"; "" for no archive */
 	char *dest;
 	pid_t tar_pid; /* the process that unpacks into a local folder, or 0 */
 };
@@ -221,8 +222,8 @@ static int open_output(const char *text, struct output *o, int *ret_fd, struct s
 }
 
 /*
- * Undoes open_output. Returns `rc` (the build's result), or a new error if the build succeeded but
- * unpacking failed.
+ * Closes the destination, and waits for tar if it is running. Returns `rc` (the build's result), or
+ * a new error if the build succeeded but unpacking failed.
  */
 static int close_output(struct output *o, struct build_request *b, int rc, struct sw_error *err)
 {
@@ -256,14 +257,14 @@ static int read_build_options(struct cli *cli, struct build_request *b, struct s
 			       progress);
 	if (cli_flag(cli, "push") && cli_get_nth(cli, "tag", 0) == NULL)
 		return sw_fail(err, SW_EINVAL, "--push requires --tag");
-	read_list_options(cli, s);
+	read_args_tags_and_labels(cli, s);
 	msg_set_str(&s->target, cli_get(cli, "target") != NULL ? cli_get(cli, "target") : "");
 	msg_set_str(&s->network, cli_get(cli, "network") != NULL ? cli_get(cli, "network") : "");
 	msg_set_str(&s->platform, cli_get(cli, "platform") != NULL ? cli_get(cli, "platform") : "");
 	s->no_cache = cli_flag(cli, "no-cache");
 	s->pull = cli_flag(cli, "pull");
 	b->quiet = cli_flag(cli, "quiet") || (progress != NULL && sw_streq(progress, "quiet"));
-	b->live = uses_live_progress(cli);
+	b->live_progress = uses_live_progress(cli);
 	rc = read_limits(cli, s, err);
 	return rc == 0 ? read_secrets(cli, s, err) : rc;
 }
@@ -292,8 +293,8 @@ static int push_image(struct cli *cli, const char *name, bool quiet, struct sw_e
 }
 
 /* Handles --iidfile and --push, and prints the new image's ID and names. */
-static int finish_build(struct cli *cli, const struct build_request *b,
-			const Pb__ImageSummary *image, struct sw_error *err)
+static int publish_built_image(struct cli *cli, const struct build_request *b,
+			       const Pb__ImageSummary *image, struct sw_error *err)
 {
 	const char *iidfile = cli_get(cli, "iidfile"), *tag;
 	int rc = 0;
@@ -315,26 +316,26 @@ static int finish_build(struct cli *cli, const struct build_request *b,
 int cmd_image_build(struct cli *cli, struct sw_error *err)
 {
 	struct build_request b = build_request_new();
-	struct output out = {.type = ""};
+	struct output output = {.type = ""};
 	Pb__ImageSummary *image = NULL;
-	const char *output = cli_get(cli, "output");
+	const char *output_option = cli_get(cli, "output");
 	int rc;
 
 	b.via_manager = cli_get(cli, "on") != NULL || cli_is_remote(cli);
 	msg_set_str(&b.start->node, cli_get(cli, "on") != NULL ? cli_get(cli, "on") : "");
 	rc = read_build_options(cli, &b, err);
-	if (rc == 0 && output != NULL)
-		rc = open_output(output, &out, &b.output_fd, err);
+	if (rc == 0 && output_option != NULL)
+		rc = open_output(output_option, &output, &b.output_fd, err);
 	if (rc == 0)
 		rc = build_read_inputs(&b, cli->args[0], cli_get(cli, "file"), err);
 	if (rc == 0)
 		rc = read_named_contexts(cli, &b, err);
-	msg_set_str(&b.start->output, out.type);
+	msg_set_str(&b.start->output, output.type);
 	if (rc == 0)
 		rc = build_run(cli, &b, &image, err);
-	rc = close_output(&out, &b, rc, err);
+	rc = close_output(&output, &b, rc, err);
 	if (rc == 0)
-		rc = finish_build(cli, &b, image, err);
+		rc = publish_built_image(cli, &b, image, err);
 	msg_free(image != NULL ? &image->base : NULL);
 	build_request_fini(&b);
 	return rc;

@@ -23,12 +23,12 @@ static int read_cluster(struct client *c, Pb__ClusterReply **ret, struct sw_erro
 	return rc;
 }
 
-/* ---- the outcome ---- */
+/* ---- reporting the result of a rotation ---- */
 
 struct rotation_progress {
 	size_t n_rotated, n_nodes;
-	struct sw_buf down_nodes; /* names of nodes that are down and have old certificates */
-	struct sw_buf operators;  /* names of operators whose certificates no longer work */
+	struct sw_buf down_nodes;      /* names of nodes that are down and have old certificates */
+	struct sw_buf stale_operators; /* names of operators whose certificates no longer work */
 };
 
 static void append_name(struct sw_buf *list, const char *s)
@@ -36,6 +36,10 @@ static void append_name(struct sw_buf *list, const char *s)
 	sw_buf_addf(list, "%s%s", list->len > 0 ? ", " : "", s);
 }
 
+/*
+ * Finds the nodes and operators that still have old certificates. A certificate is old if its
+ * `ca_number`, which identifies the issuing CA, differs from the cluster's.
+ */
 static int read_rotation_progress(struct cli *cli, const Pb__Cluster *cluster,
 				  struct rotation_progress *ret, struct sw_error *err)
 {
@@ -57,15 +61,15 @@ static int read_rotation_progress(struct cli *cli, const Pb__Cluster *cluster,
 	}
 	for (size_t i = 0; rc == 0 && i < operators.n; i++)
 		if (((const Pb__Operator *)operators.items[i])->ca_number != cluster->ca_number)
-			append_name(&ret->operators,
+			append_name(&ret->stale_operators,
 				    ((const Pb__Operator *)operators.items[i])->name);
 	return rc;
 }
 
-static int print_outcome(struct cli *cli, const Pb__Cluster *cluster, struct sw_error *err)
+static int print_rotation_result(struct cli *cli, const Pb__Cluster *cluster, struct sw_error *err)
 {
 	struct rotation_progress progress = {.down_nodes = SW_BUF_INIT(1 << 20),
-					     .operators = SW_BUF_INIT(1 << 20)};
+					     .stale_operators = SW_BUF_INIT(1 << 20)};
 	int rc = read_rotation_progress(cli, cluster, &progress, err);
 
 	if (rc == 0) {
@@ -76,15 +80,15 @@ static int print_outcome(struct cli *cli, const Pb__Cluster *cluster, struct sw_
 			printf("These nodes are down, "
 			       "and will get new certificates when they return: %s\n",
 			       sw_buf_str(&progress.down_nodes));
-		if (progress.operators.len > 0)
+		if (progress.stale_operators.len > 0)
 			printf("The contexts of these operators no longer work: %s\n"
-			       "Issue new ones with: swarmctl operator issue NAME\n",
-			       sw_buf_str(&progress.operators));
+			       "Issue new contexts with: swarmctl operator issue NAME\n",
+			       sw_buf_str(&progress.stale_operators));
 		printf("The join tokens have changed (see swarmctl join-token). Make a new backup: "
-		       "nodes will not trust a cluster restored from an earlier one.\n");
+		       "nodes will not trust a cluster restored from an older backup.\n");
 	}
 	sw_buf_fini(&progress.down_nodes);
-	sw_buf_fini(&progress.operators);
+	sw_buf_fini(&progress.stale_operators);
 	return rc;
 }
 
@@ -101,8 +105,10 @@ static int wait_for_rotation(struct cli *cli, struct client *c, uint64_t timeout
 		sw_automsg Pb__ClusterReply *r = NULL;
 
 		rc = read_cluster(c, &r, err);
+		/* The cluster drops its former CA when the rotation is complete. */
 		if (rc == 0 && r->cluster->former_ca.len == 0)
-			return cli_flag(cli, "quiet") ? 0 : print_outcome(cli, r->cluster, err);
+			return cli_flag(cli, "quiet") ? 0
+						      : print_rotation_result(cli, r->cluster, err);
 		if (rc == 0 && sw_mono_ms() >= deadline_ms) {
 			cli->exit_status = EXIT_TIMEOUT;
 			return sw_fail(
@@ -116,28 +122,28 @@ static int wait_for_rotation(struct cli *cli, struct client *c, uint64_t timeout
 }
 
 /*
- * Issues a new certificate for the context in use, because the rotation invalidates all operators'
- * certificates. The request still gets through, because a connection that is already open stays
- * usable for a short time after the rotation.
+ * Renews the certificate in the current context (the file of credentials for remote access),
+ * because the rotation invalidates all operators' certificates. The request still gets through,
+ * because a connection that is already open stays usable for a short time after the rotation.
  */
 static int renew_context(struct cli *cli, struct client *c, struct sw_error *err)
 {
-	struct context old = {0}, renewed = {0};
+	struct context old_context = {0}, new_context = {0};
 	struct pki_subject subject = {0};
-	int rc = context_load(cli->client_options.context, &old, err);
+	int rc = context_load(cli->client_options.context, &old_context, err);
 
 	if (rc == 0)
-		rc = pki_subject_of(old.cert, &subject, err);
+		rc = pki_subject_of(old_context.cert, &subject, err);
 	if (rc == 0)
-		rc = operator_issue(c, subject.cn, false /* not read-only */, &renewed, err);
+		rc = operator_issue(c, subject.cn, false /* not read-only */, &new_context, err);
 	if (rc == 0) {
-		char *text = context_serialize(&renewed);
+		char *text = context_serialize(&new_context);
 
 		rc = context_save(cli->client_options.context, text, err);
 		pki_free_secret(text);
 	}
-	context_fini(&old);
-	context_fini(&renewed);
+	context_fini(&old_context);
+	context_fini(&new_context);
 	return rc == 0 ? 0
 		       : sw_wrap(err,
 				 "the root CA is being rotated, but context %s could not be "

@@ -52,7 +52,7 @@ static char *option_or_empty(struct cli *cli, const char *name)
 
 static int read_network_options(struct cli *cli, Pb__InitRequest *request, struct sw_error *err)
 {
-	/* These are two names for the same option: ours and Docker's. */
+	/* --subnet-size is our name for Docker's --default-addr-pool-mask-length. */
 	const char *size_option = cli_get(cli, "subnet-size") != NULL
 					  ? "subnet-size"
 					  : "default-addr-pool-mask-length";
@@ -68,16 +68,16 @@ static int read_network_options(struct cli *cli, Pb__InitRequest *request, struc
 
 static int prepare_restore(struct cli *cli, Pb__InitRequest *request, struct sw_error *err)
 {
-	static const char *const options_in_backup[] = {"default-addr-pool", "subnet-size",
-							"default-addr-pool-mask-length",
-							"data-path-port", "availability"};
+	static const char *const conflicting_options[] = {"default-addr-pool", "subnet-size",
+							  "default-addr-pool-mask-length",
+							  "data-path-port", "availability"};
 
-	for (size_t i = 0; i < SW_COUNT(options_in_backup); i++)
-		if (cli_get(cli, options_in_backup[i]) != NULL)
+	for (size_t i = 0; i < SW_COUNT(conflicting_options); i++)
+		if (cli_get(cli, conflicting_options[i]) != NULL)
 			return sw_fail(err, SW_EINVAL,
 				       "--%s can't be combined with --from-backup: "
 				       "the backup contains that setting",
-				       options_in_backup[i]);
+				       conflicting_options[i]);
 	return restore_prepare(cli, cli_get(cli, "from-backup"), &request->restore, err);
 }
 
@@ -114,14 +114,14 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = settings_check(cli, err);
 	if (rc == 0)
-		rc = host_preflight(cli, NULL, 0, err);
+		rc = host_preflight_check(cli, NULL, 0, err);
 	if (rc == 0)
 		rc = cli_get(cli, "from-backup") != NULL ? prepare_restore(cli, &request, err)
 							 : read_network_options(cli, &request, err);
 	if (rc == 0)
 		rc = cmd_call(cli, METHOD_ClusterInit, &request.base, &r, err);
 	if (request.restore.data != NULL)
-		restore_remove_state(cli);
+		restore_remove_state_file(cli);
 	init_request_fini(&request);
 	if (rc != 0)
 		return rc;
@@ -142,14 +142,14 @@ int cmd_join(struct cli *cli, struct sw_error *err)
 
 	if (cli_get(cli, "token") == NULL)
 		return sw_fail(err, SW_EINVAL,
-			       "--token is required. Get it on a manager with: "
+			       "--token is required. To get a token, run this on a manager: "
 			       "swarmctl join-token worker");
 	request.token = option_or_empty(cli, "token");
 	request.advertise = option_or_empty(cli, "advertise-addr");
 	request.listen = option_or_empty(cli, "listen-addr");
 	request.managers = cli->args;
 	request.n_managers = cli->n_args;
-	rc = host_preflight(cli, cli->args, cli->n_args, err);
+	rc = host_preflight_check(cli, cli->args, cli->n_args, err);
 	if (rc == 0)
 		rc = cmd_call(cli, METHOD_ClusterJoin, &request.base, &r, err);
 	if (rc != 0)
@@ -205,23 +205,23 @@ int cmd_join_token(struct cli *cli, struct sw_error *err)
 }
 
 /*
- * Fails if this node is the only manager, because its departure would destroy the cluster. The
- * error uses Docker's wording, and lists the state that would be erased.
+ * Fails if this node is the only manager, because the cluster would be destroyed if the node left.
+ * The error uses Docker's wording, and lists the state that would be erased.
  */
 static int fail_if_last_manager(struct cli *cli, struct client *c, struct sw_error *err)
 {
 	Pb__InfoRequest info_request = PB__INFO_REQUEST__INIT;
-	sw_automsg Pb__InfoReply *self = NULL;
+	sw_automsg Pb__InfoReply *node_info = NULL;
 	Pb__Empty request = PB__EMPTY__INIT;
 	sw_automsg Pb__ClusterReply *cluster = NULL;
 	sw_auto(objects) struct objects services = {0};
-	struct sw_error ignored;
-	int rc = client_call(c, METHOD_Info, &info_request.base, &self, err);
+	struct sw_error ignored_err;
+	int rc = client_call(c, METHOD_Info, &info_request.base, &node_info, err);
 
-	if (rc == 0 && self->role == PB__NODE_ROLE__MANAGER &&
-	    client_call(c, METHOD_ClusterGet, &request.base, &cluster, &ignored) == 0 &&
+	if (rc == 0 && node_info->role == PB__NODE_ROLE__MANAGER &&
+	    client_call(c, METHOD_ClusterGet, &request.base, &cluster, &ignored_err) == 0 &&
 	    cluster->n_managers == 1 &&
-	    cmd_list(cli, PB__KIND__KIND_SERVICE, &services, &ignored) == 0)
+	    cmd_list(cli, PB__KIND__KIND_SERVICE, &services, &ignored_err) == 0)
 		rc = sw_fail(
 			err, SW_EPRECOND,
 			"this is the last manager. Removing it erases all current state of the "

@@ -1,6 +1,7 @@
 /*
- * The `operator issue` and `context` commands, which let an operator use a personal certificate to
- * manage a cluster from another host.
+ * The `operator issue` and `context` commands. A context is a file that holds the managers'
+ * addresses and an operator's personal certificate and key. It lets the operator manage the cluster
+ * from another host.
  */
 #include "cli/cmd.h"
 
@@ -17,7 +18,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MAX_CONTEXT_SIZE = 256 * 1024 };
+enum { MAX_CONTEXT_BYTES = 256 * 1024 };
 
 static int write_context(struct cli *cli, const char *text, struct sw_error *err)
 {
@@ -37,8 +38,8 @@ int cmd_operator_issue(struct cli *cli, struct sw_error *err)
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = operator_issue(c, cli->args[0], cli_flag(cli, "look") /* read-only */, &ctx,
-				    err);
+		/* With --look, the operator gets read-only access. */
+		rc = operator_issue(c, cli->args[0], cli_flag(cli, "look"), &ctx, err);
 	if (rc == 0) {
 		char *text = context_serialize(&ctx);
 
@@ -53,7 +54,7 @@ int cmd_operator_issue(struct cli *cli, struct sw_error *err)
  * Returns the name for an imported context: the value of --name, or else the file's base name, so
  * that "ann.ctx" becomes "ann".
  */
-static char *imported_name(const struct cli *cli)
+static char *name_for_import(const struct cli *cli)
 {
 	const char *name_option = cli_get(cli, "name"), *path = cli->args[0];
 	const char *slash = strrchr(path, '/');
@@ -68,11 +69,11 @@ static char *imported_name(const struct cli *cli)
 int cmd_context_import(struct cli *cli, struct sw_error *err)
 {
 	const char *path = cli->args[0];
-	sw_autofree char *name = imported_name(cli);
+	sw_autofree char *name = name_for_import(cli);
 	struct context parsed = {0};
 	char *text = NULL;
 	size_t n;
-	int rc = sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, MAX_CONTEXT_SIZE, &text,
+	int rc = sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, MAX_CONTEXT_BYTES, &text,
 			      &n, err);
 
 	if (rc == 0 && sw_streq(name, "-"))
@@ -88,7 +89,7 @@ int cmd_context_import(struct cli *cli, struct sw_error *err)
 		rc = context_save(name, text, err);
 	if (rc == 0)
 		printf("%s\nUse it with `swarmctl --context %s`, "
-		       "or make it the default with `swarmctl context use %s`\n",
+		       "or switch to it with `swarmctl context use %s`\n",
 		       name, name, name);
 	if (text != NULL)
 		pki_free_secret(text);
@@ -100,7 +101,7 @@ static int compare_names(const void *a, const void *b)
 	return human_compare(*(char *const *)a, *(char *const *)b);
 }
 
-static char **context_names(void)
+static char **list_context_names(void)
 {
 	sw_autofree char *dir = context_dir();
 	sw_autofree char *path = sw_asprintf("%s/contexts", dir);
@@ -123,7 +124,7 @@ static char **context_names(void)
 int cmd_context_ls(struct cli *cli, struct sw_error *err)
 {
 	const char *current = cli_context(cli);
-	char **names = context_names();
+	char **names = list_context_names();
 
 	(void)err;
 	printf("default%s\n", sw_is_empty(current) ? " *" : "");

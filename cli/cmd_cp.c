@@ -1,9 +1,10 @@
 /*
- * cp: copies files between a task and this host, as a tar stream. One side is TASK:PATH, the other
- * a local path; the local path "-" means a tar stream on standard input or output.
+ * cp: copies files between a task and this host, as a tar archive. One argument is TASK:PATH, and
+ * the other is a local path. If the local path is "-", the archive itself is read from standard
+ * input or written to standard output.
  *
- * A helper thread packs or unpacks the local files, so that the event loop doesn't block on them. A
- * pipe carries the tar stream between the thread and the loop.
+ * The archive thread packs or unpacks the local files, so that the event loop doesn't block on
+ * them. A pipe carries the archive between the thread and the loop.
  */
 #include "cli/cmd.h"
 
@@ -19,14 +20,15 @@
 #include <pthread.h>
 #include <unistd.h>
 
+/* The state of one `cp` command. */
 struct cp {
 	struct cli *cli;
 	uv_loop_t *loop;
 	struct rpc_stream *stream;
 	struct sw_error status; /* how the call ended */
-	struct relay pipe;      /* our end of the thread's pipe, or standard input */
-	bool pipe_open;
-	bool upload; /* from this host to the task */
+	struct relay relay;     /* does the I/O on our end of the pipe, or on standard input */
+	bool relay_is_open;
+	bool is_upload; /* the files go from this host to the task */
 	/* The state of the archive thread. */
 	pthread_t thread;
 	bool has_thread;
@@ -36,23 +38,24 @@ struct cp {
 	struct sw_error local_err;
 };
 
+/* For an upload, packs the local files (copy_out). For a download, unpacks them (copy_in). */
 static void *archive_thread(void *arg)
 {
 	struct cp *c = arg;
 
-	c->local_rc = c->upload ? copy_out(c->local_path, cli_flag(c->cli, "follow-link"),
-					   c->thread_fd, &c->local_err)
-				: copy_in(c->thread_fd, c->remote_path, c->local_path,
-					  cli_flag(c->cli, "archive"), &c->local_err);
+	c->local_rc = c->is_upload ? copy_out(c->local_path, cli_flag(c->cli, "follow-link"),
+					      c->thread_fd, &c->local_err)
+				   : copy_in(c->thread_fd, c->remote_path, c->local_path,
+					     cli_flag(c->cli, "archive"), &c->local_err);
 	close(c->thread_fd);
 	return NULL;
 }
 
-/* ---- between the pipe and the stream ---- */
+/* ---- moving data between the local side and the RPC stream ---- */
 
-static bool pipe_on_data(struct relay *r, const void *p, size_t n)
+static bool local_on_data(struct relay *r, const void *p, size_t n)
 {
-	struct cp *c = container_of(r, struct cp, pipe);
+	struct cp *c = container_of(r, struct cp, relay);
 	Pb__CopyRequest m = PB__COPY_REQUEST__INIT;
 
 	m.part_case = PB__COPY_REQUEST__PART_DATA;
@@ -61,9 +64,9 @@ static bool pipe_on_data(struct relay *r, const void *p, size_t n)
 }
 
 /* Ends an upload. If the archive is incomplete because of an error, the call is cancelled. */
-static void pipe_on_eof(struct relay *r, int sys_errno)
+static void local_on_eof(struct relay *r, int sys_errno)
 {
-	struct cp *c = container_of(r, struct cp, pipe);
+	struct cp *c = container_of(r, struct cp, relay);
 
 	if (c->has_thread)
 		pthread_join(c->thread, NULL);
@@ -76,17 +79,17 @@ static void pipe_on_eof(struct relay *r, int sys_errno)
 		rpc_stream_cancel(c->stream);
 }
 
-static void pipe_on_drained(struct relay *r)
+static void local_on_drained(struct relay *r)
 {
-	struct cp *c = container_of(r, struct cp, pipe);
+	struct cp *c = container_of(r, struct cp, relay);
 
 	if (c->stream != NULL)
 		rpc_stream_pause(c->stream, false);
 }
 
-static void pipe_on_closed(struct relay *r)
+static void local_on_closed(struct relay *r)
 {
-	container_of(r, struct cp, pipe)->pipe_open = false;
+	container_of(r, struct cp, relay)->relay_is_open = false;
 }
 
 static void cp_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -94,8 +97,8 @@ static void cp_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	const Pb__CopyReply *r = (const Pb__CopyReply *)m;
 	struct cp *c = arg;
 
-	if (c->pipe_open) {
-		if (!relay_write(&c->pipe, r->data.data, r->data.len))
+	if (c->relay_is_open) {
+		if (!relay_write(&c->relay, r->data.data, r->data.len))
 			rpc_stream_pause(s, true);
 	} else if (c->local_rc == 0) {
 		c->local_rc =
@@ -110,8 +113,8 @@ static void cp_on_writable(struct rpc_stream *s, void *arg)
 	struct cp *c = arg;
 
 	(void)s;
-	if (c->pipe_open)
-		relay_resume(&c->pipe);
+	if (c->relay_is_open)
+		relay_resume(&c->relay);
 }
 
 static void cp_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -121,19 +124,19 @@ static void cp_on_end(struct rpc_stream *s, const struct sw_error *status, void 
 	(void)s;
 	c->stream = NULL;
 	c->status = *status;
-	if (c->pipe_open && !c->upload)
-		relay_end_output(&c->pipe);
+	if (c->relay_is_open && !c->is_upload)
+		relay_end_output(&c->relay);
 }
 
-/* ---- one copy ---- */
+/* ---- running the transfer ---- */
 
 static int open_relay(struct cp *c, int fd, struct sw_error *err)
 {
-	static const struct relay_ops ops = {pipe_on_data, pipe_on_eof, pipe_on_drained,
-					     pipe_on_closed};
-	int rc = relay_open(&c->pipe, c->loop, fd, c->upload, &ops, err);
+	static const struct relay_ops ops = {local_on_data, local_on_eof, local_on_drained,
+					     local_on_closed};
+	int rc = relay_open(&c->relay, c->loop, fd, c->is_upload, &ops, err);
 
-	c->pipe_open = rc == 0;
+	c->relay_is_open = rc == 0;
 	if (rc != 0)
 		close(fd);
 	return rc;
@@ -143,7 +146,7 @@ static int open_local_side(struct cp *c, struct sw_error *err)
 {
 	int fds[2], rc;
 
-	if (sw_streq(c->local_path, "-") && !c->upload)
+	if (sw_streq(c->local_path, "-") && !c->is_upload)
 		return 0; /* the data is written as it arrives */
 	if (sw_streq(c->local_path, "-")) {
 		rc = terminal_open_pollable(STDIN_FILENO, &fds[0], err);
@@ -151,35 +154,35 @@ static int open_local_side(struct cp *c, struct sw_error *err)
 	}
 	if (pipe2(fds, O_CLOEXEC) != 0)
 		return sw_fail_sys(err, errno, "pipe");
-	c->thread_fd = fds[c->upload ? 1 : 0];
-	(void)fcntl(fds[c->upload ? 0 : 1], F_SETFL, O_NONBLOCK);
-	rc = open_relay(c, fds[c->upload ? 0 : 1], err);
+	c->thread_fd = fds[c->is_upload ? 1 : 0];
+	(void)fcntl(fds[c->is_upload ? 0 : 1], F_SETFL, O_NONBLOCK);
+	rc = open_relay(c, fds[c->is_upload ? 0 : 1], err);
 	if (rc != 0) {
 		close(c->thread_fd);
 		return rc;
 	}
 	if (pthread_create(&c->thread, NULL, archive_thread, c) != 0)
-		abort(); /* treated like running out of memory */
+		abort(); /* as when memory runs out, there is no way to continue */
 	c->has_thread = true;
 	return 0;
 }
 
 /* Waits until the call has ended and the received files are in place. */
-static int run_transfer(struct cp *c, struct sw_error *err)
+static int wait_for_transfer(struct cp *c, struct sw_error *err)
 {
 	while (c->stream != NULL)
 		uv_run(c->loop, UV_RUN_ONCE);
-	while (c->pipe_open && !c->upload)
+	while (c->relay_is_open && !c->is_upload)
 		uv_run(c->loop, UV_RUN_ONCE);
-	if (c->pipe_open)
-		relay_close(&c->pipe);
-	while (c->pipe_open)
+	if (c->relay_is_open)
+		relay_close(&c->relay);
+	while (c->relay_is_open)
 		uv_run(c->loop, UV_RUN_ONCE);
 	if (c->has_thread)
 		pthread_join(c->thread, NULL);
 	/*
 	 * A failure on either side also makes the other side fail. If the call succeeded or we
-	 * cancelled it, the local error is the cause, so that one is reported.
+	 * cancelled it, the local error is the root cause, so we report it.
 	 */
 	if (c->local_rc != 0 && (c->status.code == 0 || c->status.code == SW_ECANCELED))
 		*err = c->local_err;
@@ -188,23 +191,23 @@ static int run_transfer(struct cp *c, struct sw_error *err)
 	return err->code;
 }
 
-static int copy_files(struct cp *c, const char *task_ref, char *path, struct sw_error *err)
+static int copy_files(struct cp *c, const char *task_ref, char *remote_path, struct sw_error *err)
 {
 	static const struct rpc_stream_ops ops = {
 		.on_message = cp_on_message, .on_writable = cp_on_writable, .on_end = cp_on_end};
 	Pb__CopyRequest request = PB__COPY_REQUEST__INIT;
 	Pb__CopyStart start = PB__COPY_START__INIT;
 	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
-	struct sw_error ignored;
+	struct sw_error ignored_err;
 	struct rpc_channel *channel;
 	int rc = cmd_find_task_and_connect(c->cli, task_ref, &location, &channel, &c->loop, err);
 
 	if (rc != 0)
 		return rc;
-	c->remote_path = path;
+	c->remote_path = remote_path;
 	start.at = &location;
-	start.path = path;
-	start.put = c->upload;
+	start.path = remote_path;
+	start.put = c->is_upload;
 	start.follow = cli_flag(c->cli, "follow-link");
 	request.part_case = PB__COPY_REQUEST__PART_START;
 	request.start = &start;
@@ -213,12 +216,12 @@ static int copy_files(struct cp *c, const char *task_ref, char *path, struct sw_
 	rc = open_local_side(c, err);
 	if (rc != 0) {
 		rpc_stream_cancel(c->stream);
-		(void)run_transfer(c, &ignored);
+		(void)wait_for_transfer(c, &ignored_err);
 		return rc;
 	}
-	if (!c->upload)
+	if (!c->is_upload)
 		rpc_stream_half_close(c->stream);
-	return run_transfer(c, err);
+	return wait_for_transfer(c, err);
 }
 
 /*
@@ -234,20 +237,21 @@ int cmd_cp(struct cli *cli, struct sw_error *err)
 {
 	char *from = cli->args[0], *to = cli->args[1];
 	const char *from_colon = find_task_separator(from), *to_colon = find_task_separator(to);
-	struct cp c = {
-		.cli = cli, .upload = to_colon != NULL, .local_path = to_colon != NULL ? from : to};
+	struct cp c = {.cli = cli,
+		       .is_upload = to_colon != NULL,
+		       .local_path = to_colon != NULL ? from : to};
 	const char *colon = to_colon != NULL ? to_colon : from_colon;
-	sw_autofree char *task_ref = NULL, *path = NULL;
+	sw_autofree char *task_ref = NULL, *remote_path = NULL;
 
 	if ((from_colon == NULL) == (to_colon == NULL))
 		return sw_fail(err, SW_EINVAL,
 			       "one argument must be TASK:PATH, and the other a local path");
-	task_ref = sw_strndup(c.upload ? to : from, (size_t)(colon - (c.upload ? to : from)));
-	path = sw_strdup(colon + 1);
-	if (*task_ref == 0 || *path == 0)
+	task_ref = sw_strndup(c.is_upload ? to : from, (size_t)(colon - (c.is_upload ? to : from)));
+	remote_path = sw_strdup(colon + 1);
+	if (*task_ref == 0 || *remote_path == 0)
 		return sw_fail(err, SW_EINVAL, "expected TASK:PATH, not \"%s\"",
-			       c.upload ? to : from);
+			       c.is_upload ? to : from);
 	/* File names in the archive are treated as UTF-8, as they are on the node. */
 	(void)setlocale(LC_CTYPE, "C.UTF-8");
-	return copy_files(&c, task_ref, path, err);
+	return copy_files(&c, task_ref, remote_path, err);
 }

@@ -1,6 +1,6 @@
 /*
- * dashboard: starts the web server in cli/dashboard/ and gives it access to the managers. Runs
- * until a signal terminates the process.
+ * dashboard: starts the web server (implemented in cli/dashboard/) and gives it access to the
+ * managers. Runs until a signal terminates the process.
  */
 #include "base/str.h"
 #include "cli/cmd.h"
@@ -16,11 +16,11 @@ static struct rpc_channel *connect_manager(void *arg, size_t attempt, char **ret
 }
 
 /*
- * Pins the stack's images to their digests. This runs on a helper thread, so it creates its own
+ * Pins a stack's images to their digests. This runs on a helper thread, so it creates its own
  * client: the existing client's loop is in use by the main thread.
  */
-static int resolve_on_thread(void *arg, const struct compose_result *loaded,
-			     struct sw_buf *warnings, struct sw_error *err)
+static int resolve_stack_images(void *arg, const struct compose_result *stack,
+				struct sw_buf *warnings, struct sw_error *err)
 {
 	struct cli cli = *(const struct cli *)arg;
 	sw_autofree char *text = NULL;
@@ -31,10 +31,13 @@ static int resolve_on_thread(void *arg, const struct compose_result *loaded,
 	if (warning_stream == NULL)
 		return sw_fail(err, SW_EFULL, "out of memory");
 	cli.client = NULL;
-	/* Keep the context that the dashboard started with, even after a later `context use`. */
+	/*
+	 * Stay with the cluster that was selected when the dashboard started, even if the user has
+	 * run `swarmctl context use` since then.
+	 */
 	cli.default_context = (char *)(cli.client_options.context ?: "");
 	cli_redirect_warnings(warning_stream);
-	rc = resolve_stack(&cli, loaded, RESOLVE_ALWAYS, err);
+	rc = resolve_stack(&cli, stack, RESOLVE_ALWAYS, err);
 	cli_redirect_warnings(NULL);
 	fclose(warning_stream);
 	sw_buf_add(warnings, text, n);
@@ -49,13 +52,13 @@ static int check_access(struct cli *cli, uv_loop_t **ret_loop, struct sw_error *
 {
 	sw_automsg Pb__QuorumReply *reply = NULL;
 	Pb__Empty request = PB__EMPTY__INIT;
-	struct rpc_channel *unused;
+	struct rpc_channel *unused_channel;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0)
 		rc = client_call(c, METHOD_Quorum, &request.base, &reply, err);
-	return rc != 0 ? rc : client_connect_manager(c, &unused, ret_loop, err);
+	return rc != 0 ? rc : client_connect_manager(c, &unused_channel, ret_loop, err);
 }
 
 int cmd_dashboard(struct cli *cli, struct sw_error *err)
@@ -63,12 +66,12 @@ int cmd_dashboard(struct cli *cli, struct sw_error *err)
 	struct dashboard_env env = {
 		.allow_writes = cli_flag(cli, "write"),
 		.methods = cli_methods,
-		.n_methods = METHOD_CONTROL_COUNT,
+		.n_methods = MANAGER_METHOD_COUNT,
 		.connect = connect_manager,
-		.resolve_images = resolve_on_thread,
+		.resolve_images = resolve_stack_images,
 		.arg = cli,
 	};
-	sw_autofree char *link = NULL;
+	sw_autofree char *url = NULL;
 	struct dashboard *d;
 	uint64_t port;
 
@@ -78,8 +81,8 @@ int cmd_dashboard(struct cli *cli, struct sw_error *err)
 	env.port = (unsigned)port;
 	if (check_access(cli, &env.loop, err) != 0 || (d = dashboard_start(&env, err)) == NULL)
 		return err->code;
-	link = dashboard_url(d);
-	puts(link);
+	url = dashboard_url(d);
+	puts(url);
 	fflush(stdout);
 	fprintf(stderr, "%s Press Ctrl-C to stop.\n",
 		env.allow_writes ? "Anyone with this link can change the cluster."

@@ -118,7 +118,7 @@ static int validate_skip_options(const struct cli *cli, const Pb__HostCheckReply
 	return 0;
 }
 
-int host_preflight(struct cli *cli, char **managers, size_t n_managers, struct sw_error *err)
+int host_preflight_check(struct cli *cli, char **managers, size_t n_managers, struct sw_error *err)
 {
 	sw_automsg Pb__HostCheckReply *r = NULL;
 	const char *failed_check = NULL;

@@ -8,4 +8,5 @@
  * fails, unless that check was skipped with --skip-check. `managers` lists the managers of the
  * cluster to join, and is empty for a new cluster.
  */
-int host_preflight(struct cli *cli, char **managers, size_t n, struct sw_error *err) SW_MUST_CHECK;
+int host_preflight_check(struct cli *cli, char **managers, size_t n,
+			 struct sw_error *err) SW_MUST_CHECK;

@@ -42,12 +42,12 @@
 	X(ImagePrune, image_prune_request, image_prune_reply, RPC_UNARY)
 
 /**
- * Methods listed before METHOD_CONTROL_COUNT go to a manager; the others go to this host's agent.
+ * Methods listed before MANAGER_METHOD_COUNT go to a manager; the others go to this host's agent.
  */
 enum cli_method {
 #define X(name, ...) METHOD_##name,
-	CONTROL_METHODS(X) METHOD_CONTROL_COUNT,
-	METHOD_CONTROL_LAST = METHOD_CONTROL_COUNT - 1, /* avoids a gap in the numbering */
+	CONTROL_METHODS(X) MANAGER_METHOD_COUNT,
+	MANAGER_METHOD_LAST = MANAGER_METHOD_COUNT - 1, /* avoids a gap in the numbering */
 	LOCAL_METHODS(X) METHOD_COUNT
 #undef X
 };

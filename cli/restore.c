@@ -93,7 +93,7 @@ static char *state_path(const struct cli *cli)
 	return sw_asprintf("%s/restore", cli->client_options.run_dir);
 }
 
-void restore_remove_state(const struct cli *cli)
+void restore_remove_state_file(const struct cli *cli)
 {
 	sw_autofree char *file = state_path(cli);
 

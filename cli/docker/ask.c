@@ -137,7 +137,7 @@ static void begin_call(struct request *r, enum cli_method method, const void *me
 	if (method == METHOD_List)
 		a->object_type = client_kind_descriptor(((const Pb__ListRequest *)message)->kind);
 	a->stream =
-		rpc_call(method < METHOD_CONTROL_COUNT ? r->dockerd->manager : r->dockerd->agent,
+		rpc_call(method < MANAGER_METHOD_COUNT ? r->dockerd->manager : r->dockerd->agent,
 			 &cli_methods[method], timeout_ms, &ops, a);
 	(void)!rpc_stream_send(a->stream, message);
 	rpc_stream_half_close(a->stream);

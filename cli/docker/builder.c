@@ -66,7 +66,7 @@ static int unpack_context(const struct builder *b, const char *dir, struct sw_er
 static void builder_on_step(const Pb__BuildStep *step, void *arg)
 {
 	const struct builder *b = arg;
-	sw_autofree char *text = build_progress_text(step);
+	sw_autofree char *text = build_progress_format_event(step);
 
 	if (!b->quiet)
 		(void)sw_write_all(b->fd, text, strlen(text));
@@ -106,7 +106,7 @@ static int build_from_folder(struct builder *b, const char *dir, struct sw_error
 	    client_new(&(struct client_options){.run_dir = b->dockerd->run_dir}, &client, err) != 0)
 		return err->code;
 	msg_set_str(&b->build.start->file, b->dockerfile);
-	rc = build_send(client, &b->build, &observer, &b->image, err);
+	rc = build_run_with_observer(client, &b->build, &observer, &b->image, err);
 	client_free(client);
 	return rc;
 }

@@ -122,7 +122,7 @@ void stream_open(struct request *r, const struct request_callbacks *callbacks, e
 						  .on_writable = stream_on_writable,
 						  .on_end = stream_on_end};
 	struct rpc_stream *s =
-		rpc_call(m < METHOD_CONTROL_COUNT ? r->dockerd->manager : r->dockerd->agent,
+		rpc_call(m < MANAGER_METHOD_COUNT ? r->dockerd->manager : r->dockerd->agent,
 			 &cli_methods[m], 0, &ops, r);
 
 	r->callbacks = callbacks;

@@ -212,7 +212,7 @@ static void report_step(struct build_progress *p, const char *text)
 {
 	sw_automsg Pb__BuildStep *step = msg_text_read(&pb__build_step__descriptor, text);
 
-	build_progress_step(p, step);
+	build_progress_on_event(p, step);
 }
 
 /* Returns what `draw` writes to standard error, with each run of spaces collapsed into one. */

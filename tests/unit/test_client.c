@@ -390,7 +390,7 @@ static void missing_and_undecodable_replies_are_errors(void **state)
 	assert_int_equal(client_get(client, PB__KIND__KIND_NODE, "a", &reply, &error), SW_ECORRUPT);
 	assert_null(client_kind_descriptor((Pb__Kind)1000));
 	assert_false(
-		client_may_retry(METHOD_CONTROL_COUNT, &(struct sw_error){.code = SW_ENOTLEADER}));
+		client_may_retry(MANAGER_METHOD_COUNT, &(struct sw_error){.code = SW_ENOTLEADER}));
 }
 
 /* ---- commands ---- */
@@ -442,10 +442,11 @@ static void an_observer_can_cancel_a_build(void **state)
 {
 	struct build_request b = build_request_new();
 
-	build_add_image(&b, "", "a");
+	build_add_image_context(&b, "", "a");
 	peer.duration_ms = 1000;
-	assert_int_equal(build_send(client, &b, &(struct build_observer){.on_tick = cancel_on_tick},
-				    NULL, &error),
+	assert_int_equal(build_run_with_observer(
+				 client, &b, &(struct build_observer){.on_tick = cancel_on_tick},
+				 NULL, &error),
 			 SW_ECANCELED);
 	assert_int_equal(peer.cancels, 1);
 	build_request_fini(&b);
@@ -476,13 +477,14 @@ static void a_build_sends_files_only_once_the_list_of_needed_files_is_complete(v
 		int rc;
 
 		assert_int_equal(system("rm -rf app && mkdir app && printf text >app/a"), 0);
-		assert_int_equal(build_add_files(&b, "", "app", NULL, &error), 0);
+		assert_int_equal(build_add_folder_context(&b, "", "app", NULL, &error), 0);
 		assert_memory_equal(b.files[0].items[0].digest, digest, sizeof digest);
 		assert_int_equal(system(rows[i].change), 0);
 		peer = (struct rpc_stream){
 			.duration_ms = 20, .reply = rows[i].reply, .reply_after_ms = 5};
-		rc = build_send(client, &b, &(struct build_observer){.on_tick = continue_on_tick},
-				NULL, &error);
+		rc = build_run_with_observer(client, &b,
+					     &(struct build_observer){.on_tick = continue_on_tick},
+					     NULL, &error);
 		assert_int_equal(rc != 0, rows[i].fails);
 		assert_int_equal(peer.n_sent, rows[i].n_sent);
 		assert_int_equal(peer.half_closes, rows[i].half_closes);
@@ -518,7 +520,7 @@ struct dashboard *dashboard_start(const struct dashboard_env *env, struct sw_err
 	assert_true(env->allow_writes);
 	assert_int_equal(env->port, 8123);
 	assert_ptr_equal(env->methods, cli_methods);
-	assert_int_equal(env->n_methods, METHOD_CONTROL_COUNT);
+	assert_int_equal(env->n_methods, MANAGER_METHOD_COUNT);
 	check_resolver(env);
 	assert_ptr_equal(env->connect(env->arg, 0, &name), env->loop);
 	sw_fail(err, SW_EIO, "the port is taken");

@@ -188,7 +188,7 @@ static void start_dashboard(char *args)
 	const struct dashboard_env env = {.port = (unsigned)atoi(args),
 					  .allow_writes = sw_ends_with(args, "write"),
 					  .methods = cli_methods,
-					  .n_methods = METHOD_CONTROL_COUNT,
+					  .n_methods = MANAGER_METHOD_COUNT,
 					  .connect = connect_manager,
 					  .resolve_images = resolve_images};
 	sw_autofree char *link = NULL;
