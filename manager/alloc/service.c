@@ -1,6 +1,7 @@
 /*
  * Allocates a service's resources: its published ports, a virtual IP in each of its networks, and
- * the addresses that it requests for its slots.
+ * its claims. A claim is a fixed address that the service requests (with ipv4_address) for one of
+ * its slots, that is, its numbered replicas.
  */
 #include "manager/alloc/internal.h"
 
@@ -11,8 +12,7 @@
 
 #include <arpa/inet.h>
 
-/* A claim is a fixed address that a service requests (ipv4_address) for one of its slots. */
-enum { MAX_CLAIMS = 4096 };
+enum { MAX_CLAIMS = 4096 }; /* per service and network */
 
 static bool is_ingress(const Pb__PortConfig *p)
 {
@@ -50,9 +50,9 @@ bool alloc_needs_vip(const Pb__Service *s, uint64_t network_id)
 }
 
 /*
- * Returns 0 for a service that is being removed, so that its ports are released. Such a service
- * accepts no new connections, and another service may publish the ports immediately, as with
- * Docker.
+ * Returns the number of ports in the spec, or 0 if the service is being removed, so that its ports
+ * are released. Such a service accepts no new connections, so another service may publish the ports
+ * immediately, as Docker allows.
  */
 static size_t n_requested_ports(const Pb__Service *s)
 {
@@ -111,7 +111,7 @@ uint32_t alloc_claimed_address(const Pb__NetworkUse *use, uint32_t slot)
 	return ntohl(in.s_addr) + (slot > 0 ? slot - 1 : 0);
 }
 
-/* The number of consecutive addresses that an ipv4_address claims: one per replica. */
+/* The number of addresses that a service claims, starting at ipv4_address: one per replica. */
 static uint64_t n_claims(const Pb__ServiceSpec *s)
 {
 	return s->replicas < MAX_CLAIMS ? s->replicas : MAX_CLAIMS;
@@ -175,10 +175,10 @@ static void mark_ports(struct alloc *a, uint64_t service_id, Pb__PortConfig *con
 }
 
 /*
- * Whether the service's spec still requests this assigned port. A request without a published port
- * matches by its target port.
+ * Whether the service's spec still requests this assigned port. If a request leaves the published
+ * port unspecified, the target ports are compared instead.
  */
-static bool still_requests(const Pb__Service *s, const Pb__PortConfig *assigned)
+static bool still_requests_port(const Pb__Service *s, const Pb__PortConfig *assigned)
 {
 	for (size_t i = 0; i < n_requested_ports(s); i++) {
 		const Pb__PortConfig *p = s->spec->ports[i];
@@ -201,7 +201,7 @@ static void mark_service(struct alloc *a, const Pb__Service *s, bool in_use)
 	 * same transaction may have given it to another service.
 	 */
 	for (size_t i = 0; i < s->n_ports; i++)
-		if (!in_use || still_requests(s, s->ports[i]))
+		if (!in_use || still_requests_port(s, s->ports[i]))
 			mark_ports(a, s->id, &s->ports[i], 1, in_use);
 	mark_ports(a, s->id, s->spec->ports, in_use ? n_requested_ports(s) : s->spec->n_ports,
 		   in_use);
@@ -246,17 +246,17 @@ static bool has_port(Pb__PortConfig *const *ports, size_t n, const Pb__PortConfi
 /*
  * Returns the published port that this service already has for the same target, or 0. Reusing it
  * keeps the port stable across updates. Skips ports that the spec names explicitly, and those
- * already assigned to earlier entries of the spec (`taken`).
+ * already assigned to earlier entries of the spec (`assigned`).
  */
 static uint32_t find_previous_port(const Pb__Service *s, const Pb__PortConfig *requested,
-				   Pb__PortConfig *const *taken, size_t n_taken)
+				   Pb__PortConfig *const *assigned, size_t n_assigned)
 {
 	for (size_t i = 0; i < s->n_ports; i++)
 		if (s->ports[i]->target == requested->target &&
 		    s->ports[i]->protocol == requested->protocol &&
 		    s->ports[i]->mode == requested->mode &&
 		    !has_port(s->spec->ports, s->spec->n_ports, s->ports[i]) &&
-		    !has_port(taken, n_taken, s->ports[i]))
+		    !has_port(assigned, n_assigned, s->ports[i]))
 			return s->ports[i]->published;
 	return 0;
 }
@@ -327,8 +327,8 @@ static void allocate_vips(struct alloc *a, Pb__Service *s)
 }
 
 /*
- * Whether a virtual IP can be assigned or released now. If not, the service must not be
- * edited, or else every alloc_run would repeat the same write.
+ * Whether a virtual IP can be assigned or released now. Without this check, every alloc_run would
+ * rewrite a service that can't get a virtual IP.
  */
 static bool can_update_vips(struct alloc *a, const Pb__Service *s)
 {
@@ -356,17 +356,17 @@ static bool can_update_vips(struct alloc *a, const Pb__Service *s)
 void allocate_service(struct alloc *a, struct store_tx *tx, uint64_t id)
 {
 	const Pb__Service *old = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
-	bool update_ports = old != NULL && ports_need_update(old);
-	bool update_vips =
+	bool should_update_ports = old != NULL && ports_need_update(old);
+	bool should_update_vips =
 		old != NULL && vips_need_update(a->store, tx, old) && can_update_vips(a, old);
 	Pb__Service *s;
 
-	if (!update_ports && !update_vips)
+	if (!should_update_ports && !should_update_vips)
 		return;
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, id);
-	if (update_ports)
+	if (should_update_ports)
 		allocate_ports(a, s);
-	if (update_vips)
+	if (should_update_vips)
 		allocate_vips(a, s);
 }
 
@@ -384,11 +384,11 @@ static bool is_being_removed(const struct alloc *a, const Pb__Service *s)
 }
 
 /*
- * Refuses an ingress port that another service publishes in host mode. If both were allowed, the
- * other service would answer on the nodes where it runs, and this service on the remaining nodes.
+ * Refuses an ingress port that another service publishes in host mode. Otherwise the other service
+ * would answer on the nodes where it runs, and this service on the remaining nodes.
  */
-static int check_host_ports(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
-			    const Pb__PortConfig *p, struct sw_error *err)
+static int check_host_mode_ports(const struct alloc *a, const struct store_tx *tx,
+				 uint64_t service_id, const Pb__PortConfig *p, struct sw_error *err)
 {
 	struct store_iter it = {0};
 
@@ -419,7 +419,7 @@ static bool publishes_port(const Pb__Service *s, const Pb__PortConfig *p)
 			return true;
 	for (size_t i = 0; i < s->n_ports; i++)
 		if (is_ingress(s->ports[i]) && is_same_port(s->ports[i], p) &&
-		    still_requests(s, s->ports[i]))
+		    still_requests_port(s, s->ports[i]))
 			return true;
 	return false;
 }
@@ -442,7 +442,7 @@ int alloc_check_ports(const struct alloc *a, const struct store_tx *tx, uint64_t
 				       "port %u is already published by service %s",
 				       ports[i]->published, s->spec->name);
 		if (is_ingress(ports[i]) &&
-		    (rc = check_host_ports(a, tx, service_id, ports[i], err)) != 0)
+		    (rc = check_host_mode_ports(a, tx, service_id, ports[i], err)) != 0)
 			return rc;
 	}
 	return 0;
@@ -453,8 +453,8 @@ int alloc_check_ports(const struct alloc *a, const struct store_tx *tx, uint64_t
  * returns the earlier spec and sets *ret_port; otherwise returns NULL.
  */
 static const Pb__ServiceSpec *find_port_conflict(struct omap *ingress_ports,
-						 struct omap *host_ports, const Pb__ServiceSpec *s,
-						 uint32_t *ret_port)
+						 struct omap *host_mode_ports,
+						 const Pb__ServiceSpec *s, uint32_t *ret_port)
 {
 	for (size_t i = 0; i < s->n_ports; i++) {
 		const Pb__PortConfig *p = s->ports[i];
@@ -465,16 +465,16 @@ static const Pb__ServiceSpec *find_port_conflict(struct omap *ingress_ports,
 			continue;
 		/* An ingress port also conflicts with the same port in host mode. */
 		if (other == NULL && is_ingress(p))
-			other = omap_get(host_ports, key);
+			other = omap_get(host_mode_ports, key);
 		*ret_port = p->published;
 		if (other != NULL && other != s)
 			return other;
-		omap_set(is_ingress(p) ? ingress_ports : host_ports, key, (void *)s);
+		omap_set(is_ingress(p) ? ingress_ports : host_mode_ports, key, (void *)s);
 	}
 	return NULL;
 }
 
-/* Like find_port_conflict, but for requested addresses. */
+/* Like find_port_conflict, but for claimed addresses. */
 static const Pb__ServiceSpec *find_address_conflict(struct omap *claims, const Pb__ServiceSpec *s,
 						    uint32_t *ret_address)
 {
@@ -497,13 +497,13 @@ static const Pb__ServiceSpec *find_address_conflict(struct omap *claims, const P
 
 int alloc_check_conflicts(Pb__ServiceSpec *const *specs, size_t n, struct sw_error *err)
 {
-	sw_auto(omap) struct omap ingress_ports = {0}, host_ports = {0}, claims = {0};
+	sw_auto(omap) struct omap ingress_ports = {0}, host_mode_ports = {0}, claims = {0};
 	int rc = 0;
 
 	for (size_t i = 0; i < n && rc == 0; i++) {
 		uint32_t port_or_address;
-		const Pb__ServiceSpec *other =
-			find_port_conflict(&ingress_ports, &host_ports, specs[i], &port_or_address);
+		const Pb__ServiceSpec *other = find_port_conflict(&ingress_ports, &host_mode_ports,
+								  specs[i], &port_or_address);
 
 		if (other != NULL)
 			rc = sw_fail(err, SW_EINVAL,
@@ -520,7 +520,7 @@ int alloc_check_conflicts(Pb__ServiceSpec *const *specs, size_t n, struct sw_err
 }
 
 /**
- * Finds another service that requests any of `n` consecutive addresses in this network, beginning
+ * Finds another service that claims any of `n` consecutive addresses in this network, beginning
  * with `first`.
  */
 static const Pb__Service *find_claimant(const struct alloc *a, uint64_t service_id,
@@ -550,7 +550,7 @@ static int check_claim(const struct alloc *a, const struct store_tx *tx, uint64_
 	const Pb__Network *n = store_tx_get(tx, PB__KIND__KIND_NETWORK, use->network_id);
 	const Pb__IpamConfig *ipam = n != NULL && n->spec->n_ipam > 0 ? n->spec->ipam[0] : NULL;
 	uint32_t first = alloc_claimed_address(use, 1), subnet, gateway;
-	struct in_addr in;
+	struct in_addr parsed_gateway;
 	uint64_t count = n_claims(spec) > 0 ? n_claims(spec) : 1;
 	const Pb__Service *other;
 	unsigned prefix;
@@ -573,7 +573,7 @@ static int check_claim(const struct alloc *a, const struct store_tx *tx, uint64_
 	if (ipam == NULL || cidr_parse(ipam->subnet, &subnet, &prefix, NULL) != 0)
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: ipv4_address requires network %s to have an explicit "
-			       "subnet (set one under ipam)",
+			       "subnet (set one in the network's ipam section)",
 			       spec->name, use->name);
 	if (first <= subnet || first - subnet + count >= 1ULL << (32 - prefix))
 		return sw_fail(err, SW_EINVAL,
@@ -581,7 +581,9 @@ static int check_claim(const struct alloc *a, const struct store_tx *tx, uint64_
 			       "not within subnet %s of network %s",
 			       spec->name, use->ipv4_address, (unsigned)count,
 			       count == 1 ? "" : "s", ipam->subnet, use->name);
-	gateway = inet_pton(AF_INET, ipam->gateway, &in) == 1 ? ntohl(in.s_addr) : subnet + 1;
+	gateway = inet_pton(AF_INET, ipam->gateway, &parsed_gateway) == 1
+			  ? ntohl(parsed_gateway.s_addr)
+			  : subnet + 1;
 	if (gateway >= first && gateway - first < count)
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: the address range starting at %s includes the gateway "

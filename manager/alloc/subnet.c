@@ -64,7 +64,7 @@ static bool overlaps_subnet_assigned_in_tx(const struct store_tx *tx, uint32_t s
 	return false;
 }
 
-/* ---- host routes ---- */
+/* ---- the nodes' routes ---- */
 
 void subnet_track_routes(struct alloc *a, const Pb__Node *n, bool present)
 {
@@ -139,9 +139,10 @@ int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *re
 		       subnet_prefix);
 }
 
-/* Returns the name of another network in `tx` that overlaps the subnet, or NULL. */
-static const char *find_overlapping_new_network(const struct store_tx *tx, const char *own_name,
-						uint32_t subnet, unsigned prefix)
+/* Returns the name of an overlapping network in `tx` (other than `excluded_name`), or NULL. */
+static const char *find_overlapping_new_network(const struct store_tx *tx,
+						const char *excluded_name, uint32_t subnet,
+						unsigned prefix)
 {
 	struct store_iter it = {0};
 	const struct store_head *object;
@@ -153,7 +154,7 @@ static const char *find_overlapping_new_network(const struct store_tx *tx, const
 		unsigned other_prefix;
 
 		for (size_t i = 0; n != NULL && i < n->spec->n_ipam; i++)
-			if (!sw_streq(n->spec->name, own_name) &&
+			if (!sw_streq(n->spec->name, excluded_name) &&
 			    cidr_parse(n->spec->ipam[i]->subnet, &other_subnet, &other_prefix,
 				       NULL) == 0 &&
 			    cidr_overlaps(subnet, prefix, other_subnet, other_prefix))
@@ -189,28 +190,29 @@ static int check_subnet(const struct alloc *a, const struct store_tx *tx, const 
 	node = subnet_find_overlapping_route(a, subnet, prefix, &route, &route_prefix);
 	if (node != NULL)
 		return sw_fail(err, SW_EPRECOND,
-			       "network %s: subnet %s overlaps %s/%u, which node %s already has a "
-			       "route to: choose another subnet",
+			       "network %s: subnet %s overlaps the route to %s/%u on node %s: "
+			       "choose another subnet",
 			       name, cidr, alloc_format_ip(route).s, route_prefix,
 			       node->description->hostname);
 	return 0;
 }
 
-/* Assumes that the subnet has already been checked. */
+/* Checks that the gateway lies within the subnet. The subnet must already have been checked. */
 static int check_gateway(const char *name, const Pb__IpamConfig *ipam, struct sw_error *err)
 {
 	uint32_t subnet, broadcast;
-	struct in_addr in;
+	struct in_addr gateway;
 	unsigned prefix;
 
 	if (sw_is_empty(ipam->gateway))
 		return 0;
 	if (sw_is_empty(ipam->subnet) || cidr_parse(ipam->subnet, &subnet, &prefix, NULL) != 0)
-		return sw_fail(err, SW_EINVAL, "network %s: gateway %s needs a subnet", name,
+		return sw_fail(err, SW_EINVAL,
+			       "network %s: gateway %s was specified without a subnet", name,
 			       ipam->gateway);
 	broadcast = subnet | ~cidr_mask(prefix);
-	if (inet_pton(AF_INET, ipam->gateway, &in) != 1 || ntohl(in.s_addr) <= subnet ||
-	    ntohl(in.s_addr) >= broadcast)
+	if (inet_pton(AF_INET, ipam->gateway, &gateway) != 1 || ntohl(gateway.s_addr) <= subnet ||
+	    ntohl(gateway.s_addr) >= broadcast)
 		return sw_fail(err, SW_EINVAL,
 			       "network %s: gateway %s is not a host address in subnet %s", name,
 			       ipam->gateway, ipam->subnet);
@@ -236,7 +238,7 @@ int alloc_check_network(const struct alloc *a, const struct store_tx *tx,
 	return rc == 0 && ipam != NULL ? check_gateway(spec->name, ipam, err) : rc;
 }
 
-/* ---- addresses ---- */
+/* ---- the pool of addresses within one network ---- */
 
 struct pool *pool_get(const struct alloc *a, uint64_t network_id)
 {
@@ -254,7 +256,10 @@ void pool_set_used(struct pool *p, uint32_t address, bool used)
 		return;
 	}
 	p->used[i / 64] |= 1ULL << (i % 64);
-	/* Followers also advance the search position, because they may become the leader. */
+	/*
+	 * The search position advances here, so that it is also up to date on Raft followers, which
+	 * may become the leader.
+	 */
 	p->next_offset = i + 1;
 }
 

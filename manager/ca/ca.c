@@ -35,8 +35,8 @@ void ca_free(struct ca *c)
 }
 
 /*
- * Admits an operator only if the certificate has the serial number that is stored in the operator's
- * row.
+ * Admits an operator (a person who manages the cluster) only if their certificate has the serial
+ * number that the store records for them.
  */
 static int admit_operator(const struct store *store, const struct rpc_peer *peer,
 			  struct sw_error *err)
@@ -57,9 +57,9 @@ static int admit_operator(const struct store *store, const struct rpc_peer *peer
 
 /*
  * Checks a peer that presents a manager's certificate. A demoted peer is treated as a worker.
- * However, our state may be older than the certificate, if this manager was offline or has only
- * just joined. The peer is then marked as unconfirmed, and its Raft messages are still accepted;
- * otherwise there might be no majority to elect a leader.
+ * However, if this manager was offline or has only just joined, its state may be older than the
+ * certificate. In that case the peer is marked as unconfirmed. We still accept Raft messages from
+ * an unconfirmed peer, because its vote may be needed to elect a leader.
  */
 static void admit_manager(const struct store *store, struct rpc_peer *peer)
 {
@@ -91,7 +91,8 @@ int ca_admit(const struct ca *c, struct rpc_peer *peer, struct sw_error *err)
 	return 0;
 }
 
-static void ca_on_root(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
+/* Handles Ca.Root, which returns the root CA's certificate and this manager's time. */
+static void ca_on_root_request(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	const struct ca *c = arg;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
@@ -114,7 +115,7 @@ static void ca_on_root(struct rpc_stream *s, const ProtobufCMessage *msg, void *
 /* ---- issuing certificates ---- */
 
 /* A call to Ca.Issue that is in progress. */
-struct issue {
+struct issuance {
 	struct ca *ca;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	Pb__IssueReply reply;
@@ -136,17 +137,17 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
 		       struct sw_error *err)
 {
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
-	char digest[51], secret[26], our_digest[51];
+	char token_ca_digest[51], secret[26], our_ca_digest[51];
 	const Pb__JoinToken *t;
-	int rc = pki_token_parse(token, digest, secret, err);
+	int rc = pki_token_parse(token, token_ca_digest, secret, err);
 
 	if (rc != 0)
 		return rc;
 	sw_autofree char *ca_cert = sw_strndup((char *)cluster->ca_cert.data, cluster->ca_cert.len);
-	rc = pki_root_digest(ca_cert, our_digest, err);
+	rc = pki_root_digest(ca_cert, our_ca_digest, err);
 	if (rc != 0)
 		return rc;
-	if (!sw_streq(digest, our_digest))
+	if (!sw_streq(token_ca_digest, our_ca_digest))
 		return sw_fail(err, SW_EAUTH,
 			       "the join token belongs to another cluster, or predates a root CA "
 			       "rotation: get the current token from a manager (swarmctl "
@@ -161,11 +162,11 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
 }
 
 /*
- * Whether this certificate has the same key as the last certificate issued to the node.
- * An attacker with the former CA's key could sign any certificate, but would not have the node's
- * key.
+ * Whether this certificate has the same key as the last certificate issued to the node. After a CA
+ * rotation, an attacker who has the previous CA's key could forge any certificate, but would not
+ * have the node's key.
  */
-static bool has_certified_key(const Pb__Node *n, const struct pki_subject *subject)
+static bool has_latest_cert_key(const Pb__Node *n, const struct pki_subject *subject)
 {
 	return n != NULL && n->cert_key.len == sizeof subject->key_digest &&
 	       memcmp(n->cert_key.data, subject->key_digest, sizeof subject->key_digest) == 0;
@@ -173,11 +174,11 @@ static bool has_certified_key(const Pb__Node *n, const struct pki_subject *subje
 
 /*
  * Checks a certificate that TLS no longer accepts, because it has expired or the CA was rotated
- * while the node was offline. The node therefore sends the certificate in its request, and the
- * signing request (CSR) must be signed with the certificate's key. Only the node's latest
- * certificate is accepted, so an old copy is useless. The node must also still exist in the store:
- * checking for a revocation is not enough, because revocations are deleted once the node's last
- * certificate has expired.
+ * while the node was offline. The node sends such a certificate in the body of the call, and proves
+ * ownership with a signing request (CSR) that is signed with the certificate's key. Only the node's
+ * latest certificate is accepted, so an old copy is useless. The node must also still exist in the
+ * store: checking for a revocation is not enough, because revocations are deleted once the node's
+ * last certificate has expired.
  */
 static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 			      uint64_t *ret_node_id, struct sw_error *err)
@@ -200,7 +201,7 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 			       "the expired certificate of %s is not a node certificate",
 			       subject.cn);
 	n = store_node(c->env.store, *ret_node_id);
-	key_matches = has_certified_key(n, &subject);
+	key_matches = has_latest_cert_key(n, &subject);
 	if (!key_matches && !access_is_revoked(c->env.store, subject.cn) &&
 	    (rc = pki_check_ignoring_time(cert, NULL, ca_cert, err)) != 0)
 		return rc;
@@ -259,6 +260,10 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 	return 0;
 }
 
+/*
+ * Sets *ret_cert to the new certificate, followed by `ca_bridges`: the cross-signed roots with
+ * which a peer that still trusts an earlier root CA can verify it.
+ */
 static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t node_id,
 			    Pb__NodeRole role, char **ret_cert, struct sw_error *err)
 {
@@ -278,35 +283,35 @@ static int sign_certificate(struct ca *c, const Pb__IssueRequest *req, uint64_t 
 	return rc;
 }
 
-static void issue_finish(struct issue *issue, const struct sw_error *err)
+static void issuance_finish(struct issuance *issuance, const struct sw_error *err)
 {
-	if (issue->stream != NULL) {
-		rpc_stream_set_ops(issue->stream, NULL, NULL);
+	if (issuance->stream != NULL) {
+		rpc_stream_set_ops(issuance->stream, NULL, NULL);
 		if (err != NULL && err->code != 0)
-			rpc_stream_finish(issue->stream, err);
+			rpc_stream_finish(issuance->stream, err);
 		else
-			rpc_stream_reply(issue->stream, &issue->reply.base);
+			rpc_stream_reply(issuance->stream, &issuance->reply.base);
 	}
-	free(issue->reply.certificate.data);
-	for (size_t i = 0; i < issue->reply.n_managers; i++)
-		free(issue->reply.managers[i]);
-	free(issue->reply.managers);
-	free(issue);
+	free(issuance->reply.certificate.data);
+	for (size_t i = 0; i < issuance->reply.n_managers; i++)
+		free(issuance->reply.managers[i]);
+	free(issuance->reply.managers);
+	free(issuance);
 }
 
-static void issue_on_proposed(void *arg, int rc, const struct sw_error *err)
+static void issuance_on_committed(void *arg, int rc, const struct sw_error *err)
 {
-	issue_finish(arg, rc != 0 ? err : NULL);
+	issuance_finish(arg, rc != 0 ? err : NULL);
 }
 
-static void issue_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void issuance_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
-	((struct issue *)arg)->stream = NULL;
+	((struct issuance *)arg)->stream = NULL;
 }
 
-static const struct rpc_stream_ops issue_ops = {.on_end = issue_on_end};
+static const struct rpc_stream_ops issuance_ops = {.on_end = issuance_on_end};
 
 /*
  * The node's manager_cert_ms field lets admit_manager tell a newly promoted manager from a demoted
@@ -325,10 +330,10 @@ void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_num
 }
 
 /* Signs the certificate, records it in `tx`, and fills in the reply. */
-static int issue_prepare_reply(struct issue *issue, struct store_tx *tx,
-			       const Pb__IssueRequest *req, struct sw_error *err)
+static int issuance_prepare_reply(struct issuance *issuance, struct store_tx *tx,
+				  const Pb__IssueRequest *req, struct sw_error *err)
 {
-	struct ca *c = issue->ca;
+	struct ca *c = issuance->ca;
 	struct pki_subject subject;
 	char *cert = NULL;
 	int rc;
@@ -336,26 +341,27 @@ static int issue_prepare_reply(struct issue *issue, struct store_tx *tx,
 	if (store_cluster(c->env.store) == NULL)
 		return sw_fail(err, SW_EPRECOND, "the cluster is not initialized yet");
 	if (req->csr.len == 0 || req->csr.len > MAX_PEM_BYTES || req->expired.len > MAX_PEM_BYTES)
-		return sw_fail(err, SW_EINVAL,
-			       "invalid size of the signing request (%zu) or the expired "
-			       "certificate (%zu): the request is required, and each is limited to "
-			       "%d bytes",
-			       req->csr.len, req->expired.len, MAX_PEM_BYTES);
-	rc = identify_node(c, tx, rpc_stream_peer(issue->stream), req, &issue->reply.node_id,
-			   &issue->reply.role, err);
+		return sw_fail(
+			err, SW_EINVAL,
+			"the signing request (%zu bytes) is empty or too large, or the expired "
+			"certificate (%zu bytes) is too large: the limit for each is %d bytes",
+			req->csr.len, req->expired.len, MAX_PEM_BYTES);
+	rc = identify_node(c, tx, rpc_stream_peer(issuance->stream), req, &issuance->reply.node_id,
+			   &issuance->reply.role, err);
 	if (rc == 0)
-		rc = sign_certificate(c, req, issue->reply.node_id, issue->reply.role, &cert, err);
+		rc = sign_certificate(c, req, issuance->reply.node_id, issuance->reply.role, &cert,
+				      err);
 	if (rc != 0)
 		return rc;
-	issue->reply.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
+	issuance->reply.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	rc = pki_subject_of(cert, &subject, err);
 	if (rc != 0)
 		return rc;
-	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, issue->reply.node_id), &subject,
+	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, issuance->reply.node_id), &subject,
 		       store_cluster(c->env.store)->ca_number);
 	char **managers = c->env.manager_addresses(c->env.arg);
 	for (size_t i = 0; managers != NULL && managers[i] != NULL; i++)
-		msg_add_str(&issue->reply.managers, &issue->reply.n_managers, managers[i]);
+		msg_add_str(&issuance->reply.managers, &issuance->reply.n_managers, managers[i]);
 	sw_strv_free(managers);
 	return 0;
 }
@@ -364,7 +370,7 @@ static int issue_prepare_reply(struct issue *issue, struct store_tx *tx,
  * The warning is rate-limited, because anybody can trigger it, and a flood of warnings could fill
  * the disk.
  */
-static void warn_refused(struct ca *c, const struct rpc_stream *s, const struct sw_error *err)
+static void warn_about_refusal(struct ca *c, const struct rpc_stream *s, const struct sw_error *err)
 {
 	int64_t now = c->env.proposer.wall_ms(c->env.proposer.arg);
 
@@ -375,26 +381,26 @@ static void warn_refused(struct ca *c, const struct rpc_stream *s, const struct 
 		SW_ERR(err));
 }
 
-static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
+static void ca_on_issue_request(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	struct ca *c = arg;
 	struct store_tx *tx =
 		store_tx_new(c->env.store, c->env.proposer.wall_ms(c->env.proposer.arg));
-	struct issue *issue = sw_new(struct issue);
+	struct issuance *issuance = sw_new(struct issuance);
 	struct sw_error err = {0};
 
-	issue->ca = c;
-	issue->stream = s;
-	pb__issue_reply__init(&issue->reply);
-	if (issue_prepare_reply(issue, tx, (const Pb__IssueRequest *)msg, &err) != 0) {
-		warn_refused(c, s, &err);
-		issue_finish(issue, &err);
+	issuance->ca = c;
+	issuance->stream = s;
+	pb__issue_reply__init(&issuance->reply);
+	if (issuance_prepare_reply(issuance, tx, (const Pb__IssueRequest *)msg, &err) != 0) {
+		warn_about_refusal(c, s, &err);
+		issuance_finish(issuance, &err);
 	} else if (store_tx_is_empty(tx)) {
-		issue_finish(issue, NULL);
+		issuance_finish(issuance, NULL);
 	} else {
-		rpc_stream_set_ops(s, &issue_ops, issue);
+		rpc_stream_set_ops(s, &issuance_ops, issuance);
 		events_record_changes(tx, c->env.proposer.rand);
-		c->env.proposer.propose(c->env.proposer.arg, tx, issue_on_proposed, issue);
+		c->env.proposer.propose(c->env.proposer.arg, tx, issuance_on_committed, issuance);
 	}
 	store_tx_free(tx);
 }
@@ -403,8 +409,8 @@ enum { NODE_OR_ANONYMOUS_ROLES = RPC_ROLE_NONE | RPC_ROLE_WORKER | RPC_ROLE_MANA
 
 const struct rpc_method ca_methods[] = {
 	{"/swarm.v1.Ca/Root", &pb__root_request__descriptor, &pb__root_reply__descriptor, RPC_UNARY,
-	 NODE_OR_ANONYMOUS_ROLES, RPC_ANY_MANAGER, ca_on_root},
+	 NODE_OR_ANONYMOUS_ROLES, RPC_ANY_MANAGER, ca_on_root_request},
 	{"/swarm.v1.Ca/Issue", &pb__issue_request__descriptor, &pb__issue_reply__descriptor,
-	 RPC_UNARY, NODE_OR_ANONYMOUS_ROLES, RPC_LEADER, ca_on_issue},
+	 RPC_UNARY, NODE_OR_ANONYMOUS_ROLES, RPC_LEADER, ca_on_issue_request},
 	{0},
 };

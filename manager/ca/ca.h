@@ -3,10 +3,10 @@
  * in which role.
  *
  * A joining node presents a token, and gets a row (a node object in the store) and a certificate
- * for the token's role. A node that renews its certificate presents the old one, and gets a new one
- * for the role recorded in its row: this is how promotions and demotions take effect. The node's
- * latest certificate is accepted for renewal even if it has expired (for example, because all hosts
- * were off for months) or the CA was rotated while the node was offline.
+ * for the token's role. A node that renews its certificate gets one for the role recorded in its
+ * row; this is how promotions and demotions take effect. To renew, the node presents its latest
+ * certificate. That certificate is accepted even if it has expired (for example, because all hosts
+ * were off for months), and even if the CA was rotated while the node was offline.
  */
 #pragma once
 
@@ -20,7 +20,9 @@ struct ca;
 struct ca_env {
 	struct store *store;
 	struct proposer proposer;
-	/** Returns the managers' addresses as host:port. The caller frees the vector. */
+	/**
+	 * Returns the managers' addresses as host:port. The caller frees them with sw_strv_free.
+	 */
 	char **(*manager_addresses)(void *arg);
 	void *arg;
 };
@@ -40,12 +42,13 @@ extern const struct rpc_method ca_methods[]; /* the handlers take a struct ca as
 struct ca_bootstrap {
 	uint64_t cluster_id, node_id;
 	uint64_t raft_id;
-	struct pki_subject cert;          /* the node's certificate */
-	uint32_t ca_number;               /* identifies the CA that signed `cert` */
-	const char *ca_cert, *ca_key;     /* PEM */
-	const char *manager_address;      /* host:port of the first manager */
-	char *const *address_pools;       /* NULL-terminated; defaults to 10.0.0.0/8 */
-	uint32_t subnet_size, vxlan_port; /* 0 selects the defaults, 20 and 4789 */
+	struct pki_subject cert;      /* the node's certificate */
+	uint32_t ca_number;           /* how many CA rotations preceded `cert` */
+	const char *ca_cert, *ca_key; /* PEM */
+	const char *manager_address;  /* host:port of the first manager */
+	char *const *address_pools;   /* NULL-terminated; defaults to 10.0.0.0/8 */
+	/* subnet_size is a prefix length. 0 selects the defaults: /20 and port 4789. */
+	uint32_t subnet_size, vxlan_port;
 	Pb__Availability availability;
 };
 /** Records the node's latest certificate in its row. */
@@ -55,6 +58,6 @@ void ca_add_initial_objects(struct store_tx *tx, struct sw_rand *rng,
 			    const struct ca_bootstrap *bootstrap);
 /**
  * Adds only the manager's node object to `tx`. Ignores the cluster's settings in `bootstrap` (root
- * CA, pools and port).
+ * CA, address pools and VXLAN port).
  */
 void ca_add_first_manager(struct store_tx *tx, const struct ca_bootstrap *bootstrap);

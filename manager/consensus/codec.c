@@ -7,16 +7,16 @@
 enum {
 	FRAME_VERSION = 1,
 	ENTRY_HEADER_BYTES = 13, /* term, type and length */
-	FLAG_DISRUPT = 1,        /* in CONS_F_VOTE */
-	FLAG_GRANTED = 1,        /* in CONS_F_VOTE_RESULT */
+	FLAG_DISRUPT_LEADER = 1, /* in CONS_FRAME_VOTE */
+	FLAG_GRANTED = 1,        /* in CONS_FRAME_VOTE_RESULT */
 	FLAG_PRE_VOTE = 2,       /* in both */
 	CONF_FORMAT = 1,         /* the first byte of a configuration that libraft has encoded */
-	CONF_ROLE_MAX = 2,       /* libraft's roles are standby, voter and spare */
+	CONF_ROLE_MAX = 2,       /* libraft's roles are standby (0), voter (1) and spare (2) */
 };
 
 /*
- * Larger indexes and terms can only result from damage or malice. With this limit, sums can't
- * overflow.
+ * The largest log index or term that is accepted. The limit keeps sums from overflowing, and only a
+ * damaged or malicious frame can exceed it.
  */
 #define INDEX_MAX ((uint64_t)1 << 62)
 
@@ -50,7 +50,7 @@ static void put_snapshot(const struct cons_frame *f, struct sw_buf *b)
 	put_uint(b, f->snapshot.index, 8);
 	put_uint(b, f->snapshot.last_term, 8);
 	put_uint(b, f->snapshot.conf_index, 8);
-	put_uint(b, f->snapshot.total, 8);
+	put_uint(b, f->snapshot.total_bytes, 8);
 	put_uint(b, f->snapshot.offset, 8);
 	put_uint(b, f->snapshot.conf_len, 4);
 	put_uint(b, f->snapshot.n, 4);
@@ -65,42 +65,42 @@ void cons_frame_encode(const struct cons_frame *f, struct sw_buf *b)
 	put_uint(b, f->type, 1);
 	put_uint(b, f->term, 8);
 	switch (f->type) {
-	case CONS_F_APPEND:
+	case CONS_FRAME_APPEND:
 		put_append(f, b);
 		break;
-	case CONS_F_APPEND_RESULT:
+	case CONS_FRAME_APPEND_RESULT:
 		put_uint(b, f->append_result.rejected_index, 8);
 		put_uint(b, f->append_result.last_index, 8);
 		put_uint(b, f->append_result.features, 2);
 		break;
-	case CONS_F_VOTE:
+	case CONS_FRAME_VOTE:
 		put_uint(b, f->vote.candidate_id, 8);
 		put_uint(b, f->vote.last_index, 8);
 		put_uint(b, f->vote.last_term, 8);
 		put_uint(b,
-			 (f->vote.disrupt_leader ? FLAG_DISRUPT : 0u) |
+			 (f->vote.disrupt_leader ? FLAG_DISRUPT_LEADER : 0u) |
 				 (f->vote.pre_vote ? FLAG_PRE_VOTE : 0u),
 			 1);
 		break;
-	case CONS_F_VOTE_RESULT:
+	case CONS_FRAME_VOTE_RESULT:
 		put_uint(b,
 			 (f->vote_result.granted ? FLAG_GRANTED : 0u) |
 				 (f->vote_result.pre_vote ? FLAG_PRE_VOTE : 0u),
 			 1);
 		put_uint(b, f->vote_result.features, 2);
 		break;
-	case CONS_F_SNAPSHOT:
+	case CONS_FRAME_SNAPSHOT:
 		put_snapshot(f, b);
 		break;
-	case CONS_F_TIMEOUT_NOW:
+	case CONS_FRAME_TIMEOUT_NOW:
 		put_uint(b, f->timeout_now.last_index, 8);
 		put_uint(b, f->timeout_now.last_term, 8);
 		break;
-	case CONS_F_SNAPSHOT_ACK:
+	case CONS_FRAME_SNAPSHOT_ACK:
 		put_uint(b, f->ack.index, 8);
 		put_uint(b, f->ack.received_bytes, 8);
 		break;
-	case CONS_F_GONE:
+	case CONS_FRAME_GONE:
 		put_uint(b, f->gone.conf_index, 8);
 		break;
 	}
@@ -158,13 +158,13 @@ static const uint8_t *get_bytes(struct reader *r, size_t n)
 bool cons_conf_is_valid(const uint8_t *p, size_t n)
 {
 	struct reader r = {.p = p, .remaining = n};
-	uint64_t ids[CONS_MEMBERS_MAX];
+	uint64_t ids[CONS_MAX_MEMBERS];
 	uint64_t count;
 
-	if (n > CONS_CONF_MAX || get_uint(&r, 1) != CONF_FORMAT)
+	if (n > CONS_MAX_CONF_BYTES || get_uint(&r, 1) != CONF_FORMAT)
 		return false;
 	count = get_uint(&r, 8);
-	if (r.malformed || count > CONS_MEMBERS_MAX)
+	if (r.malformed || count > CONS_MAX_MEMBERS)
 		return false;
 	for (uint64_t i = 0; i < count; i++) {
 		const uint8_t *nul;
@@ -176,7 +176,7 @@ bool cons_conf_is_valid(const uint8_t *p, size_t n)
 			if (ids[j] == ids[i])
 				return false;
 		nul = memchr(r.p, 0, r.remaining);
-		if (nul == NULL || nul == r.p || nul - r.p > CONS_ADDRESS_MAX)
+		if (nul == NULL || nul == r.p || nul - r.p > CONS_MAX_ADDRESS_LEN)
 			return false;
 		get_bytes(&r, (size_t)(nul - r.p) + 1);
 		if (get_uint(&r, 1) > CONF_ROLE_MAX || r.malformed)
@@ -229,7 +229,7 @@ static void get_snapshot(struct reader *r, struct cons_frame *f)
 	f->snapshot.index = get_index_or_term(r);
 	f->snapshot.last_term = get_index_or_term(r);
 	f->snapshot.conf_index = get_index_or_term(r);
-	f->snapshot.total = get_uint(r, 8);
+	f->snapshot.total_bytes = get_uint(r, 8);
 	f->snapshot.offset = get_uint(r, 8);
 	f->snapshot.conf_len = (uint32_t)get_uint(r, 4);
 	f->snapshot.n = (uint32_t)get_uint(r, 4);
@@ -237,9 +237,10 @@ static void get_snapshot(struct reader *r, struct cons_frame *f)
 	f->snapshot.p = get_bytes(r, f->snapshot.n);
 	if (r->malformed || f->snapshot.index == 0 || f->snapshot.last_term == 0 ||
 	    f->snapshot.last_term > f->term || f->snapshot.conf_index == 0 ||
-	    f->snapshot.conf_index > f->snapshot.index || f->snapshot.total > CONS_SNAPSHOT_MAX ||
-	    f->snapshot.offset > f->snapshot.total ||
-	    f->snapshot.n > f->snapshot.total - f->snapshot.offset ||
+	    f->snapshot.conf_index > f->snapshot.index ||
+	    f->snapshot.total_bytes > CONS_MAX_SNAPSHOT_BYTES ||
+	    f->snapshot.offset > f->snapshot.total_bytes ||
+	    f->snapshot.n > f->snapshot.total_bytes - f->snapshot.offset ||
 	    !cons_conf_is_valid(f->snapshot.conf, f->snapshot.conf_len))
 		r->malformed = true;
 }
@@ -249,40 +250,40 @@ static void get_body(struct reader *r, struct cons_frame *f)
 	uint64_t flags;
 
 	switch (f->type) {
-	case CONS_F_APPEND:
+	case CONS_FRAME_APPEND:
 		get_append(r, f);
 		return;
-	case CONS_F_APPEND_RESULT:
+	case CONS_FRAME_APPEND_RESULT:
 		f->append_result.rejected_index = get_index_or_term(r);
 		f->append_result.last_index = get_index_or_term(r);
 		f->append_result.features = (uint16_t)get_uint(r, 2);
 		return;
-	case CONS_F_VOTE:
+	case CONS_FRAME_VOTE:
 		f->vote.candidate_id = get_uint(r, 8);
 		f->vote.last_index = get_index_or_term(r);
 		f->vote.last_term = get_index_or_term(r);
 		flags = get_uint(r, 1);
-		f->vote.disrupt_leader = (flags & FLAG_DISRUPT) != 0;
+		f->vote.disrupt_leader = (flags & FLAG_DISRUPT_LEADER) != 0;
 		f->vote.pre_vote = (flags & FLAG_PRE_VOTE) != 0;
 		return;
-	case CONS_F_VOTE_RESULT:
+	case CONS_FRAME_VOTE_RESULT:
 		flags = get_uint(r, 1);
 		f->vote_result.granted = (flags & FLAG_GRANTED) != 0;
 		f->vote_result.pre_vote = (flags & FLAG_PRE_VOTE) != 0;
 		f->vote_result.features = (uint16_t)get_uint(r, 2);
 		return;
-	case CONS_F_SNAPSHOT:
+	case CONS_FRAME_SNAPSHOT:
 		get_snapshot(r, f);
 		return;
-	case CONS_F_TIMEOUT_NOW:
+	case CONS_FRAME_TIMEOUT_NOW:
 		f->timeout_now.last_index = get_index_or_term(r);
 		f->timeout_now.last_term = get_index_or_term(r);
 		return;
-	case CONS_F_SNAPSHOT_ACK:
+	case CONS_FRAME_SNAPSHOT_ACK:
 		f->ack.index = get_index_or_term(r);
 		f->ack.received_bytes = get_uint(r, 8);
 		return;
-	case CONS_F_GONE:
+	case CONS_FRAME_GONE:
 		f->gone.conf_index = get_index_or_term(r);
 		return;
 	}
@@ -317,7 +318,7 @@ int cons_frame_decode(const uint8_t *p, size_t n, struct cons_frame *ret, struct
 
 void cons_frame_fini(struct cons_frame *f)
 {
-	if (f->type == CONS_F_APPEND) {
+	if (f->type == CONS_FRAME_APPEND) {
 		free(f->append.entries);
 		f->append.entries = NULL;
 	}

@@ -1,8 +1,8 @@
 /**
  * Encodes and decodes the frames that Raft members exchange (docs/protocols/raft.md). Decoding
- * trusts nothing: every length is checked before memory is allocated. The conditions that libraft
- * only checks with assertions (entry types, order of terms, well-formed configurations) are checked
- * here, because Debian builds libraft with assertions disabled.
+ * trusts nothing: every length is checked before memory is allocated. The decoder also checks entry
+ * types, the order of terms and the format of configurations, because libraft checks these only
+ * with assertions, which Debian's build disables.
  */
 #pragma once
 
@@ -10,23 +10,23 @@
 #include "manager/consensus/core.h"
 
 enum {
-	CONS_FRAME_SOFT_MAX = 1024 * 1024, /* frames are filled with entries up to this size */
-	CONS_FRAME_MAX = 2 * CONS_FRAME_SOFT_MAX,
-	CONS_CONF_MAX = 64 * 1024, /* bytes in an encoded configuration (list of members) */
-	CONS_MEMBERS_MAX = 64,
-	CONS_ADDRESS_MAX = 127,
+	CONS_TARGET_FRAME_BYTES = 1024 * 1024, /* entries are added to a frame up to this size */
+	CONS_MAX_FRAME_BYTES = 2 * CONS_TARGET_FRAME_BYTES,
+	CONS_MAX_CONF_BYTES = 64 * 1024, /* limits an encoded configuration (list of members) */
+	CONS_MAX_MEMBERS = 64,
+	CONS_MAX_ADDRESS_LEN = 127,
 };
-#define CONS_SNAPSHOT_MAX ((uint64_t)1 << 30)
+#define CONS_MAX_SNAPSHOT_BYTES ((uint64_t)1 << 30)
 
 enum cons_frame_type {
-	CONS_F_APPEND = 1,
-	CONS_F_APPEND_RESULT,
-	CONS_F_VOTE,
-	CONS_F_VOTE_RESULT,
-	CONS_F_SNAPSHOT,
-	CONS_F_TIMEOUT_NOW,
-	CONS_F_SNAPSHOT_ACK,
-	CONS_F_GONE, /* sent by a leader: "you are no longer a member" */
+	CONS_FRAME_APPEND = 1,
+	CONS_FRAME_APPEND_RESULT,
+	CONS_FRAME_VOTE,
+	CONS_FRAME_VOTE_RESULT,
+	CONS_FRAME_SNAPSHOT,
+	CONS_FRAME_TIMEOUT_NOW,
+	CONS_FRAME_SNAPSHOT_ACK,
+	CONS_FRAME_GONE, /* sent by a leader: "you are no longer a member" */
 };
 
 /** A log entry within a frame. `p` points into the frame's data. */
@@ -49,7 +49,7 @@ struct cons_frame {
 		struct cons_append_result {
 			uint64_t rejected_index; /* 0 on success */
 			uint64_t last_index;     /* the follower's last index */
-			uint16_t features;
+			uint16_t features;       /* libraft's feature flags */
 		} append_result;
 		struct cons_vote {
 			uint64_t candidate_id, last_index, last_term;
@@ -58,12 +58,12 @@ struct cons_frame {
 		} vote;
 		struct cons_vote_result {
 			bool granted, pre_vote;
-			uint16_t features;
+			uint16_t features; /* libraft's feature flags */
 		} vote_result;
 		struct cons_snapshot_chunk {
 			uint64_t index, last_term, conf_index;
-			uint64_t total, offset;  /* in bytes */
-			const uint8_t *conf, *p; /* the configuration, and this chunk's data */
+			uint64_t total_bytes, offset; /* the snapshot's size; this chunk's start */
+			const uint8_t *conf, *p;      /* the configuration, and this chunk's data */
 			uint32_t conf_len, n;
 		} snapshot;
 		struct cons_timeout_now {
@@ -74,7 +74,7 @@ struct cons_frame {
 			uint64_t received_bytes; /* the total so far */
 		} ack;
 		struct {
-			uint64_t conf_index;
+			uint64_t conf_index; /* index of a configuration that omits the receiver */
 		} gone;
 	};
 };

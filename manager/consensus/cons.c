@@ -1,8 +1,9 @@
 /*
  * Runs a Raft member on an event loop. The public functions only queue work. Everything happens in
- * `run_turn`, once per turn (iteration) of the loop. It passes completed disk writes, frames from
- * peers, proposals (in one batch) and timeouts to the Raft logic in core.c, and then calls the
- * callbacks that are due. As a result, no callback ever fires inside the call that queued its work.
+ * `run_turn`, once per turn (iteration) of the loop. That function passes completed disk writes,
+ * frames from peers, proposals (in one batch) and timeouts to the Raft logic in core.c, and then
+ * runs the callbacks that are due. As a result, no callback ever fires inside the call that queued
+ * its work.
  */
 #include "manager/consensus/cons.h"
 
@@ -21,25 +22,32 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { MAX_IN_FLIGHT = 8192, MAX_INBOUND_BYTES = 64 * 1024 * 1024 };
+enum { MAX_UNANSWERED_REQUESTS = 8192, MAX_INBOUND_BYTES = 64 * 1024 * 1024 };
 
 typedef void (*done_cb)(void *arg, int status, uint64_t index);
 
 /*
- * A call to cons_propose or cons_barrier whose callback has not run yet. A call to cons_barrier is
- * known as a "reader", because its caller is waiting to read the state. The results of membership
- * changes are delivered through this struct too.
+ * A request whose callback has not run yet. It is either a proposal (from cons_propose) or a reader
+ * (from cons_barrier, whose caller is waiting to read the state). The results of membership changes
+ * are delivered through this struct too.
  */
-struct proposal {
+struct request {
 	struct sw_list link;
-	struct cons_entry *entry; /* NULL for a reader; a turn's readers share a barrier entry */
+	struct cons_entry *entry; /* the proposed entry, or NULL for a reader */
 	uint64_t index, term;
 	int status;
 	done_cb cb;
 	void *arg;
 };
 
-enum event_kind { EV_FRAME, EV_PEER_LOST, EV_MEMBERSHIP_REVOKED, EV_TRANSFER, EV_ADD, EV_REMOVE };
+enum event_kind {
+	EV_FRAME,
+	EV_PEER_LOST,
+	EV_MEMBERSHIP_REVOKED,
+	EV_TRANSFER_LEADERSHIP,
+	EV_ADD_MEMBER,
+	EV_REMOVE_MEMBER
+};
 
 /* A call that is queued until the next turn. */
 struct event {
@@ -59,28 +67,28 @@ struct cons {
 	char address[128];
 	struct cons_core *core;
 	struct cons_disk *disk;
-	struct seal *seal; /* decrypts outgoing snapshots, on the loop's thread */
+	struct seal *seal; /* the key that decrypts outgoing snapshots, on the loop's thread */
 	struct sw_closer closer;
 	struct sw_timer timer;
-	struct sw_later later;
-	uv_async_t async; /* signalled by the disk thread */
-	/* Proposals move from `pending` (not yet submitted) to `in_flight` to `answered`. */
+	struct sw_later later; /* schedules run_turn */
+	uv_async_t async;      /* signalled by the disk thread */
+	/* Requests move from `pending` (not yet submitted) to `in_flight` to `answered`. */
 	struct sw_list events, pending, in_flight, answered;
-	size_t n_in_flight;   /* proposals in `pending` and `in_flight` */
+	size_t n_unanswered;  /* requests in `pending` and `in_flight` */
 	size_t inbound_bytes; /* total size of the frames in `events` */
-	bool in_turn, closing, torn_down, fatal, disk_failing;
-	done_cb change_cb; /* callback of the running membership change */
-	void *change_arg;
+	bool in_turn, closing, torn_down, had_fatal_error, disk_failing;
+	done_cb membership_cb; /* callback of the membership change in progress */
+	void *membership_arg;
 	void (*close_cb)(void *);
 	void *close_arg;
 	struct {
 		struct sw_job job;
-		bool running, ok;
+		bool running, succeeded;
 		void *handle; /* the result of cons_fsm.snapshot_begin */
 		uint64_t index;
 		size_t size;
 		struct sw_error err;
-	} snap; /* the snapshot that a worker thread is writing */
+	} snapshot; /* the snapshot that a worker thread is writing */
 };
 
 /* ---- I/O callbacks for the core ---- */
@@ -90,10 +98,11 @@ static bool io_set_term(void *arg, uint64_t term, uint64_t vote)
 	return cons_disk_set_term(((struct cons *)arg)->disk, term, vote);
 }
 
-static void io_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry *const *entries,
-		     size_t n)
+/* Queues disk operation number `seq`, which replaces the log's entries from `from_index` on. */
+static void io_write(void *arg, uint64_t seq, uint64_t from_index,
+		     struct cons_entry *const *entries, size_t n)
 {
-	cons_disk_write(((struct cons *)arg)->disk, seq, from, entries, n);
+	cons_disk_write(((struct cons *)arg)->disk, seq, from_index, entries, n);
 }
 
 static void io_snapshot_commit(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
@@ -108,25 +117,25 @@ static void io_snapshot_install(void *arg, uint64_t seq, const struct cons_snaps
 	cons_disk_snapshot_install(((struct cons *)arg)->disk, seq, m, p, n);
 }
 
-static size_t snapshot_on_read(void *arg, uint8_t *buf, size_t cap)
+static size_t read_snapshot_from_fsm(void *arg, uint8_t *buf, size_t cap)
 {
 	struct cons *c = arg;
-	size_t n = c->options.fsm.snapshot_next(c->snap.handle, buf, cap);
+	size_t n = c->options.fsm.snapshot_next(c->snapshot.handle, buf, cap);
 
-	c->snap.size += n;
+	c->snapshot.size += n;
 	return n;
 }
 
 static void snapshot_work(struct sw_job *j)
 {
-	struct cons *c = container_of(j, struct cons, snap.job);
+	struct cons *c = container_of(j, struct cons, snapshot.job);
 	struct seal *seal = NULL;
 	char key_path[PATH_MAX];
 
 	snprintf(key_path, sizeof key_path, "%s/key", cons_disk_dir(c->disk));
-	c->snap.ok = seal_open(key_path, false, &seal, &c->snap.err) == 0 &&
-		     snapshot_write(cons_disk_dir(c->disk), seal, c->snap.index, snapshot_on_read,
-				    c, &c->snap.err) == 0;
+	c->snapshot.succeeded = seal_open(key_path, false, &seal, &c->snapshot.err) == 0 &&
+				snapshot_write(cons_disk_dir(c->disk), seal, c->snapshot.index,
+					       read_snapshot_from_fsm, c, &c->snapshot.err) == 0;
 	seal_close(seal);
 }
 
@@ -134,14 +143,15 @@ static void run_turn(struct cons *c);
 
 static void snapshot_on_done(struct sw_job *j)
 {
-	struct cons *c = container_of(j, struct cons, snap.job);
+	struct cons *c = container_of(j, struct cons, snapshot.job);
 
-	c->options.fsm.snapshot_end(c->snap.handle);
-	c->snap.running = false;
-	if (!c->snap.ok)
-		sw_warn("can't write a snapshot, will retry", SW_ERR(&c->snap.err));
-	if (!c->closing && !c->fatal)
-		cons_core_snapshot_taken(c->core, sw_mono_ms(), c->snap.ok, c->snap.size);
+	c->options.fsm.snapshot_end(c->snapshot.handle);
+	c->snapshot.running = false;
+	if (!c->snapshot.succeeded)
+		sw_warn("can't write a snapshot, will retry", SW_ERR(&c->snapshot.err));
+	if (!c->closing && !c->had_fatal_error)
+		cons_core_snapshot_taken(c->core, sw_mono_ms(), c->snapshot.succeeded,
+					 c->snapshot.size);
 	run_turn(c);
 }
 
@@ -149,13 +159,13 @@ static void io_snapshot_take(void *arg, const struct cons_snapshot_meta *m)
 {
 	struct cons *c = arg;
 
-	SW_ASSERT(!c->snap.running);
-	c->snap.running = true;
-	c->snap.index = m->index;
-	c->snap.size = 0;
-	c->snap.err = (struct sw_error){0};
-	c->snap.handle = c->options.fsm.snapshot_begin(c->options.fsm.arg);
-	sw_job_start(&c->snap.job, c->loop, &c->closer, snapshot_work, snapshot_on_done);
+	SW_ASSERT(!c->snapshot.running);
+	c->snapshot.running = true;
+	c->snapshot.index = m->index;
+	c->snapshot.size = 0;
+	c->snapshot.err = (struct sw_error){0};
+	c->snapshot.handle = c->options.fsm.snapshot_begin(c->options.fsm.arg);
+	sw_job_start(&c->snapshot.job, c->loop, &c->closer, snapshot_work, snapshot_on_done);
 }
 
 static void io_snapshot_discard(void *arg, uint64_t index)
@@ -163,7 +173,7 @@ static void io_snapshot_discard(void *arg, uint64_t index)
 	snapshot_remove(cons_disk_dir(((struct cons *)arg)->disk), index);
 }
 
-static void io_snapshot_retire(void *arg, uint64_t index)
+static void io_snapshot_delete_older(void *arg, uint64_t index)
 {
 	snapshot_remove_below(cons_disk_dir(((struct cons *)arg)->disk), index);
 }
@@ -206,26 +216,26 @@ static bool io_send(void *arg, uint64_t raft_id, const char *address, const uint
 	return c->options.transport.send(c->options.transport.arg, raft_id, address, p, n);
 }
 
-static void answer_proposal(struct cons *c, struct proposal *p, int status)
+static void answer_request(struct cons *c, struct request *req, int status)
 {
-	sw_list_remove(&p->link);
-	p->status = status;
-	sw_list_append(&c->answered, &p->link);
-	c->n_in_flight--;
+	sw_list_remove(&req->link);
+	req->status = status;
+	sw_list_append(&c->answered, &req->link);
+	c->n_unanswered--;
 }
 
 /*
  * A proposal succeeds when an entry with the proposal's index and term is applied. If the applied
  * entry has a different term, the outcome is unknown.
  */
-static void answer_up_to(struct cons *c, uint64_t index, uint64_t term)
+static void answer_requests_up_to(struct cons *c, uint64_t index, uint64_t term)
 {
 	while (!sw_list_empty(&c->in_flight)) {
-		struct proposal *p = sw_list_entry(c->in_flight.next, struct proposal, link);
+		struct request *req = sw_list_entry(c->in_flight.next, struct request, link);
 
-		if (p->index > index)
+		if (req->index > index)
 			return;
-		answer_proposal(c, p, p->index == index && p->term == term ? 0 : SW_EUNKNOWN);
+		answer_request(c, req, req->index == index && req->term == term ? 0 : SW_EUNKNOWN);
 	}
 }
 
@@ -235,14 +245,14 @@ static void io_apply(void *arg, uint64_t index, const struct cons_entry *e)
 
 	if (e->type == CONS_COMMAND)
 		c->options.fsm.apply(c->options.fsm.arg, index, e->data, e->n);
-	answer_up_to(c, index, e->term);
+	answer_requests_up_to(c, index, e->term);
 }
 
 static int io_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err)
 {
 	struct cons *c = arg;
 
-	answer_up_to(c, index, 0); /* no entry has term 0, so the outcomes are unknown */
+	answer_requests_up_to(c, index, 0); /* no entry has term 0, so the outcomes are unknown */
 	return c->options.fsm.restore(c->options.fsm.arg, index, p, n, err);
 }
 
@@ -265,22 +275,22 @@ static void io_on_members(void *arg)
 static void io_on_change_done(void *arg, int status, uint64_t index)
 {
 	struct cons *c = arg;
-	struct proposal *p;
+	struct request *req;
 
-	if (c->change_cb == NULL)
+	if (c->membership_cb == NULL)
 		return;
-	p = sw_new(struct proposal);
-	*p = (struct proposal){.cb = c->change_cb, .arg = c->change_arg, .status = status};
-	p->index = index;
-	c->change_cb = NULL;
-	sw_list_append(&c->answered, &p->link);
+	req = sw_new(struct request);
+	*req = (struct request){.cb = c->membership_cb, .arg = c->membership_arg, .status = status};
+	req->index = index;
+	c->membership_cb = NULL;
+	sw_list_append(&c->answered, &req->link);
 }
 
 static void io_on_fatal(void *arg, const struct sw_error *reason)
 {
 	struct cons *c = arg;
 
-	c->fatal = true;
+	c->had_fatal_error = true;
 	c->options.fsm.on_fatal(c->options.fsm.arg, reason);
 }
 
@@ -291,7 +301,7 @@ static const struct cons_io io_callbacks = {
 	.snapshot_install = io_snapshot_install,
 	.snapshot_take = io_snapshot_take,
 	.snapshot_discard = io_snapshot_discard,
-	.snapshot_retire = io_snapshot_retire,
+	.snapshot_delete_older = io_snapshot_delete_older,
 	.snapshot_open = io_snapshot_open,
 	.snapshot_read = io_snapshot_read,
 	.snapshot_close = io_snapshot_close,
@@ -308,31 +318,32 @@ static const struct cons_io io_callbacks = {
 
 static void queue_answer(struct cons *c, done_cb cb, void *arg, int status)
 {
-	struct proposal *p = sw_new(struct proposal);
+	struct request *req = sw_new(struct request);
 
-	*p = (struct proposal){.cb = cb, .arg = arg, .status = status};
-	sw_list_append(&c->answered, &p->link);
+	*req = (struct request){.cb = cb, .arg = arg, .status = status};
+	sw_list_append(&c->answered, &req->link);
 }
 
 static void start_membership_change(struct cons *c, struct event *e)
 {
 	uint64_t now = sw_mono_ms();
-	int rc = e->kind == EV_ADD ? cons_core_add_member(c->core, now, e->raft_id, e->address)
-				   : cons_core_remove_member(c->core, now, e->raft_id);
+	int rc = e->kind == EV_ADD_MEMBER
+			 ? cons_core_add_member(c->core, now, e->raft_id, e->address)
+			 : cons_core_remove_member(c->core, now, e->raft_id);
 
 	if (rc != 0) {
 		queue_answer(c, e->cb, e->arg, rc);
 		return;
 	}
-	c->change_cb = e->cb;
-	c->change_arg = e->arg;
+	c->membership_cb = e->cb;
+	c->membership_arg = e->arg;
 }
 
 static void handle_events(struct cons *c)
 {
 	struct sw_list *l;
 
-	while (!c->fatal && (l = sw_list_pop(&c->events)) != NULL) {
+	while (!c->had_fatal_error && (l = sw_list_pop(&c->events)) != NULL) {
 		struct event *e = sw_list_entry(l, struct event, link);
 		uint64_t now = sw_mono_ms();
 
@@ -343,7 +354,7 @@ static void handle_events(struct cons *c)
 			cons_core_peer_lost(c->core, now, e->raft_id);
 		else if (e->kind == EV_MEMBERSHIP_REVOKED)
 			cons_core_membership_revoked(c->core, now);
-		else if (e->kind == EV_TRANSFER)
+		else if (e->kind == EV_TRANSFER_LEADERSHIP)
 			cons_core_transfer_leadership(c->core, now, 0 /* any voter */);
 		else
 			start_membership_change(c, e);
@@ -352,25 +363,25 @@ static void handle_events(struct cons *c)
 }
 
 /*
- * Moves the pending proposals (or, if `proposals` is false, the pending readers) to `in_flight`,
- * which stays in order of index. Proposals get consecutive indexes from `index` on; readers all get
- * `index`. If `rc` is an error, they fail with it.
+ * Moves the pending proposals (or, if `move_proposals` is false, the pending readers) to
+ * `in_flight`, which stays sorted by index. Proposals get consecutive indexes from `index` on;
+ * readers all get `index`. If `rc` is an error, they fail with it.
  */
-static void move_pending(struct cons *c, bool proposals, uint64_t index, uint64_t term, int rc)
+static void move_pending(struct cons *c, bool move_proposals, uint64_t index, uint64_t term, int rc)
 {
 	sw_list_each_safe (l, &c->pending) {
-		struct proposal *p = sw_list_entry(l, struct proposal, link);
+		struct request *req = sw_list_entry(l, struct request, link);
 
-		if ((p->entry != NULL) != proposals)
+		if ((req->entry != NULL) != move_proposals)
 			continue;
 		sw_list_remove(l);
-		p->term = term;
-		p->index = proposals ? index++ : index;
-		sw_list_append(&c->in_flight, &p->link);
-		if (p->entry != NULL)
-			cons_entry_unref(take_ptr(&p->entry));
+		req->term = term;
+		req->index = move_proposals ? index++ : index;
+		sw_list_append(&c->in_flight, &req->link);
+		if (req->entry != NULL)
+			cons_entry_unref(take_ptr(&req->entry));
 		if (rc != 0)
-			answer_proposal(c, p, rc);
+			answer_request(c, req, rc);
 	}
 }
 
@@ -378,27 +389,27 @@ static void move_pending(struct cons *c, bool proposals, uint64_t index, uint64_
  * Submits all of this turn's proposals in one batch. If readers are waiting, one barrier (an empty
  * entry) is appended for all of them.
  */
-static void submit_proposals(struct cons *c)
+static void submit_pending(struct cons *c)
 {
 	static const uint8_t barrier_payload[8];
-	struct cons_entry **entries = sw_new_n(struct cons_entry *, c->n_in_flight + 1);
+	struct cons_entry **entries = sw_new_n(struct cons_entry *, c->n_unanswered + 1);
 	struct cons_entry *barrier = NULL;
 	uint64_t first_index = 0, term = 0;
 	size_t n = 0;
 	int rc;
 
 	sw_list_each (l, &c->pending) {
-		struct proposal *p = sw_list_entry(l, struct proposal, link);
+		struct request *req = sw_list_entry(l, struct request, link);
 
-		if (p->entry != NULL)
-			entries[n++] = p->entry;
+		if (req->entry != NULL)
+			entries[n++] = req->entry;
 		else if (barrier == NULL)
 			barrier = cons_entry_new(0, CONS_BARRIER, barrier_payload,
 						 sizeof barrier_payload);
 	}
 	if (barrier != NULL)
 		entries[n++] = barrier;
-	rc = cons_core_is_raft_leader(c->core) ? 0 : SW_ENOTLEADER;
+	rc = cons_core_is_elected(c->core) ? 0 : SW_ENOTLEADER;
 	if (rc == 0)
 		rc = cons_core_propose(c->core, sw_mono_ms(), entries, n, &first_index, &term);
 	move_pending(c, true, first_index, term, rc);          /* the proposals */
@@ -413,20 +424,20 @@ static void deliver_answers(struct cons *c)
 	struct sw_list *l;
 
 	while ((l = sw_list_pop(&c->answered)) != NULL) {
-		struct proposal *p = sw_list_entry(l, struct proposal, link);
+		struct request *req = sw_list_entry(l, struct request, link);
 
-		if (p->cb != NULL)
-			p->cb(p->arg, p->status, p->status == 0 ? p->index : 0);
-		if (p->entry != NULL)
-			cons_entry_unref(p->entry);
-		free(p);
+		if (req->cb != NULL)
+			req->cb(req->arg, req->status, req->status == 0 ? req->index : 0);
+		if (req->entry != NULL)
+			cons_entry_unref(req->entry);
+		free(req);
 	}
 }
 
-static void fail_proposals(struct cons *c, struct sw_list *list, int status)
+static void fail_requests(struct cons *c, struct sw_list *list, int status)
 {
 	while (!sw_list_empty(list))
-		answer_proposal(c, sw_list_entry(list->next, struct proposal, link), status);
+		answer_request(c, sw_list_entry(list->next, struct request, link), status);
 }
 
 static void drop_events(struct cons *c)
@@ -471,25 +482,25 @@ static void run_turn(struct cons *c)
 	if (c->in_turn || c->torn_down)
 		return;
 	c->in_turn = true;
-	if (!c->closing && !c->fatal) {
-		cons_core_written(c->core, sw_mono_ms(), cons_disk_durable_seq(c->disk));
+	if (!c->closing && !c->had_fatal_error) {
+		cons_core_writes_durable(c->core, sw_mono_ms(), cons_disk_durable_seq(c->disk));
 		handle_events(c);
 	}
-	if (!c->closing && !c->fatal && !sw_list_empty(&c->pending))
-		submit_proposals(c);
-	if (!c->closing && !c->fatal && cons_core_next_tick(c->core) <= sw_mono_ms())
+	if (!c->closing && !c->had_fatal_error && !sw_list_empty(&c->pending))
+		submit_pending(c);
+	if (!c->closing && !c->had_fatal_error && cons_core_next_tick(c->core) <= sw_mono_ms())
 		cons_core_tick(c->core, sw_mono_ms());
-	if (c->closing || c->fatal) {
-		fail_proposals(c, &c->pending, SW_ENOTLEADER);
-		fail_proposals(c, &c->in_flight, SW_EUNKNOWN);
+	if (c->closing || c->had_fatal_error) {
+		fail_requests(c, &c->pending, SW_ENOTLEADER);
+		fail_requests(c, &c->in_flight, SW_EUNKNOWN);
 		io_on_change_done(c, SW_EUNKNOWN, 0);
 		drop_events(c);
-	} else if (!cons_core_is_raft_leader(c->core)) {
-		fail_proposals(c, &c->in_flight, SW_EUNKNOWN);
+	} else if (!cons_core_is_elected(c->core)) {
+		fail_requests(c, &c->in_flight, SW_EUNKNOWN);
 	}
 	deliver_answers(c);
 	c->in_turn = false;
-	if (c->closing && !c->snap.running) {
+	if (c->closing && !c->snapshot.running) {
 		teardown(c);
 		return;
 	}
@@ -514,7 +525,7 @@ static void cons_on_async(uv_async_t *a)
 	run_turn(container_of(a, struct cons, async));
 }
 
-static void cons_on_durable(void *arg)
+static void cons_on_writes_durable(void *arg)
 {
 	uv_async_send(&((struct cons *)arg)->async);
 }
@@ -540,7 +551,7 @@ static int open_core(struct cons *c, struct sw_error *err)
 	size_t n = 0;
 	int rc;
 
-	rc = cons_disk_open(c->options.dir, c->options.raft_id, cons_on_durable, c, &c->disk,
+	rc = cons_disk_open(c->options.dir, c->options.raft_id, cons_on_writes_durable, c, &c->disk,
 			    &state, &snapshot, &n, err);
 	if (rc != 0)
 		return rc;
@@ -651,7 +662,7 @@ static struct event *event_push(struct cons *c, enum event_kind kind, uint64_t r
 void cons_receive(struct cons *c, uint64_t from, const char *address, const uint8_t *p, size_t n)
 {
 	/* Dropping a frame is safe, because the peer resends it. */
-	if (c->closing || c->fatal || n > CONS_FRAME_MAX + CONS_CONF_MAX ||
+	if (c->closing || c->had_fatal_error || n > CONS_MAX_FRAME_BYTES + CONS_MAX_CONF_BYTES ||
 	    c->inbound_bytes + n > MAX_INBOUND_BYTES)
 		return;
 	event_push(c, EV_FRAME, from, address, p, n);
@@ -659,27 +670,27 @@ void cons_receive(struct cons *c, uint64_t from, const char *address, const uint
 
 void cons_peer_lost(struct cons *c, uint64_t raft_id)
 {
-	if (!c->closing && !c->fatal)
+	if (!c->closing && !c->had_fatal_error)
 		event_push(c, EV_PEER_LOST, raft_id, NULL, NULL, 0);
 }
 
 void cons_membership_revoked(struct cons *c)
 {
-	if (!c->closing && !c->fatal)
+	if (!c->closing && !c->had_fatal_error)
 		event_push(c, EV_MEMBERSHIP_REVOKED, 0, NULL, NULL, 0);
 }
 
-static void proposal_push(struct cons *c, struct cons_entry *e, done_cb cb, void *arg)
+static void request_push(struct cons *c, struct cons_entry *e, done_cb cb, void *arg)
 {
-	struct proposal *p = sw_new(struct proposal);
+	struct request *req = sw_new(struct request);
 
-	*p = (struct proposal){.entry = e, .cb = cb, .arg = arg};
-	sw_list_append(&c->pending, &p->link);
-	c->n_in_flight++;
+	*req = (struct request){.entry = e, .cb = cb, .arg = arg};
+	sw_list_append(&c->pending, &req->link);
+	c->n_unanswered++;
 	sw_later_schedule(&c->later);
 }
 
-static void refuse_proposal(struct cons *c, done_cb cb, void *arg, int status)
+static void refuse_request(struct cons *c, done_cb cb, void *arg, int status)
 {
 	queue_answer(c, cb, arg, status);
 	sw_later_schedule(&c->later);
@@ -688,19 +699,19 @@ static void refuse_proposal(struct cons *c, done_cb cb, void *arg, int status)
 void cons_propose(struct cons *c, const uint8_t *p, size_t n, done_cb cb, void *arg)
 {
 	if (n > CONS_MAX_ENTRY_BYTES)
-		refuse_proposal(c, cb, arg, SW_ETOOBIG);
-	else if (c->n_in_flight >= MAX_IN_FLIGHT)
-		refuse_proposal(c, cb, arg, SW_EUNAVAIL);
+		refuse_request(c, cb, arg, SW_ETOOBIG);
+	else if (c->n_unanswered >= MAX_UNANSWERED_REQUESTS)
+		refuse_request(c, cb, arg, SW_EUNAVAIL);
 	else
-		proposal_push(c, cons_entry_new(0, CONS_COMMAND, p, n), cb, arg);
+		request_push(c, cons_entry_new(0, CONS_COMMAND, p, n), cb, arg);
 }
 
 void cons_barrier(struct cons *c, done_cb cb, void *arg)
 {
-	if (c->n_in_flight >= MAX_IN_FLIGHT)
-		refuse_proposal(c, cb, arg, SW_EUNAVAIL);
+	if (c->n_unanswered >= MAX_UNANSWERED_REQUESTS)
+		refuse_request(c, cb, arg, SW_EUNAVAIL);
 	else
-		proposal_push(c, NULL, cb, arg);
+		request_push(c, NULL, cb, arg);
 }
 
 static void membership_change_push(struct cons *c, enum event_kind kind, uint64_t raft_id,
@@ -708,8 +719,8 @@ static void membership_change_push(struct cons *c, enum event_kind kind, uint64_
 {
 	struct event *e;
 
-	if (c->closing || c->fatal) {
-		refuse_proposal(c, cb, arg, SW_ENOTLEADER);
+	if (c->closing || c->had_fatal_error) {
+		refuse_request(c, cb, arg, SW_ENOTLEADER);
 		return;
 	}
 	e = event_push(c, kind, raft_id, address, NULL, 0);
@@ -719,23 +730,23 @@ static void membership_change_push(struct cons *c, enum event_kind kind, uint64_
 
 void cons_add_member(struct cons *c, uint64_t raft_id, const char *address, done_cb cb, void *arg)
 {
-	membership_change_push(c, EV_ADD, raft_id, address, cb, arg);
+	membership_change_push(c, EV_ADD_MEMBER, raft_id, address, cb, arg);
 }
 
 void cons_remove_member(struct cons *c, uint64_t raft_id, done_cb cb, void *arg)
 {
-	membership_change_push(c, EV_REMOVE, raft_id, NULL, cb, arg);
+	membership_change_push(c, EV_REMOVE_MEMBER, raft_id, NULL, cb, arg);
 }
 
 void cons_transfer_leadership(struct cons *c)
 {
-	if (!c->closing && !c->fatal)
-		event_push(c, EV_TRANSFER, 0, NULL, NULL, 0);
+	if (!c->closing && !c->had_fatal_error)
+		event_push(c, EV_TRANSFER_LEADERSHIP, 0, NULL, NULL, 0);
 }
 
 bool cons_is_leader(const struct cons *c)
 {
-	return !c->fatal && cons_core_is_leader(c->core);
+	return !c->had_fatal_error && cons_core_is_leader(c->core);
 }
 
 uint64_t cons_leader(const struct cons *c, const char **ret_address)
@@ -782,7 +793,7 @@ void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_ind
 
 size_t cons_in_flight(const struct cons *c)
 {
-	return c->n_in_flight;
+	return c->n_unanswered;
 }
 
 uint64_t cons_members_index(const struct cons *c)

@@ -1,7 +1,7 @@
 /**
- * `cons` (consensus) is a member of the cluster's Raft group. It wraps libraft's step API in guards
- * (workarounds for libraft's flaws), keeps the log in SQLite, and sends messages over our own
- * channels. No other folder includes raft.h.
+ * `cons` (consensus) is a member of the cluster's Raft group. It drives libraft through raft_step
+ * and works around libraft's flaws. It keeps the log in SQLite, and sends Raft messages (frames)
+ * through a transport that the caller provides. No code outside this folder includes raft.h.
  *
  * `cons` does not interpret proposals: they are opaque bytes, and the state machine gets them back
  * in the same order on every member. A `cons` may be used only on the loop's thread; it writes to
@@ -22,7 +22,7 @@ struct cons;
 
 struct cons_member {
 	uint64_t raft_id;
-	char address[128]; /* host:port of its manager */
+	char address[128]; /* host:port */
 	bool voter;
 	bool self;
 	bool leader;
@@ -31,16 +31,16 @@ struct cons_member {
 };
 
 /**
- * The replicated state machine. Its functions are called on the loop's thread (except for
- * `snapshot_next`), and never from inside a cons_* function, apart from those that open, create or
+ * The replicated state machine. All of its functions except `snapshot_next` are called on the
+ * loop's thread. The only cons_* functions that call them directly are those that open, create or
  * recover a member.
  */
 struct cons_fsm {
 	/** Applies the committed entry `index`. Must not fail. */
 	void (*apply)(void *arg, uint64_t index, const uint8_t *data, size_t n);
 	/**
-	 * Begins a snapshot as of the last applied index. A worker thread then passes the result to
-	 * `snapshot_next` until that returns 0.
+	 * Begins a snapshot as of the last applied index. A worker thread then calls
+	 * `snapshot_next` with the returned handle until `snapshot_next` returns 0.
 	 */
 	void *(*snapshot_begin)(void *arg);
 	size_t (*snapshot_next)(void *snapshot, uint8_t *buf, size_t cap);
@@ -64,7 +64,7 @@ struct cons_fsm {
 	void *arg;
 };
 
-/** Sends messages to other members. The transport authenticates their senders. */
+/** Sends frames to other members. The transport must also authenticate incoming frames. */
 struct cons_transport {
 	/**
 	 * Queues `n` bytes for a member. Returns false if the member is not connected or its queue
@@ -77,8 +77,9 @@ struct cons_transport {
 struct cons_options {
 	const char *dir; /* holds the log, snapshots and key; created with mode 0700 */
 	uint64_t raft_id;
-	const char *address;                /* this member's address */
-	uint64_t heartbeat_ms, election_ms; /* 0 selects the defaults, 100 and 400 */
+	const char *address; /* this member's address */
+	/* the heartbeat interval and election timeout; 0 selects the defaults, 100 and 400 */
+	uint64_t heartbeat_ms, election_ms;
 	struct cons_fsm fsm;
 	struct cons_transport transport;
 	uint64_t seed;
@@ -88,18 +89,19 @@ struct cons_options {
 int cons_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 		   struct sw_error *err) SW_MUST_CHECK;
 /**
- * Creates the first member of a new group from another group's state, as of that group's entry
- * `index` in `term`. Fails if the folder already exists. `on_new_group` works as in cons_recover.
+ * Creates the first member of a new group from another group's state. `index` and `term` identify
+ * the last entry that the state includes. Fails if the folder already exists. `on_new_group` works
+ * as in cons_recover.
  */
 int cons_create_group(const char *dir, uint64_t raft_id, const char *address, uint64_t index,
 		      uint64_t term, const struct cons_fsm *fsm,
 		      void (*on_new_group)(void *arg, uint64_t index),
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Creates a new group from one member of a group that has lost its quorum (recovery.c). No process
- * may have the member's folder open. The state machine receives every entry in the member's log,
- * committed or not. Then `on_new_group` is called with the new group's first index, and may modify
- * the state.
+ * Creates a new group from one member of a group that has lost its quorum (recovery.c). The
+ * member's folder must not be in use by any process. The state machine receives every entry in the
+ * member's log, committed or not. Then `on_new_group` is called with the new group's first index,
+ * and may modify the state.
  */
 int cons_recover(const char *dir, uint64_t raft_id, const char *address, const struct cons_fsm *fsm,
 		 void (*on_new_group)(void *arg, uint64_t index),
@@ -117,7 +119,7 @@ int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
 void cons_close(struct cons *c, void (*cb)(void *), void *arg);
 
 /**
- * Encrypts the file that holds the log's encryption key, if this node now has a disk key
+ * Encrypts the file that holds the log's encryption key, if autolock has been turned on
  * (proto/pki/keyfile.h). May block.
  */
 int cons_encrypt_key_file(struct cons *c, struct sw_error *err) SW_MUST_CHECK;
@@ -154,8 +156,8 @@ uint64_t cons_applied_index(const struct cons *c);
 /** Whether writes to the log are currently failing. */
 bool cons_has_disk_error(const struct cons *c);
 /**
- * Calls `on_entry` for the commands in the log that have not been applied, in order. They may or
- * may not be committed.
+ * Calls `on_entry` for each proposed entry in the log that has not been applied, in order. These
+ * entries may or may not be committed.
  */
 void cons_for_each_unapplied(const struct cons *c,
 			     void (*on_entry)(void *arg, uint64_t index, const uint8_t *data,
@@ -173,7 +175,7 @@ size_t cons_in_flight(const struct cons *c);
 
 /**
  * Fills `out` with the members of the last applied configuration and returns how many there are.
- * While there is no leader, it uses the newest configuration instead, even if it has not been
+ * While there is no leader, the newest configuration is used instead, even if it has not been
  * applied.
  */
 size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap);
@@ -182,8 +184,8 @@ uint64_t cons_members_index(const struct cons *c);
 /**
  * Adds the member as a standby (without a vote), lets it catch up and then makes it a voter. If the
  * member is already a voter, only its address is changed. Only the leader can add or remove
- * members, and only one at a time (SW_EPRECOND while another change is in progress). cb is called
- * in the same way as by cons_propose.
+ * members, and only one at a time: the call fails with SW_EPRECOND if another change is in
+ * progress. cb is called in the same way as by cons_propose.
  */
 void cons_add_member(struct cons *c, uint64_t raft_id, const char *address,
 		     void (*cb)(void *arg, int status, uint64_t index), void *arg);

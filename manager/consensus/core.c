@@ -384,7 +384,7 @@ static void finish_snapshot_commit(struct cons_core *c)
 	mlog_compact_below(&c->log, c->snapshot.index - c->n_entries_to_keep + 1);
 	c->log.snap_index = c->snapshot.index;
 	c->log.snap_term = c->snapshot.term;
-	c->io.snapshot_retire(c->io.arg, c->snapshot.index);
+	c->io.snapshot_delete_older(c->io.arg, c->snapshot.index);
 	if (c->restarting)
 		return;
 	ev.snapshot.metadata.index = c->snapshot.index;
@@ -419,7 +419,7 @@ static void finish_snapshot_install(struct cons_core *c)
 	incoming_free(incoming);
 	c->incoming = NULL;
 	c->installing = false;
-	c->io.snapshot_retire(c->io.arg, c->snapshot.index);
+	c->io.snapshot_delete_older(c->io.arg, c->snapshot.index);
 	c->io.on_members(c->io.arg);
 	if (c->restarting)
 		return;
@@ -454,7 +454,7 @@ void core_finish_disk_ops(struct cons_core *c)
 	}
 }
 
-void cons_core_written(struct cons_core *c, uint64_t now, uint64_t seq)
+void cons_core_writes_durable(struct cons_core *c, uint64_t now, uint64_t seq)
 {
 	c->now = now;
 	if (seq > c->durable_seq)
@@ -548,7 +548,7 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 	struct raft_event ev = {.type = RAFT_RECEIVE};
 
 	switch (f->type) {
-	case CONS_F_APPEND_RESULT:
+	case CONS_FRAME_APPEND_RESULT:
 		guard_lost_snapshot(c, from, f);
 		guard_stale_rejection(c, from, f);
 		m.type = RAFT_APPEND_ENTRIES_RESULT;
@@ -558,7 +558,7 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 		m.append_entries_result.last_log_index = f->append_result.last_index;
 		m.append_entries_result.features = f->append_result.features;
 		break;
-	case CONS_F_VOTE:
+	case CONS_FRAME_VOTE:
 		m.type = RAFT_REQUEST_VOTE;
 		m.request_vote.version = 2;
 		m.request_vote.term = f->term;
@@ -569,7 +569,7 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 		m.request_vote.disrupt_leader = f->vote.disrupt_leader;
 		m.request_vote.pre_vote = f->vote.pre_vote;
 		break;
-	case CONS_F_VOTE_RESULT:
+	case CONS_FRAME_VOTE_RESULT:
 		/*
 		 * S14: unless we are a candidate, libraft would read the wrong member of a union.
 		 */
@@ -582,7 +582,7 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 		m.request_vote_result.pre_vote = f->vote_result.pre_vote;
 		m.request_vote_result.features = f->vote_result.features;
 		break;
-	case CONS_F_TIMEOUT_NOW:
+	case CONS_FRAME_TIMEOUT_NOW:
 		if (core_is_sole_voter(c) && guard_enabled(c, CONS_S5))
 			return;
 		m.type = RAFT_TIMEOUT_NOW;
@@ -603,7 +603,7 @@ static void record_contact(struct cons_core *c, uint64_t from)
 {
 	size_t slot = 0;
 
-	for (size_t i = 0; i < CONS_MEMBERS_MAX; i++) {
+	for (size_t i = 0; i < CONS_MAX_MEMBERS; i++) {
 		if (c->contacts[i].id == from) {
 			slot = i;
 			break;
@@ -616,16 +616,16 @@ static void record_contact(struct cons_core *c, uint64_t from)
 }
 
 /*
- * Answers a vote request from a removed member with CONS_F_GONE, and returns true if it did. A
+ * Answers a vote request from a removed member with CONS_FRAME_GONE, and returns true if it did. A
  * removed member keeps asking for votes until it is notified. Only a leader that has applied an
  * entry of its own term can be sure that the sender is not a member.
  */
 static bool notify_if_removed(struct cons_core *c, uint64_t from, const char *address,
 			      const struct cons_frame *f)
 {
-	struct cons_frame gone = {.type = CONS_F_GONE, .term = raft_current_term(&c->raft)};
+	struct cons_frame gone = {.type = CONS_FRAME_GONE, .term = raft_current_term(&c->raft)};
 
-	if (f->type != CONS_F_VOTE || !cons_core_is_leader(c) ||
+	if (f->type != CONS_FRAME_VOTE || !cons_core_is_leader(c) ||
 	    c->raft.configuration_uncommitted_index != 0 ||
 	    core_find_server(&c->raft.configuration, from) != NULL)
 		return false;
@@ -674,18 +674,18 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const c
 	 * A term has only one leader: a frame that claims otherwise is either forged or an echo of
 	 * one that we sent.
 	 */
-	if ((f.type == CONS_F_APPEND || f.type == CONS_F_SNAPSHOT) &&
+	if ((f.type == CONS_FRAME_APPEND || f.type == CONS_FRAME_SNAPSHOT) &&
 	    f.term == raft_current_term(&c->raft) && raft_state(&c->raft) == RAFT_LEADER) {
 		cons_frame_fini(&f);
 		return;
 	}
-	if (f.type == CONS_F_APPEND)
+	if (f.type == CONS_FRAME_APPEND)
 		receive_append(c, from, address, &f);
-	else if (f.type == CONS_F_SNAPSHOT)
+	else if (f.type == CONS_FRAME_SNAPSHOT)
 		incoming_on_chunk(c, from, address, &f);
-	else if (f.type == CONS_F_SNAPSHOT_ACK)
+	else if (f.type == CONS_FRAME_SNAPSHOT_ACK)
 		transfer_on_ack(c, from, &f);
-	else if (f.type == CONS_F_GONE)
+	else if (f.type == CONS_FRAME_GONE)
 		receive_gone(c, &f);
 	else
 		receive_control_frame(c, from, address, &f);
@@ -802,7 +802,7 @@ int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 	c->options.address = c->address;
 	c->io = *io;
 	c->now = now;
-	c->frame_buf.max = CONS_FRAME_MAX + CONS_CONF_MAX;
+	c->frame_buf.max = CONS_MAX_FRAME_BYTES + CONS_MAX_CONF_BYTES;
 	sw_rand_init(&c->rand, o->seed);
 	c->term = disk->term;
 	c->vote = disk->vote;

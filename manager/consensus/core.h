@@ -73,7 +73,7 @@ struct cons_io {
 	/*
 	 * The next three functions add an operation to the disk queue, a single FIFO. `seq` numbers
 	 * the operations. The owner passes the `seq` of the latest durable operation to
-	 * cons_core_written.
+	 * cons_core_writes_durable.
 	 */
 	/**
 	 * Deletes every entry from index `from` on, then appends `entries`. The array belongs to
@@ -102,10 +102,10 @@ struct cons_io {
 	/** Deletes a finished snapshot that is already out of date. */
 	void (*snapshot_discard)(void *arg, uint64_t index);
 	/** Deletes the snapshots older than `index`, which are no longer needed. */
-	void (*snapshot_retire)(void *arg, uint64_t index);
+	void (*snapshot_delete_older)(void *arg, uint64_t index);
 	/**
 	 * Opens a snapshot for sending, or returns NULL if it does not exist. An open snapshot
-	 * stays readable after snapshot_retire has deleted it.
+	 * stays readable after snapshot_delete_older has deleted it.
 	 */
 	void *(*snapshot_open)(void *arg, uint64_t index, uint64_t *ret_size);
 	/** Returns the number of bytes read, or 0 on an error. */
@@ -159,7 +159,7 @@ void cons_core_free(struct cons_core *c);
 void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const char *address,
 		       const uint8_t *p, size_t n);
 /** Reports that everything in the disk queue up to `seq` is durable. */
-void cons_core_written(struct cons_core *c, uint64_t now, uint64_t seq);
+void cons_core_writes_durable(struct cons_core *c, uint64_t now, uint64_t seq);
 /**
  * Reports the result of cons_io.snapshot_take. `size` is the size of the snapshot's state in bytes.
  */
@@ -192,7 +192,7 @@ int cons_core_transfer_leadership(struct cons_core *c, uint64_t now, uint64_t vo
 /** Whether this member has been elected and has applied the first entry of its term. */
 bool cons_core_is_leader(const struct cons_core *c);
 /** Whether this member has been elected, even if it has not yet applied its term's first entry. */
-bool cons_core_is_raft_leader(const struct cons_core *c);
+bool cons_core_is_elected(const struct cons_core *c);
 uint64_t cons_core_leader(const struct cons_core *c, const char **ret_address);
 uint64_t cons_core_term(const struct cons_core *c);
 uint64_t cons_core_applied_index(const struct cons_core *c);

@@ -145,12 +145,12 @@ struct cons_core {
 	 */
 	struct snapshot_request {
 		uint64_t peer_id, index, deadline_ms;
-	} snapshot_requests[CONS_MEMBERS_MAX];
+	} snapshot_requests[CONS_MAX_MEMBERS];
 
 	/* When each member was last heard from, for core_is_reachable. */
 	struct {
 		uint64_t id, time_ms;
-	} contacts[CONS_MEMBERS_MAX];
+	} contacts[CONS_MAX_MEMBERS];
 };
 
 static inline bool guard_enabled(const struct cons_core *c, uint32_t bit)

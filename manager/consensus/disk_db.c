@@ -658,7 +658,7 @@ int disk_db_load(struct disk_db *d, struct cons_disk_state *ret, uint8_t **ret_s
 	if (rc == 0)
 		rc = check_no_gap(d, &state, err);
 	if (rc == 0 && state.snapshot.index > 0)
-		rc = snapshot_load(d->dir, d->seal, state.snapshot.index, CONS_SNAPSHOT_MAX,
+		rc = snapshot_load(d->dir, d->seal, state.snapshot.index, CONS_MAX_SNAPSHOT_BYTES,
 				   &snapshot, ret_n, err);
 	if (rc != 0) {
 		cons_disk_state_fini(&state);

@@ -15,11 +15,11 @@
 bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
 		      const struct cons_frame *f)
 {
-	uint64_t prev = f->type == CONS_F_APPEND ? f->append.prev_index : f->snapshot.index;
+	uint64_t prev = f->type == CONS_FRAME_APPEND ? f->append.prev_index : f->snapshot.index;
 	uint64_t term = raft_current_term(&c->raft);
-	struct cons_frame answer = {.type = CONS_F_APPEND_RESULT, .term = term};
+	struct cons_frame answer = {.type = CONS_FRAME_APPEND_RESULT, .term = term};
 
-	if (f->type != CONS_F_APPEND && f->type != CONS_F_SNAPSHOT)
+	if (f->type != CONS_FRAME_APPEND && f->type != CONS_FRAME_SNAPSHOT)
 		return false;
 	if (f->term >= term || !guard_enabled(c, CONS_S1))
 		return false;

@@ -202,10 +202,10 @@ static int request_change(struct cons_core *c, uint64_t now, enum change_kind ki
 
 int cons_core_add_member(struct cons_core *c, uint64_t now, uint64_t id, const char *address)
 {
-	if (id == 0 || address[0] == 0 || strlen(address) > CONS_ADDRESS_MAX)
+	if (id == 0 || address[0] == 0 || strlen(address) > CONS_MAX_ADDRESS_LEN)
 		return SW_EINVAL;
 	if (c->started && core_find_server(&c->raft.configuration, id) == NULL &&
-	    c->raft.configuration.n >= CONS_MEMBERS_MAX)
+	    c->raft.configuration.n >= CONS_MAX_MEMBERS)
 		return SW_EFULL;
 	return request_change(c, now, CHANGE_ADD, id, address);
 }
@@ -231,14 +231,14 @@ int cons_core_remove_member(struct cons_core *c, uint64_t now, uint64_t id)
 
 /* ---- queries ---- */
 
-bool cons_core_is_raft_leader(const struct cons_core *c)
+bool cons_core_is_elected(const struct cons_core *c)
 {
 	return c->started && !c->failed && !c->restarting && !c->stalled && c->is_elected;
 }
 
 bool cons_core_is_leader(const struct cons_core *c)
 {
-	return cons_core_is_raft_leader(c) && c->barrier_index != 0 &&
+	return cons_core_is_elected(c) && c->barrier_index != 0 &&
 	       c->applied_index >= c->barrier_index;
 }
 
@@ -297,7 +297,7 @@ bool cons_core_has_failed(const struct cons_core *c)
 
 bool core_is_reachable(const struct cons_core *c, uint64_t id)
 {
-	for (size_t i = 0; i < CONS_MEMBERS_MAX; i++)
+	for (size_t i = 0; i < CONS_MAX_MEMBERS; i++)
 		if (c->contacts[i].id == id)
 			return c->now < c->contacts[i].time_ms + 2 * c->options.election_ms;
 	return false;

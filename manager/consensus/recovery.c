@@ -51,7 +51,7 @@ static int serialize_snapshot(const struct cons_fsm *fsm, struct sw_buf *out, st
 	fsm->snapshot_end(snapshot);
 	return chunk != NULL ? 0
 			     : sw_fail(err, SW_ETOOBIG, "the cluster's state exceeds %llu MiB",
-				       (unsigned long long)(CONS_SNAPSHOT_MAX >> 20));
+				       (unsigned long long)(CONS_MAX_SNAPSHOT_BYTES >> 20));
 }
 
 /*
@@ -80,7 +80,7 @@ struct new_group {
 
 static int create_group(struct disk_db *db, const struct new_group *g, struct sw_error *err)
 {
-	struct sw_buf state = SW_BUF_INIT(CONS_SNAPSHOT_MAX + CHUNK_BYTES);
+	struct sw_buf state = SW_BUF_INIT(CONS_MAX_SNAPSHOT_BYTES + CHUNK_BYTES);
 	struct cons_snapshot_meta meta = {0};
 	int rc;
 

@@ -14,12 +14,12 @@
 enum { MAX_WRITE_DELAY_MS = 2000 }; /* S12: how long a write may wait for a new voter's ack */
 
 /*
- * Sends the message's entries in one or more frames, each of up to about CONS_FRAME_SOFT_MAX bytes.
+ * Sends the message's entries in one or more frames, each of up to about CONS_TARGET_FRAME_BYTES bytes.
  */
 static void send_append(struct cons_core *c, const struct raft_message *m)
 {
 	const struct raft_append_entries *a = &m->append_entries;
-	struct cons_frame f = {.type = CONS_F_APPEND, .term = a->term};
+	struct cons_frame f = {.type = CONS_FRAME_APPEND, .term = a->term};
 	uint64_t prev = a->prev_log_index, end = prev + a->n_entries;
 	struct cons_frame_entry *frame_entries =
 		a->n_entries > 0 ? sw_new_n(struct cons_frame_entry, a->n_entries) : NULL;
@@ -35,10 +35,10 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 		size_t bytes = 0;
 
 		f.append.n = 0;
-		while (prev + f.append.n < end && bytes < CONS_FRAME_SOFT_MAX) {
+		while (prev + f.append.n < end && bytes < CONS_TARGET_FRAME_BYTES) {
 			const struct cons_entry *e = mlog_get(&c->log, prev + f.append.n + 1);
 
-			if (e == NULL || (f.append.n > 0 && bytes + e->n > CONS_FRAME_SOFT_MAX))
+			if (e == NULL || (f.append.n > 0 && bytes + e->n > CONS_TARGET_FRAME_BYTES))
 				break;
 			frame_entries[f.append.n++] =
 				(struct cons_frame_entry){e->term, e->data, e->n, e->type};
@@ -66,14 +66,14 @@ static void send_message(struct cons_core *c, struct raft_message *m)
 		transfer_begin(c, m->server_id, m->server_address, m->install_snapshot.last_index);
 		return;
 	case RAFT_APPEND_ENTRIES_RESULT:
-		f.type = CONS_F_APPEND_RESULT;
+		f.type = CONS_FRAME_APPEND_RESULT;
 		f.term = m->append_entries_result.term;
 		f.append_result.rejected_index = m->append_entries_result.rejected;
 		f.append_result.last_index = m->append_entries_result.last_log_index;
 		f.append_result.features = m->append_entries_result.features;
 		break;
 	case RAFT_REQUEST_VOTE:
-		f.type = CONS_F_VOTE;
+		f.type = CONS_FRAME_VOTE;
 		f.term = m->request_vote.term;
 		f.vote.candidate_id = m->request_vote.candidate_id;
 		f.vote.last_index = m->request_vote.last_log_index;
@@ -82,14 +82,14 @@ static void send_message(struct cons_core *c, struct raft_message *m)
 		f.vote.pre_vote = m->request_vote.pre_vote;
 		break;
 	case RAFT_REQUEST_VOTE_RESULT:
-		f.type = CONS_F_VOTE_RESULT;
+		f.type = CONS_FRAME_VOTE_RESULT;
 		f.term = m->request_vote_result.term;
 		f.vote_result.granted = m->request_vote_result.vote_granted;
 		f.vote_result.pre_vote = m->request_vote_result.pre_vote;
 		f.vote_result.features = m->request_vote_result.features;
 		break;
 	case RAFT_TIMEOUT_NOW:
-		f.type = CONS_F_TIMEOUT_NOW;
+		f.type = CONS_FRAME_TIMEOUT_NOW;
 		f.term = m->timeout_now.term;
 		f.timeout_now.last_index = m->timeout_now.last_log_index;
 		f.timeout_now.last_term = m->timeout_now.last_log_term;

@@ -74,7 +74,7 @@ static bool is_excluded(const struct cons_core *c)
  */
 static void tick_removal_check(struct cons_core *c)
 {
-	struct cons_frame f = {.type = CONS_F_VOTE, .term = raft_current_term(&c->raft)};
+	struct cons_frame f = {.type = CONS_FRAME_VOTE, .term = raft_current_term(&c->raft)};
 
 	if (!is_excluded(c) || c->now < c->next_removal_check_ms)
 		return;

@@ -18,7 +18,7 @@ static struct snapshot_request *find_or_add_request(struct cons_core *c, uint64_
 {
 	struct snapshot_request *free_slot = NULL;
 
-	for (size_t i = 0; i < CONS_MEMBERS_MAX; i++) {
+	for (size_t i = 0; i < CONS_MAX_MEMBERS; i++) {
 		if (c->snapshot_requests[i].peer_id == peer)
 			return &c->snapshot_requests[i];
 		/* The slots of removed members are reused. */
@@ -93,7 +93,7 @@ static void transfer_send(struct cons_core *c, struct transfer *t)
 	size_t chunk_len = t->size - t->offset < c->options.chunk_bytes
 				   ? (size_t)(t->size - t->offset)
 				   : c->options.chunk_bytes;
-	struct cons_frame f = {.type = CONS_F_SNAPSHOT, .term = raft_current_term(&c->raft)};
+	struct cons_frame f = {.type = CONS_FRAME_SNAPSHOT, .term = raft_current_term(&c->raft)};
 	sw_autofree uint8_t *p = sw_alloc(chunk_len + 1);
 
 	t->sent_ms = c->now;
@@ -107,7 +107,7 @@ static void transfer_send(struct cons_core *c, struct transfer *t)
 	f.snapshot.conf_index = c->snapshot.conf_index;
 	f.snapshot.conf = c->snapshot.conf;
 	f.snapshot.conf_len = (uint32_t)c->snapshot.conf_len;
-	f.snapshot.total = t->size;
+	f.snapshot.total_bytes = t->size;
 	f.snapshot.offset = t->offset;
 	f.snapshot.p = p;
 	f.snapshot.n = (uint32_t)chunk_len;
@@ -217,7 +217,7 @@ static void incoming_begin(struct cons_core *c, uint64_t from, const struct cons
 	c->incoming = incoming;
 	incoming->leader_id = from;
 	incoming->term = f->term;
-	incoming->total = (size_t)f->snapshot.total;
+	incoming->total = (size_t)f->snapshot.total_bytes;
 	incoming->meta.index = f->snapshot.index;
 	incoming->meta.term = f->snapshot.last_term;
 	incoming->meta.conf_index = f->snapshot.conf_index;
@@ -264,7 +264,7 @@ static void incoming_deliver(struct cons_core *c, uint64_t from, const char *add
 void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
 		       const struct cons_frame *f)
 {
-	struct cons_frame ack = {.type = CONS_F_SNAPSHOT_ACK, .term = f->term};
+	struct cons_frame ack = {.type = CONS_FRAME_SNAPSHOT_ACK, .term = f->term};
 	struct incoming_snapshot *incoming = c->incoming;
 
 	/*
@@ -280,12 +280,13 @@ void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
 		 * the snapshot's index.
 		 */
 		ack.ack.index = f->snapshot.index;
-		ack.ack.received_bytes = f->snapshot.total;
+		ack.ack.received_bytes = f->snapshot.total_bytes;
 		core_send(c, from, address, &ack);
 		return;
 	}
 	if (incoming == NULL || incoming->leader_id != from || incoming->term != f->term ||
-	    incoming->meta.index != f->snapshot.index || incoming->total != f->snapshot.total) {
+	    incoming->meta.index != f->snapshot.index ||
+	    incoming->total != f->snapshot.total_bytes) {
 		incoming_begin(c, from, f);
 		incoming = c->incoming;
 	}

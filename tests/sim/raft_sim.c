@@ -145,7 +145,7 @@ static void check_leader(void *arg)
 	struct node *node = arg;
 	uint64_t term;
 
-	if (node->raft.core == NULL || !cons_core_is_raft_leader(node->raft.core))
+	if (node->raft.core == NULL || !cons_core_is_elected(node->raft.core))
 		return;
 	term = cons_core_term(node->raft.core);
 	if (term >= MAX_TERM)
@@ -192,7 +192,7 @@ static void propose(struct cluster *cluster)
 		uint64_t value = sw_rand_u64(&cluster->sim.rand), first_index, term;
 		struct cons_entry *e;
 
-		if (node->raft.core == NULL || !cons_core_is_raft_leader(node->raft.core))
+		if (node->raft.core == NULL || !cons_core_is_elected(node->raft.core))
 			continue;
 		e = cons_entry_new(0, CONS_COMMAND, &value, sizeof value);
 		cons_core_propose(node->raft.core, cluster->sim.now_ms, &e, 1, &first_index, &term);
@@ -254,7 +254,7 @@ static void request_changes(struct cluster *cluster)
 		bool removal = subject->membership == LEAVING;
 		uint64_t id = (uint64_t)subject->net_index + 1;
 
-		if (node->raft.core == NULL || !cons_core_is_raft_leader(node->raft.core))
+		if (node->raft.core == NULL || !cons_core_is_elected(node->raft.core))
 			continue;
 		if ((removal ? cons_core_remove_member(node->raft.core, cluster->sim.now_ms, id)
 			     : cons_core_add_member(node->raft.core, cluster->sim.now_ms, id,

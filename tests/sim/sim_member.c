@@ -149,7 +149,7 @@ static void disk_on_written(void *arg, uint64_t seq)
 	struct sim_member *m = arg;
 
 	if (m->core != NULL)
-		cons_core_written(m->core, m->net->sim->now_ms, seq);
+		cons_core_writes_durable(m->core, m->net->sim->now_ms, seq);
 	after_step(m);
 }
 

@@ -18,7 +18,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_SENT = 512, MAX_RAFT_CONF_SIZE = 16 + 12 * CONS_MEMBERS_MAX };
+enum { MAX_SENT = 512, MAX_RAFT_CONF_SIZE = 16 + 12 * CONS_MAX_MEMBERS };
 
 struct sent_frame {
 	uint64_t to;
@@ -206,7 +206,7 @@ static inline void complete_disk_writes(void)
 {
 	while (w.durable_seq < w.queued_seq) {
 		w.durable_seq = w.queued_seq;
-		cons_core_written(w.core, w.now_ms, w.queued_seq);
+		cons_core_writes_durable(w.core, w.now_ms, w.queued_seq);
 	}
 }
 
@@ -230,7 +230,7 @@ static inline void advance(uint64_t ms)
 
 static inline void receive_frame(uint64_t from, struct cons_frame f)
 {
-	struct sw_buf b = {.max = CONS_FRAME_MAX};
+	struct sw_buf b = {.max = CONS_MAX_FRAME_BYTES};
 	char *address = sw_asprintf("m%d", (int)from);
 
 	cons_frame_encode(&f, &b);
@@ -271,7 +271,7 @@ static inline bool entry_was_sent(uint64_t index)
 		struct cons_frame f;
 
 		assert_int_equal(cons_frame_decode(w.sent[i].data, w.sent[i].len, &f, NULL), 0);
-		found = found || (f.type == CONS_F_APPEND && f.append.prev_index < index &&
+		found = found || (f.type == CONS_FRAME_APPEND && f.append.prev_index < index &&
 				  index <= f.append.prev_index + f.append.n);
 		cons_frame_fini(&f);
 	}
@@ -320,7 +320,7 @@ static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev_in
 				  uint64_t prev_term, uint64_t commit_index, const struct row *rows,
 				  size_t n)
 {
-	struct cons_frame f = {.type = CONS_F_APPEND, .term = term};
+	struct cons_frame f = {.type = CONS_FRAME_APPEND, .term = term};
 	uint8_t conf[8][MAX_RAFT_CONF_SIZE];
 	struct cons_frame_entry entries[8];
 
@@ -403,7 +403,7 @@ static inline int teardown(void **state)
 
 static inline void receive_ack(uint64_t from, uint64_t last_index)
 {
-	struct cons_frame f = {.type = CONS_F_APPEND_RESULT, .term = cons_core_term(w.core)};
+	struct cons_frame f = {.type = CONS_FRAME_APPEND_RESULT, .term = cons_core_term(w.core)};
 
 	f.append_result.last_index = last_index;
 	receive_frame(from, f);
@@ -411,7 +411,7 @@ static inline void receive_ack(uint64_t from, uint64_t last_index)
 
 static inline void receive_rejection(uint64_t from, uint64_t rejected_index, uint64_t last_index)
 {
-	struct cons_frame f = {.type = CONS_F_APPEND_RESULT, .term = cons_core_term(w.core)};
+	struct cons_frame f = {.type = CONS_FRAME_APPEND_RESULT, .term = cons_core_term(w.core)};
 
 	f.append_result.rejected_index = rejected_index;
 	f.append_result.last_index = last_index;
@@ -424,11 +424,11 @@ static inline void receive_rejection(uint64_t from, uint64_t rejected_index, uin
  */
 static inline void become_leader_with_votes(uint64_t voter, uint64_t second_voter)
 {
-	for (int i = 0; i < 5000 && !cons_core_is_raft_leader(w.core); i++) {
-		struct cons_frame request, vote = {.type = CONS_F_VOTE_RESULT};
+	for (int i = 0; i < 5000 && !cons_core_is_elected(w.core); i++) {
+		struct cons_frame request, vote = {.type = CONS_FRAME_VOTE_RESULT};
 
 		advance(1);
-		if (!find_sent_frame(voter, CONS_F_VOTE, &request))
+		if (!find_sent_frame(voter, CONS_FRAME_VOTE, &request))
 			continue;
 		clear_sent();
 		vote.term = request.term;
@@ -438,7 +438,7 @@ static inline void become_leader_with_votes(uint64_t voter, uint64_t second_vote
 		if (second_voter != 0)
 			receive_frame(second_voter, vote);
 	}
-	assert_true(cons_core_is_raft_leader(w.core));
+	assert_true(cons_core_is_elected(w.core));
 	receive_ack(voter, cons_core_last_index(w.core));
 	if (second_voter != 0)
 		receive_ack(second_voter, cons_core_last_index(w.core));
@@ -468,7 +468,7 @@ static inline void advance_with_append_replies(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
 		advance(1);
-		if (find_sent_frame(follower, CONS_F_APPEND, NULL)) {
+		if (find_sent_frame(follower, CONS_FRAME_APPEND, NULL)) {
 			clear_sent();
 			receive_ack(follower, cons_core_last_index(w.core));
 		}

@@ -16,7 +16,7 @@
 
 static void receive_removal_notice(uint64_t from, uint64_t term, uint64_t conf_index)
 {
-	struct cons_frame f = {.type = CONS_F_GONE, .term = term};
+	struct cons_frame f = {.type = CONS_FRAME_GONE, .term = term};
 
 	f.gone.conf_index = conf_index;
 	receive_frame(from, f);
@@ -37,7 +37,7 @@ static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 	receive_append(2, 3, 2, 2, 2, ROWS({3, NULL}));
 	clear_sent();
 	advance(1000);
-	assert_true(find_sent_frame(2, CONS_F_VOTE, NULL));
+	assert_true(find_sent_frame(2, CONS_FRAME_VOTE, NULL));
 	receive_removal_notice(2, 3, 5);
 	assert_string_equal(w.fatal.msg, "");
 	assert_false(cons_core_has_failed(w.core));
@@ -61,11 +61,11 @@ static void a_removed_member_is_notified(void **state)
 static struct cons_frame snapshot_frame(uint64_t term, uint64_t index,
 					uint8_t conf[MAX_RAFT_CONF_SIZE])
 {
-	struct cons_frame f = {.type = CONS_F_SNAPSHOT, .term = term};
+	struct cons_frame f = {.type = CONS_FRAME_SNAPSHOT, .term = term};
 
 	f.snapshot.index = index;
 	f.snapshot.last_term = f.snapshot.conf_index = 1;
-	f.snapshot.total = f.snapshot.n = 4;
+	f.snapshot.total_bytes = f.snapshot.n = 4;
 	f.snapshot.p = (const uint8_t *)"four";
 	f.snapshot.conf_len = (uint32_t)encode_raft_conf("VVV", conf);
 	f.snapshot.conf = conf;
@@ -84,7 +84,7 @@ static void a_snapshot_from_an_older_leader_is_rejected(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	receive_frame(2, snapshot_frame(4, 50, conf));
-	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.term, 5);
 	assert_int_equal(f.append_result.rejected_index, 50);
 	assert_int_equal(f.append_result.last_index, 49);
@@ -98,7 +98,7 @@ static void an_append_may_begin_before_our_snapshot(void **state)
 	(void)state;
 	start_core_from_snapshot(1, 5, 50, "VVV", NULL, 0);
 	receive_append(2, 5, 48, 1, 52, ROWS({1, NULL}, {1, NULL}, {5, NULL}, {5, NULL}));
-	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 0);
 	assert_int_equal(f.append_result.last_index, 52);
 	assert_int_equal(cons_core_applied_index(w.core), 52);
@@ -123,7 +123,7 @@ static void an_append_from_an_older_leader_is_rejected_at_the_index_it_names(voi
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	receive_append(2, 4, 7, 3, 1, NULL, 0);
-	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 7);
 	assert_string_equal(w.sent[0].address, "m2");
 }
@@ -135,7 +135,7 @@ static void a_follower_with_a_short_log_reports_its_last_index(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}, {4, NULL}, {4, NULL}));
 	receive_append(2, 5, 9, 5, 1, NULL, 0);
-	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 9);
 	assert_int_equal(f.append_result.last_index, 3);
 }
@@ -148,7 +148,7 @@ static void an_append_from_an_older_leader_is_never_rejected_at_index_zero(void 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	receive_append(2, 4, 0, 0, 0, ROWS({1, "VVV"}));
-	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.term, 5);
 	assert_int_equal(f.append_result.rejected_index, 1);
 	assert_int_equal(f.append_result.last_index, 0);
@@ -171,11 +171,11 @@ static void an_entry_is_acknowledged_only_after_it_is_on_disk(void **state)
 	receive_append(3, 6, 1, 1, 1, ROWS({6, NULL}, {6, NULL}));
 	assert_true(w.queued_seq > first_write_seq);
 	clear_sent();
-	cons_core_written(w.core, w.now_ms, first_write_seq);
-	assert_false(find_sent_frame(3, CONS_F_APPEND_RESULT, &f) &&
+	cons_core_writes_durable(w.core, w.now_ms, first_write_seq);
+	assert_false(find_sent_frame(3, CONS_FRAME_APPEND_RESULT, &f) &&
 		     f.append_result.last_index > 1);
 	complete_disk_writes();
-	assert_true(find_sent_frame(3, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(3, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last_index, 3);
 }
 
@@ -203,20 +203,20 @@ static void the_last_voter_begins_a_new_term(void **state)
  */
 static void a_refused_pre_vote_carries_our_term(void **state)
 {
-	struct cons_frame f = {.type = CONS_F_VOTE, .term = 3};
+	struct cons_frame f = {.type = CONS_FRAME_VOTE, .term = 3};
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	f.vote.last_index = f.vote.last_term = 1;
 	f.vote.pre_vote = true;
 	receive_frame(2, f);
-	assert_true(find_sent_frame(2, CONS_F_VOTE_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_FRAME_VOTE_RESULT, &f));
 	assert_false(f.vote_result.granted);
 	assert_int_equal(f.term, 5);
 	assert_string_equal(w.sent[0].address, "m2");
 	/* A pre-vote for a later term is answered in that term. */
-	receive_frame(2, (struct cons_frame){CONS_F_VOTE, 9, .vote.pre_vote = true});
-	assert_true(find_sent_frame(2, CONS_F_VOTE_RESULT, &f));
+	receive_frame(2, (struct cons_frame){CONS_FRAME_VOTE, 9, .vote.pre_vote = true});
+	assert_true(find_sent_frame(2, CONS_FRAME_VOTE_RESULT, &f));
 	assert_false(f.vote_result.granted);
 	assert_int_equal(f.term, 9);
 }
@@ -272,10 +272,10 @@ static void one_snapshot_is_installed_at_a_time(void **state)
 	start_core(1, 5, ROWS({1, "VVV"}));
 	w.slow_disk = true;
 	receive_frame(2, snapshot_frame(5, 50, conf));
-	assert_true(find_sent_frame(2, CONS_F_SNAPSHOT_ACK, NULL));
+	assert_true(find_sent_frame(2, CONS_FRAME_SNAPSHOT_ACK, NULL));
 	clear_sent();
 	receive_frame(2, snapshot_frame(5, 60, conf));
-	assert_false(find_sent_frame(2, CONS_F_SNAPSHOT_ACK, NULL));
+	assert_false(find_sent_frame(2, CONS_FRAME_SNAPSHOT_ACK, NULL));
 	complete_disk_writes();
 	assert_int_equal(w.restored_index, 50);
 	receive_frame(2, snapshot_frame(5, 60, conf));
@@ -289,7 +289,7 @@ static void one_snapshot_is_installed_at_a_time(void **state)
  */
 static void a_late_vote_does_not_disturb_a_follower(void **state)
 {
-	struct cons_frame f = {.type = CONS_F_VOTE_RESULT, .term = 9};
+	struct cons_frame f = {.type = CONS_FRAME_VOTE_RESULT, .term = 9};
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
@@ -322,7 +322,7 @@ static void a_lost_leader_is_replaced_at_once(void **state)
 	clear_sent();
 	cons_core_peer_lost(w.core, w.now_ms, 2);
 	advance(20);
-	assert_true(find_sent_frame(3, CONS_F_VOTE, NULL));
+	assert_true(find_sent_frame(3, CONS_FRAME_VOTE, NULL));
 }
 
 /* S16: all entries of a conflicting term are skipped in one round trip, rather than one by one. */
@@ -335,7 +335,7 @@ static void a_conflicting_term_is_skipped_in_one_step(void **state)
 		   ROWS({1, "VVV"}, {4, NULL}, {4, NULL}, {4, NULL}, {4, NULL}, {4, NULL},
 			{4, NULL}, {4, NULL}));
 	receive_append(2, 6, 8, 5, 1, NULL, 0);
-	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 8);
 	assert_int_equal(f.append_result.last_index, 1);
 }
@@ -425,10 +425,10 @@ static void a_configuration_inside_a_batch_does_not_block_the_next_change(void *
 
 static void the_number_of_members_is_bounded(void **state)
 {
-	char roles[CONS_MEMBERS_MAX + 1] = "";
+	char roles[CONS_MAX_MEMBERS + 1] = "";
 
 	(void)state;
-	for (size_t i = 0; i < CONS_MEMBERS_MAX - 1; i++)
+	for (size_t i = 0; i < CONS_MAX_MEMBERS - 1; i++)
 		strcat(roles, i < 3 ? "V" : "s");
 	start_core(1, 5, ROWS({1, roles}));
 	become_leader(2);
@@ -454,7 +454,7 @@ static void a_leader_hands_over_before_it_leaves(void **state)
 	last_index = cons_core_last_index(w.core);
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 1), SW_ENOTLEADER);
 	advance_with_acks(2, 100);
-	assert_true(find_sent_frame(0, CONS_F_TIMEOUT_NOW, NULL));
+	assert_true(find_sent_frame(0, CONS_FRAME_TIMEOUT_NOW, NULL));
 	assert_int_equal(cons_core_last_index(w.core), last_index);
 }
 
@@ -481,7 +481,7 @@ static void only_one_snapshot_is_sent_at_a_time(void **state)
 /* S17: the follower receives the whole snapshot, but restarts before it can report success. */
 static void a_snapshot_that_was_lost_is_sent_again(void **state)
 {
-	struct cons_frame f = {.type = CONS_F_SNAPSHOT_ACK};
+	struct cons_frame f = {.type = CONS_FRAME_SNAPSHOT_ACK};
 
 	(void)state;
 	start_core_from_snapshot(1, 5, 100, "VVV", ROWS({5, NULL}));
@@ -495,7 +495,7 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	f.ack.received_bytes = 10;
 	receive_frame(3, f);
 	/* A success from an earlier term says nothing about this transfer. */
-	f = (struct cons_frame){.type = CONS_F_APPEND_RESULT, .term = 5};
+	f = (struct cons_frame){.type = CONS_FRAME_APPEND_RESULT, .term = 5};
 	f.append_result.last_index = 100;
 	receive_frame(3, f);
 	for (int i = 0; i < 30; i++) {
@@ -516,7 +516,7 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 	for (uint64_t idle_ms = 10; idle_ms < 400; idle_ms += 10) {
 		advance_with_append_replies(2, idle_ms);
 		propose();
-		assert_true(find_sent_frame(2, CONS_F_APPEND, &f));
+		assert_true(find_sent_frame(2, CONS_FRAME_APPEND, &f));
 		assert_int_equal(f.append.n, 1);
 	}
 }
@@ -610,7 +610,7 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	propose();
 	clear_sent();
 	advance_with_acks(2, 200);
-	assert_true(find_sent_frame(3, CONS_F_APPEND, &f));
+	assert_true(find_sent_frame(3, CONS_FRAME_APPEND, &f));
 	assert_int_equal(f.append.prev_index, last_index);
 	assert_int_equal(f.append.n, 1);
 }
@@ -623,16 +623,16 @@ static void only_the_conflicting_term_is_skipped(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}, {2, NULL}, {2, NULL}, {4, NULL}, {4, NULL}));
 	receive_append(2, 6, 5, 5, 1, NULL, 0);
-	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last_index, 3);
 	/* Committed entries are never skipped. */
 	receive_append(2, 6, 2, 2, 2, NULL, 0);
 	receive_append(2, 6, 3, 3, 2, NULL, 0);
-	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last_index, 2);
 	receive_append(2, 6, 4, 4, 4, NULL, 0);
 	receive_append(2, 6, 5, 5, 4, NULL, 0);
-	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last_index, 4);
 }
 

@@ -52,7 +52,7 @@ static int try_propose(void)
 
 static void expect_not_leader(int expected_proposal_status)
 {
-	assert_false(cons_core_is_raft_leader(w.core) || cons_core_is_leader(w.core));
+	assert_false(cons_core_is_elected(w.core) || cons_core_is_leader(w.core));
 	assert_int_equal(try_propose(), expected_proposal_status);
 	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), SW_ENOTLEADER);
@@ -71,11 +71,11 @@ static uint64_t ms_until_tick(void)
  */
 static bool grants_vote(uint64_t candidate, uint64_t term, uint64_t last_index, uint64_t last_term)
 {
-	struct cons_frame f = {CONS_F_VOTE, term, .vote = {99, last_index, last_term}};
+	struct cons_frame f = {CONS_FRAME_VOTE, term, .vote = {99, last_index, last_term}};
 
 	clear_sent();
 	receive_frame(candidate, f);
-	return find_sent_frame(candidate, CONS_F_VOTE_RESULT, &f) && f.vote_result.granted;
+	return find_sent_frame(candidate, CONS_FRAME_VOTE_RESULT, &f) && f.vote_result.granted;
 }
 
 static void a_vote_requires_an_up_to_date_log_and_is_recorded_for_the_sender(void **state)
@@ -109,7 +109,7 @@ static void nothing_is_sent_until_the_vote_is_on_disk(void **state)
 	assert_int_equal(w.n_sent, 0);
 	w.term_write_fails = false;
 	advance(100);
-	assert_true(last_sent(2, CONS_F_VOTE_RESULT).vote_result.granted);
+	assert_true(last_sent(2, CONS_FRAME_VOTE_RESULT).vote_result.granted);
 	assert_int_equal(w.vote, 2);
 }
 
@@ -134,7 +134,7 @@ static void a_leader_that_cannot_write_a_new_term_suspends_all_work(void **state
 	cons_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.term, 7);
 	assert_int_equal(w.leader_id, 2);
-	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 3);
+	assert_int_equal(last_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
 	assert_int_equal(cons_core_applied_index(w.core), 3);
 }
@@ -150,7 +150,7 @@ static void entries_wait_for_their_term_to_be_written(void **state)
 	w.term_write_fails = false;
 	cons_core_tick(w.core, w.now_ms);
 	complete_disk_writes();
-	assert_int_equal(last_sent(3, CONS_F_APPEND_RESULT).append_result.last_index, 2);
+	assert_int_equal(last_sent(3, CONS_FRAME_APPEND_RESULT).append_result.last_index, 2);
 }
 
 static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
@@ -181,7 +181,7 @@ static void a_sole_voter_restarts_libraft_only_after_its_writes_are_durable(void
 	start_core(1, 5, ROWS({1, "VV"}));
 	w.slow_disk = true;
 	receive_append(2, 5, 1, 1, 1, ROWS({5, "V"}));
-	receive_frame(2, (struct cons_frame){CONS_F_TIMEOUT_NOW, 5, .timeout_now = {2, 5}});
+	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {2, 5}});
 	assert_int_equal(w.leader_id, 2);
 	advance(2000);
 	clear_sent();
@@ -207,7 +207,7 @@ static void a_partitioned_member_does_not_raise_its_term(void **state)
 	advance(399);
 	assert_int_equal(w.n_sent, 0);
 	advance(3000);
-	f = last_sent(3, CONS_F_VOTE);
+	f = last_sent(3, CONS_FRAME_VOTE);
 	assert_true(f.vote.pre_vote);
 	assert_int_equal(f.vote.candidate_id, 1);
 	assert_int_equal(f.vote.last_index, 2);
@@ -220,17 +220,17 @@ static void a_follower_of_a_live_leader_votes_only_in_a_handover(void **state)
 	(void)state;
 	start_as_follower();
 	assert_false(grants_vote(3, 6, 1, 1));
-	receive_frame(
-		3, (struct cons_frame){CONS_F_VOTE, 6, .vote = {3, 1, 1, .disrupt_leader = true}});
-	assert_true(last_sent(3, CONS_F_VOTE_RESULT).vote_result.granted);
+	receive_frame(3, (struct cons_frame){CONS_FRAME_VOTE, 6,
+					     .vote = {3, 1, 1, .disrupt_leader = true}});
+	assert_true(last_sent(3, CONS_FRAME_VOTE_RESULT).vote_result.granted);
 }
 
 static void the_chosen_successor_campaigns_at_once(void **state)
 {
 	(void)state;
 	start_as_follower();
-	receive_frame(2, (struct cons_frame){CONS_F_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
-	assert_true(last_sent(3, CONS_F_VOTE).vote.disrupt_leader);
+	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
+	assert_true(last_sent(3, CONS_FRAME_VOTE).vote.disrupt_leader);
 }
 
 static void a_handover_goes_to_the_named_voter_and_blocks_new_entries(void **state)
@@ -241,7 +241,7 @@ static void a_handover_goes_to_the_named_voter_and_blocks_new_entries(void **sta
 	start_as_leader("VVV");
 	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 9), SW_EPRECOND);
 	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 3), 0);
-	f = last_sent(3, CONS_F_TIMEOUT_NOW);
+	f = last_sent(3, CONS_FRAME_TIMEOUT_NOW);
 	assert_int_equal(f.term, 6);
 	assert_int_equal(f.timeout_now.last_index, 2);
 	assert_int_equal(f.timeout_now.last_term, 6);
@@ -272,7 +272,7 @@ static void heartbeat_and_election_timers_use_the_configured_intervals(void **st
 	cons_core_tick(w.core, w.now_ms += 69);
 	assert_int_equal(w.n_sent, 0);
 	advance(1);
-	assert_true(find_sent_frame(2, CONS_F_APPEND, NULL));
+	assert_true(find_sent_frame(2, CONS_FRAME_APPEND, NULL));
 	assert_int_equal(ms_until_tick(), 70);
 }
 
@@ -370,7 +370,7 @@ static void a_leader_that_reconnects_is_not_replaced(void **state)
 	cons_core_peer_lost(w.core, w.now_ms, 2);
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	advance(300);
-	assert_false(find_sent_frame(0, CONS_F_VOTE, NULL));
+	assert_false(find_sent_frame(0, CONS_FRAME_VOTE, NULL));
 }
 
 static void a_stalled_follower_postpones_the_election_once(void **state)
@@ -381,7 +381,7 @@ static void a_stalled_follower_postpones_the_election_once(void **state)
 	advance(99);
 	assert_int_equal(w.n_sent, 0);
 	advance(2);
-	assert_true(find_sent_frame(0, CONS_F_VOTE, NULL));
+	assert_true(find_sent_frame(0, CONS_FRAME_VOTE, NULL));
 }
 
 static void a_leader_steps_down_if_peers_are_silent_but_not_if_it_stalls(void **state)
@@ -402,9 +402,10 @@ static void leadership_is_announced_once_and_only_after_the_barrier(void **state
 
 	(void)state;
 	start_as_follower();
-	receive_frame(2, (struct cons_frame){CONS_F_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
-	receive_frame(2, (struct cons_frame){CONS_F_VOTE_RESULT, 6, .vote_result.granted = true});
-	assert_true(cons_core_is_raft_leader(w.core));
+	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
+	receive_frame(2,
+		      (struct cons_frame){CONS_FRAME_VOTE_RESULT, 6, .vote_result.granted = true});
+	assert_true(cons_core_is_elected(w.core));
 	assert_false(w.leading);
 	calls_before = w.n_role_callbacks;
 	advance_with_acks(2, 200);
@@ -436,7 +437,7 @@ static void large_batches_are_split_into_frames(void **state)
 	start_as_leader("VVV");
 	propose_large_entries();
 	assert_int_equal(w.n_sent, 2 * 2);
-	f = last_sent(2, CONS_F_APPEND);
+	f = last_sent(2, CONS_FRAME_APPEND);
 	assert_int_equal(f.append.prev_index, 4);
 	assert_int_equal(f.append.prev_term, 6);
 	assert_int_equal(f.append.n, 1);
@@ -453,7 +454,7 @@ static void each_frame_of_a_batch_names_the_term_of_the_entry_before_it(void **s
 	propose_large_entries();
 	clear_sent();
 	receive_ack(3, 1);
-	f = last_sent(3, CONS_F_APPEND);
+	f = last_sent(3, CONS_FRAME_APPEND);
 	assert_int_equal(f.append.prev_index, 4);
 	assert_int_equal(f.append.prev_term, 6);
 }
@@ -479,7 +480,7 @@ static void a_late_rejection_of_entries_already_acknowledged_changes_nothing(voi
 	assert_int_equal(cons_core_commit_index(w.core), 2);
 	clear_sent();
 	propose();
-	assert_int_equal(last_sent(3, CONS_F_APPEND).append.prev_index, 3);
+	assert_int_equal(last_sent(3, CONS_FRAME_APPEND).append.prev_index, 3);
 }
 
 static void an_entry_of_the_maximum_size_is_appended_without_copying_and_sent(void **state)
@@ -504,11 +505,11 @@ static void only_durable_entries_are_acknowledged(void **state)
 	for (uint64_t prev = 1; prev <= 3; prev++)
 		receive_append(2, 5, prev, prev > 1 ? 5 : 1, 1, ROWS({5, NULL}));
 	clear_sent();
-	cons_core_written(w.core, w.now_ms, w.queued_seq - 1);
+	cons_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 1);
-	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 3);
+	assert_int_equal(last_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
 	complete_disk_writes();
-	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 4);
+	assert_int_equal(last_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 4);
 	/*
 	 * A replacement entry gets its own acknowledgement, even though an entry at its index was
 	 * already written.
@@ -516,11 +517,11 @@ static void only_durable_entries_are_acknowledged(void **state)
 	receive_append(3, 6, 3, 5, 1, ROWS({6, NULL}));
 	clear_sent();
 	complete_disk_writes();
-	assert_int_equal(last_sent(3, CONS_F_APPEND_RESULT).append_result.last_index, 4);
+	assert_int_equal(last_sent(3, CONS_FRAME_APPEND_RESULT).append_result.last_index, 4);
 	receive_append(3, 6, 4, 6, 1, ROWS({6, NULL}));
 	receive_append(2, 7, 4, 6, 1, ROWS({7, NULL}));
 	clear_sent();
-	cons_core_written(w.core, w.now_ms, w.queued_seq - 1);
+	cons_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 0);
 }
 
@@ -539,7 +540,7 @@ static void committed_entries_that_are_sent_again_are_skipped(void **state)
 	start_core(1, 5, ROWS({1, "VVV"}, {2, NULL}, {3, NULL}));
 	receive_append(2, 5, 3, 3, 3, NULL, 0);
 	receive_append(2, 5, 1, 1, 3, ROWS({2, NULL}));
-	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 3);
+	assert_int_equal(last_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
 	receive_append(2, 5, 1, 1, 3, ROWS({2, NULL}, {3, NULL}, {5, NULL}));
 	assert_int_equal(cons_core_last_index(w.core), 4);
 	assert_int_equal(cons_core_last_term(w.core), 5);
@@ -592,11 +593,11 @@ static void frames_from_impossible_senders_are_ignored(void **state)
 	receive_append(0, 9, 2, 6, 2, ROWS({9, NULL}));
 	receive_append(1, 9, 2, 6, 2, ROWS({9, NULL}));
 	receive_append(2, 6, 2, 6, 2, ROWS({6, NULL}));
-	receive_frame(2, (struct cons_frame){CONS_F_SNAPSHOT, 6,
+	receive_frame(2, (struct cons_frame){CONS_FRAME_SNAPSHOT, 6,
 					     .snapshot = {.index = 50,
 							  .last_term = 4,
 							  .conf_index = 7,
-							  .total = 4,
+							  .total_bytes = 4,
 							  .conf = conf,
 							  .p = conf,
 							  .conf_len = conf_len,
@@ -695,7 +696,7 @@ static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(voi
 	assert_int_equal(w.snapshots_opened, 0);
 	receive_rejection(3, 13, 10);
 	advance_with_acks(2, 100);
-	f = last_sent(3, CONS_F_SNAPSHOT);
+	f = last_sent(3, CONS_FRAME_SNAPSHOT);
 	assert_int_equal(f.snapshot.index, 14);
 	assert_int_equal(f.snapshot.last_term, 5);
 	assert_int_equal(f.snapshot.conf_index, 1);
@@ -712,17 +713,17 @@ static uint64_t receive_chunk(uint64_t index, uint64_t offset, const char *bytes
 	uint32_t conf_len = (uint32_t)encode_raft_conf("VVVs", conf);
 
 	clear_sent();
-	receive_frame(2, (struct cons_frame){CONS_F_SNAPSHOT, 5,
+	receive_frame(2, (struct cons_frame){CONS_FRAME_SNAPSHOT, 5,
 					     .snapshot = {.index = index,
 							  .last_term = 4,
 							  .conf_index = 7,
-							  .total = 4,
+							  .total_bytes = 4,
 							  .offset = offset,
 							  .conf = conf,
 							  .p = (const uint8_t *)bytes,
 							  .conf_len = conf_len,
 							  .n = 2}});
-	return last_sent(2, CONS_F_SNAPSHOT_ACK).ack.received_bytes;
+	return last_sent(2, CONS_FRAME_SNAPSHOT_ACK).ack.received_bytes;
 }
 
 static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **state)
@@ -766,7 +767,7 @@ static void a_member_can_lead_right_after_installing_a_snapshot(void **state)
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
 	advance(800);
-	f = last_sent(3, CONS_F_VOTE);
+	f = last_sent(3, CONS_FRAME_VOTE);
 	assert_int_equal(f.vote.last_index, 50);
 	assert_int_equal(f.vote.last_term, 4);
 	become_leader(2);
@@ -795,10 +796,10 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 	w.taken_index = 0;
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	assert_int_equal(w.discarded_index, 12);
-	cons_core_written(w.core, w.now_ms, w.queued_seq - 1);
+	cons_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 0);
 	complete_disk_writes();
-	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 50);
+	assert_int_equal(last_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 50);
 	commit_entry();
 	complete_disk_writes();
 	assert_int_equal(w.taken_index, 0);
@@ -807,11 +808,11 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **state)
 {
 	uint8_t conf[MAX_RAFT_CONF_SIZE];
-	struct cons_frame f = {CONS_F_SNAPSHOT, 5,
+	struct cons_frame f = {CONS_FRAME_SNAPSHOT, 5,
 			       .snapshot = {.index = 50,
 					    .last_term = 4,
 					    .conf_index = 7,
-					    .total = 4,
+					    .total_bytes = 4,
 					    .conf = conf,
 					    .p = conf,
 					    .n = 2}};
@@ -824,7 +825,7 @@ static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 0);
 	assert_int_equal(w.taken_index, 0);
 	receive_frame(2, f);
-	assert_false(find_sent_frame(2, CONS_F_SNAPSHOT_ACK, NULL));
+	assert_false(find_sent_frame(2, CONS_FRAME_SNAPSHOT_ACK, NULL));
 }
 
 static void a_transfer_restarts_if_the_sender_the_term_or_the_size_changes(void **state)
@@ -838,11 +839,11 @@ static void a_transfer_restarts_if_the_sender_the_term_or_the_size_changes(void 
 	(void)state;
 	start_as_follower();
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct cons_frame f = {CONS_F_SNAPSHOT, rows[i].term,
+		struct cons_frame f = {CONS_FRAME_SNAPSHOT, rows[i].term,
 				       .snapshot = {.index = 50,
 						    .last_term = 4,
 						    .conf_index = 7,
-						    .total = rows[i].total,
+						    .total_bytes = rows[i].total,
 						    .offset = 2,
 						    .conf = conf,
 						    .p = conf,
@@ -851,7 +852,7 @@ static void a_transfer_restarts_if_the_sender_the_term_or_the_size_changes(void 
 
 		assert_int_equal(receive_chunk(50, 0, "ab"), 2);
 		receive_frame(rows[i].from, f);
-		f = last_sent(rows[i].from, CONS_F_SNAPSHOT_ACK);
+		f = last_sent(rows[i].from, CONS_FRAME_SNAPSHOT_ACK);
 		assert_int_equal(f.ack.index, 50);
 		assert_int_equal(f.ack.received_bytes, 0);
 	}
@@ -871,7 +872,7 @@ static void a_snapshot_waits_for_its_term_to_be_written(void **state)
 	assert_string_equal(w.restored_state, "abcd");
 	assert_int_equal(w.leader_id, 2);
 	receive_chunk(40, 0, "ab");
-	assert_int_equal(last_sent(2, CONS_F_SNAPSHOT_ACK).ack.index, 40);
+	assert_int_equal(last_sent(2, CONS_FRAME_SNAPSHOT_ACK).ack.index, 40);
 }
 
 static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
@@ -906,9 +907,9 @@ static void begin_snapshot_transfer(void)
 static bool ack_triggers_chunk(uint64_t term, uint64_t index, uint64_t received_bytes)
 {
 	clear_sent();
-	receive_frame(
-		3, (struct cons_frame){CONS_F_SNAPSHOT_ACK, term, .ack = {index, received_bytes}});
-	return find_sent_frame(3, CONS_F_SNAPSHOT, NULL);
+	receive_frame(3, (struct cons_frame){CONS_FRAME_SNAPSHOT_ACK, term,
+					     .ack = {index, received_bytes}});
+	return find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL);
 }
 
 static void each_chunk_is_resent_until_it_is_acknowledged(void **state)
@@ -921,10 +922,10 @@ static void each_chunk_is_resent_until_it_is_acknowledged(void **state)
 	assert_false(ack_triggers_chunk(6, 100, 4));
 	assert_false(ack_triggers_chunk(6, 100, 0));
 	advance_with_acks(2, 400);
-	assert_memory_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.p, "4567", 4);
+	assert_memory_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.p, "4567", 4);
 	assert_true(ack_triggers_chunk(6, 100, 8));
-	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.n, 2);
-	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.total, 10);
+	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.n, 2);
+	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.total_bytes, 10);
 	assert_false(ack_triggers_chunk(6, 100, 10));
 	assert_int_equal(w.snapshots_closed, 1);
 }
@@ -936,12 +937,12 @@ static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void 
 	advance(7);
 	assert_true(ack_triggers_chunk(6, 100, 4));
 	assert_string_equal(w.sent[0].address, "m3");
-	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.offset, 4);
-	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.n, 4);
+	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.offset, 4);
+	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.n, 4);
 	clear_sent();
 	advance_with_acks(2, 380);
 	advance(19);
-	assert_false(find_sent_frame(3, CONS_F_SNAPSHOT, NULL));
+	assert_false(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL));
 	assert_int_equal(ms_until_tick(), 1);
 	assert_false(ack_triggers_chunk(6, 100, 0));
 	w.now_ms++;
@@ -971,10 +972,10 @@ static void a_delivered_snapshot_is_not_resent_while_it_is_being_installed(void 
 	clear_sent();
 	reject_heartbeat();
 	assert_int_equal(w.snapshots_opened, 2);
-	assert_false(find_sent_frame(3, CONS_F_SNAPSHOT, NULL));
+	assert_false(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL));
 	w.open_fails = false;
 	reject_heartbeat();
-	assert_true(find_sent_frame(3, CONS_F_SNAPSHOT, NULL));
+	assert_true(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL));
 }
 
 static void two_members_receive_a_snapshot_at_the_same_time(void **state)
@@ -988,13 +989,13 @@ static void two_members_receive_a_snapshot_at_the_same_time(void **state)
 	receive_rejection(4, 101, 0);
 	advance_with_acks(2, 100);
 	assert_int_equal(w.snapshots_opened, 2);
-	assert_true(find_sent_frame(3, CONS_F_SNAPSHOT, NULL) &&
-		    find_sent_frame(4, CONS_F_SNAPSHOT, NULL));
+	assert_true(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL) &&
+		    find_sent_frame(4, CONS_FRAME_SNAPSHOT, NULL));
 	assert_true(ack_triggers_chunk(6, 100, 4));
-	assert_false(find_sent_frame(4, CONS_F_SNAPSHOT, NULL));
+	assert_false(find_sent_frame(4, CONS_FRAME_SNAPSHOT, NULL));
 	advance_with_acks(2, 400);
-	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.offset, 4);
-	assert_int_equal(last_sent(4, CONS_F_SNAPSHOT).snapshot.offset, 0);
+	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.offset, 4);
+	assert_int_equal(last_sent(4, CONS_FRAME_SNAPSHOT).snapshot.offset, 0);
 }
 
 static void a_transfer_ends_when_its_receiver_is_removed(void **state)
@@ -1022,7 +1023,7 @@ static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
 	advance_with_acks(2, 100);
 	assert_int_equal(w.snapshots_closed, 1);
 	reject_heartbeat();
-	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.index, 102);
+	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.index, 102);
 }
 
 static void a_transfer_ends_at_its_deadline(void **state)
@@ -1075,11 +1076,11 @@ static void the_member_list_shows_which_members_are_reachable_and_up_to_date(voi
 
 static void invalid_and_redundant_membership_changes_add_no_log_entry(void **state)
 {
-	char long_address[CONS_ADDRESS_MAX + 2] = "";
+	char long_address[CONS_MAX_ADDRESS_LEN + 2] = "";
 
 	(void)state;
 	start_as_leader("VVV");
-	memset(long_address, 'a', CONS_ADDRESS_MAX + 1);
+	memset(long_address, 'a', CONS_MAX_ADDRESS_LEN + 1);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 0, "m"), SW_EINVAL);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, ""), SW_EINVAL);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, long_address), SW_EINVAL);
@@ -1193,19 +1194,20 @@ static void a_membership_change_waits_for_the_barrier(void **state)
 {
 	(void)state;
 	start_as_follower();
-	receive_frame(2, (struct cons_frame){CONS_F_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
-	receive_frame(2, (struct cons_frame){CONS_F_VOTE_RESULT, 6, .vote_result.granted = true});
+	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
+	receive_frame(2,
+		      (struct cons_frame){CONS_FRAME_VOTE_RESULT, 6, .vote_result.granted = true});
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "moved"), 0);
 	advance(50);
 	assert_int_equal(cons_core_last_index(w.core), 2);
 	assert_false(grants_vote(4, 9, 1, 1));
-	assert_false(find_sent_frame(4, CONS_F_GONE, NULL));
+	assert_false(find_sent_frame(4, CONS_FRAME_GONE, NULL));
 	receive_ack(2, 2);
 	advance(20);
 	assert_int_equal(cons_core_last_index(w.core), 3);
 	/* An uncommitted configuration does not justify a removal notice either. */
 	assert_false(grants_vote(4, 9, 1, 1));
-	assert_false(find_sent_frame(4, CONS_F_GONE, NULL));
+	assert_false(find_sent_frame(4, CONS_FRAME_GONE, NULL));
 }
 
 static void a_membership_change_ends_only_when_its_own_entry_is_applied(void **state)
@@ -1287,7 +1289,7 @@ static void a_held_promotion_is_abandoned_when_leadership_is_lost(void **state)
 {
 	(void)state;
 	begin_promotion();
-	receive_frame(2, (struct cons_frame){CONS_F_APPEND_RESULT, 8, .append_result = {3, 2}});
+	receive_frame(2, (struct cons_frame){CONS_FRAME_APPEND_RESULT, 8, .append_result = {3, 2}});
 	assert_int_equal(w.change_status, SW_EUNKNOWN);
 	assert_int_equal(w.term, 9);
 	assert_true(w.leading);
@@ -1364,13 +1366,13 @@ static void only_a_non_member_receives_a_removal_notice(void **state)
 	(void)state;
 	start_as_leader("VVV");
 	assert_false(grants_vote(3, 6, 1, 1));
-	assert_false(find_sent_frame(3, CONS_F_GONE, NULL));
+	assert_false(find_sent_frame(3, CONS_FRAME_GONE, NULL));
 	receive_ack(4, 1);
 	assert_int_equal(w.n_sent, 1);
 	clear_sent();
 	assert_false(grants_vote(4, 9, 1, 1));
 	assert_int_equal(w.n_sent, 1);
-	assert_int_equal(last_sent(4, CONS_F_GONE).gone.conf_index, 1);
+	assert_int_equal(last_sent(4, CONS_FRAME_GONE).gone.conf_index, 1);
 }
 
 /*
@@ -1384,7 +1386,7 @@ static void an_excluded_member_checks_for_its_removal_once_per_timeout(void **st
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}, {4, "-VV"}));
 	advance(1);
-	f = last_sent(3, CONS_F_VOTE);
+	f = last_sent(3, CONS_FRAME_VOTE);
 	assert_true(f.vote.pre_vote);
 	assert_int_equal(f.vote.candidate_id, 1);
 	assert_int_equal(f.vote.last_index, 2);
@@ -1402,10 +1404,10 @@ static void a_standby_accepts_a_removal_notice_only_if_its_addition_was_committe
 	start_core(3, 5, NULL, 0);
 	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
 	receive_append(2, 5, 0, 0, 0, ROWS({1, "VV"}, {5, "VVs"}));
-	receive_frame(2, (struct cons_frame){CONS_F_GONE, 5, .gone = {9}});
+	receive_frame(2, (struct cons_frame){CONS_FRAME_GONE, 5, .gone = {9}});
 	assert_int_equal(w.fatal.code, 0);
 	receive_append(2, 5, 2, 5, 2, NULL, 0);
-	receive_frame(2, (struct cons_frame){CONS_F_GONE, 5, .gone = {9}});
+	receive_frame(2, (struct cons_frame){CONS_FRAME_GONE, 5, .gone = {9}});
 	assert_int_equal(w.fatal.code, SW_EREVOKED);
 }
 
@@ -1413,7 +1415,7 @@ static void a_member_ignores_an_old_notice_but_stops_once_its_removal_commits(vo
 {
 	(void)state;
 	start_as_follower();
-	receive_frame(2, (struct cons_frame){CONS_F_GONE, 5, .gone = {1}});
+	receive_frame(2, (struct cons_frame){CONS_FRAME_GONE, 5, .gone = {1}});
 	receive_append(2, 5, 1, 1, 1, ROWS({5, "-VV"}));
 	assert_int_equal(w.fatal.code, 0);
 	receive_append(2, 5, 2, 5, 2, NULL, 0);

@@ -10,7 +10,7 @@
  */
 #define APPEND(prev_index, prev_term, ...)                          \
 	{                                                           \
-		CONS_F_APPEND, 5, .append = {                       \
+		CONS_FRAME_APPEND, 5, .append = {                   \
 			prev_index,                                 \
 			prev_term,                                  \
 			7,                                          \
@@ -22,15 +22,15 @@
  * A snapshot frame in term 5 with a two-byte chunk. The arguments are the snapshot's index and
  * term, the configuration's index, the snapshot's total size, and the chunk's offset.
  */
-#define SNAPSHOT(...)                             \
-	{                                         \
-		CONS_F_SNAPSHOT, 5, .snapshot = { \
-			__VA_ARGS__,              \
-			one_voter,                \
-			zeros,                    \
-			sizeof one_voter,         \
-			2                         \
-		}                                 \
+#define SNAPSHOT(...)                                 \
+	{                                             \
+		CONS_FRAME_SNAPSHOT, 5, .snapshot = { \
+			__VA_ARGS__,                  \
+			one_voter,                    \
+			zeros,                        \
+			sizeof one_voter,             \
+			2                             \
+		}                                     \
 	}
 
 /*
@@ -46,7 +46,7 @@ static uint8_t zeros[CONS_MAX_ENTRY_BYTES + 1];
  */
 static int round_trip(const void *p, size_t n)
 {
-	sw_auto(sw_buf) struct sw_buf encoded = SW_BUF_INIT(CONS_FRAME_MAX);
+	sw_auto(sw_buf) struct sw_buf encoded = SW_BUF_INIT(CONS_MAX_FRAME_BYTES);
 	sw_autofree uint8_t *exact_size_copy = sw_memdup(p, n);
 	struct cons_frame f;
 	int rc = cons_frame_decode(exact_size_copy, n, &f, NULL);
@@ -66,18 +66,18 @@ static void only_complete_frames_of_our_version_are_accepted(void **state)
 		APPEND(3, 2, 5, zeros, 3, CONS_COMMAND),
 		APPEND(0, 0, 1, one_voter, sizeof one_voter, CONS_CONF_CHANGE),
 		SNAPSHOT(9, 5, 9, 6, 4),
-		SNAPSHOT(1ULL << 62, 5, 9, CONS_SNAPSHOT_MAX, 4),
-		{CONS_F_SNAPSHOT, 5, .snapshot = {9, 5, 9, 6, 6, one_voter, zeros, 24, 0}},
-		{CONS_F_APPEND_RESULT, 5, .append_result = {1ULL << 40, 2, 3}},
-		{CONS_F_VOTE, 5, .vote = {UINT64_MAX, 2, 3, .disrupt_leader = true}},
-		{CONS_F_VOTE, 5, .vote = {1, 2, 3, .pre_vote = true}},
-		{CONS_F_VOTE_RESULT, 5, .vote_result = {true, false, 3}},
-		{CONS_F_VOTE_RESULT, 5, .vote_result = {false, true, 3}},
-		{CONS_F_TIMEOUT_NOW, 5, .timeout_now = {1, 2}},
-		{CONS_F_SNAPSHOT_ACK, 5, .ack = {1, 2}},
-		{CONS_F_GONE, 5, .gone = {1}},
+		SNAPSHOT(1ULL << 62, 5, 9, CONS_MAX_SNAPSHOT_BYTES, 4),
+		{CONS_FRAME_SNAPSHOT, 5, .snapshot = {9, 5, 9, 6, 6, one_voter, zeros, 24, 0}},
+		{CONS_FRAME_APPEND_RESULT, 5, .append_result = {1ULL << 40, 2, 3}},
+		{CONS_FRAME_VOTE, 5, .vote = {UINT64_MAX, 2, 3, .disrupt_leader = true}},
+		{CONS_FRAME_VOTE, 5, .vote = {1, 2, 3, .pre_vote = true}},
+		{CONS_FRAME_VOTE_RESULT, 5, .vote_result = {true, false, 3}},
+		{CONS_FRAME_VOTE_RESULT, 5, .vote_result = {false, true, 3}},
+		{CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 2}},
+		{CONS_FRAME_SNAPSHOT_ACK, 5, .ack = {1, 2}},
+		{CONS_FRAME_GONE, 5, .gone = {1}},
 	};
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONS_FRAME_MAX);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONS_MAX_FRAME_BYTES);
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(frames); i++) {
@@ -94,7 +94,7 @@ static void only_complete_frames_of_our_version_are_accepted(void **state)
 static void an_entry_of_the_maximum_size_is_accepted(void **state)
 {
 	const struct cons_frame frame = APPEND(3, 2, 5, zeros, CONS_MAX_ENTRY_BYTES, CONS_COMMAND);
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONS_FRAME_MAX);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONS_MAX_FRAME_BYTES);
 
 	(void)state;
 	cons_frame_encode(&frame, &b);
@@ -103,7 +103,8 @@ static void an_entry_of_the_maximum_size_is_accepted(void **state)
 
 static void a_header_that_has_no_term_or_is_cut_short_is_malformed(void **state)
 {
-	const uint8_t without_term[10] = {1, CONS_F_GONE}, short_header[9] = {2, CONS_F_GONE, 5};
+	const uint8_t without_term[10] = {1, CONS_FRAME_GONE},
+		      short_header[9] = {2, CONS_FRAME_GONE, 5};
 
 	(void)state;
 	assert_int_equal(round_trip(without_term, sizeof without_term), SW_EINVAL);
@@ -113,9 +114,9 @@ static void a_header_that_has_no_term_or_is_cut_short_is_malformed(void **state)
 static void impossible_frames_are_refused(void **state)
 {
 	const struct cons_frame frames[] = {
-		{.type = CONS_F_GONE + 1, .term = 5}, /* an unknown type */
-		{.type = CONS_F_GONE, .term = 0},
-		{.type = CONS_F_GONE, .term = UINT64_MAX},
+		{.type = CONS_FRAME_GONE + 1, .term = 5}, /* an unknown type */
+		{.type = CONS_FRAME_GONE, .term = 0},
+		{.type = CONS_FRAME_GONE, .term = UINT64_MAX},
 		APPEND(UINT64_MAX, 2, 5, zeros, 1, CONS_COMMAND),
 		APPEND(0, 2, 5, zeros, 1, CONS_COMMAND), /* a previous term without an index */
 		APPEND(3, 0, 5, zeros, 1, CONS_COMMAND), /* a previous index without a term */
@@ -131,13 +132,13 @@ static void impossible_frames_are_refused(void **state)
 		SNAPSHOT(9, 6, 9, 6, 4), /* a snapshot from a future term */
 		SNAPSHOT(9, 5, 0, 6, 4),
 		SNAPSHOT(9, 5, 10, 6, 4), /* a configuration newer than the snapshot */
-		SNAPSHOT(9, 5, 9, CONS_SNAPSHOT_MAX + 1, 4),
+		SNAPSHOT(9, 5, 9, CONS_MAX_SNAPSHOT_BYTES + 1, 4),
 		SNAPSHOT(9, 5, 9, 6, 5), /* a chunk that extends past the end */
 		SNAPSHOT(9, 5, 9, 6, 7),
-		{CONS_F_SNAPSHOT, 5, .snapshot = {9, 5, 9, 6, 4, zeros, zeros, 24, 2}},
+		{CONS_FRAME_SNAPSHOT, 5, .snapshot = {9, 5, 9, 6, 4, zeros, zeros, 24, 2}},
 	};
-	const uint8_t billions_of_entries[] = {1, CONS_F_APPEND, 5, [37] = 0xff};
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONS_FRAME_MAX);
+	const uint8_t billions_of_entries[] = {1, CONS_FRAME_APPEND, 5, [37] = 0xff};
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONS_MAX_FRAME_BYTES);
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(frames); i++) {
@@ -161,7 +162,7 @@ static void damaged_configurations_are_refused(void **state)
 		{32, 3}, /* an unknown role */
 	};
 	uint8_t conf[2 * MAX_RAFT_CONF_SIZE] = {0};
-	char roles[CONS_MEMBERS_MAX + 2] = "";
+	char roles[CONS_MAX_MEMBERS + 2] = "";
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(damage); i++) {
@@ -172,18 +173,19 @@ static void damaged_configurations_are_refused(void **state)
 		assert_false(cons_conf_is_valid(conf, n));
 	}
 	/* Addresses of every length. The first member's address begins at offset 17. */
-	for (size_t n = 0; n <= CONS_ADDRESS_MAX + 1; n++) {
+	for (size_t n = 0; n <= CONS_MAX_ADDRESS_LEN + 1; n++) {
 		encode_raft_conf("V", conf);
 		memset(conf + 17, 0, 4);
 		memset(conf + 17, 'a', n);
-		assert_int_equal(cons_conf_is_valid(conf, 19 + n), n > 0 && n <= CONS_ADDRESS_MAX);
+		assert_int_equal(cons_conf_is_valid(conf, 19 + n),
+				 n > 0 && n <= CONS_MAX_ADDRESS_LEN);
 	}
 	for (size_t n = 0; n <= 20; n++) /* the member ends after 20 bytes */
 		assert_int_equal(cons_conf_is_valid(one_voter, n), n == 20);
 	memcpy(conf, one_voter, sizeof one_voter);
 	conf[19] = 2; /* the highest role */
 	assert_true(cons_conf_is_valid(conf, sizeof one_voter));
-	memset(roles, 'V', CONS_MEMBERS_MAX + 1);
+	memset(roles, 'V', CONS_MAX_MEMBERS + 1);
 	assert_false(cons_conf_is_valid(conf, encode_raft_conf(roles, conf)));
 }
 

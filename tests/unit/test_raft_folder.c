@@ -748,9 +748,9 @@ static void closing_answers_every_request(void **state)
 
 static void receive_heartbeat(uint64_t sender_id, uint64_t term)
 {
-	struct sw_buf b = {.max = CONS_FRAME_MAX};
+	struct sw_buf b = {.max = CONS_MAX_FRAME_BYTES};
 
-	cons_frame_encode(&(struct cons_frame){.type = CONS_F_APPEND, .term = term}, &b);
+	cons_frame_encode(&(struct cons_frame){.type = CONS_FRAME_APPEND, .term = term}, &b);
 	cons_receive(fixture.member, sender_id, "peer", (const uint8_t *)b.data, b.len);
 	sw_buf_fini(&b);
 }

@@ -16,7 +16,7 @@ static void networks_that_nodes_cannot_create_are_refused(void **state)
 		{"overlay", "10.2.0.0/24", "10.2.0.0", "gateway 10.2.0.0 is not a host address"},
 		{"overlay", "10.2.0.0/24", "10.2.0.255",
 		 "gateway 10.2.0.255 is not a host address"},
-		{"overlay", "", "10.2.0.1", "gateway 10.2.0.1 needs a subnet"},
+		{"overlay", "", "10.2.0.1", "gateway 10.2.0.1 was specified without a subnet"},
 	};
 	struct world *w = world_new();
 	Pb__NetworkCreateRequest request = PB__NETWORK_CREATE_REQUEST__INIT;
