@@ -56,7 +56,7 @@ YML
 }
 check "an overlap with another network is refused" says 'overlaps that of network a_net' ctl n1 network create --subnet 10.77.0.128/25 over
 check "an overlap with a node's routes is refused" says 'overlaps the route to 192.168.77.0/24 on node n' ctl n1 network create --subnet 192.168.0.0/16 over
-check "an overlap with the egress subnet is refused" says 'overlaps 172.18.0.0/16' ctl n1 network create --subnet 172.18.4.0/24 over
+check "an overlap with the egress subnet is refused" says 'overlaps the route to 172.18.0.0/16' ctl n1 network create --subnet 172.18.4.0/24 over
 check "an invalid subnet is refused" says 'host bits' ctl n1 network create --subnet 10.79.0.1/24 over
 stack_with_option 'ipv4_address: 10.99.0.1' >"$work/r1.yml"
 check "an address outside the subnet is refused" says 'not within subnet 10.78.0.0/24' ctl n1 stack deploy -c "$work/r1.yml" r
