@@ -23,19 +23,21 @@ dockerd_memory() { # FIELD
 measure_service_ls() { # LABEL
 	api "/services/create?n=[1-$services]" -H 'Content-Type: application/json' \
 		-d '{"Mode":{"Replicated":{"Replicas":0}},"TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}' >/dev/null
-	print_row "docker service ls, $(lines d service ls -q) services: $1" "$(median_ms d service ls)"
+	print_row "docker service ls, $(count_lines docker_cli service ls -q) services: $1" \
+		"$(median_ms docker_cli service ls)"
 }
 
 start 2 1 --empty
 ctl n1 init --skip-check clock >/dev/null
-d info >/dev/null
+docker_cli info >/dev/null
 print_row "swarm-dockerd when idle: its share of memory (PSS)" "$(dockerd_memory Pss)" "<= 4 MiB"
 print_row "the same, with shared libraries counted in full (RSS)" "$(dockerd_memory VmRSS)"
 
 # No node matches the constraint, so no containers are started.
-d network create -d overlay --subnet 10.64.0.0/16 net >/dev/null
-d service create -d --name many --replicas "$tasks" --network net -e A=1 --constraint node.hostname==none busybox sleep 1 >/dev/null
-count_pending() { lines ctl n1 service ps -q -f current-state=pending many; }
+docker_cli network create -d overlay --subnet 10.64.0.0/16 net >/dev/null
+docker_cli service create -d --name many --replicas "$tasks" --network net -e A=1 --constraint node.hostname==none \
+	busybox sleep 1 >/dev/null
+count_pending() { count_lines ctl n1 service ps -q -f current-state=pending many; }
 within 120 is "$tasks" count_pending
 print_row "GET /tasks, $(api /tasks | jq length) tasks" "$(median_ms api /tasks)" "<= 1000 ms"
 print_row "swarm-dockerd's peak memory" "$(dockerd_memory VmHWM)" "<= 60 MiB"
@@ -44,8 +46,8 @@ measure_service_ls swarm
 
 export DOCKER_HOST=unix://$work/docker.sock
 on n2 setsid dockerd --data-root "$work/data" --exec-root "$work/exec" --pidfile "$work/pid" -H "$DOCKER_HOST" >/dev/null 2>&1 </dev/null &
-within 60 d swarm init --advertise-addr 192.168.77.2 &&
-	measure_service_ls "Docker $(d version -f '{{.Server.Version}}')"
+within 60 docker_cli swarm init --advertise-addr 192.168.77.2 &&
+	measure_service_ls "Docker $(docker_cli version -f '{{.Server.Version}}')"
 kill "$(cat "$work/pid")"
 within 60 test ! -e "$work/pid"
 finish

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Tests Docker's own clients against the containers and images of a host: ps, exec, cp, build, run, docker-compose.
 # It also tests misbehaving clients, and kills managers and the agent while clients are connected.
-# The helpers, including `d`, which runs the docker CLI, are in api/lib.sh.
+# Most helpers are in api/lib.sh.
 set -uo pipefail
 LAB=${LAB:-apih}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -9,7 +9,7 @@ LAB=${LAB:-apih}
 
 docker_in_terminal() { timeout 300 python3 "$here/typist.py" "$1" "$docker" "${@:2}"; } # SCRIPT ARG...
 fault() { timeout 300 python3 "$here/api/faults.py" "$@"; } # NAME [ARG...]: runs a misbehaving client
-state() { d inspect -f '{{.State.Status}}' "$1"; }
+state() { docker_cli inspect -f '{{.State.Status}}' "$1"; }
 in_background() { # FILE ARG...: runs docker in the background; $! is its pid
 	rm -f "$work/$1" # so that a check can't match an earlier command's output
 	"$docker" "${@:2}" >"$work/$1" 2>&1 &
@@ -24,96 +24,105 @@ type exit 3\n'
 
 start 4 3
 echo "== tasks"
-check "a network is created" d network create -d overlay net
+check "a network is created" docker_cli network create -d overlay net
 check "a task starts on each node" ctl n1 service create -q --name web --mode global --network net --init \
-	--mount "type=bind,source=$run/{{.Node.Hostname}}/run/docker.sock,target=/docker.sock" busybox sh -c 'seq 9; exec sleep 100000'
-id=$(d ps -q) remote_id=$(at n4 d ps -q)
-check "ps shows this node's containers" says '^[0-9a-f]{12} +busybox:latest +"sh -c .*Up .* web\.[0-9a-z]{13}\.' d ps
-check "ps prints JSON" is "$id" jq -r .ID <(d ps --format '{{json .}}')
-check "ps filters by label" is "$id" d ps -aq --filter label=com.docker.swarm.service.name=web
-check "ps finds nothing when the label does not match" is "" d ps -aq --filter label=com.docker.swarm.service.name=other
-check "exec returns the command's status" exits 7 d exec "$id" sh -c 'exit 7'
+	--mount "type=bind,source=$run/{{.Node.Hostname}}/run/docker.sock,target=/docker.sock" \
+	busybox sh -c 'seq 9; exec sleep 100000'
+id=$(docker_cli ps -q) remote_id=$(via_node n4 docker_cli ps -q)
+check "ps shows this node's containers" \
+	says '^[0-9a-f]{12} +busybox:latest +"sh -c .*Up .* web\.[0-9a-z]{13}\.' docker_cli ps
+check "ps prints JSON" is "$id" jq -r .ID <(docker_cli ps --format '{{json .}}')
+check "ps filters by label" is "$id" docker_cli ps -aq --filter label=com.docker.swarm.service.name=web
+check "ps finds nothing when the label does not match" \
+	is "" docker_cli ps -aq --filter label=com.docker.swarm.service.name=other
+check "exec returns the command's status" exits_with 7 docker_cli exec "$id" sh -c 'exit 7'
 check "exec keeps stdout and stderr apart" is out sh -c "'$docker' exec $id sh -c 'echo out; echo err >&2' 2>/dev/null"
-check "exec forwards a change of terminal size" exits 3 docker_in_terminal "$resize_script" exec -it "$id" sh
-check "exec accepts an empty string in Env" is 201 status "/containers/$id/exec" -d '{"Cmd":["true"],"Env":[""]}'
-check "exec -d succeeds" d exec -d "$id" touch /done
-check "the background command ran" within 60 d exec "$id" test -e /done
-check "exec reaches a container on another node" is "$(at n4 d exec "$remote_id" hostname)" d exec "$remote_id" hostname
+check "exec forwards a change of terminal size" exits_with 3 docker_in_terminal "$resize_script" exec -it "$id" sh
+check "exec accepts an empty string in Env" is 201 http_status "/containers/$id/exec" -d '{"Cmd":["true"],"Env":[""]}'
+check "exec -d succeeds" docker_cli exec -d "$id" touch /done
+check "the background command ran" within 60 docker_cli exec "$id" test -e /done
+check "exec reaches a container on another node" \
+	is "$(via_node n4 docker_cli exec "$remote_id" hostname)" docker_cli exec "$remote_id" hostname
 head -c 8M /dev/urandom >"$work/big"
-echoes_input_unchanged() { d "$@" <"$work/big" | cmp - "$work/big"; }
+echoes_input_unchanged() { docker_cli "$@" <"$work/big" | cmp - "$work/big"; }
 check "exec passes 8 MB of input through unchanged" echoes_input_unchanged exec -i "$remote_id" cat
-check "logs --tail shows the last lines" within 60 is "5 6 7 8 9" sorted d logs --tail 5 "$id"
-check "logs -t works for a container on another node" says '^20[-0-9]+T[:0-9]+\.[0-9]{9}Z 9$' d logs -t "$remote_id"
+check "logs --tail shows the last lines" within 60 is "5 6 7 8 9" sorted docker_cli logs --tail 5 "$id"
+check "logs -t works for a container on another node" \
+	says '^20[-0-9]+T[:0-9]+\.[0-9]{9}Z 9$' docker_cli logs -t "$remote_id"
 in_background follow logs -f -t --tail 5 "$id"
-check "logs -f shows the existing lines" within 60 is 5 lines cat "$work/follow"
-d exec "$id" sh -c 'echo later >/proc/1/fd/1'
+check "logs -f shows the existing lines" within 60 is 5 count_lines cat "$work/follow"
+docker_cli exec "$id" sh -c 'echo later >/proc/1/fd/1'
 check "logs -f shows new lines" within 60 grep -q 'Z later$' "$work/follow"
 kill $!
 for c in "$id" "$remote_id"; do
-	check "cp copies a file into $c" d cp "$work/big" "$c:/tmp/copy"
-	check "cp copies a folder back" d cp "$c:/tmp" "$work/$c"
+	check "cp copies a file into $c" docker_cli cp "$work/big" "$c:/tmp/copy"
+	check "cp copies a folder back" docker_cli cp "$c:/tmp" "$work/$c"
 	check "the copy is identical" cmp "$work/big" "$work/$c/copy"
 done
-check "cp of a missing file fails" refused "could not find|no such" d cp "$id:/nothing" "$work/"
-check "top lists the process" says " sleep 100000" d top "$id"
-check "stats shows CPU and memory usage" says '% [0-9.]+[kM]iB / [0-9.]+[MGT]iB' d stats --no-stream --format '{{.CPUPerc}} {{.MemUsage}}'
-check "the API calls made by ctop and lazydocker work" client ctop web
+check "cp of a missing file fails" fails_with "could not find|no such" docker_cli cp "$id:/nothing" "$work/"
+check "top lists the process" says " sleep 100000" docker_cli top "$id"
+check "stats shows CPU and memory usage" \
+	says '% [0-9.]+[kM]iB / [0-9.]+[MGT]iB' docker_cli stats --no-stream --format '{{.CPUPerc}} {{.MemUsage}}'
+check "the API calls made by ctop and lazydocker work" python_client ctop web
 # via_mounted_socket NODE ID COMMAND...: runs the command against the docker.sock that is mounted in the container.
 via_mounted_socket() {
-	DOCKER_HOST=unix:///proc/$(at "$1" d inspect -f '{{.State.Pid}}' "$2")/root/docker.sock "${@:3}"
+	DOCKER_HOST=unix:///proc/$(via_node "$1" docker_cli inspect -f '{{.State.Pid}}' "$2")/root/docker.sock "${@:3}"
 }
 check "a task on a worker finds itself through its mounted socket" \
-	is web via_mounted_socket n4 "$remote_id" client portainer_agent "$(d exec "$remote_id" hostname)"
-event_actions() { d events --since 1h --until 0s -f "container=$1" --format '{{.Action}}' | xargs; }
-check "stop succeeds" d stop "$id"
+	is web \
+	via_mounted_socket n4 "$remote_id" python_client portainer_agent "$(docker_cli exec "$remote_id" hostname)"
+event_actions() { docker_cli events --since 1h --until 0s -f "container=$1" --format '{{.Action}}' | xargs; }
+check "stop succeeds" docker_cli stop "$id"
 check "the task restarts" within 120 is "create start kill stop die start" event_actions "$id"
 check "rm refuses to remove a task's container, and suggests an alternative" \
-	refused "service update --force" d rm -f "$id"
+	fails_with "service update --force" docker_cli rm -f "$id"
 
 echo "== images"
-check "pull downloads the image" says "Downloaded newer image for nginx" d pull nginx
-check "pulling a missing image gives 404" is 404 status '/images/create?fromImage=192.168.77.250:5000/nothing' -X POST
-check "pull completes its progress bar" says "nginx.*: Pull complete" at n2 d pull nginx
-check "docker tag succeeds" d tag nginx mine:1
-check "docker images lists the new tag" is mine:1 d images --format '{{.Repository}}:{{.Tag}}' 'mi*'
-check "save succeeds" d save -o "$work/mine.tar" mine:1
-check "rmi removes the tag" says "Untagged: mine:1" d rmi mine:1
-check "load works on a worker" says "Loaded image: mine:1" at n4 d load -i "$work/mine.tar"
-check "image prune keeps recent images" not says deleted at n4 d image prune -af --filter until=24h
-check "image prune keeps images in use" is 1 grep -c '^deleted' < <(at n4 d image prune -af)
-check "system df counts the images" says '^Images +2 +1 ' d system df
+check "pull downloads the image" says "Downloaded newer image for nginx" docker_cli pull nginx
+check "pulling a missing image gives 404" \
+	is 404 http_status '/images/create?fromImage=192.168.77.250:5000/nothing' -X POST
+check "pull completes its progress bar" says "nginx.*: Pull complete" via_node n2 docker_cli pull nginx
+check "docker tag succeeds" docker_cli tag nginx mine:1
+check "docker images lists the new tag" is mine:1 docker_cli images --format '{{.Repository}}:{{.Tag}}' 'mi*'
+check "save succeeds" docker_cli save -o "$work/mine.tar" mine:1
+check "rmi removes the tag" says "Untagged: mine:1" docker_cli rmi mine:1
+check "load works on a worker" says "Loaded image: mine:1" via_node n4 docker_cli load -i "$work/mine.tar"
+check "image prune keeps recent images" not says deleted via_node n4 docker_cli image prune -af --filter until=24h
+check "image prune keeps images in use" is 1 grep -c '^deleted' < <(via_node n4 docker_cli image prune -af)
+check "system df counts the images" says '^Images +2 +1 ' docker_cli system df
 mkdir "$work/app"
 echo hello >"$work/app/text"
 printf 'FROM busybox\nARG WHO\nCOPY text /\nRUN echo "made for $WHO"\nCMD ["cat", "/text"]\n' >"$work/app/Dockerfile"
 touch -d 2026-01-01 "$work/app/"*
-check "build uses the build argument" says "made for you" d build --build-arg WHO=you "$work/app"
-check "build accepts a tag" d build -t app --iidfile "$work/iid" "$work/app"
+check "build uses the build argument" says "made for you" docker_cli build --build-arg WHO=you "$work/app"
+check "build accepts a tag" docker_cli build -t app --iidfile "$work/iid" "$work/app"
 check "swarmctl builds the same image" is "$(cat "$work/iid")" ctl n1 image build -q "$work/app"
-check "docker-py builds the same image" is "$(cat "$work/iid")" client build_image "$work/app"
-check "docker history lists the steps" says "COPY text" d history app
-check "a failed build is reported" refused "exit|code" d build - <<<$'FROM busybox\nRUN exit 3'
+check "docker-py builds the same image" is "$(cat "$work/iid")" python_client build_image "$work/app"
+check "docker history lists the steps" says "COPY text" docker_cli history app
+check "a failed build is reported" fails_with "exit|code" docker_cli build - <<<$'FROM busybox\nRUN exit 3'
 
 echo "== run"
-check "run prints the output" is hello d run --rm app
-check "run returns the exit status" exits 42 d run --rm busybox sh -c 'exit 42'
+check "run prints the output" is hello docker_cli run --rm app
+check "run returns the exit status" exits_with 42 docker_cli run --rm busybox sh -c 'exit 42'
 check "run passes input through unchanged" echoes_input_unchanged run -i --rm busybox cat
-check "run forwards a change of terminal size" exits 3 docker_in_terminal "$resize_script" run -it --rm busybox sh
-check "a missing command gives exit status 127" exits 127 d run --rm busybox nothing
-check "privileges that the node does not allow are refused" refused "not allowed by .*agent.conf" d run --rm --privileged busybox true
-check "a network that is not attachable is refused" refused attachable d run --rm --network net busybox true
+check "run forwards a change of terminal size" exits_with 3 docker_in_terminal "$resize_script" run -it --rm busybox sh
+check "a missing command gives exit status 127" exits_with 127 docker_cli run --rm busybox nothing
+check "privileges that the node does not allow are refused" \
+	fails_with "not allowed by .*agent.conf" docker_cli run --rm --privileged busybox true
+check "a network that is not attachable is refused" fails_with attachable docker_cli run --rm --network net busybox true
 check "these docker run commands leave no service behind" within 120 is web ctl n1 service ls --format '{{.Name}}'
-check "a server starts with a published port" d run -d -p 0:80 -v files:/files --name w.1 nginx
-server_answers() { says "Welcome" outside curl -s -m 5 "192.168.77.1:$(d port w.1 80 | cut -d : -f 2)"; }
+check "a server starts with a published port" docker_cli run -d -p 0:80 -v files:/files --name w.1 nginx
+server_answers() { says "Welcome" outside_cluster curl -s -m 5 "192.168.77.1:$(docker_cli port w.1 80 | cut -d : -f 2)"; }
 check "the server answers" within 60 server_answers
-check "docker does not list it as a service" is web d service ls --format '{{.Name}}'
-check "another container can't take its name" refused "already in use" d create --name w.1 busybox
-check "its volume can't be removed while in use" refused "in use" d volume rm files
-check "a file is created in the container" d exec w.1 touch /kept
-check "stop succeeds" d stop w.1
+check "docker does not list it as a service" is web docker_cli service ls --format '{{.Name}}'
+check "another container can't take its name" fails_with "already in use" docker_cli create --name w.1 busybox
+check "its volume can't be removed while in use" fails_with "in use" docker_cli volume rm files
+check "a file is created in the container" docker_cli exec w.1 touch /kept
+check "stop succeeds" docker_cli stop w.1
 check "the container has exited" is exited state w.1
-check "cp fails, and suggests starting the container" refused "start w.1 again" d cp w.1:/kept "$work/"
-check "a second stop gives 304 (not modified)" is 304 status /containers/w.1/stop -X POST
-check "a container starts with --restart always" d run -d --restart always --name always busybox sleep 100000
+check "cp fails, and suggests starting the container" fails_with "start w.1 again" docker_cli cp w.1:/kept "$work/"
+check "a second stop gives 304 (not modified)" is 304 http_status /containers/w.1/stop -X POST
+check "a container starts with --restart always" docker_cli run -d --restart always --name always busybox sleep 100000
 "$lab" kill n1 agent
 "$lab" start n1
 check "after the agent was killed, a mounted socket still works" within 60 is OK via_mounted_socket n1 "$id" api /_ping
@@ -121,25 +130,28 @@ check "the stopped container is still stopped" is exited state w.1
 "$lab" kill n1 all
 check "the node is lost" within 120 node_is n1 down n2
 "$lab" reboot n1
-check "after a reboot, the container with --restart always runs again" within 120 d exec always true
+check "after a reboot, the container with --restart always runs again" within 120 docker_cli exec always true
 check "the node is ready" within 120 node_is n1 ready
-check "the stopped container starts" d start w.1
-check "restart succeeds" d restart w.1
-check "its file is still there" d exec w.1 test -e /kept
+check "the stopped container starts" docker_cli start w.1
+check "restart succeeds" docker_cli restart w.1
+check "its file is still there" docker_cli exec w.1 test -e /kept
 check "its server answers again" within 60 server_answers
-check "rm refuses a running container" refused "is running" d rm w.1
-check "rm -f removes running containers" d rm -f w.1 always
-check "volume rm succeeds" d volume rm files
-check "a container starts with a health check" d run -d --name sick --health-cmd 'test -e /well' --health-interval 1s --health-retries 1 busybox sleep 100000
+check "rm refuses a running container" fails_with "is running" docker_cli rm w.1
+check "rm -f removes running containers" docker_cli rm -f w.1 always
+check "volume rm succeeds" docker_cli volume rm files
+check "a container starts with a health check" docker_cli run -d --name sick --health-cmd 'test -e /well' \
+	--health-interval 1s --health-retries 1 busybox sleep 100000
 check "a failing health check is reported, but does not stop the container" \
-	within 120 says '^Up .*\(unhealthy\)' d ps -f name=sick --format '{{.Status}}'
-check "the health check keeps running" within 120 says '^([3-9]|[0-9]{2,})$' d inspect -f '{{.State.Health.FailingStreak}}' sick
-d exec sick touch /well
-check "the container becomes healthy again" within 120 is sick d ps -f health=healthy --format '{{.Names}}'
-check "kill succeeds" d kill sick
-check "docker wait prints the exit status" is 137 d wait sick
-check "system prune removes the stopped container" says "$(d inspect -f '{{.Id}}' sick)" d system prune -f
-check "the API calls made by Testcontainers work" client testcontainers
+	within 120 says '^Up .*\(unhealthy\)' docker_cli ps -f name=sick --format '{{.Status}}'
+check "the health check keeps running" \
+	within 120 says '^([3-9]|[0-9]{2,})$' docker_cli inspect -f '{{.State.Health.FailingStreak}}' sick
+docker_cli exec sick touch /well
+check "the container becomes healthy again" within 120 is sick docker_cli ps -f health=healthy --format '{{.Names}}'
+check "kill succeeds" docker_cli kill sick
+check "docker wait prints the exit status" is 137 docker_cli wait sick
+check "system prune removes the stopped container" \
+	says "$(docker_cli inspect -f '{{.Id}}' sick)" docker_cli system prune -f
+check "the API calls made by Testcontainers work" python_client testcontainers
 cat >"$work/compose.yml" <<'YML'
 services:
   server: { image: nginx, volumes: ["cache:/cache"] }
@@ -148,11 +160,12 @@ volumes: { cache: {} }
 YML
 compose() { COMPOSE_HTTP_TIMEOUT=200 timeout 300 /usr/bin/docker-compose -f "$work/compose.yml" -p c "$@"; }
 check "docker-compose up succeeds" compose up -d
-check "one service finds the other by name" is 0 d wait c_client_1
+check "one service finds the other by name" is 0 docker_cli wait c_client_1
 check "docker-compose ps lists the server" says "c_server_1 .* Up" compose ps
 check "docker-compose logs shows the client's output" says "client_1 .*Welcome" compose logs
 check "docker-compose down succeeds" compose down -v
-check "nothing is left behind" is "" echo "$(d ps -aq -f is-task=false)$(d network ls -q -f name=^c_)$(d volume ls -q)"
+check "nothing is left behind" is "" echo \
+	"$(docker_cli ps -aq -f is-task=false)$(docker_cli network ls -q -f name=^c_)$(docker_cli volume ls -q)"
 
 echo "== bad requests"
 while read -r code method path body; do
@@ -188,15 +201,16 @@ done <<'TXT'
 TXT
 check "truncated requests are refused" fault bad_requests
 check "the bad requests have changed nothing" within 60 is web ctl n1 service ls --format '{{.Name}}'
-check "the full-access socket allows only 256 connections" at n3 fault too_many_connections 256
-check "the read-only socket allows only 128 connections" at n2 read_only fault too_many_connections 128
-check "connections are accepted again afterwards" within 60 is OK at n3 api /_ping
+check "the full-access socket allows only 256 connections" via_node n3 fault too_many_connections 256
+check "the read-only socket allows only 128 connections" via_node n2 via_read_only_socket fault too_many_connections 128
+check "connections are accepted again afterwards" within 60 is OK via_node n3 api /_ping
 check "a filter with too many patterns is refused" \
-	says "at most 32" read_only api "/networks?filters=$(jq -rn '{name: [range(33) | tostring]} | tojson | @uri')"
-check "large services are created" client create_large_services
+	says "at most 32" \
+	via_read_only_socket api "/networks?filters=$(jq -rn '{name: [range(33) | tostring]} | tojson | @uri')"
+check "large services are created" python_client create_large_services
 check "memory stays bounded when read-only clients request listings and never read them" \
-	read_only fault leave_lists_unread /services
-check "the listings are freed when their clients hang up" within 60 is 200 read_only status /services
+	via_read_only_socket fault leave_lists_unread /services
+check "the listings are freed when their clients hang up" within 60 is 200 via_read_only_socket http_status /services
 check "the large services are removed" ctl n1 service rm heavy{0..19}
 
 echo "== clients hang up"
@@ -227,7 +241,7 @@ in_background log service logs -f web
 log=$!
 in_background exec exec "$remote_id" sleep $sleep_seconds
 exec=$!
-check "a config is created" d config create before "$work/app/text"
+check "a config is created" docker_cli config create before "$work/app/text"
 check "an event stream is open" within 120 grep -q before "$work/events"
 check "a log stream is open" within 120 test -s "$work/log"
 check "an exec is running" within 120 sleep_is_running
@@ -238,11 +252,11 @@ in_background write secret create during "$work/app/text"
 write=$!
 in_background copy cp "$remote_id:/tmp/copy" "$work/late"
 copy=$!
-check "the node still answers local requests while its manager is paused" d ps
+check "the node still answers local requests while its manager is paused" docker_cli ps
 "$lab" kill "$leader_node" manager
 check "service ls is retried, and succeeds" wait $list
 if wait $write; then
-	check "a write that succeeds is stored" d secret inspect during
+	check "a write that succeeds is stored" docker_cli secret inspect during
 else
 	check "an interrupted write reports an error" grep "Error response from daemon" "$work/write"
 fi
@@ -255,18 +269,18 @@ for stream in log exec; do
 	check "the $stream stream ends" within 120 not kill -0 "${!stream}"
 	check "its client exits with an error" not wait "${!stream}"
 done
-check "another config is created" within 120 d config create after "$work/app/text"
+check "another config is created" within 120 docker_cli config create after "$work/app/text"
 check "the events continue without duplicates" within 120 is "before after" xargs -a "$work/events"
 
 echo "== swarm-dockerd exits"
-never_crashed
+check_dockerd_never_crashed
 kill -9 "$(dockerd_pid n4)"
-check "if swarm-dockerd is killed, the next client starts it again" within 60 is OK at n4 api /_ping
+check "if swarm-dockerd is killed, the next client starts it again" within 60 is OK via_node n4 api /_ping
 run_idle_dockerd() { # SECONDS: exits with 124 if swarm-dockerd is still running after that time
 	timeout "$1" python3 "$here/api/faults.py" run_with_sockets "$work/idle$1" \
 		"$(cat "$run/bin")/swarm-dockerd" --run-dir "$run/n4/run" --state-dir "$work" --idle 10ms
 }
-check "swarm-dockerd keeps running while a container has its socket mounted" exits 124 run_idle_dockerd 2
+check "swarm-dockerd keeps running while a container has its socket mounted" exits_with 124 run_idle_dockerd 2
 check "the service is removed" ctl n1 service rm web
 check "with no socket mounted, swarm-dockerd exits when it is idle" run_idle_dockerd 120
 finish

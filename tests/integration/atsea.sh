@@ -75,13 +75,13 @@ build() { ctl n1 image build -q -t "$1" "$work/$2"; } # NAME FOLDER
 
 # ---- querying the shop ----
 
-fetch_page() { outside curl -sk -m 8 "https://192.168.77.${1#n}/${2:-}"; } # NODE [QUERY]
+fetch_page() { outside_cluster curl -sk -m 8 "https://192.168.77.${1#n}/${2:-}"; } # NODE [QUERY]
 count_answering_tasks() { # NODE: prints how many application tasks answer
 	for _ in $(seq 12); do fetch_page "$1" | sed -n 's/^served by //p'; done | sort -u | wc -l
 }
 lists_products() { [ "$(fetch_page "$1" | grep -c '^product ')" = 3 ]; }
 image_of() { ctl n1 service inspect "$1" --format '{{.Spec.TaskTemplate.ContainerSpec.Image}}'; }
-export -f ctl fetch_page outside
+export -f ctl fetch_page outside_cluster
 export lab LAB
 
 echo "== images"
@@ -110,21 +110,22 @@ for s in revprox_cert=cert revprox_key=key postgres_password=password staging_to
 done
 
 echo "== deploying the shop"
-check "Docker's CLI deploys the unmodified stack file" d stack deploy -c "$shop_dir/docker-stack.yml" atsea
+check "Docker's CLI deploys the unmodified stack file" docker_cli stack deploy -c "$shop_dir/docker-stack.yml" atsea
 for s in reverse_proxy database visualizer; do check "$s runs" within 60 runs n1 atsea_$s 1; done
 check "appserver has two running tasks" within 60 runs n1 atsea_appserver 2
 for n in n1 n2 n3; do
 	check "HTTPS on $n lists the products from the database" within 30 lists_products $n
-	check "HTTP on $n redirects to HTTPS" says "301 moved" outside curl -sI "http://192.168.77.${n#n}/"
-	check "the visualizer answers on $n" says visualizer outside curl -s -m 5 "http://192.168.77.${n#n}:8001/"
+	check "HTTP on $n redirects to HTTPS" says "301 moved" outside_cluster curl -sI "http://192.168.77.${n#n}/"
+	check "the visualizer answers on $n" \
+		says visualizer outside_cluster curl -s -m 5 "http://192.168.77.${n#n}:8001/"
 done
 check "both application tasks answer" is 2 count_answering_tasks n1
 check "the visualizer runs only on the manager" is n1 nodes_of atsea_visualizer
 if [ ! -e /var/run/docker.sock ]; then # otherwise the visualizer gets the socket of the host's Docker
-	root=/proc/$(d inspect -f '{{.State.Pid}}' "$(d ps -q -f name=atsea_visualizer)")/root
+	root=/proc/$(docker_cli inspect -f '{{.State.Pid}}' "$(docker_cli ps -q -f name=atsea_visualizer)")/root
 	DOCKER_HOST=unix://$root/var/run/docker.sock \
 		check "the visualizer's Docker socket lists 3 nodes and 5 running tasks" \
-		within 30 is "3 5" client visualizer
+		within 30 is "3 5" python_client visualizer
 fi
 check "the plan for the same file shows no changes" \
 	says "no changes" ctl n1 stack plan -c "$shop_dir/docker-stack.yml" atsea
@@ -152,7 +153,8 @@ check "no disk holds the token in plaintext" not grep -rqsF -f "$work/token" "/v
 
 echo "== a broken application"
 before=$(image_of atsea_appserver)
-check "an update to the broken image is rolled back" says "rolled back|rollback" ctl n1 service update --image $samples/atsea_app:broken atsea_appserver
+check "an update to the broken image is rolled back" \
+	says "rolled back|rollback" ctl n1 service update --image $samples/atsea_app:broken atsea_appserver
 check "the previous image is back" within 60 is "$before" image_of atsea_appserver
 check "the shop keeps working" lists_products n1
 check "two application tasks run" within 60 runs n1 atsea_appserver 2

@@ -11,7 +11,7 @@ LAB=${LAB:-apib}
 node=n1
 registry=192.168.77.250:5001
 # Runs the tool under test, $tool, on $node.
-docker() { if [ "$tool" = docker ]; then at $node d "$@"; else ctl $node "$@"; fi; }
+docker() { if [ "$tool" = docker ]; then via_node $node docker_cli "$@"; else ctl $node "$@"; fi; }
 on_spare_node() { node=n5 "$@"; } # n5 is not part of the cluster
 quiet() { "$@" >"$work/quiet" 2>&1 || { cat "$work/quiet"; return 1; }; }
 # Each tool changes its own service, which is named $tool. The next two functions apply a jq filter to that service.
@@ -27,8 +27,8 @@ detect_change() {
 	before=$(eval "$1") && quiet "${@:2}" && [ "$(eval "$1")" != "$before" ] && echo changed
 }
 push_new_image() {
-	printf 'FROM busybox\nLABEL v=%s\n' "$(date +%s%N)" | quiet d build -t $registry/app - &&
-		quiet d push $registry/app && quiet d rmi $registry/app
+	printf 'FROM busybox\nLABEL v=%s\n' "$(date +%s%N)" | quiet docker_cli build -t $registry/app - &&
+		quiet docker_cli push $registry/app && quiet docker_cli rmi $registry/app
 }
 # try_interactive_shell ARG...: runs the tool, which must start a shell. Prints 42 if that shell can calculate 6 * 7.
 try_interactive_shell() {
@@ -109,5 +109,5 @@ while read -r number line; do
 done <"$here/api/habits.txt"
 check "habits.txt has every command number from 1 to 180" \
 	is "$(seq 180)" sort -nu <(grep -oE '^[0-9,]+' "$here/api/habits.txt" | tr , '\n')
-never_crashed
+check_dockerd_never_crashed
 finish

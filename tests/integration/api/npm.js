@@ -1,4 +1,5 @@
-// Usage: npm.js dockerode|testcontainers. Uses that package against the Docker API at $DOCKER_HOST; see npm.sh.
+// Usage: npm.js dockerode|testcontainers
+// Tests the Docker API at $DOCKER_HOST with the named npm package. npm.sh runs this script.
 const assert = require("assert");
 const { once } = require("events");
 const { PassThrough } = require("stream");
@@ -13,26 +14,27 @@ async function readOutputs(docker, stream) {
 
 async function dockerode() {
 	const docker = new (require("dockerode"))();
-	const pull = await docker.pull("busybox");
+	const pullStream = await docker.pull("busybox");
 	const progress = await new Promise((resolve, reject) =>
-		docker.modem.followProgress(pull, (err, messages) => (err ? reject(err) : resolve(messages))));
+		docker.modem.followProgress(pullStream, (err, messages) => (err ? reject(err) : resolve(messages))));
 	assert.match(progress.at(-1).status, /Downloaded/);
 
 	const events = await docker.getEvents({ filters: { event: ["start"] } });
 	const container = await docker.createContainer({ Image: "busybox", Cmd: ["cat"], OpenStdin: true, StdinOnce: true });
-	const attached = await container.attach({ stream: true, hijack: true, stdin: true, stdout: true });
+	const containerStream = await container.attach({ stream: true, hijack: true, stdin: true, stdout: true });
 	await container.start();
 	assert.equal(JSON.parse(await once(events, "data")).Actor.ID, container.id);
 	events.destroy();
 
-	const exec = await container.exec({ Cmd: ["sh", "-c", "cat; echo err >&2; exit 5"], AttachStdin: true, AttachStdout: true, AttachStderr: true });
-	const stream = await exec.start({ hijack: true, stdin: true });
-	stream.end("in");
-	assert.deepEqual(await readOutputs(docker, stream), ["in", "err\n"]);
+	const exec = await container.exec({ Cmd: ["sh", "-c", "cat; echo err >&2; exit 5"],
+		AttachStdin: true, AttachStdout: true, AttachStderr: true });
+	const execStream = await exec.start({ hijack: true, stdin: true });
+	execStream.end("in");
+	assert.deepEqual(await readOutputs(docker, execStream), ["in", "err\n"]);
 	assert.equal((await exec.inspect()).ExitCode, 5);
 
-	attached.end("last");
-	assert.equal((await readOutputs(docker, attached))[0], "last");
+	containerStream.end("last");
+	assert.equal((await readOutputs(docker, containerStream))[0], "last");
 	assert.equal((await container.wait()).StatusCode, 0);
 	await container.remove();
 }

@@ -4,13 +4,15 @@ set -uo pipefail
 LAB=${LAB:-apin}
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
 . "$here/api/lib.sh"
-modules=$top/build/npm
-[ -d "$modules/node_modules/testcontainers" ] ||
-	npm install --silent --ignore-scripts --prefix "$modules" dockerode@5 testcontainers@10 ||
+npm_prefix=$top/build/npm
+[ -d "$npm_prefix/node_modules/testcontainers" ] ||
+	npm install --silent --ignore-scripts --prefix "$npm_prefix" dockerode@5 testcontainers@10 ||
 	{ echo "skipped: npm can't install the packages"; exit 77; }
-export NODE_PATH=$modules/node_modules TESTCONTAINERS_RYUK_DISABLED=true TESTCONTAINERS_HOST_OVERRIDE=192.168.77.1
+export NODE_PATH=$npm_prefix/node_modules TESTCONTAINERS_RYUK_DISABLED=true TESTCONTAINERS_HOST_OVERRIDE=192.168.77.1
 
 start 4 3
-for name in dockerode testcontainers; do check $name outside timeout 300 node "$here/api/npm.js" $name; done
-never_crashed
+for package in dockerode testcontainers; do
+	check "$package works" outside_cluster timeout 300 node "$here/api/npm.js" $package
+done
+check_dockerd_never_crashed
 finish

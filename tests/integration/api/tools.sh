@@ -1,6 +1,6 @@
 #!/bin/bash
-# Tests Traefik 3, Docker Compose 2 or later, and sen (a terminal UI for Docker) against the Docker API. Of these,
-# Debian 12 has only sen, so the others must be on the PATH:
+# Tests Traefik 3, Docker Compose 2 or later, and sen (a terminal UI for Docker) against the Docker API. Debian 12
+# packages only sen, so you must install the other two and put them on the PATH:
 #
 #   micromamba create -p build/tools -c conda-forge traefik docker-compose
 #   PATH=$PWD/build/tools/bin:$PATH tests/integration/api/tools.sh
@@ -31,41 +31,44 @@ services:
       - $run/n1/run/docker-ro.sock:/var/run/docker.sock
       - $traefik:/traefik:ro
     deploy: { placement: { constraints: [node.hostname == n1] } }
-  tasks:
+  pool:
     <<: *site
     deploy:
       replicas: 2
-      labels: [traefik.enable=true, traefik.http.services.tasks.loadbalancer.server.port=80]
+      labels: [traefik.enable=true, traefik.http.services.pool.loadbalancer.server.port=80]
   vip:
     <<: *site
     deploy:
       labels: [traefik.enable=true, traefik.http.services.vip.loadbalancer.server.port=80, traefik.swarm.lbswarm=true]
 networks: { default: { attachable: true } }
 YML
-# backends HOST: sends six requests through Traefik, and prints the distinct responses.
-backends() { for _ in {1..6}; do outside curl -s -m 5 -H "Host: $1" 192.168.77.4:8080; done | sort -u | xargs; }
-# Pull the image early, so that the container that `docker run` starts below is the first row in sen's list.
-check "the image is pulled" d pull busybox
-check "the stack is deployed" d stack deploy -c "$work/stack.yml" t
-check "Traefik balances requests across the tasks" within 120 is "t_tasks-1 t_tasks-2" backends t-tasks
-check "Traefik can use the virtual IP instead" within 60 is t_vip-1 backends t-vip
-check "the service is scaled up" d service scale -d t_tasks=3
-check "Traefik finds the new task" within 60 is "t_tasks-1 t_tasks-2 t_tasks-3" backends t-tasks
-check "docker run starts a labelled container" d run -d --name single --network t_default -l traefik.enable=true -l traefik.http.services.single.loadbalancer.server.port=80 \
+# responding_backends HOST: sends six requests through Traefik, and prints the distinct responses.
+responding_backends() {
+	for _ in {1..6}; do outside_cluster curl -s -m 5 -H "Host: $1" 192.168.77.4:8080; done | sort -u | xargs
+}
+# The standalone container, which is started below, must be the first row in sen's list, so the image is pulled early.
+check "the image is pulled" docker_cli pull busybox
+check "the stack is deployed" docker_cli stack deploy -c "$work/stack.yml" t
+check "Traefik balances requests across the tasks" within 120 is "t_pool-1 t_pool-2" responding_backends t-pool
+check "Traefik can also send requests to a service's virtual IP" within 60 is t_vip-1 responding_backends t-vip
+check "the service is scaled up" docker_cli service scale -d t_pool=3
+check "Traefik finds the new task" within 60 is "t_pool-1 t_pool-2 t_pool-3" responding_backends t-pool
+check "docker run starts a labelled container" docker_cli run -d --name standalone --network t_default \
+	-l traefik.enable=true -l traefik.http.services.standalone.loadbalancer.server.port=80 \
 	busybox sh -c 'echo listening | tee /tmp/index.html; exec httpd -f -h /tmp'
-check "Traefik's Docker provider finds the container" within 60 is listening backends single
-check "Traefik has logged no error" not says ' ERR ' d service logs t_proxy
+check "Traefik's Docker provider finds the container" within 60 is listening responding_backends standalone
+check "Traefik has logged no error" not says ' ERR ' docker_cli service logs t_proxy
 
 echo "== sen"
 lab_tmux() { tmux -S "$work/tmux" "$@"; }
 screen_shows() { within 10 says "$1" lab_tmux capture-pane -p; }
 LANG=C.UTF-8 XDG_CACHE_HOME=$work lab_tmux new-session -d -x 180 -y 70 sen
 trap 'lab_tmux kill-server 2>/dev/null; clean_up' EXIT
-check "sen lists containers" screen_shows 'Up .* /single'
+check "sen lists containers" screen_shows 'Up .* /standalone'
 lab_tmux send-keys l
 check "sen shows a log" screen_shows listening
 lab_tmux new-window sen
-check "sen starts in a second window" screen_shows 'Up .* /single'
+check "sen starts in a second window" screen_shows 'Up .* /standalone'
 lab_tmux send-keys Enter
 check "sen draws graphs" screen_shows 'Memory .*[1-9][0-9.]* [kM]i?B'
 check "sen lists processes" screen_shows '\[[0-9]+\] httpd'
@@ -81,13 +84,15 @@ volumes: { cache: {} }
 YML
 compose() { timeout 300 docker-compose -f "$work/compose.yml" -p c "$@"; }
 check "compose up succeeds" compose up -d
-check "one service finds the other by name" is 0 d wait c-client-1
+check "one service finds the other by name" is 0 docker_cli wait c-client-1
 check "compose ps lists the server" says "c-server-1 .* Up" compose ps
 check "compose logs shows the client's output" says "client-1 .*Welcome" compose logs
 check "a second compose up leaves the server running" says "c-server-1 +Running" compose up -d
-check "--force-recreate is refused with advice" refused "down and then up" compose up -d --force-recreate
-check "the container is still running" is running d inspect -f '{{.State.Status}}' c-server-1
+check "--force-recreate is refused, and the error suggests an alternative" \
+	fails_with "down and then up" compose up -d --force-recreate
+check "the container is still running" is running docker_cli inspect -f '{{.State.Status}}' c-server-1
 check "compose down succeeds" compose down -v
-check "nothing is left behind" is "" echo "$(d ps -aq -f label=com.docker.compose.project)$(d network ls -q -f name=^c_)$(d volume ls -q)"
-never_crashed
+check "nothing is left behind" is "" echo "$(docker_cli ps -aq -f label=com.docker.compose.project)$(
+	docker_cli network ls -q -f name=^c_)$(docker_cli volume ls -q)"
+check_dockerd_never_crashed
 finish

@@ -1,3 +1,4 @@
+# A sample multi-stage build, modeled on Docker's AtSea shop. bases.sh prepares the base images: node, cc and small.
 FROM node:latest AS storefront
 WORKDIR /usr/src/atsea/app/react-app
 COPY react-app .

@@ -1,5 +1,5 @@
-# Prepares the base images for the sample multi-stage build in this folder (see Dockerfile), from Debian packages.
-# Source this file after setting `top` and sourcing deploy/lib/images.sh.
+# Uses Debian packages to prepare the base images for this folder's Dockerfile, a sample multi-stage build.
+# Before you source this file, set `top` to the root of the repository and source deploy/lib/images.sh.
 # shellcheck shell=bash
 
 make_base_context() { # DIR TAR: creates the build context for an image with TAR as its root file system
@@ -8,14 +8,14 @@ make_base_context() { # DIR TAR: creates the build context for an image with TAR
 	printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin\nCMD ["/bin/sh"]\n' >"$1/Dockerfile"
 }
 
-# make_storefront_bases DIR: creates build contexts for the base images "node", "cc" and "small".
-# Packages are fetched only once.
+# make_storefront_bases DIR: creates build contexts for the base images "node" (Node.js), "cc" (a C compiler) and
+# "small" (a minimal root file system). The packages are cached, so they are fetched only once.
 make_storefront_bases() {
-	local tars=$top/build/lab-bases
-	make_debian_tar "$tars/node.tar" npm dash coreutils &&
-		make_debian_tar "$tars/cc.tar" gcc libc6-dev make dash coreutils || return 1
-	make_base_context "$1/node" "$tars/node.tar"
-	make_base_context "$1/cc" "$tars/cc.tar"
+	local cache_dir=$top/build/lab-bases
+	make_debian_tar "$cache_dir/node.tar" npm dash coreutils &&
+		make_debian_tar "$cache_dir/cc.tar" gcc libc6-dev make dash coreutils || return 1
+	make_base_context "$1/node" "$cache_dir/node.tar"
+	make_base_context "$1/cc" "$cache_dir/cc.tar"
 	make_base_root "$1/small-root"
 	tar -C "$1/small-root" --sort=name --mtime=@0 -cf "$1/small.tar" .
 	make_base_context "$1/small" "$1/small.tar"

@@ -4,9 +4,9 @@
 set -uo pipefail
 LAB=vm
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/lib.sh"
-nfs_address=192.168.77.240 # this machine, as its nodes see it
+nfs_address=192.168.77.240 # the address at which the nodes reach this machine
 
-# task_pid NODE SERVICE: prints the PID of the first process of the service's task on that node
+# task_pid NODE SERVICE: prints the PID of the init process in the service's task on that node
 task_pid() {
 	local id
 	id=$(ctl n1 service ps "$2" --no-trunc --filter desired-state=running --format '{{.Node}} {{.ID}}' | awk -v n="$1" '$1 == n { print $2; exit }')
@@ -19,60 +19,63 @@ read_file() { cat "$(task_root "$1" "$2")$3"; } # NODE SERVICE FILE
 
 modprobe -a tun nfsd || exit 1
 start 2 1
-check "the heartbeat period is lengthened" ctl n1 update --dispatcher-heartbeat 10s # the emulator can stall for seconds
-# Connect this machine to the lab's switch, so that the nodes can reach its NFS server.
-ip link add files type veth peer name files-hub
-ip link set files-hub netns "swl-$LAB"
-nsenter --net="/run/netns/swl-$LAB" ip link set files-hub master br0 up
-ip addr add $nfs_address/24 dev files
-ip link set files up
+# The virtual machine can stall for several seconds.
+check "the heartbeat period is lengthened" ctl n1 update --dispatcher-heartbeat 10s
+# Connect this machine to the nodes' network bridge, so that they can reach the NFS server that it starts below.
+ip link add nfs-host type veth peer name nfs-bridge
+ip link set nfs-bridge netns "swl-$LAB"
+nsenter --net="/run/netns/swl-$LAB" ip link set nfs-bridge master br0 up
+ip addr add $nfs_address/24 dev nfs-host
+ip link set nfs-host up
 
 echo "== cgroup v2"
 check "cgroup v1 is not mounted" not grep -q ' cgroup ' /proc/self/mounts
-cat >"$work/groups.yml" <<'YML'
+cat >"$work/cgroups.yml" <<'YML'
 services:
   web:
     image: nginx
     deploy:
       placement: { constraints: [node.hostname == n1] }
       resources: { limits: { memory: 64M, cpus: "0.5", pids: 50 } }
-  hungry:
+  oom:
     image: busybox
     command: sh -c 'dd if=/dev/zero of=/dev/shm/fill bs=1M count=60'
     tmpfs: /dev/shm
     deploy: { restart_policy: { condition: none }, resources: { limits: { memory: 16M } } }
 YML
-check "the stack is deployed" ctl n1 stack deploy -d -c "$work/groups.yml" g
+check "the stack is deployed" ctl n1 stack deploy -d -c "$work/cgroups.yml" g
 check "its web service runs" within 60 runs n1 g_web 1
 check "the memory limit is set" is $((64 << 20)) cgroup_file n1 g_web memory.max
 check "the CPU limit is set" is "50000 100000" cgroup_file n1 g_web cpu.max
 check "the process limit is set" is 50 cgroup_file n1 g_web pids.max
-check "an OOM kill is reported" within 60 says "out of memory" ctl n1 service ps --no-trunc g_hungry
-check "top shows usage and limit" within 20 says "g_web.1 .*MiB / 64MiB" ctl n1 top --no-stream
-before=$(task_pid n1 g_web)
+check "an OOM kill is reported" within 60 says "out of memory" ctl n1 service ps --no-trunc g_oom
+check "swarmctl top shows the memory usage and limit" within 20 says "g_web.1 .*MiB / 64MiB" ctl n1 top --no-stream
+pid_before=$(task_pid n1 g_web)
 "$lab" kill n1 agent
 "$lab" start n1
-check "the restarted agent adopts the container" within 30 is "$before" task_pid n1 g_web
+check "the restarted agent adopts the container" within 30 is "$pid_before" task_pid n1 g_web
 check "exec still works" says nginx ctl n1 exec g_web cat /etc/nginx/nginx.conf
 check "the stack is removed" ctl n1 stack rm g
 check "no container is left" within 20 is 0 count_containers
 
 echo "== the kernel's WireGuard"
-cat >"$work/secret.yml" <<'YML'
+cat >"$work/encrypted.yml" <<'YML'
 services:
   web:
     image: busybox
     command: sh -c 'echo hello > /tmp/index.html; exec httpd -f -p 80 -h /tmp'
-    networks: [secret]
+    networks: [private]
     deploy: { mode: global }
-networks: { secret: { driver_opts: { encrypted: "" } } }
+networks: { private: { driver_opts: { encrypted: "" } } }
 YML
-check "the stack is deployed" ctl n1 stack deploy -c "$work/secret.yml" s
-check "each node has a WireGuard interface" sh -c "'$lab' exec n1 ip -o link show type wireguard | grep -q . && '$lab' exec n2 ip -o link show type wireguard | grep -q ."
+check "the stack is deployed" ctl n1 stack deploy -c "$work/encrypted.yml" s
+check "each node has a WireGuard interface" \
+	sh -c "'$lab' exec n1 ip -o link show type wireguard | grep -q . &&
+		'$lab' exec n2 ip -o link show type wireguard | grep -q ."
 check "wireguard-go is not running" not pgrep -x wireguard-go
 n2_task_ip=$(on n2 nsenter --net="$(netns n2 s_web)" ip -o -4 addr show dev eth0 |
 	awk '{ sub("/.*", "", $4); print $4 }')
-check "one node's task reaches the other's" \
+check "the task on n1 reaches the task on n2" \
 	within 10 is hello on n1 nsenter --net="$(netns n1 s_web)" curl -s -m 5 "http://$n2_task_ip/"
 check "the stack is removed" ctl n1 stack rm s
 
@@ -88,7 +91,7 @@ rpc.mountd -F -N 3 >"$work/mountd.log" 2>&1 &
 background_pids+=($!)
 exportfs -r
 rpc.nfsd -N 3 2 || echo "the NFS server failed to start"
-cat >"$work/files.yml" <<YML
+cat >"$work/nfs.yml" <<YML
 services:
   app:
     image: busybox
@@ -99,16 +102,16 @@ services:
 volumes:
   nfs: { driver_opts: { type: nfs, o: "addr=$nfs_address,nfsvers=4,rw", device: ":/" } }
 YML
-check "the stack is deployed" ctl n1 stack deploy -c "$work/files.yml" f
-check "one node writes a file" within 30 write_file n1 f_app /nfs/word hello
-check "the server has the file" is hello cat "$work/nfs/word"
-check "the other node reads it" is hello read_file n2 f_app /nfs/word
+check "the stack is deployed" ctl n1 stack deploy -c "$work/nfs.yml" f
+check "one node writes a file" within 30 write_file n1 f_app /nfs/greeting hello
+check "the server has the file" is hello cat "$work/nfs/greeting"
+check "the other node reads it" is hello read_file n2 f_app /nfs/greeting
 check "the stack is removed" ctl n1 stack rm f
 check "nothing stays mounted" within 20 not grep -q ' nfs4 ' "/proc/$(cat "$run/n1/agent.pid")/mounts"
-check "the data remains on the server" is hello cat "$work/nfs/word"
+check "the data remains on the server" is hello cat "$work/nfs/greeting"
 rpc.nfsd 0
 kill "${background_pids[@]}"
 umount /proc/fs/nfsd
 umount "$work/nfs"
-ip link del files
+ip link del nfs-host
 finish

@@ -8,10 +8,11 @@ mount -t devtmpfs dev /dev
 mkdir -p /dev/pts /dev/shm /lib/modules
 mount -t devpts pts /dev/pts
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
-for d in /dev/shm /run; do mount -t tmpfs tmpfs $d; done
+for dir in /dev/shm /run; do mount -t tmpfs tmpfs $dir; done
 mkdir -p /run/netns /run/dpkg
-# Mount a tmpfs on /var/lib for the nodes' data, because overlays can't be stacked, and because the host's folders
-# would become stale here whenever a lab on the host changed them. Only dpkg's database is kept from the host.
+# The nodes keep their data in /var/lib, which needs a tmpfs for two reasons. The root file system is an overlay, and
+# the containers' overlays can't be stacked on it. Also, tests on the host change the host's /var/lib, which would
+# leave stale entries here. Only dpkg's database is kept from the host.
 mount --bind /var/lib/dpkg /run/dpkg
 mount -t tmpfs tmpfs /var/lib
 mkdir -p /var/lib/dpkg /var/lib/swarm-lab
@@ -21,8 +22,8 @@ ln -s /proc/self/fd /dev/fd
 for i in 0:stdin 1:stdout 2:stderr; do ln -s "fd/${i%:*}" "/dev/${i#*:}"; done
 ip link set lo up
 hostname machine
-# vm.sh treats a silent console as a freeze. The lookup of a new file name always goes to the host, so each heartbeat
-# also shows that virtiofsd still answers.
+# Print a heartbeat every 10 seconds, because vm.sh treats a silent console as a freeze. Each heartbeat first looks up
+# a new file name, which can't be cached, so it also shows that the host's file server (virtiofsd) still answers.
 while sleep 10; do [ -e "/usr/absent-$SECONDS" ] || echo heartbeat; done &
 "$(dirname "$(readlink -f "$0")")/checks.sh" 2>&1
 echo "exit $?"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Like the official image, this creates the database once and then execs the server.
+# Like the official PostgreSQL image, this script creates the database on the first start, and then runs the server.
 set -e
 if [ ! -s "$PGDATA/PG_VERSION" ]; then
 	initdb --auth-host=scram-sha-256 --auth-local=trust --locale=C --encoding=UTF8 -U "$POSTGRES_USER" \

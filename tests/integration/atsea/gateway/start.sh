@@ -1,5 +1,5 @@
 #!/bin/sh
-# Reads the token as the shop's real gateway does, and serves the token's digest, never the token itself.
+# Reads the payment token from a secret, as the shop's real gateway does. Serves only the token's digest.
 mkdir -p /www
 echo "payment gateway: token $(sha256sum </run/secrets/payment_token | cut -c 1-16)" >/www/index.html
 cat /www/index.html
