@@ -24,7 +24,7 @@ struct event_watcher {
 	int64_t since_ms, until_ms; /* Unix times; until_ms is INT64_MAX if there is no end */
 	const char *filters[FILTERS_MAX];
 	size_t n_filters;
-	bool synced; /* all past events have arrived */
+	bool caught_up; /* all past events have arrived */
 	struct sw_error err;
 };
 
@@ -34,22 +34,23 @@ static int parse_time(const char *option, const char *text, int64_t *ret_ms, str
 								      : 0;
 }
 
-static json_t *event_row(const struct event_watcher *watcher, const Pb__Event *e)
+/* Converts an event to a row: the JSON object that --filter and --format operate on. */
+static json_t *event_to_row(const struct event_watcher *watcher, const Pb__Event *e)
 {
-	char time[32], id[16];
+	char time_text[32], id[16];
 
-	return json_pack("{sssssssssssssssI}", "Time", sw_time_rfc3339(e->created_ms, time), "Type",
-			 e->kind, "Action", e->action, "ID",
+	return json_pack("{sssssssssssssssI}", "Time", sw_time_rfc3339(e->created_ms, time_text),
+			 "Type", e->kind, "Action", e->action, "ID",
 			 cmd_format_id(watcher->cli, e->object_id, id), "Name", e->name, "Message",
 			 e->message, "By", e->actor, "TimeMs", (json_int_t)e->created_ms);
 }
 
 /*
- * Applies --filter. Besides the row's own keys, we accept Docker's filters: event=ACTION, and
- * KIND=NAME or KIND=ID (such as service=web). The row lacks these keys, so they are temporarily
- * added under "FilterOnly", a member that filters can match but that is never printed. An object
- * can't hold the same key twice, so the ID goes in a second "FilterOnly" object, nested inside the
- * first.
+ * Applies --filter. A filter may name any key of the row, or be one of Docker's filters:
+ * event=ACTION, KIND=NAME or KIND=ID (such as service=web). The row has no keys for Docker's
+ * filters, so we temporarily add them under "FilterOnly", a member that filter_match searches but
+ * that is never printed. KIND=NAME and KIND=ID need the same key, so the ID goes in a second
+ * "FilterOnly" member, nested inside the first.
  */
 static bool matches_filters(const struct event_watcher *watcher, json_t *row, const Pb__Event *e)
 {
@@ -65,13 +66,13 @@ static bool matches_filters(const struct event_watcher *watcher, json_t *row, co
 
 static int read_filters(struct event_watcher *watcher, struct sw_error *err)
 {
-	static const char keys[] = "type, event, action, id, name, message, by, service, task, "
-				   "node, network, secret, config, volume, stack";
+	static const char key_list[] = "type, event, action, id, name, message, by, service, task, "
+				       "node, network, secret, config, volume, stack";
 	sw_autojson json_t *known_keys = json_object();
-	sw_autostrv char **names = sw_strv_split(keys, ',');
+	sw_autostrv char **keys = sw_strv_split(key_list, ',');
 
-	for (char **name = names; *name != NULL; name++)
-		json_object_set_new(known_keys, *name + strspn(*name, " "), json_true());
+	for (char **key = keys; *key != NULL; key++)
+		json_object_set_new(known_keys, *key + strspn(*key, " "), json_true());
 	for (const char *filter;
 	     (filter = cli_get_nth(watcher->cli, "filter", watcher->n_filters)) != NULL;) {
 		if (watcher->n_filters == FILTERS_MAX)
@@ -80,7 +81,7 @@ static int read_filters(struct event_watcher *watcher, struct sw_error *err)
 			return sw_fail(err, SW_EINVAL,
 				       "invalid filter \"%s\": expected KEY=VALUE, "
 				       "where KEY is one of %s",
-				       filter, keys);
+				       filter, key_list);
 		watcher->filters[watcher->n_filters++] = filter;
 	}
 	return 0;
@@ -114,23 +115,25 @@ static int print_row(const struct event_watcher *watcher, json_t *row, const Pb_
 static void events_on_message(const ProtobufCMessage *m, void *arg)
 {
 	struct event_watcher *watcher = arg;
-	const Pb__WatchEvent *update = (const Pb__WatchEvent *)m;
+	const Pb__WatchEvent *notification = (const Pb__WatchEvent *)m;
 	Pb__Event *e;
 	json_t *row;
 
-	watcher->synced |= update->action == PB__WATCH_EVENT__ACTION__SYNC;
-	if (update->action == PB__WATCH_EVENT__ACTION__SYNC && watcher->until_ms <= sw_wall_ms()) {
+	watcher->caught_up |= notification->action == PB__WATCH_EVENT__ACTION__SYNC;
+	if (notification->action == PB__WATCH_EVENT__ACTION__SYNC &&
+	    watcher->until_ms <= sw_wall_ms()) {
 		client_stop(watcher->client);
 		return;
 	}
-	if (update->action != PB__WATCH_EVENT__ACTION__PUT || update->kind != PB__KIND__KIND_EVENT)
+	if (notification->action != PB__WATCH_EVENT__ACTION__PUT ||
+	    notification->kind != PB__KIND__KIND_EVENT)
 		return;
-	e = (Pb__Event *)msg_unpack(&pb__event__descriptor, update->object.data,
-				    update->object.len);
+	e = (Pb__Event *)msg_unpack(&pb__event__descriptor, notification->object.data,
+				    notification->object.len);
 	if (e == NULL)
 		return;
-	row = event_row(watcher, e);
-	/* These fields are for templates written for Docker, such as {{.Actor.Attributes.name}}. */
+	row = event_to_row(watcher, e);
+	/* Add Docker's fields too, for the sake of templates such as {{.Actor.Attributes.name}}. */
 	json_object_update_missing_new(row, docker_event(e)
 						    ?: json_pack("{s{sss{ss}}}", "Actor", "ID",
 								 sw_id(e->object_id).s,
@@ -148,7 +151,7 @@ static void events_on_tick(void *arg)
 {
 	struct event_watcher *watcher = arg;
 
-	if (watcher->synced && sw_wall_ms() > watcher->until_ms)
+	if (watcher->caught_up && sw_wall_ms() > watcher->until_ms)
 		client_stop(watcher->client);
 }
 
@@ -175,7 +178,7 @@ int cmd_events(struct cli *cli, struct sw_error *err)
 		rc = parse_time("--until", until, &watcher.until_ms, err);
 	request.kinds = &kind;
 	request.n_kinds = 1;
-	request.snapshot = since != NULL || until != NULL;
+	request.snapshot = since != NULL || until != NULL; /* include past events */
 	if (rc == 0)
 		rc = cli_client(cli, &watcher.client, err);
 	if (rc == 0)

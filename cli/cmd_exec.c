@@ -16,20 +16,21 @@
 #include <stdio.h>
 #include <string.h>
 
+/* The state of one exec session, which is a single streaming call. */
 struct exec {
 	struct cli *cli;
 	uv_loop_t *loop;
 	struct rpc_stream *stream; /* NULL when the call has ended */
-	struct relay input;
-	bool input_open, tty;
+	struct relay input;        /* reads standard input */
+	bool input_is_open, use_tty;
 	uv_signal_t resize_signal;
 	struct sw_error status; /* how the call ended */
 	bool exited;            /* the command has ended, and the next two members are set */
 	int exit_code;
-	char reason[400]; /* an error message from the node, or "" */
+	char error_text[400]; /* an error message from the node, or "" */
 };
 
-/* ---- to the command ---- */
+/* ---- sending input to the command ---- */
 
 static bool stdin_on_data(struct relay *r, const void *p, size_t n)
 {
@@ -54,7 +55,7 @@ static void stdin_on_eof(struct relay *r, int sys_errno)
 
 static void stdin_on_closed(struct relay *r)
 {
-	container_of(r, struct exec, input)->input_open = false;
+	container_of(r, struct exec, input)->input_is_open = false;
 }
 
 static void send_terminal_size(struct exec *e)
@@ -75,14 +76,14 @@ static void exec_on_resize(uv_signal_t *h, int signum)
 	send_terminal_size(container_of(h, struct exec, resize_signal));
 }
 
-/* ---- from the command ---- */
+/* ---- receiving the command's output ---- */
 
 static void exec_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	const Pb__ExecReply *m = (const Pb__ExecReply *)msg;
 	struct exec *e = arg;
 
-	/* These writes block, so a slow reader applies backpressure to the command. */
+	/* These writes block, so if our output is read slowly, the command is slowed down too. */
 	if (terminal_write(STDOUT_FILENO, m->out.data, m->out.len, &e->status) != 0 ||
 	    terminal_write(STDERR_FILENO, m->err.data, m->err.len, &e->status) != 0)
 		rpc_stream_cancel(s);
@@ -90,7 +91,7 @@ static void exec_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, v
 		return;
 	e->exited = true;
 	e->exit_code = m->code;
-	snprintf(e->reason, sizeof e->reason, "%s", m->reason);
+	snprintf(e->error_text, sizeof e->error_text, "%s", m->reason);
 }
 
 static void exec_on_writable(struct rpc_stream *s, void *arg)
@@ -98,7 +99,7 @@ static void exec_on_writable(struct rpc_stream *s, void *arg)
 	struct exec *e = arg;
 
 	(void)s;
-	if (e->input_open)
+	if (e->input_is_open)
 		relay_resume(&e->input);
 }
 
@@ -131,10 +132,10 @@ static bool send_start(struct exec *e, Pb__TaskLocation *location)
 		msg_add_str(&start.env, &start.n_env, variable);
 	start.user = (char *)(cli_get(cli, "user") != NULL ? cli_get(cli, "user") : "");
 	start.workdir = (char *)(cli_get(cli, "workdir") != NULL ? cli_get(cli, "workdir") : "");
-	start.tty = e->tty;
+	start.tty = e->use_tty;
 	start.input = cli_flag(cli, "interactive");
 	start.detach = cli_flag(cli, "detach");
-	if (e->tty && terminal_size(STDIN_FILENO, &size.rows, &size.columns))
+	if (e->use_tty && terminal_size(STDIN_FILENO, &size.rows, &size.columns))
 		start.size = &size;
 	sent = rpc_stream_send(e->stream, &request.base);
 	for (size_t i = 0; i < start.n_env; i++)
@@ -150,7 +151,7 @@ static int open_input(struct exec *e, struct sw_error *err)
 	int fd, rc;
 
 	if (!cli_flag(e->cli, "interactive")) {
-		if (!e->tty) /* with -t, the stream stays open for resize messages */
+		if (!e->use_tty) /* with -t, the stream stays open for resize messages */
 			rpc_stream_half_close(e->stream);
 		return 0;
 	}
@@ -158,24 +159,24 @@ static int open_input(struct exec *e, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	rc = relay_open(&e->input, e->loop, fd, true, &ops, err);
-	e->input_open = rc == 0;
+	e->input_is_open = rc == 0;
 	if (rc != 0)
 		close(fd);
 	return rc;
 }
 
-static int check_exec_options(struct exec *e, struct sw_error *err)
+static int read_exec_options(struct exec *e, struct sw_error *err)
 {
 	unsigned rows, columns;
 
-	e->tty = cli_flag(e->cli, "tty");
+	e->use_tty = cli_flag(e->cli, "tty");
 	for (size_t i = 0; cli_get_nth(e->cli, "env", i) != NULL; i++)
 		if (strchr(cli_get_nth(e->cli, "env", i), '=') == NULL)
 			return sw_fail(err, SW_EINVAL, "--env %s: expected NAME=VALUE",
 				       cli_get_nth(e->cli, "env", i));
-	if (cli_flag(e->cli, "detach") && (e->tty || cli_flag(e->cli, "interactive")))
+	if (cli_flag(e->cli, "detach") && (e->use_tty || cli_flag(e->cli, "interactive")))
 		return sw_fail(err, SW_EINVAL, "--detach can't be combined with -i or -t");
-	if (e->tty && cli_flag(e->cli, "interactive") &&
+	if (e->use_tty && cli_flag(e->cli, "interactive") &&
 	    !terminal_size(STDIN_FILENO, &rows, &columns))
 		return sw_fail(err, SW_EINVAL,
 			       "stdin is not a terminal: "
@@ -185,23 +186,23 @@ static int check_exec_options(struct exec *e, struct sw_error *err)
 
 static void run_session(struct exec *e)
 {
-	if (e->tty) {
+	if (e->use_tty) {
 		uv_signal_init(e->loop, &e->resize_signal);
 		uv_signal_start(&e->resize_signal, exec_on_resize, SIGWINCH);
 	}
 	while (e->stream != NULL)
 		uv_run(e->loop, UV_RUN_ONCE);
 	terminal_restore();
-	if (e->input_open)
+	if (e->input_is_open)
 		relay_close(&e->input);
-	if (e->tty)
+	if (e->use_tty)
 		uv_close((uv_handle_t *)&e->resize_signal, NULL);
-	while (e->input_open)
+	while (e->input_is_open)
 		uv_run(e->loop, UV_RUN_ONCE);
 	uv_run(e->loop, UV_RUN_NOWAIT);
 }
 
-static int exec_result(struct exec *e, struct sw_error *err)
+static int set_exit_status(struct exec *e, struct sw_error *err)
 {
 	if (e->status.code != 0) {
 		*err = e->status;
@@ -210,7 +211,7 @@ static int exec_result(struct exec *e, struct sw_error *err)
 	if (!e->exited)
 		return sw_fail(err, SW_EIO, "the session ended before the command exited");
 	e->cli->exit_status = e->exit_code & 255;
-	return *e->reason != 0 ? sw_fail(err, SW_EPRECOND, "%s", e->reason) : 0;
+	return *e->error_text != 0 ? sw_fail(err, SW_EPRECOND, "%s", e->error_text) : 0;
 }
 
 int cmd_exec(struct cli *cli, struct sw_error *err)
@@ -221,7 +222,7 @@ int cmd_exec(struct cli *cli, struct sw_error *err)
 	struct exec e = {.cli = cli};
 	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
 	struct rpc_channel *channel;
-	int rc = check_exec_options(&e, err);
+	int rc = read_exec_options(&e, err);
 
 	if (rc == 0)
 		rc = cmd_find_task_and_connect(cli, cli->args[0], &location, &channel, &e.loop,
@@ -233,10 +234,10 @@ int cmd_exec(struct cli *cli, struct sw_error *err)
 		rc = sw_fail(err, SW_ETOOBIG, "the command is too large to send");
 	if (rc == 0)
 		rc = open_input(&e, err);
-	if (rc == 0 && e.input_open && e.tty)
+	if (rc == 0 && e.input_is_open && e.use_tty)
 		rc = terminal_set_raw(STDIN_FILENO, err);
 	if (rc != 0)
 		rpc_stream_cancel(e.stream);
 	run_session(&e);
-	return rc != 0 ? rc : exec_result(&e, err);
+	return rc != 0 ? rc : set_exit_status(&e, err);
 }

@@ -18,6 +18,7 @@
 
 struct forwarder;
 
+/* A listening socket on this host. */
 struct listener {
 	struct forwarder *forwarder;
 	struct sockaddr_in address;
@@ -26,6 +27,7 @@ struct listener {
 	int fd;
 };
 
+/* An accepted connection. `relay` does the I/O on its socket, and `stream` leads to the task. */
 struct conn {
 	struct sw_list link;
 	struct forwarder *forwarder;
@@ -33,13 +35,14 @@ struct conn {
 	struct relay relay;
 };
 
+/* The state of the port-forward command. */
 struct forwarder {
 	struct cli *cli;
 	uv_loop_t *loop;
 	struct rpc_channel *channel;
 	Pb__TaskLocation location;
 	struct listener *listeners;
-	size_t n_listeners, n_polling; /* n_polling counts the listeners' open poll handles */
+	size_t n_listeners, n_open_polls; /* each active listener has an open poll handle */
 	struct sw_list conns;
 	uv_signal_t sigint, sigterm;
 	bool stopping;
@@ -47,7 +50,7 @@ struct forwarder {
 
 /* ---- one connection ---- */
 
-static bool conn_on_data(struct relay *r, const void *p, size_t n)
+static bool socket_on_data(struct relay *r, const void *p, size_t n)
 {
 	struct conn *c = container_of(r, struct conn, relay);
 	Pb__ForwardRequest m = PB__FORWARD_REQUEST__INIT;
@@ -57,7 +60,7 @@ static bool conn_on_data(struct relay *r, const void *p, size_t n)
 	return c->stream == NULL || rpc_stream_send(c->stream, &m.base);
 }
 
-static void conn_on_eof(struct relay *r, int sys_errno)
+static void socket_on_eof(struct relay *r, int sys_errno)
 {
 	struct conn *c = container_of(r, struct conn, relay);
 
@@ -67,7 +70,7 @@ static void conn_on_eof(struct relay *r, int sys_errno)
 		rpc_stream_cancel(c->stream);
 }
 
-static void conn_on_drained(struct relay *r)
+static void socket_on_drained(struct relay *r)
 {
 	struct conn *c = container_of(r, struct conn, relay);
 
@@ -77,7 +80,7 @@ static void conn_on_drained(struct relay *r)
 		relay_close(r);
 }
 
-static void conn_on_closed(struct relay *r)
+static void socket_on_closed(struct relay *r)
 {
 	struct conn *c = container_of(r, struct conn, relay);
 
@@ -85,7 +88,7 @@ static void conn_on_closed(struct relay *r)
 	free(c);
 }
 
-static void forward_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
+static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	const Pb__ForwardReply *m = (const Pb__ForwardReply *)msg;
 	struct conn *c = arg;
@@ -96,13 +99,13 @@ static void forward_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 		relay_end_output(&c->relay);
 }
 
-static void forward_on_writable(struct rpc_stream *s, void *arg)
+static void stream_on_writable(struct rpc_stream *s, void *arg)
 {
 	(void)s;
 	relay_resume(&((struct conn *)arg)->relay);
 }
 
-static void forward_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct conn *c = arg;
 
@@ -116,11 +119,11 @@ static void forward_on_end(struct rpc_stream *s, const struct sw_error *status, 
 
 static void open_conn(struct forwarder *f, unsigned task_port, int fd)
 {
-	static const struct relay_ops relay_ops = {conn_on_data, conn_on_eof, conn_on_drained,
-						   conn_on_closed};
-	static const struct rpc_stream_ops ops = {.on_message = forward_on_message,
-						  .on_writable = forward_on_writable,
-						  .on_end = forward_on_end};
+	static const struct relay_ops relay_ops = {socket_on_data, socket_on_eof, socket_on_drained,
+						   socket_on_closed};
+	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
+						  .on_writable = stream_on_writable,
+						  .on_end = stream_on_end};
 	Pb__ForwardRequest request = PB__FORWARD_REQUEST__INIT;
 	Pb__ForwardStart start = PB__FORWARD_START__INIT;
 	struct conn *c = sw_new(struct conn);
@@ -143,20 +146,23 @@ static void open_conn(struct forwarder *f, unsigned task_port, int fd)
 
 /* ---- listening ---- */
 
-static void forward_on_connection(uv_poll_t *h, int status, int events)
+static void listener_on_connection(uv_poll_t *h, int status, int events)
 {
 	struct listener *l = container_of(h, struct listener, poll);
-	int fd = accept4(l->fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK), on = 1;
+	int fd = accept4(l->fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK), enable = 1;
 
 	(void)status;
 	(void)events;
 	if (fd < 0)
 		return;
-	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+	(void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &enable, sizeof enable);
 	open_conn(l->forwarder, l->task_port, fd);
 }
 
-/* Parses "[ADDRESS:]LOCAL:PORT", or "PORT" to use the same port on both sides. */
+/*
+ * Parses "[[ADDRESS:]LOCAL:]PORT". PORT is the task's port. LOCAL is the port to listen on, which
+ * defaults to PORT.
+ */
 static int parse_mapping(const char *text, struct listener *l, struct sw_error *err)
 {
 	char **parts = sw_strv_split(text, ':');
@@ -181,29 +187,29 @@ static int parse_mapping(const char *text, struct listener *l, struct sw_error *
 static int open_listener(struct listener *l, struct sw_error *err)
 {
 	socklen_t address_len = sizeof l->address;
-	char address[INET_ADDRSTRLEN];
-	int on = 1;
+	char address_text[INET_ADDRSTRLEN];
+	int enable = 1;
 
-	inet_ntop(AF_INET, &l->address.sin_addr, address, sizeof address);
+	inet_ntop(AF_INET, &l->address.sin_addr, address_text, sizeof address_text);
 	l->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	(void)setsockopt(l->fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+	(void)setsockopt(l->fd, SOL_SOCKET, SO_REUSEADDR, &enable, sizeof enable);
 	if (l->fd < 0 || bind(l->fd, (struct sockaddr *)&l->address, sizeof l->address) != 0 ||
 	    listen(l->fd, 128) != 0)
-		return sw_fail_sys(err, errno, "listen on %s:%u", address,
+		return sw_fail_sys(err, errno, "listen on %s:%u", address_text,
 				   ntohs(l->address.sin_port));
 	(void)getsockname(l->fd, (struct sockaddr *)&l->address, &address_len);
 	uv_poll_init(l->forwarder->loop, &l->poll, l->fd);
-	uv_poll_start(&l->poll, UV_READABLE, forward_on_connection);
-	l->forwarder->n_polling++;
-	printf("%s:%u -> port %u of task %s\n", address, ntohs(l->address.sin_port), l->task_port,
-	       l->forwarder->cli->args[0]);
+	uv_poll_start(&l->poll, UV_READABLE, listener_on_connection);
+	l->forwarder->n_open_polls++;
+	printf("%s:%u -> port %u of task %s\n", address_text, ntohs(l->address.sin_port),
+	       l->task_port, l->forwarder->cli->args[0]);
 	fflush(stdout);
 	return 0;
 }
 
 /* ---- the command ---- */
 
-static void forward_on_signal(uv_signal_t *h, int signum)
+static void forwarder_on_signal(uv_signal_t *h, int signum)
 {
 	struct forwarder *f = h->data;
 
@@ -213,14 +219,14 @@ static void forward_on_signal(uv_signal_t *h, int signum)
 
 static void listener_on_closed(uv_handle_t *h)
 {
-	container_of((uv_poll_t *)h, struct listener, poll)->forwarder->n_polling--;
+	container_of((uv_poll_t *)h, struct listener, poll)->forwarder->n_open_polls--;
 }
 
 static void watch_signal(struct forwarder *f, uv_signal_t *h, int signum)
 {
 	uv_signal_init(f->loop, h);
 	h->data = f;
-	uv_signal_start(h, forward_on_signal, signum);
+	uv_signal_start(h, forwarder_on_signal, signum);
 }
 
 static int run_forwarder(struct forwarder *f, struct sw_error *err)
@@ -233,7 +239,7 @@ static int run_forwarder(struct forwarder *f, struct sw_error *err)
 		rc = open_listener(&f->listeners[i], err);
 	while (rc == 0 && !f->stopping)
 		uv_run(f->loop, UV_RUN_ONCE);
-	for (size_t i = 0, n_open = f->n_polling; i < n_open; i++)
+	for (size_t i = 0, n_open = f->n_open_polls; i < n_open; i++)
 		uv_close((uv_handle_t *)&f->listeners[i].poll, listener_on_closed);
 	sw_list_each_safe (item, &f->conns) {
 		struct conn *c = sw_list_entry(item, struct conn, link);
@@ -245,7 +251,7 @@ static int run_forwarder(struct forwarder *f, struct sw_error *err)
 	}
 	uv_close((uv_handle_t *)&f->sigint, NULL);
 	uv_close((uv_handle_t *)&f->sigterm, NULL);
-	while (f->n_polling > 0 || !sw_list_empty(&f->conns))
+	while (f->n_open_polls > 0 || !sw_list_empty(&f->conns))
 		uv_run(f->loop, UV_RUN_ONCE);
 	uv_run(f->loop, UV_RUN_NOWAIT);
 	return rc;

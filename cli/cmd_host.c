@@ -1,4 +1,7 @@
-/* The commands that act on this host: host check and host stop. */
+/*
+ * The commands `host check` and `host stop`. `init` and `join` also use this file to check the
+ * host. The agent reports the results as findings; a finding's `item` is the name of its check.
+ */
 #include "cli/cmd.h"
 #include "cli/host_check.h"
 
@@ -9,7 +12,7 @@
 
 #include <stdio.h>
 
-static const char default_pool[] = "10.0.0.0/8";
+static const char default_address_pool[] = "10.0.0.0/8";
 
 static char *option_or_empty(struct cli *cli, const char *name)
 {
@@ -18,6 +21,10 @@ static char *option_or_empty(struct cli *cli, const char *name)
 	return (char *)(s != NULL ? s : "");
 }
 
+/*
+ * Asks the agent to check this host. If the host is about to join a cluster, `managers` holds the
+ * addresses of that cluster's managers.
+ */
 static int run_host_check(struct cli *cli, char **managers, size_t n_managers,
 			  Pb__HostCheckReply **ret, struct sw_error *err)
 {
@@ -38,7 +45,7 @@ static int run_host_check(struct cli *cli, char **managers, size_t n_managers,
 		msg_add_str(&request.address_pools, &request.n_address_pools, pool);
 	/* If no managers are given, the check is for `init`, which would use the default pool. */
 	if (request.n_address_pools == 0 && n_managers == 0)
-		msg_add_str(&request.address_pools, &request.n_address_pools, default_pool);
+		msg_add_str(&request.address_pools, &request.n_address_pools, default_address_pool);
 	if (rc == 0)
 		rc = client_call(c, METHOD_HostCheck, &request.base, ret, err);
 	for (size_t i = 0; i < request.n_address_pools; i++)
@@ -86,14 +93,14 @@ int cmd_host_check(struct cli *cli, struct sw_error *err)
 	return rc != 0 ? rc : fail_if_checks_failed(r, err);
 }
 
-/* ---- before init and join ---- */
+/* ---- the checks that precede init and join ---- */
 
-static bool is_skipped(const struct cli *cli, const char *item)
+static bool is_check_skipped(const struct cli *cli, const char *check_name)
 {
-	const char *skipped;
+	const char *skipped_name;
 
-	for (size_t i = 0; (skipped = cli_get_nth(cli, "skip-check", i)) != NULL; i++)
-		if (sw_streq(skipped, item))
+	for (size_t i = 0; (skipped_name = cli_get_nth(cli, "skip-check", i)) != NULL; i++)
+		if (sw_streq(skipped_name, check_name))
 			return true;
 	return false;
 }
@@ -102,18 +109,18 @@ static bool is_skipped(const struct cli *cli, const char *item)
 static int validate_skip_options(const struct cli *cli, const Pb__HostCheckReply *r,
 				 struct sw_error *err)
 {
-	const char *skipped;
+	const char *skipped_name;
 
-	for (size_t i = 0; (skipped = cli_get_nth(cli, "skip-check", i)) != NULL; i++) {
-		bool known = false;
+	for (size_t i = 0; (skipped_name = cli_get_nth(cli, "skip-check", i)) != NULL; i++) {
+		bool is_known = false;
 
-		for (size_t k = 0; k < r->n_findings && !known; k++)
-			known = sw_streq(r->findings[k]->item, skipped);
-		if (!known)
+		for (size_t k = 0; k < r->n_findings && !is_known; k++)
+			is_known = sw_streq(r->findings[k]->item, skipped_name);
+		if (!is_known)
 			return sw_fail(err, SW_EINVAL,
 				       "--skip-check %s: "
 				       "no such check (swarmctl host check lists them)",
-				       skipped);
+				       skipped_name);
 	}
 	return 0;
 }
@@ -129,7 +136,7 @@ int host_preflight_check(struct cli *cli, char **managers, size_t n_managers, st
 	for (size_t i = 0; rc == 0 && i < r->n_findings; i++) {
 		const Pb__HostFinding *f = r->findings[i];
 
-		if (f->verdict == PB__HOST_VERDICT__HOST_FINE || is_skipped(cli, f->item))
+		if (f->verdict == PB__HOST_VERDICT__HOST_FINE || is_check_skipped(cli, f->item))
 			continue;
 		fprintf(stderr, "%s: %s: %s\n",
 			f->verdict == PB__HOST_VERDICT__HOST_REFUSED ? "ERROR" : "WARNING", f->item,
@@ -143,6 +150,8 @@ int host_preflight_check(struct cli *cli, char **managers, size_t n_managers, st
 			     failed_check);
 	return rc;
 }
+
+/* ---- host stop ---- */
 
 int cmd_host_stop(struct cli *cli, struct sw_error *err)
 {

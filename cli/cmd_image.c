@@ -1,4 +1,7 @@
-/* image ls, pull, load, import, rm: manage the images on this host through its agent. */
+/*
+ * The `image` subcommands ls, pull, load, import and rm, which manage this host's images through
+ * its agent.
+ */
 #include "cli/cmd.h"
 
 #include "base/clock.h"
@@ -16,7 +19,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 
-enum { CHUNK_SIZE = 128 * 1024, SHORT_ID_LEN = 12, FULL_ID_LEN = sizeof "sha256:" - 1 + 64 };
+enum { CHUNK_BYTES = 128 * 1024, SHORT_ID_LEN = 12, FULL_ID_LEN = sizeof "sha256:" - 1 + 64 };
 
 static const char *without_sha256_prefix(const char *id)
 {
@@ -34,7 +37,10 @@ static size_t repository_len(const char *name)
 	return (size_t)(last_component - name) + strcspn(last_component, "@:");
 }
 
-/* As in Docker, REPOSITORY@DIGEST is listed only if the image has no tag in that repository. */
+/*
+ * As in Docker, a name of the form REPOSITORY@DIGEST is listed only if the image has no tag in that
+ * repository.
+ */
 static bool should_list_name(const Pb__ImageSummary *image, const char *name)
 {
 	size_t repo_len = repository_len(name);
@@ -56,11 +62,12 @@ static bool matches_name_argument(const struct cli *cli, const char *full_name)
 }
 
 /*
- * Returns the pattern of the first `reference` filter that matches the image, or "". The generic
- * row filter (filter.c) does not support wildcards, so the caller stores the pattern itself in the
- * row, where the generic filter finds it as an exact match.
+ * Returns the first PATTERN given as `--filter reference=PATTERN` that matches the image, or "".
+ * Wildcards are evaluated here, because the general filtering code (filter.c) does not support
+ * them. The caller then stores the pattern in the row as its "Reference", which makes the row pass
+ * that filter.
  */
-static const char *matching_reference(const struct cli *cli, const char *full_name)
+static const char *matching_reference_pattern(const struct cli *cli, const char *full_name)
 {
 	sw_autofree char *name = image_familiar_name(full_name);
 	const char *filter, *pattern;
@@ -72,9 +79,10 @@ static const char *matching_reference(const struct cli *cli, const char *full_na
 	return "";
 }
 
+/* The fields under "FilterOnly" can be matched by --filter, but are never printed. */
 static json_t *image_row(const struct cli *cli, const Pb__ImageSummary *image, const char *name)
 {
-	char size[32], ago[48];
+	char size[32], created_ago[48];
 	bool no_trunc = cli_flag(cli, "no-trunc");
 	size_t repo_len = repository_len(name);
 	sw_autofree char *id = sw_asprintf("%.*s", no_trunc ? FULL_ID_LEN : SHORT_ID_LEN,
@@ -85,10 +93,11 @@ static json_t *image_row(const struct cli *cli, const Pb__ImageSummary *image, c
 	return json_pack("{sssssssssssss{ssss}}", "Repository", repo_len > 0 ? repo : "<none>",
 			 "Tag", name[repo_len] == ':' ? name + repo_len + 1 : "<none>", "ID", id,
 			 "Digest", image->digest, "CreatedSince",
-			 image->created_ms > 0 ? human_ago(image->created_ms, sw_wall_ms(), ago)
-					       : "N/A",
+			 image->created_ms > 0
+				 ? human_ago(image->created_ms, sw_wall_ms(), created_ago)
+				 : "N/A",
 			 "Size", human_size(image->size, size), "FilterOnly", "Reference",
-			 matching_reference(cli, name), "Dangling",
+			 matching_reference_pattern(cli, name), "Dangling",
 			 name[repo_len] == ':' ? "false" : "true");
 }
 
@@ -121,50 +130,54 @@ int cmd_image_ls(struct cli *cli, struct sw_error *err)
 	return rc;
 }
 
-/* ---- load ---- */
+/* ---- load, import ---- */
 
-struct load {
+struct archive_upload {
 	int fd;
 	bool quiet;
-	Pb__ImageLoadRequest chunk;
-	uint8_t data[CHUNK_SIZE];
+	Pb__ImageLoadRequest request;
+	uint8_t data[CHUNK_BYTES];
 };
 
 static int next_chunk(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 {
-	struct load *l = arg;
+	struct archive_upload *upload = arg;
 	ssize_t n;
 
 	do
-		n = read(l->fd, l->data, sizeof l->data);
+		n = read(upload->fd, upload->data, sizeof upload->data);
 	while (n < 0 && errno == EINTR);
 	if (n < 0)
 		return sw_fail_sys(err, errno, "read the archive");
 	if (n == 0)
 		return CLIENT_NEXT_END;
-	l->chunk.data = (ProtobufCBinaryData){(size_t)n, l->data};
-	*ret = &l->chunk.base;
+	upload->request.data = (ProtobufCBinaryData){(size_t)n, upload->data};
+	*ret = &upload->request.base;
 	return CLIENT_NEXT_MESSAGE;
 }
 
 static void load_on_progress(const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ImageProgress *p = (const Pb__ImageProgress *)m;
-	const struct load *l = arg;
+	const struct archive_upload *upload = arg;
 
-	if (l->quiet)
+	if (upload->quiet)
 		return;
 	if (p->line[0] != 0)
 		printf("%s\n", p->line);
-	if (p->image != NULL && !sw_is_empty(l->chunk.import_as)) {
+	if (p->image != NULL && !sw_is_empty(upload->request.import_as)) {
 		/* Print only the requested name: the image may already have other names. */
-		printf("Loaded image: %s\n", l->chunk.import_as);
+		printf("Loaded image: %s\n", upload->request.import_as);
 		return;
 	}
 	for (size_t i = 0; p->image != NULL && i < p->image->n_names; i++)
 		printf("Loaded image: %s\n", p->image->names[i]);
 }
 
+/*
+ * Sends an archive to the agent. If `import_as` is empty, the archive holds saved images. Otherwise
+ * it holds a root file system, which becomes an image with that name.
+ */
 static int send_archive(struct cli *cli, const char *path, const char *import_as,
 			struct sw_error *err)
 {
@@ -172,7 +185,7 @@ static int send_archive(struct cli *cli, const char *path, const char *import_as
 						     .next = next_chunk};
 	bool is_stdin = sw_is_empty(path) || sw_streq(path, "-");
 	struct client *c;
-	struct load *l;
+	struct archive_upload *upload;
 	int rc = cli_client(cli, &c, err);
 	sw_autoclose int fd = -1;
 
@@ -183,13 +196,13 @@ static int send_archive(struct cli *cli, const char *path, const char *import_as
 		return sw_fail_sys(err, errno, "%s", is_stdin ? "stdin" : path);
 	if (isatty(fd))
 		return sw_fail(err, SW_EINVAL, "expected an archive on stdin or with --input FILE");
-	l = sw_new(struct load);
-	pb__image_load_request__init(&l->chunk);
-	l->chunk.import_as = (char *)import_as;
-	l->fd = fd;
-	l->quiet = cli_flag(cli, "quiet");
-	rc = client_stream(c, METHOD_ImageLoad, NULL, &ops, l, err);
-	free(l);
+	upload = sw_new(struct archive_upload);
+	pb__image_load_request__init(&upload->request);
+	upload->request.import_as = (char *)import_as;
+	upload->fd = fd;
+	upload->quiet = cli_flag(cli, "quiet");
+	rc = client_stream(c, METHOD_ImageLoad, NULL, &ops, upload, err);
+	free(upload);
 	return rc;
 }
 

@@ -12,26 +12,26 @@
 #include "cli/table.h"
 #include "proto/msg.h"
 
-enum { OUTPUT_MAX = 256 << 20 };
+enum { OUTPUT_BYTES_MAX = 256 << 20 };
 
 /*
- * Two JSON forms of an object. `printed`, the form that is shown by default, omits unset fields.
- * `all_fields` includes them, so that templates can refer to them.
+ * Two JSON forms of an object. `compact` omits the fields that are unset, and is shown by default.
+ * `all_fields` includes those fields, so that templates can refer to them.
  */
 struct json_forms {
-	json_t *printed, *all_fields;
+	json_t *compact, *all_fields;
 };
 
 static void json_forms_fini(struct json_forms *f)
 {
-	json_decref(f->printed);
+	json_decref(f->compact);
 	json_decref(f->all_fields);
 }
 
 /* The state of one inspect command. Related objects are fetched once and cached here. */
 struct inspection {
 	struct cli *cli;
-	struct docker_view view;
+	struct docker_view view; /* the options and related objects for converting to JSON */
 	Pb__ClusterReply *cluster;
 	bool networks_loaded, revisions_loaded;
 	json_t *results;    /* the objects to print as a JSON array */
@@ -46,9 +46,9 @@ static struct docker_view view_with_all_fields(const struct inspection *inspecti
 	return v;
 }
 
-/* ---- finding ---- */
+/* ---- looking up objects ---- */
 
-static int load_related(struct inspection *inspection, Pb__Kind kind, struct sw_error *err)
+static int load_related_objects(struct inspection *inspection, Pb__Kind kind, struct sw_error *err)
 {
 	Pb__Empty request = PB__EMPTY__INIT;
 	int rc = 0;
@@ -70,25 +70,25 @@ static int load_related(struct inspection *inspection, Pb__Kind kind, struct sw_
 }
 
 /*
- * Adds the attached containers to a network's JSON. As in Docker, only those on this host are
- * listed. Does nothing if the host has no agent.
+ * Adds the attached containers to a network's JSON. As in Docker, only the containers on this host
+ * are listed. Does nothing if the host has no agent.
  */
 static void add_network_containers(struct cli *cli, ProtobufCMessage *network, struct json_forms *f)
 {
 	const struct docker_view v = {.networks = {&network, 1}};
-	sw_automsg Pb__ContainersReply *local = NULL;
-	struct sw_error ignored;
+	sw_automsg Pb__ContainersReply *reply = NULL;
+	struct sw_error ignored_err;
 
-	if (host_list_containers(cli, "", &local, &ignored) != 0)
+	if (host_list_containers(cli, "", &reply, &ignored_err) != 0)
 		return;
-	for (size_t i = 0; i < local->n_containers; i++) {
-		docker_network_add_container(f->printed, local->containers[i], &v);
-		docker_network_add_container(f->all_fields, local->containers[i], &v);
+	for (size_t i = 0; i < reply->n_containers; i++) {
+		docker_network_add_container(f->compact, reply->containers[i], &v);
+		docker_network_add_container(f->all_fields, reply->containers[i], &v);
 	}
 }
 
-static int find_object(struct inspection *inspection, Pb__Kind kind, const char *ref,
-		       struct json_forms *ret, struct sw_error *err)
+static int find_cluster_object(struct inspection *inspection, Pb__Kind kind, const char *ref,
+			       struct json_forms *ret, struct sw_error *err)
 {
 	sw_automsg ProtobufCMessage *object = NULL;
 	struct client *c;
@@ -98,12 +98,12 @@ static int find_object(struct inspection *inspection, Pb__Kind kind, const char 
 		rc = kind == PB__KIND__KIND_NODE
 			     ? host_get_node(inspection->cli, ref, (Pb__Node **)&object, err)
 			     : client_get(c, kind, ref, &object, err);
-	if (rc != 0 || (rc = load_related(inspection, kind, err)) != 0)
+	if (rc != 0 || (rc = load_related_objects(inspection, kind, err)) != 0)
 		return rc;
-	const struct docker_view all_fields = view_with_all_fields(inspection);
+	const struct docker_view all_fields_view = view_with_all_fields(inspection);
 
 	*ret = (struct json_forms){docker_object(object, &inspection->view),
-				   docker_object(object, &all_fields)};
+				   docker_object(object, &all_fields_view)};
 	if (kind == PB__KIND__KIND_NETWORK)
 		add_network_containers(inspection->cli, object, ret);
 	return 0;
@@ -112,31 +112,31 @@ static int find_object(struct inspection *inspection, Pb__Kind kind, const char 
 static int find_container(struct cli *cli, const char *ref, struct json_forms *ret,
 			  struct sw_error *err)
 {
-	sw_automsg Pb__ContainersReply *found = NULL;
+	sw_automsg Pb__ContainersReply *reply = NULL;
 	sw_autojson json_t *image = NULL;
-	int rc = *ref != 0 ? host_list_containers(cli, ref, &found, err)
+	int rc = *ref != 0 ? host_list_containers(cli, ref, &reply, err)
 			   : sw_fail(err, SW_EINVAL, "a name must not be empty");
 
 	if (rc != 0)
 		return rc;
 	struct docker_view v = {
-		.networks = {(ProtobufCMessage **)found->networks, found->n_networks}};
+		.networks = {(ProtobufCMessage **)reply->networks, reply->n_networks}};
 
-	if (*found->containers[0]->image_id != 0 &&
-	    (rc = host_get_image(cli, found->containers[0]->image_id, &image, err)) != 0)
+	if (*reply->containers[0]->image_id != 0 &&
+	    (rc = host_get_image(cli, reply->containers[0]->image_id, &image, err)) != 0)
 		return rc;
-	ret->printed = docker_container(found->containers[0], image, &v);
+	ret->compact = docker_container(reply->containers[0], image, &v);
 	v.all_fields = true;
-	ret->all_fields = docker_container(found->containers[0], image, &v);
+	ret->all_fields = docker_container(reply->containers[0], image, &v);
 	return 0;
 }
 
 static int find_image(struct cli *cli, const char *ref, struct json_forms *ret,
 		      struct sw_error *err)
 {
-	int rc = host_get_image(cli, ref, &ret->printed, err);
+	int rc = host_get_image(cli, ref, &ret->compact, err);
 
-	ret->all_fields = json_incref(ret->printed);
+	ret->all_fields = json_incref(ret->compact);
 	return rc;
 }
 
@@ -160,7 +160,10 @@ static const struct {
 	{"config", PB__KIND__KIND_CONFIG},
 };
 
-/* If `type` is NULL, tries every type, but skips this host's objects when a context is in use. */
+/*
+ * Looks up `ref` as an object of the given type. If `type` is NULL, every type is tried, except
+ * that containers and images are skipped when the cluster is remote.
+ */
 static int find_by_type(struct inspection *inspection, const char *type, const char *ref,
 			struct json_forms *ret, struct sw_error *err)
 {
@@ -173,7 +176,7 @@ static int find_by_type(struct inspection *inspection, const char *type, const c
 			continue;
 		rc = object_types[i].find_local != NULL
 			     ? object_types[i].find_local(inspection->cli, ref, ret, err)
-			     : find_object(inspection, object_types[i].kind, ref, ret, err);
+			     : find_cluster_object(inspection, object_types[i].kind, ref, ret, err);
 		if (rc != SW_ENOTFOUND || type != NULL)
 			return rc;
 	}
@@ -196,14 +199,14 @@ static int render_object(const char *format, json_t *object, struct sw_buf *out,
 }
 
 /*
- * As in Docker, {{json .Spec}} omits unset fields, so a template that uses json is first tried on
- * the `printed` form. If that fails, for example because the template names an unset field,
- * `all_fields` is used.
+ * As in Docker, {{json .Spec}} omits unset fields, so a template that calls the `json` function is
+ * first tried on the `compact` form. If that fails, for example because the template names an unset
+ * field, `all_fields` is used.
  */
-static int render_forms(const char *format, const struct json_forms *f, struct sw_buf *out,
-			struct sw_error *err)
+static int render_either_form(const char *format, const struct json_forms *f, struct sw_buf *out,
+			      struct sw_error *err)
 {
-	if (strstr(format, "json") != NULL && render_object(format, f->printed, out, err) == 0)
+	if (strstr(format, "json") != NULL && render_object(format, f->compact, out, err) == 0)
 		return 0;
 	return render_object(format, f->all_fields, out, err);
 }
@@ -221,12 +224,12 @@ static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_erro
 	if (rc != 0)
 		return rc;
 	if (cmd_has_template(cli))
-		return render_forms(cli_get(cli, "format"), &f, &inspection->text, err);
+		return render_either_form(cli_get(cli, "format"), &f, &inspection->text, err);
 	if (cli_flag(cli, "pretty")) {
 		sw_buf_adds(&inspection->text, inspection->text.len > 0 ? "\n" : "");
-		pretty_print(first_word, f.printed, &inspection->text);
+		pretty_print(first_word, f.compact, &inspection->text);
 	} else {
-		json_array_append(inspection->results, f.printed);
+		json_array_append(inspection->results, f.compact);
 	}
 	return 0;
 }
@@ -237,7 +240,7 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 	struct inspection inspection = {.cli = cli,
 					.view = {.with_extensions = true},
 					.results = results,
-					.text = SW_BUF_INIT(OUTPUT_MAX)};
+					.text = SW_BUF_INIT(OUTPUT_BYTES_MAX)};
 	int rc;
 
 	if (cli_flag(cli, "pretty") && cli_get(cli, "format") != NULL)
@@ -259,7 +262,7 @@ int cmd_inspect(struct cli *cli, struct sw_error *err)
 /* Prints `object` with the --format template. Takes over the caller's reference to `object`. */
 static int print_formatted(struct cli *cli, json_t *object, struct sw_error *err)
 {
-	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(OUTPUT_MAX);
+	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(OUTPUT_BYTES_MAX);
 	int rc = render_object(cli_get(cli, "format"), object, &out, err);
 
 	json_decref(object);
@@ -271,7 +274,7 @@ static int get_host_info(struct cli *cli, Pb__InfoReply **ret, struct sw_error *
 {
 	Pb__InfoRequest request = PB__INFO_REQUEST__INIT;
 
-	request.describe = true;
+	request.describe = true; /* ask for the host's details too */
 	return cmd_call(cli, METHOD_Info, &request.base, ret, err);
 }
 

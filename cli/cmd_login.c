@@ -1,4 +1,4 @@
-/* login, logout: registry credentials, stored where Docker stores them. */
+/* login, logout: save and remove registry credentials, using Docker's configuration file. */
 #include "cli/cmd.h"
 
 #include "base/mem.h"
@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-static char *registry_argument(const struct cli *cli)
+static char *registry_from_args(const struct cli *cli)
 {
 	return image_registry_host(cli->n_args > 0 ? cli->args[0] : "");
 }
@@ -23,16 +23,17 @@ static int read_credentials(const struct cli *cli, char **ret_user, char **ret_p
 			    struct sw_error *err)
 {
 	const char *user = cli_get(cli, "username"), *password = cli_get(cli, "password");
-	bool piped = cli_flag(cli, "password-stdin");
+	bool password_on_stdin = cli_flag(cli, "password-stdin");
 	int rc = 0;
 
 	*ret_user = sw_is_empty(user) ? NULL : sw_strdup(user);
 	*ret_password = sw_is_empty(password) ? NULL : sw_strdup(password);
-	if (piped && (*ret_user == NULL || *ret_password != NULL))
+	if (password_on_stdin && (*ret_user == NULL || *ret_password != NULL))
 		return sw_fail(err, SW_EINVAL,
 			       "--password-stdin requires --username, "
 			       "and can't be combined with --password");
-	if (!piped && !isatty(STDIN_FILENO) && (*ret_user == NULL || *ret_password == NULL))
+	if (!password_on_stdin && !isatty(STDIN_FILENO) &&
+	    (*ret_user == NULL || *ret_password == NULL))
 		return sw_fail(err, SW_EINVAL,
 			       "no terminal to prompt on: use --username USER --password-stdin");
 	if (*ret_user == NULL)
@@ -44,7 +45,7 @@ static int read_credentials(const struct cli *cli, char **ret_user, char **ret_p
 	return rc;
 }
 
-static void wipe_string(char *s)
+static void wipe_and_free(char *s)
 {
 	if (s != NULL)
 		explicit_bzero(s, strlen(s));
@@ -53,19 +54,19 @@ static void wipe_string(char *s)
 
 /*
  * Asks the agent to check the credentials with the registry. Only a rejection is an error. Other
- * failures are ignored, because this host may have no agent, and other nodes may be able to reach a
- * registry that this one can't.
+ * failures are ignored, because this host may have no agent, and the registry may be reachable from
+ * other nodes even if it is not reachable from here.
  */
-static int verify_credentials(struct cli *cli, char *host, char *auth, bool *ret_verified,
-			      struct sw_error *err)
+static int verify_credentials(struct cli *cli, char *registry, char *encoded_credentials,
+			      bool *ret_verified, struct sw_error *err)
 {
 	Pb__RegistryCheckRequest request = PB__REGISTRY_CHECK_REQUEST__INIT;
 	sw_automsg Pb__Empty *reply = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	request.host = host;
-	request.auth = auth;
+	request.host = registry;
+	request.auth = encoded_credentials;
 	if (rc == 0)
 		rc = client_call(c, METHOD_RegistryCheck, &request.base, &reply, err);
 	*ret_verified = rc == 0;
@@ -74,48 +75,48 @@ static int verify_credentials(struct cli *cli, char *host, char *auth, bool *ret
 
 int cmd_login(struct cli *cli, struct sw_error *err)
 {
-	sw_autofree char *host = registry_argument(cli);
-	char *user, *password, *user_and_password = NULL, *auth = NULL;
+	sw_autofree char *registry = registry_from_args(cli);
+	char *user, *password, *user_and_password = NULL, *encoded_credentials = NULL;
 	bool verified = false;
 	int rc = read_credentials(cli, &user, &password, err);
 
 	if (rc == 0) {
 		user_and_password = sw_asprintf("%s:%s", user, password);
-		auth = sw_base64(user_and_password, strlen(user_and_password));
-		rc = verify_credentials(cli, host, auth, &verified, err);
+		encoded_credentials = sw_base64(user_and_password, strlen(user_and_password));
+		rc = verify_credentials(cli, registry, encoded_credentials, &verified, err);
 	}
 	if (rc == 0)
-		rc = registry_auth_save(host, auth, err);
+		rc = registry_auth_save(registry, encoded_credentials, err);
 	if (rc == 0 && cli_flag(cli, "cluster"))
-		rc = registry_share_for_host(cli, host, err);
+		rc = registry_share_credentials(cli, registry, err);
 	if (rc == 0 && verified)
 		puts("Login Succeeded");
 	else if (rc == 0)
 		printf("Saved the credentials for %s, but could not verify them from this host\n",
-		       host);
+		       registry);
 	free(user);
-	wipe_string(password);
-	wipe_string(user_and_password);
-	wipe_string(auth);
+	wipe_and_free(password);
+	wipe_and_free(user_and_password);
+	wipe_and_free(encoded_credentials);
 	return rc;
 }
 
 int cmd_logout(struct cli *cli, struct sw_error *err)
 {
-	sw_autofree char *host = registry_argument(cli);
+	sw_autofree char *registry = registry_from_args(cli);
 	Pb__Ref request = PB__REF__INIT;
 	Pb__IdReply *r = NULL;
 	struct client *c;
-	int rc = registry_auth_save(host, NULL, err);
+	int rc = registry_auth_save(registry, NULL, err); /* NULL removes the credentials */
 
 	if (rc == 0 && cli_flag(cli, "cluster"))
 		rc = cli_client(cli, &c, err);
 	if (rc == 0 && cli_flag(cli, "cluster")) {
-		request.ref = host;
+		request.ref = registry;
 		rc = client_call(c, METHOD_RegistryRemove, &request.base, &r, err);
 		msg_free(r != NULL ? &r->base : NULL);
 	}
 	if (rc == 0)
-		printf("Removed credentials for %s\n", host);
+		printf("Removed credentials for %s\n", registry);
 	return rc;
 }

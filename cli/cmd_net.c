@@ -25,6 +25,7 @@ static const struct outcome_info {
 	[PB__PROBE_OUTCOME__PROBE_ELSEWHERE] = {"this node has no such address", false, false},
 };
 
+/* One node's attempt to reach a published port on a target node. */
 struct probe {
 	const Pb__NetCheckPort *port;
 	const Pb__NetCheckNode *from, *to;
@@ -34,10 +35,10 @@ struct probe {
 
 /* The totals for one port's probes. */
 struct tally {
-	size_t passed, failed;
-	size_t inapplicable; /* probes of an address that the node does not have */
-	size_t inconclusive; /* UDP probes that got neither a reply nor a refusal */
-	size_t passed_nodes; /* target nodes with at least one probe that passed */
+	size_t n_passed, n_failed;
+	size_t n_inapplicable;  /* probes of an address that the target node does not have */
+	size_t n_inconclusive;  /* UDP probes that got neither a reply nor a refusal */
+	size_t n_nodes_reached; /* target nodes with at least one probe that passed */
 	uint32_t slowest_us;
 };
 
@@ -47,7 +48,7 @@ struct report {
 	json_t *rows;
 	struct probe *probes; /* from the nodes that answered, in display order */
 	size_t n_probes;
-	size_t tried_probes, failed_probes, unprobed_ports, unresponsive_nodes;
+	size_t n_tried_probes, n_failed_probes, n_unprobed_ports, n_unresponsive_nodes;
 };
 
 /* ---- sorting ---- */
@@ -88,7 +89,8 @@ static const struct outcome_info *outcome_of(const Pb__ProbeResult *r)
 	return (size_t)r->outcome < SW_COUNT(outcomes) ? &outcomes[r->outcome] : &unknown;
 }
 
-static void collect_probes(struct report *r, const Pb__NetCheckReply *reply)
+/* Fills r->probes from the reply. Sorts the probes and the reply's ports into the same order. */
+static void collect_and_sort_probes(struct report *r, const Pb__NetCheckReply *reply)
 {
 	static const Pb__ProbeResult not_tried = PB__PROBE_RESULT__INIT;
 	size_t cap = 0;
@@ -147,12 +149,12 @@ static void add_probe_row(struct report *r, const struct probe *p)
 /* Adds a row such as "ok on 3 nodes, slowest 0.62 ms". */
 static void add_summary_row(struct report *r, const Pb__NetCheckPort *port, const struct tally *t)
 {
-	const char *plural = t->passed_nodes == 1 ? "" : "s";
+	const char *plural = t->n_nodes_reached == 1 ? "" : "s";
 	sw_autofree char *text =
-		t->inconclusive > 0
-			? sw_asprintf("not refused on %zu node%s", t->passed_nodes, plural)
-			: sw_asprintf("ok on %zu node%s, slowest %.2f ms", t->passed_nodes, plural,
-				      (double)t->slowest_us / 1000);
+		t->n_inconclusive > 0
+			? sw_asprintf("not refused on %zu node%s", t->n_nodes_reached, plural)
+			: sw_asprintf("ok on %zu node%s, slowest %.2f ms", t->n_nodes_reached,
+				      plural, (double)t->slowest_us / 1000);
 
 	add_row(r, port, "*", "*", text);
 }
@@ -164,13 +166,14 @@ static struct tally count_outcomes(const struct probe *probes, size_t n)
 	const Pb__NetCheckNode *previous_target = NULL;
 
 	for (size_t i = 0; i < n; i++) {
-		t.failed += probes[i].outcome->failed;
-		t.passed += probes[i].outcome->passed;
-		t.inapplicable += !probes[i].outcome->passed && !probes[i].outcome->failed;
+		t.n_failed += probes[i].outcome->failed;
+		t.n_passed += probes[i].outcome->passed;
+		t.n_inapplicable += !probes[i].outcome->passed && !probes[i].outcome->failed;
 		if (!probes[i].outcome->passed)
 			continue;
-		t.inconclusive += probes[i].result->outcome == PB__PROBE_OUTCOME__PROBE_NO_REFUSAL;
-		t.passed_nodes += probes[i].to != previous_target;
+		t.n_inconclusive +=
+			probes[i].result->outcome == PB__PROBE_OUTCOME__PROBE_NO_REFUSAL;
+		t.n_nodes_reached += probes[i].to != previous_target;
 		t.slowest_us =
 			probes[i].result->us > t.slowest_us ? probes[i].result->us : t.slowest_us;
 		previous_target = probes[i].to;
@@ -185,27 +188,32 @@ static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 	bool show_all = cli_flag(r->cli, "all");
 	struct tally t = count_outcomes(probes, n);
 
-	r->tried_probes += t.passed + t.failed;
-	r->failed_probes += t.failed;
+	r->n_tried_probes += t.n_passed + t.n_failed;
+	r->n_failed_probes += t.n_failed;
+	/* `unprobed` is the reason for skipping the port; `fault` makes that a failure. */
 	if (*port->unprobed != 0) {
-		r->unprobed_ports += port->fault;
+		r->n_unprobed_ports += port->fault;
 		add_row(r, port, "-", "-", port->unprobed);
 		return;
 	}
 	for (size_t i = 0; i < n; i++)
 		if (show_all || probes[i].outcome->failed)
 			add_probe_row(r, &probes[i]);
-	if (t.passed == 0 && t.failed == 0) {
-		r->unprobed_ports++;
+	if (t.n_passed == 0 && t.n_failed == 0) {
+		r->n_unprobed_ports++;
 		add_row(r, port, "-", "-",
-			t.inapplicable > 0 ? "none of the responding nodes has this address"
-					   : "none of the nodes that could probe it responded");
-	} else if (t.failed == 0 && !show_all) {
+			t.n_inapplicable > 0
+				? "none of the responding nodes has this address"
+				: "none of the nodes that could probe this port responded");
+	} else if (t.n_failed == 0 && !show_all) {
 		add_summary_row(r, port, &t);
 	}
 }
 
-/* Adds rows for the node's own problems. n->error is worded to follow "node NAME". */
+/*
+ * Adds rows for problems with the node itself. n->firewall describes a problem with its firewall.
+ * n->error says why the node sent no results, and completes a sentence that begins "node NAME".
+ */
 static void add_node_rows(struct report *r, const Pb__NetCheckNode *n)
 {
 	sw_autofree char *text = sw_asprintf("node %s %s", n->name, n->error);
@@ -214,7 +222,7 @@ static void add_node_rows(struct report *r, const Pb__NetCheckNode *n)
 		add_row(r, NULL, "-", n->name, n->firewall);
 	if (*n->error == 0)
 		return;
-	r->unresponsive_nodes++;
+	r->n_unresponsive_nodes++;
 	add_row(r, NULL, n->name, "-", text);
 }
 
@@ -222,7 +230,7 @@ static void add_all_rows(struct report *r, const Pb__NetCheckReply *reply)
 {
 	size_t end = 0;
 
-	collect_probes(r, reply);
+	collect_and_sort_probes(r, reply);
 	for (size_t i = 0; i < reply->n_ports; i++) {
 		size_t begin = end;
 
@@ -242,17 +250,17 @@ static void append_count(struct sw_buf *b, size_t n, const char *singular, const
 		sw_buf_addf(b, "%s%zu %s", b->len > 0 ? ", " : "", n, n == 1 ? singular : plural);
 }
 
-static int overall_result(const struct report *r, struct sw_error *err)
+static int fail_if_any_problems(const struct report *r, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(400);
-	sw_autofree char *failed_text = sw_asprintf("of %zu probe%s failed", r->tried_probes,
-						    r->tried_probes == 1 ? "" : "s");
+	sw_autofree char *failed_text = sw_asprintf("of %zu probe%s failed", r->n_tried_probes,
+						    r->n_tried_probes == 1 ? "" : "s");
 	int rc = 0;
 
-	append_count(&b, r->failed_probes, failed_text, failed_text);
-	append_count(&b, r->unprobed_ports, "port could not be probed",
+	append_count(&b, r->n_failed_probes, failed_text, failed_text);
+	append_count(&b, r->n_unprobed_ports, "port could not be probed",
 		     "ports could not be probed");
-	append_count(&b, r->unresponsive_nodes, "node did not answer", "nodes did not answer");
+	append_count(&b, r->n_unresponsive_nodes, "node did not answer", "nodes did not answer");
 	if (b.len > 0)
 		rc = sw_fail(err, SW_EPRECOND, "%s", sw_buf_str(&b));
 	return rc;
@@ -278,7 +286,7 @@ int cmd_net_check(struct cli *cli, struct sw_error *err)
 			err);
 	}
 	if (rc == 0)
-		rc = overall_result(&r, err);
+		rc = fail_if_any_problems(&r, err);
 	json_decref(r.rows);
 	free(r.probes);
 	return rc;

@@ -15,7 +15,7 @@
 
 #include <stdio.h>
 
-enum { ROLE_CHANGE_TIMEOUT_MS = 30000, DAY_MS = 24 * 3600 * 1000 };
+enum { UPDATE_RETRY_WINDOW_MS = 30000, DAY_MS = 24 * 3600 * 1000 };
 
 static const char *const state_names[] = {"Unknown", "Ready", "Down", "Disconnected"};
 static const char *const availability_names[] = {"Active", "Pause", "Drain"};
@@ -27,10 +27,10 @@ static const char *enum_name(const char *const *names, size_t n, unsigned i)
 	return i < n ? names[i] : "Unknown";
 }
 
-static const char *manager_status(const Pb__ClusterReply *r, const Pb__Node *n)
+static const char *manager_status(const Pb__ClusterReply *cluster, const Pb__Node *n)
 {
-	for (size_t i = 0; i < r->n_managers; i++) {
-		const Pb__ManagerStatus *m = r->managers[i];
+	for (size_t i = 0; i < cluster->n_managers; i++) {
+		const Pb__ManagerStatus *m = cluster->managers[i];
 
 		if (m->node_id == n->id)
 			return m->leader ? "Leader" : m->reachable ? "Reachable" : "Unreachable";
@@ -44,11 +44,11 @@ static uint64_t local_node_id(struct cli *cli)
 	Pb__InfoRequest request = PB__INFO_REQUEST__INIT;
 	sw_automsg Pb__InfoReply *r = NULL;
 	struct client *c;
-	struct sw_error ignored;
+	struct sw_error ignored_err;
 	uint64_t id = 0;
 
-	if (!cli_is_remote(cli) && cli_client(cli, &c, &ignored) == 0 &&
-	    client_call(c, METHOD_Info, &request.base, &r, &ignored) == 0)
+	if (!cli_is_remote(cli) && cli_client(cli, &c, &ignored_err) == 0 &&
+	    client_call(c, METHOD_Info, &request.base, &r, &ignored_err) == 0)
 		id = r->node_id;
 	return id;
 }
@@ -60,28 +60,29 @@ static json_t *days_until_cert_expiry(const Pb__Node *n)
 	return n->cert_expires_ms != 0 ? json_integer(remaining_ms / DAY_MS) : json_string("");
 }
 
-static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *r, uint64_t local_id,
+static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *cluster, uint64_t local_id,
 			const Pb__Node *n)
 {
 	char id[16];
 	sw_autofree char *shown_id = NULL;
-	const Pb__NodeDescription *d = n->description;
+	const Pb__NodeDescription *description = n->description;
 	bool is_self = n->id == local_id;
 	bool as_table = cli_get(cli, "format") == NULL && !cli_flag(cli, "quiet");
 
 	/*
-	 * --format and --quiet show the full ID, because scripts compare it with the ID that `info`
-	 * prints.
+	 * With --format or --quiet, the full ID is shown, because scripts compare it with the
+	 * output of `swarmctl info`.
 	 */
 	shown_id = sw_asprintf("%s%s", as_table ? cmd_format_id(cli, n->id, id) : sw_id(n->id).s,
 			       is_self && as_table ? " *" : "");
 	return json_pack(
-		"{sssssbssssssssssssso}", "ID", shown_id, "Hostname", d != NULL ? d->hostname : "",
-		"Self", is_self, "Status", enum_name(state_names, SW_COUNT(state_names), n->state),
-		"Availability",
+		"{sssssbssssssssssssso}", "ID", shown_id, "Hostname",
+		description != NULL ? description->hostname : "", "Self", is_self, "Status",
+		enum_name(state_names, SW_COUNT(state_names), n->state), "Availability",
 		enum_name(availability_names, SW_COUNT(availability_names), n->spec->availability),
-		"ManagerStatus", manager_status(r, n), "EngineVersion", d != NULL ? d->version : "",
-		"Name", d != NULL ? d->hostname : "", "Role",
+		"ManagerStatus", manager_status(cluster, n), "EngineVersion",
+		description != NULL ? description->version : "", "Name",
+		description != NULL ? description->hostname : "", "Role",
 		n->role == PB__NODE_ROLE__MANAGER ? "manager" : "worker", "CertDays",
 		days_until_cert_expiry(n));
 }
@@ -97,26 +98,29 @@ static int by_hostname(const void *a, const void *b)
 int cmd_node_ls(struct cli *cli, struct sw_error *err)
 {
 	Pb__Empty request = PB__EMPTY__INIT;
-	sw_automsg Pb__ClusterReply *r = NULL;
+	sw_automsg Pb__ClusterReply *cluster_reply = NULL;
 	sw_auto(objects) struct objects nodes = {0};
 	sw_autojson json_t *rows = json_array();
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 	uint64_t local_id = rc == 0 ? local_node_id(cli) : 0;
 
-	if (rc == 0 && (rc = client_call(c, METHOD_ClusterGet, &request.base, &r, err)) == 0)
+	if (rc == 0 &&
+	    (rc = client_call(c, METHOD_ClusterGet, &request.base, &cluster_reply, err)) == 0)
 		rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);
 	if (nodes.n > 0)
 		qsort(nodes.items, nodes.n, sizeof *nodes.items, by_hostname);
 	for (size_t i = 0; rc == 0 && i < nodes.n; i++) {
 		const Pb__Node *n = (const Pb__Node *)nodes.items[i];
-		json_t *row = node_row(cli, r, local_id, n);
-		bool has_current_ca = r->cluster == NULL || n->ca_number == r->cluster->ca_number;
+		json_t *row = node_row(cli, cluster_reply, local_id, n);
+		bool has_current_ca = cluster_reply->cluster == NULL ||
+				      n->ca_number == cluster_reply->cluster->ca_number;
 
 		json_object_set_new(row, "TLSStatus",
 				    json_string(has_current_ca ? "Ready" : "Needs Rotation"));
 		json_object_set_new(row, "LabelMap",
 				    cmd_labels_to_json(n->spec->labels, n->spec->n_labels));
+		/* --filter can match these fields, but they are never printed. */
 		json_object_set_new(
 			row, "FilterOnly",
 			json_pack("{ssss}", "ID", sw_id(n->id).s, "Membership", "accepted"));
@@ -178,35 +182,35 @@ static int apply_spec_options(struct cli *cli, Pb__NodeSpec *spec, const char *r
 			      struct sw_error *err)
 {
 	const char *availability = cli_get(cli, "availability"),
-		   *deadline = cli_get(cli, "drain-deadline");
-	size_t i = 0;
-	int64_t deadline_ns;
+		   *drain_deadline = cli_get(cli, "drain-deadline");
+	size_t availability_index = 0;
+	int64_t drain_ns;
 
 	if (role != NULL && !sw_streq(role, "worker") && !sw_streq(role, "manager"))
 		return sw_fail(err, SW_EINVAL, "role \"%s\": expected worker or manager", role);
 	if (role != NULL)
 		spec->role =
 			sw_streq(role, "manager") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
-	while (availability != NULL && i < SW_COUNT(availability_values) &&
-	       !sw_streq(availability, availability_values[i]))
-		i++;
-	if (i == SW_COUNT(availability_values))
+	while (availability != NULL && availability_index < SW_COUNT(availability_values) &&
+	       !sw_streq(availability, availability_values[availability_index]))
+		availability_index++;
+	if (availability_index == SW_COUNT(availability_values))
 		return sw_fail(err, SW_EINVAL,
 			       "availability \"%s\": expected active, pause or drain",
 			       availability);
 	if (availability != NULL) {
-		spec->availability = (Pb__Availability)i;
+		spec->availability = (Pb__Availability)availability_index;
 		spec->drain_ms = 0;
 	}
 	if (cli_flag(cli, "force"))
-		spec->drain_ms = 1; /* the shortest deadline; 0 selects the default */
-	else if (deadline != NULL &&
-		 (!unit_parse_duration(deadline, &deadline_ns) || deadline_ns <= 0))
+		spec->drain_ms = 1; /* the shortest possible, because 0 means "use the default" */
+	else if (drain_deadline != NULL &&
+		 (!unit_parse_duration(drain_deadline, &drain_ns) || drain_ns <= 0))
 		return sw_fail(err, SW_EINVAL,
 			       "--drain-deadline: expected a duration such as 5m, not \"%s\"",
-			       deadline);
-	else if (deadline != NULL)
-		spec->drain_ms = unit_ns_to_ms(deadline_ns);
+			       drain_deadline);
+	else if (drain_deadline != NULL)
+		spec->drain_ms = unit_ns_to_ms(drain_ns);
 	return apply_label_options(cli, spec, err);
 }
 
@@ -236,7 +240,7 @@ static int update_node(struct cli *cli, const char *ref, const char *role, struc
 static int update_node_with_retry(struct cli *cli, const char *ref, const char *role,
 				  struct sw_error *err)
 {
-	uint64_t deadline_ms = sw_mono_ms() + ROLE_CHANGE_TIMEOUT_MS;
+	uint64_t deadline_ms = sw_mono_ms() + UPDATE_RETRY_WINDOW_MS;
 	struct sw_backoff backoff = {.first_ms = 100, .max_ms = 1000};
 	int rc;
 
@@ -251,7 +255,7 @@ static int update_node_with_retry(struct cli *cli, const char *ref, const char *
 
 /*
  * Before a drain, warns about tasks whose volumes are on the node. Those tasks can't run until the
- * node is active again.
+ * node is active again. A VolumeCopy records that a particular node holds a volume's data.
  */
 static int warn_about_local_data(struct cli *cli, const char *ref, struct sw_error *err)
 {
@@ -294,7 +298,7 @@ int cmd_node_update(struct cli *cli, struct sw_error *err)
 		return rc;
 	printf("%s\n", cli->args[0]);
 	fflush(stdout);
-	return cli_flag(cli, "wait") ? wait_drained(cli, cli->args[0], err) : 0;
+	return cli_flag(cli, "wait") ? wait_until_drained(cli, cli->args[0], err) : 0;
 }
 
 static int promote_node(struct cli *cli, size_t i, void *ctx, struct sw_error *err)

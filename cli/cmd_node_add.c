@@ -15,18 +15,19 @@
 #include <stdio.h>
 #include <sys/mman.h>
 
-#define APT_SOURCE "/etc/apt/sources.list.d/swarm.sources" /* written by deploy/install.sh */
+#define APT_SOURCES_PATH "/etc/apt/sources.list.d/swarm.sources" /* written by deploy/install.sh */
+/* The remote command: a shell that runs as root, through sudo if necessary. */
 #define ROOT_SHELL "sh -c '[ $(id -u) = 0 ] && exec sh; exec sudo -n sh'"
 
 enum {
-	MAX_SOURCE_BYTES = 64 * 1024,
+	MAX_APT_SOURCES_BYTES = 64 * 1024,
 	MAX_SCRIPT_BYTES = 1 << 20,
-	MAX_MANAGERS = 16,
+	MAX_MANAGER_ADDRESSES = 16,
 	SSH_ERROR_STATUS = 255
 };
 
 /* Appends a space and `word`, quoted for the shell. */
-static void add_quoted(struct sw_buf *script, const char *word)
+static void append_quoted(struct sw_buf *script, const char *word)
 {
 	sw_buf_adds(script, " '");
 	for (; *word != 0; word++)
@@ -38,25 +39,26 @@ static void add_quoted(struct sw_buf *script, const char *word)
 }
 
 /*
- * Appends the commands that install the package on the remote host. They first copy this machine's
- * apt source file, which includes the signing key. If this machine has no such file, the remote
- * host's existing sources are used.
+ * Appends the commands that install the package on the remote host. The commands first copy the
+ * local host's apt sources file, which includes the signing key. If the local host has no such
+ * file, the remote host's existing sources are used.
  */
-static int add_install_commands(const struct cli *cli, struct sw_buf *script, struct sw_error *err)
+static int append_install_commands(const struct cli *cli, struct sw_buf *script,
+				   struct sw_error *err)
 {
 	const char *path = cli_get(cli, "apt-source");
-	sw_autofree char *source = NULL;
+	sw_autofree char *apt_sources = NULL;
 
-	if (path == NULL && sw_path_exists(APT_SOURCE))
-		path = APT_SOURCE;
-	if (path != NULL && sw_read_file(path, MAX_SOURCE_BYTES, &source, NULL, err) != 0)
+	if (path == NULL && sw_path_exists(APT_SOURCES_PATH))
+		path = APT_SOURCES_PATH;
+	if (path != NULL && sw_read_file(path, MAX_APT_SOURCES_BYTES, &apt_sources, NULL, err) != 0)
 		return err->code;
 	sw_buf_adds(script,
 		    "if ! dpkg-query -s swarm-node 2>/dev/null | grep -q 'ok installed$'; then\n");
-	if (source != NULL) {
+	if (apt_sources != NULL) {
 		sw_buf_adds(script, "printf %s");
-		add_quoted(script, source);
-		sw_buf_adds(script, " >" APT_SOURCE "\n");
+		append_quoted(script, apt_sources);
+		sw_buf_adds(script, " >" APT_SOURCES_PATH "\n");
 	}
 	sw_buf_adds(script, "apt-get -q update\n"
 			    "DEBIAN_FRONTEND=noninteractive apt-get -q -y -o "
@@ -65,7 +67,7 @@ static int add_install_commands(const struct cli *cli, struct sw_buf *script, st
 	return 0;
 }
 
-static int add_join_command(struct cli *cli, struct sw_buf *script, struct sw_error *err)
+static int append_join_command(struct cli *cli, struct sw_buf *script, struct sw_error *err)
 {
 	static const char *const forwarded_options[] = {"advertise-addr", "skip-check"};
 	Pb__JoinTokenRequest request = PB__JOIN_TOKEN_REQUEST__INIT;
@@ -83,16 +85,16 @@ static int add_join_command(struct cli *cli, struct sw_buf *script, struct sw_er
 	    (rc = client_call(c, METHOD_JoinTokenGet, &request.base, &r, err)) != 0)
 		return rc;
 	sw_buf_adds(script, "swarmctl join --token");
-	add_quoted(script, r->token);
+	append_quoted(script, r->token);
 	for (size_t i = 0; i < SW_COUNT(forwarded_options); i++) {
 		for (size_t k = 0; (value = cli_get_nth(cli, forwarded_options[i], k)) != NULL;
 		     k++) {
 			sw_buf_addf(script, " --%s", forwarded_options[i]);
-			add_quoted(script, value);
+			append_quoted(script, value);
 		}
 	}
-	for (size_t i = 0; i < r->n_addresses && i < MAX_MANAGERS; i++)
-		add_quoted(script, r->addresses[i]);
+	for (size_t i = 0; i < r->n_addresses && i < MAX_MANAGER_ADDRESSES; i++)
+		append_quoted(script, r->addresses[i]);
 	return 0;
 }
 
@@ -128,7 +130,7 @@ static int run_over_ssh(const struct cli *cli, const char *host, const struct sw
 			       host, host);
 	if (status != 0)
 		return sw_fail(err, SW_EPRECOND,
-			       "%s was not added: fix the error above, and add it again", host);
+			       "%s was not added: fix the error above, and try again", host);
 	return 0;
 }
 
@@ -142,8 +144,8 @@ int cmd_node_add(struct cli *cli, struct sw_error *err)
 	 * rest of the script from standard input.
 	 */
 	sw_buf_adds(&script, "{\nset -e\n");
-	if ((rc = add_install_commands(cli, &script, err)) != 0 ||
-	    (rc = add_join_command(cli, &script, err)) != 0)
+	if ((rc = append_install_commands(cli, &script, err)) != 0 ||
+	    (rc = append_join_command(cli, &script, err)) != 0)
 		return rc;
 	sw_buf_adds(&script, "\n} </dev/null\n");
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++)

@@ -1,7 +1,7 @@
 /*
  * The `create`, `ls`, `rm` and `update` commands, shared by several kinds of objects: networks,
- * secrets, configs, volumes, registries, operators and services. The command's first word selects a
- * row of `kinds`.
+ * secrets, configs, volumes, registries, operators and services. The first word of the command,
+ * such as "network", selects an entry in the `kinds` table.
  */
 #include "cli/cmd.h"
 
@@ -20,14 +20,14 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MAX_DATA_BYTES = 2 << 20 };
+enum { MAX_SECRET_OR_CONFIG_BYTES = 2 << 20 };
 
 struct object_kind {
-	const char *word; /* the first word of this kind's commands */
-	Pb__Kind kind;
-	enum cli_method create, remove; /* METHOD_COUNT if there is no such method */
-	const char *columns;            /* the default format of `ls` */
-	const char *const *headers;     /* column headers; see table_print */
+	const char *command_word; /* the first word of this kind's commands */
+	Pb__Kind pb_kind;
+	enum cli_method create_method, remove_method; /* METHOD_COUNT if there is no such method */
+	const char *columns;                          /* the default format of `ls` */
+	const char *const *headers;                   /* column headers; see table_print */
 };
 
 static const char *const network_headers[] = {"ID", "NETWORK ID", NULL};
@@ -60,7 +60,8 @@ static const struct object_kind *command_kind(const struct cli *cli)
 	size_t n = strcspn(words, " ");
 
 	for (size_t i = 0; i < SW_COUNT(kinds); i++)
-		if (strlen(kinds[i].word) == n && strncmp(kinds[i].word, words, n) == 0)
+		if (strlen(kinds[i].command_word) == n &&
+		    strncmp(kinds[i].command_word, words, n) == 0)
 			return &kinds[i];
 	return NULL;
 }
@@ -70,19 +71,19 @@ static const struct object_kind *command_kind(const struct cli *cli)
 static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCMessage *object)
 {
 	/*
-	 * Every kind of object begins with an ID and timestamps, so this cast gives access to those
-	 * fields whatever the kind.
+	 * All kinds of objects begin with the same ID and timestamp fields, so those fields can be
+	 * read through `as_network` even if the object is not a network.
 	 */
-	const Pb__Network *network = (const Pb__Network *)object;
-	char id[16], created[48], updated[48];
+	const Pb__Network *as_network = (const Pb__Network *)object;
+	char id[16], created_ago[48], updated_ago[48];
 	const char *name = "", *driver = "";
 	json_t *row, *labels = NULL;
 
 	switch (kind) {
 	case PB__KIND__KIND_NETWORK:
-		name = network->spec->name;
-		driver = network->spec->driver[0] != 0 ? network->spec->driver : "overlay";
-		labels = cmd_labels_to_json(network->spec->labels, network->spec->n_labels);
+		name = as_network->spec->name;
+		driver = as_network->spec->driver[0] != 0 ? as_network->spec->driver : "overlay";
+		labels = cmd_labels_to_json(as_network->spec->labels, as_network->spec->n_labels);
 		break;
 	case PB__KIND__KIND_SECRET:
 		name = ((const Pb__Secret *)object)->spec->name;
@@ -100,15 +101,15 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 	default:
 		name = ((const Pb__Registry *)object)->spec->name;
 	}
-	human_ago(network->created_ms, sw_wall_ms(), created);
-	human_ago(network->updated_ms, sw_wall_ms(), updated);
+	human_ago(as_network->created_ms, sw_wall_ms(), created_ago);
+	human_ago(as_network->updated_ms, sw_wall_ms(), updated_ago);
 	row = json_pack("{ssssssssssss}", "ID",
 			kind == PB__KIND__KIND_NETWORK
-				? cmd_format_id(cli, network->id, id)
-				: cmd_format_id_full_if_quiet(cli, network->id, id),
+				? cmd_format_id(cli, as_network->id, id)
+				: cmd_format_id_full_if_quiet(cli, as_network->id, id),
 			"Name", name, "Driver", driver, "Scope",
-			sw_streq(driver, "bridge") ? "local" : "swarm", "CreatedAt", created,
-			"UpdatedAt", updated);
+			sw_streq(driver, "bridge") ? "local" : "swarm", "CreatedAt", created_ago,
+			"UpdatedAt", updated_ago);
 	json_object_set_new(row, "LabelMap", labels);
 	if (kind == PB__KIND__KIND_OPERATOR)
 		json_object_set_new(row, "Access",
@@ -137,16 +138,16 @@ int cmd_object_ls(struct cli *cli, struct sw_error *err)
 {
 	const struct object_kind *k = command_kind(cli);
 	sw_auto(objects) struct objects objects = {0};
-	int rc = cmd_list(cli, k->kind, &objects, err);
-	json_t **sorted = sw_new_n(json_t *, objects.n);
+	int rc = cmd_list(cli, k->pb_kind, &objects, err);
+	json_t **sorted_rows = sw_new_n(json_t *, objects.n);
 	json_t *rows;
 
 	for (size_t i = 0; i < objects.n; i++)
-		sorted[i] = object_row(cli, k->kind, objects.items[i]);
+		sorted_rows[i] = object_row(cli, k->pb_kind, objects.items[i]);
 	if (objects.n > 0)
-		qsort(sorted, objects.n, sizeof *sorted, by_object_name);
-	rows = to_json_array(sorted, objects.n);
-	free(sorted);
+		qsort(sorted_rows, objects.n, sizeof *sorted_rows, by_object_name);
+	rows = to_json_array(sorted_rows, objects.n);
+	free(sorted_rows);
 	if (rc == 0)
 		rc = cmd_print_rows(cli, rows, k->columns, k->headers, err);
 	json_decref(rows);
@@ -170,25 +171,28 @@ static int remove_object(struct cli *cli, size_t i, void *ctx, struct sw_error *
 
 	request.ref = cli->args[i];
 	if (rc == 0)
-		rc = client_call(c, r->kind->remove, &request.base, &reply, err);
+		rc = client_call(c, r->kind->remove_method, &request.base, &reply, err);
 	if (rc != 0)
 		return rc;
 	r->ids[i] = reply->id;
 	msg_free(&reply->base);
-	if (r->kind->kind != PB__KIND__KIND_SERVICE)
+	if (r->kind->pb_kind != PB__KIND__KIND_SERVICE)
 		printf("%s\n", cli->args[i]);
 	return 0;
 }
 
-/* Waits only for services, because their tasks take time to stop. */
+/*
+ * Waits until a service is gone, because its tasks take time to stop. There is no need to wait for
+ * other kinds of objects.
+ */
 static int await_object_removal(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
 	const struct removal *r = ctx;
 	int rc = 0;
 
-	if (r->ids[i] == 0 || r->kind->kind != PB__KIND__KIND_SERVICE)
+	if (r->ids[i] == 0 || r->kind->pb_kind != PB__KIND__KIND_SERVICE)
 		return 0;
-	rc = wait_removed(cli, r->kind->kind, r->ids[i], cli->args[i], err);
+	rc = wait_removed(cli, r->kind->pb_kind, r->ids[i], cli->args[i], err);
 	if (rc == 0)
 		printf("%s\n", cli->args[i]);
 	return rc;
@@ -218,11 +222,11 @@ static void parse_key_values(struct cli *cli, const char *option, Pb__KeyValue *
 	}
 }
 
-/* Reads a file, or standard input for "-". */
-static int read_data(const char *path, char **ret, size_t *ret_len, struct sw_error *err)
+/* The path "-" means standard input. */
+static int read_file_or_stdin(const char *path, char **ret, size_t *ret_len, struct sw_error *err)
 {
-	return sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, MAX_DATA_BYTES, ret, ret_len,
-			    err);
+	return sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, MAX_SECRET_OR_CONFIG_BYTES,
+			    ret, ret_len, err);
 }
 
 static int create_object(struct cli *cli, const struct object_kind *k,
@@ -233,10 +237,10 @@ static int create_object(struct cli *cli, const struct object_kind *k,
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = client_call(c, k->create, request, &r, err);
+		rc = client_call(c, k->create_method, request, &r, err);
 	if (rc != 0)
 		return rc;
-	printf("%s\n", k->kind == PB__KIND__KIND_VOLUME ? cli->args[0] : sw_id(r->id).s);
+	printf("%s\n", k->pb_kind == PB__KIND__KIND_VOLUME ? cli->args[0] : sw_id(r->id).s);
 	msg_free(&r->base);
 	return 0;
 }
@@ -302,11 +306,11 @@ static int create_secret_or_config(struct cli *cli, const struct object_kind *k,
 {
 	Pb__SecretCreateRequest secret_request = PB__SECRET_CREATE_REQUEST__INIT;
 	Pb__ConfigCreateRequest config_request = PB__CONFIG_CREATE_REQUEST__INIT;
-	bool is_secret = k->kind == PB__KIND__KIND_SECRET;
+	bool is_secret = k->pb_kind == PB__KIND__KIND_SECRET;
 	Pb__SecretSpec *s = sw_new(Pb__SecretSpec);
 	char *data = NULL;
 	size_t len = 0;
-	int rc = read_data(cli->args[1], &data, &len, err);
+	int rc = read_file_or_stdin(cli->args[1], &data, &len, err);
 
 	if (is_secret)
 		pb__secret_spec__init(s);
@@ -333,7 +337,7 @@ static int update_secret_or_config(struct cli *cli, const struct object_kind *k,
 {
 	Pb__SecretUpdateRequest secret_request = PB__SECRET_UPDATE_REQUEST__INIT;
 	Pb__ConfigUpdateRequest config_request = PB__CONFIG_UPDATE_REQUEST__INIT;
-	bool is_secret = k->kind == PB__KIND__KIND_SECRET;
+	bool is_secret = k->pb_kind == PB__KIND__KIND_SECRET;
 	sw_automsg Pb__IdReply *r = NULL;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
@@ -374,9 +378,9 @@ int cmd_secret_or_config_update(struct cli *cli, struct sw_error *err)
 	int rc = cli_client(cli, &c, err);
 
 	if (rc == 0)
-		rc = client_get(c, k->kind, cli->args[0], &object, err);
+		rc = client_get(c, k->pb_kind, cli->args[0], &object, err);
 	if (rc == 0 && cli->n_args == 2)
-		rc = read_data(cli->args[1], &data, &len, err);
+		rc = read_file_or_stdin(cli->args[1], &data, &len, err);
 	/* The managers would interpret empty data as "unchanged". */
 	if (rc == 0 && cli->n_args == 2 && len == 0) {
 		rc = sw_fail(err, SW_EINVAL, "%s is empty: expected the new content of %s",
@@ -403,7 +407,7 @@ int cmd_object_create(struct cli *cli, struct sw_error *err)
 {
 	const struct object_kind *k = command_kind(cli);
 
-	switch (k->kind) {
+	switch (k->pb_kind) {
 	case PB__KIND__KIND_NETWORK:
 		return create_network(cli, k, err);
 	case PB__KIND__KIND_VOLUME:

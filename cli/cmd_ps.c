@@ -17,13 +17,13 @@ enum { SHORT_ID_LEN = 12, SHORT_COMMAND_LEN = 20 };
  * Returns the container's image, or NULL if it can't be read. `cache` maps image IDs to the images
  * fetched so far.
  */
-static const json_t *cached_image(struct cli *cli, const Pb__Container *c, json_t *cache)
+static const json_t *get_image_cached(struct cli *cli, const Pb__Container *c, json_t *cache)
 {
-	struct sw_error ignored;
+	struct sw_error ignored_err;
 	json_t *image;
 
 	if (*c->image_id != 0 && json_object_get(cache, c->image_id) == NULL &&
-	    host_get_image(cli, c->image_id, &image, &ignored) == 0)
+	    host_get_image(cli, c->image_id, &image, &ignored_err) == 0)
 		json_object_set_new(cache, c->image_id, image);
 	return json_object_get(cache, c->image_id);
 }
@@ -35,14 +35,14 @@ static const json_t *cached_image(struct cli *cli, const Pb__Container *c, json_
 static char *quote_command(const char *command, bool no_trunc)
 {
 	sw_autojson json_t *text = NULL;
-	int len = SHORT_COMMAND_LEN - 1;
+	int kept_len = SHORT_COMMAND_LEN - 1;
 
 	if (no_trunc || strlen(command) <= SHORT_COMMAND_LEN) {
 		text = json_string(command);
 	} else {
-		while ((command[len] & 0xc0) == 0x80) /* inside a UTF-8 character */
-			len--;
-		text = json_sprintf("%.*s…", len, command);
+		while ((command[kept_len] & 0xc0) == 0x80) /* don't split a UTF-8 character */
+			kept_len--;
+		text = json_sprintf("%.*s…", kept_len, command);
 	}
 	return json_dumps(text, JSON_ENCODE_ANY);
 }
@@ -50,7 +50,7 @@ static char *quote_command(const char *command, bool no_trunc)
 static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *image_cache)
 {
 	sw_autojson json_t *summary = docker_container_summary(
-		c, cached_image(cli, c, image_cache), sw_wall_ms(), &(struct docker_view){0});
+		c, get_image_cached(cli, c, image_cache), sw_wall_ms(), &(struct docker_view){0});
 	sw_autofree char *name = container_name(c),
 			 *image = image_without_digest(container_image(c));
 	sw_autofree char *ports =
@@ -59,18 +59,19 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 	bool no_trunc = cli_flag(cli, "no-trunc");
 	sw_autofree char *command = quote_command(map_get_text(summary, "Command"), no_trunc);
 	json_t *row = json_object();
-	char ago[48];
+	char created_ago[48];
 
 	map_set(row, "ID",
 		json_sprintf("%.*s", no_trunc ? -1 : SHORT_ID_LEN, map_get_text(summary, "Id")));
 	map_set_text(row, "Image", no_trunc ? container_image(c) : image);
 	map_set_text(row, "Command", command);
 	map_set_text(row, "RunningFor",
-		     human_ago(c->assignment->task->created_ms, sw_wall_ms(), ago));
+		     human_ago(c->assignment->task->created_ms, sw_wall_ms(), created_ago));
 	map_set_text(row, "State", map_get_text(summary, "State"));
 	map_set_text(row, "Status", map_get_text(summary, "Status"));
 	map_set_text(row, "Ports", ports);
 	map_set_text(row, "Names", name);
+	/* These last two fields are there for --filter to match against. */
 	map_set(row, "LabelMap", json_incref(map_get(summary, "Labels")));
 	map_set(row, "FilterOnly",
 		json_pack("{s[s]ssssss}", "Name", name, "ID", map_get_text(summary, "Id"), "Status",

@@ -16,10 +16,10 @@ static char *format_lost_managers(const Pb__RecoverReply *r)
 	char *names = sw_strdup("");
 
 	for (size_t i = 0; i < r->n_lost; i++) {
-		char *longer = sw_asprintf("%s%s%s", names, i == 0 ? "" : ", ", r->lost[i]);
+		char *extended_names = sw_asprintf("%s%s%s", names, i == 0 ? "" : ", ", r->lost[i]);
 
 		free(names);
-		names = longer;
+		names = extended_names;
 	}
 	return names;
 }
@@ -31,8 +31,8 @@ static bool ask_for_confirmation(const char *lost_managers)
 	printf("WARNING! This manager will continue alone, from its own copy of the state.\n"
 	       "  - These managers will be removed: %s\n"
 	       "  - Their nodes will become workers if they come back\n"
-	       "  - Changes that only they know about will be lost\n"
-	       "If you can restart one of them, do that instead.\n"
+	       "  - Changes that only those managers know about will be lost\n"
+	       "If you can restart one of those managers, do that instead.\n"
 	       "Are you sure you want to continue? [y/N] ",
 	       lost_managers);
 	fflush(stdout);
@@ -69,14 +69,14 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	request.look = true; /* "look" means a dry run */
+	request.look = true; /* a dry run: only look at what the recovery would do */
 	if (rc == 0)
 		rc = client_call(c, METHOD_Recover, &request.base, &preview, err);
 	if (rc != 0)
 		return rc;
 	lost_managers = format_lost_managers(preview);
 	if (cli_flag(cli, "look")) {
-		printf("Last log entry: %" PRIu64 " of term %" PRIu64 "\nNot answering: %s\n\n"
+		printf("Last log entry: %" PRIu64 " (term %" PRIu64 ")\nNot answering: %s\n\n"
 		       "Run the recovery on the manager with the highest term. If the terms "
 		       "are equal, choose the one with the highest entry number.\n",
 		       preview->entry, preview->term, lost_managers);

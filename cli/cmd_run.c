@@ -1,7 +1,7 @@
 /*
  * `run` starts a one-off task from an image, and `stack run` starts one from a service's spec. The
- * manager creates a job to run the task. Both commands show the task's output, remove the job, and
- * exit with the task's status.
+ * manager creates a job (a one-off service) to run the task. Both commands show the task's output,
+ * remove the job, and exit with the task's status.
  */
 #include "cli/cmd.h"
 
@@ -17,26 +17,27 @@
 #include <stdio.h>
 #include <unistd.h>
 
+/* The state of one `run` or `stack run` command. */
 struct run {
 	struct cli *cli;
 	struct client *client;
-	uint64_t service_id;
+	uint64_t job_id;     /* the job's service ID */
 	Pb__Task *task;      /* the most recently received version of the task */
 	uint64_t task_index; /* the Raft index of that version */
-	bool until_end;      /* wait until the task ends, not just until it starts */
-	bool wait_done;      /* the task has ended, or is running and `until_end` is false */
+	bool wait_for_exit;  /* wait until the task ends, not just until it starts */
+	bool wait_is_over;   /* the task has ended, or is running and `wait_for_exit` is false */
 	bool job_removed;    /* the job was removed while this command was watching it */
 	bool interrupted;
 };
 
 /* ---- the task ---- */
 
-static bool is_wait_done(const struct run *r)
+static bool task_reached_awaited_state(const struct run *r)
 {
 	if (r->task == NULL)
 		return false;
 	return task_is_dead(r->task) ||
-	       (!r->until_end && r->task->state >= PB__TASK_STATE__TASK_RUNNING);
+	       (!r->wait_for_exit && r->task->state >= PB__TASK_STATE__TASK_RUNNING);
 }
 
 static void run_on_event(const ProtobufCMessage *m, void *arg)
@@ -52,8 +53,8 @@ static void run_on_event(const ProtobufCMessage *m, void *arg)
 		   e->action == PB__WATCH_EVENT__ACTION__REMOVE) {
 		r->job_removed = true;
 	}
-	r->wait_done = is_wait_done(r);
-	if (r->wait_done || r->job_removed)
+	r->wait_is_over = task_reached_awaited_state(r);
+	if (r->wait_is_over || r->job_removed)
 		client_stop(r->client);
 }
 
@@ -65,7 +66,7 @@ static void run_on_interrupt(void *arg)
 	client_stop(r->client);
 }
 
-static int wait_for_task(struct run *r, bool until_end, struct sw_error *err)
+static int wait_for_task(struct run *r, bool wait_for_exit, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = run_on_event,
 					      .on_interrupt = run_on_interrupt};
@@ -73,13 +74,13 @@ static int wait_for_task(struct run *r, bool until_end, struct sw_error *err)
 	Pb__WatchRequest request = PB__WATCH_REQUEST__INIT;
 	int rc;
 
-	r->until_end = until_end;
-	r->wait_done = is_wait_done(r);
+	r->wait_for_exit = wait_for_exit;
+	r->wait_is_over = task_reached_awaited_state(r);
 	request.kinds = kinds;
 	request.n_kinds = SW_COUNT(kinds);
-	request.service_id = r->service_id;
+	request.service_id = r->job_id;
 	request.snapshot = true;
-	while (!r->wait_done && !r->job_removed && !r->interrupted) {
+	while (!r->wait_is_over && !r->job_removed && !r->interrupted) {
 		rc = client_stream(r->client, METHOD_Watch, &request.base, &ops, r, err);
 		if (rc != 0 && !sw_code_is_retryable(rc) && rc != SW_ECANCELED)
 			return rc;
@@ -91,7 +92,7 @@ static int wait_for_task(struct run *r, bool until_end, struct sw_error *err)
 
 /* ---- the task's output ---- */
 
-static void run_on_line(const ProtobufCMessage *m, void *arg)
+static void run_on_log_line(const ProtobufCMessage *m, void *arg)
 {
 	const Pb__LogLine *line = (const Pb__LogLine *)m;
 	FILE *out = line->is_stderr ? stderr : stdout;
@@ -109,7 +110,7 @@ static void run_on_line(const ProtobufCMessage *m, void *arg)
 
 static int follow_output(struct run *r, struct sw_error *err)
 {
-	const struct client_stream_ops ops = {.on_message = run_on_line,
+	const struct client_stream_ops ops = {.on_message = run_on_log_line,
 					      .on_interrupt = run_on_interrupt};
 	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
 	struct sw_id_text id = sw_id(r->task->id);
@@ -117,8 +118,8 @@ static int follow_output(struct run *r, struct sw_error *err)
 	request.ref = id.s;
 	request.follow = true;
 	request.until_end = true;
-	request.tail = -1; /* all lines */
-	request.seen = r->task_index;
+	request.tail = -1;            /* all lines */
+	request.seen = r->task_index; /* a lagging manager must first catch up to this index */
 	return client_stream(r->client, METHOD_ServiceLogs, &request.base, &ops, r, err);
 }
 
@@ -132,7 +133,7 @@ static int send_run_request(struct run *r, const Pb__ServiceRunRequest *request,
 
 	if (rc != 0)
 		return rc;
-	r->service_id = reply->id;
+	r->job_id = reply->id;
 	msg_free(&reply->base);
 	return 0;
 }
@@ -187,7 +188,8 @@ static int start_from_image(struct run *r, struct sw_error *err)
 	/* For a one-off task, --entrypoint "" removes the image's entrypoint. */
 	request.spec->task->container->entrypoint_set = cli_get(r->cli, "entrypoint") != NULL;
 	if (rc == 0 && cli_flag(r->cli, "with-registry-auth"))
-		rc = registry_share(r->cli, &request.spec->task->container->image, 1, err);
+		rc = registry_share_credentials_for_images(
+			r->cli, &request.spec->task->container->image, 1, err);
 	if (rc == 0)
 		rc = send_run_request(r, &request, err);
 	msg_free(&request.spec->base);
@@ -198,7 +200,7 @@ static int remove_job(struct run *r, struct sw_error *err)
 {
 	Pb__Ref request = PB__REF__INIT;
 	sw_automsg Pb__IdReply *reply = NULL;
-	struct sw_id_text id = sw_id(r->service_id);
+	struct sw_id_text id = sw_id(r->job_id);
 	int rc;
 
 	request.ref = id.s;
@@ -240,11 +242,11 @@ static int run_one_off(struct cli *cli, int (*start)(struct run *r, struct sw_er
 	if (rc != 0)
 		return rc;
 	if (cli_flag(cli, "detach")) {
-		printf("%s\n", sw_id(r.service_id).s);
+		printf("%s\n", sw_id(r.job_id).s);
 		return 0;
 	}
 	rc = wait_for_task(&r, false, err); /* until it starts */
-	if (rc == 0 && r.wait_done && !r.interrupted)
+	if (rc == 0 && r.wait_is_over && !r.interrupted)
 		rc = follow_output(&r, err);
 	if (rc == 0 && !r.interrupted)
 		rc = wait_for_task(&r, true, err); /* until it ends */
@@ -254,7 +256,7 @@ static int run_one_off(struct cli *cli, int (*start)(struct run *r, struct sw_er
 		fprintf(stderr,
 			"swarmctl: could not remove the one-off service %s, "
 			"so it will be kept for an hour: %s\n",
-			sw_id(r.service_id).s, remove_err.msg);
+			sw_id(r.job_id).s, remove_err.msg);
 	msg_free(r.task != NULL ? &r.task->base : NULL);
 	return rc;
 }

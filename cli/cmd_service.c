@@ -196,7 +196,8 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = resolve_single_image(cli, spec, err);
 	if (rc == 0 && cli_flag(cli, "with-registry-auth"))
-		rc = registry_share(cli, &spec->task->container->image, 1, err);
+		rc = registry_share_credentials_for_images(cli, &spec->task->container->image, 1,
+							   err);
 	if (rc == 0)
 		rc = client_call(c, METHOD_ServiceCreate, &request.base, &r, err);
 	msg_free(&spec->base);
@@ -308,7 +309,8 @@ static int try_update(struct cli *cli, bool rollback, uint64_t *ret_id, struct s
 	if (rc == 0 && !rollback && cli_get(cli, "image") != NULL)
 		rc = resolve_single_image(cli, s->spec, err);
 	if (rc == 0 && !rollback && cli_flag(cli, "with-registry-auth"))
-		rc = registry_share(cli, &s->spec->task->container->image, 1, err);
+		rc = registry_share_credentials_for_images(cli, &s->spec->task->container->image, 1,
+							   err);
 	if (rc == 0) {
 		request.id = *ret_id = s->id;
 		request.version = s->version;

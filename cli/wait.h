@@ -18,7 +18,7 @@ int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error 
 int wait_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id, bool rollback,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Waits until the node has no running tasks, for `node update --availability drain --wait`. */
-int wait_drained(struct cli *cli, const char *node_ref, struct sw_error *err) SW_MUST_CHECK;
+int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *err) SW_MUST_CHECK;
 /** Waits until the stack or service has been deleted from the store. `name` is for messages. */
 int wait_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name,
 		 struct sw_error *err) SW_MUST_CHECK;

@@ -124,7 +124,7 @@ static void print_remaining_tasks(const struct drain *d)
 				task_state_of(t->state)->name, task_state_of(t->desired)->name);
 }
 
-int wait_drained(struct cli *cli, const char *node_ref, struct sw_error *err)
+int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *err)
 {
 	Pb__Kind kind = PB__KIND__KIND_TASK;
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;

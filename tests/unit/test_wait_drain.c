@@ -139,7 +139,7 @@ static void tasks_that_ended_during_a_reconnect_do_not_prolong_the_wait(void **s
 	(void)state;
 	fake.n_streams = 0;
 	fake.task_remains = false;
-	assert_int_equal(wait_drained(&cli, "n1", &err), 0);
+	assert_int_equal(wait_until_drained(&cli, "n1", &err), 0);
 	assert_int_equal(fake.n_streams, 2);
 }
 
@@ -151,7 +151,7 @@ static void the_wait_times_out_while_the_watch_keeps_breaking(void **state)
 	(void)state;
 	fake.n_streams = 0;
 	fake.always_breaks = true;
-	assert_int_equal(wait_drained(&cli, "n1", &err), SW_ETIMEOUT);
+	assert_int_equal(wait_until_drained(&cli, "n1", &err), SW_ETIMEOUT);
 	fake.always_breaks = false;
 	assert_non_null(strstr(err.msg, "node n1 is still running 2 tasks; "));
 	assert_int_equal(fake.n_streams, 50); /* one every 200 ms */
@@ -166,7 +166,7 @@ static void the_wait_continues_while_tasks_remain(void **state)
 	fake.n_streams = 0;
 	fake.task_remains = true;
 	fake.n_ticks = 0;
-	assert_int_equal(wait_drained(&cli, "n1", &err), SW_ETIMEOUT);
+	assert_int_equal(wait_until_drained(&cli, "n1", &err), SW_ETIMEOUT);
 	assert_non_null(strstr(err.msg, "node n1 is still running 1 task; "));
 	assert_int_equal(fake.n_streams, 2);
 	assert_int_equal(fake.n_ticks, 50); /* 10 seconds, in ticks of 200 ms */
