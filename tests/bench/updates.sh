@@ -1,10 +1,9 @@
 #!/bin/bash
-# Counts failed requests to a published port while its service changes. It sends 1,000 requests/s, each on a new
-# connection, through every node, during rolling updates, scaling and a drain. The service has a health
-# check, since without one a task gets connections before its server is listening. The script also measures
-# how long updates take.
-# UPDATES (default 100) and RATE (default 1000) set the load. CLIENT_PORTS narrows the clients' range of source ports;
-# with "20000 22000", for example, each port is reused within seconds.
+# Counts the failed requests to a published port during rolling updates, scaling and a drain, and measures how long
+# updates take. The requests are spread over all nodes, and each uses a new connection. The service has a health check,
+# since without one a task would get connections before its server is listening.
+# UPDATES (default 100) is the number of updates, and RATE (default 1000) is the number of requests per second.
+# CLIENT_PORTS narrows the clients' range of source ports; with "20000 22000", each port is reused within seconds.
 set -uo pipefail
 LAB=${LAB:-bupd}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
@@ -13,7 +12,7 @@ updates=${UPDATES:-100} rate=${RATE:-1000}
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
 print_row() { printf '%-64s %14s   %s\n' "$1" "$2" "${3:-}"; }
 
-stack_file() { # REPLICAS ORDER
+print_stack_file() { # REPLICAS ORDER
 	cat <<YML
 services:
   web:
@@ -27,56 +26,59 @@ YML
 }
 
 # Lists client connections that have been open for two seconds (a request takes only milliseconds), with their
-# conntrack entries on each host and gate. This shows where a reply was lost.
+# conntrack entries on each host and in its gate (the network namespace through which published ports pass). This
+# shows where a reply was lost.
 report_stalled_connections() {
-	local n c port
-	local -A before=() now # connection -> number of consecutive polls that have seen it
+	local n conn port
+	local -A old_counts=() counts # connection -> number of consecutive polls that have seen it
 	while [ -e "$work/watching" ]; do
-		now=()
-		for c in $(nsenter --net="/run/netns/swl-$LAB" ss -Htan state connected exclude time-wait '( dport = :8080 )' | awk '{ print $4 ">" $5 }'); do
-			now[$c]=$((${before[$c]:-0} + 1))
-			[ "${now[$c]}" = 5 ] || continue
-			port=${c%%>*} port=${port##*:}
-			echo "     stalled: $c"
+		counts=()
+		for conn in $(nsenter --net="/run/netns/swl-$LAB" \
+			ss -Htan state connected exclude time-wait '( dport = :8080 )' | awk '{ print $4 ">" $5 }'); do
+			counts[$conn]=$((${old_counts[$conn]:-0} + 1))
+			[ "${counts[$conn]}" = 5 ] || continue
+			port=${conn%%>*} port=${port##*:}
+			echo "     stalled: $conn"
 			for n in n1 n2 n3; do
 				on $n conntrack -L 2>/dev/null | grep "port=$port " | sed "s/^/       $n: /"
-				on $n nsenter --net="$run/$n/run/net/netns/gate" conntrack -L 2>/dev/null | grep "port=$port " | sed "s/^/       $n, gate: /"
+				on $n nsenter --net="$run/$n/run/net/netns/gate" conntrack -L 2>/dev/null |
+					grep "port=$port " | sed "s/^/       $n, gate: /"
 			done
 		done
-		before=()
-		for c in "${!now[@]}"; do before[$c]=${now[$c]}; done
+		old_counts=()
+		for conn in "${!counts[@]}"; do old_counts[$conn]=${counts[$conn]}; done
 		sleep 0.5
 	done
 }
 
-clients=()
+client_pids=()
 start_clients() {
 	local n
-	clients=()
+	client_pids=()
 	for n in 1 2 3; do
 		nsenter --net="/run/netns/swl-$LAB" hey -z 3600s -c 10 -q $((rate / 30)) -disable-keepalive -t 10 \
 			"http://192.168.77.$n:8080/" >"$work/hey$n" 2>&1 &
-		clients+=($!)
+		client_pids+=($!)
 	done
 	touch "$work/watching"
 	report_stalled_connections >"$work/stalled" 2>/dev/null &
-	watcher=$!
+	watcher_pid=$!
 	sleep 1
 }
 # stop_clients LABEL: reports how many requests failed. The load generator, hey, does not count requests that are in
 # flight when it is stopped.
 stop_clients() {
-	local p
+	local pid
 	sleep 1
-	for p in "${clients[@]}"; do kill -INT "$p" && wait "$p"; done
+	for pid in "${client_pids[@]}"; do kill -INT "$pid" && wait "$pid"; done
 	rm "$work/watching"
-	wait "$watcher"
+	wait "$watcher_pid"
 	print_row "$1" "$(awk '
-		FNR == 1 { errors = 0 }
-		/responses$/ { all += $2; if ($1 != "[200]") bad += $2 }
-		/^Error distribution/ { errors = 1 }
-		errors && /^  \[/ { gsub(/[][]/, "", $1); bad += $1; all += $1 }
-		END { printf "%d of %d", bad, all }' "$work"/hey?)" "target: 0 failed"
+		FNR == 1 { in_errors = 0 }
+		/responses$/ { total += $2; if ($1 != "[200]") failed += $2 }
+		/^Error distribution/ { in_errors = 1 }
+		in_errors && /^  \[/ { gsub(/[][]/, "", $1); failed += $1; total += $1 }
+		END { printf "%d of %d", failed, total }' "$work"/hey?)" "target: 0 failed"
 	grep -h -A5 '^Error distribution' "$work"/hey? | grep '^  \[' | sort | uniq -c | sed 's/^/     /'
 	cat "$work/stalled"
 }
@@ -84,20 +86,21 @@ stop_clients() {
 start 3 3
 nsenter --net="/run/netns/swl-$LAB" sysctl -qw net.ipv4.ip_local_port_range="${CLIENT_PORTS:-1024 65535}" net.ipv4.tcp_tw_reuse=1
 echo
-for kind in "3 stop-first" "1 start-first"; do
+for scenario in "3 stop-first" "1 start-first"; do
 	# shellcheck disable=SC2086
-	stack_file $kind >"$work/s.yml"
+	print_stack_file $scenario >"$work/s.yml"
 	ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null || bad "the deploy failed"
-	within 10 runs n1 s_web "${kind% *}"
+	within 10 runs n1 s_web "${scenario% *}"
 	start_clients
-	began=$(now_ms)
+	start_ms=$(now_ms)
 	for ((i = 1; i <= updates; i++)); do
-		ctl n1 service update -q --env-add "N=$i" s_web >/dev/null 2>"$work/err" || { echo "     update $i: $(tail -n 1 "$work/err")"; }
+		ctl n1 service update -q --env-add "N=$i" s_web >/dev/null 2>"$work/err" ||
+			{ echo "     update $i: $(tail -n 1 "$work/err")"; }
 	done
-	stop_clients "$updates updates, replicas=${kind% *}, ${kind#* } ($(($(now_ms) - began)) ms)"
+	stop_clients "$updates updates, replicas=${scenario% *}, ${scenario#* } ($(($(now_ms) - start_ms)) ms)"
 done
 
-stack_file 3 start-first >"$work/s.yml"
+print_stack_file 3 start-first >"$work/s.yml"
 ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null
 start_clients
 for n in 6 3 9 1 3; do ctl n1 service scale s_web=$n >/dev/null || bad "scaling to $n failed"; done
@@ -120,9 +123,9 @@ networks: { x: }
 YML
 ctl n1 stack deploy -q -c "$work/t.yml" t >/dev/null
 for parallelism in 1 5; do
-	began=$(now_ms)
+	start_ms=$(now_ms)
 	ctl n1 service update -q --update-parallelism $parallelism --env-add "P=$parallelism" t_web >/dev/null 2>&1
-	print_row "update of 20 replicas on an overlay, parallelism $parallelism" "$(($(now_ms) - began)) ms" \
+	print_row "update of 20 replicas on an overlay, parallelism $parallelism" "$(($(now_ms) - start_ms)) ms" \
 		"$([ $parallelism = 1 ] && echo '<= 4000; Docker: 80700')"
 done
 ctl n1 stack rm t >/dev/null

@@ -1,4 +1,4 @@
-# fuzz_NAME.c is one libFuzzer program; its first line names the libraries to link, as in the unit tests.
+# Each fuzz_NAME.c is a libFuzzer program. Its first line, "// links: ...", names the libraries to link it with.
 # The fuzzers are built only with the fuzz preset (clang).
 if(NOT SW_FUZZ)
 	return()
@@ -7,12 +7,12 @@ add_custom_target(fuzzers)
 file(GLOB fuzzers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz_*.c)
 foreach(source ${fuzzers})
 	get_filename_component(name ${source} NAME_WE)
-	file(STRINGS ${source} links REGEX "^// links: " LIMIT_COUNT 1)
-	string(REPLACE "// links: " "" links "${links}")
-	string(REPLACE " " ";" links "${links}")
+	file(STRINGS ${source} libraries REGEX "^// links: " LIMIT_COUNT 1)
+	string(REPLACE "// links: " "" libraries "${libraries}")
+	string(REPLACE " " ";" libraries "${libraries}")
 	add_executable(${name} ${source})
 	target_link_libraries(${name} PRIVATE sw_flags)
-	foreach(library ${links})
+	foreach(library ${libraries})
 		target_link_libraries(${name} PRIVATE sw_${library})
 	endforeach()
 	target_link_options(${name} PRIVATE -fsanitize=fuzzer)

@@ -14,7 +14,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
-enum { ENV_PART = 3 }; /* index of the .env file */
+enum { ENV_PART = 3 }; /* index of the part that holds the .env file */
 
 struct input {
 	const char *part[ENV_PART + 1];
@@ -41,8 +41,8 @@ static struct input split_input(const char *p, size_t n)
 }
 
 /*
- * Reads a fake file. The first character of the file's name selects a part of the input; .env
- * always gets the last part.
+ * Returns a part of the input as the file's content. The first character of the file's name selects
+ * the part (c is 0, a is 1 and b is 2), except that .env is always ENV_PART.
  */
 static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)

@@ -12,27 +12,28 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
+/* Returns a view (what a node knows about a network) with two services of 20 tasks each. */
 static struct view *sample_view(void)
 {
 	static struct view *v;
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 	Pb__Network net = PB__NETWORK__INIT;
 	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
-	Pb__Endpoint e[40], *endpoints[40];
+	Pb__Endpoint endpoint_storage[40], *endpoints[40];
 
 	if (v != NULL)
 		return v;
 	s.service_id = 5;
 	s.name = "web";
 	s.vip = 0x0a000005;
-	for (size_t i = 0; i < SW_COUNT(e); i++) {
-		pb__endpoint__init(&e[i]);
-		e[i].task_id = i + 1;
-		e[i].service_id = i < 20 ? 5 : 6;
-		e[i].service = i < 20 ? "web" : "db";
-		e[i].address = 0x0a000100 + (uint32_t)i;
-		e[i].ready = true;
-		endpoints[i] = &e[i];
+	for (size_t i = 0; i < SW_COUNT(endpoint_storage); i++) {
+		pb__endpoint__init(&endpoint_storage[i]);
+		endpoint_storage[i].task_id = i + 1;
+		endpoint_storage[i].service_id = i < 20 ? 5 : 6;
+		endpoint_storage[i].service = i < 20 ? "web" : "db";
+		endpoint_storage[i].address = 0x0a000100 + (uint32_t)i;
+		endpoint_storage[i].ready = true;
+		endpoints[i] = &endpoint_storage[i];
 	}
 	update.network_id = 7;
 	update.snapshot = true;
@@ -40,7 +41,7 @@ static struct view *sample_view(void)
 	update.services = &services;
 	update.n_services = 1;
 	update.endpoints = endpoints;
-	update.n_endpoints = SW_COUNT(e);
+	update.n_endpoints = SW_COUNT(endpoint_storage);
 	v = view_new(7);
 	SW_ASSERT(view_merge(v, &update));
 	view_mark_applied(v, update.version);
@@ -70,14 +71,14 @@ static void check_answer(const uint8_t *p, size_t n, const struct dns_query *que
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
-	uint8_t error[DNS_HEADER_SIZE];
+	uint8_t error_reply[DNS_HEADER_SIZE];
 	struct dns_query query;
 
 	if (dns_read_query(p, n, &query))
 		check_answer(p, n, &query);
 	else if (n >= DNS_HEADER_SIZE)
-		SW_ASSERT(dns_write_error(p, DNS_FORMERR, error) == DNS_HEADER_SIZE);
-	/* Uses the first half as the question and the second half as the upstream's answer. */
+		SW_ASSERT(dns_write_error(p, DNS_FORMERR, error_reply) == DNS_HEADER_SIZE);
+	/* Treat the input's first half as a query, and the rest as an upstream server's answer. */
 	if (n >= 2 * DNS_HEADER_SIZE && dns_read_query(p, n / 2, &query))
 		(void)dns_is_answer_to(p, n / 2, query.question_end, p + n / 2, n - n / 2);
 	return 0;

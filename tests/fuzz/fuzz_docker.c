@@ -2,7 +2,7 @@
 /*
  * Fuzzes requests from Docker clients. The input is tried as a path, a filter and a header. It is
  * also read as a list of changes to a valid request body, since random bytes are seldom valid JSON.
- * A service that is accepted must be unchanged after it is rendered as JSON and parsed again.
+ * If the body is accepted as a service, that service must survive a round trip through JSON.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -12,7 +12,8 @@
 
 #include <string.h>
 
-static const char sample[] =
+/* A valid request body. It uses single quotes for readability; sample_body replaces them. */
+static const char sample_json[] =
 	"{'Name':'a','Labels':{'a':'b'},'Data':'eA==','IPAM':{'Config':[{'Subnet':'s'}]},"
 	"'Networks':[{'Target':'n'}],"
 	"'Mode':{'Replicated':{'Replicas':2},'ReplicatedJob':null,'Global':null},"
@@ -34,14 +35,14 @@ static const char sample[] =
 
 static json_t *sample_body(void)
 {
-	sw_autofree char *text = sw_strdup(sample);
+	sw_autofree char *text = sw_strdup(sample_json);
 
 	for (char *p = text; (p = strchr(p, '\'')) != NULL;)
 		*p = '"';
 	return json_loads(text, 0, NULL);
 }
 
-/* Replaces the value at position *countdown in depth-first order. */
+/* Walks `j` depth first, skips *countdown values, and replaces the next one. */
 static void replace_nth(json_t *j, int *countdown, const json_t *replacement)
 {
 	for (size_t i = 0; i < json_array_size(j) && *countdown >= 0; i++) {
@@ -106,7 +107,7 @@ static void try_other_objects(json_t *body, const char *name)
 	docker_redact(body);
 }
 
-static void try_query(const char *text)
+static void try_as_path_filter_and_header(const char *text)
 {
 	static const struct filter known_filters[] = {{"name", "Name", FILTER_PATTERN}, {0}};
 	sw_autofree char *auth = NULL, *pattern = sw_asprintf("{\"name\":[\"%s\"]}", text);
@@ -129,7 +130,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 {
 	sw_autofree char *text = sw_strndup((const char *)data, n);
 
-	try_query(text);
+	try_as_path_filter_and_header(text);
 	sw_autojson json_t *body = mutated_body(text);
 
 	try_service(body);

@@ -1,7 +1,7 @@
 // links: proto
 /*
- * Fuzzes JSON requests to the operator's API. Random bytes would rarely spell field names, so the
- * input selects fields and values. Accepted input must survive a round trip.
+ * Fuzzes JSON requests to the operator's API. Random bytes would rarely form valid field names, so
+ * the input is used to choose fields and values. Any accepted request must survive a round trip.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -44,21 +44,21 @@ static json_t *make_scalar(struct input *in)
 	return msg_json_string(text);
 }
 
-static json_t *make_value(struct input *in, const ProtobufCMessageDescriptor *d)
+static json_t *make_value(struct input *in, const ProtobufCMessageDescriptor *desc)
 {
 	json_t *object;
 
-	if (d == NULL || d->n_fields == 0 || choose(in, 8) == 7)
+	if (desc == NULL || desc->n_fields == 0 || choose(in, 8) == 7)
 		return make_scalar(in);
 	object = json_object();
 	while (choose(in, 4) != 0) {
-		const ProtobufCFieldDescriptor *f = &d->fields[choose(in, d->n_fields)];
-		const ProtobufCMessageDescriptor *inner =
+		const ProtobufCFieldDescriptor *f = &desc->fields[choose(in, desc->n_fields)];
+		const ProtobufCMessageDescriptor *nested_desc =
 			f->type == PROTOBUF_C_TYPE_MESSAGE ? f->descriptor : NULL;
-		json_t *value = choose(in, 2) == 0 ? make_value(in, inner) : json_array();
+		json_t *value = choose(in, 2) == 0 ? make_value(in, nested_desc) : json_array();
 
 		while (json_is_array(value) && choose(in, 2) != 0)
-			json_array_append_new(value, make_value(in, inner));
+			json_array_append_new(value, make_value(in, nested_desc));
 		json_object_set_new(object, f->name, value);
 	}
 	return object;
@@ -67,16 +67,16 @@ static json_t *make_value(struct input *in, const ProtobufCMessageDescriptor *d)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 {
 	struct input in = {data, data + n};
-	const ProtobufCMessageDescriptor *d =
+	const ProtobufCMessageDescriptor *desc =
 		pb__control__descriptor.methods[choose(&in, pb__control__descriptor.n_methods)]
 			.input;
-	sw_autojson json_t *request = make_value(&in, d);
+	sw_autojson json_t *request = make_value(&in, desc);
 	struct sw_error err;
-	sw_automsg ProtobufCMessage *m = msg_from_json(d, request, &err);
+	sw_automsg ProtobufCMessage *m = msg_from_json(desc, request, &err);
 
 	if (m != NULL) {
 		sw_autojson json_t *encoded = msg_to_json(m);
-		sw_automsg ProtobufCMessage *decoded = msg_from_json(d, encoded, &err);
+		sw_automsg ProtobufCMessage *decoded = msg_from_json(desc, encoded, &err);
 
 		SW_ASSERT(decoded != NULL && msg_equal(m, decoded));
 	}

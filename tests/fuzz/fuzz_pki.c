@@ -1,7 +1,7 @@
 // links: pki
 /*
- * Fuzzes the parsers for key files, and for what unauthenticated peers send: certificate signing
- * requests, join tokens and certificates.
+ * Fuzzes the parsers for key files, certificate signing requests, join tokens and certificates. The
+ * last three may come from unauthenticated peers.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,8 +1,8 @@
 // links: rpc
 /*
  * Fuzzes the server's side of an unencrypted connection. The low bits of the first input byte set
- * the size of each read. If its top bit is set, the input is preceded by the client's preface, an
- * empty SETTINGS frame and the headers of a call, so that the fuzzer need not discover them.
+ * the size of each read. If that byte's top bit is set, the server first receives the valid opening
+ * of a call, so that the fuzzer does not have to discover one.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -54,11 +54,11 @@ static void handle_bidi(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	rpc_stream_set_ops(s, &ops, arg);
 }
 
-#define METHOD_ROW(name, k, fn)                                                            \
-	{                                                                                  \
-		.path = (name), .in = &pb__issue_request__descriptor,                      \
-		.out = &pb__issue_reply__descriptor, .kind = (k), .roles = RPC_ROLE_LOCAL, \
-		.handle = (fn),                                                            \
+#define METHOD_ROW(name, call_kind, fn)                                                            \
+	{                                                                                          \
+		.path = (name), .in = &pb__issue_request__descriptor,                              \
+		.out = &pb__issue_reply__descriptor, .kind = (call_kind), .roles = RPC_ROLE_LOCAL, \
+		.handle = (fn),                                                                    \
 	}
 
 static const struct rpc_method methods[] = {
@@ -67,30 +67,27 @@ static const struct rpc_method methods[] = {
 	{0},
 };
 
-static void feed(struct rpc_server *server, uv_loop_t *loop, const uint8_t *p, size_t n)
+static void feed_connection(struct rpc_server *server, uv_loop_t *loop, const uint8_t *p, size_t n)
 {
 	/*
 	 * The HTTP/2 preface, an empty SETTINGS frame, and a HEADERS frame that calls /a/b on
 	 * stream 1. The headers are :method POST, :scheme http, :authority, :path and content-type.
 	 */
-	static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-				      "\0\0\0\4\0\0\0\0\0"
-				      "\0\0\x1e\1\4\0\0\0\1"
-				      "\x83\x86\x01\x01x\x04\x04/a/b\x0f\x10\x10"
-				      "application/grpc";
+	static const char call_opening[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+					   "\0\0\0\4\0\0\0\0\0"
+					   "\0\0\x1e\1\4\0\0\0\1"
+					   "\x83\x86\x01\x01x\x04\x04/a/b\x0f\x10\x10"
+					   "application/grpc";
 	struct conn *c = server_new_conn(server);
 	size_t read_size;
 
-	c->is_sink = true;
+	c->is_sink = true; /* the connection has no socket, and discards its output */
 	c->peer.role = RPC_ROLE_LOCAL;
 	conn_start(c, NULL);
 	if ((p[0] & 0x80) != 0)
-		conn_feed(c, preface, sizeof preface - 1);
+		conn_feed(c, call_opening, sizeof call_opening - 1);
 	read_size = (size_t)(p[0] & 0x7f) * 4 + 1;
-	/*
-	 * Process only the RPC layer's pending work (hub_run): running the whole event loop could
-	 * free `c`.
-	 */
+	/* hub_run does only the RPC layer's pending work. Running the event loop could free `c`. */
 	for (size_t offset = 1; offset < n && !c->dead; offset += read_size) {
 		conn_feed(c, p + offset, n - offset < read_size ? n - offset : read_size);
 		if (c->dead)
@@ -111,7 +108,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 		return 0;
 	SW_ASSERT(uv_loop_init(&loop) == 0);
 	server = rpc_server_new(&loop, &options);
-	feed(server, &loop, p, n);
+	feed_connection(server, &loop, p, n);
 	rpc_server_close(server, 0, NULL, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	SW_ASSERT(uv_loop_close(&loop) == 0);

@@ -1,7 +1,7 @@
 // links: front
 /*
- * Fuzzes the expansion of Dockerfile words, with every form of ${…}. The first input byte sets the
- * options. Expansion must terminate and stay within its limits.
+ * Fuzzes shell-style expansion in Dockerfiles, including every form of ${…}. The first input byte
+ * sets the options. Expansion must terminate and stay within its limits.
  */
 #include "base/assert.h"
 #include "base/mem.h"

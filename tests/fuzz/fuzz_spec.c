@@ -45,20 +45,20 @@ static void try_other_parsers(const char *s, struct sw_error *err)
 {
 	struct interpolate_env env = {fake_getenv, NULL};
 	struct img_ref ref;
-	char *out, **words = unit_split_words(s), number[64], duration[40];
+	char *out, **words = unit_split_words(s), number_text[64], duration_text[40];
 	int64_t value, reparsed;
 
 	sw_strv_free(words);
 	if (interpolate(s, &env, &out, err) == 0)
 		free(out);
 	if (unit_parse_duration(s, &value) && value >= 0) {
-		unit_format_duration(value, duration);
-		/* A printed duration must parse again. */
-		SW_ASSERT(unit_parse_duration(duration, &reparsed));
+		unit_format_duration(value, duration_text);
+		/* It must be possible to parse a formatted duration. */
+		SW_ASSERT(unit_parse_duration(duration_text, &reparsed));
 	}
 	(void)unit_parse_bytes(s, 1024, &value);
 	(void)unit_parse_nano_cpus(s, &value);
-	(void)unit_normalize_number(s, number);
+	(void)unit_normalize_number(s, number_text);
 	if (img_ref_parse(s, &ref, err) == 0) {
 		sw_autofree char *full = img_ref_full(&ref);
 		struct img_ref reparsed_ref;

@@ -1,7 +1,7 @@
 // links: store
 /*
- * Fuzzes the store: the input is applied as a Raft log entry, and restored as a snapshot. A refused
- * entry must change nothing.
+ * Fuzzes the managers' store. The input is applied as a Raft log entry, and then restored as a
+ * snapshot. If the store refuses the entry, its contents must not change.
  */
 #include "base/assert.h"
 #include "manager/store/store.h"
@@ -11,11 +11,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
 	struct store *s = store_new();
-	uint64_t before = store_digest(s);
+	uint64_t digest_before = store_digest(s);
 	struct sw_error err;
 
 	if (store_apply(s, 1, p, n, &err) != 0)
-		SW_ASSERT(store_digest(s) == before);
+		SW_ASSERT(store_digest(s) == digest_before);
 	(void)!store_restore(s, p, n, &err);
 	store_free(s);
 	return 0;

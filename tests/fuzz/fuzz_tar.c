@@ -1,11 +1,12 @@
 // links: image
 /*
- * Fuzzes the handling of image layers, using tar archives with arbitrary entries. For every layer,
- * it writes a split file, which records how to reassemble the archive (see split.h). Unpacking is
- * slow because it starts a process (which needs root), so only one layer in sixteen is also
- * unpacked and reassembled; the result must equal the original archive. The input gives each
- * entry's type, name, link target and size, and can overwrite bytes anywhere in the entry's header.
- * Checksums are computed here, since the fuzzer would never guess them.
+ * Fuzzes the handling of image layers, using tar archives with arbitrary entries. The input gives
+ * each entry's type, name, link target and size, and can overwrite bytes anywhere in the entry's
+ * header. Checksums are computed here, since the fuzzer would never guess them.
+ *
+ * Every archive is used to write a "split file", which records how to rebuild the archive from its
+ * unpacked files. Unpacking needs root, and is slow because it starts a process. So only one
+ * archive in sixteen is also unpacked and rebuilt; the result must equal the original.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -19,7 +20,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { BLOCK_BYTES = 512, MAX_TAR_BYTES = 256 << 10, NAME_SIZE = 100 };
+enum { BLOCK_BYTES = 512, MAX_TAR_BYTES = 256 << 10, NAME_FIELD_BYTES = 100 };
 
 /* Offsets of the fields in a ustar header. */
 enum {
@@ -50,8 +51,8 @@ static uint8_t next_byte(struct input *in)
 }
 
 /*
- * Reads a length and that many bytes. If the length's top bit is set, the last byte is repeated to
- * fill the field.
+ * Reads a length byte, and then that many bytes into `field`. If the length byte's top bit is set,
+ * the name's last byte is repeated to fill the field.
  */
 static void read_name(struct input *in, uint8_t *field)
 {
@@ -61,7 +62,7 @@ static void read_name(struct input *in, uint8_t *field)
 	for (size_t i = 0; i < len; i++)
 		field[i] = next_byte(in);
 	if ((length_byte & 0x80) != 0 && len > 0)
-		memset(field + len, field[len - 1], NAME_SIZE - len);
+		memset(field + len, field[len - 1], NAME_FIELD_BYTES - len);
 }
 
 static void set_checksum(uint8_t *header)
@@ -116,8 +117,8 @@ static int hash_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 	return 0;
 }
 
-/* Packing the unpacked files again must give the same archive. */
-static void check_repack(const char *dir, const char *split_path, const char *diff_id)
+/* Rebuilds the archive from the files in `dir`. Its digest must match the original's, `diff_id`. */
+static void check_rebuild(const char *dir, const char *split_path, const char *diff_id)
 {
 	struct sw_sha256 *h = sw_sha256_new();
 	uint8_t sum[SW_SHA256_SIZE];
@@ -148,7 +149,8 @@ static void write_split_file(const char *path, const uint8_t *tar, size_t n)
 		abort();
 }
 
-static void unpack_and_repack(const char *dir, const char *split_path, const uint8_t *tar, size_t n)
+static void unpack_and_rebuild(const char *dir, const char *split_path, const uint8_t *tar,
+			       size_t n)
 {
 	const struct tar_limits limits = {.max_bytes = 1 << 20, .max_entries = 100};
 	struct img_unpack_result result;
@@ -160,13 +162,13 @@ static void unpack_and_repack(const char *dir, const char *split_path, const uin
 	if (img_unpack_add(u, tar, n, &err) != 0)
 		img_unpack_abort(u);
 	else if (img_unpack_end(u, &result, &err) == 0)
-		check_repack(dir, split_path, result.diff_id);
+		check_rebuild(dir, split_path, result.diff_id);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
 	static uint8_t tar[MAX_TAR_BYTES];
-	static unsigned runs;
+	static unsigned n_runs;
 	char temp_dir[] = "/tmp/fuzz-tar-XXXXXX";
 	struct sw_error err;
 	size_t tar_size;
@@ -180,8 +182,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	if (mkdir(dir, 0700) != 0)
 		abort();
 	write_split_file(split_path, tar, tar_size);
-	if (runs++ % 16 == 0)
-		unpack_and_repack(dir, split_path, tar, tar_size);
+	if (n_runs++ % 16 == 0)
+		unpack_and_rebuild(dir, split_path, tar, tar_size);
 	if (sw_remove_tree(temp_dir, &err) != 0)
 		abort();
 	return 0;

@@ -1,7 +1,7 @@
 // links: proto base
 /*
- * Fuzzes templates. The input is used both as a --format template and as a config's content.
- * Expansion must terminate and stay within its limits.
+ * Fuzzes templates. The input is used both as a --format template and as the content of a templated
+ * Docker config. Expansion must terminate and stay within its limits.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -6,11 +6,11 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n);
 
-enum { MESSAGE_MAX = 200 };
+enum { MESSAGE_MAX_BYTES = 200 };
 
 struct peer {
 	struct websocket *socket;
-	bool refused;
+	bool has_refused;
 };
 
 /*
@@ -21,14 +21,15 @@ static void peer_on_text(void *arg, const char *text, size_t n)
 {
 	struct peer *p = arg;
 
-	SW_ASSERT(n <= MESSAGE_MAX && !p->refused);
-	p->refused = n > 0 && text[n - 1] % 2 == 1;
-	if (p->refused)
+	SW_ASSERT(n <= MESSAGE_MAX_BYTES && !p->has_refused);
+	p->has_refused = n > 0 && text[n - 1] % 2 == 1;
+	if (p->has_refused)
 		websocket_close(p->socket, 4001);
 	else
 		websocket_send(p->socket, "answer");
 }
 
+/* Reads every byte of the output, so that the sanitizers can catch an invalid buffer. */
 static void peer_write(void *arg, const void *bytes, size_t n)
 {
 	(void)arg;
@@ -38,7 +39,7 @@ static void peer_write(void *arg, const void *bytes, size_t n)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 {
 	static const struct websocket_ops ops = {peer_on_text, peer_write};
-	struct peer p = {websocket_new(&ops, &p, MESSAGE_MAX)};
+	struct peer p = {websocket_new(&ops, &p, MESSAGE_MAX_BYTES)};
 
 	for (size_t offset = 1, read_size; offset < n; offset += read_size) {
 		read_size = n - offset <= data[0] ? n - offset : data[0] + 1u;

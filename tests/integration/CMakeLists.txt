@@ -2,14 +2,14 @@ add_executable(rt_driver rt_driver.c)
 target_link_libraries(rt_driver PRIVATE sw_flags sw_container sw_image sw_volume)
 add_dependencies(rt_driver swarm-shim)
 
-# upgrade.sh needs programs that pose as a later release. Only their proto/level.c is compiled differently.
+# upgrade.sh needs programs that pose as a later release. They differ only in how proto/level.c is compiled.
 foreach(program manager:swarm-managerd agent:swarm-agentd cli:swarmctl)
 	string(REPLACE ":" ";" program ${program})
-	list(GET program 0 part)
+	list(GET program 0 folder)
 	list(GET program 1 name)
-	add_executable(next-${name} ${PROJECT_SOURCE_DIR}/${part}/main.c ${PROJECT_SOURCE_DIR}/proto/level.c)
+	add_executable(next-${name} ${PROJECT_SOURCE_DIR}/${folder}/main.c ${PROJECT_SOURCE_DIR}/proto/level.c)
 	target_compile_definitions(next-${name} PRIVATE SW_NEXT)
-	target_link_libraries(next-${name} PRIVATE sw_flags sw_${part})
+	target_link_libraries(next-${name} PRIVATE sw_flags sw_${folder})
 	set_target_properties(next-${name} PROPERTIES OUTPUT_NAME ${name}
 		RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin/next)
 endforeach()
@@ -18,10 +18,10 @@ foreach(name swarm-shim swarm-tar swarm-dockerd)
 		COMMAND ${CMAKE_COMMAND} -E create_symlink ../${name} ${CMAKE_BINARY_DIR}/bin/next/${name})
 endforeach()
 
-# These tests run real nodes on this host. Each script creates and removes its own lab.
-set(integration_programs ${CMAKE_BINARY_DIR}/bin)
+# These tests run real nodes on this host. Each script creates and removes its own cluster.
+set(bin_dir ${CMAKE_BINARY_DIR}/bin)
 add_test(NAME integration.runtime
-	COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/runtime.sh ${integration_programs})
+	COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/runtime.sh ${bin_dir})
 set(integration_tests integration.runtime)
 file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.sh)
 foreach(script ${scripts})
@@ -30,17 +30,17 @@ foreach(script ${scripts})
 		continue()
 	endif()
 	add_test(NAME integration.${name} COMMAND ${script})
-	set_tests_properties(integration.${name} PROPERTIES ENVIRONMENT SWARM_BIN=${integration_programs})
+	set_tests_properties(integration.${name} PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
 	list(APPEND integration_tests integration.${name})
 endforeach()
-# Of the sample applications, this one covers the most features in the least time.
+# Of the sample applications, "notes" covers the most features in the least time.
 add_test(NAME integration.apps COMMAND ${PROJECT_SOURCE_DIR}/tests/apps/run notes)
-set_tests_properties(integration.apps PROPERTIES ENVIRONMENT SWARM_BIN=${integration_programs})
+set_tests_properties(integration.apps PROPERTIES ENVIRONMENT SWARM_BIN=${bin_dir})
 list(APPEND integration_tests integration.apps)
 set_tests_properties(${integration_tests} PROPERTIES TIMEOUT 1800 LABELS integration SKIP_RETURN_CODE 77)
 # These tests take minutes each. CI runs them, but `tests/run` skips them by default.
-set(long api_cluster api_host apps atsea chaos docker dockerfile faults firewall hostile image_kills ingress look mishaps multistage package
-	reboots upgrade vm)
-list(APPEND long autolock dashboard members monitoring pages release)
-list(TRANSFORM long PREPEND integration.)
-set_tests_properties(${long} PROPERTIES LABELS "integration;long")
+set(long_tests api_cluster api_host apps atsea chaos docker dockerfile faults firewall hostile image_kills
+	ingress look mishaps multistage package reboots upgrade vm)
+list(APPEND long_tests autolock dashboard members monitoring pages release)
+list(TRANSFORM long_tests PREPEND integration.)
+set_tests_properties(${long_tests} PROPERTIES LABELS "integration;long")

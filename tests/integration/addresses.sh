@@ -10,13 +10,14 @@ deploy() { # NAME: deploys the stack file on standard input
 	cat >"$work/$1.yml"
 	ctl n1 stack deploy -c "$work/$1.yml" "$1"
 }
-inside() { # NODE SERVICE COMMAND...: runs the command in the network namespace of the service's task on the node
+# in_task_netns NODE SERVICE COMMAND...: runs the command in the network namespace of the service's task on the node.
+in_task_netns() {
 	local node=$1 ns
 	ns=$(netns "$1" "$2")
 	shift 2
 	"$lab" exec "$node" nsenter --net="$ns" "$@"
 }
-address() { inside "$1" "$2" ip -o -4 addr show dev eth0 | awk '{ print $4 }'; } # NODE SERVICE
+task_address() { in_task_netns "$1" "$2" ip -o -4 addr show dev eth0 | awk '{ print $4 }'; } # NODE SERVICE
 
 echo "== subnets"
 check "a stack with its own subnet is deployed" deploy a <<'YML'
@@ -26,7 +27,7 @@ services:
     command: sleep 100000
     networks: { net: { ipv4_address: 10.77.0.50 } }
     deploy: { replicas: 2 }
-  any:
+  dynamic:
     image: busybox
     command: sleep 100000
     networks: [net]
@@ -34,13 +35,13 @@ services:
 networks:
   net: { ipam: { config: [ { subnet: 10.77.0.0/24, gateway: 10.77.0.254 } ] }, driver_opts: { com.docker.network.driver.mtu: "1300" } }
 YML
-slot_addresses() { for n in n1 n2; do address $n a_fixed; done | sort | tr '\n' ' '; }
-check "slots 1 and 2 get the requested address and the next one" is "10.77.0.50/24 10.77.0.51/24 " slot_addresses
-check "a task without a fixed address gets one in the subnet" says '^10\.77\.0\.' address n1 a_any
-check "the network has the requested MTU" says 'mtu 1300 ' inside n1 a_any ip -o link show eth0
+fixed_addresses() { for n in n1 n2; do task_address $n a_fixed; done | sort | tr '\n' ' '; }
+check "the two replicas get the requested address and the next one" is "10.77.0.50/24 10.77.0.51/24 " fixed_addresses
+check "a task without a fixed address gets one in the subnet" says '^10\.77\.0\.' task_address n1 a_dynamic
+check "the network has the requested MTU" says 'mtu 1300 ' in_task_netns n1 a_dynamic ip -o link show eth0
 check "scaling to more tasks than the subnet can hold is refused" says "10.77.0" not ctl n1 service scale -d a_fixed=300
 check "the service is updated" ctl n1 service update --force a_fixed
-check "the addresses are unchanged" within 10 is "10.77.0.50/24 10.77.0.51/24 " slot_addresses
+check "the addresses are unchanged" within 10 is "10.77.0.50/24 10.77.0.51/24 " fixed_addresses
 
 echo "== invalid settings"
 # stack_with_option OPTION: prints a stack file whose service joins its network with that option.
@@ -54,12 +55,16 @@ networks:
   net: { ipam: { config: [ { subnet: 10.78.0.0/24 } ] } }
 YML
 }
-check "an overlap with another network is refused" says 'overlaps that of network a_net' ctl n1 network create --subnet 10.77.0.128/25 over
-check "an overlap with a node's routes is refused" says 'overlaps the route to 192.168.77.0/24 on node n' ctl n1 network create --subnet 192.168.0.0/16 over
-check "an overlap with the egress subnet is refused" says 'overlaps the route to 172.18.0.0/16' ctl n1 network create --subnet 172.18.4.0/24 over
-check "an invalid subnet is refused" says 'host bits' ctl n1 network create --subnet 10.79.0.1/24 over
+check "an overlap with another network is refused" \
+	says 'overlaps that of network a_net' ctl n1 network create --subnet 10.77.0.128/25 invalid
+check "an overlap with a node's routes is refused" \
+	says 'overlaps the route to 192.168.77.0/24 on node n' ctl n1 network create --subnet 192.168.0.0/16 invalid
+check "an overlap with the egress subnet is refused" \
+	says 'overlaps the route to 172.18.0.0/16' ctl n1 network create --subnet 172.18.4.0/24 invalid
+check "an invalid subnet is refused" says 'host bits' ctl n1 network create --subnet 10.79.0.1/24 invalid
 stack_with_option 'ipv4_address: 10.99.0.1' >"$work/r1.yml"
-check "an address outside the subnet is refused" says 'not within subnet 10.78.0.0/24' ctl n1 stack deploy -c "$work/r1.yml" r
+check "an address outside the subnet is refused" \
+	says 'not within subnet 10.78.0.0/24' ctl n1 stack deploy -c "$work/r1.yml" r
 stack_with_option 'ipv4_address: 10.78.0.1' >"$work/r2.yml"
 check "giving a task the gateway's address is refused" says 'gateway' ctl n1 stack deploy -c "$work/r2.yml" r
 stack_with_option 'ipv6_address: "fd00::5"' >"$work/r3.yml"
@@ -70,16 +75,17 @@ ctl n1 stack rm r >/dev/null 2>&1
 echo "== kinds of networks: internal, bridge, host and none"
 check "a stack that uses all four kinds is deployed" deploy k <<'YML'
 services:
-  inner: { image: busybox, command: sleep 100000, networks: [in], deploy: { mode: global } }
-  local: { image: busybox, command: sleep 100000, networks: [br], deploy: { mode: global } }
+  internal: { image: busybox, command: sleep 100000, networks: [internal_net], deploy: { mode: global } }
+  bridged: { image: busybox, command: sleep 100000, networks: [bridge_net], deploy: { mode: global } }
   host: { image: busybox, command: sleep 100000, network_mode: host, deploy: { placement: { constraints: [node.hostname == n1] } } }
   none: { image: busybox, command: sleep 100000, network_mode: none, deploy: { placement: { constraints: [node.hostname == n1] } } }
 networks:
-  in: { internal: true }
-  br: { driver: bridge }
+  internal_net: { internal: true }
+  bridge_net: { driver: bridge }
 YML
-check "internal: there is no egress" not inside n1 k_inner ip route get 192.168.77.254
-check "internal: the other node's task is reachable" inside n1 k_inner python3 - "$(address n2 k_inner | cut -d/ -f1)" <<'PY'
+check "internal: there is no egress" not in_task_netns n1 k_internal ip route get 192.168.77.254
+check "internal: the other node's task is reachable" \
+	in_task_netns n1 k_internal python3 - "$(task_address n2 k_internal | cut -d/ -f1)" <<'PY'
 import socket, sys
 s = socket.socket()
 s.settimeout(3)
@@ -89,7 +95,8 @@ except ConnectionRefusedError:
     sys.exit(0)
 sys.exit(1)
 PY
-check "bridge: the other node's task is unreachable" not inside n1 k_local python3 - "$(address n2 k_local | cut -d/ -f1)" <<'PY'
+check "bridge: the other node's task is unreachable" \
+	not in_task_netns n1 k_bridged python3 - "$(task_address n2 k_bridged | cut -d/ -f1)" <<'PY'
 import socket, sys
 s = socket.socket()
 s.settimeout(2)
@@ -100,10 +107,13 @@ except ConnectionRefusedError:
 except OSError:
     sys.exit(1)
 PY
-check "bridge: egress works" inside n1 k_local ip route get 192.168.77.254
-pid_of() { containers "$1" | awk -v c="$2" 'index($1, c) { print $2; exit }'; } # NODE TASK
+check "bridge: egress works" in_task_netns n1 k_bridged ip route get 192.168.77.254
+task_pid() { containers "$1" | awk -v c="$2" 'index($1, c) { print $2; exit }'; } # NODE TASK
 host_task=$(ctl n1 service ps k_host --no-trunc -q | head -n 1)
 none_task=$(ctl n1 service ps k_none --no-trunc -q | head -n 1)
-check "host: the task shares the node's network" test "$(stat -Lc %i "/proc/$(pid_of n1 "$host_task")/ns/net")" = "$(stat -Lc %i "/run/netns/swl-$LAB-n1")"
-check "none: the task has only a loopback interface" test "$(nsenter --net="/proc/$(pid_of n1 "$none_task")/ns/net" ls /proc/net/dev >/dev/null && nsenter --net="/proc/$(pid_of n1 "$none_task")/ns/net" ip -o link | wc -l)" = 1
+check "host: the task shares the node's network" \
+	test "$(stat -Lc %i "/proc/$(task_pid n1 "$host_task")/ns/net")" = "$(stat -Lc %i "/run/netns/swl-$LAB-n1")"
+check "none: the task has only a loopback interface" \
+	test "$(nsenter --net="/proc/$(task_pid n1 "$none_task")/ns/net" ls /proc/net/dev >/dev/null &&
+		nsenter --net="/proc/$(task_pid n1 "$none_task")/ns/net" ip -o link | wc -l)" = 1
 finish

@@ -1,17 +1,18 @@
 #!/bin/bash
-# Tests an agent under stress: it is stopped during a deploy, its shims are killed, a file server is unreachable, its
-# disk is busy, and its node leaves the cluster during a build. Nothing may hang, and no task may run twice.
+# Tests an agent under stress: it is stopped during a deploy, shims (the containers' parent processes) are killed, a
+# file server is unreachable, the disk is busy, and the node leaves the cluster during a build. Nothing may hang, and no
+# task may run twice.
 set -uo pipefail
 LAB=${LAB:-iagent}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 RANDOM=${SEED:=$RANDOM}
 
-state=/var/lib/swarm-lab/$LAB
+state_dir=/var/lib/swarm-lab/$LAB
 agent_pid() { cat "$run/$1/agent.pid"; }
 is_alive() { grep -q '^State:.[^ZX]' "/proc/$1/status"; }
 has_exited() { ! is_alive "$1" 2>/dev/null; }
-main_pid() { cat "$state/$1/containers/containers/$2/pid" 2>/dev/null; } # NODE TASK: prints the task's main pid
-task_of() { # SERVICE: prints its running task
+main_pid() { cat "$state_dir/$1/containers/containers/$2/pid" 2>/dev/null; } # NODE TASK
+task_of() { # SERVICE: prints the ID of its running task
 	ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | head -n 1
 }
 failed_tasks() { # SERVICE
@@ -39,16 +40,20 @@ ctl n1 service create -q -d --stop-grace-period 100ms --name data --mount type=v
 	--constraint node.hostname==n2 busybox sh -c 'trap "" TERM; while :; do date >>/data/log; sleep 0.05; done' >/dev/null
 check "a task with a volume runs" within 15 runs n1 data 1
 task=$(task_of data) old_pid=$(main_pid n2 "$(task_of data)")
-kill -9 "$(cat "$state/n2/containers/containers/$task/shim.pid")"
-replacement_is_running() { local now; now=$(main_pid n2 "$(task_of data)"); [ -n "$now" ] && [ "$now" != "$old_pid" ]; }
+kill -9 "$(cat "$state_dir/n2/containers/containers/$task/shim.pid")"
+replacement_is_running() {
+	local new_pid
+	new_pid=$(main_pid n2 "$(task_of data)")
+	[ -n "$new_pid" ] && [ "$new_pid" != "$old_pid" ]
+}
 check "the task is replaced" within 15 replacement_is_running
-check "the old process has exited by then" has_exited "$old_pid"
+check "the old task's process has already exited" has_exited "$old_pid"
 task=$(task_of data) old_pid=$(main_pid n2 "$(task_of data)")
 "$lab" kill n2 agent
-kill -9 "$(cat "$state/n2/containers/containers/$task/shim.pid")"
+kill -9 "$(cat "$state_dir/n2/containers/containers/$task/shim.pid")"
 "$lab" start n2 >/dev/null 2>&1
 check "the task is replaced even if its shim was killed while the agent was down" within 15 replacement_is_running
-check "the old process has exited by then" has_exited "$old_pid"
+check "the old task's process has already exited" has_exited "$old_pid"
 
 echo "== a file server whose name does not resolve"
 printf 'nameserver 127.0.0.9\noptions timeout:12 attempts:1\n' >"$work/resolv.conf"
@@ -57,10 +62,12 @@ on n2 python3 -c 'import socket, time; s = socket.socket(type=socket.SOCK_DGRAM)
 background_pids+=($!)
 within 30 says '127.0.0.9:53' on n2 ss -Hlnu
 ctl n1 service create -q -d --stop-grace-period 100ms --name hung --replicas 12 --constraint node.hostname==n2 \
-	--mount 'type=volume,source=far,target=/x,volume-opt=type=nfs,volume-opt=device=:/data,volume-opt=o=addr=files.test' \
+	--mount 'type=volume,source=remote,target=/x,volume-opt=type=nfs,volume-opt=device=:/data,volume-opt=o=addr=files.test' \
 	busybox sleep 100000 >/dev/null
-check "the tasks report what they are waiting for" within 10 says 'preparing.*mounting its volumes' ctl n1 service ps hung --no-trunc --format '{{.CurrentState}} {{.Error}}'
-ctl n1 service create -q -d --stop-grace-period 100ms --name other --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
+check "the tasks report what they are waiting for" within 10 says 'preparing.*mounting its volumes' \
+	ctl n1 service ps hung --no-trunc --format '{{.CurrentState}} {{.Error}}'
+ctl n1 service create -q -d --stop-grace-period 100ms --name other --constraint node.hostname==n2 \
+	busybox sleep 100000 >/dev/null
 check "other tasks start in the meantime" within 5 runs n1 other 1
 on n2 umount /etc/resolv.conf
 ctl n1 service rm hung other >/dev/null
@@ -71,54 +78,58 @@ FROM busybox
 RUN for d in $(seq 100); do mkdir -p /many/$d; for f in $(seq 100); do echo $f >/many/$d/$f; done; done
 DOCKER
 check "the image is built" sh -c "'$lab' ctl n2 image build -q -t many - <'$work/Dockerfile'"
-ctl n1 service create -q -d --stop-grace-period 100ms --name ending --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
-check "a task runs" within 10 runs n1 ending 1
+ctl n1 service create -q -d --stop-grace-period 100ms --name shortlived --constraint node.hostname==n2 \
+	busybox sleep 100000 >/dev/null
+check "a task runs" within 10 runs n1 shortlived 1
 ctl n2 image prune -a --build-cache >"$work/prune.log" 2>&1 &
-prune=$!
-ctl n1 service scale ending=0 >/dev/null
+prune_pid=$!
+ctl n1 service scale shortlived=0 >/dev/null
 check "the node answers while the image is being removed" ctl n2 image ls
-wait $prune
+wait $prune_pid
 check "the image is removed" says 'removed [1-9]' cat "$work/prune.log"
 check "the node was never marked as down" not says 'node down' ctl n1 events --since 1h --until 0s
 
 echo "== a container that can't be removed yet"
-ctl n1 service create -q -d --stop-grace-period 100ms --name held --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
-check "a task runs" within 10 runs n1 held 1
-folder=$state/n2/containers/containers/$(task_of held)
-on n2 mkdir "$folder/log/held"
-on n2 mount -t tmpfs held "$folder/log/held"
-ctl n1 service rm held >/dev/null
+ctl n1 service create -q -d --stop-grace-period 100ms --name pinned --constraint node.hostname==n2 \
+	busybox sleep 100000 >/dev/null
+check "a task runs" within 10 runs n1 pinned 1
+container_dir=$state_dir/n2/containers/containers/$(task_of pinned)
+# A mount inside the container's folder prevents its removal.
+on n2 mkdir "$container_dir/log/pinned"
+on n2 mount -t tmpfs pinned "$container_dir/log/pinned"
+ctl n1 service rm pinned >/dev/null
 check "the log says why the container is not removed" \
 	within 10 grep -q 'container not removed.*busy' "$run/n2/agent.log"
-on n2 umount "$folder/log/held"
-check "the container is removed once it is no longer busy" within 15 not ls -d "$folder"
+on n2 umount "$container_dir/log/pinned"
+check "the container is removed once it is no longer busy" within 15 not ls -d "$container_dir"
 
 echo "== the node leaves while a build is running a command"
 ctl n1 service rm data >/dev/null
 check "no container runs on the node" within 15 is 0 count_containers n2
 printf 'FROM busybox\nRUN sleep 9999%s; true\n' $$ | ctl n2 image build --progress plain - >"$work/build.log" 2>&1 &
-build=$!
+build_pid=$!
 check "the build's command is running" within 20 pgrep -xf "sleep 9999$$"
 pid=$(agent_pid n2)
 check "the node leaves the cluster" ctl n2 leave --force
 kill "$(pgrep -xf "sleep 9999$$")" # the build continues after the node has left
-wait $build
+wait $build_pid
 check "the agent survives the end of the build" is_alive "$pid"
 
 echo "== joining while the node is still leaving"
-join() { ctl n2 join --token "$(ctl n1 join-token -q worker)" --advertise-addr "$1" 192.168.77.1:2377; } # ADDRESS
-check "the node joins again" join 192.168.77.2
+join_n2() { ctl n2 join --token "$(ctl n1 join-token -q worker)" --advertise-addr "$1" 192.168.77.1:2377; } # ADDRESS
+check "the node joins again" join_n2 192.168.77.2
 ctl n1 service create -q -d --stop-grace-period 1m --name slow --constraint node.hostname==n2 --mount "type=bind,src=$work,dst=/w" \
-	busybox sh -c 'trap "touch /w/stopping" TERM; touch /w/began; until rm /w/end; do sleep 0.2; done' >/dev/null
-check "a task that is slow to stop is running" within 15 test -e "$work/began"
+	busybox sh -c 'trap "touch /w/stopping" TERM; touch /w/started; until rm /w/may_exit; do sleep 0.2; done' \
+	>/dev/null
+check "a task that is slow to stop is running" within 15 test -e "$work/started"
 ctl n2 leave --force >/dev/null &
-leaving=$!
+leave_pid=$!
 check "the task receives the stop signal" within 15 test -e "$work/stopping"
-check "joining is refused while the node is still leaving" says 'still leaving' join 192.168.77.2
-touch "$work/end"
-wait $leaving
+check "joining is refused while the node is still leaving" says 'still leaving' join_n2 192.168.77.2
+touch "$work/may_exit"
+wait $leave_pid
 on n2 ip addr add 192.168.77.102/24 dev eth0
-check "after leaving, the node joins with a different address" join 192.168.77.102
+check "after leaving, the node joins with a different address" join_n2 192.168.77.102
 task_is_reachable() { ctl n1 exec "$(task_of slow)" true; }
 check "the manager reaches the node's task at that address" within 15 task_is_reachable
 

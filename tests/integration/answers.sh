@@ -3,9 +3,9 @@
 # RUNS (default: 60) sets how many times `swarmctl run` is repeated.
 set -uo pipefail
 LAB=${LAB:-tanswer}
-SWARM_MONITOR=
+SWARM_MONITOR= # use the normal monitoring period for new tasks; most tests shorten it
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-fails() { # PATTERN COMMAND...: expects the command to fail with matching output
+fails_with() { # PATTERN COMMAND...: expects the command to fail with matching output
 	local pattern=$1 out
 	shift
 	out=$("$@" 2>&1) && { echo "exit status 0: $out"; return 1; }
@@ -14,18 +14,19 @@ fails() { # PATTERN COMMAND...: expects the command to fail with matching output
 
 start 3 2 # n2 is a follower, n3 a worker
 
-echo "== a service converges only if it stays up"
-crash='echo reached the database; sleep 1; echo lost it; exit 3'
+echo "== a service counts as converged only if its tasks stay up"
+crash_script='echo reached the database; sleep 1; echo lost it; exit 3'
 check "if the task exits after a second, create fails and prints the task's last output" \
-	fails "^    lost it" ctl n1 service create --name crash busybox sh -c "$crash"
+	fails_with "^    lost it" ctl n1 service create --name crash busybox sh -c "$crash_script"
 printf 'services:\n  web: {image: busybox, command: ["sh", "-c", "sleep 1; exit 3"]}\n' >"$work/crash.yml"
 check "if the task exits after a second, the first deploy of a stack fails too" \
-	fails "non-zero exit .3." ctl n1 stack deploy -c "$work/crash.yml" crash
-ctl n1 service create --name up --update-monitor 15s busybox sleep 1000000 >"$work/up"
-check "a stable service is reported as running, then as converged" is "running converged" sh -c "grep -oE 'running|converged' '$work/up' | uniq | paste -sd' '"
+	fails_with "non-zero exit .3." ctl n1 stack deploy -c "$work/crash.yml" crash
+ctl n1 service create --name stable --update-monitor 15s busybox sleep 1000000 >"$work/stable"
+check "a stable service is reported as running, then as converged" \
+	is "running converged" sh -c "grep -oE 'running|converged' '$work/stable' | uniq | paste -sd' '"
 SECONDS=0
-check "the service is scaled up" ctl n1 service scale up=3
-check "scaling up needs no monitoring period" test $SECONDS -lt 15
+check "the service is scaled up" ctl n1 service scale stable=3
+check "scaling up does not wait for the monitoring period" test $SECONDS -lt 15
 
 echo "== swarmctl run prints its task's output"
 count_lost_outputs() { # NODE RUNS
@@ -36,40 +37,41 @@ count_lost_outputs() { # NODE RUNS
 for node in n1 n2 n2; do count_lost_outputs $node $((${RUNS:-60} / 3)) >"$work/lost.$node.$RANDOM" & done
 wait $(jobs -p)
 check "none of ${RUNS:-60} runs lost its output" is 0 awk '{ n += $1 } END { print n }' "$work"/lost.*
-long_line='seq 20000 | tr "\n" " "'
+print_long_line='seq 20000 | tr "\n" " "'
 output_digest() { ctl n1 run --rm busybox sh -c "$1" | cksum; }
-check "a line of 100 kB without a newline arrives unchanged" is "$(sh -c "$long_line" | cksum)" output_digest "$long_line"
+check "a line of 100 kB without a newline arrives unchanged" \
+	is "$(sh -c "$print_long_line" | cksum)" output_digest "$print_long_line"
 
 echo "== removing several objects at once"
 check "rm reports which of the three services does not exist" \
-	fails "no such service: nope" ctl n1 service rm up nope crash
+	fails_with "no such service: nope" ctl n1 service rm stable nope crash
 check "rm still removes the other two" is crash_web ctl n1 service ls --format '{{.Name}}'
 check "removing a missing stack succeeds" says "Nothing found in stack: nope" ctl n1 stack rm nope crash
 
 echo "== a worker is asked to deploy"
-printf 'services: { made: { image: made, build: { dockerfile_inline: "FROM busybox" } } }\n' >"$work/made.yml"
-check "the error says where to deploy" fails "not a manager: run this command on" \
-	ctl n3 stack deploy --build -c "$work/made.yml" made
-check "the worker has built nothing" not says made ctl n3 image ls
+printf 'services: { built: { image: built, build: { dockerfile_inline: "FROM busybox" } } }\n' >"$work/built.yml"
+check "the error says where to deploy" fails_with "not a manager: run this command on" \
+	ctl n3 stack deploy --build -c "$work/built.yml" built
+check "the worker has built nothing" not says built ctl n3 image ls
 
 echo "== an agent that exits after accepting one connection"
 mkdir -p "$work/run"
-cat >"$work/once.py" <<'E'
+cat >"$work/accept_once.py" <<'E'
 import socket, sys
 s = socket.socket(socket.AF_UNIX)
 s.bind(sys.argv[1])
 s.listen()
 s.accept()
 E
-python3 "$work/once.py" "$work/run/agent.sock" &
+python3 "$work/accept_once.py" "$work/run/agent.sock" &
 within 60 says LISTEN ss -Hlx src "$work/run/agent.sock"
 check "the command fails instead of waiting for the agent" \
-	fails "no connection to" timeout 30 "$(cat "$run/bin")/swarmctl" --run-dir "$work/run" image pull busybox
+	fails_with "no connection to" timeout 30 "$(cat "$run/bin")/swarmctl" --run-dir "$work/run" image pull busybox
 
 echo "== output formats"
-check "ls --format refuses an unknown field" fails 'can.t evaluate field Foo' ctl n1 node ls --format '{{.Foo}}'
+check "ls --format refuses an unknown field" fails_with 'can.t evaluate field Foo' ctl n1 node ls --format '{{.Foo}}'
 check "inspect --format refuses an unknown field" \
-	fails 'can.t evaluate field Foo' ctl n1 node inspect n1 --format '{{.Spec.Foo}}'
+	fails_with 'can.t evaluate field Foo' ctl n1 node inspect n1 --format '{{.Spec.Foo}}'
 check "an unset field prints nothing" is "" ctl n1 node inspect n1 --format '{{.Status.Message}}'
 for node in n1 n2; do
 	check "node ls on $node marks that node with a star" \
@@ -78,7 +80,8 @@ done
 
 echo "== host-mode ports without a published port number"
 for name in one two; do
-	check "service $name is created" ctl n1 service create --name $name --constraint node.hostname==n3 --publish target=80,mode=host busybox httpd -f -p 80
+	check "service $name is created" ctl n1 service create --name $name --constraint node.hostname==n3 \
+		--publish target=80,mode=host busybox httpd -f -p 80
 done
 host_port() { # SERVICE
 	ctl n1 service ps "$1" --filter desired-state=running --format '{{.Ports}}' |
@@ -90,14 +93,14 @@ check "the task answers on that port" says 404 on n1 curl -s "http://192.168.77.
 check "the host's port 80 is free" not on n1 curl -s --max-time 2 "http://192.168.77.3/"
 
 echo "== logs of a task that never stops writing"
-check "the service is created" ctl n1 service create --name yes busybox yes
+check "the service is created" ctl n1 service create --name chatty busybox yes
 check "logs --tail 3 prints three lines and exits" \
-	is 3 sh -c "timeout $(scaled 10) '$lab' ctl n1 service logs --tail 3 yes | wc -l"
+	is 3 sh -c "timeout $(scaled 10) '$lab' ctl n1 service logs --tail 3 chatty | wc -l"
 check "logs without --tail prints the existing lines and exits" \
-	timeout "$(scaled 60)" sh -c "'$lab' ctl n1 service logs yes >/dev/null"
+	timeout "$(scaled 60)" sh -c "'$lab' ctl n1 service logs chatty >/dev/null"
 
 echo "== the last manager"
 check "n2 is demoted" ctl n1 node demote n2
-check "leave warns that it would erase the cluster" fails "last manager.*erases all.* 3 services" ctl n1 leave
+check "leave warns that it would erase the cluster" fails_with "last manager.*erases all.* 3 services" ctl n1 leave
 check "the node is still in the cluster" node_is n1 ready
 finish

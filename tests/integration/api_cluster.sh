@@ -7,8 +7,9 @@ LAB=${LAB:-apic}
 . "$here/api/lib.sh"
 
 same_output() { # ARG...: succeeds if swarmctl and docker print the same output
-	local ours
-	ours=$(sorted ctl n1 "$@") && [ -n "$ours" ] && is "$ours" sorted docker_cli "$@"
+	local swarmctl_output
+	swarmctl_output=$(sorted ctl n1 "$@") && [ -n "$swarmctl_output" ] &&
+		is "$swarmctl_output" sorted docker_cli "$@"
 }
 task_ids() { sorted ctl n1 stack ps -q -f desired-state=running "$1"; }
 service_field() { ctl n1 service inspect "$1" | jq -cS ".[0]$2"; } # SERVICE JQ-PATH
@@ -70,8 +71,9 @@ check "swarmctl deploys a stack" ctl n1 stack deploy -d -c "$work/stack.yml" sho
 check "the visualizer's calls work while tasks are starting" says '^4 ' python_client visualizer
 check "the stack's web service runs" within 120 runs n1 shop_web 2
 check "its data service runs" within 120 runs n1 shop_data 1
-preferred_docker=$docker
-for docker in $(printf '%s\n' /usr/bin/docker "$preferred_docker" | uniq); do
+# Run these checks with the system's docker CLI, and again with the selected CLI if that is a different one.
+selected_docker=$docker
+for docker in $(printf '%s\n' /usr/bin/docker "$selected_docker" | uniq); do
 	echo "-- $(docker_cli --version)"
 	check "version reports the API version" is 1.47 docker_cli version -f '{{.Server.APIVersion}}'
 	check "version lists an Engine component" says '^ Engine:' docker_cli version
@@ -98,22 +100,27 @@ for docker in $(printf '%s\n' /usr/bin/docker "$preferred_docker" | uniq); do
 	check "events shows the creation of the service" within 60 says 'service create .*name=shop_web' \
 		docker_cli events --since 1h --until 0s --filter type=service
 done
-for v in "" /v1.24 /v1.41 /v1.51; do check "GET $v/services lists both services" is "shop_data shop_web" sorted jq -r '.[].Spec.Name' <(api $v/services); done
+for v in "" /v1.24 /v1.41 /v1.51; do
+	check "GET $v/services lists both services" \
+		is "shop_data shop_web" sorted jq -r '.[].Spec.Name' <(api $v/services)
+done
 check "the visualizer's calls work" is "4 3" via_read_only_socket python_client visualizer
 check "Portainer's calls work" python_client portainer
 check "docker-py's high-level classes work" python_client high_level_classes
 addresses=$(via_read_only_socket python_client traefik)
 check "Traefik's calls find a virtual address and two tasks" is 3 wc -w <<<"$addresses"
-for a in $addresses; do check "the address $a answers" within 60 is first ctl n1 exec shop_data wget -qO- "$a"; done
+for address in $addresses; do
+	check "the address $address answers" within 60 is first ctl n1 exec shop_data wget -qO- "$address"
+done
 
 for role in nodes services tasks; do
 	echo "- { job_name: $role, scrape_interval: 1h, dockerswarm_sd_configs: [{ host: 'unix://$run/n1/run/docker-ro.sock', role: $role, refresh_interval: 5s }] }"
 done | sed '1i scrape_configs:' >"$work/prometheus.yml"
 nsenter --net="/run/netns/swl-$LAB" prometheus --config.file "$work/prometheus.yml" --storage.tsdb.path "$work/tsdb" \
 	--web.listen-address 127.0.0.1:9090 >"$work/prometheus.log" 2>&1 &
-prometheus=$!
+prometheus_pid=$!
 background_pids+=($!)
-count_targets() {
+count_targets_per_job() {
 	outside_cluster curl -s http://127.0.0.1:9090/api/v1/targets |
 		jq -c '.data.activeTargets | group_by(.scrapePool) | map(length)'
 }
@@ -123,9 +130,10 @@ while read -r arguments; do
 	eval "set -- $arguments"
 	check "$arguments" within 20 same_output "$@"
 done <"$here/api/same.txt"
-check "Prometheus discovers every node, and every port of the services and tasks" within 120 is "[4,3,5]" count_targets
+check "Prometheus discovers every node, and every port of the services and tasks" \
+	within 120 is "[4,3,5]" count_targets_per_job
 check "Prometheus logs no error" not grep level=error "$work/prometheus.log"
-kill $prometheus
+kill $prometheus_pid
 
 echo "== the read-only socket"
 check "the socket refuses changes" is 403 via_read_only_socket http_status /services/shop_web -X DELETE
@@ -136,7 +144,9 @@ for path in swarm/unlockkey images/busybox/get images/busybox/history distributi
 	check "it refuses /$path" is 403 via_read_only_socket http_status /$path
 done
 check "it shows the names of environment variables" says '"PASSWORD="' via_read_only_socket api /services
-for path in services tasks; do check "it hides their values in /$path" not says s3cret via_read_only_socket api /$path; done
+for path in services tasks; do
+	check "it hides their values in /$path" not says s3cret via_read_only_socket api /$path
+done
 check "it hides the values of a container's variables" \
 	says '"PATH="' via_read_only_socket api "/containers/$(docker_cli ps -q -f name=shop_data)/json"
 check "it hides config data" is null jq '.[0].Spec.Data' <(via_read_only_socket api /configs)
@@ -166,8 +176,8 @@ check "no task has restarted" is "$tasks" task_ids s2
 check "no revision has changed" \
 	is "$revisions" echo "$(service_field s2_web .RevisionID)$(service_field s2_data .RevisionID)"
 check "depends_on is still there" is '"s2_data"' service_field s2_web '.Spec.DependsOn[0].Service'
-web_tasks() { sorted docker_cli service ps -q s2_web; }
-tasks=$(web_tasks)
+web_task_ids() { sorted docker_cli service ps -q s2_web; }
+tasks=$(web_task_ids)
 sed 's/command: sleep 100000/command: sleep 200000\n    shm_size: 32m/' "$work/stack.yml" >"$work/changed.yml"
 data_settings() { service_field s2_data '.Spec.TaskTemplate.ContainerSpec | [.Args[1], .ShmSize]'; }
 check "swarmctl changes one service" ctl n1 stack deploy -c "$work/changed.yml" s2
@@ -175,9 +185,10 @@ check "its command and shm_size have changed" is '["200000",33554432]' data_sett
 check "docker reverts the change" docker_cli stack deploy -c "$work/stack.yml" s2
 check "the service keeps shm_size, which Docker's API lacks" is '["100000",33554432]' data_settings
 check "the update completes" within 120 is completed docker_cli service inspect -f '{{.UpdateStatus.State}}' s2_data
-check "the other service has kept its tasks" is "$tasks" web_tasks
+check "the other service has kept its tasks" is "$tasks" web_task_ids
 echo second >"$work/page"
-check "a deploy can change a config's content, unlike in Docker" docker_cli stack deploy -c "$work/stack.yml" s2
+check "a deploy can change a config's content, which Docker does not allow" \
+	docker_cli stack deploy -c "$work/stack.yml" s2
 check "the new content is served" within 120 is second outside_cluster curl -s -m 5 192.168.77.4:8080
 check "the config's old version is not listed" is s2_page docker_cli config ls --format '{{.Name}}'
 check "a task is configured to take an hour to stop" \
@@ -188,10 +199,11 @@ check "none of the stack's objects is listed" \
 	is "" echo "$(docker_cli service ls -q)$(docker_cli secret ls -q)$(docker_cli network ls -q -f type=custom)"
 docker_cli stack deploy -c "$work/stack.yml" s2 >"$work/again" 2>&1 &
 check "docker kill stops the slow task, which was still running" docker_cli kill "$slow_container"
-check "the deploy that was waiting for that task succeeds" wait $!
+check "the background deploy, which had to wait for that task, succeeds" wait $!
 check "swarmctl removes the stack that docker deployed" ctl n1 stack rm s2
 check "its network is gone" is "" ctl n1 network ls -q
-check "the demo's image is built" docker_cli build -q -t shop/web "$top/deploy/shop/web"
+check "the image for the demo application in deploy/shop is built" \
+	docker_cli build -q -t shop/web "$top/deploy/shop/web"
 check "the demo's stack file is deployed, using the image built in the cluster" \
 	not says "could not be accessed|error" docker_cli stack deploy -c "$top/deploy/shop/stack.yml" s3
 check "the demo serves requests" within 120 outside_cluster curl -sf -m 5 192.168.77.2:8080
@@ -203,13 +215,15 @@ check "stack rm waits if asked to" docker_cli stack rm $(cli_has_detach && echo 
 check "the stack is gone" within 120 is "" ctl n1 stack ls -q
 
 echo "== services"
-quick_options=(-q --update-monitor 10ms --rollback-monitor 10ms --stop-signal KILL)
+fast_rollout_options=(-q --update-monitor 10ms --rollback-monitor 10ms --stop-signal KILL)
 image_of() { docker_cli service inspect -f '{{.Spec.TaskTemplate.ContainerSpec.Image}}' "$1"; }
 check "secret create succeeds" docker_cli secret create token "$work/page"
 check "config create succeeds" docker_cli config create page "$work/page"
-check "service create succeeds" docker_cli service create "${quick_options[@]}" \
+check "service create succeeds" docker_cli service create "${fast_rollout_options[@]}" \
 	--name web --replicas 3 -p 8080:80 --secret token --config page busybox httpd -f -h /
-for n in 1 2 3 4; do check "n$n serves the config" within 60 is second outside_cluster curl -s -m 5 192.168.77.$n:8080/page; done
+for n in 1 2 3 4; do
+	check "n$n serves the config" within 60 is second outside_cluster curl -s -m 5 192.168.77.$n:8080/page
+done
 check "the task can read the secret" is second ctl n1 exec web cat /run/secrets/token
 check "the secret can't be removed while it is in use" \
 	says 'service web"}.400$' xargs -d '\n' < <(api /secrets/token -X DELETE -w '%{http_code}')
@@ -227,13 +241,14 @@ check "no task is replaced" is "$tasks" sorted docker_cli service ps -q -f desir
 update_50_times() { for i in $(seq 50); do docker_cli service update -d --label-add "a=$i" web || return; done; }
 check "an update begins" docker_cli service update -d --force --update-delay 1s web
 check "50 more updates succeed while the first is in progress" update_50_times
-check "the managers' own changes don't invalidate a service's version" python_client update_from_stale_version web
-check "another client's changes do invalidate the service's version" \
+check "a client may update from an old version if only managers have changed the service" \
+	python_client update_from_stale_version web
+check "an old version is refused if another client has changed the service" \
 	says "^500 update out of sequence" python_client conflicting_updates web
-update_ten_times_at_once() { seq 10 | xargs -P 10 -I N "$lab" ctl n1 service update -d --label-add personN=1 web; }
+update_ten_times_at_once() { seq 10 | xargs -P 10 -I N "$lab" ctl n1 service update -d --label-add updateN=1 web; }
 check "ten concurrent updates by swarmctl succeed" update_ten_times_at_once
 check "none of their changes is lost" \
-	is 10 service_field web '.Spec.Labels | keys | map(select(startswith("person"))) | length'
+	is 10 service_field web '.Spec.Labels | keys | map(select(startswith("update"))) | length'
 check "a job runs to completion" says "job complete|3 out of 3 complete" docker_cli service create --name job \
 	--mode replicated-job --replicas 3 busybox true
 check "swarm-cronjob's calls work" python_client swarm_cronjob
@@ -255,14 +270,19 @@ check "push succeeds" build_and_push 1
 DOCKER_CONFIG=$work/nobody check "a private base image needs a login" \
 	fails_with "401|unauthorized" via_node n2 docker_cli build - <<<"FROM $registry/app"
 check "the build uses the client's credentials" via_node n2 docker_cli build - <<<"FROM $registry/app"
-check "a worker pulls the private image" docker_cli service create "${quick_options[@]}" \
+check "a worker pulls the private image" docker_cli service create "${fast_rollout_options[@]}" \
 	--name app --with-registry-auth --constraint node.role==worker $registry/app sleep 100000
 check "the cluster has stored exactly one registry login" is $registry ctl n1 registry ls --format '{{.Name}}'
 app_revision=$(service_field app .RevisionID) web_revision=$(service_field web .RevisionID)
 # These are the commands that Shepherd, a tool for automatic image updates, runs for each service.
-shepherd() { for s in app web; do docker_cli service update -q --detach=false --with-registry-auth --image "$(image_of $s | cut -d @ -f 1)" $s || return; done; }
+update_like_shepherd() {
+	for s in app web; do
+		docker_cli service update -q --detach=false --with-registry-auth \
+			--image "$(image_of $s | cut -d @ -f 1)" $s || return
+	done
+}
 check "a new image is pushed under the same tag" build_and_push 2
-check "Shepherd's commands work" shepherd
+check "Shepherd's commands work" update_like_shepherd
 check "the service with the new image is updated" not is "$app_revision" service_field app .RevisionID
 check "the other service is unchanged" is "$web_revision" service_field web .RevisionID
 
@@ -277,8 +297,8 @@ check "a backup is made" ctl n1 cluster backup --passphrase-file "$work/passphra
 check "the backup changes the version that GET /swarm reports" within 60 not is "$version" swarm_version
 check "an update that rotates the unlock key is refused, because autolock is off" \
 	is 400 set_history_limit 6 '&rotateManagerUnlockKey=true'
-check "neither the backup nor the refused update invalidates the earlier version" is 200 set_history_limit 7
-check "changing a setting does invalidate that version" is 500 set_history_limit 8
+check "an update based on the version from before the backup is still accepted" is 200 set_history_limit 7
+check "that version is refused once a setting has changed" is 500 set_history_limit 8
 
 echo "== nodes"
 token=$(docker_cli swarm join-token -q worker)

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Tests Docker's own clients against the containers and images of a host: ps, exec, cp, build, run, docker-compose.
-# It also tests misbehaving clients, and kills managers and the agent while clients are connected.
+# Tests Docker's own clients on a host's containers and images: ps, exec, cp, build, run and docker-compose.
+# Also tests misbehaving clients, and kills managers and the agent while clients are connected.
 # Most helpers are in api/lib.sh.
 set -uo pipefail
 LAB=${LAB:-apih}
@@ -8,14 +8,14 @@ LAB=${LAB:-apih}
 . "$here/api/lib.sh"
 
 docker_in_terminal() { timeout 300 python3 "$here/typist.py" "$1" "$docker" "${@:2}"; } # SCRIPT ARG...
-fault() { timeout 300 python3 "$here/api/faults.py" "$@"; } # NAME [ARG...]: runs a misbehaving client
-state() { docker_cli inspect -f '{{.State.Status}}' "$1"; }
-in_background() { # FILE ARG...: runs docker in the background; $! is its pid
+faulty_client() { timeout 300 python3 "$here/api/faults.py" "$@"; } # FUNCTION [ARG...]
+container_state() { docker_cli inspect -f '{{.State.Status}}' "$1"; }
+docker_in_background() { # FILE ARG...: sends docker's output to $work/FILE; $! is its pid
 	rm -f "$work/$1" # so that a check can't match an earlier command's output
 	"$docker" "${@:2}" >"$work/$1" 2>&1 &
 	background_pids+=($!)
 }
-# A script for typist.py: it resizes the terminal, waits until the shell sees the new size, and exits with 3.
+# A script for typist.py: it resizes the terminal, waits until the shell sees the new size, and types "exit 3".
 resize_script='expect / #
 size 31 101
 type until stty size | grep -q "^31 101"; do sleep 0.1; done; echo $((6 * 7))\n
@@ -28,39 +28,41 @@ check "a network is created" docker_cli network create -d overlay net
 check "a task starts on each node" ctl n1 service create -q --name web --mode global --network net --init \
 	--mount "type=bind,source=$run/{{.Node.Hostname}}/run/docker.sock,target=/docker.sock" \
 	busybox sh -c 'seq 9; exec sleep 100000'
-id=$(docker_cli ps -q) remote_id=$(via_node n4 docker_cli ps -q)
+local_id=$(docker_cli ps -q) remote_id=$(via_node n4 docker_cli ps -q)
 check "ps shows this node's containers" \
 	says '^[0-9a-f]{12} +busybox:latest +"sh -c .*Up .* web\.[0-9a-z]{13}\.' docker_cli ps
-check "ps prints JSON" is "$id" jq -r .ID <(docker_cli ps --format '{{json .}}')
-check "ps filters by label" is "$id" docker_cli ps -aq --filter label=com.docker.swarm.service.name=web
+check "ps prints JSON" is "$local_id" jq -r .ID <(docker_cli ps --format '{{json .}}')
+check "ps filters by label" is "$local_id" docker_cli ps -aq --filter label=com.docker.swarm.service.name=web
 check "ps finds nothing when the label does not match" \
 	is "" docker_cli ps -aq --filter label=com.docker.swarm.service.name=other
-check "exec returns the command's status" exits_with 7 docker_cli exec "$id" sh -c 'exit 7'
-check "exec keeps stdout and stderr apart" is out sh -c "'$docker' exec $id sh -c 'echo out; echo err >&2' 2>/dev/null"
-check "exec forwards a change of terminal size" exits_with 3 docker_in_terminal "$resize_script" exec -it "$id" sh
-check "exec accepts an empty string in Env" is 201 http_status "/containers/$id/exec" -d '{"Cmd":["true"],"Env":[""]}'
-check "exec -d succeeds" docker_cli exec -d "$id" touch /done
-check "the background command ran" within 60 docker_cli exec "$id" test -e /done
+check "exec returns the command's status" exits_with 7 docker_cli exec "$local_id" sh -c 'exit 7'
+check "exec keeps stdout and stderr apart" \
+	is out sh -c "'$docker' exec $local_id sh -c 'echo out; echo err >&2' 2>/dev/null"
+check "exec forwards a change of terminal size" exits_with 3 docker_in_terminal "$resize_script" exec -it "$local_id" sh
+check "exec accepts an empty string in Env" \
+	is 201 http_status "/containers/$local_id/exec" -d '{"Cmd":["true"],"Env":[""]}'
+check "exec -d succeeds" docker_cli exec -d "$local_id" touch /done
+check "the background command ran" within 60 docker_cli exec "$local_id" test -e /done
 check "exec reaches a container on another node" \
 	is "$(via_node n4 docker_cli exec "$remote_id" hostname)" docker_cli exec "$remote_id" hostname
 head -c 8M /dev/urandom >"$work/big"
 echoes_input_unchanged() { docker_cli "$@" <"$work/big" | cmp - "$work/big"; }
 check "exec passes 8 MB of input through unchanged" echoes_input_unchanged exec -i "$remote_id" cat
-check "logs --tail shows the last lines" within 60 is "5 6 7 8 9" sorted docker_cli logs --tail 5 "$id"
+check "logs --tail shows the last lines" within 60 is "5 6 7 8 9" sorted docker_cli logs --tail 5 "$local_id"
 check "logs -t works for a container on another node" \
 	says '^20[-0-9]+T[:0-9]+\.[0-9]{9}Z 9$' docker_cli logs -t "$remote_id"
-in_background follow logs -f -t --tail 5 "$id"
-check "logs -f shows the existing lines" within 60 is 5 count_lines cat "$work/follow"
-docker_cli exec "$id" sh -c 'echo later >/proc/1/fd/1'
-check "logs -f shows new lines" within 60 grep -q 'Z later$' "$work/follow"
+docker_in_background follow.out logs -f -t --tail 5 "$local_id"
+check "logs -f shows the existing lines" within 60 is 5 count_lines cat "$work/follow.out"
+docker_cli exec "$local_id" sh -c 'echo later >/proc/1/fd/1'
+check "logs -f shows new lines" within 60 grep -q 'Z later$' "$work/follow.out"
 kill $!
-for c in "$id" "$remote_id"; do
+for c in "$local_id" "$remote_id"; do
 	check "cp copies a file into $c" docker_cli cp "$work/big" "$c:/tmp/copy"
 	check "cp copies a folder back" docker_cli cp "$c:/tmp" "$work/$c"
 	check "the copy is identical" cmp "$work/big" "$work/$c/copy"
 done
-check "cp of a missing file fails" fails_with "could not find|no such" docker_cli cp "$id:/nothing" "$work/"
-check "top lists the process" says " sleep 100000" docker_cli top "$id"
+check "cp of a missing file fails" fails_with "could not find|no such" docker_cli cp "$local_id:/nothing" "$work/"
+check "top lists the process" says " sleep 100000" docker_cli top "$local_id"
 check "stats shows CPU and memory usage" \
 	says '% [0-9.]+[kM]iB / [0-9.]+[MGT]iB' docker_cli stats --no-stream --format '{{.CPUPerc}} {{.MemUsage}}'
 check "the API calls made by ctop and lazydocker work" python_client ctop web
@@ -72,10 +74,10 @@ check "a task on a worker finds itself through its mounted socket" \
 	is web \
 	via_mounted_socket n4 "$remote_id" python_client portainer_agent "$(docker_cli exec "$remote_id" hostname)"
 event_actions() { docker_cli events --since 1h --until 0s -f "container=$1" --format '{{.Action}}' | xargs; }
-check "stop succeeds" docker_cli stop "$id"
-check "the task restarts" within 120 is "create start kill stop die start" event_actions "$id"
+check "stop succeeds" docker_cli stop "$local_id"
+check "the task restarts" within 120 is "create start kill stop die start" event_actions "$local_id"
 check "rm refuses to remove a task's container, and suggests an alternative" \
-	fails_with "service update --force" docker_cli rm -f "$id"
+	fails_with "service update --force" docker_cli rm -f "$local_id"
 
 echo "== images"
 check "pull downloads the image" says "Downloaded newer image for nginx" docker_cli pull nginx
@@ -112,21 +114,24 @@ check "privileges that the node does not allow are refused" \
 check "a network that is not attachable is refused" fails_with attachable docker_cli run --rm --network net busybox true
 check "these docker run commands leave no service behind" within 120 is web ctl n1 service ls --format '{{.Name}}'
 check "a server starts with a published port" docker_cli run -d -p 0:80 -v files:/files --name w.1 nginx
-server_answers() { says "Welcome" outside_cluster curl -s -m 5 "192.168.77.1:$(docker_cli port w.1 80 | cut -d : -f 2)"; }
+server_answers() {
+	says "Welcome" outside_cluster curl -s -m 5 "192.168.77.1:$(docker_cli port w.1 80 | cut -d : -f 2)"
+}
 check "the server answers" within 60 server_answers
-check "docker does not list it as a service" is web docker_cli service ls --format '{{.Name}}'
+check "service ls does not list the standalone container" is web docker_cli service ls --format '{{.Name}}'
 check "another container can't take its name" fails_with "already in use" docker_cli create --name w.1 busybox
 check "its volume can't be removed while in use" fails_with "in use" docker_cli volume rm files
 check "a file is created in the container" docker_cli exec w.1 touch /kept
 check "stop succeeds" docker_cli stop w.1
-check "the container has exited" is exited state w.1
+check "the container has exited" is exited container_state w.1
 check "cp fails, and suggests starting the container" fails_with "start w.1 again" docker_cli cp w.1:/kept "$work/"
 check "a second stop gives 304 (not modified)" is 304 http_status /containers/w.1/stop -X POST
 check "a container starts with --restart always" docker_cli run -d --restart always --name always busybox sleep 100000
 "$lab" kill n1 agent
 "$lab" start n1
-check "after the agent was killed, a mounted socket still works" within 60 is OK via_mounted_socket n1 "$id" api /_ping
-check "the stopped container is still stopped" is exited state w.1
+check "after the agent was killed, a mounted socket still works" \
+	within 60 is OK via_mounted_socket n1 "$local_id" api /_ping
+check "the stopped container is still stopped" is exited container_state w.1
 "$lab" kill n1 all
 check "the node is lost" within 120 node_is n1 down n2
 "$lab" reboot n1
@@ -139,18 +144,19 @@ check "its server answers again" within 60 server_answers
 check "rm refuses a running container" fails_with "is running" docker_cli rm w.1
 check "rm -f removes running containers" docker_cli rm -f w.1 always
 check "volume rm succeeds" docker_cli volume rm files
-check "a container starts with a health check" docker_cli run -d --name sick --health-cmd 'test -e /well' \
+check "a container starts with a health check" docker_cli run -d --name monitored --health-cmd 'test -e /healthy' \
 	--health-interval 1s --health-retries 1 busybox sleep 100000
 check "a failing health check is reported, but does not stop the container" \
-	within 120 says '^Up .*\(unhealthy\)' docker_cli ps -f name=sick --format '{{.Status}}'
+	within 120 says '^Up .*\(unhealthy\)' docker_cli ps -f name=monitored --format '{{.Status}}'
 check "the health check keeps running" \
-	within 120 says '^([3-9]|[0-9]{2,})$' docker_cli inspect -f '{{.State.Health.FailingStreak}}' sick
-docker_cli exec sick touch /well
-check "the container becomes healthy again" within 120 is sick docker_cli ps -f health=healthy --format '{{.Names}}'
-check "kill succeeds" docker_cli kill sick
-check "docker wait prints the exit status" is 137 docker_cli wait sick
+	within 120 says '^([3-9]|[0-9]{2,})$' docker_cli inspect -f '{{.State.Health.FailingStreak}}' monitored
+docker_cli exec monitored touch /healthy
+check "the container becomes healthy again" \
+	within 120 is monitored docker_cli ps -f health=healthy --format '{{.Names}}'
+check "kill succeeds" docker_cli kill monitored
+check "docker wait prints the exit status" is 137 docker_cli wait monitored
 check "system prune removes the stopped container" \
-	says "$(docker_cli inspect -f '{{.Id}}' sick)" docker_cli system prune -f
+	says "$(docker_cli inspect -f '{{.Id}}' monitored)" docker_cli system prune -f
 check "the API calls made by Testcontainers work" python_client testcontainers
 cat >"$work/compose.yml" <<'YML'
 services:
@@ -199,78 +205,79 @@ done <<'TXT'
 501 POST /containers/create {"Image":"busybox","HostConfig":{"VolumesFrom":["a"]}}
 503 POST /swarm/init {}
 TXT
-check "truncated requests are refused" fault bad_requests
+check "truncated requests are refused" faulty_client bad_requests
 check "the bad requests have changed nothing" within 60 is web ctl n1 service ls --format '{{.Name}}'
-check "the full-access socket allows only 256 connections" via_node n3 fault too_many_connections 256
-check "the read-only socket allows only 128 connections" via_node n2 via_read_only_socket fault too_many_connections 128
+check "the full-access socket allows only 256 connections" via_node n3 faulty_client too_many_connections 256
+check "the read-only socket allows only 128 connections" \
+	via_node n2 via_read_only_socket faulty_client too_many_connections 128
 check "connections are accepted again afterwards" within 60 is OK via_node n3 api /_ping
 check "a filter with too many patterns is refused" \
 	says "at most 32" \
 	via_read_only_socket api "/networks?filters=$(jq -rn '{name: [range(33) | tostring]} | tojson | @uri')"
 check "large services are created" python_client create_large_services
-check "memory stays bounded when read-only clients request listings and never read them" \
-	via_read_only_socket fault leave_lists_unread /services
-check "the listings are freed when their clients hang up" within 60 is 200 via_read_only_socket http_status /services
+check "memory stays bounded when read-only clients request large lists and never read them" \
+	via_read_only_socket faulty_client leave_lists_unread /services
+check "the lists are freed when their clients hang up" within 60 is 200 via_read_only_socket http_status /services
 check "the large services are removed" ctl n1 service rm heavy{0..19}
 
 echo "== clients hang up"
-sleep_seconds=9$$9 # a unique argument, to tell our sleep processes from those of other tests
+sleep_seconds=9$$9 # a unique value, which distinguishes our sleep processes from those of other tests
 sleep_is_running() { pgrep -fx "sleep $sleep_seconds"; }
-in_background exec exec "$remote_id" sleep $sleep_seconds
+docker_in_background exec.out exec "$remote_id" sleep $sleep_seconds
 check "an exec is running" within 120 sleep_is_running
 kill -9 $!
 check "killing the client ends the command" within 120 not sleep_is_running
 printf 'FROM busybox\nRUN ["sleep", "%s"]\n' $sleep_seconds >"$work/app/Dockerfile"
-in_background build build "$work/app"
+docker_in_background build.out build "$work/app"
 check "a build step is running" within 120 sleep_is_running
 kill -9 $!
 check "killing the client ends the step" within 120 not sleep_is_running
 check "the build context is removed" within 120 is "" ls -A "/var/lib/swarm-lab/$LAB/n1/docker-builds"
 count_open_logs() { find "/proc/$(cat "$run/n4/agent.pid")/fd" -lname '*/log/log' | wc -l; }
-in_background log logs -f "$remote_id"
+docker_in_background log.out logs -f "$remote_id"
 check "a log is being followed" within 120 is 1 count_open_logs
 kill -9 $!
 check "killing the client closes the log file" within 120 is 0 count_open_logs
 
 echo "== the leader dies"
-within 120 says n leader
+within 120 says n leader # wait until there is a leader; every node's name starts with n
 leader_node=$(leader)
 export DOCKER_HOST=unix://$run/$leader_node/run/docker.sock
-in_background events events --since 1h -f type=config --format '{{.Actor.Attributes.name}}'
-in_background log service logs -f web
-log=$!
-in_background exec exec "$remote_id" sleep $sleep_seconds
-exec=$!
+docker_in_background events.out events --since 1h -f type=config --format '{{.Actor.Attributes.name}}'
+docker_in_background log.out service logs -f web
+log_pid=$!
+docker_in_background exec.out exec "$remote_id" sleep $sleep_seconds
+exec_pid=$!
 check "a config is created" docker_cli config create before "$work/app/text"
-check "an event stream is open" within 120 grep -q before "$work/events"
-check "a log stream is open" within 120 test -s "$work/log"
+check "an event stream is open" within 120 grep -q before "$work/events.out"
+check "a log stream is open" within 120 test -s "$work/log.out"
 check "an exec is running" within 120 sleep_is_running
 kill -STOP "$(cat "$run/$leader_node/run/manager.pid")"
-in_background list service ls
-list=$!
-in_background write secret create during "$work/app/text"
-write=$!
-in_background copy cp "$remote_id:/tmp/copy" "$work/late"
-copy=$!
+docker_in_background list.out service ls
+list_pid=$!
+docker_in_background write.out secret create during "$work/app/text"
+write_pid=$!
+docker_in_background copy.out cp "$remote_id:/tmp/copy" "$work/interrupted_copy"
+copy_pid=$!
 check "the node still answers local requests while its manager is paused" docker_cli ps
 "$lab" kill "$leader_node" manager
-check "service ls is retried, and succeeds" wait $list
-if wait $write; then
+check "service ls is retried, and succeeds" wait $list_pid
+if wait $write_pid; then
 	check "a write that succeeds is stored" docker_cli secret inspect during
 else
-	check "an interrupted write reports an error" grep "Error response from daemon" "$work/write"
+	check "an interrupted write reports an error" grep "Error response from daemon" "$work/write.out"
 fi
-if wait $copy; then
-	check "a copy that succeeds is complete" cmp "$work/big" "$work/late"
+if wait $copy_pid; then
+	check "a copy that succeeds is complete" cmp "$work/big" "$work/interrupted_copy"
 else
-	check "an interrupted copy reports an error" test -s "$work/copy"
+	check "an interrupted copy reports an error" test -s "$work/copy.out"
 fi
-for stream in log exec; do
-	check "the $stream stream ends" within 120 not kill -0 "${!stream}"
-	check "its client exits with an error" not wait "${!stream}"
+for pid_name in log_pid exec_pid; do
+	check "the ${pid_name%_pid} stream ends" within 120 not kill -0 "${!pid_name}"
+	check "its client exits with an error" not wait "${!pid_name}"
 done
 check "another config is created" within 120 docker_cli config create after "$work/app/text"
-check "the events continue without duplicates" within 120 is "before after" xargs -a "$work/events"
+check "the event stream continues without duplicates" within 120 is "before after" xargs -a "$work/events.out"
 
 echo "== swarm-dockerd exits"
 check_dockerd_never_crashed

@@ -1,7 +1,7 @@
 """Makes HTTP requests on demand, as a program in a task would.
 
 Each line of input is "NAME PORT"; NAME may be an address. The script looks up the name with the task's DNS server
-(127.0.0.11), and fetches a page. Each line of output gives the elapsed milliseconds, preceded by any error.
+(127.0.0.11), and fetches a page. It then prints the elapsed milliseconds, or "ERROR, after N ms" on failure.
 """
 import socket
 import struct
@@ -25,9 +25,9 @@ def resolve(name):
 
 
 def check_handshake(s):
-    """Fails if a SYN or ARP request was lost, which delays the handshake by a second.
+    """Raises an error if a SYN or an ARP request was lost. Such a loss delays the handshake by a second.
 
-    The round-trip time comes from the kernel because, unlike our own timing, it excludes waiting for a CPU.
+    This uses the kernel's round-trip time, because our own timing would include time spent waiting for a CPU.
     """
     rtt_us, retransmits = struct.unpack("68xI28xI", s.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 104))
     if retransmits or rtt_us > 900_000:

@@ -13,29 +13,29 @@ shop_dir=$top/../shared/cases/atsea
 
 # ---- image contents ----
 
-debs=$top/build/lab-debs
+debs_dir=$top/build/lab-debs
 unpack_postgresql() {
-	[ -e "$debs/done" ] && return
-	rm -rf "$debs"
-	mkdir -p "$debs"
-	(cd "$debs" && apt-get download -qq postgresql-15 postgresql-client-15 2>/dev/null) || return 1
-	for deb in "$debs"/*.deb; do dpkg-deb -x "$deb" "$debs/root" || return 1; done
-	touch "$debs/done"
+	[ -e "$debs_dir/done" ] && return
+	rm -rf "$debs_dir"
+	mkdir -p "$debs_dir"
+	(cd "$debs_dir" && apt-get download -qq postgresql-15 postgresql-client-15 2>/dev/null) || return 1
+	for deb in "$debs_dir"/*.deb; do dpkg-deb -x "$deb" "$debs_dir/root" || return 1; done
+	touch "$debs_dir/done"
 }
-pg=/usr/lib/postgresql/15
+pg_dir=/usr/lib/postgresql/15
 # copy_pg_programs ROOT NAME...: copies these PostgreSQL programs and their libraries
 copy_pg_programs() {
 	local root=$1 name lib
 	shift
-	mkdir -p "$root$pg/bin"
+	mkdir -p "$root$pg_dir/bin"
 	for name; do
-		cp "$debs/root$pg/bin/$name" "$root$pg/bin/"
-		ldd "$debs/root$pg/bin/$name" | grep -o '/[^ ]*' | while read -r lib; do
+		cp "$debs_dir/root$pg_dir/bin/$name" "$root$pg_dir/bin/"
+		ldd "$debs_dir/root$pg_dir/bin/$name" | grep -o '/[^ ]*' | while read -r lib; do
 			[ -e "$root$lib" ] || install -D -m 755 "$(readlink -f "$lib")" "$root$lib"
 		done
 	done
 }
-new_context() { # FOLDER: makes a build context from a copy of atsea/FOLDER and a base root file system
+make_context() { # FOLDER: makes a build context from a copy of atsea/FOLDER and a base root file system
 	cp -r "$here/atsea/$1" "$work/$1"
 	mkdir -p "$work/$1/rootfs"
 	make_base_root "$work/$1/rootfs"
@@ -44,9 +44,9 @@ pack_rootfs() {
 	tar -C "$work/$1/rootfs" -cf "$work/$1/rootfs.tar" .
 	rm -rf "$work/$1/rootfs"
 }
-make_contexts() {
+make_all_contexts() {
 	local root
-	new_context proxy
+	make_context proxy
 	root=$work/proxy/rootfs
 	make_nginx_root "$root"
 	echo 'nginx:x:101:101:nginx:/var/www:/bin/false' >>"$root/etc/passwd"
@@ -55,23 +55,24 @@ make_contexts() {
 	rm "$root"/etc/nginx/conf.d/*
 	pack_rootfs proxy
 
-	new_context database
+	make_context database
 	root=$work/database/rootfs
 	copy_pg_programs "$root" postgres initdb pg_ctl psql createdb
-	mkdir -p "$root$pg/lib" "$root/usr/share/postgresql" "$root/var/lib/postgresql/data" "$root/var/run/postgresql"
-	cp "$debs/root$pg/lib/"{plpgsql,dict_snowball}.so "$root$pg/lib/"
-	cp -r "$debs/root/usr/share/postgresql/15" "$root/usr/share/postgresql/"
+	mkdir -p "$root$pg_dir/lib" "$root/usr/share/postgresql" \
+		"$root/var/lib/postgresql/data" "$root/var/run/postgresql"
+	cp "$debs_dir/root$pg_dir/lib/"{plpgsql,dict_snowball}.so "$root$pg_dir/lib/"
+	cp -r "$debs_dir/root/usr/share/postgresql/15" "$root/usr/share/postgresql/"
 	echo 'postgres:x:70:70:postgres:/var/lib/postgresql:/bin/sh' >>"$root/etc/passwd"
 	echo 'postgres:x:70:' >>"$root/etc/group"
 	chown -R 70:70 "$root/var/lib/postgresql" "$root/var/run/postgresql"
 	pack_rootfs database
 
-	new_context appserver
+	make_context appserver
 	copy_pg_programs "$work/appserver/rootfs" psql
 	pack_rootfs appserver
 	cp -r "$here/atsea/gateway" "$here/atsea/visualizer" "$work/"
 }
-build() { ctl n1 image build -q -t "$1" "$work/$2"; } # NAME FOLDER
+build_image() { ctl n1 image build -q -t "$1" "$work/$2"; } # NAME FOLDER
 
 # ---- querying the shop ----
 
@@ -87,16 +88,16 @@ export lab LAB
 echo "== images"
 check "PostgreSQL's packages are unpacked" unpack_postgresql
 start 3 1
-make_contexts >"$work/out" 2>&1 || { cat "$work/out"; bad "the build contexts could not be created"; exit 1; }
-samples=dockersamples
-check "the proxy's image is built" build $samples/atseasampleshopapp_reverse_proxy proxy
-check "the database image is built" build $samples/atsea_db database
-check "the application image is built" build $samples/atsea_app appserver
-check "the payment gateway image is built" build $samples/atseasampleshopapp_payment_gateway gateway
-check "the visualizer image is built" build $samples/visualizer:stable visualizer
+make_all_contexts >"$work/out" 2>&1 || { cat "$work/out"; bad "the build contexts could not be created"; exit 1; }
+image_org=dockersamples
+check "the proxy's image is built" build_image $image_org/atseasampleshopapp_reverse_proxy proxy
+check "the database image is built" build_image $image_org/atsea_db database
+check "the application image is built" build_image $image_org/atsea_app appserver
+check "the payment gateway image is built" build_image $image_org/atseasampleshopapp_payment_gateway gateway
+check "the visualizer image is built" build_image $image_org/visualizer:stable visualizer
 mkdir "$work/broken"
-printf 'FROM %s/atsea_app\nCMD ["false"]\n' $samples >"$work/broken/Dockerfile"
-check "a broken application image is built" build $samples/atsea_app:broken broken
+printf 'FROM %s/atsea_app\nCMD ["false"]\n' $image_org >"$work/broken/Dockerfile"
+check "a broken application image is built" build_image $image_org/atsea_app:broken broken
 
 echo "== secrets"
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=atseashop.com -days 2 -keyout "$work/key" -out "$work/cert" 2>/dev/null
@@ -131,45 +132,46 @@ check "the plan for the same file shows no changes" \
 	says "no changes" ctl n1 stack plan -c "$shop_dir/docker-stack.yml" atsea
 
 echo "== the payment gateway"
-check "the gateway waits for a node" runs n1 atsea_payment_gateway 0
+check "the gateway does not run, because no node meets its constraint" runs n1 atsea_payment_gateway 0
 check "swarmctl explain names the missing node label" says "pcidss" ctl n1 explain atsea_payment_gateway
 check "a worker is labelled" ctl n1 node update --label-add pcidss=yes n2
 check "the gateway runs" within 30 runs n1 atsea_payment_gateway 1
 check "it runs on the labelled worker" is n2 nodes_of atsea_payment_gateway
 digest=$(sha256sum <"$work/token" | cut -c 1-16)
 check "the gateway has its secret, and the application can reach it" within 20 says "token $digest" fetch_page n1 '?pay'
-fetch_across_nodes() { # calls the gateway from the application's task on the other worker
-	on n3 nsenter --net="$(netns n3 atsea_appserver)" curl -s -m 3 "http://$gateway:8080/"
+fetch_gateway_from_n3() { # the gateway is on n2, so this request crosses between nodes
+	on n3 nsenter --net="$(netns n3 atsea_appserver)" curl -s -m 3 "http://$gateway_ip:8080/"
 }
-gateway=$(on n2 nsenter --net="$(netns n2 atsea_payment_gateway)" ip -o -4 addr show dev eth0 | grep -oE '10(\.[0-9]+){3}' | head -n 1)
+gateway_ip=$(on n2 nsenter --net="$(netns n2 atsea_payment_gateway)" ip -o -4 addr show dev eth0 |
+	grep -oE '10(\.[0-9]+){3}' | head -n 1)
 nsenter --net="/run/netns/swl-$LAB" tcpdump -U -i br0 -w "$work/pcap" >/dev/null 2>&1 &
 background_pids+=($!)
 within 5 test -s "$work/pcap"
-check "the gateway is reachable from the other worker" within 10 says "token $digest" fetch_across_nodes
+check "the gateway is reachable from the application's task on n3" within 10 says "token $digest" fetch_gateway_from_n3
 check "both application tasks answer through the proxy" is 2 count_answering_tasks n1
 check "a capture shows the traffic on the unencrypted network" within 5 grep -qa "served by" "$work/pcap"
 check "the capture shows no plaintext from the payment network" not grep -qa "$digest" "$work/pcap"
-check "no disk holds the token in plaintext" not grep -rqsF -f "$work/token" "/var/lib/swarm-lab/$LAB"
+check "no node stores the token on disk in plaintext" not grep -rqsF -f "$work/token" "/var/lib/swarm-lab/$LAB"
 
 echo "== a broken application"
-before=$(image_of atsea_appserver)
+image_before=$(image_of atsea_appserver)
 check "an update to the broken image is rolled back" \
-	says "rolled back|rollback" ctl n1 service update --image $samples/atsea_app:broken atsea_appserver
-check "the previous image is back" within 60 is "$before" image_of atsea_appserver
+	says "rolled back|rollback" ctl n1 service update --image $image_org/atsea_app:broken atsea_appserver
+check "the previous image is back" within 60 is "$image_before" image_of atsea_appserver
 check "the shop keeps working" lists_products n1
 check "two application tasks run" within 60 runs n1 atsea_appserver 2
 
 echo "== a worker dies"
 "$lab" kill n3 all
 check "the node is marked as down" within 15 node_is n3 down
-check "the application's tasks move to the other worker" within 30 is n2 nodes_of atsea_appserver
+check "the application's tasks move to the remaining worker" within 30 is n2 nodes_of atsea_appserver
 check "two application tasks run" within 30 runs n1 atsea_appserver 2
 check "the database runs" within 60 runs n1 atsea_database 1
 check "the shop answers again on the manager" within 60 lists_products n1
-check "the shop answers on the other worker" within 30 lists_products n2
+check "the shop answers on the remaining worker" within 30 lists_products n2
 "$lab" start n3
-check "the worker is back" within 20 node_is n3 ready
-check "the shop answers on that worker" within 30 lists_products n3
+check "the restarted worker is ready" within 20 node_is n3 ready
+check "the shop answers on the restarted worker" within 30 lists_products n3
 
 echo "== removing the shop"
 check "the stack is removed" ctl n1 stack rm atsea
