@@ -112,7 +112,7 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 	request.advertise = option_or_empty(cli, "advertise-addr");
 	request.listen = option_or_empty(cli, "listen-addr");
 	if (rc == 0)
-		rc = settings_check(cli, err);
+		rc = settings_check_options(cli, err);
 	if (rc == 0)
 		rc = host_preflight_check(cli, NULL, 0, err);
 	if (rc == 0)

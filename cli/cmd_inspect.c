@@ -214,7 +214,7 @@ static int render_either_form(const char *format, const struct json_forms *f, st
 static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
 	sw_autofree char *first_word =
-		sw_strndup(cli->command->words, strcspn(cli->command->words, " "));
+		sw_strndup(cli->command->name, strcspn(cli->command->name, " "));
 	sw_auto(json_forms) struct json_forms f = {0};
 	struct inspection *inspection = ctx;
 	int rc = find_by_type(inspection,

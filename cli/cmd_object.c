@@ -56,7 +56,7 @@ static const struct object_kind kinds[] = {
 
 static const struct object_kind *command_kind(const struct cli *cli)
 {
-	const char *words = cli->command->words;
+	const char *words = cli->command->name;
 	size_t n = strcspn(words, " ");
 
 	for (size_t i = 0; i < SW_COUNT(kinds); i++)

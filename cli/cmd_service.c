@@ -1,4 +1,4 @@
-/* The commands `service create`, `ls`, `ps`, `logs`, `scale`, `update` and `rollback`. */
+/* The `service` subcommands create, ls, ps, logs, scale, update and rollback. */
 #include "cli/cmd.h"
 
 #include "base/clock.h"
@@ -22,7 +22,7 @@
 
 enum {
 	CONFLICT_RETRY_MS = 10000, /* how long to keep retrying an update that conflicts */
-	MAX_SCALE = 1000000,
+	MAX_REPLICAS = 1000000,
 };
 
 /* ---- ls ---- */
@@ -34,7 +34,7 @@ static const char *mode_name(const Pb__Service *s)
 	return (unsigned)s->spec->mode < SW_COUNT(names) ? names[s->spec->mode] : "?";
 }
 
-static int by_name(const void *a, const void *b)
+static int by_service_name(const void *a, const void *b)
 {
 	return human_compare((*(Pb__Service *const *)a)->spec->name,
 			     (*(Pb__Service *const *)b)->spec->name);
@@ -44,18 +44,19 @@ static int by_name(const void *a, const void *b)
 static char *format_replicas(const Pb__Service *s, const struct objects *tasks)
 {
 	const Pb__Placement *p = s->spec->task->placement;
-	uint64_t running, desired, completed, total;
+	uint64_t n_running, n_desired, n_completed, n_total;
 
-	cmd_count_tasks(s, tasks, &running, &desired);
-	if (cmd_count_completed(s, tasks, &completed, &total))
-		return sw_asprintf("%llu/%llu (%llu/%llu completed)", (unsigned long long)running,
-				   (unsigned long long)desired, (unsigned long long)completed,
-				   (unsigned long long)total);
+	cmd_count_tasks(s, tasks, &n_running, &n_desired);
+	if (cmd_count_completed(s, tasks, &n_completed, &n_total))
+		return sw_asprintf("%llu/%llu (%llu/%llu completed)", (unsigned long long)n_running,
+				   (unsigned long long)n_desired, (unsigned long long)n_completed,
+				   (unsigned long long)n_total);
 	if (p != NULL && p->max_replicas_per_node > 0)
-		return sw_asprintf("%llu/%llu (max %llu per node)", (unsigned long long)running,
-				   (unsigned long long)desired,
+		return sw_asprintf("%llu/%llu (max %llu per node)", (unsigned long long)n_running,
+				   (unsigned long long)n_desired,
 				   (unsigned long long)p->max_replicas_per_node);
-	return sw_asprintf("%llu/%llu", (unsigned long long)running, (unsigned long long)desired);
+	return sw_asprintf("%llu/%llu", (unsigned long long)n_running,
+			   (unsigned long long)n_desired);
 }
 
 static json_t *service_row(const struct cli *cli, const Pb__Service *s, const struct objects *tasks)
@@ -70,6 +71,7 @@ static json_t *service_row(const struct cli *cli, const Pb__Service *s, const st
 	row = json_pack("{ssssssssssss}", "ID", cmd_format_id(cli, s->id, id), "Name",
 			s->spec->name, "Mode", mode_name(s), "Replicas", replicas, "Image", image,
 			"Ports", ports);
+	/* These last two fields are there for --filter to match against. */
 	json_object_set_new(row, "LabelMap",
 			    cmd_labels_to_json(s->spec->labels, s->spec->n_labels));
 	json_object_set_new(row, "FilterOnly", json_pack("{ss}", "ID", sw_id(s->id).s));
@@ -83,7 +85,7 @@ int cmd_print_services(struct cli *cli, const struct objects *services, struct s
 	int rc = cmd_list(cli, PB__KIND__KIND_TASK, &tasks, err);
 
 	if (services->n > 0)
-		qsort(services->items, services->n, sizeof *services->items, by_name);
+		qsort(services->items, services->n, sizeof *services->items, by_service_name);
 	for (size_t i = 0; rc == 0 && i < services->n; i++)
 		json_array_append_new(
 			rows, service_row(cli, (const Pb__Service *)services->items[i], &tasks));
@@ -156,7 +158,7 @@ static int apply_mode_option(struct cli *cli, Pb__ServiceSpec *s, struct sw_erro
 			"--mode %s: expected replicated, global, replicated-job or global-job",
 			mode);
 	s->mode = (Pb__ServiceMode)i;
-	/* Replicated modes default to one replica. */
+	/* The default is 1 replica in the replicated modes, and 0 in the global modes. */
 	s->replicas = s->mode == PB__SERVICE_MODE__REPLICATED ||
 		      s->mode == PB__SERVICE_MODE__REPLICATED_JOB;
 	return 0;
@@ -194,7 +196,7 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 		rc = cli_client(cli, &c, err);
 	request.spec = spec;
 	if (rc == 0)
-		rc = resolve_single_image(cli, spec, err);
+		rc = resolve_service_image(cli, spec, err);
 	if (rc == 0 && cli_flag(cli, "with-registry-auth"))
 		rc = registry_share_credentials_for_images(cli, &spec->task->container->image, 1,
 							   err);
@@ -208,7 +210,9 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 	printf("%s\n", sw_id(id).s);
 	fflush(stdout);
 	msg_free(&r->base);
-	return cli_flag(cli, "detach") ? 0 : wait_converged(cli, 0, id, false, err);
+	return cli_flag(cli, "detach")
+		       ? 0
+		       : wait_converged(cli, 0 /* no stack */, id, false /* rollback */, err);
 }
 
 /* ---- scale, update, rollback ---- */
@@ -218,12 +222,12 @@ static int scale_service(struct cli *cli, size_t i, void *ids, struct sw_error *
 	const char *arg = cli->args[i];
 	Pb__ServiceScaleRequest request = PB__SERVICE_SCALE_REQUEST__INIT;
 	Pb__IdReply *r = NULL;
-	const char *eq = strchr(arg, '=');
-	sw_autofree char *ref = sw_strndup(arg, eq != NULL ? (size_t)(eq - arg) : 0);
+	const char *equals = strchr(arg, '=');
+	sw_autofree char *ref = sw_strndup(arg, equals != NULL ? (size_t)(equals - arg) : 0);
 	struct client *c;
 	int rc;
 
-	if (eq == NULL || !sw_parse_u64(eq + 1, MAX_SCALE, &request.replicas))
+	if (equals == NULL || !sw_parse_u64(equals + 1, MAX_REPLICAS, &request.replicas))
 		return sw_fail(err, SW_EINVAL, "\"%s\": expected SERVICE=REPLICAS", arg);
 	request.ref = ref;
 	rc = cli_client(cli, &c, err);
@@ -244,7 +248,7 @@ int cmd_service_scale(struct cli *cli, struct sw_error *err)
 	int rc = cmd_for_each_arg(cli, scale_service, ids, err);
 
 	for (size_t i = 0; rc == 0 && !cli_flag(cli, "detach") && i < cli->n_args; i++)
-		rc = wait_converged(cli, 0, ids[i], false, err);
+		rc = wait_converged(cli, 0 /* no stack */, ids[i], false /* rollback */, err);
 	free(ids);
 	return rc;
 }
@@ -277,24 +281,25 @@ static int apply_update_options(struct cli *cli, Pb__ServiceSpec *s, struct sw_e
 /* Refuses options that a rollback would ignore. */
 static int check_rollback_options(const struct cli *cli, struct sw_error *err)
 {
-	static const char *const allowed[] = {"rollback", "detach",  "quiet",
-					      "timeout",  "run-dir", "context"};
+	static const char *const allowed_options[] = {"rollback", "detach",  "quiet",
+						      "timeout",  "run-dir", "context"};
 
-	for (size_t i = 0; i < cli->n_values; i++) {
-		bool compatible = false;
+	for (size_t i = 0; i < cli->n_options; i++) {
+		bool is_allowed = false;
 
-		for (size_t k = 0; k < SW_COUNT(allowed); k++)
-			compatible = compatible || sw_streq(cli->values[i].name, allowed[k]);
-		if (!compatible)
+		for (size_t k = 0; k < SW_COUNT(allowed_options); k++)
+			is_allowed =
+				is_allowed || sw_streq(cli->options[i].name, allowed_options[k]);
+		if (!is_allowed)
 			return sw_fail(err, SW_EINVAL,
 				       "--rollback can't be combined with --%s: "
 				       "roll back first, then update",
-				       cli->values[i].name);
+				       cli->options[i].name);
 	}
 	return 0;
 }
 
-static int try_update(struct cli *cli, bool rollback, uint64_t *ret_id, struct sw_error *err)
+static int try_update(struct cli *cli, bool is_rollback, uint64_t *ret_id, struct sw_error *err)
 {
 	Pb__ServiceUpdateRequest request = PB__SERVICE_UPDATE_REQUEST__INIT;
 	Pb__IdReply *r = NULL;
@@ -304,18 +309,18 @@ static int try_update(struct cli *cli, bool rollback, uint64_t *ret_id, struct s
 
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
-	if (rc == 0 && !rollback)
+	if (rc == 0 && !is_rollback)
 		rc = apply_update_options(cli, s->spec, err);
-	if (rc == 0 && !rollback && cli_get(cli, "image") != NULL)
-		rc = resolve_single_image(cli, s->spec, err);
-	if (rc == 0 && !rollback && cli_flag(cli, "with-registry-auth"))
+	if (rc == 0 && !is_rollback && cli_get(cli, "image") != NULL)
+		rc = resolve_service_image(cli, s->spec, err);
+	if (rc == 0 && !is_rollback && cli_flag(cli, "with-registry-auth"))
 		rc = registry_share_credentials_for_images(cli, &s->spec->task->container->image, 1,
 							   err);
 	if (rc == 0) {
 		request.id = *ret_id = s->id;
 		request.version = s->version;
-		request.spec = rollback ? NULL : s->spec;
-		request.rollback = rollback;
+		request.spec = is_rollback ? NULL : s->spec;
+		request.rollback = is_rollback;
 		rc = client_call(c, METHOD_ServiceUpdate, &request.base, &r, err);
 	}
 	msg_free(s != NULL ? &s->base : NULL);
@@ -330,28 +335,30 @@ static int try_update(struct cli *cli, bool rollback, uint64_t *ret_id, struct s
  * Retries on a conflict: another user, or an update in progress, may have changed the service since
  * we read it.
  */
-static int update_with_retry(struct cli *cli, bool rollback, struct sw_error *err)
+static int update_with_retry(struct cli *cli, bool is_rollback, struct sw_error *err)
 {
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 1000};
 	uint64_t id = 0, deadline_ms = sw_mono_ms() + CONFLICT_RETRY_MS;
 	int rc;
 
-	while ((rc = try_update(cli, rollback, &id, err)) == SW_ECONFLICT &&
+	while ((rc = try_update(cli, is_rollback, &id, err)) == SW_ECONFLICT &&
 	       sw_mono_ms() < deadline_ms)
 		client_backoff_sleep(&backoff);
 	if (rc != 0)
 		return rc;
 	printf("%s\n", cli->args[0]);
 	fflush(stdout);
-	return cli_flag(cli, "detach") ? 0 : wait_converged(cli, 0, id, rollback, err);
+	return cli_flag(cli, "detach")
+		       ? 0
+		       : wait_converged(cli, 0 /* no stack */, id, is_rollback, err);
 }
 
 int cmd_service_update(struct cli *cli, struct sw_error *err)
 {
-	bool rollback = cli_flag(cli, "rollback");
-	int rc = rollback ? check_rollback_options(cli, err) : 0;
+	bool is_rollback = cli_flag(cli, "rollback");
+	int rc = is_rollback ? check_rollback_options(cli, err) : 0;
 
-	return rc != 0 ? rc : update_with_retry(cli, rollback, err);
+	return rc != 0 ? rc : update_with_retry(cli, is_rollback, err);
 }
 
 int cmd_service_rollback(struct cli *cli, struct sw_error *err)
@@ -362,28 +369,29 @@ int cmd_service_rollback(struct cli *cli, struct sw_error *err)
 /* ---- logs ---- */
 
 /* The state of a `service logs` or `stack logs` command. */
-struct logs {
+struct log_printer {
 	struct cli *cli;
 	struct client *client;
 	bool is_container; /* the argument names one container, so lines get no prefix */
 	bool interrupted;
 	/*
-	 * Long lines arrive in pieces. While a line is only partly printed, these two fields hold
-	 * its output stream and the ID of its task. Otherwise `partial_line_stream` is NULL.
+	 * Long lines arrive in pieces. While a line is only partly printed, these two fields record
+	 * where it is going (stdout or stderr) and which task wrote it. Otherwise
+	 * `partial_line_file` is NULL.
 	 */
-	FILE *partial_line_stream;
+	FILE *partial_line_file;
 	uint64_t partial_line_task_id;
 };
 
-static void end_partial_line(struct logs *l)
+static void end_partial_line(struct log_printer *l)
 {
-	if (l->partial_line_stream != NULL)
-		fputc('\n', l->partial_line_stream);
-	l->partial_line_stream = NULL;
+	if (l->partial_line_file != NULL)
+		fputc('\n', l->partial_line_file);
+	l->partial_line_file = NULL;
 }
 
 /* Prints a prefix such as "web.1.k3j2@n1    | ". */
-static void print_prefix(const struct logs *l, const Pb__LogLine *line, FILE *out)
+static void print_prefix(const struct log_printer *l, const Pb__LogLine *line, FILE *out)
 {
 	bool with_id = !cli_flag(l->cli, "no-task-ids");
 	char id[16];
@@ -397,11 +405,11 @@ static void print_prefix(const struct logs *l, const Pb__LogLine *line, FILE *ou
 
 static void logs_on_line(const ProtobufCMessage *m, void *arg)
 {
-	struct logs *l = arg;
+	struct log_printer *l = arg;
 	const Pb__LogLine *line = (const Pb__LogLine *)m;
 	FILE *out = line->is_stderr ? stderr : stdout;
 	bool is_continuation =
-		l->partial_line_stream == out && l->partial_line_task_id == line->task_id;
+		l->partial_line_file == out && l->partial_line_task_id == line->task_id;
 	char timestamp[32];
 
 	if (!is_continuation)
@@ -416,7 +424,7 @@ static void logs_on_line(const ProtobufCMessage *m, void *arg)
 	if (!is_continuation && !cli_flag(l->cli, "raw") && !l->is_container)
 		print_prefix(l, line, out);
 	fwrite(line->line.data, 1, line->line.len, out);
-	l->partial_line_stream = out;
+	l->partial_line_file = out;
 	l->partial_line_task_id = line->task_id;
 	if (!line->partial)
 		end_partial_line(l);
@@ -427,7 +435,7 @@ static void logs_on_line(const ProtobufCMessage *m, void *arg)
 
 static void logs_on_interrupt(void *arg)
 {
-	struct logs *l = arg;
+	struct log_printer *l = arg;
 
 	l->interrupted = true;
 	client_stop(l->client);
@@ -438,7 +446,7 @@ static int fill_logs_request(struct cli *cli, Pb__LogsRequest *request, struct s
 	const char *tail = cli_get(cli, "tail"), *since = cli_get(cli, "since");
 
 	request->ref = cli->args[0];
-	request->is_stack = sw_skip_prefix(cli->command->words, "stack") != NULL;
+	request->is_stack = sw_skip_prefix(cli->command->name, "stack") != NULL;
 	request->follow = cli_flag(cli, "follow");
 	request->tail = -1; /* all lines */
 	if (tail != NULL && !sw_streq(tail, "all") &&
@@ -455,12 +463,12 @@ int cmd_service_logs(struct cli *cli, struct sw_error *err)
 	const struct client_stream_ops ops = {.on_message = logs_on_line,
 					      .on_interrupt = logs_on_interrupt};
 	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
-	struct logs l = {.cli = cli};
+	struct log_printer l = {.cli = cli};
 	struct sw_id_text task_id_text;
 	uint64_t task_id;
 	int rc = fill_logs_request(cli, &request, err);
 
-	if (!request.is_stack && host_find_task(cli, request.ref, &task_id)) {
+	if (!request.is_stack && host_find_container_task(cli, request.ref, &task_id)) {
 		task_id_text = sw_id(task_id);
 		request.ref = task_id_text.s;
 		l.is_container = true;

@@ -1,4 +1,4 @@
-/* `update` and `cluster inspect`: change and show the cluster-wide settings. */
+/* `swarmctl update` changes the cluster-wide settings, and `cluster inspect` shows them. */
 #include "cli/settings.h"
 
 #include "base/json.h"
@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { MAX_ATTEMPTS = 8 };
+enum { MAX_UPDATE_ATTEMPTS = 8 };
 
 static int set_history_limit(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
@@ -50,13 +50,13 @@ static int set_cert_expiry(Pb__Cluster *c, const char *value, struct sw_error *e
 
 static int set_placement(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
-	static const char *const words[] = {
+	static const char *const strategy_names[] = {
 		[PB__PLACEMENT_STRATEGY__PLACEMENT_SPREAD] = "spread",
 		[PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK] = "binpack",
 	};
 
-	for (size_t i = 0; i < SW_COUNT(words); i++) {
-		if (sw_streq(value, words[i])) {
+	for (size_t i = 0; i < SW_COUNT(strategy_names); i++) {
+		if (sw_streq(value, strategy_names[i])) {
 			c->placement = (Pb__PlacementStrategy)i;
 			return 0;
 		}
@@ -65,11 +65,11 @@ static int set_placement(Pb__Cluster *c, const char *value, struct sw_error *err
 }
 
 /* Returns the index of the address pool, or c->n_address_pools if it is not found. */
-static size_t find_pool(const Pb__Cluster *c, const char *value)
+static size_t find_pool(const Pb__Cluster *c, const char *pool)
 {
 	size_t i = 0;
 
-	while (i < c->n_address_pools && !sw_streq(c->address_pools[i], value))
+	while (i < c->n_address_pools && !sw_streq(c->address_pools[i], pool))
 		i++;
 	return i;
 }
@@ -96,7 +96,8 @@ static int remove_pool(Pb__Cluster *c, const char *value, struct sw_error *err)
 
 /*
  * Handles --level. The cluster's level is the newest version of the storage format that the
- * managers may use.
+ * managers may use. c->next_level is a higher level that all nodes support, or 0. "now" raises the
+ * level at once, "auto" lets it rise automatically, and "hold" keeps it where it is.
  */
 static int set_level(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
@@ -133,19 +134,19 @@ static int remove_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 }
 
 /*
- * If the URL already has a webhook, that webhook is replaced: its --webhook-only filter is reset,
- * but event delivery continues where it left off.
+ * Appends a webhook. If the cluster already has one with this URL, the old one is removed. Its
+ * event filter is lost, but its position in the event log (`delivered`) is kept.
  */
 static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 {
-	size_t i = cluster_find_webhook(c, url);
+	size_t old_index = cluster_find_webhook(c, url); /* n_webhooks if there is none */
 	Pb__Webhook *w = sw_new(Pb__Webhook);
 
 	pb__webhook__init(w);
 	msg_set_str(&w->url, url);
 	msg_add(&c->webhooks, &c->n_webhooks, w);
-	w->delivered = c->webhooks[i]->delivered;
-	return c->webhooks[i] != w ? remove_webhook(c, url, err) : 0;
+	w->delivered = c->webhooks[old_index]->delivered;
+	return c->webhooks[old_index] != w ? remove_webhook(c, url, err) : 0;
 }
 
 /* Handles --webhook-only, which selects the events to post to the URL given with --webhook-add. */
@@ -214,15 +215,15 @@ static int get_cluster(struct cli *cli, struct client **ret_client, Pb__ClusterR
 static int try_update(struct cli *cli, struct sw_error *err)
 {
 	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
-	sw_automsg Pb__ClusterReply *current = NULL;
+	sw_automsg Pb__ClusterReply *cluster_reply = NULL;
 	sw_automsg Pb__IdReply *r = NULL;
 	struct client *c;
-	int rc = get_cluster(cli, &c, &current, err);
+	int rc = get_cluster(cli, &c, &cluster_reply, err);
 
 	if (rc == 0)
-		rc = apply_options(cli, current->cluster, err);
+		rc = apply_options(cli, cluster_reply->cluster, err);
 	if (rc == 0) {
-		request.cluster = current->cluster;
+		request.cluster = cluster_reply->cluster;
 		rc = client_call(c, METHOD_ClusterUpdate, &request.base, &r, err);
 	}
 	return rc;
@@ -234,14 +235,14 @@ int settings_change(struct cli *cli, struct sw_error *err)
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
 	int rc = try_update(cli, err);
 
-	for (int i = 1; rc == SW_ECONFLICT && i < MAX_ATTEMPTS; i++) {
+	for (int i = 1; rc == SW_ECONFLICT && i < MAX_UPDATE_ATTEMPTS; i++) {
 		client_backoff_sleep(&backoff);
 		rc = try_update(cli, err);
 	}
 	return rc;
 }
 
-int settings_check(const struct cli *cli, struct sw_error *err)
+int settings_check_options(const struct cli *cli, struct sw_error *err)
 {
 	Pb__Cluster c = PB__CLUSTER__INIT;
 	int rc;
@@ -268,8 +269,8 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 }
 
 /*
- * Describes the cluster. "OlderNodes" lists the nodes whose older release prevents the cluster's
- * level from being raised.
+ * Describes the cluster. "OlderNodes" lists the nodes that run an older release. They prevent the
+ * cluster's level from being raised.
  */
 static json_t *describe_cluster(const Pb__ClusterReply *r, bool all_fields)
 {
@@ -285,15 +286,15 @@ static json_t *describe_cluster(const Pb__ClusterReply *r, bool all_fields)
 int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)
 {
 	sw_automsg Pb__ClusterReply *r = NULL;
-	sw_autojson json_t *inspected = json_array();
+	sw_autojson json_t *results = json_array();
 	struct client *c;
 	int rc = get_cluster(cli, &c, &r, err);
 
 	if (rc == 0) {
 		if (r->cluster->level_held)
 			r->cluster->next_level_ms = 0; /* the level will not be raised */
-		json_array_append_new(inspected, describe_cluster(r, cmd_has_template(cli)));
-		rc = cmd_print_inspected(cli, inspected, err);
+		json_array_append_new(results, describe_cluster(r, cmd_has_template(cli)));
+		rc = cmd_print_inspected(cli, results, err);
 	}
 	return rc;
 }

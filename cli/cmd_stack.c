@@ -1,6 +1,6 @@
 /*
- * The commands `stack deploy`, `plan`, `rollback`, `history`, `ls`, `ps`, `services`, `rm` and
- * `config`.
+ * The `stack` subcommands deploy, plan, rollback, history, ls, ps, services, rm and config. Each
+ * deployed version of a stack is called a generation.
  */
 #include "cli/cmd.h"
 
@@ -20,7 +20,7 @@
 #include <unistd.h>
 
 /* Returns all values of a repeatable option. The caller frees the array. */
-static const char **option_values(struct cli *cli, const char *option, size_t *ret_n)
+static const char **get_option_values(struct cli *cli, const char *option, size_t *ret_n)
 {
 	const char **values;
 
@@ -35,9 +35,11 @@ static const char **option_values(struct cli *cli, const char *option, size_t *r
 static int load_stack(struct cli *cli, struct compose_options *options, struct compose_result *ret,
 		      struct sw_error *err)
 {
-	sw_autofree const char **file_names = option_values(cli, "compose-file", &options->n_files);
-	sw_autofree const char **env_files = option_values(cli, "env-file", &options->n_env_files);
-	sw_autofree const char **profiles = option_values(cli, "profile", &options->n_profiles);
+	sw_autofree const char **file_names =
+		get_option_values(cli, "compose-file", &options->n_files);
+	sw_autofree const char **env_files =
+		get_option_values(cli, "env-file", &options->n_env_files);
+	sw_autofree const char **profiles = get_option_values(cli, "profile", &options->n_profiles);
 	int rc;
 
 	options->files = file_names;
@@ -56,11 +58,11 @@ static int load_stack(struct cli *cli, struct compose_options *options, struct c
  * position in the stack file is added to the message.
  */
 static int apply_stack(struct client *c, const Pb__StackApplyRequest *request,
-		       const struct compose_result *loaded, Pb__StackApplyReply **ret,
+		       const struct compose_result *stack_file, Pb__StackApplyReply **ret,
 		       struct sw_error *err)
 {
 	int rc = client_call(c, METHOD_StackApply, &request->base, ret, err);
-	const char *position = rc != 0 ? compose_position_of(loaded, err->msg) : NULL;
+	const char *position = rc != 0 ? compose_position_of(stack_file, err->msg) : NULL;
 
 	return position != NULL ? sw_wrap(err, "%s", position) : rc;
 }
@@ -88,7 +90,7 @@ static void print_changes(const struct cli *cli, const Pb__StackApplyReply *r)
 
 static void print_plan(const Pb__StackApplyReply *r)
 {
-	uint64_t affected_tasks = 0;
+	uint64_t n_affected_tasks = 0;
 
 	for (size_t i = 0; i < r->n_warnings; i++)
 		cli_warn("%s", r->warnings[i]);
@@ -96,6 +98,7 @@ static void print_plan(const Pb__StackApplyReply *r)
 		const Pb__PlanItem *p = r->plan[i];
 
 		printf("%s %s", p->action, p->what);
+		/* `restarts` counts the tasks that this change would replace or stop. */
 		if (p->restarts > 0)
 			printf(" (%s %llu task%s)",
 			       sw_streq(p->action, "remove") ? "stops" : "replaces",
@@ -103,38 +106,38 @@ static void print_plan(const Pb__StackApplyReply *r)
 		putchar('\n');
 		for (size_t k = 0; k < p->n_changes; k++)
 			printf("    %s\n", p->changes[k]);
-		affected_tasks += p->restarts;
+		n_affected_tasks += p->restarts;
 	}
 	if (r->n_plan == 0)
 		printf("No changes: the stack matches the file (generation %llu)\n",
 		       (unsigned long long)r->generation);
 	else
-		printf("%zu change%s, %llu running task%s would be replaced or stopped\n",
-		       r->n_plan, r->n_plan == 1 ? "" : "s", (unsigned long long)affected_tasks,
-		       affected_tasks == 1 ? "" : "s");
+		printf("%zu change%s; %llu running task%s would be replaced or stopped\n",
+		       r->n_plan, r->n_plan == 1 ? "" : "s", (unsigned long long)n_affected_tasks,
+		       n_affected_tasks == 1 ? "" : "s");
 }
 
 int cmd_stack_plan(struct cli *cli, struct sw_error *err)
 {
 	struct compose_options options = {.name = cli->args[0]};
-	sw_auto(compose_result) struct compose_result loaded = {0};
+	sw_auto(compose_result) struct compose_result stack_file = {0};
 	enum resolve_policy policy;
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
 	struct client *c;
-	int rc = load_stack(cli, &options, &loaded, err);
+	int rc = load_stack(cli, &options, &stack_file, err);
 
 	if (rc == 0)
 		rc = resolve_parse_policy(cli_get(cli, "resolve-image"), &policy, err);
 	if (rc == 0)
-		rc = resolve_stack(cli, &loaded, policy, err);
+		rc = resolve_stack(cli, &stack_file, policy, err);
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0) {
-		request.spec = loaded.spec;
+		request.spec = stack_file.spec;
 		request.prune = cli_flag(cli, "prune");
 		request.dry_run = true;
-		rc = apply_stack(c, &request, &loaded, &r, err);
+		rc = apply_stack(c, &request, &stack_file, &r, err);
 	}
 	if (rc == 0) {
 		print_plan(r);
@@ -169,8 +172,10 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 		print_changes(cli, r);
 	stack_id = r->stack_id;
 	msg_free(&r->base);
-	return plan_only || cli_flag(cli, "detach") ? 0
-						    : wait_converged(cli, stack_id, 0, false, err);
+	return plan_only || cli_flag(cli, "detach")
+		       ? 0
+		       : wait_converged(cli, stack_id, 0 /* all services */, false /* rollback */,
+					err);
 }
 
 static int send_registry_credentials(struct cli *cli, const Pb__StackSpec *s, struct sw_error *err)
@@ -186,42 +191,43 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 {
 	struct compose_options options = {.name = cli->args[0],
 					  .with_builds = cli_flag(cli, "build")};
-	struct compose_result loaded = {0};
+	struct compose_result stack_file = {0};
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
 	enum resolve_policy policy;
-	struct rpc_channel *manager;
-	uv_loop_t *loop;
+	struct rpc_channel *unused_channel;
+	uv_loop_t *unused_loop;
 	struct client *c;
 	uint64_t stack_id = 0;
-	int rc = load_stack(cli, &options, &loaded, err);
+	int rc = load_stack(cli, &options, &stack_file, err);
 
 	if (rc == 0)
 		rc = resolve_parse_policy(cli_get(cli, "resolve-image"), &policy, err);
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
+	/* Connect now, so that we don't build images only to find that no manager is reachable. */
 	if (rc == 0)
-		rc = client_connect_manager(c, &manager, &loop, err); /* fail before building */
+		rc = client_connect_manager(c, &unused_channel, &unused_loop, err);
 	if (rc == 0 && options.with_builds)
-		rc = build_stack_images(cli, &loaded, err);
+		rc = build_stack_images(cli, &stack_file, err);
 	if (rc == 0)
-		rc = resolve_stack(cli, &loaded, policy, err);
+		rc = resolve_stack(cli, &stack_file, policy, err);
 	if (rc == 0 && cli_flag(cli, "with-registry-auth"))
-		rc = send_registry_credentials(cli, loaded.spec, err);
+		rc = send_registry_credentials(cli, stack_file.spec, err);
 	if (rc == 0) {
-		request.spec = loaded.spec;
+		request.spec = stack_file.spec;
 		request.prune = cli_flag(cli, "prune");
-		rc = apply_stack(c, &request, &loaded, &r, err);
+		rc = apply_stack(c, &request, &stack_file, &r, err);
 	}
 	if (rc == 0) {
 		print_changes(cli, r);
 		stack_id = r->stack_id;
 		msg_free(&r->base);
 	}
-	compose_result_fini(&loaded);
+	compose_result_fini(&stack_file);
 	if (rc != 0 || cli_flag(cli, "detach"))
 		return rc;
-	return wait_converged(cli, stack_id, 0, false, err);
+	return wait_converged(cli, stack_id, 0 /* all services */, false /* rollback */, err);
 }
 
 int cmd_stack_config(struct cli *cli, struct sw_error *err)
@@ -233,15 +239,15 @@ int cmd_stack_config(struct cli *cli, struct sw_error *err)
 		.config_format =
 			format != NULL && sw_streq(format, "json") ? COMPOSE_JSON : COMPOSE_YAML,
 	};
-	sw_auto(compose_result) struct compose_result loaded = {0};
+	sw_auto(compose_result) struct compose_result stack_file = {0};
 	int rc;
 
 	if (format != NULL && !sw_streq(format, "json") && !sw_streq(format, "yaml"))
 		return sw_fail(err, SW_EINVAL, "--format: expected yaml or json, not \"%s\"",
 			       format);
-	rc = load_stack(cli, &options, &loaded, err);
+	rc = load_stack(cli, &options, &stack_file, err);
 	if (rc == 0)
-		fputs(loaded.config, stdout);
+		fputs(stack_file.config, stdout);
 	return rc;
 }
 
@@ -262,15 +268,15 @@ int cmd_stack_ls(struct cli *cli, struct sw_error *err)
 		qsort(stacks.items, stacks.n, sizeof *stacks.items, by_stack_name);
 	for (size_t i = 0; rc == 0 && i < stacks.n; i++) {
 		const Pb__Stack *s = (const Pb__Stack *)stacks.items[i];
-		char count[24], id[16];
+		char n_services_text[24], id[16];
 		size_t n_services = 0;
 
 		for (size_t k = 0; k < services.n; k++)
 			n_services += ((const Pb__Service *)services.items[k])->stack_id == s->id;
-		snprintf(count, sizeof count, "%zu", n_services);
+		snprintf(n_services_text, sizeof n_services_text, "%zu", n_services);
 		json_array_append_new(rows,
 				      json_pack("{ssssss}", "ID", cmd_format_id(cli, s->id, id),
-						"Name", s->name, "Services", count));
+						"Name", s->name, "Services", n_services_text));
 	}
 	if (rc == 0)
 		rc = cmd_print_rows(cli, rows, "table {{.Name}}\t{{.Services}}", NULL, err);
@@ -296,12 +302,14 @@ static int by_generation_descending(const void *a, const void *b)
 static json_t *generation_row(const Pb__StackGeneration *g, const Pb__Stack *s)
 {
 	const char *note = g->generation == s->generation ? "current" : g->failed ? "failed" : "";
-	char number[24], service_count[24], ago[48];
+	char generation_text[24], n_services_text[24], created_ago[48];
 
-	snprintf(number, sizeof number, "%llu", (unsigned long long)g->generation);
-	snprintf(service_count, sizeof service_count, "%zu", g->spec->n_services);
-	return json_pack("{ssssssss}", "ID", number, "Services", service_count, "Created",
-			 human_ago(g->created_ms, sw_wall_ms(), ago), "Note", note);
+	snprintf(generation_text, sizeof generation_text, "%llu",
+		 (unsigned long long)g->generation);
+	snprintf(n_services_text, sizeof n_services_text, "%zu", g->spec->n_services);
+	return json_pack("{ssssssss}", "ID", generation_text, "Services", n_services_text,
+			 "Created", human_ago(g->created_ms, sw_wall_ms(), created_ago), "Note",
+			 note);
 }
 
 int cmd_stack_history(struct cli *cli, struct sw_error *err)

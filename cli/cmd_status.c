@@ -1,4 +1,7 @@
-/* `status`: prints the dashboard's summary and alerts, as text. */
+/*
+ * `status`: prints the same summary and alerts as the web dashboard. The protocol calls an alert a
+ * "need", because it is something that needs the operator's attention.
+ */
 #include "base/id.h"
 #include "base/mem.h"
 #include "cli/board.h"
@@ -8,7 +11,7 @@
 
 #include <stdio.h>
 
-enum { LINE_BYTES = 1024, LOGS_TIMEOUT_MS = 2000 };
+enum { MAX_LINE_BYTES = 1024, LOGS_TIMEOUT_MS = 2000 };
 
 /*
  * Prints a line. Control characters are replaced, because parts of the text come from nodes and
@@ -16,7 +19,7 @@ enum { LINE_BYTES = 1024, LOGS_TIMEOUT_MS = 2000 };
  */
 static void print_line(const char *prefix, const char *text)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(LINE_BYTES);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_LINE_BYTES);
 
 	board_add_printable(&b, text);
 	printf("%s%s\n", prefix, sw_buf_str(&b));
@@ -40,8 +43,8 @@ static void print_alert(struct client *c, const Pb__Need *alert, int64_t now_ms)
 						     .timeout_ms = LOGS_TIMEOUT_MS};
 	Pb__LogsRequest logs_request = PB__LOGS_REQUEST__INIT;
 	struct sw_id_text task_id = sw_id(alert->task_id);
-	struct sw_error ignored;
-	char ago[48];
+	struct sw_error ignored_err;
+	char ago_text[48];
 
 	print_line("\n", alert->title);
 	for (size_t i = 0; i < alert->n_details; i++)
@@ -50,11 +53,11 @@ static void print_alert(struct client *c, const Pb__Need *alert, int64_t now_ms)
 	logs_request.tail = 1;
 	if (alert->task_id != 0)
 		(void)!client_stream(c, METHOD_ServiceLogs, &logs_request.base, &ops, NULL,
-				     &ignored);
+				     &ignored_err);
 	if (alert->since_ms != 0)
-		print_line("  Since: ", human_ago(alert->since_ms, now_ms, ago));
+		print_line("  Since: ", human_ago(alert->since_ms, now_ms, ago_text));
 	if (alert->command[0] != 0)
-		print_line("  Next: ", alert->command);
+		print_line("  Next step: ", alert->command);
 }
 
 int cmd_status(struct cli *cli, struct sw_error *err)
@@ -64,7 +67,7 @@ int cmd_status(struct cli *cli, struct sw_error *err)
 	struct client *c;
 	int rc = cli_client(cli, &c, err);
 
-	request.once = true;
+	request.once = true; /* ask for a single reply, not a stream of updates */
 	if (rc == 0)
 		rc = client_call(c, METHOD_Overview, &request.base, &r, err);
 	if (rc != 0)

@@ -33,7 +33,7 @@ struct named_task {
 	char *name;
 };
 
-static int by_name_then_age(const void *a, const void *b)
+static int by_name_then_newest(const void *a, const void *b)
 {
 	const struct named_task *x = a, *y = b;
 	int order = human_compare(x->name, y->name);
@@ -52,9 +52,11 @@ static char *capitalize(const char *s)
 	return copy;
 }
 
-static char *image_text(const struct cli *cli, const Pb__Revision *r)
+/* A revision is the version of a service's task spec from which a task was created. */
+static char *image_text(const struct cli *cli, const Pb__Revision *revision)
 {
-	const Pb__ContainerSpec *c = r != NULL && r->task != NULL ? r->task->container : NULL;
+	const Pb__ContainerSpec *c =
+		revision != NULL && revision->task != NULL ? revision->task->container : NULL;
 
 	if (c == NULL)
 		return sw_strdup("");
@@ -62,24 +64,28 @@ static char *image_text(const struct cli *cli, const Pb__Revision *r)
 }
 
 /*
- * Returns the task's message, quoted, for the ERROR column. Returns "" if the task has shut down,
- * or is running and is meant to keep running. However, the message is always shown for a task that
- * has a health status or is waiting to restart.
+ * Returns the task's message in quotes for the ERROR column, or "" if the message is of no
+ * interest. The message is hidden in two cases: the task has shut down, or it is running as
+ * intended. Even then, it is shown if the task has a health status or is waiting to be restarted
+ * (t->down).
  */
 static char *error_text(const struct cli *cli, const Pb__Task *t)
 {
-	bool show = t->message[0] != 0 && (t->down || t->health != PB__TASK_HEALTH__HEALTH_NONE ||
-					   ((t->state != PB__TASK_STATE__TASK_RUNNING ||
-					     t->desired > PB__TASK_STATE__TASK_RUNNING) &&
-					    t->state != PB__TASK_STATE__TASK_SHUTDOWN));
-	bool truncated = strlen(t->message) > SHORT_ERROR_BYTES && !cli_flag(cli, "no-trunc");
-	int len = (int)strnlen(t->message, truncated ? SHORT_ERROR_BYTES - 1 : MAX_ERROR_BYTES);
+	bool should_show =
+		t->message[0] != 0 && (t->down || t->health != PB__TASK_HEALTH__HEALTH_NONE ||
+				       ((t->state != PB__TASK_STATE__TASK_RUNNING ||
+					 t->desired > PB__TASK_STATE__TASK_RUNNING) &&
+					t->state != PB__TASK_STATE__TASK_SHUTDOWN));
+	bool is_truncated = strlen(t->message) > SHORT_ERROR_BYTES && !cli_flag(cli, "no-trunc");
+	int shown_len =
+		(int)strnlen(t->message, is_truncated ? SHORT_ERROR_BYTES - 1 : MAX_ERROR_BYTES);
 
-	if (!show)
+	if (!should_show)
 		return sw_strdup("");
-	while (len > 0 && (t->message[len] & 0xc0) == 0x80) /* inside a UTF-8 character */
-		len--;
-	return sw_asprintf("\"%.*s%s\"", len, t->message, truncated ? "…" : "");
+	while (shown_len > 0 &&
+	       (t->message[shown_len] & 0xc0) == 0x80) /* don't split a UTF-8 character */
+		shown_len--;
+	return sw_asprintf("\"%.*s%s\"", shown_len, t->message, is_truncated ? "…" : "");
 }
 
 static const char *health_text(const Pb__Task *t)
@@ -96,47 +102,52 @@ static char *state_text(const Pb__Task *t)
 		capitalize(t->down ? "restarting" : task_state_of(t->state)->name);
 	const char *health = health_text(t);
 	int64_t since_ms = t->state_ms != 0 ? t->state_ms : t->created_ms;
-	char ago[48];
+	char ago_text[48];
 
-	return sw_asprintf("%s %s%s%s%s", state, human_ago(since_ms, sw_wall_ms(), ago),
+	return sw_asprintf("%s %s%s%s%s", state, human_ago(since_ms, sw_wall_ms(), ago_text),
 			   health[0] != 0 ? " (" : "", health, health[0] != 0 ? ")" : "");
 }
 
 /*
- * If `is_older` is set, the row is indented to show that the task in the row above replaced this
- * one.
+ * If `was_replaced` is set, the name is indented to show that this task is a predecessor of the
+ * task in the row above. The fields under "FilterOnly" can be matched by --filter, but are never
+ * printed.
  */
-static json_t *task_row(const struct cli *cli, const struct named_task *named, bool is_older,
-			const Pb__Revision *r, const Pb__Node *n)
+static json_t *task_row(const struct cli *cli, const struct named_task *named_task,
+			bool was_replaced, const Pb__Revision *revision, const Pb__Node *node)
 {
 	char id[16];
-	sw_autofree char *name = sw_asprintf("%s%s", is_older ? " \\_ " : "", named->name);
-	sw_autofree char *desired = capitalize(task_state_of(named->task->desired)->name);
-	sw_autofree char *current = state_text(named->task);
-	sw_autofree char *error = error_text(cli, named->task);
-	struct sw_id_text node_id = sw_id(named->task->node_id);
-	const char *node = n != NULL && n->description != NULL && !cli_flag(cli, "no-resolve")
-				   ? n->description->hostname
-			   : named->task->node_id != 0 ? node_id.s
-						       : "";
+	sw_autofree char *name = sw_asprintf("%s%s", was_replaced ? " \\_ " : "", named_task->name);
+	sw_autofree char *desired_state =
+		capitalize(task_state_of(named_task->task->desired)->name);
+	sw_autofree char *current_state = state_text(named_task->task);
+	sw_autofree char *error = error_text(cli, named_task->task);
+	struct sw_id_text node_id = sw_id(named_task->task->node_id);
+	const char *node_text =
+		node != NULL && node->description != NULL && !cli_flag(cli, "no-resolve")
+			? node->description->hostname
+		: named_task->task->node_id != 0 ? node_id.s
+						 : "";
 
-	sw_autofree char *image = image_text(cli, r);
-	sw_autofree char *ports = r != NULL && named->task->state == PB__TASK_STATE__TASK_RUNNING
-					  ? cmd_format_ports(r->ports, r->n_ports, named->task)
-					  : sw_strdup("");
+	sw_autofree char *image = image_text(cli, revision);
+	sw_autofree char *ports =
+		revision != NULL && named_task->task->state == PB__TASK_STATE__TASK_RUNNING
+			? cmd_format_ports(revision->ports, revision->n_ports, named_task->task)
+			: sw_strdup("");
 
 	return json_pack("{sssssssssssssssssss{ssssss}}", "ID",
-			 cmd_format_id_full_if_quiet(cli, named->task->id, id), "Name", name,
-			 "Image", image, "Node", node, "DesiredState", desired, "CurrentState",
-			 current, "Error", error, "Ports", ports, "Health",
-			 health_text(named->task), "FilterOnly", "ID", sw_id(named->task->id).s,
-			 "Name", named->name, "Node", node_id.s);
+			 cmd_format_id_full_if_quiet(cli, named_task->task->id, id), "Name", name,
+			 "Image", image, "Node", node_text, "DesiredState", desired_state,
+			 "CurrentState", current_state, "Error", error, "Ports", ports, "Health",
+			 health_text(named_task->task), "FilterOnly", "ID",
+			 sw_id(named_task->task->id).s, "Name", named_task->name, "Node",
+			 node_id.s);
 }
 
 int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_error *err)
 {
 	sw_auto(objects) struct objects services = {0}, revisions = {0}, nodes = {0};
-	struct named_task *sorted = sw_new_n(struct named_task, tasks->n + 1);
+	struct named_task *sorted_tasks = sw_new_n(struct named_task, tasks->n + 1);
 	sw_autojson json_t *rows = json_array();
 	bool is_table = sw_skip_prefix(cli_get(cli, "format") ?: "table", "table") != NULL;
 	size_t n = 0;
@@ -148,15 +159,16 @@ int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_erro
 	for (size_t i = 0; rc == 0 && i < tasks->n; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
-		sorted[n++] = (struct named_task){
+		sorted_tasks[n++] = (struct named_task){
 			t, task_name(t, cmd_find_by_id(&services, t->service_id))};
 	}
-	qsort(sorted, n, sizeof *sorted, by_name_then_age);
+	qsort(sorted_tasks, n, sizeof *sorted_tasks, by_name_then_newest);
 	for (size_t i = 0; i < n; i++) {
-		const Pb__Task *t = sorted[i].task;
-		bool is_older = is_table && i > 0 && sw_streq(sorted[i].name, sorted[i - 1].name);
+		const Pb__Task *t = sorted_tasks[i].task;
+		bool was_replaced = is_table && i > 0 &&
+				    sw_streq(sorted_tasks[i].name, sorted_tasks[i - 1].name);
 
-		json_array_append_new(rows, task_row(cli, &sorted[i], is_older,
+		json_array_append_new(rows, task_row(cli, &sorted_tasks[i], was_replaced,
 						     cmd_find_by_id(&revisions, t->revision_id),
 						     cmd_find_by_id(&nodes, t->node_id)));
 	}
@@ -166,7 +178,7 @@ int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_erro
 				    "{{.DesiredState}}\t{{.CurrentState}}\t{{.Error}}\t{{.Ports}}",
 				    NULL, err);
 	for (size_t i = 0; i < n; i++)
-		free(sorted[i].name);
-	free(sorted);
+		free(sorted_tasks[i].name);
+	free(sorted_tasks);
 	return rc;
 }

@@ -20,7 +20,7 @@ enum { FIRST_INTERVAL_MS = 1000 }; /* the time between the first two readings */
 struct row {
 	const Pb__NodeUsage *node;
 	const Pb__TaskUsage *task;
-	double cpu_percent; /* 100 = one whole processor; negative if not known yet */
+	double cpu_percent; /* 100 = one CPU fully used; negative if not known yet */
 };
 
 static const Pb__TaskUsage *find_task_usage(const Pb__UsageReply *r, uint64_t task_id,
@@ -35,25 +35,32 @@ static const Pb__TaskUsage *find_task_usage(const Pb__UsageReply *r, uint64_t ta
 	return NULL;
 }
 
-static double cpu_percent(const Pb__UsageReply *before, const Pb__NodeUsage *n,
-			  const Pb__TaskUsage *t)
+static double compute_cpu_percent(const Pb__UsageReply *previous_reading, const Pb__NodeUsage *n,
+				  const Pb__TaskUsage *t)
 {
-	uint64_t old_time_ns = 0;
-	const Pb__TaskUsage *old = find_task_usage(before, t->task_id, n->node_id, &old_time_ns);
+	uint64_t previous_time_ns = 0;
+	const Pb__TaskUsage *previous_usage =
+		find_task_usage(previous_reading, t->task_id, n->node_id, &previous_time_ns);
 
-	if (old == NULL || n->time_ns <= old_time_ns || t->cpu_ns < old->cpu_ns)
+	if (previous_usage == NULL || n->time_ns <= previous_time_ns ||
+	    t->cpu_ns < previous_usage->cpu_ns)
 		return -1;
-	return 100.0 * (double)(t->cpu_ns - old->cpu_ns) / (double)(n->time_ns - old_time_ns);
+	return 100.0 * (double)(t->cpu_ns - previous_usage->cpu_ns) /
+	       (double)(n->time_ns - previous_time_ns);
 }
 
-/* `ref` may be the name of a task, service, stack or node, or a prefix of a task's ID. */
+/*
+ * `ref` may be the name of a task, service, stack or node, or a prefix of a task's ID. Task names
+ * have the form [STACK_]SERVICE.SLOT, and n->node is the node's name.
+ */
 static bool matches_task(const char *ref, const Pb__NodeUsage *n, const Pb__TaskUsage *t)
 {
-	const char *rest = sw_skip_prefix(t->name, ref);
+	const char *name_after_ref = sw_skip_prefix(t->name, ref);
 
 	return sw_streq(n->node, ref) || sw_streq(t->name, ref) ||
 	       sw_skip_prefix(sw_id(t->task_id).s, ref) != NULL ||
-	       (rest != NULL && (*rest == '_' || rest == strchr(t->name, '.')));
+	       (name_after_ref != NULL &&
+		(*name_after_ref == '_' || name_after_ref == strchr(t->name, '.')));
 }
 
 static bool is_selected(const struct cli *cli, const Pb__NodeUsage *n, const Pb__TaskUsage *t)
@@ -64,7 +71,7 @@ static bool is_selected(const struct cli *cli, const Pb__NodeUsage *n, const Pb_
 	return cli->n_args == 0;
 }
 
-static int check_ref_exists(const char *ref, const Pb__UsageReply *r, struct sw_error *err)
+static int check_ref_matches(const char *ref, const Pb__UsageReply *r, struct sw_error *err)
 {
 	for (size_t i = 0; i < r->n_nodes; i++) {
 		const Pb__NodeUsage *n = r->nodes[i];
@@ -84,11 +91,11 @@ static int check_ref_exists(const char *ref, const Pb__UsageReply *r, struct sw_
 
 /* ---- sorting ---- */
 
-static double sort_key(const struct row *r, const char *order)
+static double sort_key(const struct row *r, const char *sort_by)
 {
-	if (sw_streq(order, "memory"))
+	if (sw_streq(sort_by, "memory"))
 		return (double)r->task->memory;
-	if (sw_streq(order, "net"))
+	if (sw_streq(sort_by, "net"))
 		return (double)(r->task->received + r->task->sent);
 	return r->cpu_percent;
 }
@@ -96,10 +103,10 @@ static double sort_key(const struct row *r, const char *order)
 static int compare_rows(const void *a, const void *b, void *arg)
 {
 	const struct row *x = a, *y = b;
-	const char *order = arg;
-	double key_x = sort_key(x, order), key_y = sort_key(y, order);
+	const char *sort_by = arg;
+	double key_x = sort_key(x, sort_by), key_y = sort_key(y, sort_by);
 
-	if (!sw_streq(order, "name") && (key_x < key_y || key_y < key_x))
+	if (!sw_streq(sort_by, "name") && (key_x < key_y || key_y < key_x))
 		return key_x < key_y ? 1 : -1;
 	return human_compare(x->task->name, y->task->name);
 }
@@ -109,10 +116,10 @@ static int compare_rows(const void *a, const void *b, void *arg)
 static json_t *row_to_json(const struct cli *cli, const struct row *r)
 {
 	uint64_t limit = r->task->memory_limit != 0 ? r->task->memory_limit : r->node->memory;
-	char id[16], used[32], limit_text[32], received[32], sent[32];
+	char id[16], used_text[32], limit_text[32], received[32], sent[32];
 	sw_autofree char *cpu =
 		r->cpu_percent < 0 ? sw_strdup("--") : sw_asprintf("%.2f%%", r->cpu_percent);
-	sw_autofree char *memory = sw_asprintf("%s / %s", human_memory(r->task->memory, used),
+	sw_autofree char *memory = sw_asprintf("%s / %s", human_memory(r->task->memory, used_text),
 					       human_memory(limit, limit_text));
 	sw_autofree char *memory_percent = sw_asprintf(
 		"%.2f%%", limit != 0 ? 100.0 * (double)r->task->memory / (double)limit : 0.0);
@@ -128,20 +135,20 @@ static json_t *row_to_json(const struct cli *cli, const struct row *r)
 			 (int)r->task->processes);
 }
 
-static int print_usage_table(struct cli *cli, const Pb__UsageReply *before,
-			     const Pb__UsageReply *after, struct sw_error *err)
+static int print_usage_table(struct cli *cli, const Pb__UsageReply *previous_reading,
+			     const Pb__UsageReply *current_reading, struct sw_error *err)
 {
 	static const char *const headers[] = {"CPUPerc",     "CPU %",        "MemUsage",
 					      "MEM / LIMIT", "MemPerc",      "MEM %",
 					      "NetIO",       "NET IN / OUT", NULL};
-	const char *order = cli_get(cli, "sort") != NULL ? cli_get(cli, "sort") : "cpu";
+	const char *sort_by = cli_get(cli, "sort") != NULL ? cli_get(cli, "sort") : "cpu";
 	sw_autofree struct row *rows = NULL;
 	sw_autojson json_t *json_rows = json_array();
 	size_t n = 0, cap = 0;
 	int rc;
 
-	for (size_t i = 0; i < after->n_nodes; i++) {
-		const Pb__NodeUsage *node = after->nodes[i];
+	for (size_t i = 0; i < current_reading->n_nodes; i++) {
+		const Pb__NodeUsage *node = current_reading->nodes[i];
 
 		if (*node->error != 0)
 			fprintf(stderr, "node %s %s\n", node->node, node->error);
@@ -149,12 +156,13 @@ static int print_usage_table(struct cli *cli, const Pb__UsageReply *before,
 			if (!is_selected(cli, node, node->tasks[k]))
 				continue;
 			sw_grow(rows, cap, n + 1);
-			rows[n++] = (struct row){node, node->tasks[k],
-						 cpu_percent(before, node, node->tasks[k])};
+			rows[n++] = (struct row){
+				node, node->tasks[k],
+				compute_cpu_percent(previous_reading, node, node->tasks[k])};
 		}
 	}
 	if (n > 0)
-		qsort_r(rows, n, sizeof *rows, compare_rows, (void *)order);
+		qsort_r(rows, n, sizeof *rows, compare_rows, (void *)sort_by);
 	for (size_t i = 0; i < n; i++)
 		json_array_append_new(json_rows, row_to_json(cli, &rows[i]));
 	rc = cmd_print_rows(cli, json_rows,
@@ -165,20 +173,20 @@ static int print_usage_table(struct cli *cli, const Pb__UsageReply *before,
 	return rc;
 }
 
-/* ---- the command line ---- */
+/* ---- the command ---- */
 
 static int parse_top_options(const struct cli *cli, int64_t *ret_interval_ms, struct sw_error *err)
 {
-	static const char *const orders[] = {"cpu", "memory", "net", "name"};
-	const char *order = cli_get(cli, "sort"), *interval = cli_get(cli, "interval");
+	static const char *const sort_choices[] = {"cpu", "memory", "net", "name"};
+	const char *sort_by = cli_get(cli, "sort"), *interval = cli_get(cli, "interval");
 	int64_t interval_ns = 2000000000; /* the default: 2 s */
-	bool is_valid_order = order == NULL;
+	bool is_valid_choice = sort_by == NULL;
 
-	for (size_t i = 0; order != NULL && i < SW_COUNT(orders); i++)
-		is_valid_order |= sw_streq(order, orders[i]);
-	if (!is_valid_order)
+	for (size_t i = 0; sort_by != NULL && i < SW_COUNT(sort_choices); i++)
+		is_valid_choice |= sw_streq(sort_by, sort_choices[i]);
+	if (!is_valid_choice)
 		return sw_fail(err, SW_EINVAL,
-			       "--sort: expected cpu, memory, net or name, not \"%s\"", order);
+			       "--sort: expected cpu, memory, net or name, not \"%s\"", sort_by);
 	if (interval != NULL && (!unit_parse_duration(interval, &interval_ns) ||
 				 interval_ns < 100000000 || interval_ns > 3600 * 1000000000LL))
 		return sw_fail(err, SW_EINVAL,
@@ -191,31 +199,31 @@ static int parse_top_options(const struct cli *cli, int64_t *ret_interval_ms, st
 int cmd_top(struct cli *cli, struct sw_error *err)
 {
 	Pb__UsageRequest request = PB__USAGE_REQUEST__INIT;
-	Pb__UsageReply *before = NULL, *after = NULL;
+	Pb__UsageReply *previous_reading = NULL, *current_reading = NULL;
 	struct client *c;
 	int64_t interval_ms = 0;
-	bool live = !cli_flag(cli, "no-stream") && isatty(STDOUT_FILENO);
+	bool keep_refreshing = !cli_flag(cli, "no-stream") && isatty(STDOUT_FILENO);
 	int rc = parse_top_options(cli, &interval_ms, err);
 
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0)
-		rc = client_call(c, METHOD_Usage, &request.base, &before, err);
+		rc = client_call(c, METHOD_Usage, &request.base, &previous_reading, err);
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++)
-		rc = check_ref_exists(cli->args[i], before, err);
-	for (useconds_t ms = FIRST_INTERVAL_MS; rc == 0; ms = (useconds_t)interval_ms) {
-		usleep(ms * 1000); /* usage is measured over this interval */
-		rc = client_call(c, METHOD_Usage, &request.base, &after, err);
+		rc = check_ref_matches(cli->args[i], previous_reading, err);
+	for (useconds_t sleep_ms = FIRST_INTERVAL_MS; rc == 0; sleep_ms = (useconds_t)interval_ms) {
+		usleep(sleep_ms * 1000); /* usage is measured over this interval */
+		rc = client_call(c, METHOD_Usage, &request.base, &current_reading, err);
 		if (rc != 0)
 			break;
-		if (live)
+		if (keep_refreshing)
 			printf("\033[H\033[J"); /* clears the screen */
-		rc = print_usage_table(cli, before, after, err);
-		msg_free(&before->base);
-		before = take_ptr(&after);
-		if (!live)
+		rc = print_usage_table(cli, previous_reading, current_reading, err);
+		msg_free(&previous_reading->base);
+		previous_reading = take_ptr(&current_reading);
+		if (!keep_refreshing)
 			break;
 	}
-	msg_free(before != NULL ? &before->base : NULL);
+	msg_free(previous_reading != NULL ? &previous_reading->base : NULL);
 	return rc;
 }

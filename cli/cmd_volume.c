@@ -1,7 +1,7 @@
 /*
- * The commands `volume ls`, `inspect`, `forget`, `rm` and `prune`. The cluster stores the volumes
- * that were declared with `volume create`, and each node tracks the volumes on its own disk. These
- * commands combine both sources.
+ * The `volume` subcommands ls, inspect, forget, rm and prune. They combine two sources of
+ * information: the managers store the volumes that were declared with `volume create`, and each
+ * node reports the volumes on its own disk.
  */
 #include "cli/cmd.h"
 
@@ -15,8 +15,8 @@
 #include <stdio.h>
 
 struct volume {
-	char **nodes, **users;      /* the nodes that have the volume, and the tasks that use it */
-	const Pb__VolumeSpec *spec; /* NULL unless the volume was created with `volume create` */
+	char **nodes, **tasks;      /* the nodes that have the volume, and the tasks that use it */
+	const Pb__VolumeSpec *spec; /* NULL unless the volume was declared with `volume create` */
 };
 
 static void volume_free(void *p)
@@ -24,7 +24,7 @@ static void volume_free(void *p)
 	struct volume *v = p;
 
 	sw_strv_free(v->nodes);
-	sw_strv_free(v->users);
+	sw_strv_free(v->tasks);
 	free(v);
 }
 
@@ -43,8 +43,8 @@ static struct volume *find_or_add_volume(struct sw_strmap *volumes, const char *
  * Asks all nodes for their volumes. If `to_remove` is not NULL, the nodes also delete the volumes
  * that it names.
  */
-static int query_volumes(struct cli *cli, char **to_remove, Pb__UsageReply **ret,
-			 struct sw_error *err)
+static int list_or_remove_volumes(struct cli *cli, char **to_remove, Pb__UsageReply **ret,
+				  struct sw_error *err)
 {
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
 	struct client *c;
@@ -70,7 +70,7 @@ static void collect_volumes(struct sw_strmap *volumes, const Pb__UsageReply *r)
 
 			v->nodes = sw_strv_add(v->nodes, r->nodes[i]->node);
 			for (size_t j = 0; j < u->n_users; j++)
-				v->users = sw_strv_add(v->users, u->users[j]);
+				v->tasks = sw_strv_add(v->tasks, u->users[j]);
 		}
 }
 
@@ -88,8 +88,8 @@ static json_t *volume_row(const char *name, const struct volume *v)
 	const char *driver = v->spec != NULL && *v->spec->driver != 0 ? v->spec->driver : "local";
 	json_t *row =
 		json_pack("{sssssssssoso}", "ID", name, "Driver", driver, "Name", name, "Dangling",
-			  v->nodes != NULL && v->users == NULL ? "true" : "false", "Nodes",
-			  join_with_commas(v->nodes), "UsedBy", join_with_commas(v->users));
+			  v->nodes != NULL && v->tasks == NULL ? "true" : "false", "Nodes",
+			  join_with_commas(v->nodes), "UsedBy", join_with_commas(v->tasks));
 
 	json_object_set_new(row, "LabelMap",
 			    v->spec != NULL ? cmd_labels_to_json(v->spec->labels, v->spec->n_labels)
@@ -100,19 +100,19 @@ static json_t *volume_row(const char *name, const struct volume *v)
 int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 {
 	static const char *const headers[] = {"Name", "VOLUME NAME", NULL};
-	sw_auto(objects) struct objects declared = {0};
+	sw_auto(objects) struct objects declared_volumes = {0};
 	struct sw_strmap volumes = {0};
 	sw_automsg Pb__UsageReply *r = NULL;
 	json_t *rows = json_array();
-	int rc = cmd_list(cli, PB__KIND__KIND_VOLUME, &declared, err);
+	int rc = cmd_list(cli, PB__KIND__KIND_VOLUME, &declared_volumes, err);
 
-	for (size_t i = 0; rc == 0 && i < declared.n; i++) {
-		const Pb__Volume *v = (const Pb__Volume *)declared.items[i];
+	for (size_t i = 0; rc == 0 && i < declared_volumes.n; i++) {
+		const Pb__Volume *v = (const Pb__Volume *)declared_volumes.items[i];
 
 		find_or_add_volume(&volumes, v->spec->name)->spec = v->spec;
 	}
 	if (rc == 0)
-		rc = query_volumes(cli, NULL, &r, err);
+		rc = list_or_remove_volumes(cli, NULL, &r, err);
 	if (rc == 0)
 		collect_volumes(&volumes, r);
 	for (size_t i = 0; i < volumes.n; i++)
@@ -129,8 +129,12 @@ int cmd_volume_ls(struct cli *cli, struct sw_error *err)
 
 /* ---- inspect ---- */
 
-static json_t *describe_on_node(const Pb__NodeUsage *n, const Pb__VolumeUsage *u,
-				const struct objects *copies)
+/*
+ * Describes a volume as it exists on one node. `volume_copies` holds the managers' records of when
+ * each volume was last used on each node.
+ */
+static json_t *describe_volume_on_node(const Pb__NodeUsage *n, const Pb__VolumeUsage *u,
+				       const struct objects *volume_copies)
 {
 	json_t *users = json_array(), *object;
 	char timestamp[32];
@@ -139,8 +143,8 @@ static json_t *describe_on_node(const Pb__NodeUsage *n, const Pb__VolumeUsage *u
 		json_array_append_new(users, json_string(u->users[i]));
 	object = json_pack("{ss, ss, so}", "Node", n->node, "Mountpoint", u->mountpoint, "UsedBy",
 			   users);
-	for (size_t i = 0; i < copies->n; i++) {
-		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)copies->items[i];
+	for (size_t i = 0; i < volume_copies->n; i++) {
+		const Pb__VolumeCopy *c = (const Pb__VolumeCopy *)volume_copies->items[i];
 
 		if (c->node_id != n->node_id || !sw_streq(c->name, u->name))
 			continue;
@@ -155,21 +159,22 @@ static json_t *describe_on_node(const Pb__NodeUsage *n, const Pb__VolumeUsage *u
  * Returns the fields of `docker volume inspect`, plus a list of the nodes that have the volume.
  * Returns NULL if there is no such volume. "Mountpoint" is taken from the first node.
  */
-static json_t *describe_volume(const char *name, const struct objects *declared,
-			       const Pb__UsageReply *r, const struct objects *copies)
+static json_t *describe_volume(const char *name, const struct objects *declared_volumes,
+			       const Pb__UsageReply *r, const struct objects *volume_copies)
 {
 	const Pb__VolumeSpec *spec = NULL;
 	json_t *nodes = json_array(), *object;
 
-	for (size_t i = 0; i < declared->n; i++)
-		if (sw_streq(((const Pb__Volume *)declared->items[i])->spec->name, name))
-			spec = ((const Pb__Volume *)declared->items[i])->spec;
+	for (size_t i = 0; i < declared_volumes->n; i++)
+		if (sw_streq(((const Pb__Volume *)declared_volumes->items[i])->spec->name, name))
+			spec = ((const Pb__Volume *)declared_volumes->items[i])->spec;
 	for (size_t i = 0; i < r->n_nodes; i++)
 		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++)
 			if (sw_streq(r->nodes[i]->volumes[k]->name, name))
 				json_array_append_new(
-					nodes, describe_on_node(r->nodes[i],
-								r->nodes[i]->volumes[k], copies));
+					nodes, describe_volume_on_node(r->nodes[i],
+								       r->nodes[i]->volumes[k],
+								       volume_copies));
 	if (spec == NULL && json_array_size(nodes) == 0) {
 		json_decref(nodes);
 		return NULL;
@@ -188,30 +193,35 @@ static json_t *describe_volume(const char *name, const struct objects *declared,
 
 int cmd_volume_inspect(struct cli *cli, struct sw_error *err)
 {
-	sw_auto(objects) struct objects declared = {0}, copies = {0};
+	sw_auto(objects) struct objects declared_volumes = {0}, volume_copies = {0};
 	sw_automsg Pb__UsageReply *r = NULL;
-	sw_autojson json_t *inspected = json_array();
-	int rc = cmd_list(cli, PB__KIND__KIND_VOLUME, &declared, err);
+	sw_autojson json_t *results = json_array();
+	int rc = cmd_list(cli, PB__KIND__KIND_VOLUME, &declared_volumes, err);
 
 	if (rc == 0)
-		rc = cmd_list(cli, PB__KIND__KIND_VOLUME_COPY, &copies, err);
+		rc = cmd_list(cli, PB__KIND__KIND_VOLUME_COPY, &volume_copies, err);
 	if (rc == 0)
-		rc = query_volumes(cli, NULL, &r, err);
+		rc = list_or_remove_volumes(cli, NULL, &r, err);
 	for (size_t i = 0; rc == 0 && i < cli->n_args; i++) {
-		json_t *object = describe_volume(cli->args[i], &declared, r, &copies);
+		json_t *object =
+			describe_volume(cli->args[i], &declared_volumes, r, &volume_copies);
 
 		if (object == NULL)
 			rc = sw_fail(err, SW_ENOTFOUND, "no such volume: %s", cli->args[i]);
 		else
-			json_array_append_new(inspected, object);
+			json_array_append_new(results, object);
 	}
 	if (rc == 0)
-		rc = cmd_print_inspected(cli, inspected, err);
+		rc = cmd_print_inspected(cli, results, err);
 	return rc;
 }
 
 /* ---- forget ---- */
 
+/*
+ * Tells the managers to stop waiting for a volume's data on unreachable nodes, so that its tasks
+ * can start elsewhere with an empty volume.
+ */
 static int forget_volume(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
 	Pb__Ref request = PB__REF__INIT;
@@ -235,11 +245,11 @@ int cmd_volume_forget(struct cli *cli, struct sw_error *err)
 
 /* ---- rm ---- */
 
-enum { RELEASE_TIMEOUT_MS = 10000 };
+enum { RELEASE_TIMEOUT_MS = 10000 }; /* how long to wait for stopping tasks to release volumes */
 
-/* Fails if a task uses the volume. Sets *ret_found to true if any node has the volume. */
-static int check_unused(const Pb__UsageReply *r, const char *name, bool *ret_found,
-			struct sw_error *err)
+/* Fails if a task is using the volume. Sets *ret_found to true if any node has the volume. */
+static int fail_if_in_use(const Pb__UsageReply *r, const char *name, bool *ret_found,
+			  struct sw_error *err)
 {
 	for (size_t i = 0; i < r->n_nodes; i++)
 		for (size_t k = 0; k < r->nodes[i]->n_volumes; k++) {
@@ -267,7 +277,7 @@ static int first_removal_error(const Pb__UsageReply *r, struct sw_error *err)
 	return 0;
 }
 
-static int remove_volume(struct cli *cli, size_t i, void *usage, struct sw_error *err)
+static int remove_volume(struct cli *cli, size_t i, void *listing, struct sw_error *err)
 {
 	char *name = cli->args[i], *names[] = {name, NULL};
 	sw_automsg Pb__UsageReply *removal_reply = NULL;
@@ -275,7 +285,7 @@ static int remove_volume(struct cli *cli, size_t i, void *usage, struct sw_error
 	sw_automsg Pb__IdReply *reply = NULL;
 	struct client *c;
 	bool found_on_node = false;
-	int rc = check_unused(usage, name, &found_on_node, err);
+	int rc = fail_if_in_use(listing, name, &found_on_node, err);
 
 	request.ref = name;
 	if (rc == 0)
@@ -287,7 +297,7 @@ static int remove_volume(struct cli *cli, size_t i, void *usage, struct sw_error
 	if (rc == SW_ENOTFOUND && cli_flag(cli, "force"))
 		return 0;
 	if (rc == 0)
-		rc = query_volumes(cli, names, &removal_reply, err);
+		rc = list_or_remove_volumes(cli, names, &removal_reply, err);
 	if (rc == 0)
 		rc = first_removal_error(removal_reply, err);
 	if (rc == 0)
@@ -310,24 +320,24 @@ static bool is_any_being_released(const struct cli *cli, const Pb__UsageReply *r
 }
 
 /*
- * Waits for the volumes to be released, and then removes them. They may still be in use just after
- * `stack rm`: that command returns once the tasks have stopped, but the nodes remove the containers
- * a moment later.
+ * Waits for the volumes to be released, and then removes them. A volume may still be in use just
+ * after `stack rm`, which returns as soon as the tasks have stopped: the nodes remove the tasks'
+ * containers a moment later.
  */
 int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 {
 	uint64_t deadline_ms = sw_mono_ms() + RELEASE_TIMEOUT_MS;
 	struct sw_backoff backoff = {.first_ms = 20, .max_ms = 1000};
-	sw_automsg Pb__UsageReply *usage = NULL;
+	sw_automsg Pb__UsageReply *listing = NULL;
 	int rc;
 
-	while ((rc = query_volumes(cli, NULL, &usage, err)) == 0 &&
-	       is_any_being_released(cli, usage) && sw_mono_ms() < deadline_ms) {
-		msg_free(&take_ptr(&usage)->base);
+	while ((rc = list_or_remove_volumes(cli, NULL, &listing, err)) == 0 &&
+	       is_any_being_released(cli, listing) && sw_mono_ms() < deadline_ms) {
+		msg_free(&take_ptr(&listing)->base);
 		client_backoff_sleep(&backoff);
 	}
 	if (rc == 0)
-		rc = cmd_for_each_arg(cli, remove_volume, usage, err);
+		rc = cmd_for_each_arg(cli, remove_volume, listing, err);
 	return rc;
 }
 
@@ -336,26 +346,26 @@ int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 /* Removes only anonymous volumes, because a service may need a named volume again later. */
 int cmd_volume_prune(struct cli *cli, struct sw_error *err)
 {
-	sw_automsg Pb__UsageReply *usage = NULL, *removal = NULL;
+	sw_automsg Pb__UsageReply *listing = NULL, *removal_reply = NULL;
 	struct sw_strmap volumes = {0};
-	char **unused = NULL;
-	int rc = query_volumes(cli, NULL, &usage, err);
+	char **unused_names = NULL;
+	int rc = list_or_remove_volumes(cli, NULL, &listing, err);
 
 	if (rc == 0)
-		collect_volumes(&volumes, usage);
+		collect_volumes(&volumes, listing);
 	for (size_t i = 0; i < volumes.n; i++)
 		if (sw_skip_prefix(volumes.entries[i].key, "anon-") != NULL &&
-		    ((struct volume *)volumes.entries[i].value)->users == NULL)
-			unused = sw_strv_add(unused, volumes.entries[i].key);
-	if (rc == 0 && unused != NULL)
-		rc = query_volumes(cli, unused, &removal, err);
-	for (size_t i = 0; removal != NULL && i < removal->n_nodes; i++)
-		for (size_t k = 0; k < removal->nodes[i]->n_volumes; k++)
-			if (removal->nodes[i]->volumes[k]->removed)
-				printf("%s\n", removal->nodes[i]->volumes[k]->name);
-	if (rc == 0 && removal != NULL)
-		rc = first_removal_error(removal, err);
-	sw_strv_free(unused);
+		    ((struct volume *)volumes.entries[i].value)->tasks == NULL)
+			unused_names = sw_strv_add(unused_names, volumes.entries[i].key);
+	if (rc == 0 && unused_names != NULL)
+		rc = list_or_remove_volumes(cli, unused_names, &removal_reply, err);
+	for (size_t i = 0; removal_reply != NULL && i < removal_reply->n_nodes; i++)
+		for (size_t k = 0; k < removal_reply->nodes[i]->n_volumes; k++)
+			if (removal_reply->nodes[i]->volumes[k]->removed)
+				printf("%s\n", removal_reply->nodes[i]->volumes[k]->name);
+	if (rc == 0 && removal_reply != NULL)
+		rc = first_removal_error(removal_reply, err);
+	sw_strv_free(unused_names);
 	sw_strmap_fini(&volumes, volume_free);
 	return rc;
 }

@@ -21,23 +21,24 @@ const char *cli_context(struct cli *cli)
 
 	if (name != NULL)
 		return sw_streq(name, "default") ? "" : name;
-	if (cli->default_context == NULL)
-		cli->default_context = context_current();
-	return cli->default_context;
+	if (cli->saved_context == NULL)
+		cli->saved_context = context_current();
+	return cli->saved_context;
 }
 
 int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
 {
-	const char *dir = cli_get(cli, "run-dir");
+	const char *run_dir = cli_get(cli, "run-dir");
 	int rc;
 
-	dir = !sw_is_empty(dir) ? dir : getenv("SWARM_RUN_DIR");
-	cli->client_options.run_dir = !sw_is_empty(dir) ? dir : "/run/swarm";
+	run_dir = !sw_is_empty(run_dir) ? run_dir : getenv("SWARM_RUN_DIR");
+	cli->client_options.run_dir = !sw_is_empty(run_dir) ? run_dir : "/run/swarm";
 	cli->client_options.context = cli_context(cli);
 	rc = cli->client != NULL ? 0 : client_new(&cli->client_options, &cli->client, err);
 	/*
-	 * Here, SW_ENOTFOUND means that the context does not exist. Change the code, because
-	 * commands would take it to mean a missing object, which some of them ignore.
+	 * Here, SW_ENOTFOUND means that the selected context does not exist. Return a different
+	 * error, because a command would conclude that a cluster object is missing, and some
+	 * commands treat that as success.
 	 */
 	if (rc == SW_ENOTFOUND)
 		rc = err->code = SW_EPRECOND;
@@ -48,24 +49,25 @@ int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
 
 bool cli_is_remote(struct cli *cli)
 {
-	struct client *ignored;
-	struct sw_error err;
+	struct client *unused_client;
+	struct sw_error ignored_err;
 
-	return cli_client(cli, &ignored, &err) == 0 && !sw_is_empty(cli->client_options.context);
+	return cli_client(cli, &unused_client, &ignored_err) == 0 &&
+	       !sw_is_empty(cli->client_options.context);
 }
 
 void cli_print_error(const struct cli *cli, const struct sw_error *err)
 {
 	fflush(stdout);
-	fprintf(stderr, "swarmctl: %s: %s\n", cli->command->words, err->msg);
+	fprintf(stderr, "swarmctl: %s: %s\n", cli->command->name, err->msg);
 }
 
 void cli_fini(struct cli *cli)
 {
 	client_free(cli->client);
-	free(cli->values);
+	free(cli->options);
 	sw_strv_free(cli->args);
-	free(cli->default_context);
+	free(cli->saved_context);
 	*cli = (struct cli){0};
 }
 
@@ -139,16 +141,16 @@ static int exit_status_of(int rc)
 static int usage_error(const struct sw_error *err, const struct command *c)
 {
 	fprintf(stderr, "swarmctl: %s\nSee 'swarmctl %s%s--help'.\n", err->msg,
-		c != NULL ? c->words : "", c != NULL ? " " : "");
+		c != NULL ? c->name : "", c != NULL ? " " : "");
 	if (c != NULL)
-		fprintf(stderr, "\nUsage: swarmctl %s %s\n", c->words, c->usage);
+		fprintf(stderr, "\nUsage: swarmctl %s %s\n", c->name, c->usage);
 	return EXIT_USAGE;
 }
 
-static int handle_unknown_command(int argc, char **argv)
+static int show_help_or_reject_command(int argc, char **argv)
 {
 	struct sw_buf out = SW_BUF_INIT(MAX_HELP_BYTES);
-	const char *advice = synonyms_command_advice(argc, argv);
+	const char *alternative = synonyms_command_advice(argc, argv);
 	struct sw_error err;
 	int n_words;
 
@@ -161,8 +163,8 @@ static int handle_unknown_command(int argc, char **argv)
 		write_and_free(&out, stdout);
 		return 0;
 	}
-	if (advice != NULL) {
-		sw_fail(&err, SW_EINVAL, "this Docker command is not supported: %s", advice);
+	if (alternative != NULL) {
+		sw_fail(&err, SW_EINVAL, "this Docker command is not supported: %s", alternative);
 		return usage_error(&err, NULL);
 	}
 	if (cli_help_group(argv[0], &out)) {
@@ -185,7 +187,7 @@ int cli_main(int argc, char **argv)
 	struct sw_error err = {0};
 	struct cli cli = {0};
 	sw_autostrv char **args = NULL;
-	int n_leading, n_words, rc;
+	int n_leading_args, n_words, rc;
 	const struct command *command;
 
 	argc--;
@@ -195,20 +197,21 @@ int cli_main(int argc, char **argv)
 		write_and_free(&out, stdout);
 		return 0;
 	}
-	/* A trailing --version means the `version` command, so don't parse it as an option. */
-	n_leading = argc > 0 && sw_streq(argv[argc - 1], "--version")
-			    ? cli_count_leading_options(argc - 1, argv)
-			    : cli_count_leading_options(argc, argv);
-	if (cli_parse(&cli, NULL, n_leading, argv, &err) != 0) {
+	/* A final --version stands for the `version` command, so it is not a global option. */
+	n_leading_args = argc > 0 && sw_streq(argv[argc - 1], "--version")
+				 ? cli_count_leading_options(argc - 1, argv)
+				 : cli_count_leading_options(argc, argv);
+	if (cli_parse(&cli, NULL, n_leading_args, argv, &err) != 0) {
 		cli_fini(&cli);
 		return usage_error(&err, NULL);
 	}
-	args = synonyms_apply(argc - n_leading, argv + n_leading);
+	/* Translate Docker's command names, such as "swarm init", to ours. */
+	args = synonyms_apply(argc - n_leading_args, argv + n_leading_args);
 	argc = (int)sw_strv_len(args);
 	command = cli_find_command(argc, args, &n_words);
 	if (command == NULL) {
 		cli_fini(&cli);
-		return handle_unknown_command(argc, args);
+		return show_help_or_reject_command(argc, args);
 	}
 	if (cli_parse(&cli, command, argc - n_words, args + n_words, &err) != 0) {
 		cli_fini(&cli);

@@ -1,4 +1,7 @@
-/** The command line. A single table of commands drives parsing, help and completion. */
+/**
+ * Parses and runs swarmctl's command line. A single table of commands drives parsing, help and
+ * completion. Each command is implemented by a function called its handler.
+ */
 #pragma once
 
 #include "base/buf.h"
@@ -17,50 +20,53 @@ enum {
 	EXIT_INTERRUPTED = 130,
 };
 
-/** The exit statuses, as listed in the help and the manual. An empty entry ends the list. */
+/**
+ * The exit statuses, as listed in the help text and the manual page. An empty entry ends the list.
+ */
 extern const struct cli_exit_status {
 	int status;
 	const char *meaning;
 } cli_exit_statuses[];
 
+/** The definition of an option that a command accepts. */
 struct cli_option {
 	const char *name; /* long form, without the dashes */
 	char letter;      /* short form, or 0 */
 	/*
-	 * The placeholder for the value in the help text, such as "FILE". NULL for a flag, which
-	 * needs no value but accepts =true or =false.
+	 * Stands for the value in the help text, for example "FILE". NULL for a flag, which needs
+	 * no value but accepts =true or =false.
 	 */
-	const char *arg;
+	const char *placeholder;
 	const char *help;
 };
 
 struct cli;
 
 struct command {
-	const char *words; /* e.g. "service ls" */
+	const char *name;  /* e.g. "service ls" */
 	const char *usage; /* e.g. "[OPTIONS] SERVICE=REPLICAS..." */
 	const char *summary;
 	const struct cli_option *options; /* terminated by an empty entry; may be NULL */
-	int (*run)(struct cli *cli, struct sw_error *err);
+	int (*run)(struct cli *cli, struct sw_error *err); /* the handler */
 	size_t min_args, max_args; /* limits on the number of positional arguments */
 	bool stop_at_first_arg;    /* options end at the first positional argument */
 };
 
 /** An option from the command line. `name` is its long form; a bare flag has the value "true". */
-struct cli_value {
+struct cli_parsed_option {
 	const char *name, *value;
 };
 
 /** One invocation of swarmctl: its parsed command line, and its client. */
 struct cli {
 	const struct command *command;
-	struct cli_value *values; /* the options, in the order given */
-	size_t n_values, cap_values;
+	struct cli_parsed_option *options; /* in the order given */
+	size_t n_options, cap_options;
 	char **args; /* the positional arguments */
 	size_t n_args;
 	struct client_options client_options; /* how to reach the cluster; set by cli_client */
 	struct client *client;                /* created by cli_client */
-	char *default_context;                /* the context set by `context use` */
+	char *saved_context;                  /* the name saved by `context use`; see cli_context */
 	int exit_status;                      /* if not 0, overrides the default exit status */
 };
 
@@ -70,13 +76,13 @@ extern const struct cli_option cli_global_options[];
 /** Runs a command line; returns the exit status. */
 int cli_main(int argc, char **argv);
 
-/* ---- helpers for handlers ---- */
+/* ---- helpers for command handlers ---- */
 
-/** The last value of an option, or NULL. */
+/** Returns the value of an option, or NULL. If the option is repeated, the last value wins. */
 const char *cli_get(const struct cli *cli, const char *name);
 /** Whether a flag is on: it was given, and its last value is not "false". */
 bool cli_flag(const struct cli *cli, const char *name);
-/** The i-th value of an option that may be repeated, or NULL after the last. */
+/** Returns the i-th value of a repeatable option, or NULL if there are no more values. */
 const char *cli_get_nth(const struct cli *cli, const char *name, size_t i);
 /** Prints why the command failed. The caller decides on the exit status. */
 void cli_print_error(const struct cli *cli, const struct sw_error *err);
@@ -85,7 +91,9 @@ void cli_warn(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /** Redirects this thread's warnings to `stream`, or back to standard error if it is NULL. */
 void cli_redirect_warnings(FILE *stream);
 /**
- * Returns the context selected by --context, SWARM_CONTEXT or `context use`. "" means this host.
+ * Returns the name of the context selected by --context, SWARM_CONTEXT or `context use`. A context
+ * holds the addresses and credentials for a remote cluster. The name "" means that this host is
+ * used instead.
  */
 const char *cli_context(struct cli *cli);
 /** Returns the client, which `cli` owns. The first call creates it, without connecting. */
@@ -97,7 +105,10 @@ bool cli_is_remote(struct cli *cli);
 /* ---- parse.c ---- */
 /** Counts the arguments that precede the command name: global options and their values. */
 int cli_count_leading_options(int argc, char **argv);
-/** If the arguments begin with `words`, returns the number of words; otherwise 0. */
+/**
+ * If the arguments begin with the space-separated `words`, such as "service ls", returns how many
+ * words there are. Otherwise returns 0.
+ */
 int cli_match_words(const char *words, int argc, char **argv);
 /**
  * Returns the command named by the first arguments, or NULL. If several commands match, the one
@@ -115,7 +126,10 @@ void cli_fini(struct cli *cli);
 /* ---- help.c ---- */
 /** Appends the help for a command, or the general help if `c` is NULL. */
 void cli_help(const struct command *c, struct sw_buf *out);
-/** Lists the commands that begin with `word`, such as "node". Returns false if there are none. */
+/**
+ * Appends a list of the commands that begin with `word`, such as "node". Returns false if there are
+ * none.
+ */
 bool cli_help_group(const char *word, struct sw_buf *out);
 /** Appends the manual page in troff format. */
 void cli_manual(struct sw_buf *out);

@@ -4,6 +4,7 @@
 
 #define NO_LIMIT SIZE_MAX
 
+/* Options that several commands share. Columns: name, letter, placeholder, help. */
 #define FILTER                                                                                  \
 	{                                                                                       \
 		"filter", 'f', "KEY=VALUE", "Filter output, such as name=web (can be repeated)" \
@@ -25,11 +26,11 @@
 	{                                                                            \
 		"force", 'f', NULL, "Accepted for compatibility; there is no prompt" \
 	}
-#define QUIET                                          \
+#define QUIET_IDS_ONLY                                 \
 	{                                              \
 		"quiet", 'q', NULL, "Only display IDs" \
 	}
-#define NO_PROGRESS                                            \
+#define QUIET_NO_PROGRESS                                      \
 	{                                                      \
 		"quiet", 'q', NULL, "Suppress progress output" \
 	}
@@ -56,21 +57,21 @@
 
 #define OPTIONS(...) ((const struct cli_option[]){__VA_ARGS__, {0}})
 
-/* Options of `secret update` and `secret create`. The `config` commands share them. */
+/* The options of `secret update` and `secret create`, and of the matching `config` commands. */
 #define SECRET_UPDATE_OPTIONS                                                             \
 	OPTIONS({"label-add", 0, "KEY=VALUE", "Add or update a label (can be repeated)"}, \
 		{"label-rm", 0, "KEY", "Remove a label (can be repeated)"})
 #define SECRET_CREATE_OPTIONS \
-	OPTIONS(LABEL, {"template-driver", 0, "NAME", "Template driver: golang"})
+	OPTIONS(LABEL, {"template-driver", 0, "NAME", "Template driver (only golang is supported)"})
 
-#define LS_OPTIONS OPTIONS(FILTER, FORMAT, QUIET, NO_TRUNC)
+#define LS_OPTIONS OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY, NO_TRUNC)
 /* For objects that have no ID, and so no use for --no-trunc. */
-#define LS_OPTIONS_NO_ID OPTIONS(FILTER, FORMAT, QUIET)
-#define PS_OPTIONS       OPTIONS(FILTER, FORMAT, QUIET, NO_TRUNC, NO_RESOLVE)
+#define LS_OPTIONS_NO_ID OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY)
+#define PS_OPTIONS       OPTIONS(FILTER, FORMAT, QUIET_IDS_ONLY, NO_TRUNC, NO_RESOLVE)
 
 #define SKIP_CHECK                                     \
 	{                                              \
-		"skip-check", 0, "ITEM",               \
+		"skip-check", 0, "NAME",               \
 			"Name of a host check to skip" \
 			" (can be repeated)"           \
 	}
@@ -85,7 +86,7 @@ static const struct cli_option join_options[] = {
 };
 
 #define CLUSTER_SETTINGS                                                                          \
-	{"task-history-limit", 0, "N", "Old tasks to keep per slot (default 5, -1 for all)"},     \
+	{"task-history-limit", 0, "N", "Old tasks to keep per replica (default 5, -1 for all)"},  \
 		{"dispatcher-heartbeat", 0, "DURATION",                                           \
 		 "Interval between node heartbeats (default 1s)"},                                \
 		{"autolock", 0, NULL, "Require an unlock key to start a manager after a reboot"}, \
@@ -136,7 +137,7 @@ static const struct cli_option cluster_update_options[] = {
 	 "Remove an address pool; existing networks keep their subnets (can be repeated)"},
 	{"level", 0, "WHEN",
 	 "When to enable a new release's storage format: "
-	 "auto (a day after the last node is upgraded), now or hold"},
+	 "auto (a day after the last node is upgraded), now, or hold (not automatically)"},
 	{"webhook-add", 0, "URL", "Post the cluster's events to this URL"},
 	{"webhook-only", 0, "EVENTS",
 	 "With --webhook-add, post only these events, such as node.down,task.fail"},
@@ -157,26 +158,31 @@ static const struct cli_option node_add_options[] = {
 
 static const struct cli_option node_update_options[] = {
 	{"availability", 0, "STATE", "Availability of the node: active, pause or drain"},
-	{"drain-deadline", 0, "DURATION", "Stop remaining tasks after this time (default 10m)"},
+	{"drain-deadline", 0, "DURATION",
+	 "When draining, stop any tasks that remain after this time (default 10m)"},
 	{"force", 0, NULL, "Stop all tasks at once, ignoring each service's update order"},
 	{"wait", 0, NULL, "Wait until the node has no tasks left"},
 	{"timeout", 0, "DURATION", "Stop waiting after this time (default 15m)"},
-	NO_PROGRESS,
+	QUIET_NO_PROGRESS,
 	{"role", 0, "ROLE", "Role of the node: worker or manager"},
 	{"label-add", 0, "KEY=VALUE", "Add or update a label (can be repeated)"},
 	{"label-rm", 0, "KEY", "Remove a label (can be repeated)"},
 	{0},
 };
 
-/* These macros turn each row of the lists in cli/service_flags.h into options. */
-#define VALUE_OPTION(name, arg, fn, help)          {name, 0, arg, help},
-#define LETTER_OPTION(name, letter, arg, fn, help) {name, letter, arg, help},
-#define SWITCH_OPTION(name, letter, fn, help)      {name, letter, NULL, help},
-#define LIST_OPTION(name, letter, update, arg, rm, fn, help) \
-	{name, letter, arg, "Add " help " (can be repeated)"},
-#define ADD_RM_OPTIONS(name, letter, update, arg, rm, fn, help)              \
-	{update "-add", 0, arg, "Add or update " help " (can be repeated)"}, \
-		{update "-rm", 0, rm, "Remove " help " (can be repeated)"},
+/*
+ * cli/service_flags.h has tables of the options that describe a service. These macros turn a row of
+ * such a table into a cli_option. A list such as --env is changed in `service update` with a pair
+ * of options, --env-add and --env-rm.
+ */
+#define VALUE_OPTION(name, placeholder, setter, help)          {name, 0, placeholder, help},
+#define LETTER_OPTION(name, letter, placeholder, setter, help) {name, letter, placeholder, help},
+#define SWITCH_OPTION(name, letter, setter, help)              {name, letter, NULL, help},
+#define LIST_OPTION(name, letter, update_name, placeholder, rm_placeholder, setter, help) \
+	{name, letter, placeholder, "Add " help " (can be repeated)"},
+#define ADD_RM_OPTIONS(name, letter, update_name, placeholder, rm_placeholder, setter, help) \
+	{update_name "-add", 0, placeholder, "Add or update " help " (can be repeated)"},    \
+		{update_name "-rm", 0, rm_placeholder, "Remove " help " (can be repeated)"},
 
 static const struct cli_option run_options[] = {
 	{"name", 0, "NAME", "Task name (default: generated)"},
@@ -190,7 +196,7 @@ static const struct cli_option run_options[] = {
 	{"env-file", 0, "FILE", "Read environment variables from a file (can be repeated)"},
 	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
 	{"keep", 0, NULL, "Keep the task for an hour after it has ended"},
-	{"rm", 0, NULL, "Accepted for compatibility; the task is always removed"},
+	{"rm", 0, NULL, "Accepted for compatibility; the task is removed by default"},
 	DETACH,
 	{0},
 };
@@ -211,7 +217,7 @@ static const struct cli_option service_create_options[] = {
 	{"no-resolve-image", 0, NULL, "Do not query the registry to resolve the image digest"},
 	DETACH,
 	TIMEOUT,
-	NO_PROGRESS,
+	QUIET_NO_PROGRESS,
 	{0},
 };
 
@@ -231,7 +237,7 @@ static const struct cli_option service_update_options[] = {
 	{"no-resolve-image", 0, NULL, "Do not query the registry to resolve the image digest"},
 	DETACH,
 	TIMEOUT,
-	NO_PROGRESS,
+	QUIET_NO_PROGRESS,
 	{0},
 };
 
@@ -258,7 +264,7 @@ static const struct cli_option build_options[] = {
 	{"platform", 0, "OS/ARCH", "Set the target platform of the build"},
 	{"memory", 'm', "SIZE", "Memory limit for each RUN instruction"},
 	{"cpus", 0, "N", "CPU limit for each RUN instruction"},
-	NO_PROGRESS,
+	QUIET_NO_PROGRESS,
 	{0},
 };
 
@@ -269,8 +275,7 @@ static const struct cli_option image_save_options[] = {
 };
 
 static const struct cli_option image_prune_options[] = {
-	{"all", 'a', NULL,
-	 "Also remove tagged images that no container uses, and incomplete pulls"},
+	{"all", 'a', NULL, "Also remove unused tagged images, as well as incomplete pulls"},
 	{"build-cache", 0, NULL, "Also remove the whole build cache"},
 	IGNORED_FORCE,
 	{0},
@@ -318,7 +323,7 @@ static const struct cli_option deploy_options[] = {
 	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
 	DETACH,
 	TIMEOUT,
-	NO_PROGRESS,
+	QUIET_NO_PROGRESS,
 	{0},
 };
 
@@ -357,14 +362,15 @@ static const struct cli_option volume_create_options[] = {
 };
 
 static const struct cli_option dashboard_options[] = {
-	{"port", 'p', "PORT", "Port to listen on at 127.0.0.1 (default: any free port)"},
+	{"port", 'p', "PORT",
+	 "Local port to listen on, bound to 127.0.0.1 (default: any free port)"},
 	{"write", 0, NULL,
-	 "Allow the dashboard to deploy, roll back, scale, drain and run commands"},
+	 "Allow the dashboard to run commands and to deploy, roll back, scale and drain"},
 	{0},
 };
 
 static const struct cli_option operator_issue_options[] = {
-	{"look", 0, NULL, "Create a read-only context"},
+	{"look", 0, NULL, "Give the operator read-only access"},
 	{"output", 'o', "FILE", "Write to a file instead of standard output"},
 	{0},
 };
@@ -376,7 +382,7 @@ static const struct cli_option context_import_options[] = {
 
 static const struct cli_option image_load_options[] = {
 	{"input", 'i', "FILE", "Read from an archive file instead of standard input"},
-	NO_PROGRESS,
+	QUIET_NO_PROGRESS,
 	{0},
 };
 
@@ -390,13 +396,14 @@ static const struct cli_option events_options[] = {
 	{0},
 };
 
-/* Columns: words, usage, summary, options, handler, min_args, max_args, stop_at_first_arg. */
+/* Columns: name, usage, summary, options, handler, min_args, max_args, stop_at_first_arg. */
 const struct command cli_commands[] = {
 	{"init", "[OPTIONS]", "Initialize a cluster with this host as its first manager",
 	 init_options, cmd_init, 0, 0, false},
 	{"join", "[OPTIONS] MANAGER[:PORT]...", "Join a cluster", join_options, cmd_join, 1, 16,
 	 false},
-	{"join-token", "[OPTIONS] worker|manager", "Show the command and token for joining nodes",
+	{"join-token", "[OPTIONS] worker|manager",
+	 "Show the command and token that new nodes use to join",
 	 OPTIONS({"rotate", 0, NULL, "Replace the token; the old one stops working"},
 		 {"quiet", 'q', NULL, "Only display the token"}),
 	 cmd_join_token, 1, 1, false},
@@ -415,11 +422,11 @@ const struct command cli_commands[] = {
 	 cmd_unlock_key, 0, 0, false},
 	{"ca", "[OPTIONS]", "Display the root CA",
 	 OPTIONS({"rotate", 0, NULL, "Replace the CA (same as \"swarmctl ca rotate\")"}, DETACH,
-		 TIMEOUT, NO_PROGRESS),
+		 TIMEOUT, QUIET_NO_PROGRESS),
 	 cmd_ca, 0, 0, false},
 	{"ca rotate", "[OPTIONS]",
 	 "Replace the root CA and every node's certificate without downtime",
-	 OPTIONS(DETACH, TIMEOUT, NO_PROGRESS), cmd_ca_rotate, 0, 0, false},
+	 OPTIONS(DETACH, TIMEOUT, QUIET_NO_PROGRESS), cmd_ca_rotate, 0, 0, false},
 	{"cluster inspect", "[OPTIONS]", "Show the cluster's settings as JSON",
 	 OPTIONS(INSPECT_FORMAT), cmd_cluster_inspect, 0, 0, false},
 	{"cluster backup", "[OPTIONS] FILE",
@@ -440,8 +447,8 @@ const struct command cli_commands[] = {
 	 cmd_host_stop, 0, 0, false},
 
 	{"node add", "[OPTIONS] [USER@]HOST...",
-	 "Install swarm on hosts over ssh and join them to the cluster", node_add_options,
-	 cmd_node_add, 1, NO_LIMIT, false},
+	 "Set up hosts over ssh and add them to the cluster", node_add_options, cmd_node_add, 1,
+	 NO_LIMIT, false},
 	{"node ls", "[OPTIONS]", "List nodes", LS_OPTIONS, cmd_node_ls, 0, 0, false},
 	{"node inspect", "[OPTIONS] NODE...", "Display detailed information on one or more nodes",
 	 OPTIONS(INSPECT_FORMAT, PRETTY), cmd_inspect, 1, NO_LIMIT, false},
@@ -465,11 +472,12 @@ const struct command cli_commands[] = {
 	{"stack plan", "[OPTIONS] STACK", "Show what a deploy would change", plan_options,
 	 cmd_stack_plan, 1, 1, false},
 	{"stack rollback", "[OPTIONS] STACK [GENERATION]",
-	 "Roll a stack back to an earlier generation",
-	 OPTIONS({"plan", 0, NULL, "Only show what would change"}, DETACH, TIMEOUT, NO_PROGRESS),
+	 "Roll a stack back to an earlier generation (see stack history)",
+	 OPTIONS({"plan", 0, NULL, "Only show what would change"}, DETACH, TIMEOUT,
+		 QUIET_NO_PROGRESS),
 	 cmd_stack_rollback, 1, 2, false},
-	{"stack history", "[OPTIONS] STACK", "List the generations of a stack", LS_OPTIONS_NO_ID,
-	 cmd_stack_history, 1, 1, false},
+	{"stack history", "[OPTIONS] STACK", "List the generations (deployed versions) of a stack",
+	 LS_OPTIONS_NO_ID, cmd_stack_history, 1, 1, false},
 	{"stack run", "[OPTIONS] SERVICE [COMMAND] [ARG...]",
 	 "Run a one-off command with a service's image and settings",
 	 OPTIONS({"env", 'e', "NAME=VALUE", "Set an environment variable (can be repeated)"},
@@ -507,7 +515,7 @@ const struct command cli_commands[] = {
 	{"service update", "[OPTIONS] SERVICE", "Update a service", service_update_options,
 	 cmd_service_update, 1, 1, false},
 	{"service rollback", "[OPTIONS] SERVICE", "Revert changes to a service's configuration",
-	 OPTIONS(DETACH, TIMEOUT, NO_PROGRESS), cmd_service_rollback, 1, 1, false},
+	 OPTIONS(DETACH, TIMEOUT, QUIET_NO_PROGRESS), cmd_service_rollback, 1, 1, false},
 	{"service rm", "SERVICE...", "Remove one or more services", NULL, cmd_object_rm, 1,
 	 NO_LIMIT, false},
 
@@ -578,17 +586,17 @@ const struct command cli_commands[] = {
 	 cmd_image_ls, 0, 1, false},
 	{"image build", "[OPTIONS] CONTEXT|-", "Build an image from a Dockerfile", build_options,
 	 cmd_image_build, 1, 1, false},
-	{"image push", "[OPTIONS] IMAGE", "Upload an image to a registry", OPTIONS(NO_PROGRESS),
-	 cmd_image_push, 1, 1, false},
+	{"image push", "[OPTIONS] IMAGE", "Upload an image to a registry",
+	 OPTIONS(QUIET_NO_PROGRESS), cmd_image_push, 1, 1, false},
 	{"image save", "[OPTIONS] IMAGE...", "Save one or more images to a tar archive",
 	 image_save_options, cmd_image_save, 1, NO_LIMIT, false},
 	{"image tag", "IMAGE NAME", "Create a tag for an image", NULL, cmd_image_tag, 2, 2, false},
 	{"image history", "[OPTIONS] IMAGE", "Show the history of an image",
-	 OPTIONS(FORMAT, QUIET, NO_TRUNC), cmd_image_history, 1, 1, false},
+	 OPTIONS(FORMAT, QUIET_IDS_ONLY, NO_TRUNC), cmd_image_history, 1, 1, false},
 	{"image prune", "[OPTIONS]", "Remove unused images", image_prune_options, cmd_image_prune,
 	 0, 0, false},
-	{"image pull", "[OPTIONS] IMAGE", "Download an image from a registry", OPTIONS(NO_PROGRESS),
-	 cmd_image_pull, 1, 1, false},
+	{"image pull", "[OPTIONS] IMAGE", "Download an image from a registry",
+	 OPTIONS(QUIET_NO_PROGRESS), cmd_image_pull, 1, 1, false},
 	{"image load", "[OPTIONS]", "Load images from a tar archive", image_load_options,
 	 cmd_image_load, 0, 0, false},
 	{"image import", "FILE|- NAME", "Create an image from a tarball of a filesystem", NULL,
@@ -603,7 +611,7 @@ const struct command cli_commands[] = {
 
 	{"ps", "[OPTIONS]", "List the containers on this host",
 	 OPTIONS({"all", 'a', NULL, "Show all containers (default shows just running)"}, FILTER,
-		 FORMAT, QUIET, NO_TRUNC),
+		 FORMAT, QUIET_IDS_ONLY, NO_TRUNC),
 	 cmd_ps, 0, 0, false},
 	{"inspect", "[OPTIONS] NAME|ID...", "Display detailed information on objects of any type",
 	 OPTIONS(INSPECT_FORMAT,
@@ -622,10 +630,10 @@ const struct command cli_commands[] = {
 	{"top", "[OPTIONS] [SERVICE|STACK|NODE|TASK...]",
 	 "Show CPU, memory and network usage of tasks",
 	 OPTIONS({"no-stream", 0, NULL,
-		  "Print the first result only (the default when output is not a terminal)"},
+		  "Print the table once and exit (the default when output is not a terminal)"},
 		 {"interval", 0, "DURATION", "Time between updates (default 2s)"},
 		 {"sort", 0, "ORDER", "Sort by cpu (default), memory, net or name"}, FILTER, FORMAT,
-		 QUIET, NO_TRUNC),
+		 QUIET_IDS_ONLY, NO_TRUNC),
 	 cmd_top, 0, NO_LIMIT, false},
 
 	{"net check", "[OPTIONS] [SERVICE...]", "Probe the published ports on every node",

@@ -41,8 +41,8 @@ static const struct {
 /* Formats an option as "--name VALUE"; the caller frees the result. */
 static char *format_option(const struct cli_option *o)
 {
-	return sw_asprintf("--%s%s%s", o->name, o->arg != NULL ? " " : "",
-			   o->arg != NULL ? o->arg : "");
+	return sw_asprintf("--%s%s%s", o->name, o->placeholder != NULL ? " " : "",
+			   o->placeholder != NULL ? o->placeholder : "");
 }
 
 /* The width of the widest option, or `min_width` if that is greater. */
@@ -83,7 +83,7 @@ static void add_options_help(const struct cli_option *options, size_t width, str
 static bool is_in_group(const struct command *c)
 {
 	for (size_t i = 0; i < SW_COUNT(groups); i++) {
-		const char *rest = sw_skip_prefix(c->words, groups[i].word);
+		const char *rest = sw_skip_prefix(c->name, groups[i].word);
 
 		if (rest != NULL && *rest == ' ')
 			return true;
@@ -97,7 +97,7 @@ void cli_help(const struct command *c, struct sw_buf *out)
 					max_option_width(c != NULL ? c->options : NULL, 0));
 
 	if (c != NULL) {
-		sw_buf_addf(out, "Usage: swarmctl %s %s\n\n%s\n\nOptions:\n", c->words, c->usage,
+		sw_buf_addf(out, "Usage: swarmctl %s %s\n\n%s\n\nOptions:\n", c->name, c->usage,
 			    c->summary);
 		add_options_help(c->options, width, out);
 		add_options_help(cli_global_options, width, out);
@@ -107,9 +107,9 @@ void cli_help(const struct command *c, struct sw_buf *out)
 	for (size_t i = 0; i < SW_COUNT(groups); i++)
 		sw_buf_addf(out, "  %-20s %s\n", groups[i].word, groups[i].summary);
 	sw_buf_adds(out, "\nCommands:\n");
-	for (c = cli_commands; c->words != NULL; c++)
+	for (c = cli_commands; c->name != NULL; c++)
 		if (!is_in_group(c))
-			sw_buf_addf(out, "  %-20s %s\n", c->words, c->summary);
+			sw_buf_addf(out, "  %-20s %s\n", c->name, c->summary);
 	sw_buf_adds(out, "\nOptions:\n");
 	add_options_help(cli_global_options, width, out);
 	sw_buf_adds(out, "\nExit status:\n");
@@ -122,8 +122,8 @@ bool cli_help_group(const char *word, struct sw_buf *out)
 {
 	bool found = false;
 
-	for (const struct command *c = cli_commands; c->words != NULL; c++) {
-		const char *rest = sw_skip_prefix(c->words, word);
+	for (const struct command *c = cli_commands; c->name != NULL; c++) {
+		const char *rest = sw_skip_prefix(c->name, word);
 
 		if (rest == NULL || *rest != ' ')
 			continue;
@@ -172,7 +172,7 @@ static void complete_options(const struct cli_option *o, const char *prefix, str
  */
 static bool complete_word(const struct command *c, int argc, char **argv, char word[64])
 {
-	const char *w = c->words;
+	const char *w = c->name;
 
 	for (int i = 0; i < argc; i++) {
 		size_t len = strcspn(w, " ");
@@ -205,7 +205,7 @@ void cli_complete(int argc, char **argv, struct sw_buf *out)
 		complete_options(cli_global_options, prefix, out);
 		return;
 	}
-	for (c = cli_commands; c->words != NULL; c++) {
+	for (c = cli_commands; c->name != NULL; c++) {
 		if (!complete_word(c, argc, argv, word) || sw_streq(word, previous))
 			continue;
 		sw_buf_addf(out, "%s\n", word);

@@ -64,7 +64,7 @@ int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret, struct sw_er
 				    info != NULL ? sw_id(info->node_id).s : ref, ret, err);
 }
 
-bool host_find_task(struct cli *cli, const char *ref, uint64_t *ret_task_id)
+bool host_find_container_task(struct cli *cli, const char *ref, uint64_t *ret_task_id)
 {
 	sw_automsg Pb__ContainersReply *found = NULL;
 	const char *dot = strrchr(ref, '.');

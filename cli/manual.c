@@ -30,8 +30,8 @@ static void add_options(struct sw_buf *out, const struct cli_option *o)
 		sw_buf_adds(out, "\\fB\\-\\-");
 		add_escaped(out, o->name);
 		sw_buf_adds(out, "\\fR");
-		if (o->arg != NULL)
-			sw_buf_addf(out, " \\fI%s\\fR", o->arg);
+		if (o->placeholder != NULL)
+			sw_buf_addf(out, " \\fI%s\\fR", o->placeholder);
 		sw_buf_addc(out, '\n');
 		add_escaped(out, o->help);
 		sw_buf_addc(out, '\n');
@@ -48,9 +48,9 @@ void cli_manual(struct sw_buf *out)
 		".SH OPTIONS\n");
 	add_options(out, cli_global_options);
 	sw_buf_adds(out, ".SH COMMANDS\n");
-	for (const struct command *c = cli_commands; c->words != NULL; c++) {
+	for (const struct command *c = cli_commands; c->name != NULL; c++) {
 		sw_buf_adds(out, ".SS swarmctl ");
-		add_escaped(out, c->words);
+		add_escaped(out, c->name);
 		sw_buf_addc(out, ' ');
 		add_escaped(out, c->usage);
 		sw_buf_addc(out, '\n');

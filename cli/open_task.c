@@ -132,7 +132,7 @@ int cmd_find_task_and_connect(struct cli *cli, const char *ref, Pb__TaskLocation
 	if (rc != 0)
 		return rc;
 	s = find_named_service(&services, ref, &suffix);
-	if (host_find_task(cli, ref, &task_id))
+	if (host_find_container_task(cli, ref, &task_id))
 		rc = find_by_id(c, sw_id(task_id).s, ret, err);
 	else
 		rc = s != NULL ? find_in_service(cli, s, suffix, ret, err)

@@ -34,8 +34,8 @@ const struct command *cli_find_command(int argc, char **argv, int *ret_n_words)
 	const struct command *best = NULL;
 
 	*ret_n_words = 0;
-	for (const struct command *c = cli_commands; c->words != NULL; c++) {
-		int n = cli_match_words(c->words, argc, argv);
+	for (const struct command *c = cli_commands; c->name != NULL; c++) {
+		int n = cli_match_words(c->name, argc, argv);
 
 		if (n > *ret_n_words) {
 			best = c;
@@ -68,8 +68,8 @@ static const struct cli_option *find_option(const struct command *c, const char 
 
 static void add_value(struct cli *cli, const char *name, const char *value)
 {
-	sw_grow(cli->values, cli->cap_values, cli->n_values + 1);
-	cli->values[cli->n_values++] = (struct cli_value){name, value};
+	sw_grow(cli->options, cli->cap_options, cli->n_options + 1);
+	cli->options[cli->n_options++] = (struct cli_parsed_option){name, value};
 }
 
 static bool is_bool(const char *s)
@@ -81,7 +81,7 @@ static bool is_bool(const char *s)
 static int fail_unknown_option(const struct command *c, char *takes_option, struct sw_error *err)
 {
 	sw_autofree char *option = takes_option;
-	const char *advice = synonyms_option_advice(c != NULL ? c->words : "", option);
+	const char *advice = synonyms_option_advice(c != NULL ? c->name : "", option);
 
 	return advice != NULL ? sw_fail(err, SW_EINVAL, "%s is not supported: %s", option, advice)
 			      : sw_fail(err, SW_EINVAL, "unknown option: %s", option);
@@ -98,7 +98,7 @@ static int parse_long_option(struct cli *cli, const struct command *c, int argc,
 
 	if (o == NULL)
 		return fail_unknown_option(c, sw_asprintf("--%.*s", (int)name_len, name), err);
-	if (o->arg == NULL) {
+	if (o->placeholder == NULL) {
 		if (value != NULL && !is_bool(value))
 			return sw_fail(err, SW_EINVAL, "--%s takes true or false, not \"%s\"",
 				       o->name, value);
@@ -108,7 +108,7 @@ static int parse_long_option(struct cli *cli, const struct command *c, int argc,
 	if (value == NULL && *i + 1 < argc)
 		value = argv[++*i];
 	if (value == NULL)
-		return sw_fail(err, SW_EINVAL, "--%s needs a value: %s", o->name, o->arg);
+		return sw_fail(err, SW_EINVAL, "--%s needs a value: %s", o->name, o->placeholder);
 	add_value(cli, o->name, value);
 	return 0;
 }
@@ -122,11 +122,11 @@ static int parse_short_options(struct cli *cli, const struct command *c, int arg
 
 		if (o == NULL)
 			return fail_unknown_option(c, sw_asprintf("-%c", *p), err);
-		if (o->arg == NULL && p[1] == '=' && is_bool(p + 2)) {
+		if (o->placeholder == NULL && p[1] == '=' && is_bool(p + 2)) {
 			add_value(cli, o->name, p + 2);
 			return 0;
 		}
-		if (o->arg == NULL) {
+		if (o->placeholder == NULL) {
 			add_value(cli, o->name, "true");
 			continue;
 		}
@@ -135,7 +135,7 @@ static int parse_short_options(struct cli *cli, const struct command *c, int arg
 		else if (*i + 1 < argc)
 			add_value(cli, o->name, argv[++*i]);
 		else
-			return sw_fail(err, SW_EINVAL, "-%c needs a value: %s", *p, o->arg);
+			return sw_fail(err, SW_EINVAL, "-%c needs a value: %s", *p, o->placeholder);
 		return 0;
 	}
 	return 0;
@@ -147,11 +147,11 @@ static int fail_argument_count(const struct command *c, struct sw_error *err)
 	const char *qualifier = c->min_args == c->max_args ? "exactly" : "at least";
 
 	if (c->max_args == 0)
-		return sw_fail(err, SW_EINVAL, "\"swarmctl %s\" accepts no arguments", c->words);
+		return sw_fail(err, SW_EINVAL, "\"swarmctl %s\" accepts no arguments", c->name);
 	if (c->min_args < c->max_args && c->max_args != SIZE_MAX)
 		return sw_fail(err, SW_EINVAL, "\"swarmctl %s\" requires %zu to %zu arguments",
-			       c->words, c->min_args, c->max_args);
-	return sw_fail(err, SW_EINVAL, "\"swarmctl %s\" requires %s %zu argument%s", c->words,
+			       c->name, c->min_args, c->max_args);
+	return sw_fail(err, SW_EINVAL, "\"swarmctl %s\" requires %s %zu argument%s", c->name,
 		       qualifier, c->min_args, c->min_args == 1 ? "" : "s");
 }
 
@@ -187,9 +187,9 @@ int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv, s
 
 const char *cli_get_nth(const struct cli *cli, const char *name, size_t i)
 {
-	for (size_t k = 0; k < cli->n_values; k++)
-		if (sw_streq(cli->values[k].name, name) && i-- == 0)
-			return cli->values[k].value;
+	for (size_t k = 0; k < cli->n_options; k++)
+		if (sw_streq(cli->options[k].name, name) && i-- == 0)
+			return cli->options[k].value;
 	return NULL;
 }
 
@@ -197,9 +197,9 @@ const char *cli_get(const struct cli *cli, const char *name)
 {
 	const char *value = NULL;
 
-	for (size_t k = 0; k < cli->n_values; k++)
-		if (sw_streq(cli->values[k].name, name))
-			value = cli->values[k].value;
+	for (size_t k = 0; k < cli->n_options; k++)
+		if (sw_streq(cli->options[k].name, name))
+			value = cli->options[k].value;
 	return value;
 }
 
@@ -220,7 +220,7 @@ int cli_count_leading_options(int argc, char **argv)
 				? find_option(NULL, argv[i] + 2, strcspn(argv[i] + 2, "="), 0)
 				: NULL;
 
-		i += o != NULL && o->arg != NULL && strchr(argv[i], '=') == NULL ? 2 : 1;
+		i += o != NULL && o->placeholder != NULL && strchr(argv[i], '=') == NULL ? 2 : 1;
 	}
 	return i < argc ? i : argc;
 }

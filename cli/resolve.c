@@ -156,7 +156,7 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 	return rc;
 }
 
-int resolve_single_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err)
+int resolve_service_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err)
 {
 	static const struct objects no_services;
 

@@ -27,8 +27,8 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		   const struct objects *existing, enum resolve_policy policy,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Like resolve_images, for a new service or a changed image; respects `--no-resolve-image`. */
-int resolve_single_image(struct cli *cli, Pb__ServiceSpec *spec,
-			 struct sw_error *err) SW_MUST_CHECK;
+int resolve_service_image(struct cli *cli, Pb__ServiceSpec *spec,
+			  struct sw_error *err) SW_MUST_CHECK;
 /**
  * Calls resolve_images for the services in a stack file, with the stack's deployed services as
  * `existing`.

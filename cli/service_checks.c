@@ -7,10 +7,10 @@
 
 static int check_health_options(const struct cli *cli, struct sw_error *err)
 {
-	for (size_t i = 0; cli_flag(cli, "no-healthcheck") && i < cli->n_values; i++)
-		if (sw_skip_prefix(cli->values[i].name, "health-") != NULL)
+	for (size_t i = 0; cli_flag(cli, "no-healthcheck") && i < cli->n_options; i++)
+		if (sw_skip_prefix(cli->options[i].name, "health-") != NULL)
 			return sw_fail(err, SW_EINVAL, "--no-healthcheck conflicts with --%s",
-				       cli->values[i].name);
+				       cli->options[i].name);
 	return 0;
 }
 
@@ -44,14 +44,14 @@ static char *target_path(const char *option, const char *value)
  */
 static int check_duplicate_targets(const struct cli *cli, struct sw_error *err)
 {
-	for (size_t i = 0; i < cli->n_values; i++) {
-		const struct cli_value *option = &cli->values[i];
+	for (size_t i = 0; i < cli->n_options; i++) {
+		const struct cli_parsed_option *option = &cli->options[i];
 		sw_autofree char *target = target_path(option->name, option->value);
 
 		for (size_t k = 0; target != NULL && k < i; k++) {
 			sw_autofree char *other =
-				sw_streq(cli->values[k].name, option->name)
-					? target_path(option->name, cli->values[k].value)
+				sw_streq(cli->options[k].name, option->name)
+					? target_path(option->name, cli->options[k].value)
 					: NULL;
 
 			if (other != NULL && sw_streq(other, target))
@@ -85,12 +85,13 @@ static const struct {
 static int check_mode_conflicts(const struct cli *cli, const Pb__ServiceSpec *s,
 				struct sw_error *err)
 {
-	for (size_t i = 0; i < cli->n_values; i++)
+	for (size_t i = 0; i < cli->n_options; i++)
 		for (size_t k = 0; k < SW_COUNT(mode_conflicts); k++)
-			if (sw_skip_prefix(cli->values[i].name, mode_conflicts[k].prefix) != NULL &&
+			if (sw_skip_prefix(cli->options[i].name, mode_conflicts[k].prefix) !=
+				    NULL &&
 			    (mode_conflicts[k].modes >> s->mode & 1) != 0)
 				return sw_fail(err, SW_EINVAL, "--%s would have no effect: %s",
-					       cli->values[i].name, mode_conflicts[k].reason);
+					       cli->options[i].name, mode_conflicts[k].reason);
 	return 0;
 }
 

@@ -79,7 +79,7 @@ static int read_env_files(const struct cli *cli, Pb__ServiceSpec *spec, struct s
 }
 
 /* If a capability is both added and dropped, --cap-add wins. */
-static bool is_overridden_cap_drop(const struct cli *cli, const struct cli_value *option)
+static bool is_overridden_cap_drop(const struct cli *cli, const struct cli_parsed_option *option)
 {
 	const char *added;
 
@@ -92,7 +92,7 @@ static bool is_overridden_cap_drop(const struct cli *cli, const struct cli_value
 }
 
 static int apply_option(Pb__ServiceSpec *spec, const struct flag *flag,
-			const struct cli_value *option, struct sw_error *err)
+			const struct cli_parsed_option *option, struct sw_error *err)
 {
 	int rc;
 
@@ -117,8 +117,8 @@ static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool remo
 {
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && i < cli->n_values; i++) {
-		const struct cli_value *option = &cli->values[i];
+	for (size_t i = 0; rc == 0 && i < cli->n_options; i++) {
+		const struct cli_parsed_option *option = &cli->options[i];
 		const struct flag *f = find_flag(option->name);
 
 		if (f != NULL && sw_ends_with(option->name, "-rm") == removals &&

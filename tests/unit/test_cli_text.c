@@ -81,7 +81,7 @@ static void help_aligns_the_options_of_a_command_with_the_global_ones(void **sta
 {
 	static const struct cli_option options[] = {
 		{.name = "longer-than-any-global-option", .help = "First"}, {0}};
-	const struct command c = {.words = "x", .usage = "", .summary = "", .options = options};
+	const struct command c = {.name = "x", .usage = "", .summary = "", .options = options};
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(4096);
 
 	(void)state;

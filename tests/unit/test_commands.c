@@ -243,7 +243,7 @@ static const struct cli_option *find_option(const struct command *c, const char 
 
 		if (!is_letter && (strlen(name) != len || strncmp(word, name, len) != 0))
 			continue;
-		*ret_n = o->arg != NULL && word[len] == 0 ? 2 : 1;
+		*ret_n = o->placeholder != NULL && word[len] == 0 ? 2 : 1;
 		return o;
 	}
 	*ret_n = 1;
@@ -267,12 +267,12 @@ static void check_options(char **words, const char *setup_lines, const char *inp
 
 	if (c == NULL)
 		return;
-	sw_strmap_set(&coverage, c->words, &coverage);
+	sw_strmap_set(&coverage, c->name, &coverage);
 	for (int i = n_command_words + 1; i < argc && words[i][0] == '-' && words[i][1] != 0;
 	     i += (int)n_option_words) {
 		const struct cli_option *o = find_option(c, words[i], &n_option_words);
 		sw_autofree char *name =
-			sw_asprintf("%s --%s", c->words, o != NULL ? o->name : "help");
+			sw_asprintf("%s --%s", c->name, o != NULL ? o->name : "help");
 		char **remaining_words = NULL;
 		struct result without_option;
 
@@ -316,14 +316,14 @@ static void check_failures(char **words, const char *setup_lines, const char *in
 	int n_command_words;
 	const struct command *c =
 		cli_find_command((int)sw_strv_len(words) - 1, words + 1, &n_command_words);
-	sw_autofree char *key = sw_asprintf("%s with %u calls", c != NULL ? c->words : "", calls);
+	sw_autofree char *key = sw_asprintf("%s with %u calls", c != NULL ? c->name : "", calls);
 
 	if (c == NULL || sw_strmap_has(&coverage, key))
 		return;
 	sw_strmap_set(&coverage, key, &coverage);
 	for (manager->failing_call = 1; manager->failing_call <= calls; manager->failing_call++) {
 		struct result r = run_command(words, setup_lines, input);
-		sw_autofree char *name = sw_asprintf("%s: %s", c->words, manager->failed_method);
+		sw_autofree char *name = sw_asprintf("%s: %s", c->name, manager->failed_method);
 		bool reported = r.status != 0 && strstr(r.err, FAKE_FAILURE) != NULL;
 
 		if (manager->calls >= manager->failing_call &&
@@ -532,11 +532,11 @@ static void every_command_and_option_has_a_transcript_and_an_effect(void **state
 	unsigned missing = 0;
 
 	(void)state;
-	for (const struct command *c = cli_commands; c->words != NULL; c++) {
-		if (!sw_strmap_has(&coverage, c->words) && ++missing)
-			printf("not in any transcript: %s\n", c->words);
+	for (const struct command *c = cli_commands; c->name != NULL; c++) {
+		if (!sw_strmap_has(&coverage, c->name) && ++missing)
+			printf("not in any transcript: %s\n", c->name);
 		for (const struct cli_option *o = c->options; o != NULL && o->name != NULL; o++) {
-			sw_autofree char *name = sw_asprintf("%s --%s", c->words, o->name);
+			sw_autofree char *name = sw_asprintf("%s --%s", c->name, o->name);
 
 			if (has_effect(name) ||
 			    sw_skip_prefix(o->help, "Accepted for compatibility") != NULL)

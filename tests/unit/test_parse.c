@@ -22,16 +22,16 @@ static int parse(const char *line, struct cli *cli, struct sw_error *err)
 	assert_non_null(c);
 	memset(cli, 0, sizeof *cli);
 	rc = cli_parse(cli, c, argc - n_words, argv + n_words, err);
-	for (size_t i = 0; i < cli->n_values; i++) /* the values point into argv */
-		cli->values[i].value = strdup(cli->values[i].value);
+	for (size_t i = 0; i < cli->n_options; i++) /* the values point into argv */
+		cli->options[i].value = strdup(cli->options[i].value);
 	sw_strv_free(argv);
 	return rc;
 }
 
 static void free_cli(struct cli *cli)
 {
-	for (size_t i = 0; i < cli->n_values; i++)
-		free((char *)cli->values[i].value);
+	for (size_t i = 0; i < cli->n_options; i++)
+		free((char *)cli->options[i].value);
 	cli_fini(cli);
 }
 
@@ -145,7 +145,7 @@ static void each_command_takes_as_many_arguments_as_its_usage_says(void **state)
 	unsigned mismatches = 0;
 
 	(void)state;
-	for (const struct command *c = cli_commands; c->words != NULL; c++) {
+	for (const struct command *c = cli_commands; c->name != NULL; c++) {
 		sw_autostrv char **words = sw_strv_split(c->usage, ' ');
 		size_t min = 0, max = 0, bracket_depth = 0;
 
@@ -165,7 +165,7 @@ static void each_command_takes_as_many_arguments_as_its_usage_says(void **state)
 		if (strstr(c->usage, "...") != NULL)
 			max = c->max_args >= MANY ? c->max_args : MANY;
 		if (min != c->min_args || max != c->max_args) {
-			print_message("\"%s %s\" actually takes %zu to %zu arguments\n", c->words,
+			print_message("\"%s %s\" actually takes %zu to %zu arguments\n", c->name,
 				      c->usage, c->min_args, c->max_args);
 			mismatches++;
 		}
@@ -216,7 +216,7 @@ static void short_options_use_the_same_letters_as_docker(void **state)
 			while (o->name != NULL && o->letter != **p)
 				o++;
 			if (o->name == NULL || !sw_streq(o->name, *p + 2))
-				fail_msg("%s lacks -%s", c->words, *p);
+				fail_msg("%s lacks -%s", c->name, *p);
 		}
 	}
 }
