@@ -313,7 +313,7 @@ static int fsm_restore(void *arg, uint64_t index, const uint8_t *data, size_t n,
 	return store_restore(((struct manager *)arg)->store, data, n, err);
 }
 
-static void fsm_on_role(void *arg, bool leading, uint64_t leader_id)
+static void fsm_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
 {
 	struct manager *m = arg;
 	struct sw_error err;
@@ -377,7 +377,7 @@ static void manager_on_members_update(struct sw_later *l)
 	membership_reconcile(m);
 }
 
-static void fsm_on_members(void *arg)
+static void fsm_on_members_changed(void *arg)
 {
 	struct manager *m = arg;
 
@@ -495,8 +495,8 @@ static int open_consensus(struct manager *m, struct sw_error *err)
 			.snapshot_next = fsm_snapshot_next,
 			.snapshot_end = fsm_snapshot_end,
 			.restore = fsm_restore,
-			.on_role = fsm_on_role,
-			.on_members = fsm_on_members,
+			.on_leader_changed = fsm_on_leader_changed,
+			.on_members_changed = fsm_on_members_changed,
 			.on_fatal = fsm_on_fatal,
 			.arg = m},
 		.transport = {.send = links_send, .arg = m},
@@ -705,7 +705,7 @@ static void dispatch_on_closed(void *arg)
 {
 	struct manager *m = arg;
 
-	m->dispatch = NULL; /* fsm_on_role may still run, and checks for NULL */
+	m->dispatch = NULL; /* fsm_on_leader_changed may still run, and checks for NULL */
 	control_free(m->control, control_on_closed, m);
 }
 

@@ -100,8 +100,8 @@ void cons_frame_encode(const struct cons_frame *f, struct sw_buf *b)
 		put_uint(b, f->ack.index, 8);
 		put_uint(b, f->ack.received_bytes, 8);
 		break;
-	case CONS_FRAME_GONE:
-		put_uint(b, f->gone.conf_index, 8);
+	case CONS_FRAME_REMOVED:
+		put_uint(b, f->removed.conf_index, 8);
 		break;
 	}
 }
@@ -283,8 +283,8 @@ static void get_body(struct reader *r, struct cons_frame *f)
 		f->ack.index = get_index_or_term(r);
 		f->ack.received_bytes = get_uint(r, 8);
 		return;
-	case CONS_FRAME_GONE:
-		f->gone.conf_index = get_index_or_term(r);
+	case CONS_FRAME_REMOVED:
+		f->removed.conf_index = get_index_or_term(r);
 		return;
 	}
 	r->malformed = true;

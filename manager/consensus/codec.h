@@ -26,7 +26,7 @@ enum cons_frame_type {
 	CONS_FRAME_SNAPSHOT,
 	CONS_FRAME_TIMEOUT_NOW,
 	CONS_FRAME_SNAPSHOT_ACK,
-	CONS_FRAME_GONE, /* sent by a leader: "you are no longer a member" */
+	CONS_FRAME_REMOVED, /* sent by a leader: "you are no longer a member" */
 };
 
 /** A log entry within a frame. `p` points into the frame's data. */
@@ -75,7 +75,7 @@ struct cons_frame {
 		} ack;
 		struct {
 			uint64_t conf_index; /* index of a configuration that omits the receiver */
-		} gone;
+		} removed;
 	};
 };
 

@@ -256,20 +256,20 @@ static int io_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, str
 	return c->options.fsm.restore(c->options.fsm.arg, index, p, n, err);
 }
 
-static void io_on_role(void *arg, bool leading, uint64_t leader_id)
+static void io_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
 {
 	struct cons *c = arg;
 
-	if (c->options.fsm.on_role != NULL)
-		c->options.fsm.on_role(c->options.fsm.arg, leading, leader_id);
+	if (c->options.fsm.on_leader_changed != NULL)
+		c->options.fsm.on_leader_changed(c->options.fsm.arg, leading, leader_id);
 }
 
-static void io_on_members(void *arg)
+static void io_on_members_changed(void *arg)
 {
 	struct cons *c = arg;
 
-	if (c->options.fsm.on_members != NULL)
-		c->options.fsm.on_members(c->options.fsm.arg);
+	if (c->options.fsm.on_members_changed != NULL)
+		c->options.fsm.on_members_changed(c->options.fsm.arg);
 }
 
 static void io_on_change_done(void *arg, int status, uint64_t index)
@@ -308,8 +308,8 @@ static const struct cons_io io_callbacks = {
 	.send = io_send,
 	.apply = io_apply,
 	.restore = io_restore,
-	.on_role = io_on_role,
-	.on_members = io_on_members,
+	.on_leader_changed = io_on_leader_changed,
+	.on_members_changed = io_on_members_changed,
 	.on_change_done = io_on_change_done,
 	.on_fatal = io_on_fatal,
 };
@@ -543,7 +543,7 @@ static int open_core(struct cons *c, struct sw_error *err)
 				      .address = c->address,
 				      .seed = c->options.seed,
 				      .heartbeat_ms = c->options.heartbeat_ms,
-				      .election_ms = c->options.election_ms};
+				      .election_timeout_ms = c->options.election_timeout_ms};
 	struct cons_disk_state state = {0};
 	struct cons_io io = io_callbacks;
 	uint8_t *snapshot = NULL;
@@ -751,7 +751,7 @@ bool cons_is_leader(const struct cons *c)
 
 uint64_t cons_leader(const struct cons *c, const char **ret_address)
 {
-	return cons_core_leader(c->core, ret_address);
+	return cons_core_leader_id(c->core, ret_address);
 }
 
 int cons_encrypt_key_file(struct cons *c, struct sw_error *err)
@@ -798,7 +798,7 @@ size_t cons_in_flight(const struct cons *c)
 
 uint64_t cons_members_index(const struct cons *c)
 {
-	return cons_core_members_index(c->core);
+	return cons_core_applied_conf_index(c->core);
 }
 
 size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap)

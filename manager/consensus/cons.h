@@ -53,9 +53,9 @@ struct cons_fsm {
 	 * term has been applied, so the state includes every acknowledged write. `leader_id` is 0
 	 * if no leader is known.
 	 */
-	void (*on_role)(void *arg, bool leading, uint64_t leader_id);
+	void (*on_leader_changed)(void *arg, bool leading, uint64_t leader_id);
 	/** A membership change was applied. */
-	void (*on_members)(void *arg);
+	void (*on_members_changed)(void *arg);
 	/**
 	 * This member can't continue: its disk is damaged, its log diverged, or it was removed from
 	 * the group (SW_EREVOKED). The error says what to do. The process should stop.
@@ -79,7 +79,7 @@ struct cons_options {
 	uint64_t raft_id;
 	const char *address; /* this member's address */
 	/* the heartbeat interval and election timeout; 0 selects the defaults, 100 and 400 */
-	uint64_t heartbeat_ms, election_ms;
+	uint64_t heartbeat_ms, election_timeout_ms;
 	struct cons_fsm fsm;
 	struct cons_transport transport;
 	uint64_t seed;

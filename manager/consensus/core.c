@@ -1,9 +1,8 @@
 /*
  * Handles the events of the core, which is the I/O-free part of a Raft member (core.h): frames from
- * peers, completed disk writes, proposals, and startup. Each event is passed to libraft (called
- * "raft" below) in one or more steps; see step.c. After that, the core applies any committed
- * entries, and begins a snapshot if one is due. Labels such as S5 refer to guards (workarounds for
- * libraft's flaws); see guards.c.
+ * peers, completed disk writes, proposals, and startup. Each event is passed to libraft in one or
+ * more steps; see step.c. After that, the core applies any committed entries, and begins a snapshot
+ * if one is due. Labels such as S5 refer to guards (workarounds for libraft's flaws); see guards.c.
  */
 #include "manager/consensus/core.h"
 
@@ -87,7 +86,7 @@ uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t las
 static void fill_start_entries(struct cons_core *c, struct raft_entry *entries)
 {
 	for (size_t i = 0; i < c->log.n; i++) {
-		struct cons_entry *e = mlog_get(&c->log, c->log.first + i);
+		struct cons_entry *e = mlog_get(&c->log, c->log.first_index + i);
 
 		entries[i].term = e->term;
 		entries[i].type = e->type;
@@ -106,7 +105,7 @@ static bool is_sole_voter_in_log(struct cons_core *c)
 	const struct raft_server *self;
 	bool is_sole_voter;
 
-	for (uint64_t i = c->log.first; i < c->log.first + c->log.n; i++) {
+	for (uint64_t i = c->log.first_index; i < c->log.first_index + c->log.n; i++) {
 		struct cons_entry *e = mlog_get(&c->log, i);
 
 		if (e->type == CONS_CONF_CHANGE && i > c->snapshot.conf_index) {
@@ -129,7 +128,8 @@ static void start_raft(struct cons_core *c)
 	struct raft_entry *entries = NULL;
 
 	/*
-	 * S5: libraft would let a sole voter lead again in its old term, so begin a new term first.
+	 * S5: libraft would let a sole voter lead again in its old term, so we begin a new term
+	 * first.
 	 */
 	if (is_sole_voter_in_log(c) && guard_enabled(c, CONS_S5)) {
 		if (!c->io.set_term(c->io.arg, c->term + 1, c->options.raft_id))
@@ -140,7 +140,7 @@ static void start_raft(struct cons_core *c)
 	raft_init(&c->raft, NULL, NULL, c->options.raft_id, c->address);
 	raft_seed(&c->raft, (unsigned)sw_rand_u64(&c->rand));
 	raft_set_pre_vote(&c->raft, true);
-	raft_set_election_timeout(&c->raft, (unsigned)c->options.election_ms);
+	raft_set_election_timeout(&c->raft, (unsigned)c->options.election_timeout_ms);
 	raft_set_heartbeat_timeout(&c->raft, 1); /* S11: our own timer paces the heartbeats */
 	raft_set_install_snapshot_timeout(&c->raft, (unsigned)c->options.install_timeout_ms);
 	raft_set_max_inflight_entries(&c->raft, MAX_INFLIGHT_ENTRIES);
@@ -165,7 +165,7 @@ static void start_raft(struct cons_core *c)
 	}
 	ev.start.term = c->term;
 	ev.start.voted_for = c->vote;
-	ev.start.start_index = c->log.first;
+	ev.start.start_index = c->log.first_index;
 	ev.start.entries = entries;
 	ev.start.n_entries = (unsigned)c->log.n;
 	core_step(c, &ev);
@@ -173,8 +173,8 @@ static void start_raft(struct cons_core *c)
 }
 
 /*
- * Restarts raft from disk once everything queued has been written. Until then, nothing is sent or
- * received.
+ * Schedules a restart of libraft, which takes place when all queued disk writes have finished.
+ * Until then, nothing is sent or received.
  */
 void core_restart_raft(struct cons_core *c)
 {
@@ -186,7 +186,7 @@ void core_restart_raft(struct cons_core *c)
 		mlog_truncate_from(&c->log, c->delayed_write_from);
 	c->delayed_write_from = c->delayed_send_from = 0;
 	members_abort_change(c);
-	if (!c->installing) {
+	if (!c->installing_snapshot) {
 		incoming_free(c->incoming);
 		c->incoming = NULL;
 	}
@@ -206,13 +206,14 @@ static void restart_if_disk_idle(struct cons_core *c)
 
 /* ---- after each event ---- */
 
-/* Notifies raft of the configuration changes that have been committed and applied. */
+/* Notifies libraft of the configuration changes that have been committed and applied. */
 static void report_applied_confs(struct cons_core *c)
 {
 	uint64_t commit_index = raft_commit_index(&c->raft);
 	uint64_t last_index = commit_index < c->applied_index ? commit_index : c->applied_index;
 
-	while (c->reported_conf_index < last_index && !c->failed && !c->stalled && !c->installing) {
+	while (c->reported_conf_index < last_index && !c->failed && !c->stalled &&
+	       !c->installing_snapshot) {
 		const struct cons_entry *e = mlog_get(&c->log, ++c->reported_conf_index);
 		struct raft_event ev = {.type = RAFT_CONFIGURATION};
 
@@ -228,12 +229,12 @@ static void report_applied_confs(struct cons_core *c)
 	}
 }
 
-static bool conf_has_member(const struct cons_snapshot_meta *m, uint64_t id)
+static bool conf_has_member(const struct cons_snapshot_meta *meta, uint64_t id)
 {
 	struct raft_configuration conf;
 	bool found;
 
-	if (m->conf == NULL || !core_decode_conf(m->conf, m->conf_len, &conf))
+	if (meta->conf == NULL || !core_decode_conf(meta->conf, meta->conf_len, &conf))
 		return false;
 	found = core_find_server(&conf, id) != NULL;
 	raft_configuration_close(&conf);
@@ -260,7 +261,7 @@ static void apply_entry(struct cons_core *c, struct cons_entry *e)
 	}
 	c->io.apply(c->io.arg, index, e);
 	if (e->type == CONS_CONF_CHANGE)
-		c->io.on_members(c->io.arg);
+		c->io.on_members_changed(c->io.arg);
 	members_on_applied(c, index);
 	if (was_in_conf && !conf_has_member(&c->applied_conf, c->options.raft_id))
 		core_fail_as_removed(c);
@@ -268,11 +269,11 @@ static void apply_entry(struct cons_core *c, struct cons_entry *e)
 
 static void apply_committed(struct cons_core *c)
 {
-	while (!c->failed && !c->stalled && !c->installing && !c->restarting) {
+	while (!c->failed && !c->stalled && !c->installing_snapshot && !c->restarting) {
 		struct cons_entry *e;
 
 		report_applied_confs(c);
-		if (c->applied_index >= c->commit_index || c->stalled || c->installing)
+		if (c->applied_index >= c->commit_index || c->stalled || c->installing_snapshot)
 			break;
 		e = mlog_get(&c->log, c->applied_index + 1);
 		if (e == NULL)
@@ -297,8 +298,8 @@ static bool is_snapshot_due(const struct cons_core *c)
 
 static void maybe_snapshot(struct cons_core *c)
 {
-	if (c->taking_snapshot || c->committing_snapshot || c->installing || c->restarting ||
-	    c->applied_conf.conf == NULL || !is_snapshot_due(c) ||
+	if (c->taking_snapshot || c->committing_snapshot || c->installing_snapshot ||
+	    c->restarting || c->applied_conf.conf == NULL || !is_snapshot_due(c) ||
 	    mlog_term(&c->log, c->applied_index) == 0)
 		return;
 	cons_snapshot_meta_copy(&c->new_snapshot, &c->applied_conf);
@@ -309,37 +310,42 @@ static void maybe_snapshot(struct cons_core *c)
 	c->io.snapshot_take(c->io.arg, &c->new_snapshot);
 }
 
-static void notify_role(struct cons_core *c)
+static void notify_leader_change(struct cons_core *c)
 {
 	bool leading = cons_core_is_leader(c);
-	uint64_t leader_id = cons_core_leader(c, NULL);
+	uint64_t leader_id = cons_core_leader_id(c, NULL);
 
 	if (leading == c->notified_leading && leader_id == c->notified_leader_id)
 		return;
 	c->notified_leading = leading;
 	c->notified_leader_id = leader_id;
-	c->io.on_role(c->io.arg, leading, leader_id);
+	c->io.on_leader_changed(c->io.arg, leading, leader_id);
 }
 
+/*
+ * Runs after each event. It does nothing while the core is stalled, which means that the core is
+ * waiting to retry a failed write of the term and vote.
+ */
 void core_after_event(struct cons_core *c)
 {
 	if (c->failed || c->stalled)
 		return;
 	/*
-	 * S12: leadership was lost while our own write of a membership change was being held back.
+	 * S12: a leader that adds a second voter delays writing the change to its own disk
+	 * (step.c). If we lost leadership during that delay, we restart libraft.
 	 */
 	if (c->delayed_write_from != 0 && !c->restarting && raft_state(&c->raft) != RAFT_LEADER)
 		core_restart_raft(c);
-	/* S12: the held-back write proceeds once the new voter has received the change. */
+	/* S12: the delayed write proceeds once the new voter has received the change. */
 	if (c->delayed_write_from != 0 && !c->restarting) {
-		raft_index match = 0;
+		raft_index match_index = 0;
 
-		if (raft_match_index(&c->raft, c->awaited_voter_id, &match) == 0 &&
-		    match >= c->delayed_write_from) {
-			uint64_t from = c->delayed_write_from;
+		if (raft_match_index(&c->raft, c->awaited_voter_id, &match_index) == 0 &&
+		    match_index >= c->delayed_write_from) {
+			uint64_t from_index = c->delayed_write_from;
 
 			c->delayed_write_from = 0;
-			step_queue_write(c, from);
+			step_queue_write(c, from_index);
 		} else if (c->now >= c->delayed_write_deadline_ms) {
 			core_restart_raft(c);
 		}
@@ -353,7 +359,7 @@ void core_after_event(struct cons_core *c)
 	if (raft_state(&c->raft) != RAFT_LEADER)
 		members_abort_change(c);
 	maybe_snapshot(c);
-	notify_role(c);
+	notify_leader_change(c);
 }
 
 /* ---- events ---- */
@@ -362,8 +368,9 @@ static void report_entries_written(struct cons_core *c, uint64_t last_index)
 {
 	struct raft_event ev = {.type = RAFT_PERSISTED_ENTRIES};
 
-	if (c->restarting || c->installing)
+	if (c->restarting || c->installing_snapshot)
 		return;
+	/* S4: after the log is truncated, a completed write may have nothing new to report. */
 	if (guard_enabled(c, CONS_S4) && last_index <= c->durable_index)
 		return;
 	c->durable_index = last_index;
@@ -382,8 +389,8 @@ static void finish_snapshot_commit(struct cons_core *c)
 	c->snapshot = c->new_snapshot;
 	c->new_snapshot = (struct cons_snapshot_meta){0};
 	mlog_compact_below(&c->log, c->snapshot.index - c->n_entries_to_keep + 1);
-	c->log.snap_index = c->snapshot.index;
-	c->log.snap_term = c->snapshot.term;
+	c->log.snapshot_index = c->snapshot.index;
+	c->log.snapshot_term = c->snapshot.term;
 	c->io.snapshot_delete_older(c->io.arg, c->snapshot.index);
 	if (c->restarting)
 		return;
@@ -402,7 +409,8 @@ static void finish_snapshot_install(struct cons_core *c)
 	struct incoming_snapshot *incoming = c->incoming;
 	struct sw_error err = {0};
 
-	if (c->io.restore(c->io.arg, incoming->meta.index, incoming->p, incoming->n, &err) != 0) {
+	if (c->io.restore(c->io.arg, incoming->meta.index, incoming->data, incoming->len, &err) !=
+	    0) {
 		core_fatal(c, SW_ECORRUPT,
 			   "can't restore the leader's snapshot (up to entry %llu): %s",
 			   (unsigned long long)incoming->meta.index, err.msg);
@@ -418,9 +426,9 @@ static void finish_snapshot_install(struct cons_core *c)
 	c->durable_index = incoming->meta.index;
 	incoming_free(incoming);
 	c->incoming = NULL;
-	c->installing = false;
+	c->installing_snapshot = false;
 	c->io.snapshot_delete_older(c->io.arg, c->snapshot.index);
-	c->io.on_members(c->io.arg);
+	c->io.on_members_changed(c->io.arg);
 	if (c->restarting)
 		return;
 	ev.persisted_snapshot.metadata.index = c->snapshot.index;
@@ -475,13 +483,13 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 	 * The new snapshot is discarded if it could not be written, or if a snapshot from the
 	 * leader has superseded it. maybe_snapshot starts a new one when it is due.
 	 */
-	if (!ok || c->installing || c->snapshot.index >= c->new_snapshot.index) {
+	if (!ok || c->installing_snapshot || c->snapshot.index >= c->new_snapshot.index) {
 		c->io.snapshot_discard(c->io.arg, c->new_snapshot.index);
 		cons_snapshot_meta_fini(&c->new_snapshot);
 	} else {
-		c->n_entries_to_keep = mlog_count_fitting(&c->log, c->new_snapshot.index,
-							  c->options.snapshot_keep_entries,
-							  c->options.snapshot_keep_bytes);
+		c->n_entries_to_keep = mlog_count_within_limits(&c->log, c->new_snapshot.index,
+								c->options.snapshot_keep_entries,
+								c->options.snapshot_keep_bytes);
 		c->bytes_since_snapshot -= c->new_snapshot_log_bytes;
 		c->last_snapshot_size = size;
 		c->committing_snapshot = true;
@@ -492,7 +500,7 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 	core_after_event(c);
 }
 
-static void receive_append(struct cons_core *c, uint64_t from, const char *address,
+static void receive_append(struct cons_core *c, uint64_t sender_id, const char *address,
 			   struct cons_frame *f)
 {
 	struct cons_frame_entry *frame_entries = f->append.entries;
@@ -502,13 +510,13 @@ static void receive_append(struct cons_core *c, uint64_t from, const char *addre
 		return;
 	remaining = f->append.n;
 	do {
-		uint32_t n = guard_batch_length(c, frame_entries, remaining);
+		uint32_t n = guard_max_batch_length(c, frame_entries, remaining);
 		struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
 		struct raft_event ev = {.type = RAFT_RECEIVE};
 		struct raft_entry *entries = n > 0 ? sw_new_n(struct raft_entry, n) : NULL;
 		/*
-		 * raft expects the entries to share one allocation (`batch`), so it gets a dummy,
-		 * which raft or core_step frees.
+		 * libraft expects the entries to share one allocation (`batch`), so we give it a
+		 * dummy allocation. Either libraft or core_step frees the dummy.
 		 */
 		void *dummy_batch = n > 0 ? raft_malloc(1) : NULL;
 
@@ -519,7 +527,7 @@ static void receive_append(struct cons_core *c, uint64_t from, const char *addre
 			entries[i].buf.len = frame_entries[i].n;
 			entries[i].batch = dummy_batch;
 		}
-		m.server_id = from;
+		m.server_id = sender_id;
 		m.server_address = address;
 		m.append_entries.term = f->term;
 		m.append_entries.prev_log_index = f->append.prev_index;
@@ -528,9 +536,9 @@ static void receive_append(struct cons_core *c, uint64_t from, const char *addre
 		m.append_entries.entries = entries;
 		m.append_entries.n_entries = n;
 		ev.receive.message = &m;
-		c->receiving = f;
+		c->current_append = f;
 		core_step(c, &ev);
-		c->receiving = NULL;
+		c->current_append = NULL;
 		free(entries);
 		if (n == 0)
 			break;
@@ -541,16 +549,16 @@ static void receive_append(struct cons_core *c, uint64_t from, const char *addre
 	} while (remaining > 0 && !c->stalled && !c->failed);
 }
 
-static void receive_control_frame(struct cons_core *c, uint64_t from, const char *address,
+static void receive_control_frame(struct cons_core *c, uint64_t sender_id, const char *address,
 				  struct cons_frame *f)
 {
-	struct raft_message m = {.server_id = from, .server_address = address};
+	struct raft_message m = {.server_id = sender_id, .server_address = address};
 	struct raft_event ev = {.type = RAFT_RECEIVE};
 
 	switch (f->type) {
 	case CONS_FRAME_APPEND_RESULT:
-		guard_lost_snapshot(c, from, f);
-		guard_stale_rejection(c, from, f);
+		guard_report_lost_snapshot(c, sender_id, f);
+		guard_rewrite_stale_rejection(c, sender_id, f);
 		m.type = RAFT_APPEND_ENTRIES_RESULT;
 		m.append_entries_result.version = 1;
 		m.append_entries_result.term = f->term;
@@ -563,7 +571,7 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 		m.request_vote.version = 2;
 		m.request_vote.term = f->term;
 		/* the authenticated sender, not the candidate that the frame names */
-		m.request_vote.candidate_id = from;
+		m.request_vote.candidate_id = sender_id;
 		m.request_vote.last_log_index = f->vote.last_index;
 		m.request_vote.last_log_term = f->vote.last_term;
 		m.request_vote.disrupt_leader = f->vote.disrupt_leader;
@@ -571,7 +579,8 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 		break;
 	case CONS_FRAME_VOTE_RESULT:
 		/*
-		 * S14: unless we are a candidate, libraft would read the wrong member of a union.
+		 * S14: only a candidate handles vote results. In any other state, libraft would
+		 * read the wrong field of a union.
 		 */
 		if (raft_state(&c->raft) != RAFT_CANDIDATE && guard_enabled(c, CONS_S14))
 			return;
@@ -583,6 +592,7 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 		m.request_vote_result.features = f->vote_result.features;
 		break;
 	case CONS_FRAME_TIMEOUT_NOW:
+		/* S5: a sole voter must not be re-elected this way (see start_raft). */
 		if (core_is_sole_voter(c) && guard_enabled(c, CONS_S5))
 			return;
 		m.type = RAFT_TIMEOUT_NOW;
@@ -598,46 +608,47 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 	core_step(c, &ev);
 }
 
-/* Records when the sender was last heard from. A new sender takes over the oldest record. */
-static void record_contact(struct cons_core *c, uint64_t from)
+/* Records that we have just heard from the sender. A new sender reuses the oldest slot. */
+static void record_contact(struct cons_core *c, uint64_t sender_id)
 {
 	size_t slot = 0;
 
 	for (size_t i = 0; i < CONS_MAX_MEMBERS; i++) {
-		if (c->contacts[i].id == from) {
+		if (c->contacts[i].id == sender_id) {
 			slot = i;
 			break;
 		}
 		if (c->contacts[i].time_ms < c->contacts[slot].time_ms)
 			slot = i;
 	}
-	c->contacts[slot].id = from;
+	c->contacts[slot].id = sender_id;
 	c->contacts[slot].time_ms = c->now;
 }
 
 /*
- * Answers a vote request from a removed member with CONS_FRAME_GONE, and returns true if it did. A
- * removed member keeps asking for votes until it is notified. Only a leader that has applied an
+ * Answers a vote request from a removed member with CONS_FRAME_REMOVED, and returns true if it did.
+ * A removed member keeps asking for votes until it is notified. Only a leader that has applied an
  * entry of its own term can be sure that the sender is not a member.
  */
-static bool notify_if_removed(struct cons_core *c, uint64_t from, const char *address,
+static bool notify_if_removed(struct cons_core *c, uint64_t sender_id, const char *address,
 			      const struct cons_frame *f)
 {
-	struct cons_frame gone = {.type = CONS_FRAME_GONE, .term = raft_current_term(&c->raft)};
+	struct cons_frame notice = {.type = CONS_FRAME_REMOVED,
+				    .term = raft_current_term(&c->raft)};
 
 	if (f->type != CONS_FRAME_VOTE || !cons_core_is_leader(c) ||
 	    c->raft.configuration_uncommitted_index != 0 ||
-	    core_find_server(&c->raft.configuration, from) != NULL)
+	    core_find_server(&c->raft.configuration, sender_id) != NULL)
 		return false;
-	gone.gone.conf_index = c->applied_conf.conf_index;
-	core_send(c, from, address, &gone);
+	notice.removed.conf_index = c->applied_conf.conf_index;
+	core_send(c, sender_id, address, &notice);
 	return true;
 }
 
 /*
- * Whether a committed configuration ever included us. If none did, we have not been removed: the
- * leader may have failed while adding us, and we will be added again. Being a voter also proves
- * membership, because only members are promoted.
+ * Whether we are known to have been in a committed configuration. If not, we have not been removed:
+ * the leader may have failed while adding us, and we will be added again. Being a voter is also
+ * proof, because a member is promoted only after its addition is committed.
  */
 static bool was_member(const struct cons_core *c)
 {
@@ -648,31 +659,32 @@ static bool was_member(const struct cons_core *c)
 	       (self != NULL && self->role == RAFT_VOTER);
 }
 
-static void receive_gone(struct cons_core *c, const struct cons_frame *f)
+static void receive_removal_notice(struct cons_core *c, const struct cons_frame *f)
 {
-	if (f->gone.conf_index > c->applied_conf.conf_index && was_member(c))
+	if (f->removed.conf_index > c->applied_conf.conf_index && was_member(c))
 		core_fail_as_removed(c);
 }
 
-void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const char *address,
+void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t sender_id, const char *address,
 		       const uint8_t *p, size_t n)
 {
 	struct cons_frame f;
 
 	c->now = now;
-	if (c->failed || c->stalled || c->restarting || !c->started || from == 0 ||
-	    from == c->options.raft_id)
+	if (c->failed || c->stalled || c->restarting || !c->started || sender_id == 0 ||
+	    sender_id == c->options.raft_id)
 		return;
 	if (cons_frame_decode(p, n, &f, NULL) != 0)
 		return;
-	record_contact(c, from);
-	if (guard_stale_term(c, from, address, &f) || notify_if_removed(c, from, address, &f)) {
+	record_contact(c, sender_id);
+	if (guard_reject_stale_term(c, sender_id, address, &f) ||
+	    notify_if_removed(c, sender_id, address, &f)) {
 		cons_frame_fini(&f);
 		return;
 	}
 	/*
-	 * A term has only one leader: a frame that claims otherwise is either forged or an echo of
-	 * one that we sent.
+	 * We are the only leader in this term, so a frame that only a leader can send is either
+	 * forged or an echo of our own.
 	 */
 	if ((f.type == CONS_FRAME_APPEND || f.type == CONS_FRAME_SNAPSHOT) &&
 	    f.term == raft_current_term(&c->raft) && raft_state(&c->raft) == RAFT_LEADER) {
@@ -680,15 +692,15 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const c
 		return;
 	}
 	if (f.type == CONS_FRAME_APPEND)
-		receive_append(c, from, address, &f);
+		receive_append(c, sender_id, address, &f);
 	else if (f.type == CONS_FRAME_SNAPSHOT)
-		incoming_on_chunk(c, from, address, &f);
+		incoming_on_chunk(c, sender_id, address, &f);
 	else if (f.type == CONS_FRAME_SNAPSHOT_ACK)
-		transfer_on_ack(c, from, &f);
-	else if (f.type == CONS_FRAME_GONE)
-		receive_gone(c, &f);
+		transfer_on_ack(c, sender_id, &f);
+	else if (f.type == CONS_FRAME_REMOVED)
+		receive_removal_notice(c, &f);
 	else
-		receive_control_frame(c, from, address, &f);
+		receive_control_frame(c, sender_id, address, &f);
 	cons_frame_fini(&f);
 	core_after_event(c);
 }
@@ -774,7 +786,7 @@ int cons_core_transfer_leadership(struct cons_core *c, uint64_t now, uint64_t vo
 static void set_default_options(struct cons_core_options *o)
 {
 	o->heartbeat_ms = o->heartbeat_ms > 0 ? o->heartbeat_ms : 100;
-	o->election_ms = o->election_ms > 0 ? o->election_ms : 400;
+	o->election_timeout_ms = o->election_timeout_ms > 0 ? o->election_timeout_ms : 400;
 	o->install_timeout_ms = o->install_timeout_ms > 0 ? o->install_timeout_ms : 60000;
 	o->snapshot_entries = o->snapshot_entries > 0 ? o->snapshot_entries : 8192;
 	o->snapshot_keep_entries = o->snapshot_keep_entries > 0 ? o->snapshot_keep_entries : 4096;
@@ -813,13 +825,13 @@ int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 	c->applied_index = c->commit_index = c->snapshot.index;
 	mlog_reset(&c->log, c->snapshot.index, c->snapshot.term);
 	if (disk->n_entries > 0)
-		c->log.first = disk->first_index;
+		c->log.first_index = disk->first_index;
 	for (size_t i = 0; i < disk->n_entries; i++)
 		mlog_append(&c->log, cons_entry_ref(disk->entries[i]));
 	cons_disk_state_fini(disk);
 	/*
-	 * Raft starts with the first tick, which is due immediately. By then the caller is ready
-	 * for raft's output.
+	 * libraft is not started until the first tick. By then, the caller is ready for the cons_io
+	 * callbacks.
 	 */
 	c->restarting = true;
 	*ret = c;

@@ -2,9 +2,9 @@
  * The core is the part of a Raft member that does no I/O. It wraps raft_step in guards, which work
  * around libraft's flaws (guards.c). The core has no clock, loop, disk or network of its own. The
  * time is passed in as `now` (monotonic milliseconds), and all I/O goes through `struct cons_io`.
- * cons.c runs one core, and tests/sim runs many at once on virtual time.
+ * cons.c runs a single instance, and tests/sim runs many at once on virtual time.
  *
- * No function of struct cons_io may call back into the core; the core's owner passes results in
+ * No function of struct cons_io may call back into the core; the core's owner reports the results
  * later. After each call into the core, use cons_core_next_tick to find out when cons_core_tick is
  * next due.
  */
@@ -66,7 +66,7 @@ void cons_disk_state_fini(struct cons_disk_state *s);
 struct cons_io {
 	/**
 	 * Returns true once the term and vote are durable. If the write fails, it returns false,
-	 * and the core suspends all work and tries again.
+	 * and the core suspends all other work until a retry succeeds.
 	 */
 	bool (*set_term)(void *arg, uint64_t term, uint64_t vote);
 
@@ -76,13 +76,13 @@ struct cons_io {
 	 * cons_core_writes_durable.
 	 */
 	/**
-	 * Deletes every entry from index `from` on, then appends `entries`. The array belongs to
-	 * the caller, so take a reference to each entry that you keep.
+	 * Deletes the entries from `from_index` onward, then appends `entries`. The array belongs
+	 * to the caller, so take a reference to each entry that you keep.
 	 */
-	void (*write)(void *arg, uint64_t seq, uint64_t from, struct cons_entry *const *entries,
-		      size_t n);
+	void (*write)(void *arg, uint64_t seq, uint64_t from_index,
+		      struct cons_entry *const *entries, size_t n);
 	/**
-	 * Makes a finished snapshot the current one and deletes the entries below keep_from,
+	 * Makes a finished snapshot the current one and deletes the entries below `keep_from`,
 	 * atomically.
 	 */
 	void (*snapshot_commit)(void *arg, uint64_t seq, const struct cons_snapshot_meta *m,
@@ -119,9 +119,12 @@ struct cons_io {
 	void (*apply)(void *arg, uint64_t index, const struct cons_entry *e);
 	/** Replaces the state machine's state with this snapshot. */
 	int (*restore)(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err);
-	void (*on_role)(void *arg, bool leading, uint64_t leader_id);
-	void (*on_members)(void *arg);
-	/** The current membership change has ended. */
+	/**
+	 * `leading` is true if this member is the leader. `leader_id` is 0 if no leader is known.
+	 */
+	void (*on_leader_changed)(void *arg, bool leading, uint64_t leader_id);
+	void (*on_members_changed)(void *arg);
+	/** Reports the result of cons_core_add_member or cons_core_remove_member. */
 	void (*on_change_done)(void *arg, int status, uint64_t index);
 	/** After this, only cons_core_free may be called. */
 	void (*on_fatal)(void *arg, const struct sw_error *reason);
@@ -132,7 +135,7 @@ struct cons_core_options {
 	uint64_t raft_id;
 	const char *address;
 	uint64_t seed;
-	uint64_t heartbeat_ms, election_ms;
+	uint64_t heartbeat_ms, election_timeout_ms;
 	/* a snapshot transfer that takes longer than this is restarted; 0 selects 60000 */
 	uint64_t install_timeout_ms;
 	/*
@@ -156,7 +159,7 @@ int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 		  struct sw_error *err) SW_MUST_CHECK;
 void cons_core_free(struct cons_core *c);
 
-void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const char *address,
+void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t sender_id, const char *address,
 		       const uint8_t *p, size_t n);
 /** Reports that everything in the disk queue up to `seq` is durable. */
 void cons_core_writes_durable(struct cons_core *c, uint64_t now, uint64_t seq);
@@ -167,7 +170,7 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 void cons_core_tick(struct cons_core *c, uint64_t now);
 uint64_t cons_core_next_tick(const struct cons_core *c);
 void cons_core_peer_lost(struct cons_core *c, uint64_t now, uint64_t id);
-/** See cons_membership_revoked. */
+/** Reports that the leader no longer considers us a member. This leads to cons_io.on_fatal. */
 void cons_core_membership_revoked(struct cons_core *c, uint64_t now);
 
 /**
@@ -193,7 +196,7 @@ int cons_core_transfer_leadership(struct cons_core *c, uint64_t now, uint64_t vo
 bool cons_core_is_leader(const struct cons_core *c);
 /** Whether this member has been elected, even if it has not yet applied its term's first entry. */
 bool cons_core_is_elected(const struct cons_core *c);
-uint64_t cons_core_leader(const struct cons_core *c, const char **ret_address);
+uint64_t cons_core_leader_id(const struct cons_core *c, const char **ret_address);
 uint64_t cons_core_term(const struct cons_core *c);
 uint64_t cons_core_applied_index(const struct cons_core *c);
 uint64_t cons_core_commit_index(const struct cons_core *c);
@@ -204,12 +207,15 @@ const struct cons_entry *cons_core_entry(const struct cons_core *c, uint64_t ind
 uint64_t cons_core_snapshot_index(const struct cons_core *c);
 bool cons_core_has_failed(const struct cons_core *c);
 size_t cons_core_members(const struct cons_core *c, struct cons_member *out, size_t cap);
-uint64_t cons_core_members_index(const struct cons_core *c);
+uint64_t cons_core_applied_conf_index(const struct cons_core *c);
 
 /** Encodes a new group's configuration, which has a single voter. The caller frees the result. */
 uint8_t *cons_core_initial_conf(uint64_t id, const char *address, size_t *ret_n);
 
-/* Bits for cons_core_disable_guards, one per guard (guards.c). For tests only. */
+/*
+ * Bits for cons_core_disable_guards, which only tests use. Each bit is named after a guard's number
+ * (S1, S2 and so on; see guards.c).
+ */
 enum {
 	CONS_S1 = 1 << 1,
 	CONS_S2 = 1 << 2,

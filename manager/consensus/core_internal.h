@@ -1,7 +1,7 @@
 /**
- * The state of the core (core.h), shared by the files that implement the core. "raft" means
- * libraft. Labels such as S4 refer to the guards (workarounds for libraft's flaws) in guards.c. All
- * times are in monotonic milliseconds.
+ * The state of the core (core.h), shared by the files that implement the core. Labels such as S4
+ * refer to the guards (workarounds for libraft's flaws) in guards.c. All times are in monotonic
+ * milliseconds.
  */
 #pragma once
 
@@ -19,7 +19,7 @@ enum op_kind { OP_WRITE, OP_SNAPSHOT, OP_INSTALL };
 struct disk_op {
 	enum op_kind kind;
 	uint64_t seq;
-	uint64_t last_index; /* OP_WRITE: the last of its entries that is still valid (S4) */
+	uint64_t last_index; /* OP_WRITE: index of its last entry that is still valid (S4) */
 	bool superseded;     /* OP_WRITE: a snapshot was installed after it */
 };
 
@@ -40,8 +40,8 @@ struct transfer {
 struct incoming_snapshot {
 	uint64_t leader_id, term; /* ID and term of the leader that sends it */
 	struct cons_snapshot_meta meta;
-	uint8_t *p;
-	size_t n, cap, total; /* bytes received, allocated and expected */
+	uint8_t *data;
+	size_t len, cap, total_bytes; /* bytes received, allocated and expected */
 };
 
 enum change_kind { CHANGE_NONE, CHANGE_ADD, CHANGE_REMOVE };
@@ -65,7 +65,7 @@ struct change {
 
 struct cons_core {
 	struct raft raft;
-	bool started; /* raft has been started */
+	bool started; /* libraft has been started */
 	struct cons_core_options options;
 	char address[128];
 	struct cons_io io;
@@ -77,11 +77,11 @@ struct cons_core {
 	uint64_t term, vote;   /* as on disk */
 	uint64_t commit_index; /* the highest commit index so far; libraft's may decrease */
 	uint64_t applied_index;
-	/* the configurations up to this index have been reported to raft as applied */
+	/* the configurations up to this index have been reported to libraft as applied */
 	uint64_t reported_conf_index;
-	uint64_t durable_index; /* the last index reported to raft as durable */
-	struct cons_snapshot_meta
-		snapshot; /* the current snapshot; its index is 0 if there is none */
+	uint64_t durable_index; /* the last index reported to libraft as durable */
+	/* the current snapshot; its index is 0 if there is none */
+	struct cons_snapshot_meta snapshot;
 	/* the last applied configuration; `index` and `term` are unused */
 	struct cons_snapshot_meta applied_conf;
 
@@ -90,7 +90,7 @@ struct cons_core {
 	uint64_t seq, durable_seq; /* the last queued and the last durable operation */
 
 	/*
-	 * Set if the term or vote could not be written. All work is then suspended, and raft's
+	 * Set if the term or vote could not be written. All work is then suspended, and libraft's
 	 * update is held back, together with its entries and the addresses of its messages'
 	 * recipients.
 	 */
@@ -101,37 +101,44 @@ struct cons_core {
 	char **held_addresses;
 
 	bool failed, restarting;
-	bool installing;                    /* a received snapshot is being written to disk */
+	bool installing_snapshot;           /* a received snapshot is being written to disk */
 	struct incoming_snapshot *incoming; /* the snapshot being received or installed */
 	bool taking_snapshot, committing_snapshot;
 	size_t bytes_since_snapshot;   /* size of the entries applied since the last snapshot */
 	size_t new_snapshot_log_bytes; /* how many of those bytes `new_snapshot` covers */
 	size_t last_snapshot_size;     /* size of the last snapshot that this process took */
-	uint64_t n_entries_to_keep;    /* entries to keep although `new_snapshot` covers them */
+	uint64_t n_entries_to_keep; /* how many of the entries in `new_snapshot` stay in the log */
 	struct cons_snapshot_meta new_snapshot; /* the snapshot being taken or committed */
 
-	/* S12: the first entry whose local write is held back, or 0 */
+	/*
+	 * S12: when the group grows from one voter to two, we delay writing the change to our own
+	 * disk. This is the index of the first delayed entry, or 0.
+	 */
 	uint64_t delayed_write_from;
-	/* The write waits until this new voter has the entry. At the deadline, raft restarts. */
+	/* The write waits until this new voter has the entry. At the deadline, libraft restarts. */
 	uint64_t awaited_voter_id, delayed_write_deadline_ms;
 	/* S12: entries from this index on are not sent until they are on our own disk. */
 	uint64_t delayed_send_from;
 
-	bool is_elected; /* raft's state was RAFT_LEADER after the last step */
-	/* what was last reported to cons_io.on_role */
+	bool is_elected; /* libraft's state was RAFT_LEADER after the last step */
+	/* what was last reported to cons_io.on_leader_changed */
 	bool notified_leading;
 	uint64_t notified_leader_id;
 	uint64_t barrier_index; /* index of the barrier entry of our term, or 0 */
-	uint64_t n_submitted;   /* number of entries being submitted to raft, or 0 */
+	uint64_t n_submitted;   /* number of entries being submitted to libraft, or 0 */
 	struct cons_entry **submitted;
-	const struct cons_frame *receiving; /* the AppendEntries frame being processed */
+	const struct cons_frame *current_append; /* the AppendEntries frame being processed */
 
 	uint64_t next_heartbeat_ms;
 	uint64_t next_election_ms; /* no election before this time */
-	/* raft's election_timer_start at the moment when we were last starved of CPU time */
+	/*
+	 * The value of raft.election_timer_start when we last postponed an election because this
+	 * process was starved of CPU time.
+	 */
 	uint64_t starved_timer_start_ms;
 	uint64_t next_removal_check_ms; /* when to check again whether we were removed */
-	uint64_t failover_due_ms;       /* time of the next quick fail-over attempt, or 0 */
+	/* When to campaign next after losing the connection to the leader, or 0. */
+	uint64_t failover_due_ms;
 	unsigned failover_tries;
 
 	struct change change;
@@ -139,9 +146,9 @@ struct cons_core {
 	struct sw_buf frame_buf; /* for encoding outgoing frames */
 
 	/*
-	 * S17: the snapshot that raft believes it is sending to a member. It counts as lost if its
-	 * deadline has passed and no transfer is running. An index of 0 means that there is no such
-	 * snapshot.
+	 * S17: the snapshot that libraft believes it is sending to a member. The snapshot counts as
+	 * lost if the deadline has passed and no transfer is running. An index of 0 means that
+	 * there is no such snapshot.
 	 */
 	struct snapshot_request {
 		uint64_t peer_id, index, deadline_ms;
@@ -159,8 +166,8 @@ static inline bool guard_enabled(const struct cons_core *c, uint32_t bit)
 }
 
 /**
- * Runs after each event: applies entries, takes snapshots, reports role changes, and restarts raft
- * if necessary.
+ * Runs after each event: applies entries, takes snapshots, reports leader changes, and restarts
+ * libraft if necessary.
  */
 void core_after_event(struct cons_core *c);
 void core_fatal(struct cons_core *c, int code, const char *fmt, ...)
@@ -183,26 +190,28 @@ bool core_is_reachable(const struct cons_core *c, uint64_t id);
 void core_finish_disk_ops(struct cons_core *c);
 
 /* step.c */
-/** Passes the event to raft and carries out the resulting update. Returns raft's error code. */
+/**
+ * Passes the event to libraft and carries out the resulting update. Returns libraft's error code.
+ */
 int core_step(struct cons_core *c, struct raft_event *ev);
 /**
  * Retries a step that could not write the term and vote. Returns false if the write fails again.
  */
 bool step_resume(struct cons_core *c);
-/** Queues a write of the entries from index `from` on. */
-void step_queue_write(struct cons_core *c, uint64_t from);
+/** Queues a write of the entries from `from_index` onward. */
+void step_queue_write(struct cons_core *c, uint64_t from_index);
 
 /* guards.c, where each of these functions is explained */
-bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
-		      const struct cons_frame *f);
+bool guard_reject_stale_term(struct cons_core *c, uint64_t sender_id, const char *address,
+			     const struct cons_frame *f);
 bool guard_trim_append(struct cons_core *c, struct cons_frame *f);
-uint32_t guard_batch_length(const struct cons_core *c, const struct cons_frame_entry *entries,
-			    uint32_t n);
-void guard_truncate_writes(struct cons_core *c, uint64_t from);
-void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *f);
-void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame *f);
-void guard_outgoing(struct cons_core *c, struct raft_message *m);
-bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_roles);
+uint32_t guard_max_batch_length(const struct cons_core *c, const struct cons_frame_entry *entries,
+				uint32_t n);
+void guard_truncate_writes(struct cons_core *c, uint64_t from_index);
+void guard_report_lost_snapshot(struct cons_core *c, uint64_t sender_id, struct cons_frame *f);
+void guard_rewrite_stale_rejection(struct cons_core *c, uint64_t sender_id, struct cons_frame *f);
+void guard_correct_outgoing(struct cons_core *c, struct raft_message *m);
+bool guard_is_change_allowed(struct cons_core *c, uint64_t member_id, bool is_address_change);
 
 /* members.c */
 void members_tick(struct cons_core *c);
@@ -212,19 +221,19 @@ void members_abort_change(struct cons_core *c);
 uint64_t members_next_tick(const struct cons_core *c);
 
 /* transfer.c */
-void transfer_begin(struct cons_core *c, uint64_t peer, const char *address, uint64_t index);
-void transfer_on_ack(struct cons_core *c, uint64_t from, const struct cons_frame *f);
+void transfer_begin(struct cons_core *c, uint64_t peer_id, const char *address, uint64_t index);
+void transfer_on_ack(struct cons_core *c, uint64_t sender_id, const struct cons_frame *f);
 void transfer_tick(struct cons_core *c);
 /** The time at which transfer_tick is next due, or UINT64_MAX. */
 uint64_t transfer_next_tick(const struct cons_core *c);
 void transfer_stop_all(struct cons_core *c);
 /**
- * If raft believes that it is sending a snapshot to this member, but the snapshot will never
- * arrive, returns its index; otherwise returns 0. Each loss is reported once.
+ * If libraft believes that it is sending a snapshot to this peer, but the snapshot will never
+ * arrive, this returns the snapshot's index. Otherwise it returns 0. Each loss is reported once.
  */
-uint64_t transfer_take_lost_index(struct cons_core *c, uint64_t peer);
+uint64_t transfer_take_lost_index(struct cons_core *c, uint64_t peer_id);
 /** Records that the peer has all entries up to `index`. */
-void transfer_record_match(struct cons_core *c, uint64_t peer, uint64_t index);
-void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
+void transfer_record_match(struct cons_core *c, uint64_t peer_id, uint64_t index);
+void incoming_on_chunk(struct cons_core *c, uint64_t sender_id, const char *address,
 		       const struct cons_frame *f);
 void incoming_free(struct incoming_snapshot *in);

@@ -24,7 +24,7 @@ struct cons_disk {
 	pthread_t thread;
 	struct disk_job *head, **tail; /* jobs waiting to be written */
 	struct disk_job *batch;        /* jobs being written */
-	struct disk_job *finished;     /* written jobs, which the loop's thread frees */
+	struct disk_job *finished;     /* written jobs, to be freed on the event loop's thread */
 	uint64_t durable_seq;
 	bool stopping, failing;
 	struct sw_error failure;
@@ -141,14 +141,14 @@ static void push_job(struct cons_disk *d, struct disk_job *j)
 	pthread_mutex_unlock(&d->lock);
 }
 
-void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from,
+void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from_index,
 		     struct cons_entry *const *entries, size_t n)
 {
 	struct disk_job *j = sw_new(struct disk_job);
 
 	j->kind = DISK_WRITE;
 	j->seq = seq;
-	j->from_index = from;
+	j->from_index = from_index;
 	j->n_entries = n;
 	j->entries = sw_new_n(struct cons_entry *, n > 0 ? n : 1);
 	for (size_t i = 0; i < n; i++)
@@ -175,8 +175,8 @@ void cons_disk_snapshot_install(struct cons_disk *d, uint64_t seq,
 
 	j->kind = DISK_INSTALL;
 	j->seq = seq;
-	j->p = p;
-	j->n = n;
+	j->snapshot_data = p;
+	j->snapshot_len = n;
 	cons_snapshot_meta_copy(&j->meta, m);
 	push_job(d, j);
 }
@@ -231,14 +231,14 @@ const char *cons_disk_dir(const struct cons_disk *d)
 
 int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), void *arg,
 		   struct cons_disk **ret, struct cons_disk_state *ret_state,
-		   uint8_t **ret_snapshot, size_t *ret_n, struct sw_error *err)
+		   uint8_t **ret_snapshot, size_t *ret_snapshot_len, struct sw_error *err)
 {
 	struct disk_db *db = NULL;
 	struct cons_disk *d;
 	int rc = disk_db_open(dir, raft_id, &db, err);
 
 	if (rc == 0)
-		rc = disk_db_load(db, ret_state, ret_snapshot, ret_n, err);
+		rc = disk_db_load(db, ret_state, ret_snapshot, ret_snapshot_len, err);
 	if (rc != 0) {
 		disk_db_close(db);
 		return rc;

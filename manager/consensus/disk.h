@@ -14,7 +14,7 @@
 
 struct cons_disk;
 
-/** Creates the folder of a group's first member. Fails if the folder is already in use. */
+/** Creates the folder of a Raft group's first member. Fails if the folder is already in use. */
 int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 			struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -24,23 +24,30 @@ int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
  */
 int cons_disk_open(const char *dir, uint64_t raft_id, void (*notify)(void *), void *arg,
 		   struct cons_disk **ret, struct cons_disk_state *ret_state,
-		   uint8_t **ret_snapshot, size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
+		   uint8_t **ret_snapshot, size_t *ret_snapshot_len,
+		   struct sw_error *err) SW_MUST_CHECK;
 /** Finishes the queued writes, then stops. A failing write is retried at most once. */
 void cons_disk_close(struct cons_disk *d);
 
 /** Bypasses the queue, and blocks until the term and vote are durable. Returns false on failure. */
 bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote);
-/** Queues a write. This function and the next two implement the disk queue of cons_io (core.h). */
-void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from,
+/** Queues a write that replaces the entries from `from_index` onward. */
+void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from_index,
 		     struct cons_entry *const *entries, size_t n);
+/**
+ * Queues an operation that makes this snapshot current and deletes the entries below `keep_from`.
+ */
 void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq,
 			       const struct cons_snapshot_meta *m, uint64_t keep_from);
-/** `p` must stay valid until cons_disk_durable_seq reaches `seq`. */
+/**
+ * Queues an operation that stores a received snapshot, makes it current, and deletes every entry.
+ * `p` must stay valid until cons_disk_durable_seq reaches `seq`.
+ */
 void cons_disk_snapshot_install(struct cons_disk *d, uint64_t seq,
 				const struct cons_snapshot_meta *m, const uint8_t *p, size_t n);
 /**
- * Returns the highest durable `seq`. Call it on the loop's thread, because it also releases the
- * entries of finished writes.
+ * Returns the highest durable `seq`. Call it on the event loop's thread, because it also releases
+ * the entries of finished writes.
  */
 uint64_t cons_disk_durable_seq(struct cons_disk *d);
 /** Returns true, and stores the reason in *ret, if writes are currently failing. */

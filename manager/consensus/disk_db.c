@@ -1,3 +1,7 @@
+/*
+ * Stores a Raft member's log, term, vote and snapshot metadata in SQLite. Every record is sealed
+ * (encrypted and authenticated).
+ */
 #include "manager/consensus/disk_db.h"
 
 #include "base/assert.h"
@@ -20,7 +24,7 @@
 
 #define REJOIN_ADVICE "remove this manager's data folder and rejoin the cluster as a new manager"
 
-/* Kinds of encrypted records, for struct seal_name; snapshot.c uses kind 3. */
+/* Kinds of encrypted records, for struct seal_record_id; snapshot.c uses kind 3. */
 enum { SEAL_ENTRY = 1, SEAL_TERM = 2, SEAL_META = 4 };
 
 /* Stored snapshot metadata: index, term and configuration index, followed by the configuration. */
@@ -45,7 +49,7 @@ static const char *const query_texts[N_QUERIES] = {
  * the disk, the log entries that remove those tasks can still be written. Reserved blocks belong to
  * the file, so nothing else can take them.
  */
-#define RESERVE_BYTES ((off_t)16 << 20)
+#define RESERVED_BYTES ((off_t)16 << 20)
 
 struct reservation {
 	int fd; /* stays open: closing it would release SQLite's locks */
@@ -59,7 +63,7 @@ struct disk_db {
 	sqlite3_stmt *queries[N_QUERIES];
 	struct seal *seal;
 	int lock_fd, mark_fd;
-	uint64_t n_commits; /* transactions so far; also kept in the mark file (see write_mark) */
+	uint64_t n_commits; /* transactions so far; also stored in the file "mark" (write_mark) */
 	uint8_t *sealed;    /* buffer for the record being encrypted */
 	size_t cap_sealed;
 };
@@ -77,10 +81,10 @@ static int fail_db(struct disk_db *d, struct sw_error *err, const char *action)
 		       d->dir, sqlite3_errmsg(d->db));
 }
 
-static int run_sql(struct disk_db *d, const char *text, struct sw_error *err)
+static int run_sql(struct disk_db *d, const char *sql, struct sw_error *err)
 {
-	if (sqlite3_exec(d->db, text, NULL, NULL, NULL) != SQLITE_OK)
-		return fail_db(d, err, text);
+	if (sqlite3_exec(d->db, sql, NULL, NULL, NULL) != SQLITE_OK)
+		return fail_db(d, err, sql);
 	return 0;
 }
 
@@ -95,10 +99,11 @@ static int step_statement(struct disk_db *d, int query, struct sw_error *err)
 }
 
 /* Encrypts a record into d->sealed, and returns its encrypted size. */
-static size_t seal_to_buffer(struct disk_db *d, struct seal_name name, const uint8_t *p, size_t n)
+static size_t seal_to_buffer(struct disk_db *d, struct seal_record_id record_id, const uint8_t *p,
+			     size_t n)
 {
 	sw_grow(d->sealed, d->cap_sealed, n + SEAL_OVERHEAD);
-	seal_encrypt(d->seal, name, p, n, d->sealed);
+	seal_encrypt(d->seal, record_id, p, n, d->sealed);
 	return n + SEAL_OVERHEAD;
 }
 
@@ -117,20 +122,20 @@ static uint64_t get_le64(const uint8_t *p)
 	return v;
 }
 
-/* Extends the reserve as the files grow. A failure is ignored: the next commit tries again. */
+/* Extends the reservations as the files grow. A failure is ignored: the next commit tries again. */
 static void reserve_space(struct disk_db *d)
 {
 	for (size_t i = 0; i < SW_COUNT(d->reservations); i++) {
 		struct reservation *r = &d->reservations[i];
 		/*
-		 * Gets the size with lseek because, on Linux 6.13+, an fstat forces the next write
-		 * to update the inode.
+		 * We use lseek to get the size. On Linux 6.13 and later, fstat would force the next
+		 * write to update the inode.
 		 */
 		off_t size = lseek(r->fd, 0, SEEK_END);
 
-		if (size >= 0 && size + RESERVE_BYTES / 2 > r->reserved_end &&
-		    fallocate(r->fd, FALLOC_FL_KEEP_SIZE, 0, size + RESERVE_BYTES) == 0)
-			r->reserved_end = size + RESERVE_BYTES;
+		if (size >= 0 && size + RESERVED_BYTES / 2 > r->reserved_end &&
+		    fallocate(r->fd, FALLOC_FL_KEEP_SIZE, 0, size + RESERVED_BYTES) == 0)
+			r->reserved_end = size + RESERVED_BYTES;
 	}
 }
 
@@ -179,7 +184,7 @@ static int check_mark(struct disk_db *d, struct sw_error *err)
 		return sw_fail(
 			err, SW_ECORRUPT,
 			"%s/raft.db is missing acknowledged entries (its transaction count is %llu "
-			"instead of %llu), because it or its WAL was damaged or "
+			"instead of %llu), because the database or its WAL was damaged or "
 			"replaced: " REJOIN_ADVICE,
 			d->dir, (unsigned long long)d->n_commits, (unsigned long long)mark);
 	return 0;
@@ -206,7 +211,7 @@ static int commit_transaction(struct disk_db *d, struct sw_error *err)
 
 static int put_state(struct disk_db *d, int kind, const uint8_t *p, size_t n, struct sw_error *err)
 {
-	size_t sealed_len = seal_to_buffer(d, (struct seal_name){(uint64_t)kind, 0, 0}, p, n);
+	size_t sealed_len = seal_to_buffer(d, (struct seal_record_id){(uint64_t)kind, 0, 0}, p, n);
 
 	sqlite3_bind_int(d->queries[Q_SET_STATE], 1, kind);
 	sqlite3_bind_blob(d->queries[Q_SET_STATE], 2, d->sealed, (int)sealed_len, SQLITE_STATIC);
@@ -222,7 +227,8 @@ static int put_term(struct disk_db *d, uint64_t term, uint64_t vote, struct sw_e
 	return put_state(d, SEAL_TERM, buf, sizeof buf, err);
 }
 
-static int put_meta(struct disk_db *d, const struct cons_snapshot_meta *m, struct sw_error *err)
+static int put_snapshot_meta(struct disk_db *d, const struct cons_snapshot_meta *m,
+			     struct sw_error *err)
 {
 	sw_autofree uint8_t *buf = sw_alloc(META_HEADER_BYTES + m->conf_len);
 
@@ -236,8 +242,8 @@ static int put_meta(struct disk_db *d, const struct cons_snapshot_meta *m, struc
 static int put_entry(struct disk_db *d, uint64_t index, const struct cons_entry *e,
 		     struct sw_error *err)
 {
-	struct seal_name name = {SEAL_ENTRY, index, e->term * 4 + e->type};
-	size_t n = seal_to_buffer(d, name, e->data, e->n);
+	struct seal_record_id record_id = {SEAL_ENTRY, index, e->term * 4 + e->type};
+	size_t n = seal_to_buffer(d, record_id, e->data, e->n);
 
 	sqlite3_bind_int64(d->queries[Q_INSERT_ENTRY], 1, (sqlite3_int64)index);
 	sqlite3_bind_int64(d->queries[Q_INSERT_ENTRY], 2, (sqlite3_int64)(e->term * 4 + e->type));
@@ -251,7 +257,7 @@ static int delete_entries(struct disk_db *d, int query, uint64_t index, struct s
 	return step_statement(d, query, err);
 }
 
-/* The unread part of a received snapshot, from which snapshot_write reads. */
+/* The part of a received snapshot that snapshot_write has not read yet. */
 struct byte_reader {
 	const uint8_t *p;
 	size_t n;
@@ -280,12 +286,12 @@ static int write_job(struct disk_db *d, const struct disk_job *j, struct sw_erro
 			rc = put_entry(d, j->from_index + i, j->entries[i], err);
 		break;
 	case DISK_SNAPSHOT:
-		rc = put_meta(d, &j->meta, err);
+		rc = put_snapshot_meta(d, &j->meta, err);
 		if (rc == 0)
 			rc = delete_entries(d, Q_DELETE_BELOW, j->from_index, err);
 		break;
 	case DISK_INSTALL:
-		rc = put_meta(d, &j->meta, err);
+		rc = put_snapshot_meta(d, &j->meta, err);
 		if (rc == 0)
 			rc = delete_entries(d, Q_DELETE_FROM, 0, err);
 		break;
@@ -299,7 +305,7 @@ int disk_db_write_batch(struct disk_db *d, struct disk_job *first, struct sw_err
 
 	/* The file of a received snapshot must be durable before a transaction refers to it. */
 	for (struct disk_job *j = first; j != NULL && rc == 0; j = j->next) {
-		struct byte_reader reader = {j->p, j->n};
+		struct byte_reader reader = {j->snapshot_data, j->snapshot_len};
 
 		if (j->kind == DISK_INSTALL)
 			rc = snapshot_write(d->dir, d->seal, j->meta.index, read_bytes, &reader,
@@ -350,14 +356,14 @@ static int create_schema(struct disk_db *d, struct sw_error *err)
 	return rc;
 }
 
-static int query_integer(struct disk_db *d, const char *text, uint64_t *ret, struct sw_error *err)
+static int query_integer(struct disk_db *d, const char *sql, uint64_t *ret, struct sw_error *err)
 {
 	sqlite3_stmt *s = NULL;
 	int rc = 0;
 
-	if (sqlite3_prepare_v2(d->db, text, -1, &s, NULL) != SQLITE_OK ||
+	if (sqlite3_prepare_v2(d->db, sql, -1, &s, NULL) != SQLITE_OK ||
 	    sqlite3_step(s) != SQLITE_ROW)
-		rc = fail_db(d, err, text);
+		rc = fail_db(d, err, sql);
 	else
 		*ret = (uint64_t)sqlite3_column_int64(s, 0);
 	sqlite3_finalize(s);
@@ -517,7 +523,8 @@ static int load_state(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
 		uint8_t *plain = sw_alloc(n + 1);
 
 		if (n < SEAL_OVERHEAD ||
-		    !seal_decrypt(d->seal, (struct seal_name){(uint64_t)kind, 0, 0}, p, n, plain)) {
+		    !seal_decrypt(d->seal, (struct seal_record_id){(uint64_t)kind, 0, 0}, p, n,
+				  plain)) {
 			free(plain);
 			rc = sw_fail(err, SW_ECORRUPT,
 				     "%s/raft.db is damaged, or %s/key is the wrong key: restore "
@@ -534,7 +541,7 @@ static int load_state(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
 	return rc;
 }
 
-static int load_meta(struct disk_db *d, struct cons_snapshot_meta *m, struct sw_error *err)
+static int load_snapshot_meta(struct disk_db *d, struct cons_snapshot_meta *m, struct sw_error *err)
 {
 	sw_autofree uint8_t *p = NULL;
 	size_t n = 0;
@@ -561,7 +568,7 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state
 	uint64_t term_and_type = (uint64_t)sqlite3_column_int64(s, 1);
 	const uint8_t *p = sqlite3_column_blob(s, 2);
 	size_t n = (size_t)sqlite3_column_bytes(s, 2);
-	struct seal_name name = {SEAL_ENTRY, index, term_and_type};
+	struct seal_record_id record_id = {SEAL_ENTRY, index, term_and_type};
 	struct cons_entry *e;
 
 	if (state->n_entries == 0)
@@ -581,7 +588,7 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state
 	e->term = term_and_type / 4;
 	e->type = (uint8_t)(term_and_type % 4);
 	e->n = (uint32_t)(n - SEAL_OVERHEAD);
-	if (e->type == 0 || !seal_decrypt(d->seal, name, p, n, e->data) ||
+	if (e->type == 0 || !seal_decrypt(d->seal, record_id, p, n, e->data) ||
 	    (e->type == CONS_CONF_CHANGE && !cons_conf_is_valid(e->data, e->n))) {
 		cons_entry_unref(e);
 		return sw_fail(err, SW_ECORRUPT,
@@ -637,21 +644,21 @@ static int check_no_gap(const struct disk_db *d, struct cons_disk_state *state,
 }
 
 int disk_db_load(struct disk_db *d, struct cons_disk_state *ret, uint8_t **ret_snapshot,
-		 size_t *ret_n, struct sw_error *err)
+		 size_t *ret_snapshot_len, struct sw_error *err)
 {
 	struct cons_disk_state state = {0};
-	sw_autofree uint8_t *p = NULL;
+	sw_autofree uint8_t *term_record = NULL;
 	uint8_t *snapshot = NULL;
-	size_t n = 0;
-	int rc = load_state(d, SEAL_TERM, &p, &n, err);
+	size_t term_record_len = 0;
+	int rc = load_state(d, SEAL_TERM, &term_record, &term_record_len, err);
 
-	if (rc == 0 && (p == NULL || n != 16))
+	if (rc == 0 && (term_record == NULL || term_record_len != 16))
 		rc = sw_fail(err, SW_ECORRUPT,
 			     "%s/raft.db has no record of the Raft term: " REJOIN_ADVICE, d->dir);
 	if (rc == 0) {
-		state.term = get_le64(p);
-		state.vote = get_le64(p + 8);
-		rc = load_meta(d, &state.snapshot, err);
+		state.term = get_le64(term_record);
+		state.vote = get_le64(term_record + 8);
+		rc = load_snapshot_meta(d, &state.snapshot, err);
 	}
 	if (rc == 0)
 		rc = load_entries(d, &state, err);
@@ -659,7 +666,7 @@ int disk_db_load(struct disk_db *d, struct cons_disk_state *ret, uint8_t **ret_s
 		rc = check_no_gap(d, &state, err);
 	if (rc == 0 && state.snapshot.index > 0)
 		rc = snapshot_load(d->dir, d->seal, state.snapshot.index, CONS_MAX_SNAPSHOT_BYTES,
-				   &snapshot, ret_n, err);
+				   &snapshot, ret_snapshot_len, err);
 	if (rc != 0) {
 		cons_disk_state_fini(&state);
 		return rc;

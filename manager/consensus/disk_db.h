@@ -17,8 +17,8 @@ struct disk_job {
 	struct cons_entry **entries; /* the job holds a reference to each entry */
 	size_t n_entries;
 	struct cons_snapshot_meta meta;
-	const uint8_t *p; /* the snapshot's data for DISK_INSTALL; not owned */
-	size_t n;
+	const uint8_t *snapshot_data; /* for DISK_INSTALL; not owned */
+	size_t snapshot_len;
 };
 
 struct disk_db;
@@ -28,7 +28,7 @@ int disk_db_open(const char *dir, uint64_t raft_id, struct disk_db **ret,
 void disk_db_close(struct disk_db *db);
 const char *disk_db_dir(const struct disk_db *db);
 int disk_db_load(struct disk_db *db, struct cons_disk_state *ret, uint8_t **ret_snapshot,
-		 size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
+		 size_t *ret_snapshot_len, struct sw_error *err) SW_MUST_CHECK;
 /** Executes the list of jobs that begins at `first`, in one transaction. */
 int disk_db_write_batch(struct disk_db *db, struct disk_job *first,
 			struct sw_error *err) SW_MUST_CHECK;

@@ -8,14 +8,15 @@
 #include <string.h>
 
 /*
- * S1: a message from the leader of an earlier term is not passed to libraft, whose answer could be
- * mistaken for a success. We answer with our term and a rejection instead. Returns true if the
- * message was handled here.
+ * S1: a message from the leader of an earlier term is not passed to libraft, because the sender
+ * could mistake libraft's answer for a success. Instead, we answer with a rejection that carries
+ * our term. Returns true if the message was handled here.
  */
-bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
-		      const struct cons_frame *f)
+bool guard_reject_stale_term(struct cons_core *c, uint64_t sender_id, const char *address,
+			     const struct cons_frame *f)
 {
-	uint64_t prev = f->type == CONS_FRAME_APPEND ? f->append.prev_index : f->snapshot.index;
+	uint64_t prev_index =
+		f->type == CONS_FRAME_APPEND ? f->append.prev_index : f->snapshot.index;
 	uint64_t term = raft_current_term(&c->raft);
 	struct cons_frame answer = {.type = CONS_FRAME_APPEND_RESULT, .term = term};
 
@@ -23,9 +24,9 @@ bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
 		return false;
 	if (f->term >= term || !guard_enabled(c, CONS_S1))
 		return false;
-	answer.append_result.rejected_index = prev > 0 ? prev : 1;
+	answer.append_result.rejected_index = prev_index > 0 ? prev_index : 1;
 	answer.append_result.last_index = answer.append_result.rejected_index - 1;
-	core_send(c, from, address, &answer);
+	core_send(c, sender_id, address, &answer);
 	return true;
 }
 
@@ -36,21 +37,22 @@ bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
  */
 bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
 {
-	uint64_t skip, commit = c->commit_index;
+	uint64_t n_skipped, commit_index = c->commit_index;
 
-	if (c->installing || f->append.prev_index >= commit || !guard_enabled(c, CONS_S2))
+	if (c->installing_snapshot || f->append.prev_index >= commit_index ||
+	    !guard_enabled(c, CONS_S2))
 		return true;
-	if (mlog_term(&c->log, commit) == 0)
+	if (mlog_term(&c->log, commit_index) == 0)
 		return false;
-	skip = commit - f->append.prev_index;
-	if (skip > f->append.n)
-		skip = f->append.n;
-	f->append.n -= (uint32_t)skip;
+	n_skipped = commit_index - f->append.prev_index;
+	if (n_skipped > f->append.n)
+		n_skipped = f->append.n;
+	f->append.n -= (uint32_t)n_skipped;
 	if (f->append.n > 0)
-		memmove(f->append.entries, f->append.entries + skip,
+		memmove(f->append.entries, f->append.entries + n_skipped,
 			f->append.n * sizeof *f->append.entries);
-	f->append.prev_index = commit;
-	f->append.prev_term = mlog_term(&c->log, commit);
+	f->append.prev_index = commit_index;
+	f->append.prev_term = mlog_term(&c->log, commit_index);
 	return true;
 }
 
@@ -59,8 +61,8 @@ bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
  * a configuration change has the index of the batch's first entry, so a change must come first in
  * its batch.
  */
-uint32_t guard_batch_length(const struct cons_core *c, const struct cons_frame_entry *entries,
-			    uint32_t n)
+uint32_t guard_max_batch_length(const struct cons_core *c, const struct cons_frame_entry *entries,
+				uint32_t n)
 {
 	if (!guard_enabled(c, CONS_S3))
 		return n;
@@ -71,19 +73,19 @@ uint32_t guard_batch_length(const struct cons_core *c, const struct cons_frame_e
 }
 
 /*
- * S4: the entries from index `from` onward are being deleted. When a pending write that includes
- * them completes, only its earlier entries are reported as written. libraft tracks written entries
- * by index alone, and would otherwise acknowledge entries that are not durable.
+ * S4: the entries from `from_index` onward are being deleted. A pending write may still include
+ * them, but only the entries before `from_index` will be reported as written. libraft tracks
+ * written entries by index alone, and would otherwise acknowledge entries that are not durable.
  */
-void guard_truncate_writes(struct cons_core *c, uint64_t from)
+void guard_truncate_writes(struct cons_core *c, uint64_t from_index)
 {
 	if (!guard_enabled(c, CONS_S4))
 		return;
 	for (size_t i = 0; i < c->n_ops; i++)
-		if (c->ops[i].kind == OP_WRITE && c->ops[i].last_index >= from)
-			c->ops[i].last_index = from - 1;
-	if (c->durable_index >= from)
-		c->durable_index = from - 1;
+		if (c->ops[i].kind == OP_WRITE && c->ops[i].last_index >= from_index)
+			c->ops[i].last_index = from_index - 1;
+	if (c->durable_index >= from_index)
+		c->durable_index = from_index - 1;
 }
 
 /*
@@ -93,35 +95,35 @@ void guard_truncate_writes(struct cons_core *c, uint64_t from)
  * nothing is sent until install_snapshot_timeout. To avoid that wait, the next rejection is
  * rewritten to name the lost snapshot.
  */
-void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *f)
+void guard_report_lost_snapshot(struct cons_core *c, uint64_t sender_id, struct cons_frame *f)
 {
-	uint64_t lost;
+	uint64_t lost_index;
 
 	if (raft_state(&c->raft) != RAFT_LEADER || f->term != raft_current_term(&c->raft) ||
 	    !guard_enabled(c, CONS_S17))
 		return;
 	if (f->append_result.rejected_index == 0) {
-		transfer_record_match(c, from, f->append_result.last_index);
+		transfer_record_match(c, sender_id, f->append_result.last_index);
 		return;
 	}
-	lost = transfer_take_lost_index(c, from);
-	if (lost != 0)
-		f->append_result.rejected_index = lost;
+	lost_index = transfer_take_lost_index(c, sender_id);
+	if (lost_index != 0)
+		f->append_result.rejected_index = lost_index;
 }
 
 /*
  * S13: if a follower rejects entries that are known to match, the rejection must be late or a
  * duplicate, so it is rewritten as a success.
  */
-void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame *f)
+void guard_rewrite_stale_rejection(struct cons_core *c, uint64_t sender_id, struct cons_frame *f)
 {
 	raft_index match_index = 0;
 
 	if (f->append_result.rejected_index == 0 || raft_state(&c->raft) != RAFT_LEADER ||
 	    f->term != raft_current_term(&c->raft) || !guard_enabled(c, CONS_S13))
 		return;
-	if (core_find_server(&c->raft.configuration, from) == NULL ||
-	    raft_match_index(&c->raft, from, &match_index) != 0)
+	if (core_find_server(&c->raft.configuration, sender_id) == NULL ||
+	    raft_match_index(&c->raft, sender_id, &match_index) != 0)
 		return;
 	if (f->append_result.rejected_index > match_index &&
 	    f->append_result.last_index >= match_index)
@@ -135,7 +137,7 @@ void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame
  * report a lower last index, so that the leader skips back over the whole term in one round trip.
  * The reported index is never below our commit index.
  */
-static void guard_conflict_hint(const struct cons_core *c, struct raft_append_entries_result *r)
+static void guard_add_conflict_hint(const struct cons_core *c, struct raft_append_entries_result *r)
 {
 	uint64_t index = r->rejected, term;
 
@@ -144,7 +146,7 @@ static void guard_conflict_hint(const struct cons_core *c, struct raft_append_en
 	term = mlog_term(&c->log, index);
 	if (term == 0)
 		return;
-	while (index > c->log.first && index > c->commit_index + 1 &&
+	while (index > c->log.first_index && index > c->commit_index + 1 &&
 	       mlog_term(&c->log, index - 1) == term)
 		index--;
 	if (index - 1 < r->last_log_index && index - 1 >= c->commit_index)
@@ -152,61 +154,62 @@ static void guard_conflict_hint(const struct cons_core *c, struct raft_append_en
 }
 
 /* Corrects a message from libraft before it is sent (S6, S16). */
-void guard_outgoing(struct cons_core *c, struct raft_message *m)
+void guard_correct_outgoing(struct cons_core *c, struct raft_message *m)
 {
 	struct raft_request_vote_result *vote = &m->request_vote_result;
 
 	/*
 	 * S6: a refused pre-vote must carry our term. Otherwise a member with a longer log and a
-	 * lower term may never catch up.
+	 * lower term may never learn the current term.
 	 */
 	if (m->type == RAFT_REQUEST_VOTE_RESULT && vote->pre_vote && !vote->vote_granted &&
 	    vote->term < raft_current_term(&c->raft) && guard_enabled(c, CONS_S6))
 		vote->term = raft_current_term(&c->raft);
 	if (m->type == RAFT_APPEND_ENTRIES_RESULT)
-		guard_conflict_hint(c, &m->append_entries_result);
+		guard_add_conflict_hint(c, &m->append_entries_result);
 }
 
 /*
- * Counts the voters, other than the member that is being changed, that have replicated our barrier
- * (the first entry of our term) and the latest configuration. *ret_behind counts the voters that
- * have not.
+ * Counts the voters that have replicated both our barrier (the first entry of our term) and the
+ * latest configuration. *ret_n_behind counts the voters that have not. Neither count includes
+ * `member_id`, the member being changed.
  */
 static unsigned count_up_to_date_voters(struct cons_core *c, uint64_t member_id,
-					unsigned *ret_behind)
+					unsigned *ret_n_behind)
 {
 	const struct raft_configuration *conf = &c->raft.configuration;
-	unsigned up_to_date = 0;
+	unsigned n_up_to_date = 0;
 
-	*ret_behind = 0;
+	*ret_n_behind = 0;
 	for (unsigned i = 0; i < conf->n; i++) {
 		uint64_t id = conf->servers[i].id;
-		raft_index match = 0;
+		raft_index match_index = 0;
 
 		if (conf->servers[i].role != RAFT_VOTER || id == member_id)
 			continue;
 		if (id == c->options.raft_id ||
-		    (raft_match_index(&c->raft, id, &match) == 0 && match >= c->barrier_index &&
-		     match >= c->raft.configuration_committed_index))
-			up_to_date++;
+		    (raft_match_index(&c->raft, id, &match_index) == 0 &&
+		     match_index >= c->barrier_index &&
+		     match_index >= c->raft.configuration_committed_index))
+			n_up_to_date++;
 		else
-			++*ret_behind;
+			++*ret_n_behind;
 	}
-	return up_to_date;
+	return n_up_to_date;
 }
 
 /*
  * S7: the membership may change only when the barrier (the first entry of our term) has been
  * applied, and all other voters have both the barrier and the latest configuration. There are two
- * exceptions to the second condition. First, an address change (`same_roles`) is always exempt: it
- * does not affect the majority, and the other voters may be unreachable until their own addresses
- * are updated. Second, an unreachable member may be removed once a majority of the remaining voters
- * are up to date, since they can elect a leader by themselves; otherwise two dead members would
- * block each other's removal.
+ * exceptions to the second condition. First, an address change is always exempt: it does not affect
+ * the majority, and the other voters may be unreachable until their own addresses are updated.
+ * Second, an unreachable member may be removed once a majority of the remaining voters are up to
+ * date, since they can elect a leader by themselves; otherwise two dead members would block each
+ * other's removal.
  */
-bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_roles)
+bool guard_is_change_allowed(struct cons_core *c, uint64_t member_id, bool is_address_change)
 {
-	unsigned up_to_date, behind;
+	unsigned n_up_to_date, n_behind;
 
 	if (raft_state(&c->raft) != RAFT_LEADER || raft_transferee(&c->raft) != 0 ||
 	    c->raft.configuration_uncommitted_index != 0)
@@ -214,10 +217,10 @@ bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_rol
 	if (guard_enabled(c, CONS_S7_BARRIER) &&
 	    (c->barrier_index == 0 || c->applied_index < c->barrier_index))
 		return false;
-	if (same_roles || !guard_enabled(c, CONS_S7_VOTERS))
+	if (is_address_change || !guard_enabled(c, CONS_S7_VOTERS))
 		return true;
-	up_to_date = count_up_to_date_voters(c, member_id, &behind);
+	n_up_to_date = count_up_to_date_voters(c, member_id, &n_behind);
 	if (c->change.kind == CHANGE_REMOVE && !core_is_reachable(c, member_id))
-		return up_to_date > behind;
-	return behind == 0;
+		return n_up_to_date > n_behind;
+	return n_behind == 0;
 }

@@ -1,7 +1,7 @@
 /*
  * Changes the membership of the Raft group, one member at a time. A new member starts as a standby
  * (which gets the log but has no vote), and becomes a voter once it has caught up. Each step waits
- * until guard_change_allowed (S7 in guards.c) permits it. The functions that query the core's state
+ * until guard_is_change_allowed (S7 in guards.c) permits it. The functions that query the core's state
  * are here too.
  */
 #include "base/mem.h"
@@ -12,18 +12,18 @@
 
 enum { ROLE_REMOVED = -1 };
 enum { POLL_MS = 20, ADD_TIMEOUT_MS = 60000, REMOVE_TIMEOUT_MS = 10000 };
-enum { CATCH_UP_SLACK = 64 }; /* a member that lacks at most this many entries has caught up */
+enum { MAX_MISSING_ENTRIES = 64 }; /* a member that lacks at most this many entries has caught up */
 
-static void change_end(struct cons_core *c, int status, uint64_t index)
+static void end_change(struct cons_core *c, int status, uint64_t index)
 {
 	c->change = (struct change){0};
 	c->io.on_change_done(c->io.arg, status, index);
 }
 
 /*
- * Returns the address to record for the existing member `s`. If the member being added has taken
- * over the address of `s`, then `s` gets a placeholder until it reports its new address, because
- * libraft refuses duplicate addresses.
+ * Returns the address to record for the existing member `s`. libraft refuses duplicate addresses,
+ * so if a new member has taken over the address, `s` gets a placeholder. The placeholder remains
+ * until `s` reports its new address.
  */
 static const char *address_to_record(const struct cons_core *c, const struct raft_server *s,
 				     char buf[64])
@@ -37,7 +37,7 @@ static const char *address_to_record(const struct cons_core *c, const struct raf
 /*
  * Submits a configuration in which the member being changed has `role`, which may be ROLE_REMOVED.
  */
-static int change_submit(struct cons_core *c, int role)
+static int submit_change(struct cons_core *c, int role)
 {
 	const struct raft_configuration *old_conf = &c->raft.configuration;
 	struct raft_configuration conf;
@@ -73,67 +73,67 @@ static int change_submit(struct cons_core *c, int role)
  * Submits the change if guard S7 allows it; otherwise a later tick tries again. A permanent error
  * ends the change.
  */
-static void change_try_submit(struct cons_core *c, int role, enum change_step next_step)
+static void try_submit_change(struct cons_core *c, int role, enum change_step next_step)
 {
 	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
 	int rc;
 
-	if (!guard_change_allowed(c, c->change.raft_id,
-				  /* same_roles */ s != NULL && (int)s->role == role))
+	if (!guard_is_change_allowed(c, c->change.raft_id,
+				     /* is_address_change */ s != NULL && (int)s->role == role))
 		return;
-	rc = change_submit(c, role);
+	rc = submit_change(c, role);
 	if (rc == 0)
 		c->change.step = next_step;
 	else if (rc != SW_EPRECOND && rc != SW_ENOTLEADER)
-		change_end(c, rc, 0);
+		end_change(c, rc, 0);
 }
 
 /*
- * Whether the member is nearly up to date: it can fetch the missing entries in less time than a
- * commit takes. Always false unless we are the leader.
+ * Whether the member lacks at most MAX_MISSING_ENTRIES entries, which it can fetch quickly. Always false
+ * unless we are the leader.
  */
 static bool is_caught_up(const struct cons_core *c, uint64_t id)
 {
-	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* these functions only read */
-	raft_index match = 0;
+	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* libraft only reads it here */
+	raft_index match_index = 0;
 
-	return raft_state(r) == RAFT_LEADER && raft_match_index(r, id, &match) == 0 && match != 0 &&
-	       match + CATCH_UP_SLACK >= raft_last_index(r);
+	return raft_state(r) == RAFT_LEADER && raft_match_index(r, id, &match_index) == 0 &&
+	       match_index != 0 && match_index + MAX_MISSING_ENTRIES >= raft_last_index(r);
 }
 
 /*
- * A standby becomes a voter once it has caught up. libraft's own CATCH_UP rounds are not used,
- * because a round that begins when the standby is already up to date would not end until the next
- * entry, which may never come.
+ * A standby becomes a voter once it has caught up. We don't use libraft's own catch-up mechanism.
+ * If the standby were already up to date, that mechanism would wait for the next entry, which may
+ * never come.
  */
-static void change_catch_up(struct cons_core *c)
+static void promote_if_caught_up(struct cons_core *c)
 {
 	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
 
 	if (s == NULL || s->role != RAFT_STANDBY) {
-		change_end(c, SW_EUNKNOWN, 0);
+		end_change(c, SW_EUNKNOWN, 0);
 		return;
 	}
 	if (!is_caught_up(c, c->change.raft_id))
 		return;
 	c->change.step = STEP_PROMOTE;
-	change_try_submit(c, RAFT_VOTER, STEP_PROMOTING);
+	try_submit_change(c, RAFT_VOTER, STEP_PROMOTING);
 }
 
-static void change_begin(struct cons_core *c)
+static void begin_change(struct cons_core *c)
 {
 	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
 
 	if (c->change.kind == CHANGE_REMOVE && s == NULL)
-		change_end(c, SW_ENOTFOUND, 0);
+		end_change(c, SW_ENOTFOUND, 0);
 	else if (c->change.kind == CHANGE_REMOVE)
-		change_try_submit(c, ROLE_REMOVED, STEP_APPLYING);
+		try_submit_change(c, ROLE_REMOVED, STEP_APPLYING);
 	else if (s == NULL)
-		change_try_submit(c, RAFT_STANDBY, STEP_APPLYING);
+		try_submit_change(c, RAFT_STANDBY, STEP_APPLYING);
 	else if (s->role == RAFT_VOTER && strcmp(s->address, c->change.address) == 0)
-		change_end(c, 0, c->applied_conf.conf_index);
+		end_change(c, 0, c->applied_conf.conf_index);
 	else if (s->role == RAFT_VOTER)
-		change_try_submit(c, RAFT_VOTER, STEP_PROMOTING); /* only its address has changed */
+		try_submit_change(c, RAFT_VOTER, STEP_PROMOTING); /* only its address has changed */
 	else
 		c->change.step = STEP_CATCH_UP; /* an earlier attempt made it a standby */
 }
@@ -148,13 +148,13 @@ void members_tick(struct cons_core *c)
 		bool may_still_commit =
 			c->change.step == STEP_APPLYING || c->change.step == STEP_PROMOTING;
 
-		change_end(c, may_still_commit ? SW_EUNKNOWN : SW_ETIMEOUT, 0);
+		end_change(c, may_still_commit ? SW_EUNKNOWN : SW_ETIMEOUT, 0);
 	} else if (c->change.step == STEP_SUBMIT) {
-		change_begin(c);
+		begin_change(c);
 	} else if (c->change.step == STEP_CATCH_UP) {
-		change_catch_up(c);
+		promote_if_caught_up(c);
 	} else if (c->change.step == STEP_PROMOTE) {
-		change_try_submit(c, RAFT_VOTER, STEP_PROMOTING);
+		try_submit_change(c, RAFT_VOTER, STEP_PROMOTING);
 	}
 }
 
@@ -166,7 +166,7 @@ void members_on_applied(struct cons_core *c, uint64_t index)
 		c->change.step = STEP_CATCH_UP;
 		c->change.next_poll_ms = c->now;
 	} else if (c->change.step == STEP_APPLYING || c->change.step == STEP_PROMOTING) {
-		change_end(c, 0, index);
+		end_change(c, 0, index);
 	}
 }
 
@@ -175,7 +175,7 @@ void members_abort_change(struct cons_core *c)
 	bool may_still_commit = c->change.step == STEP_APPLYING || c->change.step == STEP_PROMOTING;
 
 	if (c->change.kind != CHANGE_NONE)
-		change_end(c, may_still_commit ? SW_EUNKNOWN : SW_ENOTLEADER, 0);
+		end_change(c, may_still_commit ? SW_EUNKNOWN : SW_ENOTLEADER, 0);
 }
 
 uint64_t members_next_tick(const struct cons_core *c)
@@ -210,7 +210,10 @@ int cons_core_add_member(struct cons_core *c, uint64_t now, uint64_t id, const c
 	return request_change(c, now, CHANGE_ADD, id, address);
 }
 
-/* A leader never removes itself: it transfers leadership, and its successor removes it. */
+/*
+ * A leader never removes itself: it transfers leadership, so that the next leader can do the
+ * removal.
+ */
 int cons_core_remove_member(struct cons_core *c, uint64_t now, uint64_t id)
 {
 	if (id == c->options.raft_id && c->started && raft_state(&c->raft) == RAFT_LEADER) {
@@ -225,7 +228,7 @@ int cons_core_remove_member(struct cons_core *c, uint64_t now, uint64_t id)
 	 */
 	if (c->change.kind == CHANGE_ADD && c->change.raft_id == id &&
 	    c->change.step == STEP_CATCH_UP)
-		change_end(c, SW_ECANCELED, 0);
+		end_change(c, SW_ECANCELED, 0);
 	return request_change(c, now, CHANGE_REMOVE, id, NULL);
 }
 
@@ -242,7 +245,7 @@ bool cons_core_is_leader(const struct cons_core *c)
 	       c->applied_index >= c->barrier_index;
 }
 
-uint64_t cons_core_leader(const struct cons_core *c, const char **ret_address)
+uint64_t cons_core_leader_id(const struct cons_core *c, const char **ret_address)
 {
 	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_leader only reads */
 	const char *address = NULL;
@@ -299,11 +302,11 @@ bool core_is_reachable(const struct cons_core *c, uint64_t id)
 {
 	for (size_t i = 0; i < CONS_MAX_MEMBERS; i++)
 		if (c->contacts[i].id == id)
-			return c->now < c->contacts[i].time_ms + 2 * c->options.election_ms;
+			return c->now < c->contacts[i].time_ms + 2 * c->options.election_timeout_ms;
 	return false;
 }
 
-uint64_t cons_core_members_index(const struct cons_core *c)
+uint64_t cons_core_applied_conf_index(const struct cons_core *c)
 {
 	return c->applied_conf.conf_index;
 }
@@ -321,7 +324,7 @@ static void fill_member(const struct cons_core *c, const struct raft_server *s, 
 
 size_t cons_core_members(const struct cons_core *c, struct cons_member *out, size_t cap)
 {
-	uint64_t leader_id = cons_core_leader(c, NULL);
+	uint64_t leader_id = cons_core_leader_id(c, NULL);
 	struct raft_configuration conf;
 	size_t n = 0;
 

@@ -1,4 +1,4 @@
-/* The in-memory Raft log, and helpers for the entry and snapshot types of core.h. */
+/* The in-memory Raft log (mlog), and helpers for the entry and snapshot types of core.h. */
 #include "manager/consensus/mlog.h"
 
 #include "base/assert.h"
@@ -64,16 +64,16 @@ static size_t mlog_slot(const struct mlog *l, size_t i)
 
 void mlog_fini(struct mlog *l)
 {
-	mlog_truncate_from(l, l->first);
+	mlog_truncate_from(l, l->first_index);
 	free(l->entries);
 	*l = (struct mlog){0};
 }
 
 struct cons_entry *mlog_get(const struct mlog *l, uint64_t index)
 {
-	if (index < l->first || index - l->first >= l->n)
+	if (index < l->first_index || index - l->first_index >= l->n)
 		return NULL;
-	return l->entries[mlog_slot(l, index - l->first)];
+	return l->entries[mlog_slot(l, index - l->first_index)];
 }
 
 uint64_t mlog_term(const struct mlog *l, uint64_t index)
@@ -82,7 +82,7 @@ uint64_t mlog_term(const struct mlog *l, uint64_t index)
 
 	if (e != NULL)
 		return e->term;
-	return index != 0 && index == l->snap_index ? l->snap_term : 0;
+	return index != 0 && index == l->snapshot_index ? l->snapshot_term : 0;
 }
 
 static void mlog_grow(struct mlog *l)
@@ -114,8 +114,9 @@ static void release_entry(struct mlog *l, size_t i)
 	cons_entry_unref(e);
 }
 
-uint64_t mlog_count_fitting(const struct mlog *l, uint64_t index, uint64_t max_entries,
-			    size_t max_bytes)
+/* Counts entries backwards from `index` until a limit is reached. The result is at least 1. */
+uint64_t mlog_count_within_limits(const struct mlog *l, uint64_t index, uint64_t max_entries,
+				  size_t max_bytes)
 {
 	const struct cons_entry *e = mlog_get(l, index);
 	size_t bytes = e != NULL ? e->n : 0;
@@ -139,18 +140,18 @@ void mlog_truncate_from(struct mlog *l, uint64_t index)
 
 void mlog_compact_below(struct mlog *l, uint64_t index)
 {
-	while (l->n > 0 && l->first < index) {
+	while (l->n > 0 && l->first_index < index) {
 		release_entry(l, 0);
 		l->head = mlog_slot(l, 1);
 		l->n--;
-		l->first++;
+		l->first_index++;
 	}
 }
 
 void mlog_reset(struct mlog *l, uint64_t index, uint64_t term)
 {
-	mlog_truncate_from(l, l->first);
-	l->first = index + 1;
-	l->snap_index = index;
-	l->snap_term = term;
+	mlog_truncate_from(l, l->first_index);
+	l->first_index = index + 1;
+	l->snapshot_index = index;
+	l->snapshot_term = term;
 }

@@ -1,6 +1,6 @@
 /**
- * The Raft log in memory. It holds every entry from `first` on, whether or not it is on disk yet,
- * and the index and term of the latest snapshot.
+ * `mlog` is the in-memory Raft log. It holds every entry from `first_index` onward, including those
+ * that are not on disk yet. It also records the index and term of the latest snapshot.
  */
 #pragma once
 
@@ -8,16 +8,16 @@
 
 struct mlog {
 	struct cons_entry **entries; /* a ring buffer */
-	size_t cap, head, n;
-	size_t bytes;   /* total size of the entries */
-	uint64_t first; /* the log index of the oldest entry */
-	uint64_t snap_index, snap_term;
+	size_t cap, head, n;         /* `head` is the slot of the oldest entry */
+	size_t bytes;                /* total size of the entries */
+	uint64_t first_index;        /* the log index of the oldest entry */
+	uint64_t snapshot_index, snapshot_term;
 };
 
 void mlog_fini(struct mlog *l);
 static inline uint64_t mlog_last_index(const struct mlog *l)
 {
-	return l->first + l->n - 1;
+	return l->first_index + l->n - 1;
 }
 /** Returns NULL if the entry is not in the log. */
 struct cons_entry *mlog_get(const struct mlog *l, uint64_t index);
@@ -27,8 +27,8 @@ uint64_t mlog_term(const struct mlog *l, uint64_t index);
  * Returns how many entries, counting back from `index`, fit within `max_entries` and `max_bytes`.
  * The result is at least 1.
  */
-uint64_t mlog_count_fitting(const struct mlog *l, uint64_t index, uint64_t max_entries,
-			    size_t max_bytes);
+uint64_t mlog_count_within_limits(const struct mlog *l, uint64_t index, uint64_t max_entries,
+				  size_t max_bytes);
 /** Takes over the caller's reference. */
 void mlog_append(struct mlog *l, struct cons_entry *e);
 /** Deletes entries >= index. */

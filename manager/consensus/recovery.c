@@ -2,9 +2,9 @@
  * Creates a new Raft group from one member of a group that has lost its quorum.
  *
  * The new group begins with a snapshot of everything in that member's log, at an index and a term
- * that the old group never reached. Agents accept only a manager whose state is at least as new as
- * what they have seen, so the high index lets them accept the new group at once. A lost member that
- * comes back finds a higher term and a newer configuration, and steps down.
+ * that the old group never reached. An agent rejects a manager whose state is older than the state
+ * that the agent has already seen, so the high index lets agents accept the new group at once. A
+ * lost member that comes back finds a higher term and a newer configuration, and steps down.
  */
 #include "manager/consensus/cons.h"
 
@@ -14,8 +14,8 @@
 #include "manager/consensus/disk_db.h"
 
 /* How far the new group's index and term are ahead of the old group's. */
-#define INDEX_AHEAD ((uint64_t)1 << 32)
-#define TERM_AHEAD  ((uint64_t)1000)
+#define INDEX_JUMP ((uint64_t)1 << 32)
+#define TERM_JUMP  ((uint64_t)1000)
 
 enum { CHUNK_BYTES = 1 << 20 };
 
@@ -41,14 +41,14 @@ static int replay_log(const struct cons_fsm *fsm, const struct cons_disk_state *
 
 static int serialize_snapshot(const struct cons_fsm *fsm, struct sw_buf *out, struct sw_error *err)
 {
-	void *snapshot = fsm->snapshot_begin(fsm->arg);
+	void *cursor = fsm->snapshot_begin(fsm->arg);
 	void *chunk;
 	size_t n = 0;
 
 	while ((chunk = sw_buf_reserve(out, CHUNK_BYTES)) != NULL &&
-	       (n = fsm->snapshot_next(snapshot, chunk, CHUNK_BYTES)) > 0)
+	       (n = fsm->snapshot_next(cursor, chunk, CHUNK_BYTES)) > 0)
 		out->len += n;
-	fsm->snapshot_end(snapshot);
+	fsm->snapshot_end(cursor);
 	return chunk != NULL ? 0
 			     : sw_fail(err, SW_ETOOBIG, "the cluster's state exceeds %llu MiB",
 				       (unsigned long long)(CONS_MAX_SNAPSHOT_BYTES >> 20));
@@ -56,15 +56,15 @@ static int serialize_snapshot(const struct cons_fsm *fsm, struct sw_buf *out, st
 
 /*
  * Writes the new term, and then the snapshot. If the process dies between the two writes, this
- * manager remains a member of the old group with a high term, which does no harm.
+ * manager remains a member of the old group. Its term is then unusually high, which does no harm.
  */
 static int write_group(struct disk_db *db, uint64_t term, const struct cons_snapshot_meta *meta,
-		       const struct sw_buf *state, struct sw_error *err)
+		       const struct sw_buf *snapshot, struct sw_error *err)
 {
 	struct disk_job job = {.kind = DISK_INSTALL,
 			       .meta = *meta,
-			       .p = (const uint8_t *)state->data,
-			       .n = state->len};
+			       .snapshot_data = (const uint8_t *)snapshot->data,
+			       .snapshot_len = snapshot->len};
 	int rc = disk_db_set_term(db, term, /* vote */ 0, err);
 
 	return rc == 0 ? disk_db_write_batch(db, &job, err) : rc;
@@ -73,29 +73,29 @@ static int write_group(struct disk_db *db, uint64_t term, const struct cons_snap
 struct new_group {
 	uint64_t raft_id;
 	const char *address;
-	uint64_t index, term; /* the old group's last index and term */
+	uint64_t old_index, old_term; /* the old group's last index and term */
 	const struct cons_fsm *fsm;
 	void (*on_new_group)(void *arg, uint64_t index);
 };
 
 static int create_group(struct disk_db *db, const struct new_group *g, struct sw_error *err)
 {
-	struct sw_buf state = SW_BUF_INIT(CONS_MAX_SNAPSHOT_BYTES + CHUNK_BYTES);
+	struct sw_buf snapshot = SW_BUF_INIT(CONS_MAX_SNAPSHOT_BYTES + CHUNK_BYTES);
 	struct cons_snapshot_meta meta = {0};
 	int rc;
 
-	meta.index = meta.conf_index = g->index + INDEX_AHEAD;
-	meta.term = g->term + TERM_AHEAD;
+	meta.index = meta.conf_index = g->old_index + INDEX_JUMP;
+	meta.term = g->old_term + TERM_JUMP;
 	meta.conf = cons_core_initial_conf(g->raft_id, g->address, &meta.conf_len);
 	if (meta.conf == NULL)
 		return sw_fail(err, SW_EINVAL, "invalid Raft member (ID %llu, address \"%s\")",
 			       (unsigned long long)g->raft_id, g->address);
 	g->on_new_group(g->fsm->arg, meta.index);
-	rc = serialize_snapshot(g->fsm, &state, err);
+	rc = serialize_snapshot(g->fsm, &snapshot, err);
 	if (rc == 0)
-		rc = write_group(db, meta.term, &meta, &state, err);
+		rc = write_group(db, meta.term, &meta, &snapshot, err);
 	cons_snapshot_meta_fini(&meta);
-	sw_buf_fini(&state);
+	sw_buf_fini(&snapshot);
 	return rc;
 }
 
@@ -104,26 +104,26 @@ int cons_recover(const char *dir, uint64_t raft_id, const char *address, const s
 {
 	struct new_group g = {
 		.raft_id = raft_id, .address = address, .fsm = fsm, .on_new_group = on_new_group};
-	struct cons_disk_state old = {0};
+	struct cons_disk_state old_state = {0};
 	uint8_t *snapshot = NULL;
 	struct disk_db *db = NULL;
 	size_t snapshot_len = 0;
 	int rc = disk_db_open(dir, raft_id, &db, err);
 
 	if (rc == 0)
-		rc = disk_db_load(db, &old, &snapshot, &snapshot_len, err);
-	if (rc == 0 && old.n_entries == 0 && old.snapshot.index == 0)
+		rc = disk_db_load(db, &old_state, &snapshot, &snapshot_len, err);
+	if (rc == 0 && old_state.n_entries == 0 && old_state.snapshot.index == 0)
 		rc = sw_fail(err, SW_EPRECOND,
 			     "%s is empty: this manager never became a member of the cluster", dir);
 	if (rc == 0)
-		rc = replay_log(fsm, &old, snapshot, snapshot_len, err);
+		rc = replay_log(fsm, &old_state, snapshot, snapshot_len, err);
 	if (rc == 0) {
-		g.index = old.first_index + old.n_entries - 1;
-		g.term = old.term;
+		g.old_index = old_state.first_index + old_state.n_entries - 1;
+		g.old_term = old_state.term;
 		rc = create_group(db, &g, err);
 	}
 	free(snapshot);
-	cons_disk_state_fini(&old);
+	cons_disk_state_fini(&old_state);
 	disk_db_close(db);
 	return rc;
 }

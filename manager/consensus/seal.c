@@ -1,3 +1,4 @@
+/* Seals (encrypts and authenticates) the records that a Raft member stores on disk. */
 #include "manager/consensus/seal.h"
 
 #include "base/assert.h"
@@ -10,9 +11,9 @@
 #include <openssl/evp.h>
 #include <string.h>
 
-enum { KEY_SIZE = 32, NONCE_SIZE = 12, TAG_SIZE = 16, FORMAT = 1, KEY_ID = 1 };
-/* Sealed data consists of the format byte, the key ID, the nonce, the ciphertext and the tag. */
-enum { NONCE_OFFSET = 2, BODY_OFFSET = NONCE_OFFSET + NONCE_SIZE };
+enum { KEY_SIZE = 32, NONCE_SIZE = 12, TAG_SIZE = 16, FORMAT_VERSION = 1, KEY_ID = 1 };
+/* Sealed data consists of the format version, the key ID, the nonce, the ciphertext and the tag. */
+enum { NONCE_OFFSET = 2, CIPHERTEXT_OFFSET = NONCE_OFFSET + NONCE_SIZE };
 
 struct seal {
 	uint8_t key[KEY_SIZE];
@@ -71,49 +72,52 @@ void seal_close(struct seal *s)
 	free(s);
 }
 
-static void encode_name(struct seal_name name, uint8_t out[24])
+static void encode_record_id(struct seal_record_id record_id, uint8_t out[24])
 {
-	uint64_t fields[3] = {name.kind, name.index, name.detail};
+	uint64_t fields[3] = {record_id.kind, record_id.index, record_id.detail};
 
 	for (size_t i = 0; i < 24; i++)
 		out[i] = (uint8_t)(fields[i / 8] >> (8 * (i % 8)));
 }
 
-void seal_encrypt(struct seal *s, struct seal_name name, const uint8_t *p, size_t n, uint8_t *out)
+void seal_encrypt(struct seal *s, struct seal_record_id record_id, const uint8_t *p, size_t n,
+		  uint8_t *out)
 {
 	uint8_t aad[24];
 	int len;
 
-	out[0] = FORMAT;
+	out[0] = FORMAT_VERSION;
 	out[1] = KEY_ID;
 	if (++s->nonce_counter == 0)
 		sw_rand_secret(s->nonce_prefix, sizeof s->nonce_prefix);
 	memcpy(out + NONCE_OFFSET, s->nonce_prefix, sizeof s->nonce_prefix);
 	memcpy(out + NONCE_OFFSET + sizeof s->nonce_prefix, &s->nonce_counter,
 	       sizeof s->nonce_counter);
-	encode_name(name, aad);
+	encode_record_id(record_id, aad);
 	SW_ASSERT(EVP_EncryptInit_ex(s->encryptor, NULL, NULL, NULL, out + NONCE_OFFSET) == 1);
 	SW_ASSERT(EVP_EncryptUpdate(s->encryptor, NULL, &len, aad, sizeof aad) == 1);
-	SW_ASSERT(EVP_EncryptUpdate(s->encryptor, out + BODY_OFFSET, &len, p, (int)n) == 1);
-	SW_ASSERT(EVP_EncryptFinal_ex(s->encryptor, out + BODY_OFFSET + n, &len) == 1);
+	SW_ASSERT(EVP_EncryptUpdate(s->encryptor, out + CIPHERTEXT_OFFSET, &len, p, (int)n) == 1);
+	SW_ASSERT(EVP_EncryptFinal_ex(s->encryptor, out + CIPHERTEXT_OFFSET + n, &len) == 1);
 	SW_ASSERT(EVP_CIPHER_CTX_ctrl(s->encryptor, EVP_CTRL_GCM_GET_TAG, TAG_SIZE,
-				      out + BODY_OFFSET + n) == 1);
+				      out + CIPHERTEXT_OFFSET + n) == 1);
 }
 
-bool seal_decrypt(struct seal *s, struct seal_name name, const uint8_t *p, size_t n, uint8_t *out)
+bool seal_decrypt(struct seal *s, struct seal_record_id record_id, const uint8_t *p, size_t n,
+		  uint8_t *out)
 {
 	uint8_t aad[24];
-	size_t body_len;
+	size_t ciphertext_len;
 	int len;
 
-	if (n < SEAL_OVERHEAD || p[0] != FORMAT || p[1] != KEY_ID)
+	if (n < SEAL_OVERHEAD || p[0] != FORMAT_VERSION || p[1] != KEY_ID)
 		return false;
-	body_len = n - SEAL_OVERHEAD;
-	encode_name(name, aad);
+	ciphertext_len = n - SEAL_OVERHEAD;
+	encode_record_id(record_id, aad);
 	return EVP_DecryptInit_ex(s->decryptor, NULL, NULL, NULL, p + NONCE_OFFSET) == 1 &&
 	       EVP_DecryptUpdate(s->decryptor, NULL, &len, aad, sizeof aad) == 1 &&
-	       EVP_DecryptUpdate(s->decryptor, out, &len, p + BODY_OFFSET, (int)body_len) == 1 &&
+	       EVP_DecryptUpdate(s->decryptor, out, &len, p + CIPHERTEXT_OFFSET,
+				 (int)ciphertext_len) == 1 &&
 	       EVP_CIPHER_CTX_ctrl(s->decryptor, EVP_CTRL_GCM_SET_TAG, TAG_SIZE,
 				   (void *)(uintptr_t)(p + n - TAG_SIZE)) == 1 &&
-	       EVP_DecryptFinal_ex(s->decryptor, out + body_len, &len) == 1;
+	       EVP_DecryptFinal_ex(s->decryptor, out + ciphertext_len, &len) == 1;
 }

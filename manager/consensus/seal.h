@@ -20,17 +20,19 @@ enum { SEAL_OVERHEAD = 30 }; /* format (1 byte), key ID (1), nonce (12) and tag 
 int seal_open(const char *path, bool create, struct seal **ret, struct sw_error *err) SW_MUST_CHECK;
 void seal_close(struct seal *s);
 /**
- * Identifies a record. The name is authenticated as associated data, so that one record can't be
- * substituted for another.
+ * Identifies a record on disk. The ID is authenticated as associated data, so that one record can't
+ * be substituted for another.
  */
-struct seal_name {
+struct seal_record_id {
 	uint64_t kind;
 	uint64_t index, detail; /* their meaning depends on the kind */
 };
-/** Writes n + SEAL_OVERHEAD bytes to `out`. Threads must not share a struct seal. */
-void seal_encrypt(struct seal *s, struct seal_name name, const uint8_t *p, size_t n, uint8_t *out);
+/** Encrypts n bytes into `out` (n + SEAL_OVERHEAD bytes). Threads must not share a struct seal. */
+void seal_encrypt(struct seal *s, struct seal_record_id record_id, const uint8_t *p, size_t n,
+		  uint8_t *out);
 /**
  * Decrypts n bytes into `out` (n - SEAL_OVERHEAD bytes). Returns false if the data is damaged or
- * was encrypted with another key.
+ * was encrypted with another key or record ID.
  */
-bool seal_decrypt(struct seal *s, struct seal_name name, const uint8_t *p, size_t n, uint8_t *out);
+bool seal_decrypt(struct seal *s, struct seal_record_id record_id, const uint8_t *p, size_t n,
+		  uint8_t *out);

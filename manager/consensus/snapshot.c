@@ -16,7 +16,7 @@
 enum {
 	CHUNK_BYTES = 1024 * 1024,
 	SEALED_CHUNK_BYTES = CHUNK_BYTES + SEAL_OVERHEAD,
-	SEAL_SNAPSHOT = 3 /* seal_name.kind of a chunk */
+	SEAL_SNAPSHOT = 3 /* seal_record_id.kind of a chunk */
 };
 
 static const char magic[8] = "SWSNAP1\n";
@@ -47,12 +47,12 @@ static size_t fill_chunk(size_t (*next)(void *arg, uint8_t *buf, size_t cap), vo
 }
 
 /*
- * A chunk's authenticated name includes whether it is the last one, so that truncation at a chunk
- * boundary is detected.
+ * A chunk's record ID, which is authenticated, says whether the chunk is the last one, so that
+ * truncation at a chunk boundary is detected.
  */
-static struct seal_name chunk_name(uint64_t index, uint64_t number, bool last)
+static struct seal_record_id chunk_record_id(uint64_t index, uint64_t number, bool last)
 {
-	return (struct seal_name){SEAL_SNAPSHOT, index, number * 2 + last};
+	return (struct seal_record_id){SEAL_SNAPSHOT, index, number * 2 + last};
 }
 
 static int write_chunks(int fd, struct seal *seal, uint64_t index,
@@ -68,7 +68,7 @@ static int write_chunks(int fd, struct seal *seal, uint64_t index,
 
 		/* A full chunk is never the last: an empty one follows it if necessary. */
 		last = n < CHUNK_BYTES;
-		seal_encrypt(seal, chunk_name(index, number, last), plain, n, sealed);
+		seal_encrypt(seal, chunk_record_id(index, number, last), plain, n, sealed);
 		rc = sw_write_all(fd, sealed, n + SEAL_OVERHEAD);
 	}
 	return rc == 0 && fsync(fd) != 0 ? -errno : rc;
@@ -163,7 +163,8 @@ static int load_chunk(struct snapshot_file *f, uint64_t number, struct sw_error 
 
 	f->cached_chunk = UINT64_MAX;
 	if (pread(f->fd, f->sealed, len, offset) != (ssize_t)len ||
-	    !seal_decrypt(f->seal, chunk_name(f->index, number, last), f->sealed, len, f->plain))
+	    !seal_decrypt(f->seal, chunk_record_id(f->index, number, last), f->sealed, len,
+			  f->plain))
 		return sw_fail(err, SW_ECORRUPT,
 			       "chunk %llu of snapshot %llu is damaged: remove this manager's data "
 			       "folder and rejoin the cluster as a new manager",

@@ -57,7 +57,7 @@ static void send_message(struct cons_core *c, struct raft_message *m)
 {
 	struct cons_frame f = {0};
 
-	guard_outgoing(c, m);
+	guard_correct_outgoing(c, m);
 	switch (m->type) {
 	case RAFT_APPEND_ENTRIES:
 		send_append(c, m);
@@ -181,7 +181,7 @@ static void append_held_entries(struct cons_core *c, uint64_t from)
 		mlog_append(&c->log, c->held_entries[i]);
 		check_voter_count_change(c, from + i, c->held_entries[i]);
 		if (c->held_entries[i]->type == CONS_BARRIER && c->n_submitted == 0 &&
-		    c->receiving == NULL && raft_state(&c->raft) == RAFT_LEADER)
+		    c->current_append == NULL && raft_state(&c->raft) == RAFT_LEADER)
 			c->barrier_index = from + i;
 	}
 	c->n_held_entries = 0;
@@ -206,13 +206,13 @@ static void install_snapshot(struct cons_core *c)
 	struct incoming_snapshot *incoming = c->incoming;
 
 	SW_ASSERT(incoming != NULL);
-	c->installing = true;
+	c->installing_snapshot = true;
 	c->delayed_write_from = c->delayed_send_from = 0;
 	for (size_t i = 0; i < c->n_ops; i++)
 		c->ops[i].superseded = c->ops[i].kind == OP_WRITE;
 	mlog_reset(&c->log, incoming->meta.index, incoming->meta.term);
 	c->io.snapshot_install(c->io.arg, core_queue_disk_op(c, OP_INSTALL, incoming->meta.index),
-			       &incoming->meta, incoming->p, incoming->n);
+			       &incoming->meta, incoming->data, incoming->len);
 }
 
 /* Handles the gain or loss of leadership, if there was one. */
@@ -260,7 +260,7 @@ static void apply_update(struct cons_core *c)
 	if (raft_commit_index(&c->raft) > c->commit_index)
 		c->commit_index = raft_commit_index(&c->raft);
 	c->n_submitted = 0;
-	c->receiving = NULL;
+	c->current_append = NULL;
 	check_leadership_change(c);
 }
 

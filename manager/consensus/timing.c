@@ -78,7 +78,7 @@ static void tick_removal_check(struct cons_core *c)
 
 	if (!is_excluded(c) || c->now < c->next_removal_check_ms)
 		return;
-	c->next_removal_check_ms = c->now + c->options.election_ms;
+	c->next_removal_check_ms = c->now + c->options.election_timeout_ms;
 	f.vote.candidate_id = c->options.raft_id;
 	f.vote.last_index = raft_last_index(&c->raft);
 	f.vote.last_term = mlog_term(&c->log, f.vote.last_index);
@@ -115,8 +115,9 @@ static void tick_failover(struct cons_core *c)
 	if (++c->failover_tries < FAILOVER_TRIES)
 		c->failover_due_ms = c->now + FAILOVER_RETRY_MS;
 	/* Backdate the election timer, so that libraft sees it as expired. */
-	c->raft.election_timer_start =
-		c->now > 2 * c->options.election_ms ? c->now - 2 * c->options.election_ms : 0;
+	c->raft.election_timer_start = c->now > 2 * c->options.election_timeout_ms
+					       ? c->now - 2 * c->options.election_timeout_ms
+					       : 0;
 	deliver_timeout(c);
 }
 

@@ -205,7 +205,7 @@ void incoming_free(struct incoming_snapshot *incoming)
 	if (incoming == NULL)
 		return;
 	cons_snapshot_meta_fini(&incoming->meta);
-	free(incoming->p);
+	free(incoming->data);
 	free(incoming);
 }
 
@@ -217,7 +217,7 @@ static void incoming_begin(struct cons_core *c, uint64_t from, const struct cons
 	c->incoming = incoming;
 	incoming->leader_id = from;
 	incoming->term = f->term;
-	incoming->total = (size_t)f->snapshot.total_bytes;
+	incoming->total_bytes = (size_t)f->snapshot.total_bytes;
 	incoming->meta.index = f->snapshot.index;
 	incoming->meta.term = f->snapshot.last_term;
 	incoming->meta.conf_index = f->snapshot.conf_index;
@@ -251,11 +251,12 @@ static void incoming_deliver(struct cons_core *c, uint64_t from, const char *add
 	 * written), we must free the message's configuration and data. Otherwise raft has freed
 	 * them.
 	 */
-	if (c->installing || (c->stalled && (c->held_update.flags & (RAFT_UPDATE_SNAPSHOT)) != 0)) {
+	if (c->installing_snapshot ||
+	    (c->stalled && (c->held_update.flags & (RAFT_UPDATE_SNAPSHOT)) != 0)) {
 		raft_configuration_close(&m.install_snapshot.conf);
 		raft_free(m.install_snapshot.data.base);
 	}
-	if (!c->installing && c->incoming == incoming && !c->stalled) {
+	if (!c->installing_snapshot && c->incoming == incoming && !c->stalled) {
 		incoming_free(incoming); /* raft did not need it */
 		c->incoming = NULL;
 	}
@@ -271,7 +272,7 @@ void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
 	 * S8: incoming chunks are dropped while a received snapshot is being installed, or while
 	 * our own snapshot is being committed to disk.
 	 */
-	if (c->installing || c->committing_snapshot)
+	if (c->installing_snapshot || c->committing_snapshot)
 		return;
 	if (f->snapshot.index <= c->commit_index) {
 		/*
@@ -286,18 +287,18 @@ void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
 	}
 	if (incoming == NULL || incoming->leader_id != from || incoming->term != f->term ||
 	    incoming->meta.index != f->snapshot.index ||
-	    incoming->total != f->snapshot.total_bytes) {
+	    incoming->total_bytes != f->snapshot.total_bytes) {
 		incoming_begin(c, from, f);
 		incoming = c->incoming;
 	}
-	if (f->snapshot.offset == incoming->n && f->snapshot.n > 0) {
-		sw_grow(incoming->p, incoming->cap, incoming->n + f->snapshot.n);
-		memcpy(incoming->p + incoming->n, f->snapshot.p, f->snapshot.n);
-		incoming->n += f->snapshot.n;
+	if (f->snapshot.offset == incoming->len && f->snapshot.n > 0) {
+		sw_grow(incoming->data, incoming->cap, incoming->len + f->snapshot.n);
+		memcpy(incoming->data + incoming->len, f->snapshot.p, f->snapshot.n);
+		incoming->len += f->snapshot.n;
 	}
 	ack.ack.index = f->snapshot.index;
-	ack.ack.received_bytes = incoming->n;
+	ack.ack.received_bytes = incoming->len;
 	core_send(c, from, address, &ack);
-	if (incoming->n == incoming->total)
+	if (incoming->len == incoming->total_bytes)
 		incoming_deliver(c, from, address);
 }

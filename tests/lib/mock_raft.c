@@ -256,12 +256,13 @@ void mock_raft_set_members(char *args)
 			raft.leader_id = m->raft_id;
 	}
 	raft.members_index = ++raft.index;
-	raft.options.fsm.on_members(raft.options.fsm.arg);
+	raft.options.fsm.on_members_changed(raft.options.fsm.arg);
 }
 
 void mock_raft_announce_role(char *args)
 {
-	raft.options.fsm.on_role(raft.options.fsm.arg, cons_is_leader(&raft), raft.leader_id);
+	raft.options.fsm.on_leader_changed(raft.options.fsm.arg, cons_is_leader(&raft),
+					   raft.leader_id);
 }
 
 bool cons_is_leader(const struct cons *c)

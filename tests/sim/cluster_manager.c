@@ -80,7 +80,7 @@ static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t 
 	return rc;
 }
 
-static void member_on_role(void *arg, bool leading, uint64_t leader_id)
+static void member_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
 {
 	(void)leader_id;
 	((struct manager *)arg)->leading = leading;
@@ -97,7 +97,7 @@ void manager_init(struct manager *m, struct world *w, int net_index)
 		.take_snapshot = take_snapshot,
 		.apply = apply_entry,
 		.restore = restore_snapshot,
-		.on_role = member_on_role,
+		.on_leader_changed = member_on_leader_changed,
 		.on_fatal = member_on_fatal,
 	};
 

@@ -110,7 +110,7 @@ static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t 
 	return 0;
 }
 
-static void node_on_role(void *arg, bool leading, uint64_t leader)
+static void node_on_leader_changed(void *arg, bool leading, uint64_t leader)
 {
 	(void)arg;
 	(void)leading;
@@ -157,7 +157,7 @@ static void check_leader(void *arg)
 }
 
 static const struct sim_member_ops member_ops = {
-	take_snapshot, apply_entry,  restore_snapshot,   node_on_role,
+	take_snapshot, apply_entry,  restore_snapshot,   node_on_leader_changed,
 	node_on_fatal, check_leader, node_on_change_done};
 
 static void boot_node(struct node *node)

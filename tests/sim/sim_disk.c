@@ -110,7 +110,7 @@ struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t se
 	d->sim = s;
 	d->done = done;
 	d->arg = arg;
-	d->log.first = 1;
+	d->log.first_index = 1;
 	sw_list_init(&d->queue);
 	return d;
 }
@@ -153,10 +153,10 @@ void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret,
 	*ret = (struct cons_disk_state){.term = d->term, .vote = d->vote, .n_entries = d->log.n};
 	if (d->snapshot_meta.index > 0)
 		cons_snapshot_meta_copy(&ret->snapshot, &d->snapshot_meta);
-	ret->first_index = d->log.first;
+	ret->first_index = d->log.first_index;
 	ret->entries = sw_new_n(struct cons_entry *, d->log.n + 1);
 	for (size_t i = 0; i < d->log.n; i++)
-		ret->entries[i] = cons_entry_ref(mlog_get(&d->log, d->log.first + i));
+		ret->entries[i] = cons_entry_ref(mlog_get(&d->log, d->log.first_index + i));
 	*ret_snapshot = d->data;
 	*ret_size = d->size;
 }

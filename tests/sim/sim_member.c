@@ -109,14 +109,14 @@ static int io_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, str
 	return m->ops->restore(m->arg, index, p, n, err);
 }
 
-static void io_on_role(void *arg, bool leading, uint64_t leader)
+static void io_on_leader_changed(void *arg, bool leading, uint64_t leader)
 {
 	struct sim_member *m = arg;
 
-	m->ops->on_role(m->arg, leading, leader);
+	m->ops->on_leader_changed(m->arg, leading, leader);
 }
 
-static void io_on_members(void *arg)
+static void io_on_members_changed(void *arg)
 {
 	(void)arg;
 }
@@ -197,12 +197,24 @@ void sim_member_fini(struct sim_member *m)
 
 bool sim_member_boot(struct sim_member *m, struct cons_core_options options)
 {
-	const struct cons_io io = {io_set_term,         io_write,         io_commit_snapshot,
-				   io_install_snapshot, io_take_snapshot, io_ignore_index,
-				   io_ignore_index,     io_open_snapshot, io_read_snapshot,
-				   io_close_snapshot,   io_send,          io_apply,
-				   io_restore,          io_on_role,       io_on_members,
-				   io_on_change_done,   io_on_fatal,      m};
+	const struct cons_io io = {io_set_term,
+				   io_write,
+				   io_commit_snapshot,
+				   io_install_snapshot,
+				   io_take_snapshot,
+				   io_ignore_index,
+				   io_ignore_index,
+				   io_open_snapshot,
+				   io_read_snapshot,
+				   io_close_snapshot,
+				   io_send,
+				   io_apply,
+				   io_restore,
+				   io_on_leader_changed,
+				   io_on_members_changed,
+				   io_on_change_done,
+				   io_on_fatal,
+				   m};
 	struct cons_disk_state state;
 	const uint8_t *p;
 	size_t n;

@@ -16,9 +16,9 @@
 
 static void receive_removal_notice(uint64_t from, uint64_t term, uint64_t conf_index)
 {
-	struct cons_frame f = {.type = CONS_FRAME_GONE, .term = term};
+	struct cons_frame f = {.type = CONS_FRAME_REMOVED, .term = term};
 
-	f.gone.conf_index = conf_index;
+	f.removed.conf_index = conf_index;
 	receive_frame(from, f);
 }
 
@@ -257,7 +257,7 @@ static void a_sole_voter_starts_in_a_new_term(void **state)
 	start_core_from_snapshot(1, 5, 10, "V", ROWS({5, NULL}));
 	assert_true(w.leading);
 	assert_int_equal(w.term, 6);
-	assert_int_equal(cons_core_members_index(w.core), 1);
+	assert_int_equal(cons_core_applied_conf_index(w.core), 1);
 	teardown(NULL);
 	start_core_from_snapshot(1, 5, 10, "V", ROWS({5, "-V"}));
 	assert_int_equal(w.term, 5);

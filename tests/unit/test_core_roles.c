@@ -162,7 +162,7 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 	advance(2000);
 	cons_core_tick(w.core, w.now_ms);
 	expect_not_leader(SW_ENOTLEADER);
-	assert_int_equal(cons_core_leader(w.core, NULL), 0);
+	assert_int_equal(cons_core_leader_id(w.core, NULL), 0);
 	assert_int_equal(cons_core_term(w.core), 5);
 	assert_int_equal(ms_until_tick(), 100);
 	assert_false(grants_vote(2, 9, 9, 9));
@@ -258,7 +258,7 @@ static void a_handover_goes_to_the_named_voter_and_blocks_new_entries(void **sta
 static void heartbeat_and_election_timers_use_the_configured_intervals(void **state)
 {
 	(void)state;
-	next_options = (struct cons_core_options){.heartbeat_ms = 70, .election_ms = 3000};
+	next_options = (struct cons_core_options){.heartbeat_ms = 70, .election_timeout_ms = 3000};
 	start_as_follower();
 	assert_in_range(ms_until_tick(), 3000, 6000);
 	w.now_ms += ms_until_tick() - 1;
@@ -295,7 +295,7 @@ static void a_standby_never_campaigns(void **state)
 	(void)state;
 	start_core(2, 5, ROWS({1, "Vs"}));
 	receive_append(1, 5, 1, 1, 1, NULL, 0);
-	assert_int_equal(cons_core_leader(w.core, &address), 1);
+	assert_int_equal(cons_core_leader_id(w.core, &address), 1);
 	assert_string_equal(address, "m1");
 	clear_sent();
 	cons_core_peer_lost(w.core, w.now_ms, 1);
@@ -304,7 +304,7 @@ static void a_standby_never_campaigns(void **state)
 	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
 	assert_int_equal(w.n_sent, 0);
 	assert_int_equal(w.term, 5);
-	assert_int_equal(cons_core_leader(w.core, &address), 0);
+	assert_int_equal(cons_core_leader_id(w.core, &address), 0);
 	assert_string_equal(address, "");
 }
 
@@ -741,7 +741,7 @@ static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **stat
 	assert_int_equal(cons_core_applied_index(w.core), 50);
 	assert_int_equal(cons_core_commit_index(w.core), 50);
 	assert_int_equal(cons_core_last_term(w.core), 4);
-	assert_int_equal(cons_core_members_index(w.core), 7);
+	assert_int_equal(cons_core_applied_conf_index(w.core), 7);
 	assert_int_equal(receive_chunk(50, 0, "ab"), 4);
 }
 
@@ -884,7 +884,7 @@ static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
 	receive_chunk(50, 2, "cd");
 	assert_int_equal(w.fatal.code, SW_ECORRUPT);
 	assert_int_equal(cons_core_applied_index(w.core), 1);
-	assert_int_equal(cons_core_leader(w.core, NULL), 0);
+	assert_int_equal(cons_core_leader_id(w.core, NULL), 0);
 }
 
 /*
@@ -1201,13 +1201,13 @@ static void a_membership_change_waits_for_the_barrier(void **state)
 	advance(50);
 	assert_int_equal(cons_core_last_index(w.core), 2);
 	assert_false(grants_vote(4, 9, 1, 1));
-	assert_false(find_sent_frame(4, CONS_FRAME_GONE, NULL));
+	assert_false(find_sent_frame(4, CONS_FRAME_REMOVED, NULL));
 	receive_ack(2, 2);
 	advance(20);
 	assert_int_equal(cons_core_last_index(w.core), 3);
 	/* An uncommitted configuration does not justify a removal notice either. */
 	assert_false(grants_vote(4, 9, 1, 1));
-	assert_false(find_sent_frame(4, CONS_FRAME_GONE, NULL));
+	assert_false(find_sent_frame(4, CONS_FRAME_REMOVED, NULL));
 }
 
 static void a_membership_change_ends_only_when_its_own_entry_is_applied(void **state)
@@ -1274,7 +1274,7 @@ static void begin_promotion(void)
 static void a_held_promotion_is_abandoned_after_two_seconds(void **state)
 {
 	(void)state;
-	next_options.election_ms = 5000;
+	next_options.election_timeout_ms = 5000;
 	begin_promotion();
 	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
 	advance(1999);
@@ -1334,7 +1334,7 @@ static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address
 	assert_string_equal(get_member(1).address, "m1");
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_with_append_replies(2, 200);
-	assert_int_equal(cons_core_members_index(w.core), 4);
+	assert_int_equal(cons_core_applied_conf_index(w.core), 4);
 }
 
 static void a_submitted_removal_has_an_unknown_outcome_if_leadership_is_lost(void **state)
@@ -1366,13 +1366,13 @@ static void only_a_non_member_receives_a_removal_notice(void **state)
 	(void)state;
 	start_as_leader("VVV");
 	assert_false(grants_vote(3, 6, 1, 1));
-	assert_false(find_sent_frame(3, CONS_FRAME_GONE, NULL));
+	assert_false(find_sent_frame(3, CONS_FRAME_REMOVED, NULL));
 	receive_ack(4, 1);
 	assert_int_equal(w.n_sent, 1);
 	clear_sent();
 	assert_false(grants_vote(4, 9, 1, 1));
 	assert_int_equal(w.n_sent, 1);
-	assert_int_equal(last_sent(4, CONS_FRAME_GONE).gone.conf_index, 1);
+	assert_int_equal(last_sent(4, CONS_FRAME_REMOVED).removed.conf_index, 1);
 }
 
 /*
@@ -1404,10 +1404,10 @@ static void a_standby_accepts_a_removal_notice_only_if_its_addition_was_committe
 	start_core(3, 5, NULL, 0);
 	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
 	receive_append(2, 5, 0, 0, 0, ROWS({1, "VV"}, {5, "VVs"}));
-	receive_frame(2, (struct cons_frame){CONS_FRAME_GONE, 5, .gone = {9}});
+	receive_frame(2, (struct cons_frame){CONS_FRAME_REMOVED, 5, .removed = {9}});
 	assert_int_equal(w.fatal.code, 0);
 	receive_append(2, 5, 2, 5, 2, NULL, 0);
-	receive_frame(2, (struct cons_frame){CONS_FRAME_GONE, 5, .gone = {9}});
+	receive_frame(2, (struct cons_frame){CONS_FRAME_REMOVED, 5, .removed = {9}});
 	assert_int_equal(w.fatal.code, SW_EREVOKED);
 }
 
@@ -1415,7 +1415,7 @@ static void a_member_ignores_an_old_notice_but_stops_once_its_removal_commits(vo
 {
 	(void)state;
 	start_as_follower();
-	receive_frame(2, (struct cons_frame){CONS_FRAME_GONE, 5, .gone = {1}});
+	receive_frame(2, (struct cons_frame){CONS_FRAME_REMOVED, 5, .removed = {1}});
 	receive_append(2, 5, 1, 1, 1, ROWS({5, "-VV"}));
 	assert_int_equal(w.fatal.code, 0);
 	receive_append(2, 5, 2, 5, 2, NULL, 0);

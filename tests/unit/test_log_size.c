@@ -38,7 +38,7 @@ static int restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct
 	return 0;
 }
 
-static void member_on_role(void *arg, bool leading, uint64_t leader)
+static void member_on_leader_changed(void *arg, bool leading, uint64_t leader)
 {
 	(void)arg, (void)leading, (void)leader;
 }
@@ -90,8 +90,8 @@ static void propose(struct sim *s, struct sim_member *m)
 
 static void the_log_is_bounded_in_bytes(void **state)
 {
-	static const struct sim_member_ops ops = {take_snapshot,  apply,           restore,
-						  member_on_role, member_on_fatal, NULL};
+	static const struct sim_member_ops ops = {
+		take_snapshot, apply, restore, member_on_leader_changed, member_on_fatal, NULL};
 	struct sim s;
 	struct sim_net net = {.sim = &s};
 	struct sim_member m = {0};

@@ -15,7 +15,7 @@ enum { ENTRIES = 200, ENTRY_SIZE = 10 };
 static struct mlog make_log(void)
 {
 	static const uint8_t data[ENTRY_SIZE];
-	struct mlog l = {.first = 1};
+	struct mlog l = {.first_index = 1};
 
 	for (uint64_t i = 1; i <= ENTRIES; i++)
 		mlog_append(&l, cons_entry_new(i, 0, data, ENTRY_SIZE));
@@ -31,11 +31,11 @@ static void the_size_of_a_batch_is_limited(void **state)
 	struct mlog l = make_log();
 
 	(void)state;
-	assert_int_equal(mlog_count_fitting(&l, 100, 50, 1000), 50);
-	assert_int_equal(mlog_count_fitting(&l, 100, 50, 3 * ENTRY_SIZE), 3);
-	assert_int_equal(mlog_count_fitting(&l, 100, 50, 3 * ENTRY_SIZE - 1), 2);
-	assert_int_equal(mlog_count_fitting(&l, 100, 50, 1), 1);
-	assert_int_equal(mlog_count_fitting(&l, 2, 50, 1000), 2);
+	assert_int_equal(mlog_count_within_limits(&l, 100, 50, 1000), 50);
+	assert_int_equal(mlog_count_within_limits(&l, 100, 50, 3 * ENTRY_SIZE), 3);
+	assert_int_equal(mlog_count_within_limits(&l, 100, 50, 3 * ENTRY_SIZE - 1), 2);
+	assert_int_equal(mlog_count_within_limits(&l, 100, 50, 1), 1);
+	assert_int_equal(mlog_count_within_limits(&l, 2, 50, 1000), 2);
 	mlog_fini(&l);
 }
 

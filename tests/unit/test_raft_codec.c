@@ -75,7 +75,7 @@ static void only_complete_frames_of_our_version_are_accepted(void **state)
 		{CONS_FRAME_VOTE_RESULT, 5, .vote_result = {false, true, 3}},
 		{CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 2}},
 		{CONS_FRAME_SNAPSHOT_ACK, 5, .ack = {1, 2}},
-		{CONS_FRAME_GONE, 5, .gone = {1}},
+		{CONS_FRAME_REMOVED, 5, .removed = {1}},
 	};
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(CONS_MAX_FRAME_BYTES);
 
@@ -103,8 +103,8 @@ static void an_entry_of_the_maximum_size_is_accepted(void **state)
 
 static void a_header_that_has_no_term_or_is_cut_short_is_malformed(void **state)
 {
-	const uint8_t without_term[10] = {1, CONS_FRAME_GONE},
-		      short_header[9] = {2, CONS_FRAME_GONE, 5};
+	const uint8_t without_term[10] = {1, CONS_FRAME_REMOVED},
+		      short_header[9] = {2, CONS_FRAME_REMOVED, 5};
 
 	(void)state;
 	assert_int_equal(round_trip(without_term, sizeof without_term), SW_EINVAL);
@@ -114,9 +114,9 @@ static void a_header_that_has_no_term_or_is_cut_short_is_malformed(void **state)
 static void impossible_frames_are_refused(void **state)
 {
 	const struct cons_frame frames[] = {
-		{.type = CONS_FRAME_GONE + 1, .term = 5}, /* an unknown type */
-		{.type = CONS_FRAME_GONE, .term = 0},
-		{.type = CONS_FRAME_GONE, .term = UINT64_MAX},
+		{.type = CONS_FRAME_REMOVED + 1, .term = 5}, /* an unknown type */
+		{.type = CONS_FRAME_REMOVED, .term = 0},
+		{.type = CONS_FRAME_REMOVED, .term = UINT64_MAX},
 		APPEND(UINT64_MAX, 2, 5, zeros, 1, CONS_COMMAND),
 		APPEND(0, 2, 5, zeros, 1, CONS_COMMAND), /* a previous term without an index */
 		APPEND(3, 0, 5, zeros, 1, CONS_COMMAND), /* a previous index without a term */

@@ -461,7 +461,7 @@ static void truncated_zeroed_and_missing_files_are_refused(void **state)
 
 static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 {
-	const struct seal_name name = {1, 2, 3}, other_names[] = {{9, 2, 3}, {1, 9, 3}, {1, 2, 9}};
+	const struct seal_record_id id = {1, 2, 3}, other_ids[] = {{9, 2, 3}, {1, 9, 3}, {1, 2, 9}};
 	uint8_t plain[8] = {0}, sealed[3][sizeof plain + SEAL_OVERHEAD] = {0};
 	struct seal *first, *restarted, *other_key;
 	const size_t n = sizeof sealed[0];
@@ -471,7 +471,7 @@ static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 	assert_int_equal(seal_open("key", true, &restarted, NULL), 0);
 	assert_int_equal(seal_open("other", true, &other_key, NULL), 0);
 	for (size_t i = 0; i < 3; i++)
-		seal_encrypt(i < 2 ? first : restarted, name, plain, sizeof plain, sealed[i]);
+		seal_encrypt(i < 2 ? first : restarted, id, plain, sizeof plain, sealed[i]);
 	assert_memory_not_equal(sealed[0], sealed[1], n);
 	assert_memory_not_equal(sealed[0], sealed[2], n);
 	/*
@@ -480,14 +480,14 @@ static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 	assert_memory_equal(sealed[0] + 2, sealed[1] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 2, sealed[2] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 10, sealed[1] + 10, 4);
-	assert_true(seal_decrypt(restarted, name, sealed[0], n, plain));
-	assert_false(seal_decrypt(other_key, name, sealed[0], n, plain));
-	for (size_t i = 0; i < SW_COUNT(other_names); i++)
-		assert_false(seal_decrypt(first, other_names[i], sealed[0], n, plain));
+	assert_true(seal_decrypt(restarted, id, sealed[0], n, plain));
+	assert_false(seal_decrypt(other_key, id, sealed[0], n, plain));
+	for (size_t i = 0; i < SW_COUNT(other_ids); i++)
+		assert_false(seal_decrypt(first, other_ids[i], sealed[0], n, plain));
 	for (size_t i = 0; i < n; i++) {
-		assert_false(seal_decrypt(first, name, sealed[0], i, plain));
+		assert_false(seal_decrypt(first, id, sealed[0], i, plain));
 		sealed[0][i] ^= 1;
-		assert_false(seal_decrypt(first, name, sealed[0], n, plain));
+		assert_false(seal_decrypt(first, id, sealed[0], n, plain));
 		sealed[0][i] ^= 1;
 	}
 	seal_close(first);
@@ -847,7 +847,7 @@ static void a_large_log_is_replaced_by_a_snapshot(void **state)
 
 	(void)state;
 	counting_options.fsm.arg = &calls;
-	counting_options.fsm.on_members = counting_options.fsm.snapshot_end = count_call;
+	counting_options.fsm.on_members_changed = counting_options.fsm.snapshot_end = count_call;
 	assert_int_equal(cons_bootstrap("raft", 1, "m1", NULL), 0);
 	assert_int_equal(cons_open(&fixture.loop, &counting_options, &fixture.member, NULL), 0);
 	while (!cons_is_leader(fixture.member))
