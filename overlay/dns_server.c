@@ -15,9 +15,8 @@ enum {
 	UPSTREAMS_MAX = 3,
 	UPSTREAM_TIMEOUT_MS = 4000,
 	DEFER_MAX_MS = 3000,  /* less than the five seconds after which resolvers retry */
-	IN_FLIGHT_MAX = 1024, /* forwarded and deferred queries of all sandboxes */
-	/* half of IN_FLIGHT_MAX is reserved for sandboxes with fewer queries than this */
-	FEW_QUERIES = 8,
+	IN_FLIGHT_MAX = 1024, /* forwarded and deferred queries, summed over all sandboxes */
+	BUSY_THRESHOLD = 8,   /* a sandbox with at least this many queries in flight is busy */
 	NETWORKS_MAX = 64,
 	UDP_ANSWER_MAX = 4096,
 	RESOLV_CONF_MAX = 64 << 10
@@ -30,9 +29,9 @@ struct dns_server {
 	dns_views_fn *get_views; /* NULL after dns_server_close */
 	void *arg;
 	struct sw_rand rand;
-	unsigned in_flight;
+	unsigned n_in_flight;
 	unsigned n_sandboxes;            /* the number of sandboxes with open handles */
-	struct sw_list deferred_queries; /* queries for hosts that can't be reached yet */
+	struct sw_list deferred_queries; /* queries for names that can't be reached yet */
 	char recv_buffer[DNS_MESSAGE_MAX + 1];
 	bool uses_resolv_conf; /* `upstreams` was read from /etc/resolv.conf */
 	/* These two identify the version of that file, so that changes are noticed. */
@@ -44,15 +43,15 @@ struct dns_sandbox {
 	struct dns_server *server;
 	uint64_t task_id;
 	uv_udp_t udp;
-	struct sw_list forwards;
-	unsigned in_flight; /* forwarded and deferred queries */
+	struct sw_list forwarded_queries;
+	unsigned n_in_flight; /* forwarded and deferred queries */
 	char **upstreams;
 	bool may_forward, closing;
 };
 
 /** A query forwarded to the upstream servers. Each has its own socket and a random source port. */
-struct forward {
-	struct sw_list link; /* in dns_sandbox.forwards */
+struct forwarded_query {
+	struct sw_list link; /* in dns_sandbox.forwarded_queries */
 	struct dns_server *server;
 	struct dns_sandbox *sandbox;
 	uv_udp_t udp;
@@ -61,7 +60,7 @@ struct forward {
 	struct dns_query parsed;
 	uint8_t *query; /* as sent upstream, with a random ID */
 	size_t query_len;
-	unsigned n_servers_tried, open_handles;
+	unsigned n_upstreams_tried, n_open_handles;
 	bool closing;
 };
 
@@ -136,7 +135,7 @@ static void server_free_if_unused(struct dns_server *server)
 {
 	struct sw_closer *closer = server->closer;
 
-	if (server->get_views != NULL || server->in_flight > 0 || server->n_sandboxes > 0)
+	if (server->get_views != NULL || server->n_in_flight > 0 || server->n_sandboxes > 0)
 		return;
 	sw_strv_free(server->upstreams);
 	free(server);
@@ -150,45 +149,45 @@ void dns_server_close(struct dns_server *server)
 }
 
 /*
- * Half of IN_FLIGHT_MAX is reserved for sandboxes with few queries, so that a flood from another
- * sandbox can't starve them.
+ * Half of IN_FLIGHT_MAX is reserved for sandboxes that are not busy, so that a flood of queries
+ * from one sandbox can't starve the others.
  */
 static bool is_below_query_limit(const struct dns_sandbox *sandbox)
 {
-	return sandbox->server->in_flight <
-	       (sandbox->in_flight < FEW_QUERIES ? IN_FLIGHT_MAX : IN_FLIGHT_MAX / 2);
+	return sandbox->server->n_in_flight <
+	       (sandbox->n_in_flight < BUSY_THRESHOLD ? IN_FLIGHT_MAX : IN_FLIGHT_MAX / 2);
 }
 
 /* ---- forwarding ---- */
 
-static void forward_release_handle(struct forward *f)
+static void forward_release_handle(struct forwarded_query *f)
 {
 	struct dns_server *server = f->server;
 
-	if (--f->open_handles > 0)
+	if (--f->n_open_handles > 0)
 		return;
 	free(f->query);
 	free(f);
-	server->in_flight--;
+	server->n_in_flight--;
 	server_free_if_unused(server);
 }
 
 static void forward_on_udp_close(uv_handle_t *h)
 {
-	forward_release_handle(container_of((uv_udp_t *)h, struct forward, udp));
+	forward_release_handle(container_of((uv_udp_t *)h, struct forwarded_query, udp));
 }
 
 static void forward_on_timer_close(uv_handle_t *h)
 {
-	forward_release_handle(container_of((uv_timer_t *)h, struct forward, timer.uv));
+	forward_release_handle(container_of((uv_timer_t *)h, struct forwarded_query, timer.uv));
 }
 
-static void forward_close(struct forward *f)
+static void forward_close(struct forwarded_query *f)
 {
 	if (f->closing)
 		return;
 	f->closing = true;
-	f->sandbox->in_flight--;
+	f->sandbox->n_in_flight--;
 	sw_list_remove(&f->link);
 	uv_close((uv_handle_t *)&f->udp, forward_on_udp_close);
 	uv_close((uv_handle_t *)&f->timer.uv, forward_on_timer_close);
@@ -212,24 +211,27 @@ static void send_rcode(struct dns_sandbox *sandbox, const struct sockaddr *to, c
 	send_datagram(sandbox, to, out, dns_write_answer(query, q, &a, out, sizeof out));
 }
 
-/* When no upstream server answers, a name without a dot is reported as nonexistent. */
+/*
+ * The response code to use if no upstream server answers. A name without a dot is reported as
+ * nonexistent; any other name gets a server failure.
+ */
 static uint8_t unanswered_rcode(const struct dns_query *q)
 {
 	return strchr(q->name, '.') == NULL ? DNS_NXDOMAIN : DNS_SERVFAIL;
 }
 
 /* Sends the query to the next upstream server. If none is left, sends the client an error. */
-static void forward_try_next_server(struct forward *f)
+static void forward_try_next_upstream(struct forwarded_query *f)
 {
-	char **servers =
+	char **upstreams =
 		f->sandbox->upstreams != NULL ? f->sandbox->upstreams : f->server->upstreams;
-	unsigned n_servers = (unsigned)sw_strv_len(servers);
+	unsigned n_upstreams = (unsigned)sw_strv_len(upstreams);
 	uv_buf_t buf = uv_buf_init((char *)f->query, (unsigned)f->query_len);
 	struct sockaddr_in to;
 
-	while (f->n_servers_tried < n_servers && f->n_servers_tried < UPSTREAMS_MAX) {
+	while (f->n_upstreams_tried < n_upstreams && f->n_upstreams_tried < UPSTREAMS_MAX) {
 		uv_udp_connect(&f->udp, NULL);
-		if (uv_ip4_addr(servers[f->n_servers_tried++], 53, &to) == 0 &&
+		if (uv_ip4_addr(upstreams[f->n_upstreams_tried++], 53, &to) == 0 &&
 		    uv_udp_connect(&f->udp, (struct sockaddr *)&to) == 0 &&
 		    uv_udp_try_send(&f->udp, &buf, 1, NULL) >= 0) {
 			sw_timer_set(&f->timer, UPSTREAM_TIMEOUT_MS);
@@ -245,7 +247,7 @@ static void forward_try_next_server(struct forward *f)
 
 static void forward_on_timer(struct sw_timer *t)
 {
-	forward_try_next_server(container_of(t, struct forward, timer));
+	forward_try_next_upstream(container_of(t, struct forwarded_query, timer));
 }
 
 static void server_on_alloc(uv_handle_t *h, size_t suggested_size, uv_buf_t *buf)
@@ -259,10 +261,10 @@ static void server_on_alloc(uv_handle_t *h, size_t suggested_size, uv_buf_t *buf
 static void forward_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
 			    const struct sockaddr *from, unsigned flags)
 {
-	struct forward *f = container_of(udp, struct forward, udp);
+	struct forwarded_query *f = container_of(udp, struct forwarded_query, udp);
 
-	if (n < 0) { /* the query was refused, so try the next server */
-		forward_try_next_server(f);
+	if (n < 0) { /* this upstream server is unreachable */
+		forward_try_next_upstream(f);
 		return;
 	}
 	if (from == NULL || (flags & UV_UDP_PARTIAL) != 0 ||
@@ -279,7 +281,7 @@ static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, siz
 			  const struct dns_query *q, const struct sockaddr *from)
 {
 	struct dns_server *server = sandbox->server;
-	struct forward *f;
+	struct forwarded_query *f;
 	uint16_t id;
 
 	refresh_upstreams(server);
@@ -289,7 +291,7 @@ static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, siz
 			   is_below_query_limit(sandbox) ? unanswered_rcode(q) : DNS_SERVFAIL);
 		return;
 	}
-	f = sw_new(struct forward);
+	f = sw_new(struct forwarded_query);
 	f->server = server;
 	f->sandbox = sandbox;
 	f->parsed = *q;
@@ -301,18 +303,18 @@ static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, siz
 	uv_udp_init(server->loop, &f->udp);
 	f->udp.data = server;
 	sw_timer_init(&f->timer, server->loop, NULL, forward_on_timer);
-	f->open_handles = 2;
-	server->in_flight++;
-	sandbox->in_flight++;
-	sw_list_append(&sandbox->forwards, &f->link);
+	f->n_open_handles = 2;
+	server->n_in_flight++;
+	sandbox->n_in_flight++;
+	sw_list_append(&sandbox->forwarded_queries, &f->link);
 	/* With RECVERR, the kernel reports "host unreachable" as well as "port unreachable". */
 	uv_udp_bind(&f->udp, (struct sockaddr *)&(struct sockaddr_in){.sin_family = AF_INET},
 		    UV_UDP_LINUX_RECVERR);
 	uv_udp_recv_start(&f->udp, server_on_alloc, forward_on_recv);
-	forward_try_next_server(f);
+	forward_try_next_upstream(f);
 }
 
-/* ---- a sandbox ---- */
+/* ---- answering a sandbox's queries ---- */
 
 /** Queues a query to be retried. Retries do not extend the deadline. */
 static void defer_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
@@ -324,26 +326,26 @@ static void defer_query(struct dns_sandbox *sandbox, const uint8_t *query, size_
 		.sandbox = sandbox, .deadline_ms = deadline_ms, .query_len = len};
 	memcpy(&deferred->client, from, sizeof deferred->client);
 	memcpy(deferred->query, query, len);
-	sandbox->server->in_flight++;
-	sandbox->in_flight++;
+	sandbox->server->n_in_flight++;
+	sandbox->n_in_flight++;
 	sw_list_append(&sandbox->server->deferred_queries, &deferred->link);
 }
 
 static void deferred_query_free(struct deferred_query *deferred)
 {
 	sw_list_remove(&deferred->link);
-	deferred->sandbox->server->in_flight--;
-	deferred->sandbox->in_flight--;
+	deferred->sandbox->server->n_in_flight--;
+	deferred->sandbox->n_in_flight--;
 	free(deferred);
 }
 
 /** Answers, forwards or defers the query. It is not deferred beyond `deadline_ms`. */
-static void answer_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
+static void handle_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
 			 const struct sockaddr *from, uint64_t deadline_ms)
 {
 	const struct view *views[NETWORKS_MAX];
 	struct zone_result result;
-	struct dns_answer answer = {.ttl = ZONE_TTL};
+	struct dns_answer answer = {.ttl = ZONE_TTL_SECONDS};
 	struct dns_query q;
 	uint8_t out[UDP_ANSWER_MAX];
 	size_t n_views;
@@ -362,7 +364,7 @@ static void answer_query(struct dns_sandbox *sandbox, const uint8_t *query, size
 	case ZONE_FORWARD:
 		forward_query(sandbox, query, len, &q, from);
 		return;
-	case ZONE_WAIT:
+	case ZONE_DEFER:
 		if (sw_mono_ms() < deadline_ms && is_below_query_limit(sandbox))
 			defer_query(sandbox, query, len, from, deadline_ms);
 		else
@@ -389,7 +391,7 @@ void dns_server_retry_deferred(struct dns_server *server)
 	sw_list_each_safe (l, &pending) {
 		struct deferred_query *deferred = sw_list_entry(l, struct deferred_query, link);
 
-		answer_query(deferred->sandbox, deferred->query, deferred->query_len,
+		handle_query(deferred->sandbox, deferred->query, deferred->query_len,
 			     (struct sockaddr *)&deferred->client, deferred->deadline_ms);
 		deferred_query_free(deferred);
 	}
@@ -403,7 +405,7 @@ static void sandbox_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
 	if (n < DNS_HEADER_SIZE || from == NULL || (flags & UV_UDP_PARTIAL) != 0 ||
 	    (p[2] & 0x80) != 0) /* the QR flag: a response, not a query */
 		return;
-	answer_query(container_of(udp, struct dns_sandbox, udp), p, (size_t)n, from,
+	handle_query(container_of(udp, struct dns_sandbox, udp), p, (size_t)n, from,
 		     sw_mono_ms() + DEFER_MAX_MS);
 }
 
@@ -415,7 +417,7 @@ struct dns_sandbox *dns_sandbox_open(struct dns_server *server, uint64_t task_id
 	sandbox->server = server;
 	sandbox->task_id = task_id;
 	sandbox->may_forward = may_forward;
-	sw_list_init(&sandbox->forwards);
+	sw_list_init(&sandbox->forwarded_queries);
 	for (; upstreams != NULL && *upstreams != NULL; upstreams++)
 		sandbox->upstreams = sw_strv_add(sandbox->upstreams, *upstreams);
 	uv_udp_init(server->loop, &sandbox->udp);
@@ -439,8 +441,8 @@ static void sandbox_on_close(uv_handle_t *h)
 
 void dns_sandbox_close(struct dns_sandbox *sandbox)
 {
-	sw_list_each_safe (l, &sandbox->forwards)
-		forward_close(sw_list_entry(l, struct forward, link));
+	sw_list_each_safe (l, &sandbox->forwarded_queries)
+		forward_close(sw_list_entry(l, struct forwarded_query, link));
 	sw_list_each_safe (l, &sandbox->server->deferred_queries) {
 		struct deferred_query *deferred = sw_list_entry(l, struct deferred_query, link);
 

@@ -4,8 +4,8 @@
  * all other queries to upstream servers, using sockets in the host's namespace. It runs entirely on
  * the event loop's thread.
  *
- * A query for a name inside the cluster is answered once its address is reachable. Until then, the
- * query is deferred, for a few seconds at most.
+ * A query for a name inside the cluster is answered once one of the name's addresses is reachable.
+ * Until then, the query is deferred, for a few seconds at most.
  */
 #pragma once
 
@@ -19,8 +19,8 @@ struct dns_sandbox;
 typedef size_t dns_views_fn(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 
 /**
- * `upstreams` is NULL-terminated, or NULL to use the servers in /etc/resolv.conf. `closer` is held
- * until the server has been freed.
+ * `upstreams` is NULL-terminated, or NULL to use the servers in /etc/resolv.conf. The server holds
+ * a reference to `closer` until it is freed, so that the caller can wait for it to finish closing.
  */
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, char *const *upstreams,
 				  dns_views_fn *get_views, void *arg);

@@ -8,7 +8,7 @@
 struct search {
 	const struct view *view;
 	struct zone_result *result;
-	bool has_unreachable; /* an address was left out because it can't be reached yet */
+	bool found_unreachable_address; /* such addresses are left out of the result */
 };
 
 static void add_address(struct search *s, uint32_t address)
@@ -18,7 +18,7 @@ static void add_address(struct search *s, uint32_t address)
 	if (address == 0)
 		return;
 	if (!view_can_reach(s->view, address)) {
-		s->has_unreachable = true;
+		s->found_unreachable_address = true;
 		return;
 	}
 	for (size_t i = 0; i < result->n_addresses; i++)
@@ -72,7 +72,8 @@ static const char *network_name(const struct view *v)
  * Removes the network's name, if present, from the end of `name`: in the network shop_back,
  * "db.shop_back" becomes "db".
  */
-static const char *strip_network(const struct view *v, const char *name, char *buffer, size_t size)
+static const char *strip_network_suffix(const struct view *v, const char *name, char *buffer,
+					size_t size)
 {
 	const char *network = network_name(v);
 	size_t n = strlen(name), suffix_len = strlen(network);
@@ -85,8 +86,8 @@ static const char *strip_network(const struct view *v, const char *name, char *b
 }
 
 /**
- * Writes the full name of the task or service that has `address`. Returns false if there is none in
- * this network.
+ * Writes the full name of the task or service that has `address`. Returns false if nothing in this
+ * network has that address.
  */
 static bool reverse_lookup(const struct view *v, uint32_t address, char *out, size_t size)
 {
@@ -129,7 +130,7 @@ enum zone_verdict zone_answer(const struct view *const *views, size_t n_views,
 	}
 	for (size_t i = 0; i < n_views; i++) {
 		char buffer[DNS_NAME_SIZE];
-		const char *name = strip_network(views[i], q->name, buffer, sizeof buffer);
+		const char *name = strip_network_suffix(views[i], q->name, buffer, sizeof buffer);
 
 		s.view = views[i];
 		n_matches += view_find_services(views[i], name, collect_vip, &s);
@@ -139,8 +140,8 @@ enum zone_verdict zone_answer(const struct view *const *views, size_t n_views,
 		return ZONE_FORWARD;
 	if (q->type != DNS_A)
 		ret->n_addresses = 0;
-	else if (ret->n_addresses == 0 && s.has_unreachable)
-		return ZONE_WAIT;
+	else if (ret->n_addresses == 0 && s.found_unreachable_address)
+		return ZONE_DEFER;
 	shuffle(ret, rand);
 	return ZONE_ANSWER;
 }

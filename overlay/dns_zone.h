@@ -1,6 +1,6 @@
 /**
- * Resolves the names of the tasks and services on the networks of a sandbox (a container's network
- * namespace). Does no I/O.
+ * Resolves task and service names for a sandbox (a container's network namespace) by searching the
+ * networks that it is attached to. This module does no I/O.
  */
 #pragma once
 
@@ -8,12 +8,12 @@
 #include "overlay/dns_msg.h"
 #include "overlay/view.h"
 
-enum { ZONE_ADDRESSES_MAX = 256, ZONE_TTL = 3 /* seconds */ };
+enum { ZONE_ADDRESSES_MAX = 256, ZONE_TTL_SECONDS = 3 };
 
 enum zone_verdict {
 	ZONE_ANSWER,  /* the result is filled in, perhaps without records */
 	ZONE_FORWARD, /* the name does not belong to the cluster */
-	ZONE_WAIT,    /* there are addresses, but the kernel has no route to any of them yet */
+	ZONE_DEFER,   /* there are addresses, but the kernel has no route to any of them yet */
 };
 
 struct zone_result {

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { DEPTH_MAX = 16 }; /* maximum depth of jumps, as in the kernel */
+enum { JUMP_DEPTH_MAX = 16 }; /* the same as the kernel's limit */
 
 static const char jump_comment[] = "swarm: published ports and container egress";
 
@@ -105,7 +105,7 @@ static bool denies_all(const struct firewall *f, const struct chain *c, const st
 {
 	const struct chain *target = jump_target(f, c, r);
 
-	if (!is_unconditional(r) || target == NULL || depth == DEPTH_MAX)
+	if (!is_unconditional(r) || target == NULL || depth == JUMP_DEPTH_MAX)
 		return is_unconditional(r) && r->verdict == DENIES;
 	for (size_t i = 0; i < target->n_rules; i++) {
 		if (denies_all(f, target, &target->rules[i], depth + 1))
@@ -118,22 +118,22 @@ static bool denies_all(const struct firewall *f, const struct chain *c, const st
 }
 
 /** Whether the rule can accept or deny a packet, as opposed to only counting or logging. */
-static bool has_verdict(const struct firewall *f, const struct chain *c, const struct rule *r,
-			unsigned depth)
+static bool can_accept_or_deny(const struct firewall *f, const struct chain *c,
+			       const struct rule *r, unsigned depth)
 {
 	const struct chain *target = jump_target(f, c, r);
 
-	if (r->verdict == ACCEPTS || r->verdict == DENIES || depth == DEPTH_MAX)
+	if (r->verdict == ACCEPTS || r->verdict == DENIES || depth == JUMP_DEPTH_MAX)
 		return true;
 	for (size_t i = 0; target != NULL && i < target->n_rules; i++)
-		if (has_verdict(f, target, &target->rules[i], depth + 1))
+		if (can_accept_or_deny(f, target, &target->rules[i], depth + 1))
 			return true;
 	return false;
 }
 
-static bool jumps_to_our_chain(const struct rule *r, const struct firewall_path *path)
+static bool jumps_to_our_chain(const struct rule *r, const struct firewall_config *config)
 {
-	return !sw_is_empty(r->target) && sw_streq(r->target, path->chain_name);
+	return !sw_is_empty(r->target) && sw_streq(r->target, config->chain_name);
 }
 
 /**
@@ -141,25 +141,25 @@ static bool jumps_to_our_chain(const struct rule *r, const struct firewall_path 
  * that denies (or logs) the rest. Returns false if the chain has no default deny.
  */
 static bool find_jump_position(const struct firewall *f, const struct chain *c,
-			       const struct firewall_path *path, size_t *ret)
+			       const struct firewall_config *config, size_t *ret)
 {
 	size_t position = 0;
 
-	while (position < c->n_rules && (jumps_to_our_chain(&c->rules[position], path) ||
+	while (position < c->n_rules && (jumps_to_our_chain(&c->rules[position], config) ||
 					 !denies_all(f, c, &c->rules[position], 0)))
 		position++;
 	if (position == c->n_rules && !c->drops_by_policy)
 		return false;
-	while (position > 0 && (jumps_to_our_chain(&c->rules[position - 1], path) ||
-				!has_verdict(f, c, &c->rules[position - 1], 0)))
+	while (position > 0 && (jumps_to_our_chain(&c->rules[position - 1], config) ||
+				!can_accept_or_deny(f, c, &c->rules[position - 1], 0)))
 		position--;
 	*ret = position;
 	return true;
 }
 
 /*
- * Whether the rule accepts packets, or passes them to a chain that might accept them. Targets such
- * as LOG are not chains.
+ * Whether the rule accepts packets, or passes them to a chain that might accept them. A jump to a
+ * built-in target such as LOG does not count.
  */
 static bool may_accept(const struct firewall *f, const struct chain *c, const struct rule *r)
 {
@@ -168,29 +168,29 @@ static bool may_accept(const struct firewall *f, const struct chain *c, const st
 }
 
 /**
- * Whether another program's rules accept traffic from the gate (our routing namespace), as
- * firewalld's do if the gate's interface is in one of its zones.
+ * Whether another program's rules accept traffic from the gate (our routing namespace). For
+ * example, firewalld accepts that traffic if the gate's interface is in one of its zones.
  */
 static bool is_already_permitted(const struct firewall *f, const struct chain *c,
-				 const struct firewall_path *path)
+				 const struct firewall_config *config)
 {
 	for (size_t i = 0; i < f->n_chains; i++) {
 		const struct chain *other = &f->chains[i];
 
 		if (!sw_streq(other->table, c->table) || !sw_streq(other->family, c->family) ||
-		    sw_streq(other->name, path->chain_name))
+		    sw_streq(other->name, config->chain_name))
 			continue;
 		for (size_t k = 0; k < other->n_rules; k++)
-			if (sw_streq(other->rules[k].in_interface, path->gate_interface) &&
+			if (sw_streq(other->rules[k].in_interface, config->gate_interface) &&
 			    may_accept(f, other, &other->rules[k]))
 				return true;
 	}
 	return false;
 }
 
-char **firewall_dropping_chains(const struct firewall *f)
+char **firewall_list_default_deny_chains(const struct firewall *f)
 {
-	static const struct firewall_path no_path = {.chain_name = ""};
+	static const struct firewall_config empty_config = {.chain_name = ""};
 	char **names = NULL;
 	size_t position;
 
@@ -198,7 +198,7 @@ char **firewall_dropping_chains(const struct firewall *f)
 		const struct chain *c = &f->chains[i];
 		sw_autofree char *name = sw_asprintf("%s %s %s", c->family, c->table, c->name);
 
-		if (c->on_forward_hook && find_jump_position(f, c, &no_path, &position))
+		if (c->on_forward_hook && find_jump_position(f, c, &empty_config, &position))
 			names = sw_strv_add(names, name);
 	}
 	return names;
@@ -224,29 +224,30 @@ char **firewall_foreign_bridges(const struct plan_state *host)
 /**
  * Stores in *ret the rule that our chain should have at index `i`; returns false past the end. The
  * first rule accepts traffic to the gate, and the last accepts traffic from the gate. In between,
- * each foreign bridge has a "return" rule, so that traffic from the gate to that bridge is not
- * accepted here.
+ * there is a "return" rule for each bridge that belongs to another program, so that our chain does
+ * not accept traffic from the gate to that bridge.
  */
-static bool desired_rule(const struct firewall_path *path, size_t i, struct rule *ret)
+static bool desired_rule(const struct firewall_config *config, size_t i, struct rule *ret)
 {
-	size_t n_bridges = path->foreign_bridges != NULL ? sw_strv_len(path->foreign_bridges) : 0;
+	size_t n_bridges =
+		config->foreign_bridges != NULL ? sw_strv_len(config->foreign_bridges) : 0;
 
 	*ret = (struct rule){.verdict = ACCEPTS};
 	snprintf(i == 0 ? ret->out_interface : ret->in_interface, IF_NAMESIZE, "%s",
-		 path->gate_interface);
+		 config->gate_interface);
 	if (i > 0 && i <= n_bridges) {
 		ret->verdict = RETURNS;
-		snprintf(ret->out_interface, IF_NAMESIZE, "%s", path->foreign_bridges[i - 1]);
+		snprintf(ret->out_interface, IF_NAMESIZE, "%s", config->foreign_bridges[i - 1]);
 	}
 	return i <= n_bridges + 1;
 }
 
-static bool has_desired_rules(const struct chain *our_chain, const struct firewall_path *path)
+static bool has_desired_rules(const struct chain *our_chain, const struct firewall_config *config)
 {
 	struct rule r;
 	size_t i;
 
-	for (i = 0; desired_rule(path, i, &r); i++)
+	for (i = 0; desired_rule(config, i, &r); i++)
 		if (our_chain == NULL || i == our_chain->n_rules ||
 		    our_chain->rules[i].has_other_matches ||
 		    our_chain->rules[i].verdict != r.verdict ||
@@ -260,34 +261,35 @@ static bool has_desired_rules(const struct chain *our_chain, const struct firewa
 
 /** What must change in one forward chain, and in our chain in the same table. */
 struct change {
-	const struct chain *chain;
-	const struct firewall_path *path;
-	bool write_chain;  /* create our chain, or replace its rules */
-	bool add_jump;     /* add a jump to our chain */
-	bool remove_jumps; /* remove the existing jumps first */
-	bool remove_chain; /* remove our chain */
-	size_t position;   /* the index at which the jump is inserted */
+	const struct chain *chain; /* the forward chain */
+	const struct firewall_config *config;
+	bool write_our_chain;  /* create our chain, or replace its rules */
+	bool add_jump;         /* add a jump to our chain */
+	bool remove_jumps;     /* remove the existing jumps first */
+	bool remove_our_chain; /* remove our chain */
+	size_t position;       /* the index at which the jump is inserted */
 };
 
-static size_t count_our_jumps(const struct chain *c, const struct firewall_path *path)
+static size_t count_our_jumps(const struct chain *c, const struct firewall_config *config)
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < c->n_rules; i++)
-		n += jumps_to_our_chain(&c->rules[i], path);
+		n += jumps_to_our_chain(&c->rules[i], config);
 	return n;
 }
 
 /** Whether any forward chain in the same table as `c` needs a jump to our chain. */
 static bool table_needs_our_chain(const struct firewall *f, const struct chain *c,
-				  const struct firewall_path *path)
+				  const struct firewall_config *config)
 {
 	size_t position;
 
-	for (size_t i = 0; !path->remove_all && i < f->n_chains; i++)
+	for (size_t i = 0; !config->remove_all && i < f->n_chains; i++)
 		if (f->chains[i].on_forward_hook && sw_streq(f->chains[i].table, c->table) &&
-		    sw_streq(f->chains[i].family, c->family) && !is_already_permitted(f, c, path) &&
-		    find_jump_position(f, &f->chains[i], path, &position))
+		    sw_streq(f->chains[i].family, c->family) &&
+		    !is_already_permitted(f, c, config) &&
+		    find_jump_position(f, &f->chains[i], config, &position))
 			return true;
 	return false;
 }
@@ -302,29 +304,30 @@ static bool is_last_forward_chain(const struct firewall *f, const struct chain *
 }
 
 static struct change diff_chain(const struct firewall *f, const struct chain *c,
-				const struct firewall_path *path)
+				const struct firewall_config *config)
 {
-	const struct chain *our_chain = find_chain(f, c->family, c->table, path->chain_name);
-	struct change change = {.chain = c, .path = path};
-	size_t n_jumps = count_our_jumps(c, path);
+	const struct chain *our_chain = find_chain(f, c->family, c->table, config->chain_name);
+	struct change change = {.chain = c, .config = config};
+	size_t n_jumps = count_our_jumps(c, config);
 
-	if (path->remove_all || is_already_permitted(f, c, path) ||
-	    !find_jump_position(f, c, path, &change.position)) {
+	if (config->remove_all || is_already_permitted(f, c, config) ||
+	    !find_jump_position(f, c, config, &change.position)) {
 		/* Our chain can only be deleted after all jumps to it have been deleted. */
-		change.remove_chain = our_chain != NULL && !table_needs_our_chain(f, c, path) &&
-				      is_last_forward_chain(f, c);
+		change.remove_our_chain = our_chain != NULL &&
+					  !table_needs_our_chain(f, c, config) &&
+					  is_last_forward_chain(f, c);
 		change.remove_jumps = n_jumps > 0;
 		return change;
 	}
-	change.write_chain = !has_desired_rules(our_chain, path);
+	change.write_our_chain = !has_desired_rules(our_chain, config);
 	change.add_jump = change.remove_jumps =
 		n_jumps != 1 || change.position == c->n_rules ||
-		!jumps_to_our_chain(&c->rules[change.position], path);
+		!jumps_to_our_chain(&c->rules[change.position], config);
 	return change;
 }
 
-static void add_interface_matches(const struct rule *r, const char *in_format,
-				  const char *out_format, struct sw_buf *out)
+static void append_interface_matches(const struct rule *r, const char *in_format,
+				     const char *out_format, struct sw_buf *out)
 {
 	if (r->in_interface[0] != 0)
 		sw_buf_addf(out, in_format, r->in_interface);
@@ -333,27 +336,27 @@ static void add_interface_matches(const struct rule *r, const char *in_format,
 }
 
 /* The rules avoid nftables sets, which would prevent iptables from listing the table. */
-static void add_nft_change(const struct change *change, struct sw_buf *out)
+static void append_nft_change(const struct change *change, struct sw_buf *out)
 {
 	const struct chain *c = change->chain;
 	sw_autofree char *table = sw_asprintf("%s %s", c->family, c->table);
-	const char *our_chain = change->path->chain_name;
+	const char *our_chain = change->config->chain_name;
 	size_t position = change->position;
 	struct rule r;
 
-	if (change->write_chain)
+	if (change->write_our_chain)
 		sw_buf_addf(out, "add chain %s %s\nflush chain %s %s\n", table, our_chain, table,
 			    our_chain);
-	for (size_t i = 0; change->write_chain && desired_rule(change->path, i, &r); i++) {
+	for (size_t i = 0; change->write_our_chain && desired_rule(change->config, i, &r); i++) {
 		sw_buf_addf(out, "add rule %s %s ", table, our_chain);
-		add_interface_matches(&r, "iifname \"%s\" ", "oifname \"%s\" ", out);
+		append_interface_matches(&r, "iifname \"%s\" ", "oifname \"%s\" ", out);
 		sw_buf_addf(out, "counter %s\n", r.verdict == ACCEPTS ? "accept" : "return");
 	}
 	for (size_t i = 0; change->remove_jumps && i < c->n_rules; i++)
-		if (jumps_to_our_chain(&c->rules[i], change->path))
+		if (jumps_to_our_chain(&c->rules[i], change->config))
 			sw_buf_addf(out, "delete rule %s %s handle %" PRIu64 "\n", table, c->name,
 				    c->rules[i].handle);
-	while (position < c->n_rules && jumps_to_our_chain(&c->rules[position], change->path))
+	while (position < c->n_rules && jumps_to_our_chain(&c->rules[position], change->config))
 		position++;
 	if (change->add_jump && position < c->n_rules)
 		sw_buf_addf(out, "insert rule %s %s handle %" PRIu64, table, c->name,
@@ -362,61 +365,61 @@ static void add_nft_change(const struct change *change, struct sw_buf *out)
 		sw_buf_addf(out, "add rule %s %s", table, c->name);
 	if (change->add_jump)
 		sw_buf_addf(out, " counter jump %s comment \"%s\"\n", our_chain, jump_comment);
-	if (change->remove_chain)
+	if (change->remove_our_chain)
 		sw_buf_addf(out, "flush chain %s %s\ndelete chain %s %s\n", table, our_chain, table,
 			    our_chain);
 }
 
-void firewall_nft_text(const struct firewall *f, const struct firewall_path *path,
-		       struct sw_buf *out)
+void firewall_append_nft_commands(const struct firewall *f, const struct firewall_config *config,
+				  struct sw_buf *out)
 {
 	for (size_t i = 0; i < f->n_chains; i++)
 		if (f->chains[i].on_forward_hook) {
-			struct change change = diff_chain(f, &f->chains[i], path);
+			struct change change = diff_chain(f, &f->chains[i], config);
 
-			add_nft_change(&change, out);
+			append_nft_change(&change, out);
 		}
 }
 
 /* iptables numbers rules from 1. A line ":NAME" creates the chain, or flushes it if it exists. */
-static void add_iptables_change(const struct change *change, struct sw_buf *out)
+static void append_iptables_change(const struct change *change, struct sw_buf *out)
 {
 	const struct chain *c = change->chain;
-	const char *our_chain = change->path->chain_name;
+	const char *our_chain = change->config->chain_name;
 	size_t n_preceding = 0;
 	struct rule r;
 
-	if (!change->write_chain && !change->add_jump && !change->remove_jumps &&
-	    !change->remove_chain)
+	if (!change->write_our_chain && !change->add_jump && !change->remove_jumps &&
+	    !change->remove_our_chain)
 		return;
 	sw_buf_adds(out, "*filter\n");
-	if (change->write_chain || change->remove_chain)
+	if (change->write_our_chain || change->remove_our_chain)
 		sw_buf_addf(out, ":%s - [0:0]\n", our_chain);
-	for (size_t i = 0; change->write_chain && desired_rule(change->path, i, &r); i++) {
+	for (size_t i = 0; change->write_our_chain && desired_rule(change->config, i, &r); i++) {
 		sw_buf_addf(out, "-A %s ", our_chain);
-		add_interface_matches(&r, "-i %s ", "-o %s ", out);
+		append_interface_matches(&r, "-i %s ", "-o %s ", out);
 		sw_buf_addf(out, "-j %s\n", r.verdict == ACCEPTS ? "ACCEPT" : "RETURN");
 	}
 	for (size_t i = c->n_rules; change->remove_jumps && i > 0; i--)
-		if (jumps_to_our_chain(&c->rules[i - 1], change->path))
+		if (jumps_to_our_chain(&c->rules[i - 1], change->config))
 			sw_buf_addf(out, "-D %s %zu\n", c->name, i);
 	for (size_t i = 0; i < change->position; i++)
-		n_preceding += !jumps_to_our_chain(&c->rules[i], change->path);
+		n_preceding += !jumps_to_our_chain(&c->rules[i], change->config);
 	if (change->add_jump)
 		sw_buf_addf(out, "-I %s %zu -m comment --comment \"%s\" -j %s\n", c->name,
 			    n_preceding + 1, jump_comment, our_chain);
-	if (change->remove_chain)
+	if (change->remove_our_chain)
 		sw_buf_addf(out, "-X %s\n", our_chain);
 	sw_buf_adds(out, "COMMIT\n");
 }
 
-void firewall_iptables_text(const struct firewall *f, const struct firewall_path *path,
-			    struct sw_buf *out)
+void firewall_append_iptables_commands(const struct firewall *f,
+				       const struct firewall_config *config, struct sw_buf *out)
 {
 	for (size_t i = 0; i < f->n_chains; i++)
 		if (f->chains[i].on_forward_hook) {
-			struct change change = diff_chain(f, &f->chains[i], path);
+			struct change change = diff_chain(f, &f->chains[i], config);
 
-			add_iptables_change(&change, out);
+			append_iptables_change(&change, out);
 		}
 }

@@ -2,7 +2,7 @@
  * Lets forwarded traffic through the firewalls of other programs. The rules set up by ufw, dockerd
  * and many administrators drop all traffic that they don't explicitly permit. A packet must be
  * accepted by every forward chain, so accepting it in our own table is not enough: we have to add a
- * rule to their chains. This module only computes the commands: it does no I/O.
+ * rule to the other programs' chains. This module only computes the commands: it does no I/O.
  *
  * If a chain drops packets by default (through its policy or a catch-all rule), we add a single
  * jump to our own chain, after all of the specific rules. Whatever the administrator explicitly
@@ -35,8 +35,8 @@ struct firewall_table {
  */
 bool firewall_next_table(const struct firewall *f, size_t *position, struct firewall_table *ret);
 
-/** The path to open through the firewall: which traffic our chain accepts, and the chain's name. */
-struct firewall_path {
+/** The desired state of our chain: its name, and the traffic that it accepts. */
+struct firewall_config {
 	const char *gate_interface; /* the host's interface to the gate, our routing namespace */
 	const char *chain_name;     /* name of our chain */
 	/*
@@ -47,19 +47,22 @@ struct firewall_path {
 	bool remove_all;              /* remove our chain and all jumps to it */
 };
 
-/** Returns the name of our chain, given the agent's interface prefix. The caller frees it. */
+/**
+ * Returns the name of our chain, given the prefix of the agent's interface names. The caller frees
+ * it.
+ */
 char *firewall_chain_name(const char *prefix);
-/** Returns the bridge names for firewall_path's `foreign_bridges`. The caller frees them. */
+/** Returns the bridge names for firewall_config's `foreign_bridges`. The caller frees them. */
 char **firewall_foreign_bridges(const struct plan_state *host);
 
 /** Appends the nft commands, if any, that are needed to reach the desired state. */
-void firewall_nft_text(const struct firewall *f, const struct firewall_path *path,
-		       struct sw_buf *out);
-/** Like firewall_nft_text, but writes input for `iptables-restore --noflush`. */
-void firewall_iptables_text(const struct firewall *f, const struct firewall_path *path,
-			    struct sw_buf *out);
+void firewall_append_nft_commands(const struct firewall *f, const struct firewall_config *config,
+				  struct sw_buf *out);
+/** Like firewall_append_nft_commands, but writes input for `iptables-restore --noflush`. */
+void firewall_append_iptables_commands(const struct firewall *f,
+				       const struct firewall_config *config, struct sw_buf *out);
 /**
- * Lists the chains that drop packets by default, such as "ip filter FORWARD". The caller frees the
- * list.
+ * Lists the forward chains that drop packets by default, in the form "ip filter FORWARD". The
+ * caller frees the list.
  */
-char **firewall_dropping_chains(const struct firewall *f);
+char **firewall_list_default_deny_chains(const struct firewall *f);

@@ -19,11 +19,11 @@ enum verdict {
 
 struct rule {
 	enum verdict verdict;
-	char in_interface[IF_NAMESIZE],
-		out_interface[IF_NAMESIZE]; /* interfaces that it matches; "" = any */
-	bool has_other_matches;             /* conditions other than the interfaces */
-	char *target;                       /* chain that it jumps to, or NULL */
-	uint64_t handle;                    /* the rule's nftables handle */
+	/* the interfaces that the rule matches; "" = any */
+	char in_interface[IF_NAMESIZE], out_interface[IF_NAMESIZE];
+	bool has_other_matches; /* conditions other than the interfaces */
+	char *target;           /* the chain that the rule jumps to, or NULL */
+	uint64_t handle;        /* the rule's nftables handle */
 };
 
 struct chain {

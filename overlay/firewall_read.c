@@ -74,7 +74,7 @@ static void read_statement(struct rule *r, const char *key, const json_t *value)
 	} else if (!sw_streq(key, "counter") && !sw_streq(key, "log")) {
 		r->has_other_matches = true;
 		if (sw_streq(key, "vmap"))
-			r->verdict = ACCEPTS; /* the verdict depends on the packet */
+			r->verdict = ACCEPTS; /* a verdict map may accept some packets */
 	}
 }
 
@@ -132,7 +132,7 @@ int firewall_read_nft(struct firewall *f, const char *json, struct sw_error *err
 
 /* ---- iptables -S ---- */
 
-/** Returns the next word without its quotes, or "" at the end. */
+/** Returns the next token without its quotes, or "" at the end. */
 static const char *next_token(char **cursor)
 {
 	char *s = *cursor + strspn(*cursor, " "), *end;
@@ -147,8 +147,8 @@ static const char *next_token(char **cursor)
 }
 
 /**
- * Parses the options that follow "-A CHAIN", such as `-o eth0 -m comment --comment "a b" -j
- * ACCEPT`.
+ * Parses the options that follow "-A CHAIN", for example:
+ *   -o eth0 -m comment --comment "a b" -j ACCEPT
  */
 static void read_options(struct rule *r, char *cursor)
 {

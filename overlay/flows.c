@@ -16,8 +16,8 @@
 struct search {
 	bool (*matches)(const struct search *s, const struct nf_conntrack *ct);
 	/* for matches_any_filter */
-	const struct flow_filter *flows;
-	size_t n_flows;
+	const struct flow_filter *filters;
+	size_t n_filters;
 	/* for matches_udp_predicate */
 	bool (*should_end)(const void *arg, const struct udp_flow *f);
 	const void *arg;
@@ -27,12 +27,12 @@ struct search {
 };
 
 /* Reads an address of either family; an IPv4 address is returned as ::ffff:a.b.c.d. */
-static struct in6_addr address_of(const struct nf_conntrack *ct, enum nf_conntrack_attr ipv4,
-				  enum nf_conntrack_attr ipv6)
+static struct in6_addr address_of(const struct nf_conntrack *ct, enum nf_conntrack_attr ipv4_attr,
+				  enum nf_conntrack_attr ipv6_attr)
 {
-	if (nfct_attr_is_set(ct, ipv6) > 0)
-		return *(const struct in6_addr *)nfct_get_attr(ct, ipv6);
-	return addr_to_v4_mapped(ntohl(nfct_get_attr_u32(ct, ipv4)));
+	if (nfct_attr_is_set(ct, ipv6_attr) > 0)
+		return *(const struct in6_addr *)nfct_get_attr(ct, ipv6_attr);
+	return addr_to_v4_mapped(ntohl(nfct_get_attr_u32(ct, ipv4_attr)));
 }
 
 static struct in6_addr original_destination(const struct nf_conntrack *ct)
@@ -65,8 +65,8 @@ static bool matches_any_filter(const struct search *s, const struct nf_conntrack
 	 */
 	if (nfct_get_attr_u8(ct, ATTR_TCP_STATE) == TCP_CONNTRACK_TIME_WAIT)
 		return false;
-	for (size_t i = 0; i < s->n_flows; i++)
-		if (filter_matches(&s->flows[i], ct))
+	for (size_t i = 0; i < s->n_filters; i++)
+		if (filter_matches(&s->filters[i], ct))
 			return true;
 	return false;
 }
@@ -124,7 +124,7 @@ static bool is_established_tcp4(const struct nf_conntrack *ct)
 static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 {
 	/* Each attribute of the original tuple is overwritten with its reply counterpart. */
-	static const enum nf_conntrack_attr tuple[][2] = {
+	static const enum nf_conntrack_attr attr_pairs[][2] = {
 		{ATTR_ORIG_IPV4_SRC, ATTR_REPL_IPV4_SRC}, {ATTR_ORIG_IPV4_DST, ATTR_REPL_IPV4_DST},
 		{ATTR_ORIG_IPV6_SRC, ATTR_REPL_IPV6_SRC}, {ATTR_ORIG_IPV6_DST, ATTR_REPL_IPV6_DST},
 		{ATTR_ORIG_PORT_SRC, ATTR_REPL_PORT_SRC}, {ATTR_ORIG_PORT_DST, ATTR_REPL_PORT_DST},
@@ -133,9 +133,9 @@ static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 	struct nf_conntrack *key = nfct_clone(ct);
 	int rc;
 
-	for (size_t i = 0; has_ports && i < SW_COUNT(tuple); i++)
-		if (nfct_attr_is_set(ct, tuple[i][1]) > 0)
-			nfct_set_attr(key, tuple[i][0], nfct_get_attr(ct, tuple[i][1]));
+	for (size_t i = 0; has_ports && i < SW_COUNT(attr_pairs); i++)
+		if (nfct_attr_is_set(ct, attr_pairs[i][1]) > 0)
+			nfct_set_attr(key, attr_pairs[i][0], nfct_get_attr(ct, attr_pairs[i][1]));
 	rc = nfct_query(h, NFCT_Q_DESTROY, key);
 	nfct_destroy(key);
 	return rc;
@@ -143,9 +143,9 @@ static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 
 /*
  * Deletes the entries that were found, and arranges for their TCP clients to receive a reset. A
- * reset needs a sequence number that only a packet from the client reveals, so we provoke such a
- * packet (challenge.h). That packet no longer belongs to a tracked connection, so it is rejected
- * with a reset (overlay/lb.c, gate_text.c).
+ * reset must carry the right sequence number, which can only be learned from the client, so we
+ * provoke the client into sending a packet (challenge.h). That packet no longer belongs to a
+ * tracked connection, so our nftables rules reject it with a reset (lb.c, gate_text.c).
  */
 static int end_found_flows(struct nfct_handle *h, const struct search *s, struct sw_error *err)
 {
@@ -196,9 +196,9 @@ static int search_and_end(struct search *s, struct sw_error *err)
 	return rc;
 }
 
-int flows_end(const struct flow_filter *flows, size_t n, struct sw_error *err)
+int flows_end(const struct flow_filter *filters, size_t n, struct sw_error *err)
 {
-	struct search s = {.matches = matches_any_filter, .flows = flows, .n_flows = n};
+	struct search s = {.matches = matches_any_filter, .filters = filters, .n_filters = n};
 
 	return n == 0 ? 0 : search_and_end(&s, err);
 }

@@ -1,6 +1,7 @@
 /*
  * Tracks which nodes and tasks should get the connections to published ports (see gate.h). Each
- * version of the resulting rules is called a state, and states are numbered consecutively.
+ * version of the resulting rules is called a generation, and generations are numbered
+ * consecutively.
  */
 #include "overlay/gate_internal.h"
 
@@ -11,11 +12,11 @@
 
 enum { PORT_MAX = 65535 };
 
-struct gate *gate_new(uint32_t (*local_address)(void *arg, uint64_t task_id), void *arg)
+struct gate *gate_new(uint32_t (*get_local_address)(void *arg, uint64_t task_id), void *arg)
 {
 	struct gate *g = sw_new(struct gate);
 
-	g->local_address = local_address;
+	g->get_local_address = get_local_address;
 	g->arg = arg;
 	return g;
 }
@@ -40,8 +41,8 @@ void gate_free(struct gate *g)
 		gate_service_free(s);
 	omap_fini(&g->services);
 	omap_fini(&g->down_nodes);
-	omap_fini(&g->serving);
-	omap_fini(&g->stopped);
+	omap_fini(&g->accepting_tasks);
+	omap_fini(&g->stopped_tasks);
 	free(g->peers);
 	free(g->stale_flows);
 	free(g->removals);
@@ -50,19 +51,19 @@ void gate_free(struct gate *g)
 
 void gate_forget_task(struct gate *g, uint64_t task_id)
 {
-	omap_remove(&g->serving, omap_id(task_id));
-	omap_remove(&g->stopped, omap_id(task_id));
+	omap_remove(&g->accepting_tasks, omap_id(task_id));
+	omap_remove(&g->stopped_tasks, omap_id(task_id));
 }
 
-void gate_set_serving(struct gate *g, uint64_t task_id, bool serving)
+void gate_set_accepting(struct gate *g, uint64_t task_id, bool accepting)
 {
 	gate_forget_task(g, task_id);
-	omap_set(serving ? &g->serving : &g->stopped, omap_id(task_id), g);
+	omap_set(accepting ? &g->accepting_tasks : &g->stopped_tasks, omap_id(task_id), g);
 }
 
 uint32_t gate_node_number(const struct gate *g)
 {
-	return g->number;
+	return g->node_number;
 }
 
 const struct plan_peer *gate_peers(const struct gate *g, size_t *ret_n)
@@ -71,14 +72,14 @@ const struct plan_peer *gate_peers(const struct gate *g, size_t *ret_n)
 	return g->peers;
 }
 
-uint64_t gate_state(const struct gate *g)
+uint64_t gate_generation(const struct gate *g)
 {
-	return g->state;
+	return g->generation;
 }
 
-uint64_t gate_layout_state(const struct gate *g)
+uint64_t gate_layout_generation(const struct gate *g)
 {
-	return g->layout_state;
+	return g->layout_generation;
 }
 
 static bool is_same_filter(const struct flow_filter *a, const struct flow_filter *b)
@@ -88,24 +89,24 @@ static bool is_same_filter(const struct flow_filter *a, const struct flow_filter
 }
 
 /*
- * Records connections that must be ended in the next state. Entries are unique, so the list is
- * bounded by the number of addresses and ports, even if applying the rules keeps failing.
+ * Records connections that must be ended in the next generation. Duplicates are not added, so the
+ * list stays bounded even if the rules repeatedly fail to load.
  */
-static void record_stale_flow(struct gate *g, struct flow_filter flow)
+static void record_stale_flow(struct gate *g, struct flow_filter filter)
 {
 	for (size_t i = 0; i < g->n_stale_flows; i++) {
-		if (is_same_filter(&g->stale_flows[i].flow, &flow)) {
-			g->stale_flows[i].state = g->state + 1;
+		if (is_same_filter(&g->stale_flows[i].filter, &filter)) {
+			g->stale_flows[i].generation = g->generation + 1;
 			return;
 		}
 	}
 	sw_grow(g->stale_flows, g->cap_stale_flows, g->n_stale_flows + 1);
-	g->stale_flows[g->n_stale_flows++] = (struct gate_stale_flow){g->state + 1, flow};
+	g->stale_flows[g->n_stale_flows++] = (struct gate_stale_flow){g->generation + 1, filter};
 }
 
 static void record_removal(struct gate *g, struct gate_removal removal)
 {
-	removal.state = g->state + 1;
+	removal.generation = g->generation + 1;
 	for (size_t i = 0; i < g->n_removals; i++) {
 		struct gate_removal *entry = &g->removals[i];
 
@@ -121,6 +122,7 @@ static void record_removal(struct gate *g, struct gate_removal removal)
 
 /* ---- nodes ---- */
 
+/* A node's address in the ingress network is a fixed base address plus the node's number. */
 uint32_t gate_peer_number(const struct plan_peer *p)
 {
 	return p->address - plan_identity_address(0);
@@ -147,9 +149,9 @@ static void record_stale_node_flows(struct gate *g, uint32_t number)
 }
 
 /**
- * Updates the list of other nodes' gates. Returns true if a gate was added, removed or moved. Nodes
- * with our own address are skipped: if this host was reinstalled, the cluster still lists its old
- * node, which no longer has a gate.
+ * Updates the list of other nodes' gates. Returns true if the list or this node's number has
+ * changed. Other nodes that have this host's address are skipped. Such a node is left over from
+ * before the host was reinstalled, and no longer has a gate.
  */
 static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id)
 {
@@ -171,7 +173,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 		peers[n++] = (struct plan_peer){plan_identity_address(p->number), p->address};
 	}
 	qsort(peers, n, sizeof *peers, compare_peers);
-	unchanged = g->number == number && n == g->n_peers &&
+	unchanged = g->node_number == number && n == g->n_peers &&
 		    (n == 0 || memcmp(peers, g->peers, n * sizeof *peers) == 0);
 	for (size_t i = 0, k = 0; i < g->n_peers && !unchanged; i++) {
 		while (k < n && peers[k].address < g->peers[i].address)
@@ -182,12 +184,12 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 		record_removal(
 			g, (struct gate_removal){.node_number = gate_peer_number(&g->peers[i])});
 	}
-	if (g->number != number)
-		g->rebuild_state = g->state + 1;
+	if (g->node_number != number)
+		g->rebuild_generation = g->generation + 1;
 	free(g->peers);
 	g->peers = peers;
 	g->n_peers = n;
-	g->number = number;
+	g->node_number = number;
 	return !unchanged;
 }
 
@@ -221,7 +223,7 @@ static bool contains_u32(const uint32_t *a, size_t n, uint32_t x)
 static bool same_ports(const struct gate_service *a, const struct gate_service *b)
 {
 	for (size_t i = 0; a->n_ports == b->n_ports && i < a->n_ports; i++) {
-		const struct gate_mapping *p = &a->ports[i], *q = &b->ports[i];
+		const struct gate_port_mapping *p = &a->ports[i], *q = &b->ports[i];
 
 		if (p->protocol != q->protocol || p->published != q->published ||
 		    p->target != q->target || !addr_bind_equal(&p->binding, &q->binding))
@@ -230,19 +232,20 @@ static bool same_ports(const struct gate_service *a, const struct gate_service *
 	return a->n_ports == b->n_ports;
 }
 
-static struct gate_mapping *ingress_ports(const Pb__ServiceView *service_view, size_t *ret_n)
+static struct gate_port_mapping *ingress_ports(const Pb__ServiceView *service_view, size_t *ret_n)
 {
-	struct gate_mapping *ports = sw_new_n(struct gate_mapping, service_view->n_ports + 1);
+	struct gate_port_mapping *ports =
+		sw_new_n(struct gate_port_mapping, service_view->n_ports + 1);
 	size_t n = 0;
 
 	for (size_t i = 0; i < service_view->n_ports; i++) {
 		const Pb__PortConfig *p = service_view->ports[i];
-		struct gate_mapping *mapping = &ports[n];
+		struct gate_port_mapping *mapping = &ports[n];
 
 		if (p->mode != PB__PUBLISH_MODE__PUBLISH_INGRESS || p->published == 0 ||
 		    p->published > PORT_MAX || p->target == 0 || p->target > PORT_MAX)
 			continue;
-		*mapping = (struct gate_mapping){
+		*mapping = (struct gate_port_mapping){
 			.protocol = p->protocol,
 			.published = (uint16_t)p->published,
 			.target = (uint16_t)p->target,
@@ -264,9 +267,10 @@ static bool publishes_udp(const struct gate_service *s)
 }
 
 /**
- * Records the connections that a change to a service makes stale. UDP flows to a task or node that
- * no longer gets connections must be ended, or they would keep going to it. Services without UDP
- * ports skip this step, because each search for flows has to list all of the host's connections.
+ * Records the connections that a change to a service makes stale. When a task or node stops getting
+ * new connections, existing UDP flows would keep sending to it, so they must be ended. This step is
+ * skipped for services without UDP ports, because each search for flows has to list all of the
+ * host's connections.
  */
 static void record_stale_service_flows(struct gate *g, const struct gate_service *old,
 				       const struct gate_service *new)
@@ -304,11 +308,12 @@ enum readiness { ACCEPTING, DRAINING, STARTING, STOPPED, NO_TASK };
 
 static enum readiness readiness_of(const struct gate *g, const Pb__Endpoint *e)
 {
-	if (omap_has(&g->stopped, omap_id(e->task_id)))
+	if (omap_has(&g->stopped_tasks, omap_id(e->task_id)))
 		return STOPPED;
 	if (e->draining)
 		return DRAINING;
-	return e->ready || omap_has(&g->serving, omap_id(e->task_id)) ? ACCEPTING : STARTING;
+	return e->ready || omap_has(&g->accepting_tasks, omap_id(e->task_id)) ? ACCEPTING
+									      : STARTING;
 }
 
 static enum readiness best_local_readiness(const struct gate *g, const struct view *v,
@@ -319,15 +324,15 @@ static enum readiness best_local_readiness(const struct gate *g, const struct vi
 
 	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_id)) != NULL;)
 		if (e->node_id == self_id && readiness_of(g, e) < best &&
-		    g->local_address(g->arg, e->task_id) != 0)
+		    g->get_local_address(g->arg, e->task_id) != 0)
 			best = readiness_of(g, e);
 	return best;
 }
 
 /*
- * Other nodes may learn of a task earlier or later than this node does. Connections that those
- * nodes send here therefore go to a local task that is accepting connections or, if there is none,
- * to one that is draining or starting.
+ * Other nodes may learn of a task's readiness earlier or later than this node does, so they may
+ * send connections here when no local task is accepting any. Those connections go to the
+ * best-ranked local tasks, even if these are draining or starting.
  */
 static struct gate_service *build_service(const struct gate *g, const struct view *v,
 					  const Pb__ServiceView *service_view, uint64_t self_id)
@@ -342,7 +347,7 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 	best = best_local_readiness(g, v, service_view->service_id, self_id);
 	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_view->service_id)) != NULL;) {
 		uint32_t local_address =
-			e->node_id == self_id ? g->local_address(g->arg, e->task_id) : 0;
+			e->node_id == self_id ? g->get_local_address(g->arg, e->task_id) : 0;
 		uint32_t mark = e->node_id == self_id ? (local_address != 0 ? GATE_LOCAL : 0)
 						      : live_node_number(v, e->node_id);
 
@@ -421,8 +426,9 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 		gate_service_free(new);
 		return change;
 	}
-	new->changed_state = g->state + 1;
-	new->ports_state = change == LAYOUT_CHANGED ? new->changed_state : old->ports_state;
+	new->last_change_generation = g->generation + 1;
+	new->ports_generation =
+		change == LAYOUT_CHANGED ? new->last_change_generation : old->ports_generation;
 	new->rotation = (size_t)(rotation % (new->n_marks > 0 ? new->n_marks : 1));
 	omap_set(&g->services, omap_id(service_id), new);
 	if (old != NULL) {
@@ -433,11 +439,11 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 	return change;
 }
 
-/** Whether any stale flow has been recorded for the next state. */
+/** Whether any stale flow has been recorded for the next generation. */
 static bool has_new_stale_flows(const struct gate *g)
 {
 	for (size_t i = 0; i < g->n_stale_flows; i++)
-		if (g->stale_flows[i].state > g->state)
+		if (g->stale_flows[i].generation > g->generation)
 			return true;
 	return false;
 }
@@ -466,33 +472,33 @@ void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rot
 	v->all_changed = false;
 	if (max_change == UNCHANGED && !has_new_stale_flows(g))
 		return;
-	g->state++;
+	g->generation++;
 	if (max_change == LAYOUT_CHANGED)
-		g->layout_state = g->state;
+		g->layout_generation = g->generation;
 	if (peers_changed)
-		g->nodes_state = g->state;
+		g->nodes_generation = g->generation;
 }
 
-void gate_collect_stale_flows(const struct gate *g, uint64_t since, struct flow_filter **flows,
+void gate_collect_stale_flows(const struct gate *g, uint64_t since, struct flow_filter **filters,
 			      size_t *n, size_t *cap)
 {
 	for (size_t i = 0; i < g->n_stale_flows; i++) {
-		if (g->stale_flows[i].state <= since)
+		if (g->stale_flows[i].generation <= since)
 			continue;
-		sw_grow(*flows, *cap, *n + 1);
-		(*flows)[(*n)++] = g->stale_flows[i].flow;
+		sw_grow(*filters, *cap, *n + 1);
+		(*filters)[(*n)++] = g->stale_flows[i].filter;
 	}
 }
 
-void gate_trim_history(struct gate *g, uint64_t state)
+void gate_trim_history(struct gate *g, uint64_t generation)
 {
 	size_t n_flows = 0, n_removals = 0;
 
 	for (size_t i = 0; i < g->n_stale_flows; i++)
-		if (g->stale_flows[i].state > state)
+		if (g->stale_flows[i].generation > generation)
 			g->stale_flows[n_flows++] = g->stale_flows[i];
 	for (size_t i = 0; i < g->n_removals; i++)
-		if (g->removals[i].state > state)
+		if (g->removals[i].generation > generation)
 			g->removals[n_removals++] = g->removals[i];
 	g->n_stale_flows = n_flows;
 	g->n_removals = n_removals;
@@ -524,7 +530,8 @@ size_t gate_ports(const struct gate *g, bool include_closed, struct gate_port **
 
 	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;)
 		for (size_t i = 0;
-		     i < s->n_ports && g->number != 0 && (include_closed || s->n_marks > 0); i++) {
+		     i < s->n_ports && g->node_number != 0 && (include_closed || s->n_marks > 0);
+		     i++) {
 			sw_grow(ports, cap, n + 1);
 			ports[n++] = (struct gate_port){s->ports[i].protocol, s->ports[i].published,
 							s->ports[i].binding};

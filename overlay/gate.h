@@ -1,13 +1,13 @@
 /**
  * Routes published ports in the gate, the network namespace that connects this node's containers to
  * the host and to other nodes. For each new connection, the gate's rules choose first a node and
- * then a task. This module assigns a number to each successive state of those rules, and generates
- * the nftables commands that lead from an earlier state to the current one. It does no I/O.
+ * then a task. Each version of those rules is called a generation. This module produces the
+ * nftables commands that lead from an earlier generation to the current one. It does no I/O.
  *
  * The gate that receives a connection chooses a node, favoring those with more tasks, and marks the
  * connection; the chosen node's gate then picks one of its own tasks and translates the address.
- * The client's address does not change: replies are routed back by a mark, which the second gate
- * derives from the MAC address that the connection came from. For details and pitfalls, see
+ * The client's address does not change: replies are routed back by a mark, which the chosen node's
+ * gate derives from the MAC address that the connection came from. For details and pitfalls, see
  * docs/protocols/ingress.md.
  */
 #pragma once
@@ -16,7 +16,7 @@
 #include "overlay/lb.h"
 #include "overlay/plan.h"
 
-/* Flags in a connection's conntrack mark. */
+/* Flags in a connection's conntrack mark. Each node has a number in the ingress network. */
 #define GATE_REMOTE 0x80000000U /* came from the node whose number is in the low bits */
 #define GATE_LOCAL  0x40000000U /* goes to one of this node's tasks */
 /* With neither flag, the connection goes to the node whose number is in the low bits. */
@@ -24,19 +24,19 @@
 struct gate;
 
 /**
- * `local_address` returns a local task's address on the gate's bridge (gw0), or 0 if it has none
- * (yet).
+ * `get_local_address` returns a local task's address on the gate's bridge (gw0), or 0 if the task
+ * has no address.
  */
-struct gate *gate_new(uint32_t (*local_address)(void *arg, uint64_t task_id), void *arg);
+struct gate *gate_new(uint32_t (*get_local_address)(void *arg, uint64_t task_id), void *arg);
 void gate_free(struct gate *g);
 
 /**
  * Records whether a local task accepts connections, without waiting for the managers to confirm
- * this in the network's view (view.h). The change takes effect when the task's service is next
- * refreshed.
+ * this in the view (their description of the network; see view.h). The change takes effect when the
+ * task's service is next refreshed.
  */
-void gate_set_serving(struct gate *g, uint64_t task_id, bool serving);
-/** Undoes gate_set_serving, so that the task's state is again taken from the view alone. */
+void gate_set_accepting(struct gate *g, uint64_t task_id, bool accepting);
+/** Undoes gate_set_accepting, so that the task's state is again taken from the view alone. */
 void gate_forget_task(struct gate *g, uint64_t task_id);
 
 /**
@@ -49,36 +49,37 @@ void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rot
 uint32_t gate_node_number(const struct gate *g);
 /** Returns the sorted list of other nodes' gates, which is valid until the next refresh. */
 const struct plan_peer *gate_peers(const struct gate *g, size_t *ret_n);
-/** Returns the number of the current state. It starts at 0 and increases with each change. */
-uint64_t gate_state(const struct gate *g);
-/** Returns the last state in which the layout (the ports or the nodes) changed. */
-uint64_t gate_layout_state(const struct gate *g);
+/** Returns the number of the current generation. It starts at 0 and increases with each change. */
+uint64_t gate_generation(const struct gate *g);
+/** Returns the last generation in which the layout (the ports or the nodes) changed. */
+uint64_t gate_layout_generation(const struct gate *g);
 
 /**
- * Appends the commands that take the gate from state `since` to the current state. If `since` is 0,
- * the commands replace all existing rules. Unchanged parts are not touched, so clients that connect
- * meanwhile are neither refused nor dropped.
+ * Appends the commands that take the gate from generation `since` to the current one. If `since` is
+ * 0, the commands replace all existing rules. Unchanged parts are not touched, so clients that
+ * connect meanwhile are neither refused nor dropped.
  */
-void gate_text(const struct gate *g, uint64_t since, struct sw_buf *out);
+void gate_append_commands(const struct gate *g, uint64_t since, struct sw_buf *out);
 /**
- * Like gate_text, but for a gate left by an earlier run of the agent. That gate's maps may contain
- * anything. If its tables have a different structure, the first command fails and aborts the
- * transaction; the gate must then be rebuilt from state 0. If ports were removed while the agent
- * was down, their chains stay behind but are unreachable.
+ * Like gate_append_commands, but for a gate left by an earlier run of the agent. The commands
+ * replace the contents of that gate's maps. If its tables differ in structure from ours, the first
+ * command fails and aborts the transaction; the gate must then be rebuilt from generation 0. If
+ * ports were removed while the agent was down, their chains stay behind but are unreachable.
  */
-void gate_text_takeover(const struct gate *g, struct sw_buf *out);
+void gate_append_takeover_commands(const struct gate *g, struct sw_buf *out);
 /**
- * Appends filters for the connections that became stale after state `since`. The caller must end
- * those connections after applying the commands. *flows is a growing array of length *n and
+ * Appends filters for the connections that became stale after generation `since`. The caller must
+ * end those connections after applying the commands. *filters is a dynamic array with length *n and
  * capacity *cap.
  */
-void gate_collect_stale_flows(const struct gate *g, uint64_t since, struct flow_filter **flows,
+void gate_collect_stale_flows(const struct gate *g, uint64_t since, struct flow_filter **filters,
 			      size_t *n, size_t *cap);
 /**
  * Discards the records of stale connections and of removed nodes and ports, up to and including
- * `state`. Call it once the gate has reached that state and the stale connections have been ended.
+ * `generation`. Call it once the gate has reached that generation and the stale connections have
+ * been ended.
  */
-void gate_trim_history(struct gate *g, uint64_t state);
+void gate_trim_history(struct gate *g, uint64_t generation);
 
 /** A port that this node accepts connections on. */
 struct gate_port {
@@ -93,7 +94,7 @@ struct gate_port {
 bool gate_service_is_open(const struct gate *g, uint64_t service_id);
 /**
  * Stores the sorted ports of all open services in *ret, which the caller frees, and returns how
- * many there are. With `include_closed`, closed services are included too, which is useful until
- * the agent has learned which tasks exist.
+ * many there are. With `include_closed`, closed services are included too; the agent uses this
+ * while it does not yet know which tasks exist.
  */
 size_t gate_ports(const struct gate *g, bool include_closed, struct gate_port **ret);

@@ -1,6 +1,6 @@
 /*
- * Generates the nftables commands that take the gate's rules from one state to the next. The gate
- * is the network namespace that routes connections to published ports.
+ * Produces the nftables commands that take the gate's rules from one generation to the next. The
+ * gate is the network namespace that routes connections to published ports.
  *
  * Clients keep connecting during a change. A packet that is still traversing the old rules may look
  * up a map element after the new rules have taken effect. If the map was replaced along with the
@@ -26,8 +26,8 @@ static const char *protocol_name(Pb__Protocol p)
 }
 
 /* Rewrites the port's chain c_PROTO_PORT, which chooses a node by setting the connection's mark. */
-static void add_node_choice(const struct gate_service *s, const struct gate_mapping *port,
-			    struct sw_buf *out)
+static void append_node_choice(const struct gate_service *s, const struct gate_port_mapping *port,
+			       struct sw_buf *out)
 {
 	char prefix[64];
 
@@ -48,8 +48,8 @@ static void add_node_choice(const struct gate_service *s, const struct gate_mapp
 	sw_buf_addf(out, " }\n%s 0 ct mark set 0x%x\n", prefix, s->marks[s->n_marks - 1]);
 }
 
-static void add_dnat_rules(const struct gate_service *s, const struct gate_mapping *port,
-			   enum addr_family family, struct sw_buf *out)
+static void append_dnat_rules(const struct gate_service *s, const struct gate_port_mapping *port,
+			      enum addr_family family, struct sw_buf *out)
 {
 	static const char *const family_names[][2] = {{"ipv4", "ip"}, {"ipv6", "ip6"}};
 	const char *proto = protocol_name(port->protocol);
@@ -71,28 +71,29 @@ static void add_dnat_rules(const struct gate_service *s, const struct gate_mappi
 }
 
 /* Rewrites the port's chain l_PROTO_PORT, which sends the connection to a local task (DNAT). */
-static void add_task_choice(const struct gate_service *s, const struct gate_mapping *port,
-			    struct sw_buf *out)
+static void append_task_choice(const struct gate_service *s, const struct gate_port_mapping *port,
+			       struct sw_buf *out)
 {
 	sw_buf_addf(out, "flush chain inet gate l_%s_%u\n", protocol_name(port->protocol),
 		    port->published);
 	for (enum addr_family family = 0; family < ADDR_FAMILIES && s->n_backends > 0; family++)
-		add_dnat_rules(s, port, family, out);
+		append_dnat_rules(s, port, family, out);
 }
 
-static void add_service(const struct gate_service *s, struct sw_buf *out)
+static void append_service(const struct gate_service *s, struct sw_buf *out)
 {
 	for (size_t i = 0; i < s->n_ports; i++) {
-		add_node_choice(s, &s->ports[i], out);
-		add_task_choice(s, &s->ports[i], out);
+		append_node_choice(s, &s->ports[i], out);
+		append_task_choice(s, &s->ports[i], out);
 	}
 }
 
 /*
  * The interfaces are up0 (to the host), vx (to other gates) and gw0 (to the sandboxes). The bits
- * 0x80000000 and 0x40000000 are GATE_REMOTE and GATE_LOCAL (gate.h). The map "svc" leads to each
- * port's c_ chain (add_node_choice), "loc" leads to its l_ chain (add_task_choice), and "entry"
- * translates another gate's MAC address into a mark.
+ * 0x80000000 and 0x40000000 are GATE_REMOTE and GATE_LOCAL (gate.h). The map "svc" sends each port
+ * to the chain that chooses a node (append_node_choice). The map "loc" sends it to the chain that
+ * chooses a local task (append_task_choice). The map "entry" translates another gate's MAC address
+ * into a mark. The "identity" sets hold this node's addresses in the ingress network.
  *
  * "ct state new" matches every packet of a flow that has not had a reply yet, so "ct mark 0"
  * ensures that the choice is made only once. We use jump rather than goto because the rules that
@@ -113,9 +114,9 @@ static const char static_chains[] =
 	"ct mark & 0xc0000000 != 0 meta l4proto . th dport vmap @loc\n"
 	"}\n"
 	/*
-	 * Errors and resets that originate here carry the mark of the offending packet. Instead of
-	 * following that packet's route, they must go back to the host or to the node that the
-	 * connection came from.
+	 * Errors and resets that originate here carry the mark of the packet that caused them.
+	 * Instead of following that packet's route, they must go back to the host or to the node
+	 * that the connection came from.
 	 */
 	"chain leaving {\n"
 	"type route hook output priority mangle;\n"
@@ -123,8 +124,8 @@ static const char static_chains[] =
 	"ct state related ct direction reply ct mark & 0x80000000 == 0 meta mark set 0\n"
 	"}\n"
 	/*
-	 * A new flow that starts without a SYN belongs to a connection that was ended: it is
-	 * rejected rather than sent to a random task.
+	 * An untracked TCP packet that is not a SYN belongs to a connection that we have ended. It
+	 * is rejected rather than sent to a random task.
 	 */
 	"chain forward {\n"
 	"type filter hook forward priority filter; policy drop;\n"
@@ -144,7 +145,7 @@ static const char static_chains[] =
 	"}\n";
 
 /* Appends commands that add or delete (`verb`) the mappings between a node's mark and its MAC. */
-static void add_node_elements(uint32_t number, const char *verb, struct sw_buf *out)
+static void append_node_elements(uint32_t number, const char *verb, struct sw_buf *out)
 {
 	uint8_t mac[6];
 
@@ -157,11 +158,11 @@ static void add_node_elements(uint32_t number, const char *verb, struct sw_buf *
 }
 
 /**
- * Appends commands that create a port's chains and map elements. The commands succeed even if those
- * already exist. The chains' names do not depend on the service, so a port that moves to another
- * service keeps its elements and chains.
+ * Appends commands that create a port's chains and map elements. The commands succeed even if the
+ * chains and elements already exist. The chains' names do not depend on the service, so a port that
+ * moves to another service keeps its elements and chains.
  */
-static void add_port_creation(Pb__Protocol protocol, unsigned published, struct sw_buf *out)
+static void append_port_creation(Pb__Protocol protocol, unsigned published, struct sw_buf *out)
 {
 	const char *proto = protocol_name(protocol);
 
@@ -174,7 +175,7 @@ static void add_port_creation(Pb__Protocol protocol, unsigned published, struct 
 		    published, proto, published);
 }
 
-static void add_port_deletion(Pb__Protocol protocol, unsigned published, struct sw_buf *out)
+static void append_port_deletion(Pb__Protocol protocol, unsigned published, struct sw_buf *out)
 {
 	const char *proto = protocol_name(protocol);
 
@@ -200,18 +201,18 @@ static bool is_published(const struct gate *g, Pb__Protocol protocol, uint16_t p
 }
 
 /*
- * Appends commands that remove a node or a port. They add it first, so that the deletion can't
- * fail.
+ * Appends commands that remove a node or a port. The commands first add the node or port, because
+ * deleting a missing object would fail.
  */
-static void add_removal(const struct gate *g, const struct gate_removal *removal,
-			struct sw_buf *out)
+static void append_removal(const struct gate *g, const struct gate_removal *removal,
+			   struct sw_buf *out)
 {
 	if (removal->node_number != 0) {
-		add_node_elements(removal->node_number, "add", out);
-		add_node_elements(removal->node_number, "delete", out);
+		append_node_elements(removal->node_number, "add", out);
+		append_node_elements(removal->node_number, "delete", out);
 	} else if (!is_published(g, removal->protocol, removal->published)) {
-		add_port_creation(removal->protocol, removal->published, out);
-		add_port_deletion(removal->protocol, removal->published, out);
+		append_port_creation(removal->protocol, removal->published, out);
+		append_port_deletion(removal->protocol, removal->published, out);
 	}
 }
 
@@ -219,7 +220,7 @@ static void add_removal(const struct gate *g, const struct gate_removal *removal
  * Appends commands that recreate the tables, including everything that can't be changed in place.
  * Returns a hash of those commands.
  */
-static uint64_t add_tables(const struct gate *g, struct sw_buf *out)
+static uint64_t append_tables(const struct gate *g, struct sw_buf *out)
 {
 	size_t start = out->len;
 
@@ -242,64 +243,67 @@ static uint64_t add_tables(const struct gate *g, struct sw_buf *out)
 	sw_buf_addf(out,
 		    "add element inet gate identity { %s }\n"
 		    "add element inet gate identity6 { %s }\n",
-		    addr_text(ADDR_IPV4, plan_identity_address(g->number)).s,
-		    addr_text(ADDR_IPV6, plan_identity_address(g->number)).s);
+		    addr_text(ADDR_IPV4, plan_identity_address(g->node_number)).s,
+		    addr_text(ADDR_IPV6, plan_identity_address(g->node_number)).s);
 	return sw_hash_str(sw_buf_str(out) + start);
 }
 
 /*
- * An empty chain whose name records the hash of the tables. A takeover (gate_text_takeover) begins
- * by flushing this chain, so the takeover fails if the existing tables differ from ours.
+ * An empty chain whose name records the hash of the tables. When the agent takes over a gate from
+ * an earlier run, it begins by flushing this chain, so the takeover fails if the existing tables
+ * differ from ours.
  */
 static const char hash_chain_format[] = "%s chain inet gate as_%016" PRIx64 "\n";
 
-/** Appends the changes to maps and chains since state `since`. */
-static void add_contents(const struct gate *g, uint64_t since, struct sw_buf *out)
+/**
+ * Appends commands for the nodes and services that were added or changed after generation `since`.
+ */
+static void append_updates(const struct gate *g, uint64_t since, struct sw_buf *out)
 {
 	struct omap_iter it = omap_begin(&g->services);
 
-	for (size_t i = 0; i < g->n_peers && g->nodes_state > since; i++)
-		add_node_elements(gate_peer_number(&g->peers[i]), "add", out);
+	for (size_t i = 0; i < g->n_peers && g->nodes_generation > since; i++)
+		append_node_elements(gate_peer_number(&g->peers[i]), "add", out);
 	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;) {
-		for (size_t i = 0; i < s->n_ports && s->ports_state > since; i++)
-			add_port_creation(s->ports[i].protocol, s->ports[i].published, out);
-		if (s->changed_state > since)
-			add_service(s, out);
+		for (size_t i = 0; i < s->n_ports && s->ports_generation > since; i++)
+			append_port_creation(s->ports[i].protocol, s->ports[i].published, out);
+		if (s->last_change_generation > since)
+			append_service(s, out);
 	}
 }
 
-static void add_removals(const struct gate *g, uint64_t since, struct sw_buf *out)
+static void append_removals(const struct gate *g, uint64_t since, struct sw_buf *out)
 {
 	for (size_t i = 0; i < g->n_removals; i++)
-		if (g->removals[i].state > since)
-			add_removal(g, &g->removals[i], out);
+		if (g->removals[i].generation > since)
+			append_removal(g, &g->removals[i], out);
 }
 
-void gate_text(const struct gate *g, uint64_t since, struct sw_buf *out)
+void gate_append_commands(const struct gate *g, uint64_t since, struct sw_buf *out)
 {
-	if (g->number == 0)
+	if (g->node_number == 0)
 		return;
-	if (since < g->rebuild_state) {
-		uint64_t hash = add_tables(g, out);
+	if (since < g->rebuild_generation) {
+		uint64_t hash = append_tables(g, out);
 
 		since = 0;
 		sw_buf_addf(out, hash_chain_format, "add", hash);
 	}
 	if (since > 0)
-		add_removals(g, since, out);
-	add_contents(g, since, out);
+		append_removals(g, since, out);
+	append_updates(g, since, out);
 }
 
-void gate_text_takeover(const struct gate *g, struct sw_buf *out)
+void gate_append_takeover_commands(const struct gate *g, struct sw_buf *out)
 {
 	struct sw_buf tables = SW_BUF_INIT(TABLES_TEXT_MAX);
 
-	if (g->number == 0)
+	if (g->node_number == 0)
 		return;
-	sw_buf_addf(out, hash_chain_format, "flush", add_tables(g, &tables));
+	sw_buf_addf(out, hash_chain_format, "flush", append_tables(g, &tables));
 	sw_buf_fini(&tables);
 	sw_buf_adds(out, "flush map inet gate entry\nflush map netdev gate nodes\n"
 			 "flush map inet gate svc\nflush map inet gate loc\n");
-	add_removals(g, 0, out);
-	add_contents(g, 0, out);
+	append_removals(g, 0, out);
+	append_updates(g, 0, out);
 }

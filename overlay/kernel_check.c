@@ -11,7 +11,7 @@
 #include <sched.h>
 #include <string.h>
 
-enum { TEXT_MAX = 1 << 16, MTU = 1450 };
+enum { RULES_TEXT_MAX = 1 << 16, MTU = 1450 };
 
 static const struct plan_step test_devices[] = {
 	{.op = PLAN_ADD_BRIDGE, .name = "br0", .index = PLAN_BRIDGE_INDEX, .mtu = MTU},
@@ -29,14 +29,15 @@ static const struct plan_step test_devices[] = {
 	 .port = 4789},
 };
 
-static void add_missing_feature(char ***list, const char *feature, const struct sw_error *err)
+static void add_missing_feature(char ***missing_features, const char *feature,
+				const struct sw_error *err)
 {
 	const char *reason = err->msg;
 	/* Keep only the first line, because the rest of an nftables error quotes the commands. */
 	sw_autofree char *line =
 		sw_asprintf("%s: %.*s", feature, (int)strcspn(reason, "\n"), reason);
 
-	*list = sw_strv_add(*list, line);
+	*missing_features = sw_strv_add(*missing_features, line);
 }
 
 static void try_devices(int ns_fd, char ***missing_features)
@@ -74,7 +75,7 @@ static void try_rules(struct nft_ctx *nft, char ***missing_features)
 				       .vxlan_port = 2,
 				       .encrypted_vxlan_port = 3,
 				       .node_number = 1};
-	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(RULES_TEXT_MAX);
 	struct sw_error err;
 
 	nat_base_text("t", &host, &text);
@@ -86,14 +87,14 @@ static void try_rules(struct nft_ctx *nft, char ***missing_features)
 				    &err);
 }
 
-void net_check_kernel(char ***ret_dropping_chains, char ***ret_missing_features)
+void net_check_kernel(char ***ret_default_deny_chains, char ***ret_missing_features)
 {
 	struct nft_ctx *nft = nft_ctx_new(NFT_CTX_DEFAULT);
 	struct sw_error err;
 
-	*ret_dropping_chains = *ret_missing_features = NULL;
+	*ret_default_deny_chains = *ret_missing_features = NULL;
 	if (nft != NULL) {
-		*ret_dropping_chains = list_dropping_chains(nft);
+		*ret_default_deny_chains = list_default_deny_chains(nft);
 		nft_ctx_free(nft); /* its socket belongs to this namespace */
 	}
 	if (unshare(CLONE_NEWNET) < 0) {

@@ -14,25 +14,25 @@ struct backend { /* an endpoint of a service */
 
 struct service {
 	uint64_t id;
-	uint64_t changed_in; /* the lb_generation in which it last changed */
-	uint32_t vip;
+	uint64_t last_change_generation;
+	uint32_t vip;             /* virtual IP address */
 	struct backend *backends; /* sorted by address */
 	size_t n_backends;
 	size_t rotation; /* the offset at which the round-robin begins */
-	bool removed;
+	bool removed;    /* the entry is kept until all sandboxes have applied the removal */
 };
 
 struct stale_flow {          /* connections to a backend that was removed or began to drain */
 	uint64_t generation; /* the generation in which that happened */
-	struct flow_filter flow;
+	struct flow_filter filter;
 };
 
 struct lb {
 	uint64_t network_id, generation;
 	uint64_t trimmed_up_to; /* the changes up to this generation have been discarded */
-	struct omap services;   /* (service ID, 0) -> struct service */
-	struct stale_flow *stale;
-	size_t n_stale, cap_stale;
+	struct omap services;   /* service ID -> struct service */
+	struct stale_flow *stale_flows;
+	size_t n_stale_flows, cap_stale_flows;
 };
 
 struct lb *lb_new(uint64_t network_id)
@@ -59,7 +59,7 @@ void lb_free(struct lb *lb)
 	for (struct service *s; (s = omap_next(&it)) != NULL;)
 		lb_service_free(s);
 	omap_fini(&lb->services);
-	free(lb->stale);
+	free(lb->stale_flows);
 	free(lb);
 }
 
@@ -70,7 +70,7 @@ uint64_t lb_generation(const struct lb *lb)
 
 /* ---- changes ---- */
 
-static int by_address(const void *a, const void *b)
+static int compare_backends(const void *a, const void *b)
 {
 	uint32_t x = ((const struct backend *)a)->address;
 	uint32_t y = ((const struct backend *)b)->address;
@@ -92,7 +92,7 @@ static size_t collect_backends(const struct view *v, uint64_t service_id, struct
 		backends[n++] = (struct backend){e->address, view_accepts_connections(e)};
 	}
 	if (n > 0)
-		qsort(backends, n, sizeof *backends, by_address);
+		qsort(backends, n, sizeof *backends, compare_backends);
 	*ret = backends;
 	return n;
 }
@@ -103,16 +103,16 @@ static size_t collect_backends(const struct view *v, uint64_t service_id, struct
  */
 static void record_stale_flow(struct lb *lb, uint32_t vip, uint32_t backend, bool all_protocols)
 {
-	for (size_t i = 0; i < lb->n_stale; i++) {
-		const struct flow_filter *f = &lb->stale[i].flow;
+	for (size_t i = 0; i < lb->n_stale_flows; i++) {
+		const struct flow_filter *f = &lb->stale_flows[i].filter;
 
 		if (f->vip == vip && f->backend == backend && f->all_protocols == all_protocols) {
-			lb->stale[i].generation = lb->generation + 1;
+			lb->stale_flows[i].generation = lb->generation + 1;
 			return;
 		}
 	}
-	sw_grow(lb->stale, lb->cap_stale, lb->n_stale + 1);
-	lb->stale[lb->n_stale++] = (struct stale_flow){
+	sw_grow(lb->stale_flows, lb->cap_stale_flows, lb->n_stale_flows + 1);
+	lb->stale_flows[lb->n_stale_flows++] = (struct stale_flow){
 		lb->generation + 1,
 		{.vip = vip, .backend = backend, .all_protocols = all_protocols}};
 }
@@ -156,7 +156,7 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 		diff_backends(lb, s, NULL, 0);
 		s->removed = true;
 		s->n_backends = 0;
-		s->changed_in = lb->generation + 1;
+		s->last_change_generation = lb->generation + 1;
 		return;
 	}
 	n = collect_backends(v, id, &backends);
@@ -176,7 +176,7 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 	s->n_backends = n;
 	s->removed = false;
 	s->rotation = (size_t)(rotation % (n > 0 ? n : 1));
-	s->changed_in = lb->generation + 1;
+	s->last_change_generation = lb->generation + 1;
 }
 
 void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation)
@@ -198,7 +198,7 @@ void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation)
 	v->all_changed = false;
 	known_it = omap_begin(&lb->services);
 	for (const struct service *s; (s = omap_next(&known_it)) != NULL && !changed;)
-		changed = s->changed_in > lb->generation;
+		changed = s->last_change_generation > lb->generation;
 	if (changed)
 		lb->generation++;
 }
@@ -206,25 +206,25 @@ void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation)
 void lb_trim_history(struct lb *lb, uint64_t generation)
 {
 	struct omap_iter it = omap_begin(&lb->services);
-	struct omap removed = {0};
-	size_t kept = 0;
+	struct omap to_free = {0};
+	size_t n_kept = 0;
 
 	if (generation <= lb->trimmed_up_to)
 		return;
 	lb->trimmed_up_to = generation;
-	for (size_t i = 0; i < lb->n_stale; i++)
-		if (lb->stale[i].generation > generation)
-			lb->stale[kept++] = lb->stale[i];
-	lb->n_stale = kept;
+	for (size_t i = 0; i < lb->n_stale_flows; i++)
+		if (lb->stale_flows[i].generation > generation)
+			lb->stale_flows[n_kept++] = lb->stale_flows[i];
+	lb->n_stale_flows = n_kept;
 	for (struct service *s; (s = omap_next(&it)) != NULL;)
-		if (s->removed && s->changed_in <= generation)
-			omap_set(&removed, it.key, s);
-	it = omap_begin(&removed);
+		if (s->removed && s->last_change_generation <= generation)
+			omap_set(&to_free, it.key, s);
+	it = omap_begin(&to_free);
 	for (struct service *s; (s = omap_next(&it)) != NULL;) {
 		omap_remove(&lb->services, it.key);
 		lb_service_free(s);
 	}
-	omap_fini(&removed);
+	omap_fini(&to_free);
 }
 
 /* ---- nftables commands ---- */
@@ -236,7 +236,7 @@ static struct addr_text ip_text(uint32_t a)
 
 static void append_backends(const struct lb *lb, const struct service *s, struct sw_buf *out)
 {
-	struct sw_id_text net = sw_id(lb->network_id), id = sw_id(s->id);
+	struct sw_id_text network_id = sw_id(lb->network_id), service_id = sw_id(s->id);
 	uint32_t last_backend = 0;
 	size_t n_accepting = 0, n_written = 0;
 
@@ -246,10 +246,10 @@ static void append_backends(const struct lb *lb, const struct service *s, struct
 		sw_buf_addf(out,
 			    "add rule ip lb_%s s_%s meta l4proto tcp reject with tcp reset\n"
 			    "add rule ip lb_%s s_%s reject with icmp type port-unreachable\n",
-			    net.s, id.s, net.s, id.s);
+			    network_id.s, service_id.s, network_id.s, service_id.s);
 		return;
 	}
-	sw_buf_addf(out, "add rule ip lb_%s s_%s dnat to ", net.s, id.s);
+	sw_buf_addf(out, "add rule ip lb_%s s_%s dnat to ", network_id.s, service_id.s);
 	if (n_accepting > 1)
 		sw_buf_addf(out, "numgen inc mod %zu map { ", n_accepting);
 	for (size_t i = 0; i < s->n_backends; i++) {
@@ -265,15 +265,15 @@ static void append_backends(const struct lb *lb, const struct service *s, struct
 	sw_buf_adds(out, n_accepting > 1 ? " }\n" : "\n");
 	/* A fallback for packets that arrive while the map is being replaced; see gate_text.c. */
 	if (n_accepting > 1)
-		sw_buf_addf(out, "add rule ip lb_%s s_%s dnat to %s\n", net.s, id.s,
+		sw_buf_addf(out, "add rule ip lb_%s s_%s dnat to %s\n", network_id.s, service_id.s,
 			    ip_text(last_backend).s);
 }
 
 /*
- * The kernel uses chains of type nat only for connections that it tracks, and tracks connections
- * only if some rule contains "ct" or performs NAT. A service with no backends has no NAT rule. If
- * the "ct" match here were missing, packets to such a service would be sent unchanged instead of
- * being rejected, and the client would wait for seconds.
+ * The kernel runs NAT chains only for tracked connections, and it tracks connections only if some
+ * rule contains "ct" or performs NAT. A service with no backends has no NAT rule. If the "ct" match
+ * here were missing, packets to such a service would be sent unchanged instead of being rejected,
+ * and the client would wait for seconds.
  */
 static const char dispatch_rule[] = "ct state new ip daddr vmap @vips";
 
@@ -292,27 +292,27 @@ static const char silence_resolver_rule[] =
  */
 static void append_service(const struct lb *lb, const struct service *s, struct sw_buf *out)
 {
-	struct sw_id_text net = sw_id(lb->network_id), id = sw_id(s->id);
+	struct sw_id_text network_id = sw_id(lb->network_id), service_id = sw_id(s->id);
 
 	sw_buf_addf(out,
 		    "add chain ip lb_%s s_%s\n"
 		    "flush chain ip lb_%s s_%s\n",
-		    net.s, id.s, net.s, id.s);
+		    network_id.s, service_id.s, network_id.s, service_id.s);
 	if (!s->removed)
 		append_backends(lb, s, out);
-	sw_buf_addf(out, "add element ip lb_%s vips { %s : jump s_%s }\n", net.s, ip_text(s->vip).s,
-		    id.s);
+	sw_buf_addf(out, "add element ip lb_%s vips { %s : jump s_%s }\n", network_id.s,
+		    ip_text(s->vip).s, service_id.s);
 	if (s->removed)
 		sw_buf_addf(out,
 			    "delete element ip lb_%s vips { %s }\n"
 			    "delete chain ip lb_%s s_%s\n",
-			    net.s, ip_text(s->vip).s, net.s, id.s);
+			    network_id.s, ip_text(s->vip).s, network_id.s, service_id.s);
 }
 
 void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
 {
 	struct omap_iter it = omap_begin(&lb->services);
-	struct sw_id_text net = sw_id(lb->network_id);
+	struct sw_id_text network_id = sw_id(lb->network_id);
 
 	if (since == 0 || since < lb->trimmed_up_to) {
 		since = 0;
@@ -324,25 +324,26 @@ void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
 			    "%s\n}\n"
 			    "chain resolver { type filter hook output priority 0;\n"
 			    "%s\n}\n}\n",
-			    net.s, net.s, net.s, dispatch_rule, silence_resolver_rule);
+			    network_id.s, network_id.s, network_id.s, dispatch_rule,
+			    silence_resolver_rule);
 	}
 	/* Removals come first, because a new service may reuse the virtual address. */
 	for (const struct service *s; since != 0 && (s = omap_next(&it)) != NULL;)
-		if (s->changed_in > since && s->removed)
+		if (s->last_change_generation > since && s->removed)
 			append_service(lb, s, out);
 	it = omap_begin(&lb->services);
 	for (const struct service *s; (s = omap_next(&it)) != NULL;)
-		if (s->changed_in > since && !s->removed)
+		if (s->last_change_generation > since && !s->removed)
 			append_service(lb, s, out);
 }
 
-void lb_collect_stale_flows(const struct lb *lb, uint64_t since, struct flow_filter **flows,
+void lb_collect_stale_flows(const struct lb *lb, uint64_t since, struct flow_filter **filters,
 			    size_t *n, size_t *cap)
 {
-	for (size_t i = 0; since != 0 && i < lb->n_stale; i++) {
-		if (lb->stale[i].generation <= since)
+	for (size_t i = 0; since != 0 && i < lb->n_stale_flows; i++) {
+		if (lb->stale_flows[i].generation <= since)
 			continue;
-		sw_grow(*flows, *cap, *n + 1);
-		(*flows)[(*n)++] = lb->stale[i].flow;
+		sw_grow(*filters, *cap, *n + 1);
+		(*filters)[(*n)++] = lb->stale_flows[i].filter;
 	}
 }

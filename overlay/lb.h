@@ -1,6 +1,6 @@
 /**
- * Load balancing in one network: tracks the backends of each virtual address, and generates the
- * nftables commands that update the rules in a sandbox (a container's network namespace). This
+ * Load balancing in one network: tracks the backends of each virtual address (VIP), and generates
+ * the nftables commands that update the rules in a sandbox (a container's network namespace). This
  * module does no I/O.
  *
  * Each sandbox has one table per network. In that table, a verdict map sends each virtual address
@@ -22,8 +22,8 @@ void lb_free(struct lb *lb);
 
 /**
  * Updates the services that have changed in `v` since the last call, and clears the view's record
- * of changes. `rotation` is a random number that shifts where the round-robin of those services
- * begins, so that not all nodes send their first connection to the same backend.
+ * of changes. `rotation` is a random starting offset for round-robin balancing, so that not all
+ * nodes send their first connection to the same backend.
  */
 void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation);
 /**
@@ -44,8 +44,8 @@ void lb_trim_history(struct lb *lb, uint64_t generation);
 void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out);
 
 /**
- * Selects tracked connections that have become stale. Connections that match every field must be
- * ended once the new rules have been applied.
+ * Selects stale connections, which must be ended once the new rules have been applied. A connection
+ * is selected if it matches every field.
  */
 struct flow_filter {
 	uint32_t vip, backend; /* 0 = any */
@@ -55,8 +55,8 @@ struct flow_filter {
 	bool all_protocols;
 };
 /**
- * Appends the filters for the connections that have become stale after generation `since`; none if
- * `since` is 0. `*flows` is a dynamic array with length `*n` and capacity `*cap`.
+ * Appends the filters for the connections that became stale after generation `since`. Appends
+ * nothing if `since` is 0. `*filters` is a dynamic array with length `*n` and capacity `*cap`.
  */
-void lb_collect_stale_flows(const struct lb *lb, uint64_t since, struct flow_filter **flows,
+void lb_collect_stale_flows(const struct lb *lb, uint64_t since, struct flow_filter **filters,
 			    size_t *n, size_t *cap);

@@ -140,21 +140,21 @@ void order_add_gate(struct net *n, struct sync_order *order)
 	order->n_ingress = gate_ports(n->gate, n->gate_from_saved_state, &order->ingress_ports);
 	if (n->gate_from_saved_state)
 		return; /* keep the existing rules, since the saved state has no tasks */
-	if (n->gate_saved_layout != gate_layout_state(n->gate)) {
+	if (n->gate_saved_layout != gate_layout_generation(n->gate)) {
 		gate_save(n);
-		n->gate_saved_layout = gate_layout_state(n->gate);
+		n->gate_saved_layout = gate_layout_generation(n->gate);
 	}
 	order->gate.nft_generation = n->gate_nft_generation;
 	order->gate.version = ingress != NULL ? ingress->view->version : 0;
-	order->gate.state = gate_state(n->gate);
-	if (order->gate.state == n->gate_applied_state)
+	order->gate.generation = gate_generation(n->gate);
+	if (order->gate.generation == n->gate_applied_generation)
 		return;
-	gate_text(n->gate, n->gate_applied_state, &text);
+	gate_append_commands(n->gate, n->gate_applied_generation, &text);
 	if (!n->gate_taken_over) {
-		gate_text_takeover(n->gate, &takeover);
+		gate_append_takeover_commands(n->gate, &takeover);
 		order->gate.takeover_text = sw_buf_take(&takeover);
 	}
-	gate_collect_stale_flows(n->gate, n->gate_applied_state, &order->gate.flows,
+	gate_collect_stale_flows(n->gate, n->gate_applied_generation, &order->gate.flows,
 				 &order->gate.n_flows, &order->gate.cap_flows);
 	order->gate.text = text.len > 0 ? sw_buf_take(&text) : sw_strdup("");
 }
@@ -169,13 +169,13 @@ void gate_record_result(struct net *n, const struct sync_order *order)
 		return;
 	n->gate_taken_over = n->gate_taken_over || order->gate.takeover_text != NULL;
 	if (order->gate.text != NULL) {
-		n->gate_applied_state = order->gate.err.code == 0 ? order->gate.state : 0;
+		n->gate_applied_generation = order->gate.err.code == 0 ? order->gate.generation : 0;
 		n->gate_nft_generation = order->gate.err.code == 0 ? order->gate.nft_generation : 0;
-		gate_trim_history(n->gate, n->gate_applied_state);
+		gate_trim_history(n->gate, n->gate_applied_generation);
 	}
 	if (order->gate.rules_changed) {
 		sw_info("rules in the gate were changed by another program");
-		n->gate_applied_state = n->gate_nft_generation = 0;
+		n->gate_applied_generation = n->gate_nft_generation = 0;
 		net_schedule_order(n);
 	}
 	if (order->gate.err.code != 0)

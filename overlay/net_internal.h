@@ -89,10 +89,10 @@ struct net {
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
-	bool gate_taken_over;        /* we have already tried to reuse an earlier run's rules */
-	bool gate_from_saved_state;  /* the ingress view came from gate_load_saved */
-	uint64_t gate_saved_layout;  /* the gate_layout_state that was last saved */
-	uint64_t gate_applied_state; /* the gate_state that is in the kernel */
+	bool gate_taken_over;       /* we have already tried to reuse an earlier run's rules */
+	bool gate_from_saved_state; /* the ingress view came from gate_load_saved */
+	uint64_t gate_saved_layout; /* the gate_layout_generation that was last saved */
+	uint64_t gate_applied_generation; /* the gate_generation that is in the kernel */
 	/* the version of the ingress view last passed to on_applied */
 	uint64_t gate_reported_version;
 	int rules_fd;                  /* socket for rules_generation */

@@ -199,8 +199,8 @@ bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
 
 	if (sandbox == NULL)
 		return false;
-	gate_set_serving(n->gate, task_id, serving);
-	if (!gate_update_task(n, task_id) || gate_state(n->gate) == n->gate_applied_state)
+	gate_set_accepting(n->gate, task_id, serving);
+	if (!gate_update_task(n, task_id) || gate_generation(n->gate) == n->gate_applied_generation)
 		return false;
 	sandbox->on_serving = on_applied;
 	sandbox->serving_arg = arg;

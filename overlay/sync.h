@@ -62,8 +62,8 @@ struct sync_gate {  /* an update of the gate's rules for published ports */
 	char *takeover_text; /* owned; may be NULL */
 	struct flow_filter *flows;
 	size_t n_flows, cap_flows;
-	/* the gate_state and the version of the ingress view that this update applies */
-	uint64_t state, version;
+	/* the gate_generation and the version of the ingress view that this update applies */
+	uint64_t generation, version;
 	uint32_t nft_generation; /* in/out: rules_generation after our last update */
 	bool rules_changed;      /* result: another program changed the rules */
 	struct sw_error err;

@@ -29,7 +29,7 @@ static int read_nft(struct nft_ctx *nft, const char *command, struct firewall *f
 	return rc == 0 ? firewall_read_nft(f, json, err) : rc;
 }
 
-char **list_dropping_chains(struct nft_ctx *nft)
+char **list_default_deny_chains(struct nft_ctx *nft)
 {
 	struct firewall *chains = firewall_new(), *tables = firewall_new();
 	struct firewall_table table;
@@ -42,7 +42,7 @@ char **list_dropping_chains(struct nft_ctx *nft)
 
 		rc = read_nft(nft, command, tables, NULL);
 	}
-	char **names = firewall_dropping_chains(tables);
+	char **names = firewall_list_default_deny_chains(tables);
 	firewall_free(chains);
 	firewall_free(tables);
 	return names;
@@ -52,8 +52,8 @@ char **list_dropping_chains(struct nft_ctx *nft)
  * A table with the nftables flag "owner" can only be changed by the program that created it. Newer
  * releases of firewalld set this flag.
  */
-static int explain_table_error(const struct firewall_table *table, const struct firewall_path *path,
-			       struct sw_error *err)
+static int explain_table_error(const struct firewall_table *table,
+			       const struct firewall_config *config, struct sw_error *err)
 {
 	struct sw_error reason = *err;
 
@@ -62,17 +62,17 @@ static int explain_table_error(const struct firewall_table *table, const struct 
 			       "firewalld does not accept rules from other programs; run "
 			       "firewall-cmd --permanent --zone=trusted --add-interface=%s && "
 			       "firewall-cmd --reload",
-			       path->gate_interface);
+			       config->gate_interface);
 	return sw_fail(
 		err, SW_EPRECOND,
 		"table %s %s can't be changed (%.*s); add rules that accept traffic forwarded "
 		"to and from interface %s",
 		table->family, table->name, (int)strcspn(reason.msg, "\n"), reason.msg,
-		path->gate_interface);
+		config->gate_interface);
 }
 
 static int allow_traffic_in_table(struct sync_worker *w, const struct firewall_table *table,
-				  const struct firewall_path *path, struct sw_error *err)
+				  const struct firewall_config *config, struct sw_error *err)
 {
 	sw_autofree char *command = sw_asprintf("list table %s %s\n", table->family, table->name);
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
@@ -80,16 +80,16 @@ static int allow_traffic_in_table(struct sync_worker *w, const struct firewall_t
 	int rc = read_nft(w->nft, command, f, err);
 
 	if (rc == 0)
-		firewall_nft_text(f, path, &text);
+		firewall_append_nft_commands(f, config, &text);
 	if (text.len > 0 && (rc = nftables_run(w->nft, sw_buf_str(&text), NULL, err)) < 0)
-		rc = explain_table_error(table, path, err);
+		rc = explain_table_error(table, config, err);
 	firewall_free(f);
 	return rc;
 }
 
 /** Adds our rules to all other programs' tables, continuing past any that can't be changed. */
 static int allow_traffic_in_nftables(struct sync_worker *w, const char *own_table,
-				     const struct firewall_path *path, struct sw_error *err)
+				     const struct firewall_config *config, struct sw_error *err)
 {
 	struct firewall *f = firewall_new();
 	struct firewall_table table;
@@ -100,7 +100,7 @@ static int allow_traffic_in_nftables(struct sync_worker *w, const char *own_tabl
 	while (listed && firewall_next_table(f, &position, &table))
 		if (!sw_streq(table.name, own_table)) {
 			struct sw_error reason;
-			int table_rc = allow_traffic_in_table(w, &table, path, &reason);
+			int table_rc = allow_traffic_in_table(w, &table, config, &reason);
 
 			if (table_rc < 0)
 				*err = reason;
@@ -134,7 +134,7 @@ static bool has_filter_table(const struct ip_family *f)
 }
 
 static int allow_traffic_in_iptables(const struct ip_family *family,
-				     const struct firewall_path *path, struct sw_error *err)
+				     const struct firewall_config *config, struct sw_error *err)
 {
 	char *list_argv[] = {(char *)family->list_program, "-w", "5", "-S", NULL};
 	char *restore_argv[] = {(char *)family->restore_program, "-w", "5", "--noflush", NULL};
@@ -147,7 +147,7 @@ static int allow_traffic_in_iptables(const struct ip_family *family,
 		return rc;
 	f = firewall_new();
 	firewall_read_iptables(f, family->name, listing);
-	firewall_iptables_text(f, path, &text);
+	firewall_append_iptables_commands(f, config, &text);
 	firewall_free(f);
 	return text.len > 0 ? program_run(restore_argv, sw_buf_str(&text), NULL, err) : 0;
 }
@@ -158,16 +158,16 @@ int apply_firewall(struct sync_worker *w, struct sync_order *order, bool remove_
 	sw_autofree char *chain = firewall_chain_name(order->name_prefix);
 	sw_autofree char *own_table = sw_asprintf("%s_net", order->name_prefix);
 	sw_autostrv char **foreign_bridges = firewall_foreign_bridges(&w->host.state);
-	const struct firewall_path path = {.gate_interface = order->host.gate_interface,
-					   .chain_name = chain,
-					   .foreign_bridges = foreign_bridges,
-					   .remove_all = remove_all};
-	int rc = allow_traffic_in_nftables(w, own_table, &path, err);
+	const struct firewall_config config = {.gate_interface = order->host.gate_interface,
+					       .chain_name = chain,
+					       .foreign_bridges = foreign_bridges,
+					       .remove_all = remove_all};
+	int rc = allow_traffic_in_nftables(w, own_table, &config, err);
 
 	for (size_t i = 0; i < SW_COUNT(families); i++)
 		if (has_filter_table(&families[i])) {
 			struct sw_error reason;
-			int family_rc = allow_traffic_in_iptables(&families[i], &path, &reason);
+			int family_rc = allow_traffic_in_iptables(&families[i], &config, &reason);
 
 			order->has_legacy_iptables = true;
 			if (family_rc < 0)

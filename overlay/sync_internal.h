@@ -36,8 +36,8 @@ void sync_worker_fini_nat(struct sync_worker *w);
 int apply_firewall(struct sync_worker *w, struct sync_order *order, bool remove_all,
 		   struct sw_error *err) SW_MUST_CHECK;
 struct nft_ctx;
-/** The chains in the thread's namespace that drop packets by default (firewall_dropping_chains). */
-char **list_dropping_chains(struct nft_ctx *nft);
+/** Lists the forward chains in this thread's namespace that drop packets by default. */
+char **list_default_deny_chains(struct nft_ctx *nft);
 /** sync_wireguard.c: creates the WireGuard interface if necessary, and configures it. */
 int apply_wireguard(struct sync_worker *w, const struct plan_host *h,
 		    const struct sync_wireguard *wireguard, struct sw_error *err) SW_MUST_CHECK;

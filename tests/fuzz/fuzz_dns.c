@@ -51,7 +51,7 @@ static struct view *sample_view(void)
 static void check_answer(const uint8_t *p, size_t n, const struct dns_query *query)
 {
 	const struct view *v = sample_view();
-	struct dns_answer answer = {.ttl = ZONE_TTL};
+	struct dns_answer answer = {.ttl = ZONE_TTL_SECONDS};
 	uint8_t out[4096];
 	struct zone_result result;
 	struct sw_rand rng;

@@ -21,7 +21,7 @@ enum {
 struct gate_world {
 	struct seen_view seen;
 	struct gate *gate;
-	uint64_t applied_state; /* the number of the state that was applied last */
+	uint64_t applied_generation;
 };
 
 static inline uint32_t address_of_task(void *arg, uint64_t task_id)
@@ -128,9 +128,9 @@ static inline void gate_world_fini(struct gate_world *g)
 static inline void gate_append_next(struct gate_world *g, uint64_t rotation, struct sw_buf *text)
 {
 	gate_refresh(g->gate, g->seen.view, SELF, rotation);
-	gate_text(g->gate, g->applied_state, text);
-	g->applied_state = gate_state(g->gate);
-	gate_trim_history(g->gate, g->applied_state);
+	gate_append_commands(g->gate, g->applied_generation, text);
+	g->applied_generation = gate_generation(g->gate);
+	gate_trim_history(g->gate, g->applied_generation);
 }
 
 /** Sets up and applies a state in which WEB owns the published port and has two local tasks. */

@@ -17,17 +17,17 @@
 
 enum { TEXT_MAX = 1 << 16 };
 
-static const struct firewall_path our_traffic_path = {.gate_interface = "abcup",
-						      .chain_name = "swarm-abc"};
+static const struct firewall_config our_config = {.gate_interface = "abcup",
+						  .chain_name = "swarm-abc"};
 
 /* Returns the changes that are needed, given this `iptables -S` output. */
-static char *changes_for(const char *listing, const struct firewall_path *path)
+static char *changes_for(const char *listing, const struct firewall_config *config)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct firewall *firewall = firewall_new();
 
 	firewall_read_iptables(firewall, "ip", listing);
-	firewall_iptables_text(firewall, path, &text);
+	firewall_append_iptables_commands(firewall, config, &text);
 	firewall_free(firewall);
 	return sw_buf_take(&text);
 }
@@ -35,7 +35,7 @@ static char *changes_for(const char *listing, const struct firewall_path *path)
 /* Checks that the changes for this listing contain the expected text. */
 static void expect_change(const char *listing, const char *expected)
 {
-	sw_autofree char *text = changes_for(listing, &our_traffic_path);
+	sw_autofree char *text = changes_for(listing, &our_config);
 
 	if (text == NULL || strstr(text, expected) == NULL)
 		fail_msg("expected %s\nfor\n%s\ngot\n%s", expected, listing, text);
@@ -43,7 +43,7 @@ static void expect_change(const char *listing, const char *expected)
 
 static void expect_no_change(const char *listing)
 {
-	sw_autofree char *text = changes_for(listing, &our_traffic_path);
+	sw_autofree char *text = changes_for(listing, &our_config);
 
 	if (!sw_is_empty(text))
 		fail_msg("expected no change for\n%s\ngot\n%s", listing, text);
@@ -154,12 +154,12 @@ static void docker_containers_are_reachable_only_at_published_ports(void **state
 	};
 	const struct plan_state host = {.links = links, .n_links = SW_COUNT(links)};
 	sw_autostrv char **bridges = firewall_foreign_bridges(&host);
-	struct firewall_path path = our_traffic_path;
+	struct firewall_config config = our_config;
 
 	(void)state;
 	assert_int_equal(sw_strv_len(bridges), 1);
-	path.foreign_bridges = bridges;
-	sw_autofree char *text = changes_for("-P FORWARD DROP\n", &path);
+	config.foreign_bridges = bridges;
+	sw_autofree char *text = changes_for("-P FORWARD DROP\n", &config);
 	assert_non_null(strstr(text, "-A swarm-abc -o abcup -j ACCEPT\n"
 				     "-A swarm-abc -i abcup -o docker0 -j RETURN\n"
 				     "-A swarm-abc -i abcup -j ACCEPT\n"));
@@ -167,15 +167,15 @@ static void docker_containers_are_reachable_only_at_published_ports(void **state
 
 static void our_rules_are_removed_completely(void **state)
 {
-	struct firewall_path path = our_traffic_path;
+	struct firewall_config config = our_config;
 
 	(void)state;
-	path.remove_all = true;
+	config.remove_all = true;
 	sw_autofree char *text =
-		changes_for("-P FORWARD DROP\n-N swarm-abc\n" JUMP OWN_RULES, &path);
+		changes_for("-P FORWARD DROP\n-N swarm-abc\n" JUMP OWN_RULES, &config);
 	assert_string_equal(text,
 			    "*filter\n:swarm-abc - [0:0]\n-D FORWARD 1\n-X swarm-abc\nCOMMIT\n");
-	sw_autofree char *none = changes_for("-P FORWARD DROP\n", &path);
+	sw_autofree char *none = changes_for("-P FORWARD DROP\n", &config);
 	assert_true(sw_is_empty(none));
 }
 
@@ -198,7 +198,7 @@ static void only_rules_that_differ_are_changed(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *text = changes_for(rows[i][0], &our_traffic_path);
+		sw_autofree char *text = changes_for(rows[i][0], &our_config);
 
 		assert_string_equal(text, rows[i][1]);
 	}
@@ -244,14 +244,14 @@ static void tables_do_not_affect_each_other(void **state)
 		firewall_ensure_chain(firewall, "ip", "t", "c")->on_forward_hook = true;
 		other = firewall_ensure_chain(firewall, others[i][0], others[i][1], "c");
 		other->on_forward_hook = other->drops_by_policy = true;
-		firewall_nft_text(firewall, &our_traffic_path, &text);
+		firewall_append_nft_commands(firewall, &our_config, &text);
 		assert_non_null(strstr(sw_buf_str(&text), "delete chain ip t swarm-abc\n"));
 		/* A packet that one table accepts can still be dropped by another. */
 		*firewall_add_rule(other) =
 			(struct rule){.verdict = ACCEPTS, .in_interface = "abcup"};
 		firewall_ensure_chain(firewall, "ip", "t", "c")->drops_by_policy = true;
 		sw_buf_reset(&text);
-		firewall_nft_text(firewall, &our_traffic_path, &text);
+		firewall_append_nft_commands(firewall, &our_config, &text);
 		assert_non_null(
 			strstr(sw_buf_str(&text), "add rule ip t c counter jump swarm-abc"));
 		firewall_free(firewall);
@@ -295,14 +295,14 @@ static void an_nftables_listing_is_read_and_our_rules_are_added(void **state)
 	assert_string_equal(table.family, "ip");
 	assert_string_equal(table.name, "filter");
 	assert_false(firewall_next_table(firewall, &cursor, &table));
-	firewall_nft_text(firewall, &our_traffic_path, &text);
+	firewall_append_nft_commands(firewall, &our_config, &text);
 	assert_string_equal(sw_buf_str(&text),
 			    "add chain ip filter swarm-abc\nflush chain ip filter swarm-abc\n"
 			    "add rule ip filter swarm-abc oifname \"abcup\" counter accept\n"
 			    "add rule ip filter swarm-abc iifname \"abcup\" counter accept\n"
 			    "insert rule ip filter FORWARD handle 6 counter jump swarm-abc comment "
 			    "\"swarm: published ports and container egress\"\n");
-	sw_autostrv char **names = firewall_dropping_chains(firewall);
+	sw_autostrv char **names = firewall_list_default_deny_chains(firewall);
 	assert_int_equal(sw_strv_len(names), 1);
 	assert_string_equal(names[0], "ip filter FORWARD");
 	assert_int_equal(firewall_read_nft(firewall, "{", &err), SW_EIO);
@@ -412,7 +412,7 @@ static void two_chains_of_a_table_share_our_chain(void **state)
 
 	(void)state;
 	assert_int_equal(firewall_read_nft(firewall, listing, &err), 0);
-	firewall_nft_text(firewall, &our_traffic_path, &text);
+	firewall_append_nft_commands(firewall, &our_config, &text);
 	assert_non_null(strstr(sw_buf_str(&text), "add rule inet t a counter jump swarm-abc"));
 	assert_null(strstr(sw_buf_str(&text), "delete chain"));
 	sw_buf_fini(&text);
@@ -439,7 +439,7 @@ static void a_chain_that_ends_in_an_unconditional_drop_is_reported(void **state)
 		sw_autostrv char **names = NULL;
 
 		assert_int_equal(firewall_read_nft(firewall, listing, NULL), 0);
-		names = firewall_dropping_chains(firewall);
+		names = firewall_list_default_deny_chains(firewall);
 		assert_int_equal(sw_strv_len(names), rows[i].n_dropping_chains);
 		firewall_free(firewall);
 	}

@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * The nftables commands that take the gate from one state to the next. Rules that have not changed
- * must not be touched.
+ * The nftables commands that take the gate from one generation to the next. Rules that have not
+ * changed must not be touched.
  */
 #include "tests/unit/gate_world.h"
 
@@ -209,19 +209,19 @@ static void the_local_state_of_a_task_overrides_the_view(void **state)
 	starting.service_id = WEB;
 	starting.node_id = SELF;
 	feed_endpoint(&g.seen, &starting);
-	gate_set_serving(g.gate, 1, false);
+	gate_set_accepting(g.gate, 1, false);
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.3:80"));
 	assert_false(contains(&text, "172.18.0.2"));
 
-	gate_set_serving(g.gate, 2, false);
+	gate_set_accepting(g.gate, 2, false);
 	feed_endpoint(&g.seen, &starting);
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.4:80"));
 
 	starting.task_id = 4;
 	feed_endpoint(&g.seen, &starting);
-	gate_set_serving(g.gate, 4, true);
+	gate_set_accepting(g.gate, 4, true);
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.5:80"));
 	assert_false(contains(&text, "172.18.0.4"));
@@ -340,7 +340,7 @@ static void rules_of_an_earlier_run_are_recognized(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &fresh);
-	gate_text_takeover(g.gate, &takeover);
+	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_equal(strncmp(takeover.data, "flush chain inet gate as_", 25), 0);
 	n = strcspn(takeover.data + 6, "\n"); /* 6 skips "flush " */
 	add_hash_chain = sw_asprintf("add %.*s\n", (int)n, takeover.data + 6);
@@ -372,13 +372,13 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 	gate_apply_next(&g, &text);
 	put_task(&g.seen, WEB, 1, 0, true);
 	gate_refresh(g.gate, g.seen.view, SELF, 0);
-	gate_collect_stale_flows(g.gate, g.applied_state, &flows, &n, &cap);
+	gate_collect_stale_flows(g.gate, g.applied_generation, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_int_equal(flows[0].backend, GATEWAY + 1);
-	n = 0; /* assume that the update failed, so the next one starts from state 0 */
+	n = 0; /* assume that the update failed, so the next one starts from generation 0 */
 	gate_collect_stale_flows(g.gate, 0, &flows, &n, &cap);
 	assert_int_equal(n, 1);
-	gate_trim_history(g.gate, gate_state(g.gate));
+	gate_trim_history(g.gate, gate_generation(g.gate));
 	n = 0;
 	gate_collect_stale_flows(g.gate, 0, &flows, &n, &cap);
 	assert_int_equal(n, 0);
@@ -397,7 +397,7 @@ static void expect_stale_flows(struct gate_world *g, const char *expected)
 	size_t n = 0, cap = 0;
 
 	gate_refresh(g->gate, g->seen.view, SELF, 0);
-	gate_collect_stale_flows(g->gate, g->applied_state, &flows, &n, &cap);
+	gate_collect_stale_flows(g->gate, g->applied_generation, &flows, &n, &cap);
 	for (size_t i = 0; i < n; i++) {
 		assert_int_equal(flows[i].mask, flows[i].mark != 0 ? UINT32_MAX : 0);
 		sw_buf_addf(&text, "%u/%x/%u/%s ",
@@ -406,7 +406,7 @@ static void expect_stale_flows(struct gate_world *g, const char *expected)
 	}
 	free(flows);
 	assert_string_equal(sw_buf_str(&text), expected);
-	g->applied_state = gate_state(g->gate);
+	g->applied_generation = gate_generation(g->gate);
 }
 
 static void tcp_connections_last_until_their_task_is_gone(void **state)
@@ -476,13 +476,13 @@ static void a_removal_is_remembered_until_it_has_been_applied(void **state)
 	gate_setup_with_web(&g, &text);
 	feed_service_removal(&g.seen, WEB);
 	gate_refresh(g.gate, g.seen.view, SELF, 0);
-	gate_trim_history(g.gate, g.applied_state);
+	gate_trim_history(g.gate, g.applied_generation);
 	expect_stale_flows(&g, "1/0/0/all 2/0/0/all ");
-	gate_text_takeover(g.gate, &takeover);
+	gate_append_takeover_commands(g.gate, &takeover);
 	assert_true(contains(&takeover, "delete chain inet gate l_tcp_8080"));
-	gate_trim_history(g.gate, g.applied_state);
+	gate_trim_history(g.gate, g.applied_generation);
 	sw_buf_reset(&takeover);
-	gate_text_takeover(g.gate, &takeover);
+	gate_append_takeover_commands(g.gate, &takeover);
 	assert_false(contains(&takeover, "8080"));
 	gate_teardown(&g, &text);
 }
@@ -514,20 +514,20 @@ static void only_ports_and_nodes_change_the_layout(void **state)
 	gate_setup_with_web(&g, &text);
 	put_node(&g.seen, SELF + 1, UNDERLAY + 1);
 	gate_apply_next(&g, &text);
-	before = gate_state(g.gate);
-	assert_int_equal(gate_layout_state(g.gate), before);
+	before = gate_generation(g.gate);
+	assert_int_equal(gate_layout_generation(g.gate), before);
 	put_task(&g.seen, WEB, 1, 0, false);
 	gate_apply_next(&g, &text);
-	assert_int_equal(gate_state(g.gate), before);
+	assert_int_equal(gate_generation(g.gate), before);
 	put_task(&g.seen, WEB, 3, 0, false);
 	put_service(&g.seen, OTHER, 0, 0); /* unchanged */
 	gate_apply_next(&g, &text);
-	assert_int_equal(gate_state(g.gate), before + 1);
-	assert_int_equal(gate_layout_state(g.gate), before);
+	assert_int_equal(gate_generation(g.gate), before + 1);
+	assert_int_equal(gate_layout_generation(g.gate), before);
 	assert_false(contains(&text, "nodes"));
 	feed_node_removal(&g.seen, SELF + 1);
 	gate_apply_next(&g, &text);
-	assert_int_equal(gate_layout_state(g.gate), before + 2);
+	assert_int_equal(gate_layout_generation(g.gate), before + 2);
 	gate_teardown(&g, &text);
 }
 
@@ -607,7 +607,7 @@ static void a_node_without_a_number_has_no_rules_or_ports(void **state)
 	gate_setup_with_web(&g, &text);
 	put_node(&g.seen, 0, UNDERLAY);
 	gate_apply_next(&g, &text);
-	gate_text_takeover(g.gate, &text);
+	gate_append_takeover_commands(g.gate, &text);
 	assert_string_equal(sw_buf_str(&text), "");
 	assert_int_equal(gate_ports(g.gate, true, &ports), 0);
 	free(ports);
@@ -646,14 +646,14 @@ static void stale_connections_are_recorded_once(void **state)
 	(void)state;
 	gate_setup_with_web(&g, &text);
 	for (unsigned i = 0; i < 1000; i++) {
-		uint64_t before = gate_state(g.gate);
+		uint64_t before = gate_generation(g.gate);
 
 		put_task(&g.seen, WEB, 1, 0, i % 2 == 0);
 		put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, i % 2 == 0 ? OTHER : WEB);
 		gate_refresh(g.gate, g.seen.view, SELF, 0);
-		assert_true(gate_state(g.gate) > before);
+		assert_true(gate_generation(g.gate) > before);
 	}
-	gate_collect_stale_flows(g.gate, g.applied_state, &flows, &n, &cap);
+	gate_collect_stale_flows(g.gate, g.applied_generation, &flows, &n, &cap);
 	assert_in_range(n, 1, 8);
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < i; k++)
@@ -662,7 +662,7 @@ static void stale_connections_are_recorded_once(void **state)
 				     flows[i].port == flows[k].port);
 	free(flows);
 	sw_buf_reset(&text);
-	gate_text(g.gate, g.applied_state, &text);
+	gate_append_commands(g.gate, g.applied_generation, &text);
 	assert_true(text.len < 4096);
 	gate_teardown(&g, &text);
 }
@@ -684,7 +684,7 @@ static void a_port_is_claimed_only_while_a_task_can_answer(void **state)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct gate_world g;
-	uint64_t layout_state;
+	uint64_t layout_generation;
 
 	(void)state;
 	gate_world_init(&g);
@@ -692,13 +692,13 @@ static void a_port_is_claimed_only_while_a_task_can_answer(void **state)
 	gate_apply_next(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_int_equal(count_ports(g.gate, true), 1);
-	layout_state = gate_layout_state(g.gate);
+	layout_generation = gate_layout_generation(g.gate);
 	put_task(&g.seen, WEB, 1, 0, false);
 	gate_apply_next(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 1);
 	assert_true(gate_service_is_open(g.gate, WEB));
 	/* Claiming the port counts as a layout change, so it is saved for the agent's next run. */
-	assert_true(gate_layout_state(g.gate) > layout_state);
+	assert_true(gate_layout_generation(g.gate) > layout_generation);
 	put_task(&g.seen, WEB, 1, 0, true);
 	gate_apply_next(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);

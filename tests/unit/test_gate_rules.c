@@ -38,7 +38,7 @@ static void a_takeover_drops_a_port_that_was_removed_meanwhile(void **state)
 	(void)state;
 	load_old_rules(&w);
 	gate_setup_with_web(&g, &text);
-	gate_text_takeover(g.gate, &takeover);
+	gate_append_takeover_commands(g.gate, &takeover);
 	rules_load(&w, &takeover);
 	after_takeover = rules_dump(&w);
 	assert_non_null(strstr(after_takeover, "tcp . 8080 : jump c_tcp_8080"));
@@ -67,7 +67,7 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 	gate_setup_with_web(&g, &text);
 	put_node(&g.seen, SELF + 50, UNDERLAY);
 	gate_apply_next(&g, &text);
-	gate_text_takeover(g.gate, &takeover);
+	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_not_equal(nftables_run(w.nft, sw_buf_str(&takeover), NULL, &err), 0);
 	after = rules_dump(&w);
 	assert_string_equal(before, after);
@@ -211,7 +211,7 @@ static void make_random_change(struct fixture *f)
 	}
 }
 
-static void load_next_state(struct fixture *f, struct rules_world *w)
+static void load_next_generation(struct fixture *f, struct rules_world *w)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
@@ -228,9 +228,9 @@ static void take_over(struct fixture *f, struct rules_world *w)
 
 	gate_refresh(f->g.gate, f->g.seen.view, SELF, 0);
 	if (gate_node_number(f->g.gate) == f->loaded_number) {
-		gate_text_takeover(f->g.gate, &text);
+		gate_append_takeover_commands(f->g.gate, &text);
 		rules_load(w, &text);
-		f->g.applied_state = gate_state(f->g.gate);
+		f->g.applied_generation = gate_generation(f->g.gate);
 	}
 	sw_buf_fini(&text);
 }
@@ -246,10 +246,10 @@ static void change_and_compare(struct fixture *f, struct rules_world *w)
 	}
 	if (random_below(f, 4) == 0)
 		take_over(f, w);
-	load_next_state(f, w);
+	load_next_generation(f, w);
 	changed = rules_dump(w);
-	f->g.applied_state = 0; /* makes the next load start from scratch */
-	load_next_state(f, w);
+	f->g.applied_generation = 0; /* makes the next load start from scratch */
+	load_next_generation(f, w);
 	fresh = rules_dump(w);
 	assert_string_equal(changed, fresh);
 }
@@ -267,7 +267,7 @@ static void changes_in_place_give_the_same_rules_as_a_fresh_start(void **state)
 	sw_rand_init(&f.rand, 7);
 	for (size_t i = 0; i < SW_COUNT(f.owner); i++)
 		f.owner[i] = NO_OWNER;
-	load_next_state(&f, &w);
+	load_next_generation(&f, &w);
 	for (unsigned round = 0; round < ROUNDS; round++)
 		change_and_compare(&f, &w);
 	gate_world_fini(&f.g);

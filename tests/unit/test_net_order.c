@@ -672,7 +672,7 @@ static void a_change_of_serving_state_is_confirmed_only_by_a_later_order(void **
 	assert_int_equal(calls, 1);
 
 	omap_set(&f.net.sandboxes, omap_id(3), &sandbox);
-	f.net.gate_applied_state = gate_state(f.net.gate);
+	f.net.gate_applied_generation = gate_generation(f.net.gate);
 	assert_false(net_sandbox_set_serving(&f.net, 3, true, count_call, &calls));
 	omap_fini(&f.net.sandboxes);
 	gate_free(f.net.gate);

@@ -405,9 +405,9 @@ static void take_over_gate(struct fixture *f, void *arg, unsigned round)
 
 	put_task(&g->seen, WEB, 3, 0, round % 2 == 0);
 	gate_refresh(g->gate, g->seen.view, SELF, round);
-	gate_text_takeover(g->gate, &text);
+	gate_append_takeover_commands(g->gate, &text);
 	rules_load(&f->rules, &text);
-	g->applied_state = gate_state(g->gate);
+	g->applied_generation = gate_generation(g->gate);
 	sw_buf_fini(&text);
 }
 
