@@ -90,18 +90,36 @@ static int fail_startup(const char *action)
 	return 1;
 }
 
-/* Writes a file atomically, by renaming a temporary one. */
+/*
+ * Creates the temporary file for the exit status in advance, so that write_file needs no new disk
+ * space for it. The disk may be full by the time the container exits.
+ */
+static void reserve_exit_file(const char *dir)
+{
+	char path[PATH_BUF_SIZE];
+	int fd;
+
+	snprintf(path, sizeof path, "%s/exit.tmp", dir);
+	fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	if (fd >= 0) {
+		(void)!write(fd, "\n", 1);
+		close(fd);
+	}
+}
+
+/* Writes a file atomically, by renaming a temporary one. Keeps any space reserved for that file. */
 static int write_file(const char *dir, const char *name, const char *text, bool sync)
 {
 	char path[PATH_BUF_SIZE], tmp[PATH_BUF_SIZE];
+	size_t len = strlen(text);
 	int fd, rc;
 
 	snprintf(path, sizeof path, "%s/%s", dir, name);
 	snprintf(tmp, sizeof tmp, "%s/%s.tmp", dir, name);
-	fd = open(tmp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	fd = open(tmp, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return -1;
-	rc = write(fd, text, strlen(text)) == (ssize_t)strlen(text) ? 0 : -1;
+	rc = write(fd, text, len) == (ssize_t)len ? ftruncate(fd, (off_t)len) : -1;
 	if (rc == 0 && sync)
 		rc = fsync(fd);
 	close(fd);
@@ -457,6 +475,7 @@ static int run_shim(struct shim *s)
 		(void)!write(fd, "-999", 4);
 		close(fd);
 	}
+	reserve_exit_file(s->dir);
 	event_loop(s);
 	if (!s->exited)
 		return 1;

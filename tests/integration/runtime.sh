@@ -10,6 +10,7 @@ registry_pid= mounted_hugetlb=
 cleanup() {
 	[ -z "$registry_pid" ] || kill "$registry_pid" 2>/dev/null || true
 	umount "$work/state/run/files" 2>/dev/null || true
+	umount --lazy "$work/small" 2>/dev/null || true
 	for c in /sys/fs/cgroup/*/"$RT_CGROUP" /sys/fs/cgroup/"$RT_CGROUP"; do
 		[ ! -d "$c" ] || find "$c" -depth -type d -exec rmdir {} + 2>/dev/null || true
 	done
@@ -62,6 +63,13 @@ expect exec_terminal "exec 27 started" \
 expect exec_stop "exec 129 started" "$(RT_EXEC='echo; sleep 50' RT_EXEC_STOP=1 driver run e6 bb:1 0 sleep 60)"
 expect exec_stop_escalates_to_kill "exec 137 started" \
 	"$(RT_EXEC='trap "" HUP; echo; sleep 50; sleep 50' RT_EXEC_STOP=1 driver run e7 bb:1 0 sleep 60)"
+
+# The container fills the disk that holds the state folder, and its exit status must still be saved.
+mkdir "$work/small"
+mount -t tmpfs -o size=16m small "$work/small"
+on_small_disk() { timeout 60 "$bin/rt_driver" "$work/small/state" "$bin/swarm-shim" crun "$@" || true; }
+on_small_disk load "$work/a.tar" >/dev/null
+expect full_disk "exit f1 9 " "$(on_small_disk run f1 bb:1 0 sh -c 'dd if=/dev/zero of=/fill bs=4k; exit 9')"
 
 # A container outlives the driver, and the next driver adopts it.
 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" crun run k1 bb:1 0 \
