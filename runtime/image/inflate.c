@@ -157,6 +157,11 @@ int img_inflate_add(struct img_inflate *z, const void *p, size_t n, struct sw_er
 	return decompress(z, cursor, n, err);
 }
 
+bool img_inflate_is_uncompressed(const struct img_inflate *z)
+{
+	return z->format == PLAIN;
+}
+
 int img_inflate_end(struct img_inflate *z, struct sw_error *err)
 {
 	if (z->format == UNKNOWN && z->magic_len > 0) {

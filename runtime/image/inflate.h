@@ -6,6 +6,7 @@
 
 #include "base/error.h"
 
+#include <stdbool.h>
 #include <stddef.h>
 
 struct img_inflate;
@@ -20,5 +21,7 @@ struct img_inflate *img_inflate_new(img_sink sink, void *ctx);
 void img_inflate_free(struct img_inflate *z);
 int img_inflate_add(struct img_inflate *z, const void *p, size_t n,
 		    struct sw_error *err) SW_MUST_CHECK;
+/** Returns true once the first bytes have shown that the stream is not compressed. */
+bool img_inflate_is_uncompressed(const struct img_inflate *z);
 /** Returns SW_ECORRUPT if the stream is truncated. */
 int img_inflate_end(struct img_inflate *z, struct sw_error *err) SW_MUST_CHECK;

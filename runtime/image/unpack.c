@@ -11,6 +11,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 
@@ -191,7 +192,9 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 
 int img_unpack_add(struct img_unpack *u, const void *p, size_t n, struct sw_error *err)
 {
-	sw_sha256_add(u->compressed_hash, p, n);
+	/* The two digests of an uncompressed stream are equal, so it is hashed only once. */
+	if (!img_inflate_is_uncompressed(u->inflate))
+		sw_sha256_add(u->compressed_hash, p, n);
 	u->compressed_bytes += n;
 	return img_inflate_add(u->inflate, p, n, err);
 }
@@ -203,6 +206,8 @@ static void unpack_destroy(struct img_unpack *u, bool kill_child, struct img_unp
 
 	sw_sha256_end(u->compressed_hash, compressed);
 	sw_sha256_end(u->plain_hash, plain);
+	if (img_inflate_is_uncompressed(u->inflate))
+		memcpy(compressed, plain, sizeof compressed);
 	if (result != NULL) {
 		snprintf(result->digest, sizeof result->digest, "sha256:%s",
 			 sw_hex(compressed, SW_SHA256_SIZE, hex));

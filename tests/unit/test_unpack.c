@@ -133,6 +133,24 @@ static void a_valid_layer_is_unpacked(void **state)
 	assert_string_not_equal(result.digest, result.diff_id);
 }
 
+static void the_digest_of_an_uncompressed_layer_is_its_diff_id(void **state)
+{
+	static const uint8_t empty_archive[1024];
+	static const char digest[] =
+		"sha256:5f70bf18a086007016e948b04aed3b82103a36bea41755b6cddfaf10ace3c6ef";
+	sw_autofree char *dir = sw_asprintf("%s/uncompressed", test_dir);
+	struct img_unpack *u;
+
+	(void)state;
+	assert_int_equal(mkdir(dir, 0755), 0);
+	assert_int_equal(img_unpack_start(dir, TAR_LAYER, NULL, &u, &err), 0);
+	for (size_t i = 0; i < sizeof empty_archive; i += 2)
+		assert_int_equal(img_unpack_add(u, empty_archive + i, 2, &err), 0);
+	assert_int_equal(img_unpack_end(u, &result, &err), 0);
+	assert_string_equal(result.digest, digest);
+	assert_string_equal(result.diff_id, digest);
+}
+
 static bool has_attribute(const char *file, const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/root/%s", test_dir, file);
@@ -520,6 +538,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_valid_layer_is_unpacked),
+		cmocka_unit_test(the_digest_of_an_uncompressed_layer_is_its_diff_id),
 		cmocka_unit_test(overlayfs_attributes_in_a_layer_are_not_applied),
 		cmocka_unit_test(a_folder_that_replaces_a_whiteout_is_opaque),
 		cmocka_unit_test(a_whiteout_needs_a_name),
