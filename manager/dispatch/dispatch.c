@@ -23,7 +23,7 @@ enum {
  * A manager without agents still reports this often, so that the leader can compare the managers'
  * states.
  */
-enum { EMPTY_REPORT_INTERVAL_MS = 1000 };
+enum { EMPTY_REPORT_INTERVAL_MS = 5000 };
 /*
  * Assignments that exceed this size are split into parts, so that other messages can be sent
  * between them.

@@ -248,7 +248,7 @@ static void a_new_agent_gets_its_tasks_once_the_leader_knows_of_it(void **state)
 	open_session(agent3);
 	dispatch_managers_changed(fixture.dispatch);
 	agent_sends(agent3, "heartbeat: true");
-	fire_timer_after(1000);
+	fire_timer_after(5000);
 	assert_int_equal(agent3->received.len + fixture.report->n_nodes, 0);
 	agent_sends(agent3, "hello { }");
 	assert_true(has_received(agent3, "role_set: true"));
@@ -694,14 +694,14 @@ static void a_retried_report_omits_removed_tasks_and_data_already_delivered(void
 	assert_null(fixture.report->nodes[0]->description);
 }
 
-static void an_idle_manager_reports_once_a_second(void **state)
+static void an_idle_manager_reports_every_five_seconds(void **state)
 {
 	(void)state;
-	fire_timer_after(999);
+	fire_timer_after(4999);
 	assert_null(fixture.report);
 	fire_timer_after(1);
 	answer_report(0);
-	fake_now_ms += 1000;
+	fake_now_ms += 5000;
 	agent_sends(agent1, "heartbeat: true"); /* only the timer sends an empty report */
 	assert_null(fixture.report);
 }
@@ -736,9 +736,9 @@ static void the_applied_version_of_a_node_is_that_of_its_slowest_network(void **
 static void sessions_end_only_after_ten_seconds_without_a_leader(void **state)
 {
 	(void)state;
-	fire_timer_after(1000);
+	fire_timer_after(5000);
 	answer_report(SW_EUNAVAIL);
-	fire_timer_after(1000);
+	fire_timer_after(5000);
 	answer_report(0);
 	fire_timer_after(10000);
 	answer_report(SW_EUNAVAIL);
@@ -782,7 +782,7 @@ static void an_agent_can_leave_while_its_report_is_in_flight(void **state)
 	assert_int_equal(agent1->status, 0);
 	agent1->ops->on_end(agent1, &(struct sw_error){0}, agent1->arg);
 	answer_report(SW_EUNAVAIL);
-	fire_timer_after(1000);
+	fire_timer_after(5000);
 	assert_int_equal(fixture.report->n_nodes, 0);
 }
 
@@ -897,7 +897,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_retried_report_omits_removed_tasks_and_data_already_delivered, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(an_idle_manager_reports_once_a_second, setup,
+		cmocka_unit_test_setup_teardown(an_idle_manager_reports_every_five_seconds, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			acks_are_ignored_until_the_node_has_been_sent_its_snapshot, setup,
