@@ -6,6 +6,14 @@
 /** Monotonic time, for deadlines and intervals. */
 uint64_t sw_mono_ms(void);
 uint64_t sw_mono_us(void);
+/**
+ * Returns the time until the monotonic clock reaches the next multiple of `period_ms`. Periodic
+ * timers that are set this way fire together, so an idle process wakes up less often.
+ */
+static inline uint64_t sw_ms_to_next_period(uint64_t period_ms)
+{
+	return period_ms - sw_mono_ms() % period_ms;
+}
 /** Wall clock time since 1970, for display. */
 int64_t sw_wall_ms(void);
 

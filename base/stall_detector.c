@@ -8,8 +8,10 @@ enum { INTERVAL_MS = 1000, STALL_THRESHOLD_MS = 1000 };
 
 static void schedule_check(struct sw_stall_detector *detector)
 {
-	detector->due_ms = sw_mono_ms() + INTERVAL_MS;
-	sw_timer_set(&detector->timer, INTERVAL_MS);
+	uint64_t delay_ms = sw_ms_to_next_period(INTERVAL_MS);
+
+	detector->due_ms = sw_mono_ms() + delay_ms;
+	sw_timer_set(&detector->timer, delay_ms);
 }
 
 static void detector_on_timer(struct sw_timer *t)

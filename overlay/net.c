@@ -403,7 +403,7 @@ static void net_on_tick(struct sw_timer *t)
 	n->verify_host = n->verify_host || rules_changed;
 	if (full_check || n->retry_rules || rules_changed)
 		net_schedule_order(n);
-	sw_timer_set(&n->tick, TICK_MS);
+	sw_timer_set(&n->tick, sw_ms_to_next_period(TICK_MS));
 }
 
 /* ---- networks ---- */

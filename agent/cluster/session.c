@@ -155,7 +155,7 @@ static void session_on_heartbeat(struct sw_timer *t)
 	if (s->stream == NULL)
 		return;
 	(void)send_updates(s, true);
-	sw_timer_set(t, s->heartbeat_ms / 2);
+	sw_timer_set(t, sw_ms_to_next_period(s->heartbeat_ms / 2));
 }
 
 static void session_on_writable(struct rpc_stream *stream, void *arg)
@@ -282,7 +282,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		s->env.on_removed(s->env.arg);
 		return;
 	}
-	if (m->heartbeat_ms != 0 && m->heartbeat_ms != s->heartbeat_ms) {
+	if (m->heartbeat_ms > 1 && m->heartbeat_ms != s->heartbeat_ms) {
 		s->heartbeat_ms = m->heartbeat_ms;
 		sw_timer_set(&s->heartbeat_timer, 0);
 	}

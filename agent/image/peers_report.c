@@ -3,6 +3,7 @@
  * job lists its images, and the differences from the last report are sent to a manager.
  */
 #include "agent/image/peers_internal.h"
+#include "base/clock.h"
 #include "base/log.h"
 #include "base/str.h"
 #include "proto/msg.h"
@@ -221,7 +222,7 @@ static void peers_report_on_timer(struct sw_timer *t)
 	if (p->reporting)
 		return;
 	if (session_channel(p->env.session) == NULL || is_up_to_date(p)) {
-		sw_timer_set(t, is_up_to_date(p) ? IDLE_POLL_MS : POLL_MS);
+		sw_timer_set(t, is_up_to_date(p) ? sw_ms_to_next_period(IDLE_POLL_MS) : POLL_MS);
 		notify_waiters(p, true);
 		return;
 	}

@@ -183,7 +183,7 @@ static void disk_on_poll(struct sw_timer *t)
 	struct disk *d = container_of(t, struct disk, timer);
 	bool full = is_full(d);
 
-	sw_timer_set(t, POLL_MS);
+	sw_timer_set(t, sw_ms_to_next_period(POLL_MS));
 	if (full == d->full || d->searching)
 		return;
 	d->full = full;

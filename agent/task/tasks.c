@@ -95,7 +95,7 @@ static void tasks_on_stall_check(struct sw_timer *timer)
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
 		task_advance(t);
 	omap_fini(&retry);
-	sw_timer_set(timer, STALL_POLL_MS);
+	sw_timer_set(timer, sw_ms_to_next_period(STALL_POLL_MS));
 }
 
 /* ---- turns: only a few containers are created at a time (turns.h) ---- */

@@ -1,5 +1,6 @@
 // links: base
 /* The stall detector: a timer that measures how long an event loop has stalled. */
+#include "base/clock.h"
 #include "base/stall_detector.h"
 #include "tests/unit/frozen_time.h"
 
@@ -41,10 +42,22 @@ static void stalls_of_a_second_or_more_add_up(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
+static void timers_started_at_different_times_fire_together(void **state)
+{
+	(void)state;
+	fake_now_ms = 7001;
+	assert_int_equal(sw_ms_to_next_period(1000), 999);
+	fake_now_ms = 7700;
+	assert_int_equal(sw_ms_to_next_period(500), 300);
+	fake_now_ms = 8000;
+	assert_int_equal(sw_ms_to_next_period(1000), 1000);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(stalls_of_a_second_or_more_add_up),
+		cmocka_unit_test(timers_started_at_different_times_fire_together),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
