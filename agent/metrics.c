@@ -68,7 +68,7 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 				(double)fs.f_bavail / (double)fs.f_blocks);
 	sw_metric_gauge(out, "swarm_networks_pending",
 			"Networks whose latest change has not been applied to the kernel yet.",
-			*env->net != NULL ? net_count_pending(*env->net) : 0);
+			*env->net != NULL ? net_count_unapplied_networks(*env->net) : 0);
 	m = sw_metric_begin(out, "swarm_loop_stall_seconds_total", "counter",
 			    "Total duration of event loop stalls that lasted a second or more.");
 	sw_metric_add(m, (double)env->stall_detector->stalled_ms / 1000, NULL);

@@ -78,8 +78,8 @@ static void try_rules(struct nft_ctx *nft, char ***missing_features)
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(RULES_TEXT_MAX);
 	struct sw_error err;
 
-	nat_base_text("t", &host, &text);
-	nat_ports_text("t", &host, NULL, 0, NULL, 0, &text);
+	nat_append_base_tables("t", &host, &text);
+	nat_append_ports("t", &host, NULL, 0, NULL, 0, &text);
 	if (nftables_run(nft, sw_buf_str(&text), NULL, &err) < 0)
 		add_missing_feature(missing_features, "nf_tables with NAT", &err);
 	if (nftables_run(nft, egress_chain, NULL, &err) < 0)

@@ -22,26 +22,27 @@ static const struct {
 };
 
 /*
- * What differs between the address families. `forwardable` is an nftables match for the destination
- * addresses that can be forwarded to a container. Loopback addresses can be routed into the gate
- * (our routing namespace) for IPv4 only, and link-local addresses can't be routed at all.
+ * The parts of the rules that depend on the address family. `forwardable_match` is an nftables
+ * match for the destination addresses that can be forwarded to a container. IPv6 loopback and
+ * link-local addresses are excluded, because they can't be routed into the gate (our routing
+ * namespace).
  */
 static const struct family {
-	const char *name, *set_type, *forwardable;
+	const char *name, *set_type, *forwardable_match;
 } families[] = {
 	[ADDR_IPV4] = {"ip", "ipv4_addr", ""},
 	[ADDR_IPV6] = {"ip6", "ipv6_addr", "ip6 daddr != { ::1, fe80::/10 } "},
 };
 
-void nat_remove_table_text(const char *prefix, enum addr_family f, struct sw_buf *out)
+void nat_append_table_removal(const char *name_prefix, enum addr_family f, struct sw_buf *out)
 {
 	/* The table is added first, so that deleting it succeeds even if it did not exist. */
-	sw_buf_addf(out, "table %s %s_net\ndelete table %s %s_net\n", families[f].name, prefix,
-		    families[f].name, prefix);
+	sw_buf_addf(out, "table %s %s_net\ndelete table %s %s_net\n", families[f].name, name_prefix,
+		    families[f].name, name_prefix);
 }
 
-static void add_host_port(const struct nat_port *p, enum addr_family f, const char *rule_start,
-			  struct sw_buf *out)
+static void append_host_port(const struct nat_port *p, enum addr_family f, const char *rule_start,
+			     struct sw_buf *out)
 {
 	if ((size_t)p->protocol >= SW_COUNT(protocols) || !addr_bind_has_family(&p->binding, f))
 		return;
@@ -57,8 +58,9 @@ static void add_host_port(const struct nat_port *p, enum addr_family f, const ch
 }
 
 /*
- * Ingress ports are stored in one set for each kind of binding, so that the number of rules does
- * not depend on the number of ports.
+ * Ingress ports are the ports that are published on every node. Each may be bound to an interface,
+ * an address, both or neither. There is one nftables set for each kind of binding, so that the
+ * number of rules does not depend on the number of ports.
  */
 static const struct binding_kind {
 	const char *set_name;
@@ -79,8 +81,8 @@ static bool has_binding_kind(const struct gate_port *port, const struct binding_
 	       (port->binding.interface[0] != 0) == kind->has_interface;
 }
 
-static void add_set_element(const struct gate_port *port, const struct binding_kind *kind,
-			    struct sw_buf *out)
+static void append_set_element(const struct gate_port *port, const struct binding_kind *kind,
+			       struct sw_buf *out)
 {
 	if (kind->has_interface)
 		sw_buf_addf(out, "\"%s\" . ", port->binding.interface);
@@ -89,30 +91,30 @@ static void add_set_element(const struct gate_port *port, const struct binding_k
 	sw_buf_addf(out, "%s . %u", protocols[port->protocol].name, port->published);
 }
 
-static void add_set_elements(const char *prefix, const struct gate_port *ingress_ports, size_t n,
-			     enum addr_family f, struct sw_buf *out)
+static void append_set_elements(const char *name_prefix, const struct gate_port *ingress_ports,
+				size_t n, enum addr_family f, struct sw_buf *out)
 {
 	for (const struct binding_kind *kind = binding_kinds;
 	     kind < binding_kinds + SW_COUNT(binding_kinds); kind++) {
-		bool first = true;
+		bool is_first = true;
 
 		for (size_t i = 0; i < n; i++) {
 			if (!has_binding_kind(&ingress_ports[i], kind, f))
 				continue;
-			if (first)
+			if (is_first)
 				sw_buf_addf(out, "add element %s %s_net %s { ", families[f].name,
-					    prefix, kind->set_name);
+					    name_prefix, kind->set_name);
 			else
 				sw_buf_adds(out, ", ");
-			first = false;
-			add_set_element(&ingress_ports[i], kind, out);
+			is_first = false;
+			append_set_element(&ingress_ports[i], kind, out);
 		}
-		if (!first)
+		if (!is_first)
 			sw_buf_adds(out, " }\n");
 	}
 }
 
-static void add_sets(enum addr_family f, struct sw_buf *out)
+static void append_sets(enum addr_family f, struct sw_buf *out)
 {
 	for (const struct binding_kind *kind = binding_kinds;
 	     kind < binding_kinds + SW_COUNT(binding_kinds); kind++)
@@ -122,15 +124,15 @@ static void add_sets(enum addr_family f, struct sw_buf *out)
 			    kind->has_address ? " . " : "");
 }
 
-static void add_ingress_rules(const char *prefix, const struct plan_host *host, enum addr_family f,
-			      struct sw_buf *out)
+static void append_ingress_rules(const char *name_prefix, const struct plan_host *host,
+				 enum addr_family f, struct sw_buf *out)
 {
 	for (const struct binding_kind *kind = binding_kinds;
 	     kind < binding_kinds + SW_COUNT(binding_kinds); kind++)
 		sw_buf_addf(out,
 			    "add rule %s %s_net published "
 			    "%s%s%smeta l4proto . th dport @%s dnat to %s\n",
-			    families[f].name, prefix, kind->has_interface ? "iifname . " : "",
+			    families[f].name, name_prefix, kind->has_interface ? "iifname . " : "",
 			    kind->has_address ? families[f].name : "",
 			    kind->has_address ? " daddr . " : "", kind->set_name,
 			    addr_text(f, plan_identity_address(host->node_number)).s);
@@ -140,25 +142,26 @@ static void add_ingress_rules(const char *prefix, const struct plan_host *host, 
  * Appends all published ports to the existing sets and chain. This is the only part of the rules
  * that changes while clients are connecting.
  */
-static void add_ports(const char *prefix, const struct plan_host *host, enum addr_family f,
-		      const struct nat_port *ports, size_t n_ports,
-		      const struct gate_port *ingress_ports, size_t n_ingress, struct sw_buf *out)
+static void append_family_ports(const char *name_prefix, const struct plan_host *host,
+				enum addr_family f, const struct nat_port *ports, size_t n_ports,
+				const struct gate_port *ingress_ports, size_t n_ingress_ports,
+				struct sw_buf *out)
 {
 	sw_autofree char *rule_start =
-		sw_asprintf("add rule %s %s_net published ", families[f].name, prefix);
+		sw_asprintf("add rule %s %s_net published ", families[f].name, name_prefix);
 
-	add_set_elements(prefix, ingress_ports, n_ingress, f, out);
+	append_set_elements(name_prefix, ingress_ports, n_ingress_ports, f, out);
 	for (size_t i = 0; i < n_ports; i++)
-		add_host_port(&ports[i], f, rule_start, out);
+		append_host_port(&ports[i], f, rule_start, out);
 	if (host->node_number != 0)
-		add_ingress_rules(prefix, host, f, out);
+		append_ingress_rules(name_prefix, host, f, out);
 }
 
 /*
  * The priorities make these chains run just before the NAT chains of dockerd and other programs.
  * With equal priorities, whichever chain was created last would run first.
  */
-static void add_inbound_chains(enum addr_family f, struct sw_buf *out)
+static void append_inbound_chains(enum addr_family f, struct sw_buf *out)
 {
 	sw_buf_addf(out,
 		    "chain published { }\n"
@@ -166,18 +169,20 @@ static void add_inbound_chains(enum addr_family f, struct sw_buf *out)
 		    "%sfib daddr type local jump published\n}\n"
 		    "chain out { type nat hook output priority -101;\n"
 		    "%sfib daddr type local jump published\n}\n",
-		    families[f].forwardable, families[f].forwardable);
+		    families[f].forwardable_match, families[f].forwardable_match);
 }
 
 /*
  * A node's address in the ingress network (plan_identity_address) may only be reached through this
  * table's NAT rules; a client that addressed it directly would bypass the port's host_ip
- * restriction. Containers must not send VXLAN packets to a node, because they could impersonate
- * other containers. Nor may they connect to agents, whose only clients are managers and other
- * agents. Containers may connect to managers, however, because an operator's program may run in a
- * container.
+ * restriction.
+ *
+ * Containers must not reach the gates' own addresses (plan_mesh_address). They must not send VXLAN
+ * packets to a node, because they could impersonate other containers. Nor may they connect to
+ * agents, whose only clients are managers and other agents. Containers may connect to managers,
+ * however, because an operator's program may run in a container.
  */
-static void add_drop_rules(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
+static void append_drop_rules(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
 {
 	unsigned extra_prefix_bits = f == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0;
 
@@ -198,9 +203,11 @@ static void add_drop_rules(const struct plan_host *host, enum addr_family f, str
 		 * We enable route_localnet on the link to the gate, so that the host can reach a
 		 * published port through 127.0.0.1. That would also expose the host's loopback
 		 * services to containers, so packets from the gate to a loopback address are
-		 * dropped before NAT. Traffic on encrypted networks may leave only through
-		 * WireGuard, so that it can't take the default route if the WireGuard route is
-		 * missing. These rules need no IPv6 version, because VXLAN uses IPv4.
+		 * dropped before NAT.
+		 *
+		 * Traffic on encrypted networks may leave only through WireGuard, so that it can't
+		 * take the default route if the WireGuard route is missing. The VXLAN rules need no
+		 * IPv6 version, because VXLAN uses IPv4.
 		 */
 		sw_buf_addf(out,
 			    "iifname \"%s\" ip daddr 127.0.0.0/8 drop\n"
@@ -216,13 +223,14 @@ static void add_drop_rules(const struct plan_host *host, enum addr_family f, str
 }
 
 /*
- * Only connections to a published port may enter the gate. The client's source address is preserved
- * unless replies to it would not return through this host, which is the case for loopback addresses
- * and local containers (ours or another program's). Our source NAT must run first, or Docker would
- * give its containers' packets the address of the host's end of the link to the gate, which is the
- * same on every node.
+ * Only connections to a published port may enter the gate. The client's source address is normally
+ * preserved. It is replaced for loopback addresses and local containers (ours or another
+ * program's), because replies to them would not return through this host. Our source NAT must run
+ * before Docker's. Docker would masquerade its containers behind the host's interface to the gate,
+ * and that interface has the same address on every node.
  */
-static void add_forwarding(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
+static void append_forward_and_snat_chains(const struct plan_host *host, enum addr_family f,
+					   struct sw_buf *out)
 {
 	uint32_t subnet = host->gateway & (UINT32_MAX << (32 - host->prefix));
 	struct addr_text host_address = addr_text(f, host->underlay_address);
@@ -248,47 +256,52 @@ static void add_forwarding(const struct plan_host *host, enum addr_family f, str
 		    families[f].name, subnet_text);
 }
 
-void nat_base_text(const char *prefix, const struct plan_host *host, struct sw_buf *out)
+void nat_append_base_tables(const char *name_prefix, const struct plan_host *host,
+			    struct sw_buf *out)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (host->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
-		nat_remove_table_text(prefix, f, out);
-		sw_buf_addf(out, "table %s %s_net {\n", families[f].name, prefix);
-		add_sets(f, out);
+		nat_append_table_removal(name_prefix, f, out);
+		sw_buf_addf(out, "table %s %s_net {\n", families[f].name, name_prefix);
+		append_sets(f, out);
 		if (f == ADDR_IPV4)
 			sw_buf_adds(out,
 				    "set others { type ipv4_addr; flags interval; auto-merge; }\n");
-		add_inbound_chains(f, out);
-		add_drop_rules(host, f, out);
-		add_forwarding(host, f, out);
+		append_inbound_chains(f, out);
+		append_drop_rules(host, f, out);
+		append_forward_and_snat_chains(host, f, out);
 		sw_buf_adds(out, "}\n");
 	}
 }
 
-void nat_ports_text(const char *prefix, const struct plan_host *host, const struct nat_port *ports,
-		    size_t n_ports, const struct gate_port *ingress_ports, size_t n_ingress,
-		    struct sw_buf *out)
+void nat_append_ports(const char *name_prefix, const struct plan_host *host,
+		      const struct nat_port *ports, size_t n_ports,
+		      const struct gate_port *ingress_ports, size_t n_ingress_ports,
+		      struct sw_buf *out)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (host->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		for (size_t i = 0; i < SW_COUNT(binding_kinds); i++)
-			sw_buf_addf(out, "flush set %s %s_net %s\n", families[f].name, prefix,
+			sw_buf_addf(out, "flush set %s %s_net %s\n", families[f].name, name_prefix,
 				    binding_kinds[i].set_name);
-		sw_buf_addf(out, "flush chain %s %s_net published\n", families[f].name, prefix);
-		add_ports(prefix, host, f, ports, n_ports, ingress_ports, n_ingress, out);
+		sw_buf_addf(out, "flush chain %s %s_net published\n", families[f].name,
+			    name_prefix);
+		append_family_ports(name_prefix, host, f, ports, n_ports, ingress_ports,
+				    n_ingress_ports, out);
 	}
 }
 
-void nat_foreign_subnets_text(const char *prefix, const struct plan_state *host, struct sw_buf *out)
+void nat_append_foreign_subnets(const char *name_prefix, const struct plan_state *host,
+				struct sw_buf *out)
 {
 	const char *separator = "{ ";
 
-	sw_buf_addf(out, "flush set ip %s_net others\n", prefix);
+	sw_buf_addf(out, "flush set ip %s_net others\n", name_prefix);
 	for (size_t i = 0; i < host->n_addrs; i++) {
 		const struct plan_addr *a = &host->addrs[i];
 
 		if (a->family != ADDR_IPV4 || !plan_is_foreign_bridge(host, a->index))
 			continue;
 		if (*separator == '{')
-			sw_buf_addf(out, "add element ip %s_net others ", prefix);
+			sw_buf_addf(out, "add element ip %s_net others ", name_prefix);
 		sw_buf_addf(out, "%s%s/%u", separator,
 			    addr_text(ADDR_IPV4, a->address & cidr_mask(a->prefix)).s, a->prefix);
 		separator = ", ";
@@ -346,14 +359,15 @@ static int probe_port(const struct nat_port *p, enum addr_family f, struct sw_er
 			   protocols[p->protocol].name);
 }
 
-int nat_probe_port(const struct nat_port *p, bool ipv6, struct sw_error *err)
+int nat_probe_port(const struct nat_port *p, bool with_ipv6, struct sw_error *err)
 {
 	int rc = 0;
 
 	if ((size_t)p->protocol >= SW_COUNT(protocols) || p->published == 0)
 		return sw_fail(err, SW_EINVAL, "invalid published port %u (protocol %d)",
 			       p->published, (int)p->protocol);
-	for (enum addr_family f = ADDR_IPV4; f <= (ipv6 ? ADDR_IPV6 : ADDR_IPV4) && rc == 0; f++)
+	for (enum addr_family f = ADDR_IPV4; f <= (with_ipv6 ? ADDR_IPV6 : ADDR_IPV4) && rc == 0;
+	     f++)
 		if (addr_bind_has_family(&p->binding, f))
 			rc = probe_port(p, f, err);
 	/* If the kernel does not support SCTP, no program can be using the port. */
@@ -381,15 +395,15 @@ int nftables_run(struct nft_ctx *ctx, const char *commands, char **ret_output, s
  * Lists the IPv4 and IPv6 tables separately: if asked for both at once, nftables prints only the
  * last one.
  */
-int nat_list_rules(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret,
+int nat_list_rules(struct nft_ctx *ctx, const char *name_prefix, bool with_ipv6, char **ret,
 		   struct sw_error *err)
 {
 	sw_autofree char *listing = sw_strdup("");
 	int rc = 0;
 
-	for (size_t f = ADDR_IPV4; f <= (ipv6 ? ADDR_IPV6 : ADDR_IPV4) && rc == 0; f++) {
+	for (size_t f = ADDR_IPV4; f <= (with_ipv6 ? ADDR_IPV6 : ADDR_IPV4) && rc == 0; f++) {
 		sw_autofree char *command =
-			sw_asprintf("list table %s %s_net\n", families[f].name, prefix);
+			sw_asprintf("list table %s %s_net\n", families[f].name, name_prefix);
 		sw_autofree char *table = NULL, *previous = take_ptr(&listing);
 
 		rc = nftables_run(ctx, command, &table, err);

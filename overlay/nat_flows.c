@@ -14,12 +14,12 @@ static bool same_address(const struct in6_addr *a, const struct in6_addr *b)
 	return memcmp(a, b, sizeof *a) == 0;
 }
 
-static bool is_in_subnet(uint32_t address, uint32_t subnet, unsigned prefix)
+static bool is_in_subnet(uint32_t address, uint32_t subnet, unsigned prefix_len)
 {
-	return ((address ^ subnet) & (UINT32_MAX << (32 - prefix))) == 0;
+	return ((address ^ subnet) & (UINT32_MAX << (32 - prefix_len))) == 0;
 }
 
-static bool is_local(const struct nat_mappings *m, const struct in6_addr *a)
+static bool is_local_address(const struct nat_mappings *m, const struct in6_addr *a)
 {
 	for (size_t i = 0; i < m->n_local_addresses; i++)
 		if (same_address(&m->local_addresses[i], a))
@@ -29,7 +29,7 @@ static bool is_local(const struct nat_mappings *m, const struct in6_addr *a)
 
 static bool is_ingress_port(const struct nat_mappings *m, uint16_t port)
 {
-	for (size_t i = 0; i < m->n_ingress; i++)
+	for (size_t i = 0; i < m->n_ingress_ports; i++)
 		if (m->ingress_ports[i].protocol == PB__PROTOCOL__UDP &&
 		    m->ingress_ports[i].published == port)
 			return true;
@@ -53,8 +53,12 @@ bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 	/* A flow that was not translated is stale if its port is published now. */
 	if (same_address(&f->destination, &f->receiver))
 		return (is_ingress_port(m, f->port) || is_host_port(m, f->port, 0)) &&
-		       is_local(m, &f->destination);
-	/* A translated flow is stale if its port no longer leads to the same address. */
+		       is_local_address(m, &f->destination);
+	/*
+	 * A translated flow is stale if its port no longer leads to the same address. Ingress ports
+	 * lead to this node's identity address (its address in the ingress network), and host ports
+	 * lead to a local task.
+	 */
 	if (is_in_subnet(receiver, plan_identity_address(0), PLAN_IDENTITY_PREFIX))
 		return receiver != plan_identity_address(m->host->node_number) ||
 		       !is_ingress_port(m, f->port);
@@ -67,7 +71,7 @@ static bool should_end(const void *arg, const struct udp_flow *f)
 	return nat_flow_is_stale(arg, f);
 }
 
-/** Copies the interfaces' IP addresses to `out`, unless it is NULL. Returns their number. */
+/** Copies the interfaces' IP addresses to `out`, unless it is NULL. Returns how many there are. */
 static size_t copy_addresses(const struct ifaddrs *interfaces, struct in6_addr *out)
 {
 	size_t n = 0;
@@ -90,18 +94,18 @@ static size_t copy_addresses(const struct ifaddrs *interfaces, struct in6_addr *
 
 int nat_end_stale_flows(const struct nat_mappings *m, struct sw_error *err)
 {
-	struct nat_mappings with_local = *m;
-	struct in6_addr *local;
+	struct nat_mappings mappings = *m;
+	struct in6_addr *local_addresses;
 	struct ifaddrs *interfaces;
 	int rc;
 
 	if (getifaddrs(&interfaces) < 0)
 		return sw_fail_sys(err, errno, "list the host's addresses");
-	local = sw_new_n(struct in6_addr, copy_addresses(interfaces, NULL) + 1);
-	with_local.n_local_addresses = copy_addresses(interfaces, local);
-	with_local.local_addresses = local;
+	local_addresses = sw_new_n(struct in6_addr, copy_addresses(interfaces, NULL) + 1);
+	mappings.n_local_addresses = copy_addresses(interfaces, local_addresses);
+	mappings.local_addresses = local_addresses;
 	freeifaddrs(interfaces);
-	rc = flows_end_udp(should_end, &with_local, err);
-	free(local);
+	rc = flows_end_udp(should_end, &mappings, err);
+	free(local_addresses);
 	return rc;
 }

@@ -2,8 +2,8 @@
  * Ends stale UDP flows on the host. Because of connection tracking, a client's datagrams follow the
  * same path for as long as the client keeps sending, even if the rules change. A client that
  * started sending before the port was published would never get through, nor would a client that
- * was sending to a task that has since been replaced. So flows that the current rules would send
- * elsewhere are ended, and the next datagram starts a new flow.
+ * was sending to a task that has since been replaced. This module therefore ends each flow that the
+ * current rules would send elsewhere. The next datagram then starts a new flow.
  */
 #pragma once
 
@@ -14,9 +14,9 @@ struct nat_mappings { /* what the host's rules forward; the struct owns none of 
 	const struct plan_host *host;
 	const struct nat_port *ports;          /* ports of local tasks */
 	const struct gate_port *ingress_ports; /* ports that are published on every node */
-	size_t n_ports, n_ingress;
-	const struct in6_addr
-		*local_addresses; /* the host's own addresses; IPv4 as ::ffff:a.b.c.d */
+	size_t n_ports, n_ingress_ports;
+	/* the host's own addresses; IPv4 addresses are stored as ::ffff:a.b.c.d */
+	const struct in6_addr *local_addresses;
 	size_t n_local_addresses;
 };
 

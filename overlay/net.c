@@ -20,7 +20,7 @@
 enum {
 	TICK_MS = 1000,
 	TICKS_PER_FULL_CHECK = 30,
-	PREFIX_MAX = 5,
+	NAME_PREFIX_LEN_MAX = 5,
 	VXLAN_PORT = 4789,
 };
 
@@ -29,7 +29,7 @@ struct network *network_get(const struct net *n, uint64_t id)
 	return omap_get(&n->networks, omap_id(id));
 }
 
-struct network *network_add(struct net *n, uint64_t id)
+struct network *network_get_or_add(struct net *n, uint64_t id)
 {
 	struct network *network = network_get(n, id);
 
@@ -46,7 +46,7 @@ void net_schedule_order(struct net *n)
 {
 	n->dirty = true;
 	if (!n->closing)
-		sw_later_schedule(&n->later);
+		sw_later_schedule(&n->deferred_work);
 }
 
 void net_mark_all_dirty(struct net *n)
@@ -66,29 +66,33 @@ void net_mark_all_dirty(struct net *n)
 
 /* ---- removals ---- */
 
-/** Adjusts the number of removals in progress for an ID or a VNI. `delta` is 1 or -1. */
+/**
+ * Adjusts the number of removals in progress for an ID or a VNI (VXLAN network identifier). `delta`
+ * is 1 or -1.
+ */
 static void adjust_removal_count(struct net *n, uint64_t id, enum removal_kind kind, intptr_t delta)
 {
 	struct omap_key key = {id, kind};
-	intptr_t count = (intptr_t)omap_get(&n->removals, key) + delta;
+	intptr_t count = (intptr_t)omap_get(&n->removal_counts, key) + delta;
 
 	if (count > 0)
-		omap_set(&n->removals, key, (void *)count);
+		omap_set(&n->removal_counts, key, (void *)count);
 	else
-		omap_remove(&n->removals, key);
+		omap_remove(&n->removal_counts, key);
 }
 
 /** Marks the removal of a namespace as in progress (`delta` is 1), or as finished (-1). */
-static void track_removal(struct net *n, const struct sync_drop *d, intptr_t delta)
+static void track_removal(struct net *n, const struct sync_removal *removal, intptr_t delta)
 {
-	adjust_removal_count(n, d->id, d->is_sandbox ? REMOVAL_SANDBOX : REMOVAL_NETWORK, delta);
-	if (!d->is_sandbox)
-		adjust_removal_count(n, d->offset_or_vni, REMOVAL_VNI, delta);
+	adjust_removal_count(n, removal->id,
+			     removal->is_sandbox ? REMOVAL_SANDBOX : REMOVAL_NETWORK, delta);
+	if (!removal->is_sandbox)
+		adjust_removal_count(n, removal->offset_or_vni, REMOVAL_VNI, delta);
 }
 
 bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind)
 {
-	return omap_has(&n->removals, omap_pair(id, kind));
+	return omap_has(&n->removal_counts, omap_pair(id, kind));
 }
 
 /*
@@ -105,50 +109,52 @@ bool network_awaits_removal(const struct net *n, const struct network *network)
 		 net_is_removing(n, 0, REMOVAL_VNI)));
 }
 
-void net_drop_namespace(struct net *n, char *takes_path, uint64_t id, uint32_t offset_or_vni,
-			bool is_sandbox)
+void net_queue_namespace_removal(struct net *n, char *takes_path, uint64_t id,
+				 uint32_t offset_or_vni, bool is_sandbox)
 {
-	sw_grow(n->drops, n->cap_drops, n->n_drops + 1);
-	n->drops[n->n_drops] = (struct sync_drop){.path = takes_path,
-						  .id = id,
-						  .offset_or_vni = offset_or_vni,
-						  .is_sandbox = is_sandbox};
-	track_removal(n, &n->drops[n->n_drops++], 1);
+	sw_grow(n->queued_removals, n->cap_queued_removals, n->n_queued_removals + 1);
+	n->queued_removals[n->n_queued_removals] =
+		(struct sync_removal){.path = takes_path,
+				      .id = id,
+				      .offset_or_vni = offset_or_vni,
+				      .is_sandbox = is_sandbox};
+	track_removal(n, &n->queued_removals[n->n_queued_removals++], 1);
 	net_schedule_order(n);
 }
 
 /** Returns the cleanup order that is waiting to be submitted, creating it if necessary. */
-static struct sync_order *pending_cleanup(struct net *n)
+static struct sync_order *get_cleanup_order(struct net *n)
 {
-	if (n->cleanup == NULL) {
-		n->cleanup = sync_order_new(n->run_dir, n->name_prefix);
-		n->cleanup->cleanup = true;
+	if (n->cleanup_order == NULL) {
+		n->cleanup_order = sync_order_new(n->run_dir, n->name_prefix);
+		n->cleanup_order->is_cleanup = true;
 	}
-	return n->cleanup;
+	return n->cleanup_order;
 }
 
-static void add_drops(struct sync_order *order, struct sync_drop *takes_drops, size_t count)
+static void order_add_removals(struct sync_order *order, struct sync_removal *takes_removals,
+			       size_t count)
 {
 	for (size_t i = 0; i < count; i++) {
-		sw_grow(order->drops, order->cap_drops, order->n_drops + 1);
-		order->drops[order->n_drops++] = takes_drops[i];
+		sw_grow(order->removals, order->cap_removals, order->n_removals + 1);
+		order->removals[order->n_removals++] = takes_removals[i];
 	}
-	free(takes_drops);
+	free(takes_removals);
 }
 
 /**
- * Queues the cleanup that follows a finished order: removing the namespaces that no rule leads to
+ * Queues the cleanup that follows a finished order: removing the namespaces that no rule refers to
  * any more, and closing the sockets that the order no longer needs.
  */
 static void queue_cleanup(struct net *n, const struct sync_order *order)
 {
-	size_t count = n->n_disconnecting;
+	size_t count = n->n_current_removals;
 
-	n->n_disconnecting = 0;
+	n->n_current_removals = 0;
 	if (count > 0)
-		add_drops(pending_cleanup(n), take_ptr(&n->disconnecting), count);
+		order_add_removals(get_cleanup_order(n), take_ptr(&n->current_removals), count);
 	for (size_t i = 0; i < order->to_close.n; i++) {
-		struct sync_close_list *list = &pending_cleanup(n)->to_close;
+		struct sync_close_list *list = &get_cleanup_order(n)->to_close;
 
 		sw_grow(list->fds, list->cap, list->n + 1);
 		list->fds[list->n++] = order->to_close.fds[i];
@@ -157,13 +163,16 @@ static void queue_cleanup(struct net *n, const struct sync_order *order)
 
 static void start_cleanup(struct net *n)
 {
-	if (n->cleanup_running || n->cleanup == NULL || n->closing)
+	if (n->cleanup_running || n->cleanup_order == NULL || n->closing)
 		return;
 	n->cleanup_running = true;
-	applier_submit(n->appliers[APPLIER_REMOVE], take_ptr(&n->cleanup));
+	applier_submit(n->appliers[APPLIER_REMOVE], take_ptr(&n->cleanup_order));
 }
 
-/** Reports the queued creation failures. Any that a callback adds are left for the next call. */
+/**
+ * Reports the queued creation failures. Failures that the callbacks add in the meantime are left
+ * for the next call.
+ */
 static void report_creation_failures(struct sw_list *failures)
 {
 	struct sw_list *l, batch;
@@ -172,11 +181,11 @@ static void report_creation_failures(struct sw_list *failures)
 	while ((l = sw_list_pop(failures)) != NULL)
 		sw_list_append(&batch, l);
 	while ((l = sw_list_pop(&batch)) != NULL) {
-		struct creation_failure *c = sw_list_entry(l, struct creation_failure, link);
+		struct creation_failure *failure = sw_list_entry(l, struct creation_failure, link);
 
-		if (c->on_created != NULL)
-			c->on_created(c->arg, NULL, &c->err);
-		free(c);
+		if (failure->on_created != NULL)
+			failure->on_created(failure->arg, NULL, &failure->err);
+		free(failure);
 	}
 }
 
@@ -192,7 +201,7 @@ static void maybe_submit_order(struct net *n)
 	 * Until the caller has declared what to keep (net_sandbox_keep, net_remove_leftovers), an
 	 * order would remove the ports that the agent published before it restarted.
 	 */
-	if (!n->leftovers_removed && n->n_drops == 0 && omap_count(&n->networks) == 0 &&
+	if (!n->leftovers_removed && n->n_queued_removals == 0 && omap_count(&n->networks) == 0 &&
 	    omap_count(&n->sandboxes) == 0)
 		return;
 	n->dirty = false;
@@ -203,21 +212,22 @@ static void maybe_submit_order(struct net *n)
 	n->order_started_ms = sw_mono_ms();
 	order_add_networks(n, order);
 	order_add_sandboxes(n, order);
-	if (order->update_all) { /* this order removes the rules that refer to dropped namespaces */
-		n->disconnecting = take_ptr(&n->drops);
-		n->n_disconnecting = n->n_drops;
-		n->n_drops = n->cap_drops = 0;
+	if (order->update_all_sandboxes) {
+		/* This order deletes the rules that refer to the namespaces queued for removal. */
+		n->current_removals = take_ptr(&n->queued_removals);
+		n->n_current_removals = n->n_queued_removals;
+		n->n_queued_removals = n->cap_queued_removals = 0;
 	}
 	order_add_gate(n, order);
 	order_add_wireguard(n, order);
-	serving_callbacks_assign(n);
+	gate_callbacks_bind_to_order(n);
 	n->order_running = true;
 	applier_submit(n->appliers[APPLIER_CREATE], order);
 }
 
-static void net_on_later(struct sw_later *l)
+static void net_on_deferred_work(struct sw_later *l)
 {
-	struct net *n = container_of(l, struct net, later);
+	struct net *n = container_of(l, struct net, deferred_work);
 
 	report_creation_failures(&n->creation_failures);
 	maybe_submit_order(n);
@@ -226,8 +236,8 @@ static void net_on_later(struct sw_later *l)
 static void notify_applied(const struct net *n, struct network *network, uint64_t version,
 			   const struct sw_error *err)
 {
-	network->namespace_version = 0;
-	network->failed = err != NULL;
+	network->partly_applied_version = 0;
+	network->apply_failed = err != NULL;
 	/*
 	 * The addresses are marked reachable even after an error, so that an unrelated failure does
 	 * not break name resolution.
@@ -238,8 +248,8 @@ static void notify_applied(const struct net *n, struct network *network, uint64_
 }
 
 /**
- * A version of a network counts as applied only once every sandbox has been updated to that
- * version.
+ * Records the result for each network. A version of a network counts as applied only once every
+ * sandbox has been updated to that version.
  */
 static void record_network_results(struct net *n, const struct sync_order *order)
 {
@@ -252,23 +262,25 @@ static void record_network_results(struct net *n, const struct sync_order *order
 		if (network != NULL && result->err.code != 0)
 			notify_applied(n, network, result->version, &result->err);
 		else if (network != NULL)
-			network->namespace_version = result->version;
+			network->partly_applied_version = result->version;
 	}
-	for (struct network *network; order->update_all && (network = omap_next(&it)) != NULL;
+	for (struct network *network;
+	     order->update_all_sandboxes && (network = omap_next(&it)) != NULL;
 	     network->sandbox_update_failed = false)
-		if (network->namespace_version != 0 && !network->sandbox_update_failed)
-			notify_applied(n, network, network->namespace_version, NULL);
+		if (network->partly_applied_version != 0 && !network->sandbox_update_failed)
+			notify_applied(n, network, network->partly_applied_version, NULL);
 	dns_server_retry_deferred(n->dns);
 }
 
-unsigned net_count_pending(const struct net *n)
+unsigned net_count_unapplied_networks(const struct net *n)
 {
 	struct omap_iter it = omap_begin(&n->networks);
-	unsigned pending = 0;
+	unsigned count = 0;
 
 	for (const struct network *network; (network = omap_next(&it)) != NULL;)
-		pending += network->dirty || network->namespace_version != 0 || network->failed;
-	return pending;
+		count += network->dirty || network->partly_applied_version != 0 ||
+			 network->apply_failed;
+	return count;
 }
 
 const char *net_firewall_error(const struct net *n)
@@ -305,10 +317,11 @@ static void net_on_order_done(void *arg, struct sync_order *order)
 	queue_cleanup(n, order);
 	order->to_close.n = 0;
 	/*
-	 * Updating all sandboxes may take up at most a third of the applier's time (net_order.c).
+	 * Wait twice as long as this order took before updating all sandboxes again, so that such
+	 * updates use at most a third of the applier's time.
 	 */
-	if (order->update_all)
-		n->update_all_due_ms = sw_mono_ms() + 2 * (sw_mono_ms() - n->order_started_ms);
+	if (order->update_all_sandboxes)
+		n->next_update_all_ms = sw_mono_ms() + 2 * (sw_mono_ms() - n->order_started_ms);
 	net_lb_record_results(n, order);
 	record_network_results(n, order);
 	gate_record_result(n, order);
@@ -320,7 +333,7 @@ static void net_on_order_done(void *arg, struct sync_order *order)
 		continue_closing(n);
 		return;
 	}
-	serving_callbacks_run(n);
+	gate_callbacks_run(n);
 	start_cleanup(n);
 	maybe_submit_order(n);
 }
@@ -336,34 +349,34 @@ static void net_on_cleanup_done(void *arg, struct sync_order *order)
 	n->cleanup_running = false;
 	if (order->err.code != 0)
 		sw_warn("failed to clean up the host's network configuration", SW_ERR(&order->err));
-	for (size_t i = 0; i < order->n_drops; i++) {
-		const struct sync_drop *d = &order->drops[i];
+	for (size_t i = 0; i < order->n_removals; i++) {
+		const struct sync_removal *removal = &order->removals[i];
 
-		if (d->is_sandbox && d->offset_or_vni != 0)
-			omap_remove(&n->used_offsets, omap_id(d->offset_or_vni));
-		track_removal(n, d, -1);
+		if (removal->is_sandbox && removal->offset_or_vni != 0)
+			omap_remove(&n->used_offsets, omap_id(removal->offset_or_vni));
+		track_removal(n, removal, -1);
 	}
-	bool had_drops = order->n_drops > 0;
+	bool had_removals = order->n_removals > 0;
 	sync_order_free(order);
 	if (n->closing) {
 		continue_closing(n);
 		return;
 	}
 	start_cleanup(n);
-	if (had_drops)
+	if (had_removals)
 		net_schedule_order(n);
 }
 
 static void time_out_sandbox(struct net *n, struct sandbox *sandbox)
 {
-	struct creation_failure *c = sw_new(struct creation_failure);
+	struct creation_failure *failure = sw_new(struct creation_failure);
 
-	c->on_created = take_ptr(&sandbox->on_created);
-	c->arg = sandbox->created_arg;
-	(void)sw_fail(&c->err, SW_ETIMEOUT,
+	failure->on_created = take_ptr(&sandbox->on_created);
+	failure->arg = sandbox->created_arg;
+	(void)sw_fail(&failure->err, SW_ETIMEOUT,
 		      "the managers did not send the task's networks within 30 s");
-	sw_list_append(&n->creation_failures, &c->link);
-	sandbox_drop(n, sandbox);
+	sw_list_append(&n->creation_failures, &failure->link);
+	sandbox_discard(n, sandbox);
 	net_schedule_order(n);
 }
 
@@ -384,38 +397,38 @@ static void fail_overdue_sandboxes(struct net *n)
 
 static void net_on_tick(struct sw_timer *t)
 {
-	struct net *n = container_of(t, struct net, tick);
-	bool full_check = ++n->ticks % TICKS_PER_FULL_CHECK == 0;
-	uint32_t generation = rules_generation(n->rules_fd),
+	struct net *n = container_of(t, struct net, tick_timer);
+	bool full_check_due = ++n->n_ticks % TICKS_PER_FULL_CHECK == 0;
+	uint32_t generation = rules_generation(n->nft_generation_fd),
 		 fingerprint = n->has_legacy_iptables ? rules_iptables_fingerprint() : 0;
 	bool rules_changed =
 		generation != n->host_nft_generation || fingerprint != n->iptables_fingerprint;
 
 	fail_overdue_sandboxes(n);
-	net_check_underlay(n, full_check);
+	net_check_underlay(n, full_check_due);
 	dns_server_retry_deferred(n->dns);
-	if (full_check)
+	if (full_check_due)
 		net_mark_all_dirty(n);
-	if (full_check)
+	if (full_check_due)
 		net_lb_trim_history(n);
 	n->host_nft_generation = generation;
 	n->iptables_fingerprint = fingerprint;
 	n->verify_host = n->verify_host || rules_changed;
-	if (full_check || n->retry_rules || rules_changed)
+	if (full_check_due || n->rules_need_retry || rules_changed)
 		net_schedule_order(n);
-	sw_timer_set(&n->tick, sw_ms_to_next_period(TICK_MS));
+	sw_timer_set(&n->tick_timer, sw_ms_to_next_period(TICK_MS));
 }
 
 /* ---- networks ---- */
 
 void net_apply_view(struct net *n, const Pb__NetworkView *v)
 {
-	struct network *network = network_add(n, v->network_id);
+	struct network *network = network_get_or_add(n, v->network_id);
 
 	if (!view_merge(network->view, v))
 		return;
 	network->dirty = true;
-	network->leftover = false;
+	network->is_leftover = false;
 	n->host.vxlan_port = (uint16_t)network->view->vxlan_port;
 	n->host.encrypted_vxlan_port = (uint16_t)(n->host.vxlan_port + 1);
 	if (v->network_id == PB__NETWORK_ID__NETWORK_INGRESS) {
@@ -442,8 +455,8 @@ void net_forget_network(struct net *n, uint64_t network_id)
 		return;
 	vni = network->view->network != NULL ? network->view->network->vni : 0;
 	network_free(network);
-	net_drop_namespace(n, sync_net_path(n->run_dir, network_id), network_id, vni,
-			   /* is_sandbox */ false);
+	net_queue_namespace_removal(n, sync_net_path(n->run_dir, network_id), network_id, vni,
+				    /* is_sandbox */ false);
 }
 
 void net_remove_leftovers(struct net *n)
@@ -455,12 +468,12 @@ void net_remove_leftovers(struct net *n)
 	while ((sandbox = omap_next(&it)) != NULL) {
 		if (sandbox->state != SANDBOX_LEFTOVER)
 			continue;
-		sandbox_drop(n, sandbox);
+		sandbox_discard(n, sandbox);
 		it = omap_begin(&n->sandboxes);
 	}
 	it = omap_begin(&n->networks);
 	while ((network = omap_next(&it)) != NULL) {
-		if (!network->leftover)
+		if (!network->is_leftover)
 			continue;
 		net_forget_network(n, network->view->network_id);
 		it = omap_begin(&n->networks);
@@ -490,21 +503,21 @@ static void free_sandboxes_and_networks(struct net *n)
 static void net_free(struct net *n)
 {
 	omap_fini(&n->used_offsets);
-	omap_fini(&n->removals);
-	omap_fini(&n->notify_after_next);
-	omap_fini(&n->notify_after_current);
-	if (n->cleanup != NULL)
-		sync_order_free(n->cleanup);
-	for (size_t i = 0; i < n->n_drops; i++)
-		free(n->drops[i].path);
-	free(n->drops);
+	omap_fini(&n->removal_counts);
+	omap_fini(&n->callbacks_after_next_order);
+	omap_fini(&n->callbacks_after_current_order);
+	if (n->cleanup_order != NULL)
+		sync_order_free(n->cleanup_order);
+	for (size_t i = 0; i < n->n_queued_removals; i++)
+		free(n->queued_removals[i].path);
+	free(n->queued_removals);
 	gate_free(n->gate);
 	explicit_bzero(&n->wireguard_key, sizeof n->wireguard_key);
 	free(n->wireguard_error);
 	free(n->firewall_error);
 	free(n->run_dir);
 	free(n->name_prefix);
-	sw_close_p(&n->rules_fd);
+	sw_close_p(&n->nft_generation_fd);
 	free(n);
 }
 
@@ -554,12 +567,13 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	struct net *n;
 	int rc;
 
-	if (sw_is_empty(options->name_prefix) || strlen(options->name_prefix) > PREFIX_MAX ||
+	if (sw_is_empty(options->name_prefix) ||
+	    strlen(options->name_prefix) > NAME_PREFIX_LEN_MAX ||
 	    strspn(options->name_prefix, "abcdefghijklmnopqrstuvwxyz0123456789") !=
 		    strlen(options->name_prefix))
 		return sw_fail(err, SW_EINVAL,
 			       "interface prefix must be 1 to %d lowercase letters or digits",
-			       PREFIX_MAX);
+			       NAME_PREFIX_LEN_MAX);
 	n = sw_new(struct net);
 	n->loop = loop;
 	n->run_dir = sw_strdup(options->run_dir);
@@ -570,8 +584,8 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	n->on_mtu_change = options->on_mtu_change;
 	n->arg = options->arg;
 	sw_rand_init(&n->rand, sw_rand_seed());
-	n->gate = gate_new(gate_local_address, n);
-	n->rules_fd = rules_open_socket();
+	n->gate = gate_new(gate_get_local_address, n);
+	n->nft_generation_fd = rules_open_socket();
 	n->firewall_error = sw_strdup("");
 	n->verify_host = true;
 	rc = net_setup(n, options, err);
@@ -581,9 +595,9 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 		return rc;
 	}
 	sw_list_init(&n->creation_failures);
-	sw_later_init(&n->later, loop, &n->closer, net_on_later);
-	sw_timer_init(&n->tick, loop, &n->closer, net_on_tick);
-	sw_timer_set(&n->tick, TICK_MS);
+	sw_later_init(&n->deferred_work, loop, &n->closer, net_on_deferred_work);
+	sw_timer_init(&n->tick_timer, loop, &n->closer, net_on_tick);
+	sw_timer_set(&n->tick_timer, TICK_MS);
 	n->dns = dns_server_new(loop, &n->closer, options->upstream_dns, sandbox_get_views, n);
 	gate_load_saved(n);
 	*ret = n;
@@ -597,7 +611,7 @@ static void net_on_closed(struct sw_closer *c)
 	void *arg = n->closed_arg;
 	sw_autofree char *folder = namespace_folder(n);
 
-	if (n->destroyed)
+	if (n->teardown_submitted)
 		ns_release_folder(folder);
 	net_free(n);
 	if (cb != NULL)
@@ -617,27 +631,28 @@ static void net_on_applier_stopped(void *arg)
  */
 static void submit_teardown(struct net *n)
 {
-	struct sync_order *order = take_ptr(&n->cleanup);
+	struct sync_order *order = take_ptr(&n->cleanup_order);
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct network *network;
 	struct sandbox *sandbox;
 
 	order = order != NULL ? order : sync_order_new(n->run_dir, n->name_prefix);
 	while ((sandbox = omap_next(&it)) != NULL)
-		net_drop_namespace(n, sw_strdup(sandbox->path), sandbox->task_id, sandbox->offset,
-				   /* is_sandbox */ true);
+		net_queue_namespace_removal(n, sw_strdup(sandbox->path), sandbox->task_id,
+					    sandbox->offset,
+					    /* is_sandbox */ true);
 	it = omap_begin(&n->networks);
 	while ((network = omap_next(&it)) != NULL)
-		net_drop_namespace(n, sync_net_path(n->run_dir, network->view->network_id),
-				   network->view->network_id, 0, /* is_sandbox */ false);
+		net_queue_namespace_removal(n, sync_net_path(n->run_dir, network->view->network_id),
+					    network->view->network_id, 0, /* is_sandbox */ false);
 	gate_remove_saved(n);
 	wireguard_delete_key(n->run_dir);
 	order->host = n->host;
-	order->teardown = true;
-	add_drops(order, take_ptr(&n->drops), n->n_drops);
-	n->n_drops = n->cap_drops = 0;
-	n->destroying = false;
-	n->destroyed = true;
+	order->is_teardown = true;
+	order_add_removals(order, take_ptr(&n->queued_removals), n->n_queued_removals);
+	n->n_queued_removals = n->cap_queued_removals = 0;
+	n->teardown_requested = false;
+	n->teardown_submitted = true;
 	n->order_running = true;
 	applier_submit(n->appliers[APPLIER_CREATE], order);
 }
@@ -653,24 +668,24 @@ static void continue_closing(struct net *n)
 
 	if (n->order_running || n->cleanup_running)
 		return;
-	if (n->destroying) {
+	if (n->teardown_requested) {
 		submit_teardown(n);
 		return;
 	}
 	while ((sandbox = omap_next(&it)) != NULL)
 		if (sandbox->on_created != NULL) {
-			struct creation_failure *c = sw_new(struct creation_failure);
+			struct creation_failure *failure = sw_new(struct creation_failure);
 
-			c->on_created = take_ptr(&sandbox->on_created);
-			c->arg = sandbox->created_arg;
-			(void)sw_fail(&c->err, SW_ECANCELED, "the agent is stopping");
-			sw_list_append(&n->creation_failures, &c->link);
+			failure->on_created = take_ptr(&sandbox->on_created);
+			failure->arg = sandbox->created_arg;
+			(void)sw_fail(&failure->err, SW_ECANCELED, "the agent is stopping");
+			sw_list_append(&n->creation_failures, &failure->link);
 		}
 	report_creation_failures(&n->creation_failures);
 	free_sandboxes_and_networks(n);
 	dns_server_close(n->dns);
-	sw_later_close(&n->later);
-	sw_timer_close(&n->tick);
+	sw_later_close(&n->deferred_work);
+	sw_timer_close(&n->tick_timer);
 	sw_closer_hold(&n->closer);
 	applier_stop(n->appliers[APPLIER_CREATE], net_on_applier_stopped);
 	sw_closer_hold(&n->closer);
@@ -688,6 +703,6 @@ void net_close(struct net *n, void (*cb)(void *), void *arg)
 
 void net_destroy(struct net *n, void (*cb)(void *), void *arg)
 {
-	n->destroying = true;
+	n->teardown_requested = true;
 	net_close(n, cb, arg);
 }

@@ -1,13 +1,13 @@
 /**
- * Manages this host's networking: for each cluster network, a namespace with a bridge and a VXLAN
- * device; for each container, a namespace (its sandbox) and a DNS resolver at 127.0.0.11; outbound
- * traffic (egress); and published ports.
+ * Manages this host's networking. Each cluster network gets a namespace with a bridge and a VXLAN
+ * device. Each container gets a namespace (its sandbox) and a DNS resolver at 127.0.0.11. This
+ * module also handles outbound traffic (egress) and published ports.
  *
- * The caller declares the desired state (the sandboxes, and the managers' descriptions of the
- * networks, called views), and one reconciler applies it to the kernel at startup, after each
- * change and periodically. After a crash, everything can be recovered from the interface names and
- * the mounts below run_dir. Call all functions from the same libuv thread. Helper threads do the
- * work in other namespaces.
+ * The caller declares the desired state, which consists of the sandboxes and of views (the
+ * managers' descriptions of the networks). This module applies that state to the kernel at startup,
+ * after each change and periodically. After a crash, everything can be recovered from the interface
+ * names and the mounts below run_dir. Call all functions from the same libuv thread. Helper threads
+ * do the work in other namespaces.
  */
 #pragma once
 
@@ -22,15 +22,17 @@ struct net;
 
 struct net_options {
 	const char *run_dir; /* on tmpfs; holds the namespace mounts and saved state */
-	bool isolate_mounts; /* make the folder of namespaces a mount point (ns_isolate_folder) */
+	/* keep the namespace mounts in a private mount point; see ns_isolate_folder */
+	bool isolate_mounts;
 	/**
 	 * Distinguishes the interface names of several agents on one host; up to 5 characters from
 	 * [a-z0-9].
 	 */
 	const char *name_prefix;
-	uint64_t node_id;          /* this node's ID in views */
-	uint32_t underlay_address; /* the local IPv4 address for VXLAN, in host byte order */
-	uint32_t underlay_mtu;     /* if 0, the MTU of the underlay's interface is used */
+	uint64_t node_id; /* this node's ID in views */
+	/* The underlay is the host interface that carries VXLAN. */
+	uint32_t underlay_address; /* IPv4, in host byte order */
+	uint32_t underlay_mtu;     /* if 0, the MTU is read from the interface */
 	uint16_t agent_port;       /* the agents' port, blocked for containers; 0 = none */
 	const char *egress_subnet; /* must be unused on this host; defaults to 172.18.0.0/16 */
 	char *const *upstream_dns; /* a NULL-terminated list, or NULL to use resolv.conf */
@@ -40,7 +42,7 @@ struct net_options {
 	 */
 	void (*on_applied)(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err);
-	/** Called when net_underlay_mtu has changed, so that the managers can be notified. */
+	/** Called when the underlay's MTU has changed, so that the managers can be notified. */
 	void (*on_mtu_change)(void *arg);
 	void *arg;
 };
@@ -52,8 +54,8 @@ struct net_options {
 int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
 	     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Stops reconciling, and leaves everything in the kernel as it is. `cb` is called on a later loop
- * iteration.
+ * Stops applying changes, and leaves everything in the kernel as it is. `cb` is called on a later
+ * loop iteration.
  */
 void net_close(struct net *n, void (*cb)(void *), void *arg);
 /**
@@ -70,7 +72,7 @@ char *net_gate_interface_name(const char *prefix);
 
 /* ---- networks ---- */
 
-/** The MTU of the underlay, the host interface that carries VXLAN. It is checked every second. */
+/** The underlay's MTU, which is checked for changes every second. */
 uint32_t net_underlay_mtu(const struct net *n);
 /**
  * This host's public key for encrypted networks. If the host can't encrypt, returns "" and sets
@@ -81,7 +83,7 @@ const char *net_wireguard_key(const struct net *n, const char **ret_error);
 /** Why the host's firewall may block container traffic, or "" if no problem was found. */
 const char *net_firewall_error(const struct net *n);
 /** The number of networks whose last change is waiting to be applied, or has failed. */
-unsigned net_count_pending(const struct net *n);
+unsigned net_count_unapplied_networks(const struct net *n);
 
 /** Applies a snapshot or a delta from the manager. The view is copied. */
 void net_apply_view(struct net *n, const Pb__NetworkView *v);
@@ -102,12 +104,12 @@ struct net_sandbox {
 	const Pb__TaskNetwork *const *networks; /* the task's addresses; may be empty */
 	size_t n_networks;
 	/* attach the sandbox to the egress bridge; false if all its networks are internal */
-	bool egress;
+	bool has_egress;
 	const struct net_port *ports; /* published in host mode */
 	size_t n_ports;
 	/* the container's own upstream DNS servers; if there are none, the host's are used */
-	char *const *dns;
-	size_t n_dns;
+	char *const *dns_servers;
+	size_t n_dns_servers;
 };
 
 /**
@@ -120,21 +122,21 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
 					   const struct sw_error *err),
 			void *arg);
 /**
- * Call this when a task starts or stops accepting connections. The network's view reports the same
- * thing, but may arrive too late: other nodes can already be forwarding connections to the new
- * task. Returns true if the rules for published ports have yet to be updated. In that case
- * `on_applied` (which may be NULL) is called after the update, provided that the sandbox still
+ * Call this when a task starts or stops accepting connections. The network's view will report the
+ * same change, but other nodes may start forwarding connections to a new task before that view
+ * reaches this node. Returns true if the rules for published ports have yet to be updated. In that
+ * case `on_applied` (which may be NULL) is called after the update, provided that the sandbox still
  * exists. A later call replaces the callback.
  */
-bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
-			     void (*on_applied)(void *arg), void *arg);
+bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
+			       void (*on_applied)(void *arg), void *arg);
 /** Removes the sandbox in the background. Does nothing if the task has no sandbox. */
 void net_sandbox_remove(struct net *n, uint64_t task_id);
 
 /**
  * Call this after net_open to declare that a sandbox from an earlier run is still needed; `spec`
  * must be the spec that the sandbox was created with. Returns the path of its namespace, valid
- * until the next call into this module, or NULL if there is none.
+ * until the next call into this module, or NULL if no such sandbox exists.
  */
 const char *net_sandbox_keep(struct net *n, const struct net_sandbox *spec);
 /**

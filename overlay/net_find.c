@@ -74,12 +74,12 @@ int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret, s
 
 bool is_ipv6_usable(uint32_t mtu)
 {
-	sw_autofree char *disabled = NULL;
+	sw_autofree char *disable_ipv6_text = NULL;
 
 	return mtu >= IPV6_MTU_MIN &&
-	       sw_read_file("/proc/sys/net/ipv6/conf/all/disable_ipv6", 8, &disabled, NULL, NULL) ==
-		       0 &&
-	       disabled[0] == '0';
+	       sw_read_file("/proc/sys/net/ipv6/conf/all/disable_ipv6", 8, &disable_ipv6_text, NULL,
+			    NULL) == 0 &&
+	       disable_ipv6_text[0] == '0';
 }
 
 int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *err)
@@ -87,22 +87,22 @@ int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *
 	const char *slash = strchr(text, '/');
 	sw_autofree char *address = slash != NULL ? sw_strndup(text, (size_t)(slash - text)) : NULL;
 	struct in_addr in;
-	int64_t prefix;
+	int64_t prefix_len;
 
 	if (address == NULL || inet_pton(AF_INET, address, &in) != 1 ||
-	    !sw_parse_i64(slash + 1, 8, 29, &prefix))
+	    !sw_parse_i64(slash + 1, 8, 29, &prefix_len))
 		return sw_fail(err, SW_EINVAL,
 			       "egress subnet \"%s\" is not an IPv4 range like 172.18.0.0/16 "
 			       "(/8 to /29)",
 			       text);
-	h->prefix = (uint8_t)prefix;
-	h->gateway = (ntohl(in.s_addr) & (UINT32_MAX << (32 - prefix))) + 1;
+	h->prefix = (uint8_t)prefix_len;
+	h->gateway = (ntohl(in.s_addr) & (UINT32_MAX << (32 - prefix_len))) + 1;
 	return 0;
 }
 
 /**
  * Records a leftover namespace. Its name is "n-ID" for a network, or "s-ID-OFFSET" for a
- * container's sandbox.
+ * container's sandbox. OFFSET is the position of the sandbox's address in the egress subnet.
  */
 static void register_namespace(struct net *n, const char *name)
 {
@@ -112,7 +112,7 @@ static void register_namespace(struct net *n, const char *name)
 	struct sandbox *sandbox;
 
 	if (rest != NULL && sw_id_parse(rest, &id)) {
-		network_add(n, id)->leftover = true;
+		network_get_or_add(n, id)->is_leftover = true;
 		return;
 	}
 	rest = sw_skip_prefix(name, "s-");

@@ -1,8 +1,9 @@
 /*
- * Keeps the gate (the namespace that routes published ports) in step with the view of the ingress
- * network, by adding work to the batches (orders) that are sent to the applier thread. The lists of
- * ports and nodes are saved on tmpfs. Without them, an agent that restarts while no manager is
- * reachable would remove the ports' rules from the kernel.
+ * Keeps the gate (the namespace that routes published ports) in step with the managers' description
+ * (view) of the ingress network. The changes are added to an order, which is a batch of work for
+ * the thread that configures the kernel. The lists of ports and nodes are saved on tmpfs. Without
+ * this saved state, an agent that restarts while no manager is reachable would remove the ports'
+ * rules from the kernel.
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -12,14 +13,15 @@
 
 #include <unistd.h>
 
-enum { TEXT_MAX = 16 << 20 };
+enum { BUFFER_SIZE_MAX = 16 << 20 };
 
 static struct network *find_ingress(const struct net *n)
 {
 	return network_get(n, PB__NETWORK_ID__NETWORK_INGRESS);
 }
 
-uint32_t gate_local_address(void *arg, uint64_t task_id)
+/* A sandbox's offset is the position of its address in the subnet; the gateway has offset 1. */
+uint32_t gate_get_local_address(void *arg, uint64_t task_id)
 {
 	const struct net *n = arg;
 	const struct sandbox *sandbox = sandbox_get(n, task_id);
@@ -107,13 +109,13 @@ void gate_load_saved(struct net *n)
 	Pb__NetworkView *saved;
 	size_t size;
 
-	if (sw_read_file(path, TEXT_MAX, &data, &size, NULL) < 0)
+	if (sw_read_file(path, BUFFER_SIZE_MAX, &data, &size, NULL) < 0)
 		return;
 	saved = pb__network_view__unpack(NULL, size, (const uint8_t *)data);
 	if (saved == NULL)
 		return;
 	n->gate_from_saved_state = true;
-	view_merge(network_add(n, PB__NETWORK_ID__NETWORK_INGRESS)->view, saved);
+	view_merge(network_get_or_add(n, PB__NETWORK_ID__NETWORK_INGRESS)->view, saved);
 	pb__network_view__free_unpacked(saved, NULL);
 	gate_update(n);
 }
@@ -130,19 +132,21 @@ void gate_remove_saved(const struct net *n)
 void order_add_gate(struct net *n, struct sync_order *order)
 {
 	const struct network *ingress = find_ingress(n);
-	struct sw_buf text = SW_BUF_INIT(TEXT_MAX), takeover = SW_BUF_INIT(TEXT_MAX);
+	struct sw_buf text = SW_BUF_INIT(BUFFER_SIZE_MAX),
+		      takeover_text = SW_BUF_INIT(BUFFER_SIZE_MAX);
 	const struct plan_peer *peers;
 
 	if (n->host.node_number == 0)
 		return;
 	peers = gate_peers(n->gate, &order->host.n_peers);
 	order->host.peers = sw_memdup(peers, order->host.n_peers * sizeof *peers);
-	order->n_ingress = gate_ports(n->gate, n->gate_from_saved_state, &order->ingress_ports);
+	order->n_ingress_ports =
+		gate_ports(n->gate, n->gate_from_saved_state, &order->ingress_ports);
 	if (n->gate_from_saved_state)
 		return; /* keep the existing rules, since the saved state has no tasks */
-	if (n->gate_saved_layout != gate_layout_generation(n->gate)) {
+	if (n->gate_saved_layout_generation != gate_layout_generation(n->gate)) {
 		gate_save(n);
-		n->gate_saved_layout = gate_layout_generation(n->gate);
+		n->gate_saved_layout_generation = gate_layout_generation(n->gate);
 	}
 	order->gate.nft_generation = n->gate_nft_generation;
 	order->gate.version = ingress != NULL ? ingress->view->version : 0;
@@ -150,12 +154,12 @@ void order_add_gate(struct net *n, struct sync_order *order)
 	if (order->gate.generation == n->gate_applied_generation)
 		return;
 	gate_append_commands(n->gate, n->gate_applied_generation, &text);
-	if (!n->gate_taken_over) {
-		gate_append_takeover_commands(n->gate, &takeover);
-		order->gate.takeover_text = sw_buf_take(&takeover);
+	if (!n->gate_takeover_tried) { /* try to reuse the rules of the agent's previous run */
+		gate_append_takeover_commands(n->gate, &takeover_text);
+		order->gate.takeover_text = sw_buf_take(&takeover_text);
 	}
-	gate_collect_stale_flows(n->gate, n->gate_applied_generation, &order->gate.flows,
-				 &order->gate.n_flows, &order->gate.cap_flows);
+	gate_collect_stale_flows(n->gate, n->gate_applied_generation, &order->gate.flow_filters,
+				 &order->gate.n_flow_filters, &order->gate.cap_flow_filters);
 	order->gate.text = text.len > 0 ? sw_buf_take(&text) : sw_strdup("");
 }
 
@@ -167,19 +171,19 @@ void gate_record_result(struct net *n, const struct sync_order *order)
 
 	if (order->gate.version == 0)
 		return;
-	n->gate_taken_over = n->gate_taken_over || order->gate.takeover_text != NULL;
+	n->gate_takeover_tried = n->gate_takeover_tried || order->gate.takeover_text != NULL;
 	if (order->gate.text != NULL) {
 		n->gate_applied_generation = order->gate.err.code == 0 ? order->gate.generation : 0;
 		n->gate_nft_generation = order->gate.err.code == 0 ? order->gate.nft_generation : 0;
 		gate_trim_history(n->gate, n->gate_applied_generation);
 	}
-	if (order->gate.rules_changed) {
+	if (order->gate.rules_changed_externally) {
 		sw_info("rules in the gate were changed by another program");
 		n->gate_applied_generation = n->gate_nft_generation = 0;
 		net_schedule_order(n);
 	}
 	if (order->gate.err.code != 0)
-		n->retry_rules = true; /* retried on the next tick */
+		n->rules_need_retry = true; /* retried on the next tick */
 	if (n->closing || (err == NULL && n->gate_reported_version == order->gate.version))
 		return;
 	n->gate_reported_version = err == NULL ? order->gate.version : 0;

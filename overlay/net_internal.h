@@ -1,6 +1,7 @@
 /**
  * The definition of struct net, private to net*.c. An order (struct sync_order) is a batch of work
- * for an applier thread. The gate is the namespace that routes egress and published ports.
+ * for an applier, a thread that configures the kernel. A view is the managers' description of a
+ * network. The gate is the namespace that routes outbound traffic (egress) and published ports.
  */
 #pragma once
 
@@ -21,10 +22,10 @@ struct network {
 	struct lb *lb;
 	struct view *view; /* empty for a leftover network, until its view arrives */
 	bool dirty;        /* must be included in the next order */
-	bool leftover;     /* left by an earlier run, and not known to be needed yet */
+	bool is_leftover;  /* left by an earlier run, and not known to be needed yet */
 	/* a version applied to the network's namespace but not yet to all sandboxes; 0 = none */
-	uint64_t namespace_version;
-	bool failed;                /* the last attempt to apply it failed */
+	uint64_t partly_applied_version;
+	bool apply_failed;          /* the last attempt to apply the view failed */
 	bool sandbox_update_failed; /* a sandbox could not be updated */
 };
 
@@ -39,27 +40,31 @@ enum sandbox_state {
 struct sandbox {
 	uint64_t task_id;
 	enum sandbox_state state;
-	uint32_t offset; /* position of its address in the egress subnet, 0 = none */
+	uint32_t offset; /* position of its address in the egress subnet; 0 = none */
 	char *path;
 	bool dirty;                /* must be included in the next order */
-	bool egress;               /* attached to the egress bridge in the gate */
+	bool has_egress;           /* attached to the egress bridge in the gate */
 	Pb__TaskNetwork *networks; /* shallow copies */
-	/* for each network: the lb_generation of the rules in this sandbox */
+	/* for each network, the generation of the load-balancing rules in this sandbox */
 	uint64_t *lb_generations;
-	uint32_t nft_generation; /* rules_generation after our last update; 0 = none */
+	/* the kernel's count of nftables changes after our last update; 0 = unknown */
+	uint32_t nft_generation;
 	size_t n_networks;
 	struct net_port *ports;
 	size_t n_ports;
-	char **dns;           /* upstream DNS servers */
+	char **dns_servers;   /* upstream DNS servers */
 	uint64_t deadline_ms; /* monotonic time by which its networks' views must arrive */
 	void (*on_created)(void *arg, const char *netns, const struct sw_error *err);
 	void *created_arg;
-	void (*on_serving)(void *arg); /* see net_sandbox_set_serving */
-	void *serving_arg;
+	void (*on_gate_updated)(void *arg); /* see net_sandbox_set_accepting */
+	void *gate_updated_arg;
 	struct dns_sandbox *resolver;
 };
 
-/** Kinds of removal. An ID or a VNI remains in use until its removal is complete. */
+/**
+ * Kinds of removal. An ID or a VNI (VXLAN network identifier) remains in use until its removal is
+ * complete.
+ */
 enum removal_kind { REMOVAL_SANDBOX, REMOVAL_NETWORK, REMOVAL_VNI };
 
 /** A failure to create a sandbox, queued so that on_created runs on a later loop iteration. */
@@ -76,10 +81,7 @@ struct net {
 	char *run_dir, *name_prefix;
 	uint64_t node_id;
 	uint32_t underlay_address, underlay_mtu; /* of the host interface that carries VXLAN */
-	/*
-	 * name of the underlay's interface; empty if the MTU was configured or the interface is not
-	 * known yet
-	 */
+	/* that interface's name; empty if the MTU was configured or the name is not known yet */
 	char underlay_name[IF_NAMESIZE];
 	bool mtu_configured;
 	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
@@ -89,51 +91,53 @@ struct net {
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
-	bool gate_taken_over;       /* we have already tried to reuse an earlier run's rules */
+	bool gate_takeover_tried;   /* we have already tried to reuse an earlier run's rules */
 	bool gate_from_saved_state; /* the ingress view came from gate_load_saved */
-	uint64_t gate_saved_layout; /* the gate_layout_generation that was last saved */
-	uint64_t gate_applied_generation; /* the gate_generation that is in the kernel */
+	uint64_t gate_saved_layout_generation;
+	uint64_t gate_applied_generation; /* the generation of the rules in the kernel */
 	/* the version of the ingress view last passed to on_applied */
 	uint64_t gate_reported_version;
-	int rules_fd;                  /* socket for rules_generation */
-	uint32_t gate_nft_generation;  /* the gate's rules_generation after our last update */
-	uint32_t host_nft_generation;  /* the host's rules_generation at the last tick */
+	/* An nft generation is the kernel's count of the nftables changes in one namespace. */
+	int nft_generation_fd;         /* socket for reading the host's count */
+	uint32_t gate_nft_generation;  /* as of our last update */
+	uint32_t host_nft_generation;  /* as of the last tick */
 	bool has_legacy_iptables;      /* the host also has iptables-legacy rules */
-	uint32_t iptables_fingerprint; /* last result of rules_iptables_fingerprint */
+	uint32_t iptables_fingerprint; /* for detecting changes to those rules */
 	char *firewall_error;          /* why the host's firewall may block our traffic, or empty */
 	uint32_t last_offset;          /* the sandbox offset that was allocated last */
 	void (*on_applied)(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err);
 	void (*on_mtu_change)(void *arg);
 	void *arg;
-	struct omap networks, sandboxes; /* (id, 0) → network, sandbox */
-	struct omap used_offsets;        /* (offset, 0) → non-NULL while the offset is in use */
-	/* "drops": namespaces that will be removed once no rule refers to them any more */
-	struct sync_drop *drops;
-	size_t n_drops, cap_drops;
-	struct sync_drop *disconnecting; /* drops that the current order is disconnecting */
-	size_t n_disconnecting;
-	struct sync_order *cleanup; /* removals waiting for the applier, or NULL */
+	struct omap networks, sandboxes; /* keyed by network ID and by task ID */
+	struct omap used_offsets;        /* the set of sandbox offsets in use */
+	/*
+	 * A namespace is removed in three stages. It first waits in `queued_removals`. It moves to
+	 * `current_removals` while an order deletes the rules that refer to it. Finally it is added
+	 * to `cleanup_order`, which deletes the namespace itself.
+	 */
+	struct sync_removal *queued_removals;
+	size_t n_queued_removals, cap_queued_removals;
+	struct sync_removal *current_removals;
+	size_t n_current_removals;
+	struct sync_order *cleanup_order; /* not submitted yet; may be NULL */
 	/* (ID or VNI, enum removal_kind) -> number of removals in progress */
-	struct omap removals;
+	struct omap removal_counts;
 	struct sw_list creation_failures; /* creation failures that have yet to be reported */
-	struct sw_later later;
-	struct sw_timer tick;
-	unsigned ticks;
+	struct sw_later deferred_work;
+	struct sw_timer tick_timer;
+	unsigned n_ticks;
 	struct sw_rand rand;
-	uint64_t order_started_ms;  /* monotonic time at which the last order began */
-	uint64_t update_all_due_ms; /* monotonic time when all sandboxes are next updated */
+	uint64_t order_started_ms;   /* monotonic time at which the last order began */
+	uint64_t next_update_all_ms; /* monotonic time when all sandboxes are next updated */
 	bool verify_host;       /* the next order must check the gate and the host's rules, too */
 	bool dirty;             /* a new order is needed */
 	bool leftovers_removed; /* net_remove_leftovers has been called */
-	bool order_running, cleanup_running, closing, destroying;
-	/*
-	 * (task ID, 0): sandboxes whose on_serving is due after the next order, or after the
-	 * current one
-	 */
-	struct omap notify_after_next, notify_after_current;
-	bool destroyed;   /* the order that removes everything has been submitted */
-	bool retry_rules; /* updating a sandbox or the gate failed; retry on the next tick */
+	bool order_running, cleanup_running, closing, teardown_requested;
+	/* IDs of the tasks whose on_gate_updated callback is waiting for an order to finish */
+	struct omap callbacks_after_next_order, callbacks_after_current_order;
+	bool teardown_submitted; /* the order that removes everything has been submitted */
+	bool rules_need_retry;   /* updating a sandbox or the gate failed; retry on the next tick */
 	struct applier *appliers[APPLIER_COUNT];
 	struct dns_server *dns;
 	void (*on_closed)(void *arg);
@@ -143,8 +147,11 @@ struct net {
 /* net_sandbox.c */
 struct sandbox *sandbox_get(const struct net *n, uint64_t task_id);
 void sandbox_free(struct net *n, struct sandbox *sandbox);
-/** Removes the sandbox from n->sandboxes and, if it may have a namespace, schedules its removal. */
-void sandbox_drop(struct net *n, struct sandbox *sandbox);
+/**
+ * Removes the sandbox from n->sandboxes and, if it may have a namespace, queues the namespace for
+ * removal.
+ */
+void sandbox_discard(struct net *n, struct sandbox *sandbox);
 /**
  * Whether the views of the sandbox's networks have arrived, and no conflicting removal is pending.
  */
@@ -157,15 +164,15 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox,
 		       struct sync_order *order);
 /** Adds the sandbox's host-mode ports to the order. */
 void order_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
-/** Arranges for the waiting on_serving callbacks to run after the order now being submitted. */
-void serving_callbacks_assign(struct net *n);
-/** Runs the on_serving callbacks of the order that has just finished. */
-void serving_callbacks_run(struct net *n);
+/** Arranges for the waiting on_gate_updated callbacks to run after the order now being submitted. */
+void gate_callbacks_bind_to_order(struct net *n);
+/** Runs the on_gate_updated callbacks of the order that has just finished. */
+void gate_callbacks_run(struct net *n);
 void sandbox_record_result(struct net *n, struct sync_sandbox *result);
 
 /* net_gate.c: the ingress network */
 /** Returns a local task's address on the gate's bridge, or 0. This is gate_new's callback. */
-uint32_t gate_local_address(void *arg, uint64_t task_id);
+uint32_t gate_get_local_address(void *arg, uint64_t task_id);
 /** Call this when the view of the ingress network, or a local task in it, has changed. */
 void gate_update(struct net *n);
 /** Refreshes the task's service in the gate. Returns false if the task has no published port. */
@@ -188,13 +195,14 @@ uint32_t wireguard_own_node_number(const struct net *n, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */
 /**
- * Adds the load-balancing rules that the sandbox still lacks to the order. Call it after
+ * Adds to the order any load-balancing rules that the sandbox still lacks. Call this after
  * order_add_sandbox.
  */
 void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
 void net_lb_record_results(struct net *n, struct sync_order *order);
 /**
- * For each network, discards the load-balancing changes that are already in all of its sandboxes.
+ * For each network, discards the load-balancing changes that all of its sandboxes have already
+ * applied.
  */
 void net_lb_trim_history(struct net *n);
 /** Marks the sandbox's rules as unknown, so that the next order rewrites them all. */
@@ -212,23 +220,23 @@ bool is_ipv6_usable(uint32_t mtu);
 int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *err) SW_MUST_CHECK;
 /** The folder in which namespaces are mounted. The caller frees the path. */
 char *namespace_folder(const struct net *n);
-/** Registers the networks and sandboxes that an earlier run left mounted in namespace_folder. */
+/** Registers the networks and sandboxes whose namespaces were left by an earlier run. */
 int find_existing_namespaces(struct net *n, struct sw_error *err) SW_MUST_CHECK;
 
 /* net.c */
 struct network *network_get(const struct net *n, uint64_t id);
 /** Returns the network with this ID, creating it if necessary. */
-struct network *network_add(struct net *n, uint64_t id);
-/** Schedules the removal of a namespace. The parameters are the members of struct sync_drop. */
-void net_drop_namespace(struct net *n, char *takes_path, uint64_t id, uint32_t offset_or_vni,
-			bool is_sandbox);
+struct network *network_get_or_add(struct net *n, uint64_t id);
+/** Queues a namespace for removal. The parameters are the members of struct sync_removal. */
+void net_queue_namespace_removal(struct net *n, char *takes_path, uint64_t id,
+				 uint32_t offset_or_vni, bool is_sandbox);
 bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind);
 /**
  * Whether the network must wait for a pending removal: its own, or that of another network with the
  * same VNI.
  */
 bool network_awaits_removal(const struct net *n, const struct network *network);
-/** Schedules a new order. */
+/** Arranges for an order to be submitted soon. */
 void net_schedule_order(struct net *n);
 /** Marks everything dirty, so that it is compared with the kernel again. */
 void net_mark_all_dirty(struct net *n);
@@ -237,8 +245,8 @@ void net_mark_all_dirty(struct net *n);
 void net_set_smallest_mtu(struct net *n, uint32_t mtu);
 /** Recomputes the smallest MTU from the ingress network's view, which lists all nodes. */
 void net_update_cluster_mtu(struct net *n, const struct view *ingress);
-/** Checks this host's MTU. With `rescan`, also looks up the underlay's interface again. */
-void net_check_underlay(struct net *n, bool rescan);
+/** Checks this host's MTU. With `rescan_interfaces`, also looks up the underlay's interface again. */
+void net_check_underlay(struct net *n, bool rescan_interfaces);
 /** The MTU of the network's interfaces. */
 uint32_t net_network_mtu(const struct net *n, const struct view *v);
 

@@ -2,21 +2,22 @@
  * Maintains the rules for services' virtual addresses. Each sandbox (a container's network
  * namespace) is brought up to date with the load-balancing state of its networks. After a failure,
  * the next attempt starts from scratch. A version of a network counts as applied only when all its
- * sandboxes on this host have been updated.
+ * sandboxes on this host have been updated. The updates are added to an order, which is a batch of
+ * work for the thread that configures the kernel.
  */
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/net_internal.h"
 
-enum { TEXT_MAX = 16 << 20 };
+enum { COMMANDS_SIZE_MAX = 16 << 20 };
 
 void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_order *order)
 {
-	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+	struct sw_buf text = SW_BUF_INIT(COMMANDS_SIZE_MAX);
 	uint64_t *generations = sw_new_n(uint64_t, sandbox->n_networks + 1);
-	struct flow_filter *flows = NULL;
-	size_t n_flows = 0, cap_flows = 0;
+	struct flow_filter *filters = NULL;
+	size_t n_filters = 0, cap_filters = 0;
 
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
 		const struct network *network = network_get(n, sandbox->networks[i].network_id);
@@ -28,23 +29,24 @@ void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct syn
 		if (generations[i] == sandbox->lb_generations[i])
 			continue;
 		lb_append_commands(network->lb, sandbox->lb_generations[i], &text);
-		lb_collect_stale_flows(network->lb, sandbox->lb_generations[i], &flows, &n_flows,
-				       &cap_flows);
+		lb_collect_stale_flows(network->lb, sandbox->lb_generations[i], &filters,
+				       &n_filters, &cap_filters);
 	}
-	if (text.len == 0 && n_flows == 0) {
+	if (text.len == 0 && n_filters == 0) {
 		sw_buf_fini(&text);
 		free(generations);
-		free(flows);
+		free(filters);
 		return;
 	}
-	sw_grow(order->lbs, order->cap_lbs, order->n_lbs + 1);
-	order->lbs[order->n_lbs++] = (struct sync_lb){.task_id = sandbox->task_id,
-						      .path = sw_strdup(sandbox->path),
-						      .text = sw_buf_take(&text),
-						      .flows = flows,
-						      .n_flows = n_flows,
-						      .cap_flows = cap_flows,
-						      .lb_generations = generations};
+	sw_grow(order->lb_updates, order->cap_lb_updates, order->n_lb_updates + 1);
+	order->lb_updates[order->n_lb_updates++] =
+		(struct sync_lb){.task_id = sandbox->task_id,
+				 .path = sw_strdup(sandbox->path),
+				 .text = sw_buf_take(&text),
+				 .flow_filters = filters,
+				 .n_flow_filters = n_filters,
+				 .cap_flow_filters = cap_filters,
+				 .lb_generations = generations};
 }
 
 static void mark_update_failed(const struct net *n, struct sync_order *order, uint64_t network_id,
@@ -61,9 +63,9 @@ static void mark_update_failed(const struct net *n, struct sync_order *order, ui
 
 void net_lb_record_results(struct net *n, struct sync_order *order)
 {
-	n->retry_rules = false;
-	for (size_t i = 0; i < order->n_lbs; i++) {
-		const struct sync_lb *result = &order->lbs[i];
+	n->rules_need_retry = false;
+	for (size_t i = 0; i < order->n_lb_updates; i++) {
+		const struct sync_lb *result = &order->lb_updates[i];
 		struct sandbox *sandbox = sandbox_get(n, result->task_id);
 
 		/*
@@ -82,7 +84,7 @@ void net_lb_record_results(struct net *n, struct sync_order *order)
 		}
 		if (result->err.code == 0)
 			continue;
-		n->retry_rules = true;
+		n->rules_need_retry = true;
 		sw_warn("failed to update a sandbox's load balancer", SW_ERR(&result->err));
 	}
 }

@@ -23,7 +23,8 @@ void net_update_cluster_mtu(struct net *n, const struct view *ingress)
 	uint32_t mtu = view_smallest_mtu(ingress, n->underlay_mtu, &ignored_node_id);
 
 	if (ignored_node_id != n->ignored_mtu_node_id && ignored_node_id != 0)
-		sw_warn("a node's underlay MTU is below 1,330, too small for overlay networks; "
+		sw_warn("a node's underlay MTU is below 1330 bytes, too small for overlay "
+			"networks; "
 			"large packets to that node will be lost until its MTU is raised",
 			SW_ID("node", ignored_node_id));
 	n->ignored_mtu_node_id = ignored_node_id;
@@ -37,16 +38,16 @@ void net_update_cluster_mtu(struct net *n, const struct view *ingress)
 
 /*
  * The interface's MTU may change, or the underlay address may move to another interface, so both
- * are checked periodically. As long as no interface has the address, the MTU is left unchanged,
- * since the node is disconnected anyway.
+ * are checked periodically. While no interface has the address, the MTU is left unchanged, since
+ * the node is disconnected anyway.
  */
-void net_check_underlay(struct net *n, bool rescan)
+void net_check_underlay(struct net *n, bool rescan_interfaces)
 {
 	const struct network *ingress =
 		omap_get(&n->networks, omap_id(PB__NETWORK_ID__NETWORK_INGRESS));
 	uint32_t mtu;
 
-	if (rescan)
+	if (rescan_interfaces)
 		n->underlay_name[0] = 0;
 	if (n->mtu_configured ||
 	    find_underlay_mtu(n->underlay_address, n->underlay_name, &mtu, NULL) != 0 ||

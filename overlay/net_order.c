@@ -1,6 +1,6 @@
 /*
  * Adds networks and sandboxes (containers' network namespaces) to an order, which is a batch of
- * work for the applier thread.
+ * work for the applier, the thread that configures the kernel.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -12,9 +12,9 @@
  * Limits the size of one order, so that the first containers can start without waiting for all the
  * others.
  */
-enum { SANDBOXES_PER_ORDER = 16 };
+enum { SANDBOXES_PER_ORDER_MAX = 16 };
 
-static int by_address(const void *a, const void *b)
+static int compare_peer_addresses(const void *a, const void *b)
 {
 	uint32_t x = ((const struct plan_peer *)a)->address;
 	uint32_t y = ((const struct plan_peer *)b)->address;
@@ -27,7 +27,7 @@ static uint32_t node_wireguard_address(const struct view *v, uint64_t node_id)
 {
 	const Pb__NodePeer *p = omap_get(&v->peers, omap_id(node_id));
 
-	return p != NULL && p->number != 0 && wireguard_is_key(p->wireguard_key)
+	return p != NULL && p->number != 0 && wireguard_is_valid_key(p->wireguard_key)
 		       ? wireguard_address(p->number)
 		       : 0;
 }
@@ -62,7 +62,8 @@ static void add_network(const struct net *n, const struct view *v, struct sync_o
 			item->plan.peers[item->plan.n_peers++] =
 				(struct plan_peer){e->address, node_address};
 	}
-	qsort(item->plan.peers, item->plan.n_peers, sizeof *item->plan.peers, by_address);
+	qsort(item->plan.peers, item->plan.n_peers, sizeof *item->plan.peers,
+	      compare_peer_addresses);
 	for (size_t i = 0; i < item->plan.n_peers; i++)
 		if (n_unique == 0 ||
 		    item->plan.peers[n_unique - 1].address != item->plan.peers[i].address)
@@ -86,8 +87,9 @@ void order_add_networks(struct net *n, struct sync_order *order)
 		}
 		/*
 		 * A network without devices has nothing to apply, so it is reported as applied at
-		 * once. The exception is the ingress network: if this node has been assigned its
-		 * number, gate_record_result reports that network instead.
+		 * once. The exception is the ingress network: once this node has a number in that
+		 * network, it has rules for published ports, and gate_record_result reports when
+		 * they have been applied.
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||
@@ -106,7 +108,7 @@ static void add_sandboxes_in_state(struct net *n, enum sandbox_state state,
 		if (!sandbox->dirty || sandbox->state != state ||
 		    !sandbox_can_be_applied(n, sandbox))
 			continue;
-		if (order->n_sandboxes == SANDBOXES_PER_ORDER) {
+		if (order->n_sandboxes == SANDBOXES_PER_ORDER_MAX) {
 			n->dirty = true; /* the others follow in the next order */
 			return;
 		}
@@ -126,15 +128,17 @@ void order_add_sandboxes(struct net *n, struct sync_order *order)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 
-	add_sandboxes_in_state(n, SANDBOX_WAITING, order); /* first, since they delay tasks */
-	order->update_all = order->n_sandboxes == 0 || n->order_started_ms >= n->update_all_due_ms;
+	/* New sandboxes go first, because their tasks are waiting to start. */
+	add_sandboxes_in_state(n, SANDBOX_WAITING, order);
+	order->update_all_sandboxes =
+		order->n_sandboxes == 0 || n->order_started_ms >= n->next_update_all_ms;
 	add_sandboxes_in_state(n, SANDBOX_READY, order);
-	n->dirty = n->dirty || !order->update_all;
+	n->dirty = n->dirty || !order->update_all_sandboxes;
 	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {
 		if (sandbox->state != SANDBOX_CREATING && sandbox->state != SANDBOX_READY)
 			continue;
 		order_add_ports(n, sandbox, order);
-		if (order->update_all || sandbox->state == SANDBOX_CREATING)
+		if (order->update_all_sandboxes || sandbox->state == SANDBOX_CREATING)
 			order_add_lb(n, sandbox, order);
 	}
 }

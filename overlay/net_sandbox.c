@@ -1,7 +1,8 @@
 /*
  * Tracks sandboxes (the network namespaces of containers) on the event loop: handles requests to
- * create and remove sandboxes, adds the sandboxes to the applier thread's batches of work (orders),
- * and records the results.
+ * create and remove sandboxes, adds the sandboxes to orders, and records the results. An order is a
+ * batch of work for the thread that configures the kernel. A view is the managers' description of a
+ * network, and the gate is the namespace that routes egress and published ports.
  */
 #include "base/clock.h"
 #include "base/id.h"
@@ -13,8 +14,8 @@
 #include <stdio.h>
 
 enum { VIEW_WAIT_MS = 30000 };
-/* Positions of sandboxes' addresses in the egress subnet. The gateway has offset 1. */
-enum { OFFSET_FIRST = 2, OFFSET_LAST = 60000 };
+/* An offset is the position of an address in the egress subnet. The gateway has offset 1. */
+enum { OFFSET_FIRST = 2, OFFSET_MAX = 60000 };
 
 struct sandbox *sandbox_get(const struct net *n, uint64_t task_id)
 {
@@ -35,37 +36,38 @@ void sandbox_free(struct net *n, struct sandbox *sandbox)
 	free(sandbox->networks);
 	free(sandbox->lb_generations);
 	free(sandbox->ports);
-	sw_strv_free(sandbox->dns);
+	sw_strv_free(sandbox->dns_servers);
 	free(sandbox);
 }
 
-void sandbox_drop(struct net *n, struct sandbox *sandbox)
+void sandbox_discard(struct net *n, struct sandbox *sandbox)
 {
 	omap_remove(&n->sandboxes, omap_id(sandbox->task_id));
 	if (sandbox->state == SANDBOX_WAITING && sandbox->offset != 0)
 		omap_remove(&n->used_offsets, omap_id(sandbox->offset));
 	if (sandbox->state != SANDBOX_WAITING)
-		net_drop_namespace(n, take_ptr(&sandbox->path), sandbox->task_id, sandbox->offset,
-				   /* is_sandbox */ true);
+		net_queue_namespace_removal(n, take_ptr(&sandbox->path), sandbox->task_id,
+					    sandbox->offset,
+					    /* is_sandbox */ true);
 	sandbox_free(n, sandbox);
 }
 
 static void fail_creation(struct net *n, struct sandbox *sandbox, const struct sw_error *err)
 {
-	struct creation_failure *c = sw_new(struct creation_failure);
+	struct creation_failure *failure = sw_new(struct creation_failure);
 
-	c->on_created = sandbox->on_created;
-	c->arg = sandbox->created_arg;
-	c->err = *err;
+	failure->on_created = sandbox->on_created;
+	failure->arg = sandbox->created_arg;
+	failure->err = *err;
 	sandbox->on_created = NULL;
-	sw_list_append(&n->creation_failures, &c->link);
-	sw_later_schedule(&n->later);
+	sw_list_append(&n->creation_failures, &failure->link);
+	sw_later_schedule(&n->deferred_work);
 }
 
 static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox *spec)
 {
 	sandbox->task_id = spec->task_id;
-	sandbox->egress = spec->egress;
+	sandbox->has_egress = spec->has_egress;
 	sandbox->networks = sw_new_n(Pb__TaskNetwork, spec->n_networks + 1);
 	for (size_t i = 0; i < spec->n_networks; i++)
 		sandbox->networks[i] = *spec->networks[i];
@@ -73,21 +75,19 @@ static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox 
 	sandbox->lb_generations = sw_new_n(uint64_t, spec->n_networks + 1);
 	sandbox->ports = sw_memdup(spec->ports, spec->n_ports * sizeof *spec->ports);
 	sandbox->n_ports = spec->n_ports;
-	for (size_t i = 0; i < spec->n_dns; i++)
-		sandbox->dns = sw_strv_add(sandbox->dns, spec->dns[i]);
+	for (size_t i = 0; i < spec->n_dns_servers; i++)
+		sandbox->dns_servers = sw_strv_add(sandbox->dns_servers, spec->dns_servers[i]);
 }
 
 /**
- * Allocates an offset, the position of a sandbox's address in the egress subnet. The offset also
- * determines which bridge the sandbox joins. Offsets on the main bridge are assigned in rotation,
- * to delay the reuse of addresses. The overflow bridges (branches) add a hop, so they are used only
- * when the main bridge is full.
+ * Allocates a sandbox's offset, which determines its address and the bridge that it joins. Offsets
+ * on the main bridge are assigned in rotation, to delay the reuse of addresses. The overflow
+ * bridges (branches) add a hop, so they are used only when the main bridge is full.
  */
 static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 {
 	/* The end of the subnet is reserved for the link between the host and the gate. */
-	uint32_t max_offset =
-		n->host.prefix >= 17 ? (1u << (32 - n->host.prefix)) - 6 : OFFSET_LAST;
+	uint32_t max_offset = n->host.prefix >= 17 ? (1u << (32 - n->host.prefix)) - 6 : OFFSET_MAX;
 	uint32_t main_bridge_max =
 		max_offset < PLAN_BRANCH_SIZE ? max_offset : PLAN_BRANCH_SIZE - 1;
 	uint32_t offset = n->last_offset;
@@ -123,7 +123,7 @@ static int check_port_conflicts(struct net *n, const struct net_sandbox *spec, s
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct sandbox *sandbox;
 
-	if (spec->n_ports > 0 && !spec->egress)
+	if (spec->n_ports > 0 && !spec->has_egress)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"a container that is only on internal networks cannot publish ports");
@@ -149,7 +149,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
 	int rc = 0;
 
 	if (sandbox != NULL && sandbox->state == SANDBOX_LEFTOVER) {
-		sandbox_drop(n, sandbox);
+		sandbox_discard(n, sandbox);
 		sandbox = NULL;
 	}
 	if (sandbox != NULL)
@@ -161,7 +161,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
 	sandbox_copy_spec(sandbox, spec);
 	if (rc == 0)
 		rc = check_port_conflicts(n, spec, &err);
-	if (rc == 0 && spec->egress)
+	if (rc == 0 && spec->has_egress)
 		rc = allocate_offset(n, &sandbox->offset, &err);
 	if (rc < 0) {
 		fail_creation(n, sandbox, &err);
@@ -178,54 +178,54 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
 
 /**
  * Stops sending connections to the sandbox's endpoints, without waiting for the managers to remove
- * them.
+ * the endpoints from the views.
  */
-static void drop_endpoints(struct net *n, const struct sandbox *sandbox)
+static void remove_endpoints(struct net *n, const struct sandbox *sandbox)
 {
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
 		struct network *network = network_get(n, sandbox->networks[i].network_id);
 
-		if (network == NULL || !view_drop_endpoint(network->view, sandbox->task_id))
+		if (network == NULL || !view_remove_endpoint(network->view, sandbox->task_id))
 			continue;
 		lb_refresh(network->lb, network->view, sw_rand_u64(&n->rand));
 		network->dirty = true;
 	}
 }
 
-bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
-			     void (*on_applied)(void *arg), void *arg)
+bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool accepting,
+			       void (*on_applied)(void *arg), void *arg)
 {
 	struct sandbox *sandbox = sandbox_get(n, task_id);
 
 	if (sandbox == NULL)
 		return false;
-	gate_set_accepting(n->gate, task_id, serving);
+	gate_set_accepting(n->gate, task_id, accepting);
 	if (!gate_update_task(n, task_id) || gate_generation(n->gate) == n->gate_applied_generation)
 		return false;
-	sandbox->on_serving = on_applied;
-	sandbox->serving_arg = arg;
-	omap_set(&n->notify_after_next, omap_id(task_id), n);
+	sandbox->on_gate_updated = on_applied;
+	sandbox->gate_updated_arg = arg;
+	omap_set(&n->callbacks_after_next_order, omap_id(task_id), n);
 	return true;
 }
 
-void serving_callbacks_assign(struct net *n)
+void gate_callbacks_bind_to_order(struct net *n)
 {
-	n->notify_after_current = n->notify_after_next;
-	n->notify_after_next = (struct omap){0};
+	n->callbacks_after_current_order = n->callbacks_after_next_order;
+	n->callbacks_after_next_order = (struct omap){0};
 }
 
-void serving_callbacks_run(struct net *n)
+void gate_callbacks_run(struct net *n)
 {
-	sw_auto(omap) struct omap due = n->notify_after_current;
-	struct omap_iter it = omap_begin(&due);
+	sw_auto(omap) struct omap due_tasks = n->callbacks_after_current_order;
+	struct omap_iter it = omap_begin(&due_tasks);
 
-	n->notify_after_current = (struct omap){0};
+	n->callbacks_after_current_order = (struct omap){0};
 	while (omap_next(&it) != NULL) {
 		const struct sandbox *sandbox = sandbox_get(n, it.key.a);
 
-		if (sandbox != NULL && sandbox->on_serving != NULL &&
-		    !omap_has(&n->notify_after_next, it.key))
-			sandbox->on_serving(sandbox->serving_arg);
+		if (sandbox != NULL && sandbox->on_gate_updated != NULL &&
+		    !omap_has(&n->callbacks_after_next_order, it.key))
+			sandbox->on_gate_updated(sandbox->gate_updated_arg);
 	}
 }
 
@@ -241,8 +241,8 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 			      "the sandbox was removed while it was being created");
 		fail_creation(n, sandbox, &err);
 	}
-	drop_endpoints(n, sandbox);
-	sandbox_drop(n, sandbox);
+	remove_endpoints(n, sandbox);
+	sandbox_discard(n, sandbox);
 	gate_forget_task(n->gate, task_id);
 	gate_update_task(n, task_id);
 	net_schedule_order(n);
@@ -253,7 +253,7 @@ const char *net_sandbox_keep(struct net *n, const struct net_sandbox *spec)
 	struct sandbox *sandbox = sandbox_get(n, spec->task_id);
 
 	if (sandbox == NULL || sandbox->state != SANDBOX_LEFTOVER ||
-	    spec->egress != (sandbox->offset != 0))
+	    spec->has_egress != (sandbox->offset != 0))
 		return NULL;
 	sandbox_copy_spec(sandbox, spec);
 	/* The sandbox's networks stay as they are until their views arrive. */
@@ -261,7 +261,7 @@ const char *net_sandbox_keep(struct net *n, const struct net_sandbox *spec)
 		struct network *network = network_get(n, sandbox->networks[i].network_id);
 
 		if (network != NULL)
-			network->leftover = false;
+			network->is_leftover = false;
 	}
 	sandbox->state = SANDBOX_READY;
 	sandbox->dirty = true;
@@ -311,13 +311,13 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 				      .is_new = sandbox->state == SANDBOX_CREATING,
 				      .nft_generation = sandbox->nft_generation,
 				      .needs_resolver = sandbox->resolver == NULL};
-	item->plan.ifs = sw_new_n(struct plan_interface, sandbox->n_networks + 1);
+	item->plan.interfaces = sw_new_n(struct plan_interface, sandbox->n_networks + 1);
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
 		const struct view *v = network_get(n, sandbox->networks[i].network_id)->view;
 
 		if (!view_has_devices(v))
 			continue;
-		interface = &item->plan.ifs[item->plan.n_ifs++];
+		interface = &item->plan.interfaces[item->plan.n_interfaces++];
 		interface->network_id = v->network_id;
 		interface->address = sandbox->networks[i].address;
 		interface->prefix = (uint8_t)(v->network->prefix <= 32 ? v->network->prefix : 32);
@@ -326,9 +326,9 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 			 sw_id(sandbox->task_id).s);
 		snprintf(interface->bridge_name, sizeof interface->bridge_name, "br0");
 	}
-	if (!sandbox->egress)
+	if (!sandbox->has_egress)
 		return;
-	interface = &item->plan.ifs[item->plan.n_ifs++];
+	interface = &item->plan.interfaces[item->plan.n_interfaces++];
 	interface->address = n->host.gateway - 1 + sandbox->offset;
 	interface->prefix = n->host.prefix;
 	interface->mtu = n->host.mtu;
@@ -340,7 +340,7 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 
 void order_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_order *order)
 {
-	for (size_t i = 0; sandbox->egress && i < sandbox->n_ports; i++) {
+	for (size_t i = 0; sandbox->has_egress && i < sandbox->n_ports; i++) {
 		const struct net_port *p = &sandbox->ports[i];
 
 		sw_grow(order->ports, order->cap_ports, order->n_ports + 1);
@@ -370,18 +370,18 @@ void sandbox_record_result(struct net *n, struct sync_sandbox *result)
 	}
 	if (result->resolver_fd >= 0)
 		sandbox->resolver = dns_sandbox_open(n->dns, sandbox->task_id, result->resolver_fd,
-						     sandbox->dns, sandbox->egress);
+						     sandbox->dns_servers, sandbox->has_egress);
 	on_created = sandbox->on_created;
 	arg = sandbox->created_arg;
 	sandbox->on_created = NULL;
 	if (sandbox->state == SANDBOX_CREATING && result->err.code != 0) {
-		sandbox_drop(n, sandbox);
+		sandbox_discard(n, sandbox);
 		net_schedule_order(n);
 		if (on_created != NULL)
 			on_created(arg, NULL, &result->err);
 		return;
 	}
-	if (result->rules_changed)
+	if (result->rules_changed_externally)
 		net_lb_reset(n, sandbox);
 	if (sandbox->state != SANDBOX_READY)
 		gate_update_task(n, sandbox->task_id);

@@ -1,4 +1,8 @@
-/* Derives the peers of this host's WireGuard interface from the views of encrypted networks. */
+/*
+ * Derives the peers of this host's WireGuard interface from the views (the managers' descriptions)
+ * of encrypted networks. The configuration is added to an order, which is a batch of work for the
+ * thread that configures the kernel.
+ */
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -6,13 +10,13 @@
 
 #include <stdlib.h>
 
-enum { TEXT_MAX = 4 << 20 };
+enum { CONFIG_SIZE_MAX = 4 << 20 };
 
 void wireguard_init_key(struct net *n)
 {
 	struct sw_error err = {0};
 
-	if (wireguard_check(&err) < 0 ||
+	if (wireguard_check_support(&err) < 0 ||
 	    wireguard_load_key(n->run_dir, &n->wireguard_key, &err) < 0)
 		n->wireguard_error = sw_strdup(err.msg);
 }
@@ -23,7 +27,7 @@ const char *net_wireguard_key(const struct net *n, const char **ret_error)
 	return n->wireguard_error == NULL ? n->wireguard_key.public : "";
 }
 
-static int by_number(const void *a, const void *b)
+static int compare_node_numbers(const void *a, const void *b)
 {
 	uint32_t x = ((const struct wireguard_peer *)a)->node_number;
 	uint32_t y = ((const struct wireguard_peer *)b)->node_number;
@@ -45,7 +49,7 @@ static void add_peers(const struct net *n, const struct view *v, struct wireguar
 
 	for (const Pb__NodePeer *p; (p = omap_next(&it)) != NULL;) {
 		if (p->address == n->underlay_address || p->number == 0 ||
-		    !wireguard_is_key(p->wireguard_key))
+		    !wireguard_is_valid_key(p->wireguard_key))
 			continue;
 		sw_grow(*peers, *cap, *n_peers + 1);
 		(*peers)[*n_peers] = (struct wireguard_peer){
@@ -60,7 +64,7 @@ static void add_peers(const struct net *n, const struct view *v, struct wireguar
 void order_add_wireguard(const struct net *n, struct sync_order *order)
 {
 	struct omap_iter it = omap_begin(&n->networks);
-	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+	struct sw_buf text = SW_BUF_INIT(CONFIG_SIZE_MAX);
 	struct wireguard_peer *peers = NULL;
 	size_t n_peers = 0, cap = 0, n_unique = 0;
 
@@ -74,7 +78,7 @@ void order_add_wireguard(const struct net *n, struct sync_order *order)
 	if (!order->wireguard.needed)
 		return;
 	if (n_peers > 0)
-		qsort(peers, n_peers, sizeof *peers, by_number);
+		qsort(peers, n_peers, sizeof *peers, compare_node_numbers);
 	for (size_t i = 0; i < n_peers; i++)
 		if (n_unique == 0 || peers[n_unique - 1].node_number != peers[i].node_number)
 			peers[n_unique++] = peers[i];

@@ -13,7 +13,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-enum { NSFS_TYPE = 0x6e736673 }; /* NSFS_MAGIC of linux/magic.h */
+enum { NSFS_FILESYSTEM_TYPE = 0x6e736673 }; /* NSFS_MAGIC in linux/magic.h */
 
 #define OWN_NAMESPACE_PATH "/proc/thread-self/ns/net"
 
@@ -42,10 +42,10 @@ int ns_open(const char *path, int *ret_fd, struct sw_error *err)
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "open namespace %s", path);
 	/*
-	 * Nothing is mounted on the file if an earlier run of the agent died between creating the
-	 * file and mounting the namespace on it.
+	 * The file may have nothing mounted on it: an earlier run of the agent may have died
+	 * between creating the file and mounting the namespace.
 	 */
-	if (fstatfs(fd, &st) < 0 || st.f_type != NSFS_TYPE)
+	if (fstatfs(fd, &st) < 0 || st.f_type != NSFS_FILESYSTEM_TYPE)
 		return sw_fail(err, SW_ENOTFOUND, "no namespace is mounted at %s", path);
 	*ret_fd = take_fd(&fd);
 	return 0;
@@ -65,10 +65,10 @@ void ns_set_sysctl(const char *path, const char *value)
  */
 static void set_sysctls_in(const char *folder, const char *const (*settings)[2], size_t n)
 {
-	sw_autoclose int dir = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	sw_autoclose int folder_fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
 
-	for (size_t i = 0; i < n && dir >= 0; i++) {
-		sw_autoclose int fd = openat(dir, settings[i][0], O_WRONLY | O_CLOEXEC);
+	for (size_t i = 0; i < n && folder_fd >= 0; i++) {
+		sw_autoclose int fd = openat(folder_fd, settings[i][0], O_WRONLY | O_CLOEXEC);
 
 		if (fd >= 0 && write(fd, settings[i][1], strlen(settings[i][1])) < 0)
 			continue; /* errors are ignored */
@@ -76,11 +76,11 @@ static void set_sysctls_in(const char *folder, const char *const (*settings)[2],
 }
 
 /**
- * If `ipv6` is false, IPv6 is disabled, since its neighbour discovery packets would just be
+ * If `enable_ipv6` is false, IPv6 is disabled, since its neighbour discovery packets would just be
  * dropped. Otherwise our interfaces have only the addresses that we assign, and router
  * advertisements and duplicate address detection are turned off.
  */
-static void set_ipv6(bool ipv6)
+static void configure_ipv6(bool enable_ipv6)
 {
 	static const char *const without_ipv6[][2] = {
 		{"all/disable_ipv6", "1"},
@@ -92,8 +92,8 @@ static void set_ipv6(bool ipv6)
 		{"default/addr_gen_mode", "1"},
 	};
 
-	set_sysctls_in("/proc/sys/net/ipv6/conf", ipv6 ? with_ipv6 : without_ipv6,
-		       ipv6 ? SW_COUNT(with_ipv6) : SW_COUNT(without_ipv6));
+	set_sysctls_in("/proc/sys/net/ipv6/conf", enable_ipv6 ? with_ipv6 : without_ipv6,
+		       enable_ipv6 ? SW_COUNT(with_ipv6) : SW_COUNT(without_ipv6));
 }
 
 void ns_shorten_conntrack_timeouts(void)
@@ -101,7 +101,8 @@ void ns_shorten_conntrack_timeouts(void)
 	/*
 	 * If a task ends before the client has acknowledged its last data, its connection stays in
 	 * LAST_ACK, by default for half a minute. That is long enough for a busy client to reuse
-	 * the source port, so that timeout is shortened along with the ones for closed connections.
+	 * the source port. We therefore shorten the LAST_ACK timeout as well as the timeouts for
+	 * closed connections.
 	 */
 	static const char *const settings[][2] = {
 		{"nf_conntrack_tcp_timeout_time_wait", "1"},
@@ -112,17 +113,17 @@ void ns_shorten_conntrack_timeouts(void)
 	set_sysctls_in("/proc/sys/net/netfilter", settings, SW_COUNT(settings));
 }
 
-int ns_create(const char *path, int home_fd, bool ipv6, int *ret_fd, struct sw_error *err)
+int ns_create(const char *path, int home_fd, bool enable_ipv6, int *ret_fd, struct sw_error *err)
 {
-	sw_autoclose int file = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0444);
+	sw_autoclose int mount_point_fd = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0444);
 	int rc = 0;
 
-	if (file < 0)
+	if (mount_point_fd < 0)
 		return sw_fail_sys(err, errno, "create %s", path);
 	if (unshare(CLONE_NEWNET) < 0) {
 		rc = sw_fail_sys(err, errno, "create a network namespace");
 	} else {
-		set_ipv6(ipv6);
+		configure_ipv6(enable_ipv6);
 		if (mount(OWN_NAMESPACE_PATH, path, NULL, MS_BIND, NULL) < 0)
 			rc = sw_fail_sys(err, errno, "mount a network namespace at %s", path);
 		ns_return(home_fd);

@@ -17,7 +17,7 @@ int ns_open(const char *path, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
  * Creates a namespace, with or without IPv6, mounts it at `path`, and opens it. The thread enters
  * the new namespace briefly, and then returns to `home_fd`.
  */
-int ns_create(const char *path, int home_fd, bool ipv6, int *ret_fd,
+int ns_create(const char *path, int home_fd, bool enable_ipv6, int *ret_fd,
 	      struct sw_error *err) SW_MUST_CHECK;
 /** Unmounts and unlinks the namespace. It is not an error if there is none. */
 int ns_remove(const char *path, struct sw_error *err) SW_MUST_CHECK;
@@ -41,10 +41,10 @@ void ns_shorten_conntrack_timeouts(void);
 void ns_return(int home_fd);
 
 /**
- * Turns the folder that holds the namespace mounts into a private mount point. New mounts in it
- * then do not propagate to the mount namespace of every container's shim, and a shim can unmount
- * the existing ones with one call. This is only an optimization, so failures are ignored. A folder
- * that is not empty is left as it is.
+ * Turns the folder that holds the namespace mounts into a private mount point. Each container's
+ * parent process (its shim) has its own mount namespace. New mounts in a private folder are not
+ * copied to those namespaces, and a shim can unmount the existing ones with one call. This is only
+ * an optimization, so failures are ignored. A folder that is not empty is left as it is.
  */
 void ns_isolate_folder(const char *folder);
 /** Undoes ns_isolate_folder: unmounts the folder and all mounts in it. Ignores failures. */

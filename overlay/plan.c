@@ -333,7 +333,7 @@ void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
 			 const struct plan_state *actual, const struct plan_state *outer,
 			 struct plan *p)
 {
-	const struct plan_interface *desired = &sandbox->ifs[i];
+	const struct plan_interface *desired = &sandbox->interfaces[i];
 	const struct plan_link *bridge = plan_find_link(outer, desired->bridge_name);
 	const struct plan_link *outer_link = plan_find_link(outer, desired->outer_name),
 			       *inner_link;
@@ -387,8 +387,8 @@ void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
 
 static int egress_ifindex(const struct plan_sandbox *sandbox)
 {
-	for (size_t i = 0; i < sandbox->n_ifs; i++)
-		if (sandbox->ifs[i].network_id == 0)
+	for (size_t i = 0; i < sandbox->n_interfaces; i++)
+		if (sandbox->interfaces[i].network_id == 0)
 			return PLAN_ETH_INDEX + (int)i;
 	return 0;
 }

@@ -127,8 +127,8 @@ struct plan_interface {
 
 struct plan_sandbox {
 	uint64_t task_id;
-	struct plan_interface *ifs; /* eth0, eth1, … */
-	size_t n_ifs;
+	struct plan_interface *interfaces; /* eth0, eth1, … */
+	size_t n_interfaces;
 	uint32_t gateway; /* 0 = no egress */
 	bool ipv6;        /* egress supports IPv6 as well */
 };

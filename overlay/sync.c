@@ -47,18 +47,18 @@ void sync_order_free(struct sync_order *order)
 	for (size_t i = 0; i < order->n_nets; i++)
 		free(order->nets[i].plan.peers);
 	for (size_t i = 0; i < order->n_sandboxes; i++) {
-		free(order->sandboxes[i].plan.ifs);
+		free(order->sandboxes[i].plan.interfaces);
 		free(order->sandboxes[i].path);
 	}
-	for (size_t i = 0; i < order->n_drops; i++)
-		free(order->drops[i].path);
-	for (size_t i = 0; i < order->n_lbs; i++) {
-		free(order->lbs[i].path);
-		free(order->lbs[i].text);
-		free(order->lbs[i].flows);
-		free(order->lbs[i].lb_generations);
+	for (size_t i = 0; i < order->n_removals; i++)
+		free(order->removals[i].path);
+	for (size_t i = 0; i < order->n_lb_updates; i++) {
+		free(order->lb_updates[i].path);
+		free(order->lb_updates[i].text);
+		free(order->lb_updates[i].flow_filters);
+		free(order->lb_updates[i].lb_generations);
 	}
-	free(order->lbs);
+	free(order->lb_updates);
 	/*
 	 * The descriptors in to_close are not closed here. The applier threads have their own
 	 * descriptor table, so on this thread the same numbers refer to unrelated files.
@@ -70,11 +70,11 @@ void sync_order_free(struct sync_order *order)
 	if (order->wireguard.config != NULL)
 		explicit_bzero(order->wireguard.config, strlen(order->wireguard.config));
 	free(order->wireguard.config);
-	free(order->gate.flows);
+	free(order->gate.flow_filters);
 	free(order->ingress_ports);
 	free(order->nets);
 	free(order->sandboxes);
-	free(order->drops);
+	free(order->removals);
 	free(order->ports);
 	free(order);
 }
@@ -281,20 +281,22 @@ static int apply_interfaces(struct sync_worker *w, const struct sync_order *orde
 	bool changed = false;
 	int rc = 0;
 
-	for (size_t i = 0; i < desired->n_ifs && rc == 0; i++) {
-		uint64_t network_id = desired->ifs[i].network_id;
+	for (size_t i = 0; i < desired->n_interfaces && rc == 0; i++) {
+		uint64_t network_id = desired->interfaces[i].network_id;
 		struct netns *bridge_ns = get_namespace(w, order, network_id, NETNS_FIND, err);
 		struct plan_state outer = {0};
 		struct plan p = {0};
 
 		if (bridge_ns == NULL)
 			return SW_EIO;
-		rc = read_outer_links(bridge_ns, &desired->ifs[i], &outer, err);
+		rc = read_outer_links(bridge_ns, &desired->interfaces[i], &outer, err);
 		if (rc == 0 && network_id == 0 &&
-		    plan_find_link(&outer, desired->ifs[i].bridge_name) == NULL) {
-			rc = create_branch(w, &order->host, desired->ifs[i].bridge_name, err);
+		    plan_find_link(&outer, desired->interfaces[i].bridge_name) == NULL) {
+			rc = create_branch(w, &order->host, desired->interfaces[i].bridge_name,
+					   err);
 			if (rc == 0)
-				rc = read_outer_links(bridge_ns, &desired->ifs[i], &outer, err);
+				rc = read_outer_links(bridge_ns, &desired->interfaces[i], &outer,
+						      err);
 		}
 		if (rc == 0) {
 			plan_interface_diff(desired, i, &sandbox->state, &outer, &p);
@@ -369,7 +371,7 @@ static int apply_sandbox(struct sync_worker *w, const struct sync_order *order,
 	if (rc == 0)
 		rc = apply_interfaces(w, order, &sandbox->plan, &netns, err);
 	if (rc == 0)
-		sandbox->rules_changed =
+		sandbox->rules_changed_externally =
 			!rules_unchanged(w, NULL, netns.fd, sandbox->nft_generation);
 	if (rc == 0 && sandbox->needs_resolver)
 		rc = open_resolver_socket(w, netns.fd, &sandbox->resolver_fd, err);
@@ -433,7 +435,7 @@ static int apply_lb(struct sync_worker *w, struct sync_order *order, struct sync
 	lb->nft_generation = current_rules_generation(&order->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
-		rc = flows_end(lb->flows, lb->n_flows, err);
+		rc = flows_end(lb->flow_filters, lb->n_flow_filters, err);
 	ns_return(w->home_fd);
 	return rc;
 }
@@ -445,7 +447,8 @@ static int apply_lb(struct sync_worker *w, struct sync_order *order, struct sync
  * running in the namespace would keep the interfaces alive, and a VXLAN device would keep its VNI
  * in use.
  */
-static int drop_namespace(struct sync_worker *w, const struct sync_drop *d, struct sw_error *err)
+static int remove_namespace(struct sync_worker *w, const struct sync_removal *d,
+			    struct sw_error *err)
 {
 	struct netns netns = {.fd = -1};
 	struct plan plan = {0};
@@ -470,18 +473,18 @@ static int drop_namespace(struct sync_worker *w, const struct sync_drop *d, stru
  * Removes the sandboxes' egress interfaces, all at once. A sandbox's other interfaces are removed
  * with its namespace or with their network.
  */
-static void drop_egress_links(struct sync_worker *w, const struct sync_order *order)
+static void remove_egress_links(struct sync_worker *w, const struct sync_order *order)
 {
 	sw_autofree char *path = sync_gate_path(order->run_dir);
 	struct netns gate = {.fd = -1};
 	struct plan plan = {0};
 	struct sw_error err;
 
-	for (size_t i = 0; i < order->n_drops; i++) {
-		if (!order->drops[i].is_sandbox || order->drops[i].offset_or_vni == 0)
+	for (size_t i = 0; i < order->n_removals; i++) {
+		if (!order->removals[i].is_sandbox || order->removals[i].offset_or_vni == 0)
 			continue;
 		plan_outer_name(plan_add_step(&plan, PLAN_MARK_LINK, PLAN_AT_BRIDGE, NULL)->name,
-				order->name_prefix, order->drops[i].offset_or_vni);
+				order->name_prefix, order->removals[i].offset_or_vni);
 		if (plan.n % REMOVAL_BATCH_SIZE == 0)
 			plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
 	}
@@ -490,7 +493,7 @@ static void drop_egress_links(struct sync_worker *w, const struct sync_order *or
 	if (plan.n > 0 && netns_open(w, &gate, path, NETNS_FIND, NULL) == 0 &&
 	    execute_plan(w, &gate, NULL, &plan, &err) < 0)
 		sw_warn("failed to remove the egress interfaces in one batch",
-			SW_ERR(&err)); /* drop_namespace removes them one by one */
+			SW_ERR(&err)); /* remove_namespace removes them one by one */
 	netns_fini(&gate);
 	plan_fini(&plan);
 }
@@ -503,20 +506,20 @@ static void tear_down(struct sync_worker *w, struct sync_order *order, struct sw
 		err->code = 0;
 }
 
-static void drop_namespaces(struct sync_worker *w, struct sync_order *order, bool sandboxes)
+static void remove_namespaces(struct sync_worker *w, struct sync_order *order, bool sandboxes)
 {
-	for (size_t i = 0; i < order->n_drops; i++)
-		if (order->drops[i].is_sandbox == sandboxes &&
-		    drop_namespace(w, &order->drops[i], &order->err) < 0)
+	for (size_t i = 0; i < order->n_removals; i++)
+		if (order->removals[i].is_sandbox == sandboxes &&
+		    remove_namespace(w, &order->removals[i], &order->err) < 0)
 			continue; /* the removal is retried when the agent restarts */
 }
 
 /* Removes networks first, because a network with the same VNI may be waiting to be created. */
 static void clean_up(struct sync_worker *w, struct sync_order *order)
 {
-	drop_namespaces(w, order, false); /* networks */
-	drop_egress_links(w, order);
-	drop_namespaces(w, order, true); /* sandboxes */
+	remove_namespaces(w, order, false); /* networks */
+	remove_egress_links(w, order);
+	remove_namespaces(w, order, true); /* sandboxes */
 	for (size_t i = 0; i < order->to_close.n; i++)
 		close(order->to_close.fds[i]);
 	order->to_close.n = 0;
@@ -526,9 +529,9 @@ void sync_run(struct sync_worker *w, struct sync_order *order)
 {
 	for (size_t i = 0; i < order->n_sandboxes; i++)
 		order->sandboxes[i].resolver_fd = -1;
-	if (order->cleanup || order->teardown) {
+	if (order->is_cleanup || order->is_teardown) {
 		clean_up(w, order);
-		if (order->teardown)
+		if (order->is_teardown)
 			tear_down(w, order, &order->err);
 		return;
 	}
@@ -550,8 +553,8 @@ void sync_run(struct sync_worker *w, struct sync_order *order)
 			sw_wrap(&sandbox->err, "sandbox of task %s",
 				sw_id(sandbox->plan.task_id).s);
 	}
-	for (size_t i = 0; i < order->n_lbs; i++) {
-		struct sync_lb *lb = &order->lbs[i];
+	for (size_t i = 0; i < order->n_lb_updates; i++) {
+		struct sync_lb *lb = &order->lb_updates[i];
 
 		if (!sandbox_creation_failed(order, lb->task_id) &&
 		    apply_lb(w, order, lb, &lb->err) < 0)

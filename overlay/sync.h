@@ -34,15 +34,15 @@ struct sync_sandbox {
 	bool needs_resolver;     /* open the socket of its resolver */
 	int resolver_fd;         /* result: the resolver's socket, or -1 */
 	uint32_t nft_generation; /* rules_generation after our last update; 0 = none */
-	bool rules_changed;      /* result: another program changed the rules */
+	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
 };
 
 struct sync_lb { /* an update of a sandbox's load-balancing rules */
 	uint64_t task_id;
-	char *path, *text;         /* the sandbox's mount, and nftables commands; owned */
-	struct flow_filter *flows; /* owned: connections to end after the update */
-	size_t n_flows, cap_flows;
+	char *path, *text;                /* the sandbox's mount, and nftables commands; owned */
+	struct flow_filter *flow_filters; /* owned: connections to end after the update */
+	size_t n_flow_filters, cap_flow_filters;
 	/* for each of the sandbox's networks, its lb_generation after this update; owned */
 	uint64_t *lb_generations;
 	uint32_t nft_generation; /* result: rules_generation after this update */
@@ -60,17 +60,17 @@ struct sync_gate {  /* an update of the gate's rules for published ports */
 	char *text; /* nftables commands, or NULL if there are none; owned */
 	/* commands to try before `text`; they reuse the rules of the agent's previous run */
 	char *takeover_text; /* owned; may be NULL */
-	struct flow_filter *flows;
-	size_t n_flows, cap_flows;
+	struct flow_filter *flow_filters;
+	size_t n_flow_filters, cap_flow_filters;
 	/* the gate_generation and the version of the ingress view that this update applies */
 	uint64_t generation, version;
-	uint32_t nft_generation; /* in/out: rules_generation after our last update */
-	bool rules_changed;      /* result: another program changed the rules */
+	uint32_t nft_generation;       /* in/out: rules_generation after our last update */
+	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
 };
 
 /** A namespace to remove. */
-struct sync_drop {
+struct sync_removal {
 	char *path;  /* owned */
 	uint64_t id; /* ID of the task or the network */
 	/* the sandbox's offset in the egress subnet, or the network's VNI; 0 = none or unknown */
@@ -93,20 +93,20 @@ struct sync_order {
 	struct sync_gate gate;
 	struct sync_wireguard wireguard;
 	struct gate_port *ingress_ports; /* owned: ports published on every node */
-	size_t n_ingress;
+	size_t n_ingress_ports;
 	const char *run_dir, *name_prefix; /* these outlive the order */
 	struct sync_net *nets;
 	struct sync_sandbox *sandboxes;
-	struct sync_drop *drops;         /* what a cleanup or teardown order removes */
+	struct sync_removal *removals;   /* what a cleanup or teardown order removes */
 	struct sync_close_list to_close; /* a cleanup order closes these; others add to them */
-	struct sync_lb *lbs;
+	struct sync_lb *lb_updates;
 	struct nat_port *ports; /* ports of all sandboxes, even those not in this order */
-	size_t n_nets, cap_nets, n_sandboxes, cap_sandboxes, n_lbs, cap_lbs, n_drops, cap_drops,
-		n_ports, cap_ports;
-	bool update_all;     /* updates the rules of every sandbox, not only the new ones */
-	bool verify_host;    /* checks the gate and the host's rules */
-	bool cleanup;        /* includes only removals and sockets to close */
-	bool teardown;       /* removes the gate and the tables as well, after the sandboxes */
+	size_t n_nets, cap_nets, n_sandboxes, cap_sandboxes, n_lb_updates, cap_lb_updates,
+		n_removals, cap_removals, n_ports, cap_ports;
+	bool update_all_sandboxes; /* updates the rules of every sandbox, not only the new ones */
+	bool verify_host;          /* checks the gate and the host's rules */
+	bool is_cleanup;           /* includes only removals and sockets to close */
+	bool is_teardown;    /* removes the gate and the tables as well, after the sandboxes */
 	struct sw_error err; /* result of the changes on the host */
 	/*
 	 * Results of checking the host's rules: whether the host has iptables-legacy rules, and why

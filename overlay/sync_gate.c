@@ -194,7 +194,7 @@ int apply_gate(struct sync_worker *w, struct sync_order *order, struct sw_error 
 		netns_fini(&w->gate); /* the next order reopens or recreates it */
 		return rc;
 	}
-	order->gate.rules_changed =
+	order->gate.rules_changed_externally =
 		!rules_unchanged(w, &order->to_close, w->gate.fd, order->gate.nft_generation);
 	return apply_gate_settings(w, err);
 }
@@ -214,7 +214,7 @@ int apply_gate_ports(struct sync_worker *w, struct sync_order *order, struct sw_
 	gate->nft_generation = current_rules_generation(&order->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
-		rc = flows_end(gate->flows, gate->n_flows, err);
+		rc = flows_end(gate->flow_filters, gate->n_flow_filters, err);
 	ns_return(w->home_fd);
 	return rc;
 }

@@ -100,7 +100,7 @@ struct sync_worker {
 	struct nft_ctx *nft;
 	uint64_t wireguard_digest; /* digest of the WireGuard settings; 0 = none yet */
 	/*
-	 * The commands that we last loaded into the host's tables (nat_base_text, nat_ports_text),
+	 * The commands that we last loaded into the host's tables (nat_append_base_tables, nat_append_ports),
 	 * and nftables' listing of the tables afterwards; NULL = not known.
 	 */
 	char *nat_base, *nat_ports, *nat_listing;

@@ -44,7 +44,7 @@ static int remove_table(struct sync_worker *w, const struct sync_order *order, e
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(NAT_TEXT_MAX);
 
-	nat_remove_table_text(order->name_prefix, f, &text);
+	nat_append_table_removal(order->name_prefix, f, &text);
 	return nftables_run(w->nft, sw_buf_str(&text), NULL, err);
 }
 
@@ -54,7 +54,7 @@ static bool publishes_udp(const struct sync_order *order)
 
 	for (size_t i = 0; i < order->n_ports; i++)
 		has_udp = has_udp || order->ports[i].protocol == PB__PROTOCOL__UDP;
-	for (size_t i = 0; i < order->n_ingress; i++)
+	for (size_t i = 0; i < order->n_ingress_ports; i++)
 		has_udp = has_udp || order->ingress_ports[i].protocol == PB__PROTOCOL__UDP;
 	return has_udp;
 }
@@ -70,7 +70,7 @@ static int end_host_flows(struct sync_worker *w, const struct sync_order *order,
 					.ports = order->ports,
 					.ingress_ports = order->ingress_ports,
 					.n_ports = order->n_ports,
-					.n_ingress = order->n_ingress};
+					.n_ingress_ports = order->n_ingress_ports};
 	bool has_udp = publishes_udp(order);
 	int rc = has_udp || !w->no_udp_ports ? nat_end_stale_flows(&mappings, err) : 0;
 
@@ -117,10 +117,10 @@ int apply_nat(struct sync_worker *w, struct sync_order *order, struct sw_error *
 		if (!sandbox_creation_failed(order, order->ports[i].task_id))
 			order->ports[n_kept++] = order->ports[i];
 	order->n_ports = n_kept;
-	nat_base_text(order->name_prefix, &order->host, &base);
-	nat_ports_text(order->name_prefix, &order->host, order->ports, order->n_ports,
-		       order->ingress_ports, order->n_ingress, &ports);
-	nat_foreign_subnets_text(order->name_prefix, &w->host.state, &ports);
+	nat_append_base_tables(order->name_prefix, &order->host, &base);
+	nat_append_ports(order->name_prefix, &order->host, order->ports, order->n_ports,
+			 order->ingress_ports, order->n_ingress_ports, &ports);
+	nat_append_foreign_subnets(order->name_prefix, &w->host.state, &ports);
 	if (rc == 0)
 		rc = load_nat(w, order, &base, &ports, err);
 	return rc;

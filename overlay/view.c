@@ -131,7 +131,7 @@ static void mark_service_changed(struct view *v, uint64_t service_id)
 	omap_set(&v->changed_services, omap_id(service_id), v);
 }
 
-bool view_drop_endpoint(struct view *v, uint64_t task_id)
+bool view_remove_endpoint(struct view *v, uint64_t task_id)
 {
 	Pb__Endpoint *e = omap_remove(&v->endpoints, omap_id(task_id));
 
@@ -190,7 +190,7 @@ static void put_endpoint(struct view *v, const Pb__Endpoint *update)
 {
 	Pb__Endpoint *e = msg_clone_of(Pb__Endpoint, update);
 
-	view_drop_endpoint(v, e->task_id);
+	view_remove_endpoint(v, e->task_id);
 	omap_set(&v->endpoints, omap_id(e->task_id), e);
 	omap_set(&v->addresses, omap_pair(e->address, e->task_id), e);
 	omap_set(&v->members, omap_pair(e->service_id, e->task_id), e);
@@ -313,7 +313,7 @@ bool view_merge(struct view *v, const Pb__NetworkView *update)
 	if (update->vxlan_port != 0 && update->vxlan_port <= UINT16_MAX)
 		v->vxlan_port = update->vxlan_port;
 	for (size_t i = 0; i < update->n_removed; i++)
-		view_drop_endpoint(v, update->removed[i]);
+		view_remove_endpoint(v, update->removed[i]);
 	for (size_t i = 0; i < update->n_endpoints; i++)
 		put_endpoint(v, update->endpoints[i]);
 	for (size_t i = 0; i < update->n_removed_services; i++)

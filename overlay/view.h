@@ -39,7 +39,7 @@ void view_free(struct view *v);
  * Removes the task's endpoint without waiting for the managers to report its removal. Returns true
  * if it existed.
  */
-bool view_drop_endpoint(struct view *v, uint64_t task_id);
+bool view_remove_endpoint(struct view *v, uint64_t task_id);
 /** Merges a snapshot or a delta. Ignores an outdated delta and returns false. */
 bool view_merge(struct view *v, const Pb__NetworkView *update);
 /** Records that this version has been applied to the kernel. */

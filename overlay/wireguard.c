@@ -21,7 +21,7 @@ uint32_t wireguard_address(uint32_t node_number)
 	return (uint32_t)WIREGUARD_SUBNET | node_number;
 }
 
-bool wireguard_is_key(const char *s)
+bool wireguard_is_valid_key(const char *s)
 {
 	size_t n = strlen(s);
 
@@ -163,7 +163,7 @@ static bool kernel_has_wireguard(void)
 	return sw_path_exists("/sys/module/wireguard");
 }
 
-int wireguard_check(struct sw_error *err)
+int wireguard_check_support(struct sw_error *err)
 {
 	if (!is_installed("wg"))
 		return sw_fail(err, SW_EUNSUPP,

@@ -26,7 +26,7 @@ struct wireguard_peer {
 /** A node's address on the WireGuard interface. */
 uint32_t wireguard_address(uint32_t node_number);
 /** Whether the text has the format of a WireGuard key. */
-bool wireguard_is_key(const char *s);
+bool wireguard_is_valid_key(const char *s);
 
 /** Reads the key that an earlier run stored under run_dir, or creates one. */
 int wireguard_load_key(const char *run_dir, struct wireguard_key *ret,
@@ -38,7 +38,7 @@ void wireguard_delete_key(const char *run_dir);
  * Checks that this host can encrypt; the error names the missing component. Blocks briefly, so call
  * it only at startup.
  */
-int wireguard_check(struct sw_error *err) SW_MUST_CHECK;
+int wireguard_check_support(struct sw_error *err) SW_MUST_CHECK;
 
 /** Writes the input for `wg syncconf`: key, port and peers. Does no I/O. */
 void wireguard_config_text(const struct wireguard_key *key, const struct wireguard_peer *peers,

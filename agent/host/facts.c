@@ -306,7 +306,7 @@ static void read_all_facts(void *arg)
 	read_resolvers(facts);
 	read_controllers(facts);
 	facts->clock_unsynchronised = adjtimex(&clock) == TIME_ERROR;
-	if (wireguard_check(&err) != 0)
+	if (wireguard_check_support(&err) != 0)
 		facts->encryption_error = sw_strdup(err.msg);
 	check_disk(query->state_dir, facts);
 	net_check_kernel(&facts->dropping_chains, &missing_features);

@@ -389,7 +389,7 @@ static void build_on_sandbox(void *arg, const char *netns, const struct sw_error
 /* All steps of a build share one network namespace. */
 static void ensure_sandbox(struct build_call *call, struct loop_request *r)
 {
-	struct net_sandbox sandbox = {.egress = true};
+	struct net_sandbox sandbox = {.has_egress = true};
 
 	if (call->netns != NULL) {
 		complete_request(r);

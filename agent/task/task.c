@@ -71,13 +71,13 @@ static void send_status(void *arg)
  * Tells the network layer whether the task accepts connections. Returns true if send_status will be
  * called later, once this node has begun to forward traffic from published ports to the task.
  */
-static bool set_serving(struct task *t, bool serving)
+static bool set_accepting(struct task *t, bool accepting)
 {
 	if (!t->sandboxed || *t->env->net == NULL)
 		return false;
-	return net_sandbox_set_serving(*t->env->net, t->id, serving, serving ? send_status : NULL,
-				       t) &&
-	       serving;
+	return net_sandbox_set_accepting(*t->env->net, t->id, accepting,
+					 accepting ? send_status : NULL, t) &&
+	       accepting;
 }
 
 /* Updates the status and sends it to the managers. The state never moves backwards. */
@@ -92,7 +92,7 @@ static void report_state(struct task *t, Pb__TaskState state, const char *messag
 	if (t->container != NULL)
 		t->status.pid = (uint32_t)rt_pid(t->container);
 	if (state != PB__TASK_STATE__TASK_RUNNING || t->stop_requested ||
-	    !set_serving(t, !t->status.down))
+	    !set_accepting(t, !t->status.down))
 		send_status(t);
 	tasks_save_if_needed(t->tasks, t);
 }
@@ -299,10 +299,10 @@ bool task_fill_sandbox(struct task *t, struct net_sandbox *ret)
 		.task_id = t->id,
 		.networks = (const Pb__TaskNetwork *const *)t->assignment->task->networks,
 		.n_networks = t->assignment->task->n_networks,
-		.egress = t->egress,
+		.has_egress = t->egress,
 		.ports = ports,
-		.dns = revision->task->container->dns,
-		.n_dns = revision->task->container->n_dns,
+		.dns_servers = revision->task->container->dns,
+		.n_dns_servers = revision->task->container->n_dns,
 	};
 	for (size_t i = 0; i < revision->n_ports; i++) {
 		struct addr_bind binding;
@@ -760,7 +760,7 @@ void task_stop_when_idle(struct task *t)
 	if (t->sandboxed && pid > 0 && !connections_have_drained(t, pid))
 		return;
 	t->stop_delay.next_poll_ms = 0;
-	set_serving(t, false);
+	set_accepting(t, false);
 	task_emit_event(t, TASK_EVENT_KILL);
 	rt_stop(t->container, 0, -1); /* default signal and grace period */
 }

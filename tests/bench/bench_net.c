@@ -55,7 +55,7 @@ static void request_sandbox(void)
 	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
 	const Pb__TaskNetwork *networks[] = {&network};
 	const struct net_sandbox s = {.task_id = ++n_requested,
-				      .egress = true,
+				      .has_egress = true,
 				      .networks = networks,
 				      .n_networks = joined};
 

@@ -122,8 +122,8 @@ static void put_sandbox(struct task *t, struct sw_buf *out)
 
 	if (!task_fill_sandbox(t, &s))
 		return;
-	for (size_t i = 0; i < s.n_dns; i++)
-		sw_buf_addf(out, "upstream %s\n", s.dns[i]);
+	for (size_t i = 0; i < s.n_dns_servers; i++)
+		sw_buf_addf(out, "upstream %s\n", s.dns_servers[i]);
 	for (size_t i = 0; i < s.n_ports; i++)
 		sw_buf_addf(out, "host port %u:%u\n", s.ports[i].published, s.ports[i].target);
 	free((void *)s.ports);

@@ -172,8 +172,8 @@ static void drop_sandbox(struct host *h, uint64_t task_id)
 	omap_remove(&h->sandboxes, omap_id(task_id));
 }
 
-bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
-			     void (*applied)(void *arg), void *arg)
+bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool serving,
+			       void (*applied)(void *arg), void *arg)
 {
 	(void)n, (void)task_id, (void)serving, (void)applied, (void)arg;
 	return false;

@@ -112,20 +112,23 @@ static size_t count_steps(const struct plan *plan, enum plan_op op, enum addr_fa
 	return n;
 }
 
-static struct plan_sandbox make_sandbox(struct plan_interface ifs[2], bool ipv6)
+static struct plan_sandbox make_sandbox(struct plan_interface interfaces[2], bool ipv6)
 {
-	ifs[0] = (struct plan_interface){
+	interfaces[0] = (struct plan_interface){
 		.network_id = 9, .address = 0x0a000003, .mtu = 1450, .prefix = 20};
-	ifs[1] = (struct plan_interface){.address = TASK_ADDRESS, .mtu = 1450, .prefix = 16};
-	return (struct plan_sandbox){
-		.task_id = 1, .ifs = ifs, .n_ifs = 2, .gateway = 0xac120001, .ipv6 = ipv6};
+	interfaces[1] = (struct plan_interface){.address = TASK_ADDRESS, .mtu = 1450, .prefix = 16};
+	return (struct plan_sandbox){.task_id = 1,
+				     .interfaces = interfaces,
+				     .n_interfaces = 2,
+				     .gateway = 0xac120001,
+				     .ipv6 = ipv6};
 }
 
 static void a_sandbox_has_ipv6_only_for_egress(void **state)
 {
 	static const struct plan_state empty;
-	struct plan_interface ifs[2];
-	struct plan_sandbox sandbox = make_sandbox(ifs, true);
+	struct plan_interface interfaces[2];
+	struct plan_sandbox sandbox = make_sandbox(interfaces, true);
 	struct plan plan = {0};
 
 	(void)state;
@@ -152,8 +155,8 @@ static void existing_addresses_are_not_added_again(void **state)
 				    .addrs = addrs,
 				    .n_addrs = 2,
 				    .gateways = {0xac120001, 0xac120001}};
-	struct plan_interface ifs[2];
-	struct plan_sandbox sandbox = make_sandbox(ifs, true);
+	struct plan_interface interfaces[2];
+	struct plan_sandbox sandbox = make_sandbox(interfaces, true);
 	struct plan plan = {0};
 
 	(void)state;

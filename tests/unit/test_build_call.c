@@ -164,7 +164,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 			void *arg)
 {
 	(void)n;
-	script_print("create a sandbox, egress=%d", s->egress);
+	script_print("create a sandbox, egress=%d", s->has_egress);
 	sandbox_task_id = s->task_id;
 	sandbox_done = done;
 	sandbox_arg = arg;

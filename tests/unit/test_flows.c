@@ -135,7 +135,7 @@ static void publishing_a_port_ends_udp_flows_to_the_host(void **state)
 	const struct gate_port ports[] = {{.protocol = PB__PROTOCOL__UDP, .published = 1},
 					  {.protocol = PB__PROTOCOL__UDP, .published = 10}};
 	const struct nat_mappings mappings = {
-		.host = &host, .ingress_ports = ports, .n_ingress = 2};
+		.host = &host, .ingress_ports = ports, .n_ingress_ports = 2};
 	struct sw_error err;
 
 	(void)state;

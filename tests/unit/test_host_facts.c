@@ -38,7 +38,7 @@ static char dir[] = "/tmp/test_host_facts.XXXXXX";
 
 /* ---- stand-ins for kernel features ---- */
 
-int wireguard_check(struct sw_error *err)
+int wireguard_check_support(struct sw_error *err)
 {
 	return sw_fail(err, SW_EUNSUPP, "no WireGuard");
 }

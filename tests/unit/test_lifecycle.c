@@ -46,8 +46,8 @@ struct rt_container {
 	img_pull_done on_pull_done;
 	void (*on_join_done)(void *arg, const char *netns, const struct sw_error *err);
 	rt_exec_done on_probe_done;
-	void (*on_serving)(void *arg);
-	void *ctx, *probe_ctx, *serving_arg;
+	void (*on_gate_updated)(void *arg);
+	void *ctx, *probe_ctx, *gate_updated_arg;
 };
 
 /* An agent is never freed: as on a real node, it is killed, and the next one takes over. */
@@ -150,11 +150,11 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 
 static void print_sandbox(const struct net_sandbox *s)
 {
-	sw_buf_adds(&out, s->egress ? "" : "(internal)");
+	sw_buf_adds(&out, s->has_egress ? "" : "(internal)");
 	if (s->n_networks > 1)
 		sw_buf_addf(&out, "(%zu networks)", s->n_networks);
-	for (size_t i = 0; i < s->n_dns; i++)
-		sw_buf_addf(&out, "(dns %s)", s->dns[i]);
+	for (size_t i = 0; i < s->n_dns_servers; i++)
+		sw_buf_addf(&out, "(dns %s)", s->dns_servers[i]);
 	for (size_t i = 0; i < s->n_ports; i++)
 		sw_buf_addf(&out, "(%s %u:%u/%d)",
 			    s->ports[i].binding.any_address ? "any" : "bound",
@@ -181,16 +181,16 @@ const char *net_sandbox_keep(struct net *n, const struct net_sandbox *s)
 	return host.containers[s->task_id].has_sandbox ? "/ns" : NULL;
 }
 
-bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
-			     void (*applied)(void *arg), void *arg)
+bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool serving,
+			       void (*applied)(void *arg), void *arg)
 {
 	struct rt_container *c = &host.containers[task_id];
 
 	(void)n;
 	if (host.published)
 		print_result(c, serving ? "serving" : "not-serving");
-	c->on_serving = applied;
-	c->serving_arg = arg;
+	c->on_gate_updated = applied;
+	c->gate_updated_arg = arg;
 	return host.published;
 }
 
@@ -701,8 +701,8 @@ static void do_finish_routing(char *args)
 	const struct rt_container *c = &host.containers[msg_text_id("a")];
 
 	(void)args;
-	if (c->on_serving != NULL)
-		c->on_serving(c->serving_arg);
+	if (c->on_gate_updated != NULL)
+		c->on_gate_updated(c->gate_updated_arg);
 }
 
 static void do_hide(char *args)

@@ -57,8 +57,8 @@ static void write_rules(bool ipv6, const char *address, const char *interface, s
 
 	h.ipv6 = ipv6;
 	*out = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);
-	nat_base_text("x", &h, out);
-	nat_ports_text("x", &h, &port, 1, &ingress_port, 1, out);
+	nat_append_base_tables("x", &h, out);
+	nat_append_ports("x", &h, &port, 1, &ingress_port, 1, out);
 }
 
 static void a_host_without_ipv6_gets_no_ipv6_table(void **state)
@@ -130,8 +130,8 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 	struct plan_host host_without_number = host;
 
 	(void)state;
-	nat_ports_text("x", &host, &unknown_protocol, 1, ingress_ports, SW_COUNT(ingress_ports),
-		       &b);
+	nat_append_ports("x", &host, &unknown_protocol, 1, ingress_ports, SW_COUNT(ingress_ports),
+			 &b);
 	assert_string_equal(
 		sw_buf_str(&b),
 		"flush set ip x_net ports\nflush set ip x_net bound\n"
@@ -150,7 +150,7 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 		"meta l4proto . th dport @bound_at dnat to 198.18.0.3\n");
 	sw_buf_reset(&b);
 	host_without_number.node_number = 0;
-	nat_ports_text("x", &host_without_number, NULL, 0, NULL, 0, &b);
+	nat_append_ports("x", &host_without_number, NULL, 0, NULL, 0, &b);
 	assert_false(contains(&b, "add rule"));
 	sw_buf_fini(&b);
 }
@@ -161,12 +161,12 @@ static void containers_cannot_reach_agents_tunnels_or_loopback(void **state)
 	struct plan_host h = host;
 
 	(void)state;
-	nat_base_text("x", &h, &b);
+	nat_append_base_tables("x", &h, &b);
 	assert_false(contains(&b, "tcp dport"));
 	sw_buf_reset(&b);
 	h.agent_port = 2378;
 	h.ipv6 = true;
-	nat_base_text("x", &h, &b);
+	nat_append_base_tables("x", &h, &b);
 	assert_true(contains(&b, "table ip x_net\ndelete table ip x_net\ntable ip x_net {\n"));
 	assert_true(contains(&b,
 			     "chain raw { type filter hook prerouting priority raw;\n"
@@ -217,16 +217,16 @@ static void connections_from_docker_containers_use_the_host_address(void **state
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
 	(void)state;
-	nat_foreign_subnets_text("x", &s, &b);
+	nat_append_foreign_subnets("x", &s, &b);
 	assert_string_equal(sw_buf_str(&b), "flush set ip x_net others\n"
 					    "add element ip x_net others "
 					    "{ 172.17.0.0/16, 172.19.0.0/16 }\n");
 	sw_buf_reset(&b);
 	s.n_addrs = 0;
-	nat_foreign_subnets_text("x", &s, &b);
+	nat_append_foreign_subnets("x", &s, &b);
 	assert_string_equal(sw_buf_str(&b), "flush set ip x_net others\n");
 	sw_buf_reset(&b);
-	nat_base_text("x", &host, &b);
+	nat_append_base_tables("x", &host, &b);
 	assert_true(contains(&b, "oifname \"xup\" ip saddr @others snat to 192.168.77.1\n"));
 	sw_buf_fini(&b);
 }
@@ -277,7 +277,7 @@ static void udp_flows_to_a_former_task_are_stale(void **state)
 					      .ports = &port,
 					      .n_ports = 1,
 					      .ingress_ports = ingress_ports,
-					      .n_ingress = 2,
+					      .n_ingress_ports = 2,
 					      .local_addresses = local,
 					      .n_local_addresses = 2};
 

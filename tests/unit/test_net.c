@@ -130,7 +130,7 @@ static void make_task(struct fixture *f, uint64_t network_id)
 	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
 	const Pb__TaskNetwork *networks[] = {&network};
 	const struct net_sandbox sandbox = {.task_id = FIRST_TASK_ID + f->n_tasks,
-					    .egress = true,
+					    .has_egress = true,
 					    .networks = networks,
 					    .n_networks = network_id != 0};
 

@@ -118,7 +118,7 @@ static int teardown(void **state)
 
 static void tick(struct net *n)
 {
-	n->tick.cb(&n->tick);
+	n->tick_timer.cb(&n->tick_timer);
 	settle(&fixture.loop);
 }
 
@@ -137,13 +137,13 @@ static void a_failed_balancer_update_is_retried_at_the_next_tick(void **state)
 	 * Stop watching the test machine's firewall, since a change there would also cause an
 	 * order.
 	 */
-	sw_close_p(&n->rules_fd);
+	sw_close_p(&n->nft_generation_fd);
 	n->has_legacy_iptables = false;
 	tick(n);
 	fixture.n_orders = 0;
 	tick(n);
 	assert_int_equal(fixture.n_orders, 0);
-	n->retry_rules = true;
+	n->rules_need_retry = true;
 	tick(n);
 	assert_int_equal(fixture.n_orders, 1);
 	tick(n);

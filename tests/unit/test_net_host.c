@@ -96,8 +96,8 @@ static void put_network(const struct sync_net *network)
 static void put_sandbox(const struct sync_sandbox *sandbox)
 {
 	PUT("%s %s", sandbox->is_new ? "create" : "check", sw_id(sandbox->plan.task_id).s);
-	for (const struct plan_interface *interface = sandbox->plan.ifs;
-	     interface < sandbox->plan.ifs + sandbox->plan.n_ifs; interface++)
+	for (const struct plan_interface *interface = sandbox->plan.interfaces;
+	     interface < sandbox->plan.interfaces + sandbox->plan.n_interfaces; interface++)
 		PUT(", %s/%u mtu %u as %s on %s", IP(interface->address), interface->prefix,
 		    interface->mtu, interface->outer_name, interface->bridge_name);
 	if (sandbox->plan.gateway != 0)
@@ -117,7 +117,7 @@ static void put_port(Pb__Protocol protocol, unsigned port, const struct addr_bin
 
 static void put_ports(const struct sync_order *order)
 {
-	for (size_t i = 0; i < order->n_ingress; i++)
+	for (size_t i = 0; i < order->n_ingress_ports; i++)
 		put_port(order->ingress_ports[i].protocol, order->ingress_ports[i].published,
 			 &order->ingress_ports[i].binding, "the gate");
 	for (size_t i = 0; i < order->n_ports; i++) {
@@ -155,7 +155,7 @@ static void put_rule_update(const char *target, const char *text, const struct f
 
 static void put_order(const struct sync_order *order)
 {
-	if (is_shown("host") && !order->cleanup && !order->teardown)
+	if (is_shown("host") && !order->is_cleanup && !order->is_teardown)
 		put_host(order);
 	if (is_shown("wireguard") && order->wireguard.needed)
 		PUT("wireguard: number %u mtu %u\n%s", order->wireguard.node_number,
@@ -164,18 +164,21 @@ static void put_order(const struct sync_order *order)
 		put_network(&order->nets[i]);
 	for (size_t i = 0; i < order->n_sandboxes && is_shown("sandboxes"); i++)
 		put_sandbox(&order->sandboxes[i]);
-	for (size_t i = 0; i < order->n_lbs; i++)
-		put_rule_update(sw_id(order->lbs[i].task_id).s, order->lbs[i].text,
-				order->lbs[i].flows, order->lbs[i].n_flows);
+	for (size_t i = 0; i < order->n_lb_updates; i++)
+		put_rule_update(sw_id(order->lb_updates[i].task_id).s, order->lb_updates[i].text,
+				order->lb_updates[i].flow_filters,
+				order->lb_updates[i].n_flow_filters);
 	if (order->gate.takeover_text != NULL && is_shown("updates"))
 		PUT("try to take over the gate\n");
 	if (order->gate.text != NULL)
-		put_rule_update("gate", order->gate.text, order->gate.flows, order->gate.n_flows);
+		put_rule_update("gate", order->gate.text, order->gate.flow_filters,
+				order->gate.n_flow_filters);
 	if (is_shown("ports"))
 		put_ports(order);
-	for (size_t i = 0; i < order->n_drops && is_shown("removals"); i++)
-		PUT("remove %s, %s %u\n", order->drops[i].path,
-		    order->drops[i].is_sandbox ? "offset" : "vni", order->drops[i].offset_or_vni);
+	for (size_t i = 0; i < order->n_removals && is_shown("removals"); i++)
+		PUT("remove %s, %s %u\n", order->removals[i].path,
+		    order->removals[i].is_sandbox ? "offset" : "vni",
+		    order->removals[i].offset_or_vni);
 }
 
 /* ---- replacements for the log and the applier threads ---- */
@@ -236,8 +239,8 @@ static void simulate_order(struct sync_order *order)
 		maybe_fail("gate", &order->gate.err);
 	for (size_t i = 0; i < order->n_nets; i++)
 		maybe_fail("network", &order->nets[i].err);
-	for (size_t i = 0; i < order->n_lbs; i++)
-		maybe_fail("rules", &order->lbs[i].err);
+	for (size_t i = 0; i < order->n_lb_updates; i++)
+		maybe_fail("rules", &order->lb_updates[i].err);
 	for (size_t i = 0; i < order->n_sandboxes; i++) {
 		maybe_fail("sandbox", &order->sandboxes[i].err);
 		order->sandboxes[i].resolver_fd = -1;
@@ -298,9 +301,9 @@ static void run_tick(char *args)
 {
 	for (int n = *args != 0 ? atoi(args) : 1; n > 0; n--) {
 		fake_now_ms += 1000;
-		fixture.net->tick.cb(&fixture.net->tick);
-		assert_true(uv_is_active((uv_handle_t *)&fixture.net->tick.uv));
-		uv_timer_stop(&fixture.net->tick.uv);
+		fixture.net->tick_timer.cb(&fixture.net->tick_timer);
+		assert_true(uv_is_active((uv_handle_t *)&fixture.net->tick_timer.uv));
+		uv_timer_stop(&fixture.net->tick_timer.uv);
 		complete_orders();
 	}
 }
@@ -353,7 +356,7 @@ static void run_open(char *args)
 		return;
 	}
 	sw_rand_init(&fixture.net->rand, 1);
-	uv_timer_stop(&fixture.net->tick.uv);
+	uv_timer_stop(&fixture.net->tick_timer.uv);
 }
 
 /* [destroy]: calls net_close, or net_destroy. */
@@ -378,7 +381,7 @@ static void run_report(char *args)
 	const char *error, *key = net_wireguard_key(fixture.net, &error);
 
 	if (sw_streq(args, "pending"))
-		PUT("%u pending\n", net_count_pending(fixture.net));
+		PUT("%u pending\n", net_count_unapplied_networks(fixture.net));
 	else if (sw_streq(args, "firewall"))
 		PUT("\"%s\"\n", net_firewall_error(fixture.net));
 	else
@@ -388,15 +391,15 @@ static void run_report(char *args)
 /* Prints the nftables chains that drop forwarded packets. */
 static void run_check_kernel(char *args)
 {
-	sw_autostrv char **dropping_chains = NULL, **missing_features = NULL;
+	sw_autostrv char **default_deny_chains = NULL, **missing_features = NULL;
 	sw_autoclose int original_ns = ns_open_current();
 
 	(void)args;
-	net_check_kernel(&dropping_chains, &missing_features);
+	net_check_kernel(&default_deny_chains, &missing_features);
 	ns_return(original_ns);
 	assert_null(missing_features);
-	for (size_t i = 0; i < sw_strv_len(dropping_chains); i++)
-		PUT("%s drops\n", dropping_chains[i]);
+	for (size_t i = 0; i < sw_strv_len(default_deny_chains); i++)
+		PUT("%s drops\n", default_deny_chains[i]);
 }
 
 /* FOLDERS: sets the search path for programs. */
@@ -529,17 +532,17 @@ static void declare_sandbox(char *args, bool keep)
 	char *dns[MAX_ITEMS];
 	struct net_sandbox s = {.task_id = msg_text_id(id),
 				.networks = list,
-				.egress = true,
+				.has_egress = true,
 				.ports = ports,
-				.dns = dns};
+				.dns_servers = dns};
 
 	for (char *value; *(value = transcript_word(&args)) != 0;) {
 		const char *key = strsep(&value, "=");
 
 		if (sw_streq(key, "internal"))
-			s.egress = false;
+			s.has_egress = false;
 		else if (sw_streq(key, "dns"))
-			dns[s.n_dns++] = value;
+			dns[s.n_dns_servers++] = value;
 		else if (sw_streq(key, "tcp"))
 			ports[s.n_ports++] = parse_port(PB__PROTOCOL__TCP, value);
 		else if (sw_streq(key, "udp"))

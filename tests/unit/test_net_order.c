@@ -60,7 +60,7 @@ static void fixture_fini(struct fixture *f)
 {
 	sync_order_free(f->order);
 	omap_fini(&f->net.networks);
-	omap_fini(&f->net.removals);
+	omap_fini(&f->net.removal_counts);
 	view_free(f->seen.view);
 }
 
@@ -102,10 +102,10 @@ static void a_network_waits_until_its_predecessor_is_removed(void **state)
 		struct fixture f;
 
 		fixture_init(&f);
-		omap_set(&f.net.removals, key, (void *)1);
+		omap_set(&f.net.removal_counts, key, (void *)1);
 		order_add_networks(&f.net, f.order);
 		assert_int_equal(f.order->n_nets, !rows[i].waits);
-		omap_remove(&f.net.removals, key);
+		omap_remove(&f.net.removal_counts, key);
 		order_add_networks(&f.net, f.order);
 		assert_int_equal(f.order->n_nets, 1);
 		fixture_fini(&f);
@@ -128,14 +128,14 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 		{16, 7, PLAN_BRANCH_SIZE - 1, PLAN_BRANCH_SIZE},
 		{22, 7, 1017, 1018},
 	};
-	const struct net_sandbox spec = {.task_id = 1, .egress = true};
+	const struct net_sandbox spec = {.task_id = 1, .has_egress = true};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct net net = {.run_dir = "/run/x",
 				  .host.prefix = rows[i].prefix,
 				  .last_offset = rows[i].last_allocated,
-				  .gate = gate_new(gate_local_address, NULL),
+				  .gate = gate_new(gate_get_local_address, NULL),
 				  .closing = true};
 
 		for (uint32_t offset = 2; offset <= rows[i].used_up_to; offset++)
@@ -173,14 +173,14 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	sandbox.n_networks = 1;
 	assert_false(sandbox_can_be_applied(&f.net, &sandbox));
 	assert_false(network_awaits_removal(&f.net, &without_view));
-	assert_int_equal(gate_local_address(&f.net, 1), 0); /* the task has no egress */
+	assert_int_equal(gate_get_local_address(&f.net, 1), 0); /* the task has no egress */
 	order_add_networks(&f.net, f.order);
 	assert_int_equal(f.order->n_nets, 1);
 	assert_true(without_view.dirty);
 	without_view.dirty = false;
-	f.network.namespace_version = 1;
+	f.network.partly_applied_version = 1;
 	/* The network is still pending, because its sandboxes are not up to date yet. */
-	assert_int_equal(net_count_pending(&f.net), 1);
+	assert_int_equal(net_count_unapplied_networks(&f.net), 1);
 	view_free(without_view.view);
 	omap_fini(&f.net.sandboxes);
 	fixture_fini(&f);
@@ -191,7 +191,7 @@ static void an_order_includes_the_ports_and_rules_of_existing_sandboxes(void **s
 	struct net_port port = {.published = 8080, .target = 80};
 	struct sandbox sandbox = {.task_id = 5,
 				  .path = "/ns",
-				  .egress = true,
+				  .has_egress = true,
 				  .offset = 3,
 				  .nft_generation = 9,
 				  .ports = &port,
@@ -201,10 +201,10 @@ static void an_order_includes_the_ports_and_rules_of_existing_sandboxes(void **s
 	(void)state;
 	fixture_init(&f);
 	f.net.name_prefix = "x";
-	f.net.update_all_due_ms = 1;
+	f.net.next_update_all_ms = 1;
 	omap_set(&f.net.sandboxes, omap_id(5), &sandbox);
 	order_add_sandboxes(&f.net, f.order);
-	assert_true(f.order->update_all); /* no new sandbox is waiting */
+	assert_true(f.order->update_all_sandboxes); /* no new sandbox is waiting */
 	assert_int_equal(f.order->n_ports, 0);
 	sandbox.state = SANDBOX_READY;
 	sandbox.dirty = true;
@@ -215,7 +215,7 @@ static void an_order_includes_the_ports_and_rules_of_existing_sandboxes(void **s
 	sandbox.state = SANDBOX_WAITING;
 	sandbox.dirty = true;
 	order_add_sandboxes(&f.net, f.order);
-	assert_false(f.order->update_all);
+	assert_false(f.order->update_all_sandboxes);
 	assert_true(f.net.dirty); /* a full order follows */
 	assert_int_equal(f.order->n_ports, 2);
 	omap_fini(&f.net.sandboxes);
@@ -347,11 +347,11 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 	lb->path = sw_strdup("x");
 	lb->lb_generations = sw_new_n(uint64_t, 1);
 	sw_fail(&lb->err, SW_EIO, "no rules");
-	f.order->lbs = lb;
-	f.order->n_lbs = f.order->cap_lbs = 1;
+	f.order->lb_updates = lb;
+	f.order->n_lb_updates = f.order->cap_lb_updates = 1;
 	net_lb_record_results(&f.net, f.order);
 	assert_int_equal(f.order->nets[0].err.code, SW_EIO);
-	assert_true(f.network.sandbox_update_failed && f.net.retry_rules);
+	assert_true(f.network.sandbox_update_failed && f.net.rules_need_retry);
 	assert_int_equal(lb_generation, 0); /* 0 forces a reload of all rules */
 	omap_fini(&f.net.sandboxes);
 	fixture_fini(&f);
@@ -413,15 +413,15 @@ static bool update_balancer(struct fixture *f, struct sandbox *sandbox, int code
 	bool written;
 
 	order_add_lb(&f->net, sandbox, order);
-	written = order->n_lbs > 0;
+	written = order->n_lb_updates > 0;
 	if (written) {
-		order->lbs[0].err.code = code;
-		order->lbs[0].nft_generation = 7;
+		order->lb_updates[0].err.code = code;
+		order->lb_updates[0].nft_generation = 7;
 	}
 	net_lb_record_results(&f->net, order);
 	assert_int_equal(sandbox->nft_generation, code == 0 ? 7 : 0);
 	net_lb_trim_history(&f->net);
-	assert_int_equal(f->net.retry_rules, code != 0);
+	assert_int_equal(f->net.rules_need_retry, code != 0);
 	sync_order_free(order);
 	return written;
 }
@@ -496,12 +496,12 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
 	lb_refresh(f.network.lb, f.seen.view, 0);
 	net_lb_trim_history(&f.net);
 	order_add_lb(&f.net, &sandboxes[0], f.order);
-	assert_null(strstr(f.order->lbs[0].text, "delete table"));
-	assert_int_equal(f.order->lbs[0].n_flows, 1);
-	assert_int_equal(f.order->lbs[0].flows[0].backend, 0x0a090002);
+	assert_null(strstr(f.order->lb_updates[0].text, "delete table"));
+	assert_int_equal(f.order->lb_updates[0].n_flow_filters, 1);
+	assert_int_equal(f.order->lb_updates[0].flow_filters[0].backend, 0x0a090002);
 	behind[0] = 1; /* older than the history */
 	order_add_lb(&f.net, &sandboxes[0], f.order);
-	assert_non_null(strstr(f.order->lbs[1].text, "delete table"));
+	assert_non_null(strstr(f.order->lb_updates[1].text, "delete table"));
 	omap_fini(&f.net.sandboxes);
 	lb_free(f.network.lb);
 	fixture_fini(&f);
@@ -515,7 +515,7 @@ static void fixture_init_with_gate(struct fixture *f, char *run_dir, int *report
 {
 	fixture_init(f);
 	omap_set(&f->net.networks, omap_id(PB__NETWORK_ID__NETWORK_INGRESS), &f->network);
-	f->net.gate = gate_new(gate_local_address, &f->net);
+	f->net.gate = gate_new(gate_get_local_address, &f->net);
 	f->net.run_dir = run_dir;
 	f->net.on_applied = net_on_applied;
 	f->net.arg = reported;
@@ -557,7 +557,7 @@ static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked
 		reported = 0;
 		gate_record_result(&f.net, order);
 		assert_int_equal(reported, rounds[i].reported);
-		assert_true(f.net.gate_taken_over);
+		assert_true(f.net.gate_takeover_tried);
 		sync_order_free(order);
 	}
 	gate_free(f.net.gate);
@@ -598,7 +598,7 @@ static void open_ports_are_saved_for_the_next_run(void **state)
 
 static void the_gate_is_open_for_a_local_task_only_while_its_sandbox_is_ready(void **state)
 {
-	const struct net_sandbox spec = {.task_id = 3, .egress = true};
+	const struct net_sandbox spec = {.task_id = 3, .has_egress = true};
 	struct sync_sandbox result = {.plan.task_id = 3, .resolver_fd = -1};
 	struct sandbox *sandbox = sw_new(struct sandbox);
 	struct fixture f;
@@ -641,7 +641,7 @@ static void count_call(void *arg)
 	++*(int *)arg;
 }
 
-static void a_change_of_serving_state_is_confirmed_only_by_a_later_order(void **state)
+static void a_change_of_readiness_is_confirmed_only_by_a_later_order(void **state)
 {
 	struct sandbox sandbox = {.task_id = 3, .state = SANDBOX_READY, .offset = 2};
 	int reported = 0, calls = 0;
@@ -651,29 +651,30 @@ static void a_change_of_serving_state_is_confirmed_only_by_a_later_order(void **
 	fixture_init_with_gate(&f, NULL, &reported);
 	f.net.closing = true; /* there is no loop to wake */
 	feed_task(&f.seen, 3, LOCAL_ADDR);
-	assert_false(net_sandbox_set_serving(&f.net, 3, true, count_call, &calls)); /* no sandbox */
+	assert_false(
+		net_sandbox_set_accepting(&f.net, 3, true, count_call, &calls)); /* no sandbox */
 	omap_set(&f.net.sandboxes, omap_id(3), &sandbox);
-	assert_true(net_sandbox_set_serving(&f.net, 3, true, count_call, &calls));
-	serving_callbacks_run(&f.net); /* completes an order that began before the change */
+	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &calls));
+	gate_callbacks_run(&f.net); /* completes an order that began before the change */
 	assert_int_equal(calls, 0);
 
-	serving_callbacks_assign(&f.net);
-	assert_true(net_sandbox_set_serving(&f.net, 3, true, count_call, &calls));
-	serving_callbacks_run(&f.net); /* the second change is not part of this order */
+	gate_callbacks_bind_to_order(&f.net);
+	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &calls));
+	gate_callbacks_run(&f.net); /* the second change is not part of this order */
 	assert_int_equal(calls, 0);
-	serving_callbacks_assign(&f.net);
-	serving_callbacks_run(&f.net);
+	gate_callbacks_bind_to_order(&f.net);
+	gate_callbacks_run(&f.net);
 	assert_int_equal(calls, 1);
 
-	assert_true(net_sandbox_set_serving(&f.net, 3, true, count_call, &calls));
-	serving_callbacks_assign(&f.net);
+	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &calls));
+	gate_callbacks_bind_to_order(&f.net);
 	omap_remove(&f.net.sandboxes, omap_id(3));
-	serving_callbacks_run(&f.net); /* no callback: the task may have been freed */
+	gate_callbacks_run(&f.net); /* no callback: the task may have been freed */
 	assert_int_equal(calls, 1);
 
 	omap_set(&f.net.sandboxes, omap_id(3), &sandbox);
 	f.net.gate_applied_generation = gate_generation(f.net.gate);
-	assert_false(net_sandbox_set_serving(&f.net, 3, true, count_call, &calls));
+	assert_false(net_sandbox_set_accepting(&f.net, 3, true, count_call, &calls));
 	omap_fini(&f.net.sandboxes);
 	gate_free(f.net.gate);
 	fixture_fini(&f);
@@ -689,7 +690,7 @@ static void a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone(void 
 	gate_refresh(f.net.gate, f.seen.view, 1, 0);
 	f.net.gate_from_saved_state = true;
 	order_add_gate(&f.net, f.order);
-	assert_int_equal(f.order->n_ingress, 1);
+	assert_int_equal(f.order->n_ingress_ports, 1);
 	assert_null(f.order->gate.text);
 	gate_free(f.net.gate);
 	fixture_fini(&f);
@@ -699,7 +700,7 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 {
 	static const struct {
 		int code;
-		bool rules_changed, written;
+		bool rules_changed_externally, written;
 		int reported; /* 0 if nothing is reported */
 	} rounds[] = {
 		{SW_EIO, false, true, SW_EIO}, {0, false, true, APPLIED}, {0, false, false, 0},
@@ -714,18 +715,19 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 		struct sync_order *order = sync_order_new("/run/x", "x");
 
 		order_add_gate(&f.net, order);
-		assert_int_equal(order->n_ingress, 1);
+		assert_int_equal(order->n_ingress_ports, 1);
 		assert_int_equal(order->gate.text != NULL, rounds[i].written);
 		order->gate.err.code = rounds[i].code;
 		/*
 		 * Setting `closing` keeps gate_record_result from waking the loop, which does not
 		 * exist here.
 		 */
-		order->gate.rules_changed = f.net.closing = rounds[i].rules_changed;
-		reported = f.net.retry_rules = false;
+		order->gate.rules_changed_externally = f.net.closing =
+			rounds[i].rules_changed_externally;
+		reported = f.net.rules_need_retry = false;
 		gate_record_result(&f.net, order);
 		assert_int_equal(reported, rounds[i].reported);
-		assert_int_equal(f.net.retry_rules, rounds[i].code != 0);
+		assert_int_equal(f.net.rules_need_retry, rounds[i].code != 0);
 		sync_order_free(order);
 	}
 	gate_free(f.net.gate);
@@ -774,7 +776,7 @@ int main(void)
 			old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked),
 		cmocka_unit_test(open_ports_are_saved_for_the_next_run),
 		cmocka_unit_test(the_gate_is_open_for_a_local_task_only_while_its_sandbox_is_ready),
-		cmocka_unit_test(a_change_of_serving_state_is_confirmed_only_by_a_later_order),
+		cmocka_unit_test(a_change_of_readiness_is_confirmed_only_by_a_later_order),
 		cmocka_unit_test(a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone),
 		cmocka_unit_test(a_failed_gate_update_is_retried_and_acknowledged_once),
 		cmocka_unit_test(a_service_missing_from_a_snapshot_loses_its_rules),

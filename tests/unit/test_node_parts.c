@@ -112,7 +112,7 @@ int statvfs(const char *folder, struct statvfs *s)
 	return script_injected_error("statvfs", &(struct sw_error){0}) ?: strcmp(folder, "state");
 }
 
-unsigned net_count_pending(const struct net *n)
+unsigned net_count_unapplied_networks(const struct net *n)
 {
 	(void)n;
 	return 4;

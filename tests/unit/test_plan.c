@@ -221,7 +221,7 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 	struct plan_interface interface = {
 		.network_id = 77, .address = ADDR_A, .prefix = 24, .outer_name = "va"};
 	struct plan_addr address = {.index = PLAN_ETH_INDEX, .address = ADDR_A, .prefix = 24};
-	const struct plan_sandbox sandbox = {.ifs = &interface, .n_ifs = 1};
+	const struct plan_sandbox sandbox = {.interfaces = &interface, .n_interfaces = 1};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {

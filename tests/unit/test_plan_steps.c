@@ -35,7 +35,7 @@ static struct {
 	struct plan_host desired_host;
 	struct plan_net desired_net;
 	struct plan_sandbox desired_sandbox;
-	struct plan_interface ifs[2];
+	struct plan_interface interfaces[2];
 	struct plan_peer peer_gates[MAX_PEERS], peer_tasks[MAX_PEERS];
 	int last_ifindex;
 } fixture;
@@ -139,13 +139,13 @@ static void remove_pair(struct plan_state *outside, struct plan_state *inside, c
 
 	remove_link(outside, name);
 	remove_link(inside, name);
-	for (size_t i = 0; veth && i < SW_COUNT(fixture.ifs); i++) {
+	for (size_t i = 0; veth && i < SW_COUNT(fixture.interfaces); i++) {
 		char inner[PLAN_NAME_SIZE];
 
 		snprintf(inner, sizeof inner, "eth%zu", i);
-		if (sw_streq(name, inner) || sw_streq(name, fixture.ifs[i].outer_name)) {
+		if (sw_streq(name, inner) || sw_streq(name, fixture.interfaces[i].outer_name)) {
 			remove_link(inside, inner);
-			remove_link(outside, fixture.ifs[i].outer_name);
+			remove_link(outside, fixture.interfaces[i].outer_name);
 		}
 	}
 	if (sw_streq(name, "up0") || sw_streq(name, fixture.desired_host.gate_interface)) {
@@ -274,7 +274,7 @@ static void plan_object(const char *object, struct plan *p, struct plan_state **
 		 * network.
 		 */
 		*ret_inside = &fixture.sandbox;
-		for (size_t i = 0; i < fixture.desired_sandbox.n_ifs; i++)
+		for (size_t i = 0; i < fixture.desired_sandbox.n_interfaces; i++)
 			plan_interface_diff(&fixture.desired_sandbox, i, &fixture.sandbox,
 					    &fixture.gate, p);
 		plan_sandbox_diff(&fixture.desired_sandbox, &fixture.sandbox, p);
@@ -338,9 +338,9 @@ static void set_field(const char *text)
 		{"net.vxlan", NULL, &fixture.desired_net.has_vxlan, NULL},
 		{"net.local", &fixture.desired_net.local_address, NULL, NULL},
 		{"sandbox.six", NULL, &fixture.desired_sandbox.ipv6, NULL},
-		{"sandbox.mtu", &fixture.ifs[0].mtu, NULL, NULL},
+		{"sandbox.mtu", &fixture.interfaces[0].mtu, NULL, NULL},
 		{"sandbox.gateway", &fixture.desired_sandbox.gateway, NULL, NULL},
-		{"sandbox.address", &fixture.ifs[0].address, NULL, NULL},
+		{"sandbox.address", &fixture.interfaces[0].address, NULL, NULL},
 	};
 	sw_autofree char *name = sw_strndup(text, strcspn(text, " "));
 	uint32_t value = (uint32_t)strtoul(text + strlen(name), NULL, 0);
@@ -418,13 +418,15 @@ static void begin_file(const char *file)
 						.mtu = 1450,
 						.port = 4789,
 						.peers = fixture.peer_tasks};
-	fixture.ifs[0] = (struct plan_interface){.address = 0xac120007,
-						 .mtu = 1450,
-						 .prefix = 16,
-						 .outer_name = "swe7",
-						 .bridge_name = "gw0"};
-	fixture.desired_sandbox = (struct plan_sandbox){
-		.task_id = 7, .ifs = fixture.ifs, .n_ifs = 1, .gateway = 0xac120001};
+	fixture.interfaces[0] = (struct plan_interface){.address = 0xac120007,
+							.mtu = 1450,
+							.prefix = 16,
+							.outer_name = "swe7",
+							.bridge_name = "gw0"};
+	fixture.desired_sandbox = (struct plan_sandbox){.task_id = 7,
+							.interfaces = fixture.interfaces,
+							.n_interfaces = 1,
+							.gateway = 0xac120001};
 }
 
 static void end_file(void)

@@ -464,8 +464,8 @@ static void change_host_ports(struct fixture *f, void *keep_base, unsigned round
 	for (size_t i = 0; i < 2; i++)
 		assert_true(addr_bind_parse("", "", &ports[i].binding));
 	if (keep_base == NULL)
-		nat_base_text("x", &host, &text);
-	nat_ports_text("x", &host, NULL, 0, ports, 1 + round % 2, &text);
+		nat_append_base_tables("x", &host, &text);
+	nat_append_ports("x", &host, NULL, 0, ports, 1 + round % 2, &text);
 	rules_load(&f->rules, &text);
 	sw_buf_fini(&text);
 }

@@ -112,8 +112,8 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 	fixture->join_arg = arg;
 }
 
-bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
-			     void (*applied)(void *arg), void *arg)
+bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool serving,
+			       void (*applied)(void *arg), void *arg)
 {
 	(void)n, (void)task_id, (void)serving, (void)applied, (void)arg;
 	return false;

@@ -51,10 +51,10 @@ static void the_check_loads_the_module_if_there_is_one(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(wireguard_check(&err), SW_EUNSUPP);
+	assert_int_equal(wireguard_check_support(&err), SW_EUNSUPP);
 	assert_non_null(strstr(err.msg, "the kernel has no WireGuard"));
 	module_exists = true;
-	assert_int_equal(wireguard_check(&err), 0);
+	assert_int_equal(wireguard_check_support(&err), 0);
 }
 
 int main(void)
