@@ -1,8 +1,8 @@
 /*
  * Changes the membership of the Raft group, one member at a time. A new member starts as a standby
  * (which gets the log but has no vote), and becomes a voter once it has caught up. Each step waits
- * until guard_is_change_allowed (S7 in guards.c) permits it. The functions that query the core's state
- * are here too.
+ * until guard_is_change_allowed (S7 in guards.c) permits it. The functions that query the core's
+ * state are here too.
  */
 #include "base/mem.h"
 #include "manager/consensus/core_internal.h"
@@ -89,8 +89,8 @@ static void try_submit_change(struct cons_core *c, int role, enum change_step ne
 }
 
 /*
- * Whether the member lacks at most MAX_MISSING_ENTRIES entries, which it can fetch quickly. Always false
- * unless we are the leader.
+ * Whether the member lacks at most MAX_MISSING_ENTRIES entries, which it can fetch quickly. Always
+ * false unless we are the leader.
  */
 static bool is_caught_up(const struct cons_core *c, uint64_t id)
 {

@@ -1,3 +1,7 @@
+/*
+ * A snapshot file consists of a magic string followed by chunks, each of which is sealed (encrypted
+ * and authenticated) separately.
+ */
 #include "manager/consensus/snapshot.h"
 
 #include "base/fs.h"
@@ -23,7 +27,8 @@ static const char magic[8] = "SWSNAP1\n";
 
 struct snapshot_file {
 	int fd;
-	uint64_t index, size; /* the snapshot's log index; its size when decrypted */
+	/* `index` is the last log index in the snapshot; `size` is in bytes, when decrypted. */
+	uint64_t index, size;
 	struct seal *seal;
 	uint64_t cached_chunk; /* number of the chunk in `plain`, or UINT64_MAX if none */
 	size_t cached_len;
@@ -36,12 +41,12 @@ static void snapshot_path(const char *dir, uint64_t index, char out[PATH_MAX])
 }
 
 /* Fills `buf` with one chunk and returns its length. Only the last chunk can be short. */
-static size_t fill_chunk(size_t (*next)(void *arg, uint8_t *buf, size_t cap), void *arg,
+static size_t fill_chunk(size_t (*read_data)(void *arg, uint8_t *buf, size_t cap), void *arg,
 			 uint8_t *buf)
 {
 	size_t n = 0, len;
 
-	while (n < CHUNK_BYTES && (len = next(arg, buf + n, CHUNK_BYTES - n)) > 0)
+	while (n < CHUNK_BYTES && (len = read_data(arg, buf + n, CHUNK_BYTES - n)) > 0)
 		n += len;
 	return n;
 }
@@ -50,25 +55,25 @@ static size_t fill_chunk(size_t (*next)(void *arg, uint8_t *buf, size_t cap), vo
  * A chunk's record ID, which is authenticated, says whether the chunk is the last one, so that
  * truncation at a chunk boundary is detected.
  */
-static struct seal_record_id chunk_record_id(uint64_t index, uint64_t number, bool last)
+static struct seal_record_id chunk_record_id(uint64_t index, uint64_t chunk_number, bool is_last)
 {
-	return (struct seal_record_id){SEAL_SNAPSHOT, index, number * 2 + last};
+	return (struct seal_record_id){SEAL_SNAPSHOT, index, chunk_number * 2 + is_last};
 }
 
 static int write_chunks(int fd, struct seal *seal, uint64_t index,
-			size_t (*next)(void *arg, uint8_t *buf, size_t cap), void *arg)
+			size_t (*read_data)(void *arg, uint8_t *buf, size_t cap), void *arg)
 {
 	sw_autofree uint8_t *plain = sw_alloc(CHUNK_BYTES);
 	sw_autofree uint8_t *sealed = sw_alloc(SEALED_CHUNK_BYTES);
 	int rc = sw_write_all(fd, magic, sizeof magic);
-	bool last = false;
+	bool is_last = false;
 
-	for (uint64_t number = 0; rc == 0 && !last; number++) {
-		size_t n = fill_chunk(next, arg, plain);
+	for (uint64_t chunk_number = 0; rc == 0 && !is_last; chunk_number++) {
+		size_t n = fill_chunk(read_data, arg, plain);
 
 		/* A full chunk is never the last: an empty one follows it if necessary. */
-		last = n < CHUNK_BYTES;
-		seal_encrypt(seal, chunk_record_id(index, number, last), plain, n, sealed);
+		is_last = n < CHUNK_BYTES;
+		seal_encrypt(seal, chunk_record_id(index, chunk_number, is_last), plain, n, sealed);
 		rc = sw_write_all(fd, sealed, n + SEAL_OVERHEAD);
 	}
 	return rc == 0 && fsync(fd) != 0 ? -errno : rc;
@@ -85,7 +90,7 @@ static int sync_dir(const char *dir)
 }
 
 int snapshot_write(const char *dir, struct seal *seal, uint64_t index,
-		   size_t (*next)(void *arg, uint8_t *buf, size_t cap), void *arg,
+		   size_t (*read_data)(void *arg, uint8_t *buf, size_t cap), void *arg,
 		   struct sw_error *err)
 {
 	char path[PATH_MAX], tmp[PATH_MAX + 8];
@@ -96,7 +101,7 @@ int snapshot_write(const char *dir, struct seal *seal, uint64_t index,
 	fd = open(tmp, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "creating snapshot %s", tmp);
-	rc = write_chunks(fd, seal, index, next, arg);
+	rc = write_chunks(fd, seal, index, read_data, arg);
 	close(fd);
 	if (rc == 0 && rename(tmp, path) != 0)
 		rc = -errno;
@@ -111,7 +116,7 @@ int snapshot_write(const char *dir, struct seal *seal, uint64_t index,
 int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct snapshot_file **ret,
 		  struct sw_error *err)
 {
-	char path[PATH_MAX], head[sizeof magic];
+	char path[PATH_MAX], file_magic[sizeof magic];
 	struct snapshot_file *f;
 	struct stat st;
 	uint64_t body_len;
@@ -127,8 +132,8 @@ int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct sna
 		return sw_fail_sys(err, saved_errno, "opening snapshot %s", path);
 	}
 	body_len = (uint64_t)st.st_size - sizeof magic;
-	if (pread(fd, head, sizeof head, 0) != sizeof head ||
-	    memcmp(head, magic, sizeof head) != 0 ||
+	if (pread(fd, file_magic, sizeof file_magic, 0) != sizeof file_magic ||
+	    memcmp(file_magic, magic, sizeof file_magic) != 0 ||
 	    body_len % SEALED_CHUNK_BYTES < SEAL_OVERHEAD) {
 		close(fd);
 		return sw_fail(
@@ -155,21 +160,21 @@ uint64_t snapshot_size(const struct snapshot_file *f)
 	return f->size;
 }
 
-static int load_chunk(struct snapshot_file *f, uint64_t number, struct sw_error *err)
+static int load_chunk(struct snapshot_file *f, uint64_t chunk_number, struct sw_error *err)
 {
-	bool last = number == f->size / CHUNK_BYTES;
-	size_t len = (last ? (size_t)(f->size % CHUNK_BYTES) : CHUNK_BYTES) + SEAL_OVERHEAD;
-	off_t offset = (off_t)(sizeof magic + number * SEALED_CHUNK_BYTES);
+	bool is_last = chunk_number == f->size / CHUNK_BYTES;
+	size_t len = (is_last ? (size_t)(f->size % CHUNK_BYTES) : CHUNK_BYTES) + SEAL_OVERHEAD;
+	off_t offset = (off_t)(sizeof magic + chunk_number * SEALED_CHUNK_BYTES);
 
 	f->cached_chunk = UINT64_MAX;
 	if (pread(f->fd, f->sealed, len, offset) != (ssize_t)len ||
-	    !seal_decrypt(f->seal, chunk_record_id(f->index, number, last), f->sealed, len,
+	    !seal_decrypt(f->seal, chunk_record_id(f->index, chunk_number, is_last), f->sealed, len,
 			  f->plain))
 		return sw_fail(err, SW_ECORRUPT,
 			       "chunk %llu of snapshot %llu is damaged: remove this manager's data "
 			       "folder and rejoin the cluster as a new manager",
-			       (unsigned long long)number, (unsigned long long)f->index);
-	f->cached_chunk = number;
+			       (unsigned long long)chunk_number, (unsigned long long)f->index);
+	f->cached_chunk = chunk_number;
 	f->cached_len = len - SEAL_OVERHEAD;
 	return 0;
 }
@@ -203,8 +208,8 @@ void snapshot_close(struct snapshot_file *f)
 	free(f);
 }
 
-int snapshot_load(const char *dir, struct seal *seal, uint64_t index, uint64_t max, uint8_t **ret,
-		  size_t *ret_n, struct sw_error *err)
+int snapshot_load(const char *dir, struct seal *seal, uint64_t index, uint64_t max_bytes,
+		  uint8_t **ret, size_t *ret_n, struct sw_error *err)
 {
 	struct snapshot_file *f = NULL;
 	uint8_t *p = NULL;
@@ -214,11 +219,11 @@ int snapshot_load(const char *dir, struct seal *seal, uint64_t index, uint64_t m
 	if (rc != 0)
 		return rc;
 	n = (size_t)f->size;
-	p = sw_try_alloc((size_t)max + 1, n + 1);
+	p = sw_try_alloc((size_t)max_bytes + 1, n + 1);
 	if (p == NULL)
 		rc = sw_fail(err, SW_ETOOBIG,
 			     "snapshot %llu is too large (%zu bytes; the limit is %llu)",
-			     (unsigned long long)index, n, (unsigned long long)max);
+			     (unsigned long long)index, n, (unsigned long long)max_bytes);
 	else if (f->size == 0)
 		rc = load_chunk(f, 0, err); /* even an empty snapshot is authenticated */
 	else if (snapshot_read(f, 0, p, n, err) != n)
@@ -253,8 +258,8 @@ void snapshot_remove_below(const char *dir, uint64_t index)
 		if (digits == NULL)
 			continue;
 		/*
-		 * Even unfinished files are kept unless they are below `index`, because another
-		 * thread may still be writing a newer snapshot.
+		 * An unfinished file at or above `index` is kept, because another thread may still
+		 * be writing it.
 		 */
 		index_in_name = strtoull(digits, NULL, 10);
 		if (index_in_name < index)

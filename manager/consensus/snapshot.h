@@ -1,6 +1,7 @@
 /**
- * Reads and writes snapshot files. They are named snap-INDEX, live in the member's folder, and
- * consist of encrypted 1 MiB chunks (docs/formats).
+ * Reads and writes snapshot files. They live in a Raft member's folder, and consist of encrypted
+ * chunks of 1 MiB (docs/formats/raft-log.md). Each is named snap-INDEX, after the index of the last
+ * log entry that it covers.
  */
 #pragma once
 
@@ -11,11 +12,11 @@
 #include <stdint.h>
 
 /**
- * Writes a snapshot, calling `next` for more data until it returns 0. The file is created
+ * Writes a snapshot, calling `read_data` for more data until it returns 0. The file is created
  * atomically and durably. Threads must not share `seal`, which encrypts the data.
  */
 int snapshot_write(const char *dir, struct seal *seal, uint64_t index,
-		   size_t (*next)(void *arg, uint8_t *buf, size_t cap), void *arg,
+		   size_t (*read_data)(void *arg, uint8_t *buf, size_t cap), void *arg,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 struct snapshot_file;
@@ -29,9 +30,9 @@ uint64_t snapshot_size(const struct snapshot_file *f);
 size_t snapshot_read(struct snapshot_file *f, uint64_t offset, uint8_t *buf, size_t cap,
 		     struct sw_error *err);
 void snapshot_close(struct snapshot_file *f);
-/** Reads the whole snapshot, of at most `max` bytes. The caller frees *ret. */
-int snapshot_load(const char *dir, struct seal *seal, uint64_t index, uint64_t max, uint8_t **ret,
-		  size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
+/** Reads the whole snapshot, of at most `max_bytes` bytes. The caller frees *ret. */
+int snapshot_load(const char *dir, struct seal *seal, uint64_t index, uint64_t max_bytes,
+		  uint8_t **ret, size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
 void snapshot_remove(const char *dir, uint64_t index);
 /** Removes every snapshot file with an index below `index`, including unfinished ones. */
 void snapshot_remove_below(const char *dir, uint64_t index);

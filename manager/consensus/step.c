@@ -1,8 +1,8 @@
 /*
- * Passes one event to libraft ("raft" below), and carries out the resulting update in the order
- * that libraft requires. The term and vote are made durable first. Then the entries, the snapshot,
- * the messages, the commit index and any change of leadership are handled. Labels such as S12 refer
- * to guards (workarounds for libraft's flaws); see guards.c.
+ * Passes one event to libraft, and carries out the resulting update in the order that libraft
+ * requires. The term and vote are made durable first. Then the entries, the snapshot, the messages,
+ * the commit index and any change of leadership are handled. Labels such as S12 refer to guards
+ * (workarounds for libraft's flaws); see guards.c.
  */
 #include "manager/consensus/core.h"
 
@@ -14,20 +14,22 @@
 enum { MAX_WRITE_DELAY_MS = 2000 }; /* S12: how long a write may wait for a new voter's ack */
 
 /*
- * Sends the message's entries in one or more frames, each of up to about CONS_TARGET_FRAME_BYTES bytes.
+ * Sends the message's entries in one or more frames, aiming for at most CONS_TARGET_FRAME_BYTES in
+ * each.
  */
 static void send_append(struct cons_core *c, const struct raft_message *m)
 {
 	const struct raft_append_entries *a = &m->append_entries;
 	struct cons_frame f = {.type = CONS_FRAME_APPEND, .term = a->term};
-	uint64_t prev = a->prev_log_index, end = prev + a->n_entries;
+	uint64_t prev_index = a->prev_log_index, last_index = prev_index + a->n_entries;
 	struct cons_frame_entry *frame_entries =
 		a->n_entries > 0 ? sw_new_n(struct cons_frame_entry, a->n_entries) : NULL;
 
-	/* S12: a change from two voters to one is sent only once it is on our own disk. */
-	if (c->delayed_send_from != 0 && end >= c->delayed_send_from)
-		end = prev >= c->delayed_send_from ? prev : c->delayed_send_from - 1;
-	f.append.prev_index = prev;
+	/* S12: don't send a change from two voters to one until it is on our own disk. */
+	if (c->delayed_send_from != 0 && last_index >= c->delayed_send_from)
+		last_index =
+			prev_index >= c->delayed_send_from ? prev_index : c->delayed_send_from - 1;
+	f.append.prev_index = prev_index;
 	f.append.prev_term = a->prev_log_term;
 	f.append.commit_index = a->leader_commit;
 	f.append.entries = frame_entries;
@@ -35,8 +37,8 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 		size_t bytes = 0;
 
 		f.append.n = 0;
-		while (prev + f.append.n < end && bytes < CONS_TARGET_FRAME_BYTES) {
-			const struct cons_entry *e = mlog_get(&c->log, prev + f.append.n + 1);
+		while (prev_index + f.append.n < last_index && bytes < CONS_TARGET_FRAME_BYTES) {
+			const struct cons_entry *e = mlog_get(&c->log, prev_index + f.append.n + 1);
 
 			if (e == NULL || (f.append.n > 0 && bytes + e->n > CONS_TARGET_FRAME_BYTES))
 				break;
@@ -46,10 +48,10 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 		}
 		if (!core_send(c, m->server_id, m->server_address, &f) || f.append.n == 0)
 			break;
-		prev += f.append.n;
-		f.append.prev_index = prev;
+		prev_index += f.append.n;
+		f.append.prev_index = prev_index;
 		f.append.prev_term = frame_entries[f.append.n - 1].term;
-	} while (prev < end);
+	} while (prev_index < last_index);
 	free(frame_entries);
 }
 
@@ -101,11 +103,11 @@ static void send_message(struct cons_core *c, struct raft_message *m)
 }
 
 /*
- * Takes ownership of the entries in an update and frees the memory that libraft leaves to its
- * caller. This happens before the update can be postponed, because the entries point into the
- * received frame, which does not outlive the step.
+ * Saves the update's entries in c->held_entries, and frees the memory that libraft leaves to its
+ * caller. This must happen right away, because the update may be held until later, and its entries
+ * point into the received frame, which does not outlive the step.
  */
-static void collect_entries(struct cons_core *c, struct raft_update *u)
+static void hold_entries(struct cons_core *c, struct raft_update *u)
 {
 	unsigned n = u->entries.n;
 
@@ -125,7 +127,7 @@ static void collect_entries(struct cons_core *c, struct raft_update *u)
 				cons_entry_new(e->term, (uint8_t)e->type, e->buf.base, e->buf.len);
 	}
 	if (c->n_submitted == 0)
-		raft_free(u->entries.batch[0].batch); /* from receive_append, or raft's barrier */
+		raft_free(u->entries.batch[0].batch); /* allocated by receive_append or libraft */
 }
 
 /*
@@ -134,63 +136,63 @@ static void collect_entries(struct cons_core *c, struct raft_update *u)
  * could become leader if we crashed while holding the only copy. In the second case, we delay
  * sending the change until we have written it.
  */
-static void check_voter_count_change(struct cons_core *c, uint64_t index,
-				     const struct cons_entry *e)
+static void delay_if_voter_count_changes(struct cons_core *c, uint64_t index,
+					 const struct cons_entry *e)
 {
 	struct raft_configuration conf;
-	unsigned old_voters = 0, new_voters;
+	unsigned n_old_voters = 0, n_new_voters;
 
 	if (e->type != CONS_CONF_CHANGE || c->n_submitted == 0 || !guard_enabled(c, CONS_S12))
 		return;
 	if (!core_decode_conf(e->data, e->n, &conf))
 		return;
-	new_voters = core_count_voters(&conf);
+	n_new_voters = core_count_voters(&conf);
 	if (c->change.kind != CHANGE_NONE)
-		old_voters = new_voters + (c->change.kind == CHANGE_REMOVE) -
-			     (c->change.step == STEP_PROMOTE);
-	if (new_voters == 2 && old_voters == 1) {
+		n_old_voters = n_new_voters + (c->change.kind == CHANGE_REMOVE) -
+			       (c->change.step == STEP_PROMOTE);
+	if (n_new_voters == 2 && n_old_voters == 1) {
 		c->delayed_write_from = index;
 		c->awaited_voter_id = c->change.raft_id;
 		c->delayed_write_deadline_ms = c->now + MAX_WRITE_DELAY_MS;
-	} else if (new_voters == 1 && old_voters == 2) {
+	} else if (n_new_voters == 1 && n_old_voters == 2) {
 		c->delayed_send_from = index;
 	}
 	raft_configuration_close(&conf);
 }
 
-void step_queue_write(struct cons_core *c, uint64_t from)
+void step_queue_write(struct cons_core *c, uint64_t from_index)
 {
-	uint64_t last = mlog_last_index(&c->log);
-	size_t n = (size_t)(last + 1 - from);
+	uint64_t last_index = mlog_last_index(&c->log);
+	size_t n = (size_t)(last_index + 1 - from_index);
 	struct cons_entry **entries = sw_new_n(struct cons_entry *, n > 0 ? n : 1);
 
 	for (size_t i = 0; i < n; i++)
-		entries[i] = mlog_get(&c->log, from + i);
-	guard_truncate_writes(c, from);
-	c->io.write(c->io.arg, core_queue_disk_op(c, OP_WRITE, last), from, entries, n);
+		entries[i] = mlog_get(&c->log, from_index + i);
+	guard_truncate_writes(c, from_index);
+	c->io.write(c->io.arg, core_queue_disk_op(c, OP_WRITE, last_index), from_index, entries, n);
 	free(entries);
 }
 
-static void append_held_entries(struct cons_core *c, uint64_t from)
+static void append_held_entries(struct cons_core *c, uint64_t from_index)
 {
-	mlog_truncate_from(&c->log, from);
-	SW_ASSERT(from == mlog_last_index(&c->log) + 1);
-	if (c->delayed_send_from != 0 && from <= c->delayed_send_from && c->n_submitted == 0)
+	mlog_truncate_from(&c->log, from_index);
+	SW_ASSERT(from_index == mlog_last_index(&c->log) + 1);
+	if (c->delayed_send_from != 0 && from_index <= c->delayed_send_from && c->n_submitted == 0)
 		c->delayed_send_from = 0;
 	for (size_t i = 0; i < c->n_held_entries; i++) {
 		mlog_append(&c->log, c->held_entries[i]);
-		check_voter_count_change(c, from + i, c->held_entries[i]);
+		delay_if_voter_count_changes(c, from_index + i, c->held_entries[i]);
 		if (c->held_entries[i]->type == CONS_BARRIER && c->n_submitted == 0 &&
 		    c->current_append == NULL && raft_state(&c->raft) == RAFT_LEADER)
-			c->barrier_index = from + i;
+			c->barrier_index = from_index + i;
 	}
 	c->n_held_entries = 0;
-	if (c->delayed_write_from == 0 || from < c->delayed_write_from) {
+	if (c->delayed_write_from == 0 || from_index < c->delayed_write_from) {
 		c->delayed_write_from = 0;
-		step_queue_write(c, from);
+		step_queue_write(c, from_index);
 	} else if (raft_state(&c->raft) != RAFT_LEADER) {
 		/*
-		 * S12: we lost leadership while our write of a membership change was held back. The
+		 * S12: we lost leadership while our write of a membership change was delayed. The
 		 * new leader's log includes the change, so it is safe to write now. If the change
 		 * has just been overwritten instead, this writes its replacement.
 		 */
@@ -216,7 +218,7 @@ static void install_snapshot(struct cons_core *c)
 }
 
 /* Handles the gain or loss of leadership, if there was one. */
-static void check_leadership_change(struct cons_core *c)
+static void handle_leadership_change(struct cons_core *c)
 {
 	bool is_leader = raft_state(&c->raft) == RAFT_LEADER;
 	uint64_t index;
@@ -232,7 +234,7 @@ static void check_leadership_change(struct cons_core *c)
 		return;
 	}
 	c->next_heartbeat_ms = c->now + c->options.heartbeat_ms;
-	/* S7: submit a barrier (the first entry of our term), unless raft has done so itself. */
+	/* S7: submit a barrier (the first entry of our term), unless libraft has done so itself. */
 	if (c->barrier_index == 0 && guard_enabled(c, CONS_S7_BARRIER)) {
 		static const uint8_t barrier_payload[8];
 
@@ -261,7 +263,7 @@ static void apply_update(struct cons_core *c)
 		c->commit_index = raft_commit_index(&c->raft);
 	c->n_submitted = 0;
 	c->current_append = NULL;
-	check_leadership_change(c);
+	handle_leadership_change(c);
 }
 
 static bool write_term(struct cons_core *c)
@@ -276,8 +278,9 @@ static bool write_term(struct cons_core *c)
 }
 
 /*
- * Suspends the update until the term and vote can be written. The recipients' addresses are copied,
- * because a reply's destination points into the received message, which does not outlive the step.
+ * Stalls the core, which holds the update until the term and vote can be written. The recipients'
+ * addresses are copied, because a reply's destination points into the received message, which does
+ * not outlive the step.
  */
 static void stall(struct cons_core *c)
 {
@@ -315,7 +318,7 @@ int core_step(struct cons_core *c, struct raft_event *ev)
 			   raft_strerror(rc), c->raft.errmsg);
 		return rc;
 	}
-	collect_entries(c, &u);
+	hold_entries(c, &u);
 	c->held_update = u;
 	if ((u.flags & ((RAFT_UPDATE_CURRENT_TERM) | (RAFT_UPDATE_VOTED_FOR))) != 0 &&
 	    !write_term(c)) {

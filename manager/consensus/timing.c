@@ -1,7 +1,7 @@
 /*
  * The timers of the Raft core (core.h): heartbeats, elections, quick fail-over after the connection
- * to the leader breaks, and periodic checks on whether this member has been removed. Also computes
- * when the core must be called next.
+ * to the leader breaks, and periodic checks on whether this member has been removed. This file also
+ * computes when the next tick is due.
  */
 #include "manager/consensus/core.h"
 
@@ -10,13 +10,13 @@
 #include "manager/consensus/core_internal.h"
 
 enum {
-	STALL_RETRY_MS = 100,   /* between attempts to write the term and vote */
-	ELECTION_PAUSE_MS = 10, /* the minimum time between election attempts */
-	STARVED_MS = 20,        /* a timer this late means that we were starved of CPU time */
-	FAILOVER_BASE_MS = 5,   /* the delay before the first voter campaigns */
-	FAILOVER_RANK_MS = 30,  /* the extra delay for each further voter */
+	STALL_RETRY_MS = 100,     /* between attempts to write the term and vote */
+	ELECTION_PAUSE_MS = 10,   /* the minimum time between election attempts */
+	STARVED_DELAY_MS = 20,    /* if a timer fires this late, we were starved of CPU time */
+	FAILOVER_BASE_MS = 5,     /* how long the first voter waits before it campaigns */
+	FAILOVER_STAGGER_MS = 30, /* each voter waits this much longer than the previous one */
 	FAILOVER_RETRY_MS = 60,
-	FAILOVER_TRIES = 4,
+	MAX_FAILOVER_TRIES = 4,
 };
 
 static void deliver_timeout(struct cons_core *c)
@@ -27,13 +27,13 @@ static void deliver_timeout(struct cons_core *c)
 }
 
 /*
- * Postpones the election by one heartbeat, and returns true, if this process was starved of CPU
- * time: the leader's messages may be waiting unread, or the leader may have been starved as well.
- * This happens at most once each time the leader falls silent.
+ * If this process was starved of CPU time, the leader's messages may be waiting unread, or the
+ * leader may have been starved as well. In that case, this function postpones the election by one
+ * heartbeat interval and returns true. It does so at most once each time the leader falls silent.
  */
 static bool postpone_if_starved(struct cons_core *c)
 {
-	if (c->now < raft_timeout(&c->raft) + STARVED_MS ||
+	if (c->now < raft_timeout(&c->raft) + STARVED_DELAY_MS ||
 	    c->starved_timer_start_ms == c->raft.election_timer_start)
 		return false;
 	c->starved_timer_start_ms = c->raft.election_timer_start;
@@ -59,8 +59,8 @@ static void tick_election(struct cons_core *c)
 
 /*
  * Whether the newest configuration we received (committed or not) excludes us. In that case no
- * leader sends us anything, and we are not allowed to campaign. A new member has no configuration
- * at all.
+ * leader sends us anything, and we are not allowed to campaign. A new member, which has no
+ * configuration yet, does not count as excluded.
  */
 static bool is_excluded(const struct cons_core *c)
 {
@@ -69,8 +69,9 @@ static bool is_excluded(const struct cons_core *c)
 }
 
 /*
- * Asks the leader whether we were removed, by sending a pre-vote request. The request changes no
- * term, and the leader answers if we are no longer a member (notify_if_removed in core.c).
+ * Finds out whether we were removed, by sending a pre-vote request to every member. The request
+ * does not change anyone's term, and the leader notifies us if we are no longer a member
+ * (notify_if_removed in core.c).
  */
 static void tick_removal_check(struct cons_core *c)
 {
@@ -101,18 +102,18 @@ void cons_core_membership_revoked(struct cons_core *c, uint64_t now)
  */
 static void tick_failover(struct cons_core *c)
 {
-	bool leaderless_follower = raft_state(&c->raft) == RAFT_FOLLOWER &&
-				   c->raft.follower_state.current_leader.id == 0;
-	bool pre_candidate =
+	bool is_leaderless_follower = raft_state(&c->raft) == RAFT_FOLLOWER &&
+				      c->raft.follower_state.current_leader.id == 0;
+	bool is_pre_candidate =
 		raft_state(&c->raft) == RAFT_CANDIDATE && c->raft.candidate_state.in_pre_vote;
 
 	if (c->failover_due_ms == 0 || c->now < c->failover_due_ms)
 		return;
 	c->failover_due_ms = 0;
-	if ((!leaderless_follower && !pre_candidate) || core_is_sole_voter(c) ||
+	if ((!is_leaderless_follower && !is_pre_candidate) || core_is_sole_voter(c) ||
 	    raft_role(&c->raft) != RAFT_VOTER)
 		return;
-	if (++c->failover_tries < FAILOVER_TRIES)
+	if (++c->failover_tries < MAX_FAILOVER_TRIES)
 		c->failover_due_ms = c->now + FAILOVER_RETRY_MS;
 	/* Backdate the election timer, so that libraft sees it as expired. */
 	c->raft.election_timer_start = c->now > 2 * c->options.election_timeout_ms
@@ -122,14 +123,14 @@ static void tick_failover(struct cons_core *c)
 }
 
 /*
- * A leader steps down when no majority has answered for an election timeout. Any time during which
- * the leader was starved of CPU, and so sent nothing, is not counted.
+ * A leader steps down when no majority has answered for an election timeout. A leader that is
+ * starved of CPU time sends nothing, so that time does not count toward the timeout.
  */
 static void extend_contact_deadline(struct cons_core *c)
 {
 	uint64_t late_ms = c->now - c->next_heartbeat_ms;
 
-	if (late_ms >= STARVED_MS && c->raft.election_timer_start + late_ms <= c->now)
+	if (late_ms >= STARVED_DELAY_MS && c->raft.election_timer_start + late_ms <= c->now)
 		c->raft.election_timer_start += late_ms;
 }
 
@@ -163,7 +164,10 @@ void cons_core_tick(struct cons_core *c, uint64_t now)
 	core_after_event(c);
 }
 
-/* A non-voter never campaigns, so its libraft timeout, which is always overdue, is ignored. */
+/*
+ * On a non-voter, libraft's timeout is always overdue. We ignore it, because a non-voter never
+ * campaigns.
+ */
 static uint64_t next_election_due(const struct cons_core *c)
 {
 	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_role only reads */
@@ -198,7 +202,7 @@ uint64_t cons_core_next_tick(const struct cons_core *c)
 void cons_core_peer_lost(struct cons_core *c, uint64_t now, uint64_t id)
 {
 	const struct raft_configuration *conf = &c->raft.configuration;
-	uint64_t rank = 0;
+	uint64_t n_earlier_voters = 0;
 
 	c->now = now;
 	if (c->failed || c->stalled || c->restarting || !c->started ||
@@ -206,9 +210,13 @@ void cons_core_peer_lost(struct cons_core *c, uint64_t now, uint64_t id)
 		return;
 	c->raft.follower_state.current_leader.id = 0;
 	for (unsigned i = 0; i < conf->n && conf->servers[i].id != c->options.raft_id; i++)
-		rank += conf->servers[i].role == RAFT_VOTER && conf->servers[i].id != id;
-	/* The voters campaign one after another, in order of rank, to avoid a split vote. */
-	c->failover_due_ms = now + FAILOVER_BASE_MS + FAILOVER_RANK_MS * rank;
+		n_earlier_voters +=
+			conf->servers[i].role == RAFT_VOTER && conf->servers[i].id != id;
+	/*
+	 * The voters campaign one after another, in the configuration's order, to avoid a split
+	 * vote.
+	 */
+	c->failover_due_ms = now + FAILOVER_BASE_MS + FAILOVER_STAGGER_MS * n_earlier_voters;
 	c->failover_tries = 0;
 	core_after_event(c);
 }

@@ -1,8 +1,8 @@
 /*
- * Transfers snapshots between Raft members. When libraft ("raft" below) asks us to send a snapshot,
- * the file is sent in chunks, one at a time, and each chunk is resent until it is acknowledged. The
- * receiver assembles the chunks in memory, and raft gets a single InstallSnapshot at the end. S8
- * and S9 are guards (workarounds for libraft's flaws); see guards.c.
+ * Transfers snapshots between Raft members. When libraft asks us to send a snapshot, the file is
+ * sent in chunks, one at a time, and each chunk is resent until it is acknowledged. The receiver
+ * assembles the chunks in memory, and libraft gets a single InstallSnapshot at the end. S8 and S9
+ * are guards (workarounds for libraft's flaws); see guards.c.
  */
 #include "base/mem.h"
 #include "manager/consensus/core_internal.h"
@@ -14,12 +14,16 @@ enum {
 	RESULT_TIMEOUT_MS = 2000, /* how long to wait for the peer's result after the last chunk */
 };
 
-static struct snapshot_request *find_or_add_request(struct cons_core *c, uint64_t peer)
+/*
+ * Returns the record of the snapshot that libraft last asked us to send to this peer, or NULL if
+ * there is no room for a new record.
+ */
+static struct snapshot_request *find_or_add_request(struct cons_core *c, uint64_t peer_id)
 {
 	struct snapshot_request *free_slot = NULL;
 
 	for (size_t i = 0; i < CONS_MAX_MEMBERS; i++) {
-		if (c->snapshot_requests[i].peer_id == peer)
+		if (c->snapshot_requests[i].peer_id == peer_id)
 			return &c->snapshot_requests[i];
 		/* The slots of removed members are reused. */
 		if (c->snapshot_requests[i].peer_id == 0 ||
@@ -28,7 +32,7 @@ static struct snapshot_request *find_or_add_request(struct cons_core *c, uint64_
 			free_slot = &c->snapshot_requests[i];
 	}
 	if (free_slot != NULL)
-		*free_slot = (struct snapshot_request){.peer_id = peer};
+		*free_slot = (struct snapshot_request){.peer_id = peer_id};
 	return free_slot;
 }
 
@@ -38,12 +42,15 @@ static void transfer_free(struct cons_core *c, struct transfer *t)
 	free(t);
 }
 
-/* Returns the list link that points to the peer's transfer. If there is none, *link is NULL. */
-static struct transfer **transfer_find(struct cons_core *c, uint64_t peer)
+/*
+ * Returns the list link that points to the peer's transfer. If the peer has no transfer, the link
+ * points to NULL.
+ */
+static struct transfer **transfer_find_link(struct cons_core *c, uint64_t peer_id)
 {
 	struct transfer **link = &c->transfers;
 
-	while (*link != NULL && (*link)->peer_id != peer)
+	while (*link != NULL && (*link)->peer_id != peer_id)
 		link = &(*link)->next;
 	return link;
 }
@@ -67,28 +74,33 @@ void transfer_stop_all(struct cons_core *c)
 	memset(c->snapshot_requests, 0, sizeof c->snapshot_requests);
 }
 
-uint64_t transfer_take_lost_index(struct cons_core *c, uint64_t peer)
+/*
+ * Returns the index of a requested snapshot that never reached the peer, or 0. Each loss is
+ * reported once.
+ */
+uint64_t transfer_take_lost_index(struct cons_core *c, uint64_t peer_id)
 {
-	struct snapshot_request *req = find_or_add_request(c, peer);
+	struct snapshot_request *req = find_or_add_request(c, peer_id);
 	uint64_t index;
 
 	if (req == NULL || req->index == 0 || c->now < req->deadline_ms ||
-	    *transfer_find(c, peer) != NULL)
+	    *transfer_find_link(c, peer_id) != NULL)
 		return 0;
 	index = req->index;
 	req->index = 0;
 	return index;
 }
 
-void transfer_record_match(struct cons_core *c, uint64_t peer, uint64_t index)
+/* Records that the peer has all entries up to `index`, which may fulfill the snapshot request. */
+void transfer_record_match(struct cons_core *c, uint64_t peer_id, uint64_t index)
 {
-	struct snapshot_request *req = find_or_add_request(c, peer);
+	struct snapshot_request *req = find_or_add_request(c, peer_id);
 
 	if (req != NULL && index >= req->index)
 		req->index = 0;
 }
 
-static void transfer_send(struct cons_core *c, struct transfer *t)
+static void transfer_send_chunk(struct cons_core *c, struct transfer *t)
 {
 	size_t chunk_len = t->size - t->offset < c->options.chunk_bytes
 				   ? (size_t)(t->size - t->offset)
@@ -114,17 +126,17 @@ static void transfer_send(struct cons_core *c, struct transfer *t)
 	core_send(c, t->peer_id, t->address, &f);
 }
 
-void transfer_begin(struct cons_core *c, uint64_t peer, const char *address, uint64_t index)
+void transfer_begin(struct cons_core *c, uint64_t peer_id, const char *address, uint64_t index)
 {
-	struct transfer **link = transfer_find(c, peer);
-	struct snapshot_request *req = find_or_add_request(c, peer);
+	struct transfer **link = transfer_find_link(c, peer_id);
+	struct snapshot_request *req = find_or_add_request(c, peer_id);
 	struct transfer *t;
 
 	if (req != NULL)
-		*req = (struct snapshot_request){peer, index, c->now};
+		*req = (struct snapshot_request){peer_id, index, c->now};
 	/*
-	 * S9: raft repeats its request whenever the peer rejects a heartbeat during the transfer.
-	 * The transfer must not start over.
+	 * S9: libraft repeats its request whenever the peer rejects a heartbeat during the
+	 * transfer. The transfer must not start over.
 	 */
 	if (*link != NULL && guard_enabled(c, CONS_S9))
 		return;
@@ -133,7 +145,7 @@ void transfer_begin(struct cons_core *c, uint64_t peer, const char *address, uin
 	if (c->snapshot.index != index)
 		return;
 	t = sw_new(struct transfer);
-	t->peer_id = peer;
+	t->peer_id = peer_id;
 	t->index = index;
 	t->started_ms = c->now;
 	strncpy(t->address, address, sizeof t->address - 1);
@@ -144,12 +156,12 @@ void transfer_begin(struct cons_core *c, uint64_t peer, const char *address, uin
 	}
 	t->next = c->transfers;
 	c->transfers = t;
-	transfer_send(c, t);
+	transfer_send_chunk(c, t);
 }
 
-void transfer_on_ack(struct cons_core *c, uint64_t from, const struct cons_frame *f)
+void transfer_on_ack(struct cons_core *c, uint64_t sender_id, const struct cons_frame *f)
 {
-	struct transfer **link = transfer_find(c, from);
+	struct transfer **link = transfer_find_link(c, sender_id);
 	struct transfer *t = *link;
 
 	if (t == NULL || t->index != f->ack.index || f->term != raft_current_term(&c->raft))
@@ -159,15 +171,15 @@ void transfer_on_ack(struct cons_core *c, uint64_t from, const struct cons_frame
 		return;
 	}
 	/*
-	 * A late acknowledgement of an earlier chunk is no reason to send again. If the peer keeps
-	 * reporting an earlier offset, it has restarted and lost the chunks that it had.
+	 * A late acknowledgement of an earlier chunk is ignored. But if the peer still reports an
+	 * earlier offset after CHUNK_RETRY_MS, it must have restarted and lost its chunks.
 	 */
 	if (f->ack.received_bytes < t->offset && c->now < t->sent_ms + CHUNK_RETRY_MS)
 		return;
 	if (f->ack.received_bytes == t->offset)
 		return;
 	t->offset = f->ack.received_bytes;
-	transfer_send(c, t);
+	transfer_send_chunk(c, t);
 }
 
 void transfer_tick(struct cons_core *c)
@@ -184,7 +196,7 @@ void transfer_tick(struct cons_core *c)
 			continue;
 		}
 		if (c->now >= t->sent_ms + CHUNK_RETRY_MS) {
-			transfer_send(c, t);
+			transfer_send_chunk(c, t);
 		}
 		link = &t->next;
 	}
@@ -209,13 +221,13 @@ void incoming_free(struct incoming_snapshot *incoming)
 	free(incoming);
 }
 
-static void incoming_begin(struct cons_core *c, uint64_t from, const struct cons_frame *f)
+static void incoming_begin(struct cons_core *c, uint64_t sender_id, const struct cons_frame *f)
 {
 	struct incoming_snapshot *incoming = sw_new(struct incoming_snapshot);
 
 	incoming_free(c->incoming);
 	c->incoming = incoming;
-	incoming->leader_id = from;
+	incoming->leader_id = sender_id;
 	incoming->term = f->term;
 	incoming->total_bytes = (size_t)f->snapshot.total_bytes;
 	incoming->meta.index = f->snapshot.index;
@@ -225,14 +237,14 @@ static void incoming_begin(struct cons_core *c, uint64_t from, const struct cons
 	incoming->meta.conf_len = f->snapshot.conf_len;
 }
 
-/* Passes the complete snapshot to raft as an InstallSnapshot message. */
-static void incoming_deliver(struct cons_core *c, uint64_t from, const char *address)
+/* Passes the complete snapshot to libraft as an InstallSnapshot message. */
+static void incoming_deliver(struct cons_core *c, uint64_t sender_id, const char *address)
 {
 	struct incoming_snapshot *incoming = c->incoming;
 	struct raft_message m = {.type = RAFT_INSTALL_SNAPSHOT};
 	struct raft_event ev = {.time = c->now, .type = RAFT_RECEIVE};
 
-	m.server_id = from;
+	m.server_id = sender_id;
 	m.server_address = address;
 	m.install_snapshot.version = 0;
 	m.install_snapshot.term = incoming->term;
@@ -242,14 +254,14 @@ static void incoming_deliver(struct cons_core *c, uint64_t from, const char *add
 	if (!core_decode_conf(incoming->meta.conf, incoming->meta.conf_len,
 			      &m.install_snapshot.conf))
 		return;
-	m.install_snapshot.data.base = raft_malloc(1); /* a placeholder: raft only frees it */
+	m.install_snapshot.data.base = raft_malloc(1); /* a placeholder: libraft only frees it */
 	m.install_snapshot.data.len = 1;
 	ev.receive.message = &m;
 	core_step(c, &ev);
 	/*
-	 * If raft accepted the snapshot (which is now being installed, or is held until the term is
-	 * written), we must free the message's configuration and data. Otherwise raft has freed
-	 * them.
+	 * If libraft accepted the snapshot, it is now being installed, or is being held until the
+	 * term is written. We must then free the message's configuration and data. Otherwise
+	 * libraft has freed them.
 	 */
 	if (c->installing_snapshot ||
 	    (c->stalled && (c->held_update.flags & (RAFT_UPDATE_SNAPSHOT)) != 0)) {
@@ -257,12 +269,12 @@ static void incoming_deliver(struct cons_core *c, uint64_t from, const char *add
 		raft_free(m.install_snapshot.data.base);
 	}
 	if (!c->installing_snapshot && c->incoming == incoming && !c->stalled) {
-		incoming_free(incoming); /* raft did not need it */
+		incoming_free(incoming); /* libraft did not need it */
 		c->incoming = NULL;
 	}
 }
 
-void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
+void incoming_on_chunk(struct cons_core *c, uint64_t sender_id, const char *address,
 		       const struct cons_frame *f)
 {
 	struct cons_frame ack = {.type = CONS_FRAME_SNAPSHOT_ACK, .term = f->term};
@@ -276,19 +288,19 @@ void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
 		return;
 	if (f->snapshot.index <= c->commit_index) {
 		/*
-		 * We already have everything in this snapshot, so acknowledge all of it. On the
-		 * leader, raft learns this from our answer to its next heartbeat, which refers to
+		 * We already have everything in this snapshot, so acknowledge all of it. The
+		 * leader's libraft will find out when we answer the next heartbeat, which refers to
 		 * the snapshot's index.
 		 */
 		ack.ack.index = f->snapshot.index;
 		ack.ack.received_bytes = f->snapshot.total_bytes;
-		core_send(c, from, address, &ack);
+		core_send(c, sender_id, address, &ack);
 		return;
 	}
-	if (incoming == NULL || incoming->leader_id != from || incoming->term != f->term ||
+	if (incoming == NULL || incoming->leader_id != sender_id || incoming->term != f->term ||
 	    incoming->meta.index != f->snapshot.index ||
 	    incoming->total_bytes != f->snapshot.total_bytes) {
-		incoming_begin(c, from, f);
+		incoming_begin(c, sender_id, f);
 		incoming = c->incoming;
 	}
 	if (f->snapshot.offset == incoming->len && f->snapshot.n > 0) {
@@ -298,7 +310,7 @@ void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
 	}
 	ack.ack.index = f->snapshot.index;
 	ack.ack.received_bytes = incoming->len;
-	core_send(c, from, address, &ack);
+	core_send(c, sender_id, address, &ack);
 	if (incoming->len == incoming->total_bytes)
-		incoming_deliver(c, from, address);
+		incoming_deliver(c, sender_id, address);
 }

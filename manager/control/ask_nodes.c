@@ -1,15 +1,18 @@
-/* Sends a request to the agents of all nodes in parallel. Each call has a timeout. */
+/*
+ * Fans out an operator's request: calls the agents of all nodes (or of selected nodes) in parallel,
+ * and combines their answers into one reply. Each call to an agent has a timeout.
+ */
 #include "manager/control/internal.h"
 
 #include "proto/msg.h"
 
 struct node_call {
 	struct ctl_fanout *fanout;
-	size_t index;
+	size_t index; /* the node's position among the nodes being asked */
 };
 
 /* Counts one pending call as finished. After the last one, sends the reply and frees `fanout`. */
-static void finish_call(struct ctl_fanout *fanout)
+static void finish_node_call(struct ctl_fanout *fanout)
 {
 	struct sw_closer *closer = &fanout->control->closer;
 
@@ -24,7 +27,8 @@ static void finish_call(struct ctl_fanout *fanout)
 	sw_closer_drop(closer);
 }
 
-static void fanout_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+static void fanout_on_node_reply(const ProtobufCMessage *m, const struct sw_error *status,
+				 void *arg)
 {
 	struct node_call *call = arg;
 	struct ctl_fanout *fanout = call->fanout;
@@ -36,29 +40,29 @@ static void fanout_on_reply(const ProtobufCMessage *m, const struct sw_error *st
 		sw_fail(&reason, status->code, "did not answer: %s", status->msg);
 	fanout->on_reply(fanout, call->index, status->code == 0 ? m : NULL, reason.msg);
 	free(call);
-	finish_call(fanout);
+	finish_node_call(fanout);
 }
 
 static void ask_node(struct ctl_fanout *fanout, size_t index, const Pb__Node *n)
 {
 	ProtobufCMessage *request = fanout->build_request(fanout, index, n);
 	struct sw_error err;
-	struct rpc_channel *agent = control_agent_channel(fanout->control, n->id, &err);
+	struct rpc_channel *channel = control_agent_channel(fanout->control, n->id, &err);
 
-	if (agent == NULL) {
+	if (channel == NULL) {
 		fanout->on_reply(fanout, index, NULL, err.msg);
 	} else {
 		struct node_call *call = sw_new(struct node_call);
 
 		*call = (struct node_call){fanout, index};
 		fanout->n_pending++;
-		rpc_unary(agent, fanout->method, request, fanout->timeout_ms, fanout_on_reply,
-			  call);
+		rpc_unary(channel, fanout->method, request, fanout->timeout_ms,
+			  fanout_on_node_reply, call);
 	}
 	msg_free(request);
 }
 
-static void fanout_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void fanout_on_caller_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
@@ -67,13 +71,13 @@ static void fanout_on_end(struct rpc_stream *s, const struct sw_error *status, v
 
 void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *fanout)
 {
-	static const struct rpc_stream_ops ops = {.on_end = fanout_on_end};
+	static const struct rpc_stream_ops ops = {.on_end = fanout_on_caller_end};
 	struct store_iter it = {0};
-	sw_auto(omap) struct omap chosen = {0};
+	sw_auto(omap) struct omap selected_ids = {0};
 	size_t index = 0;
 
 	for (size_t i = 0; i < fanout->n_node_ids; i++)
-		omap_set(&chosen, omap_id(fanout->node_ids[i]), fanout);
+		omap_set(&selected_ids, omap_id(fanout->node_ids[i]), fanout);
 	fanout->control = c;
 	fanout->stream = s;
 	fanout->n_pending = 1; /* delays the reply until all requests have been sent */
@@ -81,7 +85,7 @@ void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *f
 	rpc_stream_set_ops(s, &ops, fanout);
 	for (const struct store_head *node;
 	     (node = store_next(c->env.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (fanout->n_node_ids == 0 || omap_has(&chosen, omap_id(node->id)))
+		if (fanout->n_node_ids == 0 || omap_has(&selected_ids, omap_id(node->id)))
 			ask_node(fanout, index++, (const Pb__Node *)node);
-	finish_call(fanout);
+	finish_node_call(fanout);
 }

@@ -13,12 +13,12 @@ enum { PART_BYTES = 256 * 1024 };
 struct backup {
 	struct control *control;
 	struct rpc_stream *stream;       /* NULL once the caller has disconnected */
-	struct store_snapshot *snapshot; /* NULL until backup_on_barrier has run */
+	struct store_snapshot *snapshot; /* NULL until the read barrier has completed */
 	Pb__BackupPart part;             /* the next part to send */
 	uint8_t data[PART_BYTES];
 };
 
-static void backup_continue(struct backup *b)
+static void backup_send_parts(struct backup *b)
 {
 	for (;;) {
 		if (b->part.data.len == 0)
@@ -48,7 +48,7 @@ static void backup_on_writable(struct rpc_stream *s, void *arg)
 {
 	(void)s;
 	if (((struct backup *)arg)->snapshot != NULL)
-		backup_continue(arg);
+		backup_send_parts(arg);
 }
 
 static void backup_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -66,14 +66,14 @@ static const struct rpc_stream_ops backup_ops = {.on_writable = backup_on_writab
 						 .on_end = backup_on_end};
 
 /*
- * Packs the backup's header: what the first manager of a restored cluster needs to know before it
- * loads the state.
+ * Packs the backup's header. When the backup is restored, the first manager needs this information
+ * before it can load the state.
  */
 static void pack_header(struct control *c, const Pb__Cluster *cluster, ProtobufCBinaryData *ret)
 {
 	Pb__ManagerBootstrap header = PB__MANAGER_BOOTSTRAP__INIT;
 	Pb__ManagerStatus statuses[16];
-	char *managers[SW_COUNT(statuses)];
+	char *addresses[SW_COUNT(statuses)];
 	uint64_t last_index;
 
 	header.cluster_id = cluster->id;
@@ -82,15 +82,15 @@ static void pack_header(struct control *c, const Pb__Cluster *cluster, ProtobufC
 	header.saved_ms = sw_wall_ms();
 	header.n_managers = c->env.list_managers(c->env.arg, statuses, SW_COUNT(statuses));
 	for (size_t i = 0; i < header.n_managers; i++)
-		managers[i] = statuses[i].address;
-	header.managers = managers;
+		addresses[i] = statuses[i].address;
+	header.managers = addresses;
 	c->env.get_last_entry(c->env.arg, &header.term, &last_index);
 	ret->len = msg_pack(&header.base, &ret->data);
 }
 
 /*
- * Called once the state includes every change that was acknowledged before the backup was
- * requested.
+ * Called when the read barrier completes. The state then includes every change that was
+ * acknowledged before the backup was requested.
  */
 static void backup_on_barrier(void *arg, int rc)
 {
@@ -110,7 +110,7 @@ static void backup_on_barrier(void *arg, int rc)
 	}
 	b->snapshot = store_snapshot_begin(c->env.store);
 	pack_header(c, store_cluster(c->env.store), &b->part.head);
-	backup_continue(b);
+	backup_send_parts(b);
 }
 
 void ctl_on_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -141,8 +141,8 @@ void ctl_on_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 }
 
 /*
- * Records the time of the backup. This is a separate call because only the client knows when the
- * file is safely on disk.
+ * Builds the transaction for the BackupDone method, which records the time of the backup. This is a
+ * separate method because only the caller knows when the file is safely on disk.
  */
 int ctl_build_backup_done(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			  ProtobufCMessage *reply, struct sw_error *err)

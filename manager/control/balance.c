@@ -1,4 +1,7 @@
-/* Rebalancing on request: marks the tasks that should move or, in a dry run, only lists them. */
+/*
+ * Implements the Rebalance method, which marks the tasks that should move to another node. A dry
+ * run only lists them.
+ */
 #include "manager/control/internal.h"
 
 #include "base/id.h"
@@ -27,11 +30,12 @@ static void rebalance_service(struct control *c, struct store_tx *tx, const Pb__
 	}
 }
 
+/* Builds the transaction that rebalances one service, or all services if the request names none. */
 int ctl_build_rebalance(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__RebalanceRequest *req = (const Pb__RebalanceRequest *)m;
-	Pb__RebalanceReply *out = (Pb__RebalanceReply *)reply;
+	Pb__RebalanceReply *rebalance_reply = (Pb__RebalanceReply *)reply;
 	struct store_iter it = {0};
 	const struct store_head *service;
 	int rc;
@@ -40,10 +44,12 @@ int ctl_build_rebalance(struct control *c, struct store_tx *tx, const ProtobufCM
 		rc = store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, req->service, &service,
 				    err);
 		if (rc == 0)
-			rebalance_service(c, tx, (const Pb__Service *)service, req->dry_run, out);
+			rebalance_service(c, tx, (const Pb__Service *)service, req->dry_run,
+					  rebalance_reply);
 		return rc;
 	}
 	while ((service = store_next(c->env.store, PB__KIND__KIND_SERVICE, &it)) != NULL)
-		rebalance_service(c, tx, (const Pb__Service *)service, req->dry_run, out);
+		rebalance_service(c, tx, (const Pb__Service *)service, req->dry_run,
+				  rebalance_reply);
 	return 0;
 }

@@ -1,4 +1,4 @@
-/* CaRotate: gives the cluster a new certificate authority. */
+/* Implements the CaRotate method, which gives the cluster a new certificate authority (CA). */
 #include "manager/control/internal.h"
 
 #include "base/id.h"
@@ -9,9 +9,9 @@
 #include <string.h>
 
 /*
- * A bridge is a copy of a new root certificate, cross-signed by the previous root. It lets nodes
- * that trust only the old root accept the new one. A node that was offline for more than
- * MAX_BRIDGES rotations has to join again.
+ * A bridge is a copy of the new CA's certificate, cross-signed by the former CA. It lets nodes that
+ * trust only the former CA accept the new one. A node that was offline for more than MAX_BRIDGES
+ * rotations has to join again.
  */
 enum { MAX_BRIDGES = 3 };
 
@@ -20,6 +20,7 @@ static char *copy_as_string(const ProtobufCBinaryData *b)
 	return sw_strndup((const char *)b->data, b->len);
 }
 
+/* Erases the contents of `b` and replaces them with the text, taking ownership of it. */
 static void wipe_and_replace(ProtobufCBinaryData *b, char *takes_text)
 {
 	if (b->data != NULL)
@@ -29,10 +30,11 @@ static void wipe_and_replace(ProtobufCBinaryData *b, char *takes_text)
 }
 
 /* Prepends a bridge certificate to the existing bridges, and keeps the newest MAX_BRIDGES. */
-static char *add_bridge(const char *bridge, const ProtobufCBinaryData *old)
+static char *add_bridge(const char *bridge, const ProtobufCBinaryData *old_bridges)
 {
 	static const char pem_end[] = "-----END CERTIFICATE-----\n";
-	char *bridges = sw_asprintf("%s%.*s", bridge, (int)old->len, (const char *)old->data);
+	char *bridges = sw_asprintf("%s%.*s", bridge, (int)old_bridges->len,
+				    (const char *)old_bridges->data);
 	char *cursor = bridges;
 
 	for (int i = 0; i < MAX_BRIDGES && (cursor = strstr(cursor, pem_end)) != NULL; i++)
@@ -42,7 +44,10 @@ static char *add_bridge(const char *bridge, const ProtobufCBinaryData *old)
 	return bridges;
 }
 
-/* Returns the next ready node whose certificate was signed by a former authority, or NULL. */
+/*
+ * Returns the next ready node whose certificate was signed by a former CA, or NULL. Each CA has a
+ * `ca_number`, which increases with every rotation.
+ */
 static const Pb__Node *next_unrotated_node(const struct store *s, const Pb__Cluster *c,
 					   struct store_iter *it)
 {
@@ -62,12 +67,14 @@ static int check_rotation_complete(const struct store *s, const Pb__Cluster *c,
 
 	if (unrotated == NULL)
 		return 0;
-	return sw_fail(err, SW_EPRECOND,
-		       "the last rotation is not complete: node %s does not have its new "
-		       "certificate yet. If the node can't renew it, stop its agent",
-		       store_name_of(PB__KIND__KIND_NODE, (const struct store_head *)unrotated));
+	return sw_fail(
+		err, SW_EPRECOND,
+		"the last rotation is not complete: node %s does not have its new "
+		"certificate yet. If the certificate can't be renewed, stop that node's agent",
+		store_name_of(PB__KIND__KIND_NODE, (const struct store_head *)unrotated));
 }
 
+/* Builds the transaction that replaces the CA. */
 int ctl_build_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			ProtobufCMessage *reply, struct sw_error *err)
 {
@@ -75,7 +82,7 @@ int ctl_build_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufCM
 	sw_autofree char *former_cert = NULL;
 	sw_autofree char *bridge = NULL;
 	char *former_key, *cert = NULL, *key = NULL;
-	Pb__Cluster *next;
+	Pb__Cluster *edited;
 	int rc;
 
 	(void)m;
@@ -93,12 +100,12 @@ int ctl_build_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufCM
 		pki_free_secret(key);
 		return rc;
 	}
-	next = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, old->id);
-	wipe_and_replace(&next->ca_cert, cert);
-	wipe_and_replace(&next->ca_key, key);
-	wipe_and_replace(&next->former_ca, take_ptr(&former_cert));
-	wipe_and_replace(&next->ca_bridges, add_bridge(bridge, &old->ca_bridges));
-	next->ca_number++;
+	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, old->id);
+	wipe_and_replace(&edited->ca_cert, cert);
+	wipe_and_replace(&edited->ca_key, key);
+	wipe_and_replace(&edited->former_ca, take_ptr(&former_cert));
+	wipe_and_replace(&edited->ca_bridges, add_bridge(bridge, &old->ca_bridges));
+	edited->ca_number++;
 	((Pb__IdReply *)reply)->id = old->id;
 	return 0;
 }

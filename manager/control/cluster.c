@@ -1,4 +1,7 @@
-/* ClusterUpdate and UnlockKeyGet: the settings of the cluster. */
+/*
+ * Implements the ClusterUpdate and UnlockKeyGet methods, which deal with the cluster's settings.
+ * One of those settings is the level: the version of the stored state that the cluster may use.
+ */
 #include "manager/control/internal.h"
 
 #include "base/cidr.h"
@@ -29,6 +32,7 @@ static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *er
 			       w->url);
 	if (cluster_find_webhook(c, w->url) != index)
 		return sw_fail(err, SW_EINVAL, "webhook \"%.200s\" is listed twice", w->url);
+	/* `only` lists the events to post. An empty list means all events. */
 	if (w->n_only > MAX_WEBHOOK_EVENTS)
 		return sw_fail(err, SW_EINVAL,
 			       "too many events for one webhook (%zu): the limit is %d", w->n_only,
@@ -38,7 +42,7 @@ static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *er
 	return rc;
 }
 
-static int check_cluster(const Pb__Cluster *c, struct sw_error *err)
+static int check_settings(const Pb__Cluster *c, struct sw_error *err)
 {
 	int rc = cluster_check(c, err);
 
@@ -86,6 +90,7 @@ static void copy_settings(Pb__Cluster *to, const Pb__Cluster *from)
 		msg_add_str(&to->address_pools, &to->n_address_pools, from->address_pools[i]);
 }
 
+/* Returns the longest lifetime of any node certificate issued so far. */
 uint64_t ctl_longest_cert_ms(const Pb__Cluster *c)
 {
 	return c->longest_cert_ms > c->node_cert_ms ? c->longest_cert_ms : c->node_cert_ms;
@@ -95,18 +100,19 @@ uint64_t ctl_longest_cert_ms(const Pb__Cluster *c)
  * Checks that the request leaves the read-only fields unchanged. Sets *ret_unchanged if the request
  * changes nothing at all.
  */
-static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *next,
+static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *requested,
 				  bool *ret_unchanged, struct sw_error *err)
 {
 	Pb__Cluster *copy = (Pb__Cluster *)ctl_redacted_copy(PB__KIND__KIND_CLUSTER,
 							     (const struct store_head *)old);
-	bool allowed;
+	bool only_settings_differ;
 
-	*ret_unchanged = msg_equal(&copy->base, &next->base);
-	copy_settings(copy, next);
-	allowed = msg_equal(&copy->base, &next->base);
+	*ret_unchanged = msg_equal(&copy->base, &requested->base);
+	copy_settings(copy, requested);
+	only_settings_differ = msg_equal(&copy->base, &requested->base);
 	msg_free(&copy->base);
-	return allowed ? 0
+	return only_settings_differ
+		       ? 0
 		       : sw_fail(err, SW_EINVAL,
 				 "only the task history limit, heartbeat, certificate expiry, "
 				 "placement strategy, address pools, level, autolock and webhooks "
@@ -124,7 +130,7 @@ static void replace_or_clear_unlock_key(Pb__Cluster *c)
 int ctl_build_cluster_update(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
-	const Pb__Cluster *next = ((const Pb__ClusterUpdateRequest *)m)->cluster;
+	const Pb__Cluster *requested = ((const Pb__ClusterUpdateRequest *)m)->cluster;
 	const Pb__Cluster *old = store_cluster(c->env.store);
 	Pb__Cluster *edited;
 	bool unchanged;
@@ -133,33 +139,35 @@ int ctl_build_cluster_update(struct control *c, struct store_tx *tx, const Proto
 	if (old == NULL)
 		return sw_fail(err, SW_EUNAVAIL, "the cluster is not initialized yet");
 	((Pb__IdReply *)reply)->id = old->id;
-	if (next == NULL)
+	if (requested == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no cluster settings");
-	if (next->version != old->version)
+	if (requested->version != old->version)
 		return sw_fail(err, SW_ECONFLICT,
 			       "the cluster's settings have changed since they were read: read "
 			       "them again");
-	if (next->level != old->level && (next->level == 0 || next->level != old->next_level))
+	if (requested->level != old->level &&
+	    (requested->level == 0 || requested->level != old->next_level))
 		return sw_fail(err, SW_EPRECOND,
 			       "the cluster can't move to level %s now: not all nodes support it",
-			       level_text(next->level).s);
-	if ((rc = check_cluster(next, err)) != 0 ||
-	    (rc = check_read_only_fields(old, next, &unchanged, err)) != 0)
+			       level_text(requested->level).s);
+	if ((rc = check_settings(requested, err)) != 0 ||
+	    (rc = check_read_only_fields(old, requested, &unchanged, err)) != 0)
 		return rc;
-	if (!has_same_pools(old, next) &&
-	    (rc = cidr_check_pools(next->address_pools, next->n_address_pools, next->subnet_size,
-				   err)) != 0)
+	if (!has_same_pools(old, requested) &&
+	    (rc = cidr_check_pools(requested->address_pools, requested->n_address_pools,
+				   requested->subnet_size, err)) != 0)
 		return rc;
 	if (unchanged)
 		return 0;
 	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, old->id);
 	edited->spec_version = old->version + 1;
 	edited->longest_cert_ms = ctl_longest_cert_ms(old);
-	copy_settings(edited, next);
+	copy_settings(edited, requested);
 	if (edited->autolock != old->autolock)
 		replace_or_clear_unlock_key(edited);
+	/* A new webhook gets no past events: all events up to now count as delivered. */
 	for (size_t i = 0; i < edited->n_webhooks; i++)
-		if (edited->webhooks[i]->delivered == 0) /* a new webhook gets no past events */
+		if (edited->webhooks[i]->delivered == 0)
 			edited->webhooks[i]->delivered = store_index(c->env.store);
 	return 0;
 }

@@ -1,10 +1,13 @@
-/* Creates and closes the operator's API, and forwards state changes to its components. */
+/*
+ * Starts and shuts down the control API, which operators use to manage the cluster. Changes in the
+ * store are passed on to the API's components.
+ */
 #include "manager/control/internal.h"
 
 #include "base/id.h"
 #include "base/mem.h"
 
-static void control_on_change(void *arg, const struct store_change *change, uint64_t index)
+static void control_on_store_change(void *arg, const struct store_change *change, uint64_t index)
 {
 	struct control *c = arg;
 
@@ -14,9 +17,9 @@ static void control_on_change(void *arg, const struct store_change *change, uint
 		ctl_logs_on_change(c);
 }
 
-static void control_on_reset(void *arg)
+static void control_on_store_reset(void *arg)
 {
-	ctl_watch_reset(arg);
+	ctl_end_watch_streams(arg);
 }
 
 struct control *control_new(const struct control_env *env)
@@ -24,13 +27,13 @@ struct control *control_new(const struct control_env *env)
 	struct control *c = sw_new(struct control);
 
 	c->env = *env;
-	sw_list_init(&c->watches);
-	sw_list_init(&c->overviews);
+	sw_list_init(&c->watch_streams);
+	sw_list_init(&c->overview_streams);
 	ctl_writes_init(c);
 	ctl_logs_init(c);
-	c->watcher = (struct store_watcher){
-		.on_change = control_on_change, .on_reset = control_on_reset, .arg = c};
-	store_watch(env->store, &c->watcher);
+	c->store_watcher = (struct store_watcher){
+		.on_change = control_on_store_change, .on_reset = control_on_store_reset, .arg = c};
+	store_watch(env->store, &c->store_watcher);
 	return c;
 }
 
@@ -48,8 +51,8 @@ void control_free(struct control *c, void (*cb)(void *), void *arg)
 {
 	c->on_closed = cb;
 	c->closed_arg = arg;
-	store_unwatch(c->env.store, &c->watcher);
-	ctl_watch_reset(c);
+	store_unwatch(c->env.store, &c->store_watcher);
+	ctl_end_watch_streams(c);
 	control_end_overview_streams(c);
 	ctl_close_agent_channels(c);
 	ctl_writes_close(c);

@@ -1,10 +1,10 @@
 /**
- * The operator's API (proto/control.proto). It validates requests, turns them into transactions,
- * and sends the replies.
+ * The control API (proto/control.proto), which operators use to manage the cluster. It validates
+ * requests, turns them into transactions, and sends the replies.
  *
- * Each kind of object has one file of pure functions, which turn a request and the current state
- * into a transaction or an error. writes.c proposes the transactions to Raft. After a conflict, the
- * transaction is built again on the new state.
+ * There is one source file for each kind of object. Its functions do no I/O: they turn a request
+ * and the current state into a transaction or an error. writes.c proposes the transactions to Raft.
+ * After a conflict, the transaction is built again on the new state.
  */
 #pragma once
 
@@ -17,11 +17,14 @@ struct control;
 /** What the API needs from the rest of the manager. */
 struct control_env {
 	struct store *store;
-	struct leader *leader;
-	struct proposer proposer;
+	struct leader *leader;    /* makes the scheduling and orchestration decisions */
+	struct proposer proposer; /* submits transactions to Raft */
 	/** Fills `out` with the members of the Raft group, and returns their number. */
 	size_t (*list_managers)(void *arg, Pb__ManagerStatus *out, size_t cap);
-	/** Returns the channel to the leader, like rpc_server_options.leader_channel. Optional. */
+	/**
+	 * Returns the channel to the leader, or NULL if we are the leader. If there is no leader,
+	 * returns NULL and sets *ret_err. This callback is optional.
+	 */
 	struct rpc_channel *(*leader_channel)(void *arg, struct sw_error *ret_err);
 	/** Gets the term and index of the last entry in this manager's log, committed or not. */
 	void (*get_last_entry)(void *arg, uint64_t *ret_term, uint64_t *ret_index);
@@ -40,23 +43,24 @@ struct control_env {
 struct control *control_new(const struct control_env *env);
 /** Ends the log streams, which would otherwise delay closing the server. */
 void control_end_log_streams(struct control *c);
-/** Like control_end_log_streams, for the Overview streams. */
+/** Ends the streams of the Overview method, for the same reason. */
 void control_end_overview_streams(struct control *c);
 /** Fails pending writes with SW_ECANCELED, and calls cb once `c` has been freed. */
 void control_free(struct control *c, void (*cb)(void *), void *arg);
 
 /**
  * Returns the channel to a node's agent; the caller must not close it. If there is none, returns
- * NULL with an error that is worded to follow the node's name ("is down").
+ * NULL and sets `err`. The message, such as "is down", is meant to be printed after the node's
+ * name.
  */
 struct rpc_channel *control_agent_channel(struct control *c, uint64_t node_id,
 					  struct sw_error *err);
 
-/** The RPC methods of the operator's API. The handlers take a struct control. */
-extern const struct rpc_method control_methods[];
 /**
- * The methods that are forwarded to a task's agent. The handlers take a struct control.
+ * The RPC methods of the control API. In all three tables, a handler's `arg` is a struct control.
  */
+extern const struct rpc_method control_methods[];
+/** The methods that are forwarded to a task's agent. */
 extern const struct rpc_method control_task_methods[];
-/** The Images service, for agents. The handlers take a struct control. */
+/** The methods of the Images RPC service, which agents call. */
 extern const struct rpc_method control_image_methods[];

@@ -16,8 +16,8 @@ static const char *const state_growing_methods[] = {
 };
 
 /*
- * Returns NULL as long as a majority of the managers have free space. Otherwise returns the problem
- * reported by one of the managers whose disk is full.
+ * If at least half of the managers have a full disk, returns the message that one of them reported.
+ * Otherwise returns NULL.
  */
 static const char *disk_full_reason(const struct store *s)
 {
@@ -30,7 +30,7 @@ static const char *disk_full_reason(const struct store *s)
 		const Pb__Node *n = (const Pb__Node *)object;
 
 		if (n->raft_id == 0)
-			continue;
+			continue; /* not a manager */
 		n_managers++;
 		if (n->description != NULL && n->description->disk_full) {
 			n_full++;

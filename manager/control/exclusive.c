@@ -1,25 +1,28 @@
 /*
- * Serializes writes that could conflict even though they touch different rows. A service refers to
- * secrets, configs, networks and volumes. A write that removes or replaces such an object first
- * checks that nothing uses it. But a service that is created at the same time could end up
- * referring to an object that no longer exists, and no version check would notice. The same applies
- * to resources that can have only one owner: published ports, subnets and addresses. Writes that
- * remove or replace such objects, or claim such resources, are "exclusive": writes.c proposes an
- * exclusive write only when no other write is in flight, and holds back later writes until it has
- * completed.
+ * Serializes writes that could conflict even though they touch different objects.
+ *
+ * A service refers to secrets, configs, networks and volumes. Before a write removes or replaces
+ * such an object, it checks that nothing uses the object. But a concurrent write could create a
+ * service that uses it, and no version check would notice. Similarly, two writes could claim a
+ * resource that can have only one owner: a published port, a subnet or an address.
+ *
+ * Writes that remove or replace such objects, or claim such resources, are "exclusive": writes.c
+ * proposes an exclusive write only when no other write is in flight, and holds back later writes
+ * until it has completed.
  */
 #include "manager/control/internal.h"
 
 #include "base/str.h"
 
 static bool is_removed_or_replaced(Pb__Kind kind, const struct store_head *old,
-				   const struct store_head *next)
+				   const struct store_head *edited)
 {
 	if (old == NULL)
 		return false;
-	if (next == NULL || !sw_streq(store_name_of(kind, old), store_name_of(kind, next)))
+	if (edited == NULL || !sw_streq(store_name_of(kind, old), store_name_of(kind, edited)))
 		return true;
-	return kind == PB__KIND__KIND_NETWORK && ((const Pb__Network *)next)->retired &&
+	/* A retired network has been dropped from its stack, and is removed once it is unused. */
+	return kind == PB__KIND__KIND_NETWORK && ((const Pb__Network *)edited)->retired &&
 	       !((const Pb__Network *)old)->retired;
 }
 
@@ -31,48 +34,49 @@ static bool requests_address(const Pb__ServiceSpec *s)
 	return false;
 }
 
-static bool claims_port_or_address(const Pb__Service *old, const Pb__Service *next)
+static bool claims_port_or_address(const Pb__Service *old, const Pb__Service *edited)
 {
 	bool has_fixed_port = false;
 
-	if (next == NULL || next->spec == NULL)
+	if (edited == NULL || edited->spec == NULL)
 		return false;
-	for (size_t i = 0; i < next->spec->n_ports; i++)
-		has_fixed_port |= next->spec->ports[i]->published != 0;
+	for (size_t i = 0; i < edited->spec->n_ports; i++)
+		has_fixed_port |= edited->spec->ports[i]->published != 0;
 	return (has_fixed_port &&
 		(old == NULL || !ctl_same_ports(old->spec->ports, old->spec->n_ports,
-						next->spec->ports, next->spec->n_ports))) ||
-	       requests_address(next->spec);
+						edited->spec->ports, edited->spec->n_ports))) ||
+	       requests_address(edited->spec);
 }
 
-static bool claims_subnet(const Pb__Network *old, const Pb__Network *next)
+static bool claims_subnet(const Pb__Network *old, const Pb__Network *edited)
 {
-	return old == NULL && next != NULL && next->spec != NULL && next->spec->n_ipam > 0 &&
-	       !sw_is_empty(next->spec->ipam[0]->subnet);
+	return old == NULL && edited != NULL && edited->spec != NULL && edited->spec->n_ipam > 0 &&
+	       !sw_is_empty(edited->spec->ipam[0]->subnet);
 }
 
 static bool claims_resources(const struct store_tx *tx)
 {
 	const struct store *s = store_tx_store(tx);
 	struct store_iter it = {0};
-	const struct store_head *next;
+	const struct store_head *edited;
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &next))
-		if (claims_port_or_address(store_service(s, id), (const Pb__Service *)next))
+	while (store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &edited))
+		if (claims_port_or_address(store_service(s, id), (const Pb__Service *)edited))
 			return true;
 	it = (struct store_iter){0};
-	while (store_tx_next_edit(tx, PB__KIND__KIND_NETWORK, &it, &id, &next))
-		if (claims_subnet(store_network(s, id), (const Pb__Network *)next))
+	while (store_tx_next_edit(tx, PB__KIND__KIND_NETWORK, &it, &id, &edited))
+		if (claims_subnet(store_network(s, id), (const Pb__Network *)edited))
 			return true;
 	it = (struct store_iter){0};
 	/*
-	 * A stack with generation 0 is created implicitly, because an object's label names it
-	 * (stack_label.c). Two concurrent writes with the same label would each create that stack.
+	 * A stack is created implicitly, with generation 0, when a new object has a label that
+	 * names the stack (stack_label.c). Two concurrent writes with the same label would each
+	 * create that stack.
 	 */
-	while (store_tx_next_edit(tx, PB__KIND__KIND_STACK, &it, &id, &next))
-		if (next != NULL && store_stack(s, id) == NULL &&
-		    ((const Pb__Stack *)next)->generation == 0)
+	while (store_tx_next_edit(tx, PB__KIND__KIND_STACK, &it, &id, &edited))
+		if (edited != NULL && store_stack(s, id) == NULL &&
+		    ((const Pb__Stack *)edited)->generation == 0)
 			return true;
 	return false;
 }
@@ -84,13 +88,13 @@ bool ctl_is_exclusive(const struct store_tx *tx)
 
 	for (size_t k = 0; k < SW_COUNT(referenced_kinds); k++) {
 		struct store_iter it = {0};
-		const struct store_head *next;
+		const struct store_head *edited;
 		uint64_t id;
 
-		while (store_tx_next_edit(tx, referenced_kinds[k], &it, &id, &next))
+		while (store_tx_next_edit(tx, referenced_kinds[k], &it, &id, &edited))
 			if (is_removed_or_replaced(
 				    referenced_kinds[k],
-				    store_get(store_tx_store(tx), referenced_kinds[k], id), next))
+				    store_get(store_tx_store(tx), referenced_kinds[k], id), edited))
 				return true;
 	}
 	return claims_resources(tx);

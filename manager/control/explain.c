@@ -1,7 +1,7 @@
 /*
- * Control.Explain: explains why a task, service or node is in its current state, both as structured
- * data and as text. Tasks and nodes with the same reason are grouped, so the answer is short in a
- * cluster of any size.
+ * Implements the Explain method, which says why a task, service or node is in its current state.
+ * The reply contains both structured data and text. Tasks and nodes with the same explanation are
+ * grouped, so the reply stays short in a cluster of any size.
  */
 #include "manager/control/internal.h"
 
@@ -15,7 +15,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { REASONS_MAX = 20, NODES_PER_REASON = 4, TASKS_MAX = 100 };
+enum { TASK_GROUPS_MAX = 20, NODES_PER_REASON = 4, TASKS_MAX = 100 };
 
 static void add_line(Pb__ExplainReply *reply, const char *fmt, ...)
 	__attribute__((format(printf, 2, 3)));
@@ -38,14 +38,14 @@ static const char *node_name(const Pb__Node *n)
 
 /* ---- the nodes that can't run a task ---- */
 
+/* How close the node comes to having enough free CPU and memory. A higher score is closer. */
 static double fit_score(const Pb__Resources *requested, const Pb__ExplainNode *n)
 {
 	return sched_fit_score(requested, n->free_nano_cpus, n->free_memory);
 }
 
 /*
- * Nodes that lack resources are sorted by how close they come to fitting the task. Other nodes are
- * sorted by name.
+ * Nodes that lack resources are sorted by fit_score, highest first. Other nodes are sorted by name.
  */
 static bool ranks_before(const Pb__Resources *requested, const Pb__ExplainNode *a,
 			 const Pb__ExplainNode *b)
@@ -55,32 +55,37 @@ static bool ranks_before(const Pb__Resources *requested, const Pb__ExplainNode *
 	return strverscmp(a->name, b->name) < 0;
 }
 
-static Pb__ExplainRefusal *find_or_add_refusal(Pb__ExplainTask *task, const struct sched_answer *a)
+/* A refusal groups the nodes that the scheduler rejected for the same reason. */
+static Pb__ExplainRefusal *find_or_add_refusal(Pb__ExplainTask *task,
+					       const struct sched_node_result *result)
 {
 	Pb__ExplainRefusal *refusal;
 
 	for (size_t i = 0; i < task->n_refusals; i++)
-		if (sw_streq(task->refusals[i]->reason, a->reason))
+		if (sw_streq(task->refusals[i]->reason, result->reason))
 			return task->refusals[i];
 	refusal = msg_new(&pb__explain_refusal__descriptor);
-	refusal->reason = sw_strdup(a->reason);
-	refusal->wanted = a->requested != NULL ? msg_clone(&a->requested->base) : NULL;
+	refusal->reason = sw_strdup(result->reason);
+	refusal->wanted = result->requested != NULL ? msg_clone(&result->requested->base) : NULL;
 	refusal->nodes = sw_new_n(Pb__ExplainNode *, NODES_PER_REASON + 1);
 	msg_add(&task->refusals, &task->n_refusals, refusal);
 	return refusal;
 }
 
-/* Counts the node under its reason, and lists it if it ranks among the first NODES_PER_REASON. */
-static void add_refusal(void *arg, const struct sched_answer *a)
+/*
+ * Adds a rejected node to the refusal with the same reason. Every node is counted, but only the
+ * first NODES_PER_REASON are listed.
+ */
+static void add_rejected_node(void *arg, const struct sched_node_result *result)
 {
-	Pb__ExplainRefusal *refusal = find_or_add_refusal(arg, a);
+	Pb__ExplainRefusal *refusal = find_or_add_refusal(arg, result);
 	Pb__ExplainNode *n = msg_new(&pb__explain_node__descriptor);
 	size_t position;
 
-	n->name = sw_strdup(node_name(a->node));
-	n->detail = sw_strdup(a->detail);
-	n->free_nano_cpus = a->free_nano_cpus;
-	n->free_memory = a->free_memory;
+	n->name = sw_strdup(node_name(result->node));
+	n->detail = sw_strdup(result->detail);
+	n->free_nano_cpus = result->free_nano_cpus;
+	n->free_memory = result->free_memory;
 	refusal->count++;
 	for (position = refusal->n_nodes++;
 	     position > 0 && ranks_before(refusal->wanted, n, refusal->nodes[position - 1]);
@@ -109,6 +114,7 @@ static const char *wait_reason(const struct store *store, const Pb__Task *t)
 {
 	const Pb__Node *n = store_node(store, t->node_id);
 
+	/* A task is live if it is meant to run and has not ended. */
 	if (!task_is_live(t))
 		return "";
 	if (t->state == PB__TASK_STATE__TASK_NEW)
@@ -125,7 +131,7 @@ static const char *wait_reason(const struct store *store, const Pb__Task *t)
 		return "its first successful health check";
 	if (t->state < PB__TASK_STATE__TASK_RUNNING)
 		return "its node's agent";
-	if (t->down)
+	if (t->down) /* its container has exited and will be restarted in place */
 		return "its container to restart";
 	return "";
 }
@@ -162,8 +168,8 @@ static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task 
 }
 
 /*
- * Adds the task to the reply. If a task with the same reason is already listed, only increments
- * that entry's count.
+ * Adds the task to the reply. If a task with the same explanation is already listed, the new task
+ * is only counted, in that entry's `alike` field.
  */
 static void add_task(struct control *c, Pb__ExplainReply *reply, const Pb__Task *t)
 {
@@ -178,14 +184,14 @@ static void add_task(struct control *c, Pb__ExplainReply *reply, const Pb__Task 
 			return;
 		}
 	}
-	if (reply->n_tasks == REASONS_MAX) {
+	if (reply->n_tasks == TASK_GROUPS_MAX) {
 		reply->omitted++;
 		return;
 	}
 	explanation = describe_task(c->env.store, t);
 	msg_add(&reply->tasks, &reply->n_tasks, explanation);
 	if (t->state == PB__TASK_STATE__TASK_PENDING && task_is_live(t))
-		sched_explain(leader_sched(c->env.leader), t, add_refusal, explanation);
+		sched_explain(leader_sched(c->env.leader), t, add_rejected_node, explanation);
 }
 
 static void add_task_lines(const struct store *store, Pb__ExplainReply *reply,
@@ -232,17 +238,17 @@ static struct omap_key slot_key(const Pb__Task *t)
 }
 
 /*
- * Whether to list task `t`. `running` is the running task of the same slot, or NULL. A failed task
- * is listed only if its slot has no running task, or if it was meant to replace `running`. Other
- * failures can be seen with `service ps`.
+ * Whether to list task `t`. `running_task` is the task that is running in the same slot, or NULL. A
+ * failed task is listed only if its slot has no running task, or if it was meant to replace
+ * `running_task`. Other failures can be seen with `service ps`.
  */
-static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *running)
+static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *running_task)
 {
 	if (task_is_live(t))
 		return !is_running(t) || t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 	return task_state_of(t->state)->failed &&
-	       (running == NULL ||
-		(t->revision_id == s->revision_id && t->created_ms > running->created_ms));
+	       (running_task == NULL ||
+		(t->revision_id == s->revision_id && t->created_ms > running_task->created_ms));
 }
 
 static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb__Service *s)
@@ -276,32 +282,34 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 }
 
 /*
- * Finds the nodes that now run the replacements of a lost node's tasks. Each affected service is
- * scanned only once.
+ * For each task in the reply that has been replaced, sets `moved_to` to the node on which the
+ * replacement runs. Each affected service is scanned only once.
  */
 static void find_replacements(const struct store *store, Pb__ExplainReply *reply)
 {
-	sw_auto(omap) struct omap slots = {0};
+	sw_auto(omap) struct omap replaced_by_slot = {0}; /* key: (a = service ID, b = slot) */
 	uint64_t service_id = 0;
 
 	for (size_t i = 0; i < reply->n_tasks; i++) {
 		const Pb__Task *t = store_task(store, reply->tasks[i]->at->task_id);
 
 		if (t->slot != 0 && !task_is_live(t))
-			omap_set(&slots, omap_pair(t->service_id, t->slot), reply->tasks[i]);
+			omap_set(&replaced_by_slot, omap_pair(t->service_id, t->slot),
+				 reply->tasks[i]);
 	}
-	for (struct omap_iter it = omap_begin(&slots); omap_next(&it) != NULL;) {
-		struct store_iter tasks = {0};
+	for (struct omap_iter it = omap_begin(&replaced_by_slot); omap_next(&it) != NULL;) {
+		struct store_iter task_it = {0};
 
 		if (it.key.a == service_id)
 			continue;
 		service_id = it.key.a;
 		for (const Pb__Task *t;
-		     (t = store_next_service_task(store, service_id, &tasks)) != NULL;) {
-			Pb__ExplainTask *lost = omap_get(&slots, omap_pair(service_id, t->slot));
+		     (t = store_next_service_task(store, service_id, &task_it)) != NULL;) {
+			Pb__ExplainTask *replaced =
+				omap_get(&replaced_by_slot, omap_pair(service_id, t->slot));
 
-			if (lost != NULL && is_running(t))
-				msg_set_str(&lost->moved_to,
+			if (replaced != NULL && is_running(t))
+				msg_set_str(&replaced->moved_to,
 					    node_name(store_node(store, t->node_id)));
 		}
 	}
@@ -317,6 +325,7 @@ static void explain_node(const struct store *store, Pb__ExplainReply *reply, con
 		add_line(reply, "  %s", n->message);
 	if (n->description != NULL && n->description->trouble[0] != 0)
 		add_line(reply, "  %s", n->description->trouble);
+	/* A task that is still stopping is neither live nor dead, so it is included. */
 	for (const Pb__Task *t; (t = store_next_node_task(store, n->id, &it)) != NULL;)
 		if (!task_is_dead(t) && reply->n_tasks < TASKS_MAX)
 			msg_add(&reply->tasks, &reply->n_tasks, describe_task(store, t));

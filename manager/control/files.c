@@ -2,8 +2,8 @@
  * Creates, updates and removes secrets and configs, which are collectively called files. The two
  * are alike except for their type and their size limit, so the code casts both to Pb__Secret. The
  * content of an object never changes. Storing new content under an existing name creates a new
- * object; running tasks still refer to the old one, which is renamed to NAME~ID and removed once
- * nothing uses it (manager/orch/stacks.c).
+ * object; running tasks still refer to the old one. The old object is retired: it is renamed to
+ * NAME~ID, and is removed once nothing uses it (manager/orch/stacks.c).
  */
 #include "manager/control/internal.h"
 
@@ -23,7 +23,7 @@ _Static_assert(sizeof(Pb__Secret) == sizeof(Pb__Config) &&
 	       "secrets and configs must have the same layout");
 
 /* As in Docker, a secret must be smaller than 500 KiB, and a config smaller than 1,000 KiB. */
-static size_t max_size(Pb__Kind kind)
+static size_t size_limit(Pb__Kind kind)
 {
 	return kind == PB__KIND__KIND_SECRET ? 512000 : 1024000;
 }
@@ -38,10 +38,10 @@ int ctl_check_file(Pb__Kind kind, const ProtobufCMessage *spec, struct sw_error 
 		return rc;
 	if (s->data.len == 0)
 		return sw_fail(err, SW_EINVAL, "%s %s is empty", kind_name, s->name);
-	if (s->data.len >= max_size(kind))
+	if (s->data.len >= size_limit(kind))
 		return sw_fail(err, SW_EINVAL,
 			       "%s %s is too large (%zu bytes): it must be under %zu bytes",
-			       kind_name, s->name, s->data.len, max_size(kind));
+			       kind_name, s->name, s->data.len, size_limit(kind));
 	if (s->template_driver[0] != 0 && !sw_streq(s->template_driver, "golang"))
 		return sw_fail(err, SW_EINVAL,
 			       "%s %s: unknown template driver \"%s\": expected golang", kind_name,
@@ -81,7 +81,7 @@ static bool same_content(const Pb__SecretSpec *a, const Pb__SecretSpec *b)
 	       sw_streq(a->template_driver, b->template_driver);
 }
 
-/* Updates the object in place when only its labels differ, since labels do not affect tasks. */
+/* Labels do not affect tasks, so an object whose content is unchanged can be updated in place. */
 static void update_labels(struct store_tx *tx, Pb__Kind kind, uint64_t id,
 			  const ProtobufCMessage *spec)
 {
@@ -91,6 +91,7 @@ static void update_labels(struct store_tx *tx, Pb__Kind kind, uint64_t id,
 	s->spec = msg_clone(spec);
 }
 
+/* Creates the object that the spec names, or updates or replaces it if it already exists. */
 enum ctl_file_change ctl_put_file(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				  const ProtobufCMessage *spec, uint64_t stack_id, uint64_t *ret_id)
 {
@@ -116,7 +117,7 @@ enum ctl_file_change ctl_put_file(struct control *c, struct store_tx *tx, Pb__Ki
 	return CTL_FILE_REPLACED;
 }
 
-/* ---- methods ---- */
+/* ---- RPC methods: each builds a transaction from a request ---- */
 
 static int build_create(struct control *c, struct store_tx *tx, Pb__Kind kind,
 			const ProtobufCMessage *spec, ProtobufCMessage *reply, struct sw_error *err)
@@ -129,7 +130,7 @@ static int build_create(struct control *c, struct store_tx *tx, Pb__Kind kind,
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
 	if ((rc = ctl_check_file(kind, spec, err)) != 0 ||
 	    (rc = ctl_check_name_available(tx, kind, s->name, err)) != 0 ||
-	    (rc = ctl_join_stack(c, tx, s->labels, s->n_labels, &stack_id, err)) != 0)
+	    (rc = ctl_find_or_create_stack(c, tx, s->labels, s->n_labels, &stack_id, err)) != 0)
 		return rc;
 	((Pb__IdReply *)reply)->id = create_file_object(c, tx, kind, spec, stack_id);
 	return 0;
@@ -139,34 +140,35 @@ static int build_create(struct control *c, struct store_tx *tx, Pb__Kind kind,
 static int build_update(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
 			const ProtobufCMessage *spec, ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *head;
+	const struct store_head *object;
 	const Pb__Secret *old;
-	Pb__SecretSpec *next;
+	Pb__SecretSpec *new_spec;
 	uint64_t id;
 	int rc;
 
 	if (spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
-	if ((rc = store_find_ref(c->env.store, kind, ref, &head, err)) != 0)
+	if ((rc = store_find_ref(c->env.store, kind, ref, &object, err)) != 0)
 		return rc;
-	old = (const Pb__Secret *)head;
+	old = (const Pb__Secret *)object;
 	if (strchr(old->spec->name, '~') != NULL)
 		return sw_fail(err, SW_EPRECOND, "%s %s is an old version: specify the current one",
 			       store_kinds[kind].name, old->spec->name);
-	next = msg_clone(spec);
-	msg_set_str(&next->name, old->spec->name);
-	if (next->data.len == 0 && old->spec->data.len > 0) {
-		next->data.data = sw_memdup(old->spec->data.data, old->spec->data.len);
-		next->data.len = old->spec->data.len;
+	new_spec = msg_clone(spec);
+	msg_set_str(&new_spec->name, old->spec->name);
+	if (new_spec->data.len == 0 && old->spec->data.len > 0) {
+		new_spec->data.data = sw_memdup(old->spec->data.data, old->spec->data.len);
+		new_spec->data.len = old->spec->data.len;
 	}
-	rc = ctl_check_file(kind, &next->base, err);
+	rc = ctl_check_file(kind, &new_spec->base, err);
 	if (rc == 0) {
-		if (ctl_put_file(c, tx, kind, &next->base, old->stack_id, &id) == CTL_FILE_REPLACED)
+		if (ctl_put_file(c, tx, kind, &new_spec->base, old->stack_id, &id) ==
+		    CTL_FILE_REPLACED)
 			ctl_update_dependent_services(c, tx, kind, id);
 		((Pb__IdReply *)reply)->id = id;
 	}
-	explicit_bzero(next->data.data, next->data.len);
-	msg_free(&next->base);
+	explicit_bzero(new_spec->data.data, new_spec->data.len);
+	msg_free(&new_spec->base);
 	return rc;
 }
 

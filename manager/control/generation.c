@@ -1,7 +1,7 @@
 /*
  * Keeps the most recent generations (deployed versions) of each stack, for rollbacks. A generation
- * stores the IDs of its secrets and configs, not their contents, so those objects are kept as long
- * as a generation refers to them (manager/orch/stacks.c).
+ * stores the IDs of its secrets and configs, not their data, so those objects are kept as long as a
+ * generation refers to them (manager/orch/stacks.c).
  */
 #include "manager/control/internal.h"
 
@@ -14,21 +14,21 @@
 enum { GENERATIONS_KEPT = 10 };
 
 static void prune_generations(const struct store *s, struct store_tx *tx, uint64_t stack_id,
-			      uint64_t newest)
+			      uint64_t newest_generation)
 {
 	struct store_iter it = {0};
 
 	for (const Pb__StackGeneration *g; (g = store_next_generation(s, stack_id, &it)) != NULL;)
-		if (g->generation + GENERATIONS_KEPT <= newest)
+		if (g->generation + GENERATIONS_KEPT <= newest_generation)
 			store_tx_remove(tx, PB__KIND__KIND_STACK_GENERATION, g->id);
 }
 
-static void wipe_data(ProtobufCBinaryData *content)
+static void wipe_data(ProtobufCBinaryData *blob)
 {
-	if (content->data != NULL)
-		explicit_bzero(content->data, content->len);
-	free(content->data);
-	*content = (ProtobufCBinaryData){0};
+	if (blob->data != NULL)
+		explicit_bzero(blob->data, blob->len);
+	free(blob->data);
+	*blob = (ProtobufCBinaryData){0};
 }
 
 static void replace_data_with_ids(const struct store_tx *tx, Pb__StackGeneration *g)
@@ -66,16 +66,19 @@ void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_
 	prune_generations(c->env.store, tx, stack_id, generation);
 }
 
-/* Works for configs as well as secrets, because the two messages have the same layout. */
+/*
+ * Copies the data of a stored secret or config into `blob`. The two messages have the same layout,
+ * so the cast works for both.
+ */
 static void restore_data(const struct store *s, Pb__Kind kind, uint64_t id,
-			 ProtobufCBinaryData *content)
+			 ProtobufCBinaryData *blob)
 {
 	const Pb__Secret *secret = (const Pb__Secret *)store_get(s, kind, id);
 
 	if (secret == NULL || secret->spec->data.len == 0)
 		return;
-	content->len = secret->spec->data.len;
-	content->data = sw_memdup(secret->spec->data.data, content->len);
+	blob->len = secret->spec->data.len;
+	blob->data = sw_memdup(secret->spec->data.data, blob->len);
 }
 
 /*

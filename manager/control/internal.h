@@ -8,7 +8,7 @@
 
 struct control {
 	struct control_env env;
-	struct store_watcher watcher;
+	struct store_watcher store_watcher;
 	struct sw_closer closer;
 	struct sw_later writes_later; /* retries the waiting writes */
 	/* fails a waiting write just before its deadline, so the caller learns why it waited */
@@ -17,8 +17,8 @@ struct control {
 	struct sw_list waiting_writes;
 	size_t n_proposed;               /* number of writes in flight */
 	const void *exclusive_write;     /* the write that the others wait for (exclusive.c) */
-	struct sw_list watches;          /* open Watch streams */
-	struct sw_list overviews;        /* open Overview streams */
+	struct sw_list watch_streams;    /* open Watch streams */
+	struct sw_list overview_streams; /* open Overview streams */
 	struct sw_list log_readers;      /* list of struct log_reader */
 	struct sw_later logs_later;      /* opens log streams after tasks or nodes have changed */
 	struct sw_timer logs_retry;      /* reopens broken log streams */
@@ -82,15 +82,15 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
 struct image_names;
 /** Collects name assignments, so that they can be applied together. */
 struct image_names *image_names_new(void);
-void image_names_free(struct image_names *n);
-/** Records that the name `text` should refer to the image. `text` must outlive `n`. */
-void image_names_add(struct image_names *n, const char *text, uint64_t image_id);
+void image_names_free(struct image_names *batch);
+/** Records that `name` should refer to the image. `name` must outlive `batch`. */
+void image_names_add(struct image_names *batch, const char *name, uint64_t image_id);
 /**
  * Assigns the collected names to their images in `tx`, removing them from any other image. If
  * `keep_existing` is set, a name that another image already has stays with that image. Scans the
  * images only once, regardless of the number of names.
  */
-void image_names_apply(struct image_names *n, struct store_tx *tx, bool keep_existing);
+void image_names_apply(struct image_names *batch, struct store_tx *tx, bool keep_existing);
 
 /* resolve.c */
 void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -184,7 +184,7 @@ void ctl_on_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Sends a committed change to the Watch streams that are interested in it. */
 void ctl_watch_on_change(struct control *c, const struct store_change *ch, uint64_t index);
 /** Ends all watches, because the store's state has been replaced. */
-void ctl_watch_reset(struct control *c);
+void ctl_end_watch_streams(struct control *c);
 
 /* validate.c */
 int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec,
@@ -230,8 +230,8 @@ void ctl_retire_file(struct store_tx *tx, Pb__Kind kind, uint64_t id);
  * Finds the stack named in a new object's labels, creating it if necessary, and stores its ID in
  * *ret. *ret is 0 if the labels name no stack.
  */
-int ctl_join_stack(struct control *c, struct store_tx *tx, Pb__KeyValue *const *labels, size_t n,
-		   uint64_t *ret, struct sw_error *err) SW_MUST_CHECK;
+int ctl_find_or_create_stack(struct control *c, struct store_tx *tx, Pb__KeyValue *const *labels,
+			     size_t n, uint64_t *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Call this when the transaction removes an object; `stack_id` is the object's stack, or 0. If the
  * stack has no other objects, the stack is removed too.

@@ -19,7 +19,7 @@ enum {
 };
 
 struct reader {
-	struct sw_list link; /* in control.overviews */
+	struct sw_list link; /* in control.overview_streams */
 	struct control *control;
 	struct rpc_stream *stream;
 	struct overview *overview;
@@ -158,7 +158,7 @@ static int check_can_serve(struct control *c, struct sw_error *err)
 {
 	size_t n_readers = 0;
 
-	sw_list_each (l, &c->overviews)
+	sw_list_each (l, &c->overview_streams)
 		n_readers++;
 	if (n_readers >= READERS_MAX)
 		return sw_fail(err, SW_EFULL,
@@ -187,7 +187,7 @@ void ctl_on_overview(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	r->stream = s;
 	r->once = request->once;
 	r->overview = overview_new(c->env.store, request);
-	sw_list_append(&c->overviews, &r->link);
+	sw_list_append(&c->overview_streams, &r->link);
 	rpc_stream_set_ops(s, &ops, r);
 	sw_timer_init(&r->timer, c->env.loop, &r->closer, reader_on_timer);
 	sw_timer_set(&r->timer, 0);
@@ -198,6 +198,6 @@ void control_end_overview_streams(struct control *c)
 	struct sw_error err;
 
 	sw_fail(&err, SW_EUNAVAIL, "this manager is stopping");
-	sw_list_each_safe (l, &c->overviews)
+	sw_list_each_safe (l, &c->overview_streams)
 		reader_finish(sw_list_entry(l, struct reader, link), &err);
 }

@@ -477,7 +477,7 @@ int ctl_build_service_create(struct control *c, struct store_tx *tx, const Proto
 		return rc;
 	rc = ctl_check_name_available(tx, PB__KIND__KIND_SERVICE, spec->name, err);
 	if (rc == 0)
-		rc = ctl_join_stack(c, tx, spec->labels, spec->n_labels, &stack_id, err);
+		rc = ctl_find_or_create_stack(c, tx, spec->labels, spec->n_labels, &stack_id, err);
 	if (rc != 0) {
 		msg_free(&spec->base);
 		return rc;

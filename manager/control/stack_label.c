@@ -3,17 +3,17 @@
  * by a label on each one. The stack's row is created (at generation 0) along with the first such
  * object, and is removed along with the last.
  *
- * ctl_join_stack and ctl_leave_stack edit the row even if nothing in it changes. Concurrent writes
- * to a stack therefore conflict and are retried, which prevents an object from joining a stack that
- * another write has just found empty.
+ * ctl_find_or_create_stack and ctl_leave_stack edit the row even if nothing in it changes.
+ * Concurrent writes to a stack therefore conflict and are retried, which prevents an object from
+ * joining a stack that another write has just found empty.
  */
 #include "manager/control/internal.h"
 
 #include "proto/container.h"
 #include "proto/msg.h"
 
-int ctl_join_stack(struct control *c, struct store_tx *tx, Pb__KeyValue *const *labels, size_t n,
-		   uint64_t *ret, struct sw_error *err)
+int ctl_find_or_create_stack(struct control *c, struct store_tx *tx, Pb__KeyValue *const *labels,
+			     size_t n, uint64_t *ret, struct sw_error *err)
 {
 	const char *name = msg_kv_get(labels, n, STACK_LABEL);
 	Pb__Stack *s;

@@ -120,7 +120,7 @@ void ctl_watch_on_change(struct control *c, const struct store_change *change, u
 {
 	const struct store_head *head = change->new != NULL ? change->new : change->old;
 
-	sw_list_each_safe (l, &c->watches) {
+	sw_list_each_safe (l, &c->watch_streams) {
 		struct watch *w = sw_list_entry(l, struct watch, link);
 		Pb__WatchEvent__Action action = change->new != NULL
 							? PB__WATCH_EVENT__ACTION__PUT
@@ -136,9 +136,9 @@ void ctl_watch_on_change(struct control *c, const struct store_change *change, u
 	}
 }
 
-void ctl_watch_reset(struct control *c)
+void ctl_end_watch_streams(struct control *c)
 {
-	sw_list_each_safe (l, &c->watches)
+	sw_list_each_safe (l, &c->watch_streams)
 		watch_abort(sw_list_entry(l, struct watch, link), SW_EUNAVAIL,
 			    "the manager's state was replaced: start a new watch");
 }
@@ -197,7 +197,7 @@ void ctl_on_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	w->control = c;
 	w->stream = s;
 	w->request = msg_clone_of(Pb__WatchRequest, (const Pb__WatchRequest *)m);
-	sw_list_append(&c->watches, &w->link);
+	sw_list_append(&c->watch_streams, &w->link);
 	rpc_stream_set_ops(s, &watch_ops, w);
 	w->cursor_kind = w->request->snapshot ? PB__KIND__KIND_CLUSTER : STORE_KIND_COUNT;
 	send_page(w);

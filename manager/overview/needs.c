@@ -157,18 +157,20 @@ static void add_failing_need(struct picture *p, const struct verdict *v)
 }
 
 /* Called by sched_explain for each node. Remembers the node that fits the task best. */
-static void near_miss_on_answer(void *arg, const struct sched_answer *a)
+static void near_miss_on_result(void *arg, const struct sched_node_result *result)
 {
 	struct near_miss *m = arg;
-	double fit_score = a->requested != NULL ? sched_fit_score(a->requested, a->free_nano_cpus,
-								  a->free_memory)
-						: -1;
+	double fit_score = result->requested != NULL
+				   ? sched_fit_score(result->requested, result->free_nano_cpus,
+						     result->free_memory)
+				   : -1;
 
 	if (fit_score <= m->fit_score)
 		return;
 	m->fit_score = fit_score;
 	snprintf(m->text, sizeof m->text, "The closest fit is %s, which is short of %s.",
-		 store_name_of(PB__KIND__KIND_NODE, (const struct store_head *)a->node), a->detail);
+		 store_name_of(PB__KIND__KIND_NODE, (const struct store_head *)result->node),
+		 result->detail);
 }
 
 /* Returns a sentence about the node that comes closest to fitting the task, or "". */
@@ -191,7 +193,7 @@ static const char *describe_near_miss(struct picture *p, const Pb__Task *t)
 	*free_entry = (struct near_miss){.task_id = t->id,
 					 .expires_ms = p->context->now_ms + NEAR_MISS_TTL_MS,
 					 .fit_score = -1};
-	sched_explain(p->context->sched, t, near_miss_on_answer, free_entry);
+	sched_explain(p->context->sched, t, near_miss_on_result, free_entry);
 	return free_entry->text;
 }
 

@@ -155,7 +155,7 @@ double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
 }
 
 void sched_explain(const struct sched *s, const Pb__Task *t,
-		   void (*on_answer)(void *arg, const struct sched_answer *a), void *arg)
+		   void (*on_result)(void *arg, const struct sched_node_result *result), void *arg)
 {
 	struct omap_iter it = omap_begin(&s->nodes);
 	struct home home;
@@ -169,25 +169,26 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 		const struct filter *f = refusing_filter(s, &g, n);
 		sw_autofree char *reason = f != NULL ? reason_without_placeholder(f) : NULL;
 		sw_auto(sw_buf) struct sw_buf detail = SW_BUF_INIT(512);
-		struct sched_answer a = {.node = n->node, .reason = reason ?: "fits"};
+		struct sched_node_result result = {.node = n->node, .reason = reason ?: "fits"};
 
 		if (f != NULL && f->add_detail != NULL)
 			f->add_detail(&g, n, &detail);
 		if (f != NULL && f->add_detail == explain_resources) {
-			a.requested = g.revision->task->reservations;
-			a.free_nano_cpus = capacity != NULL ? saturating_sub(capacity->nano_cpus,
-									     n->reserved_nano_cpus)
-							    : 0;
-			a.free_memory = capacity != NULL ? saturating_sub(capacity->memory,
-									  n->reserved_memory)
-							 : 0;
+			result.requested = g.revision->task->reservations;
+			result.free_nano_cpus =
+				capacity != NULL
+					? saturating_sub(capacity->nano_cpus, n->reserved_nano_cpus)
+					: 0;
+			result.free_memory = capacity != NULL ? saturating_sub(capacity->memory,
+									       n->reserved_memory)
+							      : 0;
 		}
 		if (f == NULL && home.node_id != 0 && home.node_id != n->id) {
-			a.reason = "does not have the task's data";
+			result.reason = "does not have the task's data";
 			sw_buf_addf(&detail, "volume %s", home.volume);
 		}
-		a.detail = sw_buf_str(&detail);
-		on_answer(arg, &a);
+		result.detail = sw_buf_str(&detail);
+		on_result(arg, &result);
 	}
 	free(home.volume);
 	group_fini(&g);

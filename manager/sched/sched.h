@@ -73,7 +73,7 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 bool sched_uses_binpack(const struct store *s, const Pb__TaskSpec *spec);
 
 /** Whether one node can run a task and, if not, why. */
-struct sched_answer {
+struct sched_node_result {
 	const Pb__Node *node;
 	const char *reason; /* the text of the filter that refused the node, or "fits" */
 	const char *detail; /* figures or names that explain the reason; may be "" */
@@ -85,10 +85,11 @@ struct sched_answer {
 double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
 		       uint64_t free_memory);
 /**
- * Calls `on_answer` for each node, with the reason why the task could or could not be placed there.
+ * Calls `on_result` for each node, with the reason why the task could or could not be placed
+ * there.
  */
 void sched_explain(const struct sched *s, const Pb__Task *t,
-		   void (*on_answer)(void *arg, const struct sched_answer *a), void *arg);
+		   void (*on_result)(void *arg, const struct sched_node_result *result), void *arg);
 
 enum { SCHED_N_REASONS = 10 };
 /** The main reason why a pending task has no node, as a number below SCHED_N_REASONS. */

@@ -504,14 +504,15 @@ static void do_find(char *args)
 									 : err.msg);
 }
 
-static void show_node_verdict(void *arg, const struct sched_answer *a)
+static void show_node_verdict(void *arg, const struct sched_node_result *result)
 {
 	(void)arg;
-	show_and_free(sw_asprintf("%s: %s [%s]", sw_id(a->node->id).s, a->reason, a->detail));
-	if (a->requested != NULL)
-		show_and_free(
-			sw_asprintf("  fit %.2f", sched_fit_score(a->requested, a->free_nano_cpus,
-								  a->free_memory)));
+	show_and_free(sw_asprintf("%s: %s [%s]", sw_id(result->node->id).s, result->reason,
+				  result->detail));
+	if (result->requested != NULL)
+		show_and_free(sw_asprintf("  fit %.2f",
+					  sched_fit_score(result->requested, result->free_nano_cpus,
+							  result->free_memory)));
 }
 
 static void do_explain(char *args)

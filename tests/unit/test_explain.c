@@ -130,14 +130,14 @@ static int teardown(void **state)
 	return 0;
 }
 
-static void record_answer(void *arg, const struct sched_answer *a)
+static void record_result(void *arg, const struct sched_node_result *result)
 {
 	char **out = arg;
 
-	assert_int_equal(a->node->id, NODE);
+	assert_int_equal(result->node->id, NODE);
 	assert_null(*out);
-	*out = a->detail[0] != 0 ? sw_asprintf("%s (%s)", a->reason, a->detail)
-				 : sw_strdup(a->reason);
+	*out = result->detail[0] != 0 ? sw_asprintf("%s (%s)", result->reason, result->detail)
+				      : sw_strdup(result->reason);
 }
 
 /* Commits the fixture's transaction, and checks the explanation for TASK on the only node. */
@@ -150,7 +150,7 @@ static void expect_reason(struct fixture *f, const char *expected)
 	store_tx_free(f->tx);
 	assert_int_equal(store_apply(f->store, 1, packed, len, NULL), 0);
 	sched_reset(f->sched);
-	sched_explain(f->sched, store_task(f->store, TASK), record_answer, &actual);
+	sched_explain(f->sched, store_task(f->store, TASK), record_result, &actual);
 	assert_non_null(actual);
 	if (strcmp(actual, expected) != 0)
 		fail_msg("expected \"%s\", got \"%s\"", expected, actual);

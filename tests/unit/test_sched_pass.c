@@ -110,9 +110,9 @@ static const char *schedule(void)
 	return schedule_at_most(100);
 }
 
-static void explanation_on_answer(void *arg, const struct sched_answer *a)
+static void explanation_on_result(void *arg, const struct sched_node_result *result)
 {
-	sw_buf_addf(arg, "%s (%s);", a->reason, a->detail);
+	sw_buf_addf(arg, "%s (%s);", result->reason, result->detail);
 }
 
 /* Commits, and returns "REASON (DETAIL);" for each node: why the task does or does not fit. */
@@ -120,7 +120,7 @@ static const char *commit_and_explain(unsigned task_id)
 {
 	commit();
 	sw_buf_reset(&fixture.text);
-	sched_explain(fixture.sched, store_task(fixture.store, task_id), explanation_on_answer,
+	sched_explain(fixture.sched, store_task(fixture.store, task_id), explanation_on_result,
 		      &fixture.text);
 	return sw_buf_str(&fixture.text);
 }
