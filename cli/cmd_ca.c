@@ -135,7 +135,8 @@ static int renew_context(struct cli *cli, struct client *c, struct sw_error *err
 	if (rc == 0)
 		rc = pki_subject_of(old_context.cert, &subject, err);
 	if (rc == 0)
-		rc = operator_issue(c, subject.cn, false /* not read-only */, &new_context, err);
+		rc = operator_issue_certificate(c, subject.cn, false /* not read-only */,
+						&new_context, err);
 	if (rc == 0) {
 		char *text = context_serialize(&new_context);
 

@@ -39,7 +39,7 @@ int cmd_operator_issue(struct cli *cli, struct sw_error *err)
 
 	if (rc == 0)
 		/* With --look, the operator gets read-only access. */
-		rc = operator_issue(c, cli->args[0], cli_flag(cli, "look"), &ctx, err);
+		rc = operator_issue_certificate(c, cli->args[0], cli_flag(cli, "look"), &ctx, err);
 	if (rc == 0) {
 		char *text = context_serialize(&ctx);
 
@@ -98,12 +98,12 @@ int cmd_context_import(struct cli *cli, struct sw_error *err)
 
 static int compare_names(const void *a, const void *b)
 {
-	return human_compare(*(char *const *)a, *(char *const *)b);
+	return human_natural_compare(*(char *const *)a, *(char *const *)b);
 }
 
 static char **list_context_names(void)
 {
-	sw_autofree char *dir = context_dir();
+	sw_autofree char *dir = context_config_dir();
 	sw_autofree char *path = sw_asprintf("%s/contexts", dir);
 	DIR *d = opendir(path);
 	char **names = NULL;

@@ -16,16 +16,16 @@ enum { OUTPUT_BYTES_MAX = 256 << 20 };
 
 /*
  * Two JSON forms of an object. `compact` omits the fields that are unset, and is shown by default.
- * `all_fields` includes those fields, so that templates can refer to them.
+ * `include_unset` includes those fields, so that templates can refer to them.
  */
 struct json_forms {
-	json_t *compact, *all_fields;
+	json_t *compact, *include_unset;
 };
 
 static void json_forms_fini(struct json_forms *f)
 {
 	json_decref(f->compact);
-	json_decref(f->all_fields);
+	json_decref(f->include_unset);
 }
 
 /* The state of one inspect command. Related objects are fetched once and cached here. */
@@ -42,7 +42,7 @@ static struct docker_view view_with_all_fields(const struct inspection *inspecti
 {
 	struct docker_view v = inspection->view;
 
-	v.all_fields = true;
+	v.include_unset = true;
 	return v;
 }
 
@@ -83,7 +83,7 @@ static void add_network_containers(struct cli *cli, ProtobufCMessage *network, s
 		return;
 	for (size_t i = 0; i < reply->n_containers; i++) {
 		docker_network_add_container(f->compact, reply->containers[i], &v);
-		docker_network_add_container(f->all_fields, reply->containers[i], &v);
+		docker_network_add_container(f->include_unset, reply->containers[i], &v);
 	}
 }
 
@@ -126,8 +126,8 @@ static int find_container(struct cli *cli, const char *ref, struct json_forms *r
 	    (rc = host_get_image(cli, reply->containers[0]->image_id, &image, err)) != 0)
 		return rc;
 	ret->compact = docker_container(reply->containers[0], image, &v);
-	v.all_fields = true;
-	ret->all_fields = docker_container(reply->containers[0], image, &v);
+	v.include_unset = true;
+	ret->include_unset = docker_container(reply->containers[0], image, &v);
 	return 0;
 }
 
@@ -136,7 +136,7 @@ static int find_image(struct cli *cli, const char *ref, struct json_forms *ret,
 {
 	int rc = host_get_image(cli, ref, &ret->compact, err);
 
-	ret->all_fields = json_incref(ret->compact);
+	ret->include_unset = json_incref(ret->compact);
 	return rc;
 }
 
@@ -201,14 +201,14 @@ static int render_object(const char *format, json_t *object, struct sw_buf *out,
 /*
  * As in Docker, {{json .Spec}} omits unset fields, so a template that calls the `json` function is
  * first tried on the `compact` form. If that fails, for example because the template names an unset
- * field, `all_fields` is used.
+ * field, `include_unset` is used.
  */
 static int render_either_form(const char *format, const struct json_forms *f, struct sw_buf *out,
 			      struct sw_error *err)
 {
 	if (strstr(format, "json") != NULL && render_object(format, f->compact, out, err) == 0)
 		return 0;
-	return render_object(format, f->all_fields, out, err);
+	return render_object(format, f->include_unset, out, err);
 }
 
 static int inspect_argument(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
@@ -296,7 +296,7 @@ int cmd_info_formatted(struct cli *cli, struct sw_error *err)
 	    (rc = cmd_call(cli, METHOD_ClusterGet, &empty.base, &cluster, err)) == 0)
 		rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);
 	info = docker_info(host, images->n_images, nodes.n,
-			   &(struct docker_view){.cluster = cluster, .all_fields = true});
+			   &(struct docker_view){.cluster = cluster, .include_unset = true});
 	if (rc != 0)
 		map_set_text(info, "Swarm.Error", err->msg);
 	return print_formatted(cli, info, err);

@@ -55,7 +55,7 @@ struct report {
 
 static int compare_ports(const Pb__NetCheckPort *a, const Pb__NetCheckPort *b)
 {
-	int c = human_compare(a->service, b->service);
+	int c = human_natural_compare(a->service, b->service);
 
 	if (c == 0)
 		c = a->port < b->port ? -1 : a->port > b->port;
@@ -77,8 +77,8 @@ static int by_port_and_node(const void *a, const void *b)
 	int c = compare_ports(x->port, y->port);
 
 	if (c == 0)
-		c = human_compare(x->to->name, y->to->name);
-	return c != 0 ? c : human_compare(x->from->name, y->from->name);
+		c = human_natural_compare(x->to->name, y->to->name);
+	return c != 0 ? c : human_natural_compare(x->from->name, y->from->name);
 }
 
 static const struct outcome_info *outcome_of(const Pb__ProbeResult *r)

@@ -91,8 +91,8 @@ static int by_hostname(const void *a, const void *b)
 {
 	const Pb__Node *x = *(Pb__Node *const *)a, *y = *(Pb__Node *const *)b;
 
-	return human_compare(x->description != NULL ? x->description->hostname : "",
-			     y->description != NULL ? y->description->hostname : "");
+	return human_natural_compare(x->description != NULL ? x->description->hostname : "",
+				     y->description != NULL ? y->description->hostname : "");
 }
 
 int cmd_node_ls(struct cli *cli, struct sw_error *err)

@@ -121,8 +121,9 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 
 static int by_object_name(const void *a, const void *b)
 {
-	return human_compare(json_string_value(json_object_get(*(json_t *const *)a, "Name")),
-			     json_string_value(json_object_get(*(json_t *const *)b, "Name")));
+	return human_natural_compare(
+		json_string_value(json_object_get(*(json_t *const *)a, "Name")),
+		json_string_value(json_object_get(*(json_t *const *)b, "Name")));
 }
 
 static json_t *to_json_array(json_t *const *items, size_t n)

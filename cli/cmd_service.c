@@ -36,8 +36,8 @@ static const char *mode_name(const Pb__Service *s)
 
 static int by_service_name(const void *a, const void *b)
 {
-	return human_compare((*(Pb__Service *const *)a)->spec->name,
-			     (*(Pb__Service *const *)b)->spec->name);
+	return human_natural_compare((*(Pb__Service *const *)a)->spec->name,
+				     (*(Pb__Service *const *)b)->spec->name);
 }
 
 /* Returns text such as "2/3 (max 1 per node)", or "1/2 (3/10 completed)" for a job. */
@@ -47,7 +47,7 @@ static char *format_replicas(const Pb__Service *s, const struct objects *tasks)
 	uint64_t n_running, n_desired, n_completed, n_total;
 
 	cmd_count_tasks(s, tasks, &n_running, &n_desired);
-	if (cmd_count_completed(s, tasks, &n_completed, &n_total))
+	if (cmd_count_completed_tasks(s, tasks, &n_completed, &n_total))
 		return sw_asprintf("%llu/%llu (%llu/%llu completed)", (unsigned long long)n_running,
 				   (unsigned long long)n_desired, (unsigned long long)n_completed,
 				   (unsigned long long)n_total);

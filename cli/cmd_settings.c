@@ -272,9 +272,9 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
  * Describes the cluster. "OlderNodes" lists the nodes that run an older release. They prevent the
  * cluster's level from being raised.
  */
-static json_t *describe_cluster(const Pb__ClusterReply *r, bool all_fields)
+static json_t *describe_cluster(const Pb__ClusterReply *r, bool include_unset)
 {
-	json_t *object = describe_object(&r->cluster->base, all_fields),
+	json_t *object = describe_object(&r->cluster->base, include_unset),
 	       *older_nodes = json_array();
 
 	for (size_t i = 0; i < r->n_older; i++)

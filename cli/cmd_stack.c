@@ -253,7 +253,8 @@ int cmd_stack_config(struct cli *cli, struct sw_error *err)
 
 static int by_stack_name(const void *a, const void *b)
 {
-	return human_compare((*(Pb__Stack *const *)a)->name, (*(Pb__Stack *const *)b)->name);
+	return human_natural_compare((*(Pb__Stack *const *)a)->name,
+				     (*(Pb__Stack *const *)b)->name);
 }
 
 int cmd_stack_ls(struct cli *cli, struct sw_error *err)

@@ -36,7 +36,7 @@ struct named_task {
 static int by_name_then_newest(const void *a, const void *b)
 {
 	const struct named_task *x = a, *y = b;
-	int order = human_compare(x->name, y->name);
+	int order = human_natural_compare(x->name, y->name);
 
 	if (order != 0)
 		return order;

@@ -108,7 +108,7 @@ static int compare_rows(const void *a, const void *b, void *arg)
 
 	if (!sw_streq(sort_by, "name") && (key_x < key_y || key_y < key_x))
 		return key_x < key_y ? 1 : -1;
-	return human_compare(x->task->name, y->task->name);
+	return human_natural_compare(x->task->name, y->task->name);
 }
 
 /* ---- printing ---- */
@@ -119,8 +119,9 @@ static json_t *row_to_json(const struct cli *cli, const struct row *r)
 	char id[16], used_text[32], limit_text[32], received[32], sent[32];
 	sw_autofree char *cpu =
 		r->cpu_percent < 0 ? sw_strdup("--") : sw_asprintf("%.2f%%", r->cpu_percent);
-	sw_autofree char *memory = sw_asprintf("%s / %s", human_memory(r->task->memory, used_text),
-					       human_memory(limit, limit_text));
+	sw_autofree char *memory =
+		sw_asprintf("%s / %s", human_binary_size(r->task->memory, used_text),
+			    human_binary_size(limit, limit_text));
 	sw_autofree char *memory_percent = sw_asprintf(
 		"%.2f%%", limit != 0 ? 100.0 * (double)r->task->memory / (double)limit : 0.0);
 	sw_autofree char *net =

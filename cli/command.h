@@ -127,10 +127,10 @@ void cli_fini(struct cli *cli);
 /** Appends the help for a command, or the general help if `c` is NULL. */
 void cli_help(const struct command *c, struct sw_buf *out);
 /**
- * Appends a list of the commands that begin with `word`, such as "node". Returns false if there are
- * none.
+ * Appends a list of the commands that begin with `group`, such as "node". Returns false if there
+ * are none.
  */
-bool cli_help_group(const char *word, struct sw_buf *out);
+bool cli_help_group(const char *group, struct sw_buf *out);
 /** Appends the manual page in troff format. */
 void cli_manual(struct sw_buf *out);
 /** Returns the completion script for `shell`, or NULL if the shell is not supported. */

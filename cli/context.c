@@ -109,7 +109,7 @@ bool context_name_is_valid(const char *name)
 	return true;
 }
 
-char *context_dir(void)
+char *context_config_dir(void)
 {
 	const char *xdg = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
 
@@ -120,7 +120,7 @@ char *context_dir(void)
 
 char *context_path(const char *name)
 {
-	sw_autofree char *dir = context_dir();
+	sw_autofree char *dir = context_config_dir();
 
 	return sw_asprintf("%s/contexts/%s.ctx", dir, name);
 }
@@ -159,7 +159,7 @@ int context_load(const char *name, struct context *ret, struct sw_error *err)
 
 int context_save(const char *name, const char *text, struct sw_error *err)
 {
-	sw_autofree char *dir = context_dir();
+	sw_autofree char *dir = context_config_dir();
 	sw_autofree char *contexts_dir = sw_asprintf("%s/contexts", dir);
 	sw_autofree char *path = context_path(name);
 	int rc = check_name(name, err);
@@ -171,7 +171,7 @@ int context_save(const char *name, const char *text, struct sw_error *err)
 
 char *context_current(void)
 {
-	sw_autofree char *dir = context_dir();
+	sw_autofree char *dir = context_config_dir();
 	sw_autofree char *path = sw_asprintf("%s/current", dir);
 	char *name = NULL;
 
@@ -183,7 +183,7 @@ char *context_current(void)
 
 int context_use(const char *name, struct sw_error *err)
 {
-	sw_autofree char *dir = context_dir();
+	sw_autofree char *dir = context_config_dir();
 	sw_autofree char *path = sw_asprintf("%s/current", dir);
 	sw_autofree char *line = sw_asprintf("%s\n", name);
 	int rc = sw_mkdir_p(dir, 0700, err);

@@ -1,8 +1,8 @@
 /**
- * A context holds the addresses of a remote cluster's managers, and an operator's credentials. It
- * is stored in the user's configuration folder, in a file with mode 0600. The file contains
- * `address` lines and three PEM blocks: the cluster's CA certificate, the operator's certificate,
- * and the operator's key.
+ * A context holds the addresses of a remote cluster's managers and the credentials of an operator
+ * (a remote user). It is stored in the user's configuration folder, in a file with mode 0600. The
+ * file contains `address` lines and three PEM blocks: the cluster's CA certificate, the operator's
+ * certificate, and the operator's key.
  */
 #pragma once
 
@@ -26,12 +26,12 @@ char *context_serialize(const struct context *c);
  */
 bool context_name_is_valid(const char *name);
 /** Returns $XDG_CONFIG_HOME/swarm or ~/.config/swarm; the caller frees. */
-char *context_dir(void);
+char *context_config_dir(void);
 /** Returns the path of the context's file; the caller frees. */
 char *context_path(const char *name);
 int context_load(const char *name, struct context *ret, struct sw_error *err) SW_MUST_CHECK;
 int context_save(const char *name, const char *text, struct sw_error *err) SW_MUST_CHECK;
 /** The name of the context in use, or "" if there is none. The caller frees it. */
 char *context_current(void);
-/** Makes `name` the context that later commands use by default. "" selects this host. */
+/** Makes `name` the context that later commands use by default. An empty name selects this host. */
 int context_use(const char *name, struct sw_error *err) SW_MUST_CHECK;

@@ -20,8 +20,8 @@
 
 enum { MAX_OUTPUT_BYTES = 64 * 1024 };
 
-/* On success, fds[0] is a pipe from the helper's stdout, and fds[1] is a pipe to its stdin. */
-static int spawn_helper(const char *program, int fds[2], pid_t *ret_pid, struct sw_error *err)
+/* On success, ret_fds[0] reads from the helper's stdout, and ret_fds[1] writes to its stdin. */
+static int spawn_helper(const char *program, int ret_fds[2], pid_t *ret_pid, struct sw_error *err)
 {
 	char *argv[] = {(char *)program, (char *)"get", NULL};
 	int in[2], out[2], rc;
@@ -37,12 +37,12 @@ static int spawn_helper(const char *program, int fds[2], pid_t *ret_pid, struct 
 	rc = sw_spawn_attached(argv, (const int[]){in[0], out[1], STDERR_FILENO}, 3, ret_pid, err);
 	close(in[0]);
 	close(out[1]);
-	fds[0] = out[0];
-	fds[1] = in[1];
+	ret_fds[0] = out[0];
+	ret_fds[1] = in[1];
 	if (rc == 0)
 		return 0;
-	close(fds[0]);
-	close(fds[1]);
+	close(ret_fds[0]);
+	close(ret_fds[1]);
 	return rc;
 }
 

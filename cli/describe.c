@@ -44,9 +44,9 @@ static char *json_field_name(const char *field)
 	return sw_buf_take(&b);
 }
 
-static json_t *describe_message(const ProtobufCMessage *m, int depth, bool all_fields);
+static json_t *describe_message(const ProtobufCMessage *m, int depth, bool include_unset);
 
-static json_t *enum_value(const ProtobufCEnumDescriptor *d, int value)
+static json_t *describe_enum(const ProtobufCEnumDescriptor *d, int value)
 {
 	static const char *const prefixes[] = {"TASK_", "NODE_", "HEALTH_", "PLACEMENT_"};
 	const ProtobufCEnumValue *e = protobuf_c_enum_descriptor_get_value(d, value);
@@ -70,7 +70,7 @@ static json_t *enum_value(const ProtobufCEnumDescriptor *d, int value)
 	return json;
 }
 
-static json_t *time_value(int64_t ms)
+static json_t *describe_time(int64_t ms)
 {
 	char text[32];
 
@@ -79,27 +79,28 @@ static json_t *time_value(int64_t ms)
 
 /*
  * Converts the value at `p`, or returns NULL if it is unset. By convention in our .proto files, a
- * fixed64 is an ID, a fixed32 is an IPv4 address, and an int64 named *_ms is a point in time.
+ * fixed64 is an ID, a fixed32 is an IPv4 address, and an int64 named *_ms is a point in time. A
+ * uint32 named *level is a release number, such as 0.2.
  */
 static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, int depth,
-			      bool all_fields)
+			      bool include_unset)
 {
-	const ProtobufCBinaryData *bin = p;
+	const ProtobufCBinaryData *bytes = p;
 	uint64_t number;
 
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_STRING:
 		return (*(char *const *)p)[0] != 0 ? json_string(*(char *const *)p) : NULL;
 	case PROTOBUF_C_TYPE_BYTES: {
-		if (bin->len == 0)
+		if (bytes->len == 0)
 			return NULL;
-		sw_autofree char *text = sw_base64(bin->data, bin->len);
+		sw_autofree char *text = sw_base64(bytes->data, bytes->len);
 		return json_string(text);
 	}
 	case PROTOBUF_C_TYPE_MESSAGE:
 		return *(ProtobufCMessage *const *)p != NULL
 			       ? describe_message(*(ProtobufCMessage *const *)p, depth + 1,
-						  all_fields)
+						  include_unset)
 			       : NULL;
 	case PROTOBUF_C_TYPE_FIXED64:
 		number = *(const uint64_t *)p;
@@ -107,7 +108,7 @@ static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, 
 	case PROTOBUF_C_TYPE_INT64:
 		number = (uint64_t) * (const int64_t *)p;
 		if (number != 0 && sw_ends_with(f->name, "_ms"))
-			return time_value((int64_t)number);
+			return describe_time((int64_t)number);
 		return number != 0 ? json_integer((json_int_t)number) : NULL;
 	case PROTOBUF_C_TYPE_UINT64:
 	case PROTOBUF_C_TYPE_SINT64:
@@ -118,7 +119,7 @@ static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, 
 	case PROTOBUF_C_TYPE_BOOL:
 		return *(const protobuf_c_boolean *)p ? json_true() : NULL;
 	case PROTOBUF_C_TYPE_ENUM:
-		return enum_value(f->descriptor, *(const int *)p);
+		return describe_enum(f->descriptor, *(const int *)p);
 	case PROTOBUF_C_TYPE_FIXED32: {
 		uint32_t ipv4 = *(const uint32_t *)p;
 		sw_autofree char *text = sw_asprintf("%u.%u.%u.%u", ipv4 >> 24, ipv4 >> 16 & 255,
@@ -136,7 +137,7 @@ static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, 
 }
 
 /* The value to show for an unset field. */
-static json_t *zero_value(const ProtobufCFieldDescriptor *f)
+static json_t *describe_unset(const ProtobufCFieldDescriptor *f)
 {
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_MESSAGE:
@@ -155,7 +156,7 @@ static json_t *zero_value(const ProtobufCFieldDescriptor *f)
 
 /* Lists of KeyValue, such as labels, become objects; other lists become arrays. */
 static json_t *describe_list(const ProtobufCFieldDescriptor *f, const char *p, size_t n, int depth,
-			     bool all_fields)
+			     bool include_unset)
 {
 	bool is_map =
 		f->type == PROTOBUF_C_TYPE_MESSAGE && f->descriptor == &pb__key_value__descriptor;
@@ -168,14 +169,14 @@ static json_t *describe_list(const ProtobufCFieldDescriptor *f, const char *p, s
 			json_object_set_new(json, kv->key, json_string(kv->value));
 			continue;
 		}
-		json_t *value = describe_value(f, p, depth, all_fields);
+		json_t *value = describe_value(f, p, depth, include_unset);
 		json_array_append_new(json, value != NULL ? value : json_string(""));
 	}
 	return json;
 }
 
 static void add_field(json_t *object, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
-		      int depth, bool all_fields)
+		      int depth, bool include_unset)
 {
 	const char *p = (const char *)m + f->offset;
 	sw_autofree char *name = json_field_name(f->name);
@@ -184,25 +185,25 @@ static void add_field(json_t *object, const ProtobufCMessage *m, const ProtobufC
 	if (f->label == PROTOBUF_C_LABEL_REPEATED) {
 		size_t n = *(const size_t *)((const char *)m + f->quantifier_offset);
 
-		if (n > 0 || all_fields)
-			value = describe_list(f, *(char *const *)p, n, depth, all_fields);
+		if (n > 0 || include_unset)
+			value = describe_list(f, *(char *const *)p, n, depth, include_unset);
 	} else if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0) {
-		value = describe_value(f, p, depth, all_fields);
+		value = describe_value(f, p, depth, include_unset);
 	} else if (*(const uint32_t *)((const char *)m + f->quantifier_offset) == f->id) {
 		/* The selected member of a oneof is shown even if it is zero. */
-		value = describe_value(f, p, depth, all_fields);
-		value = value != NULL ? value : zero_value(f);
+		value = describe_value(f, p, depth, include_unset);
+		value = value != NULL ? value : describe_unset(f);
 	}
 	/* Docker writes an object's version as {"Index": N}. */
 	if (sw_streq(f->name, "version") && depth == 0 && value != NULL)
 		value = json_pack("{so}", "Index", value);
-	if (value == NULL && all_fields)
-		value = zero_value(f);
+	if (value == NULL && include_unset)
+		value = describe_unset(f);
 	if (value != NULL)
 		json_object_set_new(object, name, value);
 }
 
-static json_t *describe_message(const ProtobufCMessage *m, int depth, bool all_fields)
+static json_t *describe_message(const ProtobufCMessage *m, int depth, bool include_unset)
 {
 	const ProtobufCMessageDescriptor *d = m->descriptor;
 	json_t *object = json_object();
@@ -210,20 +211,20 @@ static json_t *describe_message(const ProtobufCMessage *m, int depth, bool all_f
 	if (depth > MAX_DEPTH)
 		return object;
 	for (unsigned i = 0; i < d->n_fields; i++)
-		add_field(object, m, &d->fields[i], depth, all_fields);
+		add_field(object, m, &d->fields[i], depth, include_unset);
 	return object;
 }
 
-json_t *describe_object(const ProtobufCMessage *m, bool all_fields)
+json_t *describe_object(const ProtobufCMessage *m, bool include_unset)
 {
-	return describe_message(m, 0, all_fields);
+	return describe_message(m, 0, include_unset);
 }
 
 void describe_field(json_t *object, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
-		    bool all_fields)
+		    bool include_unset)
 {
 	json_t *added = json_object();
 
-	add_field(added, m, f, 1, all_fields); /* depth 1: not a top-level field */
+	add_field(added, m, f, 1, include_unset); /* depth 1: not a top-level field */
 	json_object_update_missing_new(object, added);
 }

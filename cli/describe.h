@@ -6,11 +6,14 @@
 #include <stdbool.h>
 
 /**
- * Field names are in Docker's style ("CreatedAt", "Spec"). Unset fields are normally omitted. With
- * `all_fields`, they get their default value instead, so that a template can distinguish them from
- * fields that don't exist.
+ * Converts a message to a JSON object, with field names in Docker's style ("CreatedAt", "Spec").
+ * Unset fields are normally omitted. With `include_unset`, they get their default value instead, so
+ * that a template can distinguish them from fields that don't exist.
  */
-json_t *describe_object(const ProtobufCMessage *m, bool all_fields);
-/** Converts one field as describe_object would, and adds it to `object` unless already present. */
+json_t *describe_object(const ProtobufCMessage *m, bool include_unset);
+/**
+ * Converts one field as describe_object would, and adds it to `object` unless `object` already has
+ * a member with that name.
+ */
 void describe_field(json_t *object, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
-		    bool all_fields);
+		    bool include_unset);

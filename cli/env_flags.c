@@ -21,7 +21,8 @@ int env_flag_parse(const char *text, char **ret, struct sw_error *err)
 }
 
 /* A line with a name but no value is skipped unless that variable is set in our environment. */
-static int parse_line(const char *line, env_flag_fn on_variable, void *arg, struct sw_error *err)
+static int parse_line(const char *line, env_variable_fn on_variable, void *arg,
+		      struct sw_error *err)
 {
 	size_t name_len = strcspn(line, "=");
 
@@ -33,7 +34,8 @@ static int parse_line(const char *line, env_flag_fn on_variable, void *arg, stru
 	return line[name_len] == 0 && getenv(line) == NULL ? 0 : on_variable(arg, line, err);
 }
 
-int env_flag_read_file(const char *path, env_flag_fn on_variable, void *arg, struct sw_error *err)
+int env_flag_read_file(const char *path, env_variable_fn on_variable, void *arg,
+		       struct sw_error *err)
 {
 	sw_autofree char *text = NULL;
 	char *line, *next;

@@ -4,17 +4,17 @@
 #include "base/error.h"
 
 /**
- * Converts an --env argument to the NAME=VALUE form used in specs. A NAME without a value takes its
- * value from our environment; if the variable is unset there, the NAME is returned unchanged. The
- * caller frees *ret.
+ * Converts an --env argument to the NAME=VALUE form used in specs. If the argument is only a name,
+ * the value comes from this process's environment; if the variable is unset there, the name is
+ * returned unchanged. The caller frees *ret.
  */
 int env_flag_parse(const char *text, char **ret, struct sw_error *err) SW_MUST_CHECK;
 
-typedef int (*env_flag_fn)(void *arg, const char *line, struct sw_error *err);
+typedef int (*env_variable_fn)(void *arg, const char *line, struct sw_error *err);
 /**
  * Calls `on_variable` for each NAME=VALUE line in a file. Lines are taken literally, as with
- * Docker's --env-file. A stack file's env_file supports quotes and placeholders, and is parsed by
- * cli/compose/env_file.c instead.
+ * Docker's --env-file. The files listed under `env_file` in a stack file have a richer syntax, and
+ * are parsed by cli/compose/env_file.c instead.
  */
-int env_flag_read_file(const char *path, env_flag_fn on_variable, void *arg,
+int env_flag_read_file(const char *path, env_variable_fn on_variable, void *arg,
 		       struct sw_error *err) SW_MUST_CHECK;

@@ -1,8 +1,8 @@
 /*
- * Filters are matched against the rows that are about to be printed. A row's FilterOnly member
- * holds extra values that can be matched but are not printed. A string field matches if it starts
- * with the filter's value. A string wrapped in a one-element array matches if it contains the value
- * anywhere.
+ * Filters are matched against the rows that are about to be printed. A filter has the form
+ * KEY=PATTERN. A string field matches if it starts with the pattern. A string wrapped in a
+ * one-element array matches if it contains the pattern anywhere. A row's FilterOnly field holds
+ * extra fields that can be matched but are not printed.
  */
 #include "cli/filter.h"
 
@@ -29,7 +29,9 @@ static bool key_equals(const char *field, const char *key, size_t key_len)
 	return field[k] == 0;
 }
 
-/* The keys "label" and "node.label" both refer to the row's LabelMap. */
+/*
+ * The keys "label" and "node.label" both refer to LabelMap, the field that holds the row's labels.
+ */
 static bool key_selects_field(const char *field, const char *key, size_t key_len)
 {
 	if (sw_streq(field, "LabelMap"))
@@ -76,6 +78,7 @@ static bool have_same_key(const char *a, const char *b)
 	return key_len == strcspn(b, "=") && strncmp(a, b, key_len) == 0;
 }
 
+/* Filters with the same key are alternatives, except for label filters, which must all match. */
 bool filter_match(const json_t *row, const char *const *filters, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {

@@ -1,7 +1,7 @@
 /**
- * Applies `--filter key=value` to the rows of a list, which are JSON objects. A row must match
- * every key. If a key is given several times, one matching value is enough, except for labels,
- * which must all match.
+ * Applies `--filter key=value` to the rows of a list, which are JSON objects. Filters with
+ * different keys must all match. Filters with the same key are alternatives, except for label
+ * filters, which must all match.
  */
 #pragma once
 
@@ -11,8 +11,8 @@
 /**
  * Whether a row matches the filters. A filter's key names a field of the row; case and dashes are
  * ignored, so "desired-state" names DesiredState. A string field matches if it starts with the
- * filter's value. The keys "label" and "node.label" search the row's LabelMap for a label, given as
- * NAME or NAME=VALUE.
+ * filter's value. The keys "label" and "node.label" take NAME or NAME=VALUE as their value, and
+ * look for that label in the row's LabelMap field.
  */
 bool filter_match(const json_t *row, const char *const *filters, size_t n);
 /** Whether the filter's key names a field of `row`. */

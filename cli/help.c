@@ -22,7 +22,7 @@ const struct cli_exit_status cli_exit_statuses[] = {
  * Groups of commands. The main help text shows one line per group, not the individual commands.
  */
 static const struct {
-	const char *word, *summary;
+	const char *name, *summary;
 } groups[] = {
 	{"cluster", "Inspect, back up and recover the cluster"},
 	{"config", "Manage configs"},
@@ -45,19 +45,19 @@ static char *format_option(const struct cli_option *o)
 			   o->placeholder != NULL ? o->placeholder : "");
 }
 
-/* The width of the widest option, or `min_width` if that is greater. */
-static size_t max_option_width(const struct cli_option *o, size_t min_width)
+/* Returns the greater of `width` and the width of the widest option. */
+static size_t max_option_width(const struct cli_option *o, size_t width)
 {
 	for (; o != NULL && o->name != NULL; o++) {
 		sw_autofree char *text = format_option(o);
 
-		if (strlen(text) > min_width)
-			min_width = strlen(text);
+		if (strlen(text) > width)
+			width = strlen(text);
 	}
-	return min_width;
+	return width;
 }
 
-/* Returns the next option after `name` in alphabetical order, or NULL. */
+/* Returns the option that follows `name` in alphabetical order, or NULL. */
 static const struct cli_option *option_after(const struct cli_option *o, const char *name)
 {
 	const struct cli_option *next = NULL;
@@ -83,7 +83,7 @@ static void add_options_help(const struct cli_option *options, size_t width, str
 static bool is_in_group(const struct command *c)
 {
 	for (size_t i = 0; i < SW_COUNT(groups); i++) {
-		const char *rest = sw_skip_prefix(c->name, groups[i].word);
+		const char *rest = sw_skip_prefix(c->name, groups[i].name);
 
 		if (rest != NULL && *rest == ' ')
 			return true;
@@ -105,7 +105,7 @@ void cli_help(const struct command *c, struct sw_buf *out)
 	}
 	sw_buf_adds(out, "Usage: swarmctl [OPTIONS] COMMAND\n\nManagement Commands:\n");
 	for (size_t i = 0; i < SW_COUNT(groups); i++)
-		sw_buf_addf(out, "  %-20s %s\n", groups[i].word, groups[i].summary);
+		sw_buf_addf(out, "  %-20s %s\n", groups[i].name, groups[i].summary);
 	sw_buf_adds(out, "\nCommands:\n");
 	for (c = cli_commands; c->name != NULL; c++)
 		if (!is_in_group(c))
@@ -118,17 +118,17 @@ void cli_help(const struct command *c, struct sw_buf *out)
 	sw_buf_adds(out, "\nRun 'swarmctl COMMAND --help' for more information on a command.\n");
 }
 
-bool cli_help_group(const char *word, struct sw_buf *out)
+bool cli_help_group(const char *group, struct sw_buf *out)
 {
 	bool found = false;
 
 	for (const struct command *c = cli_commands; c->name != NULL; c++) {
-		const char *rest = sw_skip_prefix(c->name, word);
+		const char *rest = sw_skip_prefix(c->name, group);
 
 		if (rest == NULL || *rest != ' ')
 			continue;
 		if (!found)
-			sw_buf_addf(out, "Usage: swarmctl %s COMMAND\n\nCommands:\n", word);
+			sw_buf_addf(out, "Usage: swarmctl %s COMMAND\n\nCommands:\n", group);
 		found = true;
 		sw_buf_addf(out, "  %-20s %s\n", rest + 1, c->summary);
 	}
@@ -167,8 +167,9 @@ static void complete_options(const struct cli_option *o, const char *prefix, str
 }
 
 /*
- * If a word of the command's name completes the last argument, copies that word to `word` and
- * returns true. The earlier arguments must match the preceding words exactly.
+ * Matches the arguments against the words of the command's name. The last argument need only be a
+ * prefix of its word; the others must match exactly. On a match, copies the completed word to
+ * `word` and returns true.
  */
 static bool complete_word(const struct command *c, int argc, char **argv, char word[64])
 {

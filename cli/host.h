@@ -15,11 +15,11 @@ int host_list_containers(struct cli *cli, const char *ref, Pb__ContainersReply *
 /** Returns the image's details in Docker's JSON format. Release them with json_decref. */
 int host_get_image(struct cli *cli, const char *ref, json_t **ret,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Like client_get for a node, but "self" refers to the local node. */
+/** Fetches the node that `ref` identifies. The reference "self" means the local node. */
 int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Finds the task of a container, given the container's ID or name. Returns false if `ref` is
- * neither. A short ID is only recognized if its container is on this host.
+ * Finds the task of a container, given the container's ID or name. Returns false if `ref` is not
+ * recognized as an ID or a name. A short ID is recognized only if its container is on this host.
  */
 bool host_find_container_task(struct cli *cli, const char *ref, uint64_t *ret_task_id);

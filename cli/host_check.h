@@ -1,4 +1,4 @@
-/** The host check that `init` and `join` run first. */
+/** The preflight checks that `init` and `join` run on the host before they change anything. */
 #pragma once
 
 #include "cli/command.h"
@@ -8,5 +8,5 @@
  * fails, unless that check was skipped with --skip-check. `managers` lists the managers of the
  * cluster to join, and is empty for a new cluster.
  */
-int host_preflight_check(struct cli *cli, char **managers, size_t n,
+int host_preflight_check(struct cli *cli, char **managers, size_t n_managers,
 			 struct sw_error *err) SW_MUST_CHECK;

@@ -16,9 +16,9 @@ char *human_duration(int64_t seconds, char out[32])
 	enum { MINUTE = 60, HOUR = 3600, DAY = 24 * HOUR, WEEK = 7 * DAY, MONTH = 30 * DAY };
 	/* The unit comes from the first row whose limit is greater than `seconds`. */
 	static const struct {
-		int64_t limit, unit; /* in seconds */
-		const char *name;
-	} steps[] = {
+		int64_t limit_s, unit_s;
+		const char *unit_name;
+	} scales[] = {
 		{MINUTE, 1, "seconds"},
 		{HOUR, MINUTE, "minutes"},
 		{2 * DAY, HOUR, "hours"},
@@ -47,9 +47,9 @@ char *human_duration(int64_t seconds, char out[32])
 		}
 		seconds = 2 * DAY;
 	}
-	while (seconds >= steps[i].limit)
+	while (seconds >= scales[i].limit_s)
 		i++;
-	snprintf(out, 32, "%" PRId64 " %s", seconds / steps[i].unit, steps[i].name);
+	snprintf(out, 32, "%" PRId64 " %s", seconds / scales[i].unit_s, scales[i].unit_name);
 	return out;
 }
 
@@ -82,7 +82,7 @@ char *human_size(uint64_t bytes, char out[32])
 	return format_scaled(bytes, 1000, units, SW_COUNT(units), 3, out);
 }
 
-char *human_memory(uint64_t bytes, char out[32])
+char *human_binary_size(uint64_t bytes, char out[32])
 {
 	static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"};
 
@@ -98,7 +98,7 @@ static size_t count_digits(const char *s)
 	return n;
 }
 
-int human_compare(const char *a, const char *b)
+int human_natural_compare(const char *a, const char *b)
 {
 	while (*a != 0 && *b != 0) {
 		size_t a_digits, b_digits;
@@ -128,24 +128,24 @@ int human_compare(const char *a, const char *b)
 
 static bool parse_date(const char *text, int64_t *ret_seconds)
 {
-	struct tm t = {.tm_isdst = -1};
-	const char *rest = strptime(text, "%Y-%m-%d", &t);
+	struct tm tm = {.tm_isdst = -1};
+	const char *rest = strptime(text, "%Y-%m-%d", &tm);
 
 	if (rest != NULL && *rest == 'T')
-		rest = strptime(rest, "T%H:%M", &t);
+		rest = strptime(rest, "T%H:%M", &tm);
 	if (rest != NULL && *rest == ':')
-		rest = strptime(rest, ":%S", &t);
+		rest = strptime(rest, ":%S", &tm);
 	if (rest == NULL)
 		return false;
 	if (*rest == '.')
 		rest += 1 + strspn(rest + 1, "0123456789");
 	if (*rest == 0) {
-		*ret_seconds = mktime(&t);
+		*ret_seconds = mktime(&tm);
 		return true;
 	}
-	rest = strptime(rest, "%z", &t);
-	*ret_seconds = -t.tm_gmtoff; /* read first, because timegm resets tm_gmtoff */
-	*ret_seconds += timegm(&t);
+	rest = strptime(rest, "%z", &tm);
+	*ret_seconds = -tm.tm_gmtoff; /* timegm resets tm_gmtoff, so read it beforehand */
+	*ret_seconds += timegm(&tm);
 	return rest != NULL && *rest == 0;
 }
 
@@ -155,7 +155,7 @@ static bool parse_date(const char *text, int64_t *ret_seconds)
  */
 int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct sw_error *err)
 {
-	int64_t n = 0;
+	int64_t n = 0; /* a duration in nanoseconds, or a time in seconds since 1970 */
 
 	if (sw_streq(text, "now") || (unit_parse_duration(text, &n) && n >= 0))
 		*ret_ms = now_ms - n / 1000000;
@@ -164,7 +164,7 @@ int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct s
 	else
 		return sw_fail(err, SW_EINVAL,
 			       "expected a duration (10m), "
-			       "a time (2026-01-31T12:00:00Z) or now, not \"%s\"",
+			       "a time (2026-01-31T12:00:00Z) or 'now', not \"%s\"",
 			       text);
 	return 0;
 }

@@ -19,9 +19,9 @@ char *human_size(uint64_t bytes, char out[32]);
  * Formats a size in powers of 1024 with four significant digits ("1.934MiB"), as `docker stats`
  * does.
  */
-char *human_memory(uint64_t bytes, char out[32]);
+char *human_binary_size(uint64_t bytes, char out[32]);
 /** Compares in natural order, so that service-2 comes before service-10. */
-int human_compare(const char *a, const char *b);
+int human_natural_compare(const char *a, const char *b);
 /**
  * Parses a point in time: "now", a duration ("10m" means ten minutes ago), seconds since 1970, or a
  * date with an optional time and zone. Without a zone, local time is assumed.

@@ -5,19 +5,19 @@
 #include "proto/local.pb-c.h"
 
 const struct rpc_method cli_methods[METHOD_COUNT] = {
-#define X(name, lower, in_, out_, kind_, routing_)           \
-	[METHOD_##name] = {.path = CONTROL_PATH #name,       \
-			   .in = &pb__##in_##__descriptor,   \
-			   .out = &pb__##out_##__descriptor, \
-			   .kind = kind_,                    \
-			   .routing = routing_},
+#define X(name, snake_name, request, reply, call_kind, call_routing) \
+	[METHOD_##name] = {.path = CONTROL_PATH #name,               \
+			   .in = &pb__##request##__descriptor,       \
+			   .out = &pb__##reply##__descriptor,        \
+			   .kind = call_kind,                        \
+			   .routing = call_routing},
 	CONTROL_METHODS(X)
 #undef X
-#define X(name, in_, out_, kind_)                            \
-	[METHOD_##name] = {.path = "/swarm.v1.Local/" #name, \
-			   .in = &pb__##in_##__descriptor,   \
-			   .out = &pb__##out_##__descriptor, \
-			   .kind = kind_},
+#define X(name, request, reply, call_kind)                     \
+	[METHOD_##name] = {.path = "/swarm.v1.Local/" #name,   \
+			   .in = &pb__##request##__descriptor, \
+			   .out = &pb__##reply##__descriptor,  \
+			   .kind = call_kind},
 		LOCAL_METHODS(X)
 #undef X
 };

@@ -9,7 +9,9 @@
 /* All methods of the Control service. */
 #define CONTROL_METHODS(X) CONTROL_WRITES(X) CONTROL_READS(X) CONTROL_NODE_CALLS(X)
 
-/* Columns: name, request type, reply type, kind of call. */
+/*
+ * All methods of the Local service. The columns are: name, request type, reply type, kind of call.
+ */
 #define LOCAL_METHODS(X)                                                               \
 	X(ClusterInit, init_request, init_reply, RPC_UNARY)                            \
 	X(ClusterJoin, join_request, join_reply, RPC_UNARY)                            \
@@ -42,7 +44,8 @@
 	X(ImagePrune, image_prune_request, image_prune_reply, RPC_UNARY)
 
 /**
- * Methods listed before MANAGER_METHOD_COUNT go to a manager; the others go to this host's agent.
+ * A method whose value is below MANAGER_METHOD_COUNT is served by a manager. The others are served
+ * by this host's agent.
  */
 enum cli_method {
 #define X(name, ...) METHOD_##name,

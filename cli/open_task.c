@@ -1,5 +1,6 @@
 /*
- * Finds the task that an argument refers to: a task ID, SERVICE.SLOT, SERVICE.NODE or just SERVICE.
+ * Finds the task that an argument refers to: a task ID, a container's ID or name, SERVICE.SLOT,
+ * SERVICE.NODE or just SERVICE.
  */
 #include "cli/cmd.h"
 
@@ -10,7 +11,7 @@
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
-/* Whether `ref` is SERVICE or SERVICE.SUFFIX for this service. */
+/* Whether `ref` is the service's name, optionally followed by a dot and a suffix. */
 static bool has_service_prefix(const Pb__Service *s, const char *ref, const char **ret_suffix)
 {
 	const char *rest = sw_skip_prefix(ref, s->spec->name);
@@ -22,8 +23,8 @@ static bool has_service_prefix(const Pb__Service *s, const char *ref, const char
 }
 
 /* The longest matching name wins, because both "shop" and "shop.web" may be services. */
-static const Pb__Service *find_named_service(const struct objects *services, const char *ref,
-					     const char **ret_suffix)
+static const Pb__Service *find_service_in_ref(const struct objects *services, const char *ref,
+					      const char **ret_suffix)
 {
 	const Pb__Service *best = NULL;
 	const char *rest;
@@ -69,8 +70,8 @@ static bool is_preferred(const Pb__Task *a, const Pb__Task *b)
 	return a->created_ms > b->created_ms;
 }
 
-static int find_in_service(struct cli *cli, const Pb__Service *s, const char *suffix,
-			   Pb__TaskLocation *ret, struct sw_error *err)
+static int find_task_in_service(struct cli *cli, const Pb__Service *s, const char *suffix,
+				Pb__TaskLocation *ret, struct sw_error *err)
 {
 	sw_auto(objects) struct objects tasks = {0}, nodes = {0};
 	const Pb__Task *best = NULL;
@@ -95,8 +96,8 @@ static int find_in_service(struct cli *cli, const Pb__Service *s, const char *su
 	return rc;
 }
 
-static int find_by_id(struct client *c, const char *ref, Pb__TaskLocation *ret,
-		      struct sw_error *err)
+static int find_task_by_id(struct client *c, const char *ref, Pb__TaskLocation *ret,
+			   struct sw_error *err)
 {
 	Pb__Task *t = NULL;
 	int rc = client_get(c, PB__KIND__KIND_TASK, ref, &t, err);
@@ -131,12 +132,12 @@ int cmd_find_task_and_connect(struct cli *cli, const char *ref, Pb__TaskLocation
 		rc = cmd_list(cli, PB__KIND__KIND_SERVICE, &services, err);
 	if (rc != 0)
 		return rc;
-	s = find_named_service(&services, ref, &suffix);
+	s = find_service_in_ref(&services, ref, &suffix);
 	if (host_find_container_task(cli, ref, &task_id))
-		rc = find_by_id(c, sw_id(task_id).s, ret, err);
+		rc = find_task_by_id(c, sw_id(task_id).s, ret, err);
 	else
-		rc = s != NULL ? find_in_service(cli, s, suffix, ret, err)
-			       : find_by_id(c, ref, ret, err);
+		rc = s != NULL ? find_task_in_service(cli, s, suffix, ret, err)
+			       : find_task_by_id(c, ref, ret, err);
 	objects_fini(&services);
 	return rc != 0 ? rc : client_connect_manager(c, ret_channel, ret_loop, err);
 }

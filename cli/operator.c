@@ -7,8 +7,8 @@
 
 #include <string.h>
 
-int operator_issue(struct client *c, const char *name, bool read_only, struct context *ret,
-		   struct sw_error *err)
+int operator_issue_certificate(struct client *c, const char *name, bool read_only,
+			       struct context *ret, struct sw_error *err)
 {
 	Pb__OperatorIssueRequest req = PB__OPERATOR_ISSUE_REQUEST__INIT;
 	sw_automsg Pb__OperatorIssueReply *reply = NULL;

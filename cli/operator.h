@@ -5,9 +5,8 @@
 #include "cli/context.h"
 
 /**
- * Generates a key locally, and gets a certificate for it from the managers. *ret is set to a
- * context that holds the credentials and the managers' addresses. The caller frees it with
- * context_fini.
+ * Generates a key locally, and gets a certificate for it from the managers. On success, *ret holds
+ * the credentials and the managers' addresses. The caller frees *ret with context_fini.
  */
-int operator_issue(struct client *c, const char *name, bool read_only, struct context *ret,
-		   struct sw_error *err) SW_MUST_CHECK;
+int operator_issue_certificate(struct client *c, const char *name, bool read_only,
+			       struct context *ret, struct sw_error *err) SW_MUST_CHECK;

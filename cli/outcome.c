@@ -9,9 +9,9 @@ enum {
 
 /*
  * Counts the tasks of the job's last run. For a job, tally.running is the number of completed
- * tasks, including those that have since been deleted (run->trimmed).
+ * tasks, including those that have since been deleted, which are counted in run->trimmed.
  */
-static struct outcome_tally count_job_tasks(const struct outcome *o, const Pb__Service *s)
+static struct outcome_tally count_job_tasks(const struct outcome_input *o, const Pb__Service *s)
 {
 	const Pb__JobRun *run = service_last_run(s);
 	struct outcome_tally tally = {.desired = s->spec->replicas};
@@ -24,8 +24,8 @@ static struct outcome_tally count_job_tasks(const struct outcome *o, const Pb__S
 		if (t->service_id != s->id || t->run != run->run)
 			continue;
 		if (t->message[0] != 0 &&
-		    (tally.failing_task == NULL || t->state_ms > tally.failing_task->state_ms))
-			tally.failing_task = t;
+		    (tally.problem_task == NULL || t->state_ms > tally.problem_task->state_ms))
+			tally.problem_task = t;
 		tally.desired +=
 			service_is_global(s) && t->desired <= PB__TASK_STATE__TASK_COMPLETE;
 		tally.running += run->state == PB__JOB_STATE__JOB_ACTIVE &&
@@ -34,7 +34,7 @@ static struct outcome_tally count_job_tasks(const struct outcome *o, const Pb__S
 	return tally;
 }
 
-static int64_t monitor_period_ms(const struct outcome *o, const Pb__Service *s)
+static int64_t monitor_period_ms(const struct outcome_input *o, const Pb__Service *s)
 {
 	const Pb__UpdateConfig *c = s->spec->update;
 
@@ -51,29 +51,30 @@ static bool is_up(const Pb__Task *t)
 }
 
 /*
- * Whether a task of the current revision had already been up for the monitor period when the watch
- * began. If so, the service's other tasks need not wait out that period.
+ * Whether a task of the current revision had already been up for the monitor period when we began
+ * watching the service. If so, the service's other tasks need not wait out that period.
  */
-static bool has_proved_stable(const struct outcome *o, const Pb__Service *s)
+static bool has_proved_stable(const struct outcome_input *o, const Pb__Service *s)
 {
 	struct omap_iter it = omap_begin(&o->tasks);
 
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
 		if (t->service_id == s->id && t->revision_id == s->revision_id && is_up(t) &&
-		    o->began_ms - task_up_since_ms(t) >= monitor_period_ms(o, s))
+		    o->watch_start_ms - task_up_since_ms(t) >= monitor_period_ms(o, s))
 			return true;
 	return false;
 }
 
-struct outcome_tally outcome_count_tasks(const struct outcome *o, const Pb__Service *s)
+struct outcome_tally outcome_count_tasks(const struct outcome_input *o, const Pb__Service *s)
 {
 	struct outcome_tally tally = {0};
 	struct omap_iter it = omap_begin(&o->tasks);
 	int64_t monitor_ms;
 
 	/*
-	 * During an update, only tasks of the current revision count. Afterward, older tasks count
-	 * too: any that remain differ from the current revision only in placement.
+	 * During an update, only tasks of the current revision count. Afterward, tasks of older
+	 * revisions count too, because an update keeps such a task only if nothing but the
+	 * placement rules changed.
 	 */
 	bool is_updating = service_is_updating(s);
 
@@ -84,11 +85,11 @@ struct outcome_tally outcome_count_tasks(const struct outcome *o, const Pb__Serv
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;) {
 		if (t->service_id != s->id)
 			continue;
-		if (t->desired > PB__TASK_STATE__TASK_RUNNING && t->state_ms < o->began_ms)
-			continue; /* an old task from before the watch began */
+		if (t->desired > PB__TASK_STATE__TASK_RUNNING && t->state_ms < o->watch_start_ms)
+			continue; /* it was stopped before we began watching */
 		if (t->message[0] != 0 && (t->down || t->state != PB__TASK_STATE__TASK_RUNNING) &&
-		    (tally.failing_task == NULL || t->state_ms > tally.failing_task->state_ms))
-			tally.failing_task = t;
+		    (tally.problem_task == NULL || t->state_ms > tally.problem_task->state_ms))
+			tally.problem_task = t;
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING ||
 		    (is_updating && t->revision_id != s->revision_id))
 			continue;
@@ -101,7 +102,7 @@ struct outcome_tally outcome_count_tasks(const struct outcome *o, const Pb__Serv
 	return tally;
 }
 
-bool outcome_converged(const struct outcome *o, const Pb__Service *s)
+bool outcome_has_converged(const struct outcome_input *o, const Pb__Service *s)
 {
 	struct outcome_tally tally = outcome_count_tasks(o, s);
 
@@ -114,7 +115,7 @@ bool outcome_converged(const struct outcome *o, const Pb__Service *s)
 	       !service_is_updating(s);
 }
 
-bool outcome_rolled_back(const struct outcome *o, const Pb__Service *s)
+bool outcome_was_rolled_back(const struct outcome_input *o, const Pb__Service *s)
 {
 	return !o->rollback_requested && s->update != NULL &&
 	       s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED;
@@ -124,7 +125,7 @@ bool outcome_rolled_back(const struct outcome *o, const Pb__Service *s)
  * Whether the service is stuck: it has failed tasks that its restart policy will not replace, and
  * no other tasks are starting.
  */
-static bool has_given_up(const struct outcome *o, const Pb__Service *s)
+static bool is_stuck(const struct outcome_input *o, const Pb__Service *s)
 {
 	const Pb__RestartPolicy *p = s->spec->task != NULL ? s->spec->task->restart : NULL;
 	struct omap_iter it = omap_begin(&o->tasks);
@@ -141,10 +142,10 @@ static bool has_given_up(const struct outcome *o, const Pb__Service *s)
 	}
 	return n_failed > 0 && n_pending == 0 &&
 	       outcome_count_tasks(o, s).running + n_failed >= s->spec->replicas &&
-	       !outcome_converged(o, s) && !service_is_updating(s);
+	       !outcome_has_converged(o, s) && !service_is_updating(s);
 }
 
-const Pb__Task *outcome_crashing_task(const struct outcome *o, const Pb__Service *s)
+const Pb__Task *outcome_find_crashing_task(const struct outcome_input *o, const Pb__Service *s)
 {
 	struct omap_iter it = omap_begin(&o->tasks);
 	int64_t monitor_ms = monitor_period_ms(o, s);
@@ -159,22 +160,22 @@ const Pb__Task *outcome_crashing_task(const struct outcome *o, const Pb__Service
 	return NULL;
 }
 
-bool outcome_failed(const struct outcome *o, const Pb__Service *s)
+bool outcome_has_failed(const struct outcome_input *o, const Pb__Service *s)
 {
-	return service_update_is_paused(s) || outcome_rolled_back(o, s) || has_given_up(o, s) ||
-	       outcome_crashing_task(o, s) != NULL ||
+	return service_update_is_paused(s) || outcome_was_rolled_back(o, s) || is_stuck(o, s) ||
+	       outcome_find_crashing_task(o, s) != NULL ||
 	       (service_last_run_is(s, PB__JOB_STATE__JOB_FAILED) && s->spec->schedule == NULL);
 }
 
-const char *outcome_label(const struct outcome *o, const Pb__Service *s)
+const char *outcome_state_text(const struct outcome_input *o, const Pb__Service *s)
 {
 	struct outcome_tally tally = outcome_count_tasks(o, s);
 	const struct service_progress progress = {
 		.running = tally.running,
 		.desired = tally.desired,
-		.converged = outcome_converged(o, s),
-		.failed = outcome_failed(o, s),
-		.rolled_back = outcome_rolled_back(o, s),
+		.converged = outcome_has_converged(o, s),
+		.failed = outcome_has_failed(o, s),
+		.rolled_back = outcome_was_rolled_back(o, s),
 	};
 
 	return service_state_label(s, &progress);

@@ -10,10 +10,10 @@
 #include "proto/types.pb-c.h"
 
 /** The latest known state of the services that are being watched. */
-struct outcome {
-	struct omap services, tasks; /* (id, 0) -> message */
-	/* The current time and the time when the watch began, both on the managers' clock. */
-	int64_t now_ms, began_ms;
+struct outcome_input {
+	struct omap services, tasks; /* Pb__Service and Pb__Task messages, keyed by ID */
+	/* The current time and the time when we began watching, both by the managers' clock. */
+	int64_t now_ms, watch_start_ms;
 	int64_t monitor_ms; /* overrides the services' monitor period; ignored if negative */
 	/* The user requested a rollback, so completing it counts as success. */
 	bool rollback_requested;
@@ -23,17 +23,20 @@ struct outcome {
 struct outcome_tally {
 	uint64_t running; /* for a job, the number of completed tasks */
 	uint64_t desired;
-	/* Reachable tasks that either are healthy or have been up for the monitor period. */
+	/*
+	 * The number of tasks that are reachable over the network and are either healthy or past
+	 * the monitor period.
+	 */
 	uint64_t ready;
-	const Pb__Task *failing_task; /* the task with the latest error or reason for waiting */
+	const Pb__Task *problem_task; /* the task with the latest error or reason for waiting */
 };
 
-struct outcome_tally outcome_count_tasks(const struct outcome *o, const Pb__Service *s);
-bool outcome_converged(const struct outcome *o, const Pb__Service *s);
-bool outcome_failed(const struct outcome *o, const Pb__Service *s);
+struct outcome_tally outcome_count_tasks(const struct outcome_input *o, const Pb__Service *s);
+bool outcome_has_converged(const struct outcome_input *o, const Pb__Service *s);
+bool outcome_has_failed(const struct outcome_input *o, const Pb__Service *s);
 /** Whether the update was rolled back automatically, rather than at the user's request. */
-bool outcome_rolled_back(const struct outcome *o, const Pb__Service *s);
+bool outcome_was_rolled_back(const struct outcome_input *o, const Pb__Service *s);
 /** Returns a task that is in a crash loop, or NULL. */
-const Pb__Task *outcome_crashing_task(const struct outcome *o, const Pb__Service *s);
-/** The service's state as a word, for display. */
-const char *outcome_label(const struct outcome *o, const Pb__Service *s);
+const Pb__Task *outcome_find_crashing_task(const struct outcome_input *o, const Pb__Service *s);
+/** Returns a short description of the service's state, for display. */
+const char *outcome_state_text(const struct outcome_input *o, const Pb__Service *s);

@@ -62,8 +62,8 @@ static int filter_rows(struct cli *cli, json_t *rows, struct sw_error *err)
 	return 0;
 }
 
-int cmd_print_rows(struct cli *cli, json_t *rows, const char *columns, const char *const *headers,
-		   struct sw_error *err)
+int cmd_print_rows(struct cli *cli, json_t *rows, const char *default_format,
+		   const char *const *headers, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(MAX_OUTPUT_BYTES);
 	const char *format = cli_get(cli, "format");
@@ -71,7 +71,7 @@ int cmd_print_rows(struct cli *cli, json_t *rows, const char *columns, const cha
 	size_t i;
 	int rc = filter_rows(cli, rows, err);
 
-	/* These members exist only for filtering. */
+	/* These fields exist only for filtering. */
 	json_array_foreach (rows, i, row) {
 		json_object_del(row, "LabelMap");
 		json_object_del(row, "FilterOnly");
@@ -79,26 +79,26 @@ int cmd_print_rows(struct cli *cli, json_t *rows, const char *columns, const cha
 	if (cli_flag(cli, "quiet") && format == NULL)
 		format = "{{.ID}}";
 	if (rc == 0)
-		rc = table_print(rows, format, columns, headers, &out, err);
+		rc = table_print(rows, format, default_format, headers, &out, err);
 	if (rc == 0)
 		fwrite(sw_buf_str(&out), 1, out.len, stdout);
 	return rc;
 }
 
-int cmd_for_each_arg(struct cli *cli, cmd_arg_fn *step, void *ctx, struct sw_error *err)
+int cmd_for_each_arg(struct cli *cli, cmd_arg_fn *handle_arg, void *ctx, struct sw_error *err)
 {
 	int rc = 0;
 
 	for (size_t i = 0; i < cli->n_args; i++) {
-		struct sw_error step_err;
-		int step_rc = step(cli, i, ctx, &step_err);
+		struct sw_error arg_err;
+		int arg_rc = handle_arg(cli, i, ctx, &arg_err);
 
 		/* Print the previous error before replacing it. The caller prints the last one. */
-		if (step_rc != 0 && rc != 0)
+		if (arg_rc != 0 && rc != 0)
 			cli_print_error(cli, err);
-		if (step_rc != 0) {
-			rc = step_rc;
-			*err = step_err;
+		if (arg_rc != 0) {
+			rc = arg_rc;
+			*err = arg_err;
 		}
 	}
 	return rc;
@@ -212,7 +212,7 @@ char *cmd_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t
 	return sw_buf_take(&b);
 }
 
-/* Counts a job's tasks that are in progress. */
+/* Counts the service's tasks that are in progress. */
 static uint64_t count_live_tasks(const Pb__Service *s, const struct objects *tasks)
 {
 	uint64_t n = 0;
@@ -251,8 +251,8 @@ void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t
 	}
 }
 
-bool cmd_count_completed(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_completed,
-			 uint64_t *ret_total)
+bool cmd_count_completed_tasks(const Pb__Service *s, const struct objects *tasks,
+			       uint64_t *ret_completed, uint64_t *ret_total)
 {
 	const Pb__JobRun *run = s->job != NULL && s->job->n_history > 0
 					? s->job->history[s->job->n_history - 1]

@@ -11,33 +11,34 @@
 /** Handles the command's i-th positional argument. */
 typedef int cmd_arg_fn(struct cli *cli, size_t i, void *ctx, struct sw_error *err);
 /**
- * Calls `step` for each argument, even after a failure. Returns the last error, and prints any
- * earlier ones.
+ * Calls `handle_arg` for each argument, even after a failure. Returns the last error, and prints
+ * any earlier ones.
  */
-int cmd_for_each_arg(struct cli *cli, cmd_arg_fn *step, void *ctx,
+int cmd_for_each_arg(struct cli *cli, cmd_arg_fn *handle_arg, void *ctx,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Like cmd_for_each_arg, but in two rounds: it calls `begin` for every argument, and only then
- * `await`, so that the changes proceed in parallel.
+ * Like cmd_for_each_arg, but in two rounds: it calls `begin` for every argument, and then `await`
+ * for every argument. The operations that `begin` starts therefore run in parallel.
  */
 int cmd_begin_and_await_each(struct cli *cli, cmd_arg_fn *begin, cmd_arg_fn *await, void *ctx,
 			     struct sw_error *err) SW_MUST_CHECK;
 /** Formats an ID for display: its first 12 characters, unless --no-trunc is given. */
 char *cmd_format_id(const struct cli *cli, uint64_t id, char out[16]);
 /**
- * Like cmd_format_id, but returns the full ID with --quiet too. This is how Docker prints the IDs
- * of nodes, tasks, secrets and configs.
+ * Like cmd_format_id, except that --quiet also selects the full ID. This is how Docker prints the
+ * IDs of nodes, tasks, secrets and configs.
  */
 char *cmd_format_id_full_if_quiet(const struct cli *cli, uint64_t id, char out[16]);
-/** Like client_call, using the command's client. */
+/** Calls an RPC method, connecting first if necessary. `ret` receives the reply. */
 int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Applies --filter (cli/filter.h), and prints the remaining rows according to --format and -q.
- * See table_print for `columns` and `headers`.
+ * `default_format` applies if --format is not given, and `headers` overrides the column headers
+ * (see table_print).
  */
-int cmd_print_rows(struct cli *cli, json_t *rows, const char *columns, const char *const *headers,
-		   struct sw_error *err) SW_MUST_CHECK;
+int cmd_print_rows(struct cli *cli, json_t *rows, const char *default_format,
+		   const char *const *headers, struct sw_error *err) SW_MUST_CHECK;
 /** Whether --format is given and is a template rather than "json". */
 bool cmd_has_template(const struct cli *cli);
 /** Prints objects for `inspect`: as JSON, or according to --format. */
@@ -45,7 +46,7 @@ int cmd_print_inspected(struct cli *cli, const json_t *objects, struct sw_error 
 /** Fetches all objects of a kind. */
 int cmd_list(struct cli *cli, Pb__Kind kind, struct objects *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
-/** Like cmd_list, but limited to a stack, service or node. An ID of 0 matches any. */
+/** Like cmd_list, but limited to a stack, service or node. An ID of 0 disables that filter. */
 int cmd_list_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
 		      uint64_t node_id, struct objects *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Returns the object with this ID, or NULL. The list must be sorted by ID. */
@@ -64,8 +65,8 @@ void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t
  * Counts the completed tasks of a job's last run, and the total that the run needs. Returns false
  * if the service is not a job.
  */
-bool cmd_count_completed(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_completed,
-			 uint64_t *ret_total);
+bool cmd_count_completed_tasks(const Pb__Service *s, const struct objects *tasks,
+			       uint64_t *ret_completed, uint64_t *ret_total);
 /**
  * Finds the task that `ref` refers to: an ID or ID prefix, SERVICE.SLOT, SERVICE.NODE for a global
  * service, or just SERVICE (its first running task). If a slot has several tasks, the running one

@@ -13,6 +13,7 @@ const struct cli_option cli_global_options[] = {
 	{0},
 };
 
+/* If the arguments begin with `words`, returns the number of words. Otherwise returns 0. */
 int cli_match_words(const char *words, int argc, char **argv)
 {
 	const char *w = words;
@@ -66,18 +67,18 @@ static const struct cli_option *find_option(const struct command *c, const char 
 	return o != NULL ? o : find_option_in(cli_global_options, name, name_len, letter);
 }
 
-static void add_value(struct cli *cli, const char *name, const char *value)
+static void add_parsed_option(struct cli *cli, const char *name, const char *value)
 {
 	sw_grow(cli->options, cli->cap_options, cli->n_options + 1);
 	cli->options[cli->n_options++] = (struct cli_parsed_option){name, value};
 }
 
-static bool is_bool(const char *s)
+static bool is_true_or_false(const char *s)
 {
 	return sw_streq(s, "true") || sw_streq(s, "false");
 }
 
-/* Frees `takes_option`. */
+/* `takes_` marks a parameter that the function takes ownership of and frees. */
 static int fail_unknown_option(const struct command *c, char *takes_option, struct sw_error *err)
 {
 	sw_autofree char *option = takes_option;
@@ -99,17 +100,17 @@ static int parse_long_option(struct cli *cli, const struct command *c, int argc,
 	if (o == NULL)
 		return fail_unknown_option(c, sw_asprintf("--%.*s", (int)name_len, name), err);
 	if (o->placeholder == NULL) {
-		if (value != NULL && !is_bool(value))
+		if (value != NULL && !is_true_or_false(value))
 			return sw_fail(err, SW_EINVAL, "--%s takes true or false, not \"%s\"",
 				       o->name, value);
-		add_value(cli, o->name, value != NULL ? value : "true");
+		add_parsed_option(cli, o->name, value != NULL ? value : "true");
 		return 0;
 	}
 	if (value == NULL && *i + 1 < argc)
 		value = argv[++*i];
 	if (value == NULL)
 		return sw_fail(err, SW_EINVAL, "--%s needs a value: %s", o->name, o->placeholder);
-	add_value(cli, o->name, value);
+	add_parsed_option(cli, o->name, value);
 	return 0;
 }
 
@@ -122,18 +123,18 @@ static int parse_short_options(struct cli *cli, const struct command *c, int arg
 
 		if (o == NULL)
 			return fail_unknown_option(c, sw_asprintf("-%c", *p), err);
-		if (o->placeholder == NULL && p[1] == '=' && is_bool(p + 2)) {
-			add_value(cli, o->name, p + 2);
+		if (o->placeholder == NULL && p[1] == '=' && is_true_or_false(p + 2)) {
+			add_parsed_option(cli, o->name, p + 2);
 			return 0;
 		}
 		if (o->placeholder == NULL) {
-			add_value(cli, o->name, "true");
+			add_parsed_option(cli, o->name, "true");
 			continue;
 		}
 		if (p[1] != 0)
-			add_value(cli, o->name, p + 1 + (p[1] == '='));
+			add_parsed_option(cli, o->name, p + 1 + (p[1] == '='));
 		else if (*i + 1 < argc)
-			add_value(cli, o->name, argv[++*i]);
+			add_parsed_option(cli, o->name, argv[++*i]);
 		else
 			return sw_fail(err, SW_EINVAL, "-%c needs a value: %s", *p, o->placeholder);
 		return 0;

@@ -4,8 +4,8 @@
 #include "cli/command.h"
 
 /**
- * Reads the first line of --passphrase-file, or prompts for the passphrase (twice if `confirm` is
- * true).
+ * Reads the first line of the file given with --passphrase-file, or prompts for the passphrase
+ * (twice if `confirm` is true).
  */
 int passphrase_read(struct cli *cli, bool confirm, char **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Wipes the passphrase from memory, and frees it. */

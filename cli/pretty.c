@@ -180,7 +180,8 @@ static void print_value(enum format format, const json_t *value, struct sw_buf *
 		unit_format_duration(json_integer_value(value), text);
 		sw_buf_addf(out, " %s", text);
 	} else if (format == BYTES) {
-		sw_buf_addf(out, " %s", human_memory((uint64_t)json_integer_value(value), text));
+		sw_buf_addf(out, " %s",
+			    human_binary_size((uint64_t)json_integer_value(value), text));
 	} else if (format == CPUS || json_is_real(value)) {
 		sw_buf_addf(out, " %g", json_number_value(value) / (format == CPUS ? 1e9 : 1));
 	} else if (format == CAPITALIZED && json_string_length(value) > 0) {

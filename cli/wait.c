@@ -31,7 +31,7 @@ struct wait {
 	Pb__Kind removal_kind;
 	uint64_t removal_id;
 	uint64_t deadline_ms; /* on the monotonic clock */
-	struct outcome outcome;
+	struct outcome_input outcome;
 	int64_t clock_offset_ms;          /* the managers' clock minus ours */
 	bool still_exists;                /* the `removal_id` object still exists */
 	bool paused, rolled_back, failed; /* each is set if at least one service is in that state */
@@ -86,10 +86,11 @@ static void evaluate_services(struct wait *w)
 	w->outcome.now_ms = sw_wall_ms() + w->clock_offset_ms;
 	w->failed = w->paused = w->rolled_back = false;
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
-		all_settled &= outcome_converged(&w->outcome, s) || outcome_failed(&w->outcome, s);
-		w->failed |= outcome_failed(&w->outcome, s);
+		all_settled &=
+			outcome_has_converged(&w->outcome, s) || outcome_has_failed(&w->outcome, s);
+		w->failed |= outcome_has_failed(&w->outcome, s);
 		w->paused |= service_update_is_paused(s);
-		w->rolled_back |= outcome_rolled_back(&w->outcome, s);
+		w->rolled_back |= outcome_was_rolled_back(&w->outcome, s);
 	}
 	w->done = all_settled;
 }
@@ -99,14 +100,14 @@ static void evaluate_services(struct wait *w)
 static struct board_row progress_row(const struct wait *w, const Pb__Service *s)
 {
 	struct outcome_tally tally = outcome_count_tasks(&w->outcome, s);
-	bool settled = outcome_converged(&w->outcome, s);
+	bool settled = outcome_has_converged(&w->outcome, s);
 
 	return (struct board_row){
 		.name = s->spec->name,
 		.running = tally.running,
 		.desired = tally.desired,
-		.state = outcome_label(&w->outcome, s),
-		.reason = tally.failing_task != NULL && !settled ? tally.failing_task->message : "",
+		.state = outcome_state_text(&w->outcome, s),
+		.reason = tally.problem_task != NULL && !settled ? tally.problem_task->message : "",
 		.settled = settled};
 }
 
@@ -114,7 +115,7 @@ static int compare_by_name(const void *pa, const void *pb)
 {
 	const struct board_row *a = pa, *b = pb;
 
-	return human_compare(a->name, b->name);
+	return human_natural_compare(a->name, b->name);
 }
 
 /*
@@ -182,19 +183,19 @@ static void print_reasons(const struct wait *w)
 
 		if (s->blocked[0] != 0)
 			fprintf(stderr, "%s: %s\n", s->spec->name, s->blocked);
-		if (s->update != NULL && outcome_failed(&w->outcome, s))
+		if (s->update != NULL && outcome_has_failed(&w->outcome, s))
 			fprintf(stderr, "%s: %s\n", s->spec->name, s->update->message);
 		for (const Pb__Task *t; (t = omap_next(&tasks)) != NULL;)
 			if (t->service_id == s->id && t->desired <= PB__TASK_STATE__TASK_RUNNING &&
 			    (t->down || t->state != PB__TASK_STATE__TASK_RUNNING) &&
-			    t != tally.failing_task)
+			    t != tally.problem_task)
 				fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, t->slot,
 					task_state_of(t->state)->name,
 					t->message[0] != 0 ? t->message : "no reason given yet");
-		if (tally.failing_task != NULL && !outcome_converged(&w->outcome, s))
-			fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, tally.failing_task->slot,
-				task_state_of(tally.failing_task->state)->name,
-				tally.failing_task->message);
+		if (tally.problem_task != NULL && !outcome_has_converged(&w->outcome, s))
+			fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, tally.problem_task->slot,
+				task_state_of(tally.problem_task->state)->name,
+				tally.problem_task->message);
 	}
 }
 
@@ -217,8 +218,8 @@ static void print_log_tails(struct wait *w)
 	struct omap_iter it = omap_begin(&w->outcome.services);
 
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
-		const Pb__Task *t = outcome_crashing_task(&w->outcome, s),
-			       *failing = outcome_count_tasks(&w->outcome, s).failing_task;
+		const Pb__Task *t = outcome_find_crashing_task(&w->outcome, s),
+			       *failing = outcome_count_tasks(&w->outcome, s).problem_task;
 		Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 		struct sw_id_text id;
 		struct sw_error ignored;
@@ -254,8 +255,8 @@ static void on_snapshot_complete(struct wait *w, int64_t manager_now_ms)
 {
 	w->synced = true;
 	w->clock_offset_ms = manager_now_ms - sw_wall_ms();
-	if (w->outcome.began_ms == 0)
-		w->outcome.began_ms = manager_now_ms;
+	if (w->outcome.watch_start_ms == 0)
+		w->outcome.watch_start_ms = manager_now_ms;
 }
 
 static void on_watch_event(const ProtobufCMessage *m, void *arg)

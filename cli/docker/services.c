@@ -77,7 +77,7 @@ static json_t *service_status_json(const Pb__Service *s, const struct objects *t
 	     own_tasks.n++)
 		own_tasks.items = tasks->items + first;
 	cmd_count_tasks(s, &own_tasks, &running, &desired);
-	cmd_count_completed(s, &own_tasks, &completed, &total);
+	cmd_count_completed_tasks(s, &own_tasks, &completed, &total);
 	return json_pack("{sIsIsI}", "RunningTasks", (json_int_t)running, "DesiredTasks",
 			 (json_int_t)desired, "CompletedTasks", (json_int_t)completed);
 }

@@ -32,7 +32,7 @@ struct docker_view {
 	 * Write unset fields too, so that a --format template can distinguish an unset field from a
 	 * misspelled one.
 	 */
-	bool all_fields;
+	bool include_unset;
 };
 
 /* ---- objects of the cluster ---- */

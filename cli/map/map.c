@@ -116,7 +116,7 @@ void map_set_text(json_t *j, const char *path, const char *text)
 
 void map_set_absent(json_t *j, const char *path, const struct docker_view *view)
 {
-	if (view->all_fields)
+	if (view->include_unset)
 		map_set(j, path, json_null());
 }
 
@@ -240,7 +240,7 @@ static void write_row(json_t *j, const struct map_row *row, const ProtobufCMessa
 		      const struct docker_view *view)
 {
 	const ProtobufCFieldDescriptor *f = row_field(m, row);
-	bool always = view->all_fields || (row->flags & MAP_ALWAYS) != 0;
+	bool always = view->include_unset || (row->flags & MAP_ALWAYS) != 0;
 	json_t *value;
 
 	if (f->label == PROTOBUF_C_LABEL_REPEATED) {
@@ -282,7 +282,7 @@ json_t *map_write(const struct map *map, const void *message, const struct docke
 		map->write(j, m, view);
 	for (unsigned i = 0; view->with_extensions && i < m->descriptor->n_fields; i++)
 		if (!has_row(map, m->descriptor->fields[i].name))
-			describe_field(j, m, &m->descriptor->fields[i], view->all_fields);
+			describe_field(j, m, &m->descriptor->fields[i], view->include_unset);
 	return j;
 }
 

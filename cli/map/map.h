@@ -75,7 +75,9 @@ int map_check_type(const json_t *j, const char *path, json_type type,
 /** Sets the value, creating any missing parent objects. */
 void map_set(json_t *j, const char *path, json_t *takes_value);
 void map_set_text(json_t *j, const char *path, const char *text);
-/** Marks a value as absent: writes null if view->all_fields is set, and otherwise does nothing. */
+/**
+ * Marks a value as absent: writes null if view->include_unset is set, and otherwise does nothing.
+ */
 void map_set_absent(json_t *j, const char *path, const struct docker_view *view);
 
 /**

@@ -143,7 +143,7 @@ static void cluster_write(json_t *j, const void *message, const struct docker_vi
 {
 	const Pb__Cluster *c = message;
 	json_t *spec = map_write(&cluster_spec_map, c,
-				 &(struct docker_view){.all_fields = view->all_fields});
+				 &(struct docker_view){.include_unset = view->include_unset});
 
 	json_object_update_missing_new(spec, json_pack("{sss{}s{}s{}}", "Name", "default", "Labels",
 						       "Raft", "TaskDefaults"));

@@ -68,7 +68,7 @@ static void network_write(json_t *j, const void *message, const struct docker_vi
 			json_pack("[{soso}]", "Subnet", map_address(n->subnet, n->prefix),
 				  "Gateway", map_address(n->gateway, 0)));
 	map_set(j, "Containers", json_object());
-	if (view->all_fields) /* --format templates may use .ID, the field's name in Go */
+	if (view->include_unset) /* --format templates may use .ID, the field's name in Go */
 		map_set_text(j, "ID", sw_id(n->id).s);
 }
 

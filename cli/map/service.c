@@ -71,7 +71,7 @@ static void spec_write(json_t *j, const void *message, const struct docker_view 
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
 		if (i != s->mode)
 			map_set_absent(j, modes[i].json_path, view);
-		else if (view->all_fields && modes[i].map == &no_settings_map)
+		else if (view->include_unset && modes[i].map == &no_settings_map)
 			map_set_text(j, modes[i].json_path, "{}"); /* true in a template's {{if}} */
 		else
 			map_set(j, modes[i].json_path,
@@ -279,7 +279,7 @@ static void write_status(json_t *j, const Pb__Task *t, const struct docker_view 
 		     *t->message != 0 && !has_error ? t->message
 		     : sw_streq(state, "running")   ? "started"
 						    : state);
-	if (view->all_fields || (has_error && *t->message != 0))
+	if (view->include_unset || (has_error && *t->message != 0))
 		map_set_text(j, "Status.Err", has_error ? t->message : "");
 	if (t->node_id != 0)
 		map_set(j, "Status.ContainerStatus",

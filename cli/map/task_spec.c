@@ -239,7 +239,7 @@ static void placement_write(json_t *j, const void *message, const struct docker_
 {
 	const Pb__Placement *p = message;
 
-	if (p->n_spread > 0 || view->all_fields)
+	if (p->n_spread > 0 || view->include_unset)
 		map_set(j, "Preferences", json_array());
 	for (size_t i = 0; i < p->n_spread; i++)
 		json_array_append_new(
@@ -325,7 +325,7 @@ static void task_spec_write(json_t *j, const void *message, const struct docker_
 	/* Clients read these two objects without checking that they exist. */
 	json_object_update_missing_new(j, json_pack("{s{}s{}}", "Resources", "Placement"));
 	map_set_text(j, "Runtime", "container");
-	if (view->with_extensions && (view->all_fields || *t->runtime != 0))
+	if (view->with_extensions && (view->include_unset || *t->runtime != 0))
 		map_set_text(j, "OciRuntime", t->runtime);
 }
 

@@ -53,9 +53,9 @@ static void sizes_use_decimal_units_and_memory_uses_binary_units(void **state)
 	assert_string_equal(human_size(999999, text), "1000kB");
 	assert_string_equal(human_size(1234567890, text), "1.23GB");
 	assert_string_equal(human_size(UINT64_MAX, text), "18.4EB");
-	assert_string_equal(human_memory(UINT64_MAX, text), "16EiB");
-	assert_string_equal(human_memory(1023, text), "1023B");
-	assert_string_equal(human_memory(1234567, text), "1.177MiB");
+	assert_string_equal(human_binary_size(UINT64_MAX, text), "16EiB");
+	assert_string_equal(human_binary_size(1023, text), "1023B");
+	assert_string_equal(human_binary_size(1234567, text), "1.177MiB");
 }
 
 static void timestamps_may_omit_the_seconds_or_the_time_of_day(void **state)
@@ -178,11 +178,11 @@ static void a_job_counts_only_its_own_completed_tasks(void **state)
 	own.state = PB__TASK_STATE__TASK_COMPLETE;
 	other = own;
 	other.service_id = 6;
-	assert_true(cmd_count_completed(job, &tasks, &completed, &total));
+	assert_true(cmd_count_completed_tasks(job, &tasks, &completed, &total));
 	assert_int_equal(completed, 1);
 	assert_int_equal(total, 3);
 	job->job->n_history = 0;
-	assert_true(cmd_count_completed(job, &tasks, &completed, &total));
+	assert_true(cmd_count_completed_tasks(job, &tasks, &completed, &total));
 	job->job->n_history = 1; /* so that the entry is freed */
 	assert_int_equal(completed, 0);
 }
@@ -203,9 +203,9 @@ static void numbers_in_names_are_sorted_by_value(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(sorted); i++)
 		for (size_t k = 0; k < SW_COUNT(sorted); k++)
-			assert_int_equal(human_compare(sorted[i], sorted[k]) < 0, i < k);
-	assert_int_equal(human_compare("web", "web"), 0);
-	assert_int_equal(human_compare("n01", "n1"), 0);
+			assert_int_equal(human_natural_compare(sorted[i], sorted[k]) < 0, i < k);
+	assert_int_equal(human_natural_compare("web", "web"), 0);
+	assert_int_equal(human_natural_compare("n01", "n1"), 0);
 }
 
 static void report_step(struct build_progress *p, const char *text)

@@ -124,7 +124,7 @@ static void print_paths(json_t *takes_json, char *paths)
 	json_decref(takes_json);
 }
 
-static const struct docker_view *make_view(bool with_extensions, bool all_fields)
+static const struct docker_view *make_view(bool with_extensions, bool include_unset)
 {
 	static struct docker_view view;
 
@@ -132,7 +132,7 @@ static const struct docker_view *make_view(bool with_extensions, bool all_fields
 				    .revisions = {&objects[REVISION], objects[REVISION] != NULL},
 				    .cluster = (Pb__ClusterReply *)objects[CLUSTER],
 				    .with_extensions = with_extensions,
-				    .all_fields = all_fields};
+				    .include_unset = include_unset};
 	return &view;
 }
 

@@ -341,10 +341,10 @@ static void timestamps_are_named_as_in_docker(void **state)
 	}
 }
 
-static void assert_json_field(const ProtobufCMessage *m, bool all_fields, const char *name,
+static void assert_json_field(const ProtobufCMessage *m, bool include_unset, const char *name,
 			      const char *expected)
 {
-	json_t *json = describe_object(m, all_fields);
+	json_t *json = describe_object(m, include_unset);
 	sw_autofree char *text = json_dumps(json_object_get(json, name), JSON_ENCODE_ANY);
 
 	json_decref(json);

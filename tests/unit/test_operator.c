@@ -138,11 +138,11 @@ static void the_context_folder_follows_the_xdg_specification(void **state)
 	setenv("HOME", "/home/ann", 1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		setenv("XDG_CONFIG_HOME", rows[i][0], 1);
-		sw_autofree char *folder = context_dir();
+		sw_autofree char *folder = context_config_dir();
 		assert_string_equal(folder, rows[i][1]);
 	}
 	unsetenv("HOME");
-	sw_autofree char *without_home = context_dir();
+	sw_autofree char *without_home = context_config_dir();
 	setenv("XDG_CONFIG_HOME", dir, 1);
 	assert_string_equal(without_home, "/.config/swarm");
 }

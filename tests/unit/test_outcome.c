@@ -21,7 +21,7 @@ enum { START_MS = 1000000 };
 
 /* A service and its tasks. The service has two replicas, and its revision ID is 7. */
 struct fixture {
-	struct outcome outcome;
+	struct outcome_input outcome;
 	Pb__Service service;
 	Pb__ServiceSpec spec;
 	Pb__TaskSpec task;
@@ -32,7 +32,7 @@ struct fixture {
 static void fixture_init(struct fixture *f)
 {
 	*f = (struct fixture){
-		.outcome = {.now_ms = START_MS, .began_ms = START_MS, .monitor_ms = -1}};
+		.outcome = {.now_ms = START_MS, .watch_start_ms = START_MS, .monitor_ms = -1}};
 	pb__service__init(&f->service);
 	pb__service_spec__init(&f->spec);
 	pb__task_spec__init(&f->task);
@@ -76,10 +76,10 @@ static void new_tasks_must_stay_up_for_the_monitor_period(void **state)
 	add_running_task(&f, 0, START_MS + 100);
 	add_running_task(&f, 1, START_MS + 500);
 	f.outcome.now_ms = START_MS + 5499;
-	assert_false(outcome_converged(&f.outcome, &f.service));
-	assert_string_equal(outcome_label(&f.outcome, &f.service), "running");
+	assert_false(outcome_has_converged(&f.outcome, &f.service));
+	assert_string_equal(outcome_state_text(&f.outcome, &f.service), "running");
 	f.outcome.now_ms++;
-	assert_true(outcome_converged(&f.outcome, &f.service));
+	assert_true(outcome_has_converged(&f.outcome, &f.service));
 	fixture_fini(&f);
 }
 
@@ -94,12 +94,12 @@ static void the_spec_sets_the_monitor_period(void **state)
 	f.spec.update = &f.update;
 	f.update._monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
 	f.update.monitor_ms = 0;
-	assert_true(outcome_converged(&f.outcome, &f.service));
+	assert_true(outcome_has_converged(&f.outcome, &f.service));
 	f.update.monitor_ms = 20000;
 	f.outcome.now_ms = START_MS + 19999;
-	assert_false(outcome_converged(&f.outcome, &f.service));
+	assert_false(outcome_has_converged(&f.outcome, &f.service));
 	f.outcome.monitor_ms = 10;
-	assert_true(outcome_converged(&f.outcome, &f.service));
+	assert_true(outcome_has_converged(&f.outcome, &f.service));
 	fixture_fini(&f);
 }
 
@@ -121,11 +121,11 @@ static void an_old_run_does_not_decide_the_outcome_of_a_changed_job(void **state
 	for (size_t i = 0; i < 2; i++) {
 		run.state = final_states[i];
 		run.revision_id = 6;
-		assert_false(outcome_converged(&f.outcome, &f.service) ||
-			     outcome_failed(&f.outcome, &f.service));
+		assert_false(outcome_has_converged(&f.outcome, &f.service) ||
+			     outcome_has_failed(&f.outcome, &f.service));
 		run.revision_id = 7;
-		assert_true(outcome_converged(&f.outcome, &f.service) ||
-			    outcome_failed(&f.outcome, &f.service));
+		assert_true(outcome_has_converged(&f.outcome, &f.service) ||
+			    outcome_has_failed(&f.outcome, &f.service));
 	}
 	fixture_fini(&f);
 }
@@ -139,9 +139,9 @@ static void healthy_tasks_need_no_monitor_period(void **state)
 	add_running_task(&f, 0, START_MS);
 	add_running_task(&f, 1, START_MS);
 	f.tasks[0].health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-	assert_false(outcome_converged(&f.outcome, &f.service));
+	assert_false(outcome_has_converged(&f.outcome, &f.service));
 	f.tasks[1].health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-	assert_true(outcome_converged(&f.outcome, &f.service));
+	assert_true(outcome_has_converged(&f.outcome, &f.service));
 	fixture_fini(&f);
 }
 
@@ -153,9 +153,9 @@ static void scaling_up_a_stable_service_is_not_monitored(void **state)
 	fixture_init(&f);
 	add_running_task(&f, 0, START_MS - 5000);
 	add_running_task(&f, 1, START_MS);
-	assert_true(outcome_converged(&f.outcome, &f.service));
+	assert_true(outcome_has_converged(&f.outcome, &f.service));
 	f.tasks[0].revision_id = 6; /* the task that has stayed up belongs to another revision */
-	assert_false(outcome_converged(&f.outcome, &f.service));
+	assert_false(outcome_has_converged(&f.outcome, &f.service));
 	fixture_fini(&f);
 }
 
@@ -168,10 +168,10 @@ static void scaling_down_waits_for_the_tasks_to_stop(void **state)
 	add_running_task(&f, 0, START_MS - 9000);
 	add_running_task(&f, 1, START_MS - 9000);
 	f.spec.replicas = 0;
-	assert_false(outcome_converged(&f.outcome, &f.service));
-	assert_string_equal(outcome_label(&f.outcome, &f.service), "stopping");
+	assert_false(outcome_has_converged(&f.outcome, &f.service));
+	assert_string_equal(outcome_state_text(&f.outcome, &f.service), "stopping");
 	f.tasks[0].desired = f.tasks[1].desired = PB__TASK_STATE__TASK_REMOVE;
-	assert_true(outcome_converged(&f.outcome, &f.service));
+	assert_true(outcome_has_converged(&f.outcome, &f.service));
 	fixture_fini(&f);
 }
 
@@ -185,18 +185,18 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	add_running_task(&f, 1, START_MS);
 	f.tasks[1].restarts = 2;
 	f.tasks[1].updated_ms = f.outcome.now_ms = START_MS + 6000;
-	assert_false(outcome_failed(&f.outcome, &f.service)); /* too few restarts to give up */
+	assert_false(outcome_has_failed(&f.outcome, &f.service)); /* too few restarts to give up */
 	f.tasks[1].restarts = 3;
-	assert_true(outcome_failed(&f.outcome, &f.service));
-	assert_ptr_equal(outcome_crashing_task(&f.outcome, &f.service), &f.tasks[1]);
+	assert_true(outcome_has_failed(&f.outcome, &f.service));
+	assert_ptr_equal(outcome_find_crashing_task(&f.outcome, &f.service), &f.tasks[1]);
 	f.outcome.monitor_ms = 0; /* monitoring is turned off */
 	f.tasks[1].down = true;
-	assert_null(outcome_crashing_task(&f.outcome, &f.service));
+	assert_null(outcome_find_crashing_task(&f.outcome, &f.service));
 	f.outcome.monitor_ms = -1;
 	f.tasks[1].down = false;
 	f.outcome.now_ms += 5000; /* the task finally stays up */
-	assert_false(outcome_failed(&f.outcome, &f.service));
-	assert_true(outcome_converged(&f.outcome, &f.service));
+	assert_false(outcome_has_failed(&f.outcome, &f.service));
+	assert_true(outcome_has_converged(&f.outcome, &f.service));
 	fixture_fini(&f);
 }
 
@@ -267,7 +267,8 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct outcome o = {.now_ms = START_MS, .began_ms = START_MS, .monitor_ms = -1};
+		struct outcome_input o = {
+			.now_ms = START_MS, .watch_start_ms = START_MS, .monitor_ms = -1};
 		sw_automsg Pb__Service *s = msg_text_read(
 			&pb__service__descriptor, "id: s revision_id: r spec { replicas: 2 }");
 		Pb__Task *tasks[2];
@@ -282,7 +283,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 			msg_text_edit(tasks[k], rows[i].task_edits[k] ?: "");
 			omap_set(&o.tasks, omap_id(k), tasks[k]);
 		}
-		outcome = outcome_failed(&o, s) ? HAS_FAILED : outcome_converged(&o, s);
+		outcome = outcome_has_failed(&o, s) ? HAS_FAILED : outcome_has_converged(&o, s);
 		if (outcome != rows[i].outcome ||
 		    outcome_count_tasks(&o, s).running != rows[i].n_running)
 			fail_msg("row %zu: outcome %d with %d running", i, outcome,
