@@ -28,7 +28,7 @@ struct applier {
 	uv_poll_t poll;
 	/* the two ends of the socket pair; `thread_fd` is a descriptor in the appliers' table */
 	int loop_fd, thread_fd;
-	struct sync_worker worker;
+	struct sync_context context;
 	void (*on_done)(void *arg, struct sync_order *order);
 	void (*on_stopped)(void *arg);
 	void *arg;
@@ -125,10 +125,10 @@ static void applier_run(void *arg)
 	struct applier *a = arg;
 
 	for (struct sync_order *order; (order = next_order(a)) != NULL;) {
-		sync_run(&a->worker, order);
+		sync_run(&a->context, order);
 		send_results(a, order);
 	}
-	sync_worker_fini(&a->worker);
+	sync_context_fini(&a->context);
 	close(a->thread_fd);
 }
 
@@ -172,12 +172,12 @@ static void start_threads(void *arg)
 
 	s->result = unshare_fd_table(s);
 	for (size_t i = 0; i < APPLIER_COUNT && s->result == 0; i++)
-		s->result = sync_worker_init(&s->appliers[i]->worker, s->err);
+		s->result = sync_context_init(&s->appliers[i]->context, s->err);
 	for (size_t i = 0; i < APPLIER_COUNT && s->result == 0; i++)
 		SW_ASSERT(uv_thread_create(&s->appliers[i]->thread, applier_run, s->appliers[i]) ==
 			  0);
 	for (size_t i = 0; i < APPLIER_COUNT && s->result != 0; i++)
-		sync_worker_fini(&s->appliers[i]->worker);
+		sync_context_fini(&s->appliers[i]->context);
 }
 
 /* ---- on the loop ---- */

@@ -192,7 +192,7 @@ static void append_drop_rules(const struct plan_host *host, enum addr_family f, 
 		    "iifname \"%s\" %s daddr %s/%u drop\n",
 		    host->gate_interface, host->wireguard_interface, families[f].name,
 		    addr_text(f, plan_identity_address(0)).s,
-		    PLAN_IDENTITY_PREFIX + extra_prefix_bits, host->gate_interface,
+		    PLAN_IDENTITY_PREFIX_LEN + extra_prefix_bits, host->gate_interface,
 		    families[f].name, addr_text(f, plan_mesh_address(0)).s, 16 + extra_prefix_bits);
 	if (host->agent_port != 0)
 		sw_buf_addf(out,

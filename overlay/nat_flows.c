@@ -59,7 +59,7 @@ bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 	 * lead to this node's identity address (its address in the ingress network), and host ports
 	 * lead to a local task.
 	 */
-	if (is_in_subnet(receiver, plan_identity_address(0), PLAN_IDENTITY_PREFIX))
+	if (is_in_subnet(receiver, plan_identity_address(0), PLAN_IDENTITY_PREFIX_LEN))
 		return receiver != plan_identity_address(m->host->node_number) ||
 		       !is_ingress_port(m, f->port);
 	return is_in_subnet(receiver, m->host->gateway, m->host->prefix) &&

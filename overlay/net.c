@@ -255,8 +255,8 @@ static void record_network_results(struct net *n, const struct sync_order *order
 {
 	struct omap_iter it = omap_begin(&n->networks);
 
-	for (size_t i = 0; i < order->n_nets; i++) {
-		const struct sync_net *result = &order->nets[i];
+	for (size_t i = 0; i < order->n_networks; i++) {
+		const struct sync_network *result = &order->networks[i];
 		struct network *network = network_get(n, result->plan.id);
 
 		if (network != NULL && result->err.code != 0)
@@ -399,7 +399,7 @@ static void net_on_tick(struct sw_timer *t)
 {
 	struct net *n = container_of(t, struct net, tick_timer);
 	bool full_check_due = ++n->n_ticks % TICKS_PER_FULL_CHECK == 0;
-	uint32_t generation = rules_generation(n->nft_generation_fd),
+	uint32_t generation = rules_read_generation(n->nft_generation_fd),
 		 fingerprint = n->has_legacy_iptables ? rules_iptables_fingerprint() : 0;
 	bool rules_changed =
 		generation != n->host_nft_generation || fingerprint != n->iptables_fingerprint;
@@ -455,7 +455,7 @@ void net_forget_network(struct net *n, uint64_t network_id)
 		return;
 	vni = network->view->network != NULL ? network->view->network->vni : 0;
 	network_free(network);
-	net_queue_namespace_removal(n, sync_net_path(n->run_dir, network_id), network_id, vni,
+	net_queue_namespace_removal(n, sync_network_path(n->run_dir, network_id), network_id, vni,
 				    /* is_sandbox */ false);
 }
 
@@ -643,8 +643,9 @@ static void submit_teardown(struct net *n)
 					    /* is_sandbox */ true);
 	it = omap_begin(&n->networks);
 	while ((network = omap_next(&it)) != NULL)
-		net_queue_namespace_removal(n, sync_net_path(n->run_dir, network->view->network_id),
-					    network->view->network_id, 0, /* is_sandbox */ false);
+		net_queue_namespace_removal(
+			n, sync_network_path(n->run_dir, network->view->network_id),
+			network->view->network_id, 0, /* is_sandbox */ false);
 	gate_remove_saved(n);
 	wireguard_delete_key(n->run_dir);
 	order->host = n->host;

@@ -132,8 +132,8 @@ void gate_remove_saved(const struct net *n)
 void order_add_gate(struct net *n, struct sync_order *order)
 {
 	const struct network *ingress = find_ingress(n);
-	struct sw_buf text = SW_BUF_INIT(BUFFER_SIZE_MAX),
-		      takeover_text = SW_BUF_INIT(BUFFER_SIZE_MAX);
+	struct sw_buf commands = SW_BUF_INIT(BUFFER_SIZE_MAX),
+		      takeover_commands = SW_BUF_INIT(BUFFER_SIZE_MAX);
 	const struct plan_peer *peers;
 
 	if (n->host.node_number == 0)
@@ -153,14 +153,14 @@ void order_add_gate(struct net *n, struct sync_order *order)
 	order->gate.generation = gate_generation(n->gate);
 	if (order->gate.generation == n->gate_applied_generation)
 		return;
-	gate_append_commands(n->gate, n->gate_applied_generation, &text);
+	gate_append_commands(n->gate, n->gate_applied_generation, &commands);
 	if (!n->gate_takeover_tried) { /* try to reuse the rules of the agent's previous run */
-		gate_append_takeover_commands(n->gate, &takeover_text);
-		order->gate.takeover_text = sw_buf_take(&takeover_text);
+		gate_append_takeover_commands(n->gate, &takeover_commands);
+		order->gate.takeover_commands = sw_buf_take(&takeover_commands);
 	}
 	gate_collect_stale_flows(n->gate, n->gate_applied_generation, &order->gate.flow_filters,
 				 &order->gate.n_flow_filters, &order->gate.cap_flow_filters);
-	order->gate.text = text.len > 0 ? sw_buf_take(&text) : sw_strdup("");
+	order->gate.commands = commands.len > 0 ? sw_buf_take(&commands) : sw_strdup("");
 }
 
 void gate_record_result(struct net *n, const struct sync_order *order)
@@ -171,8 +171,8 @@ void gate_record_result(struct net *n, const struct sync_order *order)
 
 	if (order->gate.version == 0)
 		return;
-	n->gate_takeover_tried = n->gate_takeover_tried || order->gate.takeover_text != NULL;
-	if (order->gate.text != NULL) {
+	n->gate_takeover_tried = n->gate_takeover_tried || order->gate.takeover_commands != NULL;
+	if (order->gate.commands != NULL) {
 		n->gate_applied_generation = order->gate.err.code == 0 ? order->gate.generation : 0;
 		n->gate_nft_generation = order->gate.err.code == 0 ? order->gate.nft_generation : 0;
 		gate_trim_history(n->gate, n->gate_applied_generation);

@@ -14,7 +14,7 @@ enum { COMMANDS_SIZE_MAX = 16 << 20 };
 
 void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_order *order)
 {
-	struct sw_buf text = SW_BUF_INIT(COMMANDS_SIZE_MAX);
+	struct sw_buf commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
 	uint64_t *generations = sw_new_n(uint64_t, sandbox->n_networks + 1);
 	struct flow_filter *filters = NULL;
 	size_t n_filters = 0, cap_filters = 0;
@@ -28,25 +28,25 @@ void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct syn
 		generations[i] = lb_generation(network->lb);
 		if (generations[i] == sandbox->lb_generations[i])
 			continue;
-		lb_append_commands(network->lb, sandbox->lb_generations[i], &text);
+		lb_append_commands(network->lb, sandbox->lb_generations[i], &commands);
 		lb_collect_stale_flows(network->lb, sandbox->lb_generations[i], &filters,
 				       &n_filters, &cap_filters);
 	}
-	if (text.len == 0 && n_filters == 0) {
-		sw_buf_fini(&text);
+	if (commands.len == 0 && n_filters == 0) {
+		sw_buf_fini(&commands);
 		free(generations);
 		free(filters);
 		return;
 	}
 	sw_grow(order->lb_updates, order->cap_lb_updates, order->n_lb_updates + 1);
 	order->lb_updates[order->n_lb_updates++] =
-		(struct sync_lb){.task_id = sandbox->task_id,
-				 .path = sw_strdup(sandbox->path),
-				 .text = sw_buf_take(&text),
-				 .flow_filters = filters,
-				 .n_flow_filters = n_filters,
-				 .cap_flow_filters = cap_filters,
-				 .lb_generations = generations};
+		(struct sync_lb_update){.task_id = sandbox->task_id,
+					.path = sw_strdup(sandbox->path),
+					.commands = sw_buf_take(&commands),
+					.flow_filters = filters,
+					.n_flow_filters = n_filters,
+					.cap_flow_filters = cap_filters,
+					.lb_generations = generations};
 }
 
 static void mark_update_failed(const struct net *n, struct sync_order *order, uint64_t network_id,
@@ -56,16 +56,16 @@ static void mark_update_failed(const struct net *n, struct sync_order *order, ui
 
 	if (network != NULL)
 		network->sandbox_update_failed = true;
-	for (size_t i = 0; i < order->n_nets; i++)
-		if (order->nets[i].plan.id == network_id && order->nets[i].err.code == 0)
-			order->nets[i].err = *err;
+	for (size_t i = 0; i < order->n_networks; i++)
+		if (order->networks[i].plan.id == network_id && order->networks[i].err.code == 0)
+			order->networks[i].err = *err;
 }
 
 void net_lb_record_results(struct net *n, struct sync_order *order)
 {
 	n->rules_need_retry = false;
 	for (size_t i = 0; i < order->n_lb_updates; i++) {
-		const struct sync_lb *result = &order->lb_updates[i];
+		const struct sync_lb_update *result = &order->lb_updates[i];
 		struct sandbox *sandbox = sandbox_get(n, result->task_id);
 
 		/*

@@ -36,27 +36,27 @@ static void add_network(const struct net *n, const struct view *v, struct sync_o
 {
 	struct omap_iter it = omap_begin(&v->endpoints);
 	const Pb__Endpoint *e;
-	struct sync_net *item;
+	struct sync_network *item;
 	size_t n_unique = 0;
 
-	sw_grow(order->nets, order->cap_nets, order->n_nets + 1);
-	item = &order->nets[order->n_nets++];
-	*item = (struct sync_net){.version = v->version,
-				  .encrypted = view_is_encrypted(v),
-				  .plan = {.id = v->network_id,
-					   .has_vxlan = view_is_overlay(v),
-					   .vni = v->network->vni,
-					   .local_address = n->underlay_address,
-					   .mtu = net_network_mtu(n, v),
-					   .port = (uint16_t)v->vxlan_port}};
-	if (item->encrypted) {
+	sw_grow(order->networks, order->cap_networks, order->n_networks + 1);
+	item = &order->networks[order->n_networks++];
+	*item = (struct sync_network){.version = v->version,
+				      .is_encrypted = view_is_encrypted(v),
+				      .plan = {.id = v->network_id,
+					       .has_vxlan = view_is_overlay(v),
+					       .vni = v->network->vni,
+					       .local_address = n->underlay_address,
+					       .mtu = net_network_mtu(n, v),
+					       .port = (uint16_t)v->vxlan_port}};
+	if (item->is_encrypted) {
 		item->plan.local_address = wireguard_address(wireguard_own_node_number(n, v));
 		item->plan.port = n->host.encrypted_vxlan_port;
 	}
 	item->plan.peers = sw_new_n(struct plan_peer, omap_count(&v->endpoints) + 1);
 	while ((e = omap_next(&it)) != NULL) {
-		uint32_t node_address =
-			item->encrypted ? node_wireguard_address(v, e->node_id) : e->node_address;
+		uint32_t node_address = item->is_encrypted ? node_wireguard_address(v, e->node_id)
+							   : e->node_address;
 
 		if (e->address != 0 && node_address != 0 && e->node_address != n->underlay_address)
 			item->plan.peers[item->plan.n_peers++] =

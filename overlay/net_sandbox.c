@@ -332,8 +332,8 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struc
 	interface->address = n->host.gateway - 1 + sandbox->offset;
 	interface->prefix = n->host.prefix;
 	interface->mtu = n->host.mtu;
-	plan_outer_name(interface->outer_name, n->name_prefix, sandbox->offset);
-	plan_bridge_name(interface->bridge_name, sandbox->offset);
+	plan_egress_veth_name(interface->outer_name, n->name_prefix, sandbox->offset);
+	plan_egress_bridge_name(interface->bridge_name, sandbox->offset);
 	item->plan.gateway = n->host.gateway;
 	item->plan.ipv6 = n->host.ipv6;
 }

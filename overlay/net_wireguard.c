@@ -71,11 +71,11 @@ void order_add_wireguard(const struct net *n, struct sync_order *order)
 	for (const struct network *network; (network = omap_next(&it)) != NULL;) {
 		if (network->view->network == NULL || !view_is_encrypted(network->view))
 			continue;
-		order->wireguard.needed = true;
+		order->wireguard.is_needed = true;
 		order->wireguard.node_number = wireguard_own_node_number(n, network->view);
 		add_peers(n, network->view, &peers, &n_peers, &cap);
 	}
-	if (!order->wireguard.needed)
+	if (!order->wireguard.is_needed)
 		return;
 	if (n_peers > 0)
 		qsort(peers, n_peers, sizeof *peers, compare_node_numbers);
@@ -90,6 +90,6 @@ void order_add_wireguard(const struct net *n, struct sync_order *order)
 	else if (order->wireguard.node_number == 0)
 		(void)sw_fail(&order->wireguard.err, SW_EUNAVAIL,
 			      "this node has not been assigned a WireGuard address yet");
-	order->wireguard.needed = order->wireguard.err.code == 0;
+	order->wireguard.is_needed = order->wireguard.err.code == 0;
 	free(peers);
 }

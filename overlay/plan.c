@@ -1,3 +1,8 @@
+/*
+ * Compares the desired and the actual state of networks and sandboxes (containers' namespaces), and
+ * plans the steps that remove the differences. The gate (plan_gate.c) is the namespace that routes
+ * published ports and outbound traffic (egress).
+ */
 #include "overlay/plan.h"
 
 #include "base/cidr.h"
@@ -66,12 +71,12 @@ void plan_mac(uint32_t address, uint8_t mac[6])
 	mac[5] = (uint8_t)address;
 }
 
-void plan_outer_name(char name[PLAN_NAME_SIZE], const char *prefix, uint32_t offset)
+void plan_egress_veth_name(char name[PLAN_NAME_SIZE], const char *name_prefix, uint32_t offset)
 {
-	snprintf(name, PLAN_NAME_SIZE, "%.5se%u", prefix, offset % 100000);
+	snprintf(name, PLAN_NAME_SIZE, "%.5se%u", name_prefix, offset % 100000);
 }
 
-void plan_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset)
+void plan_egress_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset)
 {
 	snprintf(name, PLAN_NAME_SIZE, "gw%u", offset / PLAN_BRANCH_SIZE);
 }
@@ -89,7 +94,7 @@ bool plan_is_foreign_bridge(const struct plan_state *s, int index)
 	bool is_bridge = false;
 
 	for (size_t i = 0; i < s->n_links; i++) {
-		if (s->links[i].master == index && s->links[i].kind == PLAN_OTHER)
+		if (s->links[i].master == index && s->links[i].kind == PLAN_OTHER_KIND)
 			return false;
 		is_bridge |= s->links[i].index == index && s->links[i].kind == PLAN_BRIDGE;
 	}
@@ -117,50 +122,50 @@ struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side 
 }
 
 static bool has_addr(const struct plan_state *s, enum addr_family f, int index, uint32_t address,
-		     uint8_t prefix)
+		     uint8_t prefix_len)
 {
 	for (size_t i = 0; i < s->n_addrs; i++)
 		if (s->addrs[i].family == f && s->addrs[i].index == index &&
-		    s->addrs[i].address == address && s->addrs[i].prefix == prefix)
+		    s->addrs[i].address == address && s->addrs[i].prefix == prefix_len)
 			return true;
 	return false;
 }
 
-void plan_put_addr(struct plan *p, enum plan_side side, const struct plan_state *actual, int index,
-		   uint32_t address, uint8_t prefix, bool ipv6)
+void plan_ensure_addr(struct plan *p, enum plan_side side, const struct plan_state *actual,
+		      int index, uint32_t address, uint8_t prefix_len, bool with_ipv6)
 {
-	for (enum addr_family f = ADDR_IPV4; f <= (ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
+	for (enum addr_family f = ADDR_IPV4; f <= (with_ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		struct plan_step *s;
 
-		if (has_addr(actual, f, index, address, prefix))
+		if (has_addr(actual, f, index, address, prefix_len))
 			continue;
 		s = plan_add_step(p, PLAN_PUT_ADDR, side, NULL);
 		s->family = f;
 		s->index = index;
 		s->address = address;
-		s->prefix = prefix;
+		s->prefix = prefix_len;
 	}
 }
 
-static void bridge_diff(const struct plan_net *net, const struct plan_state *actual, struct plan *p)
+static void diff_bridge(const struct plan_net *net, const struct plan_state *actual, struct plan *p)
 {
 	const struct plan_link *bridge = plan_find_link(actual, "br0");
 	struct plan_step *s;
 
 	if (bridge != NULL && bridge->kind == PLAN_BRIDGE && bridge->index == PLAN_BRIDGE_INDEX) {
 		if (bridge->mtu != net->mtu || !bridge->up)
-			plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "br0")->mtu = net->mtu;
+			plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "br0")->mtu = net->mtu;
 		return;
 	}
 	if (bridge != NULL)
-		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "br0");
-	s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, "br0");
+		plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, "br0");
+	s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_OUTER, "br0");
 	s->index = PLAN_BRIDGE_INDEX;
 	s->mtu = net->mtu;
 }
 
-/** Returns true if the existing device is kept, along with its entries. */
-static bool vxlan_diff(const struct plan_net *net, const struct plan_state *actual, struct plan *p)
+/** Returns true if the existing device is kept, along with its forwarding and neighbour entries. */
+static bool diff_vxlan(const struct plan_net *net, const struct plan_state *actual, struct plan *p)
 {
 	const struct plan_link *vxlan = plan_find_link(actual, "vxlan0");
 	const struct plan_link *bridge = plan_find_link(actual, "br0");
@@ -171,23 +176,23 @@ static bool vxlan_diff(const struct plan_net *net, const struct plan_state *actu
 	    vxlan->local_address == net->local_address && vxlan->index == PLAN_NET_VXLAN_INDEX) {
 		if (vxlan->mtu != net->mtu || !vxlan->up || vxlan->master != PLAN_BRIDGE_INDEX ||
 		    bridge == NULL) {
-			s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vxlan0");
+			s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "vxlan0");
 			s->mtu = net->mtu;
 			s->master = PLAN_BRIDGE_INDEX;
 		}
 		return true;
 	}
 	if (vxlan != NULL)
-		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "vxlan0");
+		plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, "vxlan0");
 	if (!net->has_vxlan)
 		return false;
-	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_AT_BRIDGE, "vxlan0");
+	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_OUTER, "vxlan0");
 	s->index = PLAN_NET_VXLAN_INDEX;
 	s->vni = net->vni;
 	s->port = net->port;
 	s->address = net->local_address;
 	s->mtu = net->mtu;
-	s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vxlan0");
+	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "vxlan0");
 	s->mtu = net->mtu;
 	s->master = PLAN_BRIDGE_INDEX;
 	return false;
@@ -198,12 +203,12 @@ static uint32_t ipv4_from_mac(const uint8_t mac[6])
 	return (uint32_t)mac[2] << 24 | (uint32_t)mac[3] << 16 | (uint32_t)mac[4] << 8 | mac[5];
 }
 
-static int by_mac(const void *a, const void *b)
+static int compare_fdb_macs(const void *a, const void *b)
 {
 	return memcmp(((const struct plan_fdb *)a)->mac, ((const struct plan_fdb *)b)->mac, 6);
 }
 
-static int by_address(const void *a, const void *b)
+static int compare_neigh_addresses(const void *a, const void *b)
 {
 	uint32_t x = ((const struct plan_neigh *)a)->address;
 	uint32_t y = ((const struct plan_neigh *)b)->address;
@@ -212,13 +217,13 @@ static int by_address(const void *a, const void *b)
 }
 
 /*
- * Makes the bridge forget that the MAC address is behind the VXLAN device. Otherwise, if the
- * address were next given to a task on this node, the bridge would misdirect that task's packets
+ * Makes the bridge forget that the MAC address is behind the VXLAN device. Otherwise, if a task on
+ * this node were later given the same MAC address, the bridge would misdirect that task's packets
  * for minutes.
  */
 static void forget_learned_mac(struct plan *p, const char *device, const uint8_t mac[6])
 {
-	struct plan_step *s = plan_add_step(p, PLAN_FORGET_MAC, PLAN_AT_BRIDGE, device);
+	struct plan_step *s = plan_add_step(p, PLAN_FORGET_MAC, PLAN_OUTER, device);
 
 	s->index = PLAN_NET_VXLAN_INDEX;
 	memcpy(s->mac, mac, 6);
@@ -228,7 +233,7 @@ static void add_fdb_step(struct plan *p, enum plan_op op, const char *device, co
 			 uint32_t node_address)
 {
 	bool is_gate = strcmp(device, "vx") == 0; /* the gate's device is not on a bridge */
-	struct plan_step *s = plan_add_step(p, op, PLAN_AT_BRIDGE, device);
+	struct plan_step *s = plan_add_step(p, op, PLAN_OUTER, device);
 
 	s->index = is_gate ? PLAN_MESH_INDEX : PLAN_NET_VXLAN_INDEX;
 	memcpy(s->mac, mac, 6);
@@ -239,7 +244,7 @@ static void add_fdb_step(struct plan *p, enum plan_op op, const char *device, co
 
 static void add_neigh_step(struct plan *p, enum plan_op op, uint32_t address)
 {
-	struct plan_step *s = plan_add_step(p, op, PLAN_AT_BRIDGE, "vxlan0");
+	struct plan_step *s = plan_add_step(p, op, PLAN_OUTER, "vxlan0");
 
 	s->index = PLAN_NET_VXLAN_INDEX;
 	s->address = address;
@@ -285,13 +290,13 @@ void plan_fdb_diff(const struct plan_peer *peers, size_t n, const char *device,
 	struct plan_fdb *fdb = sw_memdup(actual->fdb, actual->n_fdb * sizeof *fdb);
 
 	if (actual->n_fdb > 0)
-		qsort(fdb, actual->n_fdb, sizeof *fdb, by_mac);
+		qsort(fdb, actual->n_fdb, sizeof *fdb, compare_fdb_macs);
 	diff_sorted_fdb(peers, n, device, fdb, device_kept ? actual->n_fdb : 0, p);
 	free(fdb);
 }
 
-static void neigh_diff(const struct plan_net *net, const struct plan_neigh *actual, size_t n_actual,
-		       struct plan *p)
+static void diff_sorted_neighs(const struct plan_net *net, const struct plan_neigh *actual,
+			       size_t n_actual, struct plan *p)
 {
 	size_t i = 0, j = 0;
 
@@ -317,28 +322,28 @@ void plan_net_diff(const struct plan_net *desired, const struct plan_state *actu
 	struct plan_neigh *neighs;
 	bool device_kept;
 
-	bridge_diff(desired, actual, p);
-	device_kept = vxlan_diff(desired, actual, p);
+	diff_bridge(desired, actual, p);
+	device_kept = diff_vxlan(desired, actual, p);
 	if (!desired->has_vxlan)
 		return;
 	plan_fdb_diff(desired->peers, desired->n_peers, "vxlan0", actual, device_kept, p);
 	neighs = sw_memdup(actual->neighs, actual->n_neighs * sizeof *neighs);
 	if (actual->n_neighs > 0)
-		qsort(neighs, actual->n_neighs, sizeof *neighs, by_address);
-	neigh_diff(desired, neighs, device_kept ? actual->n_neighs : 0, p);
+		qsort(neighs, actual->n_neighs, sizeof *neighs, compare_neigh_addresses);
+	diff_sorted_neighs(desired, neighs, device_kept ? actual->n_neighs : 0, p);
 	free(neighs);
 }
 
 void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
-			 const struct plan_state *actual, const struct plan_state *outer,
+			 const struct plan_state *actual, const struct plan_state *outer_state,
 			 struct plan *p)
 {
 	const struct plan_interface *desired = &sandbox->interfaces[i];
-	const struct plan_link *bridge = plan_find_link(outer, desired->bridge_name);
-	const struct plan_link *outer_link = plan_find_link(outer, desired->outer_name),
+	const struct plan_link *bridge = plan_find_link(outer_state, desired->bridge_name);
+	const struct plan_link *outer_link = plan_find_link(outer_state, desired->outer_name),
 			       *inner_link;
 	int index = PLAN_ETH_INDEX + (int)i, master = bridge != NULL ? bridge->index : 0;
-	bool isolated = desired->network_id == 0;
+	bool isolated = desired->network_id == 0; /* network ID 0 means the egress interface */
 	static const struct plan_state empty_state;
 	char name[PLAN_NAME_SIZE];
 	uint8_t mac[6];
@@ -350,11 +355,11 @@ void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
 	if (inner_link == NULL || outer_link == NULL || inner_link->index != index ||
 	    memcmp(inner_link->mac, mac, 6) != 0) {
 		if (inner_link != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_IN_SANDBOX, name);
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_INNER, name);
 		else if (outer_link != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, desired->outer_name)
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, desired->outer_name)
 				->network_id = desired->network_id;
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, desired->outer_name);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER, desired->outer_name);
 		s->network_id = desired->network_id;
 		snprintf(s->inner_name, sizeof s->inner_name, "%s", name);
 		s->inner_index = index;
@@ -364,7 +369,7 @@ void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
 	}
 	if (outer_link == NULL || outer_link->mtu != desired->mtu || !outer_link->up ||
 	    outer_link->master != master) {
-		s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, desired->outer_name);
+		s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, desired->outer_name);
 		s->network_id = desired->network_id;
 		s->mtu = desired->mtu;
 		s->master = master;
@@ -374,15 +379,16 @@ void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
 	 * the interface has joined the bridge.
 	 */
 	if (outer_link == NULL ? isolated : outer_link->isolated != isolated) {
-		s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, desired->outer_name);
+		s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, desired->outer_name);
 		s->network_id = desired->network_id;
 		s->isolated = isolated;
 	}
 	if (inner_link == NULL || inner_link->mtu != desired->mtu || !inner_link->up)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, name)->mtu = desired->mtu;
-	/* Only egress uses IPv6. */
-	plan_put_addr(p, PLAN_IN_SANDBOX, inner_link != NULL ? actual : &empty_state, index,
-		      desired->address, desired->prefix, sandbox->ipv6 && desired->network_id == 0);
+		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, name)->mtu = desired->mtu;
+	/* Only the egress interface gets an IPv6 address. */
+	plan_ensure_addr(p, PLAN_INNER, inner_link != NULL ? actual : &empty_state, index,
+			 desired->address, desired->prefix,
+			 sandbox->ipv6 && desired->network_id == 0);
 }
 
 static int egress_ifindex(const struct plan_sandbox *sandbox)
@@ -401,16 +407,15 @@ void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_sta
 	struct plan_step *s;
 
 	for (size_t i = 0; i < p->n; i++)
-		links_changed =
-			links_changed || p->steps[i].op == PLAN_ADD_VETH ||
-			(p->steps[i].op == PLAN_SET_LINK && p->steps[i].side == PLAN_IN_SANDBOX);
+		links_changed = links_changed || p->steps[i].op == PLAN_ADD_VETH ||
+				(p->steps[i].op == PLAN_SET_LINK && p->steps[i].side == PLAN_INNER);
 	if (lo == NULL || !lo->up)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, "lo");
+		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, "lo");
 	for (enum addr_family f = ADDR_IPV4;
 	     sandbox->gateway != 0 && f <= (sandbox->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		if (actual->gateways[f] == sandbox->gateway && !links_changed)
 			continue;
-		s = plan_add_step(p, PLAN_PUT_GATEWAY, PLAN_IN_SANDBOX, NULL);
+		s = plan_add_step(p, PLAN_PUT_GATEWAY, PLAN_INNER, NULL);
 		s->family = f;
 		s->gateway = sandbox->gateway;
 		s->index = egress_ifindex(sandbox);

@@ -4,10 +4,13 @@
  *
  * There are four kinds of namespace:
  * - the host's;
- * - the gate, for egress and ingress: bridge "gw0" is the sandboxes' gateway, VXLAN device "vx"
- *   leads to the gates of other nodes (the mesh), and "up0" leads to the host;
+ * - one per container (its sandbox), with eth0, eth1, and so on;
  * - one per network, with bridge "br0", VXLAN device "vxlan0" and one veth end per container;
- * - one per container (its sandbox), with eth0, eth1, ….
+ * - the gate, which routes outbound traffic (egress) and published ports (ingress).
+ *
+ * In the gate, the bridge "gw0" is the sandboxes' gateway, and "up0" leads to the host. The VXLAN
+ * device "vx" leads to the mesh, the network that links the gates of all nodes. Sandboxes that do
+ * not fit on gw0 are attached to overflow bridges, called branches.
  */
 #pragma once
 
@@ -30,19 +33,19 @@ enum {
 	PLAN_NET_VXLAN_INDEX = 1000001, /* a network's vxlan0 */
 	PLAN_MESH_INDEX = 1000000,      /* the gate's vx */
 	PLAN_ETH_INDEX = 2,             /* eth0; eth1 and the others follow */
-	/* Base indexes of branches (overflow bridges in the gate) and of their links to gw0. */
+	/* Base indexes of the branches and of their links to gw0. */
 	PLAN_BRANCH_INDEX = 900000,
 	PLAN_BRANCH_LINK_INDEX = 800000,
 	/* sandboxes per bridge; a bridge has at most 1,023 ports, and gw0 needs one per branch */
 	PLAN_BRANCH_SIZE = 900,
 	PLAN_GATE_TABLE = 100, /* the routing table that leads to other nodes' gates */
-	/* prefix length of the range that holds nodes' identity addresses and mesh addresses */
-	PLAN_IDENTITY_PREFIX = 15,
+	/* for the range that contains every plan_identity_address and plan_mesh_address */
+	PLAN_IDENTITY_PREFIX_LEN = 15,
 };
 
 /* ---- current state ---- */
 
-enum plan_link_kind { PLAN_OTHER, PLAN_BRIDGE, PLAN_VXLAN, PLAN_VETH };
+enum plan_link_kind { PLAN_OTHER_KIND, PLAN_BRIDGE, PLAN_VXLAN, PLAN_VETH };
 
 struct plan_link {
 	char name[PLAN_NAME_SIZE];
@@ -63,10 +66,11 @@ struct plan_addr {
 	int index;
 	enum addr_family family;
 	uint32_t address;
-	uint8_t prefix;
-	bool leased; /* has a limited lifetime, as with DHCP */
+	uint8_t prefix; /* prefix length, in bits */
+	bool leased;    /* has a limited lifetime, as with DHCP */
 };
 
+/** A neighbour (ARP) entry. */
 struct plan_neigh {
 	uint32_t address;
 	uint8_t mac[6];
@@ -94,9 +98,9 @@ struct plan_state {
 void plan_state_fini(struct plan_state *s);
 const struct plan_link *plan_find_link(const struct plan_state *s, const char *name);
 /**
- * Whether the interface is another program's bridge for containers, such as docker0. A bridge that
- * leads to other hosts does not count: it either has one of the host's interfaces attached or is on
- * the subnet of the host's gateway.
+ * Whether the interface is another program's bridge for containers, such as docker0. A bridge does
+ * not count if it leads to other hosts, that is, if one of the host's own interfaces is attached to
+ * it or it is on the same subnet as the host's gateway.
  */
 bool plan_is_foreign_bridge(const struct plan_state *host, int index);
 
@@ -120,7 +124,7 @@ struct plan_net {
 struct plan_interface {
 	uint64_t network_id; /* 0 = the egress bridge in the gate */
 	uint32_t address, mtu;
-	uint8_t prefix;
+	uint8_t prefix;                  /* prefix length, in bits */
 	char outer_name[PLAN_NAME_SIZE]; /* the veth end that is attached to the bridge */
 	char bridge_name[PLAN_NAME_SIZE];
 };
@@ -136,8 +140,8 @@ struct plan_sandbox {
 /** The gate, and the host's end of the link into it. */
 struct plan_host {
 	uint32_t gateway; /* address of gw0, the sandboxes' gateway; the same on every node */
-	uint8_t prefix;
-	uint32_t mtu;                             /* of the gate's bridges and VXLAN device */
+	uint8_t prefix;   /* prefix length, in bits */
+	uint32_t mtu;     /* of the gate's bridges and VXLAN device */
 	uint32_t underlay_address, underlay_mtu;  /* of the host interface that carries VXLAN */
 	char gate_interface[PLAN_NAME_SIZE];      /* name of the host's end of the link */
 	char wireguard_interface[PLAN_NAME_SIZE]; /* name of the WireGuard interface */
@@ -147,23 +151,22 @@ struct plan_host {
 	/* the UDP port for VXLAN inside WireGuard; unencrypted packets to it are dropped */
 	uint16_t encrypted_vxlan_port;
 	uint32_t node_number; /* this node's number in the ingress network; 0 = none yet */
-	uint32_t vni;         /* of the mesh between gates */
+	uint32_t vni;         /* VXLAN network identifier of the mesh */
 	uint16_t vxlan_port;
 	/*
-	 * the other nodes' gates, each with its plan_identity_address and its host's address;
-	 * sorted by identity address
+	 * The other nodes' gates, sorted by `address`, which is the node's plan_identity_address.
 	 */
 	struct plan_peer *peers;
 	size_t n_peers;
 };
 
 /**
- * The name of a sandbox's interface in the gate, derived from the offset of its address in the
- * egress subnet.
+ * The name of the gate's end of a sandbox's veth pair. `offset` is the position of the sandbox's
+ * address in the egress subnet.
  */
-void plan_outer_name(char name[PLAN_NAME_SIZE], const char *prefix, uint32_t offset);
+void plan_egress_veth_name(char name[PLAN_NAME_SIZE], const char *name_prefix, uint32_t offset);
 /** The bridge that the sandbox is attached to: gw0, or one of its branches. */
-void plan_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset);
+void plan_egress_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset);
 
 /**
  * A node's identity address: its address in the ingress network. It is routed into the node's gate,
@@ -171,8 +174,8 @@ void plan_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset);
  */
 uint32_t plan_identity_address(uint32_t node_number);
 /**
- * The address of a node's gate in the mesh, the network between gates. It is the source of ICMP
- * errors that originate in the gate.
+ * The address of a node's gate in the mesh. It is the source of ICMP errors that originate in the
+ * gate.
  */
 uint32_t plan_mesh_address(uint32_t node_number);
 /**
@@ -184,6 +187,7 @@ uint32_t plan_gate_end_address(const struct plan_host *h);
 
 /* ---- steps ---- */
 
+/** A PUT step adds an object that may already exist. */
 enum plan_op {
 	PLAN_DEL_LINK,
 	PLAN_MARK_LINK,        /* marks a link for PLAN_DEL_MARKED_LINKS */
@@ -202,16 +206,17 @@ enum plan_op {
 	PLAN_FORGET_MAC, /* removes a MAC address that the bridge learned on this port */
 	PLAN_PUT_NEIGH,
 	PLAN_DEL_NEIGH,
-	/* `inner_name` is the end in the sandbox; `name` is the end at the bridge */
+	/* `inner_name` is the end in the inner namespace; `name` is the end in the outer one */
 	PLAN_ADD_VETH,
 	PLAN_OP_COUNT,
 };
 
 /**
- * Where a step runs: in the namespace that has the bridge, or in the sandbox. Steps on the host
- * also use PLAN_AT_BRIDGE.
+ * The namespace in which a step runs. For a sandbox's interface, the sandbox is the inner namespace
+ * and the bridge is in the outer one. For the link between host and gate, the gate is the inner
+ * namespace. A plan that involves only the host, the gate or a network uses PLAN_OUTER.
  */
-enum plan_side { PLAN_AT_BRIDGE, PLAN_IN_SANDBOX };
+enum plan_side { PLAN_OUTER, PLAN_INNER };
 
 struct plan_step {
 	enum plan_op op;
@@ -235,7 +240,8 @@ struct plan {
 void plan_fini(struct plan *p);
 /**
  * Whether the namespace's state must be read again after the plan has run. Steps that add routes,
- * rules and neighbours don't count, because the gate's plans always include them.
+ * rules and neighbours don't count, because the gate's plans include those steps even when nothing
+ * has changed.
  */
 bool plan_changes_state(const struct plan *p);
 const char *plan_op_name(enum plan_op op);
@@ -247,11 +253,11 @@ void plan_mac(uint32_t address, uint8_t mac[6]);
 struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side side,
 				const char *name);
 /**
- * Plans to add the address unless it already exists. With `ipv6`, does the same for its IPv6
+ * Plans to add the address unless it already exists. With `with_ipv6`, does the same for its IPv6
  * counterpart.
  */
-void plan_put_addr(struct plan *p, enum plan_side side, const struct plan_state *actual, int index,
-		   uint32_t address, uint8_t prefix, bool ipv6);
+void plan_ensure_addr(struct plan *p, enum plan_side side, const struct plan_state *actual,
+		      int index, uint32_t address, uint8_t prefix_len, bool with_ipv6);
 /**
  * Plans the forwarding entries of a VXLAN device. `device_kept` is false if the device is being
  * recreated.
@@ -264,10 +270,7 @@ void plan_fdb_diff(const struct plan_peer *peers, size_t n, const char *device,
  * already exist.
  */
 void plan_gate_diff(const struct plan_host *desired, const struct plan_state *gate, struct plan *p);
-/**
- * Plans the branch `name`. A branch is an overflow bridge, linked to gw0, for sandboxes that do not
- * fit on gw0.
- */
+/** Plans the branch called `name`, and its link to gw0. */
 void plan_branch_diff(const struct plan_host *desired, const char *name,
 		      const struct plan_state *gate, struct plan *p);
 /**
@@ -277,17 +280,17 @@ void plan_branch_diff(const struct plan_host *desired, const char *name,
  */
 const char *plan_conflicting_interface(const struct plan_host *desired,
 				       const struct plan_state *host);
-/** Plans the link between the host (PLAN_AT_BRIDGE) and the gate (PLAN_IN_SANDBOX). */
+/** Plans the link between the host (PLAN_OUTER) and the gate (PLAN_INNER). */
 void plan_host_link_diff(const struct plan_host *desired, const struct plan_state *host,
 			 const struct plan_state *gate, struct plan *p);
-/** Plans a network's bridge and VXLAN device, with their entries. */
+/** Plans a network's bridge and VXLAN device, including the forwarding and neighbour entries. */
 void plan_net_diff(const struct plan_net *desired, const struct plan_state *actual, struct plan *p);
 /**
- * Plans interface `i` of the sandbox. `actual` is the state inside the sandbox, and `outer` is the
+ * Plans interface `i` of the sandbox. `actual` is the state inside the sandbox, and `outer_state` is the
  * state of the bridge's namespace.
  */
 void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
-			 const struct plan_state *actual, const struct plan_state *outer,
+			 const struct plan_state *actual, const struct plan_state *outer_state,
 			 struct plan *p);
 /** Plans the loopback and the default route, once the interfaces exist. */
 void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_state *actual,

@@ -2,15 +2,18 @@
  * The gate is a namespace that connects sandboxes (containers' namespaces), the host and the gates
  * of other nodes.
  *
- *	sandboxes -- gw0 [gate] up0 -- <prefix>up [host]
- *	                   vx -- VXLAN, no bridge -- other gates
+ *	sandboxes --- gw0 [gate] up0 --- [host]
+ *	                    vx
+ *	                    |  VXLAN (the mesh)
+ *	               other gates
  *
  * The sandboxes' egress traffic leaves through the gate, and connections to published ports enter
  * through it: on up0 if this host accepted them, or on vx if another node did. In both cases the
- * client's source address is preserved (docs/protocols/ingress.md). Which gate a packet on vx goes
- * to depends on its fwmark, not on its IP address: there is a single route, to a next hop that does
- * not exist, and the MAC address of the right gate is inserted as the packet leaves
- * (overlay/gate_text.c).
+ * client's source address is preserved (docs/protocols/ingress.md).
+ *
+ * A packet that leaves on vx is directed by its fwmark, not by its IP address. There is a single
+ * route, to a next hop that does not exist. The MAC address of the right gate is inserted as the
+ * packet leaves (overlay/gate_text.c).
  */
 #include "overlay/plan.h"
 
@@ -21,9 +24,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* 198.18.0.0/15 is reserved for benchmarking networks (RFC 2544), so no LAN uses it. */
+/*
+ * Each node has an identity address (its address in the ingress network) and a mesh address (the
+ * address of its vx). Both lie in 198.18.0.0/15, which is reserved for benchmarking networks (RFC
+ * 2544), so no LAN uses it.
+ */
 enum { IDENTITY_SUBNET = 0xc6120000, MESH_SUBNET = 0xc6130000 };
-enum { NEXT_HOP = 0xa9fe6501 }; /* 169.254.101.1, a link-local address that no interface has */
+enum {
+	DUMMY_NEXT_HOP = 0xa9fe6501
+}; /* 169.254.101.1, a link-local address that no interface has */
 
 /* Stands in for the actual state when a device is recreated, since the new one has no addresses. */
 static const struct plan_state empty_state;
@@ -38,45 +47,45 @@ uint32_t plan_mesh_address(uint32_t node_number)
 	return (uint32_t)MESH_SUBNET | node_number;
 }
 
-static uint32_t last_address(const struct plan_host *h)
+static uint32_t last_subnet_address(const struct plan_host *h)
 {
 	return h->gateway | ~(UINT32_MAX << (32 - h->prefix));
 }
 
 uint32_t plan_host_end_address(const struct plan_host *h)
 {
-	return last_address(h) - 2;
+	return last_subnet_address(h) - 2;
 }
 
 uint32_t plan_gate_end_address(const struct plan_host *h)
 {
-	return last_address(h) - 1;
+	return last_subnet_address(h) - 1;
 }
 
-static void gate_bridge_diff(const struct plan_host *h, const struct plan_state *actual,
+static void diff_gate_bridge(const struct plan_host *h, const struct plan_state *actual,
 			     struct plan *p)
 {
 	const struct plan_link *link = plan_find_link(actual, "gw0");
 	struct plan_step *s;
 
 	if (link != NULL && (link->kind != PLAN_BRIDGE || link->index != PLAN_BRIDGE_INDEX)) {
-		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "gw0");
+		plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, "gw0");
 		link = NULL;
 	}
 	if (link == NULL) {
-		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, "gw0");
+		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_OUTER, "gw0");
 		s->index = PLAN_BRIDGE_INDEX;
 		s->mtu = h->mtu;
 		plan_mac(h->gateway, s->mac);
 	} else if (link->mtu != h->mtu || !link->up) {
-		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "gw0")->mtu = h->mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "gw0")->mtu = h->mtu;
 	}
-	plan_put_addr(p, PLAN_AT_BRIDGE, link != NULL ? actual : &empty_state, PLAN_BRIDGE_INDEX,
-		      h->gateway, h->prefix, h->ipv6);
+	plan_ensure_addr(p, PLAN_OUTER, link != NULL ? actual : &empty_state, PLAN_BRIDGE_INDEX,
+			 h->gateway, h->prefix, h->ipv6);
 }
 
-/** Returns true if the existing device is kept, along with its entries. */
-static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *actual,
+/** Returns true if the existing device is kept, along with its forwarding entries. */
+static bool diff_gate_vxlan(const struct plan_host *h, const struct plan_state *actual,
 			    struct plan *p)
 {
 	const struct plan_link *link = plan_find_link(actual, "vx");
@@ -89,21 +98,21 @@ static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *
 	    link->local_address == h->underlay_address && link->index == PLAN_MESH_INDEX &&
 	    memcmp(link->mac, mac, 6) == 0) {
 		if (link->mtu != h->mtu || !link->up)
-			plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vx")->mtu = h->mtu;
+			plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "vx")->mtu = h->mtu;
 		return true;
 	}
 	if (link != NULL)
-		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "vx");
+		plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, "vx");
 	if (h->node_number == 0)
 		return false;
-	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_AT_BRIDGE, "vx");
+	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_OUTER, "vx");
 	s->index = PLAN_MESH_INDEX;
 	s->vni = h->vni;
 	s->port = h->vxlan_port;
 	s->address = h->underlay_address;
 	s->mtu = h->mtu;
 	memcpy(s->mac, mac, 6);
-	plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vx")->mtu = h->mtu;
+	plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "vx")->mtu = h->mtu;
 	return false;
 }
 
@@ -113,18 +122,18 @@ static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *
  */
 static void add_mesh_route(enum addr_family f, struct plan *p)
 {
-	struct plan_step *s = plan_add_step(p, PLAN_PUT_NEIGH, PLAN_AT_BRIDGE, "vx");
+	struct plan_step *s = plan_add_step(p, PLAN_PUT_NEIGH, PLAN_OUTER, "vx");
 
 	s->family = f;
 	s->index = PLAN_MESH_INDEX;
-	s->address = NEXT_HOP;
-	plan_mac(NEXT_HOP, s->mac);
-	s = plan_add_step(p, PLAN_PUT_ROUTE, PLAN_AT_BRIDGE, "vx");
+	s->address = DUMMY_NEXT_HOP;
+	plan_mac(DUMMY_NEXT_HOP, s->mac);
+	s = plan_add_step(p, PLAN_PUT_ROUTE, PLAN_OUTER, "vx");
 	s->family = f;
 	s->index = PLAN_MESH_INDEX;
-	s->gateway = NEXT_HOP;
+	s->gateway = DUMMY_NEXT_HOP;
 	s->table = PLAN_GATE_TABLE;
-	s = plan_add_step(p, PLAN_PUT_MARK_RULE, PLAN_AT_BRIDGE, NULL);
+	s = plan_add_step(p, PLAN_PUT_MARK_RULE, PLAN_OUTER, NULL);
 	s->family = f;
 	s->table = PLAN_GATE_TABLE;
 }
@@ -136,7 +145,7 @@ static unsigned branch_number(const char *name)
 }
 
 /** Plans the veth pair that links a branch to gw0. */
-static void branch_link_diff(const struct plan_host *h, unsigned branch,
+static void diff_branch_link(const struct plan_host *h, unsigned branch,
 			     const struct plan_state *actual, struct plan *p)
 {
 	char gw0_end[PLAN_NAME_SIZE], branch_end[PLAN_NAME_SIZE];
@@ -147,7 +156,7 @@ static void branch_link_diff(const struct plan_host *h, unsigned branch,
 	snprintf(branch_end, sizeof branch_end, "gd%u", branch);
 	link = plan_find_link(actual, gw0_end);
 	if (link == NULL) {
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, branch_end);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER, branch_end);
 		snprintf(s->inner_name, sizeof s->inner_name, "%s", gw0_end);
 		s->inner_index = PLAN_BRANCH_LINK_INDEX + (int)branch;
 		s->mtu = h->mtu;
@@ -155,18 +164,18 @@ static void branch_link_diff(const struct plan_host *h, unsigned branch,
 	}
 	if (link != NULL && link->mtu == h->mtu && link->up && link->isolated)
 		return;
-	s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, branch_end);
+	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, branch_end);
 	s->mtu = h->mtu;
 	s->master = PLAN_BRANCH_INDEX + (int)branch;
-	s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, gw0_end);
+	s = plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, gw0_end);
 	s->mtu = h->mtu;
 	s->master = PLAN_BRIDGE_INDEX;
-	plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, gw0_end)->isolated = true;
+	plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, gw0_end)->isolated = true;
 }
 
 /*
- * The gw0 port that leads to the branch is isolated, like the port of a sandbox, so that sandboxes
- * on different branches can't reach each other through the gate.
+ * The branch is attached to an isolated port of gw0, just as a sandbox is, so that sandboxes on
+ * different branches can't reach each other through the gate.
  */
 void plan_branch_diff(const struct plan_host *h, const char *name, const struct plan_state *actual,
 		      struct plan *p)
@@ -176,16 +185,16 @@ void plan_branch_diff(const struct plan_host *h, const char *name, const struct 
 	struct plan_step *s;
 
 	if (link == NULL) {
-		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, name);
+		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_OUTER, name);
 		s->index = PLAN_BRANCH_INDEX + (int)branch;
 		s->mtu = h->mtu;
 	} else if (link->mtu != h->mtu || !link->up) {
-		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, name)->mtu = h->mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, name)->mtu = h->mtu;
 	}
-	branch_link_diff(h, branch, actual, p);
+	diff_branch_link(h, branch, actual, p);
 }
 
-static void branches_diff(const struct plan_host *h, const struct plan_state *actual,
+static void diff_branches(const struct plan_host *h, const struct plan_state *actual,
 			  struct plan *p)
 {
 	for (size_t i = 0; i < actual->n_links; i++)
@@ -195,14 +204,14 @@ static void branches_diff(const struct plan_host *h, const struct plan_state *ac
 }
 
 /**
- * Keeps sandboxes from reaching each other directly through their egress interfaces. They must use
- * their networks, or published ports, which the host forwards. The routing rule for marked packets
- * has priority, so marked ICMP errors are not blocked.
+ * Keeps sandboxes from reaching each other directly through their egress interfaces. They can
+ * communicate only over a shared network or through a published port. The routing rule for marked
+ * packets has priority, so marked ICMP errors are not blocked.
  */
 static void add_isolation(const struct plan_host *h, struct plan *p)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (h->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
-		struct plan_step *s = plan_add_step(p, PLAN_PUT_BLOCK_RULE, PLAN_AT_BRIDGE, "gw0");
+		struct plan_step *s = plan_add_step(p, PLAN_PUT_BLOCK_RULE, PLAN_OUTER, "gw0");
 
 		s->family = f;
 		s->address = h->gateway & (UINT32_MAX << (32 - h->prefix));
@@ -216,11 +225,11 @@ void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, 
 	bool vxlan_kept;
 
 	if (lo == NULL || !lo->up)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "lo");
-	gate_bridge_diff(h, actual, p);
-	branches_diff(h, actual, p);
+		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, "lo");
+	diff_gate_bridge(h, actual, p);
+	diff_branches(h, actual, p);
 	add_isolation(h, p);
-	vxlan_kept = gate_vxlan_diff(h, actual, p);
+	vxlan_kept = diff_gate_vxlan(h, actual, p);
 	if (h->node_number == 0)
 		return;
 	/*
@@ -228,26 +237,26 @@ void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, 
 	 * errors that originate here need a source address that other nodes don't mistake for their
 	 * own.
 	 */
-	plan_put_addr(p, PLAN_AT_BRIDGE, vxlan_kept ? actual : &empty_state, PLAN_MESH_INDEX,
-		      plan_mesh_address(h->node_number), 32, h->ipv6);
+	plan_ensure_addr(p, PLAN_OUTER, vxlan_kept ? actual : &empty_state, PLAN_MESH_INDEX,
+			 plan_mesh_address(h->node_number), 32, h->ipv6);
 	add_mesh_route(ADDR_IPV4, p);
 	if (h->ipv6)
 		add_mesh_route(ADDR_IPV6, p);
 	plan_fdb_diff(h->peers, h->n_peers, "vx", actual, vxlan_kept, p);
 }
 
-/** With a prefix of 0, adds the default route. */
+/** With a prefix length of 0, adds the default route. */
 static void add_route(const struct plan_host *h, struct plan *p, enum plan_side side,
-		      uint32_t address, uint8_t prefix, uint32_t gateway)
+		      uint32_t address, uint8_t prefix_len, uint32_t gateway)
 {
 	for (enum addr_family f = ADDR_IPV4; f <= (h->ipv6 ? ADDR_IPV6 : ADDR_IPV4); f++) {
 		struct plan_step *s = plan_add_step(p, PLAN_PUT_ROUTE, side, NULL);
 
 		s->family = f;
 		s->address = address;
-		s->prefix = prefix;
+		s->prefix = prefix_len;
 		s->gateway = gateway;
-		s->keep_existing = side == PLAN_AT_BRIDGE;
+		s->keep_existing = side == PLAN_OUTER; /* never replace a route on the host */
 	}
 }
 
@@ -268,8 +277,9 @@ const char *plan_conflicting_interface(const struct plan_host *h, const struct p
 }
 
 /*
- * The kernel chooses the interface index of the host's end, so a plan that creates the link can't
- * also assign its addresses. They are planned by a second call, once the link exists.
+ * Here the host is the outer namespace and the gate is the inner one. The kernel chooses the
+ * interface index of the host's end, so a plan that creates the link can't also assign its
+ * addresses. They are planned by a second call, once the link exists.
  */
 void plan_host_link_diff(const struct plan_host *h, const struct plan_state *host,
 			 const struct plan_state *gate, struct plan *p)
@@ -281,29 +291,29 @@ void plan_host_link_diff(const struct plan_host *h, const struct plan_state *hos
 
 	if (host_end == NULL || gate_end == NULL || gate_end->index != PLAN_UPLINK_INDEX) {
 		if (gate_end != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_IN_SANDBOX, "up0");
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_INNER, "up0");
 		else if (host_end != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, h->gate_interface);
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, h->gate_interface);
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_OUTER, h->gate_interface);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_OUTER, h->gate_interface);
 		snprintf(s->inner_name, sizeof s->inner_name, "up0");
 		s->inner_index = PLAN_UPLINK_INDEX;
 		s->mtu = h->underlay_mtu;
 		plan_mac(plan_gate_end_address(h), s->mac);
-		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, "up0")->mtu = h->underlay_mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, "up0")->mtu = h->underlay_mtu;
 		return;
 	}
 	if (!host_end->up || host_end->mtu != h->underlay_mtu)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, h->gate_interface)->mtu =
+		plan_add_step(p, PLAN_SET_LINK, PLAN_OUTER, h->gate_interface)->mtu =
 			h->underlay_mtu;
 	if (!gate_end->up || gate_end->mtu != h->underlay_mtu)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, "up0")->mtu = h->underlay_mtu;
-	plan_put_addr(p, PLAN_AT_BRIDGE, host, host_end->index, plan_host_end_address(h), 30,
-		      h->ipv6);
-	plan_put_addr(p, PLAN_IN_SANDBOX, gate, PLAN_UPLINK_INDEX, plan_gate_end_address(h), 30,
-		      h->ipv6);
-	add_route(h, p, PLAN_IN_SANDBOX, 0, 0, plan_host_end_address(h));
-	add_route(h, p, PLAN_AT_BRIDGE, subnet, h->prefix, plan_gate_end_address(h));
+		plan_add_step(p, PLAN_SET_LINK, PLAN_INNER, "up0")->mtu = h->underlay_mtu;
+	plan_ensure_addr(p, PLAN_OUTER, host, host_end->index, plan_host_end_address(h), 30,
+			 h->ipv6);
+	plan_ensure_addr(p, PLAN_INNER, gate, PLAN_UPLINK_INDEX, plan_gate_end_address(h), 30,
+			 h->ipv6);
+	add_route(h, p, PLAN_INNER, 0, 0, plan_host_end_address(h));
+	add_route(h, p, PLAN_OUTER, subnet, h->prefix, plan_gate_end_address(h));
 	if (h->node_number != 0)
-		add_route(h, p, PLAN_AT_BRIDGE, plan_identity_address(h->node_number), 32,
+		add_route(h, p, PLAN_OUTER, plan_identity_address(h->node_number), 32,
 			  plan_gate_end_address(h));
 }

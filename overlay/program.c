@@ -12,14 +12,14 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-enum { TIMEOUT_MS = 10000, POLL_MS = 50, REASON_MAX = 200, OUTPUT_MAX = 16 << 20 };
+enum { TIMEOUT_MS = 10000, POLL_MS = 50, STDERR_QUOTE_MAX = 200, OUTPUT_MAX = 16 << 20 };
 
-/* Waits for the program, but not for its children. Kills it if it runs past the timeout. */
+/* Waits for the program, but not for its children. After the timeout, kills the program. */
 static int wait_for_exit(pid_t pid, int stderr_fd, const char *name, struct sw_error *err)
 {
 	sw_autoclose int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
 	uint64_t deadline_ms = sw_mono_ms() + TIMEOUT_MS;
-	char reason[REASON_MAX + 1] = "";
+	char reason[STDERR_QUOTE_MAX + 1] = "";
 	int status;
 
 	while (!sw_child_try_wait(pid, &status)) {
@@ -33,7 +33,8 @@ static int wait_for_exit(pid_t pid, int stderr_fd, const char *name, struct sw_e
 	if (status == 0)
 		return 0;
 	return sw_fail(err, SW_EIO, "%s failed: %s", name,
-		       pread(stderr_fd, reason, REASON_MAX, 0) > 0 ? reason : "no reason given");
+		       pread(stderr_fd, reason, STDERR_QUOTE_MAX, 0) > 0 ? reason
+									 : "no reason given");
 }
 
 /** Reads the whole file from the beginning. */

@@ -1,14 +1,15 @@
 /**
- * Runs a program to completion in the calling thread's namespaces. Use it only on helper threads.
+ * Runs a program to completion in the calling thread's namespaces. The call blocks, so make it only
+ * on a helper thread.
  */
 #pragma once
 
 #include "base/error.h"
 
 /**
- * `input` becomes the program's standard input. Unless `ret_output` is NULL, it receives the
- * output, which the caller frees. If the program fails, the error quotes its standard error. A
- * program that takes more than ten seconds is killed.
+ * `input` becomes the program's standard input. If `ret_output` is not NULL, the program's output
+ * is stored there, and the caller frees it. If the program fails, the error quotes its standard
+ * error. A program that takes more than ten seconds is killed.
  */
 int program_run(char *const *argv, const char *input, char **ret_output,
 		struct sw_error *err) SW_MUST_CHECK;

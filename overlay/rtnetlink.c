@@ -1,3 +1,8 @@
+/*
+ * Translates the steps of a plan (plan.h) into rtnetlink messages, and parses the kernel's replies.
+ * A step may involve two namespaces: an inner one, such as a container's, and an outer one, such as
+ * the namespace of the bridge that the container is attached to.
+ */
 #include "overlay/rtnetlink.h"
 
 #include "base/buf.h"
@@ -26,11 +31,11 @@ enum {
 	 * Each reply takes about 800 bytes of the socket's 200 KB receive buffer, and all the
 	 * replies to a batch must fit.
 	 */
-	BATCH_MESSAGES = 64,
-	BATCH_BYTES = 64 << 10,
-	RECV_BYTES = 64 << 10,
+	BATCH_MESSAGES_MAX = 64,
+	BATCH_BYTES_MAX = 64 << 10,
+	RECV_BUFFER_SIZE = 64 << 10,
 	REPLY_TIMEOUT_S = 10,
-	DUMP_TRIES = 5,
+	DUMP_ATTEMPTS_MAX = 5,
 	MARK_RULE_PRIORITY = 100,
 	BLOCK_RULE_PRIORITY = 200,
 	DELETION_GROUP = 0xd00d, /* the interface group for links that are about to be deleted */
@@ -38,15 +43,15 @@ enum {
 
 struct rtnetlink {
 	struct nl_sock *socket;
-	struct sw_buf out;
+	struct sw_buf send_buffer;
 	struct {
 		enum plan_op op;
 		enum addr_family family;
 		char name[PLAN_NAME_SIZE];
-	} queued[BATCH_MESSAGES]; /* the steps in `out`, for interpreting their errors */
-	unsigned n_queued;        /* number of messages in `out` */
+	} queued[BATCH_MESSAGES_MAX]; /* the queued steps, for interpreting their errors */
+	unsigned n_queued;            /* number of messages in `send_buffer` */
 	uint32_t seq;
-	char in[RECV_BYTES] __attribute__((aligned(8)));
+	char recv_buffer[RECV_BUFFER_SIZE] __attribute__((aligned(8)));
 };
 
 int rtnetlink_open(struct rtnetlink **ret, struct sw_error *err)
@@ -55,7 +60,7 @@ int rtnetlink_open(struct rtnetlink **ret, struct sw_error *err)
 	struct rtnetlink *rtnl = sw_new(struct rtnetlink);
 	int fd, rc, on = 1;
 
-	rtnl->out = (struct sw_buf)SW_BUF_INIT(BATCH_BYTES);
+	rtnl->send_buffer = (struct sw_buf)SW_BUF_INIT(BATCH_BYTES_MAX);
 	rtnl->socket = nl_socket_alloc();
 	rc = rtnl->socket != NULL ? nl_connect(rtnl->socket, NETLINK_ROUTE) : -NLE_NOMEM;
 	if (rc < 0) {
@@ -75,7 +80,7 @@ void rtnetlink_close(struct rtnetlink *rtnl)
 		return;
 	if (rtnl->socket != NULL)
 		nl_socket_free(rtnl->socket);
-	sw_buf_fini(&rtnl->out);
+	sw_buf_fini(&rtnl->send_buffer);
 	free(rtnl);
 }
 
@@ -90,12 +95,13 @@ static struct nl_msg *new_message(uint16_t type, int flags)
 	return m;
 }
 
-static struct nl_msg *link_message(uint16_t type, int flags, int index, const char *name, bool up)
+static struct nl_msg *link_message(uint16_t type, int flags, int index, const char *name,
+				   bool bring_up)
 {
 	struct nl_msg *m = new_message(type, flags);
 	struct ifinfomsg h = {.ifi_family = AF_UNSPEC, .ifi_index = index};
 
-	if (up)
+	if (bring_up)
 		h.ifi_flags = h.ifi_change = IFF_UP;
 	nlmsg_append(m, &h, sizeof h, NLMSG_ALIGNTO);
 	if (name != NULL)
@@ -148,7 +154,7 @@ static struct nl_msg *wireguard_message(const struct plan_step *s)
 }
 
 /**
- * The device appears in namespaces->bridge, but its UDP socket stays in the host's namespace,
+ * The device is created in the outer namespace, but its UDP socket stays in the host's namespace,
  * because this message is sent on the host's netlink socket.
  */
 static struct nl_msg *vxlan_message(const struct plan_step *s,
@@ -160,7 +166,7 @@ static struct nl_msg *vxlan_message(const struct plan_step *s,
 	struct nlattr *data, *info;
 
 	nla_put_u32(m, IFLA_MTU, s->mtu);
-	nla_put_u32(m, IFLA_NET_NS_FD, (uint32_t)namespaces->bridge);
+	nla_put_u32(m, IFLA_NET_NS_FD, (uint32_t)namespaces->outer_fd);
 	if (memcmp(s->mac, zero_mac, 6) != 0)
 		nla_put(m, IFLA_ADDRESS, 6, s->mac);
 	info = begin_link_info(m, "vxlan", &data);
@@ -176,8 +182,8 @@ static struct nl_msg *vxlan_message(const struct plan_step *s,
 }
 
 /**
- * This message is sent on the sandbox's socket, because the kernel guarantees the requested index
- * only for the veth end in the socket's own namespace.
+ * This message is sent on the inner namespace's socket, because the kernel guarantees the requested
+ * index only for the veth end in the socket's own namespace.
  */
 static struct nl_msg *veth_message(const struct plan_step *s,
 				   const struct rtnetlink_namespaces *namespaces)
@@ -194,7 +200,7 @@ static struct nl_msg *veth_message(const struct plan_step *s,
 	nlmsg_append(m, &h, sizeof h, NLMSG_ALIGNTO);
 	nla_put_string(m, IFLA_IFNAME, s->name);
 	nla_put_u32(m, IFLA_MTU, s->mtu);
-	nla_put_u32(m, IFLA_NET_NS_FD, (uint32_t)namespaces->bridge);
+	nla_put_u32(m, IFLA_NET_NS_FD, (uint32_t)namespaces->outer_fd);
 	nla_nest_end(m, peer);
 	nla_nest_end(m, data);
 	nla_nest_end(m, info);
@@ -392,7 +398,7 @@ int rtnetlink_queue_step(struct rtnetlink *rtnl, const struct plan_step *s,
 	struct nlmsghdr *h;
 	bool ok;
 
-	if (rtnl->n_queued == BATCH_MESSAGES) {
+	if (rtnl->n_queued == BATCH_MESSAGES_MAX) {
 		int rc = rtnetlink_flush(rtnl, err);
 
 		if (rc < 0)
@@ -402,10 +408,11 @@ int rtnetlink_queue_step(struct rtnetlink *rtnl, const struct plan_step *s,
 	h = nlmsg_hdr(m);
 	h->nlmsg_flags |= NLM_F_ACK;
 	h->nlmsg_seq = rtnl->seq + rtnl->n_queued;
-	ok = sw_buf_add(&rtnl->out, h, NLMSG_ALIGN(h->nlmsg_len));
+	ok = sw_buf_add(&rtnl->send_buffer, h, NLMSG_ALIGN(h->nlmsg_len));
 	nlmsg_free(m);
 	if (!ok)
-		return sw_fail(err, SW_EINTERNAL, "netlink batch exceeds %d bytes", BATCH_BYTES);
+		return sw_fail(err, SW_EINTERNAL, "netlink batch exceeds %d bytes",
+			       BATCH_BYTES_MAX);
 	rtnl->queued[rtnl->n_queued].op = s->op;
 	rtnl->queued[rtnl->n_queued].family = s->family;
 	snprintf(rtnl->queued[rtnl->n_queued].name, PLAN_NAME_SIZE, "%s", s->name);
@@ -414,8 +421,8 @@ int rtnetlink_queue_step(struct rtnetlink *rtnl, const struct plan_step *s,
 }
 
 /**
- * A step has not failed if the object to remove is missing, if the rule or route to add already
- * exists, or if it is an IPv6 step and IPv6 is disabled.
+ * An error is harmless in three cases: the object to remove is missing, the rule or route to add
+ * already exists, or the step is for IPv6 and IPv6 is disabled.
  */
 static bool is_benign_error(enum plan_op op, enum addr_family family, int error)
 {
@@ -436,7 +443,8 @@ static ssize_t receive_messages(struct rtnetlink *rtnl, struct sw_error *err)
 	ssize_t n;
 
 	do
-		n = recv(nl_socket_get_fd(rtnl->socket), rtnl->in, sizeof rtnl->in, 0);
+		n = recv(nl_socket_get_fd(rtnl->socket), rtnl->recv_buffer,
+			 sizeof rtnl->recv_buffer, 0);
 	while (n < 0 && errno == EINTR);
 	if (n < 0)
 		return sw_fail_sys(err, errno, "read from netlink");
@@ -445,41 +453,42 @@ static ssize_t receive_messages(struct rtnetlink *rtnl, struct sw_error *err)
 
 int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 {
-	unsigned n = rtnl->n_queued, answered = 0;
+	unsigned n = rtnl->n_queued, n_answered = 0;
 	uint32_t first_seq = rtnl->seq;
-	int result = 0;
+	int rc = 0;
 	ssize_t size;
 
 	if (n == 0)
 		return 0;
-	size = send(nl_socket_get_fd(rtnl->socket), rtnl->out.data, rtnl->out.len, 0);
-	sw_buf_reset(&rtnl->out);
+	size = send(nl_socket_get_fd(rtnl->socket), rtnl->send_buffer.data, rtnl->send_buffer.len,
+		    0);
+	sw_buf_reset(&rtnl->send_buffer);
 	rtnl->n_queued = 0;
 	rtnl->seq += n;
 	if (size < 0)
 		return sw_fail_sys(err, errno, "send a netlink batch of size %u", n);
-	while (answered < n) {
+	while (n_answered < n) {
 		size = receive_messages(rtnl, err);
 		if (size < 0)
 			return (int)size;
 		int bytes_left = (int)size;
 
-		for (struct nlmsghdr *h = (void *)rtnl->in; nlmsg_ok(h, bytes_left);
+		for (struct nlmsghdr *h = (void *)rtnl->recv_buffer; nlmsg_ok(h, bytes_left);
 		     h = nlmsg_next(h, &bytes_left)) {
 			uint32_t i = h->nlmsg_seq - first_seq;
 			struct nlmsgerr *e = nlmsg_data(h);
 
 			if (h->nlmsg_type != NLMSG_ERROR || i >= n)
 				continue;
-			answered++;
-			if (result == 0 &&
+			n_answered++;
+			if (rc == 0 &&
 			    !is_benign_error(rtnl->queued[i].op, rtnl->queued[i].family, e->error))
-				result = sw_fail_sys(err, -e->error, "%s %s",
-						     plan_op_name(rtnl->queued[i].op),
-						     rtnl->queued[i].name);
+				rc = sw_fail_sys(err, -e->error, "%s %s",
+						 plan_op_name(rtnl->queued[i].op),
+						 rtnl->queued[i].name);
 		}
 	}
-	return result;
+	return rc;
 }
 
 /* ---- reading ---- */
@@ -487,11 +496,11 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 static enum plan_link_kind parse_link_kind(const char *name)
 {
 	if (name == NULL)
-		return PLAN_OTHER;
+		return PLAN_OTHER_KIND;
 	return strcmp(name, "bridge") == 0  ? PLAN_BRIDGE
 	       : strcmp(name, "vxlan") == 0 ? PLAN_VXLAN
 	       : strcmp(name, "veth") == 0  ? PLAN_VETH
-					    : PLAN_OTHER;
+					    : PLAN_OTHER_KIND;
 }
 
 static void read_link_info(struct plan_link *link, struct nlattr *info)
@@ -542,7 +551,10 @@ static void read_link(struct plan_state *state, struct nlmsghdr *h)
 		read_link_info(link, attrs[IFLA_LINKINFO]);
 }
 
-/** Returns an IPv4 address, or the IPv4 counterpart of an IPv6 one; 0 if there is none. */
+/**
+ * Returns the attribute's IPv4 address, or 0 if there is none. Our IPv6 addresses are derived from
+ * IPv4 addresses, and are converted back.
+ */
 static uint32_t parse_ip_attribute(const struct nlattr *a, enum addr_family f)
 {
 	if (a == NULL || nla_len(a) != (f == ADDR_IPV6 ? 16 : 4))
@@ -629,7 +641,7 @@ static int request_dump(struct rtnetlink *rtnl, const struct dump *d, struct sw_
 	struct ndmsg neigh = {.ndm_family = d->family};
 	struct rtmsg route = {.rtm_family = d->family};
 	struct ifaddrmsg addr = {.ifa_family = d->family};
-	ssize_t sent;
+	ssize_t n_sent;
 
 	if (d->type == RTM_GETLINK) {
 		nlmsg_append(m, &link, sizeof link, NLMSG_ALIGNTO);
@@ -641,9 +653,9 @@ static int request_dump(struct rtnetlink *rtnl, const struct dump *d, struct sw_
 	else
 		nlmsg_append(m, &addr, sizeof addr, NLMSG_ALIGNTO);
 	nlmsg_hdr(m)->nlmsg_seq = rtnl->seq++;
-	sent = send(nl_socket_get_fd(rtnl->socket), nlmsg_hdr(m), nlmsg_hdr(m)->nlmsg_len, 0);
+	n_sent = send(nl_socket_get_fd(rtnl->socket), nlmsg_hdr(m), nlmsg_hdr(m)->nlmsg_len, 0);
 	nlmsg_free(m);
-	if (sent < 0)
+	if (n_sent < 0)
 		return sw_fail_sys(err, errno, "send a netlink dump request");
 	return 0;
 }
@@ -663,7 +675,7 @@ static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct plan_s
 			return (int)n;
 		int bytes_left = (int)n;
 
-		for (struct nlmsghdr *h = (void *)rtnl->in; nlmsg_ok(h, bytes_left);
+		for (struct nlmsghdr *h = (void *)rtnl->recv_buffer; nlmsg_ok(h, bytes_left);
 		     h = nlmsg_next(h, &bytes_left)) {
 			if (h->nlmsg_seq != seq)
 				continue;
@@ -691,7 +703,7 @@ int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret, struct sw_err
 	struct plan_state state = {0};
 	int rc = 1;
 
-	for (int attempt = 0; rc == 1 && attempt < DUMP_TRIES; attempt++) {
+	for (int attempt = 0; rc == 1 && attempt < DUMP_ATTEMPTS_MAX; attempt++) {
 		plan_state_fini(&state);
 		rc = 0;
 		for (size_t i = 0; i < SW_COUNT(dumps) && rc == 0; i++)
@@ -726,7 +738,7 @@ int rtnetlink_find_link(struct rtnetlink *rtnl, const char *name, struct plan_st
 			return (int)n;
 		int bytes_left = (int)n;
 
-		for (struct nlmsghdr *h = (void *)rtnl->in; nlmsg_ok(h, bytes_left);
+		for (struct nlmsghdr *h = (void *)rtnl->recv_buffer; nlmsg_ok(h, bytes_left);
 		     h = nlmsg_next(h, &bytes_left)) {
 			const struct nlmsgerr *e = nlmsg_data(h);
 

@@ -1,6 +1,6 @@
 /**
- * Applies plans to the kernel: sends their steps as rtnetlink messages, in batches, and reads the
- * state from dumps.
+ * Applies plans (lists of network changes; see plan.h) by sending their steps to the kernel as
+ * batches of rtnetlink messages. Also reads the current network state.
  *
  * A socket always belongs to the namespace in which it was opened; open it there, then use it from
  * anywhere. The namespace can't be destroyed until the socket is closed. Calls block, so use a
@@ -33,7 +33,7 @@ int rtnetlink_find_link(struct rtnetlink *rtnl, const char *name, struct plan_st
 
 /** File descriptors of the namespaces that a step may need. */
 struct rtnetlink_namespaces {
-	int bridge, sandbox; /* the bridge's namespace and the container's */
+	int outer_fd, inner_fd; /* for example, a bridge's namespace and a container's */
 };
 
 /**

@@ -13,23 +13,23 @@
 #include <netlink/msg.h>
 #include <sys/socket.h>
 
-enum { REPLY_MAX = 4096 };
+enum { REPLY_SIZE_MAX = 4096 };
 
 int rules_open_socket(void)
 {
 	return socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, NETLINK_NETFILTER);
 }
 
-uint32_t rules_generation(int fd)
+uint32_t rules_read_generation(int fd)
 {
 	struct {
-		struct nlmsghdr head;
+		struct nlmsghdr header;
 		struct nfgenmsg body;
-	} request = {.head = {.nlmsg_len = sizeof request,
-			      .nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETGEN,
-			      .nlmsg_flags = NLM_F_REQUEST},
+	} request = {.header = {.nlmsg_len = sizeof request,
+				.nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETGEN,
+				.nlmsg_flags = NLM_F_REQUEST},
 		     .body = {.nfgen_family = AF_UNSPEC, .version = NFNETLINK_V0}};
-	char reply[REPLY_MAX] __attribute__((aligned(8)));
+	char reply[REPLY_SIZE_MAX] __attribute__((aligned(8)));
 	struct nlmsghdr *h = (struct nlmsghdr *)reply;
 	struct nlattr *attribute;
 	ssize_t n;

@@ -1,3 +1,8 @@
+/*
+ * Executes orders (batches of network changes) on an applier thread. A sandbox is a container's
+ * network namespace. The gate is the namespace that routes published ports and outbound traffic
+ * (egress).
+ */
 #include "overlay/sync.h"
 
 #include "base/fs.h"
@@ -33,19 +38,19 @@ enum { DEFERRED_FD_MAX = 511 };
 enum { REMOVAL_BATCH_SIZE = 100 };
 enum { RESOLVER_ADDRESS = INADDR_LOOPBACK + 10 }; /* 127.0.0.11 */
 
-struct sync_order *sync_order_new(const char *run_dir, const char *prefix)
+struct sync_order *sync_order_new(const char *run_dir, const char *name_prefix)
 {
 	struct sync_order *order = sw_new(struct sync_order);
 
 	order->run_dir = run_dir;
-	order->name_prefix = prefix;
+	order->name_prefix = name_prefix;
 	return order;
 }
 
 void sync_order_free(struct sync_order *order)
 {
-	for (size_t i = 0; i < order->n_nets; i++)
-		free(order->nets[i].plan.peers);
+	for (size_t i = 0; i < order->n_networks; i++)
+		free(order->networks[i].plan.peers);
 	for (size_t i = 0; i < order->n_sandboxes; i++) {
 		free(order->sandboxes[i].plan.interfaces);
 		free(order->sandboxes[i].path);
@@ -54,7 +59,7 @@ void sync_order_free(struct sync_order *order)
 		free(order->removals[i].path);
 	for (size_t i = 0; i < order->n_lb_updates; i++) {
 		free(order->lb_updates[i].path);
-		free(order->lb_updates[i].text);
+		free(order->lb_updates[i].commands);
 		free(order->lb_updates[i].flow_filters);
 		free(order->lb_updates[i].lb_generations);
 	}
@@ -65,21 +70,21 @@ void sync_order_free(struct sync_order *order)
 	 */
 	free(order->to_close.fds);
 	free(order->host.peers);
-	free(order->gate.text);
-	free(order->gate.takeover_text);
+	free(order->gate.commands);
+	free(order->gate.takeover_commands);
 	if (order->wireguard.config != NULL)
 		explicit_bzero(order->wireguard.config, strlen(order->wireguard.config));
 	free(order->wireguard.config);
 	free(order->gate.flow_filters);
 	free(order->ingress_ports);
-	free(order->nets);
+	free(order->networks);
 	free(order->sandboxes);
 	free(order->removals);
 	free(order->ports);
 	free(order);
 }
 
-char *sync_net_path(const char *run_dir, uint64_t network_id)
+char *sync_network_path(const char *run_dir, uint64_t network_id)
 {
 	return sw_asprintf("%s/netns/n-%s", run_dir, sw_id(network_id).s);
 }
@@ -89,7 +94,7 @@ char *sync_gate_path(const char *run_dir)
 	return sw_asprintf("%s/netns/gate", run_dir);
 }
 
-/* ---- one namespace ---- */
+/* ---- opening and changing a namespace ---- */
 
 void netns_fini(struct netns *netns)
 {
@@ -99,45 +104,45 @@ void netns_fini(struct netns *netns)
 	*netns = (struct netns){.fd = -1};
 }
 
-int netns_load(struct netns *netns, struct sw_error *err)
+int netns_read_state(struct netns *netns, struct sw_error *err)
 {
 	plan_state_fini(&netns->state);
 	return rtnetlink_read(netns->rtnl, &netns->state, err);
 }
 
-int netns_open(struct sync_worker *w, struct netns *netns, const char *path, enum netns_mode mode,
-	       struct sw_error *err)
+int netns_open(struct sync_context *ctx, struct netns *netns, const char *path,
+	       enum netns_mode mode, struct sw_error *err)
 {
 	struct sw_error ns_err;
 	int rc = ns_open(path, &netns->fd, &ns_err);
 
-	netns->created = rc == SW_ENOTFOUND && mode != NETNS_FIND;
-	if (netns->created)
-		rc = ns_create(path, w->home_fd, mode == NETNS_CREATE_IPV6, &netns->fd, &ns_err);
+	netns->is_new = rc == SW_ENOTFOUND && mode != NETNS_OPEN_EXISTING;
+	if (netns->is_new)
+		rc = ns_create(path, ctx->home_fd, mode == NETNS_CREATE_IPV6, &netns->fd, &ns_err);
 	if (rc < 0)
 		return sw_fail(err, ns_err.code, "%s", ns_err.msg);
 	rc = ns_enter(netns->fd, err);
 	if (rc < 0)
 		return rc;
 	rc = rtnetlink_open(&netns->rtnl, err);
-	ns_return(w->home_fd);
+	ns_return(ctx->home_fd);
 	return rc;
 }
 
-int execute_plan(struct sync_worker *w, struct netns *bridge, struct netns *sandbox,
+int execute_plan(struct sync_context *ctx, struct netns *outer, struct netns *inner,
 		 const struct plan *p, struct sw_error *err)
 {
-	struct rtnetlink_namespaces namespaces = {bridge != NULL ? bridge->fd : -1,
-						  sandbox != NULL ? sandbox->fd : -1};
+	struct rtnetlink_namespaces namespaces = {outer != NULL ? outer->fd : -1,
+						  inner != NULL ? inner->fd : -1};
 	struct rtnetlink *previous = NULL;
 	int rc = 0;
 
 	for (size_t i = 0; i < p->n && rc == 0; i++) {
 		const struct plan_step *s = &p->steps[i];
-		bool in_sandbox = s->side == PLAN_IN_SANDBOX || s->op == PLAN_ADD_VETH;
-		struct rtnetlink *rtnl = s->op == PLAN_ADD_VXLAN ? w->host.rtnl
-					 : in_sandbox            ? sandbox->rtnl
-								 : bridge->rtnl;
+		bool is_inner = s->side == PLAN_INNER || s->op == PLAN_ADD_VETH;
+		struct rtnetlink *rtnl = s->op == PLAN_ADD_VXLAN ? ctx->host.rtnl
+					 : is_inner              ? inner->rtnl
+								 : outer->rtnl;
 
 		if (previous != NULL && rtnl != previous)
 			rc = rtnetlink_flush(previous, err);
@@ -164,66 +169,67 @@ bool sandbox_creation_failed(const struct sync_order *order, uint64_t task_id)
 /* ---- networks ---- */
 
 /** Network ID 0 stands for the gate. */
-static struct netns *find_cached_namespace(struct sync_worker *w, uint64_t network_id)
+static struct netns *find_cached_namespace(struct sync_context *ctx, uint64_t network_id)
 {
 	if (network_id == 0)
-		return &w->gate;
-	for (size_t i = 0; i < w->n_namespaces; i++)
-		if (w->namespaces[i].network_id == network_id)
-			return &w->namespaces[i];
+		return &ctx->gate;
+	for (size_t i = 0; i < ctx->n_namespaces; i++)
+		if (ctx->namespaces[i].network_id == network_id)
+			return &ctx->namespaces[i];
 	return NULL;
 }
 
-static void close_namespaces(struct sync_worker *w)
+static void close_namespaces(struct sync_context *ctx)
 {
-	for (size_t i = 0; i < w->n_namespaces; i++)
-		netns_fini(&w->namespaces[i]);
-	w->n_namespaces = 0;
+	for (size_t i = 0; i < ctx->n_namespaces; i++)
+		netns_fini(&ctx->namespaces[i]);
+	ctx->n_namespaces = 0;
 }
 
 /** Returns a network's namespace. The pointer is valid until the next call. */
-static struct netns *get_namespace(struct sync_worker *w, const struct sync_order *order,
+static struct netns *get_namespace(struct sync_context *ctx, const struct sync_order *order,
 				   uint64_t network_id, enum netns_mode mode, struct sw_error *err)
 {
-	struct netns *netns = find_cached_namespace(w, network_id),
-		     opened = {.fd = -1, .network_id = network_id};
+	struct netns *netns = find_cached_namespace(ctx, network_id),
+		     new_netns = {.fd = -1, .network_id = network_id};
 	sw_autofree char *path = NULL;
 
 	if (netns != NULL)
 		return netns;
-	path = sync_net_path(order->run_dir, network_id);
-	if (netns_open(w, &opened, path, mode, err) < 0) {
-		netns_fini(&opened);
+	path = sync_network_path(order->run_dir, network_id);
+	if (netns_open(ctx, &new_netns, path, mode, err) < 0) {
+		netns_fini(&new_netns);
 		return NULL;
 	}
-	if (w->n_namespaces == SW_COUNT(w->namespaces))
-		close_namespaces(w);
-	w->namespaces[w->n_namespaces] = opened;
-	return &w->namespaces[w->n_namespaces++];
+	if (ctx->n_namespaces == SW_COUNT(ctx->namespaces))
+		close_namespaces(ctx);
+	ctx->namespaces[ctx->n_namespaces] = new_netns;
+	return &ctx->namespaces[ctx->n_namespaces++];
 }
 
-static int apply_network(struct sync_worker *w, const struct sync_order *order,
+static int apply_network(struct sync_context *ctx, const struct sync_order *order,
 			 const struct plan_net *desired, struct sw_error *err)
 {
-	struct netns *netns = get_namespace(w, order, desired->id, NETNS_CREATE, err);
+	struct netns *netns = get_namespace(ctx, order, desired->id, NETNS_CREATE, err);
 	struct plan plan = {0};
 	int rc = 0;
 
 	if (netns == NULL)
 		return SW_EIO;
-	if (!netns->created)
-		rc = netns_load(netns, err);
+	if (!netns->is_new)
+		rc = netns_read_state(netns, err);
 	if (rc < 0)
 		return rc;
 	plan_net_diff(desired, &netns->state, &plan);
-	rc = execute_plan(w, netns, NULL, &plan, err);
+	rc = execute_plan(ctx, netns, NULL, &plan, err);
 	plan_fini(&plan);
 	return rc;
 }
 
 /* ---- sandboxes ---- */
 
-static int open_resolver_socket(struct sync_worker *w, int ns_fd, int *ret_fd, struct sw_error *err)
+static int open_resolver_socket(struct sync_context *ctx, int ns_fd, int *ret_fd,
+				struct sw_error *err)
 {
 	struct sockaddr_in address = {.sin_family = AF_INET,
 				      .sin_port = htons(53),
@@ -237,7 +243,7 @@ static int open_resolver_socket(struct sync_worker *w, int ns_fd, int *ret_fd, s
 	fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
 		saved_errno = errno;
-	ns_return(w->home_fd);
+	ns_return(ctx->home_fd);
 	if (fd < 0)
 		return sw_fail_sys(err, saved_errno, "open the resolver's socket");
 	if (bind(fd, (struct sockaddr *)&address, sizeof address) < 0)
@@ -258,9 +264,10 @@ static int read_outer_links(const struct netns *bridge_ns, const struct plan_int
 }
 
 /**
- * Adds a branch: an overflow bridge linked to gw0. Each branch holds PLAN_BRANCH_SIZE sandboxes.
+ * Adds a branch: an overflow bridge that is linked to the gate's main bridge. Each branch holds
+ * PLAN_BRANCH_SIZE sandboxes.
  */
-static int create_branch(struct sync_worker *w, const struct plan_host *h, const char *name,
+static int create_branch(struct sync_context *ctx, const struct plan_host *h, const char *name,
 			 struct sw_error *err)
 {
 	static const struct plan_state empty_state;
@@ -268,12 +275,12 @@ static int create_branch(struct sync_worker *w, const struct plan_host *h, const
 	int rc;
 
 	plan_branch_diff(h, name, &empty_state, &p);
-	rc = execute_plan(w, &w->gate, &w->gate, &p, err);
+	rc = execute_plan(ctx, &ctx->gate, &ctx->gate, &p, err);
 	plan_fini(&p);
 	return rc;
 }
 
-static int apply_interfaces(struct sync_worker *w, const struct sync_order *order,
+static int apply_interfaces(struct sync_context *ctx, const struct sync_order *order,
 			    const struct plan_sandbox *desired, struct netns *sandbox,
 			    struct sw_error *err)
 {
@@ -283,7 +290,8 @@ static int apply_interfaces(struct sync_worker *w, const struct sync_order *orde
 
 	for (size_t i = 0; i < desired->n_interfaces && rc == 0; i++) {
 		uint64_t network_id = desired->interfaces[i].network_id;
-		struct netns *bridge_ns = get_namespace(w, order, network_id, NETNS_FIND, err);
+		struct netns *bridge_ns =
+			get_namespace(ctx, order, network_id, NETNS_OPEN_EXISTING, err);
 		struct plan_state outer = {0};
 		struct plan p = {0};
 
@@ -292,7 +300,7 @@ static int apply_interfaces(struct sync_worker *w, const struct sync_order *orde
 		rc = read_outer_links(bridge_ns, &desired->interfaces[i], &outer, err);
 		if (rc == 0 && network_id == 0 &&
 		    plan_find_link(&outer, desired->interfaces[i].bridge_name) == NULL) {
-			rc = create_branch(w, &order->host, desired->interfaces[i].bridge_name,
+			rc = create_branch(ctx, &order->host, desired->interfaces[i].bridge_name,
 					   err);
 			if (rc == 0)
 				rc = read_outer_links(bridge_ns, &desired->interfaces[i], &outer,
@@ -300,18 +308,18 @@ static int apply_interfaces(struct sync_worker *w, const struct sync_order *orde
 		}
 		if (rc == 0) {
 			plan_interface_diff(desired, i, &sandbox->state, &outer, &p);
-			rc = execute_plan(w, bridge_ns, sandbox, &p, err);
+			rc = execute_plan(ctx, bridge_ns, sandbox, &p, err);
 		}
 		changed = changed || p.n > 0;
 		plan_fini(&p);
 		plan_state_fini(&outer);
 	}
-	if (rc == 0 && changed && !sandbox->created)
-		rc = netns_load(sandbox, err);
+	if (rc == 0 && changed && !sandbox->is_new)
+		rc = netns_read_state(sandbox, err);
 	if (rc == 0)
 		plan_sandbox_diff(desired, &sandbox->state, &sandbox_steps);
 	if (rc == 0)
-		rc = execute_plan(w, NULL, sandbox, &sandbox_steps, err);
+		rc = execute_plan(ctx, NULL, sandbox, &sandbox_steps, err);
 	plan_fini(&sandbox_steps);
 	return rc;
 }
@@ -333,7 +341,7 @@ static void defer_close(struct sync_close_list *to_close, int fd)
 uint32_t current_rules_generation(struct sync_close_list *to_close)
 {
 	int fd = rules_open_socket();
-	uint32_t generation = rules_generation(fd);
+	uint32_t generation = rules_read_generation(fd);
 
 	if (fd >= 0 && to_close != NULL)
 		defer_close(to_close, fd);
@@ -342,7 +350,7 @@ uint32_t current_rules_generation(struct sync_close_list *to_close)
 	return generation;
 }
 
-bool rules_unchanged(struct sync_worker *w, struct sync_close_list *to_close, int ns_fd,
+bool rules_unchanged(struct sync_context *ctx, struct sync_close_list *to_close, int ns_fd,
 		     uint32_t generation)
 {
 	uint32_t current;
@@ -350,11 +358,11 @@ bool rules_unchanged(struct sync_worker *w, struct sync_close_list *to_close, in
 	if (generation == 0 || ns_enter(ns_fd, NULL) < 0)
 		return true;
 	current = current_rules_generation(to_close);
-	ns_return(w->home_fd);
+	ns_return(ctx->home_fd);
 	return current == 0 || current == generation;
 }
 
-static int apply_sandbox(struct sync_worker *w, const struct sync_order *order,
+static int apply_sandbox(struct sync_context *ctx, const struct sync_order *order,
 			 struct sync_sandbox *sandbox, struct sw_error *err)
 {
 	struct netns netns = {.fd = -1};
@@ -364,17 +372,17 @@ static int apply_sandbox(struct sync_worker *w, const struct sync_order *order,
 		if (order->ports[i].task_id == sandbox->plan.task_id)
 			rc = nat_probe_port(&order->ports[i], order->host.ipv6, err);
 	if (rc == 0)
-		rc = netns_open(w, &netns, sandbox->path,
+		rc = netns_open(ctx, &netns, sandbox->path,
 				sandbox->plan.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE, err);
-	if (rc == 0 && !netns.created)
-		rc = netns_load(&netns, err);
+	if (rc == 0 && !netns.is_new)
+		rc = netns_read_state(&netns, err);
 	if (rc == 0)
-		rc = apply_interfaces(w, order, &sandbox->plan, &netns, err);
+		rc = apply_interfaces(ctx, order, &sandbox->plan, &netns, err);
 	if (rc == 0)
 		sandbox->rules_changed_externally =
-			!rules_unchanged(w, NULL, netns.fd, sandbox->nft_generation);
+			!rules_unchanged(ctx, NULL, netns.fd, sandbox->nft_generation);
 	if (rc == 0 && sandbox->needs_resolver)
-		rc = open_resolver_socket(w, netns.fd, &sandbox->resolver_fd, err);
+		rc = open_resolver_socket(ctx, netns.fd, &sandbox->resolver_fd, err);
 	netns_fini(&netns);
 	return rc;
 }
@@ -394,9 +402,9 @@ static bool is_nft_socket(int fd)
 
 /*
  * A libnftables context opens a socket in the current namespace but does not expose it. Closing the
- * socket takes 10 ms, so we keep a duplicate and close that later. The socket normally gets the
- * lowest free descriptor; if another thread took that number first, we can't find the socket, and
- * nft_ctx_free closes it at once.
+ * socket takes 10 ms, so we keep a duplicate of its descriptor, to be closed later. The socket
+ * normally gets the lowest free descriptor; if another thread took that number first, we can't find
+ * the socket, and nft_ctx_free closes it at once.
  */
 int run_nft(struct sync_close_list *to_close, const char *commands, struct sw_error *err)
 {
@@ -419,24 +427,24 @@ int run_nft(struct sync_close_list *to_close, const char *commands, struct sw_er
 	return rc;
 }
 
-static int apply_lb(struct sync_worker *w, struct sync_order *order, struct sync_lb *lb,
-		    struct sw_error *err)
+static int apply_lb_update(struct sync_context *ctx, struct sync_order *order,
+			   struct sync_lb_update *update, struct sw_error *err)
 {
 	sw_autoclose int fd = -1;
 	struct sw_error ns_err;
-	int rc = ns_open(lb->path, &fd, &ns_err);
+	int rc = ns_open(update->path, &fd, &ns_err);
 
 	if (rc < 0)
 		return sw_fail(err, ns_err.code, "%s", ns_err.msg);
 	rc = ns_enter(fd, err);
 	if (rc < 0)
 		return rc;
-	rc = run_nft(&order->to_close, lb->text, err);
-	lb->nft_generation = current_rules_generation(&order->to_close);
+	rc = run_nft(&order->to_close, update->commands, err);
+	update->nft_generation = current_rules_generation(&order->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
-		rc = flows_end(lb->flow_filters, lb->n_flow_filters, err);
-	ns_return(w->home_fd);
+		rc = flows_end(update->flow_filters, update->n_flow_filters, err);
+	ns_return(ctx->home_fd);
 	return rc;
 }
 
@@ -445,35 +453,35 @@ static int apply_lb(struct sync_worker *w, struct sync_order *order, struct sync
 /**
  * Removes the namespace's interfaces before unmounting it. Otherwise a process that is still
  * running in the namespace would keep the interfaces alive, and a VXLAN device would keep its VNI
- * in use.
+ * (VXLAN network identifier) in use.
  */
-static int remove_namespace(struct sync_worker *w, const struct sync_removal *d,
+static int remove_namespace(struct sync_context *ctx, const struct sync_removal *removal,
 			    struct sw_error *err)
 {
 	struct netns netns = {.fd = -1};
 	struct plan plan = {0};
 
-	if (netns_open(w, &netns, d->path, NETNS_FIND, NULL) == 0 &&
-	    netns_load(&netns, NULL) == 0) {
+	if (netns_open(ctx, &netns, removal->path, NETNS_OPEN_EXISTING, NULL) == 0 &&
+	    netns_read_state(&netns, NULL) == 0) {
 		for (size_t i = 0; i < netns.state.n_links; i++)
-			if (netns.state.links[i].kind != PLAN_OTHER)
-				plan_add_step(&plan, PLAN_MARK_LINK, PLAN_AT_BRIDGE,
+			if (netns.state.links[i].kind != PLAN_OTHER_KIND)
+				plan_add_step(&plan, PLAN_MARK_LINK, PLAN_OUTER,
 					      netns.state.links[i].name);
 		if (plan.n > 0)
-			plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
-		if (execute_plan(w, &netns, NULL, &plan, err) < 0)
+			plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_OUTER, NULL);
+		if (execute_plan(ctx, &netns, NULL, &plan, err) < 0)
 			err = NULL; /* keep the first error; the mount is removed anyway */
 		plan_fini(&plan);
 	}
 	netns_fini(&netns);
-	return ns_remove(d->path, err);
+	return ns_remove(removal->path, err);
 }
 
 /**
- * Removes the sandboxes' egress interfaces, all at once. A sandbox's other interfaces are removed
- * with its namespace or with their network.
+ * Removes the sandboxes' egress interfaces, all at once. Each of a sandbox's other interfaces is
+ * removed along with the sandbox or with the network that it connects to.
  */
-static void remove_egress_links(struct sync_worker *w, const struct sync_order *order)
+static void remove_egress_links(struct sync_context *ctx, const struct sync_order *order)
 {
 	sw_autofree char *path = sync_gate_path(order->run_dir);
 	struct netns gate = {.fd = -1};
@@ -483,107 +491,109 @@ static void remove_egress_links(struct sync_worker *w, const struct sync_order *
 	for (size_t i = 0; i < order->n_removals; i++) {
 		if (!order->removals[i].is_sandbox || order->removals[i].offset_or_vni == 0)
 			continue;
-		plan_outer_name(plan_add_step(&plan, PLAN_MARK_LINK, PLAN_AT_BRIDGE, NULL)->name,
-				order->name_prefix, order->removals[i].offset_or_vni);
+		plan_egress_veth_name(plan_add_step(&plan, PLAN_MARK_LINK, PLAN_OUTER, NULL)->name,
+				      order->name_prefix, order->removals[i].offset_or_vni);
 		if (plan.n % REMOVAL_BATCH_SIZE == 0)
-			plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
+			plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_OUTER, NULL);
 	}
 	if (plan.n > 0)
-		plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
-	if (plan.n > 0 && netns_open(w, &gate, path, NETNS_FIND, NULL) == 0 &&
-	    execute_plan(w, &gate, NULL, &plan, &err) < 0)
+		plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_OUTER, NULL);
+	if (plan.n > 0 && netns_open(ctx, &gate, path, NETNS_OPEN_EXISTING, NULL) == 0 &&
+	    execute_plan(ctx, &gate, NULL, &plan, &err) < 0)
 		sw_warn("failed to remove the egress interfaces in one batch",
 			SW_ERR(&err)); /* remove_namespace removes them one by one */
 	netns_fini(&gate);
 	plan_fini(&plan);
 }
 
-static void tear_down(struct sync_worker *w, struct sync_order *order, struct sw_error *err)
+static void tear_down(struct sync_context *ctx, struct sync_order *order, struct sw_error *err)
 {
-	tear_down_wireguard(w, &order->host);
-	if (tear_down_gate(w, order, err) == 0 && tear_down_nat(w, order, err) == 0 &&
-	    apply_firewall(w, order, /* remove_all */ true, err) == 0)
+	tear_down_wireguard(ctx, &order->host);
+	if (tear_down_gate(ctx, order, err) == 0 && tear_down_nat(ctx, order, err) == 0 &&
+	    apply_firewall(ctx, order, /* remove_all */ true, err) == 0)
 		err->code = 0;
 }
 
-static void remove_namespaces(struct sync_worker *w, struct sync_order *order, bool sandboxes)
+static void remove_namespaces(struct sync_context *ctx, struct sync_order *order, bool is_sandbox)
 {
 	for (size_t i = 0; i < order->n_removals; i++)
-		if (order->removals[i].is_sandbox == sandboxes &&
-		    remove_namespace(w, &order->removals[i], &order->err) < 0)
+		if (order->removals[i].is_sandbox == is_sandbox &&
+		    remove_namespace(ctx, &order->removals[i], &order->err) < 0)
 			continue; /* the removal is retried when the agent restarts */
 }
 
-/* Removes networks first, because a network with the same VNI may be waiting to be created. */
-static void clean_up(struct sync_worker *w, struct sync_order *order)
+/* Removes networks first, because a new network may be waiting to reuse a VNI. */
+static void clean_up(struct sync_context *ctx, struct sync_order *order)
 {
-	remove_namespaces(w, order, false); /* networks */
-	remove_egress_links(w, order);
-	remove_namespaces(w, order, true); /* sandboxes */
+	remove_namespaces(ctx, order, /* is_sandbox */ false);
+	remove_egress_links(ctx, order);
+	remove_namespaces(ctx, order, /* is_sandbox */ true);
 	for (size_t i = 0; i < order->to_close.n; i++)
 		close(order->to_close.fds[i]);
 	order->to_close.n = 0;
 }
 
-void sync_run(struct sync_worker *w, struct sync_order *order)
+void sync_run(struct sync_context *ctx, struct sync_order *order)
 {
 	for (size_t i = 0; i < order->n_sandboxes; i++)
 		order->sandboxes[i].resolver_fd = -1;
 	if (order->is_cleanup || order->is_teardown) {
-		clean_up(w, order);
+		clean_up(ctx, order);
 		if (order->is_teardown)
-			tear_down(w, order, &order->err);
+			tear_down(ctx, order, &order->err);
 		return;
 	}
-	if ((order->verify_host || w->gate.fd < 0) && apply_gate(w, order, &order->err) < 0)
+	if ((order->verify_host || ctx->gate.fd < 0) && apply_gate(ctx, order, &order->err) < 0)
 		sw_wrap(&order->err, "set up egress");
-	if (order->wireguard.needed &&
-	    apply_wireguard(w, &order->host, &order->wireguard, &order->wireguard.err) < 0)
+	if (order->wireguard.is_needed &&
+	    apply_wireguard(ctx, &order->host, &order->wireguard, &order->wireguard.err) < 0)
 		sw_wrap(&order->wireguard.err, "set up encryption");
-	for (size_t i = 0; i < order->n_nets; i++)
-		if (order->nets[i].encrypted && order->wireguard.err.code != 0)
+	for (size_t i = 0; i < order->n_networks; i++)
+		if (order->networks[i].is_encrypted && order->wireguard.err.code != 0)
 			/* never fall back to an unencrypted network */
-			order->nets[i].err = order->wireguard.err;
-		else if (apply_network(w, order, &order->nets[i].plan, &order->nets[i].err) < 0)
-			sw_wrap(&order->nets[i].err, "network %s", sw_id(order->nets[i].plan.id).s);
+			order->networks[i].err = order->wireguard.err;
+		else if (apply_network(ctx, order, &order->networks[i].plan,
+				       &order->networks[i].err) < 0)
+			sw_wrap(&order->networks[i].err, "network %s",
+				sw_id(order->networks[i].plan.id).s);
 	for (size_t i = 0; i < order->n_sandboxes; i++) {
 		struct sync_sandbox *sandbox = &order->sandboxes[i];
 
-		if (apply_sandbox(w, order, sandbox, &sandbox->err) < 0)
+		if (apply_sandbox(ctx, order, sandbox, &sandbox->err) < 0)
 			sw_wrap(&sandbox->err, "sandbox of task %s",
 				sw_id(sandbox->plan.task_id).s);
 	}
 	for (size_t i = 0; i < order->n_lb_updates; i++) {
-		struct sync_lb *lb = &order->lb_updates[i];
+		struct sync_lb_update *update = &order->lb_updates[i];
 
-		if (!sandbox_creation_failed(order, lb->task_id) &&
-		    apply_lb(w, order, lb, &lb->err) < 0)
-			sw_wrap(&lb->err, "update the load balancer of task %s",
-				sw_id(lb->task_id).s);
+		if (!sandbox_creation_failed(order, update->task_id) &&
+		    apply_lb_update(ctx, order, update, &update->err) < 0)
+			sw_wrap(&update->err, "update the load balancer of task %s",
+				sw_id(update->task_id).s);
 	}
-	if (order->gate.text != NULL && apply_gate_ports(w, order, &order->gate.err) < 0)
+	if (order->gate.commands != NULL && apply_gate_ports(ctx, order, &order->gate.err) < 0)
 		sw_wrap(&order->gate.err, "update the gate's rules for published ports");
-	if (apply_nat(w, order, &order->err) < 0)
+	if (apply_nat(ctx, order, &order->err) < 0)
 		sw_wrap(&order->err, "update the host's NAT rules");
 	else if (order->verify_host) /* any failure is reported by net_firewall_error */
-		(void)!apply_firewall(w, order, /* remove_all */ false, &order->firewall_err);
-	close_namespaces(w);
+		(void)!apply_firewall(ctx, order, /* remove_all */ false, &order->firewall_err);
+	close_namespaces(ctx);
 }
 
-int sync_worker_init(struct sync_worker *w, struct sw_error *err)
+int sync_context_init(struct sync_context *ctx, struct sw_error *err)
 {
-	*w = (struct sync_worker){.host.fd = -1, .gate.fd = -1};
-	w->home_fd = ns_open_current();
-	if (w->home_fd < 0)
+	*ctx = (struct sync_context){.host.fd = -1, .gate.fd = -1};
+	ctx->home_fd = ns_open_current();
+	if (ctx->home_fd < 0)
 		return sw_fail_sys(err, errno, "open this process's network namespace");
-	w->host.fd = fcntl(w->home_fd, F_DUPFD_CLOEXEC, 3);
-	return rtnetlink_open(&w->host.rtnl, err);
+	ctx->host.fd = fcntl(ctx->home_fd, F_DUPFD_CLOEXEC, 3);
+	return rtnetlink_open(&ctx->host.rtnl, err);
 }
 
-void sync_worker_fini(struct sync_worker *w)
+void sync_context_fini(struct sync_context *ctx)
 {
-	netns_fini(&w->host);
-	netns_fini(&w->gate);
-	sync_worker_fini_nat(w);
-	sw_close_p(&w->home_fd);
+	netns_fini(&ctx->host);
+	netns_fini(&ctx->gate);
+	sync_context_fini_nat(ctx);
+	sw_close_p(&ctx->home_fd);
 }

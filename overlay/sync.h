@@ -5,6 +5,10 @@
  * executing it and then hands back with its results filled in. Only appliers ever leave the host's
  * namespace.
  *
+ * A sandbox is a container's network namespace. The gate is the namespace that routes published
+ * ports and outbound traffic (egress). An `nft_generation` is the kernel's count of the nftables
+ * changes in one namespace.
+ *
  * There are two appliers: one creates things and the other removes them. The kernel needs tens of
  * milliseconds to remove an interface, and that wait must not delay the creation of new ones.
  */
@@ -19,52 +23,52 @@
 #include <uv.h>
 
 /** A network's namespace to create or update. */
-struct sync_net {
+struct sync_network {
 	struct plan_net plan;
-	uint64_t version;
-	bool encrypted;
+	uint64_t version; /* of the managers' description of the network */
+	bool is_encrypted;
 	struct sw_error err; /* the result; its code is 0 on success */
 };
 
-/** A sandbox (a container's network namespace) to create or repair. */
+/** A sandbox to create or repair. */
 struct sync_sandbox {
 	struct plan_sandbox plan;
 	char *path;              /* path of its mount; owned */
 	bool is_new;             /* the sandbox is new, so check that its host ports are free */
 	bool needs_resolver;     /* open the socket of its resolver */
 	int resolver_fd;         /* result: the resolver's socket, or -1 */
-	uint32_t nft_generation; /* rules_generation after our last update; 0 = none */
+	uint32_t nft_generation; /* as of our last update; 0 = unknown */
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
 };
 
-struct sync_lb { /* an update of a sandbox's load-balancing rules */
+struct sync_lb_update { /* an update of a sandbox's load-balancing rules */
 	uint64_t task_id;
-	char *path, *text;                /* the sandbox's mount, and nftables commands; owned */
+	char *path, *commands; /* the sandbox's mount point, and nftables commands; owned */
 	struct flow_filter *flow_filters; /* owned: connections to end after the update */
 	size_t n_flow_filters, cap_flow_filters;
-	/* for each of the sandbox's networks, its lb_generation after this update; owned */
+	/* for each of the sandbox's networks, the generation of its new rules (lb.h); owned */
 	uint64_t *lb_generations;
-	uint32_t nft_generation; /* result: rules_generation after this update */
+	uint32_t nft_generation; /* result: the count after this update */
 	struct sw_error err;
 };
 
 struct sync_wireguard { /* the WireGuard interface, if a network needs it */
-	bool needed;
+	bool is_needed;
 	uint32_t node_number, mtu;
 	char *config; /* the configuration, including the private key; owned */
 	struct sw_error err;
 };
 
-struct sync_gate {  /* an update of the gate's rules for published ports */
-	char *text; /* nftables commands, or NULL if there are none; owned */
-	/* commands to try before `text`; they reuse the rules of the agent's previous run */
-	char *takeover_text; /* owned; may be NULL */
+struct sync_gate {      /* an update of the gate's rules for published ports */
+	char *commands; /* nftables commands, or NULL if there are none; owned */
+	/* commands to try before `commands`; they reuse the rules of the agent's previous run */
+	char *takeover_commands; /* owned; may be NULL */
 	struct flow_filter *flow_filters;
 	size_t n_flow_filters, cap_flow_filters;
-	/* the gate_generation and the version of the ingress view that this update applies */
+	/* the generation of the new rules (gate.h), and the version of the ingress network */
 	uint64_t generation, version;
-	uint32_t nft_generation;       /* in/out: rules_generation after our last update */
+	uint32_t nft_generation;       /* as of our last update; the applier refreshes it */
 	bool rules_changed_externally; /* result: another program changed the rules */
 	struct sw_error err;
 };
@@ -95,13 +99,13 @@ struct sync_order {
 	struct gate_port *ingress_ports; /* owned: ports published on every node */
 	size_t n_ingress_ports;
 	const char *run_dir, *name_prefix; /* these outlive the order */
-	struct sync_net *nets;
+	struct sync_network *networks;
 	struct sync_sandbox *sandboxes;
 	struct sync_removal *removals;   /* what a cleanup or teardown order removes */
-	struct sync_close_list to_close; /* a cleanup order closes these; others add to them */
-	struct sync_lb *lb_updates;
+	struct sync_close_list to_close; /* filled by normal orders, closed by cleanup orders */
+	struct sync_lb_update *lb_updates;
 	struct nat_port *ports; /* ports of all sandboxes, even those not in this order */
-	size_t n_nets, cap_nets, n_sandboxes, cap_sandboxes, n_lb_updates, cap_lb_updates,
+	size_t n_networks, cap_networks, n_sandboxes, cap_sandboxes, n_lb_updates, cap_lb_updates,
 		n_removals, cap_removals, n_ports, cap_ports;
 	bool update_all_sandboxes; /* updates the rules of every sandbox, not only the new ones */
 	bool verify_host;          /* checks the gate and the host's rules */
@@ -114,14 +118,14 @@ struct sync_order {
 	 */
 	bool has_legacy_iptables;
 	struct sw_error firewall_err;
-	atomic_uint handovers; /* synchronizes handovers between threads; see applier.c */
+	atomic_uint handovers; /* incremented whenever a thread hands the order over */
 };
 
-struct sync_order *sync_order_new(const char *run_dir, const char *prefix);
+struct sync_order *sync_order_new(const char *run_dir, const char *name_prefix);
 void sync_order_free(struct sync_order *order);
 
-/** The mount point of a network's namespace, or of the gate. The caller frees. */
-char *sync_net_path(const char *run_dir, uint64_t network_id);
+/** The mount point of a network's namespace, or of the gate. The caller frees the path. */
+char *sync_network_path(const char *run_dir, uint64_t network_id);
 char *sync_gate_path(const char *run_dir);
 
 struct applier;

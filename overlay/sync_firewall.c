@@ -1,6 +1,7 @@
 /*
- * Lets our traffic through the firewall chains of other programs. Runs on the applier thread.
- * nftables and the kernel's older iptables (iptables-legacy) are separate, and a host may use both.
+ * Lets our traffic through the firewall chains of other programs. The kernel has two separate
+ * firewalls, nftables and the older iptables-legacy, and a host may use both. This code runs on the
+ * applier, the thread that configures the kernel.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -12,7 +13,7 @@
 #include <nftables/libnftables.h>
 #include <string.h>
 
-enum { TEXT_MAX = 1 << 20, NAMES_MAX = 1 << 12 };
+enum { COMMANDS_SIZE_MAX = 1 << 20, TABLE_NAMES_SIZE_MAX = 1 << 12 };
 
 /* ---- nftables ---- */
 
@@ -31,20 +32,20 @@ static int read_nft(struct nft_ctx *nft, const char *command, struct firewall *f
 
 char **list_default_deny_chains(struct nft_ctx *nft)
 {
-	struct firewall *chains = firewall_new(), *tables = firewall_new();
+	struct firewall *chains_only = firewall_new(), *with_rules = firewall_new();
 	struct firewall_table table;
 	size_t position = 0;
-	int rc = read_nft(nft, "list chains\n", chains, NULL);
+	int rc = read_nft(nft, "list chains\n", chains_only, NULL);
 
-	while (rc == 0 && firewall_next_table(chains, &position, &table)) {
+	while (rc == 0 && firewall_next_table(chains_only, &position, &table)) {
 		sw_autofree char *command =
 			sw_asprintf("list table %s %s\n", table.family, table.name);
 
-		rc = read_nft(nft, command, tables, NULL);
+		rc = read_nft(nft, command, with_rules, NULL);
 	}
-	char **names = firewall_list_default_deny_chains(tables);
-	firewall_free(chains);
-	firewall_free(tables);
+	char **names = firewall_list_default_deny_chains(with_rules);
+	firewall_free(chains_only);
+	firewall_free(with_rules);
 	return names;
 }
 
@@ -71,36 +72,36 @@ static int explain_table_error(const struct firewall_table *table,
 		config->gate_interface);
 }
 
-static int allow_traffic_in_table(struct sync_worker *w, const struct firewall_table *table,
+static int allow_traffic_in_table(struct sync_context *ctx, const struct firewall_table *table,
 				  const struct firewall_config *config, struct sw_error *err)
 {
 	sw_autofree char *command = sw_asprintf("list table %s %s\n", table->family, table->name);
-	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+	sw_auto(sw_buf) struct sw_buf commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
 	struct firewall *f = firewall_new();
-	int rc = read_nft(w->nft, command, f, err);
+	int rc = read_nft(ctx->nft, command, f, err);
 
 	if (rc == 0)
-		firewall_append_nft_commands(f, config, &text);
-	if (text.len > 0 && (rc = nftables_run(w->nft, sw_buf_str(&text), NULL, err)) < 0)
+		firewall_append_nft_commands(f, config, &commands);
+	if (commands.len > 0 && (rc = nftables_run(ctx->nft, sw_buf_str(&commands), NULL, err)) < 0)
 		rc = explain_table_error(table, config, err);
 	firewall_free(f);
 	return rc;
 }
 
-/** Adds our rules to all other programs' tables, continuing past any that can't be changed. */
-static int allow_traffic_in_nftables(struct sync_worker *w, const char *own_table,
+/** Adds our rules to the tables of other programs. If one table fails, the rest are still tried. */
+static int allow_traffic_in_nftables(struct sync_context *ctx, const char *own_table,
 				     const struct firewall_config *config, struct sw_error *err)
 {
 	struct firewall *f = firewall_new();
 	struct firewall_table table;
 	size_t position = 0;
-	int rc = read_nft(w->nft, "list chains\n", f, err);
-	bool listed = rc == 0;
+	int rc = read_nft(ctx->nft, "list chains\n", f, err);
+	bool have_chains = rc == 0;
 
-	while (listed && firewall_next_table(f, &position, &table))
+	while (have_chains && firewall_next_table(f, &position, &table))
 		if (!sw_streq(table.name, own_table)) {
 			struct sw_error reason;
-			int table_rc = allow_traffic_in_table(w, &table, config, &reason);
+			int table_rc = allow_traffic_in_table(ctx, &table, config, &reason);
 
 			if (table_rc < 0)
 				*err = reason;
@@ -127,7 +128,7 @@ static bool has_filter_table(const struct ip_family *f)
 	sw_autofree char *names = NULL;
 	sw_autostrv char **lines = NULL;
 
-	if (sw_read_file(f->tables_path, NAMES_MAX, &names, NULL, NULL) < 0)
+	if (sw_read_file(f->tables_path, TABLE_NAMES_SIZE_MAX, &names, NULL, NULL) < 0)
 		return false;
 	lines = sw_strv_split(names, '\n');
 	return sw_strv_has(lines, "filter");
@@ -138,7 +139,7 @@ static int allow_traffic_in_iptables(const struct ip_family *family,
 {
 	char *list_argv[] = {(char *)family->list_program, "-w", "5", "-S", NULL};
 	char *restore_argv[] = {(char *)family->restore_program, "-w", "5", "--noflush", NULL};
-	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
+	sw_auto(sw_buf) struct sw_buf commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
 	sw_autofree char *listing = NULL;
 	struct firewall *f;
 	int rc = program_run(list_argv, "", &listing, err);
@@ -147,22 +148,22 @@ static int allow_traffic_in_iptables(const struct ip_family *family,
 		return rc;
 	f = firewall_new();
 	firewall_read_iptables(f, family->name, listing);
-	firewall_append_iptables_commands(f, config, &text);
+	firewall_append_iptables_commands(f, config, &commands);
 	firewall_free(f);
-	return text.len > 0 ? program_run(restore_argv, sw_buf_str(&text), NULL, err) : 0;
+	return commands.len > 0 ? program_run(restore_argv, sw_buf_str(&commands), NULL, err) : 0;
 }
 
-int apply_firewall(struct sync_worker *w, struct sync_order *order, bool remove_all,
+int apply_firewall(struct sync_context *ctx, struct sync_order *order, bool remove_all,
 		   struct sw_error *err)
 {
-	sw_autofree char *chain = firewall_chain_name(order->name_prefix);
+	sw_autofree char *chain_name = firewall_chain_name(order->name_prefix);
 	sw_autofree char *own_table = sw_asprintf("%s_net", order->name_prefix);
-	sw_autostrv char **foreign_bridges = firewall_foreign_bridges(&w->host.state);
+	sw_autostrv char **foreign_bridges = firewall_foreign_bridges(&ctx->host.state);
 	const struct firewall_config config = {.gate_interface = order->host.gate_interface,
-					       .chain_name = chain,
+					       .chain_name = chain_name,
 					       .foreign_bridges = foreign_bridges,
 					       .remove_all = remove_all};
-	int rc = allow_traffic_in_nftables(w, own_table, &config, err);
+	int rc = allow_traffic_in_nftables(ctx, own_table, &config, err);
 
 	for (size_t i = 0; i < SW_COUNT(families); i++)
 		if (has_filter_table(&families[i])) {

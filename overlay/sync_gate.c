@@ -1,6 +1,7 @@
 /*
  * Sets up the devices, settings and rules of the gate, the namespace that routes containers' egress
- * and published ports. Runs on the applier thread.
+ * and published ports. Its interfaces are gw0 (a bridge for the containers), up0 (to the host) and
+ * vx (to other nodes' gates). This code runs on the applier, the thread that configures the kernel.
  */
 #include "base/cidr.h"
 #include "base/fs.h"
@@ -17,9 +18,9 @@
 #include <unistd.h>
 
 /**
- * Writes the gate's sysctls. A new namespace might use reverse-path filtering and pass bridged
- * packets to iptables. We turn both off, because they would drop packets that come from other gates
- * or travel between two containers.
+ * Writes the gate's sysctls. A new namespace may start with reverse-path filtering enabled, and
+ * with bridged packets passed to iptables. We turn both features off, because they would drop
+ * packets that come from other gates or travel between two containers.
  */
 static void write_gate_settings(void)
 {
@@ -41,7 +42,7 @@ static void write_gate_settings(void)
 		{"/proc/sys/net/ipv6/conf/all/forwarding", "1"},
 		{"/proc/sys/net/ipv6/fwmark_reflect", "1"},
 		/*
-		 * When it forwards a packet, the gate needs a link-local address for neighbour
+		 * To forward IPv6 packets, the gate needs link-local addresses for neighbour
 		 * discovery.
 		 */
 		{"/proc/sys/net/ipv6/conf/gw0/addr_gen_mode", "0"},
@@ -54,14 +55,14 @@ static void write_gate_settings(void)
 		ns_set_sysctl(settings[i][0], settings[i][1]);
 }
 
-static int apply_gate_settings(struct sync_worker *w, struct sw_error *err)
+static int apply_gate_settings(struct sync_context *ctx, struct sw_error *err)
 {
-	int rc = ns_enter(w->gate.fd, err);
+	int rc = ns_enter(ctx->gate.fd, err);
 
 	if (rc < 0)
 		return rc;
 	write_gate_settings();
-	ns_return(w->home_fd);
+	ns_return(ctx->home_fd);
 	return 0;
 }
 
@@ -81,12 +82,12 @@ static void set_interface_sysctl(const char *family, const char *interface, cons
  */
 static void enable_ipv6_forwarding(void)
 {
-	sw_autofree char *forwarding = NULL;
+	sw_autofree char *forwarding_text = NULL;
 	struct if_nameindex *interfaces;
 
-	if (sw_read_file("/proc/sys/net/ipv6/conf/all/forwarding", 8, &forwarding, NULL, NULL) <
-		    0 ||
-	    forwarding[0] == '1')
+	if (sw_read_file("/proc/sys/net/ipv6/conf/all/forwarding", 8, &forwarding_text, NULL,
+			 NULL) < 0 ||
+	    forwarding_text[0] == '1')
 		return;
 	interfaces = if_nameindex();
 	for (size_t i = 0; interfaces != NULL && interfaces[i].if_index != 0; i++) {
@@ -118,16 +119,16 @@ static void write_host_settings(const struct plan_host *h)
 	enable_ipv6_forwarding();
 }
 
-static int apply_gate_devices(struct sync_worker *w, const struct plan_host *h,
+static int apply_gate_devices(struct sync_context *ctx, const struct plan_host *h,
 			      struct sw_error *err)
 {
 	struct plan p = {0};
 	int rc;
 
-	plan_gate_diff(h, &w->gate.state, &p);
-	rc = execute_plan(w, &w->gate, NULL, &p, err);
+	plan_gate_diff(h, &ctx->gate.state, &p);
+	rc = execute_plan(ctx, &ctx->gate, NULL, &p, err);
 	if (rc == 0 && plan_changes_state(&p))
-		rc = netns_load(&w->gate, err);
+		rc = netns_read_state(&ctx->gate, err);
 	plan_fini(&p);
 	return rc;
 }
@@ -135,91 +136,94 @@ static int apply_gate_devices(struct sync_worker *w, const struct plan_host *h,
 static int check_subnet_conflict(const struct plan_host *h, const struct plan_state *host,
 				 struct sw_error *err)
 {
-	const char *conflict = plan_conflicting_interface(h, host);
+	const char *conflicting_interface = plan_conflicting_interface(h, host);
 
-	if (conflict == NULL)
+	if (conflicting_interface == NULL)
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
 		       "interface %s has an address in the containers' subnet %s/%u; set "
 		       "egress-subnet in agent.conf to a different subnet",
-		       conflict, addr_text(ADDR_IPV4, h->gateway & cidr_mask(h->prefix)).s,
-		       h->prefix);
+		       conflicting_interface,
+		       addr_text(ADDR_IPV4, h->gateway & cidr_mask(h->prefix)).s, h->prefix);
 }
 
 /**
  * Sets up the link between the host and the gate. A new link takes two rounds, because the host's
  * end has no index until it has been created.
  */
-static int apply_host_link(struct sync_worker *w, const struct plan_host *h, struct sw_error *err)
+static int apply_host_link(struct sync_context *ctx, const struct plan_host *h,
+			   struct sw_error *err)
 {
 	int rc = 0;
 
 	for (int round = 0; round < 2 && rc == 0; round++) {
-		bool existed = plan_find_link(&w->gate.state, "up0") != NULL &&
-			       plan_find_link(&w->host.state, h->gate_interface) != NULL;
+		bool link_existed = plan_find_link(&ctx->gate.state, "up0") != NULL &&
+				    plan_find_link(&ctx->host.state, h->gate_interface) != NULL;
 		struct plan p = {0};
 
 		write_host_settings(h);
-		plan_host_link_diff(h, &w->host.state, &w->gate.state, &p);
-		rc = execute_plan(w, &w->host, &w->gate, &p, err);
+		plan_host_link_diff(h, &ctx->host.state, &ctx->gate.state, &p);
+		rc = execute_plan(ctx, &ctx->host, &ctx->gate, &p, err);
 		if (rc == 0 && plan_changes_state(&p)) {
-			rc = netns_load(&w->gate, err);
+			rc = netns_read_state(&ctx->gate, err);
 			if (rc == 0)
-				rc = netns_load(&w->host, err);
+				rc = netns_read_state(&ctx->host, err);
 		}
 		plan_fini(&p);
-		if (existed)
+		if (link_existed)
 			break;
 	}
-	return rc == 0 ? check_subnet_conflict(h, &w->host.state, err) : rc;
+	return rc == 0 ? check_subnet_conflict(h, &ctx->host.state, err) : rc;
 }
 
-int apply_gate(struct sync_worker *w, struct sync_order *order, struct sw_error *err)
+int apply_gate(struct sync_context *ctx, struct sync_order *order, struct sw_error *err)
 {
 	sw_autofree char *path = sync_gate_path(order->run_dir);
 	int rc = 0;
 
-	if (w->gate.fd < 0)
-		rc = netns_open(w, &w->gate, path,
+	if (ctx->gate.fd < 0)
+		rc = netns_open(ctx, &ctx->gate, path,
 				order->host.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE, err);
 	if (rc == 0)
-		rc = netns_load(&w->gate, err);
+		rc = netns_read_state(&ctx->gate, err);
 	if (rc == 0)
-		rc = netns_load(&w->host, err);
+		rc = netns_read_state(&ctx->host, err);
 	if (rc == 0)
-		rc = apply_gate_devices(w, &order->host, err);
+		rc = apply_gate_devices(ctx, &order->host, err);
 	if (rc == 0)
-		rc = apply_host_link(w, &order->host, err);
+		rc = apply_host_link(ctx, &order->host, err);
 	if (rc < 0) {
-		netns_fini(&w->gate); /* the next order reopens or recreates it */
+		netns_fini(&ctx->gate); /* the next order reopens or recreates it */
 		return rc;
 	}
 	order->gate.rules_changed_externally =
-		!rules_unchanged(w, &order->to_close, w->gate.fd, order->gate.nft_generation);
-	return apply_gate_settings(w, err);
+		!rules_unchanged(ctx, &order->to_close, ctx->gate.fd, order->gate.nft_generation);
+	return apply_gate_settings(ctx, err);
 }
 
-int apply_gate_ports(struct sync_worker *w, struct sync_order *order, struct sw_error *err)
+int apply_gate_ports(struct sync_context *ctx, struct sync_order *order, struct sw_error *err)
 {
 	struct sync_gate *gate = &order->gate;
 	int rc;
 
-	if (w->gate.fd < 0)
+	if (ctx->gate.fd < 0)
 		return sw_fail(err, SW_EUNAVAIL, "the gate namespace has not been set up");
-	rc = ns_enter(w->gate.fd, err);
+	rc = ns_enter(ctx->gate.fd, err);
 	if (rc < 0)
 		return rc;
-	if (gate->takeover_text == NULL || run_nft(&order->to_close, gate->takeover_text, NULL) < 0)
-		rc = run_nft(&order->to_close, gate->text, err);
+	/* First try to reuse the rules that the agent's previous run left behind. */
+	if (gate->takeover_commands == NULL ||
+	    run_nft(&order->to_close, gate->takeover_commands, NULL) < 0)
+		rc = run_nft(&order->to_close, gate->commands, err);
 	gate->nft_generation = current_rules_generation(&order->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
 		rc = flows_end(gate->flow_filters, gate->n_flow_filters, err);
-	ns_return(w->home_fd);
+	ns_return(ctx->home_fd);
 	return rc;
 }
 
-int tear_down_gate(struct sync_worker *w, const struct sync_order *order, struct sw_error *err)
+int tear_down_gate(struct sync_context *ctx, const struct sync_order *order, struct sw_error *err)
 {
 	sw_autofree char *path = sync_gate_path(order->run_dir);
 	struct plan_step step = {.op = PLAN_DEL_LINK};
@@ -231,12 +235,12 @@ int tear_down_gate(struct sync_worker *w, const struct sync_order *order, struct
 	 * namespace alive.
 	 */
 	snprintf(step.name, sizeof step.name, "vx");
-	if (w->gate.fd < 0 && netns_open(w, &w->gate, path, NETNS_FIND, NULL) < 0)
+	if (ctx->gate.fd < 0 && netns_open(ctx, &ctx->gate, path, NETNS_OPEN_EXISTING, NULL) < 0)
 		return ns_remove(path, err);
-	rc = execute_plan(w, &w->gate, NULL, &p, err);
+	rc = execute_plan(ctx, &ctx->gate, NULL, &p, err);
 	snprintf(step.name, sizeof step.name, "%s", order->host.gate_interface);
 	if (rc == 0)
-		rc = execute_plan(w, &w->host, NULL, &p, err);
-	netns_fini(&w->gate);
+		rc = execute_plan(ctx, &ctx->host, NULL, &p, err);
+	netns_fini(&ctx->gate);
 	return rc == 0 ? ns_remove(path, err) : rc;
 }

@@ -11,41 +11,42 @@
 
 enum { NAT_TEXT_MAX = 8 << 20 };
 
-static void clear_nat_cache(struct sync_worker *w)
+static void clear_nat_cache(struct sync_context *ctx)
 {
-	free(w->nat_base);
-	free(w->nat_ports);
-	free(w->nat_listing);
-	w->nat_base = w->nat_ports = w->nat_listing = NULL;
+	free(ctx->nat_base_commands);
+	free(ctx->nat_port_commands);
+	free(ctx->nat_listing);
+	ctx->nat_base_commands = ctx->nat_port_commands = ctx->nat_listing = NULL;
 }
 
 /**
  * Creates the nftables context on first use, because only one of the two applier threads needs it.
  */
-static int ensure_nft(struct sync_worker *w, struct sw_error *err)
+static int ensure_nft(struct sync_context *ctx, struct sw_error *err)
 {
-	if (w->nft == NULL)
-		w->nft = nft_ctx_new(NFT_CTX_DEFAULT);
-	return w->nft != NULL ? 0 : sw_fail(err, SW_EIO, "failed to initialize libnftables");
+	if (ctx->nft == NULL)
+		ctx->nft = nft_ctx_new(NFT_CTX_DEFAULT);
+	return ctx->nft != NULL ? 0 : sw_fail(err, SW_EIO, "failed to initialize libnftables");
 }
 
 /** Whether the host's tables are still exactly as we loaded them. */
-static bool tables_unchanged(struct sync_worker *w, const struct sync_order *order)
+static bool tables_unchanged(struct sync_context *ctx, const struct sync_order *order)
 {
 	sw_autofree char *current = NULL;
 
-	return w->nat_listing != NULL &&
-	       nat_list_rules(w->nft, order->name_prefix, order->host.ipv6, &current, NULL) == 0 &&
-	       sw_streq(current, w->nat_listing);
+	return ctx->nat_listing != NULL &&
+	       nat_list_rules(ctx->nft, order->name_prefix, order->host.ipv6, &current, NULL) ==
+		       0 &&
+	       sw_streq(current, ctx->nat_listing);
 }
 
-static int remove_table(struct sync_worker *w, const struct sync_order *order, enum addr_family f,
-			struct sw_error *err)
+static int remove_table(struct sync_context *ctx, const struct sync_order *order,
+			enum addr_family f, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(NAT_TEXT_MAX);
 
 	nat_append_table_removal(order->name_prefix, f, &text);
-	return nftables_run(w->nft, sw_buf_str(&text), NULL, err);
+	return nftables_run(ctx->nft, sw_buf_str(&text), NULL, err);
 }
 
 static bool publishes_udp(const struct sync_order *order)
@@ -63,7 +64,7 @@ static bool publishes_udp(const struct sync_order *order)
  * Ends the stale UDP flows, if the old or the new rules publish a UDP port. Call this after the
  * rules have changed.
  */
-static int end_host_flows(struct sync_worker *w, const struct sync_order *order,
+static int end_host_flows(struct sync_context *ctx, const struct sync_order *order,
 			  struct sw_error *err)
 {
 	struct nat_mappings mappings = {.host = &order->host,
@@ -72,45 +73,46 @@ static int end_host_flows(struct sync_worker *w, const struct sync_order *order,
 					.n_ports = order->n_ports,
 					.n_ingress_ports = order->n_ingress_ports};
 	bool has_udp = publishes_udp(order);
-	int rc = has_udp || !w->no_udp_ports ? nat_end_stale_flows(&mappings, err) : 0;
+	int rc = has_udp || !ctx->publishes_no_udp ? nat_end_stale_flows(&mappings, err) : 0;
 
-	w->no_udp_ports = rc == 0 && !has_udp;
+	ctx->publishes_no_udp = rc == 0 && !has_udp;
 	return rc;
 }
 
-static int load_nat(struct sync_worker *w, const struct sync_order *order,
+static int load_nat(struct sync_context *ctx, const struct sync_order *order,
 		    const struct sw_buf *base, const struct sw_buf *ports, struct sw_error *err)
 {
-	bool reload_all = w->nat_base == NULL || !sw_streq(w->nat_base, sw_buf_str(base));
+	bool reload_all = ctx->nat_base_commands == NULL ||
+			  !sw_streq(ctx->nat_base_commands, sw_buf_str(base));
 	sw_autofree char *text = NULL;
 	int rc;
 
-	if (!reload_all && sw_streq(w->nat_ports, sw_buf_str(ports)) &&
-	    (!order->verify_host || tables_unchanged(w, order)))
+	if (!reload_all && sw_streq(ctx->nat_port_commands, sw_buf_str(ports)) &&
+	    (!order->verify_host || tables_unchanged(ctx, order)))
 		return 0;
-	reload_all = reload_all || !tables_unchanged(w, order);
+	reload_all = reload_all || !tables_unchanged(ctx, order);
 	if (reload_all && !order->host.ipv6)
-		remove_table(w, order, ADDR_IPV6, NULL); /* IPv6 may have been enabled earlier */
+		remove_table(ctx, order, ADDR_IPV6, NULL); /* IPv6 may have been enabled earlier */
 	text = sw_asprintf("%s%s", reload_all ? sw_buf_str(base) : "", sw_buf_str(ports));
-	clear_nat_cache(w);
-	rc = nftables_run(w->nft, text, NULL, err);
+	clear_nat_cache(ctx);
+	rc = nftables_run(ctx->nft, text, NULL, err);
 	if (rc == 0)
-		rc = nat_list_rules(w->nft, order->name_prefix, order->host.ipv6, &w->nat_listing,
-				    err);
+		rc = nat_list_rules(ctx->nft, order->name_prefix, order->host.ipv6,
+				    &ctx->nat_listing, err);
 	if (rc == 0)
-		rc = end_host_flows(w, order, err);
+		rc = end_host_flows(ctx, order, err);
 	if (rc == 0) {
-		w->nat_base = sw_strdup(sw_buf_str(base));
-		w->nat_ports = sw_strdup(sw_buf_str(ports));
+		ctx->nat_base_commands = sw_strdup(sw_buf_str(base));
+		ctx->nat_port_commands = sw_strdup(sw_buf_str(ports));
 	}
 	return rc;
 }
 
-int apply_nat(struct sync_worker *w, struct sync_order *order, struct sw_error *err)
+int apply_nat(struct sync_context *ctx, struct sync_order *order, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf base = SW_BUF_INIT(NAT_TEXT_MAX),
 				      ports = SW_BUF_INIT(NAT_TEXT_MAX);
-	int rc = ensure_nft(w, err);
+	int rc = ensure_nft(ctx, err);
 	size_t n_kept = 0;
 
 	for (size_t i = 0; i < order->n_ports; i++)
@@ -120,26 +122,26 @@ int apply_nat(struct sync_worker *w, struct sync_order *order, struct sw_error *
 	nat_append_base_tables(order->name_prefix, &order->host, &base);
 	nat_append_ports(order->name_prefix, &order->host, order->ports, order->n_ports,
 			 order->ingress_ports, order->n_ingress_ports, &ports);
-	nat_append_foreign_subnets(order->name_prefix, &w->host.state, &ports);
+	nat_append_foreign_subnets(order->name_prefix, &ctx->host.state, &ports);
 	if (rc == 0)
-		rc = load_nat(w, order, &base, &ports, err);
+		rc = load_nat(ctx, order, &base, &ports, err);
 	return rc;
 }
 
-int tear_down_nat(struct sync_worker *w, const struct sync_order *order, struct sw_error *err)
+int tear_down_nat(struct sync_context *ctx, const struct sync_order *order, struct sw_error *err)
 {
-	int rc = ensure_nft(w, err);
+	int rc = ensure_nft(ctx, err);
 
 	if (rc == 0) {
-		remove_table(w, order, ADDR_IPV6, NULL); /* may fail on a kernel without IPv6 */
-		rc = remove_table(w, order, ADDR_IPV4, err);
+		remove_table(ctx, order, ADDR_IPV6, NULL); /* may fail on a kernel without IPv6 */
+		rc = remove_table(ctx, order, ADDR_IPV4, err);
 	}
 	return rc;
 }
 
-void sync_worker_fini_nat(struct sync_worker *w)
+void sync_context_fini_nat(struct sync_context *ctx)
 {
-	clear_nat_cache(w);
-	if (w->nft != NULL)
-		nft_ctx_free(w->nft);
+	clear_nat_cache(ctx);
+	if (ctx->nft != NULL)
+		nft_ctx_free(ctx->nft);
 }

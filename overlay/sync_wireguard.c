@@ -7,22 +7,22 @@
 #include <stdio.h>
 
 /** Tries the kernel's WireGuard first, and falls back to wireguard-go. */
-static int create_device(struct sync_worker *w, const char *name, struct sw_error *err)
+static int create_device(struct sync_context *ctx, const char *name, struct sw_error *err)
 {
 	struct plan_step step = {.op = PLAN_ADD_WIREGUARD};
 	struct plan p = {.steps = &step, .n = 1};
 	struct sw_error ignored_err = {0};
 
 	snprintf(step.name, sizeof step.name, "%s", name);
-	if (execute_plan(w, &w->host, NULL, &p, &ignored_err) == 0)
+	if (execute_plan(ctx, &ctx->host, NULL, &p, &ignored_err) == 0)
 		return 0;
 	return wireguard_start_process(name, err);
 }
 
-static int configure_device(struct sync_worker *w, const struct plan_host *h,
+static int configure_device(struct sync_context *ctx, const struct plan_host *h,
 			    const struct sync_wireguard *wireguard, struct sw_error *err)
 {
-	const struct plan_link *link = plan_find_link(&w->host.state, h->wireguard_interface);
+	const struct plan_link *link = plan_find_link(&ctx->host.state, h->wireguard_interface);
 	struct plan p = {0};
 	struct plan_step *s;
 	int rc;
@@ -30,40 +30,39 @@ static int configure_device(struct sync_worker *w, const struct plan_host *h,
 	if (link == NULL)
 		return sw_fail(err, SW_EIO, "the WireGuard interface %s did not appear",
 			       h->wireguard_interface);
-	s = plan_add_step(&p, PLAN_PUT_ADDR, PLAN_AT_BRIDGE, h->wireguard_interface);
+	s = plan_add_step(&p, PLAN_PUT_ADDR, PLAN_OUTER, h->wireguard_interface);
 	s->index = link->index;
 	s->address = wireguard_address(wireguard->node_number);
 	s->prefix = 16;
-	plan_add_step(&p, PLAN_SET_LINK, PLAN_AT_BRIDGE, h->wireguard_interface)->mtu =
-		wireguard->mtu;
-	rc = execute_plan(w, &w->host, NULL, &p, err);
+	plan_add_step(&p, PLAN_SET_LINK, PLAN_OUTER, h->wireguard_interface)->mtu = wireguard->mtu;
+	rc = execute_plan(ctx, &ctx->host, NULL, &p, err);
 	plan_fini(&p);
 	return rc;
 }
 
-int apply_wireguard(struct sync_worker *w, const struct plan_host *h,
+int apply_wireguard(struct sync_context *ctx, const struct plan_host *h,
 		    const struct sync_wireguard *wireguard, struct sw_error *err)
 {
 	/* The lowest bit is always set, because a digest of 0 means "none". */
 	uint64_t digest = (sw_hash_str(wireguard->config) ^ (uint64_t)wireguard->mtu << 32) | 1;
 	int rc = 0;
 
-	if (plan_find_link(&w->host.state, h->wireguard_interface) == NULL) {
-		w->wireguard_digest = 0;
-		rc = create_device(w, h->wireguard_interface, err);
+	if (plan_find_link(&ctx->host.state, h->wireguard_interface) == NULL) {
+		ctx->wireguard_digest = 0;
+		rc = create_device(ctx, h->wireguard_interface, err);
 		if (rc == 0)
-			rc = netns_load(&w->host, err);
+			rc = netns_read_state(&ctx->host, err);
 	}
-	if (rc < 0 || w->wireguard_digest == digest)
+	if (rc < 0 || ctx->wireguard_digest == digest)
 		return rc;
 	rc = wireguard_configure(h->wireguard_interface, wireguard->config, err);
 	if (rc == 0)
-		rc = configure_device(w, h, wireguard, err);
-	w->wireguard_digest = rc == 0 ? digest : 0;
+		rc = configure_device(ctx, h, wireguard, err);
+	ctx->wireguard_digest = rc == 0 ? digest : 0;
 	return rc;
 }
 
-void tear_down_wireguard(struct sync_worker *w, const struct plan_host *h)
+void tear_down_wireguard(struct sync_context *ctx, const struct plan_host *h)
 {
 	struct plan_step step = {.op = PLAN_DEL_LINK};
 	struct plan p = {.steps = &step, .n = 1};
@@ -71,6 +70,6 @@ void tear_down_wireguard(struct sync_worker *w, const struct plan_host *h)
 
 	/* wireguard-go exits when its interface is deleted. */
 	snprintf(step.name, sizeof step.name, "%s", h->wireguard_interface);
-	if (execute_plan(w, &w->host, NULL, &p, &err) < 0)
+	if (execute_plan(ctx, &ctx->host, NULL, &p, &err) < 0)
 		return; /* at worst, an unused interface is left behind */
 }

@@ -136,7 +136,7 @@ void probe_list_links(char *args)
 	assert_int_equal(rtnetlink_read(rtnl, &s, NULL), 0);
 	/* Some kernels put unused tunnel devices into every namespace. */
 	for (size_t i = 0; i < s.n_links; i++)
-		if (s.links[i].kind != PLAN_OTHER || sw_ends_with(s.links[i].name, "wg"))
+		if (s.links[i].kind != PLAN_OTHER_KIND || sw_ends_with(s.links[i].name, "wg"))
 			add_line(link_text(&s, &s.links[i]));
 	put_sorted_lines();
 	for (size_t i = 0; i < s.n_fdb; i++)

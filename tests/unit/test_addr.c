@@ -161,12 +161,12 @@ static void existing_addresses_are_not_added_again(void **state)
 
 	(void)state;
 	plan_sandbox_diff(&sandbox, &actual, &plan);
-	plan_put_addr(&plan, PLAN_IN_SANDBOX, &actual, PLAN_ETH_INDEX + 1, TASK_ADDRESS, 16, true);
+	plan_ensure_addr(&plan, PLAN_INNER, &actual, PLAN_ETH_INDEX + 1, TASK_ADDRESS, 16, true);
 	assert_int_equal(plan.n, 0);
 	actual.gateways[ADDR_IPV6] = 0;
 	actual.n_addrs = 1;
 	plan_sandbox_diff(&sandbox, &actual, &plan);
-	plan_put_addr(&plan, PLAN_IN_SANDBOX, &actual, PLAN_ETH_INDEX + 1, TASK_ADDRESS, 16, true);
+	plan_ensure_addr(&plan, PLAN_INNER, &actual, PLAN_ETH_INDEX + 1, TASK_ADDRESS, 16, true);
 	assert_int_equal(plan.n, 2);
 	assert_int_equal(plan.steps[0].family, ADDR_IPV6);
 	assert_int_equal(plan.steps[1].family, ADDR_IPV6);

@@ -150,7 +150,7 @@ static void docker_containers_are_reachable_only_at_published_ports(void **state
 		{.name = "docker0", .kind = PLAN_BRIDGE, .index = 3},
 		{.name = "veth1", .kind = PLAN_VETH, .index = 4, .master = 3},
 		{.name = "br0", .kind = PLAN_BRIDGE, .index = 5},
-		{.name = "eth0", .kind = PLAN_OTHER, .index = 6, .master = 5},
+		{.name = "eth0", .kind = PLAN_OTHER_KIND, .index = 6, .master = 5},
 	};
 	const struct plan_state host = {.links = links, .n_links = SW_COUNT(links)};
 	sw_autostrv char **bridges = firewall_foreign_bridges(&host);

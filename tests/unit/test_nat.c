@@ -207,7 +207,7 @@ static void connections_from_docker_containers_use_the_host_address(void **state
 {
 	struct plan_link links[] = {{.name = "docker0", .kind = PLAN_BRIDGE, .index = 3},
 				    {.name = "br-1", .kind = PLAN_BRIDGE, .index = 4},
-				    {.name = "eth0", .kind = PLAN_OTHER, .index = 5}};
+				    {.name = "eth0", .kind = PLAN_OTHER_KIND, .index = 5}};
 	struct plan_addr addrs[] = {
 		{.index = 3, .address = 0xac110001, .prefix = 16},
 		{.index = 4, .address = 0xac130001, .prefix = 16},

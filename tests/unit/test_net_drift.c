@@ -44,7 +44,7 @@ void applier_submit(struct applier *applier, struct sync_order *takes_order)
 	(void)applier;
 	fixture.order = takes_order;
 	fixture.n_orders++;
-	fixture.n_full_checks += takes_order->verify_host && takes_order->n_nets == 1;
+	fixture.n_full_checks += takes_order->verify_host && takes_order->n_networks == 1;
 }
 
 void applier_stop(struct applier *applier, void (*cb)(void *arg))

@@ -40,7 +40,7 @@ enum { NODE_SUBNET = 0x0a000000 }; /* 10.0.0.0 */
 enum { MAX_ITEMS = 4, TEXT_MAX = 1 << 20, MAX_ORDERS = 100 };
 
 struct applier {
-	struct sync_worker worker;
+	struct sync_context worker;
 	void (*done)(void *arg, struct sync_order *order);
 	struct sync_order *order; /* the order in progress, or NULL */
 };
@@ -83,11 +83,12 @@ static void put_host(const struct sync_order *order)
 	put_peers(h->peers, h->n_peers);
 }
 
-static void put_network(const struct sync_net *network)
+static void put_network(const struct sync_network *network)
 {
 	const struct plan_net *p = &network->plan;
 
-	PUT("network %s: mtu %u%s", sw_id(p->id).s, p->mtu, network->encrypted ? " encrypted" : "");
+	PUT("network %s: mtu %u%s", sw_id(p->id).s, p->mtu,
+	    network->is_encrypted ? " encrypted" : "");
 	if (p->has_vxlan)
 		PUT(" vni %u from %s:%u", p->vni, IP(p->local_address), p->port);
 	put_peers(p->peers, p->n_peers);
@@ -157,21 +158,21 @@ static void put_order(const struct sync_order *order)
 {
 	if (is_shown("host") && !order->is_cleanup && !order->is_teardown)
 		put_host(order);
-	if (is_shown("wireguard") && order->wireguard.needed)
+	if (is_shown("wireguard") && order->wireguard.is_needed)
 		PUT("wireguard: number %u mtu %u\n%s", order->wireguard.node_number,
 		    order->wireguard.mtu, order->wireguard.config);
-	for (size_t i = 0; i < order->n_nets && is_shown("networks"); i++)
-		put_network(&order->nets[i]);
+	for (size_t i = 0; i < order->n_networks && is_shown("networks"); i++)
+		put_network(&order->networks[i]);
 	for (size_t i = 0; i < order->n_sandboxes && is_shown("sandboxes"); i++)
 		put_sandbox(&order->sandboxes[i]);
 	for (size_t i = 0; i < order->n_lb_updates; i++)
-		put_rule_update(sw_id(order->lb_updates[i].task_id).s, order->lb_updates[i].text,
-				order->lb_updates[i].flow_filters,
+		put_rule_update(sw_id(order->lb_updates[i].task_id).s,
+				order->lb_updates[i].commands, order->lb_updates[i].flow_filters,
 				order->lb_updates[i].n_flow_filters);
-	if (order->gate.takeover_text != NULL && is_shown("updates"))
+	if (order->gate.takeover_commands != NULL && is_shown("updates"))
 		PUT("try to take over the gate\n");
-	if (order->gate.text != NULL)
-		put_rule_update("gate", order->gate.text, order->gate.flow_filters,
+	if (order->gate.commands != NULL)
+		put_rule_update("gate", order->gate.commands, order->gate.flow_filters,
 				order->gate.n_flow_filters);
 	if (is_shown("ports"))
 		put_ports(order);
@@ -205,7 +206,7 @@ int appliers_start(uv_loop_t *loop,
 	for (size_t i = 0; i < APPLIER_COUNT; i++) {
 		ret[i] = &fixture.appliers[i];
 		ret[i]->done = done[i];
-		assert_int_equal(sync_worker_init(&ret[i]->worker, err), 0);
+		assert_int_equal(sync_context_init(&ret[i]->worker, err), 0);
 	}
 	return 0;
 }
@@ -220,7 +221,7 @@ void applier_submit(struct applier *a, struct sync_order *takes_order)
 void applier_stop(struct applier *a, void (*cb)(void *arg))
 {
 	assert_null(a->order);
-	sync_worker_fini(&a->worker);
+	sync_context_fini(&a->worker);
 	cb(fixture.net);
 }
 
@@ -235,10 +236,10 @@ static void simulate_order(struct sync_order *order)
 	maybe_fail("host", &order->err);
 	if (order->verify_host)
 		maybe_fail("firewall", &order->firewall_err);
-	if (order->gate.text != NULL)
+	if (order->gate.commands != NULL)
 		maybe_fail("gate", &order->gate.err);
-	for (size_t i = 0; i < order->n_nets; i++)
-		maybe_fail("network", &order->nets[i].err);
+	for (size_t i = 0; i < order->n_networks; i++)
+		maybe_fail("network", &order->networks[i].err);
 	for (size_t i = 0; i < order->n_lb_updates; i++)
 		maybe_fail("rules", &order->lb_updates[i].err);
 	for (size_t i = 0; i < order->n_sandboxes; i++) {

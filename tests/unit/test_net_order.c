@@ -75,10 +75,10 @@ static void tasks_of_this_host_are_not_peers(void **state)
 	feed_task(&f.seen, 2, REMOTE_ADDR);
 	feed_task(&f.seen, 3, LOCAL_ADDR);
 	order_add_networks(&f.net, f.order);
-	assert_int_equal(f.order->n_nets, 1);
-	assert_int_equal(f.order->nets[0].plan.n_peers, 1);
-	assert_int_equal(f.order->nets[0].plan.peers[0].address, 0x0a090002);
-	assert_int_equal(f.order->nets[0].plan.peers[0].node_address, REMOTE_ADDR);
+	assert_int_equal(f.order->n_networks, 1);
+	assert_int_equal(f.order->networks[0].plan.n_peers, 1);
+	assert_int_equal(f.order->networks[0].plan.peers[0].address, 0x0a090002);
+	assert_int_equal(f.order->networks[0].plan.peers[0].node_address, REMOTE_ADDR);
 	fixture_fini(&f);
 }
 
@@ -104,10 +104,10 @@ static void a_network_waits_until_its_predecessor_is_removed(void **state)
 		fixture_init(&f);
 		omap_set(&f.net.removal_counts, key, (void *)1);
 		order_add_networks(&f.net, f.order);
-		assert_int_equal(f.order->n_nets, !rows[i].waits);
+		assert_int_equal(f.order->n_networks, !rows[i].waits);
 		omap_remove(&f.net.removal_counts, key);
 		order_add_networks(&f.net, f.order);
-		assert_int_equal(f.order->n_nets, 1);
+		assert_int_equal(f.order->n_networks, 1);
 		fixture_fini(&f);
 	}
 }
@@ -175,7 +175,7 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	assert_false(network_awaits_removal(&f.net, &without_view));
 	assert_int_equal(gate_get_local_address(&f.net, 1), 0); /* the task has no egress */
 	order_add_networks(&f.net, f.order);
-	assert_int_equal(f.order->n_nets, 1);
+	assert_int_equal(f.order->n_networks, 1);
 	assert_true(without_view.dirty);
 	without_view.dirty = false;
 	f.network.partly_applied_version = 1;
@@ -288,13 +288,13 @@ static void only_other_hosts_become_wireguard_peers(void **state)
 	fixture_init(&f);
 	spec = f.seen.view->network->spec;
 	order_add_wireguard(&f.net, f.order);
-	assert_false(f.order->wireguard.needed); /* not for an unencrypted network */
+	assert_false(f.order->wireguard.is_needed); /* not for an unencrypted network */
 	msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, "encrypted", "");
 	f.net.node_id = 1;
 	feed_node(&f.seen, 1, LOCAL_ADDR);
 	feed_node(&f.seen, 2, REMOTE_ADDR);
 	order_add_wireguard(&f.net, f.order);
-	assert_true(f.order->wireguard.needed);
+	assert_true(f.order->wireguard.is_needed);
 	assert_int_equal(f.order->wireguard.node_number, 1);
 	peer = strstr(f.order->wireguard.config, "[Peer]");
 	assert_non_null(peer);
@@ -314,9 +314,9 @@ static void encryption_waits_for_node_numbers(void **state)
 	msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, "encrypted", "");
 	feed_task(&f.seen, 2, REMOTE_ADDR);
 	order_add_networks(&f.net, f.order);
-	assert_int_equal(f.order->nets[0].plan.n_peers, 0);
+	assert_int_equal(f.order->networks[0].plan.n_peers, 0);
 	order_add_wireguard(&f.net, f.order);
-	assert_false(f.order->wireguard.needed);
+	assert_false(f.order->wireguard.is_needed);
 	assert_int_equal(f.order->wireguard.err.code, SW_EUNAVAIL);
 	fixture_fini(&f);
 }
@@ -335,7 +335,7 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 				  .networks = &task_network,
 				  .lb_generations = &lb_generation,
 				  .n_networks = 1};
-	struct sync_lb *lb = sw_new(struct sync_lb);
+	struct sync_lb_update *lb = sw_new(struct sync_lb_update);
 	struct fixture f;
 
 	(void)state;
@@ -350,7 +350,7 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 	f.order->lb_updates = lb;
 	f.order->n_lb_updates = f.order->cap_lb_updates = 1;
 	net_lb_record_results(&f.net, f.order);
-	assert_int_equal(f.order->nets[0].err.code, SW_EIO);
+	assert_int_equal(f.order->networks[0].err.code, SW_EIO);
 	assert_true(f.network.sandbox_update_failed && f.net.rules_need_retry);
 	assert_int_equal(lb_generation, 0); /* 0 forces a reload of all rules */
 	omap_fini(&f.net.sandboxes);
@@ -496,12 +496,12 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
 	lb_refresh(f.network.lb, f.seen.view, 0);
 	net_lb_trim_history(&f.net);
 	order_add_lb(&f.net, &sandboxes[0], f.order);
-	assert_null(strstr(f.order->lb_updates[0].text, "delete table"));
+	assert_null(strstr(f.order->lb_updates[0].commands, "delete table"));
 	assert_int_equal(f.order->lb_updates[0].n_flow_filters, 1);
 	assert_int_equal(f.order->lb_updates[0].flow_filters[0].backend, 0x0a090002);
 	behind[0] = 1; /* older than the history */
 	order_add_lb(&f.net, &sandboxes[0], f.order);
-	assert_non_null(strstr(f.order->lb_updates[1].text, "delete table"));
+	assert_non_null(strstr(f.order->lb_updates[1].commands, "delete table"));
 	omap_fini(&f.net.sandboxes);
 	lb_free(f.network.lb);
 	fixture_fini(&f);
@@ -549,9 +549,9 @@ static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked
 		struct sync_order *order = sync_order_new("/run/x", "x");
 
 		order_add_gate(&f.net, order);
-		assert_int_equal(order->gate.takeover_text != NULL, rounds[i].takeover);
+		assert_int_equal(order->gate.takeover_commands != NULL, rounds[i].takeover);
 		assert_int_equal(order->gate.nft_generation, rounds[i].nft_generation);
-		order->gate.nft_generation = order->gate.text != NULL ? 7 : 8;
+		order->gate.nft_generation = order->gate.commands != NULL ? 7 : 8;
 		order->gate.err.code = rounds[i].gate_code;
 		order->err.code = rounds[i].host_code;
 		reported = 0;
@@ -691,7 +691,7 @@ static void a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone(void 
 	f.net.gate_from_saved_state = true;
 	order_add_gate(&f.net, f.order);
 	assert_int_equal(f.order->n_ingress_ports, 1);
-	assert_null(f.order->gate.text);
+	assert_null(f.order->gate.commands);
 	gate_free(f.net.gate);
 	fixture_fini(&f);
 }
@@ -716,7 +716,7 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 
 		order_add_gate(&f.net, order);
 		assert_int_equal(order->n_ingress_ports, 1);
-		assert_int_equal(order->gate.text != NULL, rounds[i].written);
+		assert_int_equal(order->gate.commands != NULL, rounds[i].written);
 		order->gate.err.code = rounds[i].code;
 		/*
 		 * Setting `closing` keeps gate_record_result from waking the loop, which does not

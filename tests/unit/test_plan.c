@@ -69,11 +69,11 @@ static void only_entries_that_differ_are_changed(void **state)
  * machines.
  */
 static struct plan_link links[] = {
-	{.name = "eth0", .kind = PLAN_OTHER, .index = 2},
+	{.name = "eth0", .kind = PLAN_OTHER_KIND, .index = 2},
 	{.name = "docker_gwbridge", .kind = PLAN_BRIDGE, .index = 3},
 	{.name = "veth1", .kind = PLAN_VETH, .index = 4, .master = 3},
 	{.name = "br0", .kind = PLAN_BRIDGE, .index = 5},
-	{.name = "eth1", .kind = PLAN_OTHER, .index = 6, .master = 5},
+	{.name = "eth1", .kind = PLAN_OTHER_KIND, .index = 6, .master = 5},
 	{.name = "br1", .kind = PLAN_BRIDGE, .index = 7},
 	{.name = "xup", .kind = PLAN_VETH, .index = 8},
 };
@@ -191,9 +191,9 @@ static void an_address_on_another_interface_does_not_count(void **state)
 	struct plan p = {0};
 
 	(void)state;
-	plan_put_addr(&p, PLAN_AT_BRIDGE, &docker_host, 3, 0xac120001, 16, false);
+	plan_ensure_addr(&p, PLAN_OUTER, &docker_host, 3, 0xac120001, 16, false);
 	assert_int_equal(p.n, 0);
-	plan_put_addr(&p, PLAN_AT_BRIDGE, &docker_host, 5, 0xac120001, 16, false);
+	plan_ensure_addr(&p, PLAN_OUTER, &docker_host, 5, 0xac120001, 16, false);
 	assert_int_equal(p.n, 1);
 	plan_fini(&p);
 }
@@ -238,7 +238,7 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 			    has_step(&p, PLAN_ADD_VETH, "va"));
 		assert_true(has_step(&p, PLAN_PUT_ADDR, ""));
 		for (size_t k = 0; k < p.n; k++)
-			if (p.steps[k].side == PLAN_AT_BRIDGE)
+			if (p.steps[k].side == PLAN_OUTER)
 				assert_int_equal(p.steps[k].network_id, 77);
 		plan_fini(&p);
 	}
@@ -261,7 +261,7 @@ static void foreign_routes_are_left_alone(void **state)
 	assert_null(plan_conflicting_interface(&no_conflict, &docker_host));
 	plan_host_link_diff(&no_conflict, &docker_host, &gate, &p);
 	for (size_t i = 0; i < p.n; i++)
-		if (p.steps[i].op == PLAN_PUT_ROUTE && p.steps[i].side == PLAN_AT_BRIDGE) {
+		if (p.steps[i].op == PLAN_PUT_ROUTE && p.steps[i].side == PLAN_OUTER) {
 			assert_true(p.steps[i].keep_existing);
 			n_routes++;
 		}

@@ -120,7 +120,7 @@ static void apply_link_step(struct plan_state *s, const struct plan_step *step)
 	struct plan_link *l = find_link(s, step->name);
 
 	if (l == NULL && sw_streq(step->name, "lo"))
-		l = add_link(s, "lo", PLAN_OTHER, 1);
+		l = add_link(s, "lo", PLAN_OTHER_KIND, 1);
 	assert_non_null(l); /* an earlier step must have created it */
 	l->up = true;
 	l->mtu = step->mtu != 0 ? step->mtu : l->mtu;
@@ -154,11 +154,11 @@ static void remove_pair(struct plan_state *outside, struct plan_state *inside, c
 	}
 }
 
-/* `outside` corresponds to PLAN_AT_BRIDGE, and `inside` to PLAN_IN_SANDBOX. */
+/* `outside` corresponds to PLAN_OUTER, and `inside` to PLAN_INNER. */
 static void apply_step(const struct plan_step *step, struct plan_state *outside,
 		       struct plan_state *inside)
 {
-	struct plan_state *s = step->side == PLAN_IN_SANDBOX ? inside : outside;
+	struct plan_state *s = step->side == PLAN_INNER ? inside : outside;
 	struct plan_link *l;
 
 	switch (step->op) {
@@ -226,8 +226,7 @@ static void append_step(struct sw_buf *b, const struct plan_step *step)
 {
 	static const uint8_t zero_mac[6];
 
-	sw_buf_addf(b, "%s%s", step->side == PLAN_IN_SANDBOX ? "inside: " : "",
-		    plan_op_name(step->op));
+	sw_buf_addf(b, "%s%s", step->side == PLAN_INNER ? "inside: " : "", plan_op_name(step->op));
 	if (*step->name != 0)
 		sw_buf_addf(b, " %s", step->name);
 	if (*step->inner_name != 0)

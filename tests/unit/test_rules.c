@@ -22,22 +22,22 @@ static void changes_are_counted_per_namespace(void **state)
 	rules_enter_namespace(&w);
 	fd = rules_open_socket();
 	load_commands(&w, "table ip a { }\n");
-	first = rules_generation(fd);
+	first = rules_read_generation(fd);
 	assert_int_not_equal(first, 0);
-	assert_int_equal(rules_generation(fd), first);
+	assert_int_equal(rules_read_generation(fd), first);
 	load_commands(&w, "flush ruleset\n");
-	second = rules_generation(fd);
+	second = rules_read_generation(fd);
 	assert_int_not_equal(second, first);
 	/* The socket keeps reporting on the namespace in which it was created. */
 	rules_leave_namespace(&w);
-	assert_int_equal(rules_generation(fd), second);
+	assert_int_equal(rules_read_generation(fd), second);
 	close(fd);
 }
 
 static void the_generation_is_unknown_without_a_socket(void **state)
 {
 	(void)state;
-	assert_int_equal(rules_generation(-1), 0);
+	assert_int_equal(rules_read_generation(-1), 0);
 }
 
 int main(void)
