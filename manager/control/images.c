@@ -1,6 +1,8 @@
 /*
- * Tracks which nodes have which images. Agents report their images (Report). A node that needs an
- * image asks a manager which nodes have it (Find), and then fetches it from their agents.
+ * Tracks which nodes have which images. Agents report their images (Images.Report). A node that
+ * needs an image asks a manager which nodes have it (Images.Find), and then fetches it from their
+ * agents. Each image is one row in the store, which lists the nodes that have the image. A local
+ * image is one that was built or loaded in the cluster, rather than pulled from a registry.
  */
 #include "manager/control/internal.h"
 
@@ -20,10 +22,10 @@
  * stored state.
  */
 enum { REPORT_BYTES_MAX = 2 << 20, REPORTED_IMAGES_MAX = 5000, NODE_IMAGES_MAX = 5000 };
-enum { NAMES_MAX = 1000, NAME_LEN_MAX = 1500, PEERS_MAX = 64 };
+enum { IMAGE_NAMES_MAX = 1000, NAME_LEN_MAX = 1500, FIND_PEERS_MAX = 64 };
 /*
  * A Find request must be small, because the requested name is compared with the names of every
- * image. A valid reference has at most 1024 characters.
+ * image. This limit is ample, since a valid image reference has at most 1024 characters.
  */
 enum { FIND_BYTES_MAX = 4096 };
 
@@ -44,7 +46,7 @@ static uint64_t image_row_id(const char *image_id)
 	return n;
 }
 
-static bool has_node(const Pb__Image *image, uint64_t node_id)
+static bool is_on_node(const Pb__Image *image, uint64_t node_id)
 {
 	for (size_t i = 0; i < image->n_nodes; i++)
 		if (image->nodes[i] == node_id)
@@ -52,12 +54,13 @@ static bool has_node(const Pb__Image *image, uint64_t node_id)
 	return false;
 }
 
-static void drop_node(struct store_tx *tx, const Pb__Image *old, uint64_t node_id)
+/* Records that the node no longer has the image. If no node has it, the row is removed. */
+static void remove_node_from_image(struct store_tx *tx, const Pb__Image *old, uint64_t node_id)
 {
 	Pb__Image *image;
 	size_t n = 0;
 
-	if (!has_node(old, node_id))
+	if (!is_on_node(old, node_id))
 		return;
 	if (old->n_nodes == 1) {
 		store_tx_remove(tx, PB__KIND__KIND_IMAGE, old->id);
@@ -70,9 +73,9 @@ static void drop_node(struct store_tx *tx, const Pb__Image *old, uint64_t node_i
 	image->n_nodes = n;
 }
 
-static void add_node(Pb__Image *image, uint64_t node_id)
+static void add_node_to_image(Pb__Image *image, uint64_t node_id)
 {
-	if (has_node(image, node_id))
+	if (is_on_node(image, node_id))
 		return;
 	image->nodes = sw_realloc(image->nodes, sizeof *image->nodes * (image->n_nodes + 1));
 	image->nodes[image->n_nodes++] = node_id;
@@ -89,7 +92,7 @@ static bool has_name(char *const *names, size_t n, const char *name)
 /*
  * Whether `digest` should replace the recorded digest (an image can have several, one per
  * manifest). `trusted` means that `digest` came from an operator or a manager. Services are pinned
- * to the recorded digest, so a worker must not change it, not even when none is recorded yet.
+ * to the recorded digest, so a worker must not change it, or even fill it in if it is empty.
  */
 static bool should_replace_digest(const Pb__Image *old, const char *digest, bool trusted)
 {
@@ -106,14 +109,14 @@ static void set_digest(Pb__Image *image, const char *digest, bool trusted)
 static bool would_change_image(const Pb__Image *old, const Pb__ImageChange *change,
 			       uint64_t node_id, bool trusted)
 {
-	return !has_node(old, node_id) || (trusted && change->local && !old->local) ||
+	return !is_on_node(old, node_id) || (trusted && change->local && !old->local) ||
 	       should_replace_digest(old, change->digest, trusted);
 }
 
 /*
- * Whether the node's reports may set image names and digests. Only operators may do that, and the
- * root user on a manager counts as an operator. A name assigned on a worker is valid only on that
- * node.
+ * Whether the node's reports may set image names and digests. Only operators may set them, but a
+ * manager's reports are trusted too, because root on a manager counts as an operator. A name
+ * assigned on a worker is valid only on that node.
  */
 static bool is_trusted_node(const struct store_tx *tx, uint64_t node_id)
 {
@@ -129,12 +132,12 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 	const Pb__Image *old = store_tx_get(tx, PB__KIND__KIND_IMAGE, id);
 	Pb__Image *image;
 
-	/* Rows are keyed by the first 64 bits of the ID. If the rest differs, the ID is forged. */
+	/* Two IDs that share their first 64 bits are no coincidence, so the new one is forged. */
 	if (old != NULL && !sw_streq(old->image_id, change->image_id))
 		return;
-	if (change->gone) {
+	if (change->gone) { /* the node has removed the image */
 		if (old != NULL)
-			drop_node(tx, old, node_id);
+			remove_node_from_image(tx, old, node_id);
 		return;
 	}
 	if (old != NULL && !would_change_image(old, change, node_id, trusted))
@@ -152,11 +155,11 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 		set_digest(image, change->digest, trusted);
 	image->size = change->size;
 	/*
-	 * Every node may fetch a local image (one built or loaded in the cluster), so a worker must
-	 * not be able to mark another node's image as local.
+	 * Every node may fetch a local image, so a worker must not be able to mark another node's
+	 * image as local.
 	 */
 	image->local = image->local || (change->local && (trusted || old == NULL));
-	add_node(image, node_id);
+	add_node_to_image(image, node_id);
 }
 
 /* Builds the transaction for Control.ImageName, which assigns names to an image. */
@@ -169,10 +172,10 @@ int ctl_build_image_name(struct control *c, struct store_tx *tx, const ProtobufC
 	struct image_names *names;
 
 	(void)c;
-	if (r->n_names > NAMES_MAX)
+	if (r->n_names > IMAGE_NAMES_MAX)
 		return sw_fail(err, SW_ETOOBIG,
 			       "too many names for one image (%zu): the limit is %d", r->n_names,
-			       NAMES_MAX);
+			       IMAGE_NAMES_MAX);
 	if (image == NULL || !sw_streq(image->image_id, r->image_id))
 		return sw_fail(err, SW_ENOTFOUND, "no node has image %.80s", r->image_id);
 	if (strlen(r->digest) > NAME_LEN_MAX)
@@ -205,7 +208,7 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 		if (strlen(change->digest) > NAME_LEN_MAX)
 			return sw_fail(err, SW_ETOOBIG, "the digest of image %.19s is too long",
 				       change->image_id);
-		if (change->n_names > NAMES_MAX)
+		if (change->n_names > IMAGE_NAMES_MAX)
 			return sw_fail(err, SW_ETOOBIG, "image %.19s has too many names",
 				       change->image_id);
 		for (size_t j = 0; j < change->n_names; j++)
@@ -217,32 +220,32 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 }
 
 /*
- * If this is a full report, removes the node from every image that the report does not list.
- * Returns how many images are still recorded for the node.
+ * A full report lists all of the node's images, so the node is removed from every image that such a
+ * report omits. Returns how many images are still recorded for the node.
  */
 static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *r)
 {
 	struct store_iter it = {0};
 	sw_auto(omap) struct omap reported = {0};
-	size_t n = 0;
+	size_t n_images_left = 0;
 
 	for (size_t i = 0; i < r->n_images; i++)
 		omap_set(&reported, omap_id(image_row_id(r->images[i]->image_id)), tx);
-	for (const struct store_head *head;
-	     (head = store_next(store_tx_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
-		if (!has_node((const Pb__Image *)head, r->node_id))
+	for (const struct store_head *object;
+	     (object = store_next(store_tx_store(tx), PB__KIND__KIND_IMAGE, &it)) != NULL;) {
+		if (!is_on_node((const Pb__Image *)object, r->node_id))
 			continue;
-		if (r->full && !omap_has(&reported, omap_id(head->id)))
-			drop_node(tx, (const Pb__Image *)head, r->node_id);
+		if (r->full && !omap_has(&reported, omap_id(object->id)))
+			remove_node_from_image(tx, (const Pb__Image *)object, r->node_id);
 		else
-			n++;
+			n_images_left++;
 	}
-	return n;
+	return n_images_left;
 }
 
 /*
- * A full report comes from a node that has just started. Such a report does not take back names
- * that were reassigned to other images while the node was down.
+ * A full report comes from a node that has just started. If a name was reassigned to another image
+ * while the node was down, such a report does not undo that.
  */
 static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 {
@@ -273,7 +276,7 @@ int ctl_build_image_report(struct control *c, struct store_tx *tx, const Protobu
 	(void)reply;
 	if (rc != 0)
 		return rc;
-	/* Reports from a node that is being removed are ignored. */
+	/* Reports from a node that has been removed are ignored. */
 	if (store_tx_get(tx, PB__KIND__KIND_NODE, r->node_id) == NULL)
 		return 0;
 	if (reconcile_node_images(tx, r) > NODE_IMAGES_MAX)
@@ -289,7 +292,7 @@ int ctl_build_image_report(struct control *c, struct store_tx *tx, const Protobu
 
 static void images_on_report(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-static void images_on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 static void images_on_build(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
@@ -301,7 +304,7 @@ const struct rpc_method control_image_methods[] = {
 	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_LEADER_RETRY, images_on_find,
 	 FIND_BYTES_MAX},
 	{"/swarm.v1.Images/Keep", &pb__image_keep__descriptor, &pb__image_keep_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_LEADER_RETRY, images_on_keep},
+	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_LEADER_RETRY, images_on_keep_query},
 	{"/swarm.v1.Images/May", &pb__image_access__descriptor, &pb__image_access_reply__descriptor,
 	 RPC_UNARY, RPC_ROLE_WORKER | RPC_ROLE_MANAGER, RPC_LEADER_RETRY, images_on_access_check},
 	{"/swarm.v1.Control/NodeBuild", &pb__build_request__descriptor,
@@ -317,28 +320,29 @@ static void images_on_report(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	Pb__ImageReport report = *(const Pb__ImageReport *)m;
 
 	report.node_id = rpc_stream_peer(s)->node_id;
-	ctl_write_start(arg, s, &report.base, &w);
+	ctl_start_write(arg, s, &report.base, &w);
 }
 
 /* ---- queries ---- */
 
 static bool matches_name(const Pb__Image *image, const char *name)
 {
-	const char *at = strchr(name, '@');
+	const char *at_sign = strchr(name, '@');
 
 	if (sw_streq(image->image_id, name) || has_name(image->names, image->n_names, name))
 		return true;
-	return at != NULL && (sw_streq(image->digest, at + 1) || sw_streq(image->image_id, at + 1));
+	return at_sign != NULL &&
+	       (sw_streq(image->digest, at_sign + 1) || sw_streq(image->image_id, at_sign + 1));
 }
 
 const Pb__Image *ctl_find_image(const struct store *s, const char *name)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_IMAGE, &it)) != NULL;)
-		if (matches_name((const Pb__Image *)head, name))
-			return (const Pb__Image *)head;
+	for (const struct store_head *object;
+	     (object = store_next(s, PB__KIND__KIND_IMAGE, &it)) != NULL;)
+		if (matches_name((const Pb__Image *)object, name))
+			return (const Pb__Image *)object;
 	return NULL;
 }
 
@@ -373,7 +377,7 @@ static void images_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void
 		msg_set_str(&r->digest, image->digest);
 		r->local = image->local;
 	}
-	for (size_t i = 0; image != NULL && i < image->n_nodes && r->n_peers < PEERS_MAX; i++)
+	for (size_t i = 0; image != NULL && i < image->n_nodes && r->n_peers < FIND_PEERS_MAX; i++)
 		if (image->nodes[i] != caller_id)
 			add_peer(c, r, image->nodes[i]);
 	rpc_stream_reply(s, &r->base);
@@ -408,10 +412,10 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
 }
 
 /*
- * Images.May: a node asks for permission before it sends an image to another node. Pulling an image
- * from a registry may have required credentials, so only nodes with a task that uses the image may
- * fetch it from other nodes. Any node may fetch an image that was built in the cluster, because
- * such an image may be the base of another build.
+ * Serves the method Images.May ("may I send this?"), which a node calls before it sends an image to
+ * another node. An image from a registry might be private, so a worker may fetch it only if one of
+ * the worker's tasks uses it. Any node may fetch a local image, because it could be the base of
+ * another build.
  */
 static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -440,11 +444,12 @@ static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uin
 }
 
 /*
- * Images.Keep: lists the images that services need, and the images that the caller may delete
- * because another node keeps them (`spare`). An image is needed if any revision uses it: either a
- * current revision, or one that a rollback could return to.
+ * Serves the method Images.Keep, which returns two lists: the images that services need, and the
+ * spare images, which the caller may delete because another node keeps them. An image is needed if
+ * any revision (version) of a service uses it, whether that is the current revision or one that a
+ * rollback could return to.
  */
-static void images_on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void images_on_keep_query(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct control *c = arg;
 	uint64_t caller_id = rpc_stream_peer(s)->node_id;
@@ -453,19 +458,19 @@ static void images_on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void
 	struct store_iter it = {0};
 
 	(void)m;
-	for (const struct store_head *head;
-	     (head = store_next(c->env.store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
-		const Pb__Revision *revision = (const Pb__Revision *)head;
+	for (const struct store_head *object;
+	     (object = store_next(c->env.store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
+		const Pb__Revision *revision = (const Pb__Revision *)object;
 
 		if (revision->task != NULL && revision->task->container != NULL &&
 		    *revision->task->container->image != 0)
 			sw_strmap_set(&needed, revision->task->container->image, c);
 	}
 	it = (struct store_iter){0};
-	for (const struct store_head *head;
-	     (head = store_next(c->env.store, PB__KIND__KIND_IMAGE, &it)) != NULL;)
-		if (is_kept_elsewhere(c->env.store, (const Pb__Image *)head, caller_id))
-			sw_strmap_set(&spare, ((const Pb__Image *)head)->image_id, c);
+	for (const struct store_head *object;
+	     (object = store_next(c->env.store, PB__KIND__KIND_IMAGE, &it)) != NULL;)
+		if (is_kept_elsewhere(c->env.store, (const Pb__Image *)object, caller_id))
+			sw_strmap_set(&spare, ((const Pb__Image *)object)->image_id, c);
 	r.images = sw_new_n(char *, needed.n + 1);
 	for (; r.n_images < needed.n; r.n_images++)
 		r.images[r.n_images] = needed.entries[r.n_images].key;
@@ -479,7 +484,7 @@ static void images_on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void
 	sw_strmap_fini(&spare, NULL);
 }
 
-/* ---- forwarding builds to a node ---- */
+/* ---- channels to agents, and forwarding builds to a node ---- */
 
 static bool can_build(const Pb__Node *n)
 {
@@ -501,27 +506,27 @@ static size_t count_node_tasks(const struct store *s, uint64_t node_id)
 static const Pb__Node *choose_build_node(struct control *c, const char *ref, struct sw_error *err)
 {
 	const struct store *s = c->env.store;
-	const struct store_head *head;
+	const struct store_head *object;
 	const Pb__Node *best = NULL;
 	struct store_iter it = {0};
-	size_t fewest = SIZE_MAX;
+	size_t fewest_tasks = SIZE_MAX;
 
 	if (*ref != 0) {
-		if (store_find_ref(s, PB__KIND__KIND_NODE, ref, &head, err) != 0)
+		if (store_find_ref(s, PB__KIND__KIND_NODE, ref, &object, err) != 0)
 			return NULL;
-		best = (const Pb__Node *)head;
+		best = (const Pb__Node *)object;
 		if (!can_build(best)) {
 			sw_fail(err, SW_EPRECOND, "node %s is not ready to build", ref);
 			return NULL;
 		}
 		return best;
 	}
-	while ((head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL) {
-		const Pb__Node *n = (const Pb__Node *)head;
-		size_t load = can_build(n) ? count_node_tasks(s, n->id) : SIZE_MAX;
+	while ((object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL) {
+		const Pb__Node *n = (const Pb__Node *)object;
+		size_t n_tasks = can_build(n) ? count_node_tasks(s, n->id) : SIZE_MAX;
 
-		if (load < fewest) {
-			fewest = load;
+		if (n_tasks < fewest_tasks) {
+			fewest_tasks = n_tasks;
 			best = n;
 		}
 	}

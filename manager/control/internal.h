@@ -1,4 +1,4 @@
-/* The state of the operator's API (control.h), and the functions that its files share. */
+/* The state of the control API (control.h), and the functions that its files share. */
 #pragma once
 
 #include "base/list.h"
@@ -10,37 +10,41 @@ struct control {
 	struct control_env env;
 	struct store_watcher store_watcher;
 	struct sw_closer closer;
-	struct sw_later writes_later; /* retries the waiting writes */
-	/* fails a waiting write just before its deadline, so the caller learns why it waited */
-	struct sw_timer poll_timer;
+	struct sw_later retry_writes; /* a deferred callback that retries the waiting writes */
+	/* Fails a waiting write just before its deadline, so that the caller is told the reason. */
+	struct sw_timer write_deadline_timer;
 	/* writes that wait for the state to change, or for other writes to finish */
 	struct sw_list waiting_writes;
-	size_t n_proposed;               /* number of writes in flight */
-	const void *exclusive_write;     /* the write that the others wait for (exclusive.c) */
-	struct sw_list watch_streams;    /* open Watch streams */
-	struct sw_list overview_streams; /* open Overview streams */
-	struct sw_list log_readers;      /* list of struct log_reader */
-	struct sw_later logs_later;      /* opens log streams after tasks or nodes have changed */
-	struct sw_timer logs_retry;      /* reopens broken log streams */
-	struct sw_strmap agent_channels; /* "ADDRESS NODE_ID" -> struct rpc_channel */
+	size_t n_writes_in_flight;        /* writes that have been proposed to Raft */
+	const void *exclusive_write;      /* the write that the others wait for (exclusive.c) */
+	struct sw_list watch_streams;     /* open Watch streams */
+	struct sw_list overview_streams;  /* open Overview streams */
+	struct sw_list log_readers;       /* list of struct log_reader */
+	struct sw_later refresh_logs;     /* opens log streams after tasks or nodes have changed */
+	struct sw_timer logs_retry_timer; /* reopens broken log streams */
+	struct sw_strmap agent_channels;  /* "ADDRESS NODE_ID" -> struct rpc_channel */
 	void (*on_closed)(void *);
 	void *closed_arg;
 };
 
-/** A write method: `build` fills its transaction from the request and the current state. */
+/**
+ * An RPC method that changes the state. Its `build` function fills a transaction, based on the
+ * request and the current state.
+ */
 struct ctl_write {
 	const struct rpc_method *method;
 	/**
-	 * Returns 0 to propose `tx` (or to reply at once if it is empty), or SW_EUNAVAIL to be
-	 * called again when the state changes, until the call's deadline. Any other error is
-	 * returned to the caller. `reply` is a zeroed message of the method's reply type.
+	 * If this returns 0, `tx` is proposed (or, if `tx` is empty, the reply is sent at once). If
+	 * it returns SW_EUNAVAIL, it is called again when the state changes, until the call's
+	 * deadline. Any other error is sent to the caller. `reply` is a zeroed message of the
+	 * method's reply type.
 	 */
 	int (*build)(struct control *c, struct store_tx *tx, const ProtobufCMessage *request,
 		     ProtobufCMessage *reply, struct sw_error *err);
 };
 
 /** Executes a write and replies on `s`. Copies the request. */
-void ctl_write_start(struct control *c, struct rpc_stream *s, const ProtobufCMessage *request,
+void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMessage *request,
 		     const struct ctl_write *w);
 void ctl_writes_init(struct control *c);
 /** Retries the writes that may be waiting for an object of this kind to change. */
@@ -97,8 +101,8 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 /* ask_nodes.c */
 /**
- * A request that is sent to all nodes' agents in parallel. The replies that arrive within
- * `timeout_ms` make up the result. After the reply is sent, ask_nodes.c frees both `reply` and this
+ * A request that is sent to several nodes' agents in parallel. The answers that arrive within
+ * `timeout_ms` are combined in `reply`. ask_nodes.c sends `reply`, and then frees both it and this
  * struct. If this struct is embedded in another, it must therefore be the first member.
  */
 struct ctl_fanout {
@@ -114,8 +118,8 @@ struct ctl_fanout {
 	ProtobufCMessage *(*build_request)(struct ctl_fanout *fanout, size_t index,
 					   const Pb__Node *n);
 	/**
-	 * Receives a node's reply. If `m` is NULL, `error` is the reason, worded to follow the
-	 * node's name ("is down").
+	 * Receives a node's answer. If `m` is NULL, `error` is the reason, such as "is down". It is
+	 * meant to be printed after the node's name.
 	 */
 	void (*on_reply)(struct ctl_fanout *fanout, size_t index, const ProtobufCMessage *m,
 			 const char *error);
@@ -124,6 +128,7 @@ struct ctl_fanout {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	size_t n_pending;
 };
+/** Sends the requests. As with every `takes_` parameter, the function takes ownership. */
 void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_fanout *takes_fanout);
 
 /* net_check.c */
@@ -150,7 +155,7 @@ uint64_t ctl_longest_cert_ms(const Pb__Cluster *c);
 void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
-/* objects.c */
+/* objects.c: volumes */
 /** Returns SW_EPRECOND if a service mounts the volume with this name. */
 int ctl_check_volume_unmounted(const struct control *c, const char *volume,
 			       struct sw_error *err) SW_MUST_CHECK;
@@ -197,7 +202,7 @@ int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uin
 			 const Pb__ServiceSpec *s, struct sw_error *err) SW_MUST_CHECK;
 int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err) SW_MUST_CHECK;
 
-/* objects.c */
+/* objects.c: networks, and helpers for all kinds of objects */
 int ctl_check_network_name(const char *name, struct sw_error *err) SW_MUST_CHECK;
 int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const char *name,
 			     struct sw_error *err) SW_MUST_CHECK;
@@ -205,7 +210,10 @@ int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const cha
 int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
 		      ProtobufCMessage *reply, struct sw_error *err) SW_MUST_CHECK;
 
-/* files.c: secrets and configs. `spec` is a SecretSpec or a ConfigSpec, depending on `kind`. */
+/*
+ * files.c: secrets and configs, which are collectively called files. `spec` is a SecretSpec or a
+ * ConfigSpec, depending on `kind`.
+ */
 enum ctl_file_change {
 	CTL_FILE_UNCHANGED,
 	CTL_FILE_CREATED,
@@ -221,7 +229,8 @@ enum ctl_file_change ctl_put_file(struct control *c, struct store_tx *tx, Pb__Ki
 				  const ProtobufCMessage *spec, uint64_t stack_id,
 				  uint64_t *ret_id);
 /**
- * Marks the object for removal once nothing uses it. Its name can be reused immediately.
+ * Retires the object: it will be removed once nothing uses it, but its name can be reused
+ * immediately.
  */
 void ctl_retire_file(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
@@ -236,14 +245,14 @@ int ctl_find_or_create_stack(struct control *c, struct store_tx *tx, Pb__KeyValu
  * Call this when the transaction removes an object; `stack_id` is the object's stack, or 0. If the
  * stack has no other objects, the stack is removed too.
  */
-void ctl_leave_stack(struct store_tx *tx, uint64_t stack_id);
+void ctl_remove_stack_if_empty(struct store_tx *tx, uint64_t stack_id);
 
 /* spelling.c */
 /**
- * Makes `next` match `old` wherever the two differ only in order or notation, so that such
- * differences restart no tasks.
+ * Makes `new_spec` match `old_spec` wherever the two differ only in order or spelling, so that such
+ * differences don't restart any tasks.
  */
-void ctl_keep_spelling(const Pb__ServiceSpec *old, Pb__ServiceSpec *next);
+void ctl_keep_order_and_spelling(const Pb__ServiceSpec *old_spec, Pb__ServiceSpec *new_spec);
 
 /**
  * Whether a caller who read the object at `read_version` has seen its current spec. `version` is
@@ -259,7 +268,7 @@ static inline bool ctl_has_seen_spec(uint64_t read_version, uint64_t spec_versio
 /* plan.c: lists, in readable form, what the transaction would change. */
 void ctl_describe_plan(const struct store_tx *tx, Pb__StackApplyReply *reply);
 
-/* generation.c: previous versions of a stack. */
+/* generation.c: each deployed version of a stack is called a generation. */
 void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_id,
 			 uint64_t generation, const Pb__StackSpec *spec);
 /**
@@ -286,14 +295,17 @@ void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *ta
 /** Adds a warning if the service's new constraints exclude the node that stores its data. */
 void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *tx,
 			       uint64_t service_id, char ***warnings, size_t *n);
-int ctl_check_same_mode(const Pb__Service *old, const Pb__ServiceSpec *next,
-			struct sw_error *err) SW_MUST_CHECK;
+int ctl_check_mode_unchanged(const Pb__Service *old, const Pb__ServiceSpec *new_spec,
+			     struct sw_error *err) SW_MUST_CHECK;
 /** Makes every service that uses the secret or config switch to its new version, `id`. */
 void ctl_update_dependent_services(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				   uint64_t id);
-/** Finds an object by its exact name, as of `tx`. Returns 0 or SW_ENOTFOUND. */
+/**
+ * Finds an object by its exact name, taking the changes in `tx` into account. Returns 0 or
+ * SW_ENOTFOUND.
+ */
 int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name, uint64_t *ret_id);
-/** Finds a service by name or ID. Returns SW_EPRECOND if it is being removed. */
+/** Finds a service by name or ID. Returns SW_EPRECOND if the service is being removed. */
 int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -308,7 +320,10 @@ uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceS
 			    uint64_t stack_id);
 bool ctl_same_ports(Pb__PortConfig *const *a, size_t n_a, Pb__PortConfig *const *b, size_t n_b);
 
-/** One function per write method (methods.c). Each fills a transaction from a request. */
+/**
+ * There is one of these functions for each method that writes (methods.c), named after the method:
+ * ctl_build_image_name serves ImageName, and so on. Each builds a transaction from a request.
+ */
 typedef int ctl_build_fn(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			 ProtobufCMessage *reply, struct sw_error *err);
 ctl_build_fn ctl_build_stack_apply;

@@ -1,11 +1,12 @@
 /*
- * Collects the log lines of a task, a service or a stack. It opens one stream (Peer.Logs) to the
- * agent of each node that has any of the requested tasks. If a node can't be reached, the reader
- * (the client that asked for the logs) gets a notice with the node's name, and the other nodes'
- * streams continue. If the reader is slow, all its streams are paused, so that nothing is dropped.
+ * Collects the log lines of a task, a service or a stack. The client that asked for the logs is
+ * called the reader. For each node that has any of the requested tasks, we open one stream
+ * (Peer.Logs) to the node's agent. If a node can't be reached, the reader gets a notice with the
+ * node's name, and the other nodes' streams continue. If the reader is slow, all its streams are
+ * paused, so that nothing is dropped.
  *
- * With --follow, missing streams are opened whenever tasks or nodes change, and shortly after a
- * stream breaks. A reopened stream continues after the last line received.
+ * With --follow, new streams are opened as needed when tasks or nodes change, and a broken stream
+ * is reopened after a short delay. A reopened stream continues after the last line received.
  */
 #include "manager/control/internal.h"
 
@@ -18,9 +19,9 @@
 
 enum {
 	RETRY_MS = 1000,
-	/* how long this manager waits for its state to catch up with what the caller has seen */
-	CATCH_UP_MS = 5000,
-	CLOCK_SKEW_MS = 10000, /* the nodes' clocks may differ by this much */
+	/* how long this manager waits for its state to catch up with what the reader has seen */
+	CATCH_UP_TIMEOUT_MS = 5000,
+	MAX_CLOCK_SKEW_MS = 10000, /* the nodes' clocks may differ by this much */
 };
 
 static const struct rpc_method logs_method = {
@@ -37,7 +38,7 @@ struct log_reader {
 	Pb__LogsRequest *request;
 	uint64_t task_id, service_id, stack_id; /* exactly one of these is set */
 	int64_t started_ms;                     /* wall-clock time of the request */
-	bool initialized;                       /* the initial sources have been opened */
+	bool initialized;                       /* the initial streams have been opened */
 	struct omap sources;                    /* node ID -> struct source */
 	struct sw_list backlog; /* struct queued_line: lines that the reader can't accept yet */
 };
@@ -145,6 +146,7 @@ static void reader_finish(struct log_reader *r, const struct sw_error *err)
 	reader_free(r);
 }
 
+/* With `until_end`, the reader follows the logs only until the tasks have ended. */
 static bool follows_forever(const struct log_reader *r)
 {
 	return r->request->follow && !r->request->until_end;
@@ -189,8 +191,8 @@ static void source_on_end(struct rpc_stream *s, const struct sw_error *status, v
 		snprintf(reason, sizeof reason, "is not responding (%.250s)", status->msg);
 		report_missing_lines(src, reason);
 	}
-	if (!reader_maybe_finish(r) && !sw_timer_is_set(&r->control->logs_retry))
-		sw_timer_set(&r->control->logs_retry, RETRY_MS);
+	if (!reader_maybe_finish(r) && !sw_timer_is_set(&r->control->logs_retry_timer))
+		sw_timer_set(&r->control->logs_retry_timer, RETRY_MS);
 }
 
 static void open_source(struct source *src)
@@ -212,13 +214,13 @@ static void open_source(struct source *src)
 	request.follow = r->request->follow;
 	request.until_end = r->request->until_end;
 	/*
-	 * --tail applies only to the initial streams; later ones get every line logged since the
-	 * request was made.
+	 * --tail applies only to the initial streams. A stream that is opened later gets every line
+	 * logged since the request was made.
 	 */
 	request.tail = r->initialized ? -1 : r->request->tail;
 	request.since_ms = r->request->since_ms;
-	if (r->initialized && request.since_ms < r->started_ms - CLOCK_SKEW_MS)
-		request.since_ms = r->started_ms - CLOCK_SKEW_MS;
+	if (r->initialized && request.since_ms < r->started_ms - MAX_CLOCK_SKEW_MS)
+		request.since_ms = r->started_ms - MAX_CLOCK_SKEW_MS;
 	if (src->last_line_ms != 0)
 		request.since_ms = src->last_line_ms + 1;
 	if (r->task_id != 0) {
@@ -245,8 +247,8 @@ static void open_source(struct source *src)
 /* ---- choosing the nodes ---- */
 
 /*
- * If the task has started, adds it to n_tasks in its node's source, creating the source if
- * necessary.
+ * If the task has started, increments n_tasks in the source for the task's node. The source is
+ * created if necessary.
  */
 static void track_task(struct log_reader *r, const Pb__Task *t)
 {
@@ -277,10 +279,10 @@ static void track_service_tasks(struct log_reader *r, uint64_t service_id)
 
 static void track_tasks(struct log_reader *r)
 {
-	struct omap_iter sources = omap_begin(&r->sources);
+	struct omap_iter source_it = omap_begin(&r->sources);
 	struct store_iter it = {0};
 
-	for (struct source *src; (src = omap_next(&sources)) != NULL;)
+	for (struct source *src; (src = omap_next(&source_it)) != NULL;)
 		src->n_tasks = 0;
 	if (r->task_id != 0)
 		track_task(r, store_task(r->control->env.store, r->task_id));
@@ -310,17 +312,18 @@ static void abandon_source(struct source *src)
 static int resolve_target(struct log_reader *r, struct sw_error *err)
 {
 	const struct store *store = r->control->env.store;
-	const struct store_head *head;
+	const struct store_head *object;
 
 	if (r->request->is_stack) {
-		if (store_find_ref(store, PB__KIND__KIND_STACK, r->request->ref, &head, err) != 0)
+		if (store_find_ref(store, PB__KIND__KIND_STACK, r->request->ref, &object, err) != 0)
 			return err->code;
-		r->stack_id = head->id;
-	} else if (store_find_ref(store, PB__KIND__KIND_SERVICE, r->request->ref, &head, NULL) ==
+		r->stack_id = object->id;
+	} else if (store_find_ref(store, PB__KIND__KIND_SERVICE, r->request->ref, &object, NULL) ==
 		   0) {
-		r->service_id = head->id;
-	} else if (store_find_ref(store, PB__KIND__KIND_TASK, r->request->ref, &head, NULL) == 0) {
-		r->task_id = head->id;
+		r->service_id = object->id;
+	} else if (store_find_ref(store, PB__KIND__KIND_TASK, r->request->ref, &object, NULL) ==
+		   0) {
+		r->task_id = object->id;
 	} else {
 		return sw_fail(err, SW_ENOTFOUND, "no such task or service: %s", r->request->ref);
 	}
@@ -328,24 +331,28 @@ static int resolve_target(struct log_reader *r, struct sw_error *err)
 }
 
 /*
- * Whether the caller has seen a newer state than ours. If so, the requested task may be missing
- * from our state, or may appear not to have started yet.
+ * Whether we must still wait for our state to reach the latest Raft index that the reader has seen.
+ * Until it does, the requested task may be missing from our state, or may appear not to have
+ * started yet.
  */
-static bool is_behind(const struct log_reader *r)
+static bool must_wait_for_state(const struct log_reader *r)
 {
 	return store_index(r->control->env.store) < r->request->seen &&
-	       sw_wall_ms() - r->started_ms < CATCH_UP_MS;
+	       sw_wall_ms() - r->started_ms < CATCH_UP_TIMEOUT_MS;
 }
 
-/* Opens missing streams. Returns true if the logs have ended and `r` has been freed. */
+/*
+ * Opens a stream to each node that needs one. Returns true if the logs have ended and `r` has been
+ * freed.
+ */
 static bool refresh_sources(struct log_reader *r)
 {
 	struct omap_iter it;
 	struct sw_error err;
 
-	if (!r->initialized && is_behind(r)) {
-		if (!sw_timer_is_set(&r->control->logs_retry))
-			sw_timer_set(&r->control->logs_retry, RETRY_MS);
+	if (!r->initialized && must_wait_for_state(r)) {
+		if (!sw_timer_is_set(&r->control->logs_retry_timer))
+			sw_timer_set(&r->control->logs_retry_timer, RETRY_MS);
 		return false;
 	}
 	if (!r->initialized && resolve_target(r, &err) != 0) {
@@ -368,26 +375,26 @@ static bool refresh_sources(struct log_reader *r)
 	return reader_maybe_finish(r);
 }
 
-static void refresh_all(struct control *c)
+static void refresh_all_readers(struct control *c)
 {
 	sw_list_each_safe (l, &c->log_readers)
 		(void)refresh_sources(sw_list_entry(l, struct log_reader, link));
 }
 
-static void logs_on_later(struct sw_later *l)
+static void logs_on_refresh(struct sw_later *l)
 {
-	refresh_all(container_of(l, struct control, logs_later));
+	refresh_all_readers(container_of(l, struct control, refresh_logs));
 }
 
 static void logs_on_retry(struct sw_timer *t)
 {
-	refresh_all(container_of(t, struct control, logs_retry));
+	refresh_all_readers(container_of(t, struct control, logs_retry_timer));
 }
 
 void ctl_logs_on_change(struct control *c)
 {
 	if (!sw_list_empty(&c->log_readers))
-		sw_later_schedule(&c->logs_later);
+		sw_later_schedule(&c->refresh_logs);
 }
 
 /* ---- the reader ---- */
@@ -443,8 +450,8 @@ void ctl_on_service_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *
 void ctl_logs_init(struct control *c)
 {
 	sw_list_init(&c->log_readers);
-	sw_later_init(&c->logs_later, c->env.loop, &c->closer, logs_on_later);
-	sw_timer_init(&c->logs_retry, c->env.loop, &c->closer, logs_on_retry);
+	sw_later_init(&c->refresh_logs, c->env.loop, &c->closer, logs_on_refresh);
+	sw_timer_init(&c->logs_retry_timer, c->env.loop, &c->closer, logs_on_retry);
 }
 
 void control_end_log_streams(struct control *c)
@@ -459,6 +466,6 @@ void control_end_log_streams(struct control *c)
 void ctl_logs_close(struct control *c)
 {
 	control_end_log_streams(c);
-	sw_later_close(&c->logs_later);
-	sw_timer_close(&c->logs_retry);
+	sw_later_close(&c->refresh_logs);
+	sw_timer_close(&c->logs_retry_timer);
 }

@@ -1,4 +1,7 @@
-/* The method table of the operator's API: who may call what. */
+/*
+ * The method table of the control API, which says who may call each method. Operators and root on
+ * the manager's own host (RPC_ROLE_LOCAL) may call every method. Viewers are read-only operators.
+ */
 #include "manager/control/internal.h"
 
 #include "proto/methods.h"
@@ -6,9 +9,9 @@
 #define OPERATOR_ROLES (RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL)
 
 /*
- * CONTROL_WRITES and CONTROL_READS (proto/methods.h) call X for each method. The arguments are the
- * method's name, the same name in snake case, the request and reply types, the kind of RPC, and how
- * the call is routed to the leader.
+ * CONTROL_WRITES and CONTROL_READS (proto/methods.h) expand the macro X once for each method. The
+ * arguments are the method's name, the same name in snake case, the request and reply types, the
+ * kind of RPC, and how the call is routed to the leader.
  */
 #define X(name, snake, in_, out_, kind_, routing_) \
 	static void on_##snake(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -43,7 +46,7 @@ enum {
 	(OPERATOR_ROLES | (READ_BIT(snake) & VIEWER_READS ? RPC_ROLE_VIEWER : 0) | \
 	 (READ_BIT(snake) & MANAGER_READS ? RPC_ROLE_MANAGER : 0))
 
-/* Reads go to the leader too, so that operators see their own writes. */
+/* Like writes, most reads are routed to the leader, so that operators see their own writes. */
 const struct rpc_method control_methods[] = {
 #define X(name, snake, in_, out_, kind_, routing_)    \
 	[WRITE_##snake] = {CONTROL_PATH #name,        \
@@ -74,7 +77,7 @@ const struct rpc_method control_methods[] = {
 		static const struct ctl_write w = {&control_methods[WRITE_##snake],        \
 						   ctl_build_##snake};                     \
                                                                                            \
-		ctl_write_start(arg, s, m, &w);                                            \
+		ctl_start_write(arg, s, m, &w);                                            \
 	}
 CONTROL_WRITES(X)
 #undef X

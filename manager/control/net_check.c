@@ -1,6 +1,6 @@
 /*
- * Control.NetCheck: every node probes published ports (net_plan.c decides which), and this file
- * collects the results in the reply.
+ * Implements the NetCheck method. It asks every node to probe some published ports, and collects
+ * the results in the reply. net_plan.c decides which node probes which ports.
  */
 #include "manager/control/internal.h"
 
@@ -10,10 +10,9 @@
 #include "proto/probe.pb-c.h"
 
 /*
- * The extra time that an agent is given beyond what its probes need. An agent runs up to
- * PROBE_CONCURRENT_MAX probes at once, each for at most a second. One second before the deadline,
- * the agent replies with the results it has so far; the rest of the margin allows for slow
- * machines.
+ * The time that an agent gets in addition to the time needed for its probes. One second of this
+ * margin is for the reply: an agent stops probing a second before the deadline, and sends the
+ * results it has so far. The rest allows for slow machines.
  */
 enum { MARGIN_MS = 3000 };
 
@@ -42,14 +41,15 @@ static void record_probe_reply(struct ctl_fanout *fanout, size_t index, const Pr
 	if (r == NULL)
 		msg_set_str(&node->error, error);
 	else
-		msg_set_str(&node->firewall, r->firewall);
+		msg_set_str(&node->firewall, r->firewall); /* a firewall warning, or empty */
 	for (size_t i = 0; r != NULL && i < r->n_results && i < node->n_probes; i++)
 		node->probes[i]->result = msg_clone_of(Pb__ProbeResult, r->results[i]);
 }
 
 /*
  * The timeout is the time that the busiest node needs if all of its probes time out, plus a margin.
- * An unresponsive node can't delay the result any longer than that.
+ * An agent runs up to PROBE_CONCURRENT_MAX probes at once. An unresponsive node can't delay the
+ * result any longer than this timeout.
  */
 static uint64_t probe_timeout_ms(const Pb__NetCheckReply *plan)
 {

@@ -1,8 +1,8 @@
 /*
  * Decides which node probes which published port: each node probes its own ports, and those of the
- * next node in ID order. Every port is thus tried on every node, both locally and over the
- * network, at a cost of two probes per node for each port, regardless of the cluster's size. Nodes
- * that are down are left out.
+ * next node in ID order. In this way, every port on every node is probed both locally and over the
+ * network. However large the cluster is, each node makes only two probes per port. Nodes that are
+ * down are left out.
  */
 #include "manager/control/internal.h"
 
@@ -46,17 +46,17 @@ static void plan_add_node(struct plan *p, const Pb__Node *n)
 /* Forms a ring of the nodes that are up: the last node's successor is the first node. */
 static void link_nodes(struct plan *p)
 {
-	size_t n = p->reply->n_nodes, last = n, next = n;
+	size_t n = p->reply->n_nodes, last_index = n, next_index = n;
 
 	for (size_t i = n; i-- > 0;) {
 		if (!is_up(p->nodes[i]))
 			continue;
-		last = last == n ? i : last;
-		p->successor[i] = next;
-		next = i;
+		last_index = last_index == n ? i : last_index;
+		p->successor[i] = next_index;
+		next_index = i;
 	}
-	if (last != n)
-		p->successor[last] = next;
+	if (last_index != n)
+		p->successor[last_index] = next_index;
 }
 
 /* Returns the node's index, or n_nodes if it is not found. */
@@ -81,7 +81,7 @@ static size_t find_node(const struct plan *p, uint64_t id)
 struct candidate {
 	const Pb__Service *service;
 	const Pb__PortConfig *port;
-	bool task_running, task_desired;
+	bool has_running_task, should_have_task;
 	bool within_limit;
 };
 
@@ -93,15 +93,15 @@ static bool is_specific_address(const char *host_ip)
 
 static bool is_unexpectedly_down(const struct candidate *c)
 {
-	return !c->task_running && c->task_desired;
+	return !c->has_running_task && c->should_have_task;
 }
 
 static bool has_no_running_task(const struct candidate *c)
 {
-	return !c->task_running;
+	return !c->has_running_task;
 }
 
-static bool has_no_published_port(const struct candidate *c)
+static bool is_unassigned(const struct candidate *c)
 {
 	return c->port->published == 0;
 }
@@ -117,7 +117,7 @@ static bool is_bound_to_interface(const struct candidate *c)
 }
 
 /*
- * Probes go to the nodes' underlay addresses, which are IPv4, so they can't reach a port that is
+ * Probes go to the nodes' own addresses, which are IPv4, so a probe can't reach a port that is
  * published only on IPv6.
  */
 static bool is_ipv6_only(const struct candidate *c)
@@ -131,24 +131,25 @@ static bool is_over_limit(const struct candidate *c)
 }
 
 /* The reasons not to probe a port. The first one that applies is reported. */
-static const struct reason {
+static const struct skip_reason {
 	bool (*applies)(const struct candidate *c);
 	const char *text;
-	bool fault; /* the reason is a problem, not just a note */
-} reasons[] = {
+	bool is_fault; /* the reason is a problem, not just a note */
+} skip_reasons[] = {
 	{is_unexpectedly_down, "no running task", true},
 	{has_no_running_task, "no running task, and none is desired", false},
-	{has_no_published_port, "not probed: no port has been assigned yet", true},
+	{is_unassigned, "not probed: no port has been assigned yet", true},
 	{is_sctp, "not probed: SCTP probes are not supported", false},
 	{is_bound_to_interface, "not probed: it is published on one interface only", false},
 	{is_ipv6_only, "not probed: it is published on IPv6 addresses only", false},
-	{is_over_limit, "not probed: too many ports for one check; name the services to check",
+	{is_over_limit, "not probed: too many ports for one check; specify which services to check",
 	 true},
 };
 
-static const struct reason *skip_reason(const struct candidate *c)
+static const struct skip_reason *find_skip_reason(const struct candidate *c)
 {
-	for (const struct reason *r = reasons; r < reasons + SW_COUNT(reasons); r++)
+	for (const struct skip_reason *r = skip_reasons; r < skip_reasons + SW_COUNT(skip_reasons);
+	     r++)
 		if (r->applies(c))
 			return r;
 	return NULL;
@@ -156,40 +157,42 @@ static const struct reason *skip_reason(const struct candidate *c)
 
 /* ---- probes ---- */
 
-static void plan_add_probe(struct plan *p, size_t from, size_t to)
+/* Adds a probe of the most recently added port. A probe refers to its port and nodes by index. */
+static void plan_add_probe(struct plan *p, size_t from_index, size_t to_index)
 {
 	Pb__NetCheckProbe *probe = sw_new(Pb__NetCheckProbe);
 
 	pb__net_check_probe__init(probe);
 	probe->port = (uint32_t)p->reply->n_ports - 1;
-	probe->to = (uint32_t)to;
-	msg_add(&p->reply->nodes[from]->probes, &p->reply->nodes[from]->n_probes, probe);
+	probe->to = (uint32_t)to_index;
+	msg_add(&p->reply->nodes[from_index]->probes, &p->reply->nodes[from_index]->n_probes,
+		probe);
 }
 
 static void plan_probes_for_port(struct plan *p, const Pb__PortConfig *port)
 {
-	bool everywhere = port->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS;
+	bool is_on_every_node = port->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS;
 
 	for (size_t i = 0; i < p->reply->n_nodes; i++) {
-		size_t next = p->successor[i];
+		size_t next_index = p->successor[i];
 
 		if (!is_up(p->nodes[i]))
 			continue;
-		if (everywhere || p->has_task[i])
+		if (is_on_every_node || p->has_task[i])
 			plan_add_probe(p, i, i);
 		/*
 		 * A port that is bound to a specific address is probed only locally: from another
 		 * node, that address could lead to a different host.
 		 */
-		if (next != i && !is_specific_address(port->host_ip) &&
-		    (everywhere || p->has_task[next]))
-			plan_add_probe(p, i, next);
+		if (next_index != i && !is_specific_address(port->host_ip) &&
+		    (is_on_every_node || p->has_task[next_index]))
+			plan_add_probe(p, i, next_index);
 	}
 }
 
 static void plan_add_port(struct plan *p, const struct candidate *c)
 {
-	const struct reason *reason = skip_reason(c);
+	const struct skip_reason *reason = find_skip_reason(c);
 	Pb__NetCheckPort *port = sw_new(Pb__NetCheckPort);
 
 	pb__net_check_port__init(port);
@@ -201,7 +204,7 @@ static void plan_add_port(struct plan *p, const struct candidate *c)
 	msg_add(&p->reply->ports, &p->reply->n_ports, port);
 	if (reason != NULL) {
 		msg_set_str(&port->unprobed, reason->text);
-		port->fault = reason->fault;
+		port->fault = reason->is_fault;
 		return;
 	}
 	p->ports_left--;
@@ -224,15 +227,16 @@ static void scan_tasks(struct plan *p, struct candidate *c)
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 			continue;
 		any_desired = true;
+		/* A task is `down` while its container waits to be restarted. */
 		if (index == p->reply->n_nodes || !is_up(p->nodes[index]) || t->down ||
 		    t->state != PB__TASK_STATE__TASK_RUNNING)
 			continue;
 		p->has_task[index] = true;
-		c->task_running = true;
+		c->has_running_task = true;
 	}
-	c->task_desired = spec->mode == PB__SERVICE_MODE__REPLICATED
-				  ? spec->replicas > 0
-				  : spec->mode == PB__SERVICE_MODE__GLOBAL && any_desired;
+	c->should_have_task = spec->mode == PB__SERVICE_MODE__REPLICATED
+				      ? spec->replicas > 0
+				      : spec->mode == PB__SERVICE_MODE__GLOBAL && any_desired;
 }
 
 static void plan_add_service(struct plan *p, const Pb__Service *s)
@@ -253,9 +257,9 @@ static void plan_add_all_services(struct plan *p)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(p->store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
-		plan_add_service(p, (const Pb__Service *)head);
+	for (const struct store_head *object;
+	     (object = store_next(p->store, PB__KIND__KIND_SERVICE, &it)) != NULL;)
+		plan_add_service(p, (const Pb__Service *)object);
 }
 
 static int plan_add_named_services(struct control *c, struct plan *p, const Pb__NetCheckRequest *r,
@@ -290,9 +294,9 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 	p.has_task = sw_new_n(bool, n + 1);
 	p.ports_left = n * PROBE_TARGETS_MAX <= CTL_PROBES_MAX ? PROBE_TARGETS_MAX / 2
 							       : CTL_PROBES_MAX / n / 2;
-	for (const struct store_head *head;
-	     (head = store_next(p.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		plan_add_node(&p, (const Pb__Node *)head);
+	for (const struct store_head *object;
+	     (object = store_next(p.store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		plan_add_node(&p, (const Pb__Node *)object);
 	link_nodes(&p);
 	if (r->n_services > 0)
 		rc = plan_add_named_services(c, &p, r, err);
@@ -303,7 +307,7 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 	free(p.has_task);
 	if (rc == 0 && ret->n_ports > PORTS_MAX)
 		rc = sw_fail(err, SW_ETOOBIG,
-			     "more than %d ports are published; name the services to check",
+			     "more than %d ports are published; specify which services to check",
 			     PORTS_MAX);
 	return rc;
 }
@@ -311,18 +315,23 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetCheckReply *plan,
 					size_t node_index)
 {
-	const Pb__NetCheckNode *from = plan->nodes[node_index];
+	const Pb__NetCheckNode *prober = plan->nodes[node_index];
 	Pb__ProbeRequest *r = sw_new(Pb__ProbeRequest);
 
 	pb__probe_request__init(r);
-	for (size_t i = 0; i < from->n_probes; i++) {
-		const Pb__NetCheckPort *port = plan->ports[from->probes[i]->port];
-		const Pb__Node *to = store_node(s, plan->nodes[from->probes[i]->to]->id);
+	for (size_t i = 0; i < prober->n_probes; i++) {
+		const Pb__NetCheckPort *port = plan->ports[prober->probes[i]->port];
+		const Pb__Node *target_node = store_node(s, plan->nodes[prober->probes[i]->to]->id);
 		Pb__ProbeTarget *t = sw_new(Pb__ProbeTarget);
 
 		pb__probe_target__init(t);
+		/*
+		 * With `own` set, the agent probes the address only if it belongs to the agent's
+		 * host.
+		 */
 		t->own = *port->address != 0;
-		msg_set_str(&t->address, t->own ? port->address : to->description->address);
+		msg_set_str(&t->address,
+			    t->own ? port->address : target_node->description->address);
 		t->port = port->port;
 		t->protocol = port->protocol;
 		msg_add(&r->targets, &r->n_targets, t);

@@ -1,4 +1,7 @@
-/* Updates and removes nodes, hands out join tokens, and adds and removes operators. */
+/*
+ * Updates and removes nodes, hands out join tokens, and adds and removes operators (the users who
+ * may manage the cluster). Each ctl_build_ function builds the transaction for one RPC method.
+ */
 #include "manager/control/internal.h"
 
 #include "base/buf.h"
@@ -15,9 +18,9 @@ static size_t count_managers(const struct store *s)
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *node = (const Pb__Node *)head;
+	for (const struct store_head *object;
+	     (object = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *node = (const Pb__Node *)object;
 
 		n += node->raft_id != 0 && node->spec->role == PB__NODE_ROLE__MANAGER;
 	}
@@ -28,14 +31,14 @@ int ctl_build_node_update(struct control *c, struct store_tx *tx, const Protobuf
 			  ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__NodeUpdateRequest *r = (const Pb__NodeUpdateRequest *)m;
-	const struct store_head *head;
+	const struct store_head *object;
 	const Pb__Node *old;
 	Pb__Node *node;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_NODE, r->ref, &head, err);
+	int rc = store_find_ref(c->env.store, PB__KIND__KIND_NODE, r->ref, &object, err);
 
 	if (rc != 0)
 		return rc;
-	old = (const Pb__Node *)head;
+	old = (const Pb__Node *)object;
 	((Pb__IdReply *)reply)->id = old->id;
 	if (r->spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
@@ -47,11 +50,15 @@ int ctl_build_node_update(struct control *c, struct store_tx *tx, const Protobuf
 	    old->spec->role == PB__NODE_ROLE__MANAGER && count_managers(c->env.store) <= 1)
 		return sw_fail(err, SW_EPRECOND,
 			       "node %s is the last manager: promote another node first",
-			       store_name_of(PB__KIND__KIND_NODE, head));
+			       store_name_of(PB__KIND__KIND_NODE, object));
+	/*
+	 * `spec->role` is the desired role. The demotion is complete once the node has left the
+	 * Raft group and the role in its certificate (`role`) has changed.
+	 */
 	if (r->spec->role == PB__NODE_ROLE__MANAGER && old->spec->role == PB__NODE_ROLE__WORKER &&
 	    (old->raft_id != 0 || old->role == PB__NODE_ROLE__MANAGER))
 		return sw_fail(err, SW_EUNAVAIL, "node %s is still being demoted%s",
-			       store_name_of(PB__KIND__KIND_NODE, head),
+			       store_name_of(PB__KIND__KIND_NODE, object),
 			       old->state == PB__NODE_STATE__NODE_READY
 				       ? ": try again in a moment"
 				       : ", and it is down: start it first");
@@ -80,8 +87,9 @@ static void revoke_certificate(struct control *c, struct store_tx *tx, uint64_t 
 }
 
 /*
- * Forgets the volumes on a node that is being removed, so that tasks stop waiting for them. Unless
- * `force` is set, fails if services still use any of them.
+ * A VolumeCopy records that a node has data for a volume. When a node is removed, this function
+ * removes its records, so that tasks stop waiting for the data. Unless `force` is set, it fails if
+ * a service still uses any of the volumes.
  */
 static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb__Node *n,
 				bool force, struct sw_error *err)
@@ -90,9 +98,9 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 	struct store_iter it = {0};
 	int rc = 0;
 
-	for (const struct store_head *head;
-	     (head = store_next(c->env.store, PB__KIND__KIND_VOLUME_COPY, &it)) != NULL;) {
-		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)head;
+	for (const struct store_head *object;
+	     (object = store_next(c->env.store, PB__KIND__KIND_VOLUME_COPY, &it)) != NULL;) {
+		const Pb__VolumeCopy *copy = (const Pb__VolumeCopy *)object;
 		bool used = false;
 
 		if (copy->node_id != n->id)
@@ -117,24 +125,24 @@ int ctl_build_node_remove(struct control *c, struct store_tx *tx, const Protobuf
 			  ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__NodeRemoveRequest *r = (const Pb__NodeRemoveRequest *)m;
-	const struct store_head *head;
+	const struct store_head *object;
 	const Pb__Node *node;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_NODE, r->ref, &head, err);
+	int rc = store_find_ref(c->env.store, PB__KIND__KIND_NODE, r->ref, &object, err);
 
 	if (rc != 0)
 		return rc;
-	node = (const Pb__Node *)head;
+	node = (const Pb__Node *)object;
 	((Pb__IdReply *)reply)->id = node->id;
 	if (node->raft_id != 0)
 		return sw_fail(err, SW_EPRECOND,
 			       "node %s is a manager: demote it first (swarmctl node demote %s)",
-			       store_name_of(PB__KIND__KIND_NODE, head), r->ref);
+			       store_name_of(PB__KIND__KIND_NODE, object), r->ref);
 	if (node->state == PB__NODE_STATE__NODE_READY && !r->force)
 		return sw_fail(
 			err, SW_EPRECOND,
 			"node %s is still up: make it leave the cluster, stop its agent, or use "
 			"--force",
-			store_name_of(PB__KIND__KIND_NODE, head));
+			store_name_of(PB__KIND__KIND_NODE, object));
 	rc = remove_volume_copies(c, tx, node, r->force, err);
 	if (rc != 0)
 		return rc;
@@ -147,20 +155,20 @@ static const Pb__JoinToken *find_join_token(const struct store *s, Pb__NodeRole 
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_JOIN_TOKEN, &it)) != NULL;)
-		if (((const Pb__JoinToken *)head)->role == role)
-			return (const Pb__JoinToken *)head;
+	for (const struct store_head *object;
+	     (object = store_next(s, PB__KIND__KIND_JOIN_TOKEN, &it)) != NULL;)
+		if (((const Pb__JoinToken *)object)->role == role)
+			return (const Pb__JoinToken *)object;
 	return NULL;
 }
 
-static void add_manager_addresses(struct control *c, char ***list, size_t *n)
+static void add_manager_addresses(struct control *c, char ***addresses, size_t *n)
 {
 	Pb__ManagerStatus managers[16];
 	size_t n_managers = c->env.list_managers(c->env.arg, managers, SW_COUNT(managers));
 
 	for (size_t i = 0; i < n_managers; i++)
-		msg_add_str(list, n, managers[i].address);
+		msg_add_str(addresses, n, managers[i].address);
 }
 
 int ctl_build_join_token_get(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
@@ -168,16 +176,16 @@ int ctl_build_join_token_get(struct control *c, struct store_tx *tx, const Proto
 {
 	const Pb__JoinTokenRequest *r = (const Pb__JoinTokenRequest *)m;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
-	const Pb__JoinToken *row = find_join_token(c->env.store, r->role);
-	Pb__JoinTokenReply *out = (Pb__JoinTokenReply *)reply;
+	const Pb__JoinToken *stored = find_join_token(c->env.store, r->role);
+	Pb__JoinTokenReply *token_reply = (Pb__JoinTokenReply *)reply;
 	sw_autofree char *ca_cert = NULL;
 	sw_autofree char *secret = NULL;
 
-	if (cluster == NULL || row == NULL)
+	if (cluster == NULL || stored == NULL)
 		return sw_fail(err, SW_EPRECOND, "the cluster has no join token yet");
-	secret = sw_strdup(row->secret);
+	secret = sw_strdup(stored->secret);
 	if (r->rotate) {
-		Pb__JoinToken *edited = store_tx_edit(tx, PB__KIND__KIND_JOIN_TOKEN, row->id);
+		Pb__JoinToken *edited = store_tx_edit(tx, PB__KIND__KIND_JOIN_TOKEN, stored->id);
 
 		free(secret);
 		secret = pki_token_new_secret();
@@ -187,8 +195,8 @@ int ctl_build_join_token_get(struct control *c, struct store_tx *tx, const Proto
 	sw_autofree char *token = pki_token_format(ca_cert, secret, err);
 	if (token == NULL)
 		return err != NULL ? err->code : SW_EINTERNAL;
-	msg_set_str(&out->token, token);
-	add_manager_addresses(c, &out->addresses, &out->n_addresses);
+	msg_set_str(&token_reply->token, token);
+	add_manager_addresses(c, &token_reply->addresses, &token_reply->n_addresses);
 	return 0;
 }
 
@@ -198,10 +206,10 @@ int ctl_build_join_token_get(struct control *c, struct store_tx *tx, const Proto
  */
 static bool drop_outdated_operator(struct store_tx *tx, const Pb__Cluster *cluster, uint64_t id)
 {
-	const Pb__Operator *operator_row =
+	const Pb__Operator *record =
 		(const Pb__Operator *)store_tx_get(tx, PB__KIND__KIND_OPERATOR, id);
 
-	if (operator_row->ca_number == cluster->ca_number)
+	if (record->ca_number == cluster->ca_number)
 		return false;
 	store_tx_remove(tx, PB__KIND__KIND_OPERATOR, id);
 	return true;
@@ -212,7 +220,7 @@ int ctl_build_operator_issue(struct control *c, struct store_tx *tx, const Proto
 {
 	const Pb__OperatorIssueRequest *r = (const Pb__OperatorIssueRequest *)m;
 	const Pb__Cluster *cluster = store_cluster(c->env.store);
-	Pb__OperatorIssueReply *out = (Pb__OperatorIssueReply *)reply;
+	Pb__OperatorIssueReply *issue_reply = (Pb__OperatorIssueReply *)reply;
 	sw_autofree char *csr = sw_strndup((const char *)r->csr.data, r->csr.len);
 	char *cert = NULL;
 	uint64_t existing_id;
@@ -240,31 +248,35 @@ int ctl_build_operator_issue(struct control *c, struct store_tx *tx, const Proto
 		free(cert);
 		return rc;
 	}
-	Pb__Operator *operator_row = sw_new(Pb__Operator);
-	pb__operator__init(operator_row);
-	operator_row->id = ctl_new_id(c);
-	msg_set_str(&operator_row->name, r->name);
-	msg_set_str(&operator_row->serial, subject.serial);
-	operator_row->ca_number = cluster->ca_number;
-	out->read_only = operator_row->read_only = r->read_only;
-	store_tx_create(tx, PB__KIND__KIND_OPERATOR, operator_row);
-	out->certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
-	out->ca_cert = (ProtobufCBinaryData){strlen(ca_cert), (uint8_t *)sw_strdup(ca_cert)};
-	add_manager_addresses(c, &out->addresses, &out->n_addresses);
+	Pb__Operator *record = sw_new(Pb__Operator);
+	pb__operator__init(record);
+	record->id = ctl_new_id(c);
+	msg_set_str(&record->name, r->name);
+	msg_set_str(&record->serial, subject.serial);
+	record->ca_number = cluster->ca_number;
+	issue_reply->read_only = record->read_only = r->read_only;
+	store_tx_create(tx, PB__KIND__KIND_OPERATOR, record);
+	issue_reply->certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
+	issue_reply->ca_cert =
+		(ProtobufCBinaryData){strlen(ca_cert), (uint8_t *)sw_strdup(ca_cert)};
+	add_manager_addresses(c, &issue_reply->addresses, &issue_reply->n_addresses);
 	return 0;
 }
 
-/* Removing the row revokes the certificate, because ca_admit refuses operators that have no row. */
+/*
+ * Removing the operator's record revokes the certificate, because managers refuse any operator who
+ * has no record (see ca_admit).
+ */
 int ctl_build_operator_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			      ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *head;
+	const struct store_head *object;
 	int rc = store_find_ref(c->env.store, PB__KIND__KIND_OPERATOR, ((const Pb__Ref *)m)->ref,
-				&head, err);
+				&object, err);
 
 	if (rc != 0)
 		return rc;
-	((Pb__IdReply *)reply)->id = head->id;
-	store_tx_remove(tx, PB__KIND__KIND_OPERATOR, head->id);
+	((Pb__IdReply *)reply)->id = object->id;
+	store_tx_remove(tx, PB__KIND__KIND_OPERATOR, object->id);
 	return 0;
 }

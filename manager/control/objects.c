@@ -1,6 +1,6 @@
 /*
- * Creates and removes individual networks and volumes. Also contains helpers shared by all kinds of
- * objects.
+ * Creates and removes individual networks and volumes. This file also contains helpers for all
+ * kinds of objects. A retired object is one that will be removed as soon as nothing uses it.
  */
 #include "manager/control/internal.h"
 
@@ -12,31 +12,31 @@
 int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const char *name,
 			     struct sw_error *err)
 {
-	const void *object;
+	const void *existing;
 	uint64_t id;
 
 	if (ctl_find_by_name(tx, kind, name, &id) != 0)
 		return 0;
-	object = store_tx_get(tx, kind, id);
-	if ((kind == PB__KIND__KIND_SERVICE && ((const Pb__Service *)object)->removing) ||
-	    (kind == PB__KIND__KIND_NETWORK && ((const Pb__Network *)object)->retired))
+	existing = store_tx_get(tx, kind, id);
+	if ((kind == PB__KIND__KIND_SERVICE && ((const Pb__Service *)existing)->removing) ||
+	    (kind == PB__KIND__KIND_NETWORK && ((const Pb__Network *)existing)->retired))
 		return sw_fail(err, SW_EUNAVAIL, "%s %s is still being removed",
 			       store_kinds[kind].name, name);
 	return sw_fail(err, SW_EEXIST, "%s %s already exists", store_kinds[kind].name, name);
 }
 
 /*
- * Returns the first service whose current or previous revision refers to the object, or NULL. A
- * service that is being removed is returned only if no other service uses the object.
+ * Returns the first service whose current or previous revision (version) refers to the object, or
+ * NULL. A service that is being removed is returned only if no other service uses the object.
  */
 static const Pb__Service *find_service_that_uses(const struct store *s, uint64_t object_id)
 {
 	struct store_iter it = {0};
-	const Pb__Service *user, *being_removed = NULL;
+	const Pb__Service *service, *being_removed = NULL;
 
-	for (const struct store_head *head;
-	     (head = store_next(s, PB__KIND__KIND_REVISION, &it)) != NULL;) {
-		const Pb__Revision *r = (const Pb__Revision *)head;
+	for (const struct store_head *object;
+	     (object = store_next(s, PB__KIND__KIND_REVISION, &it)) != NULL;) {
+		const Pb__Revision *r = (const Pb__Revision *)object;
 		const Pb__TaskSpec *t = r->task;
 		bool used = false;
 
@@ -46,39 +46,40 @@ static const Pb__Service *find_service_that_uses(const struct store *s, uint64_t
 			used |= t->container->secrets[i]->object_id == object_id;
 		for (size_t i = 0; t != NULL && i < t->container->n_configs; i++)
 			used |= t->container->configs[i]->object_id == object_id;
-		user = used ? store_service(s, r->service_id) : NULL;
-		if (user != NULL && !user->removing)
-			return user;
-		being_removed = user != NULL ? user : being_removed;
+		service = used ? store_service(s, r->service_id) : NULL;
+		if (service != NULL && !service->removing)
+			return service;
+		being_removed = service != NULL ? service : being_removed;
 	}
 	return being_removed;
 }
 
 /*
- * If the object is still used by tasks that are shutting down, it is retired now and removed once
- * they have stopped (orch/stacks.c).
+ * Removes an object that no service uses. If tasks that are shutting down still use it, the object
+ * is only retired; orch/stacks.c removes it once they have stopped.
  */
 int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
 		      ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *head;
-	const Pb__Service *user;
-	int rc = store_find_ref(c->env.store, kind, ref, &head, err);
+	const struct store_head *object;
+	const Pb__Service *service;
+	int rc = store_find_ref(c->env.store, kind, ref, &object, err);
 
 	if (rc != 0)
 		return rc;
-	user = find_service_that_uses(c->env.store, head->id);
-	if (user != NULL && !user->removing)
+	service = find_service_that_uses(c->env.store, object->id);
+	if (service != NULL && !service->removing)
 		return sw_fail(err, SW_EPRECOND, "%s %s is in use by service %s",
-			       store_kinds[kind].name, store_name_of(kind, head), user->spec->name);
-	((Pb__IdReply *)reply)->id = head->id;
-	if (user == NULL)
-		store_tx_remove(tx, kind, head->id);
+			       store_kinds[kind].name, store_name_of(kind, object),
+			       service->spec->name);
+	((Pb__IdReply *)reply)->id = object->id;
+	if (service == NULL)
+		store_tx_remove(tx, kind, object->id);
 	else if (kind == PB__KIND__KIND_NETWORK)
-		((Pb__Network *)store_tx_edit(tx, kind, head->id))->retired = true;
-	else if (!store_is_retired(kind, head))
-		ctl_retire_file(tx, kind, head->id);
-	ctl_leave_stack(tx, store_stack_id_of(kind, head));
+		((Pb__Network *)store_tx_edit(tx, kind, object->id))->retired = true;
+	else if (!store_is_retired(kind, object))
+		ctl_retire_file(tx, kind, object->id);
+	ctl_remove_stack_if_empty(tx, store_stack_id_of(kind, object));
 	return 0;
 }
 
@@ -163,12 +164,12 @@ int ctl_check_volume_unmounted(const struct control *c, const char *volume, stru
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(c->env.store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
+	for (const struct store_head *object;
+	     (object = store_next(c->env.store, PB__KIND__KIND_REVISION, &it)) != NULL;) {
 		const Pb__Service *s =
-			store_service(c->env.store, ((const Pb__Revision *)head)->service_id);
+			store_service(c->env.store, ((const Pb__Revision *)object)->service_id);
 
-		if (mounts_volume((const Pb__Revision *)head, volume))
+		if (mounts_volume((const Pb__Revision *)object, volume))
 			return sw_fail(err, SW_EPRECOND, "volume %s is in use by service %s%s",
 				       volume, s != NULL ? s->spec->name : "?",
 				       s != NULL && s->removing ? ", which is being removed" : "");
@@ -177,8 +178,8 @@ int ctl_check_volume_unmounted(const struct control *c, const char *volume, stru
 }
 
 /*
- * A VolumeCopy records that a node has data for a volume. Removes the volume's copies for which
- * `matches` returns true, and returns their number.
+ * A VolumeCopy records that a node has data for a volume. This function removes the volume's copies
+ * for which `matches` returns true, and returns how many it removed.
  */
 static size_t remove_copies(struct control *c, struct store_tx *tx, const char *volume,
 			    bool (*matches)(const struct control *c, const Pb__VolumeCopy *copy))
@@ -204,8 +205,8 @@ static bool match_all(const struct control *c, const Pb__VolumeCopy *copy)
 }
 
 /*
- * Selects the copies that `volume forget` removes: those on unavailable nodes, because they leave
- * tasks waiting for their data.
+ * Selects the copies that `volume forget` removes: those on unavailable nodes. Such a copy keeps
+ * tasks waiting until its node returns.
  */
 static bool is_on_unavailable_node(const struct control *c, const Pb__VolumeCopy *copy)
 {
@@ -219,9 +220,9 @@ int ctl_build_volume_remove(struct control *c, struct store_tx *tx, const Protob
 			    ProtobufCMessage *reply, struct sw_error *err)
 {
 	const char *ref = ((const Pb__Ref *)m)->ref;
-	const struct store_head *head = NULL;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_VOLUME, ref, &head, err);
-	const char *name = rc == 0 ? store_name_of(PB__KIND__KIND_VOLUME, head) : ref;
+	const struct store_head *object = NULL;
+	int rc = store_find_ref(c->env.store, PB__KIND__KIND_VOLUME, ref, &object, err);
+	const char *name = rc == 0 ? store_name_of(PB__KIND__KIND_VOLUME, object) : ref;
 
 	if (rc == 0 || rc == SW_ENOTFOUND) {
 		int in_use_rc = ctl_check_volume_unmounted(c, name, err);
@@ -233,9 +234,9 @@ int ctl_build_volume_remove(struct control *c, struct store_tx *tx, const Protob
 	}
 	if (rc != 0)
 		return rc == SW_ENOTFOUND ? sw_fail(err, rc, "no such volume: %s", ref) : rc;
-	if (head != NULL) {
-		((Pb__IdReply *)reply)->id = head->id;
-		store_tx_remove(tx, PB__KIND__KIND_VOLUME, head->id);
+	if (object != NULL) {
+		((Pb__IdReply *)reply)->id = object->id;
+		store_tx_remove(tx, PB__KIND__KIND_VOLUME, object->id);
 	}
 	return 0;
 }

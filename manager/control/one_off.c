@@ -1,8 +1,9 @@
 /*
  * Creates one-off tasks, which are either derived from a service (`swarmctl stack run`) or have
- * their own spec (`swarmctl run`). Each is a job with one task that is not retried. orch/jobs.c
- * removes the job an hour after it ends (Service.one_off). A standalone container (one from `docker
- * run`) is created here too, but is never removed automatically.
+ * their own spec (`swarmctl run`). A one-off task is stored as a job with a single task, which is
+ * not retried. The job is marked with Service.one_off, so orch/jobs.c removes it an hour after it
+ * ends. A standalone container (one from `docker run`) is created here too, but is never removed
+ * automatically.
  */
 #include "manager/control/internal.h"
 
@@ -28,9 +29,9 @@ static void make_one_off(Pb__ServiceSpec *s)
 }
 
 /*
- * Derives a one-off task's spec from a service's. The task runs alongside the service, with the
- * service's secrets, configs and networks, but without its ports and under a new name. The last six
- * characters of `id` make that name unique.
+ * Derives a one-off task's spec from a service's spec. The task runs alongside the service, with
+ * the service's secrets, configs and networks, but without its ports. It gets a new name, which
+ * ends in the last six characters of `id` so as to be unique.
  */
 static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__ServiceRunRequest *r,
 				    uint64_t id)

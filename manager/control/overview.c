@@ -1,8 +1,8 @@
 /*
- * Control.Overview: once a second, sends each reader (a dashboard) a summary of the cluster's
- * state, called a picture (manager/overview/overview.h). Any manager can serve this call. No memory
- * is used while there are no readers. If a reader is slow, some pictures are skipped to keep its
- * queue from growing.
+ * Implements the Overview method. Once a second, it sends each reader (a dashboard) a summary of
+ * the cluster's state, called a picture (manager/overview/overview.h). Any manager can serve this
+ * call. Nothing is computed or stored while there are no readers. If a reader is slow, some
+ * pictures are skipped, so that the reader's queue does not grow.
  */
 #include "manager/overview/overview.h"
 #include "manager/control/internal.h"
@@ -23,7 +23,10 @@ struct reader {
 	struct control *control;
 	struct rpc_stream *stream;
 	struct overview *overview;
-	Pb__OverviewReply *last_picture; /* complete, even if only its changes were sent */
+	/*
+	 * The whole of the last picture, although the reader may have been sent only the changes.
+	 */
+	Pb__OverviewReply *last_picture;
 	/*
 	 * The leader's list of unreachable managers, or NULL. Followers don't talk to each other,
 	 * so only the leader knows which followers are reachable.
@@ -32,7 +35,7 @@ struct reader {
 	uint64_t next_query_ms; /* earliest time (uv_now) to ask the leader again */
 	struct sw_timer timer;
 	struct sw_closer closer;
-	bool once; /* the stream ends after the first picture */
+	bool send_once; /* the stream ends after the first picture */
 };
 
 static void reader_on_closed(struct sw_closer *closer)
@@ -75,24 +78,24 @@ static void reader_on_leader_reply(const ProtobufCMessage *reply, const struct s
 }
 
 /*
- * Asks the leader which managers are unreachable. Returns false if no request is needed, or there
- * is no leader to ask.
+ * Asks the leader which managers are unreachable. Returns false if it is too soon to ask again, if
+ * we are the leader, or if there is no leader.
  */
 static bool reader_query_leader(struct reader *r)
 {
-	static const struct rpc_method quorum = {CONTROL_PATH "Quorum", &pb__empty__descriptor,
-						 &pb__quorum_reply__descriptor};
+	static const struct rpc_method quorum_method = {
+		CONTROL_PATH "Quorum", &pb__empty__descriptor, &pb__quorum_reply__descriptor};
 	const struct control_env *env = &r->control->env;
 	Pb__Empty request = PB__EMPTY__INIT;
 	struct sw_error ignored = {0};
-	struct rpc_channel *leader;
+	struct rpc_channel *channel;
 
 	if (env->leader_channel == NULL || uv_now(env->loop) < r->next_query_ms ||
-	    (leader = env->leader_channel(env->arg, &ignored)) == NULL)
+	    (channel = env->leader_channel(env->arg, &ignored)) == NULL)
 		return false;
 	sw_closer_hold(&r->closer);
-	rpc_unary(leader, &quorum, &request.base, LEADER_QUERY_TIMEOUT_MS, reader_on_leader_reply,
-		  r);
+	rpc_unary(channel, &quorum_method, &request.base, LEADER_QUERY_TIMEOUT_MS,
+		  reader_on_leader_reply, r);
 	return true;
 }
 
@@ -113,6 +116,7 @@ static size_t reader_list_managers(const struct reader *r, Pb__ManagerStatus out
 	return n;
 }
 
+/* Sends what has changed since the last picture, and takes ownership of the new picture. */
 static void reader_send(struct reader *r, Pb__OverviewReply *takes_picture)
 {
 	sw_automsg Pb__OverviewReply *changes = msg_clone(&takes_picture->base),
@@ -122,7 +126,7 @@ static void reader_send(struct reader *r, Pb__OverviewReply *takes_picture)
 	if (previous != NULL)
 		overview_drop_unchanged(changes, previous);
 	changes->read_only = rpc_stream_peer(r->stream)->role == RPC_ROLE_VIEWER;
-	if (!rpc_stream_send(r->stream, &changes->base) || r->once)
+	if (!rpc_stream_send(r->stream, &changes->base) || r->send_once)
 		reader_finish(r, NULL);
 }
 
@@ -185,7 +189,7 @@ void ctl_on_overview(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	r = sw_new(struct reader);
 	r->control = c;
 	r->stream = s;
-	r->once = request->once;
+	r->send_once = request->once;
 	r->overview = overview_new(c->env.store, request);
 	sw_list_append(&c->overview_streams, &r->link);
 	rpc_stream_set_ops(s, &ops, r);

@@ -1,4 +1,7 @@
-/* Describes what a transaction would change, one item per object, without applying it. */
+/*
+ * Builds a plan: a description of what a transaction would change if it were applied. The plan has
+ * one item for each object.
+ */
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
@@ -30,8 +33,11 @@ static void add_change(void *arg, const char *line)
 	msg_add_str(&item->changes, &item->n_changes, line);
 }
 
-/* Revisions that differ only in placement or pull policy form a family. */
-static uint64_t family_of(const struct store_tx *tx, uint64_t revision_id)
+/*
+ * A revision is one version of a service's task spec. Revisions that differ only in placement or
+ * pull policy form a family. This function returns the family's ID.
+ */
+static uint64_t family_id_of(const struct store_tx *tx, uint64_t revision_id)
 {
 	const Pb__Revision *r = store_tx_get(tx, PB__KIND__KIND_REVISION, revision_id);
 
@@ -42,75 +48,77 @@ static uint64_t family_of(const struct store_tx *tx, uint64_t revision_id)
  * A task is replaced unless the new revision is in the same family and the task's node still meets
  * the constraints.
  */
-static bool would_be_replaced(const struct store_tx *tx, const Pb__Service *next, const Pb__Task *t)
+static bool would_be_replaced(const struct store_tx *tx, const Pb__Service *edited,
+			      const Pb__Task *t)
 {
 	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, t->node_id);
 
-	if (family_of(tx, t->revision_id) != family_of(tx, next->revision_id))
+	if (family_id_of(tx, t->revision_id) != family_id_of(tx, edited->revision_id))
 		return true;
-	return n != NULL && !sched_may_stay(next->spec->task, n);
+	return n != NULL && !sched_node_still_suitable(edited->spec->task, n);
 }
 
-static uint64_t count_affected_tasks(const struct store_tx *tx, const Pb__Service *next)
+static uint64_t count_affected_tasks(const struct store_tx *tx, const Pb__Service *edited)
 {
 	struct store_iter it = {0};
 	uint64_t n = 0;
 
 	for (const Pb__Task *t;
-	     (t = store_next_service_task(store_tx_store(tx), next->id, &it)) != NULL;)
-		n += task_is_live(t) && (next->removing || would_be_replaced(tx, next, t));
+	     (t = store_next_service_task(store_tx_store(tx), edited->id, &it)) != NULL;)
+		n += task_is_live(t) && (edited->removing || would_be_replaced(tx, edited, t));
 	return n;
 }
 
 static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 {
 	struct store_iter it = {0};
-	const struct store_head *head;
+	const struct store_head *object;
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &head)) {
-		const Pb__Service *next = (const Pb__Service *)head;
+	while (store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &object)) {
+		const Pb__Service *edited = (const Pb__Service *)object;
 		const Pb__Service *old = store_service(store_tx_store(tx), id);
 		Pb__PlanItem *item;
 
-		if (next == NULL)
+		if (edited == NULL)
 			continue;
 		if (old == NULL) {
-			add_item(reply, PB__KIND__KIND_SERVICE, next->spec->name, "create");
+			add_item(reply, PB__KIND__KIND_SERVICE, edited->spec->name, "create");
 			continue;
 		}
-		item = add_item(reply, PB__KIND__KIND_SERVICE, next->spec->name,
-				next->removing ? "remove" : "update");
-		item->restarts = count_affected_tasks(tx, next);
-		if (item->restarts > 0 && !next->removing)
-			item->parallelism =
-				next->spec->update != NULL ? next->spec->update->parallelism : 1;
-		msg_diff(&pb__service_spec__descriptor, &old->spec->base, &next->spec->base,
+		item = add_item(reply, PB__KIND__KIND_SERVICE, edited->spec->name,
+				edited->removing ? "remove" : "update");
+		item->restarts = count_affected_tasks(tx, edited);
+		if (item->restarts > 0 && !edited->removing)
+			item->parallelism = edited->spec->update != NULL
+						    ? edited->spec->update->parallelism
+						    : 1;
+		msg_diff(&pb__service_spec__descriptor, &old->spec->base, &edited->spec->base,
 			 MAX_CHANGES_PER_ITEM, add_change, item);
 	}
 }
 
 /*
- * A retired secret or config (renamed to NAME~ID) is listed as removed, unless a new object
- * replaces it.
+ * A secret or config that is no longer wanted is first renamed to NAME~ID. The plan lists it as
+ * removed, unless a new object replaces it.
  */
-static void plan_files(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyReply *reply)
+static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
+				    Pb__StackApplyReply *reply)
 {
 	struct store_iter it = {0};
-	const struct store_head *head;
+	const struct store_head *object;
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, kind, &it, &id, &head)) {
+	while (store_tx_next_edit(tx, kind, &it, &id, &object)) {
 		const struct store_head *old = store_get(store_tx_store(tx), kind, id);
-		const char *name = head != NULL ? store_name_of(kind, head) : "";
-		const struct store_head *same_name =
-			store_find_name(store_tx_store(tx), kind, name);
+		const char *name = object != NULL ? store_name_of(kind, object) : "";
+		const struct store_head *existing = store_find_name(store_tx_store(tx), kind, name);
 		uint64_t successor_id;
 
-		if (head == NULL)
+		if (object == NULL)
 			continue;
 		if (old == NULL)
-			add_item(reply, kind, name, same_name != NULL ? "replace" : "create");
+			add_item(reply, kind, name, existing != NULL ? "replace" : "create");
 		else if (strchr(name, '~') == NULL)
 			add_item(reply, kind, name, "update");
 		else if (ctl_find_by_name(tx, kind, store_name_of(kind, old), &successor_id) != 0)
@@ -121,13 +129,13 @@ static void plan_files(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyR
 static void plan_objects(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyReply *reply)
 {
 	struct store_iter it = {0};
-	const struct store_head *head;
+	const struct store_head *object;
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, kind, &it, &id, &head)) {
-		if (head != NULL)
-			add_item(reply, kind, store_name_of(kind, head),
-				 store_is_retired(kind, head) ? "remove" : "create");
+	while (store_tx_next_edit(tx, kind, &it, &id, &object)) {
+		if (object != NULL)
+			add_item(reply, kind, store_name_of(kind, object),
+				 store_is_retired(kind, object) ? "remove" : "create");
 	}
 }
 
@@ -135,7 +143,7 @@ void ctl_describe_plan(const struct store_tx *tx, Pb__StackApplyReply *reply)
 {
 	plan_objects(tx, PB__KIND__KIND_NETWORK, reply);
 	plan_objects(tx, PB__KIND__KIND_VOLUME, reply);
-	plan_files(tx, PB__KIND__KIND_SECRET, reply);
-	plan_files(tx, PB__KIND__KIND_CONFIG, reply);
+	plan_secrets_or_configs(tx, PB__KIND__KIND_SECRET, reply);
+	plan_secrets_or_configs(tx, PB__KIND__KIND_CONFIG, reply);
 	plan_services(tx, reply);
 }

@@ -1,4 +1,6 @@
-/* Serves Control.ClusterGet and Control.List, and redacts secrets in the objects it returns. */
+/*
+ * Implements the ClusterGet and List methods. Secrets are redacted from the objects in the replies.
+ */
 #include "manager/control/internal.h"
 
 #include "base/id.h"
@@ -13,7 +15,7 @@
 
 enum { PAGE_BYTES = 256 * 1024 };
 
-static void fail_read(struct rpc_stream *s, const struct sw_error *err)
+static void fail_call(struct rpc_stream *s, const struct sw_error *err)
 {
 	rpc_stream_finish(s, err);
 }
@@ -28,9 +30,9 @@ static void wipe_bytes(ProtobufCBinaryData *bytes)
 	*bytes = (ProtobufCBinaryData){0};
 }
 
-struct store_head *ctl_redacted_copy(Pb__Kind kind, const struct store_head *head)
+struct store_head *ctl_redacted_copy(Pb__Kind kind, const struct store_head *object)
 {
-	struct store_head *copy = msg_clone(&head->base);
+	struct store_head *copy = msg_clone(&object->base);
 
 	switch (kind) {
 	case PB__KIND__KIND_SECRET:
@@ -53,9 +55,9 @@ struct store_head *ctl_redacted_copy(Pb__Kind kind, const struct store_head *hea
 }
 
 struct store_head *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind,
-				       const struct store_head *head)
+				       const struct store_head *object)
 {
-	struct store_head *copy = ctl_redacted_copy(kind, head);
+	struct store_head *copy = ctl_redacted_copy(kind, object);
 	Pb__Cluster *cluster = (Pb__Cluster *)copy;
 
 	if (kind == PB__KIND__KIND_CLUSTER && rpc_stream_peer(s)->role == RPC_ROLE_VIEWER)
@@ -66,14 +68,18 @@ struct store_head *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind
 
 /* ---- ClusterGet ---- */
 
+/*
+ * Lists, in r->older, the nodes that run an older release than the others. Releases are compared by
+ * level, which is the newest version of the stored state that a release supports.
+ */
 static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *r)
 {
 	struct store_iter it = {0};
 	uint32_t highest_level = upgrade_highest_level(store);
 
-	for (const struct store_head *head;
-	     (head = store_next(store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *n = (const Pb__Node *)head;
+	for (const struct store_head *object;
+	     (object = store_next(store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *n = (const Pb__Node *)object;
 		sw_autofree char *text = NULL;
 
 		if (n->description == NULL || level_of_node(n) >= highest_level)
@@ -98,7 +104,7 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	(void)m;
 	if (cluster == NULL) {
 		sw_fail(&err, SW_EPRECOND, "the cluster is not initialized yet");
-		fail_read(s, &err);
+		fail_call(s, &err);
 		return;
 	}
 	copy = ctl_copy_for_caller(s, PB__KIND__KIND_CLUSTER, (const struct store_head *)cluster);
@@ -126,41 +132,42 @@ struct list_call {
 	struct control *control;
 	struct rpc_stream *stream;
 	Pb__ListRequest *request;
-	uint64_t last_id; /* ID of the last object sent */
-	bool first_page; /* nothing has been sent yet; the first page is sent even if it is empty */
-	bool done;       /* the last object has been reached */
+	uint64_t last_id;   /* ID of the last object sent */
+	bool is_first_page; /* the first page is sent even if it is empty */
+	bool done;          /* the last object has been reached */
 };
 
-static bool matches_request(const Pb__ListRequest *r, const struct store_head *head)
+/* Whether the IDs stored in the object itself match the request's filters. */
+static bool matches_own_fields(const Pb__ListRequest *r, const struct store_head *object)
 {
 	uint64_t stack_id = 0, service_id = 0, node_id = 0;
 
 	switch (r->kind) {
 	case PB__KIND__KIND_SERVICE:
-		stack_id = ((const Pb__Service *)head)->stack_id;
-		service_id = head->id;
+		stack_id = ((const Pb__Service *)object)->stack_id;
+		service_id = object->id;
 		break;
 	case PB__KIND__KIND_TASK:
-		service_id = ((const Pb__Task *)head)->service_id;
-		node_id = ((const Pb__Task *)head)->node_id;
+		service_id = ((const Pb__Task *)object)->service_id;
+		node_id = ((const Pb__Task *)object)->node_id;
 		break;
 	case PB__KIND__KIND_REVISION:
-		service_id = ((const Pb__Revision *)head)->service_id;
+		service_id = ((const Pb__Revision *)object)->service_id;
 		break;
 	case PB__KIND__KIND_STACK_GENERATION:
-		stack_id = ((const Pb__StackGeneration *)head)->stack_id;
+		stack_id = ((const Pb__StackGeneration *)object)->stack_id;
 		break;
 	case PB__KIND__KIND_NETWORK:
-		stack_id = ((const Pb__Network *)head)->stack_id;
+		stack_id = ((const Pb__Network *)object)->stack_id;
 		break;
 	case PB__KIND__KIND_SECRET:
-		stack_id = ((const Pb__Secret *)head)->stack_id;
+		stack_id = ((const Pb__Secret *)object)->stack_id;
 		break;
 	case PB__KIND__KIND_CONFIG:
-		stack_id = ((const Pb__Config *)head)->stack_id;
+		stack_id = ((const Pb__Config *)object)->stack_id;
 		break;
 	case PB__KIND__KIND_VOLUME:
-		stack_id = ((const Pb__Volume *)head)->stack_id;
+		stack_id = ((const Pb__Volume *)object)->stack_id;
 		break;
 	default:
 		break;
@@ -170,19 +177,22 @@ static bool matches_request(const Pb__ListRequest *r, const struct store_head *h
 	       (r->stack_id == 0 || r->stack_id == stack_id);
 }
 
-/* Like matches_request, but a task belongs to the stack of its service. */
-static bool is_listed(const struct store *store, const Pb__ListRequest *r,
-		      const struct store_head *head)
+/*
+ * Whether the object matches the request's filters. A task has no stack ID of its own, so its
+ * service's stack ID is used.
+ */
+static bool matches_filters(const struct store *store, const Pb__ListRequest *r,
+			    const struct store_head *object)
 {
 	const Pb__Service *service;
 
 	if (r->stack_id == 0 || r->kind != PB__KIND__KIND_TASK)
-		return matches_request(r, head);
-	service = store_service(store, ((const Pb__Task *)head)->service_id);
+		return matches_own_fields(r, object);
+	service = store_service(store, ((const Pb__Task *)object)->service_id);
 	Pb__ListRequest without_stack = *r;
 	without_stack.stack_id = 0;
 	return service != NULL && service->stack_id == r->stack_id &&
-	       matches_request(&without_stack, head);
+	       matches_own_fields(&without_stack, object);
 }
 
 static const struct store_head *next_object(struct list_call *l, struct store_iter *it)
@@ -202,15 +212,16 @@ static void fill_page(struct list_call *l, Pb__ListReply *page)
 	struct store_iter it = {0};
 	size_t bytes = 0;
 
-	for (const struct store_head *head; bytes < PAGE_BYTES;) {
-		head = next_object(l, &it);
-		if (head == NULL) {
+	for (const struct store_head *object; bytes < PAGE_BYTES;) {
+		object = next_object(l, &it);
+		if (object == NULL) {
 			l->done = true;
 			return;
 		}
-		if (head->id <= l->last_id || !is_listed(l->control->env.store, l->request, head))
+		if (object->id <= l->last_id ||
+		    !matches_filters(l->control->env.store, l->request, object))
 			continue;
-		struct store_head *copy = ctl_copy_for_caller(l->stream, l->request->kind, head);
+		struct store_head *copy = ctl_copy_for_caller(l->stream, l->request->kind, object);
 		ProtobufCBinaryData packed = {0};
 
 		packed.len = msg_pack(&copy->base, &packed.data);
@@ -219,7 +230,7 @@ static void fill_page(struct list_call *l, Pb__ListReply *page)
 			sw_realloc(page->objects, (page->n_objects + 1) * sizeof *page->objects);
 		page->objects[page->n_objects++] = packed;
 		bytes += packed.len;
-		l->last_id = head->id;
+		l->last_id = object->id;
 	}
 }
 
@@ -229,25 +240,25 @@ static void list_free(struct list_call *l)
 	free(l);
 }
 
-static void list_continue(struct list_call *l)
+static void list_send_pages(struct list_call *l)
 {
-	for (bool sent = true; sent && (!l->done || l->first_page);) {
+	for (bool sent = true; sent && (!l->done || l->is_first_page);) {
 		Pb__ListReply page = PB__LIST_REPLY__INIT;
-		uint64_t page_start = l->last_id;
+		uint64_t last_id_before_page = l->last_id;
 
 		fill_page(l, &page);
 		page.index = store_index(l->control->env.store);
-		if (page.n_objects > 0 || l->first_page)
+		if (page.n_objects > 0 || l->is_first_page)
 			sent = rpc_stream_send(l->stream, &page.base);
 		for (size_t i = 0; i < page.n_objects; i++)
 			free(page.objects[i].data);
 		free(page.objects);
 		if (!sent) {
-			l->last_id = page_start;
+			l->last_id = last_id_before_page;
 			l->done = false;
 			return;
 		}
-		l->first_page = false;
+		l->is_first_page = false;
 	}
 	rpc_stream_finish(l->stream, NULL);
 }
@@ -255,7 +266,7 @@ static void list_continue(struct list_call *l)
 static void list_on_writable(struct rpc_stream *s, void *arg)
 {
 	(void)s;
-	list_continue(arg);
+	list_send_pages(arg);
 }
 
 static void list_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -271,17 +282,17 @@ static const struct rpc_stream_ops list_ops = {.on_writable = list_on_writable,
 /* Replies with a list that contains only the object named by r->ref. */
 static void reply_with_object(struct control *c, struct rpc_stream *s, const Pb__ListRequest *r)
 {
-	const struct store_head *head;
+	const struct store_head *object;
 	struct sw_error err = {0};
 	Pb__ListReply page = PB__LIST_REPLY__INIT;
 	ProtobufCBinaryData packed = {0};
 	struct store_head *copy;
 
-	if (store_find_ref(c->env.store, r->kind, r->ref, &head, &err) != 0) {
-		fail_read(s, &err);
+	if (store_find_ref(c->env.store, r->kind, r->ref, &object, &err) != 0) {
+		fail_call(s, &err);
 		return;
 	}
-	copy = ctl_copy_for_caller(s, r->kind, head);
+	copy = ctl_copy_for_caller(s, r->kind, object);
 	packed.len = msg_pack(&copy->base, &packed.data);
 	msg_free(&copy->base);
 	page.objects = &packed;
@@ -302,7 +313,7 @@ void ctl_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 	if (r->kind <= 0 || r->kind >= STORE_KIND_COUNT) {
 		sw_fail(&err, SW_EINVAL, "no such kind of object: %d", r->kind);
-		fail_read(s, &err);
+		fail_call(s, &err);
 		return;
 	}
 	if (r->ref[0] != 0) {
@@ -313,7 +324,7 @@ void ctl_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	l->control = arg;
 	l->stream = s;
 	l->request = msg_clone_of(Pb__ListRequest, r);
-	l->first_page = true;
+	l->is_first_page = true;
 	rpc_stream_set_ops(s, &list_ops, l);
-	list_continue(l);
+	list_send_pages(l);
 }

@@ -1,6 +1,6 @@
 /*
- * Handles the loss of quorum among the managers: reports which managers are missing, and recovers
- * without them.
+ * Handles the loss of quorum among the managers: reports which managers are lost, and recovers
+ * without them. Unreachable managers count as lost only when the others have no quorum.
  */
 #include "manager/control/internal.h"
 
@@ -17,7 +17,7 @@ static const char *manager_name(const struct control *c, const Pb__ManagerStatus
 }
 
 /*
- * Fills `ret_names` with the names of the unreachable managers. Returns their number, or 0 if
+ * Fills `ret_names` with the names of the lost managers, and returns their number. Returns 0 if
  * there is a leader or if the reachable managers form a majority.
  */
 static size_t find_lost_managers(const struct control *c, Pb__ManagerStatus managers[MANAGERS_MAX],
@@ -34,7 +34,10 @@ static size_t find_lost_managers(const struct control *c, Pb__ManagerStatus mana
 	return has_leader || 2 * n_lost < n ? 0 : n_lost;
 }
 
-/* Any manager serves this call, because without a majority there is no leader. */
+/*
+ * Reports which managers are lost. Any manager can serve this call, because without a majority
+ * there is no leader.
+ */
 void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__QuorumReply r = PB__QUORUM_REPLY__INIT;
@@ -64,6 +67,7 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 	r.lost = lost;
 	r.n_lost = find_lost_managers(c, managers, lost);
+	/* The reply also gives the term and index of the last entry in this manager's log. */
 	c->env.get_last_entry(c->env.arg, &r.term, &r.entry);
 	/* A stolen operator certificate must not be enough to split the cluster. */
 	if (rpc_stream_peer(s)->role != RPC_ROLE_LOCAL)
@@ -74,7 +78,7 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 		rc = sw_fail(&err, SW_EPRECOND,
 			     "a majority of the managers are reachable, so there is nothing to "
 			     "recover (see swarmctl node ls)");
-	else if (!((const Pb__RecoverRequest *)m)->look)
+	else if (!((const Pb__RecoverRequest *)m)->look) /* `look` asks for a dry run */
 		rc = c->env.recover(c->env.arg, &err);
 	if (rc != 0)
 		rpc_stream_finish(s, &err);

@@ -330,7 +330,7 @@ void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *ta
 		return;
 	}
 	old = store_tx_get(tx, PB__KIND__KIND_SERVICE, id);
-	ctl_keep_spelling(old->spec, takes_spec);
+	ctl_keep_order_and_spelling(old->spec, takes_spec);
 	if (msg_equal(&old->spec->base, &takes_spec->base)) {
 		msg_free(&takes_spec->base);
 		*ret_change = CTL_SERVICE_UNCHANGED;
@@ -381,7 +381,8 @@ void ctl_update_dependent_services(struct control *c, struct store_tx *tx, Pb__K
 	}
 }
 
-int ctl_check_same_mode(const Pb__Service *old, const Pb__ServiceSpec *next, struct sw_error *err)
+int ctl_check_mode_unchanged(const Pb__Service *old, const Pb__ServiceSpec *next,
+			     struct sw_error *err)
 {
 	if (old->spec->mode == next->mode)
 		return 0;
@@ -546,11 +547,11 @@ int ctl_build_service_update(struct control *c, struct store_tx *tx, const Proto
 		msg_free(&spec->base);
 		return rc;
 	}
-	if ((rc = ctl_check_same_mode(old, spec, err)) != 0) {
+	if ((rc = ctl_check_mode_unchanged(old, spec, err)) != 0) {
 		msg_free(&spec->base);
 		return rc;
 	}
-	ctl_keep_spelling(old->spec, spec);
+	ctl_keep_order_and_spelling(old->spec, spec);
 	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id), spec);
 	ctl_warn_of_stranded_data(c, tx, id_reply->id, &id_reply->warnings, &id_reply->n_warnings);
 	return 0;
@@ -601,6 +602,6 @@ int ctl_build_service_remove(struct control *c, struct store_tx *tx, const Proto
 	if (((const Pb__Service *)head)->removing)
 		return 0;
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, head->id))->removing = true;
-	ctl_leave_stack(tx, ((const Pb__Service *)head)->stack_id);
+	ctl_remove_stack_if_empty(tx, ((const Pb__Service *)head)->stack_id);
 	return 0;
 }

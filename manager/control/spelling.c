@@ -56,7 +56,7 @@ static void keep_capability_spelling(char *const *old, size_t n_old, char **next
 	}
 }
 
-void ctl_keep_spelling(const Pb__ServiceSpec *old, Pb__ServiceSpec *next)
+void ctl_keep_order_and_spelling(const Pb__ServiceSpec *old, Pb__ServiceSpec *next)
 {
 	const Pb__ContainerSpec *a = old->task->container, *b = next->task->container;
 

@@ -147,7 +147,7 @@ static int apply_service(struct apply *a, const Pb__ServiceSpec *spec, struct sw
 	rc = ctl_check_service(a->control, spec, err);
 	if (rc != 0)
 		return rc;
-	if (old != NULL && (rc = ctl_check_same_mode(old, spec, err)) != 0)
+	if (old != NULL && (rc = ctl_check_mode_unchanged(old, spec, err)) != 0)
 		return rc;
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
 	rc = ctl_resolve_names(a->tx, copy, err);

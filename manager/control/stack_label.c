@@ -3,9 +3,9 @@
  * by a label on each one. The stack's row is created (at generation 0) along with the first such
  * object, and is removed along with the last.
  *
- * ctl_find_or_create_stack and ctl_leave_stack edit the row even if nothing in it changes.
- * Concurrent writes to a stack therefore conflict and are retried, which prevents an object from
- * joining a stack that another write has just found empty.
+ * ctl_find_or_create_stack and ctl_remove_stack_if_empty edit the row even if nothing in it
+ * changes. Concurrent writes to a stack therefore conflict and are retried, which prevents an
+ * object from joining a stack that another write has just found empty.
  */
 #include "manager/control/internal.h"
 
@@ -61,7 +61,7 @@ static bool has_objects(const struct store_tx *tx, Pb__Kind kind, uint64_t stack
 	return false;
 }
 
-void ctl_leave_stack(struct store_tx *tx, uint64_t stack_id)
+void ctl_remove_stack_if_empty(struct store_tx *tx, uint64_t stack_id)
 {
 	Pb__Stack *s;
 

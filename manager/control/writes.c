@@ -43,7 +43,7 @@ static void release_exclusivity(struct op *op)
 	if (c->exclusive_write == op)
 		c->exclusive_write = NULL;
 	if (!sw_list_empty(&c->waiting_writes) && !c->closer.closing)
-		sw_later_schedule(&c->writes_later);
+		sw_later_schedule(&c->retry_writes);
 }
 
 static void op_free(struct op *op)
@@ -80,7 +80,7 @@ static void op_on_proposed(void *arg, int rc, const struct sw_error *err)
 	struct op *op = arg;
 
 	op->in_flight = false;
-	op->control->n_proposed--;
+	op->control->n_writes_in_flight--;
 	release_exclusivity(op);
 	if (rc == SW_ECONFLICT && op->tries < MAX_TRIES && op->stream != NULL) {
 		op_attempt(op);
@@ -94,8 +94,8 @@ static void op_wait(struct op *op, const struct sw_error *reason)
 	op->wait_reason = *reason;
 	if (!sw_list_linked(&op->link))
 		sw_list_append(&op->control->waiting_writes, &op->link);
-	if (!sw_timer_is_set(&op->control->poll_timer))
-		sw_timer_set(&op->control->poll_timer, POLL_MS);
+	if (!sw_timer_is_set(&op->control->write_deadline_timer))
+		sw_timer_set(&op->control->write_deadline_timer, POLL_MS);
 }
 
 static bool is_near_deadline(const struct op *op)
@@ -105,9 +105,9 @@ static bool is_near_deadline(const struct op *op)
 	return deadline != 0 && uv_now(op->control->env.loop) + DEADLINE_MARGIN_MS >= deadline;
 }
 
-static void writes_on_poll(struct sw_timer *t)
+static void writes_on_deadline_timer(struct sw_timer *t)
 {
-	struct control *c = container_of(t, struct control, poll_timer);
+	struct control *c = container_of(t, struct control, write_deadline_timer);
 
 	sw_list_each_safe (l, &c->waiting_writes) {
 		struct op *op = sw_list_entry(l, struct op, link);
@@ -149,7 +149,7 @@ static void op_attempt(struct op *op)
 		c->exclusive_write = op;
 	else if (c->exclusive_write == op)
 		release_exclusivity(op); /* the rebuilt transaction is not exclusive */
-	if ((rc == SW_EUNAVAIL || (exclusive && c->n_proposed > 0)) && !c->closer.closing) {
+	if ((rc == SW_EUNAVAIL || (exclusive && c->n_writes_in_flight > 0)) && !c->closer.closing) {
 		op->tries--; /* waiting does not count as a try */
 		if (rc == 0)
 			sw_fail(&err, SW_EUNAVAIL, "other changes must finish first");
@@ -158,7 +158,7 @@ static void op_attempt(struct op *op)
 		op_finish(op, rc != 0 ? &err : NULL);
 	} else {
 		op->in_flight = true;
-		c->n_proposed++;
+		c->n_writes_in_flight++;
 		events_record_changes(tx, c->env.proposer.rand);
 		events_set_actor(tx, op->actor);
 		c->env.proposer.propose(c->env.proposer.arg, tx, op_on_proposed, op);
@@ -179,7 +179,7 @@ static void op_on_end(struct rpc_stream *s, const struct sw_error *status, void 
 
 static const struct rpc_stream_ops op_stream_ops = {.on_end = op_on_end};
 
-void ctl_write_start(struct control *c, struct rpc_stream *s, const ProtobufCMessage *request,
+void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMessage *request,
 		     const struct ctl_write *w)
 {
 	struct op *op = sw_new(struct op);
@@ -195,9 +195,9 @@ void ctl_write_start(struct control *c, struct rpc_stream *s, const ProtobufCMes
 	op_attempt(op);
 }
 
-static void writes_on_later(struct sw_later *l)
+static void retry_waiting_writes(struct sw_later *l)
 {
-	struct control *c = container_of(l, struct control, writes_later);
+	struct control *c = container_of(l, struct control, retry_writes);
 	struct sw_list to_retry;
 
 	/*
@@ -214,8 +214,8 @@ static void writes_on_later(struct sw_later *l)
 void ctl_writes_init(struct control *c)
 {
 	sw_list_init(&c->waiting_writes);
-	sw_later_init(&c->writes_later, c->env.loop, &c->closer, writes_on_later);
-	sw_timer_init(&c->poll_timer, c->env.loop, &c->closer, writes_on_poll);
+	sw_later_init(&c->retry_writes, c->env.loop, &c->closer, retry_waiting_writes);
+	sw_timer_init(&c->write_deadline_timer, c->env.loop, &c->closer, writes_on_deadline_timer);
 }
 
 void ctl_writes_on_change(struct control *c, Pb__Kind kind)
@@ -224,7 +224,7 @@ void ctl_writes_on_change(struct control *c, Pb__Kind kind)
 	if (kind == PB__KIND__KIND_TASK || kind == PB__KIND__KIND_EVENT)
 		return;
 	if (!sw_list_empty(&c->waiting_writes) && !c->closer.closing)
-		sw_later_schedule(&c->writes_later);
+		sw_later_schedule(&c->retry_writes);
 }
 
 void ctl_writes_close(struct control *c)
@@ -234,6 +234,6 @@ void ctl_writes_close(struct control *c)
 	sw_fail(&err, SW_ECANCELED, "this manager is stopping: ask another");
 	for (struct sw_list *link; (link = sw_list_pop(&c->waiting_writes)) != NULL;)
 		op_finish(sw_list_entry(link, struct op, link), &err);
-	sw_later_close(&c->writes_later);
-	sw_timer_close(&c->poll_timer);
+	sw_later_close(&c->retry_writes);
+	sw_timer_close(&c->write_deadline_timer);
 }
