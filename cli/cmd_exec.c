@@ -66,7 +66,7 @@ static void send_terminal_size(struct exec *e)
 	m.part_case = PB__EXEC_REQUEST__PART_SIZE;
 	m.size = &size;
 	/* If the queue is full, this resize is dropped. The next resize corrects the size. */
-	if (e->stream != NULL && terminal_size(STDIN_FILENO, &size.rows, &size.columns))
+	if (e->stream != NULL && terminal_get_size(STDIN_FILENO, &size.rows, &size.columns))
 		(void)!rpc_stream_send(e->stream, &m.base);
 }
 
@@ -135,7 +135,7 @@ static bool send_start(struct exec *e, Pb__TaskLocation *location)
 	start.tty = e->use_tty;
 	start.input = cli_flag(cli, "interactive");
 	start.detach = cli_flag(cli, "detach");
-	if (e->use_tty && terminal_size(STDIN_FILENO, &size.rows, &size.columns))
+	if (e->use_tty && terminal_get_size(STDIN_FILENO, &size.rows, &size.columns))
 		start.size = &size;
 	sent = rpc_stream_send(e->stream, &request.base);
 	for (size_t i = 0; i < start.n_env; i++)
@@ -177,7 +177,7 @@ static int read_exec_options(struct exec *e, struct sw_error *err)
 	if (cli_flag(e->cli, "detach") && (e->use_tty || cli_flag(e->cli, "interactive")))
 		return sw_fail(err, SW_EINVAL, "--detach can't be combined with -i or -t");
 	if (e->use_tty && cli_flag(e->cli, "interactive") &&
-	    !terminal_size(STDIN_FILENO, &rows, &columns))
+	    !terminal_get_size(STDIN_FILENO, &rows, &columns))
 		return sw_fail(err, SW_EINVAL,
 			       "stdin is not a terminal: "
 			       "omit -t when the input comes from a file or a pipe");

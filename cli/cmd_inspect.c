@@ -195,7 +195,7 @@ static int render_object(const char *format, json_t *object, struct sw_buf *out,
 {
 	sw_autojson json_t *rows = json_pack("[O]", object);
 
-	return table_print(rows, format, "", NULL, out, err);
+	return table_render(rows, format, "", NULL, out, err);
 }
 
 /*

@@ -27,7 +27,7 @@ struct object_kind {
 	Pb__Kind pb_kind;
 	enum cli_method create_method, remove_method; /* METHOD_COUNT if there is no such method */
 	const char *columns;                          /* the default format of `ls` */
-	const char *const *headers;                   /* column headers; see table_print */
+	const char *const *headers;                   /* column headers; see table_render */
 };
 
 static const char *const network_headers[] = {"ID", "NETWORK ID", NULL};
@@ -193,7 +193,7 @@ static int await_object_removal(struct cli *cli, size_t i, void *ctx, struct sw_
 
 	if (r->ids[i] == 0 || r->kind->pb_kind != PB__KIND__KIND_SERVICE)
 		return 0;
-	rc = wait_removed(cli, r->kind->pb_kind, r->ids[i], cli->args[i], err);
+	rc = wait_until_removed(cli, r->kind->pb_kind, r->ids[i], cli->args[i], err);
 	if (rc == 0)
 		printf("%s\n", cli->args[i]);
 	return rc;

@@ -212,7 +212,7 @@ int cmd_service_create(struct cli *cli, struct sw_error *err)
 	msg_free(&r->base);
 	return cli_flag(cli, "detach")
 		       ? 0
-		       : wait_converged(cli, 0 /* no stack */, id, false /* rollback */, err);
+		       : wait_until_converged(cli, 0 /* no stack */, id, false /* rollback */, err);
 }
 
 /* ---- scale, update, rollback ---- */
@@ -248,7 +248,7 @@ int cmd_service_scale(struct cli *cli, struct sw_error *err)
 	int rc = cmd_for_each_arg(cli, scale_service, ids, err);
 
 	for (size_t i = 0; rc == 0 && !cli_flag(cli, "detach") && i < cli->n_args; i++)
-		rc = wait_converged(cli, 0 /* no stack */, ids[i], false /* rollback */, err);
+		rc = wait_until_converged(cli, 0 /* no stack */, ids[i], false /* rollback */, err);
 	free(ids);
 	return rc;
 }
@@ -350,7 +350,7 @@ static int update_with_retry(struct cli *cli, bool is_rollback, struct sw_error 
 	fflush(stdout);
 	return cli_flag(cli, "detach")
 		       ? 0
-		       : wait_converged(cli, 0 /* no stack */, id, is_rollback, err);
+		       : wait_until_converged(cli, 0 /* no stack */, id, is_rollback, err);
 }
 
 int cmd_service_update(struct cli *cli, struct sw_error *err)

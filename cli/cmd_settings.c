@@ -230,7 +230,7 @@ static int try_update(struct cli *cli, struct sw_error *err)
 }
 
 /* Retries on a conflict, because someone else may be changing the settings at the same time. */
-int settings_change(struct cli *cli, struct sw_error *err)
+int settings_apply_options(struct cli *cli, struct sw_error *err)
 {
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
 	int rc = try_update(cli, err);
@@ -262,7 +262,7 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 	if (cli_get(cli, "webhook-only") != NULL &&
 	    (cli_get(cli, "webhook-add") == NULL || cli_get_nth(cli, "webhook-add", 1) != NULL))
 		return sw_fail(err, SW_EINVAL, "--webhook-only needs exactly one --webhook-add");
-	if ((rc = settings_change(cli, err)) != 0)
+	if ((rc = settings_apply_options(cli, err)) != 0)
 		return rc;
 	printf("Swarm updated.\n");
 	return cli_flag(cli, "autolock") ? cmd_unlock_key(cli, err) : 0;

@@ -174,8 +174,8 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 	msg_free(&r->base);
 	return plan_only || cli_flag(cli, "detach")
 		       ? 0
-		       : wait_converged(cli, stack_id, 0 /* all services */, false /* rollback */,
-					err);
+		       : wait_until_converged(cli, stack_id, 0 /* all services */,
+					      false /* rollback */, err);
 }
 
 static int send_registry_credentials(struct cli *cli, const Pb__StackSpec *s, struct sw_error *err)
@@ -227,7 +227,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	compose_result_fini(&stack_file);
 	if (rc != 0 || cli_flag(cli, "detach"))
 		return rc;
-	return wait_converged(cli, stack_id, 0 /* all services */, false /* rollback */, err);
+	return wait_until_converged(cli, stack_id, 0 /* all services */, false /* rollback */, err);
 }
 
 int cmd_stack_config(struct cli *cli, struct sw_error *err)
@@ -402,7 +402,7 @@ static int await_stack_removal(struct cli *cli, size_t i, void *ctx, struct sw_e
 
 	if (ids[i] == 0 || cli_flag(cli, "detach"))
 		return 0;
-	return wait_removed(cli, PB__KIND__KIND_STACK, ids[i], cli->args[i], err);
+	return wait_until_removed(cli, PB__KIND__KIND_STACK, ids[i], cli->args[i], err);
 }
 
 int cmd_stack_rm(struct cli *cli, struct sw_error *err)

@@ -187,11 +187,11 @@ static const struct cli_option node_update_options[] = {
 static const struct cli_option run_options[] = {
 	{"name", 0, "NAME", "Task name (default: generated)"},
 	// clang-format off
-	SERVICE_TASK_VALUES(VALUE_OPTION)
+	SERVICE_TASK_VALUE_OPTIONS(VALUE_OPTION)
 	SERVICE_SHORT_OPTIONS(LETTER_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
-	SERVICE_REPEATABLE(VALUE_OPTION)
-	SERVICE_LISTS(LIST_OPTION)
+	SERVICE_REPEATABLE_OPTIONS(VALUE_OPTION)
+	SERVICE_LIST_OPTIONS(LIST_OPTION)
 	// clang-format on
 	{"env-file", 0, "FILE", "Read environment variables from a file (can be repeated)"},
 	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
@@ -206,11 +206,11 @@ static const struct cli_option service_create_options[] = {
 	{"mode", 0, "MODE",
 	 "Service mode: replicated (default), global, replicated-job or global-job"},
 	// clang-format off
-	SERVICE_VALUES(VALUE_OPTION)
+	SERVICE_VALUE_OPTIONS(VALUE_OPTION)
 	SERVICE_SHORT_OPTIONS(LETTER_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
-	SERVICE_REPEATABLE(VALUE_OPTION)
-	SERVICE_LISTS(LIST_OPTION)
+	SERVICE_REPEATABLE_OPTIONS(VALUE_OPTION)
+	SERVICE_LIST_OPTIONS(LIST_OPTION)
 	// clang-format on
 	{"env-file", 0, "FILE", "Read environment variables from a file (can be repeated)"},
 	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
@@ -227,11 +227,11 @@ static const struct cli_option service_update_options[] = {
 	{"force", 0, NULL, "Force an update even if no changes require it"},
 	{"rollback", 0, NULL, "Roll back to the previous version"},
 	// clang-format off
-	SERVICE_VALUES(VALUE_OPTION)
+	SERVICE_VALUE_OPTIONS(VALUE_OPTION)
 	SERVICE_SHORT_OPTIONS(LETTER_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
-	SERVICE_REPEATABLE(VALUE_OPTION)
-	SERVICE_LISTS(ADD_RM_OPTIONS)
+	SERVICE_REPEATABLE_OPTIONS(VALUE_OPTION)
+	SERVICE_LIST_OPTIONS(ADD_RM_OPTIONS)
 	// clang-format on
 	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
 	{"no-resolve-image", 0, NULL, "Do not query the registry to resolve the image digest"},

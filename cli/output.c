@@ -79,7 +79,7 @@ int cmd_print_rows(struct cli *cli, json_t *rows, const char *default_format,
 	if (cli_flag(cli, "quiet") && format == NULL)
 		format = "{{.ID}}";
 	if (rc == 0)
-		rc = table_print(rows, format, default_format, headers, &out, err);
+		rc = table_render(rows, format, default_format, headers, &out, err);
 	if (rc == 0)
 		fwrite(sw_buf_str(&out), 1, out.len, stdout);
 	return rc;
@@ -134,7 +134,7 @@ int cmd_print_inspected(struct cli *cli, const json_t *objects, struct sw_error 
 	if (!cmd_has_template(cli)) {
 		json_dumpf(objects, stdout, JSON_INDENT(4) | JSON_REAL_PRECISION(15));
 		putchar('\n');
-	} else if ((rc = table_print(objects, cli_get(cli, "format"), "", NULL, &out, err)) == 0) {
+	} else if ((rc = table_render(objects, cli_get(cli, "format"), "", NULL, &out, err)) == 0) {
 		fputs(sw_buf_str(&out), stdout);
 	}
 	return rc;

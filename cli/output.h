@@ -35,7 +35,7 @@ int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, vo
 /**
  * Applies --filter (cli/filter.h), and prints the remaining rows according to --format and -q.
  * `default_format` applies if --format is not given, and `headers` overrides the column headers
- * (see table_print).
+ * (see table_render).
  */
 int cmd_print_rows(struct cli *cli, json_t *rows, const char *default_format,
 		   const char *const *headers, struct sw_error *err) SW_MUST_CHECK;

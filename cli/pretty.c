@@ -10,16 +10,16 @@
 
 enum { VALUE_COLUMN = 22 };
 
-/* How a line's value is printed. */
+/* How a line is formatted. */
 enum format {
 	PLAIN,
-	HEADING, /* the title of the indented lines that follow */
+	HEADING, /* only the label, as a title for the indented lines that follow */
 	CAPITALIZED,
-	DURATION,
+	DURATION_NS,
 	BYTES,
-	CPUS,
+	NANO_CPUS,
 	MEMBER_NAME, /* an object with a single member; only the member's name is printed */
-	BASE64,
+	BASE64,      /* decoded before it is printed */
 };
 
 /*
@@ -31,6 +31,7 @@ struct line {
 	enum format format;
 };
 
+/* Common prefixes of the JSON paths. */
 #define TASK      "Spec.TaskTemplate."
 #define CONTAINER TASK "ContainerSpec."
 
@@ -54,16 +55,16 @@ static const struct line service_lines[] = {
 	{" Max Replicas Per Node", TASK "Placement.MaxReplicas"},
 	{"UpdateConfig", "Spec.UpdateConfig", HEADING},
 	{" Parallelism", "Spec.UpdateConfig.Parallelism"},
-	{" Delay", "Spec.UpdateConfig.Delay", DURATION},
+	{" Delay", "Spec.UpdateConfig.Delay", DURATION_NS},
 	{" On failure", "Spec.UpdateConfig.FailureAction"},
-	{" Monitoring Period", "Spec.UpdateConfig.Monitor", DURATION},
+	{" Monitoring Period", "Spec.UpdateConfig.Monitor", DURATION_NS},
 	{" Max failure ratio", "Spec.UpdateConfig.MaxFailureRatio"},
 	{" Update order", "Spec.UpdateConfig.Order"},
 	{"RollbackConfig", "Spec.RollbackConfig", HEADING},
 	{" Parallelism", "Spec.RollbackConfig.Parallelism"},
-	{" Delay", "Spec.RollbackConfig.Delay", DURATION},
+	{" Delay", "Spec.RollbackConfig.Delay", DURATION_NS},
 	{" On failure", "Spec.RollbackConfig.FailureAction"},
-	{" Monitoring Period", "Spec.RollbackConfig.Monitor", DURATION},
+	{" Monitoring Period", "Spec.RollbackConfig.Monitor", DURATION_NS},
 	{" Max failure ratio", "Spec.RollbackConfig.MaxFailureRatio"},
 	{" Rollback order", "Spec.RollbackConfig.Order"},
 	{"ContainerSpec", TASK "ContainerSpec", HEADING},
@@ -79,15 +80,15 @@ static const struct line service_lines[] = {
 	{"Secrets", CONTAINER "Secrets"},
 	{"Healthcheck", CONTAINER "Healthcheck", HEADING},
 	{" Test", CONTAINER "Healthcheck.Test"},
-	{" Interval", CONTAINER "Healthcheck.Interval", DURATION},
-	{" Timeout", CONTAINER "Healthcheck.Timeout", DURATION},
+	{" Interval", CONTAINER "Healthcheck.Interval", DURATION_NS},
+	{" Timeout", CONTAINER "Healthcheck.Timeout", DURATION_NS},
 	{" Retries", CONTAINER "Healthcheck.Retries"},
 	{"Resources", TASK "Resources", HEADING},
 	{" Reservations", TASK "Resources.Reservations", HEADING},
-	{"  CPU", TASK "Resources.Reservations.NanoCPUs", CPUS},
+	{"  CPU", TASK "Resources.Reservations.NanoCPUs", NANO_CPUS},
 	{"  Memory", TASK "Resources.Reservations.MemoryBytes", BYTES},
 	{" Limits", TASK "Resources.Limits", HEADING},
-	{"  CPU", TASK "Resources.Limits.NanoCPUs", CPUS},
+	{"  CPU", TASK "Resources.Limits.NanoCPUs", NANO_CPUS},
 	{"  Memory", TASK "Resources.Limits.MemoryBytes", BYTES},
 	{"  PIDs", TASK "Resources.Limits.Pids"},
 	{"Networks", TASK "Networks"},
@@ -114,7 +115,7 @@ static const struct line node_lines[] = {
 	{" Operating System", "Description.Platform.OS"},
 	{" Architecture", "Description.Platform.Architecture"},
 	{"Resources", "Description.Resources", HEADING},
-	{" CPUs", "Description.Resources.NanoCPUs", CPUS},
+	{" CPUs", "Description.Resources.NanoCPUs", NANO_CPUS},
 	{" Memory", "Description.Resources.MemoryBytes", BYTES},
 	{"Engine Version", "Description.Version"},
 	{"Engine Labels", "Description.Engine.Labels"},
@@ -136,15 +137,15 @@ static const struct line secret_or_config_lines[] = {
  * Appends each scalar in `value` to the current line, as " VALUE" or " NAME=VALUE". File modes are
  * printed in octal.
  */
-static void print_inline(const char *name, const json_t *value, struct sw_buf *out)
+static void append_inline(const char *name, const json_t *value, struct sw_buf *out)
 {
 	const char *key;
 	json_t *member;
 
 	for (size_t i = 0; i < json_array_size(value); i++)
-		print_inline(name, json_array_get(value, i), out);
+		append_inline(name, json_array_get(value, i), out);
 	json_object_foreach ((json_t *)value, key, member) {
-		print_inline(key, member, out);
+		append_inline(key, member, out);
 	}
 	if (json_is_array(value) || json_is_object(value))
 		return;
@@ -156,45 +157,45 @@ static void print_inline(const char *name, const json_t *value, struct sw_buf *o
 		sw_buf_adds(out, json_string_value(value) ?: json_is_true(value) ? "Yes" : "No");
 }
 
-/* Prints each element of an array, or each member of an object, on its own line. */
-static void print_entries(const json_t *value, struct sw_buf *out)
+/* Appends each element of an array, or each member of an object, on its own line. */
+static void append_entries(const json_t *value, struct sw_buf *out)
 {
 	const char *key;
 	json_t *member;
 
 	for (size_t i = 0; i < json_array_size(value); i++) {
 		sw_buf_adds(out, "\n -");
-		print_inline("", json_array_get(value, i), out);
+		append_inline("", json_array_get(value, i), out);
 	}
 	json_object_foreach ((json_t *)value, key, member) {
 		sw_buf_adds(out, "\n -");
-		print_inline(key, member, out);
+		append_inline(key, member, out);
 	}
 }
 
-static void print_value(enum format format, const json_t *value, struct sw_buf *out)
+static void append_value(enum format format, const json_t *value, struct sw_buf *out)
 {
 	char text[40];
 
-	if (format == DURATION) {
+	if (format == DURATION_NS) {
 		unit_format_duration(json_integer_value(value), text);
 		sw_buf_addf(out, " %s", text);
 	} else if (format == BYTES) {
 		sw_buf_addf(out, " %s",
 			    human_binary_size((uint64_t)json_integer_value(value), text));
-	} else if (format == CPUS || json_is_real(value)) {
-		sw_buf_addf(out, " %g", json_number_value(value) / (format == CPUS ? 1e9 : 1));
+	} else if (format == NANO_CPUS || json_is_real(value)) {
+		sw_buf_addf(out, " %g", json_number_value(value) / (format == NANO_CPUS ? 1e9 : 1));
 	} else if (format == CAPITALIZED && json_string_length(value) > 0) {
 		sw_buf_addf(out, " %c%s", toupper(*json_string_value(value)),
 			    json_string_value(value) + 1);
 	} else if (format == MEMBER_NAME) {
 		sw_buf_addf(out, " %s", json_object_iter_key(json_object_iter((json_t *)value)));
 	} else {
-		print_inline("", value, out);
+		append_inline("", value, out);
 	}
 }
 
-static void print_line(const struct line *line, const json_t *value, struct sw_buf *out)
+static void append_line(const struct line *line, const json_t *value, struct sw_buf *out)
 {
 	sw_autofree char *label = sw_asprintf("%s:", line->label), *data = NULL;
 	size_t data_len = 0;
@@ -208,10 +209,10 @@ static void print_line(const struct line *line, const json_t *value, struct sw_b
 	} else if (line->format == PLAIN &&
 		   (json_is_object(value) || json_is_object(json_array_get(value, 0)))) {
 		sw_buf_adds(out, label);
-		print_entries(value, out);
+		append_entries(value, out);
 	} else {
 		sw_buf_addf(out, "%-*s", VALUE_COLUMN, label);
-		print_value(line->format, value, out);
+		append_value(line->format, value, out);
 	}
 	sw_buf_addc(out, '\n');
 }
@@ -226,6 +227,6 @@ void pretty_print(const char *type, const json_t *object, struct sw_buf *out)
 
 		if (json_is_number(value) || json_is_boolean(value) ||
 		    map_is_set(object, line->path))
-			print_line(line, value, out);
+			append_line(line, value, out);
 	}
 }

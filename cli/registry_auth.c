@@ -26,15 +26,16 @@ static char *config_path(void)
 	return sw_asprintf("%s/.docker/config.json", home != NULL ? home : "");
 }
 
-static const char *config_key(const char *host)
+static const char *config_key_for_host(const char *host)
 {
 	return sw_streq(host, "docker.io") ? docker_hub_keys[0] : host;
 }
 
-static const char *find_helper(const json_t *config, const char *host, const char *stored_auth)
+static const char *find_credential_helper(const json_t *config, const char *host,
+					  const char *stored_auth)
 {
 	const json_t *helpers = json_object_get(config, "credHelpers");
-	const char *helper = json_string_value(json_object_get(helpers, config_key(host))
+	const char *helper = json_string_value(json_object_get(helpers, config_key_for_host(host))
 						       ?: json_object_get(helpers, host));
 
 	/*
@@ -42,11 +43,12 @@ static const char *find_helper(const json_t *config, const char *host, const cha
 	 * in that store.
 	 */
 	if (helper == NULL && sw_is_empty(stored_auth) &&
-	    json_object_get(json_object_get(config, "auths"), config_key(host)) != NULL)
+	    json_object_get(json_object_get(config, "auths"), config_key_for_host(host)) != NULL)
 		helper = json_string_value(json_object_get(config, "credsStore"));
 	return helper;
 }
 
+/* Returns the base64-encoded "user:password" that config.json itself holds, or NULL. */
 static const char *find_stored_auth(const json_t *config, const char *host)
 {
 	const json_t *auths = json_object_get(config, "auths");
@@ -68,11 +70,11 @@ char *registry_auth_for_host(const char *host)
 	sw_autofree char *path = config_path();
 	json_t *config = json_load_file(path, 0, NULL);
 	const char *auth = find_stored_auth(config, host),
-		   *helper = find_helper(config, host, auth);
+		   *helper = find_credential_helper(config, host, auth);
 	char *result = NULL;
 
 	if (helper != NULL)
-		result = credential_helper_get(helper, config_key(host));
+		result = credential_helper_get(helper, config_key_for_host(host));
 	else if (!sw_is_empty(auth))
 		result = sw_strdup(auth);
 	json_decref(config);
@@ -115,8 +117,9 @@ int registry_auth_save(const char *host, const char *auth, struct sw_error *err)
 		json_object_set_new(config, "auths", auths);
 	}
 	if (auth != NULL)
-		json_object_set_new(auths, config_key(host), json_pack("{s:s}", "auth", auth));
-	else if (json_object_del(auths, config_key(host)) != 0)
+		json_object_set_new(auths, config_key_for_host(host),
+				    json_pack("{s:s}", "auth", auth));
+	else if (json_object_del(auths, config_key_for_host(host)) != 0)
 		rc = sw_fail(err, SW_ENOTFOUND, "%s has no credentials for %s", path, host);
 	if (rc == 0) {
 		text = json_dumps(config, JSON_INDENT(8));

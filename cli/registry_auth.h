@@ -1,7 +1,7 @@
 /**
  * Reads registry credentials from where `docker login` stores them: config.json (under
  * $DOCKER_CONFIG or ~/.docker), or a credential helper named in that file (credsStore,
- * credHelpers). New credentials are always written to config.json. Source:
+ * credHelpers). New credentials are always written to config.json. See
  * https://docs.docker.com/reference/cli/docker/login/
  */
 #pragma once
@@ -14,12 +14,13 @@
  */
 char *registry_auth_for_image(const char *image);
 /**
- * Like registry_auth_for_image, but takes the registry's host name. If a credential helper fails,
- * its message is shown as a warning.
+ * Like registry_auth_for_image, but takes the registry's host name. If a credential helper fails, a
+ * warning is printed.
  */
 char *registry_auth_for_host(const char *host);
 
 /**
- * Stores the credentials in config.json, which only this user can read. A NULL `auth` removes them.
+ * Stores the credentials in config.json, and makes the file readable only by its owner. If `auth`
+ * is NULL, the host's credentials are removed.
  */
 int registry_auth_save(const char *host, const char *auth, struct sw_error *err) SW_MUST_CHECK;

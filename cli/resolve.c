@@ -9,27 +9,27 @@
 
 #include <string.h>
 
-int resolve_parse_policy(const char *word, enum resolve_policy *ret, struct sw_error *err)
+int resolve_parse_policy(const char *text, enum resolve_policy *ret, struct sw_error *err)
 {
-	static const char *const words[] = {"always", "changed", "never"};
+	static const char *const policy_names[] = {"always", "changed", "never"};
 
 	*ret = RESOLVE_ALWAYS;
-	for (size_t i = 0; word != NULL && i < SW_COUNT(words); i++)
-		if (sw_streq(word, words[i])) {
+	for (size_t i = 0; text != NULL && i < SW_COUNT(policy_names); i++)
+		if (sw_streq(text, policy_names[i])) {
 			*ret = (enum resolve_policy)i;
 			return 0;
 		}
-	return word == NULL
+	return text == NULL
 		       ? 0
 		       : sw_fail(err, SW_EINVAL,
-				 "--resolve-image %s: expected always, changed or never", word);
+				 "--resolve-image %s: expected always, changed or never", text);
 }
 
 /*
  * Finds the existing service with the same name as `spec`. Returns that service's image if the
  * image is pinned to a digest and has the same tag as the image in `spec`. Otherwise returns NULL.
  */
-static const char *deployed_image(const struct objects *existing, const Pb__ServiceSpec *spec)
+static const char *find_deployed_image(const struct objects *existing, const Pb__ServiceSpec *spec)
 {
 	for (size_t i = 0; i < existing->n; i++) {
 		const Pb__ServiceSpec *s = ((const Pb__Service *)existing->items[i])->spec;
@@ -44,14 +44,18 @@ static const char *deployed_image(const struct objects *existing, const Pb__Serv
 	return NULL;
 }
 
-static void warn_unresolved(const char *image, const char *deployed,
-			    const Pb__ResolvedImage *resolved)
+/*
+ * Warns about an error in the lookup. `resolved->unverified` means that the registry did not
+ * answer, and that the digest was taken from an image on the nodes instead.
+ */
+static void warn_about_lookup_error(const char *image, const char *deployed_image,
+				    const Pb__ResolvedImage *resolved)
 {
 	if (*resolved->error == 0)
 		return;
 	if (!resolved->unverified && *resolved->pinned != 0)
 		cli_warn("image %s: %s", image, resolved->error);
-	else if (deployed != NULL)
+	else if (deployed_image != NULL)
 		cli_warn("image %s: %s; the service keeps its current version", image,
 			 resolved->error);
 	else if (resolved->unverified)
@@ -63,8 +67,8 @@ static void warn_unresolved(const char *image, const char *deployed,
 			 image, resolved->error);
 }
 
-/* Each image name is looked up once, no matter how many services use it. */
-static int request_digests(struct cli *cli, const struct sw_strmap *names,
+/* Asks a manager for the digest of each image. Only the keys of `image_names` are used. */
+static int request_digests(struct cli *cli, const struct sw_strmap *image_names,
 			   Pb__ImageResolveReply **ret, struct sw_error *err)
 {
 	Pb__ImageResolveRequest *req = sw_new(Pb__ImageResolveRequest);
@@ -72,22 +76,22 @@ static int request_digests(struct cli *cli, const struct sw_strmap *names,
 	int rc = cli_client(cli, &c, err);
 
 	pb__image_resolve_request__init(req);
-	for (size_t i = 0; i < names->n; i++) {
+	for (size_t i = 0; i < image_names->n; i++) {
 		Pb__ImageToResolve *image = sw_new(Pb__ImageToResolve);
-		sw_autofree char *auth = registry_auth_for_image(names->entries[i].key);
+		sw_autofree char *auth = registry_auth_for_image(image_names->entries[i].key);
 
 		pb__image_to_resolve__init(image);
-		msg_set_str(&image->name, names->entries[i].key);
+		msg_set_str(&image->name, image_names->entries[i].key);
 		msg_set_str(&image->auth, auth != NULL ? auth : "");
 		msg_add(&req->images, &req->n_images, image);
 	}
 	if (rc == 0)
 		rc = client_call(c, METHOD_ImageResolve, &req->base, ret, err);
 	msg_free(&req->base);
-	if (rc == 0 && (*ret)->n_images != names->n)
+	if (rc == 0 && (*ret)->n_images != image_names->n)
 		rc = sw_fail(err, SW_ECORRUPT,
 			     "the manager returned the wrong number of images (%zu, not %zu)",
-			     (*ret)->n_images, names->n);
+			     (*ret)->n_images, image_names->n);
 	return rc;
 }
 
@@ -100,59 +104,60 @@ static bool digest_matches(const Pb__ResolvedImage *resolved, const char *pinned
 }
 
 /*
- * Replaces *image with the resolved reference. `deployed` is the service's current reference, or
- * NULL. If the lookup failed or found the same content, *image is set to `deployed` instead.
+ * Replaces *image with the same image pinned to its digest. `deployed_image` is the service's
+ * current image, or NULL. If the lookup failed or found the same content, *image is set to
+ * `deployed_image` instead.
  */
-static void pin_image(char **image, const Pb__ResolvedImage *resolved, const char *deployed)
+static void pin_image(char **image, const Pb__ResolvedImage *resolved, const char *deployed_image)
 {
-	warn_unresolved(*image, deployed, resolved);
-	if (deployed != NULL &&
-	    (*resolved->pinned == 0 || resolved->unverified || digest_matches(resolved, deployed)))
-		msg_set_str(image, deployed);
+	warn_about_lookup_error(*image, deployed_image, resolved);
+	if (deployed_image != NULL && (*resolved->pinned == 0 || resolved->unverified ||
+				       digest_matches(resolved, deployed_image)))
+		msg_set_str(image, deployed_image);
 	else if (*resolved->pinned != 0)
 		msg_set_str(image, resolved->pinned);
 }
 
 /*
- * Whether the image must be looked up. A pinned image, such as one just built, is looked up only to
- * compare it with `deployed`.
+ * Whether the image must be looked up. An image that is already pinned (because it was just built,
+ * for example) is looked up only to compare it with `deployed_image`.
  */
-static bool needs_lookup(const char *image, const char *deployed, enum resolve_policy policy)
+static bool needs_lookup(const char *image, const char *deployed_image, enum resolve_policy policy)
 {
 	if (image_is_pinned(image))
-		return deployed != NULL && !sw_streq(deployed, image);
-	return policy == RESOLVE_ALWAYS || (policy == RESOLVE_CHANGED && deployed == NULL);
+		return deployed_image != NULL && !sw_streq(deployed_image, image);
+	return policy == RESOLVE_ALWAYS || (policy == RESOLVE_CHANGED && deployed_image == NULL);
 }
 
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		   const struct objects *existing, enum resolve_policy policy, struct sw_error *err)
 {
-	struct sw_strmap names = {0};
+	struct sw_strmap image_names = {0};
 	Pb__ImageResolveReply *reply = NULL;
 	int rc = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		char **image = &specs[i]->task->container->image;
-		const char *deployed = deployed_image(existing, specs[i]);
+		const char *deployed_image = find_deployed_image(existing, specs[i]);
 
-		if (needs_lookup(*image, deployed, policy))
-			sw_strmap_set(&names, *image, cli); /* only the key matters */
-		else if (deployed != NULL)
-			msg_set_str(image, deployed);
+		if (needs_lookup(*image, deployed_image, policy))
+			sw_strmap_set(&image_names, *image, cli); /* the value is a dummy */
+		else if (deployed_image != NULL)
+			msg_set_str(image, deployed_image);
 	}
-	if (names.n > 0)
-		rc = request_digests(cli, &names, &reply, err);
-	for (size_t k = 0; rc == 0 && reply != NULL && k < names.n; k++)
+	if (image_names.n > 0)
+		rc = request_digests(cli, &image_names, &reply, err);
+	for (size_t k = 0; rc == 0 && reply != NULL && k < image_names.n; k++)
 		for (size_t i = 0; i < n; i++) {
 			char **image = &specs[i]->task->container->image;
 
-			if (sw_streq(*image, names.entries[k].key))
+			if (sw_streq(*image, image_names.entries[k].key))
 				pin_image(image, reply->images[k],
-					  deployed_image(existing, specs[i]));
+					  find_deployed_image(existing, specs[i]));
 		}
 	if (reply != NULL)
 		msg_free(&reply->base);
-	sw_strmap_fini(&names, NULL);
+	sw_strmap_fini(&image_names, NULL);
 	return rc;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Resolves image names to digests: a service is created with "nginx:1.25@sha256:…", so that all of
- * its tasks run the same image, on any node and at any time.
+ * Resolves image names to digests. Pinning a service's image to a digest, as in
+ * "nginx:1.25@sha256:…", ensures that all of its tasks run the same image, wherever and whenever
+ * they start.
  */
 #pragma once
 
@@ -15,13 +16,13 @@ enum resolve_policy {
 };
 
 /** Parses "always", "changed" or "never"; NULL means always. */
-int resolve_parse_policy(const char *word, enum resolve_policy *ret,
+int resolve_parse_policy(const char *text, enum resolve_policy *ret,
 			 struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Adds a digest to each image that has none. If one of the `existing` services has the same name
- * and image tag as a spec, that service's digest is kept unless a lookup finds different content.
- * An image that can't be resolved causes a warning and is pulled by its tag.
+ * Adds a digest to each image that has none. `existing` lists the services that are already
+ * deployed. A service whose image tag is unchanged keeps its digest, unless a lookup finds
+ * different content. An image that can't be resolved causes a warning and is pulled by its tag.
  */
 int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		   const struct objects *existing, enum resolve_policy policy,
@@ -33,5 +34,5 @@ int resolve_service_image(struct cli *cli, Pb__ServiceSpec *spec,
  * Calls resolve_images for the services in a stack file, with the stack's deployed services as
  * `existing`.
  */
-int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum resolve_policy policy,
-		  struct sw_error *err) SW_MUST_CHECK;
+int resolve_stack(struct cli *cli, const struct compose_result *loaded_stack,
+		  enum resolve_policy policy, struct sw_error *err) SW_MUST_CHECK;

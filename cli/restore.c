@@ -38,8 +38,8 @@ static int start_connect(const char *address)
 	return fd;
 }
 
-/* The index of the first manager that accepts a connection, or -1. */
-static int first_reachable(char *const *managers, size_t n)
+/* Returns the index of a manager that accepts a connection, or -1 if none does. */
+static int find_reachable_manager(char *const *managers, size_t n)
 {
 	struct pollfd fds[MAX_MANAGERS];
 	int found = -1, n_pending = 0;
@@ -67,14 +67,16 @@ static int first_reachable(char *const *managers, size_t n)
  * Fails if the original cluster is still running, because the two clusters would compete for the
  * same nodes.
  */
-static int check_old_cluster_down(const ProtobufCBinaryData *backup_header, struct sw_error *err)
+static int check_original_cluster_down(const ProtobufCBinaryData *backup_header,
+				       struct sw_error *err)
 {
 	sw_automsg Pb__ManagerBootstrap *bootstrap = msg_unpack(
 		&pb__manager_bootstrap__descriptor, backup_header->data, backup_header->len);
 	size_t n = bootstrap == NULL                      ? 0
 		   : bootstrap->n_managers < MAX_MANAGERS ? bootstrap->n_managers
 							  : MAX_MANAGERS;
-	int reachable_index = bootstrap == NULL ? -1 : first_reachable(bootstrap->managers, n);
+	int reachable_index =
+		bootstrap == NULL ? -1 : find_reachable_manager(bootstrap->managers, n);
 
 	if (bootstrap != NULL && bootstrap->ca_key.len > 0)
 		explicit_bzero(bootstrap->ca_key.data, bootstrap->ca_key.len);
@@ -88,23 +90,23 @@ static int check_old_cluster_down(const ProtobufCBinaryData *backup_header, stru
 }
 
 /* The path from which the agent reads the restored state. */
-static char *state_path(const struct cli *cli)
+static char *state_file_path(const struct cli *cli)
 {
 	return sw_asprintf("%s/restore", cli->client_options.run_dir);
 }
 
 void restore_remove_state_file(const struct cli *cli)
 {
-	sw_autofree char *file = state_path(cli);
+	sw_autofree char *path = state_file_path(cli);
 
-	unlink(file);
+	unlink(path);
 }
 
-int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryData *ret_head,
+int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryData *ret_header,
 		    struct sw_error *err)
 {
 	sw_autofree char *summary = NULL;
-	sw_autofree char *file = NULL;
+	sw_autofree char *path = NULL;
 	char *passphrase = NULL;
 	struct backup backup;
 	int rc;
@@ -113,19 +115,19 @@ int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryDat
 		return sw_fail(err, SW_EPRECOND,
 			       "a cluster must be restored on the new manager's host, "
 			       "without a context");
-	file = state_path(cli);
+	path = state_file_path(cli);
 	rc = passphrase_read(cli, false /* confirm */, &passphrase, err);
 	if (rc == 0)
 		rc = backup_read(backup_path, passphrase, &backup, err);
 	passphrase_free(passphrase);
 	if (rc != 0)
 		return rc;
-	rc = cli_flag(cli, "force") ? 0 : check_old_cluster_down(&backup.head, err);
+	rc = cli_flag(cli, "force") ? 0 : check_original_cluster_down(&backup.head, err);
 	if (rc == 0)
-		rc = sw_write_file_nosync(file, backup.state.data, backup.state.len, 0600, err);
+		rc = sw_write_file_nosync(path, backup.state.data, backup.state.len, 0600, err);
 	if (rc == 0) {
-		*ret_head = (ProtobufCBinaryData){backup.head.len,
-						  sw_memdup(backup.head.data, backup.head.len)};
+		*ret_header = (ProtobufCBinaryData){backup.head.len,
+						    sw_memdup(backup.head.data, backup.head.len)};
 		summary = backup_describe(&backup);
 		printf("%s\n\n", summary);
 	}

@@ -57,28 +57,28 @@ static int check_duplicate_targets(const struct cli *cli, struct sw_error *err)
 			if (other != NULL && sw_streq(other, target))
 				return sw_fail(
 					err, SW_EINVAL,
-					"--%s: \"%s\" has the same target as an earlier option: %s",
+					"--%s: \"%s\": an earlier option already has the target %s",
 					option->name, option->value, target);
 		}
 	}
 	return 0;
 }
 
-#define MODE(name) (1u << PB__SERVICE_MODE__##name)
+#define MODE_BIT(name) (1u << PB__SERVICE_MODE__##name)
 
 /*
  * Options that have no effect in some service modes.
  */
 static const struct {
 	const char *prefix; /* matched against the start of the option's name */
-	unsigned modes;     /* a bit set of MODE() values */
+	unsigned modes;     /* the modes in which the option has no effect (MODE_BIT values) */
 	const char *reason;
 } mode_conflicts[] = {
-	{"replicas-max-per-node", MODE(GLOBAL) | MODE(GLOBAL_JOB),
+	{"replicas-max-per-node", MODE_BIT(GLOBAL) | MODE_BIT(GLOBAL_JOB),
 	 "a global service has one task on each node"},
-	{"update-", MODE(REPLICATED_JOB) | MODE(GLOBAL_JOB),
+	{"update-", MODE_BIT(REPLICATED_JOB) | MODE_BIT(GLOBAL_JOB),
 	 "jobs have no rolling updates; the next run uses the new version"},
-	{"rollback-", MODE(REPLICATED_JOB) | MODE(GLOBAL_JOB),
+	{"rollback-", MODE_BIT(REPLICATED_JOB) | MODE_BIT(GLOBAL_JOB),
 	 "jobs have no rolling updates; the next run uses the new version"},
 };
 
@@ -95,7 +95,8 @@ static int check_mode_conflicts(const struct cli *cli, const Pb__ServiceSpec *s,
 	return 0;
 }
 
-int service_flags_check(const struct cli *cli, const Pb__ServiceSpec *spec, struct sw_error *err)
+int service_flags_check_conflicts(const struct cli *cli, const Pb__ServiceSpec *spec,
+				  struct sw_error *err)
 {
 	int rc = check_health_options(cli, err);
 

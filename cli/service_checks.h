@@ -6,5 +6,5 @@
 
 #include "cli/command.h"
 
-int service_flags_check(const struct cli *cli, const Pb__ServiceSpec *spec,
-			struct sw_error *err) SW_MUST_CHECK;
+int service_flags_check_conflicts(const struct cli *cli, const Pb__ServiceSpec *spec,
+				  struct sw_error *err) SW_MUST_CHECK;

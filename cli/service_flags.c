@@ -18,7 +18,7 @@ Pb__ServiceSpec *service_flags_new_spec(void)
 	return s;
 }
 
-int flag_fail_expected(const char *expected, const char *value, struct sw_error *err)
+int flag_fail_bad_value(const char *expected, const char *value, struct sw_error *err)
 {
 	return sw_fail(err, SW_EINVAL, "expected %s, not \"%s\"", expected, value);
 }
@@ -29,37 +29,38 @@ void flag_clear_strings(char **strings, size_t *n)
 		free(strings[--*n]);
 }
 
-struct flag {
+/* The function that applies an option. Exactly one of the two function pointers is set. */
+struct option_handler {
 	const char *name;
 	int (*set_value)(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
 	void (*set_switch)(Pb__ServiceSpec *s, bool on);
 };
 
-static const struct flag flags[] = {
-#define X(name, arg, fn, help) {name, flag_set_##fn, NULL},
-	SERVICE_VALUES(X)
+static const struct option_handler handlers[] = {
+#define X(name, placeholder, suffix, help) {name, flag_set_##suffix, NULL},
+	SERVICE_VALUE_OPTIONS(X)
 #undef X
-#define X(name, letter, arg, fn, help) {name, flag_set_##fn, NULL},
+#define X(name, letter, placeholder, suffix, help) {name, flag_set_##suffix, NULL},
 		SERVICE_SHORT_OPTIONS(X)
 #undef X
-#define X(name, letter, fn, help) {name, NULL, flag_switch_##fn},
+#define X(name, letter, suffix, help) {name, NULL, flag_switch_##suffix},
 			SERVICE_SWITCHES(X)
 #undef X
-#define X(name, arg, fn, help) {name, flag_add_##fn, NULL},
-				SERVICE_REPEATABLE(X)
+#define X(name, placeholder, suffix, help) {name, flag_add_##suffix, NULL},
+				SERVICE_REPEATABLE_OPTIONS(X)
 #undef X
-#define X(name, letter, update, arg, rm_arg, fn, help)                     \
-	{name, flag_add_##fn, NULL}, {update "-add", flag_add_##fn, NULL}, \
-		{update "-rm", flag_rm_##fn, NULL},
-					SERVICE_LISTS(X)
+#define X(name, letter, update_name, placeholder, rm_placeholder, suffix, help)         \
+	{name, flag_add_##suffix, NULL}, {update_name "-add", flag_add_##suffix, NULL}, \
+		{update_name "-rm", flag_rm_##suffix, NULL},
+					SERVICE_LIST_OPTIONS(X)
 #undef X
 };
 
-static const struct flag *find_flag(const char *name)
+static const struct option_handler *find_handler(const char *name)
 {
-	for (size_t i = 0; i < SW_COUNT(flags); i++)
-		if (sw_streq(flags[i].name, name))
-			return &flags[i];
+	for (size_t i = 0; i < SW_COUNT(handlers); i++)
+		if (sw_streq(handlers[i].name, name))
+			return &handlers[i];
 	return NULL;
 }
 
@@ -78,7 +79,10 @@ static int read_env_files(const struct cli *cli, Pb__ServiceSpec *spec, struct s
 	return rc != 0 ? sw_wrap(err, "--env-file") : 0;
 }
 
-/* If a capability is both added and dropped, --cap-add wins. */
+/*
+ * If a capability is both added and dropped, --cap-add wins. RESET is not a capability (it clears
+ * the list), so it is never overridden.
+ */
 static bool is_overridden_cap_drop(const struct cli *cli, const struct cli_parsed_option *option)
 {
 	const char *added;
@@ -86,21 +90,23 @@ static bool is_overridden_cap_drop(const struct cli *cli, const struct cli_parse
 	for (size_t i = 0;
 	     sw_streq(option->name, "cap-drop") && (added = cli_get_nth(cli, "cap-add", i)) != NULL;
 	     i++)
-		if (flag_same_cap(added, option->value) && !flag_same_cap(added, "RESET"))
+		if (flag_capability_matches(added, option->value) &&
+		    !flag_capability_matches(added, "RESET"))
 			return true;
 	return false;
 }
 
-static int apply_option(Pb__ServiceSpec *spec, const struct flag *flag,
+static int apply_option(Pb__ServiceSpec *spec, const struct option_handler *handler,
 			const struct cli_parsed_option *option, struct sw_error *err)
 {
 	int rc;
 
-	if (flag->set_switch != NULL) {
-		flag->set_switch(spec, option->value == NULL || !sw_streq(option->value, "false"));
+	if (handler->set_switch != NULL) {
+		handler->set_switch(spec,
+				    option->value == NULL || !sw_streq(option->value, "false"));
 		return 0;
 	}
-	rc = flag->set_value(spec, option->value, err);
+	rc = handler->set_value(spec, option->value, err);
 	if (rc == SW_ENOTFOUND && sw_ends_with(option->name, "-rm")) {
 		cli_warn("--%s: %s", option->name, err->msg);
 		return 0;
@@ -109,21 +115,22 @@ static int apply_option(Pb__ServiceSpec *spec, const struct flag *flag,
 }
 
 /*
- * Applies the -rm options if `removals` is true, and all the others if it is false. The caller
- * applies removals first, so `--env-rm A --env-add A=1` sets A regardless of the options' order.
+ * Applies the -rm options if `rm_options` is true, and all the others if it is false. The caller
+ * applies the -rm options first, so `--env-rm A --env-add A=1` sets A regardless of the options'
+ * order.
  */
-static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool removals,
+static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool rm_options,
 			 struct sw_error *err)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < cli->n_options; i++) {
 		const struct cli_parsed_option *option = &cli->options[i];
-		const struct flag *f = find_flag(option->name);
+		const struct option_handler *handler = find_handler(option->name);
 
-		if (f != NULL && sw_ends_with(option->name, "-rm") == removals &&
+		if (handler != NULL && sw_ends_with(option->name, "-rm") == rm_options &&
 		    !is_overridden_cap_drop(cli, option))
-			rc = apply_option(spec, f, option, err);
+			rc = apply_option(spec, handler, option, err);
 	}
 	return rc;
 }
@@ -139,14 +146,14 @@ static void reset_log_options(const struct cli *cli, Pb__ServiceSpec *spec)
 		msg_free(&log->options[--log->n_options]->base);
 }
 
-static bool is_empty(const ProtobufCMessage *m)
+static bool is_present_but_empty(const ProtobufCMessage *m)
 {
 	return m != NULL && protobuf_c_message_get_packed_size(m) == 0;
 }
 
 /*
- * Removes empty submessages, which would count as a change to the spec and cause all tasks to be
- * replaced.
+ * Removes empty submessages. If they were left in, they would count as a change to the spec, and
+ * all tasks would be replaced.
  */
 static void drop_empty_submessages(Pb__ServiceSpec *spec)
 {
@@ -157,7 +164,7 @@ static void drop_empty_submessages(Pb__ServiceSpec *spec)
 	for (size_t i = 0; i < SW_COUNT(fields); i++) {
 		ProtobufCMessage **field = fields[i];
 
-		if (!is_empty(*field))
+		if (!is_present_but_empty(*field))
 			continue;
 		msg_free(*field);
 		*field = NULL;
@@ -166,16 +173,16 @@ static void drop_empty_submessages(Pb__ServiceSpec *spec)
 
 int service_flags_apply(const struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err)
 {
-	int rc = service_flags_check(cli, spec, err);
+	int rc = service_flags_check_conflicts(cli, spec, err);
 
 	if (rc == 0)
-		rc = apply_options(cli, spec, true /* removals */, err);
+		rc = apply_options(cli, spec, true /* rm_options */, err);
 	if (rc == 0)
 		rc = read_env_files(cli, spec, err);
 	if (rc != 0)
 		return rc;
 	reset_log_options(cli, spec);
-	rc = apply_options(cli, spec, false /* removals */, err);
+	rc = apply_options(cli, spec, false /* rm_options */, err);
 	if (rc == 0)
 		drop_empty_submessages(spec);
 	return rc;

@@ -1,17 +1,18 @@
 /**
- * Tables of the `service create` and `service update` options that change a service's spec.
- * An option that changes a list has three names: for example, --env for `create`, and --env-add and
+ * Tables of the `service create` and `service update` options that change a service's spec. An
+ * option that changes a list has three names: for example, --env for `create`, and --env-add and
  * --env-rm for `update`.
  *
- * Columns, unless stated otherwise: name, placeholder for the value, function, help. The function
- * column is a suffix: `hostname` stands for flag_set_hostname (see service_flags_internal.h).
+ * Unless stated otherwise, the columns are: name, placeholder for the value, setter, help text. The
+ * setter is the function that applies the option. Its name is written without the prefix, so
+ * `hostname` stands for flag_set_hostname (see service_flags_internal.h).
  */
 #pragma once
 
 #include "cli/command.h"
 
 /* Single-valued options that apply to any task, including one-off tasks. */
-#define SERVICE_TASK_VALUES(X)                                                                  \
+#define SERVICE_TASK_VALUE_OPTIONS(X)                                                           \
 	X("entrypoint", "COMMAND", entrypoint, "Overwrite the default ENTRYPOINT of the image") \
 	X("health-cmd", "COMMAND", health_cmd, "Command to run to check health")                \
 	X("health-interval", "DURATION", health_interval,                                       \
@@ -32,27 +33,27 @@
 	X("oom-score-adj", "N", oom_score_adj, "OOM score adjustment (-1000 to 1000)")          \
 	X("reserve-cpu", "NUMBER", reserve_cpu, "Reserve CPUs")                                 \
 	X("reserve-memory", "BYTES", reserve_memory, "Reserve memory")                          \
-	X("stop-grace-period", "DURATION", stop_grace,                                          \
+	X("stop-grace-period", "DURATION", stop_grace_period,                                   \
 	  "Time to wait before force killing a container (default 10s)")                        \
 	X("stop-signal", "SIGNAL", stop_signal, "Signal to stop the container")
 
 /* Single-valued options that apply only to services: scale, schedule, restarts and updates. */
-#define SERVICE_ONLY_VALUES(X)                                                                   \
+#define SERVICE_ONLY_VALUE_OPTIONS(X)                                                            \
 	X("endpoint-mode", "MODE", endpoint_mode, "Endpoint mode: vip (default) or dnsrr")       \
 	X("max-concurrent", "N", max_concurrent,                                                 \
 	  "Number of job tasks to run concurrently (default: all)")                              \
 	X("replicas", "N", replicas, "Number of tasks")                                          \
 	X("replicas-max-per-node", "N", max_per_node, "Maximum number of tasks per node")        \
-	X("restart-condition", "WORD", restart_condition,                                        \
-	  "Restart when the condition is met: none, on-failure or any (default)")                \
+	X("restart-condition", "CONDITION", restart_condition,                                   \
+	  "When to restart a task: none, on-failure or any (default)")                           \
 	X("restart-delay", "DURATION", restart_delay, "Delay between restart attempts")          \
 	X("restart-max-attempts", "N", restart_max_attempts,                                     \
 	  "Maximum number of restarts before giving up")                                         \
 	X("restart-window", "DURATION", restart_window,                                          \
 	  "Window used to evaluate the restart policy")                                          \
-	X("rebalance", "WORD", rebalance, "Move tasks to new nodes: never (default) or on-join") \
+	X("rebalance", "WHEN", rebalance, "Move tasks to new nodes: never (default) or on-join") \
 	X("rollback-delay", "DURATION", rollback_delay, "Delay between task rollbacks")          \
-	X("rollback-failure-action", "WORD", rollback_failure_action,                            \
+	X("rollback-failure-action", "ACTION", rollback_failure_action,                          \
 	  "Action on rollback failure: pause (default) or continue")                             \
 	X("rollback-max-failure-ratio", "RATIO", rollback_max_failure_ratio,                     \
 	  "Failure rate to tolerate during a rollback (0 to 1)")                                 \
@@ -62,16 +63,16 @@
 	  "Rollback order: start-first or stop-first (default)")                                 \
 	X("rollback-parallelism", "N", rollback_parallelism,                                     \
 	  "Maximum number of tasks rolled back at once (0 for all)")                             \
-	X("rollback-progress-deadline", "DURATION", rollback_progress,                           \
+	X("rollback-progress-deadline", "DURATION", rollback_progress_deadline,                  \
 	  "Maximum time for each new task to start (default 10m)")                               \
 	X("schedule", "CRON", schedule, "Cron expression for when to run the job")               \
-	X("schedule-overlap", "WORD", schedule_overlap,                                          \
+	X("schedule-overlap", "ACTION", schedule_overlap,                                        \
 	  "Action if the previous run is still active: allow, forbid or replace")                \
 	X("schedule-suspend", "BOOL", schedule_suspend, "Suspend the schedule")                  \
 	X("schedule-timezone", "ZONE", schedule_timezone,                                        \
 	  "Time zone of the schedule (default UTC)")                                             \
 	X("update-delay", "DURATION", update_delay, "Delay between task updates")                \
-	X("update-failure-action", "WORD", update_failure_action,                                \
+	X("update-failure-action", "ACTION", update_failure_action,                              \
 	  "Action on update failure: pause (default), continue or rollback")                     \
 	X("update-max-failure-ratio", "RATIO", update_max_failure_ratio,                         \
 	  "Failure rate to tolerate during an update (0 to 1)")                                  \
@@ -81,17 +82,17 @@
 	  "Update order: start-first or stop-first (default)")                                   \
 	X("update-parallelism", "N", update_parallelism,                                         \
 	  "Maximum number of tasks updated at once (0 for all)")                                 \
-	X("update-progress-deadline", "DURATION", update_progress,                               \
+	X("update-progress-deadline", "DURATION", update_progress_deadline,                      \
 	  "Maximum time for each new task to start (default 10m)")
 
-#define SERVICE_VALUES(X) SERVICE_TASK_VALUES(X) SERVICE_ONLY_VALUES(X)
+#define SERVICE_VALUE_OPTIONS(X) SERVICE_TASK_VALUE_OPTIONS(X) SERVICE_ONLY_VALUE_OPTIONS(X)
 
 /* Options that also have a one-letter form, which is given in the second column. */
 #define SERVICE_SHORT_OPTIONS(X)                                                         \
 	X("user", 'u', "USER[:GROUP]", user, "Username or UID, optionally with a group") \
 	X("workdir", 'w', "PATH", workdir, "Working directory inside the container")
 
-/* Switches: options that take no value. Columns: name, letter (or 0), function, help. */
+/* Switches: options that take no value. Columns: name, letter (or 0), setter, help text. */
 #define SERVICE_SWITCHES(X)                                                                   \
 	X("init", 0, init,                                                                    \
 	  "Use an init inside each container to forward signals and reap processes")          \
@@ -100,16 +101,17 @@
 	X("tty", 't', tty, "Allocate a pseudo-TTY")
 
 /* Options that accumulate when repeated, and have the same name in `create` and `update`. */
-#define SERVICE_REPEATABLE(X)                                                              \
+#define SERVICE_REPEATABLE_OPTIONS(X)                                                      \
 	X("cap-add", "CAPABILITY", cap_add, "Add a Linux capability (can be repeated)")    \
 	X("cap-drop", "CAPABILITY", cap_drop, "Drop a Linux capability (can be repeated)") \
 	X("log-opt", "KEY=VALUE", log_opt, "Logging driver option (can be repeated)")
 
 /*
- * Options that add to or remove from a list. Columns: name for create, letter, name for update
- * (without -add or -rm), placeholder for the value, placeholder for -rm, function, help.
+ * Options that add to or remove from a list. Columns: name for `create`, letter, name for `update`
+ * (without -add or -rm), placeholder for the value, placeholder for -rm, setter, and a noun phrase
+ * that completes the help texts "Add …" and "Remove …".
  */
-#define SERVICE_LISTS(X)                                                                        \
+#define SERVICE_LIST_OPTIONS(X)                                                                 \
 	X("config", 0, "config", "CONFIG", "CONFIG", config, "a config")                        \
 	X("constraint", 0, "constraint", "EXPRESSION", "EXPRESSION", constraint,                \
 	  "a placement constraint")                                                             \
@@ -119,14 +121,14 @@
 	X("dns-option", 0, "dns-option", "OPTION", "OPTION", dns_option, "a DNS option")        \
 	X("dns-search", 0, "dns-search", "DOMAIN", "DOMAIN", dns_search, "a DNS search domain") \
 	X("env", 'e', "env", "NAME=VALUE", "NAME", env, "an environment variable")              \
-	X("generic-resource", 0, "generic-resource", "KIND=N", "KIND", generic,                 \
+	X("generic-resource", 0, "generic-resource", "KIND=N", "KIND", generic_resource,        \
 	  "a generic resource to reserve")                                                      \
 	X("group", 0, "group", "GROUP", "GROUP", group, "a supplementary user group")           \
 	X("host", 0, "host", "NAME:ADDRESS", "NAME", host, "a custom host-to-IP mapping")       \
 	X("label", 'l', "label", "KEY=VALUE", "KEY", label, "a service label")                  \
 	X("mount", 0, "mount", "MOUNT", "TARGET", mount, "a mount")                             \
 	X("network", 0, "network", "NETWORK", "NETWORK", network, "a network")                  \
-	X("placement-pref", 0, "placement-pref", "spread=KEY", "spread=KEY", preference,        \
+	X("placement-pref", 0, "placement-pref", "spread=KEY", "spread=KEY", placement_pref,    \
 	  "a placement preference")                                                             \
 	X("publish", 'p', "publish", "PORT", "TARGET[/PROTOCOL]", port, "a published port")     \
 	X("secret", 0, "secret", "SECRET", "SECRET", secret, "a secret")                        \

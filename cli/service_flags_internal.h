@@ -17,38 +17,38 @@
 	} while (0)
 
 /** Returns SW_EINVAL with a message such as: expected a number, not "abc". */
-int flag_fail_expected(const char *expected, const char *value, struct sw_error *err);
+int flag_fail_bad_value(const char *expected, const char *value, struct sw_error *err);
 /** Frees the strings of a repeated field and sets *n to 0. */
 void flag_clear_strings(char **strings, size_t *n);
 
-/* service_values.c: single values and switches. */
-#define X(name, arg, fn, help) \
-	int flag_set_##fn(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
-SERVICE_VALUES(X)
+/* Defined in service_values.c: the setters of single-valued options and of switches. */
+#define X(name, placeholder, suffix, help) \
+	int flag_set_##suffix(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
+SERVICE_VALUE_OPTIONS(X)
 #undef X
-#define X(name, letter, arg, fn, help) \
-	int flag_set_##fn(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
+#define X(name, letter, placeholder, suffix, help) \
+	int flag_set_##suffix(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
 SERVICE_SHORT_OPTIONS(X)
 #undef X
-#define X(name, letter, fn, help) void flag_switch_##fn(Pb__ServiceSpec *s, bool on);
+#define X(name, letter, suffix, help) void flag_switch_##suffix(Pb__ServiceSpec *s, bool on);
 SERVICE_SWITCHES(X)
 #undef X
 
-/* service_lists.c: lists. */
+/* The remaining functions are defined in service_lists.c. */
 
 /** Compares capability names, ignoring case and the prefix CAP_. */
-bool flag_same_cap(const char *existing, const char *value);
+bool flag_capability_matches(const char *existing, const char *value);
 
 /*
- * The flag_add_ and flag_rm_ functions edit a list. The latter return SW_ENOTFOUND if no item
- * matches.
+ * The flag_add_* and flag_rm_* functions edit a list. A flag_rm_* function returns SW_ENOTFOUND if
+ * no item matches.
  */
-#define X(name, arg, fn, help) \
-	int flag_add_##fn(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
-SERVICE_REPEATABLE(X)
+#define X(name, placeholder, suffix, help) \
+	int flag_add_##suffix(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
+SERVICE_REPEATABLE_OPTIONS(X)
 #undef X
-#define X(name, letter, update, arg, rm_arg, fn, help)                                  \
-	int flag_add_##fn(Pb__ServiceSpec *s, const char *value, struct sw_error *err); \
-	int flag_rm_##fn(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
-SERVICE_LISTS(X)
+#define X(name, letter, update_name, placeholder, rm_placeholder, suffix, help)             \
+	int flag_add_##suffix(Pb__ServiceSpec *s, const char *value, struct sw_error *err); \
+	int flag_rm_##suffix(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
+SERVICE_LIST_OPTIONS(X)
 #undef X

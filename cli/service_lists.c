@@ -13,15 +13,15 @@
 /* ---- lists of strings ---- */
 
 /* Whether an existing item of a list matches an option's value. */
-typedef bool (*same_fn)(const char *existing, const char *value);
+typedef bool (*match_fn)(const char *existing, const char *value);
 
-static bool same_string(const char *existing, const char *value)
+static bool string_matches(const char *existing, const char *value)
 {
 	return sw_streq(existing, value);
 }
 
 /* Compares only the variables' names, so "A" and "A=x" both match "A=1". */
-static bool same_env_name(const char *existing, const char *value)
+static bool env_name_matches(const char *existing, const char *value)
 {
 	size_t n = strcspn(value, "=");
 
@@ -29,7 +29,7 @@ static bool same_env_name(const char *existing, const char *value)
 }
 
 /* A host name may have several NAME:ADDRESS entries. A bare NAME matches all of them. */
-static bool same_host(const char *existing, const char *value)
+static bool host_matches(const char *existing, const char *value)
 {
 	size_t n = strlen(value);
 
@@ -37,20 +37,20 @@ static bool same_host(const char *existing, const char *value)
 					     existing[n] == ':' && strchr(value, ':') == NULL);
 }
 
-bool flag_same_cap(const char *existing, const char *value)
+bool flag_capability_matches(const char *existing, const char *value)
 {
 	existing += strncasecmp(existing, "CAP_", 4) == 0 ? 4 : 0;
 	value += strncasecmp(value, "CAP_", 4) == 0 ? 4 : 0;
 	return strcasecmp(existing, value) == 0;
 }
 
-static int remove_string(char **list, size_t *n, const char *value, same_fn same,
+static int remove_string(char **list, size_t *n, const char *value, match_fn matches,
 			 struct sw_error *err)
 {
 	size_t kept = 0, n_before = *n;
 
 	for (size_t i = 0; i < n_before; i++) {
-		if (same(list[i], value))
+		if (matches(list[i], value))
 			free(list[i]);
 		else
 			list[kept++] = list[i];
@@ -59,10 +59,10 @@ static int remove_string(char **list, size_t *n, const char *value, same_fn same
 	return kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "nothing matches \"%s\"", value);
 }
 
-static void upsert_string(char ***list, size_t *n, const char *value, same_fn same)
+static void upsert_string(char ***list, size_t *n, const char *value, match_fn matches)
 {
 	for (size_t i = 0; i < *n; i++) {
-		if (same((*list)[i], value)) {
+		if (matches((*list)[i], value)) {
 			msg_set_str(&(*list)[i], value);
 			return;
 		}
@@ -70,7 +70,7 @@ static void upsert_string(char ***list, size_t *n, const char *value, same_fn sa
 	msg_add_str(list, n, value);
 }
 
-/* The signatures of the functions that add a value to a list and remove one from it. */
+/* ADD and RM expand to the signatures of the functions that add and remove a list's items. */
 #define ADD(name) int flag_add_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 #define RM(name)  int flag_rm_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
@@ -78,26 +78,27 @@ static void upsert_string(char ***list, size_t *n, const char *value, same_fn sa
  * RM_STRING defines the removal function for a list of strings; STRING_LIST defines the add
  * function as well.
  */
-#define RM_STRING(name, parent, field, same)                                                     \
-	RM(name)                                                                                 \
-	{                                                                                        \
-		return remove_string(s->parent->field, &s->parent->n_##field, value, same, err); \
+#define RM_STRING(name, parent, field, matches)                                               \
+	RM(name)                                                                              \
+	{                                                                                     \
+		return remove_string(s->parent->field, &s->parent->n_##field, value, matches, \
+				     err);                                                    \
 	}
-#define STRING_LIST(name, parent, field, same)                                        \
-	ADD(name)                                                                     \
-	{                                                                             \
-		(void)err;                                                            \
-		upsert_string(&s->parent->field, &s->parent->n_##field, value, same); \
-		return 0;                                                             \
-	}                                                                             \
-	RM_STRING(name, parent, field, same)
+#define STRING_LIST(name, parent, field, matches)                                        \
+	ADD(name)                                                                        \
+	{                                                                                \
+		(void)err;                                                               \
+		upsert_string(&s->parent->field, &s->parent->n_##field, value, matches); \
+		return 0;                                                                \
+	}                                                                                \
+	RM_STRING(name, parent, field, matches)
 
-RM_STRING(dns, task->container, dns, same_string)
-STRING_LIST(dns_option, task->container, dns_options, same_string)
-STRING_LIST(dns_search, task->container, dns_search, same_string)
-RM_STRING(env, task->container, env, same_env_name)
-STRING_LIST(group, task->container, group_add, same_string)
-RM_STRING(host, task->container, extra_hosts, same_host)
+RM_STRING(dns, task->container, dns, string_matches)
+STRING_LIST(dns_option, task->container, dns_options, string_matches)
+STRING_LIST(dns_search, task->container, dns_search, string_matches)
+RM_STRING(env, task->container, env, env_name_matches)
+STRING_LIST(group, task->container, group_add, string_matches)
+RM_STRING(host, task->container, extra_hosts, host_matches)
 
 static bool is_ip_address(const char *s)
 {
@@ -109,19 +110,19 @@ static bool is_ip_address(const char *s)
 ADD(dns)
 {
 	if (!is_ip_address(value))
-		return flag_fail_expected("an IP address", value, err);
-	upsert_string(&s->task->container->dns, &s->task->container->n_dns, value, same_string);
+		return flag_fail_bad_value("an IP address", value, err);
+	upsert_string(&s->task->container->dns, &s->task->container->n_dns, value, string_matches);
 	return 0;
 }
 
 ADD(env)
 {
-	sw_autofree char *line = NULL;
-	int rc = env_flag_parse(value, &line, err);
+	sw_autofree char *entry = NULL;
+	int rc = env_flag_parse(value, &entry, err);
 
 	if (rc == 0)
-		upsert_string(&s->task->container->env, &s->task->container->n_env, line,
-			      same_env_name);
+		upsert_string(&s->task->container->env, &s->task->container->n_env, entry,
+			      env_name_matches);
 	return rc;
 }
 
@@ -130,7 +131,7 @@ ADD(host)
 {
 	size_t name_len = strcspn(value, ":="), len;
 	sw_autofree char *address = sw_strdup(value[name_len] != 0 ? value + name_len + 1 : "");
-	sw_autofree char *line = NULL;
+	sw_autofree char *entry = NULL;
 
 	len = strlen(address);
 	if (len > 2 && address[0] == '[' && address[len - 1] == ']') {
@@ -138,29 +139,30 @@ ADD(host)
 		address[len - 2] = 0;
 	}
 	if (name_len == 0 || (!is_ip_address(address) && !sw_streq(address, "host-gateway")))
-		return flag_fail_expected("NAME:ADDRESS", value, err);
-	line = sw_asprintf("%.*s:%s", (int)name_len, value, address);
-	upsert_string(&s->task->container->extra_hosts, &s->task->container->n_extra_hosts, line,
-		      same_string);
+		return flag_fail_bad_value("NAME:ADDRESS", value, err);
+	entry = sw_asprintf("%.*s:%s", (int)name_len, value, address);
+	upsert_string(&s->task->container->extra_hosts, &s->task->container->n_extra_hosts, entry,
+		      string_matches);
 	return 0;
 }
 
 /*
  * Adds a capability to `list`, which is cap_add or cap_drop. If the capability is in the `opposite`
- * list, it is removed from there instead, which restores the node's default. The special name RESET
- * clears `list`.
+ * list, it is removed from that list instead, so that the two options cancel out. The special name
+ * RESET clears `list`.
  */
-static int add_cap(char ***list, size_t *n, char **opposite, size_t *n_opposite, const char *value)
+static int add_capability(char ***list, size_t *n, char **opposite, size_t *n_opposite,
+			  const char *value)
 {
 	struct sw_error ignored;
 
 	for (size_t i = 0; i < *n; i++)
-		if (flag_same_cap((*list)[i], value))
+		if (flag_capability_matches((*list)[i], value))
 			return 0;
-	if (flag_same_cap(value, "RESET"))
+	if (flag_capability_matches(value, "RESET"))
 		flag_clear_strings(*list, n);
-	else if (remove_string(opposite, n_opposite, value, flag_same_cap, &ignored) != 0)
-		upsert_string(list, n, value, flag_same_cap);
+	else if (remove_string(opposite, n_opposite, value, flag_capability_matches, &ignored) != 0)
+		upsert_string(list, n, value, flag_capability_matches);
 	return 0;
 }
 
@@ -169,7 +171,7 @@ ADD(cap_add)
 	Pb__ContainerSpec *c = s->task->container;
 
 	(void)err;
-	return add_cap(&c->cap_add, &c->n_cap_add, c->cap_drop, &c->n_cap_drop, value);
+	return add_capability(&c->cap_add, &c->n_cap_add, c->cap_drop, &c->n_cap_drop, value);
 }
 
 ADD(cap_drop)
@@ -177,11 +179,11 @@ ADD(cap_drop)
 	Pb__ContainerSpec *c = s->task->container;
 
 	(void)err;
-	return add_cap(&c->cap_drop, &c->n_cap_drop, c->cap_add, &c->n_cap_add, value);
+	return add_capability(&c->cap_drop, &c->n_cap_drop, c->cap_add, &c->n_cap_add, value);
 }
 
 /* Compares two constraints, ignoring spaces. */
-static bool same_constraint(const char *existing, const char *value)
+static bool constraint_matches(const char *existing, const char *value)
 {
 	for (;; existing++, value++) {
 		while (*existing == ' ')
@@ -200,7 +202,7 @@ ADD(constraint)
 	(void)err;
 	ENSURE_MSG(s->task->placement, Pb__Placement, placement);
 	upsert_string(&s->task->placement->constraints, &s->task->placement->n_constraints, value,
-		      same_constraint);
+		      constraint_matches);
 	return 0;
 }
 
@@ -208,20 +210,20 @@ RM(constraint)
 {
 	ENSURE_MSG(s->task->placement, Pb__Placement, placement);
 	return remove_string(s->task->placement->constraints, &s->task->placement->n_constraints,
-			     value, same_constraint, err);
+			     value, constraint_matches, err);
 }
 
-static int parse_preference(const char *value, const char **ret_key, struct sw_error *err)
+static int parse_placement_pref(const char *value, const char **ret_key, struct sw_error *err)
 {
 	*ret_key = sw_skip_prefix(value, "spread=");
 	return *ret_key != NULL && **ret_key != 0 ? 0
-						  : flag_fail_expected("spread=KEY", value, err);
+						  : flag_fail_bad_value("spread=KEY", value, err);
 }
 
-ADD(preference)
+ADD(placement_pref)
 {
 	const char *key;
-	int rc = parse_preference(value, &key, err);
+	int rc = parse_placement_pref(value, &key, err);
 
 	ENSURE_MSG(s->task->placement, Pb__Placement, placement);
 	if (rc == 0)
@@ -229,15 +231,15 @@ ADD(preference)
 	return rc;
 }
 
-RM(preference)
+RM(placement_pref)
 {
 	const char *key;
-	int rc = parse_preference(value, &key, err);
+	int rc = parse_placement_pref(value, &key, err);
 
 	ENSURE_MSG(s->task->placement, Pb__Placement, placement);
 	return rc != 0 ? rc
 		       : remove_string(s->task->placement->spread, &s->task->placement->n_spread,
-				       key, same_string, err);
+				       key, string_matches, err);
 }
 
 /* ---- lists of pairs ---- */
@@ -248,7 +250,7 @@ static int add_pair(Pb__KeyValue ***pairs, size_t *n, const char *value, struct 
 	sw_autofree char *key = sw_strndup(value, key_len);
 
 	if (key_len == 0)
-		return flag_fail_expected("KEY=VALUE", value, err);
+		return flag_fail_bad_value("KEY=VALUE", value, err);
 	msg_kv_set(pairs, n, key, value[key_len] == '=' ? value + key_len + 1 : "");
 	return 0;
 }
@@ -314,7 +316,7 @@ ADD(sysctl)
 	Pb__ContainerSpec *c = s->task->container;
 
 	return strchr(value, '=') != NULL ? add_pair(&c->sysctls, &c->n_sysctls, value, err)
-					  : flag_fail_expected("KEY=VALUE", value, err);
+					  : flag_fail_bad_value("KEY=VALUE", value, err);
 }
 
 RM(sysctl)
@@ -464,7 +466,7 @@ RM(network)
 	return remove_if(s->task->networks, &s->task->n_networks, network_matches, value, err);
 }
 
-/* Skips a port if the service already has an identical one. */
+/* A port is not added if the service already has an identical one. */
 ADD(port)
 {
 	Pb__PortConfig **ports = NULL;
@@ -486,7 +488,7 @@ ADD(port)
 }
 
 /*
- * `value` is TARGET[/PROTOCOL], or uses the long syntax of --publish-add. As in Docker, the
+ * `value` is TARGET[/PROTOCOL], or anything else that --publish-add accepts. As in Docker, the
  * published port is not compared: 8080:80 matches every port whose target is 80.
  */
 static bool port_matches(const ProtobufCMessage *m, const char *value)
@@ -547,7 +549,7 @@ static bool resource_kind_matches(const ProtobufCMessage *m, const char *value)
 	return sw_streq(((const Pb__GenericResource *)m)->kind, value);
 }
 
-ADD(generic)
+ADD(generic_resource)
 {
 	size_t kind_len = strcspn(value, "=");
 	Pb__GenericResource *g;
@@ -555,7 +557,7 @@ ADD(generic)
 
 	if (kind_len == 0 || value[kind_len] == 0 ||
 	    !sw_parse_u64(value + kind_len + 1, INT64_MAX, &amount) || amount == 0)
-		return flag_fail_expected("KIND=N", value, err);
+		return flag_fail_bad_value("KIND=N", value, err);
 	ENSURE_MSG(s->task->reservations, Pb__Resources, resources);
 	g = sw_new(Pb__GenericResource);
 	pb__generic_resource__init(g);
@@ -566,7 +568,7 @@ ADD(generic)
 	return 0;
 }
 
-RM(generic)
+RM(generic_resource)
 {
 	ENSURE_MSG(s->task->reservations, Pb__Resources, resources);
 	return remove_if(s->task->reservations->generic, &s->task->reservations->n_generic,

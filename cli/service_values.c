@@ -8,7 +8,8 @@
 
 static int parse_u64(const char *value, uint64_t *ret, struct sw_error *err)
 {
-	return sw_parse_u64(value, INT64_MAX, ret) ? 0 : flag_fail_expected("a number", value, err);
+	return sw_parse_u64(value, INT64_MAX, ret) ? 0
+						   : flag_fail_bad_value("a number", value, err);
 }
 
 static int parse_duration_ms(const char *value, uint64_t *ret, struct sw_error *err)
@@ -16,17 +17,17 @@ static int parse_duration_ms(const char *value, uint64_t *ret, struct sw_error *
 	int64_t ns;
 
 	if (!unit_parse_duration(value, &ns) || ns < 0)
-		return flag_fail_expected("a duration such as 10s or 1m30s", value, err);
+		return flag_fail_bad_value("a duration such as 10s or 1m30s", value, err);
 	*ret = unit_ns_to_ms(ns);
 	return 0;
 }
 
-static int parse_cpus(const char *value, uint64_t *ret, struct sw_error *err)
+static int parse_nano_cpus(const char *value, uint64_t *ret, struct sw_error *err)
 {
 	int64_t nano_cpus;
 
 	if (!unit_parse_nano_cpus(value, &nano_cpus) || nano_cpus < 0)
-		return flag_fail_expected("a number of CPUs such as 0.5", value, err);
+		return flag_fail_bad_value("a number of CPUs such as 0.5", value, err);
 	*ret = (uint64_t)nano_cpus;
 	return 0;
 }
@@ -36,7 +37,7 @@ static int parse_bytes(const char *value, uint64_t *ret, struct sw_error *err)
 	int64_t n;
 
 	if (!unit_parse_bytes(value, 1024, &n) || n < 0)
-		return flag_fail_expected("a size such as 50M", value, err);
+		return flag_fail_bad_value("a size such as 50M", value, err);
 	*ret = (uint64_t)n;
 	return 0;
 }
@@ -46,12 +47,15 @@ static int parse_ratio(const char *value, double *ret, struct sw_error *err)
 	double ratio;
 
 	if (!unit_parse_float(value, &ratio) || ratio < 0 || ratio > 1)
-		return flag_fail_expected("a number from 0 to 1", value, err);
+		return flag_fail_bad_value("a number from 0 to 1", value, err);
 	*ret = ratio;
 	return 0;
 }
 
-/* Sets *ret to the index of `value` in `words`, a NULL-terminated list in the enum's order. */
+/*
+ * Sets *ret to the index of `value` in `words`, a NULL-terminated list of an enum's names, in the
+ * order of their values.
+ */
 static int parse_enum(const char *const *words, const char *value, int *ret, struct sw_error *err)
 {
 	struct sw_buf choices = SW_BUF_INIT(256);
@@ -69,12 +73,14 @@ static int parse_enum(const char *const *words, const char *value, int *ret, str
 						   : " or ",
 			    words[i]);
 	}
-	rc = flag_fail_expected(sw_buf_str(&choices), value, err);
+	rc = flag_fail_bad_value(sw_buf_str(&choices), value, err);
 	sw_buf_fini(&choices);
 	return rc;
 }
 
-/* The signature of an option's setter. The SET_ macros below also supply the body. */
+/*
+ * SET expands to the signature of an option's setter. The SET_* macros below define whole setters.
+ */
 #define SET(name) int flag_set_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
 #define SET_ENUM(name, field, Enum, ...)                                \
@@ -118,10 +124,10 @@ SET_STRING(user, user)
 SET_STRING(workdir, workdir)
 SET_NUMBER(replicas, replicas, parse_u64)
 SET_NUMBER(max_concurrent, max_concurrent, parse_u64)
-SET_NESTED(limit_cpu, task->limits, Pb__Resources, resources, nano_cpus, parse_cpus)
+SET_NESTED(limit_cpu, task->limits, Pb__Resources, resources, nano_cpus, parse_nano_cpus)
 SET_NESTED(limit_memory, task->limits, Pb__Resources, resources, memory, parse_bytes)
 SET_NESTED(limit_pids, task->limits, Pb__Resources, resources, pids, parse_u64)
-SET_NESTED(reserve_cpu, task->reservations, Pb__Resources, resources, nano_cpus, parse_cpus)
+SET_NESTED(reserve_cpu, task->reservations, Pb__Resources, resources, nano_cpus, parse_nano_cpus)
 SET_NESTED(reserve_memory, task->reservations, Pb__Resources, resources, memory, parse_bytes)
 SET_NESTED(max_per_node, task->placement, Pb__Placement, placement, max_replicas_per_node,
 	   parse_u64)
@@ -137,7 +143,7 @@ SET(entrypoint)
 	char **words = unit_split_words(value);
 
 	if (words == NULL)
-		return flag_fail_expected("a command line with balanced quotes", value, err);
+		return flag_fail_bad_value("a command line with balanced quotes", value, err);
 	flag_clear_strings(c->entrypoint, &c->n_entrypoint);
 	for (size_t i = 0; i < sw_strv_len(words); i++)
 		msg_add_str(&c->entrypoint, &c->n_entrypoint, words[i]);
@@ -151,12 +157,12 @@ SET(oom_score_adj)
 	int64_t n;
 
 	if (!sw_parse_i64(value, -1000, 1000, &n))
-		return flag_fail_expected("a number from -1000 to 1000", value, err);
+		return flag_fail_bad_value("a number from -1000 to 1000", value, err);
 	s->task->container->oom_score_adj = (int32_t)n;
 	return 0;
 }
 
-SET(stop_grace)
+SET(stop_grace_period)
 {
 	Pb__ContainerSpec *c = s->task->container;
 
@@ -225,7 +231,7 @@ static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
 			PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;                                    \
 		return parse_duration_ms(value, &s->config->monitor_ms, err);                      \
 	}                                                                                          \
-	SET(config##_progress)                                                                     \
+	SET(config##_progress_deadline)                                                            \
 	{                                                                                          \
 		ensure_update_config(&s->config)->_progress_case =                                 \
 			PB__UPDATE_CONFIG___PROGRESS_PROGRESS_MS;                                  \
@@ -291,7 +297,7 @@ SET(health_retries)
 	uint64_t n;
 
 	if (!sw_parse_u64(value, 10000, &n))
-		return flag_fail_expected("a number from 0 to 10000", value, err);
+		return flag_fail_bad_value("a number from 0 to 10000", value, err);
 	ensure_healthcheck(s)->retries = (uint32_t)n;
 	return 0;
 }
@@ -359,7 +365,7 @@ SET(schedule_suspend)
 	bool suspend;
 
 	if (!unit_parse_bool(value, &suspend))
-		return flag_fail_expected("true or false", value, err);
+		return flag_fail_bad_value("true or false", value, err);
 	ensure_schedule(s)->suspend = suspend;
 	return 0;
 }

@@ -8,4 +8,4 @@ bool settings_has_options(const struct cli *cli);
 /** Validates the options of `init`, so that errors are found before the cluster is created. */
 int settings_check_options(const struct cli *cli, struct sw_error *err) SW_MUST_CHECK;
 /** Reads the cluster's settings, applies the options to them and writes the result back. */
-int settings_change(struct cli *cli, struct sw_error *err) SW_MUST_CHECK;
+int settings_apply_options(struct cli *cli, struct sw_error *err) SW_MUST_CHECK;

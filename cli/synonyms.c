@@ -9,8 +9,8 @@
 
 /*
  * Docker's command names and our equivalents. The first matching row applies. If its `our_name` is
- * empty, the matched words are dropped. A row that maps a name to itself prevents later rows from
- * matching.
+ * empty, the matched words are dropped. A row that maps a name to itself exempts that name from the
+ * rows below it.
  */
 static const struct {
 	const char *docker_name, *our_name;
@@ -46,9 +46,9 @@ static const char *const verb_synonyms[][2] = {{"list", "ls"}, {"remove", "rm"}}
 
 static const struct {
 	const char *command, *advice;
-} missing_commands[] = {
+} unsupported_commands[] = {
 	{"attach", "use swarmctl logs --follow, or swarmctl exec"},
-	{"compose", "use swarmctl stack deploy -c compose.yml NAME, which reads Compose files"},
+	{"compose", "to deploy a Compose file, use swarmctl stack deploy -c compose.yml NAME"},
 	{"container prune", "old tasks are removed automatically; for containers created by docker "
 			    "run, use " DOCKER_CLI " container prune"},
 	{"container update", "use swarmctl service update"},
@@ -64,26 +64,28 @@ static const struct {
 	{"start", "use swarmctl service scale SERVICE=1, or " DOCKER_CLI " start"},
 	{"stop", "use swarmctl service scale SERVICE=0, or " DOCKER_CLI " stop"},
 	{"system df", "use swarmctl image ls and swarmctl volume ls, or " DOCKER_CLI " system df"},
-	{"system prune", "nodes remove unused images when their disk fills up; "
-			 "to do it now, use swarmctl image prune --all and swarmctl volume prune"},
+	{"system prune",
+	 "nodes remove unused images when their disk fills up; "
+	 "to free space now, use swarmctl image prune --all and swarmctl volume prune"},
 };
 
 static const struct {
 	const char *command, *option, *short_option, *advice;
-} missing_options[] = {
+} unsupported_options[] = {
 	{"", "--host", "-H",
 	 "for a remote cluster, run swarmctl operator issue on a manager, "
 	 "then swarmctl context import on this machine"},
 	{"init", "--force-new-cluster", "", "use swarmctl cluster recover"},
 	{"run", "--interactive", "-i",
-	 "use swarmctl exec -it in a task, or " DOCKER_CLI " run -it"},
+	 "use swarmctl exec -it TASK COMMAND, or " DOCKER_CLI " run -it"},
 	{"run", "--restart", "", "use swarmctl service create; a service restarts its tasks"},
-	{"run", "--volume", "-v", "use --mount type=bind,source=PATH,target=PATH, or type=volume"},
+	{"run", "--volume", "-v",
+	 "use --mount type=bind,source=PATH,target=PATH (or type=volume for a volume)"},
 	{"image prune", "--filter", "", "use " DOCKER_CLI " image prune --filter"},
 	{"network create", "--ingress", "",
 	 "the ingress network is built in and does not need to be created"},
 	{"network create", "--ip-range", "",
-	 "addresses are allocated from the whole subnet, so choose a smaller one with --subnet"},
+	 "addresses are allocated from the whole subnet, so choose a smaller subnet with --subnet"},
 	{"volume create", "--name", "",
 	 "pass the name as an argument: swarmctl volume create NAME"},
 };
@@ -114,18 +116,18 @@ char **synonyms_apply(int argc, char **argv)
 
 const char *synonyms_command_advice(int argc, char **argv)
 {
-	for (size_t i = 0; i < SW_COUNT(missing_commands); i++)
-		if (cli_match_words(missing_commands[i].command, argc, argv) > 0)
-			return missing_commands[i].advice;
+	for (size_t i = 0; i < SW_COUNT(unsupported_commands); i++)
+		if (cli_match_words(unsupported_commands[i].command, argc, argv) > 0)
+			return unsupported_commands[i].advice;
 	return NULL;
 }
 
 const char *synonyms_option_advice(const char *command, const char *option)
 {
-	for (size_t i = 0; i < SW_COUNT(missing_options); i++)
-		if (sw_streq(missing_options[i].command, command) &&
-		    (sw_streq(missing_options[i].option, option) ||
-		     sw_streq(missing_options[i].short_option, option)))
-			return missing_options[i].advice;
+	for (size_t i = 0; i < SW_COUNT(unsupported_options); i++)
+		if (sw_streq(unsupported_options[i].command, command) &&
+		    (sw_streq(unsupported_options[i].option, option) ||
+		     sw_streq(unsupported_options[i].short_option, option)))
+			return unsupported_options[i].advice;
 	return NULL;
 }

@@ -6,7 +6,7 @@
 
 /**
  * Returns the command line with the command's name translated: "swarm init" becomes "init". The
- * caller frees it with sw_strv_free.
+ * caller frees the result with sw_strv_free.
  */
 char **synonyms_apply(int argc, char **argv);
 /** Returns advice on what to use instead of a Docker command that swarmctl lacks, or NULL. */

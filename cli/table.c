@@ -1,6 +1,6 @@
 /*
- * Aligns columns like Go's tabwriter: each is at least 10 characters wide, including 3 spaces of
- * padding. The last column is not padded.
+ * Aligns columns like Go's tabwriter: each column is at least 10 characters wide, including 3
+ * spaces of padding. The last column is not padded.
  */
 #include "cli/table.h"
 
@@ -69,11 +69,11 @@ static void align_columns(const char *text, struct sw_buf *out)
 	}
 }
 
-static char *column_header(const char *field, size_t field_len, const char *const *headers)
+static char *column_header(const char *field, size_t field_len, const char *const *header_overrides)
 {
 	struct sw_buf b = SW_BUF_INIT(256);
 
-	for (const char *const *h = headers; h != NULL && *h != NULL; h += 2)
+	for (const char *const *h = header_overrides; h != NULL && *h != NULL; h += 2)
 		if (strlen(*h) == field_len && strncmp(*h, field, field_len) == 0)
 			return sw_strdup(h[1]);
 	for (size_t i = 0; i < field_len; i++) {
@@ -86,7 +86,7 @@ static char *column_header(const char *field, size_t field_len, const char *cons
 }
 
 /* Returns a row that maps every field in `format` to its header. */
-static json_t *header_row(const char *format, const char *const *headers)
+static json_t *header_row(const char *format, const char *const *header_overrides)
 {
 	json_t *row = json_object();
 
@@ -100,7 +100,7 @@ static json_t *header_row(const char *format, const char *const *headers)
 		while (isalnum((unsigned char)dot[1 + name_len]))
 			name_len++;
 		sw_autofree char *name = sw_strndup(dot + 1, name_len);
-		sw_autofree char *header = column_header(name, name_len, headers);
+		sw_autofree char *header = column_header(name, name_len, header_overrides);
 		json_object_set_new(row, name, json_string(header));
 	}
 	return row;
@@ -131,8 +131,8 @@ static char *unescape(const char *s)
 	return result;
 }
 
-int table_print(const json_t *rows, const char *format, const char *default_format,
-		const char *const *headers, struct sw_buf *out, struct sw_error *err)
+int table_render(const json_t *rows, const char *format, const char *default_format,
+		 const char *const *header_overrides, struct sw_buf *out, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(MAX_OUTPUT_BYTES);
 	sw_autofree char *unescaped = NULL;
@@ -148,7 +148,7 @@ int table_print(const json_t *rows, const char *format, const char *default_form
 	unescaped = unescape(format);
 	table_format = sw_skip_prefix(unescaped, "table ");
 	if (table_format != NULL) {
-		json_t *header = header_row(table_format, headers);
+		json_t *header = header_row(table_format, header_overrides);
 
 		rc = render_line(table_format, header, &text, err);
 		json_decref(header);

@@ -16,7 +16,7 @@
 #include <termios.h>
 #include <unistd.h>
 
-enum { MAX_LINE = 12 * 1024 }; /* a password may be a long token */
+enum { MAX_LINE_BYTES = 12 * 1024 }; /* a password may be a long token */
 
 static struct termios saved_settings;
 static int raw_fd = -1; /* the terminal that is in raw mode, or -1 */
@@ -61,7 +61,7 @@ int terminal_write(int fd, const void *p, size_t n, struct sw_error *err)
 	return 0;
 }
 
-bool terminal_size(int fd, unsigned *ret_rows, unsigned *ret_columns)
+bool terminal_get_size(int fd, unsigned *ret_rows, unsigned *ret_columns)
 {
 	struct winsize w;
 
@@ -72,13 +72,13 @@ bool terminal_size(int fd, unsigned *ret_rows, unsigned *ret_columns)
 	return true;
 }
 
-struct copy_fds {
+struct copy_thread_args {
 	int from, to;
 };
 
 static void *copy_thread_main(void *arg)
 {
-	struct copy_fds *c = arg;
+	struct copy_thread_args *c = arg;
 	char buf[32768];
 	ssize_t n;
 
@@ -103,7 +103,7 @@ int terminal_open_pollable(int fd, int *ret_fd, struct sw_error *err)
 {
 	sw_autoclose int duplicate = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 	int fds[2];
-	struct copy_fds *c;
+	struct copy_thread_args *c;
 	pthread_t thread;
 
 	if (duplicate < 0)
@@ -114,8 +114,8 @@ int terminal_open_pollable(int fd, int *ret_fd, struct sw_error *err)
 	}
 	if (pipe2(fds, O_CLOEXEC) != 0)
 		return sw_fail_sys(err, errno, "create a pipe");
-	c = sw_new(struct copy_fds);
-	*c = (struct copy_fds){take_fd(&duplicate), fds[1]};
+	c = sw_new(struct copy_thread_args);
+	*c = (struct copy_thread_args){take_fd(&duplicate), fds[1]};
 	if (pthread_create(&thread, NULL, copy_thread_main, c) != 0)
 		abort(); /* treated like running out of memory */
 	pthread_detach(thread);
@@ -123,22 +123,22 @@ int terminal_open_pollable(int fd, int *ret_fd, struct sw_error *err)
 	return 0;
 }
 
-int terminal_prompt(const char *prompt, bool secret, char **ret, struct sw_error *err)
+int terminal_prompt(const char *prompt, bool is_secret, char **ret, struct sw_error *err)
 {
 	struct termios saved, modified;
 	bool is_tty = isatty(STDIN_FILENO) && tcgetattr(STDIN_FILENO, &saved) == 0;
-	char buf[MAX_LINE];
+	char buf[MAX_LINE_BYTES];
 
 	if (is_tty) {
 		fprintf(stderr, "%s: ", prompt);
 		modified = saved;
-		modified.c_lflag &= ~(tcflag_t)(secret ? ECHO : 0);
+		modified.c_lflag &= ~(tcflag_t)(is_secret ? ECHO : 0);
 		(void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &modified);
 	}
 	*ret = fgets(buf, sizeof buf, stdin) != NULL ? sw_strndup(buf, strcspn(buf, "\r\n")) : NULL;
 	if (is_tty) {
 		(void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &saved);
-		if (secret)
+		if (is_secret)
 			fputc('\n', stderr);
 	}
 	explicit_bzero(buf, sizeof buf);

@@ -10,18 +10,18 @@
 int terminal_set_raw(int fd, struct sw_error *err) SW_MUST_CHECK;
 void terminal_restore(void);
 /**
- * Writes to standard output or error without buffering. Blocks even if `fd` is non-blocking. (The
- * event loop makes standard input non-blocking, and on a terminal all three streams share that
- * flag.) A broken pipe is not an error.
+ * Writes to standard output or error without buffering. The call blocks even if `fd` is
+ * non-blocking. This matters on a terminal, where the three standard streams share one O_NONBLOCK
+ * flag, which the event loop sets for standard input. A broken pipe is not an error.
  */
 int terminal_write(int fd, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
-/** Returns false if `fd` is not a terminal. */
-bool terminal_size(int fd, unsigned *ret_rows, unsigned *ret_columns);
+/** Gets the terminal's size. Returns false if `fd` is not a terminal. */
+bool terminal_get_size(int fd, unsigned *ret_rows, unsigned *ret_columns);
 /**
- * Reads a line from standard input. On a terminal, it first prints the prompt and, if `secret` is
- * set, turns off echo.
+ * Reads a line from standard input. On a terminal, it first prints the prompt and, if `is_secret`
+ * is set, turns off echo.
  */
-int terminal_prompt(const char *prompt, bool secret, char **ret,
+int terminal_prompt(const char *prompt, bool is_secret, char **ret,
 		    struct sw_error *err) SW_MUST_CHECK;
 /**
  * Opens a pollable descriptor that delivers the input of `fd`. Normally this is a duplicate of

@@ -24,18 +24,25 @@ enum {
 	LOG_TIMEOUT_MS = 3000,
 };
 
+/*
+ * The state of one wait. It is kept up to date by a watch: a stream from a manager that delivers a
+ * snapshot of the objects, followed by their changes.
+ */
 struct wait {
 	struct cli *cli;
 	struct client *client;
-	/* The object whose removal we are waiting for. The ID is 0 in wait_converged. */
+	/*
+	 * The object whose removal we are waiting for. The ID is 0 if we are waiting for services
+	 * to converge instead.
+	 */
 	Pb__Kind removal_kind;
 	uint64_t removal_id;
 	uint64_t deadline_ms; /* on the monotonic clock */
 	struct outcome_input outcome;
 	int64_t clock_offset_ms;          /* the managers' clock minus ours */
-	bool still_exists;                /* the `removal_id` object still exists */
+	bool still_exists;                /* the object being removed still exists */
 	bool paused, rolled_back, failed; /* each is set if at least one service is in that state */
-	bool synced;                      /* the watch's snapshot is complete */
+	bool snapshot_complete;           /* the whole snapshot has arrived */
 	bool needs_redraw;
 	bool done, timed_out, interrupted;
 	bool is_terminal, quiet;
@@ -79,36 +86,37 @@ int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error 
 static void evaluate_services(struct wait *w)
 {
 	struct omap_iter it = omap_begin(&w->outcome.services);
-	bool all_settled = omap_count(&w->outcome.services) > 0;
+	bool all_finished = omap_count(&w->outcome.services) > 0;
 
-	if (!w->synced || w->removal_id != 0)
+	if (!w->snapshot_complete || w->removal_id != 0)
 		return;
 	w->outcome.now_ms = sw_wall_ms() + w->clock_offset_ms;
 	w->failed = w->paused = w->rolled_back = false;
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
-		all_settled &=
+		all_finished &=
 			outcome_has_converged(&w->outcome, s) || outcome_has_failed(&w->outcome, s);
 		w->failed |= outcome_has_failed(&w->outcome, s);
 		w->paused |= service_update_is_paused(s);
 		w->rolled_back |= outcome_was_rolled_back(&w->outcome, s);
 	}
-	w->done = all_settled;
+	w->done = all_finished;
 }
 
-/* ---- display ---- */
+/* ---- the progress table (formatted by cli/board.h) ---- */
 
 static struct board_row progress_row(const struct wait *w, const Pb__Service *s)
 {
 	struct outcome_tally tally = outcome_count_tasks(&w->outcome, s);
-	bool settled = outcome_has_converged(&w->outcome, s);
+	bool converged = outcome_has_converged(&w->outcome, s);
 
-	return (struct board_row){
-		.name = s->spec->name,
-		.running = tally.running,
-		.desired = tally.desired,
-		.state = outcome_state_text(&w->outcome, s),
-		.reason = tally.problem_task != NULL && !settled ? tally.problem_task->message : "",
-		.settled = settled};
+	return (struct board_row){.name = s->spec->name,
+				  .running = tally.running,
+				  .desired = tally.desired,
+				  .state = outcome_state_text(&w->outcome, s),
+				  .reason = tally.problem_task != NULL && !converged
+						    ? tally.problem_task->message
+						    : "",
+				  .settled = converged};
 }
 
 static int compare_by_name(const void *pa, const void *pb)
@@ -157,7 +165,7 @@ static void show_progress(struct wait *w)
 	sw_autofree struct board_row *rows = NULL;
 	size_t n = 0;
 
-	if (w->quiet || !w->synced || !w->needs_redraw || w->removal_id != 0)
+	if (w->quiet || !w->snapshot_complete || !w->needs_redraw || w->removal_id != 0)
 		return;
 	w->needs_redraw = false;
 	rows = sw_new_n(struct board_row, omap_count(&w->outcome.services) + 1);
@@ -253,7 +261,7 @@ static void apply_event(struct omap *objects, const ProtobufCMessageDescriptor *
 
 static void on_snapshot_complete(struct wait *w, int64_t manager_now_ms)
 {
-	w->synced = true;
+	w->snapshot_complete = true;
 	w->clock_offset_ms = manager_now_ms - sw_wall_ms();
 	if (w->outcome.watch_start_ms == 0)
 		w->outcome.watch_start_ms = manager_now_ms;
@@ -275,7 +283,7 @@ static void on_watch_event(const ProtobufCMessage *m, void *arg)
 		w->still_exists = event->action == PB__WATCH_EVENT__ACTION__PUT;
 		w->done = !w->still_exists;
 	}
-	if (w->removal_id != 0 && w->synced && !w->still_exists)
+	if (w->removal_id != 0 && w->snapshot_complete && !w->still_exists)
 		w->done = true;
 	evaluate_services(w);
 	if (w->done) {
@@ -288,7 +296,7 @@ static void on_tick(void *arg)
 {
 	struct wait *w = arg;
 
-	evaluate_services(w); /* the new tasks' monitoring period may have ended by now */
+	evaluate_services(w); /* the new tasks' monitor period may have ended by now */
 	w->needs_redraw |= w->done;
 	show_progress(w);
 	if (w->done) {
@@ -335,7 +343,7 @@ static int run_watch(struct wait *w, const Pb__WatchRequest *req, struct sw_erro
 	do {
 		clear_objects(&w->outcome.services);
 		clear_objects(&w->outcome.tasks);
-		w->synced = w->still_exists = false;
+		w->snapshot_complete = w->still_exists = false;
 		rc = client_stream(w->client, METHOD_Watch, &req->base, &ops, w, err);
 		if (rc != 0 && rc != SW_EUNAVAIL && rc != SW_EFULL && rc != SW_ENOTLEADER &&
 		    rc != SW_ETIMEOUT && rc != SW_EUNKNOWN && rc != SW_ECANCELED)
@@ -363,7 +371,7 @@ static int wait_init(struct wait *w, struct cli *cli, struct sw_error *err)
 }
 
 /* Converts an unsuccessful wait into an error, and sets the matching exit status. */
-static int fail_unconverged(struct wait *w, struct sw_error *err)
+static int fail_not_converged(struct wait *w, struct sw_error *err)
 {
 	if (w->paused) {
 		w->cli->exit_status = EXIT_PAUSED;
@@ -381,12 +389,12 @@ static int fail_unconverged(struct wait *w, struct sw_error *err)
 		       "the change continues in the background");
 }
 
-int wait_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id, bool rollback,
-		   struct sw_error *err)
+int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id,
+			 bool rollback_requested, struct sw_error *err)
 {
 	Pb__Kind kinds[] = {PB__KIND__KIND_SERVICE, PB__KIND__KIND_TASK};
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
-	struct wait w = {.outcome.rollback_requested = rollback};
+	struct wait w = {.outcome.rollback_requested = rollback_requested};
 	int rc = wait_init(&w, cli, err);
 
 	req.kinds = kinds;
@@ -403,7 +411,7 @@ int wait_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id, bool
 	} else if (rc == 0 && (w.timed_out || w.failed)) {
 		print_reasons(&w);
 		print_log_tails(&w);
-		rc = fail_unconverged(&w, err);
+		rc = fail_not_converged(&w, err);
 	}
 	clear_objects(&w.outcome.services);
 	clear_objects(&w.outcome.tasks);
@@ -411,8 +419,8 @@ int wait_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id, bool
 	return rc;
 }
 
-int wait_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name,
-		 struct sw_error *err)
+int wait_until_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name,
+		       struct sw_error *err)
 {
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
 	struct wait w = {.removal_kind = kind, .removal_id = id};

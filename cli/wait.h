@@ -10,15 +10,15 @@ int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error 
  * Waits until each service runs according to its spec or, if it is a job, has completed. Pass
  * either `stack_id` or `service_id`, and 0 for the other. Returns 0 when the services have
  * converged; SW_EPRECOND if an update or a job failed, with the exit status set to match; or
- * SW_ETIMEOUT. Set `rollback` if the user requested a rollback, so that its completion does not
- * count as a failure. Progress is redrawn in place on a terminal, printed line by line elsewhere,
- * and suppressed by --quiet. After a failure or a timeout, the function explains why tasks are not
- * running.
+ * SW_ETIMEOUT. Set `rollback_requested` if the user requested a rollback, so that its completion
+ * does not count as a failure. Progress is redrawn in place on a terminal, printed line by line
+ * elsewhere, and suppressed by --quiet. After a failure or a timeout, the function explains why
+ * tasks are not running.
  */
-int wait_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id, bool rollback,
-		   struct sw_error *err) SW_MUST_CHECK;
+int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id,
+			 bool rollback_requested, struct sw_error *err) SW_MUST_CHECK;
 /** Waits until the node has no running tasks, for `node update --availability drain --wait`. */
 int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *err) SW_MUST_CHECK;
 /** Waits until the stack or service has been deleted from the store. `name` is for messages. */
-int wait_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name,
-		 struct sw_error *err) SW_MUST_CHECK;
+int wait_until_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name,
+		       struct sw_error *err) SW_MUST_CHECK;

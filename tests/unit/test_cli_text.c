@@ -143,7 +143,7 @@ static void only_tables_are_aligned_and_last_cells_do_not_widen_columns(void **s
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(4096);
 
-		assert_int_equal(table_print(list, rows[i][0], "", NULL, &b, NULL), 0);
+		assert_int_equal(table_render(list, rows[i][0], "", NULL, &b, NULL), 0);
 		assert_string_equal(sw_buf_str(&b), rows[i][1]);
 	}
 	json_decref(list);

@@ -216,7 +216,7 @@ static int run_wait(uint64_t *ret_elapsed_ms)
 	struct cli cli = {0};
 	struct sw_error err = {0};
 	uint64_t started_ms = fake_now_ms;
-	int rc = wait_converged(&cli, 0, 5, false, &err);
+	int rc = wait_until_converged(&cli, 0, 5, false, &err);
 
 	*ret_elapsed_ms = fake_now_ms - started_ms;
 	return rc;
@@ -284,8 +284,8 @@ static int run_script(Pb__Kind removed_kind, const struct step *script)
 	dup2(output, 1);
 	dup2(output, 2);
 	rc = removed_kind != PB__KIND__KIND_NONE
-		     ? wait_removed(&cli, removed_kind, 5, "web", &fake.err)
-		     : wait_converged(&cli, 0, 5, false, &fake.err);
+		     ? wait_until_removed(&cli, removed_kind, 5, "web", &fake.err)
+		     : wait_until_converged(&cli, 0, 5, false, &fake.err);
 	fflush(stdout);
 	dup2(saved_out, 1);
 	dup2(saved_err, 2);
