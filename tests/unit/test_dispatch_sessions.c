@@ -245,10 +245,11 @@ static int teardown(void **state)
 static void a_new_agent_gets_its_tasks_once_the_leader_knows_of_it(void **state)
 {
 	(void)state;
+	fake_now_ms += 5000; /* an empty report is due */
 	open_session(agent3);
 	dispatch_managers_changed(fixture.dispatch);
 	agent_sends(agent3, "heartbeat: true");
-	fire_timer_after(5000);
+	fire_timer_after(250);
 	assert_int_equal(agent3->received.len + fixture.report->n_nodes, 0);
 	agent_sends(agent3, "hello { }");
 	assert_true(has_received(agent3, "role_set: true"));
