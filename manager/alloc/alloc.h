@@ -49,12 +49,12 @@ int alloc_check_network(const struct alloc *a, const struct store_tx *tx,
 int alloc_check_conflicts(Pb__ServiceSpec *const *specs, size_t n,
 			  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that a service's claims (the fixed addresses that it requests) are available for its
- * tasks. `service_id` is 0 for a new service. The network names in `spec` must already be resolved
- * to IDs.
+ * Checks that the fixed addresses that a service requests (its claims) are available for its tasks.
+ * `service_id` is 0 for a new service. The network names in `spec` must already be resolved to IDs.
  */
-int alloc_check_claims(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
-		       const Pb__ServiceSpec *spec, struct sw_error *err) SW_MUST_CHECK;
+int alloc_check_fixed_addresses(const struct alloc *a, const struct store_tx *tx,
+				uint64_t service_id, const Pb__ServiceSpec *spec,
+				struct sw_error *err) SW_MUST_CHECK;
 /**
  * Checks that these published ports will be free once `tx` is applied. Ports that belong to
  * `service_id` (0 for a new service) count as free.

@@ -599,8 +599,9 @@ static int check_claim(const struct alloc *a, const struct store_tx *tx, uint64_
 	return 0;
 }
 
-int alloc_check_claims(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
-		       const Pb__ServiceSpec *spec, struct sw_error *err)
+int alloc_check_fixed_addresses(const struct alloc *a, const struct store_tx *tx,
+				uint64_t service_id, const Pb__ServiceSpec *spec,
+				struct sw_error *err)
 {
 	const Pb__TaskSpec *t = spec->task;
 	int rc = 0;

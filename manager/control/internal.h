@@ -237,10 +237,10 @@ void ctl_retire_file(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 /* stack_label.c: an object that is created individually belongs to the stack named in its label. */
 /**
  * Finds the stack named in a new object's labels, creating it if necessary, and stores its ID in
- * *ret. *ret is 0 if the labels name no stack.
+ * *ret_id. The ID is 0 if the labels name no stack.
  */
 int ctl_find_or_create_stack(struct control *c, struct store_tx *tx, Pb__KeyValue *const *labels,
-			     size_t n, uint64_t *ret, struct sw_error *err) SW_MUST_CHECK;
+			     size_t n_labels, uint64_t *ret_id, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Call this when the transaction removes an object; `stack_id` is the object's stack, or 0. If the
  * stack has no other objects, the stack is removed too.

@@ -1,4 +1,7 @@
-/* Stores and removes registry credentials. A new login to a host replaces the old one. */
+/*
+ * Stores and removes registry credentials. New credentials for a registry replace the old ones.
+ * Each ctl_build_ function builds the transaction for one RPC method.
+ */
 #include "manager/control/internal.h"
 
 #include "base/mem.h"
@@ -67,13 +70,13 @@ int ctl_build_registry_set(struct control *c, struct store_tx *tx, const Protobu
 int ctl_build_registry_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			      ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *head;
+	const struct store_head *object;
 	int rc = store_find_ref(c->env.store, PB__KIND__KIND_REGISTRY, ((const Pb__Ref *)m)->ref,
-				&head, err);
+				&object, err);
 
 	if (rc != 0)
 		return rc;
-	((Pb__IdReply *)reply)->id = head->id;
-	store_tx_remove(tx, PB__KIND__KIND_REGISTRY, head->id);
+	((Pb__IdReply *)reply)->id = object->id;
+	store_tx_remove(tx, PB__KIND__KIND_REGISTRY, object->id);
 	return 0;
 }

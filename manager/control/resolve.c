@@ -1,10 +1,11 @@
 /*
- * Control.ImageResolve: finds the digest that a tag currently refers to. Services are created with
- * that digest, so that every node runs the same image even if the tag moves later.
+ * Implements the ImageResolve method, which finds the digest that a tag currently refers to.
+ * Services are pinned to that digest, so that every node runs the same image even if the tag moves
+ * later.
  *
- * An image that was built or loaded in the cluster and never pushed takes precedence over a
- * registry's image of the same name, which could belong to a stranger. The reply includes a warning
- * if both exist.
+ * A local image is one that was built or loaded in the cluster. If it was never pushed, it takes
+ * precedence over an image of the same name in a registry, which anyone could have published. The
+ * reply includes a warning if both exist.
  */
 #include "manager/control/internal.h"
 
@@ -17,7 +18,7 @@ enum {
 	LOOKUPS_MAX = 8,   /* in flight at once */
 	IMAGES_MAX = 1000, /* per request; enough for any stack */
 	REGISTRY_TIMEOUT_MS = 10000,
-	/* the shorter registry timeout that applies if an image in the cluster takes precedence */
+	/* used instead of REGISTRY_TIMEOUT_MS if a local image takes precedence anyway */
 	LOCAL_IMAGE_TIMEOUT_MS = 1000,
 };
 
@@ -29,25 +30,25 @@ static const struct rpc_method resolve_method = {
 };
 
 /* One ImageResolve call in progress. */
-struct resolve {
+struct resolve_call {
 	struct control *control;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	Pb__ImageResolveRequest *request;
 	Pb__ImageResolveReply *reply;
-	size_t next, pending;          /* index of the next image to look up; lookups in flight */
-	struct sw_strmap unresponsive; /* the set of registries that did not answer */
+	size_t next_index, n_pending;        /* the next image to look up; lookups in flight */
+	struct sw_strmap unresponsive_hosts; /* registries that did not answer */
 };
 
 struct lookup {
-	struct resolve *resolve;
+	struct resolve_call *call;
 	size_t index; /* in request->images */
 };
 
 /*
- * Returns the digest by which all nodes identify the image's content: normally the digest of its
- * manifest. The image ID is used instead if the image was loaded without a manifest. It is also
- * used if only a worker has reported the digest, since a hostile worker could report the digest of
- * a different image.
+ * Returns the digest by which all nodes identify the image's content. This is normally the digest
+ * of its manifest. The image ID is used instead if the image was loaded without a manifest. It is
+ * also used if only a worker has reported the digest, since a hostile worker could report the
+ * digest of a different image.
  */
 static const char *digest_of(const Pb__Image *image)
 {
@@ -69,14 +70,14 @@ static bool was_pushed(const Pb__Image *image, const char *full_name)
 static const char *credentials_for(struct control *c, const Pb__ImageToResolve *image)
 {
 	sw_autofree char *host = image_host(image->name);
-	const struct store_head *head;
+	const struct store_head *object;
 	struct sw_error ignored;
 
 	if (*image->auth != 0)
 		return image->auth;
-	if (store_find_ref(c->env.store, PB__KIND__KIND_REGISTRY, host, &head, &ignored) != 0)
+	if (store_find_ref(c->env.store, PB__KIND__KIND_REGISTRY, host, &object, &ignored) != 0)
 		return "";
-	return ((const Pb__Registry *)head)->spec->auth;
+	return ((const Pb__Registry *)object)->spec->auth;
 }
 
 /*
@@ -94,37 +95,42 @@ static void add_digests(Pb__ResolvedImage *result, const Pb__Image *image)
 	}
 }
 
-/* `digest` is the registry's answer. If it is NULL, `status` says why there is none. */
-static void set_result(struct resolve *r, size_t index, const char *digest,
+/*
+ * Fills in the result for one image. `digest` is the registry's answer; if it is NULL, `status`
+ * says why. When the image can be pinned despite a problem, result->error holds a warning.
+ */
+static void set_result(struct resolve_call *r, size_t index, const char *digest,
 		       const struct sw_error *status)
 {
 	const char *name = r->request->images[index]->name;
-	sw_autofree char *full_name = image_full_name(name), *pinned = NULL, *repo_digest = NULL;
-	const Pb__Image *in_cluster = ctl_find_image(r->control->env.store, full_name),
+	sw_autofree char *full_name = image_full_name(name), *pinned_name = NULL,
+			 *repo_digest = NULL;
+	const Pb__Image *cluster_image = ctl_find_image(r->control->env.store, full_name),
 			*pinned_image;
 	Pb__ResolvedImage *result = r->reply->images[index];
 
 	if (image_is_pinned(name)) {
 		digest = strchr(name, '@') + 1;
-	} else if (in_cluster != NULL && in_cluster->local && !was_pushed(in_cluster, full_name)) {
-		if (digest != NULL && !sw_streq(digest, digest_of(in_cluster)))
+	} else if (cluster_image != NULL && cluster_image->local &&
+		   !was_pushed(cluster_image, full_name)) {
+		if (digest != NULL && !sw_streq(digest, digest_of(cluster_image)))
 			msg_set_str(&result->error,
 				    "using the image built in this cluster; to use the registry's "
 				    "version instead, run swarmctl image pull");
-		digest = digest_of(in_cluster);
-	} else if (digest == NULL && in_cluster != NULL) {
+		digest = digest_of(cluster_image);
+	} else if (digest == NULL && cluster_image != NULL) {
 		sw_autofree char *reason = sw_asprintf("%s", status->msg);
 
 		msg_set_str(&result->error, reason);
 		result->unverified = true;
-		digest = digest_of(in_cluster);
+		digest = digest_of(cluster_image);
 	}
 	if (digest == NULL) {
 		msg_set_str(&result->error, status->msg);
 		return;
 	}
-	pinned = image_pin(name, digest);
-	msg_set_str(&result->pinned, pinned);
+	pinned_name = image_pin(name, digest);
+	msg_set_str(&result->pinned, pinned_name);
 	repo_digest = sw_asprintf("%.*s@%s", (int)(strrchr(full_name, ':') - full_name), full_name,
 				  digest);
 	pinned_image = ctl_find_image(r->control->env.store, repo_digest);
@@ -132,12 +138,12 @@ static void set_result(struct resolve *r, size_t index, const char *digest,
 		add_digests(result, pinned_image);
 }
 
-static void resolve_continue(struct resolve *r);
+static void start_lookups_or_reply(struct resolve_call *r);
 
 static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
 	struct lookup *l = arg;
-	struct resolve *r = l->resolve;
+	struct resolve_call *r = l->call;
 	sw_autofree char *host = image_host(r->request->images[l->index]->name);
 	const char *digest = status->code == 0 ? ((const Pb__ResolveReply *)m)->digest : NULL;
 	struct sw_error reason = *status;
@@ -145,20 +151,20 @@ static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *s
 	if (status->code == SW_ETIMEOUT)
 		sw_fail(&reason, SW_ETIMEOUT, "registry %s did not answer in time", host);
 	if (status->code == SW_ETIMEOUT || status->code == SW_EUNAVAIL)
-		sw_strmap_set(&r->unresponsive, host, r);
+		sw_strmap_set(&r->unresponsive_hosts, host, r);
 	set_result(r, l->index, digest != NULL && *digest != 0 ? digest : NULL, &reason);
 	free(l);
-	r->pending--;
-	resolve_continue(r);
+	r->n_pending--;
+	start_lookups_or_reply(r);
 }
 
-static void resolve_image(struct resolve *r, size_t index)
+static void resolve_image(struct resolve_call *r, size_t index)
 {
 	const Pb__ImageToResolve *image = r->request->images[index];
 	sw_autofree char *host = image_host(image->name), *full_name = image_full_name(image->name);
-	const Pb__Image *in_cluster = ctl_find_image(r->control->env.store, full_name);
+	const Pb__Image *cluster_image = ctl_find_image(r->control->env.store, full_name);
 	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
-	struct rpc_channel *agent = NULL;
+	struct rpc_channel *channel = NULL;
 	struct sw_error err = {0}, reason;
 	struct lookup *l;
 
@@ -166,12 +172,13 @@ static void resolve_image(struct resolve *r, size_t index)
 		set_result(r, index, NULL, &err);
 		return;
 	}
-	if (sw_strmap_get(&r->unresponsive, host) != NULL)
+	/* The agent on this manager's own node contacts the registry for us. */
+	if (sw_strmap_get(&r->unresponsive_hosts, host) != NULL)
 		sw_fail(&err, SW_EUNAVAIL, "registry %s did not answer", host);
-	else if ((agent = control_agent_channel(r->control, r->control->env.self_node_id,
-						&reason)) == NULL)
+	else if ((channel = control_agent_channel(r->control, r->control->env.self_node_id,
+						  &reason)) == NULL)
 		sw_fail(&err, reason.code, "the manager's own node %s", reason.msg);
-	if (agent == NULL) {
+	if (channel == NULL) {
 		set_result(r, index, NULL, &err);
 		return;
 	}
@@ -179,27 +186,28 @@ static void resolve_image(struct resolve *r, size_t index)
 	*l = (struct lookup){r, index};
 	request.name = image->name;
 	request.auth = (char *)credentials_for(r->control, image);
-	r->pending++;
-	rpc_unary(agent, &resolve_method, &request.base,
-		  in_cluster != NULL && in_cluster->local && !was_pushed(in_cluster, full_name)
+	r->n_pending++;
+	rpc_unary(channel, &resolve_method, &request.base,
+		  cluster_image != NULL && cluster_image->local &&
+				  !was_pushed(cluster_image, full_name)
 			  ? LOCAL_IMAGE_TIMEOUT_MS
 			  : REGISTRY_TIMEOUT_MS,
 		  resolve_on_reply, l);
 }
 
-static void resolve_continue(struct resolve *r)
+static void start_lookups_or_reply(struct resolve_call *r)
 {
 	struct sw_closer *closer = &r->control->closer;
 
-	while (r->next < r->request->n_images && r->pending < LOOKUPS_MAX)
-		resolve_image(r, r->next++);
-	if (r->pending > 0)
+	while (r->next_index < r->request->n_images && r->n_pending < LOOKUPS_MAX)
+		resolve_image(r, r->next_index++);
+	if (r->n_pending > 0)
 		return;
 	if (r->stream != NULL) {
 		rpc_stream_set_ops(r->stream, NULL, NULL);
 		rpc_stream_reply(r->stream, &r->reply->base);
 	}
-	sw_strmap_fini(&r->unresponsive, NULL);
+	sw_strmap_fini(&r->unresponsive_hosts, NULL);
 	msg_free(&r->request->base);
 	msg_free(&r->reply->base);
 	free(r);
@@ -210,14 +218,14 @@ static void resolve_on_end(struct rpc_stream *s, const struct sw_error *status, 
 {
 	(void)s;
 	(void)status;
-	((struct resolve *)arg)->stream = NULL;
+	((struct resolve_call *)arg)->stream = NULL;
 }
 
 void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = resolve_on_end};
 	const Pb__ImageResolveRequest *request = (const Pb__ImageResolveRequest *)m;
-	struct resolve *r;
+	struct resolve_call *r;
 	struct sw_error err;
 
 	if (request->n_images > IMAGES_MAX) {
@@ -226,7 +234,7 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	r = sw_new(struct resolve);
+	r = sw_new(struct resolve_call);
 	r->control = arg;
 	r->stream = s;
 	r->request = msg_clone_of(Pb__ImageResolveRequest, request);
@@ -240,5 +248,5 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	}
 	sw_closer_hold(&r->control->closer);
 	rpc_stream_set_ops(s, &ops, r);
-	resolve_continue(r);
+	start_lookups_or_reply(r);
 }

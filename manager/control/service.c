@@ -12,20 +12,20 @@
 
 int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name, uint64_t *ret_id)
 {
-	const struct store_head *head, *committed;
+	const struct store_head *edited, *committed;
 	struct store_iter it = {0};
 	uint64_t id;
 
-	while (store_tx_next_edit(tx, kind, &it, &id, &head)) {
-		if (head != NULL && sw_streq(store_name_of(kind, head), name)) {
+	while (store_tx_next_edit(tx, kind, &it, &id, &edited)) {
+		if (edited != NULL && sw_streq(store_name_of(kind, edited), name)) {
 			*ret_id = id;
 			return 0;
 		}
 	}
 	committed = store_find_name(store_tx_store(tx), kind, name);
 	/*
-	 * If the transaction touched the committed object, it must have removed or renamed it;
-	 * otherwise the loop above would have found it.
+	 * The loop above found no edited object with this name. So if the transaction has touched
+	 * the committed object, the object must have been removed or renamed.
 	 */
 	if (committed == NULL || store_tx_get(tx, kind, committed->id) != committed)
 		return SW_ENOTFOUND;
@@ -34,8 +34,8 @@ int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name,
 }
 
 /* Sets object_id in each reference to a secret or config. */
-static int resolve_files(const struct store_tx *tx, const char *service_name, Pb__Kind kind,
-			 Pb__FileRef **refs, size_t n, struct sw_error *err)
+static int resolve_file_refs(const struct store_tx *tx, const char *service_name, Pb__Kind kind,
+			     Pb__FileRef **refs, size_t n, struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++)
 		if (ctl_find_by_name(tx, kind, refs[i]->name, &refs[i]->object_id) != 0)
@@ -71,20 +71,20 @@ static int extract_network_mode(const char *service_name, Pb__TaskSpec *t, struc
 	return 0;
 }
 
-/* Sets u->network_id. If u->name is a network's ID, it is replaced with that network's name. */
-static int resolve_network(const struct store_tx *tx, Pb__NetworkUse *u)
+/* Sets use->network_id. If use->name is a network's ID, it is replaced with that network's name. */
+static int resolve_network(const struct store_tx *tx, Pb__NetworkUse *use)
 {
 	const Pb__Network *n = NULL;
 	uint64_t id;
 
-	if (ctl_find_by_name(tx, PB__KIND__KIND_NETWORK, u->name, &u->network_id) == 0)
+	if (ctl_find_by_name(tx, PB__KIND__KIND_NETWORK, use->name, &use->network_id) == 0)
 		return 0;
-	if (sw_id_parse(u->name, &id))
+	if (sw_id_parse(use->name, &id))
 		n = store_tx_get(tx, PB__KIND__KIND_NETWORK, id);
 	if (n == NULL)
 		return SW_ENOTFOUND;
-	u->network_id = id;
-	msg_set_str(&u->name, n->spec->name);
+	use->network_id = id;
+	msg_set_str(&use->name, n->spec->name);
 	return 0;
 }
 
@@ -121,10 +121,12 @@ int ctl_resolve_names(const struct store_tx *tx, Pb__ServiceSpec *spec, struct s
 		if (resolve_network(tx, t->networks[i]) != 0)
 			return sw_fail(err, SW_ENOTFOUND, "service %s: no such network: %s",
 				       spec->name, t->networks[i]->name);
-	rc = resolve_files(tx, spec->name, PB__KIND__KIND_SECRET, c->secrets, c->n_secrets, err);
+	rc = resolve_file_refs(tx, spec->name, PB__KIND__KIND_SECRET, c->secrets, c->n_secrets,
+			       err);
 	if (rc != 0)
 		return rc;
-	return resolve_files(tx, spec->name, PB__KIND__KIND_CONFIG, c->configs, c->n_configs, err);
+	return resolve_file_refs(tx, spec->name, PB__KIND__KIND_CONFIG, c->configs, c->n_configs,
+				 err);
 }
 
 /* ---- revisions ---- */
@@ -139,6 +141,7 @@ bool ctl_same_ports(Pb__PortConfig *const *a, size_t n_a, Pb__PortConfig *const 
 	return true;
 }
 
+/* What a change to a service's spec means for its running tasks. */
 enum rollout {
 	ROLLOUT_NONE,      /* nothing changes for running tasks */
 	ROLLOUT_PLACEMENT, /* a new revision of the same family: tasks on suitable nodes are kept */
@@ -161,20 +164,20 @@ static Pb__TaskSpec *without_placement(const Pb__TaskSpec *t)
 
 static enum rollout required_rollout(const Pb__Revision *r, const Pb__ServiceSpec *spec)
 {
-	Pb__TaskSpec *a, *b;
-	bool same;
+	Pb__TaskSpec *old_task, *new_task;
+	bool only_placement_differs;
 
 	if (r == NULL || r->task == NULL ||
 	    !ctl_same_ports(r->ports, r->n_ports, spec->ports, spec->n_ports))
 		return ROLLOUT_ALL;
 	if (msg_equal(&r->task->base, &spec->task->base))
 		return ROLLOUT_NONE;
-	a = without_placement(r->task);
-	b = without_placement(spec->task);
-	same = msg_equal(&a->base, &b->base);
-	msg_free(&a->base);
-	msg_free(&b->base);
-	return same ? ROLLOUT_PLACEMENT : ROLLOUT_ALL;
+	old_task = without_placement(r->task);
+	new_task = without_placement(spec->task);
+	only_placement_differs = msg_equal(&old_task->base, &new_task->base);
+	msg_free(&old_task->base);
+	msg_free(&new_task->base);
+	return only_placement_differs ? ROLLOUT_PLACEMENT : ROLLOUT_ALL;
 }
 
 /* The new revision joins the family of `parent`, or starts a new family if `parent` is NULL. */
@@ -196,15 +199,15 @@ static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t se
 }
 
 /*
- * Saves the current version as the rollback target. During an update, the target remains the
- * version from before that update. Moves or frees s->spec, so the caller must replace it.
+ * Saves the current spec as the rollback target. If an update is already running, the existing
+ * target is kept instead. Either way, s->spec is consumed, so the caller must replace it.
  */
-static void save_rollback_target(Pb__Service *s, const Pb__ServiceSpec *next)
+static void save_rollback_target(Pb__Service *s, const Pb__ServiceSpec *new_spec)
 {
 	bool updating = s->update != NULL && s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING;
 
 	if (updating && s->prev_spec != NULL) {
-		s->prev_spec->replicas = next->replicas;
+		s->prev_spec->replicas = new_spec->replicas;
 		msg_free(&s->spec->base);
 		return;
 	}
@@ -258,20 +261,23 @@ static bool same_schedule(const Pb__ServiceSpec *a, const Pb__ServiceSpec *b)
 
 /*
  * If an update is unfinished and `spec` matches the previous revision, returns that revision;
- * otherwise returns NULL. Reusing it lets the tasks that have not been updated yet keep running.
+ * otherwise returns NULL. If the revision is reused, the tasks that have not been updated yet can
+ * keep running.
  */
 static const Pb__Revision *find_revision_to_reuse(const struct store_tx *tx, const Pb__Service *s,
 						  const Pb__ServiceSpec *spec)
 {
 	const Pb__Revision *previous =
 		store_tx_get(tx, PB__KIND__KIND_REVISION, s->prev_revision_id);
-	bool unfinished =
+	bool is_update_unfinished =
 		s->update != NULL && (s->update->state == PB__UPDATE_STATE__UPDATE_RUNNING ||
 				      s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED);
 
-	return unfinished && required_rollout(previous, spec) == ROLLOUT_NONE ? previous : NULL;
+	return is_update_unfinished && required_rollout(previous, spec) == ROLLOUT_NONE ? previous
+											: NULL;
 }
 
+/* Gives the service a new spec, taking ownership of it, and starts a rollout if one is needed. */
 static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 			 Pb__ServiceSpec *takes_spec)
 {
@@ -340,17 +346,18 @@ void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *ta
 	*ret_change = CTL_SERVICE_UPDATED;
 }
 
+/* Makes the references with this name point to object `id`, and returns how many were changed. */
 static size_t retarget_refs(Pb__FileRef **refs, size_t n, const char *name, uint64_t id)
 {
-	size_t changed = 0;
+	size_t n_changed = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		if (!sw_streq(refs[i]->name, name) || refs[i]->object_id == id)
 			continue;
 		refs[i]->object_id = id;
-		changed++;
+		n_changed++;
 	}
-	return changed;
+	return n_changed;
 }
 
 static size_t retarget_container_refs(Pb__ContainerSpec *c, Pb__Kind kind, const char *name,
@@ -366,49 +373,50 @@ void ctl_update_dependent_services(struct control *c, struct store_tx *tx, Pb__K
 	const char *name = store_name_of(kind, store_tx_get(tx, kind, id));
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(c->env.store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
-		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, head->id);
-		Pb__ServiceSpec *next;
+	for (const struct store_head *object;
+	     (object = store_next(c->env.store, PB__KIND__KIND_SERVICE, &it)) != NULL;) {
+		const Pb__Service *s = store_tx_get(tx, PB__KIND__KIND_SERVICE, object->id);
+		Pb__ServiceSpec *new_spec;
 
 		if (s == NULL || s->removing || s->one_off)
 			continue;
-		next = msg_clone_of(Pb__ServiceSpec, s->spec);
-		if (retarget_container_refs(next->task->container, kind, name, id) > 0)
-			begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id), next);
+		new_spec = msg_clone_of(Pb__ServiceSpec, s->spec);
+		if (retarget_container_refs(new_spec->task->container, kind, name, id) > 0)
+			begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id),
+				     new_spec);
 		else
-			msg_free(&next->base);
+			msg_free(&new_spec->base);
 	}
 }
 
-int ctl_check_mode_unchanged(const Pb__Service *old, const Pb__ServiceSpec *next,
+int ctl_check_mode_unchanged(const Pb__Service *old, const Pb__ServiceSpec *new_spec,
 			     struct sw_error *err)
 {
-	if (old->spec->mode == next->mode)
+	if (old->spec->mode == new_spec->mode)
 		return 0;
 	return sw_fail(
 		err, SW_EPRECOND,
 		"the mode of service %s can't be changed: remove the service and create it again",
-		next->name);
+		new_spec->name);
 }
 
-/* ---- methods ---- */
+/* ---- RPC methods (each builds a transaction) and their helpers ---- */
 
 int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret,
 		     struct sw_error *err)
 {
-	const struct store_head *head;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, ref, &head, err);
+	const struct store_head *object;
+	int rc = store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, ref, &object, err);
 
 	if (rc != 0)
 		return rc;
-	*ret = (const Pb__Service *)head;
+	*ret = (const Pb__Service *)object;
 	if ((*ret)->removing)
 		return sw_fail(err, SW_EPRECOND, "service %s is being removed", (*ret)->spec->name);
 	return 0;
 }
 
-/* A retired network (one awaiting removal) is available only to services that already use it. */
+/* A new service can't use a retired network (one that is awaiting removal). */
 static int refuse_retired_networks(const struct store_tx *tx, const Pb__ServiceSpec *spec,
 				   struct sw_error *err)
 {
@@ -447,7 +455,8 @@ int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t servi
 	if (rc == 0 && service_id == 0)
 		rc = refuse_retired_networks(tx, copy, err);
 	if (rc == 0)
-		rc = alloc_check_claims(leader_alloc(c->env.leader), tx, service_id, copy, err);
+		rc = alloc_check_fixed_addresses(leader_alloc(c->env.leader), tx, service_id, copy,
+						 err);
 	if (rc != 0)
 		msg_free(&copy->base);
 	else
@@ -500,8 +509,8 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 			       "rollback, repeat the service update",
 			       old->spec->name);
 	if ((rc = ctl_check_ports_free(c, tx, old->id, old->prev_spec, err)) != 0 ||
-	    (rc = alloc_check_claims(leader_alloc(c->env.leader), tx, old->id, old->prev_spec,
-				     err)) != 0)
+	    (rc = alloc_check_fixed_addresses(leader_alloc(c->env.leader), tx, old->id,
+					      old->prev_spec, err)) != 0)
 		return rc;
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id);
 	Pb__ServiceSpec *previous = take_ptr(&s->prev_spec);
@@ -580,7 +589,8 @@ int ctl_build_service_scale(struct control *c, struct store_tx *tx, const Protob
 	spec->replicas = r->replicas;
 	rc = ctl_check_service(c, spec, err);
 	if (rc == 0)
-		rc = alloc_check_claims(leader_alloc(c->env.leader), tx, old->id, spec, err);
+		rc = alloc_check_fixed_addresses(leader_alloc(c->env.leader), tx, old->id, spec,
+						 err);
 	if (rc != 0) {
 		msg_free(&spec->base);
 		return rc;
@@ -592,16 +602,16 @@ int ctl_build_service_scale(struct control *c, struct store_tx *tx, const Protob
 int ctl_build_service_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
-	const struct store_head *head;
+	const struct store_head *object;
 	int rc = store_find_ref(c->env.store, PB__KIND__KIND_SERVICE, ((const Pb__Ref *)m)->ref,
-				&head, err);
+				&object, err);
 
 	if (rc != 0)
 		return rc;
-	((Pb__IdReply *)reply)->id = head->id;
-	if (((const Pb__Service *)head)->removing)
+	((Pb__IdReply *)reply)->id = object->id;
+	if (((const Pb__Service *)object)->removing)
 		return 0;
-	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, head->id))->removing = true;
-	ctl_remove_stack_if_empty(tx, ((const Pb__Service *)head)->stack_id);
+	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, object->id))->removing = true;
+	ctl_remove_stack_if_empty(tx, ((const Pb__Service *)object)->stack_id);
 	return 0;
 }

@@ -1,6 +1,6 @@
 /*
  * Keeps the order and spelling of a service's old spec wherever the new spec is equivalent.
- * Docker's CLI sorts ports, secrets and configs, and writes CAP_NET_ADMIN for net_admin; swarmctl
+ * Docker's CLI sorts ports, secrets and configs, and rewrites net_admin as CAP_NET_ADMIN; swarmctl
  * keeps the stack file's order and spelling. Deploying the same file with both tools must not look
  * like a change.
  */
@@ -14,13 +14,13 @@
 /* If both lists of messages have the same elements, reorders `list` to match `old_list`. */
 static void keep_order(const void *old_list, size_t n_old, void *list, size_t n)
 {
-	ProtobufCMessage *const *old = old_list, **next = list;
+	ProtobufCMessage *const *old_messages = old_list, **messages = list;
 
-	if (!msg_same_set(old, n_old, next, n))
+	if (!msg_same_set(old_messages, n_old, messages, n))
 		return;
 	for (size_t i = 0; i < n; i++) {
-		msg_free(next[i]);
-		next[i] = msg_clone(old[i]);
+		msg_free(messages[i]);
+		messages[i] = msg_clone(old_messages[i]);
 	}
 }
 
@@ -29,6 +29,7 @@ static const char *without_cap_prefix(const char *capability)
 	return strncasecmp(capability, "CAP_", 4) == 0 ? capability + 4 : capability;
 }
 
+/* Whether `list` contains every capability in `required`. Both have n elements. */
 static bool has_all_capabilities(char *const *list, char *const *required, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
@@ -43,26 +44,31 @@ static bool has_all_capabilities(char *const *list, char *const *required, size_
 	return true;
 }
 
-static void keep_capability_spelling(char *const *old, size_t n_old, char **next, size_t n)
+static void keep_capability_spelling(char *const *old_list, size_t n_old, char **list, size_t n)
 {
 	enum { CAPABILITIES_MAX = 64 };
 
-	if (n != n_old || n > CAPABILITIES_MAX || !has_all_capabilities(old, next, n) ||
-	    !has_all_capabilities(next, old, n))
+	if (n != n_old || n > CAPABILITIES_MAX || !has_all_capabilities(old_list, list, n) ||
+	    !has_all_capabilities(list, old_list, n))
 		return;
 	for (size_t i = 0; i < n; i++) {
-		free(next[i]);
-		next[i] = sw_strdup(old[i]);
+		free(list[i]);
+		list[i] = sw_strdup(old_list[i]);
 	}
 }
 
-void ctl_keep_order_and_spelling(const Pb__ServiceSpec *old, Pb__ServiceSpec *next)
+void ctl_keep_order_and_spelling(const Pb__ServiceSpec *old_spec, Pb__ServiceSpec *new_spec)
 {
-	const Pb__ContainerSpec *a = old->task->container, *b = next->task->container;
+	const Pb__ContainerSpec *old_container = old_spec->task->container,
+				*new_container = new_spec->task->container;
 
-	keep_order(old->ports, old->n_ports, next->ports, next->n_ports);
-	keep_order(a->secrets, a->n_secrets, b->secrets, b->n_secrets);
-	keep_order(a->configs, a->n_configs, b->configs, b->n_configs);
-	keep_capability_spelling(a->cap_add, a->n_cap_add, b->cap_add, b->n_cap_add);
-	keep_capability_spelling(a->cap_drop, a->n_cap_drop, b->cap_drop, b->n_cap_drop);
+	keep_order(old_spec->ports, old_spec->n_ports, new_spec->ports, new_spec->n_ports);
+	keep_order(old_container->secrets, old_container->n_secrets, new_container->secrets,
+		   new_container->n_secrets);
+	keep_order(old_container->configs, old_container->n_configs, new_container->configs,
+		   new_container->n_configs);
+	keep_capability_spelling(old_container->cap_add, old_container->n_cap_add,
+				 new_container->cap_add, new_container->n_cap_add);
+	keep_capability_spelling(old_container->cap_drop, old_container->n_cap_drop,
+				 new_container->cap_drop, new_container->n_cap_drop);
 }

@@ -1,7 +1,8 @@
 /*
  * Deploys, rolls back and removes stacks. One call creates and updates everything in a stack file
  * as a single transaction. As in Docker, existing networks are left unchanged. Secrets and configs
- * with new content become new objects, so that only the services that use them get a new revision.
+ * with new content become new objects, so that only the services that use them are updated. Each
+ * deployment that changes something is saved as a new generation of the stack.
  */
 #include "manager/control/internal.h"
 
@@ -11,7 +12,7 @@
 #include "proto/msg.h"
 
 /* The state of one deployment while its transaction is being built. */
-struct apply {
+struct deployment {
 	struct control *control;
 	struct store_tx *tx;
 	const Pb__StackSpec *spec;
@@ -20,9 +21,9 @@ struct apply {
 	bool prune;          /* remove what the stack file no longer declares */
 	struct replacement { /* secrets and configs with new content */
 		Pb__Kind kind;
-		uint64_t id; /* the new version */
-	} * replaced;
-	size_t n_replaced, cap_replaced;
+		uint64_t id; /* ID of the new object */
+	} * replacements;
+	size_t n_replacements, cap_replacements;
 };
 
 static void add_reply_line(char ***list, size_t *n, const char *kind, const char *name)
@@ -32,59 +33,60 @@ static void add_reply_line(char ***list, size_t *n, const char *kind, const char
 	msg_add_str(list, n, line);
 }
 
-static void report_created(struct apply *a, Pb__Kind kind, const char *name)
+static void report_created(struct deployment *d, Pb__Kind kind, const char *name)
 {
-	add_reply_line(&a->reply->created, &a->reply->n_created, store_kinds[kind].name, name);
+	add_reply_line(&d->reply->created, &d->reply->n_created, store_kinds[kind].name, name);
 }
 
-static int check_owner(const struct apply *a, Pb__Kind kind, const char *name, uint64_t owner_id,
-		       struct sw_error *err)
+static int check_owner(const struct deployment *d, Pb__Kind kind, const char *name,
+		       uint64_t owner_id, struct sw_error *err)
 {
-	if (owner_id == a->stack_id)
+	if (owner_id == d->stack_id)
 		return 0;
 	return sw_fail(err, SW_EEXIST,
 		       "%s %s already exists outside stack %s: declare it as external to use it",
-		       store_kinds[kind].name, name, a->spec->name);
+		       store_kinds[kind].name, name, d->spec->name);
 }
 
-static int apply_network(struct apply *a, const Pb__NetworkSpec *spec, struct sw_error *err)
+static int apply_network(struct deployment *d, const Pb__NetworkSpec *spec, struct sw_error *err)
 {
 	const Pb__Network *old;
 	Pb__Network *n;
 	uint64_t id;
 	int rc;
 
-	if (ctl_find_by_name(a->tx, PB__KIND__KIND_NETWORK, spec->name, &id) == 0) {
-		old = store_tx_get(a->tx, PB__KIND__KIND_NETWORK, id);
-		rc = check_owner(a, PB__KIND__KIND_NETWORK, spec->name, old->stack_id, err);
+	if (ctl_find_by_name(d->tx, PB__KIND__KIND_NETWORK, spec->name, &id) == 0) {
+		old = store_tx_get(d->tx, PB__KIND__KIND_NETWORK, id);
+		rc = check_owner(d, PB__KIND__KIND_NETWORK, spec->name, old->stack_id, err);
 		if (rc == 0 && !msg_equal(&old->spec->base, &spec->base)) {
 			sw_autofree char *warning = sw_asprintf(
 				"network %s already exists with a different definition: to apply "
 				"the new one, remove the stack and deploy it again",
 				spec->name);
-			msg_add_str(&a->reply->warnings, &a->reply->n_warnings, warning);
+			msg_add_str(&d->reply->warnings, &d->reply->n_warnings, warning);
 		}
+		/* A retired network was awaiting removal, but the stack file declares it again. */
 		if (rc == 0 && old->retired)
-			((Pb__Network *)store_tx_edit(a->tx, PB__KIND__KIND_NETWORK, id))->retired =
+			((Pb__Network *)store_tx_edit(d->tx, PB__KIND__KIND_NETWORK, id))->retired =
 				false;
 		return rc;
 	}
 	if ((rc = ctl_check_network_name(spec->name, err)) != 0 ||
-	    (rc = alloc_check_network(leader_alloc(a->control->env.leader), a->tx, spec, err)) != 0)
+	    (rc = alloc_check_network(leader_alloc(d->control->env.leader), d->tx, spec, err)) != 0)
 		return rc;
 	n = sw_new(Pb__Network);
 	pb__network__init(n);
-	n->id = ctl_new_id(a->control);
+	n->id = ctl_new_id(d->control);
 	n->spec = msg_clone_of(Pb__NetworkSpec, spec);
-	n->stack_id = a->stack_id;
-	store_tx_create(a->tx, PB__KIND__KIND_NETWORK, n);
-	report_created(a, PB__KIND__KIND_NETWORK, spec->name);
+	n->stack_id = d->stack_id;
+	store_tx_create(d->tx, PB__KIND__KIND_NETWORK, n);
+	report_created(d, PB__KIND__KIND_NETWORK, spec->name);
 	return 0;
 }
 
-/* Applies a secret or a config (files.c). */
-static int apply_file(struct apply *a, Pb__Kind kind, const ProtobufCMessage *spec,
-		      struct sw_error *err)
+/* In the functions called here, "file" means a secret or a config (files.c). */
+static int apply_secret_or_config(struct deployment *d, Pb__Kind kind, const ProtobufCMessage *spec,
+				  struct sw_error *err)
 {
 	const char *name = ((const Pb__SecretSpec *)spec)->name;
 	const struct store_head *old;
@@ -93,102 +95,102 @@ static int apply_file(struct apply *a, Pb__Kind kind, const ProtobufCMessage *sp
 	uint64_t id;
 	int rc = ctl_check_file(kind, spec, err);
 
-	if (rc == 0 && ctl_find_by_name(a->tx, kind, name, &id) == 0) {
-		old = store_tx_get(a->tx, kind, id);
-		rc = check_owner(a, kind, name, ((const Pb__Secret *)old)->stack_id, err);
+	if (rc == 0 && ctl_find_by_name(d->tx, kind, name, &id) == 0) {
+		old = store_tx_get(d->tx, kind, id);
+		rc = check_owner(d, kind, name, ((const Pb__Secret *)old)->stack_id, err);
 	}
 	if (rc != 0)
 		return rc;
-	change = ctl_put_file(a->control, a->tx, kind, spec, a->stack_id, &r.id);
+	change = ctl_put_file(d->control, d->tx, kind, spec, d->stack_id, &r.id);
 	if (change == CTL_FILE_REPLACED) {
-		sw_grow(a->replaced, a->cap_replaced, a->n_replaced + 1);
-		a->replaced[a->n_replaced++] = r;
+		sw_grow(d->replacements, d->cap_replacements, d->n_replacements + 1);
+		d->replacements[d->n_replacements++] = r;
 	}
 	if (change == CTL_FILE_CREATED)
-		report_created(a, kind, name);
+		report_created(d, kind, name);
 	else if (change != CTL_FILE_UNCHANGED)
-		add_reply_line(&a->reply->updated, &a->reply->n_updated, store_kinds[kind].name,
+		add_reply_line(&d->reply->updated, &d->reply->n_updated, store_kinds[kind].name,
 			       name);
 	return 0;
 }
 
-static int apply_volume(struct apply *a, const Pb__VolumeSpec *spec)
+static int apply_volume(struct deployment *d, const Pb__VolumeSpec *spec)
 {
 	Pb__Volume *v;
 	uint64_t id;
 
-	if (ctl_find_by_name(a->tx, PB__KIND__KIND_VOLUME, spec->name, &id) == 0)
+	if (ctl_find_by_name(d->tx, PB__KIND__KIND_VOLUME, spec->name, &id) == 0)
 		return 0;
 	v = sw_new(Pb__Volume);
 	pb__volume__init(v);
-	v->id = ctl_new_id(a->control);
+	v->id = ctl_new_id(d->control);
 	v->spec = msg_clone_of(Pb__VolumeSpec, spec);
-	v->stack_id = a->stack_id;
-	store_tx_create(a->tx, PB__KIND__KIND_VOLUME, v);
+	v->stack_id = d->stack_id;
+	store_tx_create(d->tx, PB__KIND__KIND_VOLUME, v);
 	return 0;
 }
 
-static int apply_service(struct apply *a, const Pb__ServiceSpec *spec, struct sw_error *err)
+static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, struct sw_error *err)
 {
 	const Pb__Service *old = NULL;
 	Pb__ServiceSpec *copy;
 	uint64_t id;
 	int change, rc;
 
-	if (ctl_find_by_name(a->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0) {
-		old = store_tx_get(a->tx, PB__KIND__KIND_SERVICE, id);
-		rc = check_owner(a, PB__KIND__KIND_SERVICE, spec->name, old->stack_id, err);
+	if (ctl_find_by_name(d->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0) {
+		old = store_tx_get(d->tx, PB__KIND__KIND_SERVICE, id);
+		rc = check_owner(d, PB__KIND__KIND_SERVICE, spec->name, old->stack_id, err);
 		if (rc != 0)
 			return rc;
 		if (old->removing)
 			return sw_fail(err, SW_EUNAVAIL, "service %s is still being removed",
 				       spec->name);
 	}
-	rc = ctl_check_service(a->control, spec, err);
+	rc = ctl_check_service(d->control, spec, err);
 	if (rc != 0)
 		return rc;
 	if (old != NULL && (rc = ctl_check_mode_unchanged(old, spec, err)) != 0)
 		return rc;
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
-	rc = ctl_resolve_names(a->tx, copy, err);
+	rc = ctl_resolve_names(d->tx, copy, err);
 	if (rc == 0)
-		rc = alloc_check_claims(leader_alloc(a->control->env.leader), a->tx,
-					old != NULL ? old->id : 0, copy, err);
+		rc = alloc_check_fixed_addresses(leader_alloc(d->control->env.leader), d->tx,
+						 old != NULL ? old->id : 0, copy, err);
 	if (rc != 0) {
 		msg_free(&copy->base);
 		return rc;
 	}
-	ctl_put_service(a->control, a->tx, copy, a->stack_id, &change);
-	if (ctl_find_by_name(a->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0)
-		ctl_warn_of_stranded_data(a->control, a->tx, id, &a->reply->warnings,
-					  &a->reply->n_warnings);
+	ctl_put_service(d->control, d->tx, copy, d->stack_id, &change);
+	if (ctl_find_by_name(d->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0)
+		ctl_warn_of_stranded_data(d->control, d->tx, id, &d->reply->warnings,
+					  &d->reply->n_warnings);
 	if (change == CTL_SERVICE_CREATED)
-		report_created(a, PB__KIND__KIND_SERVICE, spec->name);
+		report_created(d, PB__KIND__KIND_SERVICE, spec->name);
 	else if (change == CTL_SERVICE_UPDATED)
-		add_reply_line(&a->reply->updated, &a->reply->n_updated, "service", spec->name);
+		add_reply_line(&d->reply->updated, &d->reply->n_updated, "service", spec->name);
 	return 0;
 }
 
 /* Called after all services have been applied, because one service may take over another's port. */
-static int check_ports_free(struct apply *a, const Pb__ServiceSpec *spec, struct sw_error *err)
+static int check_ports_free(struct deployment *d, const Pb__ServiceSpec *spec, struct sw_error *err)
 {
 	uint64_t id;
 
-	if (ctl_find_by_name(a->tx, PB__KIND__KIND_SERVICE, spec->name, &id) != 0)
+	if (ctl_find_by_name(d->tx, PB__KIND__KIND_SERVICE, spec->name, &id) != 0)
 		return sw_fail(err, SW_EINTERNAL, "service %s was not created", spec->name);
-	return ctl_check_ports_free(a->control, a->tx, id, spec, err);
+	return ctl_check_ports_free(d->control, d->tx, id, spec, err);
 }
 
-static int check_externals(struct apply *a, struct sw_error *err)
+static int check_external_objects(struct deployment *d, struct sw_error *err)
 {
 	const struct {
 		Pb__Kind kind;
 		char **names;
 		size_t n;
 	} lists[] = {
-		{PB__KIND__KIND_NETWORK, a->spec->external_networks, a->spec->n_external_networks},
-		{PB__KIND__KIND_SECRET, a->spec->external_secrets, a->spec->n_external_secrets},
-		{PB__KIND__KIND_CONFIG, a->spec->external_configs, a->spec->n_external_configs},
+		{PB__KIND__KIND_NETWORK, d->spec->external_networks, d->spec->n_external_networks},
+		{PB__KIND__KIND_SECRET, d->spec->external_secrets, d->spec->n_external_secrets},
+		{PB__KIND__KIND_CONFIG, d->spec->external_configs, d->spec->n_external_configs},
 	};
 
 	for (size_t k = 0; k < SW_COUNT(lists); k++) {
@@ -200,7 +202,7 @@ static int check_externals(struct apply *a, struct sw_error *err)
 			if (lists[k].kind == PB__KIND__KIND_NETWORK &&
 			    (sw_streq(name, "host") || sw_streq(name, "none")))
 				continue;
-			if (ctl_find_by_name(a->tx, lists[k].kind, name, &id) != 0)
+			if (ctl_find_by_name(d->tx, lists[k].kind, name, &id) != 0)
 				return sw_fail(err, SW_ENOTFOUND,
 					       "%s %s is declared external, but it does not exist: "
 					       "create it with \"swarmctl %s create\"",
@@ -212,7 +214,7 @@ static int check_externals(struct apply *a, struct sw_error *err)
 
 /* ---- dependencies ---- */
 
-static const Pb__ServiceSpec *find_spec(const Pb__StackSpec *spec, const char *name)
+static const Pb__ServiceSpec *find_service_spec(const Pb__StackSpec *spec, const char *name)
 {
 	for (size_t i = 0; i < spec->n_services; i++)
 		if (sw_streq(spec->services[i]->name, name))
@@ -221,19 +223,19 @@ static const Pb__ServiceSpec *find_spec(const Pb__StackSpec *spec, const char *n
 }
 
 /*
- * Returns a service that is part of a dependency cycle, or NULL. Repeatedly removes the services
- * that have no remaining dependencies. Any that are left at the end are in a cycle, or depend on
- * one. blocker[i] is a remaining dependency of service i.
+ * Returns a service that is part of a dependency cycle, or NULL. The algorithm repeatedly removes
+ * the services that have no remaining dependencies. Any service that is left at the end is in a
+ * cycle, or depends on a service that is. blocker[i] is a remaining dependency of service i.
  */
-static const Pb__ServiceSpec *find_cycle(const Pb__StackSpec *spec)
+static const Pb__ServiceSpec *find_service_in_cycle(const Pb__StackSpec *spec)
 {
 	sw_autofree bool *removed = sw_new_n(bool, spec->n_services + 1);
 	sw_autofree size_t *blocker = sw_new_n(size_t, spec->n_services + 1);
-	size_t remaining = spec->n_services, current = 0;
-	bool progress = true;
+	size_t n_remaining = spec->n_services, current = 0;
+	bool made_progress = true;
 
-	while (remaining > 0 && progress) {
-		progress = false;
+	while (n_remaining > 0 && made_progress) {
+		made_progress = false;
 		for (size_t i = 0; i < spec->n_services; i++) {
 			const Pb__ServiceSpec *s = spec->services[i];
 			bool skip = removed[i];
@@ -246,39 +248,39 @@ static const Pb__ServiceSpec *find_cycle(const Pb__StackSpec *spec)
 				}
 			if (skip)
 				continue;
-			removed[i] = progress = true;
-			remaining--;
+			removed[i] = made_progress = true;
+			n_remaining--;
 		}
 	}
-	if (remaining == 0)
+	if (n_remaining == 0)
 		return NULL;
 	while (removed[current])
 		current++;
 	/* This service may not be part of a cycle itself, but its dependencies lead into one. */
-	while (remaining-- > 0)
+	while (n_remaining-- > 0)
 		current = blocker[current];
 	return spec->services[current];
 }
 
 static int check_dependencies(const Pb__StackSpec *spec, struct sw_error *err)
 {
-	const Pb__ServiceSpec *cycle;
+	const Pb__ServiceSpec *cyclic_service;
 
 	for (size_t i = 0; i < spec->n_services; i++) {
 		const Pb__ServiceSpec *s = spec->services[i];
 
 		for (size_t k = 0; k < s->n_depends_on; k++)
-			if (find_spec(spec, s->depends_on[k]->service) == NULL)
+			if (find_service_spec(spec, s->depends_on[k]->service) == NULL)
 				return sw_fail(
 					err, SW_ENOTFOUND,
 					"service %s depends on %s, which is not in the stack",
 					s->name, s->depends_on[k]->service);
 	}
-	cycle = find_cycle(spec);
-	return cycle == NULL
-		       ? 0
-		       : sw_fail(err, SW_EINVAL,
-				 "circular depends_on: service %s depends on itself", cycle->name);
+	cyclic_service = find_service_in_cycle(spec);
+	return cyclic_service == NULL ? 0
+				      : sw_fail(err, SW_EINVAL,
+						"circular depends_on: service %s depends on itself",
+						cyclic_service->name);
 }
 
 /* ---- pruning ---- */
@@ -300,98 +302,100 @@ static bool spec_declares(const Pb__StackSpec *s, Pb__Kind kind, const char *nam
  * Retires the secrets, configs or networks that the stack file no longer declares. They are removed
  * once nothing uses them.
  */
-static void prune_objects(struct apply *a, Pb__Kind kind)
+static void prune_objects(struct deployment *d, Pb__Kind kind)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(a->control->env.store, kind, &it)) != NULL;) {
-		const char *name = store_name_of(kind, head);
+	for (const struct store_head *object;
+	     (object = store_next(d->control->env.store, kind, &it)) != NULL;) {
+		const char *name = store_name_of(kind, object);
 		bool is_network = kind == PB__KIND__KIND_NETWORK;
-		uint64_t owner_id = is_network ? ((const Pb__Network *)head)->stack_id
-					       : ((const Pb__Secret *)head)->stack_id;
+		uint64_t owner_id = is_network ? ((const Pb__Network *)object)->stack_id
+					       : ((const Pb__Secret *)object)->stack_id;
 
-		if (owner_id != a->stack_id || strchr(name, '~') != NULL ||
-		    spec_declares(a->spec, kind, name) ||
-		    (is_network && ((const Pb__Network *)head)->retired))
+		/* A secret or config with '~' in its name is already retired. */
+		if (owner_id != d->stack_id || strchr(name, '~') != NULL ||
+		    spec_declares(d->spec, kind, name) ||
+		    (is_network && ((const Pb__Network *)object)->retired))
 			continue;
-		add_reply_line(&a->reply->removed, &a->reply->n_removed, store_kinds[kind].name,
+		add_reply_line(&d->reply->removed, &d->reply->n_removed, store_kinds[kind].name,
 			       name);
 		if (is_network)
-			((Pb__Network *)store_tx_edit(a->tx, kind, head->id))->retired = true;
+			((Pb__Network *)store_tx_edit(d->tx, kind, object->id))->retired = true;
 		else
-			ctl_retire_file(a->tx, kind, head->id);
+			ctl_retire_file(d->tx, kind, object->id);
 	}
 }
 
-static void prune_stack(struct apply *a)
+static void prune_stack(struct deployment *d)
 {
 	struct store_iter it = {0};
 
 	for (const Pb__Service *s;
-	     (s = store_next_stack_service(a->control->env.store, a->stack_id, &it)) != NULL;) {
-		if (s->removing || s->one_off || find_spec(a->spec, s->spec->name) != NULL)
+	     (s = store_next_stack_service(d->control->env.store, d->stack_id, &it)) != NULL;) {
+		if (s->removing || s->one_off || find_service_spec(d->spec, s->spec->name) != NULL)
 			continue;
-		((Pb__Service *)store_tx_edit(a->tx, PB__KIND__KIND_SERVICE, s->id))->removing =
+		((Pb__Service *)store_tx_edit(d->tx, PB__KIND__KIND_SERVICE, s->id))->removing =
 			true;
-		add_reply_line(&a->reply->removed, &a->reply->n_removed, "service", s->spec->name);
+		add_reply_line(&d->reply->removed, &d->reply->n_removed, "service", s->spec->name);
 	}
-	prune_objects(a, PB__KIND__KIND_SECRET);
-	prune_objects(a, PB__KIND__KIND_CONFIG);
-	prune_objects(a, PB__KIND__KIND_NETWORK);
+	prune_objects(d, PB__KIND__KIND_SECRET);
+	prune_objects(d, PB__KIND__KIND_CONFIG);
+	prune_objects(d, PB__KIND__KIND_NETWORK);
 }
 
-static int apply_objects(struct apply *a, struct sw_error *err)
+static int apply_objects(struct deployment *d, struct sw_error *err)
 {
-	const Pb__StackSpec *s = a->spec;
-	int rc = check_externals(a, err);
+	const Pb__StackSpec *s = d->spec;
+	int rc = check_external_objects(d, err);
 
 	if (rc == 0)
 		rc = check_dependencies(s, err);
 	if (rc == 0)
 		rc = alloc_check_conflicts(s->services, s->n_services, err);
 	for (size_t i = 0; rc == 0 && i < s->n_networks; i++)
-		rc = apply_network(a, s->networks[i], err);
+		rc = apply_network(d, s->networks[i], err);
 	for (size_t i = 0; rc == 0 && i < s->n_secrets; i++)
-		rc = apply_file(a, PB__KIND__KIND_SECRET, &s->secrets[i]->base, err);
+		rc = apply_secret_or_config(d, PB__KIND__KIND_SECRET, &s->secrets[i]->base, err);
 	for (size_t i = 0; rc == 0 && i < s->n_configs; i++)
-		rc = apply_file(a, PB__KIND__KIND_CONFIG, &s->configs[i]->base, err);
+		rc = apply_secret_or_config(d, PB__KIND__KIND_CONFIG, &s->configs[i]->base, err);
 	for (size_t i = 0; rc == 0 && i < s->n_volumes; i++)
-		rc = apply_volume(a, s->volumes[i]);
+		rc = apply_volume(d, s->volumes[i]);
 	for (size_t i = 0; rc == 0 && i < s->n_services; i++)
-		rc = apply_service(a, s->services[i], err);
+		rc = apply_service(d, s->services[i], err);
 	/* Services of other stacks may use the replaced secrets and configs too. */
-	for (size_t i = 0; rc == 0 && i < a->n_replaced; i++)
-		ctl_update_dependent_services(a->control, a->tx, a->replaced[i].kind,
-					      a->replaced[i].id);
-	if (rc == 0 && a->prune)
-		prune_stack(a);
+	for (size_t i = 0; rc == 0 && i < d->n_replacements; i++)
+		ctl_update_dependent_services(d->control, d->tx, d->replacements[i].kind,
+					      d->replacements[i].id);
+	if (rc == 0 && d->prune)
+		prune_stack(d);
 	for (size_t i = 0; rc == 0 && i < s->n_services; i++)
-		rc = check_ports_free(a, s->services[i], err);
+		rc = check_ports_free(d, s->services[i], err);
 	return rc;
 }
 
-static void put_stack(struct apply *a, const Pb__Stack *old)
+/* Creates or updates the stack object itself, and saves the new generation. */
+static void put_stack(struct deployment *d, const Pb__Stack *old)
 {
 	Pb__Stack *s;
 
 	if (old == NULL) {
 		s = sw_new(Pb__Stack);
 		pb__stack__init(s);
-		s->id = a->stack_id;
-		msg_set_str(&s->name, a->spec->name);
-		store_tx_create(a->tx, PB__KIND__KIND_STACK, s);
+		s->id = d->stack_id;
+		msg_set_str(&s->name, d->spec->name);
+		store_tx_create(d->tx, PB__KIND__KIND_STACK, s);
 	} else {
-		s = store_tx_edit(a->tx, PB__KIND__KIND_STACK, old->id);
+		s = store_tx_edit(d->tx, PB__KIND__KIND_STACK, old->id);
 	}
-	a->reply->generation = ++s->generation;
-	ctl_save_generation(a->control, a->tx, a->stack_id, s->generation, a->spec);
+	d->reply->generation = ++s->generation;
+	ctl_save_generation(d->control, d->tx, d->stack_id, s->generation, d->spec);
 }
 
 static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSpec *spec,
 		       bool prune, Pb__StackApplyReply *reply, struct sw_error *err)
 {
-	struct apply a = {.control = c, .tx = tx, .spec = spec, .reply = reply};
+	struct deployment d = {.control = c, .tx = tx, .spec = spec, .reply = reply};
 	const Pb__Stack *old;
 	int rc = ctl_check_name("stack", spec->name, err);
 
@@ -400,67 +404,68 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSp
 	old = (const Pb__Stack *)store_find_name(c->env.store, PB__KIND__KIND_STACK, spec->name);
 	if (old != NULL && old->removing)
 		return sw_fail(err, SW_EUNAVAIL, "stack %s is still being removed", old->name);
-	a.stack_id = old != NULL ? old->id : ctl_new_id(c);
-	a.prune = prune && old != NULL;
-	rc = apply_objects(&a, err);
-	free(a.replaced);
+	d.stack_id = old != NULL ? old->id : ctl_new_id(c);
+	d.prune = prune && old != NULL;
+	rc = apply_objects(&d, err);
+	free(d.replacements);
 	if (rc != 0)
 		return rc;
-	reply->stack_id = a.stack_id;
+	reply->stack_id = d.stack_id;
 	reply->changed = old == NULL || !store_tx_is_empty(tx);
 	reply->generation = old != NULL ? old->generation : 1;
 	if (reply->changed)
-		put_stack(&a, old);
+		put_stack(&d, old);
 	return 0;
 }
 
 /*
- * Returns a hash of the state on which a plan is based: the stack's generation and its services'
- * specs. The hash is never 0.
+ * A plan is the result of a dry run. This function returns a hash of the state on which a plan is
+ * based: the stack's generation and its services' specs. The hash is never 0.
  */
 static uint64_t plan_basis_hash(const struct store *store, const char *name)
 {
 	const Pb__Stack *stack =
 		(const Pb__Stack *)store_find_name(store, PB__KIND__KIND_STACK, name);
 	struct store_iter it = {0};
-	uint64_t basis;
+	uint64_t hash;
 
 	if (stack == NULL)
 		return 1;
-	basis = stack->id + stack->generation;
+	hash = stack->id + stack->generation;
 	for (const Pb__Service *s; (s = store_next_stack_service(store, stack->id, &it)) != NULL;) {
 		sw_autofree uint8_t *packed = NULL;
 		size_t n = msg_pack(&s->spec->base, &packed);
 
 		if (!s->one_off && !s->removing)
-			basis += sw_hash(packed, n);
+			hash += sw_hash(packed, n);
 	}
-	return basis ?: 1;
+	return hash ?: 1;
 }
 
 /*
  * A dry run builds the complete transaction, and then discards it. If the caller has reviewed a
- * plan, `basis` is the hash that came with it (plan_basis_hash); otherwise it is 0.
+ * plan, `basis_hash` is the hash that came with the plan (plan_basis_hash). Otherwise, `basis_hash`
+ * is 0.
  */
 static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__StackSpec *spec,
-			 bool prune, bool dry_run, uint64_t basis, Pb__StackApplyReply *reply,
+			 bool prune, bool dry_run, uint64_t basis_hash, Pb__StackApplyReply *reply,
 			 struct sw_error *err)
 {
-	struct store_tx *draft;
+	struct store_tx *draft_tx;
 	int rc;
 
-	if (basis != 0 && basis != plan_basis_hash(c->env.store, spec->name))
+	if (basis_hash != 0 && basis_hash != plan_basis_hash(c->env.store, spec->name))
 		return sw_fail(err, SW_ECONFLICT,
 			       "stack %s has changed since the plan was made: review a new plan",
 			       spec->name);
 	if (!dry_run)
 		return apply_stack(c, tx, spec, prune, reply, err);
 	reply->basis = plan_basis_hash(c->env.store, spec->name);
-	draft = store_tx_new(c->env.store, store_tx_now(tx));
-	rc = apply_stack(c, draft, spec, prune, reply, err);
+	draft_tx = store_tx_new(c->env.store, store_tx_now(tx));
+	rc = apply_stack(c, draft_tx, spec, prune, reply, err);
 	if (rc == 0)
-		ctl_describe_plan(draft, reply);
-	store_tx_free(draft);
+		ctl_describe_plan(draft_tx, reply);
+	store_tx_free(draft_tx);
 	return rc;
 }
 
@@ -476,19 +481,19 @@ int ctl_build_stack_apply(struct control *c, struct store_tx *tx, const Protobuf
 }
 
 /*
- * A rollback deploys a previous version. It creates a new generation, and removes the objects that
- * were added since that version.
+ * A rollback deploys the spec of an earlier generation as a new generation. It removes the objects
+ * that were added in the meantime.
  */
 int ctl_build_stack_rollback(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
 	const Pb__StackRollbackRequest *r = (const Pb__StackRollbackRequest *)m;
-	const struct store_head *head;
+	const struct store_head *stack;
 	Pb__StackSpec *spec;
-	int rc = store_find_ref(c->env.store, PB__KIND__KIND_STACK, r->ref, &head, err);
+	int rc = store_find_ref(c->env.store, PB__KIND__KIND_STACK, r->ref, &stack, err);
 
 	if (rc == 0)
-		rc = ctl_load_generation(c, (const Pb__Stack *)head, r->generation, &spec, err);
+		rc = ctl_load_generation(c, (const Pb__Stack *)stack, r->generation, &spec, err);
 	if (rc != 0)
 		return rc;
 	rc = apply_or_plan(c, tx, spec, /* prune */ true, r->dry_run, r->basis,
@@ -502,22 +507,23 @@ int ctl_build_stack_rollback(struct control *c, struct store_tx *tx, const Proto
 int ctl_build_stack_remove(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			   ProtobufCMessage *reply, struct sw_error *err)
 {
-	Pb__StackRemoveReply *out = (Pb__StackRemoveReply *)reply;
+	Pb__StackRemoveReply *remove_reply = (Pb__StackRemoveReply *)reply;
 	struct store_iter it = {0};
-	const struct store_head *head;
+	const struct store_head *stack;
 	int rc = store_find_ref(c->env.store, PB__KIND__KIND_STACK, ((const Pb__Ref *)m)->ref,
-				&head, err);
+				&stack, err);
 
 	if (rc != 0)
 		return rc;
 	for (const Pb__Service *s;
-	     (s = store_next_stack_service(c->env.store, head->id, &it)) != NULL;) {
+	     (s = store_next_stack_service(c->env.store, stack->id, &it)) != NULL;) {
 		if (!s->removing)
 			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))
 				->removing = true;
-		add_reply_line(&out->removed, &out->n_removed, "service", s->spec->name);
+		add_reply_line(&remove_reply->removed, &remove_reply->n_removed, "service",
+			       s->spec->name);
 	}
-	if (!((const Pb__Stack *)head)->removing)
-		((Pb__Stack *)store_tx_edit(tx, PB__KIND__KIND_STACK, head->id))->removing = true;
+	if (!((const Pb__Stack *)stack)->removing)
+		((Pb__Stack *)store_tx_edit(tx, PB__KIND__KIND_STACK, stack->id))->removing = true;
 	return 0;
 }

@@ -1,9 +1,9 @@
 /*
  * Docker's clients create and remove the objects of a stack one by one, and identify the stack only
- * by a label on each one. The stack's row is created (at generation 0) along with the first such
+ * by a label on each object. The stack's own record is therefore created along with the first such
  * object, and is removed along with the last.
  *
- * ctl_find_or_create_stack and ctl_remove_stack_if_empty edit the row even if nothing in it
+ * ctl_find_or_create_stack and ctl_remove_stack_if_empty edit the record even if nothing in it
  * changes. Concurrent writes to a stack therefore conflict and are retried, which prevents an
  * object from joining a stack that another write has just found empty.
  */
@@ -13,28 +13,28 @@
 #include "proto/msg.h"
 
 int ctl_find_or_create_stack(struct control *c, struct store_tx *tx, Pb__KeyValue *const *labels,
-			     size_t n, uint64_t *ret, struct sw_error *err)
+			     size_t n_labels, uint64_t *ret_id, struct sw_error *err)
 {
-	const char *name = msg_kv_get(labels, n, STACK_LABEL);
+	const char *name = msg_kv_get(labels, n_labels, STACK_LABEL);
 	Pb__Stack *s;
 
-	*ret = 0;
+	*ret_id = 0;
 	if (name == NULL || ctl_check_name("stack", name, NULL) != 0)
 		return 0;
-	if (ctl_find_by_name(tx, PB__KIND__KIND_STACK, name, ret) == 0) {
-		s = store_tx_edit(tx, PB__KIND__KIND_STACK, *ret);
+	if (ctl_find_by_name(tx, PB__KIND__KIND_STACK, name, ret_id) == 0) {
+		s = store_tx_edit(tx, PB__KIND__KIND_STACK, *ret_id);
 		return s->removing
 			       ? sw_fail(err, SW_EUNAVAIL, "stack %s is still being removed", name)
 			       : 0;
 	}
 	s = msg_new(&pb__stack__descriptor);
-	s->id = *ret = ctl_new_id(c);
+	s->id = *ret_id = ctl_new_id(c);
 	msg_set_str(&s->name, name);
 	store_tx_create(tx, PB__KIND__KIND_STACK, s);
 	return 0;
 }
 
-static bool has_services(const struct store_tx *tx, uint64_t stack_id)
+static bool has_remaining_services(const struct store_tx *tx, uint64_t stack_id)
 {
 	struct store_iter it = {0};
 
@@ -46,16 +46,16 @@ static bool has_services(const struct store_tx *tx, uint64_t stack_id)
 	return false;
 }
 
-static bool has_objects(const struct store_tx *tx, Pb__Kind kind, uint64_t stack_id)
+static bool has_remaining_objects(const struct store_tx *tx, Pb__Kind kind, uint64_t stack_id)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(store_tx_store(tx), kind, &it)) != NULL;) {
-		const struct store_head *current = store_tx_get(tx, kind, head->id);
+	for (const struct store_head *committed;
+	     (committed = store_next(store_tx_store(tx), kind, &it)) != NULL;) {
+		const struct store_head *object = store_tx_get(tx, kind, committed->id);
 
-		if (current != NULL && store_stack_id_of(kind, current) == stack_id &&
-		    !store_is_retired(kind, current))
+		if (object != NULL && store_stack_id_of(kind, object) == stack_id &&
+		    !store_is_retired(kind, object))
 			return true;
 	}
 	return false;
@@ -68,8 +68,8 @@ void ctl_remove_stack_if_empty(struct store_tx *tx, uint64_t stack_id)
 	if (store_tx_get(tx, PB__KIND__KIND_STACK, stack_id) == NULL)
 		return;
 	s = store_tx_edit(tx, PB__KIND__KIND_STACK, stack_id);
-	s->removing |= !has_services(tx, stack_id) &&
-		       !has_objects(tx, PB__KIND__KIND_NETWORK, stack_id) &&
-		       !has_objects(tx, PB__KIND__KIND_SECRET, stack_id) &&
-		       !has_objects(tx, PB__KIND__KIND_CONFIG, stack_id);
+	s->removing |= !has_remaining_services(tx, stack_id) &&
+		       !has_remaining_objects(tx, PB__KIND__KIND_NETWORK, stack_id) &&
+		       !has_remaining_objects(tx, PB__KIND__KIND_SECRET, stack_id) &&
+		       !has_remaining_objects(tx, PB__KIND__KIND_CONFIG, stack_id);
 }

@@ -1,8 +1,8 @@
 /*
  * Relays calls that are directed at a task (exec, copy and port forwarding). The first message
  * names the task and its node. From then on, messages are passed between the operator and that
- * node's agent. This file only decides whether the node can be reached; the agent decides whether
- * the task is running.
+ * node's agent. This file checks only that the node can be reached. The agent checks that the task
+ * is running.
  *
  * The method table below also lists the calls that query many agents (usage.c, net_check.c).
  */
@@ -11,13 +11,13 @@
 #include "base/id.h"
 #include "proto/look.pb-c.h"
 
-static void task_calls_on_begin(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+static void relay_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 #define OPERATOR_ROLES (RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL)
 
 const struct rpc_method control_task_methods[] = {
 	{"/swarm.v1.Control/Exec", &pb__exec_request__descriptor, &pb__exec_reply__descriptor,
-	 RPC_BIDI, OPERATOR_ROLES, RPC_ANY_MANAGER, task_calls_on_begin},
+	 RPC_BIDI, OPERATOR_ROLES, RPC_ANY_MANAGER, relay_on_call},
 	{"/swarm.v1.Control/Usage", &pb__usage_request__descriptor, &pb__usage_reply__descriptor,
 	 RPC_UNARY, OPERATOR_ROLES | RPC_ROLE_VIEWER, RPC_ANY_MANAGER, ctl_on_usage},
 	{"/swarm.v1.Control/Volumes", &pb__volumes_request__descriptor,
@@ -26,14 +26,13 @@ const struct rpc_method control_task_methods[] = {
 	 &pb__net_check_reply__descriptor, RPC_UNARY, OPERATOR_ROLES, RPC_ANY_MANAGER,
 	 ctl_on_net_check},
 	{"/swarm.v1.Control/Forward", &pb__forward_request__descriptor,
-	 &pb__forward_reply__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_ANY_MANAGER,
-	 task_calls_on_begin},
+	 &pb__forward_reply__descriptor, RPC_BIDI, OPERATOR_ROLES, RPC_ANY_MANAGER, relay_on_call},
 	{"/swarm.v1.Control/Copy", &pb__copy_request__descriptor, &pb__copy_reply__descriptor,
-	 RPC_BIDI, OPERATOR_ROLES, RPC_ANY_MANAGER, task_calls_on_begin},
+	 RPC_BIDI, OPERATOR_ROLES, RPC_ANY_MANAGER, relay_on_call},
 	{0},
 };
 
-/* Returns the task and node that a start message names, or NULL for any other message. */
+/* Returns the location (task and node) given in a start message, or NULL for any other message. */
 static const Pb__TaskLocation *task_location_of(const ProtobufCMessage *m)
 {
 	const Pb__ExecRequest *exec = (const Pb__ExecRequest *)m;
@@ -56,7 +55,7 @@ struct rpc_channel *control_agent_channel(struct control *c, uint64_t node_id, s
 	const Pb__Node *n = store_node(c->env.store, node_id);
 
 	if (c->closer.closing)
-		sw_fail(err, SW_EUNAVAIL, "was not asked: this manager is stopping");
+		sw_fail(err, SW_EUNAVAIL, "was not contacted: this manager is stopping");
 	else if (n == NULL)
 		sw_fail(err, SW_ENOTFOUND, "does not belong to this cluster");
 	else if (n->state != PB__NODE_STATE__NODE_READY)
@@ -89,24 +88,24 @@ static void refuse_task_call(struct rpc_stream *s, const struct sw_error *err)
 	rpc_stream_finish(s, err);
 }
 
-static void task_calls_on_first_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void relay_on_first_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__TaskLocation *location = task_location_of(m);
-	struct rpc_channel *agent = NULL;
+	struct rpc_channel *channel = NULL;
 	struct control *c = arg;
 	struct sw_error err;
 
 	if (location == NULL)
 		sw_fail(&err, SW_EINVAL, "the first message must name a task");
-	else if ((agent = control_agent_channel(c, location->node_id, &err)) == NULL)
+	else if ((channel = control_agent_channel(c, location->node_id, &err)) == NULL)
 		err = node_error_for_task(c, location, &err);
-	if (agent != NULL)
-		rpc_forward(s, agent, m);
+	if (channel != NULL)
+		rpc_forward(s, channel, m);
 	else
 		refuse_task_call(s, &err);
 }
 
-static void task_calls_on_half_close(struct rpc_stream *s, void *arg)
+static void relay_on_half_close(struct rpc_stream *s, void *arg)
 {
 	struct sw_error err;
 
@@ -115,18 +114,18 @@ static void task_calls_on_half_close(struct rpc_stream *s, void *arg)
 	refuse_task_call(s, &err);
 }
 
-static void task_calls_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void relay_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
 	(void)arg;
 }
 
-static void task_calls_on_begin(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void relay_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct rpc_stream_ops ops = {.on_message = task_calls_on_first_message,
-						  .on_half_close = task_calls_on_half_close,
-						  .on_end = task_calls_on_end};
+	static const struct rpc_stream_ops ops = {.on_message = relay_on_first_message,
+						  .on_half_close = relay_on_half_close,
+						  .on_end = relay_on_end};
 
 	(void)m;
 	rpc_stream_set_ops(s, &ops, arg);

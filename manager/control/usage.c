@@ -1,6 +1,7 @@
 /*
- * Control.Usage and Control.Volumes query the agents and collect the answers that arrive within
- * QUERY_TIMEOUT_MS (REMOVE_TIMEOUT_MS if volumes are to be removed). For nodes that did not
+ * Implements the Usage method, which reports the nodes' resource usage, and the Volumes method,
+ * which lists or removes their volumes. Both query the agents and collect the answers that arrive
+ * within QUERY_TIMEOUT_MS (REMOVE_TIMEOUT_MS if volumes are to be removed). For nodes that did not
  * answer, the reply gives the reason.
  */
 #include "manager/control/internal.h"
@@ -26,9 +27,10 @@ static const struct rpc_method volumes_method = {
 
 struct usage_query {
 	struct ctl_fanout fanout;
-	const ProtobufCMessage *request; /* valid until all requests are sent */
+	const ProtobufCMessage *request; /* not owned; valid only during ctl_ask_nodes */
 };
 
+/* Adds an entry for the node to the reply, and returns a copy of the caller's request. */
 static ProtobufCMessage *build_usage_request(struct ctl_fanout *fanout, size_t index,
 					     const Pb__Node *n)
 {

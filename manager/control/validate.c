@@ -13,7 +13,7 @@
 #include <ctype.h>
 #include <inttypes.h>
 
-enum { MIN_NANO_CPUS = 1000000, MIN_MEMORY = 4 * 1024 * 1024, MAX_REPLICAS = 1000000 };
+enum { MIN_NANO_CPUS = 1000000, MIN_MEMORY_BYTES = 4 * 1024 * 1024, MAX_REPLICAS = 1000000 };
 
 static int check_service_name(const char *name, struct sw_error *err)
 {
@@ -54,7 +54,7 @@ static int check_resources(const char *service_name, const char *field, const Pb
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: the CPU %s is %g: expected at least 0.001",
 			       service_name, field, (double)r->nano_cpus / 1e9);
-	if (r->memory != 0 && r->memory < MIN_MEMORY)
+	if (r->memory != 0 && r->memory < MIN_MEMORY_BYTES)
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: the memory %s is %" PRIu64
 			       " bytes: expected at least 4 MiB",
@@ -172,7 +172,10 @@ static int check_update_config(const char *service_name, const char *field,
 		       service_name, field, u->max_failure_ratio);
 }
 
-/* Refuses two files at the same path, because the second would hide the first. */
+/*
+ * Refuses two secrets, or two configs, with the same target path, because the second would hide the
+ * first.
+ */
 static int check_file_refs(const char *service_name, const char *kind_name,
 			   Pb__FileRef *const *refs, size_t n, struct sw_error *err)
 {
@@ -201,13 +204,14 @@ static int check_mounts(const Pb__ServiceSpec *s, struct sw_error *err)
 		if (c->mounts[i]->type == PB__MOUNT_TYPE__MOUNT_BIND && source[0] != '/' &&
 		    source[0] != '{')
 			return sw_fail(err, SW_EINVAL,
-				       "service %s: \"%s\", mounted at %s, is not an absolute path",
+				       "service %s: the source \"%s\" of the bind mount at %s is "
+				       "not an absolute path",
 				       s->name, source, target);
 		if (*c->mounts[i]->driver != 0 && !sw_streq(c->mounts[i]->driver, "local"))
 			return sw_fail(err, SW_EUNSUPP,
 				       "service %s: volume %s has the driver \"%s\": only local is "
-				       "supported (NFS, CIFS, tmpfs and binds are set up through "
-				       "its driver_opts)",
+				       "supported (use driver_opts for NFS, CIFS, tmpfs or "
+				       "bind mounts)",
 				       s->name, c->mounts[i]->source, c->mounts[i]->driver);
 		for (size_t k = 0; k < i; k++)
 			if (sw_streq(target, c->mounts[k]->target))
@@ -218,19 +222,20 @@ static int check_mounts(const Pb__ServiceSpec *s, struct sw_error *err)
 	return 0;
 }
 
-static int check_health(const char *service_name, const Pb__Healthcheck *h, struct sw_error *err)
+static int check_healthcheck(const char *service_name, const Pb__Healthcheck *h,
+			     struct sw_error *err)
 {
-	const char *kind = h != NULL && h->n_test > 0 ? h->test[0] : NULL;
-	bool disabled = kind != NULL && sw_streq(kind, "NONE");
+	const char *test_type = h != NULL && h->n_test > 0 ? h->test[0] : NULL;
+	bool is_disabled = test_type != NULL && sw_streq(test_type, "NONE");
 
-	if (kind == NULL || (disabled && h->n_test == 1) ||
-	    ((sw_streq(kind, "CMD") || sw_streq(kind, "CMD-SHELL")) && h->n_test > 1 &&
+	if (test_type == NULL || (is_disabled && h->n_test == 1) ||
+	    ((sw_streq(test_type, "CMD") || sw_streq(test_type, "CMD-SHELL")) && h->n_test > 1 &&
 	     h->test[1][0] != 0))
 		return 0;
 	return sw_fail(err, SW_EINVAL,
 		       "service %s: invalid healthcheck test that begins with \"%.40s\": "
 		       "expected [NONE], [CMD, ARG...] or [CMD-SHELL, COMMAND]",
-		       service_name, kind);
+		       service_name, test_type);
 }
 
 static int check_placeholders(const Pb__ServiceSpec *s, struct sw_error *err)
@@ -265,7 +270,7 @@ int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec, stru
 	    (rc = check_resources(spec->name, "reservation", spec->task->reservations, err)) != 0 ||
 	    (rc = check_placement(spec->name, spec->task->placement, err)) != 0 ||
 	    (rc = check_mounts(spec, err)) != 0 ||
-	    (rc = check_health(spec->name, spec->task->container->healthcheck, err)) != 0 ||
+	    (rc = check_healthcheck(spec->name, spec->task->container->healthcheck, err)) != 0 ||
 	    (rc = check_placeholders(spec, err)) != 0 ||
 	    (rc = check_file_refs(spec->name, "secret", spec->task->container->secrets,
 				  spec->task->container->n_secrets, err)) != 0 ||

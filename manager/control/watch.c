@@ -1,11 +1,11 @@
 /*
- * Control.Watch: as changes are applied, sends them to every client that is watching. If a client
- * is too slow, its stream ends with an error that asks it to start over, because the queue is
- * bounded and no change may be dropped silently.
+ * Implements the Watch method, which sends each change in the store to every client that is
+ * watching. A stream's queue is bounded, and no change may be dropped silently. So if a client is
+ * too slow, its stream ends with an error that asks the client to start over.
  *
- * A client may ask for an initial snapshot. It is sent in pages, as fast as the client consumes
- * them. Meanwhile, changes are sent only for the objects that the snapshot has already covered, so
- * the client has a consistent state when the SYNC event marks the end of the snapshot.
+ * A client may ask for an initial snapshot. The snapshot is sent in pages, as fast as the client
+ * consumes them. Meanwhile, changes are sent only for the objects that the snapshot has already
+ * covered, so the client has a consistent state when the SYNC event marks the end of the snapshot.
  */
 #include "manager/control/internal.h"
 
@@ -13,7 +13,7 @@
 #include "proto/msg.h"
 
 /* Pages are small, to leave most of the stream's queue free for changes. */
-enum { PAGE_BYTES = 128 << 10, PAGE_OBJECTS = 20000 };
+enum { PAGE_MAX_BYTES = 128 << 10, PAGE_MAX_OBJECTS = 20000 };
 
 struct watch {
 	struct sw_list link;
@@ -26,7 +26,7 @@ struct watch {
 	 */
 	Pb__Kind cursor_kind;
 	uint64_t cursor_id;
-	bool synced; /* SYNC has been sent */
+	bool sync_sent; /* the SYNC event has been sent */
 };
 
 static void watch_free(struct watch *w)
@@ -54,47 +54,48 @@ static bool is_kind_watched(const Pb__WatchRequest *r, Pb__Kind kind)
 	return r->n_kinds == 0;
 }
 
-static uint64_t service_id_of(Pb__Kind kind, const struct store_head *head)
+static uint64_t service_id_of(Pb__Kind kind, const struct store_head *object)
 {
 	switch (kind) {
 	case PB__KIND__KIND_TASK:
-		return ((const Pb__Task *)head)->service_id;
+		return ((const Pb__Task *)object)->service_id;
 	case PB__KIND__KIND_SERVICE:
-		return head->id;
+		return object->id;
 	case PB__KIND__KIND_REVISION:
-		return ((const Pb__Revision *)head)->service_id;
+		return ((const Pb__Revision *)object)->service_id;
 	default:
 		return 0;
 	}
 }
 
-static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_head *head)
+static bool is_watched(const struct watch *w, Pb__Kind kind, const struct store_head *object)
 {
 	const Pb__WatchRequest *r = w->request;
-	uint64_t service_id = service_id_of(kind, head);
-	const Pb__Service *svc;
+	uint64_t service_id = service_id_of(kind, object);
+	const Pb__Service *service;
 
 	if (!is_kind_watched(r, kind))
 		return false;
-	if (kind == PB__KIND__KIND_EVENT && head->created_ms < r->since_ms)
+	if (kind == PB__KIND__KIND_EVENT && object->created_ms < r->since_ms)
 		return false;
 	if (r->service_id != 0 && service_id != r->service_id)
 		return false;
 	if (r->node_id != 0)
-		return kind == PB__KIND__KIND_TASK ? ((const Pb__Task *)head)->node_id == r->node_id
-						   : head->id == r->node_id;
+		return kind == PB__KIND__KIND_TASK
+			       ? ((const Pb__Task *)object)->node_id == r->node_id
+			       : object->id == r->node_id;
 	if (r->stack_id == 0 || kind == PB__KIND__KIND_NODE)
 		return true;
 	if (kind == PB__KIND__KIND_STACK)
-		return head->id == r->stack_id;
+		return object->id == r->stack_id;
 	if (kind == PB__KIND__KIND_SERVICE)
-		return ((const Pb__Service *)head)->stack_id == r->stack_id;
-	svc = store_service(w->control->env.store, service_id);
-	return svc != NULL && svc->stack_id == r->stack_id;
+		return ((const Pb__Service *)object)->stack_id == r->stack_id;
+	service = store_service(w->control->env.store, service_id);
+	return service != NULL && service->stack_id == r->stack_id;
 }
 
 static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action action,
-		       const struct store_head *head, uint64_t index)
+		       const struct store_head *object, uint64_t index)
 {
 	Pb__WatchEvent e = PB__WATCH_EVENT__INIT;
 	bool ok;
@@ -104,10 +105,10 @@ static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action ac
 	e.index = index;
 	if (action == PB__WATCH_EVENT__ACTION__SYNC)
 		e.time_ms = w->control->env.proposer.wall_ms(w->control->env.proposer.arg);
-	if (head != NULL) {
-		struct store_head *copy = ctl_copy_for_caller(w->stream, kind, head);
+	if (object != NULL) {
+		struct store_head *copy = ctl_copy_for_caller(w->stream, kind, object);
 
-		e.id = head->id;
+		e.id = object->id;
 		e.object.len = msg_pack(&copy->base, &e.object.data);
 		msg_free(&copy->base);
 	}
@@ -118,7 +119,7 @@ static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action ac
 
 void ctl_watch_on_change(struct control *c, const struct store_change *change, uint64_t index)
 {
-	const struct store_head *head = change->new != NULL ? change->new : change->old;
+	const struct store_head *object = change->new != NULL ? change->new : change->old;
 
 	sw_list_each_safe (l, &c->watch_streams) {
 		struct watch *w = sw_list_entry(l, struct watch, link);
@@ -130,8 +131,8 @@ void ctl_watch_on_change(struct control *c, const struct store_change *change, u
 		if (change->kind > w->cursor_kind ||
 		    (change->kind == w->cursor_kind && change->id > w->cursor_id))
 			continue;
-		if (is_watched(w, change->kind, head) &&
-		    !send_event(w, change->kind, action, head, index))
+		if (is_watched(w, change->kind, object) &&
+		    !send_event(w, change->kind, action, object, index))
 			watch_abort(w, SW_EFULL, "the watch fell behind: start a new one");
 	}
 }
@@ -143,30 +144,30 @@ void ctl_end_watch_streams(struct control *c)
 			    "the manager's state was replaced: start a new watch");
 }
 
-static void send_page(struct watch *w)
+static void send_snapshot_page(struct watch *w)
 {
-	const struct store *st = w->control->env.store;
+	const struct store *store = w->control->env.store;
 
-	for (int n = 0; n < PAGE_OBJECTS && w->cursor_kind < STORE_KIND_COUNT &&
-			rpc_stream_queued(w->stream) < PAGE_BYTES;
+	for (int n = 0; n < PAGE_MAX_OBJECTS && w->cursor_kind < STORE_KIND_COUNT &&
+			rpc_stream_queued(w->stream) < PAGE_MAX_BYTES;
 	     n++) {
-		const struct store_head *head =
+		const struct store_head *object =
 			is_kind_watched(w->request, w->cursor_kind)
-				? store_next_after(st, w->cursor_kind, w->cursor_id)
+				? store_next_after(store, w->cursor_kind, w->cursor_id)
 				: NULL;
 
-		if (head == NULL)
+		if (object == NULL)
 			w->cursor_kind++;
-		else if (is_watched(w, w->cursor_kind, head) &&
-			 !send_event(w, w->cursor_kind, PB__WATCH_EVENT__ACTION__PUT, head,
-				     head->version))
+		else if (is_watched(w, w->cursor_kind, object) &&
+			 !send_event(w, w->cursor_kind, PB__WATCH_EVENT__ACTION__PUT, object,
+				     object->version))
 			break;
-		w->cursor_id = head != NULL ? head->id : 0;
+		w->cursor_id = object != NULL ? object->id : 0;
 	}
-	w->synced = w->cursor_kind == STORE_KIND_COUNT &&
-		    send_event(w, PB__KIND__KIND_NONE, PB__WATCH_EVENT__ACTION__SYNC, NULL,
-			       store_index(st));
-	if (!w->synced)
+	w->sync_sent = w->cursor_kind == STORE_KIND_COUNT &&
+		       send_event(w, PB__KIND__KIND_NONE, PB__WATCH_EVENT__ACTION__SYNC, NULL,
+				  store_index(store));
+	if (!w->sync_sent)
 		rpc_stream_notify_empty(w->stream);
 }
 
@@ -175,8 +176,8 @@ static void watch_on_writable(struct rpc_stream *s, void *arg)
 	struct watch *w = arg;
 
 	(void)s;
-	if (!w->synced)
-		send_page(w);
+	if (!w->sync_sent)
+		send_snapshot_page(w);
 }
 
 static void watch_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -200,5 +201,5 @@ void ctl_on_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	sw_list_append(&c->watch_streams, &w->link);
 	rpc_stream_set_ops(s, &watch_ops, w);
 	w->cursor_kind = w->request->snapshot ? PB__KIND__KIND_CLUSTER : STORE_KIND_COUNT;
-	send_page(w);
+	send_snapshot_page(w);
 }

@@ -1,9 +1,9 @@
 /*
- * Executes writes: builds a transaction from the current state, proposes it and replies. After a
- * conflict, the transaction is built again. If the method's `build` function returns SW_EUNAVAIL,
- * the write waits for the store to change. A write that must not overlap with others (exclusive.c)
- * waits for the writes in flight to end, and later writes wait for it. A waiting write is dropped
- * when its stream ends.
+ * Executes the RPC methods that change the state. Each write builds a transaction from the current
+ * state, proposes it to Raft, and replies to the caller. After a conflict, the transaction is built
+ * again. If the method's `build` function returns SW_EUNAVAIL, the write waits for the store to
+ * change. A write that must not overlap with others (exclusive.c) waits for the writes in flight to
+ * end, and later writes wait for it. A waiting write is dropped when its stream ends.
  */
 #include "manager/control/internal.h"
 
@@ -14,7 +14,7 @@
 
 enum {
 	MAX_TRIES = 20,
-	POLL_MS = 250, /* how often waiting writes are checked */
+	DEADLINE_CHECK_MS = 250, /* how often the deadlines of waiting writes are checked */
 	/*
 	 * A waiting write fails this long before its deadline, so that the caller learns why it was
 	 * waiting instead of just timing out.
@@ -23,11 +23,11 @@ enum {
 };
 
 /* One write call, from its request to its reply. */
-struct op {
+struct write_op {
 	struct sw_list link; /* in control.waiting_writes while it waits */
 	struct control *control;
-	struct rpc_stream *stream; /* NULL once the caller has disconnected */
-	const struct ctl_write *write;
+	struct rpc_stream *stream;     /* NULL once the caller has disconnected */
+	const struct ctl_write *write; /* the method and its `build` function */
 	ProtobufCMessage *request, *reply;
 	char *actor; /* the caller's name, recorded in events */
 	unsigned tries;
@@ -35,8 +35,8 @@ struct op {
 	struct sw_error wait_reason;
 };
 
-/* Gives up this write's exclusive status, if it has it, and wakes the waiting writes. */
-static void release_exclusivity(struct op *op)
+/* Wakes the waiting writes. If this write was blocking them, it stops doing so. */
+static void release_exclusivity(struct write_op *op)
 {
 	struct control *c = op->control;
 
@@ -46,7 +46,7 @@ static void release_exclusivity(struct op *op)
 		sw_later_schedule(&c->retry_writes);
 }
 
-static void op_free(struct op *op)
+static void op_free(struct write_op *op)
 {
 	struct control *c = op->control;
 
@@ -59,7 +59,7 @@ static void op_free(struct op *op)
 	sw_closer_drop(&c->closer);
 }
 
-static void op_finish(struct op *op, const struct sw_error *err)
+static void op_finish(struct write_op *op, const struct sw_error *err)
 {
 	struct rpc_stream *s = op->stream;
 
@@ -73,11 +73,11 @@ static void op_finish(struct op *op, const struct sw_error *err)
 	op_free(op);
 }
 
-static void op_attempt(struct op *op);
+static void op_attempt(struct write_op *op);
 
-static void op_on_proposed(void *arg, int rc, const struct sw_error *err)
+static void op_on_proposal_result(void *arg, int rc, const struct sw_error *err)
 {
-	struct op *op = arg;
+	struct write_op *op = arg;
 
 	op->in_flight = false;
 	op->control->n_writes_in_flight--;
@@ -89,16 +89,16 @@ static void op_on_proposed(void *arg, int rc, const struct sw_error *err)
 	op_finish(op, rc != 0 ? err : NULL);
 }
 
-static void op_wait(struct op *op, const struct sw_error *reason)
+static void op_wait(struct write_op *op, const struct sw_error *reason)
 {
 	op->wait_reason = *reason;
 	if (!sw_list_linked(&op->link))
 		sw_list_append(&op->control->waiting_writes, &op->link);
 	if (!sw_timer_is_set(&op->control->write_deadline_timer))
-		sw_timer_set(&op->control->write_deadline_timer, POLL_MS);
+		sw_timer_set(&op->control->write_deadline_timer, DEADLINE_CHECK_MS);
 }
 
-static bool is_near_deadline(const struct op *op)
+static bool is_near_deadline(const struct write_op *op)
 {
 	uint64_t deadline = op->stream != NULL ? rpc_stream_deadline(op->stream) : 0;
 
@@ -110,7 +110,7 @@ static void writes_on_deadline_timer(struct sw_timer *t)
 	struct control *c = container_of(t, struct control, write_deadline_timer);
 
 	sw_list_each_safe (l, &c->waiting_writes) {
-		struct op *op = sw_list_entry(l, struct op, link);
+		struct write_op *op = sw_list_entry(l, struct write_op, link);
 		struct sw_error err;
 
 		if (!is_near_deadline(op))
@@ -119,15 +119,15 @@ static void writes_on_deadline_timer(struct sw_timer *t)
 		op_finish(op, &err);
 	}
 	if (!sw_list_empty(&c->waiting_writes))
-		sw_timer_set(t, POLL_MS);
+		sw_timer_set(t, DEADLINE_CHECK_MS);
 }
 
-static void op_attempt(struct op *op)
+static void op_attempt(struct write_op *op)
 {
 	struct control *c = op->control;
 	struct store_tx *tx;
 	struct sw_error err = {0};
-	bool exclusive;
+	bool is_exclusive;
 	int rc;
 
 	if (c->exclusive_write != NULL && c->exclusive_write != op && !c->closer.closing) {
@@ -144,12 +144,13 @@ static void op_attempt(struct op *op)
 		rc = op->write->build(c, tx, op->request, op->reply, &err);
 	if (rc == 0)
 		rc = store_tx_check(tx, &err);
-	exclusive = rc == 0 && ctl_is_exclusive(tx);
-	if (exclusive)
+	is_exclusive = rc == 0 && ctl_is_exclusive(tx);
+	if (is_exclusive)
 		c->exclusive_write = op;
 	else if (c->exclusive_write == op)
 		release_exclusivity(op); /* the rebuilt transaction is not exclusive */
-	if ((rc == SW_EUNAVAIL || (exclusive && c->n_writes_in_flight > 0)) && !c->closer.closing) {
+	if ((rc == SW_EUNAVAIL || (is_exclusive && c->n_writes_in_flight > 0)) &&
+	    !c->closer.closing) {
 		op->tries--; /* waiting does not count as a try */
 		if (rc == 0)
 			sw_fail(&err, SW_EUNAVAIL, "other changes must finish first");
@@ -161,14 +162,14 @@ static void op_attempt(struct op *op)
 		c->n_writes_in_flight++;
 		events_record_changes(tx, c->env.proposer.rand);
 		events_set_actor(tx, op->actor);
-		c->env.proposer.propose(c->env.proposer.arg, tx, op_on_proposed, op);
+		c->env.proposer.propose(c->env.proposer.arg, tx, op_on_proposal_result, op);
 	}
 	store_tx_free(tx);
 }
 
 static void op_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
-	struct op *op = arg;
+	struct write_op *op = arg;
 
 	(void)s;
 	(void)status;
@@ -182,7 +183,7 @@ static const struct rpc_stream_ops op_stream_ops = {.on_end = op_on_end};
 void ctl_start_write(struct control *c, struct rpc_stream *s, const ProtobufCMessage *request,
 		     const struct ctl_write *w)
 {
-	struct op *op = sw_new(struct op);
+	struct write_op *op = sw_new(struct write_op);
 
 	op->control = c;
 	op->stream = s;
@@ -201,14 +202,14 @@ static void retry_waiting_writes(struct sw_later *l)
 	struct sw_list to_retry;
 
 	/*
-	 * Writes that must keep waiting rejoin c->waiting_writes. Moving them all to a separate
-	 * list first ensures that each is tried only once.
+	 * A write that must keep waiting rejoins c->waiting_writes. We first move all the writes to
+	 * a separate list, so that each is tried only once.
 	 */
 	sw_list_init(&to_retry);
 	for (struct sw_list *link; (link = sw_list_pop(&c->waiting_writes)) != NULL;)
 		sw_list_append(&to_retry, link);
 	for (struct sw_list *link; (link = sw_list_pop(&to_retry)) != NULL;)
-		op_attempt(sw_list_entry(link, struct op, link));
+		op_attempt(sw_list_entry(link, struct write_op, link));
 }
 
 void ctl_writes_init(struct control *c)
@@ -220,7 +221,7 @@ void ctl_writes_init(struct control *c)
 
 void ctl_writes_on_change(struct control *c, Pb__Kind kind)
 {
-	/* Tasks change often, and no write waits for them. */
+	/* Tasks and events change often, and no write waits for them. */
 	if (kind == PB__KIND__KIND_TASK || kind == PB__KIND__KIND_EVENT)
 		return;
 	if (!sw_list_empty(&c->waiting_writes) && !c->closer.closing)
@@ -231,9 +232,9 @@ void ctl_writes_close(struct control *c)
 {
 	struct sw_error err;
 
-	sw_fail(&err, SW_ECANCELED, "this manager is stopping: ask another");
+	sw_fail(&err, SW_ECANCELED, "this manager is stopping: try another manager");
 	for (struct sw_list *link; (link = sw_list_pop(&c->waiting_writes)) != NULL;)
-		op_finish(sw_list_entry(link, struct op, link), &err);
+		op_finish(sw_list_entry(link, struct write_op, link), &err);
 	sw_later_close(&c->retry_writes);
 	sw_timer_close(&c->write_deadline_timer);
 }

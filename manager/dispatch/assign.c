@@ -1,3 +1,8 @@
+/*
+ * Keeps a session for each attached agent, and builds the messages that tell the agent which tasks
+ * to run (assign.h). An item is dirty if it has to be sent. views.c builds the network views, which
+ * tell a node what it needs to know about each network.
+ */
 #include "manager/dispatch/assign_internal.h"
 
 #include "base/assert.h"
@@ -14,9 +19,9 @@ enum { MESSAGE_MAX_TASKS = 500, MESSAGE_MAX_ENDPOINTS = 5000 };
 
 void session_wake(struct session *s)
 {
-	if (s->awake)
+	if (s->is_awake)
 		return;
-	s->awake = true;
+	s->is_awake = true;
 	if (s->owner->on_wake != NULL)
 		s->owner->on_wake(s->owner->arg, s->node_id);
 }
@@ -30,20 +35,20 @@ static void session_free(struct session *s)
 {
 	struct omap_iter it = omap_begin(&s->networks);
 
-	for (struct net_use *use; (use = omap_next(&it)) != NULL;) {
+	for (struct network_use *use; (use = omap_next(&it)) != NULL;) {
 		omap_remove(&s->owner->network_users, omap_pair(it.key.a, s->node_id));
-		net_use_free(use);
+		network_use_free(use);
 	}
 	omap_fini(&s->networks);
 	omap_fini(&s->dirty_tasks);
 	omap_fini(&s->sent_tasks);
 	omap_fini(&s->revision_refs);
 	omap_fini(&s->networks_to_remove);
-	omap_fini(&s->dirty_logins);
+	omap_fini(&s->dirty_registries);
 	free(s);
 }
 
-/* Once placed, a task stays in its node's assignments until the task's row is removed. */
+/* Once placed, a task stays in its node's assignments until the task is removed from the store. */
 static bool is_assigned(const Pb__Task *t)
 {
 	return t->node_id != 0 && t->state >= PB__TASK_STATE__TASK_ASSIGNED;
@@ -56,10 +61,10 @@ bool task_uses_networks(const Pb__Task *t)
 
 void session_ref_network(struct session *s, uint64_t network_id)
 {
-	struct net_use *use = omap_get(&s->networks, omap_id(network_id));
+	struct network_use *use = omap_get(&s->networks, omap_id(network_id));
 
 	if (use == NULL) {
-		use = sw_new(struct net_use);
+		use = sw_new(struct network_use);
 		use->needs_full_view = true;
 		omap_set(&s->networks, omap_id(network_id), use);
 		omap_set(&s->owner->network_users, omap_pair(network_id, s->node_id), s);
@@ -71,14 +76,14 @@ void session_ref_network(struct session *s, uint64_t network_id)
 
 void session_unref_network(struct session *s, uint64_t network_id)
 {
-	struct net_use *use = omap_get(&s->networks, omap_id(network_id));
+	struct network_use *use = omap_get(&s->networks, omap_id(network_id));
 
 	if (use == NULL || --use->n_tasks > 0)
 		return;
 	omap_remove(&s->networks, omap_id(network_id));
 	omap_remove(&s->owner->network_users, omap_pair(network_id, s->node_id));
 	omap_set(&s->networks_to_remove, omap_id(network_id), s);
-	net_use_free(use);
+	network_use_free(use);
 }
 
 static void ref_networks(struct session *s, const Pb__Task *t)
@@ -141,8 +146,8 @@ uint64_t assign_next_node(const struct assign *a, uint64_t after)
 /* ---- events ---- */
 
 /*
- * Whether the task is due to stop but is being kept running until the leader learns that no other
- * node uses its endpoint.
+ * Whether the task is due to stop, but must keep running for now. The leader releases the task once
+ * no node sends new connections to it.
  */
 static bool is_stop_deferred(const Pb__Task *t)
 {
@@ -150,7 +155,7 @@ static bool is_stop_deferred(const Pb__Task *t)
 	       t->state == PB__TASK_STATE__TASK_RUNNING;
 }
 
-static Pb__TaskState desired_for_agent(const Pb__Task *t)
+static Pb__TaskState desired_state_for_agent(const Pb__Task *t)
 {
 	return is_stop_deferred(t) ? PB__TASK_STATE__TASK_RUNNING : t->desired;
 }
@@ -159,40 +164,43 @@ static Pb__TaskState desired_for_agent(const Pb__Task *t)
  * The agent needs an update when a task is assigned or removed, or when its desired state changes.
  * All other changes originate from the agent itself.
  */
-static bool agent_needs_update(const Pb__Task *old, const Pb__Task *next)
+static bool agent_needs_update(const Pb__Task *old, const Pb__Task *updated)
 {
-	return old == NULL || next == NULL || !is_assigned(old) ||
-	       desired_for_agent(old) != desired_for_agent(next);
+	return old == NULL || updated == NULL || !is_assigned(old) ||
+	       desired_state_for_agent(old) != desired_state_for_agent(updated);
 }
 
-static void session_task_changed(struct assign *a, uint64_t node_id, const Pb__Task *old,
-				 const Pb__Task *next)
+static void session_on_task_changed(struct assign *a, uint64_t node_id, const Pb__Task *old,
+				    const Pb__Task *updated)
 {
 	struct session *s = session_of(a, node_id);
 	bool used_networks = old != NULL && old->node_id == node_id && task_uses_networks(old);
-	bool uses_networks = next != NULL && next->node_id == node_id && task_uses_networks(next);
+	bool uses_networks =
+		updated != NULL && updated->node_id == node_id && task_uses_networks(updated);
 
 	if (s == NULL)
 		return;
 	if (uses_networks && !used_networks)
-		ref_networks(s, next);
+		ref_networks(s, updated);
 	if (used_networks && !uses_networks)
 		unref_networks(s, old);
-	if (agent_needs_update(old, next) && (old != NULL || (next != NULL && is_assigned(next)))) {
-		omap_set(&s->dirty_tasks, omap_id(old != NULL ? old->id : next->id), s);
+	if (agent_needs_update(old, updated) &&
+	    (old != NULL || (updated != NULL && is_assigned(updated)))) {
+		omap_set(&s->dirty_tasks, omap_id(old != NULL ? old->id : updated->id), s);
 		session_wake(s);
 	}
 }
 
-static void assign_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *next)
+static void assign_on_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *updated)
 {
-	if (old != NULL && old->node_id != 0 && (next == NULL || next->node_id != old->node_id))
-		session_task_changed(a, old->node_id, old, NULL);
-	if (next != NULL && next->node_id != 0)
-		session_task_changed(a, next->node_id,
-				     old != NULL && old->node_id == next->node_id ? old : NULL,
-				     next);
-	views_task_changed(a, old, next);
+	if (old != NULL && old->node_id != 0 &&
+	    (updated == NULL || updated->node_id != old->node_id))
+		session_on_task_changed(a, old->node_id, old, NULL);
+	if (updated != NULL && updated->node_id != 0)
+		session_on_task_changed(
+			a, updated->node_id,
+			old != NULL && old->node_id == updated->node_id ? old : NULL, updated);
+	views_on_task_changed(a, old, updated);
 }
 
 static bool pulls_from(const Pb__Revision *r, const char *host)
@@ -204,20 +212,22 @@ static bool pulls_from(const Pb__Revision *r, const char *host)
 }
 
 /*
- * A registry's new credentials are sent to the nodes that pull from it. If the credentials are
- * removed, all nodes are told.
+ * A registry's new credentials are sent to the nodes that pull images from that registry. If the
+ * credentials are removed, all nodes are told.
  */
-static void registry_login_changed(struct assign *a, uint64_t registry_id, const Pb__Registry *next)
+static void assign_on_registry_changed(struct assign *a, uint64_t registry_id,
+				       const Pb__Registry *updated)
 {
 	for (uint64_t node_id = 0; (node_id = assign_next_node(a, node_id)) != 0;) {
 		struct session *s = session_of(a, node_id);
 		struct omap_iter it = omap_begin(&s->revision_refs);
-		bool affected = next == NULL;
+		bool affected = updated == NULL;
 
 		while (!affected && omap_next(&it) != NULL)
-			affected = pulls_from(store_revision(a->store, it.key.a), next->spec->name);
+			affected =
+				pulls_from(store_revision(a->store, it.key.a), updated->spec->name);
 		if (affected) {
-			omap_set(&s->dirty_logins, omap_id(registry_id), s);
+			omap_set(&s->dirty_registries, omap_id(registry_id), s);
 			session_wake(s);
 		}
 	}
@@ -230,20 +240,21 @@ static void assign_on_change(void *arg, const struct store_change *c, uint64_t i
 	(void)index;
 	switch (c->kind) {
 	case PB__KIND__KIND_TASK:
-		assign_task_changed(a, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
+		assign_on_task_changed(a, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 		return;
 	case PB__KIND__KIND_NODE:
-		views_node_changed(a, (const Pb__Node *)c->old, (const Pb__Node *)c->new);
+		views_on_node_changed(a, (const Pb__Node *)c->old, (const Pb__Node *)c->new);
 		return;
 	case PB__KIND__KIND_SERVICE:
-		views_service_changed(a, (const Pb__Service *)c->old, (const Pb__Service *)c->new);
+		views_on_service_changed(a, (const Pb__Service *)c->old,
+					 (const Pb__Service *)c->new);
 		return;
 	case PB__KIND__KIND_REGISTRY:
-		registry_login_changed(a, c->id, (const Pb__Registry *)c->new);
+		assign_on_registry_changed(a, c->id, (const Pb__Registry *)c->new);
 		return;
 	case PB__KIND__KIND_NETWORK:
 		if (c->new != NULL)
-			views_network_changed(a, c->id);
+			views_on_network_changed(a, c->id);
 		return;
 	default:
 		return;
@@ -297,53 +308,54 @@ void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint6
 static void add_secrets_and_configs(struct session *s, Pb__Assignments *m,
 				    const Pb__ContainerSpec *c)
 {
-	const struct store *st = s->owner->store;
+	const struct store *store = s->owner->store;
 
 	for (size_t i = 0; c != NULL && i < c->n_secrets; i++) {
-		const Pb__Secret *secret = store_secret(st, c->secrets[i]->object_id);
+		const Pb__Secret *secret = store_secret(store, c->secrets[i]->object_id);
 
 		if (secret != NULL)
 			msg_add(&m->secrets, &m->n_secrets, msg_clone(&secret->base));
 	}
 	for (size_t i = 0; c != NULL && i < c->n_configs; i++) {
-		const Pb__Config *config = store_config(st, c->configs[i]->object_id);
+		const Pb__Config *config = store_config(store, c->configs[i]->object_id);
 
 		if (config != NULL)
 			msg_add(&m->configs, &m->n_configs, msg_clone(&config->base));
 	}
 }
 
-static void mark_logins_dirty(struct session *s, const Pb__Revision *r)
+static void mark_registries_dirty(struct session *s, const Pb__Revision *r)
 {
 	struct store_iter it = {0};
 
-	for (const struct store_head *head;
-	     (head = store_next(s->owner->store, PB__KIND__KIND_REGISTRY, &it)) != NULL;)
-		if (pulls_from(r, ((const Pb__Registry *)head)->spec->name))
-			omap_set(&s->dirty_logins, omap_id(head->id), s);
+	for (const struct store_head *object;
+	     (object = store_next(s->owner->store, PB__KIND__KIND_REGISTRY, &it)) != NULL;)
+		if (pulls_from(r, ((const Pb__Registry *)object)->spec->name))
+			omap_set(&s->dirty_registries, omap_id(object->id), s);
 }
 
-static void flush_logins(struct session *s, Pb__Assignments *m)
+static void flush_registries(struct session *s, Pb__Assignments *m)
 {
-	struct omap_iter it = omap_begin(&s->dirty_logins);
+	struct omap_iter it = omap_begin(&s->dirty_registries);
 
 	while (omap_next(&it) != NULL) {
 		const Pb__Registry *r = store_registry(s->owner->store, it.key.a);
 		Pb__Registry *copy =
 			r != NULL ? msg_clone_of(Pb__Registry, r) : sw_new(Pb__Registry);
 
-		if (r == NULL) { /* a removal is sent as a row that has only an ID */
+		if (r == NULL) { /* a removal is sent as a registry that has only an ID */
 			pb__registry__init(copy);
 			copy->id = it.key.a;
 		}
 		msg_add(&m->registries, &m->n_registries, copy);
 	}
-	omap_fini(&s->dirty_logins);
+	omap_fini(&s->dirty_registries);
 }
 
 /*
- * The agent keeps a revision, with its secrets and configs, as long as any of its tasks uses it.
- * The session counts those tasks too, and sends the revision only with the first of them.
+ * A revision is a version of a service's task spec. The agent keeps a revision, with its secrets
+ * and configs, as long as a task on the node uses it. The session keeps the same reference count as
+ * the agent, and sends the revision only with the first such task.
  */
 static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
 {
@@ -355,7 +367,7 @@ static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
 		return;
 	msg_add(&m->revisions, &m->n_revisions, msg_clone(&r->base));
 	add_secrets_and_configs(s, m, r->task != NULL ? r->task->container : NULL);
-	mark_logins_dirty(s, r);
+	mark_registries_dirty(s, r);
 }
 
 static void revision_unref(struct session *s, uint64_t id)
@@ -370,24 +382,24 @@ static void revision_unref(struct session *s, uint64_t id)
 
 /*
  * A task is sent even if it has already ended, so that the agent does not delete the data that the
- * task left on the node. If it ended before it was first sent, it takes no reference to its
- * revision, because the agent does not keep the revision for it.
+ * task left on the node. A task that ended before it was first sent takes no reference to its
+ * revision, because the agent does not keep revisions for such tasks.
  */
 static void add_task(struct session *s, Pb__Assignments *m, const Pb__Task *t)
 {
-	const struct store *st = s->owner->store;
-	const Pb__Service *svc = store_service(st, t->service_id);
-	const Pb__Node *node = store_node(st, t->node_id);
+	const struct store *store = s->owner->store;
+	const Pb__Service *service = store_service(store, t->service_id);
+	const Pb__Node *node = store_node(store, t->node_id);
 	Pb__TaskAssignment *assignment = sw_new(Pb__TaskAssignment);
 
 	pb__task_assignment__init(assignment);
 	assignment->task = msg_clone_of(Pb__Task, t);
-	assignment->task->desired = desired_for_agent(t);
-	if (svc != NULL) {
-		msg_set_str(&assignment->service_name, svc->spec->name);
-		for (size_t i = 0; i < svc->spec->n_labels; i++)
+	assignment->task->desired = desired_state_for_agent(t);
+	if (service != NULL) {
+		msg_set_str(&assignment->service_name, service->spec->name);
+		for (size_t i = 0; i < service->spec->n_labels; i++)
 			msg_kv_set(&assignment->service_labels, &assignment->n_service_labels,
-				   svc->spec->labels[i]->key, svc->spec->labels[i]->value);
+				   service->spec->labels[i]->key, service->spec->labels[i]->value);
 	}
 	if (node != NULL && node->description != NULL)
 		msg_set_str(&assignment->node_hostname, node->description->hostname);
@@ -410,12 +422,12 @@ void append_id(uint64_t **ids, size_t *n, uint64_t id)
 
 static void add_removed_task(struct session *s, Pb__Assignments *m, uint64_t id)
 {
-	void *revision = omap_remove(&s->sent_tasks, omap_id(id));
+	void *revision_id = omap_remove(&s->sent_tasks, omap_id(id));
 
-	if (revision == NULL)
+	if (revision_id == NULL)
 		return;
-	if (revision != s) /* add_task stores `s` if the task holds no reference */
-		revision_unref(s, (uint64_t)(uintptr_t)revision);
+	if (revision_id != s) /* add_task stores `s` if the task holds no reference */
+		revision_unref(s, (uint64_t)(uintptr_t)revision_id);
 	append_id(&m->removed_tasks, &m->n_removed_tasks, id);
 }
 
@@ -441,9 +453,9 @@ static void flush_networks(struct session *s, Pb__Assignments *m)
 	struct omap_iter it = omap_begin(&s->networks);
 	size_t n_endpoints = 0;
 
-	for (struct net_use *use;
+	for (struct network_use *use;
 	     n_endpoints < MESSAGE_MAX_ENDPOINTS && (use = omap_next(&it)) != NULL;) {
-		if (!net_use_is_dirty(use))
+		if (!network_use_is_dirty(use))
 			continue;
 		Pb__NetworkView *v = build_network_view(s, it.key.a, use);
 
@@ -463,7 +475,7 @@ void assign_set_leader_index(struct assign *a, uint64_t node_id, uint64_t leader
 	if (s == NULL || s->seen_index != ASSIGN_SEEN_UNKNOWN)
 		return;
 	s->seen_index = leader_index;
-	s->awake = false;
+	s->is_awake = false;
 	session_wake(s);
 }
 
@@ -486,29 +498,29 @@ Pb__Assignments *assign_next_message(struct assign *a, uint64_t node_id)
 	m->snapshot = s->needs_snapshot;
 	m->version = store_index(a->store);
 	flush_tasks(s, m);
-	flush_logins(s, m);
+	flush_registries(s, m);
 	flush_networks(s, m);
 	if (!m->snapshot && m->n_tasks + m->n_removed_tasks + m->n_networks +
 					    m->n_removed_networks + m->n_registries ==
 				    0) {
 		msg_free(&m->base);
-		s->awake = false;
+		s->is_awake = false;
 		return NULL;
 	}
 	s->needs_snapshot = false;
 	return m;
 }
 
-void assign_ack(struct assign *a, uint64_t node_id, uint64_t network_id, uint64_t version)
+void assign_ack_view(struct assign *a, uint64_t node_id, uint64_t network_id, uint64_t version)
 {
 	struct session *s = session_of(a, node_id);
-	struct net_use *use = s != NULL ? omap_get(&s->networks, omap_id(network_id)) : NULL;
+	struct network_use *use = s != NULL ? omap_get(&s->networks, omap_id(network_id)) : NULL;
 
 	if (use != NULL && version > use->acked_version)
 		use->acked_version = version;
 }
 
-uint64_t assign_applied_index(const struct assign *a, uint64_t node_id)
+uint64_t assign_acked_index(const struct assign *a, uint64_t node_id)
 {
 	struct session *s = session_of(a, node_id);
 	uint64_t index = store_index(a->store);
@@ -517,8 +529,8 @@ uint64_t assign_applied_index(const struct assign *a, uint64_t node_id)
 	if (s == NULL || s->needs_snapshot)
 		return 0;
 	it = omap_begin(&s->networks);
-	for (const struct net_use *use; (use = omap_next(&it)) != NULL;)
-		if ((net_use_is_dirty(use) || use->acked_version < use->sent_version) &&
+	for (const struct network_use *use; (use = omap_next(&it)) != NULL;)
+		if ((network_use_is_dirty(use) || use->acked_version < use->sent_version) &&
 		    use->acked_version < index)
 			index = use->acked_version;
 	return index;

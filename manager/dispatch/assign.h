@@ -1,28 +1,30 @@
 /**
- * Computes the assignments of each attached agent: its tasks, the objects that they need (such as
- * secrets), and the networks they use.
+ * Computes each connected agent's assignments: its tasks, the objects that they need (such as
+ * secrets), and a view of each network that they use. A view is what a node needs to know about a
+ * network, such as its endpoints (the tasks' addresses).
  *
- * This module does no I/O. Changes to the store mark a session's items as dirty;
- * assign_next_message builds the next message. A change causes work only for the sessions that it
- * affects: tasks are sent to their node, and endpoints to the nodes that use their network. A
- * session is the state kept for one attached agent; its first message is a snapshot.
+ * An agent is attached while it has a session. The session's first message is a snapshot of all the
+ * assignments; later messages contain only changes. This module does no I/O. When the store
+ * changes, the module notes what each session has to send, and assign_next_message then builds the
+ * message. Only the affected sessions are touched: a task is sent to its own node, and an endpoint
+ * to the nodes that use its network.
  *
- * If a running task must stop, its agent is notified only after the leader has released the task,
- * that is, once no node sends new connections to the task (manager/leader/drain.h).
+ * If a running task must stop, its agent is notified only after the leader has released the task.
+ * The leader does that once no node sends new connections to the task (manager/leader/drain.h).
  */
 #pragma once
 
 #include "manager/store/store.h"
 #include "proto/dispatch.pb-c.h"
 
-struct assign;
+struct assign; /* the sessions of all attached agents */
 
 struct assign *assign_new(struct store *s);
 void assign_free(struct assign *a);
 
 /**
- * Sets the callback that runs when a session has something to send. It does not run again for that
- * session until assign_next_message has returned NULL.
+ * Sets the callback that runs when a session has something to send. The callback does not run again
+ * for that session until assign_next_message has returned NULL.
  */
 void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint64_t node_id),
 			      void *arg);
@@ -33,13 +35,15 @@ void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint6
  * sent nothing until this manager's store has reached that index: an older state would make the
  * agent stop tasks that were created later, and send connections to tasks that have been released.
  *
- * An agent that does not know this index (because it or its host has just started) passes
- * ASSIGN_SEEN_UNKNOWN. It is sent nothing until assign_set_leader_index has supplied the leader's
- * index.
+ * An agent that does not know this index (because the agent has just started) passes
+ * ASSIGN_SEEN_UNKNOWN. Such an agent is sent nothing until assign_set_leader_index has supplied the
+ * leader's index.
  */
 #define ASSIGN_SEEN_UNKNOWN UINT64_MAX
 void assign_attach(struct assign *a, uint64_t node_id, uint64_t seen_index);
-/** Supplies the index of the leader's store, which must have been read after the session began. */
+/**
+ * Supplies the Raft index of the leader's store. It must have been read after the session began.
+ */
 void assign_set_leader_index(struct assign *a, uint64_t node_id, uint64_t leader_index);
 /** Whether the session is waiting for the store to catch up, or for assign_set_leader_index. */
 bool assign_is_behind(const struct assign *a, uint64_t node_id);
@@ -52,17 +56,18 @@ bool assign_is_attached(const struct assign *a, uint64_t node_id);
 uint64_t assign_next_node(const struct assign *a, uint64_t after);
 
 /**
- * Returns the next message, which the caller frees with msg_free, or NULL. The message's size is
- * bounded, so call this again for the rest. Also call it periodically while assign_is_behind is
- * true, because `on_wake` does not run when the store catches up.
+ * Returns the next message, or NULL if there is nothing to send. The caller frees it with msg_free.
+ * A message's size is limited, so keep calling this function until it returns NULL. Also call it
+ * periodically while assign_is_behind is true, because `on_wake` does not run when the store
+ * catches up.
  */
 Pb__Assignments *assign_next_message(struct assign *a, uint64_t node_id);
 
-/** Records that the node's kernel has applied this version of the network's view. */
-void assign_ack(struct assign *a, uint64_t node_id, uint64_t network_id, uint64_t version);
+/** Records that the node has applied this version of the network's view to its kernel. */
+void assign_ack_view(struct assign *a, uint64_t node_id, uint64_t network_id, uint64_t version);
 /**
- * The Raft index up to which the node's kernel has applied its network views, or the store's
- * index if the node has acknowledged everything. A task that began to drain at that index or
- * earlier gets no new connections from that node.
+ * Returns the Raft index up to which the node has acknowledged all its network views. If it has
+ * acknowledged everything, this is the store's index. If a task was withdrawn from the views at or
+ * before that index, the node sends it no new connections.
  */
-uint64_t assign_applied_index(const struct assign *a, uint64_t node_id);
+uint64_t assign_acked_index(const struct assign *a, uint64_t node_id);

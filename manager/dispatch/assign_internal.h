@@ -1,32 +1,43 @@
-/* Shared by assign.c, which handles sessions and tasks, and views.c, which handles networks. */
+/*
+ * Shared by assign.c, which handles sessions and tasks, and views.c, which builds network views
+ * (what a node needs to know about a network).
+ *
+ * An omap's key is a pair of IDs, written as (first, second) below. A map with no "->" in its
+ * comment is used as a set.
+ */
 #pragma once
 
 #include "base/omap.h"
 #include "manager/dispatch/assign.h"
 
 /* A session's use of one network, and the parts of the network's view that must be sent. */
-struct net_use {
-	uint64_t n_tasks;       /* number of tasks on this node that use it */
-	uint64_t sent_version;  /* version of the last view that was sent */
-	uint64_t acked_version; /* version of the last view that the node's kernel has applied */
-	bool needs_full_view;   /* the whole view is to be sent */
+struct network_use {
+	uint64_t n_tasks;            /* number of tasks on this node that use the network */
+	uint64_t sent_version;       /* version of the last view that was sent */
+	uint64_t acked_version;      /* version of the last view that the node has applied */
+	bool needs_full_view;        /* the whole view is to be sent */
 	struct omap dirty_endpoints; /* (task, 0): endpoints to be sent or removed */
 	struct omap dirty_services;  /* (service, 0): services to be sent or removed */
-	struct omap dirty_peers;     /* (node, 0): peers to be sent or removed */
+	struct omap dirty_peers;     /* (node, 0): peer nodes to be sent or removed */
 };
 
+/* Tracks what has been sent to one agent, and what remains to be sent. */
 struct session {
 	struct assign *owner;
 	uint64_t node_id;
 	uint64_t seen_index; /* no snapshot is sent until the store reaches this index */
 	bool needs_snapshot; /* the initial snapshot is still to be sent */
-	bool awake; /* on_wake was called; assign_next_message has not returned NULL since */
+	/* `on_wake` has been called, and assign_next_message has not returned NULL since then */
+	bool is_awake;
 	struct omap dirty_tasks; /* (task, 0): tasks to be sent or removed */
-	/* (task, 0) -> revision ID, or this session if the task ended before it was first sent */
+	/*
+	 * (task, 0) -> the task's revision ID. If the task ended before it was first sent, the
+	 * value is a pointer to this session, as a placeholder.
+	 */
 	struct omap sent_tasks;
 	struct omap revision_refs;      /* (revision, 0) -> how many sent tasks use it */
-	struct omap dirty_logins;       /* (registry, 0): credentials to be sent */
-	struct omap networks;           /* (network, 0) -> struct net_use */
+	struct omap dirty_registries;   /* (registry, 0): credentials to be sent */
+	struct omap networks;           /* (network, 0) -> struct network_use */
 	struct omap networks_to_remove; /* (network, 0): networks to be removed */
 };
 
@@ -35,7 +46,11 @@ struct assign {
 	struct store_watcher watcher;
 	struct omap sessions;      /* (node, 0) -> struct session */
 	struct omap network_users; /* (network, node) -> the session that uses the network */
-	struct omap members; /* (network, task): live tasks with an address or a published port */
+	/*
+	 * (network, task): the network's members, which are the tasks that have an address or a
+	 * published port on it and have not ended
+	 */
+	struct omap members;
 	/* (network, service): services with a virtual IP or a published port */
 	struct omap services;
 	struct omap member_counts; /* (network, node) -> number of members on that node */
@@ -57,14 +72,14 @@ void append_id(uint64_t **ids, size_t *n, uint64_t id);
 /** Rebuilds `members`, `services` and `member_counts` from the store. */
 void views_rebuild_indexes(struct assign *a);
 void views_fini(struct assign *a);
-void views_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *next);
-void views_service_changed(struct assign *a, const Pb__Service *old, const Pb__Service *next);
-void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *next);
-void views_network_changed(struct assign *a, uint64_t id);
-bool net_use_is_dirty(const struct net_use *use);
-void net_use_free(struct net_use *use);
+void views_on_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *updated);
+void views_on_service_changed(struct assign *a, const Pb__Service *old, const Pb__Service *updated);
+void views_on_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *updated);
+void views_on_network_changed(struct assign *a, uint64_t id);
+bool network_use_is_dirty(const struct network_use *use);
+void network_use_free(struct network_use *use);
 /**
  * Builds the view of network `id` (whole, or only its changes) for the session's node, and marks
  * `use` as clean.
  */
-Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct net_use *use);
+Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct network_use *use);

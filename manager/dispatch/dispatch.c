@@ -267,7 +267,7 @@ static Pb__NodeReport *build_node_report(struct session *s, struct budget *budge
 
 	pb__node_report__init(r);
 	r->node_id = s->node_id;
-	r->applied = assign_applied_index(s->dispatch->assign, s->node_id);
+	r->applied = assign_acked_index(s->dispatch->assign, s->node_id);
 	/*
 	 * A former leader may have lost the description, or a stale session may have overwritten
 	 * it.
@@ -533,8 +533,8 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	for (size_t i = 0; i < message->n_statuses; i++)
 		record_status(s, message->statuses[i]);
 	for (size_t i = 0; i < message->n_acks; i++)
-		assign_ack(s->dispatch->assign, s->node_id, message->acks[i]->network_id,
-			   message->acks[i]->version);
+		assign_ack_view(s->dispatch->assign, s->node_id, message->acks[i]->network_id,
+				message->acks[i]->version);
 	/* The leader may be waiting for these acknowledgements before it lets a task stop. */
 	s->has_unsent = s->has_unsent || message->n_acks > 0;
 	sw_later_schedule(&s->dispatch->flush);

@@ -19,13 +19,13 @@ enum { INGRESS = PB__NETWORK_ID__NETWORK_INGRESS, INGRESS_VNI = 4095 };
 
 /* ---- pending changes ---- */
 
-bool net_use_is_dirty(const struct net_use *use)
+bool network_use_is_dirty(const struct network_use *use)
 {
 	return use->needs_full_view || omap_count(&use->dirty_endpoints) > 0 ||
 	       omap_count(&use->dirty_services) > 0 || omap_count(&use->dirty_peers) > 0;
 }
 
-static void net_use_mark_clean(struct net_use *use)
+static void net_use_mark_clean(struct network_use *use)
 {
 	omap_fini(&use->dirty_endpoints);
 	omap_fini(&use->dirty_services);
@@ -33,7 +33,7 @@ static void net_use_mark_clean(struct net_use *use)
 	use->needs_full_view = false;
 }
 
-void net_use_free(struct net_use *use)
+void network_use_free(struct network_use *use)
 {
 	net_use_mark_clean(use);
 	free(use);
@@ -47,7 +47,7 @@ static void mark_dirty(struct assign *a, uint64_t network_id, enum item_kind kin
 	struct omap_iter it = omap_seek(&a->network_users, omap_pair(network_id, 0));
 
 	for (struct session *s; (s = omap_next_in(&it, network_id)) != NULL;) {
-		struct net_use *use = omap_get(&s->networks, omap_id(network_id));
+		struct network_use *use = omap_get(&s->networks, omap_id(network_id));
 		struct omap *const sets[] = {&use->dirty_endpoints, &use->dirty_services,
 					     &use->dirty_peers};
 
@@ -58,12 +58,12 @@ static void mark_dirty(struct assign *a, uint64_t network_id, enum item_kind kin
 	}
 }
 
-void views_network_changed(struct assign *a, uint64_t id)
+void views_on_network_changed(struct assign *a, uint64_t id)
 {
 	struct omap_iter it = omap_seek(&a->network_users, omap_pair(id, 0));
 
 	for (struct session *s; (s = omap_next_in(&it, id)) != NULL;) {
-		struct net_use *use = omap_get(&s->networks, omap_id(id));
+		struct network_use *use = omap_get(&s->networks, omap_id(id));
 
 		net_use_mark_clean(use);
 		use->needs_full_view = true;
@@ -142,17 +142,17 @@ static bool same_task_view(const Pb__Task *a, const Pb__Task *b)
 	       a->down == b->down;
 }
 
-void views_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *next)
+void views_on_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *updated)
 {
-	if (same_task_view(old, next))
+	if (same_task_view(old, updated))
 		return;
 	/*
 	 * A placed task never changes its node, so it is enough to index it when it starts using
 	 * its networks, and to unindex it when it stops using them.
 	 */
-	for_each_network(a, next != NULL ? next : old, mark_endpoint_dirty);
-	if (next != NULL && task_uses_networks(next))
-		for_each_network(a, next, index_member);
+	for_each_network(a, updated != NULL ? updated : old, mark_endpoint_dirty);
+	if (updated != NULL && task_uses_networks(updated))
+		for_each_network(a, updated, index_member);
 	else if (old != NULL && task_uses_networks(old))
 		for_each_network(a, old, unindex_member);
 }
@@ -205,19 +205,19 @@ static void enable_ingress(struct assign *a)
 		session_ref_network(s, INGRESS);
 }
 
-void views_service_changed(struct assign *a, const Pb__Service *old, const Pb__Service *next)
+void views_on_service_changed(struct assign *a, const Pb__Service *old, const Pb__Service *updated)
 {
-	if (same_service_view(old, next))
+	if (same_service_view(old, updated))
 		return;
 	for (size_t i = 0; old != NULL && i < old->n_vips; i++)
 		index_service(a, old->vips[i]->network_id, old->id, /* present */ false);
 	if (old != NULL && has_ingress_port(old->ports, old->n_ports))
 		index_service(a, INGRESS, old->id, /* present */ false);
-	for (size_t i = 0; next != NULL && i < next->n_vips; i++)
-		index_service(a, next->vips[i]->network_id, next->id, /* present */ true);
-	if (next != NULL && has_ingress_port(next->ports, next->n_ports)) {
+	for (size_t i = 0; updated != NULL && i < updated->n_vips; i++)
+		index_service(a, updated->vips[i]->network_id, updated->id, /* present */ true);
+	if (updated != NULL && has_ingress_port(updated->ports, updated->n_ports)) {
 		enable_ingress(a);
-		index_service(a, INGRESS, next->id, /* present */ true);
+		index_service(a, INGRESS, updated->id, /* present */ true);
 	}
 }
 
@@ -289,22 +289,22 @@ static void mark_nodes_sharing_address(struct assign *a, const Pb__Node *n)
 			mark_peer_dirty(a, other->id);
 }
 
-void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *next)
+void views_on_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *updated)
 {
-	const Pb__Node *n = next != NULL ? next : old;
+	const Pb__Node *n = updated != NULL ? updated : old;
 	struct store_iter it = {0};
-	bool address_changed = !sw_streq(address_of(old), address_of(next));
-	bool same_underlay =
-		old != NULL && next != NULL && !address_changed && mtu_of(old) == mtu_of(next);
+	bool address_changed = !sw_streq(address_of(old), address_of(updated));
+	bool same_underlay = old != NULL && updated != NULL && !address_changed &&
+			     mtu_of(old) == mtu_of(updated);
 
-	if (same_underlay && old->number == next->number && is_down(old) == is_down(next) &&
-	    sw_streq(wireguard_key_of(old), wireguard_key_of(next)))
+	if (same_underlay && old->number == updated->number && is_down(old) == is_down(updated) &&
+	    sw_streq(wireguard_key_of(old), wireguard_key_of(updated)))
 		return;
 	mark_peer_dirty(a, n->id);
 	if (old != NULL)
 		mark_nodes_sharing_address(a, old);
-	if (next != NULL)
-		mark_nodes_sharing_address(a, next);
+	if (updated != NULL)
+		mark_nodes_sharing_address(a, updated);
 	for (const Pb__Task *t;
 	     address_changed && (t = store_next_node_task(a->store, n->id, &it)) != NULL;)
 		if (task_uses_networks(t))
@@ -327,7 +327,7 @@ void views_rebuild_indexes(struct assign *a)
 
 	views_fini(a);
 	while ((head = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL)
-		views_service_changed(a, NULL, (const Pb__Service *)head);
+		views_on_service_changed(a, NULL, (const Pb__Service *)head);
 	it = (struct store_iter){0};
 	while ((head = store_next(a->store, PB__KIND__KIND_TASK, &it)) != NULL)
 		if (task_uses_networks((const Pb__Task *)head))
@@ -492,7 +492,8 @@ static void add_full_view(const struct assign *a, Pb__NetworkView *view)
 		view_add_peer(a, view, head->id);
 }
 
-static void add_changes(const struct assign *a, Pb__NetworkView *view, const struct net_use *use)
+static void add_changes(const struct assign *a, Pb__NetworkView *view,
+			const struct network_use *use)
 {
 	struct omap_iter it = omap_begin(&use->dirty_endpoints);
 
@@ -521,7 +522,7 @@ static Pb__Network *ingress_network(void)
 	return n;
 }
 
-Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct net_use *use)
+Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct network_use *use)
 {
 	const struct assign *a = s->owner;
 	const Pb__Cluster *c = store_cluster(a->store);

@@ -456,7 +456,7 @@ void forward_abort_all(struct rpc_server *s)
 {
 	struct sw_error err;
 
-	sw_fail(&err, SW_EUNAVAIL, "this manager is stopping: ask another");
+	sw_fail(&err, SW_EUNAVAIL, "this manager is stopping: try another manager");
 	sw_list_each_safe (l, &s->forwards) {
 		struct forward *f = sw_list_entry(l, struct forward, link);
 

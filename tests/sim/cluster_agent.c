@@ -48,8 +48,8 @@ static void send_report(struct agent *a)
 	if (!a->network_stuck)
 		leader_record_applied(
 			leader->leader, a->node_id,
-			assign_applied_index(a->world->managers[a->manager_index].assign,
-					     a->node_id));
+			assign_acked_index(a->world->managers[a->manager_index].assign,
+					   a->node_id));
 	if (a->epoch == leader->epoch)
 		return;
 	a->epoch = leader->epoch;

@@ -510,10 +510,11 @@ static void a_service_reserves_at_least_1_and_at_most_4096_addresses(void **stat
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		s->spec->replicas = rows[i].replicas;
 		msg_set_str(&s->spec->task->networks[0]->ipv4_address, rows[i].address);
-		assert_int_equal(alloc_check_claims(a, tx, 100, s->spec, NULL), rows[i].rc);
+		assert_int_equal(alloc_check_fixed_addresses(a, tx, 100, s->spec, NULL),
+				 rows[i].rc);
 	}
 	s->spec->task->networks[0]->network_id = 2; /* does not exist */
-	assert_int_equal(alloc_check_claims(a, tx, 100, s->spec, NULL), SW_EINVAL);
+	assert_int_equal(alloc_check_fixed_addresses(a, tx, 100, s->spec, NULL), SW_EINVAL);
 	store_tx_free(tx);
 	alloc_free(a);
 	world_free(w);

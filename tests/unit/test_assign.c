@@ -283,9 +283,9 @@ static void a_node_without_a_session_is_ignored(void **state)
 	struct fixture *f = *state;
 
 	assign_set_leader_index(f->assign, PULLING_NODE, f->index);
-	assign_ack(f->assign, PULLING_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
+	assign_ack_view(f->assign, PULLING_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
 	assert_false(assign_is_behind(f->assign, PULLING_NODE));
-	assert_int_equal(assign_applied_index(f->assign, PULLING_NODE), 0);
+	assert_int_equal(assign_acked_index(f->assign, PULLING_NODE), 0);
 	expect_auth_sent(f, PULLING_NODE, "-");
 }
 
@@ -381,7 +381,7 @@ static void add_two_nodes(struct fixture *f)
 	m = assign_next_message(f->assign, OTHER_NODE);
 	assert_int_equal(m->networks[0]->n_peers, 2);
 	msg_free(&m->base);
-	assign_ack(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
+	assign_ack_view(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
 }
 
 /* Any node may soon run a task of a published service, or forward connections to such a task. */
@@ -473,14 +473,14 @@ static void an_unsent_version_does_not_count_as_applied(void **state)
 	uint64_t index_before;
 
 	add_two_nodes(f);
-	assert_int_equal(assign_applied_index(f->assign, OTHER_NODE), f->index);
+	assert_int_equal(assign_acked_index(f->assign, OTHER_NODE), f->index);
 	index_before = f->index;
 	set_node_address(f, THIRD_NODE, "10.0.0.4");
-	assert_int_equal(assign_applied_index(f->assign, OTHER_NODE), index_before);
+	assert_int_equal(assign_acked_index(f->assign, OTHER_NODE), index_before);
 	expect_single_peer(f, 0);
-	assert_int_equal(assign_applied_index(f->assign, OTHER_NODE), index_before);
-	assign_ack(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
-	assert_int_equal(assign_applied_index(f->assign, OTHER_NODE), f->index);
+	assert_int_equal(assign_acked_index(f->assign, OTHER_NODE), index_before);
+	assign_ack_view(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
+	assert_int_equal(assign_acked_index(f->assign, OTHER_NODE), f->index);
 }
 
 static void a_late_acknowledgement_changes_nothing(void **state)
@@ -488,8 +488,8 @@ static void a_late_acknowledgement_changes_nothing(void **state)
 	struct fixture *f = *state;
 
 	add_two_nodes(f);
-	assign_ack(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index - 1);
-	assert_int_equal(assign_applied_index(f->assign, OTHER_NODE), f->index);
+	assign_ack_view(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index - 1);
+	assert_int_equal(assign_acked_index(f->assign, OTHER_NODE), f->index);
 }
 
 static void large_networks_are_sent_in_separate_messages(void **state)

@@ -552,7 +552,7 @@ static void do_check_service(char *args)
 
 	msg_set_str(&s->name, name);
 	if (alloc_check_ports(a, tx, msg_text_id(name), s->ports, s->n_ports, &err) != 0 ||
-	    alloc_check_claims(a, tx, msg_text_id(name), s, &err) != 0)
+	    alloc_check_fixed_addresses(a, tx, msg_text_id(name), s, &err) != 0)
 		show_and_free(
 			sw_asprintf("%s%s", err.code == SW_EUNAVAIL ? "for now: " : "", err.msg));
 	store_tx_free(tx);

@@ -156,7 +156,7 @@ static void a_call_waits_for_a_leader(void **state)
 	w->second_server = NULL;
 	run_until(w, &w->client_ends, 4);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
-	assert_string_equal(w->client_status.msg, "this manager is stopping: ask another");
+	assert_string_equal(w->client_status.msg, "this manager is stopping: try another manager");
 	assert_int_equal(w->calls, 2);
 }
 

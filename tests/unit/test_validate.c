@@ -160,7 +160,7 @@ static void invalid_stack_specs_are_refused(void **state)
 		       "service shop_web: networks host and net can't be combined: remove one");
 	s = new_stack("web:1", "k1");
 	add_bind_mount(s->services[0], "data");
-	expect_refused(w, s, "\"data\", mounted at /data, is not an absolute path");
+	expect_refused(w, s, "\"data\" of the bind mount at /data is not an absolute path");
 	s = new_stack("web:1", "{{if}}");
 	msg_set_str(&s->secrets[0]->template_driver, "golang");
 	expect_refused(w, s, "secret shop_key: template:1:5: expected a value");
