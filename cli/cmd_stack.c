@@ -190,7 +190,7 @@ static int send_registry_credentials(struct cli *cli, const Pb__StackSpec *s, st
 int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 {
 	struct compose_options options = {.name = cli->args[0],
-					  .with_builds = cli_flag(cli, "build")};
+					  .build_images = cli_flag(cli, "build")};
 	struct compose_result stack_file = {0};
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
@@ -208,7 +208,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	/* Connect now, so that we don't build images only to find that no manager is reachable. */
 	if (rc == 0)
 		rc = client_connect_manager(c, &unused_channel, &unused_loop, err);
-	if (rc == 0 && options.with_builds)
+	if (rc == 0 && options.build_images)
 		rc = build_stack_images(cli, &stack_file, err);
 	if (rc == 0)
 		rc = resolve_stack(cli, &stack_file, policy, err);
@@ -235,7 +235,7 @@ int cmd_stack_config(struct cli *cli, struct sw_error *err)
 	const char *format = cli_get(cli, "format");
 	struct compose_options options = {
 		.no_interpolation = cli_flag(cli, "skip-interpolation"),
-		.config_only = true,
+		.skip_spec = true,
 		.config_format =
 			format != NULL && sw_streq(format, "json") ? COMPOSE_JSON : COMPOSE_YAML,
 	};

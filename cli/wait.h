@@ -1,4 +1,4 @@
-/** Waits for services to converge, and shows their progress. */
+/** Waits for services to converge, nodes to drain and objects to be removed, showing progress. */
 #pragma once
 
 #include "cli/cmd.h"
@@ -8,17 +8,19 @@ int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error 
 
 /**
  * Waits until each service runs according to its spec or, if it is a job, has completed. Pass
- * either `stack_id` or `service_id`, and 0 for the other. Returns 0 when the services have
- * converged; SW_EPRECOND if an update or a job failed, with the exit status set to match; or
- * SW_ETIMEOUT. Set `rollback_requested` if the user requested a rollback, so that its completion
- * does not count as a failure. Progress is redrawn in place on a terminal, printed line by line
- * elsewhere, and suppressed by --quiet. After a failure or a timeout, the function explains why
- * tasks are not running.
+ * either `stack_id` or `service_id`, and 0 for the other. Set `rollback_requested` if the user
+ * asked for a rollback, so that a completed rollback counts as success.
+ *
+ * Returns 0 once the services have converged, or SW_ETIMEOUT on a timeout. If an update or a job
+ * fails, sets the command's exit status and returns SW_EPRECOND.
+ *
+ * Progress is redrawn in place on a terminal, printed line by line elsewhere, and suppressed by
+ * --quiet. After a failure or a timeout, the function explains why tasks are not running.
  */
 int wait_until_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id,
 			 bool rollback_requested, struct sw_error *err) SW_MUST_CHECK;
-/** Waits until the node has no running tasks, for `node update --availability drain --wait`. */
+/** Waits until the node has no running tasks. Used by `node update --availability drain --wait`. */
 int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *err) SW_MUST_CHECK;
-/** Waits until the stack or service has been deleted from the store. `name` is for messages. */
+/** Waits until the stack or service no longer exists. `name` is used only in error messages. */
 int wait_until_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name,
 		       struct sw_error *err) SW_MUST_CHECK;

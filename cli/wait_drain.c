@@ -18,17 +18,21 @@
 
 enum { DEFAULT_TIMEOUT_MS = 15 * 60 * 1000, TICK_MS = 200 };
 
-struct drain {
+/*
+ * The state of the wait. It is kept up to date by a watch: a stream from a manager that delivers a
+ * snapshot of the node's tasks, followed by their changes.
+ */
+struct drain_wait {
 	struct cli *cli;
 	struct client *client;
-	struct omap tasks; /* (id, 0) -> Pb__Task */
+	struct omap tasks; /* Pb__Task messages, keyed by ID */
 	uint64_t deadline_ms;
-	size_t printed_count; /* the N of the last "N tasks left" line */
-	bool synced;          /* the watch's snapshot is complete */
+	size_t printed_count;   /* the N of the last "N tasks left" line */
+	bool snapshot_complete; /* the whole snapshot has arrived */
 	bool done, timed_out, interrupted;
 };
 
-static size_t count_remaining_tasks(const struct drain *d)
+static size_t count_remaining_tasks(const struct drain_wait *d)
 {
 	struct omap_iter it = omap_begin(&d->tasks);
 	size_t n = 0;
@@ -40,26 +44,26 @@ static size_t count_remaining_tasks(const struct drain *d)
 
 static void drain_on_message(const ProtobufCMessage *m, void *arg)
 {
-	struct drain *d = arg;
+	struct drain_wait *d = arg;
 	const Pb__WatchEvent *event = (const Pb__WatchEvent *)m;
 	const struct omap_key key = {event->id, 0};
 	ProtobufCMessage *task = NULL;
 	size_t remaining;
 
 	if (event->action == PB__WATCH_EVENT__ACTION__SYNC)
-		d->synced = true;
+		d->snapshot_complete = true;
 	else if (event->action == PB__WATCH_EVENT__ACTION__PUT)
 		task = msg_unpack(&pb__task__descriptor, event->object.data, event->object.len);
 	if (event->action != PB__WATCH_EVENT__ACTION__SYNC)
 		msg_free(task != NULL ? omap_set(&d->tasks, key, task)
 				      : omap_remove(&d->tasks, key));
 	remaining = count_remaining_tasks(d);
-	if (d->synced && remaining != d->printed_count && !cli_flag(d->cli, "quiet")) {
+	if (d->snapshot_complete && remaining != d->printed_count && !cli_flag(d->cli, "quiet")) {
 		printf("%zu task%s left\n", remaining, remaining == 1 ? "" : "s");
 		fflush(stdout);
 		d->printed_count = remaining;
 	}
-	if (d->synced && remaining == 0) {
+	if (d->snapshot_complete && remaining == 0) {
 		d->done = true;
 		client_stop(d->client);
 	}
@@ -67,7 +71,7 @@ static void drain_on_message(const ProtobufCMessage *m, void *arg)
 
 static void drain_on_tick(void *arg)
 {
-	struct drain *d = arg;
+	struct drain_wait *d = arg;
 
 	if (sw_mono_ms() < d->deadline_ms)
 		return;
@@ -77,13 +81,13 @@ static void drain_on_tick(void *arg)
 
 static void drain_on_interrupt(void *arg)
 {
-	struct drain *d = arg;
+	struct drain_wait *d = arg;
 
 	d->interrupted = true;
 	client_stop(d->client);
 }
 
-static void drain_clear_tasks(struct drain *d)
+static void drain_clear_tasks(struct drain_wait *d)
 {
 	struct omap_iter it = omap_begin(&d->tasks);
 
@@ -93,7 +97,7 @@ static void drain_clear_tasks(struct drain *d)
 }
 
 /* If the watch ends early because the leader changed, it is restarted with a fresh snapshot. */
-static int watch_tasks(struct drain *d, const Pb__WatchRequest *req, struct sw_error *err)
+static int watch_tasks(struct drain_wait *d, const Pb__WatchRequest *req, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = drain_on_message,
 					      .on_tick = drain_on_tick,
@@ -103,7 +107,7 @@ static int watch_tasks(struct drain *d, const Pb__WatchRequest *req, struct sw_e
 
 	do {
 		drain_clear_tasks(d);
-		d->synced = false;
+		d->snapshot_complete = false;
 		rc = client_stream(d->client, METHOD_Watch, &req->base, &ops, d, err);
 		if (rc != 0 && !sw_code_is_retryable(rc) && rc != SW_ECANCELED)
 			return rc;
@@ -114,7 +118,7 @@ static int watch_tasks(struct drain *d, const Pb__WatchRequest *req, struct sw_e
 	return 0;
 }
 
-static void print_remaining_tasks(const struct drain *d)
+static void print_remaining_tasks(const struct drain_wait *d)
 {
 	struct omap_iter it = omap_begin(&d->tasks);
 
@@ -128,7 +132,7 @@ int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *e
 {
 	Pb__Kind kind = PB__KIND__KIND_TASK;
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
-	struct drain d = {.cli = cli, .printed_count = SIZE_MAX};
+	struct drain_wait d = {.cli = cli, .printed_count = SIZE_MAX};
 	Pb__Node *node = NULL;
 	uint64_t timeout_ms = DEFAULT_TIMEOUT_MS;
 	int rc = wait_parse_timeout(cli, &timeout_ms, err);
@@ -154,8 +158,8 @@ int wait_until_drained(struct cli *cli, const char *node_ref, struct sw_error *e
 		print_remaining_tasks(&d);
 		rc = sw_fail(err, SW_ETIMEOUT,
 			     "node %s is still running %zu task%s; "
-			     "the drain continues in the background, and "
-			     "\"swarmctl explain TASK\" shows what a task is waiting for",
+			     "the drain continues in the background. "
+			     "To see what a task is waiting for, run \"swarmctl explain TASK\"",
 			     node_ref, remaining, remaining == 1 ? "" : "s");
 	}
 	drain_clear_tasks(&d);

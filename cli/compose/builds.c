@@ -8,16 +8,16 @@
 #include "cli/compose/convert.h"
 #include "cli/compose/spec.h"
 
-static const char *const build_keys[] = {
+static const char *const known_build_keys[] = {
 	"context",   "dockerfile", "dockerfile_inline", "args", "target",
 	"labels",    "network",    "no_cache",          "pull", "tags",
 	"platforms", "cache_from", "cache_to",
 };
 
-static bool is_build_key(const char *key)
+static bool is_known_build_key(const char *key)
 {
-	for (size_t i = 0; i < SW_COUNT(build_keys); i++)
-		if (sw_streq(build_keys[i], key))
+	for (size_t i = 0; i < SW_COUNT(known_build_keys); i++)
+		if (sw_streq(known_build_keys[i], key))
 			return true;
 	return sw_skip_prefix(key, "x-") != NULL;
 }
@@ -71,7 +71,7 @@ char *load_resolve_build_context(const struct load *l, const struct yaml_node *c
 	return scope_resolve_path(scope_of(l, context), context->text);
 }
 
-static char *copy_text(const struct yaml_node *map, const char *key)
+static char *copy_text_or_empty(const struct yaml_node *map, const char *key)
 {
 	const char *text = yaml_get_text(map, key);
 
@@ -85,7 +85,7 @@ static void warn_ignored_keys(struct load *l, const struct yaml_node *build,
 		const struct yaml_node *key = build->pairs[i].key;
 		struct compose_path key_path = {path, key->text, 0};
 
-		if (!is_build_key(key->text))
+		if (!is_known_build_key(key->text))
 			diag_at(l->diag, DIAG_WARNING, key, &key_path,
 				"has no effect: the builder does not support this key");
 		else if (sw_streq(key->text, "cache_from") || sw_streq(key->text, "cache_to") ||
@@ -103,10 +103,10 @@ static void fill_build(struct load *l, const struct yaml_node *build,
 
 	b->context = context != NULL ? load_resolve_build_context(l, context)
 				     : scope_resolve_path(scope_of(l, build), ".");
-	b->dockerfile = copy_text(build, "dockerfile");
-	b->dockerfile_inline = copy_text(build, "dockerfile_inline");
-	b->target = copy_text(build, "target");
-	b->network = copy_text(build, "network");
+	b->dockerfile = copy_text_or_empty(build, "dockerfile");
+	b->dockerfile_inline = copy_text_or_empty(build, "dockerfile_inline");
+	b->target = copy_text_or_empty(build, "target");
+	b->network = copy_text_or_empty(build, "network");
 	b->args = read_pairs(l, build, "args");
 	b->labels = read_pairs(l, build, "labels");
 	b->tags = read_tags(l, build, path);
@@ -114,20 +114,20 @@ static void fill_build(struct load *l, const struct yaml_node *build,
 	b->pull = convert_bool(build, "pull");
 }
 
-static void add_build(struct load *l, const char *stack, const char *service,
-		      const struct yaml_node *definition, struct compose_result *ret)
+static void add_build(struct load *l, const char *stack_name, const char *service_name,
+		      const struct yaml_node *service, struct compose_result *ret)
 {
-	const struct yaml_node *build = yaml_get(definition, "build");
+	const struct yaml_node *build = yaml_get(service, "build");
 	struct compose_path services_path = {NULL, "services", 0},
-			    service_path = {&services_path, service, 0},
+			    service_path = {&services_path, service_name, 0},
 			    path = {&service_path, "build", 0};
-	const char *image = yaml_get_text(definition, "image");
+	const char *image = yaml_get_text(service, "image");
 	struct compose_build b = {0};
 
-	b.service = sw_asprintf("%s_%s", stack, service);
+	b.service = sw_asprintf("%s_%s", stack_name, service_name);
 	b.image = image != NULL && *image != 0 ? sw_strdup(image)
-					       : sw_asprintf("%s-%s", stack, service);
-	if (l->options->with_builds) {
+					       : sw_asprintf("%s-%s", stack_name, service_name);
+	if (l->options->build_images) {
 		warn_ignored_keys(l, build, &path);
 		fill_build(l, build, &path, &b);
 	}
@@ -135,8 +135,8 @@ static void add_build(struct load *l, const char *stack, const char *service,
 	ret->builds[ret->n_builds++] = b;
 }
 
-void load_builds(struct load *l, const char *stack, const struct yaml_node *root,
-		 struct compose_result *ret)
+void load_collect_builds(struct load *l, const char *stack_name, const struct yaml_node *root,
+			 struct compose_result *ret)
 {
 	const struct yaml_node *services = yaml_get(root, "services");
 
@@ -144,8 +144,8 @@ void load_builds(struct load *l, const char *stack, const struct yaml_node *root
 		const struct yaml_node *build = yaml_get(services->pairs[i].value, "build");
 
 		if (build != NULL && !yaml_is_null(build))
-			add_build(l, stack, services->pairs[i].key->text, services->pairs[i].value,
-				  ret);
+			add_build(l, stack_name, services->pairs[i].key->text,
+				  services->pairs[i].value, ret);
 	}
 }
 

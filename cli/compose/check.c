@@ -7,6 +7,12 @@
 #include <ctype.h>
 #include <stdio.h>
 
+/*
+ * A schema_key describes one key of a stack file. A schema_level lists the keys of one kind of
+ * mapping, such as a service. The functions that return a node return the value in its normalized
+ * form, or NULL after reporting an error. A node's `reset` and `override` flags come from the YAML
+ * tags !reset and !override.
+ */
 static struct yaml_node *check_value(struct check *c, const struct schema_key *k,
 				     struct yaml_node *n, const struct compose_path *path);
 static void check_mapping(struct check *c, const struct schema_level *level, struct yaml_node *map,
@@ -40,7 +46,7 @@ static bool is_fractional_bytes(const char *s)
 	return strchr(s, '.') && s[strspn(s, "0123456789.")] == 0;
 }
 
-/* Checks a scalar of one of the simple types. Numbers and booleans are normalised. */
+/* Checks a scalar of one of the simple types. Numbers and booleans are normalized. */
 static struct yaml_node *check_scalar(struct check *c, enum schema_type type, struct yaml_node *n,
 				      const struct compose_path *path)
 {
@@ -70,7 +76,7 @@ static struct yaml_node *check_scalar(struct check *c, enum schema_type type, st
 		return report_wrong_type(c, n, path, schema_type_text(type));
 	if (type == ST_INT || type == ST_NUMBER || type == ST_BOOL) {
 		set_text(c, n, text);
-		n->bare_literal = true;
+		n->print_unquoted = true;
 	}
 	n->quoted = true; /* so that later steps treat "" and "null" as strings */
 	return n;
@@ -137,11 +143,11 @@ static bool check_pair_value(struct check *c, struct yaml_node *n, const struct 
 }
 
 /*
- * In the mapping under `k`, a name may be given without a value. Returns true if the value should
- * stay null, so that the name is looked up in the environment later, or false if it should become
- * "".
+ * Under some keys, such as `environment` and `labels`, a name may be listed without a value.
+ * Returns true if such a value stays null, to be taken from the environment later. Returns false if
+ * it becomes "".
  */
-static bool bare_name_is_null(const struct schema_key *k)
+static bool missing_value_stays_null(const struct schema_key *k)
 {
 	return sw_streq(k->name, "environment") || sw_streq(k->name, "args");
 }
@@ -156,7 +162,7 @@ static void add_pair_from_item(struct check *c, const struct schema_key *k, stru
 	sw_autofree char *key = sw_strndup(item->text, key_len);
 	struct yaml_pair *existing = yaml_get_pair(map, key);
 
-	value->quoted = eq != NULL || !bare_name_is_null(k);
+	value->quoted = eq != NULL || !missing_value_stays_null(k);
 	if (existing) {
 		existing->value = value;
 		return;
@@ -198,7 +204,7 @@ static struct yaml_node *check_pairs(struct check *c, const struct schema_key *k
 
 		if (!check_pair_value(c, map->pairs[i].value, &child_path))
 			continue;
-		if (yaml_is_null(map->pairs[i].value) && !bare_name_is_null(k))
+		if (yaml_is_null(map->pairs[i].value) && !missing_value_stays_null(k))
 			set_text(c, map->pairs[i].value, "");
 		map->pairs[kept++] = map->pairs[i];
 	}
@@ -219,7 +225,7 @@ static bool is_valid_name(const char *s)
 static struct yaml_node *check_named_objects(struct check *c, const struct schema_key *k,
 					     struct yaml_node *n, const struct compose_path *path)
 {
-	bool needs_body = sw_streq(k->name, "services");
+	bool requires_definition = sw_streq(k->name, "services");
 	size_t kept = 0;
 
 	if (n->kind != YAML_MAP)
@@ -233,10 +239,10 @@ static struct yaml_node *check_named_objects(struct check *c, const struct schem
 				"a name may only contain letters, digits, '.', '_' and '-'");
 			continue;
 		}
-		if (yaml_is_null(pair->value) && !needs_body) {
+		if (yaml_is_null(pair->value) && !requires_definition) {
 			struct yaml_node *empty = yaml_new(c->pool, YAML_MAP, pair->value);
 
-			empty->synthetic = true;
+			empty->from_short_form = true;
 			empty->reset = pair->value->reset;
 			pair->value = empty;
 		}
@@ -246,14 +252,14 @@ static struct yaml_node *check_named_objects(struct check *c, const struct schem
 		}
 		if (pair->value->kind != YAML_MAP) {
 			report_wrong_type(c, pair->value, &child_path,
-					  needs_body ? "a mapping" : "a mapping or null");
-			n->incomplete = true;
+					  requires_definition ? "a mapping" : "a mapping or null");
+			n->had_errors = true;
 			continue;
 		}
 		check_mapping(c, k->sublevel, pair->value, &child_path);
 		n->pairs[kept++] = *pair;
 	}
-	n->incomplete |= kept < n->n;
+	n->had_errors |= kept < n->n;
 	n->n = kept;
 	return n;
 }
@@ -316,11 +322,12 @@ static struct yaml_node *check_value(struct check *c, const struct schema_key *k
 
 /*
  * Reports an error and returns false if the key is unknown (`k` is NULL), unsupported, or too new
- * for the file's version. A `synthetic` key was generated from a short form, so it is valid in any
- * version.
+ * for the file's version. `from_short_form` means that the user wrote a short form, such as the
+ * port "80:80", and that the key was generated from it. Such a key is valid in any version.
  */
 static bool check_key(struct check *c, const struct schema_level *level, const struct schema_key *k,
-		      const struct yaml_pair *pair, bool synthetic, const struct compose_path *path)
+		      const struct yaml_pair *pair, bool from_short_form,
+		      const struct compose_path *path)
 {
 	const char *suggestion;
 
@@ -335,11 +342,11 @@ static bool check_key(struct check *c, const struct schema_level *level, const s
 		diag_at(c->diag, DIAG_ERROR, pair->key, path, "is not supported: %s", k->note);
 		return false;
 	}
-	if (!synthetic && k->since_minor != SCHEMA_COMPOSE_SPEC &&
+	if (!from_short_form && k->since_minor != SCHEMA_COMPOSE_SPEC &&
 	    k->since_minor > c->minor_version) {
 		diag_at(c->diag, DIAG_ERROR, pair->key, path,
 			"is not available in version 3.%u; "
-			"set the version to \"3.%u\" or later, or omit it",
+			"set the version to \"3.%u\" or later, or omit the version",
 			c->minor_version, k->since_minor);
 		return false;
 	}
@@ -347,7 +354,7 @@ static bool check_key(struct check *c, const struct schema_level *level, const s
 }
 
 static bool check_entry(struct check *c, const struct schema_level *level, struct yaml_pair *pair,
-			bool synthetic, const struct compose_path *path)
+			bool from_short_form, const struct compose_path *path)
 {
 	const struct schema_key *k = schema_find(level, pair->key->text);
 	struct yaml_node *n;
@@ -356,13 +363,14 @@ static bool check_entry(struct check *c, const struct schema_level *level, struc
 	    (level->unknown_keys == LEVEL_OPEN ||
 	     (level->unknown_keys == LEVEL_EXTENSIBLE && sw_skip_prefix(pair->key->text, "x-"))))
 		return true;
-	if (!check_key(c, level, k, pair, synthetic, path))
+	if (!check_key(c, level, k, pair, from_short_form, path))
 		return false;
 	n = check_value(c, k, pair->value, path);
 	if (n == NULL)
 		return false;
 	pair->value = n;
-	if (k->class == SC_IGNORED && (c->stack_rules || !k->stack_rules_only))
+	if (k->class == SC_IGNORED &&
+	    (c->uses_stack_deploy_rules || !k->only_under_stack_deploy_rules))
 		diag_at(c->diag, DIAG_WARNING, pair->key, path, "has no effect: %s", k->note);
 	return true;
 }
@@ -375,13 +383,13 @@ static void check_mapping(struct check *c, const struct schema_level *level, str
 	for (size_t i = 0; i < map->n; i++) {
 		struct compose_path child_path = {path, map->pairs[i].key->text, 0};
 
-		if (check_entry(c, level, &map->pairs[i], map->synthetic, &child_path))
+		if (check_entry(c, level, &map->pairs[i], map->from_short_form, &child_path))
 			map->pairs[kept++] = map->pairs[i];
 		else
-			map->incomplete = true;
+			map->had_errors = true;
 	}
 	map->n = kept;
-	for (size_t i = 0; i < level->n_keys && !map->incomplete; i++)
+	for (size_t i = 0; i < level->n_keys && !map->had_errors; i++)
 		if (level->keys[i].required && yaml_get(map, level->keys[i].name) == NULL)
 			diag_at(c->diag, DIAG_ERROR, map, path, "%s is required",
 				level->keys[i].name);

@@ -12,14 +12,17 @@
 struct check {
 	struct yaml_pool *pool;
 	struct diag *diag;
-	unsigned minor_version; /* the x in the file's version, 3.x */
-	bool stack_rules;       /* the rules of `docker stack deploy` apply, not Compose's */
+	unsigned minor_version;       /* the x in the file's version, 3.x */
+	bool uses_stack_deploy_rules; /* the rules of `docker stack deploy` apply, not Compose's */
 };
 
-/** Normalises `root` (a mapping) in place. Reports errors and drops invalid values. */
+/** Normalizes `root` (a mapping) in place. Reports errors and drops invalid values. */
 void check_file(struct check *c, struct yaml_node *root);
 
-/* Functions that expand short forms, defined in normal.c. See schema_key.normalize. */
+/*
+ * These functions, defined in normal.c, expand short forms. Each returns the long form of `n`, or
+ * NULL after reporting an error.
+ */
 typedef struct yaml_node *schema_normalizer(struct check *c, struct yaml_node *n,
 					    const struct compose_path *path);
 schema_normalizer normalize_health_test, normalize_env_file, normalize_extra_hosts,
@@ -27,6 +30,9 @@ schema_normalizer normalize_health_test, normalize_env_file, normalize_extra_hos
 	normalize_depends_on, normalize_ulimits, normalize_devices, normalize_external,
 	normalize_build, normalize_include, normalize_extends;
 
-/** Reports an error and returns false if the list has more than YAML_MAP_MAX items. */
+/**
+ * Reports an error and returns false if the list has more items than a mapping may have
+ * (YAML_MAP_MAX). Use it before converting a list to a mapping.
+ */
 bool check_list_length(struct check *c, const struct yaml_node *list,
 		       const struct compose_path *path);

@@ -2,17 +2,17 @@
  * Turns one or more stack files into a StackSpec for the managers. Accepts the Compose v3 format,
  * and also the current Compose specification where the two don't conflict.
  *
- * The text is parsed into nodes with positions (yaml.c). Aliases, `<<` and variables are replaced
- * (expand.c). Keys are checked against the schema, and short forms are replaced by long ones
- * (check.c). Included files (include.c) and extended services (extends.c) are resolved, and the
- * files are merged (merge.c). Services of inactive profiles are removed (profiles.c), and the
- * result is converted to a StackSpec (convert.c). The tree keeps the position of every value until
- * the end, so any step can report a line and column. All errors are collected, sorted and shown at
- * once.
+ * Loading has several steps. First, the text is parsed into a tree of nodes (yaml.c). Aliases, `<<`
+ * and variables are replaced (expand.c). Keys are checked against the schema, and short forms are
+ * replaced by long ones (check.c). Included files (include.c) and extended services (extends.c) are
+ * resolved, and the files are merged (merge.c). Services of inactive profiles are removed
+ * (profiles.c), and the result is converted to a StackSpec (convert.c). The tree keeps the position
+ * of every value until the end, so any step can report a line and column. All errors are collected,
+ * sorted and shown at once.
  *
  * The only files read are the stack files, the files they refer to (include, extends, env_file,
- * configs, secrets) and .env. These may be untrusted, so their number, depth and size are limited
- * (load.h).
+ * configs, secrets) and .env. All of these files may be untrusted, so their number, depth and size
+ * are limited (load.h).
  */
 #pragma once
 
@@ -51,10 +51,10 @@ struct compose_options {
 	compose_read_fn read;     /* if NULL, files are read from disk or stdin */
 	void *arg;                /* passed to `getenv` and `read` */
 	bool no_interpolation;    /* leave variables unexpanded */
-	bool with_builds;         /* fill in all fields of compose_result.builds */
+	bool build_images;        /* --build: fill in all of compose_result.builds */
 	/* Do not create a StackSpec, and do not read the data of configs and secrets. */
-	bool config_only;
-	/* The format of compose_result.config. */
+	bool skip_spec;
+	/* The format of the merged file that `stack config` prints (compose_result.config). */
 	enum { COMPOSE_NO_CONFIG, COMPOSE_YAML, COMPOSE_JSON } config_format;
 };
 
@@ -69,24 +69,24 @@ struct compose_build { /* a service's `build:` */
 };
 void compose_build_fini(struct compose_build *b);
 
-struct compose_place {  /* where a service, network, volume, secret or config is defined */
-	char *object;   /* how the manager's messages refer to it, e.g. "service shop_web" */
-	char *position; /* e.g. "stack.yml:12:3: services.web" */
+struct compose_object_position { /* where a service, network, volume, secret or config is defined */
+	char *object;            /* its name in a manager's errors, e.g. "service shop_web" */
+	char *position;          /* e.g. "stack.yml:12:3: services.web" */
 };
 
 struct compose_result {
-	Pb__StackSpec *spec; /* NULL after any error, or if config_only is set */
+	Pb__StackSpec *spec; /* NULL after any error, or if skip_spec is set */
 	char *config;        /* the merged file, if requested; NULL when there is any error */
 	char *diagnostics;   /* the formatted errors and warnings; never NULL */
 	size_t n_errors, n_warnings;
-	/* Unless options.with_builds is set, only `service` and `image` are filled in. */
+	/* Unless options.build_images is set, only `service` and `image` are filled in. */
 	struct compose_build *builds;
 	size_t n_builds;
-	struct compose_place *places; /* one for each object in the spec */
+	struct compose_object_position *places; /* one for each object in the spec */
 	size_t n_places;
 	/*
-	 * The position (as in compose_place) of each bind mount whose source is a relative path. A
-	 * node that lacks the source folder creates an empty one.
+	 * The position (as in compose_object_position) of each bind mount whose source is a
+	 * relative path. If the source folder does not exist on a node, it is created empty.
 	 */
 	char **relative_binds;
 };

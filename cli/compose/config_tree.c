@@ -1,6 +1,6 @@
 /*
- * Creates the output of `stack config`. The rules depend on each key's type in the schema;
- * exceptions for individual keys are in the tables below.
+ * Creates the output of `stack config`. How a value is printed depends on its key's type in the
+ * schema. The tables below list the exceptions.
  */
 #include "base/buf.h"
 #include "base/mem.h"
@@ -58,7 +58,7 @@ static struct yaml_node *unquoted_node(struct load *l, const char *text,
 {
 	struct yaml_node *n = yaml_new_text(l->pool, text, origin);
 
-	n->bare_literal = true;
+	n->print_unquoted = true;
 	return n;
 }
 
@@ -88,7 +88,8 @@ static struct yaml_node *render_bytes(struct load *l, const char *level, const c
 /* Compose prints a build context as an absolute path; `docker stack config` leaves it as it is. */
 static struct yaml_node *render_build_context(struct load *l, struct yaml_node *n)
 {
-	sw_autofree char *absolute = l->stack_rules ? NULL : load_resolve_build_context(l, n);
+	sw_autofree char *absolute =
+		l->uses_stack_deploy_rules ? NULL : load_resolve_build_context(l, n);
 
 	return absolute ? yaml_new_text(l->pool, absolute, n) : n;
 }
@@ -126,12 +127,12 @@ static struct yaml_node *render_untyped(struct load *l, const struct yaml_node *
  * If the user wrote this mapping in a short form, returns that form. Returns NULL if the long form
  * should be printed.
  */
-static struct yaml_node *short_form(struct load *l, const struct schema_level *level,
-				    const struct yaml_node *map)
+static struct yaml_node *render_short_form(struct load *l, const struct schema_level *level,
+					   const struct yaml_node *map)
 {
 	const char *soft = yaml_get_text(map, "soft");
 
-	if (!map->synthetic)
+	if (!map->from_short_form)
 		return NULL;
 	if (sw_streq(level->name, "ulimits.*"))
 		return unquoted_node(l, soft, map);
@@ -148,11 +149,11 @@ static struct yaml_node *short_form(struct load *l, const struct schema_level *l
 
 static bool was_written_as_list(const struct yaml_node *depends_on)
 {
-	bool all_synthetic = depends_on->kind == YAML_MAP;
+	bool all_from_short_form = depends_on->kind == YAML_MAP;
 
-	for (size_t i = 0; all_synthetic && i < depends_on->n; i++)
-		all_synthetic = depends_on->pairs[i].value->synthetic;
-	return all_synthetic;
+	for (size_t i = 0; all_from_short_form && i < depends_on->n; i++)
+		all_from_short_form = depends_on->pairs[i].value->from_short_form;
+	return all_from_short_form;
 }
 
 static struct yaml_node *render_named_objects(struct load *l, const struct schema_key *k,
@@ -168,7 +169,7 @@ static struct yaml_node *render_named_objects(struct load *l, const struct schem
 			yaml_append_item(l->pool, out, yaml_new_text(l->pool, key->text, key));
 			continue;
 		}
-		value = short_form(l, k->sublevel, map->pairs[i].value);
+		value = render_short_form(l, k->sublevel, map->pairs[i].value);
 		if (value == NULL)
 			value = render_mapping(l, k->sublevel, map->pairs[i].value);
 		if (yaml_get_text(value, "external") && yaml_get(value, "name") == NULL)
@@ -184,7 +185,7 @@ static struct yaml_node *render_list(struct load *l, const struct schema_key *k,
 	struct yaml_node *out = yaml_new(l->pool, YAML_SEQ, list);
 
 	for (size_t i = 0; i < list->n; i++) {
-		struct yaml_node *item = short_form(l, k->sublevel, list->items[i]);
+		struct yaml_node *item = render_short_form(l, k->sublevel, list->items[i]);
 		const char *type;
 
 		if (item == NULL)
@@ -197,6 +198,7 @@ static struct yaml_node *render_list(struct load *l, const struct schema_key *k,
 	return out;
 }
 
+/* For these keys, omitting the key may mean true, so an explicit false must be printed. */
 static bool may_default_to_true(const char *key)
 {
 	return sw_streq(key, "init") || sw_streq(key, "required") ||
@@ -211,7 +213,7 @@ static struct yaml_node *render_value(struct load *l, const struct schema_level 
 	bool is_zero =
 		n->kind == YAML_SCALAR && (sw_streq(n->text, "0") || sw_streq(n->text, "0s"));
 
-	if (IS_LISTED(omitted_once_resolved, level->name, k->name) && !l->stack_rules)
+	if (IS_LISTED(omitted_once_resolved, level->name, k->name) && !l->uses_stack_deploy_rules)
 		return NULL;
 	if (k->type == ST_NAMED)
 		return n->n == 0 ? NULL : render_named_objects(l, k, n);
@@ -252,17 +254,18 @@ static struct yaml_node *render_mapping(struct load *l, const struct schema_leve
 }
 
 /*
- * Replaces each "$" with "$$", except in LOAD_NAME_PLACEHOLDER, which must still expand to the
+ * Replaces each "$" with "$$", except in STACK_NAME_PLACEHOLDER, which must still expand to the
  * stack's name at deploy time.
  */
-static struct yaml_node *escape_text(struct load *l, struct yaml_node *n)
+static struct yaml_node *escape_dollar_signs(struct load *l, struct yaml_node *n)
 {
-	bool name_is_deferred = sw_streq(l->stack_name, LOAD_NAME_PLACEHOLDER);
+	bool name_is_placeholder = sw_streq(l->stack_name, STACK_NAME_PLACEHOLDER);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(2 * n->len + 1);
 	struct yaml_node *out = n;
 
 	for (const char *p = n->text; *p; p++) {
-		if (*p == '$' && !(name_is_deferred && sw_skip_prefix(p, LOAD_NAME_PLACEHOLDER)))
+		if (*p == '$' &&
+		    !(name_is_placeholder && sw_skip_prefix(p, STACK_NAME_PLACEHOLDER)))
 			sw_buf_addc(&b, '$');
 		sw_buf_addc(&b, *p);
 	}
@@ -277,7 +280,7 @@ static struct yaml_node *escape_tree(struct load *l, struct yaml_node *n)
 	struct yaml_node *out;
 
 	if (n->kind == YAML_SCALAR)
-		return escape_text(l, n);
+		return escape_dollar_signs(l, n);
 	out = yaml_new(l->pool, n->kind, n);
 	for (size_t i = 0; n->kind == YAML_SEQ && i < n->n; i++)
 		yaml_append_item(l->pool, out, escape_tree(l, n->items[i]));
@@ -296,14 +299,16 @@ struct yaml_node *render_config_tree(struct load *l, const struct yaml_node *roo
 	if (version == NULL || *version == 0 || sw_streq(version, "3"))
 		version = latest_version;
 	/*
-	 * Version 3.x selects the rules of `docker stack deploy` instead of Compose's, so the
-	 * output gets a version only if the input was read under those rules.
+	 * A file that declares version 3.x is read under the rules of `docker stack deploy` instead
+	 * of Compose's. The output therefore declares a version only if the input was read under
+	 * those rules.
 	 */
-	if (l->stack_rules)
+	if (l->uses_stack_deploy_rules)
 		yaml_set(l->pool, out, "version", yaml_new_text(l->pool, version, root));
 	else
 		yaml_remove(out, "version");
 	if (yaml_get(out, "services") == NULL)
 		yaml_set(l->pool, out, "services", yaml_new(l->pool, YAML_MAP, root));
-	return l->stack_rules || l->options->no_interpolation ? out : escape_tree(l, out);
+	return l->uses_stack_deploy_rules || l->options->no_interpolation ? out
+									  : escape_tree(l, out);
 }

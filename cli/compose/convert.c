@@ -1,3 +1,4 @@
+/* Converts a stack file's YAML tree to a StackSpec, and provides helpers for reading its values. */
 #include "cli/compose/convert.h"
 
 #include "base/mem.h"
@@ -8,7 +9,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-void *convert_new(const void *initial)
+void *convert_clone_message(const void *initial)
 {
 	return msg_clone(initial);
 }
@@ -78,8 +79,8 @@ void convert_strings(const struct yaml_node *map, const char *key, char ***strin
 		msg_add_str(strings, n, list->items[i]->text);
 }
 
-void convert_error(struct convert *c, const struct yaml_node *node, const struct compose_path *path,
-		   const char *key, const char *fmt, ...)
+void convert_report_error(struct convert *c, const struct yaml_node *node,
+			  const struct compose_path *path, const char *key, const char *fmt, ...)
 {
 	struct compose_path key_path = {path, key, 0};
 	char message[1024];
@@ -101,8 +102,8 @@ uint64_t convert_uint(struct convert *c, const struct yaml_node *map, const char
 	value = convert_int(map, key, 0);
 	if (value >= 0 && (uint64_t)value <= max)
 		return (uint64_t)value;
-	convert_error(c, yaml_get(map, key), path, key, "must be from 0 to %llu, not %lld",
-		      (unsigned long long)max, (long long)value);
+	convert_report_error(c, yaml_get(map, key), path, key, "must be from 0 to %llu, not %lld",
+			     (unsigned long long)max, (long long)value);
 	return 0;
 }
 
@@ -121,8 +122,8 @@ int convert_choice_index(struct convert *c, const struct yaml_node *map, const c
 		}
 		sw_buf_addf(&choices, "%s%s", i ? ", " : "", names[i]);
 	}
-	convert_error(c, yaml_get(map, key), path, key, "\"%.60s\" is not one of %s", text,
-		      sw_buf_str(&choices));
+	convert_report_error(c, yaml_get(map, key), path, key, "\"%.60s\" is not one of %s", text,
+			     sw_buf_str(&choices));
 	sw_buf_fini(&choices);
 	return 0;
 }
@@ -150,7 +151,8 @@ static int compare_by_name(const void *pa, const void *pb)
 }
 
 /*
- * Records each service that another one waits for with `condition: service_completed_successfully`.
+ * Records the services that must complete before others start: those listed in a `depends_on` with
+ * `condition: service_completed_successfully`.
  */
 static void find_awaited_services(struct convert *c, const struct yaml_node *services)
 {
@@ -179,13 +181,13 @@ Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml
 	find_awaited_services(&c, services);
 	for (size_t i = 0; services && services->kind == YAML_MAP && i < services->n; i++)
 		convert_service(&c, services->pairs[i].key->text, services->pairs[i].value);
-	if (!l->stack_rules)
+	if (!l->uses_stack_deploy_rules)
 		convert_aliases(&c);
-	/* Sorted by name, so that reordering the file does not change the stack. */
+	/* Sort the services by name, so that reordering the file does not change the stack. */
 	if (c.spec->n_services > 1)
 		qsort(c.spec->services, c.spec->n_services, sizeof *c.spec->services,
 		      compare_by_name);
-	convert_objects(&c);
+	convert_top_level_objects(&c);
 	sw_strmap_fini(&c.used_networks, NULL);
 	sw_strmap_fini(&c.used_volumes, NULL);
 	sw_strmap_fini(&c.used_secrets, NULL);

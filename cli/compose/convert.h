@@ -1,5 +1,6 @@
 /**
- * Helpers shared by the files that convert a merged tree to a StackSpec. Internal to this folder.
+ * Helpers shared by the files that convert the YAML tree of the merged stack files to a StackSpec.
+ * Internal to this folder.
  */
 #pragma once
 
@@ -19,13 +20,13 @@ struct convert {
 };
 
 /** Allocates a protobuf message with the initial value `init`. */
-#define CONVERT_NEW(type, init)                 \
-	({                                      \
-		const type _initial = init;     \
-		(type *)convert_new(&_initial); \
+#define CONVERT_NEW(type, init)                           \
+	({                                                \
+		const type _initial = init;               \
+		(type *)convert_clone_message(&_initial); \
 	})
 /** Returns a copy of the message `initial`. Use it through CONVERT_NEW. */
-void *convert_new(const void *initial);
+void *convert_clone_message(const void *initial);
 
 /*
  * The next six functions read the value under `key` in `map`. The value's type has already been
@@ -49,15 +50,19 @@ uint64_t convert_uint(struct convert *c, const struct yaml_node *map, const char
  */
 int convert_choice_index(struct convert *c, const struct yaml_node *map, const char *key,
 			 const char *const *names, const struct compose_path *path);
-/** Reports an error at `node`. The message begins with `path`, and then `key` if given. */
-void convert_error(struct convert *c, const struct yaml_node *node, const struct compose_path *path,
-		   const char *key, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
+/**
+ * Reports an error at `node`. The message is prefixed with `path`, followed by `key` unless `key`
+ * is NULL.
+ */
+void convert_report_error(struct convert *c, const struct yaml_node *node,
+			  const struct compose_path *path, const char *key, const char *fmt, ...)
+	__attribute__((format(printf, 5, 6)));
 
 void convert_sort_pairs(Pb__KeyValue **pairs, size_t n);
 /**
  * Returns the full name of the network, volume, secret or config `object`, which is defined under
- * `key`. An explicit `name` takes precedence. Otherwise the result is `key` for an external object,
- * and STACK_key for any other. The caller frees the result.
+ * `key`. An explicit `name` takes precedence. Otherwise the result is `key`, prefixed with the
+ * stack's name and an underscore unless the object is external. The caller frees the result.
  */
 char *convert_full_name(struct convert *c, const struct yaml_node *object, const char *key);
 bool convert_is_external(const struct yaml_node *object);
@@ -70,7 +75,8 @@ void convert_service(struct convert *c, const char *key, const struct yaml_node 
  */
 void convert_aliases(struct convert *c);
 /**
- * Each of these functions converts one part of `service` into `out`. `path` is the service's path.
+ * Each of these functions converts one part of `service` into `out`. `path` locates the service in
+ * the tree (services.NAME), for error messages.
  */
 void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		       const struct compose_path *path);
@@ -79,7 +85,7 @@ void convert_mounts(struct convert *c, Pb__ContainerSpec *out, const struct yaml
 void convert_deploy(struct convert *c, Pb__ServiceSpec *out, const struct yaml_node *service,
 		    const struct compose_path *path);
 /** Converts the top-level networks, volumes, secrets and configs. Call it after the services. */
-void convert_objects(struct convert *c);
+void convert_top_level_objects(struct convert *c);
 /**
  * These functions warn about values that have no effect, and report errors for unsupported ones.
  */

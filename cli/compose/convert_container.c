@@ -7,7 +7,7 @@
 
 #include <stddef.h>
 
-#define FIELD(name) offsetof(Pb__ContainerSpec, name)
+#define FIELD_OFFSET(name) offsetof(Pb__ContainerSpec, name)
 
 /* Keys whose values are copied unchanged, with the offsets of their fields in the spec. */
 static const struct {
@@ -15,42 +15,42 @@ static const struct {
 	size_t offset;
 } text_keys[] =
 	{
-		{"working_dir", FIELD(workdir)},
-		{"user", FIELD(user)},
-		{"hostname", FIELD(hostname)},
-		{"domainname", FIELD(domainname)},
-		{"stop_signal", FIELD(stop_signal)},
-		{"pid", FIELD(pid_mode)},
-		{"ipc", FIELD(ipc_mode)},
-		{"userns_mode", FIELD(userns_mode)},
-		{"cgroup", FIELD(cgroupns_mode)},
-		{"cgroupns_mode", FIELD(cgroupns_mode)},
-		{"isolation", FIELD(isolation)},
+		{"working_dir", FIELD_OFFSET(workdir)},
+		{"user", FIELD_OFFSET(user)},
+		{"hostname", FIELD_OFFSET(hostname)},
+		{"domainname", FIELD_OFFSET(domainname)},
+		{"stop_signal", FIELD_OFFSET(stop_signal)},
+		{"pid", FIELD_OFFSET(pid_mode)},
+		{"ipc", FIELD_OFFSET(ipc_mode)},
+		{"userns_mode", FIELD_OFFSET(userns_mode)},
+		{"cgroup", FIELD_OFFSET(cgroupns_mode)},
+		{"cgroupns_mode", FIELD_OFFSET(cgroupns_mode)},
+		{"isolation", FIELD_OFFSET(isolation)},
 },
   bool_keys[] = {
-	  {"tty", FIELD(tty)},
-	  {"stdin_open", FIELD(stdin_open)},
-	  {"read_only", FIELD(read_only)},
-	  {"privileged", FIELD(privileged)},
+	  {"tty", FIELD_OFFSET(tty)},
+	  {"stdin_open", FIELD_OFFSET(stdin_open)},
+	  {"read_only", FIELD_OFFSET(read_only)},
+	  {"privileged", FIELD_OFFSET(privileged)},
 };
 
 static const struct {
 	const char *key;
 	size_t offset, count_offset;
 } list_keys[] = {
-	{"group_add", FIELD(group_add), FIELD(n_group_add)},
-	{"extra_hosts", FIELD(extra_hosts), FIELD(n_extra_hosts)},
-	{"dns", FIELD(dns), FIELD(n_dns)},
-	{"dns_search", FIELD(dns_search), FIELD(n_dns_search)},
-	{"dns_opt", FIELD(dns_options), FIELD(n_dns_options)},
-	{"cap_add", FIELD(cap_add), FIELD(n_cap_add)},
-	{"cap_drop", FIELD(cap_drop), FIELD(n_cap_drop)},
-	{"security_opt", FIELD(security_opt), FIELD(n_security_opt)},
-	{"command", FIELD(command), FIELD(n_command)},
-	{"entrypoint", FIELD(entrypoint), FIELD(n_entrypoint)},
+	{"group_add", FIELD_OFFSET(group_add), FIELD_OFFSET(n_group_add)},
+	{"extra_hosts", FIELD_OFFSET(extra_hosts), FIELD_OFFSET(n_extra_hosts)},
+	{"dns", FIELD_OFFSET(dns), FIELD_OFFSET(n_dns)},
+	{"dns_search", FIELD_OFFSET(dns_search), FIELD_OFFSET(n_dns_search)},
+	{"dns_opt", FIELD_OFFSET(dns_options), FIELD_OFFSET(n_dns_options)},
+	{"cap_add", FIELD_OFFSET(cap_add), FIELD_OFFSET(n_cap_add)},
+	{"cap_drop", FIELD_OFFSET(cap_drop), FIELD_OFFSET(n_cap_drop)},
+	{"security_opt", FIELD_OFFSET(security_opt), FIELD_OFFSET(n_security_opt)},
+	{"command", FIELD_OFFSET(command), FIELD_OFFSET(n_command)},
+	{"entrypoint", FIELD_OFFSET(entrypoint), FIELD_OFFSET(n_entrypoint)},
 };
 
-static void copy_plain_keys(Pb__ContainerSpec *out, const struct yaml_node *service)
+static void copy_unchanged_values(Pb__ContainerSpec *out, const struct yaml_node *service)
 {
 	char *base = (char *)out;
 
@@ -81,11 +81,11 @@ static void convert_environment(Pb__ContainerSpec *out, const struct yaml_node *
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 		const struct yaml_node *value = map->pairs[i].value;
 		bool name_only = yaml_is_null(value);
-		sw_autofree char *line =
+		sw_autofree char *variable =
 			sw_asprintf("%s%s%s", map->pairs[i].key->text, name_only ? "" : "=",
 				    name_only ? "" : value->text);
 
-		msg_add_str(&out->env, &out->n_env, line);
+		msg_add_str(&out->env, &out->n_env, variable);
 	}
 	if (out->n_env > 1)
 		qsort(out->env, out->n_env, sizeof *out->env, compare_strings);
@@ -106,15 +106,15 @@ static void convert_healthcheck(struct convert *c, Pb__ContainerSpec *out,
 	convert_strings(node, "test", &health->test, &health->n_test);
 	if (convert_bool(node, "disable")) {
 		if (test && !(health->n_test == 1 && sw_streq(health->test[0], "NONE")))
-			convert_error(c, test, &key_path, "test",
-				      "can't be combined with disable: true");
+			convert_report_error(c, test, &key_path, "test",
+					     "can't be combined with disable: true");
 		else if (health->n_test == 0)
 			msg_add_str(&health->test, &health->n_test, "NONE");
 	} else if (health->n_test > 0 && !sw_streq(health->test[0], "NONE") &&
 		   !sw_streq(health->test[0], "CMD") && !sw_streq(health->test[0], "CMD-SHELL")) {
-		convert_error(c, test, &key_path, "test",
-			      "must begin with NONE, CMD or CMD-SHELL, not \"%.60s\"",
-			      health->test[0]);
+		convert_report_error(c, test, &key_path, "test",
+				     "must begin with NONE, CMD or CMD-SHELL, not \"%.60s\"",
+				     health->test[0]);
 	}
 	health->interval_ms = convert_duration_ms(node, "interval");
 	health->timeout_ms = convert_duration_ms(node, "timeout");
@@ -133,7 +133,8 @@ static void convert_file_refs(struct convert *c, const struct yaml_node *service
 {
 	const struct yaml_node *list = yaml_get(service, kind),
 			       *definitions = yaml_get(c->root, kind);
-	struct sw_strmap *used = sw_streq(kind, "secrets") ? &c->used_secrets : &c->used_configs;
+	struct sw_strmap *used_names =
+		sw_streq(kind, "secrets") ? &c->used_secrets : &c->used_configs;
 	struct compose_path key_path = {path, kind, 0};
 
 	for (size_t i = 0; list && i < list->n; i++) {
@@ -147,15 +148,15 @@ static void convert_file_refs(struct convert *c, const struct yaml_node *service
 
 		definition = source ? yaml_get(definitions, source) : NULL;
 		if (definition == NULL) {
-			if (!ref->incomplete && (definitions == NULL || !definitions->incomplete))
-				convert_error(c, ref, &item_path, NULL,
-					      "undefined %.*s \"%.60s\"; "
-					      "declare it under the top-level %s key",
-					      (int)strlen(kind) - 1, kind, source ? source : "",
-					      kind);
+			if (!ref->had_errors && (definitions == NULL || !definitions->had_errors))
+				convert_report_error(c, ref, &item_path, NULL,
+						     "undefined %.*s \"%.60s\"; "
+						     "declare it under the top-level %s key",
+						     (int)strlen(kind) - 1, kind,
+						     source ? source : "", kind);
 			continue;
 		}
-		sw_strmap_set(used, source, (void *)c /* dummy */);
+		sw_strmap_set(used_names, source, (void *)c /* dummy */);
 		name = convert_full_name(c, definition, source);
 		default_target = sw_asprintf("%s%s", target_prefix, source);
 		file = CONVERT_NEW(Pb__FileRef, PB__FILE_REF__INIT);
@@ -191,9 +192,9 @@ static void convert_ulimits(struct convert *c, Pb__ContainerSpec *out,
 		u->soft = convert_int(limits, "soft", 0);
 		u->hard = convert_int(limits, "hard", 0);
 		/* -1 means unlimited. */
-		if (!limits->incomplete && u->hard != -1 && (u->soft == -1 || u->soft > u->hard))
-			convert_error(c, limits, &item_path, NULL,
-				      "the soft limit exceeds the hard limit");
+		if (!limits->had_errors && u->hard != -1 && (u->soft == -1 || u->soft > u->hard))
+			convert_report_error(c, limits, &item_path, NULL,
+					     "the soft limit exceeds the hard limit");
 		msg_add(&out->ulimits, &out->n_ulimits, u);
 	}
 	if (out->n_ulimits > 1)
@@ -212,7 +213,7 @@ static void convert_devices(struct convert *c, Pb__ContainerSpec *out,
 		Pb__Device *d;
 
 		if (spec_parse_device(list->items[i]->text, &d, &err))
-			convert_error(c, list->items[i], &item_path, NULL, "%s", err.msg);
+			convert_report_error(c, list->items[i], &item_path, NULL, "%s", err.msg);
 		else
 			msg_add(&out->devices, &out->n_devices, d);
 	}
@@ -237,7 +238,7 @@ void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct y
 			       *entrypoint = yaml_get(service, "entrypoint");
 	int64_t oom_score_adj = convert_int(service, "oom_score_adj", 0);
 
-	copy_plain_keys(out, service);
+	copy_unchanged_values(out, service);
 	out->command_set = command && command->kind == YAML_SEQ;
 	out->entrypoint_set = entrypoint && entrypoint->kind == YAML_SEQ;
 	convert_environment(out, service);
@@ -255,8 +256,9 @@ void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct y
 	}
 	out->shm_size = convert_bytes(service, "shm_size");
 	if (oom_score_adj < -1000 || oom_score_adj > 1000)
-		convert_error(c, yaml_get(service, "oom_score_adj"), path, "oom_score_adj",
-			      "must be from -1000 to 1000, not %lld", (long long)oom_score_adj);
+		convert_report_error(c, yaml_get(service, "oom_score_adj"), path, "oom_score_adj",
+				     "must be from -1000 to 1000, not %lld",
+				     (long long)oom_score_adj);
 	else
 		out->oom_score_adj = (int32_t)oom_score_adj;
 	convert_healthcheck(c, out, service, path);

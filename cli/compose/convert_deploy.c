@@ -6,9 +6,12 @@
 #include "cli/compose/convert.h"
 #include "proto/msg.h"
 
-enum { TASKS_MAX = 1000000, HISTORY_MAX = 1000 };
+enum { TASKS_MAX = 1000000, KEPT_RUNS_MAX = 1000 };
 
-/* Each list is in the order of the corresponding protobuf enum. */
+/*
+ * Each list is in the order of the corresponding protobuf enum. The restart condition "always" is
+ * an extra alias.
+ */
 static const char *const modes[] = {"replicated", "global", "replicated-job", "global-job", NULL};
 static const char *const failure_actions[] = {"pause", "continue", "rollback", NULL};
 static const char *const update_orders[] = {"stop-first", "start-first", NULL};
@@ -16,17 +19,18 @@ static const char *const restart_conditions[] = {"any", "on-failure", "none", "a
 static const char *const endpoint_modes[] = {"vip", "dnsrr", NULL};
 
 /*
- * Whether the service should run only once. As in `docker compose up`, this is the default if
- * another service waits for it to complete.
+ * Whether the service should run only once. As in `docker compose up`, a service runs once by
+ * default if another service waits for it to complete.
  */
-static bool runs_once(const struct convert *c, const struct yaml_node *service, const char *key)
+static bool runs_once(const struct convert *c, const struct yaml_node *service,
+		      const char *service_key)
 {
 	const struct yaml_node *deploy = yaml_get(service, "deploy");
 	const char *restart = yaml_get_text(service, "restart");
 
-	return sw_strmap_has(&c->awaited_services, key) && yaml_get(deploy, "mode") == NULL &&
-	       yaml_get(deploy, "restart_policy") == NULL && yaml_get(deploy, "schedule") == NULL &&
-	       yaml_get(service, "x-cron") == NULL &&
+	return sw_strmap_has(&c->awaited_services, service_key) &&
+	       yaml_get(deploy, "mode") == NULL && yaml_get(deploy, "restart_policy") == NULL &&
+	       yaml_get(deploy, "schedule") == NULL && yaml_get(service, "x-cron") == NULL &&
 	       (sw_is_empty(restart) || sw_streq(restart, "no"));
 }
 
@@ -34,34 +38,37 @@ static void convert_mode(struct convert *c, Pb__ServiceSpec *out, const struct y
 			 const struct yaml_node *deploy, const struct compose_path *deploy_path)
 {
 	/* The number of tasks comes from deploy.replicas, or else from the service's `scale`. */
-	bool in_deploy = yaml_get_text(deploy, "replicas") != NULL;
-	const struct yaml_node *replicas_parent = in_deploy ? deploy : service;
-	const char *replicas_key = in_deploy ? "replicas" : "scale";
+	bool deploy_has_replicas = yaml_get_text(deploy, "replicas") != NULL;
+	const struct yaml_node *replicas_parent = deploy_has_replicas ? deploy : service;
+	const char *replicas_key = deploy_has_replicas ? "replicas" : "scale";
 
 	out->mode = (Pb__ServiceMode)convert_choice_index(c, deploy, "mode", modes, deploy_path);
 	if (yaml_get_text(deploy, "mode") == NULL &&
 	    (out->schedule != NULL || runs_once(c, service, deploy_path->parent->key)))
 		out->mode = PB__SERVICE_MODE__REPLICATED_JOB;
-	if (in_deploy && yaml_get_text(service, "scale") != NULL &&
+	if (deploy_has_replicas && yaml_get_text(service, "scale") != NULL &&
 	    !sw_streq(yaml_get_text(service, "scale"), yaml_get_text(deploy, "replicas")))
-		convert_error(c, yaml_get(service, "scale"), deploy_path->parent, "scale",
-			      "differs from deploy.replicas, which is %.20s",
-			      yaml_get_text(deploy, "replicas"));
+		convert_report_error(c, yaml_get(service, "scale"), deploy_path->parent, "scale",
+				     "differs from deploy.replicas, which is %.20s",
+				     yaml_get_text(deploy, "replicas"));
 	if (out->mode == PB__SERVICE_MODE__REPLICATED ||
 	    out->mode == PB__SERVICE_MODE__REPLICATED_JOB) {
-		out->replicas = convert_uint(c, replicas_parent, replicas_key, 1, TASKS_MAX,
-					     in_deploy ? deploy_path : deploy_path->parent);
+		out->replicas =
+			convert_uint(c, replicas_parent, replicas_key, 1, TASKS_MAX,
+				     deploy_has_replicas ? deploy_path : deploy_path->parent);
 		if (out->mode == PB__SERVICE_MODE__REPLICATED_JOB)
 			out->max_concurrent = convert_uint(c, deploy, "max_concurrent",
 							   out->replicas, TASKS_MAX, deploy_path);
 	} else if (yaml_get_text(replicas_parent, replicas_key)) {
-		convert_error(c, yaml_get(replicas_parent, replicas_key),
-			      in_deploy ? deploy_path : deploy_path->parent, replicas_key,
-			      "requires the mode to be replicated or replicated-job, not %s",
-			      modes[out->mode]);
+		convert_report_error(c, yaml_get(replicas_parent, replicas_key),
+				     deploy_has_replicas ? deploy_path : deploy_path->parent,
+				     replicas_key,
+				     "requires the mode to be replicated or replicated-job, not %s",
+				     modes[out->mode]);
 	}
 }
 
+/* Sets how many successful runs (keep_good) and failed runs (keep_bad) keep their tasks. */
 static void convert_history(struct convert *c, Pb__Schedule *out, const struct yaml_node *schedule,
 			    const struct compose_path *path)
 {
@@ -71,12 +78,12 @@ static void convert_history(struct convert *c, Pb__Schedule *out, const struct y
 	if (yaml_get_text(history, "success")) {
 		out->_keep_good_case = PB__SCHEDULE___KEEP_GOOD_KEEP_GOOD;
 		out->keep_good =
-			(uint32_t)convert_uint(c, history, "success", 0, HISTORY_MAX, &key_path);
+			(uint32_t)convert_uint(c, history, "success", 0, KEPT_RUNS_MAX, &key_path);
 	}
 	if (yaml_get_text(history, "failure")) {
 		out->_keep_bad_case = PB__SCHEDULE___KEEP_BAD_KEEP_BAD;
 		out->keep_bad =
-			(uint32_t)convert_uint(c, history, "failure", 0, HISTORY_MAX, &key_path);
+			(uint32_t)convert_uint(c, history, "failure", 0, KEPT_RUNS_MAX, &key_path);
 	}
 }
 
@@ -107,7 +114,8 @@ static Pb__Schedule *convert_schedule(struct convert *c, const struct yaml_node 
 	out->start_deadline_ms = convert_duration_ms(schedule, "start_deadline");
 	convert_history(c, out, schedule, &key_path);
 	if (cron && sw_cron_parse(cron, &parsed, &err) != 0)
-		convert_error(c, yaml_get(schedule, "cron"), &key_path, "cron", "%s", err.msg);
+		convert_report_error(c, yaml_get(schedule, "cron"), &key_path, "cron", "%s",
+				     err.msg);
 	return out;
 }
 
@@ -155,8 +163,8 @@ static Pb__UpdateConfig *convert_update_config(struct convert *c, const struct y
 	}
 	if (ratio && unit_parse_float(ratio, &out->max_failure_ratio) &&
 	    (out->max_failure_ratio < 0 || out->max_failure_ratio > 1))
-		convert_error(c, yaml_get(config, "max_failure_ratio"), &key_path,
-			      "max_failure_ratio", "must be from 0 to 1, not %.40s", ratio);
+		convert_report_error(c, yaml_get(config, "max_failure_ratio"), &key_path,
+				     "max_failure_ratio", "must be from 0 to 1, not %.40s", ratio);
 	if (sw_streq(key, "rollback_config") &&
 	    out->failure_action == PB__FAILURE_ACTION__FAILURE_ROLLBACK) {
 		struct compose_path action_path = {&key_path, "failure_action", 0};
@@ -179,8 +187,8 @@ static uint64_t convert_cpus(struct convert *c, const struct yaml_node *map,
 		return 0;
 	if (unit_parse_nano_cpus(text, &nano_cpus) && nano_cpus >= 0)
 		return (uint64_t)nano_cpus;
-	convert_error(c, yaml_get(map, "cpus"), path, "cpus",
-		      "must be a number of CPUs such as 0.5, not \"%.60s\"", text);
+	convert_report_error(c, yaml_get(map, "cpus"), path, "cpus",
+			     "must be a number of CPUs such as 0.5, not \"%.60s\"", text);
 	return 0;
 }
 
@@ -198,9 +206,9 @@ static void convert_generic_resources(struct convert *c, Pb__Resources *out,
 		Pb__GenericResource *g;
 
 		if (kind == NULL) {
-			if (!list->items[i]->incomplete)
-				convert_error(c, list->items[i], &item_path, NULL,
-					      "kind is required");
+			if (!list->items[i]->had_errors)
+				convert_report_error(c, list->items[i], &item_path, NULL,
+						     "kind is required");
 			continue;
 		}
 		g = CONVERT_NEW(Pb__GenericResource, PB__GENERIC_RESOURCE__INIT);
@@ -227,9 +235,9 @@ static void apply_service_level_resource(struct convert *c, const struct yaml_no
 					 const struct compose_path *path)
 {
 	if (deploy_value != NULL && *field != value)
-		convert_error(c, yaml_get(service, key), path, key,
-			      "differs from deploy.resources.%s, which is %.20s", deploy_key,
-			      deploy_value);
+		convert_report_error(c, yaml_get(service, key), path, key,
+				     "differs from deploy.resources.%s, which is %.20s", deploy_key,
+				     deploy_value);
 	*field = value;
 }
 
@@ -293,8 +301,9 @@ static Pb__RestartPolicy *convert_restart_policy(struct convert *c, const struct
 }
 
 /* Converts `restart:`, which takes the same values as `docker run --restart`. */
-static Pb__RestartPolicy *convert_restart(struct convert *c, const struct yaml_node *service,
-					  const struct compose_path *path)
+static Pb__RestartPolicy *convert_service_level_restart(struct convert *c,
+							const struct yaml_node *service,
+							const struct compose_path *path)
 {
 	const char *policy = runs_once(c, service, path->key) ? "no"
 							      : yaml_get_text(service, "restart"),
@@ -317,9 +326,10 @@ static Pb__RestartPolicy *convert_restart(struct convert *c, const struct yaml_n
 	if (valid && suffix && *suffix == ':')
 		valid = sw_parse_u64(suffix + 1, INT64_MAX, &out->max_attempts);
 	if (!valid)
-		convert_error(c, yaml_get(service, "restart"), path, "restart",
-			      "\"%.60s\" is not one of no, always, unless-stopped, on-failure[:n]",
-			      policy);
+		convert_report_error(
+			c, yaml_get(service, "restart"), path, "restart",
+			"\"%.60s\" is not one of no, always, unless-stopped, on-failure[:n]",
+			policy);
 	return out;
 }
 
@@ -355,13 +365,13 @@ static void convert_placement(struct convert *c, Pb__TaskSpec *out, const struct
 		struct compose_path item_path = {&constraints_path, NULL, i};
 
 		if (!is_valid_constraint(text))
-			convert_error(c, list->items[i], &item_path, NULL,
-				      "invalid constraint \"%.80s\"; "
-				      "expected a form such as node.role==worker, "
-				      "node.labels.disk!=hdd, node.labels.zone in (a, b), "
-				      "node.labels.zone notin (a, b), "
-				      "has node.labels.ssd or !has node.labels.ssd",
-				      text);
+			convert_report_error(c, list->items[i], &item_path, NULL,
+					     "invalid constraint \"%.80s\"; "
+					     "expected a form such as node.role==worker, "
+					     "node.labels.disk!=hdd, node.labels.zone in (a, b), "
+					     "node.labels.zone notin (a, b), "
+					     "has node.labels.ssd or !has node.labels.ssd",
+					     text);
 		else
 			msg_add_str(&out->placement->constraints, &out->placement->n_constraints,
 				    text);
@@ -397,5 +407,5 @@ void convert_deploy(struct convert *c, Pb__ServiceSpec *out, const struct yaml_n
 	convert_resources(c, out->task, service, deploy, &deploy_path);
 	convert_placement(c, out->task, deploy, &deploy_path);
 	out->task->restart = policy ? convert_restart_policy(c, policy, &deploy_path)
-				    : convert_restart(c, service, path);
+				    : convert_service_level_restart(c, service, path);
 }

@@ -25,11 +25,11 @@ static void resolve_volume(struct convert *c, Pb__Mount *m, const struct yaml_no
 	if (*m->source == 0)
 		return;
 	if (volume == NULL) {
-		if (volumes == NULL || !volumes->incomplete)
-			convert_error(c, entry, path, NULL,
-				      "undefined volume \"%.60s\"; "
-				      "declare it under the top-level volumes key",
-				      m->source);
+		if (volumes == NULL || !volumes->had_errors)
+			convert_report_error(c, entry, path, NULL,
+					     "undefined volume \"%.60s\"; "
+					     "declare it under the top-level volumes key",
+					     m->source);
 		return;
 	}
 	key = sw_strdup(m->source);
@@ -56,13 +56,13 @@ static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct 
 
 	msg_set_str(&m->propagation, propagation ? propagation : "");
 	/*
-	 * By default, Compose creates a missing host folder and `docker stack deploy` does not.
-	 * Follow whichever rules apply to this file.
+	 * If the host folder is missing, Compose creates it by default, whereas `docker stack
+	 * deploy` does not. Follow whichever rules apply to this stack file.
 	 */
-	m->create_host_path =
-		yaml_get(bind, "create_host_path")
-			? convert_bool(bind, "create_host_path")
-			: !c->load->stack_rules && m->type == PB__MOUNT_TYPE__MOUNT_BIND;
+	m->create_host_path = yaml_get(bind, "create_host_path")
+				      ? convert_bool(bind, "create_host_path")
+				      : !c->load->uses_stack_deploy_rules &&
+						m->type == PB__MOUNT_TYPE__MOUNT_BIND;
 	m->no_copy = convert_bool(volume, "nocopy");
 	msg_set_str(&m->subpath, subpath ? subpath : "");
 	convert_pairs(volume, "labels", &m->labels, &m->n_labels);
@@ -71,9 +71,9 @@ static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct 
 }
 
 /*
- * Records a bind mount with a relative source. Any node that lacks the folder will create an empty
- * one. The caller of compose_load decides whether to warn, because that depends on the number of
- * nodes.
+ * Records a bind mount with a relative source. If the source folder does not exist on a node, it is
+ * created empty. This deserves a warning only if the cluster has several nodes, so the decision is
+ * left to the caller of compose_load.
  */
 static void record_relative_bind(struct load *l, const struct yaml_node *source,
 				 const struct compose_path *path)
@@ -97,9 +97,9 @@ static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struc
 	msg_set_str(&m->target, target ? target : "");
 	m->read_only = convert_bool(entry, "read_only");
 	convert_mount_options(c, m, entry, path);
-	problem = entry->incomplete ? NULL : spec_mount_error(m);
+	problem = entry->had_errors ? NULL : spec_mount_error(m);
 	if (problem) {
-		convert_error(c, entry, path, NULL, "%s", problem);
+		convert_report_error(c, entry, path, NULL, "%s", problem);
 		return;
 	}
 	if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME) {
@@ -115,13 +115,13 @@ static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struc
 }
 
 /*
- * Converts an entry such as "/run:size=64m,mode=1777". Options other than size, mode, ro and rw are
- * errors.
+ * Converts an entry such as "/run:size=64m,mode=1777". Only the options size, mode, ro and rw are
+ * accepted.
  */
-static void convert_tmpfs(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *item,
+static void convert_tmpfs(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *entry,
 			  const struct compose_path *path)
 {
-	sw_autofree char *text = sw_strdup(item->text);
+	sw_autofree char *text = sw_strdup(entry->text);
 	char *option_text = strchr(text, ':'), **options;
 	Pb__Mount *m = CONVERT_NEW(Pb__Mount, PB__MOUNT__INIT);
 
@@ -146,10 +146,10 @@ static void convert_tmpfs(struct convert *c, Pb__ContainerSpec *out, const struc
 		}
 		m->read_only |= sw_streq(options[i], "ro");
 		if (!valid && !sw_streq(options[i], "ro") && !sw_streq(options[i], "rw"))
-			convert_error(c, item, path, NULL,
-				      "invalid option \"%.60s\"; "
-				      "expected size=BYTES, mode=OCTAL, ro or rw",
-				      options[i]);
+			convert_report_error(c, entry, path, NULL,
+					     "invalid option \"%.60s\"; "
+					     "expected size=BYTES, mode=OCTAL, ro or rw",
+					     options[i]);
 	}
 	sw_strv_free(options);
 }

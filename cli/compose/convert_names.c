@@ -8,6 +8,7 @@
 #include "cli/compose/convert.h"
 #include "proto/msg.h"
 
+/* Records which service each DNS name refers to on each network. */
 struct name_table {
 	struct convert *convert;
 	const struct yaml_node *services; /* in the same order as the spec's services */
@@ -28,9 +29,9 @@ static void claim_name(struct name_table *names, const struct yaml_pair *service
 	if (owner == service)
 		return;
 	if (owner != NULL) {
-		convert_error(names->convert, origin, path, NULL,
-			      "\"%.60s\" already refers to service %s on the same network", name,
-			      owner->key->text);
+		convert_report_error(names->convert, origin, path, NULL,
+				     "\"%.60s\" already refers to service %s on the same network",
+				     name, owner->key->text);
 		return;
 	}
 	sw_strmap_set(&names->owners, key, (void *)service);
@@ -62,23 +63,24 @@ static void add_container_name(struct name_table *names, size_t service_index,
 static void add_link(struct name_table *names, size_t service_index, const struct yaml_node *link,
 		     const struct compose_path *path)
 {
-	const Pb__ServiceSpec *from = names->convert->spec->services[service_index], *to;
+	const Pb__ServiceSpec *source_spec = names->convert->spec->services[service_index],
+			      *target_spec;
 	size_t target_len = strcspn(link->text, ":");
-	sw_autofree char *target = sw_strndup(link->text, target_len);
-	const struct yaml_pair *service = yaml_get_pair(names->services, target);
+	sw_autofree char *target_name = sw_strndup(link->text, target_len);
+	const struct yaml_pair *target = yaml_get_pair(names->services, target_name);
 
-	if (service == NULL) {
-		if (!names->services->incomplete)
-			convert_error(names->convert, link, path, NULL,
-				      "undefined service \"%.60s\"", target);
+	if (target == NULL) {
+		if (!names->services->had_errors)
+			convert_report_error(names->convert, link, path, NULL,
+					     "undefined service \"%.60s\"", target_name);
 		return;
 	}
 	if (link->text[target_len] == 0 || link->text[target_len + 1] == 0)
 		return;
-	to = names->convert->spec->services[service - names->services->pairs];
-	for (size_t k = 0; k < to->task->n_networks; k++)
-		if (find_attachment(from, to->task->networks[k]->name))
-			claim_name(names, service, to->task->networks[k],
+	target_spec = names->convert->spec->services[target - names->services->pairs];
+	for (size_t k = 0; k < target_spec->task->n_networks; k++)
+		if (find_attachment(source_spec, target_spec->task->networks[k]->name))
+			claim_name(names, target, target_spec->task->networks[k],
 				   link->text + target_len + 1, link, path);
 }
 

@@ -5,10 +5,10 @@
 #include "proto/container.h"
 #include "proto/msg.h"
 
-/* Docker's size limits. The data must be smaller than these. */
+/* Docker's size limits. They are exclusive: the data must be at least one byte smaller. */
 enum {
-	SECRET_BYTES_MAX = 512000,
-	CONFIG_BYTES_MAX = 1024000,
+	SECRET_BYTES_LIMIT = 512000,
+	CONFIG_BYTES_LIMIT = 1024000,
 };
 
 static void convert_labels(struct convert *c, const struct yaml_node *object,
@@ -35,17 +35,17 @@ static void convert_ipam(struct convert *c, Pb__NetworkSpec *out, const struct y
 		const char *gateway = yaml_get_text(list->items[i], "gateway");
 		struct compose_path config_path = {&ipam_path, "config", 0},
 				    item_path = {&config_path, NULL, i};
-		Pb__IpamConfig *pool;
+		Pb__IpamConfig *ipam_config;
 
 		if ((subnet && strchr(subnet, ':')) || out->n_ipam > 0) {
 			diag_at(c->load->diag, DIAG_WARNING, list->items[i], &item_path,
 				"has no effect: a network has a single IPv4 subnet");
 			continue;
 		}
-		pool = CONVERT_NEW(Pb__IpamConfig, PB__IPAM_CONFIG__INIT);
-		msg_set_str(&pool->subnet, subnet ? subnet : "");
-		msg_set_str(&pool->gateway, gateway ? gateway : "");
-		msg_add(&out->ipam, &out->n_ipam, pool);
+		ipam_config = CONVERT_NEW(Pb__IpamConfig, PB__IPAM_CONFIG__INIT);
+		msg_set_str(&ipam_config->subnet, subnet ? subnet : "");
+		msg_set_str(&ipam_config->gateway, gateway ? gateway : "");
+		msg_add(&out->ipam, &out->n_ipam, ipam_config);
 	}
 }
 
@@ -92,7 +92,7 @@ static void convert_volume(struct convert *c, const char *key, const struct yaml
 
 /* Reads the data of a secret or config from its `file`, `content` or `environment`. */
 static bool read_data(struct convert *c, const struct yaml_node *object,
-		      const struct compose_path *path, size_t max_bytes, ProtobufCBinaryData *ret)
+		      const struct compose_path *path, size_t limit_bytes, ProtobufCBinaryData *ret)
 {
 	const char *file = yaml_get_text(object, "file"),
 		   *content = yaml_get_text(object, "content");
@@ -103,35 +103,37 @@ static bool read_data(struct convert *c, const struct yaml_node *object,
 	size_t len = 0;
 
 	if (!!file + !!content + !!variable != 1) {
-		if (!object->incomplete)
-			convert_error(
-				c, object, path, NULL,
-				"must have exactly one of the keys file, content and environment, "
-				"unless it is external");
+		if (!object->had_errors)
+			convert_report_error(c, object, path, NULL,
+					     "must have exactly one of the keys \"file\", "
+					     "\"content\" or \"environment\", "
+					     "unless it is external");
 		return false;
 	}
 	if (variable) {
 		content = scope_get(scope_of(c->load, yaml_get(object, "environment")), variable);
 		if (content == NULL) {
-			convert_error(c, yaml_get(object, "environment"), path, "environment",
-				      "the variable %.60s is not set", variable);
+			convert_report_error(c, yaml_get(object, "environment"), path,
+					     "environment", "the variable %.60s is not set",
+					     variable);
 			return false;
 		}
 	}
 	if (file) {
 		absolute = scope_resolve_path(scope_of(c->load, yaml_get(object, "file")), file);
-		if (load_read_file(c->load, absolute, max_bytes, &data, &len, &err)) {
-			convert_error(c, yaml_get(object, "file"), path, "file", "%s", err.msg);
+		if (load_read_file(c->load, absolute, limit_bytes, &data, &len, &err)) {
+			convert_report_error(c, yaml_get(object, "file"), path, "file", "%s",
+					     err.msg);
 			return false;
 		}
 	} else {
 		data = sw_strdup(content);
 		len = strlen(data);
 	}
-	if (len == 0 || len >= max_bytes) {
-		convert_error(c, object, path, NULL,
-			      "contains %zu bytes; the size must be from 1 to %zu bytes", len,
-			      max_bytes - 1);
+	if (len == 0 || len >= limit_bytes) {
+		convert_report_error(c, object, path, NULL,
+				     "contains %zu bytes; the size must be from 1 to %zu bytes",
+				     len, limit_bytes - 1);
 		free(data);
 		return false;
 	}
@@ -152,15 +154,16 @@ static void convert_secret(struct convert *c, const char *key, const struct yaml
 		return;
 	}
 	if (yaml_get(object, "driver")) {
-		convert_error(c, yaml_get(object, "driver"), path, "driver",
-			      "secret drivers are not supported; use file, content or environment");
+		convert_report_error(
+			c, yaml_get(object, "driver"), path, "driver",
+			"secret drivers are not supported; use file, content or environment");
 		return;
 	}
 	out = CONVERT_NEW(Pb__SecretSpec, PB__SECRET_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->template_driver, template_driver ? template_driver : "");
 	convert_labels(c, object, &out->labels, &out->n_labels);
-	read_data(c, object, path, SECRET_BYTES_MAX, &out->data);
+	read_data(c, object, path, SECRET_BYTES_LIMIT, &out->data);
 	msg_add(&c->spec->secrets, &c->spec->n_secrets, out);
 }
 
@@ -180,15 +183,15 @@ static void convert_config(struct convert *c, const char *key, const struct yaml
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->template_driver, template_driver ? template_driver : "");
 	convert_labels(c, object, &out->labels, &out->n_labels);
-	read_data(c, object, path, CONFIG_BYTES_MAX, &out->data);
+	read_data(c, object, path, CONFIG_BYTES_LIMIT, &out->data);
 	msg_add(&c->spec->configs, &c->spec->n_configs, out);
 }
 
 /* Converts every object of one kind, sorted by key. */
-static void convert_all(struct convert *c, const char *kind,
-			void (*convert_object)(struct convert *c, const char *key,
-					       const struct yaml_node *object,
-					       const struct compose_path *path))
+static void convert_all_of_kind(struct convert *c, const char *kind,
+				void (*convert_object)(struct convert *c, const char *key,
+						       const struct yaml_node *object,
+						       const struct compose_path *path))
 {
 	const struct yaml_node *map = yaml_get(c->root, kind);
 	struct compose_path kind_path = {NULL, kind, 0};
@@ -204,7 +207,7 @@ static void convert_all(struct convert *c, const char *kind,
 	sw_strmap_fini(&sorted, NULL);
 }
 
-void convert_objects(struct convert *c)
+void convert_top_level_objects(struct convert *c)
 {
 	const struct yaml_node *networks = yaml_get(c->root, "networks");
 	const struct yaml_node *volumes = yaml_get(c->root, "volumes");
@@ -223,6 +226,6 @@ void convert_objects(struct convert *c)
 	for (size_t i = 0; i < c->used_volumes.n; i++)
 		convert_volume(c, c->used_volumes.entries[i].key,
 			       yaml_get(volumes, c->used_volumes.entries[i].key));
-	convert_all(c, "secrets", convert_secret);
-	convert_all(c, "configs", convert_config);
+	convert_all_of_kind(c, "secrets", convert_secret);
+	convert_all_of_kind(c, "configs", convert_config);
 }

@@ -1,4 +1,4 @@
-/* Converts a service: image, names, ports, networks and dependencies. */
+/* Converts a service: its image, name, ports, networks and dependencies. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
@@ -8,27 +8,27 @@
 
 #define IMAGE_LABEL "com.docker.stack.image"
 
-static void convert_image(struct convert *c, Pb__ServiceSpec *out, const char *key,
+static void convert_image(struct convert *c, Pb__ServiceSpec *out, const char *service_key,
 			  const struct yaml_node *service, const struct compose_path *path)
 {
-	sw_autofree char *default_image = sw_asprintf("%s-%s", c->stack_name, key);
+	sw_autofree char *default_image = sw_asprintf("%s-%s", c->stack_name, service_key);
 	const char *image = yaml_get_text(service, "image");
 	sw_autofree char *normalized = NULL;
 	struct sw_error err = {0};
 
-	if ((image == NULL || *image == 0) && c->load->options->with_builds &&
+	if ((image == NULL || *image == 0) && c->load->options->build_images &&
 	    yaml_get(service, "build") != NULL)
 		image = default_image;
 	if (image == NULL || *image == 0) {
-		if (!service->incomplete)
-			convert_error(c, service, path, NULL, "no image specified%s",
-				      yaml_get(service, "build") != NULL
-					      ? "; use --build to build one"
-					      : "");
+		if (!service->had_errors)
+			convert_report_error(c, service, path, NULL, "no image specified%s",
+					     yaml_get(service, "build") != NULL
+						     ? "; use --build to build one"
+						     : "");
 		return;
 	}
 	if (spec_normalize_image(image, &normalized, &err)) {
-		convert_error(c, yaml_get(service, "image"), path, "image", "%s", err.msg);
+		convert_report_error(c, yaml_get(service, "image"), path, "image", "%s", err.msg);
 		return;
 	}
 	msg_set_str(&out->task->container->image, normalized);
@@ -57,17 +57,17 @@ static void convert_ports(struct convert *c, Pb__ServiceSpec *out, const struct 
 		msg_set_str(&port->name, name ? name : "");
 		msg_set_str(&port->host_ip, ip ? ip : "");
 		msg_set_str(&port->interface, interface ? interface : "");
-		if (port->target == 0 && !entry->incomplete)
-			convert_error(c, entry, &item_path, NULL, "target is required");
+		if (port->target == 0 && !entry->had_errors)
+			convert_report_error(c, entry, &item_path, NULL, "target is required");
 		if (protocol && !spec_parse_protocol(protocol, &port->protocol))
-			convert_error(c, yaml_get(entry, "protocol"), &item_path, "protocol",
-				      "\"%.60s\" is not one of tcp, udp, sctp", protocol);
+			convert_report_error(c, yaml_get(entry, "protocol"), &item_path, "protocol",
+					     "\"%.60s\" is not one of tcp, udp, sctp", protocol);
 		if (mode && !spec_parse_publish_mode(mode, &port->mode))
-			convert_error(c, yaml_get(entry, "mode"), &item_path, "mode",
-				      "\"%.60s\" is not one of ingress, host", mode);
+			convert_report_error(c, yaml_get(entry, "mode"), &item_path, "mode",
+					     "\"%.60s\" is not one of ingress, host", mode);
 		if (out->endpoint_mode == PB__ENDPOINT_MODE__ENDPOINT_DNSRR &&
 		    port->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS)
-			convert_error(
+			convert_report_error(
 				c, entry, &item_path, NULL,
 				"endpoint_mode dnsrr requires ports to be published in host mode");
 		msg_add(&out->ports, &out->n_ports, port);
@@ -92,11 +92,11 @@ static void attach_network(struct convert *c, Pb__ServiceSpec *out, const char *
 	Pb__NetworkUse *attachment;
 
 	if (network == NULL && !sw_streq(network_key, "default")) {
-		if (networks == NULL || !networks->incomplete)
-			convert_error(c, origin, path, NULL,
-				      "undefined network \"%.60s\"; "
-				      "declare it under the top-level networks key",
-				      network_key);
+		if (networks == NULL || !networks->had_errors)
+			convert_report_error(c, origin, path, NULL,
+					     "undefined network \"%.60s\"; "
+					     "declare it under the top-level networks key",
+					     network_key);
 		return;
 	}
 	if (convert_is_external(network) && is_network_mode(name)) {
@@ -129,26 +129,29 @@ static void convert_networks(struct convert *c, Pb__ServiceSpec *out, const char
 			       *mode = yaml_get(service, "network_mode");
 	struct compose_path key_path = {path, "networks", 0}, mode_path = {path, "network_mode", 0};
 
-	if (mode && map && map->n > 0 && (is_network_mode(mode->text) || !c->load->stack_rules))
-		convert_error(c, mode, &mode_path, NULL, "can't be combined with networks");
+	if (mode && map && map->n > 0 &&
+	    (is_network_mode(mode->text) || !c->load->uses_stack_deploy_rules))
+		convert_report_error(c, mode, &mode_path, NULL,
+				     "can't be combined with the networks key");
 	if (mode && is_network_mode(mode->text)) {
 		msg_set_str(&out->task->network_mode, mode->text);
 		return;
 	}
 	/*
-	 * Sharing a network namespace is not supported. The user may rely on it for security (to
-	 * route traffic through a VPN container, for example), so we report an error instead of
-	 * falling back to another network.
+	 * Sharing a network namespace is not supported. The user may be relying on the shared
+	 * namespace for security (to route traffic through a VPN container, for example), so we
+	 * report an error instead of falling back to another network.
 	 */
 	if (mode &&
 	    (sw_skip_prefix(mode->text, "service:") || sw_skip_prefix(mode->text, "container:")))
-		convert_error(
-			c, mode, &mode_path, NULL,
-			"services can't share a network namespace; "
-			"attach both to the same network, where they can reach each other by name");
+		convert_report_error(c, mode, &mode_path, NULL,
+				     "services can't share a network namespace; "
+				     "attach both services to one network, where they can reach "
+				     "each other by name");
 	else if (mode && !sw_streq(mode->text, "bridge") && !sw_streq(mode->text, "default"))
-		convert_error(c, mode, &mode_path, NULL,
-			      "expected host, none, bridge or default, not \"%.60s\"", mode->text);
+		convert_report_error(c, mode, &mode_path, NULL,
+				     "expected host, none, bridge or default, not \"%.60s\"",
+				     mode->text);
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 		struct compose_path item_path = {&key_path, map->pairs[i].key->text, 0};
 
@@ -172,23 +175,24 @@ static void convert_depends_on(struct convert *c, Pb__ServiceSpec *out, const ch
 	struct compose_path key_path = {path, "depends_on", 0};
 
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
-		const char *key = map->pairs[i].key->text;
-		struct compose_path item_path = {&key_path, key, 0};
-		sw_autofree char *name = sw_asprintf("%s_%s", c->stack_name, key);
+		const char *dependency_key = map->pairs[i].key->text;
+		struct compose_path item_path = {&key_path, dependency_key, 0};
+		sw_autofree char *name = sw_asprintf("%s_%s", c->stack_name, dependency_key);
 
-		if (yaml_get(services, key) == NULL) {
+		if (yaml_get(services, dependency_key) == NULL) {
 			const char *required = yaml_get_text(map->pairs[i].value, "required");
 
 			if (required == NULL || !sw_streq(required, "false"))
 				diag_at(c->load->diag,
-					c->load->stack_rules ? DIAG_WARNING : DIAG_ERROR,
+					c->load->uses_stack_deploy_rules ? DIAG_WARNING
+									 : DIAG_ERROR,
 					map->pairs[i].key, &item_path,
-					"depends on undefined service \"%.60s\"", key);
+					"depends on undefined service \"%.60s\"", dependency_key);
 			continue;
 		}
-		if (sw_streq(key, service_key))
-			convert_error(c, map->pairs[i].key, &item_path, NULL,
-				      "a service can't depend on itself");
+		if (sw_streq(dependency_key, service_key))
+			convert_report_error(c, map->pairs[i].key, &item_path, NULL,
+					     "a service can't depend on itself");
 		Pb__Dependency *dep = CONVERT_NEW(Pb__Dependency, PB__DEPENDENCY__INIT);
 		dep->condition = (Pb__Condition)convert_choice_index(
 			c, map->pairs[i].value, "condition", conditions, &item_path);
@@ -223,10 +227,11 @@ static void convert_platform(struct convert *c, Pb__TaskSpec *out, const struct 
 	if (sw_is_empty(text))
 		return;
 	if (sw_is_empty(os) || arch_len == 0) {
-		convert_error(c, yaml_get(service, "platform"), path, "platform",
-			      "\"%.60s\" is not a platform: expected OS/ARCHITECTURE, such as "
-			      "linux/amd64",
-			      text);
+		convert_report_error(
+			c, yaml_get(service, "platform"), path, "platform",
+			"\"%.60s\" is not a platform: expected OS/ARCHITECTURE, such as "
+			"linux/amd64",
+			text);
 		return;
 	}
 	if (out->placement == NULL)
@@ -237,25 +242,26 @@ static void convert_platform(struct convert *c, Pb__TaskSpec *out, const struct 
 	msg_add(&out->placement->platforms, &out->placement->n_platforms, p);
 }
 
-void convert_service(struct convert *c, const char *key, const struct yaml_node *service)
+void convert_service(struct convert *c, const char *service_key, const struct yaml_node *service)
 {
-	struct compose_path services_path = {NULL, "services", 0}, path = {&services_path, key, 0};
+	struct compose_path services_path = {NULL, "services", 0},
+			    path = {&services_path, service_key, 0};
 	Pb__ServiceSpec *out = CONVERT_NEW(Pb__ServiceSpec, PB__SERVICE_SPEC__INIT);
-	sw_autofree char *name = sw_asprintf("%s_%s", c->stack_name, key);
+	sw_autofree char *name = sw_asprintf("%s_%s", c->stack_name, service_key);
 
 	out->task = CONVERT_NEW(Pb__TaskSpec, PB__TASK_SPEC__INIT);
 	out->task->container = CONVERT_NEW(Pb__ContainerSpec, PB__CONTAINER_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	convert_deploy(c, out, service, &path);
-	convert_image(c, out, key, service, &path);
+	convert_image(c, out, service_key, service, &path);
 	msg_kv_set(&out->labels, &out->n_labels, STACK_LABEL, c->stack_name);
 	convert_sort_pairs(out->labels, out->n_labels);
 	convert_container(c, out->task->container, service, &path);
 	convert_ports(c, out, service, &path);
-	convert_networks(c, out, key, service, &path);
+	convert_networks(c, out, service_key, service, &path);
 	convert_logging(out->task, service);
 	convert_platform(c, out->task, service, &path);
 	convert_check_service(c, service, &path);
-	convert_depends_on(c, out, key, service, &path);
+	convert_depends_on(c, out, service_key, service, &path);
 	msg_add(&c->spec->services, &c->spec->n_services, out);
 }

@@ -52,7 +52,7 @@ static bool read_version(struct load *l, const struct yaml_node *root, unsigned 
 			SCHEMA_LATEST_MINOR);
 		return false;
 	}
-	if (!l->stack_rules || major == '2')
+	if (!l->uses_stack_deploy_rules || major == '2')
 		*ret_minor = SCHEMA_LATEST_MINOR;
 	return true;
 }
@@ -128,7 +128,9 @@ struct yaml_node *document_expand(struct load *l, const struct yaml_node *raw)
 
 bool document_check(struct load *l, struct yaml_node *root)
 {
-	struct check check = {.pool = l->pool, .diag = l->diag, .stack_rules = l->stack_rules};
+	struct check check = {.pool = l->pool,
+			      .diag = l->diag,
+			      .uses_stack_deploy_rules = l->uses_stack_deploy_rules};
 
 	if (!read_version(l, root, &check.minor_version))
 		return false;
@@ -138,7 +140,7 @@ bool document_check(struct load *l, struct yaml_node *root)
 	 * Under the rules of `docker stack deploy`, a later file's env_file overrides an earlier
 	 * file's `environment`, so env_file is read before the stack files are merged.
 	 */
-	if (l->stack_rules)
+	if (l->uses_stack_deploy_rules)
 		env_resolve_all(l, root);
 	return true;
 }
@@ -187,10 +189,10 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 			break;
 		}
 		if (!l->rules_chosen)
-			l->stack_rules = is_version_3(root);
+			l->uses_stack_deploy_rules = is_version_3(root);
 		l->rules_chosen = true;
 		yaml_append_item(l->pool, docs, root);
-		if (l->stack_rules) {
+		if (l->uses_stack_deploy_rules) {
 			yaml_warn_extra_document(reader);
 			break;
 		}

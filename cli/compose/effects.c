@@ -161,8 +161,8 @@ static void check_mtu(struct convert *c, const struct yaml_node *network,
 	int64_t value;
 
 	if (mtu && !sw_parse_i64(mtu, MTU_MIN, MTU_MAX, &value))
-		convert_error(c, yaml_get(options, MTU_OPTION), &key_path, MTU_OPTION,
-			      "must be from %d to %d, not \"%.60s\"", MTU_MIN, MTU_MAX, mtu);
+		convert_report_error(c, yaml_get(options, MTU_OPTION), &key_path, MTU_OPTION,
+				     "must be from %d to %d, not \"%.60s\"", MTU_MIN, MTU_MAX, mtu);
 }
 
 void convert_check_network(struct convert *c, const struct yaml_node *network,
@@ -171,11 +171,12 @@ void convert_check_network(struct convert *c, const struct yaml_node *network,
 	const char *driver = yaml_get_text(network, "driver");
 
 	if (driver && !IS_ONE_OF(network_drivers, driver))
-		convert_error(c, yaml_get(network, "driver"), path, "driver",
-			      "\"%.60s\" is not supported: "
-			      "expected overlay, or bridge for a node-local network "
-			      "(to use the host's network, set network_mode: host on the service)",
-			      driver);
+		convert_report_error(
+			c, yaml_get(network, "driver"), path, "driver",
+			"\"%.60s\" is not supported: "
+			"expected overlay, or bridge for a node-local network "
+			"(to use the host's network, set network_mode: host on the service)",
+			driver);
 	warn_unknown_options(c, network, "driver_opts", network_options, SW_COUNT(network_options),
 			     "only com.docker.network.driver.mtu and encrypted are supported",
 			     path);

@@ -106,7 +106,7 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 	if (rc == SW_ENOTFOUND && required && sw_streq(required, "false"))
 		return;
 	if (rc == 0)
-		rc = r->load->stack_rules || (format && sw_streq(format, "raw"))
+		rc = r->load->uses_stack_deploy_rules || (format && sw_streq(format, "raw"))
 			     ? parse_raw(r, text, &error_pos, &err)
 			     : dotenv_parse(text, &env, &r->values, &error_pos, &err);
 	if (rc && error_pos.line)
@@ -123,8 +123,8 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
  */
 static struct yaml_node *resolve_value(const struct env_reader *r, const struct yaml_pair *pair)
 {
-	bool inherits =
-		yaml_is_null(pair->value) || (r->load->stack_rules && *pair->value->text == 0);
+	bool inherits = yaml_is_null(pair->value) ||
+			(r->load->uses_stack_deploy_rules && *pair->value->text == 0);
 	const char *value =
 		inherits ? scope_get(scope_of(r->load, pair->value), pair->key->text) : NULL;
 

@@ -62,7 +62,7 @@ static struct base_file *load_base_file(struct load *l, const struct base_file *
 		if (root)
 			yaml_append_item(l->pool, base_file->docs, root);
 	}
-	base_file->docs->incomplete = base_file->docs->n == 0;
+	base_file->docs->had_errors = base_file->docs->n == 0;
 	return base_file;
 }
 
@@ -129,7 +129,7 @@ static bool report_bad_chain(struct load *l, const struct extends_chain *chain,
 
 /*
  * Returns the service merged with its base. If the base is missing, reports an error and marks the
- * service `incomplete`, which suppresses follow-up errors.
+ * service `had_errors`, which suppresses follow-up errors.
  */
 static struct yaml_node *extend_service(struct load *l, struct base_file *base_file,
 					struct yaml_node *service,
@@ -155,7 +155,7 @@ static struct yaml_node *extend_service(struct load *l, struct base_file *base_f
 	if (base && load_add_to_value_count(l, 0, extends) &&
 	    load_add_to_value_count(l, tree_weight(base), extends))
 		service = merge_services(l, base, service);
-	service->incomplete |= base == NULL;
+	service->had_errors |= base == NULL;
 	yaml_remove(service, "extends");
 	return service;
 }
@@ -172,7 +172,7 @@ static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_
 		return service;
 	service = find_definition(l, base_file, name);
 	if (service == NULL) {
-		if (!base_file->docs->incomplete)
+		if (!base_file->docs->had_errors)
 			diag_at(l->diag, DIAG_ERROR, from, NULL,
 				"extends service \"%.60s\", which is not in %s", name,
 				base_file->path
@@ -195,7 +195,7 @@ void extends_apply(struct load *l, struct yaml_node *root)
 	if (services == NULL || services->kind != YAML_MAP)
 		return;
 	yaml_append_item(l->pool, current.docs, services);
-	current.docs->incomplete = services->incomplete || root->incomplete;
+	current.docs->had_errors = services->had_errors || root->had_errors;
 	for (size_t i = 0; i < services->n; i++) {
 		struct yaml_pair *pair = &services->pairs[i];
 		struct yaml_node *service =

@@ -64,7 +64,7 @@ static struct yaml_node *load_included_project(struct load *l, const struct yaml
 		valid &= path && may_include(l, list->items[i], path, include_chain);
 		paths = sw_strv_add(paths, path ? path : "");
 	}
-	if (paths == NULL && !item->incomplete)
+	if (paths == NULL && !item->had_errors)
 		diag_at(l->diag, DIAG_ERROR, item, NULL, "an include entry needs a path");
 	if (valid && paths)
 		root = load_files(l, create_project_scope(l, item, paths[0]), paths, list,
@@ -99,7 +99,7 @@ static struct yaml_node *without_duplicates(struct load *l, const struct yaml_no
 		if (old == NULL || !nodes_equal(old, map->pairs[i].value))
 			yaml_append_pair(l->pool, out, map->pairs[i].key, map->pairs[i].value);
 	}
-	out->incomplete = map->incomplete;
+	out->had_errors = map->had_errors;
 	return out;
 }
 
@@ -135,7 +135,7 @@ struct yaml_node *include_apply(struct load *l, struct yaml_node *root,
 		if (project)
 			root = merge_files(l, included_objects(l, project, root), root);
 		else
-			root->incomplete = true; /* suppress follow-up errors */
+			root->had_errors = true; /* suppress follow-up errors */
 	}
 	return root;
 }

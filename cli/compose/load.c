@@ -96,7 +96,7 @@ static void check_same_version(struct load *l, const struct yaml_node *a, const 
 		   *version_b = yaml_get_text(b, "version");
 	struct compose_path path = {NULL, "version", 0};
 
-	if (l->stack_rules && version_a && version_b && !sw_streq(version_a, version_b))
+	if (l->uses_stack_deploy_rules && version_a && version_b && !sw_streq(version_a, version_b))
 		diag_at(l->diag, DIAG_ERROR, yaml_get(b, "version"), &path,
 			"the files have different versions (%s and %s)", version_a, version_b);
 }
@@ -122,8 +122,8 @@ static void choose_stack_name(struct load *l, const struct scope *scope,
 	 * `stack config` has no stack name, so it leaves ${COMPOSE_PROJECT_NAME} to be expanded at
 	 * deploy time.
 	 */
-	if (sw_is_empty(chosen) && l->options->config_only)
-		chosen = LOAD_NAME_PLACEHOLDER;
+	if (sw_is_empty(chosen) && l->options->skip_spec)
+		chosen = STACK_NAME_PLACEHOLDER;
 	if (!sw_is_empty(chosen))
 		l->stack_name = yaml_pool_strndup(l->pool, chosen, strlen(chosen));
 }
@@ -209,19 +209,19 @@ static struct yaml_node *load_project(struct load *l)
 	sw_strv_free(paths);
 	if (root)
 		profiles_apply(l, root, project);
-	if (root && !l->stack_rules)
+	if (root && !l->uses_stack_deploy_rules)
 		env_resolve_all(l, root);
 	return root;
 }
 
 static void produce_result(struct load *l, const struct yaml_node *root, struct compose_result *ret)
 {
-	if (!l->options->config_only && l->stack_name) {
-		load_builds(l, l->stack_name, root, ret);
+	if (!l->options->skip_spec && l->stack_name) {
+		load_collect_builds(l, l->stack_name, root, ret);
 		ret->spec = convert_stack(l, l->stack_name, root);
 		load_places(l, l->stack_name, root, ret);
 		ret->relative_binds = l->relative_binds;
-	} else if (!l->options->config_only) {
+	} else if (!l->options->skip_spec) {
 		diag_at(l->diag, DIAG_ERROR, root, NULL,
 			"the stack has no name; "
 			"pass one as an argument, or set \"name\" in the file");

@@ -10,7 +10,7 @@
 #include "cli/compose/yaml.h"
 
 /* Stands in for the stack's name in `stack config`, where the name is not known. */
-#define LOAD_NAME_PLACEHOLDER "${COMPOSE_PROJECT_NAME}"
+#define STACK_NAME_PLACEHOLDER "${COMPOSE_PROJECT_NAME}"
 
 /* Limits, because a stack file may be untrusted. */
 enum {
@@ -45,8 +45,8 @@ struct load {
 	 * Set if the first file has version 3.x. The rules of `docker stack deploy` then apply
 	 * instead of Compose's.
 	 */
-	bool stack_rules;
-	bool rules_chosen; /* stack_rules has been decided, from the first file */
+	bool uses_stack_deploy_rules;
+	bool rules_chosen; /* uses_stack_deploy_rules has been decided, from the first file */
 };
 
 /**
@@ -80,8 +80,9 @@ char *load_resolve_file_path(struct load *l, const struct yaml_node *file);
 char **find_default_stack_files(const struct scope *cwd_scope);
 
 /**
- * Reads a file and appends its YAML documents to `docs` (only the first, if l->stack_rules is set).
- * Returns false if any document could not be read. `from` is the node that names the file, or NULL.
+ * Reads a file and appends its YAML documents to `docs` (only the first, if
+ * l->uses_stack_deploy_rules is set). Returns false if any document could not be read. `from` is
+ * the node that names the file, or NULL.
  */
 bool document_read(struct load *l, const struct scope *scope, const char *path,
 		   const struct yaml_node *from, struct yaml_node *docs);
@@ -125,8 +126,8 @@ struct yaml_node *merge_services(struct load *l, struct yaml_node *base,
 /** Removes duplicate list items and all keys tagged !reset. Call it after the last merge. */
 void merge_finalize(struct load *l, struct yaml_node *root);
 /** Adds every service's `build:` section to ret->builds. */
-void load_builds(struct load *l, const char *stack, const struct yaml_node *root,
-		 struct compose_result *ret);
+void load_collect_builds(struct load *l, const char *stack, const struct yaml_node *root,
+			 struct compose_result *ret);
 /** Resolves a build context to an absolute path or a URL, which the caller frees. */
 char *load_resolve_build_context(const struct load *l, const struct yaml_node *context);
 /** Adds the position of every service, network, volume, secret and config to ret->places. */

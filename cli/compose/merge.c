@@ -188,7 +188,7 @@ static const struct merge_policy *find_policy(const struct load *l, const struct
 {
 	for (size_t i = 0; i < SW_COUNT(merge_policies); i++)
 		if (merge_policies[i].applies_to !=
-			    (l->stack_rules ? COMPOSE_RULES : STACK_RULES) &&
+			    (l->uses_stack_deploy_rules ? COMPOSE_RULES : STACK_RULES) &&
 		    path_matches(path, merge_policies[i].path))
 			return &merge_policies[i];
 	return NULL;
@@ -203,7 +203,7 @@ static struct yaml_node *shallow_copy(struct yaml_pool *pool, const struct yaml_
 			yaml_append_item(pool, result, n->items[i]);
 		else
 			yaml_append_pair(pool, result, n->pairs[i].key, n->pairs[i].value);
-	result->incomplete = n->incomplete;
+	result->had_errors = n->had_errors;
 	result->override = n->override;
 	return result;
 }
@@ -265,7 +265,7 @@ static struct yaml_node *merge_maps(struct load *l, const struct compose_path *p
 {
 	struct yaml_node *result = shallow_copy(l->pool, base);
 
-	result->incomplete |= override->incomplete;
+	result->had_errors |= override->had_errors;
 	for (size_t i = 0; i < override->n; i++) {
 		struct yaml_pair *pair = &override->pairs[i], *old;
 		struct compose_path child_path = {path, pair->key->text, 0};
@@ -327,7 +327,7 @@ static bool is_noop_override(const struct yaml_node *base, const struct yaml_nod
 {
 	return base->kind != YAML_SCALAR &&
 	       (yaml_is_null(override) ||
-		(base->kind == YAML_MAP && override->synthetic && override->n == 0));
+		(base->kind == YAML_MAP && override->from_short_form && override->n == 0));
 }
 
 static struct yaml_node *merge_value(struct load *l, const struct compose_path *path,

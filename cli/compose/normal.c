@@ -24,7 +24,7 @@ static void put_number(struct check *c, struct yaml_node *map, const char *key, 
 
 	snprintf(text, sizeof text, "%llu", (unsigned long long)value);
 	n = yaml_new_text(c->pool, text, map);
-	n->bare_literal = true;
+	n->print_unquoted = true;
 	yaml_set(c->pool, map, key, n);
 }
 
@@ -32,7 +32,7 @@ static void put_true(struct check *c, struct yaml_node *map, const char *key)
 {
 	struct yaml_node *n = yaml_new_text(c->pool, "true", map);
 
-	n->bare_literal = true;
+	n->print_unquoted = true;
 	yaml_set(c->pool, map, key, n);
 }
 
@@ -47,7 +47,7 @@ static struct yaml_node *synthetic_map(struct check *c, const struct yaml_node *
 {
 	struct yaml_node *map = yaml_new(c->pool, YAML_MAP, origin);
 
-	map->synthetic = true;
+	map->from_short_form = true;
 	return map;
 }
 
@@ -176,7 +176,7 @@ static void check_bind_source(struct check *c, struct yaml_node *map,
 	if (type == NULL || !sw_streq(type, "bind") || (source && *source))
 		return;
 	diag_at(c->diag, DIAG_ERROR, map, path, "a bind mount needs a source (a path on the node)");
-	map->incomplete = true;
+	map->had_errors = true;
 }
 
 struct yaml_node *normalize_volumes(struct check *c, struct yaml_node *n,
@@ -448,7 +448,7 @@ struct yaml_node *normalize_external(struct check *c, struct yaml_node *n,
 	if (n->kind != YAML_MAP)
 		return n;
 	boolean = yaml_new_text(c->pool, "true", n);
-	boolean->bare_literal = true;
+	boolean->print_unquoted = true;
 	/*
 	 * The mapping's pairs stay attached to the scalar, where move_external_name finds them
 	 * later.

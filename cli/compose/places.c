@@ -15,11 +15,11 @@ static const struct {
 };
 
 static void record_place(struct load *l, const char *section, const char *kind, const char *name,
-			 const struct yaml_node *key, struct compose_place *ret)
+			 const struct yaml_node *key, struct compose_object_position *ret)
 {
 	struct compose_path top = {NULL, section, 0}, path = {&top, key->text, 0};
 
-	*ret = (struct compose_place){
+	*ret = (struct compose_object_position){
 		.object = sw_asprintf("%s %s", kind, name),
 		.position = diag_format_position(l->diag, key, &path),
 	};
@@ -36,7 +36,7 @@ void load_places(struct load *l, const char *stack_name, const struct yaml_node 
 
 		n += map && map->kind == YAML_MAP ? map->n : 0;
 	}
-	ret->places = sw_new_n(struct compose_place, n + 1);
+	ret->places = sw_new_n(struct compose_object_position, n + 1);
 	for (size_t k = 0; k < SW_COUNT(sections); k++) {
 		const struct yaml_node *map = yaml_get(root, sections[k].key);
 

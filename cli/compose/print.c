@@ -17,7 +17,7 @@ static json_t *to_json(const struct yaml_node *n)
 	if (n->kind == YAML_SCALAR) {
 		if (yaml_is_null(n))
 			return json_null();
-		if (n->bare_literal) {
+		if (n->print_unquoted) {
 			json = json_loads(n->text, JSON_DECODE_ANY, NULL);
 			if (json)
 				return json;
@@ -71,7 +71,7 @@ static void put_scalar(struct sw_buf *b, const struct yaml_node *n, const char *
 		sw_buf_adds(b, "null");
 		return;
 	}
-	if ((n && n->bare_literal) || is_safe_unquoted(text)) {
+	if ((n && n->print_unquoted) || is_safe_unquoted(text)) {
 		sw_buf_adds(b, text);
 		return;
 	}

@@ -18,17 +18,18 @@
 	static const struct schema_key var##_keys[] = {__VA_ARGS__};                     \
 	static const struct schema_level var = {title, var##_keys, SW_COUNT(var##_keys), \
 						unknown_keys}
-#define LEVEL(...)                   LEVEL_OF(LEVEL_CLOSED, __VA_ARGS__)
-#define EXTENSIBLE_LEVEL(...)        LEVEL_OF(LEVEL_EXTENSIBLE, __VA_ARGS__)
-#define SPEC                         SCHEMA_COMPOSE_SPEC
-#define SUBLEVEL(l)                  .sublevel = &(l)
-#define NORMALIZE(f)                 .normalize = (f)
-#define WARN(text)                   .class = SC_IGNORED, .note = (text)
-#define WARN_UNDER_STACK_RULES(text) .class = SC_IGNORED, .stack_rules_only = true, .note = (text)
-#define REFUSE(text)                 .class = SC_REFUSED, .note = (text)
-#define NOTE(text)                   .note = (text)
-#define REQUIRED                     .required = true
-#define NULLABLE                     .nullable = true
+#define LEVEL(...)            LEVEL_OF(LEVEL_CLOSED, __VA_ARGS__)
+#define EXTENSIBLE_LEVEL(...) LEVEL_OF(LEVEL_EXTENSIBLE, __VA_ARGS__)
+#define SPEC                  SCHEMA_COMPOSE_SPEC
+#define SUBLEVEL(l)           .sublevel = &(l)
+#define NORMALIZE(f)          .normalize = (f)
+#define WARN(text)            .class = SC_IGNORED, .note = (text)
+#define WARN_UNDER_STACK_RULES(text) \
+	.class = SC_IGNORED, .only_under_stack_deploy_rules = true, .note = (text)
+#define REFUSE(text) .class = SC_REFUSED, .note = (text)
+#define NOTE(text)   .note = (text)
+#define REQUIRED     .required = true
+#define NULLABLE     .nullable = true
 
 #define SINGLE_HOST_ONLY "it only makes sense on a single host"
 #define WINDOWS_ONLY     "it only applies to Windows"

@@ -61,7 +61,7 @@ struct schema_key {
 	 * With SC_IGNORED: warn only under the rules of `docker stack deploy`, because the key does
 	 * have an effect under Compose's rules.
 	 */
-	bool stack_rules_only;
+	bool only_under_stack_deploy_rules;
 };
 
 struct schema_level {

@@ -35,15 +35,15 @@ struct yaml_pair {
 
 struct yaml_node {
 	enum yaml_kind kind;
-	uint16_t file;      /* the number that diag_add_source returned */
-	bool quoted;        /* a quoted or block scalar, or one in which variables were expanded */
-	bool open;          /* still being parsed, so an alias to it would be a cycle */
-	bool incomplete;    /* an invalid child was removed, so don't report missing keys */
-	bool bare_literal;  /* scalar: a number or boolean, printed without quotes */
-	bool synthetic;     /* mapping: replaces a short form; valid in any file version */
-	bool reset;         /* !reset: removes the value set by earlier files */
-	bool override;      /* !override: replaces the value instead of merging */
-	uint32_t line, col; /* 1-based */
+	uint16_t file;       /* the number that diag_add_source returned */
+	bool quoted;         /* a quoted or block scalar, or one in which variables were expanded */
+	bool open;           /* still being parsed, so an alias to it would be a cycle */
+	bool had_errors;     /* an invalid child was removed, so don't report missing keys */
+	bool print_unquoted; /* scalar: a number or boolean, printed without quotes */
+	bool from_short_form;       /* mapping: replaces a short form; valid in any file version */
+	bool reset;                 /* !reset: removes the value set by earlier files */
+	bool override;              /* !override: replaces the value instead of merging */
+	uint32_t line, col;         /* 1-based */
 	uint32_t end_line, end_col; /* just past the last character */
 	const char *text;           /* scalar */
 	size_t len;                 /* of `text` */

@@ -52,7 +52,7 @@ int fixture_load(const struct fixture *fixture, const char *first, const char *s
 					  .getenv = shell_getenv,
 					  .read = read_file,
 					  .arg = (void *)fixture,
-					  .with_builds = true};
+					  .build_images = true};
 
 	while (fixture->profiles && fixture->profiles[options.n_profiles])
 		options.n_profiles++;

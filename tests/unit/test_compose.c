@@ -280,7 +280,7 @@ static char *check_printed_config(const struct compose_options *options, const j
 	struct compose_result result;
 	char *failure = NULL;
 
-	o.config_only = true;
+	o.skip_spec = true;
 	o.config_format = COMPOSE_YAML;
 	if (compose_load(&o, &result) != 0)
 		failure = sw_asprintf("stack config failed: %.300s", result.diagnostics);
@@ -299,7 +299,7 @@ static char *check_config(const json_t *test_case, const struct files *f,
 	char *failure = NULL;
 	int rc;
 
-	options.config_only = true;
+	options.skip_spec = true;
 	options.config_format = COMPOSE_JSON;
 	rc = compose_load(&options, &result);
 
@@ -698,7 +698,7 @@ static char *check_round_trip(struct compose_options *options)
 	json_t *spec;
 	char *failure;
 
-	options->config_only = false;
+	options->skip_spec = false;
 	options->config_format = COMPOSE_NO_CONFIG;
 	if (compose_load(options, &result) != 0) { /* some cases refer to missing files */
 		failure = strstr(result.diagnostics, "no such file")
@@ -722,7 +722,7 @@ static char *check_compose_case(const json_t *test_case, struct compose_options 
 	char *failure;
 	int rc;
 
-	options->config_only = !expect_error;
+	options->skip_spec = !expect_error;
 	options->config_format = expect_error ? COMPOSE_NO_CONFIG : COMPOSE_JSON;
 	rc = compose_load(options, &result);
 	if (expect_error || rc) {

@@ -380,7 +380,7 @@ static void two_ways_of_giving_the_same_setting_must_agree(void **state)
 		 "deploy.resources.reservations.memory, which is 1m"},
 		{"services:\n  a: {image: x, network_mode: bridge, networks: [n]}\nnetworks: {n: "
 		 "{}}\n",
-		 "a.yml:2:31: services.a.network_mode: can't be combined with networks"},
+		 "a.yml:2:31: services.a.network_mode: can't be combined with the networks key"},
 	};
 	struct compose_result r;
 

@@ -48,7 +48,7 @@ static char *load_merged(const char *const *files, size_t n)
 				    .working_dir = "/w",
 				    .getenv = stub_getenv,
 				    .read = read_path_as_content,
-				    .config_only = true,
+				    .skip_spec = true,
 				    .config_format = COMPOSE_JSON};
 	struct compose_result r;
 	char *text;

@@ -146,7 +146,7 @@ static bool check_schema(const json_t *test_case)
 					  .read = fake_read,
 					  .getenv = fake_getenv,
 					  .arg = text,
-					  .config_only = true};
+					  .skip_spec = true};
 	struct compose_result r;
 	int rc = compose_load(&options, &r);
 

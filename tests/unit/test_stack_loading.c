@@ -62,7 +62,7 @@ static void load(struct compose_options options, char *args)
 		else if (sw_streq(word, "--yaml"))
 			options.config_format = COMPOSE_YAML;
 		else if (sw_streq(word, "--build"))
-			options.with_builds = true;
+			options.build_images = true;
 		else if (sw_streq(word, "--skip-interpolation"))
 			options.no_interpolation = true;
 		else if (*word == '<')
@@ -87,7 +87,7 @@ static void load(struct compose_options options, char *args)
 
 static void load_config(char *args)
 {
-	load((struct compose_options){.config_only = true, .config_format = COMPOSE_JSON}, args);
+	load((struct compose_options){.skip_spec = true, .config_format = COMPOSE_JSON}, args);
 }
 
 static void load_stack(char *args)
