@@ -237,7 +237,7 @@ static int hand_over_backup(const struct join_env *env, struct sw_error *err)
 	sw_autofree char *path = sw_asprintf("%s/restore", env->run_dir);
 	char *state = NULL;
 	size_t n = 0;
-	int rc = sw_read_file(path, CLUSTER_STATE_MAX, &state, &n, err);
+	int rc = sw_read_file(path, CLUSTER_BACKUP_STATE_BYTES_MAX, &state, &n, err);
 
 	unlink(path);
 	if (rc == 0)

@@ -41,7 +41,7 @@ static int save_backup(struct cli *cli, const char *path, const char *passphrase
 		       struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = backup_on_part};
-	struct download d = {.content = SW_BUF_INIT(CLUSTER_STATE_MAX)};
+	struct download d = {.content = SW_BUF_INIT(CLUSTER_BACKUP_STATE_BYTES_MAX)};
 	Pb__BackupRequest request = PB__BACKUP_REQUEST__INIT;
 	struct client *c;
 	int rc = cli_client(cli, &c, err);

@@ -16,7 +16,7 @@
 
 static char *registry_from_args(const struct cli *cli)
 {
-	return image_registry_host(cli->n_args > 0 ? cli->args[0] : "");
+	return image_host_from_registry_url(cli->n_args > 0 ? cli->args[0] : "");
 }
 
 static int read_credentials(const struct cli *cli, char **ret_user, char **ret_password,

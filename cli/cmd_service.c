@@ -63,7 +63,7 @@ static json_t *service_row(const struct cli *cli, const Pb__Service *s, const st
 {
 	const Pb__ContainerSpec *c = s->spec->task->container;
 	sw_autofree char *ports = cmd_format_ports(s->ports, s->n_ports, NULL);
-	sw_autofree char *image = image_without_digest(c->image);
+	sw_autofree char *image = image_display_name(c->image);
 	sw_autofree char *replicas = format_replicas(s, tasks);
 	char id[16];
 	json_t *row;

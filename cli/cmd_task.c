@@ -60,7 +60,7 @@ static char *image_text(const struct cli *cli, const Pb__Revision *revision)
 
 	if (c == NULL)
 		return sw_strdup("");
-	return cli_flag(cli, "no-trunc") ? sw_strdup(c->image) : image_without_digest(c->image);
+	return cli_flag(cli, "no-trunc") ? sw_strdup(c->image) : image_display_name(c->image);
 }
 
 /*

@@ -83,7 +83,7 @@ char *registry_auth_for_host(const char *host)
 
 char *registry_auth_for_image(const char *image)
 {
-	sw_autofree char *host = image_host(image);
+	sw_autofree char *host = image_registry_host(image);
 
 	return registry_auth_for_host(host);
 }

@@ -38,7 +38,7 @@ int registry_share_credentials_for_images(struct cli *cli, char *const *images, 
 	int rc = 0;
 
 	for (size_t i = 0; i < n; i++) {
-		sw_autofree char *host = image_host(images[i]);
+		sw_autofree char *host = image_registry_host(images[i]);
 
 		if (!sw_strv_has(hosts, host))
 			hosts = sw_strv_add(hosts, host);

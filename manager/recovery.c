@@ -218,7 +218,7 @@ int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_e
 	sw_autofree char *path = backup_path(m);
 	char *state = NULL;
 	size_t n = 0;
-	int rc = sw_read_file(path, CLUSTER_STATE_MAX, &state, &n, err);
+	int rc = sw_read_file(path, CLUSTER_BACKUP_STATE_BYTES_MAX, &state, &n, err);
 
 	if (rc == 0)
 		rc = store_restore(r.store, state, n, err);

@@ -17,7 +17,7 @@ static void add_address(struct search *s, uint32_t address)
 
 	if (address == 0)
 		return;
-	if (!view_can_reach(s->view, address)) {
+	if (!view_address_is_reachable(s->view, address)) {
 		s->found_unreachable_address = true;
 		return;
 	}
@@ -30,7 +30,7 @@ static void add_address(struct search *s, uint32_t address)
 
 static void collect_endpoint(void *arg, const Pb__Endpoint *e)
 {
-	if (view_accepts_connections(e))
+	if (view_endpoint_is_accepting(e))
 		add_address(arg, e->address);
 }
 

@@ -319,7 +319,7 @@ static enum readiness readiness_of(const struct gate *g, const Pb__Endpoint *e)
 static enum readiness best_local_readiness(const struct gate *g, const struct view *v,
 					   uint64_t service_id, uint64_t self_id)
 {
-	struct omap_iter it = omap_seek(&v->members, omap_id(service_id));
+	struct omap_iter it = omap_seek(&v->endpoints_by_service, omap_id(service_id));
 	enum readiness best = NO_TASK;
 
 	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_id)) != NULL;)
@@ -338,7 +338,8 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 					  const Pb__ServiceView *service_view, uint64_t self_id)
 {
 	struct gate_service *s = sw_new(struct gate_service);
-	struct omap_iter it = omap_seek(&v->members, omap_id(service_view->service_id));
+	struct omap_iter it =
+		omap_seek(&v->endpoints_by_service, omap_id(service_view->service_id));
 	size_t cap_marks = 0, cap_backends = 0, cap_local_addresses = 0;
 	enum readiness best;
 
@@ -359,7 +360,7 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 			sw_grow(s->backends, cap_backends, s->n_backends + 1);
 			s->backends[s->n_backends++] = local_address;
 		}
-		if (mark != 0 && view_accepts_connections(e)) {
+		if (mark != 0 && view_endpoint_is_accepting(e)) {
 			sw_grow(s->marks, cap_marks, s->n_marks + 1);
 			s->marks[s->n_marks++] = mark;
 		}
@@ -399,7 +400,7 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 					      uint64_t rotation)
 {
 	struct gate_service *old = omap_get(&g->services, omap_id(service_id)), *new;
-	const Pb__ServiceView *service_view = view_service(v, service_id);
+	const Pb__ServiceView *service_view = view_get_service(v, service_id);
 	static const struct gate_service empty;
 	enum change_level change;
 

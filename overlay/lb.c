@@ -81,7 +81,7 @@ static int compare_backends(const void *a, const void *b)
 /* Omits endpoints on nodes that are down, because connections to them would be lost. */
 static size_t collect_backends(const struct view *v, uint64_t service_id, struct backend **ret)
 {
-	struct omap_iter it = omap_seek(&v->members, omap_id(service_id));
+	struct omap_iter it = omap_seek(&v->endpoints_by_service, omap_id(service_id));
 	struct backend *backends = NULL;
 	size_t n = 0, cap = 0;
 
@@ -89,7 +89,7 @@ static size_t collect_backends(const struct view *v, uint64_t service_id, struct
 		if (e->address == 0 || view_node_is_down(v, e->node_id))
 			continue;
 		sw_grow(backends, cap, n + 1);
-		backends[n++] = (struct backend){e->address, view_accepts_connections(e)};
+		backends[n++] = (struct backend){e->address, view_endpoint_is_accepting(e)};
 	}
 	if (n > 0)
 		qsort(backends, n, sizeof *backends, compare_backends);
@@ -145,7 +145,7 @@ static bool diff_backends(struct lb *lb, const struct service *s, const struct b
 static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id, uint64_t rotation)
 {
 	struct service *s = omap_get(&lb->services, omap_id(id));
-	const Pb__ServiceView *service_view = view_service(v, id);
+	const Pb__ServiceView *service_view = view_get_service(v, id);
 	struct backend *backends = NULL;
 	size_t n;
 	bool is_new;

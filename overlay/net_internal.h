@@ -164,7 +164,7 @@ void order_add_sandbox(const struct net *n, const struct sandbox *sandbox,
 		       struct sync_order *order);
 /** Adds the sandbox's host-mode ports to the order. */
 void order_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
-/** Arranges for the waiting on_gate_updated callbacks to run after the order now being submitted. */
+/** Makes the waiting on_gate_updated callbacks run after the order now being submitted. */
 void gate_callbacks_bind_to_order(struct net *n);
 /** Runs the on_gate_updated callbacks of the order that has just finished. */
 void gate_callbacks_run(struct net *n);
@@ -245,7 +245,9 @@ void net_mark_all_dirty(struct net *n);
 void net_set_smallest_mtu(struct net *n, uint32_t mtu);
 /** Recomputes the smallest MTU from the ingress network's view, which lists all nodes. */
 void net_update_cluster_mtu(struct net *n, const struct view *ingress);
-/** Checks this host's MTU. With `rescan_interfaces`, also looks up the underlay's interface again. */
+/**
+ * Checks this host's MTU. With `rescan_interfaces`, first looks up the underlay's interface again.
+ */
 void net_check_underlay(struct net *n, bool rescan_interfaces);
 /** The MTU of the network's interfaces. */
 uint32_t net_network_mtu(const struct net *n, const struct view *v);

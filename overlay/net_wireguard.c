@@ -57,7 +57,7 @@ static void add_peers(const struct net *n, const struct view *v, struct wireguar
 			.underlay_address = p->address,
 			.port = (uint16_t)(p->wireguard_port != 0 ? p->wireguard_port
 								  : WIREGUARD_PORT)};
-		memcpy((*peers)[(*n_peers)++].key, p->wireguard_key, WIREGUARD_KEY_LEN + 1);
+		memcpy((*peers)[(*n_peers)++].public_key, p->wireguard_key, WIREGUARD_KEY_LEN + 1);
 	}
 }
 
@@ -82,7 +82,7 @@ void order_add_wireguard(const struct net *n, struct sync_order *order)
 	for (size_t i = 0; i < n_peers; i++)
 		if (n_unique == 0 || peers[n_unique - 1].node_number != peers[i].node_number)
 			peers[n_unique++] = peers[i];
-	wireguard_config_text(&n->wireguard_key, peers, n_unique, &text);
+	wireguard_append_config(&n->wireguard_key, peers, n_unique, &text);
 	order->wireguard.config = sw_buf_take(&text);
 	order->wireguard.mtu = n->smallest_mtu - WIREGUARD_OVERHEAD;
 	if (n->wireguard_error != NULL)

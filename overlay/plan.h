@@ -286,8 +286,8 @@ void plan_host_link_diff(const struct plan_host *desired, const struct plan_stat
 /** Plans a network's bridge and VXLAN device, including the forwarding and neighbour entries. */
 void plan_net_diff(const struct plan_net *desired, const struct plan_state *actual, struct plan *p);
 /**
- * Plans interface `i` of the sandbox. `actual` is the state inside the sandbox, and `outer_state` is the
- * state of the bridge's namespace.
+ * Plans interface `i` of the sandbox. `actual` is the state inside the sandbox, and `outer_state`
+ * is the state of the bridge's namespace.
  */
 void plan_interface_diff(const struct plan_sandbox *sandbox, size_t i,
 			 const struct plan_state *actual, const struct plan_state *outer_state,

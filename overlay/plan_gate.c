@@ -30,9 +30,8 @@
  * 2544), so no LAN uses it.
  */
 enum { IDENTITY_SUBNET = 0xc6120000, MESH_SUBNET = 0xc6130000 };
-enum {
-	DUMMY_NEXT_HOP = 0xa9fe6501
-}; /* 169.254.101.1, a link-local address that no interface has */
+/* 169.254.101.1, a link-local address that no interface has */
+enum { DUMMY_NEXT_HOP = 0xa9fe6501 };
 
 /* Stands in for the actual state when a device is recreated, since the new one has no addresses. */
 static const struct plan_state empty_state;

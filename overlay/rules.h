@@ -4,8 +4,8 @@
 #include <stdint.h>
 
 /**
- * Opens a socket for rules_read_generation in the thread's namespace. Returns -1 if that fails. Closing
- * the socket can be slow, because the kernel first completes pending rule deletions in that
+ * Opens a socket for rules_read_generation in the thread's namespace. Returns -1 if that fails.
+ * Closing the socket can be slow, because the kernel first completes pending rule deletions in that
  * namespace.
  */
 int rules_open_socket(void);

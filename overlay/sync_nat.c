@@ -1,6 +1,6 @@
 /*
- * Runs on the applier thread: loads the host's NAT rules, and ends the UDP flows that the new rules
- * would send elsewhere.
+ * Loads the host's NAT rules, and ends the UDP flows that the new rules would send elsewhere. This
+ * code runs on an applier, a thread that executes orders (batches of network changes).
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -9,7 +9,7 @@
 
 #include <nftables/libnftables.h>
 
-enum { NAT_TEXT_MAX = 8 << 20 };
+enum { COMMANDS_SIZE_MAX = 8 << 20 };
 
 static void clear_nat_cache(struct sync_context *ctx)
 {
@@ -32,21 +32,21 @@ static int ensure_nft(struct sync_context *ctx, struct sw_error *err)
 /** Whether the host's tables are still exactly as we loaded them. */
 static bool tables_unchanged(struct sync_context *ctx, const struct sync_order *order)
 {
-	sw_autofree char *current = NULL;
+	sw_autofree char *current_listing = NULL;
 
 	return ctx->nat_listing != NULL &&
-	       nat_list_rules(ctx->nft, order->name_prefix, order->host.ipv6, &current, NULL) ==
-		       0 &&
-	       sw_streq(current, ctx->nat_listing);
+	       nat_list_rules(ctx->nft, order->name_prefix, order->host.ipv6, &current_listing,
+			      NULL) == 0 &&
+	       sw_streq(current_listing, ctx->nat_listing);
 }
 
 static int remove_table(struct sync_context *ctx, const struct sync_order *order,
 			enum addr_family f, struct sw_error *err)
 {
-	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(NAT_TEXT_MAX);
+	sw_auto(sw_buf) struct sw_buf commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
 
-	nat_append_table_removal(order->name_prefix, f, &text);
-	return nftables_run(ctx->nft, sw_buf_str(&text), NULL, err);
+	nat_append_table_removal(order->name_prefix, f, &commands);
+	return nftables_run(ctx->nft, sw_buf_str(&commands), NULL, err);
 }
 
 static bool publishes_udp(const struct sync_order *order)
@@ -64,8 +64,8 @@ static bool publishes_udp(const struct sync_order *order)
  * Ends the stale UDP flows, if the old or the new rules publish a UDP port. Call this after the
  * rules have changed.
  */
-static int end_host_flows(struct sync_context *ctx, const struct sync_order *order,
-			  struct sw_error *err)
+static int end_stale_udp_flows(struct sync_context *ctx, const struct sync_order *order,
+			       struct sw_error *err)
 {
 	struct nat_mappings mappings = {.host = &order->host,
 					.ports = order->ports,
@@ -80,38 +80,40 @@ static int end_host_flows(struct sync_context *ctx, const struct sync_order *ord
 }
 
 static int load_nat(struct sync_context *ctx, const struct sync_order *order,
-		    const struct sw_buf *base, const struct sw_buf *ports, struct sw_error *err)
+		    const struct sw_buf *base_commands, const struct sw_buf *port_commands,
+		    struct sw_error *err)
 {
 	bool reload_all = ctx->nat_base_commands == NULL ||
-			  !sw_streq(ctx->nat_base_commands, sw_buf_str(base));
-	sw_autofree char *text = NULL;
+			  !sw_streq(ctx->nat_base_commands, sw_buf_str(base_commands));
+	sw_autofree char *commands = NULL;
 	int rc;
 
-	if (!reload_all && sw_streq(ctx->nat_port_commands, sw_buf_str(ports)) &&
+	if (!reload_all && sw_streq(ctx->nat_port_commands, sw_buf_str(port_commands)) &&
 	    (!order->verify_host || tables_unchanged(ctx, order)))
 		return 0;
 	reload_all = reload_all || !tables_unchanged(ctx, order);
 	if (reload_all && !order->host.ipv6)
 		remove_table(ctx, order, ADDR_IPV6, NULL); /* IPv6 may have been enabled earlier */
-	text = sw_asprintf("%s%s", reload_all ? sw_buf_str(base) : "", sw_buf_str(ports));
+	commands = sw_asprintf("%s%s", reload_all ? sw_buf_str(base_commands) : "",
+			       sw_buf_str(port_commands));
 	clear_nat_cache(ctx);
-	rc = nftables_run(ctx->nft, text, NULL, err);
+	rc = nftables_run(ctx->nft, commands, NULL, err);
 	if (rc == 0)
 		rc = nat_list_rules(ctx->nft, order->name_prefix, order->host.ipv6,
 				    &ctx->nat_listing, err);
 	if (rc == 0)
-		rc = end_host_flows(ctx, order, err);
+		rc = end_stale_udp_flows(ctx, order, err);
 	if (rc == 0) {
-		ctx->nat_base_commands = sw_strdup(sw_buf_str(base));
-		ctx->nat_port_commands = sw_strdup(sw_buf_str(ports));
+		ctx->nat_base_commands = sw_strdup(sw_buf_str(base_commands));
+		ctx->nat_port_commands = sw_strdup(sw_buf_str(port_commands));
 	}
 	return rc;
 }
 
 int apply_nat(struct sync_context *ctx, struct sync_order *order, struct sw_error *err)
 {
-	sw_auto(sw_buf) struct sw_buf base = SW_BUF_INIT(NAT_TEXT_MAX),
-				      ports = SW_BUF_INIT(NAT_TEXT_MAX);
+	sw_auto(sw_buf) struct sw_buf base_commands = SW_BUF_INIT(COMMANDS_SIZE_MAX),
+				      port_commands = SW_BUF_INIT(COMMANDS_SIZE_MAX);
 	int rc = ensure_nft(ctx, err);
 	size_t n_kept = 0;
 
@@ -119,12 +121,12 @@ int apply_nat(struct sync_context *ctx, struct sync_order *order, struct sw_erro
 		if (!sandbox_creation_failed(order, order->ports[i].task_id))
 			order->ports[n_kept++] = order->ports[i];
 	order->n_ports = n_kept;
-	nat_append_base_tables(order->name_prefix, &order->host, &base);
+	nat_append_base_tables(order->name_prefix, &order->host, &base_commands);
 	nat_append_ports(order->name_prefix, &order->host, order->ports, order->n_ports,
-			 order->ingress_ports, order->n_ingress_ports, &ports);
-	nat_append_foreign_subnets(order->name_prefix, &ctx->host.state, &ports);
+			 order->ingress_ports, order->n_ingress_ports, &port_commands);
+	nat_append_foreign_subnets(order->name_prefix, &ctx->host.state, &port_commands);
 	if (rc == 0)
-		rc = load_nat(ctx, order, &base, &ports, err);
+		rc = load_nat(ctx, order, &base_commands, &port_commands, err);
 	return rc;
 }
 

@@ -1,4 +1,7 @@
-/* Sets up the WireGuard interface, its key and its peers. Runs on the applier thread. */
+/*
+ * Sets up the WireGuard interface, its key and its peers. This code runs on an applier, a thread
+ * that configures the kernel. In this file, PLAN_OUTER means the host's namespace.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/sync_internal.h"
@@ -7,7 +10,7 @@
 #include <stdio.h>
 
 /** Tries the kernel's WireGuard first, and falls back to wireguard-go. */
-static int create_device(struct sync_context *ctx, const char *name, struct sw_error *err)
+static int create_interface(struct sync_context *ctx, const char *name, struct sw_error *err)
 {
 	struct plan_step step = {.op = PLAN_ADD_WIREGUARD};
 	struct plan p = {.steps = &step, .n = 1};
@@ -19,8 +22,8 @@ static int create_device(struct sync_context *ctx, const char *name, struct sw_e
 	return wireguard_start_process(name, err);
 }
 
-static int configure_device(struct sync_context *ctx, const struct plan_host *h,
-			    const struct sync_wireguard *wireguard, struct sw_error *err)
+static int set_address_and_mtu(struct sync_context *ctx, const struct plan_host *h,
+			       const struct sync_wireguard *wireguard, struct sw_error *err)
 {
 	const struct plan_link *link = plan_find_link(&ctx->host.state, h->wireguard_interface);
 	struct plan p = {0};
@@ -33,7 +36,7 @@ static int configure_device(struct sync_context *ctx, const struct plan_host *h,
 	s = plan_add_step(&p, PLAN_PUT_ADDR, PLAN_OUTER, h->wireguard_interface);
 	s->index = link->index;
 	s->address = wireguard_address(wireguard->node_number);
-	s->prefix = 16;
+	s->prefix = 16; /* all WireGuard addresses are in one /16 */
 	plan_add_step(&p, PLAN_SET_LINK, PLAN_OUTER, h->wireguard_interface)->mtu = wireguard->mtu;
 	rc = execute_plan(ctx, &ctx->host, NULL, &p, err);
 	plan_fini(&p);
@@ -49,7 +52,7 @@ int apply_wireguard(struct sync_context *ctx, const struct plan_host *h,
 
 	if (plan_find_link(&ctx->host.state, h->wireguard_interface) == NULL) {
 		ctx->wireguard_digest = 0;
-		rc = create_device(ctx, h->wireguard_interface, err);
+		rc = create_interface(ctx, h->wireguard_interface, err);
 		if (rc == 0)
 			rc = netns_read_state(&ctx->host, err);
 	}
@@ -57,7 +60,7 @@ int apply_wireguard(struct sync_context *ctx, const struct plan_host *h,
 		return rc;
 	rc = wireguard_configure(h->wireguard_interface, wireguard->config, err);
 	if (rc == 0)
-		rc = configure_device(ctx, h, wireguard, err);
+		rc = set_address_and_mtu(ctx, h, wireguard, err);
 	ctx->wireguard_digest = rc == 0 ? digest : 0;
 	return rc;
 }

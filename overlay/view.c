@@ -15,7 +15,7 @@ enum {
 	VXLAN_OVERHEAD = 50,
 	MTU_MIN = 576,
 	MTU_MAX = 65535,
-	PEER_MTU_MIN = 1280 + VXLAN_OVERHEAD, /* IPv6 needs an MTU of 1,280 */
+	PEER_UNDERLAY_MTU_MIN = 1280 + VXLAN_OVERHEAD, /* IPv6 needs an MTU of 1,280 */
 	NAME_SIZE = 256
 };
 
@@ -30,16 +30,16 @@ struct view *view_new(uint64_t network_id)
 
 static uint64_t hash_name(const char *name)
 {
-	char lower[NAME_SIZE];
+	char lowercase[NAME_SIZE];
 	size_t n = 0;
 
-	for (; name[n] != 0 && n < sizeof lower; n++)
-		lower[n] = (char)tolower((unsigned char)name[n]);
-	return sw_hash(lower, n);
+	for (; name[n] != 0 && n < sizeof lowercase; n++)
+		lowercase[n] = (char)tolower((unsigned char)name[n]);
+	return sw_hash(lowercase, n);
 }
 
-/** Writes the slot number, or the node ID for tasks of global services. */
-static void slot_text(const Pb__Endpoint *e, char out[SW_ID_SIZE])
+/** Writes the slot (replica number), or the node ID for tasks of global services. */
+static void format_slot(const Pb__Endpoint *e, char out[SW_ID_SIZE])
 {
 	if (e->slot != 0)
 		snprintf(out, SW_ID_SIZE, "%u", e->slot);
@@ -51,13 +51,13 @@ void view_task_name(const Pb__Endpoint *e, char *out, size_t size)
 {
 	char slot[SW_ID_SIZE];
 
-	slot_text(e, slot);
+	format_slot(e, slot);
 	snprintf(out, size, "%s.%s.%s", e->service, slot, sw_id(e->task_id).s);
 }
 
 /**
- * Whether the host name can serve as a DNS name for this task alone. It can't if it equals the
- * service's name or one of its aliases, because those stand for all of the service's tasks.
+ * Whether the host name can serve as a DNS name for this task alone. The service's name and aliases
+ * can't, because they stand for all of the service's tasks.
  */
 static bool is_task_specific_hostname(const Pb__Endpoint *e, const char *hostname)
 {
@@ -78,16 +78,16 @@ static bool visit_names(const Pb__Endpoint *e, bool with_service_names,
 {
 	char name[NAME_SIZE + 64], slot[SW_ID_SIZE];
 
-	slot_text(e, slot);
+	format_slot(e, slot);
 	for (size_t i = 0; i <= e->n_aliases; i++) {
-		const char *base = i == 0 ? e->service : e->aliases[i - 1];
+		const char *service_name = i == 0 ? e->service : e->aliases[i - 1];
 
-		if (sw_is_empty(base) || strlen(base) >= NAME_SIZE)
+		if (sw_is_empty(service_name) || strlen(service_name) >= NAME_SIZE)
 			continue;
-		snprintf(name, sizeof name, "tasks.%s", base);
-		if ((with_service_names && !visit(arg, base)) || !visit(arg, name))
+		snprintf(name, sizeof name, "tasks.%s", service_name);
+		if ((with_service_names && !visit(arg, service_name)) || !visit(arg, name))
 			return false;
-		snprintf(name, sizeof name, "%s.%s", base, slot);
+		snprintf(name, sizeof name, "%s.%s", service_name, slot);
 		if (!visit(arg, name))
 			return false;
 	}
@@ -111,18 +111,18 @@ static bool visit_all_names(const Pb__Endpoint *e, bool (*visit)(void *arg, cons
 struct name_index_update {
 	struct view *view;
 	Pb__Endpoint *endpoint;
-	bool add; /* false = remove */
+	bool is_adding; /* false = remove */
 };
 
 static bool update_name_index(void *arg, const char *name)
 {
-	struct name_index_update *a = arg;
-	struct omap_key key = {hash_name(name), a->endpoint->task_id};
+	struct name_index_update *update = arg;
+	struct omap_key key = {hash_name(name), update->endpoint->task_id};
 
-	if (a->add)
-		omap_set(&a->view->names, key, a->endpoint);
+	if (update->is_adding)
+		omap_set(&update->view->endpoints_by_name, key, update->endpoint);
 	else
-		omap_remove(&a->view->names, key);
+		omap_remove(&update->view->endpoints_by_name, key);
 	return true;
 }
 
@@ -137,9 +137,10 @@ bool view_remove_endpoint(struct view *v, uint64_t task_id)
 
 	if (e == NULL)
 		return false;
-	visit_all_names(e, update_name_index, &(struct name_index_update){v, e, .add = false});
-	omap_remove(&v->addresses, omap_pair(e->address, task_id));
-	omap_remove(&v->members, omap_pair(e->service_id, task_id));
+	visit_all_names(e, update_name_index,
+			&(struct name_index_update){v, e, .is_adding = false});
+	omap_remove(&v->endpoints_by_address, omap_pair(e->address, task_id));
+	omap_remove(&v->endpoints_by_service, omap_pair(e->service_id, task_id));
 	mark_service_changed(v, e->service_id);
 	msg_free(&e->base);
 	return true;
@@ -155,18 +156,18 @@ static bool is_known_address(const struct view *v, uint32_t address)
 /**
  * Marks a new address as unreachable until `version` is applied. Call it before adding the address.
  */
-static void mark_pending(struct view *v, uint32_t address, uint64_t version)
+static void mark_address_pending(struct view *v, uint32_t address, uint64_t version)
 {
 	if (address != 0 && !is_known_address(v, address))
 		omap_set(&v->pending_addresses, omap_id(address), (void *)(uintptr_t)version);
 }
 
-static void mark_all_pending(struct view *v, const Pb__NetworkView *update)
+static void mark_new_addresses_pending(struct view *v, const Pb__NetworkView *update)
 {
 	for (size_t i = 0; i < update->n_endpoints; i++)
-		mark_pending(v, update->endpoints[i]->address, update->version);
+		mark_address_pending(v, update->endpoints[i]->address, update->version);
 	for (size_t i = 0; i < update->n_services; i++)
-		mark_pending(v, update->services[i]->vip, update->version);
+		mark_address_pending(v, update->services[i]->vip, update->version);
 }
 
 void view_mark_applied(struct view *v, uint64_t version)
@@ -181,10 +182,12 @@ void view_mark_applied(struct view *v, uint64_t version)
 	v->pending_addresses = still_pending;
 }
 
-bool view_can_reach(const struct view *v, uint32_t address)
+bool view_address_is_reachable(const struct view *v, uint32_t address)
 {
 	return !omap_has(&v->pending_addresses, omap_id(address));
 }
+
+/* ---- endpoints, services and peers ---- */
 
 static void put_endpoint(struct view *v, const Pb__Endpoint *update)
 {
@@ -192,15 +195,13 @@ static void put_endpoint(struct view *v, const Pb__Endpoint *update)
 
 	view_remove_endpoint(v, e->task_id);
 	omap_set(&v->endpoints, omap_id(e->task_id), e);
-	omap_set(&v->addresses, omap_pair(e->address, e->task_id), e);
-	omap_set(&v->members, omap_pair(e->service_id, e->task_id), e);
+	omap_set(&v->endpoints_by_address, omap_pair(e->address, e->task_id), e);
+	omap_set(&v->endpoints_by_service, omap_pair(e->service_id, e->task_id), e);
 	mark_service_changed(v, e->service_id);
-	visit_all_names(e, update_name_index, &(struct name_index_update){v, e, .add = true});
+	visit_all_names(e, update_name_index, &(struct name_index_update){v, e, .is_adding = true});
 }
 
-/* ---- services and peers ---- */
-
-static void update_service_indexes(struct view *v, Pb__ServiceView *s, bool add)
+static void update_service_indexes(struct view *v, Pb__ServiceView *s, bool is_adding)
 {
 	struct omap_key vip_key = {s->vip, s->service_id};
 
@@ -208,24 +209,24 @@ static void update_service_indexes(struct view *v, Pb__ServiceView *s, bool add)
 		const char *name = i == 0 ? s->name : s->aliases[i - 1];
 		struct omap_key key = {hash_name(name), s->service_id};
 
-		if (add)
-			omap_set(&v->service_names, key, s);
+		if (is_adding)
+			omap_set(&v->services_by_name, key, s);
 		else
-			omap_remove(&v->service_names, key);
+			omap_remove(&v->services_by_name, key);
 	}
-	if (s->vip != 0 && add)
-		omap_set(&v->vips, vip_key, s);
+	if (s->vip != 0 && is_adding)
+		omap_set(&v->services_by_vip, vip_key, s);
 	else
-		omap_remove(&v->vips, vip_key);
+		omap_remove(&v->services_by_vip, vip_key);
 }
 
-static void drop_service(struct view *v, uint64_t id)
+static void remove_service(struct view *v, uint64_t id)
 {
 	Pb__ServiceView *s = omap_remove(&v->services, omap_id(id));
 
 	if (s == NULL)
 		return;
-	update_service_indexes(v, s, /* add */ false);
+	update_service_indexes(v, s, /* is_adding */ false);
 	mark_service_changed(v, id);
 	msg_free(&s->base);
 }
@@ -234,13 +235,13 @@ static void put_service(struct view *v, const Pb__ServiceView *update)
 {
 	Pb__ServiceView *s = msg_clone_of(Pb__ServiceView, update);
 
-	drop_service(v, s->service_id);
+	remove_service(v, s->service_id);
 	omap_set(&v->services, omap_id(s->service_id), s);
-	update_service_indexes(v, s, /* add */ true);
+	update_service_indexes(v, s, /* is_adding */ true);
 	mark_service_changed(v, s->service_id);
 }
 
-static void drop_peer(struct view *v, uint64_t node_id)
+static void remove_peer(struct view *v, uint64_t node_id)
 {
 	Pb__NodePeer *p = omap_remove(&v->peers, omap_id(node_id));
 
@@ -260,7 +261,7 @@ static void put_peer(struct view *v, const Pb__NodePeer *update)
 {
 	if (view_node_is_down(v, update->node_id) != update->down)
 		mark_node_services_changed(v, update->node_id);
-	drop_peer(v, update->node_id);
+	remove_peer(v, update->node_id);
 	omap_set(&v->peers, omap_id(update->node_id), msg_clone_of(Pb__NodePeer, update));
 }
 
@@ -273,16 +274,16 @@ static void free_messages(struct omap *m)
 	omap_fini(m);
 }
 
-static void drop_all(struct view *v)
+static void clear_contents(struct view *v)
 {
 	free_messages(&v->endpoints);
 	free_messages(&v->services);
 	free_messages(&v->peers);
-	omap_fini(&v->names);
-	omap_fini(&v->addresses);
-	omap_fini(&v->service_names);
-	omap_fini(&v->vips);
-	omap_fini(&v->members);
+	omap_fini(&v->endpoints_by_name);
+	omap_fini(&v->endpoints_by_address);
+	omap_fini(&v->services_by_name);
+	omap_fini(&v->services_by_vip);
+	omap_fini(&v->endpoints_by_service);
 	v->all_changed = true;
 }
 
@@ -290,7 +291,7 @@ void view_free(struct view *v)
 {
 	if (v == NULL)
 		return;
-	drop_all(v);
+	clear_contents(v);
 	omap_fini(&v->changed_services);
 	omap_fini(&v->pending_addresses);
 	if (v->network != NULL)
@@ -302,9 +303,9 @@ bool view_merge(struct view *v, const Pb__NetworkView *update)
 {
 	if (!update->snapshot && update->version < v->version)
 		return false;
-	mark_all_pending(v, update);
+	mark_new_addresses_pending(v, update);
 	if (update->snapshot)
-		drop_all(v);
+		clear_contents(v);
 	if (update->network != NULL) {
 		if (v->network != NULL)
 			msg_free(&v->network->base);
@@ -317,16 +318,18 @@ bool view_merge(struct view *v, const Pb__NetworkView *update)
 	for (size_t i = 0; i < update->n_endpoints; i++)
 		put_endpoint(v, update->endpoints[i]);
 	for (size_t i = 0; i < update->n_removed_services; i++)
-		drop_service(v, update->removed_services[i]);
+		remove_service(v, update->removed_services[i]);
 	for (size_t i = 0; i < update->n_services; i++)
 		put_service(v, update->services[i]);
 	for (size_t i = 0; i < update->n_removed_peers; i++)
-		drop_peer(v, update->removed_peers[i]);
+		remove_peer(v, update->removed_peers[i]);
 	for (size_t i = 0; i < update->n_peers; i++)
 		put_peer(v, update->peers[i]);
 	v->version = update->version;
 	return true;
 }
+
+/* ---- queries ---- */
 
 bool view_node_is_down(const struct view *v, uint64_t node_id)
 {
@@ -369,19 +372,20 @@ uint32_t view_overlay_mtu(uint32_t underlay_mtu)
 	return underlay_mtu - VXLAN_OVERHEAD;
 }
 
-uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu, uint64_t *ret_ignored_id)
+uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu,
+			   uint64_t *ret_ignored_node_id)
 {
 	struct omap_iter it = omap_begin(&ingress->peers);
 	uint32_t mtu = own_mtu;
 
-	*ret_ignored_id = 0;
+	*ret_ignored_node_id = 0;
 	for (const Pb__NodePeer *p; (p = omap_next(&it)) != NULL;) {
 		if (p->down || p->mtu == 0 || p->mtu >= mtu)
 			continue;
-		if (p->mtu >= PEER_MTU_MIN)
+		if (p->mtu >= PEER_UNDERLAY_MTU_MIN)
 			mtu = p->mtu;
 		else
-			*ret_ignored_id = p->node_id;
+			*ret_ignored_node_id = p->node_id;
 	}
 	return mtu;
 }
@@ -389,13 +393,13 @@ uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu, uint64_
 uint32_t view_mtu(const struct view *v, uint32_t underlay_mtu)
 {
 	const Pb__NetworkSpec *spec = v->network != NULL ? v->network->spec : NULL;
-	const char *opt = NULL;
+	const char *mtu_option = NULL;
 	int64_t mtu;
 
 	if (spec != NULL)
-		opt = msg_kv_get(spec->driver_opts, spec->n_driver_opts,
-				 "com.docker.network.driver.mtu");
-	if (opt != NULL && sw_parse_i64(opt, MTU_MIN, MTU_MAX, &mtu))
+		mtu_option = msg_kv_get(spec->driver_opts, spec->n_driver_opts,
+					"com.docker.network.driver.mtu");
+	if (mtu_option != NULL && sw_parse_i64(mtu_option, MTU_MIN, MTU_MAX, &mtu))
 		return (uint32_t)mtu;
 	return view_is_encrypted(v) ? view_overlay_mtu(underlay_mtu - WIREGUARD_OVERHEAD)
 	       : view_is_overlay(v) ? view_overlay_mtu(underlay_mtu)
@@ -411,16 +415,16 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 			   void (*visit)(void *arg, const Pb__Endpoint *e), void *arg)
 {
 	uint64_t hash = hash_name(name);
-	struct omap_iter it = omap_seek(&v->names, omap_id(hash));
+	struct omap_iter it = omap_seek(&v->endpoints_by_name, omap_id(hash));
 	const Pb__Endpoint *e;
 	size_t n = 0;
 
 	while ((e = omap_next_in(&it, hash)) != NULL) {
-		const Pb__ServiceView *s = view_service(v, e->service_id);
+		const Pb__ServiceView *s = view_get_service(v, e->service_id);
 
 		/*
-		 * Skip the endpoint if none of its names equals `name`: either only the hash
-		 * matched, or the name resolves to the service's virtual address.
+		 * Skip the endpoint if none of its names equals `name`. That happens after a hash
+		 * collision, or if `name` belongs to a service that has a virtual address.
 		 */
 		if (visit_names(e, s == NULL || s->vip == 0, name_differs, (void *)name))
 			continue;
@@ -443,7 +447,7 @@ size_t view_find_services(const struct view *v, const char *name,
 			  void (*visit)(void *arg, const Pb__ServiceView *s), void *arg)
 {
 	uint64_t hash = hash_name(name);
-	struct omap_iter it = omap_seek(&v->service_names, omap_id(hash));
+	struct omap_iter it = omap_seek(&v->services_by_name, omap_id(hash));
 	const Pb__ServiceView *s;
 	size_t n = 0;
 
@@ -456,26 +460,26 @@ size_t view_find_services(const struct view *v, const char *name,
 	return n;
 }
 
-const Pb__ServiceView *view_service(const struct view *v, uint64_t service_id)
+const Pb__ServiceView *view_get_service(const struct view *v, uint64_t service_id)
 {
 	return omap_get(&v->services, omap_id(service_id));
 }
 
 const Pb__ServiceView *view_service_at(const struct view *v, uint32_t address)
 {
-	struct omap_iter it = omap_seek(&v->vips, omap_id(address));
+	struct omap_iter it = omap_seek(&v->services_by_vip, omap_id(address));
 
 	return address != 0 ? omap_next_in(&it, address) : NULL;
 }
 
-bool view_accepts_connections(const Pb__Endpoint *e)
+bool view_endpoint_is_accepting(const Pb__Endpoint *e)
 {
 	return e->ready && !e->draining;
 }
 
 const Pb__Endpoint *view_endpoint_at(const struct view *v, uint32_t address)
 {
-	struct omap_iter it = omap_seek(&v->addresses, omap_id(address));
+	struct omap_iter it = omap_seek(&v->endpoints_by_address, omap_id(address));
 
 	return omap_next_in(&it, address);
 }

@@ -1,7 +1,7 @@
 /**
  * This node's view of one network: its settings and all endpoints, merged from snapshots and
- * deltas, with an index of names. An endpoint is a task's address in the network. This module does
- * no I/O.
+ * deltas, with an index of names. An endpoint is a task's address in the network, and a peer is a
+ * node that uses the network. This module does no I/O.
  */
 #pragma once
 
@@ -13,21 +13,21 @@
 
 struct view {
 	uint64_t network_id, version;
-	Pb__Network *network;      /* NULL until the first snapshot arrives */
-	uint32_t vxlan_port;       /* never 0 */
-	struct omap endpoints;     /* (task id, 0) → Pb__Endpoint, owned */
-	struct omap names;         /* (hash of the lower-case name, task id) → Pb__Endpoint */
-	struct omap addresses;     /* (address, task id) → Pb__Endpoint */
-	struct omap members;       /* (service id, task id) → Pb__Endpoint */
-	struct omap services;      /* (service id, 0) → Pb__ServiceView, owned */
-	struct omap service_names; /* (hash of a name or alias, service id) → Pb__ServiceView */
-	struct omap vips;          /* (virtual address, service id) → Pb__ServiceView */
-	struct omap peers;         /* (node id, 0) → Pb__NodePeer, owned */
-	/* (address, 0) → the version that added it, for addresses that are not in the kernel yet */
+	Pb__Network *network;             /* NULL until the first snapshot arrives */
+	uint32_t vxlan_port;              /* never 0 */
+	struct omap endpoints;            /* task ID → Pb__Endpoint, owned */
+	struct omap endpoints_by_name;    /* (name hash, task ID) → Pb__Endpoint */
+	struct omap endpoints_by_address; /* (address, task ID) → Pb__Endpoint */
+	struct omap endpoints_by_service; /* (service ID, task ID) → Pb__Endpoint */
+	struct omap services;             /* service ID → Pb__ServiceView, owned */
+	struct omap services_by_name;     /* (name hash, service ID) → Pb__ServiceView */
+	struct omap services_by_vip;      /* (virtual address, service ID) → Pb__ServiceView */
+	struct omap peers;                /* node ID → Pb__NodePeer, owned */
+	/* address → the version that added it, for addresses that are not in the kernel yet */
 	struct omap pending_addresses;
 	/*
-	 * (service ID, 0): services that changed, or whose endpoints did; cleared by lb_refresh or
-	 * gate_refresh
+	 * IDs of the services whose settings or endpoints have changed. The code that updates the
+	 * load-balancing rules clears this set.
 	 */
 	struct omap changed_services;
 	bool all_changed; /* a snapshot arrived, so every service counts as changed */
@@ -48,7 +48,7 @@ void view_mark_applied(struct view *v, uint64_t version);
  * Whether the address is usable: the version of the view that added it has been applied to the
  * kernel.
  */
-bool view_can_reach(const struct view *v, uint32_t address);
+bool view_address_is_reachable(const struct view *v, uint32_t address);
 
 /**
  * Whether the network needs its own bridge and interfaces: true for the drivers "overlay" and
@@ -63,15 +63,17 @@ bool view_is_encrypted(const struct view *v);
  */
 uint32_t view_overlay_mtu(uint32_t underlay_mtu);
 /**
- * Returns the smallest underlay MTU in the cluster. `own_mtu` is this node's; the other nodes are
- * the peers of the ingress network. Ignores nodes that are down, and nodes whose MTU is too small
- * for IPv6 within VXLAN, because adopting such an MTU would disable IPv6 in all containers of the
- * cluster. `ret_ignored_id` receives the ID of a node whose MTU is too small, or 0.
+ * Returns the smallest underlay MTU in the cluster. `own_mtu` is this node's MTU; the others are
+ * taken from the peers of the ingress network, which all nodes use. Ignores nodes that are down,
+ * and nodes whose MTU is too small for IPv6 within VXLAN, because adopting such an MTU would
+ * disable IPv6 in all containers of the cluster. `ret_ignored_node_id` receives the ID of a node
+ * whose MTU is too small, or 0.
  */
-uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu, uint64_t *ret_ignored_id);
+uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu,
+			   uint64_t *ret_ignored_node_id);
 /**
- * The MTU of the network's interfaces, as set by its driver option or else derived from the
- * underlay.
+ * The MTU of the network's interfaces, which is derived from the underlay's MTU unless a driver
+ * option sets it.
  */
 uint32_t view_mtu(const struct view *v, uint32_t underlay_mtu);
 
@@ -86,13 +88,13 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 /** Like view_find_endpoints, but finds services by name and alias. */
 size_t view_find_services(const struct view *v, const char *name,
 			  void (*visit)(void *arg, const Pb__ServiceView *s), void *arg);
-const Pb__ServiceView *view_service(const struct view *v, uint64_t service_id);
+const Pb__ServiceView *view_get_service(const struct view *v, uint64_t service_id);
 /** The service that has this virtual address, or NULL. */
 const Pb__ServiceView *view_service_at(const struct view *v, uint32_t address);
 /** Whether the managers consider the node down. */
 bool view_node_is_down(const struct view *v, uint64_t node_id);
-/** Whether the endpoint may get new connections. */
-bool view_accepts_connections(const Pb__Endpoint *e);
+/** Whether the endpoint accepts new connections. */
+bool view_endpoint_is_accepting(const Pb__Endpoint *e);
 const Pb__Endpoint *view_endpoint_at(const struct view *v, uint32_t address);
 /** Writes "service.slot.task", as used in a PTR record. */
 void view_task_name(const Pb__Endpoint *e, char *out, size_t size);

@@ -78,15 +78,15 @@ int wireguard_load_key(const char *run_dir, struct wireguard_key *ret, struct sw
 {
 	sw_autofree char *path = key_path(run_dir);
 	EVP_PKEY *key = read_private_key(path);
-	bool created = key == NULL, ok;
+	bool is_new = key == NULL, ok;
 
-	if (created)
+	if (is_new)
 		key = EVP_PKEY_Q_keygen(NULL, NULL, "X25519");
 	ok = export_key_pair(key, ret);
 	EVP_PKEY_free(key);
 	if (!ok)
 		return sw_fail(err, SW_EINTERNAL, "failed to generate a WireGuard key");
-	return created ? sw_write_file_nosync(path, ret->private, WIREGUARD_KEY_LEN, 0600, err) : 0;
+	return is_new ? sw_write_file_nosync(path, ret->private, WIREGUARD_KEY_LEN, 0600, err) : 0;
 }
 
 void wireguard_delete_key(const char *run_dir)
@@ -96,39 +96,39 @@ void wireguard_delete_key(const char *run_dir)
 	unlink(path);
 }
 
-void wireguard_config_text(const struct wireguard_key *key, const struct wireguard_peer *peers,
-			   size_t n, struct sw_buf *out)
+void wireguard_append_config(const struct wireguard_key *key, const struct wireguard_peer *peers,
+			     size_t n, struct sw_buf *out)
 {
 	sw_buf_addf(out, "[Interface]\nPrivateKey = %s\nListenPort = %d\n", key->private,
 		    WIREGUARD_PORT);
 	for (size_t i = 0; i < n; i++) {
-		uint32_t inner = wireguard_address(peers[i].node_number),
-			 outer = peers[i].underlay_address;
+		uint32_t tunnel_ip = wireguard_address(peers[i].node_number),
+			 host_ip = peers[i].underlay_address;
 
 		sw_buf_addf(out,
 			    "[Peer]\nPublicKey = %s\nAllowedIPs = %u.%u.%u.%u/32\n"
 			    "Endpoint = %u.%u.%u.%u:%u\n",
-			    peers[i].key, inner >> 24, inner >> 16 & 255, inner >> 8 & 255,
-			    inner & 255, outer >> 24, outer >> 16 & 255, outer >> 8 & 255,
-			    outer & 255, peers[i].port);
+			    peers[i].public_key, tunnel_ip >> 24, tunnel_ip >> 16 & 255,
+			    tunnel_ip >> 8 & 255, tunnel_ip & 255, host_ip >> 24,
+			    host_ip >> 16 & 255, host_ip >> 8 & 255, host_ip & 255, peers[i].port);
 	}
 }
 
 /* ---- programs ---- */
 
-int wireguard_start_process(const char *name, struct sw_error *err)
+int wireguard_start_process(const char *interface, struct sw_error *err)
 {
-	char *argv[] = {"wireguard-go", (char *)name, NULL};
+	char *argv[] = {"wireguard-go", (char *)interface, NULL};
 
 	/* wireguard-go continues in the background once the interface exists. */
 	return program_run(argv, "", NULL, err);
 }
 
-int wireguard_configure(const char *name, const char *text, struct sw_error *err)
+int wireguard_configure(const char *interface, const char *config, struct sw_error *err)
 {
-	char *argv[] = {"wg", "syncconf", (char *)name, "/dev/stdin", NULL};
+	char *argv[] = {"wg", "syncconf", (char *)interface, "/dev/stdin", NULL};
 
-	return program_run(argv, text, NULL, err);
+	return program_run(argv, config, NULL, err);
 }
 
 static bool is_installed(const char *name)
@@ -145,8 +145,8 @@ static bool is_installed(const char *name)
 static bool kernel_has_wireguard(void)
 {
 	const struct {
-		struct nlmsghdr head;
-		struct genlmsghdr generic;
+		struct nlmsghdr header;
+		struct genlmsghdr generic_header;
 		struct nlattr attribute;
 		char name[NLA_ALIGN(sizeof "wireguard")];
 	} request = {

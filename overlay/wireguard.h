@@ -10,16 +10,20 @@
 #include "base/error.h"
 #include "overlay/plan.h"
 
-enum { WIREGUARD_PORT = 51820, WIREGUARD_KEY_LEN = 44, WIREGUARD_OVERHEAD = 80 };
+enum {
+	WIREGUARD_PORT = 51820,
+	WIREGUARD_KEY_LEN = 44, /* base64 characters */
+	WIREGUARD_OVERHEAD = 80 /* bytes per packet */
+};
 
 struct wireguard_key {
 	char private[WIREGUARD_KEY_LEN + 1], public[WIREGUARD_KEY_LEN + 1]; /* base64 */
 };
 
 struct wireguard_peer {
-	char key[WIREGUARD_KEY_LEN + 1];
-	uint32_t node_number;      /* its number in the ingress network */
-	uint32_t underlay_address; /* its host's IPv4 address */
+	char public_key[WIREGUARD_KEY_LEN + 1];
+	uint32_t node_number;      /* a small number that identifies the node */
+	uint32_t underlay_address; /* the host's IPv4 address */
 	uint16_t port;
 };
 
@@ -40,14 +44,15 @@ void wireguard_delete_key(const char *run_dir);
  */
 int wireguard_check_support(struct sw_error *err) SW_MUST_CHECK;
 
-/** Writes the input for `wg syncconf`: key, port and peers. Does no I/O. */
-void wireguard_config_text(const struct wireguard_key *key, const struct wireguard_peer *peers,
-			   size_t n, struct sw_buf *out);
+/** Appends the input for `wg syncconf`: key, port and peers. Does no I/O. */
+void wireguard_append_config(const struct wireguard_key *key, const struct wireguard_peer *peers,
+			     size_t n, struct sw_buf *out);
 
 /**
  * For kernels without WireGuard: starts wireguard-go, which creates the interface.
  * Call it on a helper thread, in the host's namespace.
  */
-int wireguard_start_process(const char *name, struct sw_error *err) SW_MUST_CHECK;
+int wireguard_start_process(const char *interface, struct sw_error *err) SW_MUST_CHECK;
 /** Sets the interface's key and peers, and removes all other peers. */
-int wireguard_configure(const char *name, const char *text, struct sw_error *err) SW_MUST_CHECK;
+int wireguard_configure(const char *interface, const char *config,
+			struct sw_error *err) SW_MUST_CHECK;

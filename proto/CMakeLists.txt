@@ -1,6 +1,6 @@
-# The schema is compiled into the build folder: #include "proto/types.pb-c.h".
+# The .proto files are compiled into the build folder. Include the results as, for example, "proto/types.pb-c.h".
 set(protos types overview store control dispatch ca raft local peer health look probe)
-set(generated)
+set(generated_sources)
 pkg_get_variable(PROTOBUFC_INCLUDE libprotobuf-c includedir)
 foreach(p ${protos})
 	add_custom_command(
@@ -9,9 +9,9 @@ foreach(p ${protos})
 			--proto_path=${PROTOBUFC_INCLUDE} --c_out=${CMAKE_CURRENT_BINARY_DIR} ${p}.proto
 		DEPENDS ${p}.proto types.proto store.proto control.proto dispatch.proto
 			look.proto probe.proto peer.proto)
-	list(APPEND generated ${CMAKE_CURRENT_BINARY_DIR}/${p}.pb-c.c)
+	list(APPEND generated_sources ${CMAKE_CURRENT_BINARY_DIR}/${p}.pb-c.c)
 endforeach()
-add_library(sw_schema STATIC ${generated})
+add_library(sw_schema STATIC ${generated_sources})
 target_include_directories(sw_schema PUBLIC ${CMAKE_CURRENT_BINARY_DIR} ${PROJECT_BINARY_DIR})
 target_link_libraries(sw_schema PUBLIC PkgConfig::PROTOBUFC)
 target_compile_options(sw_schema PRIVATE -w)
@@ -20,7 +20,7 @@ sw_library(proto DEPS base schema)
 sw_library(pki DIR pki DEPS base PACKAGES PkgConfig::OPENSSL)
 sw_library(rpc DIR rpc DEPS base proto pki PACKAGES PkgConfig::NGHTTP2 PkgConfig::OPENSSL PkgConfig::UV)
 
-# Debian ships llhttp as C sources. Without strict mode, llhttp accepts a header that ends in a bare CR.
+# Debian ships llhttp as C sources. We build it in strict mode, so that it rejects a header that ends in a bare CR.
 add_library(llhttp STATIC ${LLHTTP_SOURCES}/llhttp.c ${LLHTTP_SOURCES}/api.c ${LLHTTP_SOURCES}/http.c)
 target_include_directories(llhttp SYSTEM PUBLIC ${LLHTTP_INCLUDE})
 target_compile_definitions(llhttp PUBLIC LLHTTP_STRICT_MODE=1)

@@ -4,13 +4,13 @@
 #include "proto/msg.h"
 
 enum { MIN_HEARTBEAT_MS = 500, MAX_HEARTBEAT_MS = 5 * 60 * 1000 };
-static const uint64_t HOUR_MS = 3600ULL * 1000, MAX_CERT_HOURS = 10 * 365 * 24;
+static const uint64_t HOUR_MS = 3600ULL * 1000, MAX_CERT_EXPIRY_HOURS = 10 * 365 * 24;
 
 void cluster_set_defaults(Pb__Cluster *c)
 {
 	c->task_history_limit = CLUSTER_DEFAULT_TASK_HISTORY;
 	c->heartbeat_ms = CLUSTER_DEFAULT_HEARTBEAT_MS;
-	c->node_cert_ms = CLUSTER_DEFAULT_CERT_HOURS * HOUR_MS;
+	c->node_cert_ms = CLUSTER_DEFAULT_CERT_EXPIRY_HOURS * HOUR_MS;
 	c->placement = PB__PLACEMENT_STRATEGY__PLACEMENT_SPREAD;
 }
 
@@ -30,10 +30,11 @@ int cluster_check(const Pb__Cluster *c, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL,
 			       "invalid dispatcher heartbeat %llu ms: expected 500ms to 5m",
 			       (unsigned long long)c->heartbeat_ms);
-	if (c->node_cert_ms < HOUR_MS || c->node_cert_ms > MAX_CERT_HOURS * HOUR_MS)
-		return sw_fail(
-			err, SW_EINVAL, "invalid certificate expiry %llu ms: expected 1h to %lluh",
-			(unsigned long long)c->node_cert_ms, (unsigned long long)MAX_CERT_HOURS);
+	if (c->node_cert_ms < HOUR_MS || c->node_cert_ms > MAX_CERT_EXPIRY_HOURS * HOUR_MS)
+		return sw_fail(err, SW_EINVAL,
+			       "invalid certificate expiry %llu ms: expected 1h to %lluh",
+			       (unsigned long long)c->node_cert_ms,
+			       (unsigned long long)MAX_CERT_EXPIRY_HOURS);
 	if (c->placement > PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK)
 		return sw_fail(err, SW_EINVAL, "unknown placement strategy %d", c->placement);
 	return 0;

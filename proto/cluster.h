@@ -5,12 +5,12 @@
 #include "proto/types.pb-c.h"
 
 enum {
-	CLUSTER_DEFAULT_HEARTBEAT_MS = 1000, /* agents send two heartbeats per period */
-	CLUSTER_DEFAULT_TASK_HISTORY = 5,    /* tasks kept per slot, including the live one */
+	CLUSTER_DEFAULT_HEARTBEAT_MS = 1000, /* agents send two heartbeats in this time */
+	CLUSTER_DEFAULT_TASK_HISTORY = 5,    /* tasks kept per replica, including the live one */
 	CLUSTER_DEFAULT_SUBNET_SIZE = 20,    /* prefix length of a network's subnet */
-	CLUSTER_DEFAULT_CERT_HOURS = 90 * 24,
+	CLUSTER_DEFAULT_CERT_EXPIRY_HOURS = 90 * 24,
 	CLUSTER_WEBHOOKS_MAX = 8,
-	CLUSTER_STATE_MAX = 1 << 30, /* maximum size in bytes of the state in a backup */
+	CLUSTER_BACKUP_STATE_BYTES_MAX = 1 << 30,
 };
 
 /** The error message that a node returns while the swarm is locked (autolock). */
@@ -27,7 +27,7 @@ int cluster_check(const Pb__Cluster *c, struct sw_error *err) SW_MUST_CHECK;
 /** The index of the webhook with this URL, or n_webhooks if there is none. */
 size_t cluster_find_webhook(const Pb__Cluster *c, const char *url);
 /**
- * Whether the two are equal apart from their webhooks, which change with each webhook delivery.
+ * Whether `a` and `b` are equal apart from their webhooks, which change with each webhook delivery.
  * Returns false if either argument is NULL.
  */
 bool cluster_equal_ignoring_webhooks(const Pb__Cluster *a, const Pb__Cluster *b);

@@ -13,12 +13,12 @@ enum { SHORT_ID_DIGITS = 12, TASK_ID_DIGITS = 16 };
 
 struct container_id container_id(uint64_t task_id)
 {
-	uint64_t bytes = htobe64(task_id);
+	uint64_t big_endian_id = htobe64(task_id);
 	uint8_t digest[SW_SHA256_SIZE];
 	struct container_id id;
 
-	sw_sha256_of(&bytes, sizeof bytes, digest);
-	memcpy(digest, &bytes, sizeof bytes);
+	sw_sha256_of(&big_endian_id, sizeof big_endian_id, digest);
+	memcpy(digest, &big_endian_id, sizeof big_endian_id);
 	sw_hex(digest, sizeof digest, id.s);
 	return id;
 }
@@ -30,11 +30,11 @@ bool container_id_has_prefix(uint64_t task_id, const char *prefix)
 
 bool container_id_parse(const char *id, uint64_t *ret_task_id)
 {
-	uint64_t bytes;
+	uint64_t big_endian_id;
 
-	if (strlen(id) < TASK_ID_DIGITS || !sw_unhex(id, sizeof bytes, &bytes))
+	if (strlen(id) < TASK_ID_DIGITS || !sw_unhex(id, sizeof big_endian_id, &big_endian_id))
 		return false;
-	*ret_task_id = be64toh(bytes);
+	*ret_task_id = be64toh(big_endian_id);
 	return container_id_has_prefix(*ret_task_id, id);
 }
 
@@ -77,26 +77,26 @@ const char *container_image(const Pb__Container *c)
 	return spec->standalone != NULL ? spec->standalone->image : spec->container->image;
 }
 
-void container_add_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***list, size_t *n)
+void container_add_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labels, size_t *n)
 {
 	sw_autofree char *name = task_name(a);
 
-	msg_kv_set(list, n, "com.docker.swarm.task", "");
-	msg_kv_set(list, n, "com.docker.swarm.task.id", sw_id(a->task->id).s);
-	msg_kv_set(list, n, "com.docker.swarm.task.name", name);
-	msg_kv_set(list, n, "com.docker.swarm.node.id", sw_id(a->task->node_id).s);
-	msg_kv_set(list, n, "com.docker.swarm.service.id", sw_id(a->task->service_id).s);
-	msg_kv_set(list, n, "com.docker.swarm.service.name", a->service_name);
+	msg_kv_set(labels, n, "com.docker.swarm.task", "");
+	msg_kv_set(labels, n, "com.docker.swarm.task.id", sw_id(a->task->id).s);
+	msg_kv_set(labels, n, "com.docker.swarm.task.name", name);
+	msg_kv_set(labels, n, "com.docker.swarm.node.id", sw_id(a->task->node_id).s);
+	msg_kv_set(labels, n, "com.docker.swarm.service.id", sw_id(a->task->service_id).s);
+	msg_kv_set(labels, n, "com.docker.swarm.service.name", a->service_name);
 }
 
-void container_add_labels(const Pb__Container *c, Pb__KeyValue ***list, size_t *n)
+void container_add_labels(const Pb__Container *c, Pb__KeyValue ***labels, size_t *n)
 {
 	const Pb__ContainerSpec *spec = c->revision->task->container;
 
 	for (size_t i = 0; i < spec->n_labels; i++)
-		msg_add(list, n, msg_clone(&spec->labels[i]->base));
+		msg_add(labels, n, msg_clone(&spec->labels[i]->base));
 	if (c->revision->task->standalone == NULL)
-		container_add_task_labels(c->assignment, list, n);
+		container_add_task_labels(c->assignment, labels, n);
 }
 
 bool mount_is_docker_socket(const Pb__Mount *m)

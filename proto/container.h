@@ -15,7 +15,7 @@ struct container_id {
 	char s[65];
 };
 struct container_id container_id(uint64_t task_id);
-/** Whether the ID of the task's container begins with `prefix`, which must not be empty. */
+/** Whether the ID of the task's container begins with `prefix`. An empty prefix never matches. */
 bool container_id_has_prefix(uint64_t task_id, const char *prefix);
 /** Extracts the task's ID from a container ID, or from a prefix of at least 16 digits. */
 bool container_id_parse(const char *id, uint64_t *ret_task_id);
@@ -40,10 +40,10 @@ int container_compare_newest_first(const void *a, const void *b);
 char *container_name(const Pb__Container *c);
 /** The container's image as the user named it. */
 const char *container_image(const Pb__Container *c);
-/** Adds a task's com.docker.swarm.* labels to the list. */
-void container_add_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***list, size_t *n);
-/** Adds all the container's labels to the list. */
-void container_add_labels(const Pb__Container *c, Pb__KeyValue ***list, size_t *n);
+/** Adds a task's com.docker.swarm.* labels to `labels`. */
+void container_add_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***labels, size_t *n);
+/** Adds all the container's labels to `labels`. */
+void container_add_labels(const Pb__Container *c, Pb__KeyValue ***labels, size_t *n);
 
 /** Whether this is a bind mount of a Docker API socket, regardless of the socket's folder. */
 bool mount_is_docker_socket(const Pb__Mount *m);

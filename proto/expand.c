@@ -8,11 +8,11 @@
 
 #include <string.h>
 
-/* Size limits after expansion. */
+/* Size limits that apply after expansion. */
 enum {
-	MAX_CONTENT = 1024000, /* a secret or config */
-	MAX_FIELD = 64 * 1024, /* one field of a container's spec */
-	MAX_HOSTNAME = 64,
+	MAX_CONTENT_BYTES = 1024000, /* a secret or config */
+	MAX_FIELD_BYTES = 64 * 1024, /* one field of a container's spec */
+	MAX_HOSTNAME_LEN = 64,
 };
 
 static const struct template_rules check_only_rules = {.check_only = true};
@@ -38,16 +38,16 @@ json_t *expand_new_template_data(const struct expand_values *values)
 			"Platform", "OS", "", "Architecture", "", "Task", "ID", "", "Name", "",
 			"Slot", "");
 	labels = json_object();
-	for (size_t i = 0; i < values->n_labels; i++)
-		json_object_set_new_nocheck(labels, values->labels[i]->key,
-					    json_string_nocheck(values->labels[i]->value));
+	for (size_t i = 0; i < values->n_service_labels; i++)
+		json_object_set_new_nocheck(labels, values->service_labels[i]->key,
+					    json_string_nocheck(values->service_labels[i]->value));
 	name = expand_task_name(values);
 	slot = values->slot != 0 ? sw_asprintf("%u", values->slot)
 				 : sw_strdup(sw_id(values->node_id).s);
 	return json_pack("{s:{s:s, s:s, s:o}, s:{s:s, s:s, s:{s:s, s:s}}, s:{s:s, s:s, s:s}}",
 			 "Service", "ID", sw_id(values->service_id).s, "Name", values->service_name,
 			 "Labels", labels, "Node", "ID", sw_id(values->node_id).s, "Hostname",
-			 values->hostname, "Platform", "OS", values->os, "Architecture",
+			 values->node_hostname, "Platform", "OS", values->os, "Architecture",
 			 values->arch, "Task", "ID", sw_id(values->task_id).s, "Name", name, "Slot",
 			 slot);
 }
@@ -60,18 +60,18 @@ struct expansion {
 	struct sw_error *err;
 };
 
-/* Expands the text in place. Error messages refer to the text as `label` followed by `name`. */
-static int expand_in_place(const struct expansion *e, char **text, const char *label,
+/* Expands the text in place. Errors refer to it as `description` followed by `name`. */
+static int expand_in_place(const struct expansion *e, char **text, const char *description,
 			   const char *name)
 {
-	struct sw_buf out = SW_BUF_INIT(MAX_FIELD);
+	struct sw_buf out = SW_BUF_INIT(MAX_FIELD_BYTES);
 	int rc;
 
 	if (strstr(*text, "{{") == NULL)
 		return 0;
 	rc = template_expand(*text, e->rules, e->data, &out, e->err);
 	if (rc != 0)
-		sw_wrap(e->err, "%s%.80s", label, name);
+		sw_wrap(e->err, "%s%.80s", description, name);
 	else if (!e->rules->check_only)
 		msg_set_str(text, sw_buf_str(&out));
 	sw_buf_fini(&out);
@@ -90,12 +90,13 @@ static int expand_env(const struct expansion *e, Pb__ContainerSpec *c)
 	return rc;
 }
 
-static int expand_pairs(const struct expansion *e, Pb__KeyValue **kv, size_t n, const char *label)
+static int expand_pairs(const struct expansion *e, Pb__KeyValue **kv, size_t n,
+			const char *description)
 {
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < n; i++)
-		rc = expand_in_place(e, &kv[i]->value, label, kv[i]->key);
+		rc = expand_in_place(e, &kv[i]->value, description, kv[i]->key);
 	return rc;
 }
 
@@ -122,11 +123,11 @@ static int expand_hostname(const struct expansion *e, Pb__ContainerSpec *c)
 {
 	int rc = expand_in_place(e, &c->hostname, "hostname", "");
 
-	if (rc == 0 && !e->rules->check_only && strlen(c->hostname) > MAX_HOSTNAME)
+	if (rc == 0 && !e->rules->check_only && strlen(c->hostname) > MAX_HOSTNAME_LEN)
 		rc = sw_fail(e->err, SW_EINVAL,
 			     "hostname expands to \"%s\", which has %zu characters; "
 			     "at most %d are allowed",
-			     c->hostname, strlen(c->hostname), MAX_HOSTNAME);
+			     c->hostname, strlen(c->hostname), MAX_HOSTNAME_LEN);
 	return rc;
 }
 
@@ -152,7 +153,7 @@ int expand_container(Pb__ContainerSpec *c, const json_t *data, struct sw_error *
 int expand_text(const char *text, const json_t *data, char **ret, struct sw_error *err)
 {
 	static const struct template_rules rules = {.check_only = false};
-	struct sw_buf out = SW_BUF_INIT(MAX_FIELD);
+	struct sw_buf out = SW_BUF_INIT(MAX_FIELD_BYTES);
 	int rc = template_expand(text, &rules, data, &out, err);
 
 	if (rc == 0)
@@ -184,12 +185,12 @@ static int fail_not_found(const char *kind, const char *key, struct sw_error *er
  * In Docker, a template refers to a secret or config by its target path. We also accept the name of
  * the secret or config, but a matching target takes precedence.
  */
-static int lookup_file(const struct expand_files *files, bool is_secret, const char *key,
-		       json_t **ret, struct sw_error *err)
+static int lookup_secret_or_config(const struct expand_sources *sources, bool is_secret,
+				   const char *key, json_t **ret, struct sw_error *err)
 {
 	Pb__FileRef *const *refs =
-		is_secret ? files->container->secrets : files->container->configs;
-	size_t n = is_secret ? files->container->n_secrets : files->container->n_configs;
+		is_secret ? sources->container->secrets : sources->container->configs;
+	size_t n = is_secret ? sources->container->n_secrets : sources->container->n_configs;
 	const char *kind = is_secret ? "secret" : "config";
 	const Pb__FileRef *found = NULL;
 	const ProtobufCBinaryData *data;
@@ -202,7 +203,7 @@ static int lookup_file(const struct expand_files *files, bool is_secret, const c
 			found = refs[i];
 	if (found == NULL)
 		return fail_not_found(kind, key, err);
-	data = files->get_content(files->arg, found, is_secret);
+	data = sources->get_content(sources->arg, found, is_secret);
 	if (data == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "%s %.60s has not arrived from the manager", kind,
 			       key);
@@ -210,63 +211,64 @@ static int lookup_file(const struct expand_files *files, bool is_secret, const c
 	return 0;
 }
 
-static int lookup_env_or_file(void *arg, const char *function, const char *key, json_t **ret,
-			      struct sw_error *err)
+static int call_lookup_function(void *arg, const char *function, const char *key, json_t **ret,
+				struct sw_error *err)
 {
-	const struct expand_files *files = arg;
+	const struct expand_sources *sources = arg;
 	size_t key_len = strlen(key);
 
 	if (!sw_streq(function, "env"))
-		return lookup_file(files, sw_streq(function, "secret"), key, ret, err);
+		return lookup_secret_or_config(sources, sw_streq(function, "secret"), key, ret,
+					       err);
 	*ret = NULL;
-	for (size_t i = files->container->n_env; i-- > 0 && *ret == NULL;)
-		if (strncmp(files->container->env[i], key, key_len) == 0 &&
-		    files->container->env[i][key_len] == '=')
-			*ret = json_string_nocheck(files->container->env[i] + key_len + 1);
+	for (size_t i = sources->container->n_env; i-- > 0 && *ret == NULL;)
+		if (strncmp(sources->container->env[i], key, key_len) == 0 &&
+		    sources->container->env[i][key_len] == '=')
+			*ret = json_string_nocheck(sources->container->env[i] + key_len + 1);
 	if (*ret == NULL)
 		*ret = json_string("");
 	return 0;
 }
 
-static int render_content(const ProtobufCBinaryData *in, const struct template_rules *rules,
+static int render_content(const ProtobufCBinaryData *content, const struct template_rules *rules,
 			  const json_t *data, struct sw_buf *out, struct sw_error *err)
 {
 	char *text;
 	int rc;
 
-	if (memchr(in->data, 0, in->len) != NULL)
+	if (memchr(content->data, 0, content->len) != NULL)
 		return sw_fail(err, SW_EINVAL, "a template may not contain a zero byte");
-	text = sw_strndup((const char *)in->data, in->len);
+	text = sw_strndup((const char *)content->data, content->len);
 	rc = template_expand(text, rules, data, out, err);
-	explicit_bzero(text, in->len);
+	explicit_bzero(text, content->len);
 	free(text);
 	return rc;
 }
 
-int expand_content(const ProtobufCBinaryData *in, const struct expand_files *files,
-		   const json_t *data, char **ret, size_t *ret_n, struct sw_error *err)
+int expand_content(const ProtobufCBinaryData *content, const struct expand_sources *sources,
+		   const json_t *data, char **ret, size_t *ret_len, struct sw_error *err)
 {
 	const struct template_rules rules = {.lookup_names = lookup_functions,
-					     .lookup = lookup_env_or_file,
-					     .arg = (void *)files};
-	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT);
-	int rc = render_content(in, &rules, data, &out, err);
+					     .lookup = call_lookup_function,
+					     .arg = (void *)sources};
+	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT_BYTES);
+	int rc = render_content(content, &rules, data, &out, err);
 
 	if (rc != 0) {
 		sw_buf_fini(&out);
 		return rc;
 	}
-	*ret_n = out.len;
+	*ret_len = out.len;
 	*ret = sw_buf_take(&out);
 	return 0;
 }
 
-int expand_check_content(const ProtobufCBinaryData *in, struct sw_error *err)
+int expand_check_content(const ProtobufCBinaryData *content, struct sw_error *err)
 {
 	const struct template_rules rules = {.check_only = true, .lookup_names = lookup_functions};
-	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT);
+	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT_BYTES);
 	json_t *empty_data = expand_new_template_data(NULL);
-	int rc = render_content(in, &rules, empty_data, &out, err);
+	int rc = render_content(content, &rules, empty_data, &out, err);
 
 	json_decref(empty_data);
 	sw_buf_fini(&out);

@@ -15,12 +15,13 @@
 
 #include <jansson.h>
 
+/** The values of the placeholders for one task. */
 struct expand_values {
 	uint64_t service_id, task_id, node_id;
-	const char *service_name, *hostname, *os, *arch;
-	Pb__KeyValue *const *labels;
-	size_t n_labels;
-	uint32_t slot; /* 0 for a global service; .Task.Slot is then the node's ID */
+	const char *service_name, *node_hostname, *os, *arch;
+	Pb__KeyValue *const *service_labels;
+	size_t n_service_labels;
+	uint32_t slot; /* replica number; if 0 (a global service), .Task.Slot is the node's ID */
 };
 
 /**
@@ -39,10 +40,11 @@ int expand_text(const char *text, const json_t *data, char **ret,
 		struct sw_error *err) SW_MUST_CHECK;
 /** Expands the environment, the hostname, and each mount's source, target, labels and options. */
 int expand_container(Pb__ContainerSpec *c, const json_t *data, struct sw_error *err) SW_MUST_CHECK;
-/** Checks placeholders as far as possible without their values. */
+/** Checks the container's placeholders, as far as that is possible without their values. */
 int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err) SW_MUST_CHECK;
 
-struct expand_files {                       /* what a secret's or config's template can look up */
+/** Where the functions env, secret and config get their results. */
+struct expand_sources {
 	const Pb__ContainerSpec *container; /* with its own placeholders filled in */
 	/**
 	 * Returns the content of one of the container's secrets or configs, or NULL if it has not
@@ -54,8 +56,8 @@ struct expand_files {                       /* what a secret's or config's templ
 };
 
 /** Expands the content of a secret or config. The caller wipes and frees *ret. */
-int expand_content(const ProtobufCBinaryData *in, const struct expand_files *files,
-		   const json_t *data, char **ret, size_t *ret_n,
+int expand_content(const ProtobufCBinaryData *content, const struct expand_sources *sources,
+		   const json_t *data, char **ret, size_t *ret_len,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Like expand_check_container, for the content of a secret or config. */
-int expand_check_content(const ProtobufCBinaryData *in, struct sw_error *err) SW_MUST_CHECK;
+int expand_check_content(const ProtobufCBinaryData *content, struct sw_error *err) SW_MUST_CHECK;

@@ -42,9 +42,9 @@ int generic_parse_and_add(Pb__Resources *r, const char *text, struct sw_error *e
 		return sw_fail(err, SW_EINVAL,
 			       "generic resource \"%.80s\": expected KIND=NUMBER or KIND=NAME",
 			       text);
-	if (r->n_generic >= GENERIC_MAX)
+	if (r->n_generic >= GENERIC_RESOURCES_MAX)
 		return sw_fail(err, SW_EINVAL, "a node can have at most %d generic resources",
-			       GENERIC_MAX);
+			       GENERIC_RESOURCES_MAX);
 	for (size_t i = 0; i < r->n_generic; i++) {
 		const Pb__GenericResource *g = r->generic[i];
 
@@ -60,21 +60,22 @@ int generic_parse_and_add(Pb__Resources *r, const char *text, struct sw_error *e
 	return 0;
 }
 
-uint64_t generic_count(Pb__GenericResource *const *list, size_t n, const char *kind)
+uint64_t generic_count(Pb__GenericResource *const *resources, size_t n, const char *kind)
 {
 	uint64_t total = 0;
 
 	for (size_t i = 0; i < n; i++)
-		if (sw_streq(list[i]->kind, kind))
-			total += list[i]->value[0] != 0 ? 1 : list[i]->amount;
+		if (sw_streq(resources[i]->kind, kind))
+			total += resources[i]->value[0] != 0 ? 1 : resources[i]->amount;
 	return total;
 }
 
-static bool has_named_resource(Pb__GenericResource *const *list, size_t n,
+static bool has_named_resource(Pb__GenericResource *const *resources, size_t n,
 			       const Pb__GenericResource *g)
 {
 	for (size_t i = 0; i < n; i++)
-		if (sw_streq(list[i]->kind, g->kind) && sw_streq(list[i]->value, g->value))
+		if (sw_streq(resources[i]->kind, g->kind) &&
+		    sw_streq(resources[i]->value, g->value))
 			return true;
 	return false;
 }
@@ -93,7 +94,7 @@ void generic_claim(const Pb__Resources *available, const Pb__Resources *requeste
 
 			if (!sw_streq(g->kind, request->kind))
 				continue;
-			if (g->value[0] == 0) {
+			if (g->value[0] == 0) { /* this kind is counted rather than named */
 				msg_add(ret, ret_n, new_resource(request->kind, remaining, ""));
 				break;
 			}

@@ -66,8 +66,8 @@ static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 		const char *pattern = sw_skip_prefix(allowed[i], "devices=");
 
 		/*
-		 * Paths with ".." are refused, because a wildcard could match ".." and let them
-		 * escape the allowed folder.
+		 * Paths with ".." are refused, because a wildcard could match "..", so the path
+		 * could lead outside the allowed folder.
 		 */
 		if (pattern != NULL && strstr(path, "/..") == NULL &&
 		    fnmatch(pattern, path, FNM_PATHNAME) == 0)
@@ -89,18 +89,18 @@ const char *grant_find_missing(const Pb__ContainerSpec *c, char *const *allowed,
 
 int grant_check_name(const char *text, struct sw_error *err)
 {
-	struct sw_buf known = SW_BUF_INIT(512);
-	bool found = sw_streq(text, devices_grant) || sw_skip_prefix(text, "devices=/") != NULL;
+	struct sw_buf known_names = SW_BUF_INIT(512);
+	bool is_known = sw_streq(text, devices_grant) || sw_skip_prefix(text, "devices=/") != NULL;
 	int rc = 0;
 
 	for (size_t i = 0; i < SW_COUNT(grants); i++) {
-		found |= sw_streq(text, grants[i].name);
-		sw_buf_addf(&known, "%s, ", grants[i].name);
+		is_known |= sw_streq(text, grants[i].name);
+		sw_buf_addf(&known_names, "%s, ", grants[i].name);
 	}
-	if (!found)
+	if (!is_known)
 		rc = sw_fail(err, SW_EINVAL,
 			     "invalid allow setting \"%.80s\": expected %s%s or devices=/PATTERN",
-			     text, sw_buf_str(&known), devices_grant);
-	sw_buf_fini(&known);
+			     text, sw_buf_str(&known_names), devices_grant);
+	sw_buf_fini(&known_names);
 	return rc;
 }

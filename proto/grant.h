@@ -7,9 +7,9 @@
  *	pid-host, ipc-host, cgroupns-host, userns-host    namespaces of the host
  *	unconfined        any security_opt that disables confinement
  *
- * This protects against accidents, not against a hostile stack file. As with Docker, anybody who
+ * Grants protect against accidents, not against a hostile stack file. As with Docker, anybody who
  * can deploy a stack has full control of the nodes: no grant is needed to bind-mount the host's
- * root, to back a volume with /dev/sda1, to set `cap_add: ALL` or to use the host's network.
+ * root, to mount /dev/sda1 as a volume, to set `cap_add: ALL` or to use the host's network.
  */
 #pragma once
 

@@ -6,7 +6,7 @@
 #include <fnmatch.h>
 #include <string.h>
 
-char *image_host(const char *image)
+char *image_registry_host(const char *image)
 {
 	size_t n = strcspn(image, "/");
 	sw_autofree char *first_part = sw_strndup(image, n);
@@ -19,7 +19,7 @@ char *image_host(const char *image)
 }
 
 /* Drops any digest, and adds ":latest" if the name has no tag. */
-static char *tagged_name(const char *image)
+static char *name_with_tag(const char *image)
 {
 	sw_autofree char *name = sw_strndup(image, strcspn(image, "@"));
 	const char *last_part = strrchr(name, '/');
@@ -31,7 +31,7 @@ static char *tagged_name(const char *image)
 
 char *image_full_name(const char *image)
 {
-	sw_autofree char *name = tagged_name(image), *host = image_host(name);
+	sw_autofree char *name = name_with_tag(image), *host = image_registry_host(name);
 	const char *path = sw_skip_prefix(name, "index.docker.io/");
 
 	if (path == NULL)
@@ -54,7 +54,7 @@ char *image_familiar_name(const char *full_name)
 
 char *image_pin(const char *image, const char *digest)
 {
-	sw_autofree char *name = tagged_name(image);
+	sw_autofree char *name = name_with_tag(image);
 
 	return sw_asprintf("%s@%s", name, digest);
 }
@@ -64,7 +64,7 @@ bool image_is_pinned(const char *image)
 	return strchr(image, '@') != NULL;
 }
 
-char *image_without_digest(const char *image)
+char *image_display_name(const char *image)
 {
 	size_t n = strcspn(image, "@");
 	const char *last_part = memrchr(image, '/', n);
@@ -96,9 +96,10 @@ bool image_matches(const char *image, const char *pattern)
 	return true;
 }
 
-char *image_registry_host(const char *address)
+char *image_host_from_registry_url(const char *url)
 {
-	const char *scheme = strstr(address, "://"), *start = scheme != NULL ? scheme + 3 : address;
+	const char *scheme_end = strstr(url, "://"),
+		   *start = scheme_end != NULL ? scheme_end + 3 : url;
 	sw_autofree char *host = sw_strndup(start, strcspn(start, "/"));
 
 	return *host == 0 || sw_streq(host, "index.docker.io") ? sw_strdup("docker.io")

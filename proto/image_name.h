@@ -7,7 +7,7 @@
  * Returns the host of the image's registry: the part before the first slash if that looks like a
  * host, or else "docker.io". Credentials are stored under this name. The caller frees the result.
  */
-char *image_host(const char *image);
+char *image_registry_host(const char *image);
 /**
  * Expands "app" to "docker.io/library/app:latest", the form in which nodes name their images. A
  * digest is dropped. The caller frees the result.
@@ -19,23 +19,23 @@ char *image_full_name(const char *image);
  */
 char *image_familiar_name(const char *full_name);
 /**
- * Returns "app:latest@sha256:…": the name as written, with its tag, followed by the digest. Any
- * digest already in the name is replaced. The caller frees the result.
+ * Appends the digest to the name, as in "app:latest@sha256:…". A name without a tag gets ":latest".
+ * Any digest already in the name is replaced. The caller frees the result.
  */
 char *image_pin(const char *image, const char *digest);
 /** Whether the name includes a digest. */
 bool image_is_pinned(const char *image);
 /**
- * The name as shown in lists: the digest is dropped unless the name has no tag. The caller frees
+ * The name as shown in lists: the digest is dropped if the name also has a tag. The caller frees
  * the result.
  */
-char *image_without_digest(const char *image);
+char *image_display_name(const char *image);
 /** Whether `a` and `b` refer to the same repository and tag, ignoring digests. */
 bool image_same_tag(const char *a, const char *b);
 /** Whether a shell pattern matches the name, with or without its tag and digest. */
 bool image_matches(const char *image, const char *pattern);
 /**
- * The host in a registry's address, which may be a URL. For Docker Hub and for an empty address,
- * this is "docker.io". The caller frees the result.
+ * Returns the host in a registry's URL; the scheme is optional. For Docker Hub and for an empty
+ * URL, the host is "docker.io". The caller frees the result.
  */
-char *image_registry_host(const char *address);
+char *image_host_from_registry_url(const char *url);

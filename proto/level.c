@@ -47,21 +47,21 @@ uint32_t level_of_node(const Pb__Node *n)
 	uint32_t agent_level =
 		n->description != NULL ? level_or_default(n->description->level) : UINT32_MAX;
 	uint32_t manager_level = n->raft_id != 0 ? level_or_default(n->manager_level) : UINT32_MAX;
-	uint32_t lower = manager_level < agent_level ? manager_level : agent_level;
+	uint32_t lower_level = manager_level < agent_level ? manager_level : agent_level;
 
-	return lower != UINT32_MAX ? lower : 0;
+	return lower_level != UINT32_MAX ? lower_level : 0;
 }
 
 int level_check_program_not_too_old(uint32_t level, const Pb__Cluster *cluster,
 				    struct sw_error *err)
 {
-	uint32_t needed = level_of_cluster(cluster);
+	uint32_t needed_level = level_of_cluster(cluster);
 
-	if (cluster == NULL || level_or_default(level) >= needed)
+	if (cluster == NULL || level_or_default(level) >= needed_level)
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
 		       "this cluster needs release %s or later on all nodes: upgrade this node",
-		       level_text(needed).s);
+		       level_text(needed_level).s);
 }
 
 int level_check_cluster_not_too_old(uint32_t lowest, const Pb__Cluster *cluster,
@@ -91,16 +91,16 @@ static enum msg_search search_on_field(void *arg, const ProtobufCMessage *m, con
 
 	if (m->descriptor == &pb__node_description__descriptor)
 		return MSG_SKIP;
-	for (const struct level_change *c = s->changes; c->since != 0 && s->found == NULL; c++)
-		if (c->since > s->level && c->message == m->descriptor &&
+	for (const struct level_change *c = s->changes; c->min_level != 0 && s->found == NULL; c++)
+		if (c->min_level > s->level && c->message == m->descriptor &&
 		    (field == NULL ? c->field == NULL
 				   : c->field != NULL && sw_streq(c->field, field)))
 			s->found = c;
 	return s->found != NULL ? MSG_FOUND : MSG_CONTINUE;
 }
 
-const struct level_change *level_find_newer(const struct level_change *changes, uint32_t level,
-					    const ProtobufCMessage *m)
+const struct level_change *level_find_unsupported(const struct level_change *changes,
+						  uint32_t level, const ProtobufCMessage *m)
 {
 	struct change_search s = {.changes = changes, .level = level};
 

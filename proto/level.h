@@ -1,10 +1,10 @@
 /**
- * A cluster's level is a release number, such as 0.2, that all of the cluster's nodes support. It
- * determines what the managers may store.
+ * A cluster's level is the version of its data format, and determines what the managers may store.
+ * Levels are numbered like releases, for example 0.2. Every node must support the cluster's level.
  *
  * Nodes of different releases work together while a cluster is upgraded. Data that an older manager
  * would not understand is stored only once all nodes support it. Each incompatible change therefore
- * has a row in level.c that gives its level: the release that introduced the change. The cluster's
+ * has a row in level.c that names the release in which the change was introduced. The cluster's
  * level never decreases, and only the leader raises it (manager/leader/upgrade.h). This module does
  * no I/O.
  */
@@ -17,13 +17,13 @@
 
 enum { LEVEL_FIRST = LEVEL(0, 1) }; /* assumed for clusters and nodes that report no level */
 
-/** This program's release, and the range of cluster levels that it supports. */
+/** This program's release number, and the range of cluster levels that it supports. */
 extern const char level_release[];
 extern const uint32_t level_highest, level_lowest;
 
-/** A field or message that may only be stored at level `since` or higher. */
+/** A field or message that may only be stored at level `min_level` or higher. */
 struct level_change {
-	uint32_t since;
+	uint32_t min_level;
 	const ProtobufCMessageDescriptor *message;
 	const char *field; /* NULL for the whole message */
 };
@@ -51,8 +51,8 @@ uint32_t level_of_node(const Pb__Node *n);
  * Searches `m` and its nested messages for a field or message that needs a level above `level`.
  * Returns the entry of `changes` for the first one found, or NULL if there is none.
  */
-const struct level_change *level_find_newer(const struct level_change *changes, uint32_t level,
-					    const ProtobufCMessage *m);
+const struct level_change *level_find_unsupported(const struct level_change *changes,
+						  uint32_t level, const ProtobufCMessage *m);
 /** Returns SW_EPRECOND if a program whose highest level is `level` is too old for the cluster. */
 int level_check_program_not_too_old(uint32_t level, const Pb__Cluster *cluster,
 				    struct sw_error *err) SW_MUST_CHECK;

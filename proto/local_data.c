@@ -7,8 +7,9 @@
 #include <string.h>
 
 /*
- * Whether the mount is a volume whose content exists on one node only. A name with a .Node
- * placeholder does not count, because it refers to a different volume on each node.
+ * Whether the mount is a volume whose content exists on one node only. A volume name that contains
+ * a placeholder such as {{.Node.ID}} does not count, because it refers to a different volume on
+ * each node.
  */
 static bool is_local_volume(const Pb__Mount *m)
 {
@@ -17,7 +18,7 @@ static bool is_local_volume(const Pb__Mount *m)
 	       strstr(m->source, ".Node") == NULL;
 }
 
-bool local_data_is_used(const Pb__TaskSpec *spec)
+bool local_data_used_by_spec(const Pb__TaskSpec *spec)
 {
 	const Pb__ContainerSpec *c = spec != NULL ? spec->container : NULL;
 
@@ -31,17 +32,18 @@ bool local_data_is_used(const Pb__TaskSpec *spec)
  * Expands "data-{{.Task.Slot}}" to "data-1". Returns NULL for an invalid template, which the agent
  * will reject in any case.
  */
-static char *expand_volume_name(const char *source, const Pb__Service *s, const Pb__Task *t)
+static char *expand_volume_name(const char *source, const Pb__Service *service,
+				const Pb__Task *task)
 {
-	const struct expand_values values = {.service_id = t->service_id,
-					     .service_name = s->spec->name,
-					     .labels = s->spec->labels,
-					     .n_labels = s->spec->n_labels,
-					     .task_id = t->id,
-					     .hostname = "",
+	const struct expand_values values = {.service_id = task->service_id,
+					     .service_name = service->spec->name,
+					     .service_labels = service->spec->labels,
+					     .n_service_labels = service->spec->n_labels,
+					     .task_id = task->id,
+					     .node_hostname = "",
 					     .os = "",
 					     .arch = "",
-					     .slot = t->slot};
+					     .slot = task->slot};
 	struct sw_error ignored;
 	char *name = NULL;
 	json_t *data;
@@ -54,15 +56,18 @@ static char *expand_volume_name(const char *source, const Pb__Service *s, const 
 	return name;
 }
 
-char **local_data_volumes(const Pb__Service *s, const Pb__TaskSpec *spec, const Pb__Task *t)
+char **local_data_volumes(const Pb__Service *service, const Pb__TaskSpec *spec,
+			  const Pb__Task *task)
 {
 	const Pb__ContainerSpec *c = spec != NULL ? spec->container : NULL;
 	char **names = NULL;
 
-	for (size_t i = 0; c != NULL && s != NULL && t->slot != 0 && i < c->n_mounts; i++) {
-		sw_autofree char *name = is_local_volume(c->mounts[i])
-						 ? expand_volume_name(c->mounts[i]->source, s, t)
-						 : NULL;
+	for (size_t i = 0; c != NULL && service != NULL && task->slot != 0 && i < c->n_mounts;
+	     i++) {
+		sw_autofree char *name =
+			is_local_volume(c->mounts[i])
+				? expand_volume_name(c->mounts[i]->source, service, task)
+				: NULL;
 
 		if (name != NULL && !sw_strv_has(names, name))
 			names = sw_strv_add(names, name);

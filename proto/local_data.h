@@ -10,10 +10,11 @@
 #include <stdbool.h>
 
 /** Whether the spec mounts a volume whose content exists on one node only. */
-bool local_data_is_used(const Pb__TaskSpec *spec);
+bool local_data_used_by_spec(const Pb__TaskSpec *spec);
 /**
- * Returns the names of the task's local volumes, with placeholders expanded; free the list with
- * sw_strv_free. Returns NULL if there are none, or if the task belongs to a global service, since
- * such tasks never leave their node.
+ * Returns the names of the task's single-node volumes, with placeholders expanded; free the list
+ * with sw_strv_free. Returns NULL if there are none, or if the task belongs to a global service,
+ * since such tasks never leave their node.
  */
-char **local_data_volumes(const Pb__Service *s, const Pb__TaskSpec *spec, const Pb__Task *t);
+char **local_data_volumes(const Pb__Service *service, const Pb__TaskSpec *spec,
+			  const Pb__Task *task);

@@ -414,7 +414,7 @@ static void ensure_sandbox(struct build_call *call, struct loop_request *r)
 /* Returns the caller's credentials for the image's registry, or NULL. */
 static const char *registry_auth(const Pb__BuildStart *start, const char *image)
 {
-	sw_autofree char *host = image_host(image);
+	sw_autofree char *host = image_registry_host(image);
 
 	for (size_t i = 0; i < start->n_logins; i++)
 		if (sw_streq(start->logins[i]->name, host))

@@ -86,11 +86,11 @@ struct expand_values task_template_values(const struct task *t)
 		.task_id = assigned->id,
 		.node_id = assigned->node_id,
 		.service_name = t->assignment->service_name,
-		.hostname = t->assignment->node_hostname,
+		.node_hostname = t->assignment->node_hostname,
 		.os = "linux",
 		.arch = t->env->arch,
-		.labels = t->assignment->service_labels,
-		.n_labels = t->assignment->n_service_labels,
+		.service_labels = t->assignment->service_labels,
+		.n_service_labels = t->assignment->n_service_labels,
 		.slot = assigned->slot,
 	};
 }

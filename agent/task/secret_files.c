@@ -51,8 +51,8 @@ static bool is_template(const struct tasks *tasks, const Pb__FileRef *ref, bool 
 
 struct file_context {
 	const struct tasks *tasks;
-	struct expand_files sources; /* the secrets and configs that a template may include */
-	const json_t *values;        /* for the placeholders in templates */
+	struct expand_sources sources; /* the secrets and configs that a template may include */
+	const json_t *values;          /* for the placeholders in templates */
 };
 
 static int load_content(const struct file_context *ctx, struct rt_file *file,

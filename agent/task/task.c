@@ -211,7 +211,7 @@ static void task_on_image_lookup(struct sw_job *j)
 		task_advance(t);
 		return;
 	}
-	sw_autofree char *name = image_without_digest(image_of(t));
+	sw_autofree char *name = image_display_name(image_of(t));
 	sw_autofree char *message = sw_asprintf("pulling image %s", name);
 	report_state(t, PB__TASK_STATE__TASK_PREPARING, message);
 	if (img_pull(t->env->puller, image_of(t), tasks_registry_auth(t->tasks, image_of(t)),

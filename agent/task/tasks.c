@@ -422,7 +422,7 @@ static void advance_changed_tasks(struct omap *changed)
 
 static const Pb__Registry *registry_of(const struct tasks *tasks, const char *image)
 {
-	sw_autofree char *host = image_host(image);
+	sw_autofree char *host = image_registry_host(image);
 	struct omap_iter it = omap_begin(&tasks->registries);
 
 	for (const Pb__Registry *r; (r = omap_next(&it)) != NULL;)

@@ -275,7 +275,7 @@ static void read_registry_logins(const struct request *r, Pb__BuildStart *start)
 		if (query_parse_credentials(config, &auth, NULL) != 0 || *auth == 0)
 			continue;
 		login = msg_new(&pb__registry_spec__descriptor);
-		login->name = image_registry_host(address);
+		login->name = image_host_from_registry_url(address);
 		login->auth = take_ptr(&auth);
 		msg_add(&start->logins, &start->n_logins, login);
 	}

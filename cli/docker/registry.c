@@ -14,7 +14,8 @@ static void check_login(struct request *r, char *host, char *auth)
 /* Only verifies the credentials; the client stores them itself. */
 void registry_login(struct request *r)
 {
-	sw_autofree char *host = image_registry_host(map_get_text(r->json, "serveraddress")),
+	sw_autofree char *host = image_host_from_registry_url(
+				 map_get_text(r->json, "serveraddress")),
 			 *auth = NULL;
 
 	if (query_parse_credentials(r->json, &auth, &r->err) == 0)
@@ -28,7 +29,7 @@ void registry_login(struct request *r)
  */
 void registry_share_auth(struct request *r, const char *image)
 {
-	sw_autofree char *auth = request_auth(r), *host = image_host(image);
+	sw_autofree char *auth = request_auth(r), *host = image_registry_host(image);
 	Pb__RegistrySetRequest req = PB__REGISTRY_SET_REQUEST__INIT;
 	Pb__RegistrySpec spec = PB__REGISTRY_SPEC__INIT;
 

@@ -69,7 +69,7 @@ static bool was_pushed(const Pb__Image *image, const char *full_name)
 
 static const char *credentials_for(struct control *c, const Pb__ImageToResolve *image)
 {
-	sw_autofree char *host = image_host(image->name);
+	sw_autofree char *host = image_registry_host(image->name);
 	const struct store_head *object;
 	struct sw_error ignored;
 
@@ -144,7 +144,7 @@ static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *s
 {
 	struct lookup *l = arg;
 	struct resolve_call *r = l->call;
-	sw_autofree char *host = image_host(r->request->images[l->index]->name);
+	sw_autofree char *host = image_registry_host(r->request->images[l->index]->name);
 	const char *digest = status->code == 0 ? ((const Pb__ResolveReply *)m)->digest : NULL;
 	struct sw_error reason = *status;
 
@@ -161,7 +161,7 @@ static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *s
 static void resolve_image(struct resolve_call *r, size_t index)
 {
 	const Pb__ImageToResolve *image = r->request->images[index];
-	sw_autofree char *host = image_host(image->name), *full_name = image_full_name(image->name);
+	sw_autofree char *host = image_registry_host(image->name), *full_name = image_full_name(image->name);
 	const Pb__Image *cluster_image = ctl_find_image(r->control->env.store, full_name);
 	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
 	struct rpc_channel *channel = NULL;

@@ -206,7 +206,7 @@ static void assign_on_task_changed(struct assign *a, const Pb__Task *old, const 
 static bool pulls_from(const Pb__Revision *r, const char *host)
 {
 	const Pb__ContainerSpec *c = r != NULL && r->task != NULL ? r->task->container : NULL;
-	sw_autofree char *image_registry = c != NULL ? image_host(c->image) : NULL;
+	sw_autofree char *image_registry = c != NULL ? image_registry_host(c->image) : NULL;
 
 	return image_registry != NULL && sw_streq(image_registry, host);
 }

@@ -22,10 +22,10 @@ int sanitize_check_description(const Pb__NodeDescription *reported, struct sw_er
 {
 	size_t size = protobuf_c_message_get_packed_size(&reported->base);
 
-	if (reported->resources != NULL && reported->resources->n_generic > GENERIC_MAX)
+	if (reported->resources != NULL && reported->resources->n_generic > GENERIC_RESOURCES_MAX)
 		return sw_fail(err, SW_ETOOBIG,
 			       "this host has %zu generic resources; at most %d are allowed",
-			       reported->resources->n_generic, GENERIC_MAX);
+			       reported->resources->n_generic, GENERIC_RESOURCES_MAX);
 	if (size <= AGENT_DESCRIPTION_MAX)
 		return 0;
 	return sw_fail(

@@ -371,7 +371,7 @@ static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Serv
 					     .service_name = svc != NULL ? svc->spec->name : "",
 					     .task_id = t->id,
 					     .node_id = t->node_id,
-					     .hostname = d != NULL ? d->hostname : "",
+					     .node_hostname = d != NULL ? d->hostname : "",
 					     .os = "",
 					     .arch = "",
 					     .slot = t->slot};

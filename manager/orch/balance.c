@@ -119,7 +119,7 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 	size_t n = 0;
 
 	if (svc->spec->mode != PB__SERVICE_MODE__REPLICATED || svc->removing || r == NULL ||
-	    local_data_is_used(r->task) || /* these tasks must stay with their data */
+	    local_data_used_by_spec(r->task) || /* these tasks must stay with their data */
 	    (r->task->placement != NULL && r->task->placement->n_spread > 0) ||
 	    p->uses_binpack(s, r->task))
 		return 0;

@@ -134,7 +134,7 @@ static void count_revision_tasks(struct picture *p, const struct verdict *v,
 static void set_image(char **field, const Pb__ServiceSpec *spec)
 {
 	if (spec != NULL && spec->task != NULL && spec->task->container != NULL) {
-		sw_autofree char *image = image_without_digest(spec->task->container->image);
+		sw_autofree char *image = image_display_name(spec->task->container->image);
 
 		*field = sw_shorten(image, TEXT_BYTES_MAX);
 	}

@@ -266,7 +266,7 @@ static void consider_stack(struct search *search, const char *volume)
 					   &services)) != NULL;) {
 		struct store_iter tasks = {0};
 
-		if (!local_data_is_used(s->spec->task))
+		if (!local_data_used_by_spec(s->spec->task))
 			continue;
 		for (const Pb__Task *other; (other = store_next_service_task(
 						     search->sched->store, s->id, &tasks)) != NULL;)
@@ -325,7 +325,7 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 	struct group g;
 	char *warning = NULL;
 
-	if (!local_data_is_used(service->spec->task))
+	if (!local_data_used_by_spec(service->spec->task))
 		return NULL;
 	t.service_id = service->id;
 	t.revision_id = service->revision_id;

@@ -184,8 +184,9 @@ int store_tx_check(const struct store_tx *tx, struct sw_error *err)
 		return 0;
 	for (const struct edit *e; (e = omap_next(&it)) != NULL;) {
 		const struct level_change *newer =
-			e->head != NULL ? level_find_newer(level_changes, level, &e->head->base)
-					: NULL;
+			e->head != NULL
+				? level_find_unsupported(level_changes, level, &e->head->base)
+				: NULL;
 
 		if (newer != NULL)
 			return sw_fail(
@@ -194,7 +195,7 @@ int store_tx_check(const struct store_tx *tx, struct sw_error *err)
 				"at level %s: see swarmctl cluster inspect",
 				newer->message->short_name, newer->field != NULL ? "." : "",
 				newer->field != NULL ? newer->field : "",
-				level_text(newer->since).s, level_text(level).s);
+				level_text(newer->min_level).s, level_text(level).s);
 	}
 	return 0;
 }

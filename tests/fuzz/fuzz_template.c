@@ -24,8 +24,8 @@ static void try_as_config_content(const uint8_t *p, size_t n)
 		.base = PROTOBUF_C_MESSAGE_INIT(&pb__container_spec__descriptor),
 	};
 	const struct expand_values values = {
-		.service_name = "web", .hostname = "n1", .os = "linux", .arch = "x86_64"};
-	const struct expand_files files = {&container, stub_file_data, NULL};
+		.service_name = "web", .node_hostname = "n1", .os = "linux", .arch = "x86_64"};
+	const struct expand_sources files = {&container, stub_file_data, NULL};
 	const ProtobufCBinaryData in = {n, (uint8_t *)p};
 	json_t *data = expand_new_template_data(&values);
 	struct sw_error err;

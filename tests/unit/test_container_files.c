@@ -130,11 +130,11 @@ static void placeholders_describe_the_task_its_service_and_its_node(void **state
 	assert_int_equal(values.node_id, 7);
 	assert_int_equal(values.slot, 2);
 	assert_string_equal(values.service_name, "web");
-	assert_string_equal(values.hostname, "n1");
+	assert_string_equal(values.node_hostname, "n1");
 	assert_string_equal(values.os, "linux");
 	assert_string_equal(values.arch, "x86_64");
-	assert_ptr_equal(values.labels, labels);
-	assert_int_equal(values.n_labels, SW_COUNT(labels));
+	assert_ptr_equal(values.service_labels, labels);
+	assert_int_equal(values.n_service_labels, SW_COUNT(labels));
 }
 
 static void containers_have_the_same_labels_as_in_docker(void **state)

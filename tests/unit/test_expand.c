@@ -22,11 +22,11 @@ static const struct expand_values values = {
 	.task_id = 2,
 	.node_id = 3,
 	.service_name = "shop_web",
-	.hostname = "n1",
+	.node_hostname = "n1",
 	.os = "linux",
 	.arch = "x86_64",
-	.labels = labels,
-	.n_labels = 1,
+	.service_labels = labels,
+	.n_service_labels = 1,
 	.slot = 4,
 };
 
@@ -162,7 +162,7 @@ static Pb__FileRef *make_ref(const char *name, const char *target)
 static int render(const char *text, char **ret, size_t *ret_len, struct sw_error *err)
 {
 	Pb__ContainerSpec *c = make_container();
-	const struct expand_files files = {c, fake_file_data, NULL};
+	const struct expand_sources files = {c, fake_file_data, NULL};
 	const ProtobufCBinaryData in = {strlen(text), (uint8_t *)text};
 	json_t *data = expand_new_template_data(&values);
 	int rc;

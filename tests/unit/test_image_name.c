@@ -45,8 +45,8 @@ static void pinning_keeps_the_tag_and_replaces_the_digest(void **state)
 static void names_are_shortened_for_display(void **state)
 {
 	(void)state;
-	expect_and_free(image_without_digest("app:1@" DIGEST1), "app:1");
-	expect_and_free(image_without_digest("reg:5000/app@" DIGEST1), "reg:5000/app@" DIGEST1);
+	expect_and_free(image_display_name("app:1@" DIGEST1), "app:1");
+	expect_and_free(image_display_name("reg:5000/app@" DIGEST1), "reg:5000/app@" DIGEST1);
 	expect_and_free(image_familiar_name("docker.io/library/app"), "app");
 	expect_and_free(image_familiar_name("docker.io/library/a/b"), "library/a/b");
 	expect_and_free(image_familiar_name("docker.io/shop/app"), "shop/app");
@@ -64,12 +64,12 @@ static void the_same_tag_may_be_written_differently(void **state)
 static void registries_are_recognized(void **state)
 {
 	(void)state;
-	expect_and_free(image_host("app.v2:1"), "docker.io");
-	expect_and_free(image_host("index.docker.io/app"), "docker.io");
-	expect_and_free(image_host("ghcr.io/shop/app"), "ghcr.io");
-	expect_and_free(image_registry_host("https://index.docker.io/v1/"), "docker.io");
-	expect_and_free(image_registry_host("http://reg:5000/v2"), "reg:5000");
-	expect_and_free(image_registry_host(""), "docker.io");
+	expect_and_free(image_registry_host("app.v2:1"), "docker.io");
+	expect_and_free(image_registry_host("index.docker.io/app"), "docker.io");
+	expect_and_free(image_registry_host("ghcr.io/shop/app"), "ghcr.io");
+	expect_and_free(image_host_from_registry_url("https://index.docker.io/v1/"), "docker.io");
+	expect_and_free(image_host_from_registry_url("http://reg:5000/v2"), "reg:5000");
+	expect_and_free(image_host_from_registry_url(""), "docker.io");
 }
 
 static void a_pattern_may_omit_the_digest_and_the_tag(void **state)

@@ -31,14 +31,14 @@ static void a_field_that_is_too_new_is_found_at_any_depth(void **state)
 	msg_set_str(&s->spec->name, "web");
 	pb__port_config__init(port);
 	msg_add(&s->spec->ports, &s->spec->n_ports, port);
-	assert_null(level_find_newer(changes, LEVEL(0, 2), &s->base));
+	assert_null(level_find_unsupported(changes, LEVEL(0, 2), &s->base));
 	msg_set_str(&port->host_ip, "10.0.0.1");
-	assert_ptr_equal(level_find_newer(changes, LEVEL(0, 2), &s->base), &changes[1]);
-	assert_null(level_find_newer(changes, LEVEL(0, 3), &s->base));
+	assert_ptr_equal(level_find_unsupported(changes, LEVEL(0, 2), &s->base), &changes[1]);
+	assert_null(level_find_unsupported(changes, LEVEL(0, 3), &s->base));
 	s->spec->schedule = sw_new(Pb__Schedule);
 	pb__schedule__init(s->spec->schedule);
-	assert_ptr_equal(level_find_newer(changes, LEVEL(0, 3), &s->base), &changes[2]);
-	assert_null(level_find_newer(changes, LEVEL(1, 0), &s->base));
+	assert_ptr_equal(level_find_unsupported(changes, LEVEL(0, 3), &s->base), &changes[2]);
+	assert_null(level_find_unsupported(changes, LEVEL(1, 0), &s->base));
 	msg_free(&s->base);
 }
 
@@ -52,9 +52,9 @@ static void an_explicit_zero_counts_as_using_a_field(void **state)
 	Pb__RestartPolicy p = PB__RESTART_POLICY__INIT;
 
 	(void)state;
-	assert_null(level_find_newer(changes, LEVEL(0, 1), &p.base));
+	assert_null(level_find_unsupported(changes, LEVEL(0, 1), &p.base));
 	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
-	assert_non_null(level_find_newer(changes, LEVEL(0, 1), &p.base));
+	assert_non_null(level_find_unsupported(changes, LEVEL(0, 1), &p.base));
 }
 
 /*
@@ -75,8 +75,8 @@ static void agent_reports_are_exempt_from_the_level_check(void **state)
 	r.pids = 1;
 	d.resources = &r;
 	n.description = &d;
-	assert_null(level_find_newer(changes, LEVEL(0, 1), &n.base));
-	assert_non_null(level_find_newer(changes, LEVEL(0, 1), &r.base));
+	assert_null(level_find_unsupported(changes, LEVEL(0, 1), &n.base));
+	assert_non_null(level_find_unsupported(changes, LEVEL(0, 1), &r.base));
 }
 
 /*
@@ -89,18 +89,18 @@ static void every_new_field_has_a_level(void **state)
 	unsigned major, minor;
 
 	(void)state;
-	for (const struct level_change *c = level_changes; c->since != 0; c++)
-		highest = c->since > highest ? c->since : highest;
+	for (const struct level_change *c = level_changes; c->min_level != 0; c++)
+		highest = c->min_level > highest ? c->min_level : highest;
 	assert_int_equal(highest, level_highest);
 	assert_int_equal(sscanf(SW_VERSION, "%u.%u", &major, &minor), 2);
 	assert_true(LEVEL(major, minor) >= level_highest);
 	for (int kind = PB__KIND__KIND_VOLUME_COPY + 1; kind < STORE_KIND_COUNT; kind++) {
 		const struct level_change *c = level_changes;
 
-		while (c->since != 0 &&
+		while (c->min_level != 0 &&
 		       (c->message != store_kinds[kind].descriptor || c->field != NULL))
 			c++;
-		assert_int_not_equal(c->since, 0);
+		assert_int_not_equal(c->min_level, 0);
 	}
 }
 
@@ -133,8 +133,8 @@ static void the_first_change_newer_than_the_given_level_is_returned(void **state
 
 	(void)state;
 	m.cache = true;
-	assert_ptr_equal(level_find_newer(changes, LEVEL(0, 1), &m.base), &changes[0]);
-	assert_ptr_equal(level_find_newer(changes, LEVEL(0, 2), &m.base), &changes[1]);
+	assert_ptr_equal(level_find_unsupported(changes, LEVEL(0, 1), &m.base), &changes[0]);
+	assert_ptr_equal(level_find_unsupported(changes, LEVEL(0, 2), &m.base), &changes[1]);
 }
 
 static void the_error_for_an_unsupported_level_names_the_required_release(void **state)
@@ -166,9 +166,9 @@ static void every_list_item_is_searched_for_the_named_field_only(void **state)
 	c.mounts = mounts;
 	c.n_mounts = 2;
 	first.read_only = true;
-	assert_null(level_find_newer(changes, LEVEL(0, 1), &c.base));
+	assert_null(level_find_unsupported(changes, LEVEL(0, 1), &c.base));
 	second.cache = true;
-	assert_non_null(level_find_newer(changes, LEVEL(0, 1), &c.base));
+	assert_non_null(level_find_unsupported(changes, LEVEL(0, 1), &c.base));
 }
 
 int main(void)

@@ -257,7 +257,7 @@ static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 		msg_add(&c->mounts, &c->n_mounts, msg_clone(&c->mounts[1]->base));
 		names = local_data_volumes(s, spec, replica);
 		assert_string_equal(names != NULL ? names[0] : "", cases[i][1]);
-		assert_int_equal(sw_strv_len(names), local_data_is_used(spec));
+		assert_int_equal(sw_strv_len(names), local_data_used_by_spec(spec));
 		assert_null(local_data_volumes(s, spec, global));
 		assert_null(local_data_volumes(NULL, spec, replica));
 		sw_strv_free(names);
@@ -278,8 +278,8 @@ static void a_volume_name_may_contain_the_service_and_task_ids(void **state)
 	assert_int_equal(sw_strv_len(names), 1);
 	assert_string_equal(names[0], "0000000000005-0000000000007");
 	msg_set_str(&spec->container->mounts[0]->source, "");
-	assert_false(local_data_is_used(spec));
-	assert_false(local_data_is_used(NULL));
+	assert_false(local_data_used_by_spec(spec));
+	assert_false(local_data_used_by_spec(NULL));
 	assert_null(local_data_volumes(s, NULL, t));
 }
 

@@ -58,7 +58,7 @@ static void the_size_of_a_description_is_limited(void **state)
  */
 static void the_number_of_generic_resources_is_limited(void **state)
 {
-	Pb__GenericResource resource = PB__GENERIC_RESOURCE__INIT, *list[GENERIC_MAX + 1];
+	Pb__GenericResource resource = PB__GENERIC_RESOURCE__INIT, *list[GENERIC_RESOURCES_MAX + 1];
 	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
 	Pb__Resources resources = PB__RESOURCES__INIT;
 	struct sw_error err;
@@ -68,7 +68,7 @@ static void the_number_of_generic_resources_is_limited(void **state)
 		list[i] = &resource;
 	d.resources = &resources;
 	resources.generic = list;
-	resources.n_generic = GENERIC_MAX;
+	resources.n_generic = GENERIC_RESOURCES_MAX;
 	assert_int_equal(sanitize_check_description(&d, &err), 0);
 	resources.n_generic++;
 	assert_int_equal(sanitize_check_description(&d, &err), SW_ETOOBIG);
