@@ -161,7 +161,8 @@ static void resolve_on_reply(const ProtobufCMessage *m, const struct sw_error *s
 static void resolve_image(struct resolve_call *r, size_t index)
 {
 	const Pb__ImageToResolve *image = r->request->images[index];
-	sw_autofree char *host = image_registry_host(image->name), *full_name = image_full_name(image->name);
+	sw_autofree char *host = image_registry_host(image->name),
+			 *full_name = image_full_name(image->name);
 	const Pb__Image *cluster_image = ctl_find_image(r->control->env.store, full_name);
 	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
 	struct rpc_channel *channel = NULL;
