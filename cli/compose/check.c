@@ -10,8 +10,7 @@
 /*
  * A schema_key describes one key of a stack file. A schema_level lists the keys of one kind of
  * mapping, such as a service. The functions that return a node return the value in its normalized
- * form, or NULL after reporting an error. A node's `reset` and `override` flags come from the YAML
- * tags !reset and !override.
+ * form, or NULL after reporting an error.
  */
 static struct yaml_node *check_value(struct check *c, const struct schema_key *k,
 				     struct yaml_node *n, const struct compose_path *path);
@@ -90,7 +89,7 @@ static struct yaml_node *check_text_list(struct check *c, struct yaml_node *n,
 
 	if (n->kind == YAML_SCALAR && !yaml_is_null(n)) {
 		list = yaml_new(c->pool, YAML_SEQ, n);
-		list->override = n->override;
+		list->has_override_tag = n->has_override_tag;
 		yaml_append_item(c->pool, list, n);
 	}
 	if (list->kind != YAML_SEQ)
@@ -186,7 +185,7 @@ static struct yaml_node *check_pairs(struct check *c, const struct schema_key *k
 
 	if (n->kind == YAML_SEQ) {
 		map = yaml_new(c->pool, YAML_MAP, n);
-		map->override = n->override;
+		map->has_override_tag = n->has_override_tag;
 		if (!check_list_length(c, n, path))
 			return NULL;
 		for (size_t i = 0; i < n->n; i++) {
@@ -243,10 +242,10 @@ static struct yaml_node *check_named_objects(struct check *c, const struct schem
 			struct yaml_node *empty = yaml_new(c->pool, YAML_MAP, pair->value);
 
 			empty->from_short_form = true;
-			empty->reset = pair->value->reset;
+			empty->has_reset_tag = pair->value->has_reset_tag;
 			pair->value = empty;
 		}
-		if (pair->value->reset) {
+		if (pair->value->has_reset_tag) {
 			n->pairs[kept++] = *pair;
 			continue;
 		}
@@ -288,15 +287,15 @@ static struct yaml_node *check_object_list(struct check *c, const struct schema_
 static struct yaml_node *check_value(struct check *c, const struct schema_key *k,
 				     struct yaml_node *n, const struct compose_path *path)
 {
-	bool override = n->override;
+	bool has_override_tag = n->has_override_tag;
 
-	if (n->reset || (k->nullable && yaml_is_null(n)))
+	if (n->has_reset_tag || (k->nullable && yaml_is_null(n)))
 		return n;
 	if (k->normalize)
 		n = k->normalize(c, n, path);
 	if (n == NULL)
 		return NULL;
-	n->override |= override;
+	n->has_override_tag |= has_override_tag;
 	switch (k->type) {
 	case ST_ANY:
 		return n;

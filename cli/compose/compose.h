@@ -82,8 +82,8 @@ struct compose_result {
 	/* Unless options.build_images is set, only `service` and `image` are filled in. */
 	struct compose_build *builds;
 	size_t n_builds;
-	struct compose_object_position *places; /* one for each object in the spec */
-	size_t n_places;
+	struct compose_object_position *object_positions; /* one for each object in the spec */
+	size_t n_object_positions;
 	/*
 	 * The position (as in compose_object_position) of each bind mount whose source is a
 	 * relative path. If the source folder does not exist on a node, it is created empty.

@@ -7,7 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { EXCERPT_MAX = 200 }; /* longer source lines are not shown */
+enum { EXCERPT_BYTES_MAX = 200 }; /* longer source lines are not shown */
 
 struct source {
 	char *name;
@@ -17,10 +17,10 @@ struct source {
 
 struct message {
 	enum diag_severity severity;
-	uint16_t file;
+	uint16_t file; /* index into diag.sources */
 	uint32_t line, col;
 	size_t order; /* insertion order, which makes the sort stable */
-	char *path;
+	char *path;   /* the key path, such as "services.web.image" */
 	char *text;
 	char *note;
 	uint16_t note_file;
@@ -33,7 +33,7 @@ struct diag {
 	struct message *messages;
 	size_t n_messages, cap_messages;
 	size_t n_errors, n_warnings;
-	bool last_was_stored; /* false if the latest message was dropped as over the limit */
+	bool last_was_stored; /* false if the latest message was dropped (too many messages) */
 };
 
 struct diag *diag_new(void)
@@ -146,7 +146,7 @@ void diag_at_position(struct diag *d, enum diag_severity severity, uint16_t file
 	va_end(ap);
 }
 
-void diag_note(struct diag *d, const struct yaml_node *n, const char *text)
+void diag_add_note(struct diag *d, const struct yaml_node *n, const char *text)
 {
 	struct message *m;
 
@@ -201,16 +201,16 @@ static const char *find_line(const struct source *s, uint32_t line, size_t *ret_
 	return p;
 }
 
-/* Shows the source line, with '?' for unprintable characters, and a caret below column `col`. */
+/* Appends the source line, with '?' for unprintable characters, and a caret below column `col`. */
 static void append_excerpt(struct sw_buf *b, const struct source *s, uint32_t line, uint32_t col)
 {
-	struct sw_buf caret = SW_BUF_INIT(1024);
+	struct sw_buf caret_indent = SW_BUF_INIT(1024);
 	const char *text;
 	size_t len = 0;
 	uint32_t column = 1;
 
 	text = find_line(s, line, &len);
-	if (text == NULL || len == 0 || len > EXCERPT_MAX)
+	if (text == NULL || len == 0 || len > EXCERPT_BYTES_MAX)
 		return;
 	sw_buf_addf(b, "%5u | ", line);
 	for (size_t i = 0; i < len; i++) {
@@ -220,13 +220,13 @@ static void append_excerpt(struct sw_buf *b, const struct source *s, uint32_t li
 
 		sw_buf_addc(b, is_control ? '?' : text[i]);
 		if (!is_continuation && column++ < col)
-			sw_buf_addc(&caret, text[i] == '\t' ? '\t' : ' ');
+			sw_buf_addc(&caret_indent, text[i] == '\t' ? '\t' : ' ');
 	}
-	sw_buf_addf(b, "\n      | %s^\n", sw_buf_str(&caret));
-	sw_buf_fini(&caret);
+	sw_buf_addf(b, "\n      | %s^\n", sw_buf_str(&caret_indent));
+	sw_buf_fini(&caret_indent);
 }
 
-static void append_location(struct sw_buf *b, const struct diag *d, uint16_t file, uint32_t line,
+static void append_position(struct sw_buf *b, const struct diag *d, uint16_t file, uint32_t line,
 			    uint32_t col)
 {
 	if (line == 0)
@@ -246,7 +246,7 @@ char *diag_format_position(const struct diag *d, const struct yaml_node *n,
 
 static void render_message(struct sw_buf *b, const struct diag *d, const struct message *m)
 {
-	append_location(b, d, m->file, m->line, m->col);
+	append_position(b, d, m->file, m->line, m->col);
 	if (m->severity == DIAG_WARNING)
 		sw_buf_adds(b, "warning: ");
 	if (*m->path)
@@ -255,7 +255,7 @@ static void render_message(struct sw_buf *b, const struct diag *d, const struct 
 	if (m->line > 0 && m->file < d->n_sources)
 		append_excerpt(b, &d->sources[m->file], m->line, m->col);
 	if (m->note) {
-		append_location(b, d, m->note_file, m->note_line, m->note_col);
+		append_position(b, d, m->note_file, m->note_line, m->note_col);
 		sw_buf_addf(b, "note: %s\n", m->note);
 		append_excerpt(b, &d->sources[m->note_file], m->note_line, m->note_col);
 	}

@@ -20,8 +20,8 @@ enum {
 };
 
 /**
- * One step on the path from the root to a value. Each step lives on the stack of the function that
- * visits that value.
+ * One step on the key path from the root of the YAML tree to a value. Each step is a local variable
+ * of the function that visits that value.
  */
 struct compose_path {
 	const struct compose_path *parent; /* NULL for a top-level key */
@@ -35,8 +35,8 @@ struct diag *diag_new(void);
 void diag_free(struct diag *d);
 
 /**
- * Stores a copy of a file's text, to quote in messages. Returns the file's number, for
- * yaml_node.file.
+ * Stores a copy of a file's text, to quote in messages. Returns the file's number, which YAML nodes
+ * use to refer to the file.
  */
 uint16_t diag_add_source(struct diag *d, const char *name, const char *text, size_t len);
 const char *diag_source_name(const struct diag *d, uint16_t file);
@@ -50,7 +50,7 @@ void diag_at_position(struct diag *d, enum diag_severity severity, uint16_t file
 		      uint32_t col, const struct compose_path *path, const char *fmt, ...)
 	__attribute__((format(printf, 7, 8)));
 /** Attaches a note, such as "first defined here", to the latest message. The note points at `n`. */
-void diag_note(struct diag *d, const struct yaml_node *n, const char *text);
+void diag_add_note(struct diag *d, const struct yaml_node *n, const char *text);
 
 size_t diag_error_count(const struct diag *d);
 size_t diag_warning_count(const struct diag *d);

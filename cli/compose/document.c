@@ -1,4 +1,4 @@
-/* Parses a file into one normalised tree per YAML document. */
+/* Parses a file into one normalized tree per YAML document. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/check.h"
@@ -9,7 +9,7 @@
  * Parses a version such as "3.8". The minor version defaults to the newest. Returns false for an
  * unknown version.
  */
-static bool parse_version(const char *text, char *ret_major, unsigned *ret_minor)
+static bool parse_version(const char *text, char *ret_major_digit, unsigned *ret_minor)
 {
 	uint64_t minor = SCHEMA_LATEST_MINOR;
 
@@ -17,7 +17,7 @@ static bool parse_version(const char *text, char *ret_major, unsigned *ret_minor
 	    (text[1] != 0 &&
 	     (text[1] != '.' || !sw_parse_u64(text + 2, SCHEMA_LATEST_MINOR, &minor))))
 		return false;
-	*ret_major = *text;
+	*ret_major_digit = *text;
 	*ret_minor = (unsigned)minor;
 	return true;
 }
@@ -30,21 +30,22 @@ static bool is_version_3(const struct yaml_node *root)
 }
 
 /*
- * Sets *ret_minor to the file's minor version, which determines the keys that are valid. If the
- * stack's first file does not have version 3.x, Compose's rules apply and the newest version is
- * always used.
+ * Sets *ret_minor to the file's minor version, which determines the keys that are valid. Under
+ * Compose's rules, which apply unless the first file declares version 3.x, *ret_minor is always the
+ * newest minor version.
  */
 static bool read_version(struct load *l, const struct yaml_node *root, unsigned *ret_minor)
 {
 	const struct yaml_node *version = yaml_get(root, "version");
 	struct compose_path path = {NULL, "version", 0};
-	char major = 0;
+	char major_digit = 0;
 
 	*ret_minor = SCHEMA_LATEST_MINOR;
 	if (version == NULL ||
 	    (version->kind == YAML_SCALAR && version->quoted && *version->text == 0))
 		return true;
-	if (version->kind != YAML_SCALAR || !parse_version(version->text, &major, ret_minor)) {
+	if (version->kind != YAML_SCALAR ||
+	    !parse_version(version->text, &major_digit, ret_minor)) {
 		diag_at(l->diag, DIAG_ERROR, version, &path,
 			"unsupported Compose file version: %.40s; "
 			"expected \"2\" to \"3.%d\", or no version",
@@ -52,7 +53,7 @@ static bool read_version(struct load *l, const struct yaml_node *root, unsigned 
 			SCHEMA_LATEST_MINOR);
 		return false;
 	}
-	if (!l->uses_stack_deploy_rules || major == '2')
+	if (!l->uses_stack_deploy_rules || major_digit == '2')
 		*ret_minor = SCHEMA_LATEST_MINOR;
 	return true;
 }
@@ -106,7 +107,7 @@ static void move_external_names(struct load *l, struct yaml_node *root)
 	}
 }
 
-void env_resolve_all(struct load *l, struct yaml_node *root)
+void resolve_all_environments(struct load *l, struct yaml_node *root)
 {
 	struct yaml_node *services = yaml_get(root, "services");
 	struct compose_path services_path = {NULL, "services", 0};
@@ -114,7 +115,7 @@ void env_resolve_all(struct load *l, struct yaml_node *root)
 	for (size_t i = 0; services && services->kind == YAML_MAP && i < services->n; i++) {
 		struct compose_path path = {&services_path, services->pairs[i].key->text, 0};
 
-		env_resolve(l, services->pairs[i].value, &path);
+		resolve_service_environment(l, services->pairs[i].value, &path);
 	}
 }
 
@@ -138,10 +139,10 @@ bool document_check(struct load *l, struct yaml_node *root)
 	move_external_names(l, root);
 	/*
 	 * Under the rules of `docker stack deploy`, a later file's env_file overrides an earlier
-	 * file's `environment`, so env_file is read before the stack files are merged.
+	 * file's `environment`, so the env files are read before the stack files are merged.
 	 */
 	if (l->uses_stack_deploy_rules)
-		env_resolve_all(l, root);
+		resolve_all_environments(l, root);
 	return true;
 }
 
@@ -160,7 +161,7 @@ static void report_unreadable(struct load *l, const struct scope *scope, const c
 }
 
 bool document_read(struct load *l, const struct scope *scope, const char *path,
-		   const struct yaml_node *from, struct yaml_node *docs)
+		   const struct yaml_node *referrer, struct yaml_node *docs)
 {
 	sw_autofree char *text = NULL;
 	struct sw_error err = {0};
@@ -168,29 +169,29 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 	struct yaml_node *root = NULL;
 	size_t len = 0, n_docs_before = docs->n;
 	uint16_t file;
-	bool valid;
+	bool parsed_ok;
 
-	if (from && l->n_files >= LOAD_FILES_MAX) {
-		diag_at(l->diag, DIAG_ERROR, from, NULL,
+	if (referrer && l->n_source_files >= LOAD_FILES_MAX) {
+		diag_at(l->diag, DIAG_ERROR, referrer, NULL,
 			"more than %d files are included or extended", LOAD_FILES_MAX);
 		return false;
 	}
 	if (load_read_file(l, path, YAML_BYTES_MAX, &text, &len, &err)) {
-		report_unreadable(l, scope, path, from, err.msg);
+		report_unreadable(l, scope, path, referrer, err.msg);
 		return false;
 	}
 	file = load_add_source(l, scope, path, text, len);
 	reader = yaml_open(l->pool, l->diag, file, text, len);
-	while ((valid = yaml_next_document(reader, &root)) && root != NULL) {
+	while ((parsed_ok = yaml_next_document(reader, &root)) && root != NULL) {
 		if (root->kind != YAML_MAP) {
 			diag_at(l->diag, DIAG_ERROR, root, NULL,
 				"top-level object must be a mapping, not %s", yaml_kind_name(root));
-			valid = false;
+			parsed_ok = false;
 			break;
 		}
-		if (!l->rules_chosen)
+		if (!l->rules_decided)
 			l->uses_stack_deploy_rules = is_version_3(root);
-		l->rules_chosen = true;
+		l->rules_decided = true;
 		yaml_append_item(l->pool, docs, root);
 		if (l->uses_stack_deploy_rules) {
 			yaml_warn_extra_document(reader);
@@ -198,7 +199,7 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 		}
 	}
 	yaml_close(reader);
-	if (valid && docs->n == n_docs_before)
+	if (parsed_ok && docs->n == n_docs_before)
 		diag_at_position(l->diag, DIAG_ERROR, file, 0, 0, NULL, "the file is empty");
-	return valid && docs->n > n_docs_before;
+	return parsed_ok && docs->n > n_docs_before;
 }

@@ -19,6 +19,7 @@ struct parser {
 	struct sw_error *err;
 };
 
+/* Looks up a variable in the environment first, and then among those defined on earlier lines. */
 static const char *dotenv_lookup(void *arg, const char *name)
 {
 	const struct parser *parser = arg;
@@ -27,7 +28,7 @@ static const char *dotenv_lookup(void *arg, const char *name)
 	return from_env != NULL ? from_env : sw_strmap_get(parser->variables, name);
 }
 
-static int syntax_error(struct parser *parser, const char *pos, const char *message)
+static int fail_at(struct parser *parser, const char *pos, const char *message)
 {
 	*parser->error_pos = (struct dotenv_position){1, 1};
 	for (const char *p = parser->text; p < pos; p++) {
@@ -66,7 +67,7 @@ static char *expand_variables(struct parser *parser, const char *text)
 
 static int parse_quoted(struct parser *parser, char quote, char **ret)
 {
-	static const char escapes[] = "n\nr\rt\t"; /* each letter is followed by its meaning */
+	static const char escapes[] = "n\nr\rt\t"; /* pairs: escape letter, actual character */
 	struct sw_buf b = SW_BUF_INIT(VALUE_BYTES_MAX);
 	const char *start = parser->pos;
 	const char *escape;
@@ -74,7 +75,7 @@ static int parse_quoted(struct parser *parser, char quote, char **ret)
 	for (parser->pos++; *parser->pos != quote; parser->pos++) {
 		if (*parser->pos == 0) {
 			sw_buf_fini(&b);
-			return syntax_error(parser, start, "this quote is not closed");
+			return fail_at(parser, start, "this quote is not closed");
 		}
 		if (quote == '"' && *parser->pos == '\\' && parser->pos[1] != 0) {
 			parser->pos++;
@@ -95,7 +96,7 @@ static int parse_quoted(struct parser *parser, char quote, char **ret)
 	skip_blanks(parser);
 	if (*parser->pos != 0 && *parser->pos != '\n' && *parser->pos != '#') {
 		free(*ret);
-		return syntax_error(parser, parser->pos, "unexpected text after the closing quote");
+		return fail_at(parser, parser->pos, "unexpected text after the closing quote");
 	}
 	return 0;
 }
@@ -136,9 +137,9 @@ static int parse_line(struct parser *parser)
 	skip_blanks(parser);
 	if (*name == 0 || (*parser->pos != '=' && *parser->pos != 0 && *parser->pos != '\n' &&
 			   *parser->pos != '#'))
-		return syntax_error(parser, start, "expected NAME=VALUE");
+		return fail_at(parser, start, "expected NAME=VALUE");
 	if (parser->variables->n >= VARIABLES_MAX)
-		return syntax_error(parser, start, "more than 10000 variables");
+		return fail_at(parser, start, "more than 10000 variables");
 	if (*parser->pos != '=') {
 		value = sw_strdup(parser->env->getenv(parser->env->arg, name));
 	} else {
@@ -155,7 +156,7 @@ static int parse_line(struct parser *parser)
 	free(sw_strmap_set(parser->variables, name, value));
 	return parser->value_bytes <= VALUE_BYTES_MAX
 		       ? 0
-		       : syntax_error(parser, start, "the total size of the values exceeds 1 MB");
+		       : fail_at(parser, start, "the total size of the values exceeds 1 MB");
 }
 
 int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,

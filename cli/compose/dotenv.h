@@ -1,15 +1,15 @@
 /**
- * Parses Compose's env file format. It is always used for `.env`, and also for env_file unless the
- * stack file has version 3.x.
+ * Parses Compose's env file format. The format is always used for `.env`. It is also used for the
+ * files that a service lists under `env_file`, unless the stack file declares version 3.x.
  *
  *	PLAIN=the rest of the line   # a comment must be preceded by a space
  *	DOUBLE="two\nlines, $VARIABLES"
  *	SINGLE='taken literally'
- *	export ALSO=this
+ *	export EXPORTED=the word export is ignored
  *	FROM_THE_SHELL
  *
- * Quoted values may span several lines. $X is looked up in the environment first, and then in
- * earlier lines.
+ * Quoted values may span several lines. A variable such as $X is looked up in the environment
+ * first, and then among the variables defined on earlier lines.
  */
 #pragma once
 
@@ -21,9 +21,9 @@ struct dotenv_position {
 };
 
 /**
- * Adds the entries to `variables` (name -> char *, which the caller frees). A name without "="
- * takes its value from `env`, or is omitted if `env` has none. On failure, `error_pos`
- * receives the position of the error.
+ * Parses `text` and adds its variables to `variables`. The values are strings, which the caller
+ * frees. A name without "=" takes its value from `env`, or is omitted if `env` has none. On
+ * failure, `error_pos` receives the position of the error.
  */
 int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,
 		 struct dotenv_position *error_pos, struct sw_error *err) SW_MUST_CHECK;

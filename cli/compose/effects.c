@@ -1,8 +1,8 @@
 /*
  * Reports values that are valid in Compose but that we ignore or don't support. Checking them at
  * load time lets the message point to a position in the file; otherwise the problem would show up
- * later in a task, if at all. Keys that have no effect whatever their value are marked in schema.c
- * instead.
+ * later in a task, if at all. Keys that are always ignored, regardless of their value, are marked
+ * in schema.c instead.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -11,12 +11,12 @@
 
 #include <stdio.h>
 
-enum { SUPPORTED_MAX = 5, MTU_MIN = 576, MTU_MAX = 65535 };
+enum { SUPPORTED_VALUES_MAX = 5, MTU_MIN = 576, MTU_MAX = 65535 };
 
 /* The supported values of each key. Any other value is reported with `severity` and `note`. */
 static const struct {
 	const char *key;
-	const char *supported[SUPPORTED_MAX]; /* NULL-terminated */
+	const char *supported[SUPPORTED_VALUES_MAX]; /* NULL-terminated */
 	enum diag_severity severity;
 	const char *note;
 } value_rules[] = {
@@ -56,15 +56,15 @@ static const char *const security_options[] = {
 	"systempaths=unconfined",
 };
 
-static bool is_one_of(const char *const *words, size_t n, const char *text)
+static bool is_one_of(const char *const *choices, size_t n, const char *text)
 {
-	for (size_t i = 0; i < n && words[i] != NULL; i++)
-		if (sw_streq(words[i], text))
+	for (size_t i = 0; i < n && choices[i] != NULL; i++)
+		if (sw_streq(choices[i], text))
 			return true;
 	return false;
 }
 
-#define IS_ONE_OF(words, text) is_one_of(words, SW_COUNT(words), text)
+#define IS_ONE_OF(choices, text) is_one_of(choices, SW_COUNT(choices), text)
 
 static void check_value_rules(struct convert *c, const struct yaml_node *service,
 			      const struct compose_path *path)
@@ -94,15 +94,16 @@ static void check_security_options(struct convert *c, const struct yaml_node *se
 				"expected no-new-privileges, seccomp=unconfined, "
 				"apparmor=unconfined, label=disable or systempaths=unconfined. "
 				"Custom profiles are not supported: containers use Docker's "
-				"default seccomp profile and, if the node has it, "
-				"Docker's AppArmor profile");
+				"default seccomp profile, and Docker's AppArmor profile "
+				"if it is loaded on the node");
 	}
 }
 
-/* Checks the options under `key`, and warns about any that are not in `known`. */
-static void warn_unknown_options(struct convert *c, const struct yaml_node *map, const char *key,
-				 const char *const *known, size_t n_known, const char *note,
-				 const struct compose_path *path)
+/* Warns about each option under `key` that is not in `supported`. */
+static void warn_unsupported_options(struct convert *c, const struct yaml_node *map,
+				     const char *key, const char *const *supported,
+				     size_t n_supported, const char *note,
+				     const struct compose_path *path)
 {
 	const struct yaml_node *options = yaml_get(map, key);
 	struct compose_path key_path = {path, key, 0};
@@ -111,7 +112,7 @@ static void warn_unknown_options(struct convert *c, const struct yaml_node *map,
 		const struct yaml_node *name = options->pairs[i].key;
 		struct compose_path item_path = {&key_path, name->text, 0};
 
-		if (!is_one_of(known, n_known, name->text))
+		if (!is_one_of(supported, n_supported, name->text))
 			diag_at(c->load->diag, DIAG_WARNING, name, &item_path, "has no effect: %s",
 				note);
 	}
@@ -140,8 +141,8 @@ static void check_logging(struct convert *c, const struct yaml_node *service,
 			"logs stay on the node; read them with \"swarmctl service logs\"",
 			driver);
 	else
-		warn_unknown_options(c, log, "options", log_options, SW_COUNT(log_options),
-				     "only max-size and max-file are supported", &key_path);
+		warn_unsupported_options(c, log, "options", log_options, SW_COUNT(log_options),
+					 "only max-size and max-file are supported", &key_path);
 }
 
 void convert_check_service(struct convert *c, const struct yaml_node *service,
@@ -177,8 +178,8 @@ void convert_check_network(struct convert *c, const struct yaml_node *network,
 			"expected overlay, or bridge for a node-local network "
 			"(to use the host's network, set network_mode: host on the service)",
 			driver);
-	warn_unknown_options(c, network, "driver_opts", network_options, SW_COUNT(network_options),
-			     "only com.docker.network.driver.mtu and encrypted are supported",
-			     path);
+	warn_unsupported_options(
+		c, network, "driver_opts", network_options, SW_COUNT(network_options),
+		"only com.docker.network.driver.mtu and encrypted are supported", path);
 	check_mtu(c, network, path);
 }

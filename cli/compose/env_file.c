@@ -1,5 +1,6 @@
 /*
- * Builds the environment of a service: the contents of its env_file, overridden by `environment`.
+ * Builds the environment of a service: the variables from its env files, overridden by those under
+ * its `environment` key.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -12,10 +13,10 @@ enum { ENV_FILE_BYTES_MAX = 1 << 20, ENV_LINES_MAX = 10000 };
 
 struct env_reader {
 	struct load *load;
-	/* The scope of the stack file that names this env file. */
+	/* The folder and variables of the stack file that lists the env file being read. */
 	const struct scope *scope;
 	const struct yaml_node *environment; /* the service's `environment`; may be NULL */
-	struct sw_strmap values;             /* the variables read so far: name -> char * */
+	struct sw_strmap file_variables;     /* the variables read so far: name -> char * */
 };
 
 /*
@@ -56,7 +57,7 @@ static int parse_raw_line(struct env_reader *r, char *line, struct sw_error *err
 		return sw_fail(err, SW_EINVAL, "\"%.60s\" is not a variable name", line);
 	value = eq ? eq + 1 : scope_get(r->scope, line);
 	if (value)
-		free(sw_strmap_set(&r->values, line, sw_strdup(value)));
+		free(sw_strmap_set(&r->file_variables, line, sw_strdup(value)));
 	return 0;
 }
 
@@ -108,7 +109,7 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 	if (rc == 0)
 		rc = r->load->uses_stack_deploy_rules || (format && sw_streq(format, "raw"))
 			     ? parse_raw(r, text, &error_pos, &err)
-			     : dotenv_parse(text, &env, &r->values, &error_pos, &err);
+			     : dotenv_parse(text, &env, &r->file_variables, &error_pos, &err);
 	if (rc && error_pos.line)
 		diag_at(r->load->diag, DIAG_ERROR, item, path, "%s:%u:%u: %s", file, error_pos.line,
 			error_pos.col, err.msg);
@@ -123,53 +124,57 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
  */
 static struct yaml_node *resolve_value(const struct env_reader *r, const struct yaml_pair *pair)
 {
-	bool inherits = yaml_is_null(pair->value) ||
-			(r->load->uses_stack_deploy_rules && *pair->value->text == 0);
+	bool has_no_value = yaml_is_null(pair->value) ||
+			    (r->load->uses_stack_deploy_rules && *pair->value->text == 0);
 	const char *value =
-		inherits ? scope_get(scope_of(r->load, pair->value), pair->key->text) : NULL;
+		has_no_value ? scope_get(scope_of(r->load, pair->value), pair->key->text) : NULL;
 
 	return value ? yaml_new_text(r->load->pool, value, pair->value) : pair->value;
 }
 
-void env_resolve(struct load *l, struct yaml_node *service, const struct compose_path *path)
+void resolve_service_environment(struct load *l, struct yaml_node *service,
+				 const struct compose_path *path)
 {
 	struct yaml_node *files = yaml_get(service, "env_file"), *merged;
 	const struct yaml_node *environment = yaml_get(service, "environment");
-	bool reset = environment != NULL && environment->reset;
+	bool environment_is_reset = environment != NULL && environment->has_reset_tag;
 	struct env_reader r = {.load = l, .environment = environment};
 	struct compose_path key_path = {path, "env_file", 0};
-	struct sw_strmap variables = {0};
-	size_t weight = 0;
+	struct sw_strmap all_variables = {0};
+	size_t n_values = 0;
 
-	if ((files == NULL || files->reset) && (environment == NULL || reset))
+	if ((files == NULL || files->has_reset_tag) &&
+	    (environment == NULL || environment_is_reset))
 		return;
 	for (size_t i = 0; files && files->kind == YAML_SEQ && i < files->n; i++) {
 		struct compose_path item_path = {&key_path, NULL, i};
 
 		read_env_file(&r, files->items[i], &item_path);
 	}
-	for (size_t i = 0; i < r.values.n; i++)
-		sw_strmap_set(&variables, r.values.entries[i].key,
-			      yaml_new_text(l->pool, r.values.entries[i].value, files));
-	for (size_t i = 0;
-	     environment && !reset && environment->kind == YAML_MAP && i < environment->n; i++)
-		sw_strmap_set(&variables, environment->pairs[i].key->text,
+	for (size_t i = 0; i < r.file_variables.n; i++)
+		sw_strmap_set(&all_variables, r.file_variables.entries[i].key,
+			      yaml_new_text(l->pool, r.file_variables.entries[i].value, files));
+	for (size_t i = 0; environment && !environment_is_reset && environment->kind == YAML_MAP &&
+			   i < environment->n;
+	     i++)
+		sw_strmap_set(&all_variables, environment->pairs[i].key->text,
 			      resolve_value(&r, &environment->pairs[i]));
-	for (size_t i = 0; i < variables.n; i++)
-		weight += yaml_weight(variables.entries[i].value);
+	for (size_t i = 0; i < all_variables.n; i++)
+		n_values += yaml_value_count(all_variables.entries[i].value);
 	merged = yaml_new(l->pool, YAML_MAP, environment ? environment : files);
-	merged->override = reset || (environment && environment->override);
+	merged->has_override_tag =
+		environment_is_reset || (environment && environment->has_override_tag);
 	/*
-	 * Count the variables towards the limit on the stack's size (YAML_VALUES_MAX). `weight`
-	 * covers all of them, so it is added only in the first iteration.
+	 * The variables count towards the limit on the stack's size (YAML_VALUES_MAX). `n_values`
+	 * is the total for all variables, so it is added only in the first iteration.
 	 */
-	for (size_t i = 0; load_add_to_value_count(l, weight, merged) && i < variables.n;
-	     i++, weight = 0)
+	for (size_t i = 0; load_add_to_value_count(l, n_values, merged) && i < all_variables.n;
+	     i++, n_values = 0)
 		yaml_append_pair(l->pool, merged,
-				 yaml_new_text(l->pool, variables.entries[i].key,
-					       variables.entries[i].value),
-				 variables.entries[i].value);
+				 yaml_new_text(l->pool, all_variables.entries[i].key,
+					       all_variables.entries[i].value),
+				 all_variables.entries[i].value);
 	yaml_set(l->pool, service, "environment", merged);
-	sw_strmap_fini(&r.values, free);
-	sw_strmap_fini(&variables, NULL);
+	sw_strmap_fini(&r.file_variables, free);
+	sw_strmap_fini(&all_variables, NULL);
 }

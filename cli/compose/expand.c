@@ -6,7 +6,8 @@
 
 #include <string.h>
 
-struct expand {
+/* The state of one call to expand_tree. */
+struct expansion {
 	struct yaml_pool *pool;
 	struct diag *diag;
 	const struct interpolate_env *env;
@@ -15,7 +16,7 @@ struct expand {
 	bool too_large;
 };
 
-static struct yaml_node *copy_node(struct expand *e, const struct yaml_node *n,
+static struct yaml_node *copy_node(struct expansion *e, const struct yaml_node *n,
 				   const struct compose_path *path);
 
 /* Variables are expanded everywhere except under the top-level key `version`. */
@@ -28,7 +29,7 @@ static bool should_interpolate(const struct compose_path *path)
 	return path->key == NULL || !sw_streq(path->key, "version");
 }
 
-static struct yaml_node *copy_scalar(struct expand *e, const struct yaml_node *n,
+static struct yaml_node *copy_scalar(struct expansion *e, const struct yaml_node *n,
 				     const struct compose_path *path)
 {
 	struct yaml_node *copy = yaml_pool_alloc(e->pool, sizeof *copy);
@@ -56,13 +57,13 @@ static struct yaml_node *copy_scalar(struct expand *e, const struct yaml_node *n
 	return copy;
 }
 
-static struct yaml_node *copy_seq(struct expand *e, const struct yaml_node *n,
+static struct yaml_node *copy_seq(struct expansion *e, const struct yaml_node *n,
 				  const struct compose_path *path)
 {
 	struct yaml_node *copy = yaml_new(e->pool, YAML_SEQ, n);
 
-	copy->reset = n->reset;
-	copy->override = n->override;
+	copy->has_reset_tag = n->has_reset_tag;
+	copy->has_override_tag = n->has_override_tag;
 	for (size_t i = 0; i < n->n && !e->too_large; i++) {
 		struct compose_path child_path = {path, NULL, i};
 
@@ -78,17 +79,18 @@ struct merge_state {
 	const struct compose_path *path;
 };
 
-static void apply_merge_key(struct expand *e, struct merge_state *m,
+static void apply_merge_key(struct expansion *e, struct merge_state *m,
 			    const struct yaml_node *source);
 
 /*
  * Adds the pairs whose keys are not yet present, so that explicit keys override those merged with
  * `<<`.
  */
-static void add_pairs(struct expand *e, struct merge_state *m, const struct yaml_node *from)
+static void add_missing_pairs(struct expansion *e, struct merge_state *m,
+			      const struct yaml_node *source)
 {
-	for (size_t i = 0; i < from->n && !e->too_large; i++) {
-		const struct yaml_pair *pair = &from->pairs[i];
+	for (size_t i = 0; i < source->n && !e->too_large; i++) {
+		const struct yaml_pair *pair = &source->pairs[i];
 		struct compose_path child_path = {m->path, pair->key->text, 0};
 
 		if (!pair->key->quoted && sw_streq(pair->key->text, "<<"))
@@ -99,20 +101,21 @@ static void add_pairs(struct expand *e, struct merge_state *m, const struct yaml
 		yaml_append_pair(e->pool, m->map, pair->key,
 				 copy_node(e, pair->value, &child_path));
 	}
-	for (size_t i = 0; i < from->n && !e->too_large; i++)
-		if (!from->pairs[i].key->quoted && sw_streq(from->pairs[i].key->text, "<<"))
-			apply_merge_key(e, m, from->pairs[i].value);
+	for (size_t i = 0; i < source->n && !e->too_large; i++)
+		if (!source->pairs[i].key->quoted && sw_streq(source->pairs[i].key->text, "<<"))
+			apply_merge_key(e, m, source->pairs[i].value);
 }
 
 /* `source` is the value of a `<<` key. */
-static void apply_merge_key(struct expand *e, struct merge_state *m, const struct yaml_node *source)
+static void apply_merge_key(struct expansion *e, struct merge_state *m,
+			    const struct yaml_node *source)
 {
 	if (++e->depth > YAML_DEPTH_MAX || ++*e->n_values > YAML_VALUES_MAX) {
 		diag_at(e->diag, DIAG_ERROR, source, m->path,
 			"merge keys (<<) are too numerous or nested too deeply");
 		e->too_large = true;
 	} else if (source->kind == YAML_MAP) {
-		add_pairs(e, m, source);
+		add_missing_pairs(e, m, source);
 	} else if (source->kind == YAML_SEQ) {
 		for (size_t i = 0; i < source->n && !e->too_large; i++)
 			apply_merge_key(e, m, source->items[i]);
@@ -123,19 +126,19 @@ static void apply_merge_key(struct expand *e, struct merge_state *m, const struc
 	e->depth--;
 }
 
-static struct yaml_node *copy_map(struct expand *e, const struct yaml_node *n,
+static struct yaml_node *copy_map(struct expansion *e, const struct yaml_node *n,
 				  const struct compose_path *path)
 {
 	struct merge_state m = {.map = yaml_new(e->pool, YAML_MAP, n), .path = path};
 
-	m.map->reset = n->reset;
-	m.map->override = n->override;
-	add_pairs(e, &m, n);
+	m.map->has_reset_tag = n->has_reset_tag;
+	m.map->has_override_tag = n->has_override_tag;
+	add_missing_pairs(e, &m, n);
 	sw_strmap_fini(&m.seen_keys, NULL);
 	return m.map;
 }
 
-static struct yaml_node *copy_node(struct expand *e, const struct yaml_node *n,
+static struct yaml_node *copy_node(struct expansion *e, const struct yaml_node *n,
 				   const struct compose_path *path)
 {
 	struct yaml_node *copy;
@@ -144,7 +147,7 @@ static struct yaml_node *copy_node(struct expand *e, const struct yaml_node *n,
 		if (!e->too_large)
 			diag_at(e->diag, DIAG_ERROR, n, NULL,
 				"the stack is too large after resolving aliases, "
-				"include and extends: "
+				"included files and extended services: "
 				"more than %d values or %d levels of nesting",
 				YAML_VALUES_MAX, YAML_DEPTH_MAX);
 		e->too_large = true;
@@ -157,7 +160,7 @@ static struct yaml_node *copy_node(struct expand *e, const struct yaml_node *n,
 		copy = copy_seq(e, n, path);
 	else
 		copy = copy_map(e, n, path);
-	*e->n_values += yaml_weight(copy);
+	*e->n_values += yaml_value_count(copy);
 	e->depth--;
 	return copy;
 }
@@ -166,7 +169,7 @@ struct yaml_node *expand_tree(struct yaml_pool *p, struct diag *d,
 			      const struct interpolate_env *env, const struct yaml_node *raw,
 			      size_t *n_values)
 {
-	struct expand e = {.pool = p, .diag = d, .env = env, .n_values = n_values};
+	struct expansion e = {.pool = p, .diag = d, .env = env, .n_values = n_values};
 	struct yaml_node *copy = copy_node(&e, raw, NULL);
 
 	return e.too_large ? NULL : copy;

@@ -1,4 +1,7 @@
-/** Copies a parsed tree, and replaces aliases, `<<` and variables. Positions are kept. */
+/**
+ * Copies a parsed YAML tree, expanding its aliases, merge keys (`<<`) and variables. The copied
+ * nodes keep their positions in the file.
+ */
 #pragma once
 
 #include "cli/compose/interpolate.h"
@@ -6,9 +9,9 @@
 
 /**
  * If `env` is NULL, variables are left as they are. Variables under the top-level key `version` are
- * never replaced. Reports errors to `d`; returns NULL if the tree exceeds a limit. Adds the number
+ * never expanded. Reports errors to `d`; returns NULL if the tree exceeds a limit. Adds the number
  * of new values to *n_values, because YAML_VALUES_MAX applies to all files together.
  */
 struct yaml_node *expand_tree(struct yaml_pool *p, struct diag *d,
-			      const struct interpolate_env *env, const struct yaml_node *raw,
+			      const struct interpolate_env *env, const struct yaml_node *root,
 			      size_t *n_values);

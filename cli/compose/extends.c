@@ -9,12 +9,12 @@
 /* A source of base services: the current document, or a file that `extends` refers to. */
 struct base_file {
 	struct base_file *next;
-	const struct scope *outer; /* the scope that provides the file's variables */
-	const char *path;          /* NULL for the current document */
+	const struct scope *outer_scope; /* provides the variables for expanding the file */
+	const char *path;                /* NULL for the current document */
 
 	/*
-	 * A list of the file's expanded documents, whose services are checked only when they are
-	 * extended. For the current document, the only item is its `services` mapping.
+	 * A list of the file's expanded documents. A service in them is checked only when another
+	 * service extends it. For the current document, the only item is its `services` mapping.
 	 */
 	struct yaml_node *docs;
 	struct sw_strmap resolved; /* name -> service, already merged with its base */
@@ -29,16 +29,20 @@ struct extends_chain {
 };
 
 static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_file,
-					 const char *name, const struct yaml_node *from,
+					 const char *name, const struct yaml_node *origin,
 					 const struct extends_chain *parent);
 
 /* ---- services in other files ---- */
 
-/* Loads the file whose path is in the node `file`. Each file is read only once per scope. */
-static struct base_file *load_base_file(struct load *l, const struct base_file *referrer,
+/*
+ * Loads the file that the YAML node `file` names. A file is read only once for each set of
+ * variables (each scope).
+ */
+static struct base_file *load_base_file(struct load *l, const struct base_file *referring_file,
 					const struct yaml_node *file)
 {
-	const struct scope *outer = referrer->path ? referrer->outer : scope_of(l, file);
+	const struct scope *outer_scope =
+		referring_file->path ? referring_file->outer_scope : scope_of(l, file);
 	sw_autofree char *path = load_resolve_file_path(l, file), *dir = NULL;
 	struct yaml_node *raw_docs = yaml_new(l->pool, YAML_SEQ, file);
 	struct base_file *base_file;
@@ -47,15 +51,15 @@ static struct base_file *load_base_file(struct load *l, const struct base_file *
 		return NULL;
 	dir = scope_dirname(path);
 	for (base_file = l->base_files; base_file; base_file = base_file->next)
-		if (base_file->outer == outer && sw_streq(base_file->path, path))
+		if (base_file->outer_scope == outer_scope && sw_streq(base_file->path, path))
 			return base_file;
 	base_file = yaml_pool_alloc(l->pool, sizeof *base_file);
 	base_file->next = l->base_files;
-	base_file->outer = outer;
+	base_file->outer_scope = outer_scope;
 	base_file->path = yaml_pool_strndup(l->pool, path, strlen(path));
 	base_file->docs = yaml_new(l->pool, YAML_SEQ, file);
 	l->base_files = base_file;
-	document_read(l, scope_new(l, outer, dir), path, file, raw_docs);
+	document_read(l, scope_new(l, outer_scope, dir), path, file, raw_docs);
 	for (size_t i = 0; i < raw_docs->n; i++) {
 		struct yaml_node *root = document_expand(l, raw_docs->items[i]);
 
@@ -102,18 +106,18 @@ static struct yaml_node *find_definition(struct load *l, const struct base_file 
 
 /* ---- extending a service ---- */
 
-static size_t tree_weight(const struct yaml_node *n)
+static size_t tree_value_count(const struct yaml_node *n)
 {
-	size_t sum = yaml_weight(n);
+	size_t sum = yaml_value_count(n);
 
 	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n; i++)
-		sum += tree_weight(n->kind == YAML_SEQ ? n->items[i] : n->pairs[i].value);
+		sum += tree_value_count(n->kind == YAML_SEQ ? n->items[i] : n->pairs[i].value);
 	return sum;
 }
 
 /* Reports an error and returns true if the chain is circular or too long. */
-static bool report_bad_chain(struct load *l, const struct extends_chain *chain,
-			     const struct yaml_node *origin)
+static bool report_if_chain_invalid(struct load *l, const struct extends_chain *chain,
+				    const struct yaml_node *origin)
 {
 	for (const struct extends_chain *parent = chain->parent; parent; parent = parent->parent)
 		if (parent->file == chain->file && sw_streq(parent->name, chain->name)) {
@@ -128,32 +132,32 @@ static bool report_bad_chain(struct load *l, const struct extends_chain *chain,
 }
 
 /*
- * Returns the service merged with its base. If the base is missing, reports an error and marks the
- * service `had_errors`, which suppresses follow-up errors.
+ * Returns the service merged with its base. If the base is missing, reports an error and sets the
+ * service's `had_errors` flag, which suppresses follow-up errors.
  */
 static struct yaml_node *extend_service(struct load *l, struct base_file *base_file,
 					struct yaml_node *service,
-					const struct extends_chain *current)
+					const struct extends_chain *chain)
 {
 	const struct yaml_node *extends = yaml_get(service, "extends");
 	const struct yaml_node *file = yaml_get(extends, "file"),
 			       *name = yaml_get(extends, "service");
 	struct yaml_node *base = NULL;
 
-	if (extends == NULL || extends->reset) {
+	if (extends == NULL || extends->has_reset_tag) {
 		yaml_remove(service, "extends");
 		return service;
 	}
 	if (file)
 		base_file = load_base_file(l, base_file, file);
 	if (name && base_file)
-		base = resolve_extends(l, base_file, name->text, name, current);
+		base = resolve_extends(l, base_file, name->text, name, chain);
 	/*
-	 * The copy of the base counts towards the limit on the stack's size. Check the limit first
-	 * by adding 0, to avoid walking the base's tree if the limit has already been exceeded.
+	 * The copy of the base counts towards the limit on the stack's size. The first call adds
+	 * nothing: it only avoids walking the base's tree if the limit has already been exceeded.
 	 */
 	if (base && load_add_to_value_count(l, 0, extends) &&
-	    load_add_to_value_count(l, tree_weight(base), extends))
+	    load_add_to_value_count(l, tree_value_count(base), extends))
 		service = merge_services(l, base, service);
 	service->had_errors |= base == NULL;
 	yaml_remove(service, "extends");
@@ -161,11 +165,11 @@ static struct yaml_node *extend_service(struct load *l, struct base_file *base_f
 }
 
 static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_file,
-					 const char *name, const struct yaml_node *from,
+					 const char *name, const struct yaml_node *origin,
 					 const struct extends_chain *parent)
 {
-	const struct extends_chain current = {parent, base_file, name,
-					      parent ? parent->length + 1 : 1};
+	const struct extends_chain chain = {parent, base_file, name,
+					    parent ? parent->length + 1 : 1};
 	struct yaml_node *service = sw_strmap_get(&base_file->resolved, name);
 
 	if (service)
@@ -173,16 +177,16 @@ static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_
 	service = find_definition(l, base_file, name);
 	if (service == NULL) {
 		if (!base_file->docs->had_errors)
-			diag_at(l->diag, DIAG_ERROR, from, NULL,
+			diag_at(l->diag, DIAG_ERROR, origin, NULL,
 				"extends service \"%.60s\", which is not in %s", name,
 				base_file->path
 					? diag_source_name(l->diag, base_file->docs->items[0]->file)
 					: "this file");
 		return NULL;
 	}
-	if (report_bad_chain(l, &current, from))
+	if (report_if_chain_invalid(l, &chain, origin))
 		return NULL;
-	service = extend_service(l, base_file, service, &current);
+	service = extend_service(l, base_file, service, &chain);
 	sw_strmap_set(&base_file->resolved, name, service);
 	return service;
 }
@@ -190,23 +194,24 @@ static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_
 void extends_apply(struct load *l, struct yaml_node *root)
 {
 	struct yaml_node *services = yaml_get(root, "services");
-	struct base_file current = {.docs = yaml_new(l->pool, YAML_SEQ, root)};
+	struct base_file current_document = {.docs = yaml_new(l->pool, YAML_SEQ, root)};
 
 	if (services == NULL || services->kind != YAML_MAP)
 		return;
-	yaml_append_item(l->pool, current.docs, services);
-	current.docs->had_errors = services->had_errors || root->had_errors;
+	yaml_append_item(l->pool, current_document.docs, services);
+	current_document.docs->had_errors = services->had_errors || root->had_errors;
 	for (size_t i = 0; i < services->n; i++) {
 		struct yaml_pair *pair = &services->pairs[i];
 		struct yaml_node *service =
 			pair->value->kind == YAML_MAP && yaml_get(pair->value, "extends")
-				? resolve_extends(l, &current, pair->key->text, pair->key, NULL)
+				? resolve_extends(l, &current_document, pair->key->text, pair->key,
+						  NULL)
 				: NULL;
 
 		if (service)
 			pair->value = service;
 	}
-	sw_strmap_fini(&current.resolved, NULL);
+	sw_strmap_fini(&current_document.resolved, NULL);
 }
 
 void extends_free_files(struct load *l)

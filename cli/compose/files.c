@@ -20,8 +20,12 @@ static bool file_exists(struct load *l, const char *path)
 	return load_read_file(l, path, YAML_BYTES_MAX, &text, &len, &ignored) != SW_ENOTFOUND;
 }
 
-/* Returns the first candidate that exists in the folder ("", "../", …), or NULL. */
-static char *first_existing(struct load *l, const char *folder, const char *const *candidates)
+/*
+ * Returns the path of the first candidate that exists in `folder`, or NULL. `folder` is a path
+ * prefix, such as "" or "../".
+ */
+static char *find_first_existing_file(struct load *l, const char *folder,
+				      const char *const *candidates)
 {
 	for (; *candidates != NULL; candidates++) {
 		sw_autofree char *path = sw_asprintf("%s%s", folder, *candidates);
@@ -32,6 +36,7 @@ static char *first_existing(struct load *l, const char *folder, const char *cons
 	return NULL;
 }
 
+/* `cwd_scope` provides the variables: those in the environment and in the current folder's .env. */
 char **find_default_stack_files(const struct scope *cwd_scope)
 {
 	const char *compose_file = scope_get(cwd_scope, "COMPOSE_FILE");
@@ -41,12 +46,13 @@ char **find_default_stack_files(const struct scope *cwd_scope)
 	if (!sw_is_empty(compose_file))
 		return sw_strv_split(compose_file, sw_is_empty(separator) ? ':' : *separator);
 	for (int i = 0; i < SEARCH_DEPTH_MAX; i++) {
-		sw_autofree char *file = first_existing(cwd_scope->load, folder, default_names),
+		sw_autofree char *file = find_first_existing_file(cwd_scope->load, folder,
+								  default_names),
 				 *parent = NULL;
 
 		if (file != NULL) {
 			sw_autofree char *override =
-				first_existing(cwd_scope->load, folder, override_names);
+				find_first_existing_file(cwd_scope->load, folder, override_names);
 			char **files = sw_strv_add(NULL, file);
 
 			return override != NULL ? sw_strv_add(files, override) : files;

@@ -1,6 +1,6 @@
 /*
- * Implements `include`, which adds other projects, each with its own paths and variables. If names
- * conflict, the including file takes precedence.
+ * Implements `include`, which adds the objects of other Compose projects to the stack. Each project
+ * has its own folder and variables. If names conflict, the including file takes precedence.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -11,18 +11,18 @@
  * `project_directory` if given, and otherwise the folder of the project's first file. The including
  * file's variables take precedence over the project's own.
  */
-static struct scope *create_project_scope(struct load *l, const struct yaml_node *item,
+static struct scope *create_project_scope(struct load *l, const struct yaml_node *include_entry,
 					  const char *first_path)
 {
-	const struct scope *outer = scope_of(l, item);
-	const struct yaml_node *env_files = yaml_get(item, "env_file");
-	const char *project_directory = yaml_get_text(item, "project_directory");
+	const struct scope *outer = scope_of(l, include_entry);
+	const struct yaml_node *env_files = yaml_get(include_entry, "env_file");
+	const char *project_directory = yaml_get_text(include_entry, "project_directory");
 	sw_autofree char *dir =
 		project_directory ? sw_strdup(project_directory) : scope_dirname(first_path);
 	struct scope *s = scope_new(l, outer, dir);
 
 	if (env_files == NULL)
-		scope_read_dotenv(s, item);
+		scope_read_dotenv(s, include_entry);
 	for (size_t i = 0; env_files && i < env_files->n; i++) {
 		sw_autofree char *path = scope_resolve_path(outer, env_files->items[i]->text);
 
@@ -33,8 +33,8 @@ static struct scope *create_project_scope(struct load *l, const struct yaml_node
 }
 
 /* Reports an error and returns false if the include is circular or too deep. */
-static bool may_include(struct load *l, const struct yaml_node *origin, const char *path,
-			const struct include_chain *include_chain)
+static bool check_include_chain(struct load *l, const struct yaml_node *origin, const char *path,
+				const struct include_chain *include_chain)
 {
 	int depth = 0;
 
@@ -50,10 +50,11 @@ static bool may_include(struct load *l, const struct yaml_node *origin, const ch
 	return depth <= LOAD_INCLUDE_MAX;
 }
 
-static struct yaml_node *load_included_project(struct load *l, const struct yaml_node *item,
+static struct yaml_node *load_included_project(struct load *l,
+					       const struct yaml_node *include_entry,
 					       const struct include_chain *include_chain)
 {
-	const struct yaml_node *list = yaml_get(item, "path");
+	const struct yaml_node *list = yaml_get(include_entry, "path");
 	struct yaml_node *root = NULL;
 	sw_autostrv char **paths = NULL;
 	bool valid = true;
@@ -61,13 +62,13 @@ static struct yaml_node *load_included_project(struct load *l, const struct yaml
 	for (size_t i = 0; list && i < list->n; i++) {
 		sw_autofree char *path = load_resolve_file_path(l, list->items[i]);
 
-		valid &= path && may_include(l, list->items[i], path, include_chain);
+		valid &= path && check_include_chain(l, list->items[i], path, include_chain);
 		paths = sw_strv_add(paths, path ? path : "");
 	}
-	if (paths == NULL && !item->had_errors)
-		diag_at(l->diag, DIAG_ERROR, item, NULL, "an include entry needs a path");
+	if (paths == NULL && !include_entry->had_errors)
+		diag_at(l->diag, DIAG_ERROR, include_entry, NULL, "an include entry needs a path");
 	if (valid && paths)
-		root = load_files(l, create_project_scope(l, item, paths[0]), paths, list,
+		root = load_files(l, create_project_scope(l, include_entry, paths[0]), paths, list,
 				  include_chain);
 	return root;
 }
@@ -94,9 +95,10 @@ static struct yaml_node *without_duplicates(struct load *l, const struct yaml_no
 	struct yaml_node *out = yaml_new(l->pool, YAML_MAP, map);
 
 	for (size_t i = 0; map->kind == YAML_MAP && i < map->n; i++) {
-		const struct yaml_node *old = yaml_get(existing, map->pairs[i].key->text);
+		const struct yaml_node *existing_object =
+			yaml_get(existing, map->pairs[i].key->text);
 
-		if (old == NULL || !nodes_equal(old, map->pairs[i].value))
+		if (existing_object == NULL || !nodes_equal(existing_object, map->pairs[i].value))
 			yaml_append_pair(l->pool, out, map->pairs[i].key, map->pairs[i].value);
 	}
 	out->had_errors = map->had_errors;
@@ -125,7 +127,7 @@ static struct yaml_node *included_objects(struct load *l, const struct yaml_node
 struct yaml_node *include_apply(struct load *l, struct yaml_node *root,
 				const struct include_chain *include_chain)
 {
-	const struct include_chain current = {include_chain, l->origins[root->file].path};
+	const struct include_chain current = {include_chain, l->source_files[root->file].path};
 	const struct yaml_node *list = yaml_get(root, "include");
 
 	yaml_remove(root, "include");

@@ -12,16 +12,16 @@ struct interpolation {
 	const struct interpolate_env *env;
 	int depth;
 	/*
-	 * A "word" is the text after an operator, as in ${NAME:-word}. This is set while parsing a
-	 * word whose result will be discarded; unset variables in it are ignored.
+	 * A "word" is the text after an operator, as in ${NAME:-word}. This flag is true while we
+	 * parse a word whose result will be discarded. Unset variables in such a word are ignored.
 	 */
 	bool in_unused_word;
 };
 
-static int expand_string(struct interpolation *state, const char **cursor, bool braced,
+static int expand_string(struct interpolation *state, const char **cursor, bool inside_braces,
 			 struct sw_buf *out, struct sw_error *err);
 
-static int invalid_syntax(const char *start, struct sw_error *err)
+static int fail_invalid_syntax(const char *start, struct sw_error *err)
 {
 	return sw_fail(err, SW_EINVAL,
 		       "invalid interpolation at \"%.60s\"; write $$ for a literal dollar sign",
@@ -67,17 +67,17 @@ static int expand_operator(struct interpolation *state, const char *start, const
 	char op = (*cursor)[has_colon];
 	bool is_set = value && (!has_colon || *value);
 	struct sw_buf word = SW_BUF_INIT(RESULT_BYTES_MAX);
-	bool was_unused = state->in_unused_word;
+	bool was_in_unused_word = state->in_unused_word;
 	int rc;
 
 	if (op == 0 || strchr("-?+", op) == NULL)
-		return invalid_syntax(start, err);
+		return fail_invalid_syntax(start, err);
 	*cursor += has_colon + 1;
-	state->in_unused_word = was_unused || (op == '+' ? !is_set : is_set);
-	rc = expand_string(state, cursor, true, &word, err);
-	state->in_unused_word = was_unused;
+	state->in_unused_word = was_in_unused_word || (op == '+' ? !is_set : is_set);
+	rc = expand_string(state, cursor, true /* inside_braces */, &word, err);
+	state->in_unused_word = was_in_unused_word;
 	if (rc == 0 && **cursor != '}')
-		rc = invalid_syntax(start, err);
+		rc = fail_invalid_syntax(start, err);
 	if (rc == 0 && op == '?' && !is_set && !state->in_unused_word)
 		rc = sw_fail(err, SW_EINVAL, "required variable %.*s is missing a value%s%s",
 			     (int)name_len, name, word.len ? ": " : "", sw_buf_str(&word));
@@ -99,7 +99,7 @@ static int expand_variable(struct interpolation *state, const char **cursor, str
 	name = *cursor + 1 + has_brace;
 	name_len = name_length(name);
 	if (name_len == 0)
-		return invalid_syntax(start, err);
+		return fail_invalid_syntax(start, err);
 	*cursor = name + name_len;
 	if (!has_brace || **cursor == '}') {
 		value = lookup_variable(state, name, name_len);
@@ -120,14 +120,18 @@ static int expand_variable(struct interpolation *state, const char **cursor, str
 	return rc;
 }
 
-/* Reads to the end of the string or, if `braced`, up to the closing brace. */
-static int expand_string(struct interpolation *state, const char **cursor, bool braced,
+/*
+ * Expands the text up to the end of the string or, if `inside_braces` is true, up to the closing
+ * brace.
+ */
+static int expand_string(struct interpolation *state, const char **cursor, bool inside_braces,
 			 struct sw_buf *out, struct sw_error *err)
 {
-	while (**cursor && !(braced && **cursor == '}')) {
+	while (**cursor && !(inside_braces && **cursor == '}')) {
 		int rc = 0;
 
-		if (**cursor != '$' || (braced && (*cursor)[1] != '$' && (*cursor)[1] != '{')) {
+		if (**cursor != '$' ||
+		    (inside_braces && (*cursor)[1] != '$' && (*cursor)[1] != '{')) {
 			sw_buf_addc(out, *(*cursor)++);
 		} else if ((*cursor)[1] == '$') {
 			sw_buf_addc(out, '$');
@@ -148,7 +152,7 @@ int interpolate(const char *text, const struct interpolate_env *env, char **ret,
 {
 	struct interpolation state = {.env = env};
 	struct sw_buf out = SW_BUF_INIT(RESULT_BYTES_MAX);
-	int rc = expand_string(&state, &text, false /* braced */, &out, err);
+	int rc = expand_string(&state, &text, false /* inside_braces */, &out, err);
 
 	if (rc) {
 		sw_buf_fini(&out);

@@ -14,15 +14,15 @@ struct interpolate_env {
 	compose_getenv_fn getenv;
 	void *arg;
 	/*
-	 * If not NULL, collects the names that have neither a value nor a default, without
-	 * duplicates.
+	 * An optional list that receives the name of each variable that is unset and has no
+	 * default. Each name is added only once.
 	 */
 	char ***unset_names;
 };
 
 /**
- * The caller frees *ret. Returns SW_EINVAL if the syntax is invalid or a required variable has no
- * value.
+ * Expands the variables in `text`. The caller frees *ret. Returns SW_EINVAL if the syntax is
+ * invalid or a required variable has no value.
  */
 int interpolate(const char *text, const struct interpolate_env *env, char **ret,
 		struct sw_error *err) SW_MUST_CHECK;

@@ -81,10 +81,10 @@ uint16_t load_add_source(struct load *l, const struct scope *scope, const char *
 								       : path,
 					text, len);
 
-	sw_grow(l->origins, l->cap_files, (size_t)file + 1);
-	l->origins[file] =
-		(struct origin){scope, yaml_pool_strndup(l->pool, absolute, strlen(absolute))};
-	l->n_files = (size_t)file + 1;
+	sw_grow(l->source_files, l->cap_source_files, (size_t)file + 1);
+	l->source_files[file] =
+		(struct source_file){scope, yaml_pool_strndup(l->pool, absolute, strlen(absolute))};
+	l->n_source_files = (size_t)file + 1;
 	return file;
 }
 
@@ -102,8 +102,8 @@ static void check_same_version(struct load *l, const struct yaml_node *a, const 
 }
 
 /*
- * Chooses a name for the stack when the user gave none. Like Compose, it uses COMPOSE_PROJECT_NAME,
- * or else the last `name:` in the files.
+ * Chooses a name for the stack when the user gave none. As in Compose, the name is
+ * COMPOSE_PROJECT_NAME, or else the last `name:` in the files.
  */
 static void choose_stack_name(struct load *l, const struct scope *scope,
 			      const struct yaml_node *docs)
@@ -129,14 +129,15 @@ static void choose_stack_name(struct load *l, const struct scope *scope,
 }
 
 struct yaml_node *load_files(struct load *l, const struct scope *scope, char *const *paths,
-			     const struct yaml_node *from,
+			     const struct yaml_node *path_nodes,
 			     const struct include_chain *include_chain)
 {
 	struct yaml_node *docs = yaml_new(l->pool, YAML_SEQ, NULL), *merged = NULL;
 	bool failed = false;
 
 	for (size_t i = 0; paths[i]; i++)
-		failed |= !document_read(l, scope, paths[i], from ? from->items[i] : NULL, docs);
+		failed |= !document_read(l, scope, paths[i],
+					 path_nodes ? path_nodes->items[i] : NULL, docs);
 	if (l->stack_name == NULL)
 		choose_stack_name(l, scope, docs);
 	for (size_t i = 0; i < docs->n; i++) {
@@ -168,10 +169,11 @@ static char *project_folder(char *const *paths)
 }
 
 /*
- * Finds, reads and merges the stack files. Also reads the project's .env. (`docker stack deploy`
- * ignores that file, so "app:${TAG}" becomes "app:" if TAG is set only there; see moby/moby#29133.)
- * If the user names no stack file, the .env of the current folder is read as well, because it may
- * contain COMPOSE_FILE.
+ * Finds, reads and merges the stack files. Also reads the project's .env file. If the user names no
+ * stack file, the .env of the current folder is read as well, because it may set COMPOSE_FILE.
+ *
+ * This differs from `docker stack deploy`, which ignores .env and therefore turns "app:${TAG}" into
+ * "app:" if TAG is set only there (moby/moby#29133).
  */
 static struct yaml_node *load_project(struct load *l)
 {
@@ -181,7 +183,7 @@ static struct yaml_node *load_project(struct load *l)
 					    options->working_dir ? options->working_dir
 					    : cwd                ? cwd
 								 : "/");
-	struct scope *project;
+	struct scope *project_scope;
 	char **paths = NULL;
 	struct yaml_node *root;
 
@@ -201,16 +203,16 @@ static struct yaml_node *load_project(struct load *l)
 		return NULL;
 	}
 	dir = options->working_dir ? sw_strdup(".") : project_folder(paths);
-	project = scope_new(l, cwd_scope, dir);
+	project_scope = scope_new(l, cwd_scope, dir);
 	if (options->n_env_files == 0 &&
-	    (options->n_files || !sw_streq(project->dir, cwd_scope->dir)))
-		scope_read_dotenv(project, NULL);
-	root = load_files(l, project, paths, NULL, NULL);
+	    (options->n_files || !sw_streq(project_scope->dir, cwd_scope->dir)))
+		scope_read_dotenv(project_scope, NULL);
+	root = load_files(l, project_scope, paths, NULL, NULL);
 	sw_strv_free(paths);
 	if (root)
-		profiles_apply(l, root, project);
+		profiles_apply(l, root, project_scope);
 	if (root && !l->uses_stack_deploy_rules)
-		env_resolve_all(l, root);
+		resolve_all_environments(l, root);
 	return root;
 }
 
@@ -219,7 +221,7 @@ static void produce_result(struct load *l, const struct yaml_node *root, struct 
 	if (!l->options->skip_spec && l->stack_name) {
 		load_collect_builds(l, l->stack_name, root, ret);
 		ret->spec = convert_stack(l, l->stack_name, root);
-		load_places(l, l->stack_name, root, ret);
+		load_collect_positions(l, l->stack_name, root, ret);
 		ret->relative_binds = l->relative_binds;
 	} else if (!l->options->skip_spec) {
 		diag_at(l->diag, DIAG_ERROR, root, NULL,
@@ -266,11 +268,11 @@ void compose_result_fini(struct compose_result *r)
 	for (size_t i = 0; i < r->n_builds; i++)
 		compose_build_fini(&r->builds[i]);
 	free(r->builds);
-	for (size_t i = 0; i < r->n_places; i++) {
-		free(r->places[i].object);
-		free(r->places[i].position);
+	for (size_t i = 0; i < r->n_object_positions; i++) {
+		free(r->object_positions[i].object);
+		free(r->object_positions[i].position);
 	}
-	free(r->places);
+	free(r->object_positions);
 	sw_strv_free(r->relative_binds);
 	if (r->spec)
 		msg_free(&r->spec->base);

@@ -1,7 +1,8 @@
 /**
- * State and functions shared by the steps of compose_load (see compose.h for the steps).
- * Internal to this folder. A tree is "normalised" once it has been checked and its short forms have
- * been replaced with long ones.
+ * State and functions shared by the steps of compose_load (see compose.h for the steps). Internal
+ * to this folder. A tree is "normalized" once it has been checked and its short forms have been
+ * replaced with long ones. A "scope" is the folder and the variables that apply to a file
+ * (scope.h).
  */
 #pragma once
 
@@ -21,7 +22,7 @@ enum {
 	LOAD_COMPARISONS_MAX = 500000000, /* comparisons while merging (a few seconds' work) */
 };
 
-struct origin { /* where a source file was read from */
+struct source_file { /* a file that has been read */
 	const struct scope *scope;
 	const char *path; /* absolute */
 };
@@ -34,8 +35,8 @@ struct load {
 	char **unset_variables; /* unset variables that have already been warned about */
 	struct scope **scopes;
 	size_t n_scopes, cap_scopes;
-	struct origin *origins; /* indexed by source file number */
-	size_t n_files, cap_files;
+	struct source_file *source_files; /* indexed by source file number */
+	size_t n_source_files, cap_source_files;
 	struct base_file *base_files; /* files that `extends` has read */
 	size_t n_values;              /* number of values so far, in all files */
 	size_t n_comparisons;         /* number of values compared while merging */
@@ -46,7 +47,7 @@ struct load {
 	 * instead of Compose's.
 	 */
 	bool uses_stack_deploy_rules;
-	bool rules_chosen; /* uses_stack_deploy_rules has been decided, from the first file */
+	bool rules_decided; /* the first file has determined uses_stack_deploy_rules */
 };
 
 /**
@@ -61,8 +62,8 @@ int load_read_file(struct load *l, const char *path, size_t max_bytes, char **re
  */
 bool load_add_to_value_count(struct load *l, size_t n_values, const struct yaml_node *origin);
 /**
- * Like diag_add_source, but also records that the file's relative paths and variables are resolved
- * in `scope`.
+ * Registers a file, so that messages can quote it, and returns the file's number. The file's
+ * relative paths and variables will be resolved in `scope`.
  */
 uint16_t load_add_source(struct load *l, const struct scope *scope, const char *path,
 			 const char *text, size_t len);
@@ -80,15 +81,15 @@ char *load_resolve_file_path(struct load *l, const struct yaml_node *file);
 char **find_default_stack_files(const struct scope *cwd_scope);
 
 /**
- * Reads a file and appends its YAML documents to `docs` (only the first, if
- * l->uses_stack_deploy_rules is set). Returns false if any document could not be read. `from` is
- * the node that names the file, or NULL.
+ * Reads a file and appends its YAML documents to `docs` (only the first document, under the rules
+ * of `docker stack deploy`). Returns false if any document could not be read. `referrer` is the
+ * node that names the file, or NULL.
  */
 bool document_read(struct load *l, const struct scope *scope, const char *path,
-		   const struct yaml_node *from, struct yaml_node *docs);
+		   const struct yaml_node *referrer, struct yaml_node *docs);
 /** Returns a new tree with aliases, `<<` and variables expanded, or NULL after an error. */
 struct yaml_node *document_expand(struct load *l, const struct yaml_node *raw);
-/** Normalises an expanded document. Returns false if it can't be processed further. */
+/** Normalizes an expanded document. Returns false if it can't be processed further. */
 bool document_check(struct load *l, struct yaml_node *root);
 
 /** The chain of files that include the current one. */
@@ -98,47 +99,50 @@ struct include_chain {
 };
 /**
  * Merges the files into one tree, with include and extends resolved. Returns NULL after an error.
- * `paths` is NULL-terminated; `from` is the YAML list that the paths came from, or NULL.
+ * `paths` is NULL-terminated; `path_nodes` is the YAML list that the paths came from, or NULL.
  */
 struct yaml_node *load_files(struct load *l, const struct scope *scope, char *const *paths,
-			     const struct yaml_node *from,
+			     const struct yaml_node *path_nodes,
 			     const struct include_chain *include_chain);
-/** Merges a normalised document with the files that it includes. */
+/** Merges a normalized document with the files that it includes. */
 struct yaml_node *include_apply(struct load *l, struct yaml_node *root,
 				const struct include_chain *include_chain);
-/** Merges the services of a normalised document with those that they extend. */
+/** Merges the services of a normalized document with those that they extend. */
 void extends_apply(struct load *l, struct yaml_node *root);
 /** Frees the files that were read for `extends`. */
 void extends_free_files(struct load *l);
 /** Removes services whose profiles are not active. */
-void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *project);
+void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *project_scope);
 
 /**
  * These functions fill in `environment`, for one service or for all of them: they read env_file,
  * and look up the names that have no value.
  */
-void env_resolve(struct load *l, struct yaml_node *service, const struct compose_path *path);
-void env_resolve_all(struct load *l, struct yaml_node *root);
-/** Merges `override` on top of `base`, both normalised. The result shares nodes with them. */
+void resolve_service_environment(struct load *l, struct yaml_node *service,
+				 const struct compose_path *path);
+void resolve_all_environments(struct load *l, struct yaml_node *root);
+/** Merges `override` on top of `base`, both normalized. The result shares nodes with them. */
 struct yaml_node *merge_files(struct load *l, struct yaml_node *base, struct yaml_node *override);
 struct yaml_node *merge_services(struct load *l, struct yaml_node *base,
 				 struct yaml_node *override);
 /** Removes duplicate list items and all keys tagged !reset. Call it after the last merge. */
 void merge_finalize(struct load *l, struct yaml_node *root);
 /** Adds every service's `build:` section to ret->builds. */
-void load_collect_builds(struct load *l, const char *stack, const struct yaml_node *root,
+void load_collect_builds(struct load *l, const char *stack_name, const struct yaml_node *root,
 			 struct compose_result *ret);
 /** Resolves a build context to an absolute path or a URL, which the caller frees. */
 char *load_resolve_build_context(const struct load *l, const struct yaml_node *context);
-/** Adds the position of every service, network, volume, secret and config to ret->places. */
-void load_places(struct load *l, const char *stack, const struct yaml_node *root,
-		 struct compose_result *ret);
+/**
+ * Adds the position of every service, network, volume, secret and config to ret->object_positions.
+ */
+void load_collect_positions(struct load *l, const char *stack_name, const struct yaml_node *root,
+			    struct compose_result *ret);
 /** Converts a merged tree to a StackSpec. The result is incomplete if errors were reported. */
 Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml_node *root);
 /**
- * Converts the merged tree to the format of `docker stack config`: durations and sizes are
- * normalised, paths are absolute, empty and default values are omitted, and some short forms are
- * restored. Returns a new tree; `root` does not change.
+ * Converts the merged tree to the format of `docker stack config`: durations and sizes are written
+ * in a standard form, paths are absolute, empty and default values are omitted, and some short
+ * forms are restored. Returns a new tree; `root` does not change.
  */
 struct yaml_node *render_config_tree(struct load *l, const struct yaml_node *root);
 /** These functions format a tree as text, which the caller frees. */

@@ -8,12 +8,13 @@
 #include "cli/compose/spec.h"
 #include "proto/msg.h"
 
+/* Two list items have the same "identity" if they configure the same thing, such as one port. */
 enum merge_strategy {
-	MERGE_REPLACE,     /* replaced as a whole */
-	MERGE_BY_IDENTITY, /* new items replace old ones with the same identity; then sorted */
-	MERGE_KEEP_LAST,   /* concatenated; of items with the same identity, the last wins */
-	MERGE_COMBINE,     /* concatenated; items with the same identity are merged */
-	MERGE_LOGGING,     /* merged deeply if the driver is the same, replaced otherwise */
+	MERGE_REPLACE,     /* replace the old value entirely */
+	MERGE_BY_IDENTITY, /* replace old items that have the same identity, then sort */
+	MERGE_KEEP_LAST,   /* concatenate, then keep only the last item of each identity */
+	MERGE_COMBINE,     /* concatenate, then merge items with the same identity */
+	MERGE_LOGGING,     /* deep-merge if the driver is the same; otherwise replace */
 };
 
 struct merge_policy {
@@ -21,7 +22,7 @@ struct merge_policy {
 	 * Which files this applies to: all, those read under the rules of `docker stack deploy`, or
 	 * those read under Compose's rules.
 	 */
-	enum { ALL_RULES, STACK_RULES, COMPOSE_RULES } applies_to;
+	enum { ALL_FILES, STACK_DEPLOY_FILES, COMPOSE_FILES } applies_to;
 	const char *path; /* from the root; * matches any name */
 	enum merge_strategy strategy;
 	/*
@@ -111,7 +112,7 @@ static char *device_identity(const struct yaml_node *item)
 	return target;
 }
 
-static int compare_text(const void *a, const void *b, const char *key)
+static int compare_by_key(const void *a, const void *b, const char *key)
 {
 	return strcmp(text_or_default(*(struct yaml_node *const *)a, key, ""),
 		      text_or_default(*(struct yaml_node *const *)b, key, ""));
@@ -119,12 +120,12 @@ static int compare_text(const void *a, const void *b, const char *key)
 
 static int compare_by_source(const void *a, const void *b)
 {
-	return compare_text(a, b, "source");
+	return compare_by_key(a, b, "source");
 }
 
 static int compare_by_target(const void *a, const void *b)
 {
-	return compare_text(a, b, "target");
+	return compare_by_key(a, b, "target");
 }
 
 static int compare_by_published(const void *pa, const void *pb)
@@ -138,31 +139,34 @@ static int compare_by_published(const void *pa, const void *pb)
 
 /* By default, mappings are merged by key, lists are concatenated, and scalars are replaced. */
 static const struct merge_policy merge_policies[] = {
-	{ALL_RULES, "services.*.command", MERGE_REPLACE},
-	{ALL_RULES, "services.*.entrypoint", MERGE_REPLACE},
+	{ALL_FILES, "services.*.command", MERGE_REPLACE},
+	{ALL_FILES, "services.*.entrypoint", MERGE_REPLACE},
 	/* Concatenating two test commands would be meaningless. */
-	{ALL_RULES, "services.*.healthcheck.test", MERGE_REPLACE},
-	{ALL_RULES, "services.*.ulimits.*", MERGE_REPLACE},
-	{ALL_RULES, "services.*.logging", MERGE_LOGGING},
+	{ALL_FILES, "services.*.healthcheck.test", MERGE_REPLACE},
+	{ALL_FILES, "services.*.ulimits.*", MERGE_REPLACE},
+	{ALL_FILES, "services.*.logging", MERGE_LOGGING},
 
-	{STACK_RULES, "networks.*", MERGE_REPLACE},
-	{STACK_RULES, "volumes.*", MERGE_REPLACE},
-	{STACK_RULES, "secrets.*", MERGE_REPLACE},
-	{STACK_RULES, "configs.*", MERGE_REPLACE},
-	{STACK_RULES, "services.*.networks.*.aliases", MERGE_REPLACE},
-	{STACK_RULES, "services.*.ports", MERGE_BY_IDENTITY, published_port_identity,
+	{STACK_DEPLOY_FILES, "networks.*", MERGE_REPLACE},
+	{STACK_DEPLOY_FILES, "volumes.*", MERGE_REPLACE},
+	{STACK_DEPLOY_FILES, "secrets.*", MERGE_REPLACE},
+	{STACK_DEPLOY_FILES, "configs.*", MERGE_REPLACE},
+	{STACK_DEPLOY_FILES, "services.*.networks.*.aliases", MERGE_REPLACE},
+	{STACK_DEPLOY_FILES, "services.*.ports", MERGE_BY_IDENTITY, published_port_identity,
 	 compare_by_published},
-	{STACK_RULES, "services.*.volumes", MERGE_BY_IDENTITY, target_identity, compare_by_target},
-	{STACK_RULES, "services.*.secrets", MERGE_BY_IDENTITY, source_identity, compare_by_source},
-	{STACK_RULES, "services.*.configs", MERGE_BY_IDENTITY, source_identity, compare_by_source},
+	{STACK_DEPLOY_FILES, "services.*.volumes", MERGE_BY_IDENTITY, target_identity,
+	 compare_by_target},
+	{STACK_DEPLOY_FILES, "services.*.secrets", MERGE_BY_IDENTITY, source_identity,
+	 compare_by_source},
+	{STACK_DEPLOY_FILES, "services.*.configs", MERGE_BY_IDENTITY, source_identity,
+	 compare_by_source},
 
-	{COMPOSE_RULES, "networks.*.ipam.config", MERGE_COMBINE, subnet_identity},
-	{COMPOSE_RULES, "services.*.ports", MERGE_KEEP_LAST, port_identity},
-	{COMPOSE_RULES, "services.*.volumes", MERGE_KEEP_LAST, target_identity},
-	{COMPOSE_RULES, "services.*.devices", MERGE_KEEP_LAST, device_identity},
-	{COMPOSE_RULES, "services.*.secrets", MERGE_KEEP_LAST, secret_identity},
-	{COMPOSE_RULES, "services.*.configs", MERGE_KEEP_LAST, config_identity},
-	{COMPOSE_RULES, "services.*.env_file", MERGE_KEEP_LAST, path_identity},
+	{COMPOSE_FILES, "networks.*.ipam.config", MERGE_COMBINE, subnet_identity},
+	{COMPOSE_FILES, "services.*.ports", MERGE_KEEP_LAST, port_identity},
+	{COMPOSE_FILES, "services.*.volumes", MERGE_KEEP_LAST, target_identity},
+	{COMPOSE_FILES, "services.*.devices", MERGE_KEEP_LAST, device_identity},
+	{COMPOSE_FILES, "services.*.secrets", MERGE_KEEP_LAST, secret_identity},
+	{COMPOSE_FILES, "services.*.configs", MERGE_KEEP_LAST, config_identity},
+	{COMPOSE_FILES, "services.*.env_file", MERGE_KEEP_LAST, path_identity},
 };
 
 /* Compares the path with the pattern key by key, beginning with the innermost. */
@@ -188,7 +192,7 @@ static const struct merge_policy *find_policy(const struct load *l, const struct
 {
 	for (size_t i = 0; i < SW_COUNT(merge_policies); i++)
 		if (merge_policies[i].applies_to !=
-			    (l->uses_stack_deploy_rules ? COMPOSE_RULES : STACK_RULES) &&
+			    (l->uses_stack_deploy_rules ? COMPOSE_FILES : STACK_DEPLOY_FILES) &&
 		    path_matches(path, merge_policies[i].path))
 			return &merge_policies[i];
 	return NULL;
@@ -204,7 +208,7 @@ static struct yaml_node *shallow_copy(struct yaml_pool *pool, const struct yaml_
 		else
 			yaml_append_pair(pool, result, n->pairs[i].key, n->pairs[i].value);
 	result->had_errors = n->had_errors;
-	result->override = n->override;
+	result->has_override_tag = n->has_override_tag;
 	return result;
 }
 
@@ -236,7 +240,7 @@ static struct yaml_node *merge_by_identity(struct yaml_pool *pool, const struct 
 	return result;
 }
 
-static bool has_scalar(const struct yaml_node *list, size_t n, const struct yaml_node *item)
+static bool contains_scalar(const struct yaml_node *list, size_t n, const struct yaml_node *item)
 {
 	for (size_t i = 0; item->kind == YAML_SCALAR && i < n; i++)
 		if (list->items[i]->kind == YAML_SCALAR &&
@@ -245,14 +249,17 @@ static bool has_scalar(const struct yaml_node *list, size_t n, const struct yaml
 	return false;
 }
 
-/* Skips items that the list already has, because a repeated mount or device would be refused. */
+/*
+ * Concatenates the lists, but skips scalars that `base` already has, because a repeated mount or
+ * device would be an error.
+ */
 static struct yaml_node *merge_lists(struct yaml_pool *pool, const struct yaml_node *base,
 				     const struct yaml_node *override)
 {
 	struct yaml_node *result = shallow_copy(pool, base);
 
 	for (size_t i = 0; i < override->n; i++)
-		if (!has_scalar(base, base->n, override->items[i]))
+		if (!contains_scalar(base, base->n, override->items[i]))
 			yaml_append_item(pool, result, override->items[i]);
 	return result;
 }
@@ -271,8 +278,11 @@ static struct yaml_node *merge_maps(struct load *l, const struct compose_path *p
 		struct compose_path child_path = {path, pair->key->text, 0};
 
 		old = yaml_get_pair(result, pair->key->text);
-		/* A !reset stays until merge_finalize, so that it applies to earlier files too. */
-		if (old && (pair->value->reset || old->value->reset))
+		/*
+		 * A value tagged !reset is kept until merge_finalize, so that it can also reset the
+		 * values from earlier files.
+		 */
+		if (old && (pair->value->has_reset_tag || old->value->has_reset_tag))
 			old->value = pair->value;
 		else if (old)
 			old->value = merge_value(l, &child_path, old->value, pair->value);
@@ -321,7 +331,8 @@ static bool exceeds_work_limit(struct load *l, const struct yaml_node *base,
 
 /*
  * A null does not replace a list or a mapping, because it is often accidental: for example,
- * `deploy:` is null if all of its contents are commented out.
+ * `deploy:` is null if all of its contents are commented out. An empty mapping that was generated
+ * from a short form is treated like a null.
  */
 static bool is_noop_override(const struct yaml_node *base, const struct yaml_node *override)
 {
@@ -335,7 +346,7 @@ static struct yaml_node *merge_value(struct load *l, const struct compose_path *
 {
 	const struct merge_policy *policy = find_policy(l, path);
 
-	if (override->override) /* tagged !override */
+	if (override->has_override_tag)
 		return override;
 	if (is_noop_override(base, override))
 		return base;
@@ -403,7 +414,7 @@ static void finalize_value(struct load *l, const struct compose_path *path, stru
 	const struct merge_policy *policy = n->kind == YAML_SEQ ? find_policy(l, path) : NULL;
 	size_t kept = 0;
 
-	n->override = false;
+	n->has_override_tag = false;
 	for (size_t i = 0; n->kind == YAML_SEQ && i < n->n; i++) {
 		struct compose_path child_path = {path, NULL, i};
 
@@ -416,7 +427,7 @@ static void finalize_value(struct load *l, const struct compose_path *path, stru
 	for (size_t i = 0; i < n->n; i++) {
 		struct compose_path child_path = {path, n->pairs[i].key->text, 0};
 
-		if (n->pairs[i].value->reset)
+		if (n->pairs[i].value->has_reset_tag)
 			continue;
 		finalize_value(l, &child_path, n->pairs[i].value);
 		n->pairs[kept++] = n->pairs[i];

@@ -36,14 +36,14 @@ static void put_true(struct check *c, struct yaml_node *map, const char *key)
 	yaml_set(c->pool, map, key, n);
 }
 
-/* Any scalar other than null counts as a short form. */
-static bool is_short_form(const struct yaml_node *n)
+/* Most short forms are scalars, so this is also the test for a short form. */
+static bool is_non_null_scalar(const struct yaml_node *n)
 {
 	return n->kind == YAML_SCALAR && !yaml_is_null(n);
 }
 
 /* Creates a mapping that replaces a short form. */
-static struct yaml_node *synthetic_map(struct check *c, const struct yaml_node *origin)
+static struct yaml_node *new_long_form_map(struct check *c, const struct yaml_node *origin)
 {
 	struct yaml_node *map = yaml_new(c->pool, YAML_MAP, origin);
 
@@ -64,10 +64,10 @@ static bool expect_list(struct check *c, const struct yaml_node *n, const struct
 /* Indexed by Pb__PortConfig.protocol. */
 static const char *const protocols[] = {"tcp", "udp", "sctp"};
 
-static struct yaml_node *port_node(struct check *c, const Pb__PortConfig *p,
-				   const struct yaml_node *origin)
+static struct yaml_node *port_to_long_form(struct check *c, const Pb__PortConfig *p,
+					   const struct yaml_node *origin)
 {
-	struct yaml_node *map = synthetic_map(c, origin);
+	struct yaml_node *map = new_long_form_map(c, origin);
 
 	put_text(c, map, "mode", "ingress");
 	put_text(c, map, "host_ip", p->host_ip);
@@ -99,7 +99,7 @@ static void append_ports(struct check *c, struct yaml_node *list, const char *te
 			put_number(c, port, "target", ports[i]->target);
 			put_number(c, port, "published", ports[i]->published);
 		} else {
-			port = port_node(c, ports[i], item);
+			port = port_to_long_form(c, ports[i], item);
 		}
 		/* Stop one item past the limit, so that check_list_length reports it. */
 		if (list->n <= YAML_MAP_MAX)
@@ -128,7 +128,7 @@ struct yaml_node *normalize_ports(struct check *c, struct yaml_node *n,
 		struct yaml_node *item = n->items[i];
 		sw_autofree char *range = NULL;
 
-		if (is_short_form(item)) {
+		if (is_non_null_scalar(item)) {
 			append_ports(c, list, item->text, item, &item_path);
 		} else if (is_range(item, "published")) {
 			const char *target = yaml_get_text(item, "target");
@@ -145,10 +145,10 @@ struct yaml_node *normalize_ports(struct check *c, struct yaml_node *n,
 
 /* ---- volumes ---- */
 
-static struct yaml_node *mount_node(struct check *c, const Pb__Mount *m,
-				    const struct yaml_node *origin)
+static struct yaml_node *mount_to_long_form(struct check *c, const Pb__Mount *m,
+					    const struct yaml_node *origin)
 {
-	struct yaml_node *map = synthetic_map(c, origin), *options;
+	struct yaml_node *map = new_long_form_map(c, origin), *options;
 
 	put_text(c, map, "type", m->type == PB__MOUNT_TYPE__MOUNT_BIND ? "bind" : "volume");
 	put_text(c, map, "source", m->source);
@@ -156,12 +156,12 @@ static struct yaml_node *mount_node(struct check *c, const Pb__Mount *m,
 	if (m->read_only)
 		put_true(c, map, "read_only");
 	if (*m->propagation) {
-		options = synthetic_map(c, origin);
+		options = new_long_form_map(c, origin);
 		put_text(c, options, "propagation", m->propagation);
 		yaml_set(c->pool, map, "bind", options);
 	}
 	if (m->no_copy) {
-		options = synthetic_map(c, origin);
+		options = new_long_form_map(c, origin);
 		put_true(c, options, "nocopy");
 		yaml_set(c->pool, map, "volume", options);
 	}
@@ -191,13 +191,13 @@ struct yaml_node *normalize_volumes(struct check *c, struct yaml_node *n,
 		struct sw_error err = {0};
 		Pb__Mount *m = NULL;
 
-		if (!is_short_form(n->items[i])) {
+		if (!is_non_null_scalar(n->items[i])) {
 			check_bind_source(c, n->items[i], &item_path);
 			yaml_append_item(c->pool, list, n->items[i]);
 		} else if (spec_parse_volume(n->items[i]->text, &m, &err)) {
 			diag_at(c->diag, DIAG_ERROR, n->items[i], &item_path, "%s", err.msg);
 		} else {
-			yaml_append_item(c->pool, list, mount_node(c, m, n->items[i]));
+			yaml_append_item(c->pool, list, mount_to_long_form(c, m, n->items[i]));
 			msg_free(&m->base);
 		}
 	}
@@ -217,8 +217,8 @@ static struct yaml_node *wrap_items(struct check *c, struct yaml_node *n,
 	for (size_t i = 0; i < n->n; i++) {
 		struct yaml_node *item = n->items[i];
 
-		if (is_short_form(item)) {
-			item = synthetic_map(c, item);
+		if (is_non_null_scalar(item)) {
+			item = new_long_form_map(c, item);
 			put_text(c, item, key, n->items[i]->text);
 		}
 		yaml_append_item(c->pool, list, item);
@@ -261,7 +261,7 @@ struct yaml_node *normalize_name_list(struct check *c, struct yaml_node *n,
 		struct compose_path item_path = {path, NULL, i};
 		struct yaml_node *item = n->items[i];
 
-		if (!is_short_form(item))
+		if (!is_non_null_scalar(item))
 			diag_at(c->diag, DIAG_ERROR, item, &item_path, "must be a name, not %s",
 				yaml_kind_name(item));
 		else if (yaml_get_pair(map, item->text))
@@ -281,7 +281,7 @@ struct yaml_node *normalize_depends_on(struct check *c, struct yaml_node *n,
 	if (n->kind != YAML_SEQ)
 		return n;
 	for (size_t i = 0; map && i < map->n; i++) {
-		map->pairs[i].value = synthetic_map(c, map->pairs[i].key);
+		map->pairs[i].value = new_long_form_map(c, map->pairs[i].key);
 		put_text(c, map->pairs[i].value, "condition", "service_started");
 	}
 	return map;
@@ -297,9 +297,9 @@ struct yaml_node *normalize_ulimits(struct check *c, struct yaml_node *n,
 	for (size_t i = 0; n->kind == YAML_MAP && i < n->n; i++) {
 		struct yaml_node *value = n->pairs[i].value, *map, *copy;
 
-		if (!is_short_form(value))
+		if (!is_non_null_scalar(value))
 			continue;
-		map = synthetic_map(c, value);
+		map = new_long_form_map(c, value);
 		copy = yaml_new_text(c->pool, value->text, value);
 		yaml_set(c->pool, map, "soft", value);
 		yaml_set(c->pool, map, "hard", copy);
@@ -314,7 +314,7 @@ struct yaml_node *normalize_health_test(struct check *c, struct yaml_node *n,
 {
 	struct yaml_node *list;
 
-	if (is_short_form(n)) {
+	if (is_non_null_scalar(n)) {
 		list = yaml_new(c->pool, YAML_SEQ, n);
 		yaml_append_item(c->pool, list, yaml_new_text(c->pool, "CMD-SHELL", n));
 		yaml_append_item(c->pool, list, n);
@@ -347,9 +347,9 @@ static void append_host(struct check *c, struct yaml_node *list, const char *nam
 			const char *address, const struct yaml_node *origin)
 {
 	sw_autofree char *bare_address = without_brackets(address);
-	sw_autofree char *line = sw_asprintf("%.*s:%s", (int)name_len, name, bare_address);
+	sw_autofree char *text = sw_asprintf("%.*s:%s", (int)name_len, name, bare_address);
 
-	yaml_append_item(c->pool, list, yaml_new_text(c->pool, line, origin));
+	yaml_append_item(c->pool, list, yaml_new_text(c->pool, text, origin));
 }
 
 static int compare_by_text(const void *pa, const void *pb)
@@ -369,7 +369,7 @@ static struct yaml_node *hosts_from_map(struct check *c, const struct yaml_node 
 		const struct yaml_pair *pair = &n->pairs[i];
 		struct compose_path item_path = {path, pair->key->text, 0};
 
-		if (is_short_form(pair->value))
+		if (is_non_null_scalar(pair->value))
 			append_host(c, list, pair->key->text, pair->key->len, pair->value->text,
 				    pair->value);
 		else
@@ -398,7 +398,7 @@ struct yaml_node *normalize_extra_hosts(struct check *c, struct yaml_node *n,
 		const struct yaml_node *item = n->items[i];
 		const char *sep;
 
-		if (!is_short_form(item)) {
+		if (!is_non_null_scalar(item)) {
 			yaml_append_item(c->pool, list, n->items[i]);
 			continue;
 		}
@@ -424,20 +424,20 @@ struct yaml_node *normalize_devices(struct check *c, struct yaml_node *n,
 		const char *source = yaml_get_text(item, "source");
 		const char *target = yaml_get_text(item, "target");
 		const char *permissions = yaml_get_text(item, "permissions");
-		sw_autofree char *line = NULL;
+		sw_autofree char *text = NULL;
 
 		if (item->kind != YAML_MAP || source == NULL)
 			continue;
-		line = sw_asprintf("%s:%s:%s", source, target ? target : source,
+		text = sw_asprintf("%s:%s:%s", source, target ? target : source,
 				   permissions ? permissions : "rwm");
-		n->items[i] = yaml_new_text(c->pool, line, item);
+		n->items[i] = yaml_new_text(c->pool, text, item);
 	}
 	return n;
 }
 
 /*
- * `external: {name: x}` is the old form of `external: true` with `name: x`; document.c moves the
- * name.
+ * `external: {name: x}` is the old form of `external: true` with `name: x`. This function replaces
+ * the mapping with "true". Later, move_external_name (document.c) moves `name` up one level.
  */
 struct yaml_node *normalize_external(struct check *c, struct yaml_node *n,
 				     const struct compose_path *path)
@@ -449,10 +449,7 @@ struct yaml_node *normalize_external(struct check *c, struct yaml_node *n,
 		return n;
 	boolean = yaml_new_text(c->pool, "true", n);
 	boolean->print_unquoted = true;
-	/*
-	 * The mapping's pairs stay attached to the scalar, where move_external_name finds them
-	 * later.
-	 */
+	/* Attach the mapping's pairs to the scalar, so that move_external_name can find them. */
 	boolean->pairs = n->pairs;
 	boolean->n = n->n;
 	return boolean;
@@ -462,9 +459,9 @@ static struct yaml_node *wrap_in_map(struct check *c, struct yaml_node *n, const
 {
 	struct yaml_node *map;
 
-	if (!is_short_form(n))
+	if (!is_non_null_scalar(n))
 		return n;
-	map = synthetic_map(c, n);
+	map = new_long_form_map(c, n);
 	yaml_set(c->pool, map, key, n);
 	return map;
 }

@@ -14,10 +14,10 @@ static const struct {
 	{"secrets", "secret"},   {"configs", "config"},
 };
 
-static void record_place(struct load *l, const char *section, const char *kind, const char *name,
-			 const struct yaml_node *key, struct compose_object_position *ret)
+static void record_position(struct load *l, const char *section, const char *kind, const char *name,
+			    const struct yaml_node *key, struct compose_object_position *ret)
 {
-	struct compose_path top = {NULL, section, 0}, path = {&top, key->text, 0};
+	struct compose_path section_path = {NULL, section, 0}, path = {&section_path, key->text, 0};
 
 	*ret = (struct compose_object_position){
 		.object = sw_asprintf("%s %s", kind, name),
@@ -25,8 +25,8 @@ static void record_place(struct load *l, const char *section, const char *kind, 
 	};
 }
 
-void load_places(struct load *l, const char *stack_name, const struct yaml_node *root,
-		 struct compose_result *ret)
+void load_collect_positions(struct load *l, const char *stack_name, const struct yaml_node *root,
+			    struct compose_result *ret)
 {
 	struct convert c = {.load = l, .stack_name = stack_name};
 	size_t n = 0;
@@ -36,18 +36,20 @@ void load_places(struct load *l, const char *stack_name, const struct yaml_node 
 
 		n += map && map->kind == YAML_MAP ? map->n : 0;
 	}
-	ret->places = sw_new_n(struct compose_object_position, n + 1);
+	ret->object_positions = sw_new_n(struct compose_object_position, n + 1);
 	for (size_t k = 0; k < SW_COUNT(sections); k++) {
 		const struct yaml_node *map = yaml_get(root, sections[k].key);
 
 		for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 			const struct yaml_pair *pair = &map->pairs[i];
-			/* Objects other than services (k == 0) may have an explicit `name`. */
+			/*
+			 * Services (k == 0) can't have an explicit `name`, but other objects can.
+			 */
 			sw_autofree char *name =
 				convert_full_name(&c, k > 0 ? pair->value : NULL, pair->key->text);
 
-			record_place(l, sections[k].key, sections[k].kind, name, pair->key,
-				     &ret->places[ret->n_places++]);
+			record_position(l, sections[k].key, sections[k].kind, name, pair->key,
+					&ret->object_positions[ret->n_object_positions++]);
 		}
 	}
 }
@@ -57,12 +59,12 @@ const char *compose_position_of(const struct compose_result *r, const char *mess
 	const char *position = NULL;
 	size_t longest_match = 0;
 
-	for (size_t i = 0; i < r->n_places; i++) {
-		size_t n = strlen(r->places[i].object);
-		const char *rest = sw_skip_prefix(message, r->places[i].object);
+	for (size_t i = 0; i < r->n_object_positions; i++) {
+		size_t n = strlen(r->object_positions[i].object);
+		const char *rest = sw_skip_prefix(message, r->object_positions[i].object);
 
 		if (rest && (*rest == ':' || *rest == ' ') && n > longest_match) {
-			position = r->places[i].position;
+			position = r->object_positions[i].position;
 			longest_match = n;
 		}
 	}

@@ -51,12 +51,12 @@ void scope_free_all(struct load *l)
 		free(l->scopes[i]);
 	}
 	free(l->scopes);
-	free(l->origins);
+	free(l->source_files);
 }
 
 const struct scope *scope_of(const struct load *l, const struct yaml_node *n)
 {
-	return l->origins[n->file].scope;
+	return l->source_files[n->file].scope;
 }
 
 void scope_read_env_file(struct scope *s, const char *path, const struct yaml_node *from,

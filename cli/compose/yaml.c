@@ -182,7 +182,7 @@ const char *yaml_kind_name(const struct yaml_node *n)
 	return yaml_is_null(n) ? "nothing" : "a single value";
 }
 
-size_t yaml_weight(const struct yaml_node *n)
+size_t yaml_value_count(const struct yaml_node *n)
 {
 	return 1 + n->len / 64;
 }
@@ -331,7 +331,7 @@ static void check_duplicates(struct yaml_reader *r, const struct yaml_node *map)
 		if (!sw_streq(first->text, second->text))
 			continue;
 		diag_at(r->diag, DIAG_ERROR, second, NULL, "duplicate key \"%.80s\"", second->text);
-		diag_note(r->diag, first, "first defined here");
+		diag_add_note(r->diag, first, "first defined here");
 	}
 }
 
@@ -350,8 +350,8 @@ static void read_tag(struct yaml_node *n, const yaml_char_t *tag)
 {
 	const char *t = (const char *)tag;
 
-	n->reset = t && sw_streq(t, "!reset");
-	n->override = t && sw_streq(t, "!override");
+	n->has_reset_tag = t && sw_streq(t, "!reset");
+	n->has_override_tag = t && sw_streq(t, "!override");
 }
 
 static void yaml_on_scalar(struct yaml_reader *r, const yaml_event_t *e)

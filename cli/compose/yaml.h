@@ -41,8 +41,8 @@ struct yaml_node {
 	bool had_errors;     /* an invalid child was removed, so don't report missing keys */
 	bool print_unquoted; /* scalar: a number or boolean, printed without quotes */
 	bool from_short_form;       /* mapping: replaces a short form; valid in any file version */
-	bool reset;                 /* !reset: removes the value set by earlier files */
-	bool override;              /* !override: replaces the value instead of merging */
+	bool has_reset_tag;         /* !reset: removes the value set by earlier files */
+	bool has_override_tag;      /* !override: replaces the value instead of merging */
 	uint32_t line, col;         /* 1-based */
 	uint32_t end_line, end_col; /* just past the last character */
 	const char *text;           /* scalar */
@@ -90,4 +90,4 @@ const char *yaml_kind_name(const struct yaml_node *n);
  * Returns how much the node itself, without its children, counts towards YAML_VALUES_MAX. A long
  * string counts as several values.
  */
-size_t yaml_weight(const struct yaml_node *n);
+size_t yaml_value_count(const struct yaml_node *n);

@@ -316,7 +316,7 @@ static void messages_are_sorted_by_position_and_then_in_the_order_reported(void 
 	diag_at_position(d, DIAG_ERROR, a, 2, 5, NULL, "second");
 	diag_at_position(d, DIAG_ERROR, a, 2, 5, NULL, "third");
 	diag_at_position(d, DIAG_ERROR, a, 2, 4, NULL, "first");
-	diag_note(d, &(struct yaml_node){.file = b, .line = 7, .col = 8}, "see here");
+	diag_add_note(d, &(struct yaml_node){.file = b, .line = 7, .col = 8}, "see here");
 	expect_report(d, "a:2:4: first\nb:7:8: note: see here\na:2:5: second\na:2:5: third\n"
 			 "a:3:1: fourth\nb:1:1: fifth\n");
 }
@@ -355,7 +355,7 @@ static void at_most_100_errors_and_200_warnings_are_shown(void **state)
 		for (int i = 0; i < 300; i++)
 			sw_buf_adds(&expected, i < 100 ? "a: bad\n" : "a: warning: odd\n");
 		if (excess) {
-			diag_note(d, &(struct yaml_node){.file = file}, "dropped");
+			diag_add_note(d, &(struct yaml_node){.file = file}, "dropped");
 			sw_buf_adds(&expected, "and 1 more error\nand 2 more warnings\n");
 		}
 		expect_report(d, sw_buf_str(&expected));

@@ -40,7 +40,7 @@ static void expect_load(struct load l, const char *text, const char *message)
 	l.diag = diag_new();
 	root = load_files(&l, scope_new(&l, NULL, "/w"), paths, NULL, NULL);
 	if (root != NULL)
-		env_resolve_all(&l, root);
+		resolve_all_environments(&l, root);
 	report = diag_render(l.diag);
 	if (diag_error_count(l.diag) != (message != NULL) || strstr(report, message ?: "") == NULL)
 		fail_msg("%s\nexpected %s\ngot %s", text, message ?: "no error", report);

@@ -30,8 +30,9 @@ static void print_result(const struct compose_options *options, const struct com
 		sandbox_print("%s", line ?: result->config);
 	if (result->spec != NULL)
 		sandbox_print("stack %s", result->spec->name);
-	for (size_t i = 0; i < result->n_places; i++)
-		sandbox_print("%s at %s", result->places[i].object, result->places[i].position);
+	for (size_t i = 0; i < result->n_object_positions; i++)
+		sandbox_print("%s at %s", result->object_positions[i].object,
+			      result->object_positions[i].position);
 	for (size_t i = 0; i < sw_strv_len(result->relative_binds); i++)
 		sandbox_print("local folder at %s", result->relative_binds[i]);
 	for (const struct compose_build *b = result->builds;

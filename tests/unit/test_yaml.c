@@ -113,8 +113,8 @@ static void only_the_reset_and_override_tags_have_an_effect(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < 3; i++) {
-		assert_int_equal(root->items[i]->reset, i == 0);
-		assert_int_equal(root->items[i]->override, i == 1);
+		assert_int_equal(root->items[i]->has_reset_tag, i == 0);
+		assert_int_equal(root->items[i]->has_override_tag, i == 1);
 	}
 }
 
