@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-enum { SERVICE = 101, REVISION, TASK, REGISTRY }; /* IDs */
+enum { SERVICE = 101, REVISION, TASK, REGISTRY }; /* the IDs of these objects in the store */
 
 /* Commits and frees `tx`. Increments *index, the Raft index of the last commit. */
 static inline void commit_to_store(struct store *s, uint64_t *index, struct store_tx *tx)

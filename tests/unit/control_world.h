@@ -25,7 +25,7 @@ struct world {
 	struct sw_rand rand;
 	uint64_t index; /* of the last committed entry */
 	int64_t now_ms;
-	struct sw_error err; /* cause of the last refusal */
+	struct sw_error err; /* why the last request was refused */
 };
 
 static inline void commit(struct world *w, struct store_tx *tx)
@@ -87,7 +87,7 @@ static inline int call(struct world *w, build_fn build, const void *request, voi
 	return rc;
 }
 
-/* Runs the leader's passes until nothing is left to do. This also removes unused objects. */
+/* Runs the leader's loop until it has nothing left to do. This also removes unused objects. */
 static inline void run_until_idle(struct world *w)
 {
 	struct store_tx *tx;
@@ -140,8 +140,8 @@ static inline Pb__SecretSpec *new_secret(const char *name, const char *data)
 }
 
 /*
- * Returns the stack "shop". Its service "web" runs `image` and uses the secret "key", which
- * contains `secret_data`. Its service "db" uses no secret.
+ * Returns the stack "shop". Its service "shop_web" runs `image` and uses the secret "shop_key",
+ * which contains `secret_data`. Its service "shop_db" uses no secret.
  */
 static inline Pb__StackSpec *new_stack(const char *image, const char *secret_data)
 {
@@ -168,7 +168,7 @@ static inline int try_deploy(struct world *w, Pb__StackSpec *spec, bool prune, b
 	return call(w, ctl_build_stack_apply, &request, reply);
 }
 
-static inline Pb__StackApplyReply *new_reply(void)
+static inline Pb__StackApplyReply *new_stack_apply_reply(void)
 {
 	Pb__StackApplyReply *r = sw_new(Pb__StackApplyReply);
 
@@ -176,10 +176,10 @@ static inline Pb__StackApplyReply *new_reply(void)
 	return r;
 }
 
-/* Deploys the stack and frees the spec; the caller frees the reply. */
-static inline Pb__StackApplyReply *deploy(struct world *w, Pb__StackSpec *spec)
+/* Deploys the stack, which must succeed, and frees the spec. The caller frees the reply. */
+static inline Pb__StackApplyReply *deploy_and_get_reply(struct world *w, Pb__StackSpec *spec)
 {
-	Pb__StackApplyReply *r = new_reply();
+	Pb__StackApplyReply *r = new_stack_apply_reply();
 
 	if (try_deploy(w, spec, false, false, r) != 0)
 		fail_msg("%s", w->err.msg);
@@ -189,7 +189,7 @@ static inline Pb__StackApplyReply *deploy(struct world *w, Pb__StackSpec *spec)
 
 static inline void deploy_ok(struct world *w, Pb__StackSpec *spec)
 {
-	msg_free(&deploy(w, spec)->base);
+	msg_free(&deploy_and_get_reply(w, spec)->base);
 }
 
 static inline const Pb__Service *find_service(struct world *w, const char *name)

@@ -41,12 +41,12 @@ static struct core_world {
 	uint64_t restored_index;
 	struct sw_error fatal; /* the reason passed to on_fatal */
 	int change_status;     /* the status of the last membership change, or -1 */
-	bool term_write_fails, send_fails, restore_fails, open_fails, read_fails;
+	bool term_write_fails, send_fails, restore_fails, snapshot_open_fails, snapshot_read_fails;
 	/* the arguments of the latest calls to the snapshot callbacks */
 	uint64_t taken_index, taken_term, discarded_index, retired_index, first_kept_index;
 	char restored_state[16]; /* the content of the last restored snapshot */
 	unsigned snapshots_closed, n_role_callbacks, n_membership_callbacks;
-	bool leading;
+	bool leading; /* whether the core is the leader, as last reported to on_role */
 	uint64_t leader_id;
 } w;
 
@@ -121,7 +121,7 @@ static void *fake_open_snapshot(void *arg, uint64_t index, uint64_t *ret_size)
 	(void)index;
 	w.snapshots_opened++;
 	*ret_size = 10;
-	return w.open_fails ? NULL : &w;
+	return w.snapshot_open_fails ? NULL : &w;
 }
 
 static size_t fake_read_snapshot(void *arg, void *snapshot, uint64_t offset, uint8_t *buf,
@@ -130,7 +130,7 @@ static size_t fake_read_snapshot(void *arg, void *snapshot, uint64_t offset, uin
 	(void)arg;
 	(void)snapshot;
 	memcpy(buf, &"0123456789"[offset], cap);
-	return w.read_fails ? 0 : cap;
+	return w.snapshot_read_fails ? 0 : cap;
 }
 
 static void fake_close_snapshot(void *arg, void *snapshot)
@@ -211,7 +211,7 @@ static inline void complete_disk_writes(void)
 }
 
 /* Completes the queued writes, unless the test has made the disk slow. */
-static inline void settle(void)
+static inline void complete_writes_unless_slow(void)
 {
 	if (!w.slow_disk)
 		complete_disk_writes();
@@ -224,7 +224,7 @@ static inline void advance(uint64_t ms)
 		w.now_ms++;
 		if (cons_core_next_tick(w.core) <= w.now_ms)
 			cons_core_tick(w.core, w.now_ms);
-		settle();
+		complete_writes_unless_slow();
 	}
 }
 
@@ -237,13 +237,13 @@ static inline void receive_frame(uint64_t from, struct cons_frame f)
 	cons_core_receive(w.core, w.now_ms, from, address, (const uint8_t *)b.data, b.len);
 	free(address);
 	sw_buf_fini(&b);
-	settle();
+	complete_writes_unless_slow();
 }
 
 /*
  * Finds the last frame of this type that was sent since the last clear_sent(). `to` is the
- * recipient, or 0 for any peer. The entries that `ret` points to are already freed, so don't read
- * them.
+ * recipient, or 0 for any peer. The frame's log entries have already been freed, so don't read them
+ * through `ret`.
  */
 static inline bool find_sent_frame(uint64_t to, enum cons_frame_type type, struct cons_frame *ret)
 {
@@ -307,45 +307,48 @@ static inline size_t encode_raft_conf(const char *roles, uint8_t out[MAX_RAFT_CO
  * A log entry as a test describes it: a term and, for a configuration entry, the members' roles
  * (see encode_raft_conf).
  */
-struct row {
+struct test_entry {
 	uint64_t term;
 	const char *roles;
 };
 
-/* Expands to two arguments: an array of these rows, and its length. */
-#define ROWS(...) ((const struct row[]){__VA_ARGS__}), SW_COUNT(((const struct row[]){__VA_ARGS__}))
+/* Expands to two arguments: an array of these entries, and its length. */
+#define ENTRIES(...)                                \
+	((const struct test_entry[]){__VA_ARGS__}), \
+		SW_COUNT(((const struct test_entry[]){__VA_ARGS__}))
 
 /* Delivers an AppendEntries frame from `from` in `term`. */
 static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev_index,
-				  uint64_t prev_term, uint64_t commit_index, const struct row *rows,
-				  size_t n)
+				  uint64_t prev_term, uint64_t commit_index,
+				  const struct test_entry *entries, size_t n)
 {
 	struct cons_frame f = {.type = CONS_FRAME_APPEND, .term = term};
 	uint8_t conf[8][MAX_RAFT_CONF_SIZE];
-	struct cons_frame_entry entries[8];
+	struct cons_frame_entry frame_entries[8];
 
 	assert_true(n <= 8);
 	for (size_t i = 0; i < n; i++)
-		entries[i] = (struct cons_frame_entry){
-			rows[i].term, conf[i],
-			rows[i].roles != NULL ? (uint32_t)encode_raft_conf(rows[i].roles, conf[i])
-					      : 1,
-			rows[i].roles != NULL ? CONS_CONF_CHANGE : CONS_COMMAND};
+		frame_entries[i] = (struct cons_frame_entry){
+			entries[i].term, conf[i],
+			entries[i].roles != NULL
+				? (uint32_t)encode_raft_conf(entries[i].roles, conf[i])
+				: 1,
+			entries[i].roles != NULL ? CONS_CONF_CHANGE : CONS_COMMAND};
 	f.append.prev_index = prev_index;
 	f.append.prev_term = prev_term;
 	f.append.commit_index = commit_index;
-	f.append.entries = entries;
+	f.append.entries = frame_entries;
 	f.append.n = (uint32_t)n;
 	receive_frame(from, f);
 }
 
 /*
  * Starts the core with Raft ID `id`. Its disk holds a snapshot up to index `snapshot_index`, with
- * the members in `snapshot_roles`, and then the log entries in `rows`.
+ * the members in `snapshot_roles`, and then the log entries in `entries`.
  */
 static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t snapshot_index,
-					    const char *snapshot_roles, const struct row *rows,
-					    size_t n)
+					    const char *snapshot_roles,
+					    const struct test_entry *entries, size_t n)
 {
 	const struct cons_io io = {fake_set_term,         fake_write,         fake_commit_snapshot,
 				   fake_install_snapshot, fake_take_snapshot, fake_discard_snapshot,
@@ -377,18 +380,19 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 	}
 	disk.entries = sw_new_n(struct cons_entry *, n + 1);
 	for (size_t i = 0; i < n; i++)
-		disk.entries[i] = rows[i].roles != NULL
-					  ? cons_entry_new(rows[i].term, CONS_CONF_CHANGE, conf,
-							   encode_raft_conf(rows[i].roles, conf))
-					  : cons_entry_new(rows[i].term, CONS_COMMAND, "c", 1);
+		disk.entries[i] = entries[i].roles != NULL
+					  ? cons_entry_new(entries[i].term, CONS_CONF_CHANGE, conf,
+							   encode_raft_conf(entries[i].roles, conf))
+					  : cons_entry_new(entries[i].term, CONS_COMMAND, "c", 1);
 	assert_int_equal(cons_core_new(&options, &io, &disk, w.now_ms, &w.core, NULL), 0);
 	cons_core_tick(w.core, w.now_ms);
-	settle();
+	complete_writes_unless_slow();
 }
 
-static inline void start_core(uint64_t id, uint64_t term, const struct row *rows, size_t n)
+static inline void start_core(uint64_t id, uint64_t term, const struct test_entry *entries,
+			      size_t n)
 {
-	start_core_from_snapshot(id, term, 0, NULL, rows, n);
+	start_core_from_snapshot(id, term, 0, NULL, entries, n);
 }
 
 static inline int teardown(void **state)
@@ -420,7 +424,7 @@ static inline void receive_rejection(uint64_t from, uint64_t rejected_index, uin
 
 /*
  * Makes the core the leader with the votes of `voter` and `second_voter` (which may be 0), and
- * commits the barrier entry that begins its term.
+ * commits the no-op entry that begins its term.
  */
 static inline void become_leader_with_votes(uint64_t voter, uint64_t second_voter)
 {
@@ -483,5 +487,5 @@ static inline void propose(void)
 
 	assert_int_equal(cons_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term), 0);
 	cons_entry_unref(e);
-	settle();
+	complete_writes_unless_slow();
 }

@@ -1,7 +1,7 @@
 /*
- * Runs a daemon's main function in a child process. The test includes main.c with `main` renamed to
- * daemon_main. Each line of the test's transcripts (lib/transcript.h) is a command line for the
- * daemon.
+ * Runs a daemon's main function in a child process. A test that uses this header must #include the
+ * daemon's main.c, with `main` renamed to daemon_main. Each input line in the test's transcripts
+ * (lib/transcript.h) is a command line for the daemon.
  */
 #pragma once
 
@@ -31,7 +31,7 @@ enum sw_log_level sw_log_min_level(void)
 	return log_level;
 }
 
-/* Prints only errors. Warnings would make the output vary, since a busy host causes some. */
+/* Prints only errors. Warnings would make the output depend on how busy the host is. */
 void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv *kv)
 {
 	if (level == SW_LOG_ERROR)
@@ -39,7 +39,7 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 }
 
 /* Prints a setting, unless it is NULL. The test program's own folder is shown as BIN/. */
-static void show(const char *name, const char *value)
+static void print_setting(const char *name, const char *value)
 {
 	sw_autofree char *bin_dir = sw_sibling_path("");
 	const char *relative = value != NULL ? sw_skip_prefix(value, bin_dir) : NULL;
@@ -48,12 +48,13 @@ static void show(const char *name, const char *value)
 		dprintf(1, "%s: %s%s\n", name, relative != NULL ? "BIN/" : "", relative ?: value);
 }
 
-static void show_list(const char *name, char *const *values)
+static void print_setting_list(const char *name, char *const *values)
 {
 	for (; values != NULL && *values != NULL; values++)
-		show(name, *values);
+		print_setting(name, *values);
 }
 
+/* Runs the command line `line`, and adds its output and exit status to the transcript. */
 static void run_daemon(struct transcript *t, const char *line)
 {
 	sw_autostrv char **argv = sw_strv_split(line, ' ');

@@ -1,4 +1,7 @@
-/* A fixture for testing how the nftables rules of a node's gate change from state to state. */
+/*
+ * A fixture for testing how the nftables rules of a node's gate change from state to state. The
+ * gate is the network namespace through which published ports and outbound traffic pass.
+ */
 #pragma once
 
 #include "base/buf.h"
@@ -8,18 +11,18 @@
 
 enum {
 	TEXT_MAX = 1 << 20,
-	INGRESS = 77,
+	INGRESS_NETWORK_ID = 77,
 	WEB = 5, /* WEB and OTHER are service IDs */
 	OTHER = 6,
-	SELF = 7,              /* this node's number, which is also its ID */
-	PORT = 80,             /* the tasks' port */
-	PUBLISHED = 8080,      /* the published port */
-	UNDERLAY = 0xc0a84d01, /* 192.168.77.1, this node's address */
-	GATEWAY = 0xac120001,  /* 172.18.0.1; the tasks' addresses follow it */
+	SELF = 7,                  /* this node's ID and its node number */
+	PORT = 80,                 /* the tasks' port */
+	PUBLISHED = 8080,          /* the published port */
+	NODE_ADDRESS = 0xc0a84d01, /* 192.168.77.1, this node's address */
+	GATEWAY = 0xac120001,      /* 172.18.0.1; the tasks' addresses follow it */
 };
 
 struct gate_world {
-	struct seen_view seen;
+	struct seen_view seen; /* this node's view of the ingress network */
 	struct gate *gate;
 	uint64_t applied_generation;
 };
@@ -34,15 +37,15 @@ static inline void put_node(struct seen_view *s, uint32_t number, uint32_t addre
 {
 	Pb__NodePeer p = PB__NODE_PEER__INIT;
 
-	p.node_id = address - UNDERLAY + SELF;
+	p.node_id = address - NODE_ADDRESS + SELF;
 	p.number = number;
 	p.address = address;
 	feed_peer(s, &p);
 }
 
 /**
- * Adds a task on this node. `address` is its address in the overlay network; its address behind the
- * gate comes from address_of_task.
+ * Adds a task on this node. `address` is its address in the overlay network. The gate reaches the
+ * task at a different address, which address_of_task returns.
  */
 static inline void put_task(struct seen_view *s, uint64_t service_id, uint64_t task_id,
 			    uint32_t address, bool draining)
@@ -54,7 +57,7 @@ static inline void put_task(struct seen_view *s, uint64_t service_id, uint64_t t
 	e.service = "s";
 	e.address = address;
 	e.node_id = SELF;
-	e.node_address = UNDERLAY;
+	e.node_address = NODE_ADDRESS;
 	e.slot = (uint32_t)task_id;
 	e.ready = true;
 	e.draining = draining;
@@ -111,8 +114,8 @@ static inline void put_tcp_port_owner(struct seen_view *s, uint64_t owner_id)
 static inline void gate_world_init(struct gate_world *g)
 {
 	*g = (struct gate_world){.gate = gate_new(address_of_task, NULL)};
-	feed_network(&g->seen, INGRESS);
-	put_node(&g->seen, SELF, UNDERLAY);
+	feed_network(&g->seen, INGRESS_NETWORK_ID);
+	put_node(&g->seen, SELF, NODE_ADDRESS);
 }
 
 static inline void gate_world_fini(struct gate_world *g)
@@ -123,9 +126,9 @@ static inline void gate_world_fini(struct gate_world *g)
 
 /**
  * Appends to `text` the commands that bring the gate to the desired state, and marks that state as
- * applied.
+ * applied. `rotation` is the starting offset for round-robin balancing.
  */
-static inline void gate_append_next(struct gate_world *g, uint64_t rotation, struct sw_buf *text)
+static inline void gate_append_changes(struct gate_world *g, uint64_t rotation, struct sw_buf *text)
 {
 	gate_refresh(g->gate, g->seen.view, SELF, rotation);
 	gate_append_commands(g->gate, g->applied_generation, text);
@@ -141,14 +144,14 @@ static inline void gate_setup_with_web(struct gate_world *g, struct sw_buf *text
 	put_tcp_port_owner(&g->seen, WEB);
 	put_task(&g->seen, WEB, 1, 0, false);
 	put_task(&g->seen, WEB, 2, 0, false);
-	gate_append_next(g, 0, text);
+	gate_append_changes(g, 0, text);
 }
 
-/** Like gate_append_next, but replaces the contents of `text`. */
-static inline void gate_apply_next(struct gate_world *g, struct sw_buf *text)
+/** Like gate_append_changes, but replaces the contents of `text`. */
+static inline void gate_apply_changes(struct gate_world *g, struct sw_buf *text)
 {
 	sw_buf_reset(text);
-	gate_append_next(g, 0, text);
+	gate_append_changes(g, 0, text);
 }
 
 static inline void gate_teardown(struct gate_world *g, struct sw_buf *text)

@@ -1,7 +1,8 @@
 /*
  * A fixture (struct world) that runs the leader's logic with simulated agents, in virtual time and
- * without Raft or I/O. Each pass of the leader is committed immediately. Each agent advances its
- * tasks by one state per tick, and the fields of struct world control how tasks misbehave.
+ * without Raft or I/O. Each pass (one round of the leader's loop) produces a transaction, which is
+ * committed immediately. Each agent advances its tasks by one state per tick, and the fields of
+ * struct world control how tasks misbehave.
  */
 #pragma once
 
@@ -21,24 +22,24 @@
 
 #include <cmocka.h>
 
-enum { NODES = 3 };
+enum { N_NODES = 3 };
 
 struct world {
 	struct store *store;
 	struct leader *leader;
 	struct sw_rand rand;
-	uint64_t index;                 /* of the last committed entry */
-	uint64_t now_ms;                /* monotonic time; see also wall_ms */
-	bool node_is_silent[NODES + 1]; /* indexed by node ID, from 1 to NODES */
-	const char *fail_image;         /* tasks with this image fail to start */
-	bool fails_early;               /* tasks with `fail_image` fail during preparation */
-	const char *hang_image;         /* tasks with this image remain in preparation */
-	const char *short_lived_image;  /* tasks with this image end after `short_life_ms` */
+	uint64_t index;                   /* of the last committed entry */
+	uint64_t now_ms;                  /* monotonic time; see also wall_ms */
+	bool node_is_silent[N_NODES + 1]; /* indexed by node ID, from 1 to N_NODES */
+	const char *failing_image;        /* tasks with this image fail to start */
+	bool fails_early;                 /* tasks with `failing_image` fail during preparation */
+	const char *hanging_image;        /* tasks with this image remain in preparation */
+	const char *short_lived_image;    /* tasks with this image end after `short_life_ms` */
 	uint64_t short_life_ms;
-	size_t max_pass_rows;   /* a pass that changes more objects is refused; 0 = no limit */
-	bool short_lived_fails; /* short-lived tasks end with an error */
-	bool never_stops;       /* tasks ignore requests to stop */
-	bool tasks_are_down;    /* running tasks are between restarts, or unhealthy */
+	size_t max_pass_objects; /* most objects a pass may change, or 0 for no limit */
+	bool short_lived_fails;  /* short-lived tasks end with an error */
+	bool never_stops;        /* tasks ignore requests to stop */
+	bool tasks_are_down;     /* running tasks are between restarts, or unhealthy */
 };
 
 static inline int64_t wall_ms(const struct world *w)
@@ -87,7 +88,7 @@ static inline struct world *world_new(void)
 	cluster_set_defaults(c);
 	msg_add_str(&c->address_pools, &c->n_address_pools, "10.0.0.0/8");
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		add_node(w, tx, id);
 	assert_int_equal(commit(w, tx), 0);
 	leader_begin(w->leader, w->now_ms);
@@ -113,14 +114,15 @@ static inline Pb__TaskState next_state(const struct world *w, const Pb__Task *t)
 
 	if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 		return w->never_stops ? t->state : PB__TASK_STATE__TASK_SHUTDOWN;
-	if (w->fail_image != NULL && w->fails_early && t->state == PB__TASK_STATE__TASK_PREPARING &&
-	    strcmp(r->task->container->image, w->fail_image) == 0)
+	if (w->failing_image != NULL && w->fails_early &&
+	    t->state == PB__TASK_STATE__TASK_PREPARING &&
+	    strcmp(r->task->container->image, w->failing_image) == 0)
 		return PB__TASK_STATE__TASK_REJECTED;
-	if (w->fail_image != NULL && t->state == PB__TASK_STATE__TASK_STARTING &&
-	    strcmp(r->task->container->image, w->fail_image) == 0)
+	if (w->failing_image != NULL && t->state == PB__TASK_STATE__TASK_STARTING &&
+	    strcmp(r->task->container->image, w->failing_image) == 0)
 		return PB__TASK_STATE__TASK_FAILED;
-	if (w->hang_image != NULL && t->state == PB__TASK_STATE__TASK_PREPARING &&
-	    strcmp(r->task->container->image, w->hang_image) == 0)
+	if (w->hanging_image != NULL && t->state == PB__TASK_STATE__TASK_PREPARING &&
+	    strcmp(r->task->container->image, w->hanging_image) == 0)
 		return t->state;
 	if (w->short_lived_image != NULL && t->state == PB__TASK_STATE__TASK_RUNNING &&
 	    strcmp(r->task->container->image, w->short_lived_image) == 0 &&
@@ -150,12 +152,12 @@ static inline void agents_tick(struct world *w)
 		s.down = w->tasks_are_down && s.state == PB__TASK_STATE__TASK_RUNNING;
 		leader_record_status(w->leader, t->node_id, &s);
 	}
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		if (!w->node_is_silent[id])
 			leader_record_heartbeat(w->leader, id, w->now_ms);
 }
 
-static inline void check_invariants(struct world *w)
+static inline void assert_addresses_unique(struct world *w)
 {
 	struct store_iter it = {0};
 	struct omap addresses = {0};
@@ -180,7 +182,8 @@ static inline void run(struct world *w, uint64_t ms)
 
 		agents_tick(w);
 		while ((tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms)) != NULL) {
-			if (w->max_pass_rows != 0 && store_tx_row_count(tx) > w->max_pass_rows) {
+			if (w->max_pass_objects != 0 &&
+			    store_tx_row_count(tx) > w->max_pass_objects) {
 				store_tx_free(tx);
 				leader_finish_pass(w->leader, SW_ETOOBIG);
 				break;
@@ -189,7 +192,7 @@ static inline void run(struct world *w, uint64_t ms)
 
 			leader_finish_pass(w->leader, rc);
 			assert_int_equal(rc, 0);
-			check_invariants(w);
+			assert_addresses_unique(w);
 		}
 	}
 }
@@ -293,8 +296,8 @@ static inline void set_resources(struct store_tx *tx, uint64_t node_id, uint64_t
 }
 
 /** Sets the reservations in the revision of "web". Call this before the service has tasks. */
-static inline Pb__TaskSpec *reserve(struct world *w, struct store_tx *tx, uint64_t memory,
-				    uint64_t nano_cpus)
+static inline Pb__TaskSpec *set_reservations(struct world *w, struct store_tx *tx, uint64_t memory,
+					     uint64_t nano_cpus)
 {
 	Pb__Revision *r = store_tx_edit(tx, PB__KIND__KIND_REVISION,
 					store_service(w->store, web_id(w))->revision_id);

@@ -11,9 +11,9 @@
 #include <uv.h>
 
 /** Runs the loop until the condition holds. Fails after a minute of real time. */
-#define LOOP_UNTIL(loop, condition)                                                        \
-	for (int64_t limit = real_ms() + 60000; !(condition); uv_run(loop, UV_RUN_NOWAIT)) \
-	assert_true(real_ms() < limit)
+#define LOOP_UNTIL(loop, condition)                                                              \
+	for (int64_t deadline_ms = real_ms() + 60000; !(condition); uv_run(loop, UV_RUN_NOWAIT)) \
+	assert_true(real_ms() < deadline_ms)
 
 static _Atomic int64_t frozen_at_ms; /* 0 while the clock runs */
 static _Atomic int64_t ahead_ms;     /* how far the running clock is ahead of real time */

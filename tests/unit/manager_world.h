@@ -13,8 +13,8 @@
 #include <arpa/inet.h>
 #include <netinet/in.h>
 
-enum { MANAGERS = 3 };
-enum { FIRST_MANAGER_ID = 0x100, CLUSTER = 0x77, WORKER = 0x200 }; /* IDs */
+enum { N_MANAGERS = 3 };
+enum { FIRST_MANAGER_ID = 0x100, CLUSTER_ID = 0x77, WORKER_ID = 0x200 };
 
 struct member {
 	struct manager *manager;
@@ -26,19 +26,19 @@ struct member {
 struct group {
 	struct world *world; /* the loop, the CA and the client (rpc_world.h) */
 	char dir[64];
-	struct member members[MANAGERS];
+	struct member members[N_MANAGERS];
 	unsigned n_writes, n_replies;
-	int rc;           /* result of the last write */
-	uint64_t node_id; /* node_id and role are the arguments for fill_node */
+	int rc;           /* the result of the last write to the store */
+	uint64_t node_id; /* node_id and role are the arguments for add_node_change */
 	Pb__NodeRole role;
-	struct sw_error last_status; /* of the last call that on_reply saw */
+	struct sw_error last_status; /* the status of the last reply */
 };
 
 static inline const char *test_cluster_id(void)
 {
 	static struct sw_id_text id;
 
-	id = sw_id(CLUSTER);
+	id = sw_id(CLUSTER_ID);
 	return id.s;
 }
 
@@ -98,13 +98,14 @@ static inline void write_identity(const struct world *w, const struct member *m,
 	pki_free_secret(creds.key);
 }
 
+/* Writes the file that tells the manager to create a new cluster. */
 static inline void write_bootstrap(const struct world *w, const struct member *m)
 {
 	Pb__ManagerBootstrap b = PB__MANAGER_BOOTSTRAP__INIT;
 	sw_autofree uint8_t *p = NULL;
 	size_t n;
 
-	b.cluster_id = CLUSTER;
+	b.cluster_id = CLUSTER_ID;
 	b.ca_key = (ProtobufCBinaryData){strlen(w->ca_key), (uint8_t *)w->ca_key};
 	n = msg_pack(&b.base, &p);
 	write_file(m->dir, "bootstrap", p, n);
@@ -113,7 +114,7 @@ static inline void write_bootstrap(const struct world *w, const struct member *m
 /* ---- managers ---- */
 
 /* Starts manager `i`. Manager 0 creates the cluster; the others join through it. */
-static inline void start(struct group *g, size_t i)
+static inline void start_manager(struct group *g, size_t i)
 {
 	struct member *m = &g->members[i];
 	const struct manager_options options = {.state_dir = m->dir,
@@ -132,7 +133,7 @@ static inline void start(struct group *g, size_t i)
 }
 
 /* Returns the first manager's store. */
-static inline const struct store *store_of(const struct group *g)
+static inline const struct store *first_store(const struct group *g)
 {
 	return g->members[0].manager->store;
 }
@@ -147,17 +148,17 @@ static inline void on_written(void *arg, int rc, const struct sw_error *err)
 }
 
 /**
- * Proposes a transaction with the changes that `fill` adds to it. Retries if the leader has
+ * Proposes a transaction with the changes that `add_changes` makes. Retries if the leader has
  * meanwhile changed one of the same objects.
  */
 static inline void commit_changes(struct group *g,
-				  void (*fill)(struct group *g, struct store_tx *tx))
+				  void (*add_changes)(struct group *g, struct store_tx *tx))
 {
 	do {
-		struct store_tx *tx = store_tx_new(store_of(g), 1);
+		struct store_tx *tx = store_tx_new(first_store(g), 1);
 		unsigned before = g->n_writes;
 
-		fill(g, tx);
+		add_changes(g, tx);
 		manager_propose(g->members[0].manager, tx, on_written, g);
 		store_tx_free(tx);
 		run_until(g->world, &g->n_writes, before + 1);
@@ -165,11 +166,12 @@ static inline void commit_changes(struct group *g,
 	assert_int_equal(g->rc, 0);
 }
 
-static inline void fill_node(struct group *g, struct store_tx *tx)
+/* Gives the node g->node_id the role g->role, creating the node if necessary. */
+static inline void add_node_change(struct group *g, struct store_tx *tx)
 {
 	Pb__Node *n;
 
-	if (store_node(store_of(g), g->node_id) != NULL) {
+	if (store_node(first_store(g), g->node_id) != NULL) {
 		n = store_tx_edit(tx, PB__KIND__KIND_NODE, g->node_id);
 	} else {
 		n = sw_new(Pb__Node);
@@ -187,7 +189,7 @@ static inline void write_node(struct group *g, uint64_t id, Pb__NodeRole role)
 {
 	g->node_id = id;
 	g->role = role;
-	commit_changes(g, fill_node);
+	commit_changes(g, add_node_change);
 }
 
 static inline size_t count_voters(const struct group *g)
@@ -215,7 +217,7 @@ static inline int group_setup(void **state)
 			 0);
 	strcpy(g->dir, "/tmp/test_manager.XXXXXX");
 	assert_non_null(mkdtemp(g->dir));
-	for (size_t i = 0; i < MANAGERS; i++) {
+	for (size_t i = 0; i < N_MANAGERS; i++) {
 		struct member *m = &g->members[i];
 
 		snprintf(m->dir, sizeof m->dir, "%s/%zu", g->dir, i);
@@ -225,8 +227,8 @@ static inline int group_setup(void **state)
 		write_identity(g->world, m, FIRST_MANAGER_ID + i, DAY_MS);
 	}
 	write_bootstrap(g->world, &g->members[0]);
-	start(g, 0);
-	while (!g->members[0].manager->leading || store_cluster(store_of(g)) == NULL)
+	start_manager(g, 0);
+	while (!g->members[0].manager->leading || store_cluster(first_store(g)) == NULL)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 	return 0;
 }
@@ -238,7 +240,7 @@ static inline void on_closed(void *arg)
 
 static inline void stop_all_managers(struct group *g)
 {
-	for (size_t i = MANAGERS; i-- > 0;) {
+	for (size_t i = N_MANAGERS; i-- > 0;) {
 		unsigned before = g->members[i].n_closed;
 
 		if (g->members[i].manager == NULL)

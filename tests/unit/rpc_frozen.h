@@ -4,6 +4,7 @@
 #include "tests/unit/loop_time.h"
 #include "tests/unit/rpc_world.h"
 
+/* Runs the loop of the fixture `w` until the condition holds. */
 #define UNTIL(condition) LOOP_UNTIL(&w->loop, condition)
 
 static inline int setup_frozen(void **state)
@@ -28,21 +29,24 @@ static inline void advance(struct world *w, int64_t ms)
 	loop_time_advance(&w->loop, ms);
 }
 
-/** Waits until the client's `nth` call has ended with `code` and a message that contains `text`. */
-static inline void expect_end(struct world *w, unsigned nth, int code, const char *text)
+/**
+ * Waits until `n_calls` of the client's calls have ended. The last one must have ended with `code`
+ * and a message that contains `text`.
+ */
+static inline void expect_end(struct world *w, unsigned n_calls, int code, const char *text)
 {
-	UNTIL(w->client_ends >= nth);
-	if (w->client_ends != nth || w->client_status.code != code ||
+	UNTIL(w->client_calls_ended >= n_calls);
+	if (w->client_calls_ended != n_calls || w->client_status.code != code ||
 	    strstr(w->client_status.msg, text) == NULL)
-		fail_msg("call %u ended with %s: %s", w->client_ends,
+		fail_msg("call %u ended with %s: %s", w->client_calls_ended,
 			 sw_code_name(w->client_status.code), w->client_status.msg);
 }
 
 /** Calls methods[method], and checks how the call ends, as expect_end does. */
 static inline void expect_call(struct world *w, int method, int code, const char *text)
 {
-	call(w, &methods[method], "hello", 0);
-	expect_end(w, w->client_ends + 1, code, text);
+	start_unary_call(w, &methods[method], "hello", 0);
+	expect_end(w, w->client_calls_ended + 1, code, text);
 }
 
 static inline struct conn *newest_conn(const struct rpc_server *s)
@@ -53,7 +57,7 @@ static inline struct conn *newest_conn(const struct rpc_server *s)
 /** Starts a call with a single request. */
 static inline struct rpc_stream *start_call(struct world *w, const struct rpc_method *m)
 {
-	struct rpc_stream *s = rpc_call(w->channel, m, 0, &caller_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, m, 0, &client_ops, w);
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);

@@ -48,20 +48,22 @@ struct world {
 	/* Seen by the handlers. */
 	struct rpc_stream *held_stream; /* a call that its handler has left unanswered */
 	struct sw_error server_status;
-	unsigned server_ends, server_messages, calls;
+	unsigned server_calls_ended, server_messages, calls_handled;
 	size_t flood_sent, refused_sends;
 	enum rpc_role caller_role;
-	char caller[65];
+	char caller_name[65];
 	/* Seen by the client. */
-	unsigned client_ends, messages, writable_events, half_closes;
+	unsigned client_calls_ended, client_messages, writable_events, half_closes;
 	struct sw_error client_status;
 	size_t bytes_received;
 	unsigned connects, disconnects;
 	/* For the tests of forwarding and admission. */
 	struct rpc_channel *leader_channel;
-	bool no_leader, leading, refuse_all;
+	bool no_leader,             /* the cluster has no leader */
+		leading,            /* the server is itself the leader */
+		refuse_all;         /* admit() refuses every caller */
 	enum rpc_role demoted_role; /* the role that admit() assigns, or 0 for no change */
-	bool peers_are_unknown;
+	bool peers_are_unconfirmed;
 	unsigned leader_lookups;
 };
 
@@ -150,7 +152,7 @@ static inline void run_until(struct world *w, const unsigned *counter, unsigned 
 
 /* ---- the service: it takes an IssueRequest and returns an IssueReply ---- */
 
-static inline void reply(struct rpc_stream *s, const char *text)
+static inline void reply_with_text(struct rpc_stream *s, const char *text)
 {
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
 
@@ -174,7 +176,7 @@ static inline void handler_on_end(struct rpc_stream *s, const struct sw_error *s
 
 	if (w->held_stream == s)
 		w->held_stream = NULL;
-	w->server_ends++;
+	w->server_calls_ended++;
 	w->server_status = *status;
 }
 
@@ -213,7 +215,7 @@ static inline void count_on_half_close(struct rpc_stream *s, void *arg)
 	char text[32];
 
 	snprintf(text, sizeof text, "%u", w->server_messages);
-	reply(s, text);
+	reply_with_text(s, text);
 }
 
 static const struct rpc_stream_ops count_ops = {
@@ -224,16 +226,16 @@ static const struct rpc_stream_ops count_ops = {
 
 static inline void record_caller(struct world *w, struct rpc_stream *s)
 {
-	w->calls++;
+	w->calls_handled++;
 	w->caller_role = rpc_stream_peer(s)->role;
-	snprintf(w->caller, sizeof w->caller, "%s", rpc_stream_peer(s)->name);
+	snprintf(w->caller_name, sizeof w->caller_name, "%s", rpc_stream_peer(s)->name);
 }
 
 /* Replies with the request's token. */
 static inline void do_unary(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	record_caller(arg, s);
-	reply(s, ((const Pb__IssueRequest *)m)->token);
+	reply_with_text(s, ((const Pb__IssueRequest *)m)->token);
 }
 
 static inline void do_error(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -254,7 +256,7 @@ static inline void do_hold(struct rpc_stream *s, const ProtobufCMessage *m, void
 	struct world *w = arg;
 
 	(void)m;
-	w->calls++;
+	w->calls_handled++;
 	w->held_stream = s;
 	rpc_stream_set_ops(s, &end_ops, w);
 }
@@ -264,18 +266,19 @@ static inline void do_answer_retry(struct rpc_stream *s, const ProtobufCMessage 
 {
 	struct world *w = arg;
 
-	if (w->calls == 0)
+	if (w->calls_handled == 0)
 		do_hold(s, m, arg);
 	else
 		do_unary(s, m, arg);
 }
 
+/* Like do_hold, but sets no callbacks on the stream. */
 static inline void do_hold_without_ops(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
 
 	(void)m;
-	w->calls++;
+	w->calls_handled++;
 	w->held_stream = s;
 }
 
@@ -292,10 +295,8 @@ static inline void do_count(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	rpc_stream_set_ops(s, &count_ops, arg);
 }
 
-enum {
-	FLOOD_COUNT = 400,
-	FLOOD_BYTES = 16 * 1024
-}; /* the number of replies, and the size of each */
+/* A flood consists of FLOOD_COUNT replies of FLOOD_BYTES each. */
+enum { FLOOD_COUNT = 400, FLOOD_BYTES = 16 * 1024 };
 
 static inline void send_flood(struct rpc_stream *s, void *arg)
 {
@@ -322,10 +323,11 @@ static inline void do_flood(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	send_flood(s, arg);
 }
 
-#define TEST_METHOD(name, k, r, fn)                                                             \
-	{                                                                                       \
-		.path = "/test.T/" name, .in = &pb__issue_request__descriptor,                  \
-		.out = &pb__issue_reply__descriptor, .kind = (k), .roles = (r), .handle = (fn), \
+#define TEST_METHOD(name, method_kind, allowed_roles, fn)                      \
+	{                                                                      \
+		.path = "/test.T/" name, .in = &pb__issue_request__descriptor, \
+		.out = &pb__issue_reply__descriptor, .kind = (method_kind),    \
+		.roles = (allowed_roles), .handle = (fn),                      \
 	}
 /* The roles of all authenticated callers. */
 #define AUTHENTICATED_ROLES \
@@ -334,15 +336,15 @@ static inline void do_flood(struct rpc_stream *s, const ProtobufCMessage *m, voi
 /* Indexes into `methods`. */
 enum {
 	UNARY,
-	ERROR,
-	SLOW,
+	FAILING,
+	SLOW, /* the SLOW methods leave the call unanswered */
 	SLOW_WITHOUT_OPS,
 	BIDI,
-	COUNT,
+	COUNT_REQUESTS,
 	FLOOD_REPLIES,
-	MANAGER,
+	MANAGER_UNARY,
 	MANAGER_BIDI,
-	OPEN, /* needs no certificate */
+	PUBLIC, /* needs no certificate */
 	LEADER_CALL,
 	LEADER_SLOW,
 	LEADER_IDEMPOTENT,
@@ -353,16 +355,16 @@ enum {
 
 static const struct rpc_method methods[] = {
 	[UNARY] = TEST_METHOD("Unary", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
-	[ERROR] = TEST_METHOD("Error", RPC_UNARY, AUTHENTICATED_ROLES, do_error),
+	[FAILING] = TEST_METHOD("Error", RPC_UNARY, AUTHENTICATED_ROLES, do_error),
 	[SLOW] = TEST_METHOD("Slow", RPC_UNARY, AUTHENTICATED_ROLES, do_hold),
 	[SLOW_WITHOUT_OPS] =
 		TEST_METHOD("SlowWithoutOps", RPC_UNARY, AUTHENTICATED_ROLES, do_hold_without_ops),
 	[BIDI] = TEST_METHOD("Bidi", RPC_BIDI, AUTHENTICATED_ROLES, do_echo_stream),
-	[COUNT] = TEST_METHOD("Count", RPC_CLIENT_STREAM, AUTHENTICATED_ROLES, do_count),
+	[COUNT_REQUESTS] = TEST_METHOD("Count", RPC_CLIENT_STREAM, AUTHENTICATED_ROLES, do_count),
 	[FLOOD_REPLIES] = TEST_METHOD("Flood", RPC_SERVER_STREAM, AUTHENTICATED_ROLES, do_flood),
-	[MANAGER] = TEST_METHOD("Manager", RPC_UNARY, RPC_ROLE_MANAGER, do_unary),
+	[MANAGER_UNARY] = TEST_METHOD("Manager", RPC_UNARY, RPC_ROLE_MANAGER, do_unary),
 	[MANAGER_BIDI] = TEST_METHOD("ManagerBidi", RPC_BIDI, RPC_ROLE_MANAGER, do_echo_stream),
-	[OPEN] = TEST_METHOD("Open", RPC_UNARY, AUTHENTICATED_ROLES | RPC_ROLE_NONE, do_unary),
+	[PUBLIC] = TEST_METHOD("Open", RPC_UNARY, AUTHENTICATED_ROLES | RPC_ROLE_NONE, do_unary),
 	[LEADER_CALL] = TEST_METHOD("Leader", RPC_UNARY, AUTHENTICATED_ROLES, do_unary),
 	[LEADER_SLOW] = TEST_METHOD("LeaderSlow", RPC_UNARY, AUTHENTICATED_ROLES, do_hold),
 	[LEADER_IDEMPOTENT] =
@@ -373,7 +375,7 @@ static const struct rpc_method methods[] = {
 };
 
 /* A method that the server does not have. */
-static const struct rpc_method unknown =
+static const struct rpc_method unknown_method =
 	TEST_METHOD("Nothing", RPC_UNARY, AUTHENTICATED_ROLES, do_unary);
 
 /* The admission callback. The test controls it through the fields of struct world. */
@@ -383,7 +385,7 @@ static inline int admit(void *arg, struct rpc_peer *peer, struct sw_error *err)
 
 	if (w->refuse_all)
 		return sw_fail(err, SW_EDENIED, "revoked yesterday");
-	if (w->peers_are_unknown)
+	if (w->peers_are_unconfirmed)
 		peer->unconfirmed = true;
 	if (w->demoted_role != 0)
 		peer->role = w->demoted_role;
@@ -439,16 +441,16 @@ static inline struct world *setup_connected(void **state, const char *ou)
 
 /* ---- the client ---- */
 
-static inline void caller_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static inline void client_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
 
 	(void)s;
-	w->messages++;
+	w->client_messages++;
 	w->bytes_received += ((const Pb__IssueReply *)m)->certificate.len;
 }
 
-static inline void caller_on_half_close(struct rpc_stream *s, void *arg)
+static inline void client_on_half_close(struct rpc_stream *s, void *arg)
 {
 	struct world *w = arg;
 
@@ -456,7 +458,7 @@ static inline void caller_on_half_close(struct rpc_stream *s, void *arg)
 	w->half_closes++;
 }
 
-static inline void caller_on_writable(struct rpc_stream *s, void *arg)
+static inline void client_on_writable(struct rpc_stream *s, void *arg)
 {
 	struct world *w = arg;
 
@@ -464,23 +466,23 @@ static inline void caller_on_writable(struct rpc_stream *s, void *arg)
 	w->writable_events++;
 }
 
-static inline void caller_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static inline void client_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct world *w = arg;
 
 	(void)s;
-	w->client_ends++;
+	w->client_calls_ended++;
 	w->client_status = *status;
 }
 
-static const struct rpc_stream_ops caller_ops = {
-	.on_message = caller_on_message,
-	.on_half_close = caller_on_half_close,
-	.on_writable = caller_on_writable,
-	.on_end = caller_on_end,
+static const struct rpc_stream_ops client_ops = {
+	.on_message = client_on_message,
+	.on_half_close = client_on_half_close,
+	.on_writable = client_on_writable,
+	.on_end = client_on_end,
 };
 
-static inline void caller_on_reply(const ProtobufCMessage *m, const struct sw_error *status,
+static inline void client_on_reply(const ProtobufCMessage *m, const struct sw_error *status,
 				   void *arg)
 {
 	struct world *w = arg;
@@ -490,25 +492,25 @@ static inline void caller_on_reply(const ProtobufCMessage *m, const struct sw_er
 	if (r != NULL)
 		w->bytes_received += r->certificate.len;
 	w->client_status = *status;
-	w->client_ends++;
+	w->client_calls_ended++;
 }
 
 /* Starts a unary call, without waiting for it. A timeout of 0 means none. */
-static inline void call(struct world *w, const struct rpc_method *m, const char *text,
-			uint64_t timeout_ms)
+static inline void start_unary_call(struct world *w, const struct rpc_method *m, const char *text,
+				    uint64_t timeout_ms)
 {
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 
 	request.token = (char *)text;
-	rpc_unary(w->channel, m, &request.base, timeout_ms, caller_on_reply, w);
+	rpc_unary(w->channel, m, &request.base, timeout_ms, client_on_reply, w);
 }
 
 static inline void call_and_wait(struct world *w, const struct rpc_method *m)
 {
-	unsigned n = w->client_ends + 1;
+	unsigned n = w->client_calls_ended + 1;
 
-	call(w, m, "hello", 5000);
-	run_until(w, &w->client_ends, n);
+	start_unary_call(w, m, "hello", 5000);
+	run_until(w, &w->client_calls_ended, n);
 }
 
 static inline bool send_request(struct rpc_stream *s, size_t size)

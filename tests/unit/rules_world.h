@@ -27,7 +27,7 @@ struct rules_world {
 };
 
 /* Runs a shell command, which must succeed. */
-__attribute__((format(printf, 1, 2))) static inline void run(const char *format, ...)
+__attribute__((format(printf, 1, 2))) static inline void run_shell(const char *format, ...)
 {
 	char command[512];
 	va_list ap;
@@ -45,7 +45,7 @@ static inline void rules_enter_namespace(struct rules_world *w)
 	assert_true(w->original_ns >= 0);
 	assert_int_equal(unshare(CLONE_NEWNET), 0);
 	w->nft = nft_ctx_new(NFT_CTX_DEFAULT);
-	run("ip link set lo up");
+	run_shell("ip link set lo up");
 }
 
 static inline void rules_leave_namespace(struct rules_world *w)

@@ -1,4 +1,7 @@
-/* A node's view of a network. The test feeds it updates, as a manager would. */
+/*
+ * A node's view of a network: what the node has seen of the network's tasks, services and nodes.
+ * The test feeds it updates, as a manager would.
+ */
 #pragma once
 
 #include "overlay/view.h"

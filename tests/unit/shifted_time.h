@@ -1,6 +1,6 @@
 /*
- * Replaces base/clock.c with running clocks that a test can shift. The loop's timers are not
- * affected.
+ * Replaces the clocks of base/clock.c with clocks that keep running, but that a test can shift
+ * forward or back. The event loop's timers are not affected.
  */
 #pragma once
 

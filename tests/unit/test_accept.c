@@ -26,7 +26,7 @@
 	"   0: 0B00007F:A1B2 00000000:0000 " state " " queues \
 	" 00:00000000 00000000     0        0 4242 1 0000000000000000 100 0 0 10 0\n"
 
-static unsigned count_waiting(const char *text)
+static unsigned count_queued(const char *text)
 {
 	FILE *f = fmemopen((char *)text, strlen(text), "r");
 	unsigned n = rt_parse_accept_queue_length(f);
@@ -38,27 +38,27 @@ static unsigned count_waiting(const char *text)
 static void accept_queues_are_added_up(void **state)
 {
 	(void)state;
-	assert_int_equal(count_waiting(HEADER SOCKET_LINE("0A", "00000000:00000000")), 0);
-	assert_int_equal(count_waiting(HEADER SOCKET_LINE("0A", "00000000:0000000B")
-					       SOCKET_LINE("0A", "00000000:00000002")),
+	assert_int_equal(count_queued(HEADER SOCKET_LINE("0A", "00000000:00000000")), 0);
+	assert_int_equal(count_queued(HEADER SOCKET_LINE("0A", "00000000:0000000B")
+					      SOCKET_LINE("0A", "00000000:00000002")),
 			 13);
 }
 
 static void bytes_waiting_in_open_connections_do_not_count(void **state)
 {
 	(void)state;
-	assert_int_equal(count_waiting(HEADER SOCKET_LINE("0A", "00000000:00000001")
-					       SOCKET_LINE("01", "00000000:00000700")),
+	assert_int_equal(count_queued(HEADER SOCKET_LINE("0A", "00000000:00000001")
+					      SOCKET_LINE("01", "00000000:00000700")),
 			 1);
-	assert_int_equal(count_waiting(HEADER SOCKET_LINE("01", "00000000:00000700")), 0);
+	assert_int_equal(count_queued(HEADER SOCKET_LINE("01", "00000000:00000700")), 0);
 }
 
 static void unexpected_text_counts_as_zero(void **state)
 {
 	(void)state;
-	assert_int_equal(count_waiting("\n"), 0);
-	assert_int_equal(count_waiting(HEADER "garbage\n"), 0);
-	assert_int_equal(count_waiting(HEADER "   0: 0B00007F:A1B2 00000000:0000 0A\n"), 0);
+	assert_int_equal(count_queued("\n"), 0);
+	assert_int_equal(count_queued(HEADER "garbage\n"), 0);
+	assert_int_equal(count_queued(HEADER "   0: 0B00007F:A1B2 00000000:0000 0A\n"), 0);
 }
 
 static uint64_t count_accepted(const char *text)
@@ -70,7 +70,7 @@ static uint64_t count_accepted(const char *text)
 	return n;
 }
 
-static void connections_that_the_program_accepted_are_counted(void **state)
+static void accepted_connections_are_counted(void **state)
 {
 	(void)state;
 	assert_int_equal(
@@ -116,7 +116,7 @@ int main(void)
 		cmocka_unit_test(accept_queues_are_added_up),
 		cmocka_unit_test(bytes_waiting_in_open_connections_do_not_count),
 		cmocka_unit_test(unexpected_text_counts_as_zero),
-		cmocka_unit_test(connections_that_the_program_accepted_are_counted),
+		cmocka_unit_test(accepted_connections_are_counted),
 		cmocka_unit_test(connections_to_ipv4_and_ipv6_listeners_are_counted),
 	};
 

@@ -1,7 +1,8 @@
 // links: overlay
 /*
- * Tests IPv4 and IPv6 addresses, the bind addresses of published ports, and the planned steps that
- * give gates and sandboxes their addresses.
+ * Tests IPv4 and IPv6 addresses, the bind addresses of published ports, and the plans (lists of
+ * steps) that assign addresses in network namespaces. A sandbox is a task's namespace. A gate is
+ * the namespace through which a host's published ports and outbound traffic pass.
  */
 #include "overlay/addr.h"
 #include "overlay/plan.h"
@@ -71,7 +72,7 @@ static bool binds_conflict(const char *x, const char *y)
 	return addr_bind_conflicts(&a, &b);
 }
 
-static void ports_conflict_only_at_the_same_address(void **state)
+static void bind_addresses_conflict_only_if_they_overlap(void **state)
 {
 	(void)state;
 	assert_true(binds_conflict("", "192.0.2.7"));
@@ -84,7 +85,7 @@ static void ports_conflict_only_at_the_same_address(void **state)
 	assert_false(binds_conflict("::", "192.0.2.7"));
 }
 
-static void interface_names_are_validated(void **state)
+static void interface_names_are_validated_and_compared(void **state)
 {
 	struct addr_bind a, b;
 
@@ -202,7 +203,7 @@ static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 	host.ipv6 = true;
 	plan_gate_diff(&host, &empty, &plan);
 	/*
-	 * Two steps add addresses to the gate's interfaces (gw0 and vx). Three more add a next hop,
+	 * Two steps add addresses to the gate's bridge and VXLAN device. Three more add a next hop,
 	 * a route and a rule for traffic between gates. The sixth adds the filter for traffic
 	 * between sandboxes.
 	 */
@@ -215,8 +216,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_ipv6_address_embeds_the_ipv4_address),
 		cmocka_unit_test(a_bind_address_selects_its_address_families),
-		cmocka_unit_test(ports_conflict_only_at_the_same_address),
-		cmocka_unit_test(interface_names_are_validated),
+		cmocka_unit_test(bind_addresses_conflict_only_if_they_overlap),
+		cmocka_unit_test(interface_names_are_validated_and_compared),
 		cmocka_unit_test(a_sandbox_has_ipv6_only_for_egress),
 		cmocka_unit_test(existing_addresses_are_not_added_again),
 		cmocka_unit_test(a_gate_without_ipv6_gets_no_ipv6_addresses),

@@ -13,10 +13,11 @@
 
 #include <cmocka.h>
 
-enum { NETWORK = 1, SUBNET = 0x0a000100, MAX_POOL_SIZE = 256, STEPS = 20000 };
+enum { NETWORK_ID = 1, SUBNET = 0x0a000100, MAX_POOL_SIZE = 256, N_STEPS = 20000 };
 
 struct model {
-	bool used[MAX_POOL_SIZE], reserved[MAX_POOL_SIZE];
+	/* A claimed address is allocated only when it is requested specifically. */
+	bool used[MAX_POOL_SIZE], claimed[MAX_POOL_SIZE];
 	uint32_t size, next; /* `next` is where the search for a free address starts */
 };
 
@@ -32,7 +33,7 @@ static uint32_t model_allocate(struct model *m)
 	for (uint32_t k = 0; k < m->size; k++) {
 		uint32_t i = (m->next + k) % m->size;
 
-		if (!m->used[i] && !m->reserved[i])
+		if (!m->used[i] && !m->claimed[i])
 			return model_mark_used(m, i);
 	}
 	return 0;
@@ -41,7 +42,7 @@ static uint32_t model_allocate(struct model *m)
 static void compare_with_model(unsigned prefix)
 {
 	struct alloc alloc = {0};
-	struct pool *pool = pool_add(&alloc, NETWORK, SUBNET, prefix, SUBNET + 1);
+	struct pool *pool = pool_add(&alloc, NETWORK_ID, SUBNET, prefix, SUBNET + 1);
 	struct model m = {.size = 1U << (32 - prefix)};
 	unsigned seed = prefix;
 
@@ -49,7 +50,7 @@ static void compare_with_model(unsigned prefix)
 	model_mark_used(&m, 0);
 	model_mark_used(&m, m.size - 1);
 	model_mark_used(&m, 1);
-	for (int step = 0; step < STEPS; step++) {
+	for (int step = 0; step < N_STEPS; step++) {
 		uint32_t i = (uint32_t)rand_r(&seed) % m.size;
 
 		switch (rand_r(&seed) % 6) {
@@ -61,8 +62,8 @@ static void compare_with_model(unsigned prefix)
 					 !m.used[i] && model_mark_used(&m, i));
 			break;
 		case 2:
-			m.reserved[i] = rand_r(&seed) % 2;
-			pool_set_claimed(pool, SUBNET + i, m.reserved[i]);
+			m.claimed[i] = rand_r(&seed) % 2;
+			pool_set_claimed(pool, SUBNET + i, m.claimed[i]);
 			break;
 		default:
 			m.used[i] = false;
@@ -71,11 +72,11 @@ static void compare_with_model(unsigned prefix)
 	}
 	assert_false(pool_allocate_specific(pool, SUBNET - 1));
 	assert_false(pool_allocate_specific(pool, SUBNET + m.size));
-	pool_remove(&alloc, NETWORK);
+	pool_remove(&alloc, NETWORK_ID);
 	omap_fini(&alloc.pools);
 }
 
-static void addresses_are_allocated_round_robin_unless_used_or_reserved(void **state)
+static void round_robin_allocation_skips_used_and_claimed_addresses(void **state)
 {
 	(void)state;
 	for (unsigned prefix = 24; prefix <= 30; prefix++)
@@ -85,7 +86,7 @@ static void addresses_are_allocated_round_robin_unless_used_or_reserved(void **s
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(addresses_are_allocated_round_robin_unless_used_or_reserved),
+		cmocka_unit_test(round_robin_allocation_skips_used_and_claimed_addresses),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

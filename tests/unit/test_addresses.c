@@ -1,7 +1,8 @@
 // links: leader
 /*
- * Tests the allocator: addresses, VNIs, ports and node numbers must stay unique across passes and
- * changes of leader, even when a subnet is full. Networks have IDs from 1, and services from 100.
+ * Tests the allocator. Addresses, VXLAN IDs (VNIs), ports and node numbers must stay unique across
+ * passes of the leader's loop and changes of leader, even when a subnet is full. In these tests,
+ * network IDs start at 1 and service IDs at 100.
  */
 #include "base/cidr.h"
 #include "tests/unit/leader_world.h"
@@ -40,8 +41,9 @@ static void use_network(Pb__TaskSpec *t, uint64_t network_id, const char *addres
 
 /*
  * Adds a service without a virtual IP. `second_network_id` may be 0. `address` is the address that
- * the service requests for its first slot, or "" for any. To keep the new service from getting
- * tasks, set `depends_on` to a name that does not exist.
+ * the service requests for its first replica (slot 1), or "" for any. Further replicas get the
+ * addresses that follow. To keep the service from getting tasks, set `depends_on` to a name that
+ * does not exist.
  */
 static void add_service(struct world *w, uint64_t id, uint64_t replicas, uint64_t network_id,
 			uint64_t second_network_id, const char *address, const char *depends_on)
@@ -93,12 +95,12 @@ static void set_replicas(struct world *w, uint64_t service_id, uint64_t replicas
 	assert_int_equal(commit(w, tx), 0);
 }
 
-/* Hands leadership to `other`, which represents a manager that has applied every entry so far. */
-static void switch_leader(struct world *w, struct leader *other)
+/* Hands leadership to `next_leader`, a manager that has applied every log entry so far. */
+static void switch_leader(struct world *w, struct leader *next_leader)
 {
 	leader_free(w->leader);
-	w->leader = other;
-	leader_begin(other, w->now_ms);
+	w->leader = next_leader;
+	leader_begin(next_leader, w->now_ms);
 }
 
 static void a_new_leader_assigns_no_vni_twice(void **state)
@@ -134,7 +136,7 @@ static void enable_vip(struct world *w, uint64_t service_id)
 static void a_new_leader_assigns_no_address_twice(void **state)
 {
 	struct world *w = world_new();
-	struct leader *other = leader_new(w->store, 2);
+	struct leader *next_leader = leader_new(w->store, 2);
 	uint32_t vip;
 
 	(void)state;
@@ -145,7 +147,7 @@ static void a_new_leader_assigns_no_address_twice(void **state)
 	run(w, 200);
 	assert_int_equal(count_running_tasks(w, 100), 3);
 	vip = store_service(w->store, 100)->vips[0]->address;
-	switch_leader(w, other);
+	switch_leader(w, next_leader);
 	add_service(w, 102, 100, 1, 0, "", NULL);
 	run(w, 500); /* also checks that no two tasks have the same address */
 	assert_int_equal(count_running_tasks(w, 102), 100);
@@ -158,11 +160,11 @@ static void a_new_leader_assigns_no_address_twice(void **state)
 	world_free(w);
 }
 
-/* Nodes that lag behind may still route connections to the removed tasks' addresses. */
+/* Nodes with outdated routes may still send connections to the addresses of removed tasks. */
 static void a_new_leader_does_not_reuse_an_address_immediately(void **state)
 {
 	struct world *w = world_new();
-	struct leader *other = leader_new(w->store, 2);
+	struct leader *next_leader = leader_new(w->store, 2);
 	struct store_iter it = {0};
 	uint32_t highest_address = 0;
 
@@ -176,7 +178,7 @@ static void a_new_leader_does_not_reuse_an_address_immediately(void **state)
 					  : highest_address;
 	set_replicas(w, 100, 0);
 	run(w, 200);
-	switch_leader(w, other);
+	switch_leader(w, next_leader);
 	add_service(w, 101, 1, 1, 0, "", NULL);
 	run(w, 200);
 	assert_int_equal(count_running_tasks(w, 101), 1);
@@ -190,24 +192,24 @@ static void a_new_leader_does_not_reuse_an_address_immediately(void **state)
 static void the_number_of_a_removed_node_is_not_reused(void **state)
 {
 	struct world *w = world_new();
-	struct leader *other = leader_new(w->store, 2);
+	struct leader *next_leader = leader_new(w->store, 2);
 	struct store_tx *tx;
 	uint32_t highest_number;
 
 	(void)state;
 	run(w, 20);
-	highest_number = store_node(w->store, NODES)->number;
-	for (uint64_t id = 1; id <= NODES; id++)
+	highest_number = store_node(w->store, N_NODES)->number;
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_true(store_node(w->store, id)->number <= highest_number);
 	tx = store_tx_new(w->store, wall_ms(w));
-	store_tx_remove(tx, PB__KIND__KIND_NODE, NODES);
+	store_tx_remove(tx, PB__KIND__KIND_NODE, N_NODES);
 	assert_int_equal(commit(w, tx), 0);
-	switch_leader(w, other);
+	switch_leader(w, next_leader);
 	tx = store_tx_new(w->store, wall_ms(w));
-	add_node(w, tx, NODES + 1);
+	add_node(w, tx, N_NODES + 1);
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 20);
-	assert_int_equal(store_node(w->store, NODES + 1)->number, highest_number + 1);
+	assert_int_equal(store_node(w->store, N_NODES + 1)->number, highest_number + 1);
 	world_free(w);
 }
 
@@ -440,6 +442,7 @@ static void an_automatic_subnet_avoids_node_routes(void **state)
 	world_free(w);
 }
 
+/* Publishes the port `target`, and lets the allocator choose the published port. */
 static void request_port(struct world *w, uint64_t service_id, uint32_t target)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -490,7 +493,7 @@ static void a_service_reserves_at_least_1_and_at_most_4096_addresses(void **stat
 		const char *address;
 		uint64_t replicas;
 		int rc;
-	} rows[] = {
+	} cases[] = {
 		{"10.9.0.1", 0, SW_EINVAL}, /* the gateway */
 		{"10.9.0.2", 0, 0},
 		{"10.9.239.255", 5000, 0},
@@ -507,11 +510,11 @@ static void a_service_reserves_at_least_1_and_at_most_4096_addresses(void **stat
 	a = alloc_new(w->store);
 	tx = store_tx_new(w->store, wall_ms(w));
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 100);
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		s->spec->replicas = rows[i].replicas;
-		msg_set_str(&s->spec->task->networks[0]->ipv4_address, rows[i].address);
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		s->spec->replicas = cases[i].replicas;
+		msg_set_str(&s->spec->task->networks[0]->ipv4_address, cases[i].address);
 		assert_int_equal(alloc_check_fixed_addresses(a, tx, 100, s->spec, NULL),
-				 rows[i].rc);
+				 cases[i].rc);
 	}
 	s->spec->task->networks[0]->network_id = 2; /* does not exist */
 	assert_int_equal(alloc_check_fixed_addresses(a, tx, 100, s->spec, NULL), SW_EINVAL);
@@ -646,7 +649,7 @@ static void a_published_port_is_not_kept_when_the_protocol_changes(void **state)
 	world_free(w);
 }
 
-static void automatic_ports_end_at_32767(void **state)
+static void the_highest_automatic_port_is_32767(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
@@ -676,7 +679,7 @@ static void automatic_ports_end_at_32767(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(automatic_ports_end_at_32767),
+		cmocka_unit_test(the_highest_automatic_port_is_32767),
 		cmocka_unit_test(a_new_leader_assigns_no_vni_twice),
 		cmocka_unit_test(a_new_leader_assigns_no_address_twice),
 		cmocka_unit_test(a_new_leader_does_not_reuse_an_address_immediately),

@@ -46,10 +46,10 @@ static void a_server_can_require_a_certificate(void **state)
 	start_server(w);
 	w->server->options.require_certificate = true;
 	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
-	call(w, &methods[OPEN], "x", 500);
-	run_until(w, &w->client_ends, 1);
+	start_unary_call(w, &methods[PUBLIC], "x", 500);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
-	assert_int_equal(w->calls, 0);
+	assert_int_equal(w->calls_handled, 0);
 }
 
 static struct rpc_tls *tls_of_another_worker(const struct world *w)
@@ -80,8 +80,8 @@ static void connections_per_certificate_are_limited(void **state)
 	options.tls = tls;
 	for (int i = 0; i <= MAX_PER_PEER; i++) {
 		channels[i] = w->channel = rpc_channel_new(&w->loop, &options);
-		call(w, &methods[UNARY], "x", i < MAX_PER_PEER ? 5000 : 3000);
-		run_until(w, &w->client_ends, (unsigned)i + 1);
+		start_unary_call(w, &methods[UNARY], "x", i < MAX_PER_PEER ? 5000 : 3000);
+		run_until(w, &w->client_calls_ended, (unsigned)i + 1);
 		assert_int_equal(w->client_status.code, i < MAX_PER_PEER ? 0 : SW_ETIMEOUT);
 	}
 	assert_non_null(strstr(w->client_status.msg, "more than 128 connections"));
@@ -119,7 +119,7 @@ static void a_refused_peer_cannot_make_calls(void **state)
 		conn_feed(c, raw_call, sizeof raw_call - 1);
 		hub_run(c->hub);
 		hub_run(c->hub);
-		assert_int_equal(w->calls, 1); /* only the admitted peer's call counts */
+		assert_int_equal(w->calls_handled, 1); /* only the admitted peer's call counts */
 	}
 }
 
@@ -127,14 +127,14 @@ static void a_peer_that_is_revoked_later_is_disconnected(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	call(w, &methods[SLOW], "x", 0);
-	run_until(w, &w->calls, 1);
+	start_unary_call(w, &methods[SLOW], "x", 0);
+	run_until(w, &w->calls_handled, 1);
 	rpc_server_recheck_admission(w->server);
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 	w->refuse_all = true;
 	rpc_server_recheck_admission(w->server);
-	run_until(w, &w->client_ends, 2);
+	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 }
 
@@ -143,19 +143,19 @@ static void a_demoted_manager_can_still_make_worker_calls(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 
-	rpc_call(w->channel, &methods[MANAGER_BIDI], 0, &caller_ops, w);
-	call(w, &methods[SLOW], "x", 0);
-	run_until(w, &w->calls, 2);
+	rpc_call(w->channel, &methods[MANAGER_BIDI], 0, &client_ops, w);
+	start_unary_call(w, &methods[SLOW], "x", 0);
+	run_until(w, &w->calls_handled, 2);
 	w->demoted_role = RPC_ROLE_WORKER;
 	rpc_server_recheck_admission(w->server);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_EDENIED);
 	assert_non_null(w->held_stream);
-	call_and_wait(w, &methods[MANAGER]);
+	call_and_wait(w, &methods[MANAGER_UNARY]);
 	assert_int_equal(w->client_status.code, SW_EDENIED);
 	w->demoted_role = 0;
 	rpc_server_recheck_admission(w->server);
-	call_and_wait(w, &methods[MANAGER]);
+	call_and_wait(w, &methods[MANAGER_UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->disconnects, 0);
 }
@@ -171,13 +171,13 @@ static void expect_call_on_new_channel(struct world *w, uint64_t node_id, int co
 					      .admit = admit,
 					      .arg = w,
 					      .fail_fast = true};
-	unsigned n = w->client_ends + 1;
+	unsigned n = w->client_calls_ended + 1;
 
 	options.tls = make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS);
 	w->channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(options.tls);
-	call(w, &methods[UNARY], "x", 5000);
-	run_until(w, &w->client_ends, n);
+	start_unary_call(w, &methods[UNARY], "x", 5000);
+	run_until(w, &w->client_calls_ended, n);
 	assert_int_equal(w->client_status.code, code);
 	rpc_channel_close(take_ptr(&w->channel), NULL, NULL);
 }
@@ -193,7 +193,7 @@ static void a_call_for_one_node_reaches_no_other_node(void **state)
 	expect_call_on_new_channel(w, id, 0);
 	expect_call_on_new_channel(w, id + 1, SW_EUNAVAIL);
 	assert_non_null(strstr(w->client_status.msg, "expected"));
-	assert_int_equal(w->calls, 1);
+	assert_int_equal(w->calls_handled, 1);
 }
 
 static void a_channel_refuses_a_former_manager(void **state)
@@ -208,7 +208,7 @@ static void a_channel_refuses_a_former_manager(void **state)
 	w->demoted_role = 0;
 	w->refuse_all = true;
 	expect_call_on_new_channel(w, 0, SW_EUNAVAIL);
-	assert_int_equal(w->calls, 1);
+	assert_int_equal(w->calls_handled, 1);
 }
 
 static void a_connection_that_relies_on_a_retired_root_is_closed_after_a_delay(void **state)

@@ -33,7 +33,7 @@ static void show_notification(void)
 	char text[32] = "";
 
 	if (recv(notify_socket, text, sizeof text - 1, MSG_DONTWAIT) > 0)
-		show("systemd", text);
+		print_setting("systemd", text);
 }
 
 static void timer_on_fire(uv_timer_t *t)
@@ -56,25 +56,25 @@ int agent_new(uv_loop_t *loop, const struct agent_options *options, struct agent
 	show_notification();
 	if (sw_streq(options->hostname ?: "", "broken"))
 		return sw_fail(err, SW_EIO, "broken");
-	show("state_dir", options->state_dir);
-	show("run_dir", options->run_dir);
-	show("advertise", options->advertise);
-	show("listen", options->listen);
-	show("runtime", options->runtime);
-	show("shim", options->shim);
-	show("managerd", options->managerd);
-	show("manager_user", options->manager_user);
-	show("hostname", options->hostname);
-	show("egress_subnet", options->egress_subnet);
-	show("docker_group", options->docker_group);
-	show("metrics_addr", options->metrics_addr);
-	show_list("managers", options->managers);
-	show_list("mirrors", options->mirrors);
-	show_list("insecure", options->insecure_registries);
-	show_list("registry_certs", options->registry_certs);
-	show_list("labels", options->labels);
-	show_list("allow", options->allow);
-	show_list("generic", options->generic_resources);
+	print_setting("state_dir", options->state_dir);
+	print_setting("run_dir", options->run_dir);
+	print_setting("advertise", options->advertise);
+	print_setting("listen", options->listen);
+	print_setting("runtime", options->runtime);
+	print_setting("shim", options->shim);
+	print_setting("managerd", options->managerd);
+	print_setting("manager_user", options->manager_user);
+	print_setting("hostname", options->hostname);
+	print_setting("egress_subnet", options->egress_subnet);
+	print_setting("docker_group", options->docker_group);
+	print_setting("metrics_addr", options->metrics_addr);
+	print_setting_list("managers", options->managers);
+	print_setting_list("mirrors", options->mirrors);
+	print_setting_list("insecure", options->insecure_registries);
+	print_setting_list("registry_certs", options->registry_certs);
+	print_setting_list("labels", options->labels);
+	print_setting_list("allow", options->allow);
+	print_setting_list("generic", options->generic_resources);
 	dprintf(1, "docker_socket=%d watermark=%u peer_port=%u nano_cpus=%ju memory=%ju\n",
 		options->docker_socket, options->disk_watermark, options->peer_port,
 		(uintmax_t)options->reserve_nano_cpus, (uintmax_t)options->reserve_memory);

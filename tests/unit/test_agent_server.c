@@ -43,9 +43,9 @@ static int call_status(const char *method_name, struct rpc_tls *tls)
 	struct rpc_method method = methods[BIDI];
 
 	method.path = path;
-	fixture->client_ends = 0;
-	rpc_stream_half_close(rpc_call(channel, &method, 0, &caller_ops, fixture));
-	run_until(fixture, &fixture->client_ends, 1);
+	fixture->client_calls_ended = 0;
+	rpc_stream_half_close(rpc_call(channel, &method, 0, &client_ops, fixture));
+	run_until(fixture, &fixture->client_calls_ended, 1);
 	rpc_channel_close(channel, NULL, NULL);
 	uv_run(&fixture->loop, UV_RUN_NOWAIT);
 	rpc_tls_unref(tls);

@@ -138,7 +138,8 @@ static void start_agent(struct group *g)
 {
 	const struct rpc_table tables[] = {{agent_methods, NULL}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
-	struct credentials creds = make_node_credentials(g->world, WORKER, PKI_OU_WORKER, DAY_MS);
+	struct credentials creds =
+		make_node_credentials(g->world, WORKER_ID, PKI_OU_WORKER, DAY_MS);
 	struct sw_error err;
 	struct rpc_tls *tls = rpc_tls_new(creds.cert, creds.key, g->world->ca, &err);
 
@@ -153,7 +154,7 @@ static void start_agent(struct group *g)
 /* Adds a service whose task runs on the agent's node. */
 static void add_service_with_task(struct group *g, struct store_tx *tx)
 {
-	Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, WORKER);
+	Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, WORKER_ID);
 	Pb__Service *s = sw_new(Pb__Service);
 	Pb__Revision *r = sw_new(Pb__Revision);
 	Pb__Task *t = sw_new(Pb__Task);
@@ -184,7 +185,7 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
 	t->service_id = SERVICE;
 	t->revision_id = r->id;
 	t->slot = 1;
-	t->node_id = WORKER;
+	t->node_id = WORKER_ID;
 	t->state = t->desired = PB__TASK_STATE__TASK_RUNNING;
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
 }
@@ -192,7 +193,7 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
 /* Records a heartbeat from the agent, and runs the loop once. */
 static void run_with_heartbeat(struct group *g)
 {
-	leader_record_heartbeat(g->members[0].manager->leader, WORKER, sw_mono_ms());
+	leader_record_heartbeat(g->members[0].manager->leader, WORKER_ID, sw_mono_ms());
 	sw_later_schedule(&g->members[0].manager->pass);
 	uv_run(&g->world->loop, UV_RUN_ONCE);
 }
@@ -204,9 +205,9 @@ static void following_a_log_resumes_where_the_stream_broke(void **state)
 	struct rpc_stream *s;
 
 	start_agent(g);
-	write_node(g, WORKER, PB__NODE_ROLE__WORKER);
+	write_node(g, WORKER_ID, PB__NODE_ROLE__WORKER);
 	commit_changes(g, add_service_with_task);
-	while (store_node(store_of(g), WORKER)->state != PB__NODE_STATE__NODE_READY)
+	while (store_node(first_store(g), WORKER_ID)->state != PB__NODE_STATE__NODE_READY)
 		run_with_heartbeat(g);
 	connect_as_operator(g);
 	request.ref = (char *)"web";

@@ -15,7 +15,7 @@ static void redeploying_the_same_file_changes_nothing(void **state)
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
 	index_before = w->index;
-	reply = deploy(w, new_stack("web:1", "k1"));
+	reply = deploy_and_get_reply(w, new_stack("web:1", "k1"));
 	assert_false(reply->changed);
 	assert_int_equal(reply->generation, 1);
 	assert_int_equal(w->index, index_before);
@@ -50,7 +50,7 @@ static void a_rollback_restores_images_and_secrets(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackRollbackRequest request = PB__STACK_ROLLBACK_REQUEST__INIT;
-	Pb__StackApplyReply *reply = new_reply();
+	Pb__StackApplyReply *reply = new_stack_apply_reply();
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
@@ -63,13 +63,13 @@ static void a_rollback_restores_images_and_secrets(void **state)
 	assert_string_equal(find_service(w, "shop_web")->spec->task->container->image, "web:1");
 	assert_true(has_content(find_secret(w, "shop_key"), "k1"));
 	msg_free(&reply->base);
-	reply = new_reply();
+	reply = new_stack_apply_reply();
 	request.generation = 2;
 	assert_int_equal(call(w, ctl_build_stack_rollback, &request, reply), 0);
 	assert_true(has_content(find_secret(w, "shop_key"), "k2"));
 	assert_int_equal(reply->generation, 4);
 	msg_free(&reply->base);
-	reply = new_reply();
+	reply = new_stack_apply_reply();
 	request.generation = 99;
 	assert_int_equal(call(w, ctl_build_stack_rollback, &request, reply), SW_ENOTFOUND);
 	assert_non_null(strstr(w->err.msg, "no generation 99"));
@@ -81,7 +81,7 @@ static void a_rollback_skips_generations_that_failed(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackRollbackRequest request = PB__STACK_ROLLBACK_REQUEST__INIT;
-	Pb__StackApplyReply *reply = new_reply();
+	Pb__StackApplyReply *reply = new_stack_apply_reply();
 	struct store_iter it = {0};
 	struct store_tx *tx;
 
@@ -147,7 +147,7 @@ static bool has_change(const Pb__PlanItem *item, const char *text)
 static void a_dry_run_shows_a_plan_and_changes_nothing(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackApplyReply *reply = new_reply();
+	Pb__StackApplyReply *reply = new_stack_apply_reply();
 	Pb__StackSpec *spec;
 	uint64_t index_before;
 
@@ -184,7 +184,7 @@ static void a_dry_run_shows_a_plan_and_changes_nothing(void **state)
 static void prune_removes_objects_that_are_no_longer_in_the_file(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackApplyReply *reply = new_reply();
+	Pb__StackApplyReply *reply = new_stack_apply_reply();
 	Pb__StackSpec *spec = new_stack("web:1", "k1");
 
 	(void)state;
@@ -194,12 +194,12 @@ static void prune_removes_objects_that_are_no_longer_in_the_file(void **state)
 	msg_free(&spec->services[0]->base);
 	spec->services[0] = spec->services[--spec->n_services];
 	msg_free(&spec->secrets[--spec->n_secrets]->base);
-	reply = new_reply();
+	reply = new_stack_apply_reply();
 	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ true, reply), 0);
 	assert_non_null(find_plan_item(reply, "secret shop_key"));
 	assert_string_equal(find_plan_item(reply, "secret shop_key")->action, "remove");
 	msg_free(&reply->base);
-	reply = new_reply();
+	reply = new_stack_apply_reply();
 	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ false, reply), 0);
 	assert_int_equal(reply->n_removed, 2);
 	msg_free(&reply->base);
@@ -218,18 +218,18 @@ static void prune_removes_objects_that_are_no_longer_in_the_file(void **state)
 static void a_service_can_be_created_again_once_it_is_fully_removed(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackApplyReply *reply = new_reply();
+	Pb__StackApplyReply *reply = new_stack_apply_reply();
 	Pb__StackSpec *spec = new_stack("web:1", "k1");
 	size_t n_services = spec->n_services;
 
 	(void)state;
 	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
-	reply = new_reply();
+	reply = new_stack_apply_reply();
 	spec->n_services = 1;
 	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
-	reply = new_reply();
+	reply = new_stack_apply_reply();
 	spec->n_services = n_services;
 	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply),
 			 SW_EUNAVAIL);
@@ -398,7 +398,7 @@ static void a_rollback_cannot_claim_a_port_that_is_in_use(void **state)
 static void a_plan_shows_reordered_arguments(void **state)
 {
 	struct world *w = world_new();
-	Pb__StackApplyReply *reply = new_reply();
+	Pb__StackApplyReply *reply = new_stack_apply_reply();
 	Pb__StackSpec *specs[] = {new_stack("web:1", "k1"), new_stack("web:1", "k1")};
 
 	(void)state;

@@ -4,7 +4,7 @@
  * frames, and those guards (S1, S2, …) in manager/consensus/guards.c that simulated clusters never
  * trigger.
  *
- * The fixture, `w`, is in core_world.h. ROWS lists log entries as {term, NULL} for a command, or
+ * The fixture, `w`, is in core_world.h. ENTRIES lists log entries as {term, NULL} for a command, or
  * {term, roles} for a configuration. `roles` has one character per member, starting with ID 1: "V"
  * for a voter, "s" for a standby, and "-" for an unused ID. The most common calls are:
  *
@@ -31,10 +31,10 @@ static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 {
 	(void)state;
 	start_core(4, 0, NULL, 0);
-	receive_append(1, 2, 0, 0, 0, ROWS({1, "VVV"}, {2, NULL}));
+	receive_append(1, 2, 0, 0, 0, ENTRIES({1, "VVV"}, {2, NULL}));
 	receive_append(1, 2, 2, 2, 2, NULL, 0);
-	receive_append(1, 2, 2, 2, 2, ROWS({2, "VVVs"}));
-	receive_append(2, 3, 2, 2, 2, ROWS({3, NULL}));
+	receive_append(1, 2, 2, 2, 2, ENTRIES({2, "VVVs"}));
+	receive_append(2, 3, 2, 2, 2, ENTRIES({3, NULL}));
 	clear_sent();
 	advance(1000);
 	assert_true(find_sent_frame(2, CONS_FRAME_VOTE, NULL));
@@ -42,7 +42,7 @@ static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 	assert_string_equal(w.fatal.msg, "");
 	assert_false(cons_core_has_failed(w.core));
 	/* It can still be added. */
-	receive_append(2, 3, 3, 3, 4, ROWS({3, "VVVs"}));
+	receive_append(2, 3, 3, 3, 4, ENTRIES({3, "VVVs"}));
 	assert_int_equal(cons_core_applied_index(w.core), 4);
 }
 
@@ -50,7 +50,7 @@ static void a_removed_member_is_notified(void **state)
 {
 	(void)state;
 	/* The notice reaches even a core that has just started and knows no commit index. */
-	start_core(3, 2, ROWS({1, "VVV"}, {2, NULL}));
+	start_core(3, 2, ENTRIES({1, "VVV"}, {2, NULL}));
 	receive_removal_notice(1, 2, 5);
 	assert_non_null(strstr(w.fatal.msg, "was removed from the cluster"));
 }
@@ -82,7 +82,7 @@ static void a_snapshot_from_an_older_leader_is_rejected(void **state)
 	uint8_t conf[MAX_RAFT_CONF_SIZE];
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_frame(2, snapshot_frame(4, 50, conf));
 	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.term, 5);
@@ -97,7 +97,7 @@ static void an_append_may_begin_before_our_snapshot(void **state)
 
 	(void)state;
 	start_core_from_snapshot(1, 5, 50, "VVV", NULL, 0);
-	receive_append(2, 5, 48, 1, 52, ROWS({1, NULL}, {1, NULL}, {5, NULL}, {5, NULL}));
+	receive_append(2, 5, 48, 1, 52, ENTRIES({1, NULL}, {1, NULL}, {5, NULL}, {5, NULL}));
 	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 0);
 	assert_int_equal(f.append_result.last_index, 52);
@@ -108,7 +108,7 @@ static void the_log_on_disk_may_overlap_the_snapshot(void **state)
 {
 	(void)state;
 	next_snapshot_overlap = 2;
-	start_core_from_snapshot(1, 5, 50, "VVV", ROWS({1, NULL}, {1, NULL}, {5, NULL}));
+	start_core_from_snapshot(1, 5, 50, "VVV", ENTRIES({1, NULL}, {1, NULL}, {5, NULL}));
 	assert_int_equal(cons_core_last_index(w.core), 51);
 	assert_int_equal(cons_core_applied_index(w.core), 50);
 	assert_null(cons_core_entry(w.core, 48));
@@ -121,7 +121,7 @@ static void an_append_from_an_older_leader_is_rejected_at_the_index_it_names(voi
 	struct cons_frame f;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 4, 7, 3, 1, NULL, 0);
 	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 7);
@@ -133,7 +133,7 @@ static void a_follower_with_a_short_log_reports_its_last_index(void **state)
 	struct cons_frame f;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}, {4, NULL}, {4, NULL}));
+	start_core(1, 5, ENTRIES({1, "VVV"}, {4, NULL}, {4, NULL}));
 	receive_append(2, 5, 9, 5, 1, NULL, 0);
 	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 9);
@@ -146,8 +146,8 @@ static void an_append_from_an_older_leader_is_never_rejected_at_index_zero(void 
 	struct cons_frame f;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
-	receive_append(2, 4, 0, 0, 0, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
+	receive_append(2, 4, 0, 0, 0, ENTRIES({1, "VVV"}));
 	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.term, 5);
 	assert_int_equal(f.append_result.rejected_index, 1);
@@ -164,11 +164,11 @@ static void an_entry_is_acknowledged_only_after_it_is_on_disk(void **state)
 	uint64_t first_write_seq;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	w.slow_disk = true;
-	receive_append(2, 5, 1, 1, 1, ROWS({5, NULL}, {5, NULL}));
+	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}, {5, NULL}));
 	first_write_seq = w.queued_seq;
-	receive_append(3, 6, 1, 1, 1, ROWS({6, NULL}, {6, NULL}));
+	receive_append(3, 6, 1, 1, 1, ENTRIES({6, NULL}, {6, NULL}));
 	assert_true(w.queued_seq > first_write_seq);
 	clear_sent();
 	cons_core_writes_durable(w.core, w.now_ms, first_write_seq);
@@ -186,8 +186,8 @@ static void an_entry_is_acknowledged_only_after_it_is_on_disk(void **state)
 static void the_last_voter_begins_a_new_term(void **state)
 {
 	(void)state;
-	start_core(1, 3, ROWS({1, "VV"}, {3, NULL}));
-	receive_append(2, 3, 2, 3, 2, ROWS({3, "V"}));
+	start_core(1, 3, ENTRIES({1, "VV"}, {3, NULL}));
+	receive_append(2, 3, 2, 3, 2, ENTRIES({3, "V"}));
 	receive_append(2, 3, 3, 3, 3, NULL, 0);
 	assert_int_equal(cons_core_applied_index(w.core), 3);
 	advance(2000);
@@ -206,7 +206,7 @@ static void a_refused_pre_vote_carries_our_term(void **state)
 	struct cons_frame f = {.type = CONS_FRAME_VOTE, .term = 3};
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	f.vote.last_index = f.vote.last_term = 1;
 	f.vote.pre_vote = true;
 	receive_frame(2, f);
@@ -241,7 +241,7 @@ static void an_undecodable_frame_does_not_make_its_sender_reachable(void **state
 	struct cons_member members[3];
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	cons_core_receive(w.core, w.now_ms, 2, "m2", (const uint8_t *)"junk", 4);
 	assert_int_equal(cons_core_members(w.core, members, 3), 3);
 	assert_false(members[1].reachable);
@@ -254,12 +254,12 @@ static void an_undecodable_frame_does_not_make_its_sender_reachable(void **state
 static void a_sole_voter_starts_in_a_new_term(void **state)
 {
 	(void)state;
-	start_core_from_snapshot(1, 5, 10, "V", ROWS({5, NULL}));
+	start_core_from_snapshot(1, 5, 10, "V", ENTRIES({5, NULL}));
 	assert_true(w.leading);
 	assert_int_equal(w.term, 6);
 	assert_int_equal(cons_core_applied_conf_index(w.core), 1);
 	teardown(NULL);
-	start_core_from_snapshot(1, 5, 10, "V", ROWS({5, "-V"}));
+	start_core_from_snapshot(1, 5, 10, "V", ENTRIES({5, "-V"}));
 	assert_int_equal(w.term, 5);
 }
 
@@ -269,7 +269,7 @@ static void one_snapshot_is_installed_at_a_time(void **state)
 	uint8_t conf[MAX_RAFT_CONF_SIZE];
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	w.slow_disk = true;
 	receive_frame(2, snapshot_frame(5, 50, conf));
 	assert_true(find_sent_frame(2, CONS_FRAME_SNAPSHOT_ACK, NULL));
@@ -292,7 +292,7 @@ static void a_late_vote_does_not_disturb_a_follower(void **state)
 	struct cons_frame f = {.type = CONS_FRAME_VOTE_RESULT, .term = 9};
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_frame(2, f);
 	assert_int_equal(cons_core_term(w.core), 5);
 }
@@ -304,9 +304,9 @@ static void a_late_vote_does_not_disturb_a_follower(void **state)
 static void no_frame_is_sent_to_member_zero(void **state)
 {
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	w.slow_disk = true;
-	receive_append(2, 5, 1, 1, 1, ROWS({5, NULL}));
+	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}));
 	cons_core_peer_lost(w.core, w.now_ms, 2);
 	complete_disk_writes();
 	for (size_t i = 0; i < w.n_sent; i++)
@@ -317,7 +317,7 @@ static void no_frame_is_sent_to_member_zero(void **state)
 static void a_lost_leader_is_replaced_at_once(void **state)
 {
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	clear_sent();
 	cons_core_peer_lost(w.core, w.now_ms, 2);
@@ -332,8 +332,8 @@ static void a_conflicting_term_is_skipped_in_one_step(void **state)
 
 	(void)state;
 	start_core(1, 5,
-		   ROWS({1, "VVV"}, {4, NULL}, {4, NULL}, {4, NULL}, {4, NULL}, {4, NULL},
-			{4, NULL}, {4, NULL}));
+		   ENTRIES({1, "VVV"}, {4, NULL}, {4, NULL}, {4, NULL}, {4, NULL}, {4, NULL},
+			   {4, NULL}, {4, NULL}));
 	receive_append(2, 6, 8, 5, 1, NULL, 0);
 	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 8);
@@ -344,10 +344,10 @@ static void a_conflicting_term_is_skipped_in_one_step(void **state)
 static void terms_never_decrease_in_a_log(void **state)
 {
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
-	receive_append(2, 6, 1, 1, 1, ROWS({4, NULL}, {3, NULL}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
+	receive_append(2, 6, 1, 1, 1, ENTRIES({4, NULL}, {3, NULL}));
 	assert_int_equal(cons_core_last_index(w.core), 1);
-	receive_append(2, 6, 1, 1, 1, ROWS({3, NULL}, {4, NULL}));
+	receive_append(2, 6, 1, 1, 1, ENTRIES({3, NULL}, {4, NULL}));
 	assert_int_equal(cons_core_last_index(w.core), 3);
 }
 
@@ -359,7 +359,7 @@ static void membership_changes_wait_until_all_voters_are_up_to_date(void **state
 	uint64_t last_index;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
 	last_index = cons_core_last_index(w.core);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
@@ -388,7 +388,7 @@ static void two_dead_voters_do_not_block_each_others_removal(void **state)
 	uint64_t last_index;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVVVV"}));
+	start_core(1, 5, ENTRIES({1, "VVVVV"}));
 	become_leader_with_votes(2, 3);
 	last_index = cons_core_last_index(w.core);
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 5), 0);
@@ -412,8 +412,8 @@ static void a_configuration_inside_a_batch_does_not_block_the_next_change(void *
 	uint64_t last_index;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
-	receive_append(2, 5, 1, 1, 1, ROWS({5, NULL}, {5, "VVVs"}, {5, NULL}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
+	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}, {5, "VVVs"}, {5, NULL}));
 	become_leader(2);
 	last_index = cons_core_last_index(w.core);
 	receive_ack(3, last_index);
@@ -430,13 +430,13 @@ static void the_number_of_members_is_bounded(void **state)
 	(void)state;
 	for (size_t i = 0; i < CONS_MAX_MEMBERS - 1; i++)
 		strcat(roles, i < 3 ? "V" : "s");
-	start_core(1, 5, ROWS({1, roles}));
+	start_core(1, 5, ENTRIES({1, roles}));
 	become_leader(2);
 	/* There is room for one more. */
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 100, "m"), 0);
 	teardown(NULL);
 	strcat(roles, "s");
-	start_core(1, 5, ROWS({1, roles}));
+	start_core(1, 5, ENTRIES({1, roles}));
 	become_leader(2);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 100, "m"), SW_EFULL);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 5, "m5"), 0); /* already a member */
@@ -448,7 +448,7 @@ static void a_leader_hands_over_before_it_leaves(void **state)
 	uint64_t last_index;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
 	receive_ack(3, cons_core_last_index(w.core));
 	last_index = cons_core_last_index(w.core);
@@ -465,7 +465,7 @@ static void a_leader_hands_over_before_it_leaves(void **state)
 static void only_one_snapshot_is_sent_at_a_time(void **state)
 {
 	(void)state;
-	start_core_from_snapshot(1, 5, 100, "VVV", ROWS({5, NULL}));
+	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader(2);
 	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
@@ -484,7 +484,7 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	struct cons_frame f = {.type = CONS_FRAME_SNAPSHOT_ACK};
 
 	(void)state;
-	start_core_from_snapshot(1, 5, 100, "VVV", ROWS({5, NULL}));
+	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader(2);
 	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
@@ -511,7 +511,7 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 	struct cons_frame f;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VV"}));
+	start_core(1, 5, ENTRIES({1, "VV"}));
 	become_leader(2);
 	for (uint64_t idle_ms = 10; idle_ms < 400; idle_ms += 10) {
 		advance_with_append_replies(2, idle_ms);
@@ -530,7 +530,7 @@ static void a_second_voter_writes_its_promotion_before_the_leader_does(void **st
 	uint64_t last_index;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "V"}));
+	start_core(1, 5, ENTRIES({1, "V"}));
 	advance(50);
 	assert_true(cons_core_is_leader(w.core));
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
@@ -555,7 +555,7 @@ static void a_held_promotion_is_written_when_the_second_voter_takes_over(void **
 	uint64_t last_index, term;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "V"}));
+	start_core(1, 5, ENTRIES({1, "V"}));
 	advance(50);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
 	advance(50);
@@ -565,7 +565,7 @@ static void a_held_promotion_is_written_when_the_second_voter_takes_over(void **
 	advance(50);
 	assert_int_equal(w.last_written_index, last_index);
 	w.n_written = 0;
-	receive_append(2, term + 1, last_index + 1, term, last_index, ROWS({term + 1, NULL}));
+	receive_append(2, term + 1, last_index + 1, term, last_index, ENTRIES({term + 1, NULL}));
 	assert_int_equal(w.n_written, 2);
 	assert_int_equal(w.last_written_index, last_index + 2);
 }
@@ -576,7 +576,7 @@ static void the_remaining_voter_writes_a_removal_before_sending_it(void **state)
 	uint64_t last_index;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVs"}));
+	start_core(1, 5, ENTRIES({1, "VVs"}));
 	become_leader(2);
 	last_index = cons_core_last_index(w.core);
 	receive_ack(3, last_index);
@@ -600,7 +600,7 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	uint64_t last_index;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}, {5, NULL}, {5, NULL}));
+	start_core(1, 5, ENTRIES({1, "VVV"}, {5, NULL}, {5, NULL}));
 	become_leader(2);
 	last_index = cons_core_last_index(w.core);
 	receive_ack(3, last_index);
@@ -621,7 +621,7 @@ static void only_the_conflicting_term_is_skipped(void **state)
 	struct cons_frame f;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}, {2, NULL}, {2, NULL}, {4, NULL}, {4, NULL}));
+	start_core(1, 5, ENTRIES({1, "VVV"}, {2, NULL}, {2, NULL}, {4, NULL}, {4, NULL}));
 	receive_append(2, 6, 5, 5, 1, NULL, 0);
 	assert_true(find_sent_frame(2, CONS_FRAME_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last_index, 3);

@@ -3,7 +3,7 @@
  * Tests the normal operation of a single consensus core: elections, replication, snapshots and
  * membership changes.
  *
- * The fixture, `w`, is in core_world.h. ROWS lists log entries as {term, NULL} for a command, or
+ * The fixture, `w`, is in core_world.h. ENTRIES lists log entries as {term, NULL} for a command, or
  * {term, roles} for a configuration. `roles` has one character per member, starting with ID 1: "V"
  * for a voter, "s" for a standby, and "-" for an unused ID. A barrier is the empty entry with which
  * a leader begins its term. The most common calls are:
@@ -18,7 +18,7 @@
 /* Starts the core as member 1 in a group of three voters. Member 2 is the leader of term 5. */
 static void start_as_follower(void)
 {
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	clear_sent();
 }
@@ -26,7 +26,7 @@ static void start_as_follower(void)
 /* Starts member 1 as the leader of term 6, with its barrier committed at index 2. */
 static void start_as_leader(const char *roles)
 {
-	start_core(1, 5, ROWS({1, roles}));
+	start_core(1, 5, ENTRIES({1, roles}));
 	become_leader(2);
 	receive_ack(3, cons_core_last_index(w.core));
 	clear_sent();
@@ -81,7 +81,7 @@ static bool grants_vote(uint64_t candidate, uint64_t term, uint64_t last_index, 
 static void a_vote_requires_an_up_to_date_log_and_is_recorded_for_the_sender(void **state)
 {
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}, {4, NULL}));
+	start_core(1, 5, ENTRIES({1, "VVV"}, {4, NULL}));
 	assert_false(grants_vote(2, 6, 1, 4));
 	assert_false(grants_vote(2, 6, 9, 3));
 	assert_int_equal(w.term, 6);
@@ -93,7 +93,7 @@ static void a_restarted_member_does_not_vote_twice_in_a_term(void **state)
 {
 	(void)state;
 	next_vote = 2;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	assert_false(grants_vote(3, 5, 1, 1));
 	assert_true(grants_vote(2, 5, 1, 1));
 }
@@ -101,7 +101,7 @@ static void a_restarted_member_does_not_vote_twice_in_a_term(void **state)
 static void nothing_is_sent_until_the_vote_is_on_disk(void **state)
 {
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	w.term_write_fails = true;
 	assert_false(grants_vote(2, 6, 1, 1));
 	receive_append(2, 6, 1, 1, 1, NULL, 0);
@@ -144,7 +144,7 @@ static void entries_wait_for_their_term_to_be_written(void **state)
 	(void)state;
 	start_as_follower();
 	w.term_write_fails = true;
-	receive_append(3, 6, 1, 1, 1, ROWS({6, NULL}, {6, "VVVs"}));
+	receive_append(3, 6, 1, 1, 1, ENTRIES({6, NULL}, {6, "VVVs"}));
 	cons_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.n_written, 0);
 	w.term_write_fails = false;
@@ -156,8 +156,8 @@ static void entries_wait_for_their_term_to_be_written(void **state)
 static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 {
 	(void)state;
-	start_core(1, 5, ROWS({1, "VV"}));
-	receive_append(2, 5, 1, 1, 1, ROWS({5, "V"}));
+	start_core(1, 5, ENTRIES({1, "VV"}));
+	receive_append(2, 5, 1, 1, 1, ENTRIES({5, "V"}));
 	w.term_write_fails = true;
 	advance(2000);
 	cons_core_tick(w.core, w.now_ms);
@@ -178,14 +178,14 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 static void a_sole_voter_restarts_libraft_only_after_its_writes_are_durable(void **state)
 {
 	(void)state;
-	start_core(1, 5, ROWS({1, "VV"}));
+	start_core(1, 5, ENTRIES({1, "VV"}));
 	w.slow_disk = true;
-	receive_append(2, 5, 1, 1, 1, ROWS({5, "V"}));
+	receive_append(2, 5, 1, 1, 1, ENTRIES({5, "V"}));
 	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {2, 5}});
 	assert_int_equal(w.leader_id, 2);
 	advance(2000);
 	clear_sent();
-	receive_append(2, 5, 2, 5, 2, ROWS({5, NULL}));
+	receive_append(2, 5, 2, 5, 2, ENTRIES({5, NULL}));
 	cons_core_tick(w.core, w.now_ms);
 	expect_not_leader(SW_ENOTLEADER);
 	assert_int_equal(ms_until_tick(), 100);
@@ -203,7 +203,7 @@ static void a_partitioned_member_does_not_raise_its_term(void **state)
 	struct cons_frame f;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}, {4, NULL}));
+	start_core(1, 5, ENTRIES({1, "VVV"}, {4, NULL}));
 	advance(399);
 	assert_int_equal(w.n_sent, 0);
 	advance(3000);
@@ -281,10 +281,10 @@ static void members_have_different_election_timeouts(void **state)
 	uint64_t first_timeout_ms;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	first_timeout_ms = ms_until_tick();
 	teardown(NULL);
-	start_core(2, 5, ROWS({1, "VVV"}));
+	start_core(2, 5, ENTRIES({1, "VVV"}));
 	assert_int_not_equal(ms_until_tick(), first_timeout_ms);
 }
 
@@ -293,7 +293,7 @@ static void a_standby_never_campaigns(void **state)
 	const char *address = NULL;
 
 	(void)state;
-	start_core(2, 5, ROWS({1, "Vs"}));
+	start_core(2, 5, ENTRIES({1, "Vs"}));
 	receive_append(1, 5, 1, 1, 1, NULL, 0);
 	assert_int_equal(cons_core_leader_id(w.core, &address), 1);
 	assert_string_equal(address, "m1");
@@ -311,7 +311,7 @@ static void a_standby_never_campaigns(void **state)
 static void a_standby_is_skipped_in_the_failover_order(void **state)
 {
 	(void)state;
-	start_core(3, 5, ROWS({1, "sVVV"}));
+	start_core(3, 5, ENTRIES({1, "sVVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	cons_core_peer_lost(w.core, w.now_ms += 50, 2);
 	assert_int_equal(ms_until_tick(), 5);
@@ -339,7 +339,7 @@ static void a_stall_of_twenty_milliseconds_postpones_the_election(void **state)
 static void followers_take_turns_to_replace_a_lost_leader(void **state)
 {
 	(void)state;
-	start_core(3, 5, ROWS({1, "VVV"}));
+	start_core(3, 5, ENTRIES({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	cons_core_peer_lost(w.core, w.now_ms, 1);
 	assert_int_equal(w.leader_id, 2);
@@ -449,7 +449,7 @@ static void each_frame_of_a_batch_names_the_term_of_the_entry_before_it(void **s
 	struct cons_frame f;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
 	propose_large_entries();
 	clear_sent();
@@ -503,7 +503,7 @@ static void only_durable_entries_are_acknowledged(void **state)
 	start_as_follower();
 	w.slow_disk = true;
 	for (uint64_t prev = 1; prev <= 3; prev++)
-		receive_append(2, 5, prev, prev > 1 ? 5 : 1, 1, ROWS({5, NULL}));
+		receive_append(2, 5, prev, prev > 1 ? 5 : 1, 1, ENTRIES({5, NULL}));
 	clear_sent();
 	cons_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 1);
@@ -514,12 +514,12 @@ static void only_durable_entries_are_acknowledged(void **state)
 	 * A replacement entry gets its own acknowledgement, even though an entry at its index was
 	 * already written.
 	 */
-	receive_append(3, 6, 3, 5, 1, ROWS({6, NULL}));
+	receive_append(3, 6, 3, 5, 1, ENTRIES({6, NULL}));
 	clear_sent();
 	complete_disk_writes();
 	assert_int_equal(last_sent(3, CONS_FRAME_APPEND_RESULT).append_result.last_index, 4);
-	receive_append(3, 6, 4, 6, 1, ROWS({6, NULL}));
-	receive_append(2, 7, 4, 6, 1, ROWS({7, NULL}));
+	receive_append(3, 6, 4, 6, 1, ENTRIES({6, NULL}));
+	receive_append(2, 7, 4, 6, 1, ENTRIES({7, NULL}));
 	clear_sent();
 	cons_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 0);
@@ -529,7 +529,7 @@ static void the_commands_of_a_frame_are_written_together(void **state)
 {
 	(void)state;
 	start_as_follower();
-	receive_append(2, 5, 1, 1, 1, ROWS({5, NULL}, {5, NULL}, {5, NULL}));
+	receive_append(2, 5, 1, 1, 1, ENTRIES({5, NULL}, {5, NULL}, {5, NULL}));
 	assert_int_equal(w.n_written, 3);
 	assert_int_equal(w.queued_seq, 1);
 }
@@ -537,11 +537,11 @@ static void the_commands_of_a_frame_are_written_together(void **state)
 static void committed_entries_that_are_sent_again_are_skipped(void **state)
 {
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}, {2, NULL}, {3, NULL}));
+	start_core(1, 5, ENTRIES({1, "VVV"}, {2, NULL}, {3, NULL}));
 	receive_append(2, 5, 3, 3, 3, NULL, 0);
-	receive_append(2, 5, 1, 1, 3, ROWS({2, NULL}));
+	receive_append(2, 5, 1, 1, 3, ENTRIES({2, NULL}));
 	assert_int_equal(last_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
-	receive_append(2, 5, 1, 1, 3, ROWS({2, NULL}, {3, NULL}, {5, NULL}));
+	receive_append(2, 5, 1, 1, 3, ENTRIES({2, NULL}, {3, NULL}, {5, NULL}));
 	assert_int_equal(cons_core_last_index(w.core), 4);
 	assert_int_equal(cons_core_last_term(w.core), 5);
 	assert_int_equal(w.n_membership_callbacks, 1);
@@ -590,9 +590,9 @@ static void frames_from_impossible_senders_are_ignored(void **state)
 
 	(void)state;
 	start_as_leader("VVV");
-	receive_append(0, 9, 2, 6, 2, ROWS({9, NULL}));
-	receive_append(1, 9, 2, 6, 2, ROWS({9, NULL}));
-	receive_append(2, 6, 2, 6, 2, ROWS({6, NULL}));
+	receive_append(0, 9, 2, 6, 2, ENTRIES({9, NULL}));
+	receive_append(1, 9, 2, 6, 2, ENTRIES({9, NULL}));
+	receive_append(2, 6, 2, 6, 2, ENTRIES({6, NULL}));
 	receive_frame(2, (struct cons_frame){CONS_FRAME_SNAPSHOT, 6,
 					     .snapshot = {.index = 50,
 							  .last_term = 4,
@@ -641,7 +641,8 @@ static void commit_entry(void)
 {
 	uint64_t last_index = cons_core_last_index(w.core);
 
-	receive_append(2, 5, last_index, cons_core_last_term(w.core), last_index, ROWS({5, NULL}));
+	receive_append(2, 5, last_index, cons_core_last_term(w.core), last_index,
+		       ENTRIES({5, NULL}));
 	receive_append(2, 5, last_index + 1, 5, last_index + 1, NULL, 0);
 }
 
@@ -777,7 +778,7 @@ static void a_member_can_lead_right_after_installing_a_snapshot(void **state)
 static void a_snapshot_is_not_installed_if_the_log_already_covers_it(void **state)
 {
 	(void)state;
-	start_core_from_snapshot(1, 5, 49, "VVV", ROWS({4, NULL}));
+	start_core_from_snapshot(1, 5, 49, "VVV", ENTRIES({4, NULL}));
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
 	assert_int_equal(w.restored_index, 0);
@@ -789,7 +790,7 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 	(void)state;
 	start_follower_with_snapshot((struct cons_core_options){.snapshot_bytes = 2}, 2);
 	w.slow_disk = true;
-	receive_append(2, 5, 12, 5, 12, ROWS({5, NULL}));
+	receive_append(2, 5, 12, 5, 12, ENTRIES({5, NULL}));
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
 	clear_sent();
@@ -861,7 +862,7 @@ static void a_transfer_restarts_if_the_sender_the_term_or_the_size_changes(void 
 static void a_snapshot_waits_for_its_term_to_be_written(void **state)
 {
 	(void)state;
-	start_core(1, 4, ROWS({1, "VVV"}));
+	start_core(1, 4, ENTRIES({1, "VVV"}));
 	w.term_write_fails = true;
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
@@ -895,7 +896,7 @@ static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
 static void begin_snapshot_transfer(void)
 {
 	next_options = (struct cons_core_options){.chunk_bytes = 4, .install_timeout_ms = 3000};
-	start_core_from_snapshot(1, 5, 100, "VVV", ROWS({5, NULL}));
+	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader(2);
 	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
@@ -947,7 +948,7 @@ static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void 
 	assert_false(ack_triggers_chunk(6, 100, 0));
 	w.now_ms++;
 	assert_true(ack_triggers_chunk(6, 100, 0));
-	w.read_fails = true;
+	w.snapshot_read_fails = true;
 	assert_false(ack_triggers_chunk(6, 100, 4));
 	assert_false(ack_triggers_chunk(6, 100, 10));
 	assert_false(ack_triggers_chunk(6, 100, 4));
@@ -968,12 +969,12 @@ static void a_delivered_snapshot_is_not_resent_while_it_is_being_installed(void 
 	for (int i = 0; i < 20; i++)
 		reject_heartbeat();
 	assert_int_equal(w.snapshots_opened, 1);
-	w.open_fails = true;
+	w.snapshot_open_fails = true;
 	clear_sent();
 	reject_heartbeat();
 	assert_int_equal(w.snapshots_opened, 2);
 	assert_false(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL));
-	w.open_fails = false;
+	w.snapshot_open_fails = false;
 	reject_heartbeat();
 	assert_true(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL));
 }
@@ -982,7 +983,7 @@ static void two_members_receive_a_snapshot_at_the_same_time(void **state)
 {
 	(void)state;
 	next_options.chunk_bytes = 4;
-	start_core_from_snapshot(1, 5, 100, "VVVs", ROWS({5, NULL}));
+	start_core_from_snapshot(1, 5, 100, "VVVs", ENTRIES({5, NULL}));
 	become_leader(2);
 	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
@@ -1013,7 +1014,7 @@ static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
 	(void)state;
 	next_options = (struct cons_core_options){
 		.chunk_bytes = 4, .snapshot_entries = 2, .snapshot_keep_entries = 1};
-	start_core_from_snapshot(1, 5, 100, "VVV", ROWS({5, NULL}));
+	start_core_from_snapshot(1, 5, 100, "VVV", ENTRIES({5, NULL}));
 	become_leader(2);
 	receive_rejection(3, 101, 0);
 	advance_with_acks(2, 100);
@@ -1117,7 +1118,7 @@ static void uncommitted_members_are_listed_only_while_there_is_no_leader(void **
 
 	(void)state;
 	start_as_follower();
-	receive_append(2, 5, 1, 1, 1, ROWS({5, "VVVs"}));
+	receive_append(2, 5, 1, 1, 1, ENTRIES({5, "VVVs"}));
 	assert_int_equal(cons_core_members(w.core, members, 4), 3);
 	assert_true(members[0].caught_up);
 	assert_false(members[1].caught_up);
@@ -1128,7 +1129,7 @@ static void uncommitted_members_are_listed_only_while_there_is_no_leader(void **
 static void a_blocked_removal_is_polled_and_times_out_after_ten_seconds(void **state)
 {
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
 	assert_int_equal(cons_core_remove_member(w.core, ++w.now_ms, 2), 0);
 	assert_int_equal(ms_until_tick(), 0);
@@ -1164,7 +1165,7 @@ static void a_membership_change_whose_write_hangs_has_an_unknown_outcome(void **
 static void a_promotion_waits_for_the_voters_but_not_for_other_standbys(void **state)
 {
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVVss"}));
+	start_core(1, 5, ENTRIES({1, "VVVss"}));
 	become_leader(2);
 	receive_ack(4, 2);
 	receive_ack(3, 1);
@@ -1226,7 +1227,7 @@ static void a_membership_change_ends_only_when_its_own_entry_is_applied(void **s
 static void a_live_voter_that_lags_does_not_block_its_own_removal(void **state)
 {
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
 	receive_ack(3, 1);
 	w.slow_disk = true;
@@ -1263,7 +1264,7 @@ static void a_new_address_in_a_group_of_two_is_written_at_once(void **state)
  */
 static void begin_promotion(void)
 {
-	start_core(1, 5, ROWS({1, "Vs"}));
+	start_core(1, 5, ENTRIES({1, "Vs"}));
 	receive_ack(2, 2);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms += 7, 2, "m2"), 0);
 	advance(21);
@@ -1299,7 +1300,7 @@ static void a_held_promotion_can_be_replaced_by_the_next_leader(void **state)
 {
 	(void)state;
 	begin_promotion();
-	receive_append(2, 7, 2, 6, 2, ROWS({7, NULL}));
+	receive_append(2, 7, 2, 6, 2, ENTRIES({7, NULL}));
 	assert_int_equal(w.last_written_index, 3);
 	assert_int_equal(cons_core_last_term(w.core), 7);
 	assert_int_equal(w.leader_id, 2);
@@ -1326,7 +1327,7 @@ static void a_standby_that_never_catches_up_is_not_promoted_and_can_be_removed(v
 static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address(void **state)
 {
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}));
 	become_leader(2);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m3"), 0);
 	advance_with_append_replies(2, 200);
@@ -1350,7 +1351,7 @@ static void a_submitted_removal_has_an_unknown_outcome_if_leadership_is_lost(voi
 static void a_sole_voter_leads_again_if_a_standby_vanishes_while_being_promoted(void **state)
 {
 	(void)state;
-	start_core(1, 5, ROWS({1, "Vs"}));
+	start_core(1, 5, ENTRIES({1, "Vs"}));
 	advance(50);
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 1), SW_EPRECOND);
 	receive_ack(2, cons_core_last_index(w.core));
@@ -1384,7 +1385,7 @@ static void an_excluded_member_checks_for_its_removal_once_per_timeout(void **st
 	struct cons_frame f;
 
 	(void)state;
-	start_core(1, 5, ROWS({1, "VVV"}, {4, "-VV"}));
+	start_core(1, 5, ENTRIES({1, "VVV"}, {4, "-VV"}));
 	advance(1);
 	f = last_sent(3, CONS_FRAME_VOTE);
 	assert_true(f.vote.pre_vote);
@@ -1403,7 +1404,7 @@ static void a_standby_accepts_a_removal_notice_only_if_its_addition_was_committe
 	(void)state;
 	start_core(3, 5, NULL, 0);
 	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
-	receive_append(2, 5, 0, 0, 0, ROWS({1, "VV"}, {5, "VVs"}));
+	receive_append(2, 5, 0, 0, 0, ENTRIES({1, "VV"}, {5, "VVs"}));
 	receive_frame(2, (struct cons_frame){CONS_FRAME_REMOVED, 5, .removed = {9}});
 	assert_int_equal(w.fatal.code, 0);
 	receive_append(2, 5, 2, 5, 2, NULL, 0);
@@ -1416,7 +1417,7 @@ static void a_member_ignores_an_old_notice_but_stops_once_its_removal_commits(vo
 	(void)state;
 	start_as_follower();
 	receive_frame(2, (struct cons_frame){CONS_FRAME_REMOVED, 5, .removed = {1}});
-	receive_append(2, 5, 1, 1, 1, ROWS({5, "-VV"}));
+	receive_append(2, 5, 1, 1, 1, ENTRIES({5, "-VV"}));
 	assert_int_equal(w.fatal.code, 0);
 	receive_append(2, 5, 2, 5, 2, NULL, 0);
 	assert_int_equal(w.fatal.code, SW_EREVOKED);

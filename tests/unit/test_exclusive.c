@@ -70,7 +70,7 @@ static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void *
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct world *w = world_new();
-		Pb__StackApplyReply *reply = new_reply();
+		Pb__StackApplyReply *reply = new_stack_apply_reply();
 		Pb__StackSpec *spec = new_stack("web:1", "one");
 
 		publish(spec->services[0], rows[i].web_port, rows[i].web_mode);
@@ -85,7 +85,7 @@ static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void *
 		world_free(w);
 	}
 	struct world *w = world_new();
-	Pb__StackApplyReply *reply = new_reply();
+	Pb__StackApplyReply *reply = new_stack_apply_reply();
 	Pb__StackSpec *spec = new_stack("web:1", "one");
 
 	spec->services[0]->replicas = 5;
@@ -158,7 +158,7 @@ static void the_port_of_a_pruned_service_is_free(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackSpec *spec = new_stack("web:1", "one");
-	Pb__StackApplyReply *reply = new_reply();
+	Pb__StackApplyReply *reply = new_stack_apply_reply();
 
 	(void)state;
 	deploy_with_ports(w, 8080, 0);
@@ -185,7 +185,7 @@ static void a_host_port_is_free_only_after_its_service_is_removed(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackSpec *spec = new_stack("web:1", "one");
-	Pb__StackApplyReply *reply = new_reply();
+	Pb__StackApplyReply *reply = new_stack_apply_reply();
 	Pb__IdReply remove_reply = PB__ID_REPLY__INIT;
 	Pb__Ref web_ref = PB__REF__INIT;
 
@@ -264,7 +264,7 @@ static void a_stack_change_is_exclusive_only_if_it_creates_the_stack_implicitly(
 	Pb__SecretCreateRequest create = PB__SECRET_CREATE_REQUEST__INIT;
 	Pb__StackApplyRequest apply = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	sw_automsg Pb__StackApplyReply *apply_reply = new_reply();
+	sw_automsg Pb__StackApplyReply *apply_reply = new_stack_apply_reply();
 	sw_automsg Pb__StackSpec *stack = new_stack("web:1", "one");
 	sw_automsg Pb__SecretSpec *secret = new_secret("key", "one");
 	struct store_tx *tx;

@@ -69,31 +69,31 @@ static void a_follower_forwards_calls_to_the_leader(void **state)
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 5);
 	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
-	assert_string_equal(w->caller, "alice");
+	assert_string_equal(w->caller_name, "alice");
 
 	w->bytes_received = 0;
-	s = rpc_call(w->channel, &methods[FORWARDED], 5000, &caller_ops, w);
+	s = rpc_call(w->channel, &methods[FORWARDED], 5000, &client_ops, w);
 	for (unsigned i = 1; i <= 20; i++) {
 		assert_true(send_request(s, 100000));
-		run_until(w, &w->messages, i);
+		run_until(w, &w->client_messages, i);
 	}
 	rpc_stream_half_close(s);
-	run_until(w, &w->client_ends, 2);
+	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 2000000);
 
 	w->bytes_received = 0;
-	call(w, &methods[FORWARDED_UNARY], "hello", 5000);
-	run_until(w, &w->client_ends, 3);
+	start_unary_call(w, &methods[FORWARDED_UNARY], "hello", 5000);
+	run_until(w, &w->client_calls_ended, 3);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 5);
 
-	call(w, &methods[LEADER_SLOW], "x", 100);
+	start_unary_call(w, &methods[LEADER_SLOW], "x", 100);
 	UNTIL(w->held_stream != NULL);
 	advance(w, 100);
-	run_until(w, &w->client_ends, 4);
+	run_until(w, &w->client_calls_ended, 4);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
-	run_until(w, &w->server_ends, 2);
+	run_until(w, &w->server_calls_ended, 2);
 }
 
 static void a_follower_reports_that_there_is_no_leader(void **state)
@@ -101,15 +101,15 @@ static void a_follower_reports_that_there_is_no_leader(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	w->no_leader = true;
-	call(w, &methods[LEADER_CALL], "hello", 60000);
-	run_until(w, &w->client_ends, 1);
+	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 	assert_string_equal(w->client_status.msg, "no leader now");
 	w->no_leader = false;
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
-	call(w, &methods[LEADER_CALL], "hello", 60000);
-	run_until(w, &w->client_ends, 2);
+	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
+	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 }
 
@@ -119,26 +119,26 @@ static void a_call_waits_for_a_leader(void **state)
 	struct rpc_stream *s;
 
 	w->no_leader = true;
-	call(w, &methods[LEADER_CALL], "hello", 60000);
+	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
 	run_until(w, &w->leader_lookups, 3);
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 5);
-	assert_string_equal(w->caller, "alice");
+	assert_string_equal(w->caller_name, "alice");
 
 	/* The follower itself becomes the leader while the call waits. */
 	w->no_leader = true;
 	w->leader_lookups = 0;
-	call(w, &methods[LEADER_CALL], "hello", 60000);
+	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
 	run_until(w, &w->leader_lookups, 3);
 	w->no_leader = false;
 	w->leading = true;
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_ends, 2);
+	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls, 2);
+	assert_int_equal(w->calls_handled, 2);
 
 	/*
 	 * Waiting callers receive an error when the server closes, unless they have cancelled
@@ -147,17 +147,17 @@ static void a_call_waits_for_a_leader(void **state)
 	w->second_server->leader_wait_ms = TEST_TIMEOUT_MS / 2;
 	w->no_leader = true;
 	w->leader_lookups = 0;
-	s = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &caller_ops, w);
+	s = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &client_ops, w);
 	assert_true(send_request(s, 10));
-	call(w, &methods[LEADER_CALL], "hello", 60000);
+	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
 	run_until(w, &w->leader_lookups, 5);
 	rpc_stream_cancel(s);
 	rpc_server_close(w->second_server, 10 * TEST_TIMEOUT_MS, NULL, NULL);
 	w->second_server = NULL;
-	run_until(w, &w->client_ends, 4);
+	run_until(w, &w->client_calls_ended, 4);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 	assert_string_equal(w->client_status.msg, "this manager is stopping: try another manager");
-	assert_int_equal(w->calls, 2);
+	assert_int_equal(w->calls_handled, 2);
 }
 
 /* The number of waiting calls is bounded, and a call stops counting once it has ended. */
@@ -170,22 +170,22 @@ static void calls_that_wait_for_a_leader_are_bounded(void **state)
 	w->second_server->leader_wait_ms = 60000; /* sending takes a while on a busy machine */
 	w->no_leader = true;
 	for (int i = 0; i < CALLS; i++) {
-		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &caller_ops, w);
+		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &client_ops, w);
 		assert_true(send_request(streams[i], 4000000));
 		rpc_stream_half_close(streams[i]);
 		/* Wait until the follower has queued the call or, beyond the limit, refused it. */
 		while (w->second_server->forward_bytes <
 			       4000000 * (size_t)(i < MAX_WAITING ? i + 1 : 0) ||
-		       (i >= MAX_WAITING && w->client_ends <= (unsigned)(i - MAX_WAITING)))
+		       (i >= MAX_WAITING && w->client_calls_ended <= (unsigned)(i - MAX_WAITING)))
 			uv_run(&w->loop, UV_RUN_ONCE);
 	}
-	assert_int_equal(w->client_ends, CALLS - MAX_WAITING);
+	assert_int_equal(w->client_calls_ended, CALLS - MAX_WAITING);
 	assert_int_equal(w->client_status.code, SW_EFULL);
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_ends, CALLS);
+	run_until(w, &w->client_calls_ended, CALLS);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls, MAX_WAITING);
+	assert_int_equal(w->calls_handled, MAX_WAITING);
 	call_and_wait(w, &methods[LEADER_CALL]);
 	assert_int_equal(w->client_status.code, 0);
 }
@@ -201,16 +201,16 @@ static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
 	struct rpc_stream *streams[CALLS];
 
 	for (int i = 0; i < CALLS; i++)
-		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &caller_ops, w);
+		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &client_ops, w);
 	assert_true(send_request(streams[0], 10));
 	call_and_wait(w, &methods[LEADER_CALL]);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->second_server->n_forwards, CALLS);
 	assert_int_equal(w->server->hub.n_streams, 0);
 	rpc_stream_half_close(streams[0]);
-	run_until(w, &w->client_ends, 2);
+	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls, 2);
+	assert_int_equal(w->calls_handled, 2);
 }
 
 /* Calls beyond a client's quota are refused, but other clients are still served. */
@@ -222,18 +222,18 @@ static void forwarded_calls_per_caller_are_limited(void **state)
 
 	w->no_leader = true;
 	for (int i = 0; i < CALLS; i++)
-		call(w, &methods[LEADER_CALL], "x", 10000);
-	run_until(w, &w->client_ends, CALLS - 128);
+		start_unary_call(w, &methods[LEADER_CALL], "x", 10000);
+	run_until(w, &w->client_calls_ended, CALLS - 128);
 	assert_int_equal(w->client_status.code, SW_EFULL);
 	assert_int_equal(w->second_server->n_forwards, 128);
 	start_channel(w, make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS));
-	call(w, &methods[LEADER_CALL], "x", 10000);
+	start_unary_call(w, &methods[LEADER_CALL], "x", 10000);
 	while (w->second_server->n_forwards < 129)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_ends, CALLS + 1);
-	assert_int_equal(w->calls, 129);
+	run_until(w, &w->client_calls_ended, CALLS + 1);
+	assert_int_equal(w->calls_handled, 129);
 	rpc_channel_close(worker, NULL, NULL);
 }
 
@@ -241,27 +241,27 @@ static void the_outcome_of_a_write_is_unknown_when_the_leader_is_lost(void **sta
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
-	call(w, &methods[LEADER_SLOW], "hello", 5000);
-	run_until(w, &w->calls, 1);
+	start_unary_call(w, &methods[LEADER_SLOW], "hello", 5000);
+	run_until(w, &w->calls_handled, 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_EUNKNOWN);
-	assert_int_equal(w->calls, 1);
+	assert_int_equal(w->calls_handled, 1);
 }
 
 static void idempotent_calls_are_repeated(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
-	call(w, &methods[LEADER_IDEMPOTENT], "hello", 5000);
-	run_until(w, &w->calls, 1);
+	start_unary_call(w, &methods[LEADER_IDEMPOTENT], "hello", 5000);
+	run_until(w, &w->calls_handled, 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
 	w->leading = true;
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls, 2);
+	assert_int_equal(w->calls_handled, 2);
 	assert_int_equal(w->bytes_received, 5);
 }
 
@@ -270,13 +270,13 @@ static void a_call_does_not_wait_for_a_deposed_leader(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
-	call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
-	run_until(w, &w->calls, 1);
+	start_unary_call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
+	run_until(w, &w->calls_handled, 1);
 	w->leading = true;
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls, 2);
+	assert_int_equal(w->calls_handled, 2);
 }
 
 /* The old leader is silent, and a third manager has been elected. */
@@ -289,14 +289,14 @@ static void a_call_is_retried_with_the_next_leader(void **state)
 	struct rpc_channel *old_leader = w->leader_channel;
 
 	snprintf(address, sizeof address, "127.0.0.1:%d", rpc_server_port(w->server));
-	call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
-	run_until(w, &w->calls, 1);
+	start_unary_call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
+	run_until(w, &w->calls_handled, 1);
 	w->leader_channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->calls, 2);
+	assert_int_equal(w->calls_handled, 2);
 	rpc_channel_close(old_leader, NULL, NULL);
 }
 
@@ -314,8 +314,8 @@ static void forwarding_does_not_loop(void **state)
 	options.tls = tls;
 	w->leader_channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
-	call(w, &methods[LEADER_CALL], "hello", 60000);
-	run_until(w, &w->client_ends, 1);
+	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ENOTLEADER);
 }
 
@@ -324,7 +324,7 @@ static void a_call_with_a_short_deadline_reports_no_leader_before_it_expires(voi
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	w->no_leader = true;
-	call(w, &methods[LEADER_CALL], "x", 1000);
+	start_unary_call(w, &methods[LEADER_CALL], "x", 1000);
 	expect_call(w, UNARY, 0, "");
 	advance(w, 800);
 	assert_int_equal(w->second_server->n_forwards, 1);
@@ -336,7 +336,7 @@ static void the_deadline_the_caller_and_a_disconnect_are_passed_on_to_the_leader
 {
 	struct world *w = setup_follower(state, PKI_OU_WORKER);
 
-	call(w, &methods[LEADER_SLOW], "x", 7000);
+	start_unary_call(w, &methods[LEADER_SLOW], "x", 7000);
 	UNTIL(w->held_stream != NULL);
 	assert_int_equal(rpc_stream_deadline(w->held_stream), uv_now(&w->loop) + 7000);
 	assert_int_equal(rpc_stream_peer(w->held_stream)->role, RPC_ROLE_WORKER);
@@ -354,14 +354,14 @@ static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(v
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	w->no_leader = true;
-	call(w, &methods[LEADER_CALL], "x", 60000);
+	start_unary_call(w, &methods[LEADER_CALL], "x", 60000);
 	expect_call(w, UNARY, 0, "");
 	advance(w, 4950);
 	assert_int_equal(w->second_server->n_forwards, 1);
 	advance(w, 50);
 	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
-	call(w, &methods[LEADER_CALL], "x", 90);
-	UNTIL(w->client_ends == 3 || sw_timer_is_set(&w->second_server->leader_poll));
+	start_unary_call(w, &methods[LEADER_CALL], "x", 90);
+	UNTIL(w->client_calls_ended == 3 || sw_timer_is_set(&w->second_server->leader_poll));
 	advance(w, 50);
 	expect_end(w, 3, SW_EUNAVAIL, "no leader now");
 }
@@ -372,7 +372,7 @@ static void a_newly_elected_leader_validates_its_waiting_requests(void **state)
 
 	for (unsigned n_messages = 0; n_messages < 2; n_messages++) {
 		struct rpc_stream *s =
-			rpc_call(w->channel, &methods[LEADER_CALL], 0, &caller_ops, w);
+			rpc_call(w->channel, &methods[LEADER_CALL], 0, &client_ops, w);
 
 		w->no_leader = true;
 		assert_true(n_messages == 0 || rpc_stream_send_packed(s, "\xff", 1));
@@ -428,7 +428,7 @@ static void a_call_forwarded_to_a_specific_server_is_never_repeated(void **state
 			  &(struct sw_error){.code = SW_ECANCELED, .msg = "by the handler"});
 	expect_end(w, 1, SW_ECANCELED, "by the handler");
 	start_call(w, &methods[SLOW]);
-	UNTIL(w->calls == 2);
+	UNTIL(w->calls_handled == 2);
 	rpc_stream_cancel(w->held_stream);
 	expect_end(w, 2, SW_EUNAVAIL, "the connection was closed");
 	rpc_server_close(take_ptr(&w->server), 0, NULL, NULL);
@@ -490,20 +490,20 @@ static void a_write_is_repeated_only_if_the_leader_did_not_begin_it(void **state
 	const struct sw_error deposed = {.code = SW_ENOTLEADER};
 
 	start_call(w, &methods[LEADER_SLOW]);
-	UNTIL(w->calls == 1);
+	UNTIL(w->calls_handled == 1);
 	rpc_stream_finish(w->held_stream, &deposed);
 	UNTIL(sw_timer_is_set(&w->second_server->leader_poll));
 	advance(w, 50);
-	UNTIL(w->calls == 2);
+	UNTIL(w->calls_handled == 2);
 	stream_end(w->held_stream, &deposed, NGHTTP2_REFUSED_STREAM);
 	UNTIL(sw_timer_is_set(&w->second_server->leader_poll));
 	advance(w, 50);
-	UNTIL(w->calls == 3);
+	UNTIL(w->calls_handled == 3);
 	w->leading = true;
 	rpc_server_leader_changed(w->second_server);
 	advance(w, 1);
 	expect_end(w, 1, SW_EUNKNOWN, "the leader has changed");
-	assert_int_equal(w->calls, 3);
+	assert_int_equal(w->calls_handled, 3);
 }
 
 static void an_election_that_keeps_the_leader_does_not_disturb_calls(void **state)
@@ -518,8 +518,8 @@ static void an_election_that_keeps_the_leader_does_not_disturb_calls(void **stat
 		advance(w, 1);
 	}
 	expect_call(w, LEADER_CALL, 0, "");
-	assert_int_equal(w->calls, 2);
-	reply(w->held_stream, "done");
+	assert_int_equal(w->calls_handled, 2);
+	reply_with_text(w->held_stream, "done");
 	expect_end(w, 2, 0, "");
 }
 
@@ -532,7 +532,7 @@ static void an_admission_recheck_that_demotes_nobody_does_not_disturb_calls(void
 	admission_recheck_now(w->server);
 	w->held_stream->conn->peer.role = RPC_ROLE_WORKER; /* The next recheck restores the role. */
 	admission_recheck_now(w->server);
-	reply(w->held_stream, "done");
+	reply_with_text(w->held_stream, "done");
 	expect_end(w, 1, 0, "");
 }
 
@@ -544,11 +544,11 @@ static void the_leader_handles_a_call_that_was_forwarded_to_it(void **state)
 
 	w->leading = true;
 	*caller = (struct rpc_peer){.role = RPC_ROLE_OPERATOR, .name = "bob"};
-	s = channel_call(w->channel, &methods[LEADER_CALL], 0, caller, &caller_ops, w);
+	s = channel_call(w->channel, &methods[LEADER_CALL], 0, caller, &client_ops, w);
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
 	expect_end(w, 1, 0, "");
-	assert_string_equal(w->caller, "bob");
+	assert_string_equal(w->caller_name, "bob");
 }
 
 static void a_closing_follower_lets_forwarded_calls_finish(void **state)
@@ -558,7 +558,7 @@ static void a_closing_follower_lets_forwarded_calls_finish(void **state)
 	start_call(w, &methods[LEADER_SLOW]);
 	UNTIL(w->held_stream != NULL);
 	rpc_server_close(take_ptr(&w->second_server), 1000, NULL, NULL);
-	reply(w->held_stream, "done");
+	reply_with_text(w->held_stream, "done");
 	expect_end(w, 1, 0, "");
 }
 
@@ -569,7 +569,7 @@ static void a_partly_answered_call_is_not_repeated(void **state)
 	start_call(w, &methods[LEADER_IDEMPOTENT]);
 	UNTIL(w->held_stream != NULL);
 	assert_true(send_reply(w->held_stream, 1));
-	UNTIL(w->messages == 1);
+	UNTIL(w->client_messages == 1);
 	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
 	expect_end(w, 1, SW_EUNAVAIL, "lost");
 }
@@ -577,7 +577,7 @@ static void a_partly_answered_call_is_not_repeated(void **state)
 static void a_follower_refuses_a_second_or_oversized_request(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[LEADER_CALL], 0, &caller_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[LEADER_CALL], 0, &client_ops, w);
 
 	assert_true(send_request(s, 1) && send_request(s, 2));
 	expect_end(w, 1, SW_EINVAL, "a second one");
@@ -592,13 +592,13 @@ static void anonymous_callers_share_the_quota_of_their_address(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_channel *old_channels[5];
 
-	follower_methods[OPEN].routing = RPC_LEADER;
+	follower_methods[PUBLIC].routing = RPC_LEADER;
 	w->no_leader = true;
 	for (size_t i = 0; i < SW_COUNT(old_channels); i++) {
 		old_channels[i] = w->channel;
 		start_channel(w, rpc_tls_new(NULL, NULL, NULL, NULL));
 		for (int k = 0; k < RPC_MAX_STREAMS_ANONYMOUS; k++)
-			start_call(w, &methods[OPEN]);
+			start_call(w, &methods[PUBLIC]);
 	}
 	expect_end(w, 4, SW_EFULL, "16 calls from 127.0.0.1 to");
 	for (size_t i = 0; i < SW_COUNT(old_channels); i++)
@@ -629,10 +629,10 @@ static void a_slow_caller_throttles_the_leader(void **state)
 static void a_slow_receiver_throttles_a_forwarded_upload(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[COUNT], 0, &caller_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[COUNT_REQUESTS], 0, &client_ops, w);
 	unsigned sent = 1;
 
-	follower_methods[COUNT].handle = forward_call;
+	follower_methods[COUNT_REQUESTS].handle = forward_call;
 	assert_true(send_request(s, 1));
 	UNTIL(w->server_messages == 1);
 	rpc_stream_pause(only_stream(w->server), true);

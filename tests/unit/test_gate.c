@@ -50,7 +50,7 @@ static void put_remote_task(struct seen_view *s, uint64_t id)
 	e.service_id = WEB;
 	e.service = "s";
 	e.node_id = SELF + 1;
-	e.node_address = UNDERLAY + 1;
+	e.node_address = NODE_ADDRESS + 1;
 	e.slot = (uint32_t)id;
 	e.ready = true;
 	feed_endpoint(s, &e);
@@ -72,11 +72,11 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 	put_task(&g.seen, WEB, 1, 0, false);
 	put_remote_task(&g.seen, 2);
 	peer.node_id = peer.number = SELF + 1;
-	peer.address = UNDERLAY + 1;
+	peer.address = NODE_ADDRESS + 1;
 	for (int round = 0; round < 3; round++) {
 		peer.down = round == 1;
 		feed_peer(&g.seen, &peer);
-		gate_apply_next(&g, &text);
+		gate_apply_changes(&g, &text);
 		assert_true(contains(&text, "c_tcp_8080 ct mark"));
 		assert_int_equal(contains(&text, " : 0x8,"), !peer.down);
 	}
@@ -100,9 +100,9 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 		gate_world_init(&g);
 		put_tcp_port_owner(&g.seen, WEB);
 		put_task(&g.seen, WEB, 1, 0, false);
-		put_node(&g.seen, SELF + 1, UNDERLAY + 1);
+		put_node(&g.seen, SELF + 1, NODE_ADDRESS + 1);
 		put_remote_task(&g.seen, 2);
-		gate_append_next(&g, i, &text);
+		gate_append_changes(&g, i, &text);
 		assert_true(contains(&text, choices[i]));
 		gate_teardown(&g, &text);
 	}
@@ -187,7 +187,7 @@ static void changed_tasks_do_not_touch_shared_maps(void **state)
 	(void)state;
 	gate_setup_with_web(&g, &text);
 	put_task(&g.seen, WEB, 2, 0, true);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&text, "element"));
 	assert_false(contains(&text, "delete"));
@@ -210,19 +210,19 @@ static void the_local_state_of_a_task_overrides_the_view(void **state)
 	starting.node_id = SELF;
 	feed_endpoint(&g.seen, &starting);
 	gate_set_accepting(g.gate, 1, false);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.3:80"));
 	assert_false(contains(&text, "172.18.0.2"));
 
 	gate_set_accepting(g.gate, 2, false);
 	feed_endpoint(&g.seen, &starting);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.4:80"));
 
 	starting.task_id = 4;
 	feed_endpoint(&g.seen, &starting);
 	gate_set_accepting(g.gate, 4, true);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.5:80"));
 	assert_false(contains(&text, "172.18.0.4"));
 	gate_teardown(&g, &text);
@@ -236,17 +236,17 @@ static void removing_a_port_removes_its_chains(void **state)
 	(void)state;
 	gate_setup_with_web(&g, &text);
 	put_service(&g.seen, WEB + 2, 0, PUBLISHED + 1);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "add element inet gate svc { tcp . 8081 : jump c_tcp_8081 }"));
 	assert_false(contains(&text, "8080"));
 	feed_service_removal(&g.seen, WEB + 2);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "delete element inet gate svc { tcp . 8081 }"));
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8081"));
 	assert_false(contains(&text, "8080"));
 	/* Deleting the chains again would make the next change fail. */
-	put_node(&g.seen, SELF + 1, UNDERLAY + 1);
-	gate_apply_next(&g, &text);
+	put_node(&g.seen, SELF + 1, NODE_ADDRESS + 1);
+	gate_apply_changes(&g, &text);
 	assert_false(contains(&text, "delete"));
 	gate_teardown(&g, &text);
 }
@@ -259,7 +259,7 @@ static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
 	(void)state;
 	gate_setup_with_web(&g, &text);
 	put_tcp_port_owner(&g.seen, OTHER);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&text, "delete"));
 	gate_teardown(&g, &text);
@@ -272,12 +272,12 @@ static void nodes_are_added_and_removed_as_map_elements(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_node(&g.seen, SELF + 1, UNDERLAY + 1);
-	gate_apply_next(&g, &text);
+	put_node(&g.seen, SELF + 1, NODE_ADDRESS + 1);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "add element netdev gate nodes { 0x8 : "));
 	assert_false(contains(&text, "delete"));
 	feed_node_removal(&g.seen, SELF + 1);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "delete element netdev gate nodes { 0x8 : "));
 	assert_false(contains(&text, "table"));
 	gate_teardown(&g, &text);
@@ -290,8 +290,8 @@ static void a_new_node_number_rebuilds_the_gate(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_node(&g.seen, SELF + 50, UNDERLAY);
-	gate_apply_next(&g, &text);
+	put_node(&g.seen, SELF + 50, NODE_ADDRESS);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "delete table inet gate\n"));
 	assert_true(contains(&text, "identity { 198.18.0.57 }"));
 	gate_teardown(&g, &text);
@@ -315,10 +315,10 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 		gate_setup_with_web(&g, &text);
 		old_node.node_id = ids[i];
 		old_node.number = SELF + 50;
-		old_node.address = UNDERLAY;
+		old_node.address = NODE_ADDRESS;
 		old_node.down = true;
 		feed_peer(&g.seen, &old_node);
-		gate_apply_next(&g, &text);
+		gate_apply_changes(&g, &text);
 		assert_int_equal(gate_node_number(g.gate), SELF);
 		gate_peers(g.gate, &n_peers);
 		assert_int_equal(n_peers, 0);
@@ -347,8 +347,8 @@ static void rules_of_an_earlier_run_are_recognized(void **state)
 	assert_true(contains(&fresh, add_hash_chain));
 	assert_false(contains(&takeover, "delete"));
 	gate_setup_with_web(&other, &text);
-	put_node(&other.seen, SELF + 50, UNDERLAY);
-	gate_apply_next(&other, &text);
+	put_node(&other.seen, SELF + 50, NODE_ADDRESS);
+	gate_apply_changes(&other, &text);
 	assert_false(contains(&text, add_hash_chain));
 	sw_buf_fini(&takeover);
 	gate_teardown(&other, &text);
@@ -369,7 +369,7 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 	(void)state;
 	gate_setup_with_web(&g, &text);
 	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, WEB);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	put_task(&g.seen, WEB, 1, 0, true);
 	gate_refresh(g.gate, g.seen.view, SELF, 0);
 	gate_collect_stale_flows(g.gate, g.applied_generation, &flows, &n, &cap);
@@ -453,8 +453,8 @@ static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
 	(void)state;
 	gate_setup_with_web(&g, &text);
 	peer.node_id = peer.number = SELF + 1;
-	peer.address = UNDERLAY + 1;
-	put_node(&g.seen, SELF + 2, UNDERLAY + 2);
+	peer.address = NODE_ADDRESS + 1;
+	put_node(&g.seen, SELF + 2, NODE_ADDRESS + 2);
 	for (int round = 0; round < 4; round++) {
 		peer.down = round % 2 == 1;
 		feed_peer(&g.seen, &peer);
@@ -497,7 +497,7 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
 	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, WEB);
 	gate_refresh(g.gate, g.seen.view, SELF, 0);
 	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__SCTP, WEB);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
 	assert_true(contains(&text, "delete chain inet gate l_udp_8080"));
 	assert_false(contains(&text, "delete chain inet gate l_sctp_8080"));
@@ -512,21 +512,21 @@ static void only_ports_and_nodes_change_the_layout(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_node(&g.seen, SELF + 1, UNDERLAY + 1);
-	gate_apply_next(&g, &text);
+	put_node(&g.seen, SELF + 1, NODE_ADDRESS + 1);
+	gate_apply_changes(&g, &text);
 	before = gate_generation(g.gate);
 	assert_int_equal(gate_layout_generation(g.gate), before);
 	put_task(&g.seen, WEB, 1, 0, false);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_int_equal(gate_generation(g.gate), before);
 	put_task(&g.seen, WEB, 3, 0, false);
 	put_service(&g.seen, OTHER, 0, 0); /* unchanged */
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_int_equal(gate_generation(g.gate), before + 1);
 	assert_int_equal(gate_layout_generation(g.gate), before);
 	assert_false(contains(&text, "nodes"));
 	feed_node_removal(&g.seen, SELF + 1);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_int_equal(gate_layout_generation(g.gate), before + 2);
 	gate_teardown(&g, &text);
 }
@@ -539,19 +539,19 @@ static void a_task_gets_connections_only_once_its_node_is_known(void **state)
 	(void)state;
 	gate_setup_with_web(&g, &text);
 	put_remote_task(&g.seen, 3);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_string_equal(sw_buf_str(&text), "");
-	put_node(&g.seen, SELF + 1, UNDERLAY + 1);
-	gate_apply_next(&g, &text);
+	put_node(&g.seen, SELF + 1, NODE_ADDRESS + 1);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "mod 3 map { 0 : 0x8, "));
 	assert_false(contains(&text, "172.18.0.4"));
 	/* Draining tasks serve connections that other nodes still send here. */
 	put_task(&g.seen, WEB, 1, 0, true);
 	put_task(&g.seen, WEB, 2, 0, true);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "map { 0 : 172.18.0.2, 1 : 172.18.0.3 }"));
 	put_task(&g.seen, WEB, 1, 0, false);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.2:80"));
 	assert_false(contains(&text, "172.18.0.3"));
 	gate_teardown(&g, &text);
@@ -590,8 +590,8 @@ static void a_snapshot_replaces_all_services(void **state)
 	gate_setup_with_web(&g, &text);
 	snapshot.snapshot = true;
 	feed_view(&g.seen, &snapshot);
-	put_node(&g.seen, SELF, UNDERLAY);
-	gate_apply_next(&g, &text);
+	put_node(&g.seen, SELF, NODE_ADDRESS);
+	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
 	assert_false(g.seen.view->all_changed);
 	gate_teardown(&g, &text);
@@ -605,8 +605,8 @@ static void a_node_without_a_number_has_no_rules_or_ports(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_node(&g.seen, 0, UNDERLAY);
-	gate_apply_next(&g, &text);
+	put_node(&g.seen, 0, NODE_ADDRESS);
+	gate_apply_changes(&g, &text);
 	gate_append_takeover_commands(g.gate, &text);
 	assert_string_equal(sw_buf_str(&text), "");
 	assert_int_equal(gate_ports(g.gate, true, &ports), 0);
@@ -625,7 +625,7 @@ static void ports_are_sorted_by_number_and_protocol(void **state)
 	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, WEB);
 	put_service(&g.seen, OTHER, 0, PUBLISHED);
 	put_service(&g.seen, OTHER + 1, 0, PUBLISHED - 1);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_int_equal(gate_ports(g.gate, true, &ports), 3);
 	assert_int_equal(ports[0].published, PUBLISHED - 1);
 	assert_int_equal(ports[1].protocol, PB__PROTOCOL__TCP);
@@ -689,18 +689,18 @@ static void a_port_is_claimed_only_while_a_task_can_answer(void **state)
 	(void)state;
 	gate_world_init(&g);
 	put_tcp_port_owner(&g.seen, WEB);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_int_equal(count_ports(g.gate, true), 1);
 	layout_generation = gate_layout_generation(g.gate);
 	put_task(&g.seen, WEB, 1, 0, false);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 1);
 	assert_true(gate_service_is_open(g.gate, WEB));
 	/* Claiming the port counts as a layout change, so it is saved for the agent's next run. */
 	assert_true(gate_layout_generation(g.gate) > layout_generation);
 	put_task(&g.seen, WEB, 1, 0, true);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_false(gate_service_is_open(g.gate, WEB));
 	gate_teardown(&g, &text);

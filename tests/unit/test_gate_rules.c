@@ -19,11 +19,11 @@ static void load_old_rules(struct rules_world *w)
 	struct sw_buf text;
 
 	rules_enter_namespace(w);
-	run("ip link add vx up type bridge");
+	run_shell("ip link add vx up type bridge");
 	gate_setup_with_web(&g, &text);
 	rules_load(w, &text);
 	put_service(&g.seen, WEB + 2, 0, PUBLISHED + 1);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	rules_load(w, &text);
 	gate_teardown(&g, &text);
 }
@@ -44,7 +44,7 @@ static void a_takeover_drops_a_port_that_was_removed_meanwhile(void **state)
 	assert_non_null(strstr(after_takeover, "tcp . 8080 : jump c_tcp_8080"));
 	assert_null(strstr(after_takeover, "tcp . 8081"));
 	put_service(&g.seen, WEB + 2, 0, PUBLISHED + 1);
-	gate_apply_next(&g, &text);
+	gate_apply_changes(&g, &text);
 	rules_load(&w, &text);
 	after_republish = rules_dump(&w);
 	assert_non_null(strstr(after_republish, "tcp . 8081 : jump c_tcp_8081"));
@@ -65,8 +65,8 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 	load_old_rules(&w);
 	before = rules_dump(&w);
 	gate_setup_with_web(&g, &text);
-	put_node(&g.seen, SELF + 50, UNDERLAY);
-	gate_apply_next(&g, &text);
+	put_node(&g.seen, SELF + 50, NODE_ADDRESS);
+	gate_apply_changes(&g, &text);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_not_equal(nftables_run(w.nft, sw_buf_str(&takeover), NULL, &err), 0);
 	after = rules_dump(&w);
@@ -154,7 +154,7 @@ static void put_random_task(struct fixture *f)
 	e.service_id = WEB + e.task_id % SERVICES;
 	e.service = "s";
 	e.node_id = SELF + node;
-	e.node_address = UNDERLAY + node;
+	e.node_address = NODE_ADDRESS + node;
 	e.slot = (uint32_t)e.task_id;
 	e.ready = random_below(f, 4) != 0;
 	e.draining = random_below(f, 3) == 0;
@@ -171,7 +171,7 @@ static void put_random_node(struct fixture *f)
 {
 	uint32_t node = 1 + (uint32_t)random_below(f, NODES);
 
-	put_node(&f->g.seen, SELF + node + 10 * (uint32_t)random_below(f, 2), UNDERLAY + node);
+	put_node(&f->g.seen, SELF + node + 10 * (uint32_t)random_below(f, 2), NODE_ADDRESS + node);
 }
 
 static void remove_random_node(struct fixture *f)
@@ -183,7 +183,7 @@ static void renumber_self(struct fixture *f)
 {
 	if (random_below(f, 4) == 0)
 		f->own_number = SELF + 100 + (uint32_t)random_below(f, 2);
-	put_node(&f->g.seen, f->own_number, UNDERLAY);
+	put_node(&f->g.seen, f->own_number, NODE_ADDRESS);
 }
 
 static const struct {
@@ -215,7 +215,7 @@ static void load_next_generation(struct fixture *f, struct rules_world *w)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	gate_append_next(&f->g, 0, &text);
+	gate_append_changes(&f->g, 0, &text);
 	rules_load(w, &text);
 	f->loaded_number = gate_node_number(f->g.gate);
 	sw_buf_fini(&text);
@@ -262,7 +262,7 @@ static void changes_in_place_give_the_same_rules_as_a_fresh_start(void **state)
 
 	(void)state;
 	rules_enter_namespace(&w);
-	run("ip link add vx up type bridge");
+	run_shell("ip link add vx up type bridge");
 	gate_world_init(&f.g);
 	sw_rand_init(&f.rand, 7);
 	for (size_t i = 0; i < SW_COUNT(f.owner); i++)

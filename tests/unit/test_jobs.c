@@ -132,7 +132,7 @@ static void a_global_job_runs_once_on_each_node(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__GLOBAL_JOB, 0, 0);
 	struct store_iter it = {0};
-	bool seen[NODES + 1] = {false};
+	bool seen[N_NODES + 1] = {false};
 
 	(void)state;
 	run(w, 1000);
@@ -142,7 +142,7 @@ static void a_global_job_runs_once_on_each_node(void **state)
 		assert_false(seen[t->node_id]);
 		seen[t->node_id] = true;
 	}
-	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), NODES);
+	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), N_NODES);
 	world_free(w);
 }
 
@@ -151,12 +151,12 @@ static void a_global_job_does_not_wait_for_a_node_that_is_down(void **state)
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__GLOBAL_JOB, 0, 0);
 
 	(void)state;
-	while (store_count(w->store, PB__KIND__KIND_TASK) < NODES)
+	while (store_count(w->store, PB__KIND__KIND_TASK) < N_NODES)
 		run(w, 10);
 	w->node_is_silent[2] = true;
 	run(w, 60000);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_SUCCEEDED);
-	assert_int_equal(last_run(w)->completed, NODES - 1);
+	assert_int_equal(last_run(w)->completed, N_NODES - 1);
 	world_free(w);
 }
 
@@ -371,13 +371,13 @@ static void a_dependency_blocks_only_the_first_start_and_the_reason_is_shown(voi
 	assert_int_equal(count_service_tasks(w, app_id), 0);
 	assert_non_null(strstr(store_service(w->store, app_id)->blocked,
 			       "waiting for service web, which does not exist"));
-	w->hang_image = "v1";
+	w->hanging_image = "v1";
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 2, NO_NETWORK);
 	run(w, 500);
 	assert_int_equal(count_service_tasks(w, app_id), 0);
 	assert_string_equal(store_service(w->store, app_id)->blocked,
 			    "waiting for service web to be healthy");
-	w->hang_image = NULL;
+	w->hanging_image = NULL;
 	run(w, 500);
 	assert_int_equal(count_service_tasks(w, app_id), 2);
 	assert_string_equal(store_service(w->store, app_id)->blocked, "");
@@ -424,7 +424,7 @@ static void a_large_run_is_stopped_over_several_passes(void **state)
 	(void)state;
 	w->short_life_ms = 1000000;
 	run(w, 500);
-	w->max_pass_rows = 200;
+	w->max_pass_objects = 200;
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 10000);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v1", PB__TASK_STATE__TASK_RUNNING), 0);

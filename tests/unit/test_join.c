@@ -210,7 +210,7 @@ static void join_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 	if (m != NULL)
 		n->reported_role = ((const Pb__JoinReply *)m)->role;
 	n->world->client_status = *status;
-	n->world->client_ends++;
+	n->world->client_calls_ended++;
 }
 
 /* Asks the node to join. If `first` is not NULL, it tries that address before the manager's. */
@@ -225,7 +225,7 @@ static int call_join(struct node *n, const char *first, const char *advertise)
 	request.advertise = (char *)advertise;
 	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, TEST_TIMEOUT_MS,
 		  join_on_reply, n);
-	run_until(n->world, &n->world->client_ends, 1);
+	run_until(n->world, &n->world->client_calls_ended, 1);
 	return n->world->client_status.code;
 }
 
@@ -282,14 +282,14 @@ static void joining_needs_a_valid_token_and_a_manager(void **state)
 	request.token = n->token;
 	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, TEST_TIMEOUT_MS,
 		  join_on_reply, n);
-	run_until(n->world, &n->world->client_ends, 1);
+	run_until(n->world, &n->world->client_calls_ended, 1);
 	assert_int_equal(n->world->client_status.code, SW_EINVAL);
 	assert_string_equal(n->world->client_status.msg,
 			    "the address of a manager (HOST:PORT) is required");
 	request.token = (char *)"nonsense";
 	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, TEST_TIMEOUT_MS,
 		  join_on_reply, n);
-	run_until(n->world, &n->world->client_ends, 2);
+	run_until(n->world, &n->world->client_calls_ended, 2);
 	assert_non_null(strstr(n->world->client_status.msg, "token"));
 }
 
@@ -337,16 +337,16 @@ static void init_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 			 r->node_id == n->identity.node_id ? "the node" : "another node",
 			 r->address, r->worker_token);
 	n->world->client_status = *status;
-	n->world->client_ends++;
+	n->world->client_calls_ended++;
 }
 
 static int call_init(struct node *n, const Pb__InitRequest *request)
 {
-	unsigned ends_before = n->world->client_ends;
+	unsigned ends_before = n->world->client_calls_ended;
 
 	rpc_unary(n->world->channel, &server_methods[INIT], &request->base, TEST_TIMEOUT_MS,
 		  init_on_reply, n);
-	run_until(n->world, &n->world->client_ends, ends_before + 1);
+	run_until(n->world, &n->world->client_calls_ended, ends_before + 1);
 	return n->world->client_status.code;
 }
 

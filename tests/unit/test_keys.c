@@ -384,7 +384,7 @@ static char *pack_stored_stack(const char *text, bool should_deploy, struct sw_b
 		append_packed(out, &r.spec->base);
 	} else {
 		struct world *w = world_new();
-		Pb__StackApplyReply *reply = new_reply();
+		Pb__StackApplyReply *reply = new_stack_apply_reply();
 
 		if (try_deploy(w, r.spec, /* prune */ false, /* dry_run */ false, reply) != 0) {
 			error = sw_strdup(w->err.msg);

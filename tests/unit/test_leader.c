@@ -16,12 +16,12 @@ static void replicas_are_spread_and_scaled(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 9, NO_NETWORK);
 	run(w, 200);
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_int_equal(count_running(w, id), 3);
 	scale(w, 4);
 	run(w, 200);
 	assert_int_equal(count_running(w, ALL_NODES), 4);
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_in_range(count_running(w, id), 1, 2);
 	/* Tasks that are removed by scaling down are not kept as history. */
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 4);
@@ -145,7 +145,7 @@ static void a_node_can_only_report_on_its_own_tasks(void **state)
 	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	leader_finish_pass(w->leader, commit(w, tx));
 	owner_id = first_task(w)->node_id;
-	report_state(w, owner_id % NODES + 1, first_task(w), PB__TASK_STATE__TASK_FAILED);
+	report_state(w, owner_id % N_NODES + 1, first_task(w), PB__TASK_STATE__TASK_FAILED);
 	report_state(w, owner_id, first_task(w), PB__TASK_STATE__TASK_RUNNING);
 	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
@@ -329,7 +329,7 @@ static void removed_tasks_and_nodes_are_forgotten(void **state)
 	assert_false(leader_has_work(w->leader));
 	leader_record_description(w->leader, 1, &d);
 	tx = store_tx_new(w->store, wall_ms(w));
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		store_tx_remove(tx, PB__KIND__KIND_NODE, id);
 	assert_int_equal(commit(w, tx), 0);
 	leader_record_connection_refused(w->leader, 1, w->now_ms);
@@ -346,14 +346,14 @@ static void marking_many_nodes_as_down_is_spread_over_passes(void **state)
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
 	(void)state;
-	for (uint64_t id = NODES + 1; id <= TOTAL_NODES; id++)
+	for (uint64_t id = N_NODES + 1; id <= TOTAL_NODES; id++)
 		add_node(w, tx, id);
 	assert_int_equal(commit(w, tx), 0);
 	leader_begin(w->leader, w->now_ms);
 	settle(w);
-	w->max_pass_rows = 80;
+	w->max_pass_objects = 80;
 	run(w, 7000);
-	for (uint64_t id = NODES + 1; id <= TOTAL_NODES; id++)
+	for (uint64_t id = N_NODES + 1; id <= TOTAL_NODES; id++)
 		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_DOWN);
 	world_free(w);
 }
@@ -461,7 +461,7 @@ static void a_paused_leader_marks_no_node_as_down_when_it_resumes(void **state)
 	assert_null(leader_compute_pass(w->leader, wall_ms(w), w->now_ms));
 	w->node_is_silent[2] = true;
 	run(w, 3000);
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_READY);
 	run(w, 1500);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_DOWN);
@@ -495,19 +495,19 @@ static void a_new_leader_waits_while_nodes_are_still_connecting(void **state)
 	run(w, 1000);
 	leader_end(w->leader);
 	leader_begin(w->leader, w->now_ms);
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		w->node_is_silent[id] = true;
-	for (uint64_t id = 1; id < NODES; id++) {
+	for (uint64_t id = 1; id < N_NODES; id++) {
 		run(w, 2900);
 		w->node_is_silent[id] = false;
 	}
 	run(w, 1900);
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_READY);
 	run(w, 2500);
-	for (uint64_t id = 1; id < NODES; id++)
+	for (uint64_t id = 1; id < N_NODES; id++)
 		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_READY);
-	assert_int_equal(store_node(w->store, NODES)->state, PB__NODE_STATE__NODE_DOWN);
+	assert_int_equal(store_node(w->store, N_NODES)->state, PB__NODE_STATE__NODE_DOWN);
 	world_free(w);
 }
 
@@ -574,7 +574,7 @@ static void a_global_service_has_one_task_on_each_available_node(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__GLOBAL, 0, NO_NETWORK);
 	run(w, 200);
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_int_equal(count_running(w, id), 1);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->spec->availability =
@@ -628,7 +628,7 @@ static void a_failing_update_pauses_or_rolls_back(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 5, NO_NETWORK);
 	run(w, 200);
-	w->fail_image = "bad";
+	w->failing_image = "bad";
 	begin_update(w, "bad", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 3000);
 	assert_int_equal(store_service(w->store, web_id(w))->update->state,
@@ -672,7 +672,7 @@ static void a_crash_loop_backs_off_and_history_is_bounded(void **state)
 		uint64_t index_before;
 
 		set_history_limit(w, rows[i].limit);
-		w->fail_image = "v1";
+		w->failing_image = "v1";
 		new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 		run(w, 60000);
 		/* 1 + 2 + 4 + 8 + 16 + 32 s: about six attempts in the first minute. */
@@ -717,7 +717,7 @@ static void an_update_counts_failures_even_without_task_history(void **state)
 	set_history_limit(w, 0);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 	run(w, 2000);
-	w->fail_image = "v2";
+	w->failing_image = "v2";
 	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	edit_service(w, &tx)->spec->update->max_failure_ratio = 0.5F;
 	assert_int_equal(commit(w, tx), 0);
@@ -752,7 +752,7 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 		struct store_iter it = {0};
 		int i = 0;
 
-		for (uint64_t id = 1; id <= NODES && w->now_ms % 100 == 0; id++)
+		for (uint64_t id = 1; id <= N_NODES && w->now_ms % 100 == 0; id++)
 			leader_record_heartbeat(w->leader, id, w->now_ms);
 		for (const Pb__Task *t;
 		     (t = store_next_service_task(w->store, web_id(w), &it)) != NULL; i++) {
@@ -791,7 +791,7 @@ static void rejected_tasks_are_retried_with_a_back_off(void **state)
 	uint64_t index_before;
 
 	(void)state;
-	w->fail_image = "v1";
+	w->failing_image = "v1";
 	w->fails_early = true;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 	run(w, 60000);
@@ -970,10 +970,10 @@ static void updating_the_messages_of_many_pending_tasks_is_spread_over_passes(vo
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 0, NO_NETWORK);
 	edit_service(w, &tx)->spec->replicas = 500;
-	reserve(w, tx, 1 << 30, 0); /* no node has this much memory */
+	set_reservations(w, tx, 1 << 30, 0); /* no node has this much memory */
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 100);
-	w->max_pass_rows = 200;
+	w->max_pass_objects = 200;
 	w->node_is_silent[3] = true;
 	run(w, 10000);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
@@ -988,7 +988,7 @@ static void an_update_of_all_tasks_at_once_is_spread_over_passes(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 300, NO_NETWORK);
 	run(w, 500);
-	w->max_pass_rows = 200;
+	w->max_pass_objects = 200;
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__START_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 10000);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 300);

@@ -9,9 +9,9 @@
 /* Starts the other managers one at a time, and waits until each has joined the first one. */
 static void join_all(struct group *g)
 {
-	for (size_t i = 1; i < MANAGERS; i++) {
+	for (size_t i = 1; i < N_MANAGERS; i++) {
 		write_node(g, FIRST_MANAGER_ID + i, PB__NODE_ROLE__MANAGER);
-		start(g, i);
+		start_manager(g, i);
 		while (count_voters(g) < i + 1 ||
 		       store_node(g->members[i].manager->store, FIRST_MANAGER_ID + i) == NULL)
 			uv_run(&g->world->loop, UV_RUN_ONCE);
@@ -36,11 +36,11 @@ static void only_managers_can_join_the_raft_group(void **state)
 {
 	struct group *g = *state;
 
-	write_node(g, WORKER, PB__NODE_ROLE__WORKER);
-	assert_int_equal(request_raft_join(g, WORKER), SW_EDENIED);
-	assert_int_equal(request_raft_join(g, WORKER + 1), SW_EDENIED); /* an unknown node */
+	write_node(g, WORKER_ID, PB__NODE_ROLE__WORKER);
+	assert_int_equal(request_raft_join(g, WORKER_ID), SW_EDENIED);
+	assert_int_equal(request_raft_join(g, WORKER_ID + 1), SW_EDENIED); /* an unknown node */
 	assert_int_equal(count_voters(g), 1);
-	assert_int_equal(store_node(store_of(g), WORKER)->raft_id, 0);
+	assert_int_equal(store_node(first_store(g), WORKER_ID)->raft_id, 0);
 }
 
 static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -86,10 +86,10 @@ static void a_follower_forwards_agent_reports(void **state)
 	struct rpc_stream *s;
 
 	join_all(g);
-	write_node(g, WORKER, PB__NODE_ROLE__WORKER);
-	while (store_node(g->members[1].manager->store, WORKER) == NULL)
+	write_node(g, WORKER_ID, PB__NODE_ROLE__WORKER);
+	while (store_node(g->members[1].manager->store, WORKER_ID) == NULL)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
-	connect_to(g, 1, WORKER, PKI_OU_WORKER);
+	connect_to(g, 1, WORKER_ID, PKI_OU_WORKER);
 	s = rpc_call(g->world->channel, &dispatch_methods[0], 0, &ops, g);
 	description.hostname = (char *)"n9";
 	description.address = (char *)"127.0.0.1";
@@ -99,7 +99,7 @@ static void a_follower_forwards_agent_reports(void **state)
 	assert_true(rpc_stream_send(s, &message.base));
 	do {
 		uv_run(&g->world->loop, UV_RUN_ONCE);
-		node = store_node(store_of(g), WORKER);
+		node = store_node(first_store(g), WORKER_ID);
 	} while (node->state != PB__NODE_STATE__NODE_READY || node->description == NULL);
 	assert_string_equal(node->description->hostname, "n9");
 	rpc_stream_cancel(s);
@@ -110,7 +110,7 @@ static void a_follower_forwards_agent_reports(void **state)
 /* Returns true if every manager knows a leader and lists this member's current address. */
 static bool is_known_everywhere(const struct group *g, const struct member *m)
 {
-	for (size_t i = 0; i < MANAGERS; i++) {
+	for (size_t i = 0; i < N_MANAGERS; i++) {
 		struct cons_member list[MAX_MEMBERS];
 		size_t n = cons_members(g->members[i].manager->cons, list, MAX_MEMBERS), k = 0;
 
@@ -134,12 +134,12 @@ static void managers_find_each_other_after_all_their_addresses_change(void **sta
 	g->members[0].join[0] = g->members[0].address;
 	for (int round = 0; round < 2; round++) {
 		stop_all_managers(g);
-		for (size_t i = 0; i < MANAGERS; i++)
+		for (size_t i = 0; i < N_MANAGERS; i++)
 			snprintf(g->members[i].address, sizeof g->members[i].address,
 				 "127.0.0.1:%d", find_free_port());
-		for (size_t i = 0; i < MANAGERS; i++)
-			start(g, i);
-		for (size_t i = 0; i < MANAGERS; i++)
+		for (size_t i = 0; i < N_MANAGERS; i++)
+			start_manager(g, i);
+		for (size_t i = 0; i < N_MANAGERS; i++)
 			while (!is_known_everywhere(g, &g->members[i]))
 				uv_run(&g->world->loop, UV_RUN_ONCE);
 	}
@@ -152,11 +152,11 @@ static void managers_whose_certificates_have_expired_elect_a_leader(void **state
 	join_all(g);
 	stop_all_managers(g);
 	/* These certificates expired half an hour ago. */
-	for (size_t i = 0; i < MANAGERS; i++)
+	for (size_t i = 0; i < N_MANAGERS; i++)
 		write_identity(g->world, &g->members[i], FIRST_MANAGER_ID + i, -DAY_MS / 48);
-	for (size_t i = 0; i < MANAGERS; i++)
-		start(g, i);
-	for (size_t i = 0; i < MANAGERS; i++)
+	for (size_t i = 0; i < N_MANAGERS; i++)
+		start_manager(g, i);
+	for (size_t i = 0; i < N_MANAGERS; i++)
 		while (!is_known_everywhere(g, &g->members[i]))
 			uv_run(&g->world->loop, UV_RUN_ONCE);
 }
@@ -197,14 +197,15 @@ static void managers_report_which_level_they_support(void **state)
 	struct group *g = *state;
 
 	join_all(g);
-	for (size_t i = 0; i < MANAGERS; i++)
-		assert_int_equal(store_node(store_of(g), FIRST_MANAGER_ID + i)->manager_level,
+	for (size_t i = 0; i < N_MANAGERS; i++)
+		assert_int_equal(store_node(first_store(g), FIRST_MANAGER_ID + i)->manager_level,
 				 level_highest);
 }
 
 static void raise_level(struct group *g, struct store_tx *tx)
 {
-	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, store_cluster(store_of(g))->id))
+	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER,
+				      store_cluster(first_store(g))->id))
 		->level = LEVEL(9, 0);
 }
 
@@ -212,10 +213,10 @@ static void a_manager_too_old_for_the_cluster_level_cannot_join(void **state)
 {
 	struct group *g = *state;
 
-	write_node(g, WORKER, PB__NODE_ROLE__MANAGER);
+	write_node(g, WORKER_ID, PB__NODE_ROLE__MANAGER);
 	store_set_supported_level(g->members[0].manager->store, LEVEL(9, 0));
 	commit_changes(g, raise_level);
-	assert_int_equal(request_raft_join(g, WORKER), SW_EPRECOND);
+	assert_int_equal(request_raft_join(g, WORKER_ID), SW_EPRECOND);
 	assert_non_null(strstr(g->last_status.msg, "needs release 9.0"));
 }
 
@@ -229,14 +230,14 @@ static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(vo
 	g->members[1].manager = g->members[2].manager = NULL;
 	/* The marker file requests a recovery, and lists the lost managers. */
 	write_file(g->members[0].dir, "recover", sw_id(FIRST_MANAGER_ID + 1).s, SW_ID_LEN);
-	start(g, 0);
+	start_manager(g, 0);
 	while (!g->members[0].manager->leading)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 	assert_int_equal(count_voters(g), 1);
 	assert_false(sw_path_exists(marker));
-	assert_true(has_event(store_of(g), "recover"));
-	for (unsigned i = 0; i < MANAGERS; i++) {
-		const Pb__Node *node = store_node(store_of(g), FIRST_MANAGER_ID + i);
+	assert_true(has_event(first_store(g), "recover"));
+	for (unsigned i = 0; i < N_MANAGERS; i++) {
+		const Pb__Node *node = store_node(first_store(g), FIRST_MANAGER_ID + i);
 
 		assert_int_equal(node->spec->role == PB__NODE_ROLE__MANAGER, i == 0);
 		assert_int_equal(node->raft_id != 0, i == 0);

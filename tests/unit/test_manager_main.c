@@ -17,7 +17,7 @@ static struct manager {
 
 void keyfile_init(const char *path)
 {
-	show("disk key", path);
+	print_setting("disk key", path);
 }
 
 int manager_new(uv_loop_t *loop, const struct manager_options *o, struct manager **ret,
@@ -31,12 +31,12 @@ int manager_new(uv_loop_t *loop, const struct manager_options *o, struct manager
 		return sw_fail(err, SW_EIO, "broken");
 	if (sw_streq(o->state_dir, "removed"))
 		o->on_fatal(o->arg, &(struct sw_error){.msg = "removed"});
-	show("state_dir", o->state_dir);
-	show("identity_dir", o->identity_dir);
-	show("socket", o->socket);
-	show("listen", o->listen);
-	show("advertise", o->advertise);
-	show_list("join", o->join);
+	print_setting("state_dir", o->state_dir);
+	print_setting("identity_dir", o->identity_dir);
+	print_setting("socket", o->socket);
+	print_setting("listen", o->listen);
+	print_setting("advertise", o->advertise);
+	print_setting_list("join", o->join);
 	manager.options = *o;
 	*ret = &manager;
 	raise(SIGPIPE);

@@ -124,7 +124,7 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	const Pb__ContainerActReply *act = (const Pb__ContainerActReply *)m;
 
 	(void)s;
-	((struct world *)arg)->messages++;
+	((struct world *)arg)->client_messages++;
 	if (m->descriptor == server_methods[EVENTS].out)
 		trace_event((const Pb__WatchEvent *)m);
 	if (m->descriptor == server_methods[ACT].out && act->done)
@@ -141,22 +141,22 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 static void call_method(struct world *w, int method, const char *text)
 {
 	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
-						  .on_end = caller_on_end};
+						  .on_end = client_on_end};
 	sw_automsg ProtobufCMessage *request = msg_text_read(server_methods[method].in, text);
 	struct rpc_stream *s = rpc_call(w->channel, &server_methods[method], 0, &ops, w);
 
 	sw_buf_reset(&trace);
-	w->messages = w->client_ends = 0;
+	w->client_messages = w->client_calls_ended = 0;
 	assert_true(rpc_stream_send(s, request));
 	rpc_stream_half_close(s);
-	while (w->messages + w->client_ends == 0)
+	while (w->client_messages + w->client_calls_ended == 0)
 		uv_run(&w->loop, UV_RUN_ONCE);
 }
 
 /* Waits for the call to end. Returns the name of its error code, or the trace if it succeeded. */
 static const char *wait_for_outcome(struct world *w)
 {
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	return w->client_status.code != 0 ? sw_code_name(w->client_status.code)
 					  : sw_buf_str(&trace);
 }
@@ -284,13 +284,13 @@ static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
 	journal_add(env.journal, TASKS + 1, TASK_EVENT_START); /* an unknown task has no events */
 	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_START);
 	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_DIE);
-	run_until(w, &w->messages, 3);
+	run_until(w, &w->client_messages, 3);
 	assert_string_equal(sw_buf_str(&trace), "sync;00 start -;00 die 0;");
 	call_method(w, EVENTS, "past: true");
 	while (!sw_ends_with(sw_buf_str(&trace), "sync;"))
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_true(sw_ends_with(sw_buf_str(&trace), "00 die 0;sync;"));
-	assert_in_range(w->messages, 100, 500);
+	assert_in_range(w->client_messages, 100, 500);
 }
 
 static void finished_requests_do_not_count_towards_the_open_request_limit(void **state)
@@ -343,7 +343,7 @@ static void events_have_the_same_names_as_in_docker(void **state)
 	call_method(w, EVENTS, "");
 	for (enum task_event e = TASK_EVENT_CREATE; e <= TASK_EVENT_DESTROY; e++)
 		journal_add(env.journal, STANDALONE_TASK, e);
-	run_until(w, &w->messages, 10);
+	run_until(w, &w->client_messages, 10);
 	assert_string_equal(sw_buf_str(&trace),
 			    "sync;00 create -;00 start -;00 health_status: healthy -;"
 			    "00 health_status: unhealthy -;00 kill -;00 stop -;00 oom -;"

@@ -26,7 +26,7 @@ static void a_one_off_command_becomes_a_job(void **state)
 	assert_int_equal(s->spec->task->restart->condition, PB__RESTART_CONDITION__RESTART_NONE);
 	/* A deploy with --prune does not remove the job. */
 	Pb__StackSpec *spec = new_stack("web:1", "k1");
-	Pb__StackApplyReply *apply_reply = new_reply();
+	Pb__StackApplyReply *apply_reply = new_stack_apply_reply();
 	assert_int_equal(try_deploy(w, spec, true, false, apply_reply), 0);
 	assert_false(store_service(w->store, reply.id)->removing);
 	msg_free(&spec->base);

@@ -6,12 +6,12 @@
  * Creates a cluster with the given strategy. Each node has 1000 nano-CPUs and the given amount of
  * memory.
  */
-static struct world *make_cluster(const uint64_t memory[NODES], Pb__PlacementStrategy placement)
+static struct world *make_cluster(const uint64_t memory[N_NODES], Pb__PlacementStrategy placement)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		set_resources(tx, id, memory[id - 1], 1000);
 	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->placement = placement;
 	assert_int_equal(commit(w, tx), 0);
@@ -28,7 +28,7 @@ static void deploy(struct world *w, uint64_t replicas, uint64_t memory, uint64_t
 
 	new_service(w, PB__SERVICE_MODE__REPLICATED, replicas, 0);
 	tx = store_tx_new(w->store, wall_ms(w));
-	reserve(w, tx, memory, nano_cpus);
+	set_reservations(w, tx, memory, nano_cpus);
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 2000);
 }
@@ -38,10 +38,10 @@ static void placement_follows_the_strategy_and_the_reservations(void **state)
 	const Pb__PlacementStrategy spread = PB__PLACEMENT_STRATEGY__PLACEMENT_SPREAD,
 				    binpack = PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK;
 	const struct {
-		uint64_t node_memory[NODES];
+		uint64_t node_memory[N_NODES];
 		Pb__PlacementStrategy placement;
 		uint64_t replicas, task_memory, task_cpus;
-		size_t expected[NODES]; /* running tasks per node */
+		size_t expected[N_NODES]; /* running tasks per node */
 	} rows[] = {
 		{{1000, 1000, 1000}, spread, 6, 100, 0, {2, 2, 2}},
 		{{1000, 1000, 1000}, binpack, 6, 100, 0, {6, 0, 0}},
@@ -66,7 +66,7 @@ static void placement_follows_the_strategy_and_the_reservations(void **state)
 		struct world *w = make_cluster(rows[i].node_memory, rows[i].placement);
 
 		deploy(w, rows[i].replicas, rows[i].task_memory, rows[i].task_cpus);
-		for (uint64_t id = 1; id <= NODES; id++)
+		for (uint64_t id = 1; id <= N_NODES; id++)
 			if (count_running(w, id) != rows[i].expected[id - 1])
 				fail_msg("row %zu, node %d: %zu tasks", i, (int)id,
 					 count_running(w, id));
@@ -77,14 +77,14 @@ static void placement_follows_the_strategy_and_the_reservations(void **state)
 /* Tasks are first spread over the zones, and then packed within each zone. */
 static void spread_preferences_take_precedence_over_packing(void **state)
 {
-	const uint64_t node_memory[NODES] = {1000, 1000, 1000};
+	const uint64_t node_memory[N_NODES] = {1000, 1000, 1000};
 	struct world *w = make_cluster(node_memory, PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK);
 	struct store_tx *tx;
 	Pb__TaskSpec *task;
 
 	(void)state;
 	tx = store_tx_new(w->store, wall_ms(w));
-	for (uint64_t id = 1; id <= NODES; id++) {
+	for (uint64_t id = 1; id <= N_NODES; id++) {
 		Pb__NodeSpec *s = ((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, id))->spec;
 
 		msg_kv_set(&s->labels, &s->n_labels, "zone", id == 3 ? "b" : "a");
@@ -92,7 +92,7 @@ static void spread_preferences_take_precedence_over_packing(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, 0);
 	tx = store_tx_new(w->store, wall_ms(w));
-	task = reserve(w, tx, 100, 0);
+	task = set_reservations(w, tx, 100, 0);
 	task->placement = sw_new(Pb__Placement);
 	pb__placement__init(task->placement);
 	msg_add_str(&task->placement->spread, &task->placement->n_spread,
@@ -112,7 +112,7 @@ static void spread_preferences_take_precedence_over_packing(void **state)
  */
 static void a_node_may_shrink_below_its_reservations(void **state)
 {
-	const uint64_t node_memory[NODES] = {1000, 1000, 1000};
+	const uint64_t node_memory[N_NODES] = {1000, 1000, 1000};
 	struct world *w = make_cluster(node_memory, PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK);
 	struct store_tx *tx;
 
@@ -134,7 +134,7 @@ static void a_node_may_shrink_below_its_reservations(void **state)
 
 static void packed_tasks_are_not_rebalanced(void **state)
 {
-	const uint64_t node_memory[NODES] = {1000, 1000, 1000};
+	const uint64_t node_memory[N_NODES] = {1000, 1000, 1000};
 	struct world *w = make_cluster(node_memory, PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK);
 	struct store_tx *tx;
 

@@ -238,7 +238,7 @@ static void client_on_image(const ProtobufCMessage *m, const struct sw_error *st
 
 	w->bytes_received = m != NULL ? ((const Pb__PeerImage *)m)->config.len : 0;
 	w->client_status = *status;
-	w->client_ends++;
+	w->client_calls_ended++;
 }
 
 static void an_image_is_served_only_to_nodes_that_the_manager_approves(void **state)
@@ -266,11 +266,11 @@ static void an_image_is_served_only_to_nodes_that_the_manager_approves(void **st
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
 	rpc_unary(w->channel, &peer_methods[0], &request.base, TEST_TIMEOUT_MS, client_on_image, w);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ENOTFOUND);
 	fixture.authorized = true;
 	rpc_unary(w->channel, &peer_methods[0], &request.base, TEST_TIMEOUT_MS, client_on_image, w);
-	run_until(w, &w->client_ends, 2);
+	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, strlen(config));
 	free(request.image_id);
@@ -310,12 +310,12 @@ static void pull_on_done(struct img_pull *p, const char *id, const struct sw_err
 	if (err != NULL)
 		fail_msg("%s", err->msg);
 	assert_string_equal(id, fixture.image_id);
-	w->client_ends++;
+	w->client_calls_ended++;
 }
 
 static void puller_on_closed(void *arg)
 {
-	((struct world *)arg)->client_ends++;
+	((struct world *)arg)->client_calls_ended++;
 }
 
 static void rename_table(const char *store_dir, const char *from, const char *to)
@@ -373,13 +373,13 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	options.peers = peers_source(peers_new(&target_env));
 	puller = img_puller_new(&w->loop, target_env.store, &options);
 	assert_int_equal(img_pull(puller, "app:1", NULL, pull_on_done, w, &err), 0);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(img_store_get(target_env.store, "app:1", &image, &err), 0);
 	path = sw_asprintf("%s/a", image->layer_dirs[0]);
 	assert_int_equal(sw_read_file(path, 10, &text, NULL, &err), 0);
 	assert_string_equal(text, "one");
 	img_puller_close(puller, puller_on_closed, w);
-	run_until(w, &w->client_ends, 2);
+	run_until(w, &w->client_calls_ended, 2);
 
 	/* If the store can't be read, nothing is sent: an empty report would be wrong. */
 	sw_buf_reset(&fixture.report_log);

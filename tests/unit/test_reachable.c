@@ -51,17 +51,17 @@ static void a_task_is_reachable_once_every_node_on_its_network_confirms_it(void 
 
 	(void)state;
 	add_network(w);
-	new_service(w, PB__SERVICE_MODE__REPLICATED, NODES, NETWORK_ID);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, N_NODES, NETWORK_ID);
 	run(w, 300);
-	assert_int_equal(count_running(w, 0), NODES);
+	assert_int_equal(count_running(w, 0), N_NODES);
 	assert_int_equal(count_reachable(w), 0);
-	for (uint64_t id = 1; id < NODES; id++)
+	for (uint64_t id = 1; id < N_NODES; id++)
 		leader_record_applied(w->leader, id, w->index);
 	run(w, 100);
 	assert_int_equal(count_reachable(w), 0);
-	leader_record_applied(w->leader, NODES, w->index);
+	leader_record_applied(w->leader, N_NODES, w->index);
 	run(w, 100);
-	assert_int_equal(count_reachable(w), NODES);
+	assert_int_equal(count_reachable(w), N_NODES);
 	world_free(w);
 }
 

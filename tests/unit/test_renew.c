@@ -74,7 +74,7 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node.id.node_id).s, ou, cluster_id,
 				  DAY_MS, &cert, NULL),
 			 0);
-	reply(s, cert);
+	reply_with_text(s, cert);
 	assign_role(PB__NODE_ROLE__MANAGER);
 }
 

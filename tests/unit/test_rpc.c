@@ -18,40 +18,40 @@ static void unary_calls_work_over_tls(void **state)
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 5);
 	assert_int_equal(w->caller_role, RPC_ROLE_WORKER);
-	assert_string_equal(w->caller, "0000000000abc");
+	assert_string_equal(w->caller_name, "0000000000abc");
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_MANAGER);
 	assert_int_equal(w->connects, 1);
 	for (int i = 0; i < 300; i++)
-		call(w, &methods[UNARY], "abc", 5000);
-	run_until(w, &w->client_ends, 301);
+		start_unary_call(w, &methods[UNARY], "abc", 5000);
+	run_until(w, &w->client_calls_ended, 301);
 	assert_int_equal(w->bytes_received, 5 + 900);
 }
 
 static void streams_of_all_kinds_work(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 5000, &caller_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 5000, &client_ops, w);
 
 	for (unsigned i = 1; i <= 3; i++) {
 		assert_true(send_request(s, 1000 * i));
-		run_until(w, &w->messages, i);
+		run_until(w, &w->client_messages, i);
 	}
-	assert_int_equal(w->client_ends, 0);
+	assert_int_equal(w->client_calls_ended, 0);
 	rpc_stream_half_close(s);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 6000);
 	assert_int_equal(w->half_closes, 1);
 
 	w->server_messages = 0;
-	s = rpc_call(w->channel, &methods[COUNT], 5000, &caller_ops, w);
+	s = rpc_call(w->channel, &methods[COUNT_REQUESTS], 5000, &client_ops, w);
 	for (unsigned i = 0; i < 50; i++)
 		assert_true(send_request(s, 10));
 	rpc_stream_half_close(s);
-	run_until(w, &w->client_ends, 2);
+	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->server_messages, 50);
-	assert_int_equal(w->messages, 4);
+	assert_int_equal(w->client_messages, 4);
 }
 
 /*
@@ -61,12 +61,12 @@ static void streams_of_all_kinds_work(void **state)
 static void a_slow_reader_throttles_the_sender(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[FLOOD_REPLIES], 0, &caller_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[FLOOD_REPLIES], 0, &client_ops, w);
 	size_t sent;
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
-	run_until(w, &w->messages, 1);
+	run_until(w, &w->client_messages, 1);
 	rpc_stream_pause(s, true);
 	do
 		sent = w->flood_sent;
@@ -74,11 +74,11 @@ static void a_slow_reader_throttles_the_sender(void **state)
 	       (w->refused_sends == 0 || sent != w->flood_sent));
 	assert_true(w->refused_sends > 0);
 	assert_true(w->flood_sent < FLOOD_COUNT);
-	assert_int_equal(w->client_ends, 0);
+	assert_int_equal(w->client_calls_ended, 0);
 	rpc_stream_pause(s, false);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->messages, FLOOD_COUNT);
+	assert_int_equal(w->client_messages, FLOOD_COUNT);
 	assert_int_equal(w->bytes_received, FLOOD_COUNT * FLOOD_BYTES);
 }
 
@@ -86,10 +86,10 @@ static void a_slow_reader_throttles_the_sender(void **state)
 static void an_empty_queue_is_reported_on_request(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, &caller_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, &client_ops, w);
 
 	assert_true(send_request(s, 1));
-	run_until(w, &w->messages, 1);
+	run_until(w, &w->client_messages, 1);
 	assert_int_equal(w->writable_events, 0);
 	assert_true(send_request(s, 2));
 	assert_true(rpc_stream_queued(s) > 0);
@@ -97,12 +97,12 @@ static void an_empty_queue_is_reported_on_request(void **state)
 	assert_int_equal(w->writable_events, 0);
 	run_until(w, &w->writable_events, 1);
 	assert_int_equal(rpc_stream_queued(s), 0);
-	run_until(w, &w->messages, 2);
+	run_until(w, &w->client_messages, 2);
 	rpc_stream_notify_empty(s);
 	assert_int_equal(w->writable_events, 1);
 	run_until(w, &w->writable_events, 2);
 	rpc_stream_half_close(s);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->writable_events, 2);
 }
 
@@ -110,10 +110,10 @@ static void errors_keep_their_code_and_text(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 
-	call_and_wait(w, &methods[ERROR]);
+	call_and_wait(w, &methods[FAILING]);
 	assert_int_equal(w->client_status.code, SW_ECONFLICT);
 	assert_string_equal(w->client_status.msg, "version 3% \xc3\xa4lter\nas");
-	call_and_wait(w, &unknown);
+	call_and_wait(w, &unknown_method);
 	assert_int_equal(w->client_status.code, SW_EUNSUPP);
 	assert_non_null(strstr(w->client_status.msg, "/test.T/Nothing"));
 }
@@ -122,14 +122,14 @@ static void a_refusal_names_the_required_role(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_OPERATOR);
 
-	call_and_wait(w, &methods[MANAGER]);
+	call_and_wait(w, &methods[MANAGER_UNARY]);
 	assert_int_equal(w->client_status.code, SW_EDENIED);
 	assert_non_null(strstr(w->client_status.msg, "requires the role manager"));
-	assert_int_equal(w->calls, 0);
+	assert_int_equal(w->calls_handled, 0);
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
-	assert_string_equal(w->caller, "alice");
+	assert_string_equal(w->caller_name, "alice");
 }
 
 static void a_caller_without_a_certificate_can_use_only_public_methods(void **state)
@@ -141,7 +141,7 @@ static void a_caller_without_a_certificate_can_use_only_public_methods(void **st
 	start_channel(w, rpc_tls_new(NULL, NULL, NULL, &err));
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, SW_EAUTH);
-	call_and_wait(w, &methods[OPEN]);
+	call_and_wait(w, &methods[PUBLIC]);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->caller_role, RPC_ROLE_NONE);
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_NONE);
@@ -150,14 +150,14 @@ static void a_caller_without_a_certificate_can_use_only_public_methods(void **st
 static void expect_no_connection(struct world *w, struct rpc_tls *tls)
 {
 	start_channel(w, tls);
-	call(w, &methods[UNARY], "x", 400);
+	start_unary_call(w, &methods[UNARY], "x", 400);
 	UNTIL(w->connects > 0 || !sw_streq(channel_error(w->channel), "not connected yet"));
 	assert_int_equal(w->connects, 0);
 	advance(w, 400);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	assert_non_null(strstr(w->client_status.msg, "could not connect"));
-	assert_int_equal(w->calls, 0);
+	assert_int_equal(w->calls_handled, 0);
 	assert_int_equal(w->connects, 0);
 }
 
@@ -234,13 +234,13 @@ static void a_refused_peer_receives_the_reason(void **state)
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
 	w->refuse_all = true;
-	call(w, &methods[UNARY], "x", 600);
+	start_unary_call(w, &methods[UNARY], "x", 600);
 	UNTIL(!sw_streq(channel_error(w->channel), "not connected yet"));
 	advance(w, 600);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	assert_non_null(strstr(w->client_status.msg, "revoked yesterday"));
-	assert_int_equal(w->calls, 0);
+	assert_int_equal(w->calls_handled, 0);
 	assert_int_equal(w->connects, 0);
 }
 
@@ -249,12 +249,12 @@ static void a_deadline_ends_a_call_on_both_sides(void **state)
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 
 	call_and_wait(w, &methods[UNARY]); /* so that the deadline does not include the handshake */
-	call(w, &methods[SLOW], "x", 50);
+	start_unary_call(w, &methods[SLOW], "x", 50);
 	UNTIL(w->held_stream != NULL);
 	advance(w, 50);
-	run_until(w, &w->client_ends, 2);
+	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
-	run_until(w, &w->server_ends, 1);
+	run_until(w, &w->server_calls_ended, 1);
 	assert_true(w->server_status.code == SW_ETIMEOUT || w->server_status.code == SW_ECANCELED);
 }
 
@@ -262,31 +262,31 @@ static void the_earliest_deadline_expires_first(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	call(w, &methods[SLOW], "", 10 * TEST_TIMEOUT_MS);
-	call(w, &methods[SLOW], "", 50);
-	run_until(w, &w->client_ends, 1);
+	start_unary_call(w, &methods[SLOW], "", 10 * TEST_TIMEOUT_MS);
+	start_unary_call(w, &methods[SLOW], "", 50);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 }
 
 static void a_cancellation_reaches_the_other_side(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW], 0, &caller_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW], 0, &client_ops, w);
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
-	run_until(w, &w->calls, 1);
+	run_until(w, &w->calls_handled, 1);
 	rpc_stream_cancel(s);
-	assert_int_equal(w->client_ends, 0); /* on_end never runs inside rpc_stream_cancel */
-	run_until(w, &w->server_ends, 1);
-	assert_int_equal(w->client_ends, 1);
+	assert_int_equal(w->client_calls_ended, 0); /* on_end never runs inside rpc_stream_cancel */
+	run_until(w, &w->server_calls_ended, 1);
+	assert_int_equal(w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ECANCELED);
 	assert_int_equal(w->server_status.code, SW_ECANCELED);
 
-	call(w, &methods[SLOW], "x", 0);
-	run_until(w, &w->calls, 2);
+	start_unary_call(w, &methods[SLOW], "x", 0);
+	run_until(w, &w->calls_handled, 2);
 	rpc_stream_cancel(w->held_stream);
-	run_until(w, &w->client_ends, 2);
+	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, SW_ECANCELED);
 }
 
@@ -294,15 +294,15 @@ static void a_cancellation_reaches_the_other_side(void **state)
 static void a_late_answer_is_dropped(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW_WITHOUT_OPS], 0, &caller_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW_WITHOUT_OPS], 0, &client_ops, w);
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
-	run_until(w, &w->calls, 1);
+	run_until(w, &w->calls_handled, 1);
 	rpc_stream_cancel(s);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	call_and_wait(w, &methods[UNARY]); /* ensures that the cancellation has arrived */
-	reply(w->held_stream, "late");
+	reply_with_text(w->held_stream, "late");
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 }
@@ -315,8 +315,8 @@ static void an_oversized_message_is_refused(void **state)
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 
 	memset(big, 'x', sizeof big - 1);
-	call(w, &methods[UNARY], big, 5000);
-	run_until(w, &w->client_ends, 1);
+	start_unary_call(w, &methods[UNARY], big, 5000);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ETOOBIG); /* refused by the client */
 
 	rpc_channel_close(w->channel, NULL, NULL);
@@ -324,12 +324,12 @@ static void an_oversized_message_is_refused(void **state)
 		.address = w->address, .tls = tls, .max_message = 8 << 20};
 	w->channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
-	call(w, &methods[UNARY], big, 5000);
-	run_until(w, &w->client_ends, 2);
+	start_unary_call(w, &methods[UNARY], big, 5000);
+	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, SW_ETOOBIG); /* refused by the server */
 	big[RPC_MAX_MESSAGE - 100] = 0;
-	call(w, &methods[UNARY], big, 5000);
-	run_until(w, &w->client_ends, 3);
+	start_unary_call(w, &methods[UNARY], big, 5000);
+	run_until(w, &w->client_calls_ended, 3);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, RPC_MAX_MESSAGE - 100);
 }
@@ -340,23 +340,23 @@ static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void
 	uint64_t start_ms;
 
 	rpc_channel_keep_connected(w->channel, true);
-	call(w, &methods[SLOW], "x", 0);
-	run_until(w, &w->calls, 1);
+	start_unary_call(w, &methods[SLOW], "x", 0);
+	run_until(w, &w->calls_handled, 1);
 	start_ms = uv_now(&w->loop);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 	assert_true(uv_now(&w->loop) - start_ms < 10000); /* sooner than a keepalive would notice */
 	run_until(w, &w->disconnects, 1);
 	assert_false(rpc_channel_is_up(w->channel));
 	assert_null(rpc_channel_peer(w->channel));
 
-	call(w, &methods[UNARY], "back", 5000); /* waits for the new connection */
+	start_unary_call(w, &methods[UNARY], "back", 5000); /* waits for the new connection */
 	for (int i = 0; i < 5; i++)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	start_server(w);
-	run_until(w, &w->client_ends, 2);
+	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->connects, 2);
 }
@@ -407,14 +407,14 @@ static void a_closing_server_lets_calls_finish(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 
-	call(w, &methods[SLOW], "x", 0);
-	run_until(w, &w->calls, 1);
+	start_unary_call(w, &methods[SLOW], "x", 0);
+	run_until(w, &w->calls_handled, 1);
 	rpc_server_close(w->server, 5000, NULL, NULL);
 	w->server = NULL;
 	run_until(w, &w->disconnects, 1); /* the GOAWAY has arrived, and the call continues */
-	assert_int_equal(w->client_ends, 0);
-	reply(w->held_stream, "done");
-	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_calls_ended, 0);
+	reply_with_text(w->held_stream, "done");
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 4);
 }
@@ -435,7 +435,7 @@ static void callers_on_a_unix_socket_have_the_local_role(void **state)
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->caller_role, RPC_ROLE_LOCAL);
-	call_and_wait(w, &methods[MANAGER]);
+	call_and_wait(w, &methods[MANAGER_UNARY]);
 	assert_int_equal(w->client_status.code, SW_EDENIED);
 }
 
@@ -445,13 +445,13 @@ static void many_quick_cancellations_do_not_close_the_connection(void **state)
 
 	call_and_wait(w, &methods[UNARY]);
 	for (unsigned i = 0; i < 5000; i++) {
-		struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW], 0, &caller_ops, w);
+		struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW], 0, &client_ops, w);
 
 		assert_true(send_request(s, 1));
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 		rpc_stream_cancel(s);
 	}
-	run_until(w, &w->client_ends, 5001);
+	run_until(w, &w->client_calls_ended, 5001);
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->connects, 1);
@@ -463,14 +463,14 @@ static void watch_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	struct world *w = arg;
 
 	(void)s;
-	w->messages++;
+	w->client_messages++;
 	/* The fixture's byte counter is reused for the serving status. */
 	w->bytes_received = (size_t)((const Pb__HealthCheckResponse *)m)->status;
 }
 
 static const struct rpc_stream_ops watch_ops = {
 	.on_message = watch_on_message,
-	.on_end = caller_on_end,
+	.on_end = client_on_end,
 };
 
 static void the_number_of_calls_waiting_for_a_connection_is_limited(void **state)
@@ -482,10 +482,10 @@ static void the_number_of_calls_waiting_for_a_connection_is_limited(void **state
 	snprintf(w->address, sizeof w->address, "127.0.0.1:1");
 	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
 	for (unsigned i = 0; i <= RPC_MAX_WAITING; i++)
-		rpc_unary(w->channel, &methods[UNARY], &request.base, 0, caller_on_reply, w);
-	run_until(w, &w->client_ends, 1);
+		rpc_unary(w->channel, &methods[UNARY], &request.base, 0, client_on_reply, w);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_EFULL);
-	assert_int_equal(w->client_ends, 1);
+	assert_int_equal(w->client_calls_ended, 1);
 }
 
 static void health_can_be_checked_and_watched(void **state)
@@ -500,17 +500,17 @@ static void health_can_be_checked_and_watched(void **state)
 	s = rpc_call(w->channel, &health_methods[HEALTH_WATCH], 0, &watch_ops, w);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	run_until(w, &w->messages, 1);
+	run_until(w, &w->client_messages, 1);
 	assert_int_equal(w->bytes_received, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING);
 	rpc_server_set_serving(w->server, false);
-	run_until(w, &w->messages, 2);
+	run_until(w, &w->client_messages, 2);
 	assert_int_equal(w->bytes_received, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING);
 	rpc_stream_cancel(s);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	request.service = (char *)"no.such";
-	rpc_unary(w->channel, &health_methods[HEALTH_CHECK], &request.base, 5000, caller_on_reply,
+	rpc_unary(w->channel, &health_methods[HEALTH_CHECK], &request.base, 5000, client_on_reply,
 		  w);
-	run_until(w, &w->client_ends, 2);
+	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, SW_ENOTFOUND);
 }
 
@@ -624,10 +624,10 @@ static void an_undecodable_request_is_blamed_on_the_caller(void **state)
 
 	m.in = wrong_type.base.descriptor;
 	wrong_type.node_id = 1;
-	rpc_unary(w->channel, &m, &wrong_type.base, TEST_TIMEOUT_MS, caller_on_reply, w);
-	run_until(w, &w->client_ends, 1);
+	rpc_unary(w->channel, &m, &wrong_type.base, TEST_TIMEOUT_MS, client_on_reply, w);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_EINVAL);
-	assert_int_equal(w->calls, 0);
+	assert_int_equal(w->calls_handled, 0);
 }
 
 static void a_unary_call_has_exactly_one_request(void **state)
@@ -637,15 +637,15 @@ static void a_unary_call_has_exactly_one_request(void **state)
 
 	m.kind = RPC_BIDI;
 	for (unsigned n = 0; n <= 2; n++) {
-		struct rpc_stream *s = rpc_call(w->channel, &m, 0, &caller_ops, w);
+		struct rpc_stream *s = rpc_call(w->channel, &m, 0, &client_ops, w);
 
 		for (unsigned i = 0; i < n; i++)
 			assert_true(send_request(s, 1));
 		rpc_stream_half_close(s);
-		run_until(w, &w->client_ends, n + 1);
+		run_until(w, &w->client_calls_ended, n + 1);
 		assert_int_equal(w->client_status.code, n == 1 ? 0 : SW_EINVAL);
 	}
-	assert_int_equal(w->calls, 1);
+	assert_int_equal(w->calls_handled, 1);
 }
 
 static void other_users_may_not_use_a_unix_socket(void **state)

@@ -63,9 +63,9 @@ static bool is_closed(int fd)
 static struct rpc_stream *hold_call(struct world *w)
 {
 	struct rpc_stream *s = start_call(w, &methods[SLOW]);
-	unsigned calls = w->calls;
+	unsigned calls = w->calls_handled;
 
-	UNTIL(w->calls > calls);
+	UNTIL(w->calls_handled > calls);
 	return s;
 }
 
@@ -113,7 +113,7 @@ static void connecting_to_a_silent_server_times_out(void **state)
 		start_call(w, &methods[UNARY]);
 		advance(w, 0);
 		advance(w, i == 0 ? 4999 : 699);
-		assert_int_equal(w->client_ends, i);
+		assert_int_equal(w->client_calls_ended, i);
 		assert_null(rpc_channel_peer(w->channel));
 		advance(w, 1);
 		expect_end(w, i + 1, SW_EUNAVAIL, "timed out while connecting");
@@ -128,7 +128,7 @@ static void unauthenticated_connections_expire(void **state)
 	start_server(w);
 	silent_fd = connect_from(w, 1);
 	REOPEN(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL), .keepalive_ms = DAY_MS);
-	expect_call(w, OPEN, 0, "");
+	expect_call(w, PUBLIC, 0, "");
 	advance(w, RPC_HANDSHAKE_MS - 1);
 	assert_int_equal(w->server->n_anonymous, 2);
 	advance(w, 1);
@@ -146,7 +146,7 @@ static void a_refused_peer_that_stays_connected_is_dropped(void **state)
 	uv_read_stop(&hold_call(w)->conn->uv.stream);
 	w->refuse_all = true;
 	rpc_server_recheck_admission(w->server);
-	UNTIL(w->server_ends == 1);
+	UNTIL(w->server_calls_ended == 1);
 	assert_int_equal(w->server_status.code, SW_EDENIED);
 	advance(w, RPC_LINGER_MS);
 	assert_int_equal(w->server->n_conns, 0);
@@ -157,18 +157,18 @@ static void each_call_ends_at_its_own_deadline(void **state)
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
 	for (unsigned i = 3; i > 0; i--)
-		call(w, &methods[SLOW], "", i * 1000);
-	UNTIL(w->calls == 3);
+		start_unary_call(w, &methods[SLOW], "", i * 1000);
+	UNTIL(w->calls_handled == 3);
 	uv_read_stop(&newest_conn(w->server)->uv.stream); /* The server sees no cancellation. */
 	for (unsigned i = 1; i <= 3; i++) {
 		advance(w, 999);
-		assert_int_equal(w->client_ends, i - 1);
+		assert_int_equal(w->client_calls_ended, i - 1);
 		advance(w, 1);
 		expect_end(w, i, SW_ETIMEOUT, "/test.T/Slow");
-		UNTIL(w->server_ends == i);
+		UNTIL(w->server_calls_ended == i);
 		assert_int_equal(w->server_status.code, SW_ETIMEOUT);
 	}
-	call(w, &methods[SLOW], "", 1000);
+	start_unary_call(w, &methods[SLOW], "", 1000);
 	advance(w, 1000);
 	expect_end(w, 4, SW_ETIMEOUT, "timed out waiting for an answer");
 }
@@ -179,27 +179,27 @@ static void a_later_deadline_does_not_postpone_an_earlier_one(void **state)
 
 	strcpy(w->address, "no port");
 	start_channel(w, NULL);
-	call(w, &methods[UNARY], "", 1000);
-	call(w, &methods[UNARY], "", 2000);
-	rpc_stream_cancel(rpc_call(w->channel, &methods[UNARY], 1500, &caller_ops, w));
+	start_unary_call(w, &methods[UNARY], "", 1000);
+	start_unary_call(w, &methods[UNARY], "", 2000);
+	rpc_stream_cancel(rpc_call(w->channel, &methods[UNARY], 1500, &client_ops, w));
 	expect_end(w, 1, SW_ECANCELED, "");
 	for (unsigned ends = 2; ends <= 4; ends++) {
 		advance(w, 1000);
-		assert_int_equal(w->client_ends, ends);
+		assert_int_equal(w->client_calls_ended, ends);
 		assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 		if (ends == 2)
-			call(w, &methods[UNARY], "", 2000);
+			start_unary_call(w, &methods[UNARY], "", 2000);
 	}
-	call(w, &methods[UNARY], "", 1000);
+	start_unary_call(w, &methods[UNARY], "", 1000);
 	advance(w, 1000);
-	assert_int_equal(w->client_ends, 5);
+	assert_int_equal(w->client_calls_ended, 5);
 }
 
 static void a_deadline_of_several_days_reaches_the_server(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	call(w, &methods[SLOW], "", 3 * DAY_MS);
+	start_unary_call(w, &methods[SLOW], "", 3 * DAY_MS);
 	UNTIL(w->held_stream != NULL);
 	assert_int_equal(rpc_stream_deadline(w->held_stream), uv_now(&w->loop) + 3 * DAY_MS);
 }
@@ -207,14 +207,14 @@ static void a_deadline_of_several_days_reaches_the_server(void **state)
 static void deadlines_are_capped_and_still_expire_after_other_calls_finish(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], UINT64_MAX, &caller_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], UINT64_MAX, &client_ops, w);
 
 	assert_int_equal(rpc_stream_deadline(s), uv_now(&w->loop) + 100 * DAY_MS);
 	for (unsigned i = 0; i < 2; i++) {
-		call(w, &methods[UNARY], "", 500);
+		start_unary_call(w, &methods[UNARY], "", 500);
 		expect_end(w, 2 * i + 1, 0, "");
 		advance(w, 0);
-		call(w, &methods[SLOW], "", 1000);
+		start_unary_call(w, &methods[SLOW], "", 1000);
 		UNTIL(w->held_stream != NULL);
 		advance(w, 1000);
 		expect_end(w, 2 * i + 2, SW_ETIMEOUT, "/test.T/Slow");
@@ -226,7 +226,7 @@ static void a_server_reports_an_expired_deadline_to_the_caller(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	call(w, &methods[UNARY], "", 500);
+	start_unary_call(w, &methods[UNARY], "", 500);
 	expect_end(w, 1, 0, "");
 	hold_call(w);
 	stream_set_deadline(w->held_stream, uv_now(&w->loop) + 1000);
@@ -252,7 +252,7 @@ static void the_backoff_grows_from_100_ms_to_5_s(void **state)
 		 * the back-off delay.
 		 */
 		start_call(w, &methods[UNARY]);
-		for (delay_ms = 0; w->client_ends == i; delay_ms += 25) {
+		for (delay_ms = 0; w->client_calls_ended == i; delay_ms += 25) {
 			assert_true(delay_ms < (i == 0 ? MAX_FIRST_BACKOFF_MS : 6250));
 			advance(w, 25);
 		}
@@ -300,7 +300,7 @@ static void server_on_closed(void *arg)
 static void idle_clients_and_watchers_do_not_delay_closing(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	static const struct rpc_stream_ops ops = {.on_end = caller_on_end};
+	static const struct rpc_stream_ops ops = {.on_end = client_on_end};
 	struct rpc_stream *watch = rpc_call(w->channel, &health_methods[HEALTH_WATCH], 0, &ops, w);
 	sw_autoclose int silent_fd = connect_from(w, 1);
 
@@ -308,7 +308,7 @@ static void idle_clients_and_watchers_do_not_delay_closing(void **state)
 	rpc_stream_half_close(watch);
 	UNTIL(watch->n_received == 1);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
-	UNTIL(w->server_closed && is_closed(silent_fd) && w->client_ends == 1);
+	UNTIL(w->server_closed && is_closed(silent_fd) && w->client_calls_ended == 1);
 }
 
 static void a_closing_server_gives_its_calls_the_whole_grace_period(void **state)
@@ -373,7 +373,7 @@ static void closing_a_channel_runs_its_callback_and_reports_no_lost_connection(v
 	hold_call(w);
 	rpc_channel_close(take_ptr(&w->channel), set_flag, &w->channel_closed);
 	UNTIL(w->channel_closed);
-	assert_int_equal(w->client_ends, 1);
+	assert_int_equal(w->client_calls_ended, 1);
 	assert_int_equal(w->disconnects, 0);
 }
 
@@ -457,7 +457,7 @@ static void closing_a_channel_cancels_current_and_future_calls(void **state)
 	start_call(w, &methods[UNARY]);
 	w->channel = NULL;
 	expect_end(w, 2, SW_ECANCELED, "was closed");
-	UNTIL(w->server_ends == 1);
+	UNTIL(w->server_calls_ended == 1);
 }
 
 static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
@@ -471,7 +471,7 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 	advance(w, MAX_FIRST_BACKOFF_MS);
 	expect_end(w, 2, 0, "");
 	assert_non_null(w->held_stream);
-	reply(w->held_stream, "done");
+	reply_with_text(w->held_stream, "done");
 	expect_end(w, 3, 0, "");
 	UNTIL(w->server->n_conns == 1);
 	assert_true(rpc_channel_is_up(w->channel));
@@ -513,8 +513,8 @@ static void every_address_of_a_name_is_tried_eventually(void **state)
 
 	start_server(w);
 	snprintf(w->address, sizeof w->address, "managers:%d", rpc_server_port(w->server));
-	while (w->calls == 0) {
-		assert_true(w->client_ends < 100);
+	while (w->calls_handled == 0) {
+		assert_true(w->client_calls_ended < 100);
 		REOPEN(0);
 		call_and_wait(w, &methods[UNARY]);
 	}
@@ -723,17 +723,18 @@ static void an_anonymous_client_that_has_a_root_verifies_the_server(void **state
 
 	start_server(w);
 	REOPEN(.tls = rpc_tls_new(NULL, NULL, NULL, NULL));
-	expect_call(w, OPEN, 0, "");
+	expect_call(w, PUBLIC, 0, "");
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_NONE);
 	assert_int_equal(pki_new_root("cluster1", &other_ca, &other_key, NULL), 0);
 	REOPEN(.tls = rpc_tls_new(NULL, NULL, other_ca, NULL));
-	expect_call(w, OPEN, SW_EUNAVAIL, "cannot verify the other end's certificate: ");
+	expect_call(w, PUBLIC, SW_EUNAVAIL, "cannot verify the other end's certificate: ");
 	w->second_server = rpc_server_new(&w->loop, &(struct rpc_server_options){0});
 	assert_int_equal(rpc_server_listen_tls(w->second_server, "127.0.0.1:0", tls, NULL), 0);
 	rpc_tls_unref(tls);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->second_server));
 	REOPEN(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL));
-	expect_call(w, OPEN, SW_EUNAVAIL, "belongs to cluster cluster2; this is cluster cluster1");
+	expect_call(w, PUBLIC, SW_EUNAVAIL,
+		    "belongs to cluster cluster2; this is cluster cluster1");
 }
 
 static void the_server_picks_h2_among_the_offered_protocols(void **state)
@@ -798,15 +799,15 @@ static void each_kind_of_refusal_has_its_own_code(void **state)
 	start_server(w);
 	SSL_CTX_set_alpn_protos(rpc_tls_ctx(no_h2), NULL, 0);
 	REOPEN(.tls = no_h2);
-	expect_call(w, OPEN, SW_EUNAVAIL, "does not speak HTTP/2");
+	expect_call(w, PUBLIC, SW_EUNAVAIL, "does not speak HTTP/2");
 	REOPEN(.tls = make_tls(w, "visitor", "cluster1", DAY_MS));
-	expect_call(w, OPEN, SW_EUNAVAIL, "");
+	expect_call(w, PUBLIC, SW_EUNAVAIL, "");
 	REOPEN(.tls = make_tls(w, PKI_OU_VIEWER, "cluster1", DAY_MS));
 	expect_call(w, UNARY, SW_EDENIED, "is read-only");
 	w->refuse_all = true;
 	REOPEN(0);
-	expect_call(w, OPEN, SW_EREVOKED, "revoked yesterday");
-	assert_int_equal(w->calls, 0);
+	expect_call(w, PUBLIC, SW_EREVOKED, "revoked yesterday");
+	assert_int_equal(w->calls_handled, 0);
 }
 
 static void a_new_root_needs_a_cross_signature_and_replaces_old_connections(void **state)
@@ -827,7 +828,7 @@ static void a_new_root_needs_a_cross_signature_and_replaces_old_connections(void
 	assert_int_equal(rpc_tls_renew(hold_call(w)->conn->tls, cert, key, ca, NULL), 0);
 	advance(w, 20000);
 	expect_end(w, 2, SW_ECANCELED, "the root CA was rotated");
-	UNTIL(w->server_ends == 1);
+	UNTIL(w->server_calls_ended == 1);
 	assert_int_equal(w->server_status.code, SW_ECANCELED);
 	assert_false(rpc_channel_is_up(w->channel));
 }
@@ -973,18 +974,18 @@ static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 		request.token = text + 1 - excess;
 		n = protobuf_c_message_pack(&request.base, packed);
 		assert_int_equal(n, 100 + excess);
-		call(w, &methods[UNARY], request.token, 0);
-		expect_end(w, w->client_ends + 1, code, error);
+		start_unary_call(w, &methods[UNARY], request.token, 0);
+		expect_end(w, w->client_calls_ended + 1, code, error);
 		for (int force_send = 0; force_send < 2; force_send++) {
 			struct rpc_stream *s =
-				rpc_call(w->channel, &methods[UNARY], 0, &caller_ops, w);
+				rpc_call(w->channel, &methods[UNARY], 0, &client_ops, w);
 
 			if (force_send)
 				stream_force_send(s, packed, n);
 			else
 				assert_true(rpc_stream_send_packed(s, packed, n));
 			rpc_stream_half_close(s);
-			expect_end(w, w->client_ends + 1, code, error);
+			expect_end(w, w->client_calls_ended + 1, code, error);
 		}
 	}
 }
@@ -998,7 +999,7 @@ static void a_full_queue_becomes_writable_when_it_is_half_empty(void **state)
 
 	strcpy(w->address, "no port");
 	start_channel(w, NULL);
-	s = rpc_call(w->channel, &methods[BIDI], 0, &caller_ops, w);
+	s = rpc_call(w->channel, &methods[BIDI], 0, &client_ops, w);
 	stream_force_send(s, bytes, RPC_QUEUE_BYTES - RPC_FRAME_PREFIX_BYTES);
 	assert_true(s->queue_full);
 	assert_false(send_request(s, 1));
@@ -1115,8 +1116,8 @@ static void anonymous_callers_are_limited_to_small_messages_and_few_calls(void *
 
 	start_server(w);
 	REOPEN(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL));
-	expect_call(w, OPEN, 0, "");
-	s = rpc_call(w->channel, &methods[OPEN], 0, &caller_ops, w);
+	expect_call(w, PUBLIC, 0, "");
+	s = rpc_call(w->channel, &methods[PUBLIC], 0, &client_ops, w);
 	assert_int_equal(nghttp2_session_get_remote_settings(
 				 s->conn->h2, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS),
 			 4);
@@ -1133,7 +1134,7 @@ static void an_oversized_header_or_reply_fails_only_its_own_call(void **state)
 
 	w->server->options.max_message = 1000;
 	hold_call(w);
-	reply(w->held_stream, text);
+	reply_with_text(w->held_stream, text);
 	expect_end(w, 1, SW_ETOOBIG, "limit of 1000 bytes");
 	long_path.path = text;
 	start_call(w, &long_path);
@@ -1152,7 +1153,7 @@ static void unprocessed_data_is_counted_and_limited(void **state)
 	UNTIL(c->unhandled_bytes > 1000);
 	expect_call(w, UNARY, 0, "");
 	assert_int_equal(c->unhandled_bytes, s->in.len);
-	w->client_ends = 0;
+	w->client_calls_ended = 0;
 	rpc_stream_cancel(s);
 	expect_end(w, 1, SW_ECANCELED, "");
 	assert_int_equal(c->unhandled_bytes, 0);
@@ -1171,7 +1172,7 @@ static void unprocessed_data_is_counted_and_limited(void **state)
 static void packed_messages_respect_the_queue_limit(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, &caller_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, &client_ops, w);
 
 	assert_true(send_request(s, RPC_QUEUE_BYTES));
 	assert_false(rpc_stream_send_packed(s, "", 0));
@@ -1186,10 +1187,10 @@ static void a_paused_reader_gets_its_messages_before_the_call_ends(void **state)
 	struct rpc_stream *s = hold_call(w);
 
 	rpc_stream_pause(s, true);
-	reply(w->held_stream, "last words");
-	UNTIL(w->client_ends > 0 || s->got_trailers);
+	reply_with_text(w->held_stream, "last words");
+	UNTIL(w->client_calls_ended > 0 || s->got_trailers);
 	advance(w, 0);
-	assert_int_equal(w->messages + w->half_closes + w->client_ends, 0);
+	assert_int_equal(w->client_messages + w->half_closes + w->client_calls_ended, 0);
 	rpc_stream_pause(s, false);
 	expect_end(w, 1, 0, "");
 	assert_int_equal(w->bytes_received, 10);
@@ -1206,8 +1207,8 @@ static void a_unary_call_needs_exactly_one_valid_reply(void **state)
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
-		call(w, &methods[SLOW], "", 0);
-		UNTIL(w->calls > i);
+		start_unary_call(w, &methods[SLOW], "", 0);
+		UNTIL(w->calls_handled > i);
 		for (int k = 0; k < cases[i].count; k++)
 			assert_true(rpc_stream_send_packed(w->held_stream, cases[i].bytes,
 							   strlen(cases[i].bytes)));
@@ -1292,7 +1293,7 @@ static void send_headers(struct world *w, struct conn *c, const char *method,
 
 	s->method = &methods[BIDI];
 	s->phase = PHASE_OPEN;
-	rpc_stream_set_ops(s, &caller_ops, w);
+	rpc_stream_set_ops(s, &client_ops, w);
 	stream_attach(s, c);
 	s->id = nghttp2_submit_request(c->h2, NULL, nv, n + make_headers(nv + n, extra), NULL, s);
 	conn_mark_dirty(c);
@@ -1401,10 +1402,10 @@ static void nothing_follows_the_end_of_a_reply(void **state)
 	assert_true(send_reply(w->held_stream, 1) && rpc_stream_send_packed(w->held_stream, "", 0));
 	stream_force_send(w->held_stream, "", 0);
 	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
-	reply(w->held_stream, "again");
-	UNTIL(w->client_ends == 1 && w->server_ends == 1);
+	reply_with_text(w->held_stream, "again");
+	UNTIL(w->client_calls_ended == 1 && w->server_calls_ended == 1);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->messages, 1);
+	assert_int_equal(w->client_messages, 1);
 	assert_int_equal(w->bytes_received, 7);
 	assert_int_equal(w->half_closes, 1);
 
@@ -1414,7 +1415,7 @@ static void nothing_follows_the_end_of_a_reply(void **state)
 	stream_end(s, &(struct sw_error){.code = SW_EIO}, NGHTTP2_CANCEL);
 	expect_end(w, 2, SW_ECANCELED, "cancelled");
 	assert_int_equal(w->half_closes, 1);
-	UNTIL(w->server_ends == 2);
+	UNTIL(w->server_calls_ended == 2);
 	assert_string_equal(w->server_status.msg, "the caller has cancelled the call");
 }
 
@@ -1424,17 +1425,17 @@ static void a_handler_learns_how_its_call_ended(void **state)
 
 	hold_call(w);
 	rpc_stream_pause(w->held_stream, true);
-	reply(w->held_stream, "done");
-	UNTIL(w->server_ends == 1 && w->client_ends == 1);
+	reply_with_text(w->held_stream, "done");
+	UNTIL(w->server_calls_ended == 1 && w->client_calls_ended == 1);
 	hold_call(w);
 	assert_true(send_reply(w->held_stream, 1));
 	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
 	expect_end(w, 2, SW_EIO, "");
-	assert_int_equal(w->messages, 1); /* The queued message was dropped. */
+	assert_int_equal(w->client_messages, 1); /* The queued message was dropped. */
 	hold_call(w);
-	reply(w->held_stream, "done");
+	reply_with_text(w->held_stream, "done");
 	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
-	UNTIL(w->server_ends == 3);
+	UNTIL(w->server_calls_ended == 3);
 	assert_int_equal(w->server_status.code, 0);
 }
 
@@ -1444,9 +1445,9 @@ static void a_reply_to_an_abandoned_call_is_ignored(void **state)
 
 	stream_end(hold_call(w), &(struct sw_error){.code = SW_EIO}, NGHTTP2_NO_ERROR);
 	expect_end(w, 1, SW_EIO, "");
-	reply(w->held_stream, "late");
+	reply_with_text(w->held_stream, "late");
 	expect_call(w, UNARY, 0, "");
-	assert_int_equal(w->messages, 0);
+	assert_int_equal(w->client_messages, 0);
 }
 
 static void a_status_without_messages_is_a_complete_grpc_response(void **state)
@@ -1466,7 +1467,7 @@ static void a_status_without_messages_is_a_complete_grpc_response(void **state)
 
 static void callbacks_are_optional_and_a_half_close_is_reported_once(void **state)
 {
-	static const struct rpc_stream_ops ops = {.on_half_close = caller_on_half_close};
+	static const struct rpc_stream_ops ops = {.on_half_close = client_on_half_close};
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, NULL, NULL);
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
@@ -1474,8 +1475,8 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	rpc_unary(w->channel, &methods[UNARY], &request.base, 0, NULL, NULL);
 	rpc_stream_notify_empty(s);
 	rpc_stream_half_close(s);
-	UNTIL(w->server_ends == 1 && w->calls == 2);
-	s = rpc_call(w->channel, &methods[COUNT], 0, &caller_ops, w);
+	UNTIL(w->server_calls_ended == 1 && w->calls_handled == 2);
+	s = rpc_call(w->channel, &methods[COUNT_REQUESTS], 0, &client_ops, w);
 	expect_call(w, UNARY, 0, "");
 	w->held_stream =
 		sw_list_entry(newest_conn(w->server)->streams.next, struct rpc_stream, link);
@@ -1504,7 +1505,7 @@ static void a_client_streaming_call_gets_only_one_reply(void **state)
 	start_call(w, &upload);
 	UNTIL(w->held_stream != NULL);
 	assert_true(send_reply(w->held_stream, 1));
-	reply(w->held_stream, "again");
+	reply_with_text(w->held_stream, "again");
 	expect_end(w, 1, SW_EINTERNAL, "a second one");
 }
 
@@ -1515,7 +1516,7 @@ static void every_error_code_arrives_unchanged(void **state)
 	for (int code = SW_EREVOKED; code < 0; code++) { /* SW_EREVOKED is the lowest code */
 		hold_call(w);
 		rpc_stream_finish(w->held_stream, &(struct sw_error){.code = code, .msg = "100%"});
-		expect_end(w, w->client_ends + 1, code, "");
+		expect_end(w, w->client_calls_ended + 1, code, "");
 		assert_string_equal(w->client_status.msg, "100%");
 	}
 }
@@ -1668,7 +1669,7 @@ static void a_peer_is_confirmed_as_soon_as_it_appears_in_the_cluster_state(void 
 
 	expect_call(w, UNARY, 0, "");
 	for (int known = 0; known < 2; known++) {
-		w->peers_are_unknown = !known;
+		w->peers_are_unconfirmed = !known;
 		rpc_server_recheck_admission(w->server);
 		UNTIL(newest_conn(w->server)->peer.unconfirmed == !known);
 	}

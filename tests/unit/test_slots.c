@@ -13,7 +13,7 @@ static void set_capacity(struct world *w, uint64_t n)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		set_resources(tx, id, id == 1 ? 100 * n : 1, 0);
 	assert_int_equal(commit(w, tx), 0);
 }
@@ -23,7 +23,7 @@ static void add_reservation(struct world *w)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
-	reserve(w, tx, 100, 0);
+	set_reservations(w, tx, 100, 0);
 	assert_int_equal(commit(w, tx), 0);
 }
 
@@ -122,12 +122,12 @@ static void scaling_down_balances_the_nodes(void **state)
 	struct world *w = world_new();
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, NODES + 1, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, N_NODES + 1, 0);
 	run(w, 500);
-	assert_int_equal(count_running(w, 0), NODES + 1);
-	scale(w, NODES);
+	assert_int_equal(count_running(w, 0), N_NODES + 1);
+	scale(w, N_NODES);
 	run(w, 50);
-	for (uint64_t node_id = 1; node_id <= NODES; node_id++)
+	for (uint64_t node_id = 1; node_id <= N_NODES; node_id++)
 		assert_int_equal(count_running(w, node_id), 1);
 	world_free(w);
 }
@@ -140,11 +140,11 @@ static void restart_attempts_are_counted_even_without_task_history(void **state)
 	Pb__RestartPolicy *policy = msg_new(&pb__restart_policy__descriptor);
 
 	(void)state;
-	w->fail_image = "v1";
+	w->failing_image = "v1";
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->task_history_limit = 1;
-	reserve(w, tx, 0, 0)->restart = policy;
+	set_reservations(w, tx, 0, 0)->restart = policy;
 	policy->max_attempts = 3;
 	policy->window_ms = 3600000;
 	assert_int_equal(commit(w, tx), 0);
@@ -163,7 +163,7 @@ static void a_standalone_container_has_one_task_and_may_remove_itself(void **sta
 		struct store_tx *tx;
 		Pb__ServiceSpec *s = edit_service(w, &tx)->spec;
 
-		s->task = msg_clone(&reserve(w, tx, 0, 0)->base);
+		s->task = msg_clone(&set_reservations(w, tx, 0, 0)->base);
 		s->task->standalone = msg_new(&pb__standalone_container__descriptor);
 		s->task->standalone->auto_remove = auto_remove;
 		assert_int_equal(commit(w, tx), 0);

@@ -285,10 +285,10 @@ static void no_connection_is_refused_while_load_balancing_rules_change(void **st
 	struct vip_fixture v = {.lb = lb_new(NETWORK_ID)};
 
 	feed_network(&v.seen, NETWORK_ID);
-	run("ip address add 10.9.1.1/32 dev lo");
+	run_shell("ip address add 10.9.1.1/32 dev lo");
 	put_service(&v.seen, WEB, VIP, 0);
 	for (uint32_t i = 1; i <= 3; i++) {
-		run("ip address add 10.9.1.%u/32 dev lo", i + 1);
+		run_shell("ip address add 10.9.1.%u/32 dev lo", i + 1);
 		f->servers[f->n_servers++] = helper_start(false, serve);
 		start_serving_at(&f->servers[i - 1], addr_to_v4_mapped(VIP + i), PORT);
 		put_task(&v.seen, WEB, i, VIP + i, false);
@@ -309,30 +309,33 @@ static void set_up_gate_network(struct fixture *f)
 	f->client = helper_start(true, connect_repeatedly);
 	f->servers[f->n_servers++] = helper_start(true, serve);
 	/* Duplicate address detection would make a new IPv6 address unusable for a second. */
-	run("sysctl -qw net.ipv6.conf.default.accept_dad=0");
-	run("nsenter -t %d -n sysctl -qw net.ipv6.conf.default.accept_dad=0", f->client.pid);
-	run("nsenter -t %d -n sysctl -qw net.ipv6.conf.default.accept_dad=0", f->servers[0].pid);
-	run("ip link add vx up type bridge");
-	run("ip link add up0 up type veth peer name eth0 netns %d", f->client.pid);
-	run("ip link add gw0 up type veth peer name eth0 netns %d", f->servers[0].pid);
-	run("sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.all.rp_filter=0 "
-	    "net.ipv6.conf.all.forwarding=1");
-	run("ip address add 192.168.77.1/24 dev up0 && ip address add fd77::1/64 dev up0 nodad && "
-	    "ip address add 172.18.0.1/16 dev gw0 && ip address add %s/112 dev gw0 nodad",
-	    addr_text(ADDR_IPV6, GATEWAY).s);
-	run("nsenter -t %d -n sh -c 'ip address add 192.168.77.99/24 dev eth0 && "
-	    "ip address add fd77::99/64 dev eth0 nodad && ip link set eth0 up && "
-	    "ip route add 198.18.0.0/15 via 192.168.77.1 && "
-	    "ip route add %s/111 via fd77::1'",
-	    f->client.pid, addr_text(ADDR_IPV6, plan_identity_address(0)).s);
+	run_shell("sysctl -qw net.ipv6.conf.default.accept_dad=0");
+	run_shell("nsenter -t %d -n sysctl -qw net.ipv6.conf.default.accept_dad=0", f->client.pid);
+	run_shell("nsenter -t %d -n sysctl -qw net.ipv6.conf.default.accept_dad=0",
+		  f->servers[0].pid);
+	run_shell("ip link add vx up type bridge");
+	run_shell("ip link add up0 up type veth peer name eth0 netns %d", f->client.pid);
+	run_shell("ip link add gw0 up type veth peer name eth0 netns %d", f->servers[0].pid);
+	run_shell("sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.all.rp_filter=0 "
+		  "net.ipv6.conf.all.forwarding=1");
+	run_shell("ip address add 192.168.77.1/24 dev up0 && ip address add fd77::1/64 dev up0 "
+		  "nodad && "
+		  "ip address add 172.18.0.1/16 dev gw0 && ip address add %s/112 dev gw0 nodad",
+		  addr_text(ADDR_IPV6, GATEWAY).s);
+	run_shell("nsenter -t %d -n sh -c 'ip address add 192.168.77.99/24 dev eth0 && "
+		  "ip address add fd77::99/64 dev eth0 nodad && ip link set eth0 up && "
+		  "ip route add 198.18.0.0/15 via 192.168.77.1 && "
+		  "ip route add %s/111 via fd77::1'",
+		  f->client.pid, addr_text(ADDR_IPV6, plan_identity_address(0)).s);
 	for (uint32_t i = 1; i <= 6; i++)
-		run("nsenter -t %d -n sh -c 'ip address add %s/16 dev eth0 && "
-		    "ip address add %s/112 dev eth0 nodad'",
-		    f->servers[0].pid, addr_text(ADDR_IPV4, GATEWAY + i).s,
-		    addr_text(ADDR_IPV6, GATEWAY + i).s);
-	run("nsenter -t %d -n sh -c 'ip link set eth0 up && ip route add default via 172.18.0.1 && "
-	    "ip route add default via %s'",
-	    f->servers[0].pid, addr_text(ADDR_IPV6, GATEWAY).s);
+		run_shell("nsenter -t %d -n sh -c 'ip address add %s/16 dev eth0 && "
+			  "ip address add %s/112 dev eth0 nodad'",
+			  f->servers[0].pid, addr_text(ADDR_IPV4, GATEWAY + i).s,
+			  addr_text(ADDR_IPV6, GATEWAY + i).s);
+	run_shell("nsenter -t %d -n sh -c 'ip link set eth0 up && ip route add default via "
+		  "172.18.0.1 && "
+		  "ip route add default via %s'",
+		  f->servers[0].pid, addr_text(ADDR_IPV6, GATEWAY).s);
 	start_serving_at(&f->servers[0], in6addr_any, PORT);
 }
 
@@ -340,7 +343,7 @@ static void apply_gate(struct fixture *f, struct gate_world *g, unsigned round)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	gate_append_next(g, round, &text);
+	gate_append_changes(g, round, &text);
 	rules_load(&f->rules, &text);
 	sw_buf_fini(&text);
 }
@@ -369,7 +372,7 @@ static void change_nodes(struct fixture *f, void *arg, unsigned round)
 	struct gate_world *g = arg;
 
 	if (round % 2 == 0)
-		put_node(&g->seen, SELF + 1, UNDERLAY + 1);
+		put_node(&g->seen, SELF + 1, NODE_ADDRESS + 1);
 	else
 		feed_node_removal(&g->seen, SELF + 1);
 	apply_gate(f, g, round);
@@ -452,7 +455,7 @@ static void change_host_ports(struct fixture *f, void *keep_base, unsigned round
 	static const struct plan_host host = {.gateway = GATEWAY,
 					      .prefix = 16,
 					      .mtu = 1450,
-					      .underlay_address = UNDERLAY,
+					      .underlay_address = NODE_ADDRESS,
 					      .node_number = SELF,
 					      .vxlan_port = 4789,
 					      .encrypted_vxlan_port = 4790,
@@ -480,8 +483,8 @@ static void no_connection_is_refused_while_host_ports_change(void **state)
 {
 	struct fixture *f = *state;
 
-	run("ip address add 10.9.1.1/32 dev lo");
-	run("ip address add 198.18.0.%d/32 dev lo", SELF);
+	run_shell("ip address add 10.9.1.1/32 dev lo");
+	run_shell("ip address add 198.18.0.%d/32 dev lo", SELF);
 	f->servers[f->n_servers++] = helper_start(false, serve);
 	start_serving_at(&f->servers[0], addr_to_v4_mapped(plan_identity_address(SELF)), PUBLISHED);
 	f->client = helper_start(false, connect_repeatedly);

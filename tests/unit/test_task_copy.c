@@ -87,7 +87,7 @@ static const struct rpc_stream *served_stream(const struct world *w)
 static void run_copy(struct world *w, bool slow_reader)
 {
 	static const struct rpc_stream_ops ops = {.on_message = client_on_data,
-						  .on_end = caller_on_end};
+						  .on_end = client_on_end};
 	struct call_env env = {.loop = &w->loop};
 	const struct rpc_table tables[] = {{served_methods, &env}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
@@ -112,7 +112,7 @@ static void run_copy(struct world *w, bool slow_reader)
 	       (served_stream(w) == NULL || rpc_stream_queued(served_stream(w)) < RPC_QUEUE_BYTES))
 		uv_run(&w->loop, UV_RUN_ONCE);
 	rpc_stream_pause(s, false);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->bytes_received, archive_size);
 }
 

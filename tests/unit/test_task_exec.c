@@ -67,7 +67,7 @@ void rt_process_stop(struct rt_process *p, uint64_t grace_ms)
 }
 
 /* Counts the output. The fixture's `bytes_received` is reused to hold the exit code. */
-static void client_on_reply(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void client_on_exec_reply(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ExecReply *r = (const Pb__ExecReply *)m;
 
@@ -86,8 +86,8 @@ static const struct rpc_method served_methods[] = {
 
 static struct rpc_stream *start_exec(struct world *w, struct call_env *env, bool detach)
 {
-	static const struct rpc_stream_ops ops = {.on_message = client_on_reply,
-						  .on_end = caller_on_end};
+	static const struct rpc_stream_ops ops = {.on_message = client_on_exec_reply,
+						  .on_end = client_on_end};
 	const struct rpc_table tables[] = {{served_methods, env}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
 	char *command[] = {(char *)"sleep"};
@@ -132,7 +132,7 @@ static void the_caller_gets_the_exit_code(void **state)
 
 	start_exec(w, &env, false);
 	end_process(3);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, 3);
 	assert_int_equal(process.n_stops, 0);
@@ -146,13 +146,13 @@ static void invalid_commands_are_not_started(void **state)
 					   "command: x detach: true tty: true",
 					   "command: x env: A",
 					   "command: x env: \"=a\""};
-	static const struct rpc_stream_ops ops = {.on_end = caller_on_end};
+	static const struct rpc_stream_ops ops = {.on_end = client_on_end};
 	struct world *w = *state;
 	struct call_env env = {.hostname = "n1"};
 
 	start_exec(w, &env, false);
 	end_process(0);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text =
 			sw_asprintf("start { at { task_id: 0000000000005 } %s }", rows[i]);
@@ -160,7 +160,7 @@ static void invalid_commands_are_not_started(void **state)
 
 		assert_true(rpc_stream_send(rpc_call(w->channel, &served_methods[0], 0, &ops, w),
 					    request));
-		run_until(w, &w->client_ends, w->client_ends + 1);
+		run_until(w, &w->client_calls_ended, w->client_calls_ended + 1);
 		assert_int_equal(w->client_status.code, SW_EINVAL);
 	}
 }
@@ -206,7 +206,7 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	run_until(w, &ticks, 1);
 	uv_close((uv_handle_t *)&timer, NULL);
 	rpc_stream_pause(s, false);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(received_bytes[0], written);
 	assert_int_equal(received_bytes[1], 1);
 	assert_int_equal(w->bytes_received, 3);

@@ -78,7 +78,7 @@ static void client_on_data(struct rpc_stream *s, const ProtobufCMessage *m, void
 
 	(void)s;
 	w->bytes_received += r->data.len;
-	w->messages += r->end; /* counts only the reply that ends the task's output */
+	w->client_messages += r->end; /* counts only the reply that ends the task's output */
 }
 
 static const struct rpc_method served_methods[] = {
@@ -91,7 +91,7 @@ static const struct rpc_method served_methods[] = {
 static void forward_one_connection(struct world *w, bool is_busy)
 {
 	static const struct rpc_stream_ops ops = {.on_message = client_on_data,
-						  .on_end = caller_on_end};
+						  .on_end = client_on_end};
 	struct call_env env = {.loop = &w->loop};
 	const struct rpc_table tables[] = {{served_methods, &env}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
@@ -125,14 +125,14 @@ static void forward_one_connection(struct world *w, bool is_busy)
 	request.start = &start;
 	s = rpc_call(w->channel, &served_methods[0], 0, &ops, w);
 	assert_true(rpc_stream_send(s, &request.base));
-	run_until(w, &w->messages, 1); /* until the server has half-closed the connection */
+	run_until(w, &w->client_messages, 1); /* until the server has half-closed the connection */
 	assert_int_equal(w->bytes_received, 5);
 	request.part_case = PB__FORWARD_REQUEST__PART_DATA;
 	request.data = (ProtobufCBinaryData){3, (uint8_t *)"bye"};
-	assert_int_equal(w->client_ends, 0);
+	assert_int_equal(w->client_calls_ended, 0);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	run_until(w, &w->client_ends, 1);
+	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
 	pthread_join(thread, NULL);
 	assert_string_equal(task_server.received, "bye");

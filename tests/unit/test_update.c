@@ -57,7 +57,7 @@ static void an_update_to_a_missing_image_rolls_back_at_the_deadline(void **state
 	struct world *w = setup_replicas(5);
 
 	(void)state;
-	w->hang_image = "v2";
+	w->hanging_image = "v2";
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
 	set_progress_deadline(w, 3000);
@@ -120,7 +120,7 @@ static void an_update_that_continues_past_failures_reports_them(void **state)
 	struct world *w = setup_replicas(4);
 
 	(void)state;
-	w->fail_image = "bad";
+	w->failing_image = "bad";
 	begin_update(w, "bad", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_CONTINUE);
 	run(w, 3000);
@@ -140,7 +140,7 @@ static void old_tasks_stop_once_their_successors_finally_run(void **state)
 	struct store_iter it = {0};
 
 	(void)state;
-	w->fail_image = "bad";
+	w->failing_image = "bad";
 	begin_update(w, "bad", ALL_AT_ONCE, PB__UPDATE_ORDER__START_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_CONTINUE);
 	run(w, 3000);
@@ -149,7 +149,7 @@ static void old_tasks_stop_once_their_successors_finally_run(void **state)
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_RUNNING)
 			assert_true(t->moving); /* this flag allows two tasks in one slot */
-	w->fail_image = NULL;
+	w->failing_image = NULL;
 	run(w, 400000);
 	assert_int_equal(count_running_image(w, "bad"), 4);
 	assert_int_equal(count_running_image(w, "v1"), 0);
@@ -199,7 +199,7 @@ static void a_paused_update_reports_the_reason_and_a_new_update_replaces_it(void
 	struct world *w = setup_replicas(3);
 
 	(void)state;
-	w->fail_image = "bad";
+	w->failing_image = "bad";
 	begin_update(w, "bad", ONE_BY_ONE, PB__UPDATE_ORDER__START_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 2000);
@@ -279,7 +279,7 @@ static void a_drain_without_spare_capacity_waits_for_its_deadline(void **state)
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
 	(void)state;
-	for (uint64_t id = 1; id <= NODES; id++) {
+	for (uint64_t id = 1; id <= N_NODES; id++) {
 		Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, id);
 
 		n->spec->availability = id == 1 ? PB__AVAILABILITY__DRAIN : PB__AVAILABILITY__PAUSE;
@@ -331,7 +331,7 @@ static void a_start_first_update_may_exceed_max_replicas_per_node(void **state)
 		assert_true(count_running(w, ANY_NODE) >= 3);
 	}
 	assert_int_equal(count_running_image(w, "v2"), 3);
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_int_equal(count_running(w, id), 1);
 	world_free(w);
 }
@@ -432,14 +432,14 @@ static void rebalancing_ignores_full_nodes(void **state)
 	(void)state;
 	set_availability(w, 3, PB__AVAILABILITY__DRAIN);
 	tx = store_tx_new(w->store, wall_ms(w));
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		set_resources(tx, id, id == 3 ? 10 : 1000, 0);
 	assert_int_equal(commit(w, tx), 0);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 4, 0);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, web_id(w)))->spec->rebalance =
 		PB__REBALANCE__REBALANCE_ON_JOIN;
-	reserve(w, tx, 100, 0);
+	set_reservations(w, tx, 100, 0);
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 1000);
 	set_availability(w, 3, PB__AVAILABILITY__ACTIVE);
@@ -471,7 +471,7 @@ static void report_new_task_status(struct world *w, Pb__TaskState state, uint32_
 	s.restarts = restarts;
 	leader_record_status(w->leader, t->node_id, &s);
 	w->now_ms += 300; /* the leader batches reports of restarts */
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		leader_record_heartbeat(w->leader, id, w->now_ms);
 	while ((tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms)) != NULL)
 		leader_finish_pass(w->leader, commit(w, tx));
@@ -586,7 +586,7 @@ static void a_generation_that_rolled_back_is_marked_as_failed(void **state)
 	add_generation(tx, 1);
 	add_generation(tx, 2);
 	assert_int_equal(commit(w, tx), 0);
-	w->fail_image = "bad";
+	w->failing_image = "bad";
 	begin_update(w, "bad", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
 	run(w, 10000);

@@ -25,7 +25,7 @@ static struct world *setup_old_cluster(void)
 	struct world *w = world_new();
 
 	store_set_supported_level(w->store, NEWEST_LEVEL);
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		report_level(w, id, OLD_LEVEL);
 	return w;
 }
@@ -69,7 +69,7 @@ static void a_downgrade_restarts_the_waiting_period(void **state)
 	struct world *w = setup_old_cluster();
 
 	(void)state;
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		report_level(w, id, NEW_LEVEL);
 	skip_day(w, 1000);
 	report_level(w, 2, OLD_LEVEL);
@@ -91,7 +91,7 @@ static void the_leader_wakes_up_when_the_level_is_due_to_rise(void **state)
 	int64_t due_ms;
 
 	(void)state;
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		report_level(w, id, NEW_LEVEL);
 	due_ms = upgrade_due_ms(w->store);
 	assert_int_equal(leader_due_in(w->leader, due_ms - 60000, w->now_ms), ALIVE_MAX_GAP_MS);
@@ -113,7 +113,7 @@ static void removed_nodes_and_nodes_that_never_reported_do_not_count(void **stat
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
 	(void)state;
-	add_node(w, tx, NODES + 1);
+	add_node(w, tx, N_NODES + 1);
 	assert_int_equal(commit(w, tx), 0);
 	report_level(w, 1, NEW_LEVEL);
 	report_level(w, 3, NEW_LEVEL);
@@ -147,7 +147,7 @@ static void the_level_does_not_rise_while_it_is_on_hold(void **state)
 	(void)state;
 	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->level_held = true;
 	assert_int_equal(commit(w, tx), 0);
-	for (uint64_t id = 1; id <= NODES; id++)
+	for (uint64_t id = 1; id <= N_NODES; id++)
 		report_level(w, id, NEW_LEVEL);
 	skip_day(w, 0);
 	run(w, 1000);

@@ -73,7 +73,7 @@ static Pb__Healthcheck *make_healthcheck(const char *test_word)
 
 static void expect_refused(struct world *w, Pb__StackSpec *s, const char *message)
 {
-	Pb__StackApplyReply *r = new_reply();
+	Pb__StackApplyReply *r = new_stack_apply_reply();
 	uint64_t index_before = w->index;
 
 	assert_int_not_equal(try_deploy(w, s, false, false, r), 0);
