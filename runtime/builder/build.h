@@ -18,12 +18,12 @@ struct build {
 	struct bld_file file;
 	struct bld_program program;
 	char **global_args;             /* the ARGs before the first FROM, as NAME=value */
-	char created[32];               /* SOURCE_DATE_EPOCH in RFC 3339 format, or "" if unset */
+	char created_time[32];          /* SOURCE_DATE_EPOCH in RFC 3339 format, or "" */
 	char *mounts_dir, *secrets_dir; /* folders that hold mount points and secret files */
 	struct stage *stages;           /* one for each element of program.stages */
 	pthread_mutex_t lock;
 	pthread_cond_t changed;    /* signalled when a step or a stage ends */
-	unsigned free_slots;       /* how many more steps may run concurrently */
+	unsigned free_step_slots;  /* how many more steps may run concurrently */
 	unsigned last_step_number; /* steps are numbered to identify them in events */
 	char **held_layers;        /* diff IDs of the layers to release when the build ends */
 	char **pinned_images;      /* IDs of the images to unpin when the build ends */

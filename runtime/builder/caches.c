@@ -3,11 +3,12 @@
  * backed by a folder in `caches_dir`. The folder is named after a hash of the cache's ID.
  *
  * A step holds a shared or exclusive flock on its folder, depending on the sharing mode; removing a
- * folder requires an exclusive lock. The kernel releases the lock when a process is killed. Since a
- * folder may be removed after it is opened but before it is locked, the path is checked again once
- * the lock is held. A folder is renamed before it is emptied, so that a new step gets either the
- * whole folder or a new one, never a partly deleted one. If a process is killed while emptying a
- * renamed folder, the next bld_caches_prune deletes the rest.
+ * folder requires an exclusive lock. The kernel releases the lock when a process is killed. A
+ * folder may be removed after a step has opened it but before the step has locked it. So once the
+ * step holds the lock, it checks that the folder is still at its path. A folder is renamed before
+ * it is emptied, so that a new step gets either the whole folder or a new one, never a partly
+ * deleted one. If a process is killed while emptying a renamed folder, the next bld_caches_prune
+ * deletes the rest.
  */
 #include "runtime/builder/caches.h"
 
@@ -77,7 +78,7 @@ static int open_and_lock_folder(const char *dir, const char *id, int lock_mode, 
 int bld_cache_open(const char *caches_dir, const char *id, enum bld_sharing sharing, char **ret_dir,
 		   int *ret_fd, struct sw_error *err)
 {
-	unsigned n_folders = sharing == BLD_PRIVATE ? BLD_MAX_PRIVATE_COPIES : 1;
+	unsigned n_folders = sharing == BLD_PRIVATE ? BLD_MAX_PRIVATE_FOLDERS : 1;
 	char hex[SW_SHA256_HEX_SIZE];
 	int rc = 1;
 
@@ -100,7 +101,7 @@ void bld_cache_close(int fd)
 	close(fd);
 }
 
-/* ---- removing ---- */
+/* ---- pruning ---- */
 
 struct folder {
 	char *name;
@@ -162,9 +163,9 @@ static size_t list_folders(const char *caches_dir, struct folder **ret)
 static int remove_folder(const char *caches_dir, const char *name, struct sw_error *err)
 {
 	sw_autofree char *dir = sw_asprintf("%s/%s", caches_dir, name);
-	sw_autofree char *trash = *name == TRASH_PREFIX
-					  ? sw_strdup(dir)
-					  : sw_asprintf("%s/%c%s", caches_dir, TRASH_PREFIX, name);
+	sw_autofree char *trash_path =
+		*name == TRASH_PREFIX ? sw_strdup(dir)
+				      : sw_asprintf("%s/%c%s", caches_dir, TRASH_PREFIX, name);
 	int fd = open(dir, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC), rc = 0;
 
 	if (fd < 0)
@@ -173,8 +174,8 @@ static int remove_folder(const char *caches_dir, const char *name, struct sw_err
 		close(fd);
 		return 0;
 	}
-	if (*name != TRASH_PREFIX && rename(dir, trash) < 0) {
-		/* Another process is already removing an earlier folder of this name. */
+	if (*name != TRASH_PREFIX && rename(dir, trash_path) < 0) {
+		/* ENOTEMPTY or EEXIST: an older folder of this name is still being removed. */
 		if (errno != ENOTEMPTY && errno != EEXIST)
 			rc = sw_fail_sys(err, errno, "rename %s", dir);
 		close(fd);
@@ -186,14 +187,14 @@ static int remove_folder(const char *caches_dir, const char *name, struct sw_err
 	 * Concurrent prunes are still locked out, because they need an exclusive lock.
 	 */
 	if (lock_folder(fd, LOCK_SH | LOCK_NB) == 0) {
-		rc = sw_remove_tree(trash, err);
+		rc = sw_remove_tree(trash_path, err);
 		rc = rc == 0 ? 1 : rc;
 	}
 	close(fd);
 	return rc;
 }
 
-int bld_caches_prune(const char *caches_dir, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
+int bld_caches_prune(const char *caches_dir, int64_t cutoff_ms, uint64_t keep_bytes, size_t *ret_n,
 		     uint64_t *ret_bytes, struct sw_error *err)
 {
 	struct folder *folders;
@@ -204,24 +205,24 @@ int bld_caches_prune(const char *caches_dir, int64_t before_ms, uint64_t keep_by
 	for (size_t i = 0; i < n; i++) {
 		sw_autofree char *dir = sw_asprintf("%s/%s", caches_dir, folders[i].name);
 		bool is_trash_or_stale =
-			*folders[i].name == TRASH_PREFIX || folders[i].last_used_ms < before_ms;
+			*folders[i].name == TRASH_PREFIX || folders[i].last_used_ms < cutoff_ms;
 		uint64_t bytes =
 			is_trash_or_stale || keep_bytes != UINT64_MAX ? disk_usage(dir) : 0;
 		struct sw_error folder_err = {0};
-		int removed = 0;
+		int remove_rc = 0;
 
 		if (is_trash_or_stale ||
 		    (keep_bytes != UINT64_MAX && kept_bytes + bytes > keep_bytes))
-			removed = remove_folder(caches_dir, folders[i].name, &folder_err);
-		if (removed == 1) {
+			remove_rc = remove_folder(caches_dir, folders[i].name, &folder_err);
+		if (remove_rc == 1) {
 			*ret_n += *folders[i].name != TRASH_PREFIX;
 			*ret_bytes += bytes;
 		} else {
 			kept_bytes += bytes;
 		}
-		if (removed < 0 && rc == 0) {
+		if (remove_rc < 0 && rc == 0) {
 			*err = folder_err;
-			rc = removed;
+			rc = remove_rc;
 		}
 		free(folders[i].name);
 	}

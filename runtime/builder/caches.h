@@ -14,16 +14,16 @@
 /** How steps share a folder, from least to most strict. */
 enum bld_sharing {
 	BLD_SHARED,  /* several steps may use it at once */
-	BLD_PRIVATE, /* exclusive: other steps get a separate folder */
+	BLD_PRIVATE, /* exclusive: each concurrent step gets a folder of its own */
 	BLD_LOCKED,  /* exclusive: other steps wait */
 };
 
-enum { BLD_MAX_PRIVATE_COPIES = 64 }; /* the maximum number of private folders per ID */
+enum { BLD_MAX_PRIVATE_FOLDERS = 64 }; /* per cache, with BLD_PRIVATE sharing */
 
 /**
- * Opens the cache folder for an ID, creating it if necessary. The folder stays locked, and can't be
- * removed, until bld_cache_close(*ret_fd). The caller frees *ret_dir. Returns 1 if another step
- * holds a conflicting lock: try again later.
+ * Opens the folder for the cache named `id`, creating the folder if necessary. The folder stays
+ * locked, and can't be removed, until bld_cache_close(*ret_fd). The caller frees *ret_dir. Returns
+ * 1 if another step holds a conflicting lock: try again later.
  */
 int bld_cache_open(const char *caches_dir, const char *id, enum bld_sharing sharing, char **ret_dir,
 		   int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
@@ -31,10 +31,10 @@ int bld_cache_open(const char *caches_dir, const char *id, enum bld_sharing shar
 void bld_cache_close(int fd);
 
 /**
- * Removes folders that have not been used since the Unix time `before_ms`, then the least recently
+ * Removes folders that have not been used since the Unix time `cutoff_ms`, then the least recently
  * used ones until the remaining folders take up at most `keep_bytes`. A folder that a step is using
- * is never removed. Continues after errors, and reports the first error. Adds the number and size
- * of the removed folders to *ret_n and *ret_bytes.
+ * is never removed. If a removal fails, continues with the other folders and reports the first
+ * error. Adds the number and size of the removed folders to *ret_n and *ret_bytes.
  */
-int bld_caches_prune(const char *caches_dir, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
+int bld_caches_prune(const char *caches_dir, int64_t cutoff_ms, uint64_t keep_bytes, size_t *ret_n,
 		     uint64_t *ret_bytes, struct sw_error *err) SW_MUST_CHECK;

@@ -25,7 +25,7 @@
 
 enum {
 	KEEP_RECENT_S = 600, /* files used this recently are never pruned */
-	SENDFILE_MAX = 64 << 20,
+	SENDFILE_MAX_BYTES = 64 << 20,
 };
 
 struct entry {
@@ -35,7 +35,7 @@ struct entry {
 	uint64_t size;
 	int64_t mtime; /* seconds; not part of any digest */
 	uint8_t digest[SW_SHA256_SIZE];
-	uint32_t index; /* the entry's position in the sender's list */
+	uint32_t index; /* the entry's position in the client's list */
 };
 
 struct bld_context {
@@ -43,7 +43,7 @@ struct bld_context {
 	struct entry *entries; /* sorted by path once the context is sealed */
 	size_t n, cap;
 	size_t path_bytes;      /* including link targets */
-	uint32_t *sorted_index; /* maps the sender's index to the index in `entries` */
+	uint32_t *sorted_index; /* maps the client's index to the index in `entries` */
 
 	/* The file that is being received: */
 	int fd; /* -1 if there is none */
@@ -51,6 +51,7 @@ struct bld_context {
 	uint64_t received_bytes;
 	struct sw_sha256 *hash;
 	char *tmp_path;
+
 	pthread_mutex_t lock; /* guards `tree` */
 	char *tree;           /* the tree's path; NULL until it is needed */
 };
@@ -129,7 +130,7 @@ static int charge_quota(struct bld_context *c, size_t bytes, struct sw_error *er
 }
 
 int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64_t size,
-		    int64_t mtime, const char *hex, const char *target, struct sw_error *err)
+		    int64_t mtime, const char *digest_hex, const char *target, struct sw_error *err)
 {
 	struct entry e = {.mode = mode, .size = size, .mtime = mtime, .index = (uint32_t)c->n};
 	int rc;
@@ -139,7 +140,8 @@ int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64
 	if (!S_ISREG(mode) && !S_ISDIR(mode) && !S_ISLNK(mode))
 		return sw_fail(err, SW_EINVAL, "context: %.200s is not a file, folder or link",
 			       path);
-	if (S_ISREG(mode) && (strlen(hex) != 64 || !sw_unhex(hex, sizeof e.digest, e.digest)))
+	if (S_ISREG(mode) &&
+	    (strlen(digest_hex) != 64 || !sw_unhex(digest_hex, sizeof e.digest, e.digest)))
 		return sw_fail(err, SW_EINVAL, "context: %.200s has no valid digest", path);
 	if (S_ISLNK(mode) && (*target == 0 || strlen(target) > BLD_CONTEXT_PATH_MAX))
 		return sw_fail(err, SW_EINVAL, "context: the link %.200s has no valid target",
@@ -256,7 +258,7 @@ static int begin_receiving(struct bld_context *c, uint32_t index, struct sw_erro
 	c->fd = mkostemp(c->tmp_path, O_CLOEXEC);
 	if (c->fd < 0) {
 		free(take_ptr(&c->tmp_path));
-		return sw_fail_sys(err, errno, "store a file of the context");
+		return sw_fail_sys(err, errno, "store a file from the build context");
 	}
 	c->hash = sw_sha256_new();
 	c->receiving_index = index;
@@ -275,7 +277,7 @@ static int finish_receiving(struct bld_context *c, const struct entry *e, struct
 		rc = sw_fail(err, SW_ECONFLICT, "context: %s changed while it was being sent",
 			     e->path);
 	else if (fchmod(c->fd, e->mode & 07777) < 0 || rename(c->tmp_path, path) < 0)
-		rc = sw_fail_sys(err, errno, "store a file of the context");
+		rc = sw_fail_sys(err, errno, "store a file from the build context");
 	if (rc == 0)
 		free(take_ptr(&c->tmp_path));
 	stop_receiving(c);
@@ -304,7 +306,7 @@ int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t
 		int write_rc = sw_write_all(c->fd, p, n);
 
 		if (write_rc < 0)
-			rc = sw_fail_sys(err, -write_rc, "store a file of the context");
+			rc = sw_fail_sys(err, -write_rc, "store a file from the build context");
 		sw_sha256_add(c->hash, p, n);
 	}
 	if (rc == 0 && is_last)
@@ -322,8 +324,8 @@ int64_t bld_context_mtime(const struct bld_context *c, const char *path)
 	return e != NULL && e->mtime > 0 ? e->mtime : -1;
 }
 
-int bld_context_read_file(const struct bld_context *c, const char *path, size_t max, char **ret,
-			  size_t *ret_n, struct sw_error *err)
+int bld_context_read_file(const struct bld_context *c, const char *path, size_t max_bytes,
+			  char **ret, size_t *ret_n, struct sw_error *err)
 {
 	sw_autofree char *clean = bld_path_clean(path);
 	const struct entry *e = find_entry(c, clean);
@@ -331,7 +333,7 @@ int bld_context_read_file(const struct bld_context *c, const char *path, size_t 
 	if (e == NULL || !S_ISREG(e->mode))
 		return sw_fail(err, SW_ENOTFOUND, "the context has no file %s", clean);
 	sw_autofree char *pool_file = pool_path(c, e);
-	return sw_read_file(pool_file, max, ret, ret_n, err);
+	return sw_read_file(pool_file, max_bytes, ret, ret_n, err);
 }
 
 /* ---- digests ---- */
@@ -349,8 +351,8 @@ static void digest_entry(struct sw_sha256 *hash, const struct entry *e, const ch
 }
 
 /*
- * Hashes everything below a folder. For a folder "a", the binary search looks for "a/" rather than
- * "a", because a sibling such as "a.b" sorts between the folder and its entries.
+ * Hashes everything below a folder. A binary search finds the folder's first entry. For a folder
+ * "a", it looks for "a/" rather than "a", because a sibling such as "a.b" sorts between the two.
  */
 static void digest_folder_contents(struct sw_sha256 *hash, const struct bld_context *c,
 				   const char *dir, const struct bld_ignore *exclude)
@@ -378,7 +380,7 @@ static void digest_folder_contents(struct sw_sha256 *hash, const struct bld_cont
  * Whether the path or one of its parents is a symbolic link. Resolving such a path requires the
  * tree on disk.
  */
-static bool crosses_link(const struct bld_context *c, const char *path)
+static bool passes_through_symlink(const struct bld_context *c, const char *path)
 {
 	sw_autofree char *prefix = sw_strdup(path);
 
@@ -412,8 +414,8 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 	if (*path == 0) {
 		digest_folder_contents(hash, c, "", exclude);
 		n_matches = 1;
-	} else if (crosses_link(c, path)) {
-		rc = sw_fail(err, SW_EUNSUPP, "the path contains a link");
+	} else if (passes_through_symlink(c, path)) {
+		rc = sw_fail(err, SW_EUNSUPP, "the path passes through a symbolic link");
 	} else if (!bld_glob_has_wildcard(path)) {
 		const struct entry *e = find_entry(c, path);
 
@@ -431,7 +433,8 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 				continue;
 			n_matches++;
 			if (S_ISLNK(e->mode))
-				rc = sw_fail(err, SW_EUNSUPP, "the path contains a link");
+				rc = sw_fail(err, SW_EUNSUPP,
+					     "the path passes through a symbolic link");
 			digest_entry(hash, e, e->path);
 			if (S_ISDIR(e->mode))
 				digest_folder_contents(hash, c, e->path, exclude);
@@ -477,7 +480,7 @@ static int replace_with_copy(const char *path, struct sw_error *err)
 	if (out < 0)
 		return sw_fail_sys(err, errno, "create %s", tmp);
 	do
-		n = sendfile(out, in, NULL, SENDFILE_MAX);
+		n = sendfile(out, in, NULL, SENDFILE_MAX_BYTES);
 	while (n > 0 || (n < 0 && errno == EINTR));
 	if (n == 0 && fchmod(out, st.st_mode & 07777) == 0 && rename(tmp, path) == 0)
 		return 0;
@@ -536,8 +539,8 @@ static int make_tree(const struct bld_context *c, const char *dir, struct sw_err
 	return rc;
 }
 
-int bld_context_tree(struct bld_context *c, struct img_store *store, const char **ret,
-		     struct sw_error *err)
+int bld_context_ensure_tree(struct bld_context *c, struct img_store *store, const char **ret,
+			    struct sw_error *err)
 {
 	sw_autofree char *tmp = NULL;
 	int rc = 0;

@@ -1,13 +1,13 @@
 /**
  * Holds a build's context (the files that the client sends) on the node that runs the build. A
- * context is a list of paths with digests. The files' contents are in a pool, a folder that is kept
- * between builds, so the client sends only the files that the pool lacks. A tree of files is
- * assembled from the list and the pool only when a Dockerfile instruction needs it, so a fully
- * cached build never creates one.
+ * context is a list of entries (files, folders and symbolic links), with a digest for each file.
+ * The files' contents are in a pool, a folder that is kept between builds, so the client sends only
+ * the files that the pool lacks. A tree of files is assembled from the list and the pool only when
+ * a Dockerfile instruction needs it. A fully cached build never assembles the tree.
  *
  * Paths come from another machine, so they are checked: they must be normalized, relative and free
  * of "..". All contexts of this process together hold at most BLD_CONTEXT_ENTRIES_MAX entries and
- * BLD_CONTEXT_PATH_QUOTA bytes of paths. bld_context_tree is the only function that takes a lock.
+ * BLD_CONTEXT_PATH_QUOTA bytes of paths. Only bld_context_ensure_tree takes the context's lock.
  */
 #pragma once
 
@@ -16,7 +16,7 @@
 
 #include <sys/types.h>
 
-enum { BLD_CONTEXT_PATH_QUOTA = 256 << 20 }; /* bytes of paths in all contexts */
+enum { BLD_CONTEXT_PATH_QUOTA = 256 << 20 }; /* the total size of all contexts' paths, in bytes */
 
 struct bld_context;
 
@@ -25,11 +25,11 @@ struct bld_context *bld_context_new(const char *pool);
 void bld_context_free(struct bld_context *c);
 
 /**
- * Adds a folder, file or link. `hex` is the SHA-256 of a file's content; `target` is a link's
- * target.
+ * Adds a folder, file or symbolic link. For a file, `digest_hex` is the SHA-256 of its content. For
+ * a link, `target` is the path that it points to.
  */
 int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64_t size,
-		    int64_t mtime, const char *hex, const char *target,
+		    int64_t mtime, const char *digest_hex, const char *target,
 		    struct sw_error *err) SW_MUST_CHECK;
 /** Sorts the entries and rejects duplicate paths. Call this after adding the last entry. */
 int bld_context_seal(struct bld_context *c, struct sw_error *err) SW_MUST_CHECK;
@@ -48,15 +48,19 @@ size_t bld_context_find_missing(struct bld_context *c, uint32_t **ret, uint64_t 
 int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t n, bool is_last,
 		    struct sw_error *err) SW_MUST_CHECK;
 
-/** The file's modification time in seconds, as given by the sender; -1 if there is no such file. */
+/**
+ * Returns the modification time that the client sent for a file, in seconds, or -1 if there is no
+ * such file.
+ */
 int64_t bld_context_mtime(const struct bld_context *c, const char *path);
 /** Reads a file from the context. Returns SW_ENOTFOUND if there is no such file. */
-int bld_context_read_file(const struct bld_context *c, const char *path, size_t max, char **ret,
-			  size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
+int bld_context_read_file(const struct bld_context *c, const char *path, size_t max_bytes,
+			  char **ret, size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Computes a digest of everything that matches the pattern and is not excluded. Returns
- * SW_ENOTFOUND if the pattern matches nothing. Returns SW_EUNSUPP if a path passes through a
- * symbolic link; the caller must then hash the files in the folder that bld_context_tree returns.
+ * Computes a digest of everything that matches the pattern and is not excluded, and writes the
+ * digest to `hex`. Returns SW_ENOTFOUND if the pattern matches nothing. Returns SW_EUNSUPP if a
+ * path passes through a symbolic link; the caller must then hash the files in the folder that
+ * bld_context_ensure_tree returns.
  */
 int bld_context_digest(const struct bld_context *c, const char *pattern,
 		       const struct bld_ignore *exclude, char *hex,
@@ -65,8 +69,8 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
  * Returns the path of a folder that holds the context's files. The folder is created on first use
  * and removed with the context.
  */
-int bld_context_tree(struct bld_context *c, struct img_store *store, const char **ret,
-		     struct sw_error *err) SW_MUST_CHECK;
+int bld_context_ensure_tree(struct bld_context *c, struct img_store *store, const char **ret,
+			    struct sw_error *err) SW_MUST_CHECK;
 /**
  * Removes the least recently used files until the pool is no larger than `keep_bytes`. Files used
  * in the last few minutes are kept, because a build may be about to read them.

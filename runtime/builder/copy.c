@@ -1,3 +1,8 @@
+/*
+ * Copies, finds and hashes the files that a Dockerfile's COPY or ADD instruction names. A folder
+ * may contain untrusted symbolic links, so it is walked with descriptors, and the links in it are
+ * never followed.
+ */
 #include "runtime/builder/copy.h"
 
 #include "base/buf.h"
@@ -19,11 +24,11 @@ enum {
 	BLOCK_BYTES = 64 << 10,
 	COPY_RANGE_BYTES = 64 << 20, /* per call of copy_file_range */
 	DEPTH_MAX = 500,
-	NAMES_MAX = 4 << 20, /* entries per folder */
+	FOLDER_ENTRIES_MAX = 4 << 20,
 	LINK_TARGET_MAX = 4096,
 };
 
-/* ---- walking ---- */
+/* ---- names and paths ---- */
 
 static int compare_names(const void *a, const void *b)
 {
@@ -40,7 +45,7 @@ static int list_names(int fd, char ***ret, struct sw_error *err)
 
 	if (d == NULL)
 		return sw_fail_sys(err, errno, "read a folder");
-	for (struct dirent *e; (e = readdir(d)) != NULL && n < NAMES_MAX;) {
+	for (struct dirent *e; (e = readdir(d)) != NULL && n < FOLDER_ENTRIES_MAX;) {
 		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, ".."))
 			continue;
 		sw_grow(names, cap, n + 2);
@@ -68,7 +73,7 @@ static const char *base_name(const char *path)
 
 /* ---- copying ---- */
 
-static int copy_data(const struct bld_copy *c, int in, int out, const char *name,
+static int copy_data(const struct bld_copy_options *c, int in, int out, const char *name,
 		     struct sw_error *err)
 {
 	char block[BLOCK_BYTES];
@@ -127,10 +132,11 @@ static void copy_xattrs(int in, int out)
 }
 
 /*
- * Returns the file's modification time from c->mtime_source, falling back to the time in `st`.
- * `rel` is the file's path relative to c->source.
+ * Returns the modification time that the build context c->mtime_source records for the file, or
+ * else the time in `st`. `rel` is the file's path relative to c->source.
  */
-static int64_t source_mtime(const struct bld_copy *c, const char *rel, const struct stat *st)
+static int64_t source_mtime(const struct bld_copy_options *c, const char *rel,
+			    const struct stat *st)
 {
 	sw_autofree char *path = c->mtime_source != NULL ? join_path(c->source, rel) : NULL;
 	int64_t mtime = path != NULL ? bld_context_mtime(c->mtime_source, path) : -1;
@@ -139,7 +145,7 @@ static int64_t source_mtime(const struct bld_copy *c, const char *rel, const str
 }
 
 /* Sets the owner, mode and times. For a regular file, the caller has set the owner already. */
-static int set_metadata(const struct bld_copy *c, int dir_fd, const char *name,
+static int set_metadata(const struct bld_copy_options *c, int dir_fd, const char *name,
 			const struct stat *st, struct sw_error *err)
 {
 	int64_t mtime = st->st_mtime < c->max_mtime ? st->st_mtime : c->max_mtime;
@@ -150,7 +156,7 @@ static int set_metadata(const struct bld_copy *c, int dir_fd, const char *name,
 
 	if (!S_ISREG(st->st_mode) && fchownat(dir_fd, name, uid, gid, AT_SYMLINK_NOFOLLOW) < 0)
 		return sw_fail_sys(err, errno, "chown %s", name);
-	/* chmod must come after chown, because chown clears the set-uid bits. */
+	/* chmod must come after chown, because chown clears the setuid and setgid bits. */
 	if (!S_ISLNK(st->st_mode) && fchmodat(dir_fd, name, mode, 0) < 0)
 		return sw_fail_sys(err, errno, "chmod %s", name);
 	(void)utimensat(dir_fd, name, ts, AT_SYMLINK_NOFOLLOW);
@@ -161,7 +167,7 @@ static int set_metadata(const struct bld_copy *c, int dir_fd, const char *name,
  * Copies a regular file's content, owner and extended attributes. The owner is set before the
  * attributes, because chown clears file capabilities.
  */
-static int copy_data_and_attrs(const struct bld_copy *c, int in, int out, const char *name,
+static int copy_data_and_attrs(const struct bld_copy_options *c, int in, int out, const char *name,
 			       struct sw_error *err)
 {
 	struct stat st;
@@ -176,22 +182,23 @@ static int copy_data_and_attrs(const struct bld_copy *c, int in, int out, const 
 	return 0;
 }
 
-static int copy_file(const struct bld_copy *c, int from_dir, const char *name, int to_dir,
-		     const char *to_name, struct sw_error *err)
+static int copy_file(const struct bld_copy_options *c, int from_dir_fd, const char *name,
+		     int to_dir_fd, const char *to_name, struct sw_error *err)
 {
 	sw_autoclose int in =
-		openat(from_dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+		openat(from_dir_fd, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 	sw_autoclose int out = -1;
 
 	if (in < 0)
 		return sw_fail_sys(err, errno, "open %s", name);
-	out = openat(to_dir, to_name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+	out = openat(to_dir_fd, to_name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC,
+		     0600);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "create %s", to_name);
 	return copy_data_and_attrs(c, in, out, to_name, err);
 }
 
-static int copy_link_or_special_file(int from_dir, const char *name, int to_dir,
+static int copy_link_or_special_file(int from_dir_fd, const char *name, int to_dir_fd,
 				     const char *to_name, const struct stat *st,
 				     struct sw_error *err)
 {
@@ -199,26 +206,26 @@ static int copy_link_or_special_file(int from_dir, const char *name, int to_dir,
 	ssize_t n;
 
 	if (S_ISLNK(st->st_mode)) {
-		n = readlinkat(from_dir, name, target, sizeof target - 1);
+		n = readlinkat(from_dir_fd, name, target, sizeof target - 1);
 		if (n < 0)
 			return sw_fail_sys(err, errno, "read link %s", name);
 		target[n] = 0;
-		return symlinkat(target, to_dir, to_name) < 0
+		return symlinkat(target, to_dir_fd, to_name) < 0
 			       ? sw_fail_sys(err, errno, "create link %s", to_name)
 			       : 0;
 	}
-	if (mknodat(to_dir, to_name, st->st_mode, st->st_rdev) < 0)
+	if (mknodat(to_dir_fd, to_name, st->st_mode, st->st_rdev) < 0)
 		return sw_fail_sys(err, errno, "create %s", to_name);
 	return 0;
 }
 
 /* Removes a file that is in the way. Fails if a file would replace a folder, or vice versa. */
-static int remove_existing_dest(int to_dir, const char *to_name, bool source_is_folder,
+static int remove_existing_dest(int to_dir_fd, const char *to_name, bool source_is_folder,
 				struct sw_error *err)
 {
 	struct stat st;
 
-	if (fstatat(to_dir, to_name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+	if (fstatat(to_dir_fd, to_name, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return errno == ENOENT ? 0 : sw_fail_sys(err, errno, "stat %s", to_name);
 	if (source_is_folder && S_ISDIR(st.st_mode))
 		return 0;
@@ -226,31 +233,34 @@ static int remove_existing_dest(int to_dir, const char *to_name, bool source_is_
 		return sw_fail(err, SW_EINVAL, "cannot copy a file over the folder %s", to_name);
 	if (source_is_folder)
 		return sw_fail(err, SW_EINVAL, "cannot copy a folder over the file %s", to_name);
-	return unlinkat(to_dir, to_name, 0) < 0 ? sw_fail_sys(err, errno, "replace %s", to_name)
-						: 0;
+	return unlinkat(to_dir_fd, to_name, 0) < 0 ? sw_fail_sys(err, errno, "replace %s", to_name)
+						   : 0;
 }
 
-static int copy_tree(const struct bld_copy *c, int from_dir, int to_dir, const char *rel,
-		     unsigned depth, struct sw_error *err);
+static int copy_folder_contents(const struct bld_copy_options *c, int from_dir_fd, int to_dir_fd,
+				const char *rel, unsigned depth, struct sw_error *err);
 
-static int copy_folder(const struct bld_copy *c, int from_dir, const char *name, int to_dir,
-		       const char *to_name, const char *rel, unsigned depth, struct sw_error *err)
+static int copy_folder(const struct bld_copy_options *c, int from_dir_fd, const char *name,
+		       int to_dir_fd, const char *to_name, const char *rel, unsigned depth,
+		       struct sw_error *err)
 {
-	sw_autoclose int in = openat(from_dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	sw_autoclose int in =
+		openat(from_dir_fd, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	sw_autoclose int out = -1;
 
 	if (in < 0)
 		return sw_fail_sys(err, errno, "open %s", name);
-	if (mkdirat(to_dir, to_name, 0755) < 0 && errno != EEXIST)
+	if (mkdirat(to_dir_fd, to_name, 0755) < 0 && errno != EEXIST)
 		return sw_fail_sys(err, errno, "create %s", to_name);
-	out = openat(to_dir, to_name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	out = openat(to_dir_fd, to_name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "open %s", to_name);
-	return copy_tree(c, in, out, rel, depth + 1, err);
+	return copy_folder_contents(c, in, out, rel, depth + 1, err);
 }
 
-static int copy_entry(const struct bld_copy *c, int from_dir, const char *name, int to_dir,
-		      const char *to_name, const char *rel, unsigned depth, struct sw_error *err)
+static int copy_entry(const struct bld_copy_options *c, int from_dir_fd, const char *name,
+		      int to_dir_fd, const char *to_name, const char *rel, unsigned depth,
+		      struct sw_error *err)
 {
 	struct stat st;
 	bool is_folder;
@@ -258,20 +268,20 @@ static int copy_entry(const struct bld_copy *c, int from_dir, const char *name, 
 
 	if (c->cancel != NULL && atomic_load(c->cancel))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
-	if (fstatat(from_dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+	if (fstatat(from_dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return sw_fail_sys(err, errno, "stat %s", rel);
 	if (S_ISSOCK(st.st_mode))
 		return 0;
 	st.st_mtime = source_mtime(c, rel, &st);
 	is_folder = S_ISDIR(st.st_mode);
-	rc = remove_existing_dest(to_dir, to_name, is_folder, err);
+	rc = remove_existing_dest(to_dir_fd, to_name, is_folder, err);
 	if (rc == 0 && is_folder)
-		rc = copy_folder(c, from_dir, name, to_dir, to_name, rel, depth, err);
+		rc = copy_folder(c, from_dir_fd, name, to_dir_fd, to_name, rel, depth, err);
 	else if (rc == 0 && S_ISREG(st.st_mode))
-		rc = copy_file(c, from_dir, name, to_dir, to_name, err);
+		rc = copy_file(c, from_dir_fd, name, to_dir_fd, to_name, err);
 	else if (rc == 0)
-		rc = copy_link_or_special_file(from_dir, name, to_dir, to_name, &st, err);
-	return rc == 0 ? set_metadata(c, to_dir, to_name, &st, err) : rc;
+		rc = copy_link_or_special_file(from_dir_fd, name, to_dir_fd, to_name, &st, err);
+	return rc == 0 ? set_metadata(c, to_dir_fd, to_name, &st, err) : rc;
 }
 
 static bool is_excluded(const struct bld_ignore *exclude, const char *rel)
@@ -279,18 +289,18 @@ static bool is_excluded(const struct bld_ignore *exclude, const char *rel)
 	return exclude != NULL && bld_ignore_excludes(exclude, rel);
 }
 
-static int copy_tree(const struct bld_copy *c, int from_dir, int to_dir, const char *rel,
-		     unsigned depth, struct sw_error *err)
+static int copy_folder_contents(const struct bld_copy_options *c, int from_dir_fd, int to_dir_fd,
+				const char *rel, unsigned depth, struct sw_error *err)
 {
 	char **names = NULL;
 	int rc = depth > DEPTH_MAX ? sw_fail(err, SW_ETOOBIG, "folders are nested too deeply")
-				   : list_names(from_dir, &names, err);
+				   : list_names(from_dir_fd, &names, err);
 
 	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
 		sw_autofree char *path = join_path(rel, *name);
 
 		if (!is_excluded(c->exclude, path))
-			rc = copy_entry(c, from_dir, *name, to_dir, *name, path, depth, err);
+			rc = copy_entry(c, from_dir_fd, *name, to_dir_fd, *name, path, depth, err);
 	}
 	sw_strv_free(names);
 	return rc;
@@ -300,8 +310,8 @@ static int copy_tree(const struct bld_copy *c, int from_dir, int to_dir, const c
  * Opens the folder that holds `path`, creating any missing folders, and stores the last component
  * of the path in *ret_name.
  */
-static int open_parent(const struct bld_copy *c, const char *path, int *ret_fd, char **ret_name,
-		       struct sw_error *err)
+static int open_parent(const struct bld_copy_options *c, const char *path, int *ret_fd,
+		       char **ret_name, struct sw_error *err)
 {
 	sw_autofree char *clean = bld_path_clean(path);
 	char *slash = strrchr(clean, '/');
@@ -316,7 +326,7 @@ static int open_parent(const struct bld_copy *c, const char *path, int *ret_fd, 
 	return rc;
 }
 
-static bool dest_is_folder(const struct bld_copy *c, const char *dest)
+static bool dest_is_folder(const struct bld_copy_options *c, const char *dest)
 {
 	struct stat st;
 
@@ -328,7 +338,7 @@ static bool dest_is_folder(const struct bld_copy *c, const char *dest)
  * Calls open_parent for the path that a file is copied to. That path is `dest`, or dest/NAME if
  * `dest` is a folder (NAME is the base name of `source`).
  */
-static int open_dest_parent(const struct bld_copy *c, const char *source, const char *dest,
+static int open_dest_parent(const struct bld_copy_options *c, const char *source, const char *dest,
 			    int *ret_fd, char **ret_name, struct sw_error *err)
 {
 	sw_autofree char *path_in_dest = NULL;
@@ -340,38 +350,38 @@ static int open_dest_parent(const struct bld_copy *c, const char *source, const 
 }
 
 /*
- * `path_fd` is an O_PATH descriptor of the source. A link at the destination is replaced, not
- * followed.
+ * Copies a source that is a regular file. `path_fd` is an O_PATH descriptor of the source. A
+ * symbolic link at the destination is replaced, not followed.
  */
-static int copy_source_file(const struct bld_copy *c, int path_fd, const struct stat *st,
+static int copy_source_file(const struct bld_copy_options *c, int path_fd, const struct stat *st,
 			    const char *source, const char *dest, struct sw_error *err)
 {
-	sw_autoclose int to_dir = -1, out = -1, in = -1;
+	sw_autoclose int to_dir_fd = -1, out = -1, in = -1;
 	sw_autofree char *name = NULL;
 	char fd_path[48];
-	int rc = open_dest_parent(c, source, dest, &to_dir, &name, err);
+	int rc = open_dest_parent(c, source, dest, &to_dir_fd, &name, err);
 
 	if (rc == 0)
-		rc = remove_existing_dest(to_dir, name, false, err);
+		rc = remove_existing_dest(to_dir_fd, name, false, err);
 	if (rc < 0)
 		return rc;
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", path_fd);
 	in = open(fd_path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 	if (in < 0)
 		return sw_fail_sys(err, errno, "open %s", source);
-	out = openat(to_dir, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	out = openat(to_dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "create %s", dest);
 	rc = copy_data_and_attrs(c, in, out, source, err);
-	return rc == 0 ? set_metadata(c, to_dir, name, st, err) : rc;
+	return rc == 0 ? set_metadata(c, to_dir_fd, name, st, err) : rc;
 }
 
-int bld_copy_path(const struct bld_copy *options, const char *source, const char *dest,
+int bld_copy_path(const struct bld_copy_options *options, const char *source, const char *dest,
 		  struct sw_error *err)
 {
-	struct bld_copy with_source = *options;
-	const struct bld_copy *c = &with_source;
-	sw_autoclose int in = bld_root_openat(c->from, source, O_PATH), to_dir = -1;
+	struct bld_copy_options options_with_source = *options;
+	const struct bld_copy_options *c = &options_with_source;
+	sw_autoclose int in = bld_root_openat(c->from, source, O_PATH), to_dir_fd = -1;
 	uid_t uid = c->set_owner ? c->uid : 0;
 	gid_t gid = c->set_owner ? c->gid : 0;
 	struct stat st;
@@ -379,37 +389,37 @@ int bld_copy_path(const struct bld_copy *options, const char *source, const char
 
 	if (in < 0 || fstat(in, &st) < 0)
 		return sw_fail(err, SW_ENOTFOUND, "\"%s\": not found", source);
-	with_source.source = source;
+	options_with_source.source = source;
 	st.st_mtime = source_mtime(c, "", &st);
 	if (S_ISREG(st.st_mode))
 		return copy_source_file(c, in, &st, source, dest, err);
 	if (!S_ISDIR(st.st_mode)) {
 		sw_autofree char *name = NULL;
 
-		rc = open_dest_parent(c, source, dest, &to_dir, &name, err);
+		rc = open_dest_parent(c, source, dest, &to_dir_fd, &name, err);
 		if (rc == 0)
-			rc = remove_existing_dest(to_dir, name, false, err);
-		if (rc == 0 && mknodat(to_dir, name, st.st_mode, st.st_rdev) < 0)
+			rc = remove_existing_dest(to_dir_fd, name, false, err);
+		if (rc == 0 && mknodat(to_dir_fd, name, st.st_mode, st.st_rdev) < 0)
 			rc = sw_fail_sys(err, errno, "create %s", dest);
-		return rc == 0 ? set_metadata(c, to_dir, name, &st, err) : rc;
+		return rc == 0 ? set_metadata(c, to_dir_fd, name, &st, err) : rc;
 	}
-	rc = bld_root_mkdir(c->to, dest, uid, gid, &to_dir, err);
-	return rc == 0 ? copy_tree(c, in, to_dir, "", 0, err) : rc;
+	rc = bld_root_mkdir(c->to, dest, uid, gid, &to_dir_fd, err);
+	return rc == 0 ? copy_folder_contents(c, in, to_dir_fd, "", 0, err) : rc;
 }
 
-int bld_copy_bytes(const struct bld_copy *c, const void *p, size_t n, mode_t mode, const char *dest,
-		   struct sw_error *err)
+int bld_copy_bytes(const struct bld_copy_options *c, const void *p, size_t n, mode_t mode,
+		   const char *dest, struct sw_error *err)
 {
 	struct stat st = {.st_mode = S_IFREG | mode, .st_mtime = sw_wall_ms() / 1000};
-	sw_autoclose int to_dir = -1, out = -1;
+	sw_autoclose int to_dir_fd = -1, out = -1;
 	sw_autofree char *name = NULL;
-	int rc = open_parent(c, dest, &to_dir, &name, err);
+	int rc = open_parent(c, dest, &to_dir_fd, &name, err);
 
 	if (rc == 0)
-		rc = remove_existing_dest(to_dir, name, false, err);
+		rc = remove_existing_dest(to_dir_fd, name, false, err);
 	if (rc < 0)
 		return rc;
-	out = openat(to_dir, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	out = openat(to_dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "create %s", dest);
 	if (c->set_owner && fchown(out, c->uid, c->gid) < 0)
@@ -424,13 +434,14 @@ int bld_copy_bytes(const struct bld_copy *c, const void *p, size_t n, mode_t mod
 		s += written;
 		n -= (size_t)written;
 	}
-	return set_metadata(c, to_dir, name, &st, err);
+	return set_metadata(c, to_dir_fd, name, &st, err);
 }
 
 /* ---- patterns ---- */
 
 /*
- * Adds the paths below `dir` that match `parts` (the remaining components of a pattern) to *found.
+ * Appends to *found each path below `dir` that matches `parts`, the remaining components of a
+ * pattern.
  */
 static void collect_matches(const struct bld_root *from, char **parts, const char *dir,
 			    char ***found)
@@ -499,8 +510,9 @@ static int digest_data(struct sw_sha256 *h, int fd, struct sw_error *err)
 	}
 }
 
-static int digest_tree(struct sw_sha256 *h, int dir_fd, const char *rel,
-		       const struct bld_ignore *exclude, unsigned depth, struct sw_error *err);
+static int digest_folder_contents(struct sw_sha256 *h, int dir_fd, const char *rel,
+				  const struct bld_ignore *exclude, unsigned depth,
+				  struct sw_error *err);
 
 static int digest_entry(struct sw_sha256 *h, int dir_fd, const char *name, const char *rel,
 			const struct bld_ignore *exclude, unsigned depth, struct sw_error *err)
@@ -517,7 +529,7 @@ static int digest_entry(struct sw_sha256 *h, int dir_fd, const char *name, const
 	digest_number(h, (uint64_t)st.st_uid << 32 | st.st_gid);
 	digest_number(h, S_ISREG(st.st_mode) ? (uint64_t)st.st_size : st.st_rdev);
 	if (S_ISDIR(st.st_mode))
-		return digest_tree(h, fd, rel, exclude, depth + 1, err);
+		return digest_folder_contents(h, fd, rel, exclude, depth + 1, err);
 	if (S_ISLNK(st.st_mode)) {
 		n = readlinkat(dir_fd, name, target, sizeof target);
 		sw_sha256_add(h, target, n > 0 ? (size_t)n : 0);
@@ -529,8 +541,9 @@ static int digest_entry(struct sw_sha256 *h, int dir_fd, const char *name, const
 	return in < 0 ? sw_fail_sys(err, errno, "open %s", rel) : digest_data(h, in, err);
 }
 
-static int digest_tree(struct sw_sha256 *h, int dir_fd, const char *rel,
-		       const struct bld_ignore *exclude, unsigned depth, struct sw_error *err)
+static int digest_folder_contents(struct sw_sha256 *h, int dir_fd, const char *rel,
+				  const struct bld_ignore *exclude, unsigned depth,
+				  struct sw_error *err)
 {
 	char **names = NULL;
 	int rc = depth > DEPTH_MAX ? sw_fail(err, SW_ETOOBIG, "folders are nested too deeply")
@@ -561,7 +574,7 @@ int bld_copy_digest(const struct bld_root *from, const char *source,
 		return sw_fail(err, SW_ENOTFOUND, "\"%s\": not found", source);
 	}
 	if (S_ISDIR(st.st_mode)) {
-		rc = digest_tree(h, fd, "", exclude, 0, err);
+		rc = digest_folder_contents(h, fd, "", exclude, 0, err);
 	} else {
 		digest_number(h, st.st_mode);
 		digest_number(h, (uint64_t)st.st_uid << 32 | st.st_gid);

@@ -11,17 +11,17 @@
 
 #include <stdatomic.h>
 
-struct bld_copy {
+struct bld_copy_options {
 	const struct bld_root *from, *to;
 	bool set_owner;
 	uid_t uid, gid;       /* used if set_owner is true */
 	struct bld_mode mode; /* --chmod */
 	int64_t max_mtime; /* in seconds since 1970; later modification times are clamped to it */
-	/* supplies the files' modification times; if NULL, those in `from` are used */
+	/* Supplies the files' modification times. If it is NULL, the times on disk are used. */
 	const struct bld_context *mtime_source;
 	const char *source;               /* set internally by bld_copy_path */
 	const struct bld_ignore *exclude; /* patterns relative to the source; may be NULL */
-	const atomic_bool *cancel;
+	const atomic_bool *cancel;        /* copying stops when *cancel is set; may be NULL */
 };
 
 /**
@@ -29,19 +29,19 @@ struct bld_copy {
  * copied into dest. A file is copied into dest if dest is a folder or ends with a slash; otherwise,
  * dest is the name of the copy.
  */
-int bld_copy_path(const struct bld_copy *c, const char *source, const char *dest,
+int bld_copy_path(const struct bld_copy_options *c, const char *source, const char *dest,
 		  struct sw_error *err) SW_MUST_CHECK;
 /** Writes the bytes to the file `dest`. Its permissions are `mode`, as modified by c->mode. */
-int bld_copy_bytes(const struct bld_copy *c, const void *p, size_t n, mode_t mode, const char *dest,
-		   struct sw_error *err) SW_MUST_CHECK;
+int bld_copy_bytes(const struct bld_copy_options *c, const void *p, size_t n, mode_t mode,
+		   const char *dest, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns a sorted list of the paths in `from` that match the pattern, or NULL if there are none.
  * The caller frees the result.
  */
 char **bld_copy_find_matches(const struct bld_root *from, const char *pattern);
 /**
- * Hashes the names, types, modes, owners and contents of the files that would be copied. `hex` must
- * have room for 65 bytes.
+ * Hashes the names, types, modes, owners and contents of the files that bld_copy_path would copy.
+ * Writes the digest to `hex`, which must have room for 65 bytes.
  */
 int bld_copy_digest(const struct bld_root *from, const char *source,
 		    const struct bld_ignore *exclude, char *hex,

@@ -9,10 +9,10 @@ static size_t fetch_on_body(char *p, size_t size, size_t n, void *ctx)
 	return sw_buf_add(ctx, p, size * n) ? size * n : 0;
 }
 
-int bld_fetch(const char *url, size_t max, const atomic_bool *cancel, char **ret, size_t *ret_n,
-	      struct sw_error *err)
+int bld_fetch(const char *url, size_t max_bytes, const atomic_bool *cancel, char **ret,
+	      size_t *ret_n, struct sw_error *err)
 {
-	struct sw_buf body = SW_BUF_INIT(max);
+	struct sw_buf body = SW_BUF_INIT(max_bytes);
 	char error_text[CURL_ERROR_SIZE] = "";
 	const struct curl *lib;
 	CURLcode result;
@@ -34,7 +34,8 @@ int bld_fetch(const char *url, size_t max, const atomic_bool *cancel, char **ret
 		if (result == CURLE_ABORTED_BY_CALLBACK)
 			return sw_fail(err, SW_ECANCELED, "cancelled");
 		if (too_big)
-			return sw_fail(err, SW_ETOOBIG, "%s is larger than %zu bytes", url, max);
+			return sw_fail(err, SW_ETOOBIG, "%s is larger than %zu bytes", url,
+				       max_bytes);
 		return sw_fail(err, SW_EUNAVAIL, "%s: %s", url,
 			       *error_text != 0 ? error_text : lib->easy_strerror(result));
 	}

@@ -7,8 +7,8 @@
 #include <stddef.h>
 
 /**
- * Downloads a URL into memory, and fails if it is larger than `max` bytes. Blocks until the
- * download ends or *cancel is set. The caller frees *ret.
+ * Downloads the file at `url` into memory. Fails if the file is larger than `max_bytes`. Blocks
+ * until the download ends or *cancel is set. The caller frees *ret.
  */
-int bld_fetch(const char *url, size_t max, const atomic_bool *cancel, char **ret, size_t *ret_n,
-	      struct sw_error *err) SW_MUST_CHECK;
+int bld_fetch(const char *url, size_t max_bytes, const atomic_bool *cancel, char **ret,
+	      size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;

@@ -1,3 +1,7 @@
+/*
+ * A root is the file system that a Dockerfile instruction sees, usually an overlay mount of image
+ * layers. This file mounts roots, and resolves paths so that they stay inside the root.
+ */
 #include "runtime/builder/root.h"
 
 #include "base/buf.h"
@@ -13,7 +17,7 @@
 #include <stdio.h>
 #include <sys/mount.h>
 
-enum { LOWERDIR_MAX = 4000, TEXT_MAX = 4 << 20 };
+enum { LOWERDIR_OPTION_MAX_BYTES = 4000, TEXT_FILE_MAX_BYTES = 4 << 20 };
 
 int bld_root_openat(const struct bld_root *r, const char *path, int flags)
 {
@@ -68,7 +72,7 @@ int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t 
 
 char *bld_root_read_text(const struct bld_root *r, const char *path)
 {
-	char *text = sw_read_regular(r->fd, path, SW_LINKS_ALL, TEXT_MAX);
+	char *text = sw_read_regular(r->fd, path, SW_LINKS_ALL, TEXT_FILE_MAX_BYTES);
 
 	return text != NULL ? text : sw_strdup("");
 }
@@ -104,15 +108,15 @@ static char *make_mount_point(const char *mounts_dir, struct sw_error *err)
 	return NULL;
 }
 
-static int mount_overlay(struct bld_root *r, const char *mounts_dir, const char *lower,
+static int mount_overlay(struct bld_root *r, const char *mounts_dir, const char *lower_dirs,
 			 struct sw_error *err)
 {
 	sw_autofree char *options =
 		r->upper != NULL
 			? sw_asprintf("index=off,metacopy=off,redirect_dir=off,lowerdir=%s,"
 				      "upperdir=%s,workdir=%s",
-				      lower, r->upper, r->work)
-			: sw_asprintf("index=off,metacopy=off,lowerdir=%s", lower);
+				      lower_dirs, r->upper, r->work)
+			: sw_asprintf("index=off,metacopy=off,lowerdir=%s", lower_dirs);
 
 	r->mount_point = make_mount_point(mounts_dir, err);
 	if (r->mount_point == NULL)
@@ -128,7 +132,7 @@ static int mount_overlay(struct bld_root *r, const char *mounts_dir, const char 
 	return 0;
 }
 
-static int open_root(struct img_store *store, const char *mounts_dir, const char *lower,
+static int open_root(struct img_store *store, const char *mounts_dir, const char *lower_dirs,
 		     bool writable, struct bld_root *ret, struct sw_error *err)
 {
 	struct bld_root r = {.fd = -1};
@@ -139,17 +143,17 @@ static int open_root(struct img_store *store, const char *mounts_dir, const char
 		if (rc == 0)
 			rc = img_store_create_tmp(store, &r.work, err);
 	}
-	if (rc == 0 && *lower == 0) {
+	if (rc == 0 && *lower_dirs == 0) {
 		rc = img_store_create_tmp(store, &r.empty_lower, err);
-		lower = r.empty_lower;
+		lower_dirs = r.empty_lower;
 	}
 	/*
 	 * A single read-only folder needs no mount, and overlayfs would refuse to mount it anyway.
 	 */
-	if (rc == 0 && !writable && strchr(lower, ':') == NULL)
-		r.path = sw_strdup(lower);
+	if (rc == 0 && !writable && strchr(lower_dirs, ':') == NULL)
+		r.path = sw_strdup(lower_dirs);
 	else if (rc == 0)
-		rc = mount_overlay(&r, mounts_dir, lower, err);
+		rc = mount_overlay(&r, mounts_dir, lower_dirs, err);
 	if (rc == 0) {
 		r.fd = open(r.path, O_PATH | O_DIRECTORY | O_CLOEXEC);
 		if (r.fd < 0)
@@ -165,14 +169,15 @@ static int open_root(struct img_store *store, const char *mounts_dir, const char
 int bld_root_open(struct img_store *store, const char *mounts_dir, char *const *layers,
 		  bool writable, struct bld_root *ret, struct sw_error *err)
 {
-	sw_auto(sw_buf) struct sw_buf lower = SW_BUF_INIT(LOWERDIR_MAX);
-	int rc = format_lower_dirs(store, layers, &lower, err);
+	sw_auto(sw_buf) struct sw_buf lower_dirs = SW_BUF_INIT(LOWERDIR_OPTION_MAX_BYTES);
+	int rc = format_lower_dirs(store, layers, &lower_dirs, err);
 
-	return rc == 0 ? open_root(store, mounts_dir, sw_buf_str(&lower), writable, ret, err) : rc;
+	return rc == 0 ? open_root(store, mounts_dir, sw_buf_str(&lower_dirs), writable, ret, err)
+		       : rc;
 }
 
-int bld_root_overlay_dir(struct img_store *store, const char *mounts_dir, const char *dir,
-			 struct bld_root *ret, struct sw_error *err)
+int bld_root_open_dir_writable(struct img_store *store, const char *mounts_dir, const char *dir,
+			       struct bld_root *ret, struct sw_error *err)
 {
 	return open_root(store, mounts_dir, dir, true, ret, err);
 }

@@ -16,23 +16,23 @@ struct bld_root {
 	/* overlayfs's upper folder, which receives all changes; NULL if the root is read-only */
 	char *upper;
 	char *work;        /* overlayfs's work folder; NULL if the root is read-only */
-	char *empty_lower; /* an empty lower folder if there are no layers; otherwise NULL */
+	char *empty_lower; /* an empty folder, used when there are no layers; otherwise NULL */
 };
 
 /**
- * Mounts `layers`, a list of diff IDs with the lowest layer first. The caller must have called
- * img_store_hold_layer for each layer, or pinned the image that they belong to. The mount point is
- * created in `mounts_dir`.
+ * Mounts `layers`, a list of diff IDs with the lowest layer first. The caller must keep the layers
+ * from being removed, either by calling img_store_hold_layer for each one or by pinning their
+ * image. The mount point is created in `mounts_dir`.
  */
 int bld_root_open(struct img_store *store, const char *mounts_dir, char *const *layers,
 		  bool writable, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Uses an existing folder as a root, without a mount. The caller must not write to it. */
 int bld_root_open_dir(const char *dir, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Mounts a writable overlay with `dir` as its lower layer. `dir` itself is never modified. */
-int bld_root_overlay_dir(struct img_store *store, const char *mounts_dir, const char *dir,
-			 struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
+int bld_root_open_dir_writable(struct img_store *store, const char *mounts_dir, const char *dir,
+			       struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Unmounts the root. The folder with the changes is returned in *ret_upper, or removed if
+ * Unmounts the root. Stores the path of the upper folder in *ret_upper, or removes that folder if
  * `ret_upper` is NULL.
  */
 void bld_root_close(struct bld_root *r, char **ret_upper);
@@ -45,6 +45,7 @@ void bld_root_remove_leftovers(const char *mounts_dir);
  * instead.
  */
 int bld_root_openat(const struct bld_root *r, const char *path, int flags);
+/** Calls stat inside the root. Returns false on failure. */
 bool bld_root_stat(const struct bld_root *r, const char *path, struct stat *ret);
 /**
  * Creates a folder and its parents if they are missing, with mode 0755 and the owner uid:gid.
@@ -52,5 +53,5 @@ bool bld_root_stat(const struct bld_root *r, const char *path, struct stat *ret)
  */
 int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t gid, int *ret_fd,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** The text of a file, or "" if the file does not exist; the caller frees the result. */
+/** Returns the text of a file, or "" if the file can't be read. The caller frees the result. */
 char *bld_root_read_text(const struct bld_root *r, const char *path);

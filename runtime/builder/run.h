@@ -1,6 +1,6 @@
 /**
- * The state of one RUN instruction of a Dockerfile. step_run.c fills it in; run_mounts.c and
- * run_bundle.c prepare what the OCI runtime needs.
+ * The state of a step that executes a Dockerfile's RUN instruction. step_run.c fills in the state;
+ * run_mounts.c and run_bundle.c use it to prepare what the OCI runtime needs.
  */
 #pragma once
 
@@ -13,7 +13,7 @@ struct run_mount { /* one --mount flag */
 	char *target, *source, *id, *env, *from; /* option values; NULL if not given */
 	bool read_only, required;
 	enum bld_sharing sharing; /* for a cache */
-	uint64_t size;            /* for a tmpfs */
+	uint64_t size;            /* for a tmpfs, in bytes */
 	uint32_t uid, gid, mode;
 	bool mode_given;
 };
@@ -29,9 +29,9 @@ struct run {
 	/* Used by run_mounts.c while the command runs: */
 	struct rt_mount *binds;
 	size_t n_binds, cap_binds;
-	struct bld_root *sources; /* the trees that the bind mounts come from */
+	struct bld_root *sources; /* the file systems that type=bind mounts come from */
 	size_t n_sources;
-	struct run_stub *stubs; /* mount points that the image lacks */
+	struct run_stub *stubs; /* temporary mount points, which are not in the image */
 	size_t n_stubs, cap_stubs;
 	struct run_cache *caches;
 	size_t n_caches;
@@ -40,8 +40,9 @@ struct run {
 /** Parses the --mount flags into r->mounts. */
 int run_mounts_parse(struct run *r) SW_MUST_CHECK;
 /**
- * Adds the mounts to the step's cache key. A bind mount contributes a digest of its content; a
- * cache or a secret contributes its ID, but not its content.
+ * Adds the mounts to the key that identifies the step's result in the build cache. A type=bind
+ * mount contributes a digest of its content; a type=cache or type=secret mount contributes its ID,
+ * but not its content.
  */
 int run_mounts_add_to_key(struct run *r) SW_MUST_CHECK;
 /**
@@ -50,12 +51,15 @@ int run_mounts_add_to_key(struct run *r) SW_MUST_CHECK;
  */
 int run_mounts_prepare(struct run *r, const struct bld_root *root,
 		       bool has_resolv_conf) SW_MUST_CHECK;
-/** Adds a bind mount. Takes ownership of `takes_source`, the path to mount at `target`. */
+/**
+ * Adds a bind mount. `takes_source` is the path to mount at `target`; this function takes ownership
+ * of the string.
+ */
 void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *takes_source,
 			 const char *target, bool read_only);
 /**
- * Undoes run_mounts_prepare: removes mount points that the image lacked, and releases caches and
- * sources.
+ * Undoes run_mounts_prepare: removes the mount points in r->stubs, and releases r->caches and
+ * r->sources.
  */
 void run_mounts_release(struct run *r, const struct bld_root *root);
 void run_mounts_fini(struct run *r);

@@ -12,7 +12,7 @@
 #include "runtime/container/spec.h"
 #include "runtime/image/manifest.h"
 
-enum { PIDS_MAX = 16384, RESOLV_MAX = 64 << 10 };
+enum { PIDS_MAX = 16384, RESOLV_CONF_MAX_BYTES = 64 << 10 };
 
 static int write_bundle_file(const struct run *r, const char *name, const char *text, mode_t mode)
 {
@@ -39,8 +39,8 @@ static int write_script(struct run *r, const struct bld_root *root)
 }
 
 /*
- * Fills in the task spec of a container that runs this command. The other arguments provide storage
- * for the parts of the spec.
+ * Fills in *task, the spec of the container that runs the command. The arguments after `task`
+ * provide storage for the parts of the spec.
  */
 static void fill_task_spec(struct run *r, Pb__TaskSpec *task, Pb__ContainerSpec *container,
 			   Pb__Resources *limits, Pb__Mount *mounts, Pb__Mount **mount_ptrs)
@@ -131,8 +131,8 @@ int run_bundle_write(struct run *r, const struct bld_root *root)
 						       &resolv_conf, r->step->err);
 	if (rc < 0)
 		return rc;
-	if (sw_streq(r->network, "host") &&
-	    sw_read_file("/etc/resolv.conf", RESOLV_MAX, &host_resolv_conf, NULL, NULL) == 0)
+	if (sw_streq(r->network, "host") && sw_read_file("/etc/resolv.conf", RESOLV_CONF_MAX_BYTES,
+							 &host_resolv_conf, NULL, NULL) == 0)
 		resolv_conf = host_resolv_conf;
 	rc = run_mounts_prepare(r, root, *resolv_conf != 0);
 	if (rc == 0)

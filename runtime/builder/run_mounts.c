@@ -48,9 +48,9 @@ static void mount_fini(struct run_mount *m)
 	*m = (struct run_mount){0};
 }
 
-static int fail_mount(struct step *s, const char *field, const char *reason)
+static int fail_invalid_mount(struct step *s, const char *subject, const char *problem)
 {
-	return sw_fail(s->err, SW_EINVAL, "RUN --mount: %.100s %s", field, reason);
+	return sw_fail(s->err, SW_EINVAL, "RUN --mount: %.100s %s", subject, problem);
 }
 
 static int parse_bool(struct step *s, const char *key, const char *value, bool *ret)
@@ -60,7 +60,7 @@ static int parse_bool(struct step *s, const char *key, const char *value, bool *
 	else if (sw_streq(value, "false") || sw_streq(value, "0"))
 		*ret = false;
 	else
-		return fail_mount(s, key, "must be true or false");
+		return fail_invalid_mount(s, key, "must be true or false");
 	return 0;
 }
 
@@ -70,7 +70,7 @@ static int parse_number(struct step *s, const char *key, const char *value, int 
 	unsigned long v = strtoul(value, &end, base);
 
 	if (*value == 0 || *end != 0 || v > UINT32_MAX)
-		return fail_mount(s, key, "is not a number");
+		return fail_invalid_mount(s, key, "is not a number");
 	*ret = (uint32_t)v;
 	return 0;
 }
@@ -81,7 +81,7 @@ static int parse_size(struct step *s, const char *value, uint64_t *ret)
 	int64_t bytes;
 
 	if (!unit_parse_bytes(value, 1024, &bytes) || bytes < 0)
-		return fail_mount(s, "size", "must be a size in bytes, such as 64m");
+		return fail_invalid_mount(s, "size", "must be a size in bytes, such as 64m");
 	*ret = (uint64_t)bytes;
 	return 0;
 }
@@ -115,7 +115,7 @@ static int parse_sharing(struct step *s, const char *value, struct run_mount *m)
 			return 0;
 		}
 	}
-	return fail_mount(s, "sharing", "must be shared, private or locked");
+	return fail_invalid_mount(s, "sharing", "must be shared, private or locked");
 }
 
 static void replace_string(char **field, const char *value)
@@ -124,20 +124,21 @@ static void replace_string(char **field, const char *value)
 	*field = sw_strdup(value);
 }
 
-static int parse_field(struct step *s, const char *key, const char *value, struct run_mount *m)
+static int parse_option(struct step *s, const char *key, const char *value, struct run_mount *m)
 {
 	const struct {
 		const char *key;
 		char **field;
-	} strings[] = {{"target", &m->target}, {"dst", &m->target}, {"destination", &m->target},
-		       {"source", &m->source}, {"src", &m->source}, {"id", &m->id},
-		       {"env", &m->env},       {"from", &m->from}};
+	} string_options[] = {
+		{"target", &m->target}, {"dst", &m->target}, {"destination", &m->target},
+		{"source", &m->source}, {"src", &m->source}, {"id", &m->id},
+		{"env", &m->env},       {"from", &m->from}};
 	bool rw;
 	int rc;
 
-	for (size_t k = 0; k < SW_COUNT(strings); k++) {
-		if (sw_streq(strings[k].key, key)) {
-			replace_string(strings[k].field, value);
+	for (size_t k = 0; k < SW_COUNT(string_options); k++) {
+		if (sw_streq(string_options[k].key, key)) {
+			replace_string(string_options[k].field, value);
 			return 0;
 		}
 	}
@@ -169,7 +170,7 @@ static int parse_field(struct step *s, const char *key, const char *value, struc
 }
 
 /* Fills in the defaults if the mount is a secret. Then checks the target and makes it absolute. */
-static int complete_mount(struct step *s, struct run_mount *m)
+static int normalize_mount(struct step *s, struct run_mount *m)
 {
 	sw_autofree char *path = NULL;
 
@@ -181,17 +182,17 @@ static int complete_mount(struct step *s, struct run_mount *m)
 						  ? strrchr(m->target, '/') + 1
 						  : m->target);
 		if (m->id == NULL)
-			return fail_mount(s, "a secret", "needs an id or a target");
+			return fail_invalid_mount(s, "a secret", "needs an id or a target");
 		if (m->target == NULL && m->env == NULL)
 			m->target = sw_asprintf("/run/secrets/%s", m->id);
 	}
 	if (m->target == NULL && m->type != MOUNT_SECRET)
-		return fail_mount(s, "the target", "is missing");
+		return fail_invalid_mount(s, "the target", "is missing");
 	if (m->target == NULL)
 		return 0;
 	path = bld_path_join(bld_state_workdir(s->image), m->target);
 	if (sw_streq(path, "/"))
-		return fail_mount(s, "the target", "can't be the root");
+		return fail_invalid_mount(s, "the target", "can't be the root");
 	replace_string(&m->target, path);
 	return 0;
 }
@@ -200,26 +201,26 @@ static int parse_mount(struct step *s, const char *text, struct run_mount *ret)
 {
 	sw_autofree char *word = NULL;
 	struct run_mount m = {.type = MOUNT_BIND};
-	char **fields;
+	char **options;
 	int rc = step_expand_word(s, text, &word);
 	bool access_given = false;
 
 	if (rc < 0)
 		return rc;
-	fields = sw_strv_split(word, ',');
-	for (char **f = fields; rc == 0 && *f != NULL; f++) {
-		sw_autofree char *key = sw_strndup(*f, strcspn(*f, "="));
-		const char *eq = strchr(*f, '=');
+	options = sw_strv_split(word, ',');
+	for (char **option = options; rc == 0 && *option != NULL; option++) {
+		sw_autofree char *key = sw_strndup(*option, strcspn(*option, "="));
+		const char *eq = strchr(*option, '=');
 
 		for (char *c = key; *c != 0; c++) /* keys are case-insensitive */
 			*c = *c >= 'A' && *c <= 'Z' ? (char)(*c | 0x20) : *c;
 		access_given |=
 			sw_strv_has((char *[]){"ro", "readonly", "rw", "readwrite", NULL}, key);
-		rc = parse_field(s, key, eq != NULL ? eq + 1 : "", &m);
+		rc = parse_option(s, key, eq != NULL ? eq + 1 : "", &m);
 	}
-	sw_strv_free(fields);
+	sw_strv_free(options);
 	if (rc == 0)
-		rc = complete_mount(s, &m);
+		rc = normalize_mount(s, &m);
 	if (m.type == MOUNT_BIND && !access_given)
 		m.read_only = true;
 	if (rc < 0)
@@ -243,8 +244,9 @@ int run_mounts_parse(struct run *r)
 	return rc;
 }
 
-/* ---- the cache key ---- */
+/* ---- the step's key in the build cache ---- */
 
+/* Returns the ID of a type=cache mount. */
 static const char *cache_id(const struct run_mount *m)
 {
 	return m->id != NULL ? m->id : m->target;
@@ -315,7 +317,7 @@ static void record_stubs(struct run *r, const struct bld_root *root, const char 
 }
 
 /* Records the mount points that the runtime creates in every container. */
-static void record_base_stubs(struct run *r, const struct bld_root *root, bool has_resolv_conf)
+static void record_standard_stubs(struct run *r, const struct bld_root *root, bool has_resolv_conf)
 {
 	static const char *const folders[] = {"/proc", "/dev", "/sys"};
 
@@ -369,8 +371,8 @@ void run_mounts_add_bind(struct run *r, const struct bld_root *root, char *takes
 }
 
 /*
- * Adds a type=bind mount. Its path is resolved inside the source's root, so that a symbolic link
- * can't make the runtime mount something outside that root.
+ * Adds a type=bind mount. The path m->source is resolved inside the stage, image or context that it
+ * comes from, so that a symbolic link can't make the runtime mount anything outside.
  */
 static int bind_from_source(struct run *r, const struct bld_root *root, const struct run_mount *m)
 {
@@ -404,11 +406,11 @@ static int bind_from_source(struct run *r, const struct bld_root *root, const st
 }
 
 /*
- * Sorts by ID, so that all steps lock caches in the same order and can't deadlock. For equal IDs,
- * the strictest sharing mode comes first, because a cache is opened only once, with the mode of its
- * first mount.
+ * Orders cache mounts by ID, so that all steps lock caches in the same order and can't deadlock.
+ * For equal IDs, the strictest sharing mode comes first, because a cache is opened only once, with
+ * the mode of its first mount.
  */
-static int compare_caches(const void *a, const void *b)
+static int compare_cache_mounts(const void *a, const void *b)
 {
 	const struct run_mount *x = *(const struct run_mount *const *)a,
 			       *y = *(const struct run_mount *const *)b;
@@ -421,20 +423,20 @@ static int compare_caches(const void *a, const void *b)
 static int open_cache(struct run *r, const struct run_mount *m, struct run_cache *ret)
 {
 	struct step *s = r->step;
-	bool announced = false;
+	bool wait_reported = false;
 	int rc;
 
 	while ((rc = bld_cache_open(s->build->host->cache_dir, cache_id(m), m->sharing, &ret->dir,
 				    &ret->lock_fd, s->err)) == 1) {
 		if (step_cancelled(s))
 			return sw_fail(s->err, SW_ECANCELED, "cancelled");
-		if (!announced) {
+		if (!wait_reported) {
 			sw_autofree char *line =
 				sw_asprintf("waiting for the cache %s, which another step is using",
 					    cache_id(m));
 
 			step_emit_line(s, line);
-			announced = true;
+			wait_reported = true;
 		}
 		poll(NULL, 0, CACHE_RETRY_MS);
 	}
@@ -454,7 +456,7 @@ static int open_caches(struct run *r)
 		if (r->mounts[k].type == MOUNT_CACHE)
 			sorted[n++] = &r->mounts[k];
 	if (n > 1)
-		qsort(sorted, n, sizeof *sorted, compare_caches);
+		qsort(sorted, n, sizeof *sorted, compare_cache_mounts);
 	r->caches = sw_new_n(struct run_cache, n + 1);
 	for (size_t k = 0; rc == 0 && k < n; k++) {
 		if (k > 0 && sw_streq(cache_id(sorted[k - 1]), cache_id(sorted[k])))
@@ -522,7 +524,7 @@ int run_mounts_prepare(struct run *r, const struct bld_root *root, bool has_reso
 {
 	int rc;
 
-	record_base_stubs(r, root, has_resolv_conf);
+	record_standard_stubs(r, root, has_resolv_conf);
 	rc = open_caches(r);
 	for (size_t k = 0; rc == 0 && k < r->n_mounts; k++) {
 		const struct run_mount *m = &r->mounts[k];

@@ -81,8 +81,8 @@ static int store_image(struct build *b, struct stage *stage, char **ret_id, stru
 		}
 		json_object_set_new(labels, key, json_string(eq != NULL ? eq + 1 : ""));
 	}
-	if (b->created[0] != 0)
-		json_object_set_new(image->doc, "created", json_string(b->created));
+	if (b->created_time[0] != 0)
+		json_object_set_new(image->doc, "created", json_string(b->created_time));
 	config = bld_state_dump(image);
 	if (config == NULL)
 		return sw_fail(err, SW_EINVAL,
@@ -131,15 +131,15 @@ static int build_target(struct build *b, char **ret_id, struct sw_error *err)
 	stage_start(b, target);
 	rc = stage_wait(b, target, err);
 	join_stages(b);
-	if (rc < 0 && b->failed) { /* report the first failure rather than its consequence */
+	if (rc < 0 && b->failed) { /* report the first failure, not one that it caused */
 		*err = b->err;
 		rc = err->code;
 	}
 	if (rc == 0 && bld_check_is_strict(&b->file) && b->warnings.n > 0)
-		rc = sw_fail(
-			err, SW_EINVAL,
-			"the Dockerfile treats warnings as errors (check=error=true); found %zu",
-			b->warnings.n);
+		rc = sw_fail(err, SW_EINVAL,
+			     "the Dockerfile treats warnings as errors (check=error=true); "
+			     "warnings found: %zu",
+			     b->warnings.n);
 	return rc == 0 ? store_image(b, &b->stages[target], ret_id, err) : rc;
 }
 
@@ -219,14 +219,15 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 {
 	struct build b = {.host = host,
 			  .options = options,
-			  .free_slots = host->max_parallel_steps != 0 ? host->max_parallel_steps
-								      : DEFAULT_PARALLEL_STEPS};
+			  .free_step_slots = host->max_parallel_steps != 0
+						     ? host->max_parallel_steps
+						     : DEFAULT_PARALLEL_STEPS};
 	int rc;
 
 	pthread_mutex_init(&b.lock, NULL);
 	pthread_cond_init(&b.changed, NULL);
 	if (options->epoch != IMG_KEEP_TIMES)
-		sw_time_rfc3339(options->epoch * 1000, b.created);
+		sw_time_rfc3339(options->epoch * 1000, b.created_time);
 	rc = create_dirs(&b, err);
 	if (rc == 0)
 		rc = bld_file_parse(options->text, options->text_len, &b.file, &b.err_pos, err);

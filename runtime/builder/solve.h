@@ -1,7 +1,7 @@
 /**
- * Builds an image from a Dockerfile. The target stage, and each stage that it depends on, runs on
- * its own thread. A step (one instruction) takes its layer from the cache, or else runs in its own
- * overlay mount.
+ * Builds an image from a Dockerfile. The target stage and the stages that it depends on each run on
+ * a separate thread. A step (one instruction) reuses a cached layer if there is one; otherwise, it
+ * runs in a new overlay mount.
  *
  * A step's cache key is a digest of three things: the layers below the step, the instruction with
  * its variables expanded, and the content of the files that the step reads.
@@ -20,11 +20,11 @@ struct bld_secret {
 };
 
 enum bld_event_kind {
-	BLD_EV_START,
-	BLD_EV_LINE, /* a line of a step's output */
-	BLD_EV_CACHED,
-	BLD_EV_DONE,
-	BLD_EV_FAILED,
+	BLD_EV_START,   /* a step has started */
+	BLD_EV_LINE,    /* a line of a step's output */
+	BLD_EV_CACHED,  /* a step's result was found in the cache */
+	BLD_EV_DONE,    /* a step has succeeded */
+	BLD_EV_FAILED,  /* a step has failed */
 	BLD_EV_WARNING, /* a warning or error about the Dockerfile; belongs to no step */
 };
 
@@ -44,7 +44,7 @@ struct bld_host {
 	struct img_store *store;
 	const char *run_dir;        /* in /run; holds mounts, secrets and OCI runtime state */
 	const char *cache_dir;      /* for RUN --mount=type=cache */
-	const char *runtime, *shim; /* paths of the OCI runtime and swarm-shim */
+	const char *runtime, *shim; /* paths of the OCI runtime and the swarm-shim helper program */
 	const char *cgroup_parent;
 	unsigned max_parallel_steps; /* how many steps may run at once; 0 means 2 */
 	/** Finds the image in the store. Pulls it if it is missing, or if `pull` is set. */
@@ -67,9 +67,9 @@ struct bld_named_context { /* --build-context */
 };
 
 struct bld_options {
-	const char *file_name; /* for messages */
-	const char *text;      /* the Dockerfile */
-	size_t text_len;       /* its length */
+	const char *file_name; /* the Dockerfile's name, for messages */
+	const char *text;      /* the Dockerfile's content */
+	size_t text_len;       /* in bytes */
 	const char *target;    /* the stage to build, or "" for the last one */
 	char *const *args;     /* --build-arg, as NAME=value */
 	char *const *labels;
@@ -96,6 +96,6 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 
 /**
  * Removes the processes, mounts and secrets that builds left behind when the agent was killed. Call
- * before the first build.
+ * this before the first build.
  */
 void bld_remove_leftovers(const char *run_dir, const char *runtime);

@@ -1,3 +1,7 @@
+/*
+ * Finds, opens and hashes sources. A source is the tree of files that COPY, ADD or RUN --mount
+ * reads from: a build context, or the layers of a stage or an image.
+ */
 #include "runtime/builder/source.h"
 
 #include "base/digest.h"
@@ -20,18 +24,19 @@ static char **copy_strings(char *const *list)
 int source_find(struct step *s, const char *name, struct source *ret)
 {
 	struct build *b = s->build;
-	const struct bld_named_context *named =
+	const struct bld_named_context *named_context =
 		*name != 0 ? build_find_named_context(b, name) : NULL;
-	struct step load_step = {.build = b, .stage = s->stage, .err = s->err};
+	struct step image_step = {.build = b, .stage = s->stage, .err = s->err};
 	struct bld_state image = {0};
 	int stage_index, rc;
 
 	*ret = (struct source){0};
-	if (*name == 0 || (named != NULL && named->context != NULL)) {
-		ret->context = *name == 0 ? b->options->context : named->context;
+	if (*name == 0 || (named_context != NULL && named_context->context != NULL)) {
+		ret->context = *name == 0 ? b->options->context : named_context->context;
 		return 0;
 	}
-	stage_index = named == NULL ? bld_stage_find(&b->program, name, s->stage->index) : -1;
+	stage_index =
+		named_context == NULL ? bld_stage_find(&b->program, name, s->stage->index) : -1;
 	if (stage_index >= 0) {
 		rc = stage_wait(b, (size_t)stage_index, s->err);
 		if (rc == 0)
@@ -40,7 +45,8 @@ int source_find(struct step *s, const char *name, struct source *ret)
 	}
 	if (sw_streq(name, "scratch"))
 		return 0;
-	rc = stage_load_image(&load_step, named != NULL ? named->image : name, &image);
+	rc = stage_load_image(&image_step, named_context != NULL ? named_context->image : name,
+			      &image);
 	ret->layers = take_ptr(&image.layers);
 	bld_state_fini(&image);
 	return rc;
@@ -60,10 +66,10 @@ int source_open(struct step *s, const struct source *src, bool writable, struct 
 	if (src->context == NULL)
 		return bld_root_open(s->build->host->store, s->build->mounts_dir, src->layers,
 				     writable, ret, s->err);
-	rc = bld_context_tree(src->context, s->build->host->store, &tree, s->err);
+	rc = bld_context_ensure_tree(src->context, s->build->host->store, &tree, s->err);
 	if (rc == 0 && writable)
-		return bld_root_overlay_dir(s->build->host->store, s->build->mounts_dir, tree, ret,
-					    s->err);
+		return bld_root_open_dir_writable(s->build->host->store, s->build->mounts_dir, tree,
+						  ret, s->err);
 	return rc == 0 ? bld_root_open_dir(tree, ret, s->err) : rc;
 }
 
@@ -90,7 +96,7 @@ static int digest_in_root(struct step *s, const struct bld_root *root, const cha
 
 /*
  * For a build context, uses the digests that the client sent, unless the path passes through a
- * link. In all other cases, reads and hashes the files.
+ * symbolic link. In all other cases, reads and hashes the files.
  */
 int source_digest(struct step *s, const struct source *src, const char *pattern,
 		  const struct bld_ignore *exclude, char hex[65])

@@ -95,9 +95,9 @@ const char *step_created_at(const struct step *s)
 {
 	const char *last_layer_time = json_string_value(json_object_get(s->image->doc, "created"));
 
-	return s->build->created[0] != 0 ? s->build->created
-	       : last_layer_time != NULL ? last_layer_time
-					 : "1970-01-01T00:00:00Z";
+	return s->build->created_time[0] != 0 ? s->build->created_time
+	       : last_layer_time != NULL      ? last_layer_time
+					      : "1970-01-01T00:00:00Z";
 }
 
 /* Records a layer on which the build has taken a hold, to release it when the build ends. */
@@ -112,16 +112,16 @@ static void record_held_layer(struct build *b, const char *diff_id)
 static void acquire_step_slot(struct build *b)
 {
 	pthread_mutex_lock(&b->lock);
-	while (b->free_slots == 0)
+	while (b->free_step_slots == 0)
 		pthread_cond_wait(&b->changed, &b->lock);
-	b->free_slots--;
+	b->free_step_slots--;
 	pthread_mutex_unlock(&b->lock);
 }
 
 static void release_step_slot(struct build *b)
 {
 	pthread_mutex_lock(&b->lock);
-	b->free_slots++;
+	b->free_step_slots++;
 	pthread_cond_broadcast(&b->changed);
 	pthread_mutex_unlock(&b->lock);
 }
@@ -174,7 +174,7 @@ static void set_created_time(struct step *s, const char *diff_id)
 	struct stat st;
 	char text[32];
 
-	if (s->build->created[0] == 0 && diff_id != NULL &&
+	if (s->build->created_time[0] == 0 && diff_id != NULL &&
 	    img_store_layer_info(s->build->host->store, diff_id, &dir, NULL, &ignored) == 0 &&
 	    stat(dir, &st) == 0)
 		json_object_set_new(s->image->doc, "created",

@@ -288,8 +288,8 @@ static bool is_archive(const unsigned char *p, size_t n)
 }
 
 /* Returns 1 after unpacking the source into dest, or 0 if the source is not an archive. */
-static int unpack_if_archive(struct step *s, const struct bld_copy *options, const char *source,
-			     const char *dest)
+static int unpack_if_archive(struct step *s, const struct bld_copy_options *options,
+			     const char *source, const char *dest)
 {
 	sw_autoclose int fd = sw_open_regular(options->from->fd, source, SW_LINKS_ALL),
 			 dest_fd = -1;
@@ -345,8 +345,9 @@ static char *dest_with_parents(const char *pattern, const char *match, const cha
 	return sw_asprintf("%s/%s", dest, match + prefix_len);
 }
 
-static int copy_matched_path(struct step *s, struct copy_instr *c, const struct bld_copy *options,
-			     const char *pattern, const char *match)
+static int copy_matched_path(struct step *s, struct copy_instr *c,
+			     const struct bld_copy_options *options, const char *pattern,
+			     const char *match)
 {
 	sw_autofree char *dest =
 		c->parents ? dest_with_parents(pattern, match, c->dest) : sw_strdup(c->dest);
@@ -356,7 +357,8 @@ static int copy_matched_path(struct step *s, struct copy_instr *c, const struct 
 	return rc == 0 ? bld_copy_path(options, match, dest, s->err) : rc < 0 ? rc : 0;
 }
 
-static int copy_sources(struct step *s, struct copy_instr *c, const struct bld_copy *options)
+static int copy_sources(struct step *s, struct copy_instr *c,
+			const struct bld_copy_options *options)
 {
 	int rc = 0;
 
@@ -377,8 +379,9 @@ static int copy_sources(struct step *s, struct copy_instr *c, const struct bld_c
 	return rc;
 }
 
-static int write_to_dest(struct step *s, struct copy_instr *c, const struct bld_copy *options,
-			 const char *name, const void *p, size_t n, mode_t mode)
+static int write_to_dest(struct step *s, struct copy_instr *c,
+			 const struct bld_copy_options *options, const char *name, const void *p,
+			 size_t n, mode_t mode)
 {
 	struct stat st;
 	bool dest_is_folder = sw_ends_with(c->dest, "/") ||
@@ -393,14 +396,14 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 {
 	struct copy_instr *c = arg;
 	struct bld_root from = {.fd = -1};
-	struct bld_copy options = {.from = &from,
-				   .to = root,
-				   .set_owner = c->owner != NULL,
-				   .mode = c->mode,
-				   .max_mtime = s->build->options->epoch,
-				   .mtime_source = c->src.context,
-				   .exclude = c->exclude,
-				   .cancel = s->build->host->cancel};
+	struct bld_copy_options options = {.from = &from,
+					   .to = root,
+					   .set_owner = c->owner != NULL,
+					   .mode = c->mode,
+					   .max_mtime = s->build->options->epoch,
+					   .mtime_source = c->src.context,
+					   .exclude = c->exclude,
+					   .cancel = s->build->host->cancel};
 	int rc = 0;
 
 	if (c->owner != NULL)

@@ -26,7 +26,7 @@ enum {
 
 static char test_dir[64];
 static struct bld_root src_root, dest_root;
-static struct bld_copy copy;
+static struct bld_copy_options copy;
 static struct sw_error err;
 
 static void set_attributes(const char *path, uid_t uid, gid_t gid, time_t mtime)
@@ -90,7 +90,7 @@ static int setup(void **state)
 	set_attributes("from/d", 7, 8, 300);
 	assert_int_equal(bld_root_open_dir("from", &src_root, NULL), 0);
 	assert_int_equal(bld_root_open_dir("to", &dest_root, NULL), 0);
-	copy = (struct bld_copy){
+	copy = (struct bld_copy_options){
 		.from = &src_root, .to = &dest_root, .uid = 20, .gid = 30, .max_mtime = EPOCH};
 	return 0;
 }
@@ -339,10 +339,10 @@ static void an_overlay_leaves_nothing_behind(void **state)
 
 	(void)state;
 	assert_int_equal(img_store_open(store_dir, &store, &err), 0);
-	assert_failed(bld_root_overlay_dir(store, "mounts", "from", &first, &err),
+	assert_failed(bld_root_open_dir_writable(store, "mounts", "from", &first, &err),
 		      "create mounts/");
 	assert_int_equal(mkdir("mounts", 0700), 0);
-	assert_failed(bld_root_overlay_dir(store, "mounts", "none", &first, &err),
+	assert_failed(bld_root_open_dir_writable(store, "mounts", "none", &first, &err),
 		      "mount the file");
 	assert_int_equal(bld_root_open(store, "mounts", NULL, false, &first, &err), 0);
 	assert_null(first.upper);
@@ -351,7 +351,7 @@ static void an_overlay_leaves_nothing_behind(void **state)
 	bld_root_close(&first, NULL);
 	assert_false(sw_path_exists(empty_lower));
 	assert_int_equal(bld_root_open(store, "mounts", NULL, true, &first, &err), 0);
-	assert_int_equal(bld_root_overlay_dir(store, "mounts", "from", &second, &err), 0);
+	assert_int_equal(bld_root_open_dir_writable(store, "mounts", "from", &second, &err), 0);
 	bld_root_close(&first, NULL);
 	upper = sw_strdup(second.upper);
 	work = sw_strdup(second.work);

@@ -309,27 +309,27 @@ static void a_locked_cache_is_used_by_one_step_at_a_time(void **state)
 
 static void private_caches_are_kept_but_not_shared(void **state)
 {
-	char *dirs[BLD_MAX_PRIVATE_COPIES] = {NULL};
+	char *dirs[BLD_MAX_PRIVATE_FOLDERS] = {NULL};
 	sw_autofree char *reopened = NULL;
-	int fds[BLD_MAX_PRIVATE_COPIES], fd;
+	int fds[BLD_MAX_PRIVATE_FOLDERS], fd;
 
 	(void)state;
-	for (size_t i = 0; i < BLD_MAX_PRIVATE_COPIES; i++) {
+	for (size_t i = 0; i < BLD_MAX_PRIVATE_FOLDERS; i++) {
 		assert_int_equal(open_cache(BLD_PRIVATE, &dirs[i], &fds[i]), 0);
 		assert_true(i == 0 || !sw_streq(dirs[i], dirs[i - 1]));
 	}
 	assert_int_equal(open_cache(BLD_PRIVATE, &reopened, &fd), 1);
-	assert_int_equal(count_entries(), BLD_MAX_PRIVATE_COPIES);
+	assert_int_equal(count_entries(), BLD_MAX_PRIVATE_FOLDERS);
 	bld_cache_close(fds[1]);
 	assert_int_equal(open_cache(BLD_PRIVATE, &reopened, &fd), 0);
 	assert_string_equal(reopened, dirs[1]);
 	bld_cache_close(fd);
-	for (size_t i = 0; i < BLD_MAX_PRIVATE_COPIES; i++) {
+	for (size_t i = 0; i < BLD_MAX_PRIVATE_FOLDERS; i++) {
 		if (i != 1)
 			bld_cache_close(fds[i]);
 		free(dirs[i]);
 	}
-	assert_int_equal(prune(INT64_MAX, 0, NULL), BLD_MAX_PRIVATE_COPIES);
+	assert_int_equal(prune(INT64_MAX, 0, NULL), BLD_MAX_PRIVATE_FOLDERS);
 }
 
 static void leftovers_of_a_killed_agent_are_removed(void **state)

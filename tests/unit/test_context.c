@@ -182,7 +182,7 @@ static void content_is_identified_by_digest_mode_and_size(void **state)
 	assert_int_equal(bld_context_put(c, 4, "one", 3, true, &err), SW_EINVAL);
 	assert_int_equal(unlink(path) ?: mkdir(path, 0700), 0);
 	assert_true(bld_context_put(c, 0, "one", 3, true, &err) < 0);
-	assert_non_null(strstr(err.msg, "store a file of the context"));
+	assert_non_null(strstr(err.msg, "store a file from the build context"));
 	bld_context_free(c);
 }
 
@@ -249,12 +249,12 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 	assert_int_equal(bld_context_mtime(c, "a/b/c/file"), -1);
 	assert_int_equal(bld_context_read_file(c, "a/b", 9, &text, NULL, &err), SW_ENOTFOUND);
 	assert_string_equal(err.msg, "the context has no file a/b");
-	assert_true(bld_context_tree(c, store, &tree, &err) < 0);
+	assert_true(bld_context_ensure_tree(c, store, &tree, &err) < 0);
 	assert_non_null(strstr(err.msg, "create a hard link for a/b/c/file"));
 	assert_int_equal(bld_context_put(c, 0, "x", 1, true, &err), 0);
 	set_age(content, 1000);
-	assert_int_equal(bld_context_tree(c, store, &tree, &err), 0);
-	assert_int_equal(bld_context_tree(c, store, &tree_again, &err), 0);
+	assert_int_equal(bld_context_ensure_tree(c, store, &tree, &err), 0);
+	assert_int_equal(bld_context_ensure_tree(c, store, &tree_again, &err), 0);
 	assert_ptr_equal(tree, tree_again);
 	folder = sw_asprintf("%s/a/b", tree);
 	assert_int_equal(stat(folder, &st), 0);
@@ -370,7 +370,7 @@ static void a_symlink_cannot_be_created_through_another_symlink(void **state)
 	assert_int_equal(bld_context_add(c, "a", S_IFLNK | 0777, 0, 0, "", pool_dir, &err), 0);
 	assert_int_equal(bld_context_add(c, "a/x", S_IFLNK | 0777, 0, 0, "", "/", &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
-	assert_int_not_equal(bld_context_tree(c, store, &tree, &err), 0);
+	assert_int_not_equal(bld_context_ensure_tree(c, store, &tree, &err), 0);
 	assert_false(sw_path_exists(escaped));
 	bld_context_free(c);
 	img_store_close(store);
