@@ -6,7 +6,8 @@
  * paused, so that nothing is dropped.
  *
  * With --follow, new streams are opened as needed when tasks or nodes change, and a broken stream
- * is reopened after a short delay. A reopened stream continues after the last line received.
+ * is reopened after a short delay. A reopened stream repeats some lines. We drop those, so that
+ * each task's log continues after the last line that the reader received.
  */
 #include "manager/control/internal.h"
 
@@ -50,8 +51,16 @@ struct source {
 	struct rpc_stream *stream; /* NULL if the stream has broken or ended */
 	bool finished;             /* no more lines will arrive */
 	bool notice_sent;          /* a notice has been sent since the last line */
-	int64_t last_line_ms;      /* timestamp of the last line received */
+	struct omap positions;     /* task ID -> struct position */
 	size_t n_tasks;            /* how many of the requested tasks are on this node */
+};
+
+/* How much of one task's log the reader has received. */
+struct position {
+	int64_t time_ms;     /* the timestamp of the last line */
+	size_t n_lines;      /* how many of the received lines have that timestamp */
+	bool catching_up;    /* the stream was reopened, and has not yet delivered a new line */
+	size_t n_duplicates; /* while catching up: how many of those `n_lines` have arrived again */
 };
 
 struct queued_line {
@@ -110,10 +119,73 @@ static void report_missing_lines(struct source *src, const char *reason)
 	send_notice(src->log_reader, text);
 }
 
+/* ---- positions in the tasks' logs ---- */
+
+/* Returns NULL for a task that we don't know, so that a hostile node can't use up our memory. */
+static struct position *position_of(struct source *src, uint64_t task_id)
+{
+	struct position *p = omap_get(&src->positions, omap_id(task_id));
+	const Pb__Task *t;
+
+	if (p != NULL)
+		return p;
+	t = store_task(src->log_reader->control->env.store, task_id);
+	if (t == NULL || t->node_id != src->node_id)
+		return NULL;
+	p = sw_new(struct position);
+	omap_set(&src->positions, omap_id(task_id), p);
+	return p;
+}
+
+/* Advances the position past a line. Returns false if the reader already has that line. */
+static bool position_advance(struct position *p, int64_t time_ms)
+{
+	if (p->catching_up && time_ms < p->time_ms)
+		return false;
+	if (p->catching_up && time_ms == p->time_ms && p->n_duplicates++ < p->n_lines)
+		return false;
+	*p = (struct position){.time_ms = time_ms,
+			       .n_lines = time_ms == p->time_ms ? p->n_lines + 1 : 1};
+	return true;
+}
+
+/* Prepares for a reopened stream. Returns the time of the oldest position, or INT64_MAX. */
+static int64_t rewind_positions(struct source *src)
+{
+	struct omap_iter it = omap_begin(&src->positions);
+	int64_t oldest_ms = INT64_MAX;
+
+	for (struct position *p; (p = omap_next(&it)) != NULL;) {
+		p->catching_up = true;
+		p->n_duplicates = 0;
+		oldest_ms = p->time_ms < oldest_ms ? p->time_ms : oldest_ms;
+	}
+	return oldest_ms;
+}
+
+static void forget_removed_tasks(struct source *src)
+{
+	struct omap_iter it = omap_begin(&src->positions);
+
+	while (omap_next(&it) != NULL) {
+		uint64_t task_id = it.key.a;
+
+		if (store_task(src->log_reader->control->env.store, task_id) != NULL)
+			continue;
+		free(omap_remove(&src->positions, omap_id(task_id)));
+		it = omap_seek(&src->positions, omap_id(task_id));
+	}
+}
+
 /* ---- lifecycle ---- */
 
 static void source_free(struct source *src)
 {
+	struct omap_iter it = omap_begin(&src->positions);
+
+	for (struct position *p; (p = omap_next(&it)) != NULL;)
+		free(p);
+	omap_fini(&src->positions);
 	if (src->stream != NULL) {
 		rpc_stream_set_ops(src->stream, NULL, NULL);
 		rpc_stream_cancel(src->stream);
@@ -171,9 +243,12 @@ static bool reader_maybe_finish(struct log_reader *r)
 static void source_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct source *src = arg;
+	const Pb__LogLine *line = (const Pb__LogLine *)m;
+	struct position *position = position_of(src, line->task_id);
 
 	(void)s;
-	src->last_line_ms = ((const Pb__LogLine *)m)->time_ms;
+	if (position != NULL && !position_advance(position, line->time_ms))
+		return;
 	src->notice_sent = false;
 	forward_message(src->log_reader, m);
 }
@@ -219,10 +294,13 @@ static void open_source(struct source *src)
 	 */
 	request.tail = r->initialized ? -1 : r->request->tail;
 	request.since_ms = r->request->since_ms;
-	if (r->initialized && request.since_ms < r->started_ms - MAX_CLOCK_SKEW_MS)
-		request.since_ms = r->started_ms - MAX_CLOCK_SKEW_MS;
-	if (src->last_line_ms != 0)
-		request.since_ms = src->last_line_ms + 1;
+	if (r->initialized) {
+		int64_t from_ms = r->started_ms - MAX_CLOCK_SKEW_MS;
+		int64_t oldest_position_ms = rewind_positions(src);
+
+		from_ms = oldest_position_ms < from_ms ? oldest_position_ms : from_ms;
+		request.since_ms = from_ms > request.since_ms ? from_ms : request.since_ms;
+	}
 	if (r->task_id != 0) {
 		request.task_ids = &r->task_id;
 		request.n_task_ids = 1;
@@ -282,8 +360,10 @@ static void track_tasks(struct log_reader *r)
 	struct omap_iter source_it = omap_begin(&r->sources);
 	struct store_iter it = {0};
 
-	for (struct source *src; (src = omap_next(&source_it)) != NULL;)
+	for (struct source *src; (src = omap_next(&source_it)) != NULL;) {
 		src->n_tasks = 0;
+		forget_removed_tasks(src);
+	}
 	if (r->task_id != 0)
 		track_task(r, store_task(r->control->env.store, r->task_id));
 	if (r->service_id != 0)
