@@ -19,7 +19,7 @@ static void control_on_store_change(void *arg, const struct store_change *change
 
 static void control_on_store_reset(void *arg)
 {
-	ctl_end_watch_streams(arg);
+	ctl_end_watch_streams(arg, "the manager's state was replaced: start a new watch");
 }
 
 struct control *control_new(const struct control_env *env)
@@ -52,7 +52,7 @@ void control_free(struct control *c, void (*cb)(void *), void *arg)
 	c->on_closed = cb;
 	c->closed_arg = arg;
 	store_unwatch(c->env.store, &c->store_watcher);
-	ctl_end_watch_streams(c);
+	ctl_end_watch_streams(c, "the manager is stopping: start a new watch");
 	control_end_overview_streams(c);
 	ctl_close_agent_channels(c);
 	ctl_writes_close(c);

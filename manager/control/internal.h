@@ -189,7 +189,7 @@ void ctl_on_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Sends a committed change to the Watch streams that are interested in it. */
 void ctl_watch_on_change(struct control *c, const struct store_change *ch, uint64_t index);
 /** Ends all watches, because the store's state has been replaced. */
-void ctl_end_watch_streams(struct control *c);
+void ctl_end_watch_streams(struct control *c, const char *reason);
 
 /* validate.c */
 int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec,

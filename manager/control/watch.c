@@ -137,11 +137,10 @@ void ctl_watch_on_change(struct control *c, const struct store_change *change, u
 	}
 }
 
-void ctl_end_watch_streams(struct control *c)
+void ctl_end_watch_streams(struct control *c, const char *reason)
 {
 	sw_list_each_safe (l, &c->watch_streams)
-		watch_abort(sw_list_entry(l, struct watch, link), SW_EUNAVAIL,
-			    "the manager's state was replaced: start a new watch");
+		watch_abort(sw_list_entry(l, struct watch, link), SW_EUNAVAIL, reason);
 }
 
 static void send_snapshot_page(struct watch *w)
