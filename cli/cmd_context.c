@@ -14,6 +14,7 @@
 #include "proto/pki/pki.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -170,7 +171,9 @@ int cmd_context_rm(struct cli *cli, struct sw_error *err)
 				       cli->args[i]);
 		path = context_path(cli->args[i]);
 		if (unlink(path) < 0)
-			return sw_fail(err, SW_ENOTFOUND, "no such context: %s", cli->args[i]);
+			return errno == ENOENT ? sw_fail(err, SW_ENOTFOUND, "no such context: %s",
+							 cli->args[i])
+					       : sw_fail_sys(err, errno, "remove %s", path);
 		if (current != NULL && sw_streq(current, cli->args[i])) {
 			int rc = context_use("", err);
 
