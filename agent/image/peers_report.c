@@ -200,6 +200,9 @@ static void peers_report_on_listed(struct sw_job *j)
 		peers_report_on_listed(j);
 		return;
 	}
+	if (r->full && p->n_images > CHANGES_MAX)
+		sw_warn("too many images: other nodes can't fetch those beyond the limit",
+			SW_INT("images", p->n_images), SW_INT("limit", CHANGES_MAX));
 	if (p->list_error.code != 0) {
 		sw_warn("failed to list images", SW_ERR(&p->list_error));
 		peers_report_on_reply(NULL, &p->list_error, p);
