@@ -82,7 +82,7 @@ check_pull_error toolong $reg/toolong:1 "has [0-9]+ bytes, expected 100000" 20
 check_pull_error badconfig $reg/badconfig:1 "config .* does not match its digest"
 check_pull_error wrongdiff $reg/wrongdiff:1 "diff"
 check_pull_error dotdot $reg/dotdot:1 "\\.\\."
-check_pull_error hard $reg/hard:1 "\\.\\.|link"
+check_pull_error hard $reg/hard:1 "hard link to .*outside the archive"
 check_pull_error down 192.168.77.250:5009/x:1 "refused|connect" 30
 check "a manifest that does not match its digest is refused" \
 	says "manifest .* does not match its digest" not ctl n1 image pull "$reg/good@sha256:$(printf '%064d' 1)"

@@ -46,8 +46,12 @@ pull() { ctl n2 image pull "$1"; }
 remove_image() { ctl n2 image prune -a --build-cache; ctl n2 image rm "$1"; ctl n2 image prune -a --build-cache; }
 image_index() { ctl "$1" image save "$registry/kill/app:1" | tar -xOf - index.json; }
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
-# elapsed_ms COMMAND...: runs the command, and prints how long it took.
-elapsed_ms() { local t; t=$(now_ms); "$@" >"$work/out" 2>&1 || { bad "$*"; cat "$work/out"; exit 1; }; echo $(($(now_ms) - t)); }
+elapsed_ms() { # COMMAND...: runs the command, and prints how long it took
+	local began_ms
+	began_ms=$(now_ms)
+	"$@" >"$work/out" 2>&1 || { cat "$work/out" >&2; return 1; }
+	echo $(($(now_ms) - began_ms))
+}
 
 # Lists anything that a build on n2 has left behind, one item per line.
 build_leftovers() {
@@ -84,10 +88,10 @@ PY
 }
 
 start 2 1
-build_ms=$(elapsed_ms build n1)
+build_ms=$(elapsed_ms build n1) || { bad "the first build failed"; exit 1; }
 expected_index=$(image_index n1)
 ctl n1 image push "$registry/kill/app:1" >/dev/null || bad "the first push failed"
-pull_ms=$(elapsed_ms pull "$registry/kill/app:1")
+pull_ms=$(elapsed_ms pull "$registry/kill/app:1") || { bad "the first pull failed"; exit 1; }
 echo "a build takes $build_ms ms, and a pull takes $pull_ms ms"
 
 ctl n1 image save "$registry/kill/app:1" >"$work/app.tar"
@@ -122,7 +126,7 @@ for ((i = 0; i < kills; i++)); do
 	"$lab" kill n2 agent
 	wait $client_pid
 	"$lab" heal
-	"$lab" start n2 >/dev/null 2>&1 || bad "n2 does not start after kill $i, during a $kind after $delay_ms ms"
+	"$lab" start n2 >/dev/null 2>&1 || bad "n2 does not start after kill $((i + 1)), during a $kind after $delay_ms ms"
 	check "kill $((i + 1)), during a $kind after $delay_ms ms: nothing is left behind" \
 		within 10 is "" build_leftovers
 done

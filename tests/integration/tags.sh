@@ -94,10 +94,11 @@ check "it runs on another node" ctl n1 service create --timeout "$(scaled 60)s" 
 	imported:1 /busybox sleep 100000
 
 echo "== a registry that is down"
+before=$(task_ids st_app)
 kill -9 "$(cat "$run/registry.pid")"
 within 5 not on n1 curl -s "http://$registry/v2/"
 check "deploy prints a warning" says "warning: image $image.*the service keeps its current version" deploy
-check "no task is restarted" is "$before" task_ids st_built
+check "no task is restarted" is "$before" task_ids st_app
 check "an image that can't be resolved is reported" \
 	says "could not be resolved to a digest" ctl n1 service create -d --name none "$registry/none/such:1"
 finish

@@ -161,7 +161,7 @@ check "a global job is created" ctl n1 service create --name per_node --mode glo
 check "it has completed on all three nodes" is "0/0 (3/3 completed)" job_progress per_node
 
 echo "== a schedule"
-check "an invalid schedule is refused" says 'the second is "\*/70"|the second' ctl n1 service create -d --name tick --mode replicated-job --schedule '99 * * * * *' busybox true
+check "an invalid schedule is refused" says 'the second is "99"' ctl n1 service create -d --name tick --mode replicated-job --schedule '99 * * * * *' busybox true
 scheduled_at=$EPOCHSECONDS
 check "a job is scheduled every two seconds" ctl n1 service create --name tick --mode replicated-job --schedule '*/2 * * * * *' --schedule-timezone Europe/Berlin busybox sh -c 'echo tick'
 count_runs() { ctl "$1" service inspect tick | grep -ioP '"runs": "?\K[0-9]+'; } # NODE
