@@ -63,7 +63,7 @@ static int check_access(struct cli *cli, uv_loop_t **ret_loop, struct sw_error *
 
 int cmd_dashboard(struct cli *cli, struct sw_error *err)
 {
-	struct dashboard_env env = {
+	struct dashboard_config config = {
 		.allow_writes = cli_flag(cli, "write"),
 		.methods = cli_methods,
 		.n_methods = MANAGER_METHOD_COUNT,
@@ -78,15 +78,16 @@ int cmd_dashboard(struct cli *cli, struct sw_error *err)
 	if (!sw_parse_u64(cli_get(cli, "port") ?: "0", UINT16_MAX, &port))
 		return sw_fail(err, SW_EINVAL, "--port %s: expected a number up to 65535",
 			       cli_get(cli, "port"));
-	env.port = (unsigned)port;
-	if (check_access(cli, &env.loop, err) != 0 || (d = dashboard_start(&env, err)) == NULL)
+	config.port = (unsigned)port;
+	if (check_access(cli, &config.loop, err) != 0 ||
+	    (d = dashboard_start(&config, err)) == NULL)
 		return err->code;
 	url = dashboard_url(d);
 	puts(url);
 	fflush(stdout);
 	fprintf(stderr, "%s Press Ctrl-C to stop.\n",
-		env.allow_writes ? "Anyone with this link can change the cluster."
-				 : "The page is read-only; --write allows changes.");
-	uv_run(env.loop, UV_RUN_DEFAULT);
+		config.allow_writes ? "Anyone with this link can change the cluster."
+				    : "The page is read-only; --write allows changes.");
+	uv_run(config.loop, UV_RUN_DEFAULT);
 	return 0;
 }

@@ -337,7 +337,7 @@ static bool check_key(struct check *c, const struct schema_level *level, const s
 			suggestion ? "\"?" : "");
 		return false;
 	}
-	if (k->class == SC_REFUSED) {
+	if (k->support == SCHEMA_REFUSED) {
 		diag_at(c->diag, DIAG_ERROR, pair->key, path, "is not supported: %s", k->note);
 		return false;
 	}
@@ -368,7 +368,7 @@ static bool check_entry(struct check *c, const struct schema_level *level, struc
 	if (n == NULL)
 		return false;
 	pair->value = n;
-	if (k->class == SC_IGNORED &&
+	if (k->support == SCHEMA_IGNORED &&
 	    (c->uses_stack_deploy_rules || !k->only_under_stack_deploy_rules))
 		diag_at(c->diag, DIAG_WARNING, pair->key, path, "has no effect: %s", k->note);
 	return true;

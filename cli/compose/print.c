@@ -45,7 +45,7 @@ char *print_json(const struct yaml_node *root)
 	return with_newline;
 }
 
-/* Whether the text can be printed without quotes: no YAML parser could misinterpret it. */
+/* Whether every YAML parser would read the text as a string even without quotes. */
 static bool is_safe_unquoted(const char *s)
 {
 	static const char *const keywords[] = {"true", "false", "null", "yes", "no",

@@ -46,52 +46,52 @@ static void check_dependencies(struct load *l, const struct yaml_pair *service,
 			       const struct yaml_node *inactive_services)
 {
 	struct yaml_node *depends_on = yaml_get(service->value, "depends_on");
-	struct compose_path top = {NULL, "services", 0},
-			    service_path = {&top, service->key->text, 0},
-			    key_path = {&service_path, "depends_on", 0};
-	size_t kept = 0;
+	struct compose_path services_path = {NULL, "services", 0},
+			    service_path = {&services_path, service->key->text, 0},
+			    depends_on_path = {&service_path, "depends_on", 0};
+	size_t n_kept = 0;
 
 	for (size_t i = 0; depends_on && i < depends_on->n; i++) {
 		const char *name = depends_on->pairs[i].key->text;
 		const struct yaml_node *dependency = yaml_get(inactive_services, name);
 		const char *required = yaml_get_text(depends_on->pairs[i].value, "required");
-		struct compose_path item_path = {&key_path, name, 0};
+		struct compose_path dependency_path = {&depends_on_path, name, 0};
 
 		if (dependency == NULL)
-			depends_on->pairs[kept++] = depends_on->pairs[i];
+			depends_on->pairs[n_kept++] = depends_on->pairs[i];
 		if (dependency == NULL || (required && sw_streq(required, "false")))
 			continue;
-		diag_at(l->diag, DIAG_ERROR, depends_on->pairs[i].key, &item_path,
+		diag_at(l->diag, DIAG_ERROR, depends_on->pairs[i].key, &dependency_path,
 			"%.60s belongs to profile %.60s, which is not active: "
 			"add --profile %.60s, or set required: false",
 			name, yaml_get(dependency, "profiles")->items[0]->text,
 			yaml_get(dependency, "profiles")->items[0]->text);
 	}
 	if (depends_on)
-		depends_on->n = kept;
+		depends_on->n = n_kept;
 }
 
-void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *project)
+void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *project_scope)
 {
 	struct yaml_node *services = yaml_get(root, "services");
 	struct yaml_node *inactive_services = yaml_new(l->pool, YAML_MAP, root);
 	char **active_profiles = NULL;
-	size_t kept = 0;
+	size_t n_kept = 0;
 
 	if (services == NULL || services->kind != YAML_MAP)
 		return;
 	for (size_t i = 0; i < l->options->n_profiles; i++)
 		active_profiles = sw_strv_add(active_profiles, l->options->profiles[i]);
 	if (active_profiles == NULL)
-		active_profiles = split_profiles(scope_get(project, "COMPOSE_PROFILES"));
+		active_profiles = split_profiles(scope_get(project_scope, "COMPOSE_PROFILES"));
 	for (size_t i = 0; i < services->n; i++)
 		if (is_service_active(services->pairs[i].value, active_profiles))
-			services->pairs[kept++] = services->pairs[i];
+			services->pairs[n_kept++] = services->pairs[i];
 		else
 			yaml_append_pair(l->pool, inactive_services, services->pairs[i].key,
 					 services->pairs[i].value);
-	services->n = kept;
-	for (size_t i = 0; i < kept; i++)
+	services->n = n_kept;
+	for (size_t i = 0; i < n_kept; i++)
 		check_dependencies(l, &services->pairs[i], inactive_services);
 	sw_strv_free(active_profiles);
 }

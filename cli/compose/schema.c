@@ -9,24 +9,24 @@
 #include <stdio.h>
 
 /*
- * A level is a table of the keys allowed in one kind of mapping. Each row gives the key, its type
- * and the x of the file format version 3.x that introduced it (or SPEC if it comes from the Compose
- * specification), followed by any options. By default a key is honoured, is optional and has no
- * short form.
+ * A level is a table of the keys allowed in one kind of mapping. Each row gives the key's name, its
+ * type, and the minor version of the file format that introduced it: 4 means version 3.4, and SPEC
+ * means that the key comes from the Compose specification. Modifiers such as REQUIRED or WARN may
+ * follow. By default a key is honoured, is optional and has no short form.
  */
-#define LEVEL_OF(unknown_keys, var, title, ...)                                          \
-	static const struct schema_key var##_keys[] = {__VA_ARGS__};                     \
-	static const struct schema_level var = {title, var##_keys, SW_COUNT(var##_keys), \
-						unknown_keys}
-#define LEVEL(...)            LEVEL_OF(LEVEL_CLOSED, __VA_ARGS__)
-#define EXTENSIBLE_LEVEL(...) LEVEL_OF(LEVEL_EXTENSIBLE, __VA_ARGS__)
+#define LEVEL_WITH_POLICY(unknown_keys, variable, title, ...)                \
+	static const struct schema_key variable##_keys[] = {__VA_ARGS__};    \
+	static const struct schema_level variable = {title, variable##_keys, \
+						     SW_COUNT(variable##_keys), unknown_keys}
+#define LEVEL(...)            LEVEL_WITH_POLICY(LEVEL_CLOSED, __VA_ARGS__)
+#define EXTENSIBLE_LEVEL(...) LEVEL_WITH_POLICY(LEVEL_EXTENSIBLE, __VA_ARGS__)
 #define SPEC                  SCHEMA_COMPOSE_SPEC
 #define SUBLEVEL(l)           .sublevel = &(l)
 #define NORMALIZE(f)          .normalize = (f)
-#define WARN(text)            .class = SC_IGNORED, .note = (text)
+#define WARN(text)            .support = SCHEMA_IGNORED, .note = (text)
 #define WARN_UNDER_STACK_RULES(text) \
-	.class = SC_IGNORED, .only_under_stack_deploy_rules = true, .note = (text)
-#define REFUSE(text) .class = SC_REFUSED, .note = (text)
+	.support = SCHEMA_IGNORED, .only_under_stack_deploy_rules = true, .note = (text)
+#define REFUSE(text) .support = SCHEMA_REFUSED, .note = (text)
 #define NOTE(text)   .note = (text)
 #define REQUIRED     .required = true
 #define NULLABLE     .nullable = true
@@ -151,12 +151,13 @@ LEVEL(extends, "extends", {"file", ST_TEXT, 0}, {"service", ST_TEXT, 0, REQUIRED
 LEVEL(include, "include[]", {"path", ST_TEXT_LIST, SPEC, REQUIRED},
       {"project_directory", ST_TEXT, SPEC}, {"env_file", ST_TEXT_LIST, SPEC});
 
-/* Build options that have no effect are reported at build time (builds.c). */
-LEVEL_OF(LEVEL_OPEN, build, "build", {"context", ST_TEXT, 0}, {"dockerfile", ST_TEXT, 0},
-	 {"dockerfile_inline", ST_TEXT, 0}, {"target", ST_TEXT, 0}, {"network", ST_TEXT, 0},
-	 {"args", ST_PAIRS, 0}, {"labels", ST_PAIRS, 0}, {"additional_contexts", ST_PAIRS, 0},
-	 {"tags", ST_TEXT_LIST, 0, NOTE("additional names for the image")},
-	 {"no_cache", ST_BOOL, 0}, {"pull", ST_BOOL, 0});
+/* Any key is accepted here. Those that have no effect are reported at build time (builds.c). */
+LEVEL_WITH_POLICY(LEVEL_OPEN, build, "build", {"context", ST_TEXT, 0}, {"dockerfile", ST_TEXT, 0},
+		  {"dockerfile_inline", ST_TEXT, 0}, {"target", ST_TEXT, 0},
+		  {"network", ST_TEXT, 0}, {"args", ST_PAIRS, 0}, {"labels", ST_PAIRS, 0},
+		  {"additional_contexts", ST_PAIRS, 0},
+		  {"tags", ST_TEXT_LIST, 0, NOTE("additional names for the image")},
+		  {"no_cache", ST_BOOL, 0}, {"pull", ST_BOOL, 0});
 
 EXTENSIBLE_LEVEL(
 	service, "services", {"image", ST_TEXT, 0}, {"entrypoint", ST_COMMAND, 0, NULLABLE},
@@ -180,7 +181,7 @@ EXTENSIBLE_LEVEL(
 	{"secrets", ST_LIST, 1, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
 	{"configs", ST_LIST, 3, SUBLEVEL(file_ref), NORMALIZE(normalize_file_refs)},
 	{"depends_on", ST_NAMED, 0, SUBLEVEL(dependency), NORMALIZE(normalize_depends_on),
-	 NOTE("tasks are not created until the conditions are first met")},
+	 NOTE("tasks are not created until the conditions have been met once")},
 	{"restart", ST_TEXT, 0, NOTE("used if deploy.restart_policy is absent")},
 	{"isolation", ST_TEXT, 5}, {"read_only", ST_BOOL, 0}, {"stdin_open", ST_BOOL, 0},
 	{"tty", ST_BOOL, 0}, {"stop_grace_period", ST_DURATION, 0}, {"stop_signal", ST_TEXT, 0},
@@ -305,14 +306,14 @@ const struct schema_key *schema_find(const struct schema_level *level, const cha
 const char *schema_suggest_key(const struct schema_level *level, const char *name)
 {
 	size_t len = strlen(name);
-	/* A suggestion's edit distance must be below this. Longer names may have more typos. */
+	/* A suggestion must be fewer edits away than this. Longer names are allowed more typos. */
 	unsigned best_distance = len < 4 ? 2 : len < 8 ? 3 : 4;
 	const char *nearest = NULL;
 
 	for (size_t i = 0; i < level->n_keys; i++) {
 		unsigned distance = unit_edit_distance(name, level->keys[i].name);
 
-		if (distance < best_distance && level->keys[i].class != SC_REFUSED) {
+		if (distance < best_distance && level->keys[i].support != SCHEMA_REFUSED) {
 			best_distance = distance;
 			nearest = level->keys[i].name;
 		}
@@ -344,14 +345,14 @@ const char *schema_type_text(enum schema_type t)
 void schema_walk(const struct schema_level *root,
 		 void (*visit)(void *arg, const char *path, const struct schema_key *k), void *arg)
 {
-	struct walk {
+	struct pending_level {
 		const struct schema_level *level;
 		char prefix[160];
 	} pending[64] = {{root, ""}};
 	size_t n_pending = 1;
 
 	while (n_pending > 0) {
-		struct walk current = pending[--n_pending];
+		struct pending_level current = pending[--n_pending];
 
 		for (size_t i = 0; i < current.level->n_keys; i++) {
 			const struct schema_key *k = &current.level->keys[i];

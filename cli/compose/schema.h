@@ -30,27 +30,30 @@ enum schema_type {
 };
 
 /** What happens when a file uses a key. */
-enum schema_class {
-	SC_HONOURED,
-	SC_IGNORED, /* accepted, with a warning that it has no effect */
-	SC_REFUSED, /* an error that suggests an alternative */
+enum schema_support {
+	SCHEMA_HONOURED,
+	SCHEMA_IGNORED, /* accepted, with a warning that it has no effect */
+	SCHEMA_REFUSED, /* an error that suggests an alternative */
 };
 
-/* Values for schema_key.since_minor. SCHEMA_LATEST_MINOR is the newest minor version of 3.x. */
+/* Values for schema_key.since_minor. SCHEMA_LATEST_MINOR denotes the newest file format. */
 enum { SCHEMA_COMPOSE_SPEC = 255, SCHEMA_LATEST_MINOR = 13 };
 
 struct schema_key {
 	const char *name;
 	enum schema_type type;
 	/*
-	 * The minor version of 3.x that introduced the key, or SCHEMA_COMPOSE_SPEC if it comes from
-	 * the Compose specification.
+	 * The minor version of the file format that introduced the key (4 means 3.4), or
+	 * SCHEMA_COMPOSE_SPEC if the key comes from the Compose specification.
 	 */
 	unsigned char since_minor;
-	enum schema_class class;
+	enum schema_support support;
 	/* The nested keys of an ST_OBJECT, ST_NAMED or ST_LIST. */
 	const struct schema_level *sublevel;
-	/* Replaces short forms with long ones before the type is checked. Returns NULL on error. */
+	/*
+	 * Expands a short form, such as the port "80:80", before the type is checked. Returns NULL
+	 * on error.
+	 */
 	struct yaml_node *(*normalize)(struct check *c, struct yaml_node *n,
 				       const struct compose_path *path);
 	/* Appended to the warning or error. For an honoured key, it is only documentation. */
@@ -58,8 +61,9 @@ struct schema_key {
 	bool required;
 	bool nullable;
 	/*
-	 * With SC_IGNORED: warn only under the rules of `docker stack deploy`, because the key does
-	 * have an effect under Compose's rules.
+	 * With SCHEMA_IGNORED: warn only if the file declares version 3.x, and so follows the rules
+	 * of `docker stack deploy`. Other files follow Compose's rules, under which the key does
+	 * have an effect.
 	 */
 	bool only_under_stack_deploy_rules;
 };

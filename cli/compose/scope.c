@@ -59,7 +59,7 @@ const struct scope *scope_of(const struct load *l, const struct yaml_node *n)
 	return l->source_files[n->file].scope;
 }
 
-void scope_read_env_file(struct scope *s, const char *path, const struct yaml_node *from,
+void scope_read_env_file(struct scope *s, const char *path, const struct yaml_node *referrer,
 			 bool required)
 {
 	sw_autofree char *text = NULL, *absolute = scope_resolve_path(s, path);
@@ -72,23 +72,24 @@ void scope_read_env_file(struct scope *s, const char *path, const struct yaml_no
 		return;
 	if (rc == 0)
 		rc = dotenv_parse(text, &s->env, &s->vars, &error_pos, &err);
-	if (rc && from && error_pos.line)
-		diag_at(s->load->diag, DIAG_ERROR, from, NULL, "%s:%u:%u: %s", path, error_pos.line,
-			error_pos.col, err.msg);
-	else if (rc && from)
-		diag_at(s->load->diag, DIAG_ERROR, from, NULL, "%s", err.msg);
-	else if (rc) /* don't quote the line: it may contain a password */
+	if (rc && referrer && error_pos.line)
+		diag_at(s->load->diag, DIAG_ERROR, referrer, NULL, "%s:%u:%u: %s", path,
+			error_pos.line, error_pos.col, err.msg);
+	else if (rc && referrer)
+		diag_at(s->load->diag, DIAG_ERROR, referrer, NULL, "%s", err.msg);
+	else if (rc) /* pass "" as the file's text, so that a password is never quoted */
 		diag_at_position(s->load->diag, DIAG_ERROR,
 				 load_add_source(s->load, s, absolute, "", 0), error_pos.line,
 				 error_pos.col, NULL, "%s", err.msg);
 }
 
-void scope_read_dotenv(struct scope *s, const struct yaml_node *from)
+void scope_read_dotenv(struct scope *s, const struct yaml_node *referrer)
 {
-	const char *disabled = scope_get(s, "COMPOSE_DISABLE_ENV_FILE");
+	const char *disable_value = scope_get(s, "COMPOSE_DISABLE_ENV_FILE");
 
-	if (disabled == NULL || !(sw_streq(disabled, "1") || sw_streq(disabled, "true")))
-		scope_read_env_file(s, ".env", from, false /* required */);
+	if (disable_value == NULL ||
+	    !(sw_streq(disable_value, "1") || sw_streq(disable_value, "true")))
+		scope_read_env_file(s, ".env", referrer, false /* required */);
 }
 
 /* Simplifies an absolute path in place, like Go's path.Clean: "/a/./b//../c" becomes "/a/c". */

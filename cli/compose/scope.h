@@ -1,7 +1,7 @@
 /**
- * A scope provides a stack file's variables and the folder against which its relative paths are
- * resolved. In an included file, the outer project's variables take precedence over those of the
- * included project.
+ * A scope is the context in which a stack file is read: its variables, and the base folder for its
+ * relative paths. An included file has its own scope, nested in the scope of the file that includes
+ * it.
  */
 #pragma once
 
@@ -30,13 +30,16 @@ struct scope {
 struct scope *scope_new(struct load *l, const struct scope *outer, const char *dir);
 void scope_free_all(struct load *l);
 /**
- * Adds the variables from an env file. `path` is relative to the scope's folder. `from` is the YAML
- * node that names the file, or NULL. Reports an error if a required file does not exist.
+ * Adds the variables from an env file. `path` is relative to the scope's folder. `referrer` is the
+ * YAML node that names the file, or NULL. Reports an error if a required file does not exist.
  */
-void scope_read_env_file(struct scope *s, const char *path, const struct yaml_node *from,
+void scope_read_env_file(struct scope *s, const char *path, const struct yaml_node *referrer,
 			 bool required);
-/** Reads `.env` in the scope's folder, unless COMPOSE_DISABLE_ENV_FILE is "1" or "true". */
-void scope_read_dotenv(struct scope *s, const struct yaml_node *from);
+/**
+ * Calls scope_read_env_file for the optional file `.env`, unless COMPOSE_DISABLE_ENV_FILE is "1" or
+ * "true".
+ */
+void scope_read_dotenv(struct scope *s, const struct yaml_node *referrer);
 
 /** Returns the scope of the file that a YAML node comes from. */
 const struct scope *scope_of(const struct load *l, const struct yaml_node *n);

@@ -9,7 +9,7 @@
 
 /**
  * Parses "[[ip:]published:]target[/protocol]", where ports may be ranges, and appends one entry per
- * port to the array *ports of length *n.
+ * port to the array *ports. *n is the array's length.
  */
 int spec_parse_ports(const char *s, Pb__PortConfig ***ports, size_t *n,
 		     struct sw_error *err) SW_MUST_CHECK;
@@ -48,9 +48,9 @@ int spec_parse_device(const char *s, Pb__Device **ret, struct sw_error *err) SW_
  */
 int spec_normalize_image(const char *s, char **ret, struct sw_error *err) SW_MUST_CHECK;
 
-/** Parses "tcp", "udp" or "sctp". */
+/** Parses "tcp", "udp" or "sctp". Returns false for anything else. */
 bool spec_parse_protocol(const char *s, Pb__Protocol *ret);
-/** Parses "ingress" or "host". */
+/** Parses "ingress" or "host". Returns false for anything else. */
 bool spec_parse_publish_mode(const char *s, Pb__PublishMode *ret);
 /** Whether the log driver or log option is supported. Unsupported ones have no effect. */
 bool spec_supports_log_driver(const char *driver);

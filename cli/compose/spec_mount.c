@@ -55,7 +55,8 @@ static bool is_drive_letter_colon(const char *start, const char *colon)
 
 /*
  * Splits `text` at colons, but not at the colon after a Windows drive letter. Returns the number of
- * parts, or 0 if any part but the last is empty.
+ * parts, which is PARTS_MAX + 1 if there are too many. Returns 0 if a part other than the last is
+ * empty.
  */
 static size_t split_parts(char *text, char *parts[PARTS_MAX + 1])
 {
@@ -136,7 +137,7 @@ int spec_parse_volume(const char *s, Pb__Mount **ret, struct sw_error *err)
 
 struct mount_parser {
 	Pb__Mount *mount;
-	bool has_volume_keys, has_bind_keys, has_tmpfs_keys;
+	bool has_volume_options, has_bind_options, has_tmpfs_options;
 };
 
 static int parse_bool_option(const char *key, const char *value, protobuf_c_boolean *ret,
@@ -181,7 +182,7 @@ static int parse_mount_type(Pb__Mount *m, const char *value, struct sw_error *er
 static int parse_bind_option(struct mount_parser *parser, const char *key, const char *value,
 			     struct sw_error *err)
 {
-	parser->has_bind_keys = true;
+	parser->has_bind_options = true;
 	if (sw_streq(key, "bind-create-src"))
 		return parse_bool_option(key, value, &parser->mount->create_host_path, err);
 	if (!sw_streq(key, "bind-propagation"))
@@ -195,7 +196,7 @@ static int parse_bind_option(struct mount_parser *parser, const char *key, const
 static int parse_volume_option(struct mount_parser *parser, const char *key, const char *value,
 			       struct sw_error *err)
 {
-	parser->has_volume_keys = true;
+	parser->has_volume_options = true;
 	if (sw_streq(key, "volume-nocopy"))
 		return parse_bool_option(key, value, &parser->mount->no_copy, err);
 	if (value == NULL)
@@ -219,7 +220,7 @@ static int parse_tmpfs_option(struct mount_parser *parser, const char *key, cons
 	int64_t bytes;
 	char *end;
 
-	parser->has_tmpfs_keys = true;
+	parser->has_tmpfs_options = true;
 	if (value && sw_streq(key, "tmpfs-size") && unit_parse_bytes(value, 1024, &bytes)) {
 		parser->mount->tmpfs_size = (uint64_t)bytes;
 		return 0;
@@ -257,7 +258,7 @@ static int parse_mount_field(void *arg, const char *key, const char *value, stru
 	else if (value &&
 		 (sw_streq(key, "target") || sw_streq(key, "dst") || sw_streq(key, "destination")))
 		msg_set_str(&parser->mount->target, value);
-	else if (!(value && sw_streq(key, "consistency"))) /* accepted, but has no effect */
+	else if (!(value && sw_streq(key, "consistency"))) /* "consistency" is ignored */
 		return sw_fail(err, SW_EINVAL, "unknown option '%s'", key);
 	return 0;
 }
@@ -271,11 +272,13 @@ int spec_parse_mount(const char *s, Pb__Mount **ret, struct sw_error *err)
 
 	parser.mount->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
 	rc = for_each_option_field(s, parse_mount_field, &parser, err);
-	if (rc == 0 && parser.has_volume_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_VOLUME)
+	if (rc == 0 && parser.has_volume_options &&
+	    parser.mount->type != PB__MOUNT_TYPE__MOUNT_VOLUME)
 		rc = sw_fail(err, SW_EINVAL, "cannot mix 'volume-*' options with this mount type");
-	if (rc == 0 && parser.has_bind_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_BIND)
+	if (rc == 0 && parser.has_bind_options && parser.mount->type != PB__MOUNT_TYPE__MOUNT_BIND)
 		rc = sw_fail(err, SW_EINVAL, "cannot mix 'bind-*' options with this mount type");
-	if (rc == 0 && parser.has_tmpfs_keys && parser.mount->type != PB__MOUNT_TYPE__MOUNT_TMPFS)
+	if (rc == 0 && parser.has_tmpfs_options &&
+	    parser.mount->type != PB__MOUNT_TYPE__MOUNT_TMPFS)
 		rc = sw_fail(err, SW_EINVAL, "cannot mix 'tmpfs-*' options with this mount type");
 	problem = rc == 0 ? spec_mount_error(parser.mount) : NULL;
 	if (problem)

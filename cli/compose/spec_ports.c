@@ -27,11 +27,11 @@ bool spec_parse_protocol(const char *s, Pb__Protocol *ret)
 
 bool spec_parse_publish_mode(const char *s, Pb__PublishMode *ret)
 {
-	bool host = sw_streq(s, "host");
+	bool is_host = sw_streq(s, "host");
 
-	if (!host && !sw_streq(s, "ingress"))
+	if (!is_host && !sw_streq(s, "ingress"))
 		return false;
-	*ret = host ? PB__PUBLISH_MODE__PUBLISH_HOST : PB__PUBLISH_MODE__PUBLISH_INGRESS;
+	*ret = is_host ? PB__PUBLISH_MODE__PUBLISH_HOST : PB__PUBLISH_MODE__PUBLISH_INGRESS;
 	return true;
 }
 
@@ -52,7 +52,7 @@ static bool parse_range(const char *s, struct port_range *ret)
 	return true;
 }
 
-/* Removes any brackets around `s` in place, and returns whether it is an IP address. */
+/* Removes any brackets around `s` in place, and returns whether the result is an IP address. */
 static bool unbracket_and_check_ip(char *s)
 {
 	unsigned char binary[16];
@@ -76,8 +76,9 @@ static void add_port(Pb__PortConfig ***ports, size_t *n, const Pb__PortConfig *p
 }
 
 /*
- * Ranges of equal length are mapped one to one. If there is only one target port, every published
- * port maps to it. `s` is the original text, for error messages.
+ * Adds an entry for each port in the ranges. Ranges of equal length are mapped one to one. If there
+ * is only one target port, every published port maps to it. `s` is the original text, for error
+ * messages.
  */
 static int add_range(const char *s, const Pb__PortConfig *prototype,
 		     const struct port_range *target, const struct port_range *published,
@@ -192,7 +193,7 @@ int spec_parse_publish(const char *s, Pb__PortConfig ***ports, size_t *n, struct
 		rc = sw_fail(err, SW_EINVAL, "missing mandatory field \"target\" in \"%s\"", s);
 	if (rc == 0)
 		add_port(ports, n, &p, p.target, p.published);
-	/* Free the strings that parse_publish_field allocated. */
+	/* Setting these to "" frees the strings that parse_publish_field allocated. */
 	msg_set_str(&p.host_ip, "");
 	msg_set_str(&p.interface, "");
 	return rc;

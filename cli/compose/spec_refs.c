@@ -125,15 +125,15 @@ int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 	sw_autofree char *text = sw_strdup(s);
 	char *soft_text = strchr(text, '='), *hard_text;
 	int64_t soft, hard;
-	bool known = false;
+	bool is_known_name = false;
 
 	if (soft_text == NULL)
 		return sw_fail(err, SW_EINVAL, "invalid ulimit \"%s\": expected name=soft[:hard]",
 			       s);
 	*soft_text++ = 0;
 	for (size_t i = 0; i < SW_COUNT(names); i++)
-		known |= sw_streq(names[i], text);
-	if (!known)
+		is_known_name |= sw_streq(names[i], text);
+	if (!is_known_name)
 		return sw_fail(err, SW_EINVAL, "unknown ulimit \"%s\"", text);
 	hard_text = strchr(soft_text, ':');
 	if (hard_text)
@@ -156,7 +156,7 @@ int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 	return 0;
 }
 
-static bool is_device_permissions(const char *s)
+static bool is_permission_string(const char *s)
 {
 	return *s && s[strspn(s, "rwm")] == 0 && strlen(s) <= 3;
 }
@@ -169,11 +169,11 @@ int spec_parse_device(const char *s, Pb__Device **ret, struct sw_error *err)
 	const char *permissions = n == 3 ? parts[2] : "rwm", *target = n > 1 ? parts[1] : parts[0];
 	bool valid = n <= 3 && *parts[0] == '/';
 
-	if (n == 2 && is_device_permissions(parts[1])) {
+	if (n == 2 && is_permission_string(parts[1])) {
 		permissions = parts[1];
 		target = parts[0];
 	}
-	valid = valid && *target == '/' && is_device_permissions(permissions);
+	valid = valid && *target == '/' && is_permission_string(permissions);
 	if (valid) {
 		d = (Pb__Device *)msg_clone(&empty.base);
 		msg_set_str(&d->source, parts[0]);
@@ -260,7 +260,10 @@ static size_t registry_host_length(const char *s, size_t n)
 	return host_len == 9 && memcmp(s, "localhost", 9) == 0 ? host_len : 0;
 }
 
-/* Skips Docker Hub's host name, and the "library/" prefix (8 bytes) of its official images. */
+/*
+ * Skips Docker Hub's host name, and the "library/" prefix of its official images. The 8 below is
+ * the length of that prefix.
+ */
 static const char *skip_docker_hub_prefix(const char *s)
 {
 	static const char *const hosts[] = {"docker.io/", "index.docker.io/"};

@@ -89,7 +89,7 @@ struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text,
 
 /*
  * Grows an array in the pool. The old copies remain until the pool is freed. Since the size doubles
- * each time, they waste less memory than the current array uses.
+ * each time, all the old copies together are smaller than the current array.
  */
 static void *grow_array(struct yaml_pool *p, void *old, size_t n, size_t *cap, size_t item_size)
 {
@@ -198,7 +198,7 @@ struct yaml_reader {
 	yaml_parser_t parser;
 	struct yaml_pool *pool;
 	struct diag *diag;
-	uint16_t file;
+	uint16_t file_number;
 	struct yaml_node *stack[YAML_DEPTH_MAX];        /* the open sequences and mappings */
 	struct yaml_node *pending_keys[YAML_DEPTH_MAX]; /* keys that await their values */
 	size_t depth;
@@ -211,7 +211,7 @@ struct yaml_reader {
 
 static void fail_at(struct yaml_reader *r, const yaml_mark_t *mark, const char *message)
 {
-	diag_at_position(r->diag, DIAG_ERROR, r->file, (uint32_t)mark->line + 1,
+	diag_at_position(r->diag, DIAG_ERROR, r->file_number, (uint32_t)mark->line + 1,
 			 (uint32_t)mark->column + 1, NULL, "%s", message);
 	r->failed = true;
 }
@@ -226,7 +226,7 @@ static struct yaml_node *new_node_at_event(struct yaml_reader *r, enum yaml_kind
 		return NULL;
 	}
 	n = yaml_new(r->pool, kind, NULL);
-	n->file = r->file;
+	n->file = r->file_number;
 	n->line = (uint32_t)e->start_mark.line + 1;
 	n->col = (uint32_t)e->start_mark.column + 1;
 	n->end_line = (uint32_t)e->end_mark.line + 1;
@@ -253,7 +253,7 @@ static struct yaml_node *find_anchor(struct yaml_reader *r, const yaml_event_t *
 
 		if (!sw_streq(r->anchors[i].name, name))
 			continue;
-		if (!n->open)
+		if (!n->is_open)
 			return n;
 		snprintf(message, sizeof message, "alias *%.60s refers to a value that contains it",
 			 name);
@@ -297,7 +297,7 @@ static void open_node(struct yaml_reader *r, struct yaml_node *n, const yaml_eve
 		fail_at(r, &e->start_mark, "values are nested more than 64 levels deep");
 		return;
 	}
-	n->open = true;
+	n->is_open = true;
 	r->pending_keys[r->depth] = NULL;
 	r->stack[r->depth++] = n;
 }
@@ -339,7 +339,7 @@ static void close_node(struct yaml_reader *r, const yaml_event_t *e)
 {
 	struct yaml_node *n = r->stack[--r->depth];
 
-	n->open = false;
+	n->is_open = false;
 	n->end_line = (uint32_t)e->end_mark.line + 1;
 	n->end_col = (uint32_t)e->end_mark.column + 1;
 	if (n->kind == YAML_MAP)
@@ -427,30 +427,31 @@ static void report_parser_error(struct yaml_reader *r)
 	const yaml_mark_t *m = &p->problem_mark;
 
 	if (p->error == YAML_READER_ERROR)
-		diag_at_position(r->diag, DIAG_ERROR, r->file, 0, 0, NULL,
+		diag_at_position(r->diag, DIAG_ERROR, r->file_number, 0, 0, NULL,
 				 "invalid UTF-8 text at byte %zu: %s", p->problem_offset,
 				 p->problem ? p->problem : "bad character");
 	else
-		diag_at_position(r->diag, DIAG_ERROR, r->file, (uint32_t)m->line + 1,
+		diag_at_position(r->diag, DIAG_ERROR, r->file_number, (uint32_t)m->line + 1,
 				 (uint32_t)m->column + 1, NULL, "invalid YAML: %s%s%s",
 				 p->problem ? p->problem : "syntax error", p->context ? " " : "",
 				 p->context ? p->context : "");
 	r->failed = true;
 }
 
-struct yaml_reader *yaml_open(struct yaml_pool *p, struct diag *d, uint16_t file, const char *text,
-			      size_t n)
+struct yaml_reader *yaml_open(struct yaml_pool *p, struct diag *d, uint16_t file_number,
+			      const char *text, size_t n)
 {
 	struct yaml_reader *r = sw_new(struct yaml_reader);
 
 	r->pool = p;
 	r->diag = d;
-	r->file = file;
+	r->file_number = file_number;
 	if (!yaml_parser_initialize(&r->parser))
 		abort(); /* out of memory */
 	yaml_parser_set_input_string(&r->parser, (const unsigned char *)text, n);
 	if (n > YAML_BYTES_MAX) {
-		diag_at_position(d, DIAG_ERROR, file, 0, 0, NULL, "the file is larger than 4 MB");
+		diag_at_position(d, DIAG_ERROR, file_number, 0, 0, NULL,
+				 "the file is larger than 4 MB");
 		r->failed = true;
 	}
 	return r;
@@ -490,8 +491,9 @@ void yaml_warn_extra_document(struct yaml_reader *r)
 	if (r->failed || !yaml_parser_parse(&r->parser, &e))
 		return;
 	if (e.type == YAML_DOCUMENT_START_EVENT)
-		diag_at_position(r->diag, DIAG_WARNING, r->file, (uint32_t)e.start_mark.line + 1, 1,
-				 NULL, "a second document begins here; only the first is read");
+		diag_at_position(r->diag, DIAG_WARNING, r->file_number,
+				 (uint32_t)e.start_mark.line + 1, 1, NULL,
+				 "a second document begins here; only the first is read");
 	yaml_event_delete(&e);
 }
 

@@ -10,7 +10,7 @@
 
 enum {
 	YAML_DEPTH_MAX = 64,
-	YAML_FILE_NODES_MAX = 100000, /* values in one file, not counting copies */
+	YAML_FILE_NODES_MAX = 100000, /* nodes in one file, before aliases are expanded */
 	/* values in all files, including copies made by aliases, `<<` and `extends` */
 	YAML_VALUES_MAX = 1000000,
 	YAML_MAP_MAX = 10000, /* keys of one mapping */
@@ -35,12 +35,12 @@ struct yaml_pair {
 
 struct yaml_node {
 	enum yaml_kind kind;
-	uint16_t file;       /* the number that diag_add_source returned */
+	uint16_t file;       /* the source file's number, from diag_add_source */
 	bool quoted;         /* a quoted or block scalar, or one in which variables were expanded */
-	bool open;           /* still being parsed, so an alias to it would be a cycle */
-	bool had_errors;     /* an invalid child was removed, so don't report missing keys */
+	bool is_open;        /* still being parsed, so an alias to it would be a cycle */
+	bool had_errors;     /* an invalid child was removed; suppresses "missing key" errors */
 	bool print_unquoted; /* scalar: a number or boolean, printed without quotes */
-	bool from_short_form;       /* mapping: replaces a short form; valid in any file version */
+	bool from_short_form;       /* mapping: generated from a short form, such as "80:80" */
 	bool has_reset_tag;         /* !reset: removes the value set by earlier files */
 	bool has_override_tag;      /* !override: replaces the value instead of merging */
 	uint32_t line, col;         /* 1-based */
@@ -55,9 +55,9 @@ struct yaml_node {
 /** Reads the documents of a YAML stream one by one. */
 struct yaml_reader;
 
-/** Errors are reported to `d`. `file` is the number that diag_add_source returned for `text`. */
-struct yaml_reader *yaml_open(struct yaml_pool *p, struct diag *d, uint16_t file, const char *text,
-			      size_t n);
+/** Errors are reported to `d`. `file_number` is what diag_add_source returned for `text`. */
+struct yaml_reader *yaml_open(struct yaml_pool *p, struct diag *d, uint16_t file_number,
+			      const char *text, size_t n);
 /** Returns false after an error. *ret is NULL if there are no more documents. */
 bool yaml_next_document(struct yaml_reader *r, struct yaml_node **ret);
 /** Warns that the next document, if there is one, is ignored. */
@@ -87,7 +87,7 @@ bool yaml_is_null(const struct yaml_node *n);
 /** Returns a phrase for error messages, such as "a mapping" or "a list". */
 const char *yaml_kind_name(const struct yaml_node *n);
 /**
- * Returns how much the node itself, without its children, counts towards YAML_VALUES_MAX. A long
- * string counts as several values.
+ * Returns the number of values that the node counts as, for the limit YAML_VALUES_MAX. Its children
+ * are not included. A long string counts as several values.
  */
 size_t yaml_value_count(const struct yaml_node *n);

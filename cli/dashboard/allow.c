@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-bool allow_host(const char *host, unsigned port)
+bool is_host_allowed(const char *host, unsigned port)
 {
 	const char *rest = host == NULL ? NULL : sw_skip_prefix(host, "127.0.0.1") ?: sw_skip_prefix(host, "localhost");
 	char port_suffix[16];
@@ -14,14 +14,14 @@ bool allow_host(const char *host, unsigned port)
 	return rest != NULL && (sw_streq(rest, port_suffix) || (port == 80 && *rest == 0));
 }
 
-bool allow_origin(const char *origin, const char *host)
+bool is_origin_allowed(const char *origin, const char *host)
 {
 	const char *rest = origin != NULL ? sw_skip_prefix(origin, "http://") : NULL;
 
 	return rest != NULL && sw_streq(rest, host);
 }
 
-const ProtobufCMessageDescriptor *allow_descriptor_for_kind(Pb__Kind kind)
+const ProtobufCMessageDescriptor *descriptor_of_allowed_kind(Pb__Kind kind)
 {
 	static const ProtobufCMessageDescriptor *const kinds[] = {
 		[PB__KIND__KIND_NODE] = &pb__node__descriptor,
@@ -35,14 +35,14 @@ const ProtobufCMessageDescriptor *allow_descriptor_for_kind(Pb__Kind kind)
 
 static bool lists_allowed_kind(const void *request)
 {
-	return allow_descriptor_for_kind(((const Pb__ListRequest *)request)->kind) != NULL;
+	return descriptor_of_allowed_kind(((const Pb__ListRequest *)request)->kind) != NULL;
 }
 
 static bool watches_allowed_kind(const void *request)
 {
 	const Pb__WatchRequest *r = request;
 
-	return r->n_kinds == 1 && allow_descriptor_for_kind(r->kinds[0]) != NULL;
+	return r->n_kinds == 1 && descriptor_of_allowed_kind(r->kinds[0]) != NULL;
 }
 
 static bool is_dry_run_apply(const void *request)
@@ -57,7 +57,7 @@ static bool is_dry_run_rollback(const void *request)
 
 static const struct {
 	const char *method;
-	enum allow_policy policy;
+	enum access_policy policy;
 	/*
 	 * If this returns true, the request is always allowed, regardless of `policy`. May be NULL.
 	 */
@@ -69,14 +69,14 @@ static const struct {
 	{"Usage", ALLOW_ALWAYS},
 	{"List", ALLOW_NEVER, lists_allowed_kind},
 	{"Watch", ALLOW_NEVER, watches_allowed_kind},
-	{"StackApply", ALLOW_WITH_WRITE, is_dry_run_apply},
-	{"StackRollback", ALLOW_WITH_WRITE, is_dry_run_rollback},
-	{"ServiceUpdate", ALLOW_WITH_WRITE},
-	{"NodeUpdate", ALLOW_WITH_WRITE},
-	{"Exec", ALLOW_WITH_WRITE},
+	{"StackApply", ALLOW_IN_WRITE_MODE, is_dry_run_apply},
+	{"StackRollback", ALLOW_IN_WRITE_MODE, is_dry_run_rollback},
+	{"ServiceUpdate", ALLOW_IN_WRITE_MODE},
+	{"NodeUpdate", ALLOW_IN_WRITE_MODE},
+	{"Exec", ALLOW_IN_WRITE_MODE},
 };
 
-enum allow_policy allow_policy_for_call(const char *method, const ProtobufCMessage *request)
+enum access_policy access_policy_for_call(const char *method, const ProtobufCMessage *request)
 {
 	for (size_t i = 0; i < SW_COUNT(call_rules); i++)
 		if (sw_streq(call_rules[i].method, method))

@@ -1,6 +1,6 @@
 /**
  * Access control for the dashboard: decides which requests come from our own page, and which calls
- * are forwarded to the managers. It does no I/O.
+ * are forwarded to the managers. This module does no I/O.
  */
 #pragma once
 
@@ -12,16 +12,16 @@
  * Whether the Host header names this server. Other names are refused to prevent DNS rebinding
  * attacks.
  */
-bool allow_host(const char *host, unsigned port);
+bool is_host_allowed(const char *host, unsigned port);
 /** Whether the Origin header is "http://" followed by `host`, the request's Host header. */
-bool allow_origin(const char *origin, const char *host);
+bool is_origin_allowed(const char *origin, const char *host);
 
-/** ALLOW_WITH_WRITE permits a call only if the dashboard was started with --write. */
-enum allow_policy { ALLOW_NEVER, ALLOW_WITH_WRITE, ALLOW_ALWAYS };
+/** ALLOW_IN_WRITE_MODE permits a call only if the dashboard was started with --write. */
+enum access_policy { ALLOW_NEVER, ALLOW_IN_WRITE_MODE, ALLOW_ALWAYS };
 
 /** Decides whether the page may make this call. `request` must have the method's request type. */
-enum allow_policy allow_policy_for_call(const char *method, const ProtobufCMessage *request);
+enum access_policy access_policy_for_call(const char *method, const ProtobufCMessage *request);
 /**
  * Returns the message descriptor for `kind`, or NULL if the page may not list or watch that kind.
  */
-const ProtobufCMessageDescriptor *allow_descriptor_for_kind(Pb__Kind kind);
+const ProtobufCMessageDescriptor *descriptor_of_allowed_kind(Pb__Kind kind);

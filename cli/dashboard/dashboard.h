@@ -12,7 +12,7 @@
 struct dashboard;
 
 /** The settings and callbacks that the caller provides. */
-struct dashboard_env {
+struct dashboard_config {
 	uv_loop_t *loop;
 	unsigned port;                    /* 0 selects any free port */
 	bool allow_writes;                /* the page may change the cluster */
@@ -33,7 +33,7 @@ struct dashboard_env {
 	void *arg;
 };
 
-/** Starts the server, with a copy of `env`. Returns NULL if the port is unavailable. */
-struct dashboard *dashboard_start(const struct dashboard_env *env, struct sw_error *err);
+/** Starts the server, with a copy of `config`. Returns NULL if the port is unavailable. */
+struct dashboard *dashboard_start(const struct dashboard_config *config, struct sw_error *err);
 /** The URL of the page, including the access key. The caller frees. */
 char *dashboard_url(const struct dashboard *d);

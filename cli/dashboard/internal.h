@@ -1,4 +1,4 @@
-/* Shared by serve.c (HTTP requests) and session.c (the calls of one page). */
+/* Shared by serve.c (HTTP requests) and session.c (the WebSocket of each open page). */
 #pragma once
 
 #include "cli/dashboard/dashboard.h"
@@ -7,9 +7,9 @@
 enum { KEY_BYTES = 16 };
 
 struct dashboard {
-	struct dashboard_env env;
+	struct dashboard_config config;
 	char key[2 * KEY_BYTES + 1]; /* the access key, in hex; the page must send it */
-	unsigned n_loading;          /* LoadStack calls in progress, each on a thread */
+	unsigned n_load_jobs;        /* LoadStack calls in progress, each on a thread */
 	uint64_t next_warning_ms;    /* earliest loop time to warn again about a wrong key */
 };
 

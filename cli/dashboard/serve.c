@@ -61,16 +61,16 @@ static void serve_file(struct http_request *r)
 
 static void upgrade_to_websocket(struct dashboard *d, struct http_request *r)
 {
-	const char *key = http_header(r, "Sec-WebSocket-Key");
+	const char *websocket_key = http_header(r, "Sec-WebSocket-Key");
 	sw_autofree char *accept_value = NULL;
 
-	if (key == NULL || !sw_streq(http_method(r), "GET") ||
+	if (websocket_key == NULL || !sw_streq(http_method(r), "GET") ||
 	    strcasecmp(http_header(r, "Upgrade") ?: "", "websocket") != 0 ||
 	    !sw_streq(http_header(r, "Sec-WebSocket-Version") ?: "", "13")) {
 		http_reply_text(r, 400, "expected a version 13 WebSocket handshake");
 		return;
 	}
-	accept_value = websocket_accept_value(key);
+	accept_value = websocket_accept_value(websocket_key);
 	http_add_header(r, "Sec-WebSocket-Accept", accept_value);
 	http_hijack(r, "websocket", NULL);
 	session_start(d, r);
@@ -82,11 +82,11 @@ static void dashboard_on_request(struct http_request *r, void *arg)
 	bool is_websocket = sw_streq(http_path(r), "/socket");
 	struct dashboard *d = arg;
 
-	if (!allow_host(host, d->env.port)) {
+	if (!is_host_allowed(host, d->config.port)) {
 		http_reply_text(r, 421,
 				"open the link that swarmctl dashboard printed; "
-				"a tunnel needs the same port at both ends");
-	} else if ((is_websocket || origin != NULL) && !allow_origin(origin, host)) {
+				"an SSH tunnel must use the same port at both ends");
+	} else if ((is_websocket || origin != NULL) && !is_origin_allowed(origin, host)) {
 		http_reply_text(r, 403, "other sites may not use the dashboard");
 	} else if (!sw_streq(http_method(r), "GET") && !sw_streq(http_method(r), "HEAD")) {
 		http_add_header(r, "Allow", "GET, HEAD");
@@ -98,11 +98,11 @@ static void dashboard_on_request(struct http_request *r, void *arg)
 	}
 }
 
-struct dashboard *dashboard_start(const struct dashboard_env *env, struct sw_error *err)
+struct dashboard *dashboard_start(const struct dashboard_config *config, struct sw_error *err)
 {
 	struct http_server_options options = {.on_request = dashboard_on_request,
 					      .headers = security_headers};
-	sw_autofree char *address = sw_asprintf("127.0.0.1:%u", env->port);
+	sw_autofree char *address = sw_asprintf("127.0.0.1:%u", config->port);
 	uint8_t key[KEY_BYTES];
 	struct dashboard *d;
 	int fd;
@@ -110,15 +110,15 @@ struct dashboard *dashboard_start(const struct dashboard_env *env, struct sw_err
 	if (sw_listen_tcp(address, &fd, err) != 0)
 		return NULL;
 	options.arg = d = sw_new(struct dashboard);
-	d->env = *env;
-	d->env.port = (unsigned)sw_listen_port(fd);
+	d->config = *config;
+	d->config.port = (unsigned)sw_listen_port(fd);
 	sw_rand_secret(key, sizeof key);
 	sw_hex(key, sizeof key, d->key);
-	http_server_listen(http_server_new(env->loop, &options), fd);
+	http_server_listen(http_server_new(config->loop, &options), fd);
 	return d;
 }
 
 char *dashboard_url(const struct dashboard *d)
 {
-	return sw_asprintf("http://127.0.0.1:%u/#k=%s", d->env.port, d->key);
+	return sw_asprintf("http://127.0.0.1:%u/#k=%s", d->config.port, d->key);
 }

@@ -17,13 +17,13 @@
 #include <stdio.h>
 
 enum {
-	MAX_HELLO_BYTES = 256,
-	MAX_MESSAGE_BYTES = 8 << 20,
+	HELLO_BYTES_MAX = 256,
+	MESSAGE_BYTES_MAX = 8 << 20,
 	HELLO_TIMEOUT_MS = 30000,
 	UNARY_TIMEOUT_MS = 30000,
 	WARNING_INTERVAL_MS = 5000,
 	CALLS_MAX = 64,
-	LOADS_MAX = 4,
+	LOAD_JOBS_MAX = 4,
 	/* WebSocket close codes. */
 	CLOSE_MALFORMED = 1008,
 	CLOSE_WRONG_KEY = 4001,
@@ -50,7 +50,7 @@ struct call {
 	Pb__Kind list_kind; /* for List: the kind of object requested */
 };
 
-/* A LoadStack call in progress. */
+/* A LoadStack call in progress. It parses uploaded stack files on a separate thread. */
 struct load_job {
 	struct sw_job job;
 	struct session *session;
@@ -77,7 +77,7 @@ static void session_write(void *arg, const void *p, size_t n)
 		session_set_paused(s, true);
 }
 
-/* Sends {"id": id, field: value} to the page. Takes ownership of the value. */
+/* Sends {"id": id, field: value} to the page. The prefix takes_ marks an argument that is freed. */
 static void session_send(struct session *s, json_int_t id, const char *field, json_t *takes_value)
 {
 	sw_autojson json_t *frame = json_pack("{sI so}", "id", id, field, takes_value);
@@ -86,7 +86,7 @@ static void session_send(struct session *s, json_int_t id, const char *field, js
 	websocket_send(s->socket, text);
 }
 
-/* Sends the final message, if any, and ends the call. Takes ownership of the message. */
+/* Sends and frees the final message, if any, and ends the call. */
 static void session_end_call(struct session *s, json_int_t id, json_t *takes_message,
 			     const struct sw_error *status)
 {
@@ -103,7 +103,7 @@ static void session_end_call(struct session *s, json_int_t id, json_t *takes_mes
 
 static json_t *object_to_json(Pb__Kind kind, const ProtobufCBinaryData *packed)
 {
-	const ProtobufCMessageDescriptor *type = allow_descriptor_for_kind(kind);
+	const ProtobufCMessageDescriptor *type = descriptor_of_allowed_kind(kind);
 	sw_automsg ProtobufCMessage *object =
 		type != NULL ? msg_unpack(type, packed->data, packed->len) : NULL;
 
@@ -141,11 +141,11 @@ static void call_on_end(struct rpc_stream *stream, const struct sw_error *status
 	sw_closer_drop(&c->session->closer);
 }
 
-static const struct rpc_method *find_method(const struct dashboard_env *env, const char *name)
+static const struct rpc_method *find_method(const struct dashboard_config *config, const char *name)
 {
-	for (size_t i = 0; i < env->n_methods; i++)
-		if (sw_streq(strrchr(env->methods[i].path, '/') + 1, name))
-			return &env->methods[i];
+	for (size_t i = 0; i < config->n_methods; i++)
+		if (sw_streq(strrchr(config->methods[i].path, '/') + 1, name))
+			return &config->methods[i];
 	return NULL;
 }
 
@@ -154,17 +154,17 @@ static int call_start(struct session *s, json_int_t id, const char *method_name,
 {
 	static const struct rpc_stream_ops ops = {.on_message = call_on_message,
 						  .on_end = call_on_end};
-	const struct rpc_method *method = find_method(&s->dashboard->env, method_name);
+	const struct rpc_method *method = find_method(&s->dashboard->config, method_name);
 	sw_automsg ProtobufCMessage *request = NULL;
 	struct call *c;
 
 	if (method != NULL && (request = msg_from_json(method->in, message, err)) == NULL)
 		return err->code;
-	if (method == NULL || allow_policy_for_call(method_name, request) == ALLOW_NEVER)
+	if (method == NULL || access_policy_for_call(method_name, request) == ALLOW_NEVER)
 		return sw_fail(err, SW_EDENIED, "the dashboard does not allow this %s call",
 			       method_name);
-	if (allow_policy_for_call(method_name, request) == ALLOW_WITH_WRITE &&
-	    !s->dashboard->env.allow_writes)
+	if (access_policy_for_call(method_name, request) == ALLOW_IN_WRITE_MODE &&
+	    !s->dashboard->config.allow_writes)
 		return sw_fail(err, SW_EDENIED,
 			       "this page is read-only: start swarmctl dashboard with --write");
 	if (s->n_calls == CALLS_MAX)
@@ -202,14 +202,14 @@ static void load_job_work(struct sw_job *job)
 	struct load_job *load = container_of(job, struct load_job, job);
 
 	load->reply =
-		specs_load_stack(&load->session->dashboard->env, load->request, &load->status);
+		specs_load_stack(&load->session->dashboard->config, load->request, &load->status);
 }
 
 static void load_job_on_done(struct sw_job *job)
 {
 	sw_autofree struct load_job *load = container_of(job, struct load_job, job);
 
-	load->session->dashboard->n_loading--;
+	load->session->dashboard->n_load_jobs--;
 	json_decref(load->request);
 	session_end_call(load->session, load->id, load->reply, &load->status);
 }
@@ -219,13 +219,13 @@ static int load_job_start(struct session *s, json_int_t id, const json_t *messag
 {
 	struct load_job *load;
 
-	if (s->dashboard->n_loading == LOADS_MAX)
+	if (s->dashboard->n_load_jobs == LOAD_JOBS_MAX)
 		return sw_fail(err, SW_EFULL,
 			       "other stack files are still being loaded: try again");
-	s->dashboard->n_loading++;
+	s->dashboard->n_load_jobs++;
 	load = sw_new(struct load_job);
 	*load = (struct load_job){.session = s, .id = id, .request = json_deep_copy(message)};
-	sw_job_start_dedicated(&load->job, s->dashboard->env.loop, &s->closer, load_job_work,
+	sw_job_start_dedicated(&load->job, s->dashboard->config.loop, &s->closer, load_job_work,
 			       load_job_on_done);
 	return 0;
 }
@@ -239,22 +239,22 @@ static void session_handle_hello(struct session *s, const json_t *frame)
 	sw_autofree char *manager_name = NULL;
 
 	if (strlen(key) != strlen(d->key) || CRYPTO_memcmp(key, d->key, sizeof d->key) != 0) {
-		if (uv_now(d->env.loop) >= d->next_warning_ms) {
+		if (uv_now(d->config.loop) >= d->next_warning_ms) {
 			fputs("warning: refused a connection with the wrong key: "
 			      "it came from an old tab or from someone else on this host\n",
 			      stderr);
-			d->next_warning_ms = uv_now(d->env.loop) + WARNING_INTERVAL_MS;
+			d->next_warning_ms = uv_now(d->config.loop) + WARNING_INTERVAL_MS;
 		}
 		websocket_close(s->socket, CLOSE_WRONG_KEY);
 		return;
 	}
 	sw_timer_stop(&s->hello_timer);
-	websocket_set_max_message(s->socket, MAX_MESSAGE_BYTES);
-	s->manager = d->env.connect(d->env.arg,
-				    (size_t)json_integer_value(json_object_get(frame, "attempt")),
-				    &manager_name);
+	websocket_set_max_message(s->socket, MESSAGE_BYTES_MAX);
+	s->manager = d->config.connect(
+		d->config.arg, (size_t)json_integer_value(json_object_get(frame, "attempt")),
+		&manager_name);
 	session_send(s, 0 /* id */, "hello",
-		     json_pack("{sb so}", "write", d->env.allow_writes, "manager",
+		     json_pack("{sb so}", "write", d->config.allow_writes, "manager",
 			       msg_json_string(manager_name)));
 }
 
@@ -344,9 +344,9 @@ void session_start(struct dashboard *d, struct http_request *r)
 
 	s->dashboard = d;
 	s->request = r;
-	s->socket = websocket_new(&socket_ops, s, MAX_HELLO_BYTES);
+	s->socket = websocket_new(&socket_ops, s, HELLO_BYTES_MAX);
 	sw_list_init(&s->calls);
-	sw_timer_init(&s->hello_timer, d->env.loop, &s->closer, session_on_hello_timeout);
+	sw_timer_init(&s->hello_timer, d->config.loop, &s->closer, session_on_hello_timeout);
 	sw_timer_set(&s->hello_timer, HELLO_TIMEOUT_MS);
 	http_set_ops(r, &request_ops, s);
 }

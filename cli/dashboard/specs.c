@@ -8,8 +8,8 @@
 #include <limits.h>
 
 /*
- * The loader is told that the uploaded files are in UPLOAD_DIR, a folder that does not exist.
- * UPLOAD_DIR is deeply nested, so that even a path with ".." resolves to somewhere below
+ * The stack file loader is told that the uploaded files are in UPLOAD_DIR, a folder that does not
+ * exist. UPLOAD_DIR is deeply nested, so that even a path with ".." resolves to somewhere below
  * UPLOAD_ROOT. A resolved path that starts with UPLOAD_ROOT was therefore relative in the stack
  * file.
  */
@@ -25,7 +25,7 @@ enum {
 
 struct upload {
 	const json_t *files, *variables;
-	/* Both sets are sent to the page, which asks the user to supply each file and variable. */
+	/* The page receives the two sets below, and asks the user to supply what they list. */
 	json_t *missing_paths;  /* requested by the loader, but not uploaded */
 	json_t *used_variables; /* looked up by the loader */
 };
@@ -49,7 +49,7 @@ static const char *upload_getenv(void *arg, const char *name)
  * Makes the path relative to UPLOAD_DIR. A path that was absolute in the stack file is returned
  * unchanged.
  */
-static char *relative_name(const char *path)
+static char *upload_relative_path(const char *path)
 {
 	struct sw_buf name = SW_BUF_INIT(PATH_MAX);
 	size_t common_len = strlen(UPLOAD_DIR "/");
@@ -66,7 +66,7 @@ static int upload_read(void *arg, const char *path, size_t max, char **ret, size
 		       struct sw_error *err)
 {
 	struct upload *u = arg;
-	sw_autofree char *name = relative_name(path);
+	sw_autofree char *name = upload_relative_path(path);
 	const char *base64 = json_string_value(json_object_get(u->files, name));
 	sw_autofree void *content = base64 != NULL ? sw_unbase64(base64, ret_n) : NULL;
 
@@ -109,19 +109,19 @@ static int check_self_contained(const struct compose_result *loaded, struct sw_e
 	return 0;
 }
 
-json_t *specs_load_stack(const struct dashboard_env *env, const json_t *request,
+json_t *specs_load_stack(const struct dashboard_config *config, const json_t *request,
 			 struct sw_error *err)
 {
-	const json_t *names = json_object_get(request, "stack_files");
-	const char *name = json_string_value(json_object_get(request, "name")),
+	const json_t *stack_file_names = json_object_get(request, "stack_files");
+	const char *stack_name = json_string_value(json_object_get(request, "name")),
 		   *files[STACK_FILES_MAX];
 	sw_autojson json_t *missing_paths = json_object(), *used_variables = json_object();
 	struct upload u = {json_object_get(request, "files"), json_object_get(request, "variables"),
 			   missing_paths, used_variables};
 	const struct compose_options options = {
 		.files = files,
-		.n_files = json_array_size(names),
-		.name = sw_is_empty(name) ? NULL : name,
+		.n_files = json_array_size(stack_file_names),
+		.name = sw_is_empty(stack_name) ? NULL : stack_name,
 		.working_dir = UPLOAD_DIR,
 		.getenv = upload_getenv,
 		.read = upload_read,
@@ -137,11 +137,11 @@ json_t *specs_load_stack(const struct dashboard_env *env, const json_t *request,
 		return NULL;
 	}
 	for (size_t i = 0; i < options.n_files; i++)
-		files[i] = json_string_value(json_array_get(names, i)) ?: "";
+		files[i] = json_string_value(json_array_get(stack_file_names, i)) ?: "";
 	rc = compose_load(&options, &loaded);
 	sw_buf_adds(&diagnostics, loaded.diagnostics);
 	if (rc == 0 && (check_self_contained(&loaded, err) != 0 ||
-			env->resolve_images(env->arg, &loaded, &diagnostics, err) != 0))
+			config->resolve_images(config->arg, &loaded, &diagnostics, err) != 0))
 		return NULL;
 	return json_pack("{so* so sO sO}", "spec", rc == 0 ? msg_to_json(&loaded.spec->base) : NULL,
 			 "diagnostics", msg_json_string(sw_buf_str(&diagnostics)), "missing",

@@ -8,10 +8,10 @@
 #include "cli/dashboard/dashboard.h"
 
 /**
- * Loads stack files that the user dragged onto the page. The stack files have no access to this
- * host's other files or its environment variables. This function blocks.
+ * Loads stack files that the user dragged onto the page. They can't refer to files or environment
+ * variables on this host. This function blocks.
  */
-json_t *specs_load_stack(const struct dashboard_env *env, const json_t *request,
+json_t *specs_load_stack(const struct dashboard_config *config, const json_t *request,
 			 struct sw_error *err);
 /** Returns the differences between two ServiceSpecs, worded as in `stack plan`. */
 json_t *specs_diff(const json_t *request, struct sw_error *err);

@@ -496,7 +496,7 @@ static void a_build_sends_files_only_once_the_list_of_needed_files_is_complete(v
  * The dashboard resolves images over a separate connection, and collects the warnings for its web
  * page.
  */
-static void check_resolver(const struct dashboard_env *env)
+static void check_resolver(const struct dashboard_config *config)
 {
 	sw_automsg Pb__StackSpec *spec =
 		msg_text_read(&pb__stack_spec__descriptor,
@@ -505,24 +505,24 @@ static void check_resolver(const struct dashboard_env *env)
 
 	peer = (struct rpc_stream){.resolve_reply =
 					   "images { pinned: \"a@sha256:1\" error: slow }"};
-	assert_int_equal(env->resolve_images(env->arg, &(struct compose_result){.spec = spec},
-					     &warnings, &error),
+	assert_int_equal(config->resolve_images(config->arg, &(struct compose_result){.spec = spec},
+						&warnings, &error),
 			 0);
 	assert_non_null(peer.options.address);
 	assert_string_equal(spec->services[0]->task->container->image, "a@sha256:1");
 	assert_string_equal(sw_buf_str(&warnings), "warning: image a: slow\n");
 }
 
-struct dashboard *dashboard_start(const struct dashboard_env *env, struct sw_error *err)
+struct dashboard *dashboard_start(const struct dashboard_config *config, struct sw_error *err)
 {
 	sw_autofree char *name = NULL;
 
-	assert_true(env->allow_writes);
-	assert_int_equal(env->port, 8123);
-	assert_ptr_equal(env->methods, cli_methods);
-	assert_int_equal(env->n_methods, MANAGER_METHOD_COUNT);
-	check_resolver(env);
-	assert_ptr_equal(env->connect(env->arg, 0, &name), env->loop);
+	assert_true(config->allow_writes);
+	assert_int_equal(config->port, 8123);
+	assert_ptr_equal(config->methods, cli_methods);
+	assert_int_equal(config->n_methods, MANAGER_METHOD_COUNT);
+	check_resolver(config);
+	assert_ptr_equal(config->connect(config->arg, 0, &name), config->loop);
 	sw_fail(err, SW_EIO, "the port is taken");
 	return NULL;
 }

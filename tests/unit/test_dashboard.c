@@ -29,14 +29,14 @@ static void only_our_own_host_and_origin_are_allowed(void **state)
 						  "http://localhost:8123.evil"};
 
 	(void)state;
-	assert_true(allow_host("127.0.0.1:8123", 8123) && allow_host("localhost:8123", 8123) &&
-		    allow_host("localhost", 80));
-	assert_false(allow_host("localhost.evil", 80));
-	assert_true(allow_origin("http://localhost:8123", "localhost:8123"));
+	assert_true(is_host_allowed("127.0.0.1:8123", 8123) &&
+		    is_host_allowed("localhost:8123", 8123) && is_host_allowed("localhost", 80));
+	assert_false(is_host_allowed("localhost.evil", 80));
+	assert_true(is_origin_allowed("http://localhost:8123", "localhost:8123"));
 	for (size_t i = 0; i < SW_COUNT(bad_hosts); i++)
-		assert_false(allow_host(bad_hosts[i], 8123));
+		assert_false(is_host_allowed(bad_hosts[i], 8123));
 	for (size_t i = 0; i < SW_COUNT(bad_origins); i++)
-		assert_false(allow_origin(bad_origins[i], "localhost:8123"));
+		assert_false(is_origin_allowed(bad_origins[i], "localhost:8123"));
 }
 
 static void only_listed_calls_are_forwarded(void **state)
@@ -52,8 +52,8 @@ static void only_listed_calls_are_forwarded(void **state)
 		const ProtobufCMethodDescriptor *m = &pb__control__descriptor.methods[i];
 		sw_automsg ProtobufCMessage *request = msg_new(m->input);
 
-		if (allow_policy_for_call(m->name, request) != ALLOW_NEVER)
-			sw_buf_addf(allow_policy_for_call(m->name, request) == ALLOW_ALWAYS
+		if (access_policy_for_call(m->name, request) != ALLOW_NEVER)
+			sw_buf_addf(access_policy_for_call(m->name, request) == ALLOW_ALWAYS
 					    ? &always_allowed
 					    : &allowed_with_write_access,
 				    " %s", m->name);
@@ -61,9 +61,9 @@ static void only_listed_calls_are_forwarded(void **state)
 	assert_string_equal(always_allowed.data, " Explain Overview ServiceLogs Usage");
 	assert_string_equal(allowed_with_write_access.data,
 			    " StackApply StackRollback ServiceUpdate NodeUpdate Exec");
-	assert_int_equal(allow_policy_for_call("StackApply", &dry_run.base), ALLOW_ALWAYS);
-	assert_int_equal(allow_policy_for_call("List", &list_nodes.base), ALLOW_ALWAYS);
-	assert_int_equal(allow_policy_for_call("List", &list_configs.base), ALLOW_NEVER);
+	assert_int_equal(access_policy_for_call("StackApply", &dry_run.base), ALLOW_ALWAYS);
+	assert_int_equal(access_policy_for_call("List", &list_nodes.base), ALLOW_ALWAYS);
+	assert_int_equal(access_policy_for_call("List", &list_configs.base), ALLOW_NEVER);
 }
 
 static void record_text(void *log, const char *text, size_t n)
@@ -84,7 +84,7 @@ static void only_kinds_that_the_page_shows_have_a_descriptor(void **state)
 
 	(void)state;
 	for (int kind = -1; kind < 100; kind++)
-		n += allow_descriptor_for_kind((Pb__Kind)kind) != NULL;
+		n += descriptor_of_allowed_kind((Pb__Kind)kind) != NULL;
 	assert_int_equal(n, 4);
 }
 
@@ -159,7 +159,7 @@ static int stub_resolve(void *arg, const struct compose_result *loaded, struct s
 
 static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(void **state)
 {
-	static const struct dashboard_env env = {.resolve_images = stub_resolve};
+	static const struct dashboard_config config = {.resolve_images = stub_resolve};
 	/*
 	 * Each case is a line to add to the service, and some text that the reply or error must
 	 * contain.
@@ -186,7 +186,7 @@ static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(voi
 			"{ss s[s] s{ssss} s{ss}}", "name", "s", "stack_files", "s.yml", "files",
 			"s.yml", base64, "../given.env", "QT0x", "variables", "GIVEN", "7");
 		struct sw_error err = {0};
-		sw_autojson json_t *reply = specs_load_stack(&env, request, &err);
+		sw_autojson json_t *reply = specs_load_stack(&config, request, &err);
 		sw_autofree char *text =
 			reply != NULL ? json_dumps(reply, JSON_COMPACT) : sw_strdup(err.msg);
 
@@ -198,7 +198,7 @@ static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(voi
 /* Loads `text` as the file s.yml. `copies` is how many times the request lists that file. */
 static json_t *load_dropped(const char *text, unsigned copies)
 {
-	static const struct dashboard_env env = {.resolve_images = stub_resolve};
+	static const struct dashboard_config config = {.resolve_images = stub_resolve};
 	sw_autofree char *base64 = sw_base64(text, strlen(text));
 	sw_autojson json_t *request =
 		json_pack("{ss s[] s{ss}}", "name", "s", "stack_files", "files", "s.yml", base64);
@@ -207,7 +207,7 @@ static json_t *load_dropped(const char *text, unsigned copies)
 	while (copies-- > 0)
 		json_array_append_new(json_object_get(request, "stack_files"),
 				      json_string("s.yml"));
-	return specs_load_stack(&env, request, &err);
+	return specs_load_stack(&config, request, &err);
 }
 
 static void the_size_of_a_dropped_file_and_the_variables_listed_for_it_are_limited(void **state)

@@ -185,17 +185,17 @@ static int resolve_images(void *arg, const struct compose_result *loaded, struct
 
 static void start_dashboard(char *args)
 {
-	const struct dashboard_env env = {.port = (unsigned)atoi(args),
-					  .allow_writes = sw_ends_with(args, "write"),
-					  .methods = cli_methods,
-					  .n_methods = MANAGER_METHOD_COUNT,
-					  .connect = connect_manager,
-					  .resolve_images = resolve_images};
+	const struct dashboard_config config = {.port = (unsigned)atoi(args),
+						.allow_writes = sw_ends_with(args, "write"),
+						.methods = cli_methods,
+						.n_methods = MANAGER_METHOD_COUNT,
+						.connect = connect_manager,
+						.resolve_images = resolve_images};
 	sw_autofree char *link = NULL;
 	struct sw_error err;
 
 	free(dashboard);
-	if ((dashboard = dashboard_start(&env, &err)) == NULL) {
+	if ((dashboard = dashboard_start(&config, &err)) == NULL) {
 		mock_print("%s", err.msg);
 		return;
 	}

@@ -403,7 +403,7 @@ static char *pack_stored_stack(const char *text, bool should_deploy, struct sw_b
 
 static bool should_be_stored(const char *path, const struct schema_key *k)
 {
-	if (k->class != SC_HONOURED || k->sublevel != NULL)
+	if (k->support != SCHEMA_HONOURED || k->sublevel != NULL)
 		return false;
 	for (size_t i = 0; i < SW_COUNT(not_stored); i++)
 		if (matches(not_stored[i].path, path))
@@ -553,7 +553,7 @@ static void clear_if_refused(void *arg, const char *path, const struct schema_ke
 	const char **name = arg;
 
 	(void)path;
-	if (k->class == SC_REFUSED && *name != NULL && sw_streq(k->name, *name))
+	if (k->support == SCHEMA_REFUSED && *name != NULL && sw_streq(k->name, *name))
 		*name = NULL;
 }
 
