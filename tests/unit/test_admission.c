@@ -4,7 +4,7 @@
 
 #include <arpa/inet.h>
 
-enum { IDLE_CONNECTIONS = 300, MAX_PER_ADDRESS = 64, MAX_PER_PEER = 128 };
+enum { N_IDLE_CONNECTIONS = 300, MAX_CONNS_PER_ADDRESS = 64, MAX_CONNS_PER_CERTIFICATE = 128 };
 
 /* Opens a connection that sends nothing. */
 static int open_idle_connection(const struct world *w)
@@ -22,19 +22,19 @@ static int open_idle_connection(const struct world *w)
 static void idle_connections_do_not_block_other_clients(void **state)
 {
 	struct world *w = *state;
-	int fd[IDLE_CONNECTIONS];
+	int fd[N_IDLE_CONNECTIONS];
 
 	start_server(w);
-	w->server->options.max_connections = MAX_PER_ADDRESS + 10;
-	for (int i = 0; i < IDLE_CONNECTIONS; i++) {
+	w->server->options.max_connections = MAX_CONNS_PER_ADDRESS + 10;
+	for (int i = 0; i < N_IDLE_CONNECTIONS; i++) {
 		fd[i] = open_idle_connection(w);
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	}
-	assert_true(w->server->n_conns <= MAX_PER_ADDRESS + 1);
+	assert_true(w->server->n_conns <= MAX_CONNS_PER_ADDRESS + 1);
 	start_channel(w, make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS));
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
-	for (int i = 0; i < IDLE_CONNECTIONS; i++)
+	for (int i = 0; i < N_IDLE_CONNECTIONS; i++)
 		close(fd[i]);
 }
 
@@ -52,7 +52,7 @@ static void a_server_can_require_a_certificate(void **state)
 	assert_int_equal(w->calls_handled, 0);
 }
 
-static struct rpc_tls *tls_of_another_worker(const struct world *w)
+static struct rpc_tls *make_tls_for_another_worker(const struct world *w)
 {
 	sw_autofree char *csr = NULL, *cert = NULL;
 	struct rpc_tls *t;
@@ -71,25 +71,27 @@ static struct rpc_tls *tls_of_another_worker(const struct world *w)
 static void connections_per_certificate_are_limited(void **state)
 {
 	struct world *w = *state;
-	struct rpc_channel *channels[MAX_PER_PEER + 1];
+	struct rpc_channel *channels[MAX_CONNS_PER_CERTIFICATE + 1];
 	struct rpc_tls *tls;
 	struct rpc_channel_options options = {.address = w->address};
 
 	start_server(w);
 	tls = make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS);
 	options.tls = tls;
-	for (int i = 0; i <= MAX_PER_PEER; i++) {
+	for (int i = 0; i <= MAX_CONNS_PER_CERTIFICATE; i++) {
 		channels[i] = w->channel = rpc_channel_new(&w->loop, &options);
-		start_unary_call(w, &methods[UNARY], "x", i < MAX_PER_PEER ? 5000 : 3000);
+		start_unary_call(w, &methods[UNARY], "x",
+				 i < MAX_CONNS_PER_CERTIFICATE ? 5000 : 3000);
 		run_until(w, &w->client_calls_ended, (unsigned)i + 1);
-		assert_int_equal(w->client_status.code, i < MAX_PER_PEER ? 0 : SW_ETIMEOUT);
+		assert_int_equal(w->client_status.code,
+				 i < MAX_CONNS_PER_CERTIFICATE ? 0 : SW_ETIMEOUT);
 	}
 	assert_non_null(strstr(w->client_status.msg, "more than 128 connections"));
-	start_channel(w, tls_of_another_worker(w));
+	start_channel(w, make_tls_for_another_worker(w));
 	call_and_wait(w, &methods[UNARY]);
 	assert_int_equal(w->client_status.code, 0);
 	rpc_channel_close(w->channel, NULL, NULL);
-	for (int i = 0; i <= MAX_PER_PEER; i++)
+	for (int i = 0; i <= MAX_CONNS_PER_CERTIFICATE; i++)
 		rpc_channel_close(channels[i], NULL, NULL);
 	rpc_tls_unref(tls);
 	start_channel(w, make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS));
@@ -100,7 +102,9 @@ static void connections_per_certificate_are_limited(void **state)
 /* Simulates a call that arrives together with the last packet of the handshake. */
 static void a_refused_peer_cannot_make_calls(void **state)
 {
-	/* Raw HTTP/2: the preface, SETTINGS, and the HEADERS and DATA of a call to Open. */
+	/*
+	 * Raw HTTP/2: the preface, SETTINGS, and the HEADERS and DATA of a call to methods[PUBLIC].
+	 */
 	static const char raw_call[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 				       "\0\0\0\4\0\0\0\0\0"
 				       "\0\0\x26\1\4\0\0\0\1"
@@ -114,10 +118,10 @@ static void a_refused_peer_cannot_make_calls(void **state)
 		struct conn *c = server_new_conn(w->server);
 
 		w->refuse_all = refuse;
-		c->is_sink = true;
+		c->is_sink = true; /* has no socket, and discards its output */
 		conn_start(c, NULL);
 		conn_feed(c, raw_call, sizeof raw_call - 1);
-		hub_run(c->hub);
+		hub_run(c->hub); /* delivers the pending events */
 		hub_run(c->hub);
 		assert_int_equal(w->calls_handled, 1); /* only the admitted peer's call counts */
 	}
@@ -188,7 +192,8 @@ static void a_call_for_one_node_reaches_no_other_node(void **state)
 	struct world *w = *state;
 	uint64_t id;
 
-	assert_true(sw_id_parse("0000000000abc", &id));
+	assert_true(
+		sw_id_parse("0000000000abc", &id)); /* the node ID in the server's certificate */
 	start_server(w);
 	expect_call_on_new_channel(w, id, 0);
 	expect_call_on_new_channel(w, id + 1, SW_EUNAVAIL);
@@ -211,7 +216,7 @@ static void a_channel_refuses_a_former_manager(void **state)
 	assert_int_equal(w->calls_handled, 1);
 }
 
-static void a_connection_that_relies_on_a_retired_root_is_closed_after_a_delay(void **state)
+static void a_connection_is_closed_some_time_after_its_root_ca_is_retired(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	sw_autofree char *ca = NULL, *ca_key = NULL;
@@ -251,7 +256,7 @@ int main(void)
 		TEST(a_demoted_manager_can_still_make_worker_calls),
 		TEST(a_call_for_one_node_reaches_no_other_node),
 		TEST(a_channel_refuses_a_former_manager),
-		TEST(a_connection_that_relies_on_a_retired_root_is_closed_after_a_delay),
+		TEST(a_connection_is_closed_some_time_after_its_root_ca_is_retired),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,9 +1,9 @@
 // links: agent
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * Tests how agent.c connects the parts of a node, and in which order it starts and stops them. The
- * parts are replaced by stand-ins that only record their calls. The transcripts are in data/agent;
- * see lib/script.h for their format.
+ * Tests how agent.c connects the parts of an agent (session, tasks, network and so on), and in
+ * which order it starts and stops them. The parts are replaced by stand-ins that only record their
+ * calls. The transcripts are in data/agent; see lib/script.h for their format.
  */
 #include "agent/agent.h"
 #include "agent/call/journal.h"
@@ -32,12 +32,13 @@
 /* Agents are never freed, so all are kept here. `*agent` is the newest one. */
 static struct agent *agents[32], **agent = agents;
 static bool is_locked, is_disk_full;
+/* The options and callbacks that the agent passed to these parts. */
 static struct net_options net;
 static struct img_puller_options puller;
 static struct rt_options runtime;
-static const struct local_env *local;
+static const struct local_env *local_env;
 static void (*on_runtime_changed)(void *arg);
-/* These objects are only compared by address. */
+/* Placeholders for objects. Only their addresses are used. */
 static max_align_t image_store, volume_store, container_runtime, journal, restarter, stall_detector;
 const struct rpc_method local_methods[1], local_image_methods[1], local_task_methods[1];
 
@@ -54,7 +55,7 @@ static void print_list(const char *label, char *const *values)
 
 /* ---- stand-ins ---- */
 
-/* Defines a stand-in for NAME_new, which copies its `env` argument to a global called NAME. */
+/* Defines a fake NAME_new function that copies its `env` argument to a global called NAME. */
 #define FAKE_PART_OF_TYPE(name, type)                         \
 	static struct name##_env name;                        \
 	struct type *name##_new(const struct name##_env *env) \
@@ -64,16 +65,16 @@ static void print_list(const char *label, char *const *values)
 	}
 #define FAKE_PART(name) FAKE_PART_OF_TYPE(name, name)
 /* Defines a function that only records its call. */
-#define RECORDED(name, ...)          \
+#define FAKE_RECORDING(name, ...)    \
 	void name(__VA_ARGS__)       \
 	{                            \
 		script_print(#name); \
 	}
 /* Defines a function with a fixed result. */
-#define RETURNS(result, ...)   \
-	__VA_ARGS__            \
-	{                      \
-		return result; \
+#define FAKE_RETURNING(result, ...) \
+	__VA_ARGS__                 \
+	{                           \
+		return result;      \
 	}
 
 FAKE_PART(autolock)
@@ -86,46 +87,47 @@ FAKE_PART_OF_TYPE(renew, renewer)
 FAKE_PART(server)
 FAKE_PART(session)
 FAKE_PART(tasks)
-RECORDED(autolock_apply_setting, struct autolock *a, const Pb__Autolock *setting)
-RECORDED(autolock_forget, struct autolock *a)
-RECORDED(build_remove_leftovers, const char *run_dir, const char *program)
-RECORDED(docker_socket_prepare_mount, struct docker_socket *d, Pb__Mount *m)
-RECORDED(image_gc_now, struct image_gc *gc)
-RECORDED(journal_add, struct journal *j, uint64_t task, enum task_event what)
-RECORDED(managerd_mark_outdated, const struct managerd *m)
-RECORDED(managerd_reload, struct managerd *m)
-RECORDED(managerd_restart, struct managerd *m)
-RECORDED(managerd_start, struct managerd *m)
-RECORDED(net_remove_leftovers, struct net *n)
-RECORDED(peers_report_soon, struct peers *p)
-RECORDED(peers_reset_report, struct peers *p)
-RECORDED(renew_on_distrusted, struct renewer *r)
-RECORDED(renew_set_role, struct renewer *r, Pb__NodeRole role)
-RECORDED(renew_set_roots, struct renewer *r, const ProtobufCBinaryData *roots)
-RECORDED(renew_start, struct renewer *r)
-RECORDED(renew_stop, struct renewer *r)
-RECORDED(rt_processes_kill, struct rt *rt)
-RECORDED(server_forget_cluster, struct server *s)
-RECORDED(server_on_roots_changed, struct server *s)
-RECORDED(server_start, struct server *s)
-RECORDED(session_send_description, struct session *s)
-RECORDED(session_start, struct session *s)
-RECORDED(session_send_status, struct session *s, const Pb__TaskStatus *st)
-RECORDED(session_stop, struct session *s)
-RECORDED(tasks_assign, struct tasks *t, const Pb__Assignments *m)
-RECORDED(tasks_on_exit, struct tasks *t, struct rt_container *c, const struct rt_exit *e)
-RECORDED(tasks_report_all, struct tasks *t)
-RETURNS("x86_64", const char *describe_arch(void))
-RETURNS(is_disk_full ? "disk full" : NULL, const char *disk_problem(const struct disk *d))
-RETURNS(sw_strdup("this host"), char *managerd_address(const struct identity *id))
-RETURNS(NULL, char *net_gate_interface_name(const char *prefix))
-RETURNS("no runtime", const char *oci_problem(const struct oci *options))
-RETURNS("crun 1", const char *oci_version(const struct oci *options))
-RETURNS((const void *)p, const struct img_peers *peers_source(const struct peers *p))
-RETURNS(m->index > 0, bool server_set_roster(struct server *s, const Pb__Roster *m))
-RETURNS(SW_EDENIED, int server_verify_manager(const struct server *s, const struct rpc_peer *p,
-					      struct sw_error *err))
-RETURNS(0, int fsync(int fd))
+FAKE_RECORDING(autolock_apply_setting, struct autolock *a, const Pb__Autolock *setting)
+FAKE_RECORDING(autolock_forget, struct autolock *a)
+FAKE_RECORDING(build_remove_leftovers, const char *run_dir, const char *program)
+FAKE_RECORDING(docker_socket_prepare_mount, struct docker_socket *d, Pb__Mount *m)
+FAKE_RECORDING(image_gc_now, struct image_gc *gc)
+FAKE_RECORDING(journal_add, struct journal *j, uint64_t task, enum task_event what)
+FAKE_RECORDING(managerd_mark_outdated, const struct managerd *m)
+FAKE_RECORDING(managerd_reload, struct managerd *m)
+FAKE_RECORDING(managerd_restart, struct managerd *m)
+FAKE_RECORDING(managerd_start, struct managerd *m)
+FAKE_RECORDING(net_remove_leftovers, struct net *n)
+FAKE_RECORDING(peers_report_soon, struct peers *p)
+FAKE_RECORDING(peers_reset_report, struct peers *p)
+FAKE_RECORDING(renew_on_distrusted, struct renewer *r)
+FAKE_RECORDING(renew_set_role, struct renewer *r, Pb__NodeRole role)
+FAKE_RECORDING(renew_set_roots, struct renewer *r, const ProtobufCBinaryData *roots)
+FAKE_RECORDING(renew_start, struct renewer *r)
+FAKE_RECORDING(renew_stop, struct renewer *r)
+FAKE_RECORDING(rt_processes_kill, struct rt *rt)
+FAKE_RECORDING(server_forget_cluster, struct server *s)
+FAKE_RECORDING(server_on_roots_changed, struct server *s)
+FAKE_RECORDING(server_start, struct server *s)
+FAKE_RECORDING(session_send_description, struct session *s)
+FAKE_RECORDING(session_start, struct session *s)
+FAKE_RECORDING(session_send_status, struct session *s, const Pb__TaskStatus *st)
+FAKE_RECORDING(session_stop, struct session *s)
+FAKE_RECORDING(tasks_assign, struct tasks *t, const Pb__Assignments *m)
+FAKE_RECORDING(tasks_on_exit, struct tasks *t, struct rt_container *c, const struct rt_exit *e)
+FAKE_RECORDING(tasks_report_all, struct tasks *t)
+FAKE_RETURNING("x86_64", const char *describe_arch(void))
+FAKE_RETURNING(is_disk_full ? "disk full" : NULL, const char *disk_problem(const struct disk *d))
+FAKE_RETURNING(sw_strdup("this host"), char *managerd_address(const struct identity *id))
+FAKE_RETURNING(NULL, char *net_gate_interface_name(const char *prefix))
+FAKE_RETURNING("no runtime", const char *oci_problem(const struct oci *options))
+FAKE_RETURNING("crun 1", const char *oci_version(const struct oci *options))
+FAKE_RETURNING((const void *)p, const struct img_peers *peers_source(const struct peers *p))
+FAKE_RETURNING(m->index > 0, bool server_set_roster(struct server *s, const Pb__Roster *m))
+FAKE_RETURNING(SW_EDENIED,
+	       int server_verify_manager(const struct server *s, const struct rpc_peer *p,
+					 struct sw_error *err))
+FAKE_RETURNING(0, int fsync(int fd))
 
 struct passwd *getpwnam(const char *name)
 {
@@ -197,9 +199,9 @@ struct restarter *restarter_new(uv_loop_t *loop, const struct session *s, struct
 	return (void *)&restarter;
 }
 
-void restarter_request_if_outdated(struct restarter *t)
+void restarter_request_if_outdated(struct restarter *r)
 {
-	SW_ASSERT(t == (void *)&restarter);
+	SW_ASSERT(r == (void *)&restarter);
 	script_print("restarter_request_if_outdated");
 }
 
@@ -248,7 +250,7 @@ struct oci *oci_new(uv_loop_t *loop, const char *program, void (*changed)(void *
 
 struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_options *options)
 {
-	local = options->tables[0].arg;
+	local_env = options->tables[0].arg;
 	return NULL;
 }
 
@@ -301,7 +303,7 @@ void tasks_remove_all(struct tasks *t, void (*cb)(void *), void *arg)
 
 /* ---- commands ---- */
 
-static void do_identity(char *args)
+static void do_write_identity(char *args)
 {
 	const struct identity id = {.managers = (char *[]){"old:1", "old:2", NULL},
 				    .advertise = "10.0.0.1",
@@ -320,6 +322,10 @@ static void do_identity(char *args)
 	pki_free_secret(key);
 }
 
+/*
+ * Starts another agent. With "locked", the node needs its unlock key. With "configured", more
+ * options are set. With "bare", no host name or managers are set.
+ */
 static void do_start(char *args)
 {
 	static char *const managers[] = {"m1", "m2:9", NULL},
@@ -364,10 +370,10 @@ static void do_start(char *args)
 		script_print("%s", err.msg);
 }
 
-static void do_settings(char *args)
+static void do_print_settings(char *args)
 {
-	const struct join_env *join = local->join;
-	const struct host_check_env *check = local->check;
+	const struct join_env *join = local_env->join;
+	const struct host_check_env *check = local_env->check;
 	const struct images_env *images = server.images;
 
 	script_print("managerd: %s %s %s %s %s %u:%u", managerd.program, managerd.identity_dir,
@@ -400,20 +406,22 @@ static void do_settings(char *args)
 	}
 }
 
-static void do_wiring(char *args)
+static void do_check_wiring(char *args)
 {
 	const struct images_env *images = server.images;
 	const struct call_env *calls = server.calls;
+	/* In each row, the first `n` references must point to `object`. */
 	const struct {
 		const void *object, *references[5];
 		size_t n;
 	} rows[] = {
 		{&session,
-		 {renew.session, image_gc.session, peers.session, metrics.session, local->session},
+		 {renew.session, image_gc.session, peers.session, metrics.session,
+		  local_env->session},
 		 5},
 		{&image_store, {image_gc.store, peers.store, images->store, tasks.images}, 4},
-		{&volume_store, {disk.volumes, calls->volumes, local->volumes}, 3},
-		{&tasks, {disk.tasks, calls->tasks, local->tasks}, 3},
+		{&volume_store, {disk.volumes, calls->volumes, local_env->volumes}, 3},
+		{&tasks, {disk.tasks, calls->tasks, local_env->tasks}, 3},
 		{&puller, {images->puller, tasks.puller}, 2},
 		{&peers, {images->peers, server.peers}, 2},
 		{&managerd, {renew.managerd}, 1},
@@ -428,12 +436,12 @@ static void do_wiring(char *args)
 			if (rows[i].references[k] != rows[i].object)
 				script_print("reference %zu in row %zu is wrong", k, i);
 	script_print("hostname %s, manager user %s, mount_docker=%d", tasks.hostname,
-		     local->join->manager_user, tasks.on_docker_mount != NULL);
+		     local_env->join->manager_user, tasks.on_docker_mount != NULL);
 }
 
-static void do_state(char *args)
+static void do_print_state(char *args)
 {
-	const struct identity *id = local->id;
+	const struct identity *id = local_env->id;
 	struct identity saved = {0};
 
 	script_print("in_cluster=%d locked=%d stopped=%d listen=%s", identity_in_cluster(id),
@@ -457,33 +465,33 @@ static void start_after_join(void)
 	struct sw_error err;
 
 	SW_ASSERT(identity_load("state/identity", session.id, &err) == 0);
-	if (local->join->start_node(*agent, &err) != 0)
+	if (local_env->join->start_node(*agent, &err) != 0)
 		script_print("%s", err.msg);
 }
 
-static void do_operator(char *args)
+static void do_operator_request(char *args)
 {
 	const char *verb = transcript_word(&args);
 	struct sw_error err;
 
 	SW_ASSERT(sw_write_file_nosync("state/tasks/a", "", 0, 0600, NULL) == 0);
 	if (sw_streq(verb, "unlock"))
-		SW_ASSERT(local->unlock(*agent, args, &err) == 0);
+		SW_ASSERT(local_env->unlock(*agent, args, &err) == 0);
 	else if (sw_streq(verb, "rejoin"))
-		SW_ASSERT(local->rejoin(*agent, (char *[]){"new", "old:2", NULL}, &err) == 0);
+		SW_ASSERT(local_env->rejoin(*agent, (char *[]){"new", "old:2", NULL}, &err) == 0);
 	else if (sw_streq(verb, "join"))
 		start_after_join();
 	else
-		(sw_streq(verb, "stop") ? local->stop : local->leave)(*agent, agent_on_stopped,
-								      NULL);
+		(sw_streq(verb, "stop") ? local_env->stop
+					: local_env->leave)(*agent, agent_on_stopped, NULL);
 }
 
-static void do_removed(char *args)
+static void do_report_removal(char *args)
 {
 	(sw_streq(args, "renew") ? renew.on_removed : session.on_removed)(*agent);
 }
 
-static void do_disk(char *args)
+static void do_report_disk(char *args)
 {
 	is_disk_full = sw_streq(args, "full");
 	disk.changed(disk.arg, is_disk_full);
@@ -493,7 +501,7 @@ static void do_disk(char *args)
 /* Prints the callback's name, then makes the call. */
 #define TRACE_CALL(call) (script_print("%.*s:", (int)strcspn(#call, "("), #call), call)
 
-static void do_reports(char *args)
+static void do_invoke_callbacks(char *args)
 {
 	const struct sw_error broken = {.msg = "broken"};
 
@@ -515,14 +523,15 @@ static void do_reports(char *args)
 	TRACE_CALL(net.on_applied(net.arg, 3, 4, &broken));
 }
 
-static void do_roster(char *args)
+/* Delivers a roster: the list of managers and revoked certificates. */
+static void do_deliver_roster(char *args)
 {
 	sw_automsg Pb__ManagerMessage *m = msg_text_read(&pb__manager_message__descriptor, args);
 
 	session.on_roster(session.arg, m->roster, m->autolock);
 }
 
-static void do_modes(char *args)
+static void do_print_permissions(char *args)
 {
 	struct stat st;
 
@@ -530,7 +539,7 @@ static void do_modes(char *args)
 		script_print("%s %o", path, st.st_mode & 0777);
 }
 
-static jmp_buf *exit_point;
+static jmp_buf *exit_point; /* where _exit jumps to, or NULL to really exit */
 
 /* During the "terminate" command, returns to the test instead of exiting. */
 void _exit(int status)
@@ -551,18 +560,30 @@ static void do_terminate(char *args)
 }
 
 static const struct transcript_command commands[] = {
-	{"modes", do_modes},         /* PATH...: shows their permissions */
-	{"terminate", do_terminate}, /* ends the agent, as SIGTERM does */
-	{"identity", do_identity},   /* ROLE: writes an identity with that role to disk */
-	{"start", do_start},         /* [locked|configured|bare]: starts another agent */
-	{"settings", do_settings},   /* shows each part's settings */
-	{"wiring", do_wiring},       /* checks that the parts refer to each other */
-	{"state", do_state},         /* shows the identity in memory and on disk */
-	{"operator", do_operator},   /* unlock KEY|rejoin|join|stop|leave */
-	{"removed", do_removed},     /* session|renew: that part reports the node's removal */
-	{"disk", do_disk},           /* full|free: reports the state of the disk */
-	{"reports", do_reports},     /* invokes the callbacks that the parts were given */
-	{"manager", do_roster},      /* FIELDS: delivers a roster (outdated if its index is 0) */
+	/* PATH...: prints the permissions of each path */
+	{"modes", do_print_permissions},
+	/* ends the agent, as SIGTERM does */
+	{"terminate", do_terminate},
+	/* ROLE: writes an identity with that role to disk */
+	{"identity", do_write_identity},
+	/* [locked|configured|bare]: starts another agent */
+	{"start", do_start},
+	/* prints each part's settings */
+	{"settings", do_print_settings},
+	/* checks that the parts refer to each other */
+	{"wiring", do_check_wiring},
+	/* prints the identity in memory and on disk */
+	{"state", do_print_state},
+	/* unlock KEY|rejoin|join|stop|leave: makes that request as an operator */
+	{"operator", do_operator_request},
+	/* session|renew: that part reports the node's removal */
+	{"removed", do_report_removal},
+	/* full|free: reports the state of the disk */
+	{"disk", do_report_disk},
+	/* invokes the callbacks that the parts were given */
+	{"reports", do_invoke_callbacks},
+	/* FIELDS: delivers a roster, which counts as outdated if its index is 0 */
+	{"manager", do_deliver_roster},
 	{0},
 };
 

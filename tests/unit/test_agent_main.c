@@ -1,10 +1,10 @@
 // links: agent
 // with: lib/transcript.c
 /*
- * Tests the options and signal handling of swarm-agentd. Each line of the transcripts in
+ * Tests how swarm-agentd handles options and signals. Each input line of the transcripts in
  * data/agent_main is a command line. The agent is a fake that prints its options and then raises
- * SIGTERM. If the host name is "interrupted", it raises SIGINT instead; if the name is "broken", it
- * fails to start.
+ * SIGTERM. Two host names are special: with "interrupted", the fake raises SIGINT instead, and with
+ * "broken", the fake fails to start.
  */
 #include "tests/unit/daemon_world.h"
 
@@ -28,7 +28,7 @@ uint64_t describe_total_memory(void)
 	return 1 << 30;
 }
 
-static void show_notification(void)
+static void print_systemd_notification(void)
 {
 	char text[32] = "";
 
@@ -41,7 +41,7 @@ static void timer_on_fire(uv_timer_t *t)
 	struct rlimit file_limit;
 
 	(void)t;
-	show_notification();
+	print_systemd_notification();
 	SW_ASSERT(getenv("NOTIFY_SOCKET") == NULL);
 	SW_ASSERT(getrlimit(RLIMIT_NOFILE, &file_limit) == 0 &&
 		  file_limit.rlim_cur == file_limit.rlim_max);
@@ -53,7 +53,7 @@ static void timer_on_fire(uv_timer_t *t)
 int agent_new(uv_loop_t *loop, const struct agent_options *options, struct agent **ret,
 	      struct sw_error *err)
 {
-	show_notification();
+	print_systemd_notification();
 	if (sw_streq(options->hostname ?: "", "broken"))
 		return sw_fail(err, SW_EIO, "broken");
 	print_setting("state_dir", options->state_dir);

@@ -1,5 +1,8 @@
 // links: agent
-/* Tests access control on the port that an agent opens to its cluster. */
+/*
+ * Tests access control on the port where an agent accepts calls from other nodes. The agent
+ * authorizes callers with the roster, which lists the managers and the revoked certificates.
+ */
 #include "agent/server.h"
 #include "base/fs.h"
 #include "base/listen.h"
@@ -12,9 +15,9 @@ static struct server *server;
 
 static int group_setup(void **state)
 {
-	static struct identity id = {.address = "127.94.17.5"};
+	static struct identity identity = {.address = "127.94.17.5"};
 	static struct rpc_tls *tls;
-	struct server_env env = {.id = &id, .identity_dir = "/dev/null", .tls = &tls};
+	struct server_env env = {.id = &identity, .identity_dir = "/dev/null", .tls = &tls};
 	int fd;
 
 	(void)state;
@@ -23,7 +26,7 @@ static int group_setup(void **state)
 	env.port = (unsigned)sw_listen_port(fd);
 	env.loop = &fixture->loop;
 	tls = make_tls(fixture, PKI_OU_MANAGER, "cluster1", DAY_MS);
-	snprintf(fixture->address, sizeof fixture->address, "%s:%u", id.address, env.port);
+	snprintf(fixture->address, sizeof fixture->address, "%s:%u", identity.address, env.port);
 	server = server_new(&env);
 	close(fd);
 	server_start(server);
@@ -34,7 +37,7 @@ static int group_setup(void **state)
  * Calls a method and returns the status. No request is sent, so a call that passes access control
  * fails with SW_EINVAL before it reaches a handler. Takes ownership of `tls`.
  */
-static int call_status(const char *method_name, struct rpc_tls *tls)
+static int call_and_get_status(const char *method_name, struct rpc_tls *tls)
 {
 	const struct rpc_channel_options options = {
 		.address = fixture->address, .tls = tls, .fail_fast = true};
@@ -64,15 +67,16 @@ static void workers_may_only_fetch_images_and_anonymous_clients_are_refused(void
 	roster.index = roster.time_ms = 1;
 	assert_true(server_set_roster(server, &roster));
 	for (size_t i = 0; i < SW_COUNT(denied); i++)
-		assert_int_equal(call_status(denied[i],
-					     make_tls(fixture, PKI_OU_WORKER, "cluster1", DAY_MS)),
+		assert_int_equal(call_and_get_status(denied[i], make_tls(fixture, PKI_OU_WORKER,
+									 "cluster1", DAY_MS)),
 				 SW_EDENIED);
-	assert_int_equal(
-		call_status("Peer/Image", make_tls(fixture, PKI_OU_WORKER, "cluster1", DAY_MS)),
-		SW_EINVAL);
+	assert_int_equal(call_and_get_status("Peer/Image",
+					     make_tls(fixture, PKI_OU_WORKER, "cluster1", DAY_MS)),
+			 SW_EINVAL);
 	/* An anonymous client, without a certificate. */
-	assert_int_equal(call_status("Peer/Image", rpc_tls_new(NULL, NULL, fixture->ca, NULL)),
-			 SW_EUNAVAIL);
+	assert_int_equal(
+		call_and_get_status("Peer/Image", rpc_tls_new(NULL, NULL, fixture->ca, NULL)),
+		SW_EUNAVAIL);
 }
 
 static void a_node_outside_a_cluster_saves_no_roster(void **state)
@@ -80,13 +84,13 @@ static void a_node_outside_a_cluster_saves_no_roster(void **state)
 	static struct server *volatile lone_server; /* an agent never frees its server */
 	static uv_loop_t loop;
 	char dir[] = "/tmp/test_agent_server.XXXXXX";
-	struct identity id = {0};
+	struct identity identity = {0};
 	Pb__Roster roster = PB__ROSTER__INIT;
 
 	(void)state;
 	uv_loop_init(&loop);
 	lone_server = server_new(
-		&(struct server_env){.loop = &loop, .id = &id, .identity_dir = mkdtemp(dir)});
+		&(struct server_env){.loop = &loop, .id = &identity, .identity_dir = mkdtemp(dir)});
 	roster.index = 1;
 	assert_true(server_set_roster(lone_server, &roster));
 	uv_run(&loop, UV_RUN_DEFAULT);
@@ -99,8 +103,9 @@ static void revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster
 	static struct server *volatile original, *volatile restarted;
 	static uv_loop_t loop;
 	char dir[] = "/tmp/test_agent_server.XXXXXX", *revoked_name = "gone";
-	struct identity id = {.cert = "", .node_id = 1};
-	const struct server_env env = {.loop = &loop, .id = &id, .identity_dir = mkdtemp(dir)};
+	struct identity identity = {.cert = "", .node_id = 1};
+	const struct server_env env = {
+		.loop = &loop, .id = &identity, .identity_dir = mkdtemp(dir)};
 	const struct rpc_peer peer = {.name = revoked_name, .issued_ms = 1};
 	Pb__Roster roster = PB__ROSTER__INIT;
 	struct sw_error err;
@@ -131,13 +136,13 @@ static void a_node_that_has_left_its_cluster_refuses_all_calls(void **state)
 {
 	(void)state;
 	server_forget_cluster(server);
-	assert_int_equal(
-		call_status("Peer/Image", make_tls(fixture, PKI_OU_WORKER, "cluster1", DAY_MS)),
-		SW_EAUTH);
+	assert_int_equal(call_and_get_status("Peer/Image",
+					     make_tls(fixture, PKI_OU_WORKER, "cluster1", DAY_MS)),
+			 SW_EAUTH);
 	server_start(server); /* the node joins again */
-	assert_int_equal(
-		call_status("Peer/Image", make_tls(fixture, PKI_OU_WORKER, "cluster1", DAY_MS)),
-		SW_EINVAL);
+	assert_int_equal(call_and_get_status("Peer/Image",
+					     make_tls(fixture, PKI_OU_WORKER, "cluster1", DAY_MS)),
+			 SW_EINVAL);
 }
 
 int main(void)

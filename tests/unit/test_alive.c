@@ -11,8 +11,11 @@
 
 #include <cmocka.h>
 
-/* Node IDs run from 1 to NODES. GRACE_MS is the grace period at the default heartbeat interval. */
-enum { NODES = 3, GRACE_MS = 4000 };
+/*
+ * Node IDs run from 1 to LAST_NODE. GRACE_MS is the grace period at the default heartbeat interval:
+ * how long a node may be silent before it is considered dead.
+ */
+enum { LAST_NODE = 3, GRACE_MS = 4000 };
 
 struct fixture {
 	struct store *store;
@@ -27,7 +30,7 @@ static struct fixture fixture_new(void)
 	uint8_t *bytes;
 	size_t n;
 
-	for (uint64_t id = 1; id <= NODES; id++) {
+	for (uint64_t id = 1; id <= LAST_NODE; id++) {
 		Pb__Node *node = sw_new(Pb__Node);
 
 		pb__node__init(node);
@@ -50,9 +53,7 @@ static void fixture_free(struct fixture *f)
 	store_free(f->store);
 }
 
-/*
- * Advances the time in small steps. Meanwhile, nodes 1 to `last_live_node` send heartbeats.
- */
+/* Advances the time in small steps. Meanwhile, nodes 1 to `last_live_node` send heartbeats. */
 static void advance(struct fixture *f, uint64_t ms, uint64_t last_live_node)
 {
 	for (uint64_t end_ms = f->now_ms + ms; f->now_ms < end_ms;) {
@@ -68,58 +69,59 @@ static void a_node_is_dead_after_the_grace_period(void **state)
 	struct fixture f = fixture_new();
 
 	(void)state;
-	advance(&f, 1000, NODES);
-	advance(&f, GRACE_MS - 100, NODES - 1);
-	assert_true(alive_is_node_alive(f.alive, NODES));
+	advance(&f, 1000, LAST_NODE);
+	advance(&f, GRACE_MS - 100, LAST_NODE - 1);
+	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
 	assert_int_equal(alive_due_in(f.alive, f.now_ms), 100);
-	advance(&f, 100, NODES - 1);
-	assert_false(alive_is_node_alive(f.alive, NODES));
+	advance(&f, 100, LAST_NODE - 1);
+	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
 	assert_true(alive_is_node_alive(f.alive, 1));
-	advance(&f, 100, NODES - 1);
+	advance(&f, 100, LAST_NODE - 1);
 	assert_int_equal(alive_due_in(f.alive, f.now_ms), 0);
-	advance(&f, 100, NODES);
-	assert_true(alive_is_node_alive(f.alive, NODES));
+	advance(&f, 100, LAST_NODE);
+	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
 	fixture_free(&f);
 }
 
 /* While an agent is restarting, its host refuses connections. */
-static void a_host_that_refuses_connections_is_up(void **state)
+static void a_host_that_refuses_connections_is_alive_for_a_limited_time(void **state)
 {
 	struct fixture f = fixture_new();
-	uint64_t late[NODES];
+	uint64_t late_node_ids
+		[LAST_NODE]; /* nodes that have been silent for half the grace period */
 
 	(void)state;
-	advance(&f, 1000, NODES);
-	advance(&f, GRACE_MS / 2 - 100, NODES - 1);
-	assert_int_equal(alive_late_nodes(f.alive, late, NODES), 0);
-	advance(&f, 100, NODES - 1);
-	assert_int_equal(alive_late_nodes(f.alive, late, NODES), 1);
-	assert_int_equal(late[0], NODES);
+	advance(&f, 1000, LAST_NODE);
+	advance(&f, GRACE_MS / 2 - 100, LAST_NODE - 1);
+	assert_int_equal(alive_late_nodes(f.alive, late_node_ids, LAST_NODE), 0);
+	advance(&f, 100, LAST_NODE - 1);
+	assert_int_equal(alive_late_nodes(f.alive, late_node_ids, LAST_NODE), 1);
+	assert_int_equal(late_node_ids[0], LAST_NODE);
 	for (uint64_t ms = GRACE_MS / 2; ms < ALIVE_RESTART_MS; ms += 500) {
-		assert_true(alive_is_node_alive(f.alive, NODES));
-		alive_record_refusal(f.alive, NODES);
-		advance(&f, 500, NODES - 1);
+		assert_true(alive_is_node_alive(f.alive, LAST_NODE));
+		alive_record_refusal(f.alive, LAST_NODE);
+		advance(&f, 500, LAST_NODE - 1);
 	}
-	assert_false(alive_is_node_alive(f.alive, NODES));
+	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
 	fixture_free(&f);
 }
 
-static void a_host_that_goes_silent_after_refusing_connections_is_down(void **state)
+static void a_host_that_goes_silent_after_refusing_connections_is_dead(void **state)
 {
 	struct fixture f = fixture_new();
 
 	(void)state;
-	advance(&f, 1000, NODES);
-	advance(&f, 3000, NODES - 1);
-	alive_record_refusal(f.alive, NODES);
-	advance(&f, GRACE_MS - 100, NODES - 1);
-	assert_true(alive_is_node_alive(f.alive, NODES));
-	advance(&f, 100, NODES - 1);
-	assert_false(alive_is_node_alive(f.alive, NODES));
+	advance(&f, 1000, LAST_NODE);
+	advance(&f, 3000, LAST_NODE - 1);
+	alive_record_refusal(f.alive, LAST_NODE);
+	advance(&f, GRACE_MS - 100, LAST_NODE - 1);
+	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
+	advance(&f, 100, LAST_NODE - 1);
+	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
 	/* An earlier refusal does not extend the next grace period. */
-	advance(&f, 100, NODES);
-	advance(&f, GRACE_MS, NODES - 1);
-	assert_false(alive_is_node_alive(f.alive, NODES));
+	advance(&f, 100, LAST_NODE);
+	advance(&f, GRACE_MS, LAST_NODE - 1);
+	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
 	fixture_free(&f);
 }
 
@@ -145,36 +147,36 @@ static void set_heartbeat_interval(struct fixture *f, uint64_t raft_index, uint6
 	store_tx_free(tx);
 }
 
-/* A node that still uses the old 30 s interval gets a fresh grace period to learn the new one. */
+/* A node may still be using the old 30 s interval, so it needs time to learn of the change. */
 static void a_shorter_heartbeat_interval_restarts_the_grace_period(void **state)
 {
 	struct fixture f = fixture_new();
 
 	(void)state;
 	set_heartbeat_interval(&f, 2, 30000);
-	advance(&f, 100, NODES);
+	advance(&f, 100, LAST_NODE);
 	advance(&f, 15000, 0);
 	set_heartbeat_interval(&f, 3, 1000);
 	advance(&f, GRACE_MS, 1);
-	assert_true(alive_is_node_alive(f.alive, NODES));
+	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
 	advance(&f, 100, 1);
-	assert_false(alive_is_node_alive(f.alive, NODES));
+	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
 	assert_true(alive_is_node_alive(f.alive, 1));
 	/* A longer interval does not restart the grace period. */
 	set_heartbeat_interval(&f, 4, 1500);
 	advance(&f, 100, 1);
-	assert_true(alive_is_node_alive(f.alive, NODES));
+	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
 	advance(&f, 2 * 1000, 1);
-	assert_false(alive_is_node_alive(f.alive, NODES));
+	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
 	fixture_free(&f);
 }
 
-static void a_leader_that_stalled_marks_no_node_as_down(void **state)
+static void a_stall_of_the_leader_does_not_count_against_nodes(void **state)
 {
 	struct fixture f = fixture_new();
 
 	(void)state;
-	advance(&f, 1000, NODES);
+	advance(&f, 1000, LAST_NODE);
 	f.now_ms += 3600 * 1000;
 	assert_true(alive_due_in(f.alive, f.now_ms) > 0);
 	alive_set_time(f.alive, f.now_ms);
@@ -193,21 +195,21 @@ static void a_new_leader_waits_longer_while_nodes_are_still_reconnecting(void **
 	advance(&f, GRACE_MS - 100, 0);
 	alive_record_heartbeat(f.alive, 1);
 	advance(&f, GRACE_MS / 2 - 100, 1);
-	assert_true(alive_is_node_alive(f.alive, NODES));
+	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
 	advance(&f, 100, 1);
-	assert_false(alive_is_node_alive(f.alive, NODES));
+	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
 
 	alive_begin(f.alive, f.now_ms);
 	for (uint64_t ms = 0; ms < ALIVE_NEW_LEADER_WAIT_MS - 1000; ms += 1000) {
 		advance(&f, 1000, 1);
 		alive_record_heartbeat(f.alive, newcomer_id++);
-		assert_true(alive_is_node_alive(f.alive, NODES));
+		assert_true(alive_is_node_alive(f.alive, LAST_NODE));
 	}
 	for (int i = 0; i < 2; i++) {
 		alive_record_heartbeat(f.alive, newcomer_id++);
 		advance(&f, 1000, 1);
 	}
-	assert_false(alive_is_node_alive(f.alive, NODES));
+	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
 	fixture_free(&f);
 }
 
@@ -237,7 +239,7 @@ static void extra_time_for_reconnecting_does_not_carry_over_to_the_next_term(voi
 	fixture_free(&f);
 }
 
-/* After a long election, each agent must find a working manager, and may try dead ones first. */
+/* After a long election, an agent may try several dead managers before it finds a working one. */
 static void nodes_have_more_time_after_a_long_election(void **state)
 {
 	struct fixture f = fixture_new();
@@ -245,12 +247,12 @@ static void nodes_have_more_time_after_a_long_election(void **state)
 	(void)state;
 	alive_allow_reconnect_time(f.alive);
 	advance(&f, GRACE_MS + 3000, 1);
-	assert_true(alive_is_node_alive(f.alive, NODES));
+	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
 	advance(&f, ALIVE_RECONNECT_MS - GRACE_MS - 3000, 1);
-	assert_false(alive_is_node_alive(f.alive, NODES));
+	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
 	alive_begin(f.alive, f.now_ms); /* an ordinary change of leader */
 	advance(&f, GRACE_MS + 3000, 1);
-	assert_false(alive_is_node_alive(f.alive, NODES));
+	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
 	fixture_free(&f);
 }
 
@@ -278,10 +280,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_node_is_dead_after_the_grace_period),
-		cmocka_unit_test(a_host_that_refuses_connections_is_up),
-		cmocka_unit_test(a_host_that_goes_silent_after_refusing_connections_is_down),
+		cmocka_unit_test(a_host_that_refuses_connections_is_alive_for_a_limited_time),
+		cmocka_unit_test(a_host_that_goes_silent_after_refusing_connections_is_dead),
 		cmocka_unit_test(a_shorter_heartbeat_interval_restarts_the_grace_period),
-		cmocka_unit_test(a_leader_that_stalled_marks_no_node_as_down),
+		cmocka_unit_test(a_stall_of_the_leader_does_not_count_against_nodes),
 		cmocka_unit_test(a_new_leader_waits_longer_while_nodes_are_still_reconnecting),
 		cmocka_unit_test(a_connected_node_gets_no_extra_time_while_others_reconnect),
 		cmocka_unit_test(extra_time_for_reconnecting_does_not_carry_over_to_the_next_term),

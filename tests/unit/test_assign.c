@@ -1,7 +1,8 @@
 // links: dispatch
 /*
- * Tests the assignments that a manager sends to an agent. They must never contain state older than
- * the agent's, or credentials that the agent does not need.
+ * Tests the assignments that a manager sends to an agent during its session: tasks, registry
+ * credentials and views. A view is what a node needs to know about a network. Assignments must
+ * never contain state older than the agent's, or credentials that the agent does not need.
  */
 #include "manager/dispatch/assign.h"
 #include "tests/unit/assignment_world.h"
@@ -10,7 +11,7 @@
 
 /* PULLING_NODE runs the fixture's task, so it needs the credentials to pull the task's image. */
 enum { PULLING_NODE = 1, OTHER_NODE, THIRD_NODE };
-enum { SECOND_TASK = 3, NETWORK = 201, SECOND_NETWORK };
+enum { SECOND_TASK = 3, NETWORK = 201, SECOND_NETWORK }; /* IDs */
 enum { TASK_STATE_STEP = 64 }; /* the difference between the values of successive task states */
 
 struct fixture {
@@ -48,14 +49,15 @@ static int teardown(void **state)
 	return 0;
 }
 
-static void log_in(struct fixture *f, const char *auth)
+static void log_in_to_registry(struct fixture *f, const char *auth)
 {
 	set_registry_auth(f->store, &f->index, auth);
 }
 
 /*
- * Checks the credentials in the node's next message. `auth` may also be "-" if there must be no
- * message, "" if the message must carry no credentials, or "?" if it must withdraw them.
+ * Checks that the node's next message carries the credentials `auth`. Three values are special: "-"
+ * expects no message, "" expects a message without credentials, and "?" expects a message that
+ * withdraws the credentials.
  */
 static void expect_auth_sent(struct fixture *f, uint64_t node_id, const char *auth)
 {
@@ -80,10 +82,10 @@ static void an_agent_that_is_ahead_of_its_manager_waits(void **state)
 	assign_attach(f->assign, PULLING_NODE, f->index + 2);
 	assert_true(assign_is_behind(f->assign, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "-");
-	log_in(f, "one");
+	log_in_to_registry(f, "one");
 	assert_true(assign_is_behind(f->assign, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "-");
-	log_in(f, "two");
+	log_in_to_registry(f, "two");
 	assert_false(assign_is_behind(f->assign, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "two");
 }
@@ -98,12 +100,12 @@ static void an_agent_without_state_waits_for_the_leader(void **state)
 	assign_set_leader_index(f->assign, PULLING_NODE, f->index + 1);
 	assert_true(assign_is_behind(f->assign, PULLING_NODE));
 	expect_auth_sent(f, PULLING_NODE, "-");
-	log_in(f, "one");
+	log_in_to_registry(f, "one");
 	expect_auth_sent(f, PULLING_NODE, "one");
 
 	/* A second answer from the leader changes nothing. */
 	assign_set_leader_index(f->assign, PULLING_NODE, f->index + 5);
-	log_in(f, "two");
+	log_in_to_registry(f, "two");
 	expect_auth_sent(f, PULLING_NODE, "two");
 }
 
@@ -120,12 +122,12 @@ static void credentials_are_sent_only_to_nodes_that_pull_the_image(void **state)
 {
 	struct fixture *f = *state;
 
-	log_in(f, "one");
+	log_in_to_registry(f, "one");
 	assign_attach(f->assign, PULLING_NODE, 0);
 	assign_attach(f->assign, OTHER_NODE, 0);
 	expect_auth_sent(f, PULLING_NODE, "one");
 	expect_auth_sent(f, OTHER_NODE, "");
-	log_in(f, "two");
+	log_in_to_registry(f, "two");
 	expect_auth_sent(f, PULLING_NODE, "two");
 	expect_auth_sent(f, OTHER_NODE, "-");
 }
@@ -135,7 +137,7 @@ static void unneeded_credentials_are_withdrawn(void **state)
 	struct fixture *f = *state;
 	struct store_tx *tx;
 
-	log_in(f, "one");
+	log_in_to_registry(f, "one");
 	assign_attach(f->assign, PULLING_NODE, 0);
 	expect_auth_sent(f, PULLING_NODE, "one");
 	tx = store_tx_new(f->store, 1);
@@ -183,7 +185,7 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 	m = assign_next_message(f->assign, PULLING_NODE);
 	assert_int_equal(m->n_removed_tasks, 1);
 	msg_free(&m->base);
-	log_in(f, "one");
+	log_in_to_registry(f, "one");
 	expect_auth_sent(f, PULLING_NODE, "one");
 }
 
@@ -246,7 +248,8 @@ static void an_agent_is_not_sent_its_own_reports(void **state)
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->desired =
 		PB__TASK_STATE__TASK_SHUTDOWN;
 	commit(f, tx);
-	expect_auth_sent(f, PULLING_NODE, "-"); /* the task still receives connections */
+	/* The agent is not told to stop the task until no node sends it new connections. */
+	expect_auth_sent(f, PULLING_NODE, "-");
 	tx = store_tx_new(f->store, 1);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->released = true;
 	commit(f, tx);
@@ -256,7 +259,7 @@ static void an_agent_is_not_sent_its_own_reports(void **state)
 	msg_free(&m->base);
 }
 
-static void count_wake(void *arg, uint64_t node_id)
+static void count_wakeup(void *arg, uint64_t node_id)
 {
 	assert_int_equal(node_id, PULLING_NODE);
 	++*(unsigned *)arg;
@@ -265,17 +268,17 @@ static void count_wake(void *arg, uint64_t node_id)
 static void a_session_is_not_woken_again_until_it_has_sent_everything(void **state)
 {
 	struct fixture *f = *state;
-	unsigned wakes = 0;
+	unsigned n_wakeups = 0;
 
-	assign_set_wake_callback(f->assign, count_wake, &wakes);
+	assign_set_wake_callback(f->assign, count_wakeup, &n_wakeups);
 	assign_attach(f->assign, PULLING_NODE, 0);
 	expect_auth_sent(f, PULLING_NODE, "");
-	log_in(f, "one");
+	log_in_to_registry(f, "one");
 	expect_auth_sent(f, PULLING_NODE, "one");
-	assert_int_equal(wakes, 1);
+	assert_int_equal(n_wakeups, 1);
 	expect_auth_sent(f, PULLING_NODE, "-");
-	log_in(f, "two");
-	assert_int_equal(wakes, 2);
+	log_in_to_registry(f, "two");
+	assert_int_equal(n_wakeups, 2);
 }
 
 static void a_node_without_a_session_is_ignored(void **state)
@@ -333,7 +336,10 @@ static uint64_t expect_single_peer(struct fixture *f, size_t n_removed)
 	return id;
 }
 
-/* After a host is reinstalled, two nodes have the same address. The one that is up is announced. */
+/*
+ * After a host is reinstalled, two nodes have the same address. Only the node that is up is
+ * announced as a peer.
+ */
 static void only_one_node_is_announced_for_an_address(void **state)
 {
 	struct fixture *f = *state;
@@ -466,8 +472,11 @@ static void a_noncanonical_address_is_not_announced(void **state)
 	}
 }
 
-/* A node's applied index decides when tasks may stop or count as reachable. */
-static void an_unsent_version_does_not_count_as_applied(void **state)
+/*
+ * The index that a node has acknowledged determines when tasks may stop, and when they count as
+ * reachable.
+ */
+static void the_acked_index_advances_only_when_the_agent_acknowledges(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t index_before;
@@ -558,8 +567,8 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(ended_tasks_are_left_out_of_a_rebuilt_view, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(an_unsent_version_does_not_count_as_applied, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			the_acked_index_advances_only_when_the_agent_acknowledges, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_late_acknowledgement_changes_nothing, setup,
 						teardown),
 	};

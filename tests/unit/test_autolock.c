@@ -20,16 +20,16 @@
 
 #include <cmocka.h>
 
-#define KEY_FILE "identity/key.pem"
-#define KEY      "the private key"
+#define PRIVATE_KEY_FILE "identity/key.pem"
+#define PRIVATE_KEY      "the private key"
 
 static char dir[] = "/tmp/test-autolock-XXXXXX";
 static uv_loop_t loop;
 static struct autolock *autolock;
-static unsigned disk_key_callbacks;
+static unsigned n_disk_key_callbacks;
 static struct sw_error err;
 
-static gid_t manager_group(void)
+static gid_t manager_gid(void)
 {
 	return geteuid() == 0 ? 60002 : getgid();
 }
@@ -37,7 +37,7 @@ static gid_t manager_group(void)
 static void autolock_on_disk_key(void *arg)
 {
 	(void)arg;
-	disk_key_callbacks++;
+	n_disk_key_callbacks++;
 }
 
 /* Only managers receive an unlock key; on a worker, `unlock_key` is empty. */
@@ -50,54 +50,56 @@ static void apply_setting(bool enabled, const char *unlock_key)
 	autolock_apply_setting(autolock, &setting);
 }
 
-static bool key_is_readable(void)
+static bool private_key_is_readable(void)
 {
 	sw_autofree char *key = NULL;
 
-	return keyfile_read(KEY_FILE, &key, NULL, &err) == 0 && sw_streq(key, KEY);
+	return keyfile_read(PRIVATE_KEY_FILE, &key, NULL, &err) == 0 && sw_streq(key, PRIVATE_KEY);
 }
 
-static bool key_is_plaintext(void)
+static bool private_key_is_plaintext(void)
 {
 	sw_autofree char *file = NULL;
 	size_t n;
 
-	assert_int_equal(sw_read_file(KEY_FILE, 1000, &file, &n, &err), 0);
-	return memmem(file, n, KEY, strlen(KEY)) != NULL;
+	assert_int_equal(sw_read_file(PRIVATE_KEY_FILE, 1000, &file, &n, &err), 0);
+	return memmem(file, n, PRIVATE_KEY, strlen(PRIVATE_KEY)) != NULL;
 }
 
 static bool unlocks_after_reboot(const char *unlock_key)
 {
 	autolock_forget(autolock);
-	return autolock_unlock(autolock, unlock_key, &err) == 0 && key_is_readable();
+	return autolock_unlock(autolock, unlock_key, &err) == 0 && private_key_is_readable();
 }
 
 static int reset_node(void **state)
 {
 	(void)state;
 	autolock_forget(autolock);
-	disk_key_callbacks = 0;
+	n_disk_key_callbacks = 0;
 	unlink("identity/disk-key");
-	return keyfile_write(KEY_FILE, KEY, strlen(KEY), 0640, &err);
+	return keyfile_write(PRIVATE_KEY_FILE, PRIVATE_KEY, strlen(PRIVATE_KEY), 0640, &err);
 }
 
 static void only_the_latest_unlock_key_works(void **state)
 {
 	(void)state;
 	apply_setting(false, "");
-	assert_true(key_is_plaintext());
+	assert_true(private_key_is_plaintext());
 	apply_setting(true, "first");
-	assert_false(key_is_plaintext());
-	assert_int_equal(disk_key_callbacks, 1);
+	assert_false(private_key_is_plaintext());
+	assert_int_equal(n_disk_key_callbacks, 1);
 	assert_int_equal(autolock_unlock(autolock, NULL, &err), 0); /* the agent restarts */
 	assert_false(unlocks_after_reboot(NULL));
-	assert_false(key_is_readable());
+	assert_false(private_key_is_readable());
 	assert_true(unlocks_after_reboot("first"));
 	apply_setting(true, "second");
 	assert_false(unlocks_after_reboot("first"));
 	assert_true(unlocks_after_reboot("second"));
-	assert_int_equal(keyfile_write(KEY_FILE, KEY, strlen(KEY), 0640, &err), 0); /* a renewal */
-	assert_false(key_is_plaintext());
+	/* Write the private key again, as a certificate renewal does. */
+	assert_int_equal(
+		keyfile_write(PRIVATE_KEY_FILE, PRIVATE_KEY, strlen(PRIVATE_KEY), 0640, &err), 0);
+	assert_false(private_key_is_plaintext());
 }
 
 static void a_renewal_encrypts_the_private_key_but_not_the_certificate(void **state)
@@ -106,9 +108,10 @@ static void a_renewal_encrypts_the_private_key_but_not_the_certificate(void **st
 
 	(void)state;
 	apply_setting(true, "first");
-	assert_int_equal(identity_write("identity", manager_group(), "cert", KEY, "ca", &err), 0);
-	assert_true(key_is_readable());
-	assert_false(key_is_plaintext());
+	assert_int_equal(identity_write("identity", manager_gid(), "cert", PRIVATE_KEY, "ca", &err),
+			 0);
+	assert_true(private_key_is_readable());
+	assert_false(private_key_is_plaintext());
 	assert_int_equal(sw_read_file("identity/cert.pem", 1000, &cert, NULL, &err), 0);
 	assert_string_equal(cert, "cert");
 }
@@ -130,7 +133,7 @@ static void turning_autolock_off_keeps_the_disk_key(void **state)
 	apply_setting(true, "first");
 	apply_setting(false, "");
 	assert_true(sw_path_exists("identity/disk-key"));
-	assert_false(key_is_plaintext());
+	assert_false(private_key_is_plaintext());
 }
 
 static void an_unchanged_setting_is_not_applied_again(void **state)
@@ -138,14 +141,14 @@ static void an_unchanged_setting_is_not_applied_again(void **state)
 	(void)state;
 	apply_setting(true, "first");
 	apply_setting(true, "first");
-	assert_int_equal(disk_key_callbacks, 1);
+	assert_int_equal(n_disk_key_callbacks, 1);
 }
 
 static void a_node_whose_private_key_is_missing_can_be_unlocked(void **state)
 {
 	(void)state;
 	apply_setting(true, "first");
-	assert_int_equal(unlink(KEY_FILE), 0);
+	assert_int_equal(unlink(PRIVATE_KEY_FILE), 0);
 	assert_int_equal(autolock_unlock(autolock, "first", &err), 0);
 }
 
@@ -153,13 +156,13 @@ static void a_new_setting_is_not_applied_while_the_private_key_is_unreadable(voi
 {
 	(void)state;
 	apply_setting(true, "first");
-	assert_int_equal(truncate(KEY_FILE, 20), 0);
+	assert_int_equal(truncate(PRIVATE_KEY_FILE, 20), 0);
 	apply_setting(true, "");
 	assert_true(sw_path_exists("identity/disk-key"));
-	assert_int_equal(unlink(KEY_FILE) | mkdir(KEY_FILE, 0700), 0);
+	assert_int_equal(unlink(PRIVATE_KEY_FILE) | mkdir(PRIVATE_KEY_FILE, 0700), 0);
 	apply_setting(true, "second");
-	assert_int_equal(rmdir(KEY_FILE), 0);
-	assert_int_equal(disk_key_callbacks, 1);
+	assert_int_equal(rmdir(PRIVATE_KEY_FILE), 0);
+	assert_int_equal(n_disk_key_callbacks, 1);
 	assert_true(uv_loop_alive(&loop)); /* the retry is pending */
 	autolock_forget(autolock);
 	assert_false(uv_loop_alive(&loop));
@@ -171,7 +174,7 @@ static void the_unlock_key_cannot_change_while_the_node_is_locked(void **state)
 	apply_setting(true, "first");
 	autolock_forget(autolock);
 	apply_setting(true, "second");
-	assert_int_equal(disk_key_callbacks, 1);
+	assert_int_equal(n_disk_key_callbacks, 1);
 	assert_true(unlocks_after_reboot("first"));
 }
 
@@ -181,11 +184,11 @@ static void enabling_autolock_can_be_resumed_after_an_interruption(void **state)
 	/* With this folder in the way, the decrypted disk key cannot be written. */
 	assert_int_equal(mkdir("run/disk-key.new", 0700), 0);
 	apply_setting(true, "first");
-	assert_true(key_is_plaintext());
+	assert_true(private_key_is_plaintext());
 	assert_int_equal(rmdir("run/disk-key.new"), 0);
 	assert_true(unlocks_after_reboot("first"));
 	apply_setting(true, "first");
-	assert_false(key_is_plaintext());
+	assert_false(private_key_is_plaintext());
 	assert_true(unlocks_after_reboot("first"));
 }
 
@@ -195,7 +198,7 @@ static void a_demoted_manager_stays_encrypted_until_its_state_is_deleted(void **
 	assert_int_equal(mkdir("manager", 0700), 0);
 	apply_setting(true, "first");
 	apply_setting(true, ""); /* the node is demoted */
-	assert_false(key_is_plaintext());
+	assert_false(private_key_is_plaintext());
 	assert_int_equal(rmdir("manager"), 0);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_false(sw_path_exists("identity/disk-key"));
@@ -210,7 +213,8 @@ static void a_damaged_key_file_is_detected(void **state)
 	size_t n;
 
 	(void)state;
-	assert_int_equal(keyfile_write_with_secret("secret", "file", KEY, strlen(KEY), 0600, &err),
+	assert_int_equal(keyfile_write_with_secret("secret", "file", PRIVATE_KEY,
+						   strlen(PRIVATE_KEY), 0600, &err),
 			 0);
 	assert_int_equal(sw_read_file("file", 1000, &file, &n, &err), 0);
 	for (size_t i = strlen("SWLOCK1\n"); i < n; i++) {
@@ -227,7 +231,7 @@ static int setup(void **state)
 					 .identity_dir = "identity",
 					 .manager_dir = "manager",
 					 .run_dir = "run",
-					 .manager_gid = manager_group(),
+					 .manager_gid = manager_gid(),
 					 .on_disk_key = autolock_on_disk_key};
 
 	(void)state;
@@ -257,14 +261,14 @@ static void enabling_autolock_is_retried_after_a_failure(void **state)
 	(void)state;
 	assert_int_equal(mkdir("run/disk-key.new", 0700), 0);
 	apply_setting(true, "first");
-	assert_int_equal(disk_key_callbacks, 0);
+	assert_int_equal(n_disk_key_callbacks, 0);
 	assert_int_equal(rmdir("run/disk-key.new"), 0);
 	uv_walk(&loop, expire_timer, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
-	assert_false(key_is_plaintext());
+	assert_false(private_key_is_plaintext());
 }
 
-static void assert_access(const char *path, mode_t mode, gid_t group)
+static void assert_mode_and_group(const char *path, mode_t mode, gid_t group)
 {
 	struct stat st;
 
@@ -277,18 +281,18 @@ static void only_the_manager_can_read_the_keys(void **state)
 {
 	(void)state;
 	apply_setting(true, "first");
-	assert_access(KEY_FILE, 0640, manager_group());
-	assert_access("run/disk-key", 0640, manager_group());
-	assert_access("identity/disk-key", 0600, getegid());
+	assert_mode_and_group(PRIVATE_KEY_FILE, 0640, manager_gid());
+	assert_mode_and_group("run/disk-key", 0640, manager_gid());
+	assert_mode_and_group("identity/disk-key", 0600, getegid());
 	/*
 	 * An agent that was killed after rewriting the key file may have left the file with the
 	 * wrong group.
 	 */
-	assert_int_equal(chown(KEY_FILE, (uid_t)-1, getegid()), 0);
+	assert_int_equal(chown(PRIVATE_KEY_FILE, (uid_t)-1, getegid()), 0);
 	assert_int_equal(autolock_unlock(autolock, NULL, &err), 0);
-	assert_access(KEY_FILE, 0640, manager_group());
+	assert_mode_and_group(PRIVATE_KEY_FILE, 0640, manager_gid());
 	apply_setting(true, "");
-	assert_access(KEY_FILE, 0640, manager_group());
+	assert_mode_and_group(PRIVATE_KEY_FILE, 0640, manager_gid());
 }
 
 static void the_decrypted_disk_key_of_a_former_cluster_is_deleted(void **state)

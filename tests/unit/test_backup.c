@@ -1,7 +1,8 @@
 // links: cli
 /*
  * Tests backup files. A file that is damaged, truncated or not a backup is refused, and so is a
- * wrong passphrase.
+ * wrong passphrase. A backup starts with an unencrypted label. Its content follows in encrypted
+ * chunks: first the head (a length-prefixed record), then the cluster's state.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -17,7 +18,7 @@
 
 #include <cmocka.h>
 
-enum { STATE_SIZE = 3 << 20 }; /* several chunks */
+enum { STATE_SIZE = 3 << 20 }; /* large enough for several chunks */
 
 static char path[64];
 
@@ -104,8 +105,9 @@ static void damage_is_detected(void **state)
 	write_damaged(intact, n - 1, n);
 	expect_refused("right", SW_ECORRUPT, "truncated");
 	/*
-	 * Cut off the whole final chunk: its 4-byte length, the last 4 + 4 bytes of content, and
-	 * its tag. All the remaining chunks are intact, but none of them is marked as the last.
+	 * Cut off the whole final chunk: its 4-byte length, its 4 + 4 bytes of content (as many as
+	 * the head takes up), and its authentication tag. The remaining chunks are intact, but none
+	 * of them is marked as the last.
 	 */
 	write_damaged(intact, n - (4 + 4 + 4 + PASSPHRASE_TAG_SIZE), n);
 	expect_refused("right", SW_ECORRUPT, "truncated after 2 MiB");
@@ -116,36 +118,36 @@ static void damage_is_detected(void **state)
 static void chunks_cannot_be_swapped(void **state)
 {
 	struct passphrase_key *k;
-	uint8_t sealed[8 + PASSPHRASE_TAG_SIZE], out[8];
+	uint8_t encrypted[8 + PASSPHRASE_TAG_SIZE], decrypted[8];
 
 	(void)state;
 	assert_int_equal(passphrase_key_new("p", "salt", 4, &k, NULL), 0);
-	passphrase_encrypt(k, 7, false, (const uint8_t *)"12345678", 8, sealed);
-	assert_true(passphrase_decrypt(k, 7, false, sealed, 8, out));
-	assert_memory_equal(out, "12345678", 8);
-	assert_false(passphrase_decrypt(k, 7, true, sealed, 8, out));
-	assert_false(passphrase_decrypt(k, 8, false, sealed, 8, out));
-	for (size_t i = 0; i < 8 * sizeof sealed; i++) {
-		sealed[i / 8] ^= (uint8_t)(1 << i % 8);
-		assert_false(passphrase_decrypt(k, 7, false, sealed, 8, out));
-		sealed[i / 8] ^= (uint8_t)(1 << i % 8);
+	passphrase_encrypt(k, 7, false, (const uint8_t *)"12345678", 8, encrypted);
+	assert_true(passphrase_decrypt(k, 7, false, encrypted, 8, decrypted));
+	assert_memory_equal(decrypted, "12345678", 8);
+	assert_false(passphrase_decrypt(k, 7, true, encrypted, 8, decrypted));
+	assert_false(passphrase_decrypt(k, 8, false, encrypted, 8, decrypted));
+	for (size_t i = 0; i < 8 * sizeof encrypted; i++) {
+		encrypted[i / 8] ^= (uint8_t)(1 << i % 8);
+		assert_false(passphrase_decrypt(k, 7, false, encrypted, 8, decrypted));
+		encrypted[i / 8] ^= (uint8_t)(1 << i % 8);
 	}
 	passphrase_key_free(k);
 }
 
 static void the_description_counts_the_objects_of_each_kind(void **state)
 {
-	sw_auto(sw_buf) struct sw_buf rows = SW_BUF_INIT(10000);
+	sw_auto(sw_buf) struct sw_buf snapshot = SW_BUF_INIT(10000);
 	Pb__BackupLabel label = PB__BACKUP_LABEL__INIT;
 	sw_autofree char *text = NULL;
 
 	(void)state;
 	/*
-	 * Build a snapshot. Its header and rows each need a length prefix, so they are written with
-	 * backup_put_head, which adds one.
+	 * Build a snapshot of the store. The snapshot's header and each row need a length prefix,
+	 * so this test borrows backup_put_head, which adds one.
 	 */
-	backup_put_head(&rows, "header", 6);
-	backup_put_head(&rows, "\xff", 1); /* a row that can't be decoded */
+	backup_put_head(&snapshot, "header", 6);
+	backup_put_head(&snapshot, "\xff", 1); /* a row that can't be decoded */
 	/* Each kind gets as many rows as its enum value, so that all counts differ. */
 	for (int kind = 1; kind <= PB__KIND__KIND_EVENT; kind++) {
 		Pb__Row row = PB__ROW__INIT;
@@ -153,10 +155,11 @@ static void the_description_counts_the_objects_of_each_kind(void **state)
 
 		row.kind = (Pb__Kind)kind;
 		for (int i = 0; i < kind; i++)
-			backup_put_head(&rows, packed, protobuf_c_message_pack(&row.base, packed));
+			backup_put_head(&snapshot, packed,
+					protobuf_c_message_pack(&row.base, packed));
 	}
-	text = backup_describe(
-		&(struct backup){.label = &label, .state = {rows.len, (uint8_t *)rows.data}});
+	text = backup_describe(&(struct backup){.label = &label,
+						.state = {snapshot.len, (uint8_t *)snapshot.data}});
 	assert_string_equal(strrchr(text, ':'),
 			    ": 2 nodes, 3 stacks, 4 services, 8 secrets, 9 configs, 10 volumes");
 }

@@ -31,11 +31,11 @@
 
 #include <cmocka.h>
 
-/* Compares omap with a plain array under random operations. */
+/* Compares omap (an ordered map) with a plain array under random operations. */
 static void omap_agrees_with_a_model(void **state)
 {
-	enum { KEYS = 600 };
-	static char present[KEYS];
+	enum { N_KEYS = 600 };
+	static char present[N_KEYS];
 	struct omap m = {0};
 	struct sw_rand r;
 	size_t count = 0;
@@ -43,12 +43,10 @@ static void omap_agrees_with_a_model(void **state)
 	(void)state;
 	sw_rand_init(&r, 1);
 	for (int step = 0; step < 200000; step++) {
-		uint64_t k = sw_rand_below(&r, KEYS);
+		uint64_t k = sw_rand_below(&r, N_KEYS);
 		struct omap_key key = {k / 10, k % 10};
 
-		/*
-		 * Vary the share of insertions, so that the map grows and shrinks.
-		 */
+		/* Vary the share of insertions, so that the map grows and shrinks. */
 		if (sw_rand_below(&r, step % 20000 < 10000 ? 3 : 2) > 0) {
 			void *old = omap_set(&m, key, &present[k]);
 
@@ -66,41 +64,41 @@ static void omap_agrees_with_a_model(void **state)
 	}
 
 	struct omap_iter it = omap_begin(&m);
-	for (size_t k = 0; k < KEYS; k++)
+	for (size_t k = 0; k < N_KEYS; k++)
 		if (present[k])
 			assert_ptr_equal(omap_next(&it), &present[k]);
 	assert_null(omap_next(&it));
 
-	for (size_t k = 0; k < KEYS; k += 7) {
+	for (size_t k = 0; k < N_KEYS; k += 7) {
 		size_t next = k;
 
-		while (next < KEYS && !present[next])
+		while (next < N_KEYS && !present[next])
 			next++;
 		it = omap_seek(&m, omap_pair(k / 10, k % 10));
-		assert_ptr_equal(omap_next(&it), next < KEYS ? &present[next] : NULL);
+		assert_ptr_equal(omap_next(&it), next < N_KEYS ? &present[next] : NULL);
 	}
 	omap_fini(&m);
 }
 
 /*
- * The keys fill many of the map's chunks. Each round removes a range of keys and inserts them again
- * in reverse order.
+ * The map stores its keys in fixed-size chunks, and these keys fill many of them. Each round
+ * removes a range of keys and inserts them again in reverse order.
  */
 static void omap_finds_keys_in_a_range_that_was_emptied(void **state)
 {
-	enum { KEYS = 2000, RANGE = 500 };
-	static char values[KEYS];
+	enum { N_KEYS = 2000, RANGE_LEN = 500 };
+	static char values[N_KEYS];
 	struct omap m = {0};
 
 	(void)state;
-	for (size_t k = 0; k < KEYS; k++)
+	for (size_t k = 0; k < N_KEYS; k++)
 		omap_set(&m, omap_id(k), &values[k]);
-	for (size_t from = 0; from + RANGE <= KEYS; from += 300) {
-		for (size_t k = from; k < from + RANGE; k++)
+	for (size_t from = 0; from + RANGE_LEN <= N_KEYS; from += 300) {
+		for (size_t k = from; k < from + RANGE_LEN; k++)
 			assert_ptr_equal(omap_remove(&m, omap_id(k)), &values[k]);
-		for (size_t k = from + RANGE; k-- > from;)
+		for (size_t k = from + RANGE_LEN; k-- > from;)
 			assert_null(omap_set(&m, omap_id(k), &values[k]));
-		for (size_t k = 0; k < KEYS; k++)
+		for (size_t k = 0; k < N_KEYS; k++)
 			assert_ptr_equal(omap_get(&m, omap_id(k)), &values[k]);
 	}
 	omap_fini(&m);
@@ -108,8 +106,8 @@ static void omap_finds_keys_in_a_range_that_was_emptied(void **state)
 
 static void omap_iteration_resumes_after_any_change(void **state)
 {
-	enum { KEYS = 600 };
-	static char values[KEYS];
+	enum { N_KEYS = 600 };
+	static char values[N_KEYS];
 	struct omap m = {0};
 	struct omap_iter it = {0};
 	struct sw_rand r;
@@ -118,7 +116,7 @@ static void omap_iteration_resumes_after_any_change(void **state)
 	(void)state;
 	sw_rand_init(&r, 1);
 	for (int step = 0; step < 50000; step++) {
-		uint64_t k = sw_rand_below(&r, KEYS);
+		uint64_t k = sw_rand_below(&r, N_KEYS);
 		struct omap_iter expected = omap_seek(&m, omap_id(it.key.a + 1));
 
 		if (value != NULL) {
@@ -137,7 +135,7 @@ static void omap_iteration_resumes_after_any_change(void **state)
 	omap_fini(&m);
 }
 
-static void omap_iterates_over_keys_with_the_same_first_part(void **state)
+static void omap_iterates_over_key_pairs_with_the_same_first_element(void **state)
 {
 	struct omap m = {0};
 	struct omap_iter it;
@@ -234,7 +232,7 @@ static void buf_can_be_reused_after_it_is_emptied(void **state)
 	assert_string_equal(sw_buf_str(&b), "e");
 }
 
-static void numbers_with_trailing_text_are_refused(void **state)
+static void malformed_and_out_of_range_numbers_are_refused(void **state)
 {
 	int64_t i;
 	uint64_t u;
@@ -368,7 +366,7 @@ static void a_blocking_call_is_reported_only_on_an_event_loop_thread(void **stat
 }
 
 /* Logs a sample warning, and expects a single line that contains `expected`. */
-static void assert_logged(const char *expected)
+static void assert_sample_warning_contains(const char *expected)
 {
 	int fd = memfd_create("log", MFD_CLOEXEC), saved_stderr = dup(STDERR_FILENO);
 	char line[500] = "";
@@ -397,7 +395,7 @@ static void the_log_is_json_unless_it_goes_to_a_terminal(void **state)
 	int saved_stderr = dup(STDERR_FILENO), dev_null = open("/dev/null", O_WRONLY);
 
 	(void)state;
-	assert_logged(
+	assert_sample_warning_contains(
 		"warn  swarm: a b plain=x text=\"say \\\"a\\\\b\\\"\\n\\u0009\" none=\"\" n=-5 "
 		"id=0000000000001\n");
 	assert_non_null(
@@ -406,9 +404,10 @@ static void the_log_is_json_unless_it_goes_to_a_terminal(void **state)
 	dup2(dev_null, STDERR_FILENO); /* so that sw_log_init sees no terminal */
 	sw_log_init("agent", SW_LOG_INFO);
 	dup2(saved_stderr, STDERR_FILENO);
-	assert_logged("\"level\":\"warn\",\"program\":\"agent\",\"event\":\"a b\",\"plain\":\"x\","
-		      "\"text\":\"say \\\"a\\\\b\\\"\\n\\u0009\",\"none\":\"\",\"n\":-5,"
-		      "\"id\":\"0000000000001\"}\n");
+	assert_sample_warning_contains(
+		"\"level\":\"warn\",\"program\":\"agent\",\"event\":\"a b\",\"plain\":\"x\","
+		"\"text\":\"say \\\"a\\\\b\\\"\\n\\u0009\",\"none\":\"\",\"n\":-5,"
+		"\"id\":\"0000000000001\"}\n");
 	close(dev_null);
 	close(saved_stderr);
 }
@@ -522,7 +521,7 @@ static void reset_options(CURL *handle)
 	omap_fini(handle);
 }
 
-static void http_requests_are_restricted_bounded_and_cancellable(void **state)
+static void http_requests_have_limits_and_can_be_cancelled(void **state)
 {
 	static const unsigned numeric_options[][2] = {
 		{CURLOPT_FOLLOWLOCATION, 1},  {CURLOPT_MAXREDIRS, 5},
@@ -560,18 +559,18 @@ void *dlopen(const char *name, int flags)
 
 static void a_missing_or_incomplete_libcurl_is_reported(void **state)
 {
-	/* Each row holds the library to load, and a part of the expected error message. */
-	static const char *const rows[][2] = {{"libnone.so", "libnone.so"},
-					      {"libc.so.6", "curl_easy_cleanup"}};
+	/* Each case is the library to load, and part of the expected error message. */
+	static const char *const cases[][2] = {{"libnone.so", "libnone.so"},
+					       {"libc.so.6", "curl_easy_cleanup"}};
 	const struct curl *lib;
 	struct sw_error err;
 	CURL *handle;
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		curl_substitute = rows[i][0];
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		curl_substitute = cases[i][0];
 		assert_int_equal(sw_curl_open(&lib, &handle, &err), SW_EUNSUPP);
-		assert_non_null(strstr(err.msg, rows[i][1]));
+		assert_non_null(strstr(err.msg, cases[i][1]));
 	}
 	curl_substitute = NULL;
 }
@@ -636,12 +635,12 @@ int main(void)
 		cmocka_unit_test(omap_agrees_with_a_model),
 		cmocka_unit_test(omap_finds_keys_in_a_range_that_was_emptied),
 		cmocka_unit_test(omap_iteration_resumes_after_any_change),
-		cmocka_unit_test(omap_iterates_over_keys_with_the_same_first_part),
+		cmocka_unit_test(omap_iterates_over_key_pairs_with_the_same_first_element),
 		cmocka_unit_test(ids_survive_a_round_trip),
 		cmocka_unit_test(strmap_is_sorted),
 		cmocka_unit_test(buf_stops_at_its_limit),
 		cmocka_unit_test(buf_can_be_reused_after_it_is_emptied),
-		cmocka_unit_test(numbers_with_trailing_text_are_refused),
+		cmocka_unit_test(malformed_and_out_of_range_numbers_are_refused),
 		cmocka_unit_test(base64_survives_a_round_trip),
 		cmocka_unit_test(backoff_doubles_to_its_cap),
 		cmocka_unit_test(error_codes_map_to_grpc_codes_and_back),
@@ -656,7 +655,7 @@ int main(void)
 		cmocka_unit_test(random_values_cover_their_range),
 		cmocka_unit_test(a_secret_is_filled_despite_interruptions),
 		cmocka_unit_test(metrics_are_escaped_and_histograms_are_cumulative),
-		cmocka_unit_test(http_requests_are_restricted_bounded_and_cancellable),
+		cmocka_unit_test(http_requests_have_limits_and_can_be_cancelled),
 		cmocka_unit_test(a_missing_or_incomplete_libcurl_is_reported),
 		cmocka_unit_test(clocks_agree_with_the_kernel_at_full_resolution),
 	};

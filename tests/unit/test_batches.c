@@ -1,7 +1,7 @@
 // links: manager
 /*
- * Tests how a follower forwards its agents' reports to the leader. The leader and its connection
- * are simulated.
+ * Tests how a follower forwards a batch of its agents' reports to the leader. The leader and the
+ * link (connection) to it are simulated.
  */
 #include "manager/internal.h"
 
@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 static struct {
-	struct link leader;
+	struct link leader_link;
 	/* The callback of the last call to the leader. */
 	void (*reply_cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
 	void *reply_arg;
@@ -25,7 +25,7 @@ static struct {
 struct link *links_find_leader(const struct manager *m, struct sw_error *err)
 {
 	(void)m, (void)err;
-	return &fake.leader;
+	return &fake.leader_link;
 }
 
 const struct rpc_method raft_methods[RAFT_STATUS + 1] = {{0}};
@@ -76,8 +76,9 @@ void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *
 	(void)m, (void)node_id, (void)b;
 }
 
+/* Records the calls to batch_on_reported. */
 struct outcome {
-	int calls;
+	int n_calls;
 	int last_rc;
 };
 
@@ -86,12 +87,12 @@ static void batch_on_reported(void *arg, int rc, uint64_t index)
 	struct outcome *outcome = arg;
 
 	(void)index;
-	outcome->calls++;
+	outcome->n_calls++;
 	outcome->last_rc = rc;
 }
 
-/* Reports carry the agents' heartbeats, so they must not wait for a former leader to answer. */
-static void a_report_is_abandoned_when_the_leader_changes(void **state)
+/* Batches carry the agents' heartbeats, so a batch must not wait for a former leader to answer. */
+static void a_batch_is_abandoned_when_the_leader_changes(void **state)
 {
 	struct manager m = {.store = store_new()};
 	Pb__StatusBatch b = PB__STATUS_BATCH__INIT;
@@ -102,16 +103,16 @@ static void a_report_is_abandoned_when_the_leader_changes(void **state)
 	(void)state;
 	batches_send(&m, &b, batch_on_reported, &outcome);
 	batches_leader_changed(&m);
-	assert_int_equal(outcome.calls, 0); /* the callback is deferred */
+	assert_int_equal(outcome.n_calls, 0); /* the callback is deferred */
 	fake.deferred_cb(fake.deferred_arg, fake.deferred_rc);
-	assert_int_equal(outcome.calls, 1);
+	assert_int_equal(outcome.n_calls, 1);
 	assert_int_equal(outcome.last_rc, SW_EUNAVAIL);
 	fake.reply_cb(&reply.base, &success, fake.reply_arg); /* the old leader answers after all */
-	assert_int_equal(outcome.calls, 1);
+	assert_int_equal(outcome.n_calls, 1);
 	store_free(m.store);
 }
 
-static void a_late_reply_does_not_affect_the_next_report(void **state)
+static void a_late_reply_does_not_affect_the_next_batch(void **state)
 {
 	struct manager m = {.store = store_new()};
 	Pb__StatusBatch b = PB__STATUS_BATCH__INIT;
@@ -131,7 +132,7 @@ static void a_late_reply_does_not_affect_the_next_report(void **state)
 	assert_non_null(fake.deferred_cb);
 	fake.deferred_cb(fake.deferred_arg, fake.deferred_rc);
 	fake.reply_cb(NULL, &timeout, fake.reply_arg);
-	assert_int_equal(second.calls, 1);
+	assert_int_equal(second.n_calls, 1);
 	assert_int_equal(second.last_rc, SW_EUNAVAIL);
 	store_free(m.store);
 }
@@ -139,8 +140,8 @@ static void a_late_reply_does_not_affect_the_next_report(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_report_is_abandoned_when_the_leader_changes),
-		cmocka_unit_test(a_late_reply_does_not_affect_the_next_report),
+		cmocka_unit_test(a_batch_is_abandoned_when_the_leader_changes),
+		cmocka_unit_test(a_late_reply_does_not_affect_the_next_batch),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,8 @@
 // links: cli
 /*
- * Tests the progress display of a deploy: how it fits the terminal, what it omits, and which
- * characters it must never print.
+ * Tests the board, which is the table that shows the progress of a deployment: how it fits the
+ * terminal, what it omits, and which characters it must never print. A service that has converged
+ * is called "settled".
  */
 #include "cli/board.h"
 
@@ -122,7 +123,7 @@ static void control_characters_do_not_reach_the_terminal(void **state)
 		     "a         0/1   failed: ?[2J?x???\xc3\xa4\n");
 }
 
-static void only_whole_printable_characters_are_kept(void **state)
+static void control_characters_and_invalid_utf8_are_replaced(void **state)
 {
 	static const char *const cases[][2] = {
 		{"~\x7f", "~?"},
@@ -204,7 +205,7 @@ int main(void)
 		cmocka_unit_test(long_lines_are_truncated),
 		cmocka_unit_test(no_line_is_wider_than_the_terminal),
 		cmocka_unit_test(control_characters_do_not_reach_the_terminal),
-		cmocka_unit_test(only_whole_printable_characters_are_kept),
+		cmocka_unit_test(control_characters_and_invalid_utf8_are_replaced),
 		cmocka_unit_test(the_name_column_grows_to_at_most_40_characters),
 		cmocka_unit_test(a_line_that_becomes_shorter_counts_as_changed),
 		cmocka_unit_test(without_a_terminal_only_changes_are_printed),
