@@ -107,8 +107,8 @@ static int read_dockerfile(struct build_request *b, const char *path, struct sw_
 {
 	char *text;
 	size_t n;
-	int rc = sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, BLD_FILE_MAX, &text, &n,
-			      err);
+	int rc = sw_read_file(sw_streq(path, "-") ? "/dev/stdin" : path, BLD_FILE_MAX_BYTES, &text,
+			      &n, err);
 
 	if (rc < 0)
 		return rc;

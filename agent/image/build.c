@@ -238,7 +238,7 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 				      .text = call->dockerfile,
 				      .text_len = call->dockerfile_size,
 				      .target = start->target,
-				      .args = args,
+				      .build_args = args,
 				      .labels = labels,
 				      .tags = tags,
 				      .no_cache = start->no_cache,

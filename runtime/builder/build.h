@@ -22,7 +22,7 @@ struct build {
 	char *mounts_dir, *secrets_dir; /* folders that hold mount points and secret files */
 	struct stage *stages;           /* one for each element of program.stages */
 	pthread_mutex_t lock;
-	pthread_cond_t changed;    /* signalled when a step or a stage ends */
+	pthread_cond_t step_or_stage_ended;
 	unsigned free_step_slots;  /* how many more steps may run concurrently */
 	unsigned last_step_number; /* steps are numbered to identify them in events */
 	char **held_layers;        /* diff IDs of the layers to release when the build ends */

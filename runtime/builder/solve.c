@@ -83,7 +83,7 @@ static int store_image(struct build *b, struct stage *stage, char **ret_id, stru
 	}
 	if (b->created_time[0] != 0)
 		json_object_set_new(image->doc, "created", json_string(b->created_time));
-	config = bld_state_dump(image);
+	config = bld_state_to_json(image);
 	if (config == NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "the image's configuration contains text that is not UTF-8");
@@ -135,7 +135,7 @@ static int build_target(struct build *b, char **ret_id, struct sw_error *err)
 		*err = b->err;
 		rc = err->code;
 	}
-	if (rc == 0 && bld_check_is_strict(&b->file) && b->warnings.n > 0)
+	if (rc == 0 && bld_warnings_are_errors(&b->file) && b->warnings.n > 0)
 		rc = sw_fail(err, SW_EINVAL,
 			     "the Dockerfile treats warnings as errors (check=error=true); "
 			     "warnings found: %zu",
@@ -182,7 +182,7 @@ static void build_fini(struct build *b)
 	bld_program_fini(&b->program);
 	bld_file_fini(&b->file);
 	pthread_mutex_destroy(&b->lock);
-	pthread_cond_destroy(&b->changed);
+	pthread_cond_destroy(&b->step_or_stage_ended);
 }
 
 static void emit_warnings(struct build *b)
@@ -225,7 +225,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	int rc;
 
 	pthread_mutex_init(&b.lock, NULL);
-	pthread_cond_init(&b.changed, NULL);
+	pthread_cond_init(&b.step_or_stage_ended, NULL);
 	if (options->epoch != IMG_KEEP_TIMES)
 		sw_time_rfc3339(options->epoch * 1000, b.created_time);
 	rc = create_dirs(&b, err);
@@ -236,7 +236,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	if (rc == 0 && b.program.n_stages > STAGES_MAX)
 		rc = sw_fail(err, SW_ETOOBIG, "the Dockerfile has more than %d stages", STAGES_MAX);
 	if (rc == 0) {
-		bld_check(&b.file, &b.program, &b.warnings);
+		bld_run_checks(&b.file, &b.program, &b.warnings);
 		b.stages = sw_new_n(struct stage, b.program.n_stages);
 		for (size_t k = 0; k < b.program.n_stages; k++)
 			b.stages[k] = (struct stage){.build = &b, .index = k};

@@ -67,11 +67,11 @@ struct bld_named_context { /* --build-context */
 };
 
 struct bld_options {
-	const char *file_name; /* the Dockerfile's name, for messages */
-	const char *text;      /* the Dockerfile's content */
-	size_t text_len;       /* in bytes */
-	const char *target;    /* the stage to build, or "" for the last one */
-	char *const *args;     /* --build-arg, as NAME=value */
+	const char *file_name;   /* the Dockerfile's name, for messages */
+	const char *text;        /* the Dockerfile's content */
+	size_t text_len;         /* in bytes */
+	const char *target;      /* the stage to build, or "" for the last one */
+	char *const *build_args; /* --build-arg, as NAME=value */
 	char *const *labels;
 	char *const *tags; /* NULL-terminated, or NULL */
 	bool no_cache;     /* ignore cached steps */

@@ -77,7 +77,7 @@ static int digest_in_root(struct step *s, const struct bld_root *root, const cha
 			  const struct bld_ignore *exclude, char hex[65])
 {
 	char **matches = bld_copy_find_matches(root, pattern);
-	struct sw_buf listing = SW_BUF_INIT(STEP_KEY_MAX);
+	struct sw_buf listing = SW_BUF_INIT(STEP_KEY_INPUT_MAX_BYTES);
 	int rc = matches != NULL ? 0 : sw_fail(s->err, SW_ENOTFOUND, "\"%s\": not found", pattern);
 
 	for (char **path = matches; rc == 0 && path != NULL && *path != NULL; path++) {

@@ -1,6 +1,6 @@
 /*
- * Runs each stage of a Dockerfile (a FROM and the instructions after it) on its own thread:
- * resolves its arguments, loads its base image and executes its steps.
+ * Runs each stage of a Dockerfile (a FROM line and the instructions after it) on a separate thread.
+ * The thread loads the stage's base image and then executes each instruction as one step.
  */
 #include "runtime/builder/stage.h"
 
@@ -12,7 +12,7 @@
 #include "runtime/builder/step.h"
 #include "runtime/image/manifest.h"
 
-/* ---- arguments ---- */
+/* ---- global build arguments ---- */
 
 struct scope { /* the variables that FROM lines and global ARGs can use */
 	char **vars;
@@ -23,7 +23,7 @@ static const char *scope_get(void *ctx, const char *name)
 	return bld_env_get(((struct scope *)ctx)->vars, name);
 }
 
-static char **platform_args(const struct build *b)
+static char **predefined_args(const struct build *b)
 {
 	static const char *const prefixes[] = {"BUILD", "TARGET"};
 	struct img_platform host = img_platform_host();
@@ -59,7 +59,7 @@ int stage_resolve_global_args(struct build *b, struct sw_error *err)
 {
 	int rc = 0;
 
-	b->global_args = platform_args(b);
+	b->global_args = predefined_args(b);
 	for (size_t k = 0; rc == 0 && k < b->program.n_global_args; k++) {
 		const struct bld_node *node = b->program.global_args[k].node;
 
@@ -69,7 +69,7 @@ int stage_resolve_global_args(struct build *b, struct sw_error *err)
 				.escape = b->file.escape, .get_var = scope_get, .ctx = &scope};
 			sw_autofree char *name = sw_strndup(*arg, strcspn(*arg, "=")),
 					 *value = NULL;
-			const char *build_arg = bld_env_get(b->options->args, name);
+			const char *build_arg = bld_env_get(b->options->build_args, name);
 
 			if (build_arg != NULL)
 				value = sw_strdup(build_arg);
@@ -112,7 +112,7 @@ int stage_wait(struct build *b, size_t index, struct sw_error *err)
 			stage->state = STAGE_FAILED;
 	}
 	while (stage->state == STAGE_RUNNING)
-		pthread_cond_wait(&b->changed, &b->lock);
+		pthread_cond_wait(&b->step_or_stage_ended, &b->lock);
 	if (stage->state == STAGE_FAILED)
 		rc = sw_fail(err, SW_ECANCELED, "a stage that this stage depends on has failed");
 	pthread_mutex_unlock(&b->lock);
@@ -180,7 +180,7 @@ static int load_base(struct stage *stage, struct bld_state *ret, struct sw_error
 	const struct bld_stage *parsed = &b->program.stages[stage->index];
 	struct step s = {.build = b, .stage = stage, .err = err};
 	sw_autofree char *base = NULL, *platform = NULL;
-	const struct bld_named_context *named;
+	const struct bld_named_context *named_context;
 	int base_index, rc = expand_with_global_args(b, parsed->base, &base, err);
 
 	if (rc == 0)
@@ -196,15 +196,15 @@ static int load_base(struct stage *stage, struct bld_state *ret, struct sw_error
 			     platform);
 	if (rc < 0)
 		return rc;
-	named = build_find_named_context(b, base);
+	named_context = build_find_named_context(b, base);
 	base_index = bld_stage_find(&b->program, base, stage->index);
-	if (named != NULL && named->context != NULL)
+	if (named_context != NULL && named_context->context != NULL)
 		return sw_fail(
 			err, SW_EUNSUPP,
 			"build context %s is a folder: a stage can only be based on an image",
 			base);
-	if (named != NULL)
-		return stage_load_image(&s, named->image, ret);
+	if (named_context != NULL)
+		return stage_load_image(&s, named_context->image, ret);
 	if (base_index >= 0 && b->program.stages[base_index].name != NULL) {
 		rc = stage_wait(b, (size_t)base_index, err);
 		if (rc == 0)
@@ -217,10 +217,10 @@ static int load_base(struct stage *stage, struct bld_state *ret, struct sw_error
 }
 
 /*
- * An ARG takes its value from the first of these that exists: --build-arg, its own default, or an
- * ARG before the first FROM.
+ * An ARG takes its value from --build-arg, or else from its own default, or else from the global
+ * ARG of the same name.
  */
-static int execute_arg(struct step *s)
+static int run_arg_instr(struct step *s)
 {
 	for (char **arg = s->instr->node->args; *arg != NULL; arg++) {
 		sw_autofree char *name = NULL, *value = NULL, *expanded = NULL;
@@ -230,7 +230,7 @@ static int execute_arg(struct step *s)
 		if (rc < 0)
 			return rc;
 		name = sw_strndup(expanded, strcspn(expanded, "="));
-		build_arg = bld_env_get(s->build->options->args, name);
+		build_arg = bld_env_get(s->build->options->build_args, name);
 		if (build_arg != NULL)
 			value = sw_strdup(build_arg);
 		else if (strchr(expanded, '=') != NULL)
@@ -240,11 +240,11 @@ static int execute_arg(struct step *s)
 		if (value != NULL)
 			bld_env_set(&s->image->args, name, value);
 	}
-	bld_state_add_step(s->image, s->instr->node->original, step_created_at(s), NULL);
+	bld_state_add_history(s->image, s->instr->node->original, step_created_at(s), NULL);
 	return 0;
 }
 
-static int execute_step(struct step *s)
+static int run_step(struct step *s)
 {
 	int rc = 0;
 
@@ -252,7 +252,7 @@ static int execute_step(struct step *s)
 		return sw_fail(s->err, SW_ECANCELED, "cancelled");
 	switch (s->instr->kind) {
 	case BLD_ARG:
-		return execute_arg(s);
+		return run_arg_instr(s);
 	case BLD_ADD:
 	case BLD_COPY:
 		return step_copy(s);
@@ -261,16 +261,16 @@ static int execute_step(struct step *s)
 	case BLD_WORKDIR:
 		return step_workdir(s);
 	default:
-		if (!bld_state_apply(s->image, s->instr, s->escape, step_created_at(s), &rc,
-				     s->err))
+		if (!bld_state_try_apply(s->image, s->instr, s->escape, step_created_at(s), &rc,
+					 s->err))
 			rc = sw_fail(s->err, SW_EINTERNAL, "this instruction is not supported");
 		return rc;
 	}
 }
 
 /*
- * Warns about any unset variables that the instruction used, except those with a modifier, as
- * in ${x:-y}.
+ * Warns about any unset variables that the instruction used. Forms such as ${x:-y} allow for an
+ * unset variable, so they cause no warning.
  */
 static void warn_unset_variables(struct step *s)
 {
@@ -298,15 +298,16 @@ static void record_failure(struct build *b, const struct bld_node *node, const s
 	pthread_mutex_unlock(&b->lock);
 }
 
-static int run_instr(struct stage *stage, struct bld_state *image, const struct bld_instr *instr,
-		     char escape, size_t number, size_t total, struct sw_error *err)
+static int run_instr_as_step(struct stage *stage, struct bld_state *image,
+			     const struct bld_instr *instr, char escape, size_t number,
+			     size_t total, struct sw_error *err)
 {
 	struct step s = {.build = stage->build,
 			 .stage = stage,
 			 .image = image,
 			 .instr = instr,
 			 .escape = escape,
-			 .key = SW_BUF_INIT(STEP_KEY_MAX),
+			 .key_input = SW_BUF_INIT(STEP_KEY_INPUT_MAX_BYTES),
 			 .err = err};
 	const struct bld_stage *parsed = &stage->build->program.stages[stage->index];
 	sw_autofree char *default_name = sw_asprintf("stage-%zu", stage->index);
@@ -315,15 +316,15 @@ static int run_instr(struct stage *stage, struct bld_state *image, const struct 
 	s.name = sw_asprintf("[%s %zu/%zu] %.200s",
 			     parsed->name != NULL ? parsed->name : default_name, number, total,
 			     instr->node->original);
-	rc = execute_step(&s);
+	rc = run_step(&s);
 	warn_unset_variables(&s);
-	sw_buf_fini(&s.key);
+	sw_buf_fini(&s.key_input);
 	free(s.name);
 	return rc;
 }
 
 /* The ONBUILD instructions of the base image run before the stage's own instructions. */
-static int run_triggers(struct stage *stage, struct bld_state *image, struct sw_error *err)
+static int run_onbuild_triggers(struct stage *stage, struct bld_state *image, struct sw_error *err)
 {
 	char **triggers = bld_state_take_triggers(image);
 	int rc = 0;
@@ -342,8 +343,8 @@ static int run_triggers(struct stage *stage, struct bld_state *image, struct sw_
 				rc = sw_fail(err, SW_EINVAL,
 					     "FROM isn't allowed as an ONBUILD trigger");
 			if (rc == 0)
-				rc = run_instr(stage, image, &instr, file.escape, k + 1,
-					       file.n_nodes, err);
+				rc = run_instr_as_step(stage, image, &instr, file.escape, k + 1,
+						       file.n_nodes, err);
 		}
 		bld_file_fini(&file);
 		if (rc < 0)
@@ -362,11 +363,11 @@ static int run_stage(struct stage *stage, struct bld_state *image)
 	int rc = load_base(stage, image, &err);
 
 	if (rc == 0)
-		rc = run_triggers(stage, image, &err);
+		rc = run_onbuild_triggers(stage, image, &err);
 	for (size_t k = 0; rc == 0 && k < parsed->n_instrs; k++) {
 		node = parsed->instrs[k].node;
-		rc = run_instr(stage, image, &parsed->instrs[k], b->file.escape, k + 1,
-			       parsed->n_instrs, &err);
+		rc = run_instr_as_step(stage, image, &parsed->instrs[k], b->file.escape, k + 1,
+				       parsed->n_instrs, &err);
 	}
 	if (rc < 0)
 		record_failure(b, node, &err);
@@ -385,7 +386,7 @@ static void *stage_thread(void *ctx)
 		stage->image = image;
 	else
 		bld_state_fini(&image);
-	pthread_cond_broadcast(&stage->build->changed);
+	pthread_cond_broadcast(&stage->build->step_or_stage_ended);
 	pthread_mutex_unlock(&stage->build->lock);
 	return NULL;
 }

@@ -1,5 +1,5 @@
 /**
- * A stage of a build is a FROM and the instructions that follow it. Each stage runs on its own
+ * A stage of a build is a FROM line and the instructions that follow it. Each stage runs on its own
  * thread, and waits for the stages it builds on or copies from.
  */
 #pragma once
@@ -19,7 +19,7 @@ struct stage {
 	pthread_t thread;
 	bool has_thread; /* there is a thread to join */
 	enum stage_state state;
-	struct bld_state image; /* the result; valid in STAGE_DONE */
+	struct bld_state image; /* the image that the stage built; valid in STAGE_DONE */
 };
 
 /**
@@ -38,7 +38,7 @@ void stage_start(struct build *b, size_t index);
  */
 int stage_wait(struct build *b, size_t index, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Finds or pulls an image and initializes *ret from it. The build's progress shows this as a step
- * "FROM name". The image is pinned until the build ends.
+ * Finds or pulls an image and initializes *ret from it. The progress display shows the operation as
+ * a step titled "FROM name". The image is pinned until the build ends.
  */
 int stage_load_image(struct step *s, const char *name, struct bld_state *ret) SW_MUST_CHECK;

@@ -1,3 +1,8 @@
+/*
+ * Keeps the state of a Dockerfile stage: the OCI configuration document of the image built so far,
+ * its layers, and the variables in scope. Also executes the instructions that change only the
+ * configuration, such as ENV and CMD.
+ */
 #include "runtime/builder/state.h"
 
 #include "base/buf.h"
@@ -13,9 +18,9 @@
 
 #define DEFAULT_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-enum { UNSET_NAMES_MAX = 100 };
+enum { UNSET_VARS_MAX = 100 }; /* how many unset variables are remembered for warnings */
 
-int bld_state_init(struct bld_state *s, const char *config, size_t n, const char *arch,
+int bld_state_init(struct bld_state *s, const char *config, size_t config_len, const char *arch,
 		   struct sw_error *err)
 {
 	json_t *doc, *diff_ids, *diff_id;
@@ -28,7 +33,7 @@ int bld_state_init(struct bld_state *s, const char *config, size_t n, const char
 				   "rootfs", "type", "layers", "diff_ids", "history");
 		return 0;
 	}
-	doc = json_loadb(config, n, 0, NULL);
+	doc = json_loadb(config, config_len, 0, NULL);
 	if (!json_is_object(doc)) {
 		json_decref(doc);
 		return sw_fail(err, SW_ECORRUPT, "the base image's configuration can't be read");
@@ -139,7 +144,7 @@ const char *bld_state_get_var(void *state, const char *name)
 
 	if (value == NULL)
 		value = bld_env_get(s->args, name);
-	if (value == NULL && sw_strv_len(s->unset_vars) < UNSET_NAMES_MAX)
+	if (value == NULL && sw_strv_len(s->unset_vars) < UNSET_VARS_MAX)
 		s->unset_vars = sw_strv_add(s->unset_vars, name);
 	return value;
 }
@@ -176,12 +181,12 @@ char **bld_state_shell(const struct bld_state *s)
 	return shell != NULL ? shell : sw_strv_add(sw_strv_add(NULL, "/bin/sh"), "-c");
 }
 
-/* ---- steps ---- */
+/* ---- instructions ---- */
 
-void bld_state_add_step(struct bld_state *s, const char *created_by, const char *created,
-			const char *diff_id)
+void bld_state_add_history(struct bld_state *s, const char *created_by, const char *created_at,
+			   const char *diff_id)
 {
-	json_t *entry = json_pack("{s:s, s:o}", "created", created, "created_by",
+	json_t *entry = json_pack("{s:s, s:o}", "created", created_at, "created_by",
 				  msg_json_string(created_by));
 
 	if (diff_id == NULL)
@@ -194,15 +199,15 @@ void bld_state_add_step(struct bld_state *s, const char *created_by, const char 
 			      json_string(diff_id));
 }
 
-/* The arguments of the apply_* functions, each of which executes one kind of instruction. */
-struct apply_args {
+/* The context for the apply_* functions, each of which executes one kind of instruction. */
+struct apply_ctx {
 	struct bld_state *state;
 	const struct bld_instr *instr;
-	struct bld_shell shell;
+	struct bld_shell shell; /* expands variables */
 	struct sw_error *err;
 };
 
-static int check_utf8(struct apply_args *a, const char *text, const char *description)
+static int check_utf8(struct apply_ctx *a, const char *text, const char *description)
 {
 	return sw_utf8_check(text, description, a->err) == 0
 		       ? 0
@@ -210,7 +215,7 @@ static int check_utf8(struct apply_args *a, const char *text, const char *descri
 }
 
 /* Checks that the arguments are UTF-8, for instructions that store them unexpanded. */
-static int check_args_utf8(struct apply_args *a)
+static int check_args_utf8(struct apply_ctx *a)
 {
 	int rc = 0;
 
@@ -219,12 +224,12 @@ static int check_args_utf8(struct apply_args *a)
 	return rc;
 }
 
-static int expand_word(struct apply_args *a, const char *text, char **ret)
+static int expand_word(struct apply_ctx *a, const char *text, char **ret)
 {
 	return bld_shell_expand(&a->shell, text, ret, a->err) ?: check_utf8(a, *ret, "the value");
 }
 
-static json_t *ensure_config_object(struct apply_args *a, const char *key)
+static json_t *ensure_config_object(struct apply_ctx *a, const char *key)
 {
 	json_t *config = bld_state_config(a->state), *object = json_object_get(config, key);
 
@@ -235,7 +240,7 @@ static json_t *ensure_config_object(struct apply_args *a, const char *key)
 	return object;
 }
 
-static int set_env(struct apply_args *a, const char *name, const char *value)
+static int set_env(struct apply_ctx *a, const char *name, const char *value)
 {
 	json_t *config = bld_state_config(a->state), *env = json_object_get(config, "Env"), *entry;
 	sw_autofree char *text = sw_asprintf("%s=%s", name, value);
@@ -259,7 +264,7 @@ static int set_env(struct apply_args *a, const char *name, const char *value)
 	return 0;
 }
 
-static int set_label(struct apply_args *a, const char *name, const char *value)
+static int set_label(struct apply_ctx *a, const char *name, const char *value)
 {
 	int rc = check_utf8(a, name, "a name") ?: check_utf8(a, value, "a value");
 
@@ -268,8 +273,8 @@ static int set_label(struct apply_args *a, const char *name, const char *value)
 	return rc;
 }
 
-/* All values in one ENV are expanded before any of its variables is set. */
-static int apply_env_or_label(struct apply_args *a)
+/* All of the instruction's values are expanded before any variable is set. */
+static int apply_env_or_label(struct apply_ctx *a)
 {
 	char **args = a->instr->node->args, **expanded = NULL;
 	int rc = 0;
@@ -295,7 +300,7 @@ static int apply_env_or_label(struct apply_args *a)
  * Returns a JSON array of the instruction's arguments, starting at index `first`. If the
  * instruction is in shell form, the array begins with the shell, such as "/bin/sh -c".
  */
-static json_t *command_json(const struct apply_args *a, size_t first)
+static json_t *command_json(const struct apply_ctx *a, size_t first)
 {
 	char **args = a->instr->node->args;
 	json_t *command = json_array();
@@ -320,7 +325,7 @@ static json_t *command_json(const struct apply_args *a, size_t first)
  * ENTRYPOINT clears a CMD inherited from the base image, but not one set in this stage. The
  * temporary key "swarm.cmd" records that this stage has set CMD.
  */
-static int apply_command(struct apply_args *a)
+static int apply_cmd_or_entrypoint(struct apply_ctx *a)
 {
 	json_t *config = bld_state_config(a->state);
 
@@ -337,7 +342,7 @@ static int apply_command(struct apply_args *a)
 	return 0;
 }
 
-static int apply_healthcheck(struct apply_args *a)
+static int apply_healthcheck(struct apply_ctx *a)
 {
 	const struct bld_health *h = &a->instr->health;
 	const struct {
@@ -371,7 +376,7 @@ static int apply_healthcheck(struct apply_args *a)
 }
 
 /* Exposes a port or a range, such as "80", "80/tcp" or "8000-8010/udp". */
-static int expose_port_range(struct apply_args *a, const char *text)
+static int expose_port_range(struct apply_ctx *a, const char *text)
 {
 	size_t n = strcspn(text, "/");
 	const char *proto = text[n] == '/' ? text + n + 1 : "tcp";
@@ -400,7 +405,7 @@ static int expose_port_range(struct apply_args *a, const char *text)
 	return 0;
 }
 
-static int apply_expose(struct apply_args *a)
+static int apply_expose(struct apply_ctx *a)
 {
 	int rc = 0;
 
@@ -415,7 +420,7 @@ static int apply_expose(struct apply_args *a)
 	return rc;
 }
 
-static int apply_volumes(struct apply_args *a)
+static int apply_volumes(struct apply_ctx *a)
 {
 	int rc = 0;
 
@@ -431,7 +436,7 @@ static int apply_volumes(struct apply_args *a)
 }
 
 /* Handles MAINTAINER, USER and STOPSIGNAL. */
-static int apply_single_value(struct apply_args *a)
+static int apply_single_value(struct apply_ctx *a)
 {
 	json_t *config = bld_state_config(a->state);
 	sw_autofree char *value = NULL;
@@ -453,7 +458,7 @@ static int apply_single_value(struct apply_args *a)
 	return rc;
 }
 
-static int apply_shell(struct apply_args *a)
+static int apply_shell(struct apply_ctx *a)
 {
 	json_t *shell;
 
@@ -466,7 +471,7 @@ static int apply_shell(struct apply_args *a)
 	return 0;
 }
 
-static int apply_onbuild(struct apply_args *a)
+static int apply_onbuild(struct apply_ctx *a)
 {
 	json_t *config = bld_state_config(a->state), *list = json_object_get(config, "OnBuild");
 	sw_autofree char *text = bld_instr_trigger_text(a->instr);
@@ -481,11 +486,11 @@ static int apply_onbuild(struct apply_args *a)
 	return 0;
 }
 
-static int (*const appliers[BLD_KIND_COUNT])(struct apply_args *) = {
+static int (*const apply_functions[BLD_KIND_COUNT])(struct apply_ctx *) = {
 	[BLD_ENV] = apply_env_or_label,
 	[BLD_LABEL] = apply_env_or_label,
-	[BLD_CMD] = apply_command,
-	[BLD_ENTRYPOINT] = apply_command,
+	[BLD_CMD] = apply_cmd_or_entrypoint,
+	[BLD_ENTRYPOINT] = apply_cmd_or_entrypoint,
 	[BLD_HEALTHCHECK] = apply_healthcheck,
 	[BLD_EXPOSE] = apply_expose,
 	[BLD_VOLUME] = apply_volumes,
@@ -496,19 +501,19 @@ static int (*const appliers[BLD_KIND_COUNT])(struct apply_args *) = {
 	[BLD_ONBUILD] = apply_onbuild,
 };
 
-bool bld_state_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
-		     const char *created, int *ret_rc, struct sw_error *err)
+bool bld_state_try_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
+			 const char *created_at, int *ret_rc, struct sw_error *err)
 {
-	struct apply_args a = {.state = s,
-			       .instr = instr,
-			       .shell = {.escape = escape, .get_var = bld_state_get_var, .ctx = s},
-			       .err = err};
+	struct apply_ctx a = {.state = s,
+			      .instr = instr,
+			      .shell = {.escape = escape, .get_var = bld_state_get_var, .ctx = s},
+			      .err = err};
 
-	if (appliers[instr->kind] == NULL)
+	if (apply_functions[instr->kind] == NULL)
 		return false;
-	*ret_rc = appliers[instr->kind](&a);
+	*ret_rc = apply_functions[instr->kind](&a);
 	if (*ret_rc == 0)
-		bld_state_add_step(s, instr->node->original, created, NULL);
+		bld_state_add_history(s, instr->node->original, created_at, NULL);
 	return true;
 }
 
@@ -522,11 +527,12 @@ char **bld_state_take_triggers(struct bld_state *s)
 		if (json_is_string(trigger))
 			triggers = sw_strv_add(triggers, json_string_value(trigger));
 	json_object_del(config, "OnBuild");
-	json_object_del(s->doc, "swarm.cmd"); /* a new stage begins: see apply_command */
+	/* This function is called at the start of a stage, which has not yet set CMD. */
+	json_object_del(s->doc, "swarm.cmd");
 	return triggers;
 }
 
-char *bld_state_dump(const struct bld_state *s)
+char *bld_state_to_json(const struct bld_state *s)
 {
 	json_t *doc = json_deep_copy(s->doc);
 	char *text;

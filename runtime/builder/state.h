@@ -1,6 +1,6 @@
 /**
- * The image that a Dockerfile stage has built so far: its configuration and layers, and the
- * variables in scope. Does no I/O.
+ * The state of a Dockerfile stage: the configuration and layers of the image built so far, and the
+ * variables in scope. These functions do no I/O.
  */
 #pragma once
 
@@ -19,7 +19,7 @@ struct bld_state {
  * Initializes `s` from an image's configuration or, if `config` is NULL, as an empty image for
  * `arch`.
  */
-int bld_state_init(struct bld_state *s, const char *config, size_t n, const char *arch,
+int bld_state_init(struct bld_state *s, const char *config, size_t config_len, const char *arch,
 		   struct sw_error *err) SW_MUST_CHECK;
 void bld_state_clone(struct bld_state *to, const struct bld_state *from);
 void bld_state_fini(struct bld_state *s);
@@ -29,9 +29,9 @@ json_t *bld_state_config(const struct bld_state *s);
 /** Returns a string field of "config", or "" if it is missing. */
 const char *bld_state_config_string(const struct bld_state *s, const char *key);
 /**
- * Looks up a variable in the image's environment, then in the ARGs. If it is unset, records the
- * name for a later warning and returns NULL. This function is the `get_var` callback of struct
- * bld_shell.
+ * Looks up a variable in the image's environment, then in the ARGs. If the variable is unset, adds
+ * its name to `unset_vars` and returns NULL. `state` is a struct bld_state; it is untyped so that
+ * this function can serve as the callback for variable expansion.
  */
 const char *bld_state_get_var(void *state, const char *name);
 /** Accessors for a NULL-terminated list of NAME=value strings. */
@@ -44,19 +44,22 @@ const char *bld_env_get(char *const *list, const char *name);
 char **bld_state_env(const struct bld_state *s);
 /** Returns the shell set by SHELL, or the default shell; the caller frees the result. */
 char **bld_state_shell(const struct bld_state *s);
-/** The working folder, or "/" if none is set. */
+/** Returns the working folder, or "/" if none is set. */
 const char *bld_state_workdir(const struct bld_state *s);
 
-/** Adds a step to the history. `diff_id` is NULL if the step did not change any files. */
-void bld_state_add_step(struct bld_state *s, const char *created_by, const char *created,
-			const char *diff_id);
+/**
+ * Adds an instruction to the image's history, and its layer to the image. `diff_id` is NULL if the
+ * instruction did not change any files.
+ */
+void bld_state_add_history(struct bld_state *s, const char *created_by, const char *created_at,
+			   const char *diff_id);
 /**
  * If the instruction changes only the configuration, executes it, stores 0 or an error code in
- * *ret_rc, and returns true. Otherwise, returns false. `created` is the time for the history entry.
+ * *ret_rc, and returns true. Otherwise, returns false. `created_at` is the time for the history entry.
  */
-bool bld_state_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
-		     const char *created, int *ret_rc, struct sw_error *err);
+bool bld_state_try_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
+			 const char *created_at, int *ret_rc, struct sw_error *err);
 /** Removes and returns the image's ONBUILD triggers; the caller frees the result. */
 char **bld_state_take_triggers(struct bld_state *s);
 /** Serializes the document deterministically; the caller frees the result. */
-char *bld_state_dump(const struct bld_state *s);
+char *bld_state_to_json(const struct bld_state *s);

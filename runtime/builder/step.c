@@ -43,7 +43,7 @@ void step_warn(struct step *s, const char *rule, const char *fmt, ...)
 	char text[500];
 	va_list ap;
 
-	if (bld_check_skips(&s->build->file, rule))
+	if (bld_rule_is_skipped(&s->build->file, rule))
 		return;
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof text, fmt, ap);
@@ -60,8 +60,8 @@ bool step_cancelled(const struct step *s)
 
 void step_key_add(struct step *s, const char *name, const char *value)
 {
-	sw_buf_add(&s->key, name, strlen(name) + 1);
-	sw_buf_add(&s->key, value, strlen(value) + 1);
+	sw_buf_add(&s->key_input, name, strlen(name) + 1);
+	sw_buf_add(&s->key_input, value, strlen(value) + 1);
 }
 
 void step_key_add_list(struct step *s, const char *name, char *const *list)
@@ -100,7 +100,10 @@ const char *step_created_at(const struct step *s)
 					      : "1970-01-01T00:00:00Z";
 }
 
-/* Records a layer on which the build has taken a hold, to release it when the build ends. */
+/*
+ * The store never removes a held layer. This records the layer, so that the build can release it at
+ * the end.
+ */
 static void record_held_layer(struct build *b, const char *diff_id)
 {
 	pthread_mutex_lock(&b->lock);
@@ -113,7 +116,7 @@ static void acquire_step_slot(struct build *b)
 {
 	pthread_mutex_lock(&b->lock);
 	while (b->free_step_slots == 0)
-		pthread_cond_wait(&b->changed, &b->lock);
+		pthread_cond_wait(&b->step_or_stage_ended, &b->lock);
 	b->free_step_slots--;
 	pthread_mutex_unlock(&b->lock);
 }
@@ -122,45 +125,51 @@ static void release_step_slot(struct build *b)
 {
 	pthread_mutex_lock(&b->lock);
 	b->free_step_slots++;
-	pthread_cond_broadcast(&b->changed);
+	pthread_cond_broadcast(&b->step_or_stage_ended);
 	pthread_mutex_unlock(&b->lock);
 }
 
-/* Packs the step's changes into a layer. *ret_diff_id stays NULL if there are no changes. */
-static int store_layer(struct step *s, char *upper, char **ret_diff_id)
+/*
+ * Packs the step's changes, which overlayfs has collected in `upper_dir`, into a layer.
+ * *ret_diff_id stays NULL if there are no changes.
+ */
+static int store_layer(struct step *s, char *upper_dir, char **ret_diff_id)
 {
-	sw_autofree char *split_path = sw_asprintf("%s.split", upper);
+	/* The split file holds what is needed to rebuild the layer's tar archive from its files. */
+	sw_autofree char *split_path = sw_asprintf("%s.split", upper_dir);
 	struct img_pack_result packed;
-	int rc = img_pack(upper, s->build->options->epoch, split_path, NULL, NULL, &packed, s->err);
+	int rc = img_pack(upper_dir, s->build->options->epoch, split_path, NULL, NULL, &packed,
+			  s->err);
 
 	if (rc < 0 || packed.entries == 0) {
-		img_store_drop_tmp(upper);
+		img_store_drop_tmp(upper_dir);
 		return rc;
 	}
 	img_store_hold_layer(s->build->host->store, packed.diff_id);
 	record_held_layer(s->build, packed.diff_id);
-	rc = img_store_add_layer(s->build->host->store, packed.diff_id, upper, packed.size, s->err);
+	rc = img_store_add_layer(s->build->host->store, packed.diff_id, upper_dir, packed.size,
+				 s->err);
 	if (rc == 0)
 		*ret_diff_id = sw_strdup(packed.diff_id);
 	return rc;
 }
 
 static int build_layer(struct step *s, bool from_scratch,
-		       int (*work)(struct step *s, struct bld_root *root, void *arg), void *arg,
-		       char **ret_diff_id)
+		       int (*make_changes)(struct step *s, struct bld_root *root, void *arg),
+		       void *arg, char **ret_diff_id)
 {
-	sw_autofree char *upper = NULL;
+	sw_autofree char *upper_dir = NULL;
 	struct bld_root root;
 	int rc = bld_root_open(s->build->host->store, s->build->mounts_dir,
 			       from_scratch ? NULL : s->image->layers, true, &root, s->err);
 
 	if (rc < 0)
 		return rc;
-	rc = work(s, &root, arg);
+	rc = make_changes(s, &root, arg);
 	if (rc == 0 && step_cancelled(s))
 		rc = sw_fail(s->err, SW_ECANCELED, "cancelled");
-	bld_root_close(&root, rc == 0 ? &upper : NULL);
-	return rc == 0 ? store_layer(s, upper, ret_diff_id) : rc;
+	bld_root_close(&root, rc == 0 ? &upper_dir : NULL);
+	return rc == 0 ? store_layer(s, upper_dir, ret_diff_id) : rc;
 }
 
 /*
@@ -182,7 +191,7 @@ static void set_created_time(struct step *s, const char *diff_id)
 }
 
 int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
-		   int (*work)(struct step *s, struct bld_root *root, void *arg), void *arg)
+		   int (*make_changes)(struct step *s, struct bld_root *root, void *arg), void *arg)
 {
 	struct img_store *store = s->build->host->store;
 	sw_autofree char *diff_id = NULL;
@@ -193,22 +202,22 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 
 	if (!from_scratch)
 		step_key_add_list(s, "layers", s->image->layers);
-	if (s->key.overflow)
+	if (s->key_input.overflow)
 		return sw_fail(s->err, SW_ETOOBIG, "the instruction is too large");
-	sw_sha256_hex(s->key.data, s->key.len, key);
+	sw_sha256_hex(s->key_input.data, s->key_input.len, key);
 	if (!s->build->options->no_cache &&
 	    img_store_step_find(store, key, &diff_id, &ignored) == 0) {
 		step_begin(s, BLD_EV_CACHED);
-		if (diff_id != NULL) /* img_store_step_find has taken a hold on the layer */
+		if (diff_id != NULL) /* a layer from the cache is already held */
 			record_held_layer(s->build, diff_id);
 		set_created_time(s, diff_id);
-		bld_state_add_step(s->image, created_by, step_created_at(s), diff_id);
+		bld_state_add_history(s->image, created_by, step_created_at(s), diff_id);
 		return 0;
 	}
 	acquire_step_slot(s->build);
 	step_begin(s, BLD_EV_START);
 	rc = step_cancelled(s) ? sw_fail(s->err, SW_ECANCELED, "cancelled")
-			       : build_layer(s, from_scratch, work, arg, &diff_id);
+			       : build_layer(s, from_scratch, make_changes, arg, &diff_id);
 	release_step_slot(s->build);
 	if (rc == 0)
 		rc = img_store_step_add(store, key, diff_id, s->err);
@@ -219,6 +228,6 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 	}
 	build_emit_event(s->build, BLD_EV_DONE, s->number, NULL, NULL, sw_mono_ms() - start_ms);
 	set_created_time(s, diff_id);
-	bld_state_add_step(s->image, created_by, step_created_at(s), diff_id);
+	bld_state_add_history(s->image, created_by, step_created_at(s), diff_id);
 	return 0;
 }

@@ -19,17 +19,20 @@
 #include <fcntl.h>
 #include <stdio.h>
 
-enum { DOWNLOAD_MAX = 1 << 30, MAGIC_BYTES = 512 };
+enum {
+	DOWNLOAD_MAX_BYTES = 1 << 30,
+	MAGIC_BYTES = 512 /* how much of a file is read to recognize an archive */
+};
 
 /* A parsed ADD or COPY instruction. */
 struct copy_instr {
-	struct source src; /* the tree that the files come from */
-	char **patterns;   /* the source paths, with variables expanded; NULL if there are none */
-	char *dest;        /* absolute; a trailing slash is kept */
-	char *owner;       /* "user:group", or NULL to keep the owner */
+	struct source from_tree; /* the context, stage or image that the files come from */
+	char **patterns; /* the source paths, with variables expanded; NULL if there are none */
+	char *dest;      /* absolute; a trailing slash is kept */
+	char *owner;     /* "user:group", or NULL to keep the owner */
 	struct bld_mode mode;
-	char *mode_text;      /* the value of --chmod, or NULL to keep the mode */
-	bool parents, unpack; /* --parents and --unpack */
+	char *mode_text;                    /* the value of --chmod, or NULL to keep the mode */
+	bool keep_parents, unpack_archives; /* --parents and --unpack */
 	struct bld_ignore *exclude;
 	char **urls;     /* the sources that are URLs */
 	char **heredocs; /* two strings for each heredoc: its name, then its text */
@@ -40,9 +43,9 @@ struct copy_instr {
 	size_t n_downloads;
 };
 
-static void copy_fini(struct copy_instr *c)
+static void copy_instr_fini(struct copy_instr *c)
 {
-	source_fini(&c->src);
+	source_fini(&c->from_tree);
 	sw_strv_free(c->patterns);
 	sw_strv_free(c->heredocs);
 	sw_strv_free(c->urls);
@@ -79,7 +82,7 @@ static int add_heredoc(struct step *s, struct copy_instr *c, const struct bld_he
 	sw_autofree char *text = NULL;
 	int rc = 0;
 
-	if (h->expand)
+	if (h->expand_vars)
 		rc = bld_shell_expand(&shell, h->text, &text, s->err);
 	if (rc == 0) {
 		c->heredocs = sw_strv_add(c->heredocs, h->name);
@@ -169,7 +172,7 @@ static int parse_instruction(struct step *s, struct copy_instr *c)
 	const char *from = s->instr->flag[BLD_F_FROM], *chown = s->instr->flag[BLD_F_CHOWN];
 	char **args = s->instr->node->args;
 	size_t n = sw_strv_len(args);
-	sw_autofree char *name = NULL;
+	sw_autofree char *from_name = NULL;
 	int rc = 0;
 
 	for (size_t k = 0; rc == 0 && k + 1 < n; k++)
@@ -183,14 +186,15 @@ static int parse_instruction(struct step *s, struct copy_instr *c)
 	if (rc == 0 && chown != NULL)
 		rc = step_expand_word(s, chown, &c->owner);
 	if (rc == 0)
-		rc = step_expand_word(s, from != NULL ? from : "", &name);
-	if (rc == 0 && from != NULL && *name == 0)
+		rc = step_expand_word(s, from != NULL ? from : "", &from_name);
+	if (rc == 0 && from != NULL && *from_name == 0)
 		rc = sw_fail(s->err, SW_EINVAL, "COPY --from needs a value");
-	c->parents = bld_instr_flag_is_true(s->instr, BLD_F_PARENTS);
-	c->unpack = s->instr->kind == BLD_ADD && (s->instr->flag[BLD_F_UNPACK] == NULL ||
-						  bld_instr_flag_is_true(s->instr, BLD_F_UNPACK));
+	c->keep_parents = bld_instr_flag_is_true(s->instr, BLD_F_PARENTS);
+	c->unpack_archives =
+		s->instr->kind == BLD_ADD && (s->instr->flag[BLD_F_UNPACK] == NULL ||
+					      bld_instr_flag_is_true(s->instr, BLD_F_UNPACK));
 	if (rc == 0)
-		rc = source_find(s, name, &c->src);
+		rc = source_find(s, from_name, &c->from_tree);
 	return rc;
 }
 
@@ -242,7 +246,7 @@ static int fetch_urls(struct step *s, struct copy_instr *c)
 		if (download.name == NULL && sw_ends_with(c->dest, "/"))
 			return sw_fail(s->err, SW_EINVAL,
 				       "%s has no file name: include one in the destination", *url);
-		rc = bld_fetch(*url, DOWNLOAD_MAX, s->build->host->cancel, &download.data,
+		rc = bld_fetch(*url, DOWNLOAD_MAX_BYTES, s->build->host->cancel, &download.data,
 			       &download.size, s->err);
 		if (rc == 0)
 			rc = verify_checksum(s, &download, *url);
@@ -310,7 +314,7 @@ static int unpack_if_archive(struct step *s, const struct bld_copy_options *opti
 	rc = bld_root_mkdir(options->to, dest, 0, 0, &dest_fd, s->err);
 	if (rc < 0)
 		return rc;
-	/* The unpacking process does not inherit dest_fd, so it needs the folder's path. */
+	/* img_unpack_fd uses a child process that can't see dest_fd, so it needs a path. */
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", dest_fd);
 	n = readlink(fd_path, path, sizeof path - 1);
 	if (n < 0)
@@ -350,15 +354,16 @@ static int copy_matched_path(struct step *s, struct copy_instr *c,
 			     const char *match)
 {
 	sw_autofree char *dest =
-		c->parents ? dest_with_parents(pattern, match, c->dest) : sw_strdup(c->dest);
-	int rc = c->unpack && c->src.context != NULL ? unpack_if_archive(s, options, match, dest)
-						     : 0;
+		c->keep_parents ? dest_with_parents(pattern, match, c->dest) : sw_strdup(c->dest);
+	int rc = c->unpack_archives && c->from_tree.context != NULL
+			 ? unpack_if_archive(s, options, match, dest)
+			 : 0;
 
 	return rc == 0 ? bld_copy_path(options, match, dest, s->err) : rc < 0 ? rc : 0;
 }
 
-static int copy_sources(struct step *s, struct copy_instr *c,
-			const struct bld_copy_options *options)
+static int copy_all_matches(struct step *s, struct copy_instr *c,
+			    const struct bld_copy_options *options)
 {
 	int rc = 0;
 
@@ -401,7 +406,7 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 					   .set_owner = c->owner != NULL,
 					   .mode = c->mode,
 					   .max_mtime = s->build->options->epoch,
-					   .mtime_source = c->src.context,
+					   .mtime_source = c->from_tree.context,
 					   .exclude = c->exclude,
 					   .cancel = s->build->host->cancel};
 	int rc = 0;
@@ -409,9 +414,9 @@ static int copy_into_root(struct step *s, struct bld_root *root, void *arg)
 	if (c->owner != NULL)
 		rc = resolve_owner(s, root, c->owner, &options.uid, &options.gid);
 	if (rc == 0 && c->patterns != NULL)
-		rc = source_open(s, &c->src, false, &from);
+		rc = source_open(s, &c->from_tree, false, &from);
 	if (rc == 0)
-		rc = copy_sources(s, c, &options);
+		rc = copy_all_matches(s, c, &options);
 	for (char **h = c->heredocs; rc == 0 && h != NULL && *h != NULL; h += 2)
 		rc = write_to_dest(s, c, &options, h[0], h[1], strlen(h[1]), 0644);
 	for (size_t k = 0; rc == 0 && k < c->n_downloads; k++)
@@ -432,14 +437,14 @@ static int fill_cache_key(struct step *s, struct copy_instr *c)
 	step_key_add(s, "dest", c->dest);
 	step_key_add(s, "owner", c->owner != NULL ? c->owner : "");
 	step_key_add(s, "mode", c->mode_text != NULL ? c->mode_text : "");
-	snprintf(options, sizeof options, "%d %d", c->parents, c->unpack);
+	snprintf(options, sizeof options, "%d %d", c->keep_parents, c->unpack_archives);
 	step_key_add(s, "how", options);
 	step_key_add_list(s, "heredocs", c->heredocs);
 	for (char **pattern = c->patterns; rc == 0 && pattern != NULL && *pattern != NULL;
 	     pattern++) {
 		char hex[65] = "";
 
-		rc = source_digest(s, &c->src, *pattern, c->exclude, hex);
+		rc = source_digest(s, &c->from_tree, *pattern, c->exclude, hex);
 		step_key_add(s, "source", *pattern);
 		step_key_add(s, "content", hex);
 	}
@@ -459,20 +464,20 @@ int step_copy(struct step *s)
 	if (rc == 0)
 		rc = fill_cache_key(s, &c);
 	/*
-	 * With --link, the layer is built on an empty root, unless --chown needs the image's
-	 * /etc/passwd.
+	 * With --link, the files are copied into an empty file system, unless --chown needs the
+	 * image's /etc/passwd.
 	 */
 	if (rc == 0)
 		rc = step_add_layer(s,
 				    bld_instr_flag_is_true(s->instr, BLD_F_LINK) && c.owner == NULL,
 				    s->instr->node->original, copy_into_root, &c);
-	copy_fini(&c);
+	copy_instr_fini(&c);
 	return rc;
 }
 
 /* ---- WORKDIR ---- */
 
-/* `arg` is the folder's path. */
+/* Creates the folder whose path is `arg`. */
 static int create_workdir(struct step *s, struct bld_root *root, void *arg)
 {
 	const char *user = bld_state_config_string(s->image, "User");

@@ -23,21 +23,21 @@ enum {
 	LINE_BYTES_MAX = 4096,
 	LINES_MAX = 100000, /* per step; further lines of output are dropped */
 	DELETE_TIMEOUT_MS = 30000,
-	POLL_MS = 50, /* how often a running command is checked for exit and cancellation */
+	POLL_MS = 50, /* how often to check whether the command has exited or been cancelled */
 };
 
 /* ---- the command and its cache key ---- */
 
 /*
- * Sets r->argv. With a bare "RUN <<EOF", the heredoc is the script to run. With "RUN cat <<EOF",
- * the shell reads the heredoc itself.
+ * Sets r->argv. If the instruction is just "RUN <<EOF", the heredoc is the script to run. If it has
+ * a command, as in "RUN cat <<EOF", the shell passes the heredoc to that command.
  */
 static void prepare_command(struct run *r)
 {
 	struct step *s = r->step;
 	const struct bld_node *node = s->instr->node;
-	struct sw_buf command = SW_BUF_INIT(BLD_FILE_MAX * 2);
-	bool is_bare;
+	struct sw_buf command = SW_BUF_INIT(BLD_FILE_MAX_BYTES * 2);
+	bool is_heredoc_only;
 
 	if (node->is_json) {
 		for (char **arg = node->args; arg != NULL && *arg != NULL; arg++)
@@ -45,15 +45,15 @@ static void prepare_command(struct run *r)
 		return;
 	}
 	r->argv = bld_state_shell(s->image);
-	is_bare = node->n_heredocs == 1 && sw_skip_prefix(node->args[0], "<<") != NULL &&
-		  strpbrk(node->args[0], " \t;|&>") == NULL;
-	if (is_bare && sw_skip_prefix(node->heredocs[0].text, "#!") != NULL) {
+	is_heredoc_only = node->n_heredocs == 1 && sw_skip_prefix(node->args[0], "<<") != NULL &&
+			  strpbrk(node->args[0], " \t;|&>") == NULL;
+	if (is_heredoc_only && sw_skip_prefix(node->heredocs[0].text, "#!") != NULL) {
 		sw_strv_free(r->argv);
 		r->argv = sw_strv_add(NULL, "/dev/pipes/script");
 		r->script = sw_strdup(node->heredocs[0].text);
 		return;
 	}
-	if (is_bare) {
+	if (is_heredoc_only) {
 		sw_buf_adds(&command, node->heredocs[0].text);
 	} else {
 		sw_buf_adds(&command, sw_strv_len(node->args) > 0 ? node->args[0] : "");
@@ -72,7 +72,7 @@ static char **proxy_env(const struct step *s)
 					    "all_proxy"};
 	char **env = NULL;
 
-	for (char *const *arg = s->build->options->args; arg != NULL && *arg != NULL; arg++) {
+	for (char *const *arg = s->build->options->build_args; arg != NULL && *arg != NULL; arg++) {
 		for (size_t k = 0; k < SW_COUNT(names); k++) {
 			size_t n = strlen(names[k]);
 
@@ -84,9 +84,10 @@ static char **proxy_env(const struct step *s)
 }
 
 /*
- * Sets r->network from RUN --network, or else from the build's --network. Also checks --security.
+ * Sets r->network from RUN --network, or else from the build's --network. Rejects unsupported
+ * values of RUN --security.
  */
-static int select_network(struct run *r)
+static int select_network_and_check_security(struct run *r)
 {
 	const char *flag = r->step->instr->flag[BLD_F_NETWORK];
 	const char *network = !sw_is_empty(flag) && !sw_streq(flag, "default")
@@ -203,7 +204,7 @@ static void delete_container(const char *runtime, const char *run_dir, const cha
 static int forward_output(struct run *r, int fd, pid_t pid, struct output *output)
 {
 	bool finished = false, killed = false;
-	int status;
+	int exit_code;
 
 	while (!finished) {
 		struct pollfd p = {.fd = fd, .events = POLLIN};
@@ -221,19 +222,19 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
 			if (n > 0)
 				append_output(r, output, buf, (size_t)n);
 		}
-		if (sw_child_try_wait(pid, &status)) {
+		if (sw_child_try_wait(pid, &exit_code)) {
 			/* The pipe may still hold output. */
 			fcntl(fd, F_SETFL, O_NONBLOCK);
 			while ((n = read(fd, buf, sizeof buf)) > 0)
 				append_output(r, output, buf, (size_t)n);
 			finished = true;
 		} else if (n == 0) {
-			status = sw_child_wait(pid);
+			exit_code = sw_child_wait(pid);
 			finished = true;
 		}
 	}
 	flush_line(r, output);
-	return status;
+	return exit_code;
 }
 
 /*
@@ -242,8 +243,8 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
  */
 static int fail_with_exit_code(struct run *r, const struct output *output, int exit_code)
 {
-	enum { SHOWN_MAX = 150 };
-	struct sw_buf command = SW_BUF_INIT(2 * BLD_FILE_MAX);
+	enum { SHOWN_COMMAND_MAX_BYTES = 150 };
+	struct sw_buf command = SW_BUF_INIT(2 * BLD_FILE_MAX_BYTES);
 	const char *text;
 	bool show_last_line = r->step->build->options->n_secrets == 0 && *output->last_line != 0;
 	int shown_len, rc;
@@ -251,7 +252,7 @@ static int fail_with_exit_code(struct run *r, const struct output *output, int e
 	for (char **arg = r->argv; *arg != NULL; arg++)
 		sw_buf_addf(&command, "%s%s", arg != r->argv ? " " : "", *arg);
 	text = sw_buf_str(&command);
-	shown_len = (int)strnlen(text, SHOWN_MAX);
+	shown_len = (int)strnlen(text, SHOWN_COMMAND_MAX_BYTES);
 	while (shown_len > 0 &&
 	       ((unsigned char)text[shown_len] & 0xc0) == 0x80) /* don't split a character */
 		shown_len--;
@@ -333,7 +334,7 @@ int step_run(struct step *s)
 	prepare_command(&r);
 	r.env = bld_state_env(s->image);
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
-	rc = select_network(&r);
+	rc = select_network_and_check_security(&r);
 	if (rc == 0)
 		rc = run_mounts_parse(&r);
 	if (rc == 0)
@@ -359,11 +360,11 @@ int step_run(struct step *s)
 
 void bld_remove_leftovers(const char *run_dir, const char *runtime)
 {
-	sw_autofree char *oci = sw_asprintf("%s/oci", run_dir);
-	sw_autofree char *mounts = sw_asprintf("%s/mounts", run_dir);
-	sw_autofree char *bundles = sw_asprintf("%s/bundles", run_dir);
-	sw_autofree char *secrets = sw_asprintf("%s/secrets", run_dir);
-	DIR *d = opendir(oci);
+	sw_autofree char *state_dir = sw_asprintf("%s/oci", run_dir);
+	sw_autofree char *mounts_dir = sw_asprintf("%s/mounts", run_dir);
+	sw_autofree char *bundles_dir = sw_asprintf("%s/bundles", run_dir);
+	sw_autofree char *secrets_dir = sw_asprintf("%s/secrets", run_dir);
+	DIR *d = opendir(state_dir);
 	struct sw_error ignored;
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;)
@@ -371,12 +372,12 @@ void bld_remove_leftovers(const char *run_dir, const char *runtime)
 			delete_container(runtime, run_dir, e->d_name);
 	if (d != NULL)
 		closedir(d);
-	bld_root_remove_leftovers(mounts);
-	(void)!sw_remove_tree(bundles, &ignored);
+	bld_root_remove_leftovers(mounts_dir);
+	(void)!sw_remove_tree(bundles_dir, &ignored);
 	/* Empty the secrets folder but keep it, because it may be a mount point. */
-	d = opendir(secrets);
+	d = opendir(secrets_dir);
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
-		sw_autofree char *path = sw_asprintf("%s/%s", secrets, e->d_name);
+		sw_autofree char *path = sw_asprintf("%s/%s", secrets_dir, e->d_name);
 
 		if (*e->d_name != '.')
 			(void)!sw_remove_tree(path, &ignored);

@@ -19,7 +19,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	if (rc == 0)
 		rc = bld_program_make(&file, &program, &pos, &err);
 	if (rc == 0)
-		bld_check(&file, &program, &warnings);
+		bld_run_checks(&file, &program, &warnings);
 	if (rc < 0)
 		free(bld_format_diagnostic("Dockerfile", (const char *)p, n, pos, err.msg));
 	bld_warnings_fini(&warnings);

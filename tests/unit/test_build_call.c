@@ -73,7 +73,7 @@ static void print_options(const struct bld_host *host, const struct bld_options 
 	script_print("epoch=%d keep_times=%d memory=%d nano_cpus=%d, %zu args, %zu labels",
 		     options->epoch == IMG_KEEP_TIMES ? 0 : (int)options->epoch,
 		     options->epoch == IMG_KEEP_TIMES, (int)options->memory,
-		     (int)options->nano_cpus, sw_strv_len(options->args),
+		     (int)options->nano_cpus, sw_strv_len(options->build_args),
 		     sw_strv_len(options->labels));
 	for (size_t i = 0; i < options->n_secrets; i++)
 		script_print("secret %s=%.*s", options->secrets[i].id,

@@ -23,9 +23,9 @@ static void the_history_marks_steps_without_a_layer(void **state)
 
 	(void)state;
 	assert_int_equal(bld_state_init(&s, NULL, 0, "amd64", &err), 0);
-	bld_state_add_step(&s, "COPY a /", "2026-01-02T00:00:00Z", "sha256:1");
-	bld_state_add_step(&s, "ENV A=1", "2026-01-02T00:00:00Z", NULL);
-	bld_state_add_step(&s, "COPY b /", "2026-01-02T00:00:00Z", "sha256:2");
+	bld_state_add_history(&s, "COPY a /", "2026-01-02T00:00:00Z", "sha256:1");
+	bld_state_add_history(&s, "ENV A=1", "2026-01-02T00:00:00Z", NULL);
+	bld_state_add_history(&s, "COPY b /", "2026-01-02T00:00:00Z", "sha256:2");
 	json_array_foreach (json_object_get(s.doc, "history"), i, step)
 		n_layers += !json_is_true(json_object_get(step, "empty_layer"));
 	assert_int_equal(i, 3);
@@ -108,7 +108,7 @@ static void the_history_keeps_a_step_that_is_not_utf8(void **state)
 
 	(void)state;
 	assert_int_equal(bld_state_init(&s, NULL, 0, "amd64", NULL), 0);
-	bld_state_add_step(&s, "COPY caf\xe9 /", "2026-01-02T00:00:00Z", "sha256:1");
+	bld_state_add_history(&s, "COPY caf\xe9 /", "2026-01-02T00:00:00Z", "sha256:1");
 	step = json_array_get(json_object_get(s.doc, "history"), 0);
 	assert_non_null(step);
 	assert_string_equal(json_string_value(json_object_get(step, "created_by")), "COPY caf? /");

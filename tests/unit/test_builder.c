@@ -310,7 +310,7 @@ static void run_build(const char *text, size_t text_len)
 		.text = text,
 		.text_len = text_len,
 		.target = option_value("target"),
-		.args = args,
+		.build_args = args,
 		.labels = labels,
 		.tags = tags,
 		.no_cache = has_option("no-cache"),

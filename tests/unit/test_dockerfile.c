@@ -752,12 +752,12 @@ static void durations_are_parsed_as_in_go(void **state)
 
 static void the_file_size_and_the_number_of_warnings_are_limited(void **state)
 {
-	sw_autofree char *text = sw_asprintf("FROM a\n#%*s", BLD_FILE_MAX, "");
+	sw_autofree char *text = sw_asprintf("FROM a\n#%*s", BLD_FILE_MAX_BYTES, "");
 	struct bld_file f;
 
 	(void)state;
-	assert_int_equal(bld_file_parse(text, BLD_FILE_MAX + 1, &f, NULL, NULL), SW_ETOOBIG);
-	assert_int_equal(bld_file_parse(text, BLD_FILE_MAX, &f, NULL, NULL), 0);
+	assert_int_equal(bld_file_parse(text, BLD_FILE_MAX_BYTES + 1, &f, NULL, NULL), SW_ETOOBIG);
+	assert_int_equal(bld_file_parse(text, BLD_FILE_MAX_BYTES, &f, NULL, NULL), 0);
 	for (int i = 0; i < 1001; i++)
 		bld_warn(&f.warnings, f.nodes[0].pos, "Rule", "text");
 	assert_int_equal(f.warnings.n, 1000);
@@ -884,10 +884,10 @@ static void heredocs_keep_their_text(void **state)
 	assert_int_equal(f.n_nodes, 3);
 	assert_int_equal(f.nodes[1].n_heredocs, 1);
 	assert_string_equal(f.nodes[1].heredocs[0].text, "x $y\n");
-	assert_false(f.nodes[1].heredocs[0].expand);
+	assert_false(f.nodes[1].heredocs[0].expand_vars);
 	assert_int_equal(f.nodes[2].n_heredocs, 2);
 	assert_string_equal(f.nodes[2].heredocs[1].text, "2\n");
-	assert_true(f.nodes[2].heredocs[1].expand);
+	assert_true(f.nodes[2].heredocs[1].expand_vars);
 	assert_int_equal(bld_heredoc_index(&f.nodes[2], 1), 1);
 	assert_int_equal(bld_heredoc_index(&f.nodes[2], 2), -1);
 	bld_file_fini(&f);
@@ -912,7 +912,7 @@ static void collect_warnings(const char *text, struct bld_warnings *w)
 
 	assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, &err), 0);
 	assert_int_equal(bld_program_make(&f, &p, NULL, &err), 0);
-	bld_check(&f, &p, w);
+	bld_run_checks(&f, &p, w);
 	bld_program_fini(&p);
 	bld_file_fini(&f);
 }

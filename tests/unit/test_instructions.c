@@ -340,7 +340,7 @@ static void build(const char *line)
 					    .text = text,
 					    .text_len = strlen(text),
 					    .target = "",
-					    .args = build_args,
+					    .build_args = build_args,
 					    .context = fixture.context,
 					    .secrets = &secret,
 					    .n_secrets = 1,

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 
-struct check {
+struct checker {
 	const struct bld_file *file;
 	const struct bld_program *program;
 	struct bld_warnings *warnings;
@@ -16,7 +16,7 @@ struct check {
 
 #define WARN(c, pos, rule, ...)                                          \
 	do {                                                             \
-		if (!bld_check_skips((c)->file, rule))                   \
+		if (!bld_rule_is_skipped((c)->file, rule))               \
 			bld_warn((c)->warnings, pos, rule, __VA_ARGS__); \
 	} while (0)
 
@@ -24,7 +24,7 @@ struct check {
  * Returns the value of `key` in a check directive such as "skip=A,B;error=true", or NULL if the key
  * is absent. The caller frees the result.
  */
-static char *directive_setting(const struct bld_file *f, const char *key)
+static char *get_directive_value(const struct bld_file *f, const char *key)
 {
 	char **parts = f->check != NULL ? sw_strv_split(f->check, ';') : NULL, *found = NULL;
 
@@ -41,16 +41,16 @@ static char *directive_setting(const struct bld_file *f, const char *key)
 	return found;
 }
 
-bool bld_check_is_strict(const struct bld_file *f)
+bool bld_warnings_are_errors(const struct bld_file *f)
 {
-	sw_autofree char *value = directive_setting(f, "error");
+	sw_autofree char *value = get_directive_value(f, "error");
 
 	return value != NULL && sw_streq(value, "true");
 }
 
-bool bld_check_skips(const struct bld_file *f, const char *rule)
+bool bld_rule_is_skipped(const struct bld_file *f, const char *rule)
 {
-	sw_autofree char *value = directive_setting(f, "skip");
+	sw_autofree char *value = get_directive_value(f, "skip");
 	char **names = value != NULL ? sw_strv_split(value, ',') : NULL;
 	bool skips = false;
 
@@ -67,7 +67,8 @@ bool bld_check_skips(const struct bld_file *f, const char *rule)
 enum letter_case { LOWER = 1, UPPER = 2 };
 
 /*
- * Returns a mask of LOWER and UPPER, according to which cases occur among the string's letters.
+ * Returns a mask that has LOWER set if `s` contains a lowercase letter, and UPPER set if it
+ * contains an uppercase one.
  */
 static unsigned letter_cases(const char *s)
 {
@@ -78,7 +79,7 @@ static unsigned letter_cases(const char *s)
 	return found;
 }
 
-static void check_casing(const struct check *c)
+static void check_casing(const struct checker *c)
 {
 	size_t n_lower = 0, n_upper = 0;
 	bool expect_upper;
@@ -119,9 +120,12 @@ static bool is_declared_arg(const struct bld_program *p, const char *name, size_
 	return false;
 }
 
-/* Warns about undeclared variables in a FROM line, except those with a modifier, as in ${x:-y}. */
-static void check_from_variables(const struct check *c, const struct bld_node *node,
-				 const char *text)
+/*
+ * Warns about undeclared variables in a FROM line. Forms such as ${x:-y} allow for an unset
+ * variable, so they cause no warning.
+ */
+static void check_base_name_variables(const struct checker *c, const struct bld_node *node,
+				      const char *text)
 {
 	for (const char *s = strchr(text, '$'); s != NULL; s = strchr(s + 1, '$')) {
 		const char *name = s + 1 + (s[1] == '{');
@@ -135,13 +139,14 @@ static void check_from_variables(const struct check *c, const struct bld_node *n
 	}
 }
 
-static void check_from_instruction(const struct check *c, size_t index)
+/* Checks a stage's FROM line. */
+static void check_stage_header(const struct checker *c, size_t index)
 {
 	static const char *const reserved[] = {"scratch", "context"};
 	const struct bld_stage *s = &c->program->stages[index];
 	const struct bld_node *node = s->node;
 
-	check_from_variables(c, node, s->base);
+	check_base_name_variables(c, node, s->base);
 	if (s->platform != NULL) {
 		if (sw_streq(s->platform, "$TARGETPLATFORM") ||
 		    sw_streq(s->platform, "${TARGETPLATFORM}"))
@@ -184,24 +189,25 @@ static void check_from_instruction(const struct check *c, size_t index)
  */
 static bool looks_like_secret(const char *name)
 {
-	static const char *const words[] = {"apikey", "auth",     "credential", "credentials",
-					    "key",    "password", "pword",      "passwd",
-					    "secret", "token"};
-	bool secret = false;
+	static const char *const secret_words[] = {
+		"apikey",   "auth",  "credential", "credentials", "key",
+		"password", "pword", "passwd",     "secret",      "token"};
+	bool has_secret_word = false;
 
 	while (*name != 0) {
 		size_t n = strcspn(name, "_-");
 
 		if (n == 6 && strncasecmp(name, "public", 6) == 0)
 			return false;
-		for (size_t i = 0; i < SW_COUNT(words); i++)
-			secret |= n == strlen(words[i]) && strncasecmp(name, words[i], n) == 0;
+		for (size_t i = 0; i < SW_COUNT(secret_words); i++)
+			has_secret_word |= n == strlen(secret_words[i]) &&
+					   strncasecmp(name, secret_words[i], n) == 0;
 		name += n + (name[n] != 0);
 	}
-	return secret;
+	return has_secret_word;
 }
 
-static void check_name_not_secret(const struct check *c, const struct bld_instr *instr,
+static void check_name_not_secret(const struct checker *c, const struct bld_instr *instr,
 				  const char *arg)
 {
 	sw_autofree char *name = sw_strndup(arg, strcspn(arg, "="));
@@ -212,7 +218,7 @@ static void check_name_not_secret(const struct check *c, const struct bld_instr 
 		     bld_kind_name(instr->kind), name);
 }
 
-static void check_expose(const struct check *c, const struct bld_instr *instr)
+static void check_expose(const struct checker *c, const struct bld_instr *instr)
 {
 	for (char **arg = instr->node->args; *arg != NULL; arg++) {
 		const char *slash = strchr(*arg, '/');
@@ -232,7 +238,7 @@ static void check_expose(const struct check *c, const struct bld_instr *instr)
 }
 
 /* Runs the checks that look at a single instruction. */
-static void check_instr(const struct check *c, const struct bld_instr *instr)
+static void check_instr(const struct checker *c, const struct bld_instr *instr)
 {
 	const struct bld_node *node = instr->node;
 
@@ -263,23 +269,24 @@ static void check_instr(const struct check *c, const struct bld_instr *instr)
 	}
 }
 
-static void check_not_repeated(const struct check *c, const struct bld_stage *s, enum bld_kind kind)
+static void check_not_repeated(const struct checker *c, const struct bld_stage *s,
+			       enum bld_kind kind)
 {
-	const struct bld_instr *later = NULL;
+	const struct bld_instr *later_instr = NULL;
 
 	for (size_t k = s->n_instrs; k-- > 0;) {
 		if (s->instrs[k].kind != kind)
 			continue;
-		if (later != NULL)
+		if (later_instr != NULL)
 			WARN(c, s->instrs[k].node->pos, "MultipleInstructionsDisallowed",
 			     "Multiple %s instructions should not be used in the same stage "
 			     "because only the last one will be used",
 			     bld_kind_name(kind));
-		later = &s->instrs[k];
+		later_instr = &s->instrs[k];
 	}
 }
 
-static void check_stage_body(const struct check *c, const struct bld_stage *s)
+static void check_stage_body(const struct checker *c, const struct bld_stage *s)
 {
 	bool has_absolute_workdir = false, has_shell = false;
 
@@ -310,9 +317,9 @@ static void check_stage_body(const struct check *c, const struct bld_stage *s)
 	check_not_repeated(c, s, BLD_HEALTHCHECK);
 }
 
-void bld_check(const struct bld_file *f, const struct bld_program *p, struct bld_warnings *w)
+void bld_run_checks(const struct bld_file *f, const struct bld_program *p, struct bld_warnings *w)
 {
-	struct check c = {f, p, w};
+	struct checker c = {f, p, w};
 
 	for (size_t i = 0; i < f->warnings.n; i++)
 		WARN(&c, f->warnings.items[i].pos, f->warnings.items[i].rule, "%s",
@@ -321,7 +328,7 @@ void bld_check(const struct bld_file *f, const struct bld_program *p, struct bld
 	for (size_t i = 0; i < p->n_global_args; i++)
 		check_instr(&c, &p->global_args[i]);
 	for (size_t i = 0; i < p->n_stages; i++) {
-		check_from_instruction(&c, i);
+		check_stage_header(&c, i);
 		check_stage_body(&c, &p->stages[i]);
 	}
 }

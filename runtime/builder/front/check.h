@@ -1,4 +1,7 @@
-/** Implements the Docker build checks that need nothing but the Dockerfile. Does no I/O. */
+/**
+ * Implements Docker's build checks, which warn about questionable Dockerfiles. Each check is known
+ * by the name of its rule. These functions look only at the Dockerfile, and do no I/O.
+ */
 #pragma once
 
 #include "runtime/builder/front/program.h"
@@ -6,8 +9,8 @@
 /**
  * Runs the checks and appends their warnings to `w`. Omits the rules listed in `# check=skip=…`.
  */
-void bld_check(const struct bld_file *f, const struct bld_program *p, struct bld_warnings *w);
+void bld_run_checks(const struct bld_file *f, const struct bld_program *p, struct bld_warnings *w);
 /** Whether the Dockerfile has `# check=error=true`, which turns warnings into errors. */
-bool bld_check_is_strict(const struct bld_file *f);
+bool bld_warnings_are_errors(const struct bld_file *f);
 /** Whether `# check=skip=…` names the rule. */
-bool bld_check_skips(const struct bld_file *f, const char *rule);
+bool bld_rule_is_skipped(const struct bld_file *f, const char *rule);

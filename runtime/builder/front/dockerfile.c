@@ -25,7 +25,7 @@ struct line_reader {
 
 struct parser {
 	struct bld_file *file;
-	struct line_reader in;
+	struct line_reader reader;
 	bool directives_done;
 	bool escape_seen, syntax_seen, check_seen;
 	struct sw_error *err;
@@ -53,21 +53,21 @@ void bld_warn(struct bld_warnings *w, struct bld_pos pos, const char *rule, cons
 	w->items[w->n++] = (struct bld_warning){pos, rule, sw_strdup(text)};
 }
 
-void bld_node_fini(struct bld_node *n)
+void bld_node_fini(struct bld_node *node)
 {
-	free(n->name);
-	free(n->original);
-	sw_strv_free(n->flags);
-	sw_strv_free(n->args);
-	for (size_t i = 0; i < n->n_heredocs; i++) {
-		free(n->heredocs[i].name);
-		free(n->heredocs[i].text);
+	free(node->name);
+	free(node->original);
+	sw_strv_free(node->flags);
+	sw_strv_free(node->args);
+	for (size_t i = 0; i < node->n_heredocs; i++) {
+		free(node->heredocs[i].name);
+		free(node->heredocs[i].text);
 	}
-	free(n->heredocs);
-	if (n->trigger != NULL)
-		bld_node_fini(n->trigger);
-	free(n->trigger);
-	*n = (struct bld_node){0};
+	free(node->heredocs);
+	if (node->trigger != NULL)
+		bld_node_fini(node->trigger);
+	free(node->trigger);
+	*node = (struct bld_node){0};
 }
 
 void bld_file_fini(struct bld_file *f)
@@ -84,17 +84,18 @@ void bld_file_fini(struct bld_file *f)
 /* ---- lines ---- */
 
 /* Reads the next line, with its newline. Returns false at the end of the text. */
-static bool read_raw_line(struct line_reader *in, const char **ret, size_t *ret_n)
+static bool read_raw_line(struct line_reader *reader, const char **ret, size_t *ret_n)
 {
 	const char *nl;
 
-	if (in->cursor == in->end)
+	if (reader->cursor == reader->end)
 		return false;
-	nl = memchr(in->cursor, '\n', (size_t)(in->end - in->cursor));
-	*ret = in->cursor;
-	*ret_n = nl != NULL ? (size_t)(nl + 1 - in->cursor) : (size_t)(in->end - in->cursor);
-	in->cursor += *ret_n;
-	in->line_number++;
+	nl = memchr(reader->cursor, '\n', (size_t)(reader->end - reader->cursor));
+	*ret = reader->cursor;
+	*ret_n = nl != NULL ? (size_t)(nl + 1 - reader->cursor)
+			    : (size_t)(reader->end - reader->cursor);
+	reader->cursor += *ret_n;
+	reader->line_number++;
 	return true;
 }
 
@@ -108,24 +109,24 @@ static size_t length_without_newline(const char *p, size_t n)
 }
 
 /* Like read_raw_line, but returns a string without the newline. The caller frees the result. */
-static char *read_line(struct line_reader *in)
+static char *read_line(struct line_reader *reader)
 {
 	const char *p;
 	size_t n;
 
-	return read_raw_line(in, &p, &n) ? sw_strndup(p, length_without_newline(p, n)) : NULL;
+	return read_raw_line(reader, &p, &n) ? sw_strndup(p, length_without_newline(p, n)) : NULL;
 }
 
-static const char *skip_blank(const char *s)
+static const char *skip_spaces(const char *s)
 {
-	while (bld_is_blank(*s))
+	while (bld_is_space(*s))
 		s++;
 	return s;
 }
 
 static bool is_comment(const char *line)
 {
-	return *skip_blank(line) == '#';
+	return *skip_spaces(line) == '#';
 }
 
 /*
@@ -155,10 +156,13 @@ static int set_escape(struct parser *p, const char *value)
 	return 0;
 }
 
-/* Parses "# name=value". The first line that is not a known directive ends the directives. */
+/*
+ * Parses "# name=value". Directives are recognized only until the first line that is not a known
+ * directive.
+ */
 static int parse_directive(struct parser *p, const char *line)
 {
-	const char *s = skip_blank(line), *eq;
+	const char *s = skip_spaces(line), *eq;
 	sw_autofree char *name = NULL, *value = NULL;
 	bool *seen = NULL;
 	size_t n;
@@ -168,14 +172,14 @@ static int parse_directive(struct parser *p, const char *line)
 	p->directives_done = true;
 	if (*s != '#')
 		return 0;
-	s = skip_blank(s + 1);
+	s = skip_spaces(s + 1);
 	n = strspn(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789");
-	eq = skip_blank(s + n);
+	eq = skip_spaces(s + n);
 	if (n == 0 || *eq != '=')
 		return 0;
 	name = sw_strndup(s, n);
-	value = sw_strdup(skip_blank(eq + 1));
-	for (n = strlen(value); n > 0 && bld_is_blank(value[n - 1]);)
+	value = sw_strdup(skip_spaces(eq + 1));
+	for (n = strlen(value); n > 0 && bld_is_space(value[n - 1]);)
 		value[--n] = 0;
 	if (n == 0)
 		return 0;
@@ -203,8 +207,8 @@ static int parse_directive(struct parser *p, const char *line)
 /* Returns true and fills *ret if the word starts a heredoc, as <<EOF, <<-'EOF' and 3<<EOF do. */
 static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 {
-	struct bld_shell keep_quotes = {.raw_quotes = true, .keep_unset = true};
-	struct bld_shell strip_quotes = {.keep_unset = true};
+	struct bld_shell shell_keeping_quotes = {.raw_quotes = true, .keep_unset = true};
+	struct bld_shell shell_stripping_quotes = {.keep_unset = true};
 	struct sw_error ignored;
 	size_t n_digits = strspn(word, "0123456789");
 	const char *name = sw_skip_prefix(word + n_digits, "<<");
@@ -217,11 +221,11 @@ static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 	name += strip_tabs;
 	if (*name == 0 || strchr(name, '<') != NULL)
 		return false;
-	if (bld_shell_expand_words(&keep_quotes, name, &raw_words, &ignored) == 0 &&
-	    bld_shell_expand_words(&strip_quotes, name, &words, &ignored) == 0 &&
+	if (bld_shell_expand_words(&shell_keeping_quotes, name, &raw_words, &ignored) == 0 &&
+	    bld_shell_expand_words(&shell_stripping_quotes, name, &words, &ignored) == 0 &&
 	    sw_strv_len(raw_words) == 1 && sw_strv_len(words) == 1) {
 		*ret = (struct bld_heredoc){.name = sw_strdup(words[0]),
-					    .expand = sw_streq(raw_words[0], words[0]),
+					    .expand_vars = sw_streq(raw_words[0], words[0]),
 					    .strip_tabs = strip_tabs,
 					    .fd = atoi(word)};
 		ok = true;
@@ -231,21 +235,22 @@ static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 	return ok;
 }
 
-static bool may_have_heredoc(const struct bld_node *n)
+static bool may_have_heredoc(const struct bld_node *node)
 {
-	if (n->trigger != NULL)
-		n = n->trigger;
-	return !n->is_json && (strcasecmp(n->name, "add") == 0 ||
-			       strcasecmp(n->name, "copy") == 0 || strcasecmp(n->name, "run") == 0);
+	if (node->trigger != NULL)
+		node = node->trigger;
+	return !node->is_json &&
+	       (strcasecmp(node->name, "add") == 0 || strcasecmp(node->name, "copy") == 0 ||
+		strcasecmp(node->name, "run") == 0);
 }
 
 static int read_heredoc(struct parser *p, struct bld_heredoc *h)
 {
-	struct sw_buf text = SW_BUF_INIT(BLD_FILE_MAX);
+	struct sw_buf text = SW_BUF_INIT(BLD_FILE_MAX_BYTES);
 	size_t name_len = strlen(h->name), n;
 	const char *line;
 
-	while (read_raw_line(&p->in, &line, &n)) {
+	while (read_raw_line(&p->reader, &line, &n)) {
 		size_t len;
 
 		while (h->strip_tabs && n > 0 && *line == '\t')
@@ -263,17 +268,17 @@ static int read_heredoc(struct parser *p, struct bld_heredoc *h)
 		       h->name);
 }
 
-static int read_heredocs(struct parser *p, struct bld_node *n)
+static int read_heredocs(struct parser *p, struct bld_node *node)
 {
 	struct bld_shell tokenizer = {.raw_quotes = true, .raw_escapes = true, .keep_unset = true};
-	struct bld_node *owner = n->trigger != NULL ? n->trigger : n;
+	struct bld_node *owner = node->trigger != NULL ? node->trigger : node;
 	struct sw_error ignored;
 	char **words = NULL;
 	int rc = 0;
 
-	if (!may_have_heredoc(n) || strstr(n->original, "<<") == NULL)
+	if (!may_have_heredoc(node) || strstr(node->original, "<<") == NULL)
 		return 0;
-	if (bld_shell_expand_words(&tokenizer, n->original, &words, &ignored) < 0)
+	if (bld_shell_expand_words(&tokenizer, node->original, &words, &ignored) < 0)
 		return 0;
 	for (char **word = words; rc == 0 && word != NULL && *word != NULL; word++) {
 		struct bld_heredoc h;
@@ -311,13 +316,13 @@ static int join_lines(struct parser *p, struct sw_buf *b, bool *ret_has_blank_li
 	bool continues = true;
 
 	while (continues) {
-		sw_autofree char *line = read_line(&p->in);
+		sw_autofree char *line = read_line(&p->reader);
 
 		if (line == NULL)
 			break;
 		if (is_comment(line))
 			continue;
-		if (*skip_blank(line) == 0) {
+		if (*skip_spaces(line) == 0) {
 			*ret_has_blank_line = true;
 			continue;
 		}
@@ -327,7 +332,7 @@ static int join_lines(struct parser *p, struct sw_buf *b, bool *ret_has_blank_li
 	return b->overflow ? sw_fail(p->err, SW_ETOOBIG, "an instruction is too long") : 0;
 }
 
-static int add_node(struct parser *p, const char *line, int first_line, bool has_blank_line)
+static int add_node(struct parser *p, const char *line, int first_line_number, bool has_blank_line)
 {
 	struct bld_file *f = p->file;
 	struct bld_node *node;
@@ -339,14 +344,14 @@ static int add_node(struct parser *p, const char *line, int first_line, bool has
 	sw_grow(f->nodes, f->cap_nodes, f->n_nodes + 1);
 	node = &f->nodes[f->n_nodes++];
 	*node = (struct bld_node){0};
-	node->pos = (struct bld_pos){first_line, p->in.line_number, 0};
+	node->pos = (struct bld_pos){first_line_number, p->reader.line_number, 0};
 	rc = bld_node_parse(line, f->escape, node, p->err);
 	if (rc == 0 && has_blank_line)
 		bld_warn(&f->warnings, node->pos, "NoEmptyContinuation",
 			 "Empty continuation line found in: %.200s", line);
 	if (rc == 0)
 		rc = read_heredocs(p, node);
-	node->pos.last_line = p->in.line_number;
+	node->pos.last_line = p->reader.line_number;
 	if (node->trigger != NULL)
 		node->trigger->pos = node->pos;
 	return rc;
@@ -354,17 +359,17 @@ static int add_node(struct parser *p, const char *line, int first_line, bool has
 
 static int read_instruction(struct parser *p, char *line)
 {
-	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX);
+	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX_BYTES);
 	bool continues = strip_continuation(line, p->file->escape), has_blank_line = false;
-	int first_line = p->in.line_number, rc = 0;
+	int first_line_number = p->reader.line_number, rc = 0;
 
 	if (!continues && *line == 0)
 		return 0;
 	sw_buf_adds(&b, line);
 	if (continues)
 		rc = join_lines(p, &b, &has_blank_line);
-	if (rc == 0 && *skip_blank(sw_buf_str(&b)) != 0)
-		rc = add_node(p, sw_buf_str(&b), first_line, has_blank_line);
+	if (rc == 0 && *skip_spaces(sw_buf_str(&b)) != 0)
+		rc = add_node(p, sw_buf_str(&b), first_line_number, has_blank_line);
 	sw_buf_fini(&b);
 	return rc;
 }
@@ -374,14 +379,14 @@ static int parse_lines(struct parser *p)
 	char *line;
 	int rc = 0;
 
-	while (rc == 0 && (line = read_line(&p->in)) != NULL) {
+	while (rc == 0 && (line = read_line(&p->reader)) != NULL) {
 		char *text = line;
 
 		/* Skip a UTF-8 byte order mark. */
-		if (p->in.line_number == 1 && memcmp(text, "\xef\xbb\xbf", strnlen(text, 3)) == 0 &&
-		    strlen(text) >= 3)
+		if (p->reader.line_number == 1 &&
+		    memcmp(text, "\xef\xbb\xbf", strnlen(text, 3)) == 0 && strlen(text) >= 3)
 			text += 3;
-		text = (char *)skip_blank(text);
+		text = (char *)skip_spaces(text);
 		rc = parse_directive(p, text);
 		if (rc == 0 && *text != '#')
 			rc = read_instruction(p, text);
@@ -390,18 +395,18 @@ static int parse_lines(struct parser *p)
 	return rc;
 }
 
-int bld_file_parse(const char *text, size_t n, struct bld_file *ret, struct bld_pos *ret_pos,
+int bld_file_parse(const char *text, size_t text_len, struct bld_file *ret, struct bld_pos *ret_pos,
 		   struct sw_error *err)
 {
 	struct bld_file f = {.escape = '\\'};
-	struct parser p = {.file = &f, .in = {text, text + n, 0}, .err = err};
+	struct parser p = {.file = &f, .reader = {text, text + text_len, 0}, .err = err};
 	int rc;
 
-	if (n > BLD_FILE_MAX)
+	if (text_len > BLD_FILE_MAX_BYTES)
 		return sw_fail(err, SW_ETOOBIG,
-			       "the Dockerfile has %zu bytes; at most %d are allowed", n,
-			       BLD_FILE_MAX);
-	if (memchr(text, 0, n) != NULL)
+			       "the Dockerfile has %zu bytes; at most %d are allowed", text_len,
+			       BLD_FILE_MAX_BYTES);
+	if (memchr(text, 0, text_len) != NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "the Dockerfile contains a zero byte: it is not a text file");
 	rc = parse_lines(&p);
@@ -413,11 +418,11 @@ int bld_file_parse(const char *text, size_t n, struct bld_file *ret, struct bld_
 		 * has already read past that instruction.
 		 */
 		if (ret_pos != NULL)
-			*ret_pos =
-				f.n_nodes > 0 && f.nodes[f.n_nodes - 1].pos.last_line >=
-							 p.in.line_number
-					? f.nodes[f.n_nodes - 1].pos
-					: (struct bld_pos){p.in.line_number, p.in.line_number, 0};
+			*ret_pos = f.n_nodes > 0 && f.nodes[f.n_nodes - 1].pos.last_line >=
+							    p.reader.line_number
+					   ? f.nodes[f.n_nodes - 1].pos
+					   : (struct bld_pos){p.reader.line_number,
+							      p.reader.line_number, 0};
 		bld_file_fini(&f);
 		return rc;
 	}
@@ -425,22 +430,22 @@ int bld_file_parse(const char *text, size_t n, struct bld_file *ret, struct bld_
 	return 0;
 }
 
-char *bld_format_diagnostic(const char *file_name, const char *text, size_t n, struct bld_pos pos,
-			    const char *message)
+char *bld_format_diagnostic(const char *file_name, const char *text, size_t text_len,
+			    struct bld_pos pos, const char *message)
 {
-	struct line_reader in = {text, text + n, 0};
+	struct line_reader reader = {text, text + text_len, 0};
 	struct sw_buf b = SW_BUF_INIT(64 << 10);
 	char *line = NULL;
 
 	sw_buf_addf(&b, "%s:%d: %s\n", file_name, pos.line, message);
-	while (in.line_number < pos.line) {
+	while (reader.line_number < pos.line) {
 		free(line);
-		line = read_line(&in);
+		line = read_line(&reader);
 		if (line == NULL)
 			break;
 	}
 	if (line != NULL && pos.line > 0) {
-		int indent = (int)(skip_blank(line) - line);
+		int indent = (int)(skip_spaces(line) - line);
 
 		sw_buf_addf(&b, "%5d | %.300s\n      | ", pos.line, line);
 		/* Tabs are kept, so that the caret lines up with the column. */

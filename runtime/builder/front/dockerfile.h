@@ -3,8 +3,8 @@
  * directives, splits flags and arguments, and reads heredocs. It does not expand variables or
  * interpret instructions.
  *
- * The parser does no I/O. It limits the size of the file, and the number of
- * instructions and heredocs.
+ * The parser does no I/O. It limits the size of the file and the number of instructions and
+ * heredocs.
  */
 #pragma once
 
@@ -13,22 +13,22 @@
 #include <stddef.h>
 
 enum {
-	BLD_FILE_MAX = 1 << 20,
+	BLD_FILE_MAX_BYTES = 1 << 20,
 	BLD_INSTRUCTIONS_MAX = 10000,
 	BLD_HEREDOCS_MAX = 100,
 };
 
 /** A 1-based position in the file. Columns count bytes, and column 0 means the whole line. */
 struct bld_pos {
-	int line, last_line, column;
+	int line, last_line, column; /* an instruction may extend from `line` to `last_line` */
 };
 
 struct bld_heredoc {
-	char *name;      /* the terminator */
-	char *text;      /* as in the file, except that <<- removes leading tabs */
-	bool expand;     /* variables in it are expanded, because the terminator was not quoted */
-	bool strip_tabs; /* written as <<- */
-	int fd;          /* the 3 in 3<<EOF, or 0 if no number was given */
+	char *name;       /* the terminator, such as EOF */
+	char *text;       /* as in the file, except that <<- removes leading tabs */
+	bool expand_vars; /* true unless the terminator was quoted */
+	bool strip_tabs;  /* written as <<- */
+	int fd;           /* the 3 in 3<<EOF, or 0 if no number was given */
 };
 
 enum bld_pair_form {
@@ -42,7 +42,7 @@ struct bld_node {
 	char *name;                   /* the keyword, such as "RUN" or "run" */
 	char *original;               /* the whole instruction on one line */
 	char **flags;                 /* such as "--from=x"; NULL-terminated, or NULL if empty */
-	char **args;                  /* for ENV and LABEL: name, value, name, value, … */
+	char **args;                  /* in ENV and LABEL, names and values alternate */
 	enum bld_pair_form pair_form; /* for ENV and LABEL */
 	bool is_json;                 /* written as ["a", "b"] */
 	struct bld_node *trigger;     /* for ONBUILD: the instruction that follows it */
@@ -81,13 +81,13 @@ void bld_file_fini(struct bld_file *f);
 /**
  * Parses a Dockerfile. On failure, stores the error's position in *ret_pos, unless ret_pos is NULL.
  */
-int bld_file_parse(const char *text, size_t n, struct bld_file *ret, struct bld_pos *ret_pos,
+int bld_file_parse(const char *text, size_t text_len, struct bld_file *ret, struct bld_pos *ret_pos,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 /** Parses one instruction on its own, such as an ONBUILD trigger of a base image. */
 int bld_node_parse(const char *line, char escape, struct bld_node *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
-void bld_node_fini(struct bld_node *n);
+void bld_node_fini(struct bld_node *node);
 
 /**
  * Formats a message with its source line and a caret under the column:
@@ -98,5 +98,5 @@ void bld_node_fini(struct bld_node *n);
  *
  * The caller frees the result.
  */
-char *bld_format_diagnostic(const char *file_name, const char *text, size_t n, struct bld_pos pos,
-			    const char *message);
+char *bld_format_diagnostic(const char *file_name, const char *text, size_t text_len,
+			    struct bld_pos pos, const char *message);

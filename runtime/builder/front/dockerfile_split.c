@@ -1,3 +1,7 @@
+/*
+ * Splits a Dockerfile instruction into its name, flags and arguments, and stores them in a node of
+ * the syntax tree. The `splitters` table says how the arguments of each instruction are split.
+ */
 #include "runtime/builder/front/dockerfile_split.h"
 
 #include "base/buf.h"
@@ -6,21 +10,21 @@
 
 #include <jansson.h>
 
-bool bld_is_blank(char c)
+bool bld_is_space(char c)
 {
 	return c == ' ' || (c >= '\t' && c <= '\r');
 }
 
-static const char *skip_blank(const char *s)
+static const char *skip_spaces(const char *s)
 {
-	while (bld_is_blank(*s))
+	while (bld_is_space(*s))
 		s++;
 	return s;
 }
 
 static const char *skip_word(const char *s)
 {
-	while (*s != 0 && !bld_is_blank(*s))
+	while (*s != 0 && !bld_is_space(*s))
 		s++;
 	return s;
 }
@@ -29,9 +33,9 @@ static char *trimmed_copy(const char *s)
 {
 	size_t n;
 
-	s = skip_blank(s);
+	s = skip_spaces(s);
 	n = strlen(s);
-	while (n > 0 && bld_is_blank(s[n - 1]))
+	while (n > 0 && bld_is_space(s[n - 1]))
 		n--;
 	return sw_strndup(s, n);
 }
@@ -42,10 +46,10 @@ static char *trimmed_copy(const char *s)
  */
 static const char *parse_one_flag(const char *s, char **ret)
 {
-	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX);
+	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX_BYTES);
 	char quote = 0;
 
-	for (; *s != 0 && (quote != 0 || !bld_is_blank(*s)); s++) {
+	for (; *s != 0 && (quote != 0 || !bld_is_space(*s)); s++) {
 		if (quote != 0 ? *s == quote : *s == '\'' || *s == '"') {
 			quote = quote != 0 ? 0 : *s;
 			continue;
@@ -71,7 +75,7 @@ static const char *parse_flags(const char *s, char ***flags)
 	for (;;) {
 		sw_autofree char *flag = NULL;
 
-		s = skip_blank(s);
+		s = skip_spaces(s);
 		if (s[0] != '-' || s[1] != '-')
 			return s;
 		s = parse_one_flag(s, &flag);
@@ -87,13 +91,13 @@ static char **parse_quoted_words(const char *s, char escape)
 	char **words = NULL;
 
 	for (;;) {
-		struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX);
+		struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX_BYTES);
 		char quote = 0;
 
-		s = skip_blank(s);
+		s = skip_spaces(s);
 		if (*s == 0)
 			return words;
-		for (; *s != 0 && (quote != 0 || !bld_is_blank(*s)); s++) {
+		for (; *s != 0 && (quote != 0 || !bld_is_space(*s)); s++) {
 			if (*s == escape) {
 				if (s[1] == 0) /* a trailing escape is dropped */
 					continue;
@@ -115,7 +119,7 @@ static char **parse_plain_words(const char *s)
 {
 	char **words = NULL;
 
-	for (s = skip_blank(s); *s != 0; s = skip_blank(s)) {
+	for (s = skip_spaces(s); *s != 0; s = skip_spaces(s)) {
 		const char *end = skip_word(s);
 		sw_autofree char *word = sw_strndup(s, (size_t)(end - s));
 
@@ -126,15 +130,15 @@ static char **parse_plain_words(const char *s)
 }
 
 /*
- * Parses the JSON form, ["a", "b"], into n->args. Returns 1 on success, 0 if the text is not a JSON
- * array, or a negative error code.
+ * Parses the JSON form, ["a", "b"], into node->args. Returns 1 on success, 0 if the text is not a
+ * JSON array, or a negative error code.
  */
-static int parse_json_list(const char *rest, struct bld_node *n, struct sw_error *err)
+static int parse_json_list(const char *rest, struct bld_node *node, struct sw_error *err)
 {
 	json_t *array;
 	int rc = 1;
 
-	rest = skip_blank(rest);
+	rest = skip_spaces(rest);
 	if (*rest != '[')
 		return 0;
 	array = json_loads(rest, JSON_ALLOW_NUL, NULL);
@@ -153,63 +157,64 @@ static int parse_json_list(const char *rest, struct bld_node *n, struct sw_error
 				     "when using JSON array syntax, arrays must be comprised of "
 				     "strings only");
 		else
-			n->args = sw_strv_add(n->args, s);
+			node->args = sw_strv_add(node->args, s);
 	}
 	json_decref(array);
-	n->is_json = rc == 1;
+	node->is_json = rc == 1;
 	return rc;
 }
 
-/* ---- splitters: each fills in `n` from `rest`, the text after the name and the flags ---- */
+/* ---- splitters: each parses `rest`, the text after the instruction's name and flags ---- */
 
 /* The arguments of an unknown instruction are ignored; program.c reports the error. */
-static int split_unknown(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
+static int split_unknown(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
 {
-	(void)rest, (void)escape, (void)n, (void)err;
+	(void)rest, (void)escape, (void)node, (void)err;
 	return 0;
 }
 
-static int split_single_arg(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
+static int split_single_arg(const char *rest, char escape, struct bld_node *node,
+			    struct sw_error *err)
 {
 	(void)escape, (void)err;
 	if (*rest != 0)
-		n->args = sw_strv_add(n->args, rest);
+		node->args = sw_strv_add(node->args, rest);
 	return 0;
 }
 
-static int split_words(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
+static int split_words(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
 {
 	(void)escape, (void)err;
-	n->args = parse_plain_words(rest);
+	node->args = parse_plain_words(rest);
 	return 0;
 }
 
 /* Accepts a JSON array, or else treats the whole text as one shell command. */
-static int split_command(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
+static int split_command(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
 {
-	int rc = parse_json_list(rest, n, err);
+	int rc = parse_json_list(rest, node, err);
 
-	return rc == 0 ? split_single_arg(rest, escape, n, err) : rc < 0 ? rc : 0;
+	return rc == 0 ? split_single_arg(rest, escape, node, err) : rc < 0 ? rc : 0;
 }
 
 /* Accepts a JSON array, or else words separated by white space. */
-static int split_list(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
+static int split_list(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
 {
-	int rc = parse_json_list(rest, n, err);
+	int rc = parse_json_list(rest, node, err);
 
-	return rc == 0 ? split_words(rest, escape, n, err) : rc < 0 ? rc : 0;
+	return rc == 0 ? split_words(rest, escape, node, err) : rc < 0 ? rc : 0;
 }
 
-static int split_quoted_words(const char *rest, char escape, struct bld_node *n,
+static int split_quoted_words(const char *rest, char escape, struct bld_node *node,
 			      struct sw_error *err)
 {
 	(void)err;
-	n->args = parse_quoted_words(rest, escape);
+	node->args = parse_quoted_words(rest, escape);
 	return 0;
 }
 
 /* Accepts "NAME=value ..." or "NAME value", depending on whether the first word contains "=". */
-static int split_pairs(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
+static int split_pairs(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
 {
 	char **words = parse_quoted_words(rest, escape);
 	int rc = 0;
@@ -218,12 +223,12 @@ static int split_pairs(const char *rest, char escape, struct bld_node *n, struct
 		const char *end = skip_word(rest);
 		sw_autofree char *name = sw_strndup(rest, (size_t)(end - rest));
 
-		if (*skip_blank(end) == 0) {
-			rc = sw_fail(err, SW_EINVAL, "%s must have two arguments", n->name);
+		if (*skip_spaces(end) == 0) {
+			rc = sw_fail(err, SW_EINVAL, "%s must have two arguments", node->name);
 		} else {
-			n->pair_form = BLD_PAIR_SPACE;
-			n->args = sw_strv_add(n->args, name);
-			n->args = sw_strv_add(n->args, skip_blank(end));
+			node->pair_form = BLD_PAIR_SPACE;
+			node->args = sw_strv_add(node->args, name);
+			node->args = sw_strv_add(node->args, skip_spaces(end));
 		}
 	} else {
 		for (char **w = words; rc == 0 && w != NULL && *w != NULL; w++) {
@@ -237,15 +242,15 @@ static int split_pairs(const char *rest, char escape, struct bld_node *n, struct
 					     *w);
 				break;
 			}
-			n->args = sw_strv_add(n->args, name);
-			n->args = sw_strv_add(n->args, eq + 1);
+			node->args = sw_strv_add(node->args, name);
+			node->args = sw_strv_add(node->args, eq + 1);
 		}
 	}
 	sw_strv_free(words);
 	return rc;
 }
 
-static int split_healthcheck(const char *rest, char escape, struct bld_node *n,
+static int split_healthcheck(const char *rest, char escape, struct bld_node *node,
 			     struct sw_error *err)
 {
 	const char *end = skip_word(rest);
@@ -253,32 +258,30 @@ static int split_healthcheck(const char *rest, char escape, struct bld_node *n,
 
 	if (*kind == 0)
 		return 0;
-	n->args = sw_strv_add(n->args, kind);
-	return split_command(skip_blank(end), escape, n, err);
+	node->args = sw_strv_add(node->args, kind);
+	return split_command(skip_spaces(end), escape, node, err);
 }
 
-/* Parses the instruction that follows ONBUILD into n->trigger. */
-static int split_trigger(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
+/* Parses the instruction that follows ONBUILD into node->trigger. */
+static int split_onbuild(const char *rest, char escape, struct bld_node *node, struct sw_error *err)
 {
 	sw_autofree char *keyword = sw_strndup(rest, (size_t)(skip_word(rest) - rest));
 
 	if (*rest == 0)
 		return 0;
-	/*
-	 * Refusing a nested ONBUILD here limits the recursion through bld_node_parse to one level.
-	 */
+	/* A nested ONBUILD is rejected here, so that bld_node_parse recurses only once. */
 	if (strcasecmp(keyword, "ONBUILD") == 0)
 		return sw_fail(err, SW_EINVAL,
 			       "Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
-	if (strlen(rest) > BLD_FILE_MAX)
+	if (strlen(rest) > BLD_FILE_MAX_BYTES)
 		return sw_fail(err, SW_ETOOBIG, "the ONBUILD instruction is too long");
-	n->trigger = sw_new(struct bld_node);
-	return bld_node_parse(rest, escape, n->trigger, err);
+	node->trigger = sw_new(struct bld_node);
+	return bld_node_parse(rest, escape, node->trigger, err);
 }
 
 static const struct {
 	const char *name;
-	int (*split)(const char *rest, char escape, struct bld_node *n, struct sw_error *err);
+	int (*split)(const char *rest, char escape, struct bld_node *node, struct sw_error *err);
 } splitters[] = {
 	{"add", split_list},
 	{"arg", split_quoted_words},
@@ -291,7 +294,7 @@ static const struct {
 	{"healthcheck", split_healthcheck},
 	{"label", split_pairs},
 	{"maintainer", split_single_arg},
-	{"onbuild", split_trigger},
+	{"onbuild", split_onbuild},
 	{"run", split_command},
 	{"shell", split_command},
 	{"stopsignal", split_single_arg},
@@ -300,16 +303,16 @@ static const struct {
 	{"workdir", split_single_arg},
 };
 
-int bld_node_split(const char *line, char escape, struct bld_node *n, struct sw_error *err)
+int bld_node_split(const char *line, char escape, struct bld_node *node, struct sw_error *err)
 {
 	sw_autofree char *trimmed = trimmed_copy(line);
 	const char *end = skip_word(trimmed);
 	sw_autofree char *rest = NULL;
 
-	n->name = sw_strndup(trimmed, (size_t)(end - trimmed));
-	rest = trimmed_copy(parse_flags(end, &n->flags));
+	node->name = sw_strndup(trimmed, (size_t)(end - trimmed));
+	rest = trimmed_copy(parse_flags(end, &node->flags));
 	for (size_t i = 0; i < SW_COUNT(splitters); i++)
-		if (strcasecmp(splitters[i].name, n->name) == 0)
-			return splitters[i].split(rest, escape, n, err);
-	return split_unknown(rest, escape, n, err);
+		if (strcasecmp(splitters[i].name, node->name) == 0)
+			return splitters[i].split(rest, escape, node, err);
+	return split_unknown(rest, escape, node, err);
 }

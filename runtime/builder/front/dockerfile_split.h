@@ -3,7 +3,7 @@
 
 #include "runtime/builder/front/dockerfile.h"
 
-/** Fills in `n` from `line`, except for its position, original text and heredocs. */
-int bld_node_split(const char *line, char escape, struct bld_node *n, struct sw_error *err);
+/** Fills in *node from `line`. Does not set the node's position, original text or heredocs. */
+int bld_node_split(const char *line, char escape, struct bld_node *node, struct sw_error *err);
 
-bool bld_is_blank(char c);
+bool bld_is_space(char c);

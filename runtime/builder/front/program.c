@@ -306,7 +306,7 @@ static int check_onbuild(struct bld_instr *instr, struct sw_error *err)
 char *bld_instr_trigger_text(const struct bld_instr *instr)
 {
 	const struct bld_node *trigger = instr->node->trigger;
-	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX);
+	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX_BYTES);
 
 	sw_buf_adds(&b, trigger->original);
 	for (size_t k = 0; k < trigger->n_heredocs; k++)
