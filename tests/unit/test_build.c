@@ -28,7 +28,7 @@ struct fixture {
 	char dir[64];
 	struct img_store *store;
 	struct bld_context *context;
-	atomic_uint n_cached, n_done; /* step counts for the last build */
+	atomic_uint n_steps_cached, n_steps_done; /* in the last build */
 	atomic_bool cancel;
 	struct img_image *image; /* the result of the last build */
 	struct sw_error err;
@@ -54,24 +54,24 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 {
 	struct fixture *f = ctx;
 
-	f->n_cached += e->kind == BLD_EV_CACHED;
-	f->n_done += e->kind == BLD_EV_DONE;
+	f->n_steps_cached += e->kind == BLD_EV_CACHED;
+	f->n_steps_done += e->kind == BLD_EV_DONE;
 }
 
 static int setup(void **state)
 {
 	struct fixture *f = sw_new(struct fixture);
-	sw_autofree char *store_dir = NULL, *pool_dir = NULL;
+	sw_autofree char *store_dir = NULL, *context_pool_dir = NULL;
 
 	*state = f;
 	strcpy(f->dir, "/tmp/test_build.XXXXXX");
 	if (mkdtemp(f->dir) == NULL)
 		return -1;
 	store_dir = sw_asprintf("%s/store", f->dir);
-	pool_dir = sw_asprintf("%s/pool", store_dir);
+	context_pool_dir = sw_asprintf("%s/pool", store_dir);
 	if (img_store_open(store_dir, &f->store, &f->err) != 0)
 		return -1;
-	f->context = bld_context_new(pool_dir);
+	f->context = bld_context_new(context_pool_dir);
 	return 0;
 }
 
@@ -83,7 +83,8 @@ static int teardown(void **state)
 	img_image_free(f->image);
 	bld_context_free(f->context);
 	img_store_close(f->store);
-	(void)umount2(secrets_dir, MNT_DETACH); /* a tmpfs that is kept for the next build */
+	/* The builder leaves this tmpfs mounted for the next build. */
+	(void)umount2(secrets_dir, MNT_DETACH);
 	assert_int_equal(sw_remove_tree(f->dir, &f->err), 0);
 	free(f);
 	return 0;
@@ -92,7 +93,8 @@ static int teardown(void **state)
 /* ---- contexts and builds ---- */
 
 /*
- * Adds a file, folder or link to the context. The files' contents are uploaded by finish_context.
+ * Adds a file, folder or link to the build context. `text` is the content of a file or the target
+ * of a link. File contents are uploaded later, by finish_context.
  */
 static void add_entry(struct fixture *f, const char *path, mode_t mode, const char *text)
 {
@@ -107,17 +109,17 @@ static void add_entry(struct fixture *f, const char *path, mode_t mode, const ch
 }
 
 /*
- * Seals the context and uploads its files. `texts` holds the contents of each entry, in the order
- * in which the entries were added.
+ * Marks the context's list of entries as complete, and uploads the files. `texts` holds the content
+ * of each entry, in the order in which the entries were added.
  */
 static void finish_context(struct fixture *f, const char *const *texts)
 {
 	sw_autofree uint32_t *missing = NULL;
-	uint64_t bytes;
+	uint64_t missing_bytes;
 	size_t n;
 
 	assert_int_equal(bld_context_seal(f->context, &f->err), 0);
-	n = bld_context_find_missing(f->context, &missing, &bytes);
+	n = bld_context_find_missing(f->context, &missing, &missing_bytes);
 	for (size_t i = 0; i < n; i++)
 		assert_int_equal(bld_context_put(f->context, missing[i], texts[missing[i]],
 						 strlen(texts[missing[i]]), true, &f->err),
@@ -149,7 +151,7 @@ static int build(struct fixture *f, const char *dockerfile)
 					    .platform = ""};
 	int rc;
 
-	f->n_cached = f->n_done = 0;
+	f->n_steps_cached = f->n_steps_done = 0;
 	img_image_free(f->image);
 	f->image = NULL;
 	rc = bld_build(&host, &options, &image_id, &f->err);
@@ -218,14 +220,14 @@ static void only_an_identical_step_comes_from_the_cache(void **state)
 		skip();
 	add_two_files(f);
 	assert_int_equal(build(f, "FROM scratch\nCOPY --chown=5:6 a /x/\n"), 0);
-	assert_int_equal(f->n_cached, 0);
+	assert_int_equal(f->n_steps_cached, 0);
 	assert_int_equal(build(f, "FROM scratch\nCOPY --chown=5:6 a /x/\n"), 0);
-	assert_int_equal(f->n_cached, 1);
+	assert_int_equal(f->n_steps_cached, 1);
 	for (size_t i = 0; i < SW_COUNT(variants); i++) {
 		sw_autofree char *text = sw_asprintf("FROM scratch\n%s\n", variants[i]);
 
 		assert_int_equal(build(f, text), 0);
-		assert_int_equal(f->n_cached, 0);
+		assert_int_equal(f->n_steps_cached, 0);
 	}
 }
 
@@ -255,7 +257,7 @@ static void archives_are_unpacked_by_add_but_not_by_copy(void **state)
 	struct fixture *f = *state;
 	sw_autofree uint32_t *missing = NULL;
 	size_t sizes[2];
-	uint64_t bytes;
+	uint64_t missing_bytes;
 	struct stat st;
 
 	if (geteuid() != 0)
@@ -272,7 +274,7 @@ static void archives_are_unpacked_by_add_but_not_by_copy(void **state)
 				 0);
 	}
 	assert_int_equal(bld_context_seal(f->context, &f->err), 0);
-	assert_int_equal(bld_context_find_missing(f->context, &missing, &bytes), 2);
+	assert_int_equal(bld_context_find_missing(f->context, &missing, &missing_bytes), 2);
 	for (uint32_t i = 0; i < 2; i++)
 		assert_int_equal(bld_context_put(f->context, i, data[i], sizes[i], true, &f->err),
 				 0);

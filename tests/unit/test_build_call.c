@@ -16,16 +16,18 @@
 #include <sys/statvfs.h>
 
 static struct images_env env;
-static img_pull_done pull_done;
-static void (*sandbox_done)(void *arg, const char *netns, const struct sw_error *err);
+/* The callbacks of the pending pull and of the pending sandbox (a build's network namespace). */
+static img_pull_done pull_done_cb;
+static void (*sandbox_done_cb)(void *arg, const char *netns, const struct sw_error *err);
 static void *pull_ctx, *sandbox_arg;
 static uint64_t sandbox_task_id;
 static struct net *net = (struct net *)&env; /* a dummy that is never dereferenced */
+/* Whether a report of this node's images to the managers stays pending, and its callback. */
 static bool hold_reports;
-static void (*report_done)(void *arg);
+static void (*report_done_cb)(void *arg);
 static void *report_arg;
 
-/* Reports 10 MiB of free space. */
+/* Pretends that 10 MiB of disk space is available. */
 int statvfs(const char *path, struct statvfs *s)
 {
 	(void)path;
@@ -34,8 +36,9 @@ int statvfs(const char *path, struct statvfs *s)
 }
 
 /*
- * "from" requests a base image, "run" requests the network, and "print" emits an event. "stall"
- * waits until the build is cancelled, and "flood" emits events until then.
+ * Runs a step of a fake Dockerfile. The step "from" requests a base image, "run" requests the
+ * network, and "print" emits an event. The step "stall" waits until the build is cancelled, and
+ * "flood" keeps emitting events until then.
  */
 static int run_step(const struct bld_host *host, const char *step, struct sw_error *err)
 {
@@ -145,7 +148,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 {
 	(void)p;
 	script_print("pull %s as %s", name, auth ?: "nobody");
-	pull_done = done;
+	pull_done_cb = done;
 	pull_ctx = ctx;
 	return script_injected_error("pull", err);
 }
@@ -166,7 +169,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 	(void)n;
 	script_print("create a sandbox, egress=%d", s->has_egress);
 	sandbox_task_id = s->task_id;
-	sandbox_done = done;
+	sandbox_done_cb = done;
 	sandbox_arg = arg;
 }
 
@@ -186,19 +189,20 @@ void peers_report(struct peers *p, void (*cb)(void *arg), void *arg)
 {
 	(void)p;
 	script_print("report");
-	report_done = cb;
+	report_done_cb = cb;
 	report_arg = arg;
 	if (!hold_reports)
 		cb(take_ptr(&report_arg));
 }
 
-static void do_set_reports(char *args)
+static void do_hold_reports(char *args)
 {
 	hold_reports = sw_streq(args, "hold");
 	if (!hold_reports)
-		report_done(take_ptr(&report_arg));
+		report_done_cb(take_ptr(&report_arg));
 }
 
+/* A node has networks only while it is in a cluster. */
 static void do_set_network(char *args)
 {
 	net = sw_streq(args, "on") ? (struct net *)&env : NULL;
@@ -219,9 +223,9 @@ static void do_finish(char *args)
 	struct sw_error err, *result = script_injected_error(args, &err) != 0 ? &err : NULL;
 
 	if (sw_streq(args, "pull"))
-		pull_done(NULL, "pulled", result, take_ptr(&pull_ctx));
+		pull_done_cb(NULL, "pulled", result, take_ptr(&pull_ctx));
 	else
-		sandbox_done(take_ptr(&sandbox_arg), "/ns", result);
+		sandbox_done_cb(take_ptr(&sandbox_arg), "/ns", result);
 }
 
 static void do_remove_leftovers(char *args)
@@ -235,10 +239,10 @@ static void do_set_state_dir(char *args)
 }
 
 static const struct transcript_command commands[] = {
-	{"finish", do_finish},       /* pull|sandbox: completes that pending operation */
-	{"reports", do_set_reports}, /* hold|release: holds back or sends the manager's reply */
-	{"network", do_set_network}, /* on|off: a node has networks only while it is in a cluster */
-	{"disk", do_set_disk},       /* full|free: whether files can grow */
+	{"finish", do_finish},          /* pull|sandbox: completes that pending operation */
+	{"reports", do_hold_reports},   /* hold|release: delays or completes reports */
+	{"network", do_set_network},    /* on|off: whether the node has networks */
+	{"disk", do_set_disk},          /* full|free: whether files can grow */
 	{"sweep", do_remove_leftovers}, /* FOLDER: cleans up after interrupted builds */
 	{"state", do_set_state_dir},    /* missing|present: whether the state folder exists */
 	{0},

@@ -20,13 +20,13 @@
 #include <cmocka.h>
 
 enum {
-	EPOCH = 5000,    /* later modification times are clamped to this one */
-	DEPTH_MAX = 500, /* the deepest nesting of folders that can be copied */
+	MAX_MTIME = 5000, /* later modification times are clamped to this one */
+	DEPTH_MAX = 500,  /* the deepest nesting of folders that can be copied */
 };
 
 static char test_dir[64];
 static struct bld_root src_root, dest_root;
-static struct bld_copy_options copy;
+static struct bld_copy_options copy_options;
 static struct sw_error err;
 
 static void set_attributes(const char *path, uid_t uid, gid_t gid, time_t mtime)
@@ -42,7 +42,7 @@ static void write_file(const char *path, const char *text)
 	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0640, NULL), 0);
 }
 
-static void assert_text(const char *path, const char *expected)
+static void assert_dest_file_text(const char *path, const char *expected)
 {
 	sw_autofree char *text = bld_root_read_text(&dest_root, path);
 
@@ -62,11 +62,11 @@ static void assert_attributes(const char *path, const char *expected, time_t mti
 		assert_int_equal(st.st_mtime, mtime);
 }
 
-static void assert_failed(int rc, const char *message)
+static void assert_failed(int rc, const char *message_part)
 {
 	assert_true(rc < 0);
-	if (strstr(err.msg, message) == NULL)
-		fail_msg("\"%s\" does not contain \"%s\"", err.msg, message);
+	if (strstr(err.msg, message_part) == NULL)
+		fail_msg("\"%s\" does not contain \"%s\"", err.msg, message_part);
 }
 
 static int setup(void **state)
@@ -86,12 +86,12 @@ static int setup(void **state)
 	assert_int_equal(symlink("file", "from/d/link") ?: mkfifo("from/d/pipe", 0604), 0);
 	set_attributes("from/d/file", 1, 2, 100);
 	set_attributes("from/d/link", 3, 4, 200);
-	set_attributes("from/d/pipe", 5, 6, EPOCH + 1);
+	set_attributes("from/d/pipe", 5, 6, MAX_MTIME + 1);
 	set_attributes("from/d", 7, 8, 300);
 	assert_int_equal(bld_root_open_dir("from", &src_root, NULL), 0);
 	assert_int_equal(bld_root_open_dir("to", &dest_root, NULL), 0);
-	copy = (struct bld_copy_options){
-		.from = &src_root, .to = &dest_root, .uid = 20, .gid = 30, .max_mtime = EPOCH};
+	copy_options = (struct bld_copy_options){
+		.from = &src_root, .to = &dest_root, .uid = 20, .gid = 30, .max_mtime = MAX_MTIME};
 	return 0;
 }
 
@@ -103,9 +103,7 @@ static int teardown(void **state)
 	return chdir("/") ?: umount2(test_dir, MNT_DETACH) ?: rmdir(test_dir);
 }
 
-/*
- * Puts the destination on another file system, so that the data can't be copied inside the kernel.
- */
+/* Puts the destination on another file system, so that the kernel can't copy data directly. */
 static void mount_destination(const char *options)
 {
 	bld_root_close(&dest_root, NULL);
@@ -113,44 +111,44 @@ static void mount_destination(const char *options)
 	assert_int_equal(bld_root_open_dir("to", &dest_root, NULL), 0);
 }
 
-static void copies_keep_owner_and_mode_and_clamp_times_to_the_epoch(void **state)
+static void copies_keep_owner_and_mode_but_late_mtimes_are_clamped(void **state)
 {
 	(void)state;
 	assert_int_equal(mknod("from/d/socket", S_IFSOCK | 0600, 0), 0);
 	set_attributes("from/d", 7, 8, 300);
-	assert_int_equal(bld_copy_path(&copy, ".", "/all", &err), 0);
+	assert_int_equal(bld_copy_path(&copy_options, ".", "/all", &err), 0);
 	assert_attributes("to/all", "40755 0:0", -1);
 	assert_attributes("to/all/d", "40750 7:8", 300);
 	assert_attributes("to/all/d/file", "100640 1:2", 100);
 	assert_attributes("to/all/d/link", "120777 3:4", 200);
-	assert_attributes("to/all/d/pipe", "10604 5:6", EPOCH);
+	assert_attributes("to/all/d/pipe", "10604 5:6", MAX_MTIME);
 	assert_false(sw_path_exists("to/all/d/socket"));
-	assert_int_equal(bld_copy_path(&copy, "d/pipe", "/new/.", &err), 0);
+	assert_int_equal(bld_copy_path(&copy_options, "d/pipe", "/new/.", &err), 0);
 	assert_attributes("to/new", "40755 0:0", -1);
-	assert_attributes("to/new/pipe", "10604 5:6", EPOCH);
-	assert_int_equal(bld_copy_bytes(&copy, "abc", 3, 0604, "/bytes", &err), 0);
-	assert_attributes("to/bytes", "100604 0:0", EPOCH);
+	assert_attributes("to/new/pipe", "10604 5:6", MAX_MTIME);
+	assert_int_equal(bld_copy_bytes(&copy_options, "abc", 3, 0604, "/bytes", &err), 0);
+	assert_attributes("to/bytes", "100604 0:0", MAX_MTIME);
 }
 
 static void a_requested_owner_applies_to_copies_and_new_folders(void **state)
 {
 	(void)state;
-	copy.set_owner = true;
-	assert_int_equal(bld_copy_path(&copy, ".", "/all", &err), 0);
+	copy_options.set_owner = true;
+	assert_int_equal(bld_copy_path(&copy_options, ".", "/all", &err), 0);
 	assert_attributes("to/all", "40755 20:30", -1);
 	assert_attributes("to/all/d", "40750 20:30", 300);
 	assert_attributes("to/all/d/file", "100640 20:30", 100);
 	assert_attributes("to/all/d/link", "120777 20:30", 200);
-	assert_int_equal(bld_copy_bytes(&copy, "abc", 3, 0604, "/new/bytes", &err), 0);
+	assert_int_equal(bld_copy_bytes(&copy_options, "abc", 3, 0604, "/new/bytes", &err), 0);
 	assert_attributes("to/new", "40755 20:30", -1);
-	assert_attributes("to/new/bytes", "100604 20:30", EPOCH);
-	copy.gid = 0;
-	assert_int_equal(bld_copy_path(&copy, "d/file", "/new/user/", &err), 0);
+	assert_attributes("to/new/bytes", "100604 20:30", MAX_MTIME);
+	copy_options.gid = 0;
+	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/new/user/", &err), 0);
 	assert_attributes("to/new", "40755 20:30", -1);
 	assert_attributes("to/new/user", "40755 20:0", -1);
 }
 
-static void times_recorded_in_the_context_take_precedence(void **state)
+static void mtimes_from_the_build_context_override_those_on_disk(void **state)
 {
 	struct bld_context *context = bld_context_new("pool");
 	char hex[SW_SHA256_HEX_SIZE];
@@ -160,11 +158,11 @@ static void times_recorded_in_the_context_take_precedence(void **state)
 	assert_int_equal(bld_context_add(context, "d/file", S_IFREG, 4, 77, hex, "", &err), 0);
 	assert_int_equal(bld_context_add(context, "d/link", S_IFLNK, 0, 0, "", "file", &err), 0);
 	assert_int_equal(bld_context_seal(context, &err), 0);
-	copy.mtime_source = context;
-	assert_int_equal(bld_copy_path(&copy, "d", "/", &err), 0);
+	copy_options.mtime_source = context;
+	assert_int_equal(bld_copy_path(&copy_options, "d", "/", &err), 0);
 	assert_attributes("to/file", "100640 1:2", 77);
 	assert_attributes("to/link", "120777 3:4", 200);
-	assert_int_equal(bld_copy_path(&copy, "d/file", "/single", &err), 0);
+	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/single", &err), 0);
 	assert_attributes("to/single", "100640 1:2", 77);
 	bld_context_free(context);
 }
@@ -180,7 +178,7 @@ static void only_capabilities_and_user_xattrs_are_copied(void **state)
 		skip();
 	has_user_attribute = setxattr("from/d/file", "user.a", "b", 1, 0) == 0;
 	(void)setxattr("from/d/file", "trusted.overlay.opaque", "y", 1, 0);
-	assert_int_equal(bld_copy_path(&copy, "d", "/", &err), 0);
+	assert_int_equal(bld_copy_path(&copy_options, "d", "/", &err), 0);
 	assert_true(getxattr("to/file", "security.capability", value, sizeof value) >= 20);
 	assert_int_equal(getxattr("to/file", "user.a", value, sizeof value) == 1,
 			 has_user_attribute);
@@ -190,17 +188,19 @@ static void only_capabilities_and_user_xattrs_are_copied(void **state)
 static void files_replace_files_but_not_folders(void **state)
 {
 	(void)state;
-	assert_int_equal(bld_copy_bytes(&copy, "older", 5, 0644, "/file", &err), 0);
-	assert_int_equal(bld_copy_bytes(&copy, "old", 3, 0644, "/file", &err), 0);
-	assert_text("/file", "old");
-	assert_int_equal(bld_copy_path(&copy, "d/file", "/file", &err), 0);
-	assert_text("/file", "text");
-	assert_int_equal(bld_copy_path(&copy, "d/pipe", "/file", &err), 0);
-	assert_int_equal(bld_copy_path(&copy, "d/file", "/d", &err), 0);
-	assert_failed(bld_copy_path(&copy, ".", "/", &err), "a folder over the file d");
-	assert_failed(bld_copy_path(&copy, "d", "/d/x", &err), "folder /d: Not a directory");
-	assert_failed(bld_copy_bytes(&copy, "", 0, 0644, "/", &err), "a file over the folder .");
-	assert_int_equal(bld_copy_path(&copy, "none", "/", &err), SW_ENOTFOUND);
+	assert_int_equal(bld_copy_bytes(&copy_options, "older", 5, 0644, "/file", &err), 0);
+	assert_int_equal(bld_copy_bytes(&copy_options, "old", 3, 0644, "/file", &err), 0);
+	assert_dest_file_text("/file", "old");
+	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/file", &err), 0);
+	assert_dest_file_text("/file", "text");
+	assert_int_equal(bld_copy_path(&copy_options, "d/pipe", "/file", &err), 0);
+	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/d", &err), 0);
+	assert_failed(bld_copy_path(&copy_options, ".", "/", &err), "a folder over the file d");
+	assert_failed(bld_copy_path(&copy_options, "d", "/d/x", &err),
+		      "folder /d: Not a directory");
+	assert_failed(bld_copy_bytes(&copy_options, "", 0, 0644, "/", &err),
+		      "a file over the folder .");
+	assert_int_equal(bld_copy_path(&copy_options, "none", "/", &err), SW_ENOTFOUND);
 }
 
 static void a_full_disk_fails_the_copy(void **state)
@@ -209,31 +209,32 @@ static void a_full_disk_fails_the_copy(void **state)
 
 	(void)state;
 	mount_destination("size=64k");
-	assert_int_equal(bld_copy_path(&copy, "d/file", "/small", &err), 0);
-	assert_text("/small", "text");
+	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/small", &err), 0);
+	assert_dest_file_text("/small", "text");
 	write_file("from/large", large);
-	assert_failed(bld_copy_path(&copy, "large", "/large", &err), "large: No space");
-	assert_failed(bld_copy_bytes(&copy, large, 1 << 18, 0644, "/large", &err),
+	assert_failed(bld_copy_path(&copy_options, "large", "/large", &err), "large: No space");
+	assert_failed(bld_copy_bytes(&copy_options, large, 1 << 18, 0644, "/large", &err),
 		      "write /large: No space");
 }
 
 static void an_entry_that_cannot_be_created_fails_the_copy(void **state)
 {
-	/* Each row holds a source path and a part of the expected error message. */
-	static const char *const rows[][2] = {{".", "create d: No space"},
-					      {"d", "create file: No space"},
-					      {"d/file", "create /: No space"},
-					      {"d/pipe", "create /: No space"}};
+	/* Each case is a source path and part of the expected error message. */
+	static const char *const cases[][2] = {{".", "create d: No space"},
+					       {"d", "create file: No space"},
+					       {"d/file", "create /: No space"},
+					       {"d/pipe", "create /: No space"}};
 
 	(void)state;
 	mount_destination("nr_inodes=1");
-	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		assert_failed(bld_copy_path(&copy, rows[i][0], "/", &err), rows[i][1]);
-	assert_failed(bld_copy_bytes(&copy, "", 0, 0644, "/a", &err), "create /a: No space");
+	for (size_t i = 0; i < SW_COUNT(cases); i++)
+		assert_failed(bld_copy_path(&copy_options, cases[i][0], "/", &err), cases[i][1]);
+	assert_failed(bld_copy_bytes(&copy_options, "", 0, 0644, "/a", &err),
+		      "create /a: No space");
 	assert_int_equal(unlink("from/d/file"), 0);
-	assert_failed(bld_copy_path(&copy, "d", "/", &err), "link link: No space");
+	assert_failed(bld_copy_path(&copy_options, "d", "/", &err), "link link: No space");
 	assert_int_equal(unlink("from/d/link"), 0);
-	assert_failed(bld_copy_path(&copy, "d", "/", &err), "create pipe: No space");
+	assert_failed(bld_copy_path(&copy_options, "d", "/", &err), "create pipe: No space");
 }
 
 static void a_copy_can_be_cancelled(void **state)
@@ -241,10 +242,10 @@ static void a_copy_can_be_cancelled(void **state)
 	atomic_bool cancel = true;
 
 	(void)state;
-	copy.cancel = &cancel;
-	assert_int_equal(bld_copy_path(&copy, ".", "/", &err), SW_ECANCELED);
+	copy_options.cancel = &cancel;
+	assert_int_equal(bld_copy_path(&copy_options, ".", "/", &err), SW_ECANCELED);
 	assert_false(sw_path_exists("to/d"));
-	assert_int_equal(bld_copy_path(&copy, "d/file", "/", &err), SW_ECANCELED);
+	assert_int_equal(bld_copy_path(&copy_options, "d/file", "/", &err), SW_ECANCELED);
 }
 
 static void the_depth_of_folders_is_limited(void **state)
@@ -255,29 +256,29 @@ static void the_depth_of_folders_is_limited(void **state)
 	for (int i = 0; i < DEPTH_MAX; i++)
 		assert_int_equal(mkdir(strcat(path, "/d"), 0755), 0);
 	assert_int_equal(bld_copy_digest(&src_root, "d", NULL, hex, &err), 0);
-	assert_int_equal(bld_copy_path(&copy, "d", "/", &err), 0);
+	assert_int_equal(bld_copy_path(&copy_options, "d", "/", &err), 0);
 	assert_int_equal(bld_copy_digest(&src_root, ".", NULL, hex, &err), SW_ETOOBIG);
-	assert_int_equal(bld_copy_path(&copy, ".", "/", &err), SW_ETOOBIG);
+	assert_int_equal(bld_copy_path(&copy_options, ".", "/", &err), SW_ETOOBIG);
 }
 
 static void wildcard_matches_are_sorted_and_relative(void **state)
 {
-	/* Each row holds a pattern and the paths that it matches. */
-	static const char *const rows[][2] = {{"/*/*", "d/file d/link d/more d/pipe "},
-					      {"d/*e", "d/file d/more d/pipe "},
-					      {"/d/../d/file", "d/file "},
-					      {"/", ". "},
-					      {"d/[", ""},
-					      {"none", ""}};
+	/* Each case is a pattern and the paths that it matches. */
+	static const char *const cases[][2] = {{"/*/*", "d/file d/link d/more d/pipe "},
+					       {"d/*e", "d/file d/more d/pipe "},
+					       {"/d/../d/file", "d/file "},
+					       {"/", ". "},
+					       {"d/[", ""},
+					       {"none", ""}};
 
 	(void)state;
 	write_file("from/d/more", "");
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		char **found = bld_copy_find_matches(&src_root, rows[i][0]), joined[64] = "";
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		char **found = bld_copy_find_matches(&src_root, cases[i][0]), joined[64] = "";
 
 		for (size_t k = 0; k < sw_strv_len(found); k++)
 			strcat(strcat(joined, found[k]), " ");
-		assert_string_equal(joined, rows[i][1]);
+		assert_string_equal(joined, cases[i][1]);
 		sw_strv_free(found);
 	}
 }
@@ -286,33 +287,33 @@ static void a_digest_covers_everything_but_times(void **state)
 {
 	static const struct {
 		const char *command;
-		bool changes_file, changes_folder;
-	} rows[] = {{"touch from/d/file", false, false},
-		    {"printf next >from/d/file", true, true},
-		    {"truncate -s 1M from/d/file", true, true},
-		    {"printf last | dd of=from/d/file bs=1K seek=999 conv=notrunc status=none",
-		     true, true},
-		    {"chmod 600 from/d/file", true, true},
-		    {"chown 9 from/d/file", true, true},
-		    {"chgrp 9 from/d/file", true, true},
-		    {"mv from/d/pipe from/d/queue", false, true},
-		    {"ln -sf else from/d/link && chown -h 3:4 from/d/link", false, true}};
+		bool file_digest_changes, folder_digest_changes;
+	} cases[] = {{"touch from/d/file", false, false},
+		     {"printf next >from/d/file", true, true},
+		     {"truncate -s 1M from/d/file", true, true},
+		     {"printf last | dd of=from/d/file bs=1K seek=999 conv=notrunc status=none",
+		      true, true},
+		     {"chmod 600 from/d/file", true, true},
+		     {"chown 9 from/d/file", true, true},
+		     {"chgrp 9 from/d/file", true, true},
+		     {"mv from/d/pipe from/d/queue", false, true},
+		     {"ln -sf else from/d/link && chown -h 3:4 from/d/link", false, true}};
 	char before[2][SW_SHA256_HEX_SIZE] = {"", ""}, after[2][SW_SHA256_HEX_SIZE] = {"", ""};
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		assert_int_equal(bld_copy_digest(&src_root, "d/file", NULL, before[0], &err), 0);
 		assert_int_equal(bld_copy_digest(&src_root, ".", NULL, before[1], &err), 0);
-		assert_int_equal(system(rows[i].command), 0);
+		assert_int_equal(system(cases[i].command), 0);
 		assert_int_equal(bld_copy_digest(&src_root, "d/file", NULL, after[0], &err), 0);
 		assert_int_equal(bld_copy_digest(&src_root, ".", NULL, after[1], &err), 0);
-		assert_int_equal(!sw_streq(before[0], after[0]), rows[i].changes_file);
-		assert_int_equal(!sw_streq(before[1], after[1]), rows[i].changes_folder);
+		assert_int_equal(!sw_streq(before[0], after[0]), cases[i].file_digest_changes);
+		assert_int_equal(!sw_streq(before[1], after[1]), cases[i].folder_digest_changes);
 	}
 	assert_int_equal(bld_copy_digest(&src_root, "none", NULL, after[0], &err), SW_ENOTFOUND);
 }
 
-static void links_cannot_escape_a_root_and_no_descriptor_leaks(void **state)
+static void symlinks_cannot_escape_a_root_and_descriptors_are_not_leaked(void **state)
 {
 	sw_autoclose int fd = -1;
 	struct bld_root missing;
@@ -330,7 +331,7 @@ static void links_cannot_escape_a_root_and_no_descriptor_leaks(void **state)
 	assert_int_equal(src_root.fd, -1);
 }
 
-static void an_overlay_leaves_nothing_behind(void **state)
+static void a_closed_overlay_mount_leaves_nothing_behind(void **state)
 {
 	sw_autofree char *store_dir = sw_asprintf("%s/store", test_dir);
 	sw_autofree char *empty_lower = NULL, *upper = NULL, *work = NULL;
@@ -380,9 +381,9 @@ static void leftover_mounts_are_removed_but_their_parent_folder_is_kept(void **s
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(copies_keep_owner_and_mode_and_clamp_times_to_the_epoch),
+		TEST(copies_keep_owner_and_mode_but_late_mtimes_are_clamped),
 		TEST(a_requested_owner_applies_to_copies_and_new_folders),
-		TEST(times_recorded_in_the_context_take_precedence),
+		TEST(mtimes_from_the_build_context_override_those_on_disk),
 		TEST(only_capabilities_and_user_xattrs_are_copied),
 		TEST(files_replace_files_but_not_folders),
 		TEST(a_full_disk_fails_the_copy),
@@ -391,8 +392,8 @@ int main(void)
 		TEST(the_depth_of_folders_is_limited),
 		TEST(wildcard_matches_are_sorted_and_relative),
 		TEST(a_digest_covers_everything_but_times),
-		TEST(links_cannot_escape_a_root_and_no_descriptor_leaks),
-		TEST(an_overlay_leaves_nothing_behind),
+		TEST(symlinks_cannot_escape_a_root_and_descriptors_are_not_leaked),
+		TEST(a_closed_overlay_mount_leaves_nothing_behind),
 		TEST(leftover_mounts_are_removed_but_their_parent_folder_is_kept),
 	};
 

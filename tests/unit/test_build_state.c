@@ -11,8 +11,8 @@
 #include <cmocka.h>
 
 /*
- * Registries and `image history` pair each layer with a step, skipping the steps that are marked as
- * empty.
+ * Registries and the `image history` command match layers to steps in order, skipping the steps
+ * that are marked as empty.
  */
 static void the_history_marks_steps_without_a_layer(void **state)
 {
@@ -56,7 +56,7 @@ static void environment_variables_override_build_arguments(void **state)
 	bld_state_fini(&s);
 }
 
-static void a_configuration_must_be_an_object(void **state)
+static void a_configuration_must_be_a_json_object(void **state)
 {
 	struct bld_state s;
 
@@ -120,7 +120,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_history_marks_steps_without_a_layer),
 		cmocka_unit_test(environment_variables_override_build_arguments),
-		cmocka_unit_test(a_configuration_must_be_an_object),
+		cmocka_unit_test(a_configuration_must_be_a_json_object),
 		cmocka_unit_test(entries_that_are_not_strings_are_skipped),
 		cmocka_unit_test(at_most_100_unset_variables_are_remembered),
 		cmocka_unit_test(the_history_keeps_a_step_that_is_not_utf8),

@@ -2,8 +2,9 @@
 // with: lib/sandbox.c lib/transcript.c
 // runs: swarm-tar
 /*
- * Tests complete builds, with options, changing contexts and real commands. The transcripts are in
- * data/builder. They use the format of lib/sandbox.h, and these commands:
+ * Tests complete builds that take options, run real commands, and see their context change. The
+ * transcripts are in data/builder, and lib/sandbox.h describes their format. This file adds the
+ * following commands:
  *
  *     with KEY[=VALUE]…   sets options for the next build
  *     build TEXT          builds "FROM scratch" followed by TEXT, in which "\n" is a newline
@@ -12,9 +13,9 @@
  *     stack N             mounts N copies of the last image's first layer
  *     show KEY…           prints a part of the last image's configuration
  *     image FIELDS        stores an image named "foreign", with these fields in its configuration
- *     use-cache ID        locks a cache folder, as another build would
+ *     use-cache ID        locks the folder of a cache mount, as another build would
  *     prune               prunes the cached steps and the unused images
- *     prune-pool BYTES    shrinks the pool of context files to this size
+ *     prune-pool BYTES    shrinks the stored files of earlier contexts to this total size
  *     sweep               cleans up after interrupted builds
  *
  * The context is the folder "ctx". After a build, the link "top" points to the image's top layer.
@@ -40,7 +41,7 @@
 #include <sys/stat.h>
 
 #define RUNTIME "/proc/self/exe"
-enum { MAX_TEXT = 16 << 20, DEFAULT_EPOCH = 1000000000 };
+enum { MAX_FILE_BYTES = 16 << 20, DEFAULT_EPOCH = 1000000000 };
 
 static struct {
 	char *run_dir, *cache_dir, *pool_dir;
@@ -48,25 +49,25 @@ static struct {
 	char **options; /* KEY=VALUE, for the next build */
 	json_t *config; /* the last image's configuration */
 	pthread_mutex_t lock;
-	unsigned n_done, n_cached; /* step counts for the last build */
+	unsigned n_steps_done, n_steps_cached; /* in the last build */
 	int locked_cache_fd;
 	atomic_bool cancel;
 } fixture = {.lock = PTHREAD_MUTEX_INITIALIZER, .locked_cache_fd = -1};
 
-/* ---- the OCI runtime: this program, started by the builder ---- */
+/* ---- a fake OCI runtime (the builder starts this same program as its runtime) ---- */
 
-static const char *string_member(const json_t *object, const char *key)
+static const char *get_json_string(const json_t *object, const char *key)
 {
 	return json_string_value(json_object_get(object, key));
 }
 
 static void apply_mount(const json_t *m)
 {
-	const char *source = string_member(m, "source"),
-		   *target = string_member(m, "destination") + 1;
+	const char *source = get_json_string(m, "source"),
+		   *target = get_json_string(m, "destination") + 1;
 	sw_autofree char *folder = sw_asprintf("./%s", target);
 	sw_autofree char *options = json_dumps(json_object_get(m, "options"), 0);
-	bool is_bind = sw_streq(string_member(m, "type"), "bind");
+	bool is_bind = sw_streq(get_json_string(m, "type"), "bind");
 	struct stat st;
 	bool is_file = is_bind && stat(source, &st) == 0 && !S_ISDIR(st.st_mode);
 
@@ -81,9 +82,9 @@ static void apply_mount(const json_t *m)
 }
 
 /*
- * Sets up the container's mounts, and runs its last argument in the host's shell. The shell starts
- * in the container's root. $CONFIG holds the container's configuration, and $TOP is the
- * transcript's folder.
+ * Sets up the container's mounts, and runs the last argument of the container's command in the
+ * host's shell. The shell starts in the container's root. $CONFIG holds the container's
+ * configuration, and $TOP is the folder in which the transcript runs.
  */
 static void run_container(const char *bundle)
 {
@@ -97,7 +98,7 @@ static void run_container(const char *bundle)
 	setenv("CONFIG", json_dumps(config, JSON_COMPACT), 1);
 	setenv("TOP", sw_asprintf("%s/../../..", bundle), 1);
 	SW_ASSERT(unshare(CLONE_NEWNS) == 0);
-	SW_ASSERT(chdir(string_member(json_object_get(config, "root"), "path")) == 0);
+	SW_ASSERT(chdir(get_json_string(json_object_get(config, "root"), "path")) == 0);
 	for (size_t i = 0; i < json_array_size(mounts); i++)
 		apply_mount(json_array_get(mounts, i));
 	for (size_t i = 0; i < json_array_size(env); i++)
@@ -176,11 +177,10 @@ static void prune_store(char *args)
 }
 
 /*
- * `text` is a step's name or a line of its output. The options "cancel", "unlock" and "prune" each
- * hold a prefix. When `text` starts with an option's prefix, the action that the option names is
- * performed.
+ * Runs the actions "cancel", "unlock" and "prune". An action runs if `text` starts with the value
+ * of the option of the same name. `text` is a step's name or a line of the step's output.
  */
-static void run_triggers(const char *text)
+static void run_triggered_actions(const char *text)
 {
 	if (has_option("cancel") && sw_skip_prefix(text, option_value("cancel")) != NULL)
 		fixture.cancel = true;
@@ -197,8 +197,8 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 
 	(void)ctx;
 	pthread_mutex_lock(&fixture.lock);
-	fixture.n_done += e->kind == BLD_EV_DONE;
-	fixture.n_cached += e->kind == BLD_EV_CACHED;
+	fixture.n_steps_done += e->kind == BLD_EV_DONE;
+	fixture.n_steps_cached += e->kind == BLD_EV_CACHED;
 	if (has_option("events"))
 		sandbox_print("#%u %s%s%s", e->step_number, kinds[e->kind], *text != 0 ? " " : "",
 			      text);
@@ -208,7 +208,7 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 		sandbox_print("| %s", text);
 	else if (e->kind == BLD_EV_WARNING && !has_option("fails"))
 		sandbox_print("%.*s", (int)strcspn(text, "\n"), text);
-	run_triggers(text);
+	run_triggered_actions(text);
 	pthread_mutex_unlock(&fixture.lock);
 }
 
@@ -220,7 +220,7 @@ static void add_entry(struct bld_context *c, const char *path, const struct stat
 	sw_autofree char *data = NULL;
 	size_t n = 0;
 
-	if (S_ISREG(st->st_mode) && sw_read_file(path, MAX_TEXT, &data, &n, NULL) == 0)
+	if (S_ISREG(st->st_mode) && sw_read_file(path, MAX_FILE_BYTES, &data, &n, NULL) == 0)
 		sw_sha256_hex(data, n, hex);
 	(void)!readlink(path, target, sizeof target - 1);
 	SW_ASSERT(bld_context_add(c, strchr(path, '/') + 1, st->st_mode, n, st->st_mtime, hex,
@@ -247,7 +247,7 @@ static struct bld_context *context_from_folder(char *folder)
 		sw_autofree char *data = NULL;
 		size_t n;
 
-		SW_ASSERT(sw_read_file(paths[missing[i]], MAX_TEXT, &data, &n, NULL) == 0);
+		SW_ASSERT(sw_read_file(paths[missing[i]], MAX_FILE_BYTES, &data, &n, NULL) == 0);
 		SW_ASSERT(bld_context_put(c, missing[i], data, n, true, NULL) == 0);
 	}
 	return c;
@@ -282,8 +282,8 @@ static void record_image(const char *id)
 	SW_ASSERT(sw_write_file_nosync("manifest", manifest, manifest_len, 0644, NULL) == 0);
 	json_decref(fixture.config);
 	fixture.config = json_loadb(config, config_len, 0, NULL);
-	if (fixture.n_done + fixture.n_cached > 0)
-		sandbox_print("%u done, %u cached", fixture.n_done, fixture.n_cached);
+	if (fixture.n_steps_done + fixture.n_steps_cached > 0)
+		sandbox_print("%u done, %u cached", fixture.n_steps_done, fixture.n_steps_cached);
 }
 
 static void run_build(const char *text, size_t text_len)
@@ -327,7 +327,7 @@ static void run_build(const char *text, size_t text_len)
 	sw_autofree char *id = NULL;
 	struct sw_error err = {0};
 
-	fixture.n_done = fixture.n_cached = 0;
+	fixture.n_steps_done = fixture.n_steps_cached = 0;
 	fixture.cancel = false;
 	unlink("top");
 	if (sandbox_check(bld_build(&host, &options, &id, &err), &err))
@@ -350,7 +350,7 @@ static void build_dockerfile(char *args)
 		memmove(s, s + 1, strlen(s));
 	}
 	if (*args == 0)
-		SW_ASSERT(sw_read_file("Dockerfile", MAX_TEXT, &text, &n, NULL) == 0);
+		SW_ASSERT(sw_read_file("Dockerfile", MAX_FILE_BYTES, &text, &n, NULL) == 0);
 	else
 		n = strlen(args);
 	run_build(text ?: args, n);
@@ -397,7 +397,7 @@ static void add_image(char *args)
 		      &err);
 }
 
-static void stack_layers(char *count)
+static void mount_layer_copies(char *count)
 {
 	const json_t *ids = json_object_get(json_object_get(fixture.config, "rootfs"), "diff_ids");
 	sw_autostrv char **layers = NULL;
@@ -464,7 +464,7 @@ int main(int argc, char **argv)
 		{"prune", prune_store},
 		{"prune-pool", prune_pool},
 		{"sweep", remove_leftovers},
-		{"stack", stack_layers},
+		{"stack", mount_layer_copies},
 	};
 
 	if (argc > 5) /* the builder has started this program as its OCI runtime */

@@ -1,9 +1,9 @@
 // links: agent_task
 // with: lib/bundle.c lib/msg_text.c lib/transcript.c
 /*
- * Tests how each part of a task's spec affects its OCI bundle (lib/bundle.h). Each line of the
- * transcripts in data/bundle (lib/transcript.h) is a TaskSpec. The expected output is what that
- * spec adds to the bundle of an empty spec.
+ * Tests how each part of a task's spec affects its OCI bundle (lib/bundle.h). Each input line of
+ * the transcripts in data/bundle (lib/transcript.h) is a TaskSpec. The expected output lists the
+ * bundle's settings that differ from those of an empty spec.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -23,13 +23,13 @@ static void run_line(struct transcript *t, const char *line)
 {
 	sw_automsg Pb__Revision *r =
 		msg_text_read(&pb__revision__descriptor, "task { container { } }");
-	sw_autostrv char **baseline = bundle_describe(r), **entries = NULL;
+	sw_autostrv char **baseline = bundle_describe(r), **settings = NULL;
 
 	msg_text_edit(r->task, line);
-	entries = bundle_describe(r);
-	for (char **entry = entries; *entry != NULL; entry++)
-		if (!sw_strv_has(baseline, *entry))
-			transcript_put(t, "", *entry);
+	settings = bundle_describe(r);
+	for (char **setting = settings; *setting != NULL; setting++)
+		if (!sw_strv_has(baseline, *setting))
+			transcript_put(t, "", *setting);
 }
 
 static void bundles_match_their_transcripts(void **state)

@@ -1,7 +1,7 @@
 // links: ca
 /*
- * Tests peer admission: a manager decides a peer's access and role from the cluster's state, not
- * from the certificate alone.
+ * Tests peer admission, and the initial objects of a new cluster. A manager decides a peer's access
+ * and role from the cluster's state, not from the certificate alone.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -15,7 +15,8 @@
 
 #include <cmocka.h>
 
-enum { NODE = 7, SIGNED_AT_MS = 5000 }; /* the peer's ID, and when its certificate was signed */
+/* The peer's ID, and when its certificate was signed. */
+enum { NODE_ID = 7, SIGNED_AT_MS = 5000 };
 
 struct fixture {
 	struct store *store;
@@ -69,7 +70,7 @@ static void add_node(struct fixture *f, Pb__NodeRole role)
 	Pb__Node *n = sw_new(Pb__Node);
 
 	pb__node__init(n);
-	n->id = NODE;
+	n->id = NODE_ID;
 	n->spec = sw_new(Pb__NodeSpec);
 	pb__node_spec__init(n->spec);
 	n->spec->role = role;
@@ -81,7 +82,7 @@ static void add_node(struct fixture *f, Pb__NodeRole role)
 static void set_role(struct fixture *f, Pb__NodeRole role, uint64_t raft_id)
 {
 	struct store_tx *tx = store_tx_new(f->store, ++f->now_ms);
-	Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, NODE);
+	Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID);
 
 	n->spec->role = role;
 	n->raft_id = raft_id;
@@ -92,17 +93,17 @@ static struct rpc_peer manager_peer(int64_t signed_at_ms)
 {
 	static struct sw_id_text id;
 
-	id = sw_id(NODE);
+	id = sw_id(NODE_ID);
 	return (struct rpc_peer){.role = RPC_ROLE_MANAGER,
-				 .node_id = NODE,
+				 .node_id = NODE_ID,
 				 .name = id.s,
 				 .serial = "1",
 				 .issued_ms = signed_at_ms};
 }
 
 /*
- * A demoted manager keeps its role until it has left the Raft group (its raft_id is 0), because its
- * Raft messages must be accepted until then.
+ * A demoted manager is still admitted as a manager while it is in the Raft group, so that its Raft
+ * messages are accepted. Once it has left the group, its raft_id is 0.
  */
 static void a_demoted_manager_is_admitted_as_a_worker(void **state)
 {
@@ -126,11 +127,11 @@ static void a_demoted_manager_is_admitted_as_a_worker(void **state)
 }
 
 /*
- * A manager that was down while other nodes were promoted does not know them as managers. It must
- * accept their Raft messages, but not any operator calls that they forward. Such peers are admitted
- * as "unconfirmed".
+ * A manager that was down may have missed a peer's promotion. It admits such a peer as an
+ * "unconfirmed" manager: it accepts the peer's Raft messages, but not the operator calls that the
+ * peer forwards.
  */
-static void the_certificate_decides_the_role_if_it_is_newer_than_the_store(void **state)
+static void a_certificate_that_is_newer_than_the_store_decides_the_role(void **state)
 {
 	struct fixture *f = fixture_new();
 	struct rpc_peer peer = manager_peer(SIGNED_AT_MS);
@@ -236,7 +237,7 @@ static void a_new_cluster_keeps_the_chosen_network_settings(void **state)
 	struct fixture *f = fixture_new();
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
 	const struct ca_bootstrap bootstrap = {.cluster_id = 1,
-					       .node_id = NODE,
+					       .node_id = NODE_ID,
 					       .ca_cert = "cert",
 					       .ca_key = "key",
 					       .manager_address = "10.0.0.1:2377",
@@ -258,7 +259,7 @@ static void a_new_cluster_has_its_first_node_and_default_settings(void **state)
 	struct fixture *f = fixture_new();
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
 	const struct ca_bootstrap bootstrap = {.cluster_id = 1,
-					       .node_id = NODE,
+					       .node_id = NODE_ID,
 					       .raft_id = 3,
 					       .ca_cert = "cert",
 					       .ca_key = "key",
@@ -271,7 +272,7 @@ static void a_new_cluster_has_its_first_node_and_default_settings(void **state)
 	sw_rand_init(&rand, 1);
 	ca_add_initial_objects(tx, &rand, &bootstrap);
 	commit(f, tx);
-	n = store_node(f->store, NODE);
+	n = store_node(f->store, NODE_ID);
 	assert_int_equal(n->raft_id, 3);
 	assert_int_equal(n->spec->role, PB__NODE_ROLE__MANAGER);
 	assert_int_equal(n->spec->availability, PB__AVAILABILITY__DRAIN);
@@ -287,7 +288,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_demoted_manager_is_admitted_as_a_worker),
-		cmocka_unit_test(the_certificate_decides_the_role_if_it_is_newer_than_the_store),
+		cmocka_unit_test(a_certificate_that_is_newer_than_the_store_decides_the_role),
 		cmocka_unit_test(a_promoted_worker_is_a_worker_until_it_has_a_new_certificate),
 		cmocka_unit_test(an_operator_that_is_not_in_the_store_is_refused),
 		cmocka_unit_test(a_revoked_certificate_is_refused),

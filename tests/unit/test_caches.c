@@ -1,7 +1,7 @@
 // links: build
 /*
- * Tests the folders behind RUN --mount=type=cache. They are kept between builds, locked while in
- * use, and pruned by age and size.
+ * Tests the cache folders that RUN --mount=type=cache mounts. They are kept between builds, locked
+ * while in use, and pruned by age and size.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -60,21 +60,24 @@ static char *make_cache(const char *id, int64_t seconds_ago)
 	return dir;
 }
 
-/* Calls bld_caches_prune and returns the number of removed caches. `ret_bytes` may be NULL. */
-static size_t prune(int64_t before_ms, uint64_t keep_bytes, uint64_t *ret_bytes)
+/*
+ * Removes the caches that were last used before the Unix time `cutoff_ms`, and then others until at
+ * most `keep_bytes` remain. Returns the number of removed caches. `ret_bytes` may be NULL.
+ */
+static size_t prune(int64_t cutoff_ms, uint64_t keep_bytes, uint64_t *ret_bytes)
 {
 	struct sw_error err = {0};
 	uint64_t ignored = 0;
 	size_t n = 0;
 
-	assert_int_equal(bld_caches_prune(cache_root, before_ms, keep_bytes, &n,
+	assert_int_equal(bld_caches_prune(cache_root, cutoff_ms, keep_bytes, &n,
 					  ret_bytes != NULL ? ret_bytes : &ignored, &err),
 			 0);
 	return n;
 }
 
 /* Counts the cache folders, including those that are being removed. */
-static size_t count_entries(void)
+static size_t count_cache_folders(void)
 {
 	DIR *d = opendir(cache_root);
 	size_t n = 0;
@@ -111,7 +114,7 @@ static void old_caches_are_removed(void **state)
 	assert_false(sw_path_exists(old));
 	assert_true(sw_path_exists(recent));
 	assert_in_range(bytes, 64 << 10, 200 << 10);
-	assert_int_equal(count_entries(), 1);
+	assert_int_equal(count_cache_folders(), 1);
 }
 
 static void the_least_recently_used_caches_are_removed_first(void **state)
@@ -126,7 +129,7 @@ static void the_least_recently_used_caches_are_removed_first(void **state)
 	assert_true(sw_path_exists(b));
 	assert_true(sw_path_exists(c));
 	assert_int_equal(prune(0, 0, NULL), 2);
-	assert_int_equal(count_entries(), 0);
+	assert_int_equal(count_cache_folders(), 0);
 }
 
 static void set_last_use(const char *dir, time_t unix_time)
@@ -159,10 +162,10 @@ static void a_cache_exactly_at_the_limits_is_kept_and_hard_links_count_once(void
 	assert_int_equal(freed, size);
 }
 
-static void caches_are_evicted_by_last_use_and_then_by_name(void **state)
+static void caches_are_removed_in_order_of_last_use_and_then_of_name(void **state)
 {
 	static const time_t last_used[] = {20, 40, 30, 30, 10, 50};
-	static const int eviction_order[] = {4, 0, 3, 2, 1, 5};
+	static const int removal_order[] = {4, 0, 3, 2, 1, 5};
 	char *dirs[SW_COUNT(last_used)];
 	uint64_t total_bytes = 0, sizes[SW_COUNT(last_used)];
 
@@ -175,11 +178,11 @@ static void caches_are_evicted_by_last_use_and_then_by_name(void **state)
 		assert_int_equal(rename(dir, dirs[i]), 0);
 		set_last_use(dirs[i], last_used[i]);
 	}
-	for (size_t i = 0; i < SW_COUNT(eviction_order); i++) {
+	for (size_t i = 0; i < SW_COUNT(removal_order); i++) {
 		assert_int_equal(prune(0, total_bytes - 1, NULL), 1);
-		assert_false(sw_path_exists(dirs[eviction_order[i]]));
-		total_bytes -= sizes[eviction_order[i]];
-		free(dirs[eviction_order[i]]);
+		assert_false(sw_path_exists(dirs[removal_order[i]]));
+		total_bytes -= sizes[removal_order[i]];
+		free(dirs[removal_order[i]]);
 	}
 }
 
@@ -214,7 +217,7 @@ static void a_symlink_in_place_of_a_cache_is_neither_followed_nor_pruned(void **
 	assert_true(bld_cache_open(cache_root, "a", BLD_SHARED, &dir, &fd, &err) < 0);
 	assert_null(strstr(err.msg, "lock"));
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
-	assert_int_equal(count_entries(), 1);
+	assert_int_equal(count_cache_folders(), 1);
 }
 
 /*
@@ -232,10 +235,10 @@ static void a_cache_is_not_pruned_while_its_predecessor_is_being_removed(void **
 	assert_int_equal(flock(fd, LOCK_SH), 0);
 	free(make_cache("a", 0));
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
-	assert_int_equal(count_entries(), 2);
+	assert_int_equal(count_cache_folders(), 2);
 }
 
-static void pruning_continues_after_failures_and_reports_the_first(void **state)
+static void pruning_continues_after_errors_and_reports_the_first_error(void **state)
 {
 	struct sw_error err = {0};
 	uint64_t bytes = 0;
@@ -244,7 +247,9 @@ static void pruning_continues_after_failures_and_reports_the_first(void **state)
 	(void)state;
 	free(make_cache("a", 1000));
 	for (int i = 1; i <= 2; i++) {
-		/* Removal first adds a leading dot, and fails because the name gets too long. */
+		/*
+		 * This folder can't be removed, because its name is too long to take a leading dot.
+		 */
 		sw_autofree char *dir = sw_asprintf("%s/%d%0254d", cache_root, i, 0);
 
 		assert_int_equal(mkdir(dir, 0755), 0);
@@ -275,10 +280,10 @@ static void a_cache_in_use_is_not_removed(void **state)
 	bld_cache_close(second_fd);
 	assert_int_equal(prune(sw_wall_ms() - 500000, UINT64_MAX, NULL), 0); /* used just now */
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 1);
-	assert_int_equal(count_entries(), 0);
+	assert_int_equal(count_cache_folders(), 0);
 }
 
-/* Opens the cache "a", freeing the previous *dir. Returns 1 if the cache is busy. */
+/* Opens the cache "a", after freeing the old string in *dir. Returns 1 if the cache is busy. */
 static int open_cache(enum bld_sharing sharing, char **dir, int *fd)
 {
 	struct sw_error err;
@@ -307,7 +312,7 @@ static void a_locked_cache_is_used_by_one_step_at_a_time(void **state)
 	bld_cache_close(first_fd);
 }
 
-static void private_caches_are_kept_but_not_shared(void **state)
+static void private_caches_are_reused_but_never_by_two_steps_at_once(void **state)
 {
 	char *dirs[BLD_MAX_PRIVATE_FOLDERS] = {NULL};
 	sw_autofree char *reopened = NULL;
@@ -319,7 +324,7 @@ static void private_caches_are_kept_but_not_shared(void **state)
 		assert_true(i == 0 || !sw_streq(dirs[i], dirs[i - 1]));
 	}
 	assert_int_equal(open_cache(BLD_PRIVATE, &reopened, &fd), 1);
-	assert_int_equal(count_entries(), BLD_MAX_PRIVATE_FOLDERS);
+	assert_int_equal(count_cache_folders(), BLD_MAX_PRIVATE_FOLDERS);
 	bld_cache_close(fds[1]);
 	assert_int_equal(open_cache(BLD_PRIVATE, &reopened, &fd), 0);
 	assert_string_equal(reopened, dirs[1]);
@@ -366,8 +371,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_cache_exactly_at_the_limits_is_kept_and_hard_links_count_once, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(caches_are_evicted_by_last_use_and_then_by_name,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			caches_are_removed_in_order_of_last_use_and_then_of_name, setup, teardown),
 		cmocka_unit_test_setup_teardown(opening_and_closing_both_count_as_use, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
@@ -377,12 +382,13 @@ int main(void)
 			a_cache_is_not_pruned_while_its_predecessor_is_being_removed, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			pruning_continues_after_failures_and_reports_the_first, setup, teardown),
+			pruning_continues_after_errors_and_reports_the_first_error, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(a_cache_in_use_is_not_removed, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_locked_cache_is_used_by_one_step_at_a_time, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(private_caches_are_kept_but_not_shared, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			private_caches_are_reused_but_never_by_two_steps_at_once, setup, teardown),
 		cmocka_unit_test_setup_teardown(leftovers_of_a_killed_agent_are_removed, setup,
 						teardown),
 		cmocka_unit_test(missing_cache_folders_are_not_an_error),

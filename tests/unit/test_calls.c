@@ -1,6 +1,7 @@
 // links: manager
 /*
- * Tests operators' calls to a real manager, including Raft and the RPC server. The agent is a fake.
+ * Tests the calls that an operator makes. The manager is real, with its Raft log and RPC server,
+ * but the agent is a fake.
  */
 #include "base/clock.h"
 #include "proto/peer.pb-c.h"
@@ -34,11 +35,11 @@ static int call_method(struct group *g, const char *path, const ProtobufCMessage
  * A write that specifies a subnet is exclusive: it is proposed only when no other write is in
  * progress.
  */
-static void writes_succeed_before_and_after_an_exclusive_one(void **state)
+static void writes_succeed_before_and_after_an_exclusive_write(void **state)
 {
 	struct group *g = *state;
 	Pb__NetworkCreateRequest request = PB__NETWORK_CREATE_REQUEST__INIT;
-	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *list[] = {&ipam};
+	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *ipam_list[] = {&ipam};
 	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
 
 	connect_as_operator(g);
@@ -47,7 +48,7 @@ static void writes_succeed_before_and_after_an_exclusive_one(void **state)
 	assert_int_equal(call_method(g, "/swarm.v1.Control/NetworkCreate", &request.base), 0);
 	net.name = (char *)"chosen";
 	ipam.subnet = (char *)"10.9.0.0/24";
-	net.ipam = list;
+	net.ipam = ipam_list;
 	net.n_ipam = 1;
 	assert_int_equal(call_method(g, "/swarm.v1.Control/NetworkCreate", &request.base), 0);
 	net.name = (char *)"second";
@@ -104,10 +105,10 @@ static void a_watch_shows_no_secrets(void **state)
 
 /* ---- logs ---- */
 
-enum { SERVICE = 0x300, LINE_TIME_MS = 1234567, MAX_REQUESTS = 10 };
+enum { SERVICE_ID = 0x300, LINE_TIME_MS = 1234567, MAX_REQUESTS = 10 };
 
 static struct {
-	unsigned requests;
+	unsigned n_requests;
 	int64_t since_ms[MAX_REQUESTS], tail[MAX_REQUESTS]; /* arguments of each request */
 } fake_agent;
 
@@ -119,9 +120,9 @@ static void agent_on_logs(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	struct sw_error err;
 
 	(void)arg;
-	assert_in_range(fake_agent.requests, 0, MAX_REQUESTS - 1);
-	fake_agent.since_ms[fake_agent.requests] = request->since_ms;
-	fake_agent.tail[fake_agent.requests++] = request->tail;
+	assert_in_range(fake_agent.n_requests, 0, MAX_REQUESTS - 1);
+	fake_agent.since_ms[fake_agent.n_requests] = request->since_ms;
+	fake_agent.tail[fake_agent.n_requests++] = request->tail;
 	line.time_ms = LINE_TIME_MS;
 	assert_true(rpc_stream_send(s, &line.base));
 	sw_fail(&err, SW_EUNAVAIL, "the agent is stopping");
@@ -164,7 +165,7 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
 	msg_set_str(&n->description->address, "127.0.0.1");
 	n->description->peer_port = (uint32_t)rpc_server_port(g->world->second_server);
 	pb__service__init(s);
-	s->id = SERVICE;
+	s->id = SERVICE_ID;
 	s->spec = sw_new(Pb__ServiceSpec);
 	pb__service_spec__init(s->spec);
 	msg_set_str(&s->spec->name, "web");
@@ -173,16 +174,16 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
 	s->spec->task->container = sw_new(Pb__ContainerSpec);
 	pb__container_spec__init(s->spec->task->container);
 	s->spec->replicas = 1;
-	s->revision_id = SERVICE + 2;
+	s->revision_id = SERVICE_ID + 2;
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
 	pb__revision__init(r);
 	r->id = s->revision_id;
-	r->service_id = SERVICE;
+	r->service_id = SERVICE_ID;
 	r->task = msg_clone_of(Pb__TaskSpec, s->spec->task);
 	store_tx_create(tx, PB__KIND__KIND_REVISION, r);
 	pb__task__init(t);
-	t->id = SERVICE + 1;
-	t->service_id = SERVICE;
+	t->id = SERVICE_ID + 1;
+	t->service_id = SERVICE_ID;
 	t->revision_id = r->id;
 	t->slot = 1;
 	t->node_id = WORKER_ID;
@@ -190,7 +191,10 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
 }
 
-/* Records a heartbeat from the agent, and runs the loop once. */
+/*
+ * Records a heartbeat from the agent, schedules a round of the leader's work, and runs the event
+ * loop once.
+ */
 static void run_with_heartbeat(struct group *g)
 {
 	leader_record_heartbeat(g->members[0].manager->leader, WORKER_ID, sw_mono_ms());
@@ -217,7 +221,7 @@ static void following_a_log_resumes_where_the_stream_broke(void **state)
 		     NULL);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	while (fake_agent.requests < 2)
+	while (fake_agent.n_requests < 2)
 		run_with_heartbeat(g);
 	assert_int_equal(fake_agent.tail[0], 5);
 	assert_int_equal(fake_agent.since_ms[0], 0);
@@ -229,7 +233,7 @@ static void following_a_log_resumes_where_the_stream_broke(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(writes_succeed_before_and_after_an_exclusive_one,
+		cmocka_unit_test_setup_teardown(writes_succeed_before_and_after_an_exclusive_write,
 						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(a_watch_shows_no_secrets, group_setup,
 						group_teardown),

@@ -84,24 +84,24 @@ static void signals_can_be_names_or_numbers(void **state)
 	assert_int_equal(rt_signal_number("SIGNONE"), 0);
 }
 
-static void every_added_and_dropped_capability_is_applied(void **state)
+static void every_entry_of_the_add_and_drop_lists_is_checked_and_applied(void **state)
 {
 	char *add[] = {"BPF", "cap_syslog", "OTHER"}, *drop[] = {"KILL", "CHOWN", "all", "OTHER"};
 	static const struct {
 		size_t n_add, n_drop; /* how many entries of `add` and `drop` are used */
 		bool privileged;
 		size_t n_caps; /* in the result; 0 if the lists are refused */
-	} rows[] = {{2, 0, false, 16}, {0, 2, false, 12}, {2, 3, false, 2},
-		    {0, 0, true, 41},  {3, 0, false, 0},  {0, 4, false, 0}};
+	} cases[] = {{2, 0, false, 16}, {0, 2, false, 12}, {2, 3, false, 2},
+		     {0, 0, true, 41},  {3, 0, false, 0},  {0, 4, false, 0}};
 
 	(void)state;
-	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		json_t *list = NULL;
 
-		assert_int_equal(rt_resolve_caps(add, rows[i].n_add, drop, rows[i].n_drop,
-						 rows[i].privileged, ALL_CAPS, &list, NULL),
-				 rows[i].n_caps > 0 ? 0 : SW_EINVAL);
-		assert_int_equal(json_array_size(list), rows[i].n_caps);
+		assert_int_equal(rt_resolve_caps(add, cases[i].n_add, drop, cases[i].n_drop,
+						 cases[i].privileged, ALL_CAPS, &list, NULL),
+				 cases[i].n_caps > 0 ? 0 : SW_EINVAL);
+		assert_int_equal(json_array_size(list), cases[i].n_caps);
 		json_decref(list);
 	}
 }
@@ -112,7 +112,7 @@ int main(void)
 		cmocka_unit_test(capabilities_are_added_and_dropped),
 		cmocka_unit_test(a_container_gets_no_capability_that_the_host_lacks),
 		cmocka_unit_test(signals_can_be_names_or_numbers),
-		cmocka_unit_test(every_added_and_dropped_capability_is_applied),
+		cmocka_unit_test(every_entry_of_the_add_and_drop_lists_is_checked_and_applied),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 // links: manager
 /*
- * Tests how a manager loads its certificate, and how it extends one that has expired. Raft is
- * simulated.
+ * Tests how a manager loads its certificate. If the certificate has expired, the manager extends it
+ * by signing a copy with the root CA's key, which is in the Raft log. Raft is simulated.
  */
 #include "base/clock.h"
 #include "tests/unit/manager_world.h"
@@ -55,8 +55,8 @@ static int fixture_teardown(void **state)
 }
 
 /*
- * Adds a row to the log entry. The row always holds a cluster object with the given root CA, even
- * if `kind` says otherwise.
+ * Adds a row (a changed object) to the log entry. The object is always a cluster with the given
+ * root CA, even if `kind` says otherwise.
  */
 static void add_row(Pb__Kind kind, const char *ca_cert, const char *ca_key,
 		    int64_t cert_lifetime_ms)
@@ -93,7 +93,7 @@ static void a_ca_from_an_unapplied_entry_can_extend_an_expired_certificate(void 
 	assert_false(pki_is_valid_at(&m->cert, sw_wall_ms() + 4 * DAY_MS));
 }
 
-static void a_certificate_is_not_extended_before_the_log_is_open(void **state)
+static void a_certificate_is_not_extended_before_the_raft_log_is_open(void **state)
 {
 	struct world *w = *state;
 	struct sw_error err;
@@ -142,7 +142,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_ca_from_an_unapplied_entry_can_extend_an_expired_certificate),
-		TEST(a_certificate_is_not_extended_before_the_log_is_open),
+		TEST(a_certificate_is_not_extended_before_the_raft_log_is_open),
 		TEST(a_missing_or_damaged_identity_is_refused),
 		TEST(a_certificate_that_names_no_node_is_refused),
 	};

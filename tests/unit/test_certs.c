@@ -1,5 +1,5 @@
 // links: image pki
-/* Tests how a registry's certificates are loaded from certs.d. */
+/* Tests how a registry's certificates are loaded from its subfolder of a certs.d folder. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -43,7 +43,7 @@ static void write_file(const char *host, const char *name, const char *text)
 }
 
 /* Loads the certificates for `host`. Three locations are searched, but only certs_dir has any. */
-static int load(const char *host, struct img_certs *certs)
+static int load_certs(const char *host, struct img_certs *certs)
 {
 	img_certs_fini(certs);
 	return img_certs_load((char *[]){"/dev/null", certs_dir, "/", NULL}, host, certs,
@@ -62,38 +62,38 @@ static void a_client_certificate_is_loaded_only_with_its_matching_key(void **sta
 	write_file("host:5000", "b.crt", "second");
 	write_file("host:5000", "README", "ignored");
 	write_file("host:5000", "client.cert", cert);
-	assert_int_equal(load("host:5000", &certs), SW_EPRECOND);
+	assert_int_equal(load_certs("host:5000", &certs), SW_EPRECOND);
 	write_file("host:5000", "client.key", other_key);
-	assert_int_equal(load("host:5000", &certs), SW_EPRECOND);
+	assert_int_equal(load_certs("host:5000", &certs), SW_EPRECOND);
 	assert_int_equal(ERR_peek_error(), 0);
 	write_file("host:5000", "client.key", key);
-	assert_int_equal(load("host:5000", &certs), 0);
+	assert_int_equal(load_certs("host:5000", &certs), 0);
 	assert_string_equal(certs.ca_pem, "first\nsecond\n");
 	assert_int_equal(certs.ca_pem_len, strlen(certs.ca_pem));
 	assert_int_equal(ERR_peek_error(), 0);
 	assert_int_equal(certs.n_client_certs, 1);
 	write_file("lone", "client.key", key);
-	assert_int_equal(load("lone", &certs), SW_EPRECOND);
+	assert_int_equal(load_certs("lone", &certs), SW_EPRECOND);
 	/* A file that can't be read, or that has the wrong kind of content, is an error. */
 	write_file("folder", "client.cert", cert);
 	write_file("folder/client.key", "file", "");
-	assert_int_not_equal(load("folder", &certs), 0);
+	assert_int_not_equal(load_certs("folder", &certs), 0);
 	write_file("swapped", "client.cert", key);
 	write_file("swapped", "client.key", key);
-	assert_int_equal(load("swapped", &certs), SW_EPRECOND);
+	assert_int_equal(load_certs("swapped", &certs), SW_EPRECOND);
 	assert_non_null(strstr(last_error.msg, "client.cert: no certificate found"));
 	write_file("swapped", "client.cert", cert);
 	write_file("swapped", "client.key", cert);
-	assert_int_equal(load("swapped", &certs), SW_EPRECOND);
+	assert_int_equal(load_certs("swapped", &certs), SW_EPRECOND);
 	assert_non_null(strstr(last_error.msg, "client.key: no unencrypted private key found"));
 	assert_int_equal(ERR_peek_error(), 0);
 	/* A host name that is not a plain folder name has no certificates. */
-	assert_true(load("lone/../host:5000", &certs) == 0 && certs.dir == NULL);
-	assert_true(load("", &certs) == 0 && certs.dir == NULL);
-	assert_true(load("..", &certs) == 0 && certs.dir == NULL);
+	assert_true(load_certs("lone/../host:5000", &certs) == 0 && certs.dir == NULL);
+	assert_true(load_certs("", &certs) == 0 && certs.dir == NULL);
+	assert_true(load_certs("..", &certs) == 0 && certs.dir == NULL);
 }
 
-static void write_pair(const char *host, int number, const char *cert, const char *key)
+static void write_cert_and_key(const char *host, int number, const char *cert, const char *key)
 {
 	char name[32];
 
@@ -114,17 +114,17 @@ static void oversized_and_unreadable_folders_are_refused(void **state)
 	for (char name[] = "1.crt"; *name <= '8'; name[0]++)
 		write_file("large", name, ca);
 	write_file("large", "9.crt", "");
-	assert_int_equal(load("large", &certs), 0);
+	assert_int_equal(load_certs("large", &certs), 0);
 	write_file("large", "9.crt", "x");
-	assert_int_equal(load("large", &certs), SW_ETOOBIG);
+	assert_int_equal(load_certs("large", &certs), SW_ETOOBIG);
 	assert_int_equal(pki_new_root("a", &cert, &key, NULL), 0);
 	for (int i = 0; i < 64; i++)
-		write_pair("many", i, cert, key);
-	assert_int_equal(load("many", &certs), 0);
-	write_pair("many", 64, cert, key);
-	assert_int_equal(load("many", &certs), SW_ETOOBIG);
+		write_cert_and_key("many", i, cert, key);
+	assert_int_equal(load_certs("many", &certs), 0);
+	write_cert_and_key("many", 64, cert, key);
+	assert_int_equal(load_certs("many", &certs), SW_ETOOBIG);
 	assert_int_equal(symlink("loop", symlink_loop), 0);
-	assert_int_not_equal(load("loop", &certs), 0);
+	assert_int_not_equal(load_certs("loop", &certs), 0);
 }
 
 /* Returns a self-signed certificate, as PEM, whose subject is `name`. The caller frees it. */
@@ -153,8 +153,8 @@ static char *new_cert(const char *name, EVP_PKEY *key)
 }
 
 /*
- * Returns the certificate that the client presents to a server that accepts only `ca`. If `ca` is
- * NULL, the server accepts any CA.
+ * Returns the certificate that the client presents to a server that trusts only the CA `ca`. If
+ * `ca` is NULL, the server accepts any CA.
  */
 static const X509 *presented_cert(const struct img_certs *certs, X509 *ca)
 {
@@ -188,30 +188,30 @@ static const X509 *presented_cert(const struct img_certs *certs, X509 *ca)
 static void the_first_certificate_from_an_accepted_ca_is_presented(void **state)
 {
 	sw_autofree char *root = NULL, *key_pem = NULL;
-	struct img_certs certs = {0}, other = {0};
+	struct img_certs certs = {0}, other_certs = {0};
 	EVP_PKEY *key;
 
 	(void)state;
 	assert_int_equal(pki_new_root("a", &root, &key_pem, NULL), 0);
-	write_pair("other", 0, root, key_pem);
-	assert_int_equal(load("other", &other), 0);
-	key = other.client_certs[0].key;
+	write_cert_and_key("other", 0, root, key_pem);
+	assert_int_equal(load_certs("other", &other_certs), 0);
+	key = other_certs.client_certs[0].key;
 	sw_autofree char *first = new_cert("first", key), *second = new_cert("second", key),
 			 *issuer = new_cert("issuer", key),
 			 *chain = sw_asprintf("%s%s", second, issuer);
 
-	write_pair("tls", 0, first, key_pem);
-	write_pair("tls", 1, chain, key_pem);
-	assert_int_equal(load("tls", &certs), 0);
+	write_cert_and_key("tls", 0, first, key_pem);
+	write_cert_and_key("tls", 1, chain, key_pem);
+	assert_int_equal(load_certs("tls", &certs), 0);
 	const struct img_cert *loaded = certs.client_certs;
 
 	assert_int_equal(sk_X509_num(loaded[1].chain), 1);
 	assert_ptr_equal(presented_cert(&certs, NULL), loaded[0].leaf);
 	assert_ptr_equal(presented_cert(&certs, loaded[1].leaf), loaded[1].leaf);
 	assert_ptr_equal(presented_cert(&certs, sk_X509_value(loaded[1].chain, 0)), loaded[1].leaf);
-	assert_null(presented_cert(&certs, other.client_certs[0].leaf));
+	assert_null(presented_cert(&certs, other_certs.client_certs[0].leaf));
 	img_certs_fini(&certs);
-	img_certs_fini(&other);
+	img_certs_fini(&other_certs);
 }
 
 int main(void)

@@ -17,8 +17,8 @@ static void subnets_are_parsed(void **state)
 	static const struct {
 		const char *text;
 		uint32_t addr;
-		unsigned prefix; /* 0 if invalid */
-	} rows[] = {
+		unsigned prefix_len; /* 0 if the text is invalid */
+	} cases[] = {
 		{"10.0.0.0/8", 0x0a000000, 8},
 		{"192.168.1.252/30", 0xc0a801fc, 30},
 		{"10.0.0.0/7", 0, 0},
@@ -35,20 +35,20 @@ static void subnets_are_parsed(void **state)
 	};
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		struct sw_error err = {0};
 		uint32_t addr = 0;
-		unsigned prefix = 0;
-		int rc = cidr_parse(rows[i].text, &addr, &prefix, &err);
+		unsigned prefix_len = 0;
+		int rc = cidr_parse(cases[i].text, &addr, &prefix_len, &err);
 
-		assert_int_equal(rc, rows[i].prefix != 0 ? 0 : SW_EINVAL);
-		assert_int_equal(addr, rows[i].addr);
-		assert_int_equal(prefix, rows[i].prefix);
+		assert_int_equal(rc, cases[i].prefix_len != 0 ? 0 : SW_EINVAL);
+		assert_int_equal(addr, cases[i].addr);
+		assert_int_equal(prefix_len, cases[i].prefix_len);
 		assert_true((err.msg[0] != 0) == (rc != 0));
 	}
 }
 
-static void errors_show_the_expected_form(void **state)
+static void parse_errors_describe_the_expected_format(void **state)
 {
 	static const char *const texts[] = {"10.0.0.0", "10.0.0.0/x", "100.100.100.1000/8"};
 	struct sw_error err;
@@ -72,13 +72,14 @@ static void overlap_is_symmetric(void **state)
 	assert_false(cidr_overlaps(0x0a000000, 8, 0x0b000000, 8));
 }
 
-static void address_pools_may_not_overlap(void **state)
+static void address_pools_must_be_valid_large_enough_and_disjoint(void **state)
 {
 	static const struct {
 		const char *pools[3];
-		unsigned subnet_size;
-		const char *message; /* NULL if valid */
-	} rows[] = {
+		unsigned subnet_size; /* the prefix length of each network's subnet */
+		const char
+			*message; /* part of the expected error, or NULL if the pools are valid */
+	} cases[] = {
 		{{"10.0.0.0/8"}, 20, NULL},
 		{{"10.0.0.0/20"}, 20, NULL},
 		{{"10.0.0.0/8"}, 8, NULL},
@@ -95,18 +96,18 @@ static void address_pools_may_not_overlap(void **state)
 	};
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		struct sw_error err = {0};
 		char *pools[3];
 		size_t n = 0;
 
-		for (; n < 3 && rows[i].pools[n] != NULL; n++)
-			pools[n] = (char *)rows[i].pools[n];
-		int rc = cidr_check_pools(pools, n, rows[i].subnet_size, &err);
+		for (; n < 3 && cases[i].pools[n] != NULL; n++)
+			pools[n] = (char *)cases[i].pools[n];
+		int rc = cidr_check_pools(pools, n, cases[i].subnet_size, &err);
 
-		assert_int_equal(rc, rows[i].message == NULL ? 0 : SW_EINVAL);
-		if (rows[i].message != NULL && strstr(err.msg, rows[i].message) == NULL)
-			fail_msg("row %zu: %s", i, err.msg);
+		assert_int_equal(rc, cases[i].message == NULL ? 0 : SW_EINVAL);
+		if (cases[i].message != NULL && strstr(err.msg, cases[i].message) == NULL)
+			fail_msg("case %zu: %s", i, err.msg);
 	}
 }
 
@@ -129,9 +130,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(subnets_are_parsed),
-		cmocka_unit_test(errors_show_the_expected_form),
+		cmocka_unit_test(parse_errors_describe_the_expected_format),
 		cmocka_unit_test(overlap_is_symmetric),
-		cmocka_unit_test(address_pools_may_not_overlap),
+		cmocka_unit_test(address_pools_must_be_valid_large_enough_and_disjoint),
 		cmocka_unit_test(every_pool_is_checked_against_every_other),
 	};
 
