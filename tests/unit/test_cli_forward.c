@@ -1,7 +1,8 @@
 // links: cli
 /*
- * Tests `swarmctl port-forward`, with real sockets on one side and a fake RPC layer on the other.
- * Each test is a list of steps, which run on the command's event loop.
+ * Tests `swarmctl port-forward`. The local client uses real sockets, while the RPC layer that leads
+ * to the task is a fake. Each test is a list of steps, which run on the command's event loop. A
+ * step performs an action or waits for an event, and returns true when it is done.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -21,17 +22,17 @@
 
 #pragma GCC diagnostic ignored "-Wunused-parameter" /* most fakes ignore their parameters */
 
-enum { TASK = 77 };
+enum { TASK_ID = 77 };
 
 /* The current call to the task's agent. */
 static struct rpc_stream {
 	const struct rpc_stream_ops *ops; /* NULL when the call has ended */
 	void *arg;
-	unsigned port, refused_sends;
+	unsigned task_port, refused_sends;
 	bool full; /* rpc_stream_send refuses data */
 	bool paused, half_closed, cancelled;
 	char received[16];
-} peer;
+} agent_call;
 
 static struct {
 	uv_loop_t loop;
@@ -46,7 +47,7 @@ int cmd_find_task_and_connect(struct cli *cli, const char *word, Pb__TaskLocatio
 			      struct rpc_channel **ret_channel, uv_loop_t **ret_loop,
 			      struct sw_error *err)
 {
-	ret->task_id = TASK;
+	ret->task_id = TASK_ID;
 	*ret_loop = &fixture.loop;
 	return 0;
 }
@@ -55,8 +56,8 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 			    const struct rpc_stream_ops *ops, void *arg)
 {
 	assert_int_equal(deadline_ms, 0);
-	peer = (struct rpc_stream){.ops = ops, .arg = arg, .full = true};
-	return &peer;
+	agent_call = (struct rpc_stream){.ops = ops, .arg = arg, .full = true};
+	return &agent_call;
 }
 
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o)
@@ -84,8 +85,8 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	const Pb__ForwardRequest *request = (const void *)m;
 
 	if (request->part_case == PB__FORWARD_REQUEST__PART_START) {
-		assert_int_equal(request->start->at->task_id, TASK);
-		s->port = request->start->port;
+		assert_int_equal(request->start->at->task_id, TASK_ID);
+		s->task_port = request->start->port;
 		return true;
 	}
 	s->refused_sends += s->full;
@@ -111,15 +112,16 @@ void rpc_stream_cancel(struct rpc_stream *s)
 
 static void end_call(int code)
 {
-	const struct rpc_stream_ops *ops = peer.ops;
+	const struct rpc_stream_ops *ops = agent_call.ops;
 
-	peer.ops = NULL;
-	ops->on_end(&peer, &(struct sw_error){.code = code, .msg = "the task has ended"}, peer.arg);
+	agent_call.ops = NULL;
+	ops->on_end(&agent_call, &(struct sw_error){.code = code, .msg = "the task has ended"},
+		    agent_call.arg);
 }
 
-static void steps_on_idle(uv_idle_t *h)
+static void run_step_on_idle(uv_idle_t *h)
 {
-	if (peer.cancelled && peer.ops != NULL)
+	if (agent_call.cancelled && agent_call.ops != NULL)
 		end_call(SW_ECANCELED);
 	else if (*fixture.step != NULL && (*fixture.step)())
 		fixture.step++;
@@ -132,7 +134,7 @@ static void connect_to(const char *address, unsigned port)
 	struct sockaddr_in addr = {AF_INET, htons((uint16_t)port), {inet_addr(address)}};
 
 	sw_close_p(&fixture.client_fd);
-	peer = (struct rpc_stream){0};
+	agent_call = (struct rpc_stream){0};
 	fixture.client_fd = socket(AF_INET, SOCK_STREAM, 0);
 	assert_int_equal(connect(fixture.client_fd, (struct sockaddr *)&addr, sizeof addr), 0);
 }
@@ -157,55 +159,55 @@ static bool connect_to_second_port(void)
 
 static bool call_begins(void)
 {
-	return peer.port != 0;
+	return agent_call.task_port != 0;
 }
 
 /* Increments *arg for a listener with SO_REUSEADDR, or a connection with TCP_NODELAY. */
-static void count_socket_with_option(uv_handle_t *h, void *arg)
+static void count_if_socket_option_set(uv_handle_t *h, void *arg)
 {
-	int fd, listening, on;
-	socklen_t n = sizeof on;
+	int fd, listening, is_set;
+	socklen_t n = sizeof is_set;
 
 	if (uv_fileno(h, &fd) != 0 ||
 	    getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listening, &n) != 0)
 		return;
-	assert_int_equal(listening ? getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, &n)
-				   : getsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, &n),
+	assert_int_equal(listening ? getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &is_set, &n)
+				   : getsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &is_set, &n),
 			 0);
-	*(unsigned *)arg += on != 0;
+	*(unsigned *)arg += is_set != 0;
 }
 
 static bool check_socket_options(void)
 {
 	unsigned n = 0;
 
-	uv_walk(&fixture.loop, count_socket_with_option, &n);
+	uv_walk(&fixture.loop, count_if_socket_option_set, &n);
 	assert_int_equal(n, 3); /* two listeners and a connection */
 	return true;
 }
 
-static bool client_sends(void)
+static bool client_sends_ping(void)
 {
-	assert_int_equal(peer.port, 8080);
+	assert_int_equal(agent_call.task_port, 8080);
 	assert_int_equal(write(fixture.client_fd, "ping", 4), 4);
 	return shutdown(fixture.client_fd, SHUT_WR) == 0;
 }
 
 static bool full_stream_becomes_writable(void)
 {
-	if (peer.refused_sends == 0)
+	if (agent_call.refused_sends == 0)
 		return false;
-	assert_false(peer.half_closed);
-	peer.full = false;
-	peer.ops->on_writable(&peer, peer.arg);
+	assert_false(agent_call.half_closed);
+	agent_call.full = false;
+	agent_call.ops->on_writable(&agent_call, agent_call.arg);
 	return true;
 }
 
-static bool input_reaches_the_task(void)
+static bool ping_reaches_the_task(void)
 {
-	if (peer.half_closed)
-		assert_string_equal(peer.received, "ping");
-	return peer.half_closed;
+	if (agent_call.half_closed)
+		assert_string_equal(agent_call.received, "ping");
+	return agent_call.half_closed;
 }
 
 static bool task_sends_until_paused(void)
@@ -216,8 +218,8 @@ static bool task_sends_until_paused(void)
 	assert_true(fixture.bytes_in_transit < 256 << 20);
 	reply.data = (ProtobufCBinaryData){sizeof data, data};
 	fixture.bytes_in_transit += sizeof data;
-	peer.ops->on_message(&peer, &reply.base, peer.arg);
-	return peer.paused;
+	agent_call.ops->on_message(&agent_call, &reply.base, agent_call.arg);
+	return agent_call.paused;
 }
 
 static bool task_closes_its_output(void)
@@ -225,7 +227,7 @@ static bool task_closes_its_output(void)
 	Pb__ForwardReply reply = PB__FORWARD_REPLY__INIT;
 
 	reply.end = true;
-	peer.ops->on_message(&peer, &reply.base, peer.arg);
+	agent_call.ops->on_message(&agent_call, &reply.base, agent_call.arg);
 	return true;
 }
 
@@ -237,18 +239,18 @@ static bool call_succeeds(void)
 
 static bool call_fails(void)
 {
-	assert_int_equal(peer.port, 65535);
+	assert_int_equal(agent_call.task_port, 65535);
 	end_call(SW_EUNAVAIL);
 	return true;
 }
 
-static bool client_sends_after_the_call(void)
+static bool client_sends_late_data(void)
 {
 	assert_int_equal(write(fixture.client_fd, "late", 4), 4);
 	return shutdown(fixture.client_fd, SHUT_WR) == 0;
 }
 
-static bool client_reads_to_the_end(void)
+static bool client_reads_until_eof(void)
 {
 	static char data[1 << 16];
 	ssize_t n = recv(fixture.client_fd, data, sizeof data, MSG_DONTWAIT);
@@ -262,10 +264,10 @@ static bool client_reads_to_the_end(void)
 
 static bool stream_resumes(void)
 {
-	return !peer.paused;
+	return !agent_call.paused;
 }
 
-static bool client_resets(void)
+static bool client_resets_connection(void)
 {
 	setsockopt(fixture.client_fd, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0},
 		   sizeof(struct linger));
@@ -275,8 +277,8 @@ static bool client_resets(void)
 
 static bool call_is_cancelled(void)
 {
-	assert_false(peer.half_closed);
-	return peer.cancelled;
+	assert_false(agent_call.half_closed);
+	return agent_call.cancelled;
 }
 
 static bool user_interrupts(void)
@@ -305,7 +307,7 @@ static int run_steps(bool (*const *steps)(void))
 	dup2(fixture.output_fd, 1);
 	uv_loop_init(&fixture.loop);
 	uv_idle_init(&fixture.loop, &fixture.idle);
-	uv_idle_start(&fixture.idle, steps_on_idle);
+	uv_idle_start(&fixture.idle, run_step_on_idle);
 	status = cli_main(SW_COUNT(argv) - 1, argv);
 	dup2(saved_stdout, 1);
 	uv_close((uv_handle_t *)&fixture.idle, NULL);
@@ -321,11 +323,12 @@ static int run_steps(bool (*const *steps)(void))
 
 static void both_directions_wait_for_a_slow_reader(void **state)
 {
-	assert_int_equal(
-		RUN(connect_to_first_port, call_begins, client_sends, full_stream_becomes_writable,
-		    input_reaches_the_task, task_sends_until_paused, task_closes_its_output,
-		    client_reads_to_the_end, stream_resumes, call_succeeds, sigterm_arrives),
-		0);
+	assert_int_equal(RUN(connect_to_first_port, call_begins, client_sends_ping,
+			     full_stream_becomes_writable, ping_reaches_the_task,
+			     task_sends_until_paused, task_closes_its_output,
+			     client_reads_until_eof, stream_resumes, call_succeeds,
+			     sigterm_arrives),
+			 0);
 }
 
 static void listeners_have_so_reuseaddr_and_connections_have_tcp_nodelay(void **state)
@@ -337,18 +340,18 @@ static void listeners_have_so_reuseaddr_and_connections_have_tcp_nodelay(void **
 static void queued_data_is_still_delivered_after_the_call_ends(void **state)
 {
 	assert_int_equal(RUN(connect_to_first_port, call_begins, task_sends_until_paused,
-			     call_succeeds, client_reads_to_the_end, sigterm_arrives),
+			     call_succeeds, client_reads_until_eof, sigterm_arrives),
 			 0);
 }
 
-static void input_after_the_end_of_the_call_is_dropped(void **state)
+static void client_data_sent_after_the_call_ends_is_dropped(void **state)
 {
 	assert_int_equal(RUN(connect_to_first_port, call_begins, task_sends_until_paused,
-			     call_succeeds, client_sends_after_the_call, client_reads_to_the_end,
+			     call_succeeds, client_sends_late_data, client_reads_until_eof,
 			     sigterm_arrives),
 			 0);
-	assert_int_equal(peer.refused_sends, 0);
-	assert_false(peer.half_closed);
+	assert_int_equal(agent_call.refused_sends, 0);
+	assert_false(agent_call.half_closed);
 }
 
 static void sigterm_ends_the_command_even_if_data_is_still_queued(void **state)
@@ -356,21 +359,21 @@ static void sigterm_ends_the_command_even_if_data_is_still_queued(void **state)
 	assert_int_equal(RUN(connect_to_first_port, call_begins, task_sends_until_paused,
 			     call_succeeds, sigterm_arrives),
 			 0);
-	assert_false(peer.cancelled);
+	assert_false(agent_call.cancelled);
 }
 
 static void a_failure_on_either_side_ends_only_that_connection(void **state)
 {
-	assert_int_equal(RUN(connect_to_first_port, call_begins, client_resets, call_is_cancelled,
-			     connect_to_second_port, call_begins, call_fails,
-			     client_reads_to_the_end, sigterm_arrives),
+	assert_int_equal(RUN(connect_to_first_port, call_begins, client_resets_connection,
+			     call_is_cancelled, connect_to_second_port, call_begins, call_fails,
+			     client_reads_until_eof, sigterm_arrives),
 			 0);
 }
 
 static void an_interrupt_cancels_open_calls(void **state)
 {
 	assert_int_equal(RUN(connect_to_first_port, call_begins, user_interrupts), 128 + SIGINT);
-	assert_true(peer.cancelled);
+	assert_true(agent_call.cancelled);
 }
 
 int main(void)
@@ -379,7 +382,7 @@ int main(void)
 		cmocka_unit_test(both_directions_wait_for_a_slow_reader),
 		cmocka_unit_test(listeners_have_so_reuseaddr_and_connections_have_tcp_nodelay),
 		cmocka_unit_test(queued_data_is_still_delivered_after_the_call_ends),
-		cmocka_unit_test(input_after_the_end_of_the_call_is_dropped),
+		cmocka_unit_test(client_data_sent_after_the_call_ends_is_dropped),
 		cmocka_unit_test(sigterm_ends_the_command_even_if_data_is_still_queued),
 		cmocka_unit_test(a_failure_on_either_side_ends_only_that_connection),
 		cmocka_unit_test(an_interrupt_cancels_open_calls),

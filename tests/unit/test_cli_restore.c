@@ -20,6 +20,7 @@
 
 #include <cmocka.h>
 
+/* The settings stored in the fake backup, including the addresses of the cluster's managers. */
 static Pb__ManagerBootstrap bootstrap = PB__MANAGER_BOOTSTRAP__INIT;
 static bool is_remote, is_forced;
 
@@ -70,8 +71,8 @@ char *backup_describe(const struct backup *b)
 }
 
 /*
- * Calls restore_prepare and returns its result. Checks that the backup's state is written to a
- * private file for the agent if, and only if, the call succeeds.
+ * Calls restore_prepare and returns its result. On success, the backup's state must have been
+ * written to a file with mode 0600, for the agent to read. On failure, that file must not exist.
  */
 static int prepare_and_check(struct sw_error *err)
 {
@@ -91,19 +92,20 @@ static int prepare_and_check(struct sw_error *err)
 	return rc;
 }
 
-static void a_cluster_is_not_restored_while_one_of_its_first_16_managers_answers(void **state)
+static void a_restore_is_refused_if_any_of_the_first_16_managers_is_running(void **state)
 {
-	struct sockaddr_in local = {.sin_family = AF_INET,
-				    .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	struct sockaddr_in listen_addr = {.sin_family = AF_INET,
+					  .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	sw_autoclose int listener = socket(AF_INET, SOCK_STREAM, 0);
 	char address[32], *managers[17];
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(bind(listener, (struct sockaddr *)&local, sizeof local), 0);
-	assert_int_equal(
-		getsockname(listener, (struct sockaddr *)&local, &(socklen_t){sizeof local}), 0);
-	snprintf(address, sizeof address, "127.0.0.1:%u", ntohs(local.sin_port));
+	assert_int_equal(bind(listener, (struct sockaddr *)&listen_addr, sizeof listen_addr), 0);
+	assert_int_equal(getsockname(listener, (struct sockaddr *)&listen_addr,
+				     &(socklen_t){sizeof listen_addr}),
+			 0);
+	snprintf(address, sizeof address, "127.0.0.1:%u", ntohs(listen_addr.sin_port));
 	for (size_t i = 0; i < SW_COUNT(managers); i++)
 		managers[i] = (char *)(i % 2 == 0 ? "no port" : "127.0.0.1:no-number");
 	managers[15] = address;
@@ -136,8 +138,7 @@ static void a_cluster_is_not_restored_through_a_remote_context(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(
-			a_cluster_is_not_restored_while_one_of_its_first_16_managers_answers),
+		cmocka_unit_test(a_restore_is_refused_if_any_of_the_first_16_managers_is_running),
 		cmocka_unit_test(a_cluster_is_not_restored_through_a_remote_context),
 	};
 

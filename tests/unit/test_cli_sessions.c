@@ -1,8 +1,8 @@
 // links: cli
 // with: lib/fake_manager.c lib/canned.c lib/msg_text.c
 /*
- * Tests commands that interact with the user while they run. Each runs as a child process on a
- * pseudo-terminal, against a fake manager.
+ * Tests swarmctl's interactive and long-running commands. Each command runs as a child process on a
+ * pseudo-terminal, and talks to a fake manager.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -33,7 +33,7 @@ static pid_t child_pid;
 
 /*
  * Starts a command. `answers` tells the fake manager how to respond (see lib/fake_manager.h). The
- * manager always has one task.
+ * fake cluster always contains one task, whose ID starts with "1task1".
  */
 static void start_command(const char *line, const char *answers)
 {
@@ -72,7 +72,7 @@ static void await_request(const char *text)
 		usleep(1000);
 }
 
-static bool has_echo(void)
+static bool echo_is_on(void)
 {
 	struct termios settings;
 
@@ -81,15 +81,15 @@ static bool has_echo(void)
 }
 
 /*
- * Returns the exit status, or 128 plus the signal number. Also checks that the terminal's mode was
- * restored.
+ * Returns the command's exit status, or 128 plus the number of the signal that killed it. Also
+ * checks that the terminal's mode was restored.
  */
 static int wait_for_exit(void)
 {
 	int status;
 
 	assert_int_equal(waitpid(child_pid, &status, 0), child_pid);
-	assert_true(has_echo());
+	assert_true(echo_is_on());
 	close(terminal_fd);
 	return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }
@@ -107,7 +107,7 @@ static void secrets_are_not_echoed(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		start_command(rows[i].line, "answer Info locked: true\n");
 		read_until(": ");
-		while (has_echo())
+		while (echo_is_on())
 			usleep(1000);
 		send_text(terminal_fd, "word\n");
 		assert_string_equal(read_until("\n"), "\r\n");
@@ -134,7 +134,7 @@ static void exec_forwards_every_keystroke_and_the_size_of_the_terminal(void **st
 	(void)state;
 	start_command("swarmctl exec -it 1task1 sh", "answer Exec ended: true code: 3\n");
 	await_request("Exec start");
-	while (has_echo())
+	while (echo_is_on())
 		usleep(1000);
 	send_text(terminal_fd, "\003"); /* Ctrl-C is meant for the remote command */
 	await_request("Exec data: <1 bytes>");
@@ -144,16 +144,19 @@ static void exec_forwards_every_keystroke_and_the_size_of_the_terminal(void **st
 	assert_non_null(strstr(manager->canned.requests, "Exec size { rows: 5 columns: 9 }"));
 }
 
-/* `exec` makes the terminal non-blocking in order to poll its input; this affects output too. */
+/*
+ * `exec` makes the terminal non-blocking in order to poll for input, so writes don't block either.
+ */
 static void exec_waits_for_a_slow_terminal(void **state)
 {
-	enum { SIZE = 200000 };
-	sw_autofree char *answer = sw_asprintf("answer Exec out: \"%0*d\" ended: true\n", SIZE, 0);
+	enum { OUTPUT_BYTES = 200000 };
+	sw_autofree char *answer =
+		sw_asprintf("answer Exec out: \"%0*d\" ended: true\n", OUTPUT_BYTES, 0);
 	size_t n = 0;
 
 	(void)state;
 	start_command("swarmctl exec -it 1task1 sh", answer);
-	while (has_echo())
+	while (echo_is_on())
 		usleep(1000);
 	send_text(terminal_fd, "a");
 	await_request("Exec data");
@@ -161,19 +164,19 @@ static void exec_waits_for_a_slow_terminal(void **state)
 		ioctl(terminal_fd, TIOCSWINSZ, &(struct winsize){.ws_row = 5, .ws_col = 9}), 0);
 	for (char c; read(terminal_fd, &c, 1) == 1 && c == '0';)
 		n++;
-	assert_int_equal(n, SIZE);
+	assert_int_equal(n, OUTPUT_BYTES);
 	assert_int_equal(wait_for_exit(), 0);
 }
 
 /* Reads the next line that port-forward prints, and connects to the port that it names. */
-static int connect_to_forward(const char *address)
+static int connect_to_forwarded_port(const char *address)
 {
 	struct sockaddr_in addr = {.sin_family = AF_INET, .sin_addr.s_addr = inet_addr(address)};
-	const char *colon = sw_skip_prefix(read_until("\n"), address);
+	const char *after_address = sw_skip_prefix(read_until("\n"), address);
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
-	assert_non_null(colon);
-	addr.sin_port = htons((uint16_t)strtol(colon + 1, NULL, 10));
+	assert_non_null(after_address);
+	addr.sin_port = htons((uint16_t)strtol(after_address + 1, NULL, 10));
 	assert_int_equal(connect(fd, (struct sockaddr *)&addr, sizeof addr), 0);
 	return fd;
 }
@@ -185,9 +188,9 @@ static void port_forward_relays_each_port_and_defaults_to_loopback(void **state)
 	(void)state;
 	start_command("swarmctl port-forward 1task1 0:80 127.0.0.2:0:81",
 		      "answer Forward data: \"pong\"\n");
-	sw_autoclose int idle_fd = connect_to_forward("127.0.0.1");
+	sw_autoclose int idle_fd = connect_to_forwarded_port("127.0.0.1");
 	await_request("node_id: 000000000000n } port: 80");
-	sw_autoclose int fd = connect_to_forward("127.0.0.2");
+	sw_autoclose int fd = connect_to_forwarded_port("127.0.0.2");
 	send_text(fd, "ping");
 	shutdown(fd, SHUT_WR);
 	assert_int_equal(recv(fd, reply, sizeof reply, MSG_WAITALL), 4);
@@ -203,7 +206,7 @@ static void port_forward_reports_a_refused_connection_and_continues(void **state
 	(void)state;
 	start_command("swarmctl port-forward 1task1 0:80",
 		      "refuse Forward SW_EIO connection refused\n");
-	close(connect_to_forward("127.0.0.1"));
+	close(connect_to_forwarded_port("127.0.0.1"));
 	read_until("port-forward: connection refused");
 	kill(child_pid, SIGTERM);
 	assert_int_equal(wait_for_exit(), 0);
@@ -268,7 +271,7 @@ static void a_writable_dashboard_prints_its_link_with_a_warning(void **state)
 	wait_for_exit();
 }
 
-static void a_waiting_command_shows_its_table_and_exits_on_sigterm(void **state)
+static void a_waiting_command_shows_progress_and_exits_on_sigterm(void **state)
 {
 	(void)state;
 	start_command("swarmctl service scale web=1",
@@ -279,7 +282,7 @@ static void a_waiting_command_shows_its_table_and_exits_on_sigterm(void **state)
 	assert_int_equal(wait_for_exit(), 130);
 }
 
-static void a_new_context_is_printed_unless_a_file_is_named(void **state)
+static void operator_issue_prints_the_credentials_by_default(void **state)
 {
 	(void)state;
 	start_command("swarmctl operator issue ann", "");
@@ -358,8 +361,8 @@ int main(void)
 		cmocka_unit_test(the_dashboard_is_read_only_by_default),
 		cmocka_unit_test(a_build_on_a_terminal_shows_live_progress),
 		cmocka_unit_test(a_writable_dashboard_prints_its_link_with_a_warning),
-		cmocka_unit_test(a_waiting_command_shows_its_table_and_exits_on_sigterm),
-		cmocka_unit_test(a_new_context_is_printed_unless_a_file_is_named),
+		cmocka_unit_test(a_waiting_command_shows_progress_and_exits_on_sigterm),
+		cmocka_unit_test(operator_issue_prints_the_credentials_by_default),
 		cmocka_unit_test(a_generated_service_name_is_based_on_the_image),
 		cmocka_unit_test(a_large_build_context_is_sent_in_parts),
 	};

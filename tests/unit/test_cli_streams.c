@@ -35,10 +35,10 @@ static struct rpc_stream {
 	void *arg;
 	struct sw_error status;
 	uint64_t deadline_ms;
-	bool full, input_ended, paused, was_paused;
-	unsigned calls;
+	bool full, client_done_sending, paused, was_paused;
+	unsigned n_calls;
 	unsigned failing_call; /* the first call that fails, counting from 1; 0 for none */
-	const ProtobufCMessage *const *replies; /* sent if their type suits the call */
+	const ProtobufCMessage *const *replies; /* each call gets those of its reply type */
 	const struct rpc_method *method;
 	int upload_fd, download_fd; /* where the peer saves uploads and reads downloads */
 } peer;
@@ -67,16 +67,16 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 static void peer_on_idle(uv_idle_t *h)
 {
 	static uint8_t data[2 << 20];
-	Pb__CopyReply part = PB__COPY_REPLY__INIT;
+	Pb__CopyReply reply = PB__COPY_REPLY__INIT;
 	ssize_t n;
 
 	if (peer.ops->on_writable != NULL)
 		peer.ops->on_writable(&peer, peer.arg);
-	if (peer.paused || !peer.input_ended)
+	if (peer.paused || !peer.client_done_sending)
 		return;
 	if ((n = read(peer.download_fd, data, sizeof data)) > 0) {
-		part.data = (ProtobufCBinaryData){(size_t)n, data};
-		peer.ops->on_message(&peer, &part.base, peer.arg);
+		reply.data = (ProtobufCBinaryData){(size_t)n, data};
+		peer.ops->on_message(&peer, &reply.base, peer.arg);
 		return;
 	}
 	for (const ProtobufCMessage *const *r = peer.replies; r != NULL && *r != NULL; r++)
@@ -93,9 +93,9 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 	peer.ops = ops;
 	peer.arg = arg;
 	peer.deadline_ms = deadline_ms;
-	peer.input_ended = false;
-	assert_true(++peer.calls < 200);
-	if (peer.calls == peer.failing_call)
+	peer.client_done_sending = false;
+	assert_true(++peer.n_calls < 200);
+	if (peer.n_calls == peer.failing_call)
 		peer.status.code = SW_EIO;
 	uv_idle_init((uv_loop_t *)c, &peer.idle);
 	uv_idle_start(&peer.idle, peer_on_idle);
@@ -134,12 +134,12 @@ void rpc_stream_pause(struct rpc_stream *s, bool paused)
 
 void rpc_stream_half_close(struct rpc_stream *s)
 {
-	s->input_ended = true;
+	s->client_done_sending = true;
 }
 
 void rpc_stream_cancel(struct rpc_stream *s)
 {
-	s->input_ended = true;
+	s->client_done_sending = true;
 	s->status.code = SW_ECANCELED;
 }
 
@@ -152,7 +152,7 @@ int cmd_find_task_and_connect(struct cli *cli, const char *word, Pb__TaskLocatio
 	return cli_client(cli, &c, err) ?: client_connect_manager(c, ret_channel, ret_loop, err);
 }
 
-static void calls_have_deadlines_and_only_safe_ones_are_retried(void **state)
+static void calls_have_deadlines_and_are_retried_only_when_that_is_safe(void **state)
 {
 	static const struct {
 		enum cli_method method;
@@ -190,7 +190,7 @@ static void calls_have_deadlines_and_only_safe_ones_are_retried(void **state)
 		if (rows[i].retried)
 			assert_in_range(fake_now_ms - start_ms, 10000, 12000);
 		else
-			assert_int_equal(peer.calls, 1);
+			assert_int_equal(peer.n_calls, 1);
 	}
 	client_free(c);
 }
@@ -200,7 +200,7 @@ static void commands_retry_with_growing_delays_and_then_give_up(void **state)
 {
 	static const struct {
 		const char *line;
-		int code, status; /* the result of each call, and the command's exit status */
+		int call_result, exit_status;
 		unsigned min_ms, max_ms, min_calls, max_calls;
 	} rows[] = {
 		{"swarmctl service update web", SW_ECONFLICT, 1, 10000, 11250, 13, 18},
@@ -211,20 +211,20 @@ static void commands_retry_with_growing_delays_and_then_give_up(void **state)
 	};
 	const Pb__RecoverReply recovered = PB__RECOVER_REPLY__INIT;
 	const Pb__ClusterReply leaderless = PB__CLUSTER_REPLY__INIT;
-	sw_automsg Pb__UsageReply *releasing = msg_text_read(
+	sw_automsg Pb__UsageReply *volume_being_released = msg_text_read(
 		&pb__usage_reply__descriptor, "nodes { volumes { name: data releasing: true } }");
 	const ProtobufCMessage *const replies[] = {&recovered.base, &leaderless.base,
-						   &releasing->base, NULL};
+						   &volume_being_released->base, NULL};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autostrv char **words = sw_strv_split(rows[i].line, ' ');
 		uint64_t start_ms = fake_now_ms;
 
 		peer = (struct rpc_stream){
-			.status.code = rows[i].code, .replies = replies, .download_fd = -1};
-		assert_int_equal(cli_main((int)sw_strv_len(words), words), rows[i].status);
+			.status.code = rows[i].call_result, .replies = replies, .download_fd = -1};
+		assert_int_equal(cli_main((int)sw_strv_len(words), words), rows[i].exit_status);
 		assert_in_range(fake_now_ms - start_ms, rows[i].min_ms, rows[i].max_ms);
-		assert_in_range(peer.calls, rows[i].min_calls, rows[i].max_calls);
+		assert_in_range(peer.n_calls, rows[i].min_calls, rows[i].max_calls);
 	}
 }
 
@@ -284,14 +284,14 @@ static void a_broken_pipe_on_standard_output_is_not_an_error(void **state)
 	signal(SIGPIPE, SIG_IGN);
 	for (int is_socket = 0; is_socket <= 1; is_socket++) {
 		sw_autoclose int saved_stdout = dup(1);
-		int ends[2], status;
+		int fds[2], status;
 
-		assert_int_equal(is_socket ? socketpair(AF_UNIX, SOCK_STREAM, 0, ends) : pipe(ends),
+		assert_int_equal(is_socket ? socketpair(AF_UNIX, SOCK_STREAM, 0, fds) : pipe(fds),
 				 0);
 		fflush(stdout);
-		dup2(ends[1], 1);
-		close(ends[0]);
-		close(ends[1]);
+		dup2(fds[1], 1);
+		close(fds[0]);
+		close(fds[1]);
 		status = cli_main(2, (char *[]){"swarmctl", "version", NULL});
 		dup2(saved_stdout, 1);
 		clearerr(stdout);
@@ -301,8 +301,9 @@ static void a_broken_pipe_on_standard_output_is_not_an_error(void **state)
 }
 
 /*
- * Runs a command with the file "big" as its input. Whatever the command sends is saved in the file
- * "sent". The peer replies with the contents of `download_path`, or with nothing if the path is "".
+ * Runs a command whose standard input is the file "big", which setup() creates. Whatever the
+ * command sends is saved in the file "sent". The peer replies with the contents of `download_path`,
+ * or with nothing if the path is "".
  */
 static int run_command(const char *line, const char *download_path)
 {
@@ -315,7 +316,7 @@ static int run_command(const char *line, const char *download_path)
 	return cli_main((int)sw_strv_len(words), words);
 }
 
-static void a_full_stream_loses_no_input(void **state)
+static void no_input_is_lost_when_the_stream_is_full(void **state)
 {
 	assert_int_equal(run_command("swarmctl cp - web:/", "") ?: system("cmp big sent"), 0);
 	/* The command fails because the peer sends no exit status. */
@@ -325,12 +326,12 @@ static void a_full_stream_loses_no_input(void **state)
 
 static void standard_input_stays_open_and_in_blocking_mode(void **state)
 {
-	int ends[2];
+	int fds[2];
 
-	assert_int_equal(pipe(ends), 0);
-	dup2(ends[0], 0);
-	close(ends[0]);
-	close(ends[1]);
+	assert_int_equal(pipe(fds), 0);
+	dup2(fds[0], 0);
+	close(fds[0]);
+	close(fds[1]);
 	peer = (struct rpc_stream){.download_fd = -1};
 	cli_main(5, (char *[]){"swarmctl", "exec", "-i", "web", "cat", NULL});
 	assert_int_equal(fcntl(0, F_GETFL), O_RDONLY);
@@ -338,14 +339,14 @@ static void standard_input_stays_open_and_in_blocking_mode(void **state)
 	assert_int_equal(fcntl(0, F_GETFL), O_RDONLY);
 }
 
-static void exec_without_input_closes_its_side_of_the_call(void **state)
+static void exec_without_input_half_closes_the_call(void **state)
 {
-	const Pb__ExecReply running = PB__EXEC_REPLY__INIT;
-	const ProtobufCMessage *const replies[] = {&running.base, NULL};
+	const Pb__ExecReply reply_without_status = PB__EXEC_REPLY__INIT;
+	const ProtobufCMessage *const replies[] = {&reply_without_status.base, NULL};
 
 	peer = (struct rpc_stream){.replies = replies, .download_fd = -1};
 	assert_int_equal(cli_main(4, (char *[]){"swarmctl", "exec", "web", "true", NULL}), 1);
-	assert_true(peer.input_ended);
+	assert_true(peer.client_done_sending);
 }
 
 static void a_call_is_cancelled_when_its_output_cannot_be_written(void **state)
@@ -392,10 +393,10 @@ static void a_ca_rotation_is_polled_until_the_timeout(void **state)
 	assert_int_equal(cli_main(4, (char *[]){"swarmctl", "ca", "rotate", "--timeout=30s", NULL}),
 			 EXIT_TIMEOUT);
 	assert_in_range(fake_now_ms - start_ms, 30000, 30625);
-	assert_in_range(peer.calls, 50, 90);
+	assert_in_range(peer.n_calls, 50, 90);
 }
 
-static void an_upload_follows_a_link_only_on_request(void **state)
+static void an_upload_follows_a_symlink_only_if_asked_to(void **state)
 {
 	assert_int_equal(run_command("swarmctl cp link web:/", "")
 				 ?: system("tar tvf sent | grep -q ^l"),
@@ -459,18 +460,18 @@ static void only_the_passphrase_of_a_new_backup_is_confirmed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(calls_have_deadlines_and_only_safe_ones_are_retried),
+		cmocka_unit_test(calls_have_deadlines_and_are_retried_only_when_that_is_safe),
 		cmocka_unit_test(commands_retry_with_growing_delays_and_then_give_up),
 		cmocka_unit_test(top_redraws_its_table_on_a_terminal_until_a_call_fails),
 		cmocka_unit_test(warnings_can_be_redirected),
 		cmocka_unit_test(a_command_has_one_client_and_a_default_run_directory),
 		cmocka_unit_test(a_broken_pipe_on_standard_output_is_not_an_error),
-		cmocka_unit_test(a_full_stream_loses_no_input),
+		cmocka_unit_test(no_input_is_lost_when_the_stream_is_full),
 		cmocka_unit_test(standard_input_stays_open_and_in_blocking_mode),
-		cmocka_unit_test(exec_without_input_closes_its_side_of_the_call),
+		cmocka_unit_test(exec_without_input_half_closes_the_call),
 		cmocka_unit_test(a_call_is_cancelled_when_its_output_cannot_be_written),
 		cmocka_unit_test(a_ca_rotation_is_polled_until_the_timeout),
-		cmocka_unit_test(an_upload_follows_a_link_only_on_request),
+		cmocka_unit_test(an_upload_follows_a_symlink_only_if_asked_to),
 		cmocka_unit_test(a_failed_upload_is_cancelled),
 		cmocka_unit_test(a_download_is_complete_when_cp_returns),
 		cmocka_unit_test(only_the_passphrase_of_a_new_backup_is_confirmed),

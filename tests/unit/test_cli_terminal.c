@@ -25,7 +25,7 @@ static struct termios settings_of(int fd)
 	return settings;
 }
 
-static void raw_mode_keeps_the_control_characters_and_is_undone_only_once(void **state)
+static void raw_mode_keeps_control_characters_and_a_second_restore_does_nothing(void **state)
 {
 	sw_autoclose int master = -1, slave = -1;
 	struct termios before;
@@ -44,17 +44,17 @@ static void raw_mode_keeps_the_control_characters_and_is_undone_only_once(void *
 	assert_int_equal(settings_of(slave).c_lflag, before.c_lflag);
 }
 
-static void bad_descriptors_are_reported_but_a_closed_pipe_is_not(void **state)
+static void bad_descriptors_are_reported_but_a_broken_pipe_is_not(void **state)
 {
 	sw_autoclose int saved_stderr = dup(STDERR_FILENO);
 	struct sw_error err;
-	int fds[2], input, rc;
+	int fds[2], input_fd, rc;
 
 	(void)state;
 	signal(SIGPIPE, SIG_IGN);
 	assert_int_not_equal(terminal_set_raw(-1, &err), 0);
 	assert_non_null(strstr(err.msg, "read the terminal's settings"));
-	assert_int_not_equal(terminal_open_pollable(-1, &input, &err), 0);
+	assert_int_not_equal(terminal_open_pollable(-1, &input_fd, &err), 0);
 	assert_non_null(strstr(err.msg, "standard input"));
 	assert_int_equal(pipe(fds), 0);
 	dup2(fds[0], STDERR_FILENO);
@@ -69,15 +69,15 @@ static void bad_descriptors_are_reported_but_a_closed_pipe_is_not(void **state)
 
 static void a_pipe_is_polled_directly(void **state)
 {
-	sw_autoclose int input = -1;
+	sw_autoclose int input_fd = -1;
 	struct stat original, returned;
 	int fds[2];
 
 	(void)state;
 	assert_int_equal(pipe(fds), 0);
-	assert_int_equal(terminal_open_pollable(fds[0], &input, NULL), 0);
+	assert_int_equal(terminal_open_pollable(fds[0], &input_fd, NULL), 0);
 	assert_int_equal(fstat(fds[0], &original), 0);
-	assert_int_equal(fstat(input, &returned), 0);
+	assert_int_equal(fstat(input_fd, &returned), 0);
 	assert_int_equal(returned.st_ino, original.st_ino);
 	close(fds[0]);
 	close(fds[1]);
@@ -86,8 +86,9 @@ static void a_pipe_is_polled_directly(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(raw_mode_keeps_the_control_characters_and_is_undone_only_once),
-		cmocka_unit_test(bad_descriptors_are_reported_but_a_closed_pipe_is_not),
+		cmocka_unit_test(
+			raw_mode_keeps_control_characters_and_a_second_restore_does_nothing),
+		cmocka_unit_test(bad_descriptors_are_reported_but_a_broken_pipe_is_not),
 		cmocka_unit_test(a_pipe_is_polled_directly),
 	};
 

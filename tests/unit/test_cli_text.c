@@ -1,6 +1,6 @@
 // links: cli
 // with: lib/msg_text.c
-/* Tests how swarmctl shows ages, sizes, sorted names, help and the live progress of a build. */
+/* Tests how swarmctl shows durations, sizes, sorted names, help and live build progress. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -77,7 +77,7 @@ static void timestamps_may_omit_the_seconds_or_the_time_of_day(void **state)
 		assert_int_equal(human_parse_time(invalid[i], 0, &ms, &err), SW_EINVAL);
 }
 
-static void help_aligns_the_options_of_a_command_with_the_global_ones(void **state)
+static void command_options_and_global_options_are_aligned_in_the_help(void **state)
 {
 	static const struct cli_option options[] = {
 		{.name = "longer-than-any-global-option", .help = "First"}, {0}};
@@ -129,7 +129,7 @@ static void the_help_ends_with_the_exit_statuses_and_a_hint(void **state)
 					 "command.\n"));
 }
 
-static void only_tables_are_aligned_and_last_cells_do_not_widen_columns(void **state)
+static void only_tables_are_aligned_and_the_last_cell_of_a_row_widens_no_column(void **state)
 {
 	static const char *const rows[][2] = {
 		{"{{.Name}}\t{{.Name}}", "web\tweb\n"},
@@ -167,23 +167,23 @@ static void a_job_counts_only_its_own_completed_tasks(void **state)
 	sw_automsg Pb__Service *job = msg_text_read(
 		&pb__service__descriptor,
 		"spec { mode: REPLICATED_JOB replicas: 3 } job { history { run: 1 } }");
-	Pb__Task own = PB__TASK__INIT, other;
-	ProtobufCMessage *items[] = {&own.base, &other.base};
+	Pb__Task own_task = PB__TASK__INIT, other_task;
+	ProtobufCMessage *items[] = {&own_task.base, &other_task.base};
 	const struct objects tasks = {items, 2};
 	uint64_t completed, total;
 
 	(void)state;
-	own.service_id = job->id = 5;
-	own.run = 1;
-	own.state = PB__TASK_STATE__TASK_COMPLETE;
-	other = own;
-	other.service_id = 6;
+	own_task.service_id = job->id = 5;
+	own_task.run = 1;
+	own_task.state = PB__TASK_STATE__TASK_COMPLETE;
+	other_task = own_task;
+	other_task.service_id = 6;
 	assert_true(cmd_count_completed_tasks(job, &tasks, &completed, &total));
 	assert_int_equal(completed, 1);
 	assert_int_equal(total, 3);
 	job->job->n_history = 0;
 	assert_true(cmd_count_completed_tasks(job, &tasks, &completed, &total));
-	job->job->n_history = 1; /* so that the entry is freed */
+	job->job->n_history = 1; /* so that the history entry is freed */
 	assert_int_equal(completed, 0);
 }
 
@@ -208,7 +208,11 @@ static void numbers_in_names_are_sorted_by_value(void **state)
 	assert_int_equal(human_natural_compare("n01", "n1"), 0);
 }
 
-static void report_step(struct build_progress *p, const char *text)
+/*
+ * Reports an event of a build step. `text` is a BuildStep message, in which `vertex` is the number
+ * of the step.
+ */
+static void report_step_event(struct build_progress *p, const char *text)
 {
 	sw_automsg Pb__BuildStep *step = msg_text_read(&pb__build_step__descriptor, text);
 
@@ -240,10 +244,10 @@ static void live_progress_keeps_the_last_output_of_a_failed_step(void **state)
 	struct build_progress *p = build_progress_new(true, false);
 
 	(void)state;
-	report_step(p, "vertex: 1 name: FROM kind: BUILD_STEP_CACHED");
-	report_step(p, "vertex: 2 name: COPY");
-	report_step(p, "vertex: 2 kind: BUILD_STEP_LINE text: copying");
-	report_step(p, "kind: BUILD_STEP_WARNING text: careful");
+	report_step_event(p, "vertex: 1 name: FROM kind: BUILD_STEP_CACHED");
+	report_step_event(p, "vertex: 2 name: COPY");
+	report_step_event(p, "vertex: 2 kind: BUILD_STEP_LINE text: copying");
+	report_step_event(p, "kind: BUILD_STEP_WARNING text: careful");
 	fake_now_ms += 500;
 	assert_string_equal(capture_drawing(build_progress_tick, p),
 			    "\033[2K[+] Building 0.5s (1/2) \n"
@@ -251,11 +255,11 @@ static void live_progress_keeps_the_last_output_of_a_failed_step(void **state)
 			    "\033[2K => COPY 0.5s\n"
 			    "\033[2K => => # copying \n\033[J");
 	assert_string_equal(capture_drawing(build_progress_tick, p), "");
-	report_step(p, "vertex: 3 name: RUN");
-	report_step(p, "vertex: 2 kind: BUILD_STEP_DONE ms: 700");
-	report_step(p, "vertex: 3 kind: BUILD_STEP_LINE text: first");
-	report_step(p, "vertex: 3 kind: BUILD_STEP_LINE text: second");
-	report_step(p, "vertex: 3 kind: BUILD_STEP_FAILED ms: 900");
+	report_step_event(p, "vertex: 3 name: RUN");
+	report_step_event(p, "vertex: 2 kind: BUILD_STEP_DONE ms: 700");
+	report_step_event(p, "vertex: 3 kind: BUILD_STEP_LINE text: first");
+	report_step_event(p, "vertex: 3 kind: BUILD_STEP_LINE text: second");
+	report_step_event(p, "vertex: 3 kind: BUILD_STEP_FAILED ms: 900");
 	assert_string_equal(capture_drawing(build_progress_end, p),
 			    "\033[4A\033[2K[+] Building 0.5s (3/3) \n"
 			    "\033[2K => CACHED FROM 0.0s\n"
@@ -269,7 +273,7 @@ static void live_progress_fits_the_terminal(void **state)
 {
 	static const struct {
 		struct winsize size;
-		int columns, first_step; /* the width used, and the first step that is shown */
+		int columns, first_step; /* the expected width, and the first step shown */
 	} rows[] = {
 		{{.ws_row = 10, .ws_col = 21}, 21, 10},
 		{{.ws_row = 10, .ws_col = 20}, 80, 3}, /* too narrow: 80x24 is assumed */
@@ -287,7 +291,7 @@ static void live_progress_fits_the_terminal(void **state)
 		for (int step = 1; step <= 14; step++) {
 			sw_autofree char *line = sw_asprintf("vertex: %d name: \"%d\"", step, step);
 
-			report_step(p, line);
+			report_step_event(p, line);
 		}
 		fake_now_ms += 100;
 		cfmakeraw(&raw);
@@ -317,11 +321,12 @@ int main(void)
 		cmocka_unit_test(durations_are_rounded_as_in_docker),
 		cmocka_unit_test(sizes_use_decimal_units_and_memory_uses_binary_units),
 		cmocka_unit_test(timestamps_may_omit_the_seconds_or_the_time_of_day),
-		cmocka_unit_test(help_aligns_the_options_of_a_command_with_the_global_ones),
+		cmocka_unit_test(command_options_and_global_options_are_aligned_in_the_help),
 		cmocka_unit_test(a_command_group_name_cannot_be_abbreviated),
 		cmocka_unit_test(the_manual_ends_with_the_exit_statuses),
 		cmocka_unit_test(the_help_ends_with_the_exit_statuses_and_a_hint),
-		cmocka_unit_test(only_tables_are_aligned_and_last_cells_do_not_widen_columns),
+		cmocka_unit_test(
+			only_tables_are_aligned_and_the_last_cell_of_a_row_widens_no_column),
 		cmocka_unit_test(a_port_with_an_unknown_protocol_is_still_shown),
 		cmocka_unit_test(a_job_counts_only_its_own_completed_tasks),
 		cmocka_unit_test(a_generated_name_uses_at_most_40_characters_of_the_image_name),

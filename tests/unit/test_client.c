@@ -34,12 +34,13 @@ static struct client *client;
 static struct sw_error error;
 static const Pb__Empty empty = PB__EMPTY__INIT;
 
-/* The remote end of every call. Replies are written as text (lib/msg_text.h). */
+/* The remote end of every call. The test specifies replies in the format of lib/msg_text.h. */
 static struct rpc_stream {
 	/* These are set by the test. */
-	unsigned duration_ms;    /* of each call, unless it is cancelled */
-	const char *reply;       /* sent once in each call */
-	const char *first_reply; /* if set, the first call sends this and fails (SW_ENOTLEADER) */
+	unsigned duration_ms; /* how long each call lasts, unless it is cancelled */
+	const char *reply;    /* sent once in each call */
+	/* If this is set, the first call gets this reply instead, and fails with SW_ENOTLEADER. */
+	const char *first_reply;
 	unsigned reply_after_ms;
 	const char *resolve_reply; /* the reply to ImageResolve */
 	const char *quorum_reply;  /* the reply to Quorum, or NULL for a failure */
@@ -48,7 +49,7 @@ static struct rpc_stream {
 	/* These are recorded by the fakes. */
 	struct rpc_channel_options options;
 	uint64_t deadline_ms;
-	unsigned calls, elapsed_ms, quorum_calls, n_sent, half_closes, cancels;
+	unsigned n_calls, elapsed_ms, n_quorum_calls, n_sent, n_half_closes, n_cancels;
 	uv_idle_t idle;
 	const struct rpc_method *method;
 	const struct rpc_stream_ops *ops;
@@ -75,7 +76,7 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 {
 }
 
-/* The client uses rpc_unary only for Quorum. */
+/* The client uses rpc_unary only for Quorum, which asks which managers are not answering. */
 void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
 	       uint64_t deadline_ms,
 	       void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *), void *arg)
@@ -85,15 +86,15 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 
 	assert_ptr_equal(c, peer.idle.loop);
 	assert_int_equal(deadline_ms, 1000);
-	peer.quorum_calls++;
+	peer.n_quorum_calls++;
 	cb(reply, &(struct sw_error){.code = reply != NULL ? 0 : SW_ETIMEOUT}, arg);
 }
 
 static void peer_on_idle(uv_idle_t *h)
 {
-	bool loses_leader = peer.first_reply != NULL && peer.calls == 1;
-	const char *text = loses_leader ? peer.first_reply : peer.reply;
-	struct sw_error status = {.code = loses_leader ? SW_ENOTLEADER : peer.code};
+	bool fails_as_not_leader = peer.first_reply != NULL && peer.n_calls == 1;
+	const char *text = fails_as_not_leader ? peer.first_reply : peer.reply;
+	struct sw_error status = {.code = fails_as_not_leader ? SW_ENOTLEADER : peer.code};
 
 	if (peer.method == &cli_methods[METHOD_ImageResolve])
 		text = peer.resolve_reply;
@@ -104,10 +105,10 @@ static void peer_on_idle(uv_idle_t *h)
 
 		peer.ops->on_message(&peer, reply, peer.arg);
 	}
-	if (peer.cancels == 0 && peer.elapsed_ms < peer.duration_ms)
+	if (peer.n_cancels == 0 && peer.elapsed_ms < peer.duration_ms)
 		return;
 	uv_close((uv_handle_t *)h, NULL);
-	if (peer.cancels > 0)
+	if (peer.n_cancels > 0)
 		status.code = SW_ECANCELED;
 	peer.ops->on_end(&peer, &status, peer.arg);
 }
@@ -115,7 +116,7 @@ static void peer_on_idle(uv_idle_t *h)
 struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t deadline_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
-	assert_true(++peer.calls < 200);
+	assert_true(++peer.n_calls < 200);
 	peer.method = m;
 	peer.ops = ops;
 	peer.arg = arg;
@@ -145,12 +146,12 @@ void rpc_stream_pause(struct rpc_stream *s, bool paused)
 
 void rpc_stream_half_close(struct rpc_stream *s)
 {
-	s->half_closes++;
+	s->n_half_closes++;
 }
 
 void rpc_stream_cancel(struct rpc_stream *s)
 {
-	s->cancels++;
+	s->n_cancels++;
 }
 
 int cmd_find_task_and_connect(struct cli *cli, const char *word, Pb__TaskLocation *ret,
@@ -167,11 +168,12 @@ static int run_command(const char *line)
 	return cli_main((int)sw_strv_len(words), words);
 }
 
-static int run_stream(enum cli_method m, struct client_stream_ops ops, void *arg)
+static int run_streaming_call(enum cli_method m, struct client_stream_ops ops, void *arg)
 {
 	return client_stream(client, m, ops.next != NULL ? NULL : &empty.base, &ops, arg, &error);
 }
 
+/* Replaces the client. `context` names a saved connection to a remote cluster, or is NULL. */
 static void reconnect(const char *run_dir, const char *context)
 {
 	client_free(client);
@@ -183,9 +185,9 @@ static void reconnect(const char *run_dir, const char *context)
 
 static void only_calls_to_the_agent_fail_fast(void **state)
 {
-	assert_int_equal(run_stream(METHOD_Info, (struct client_stream_ops){0}, NULL), 0);
+	assert_int_equal(run_streaming_call(METHOD_Info, (struct client_stream_ops){0}, NULL), 0);
 	assert_true(peer.options.fail_fast);
-	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), 0);
+	assert_int_equal(run_streaming_call(METHOD_List, (struct client_stream_ops){0}, NULL), 0);
 	assert_false(peer.options.fail_fast);
 }
 
@@ -195,23 +197,26 @@ static void the_client_waits_five_seconds_for_a_manager_to_start(void **state)
 
 	reconnect("starting", NULL);
 	peer.reply = "in_cluster: true role: MANAGER";
-	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), SW_EUNAVAIL);
+	assert_int_equal(run_streaming_call(METHOD_List, (struct client_stream_ops){0}, NULL),
+			 SW_EUNAVAIL);
 	assert_non_null(strstr(error.msg, "it may be starting"));
 	assert_in_range(fake_now_ms - start_ms, 5000, 5052);
 	peer = (struct rpc_stream){.reply = "role: MANAGER"};
-	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), SW_EPRECOND);
-	assert_int_equal(peer.calls, 1);
+	assert_int_equal(run_streaming_call(METHOD_List, (struct client_stream_ops){0}, NULL),
+			 SW_EPRECOND);
+	assert_int_equal(peer.n_calls, 1);
 }
 
-static void the_error_for_an_inaccessible_socket_suggests_root(void **state)
+static void the_error_for_an_inaccessible_socket_suggests_running_as_root(void **state)
 {
 	static const enum cli_method methods[] = {METHOD_Info, METHOD_List};
 
 	if (seteuid(65534) != 0) /* the user "nobody" */
 		skip();
 	for (size_t i = 0; i < SW_COUNT(methods); i++) {
-		assert_int_equal(run_stream(methods[i], (struct client_stream_ops){0}, NULL),
-				 SW_EDENIED);
+		assert_int_equal(
+			run_streaming_call(methods[i], (struct client_stream_ops){0}, NULL),
+			SW_EDENIED);
 		assert_non_null(strstr(error.msg, "run this command as root"));
 	}
 }
@@ -245,14 +250,15 @@ static void the_managers_of_a_context_are_tried_in_turn(void **state)
 	expect_new_channel(1, "b:2", "b:2");
 	expect_new_channel(2, "a:1", "a:1");
 	/* If no other manager answers, retries stay on the current channel. */
-	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), 0);
+	assert_int_equal(run_streaming_call(METHOD_List, (struct client_stream_ops){0}, NULL), 0);
 	peer = (struct rpc_stream){.code = SW_EUNAVAIL};
 	assert_int_equal(client_get(client, PB__KIND__KIND_NODE, "a", NULL, &error), SW_EUNAVAIL);
-	assert_true(peer.calls > 10);
+	assert_true(peer.n_calls > 10);
 	assert_null(strstr(error.msg, "none of"));
 	reconnect(dir, "ann");
 	peer.code = SW_EUNAVAIL;
-	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), SW_EUNAVAIL);
+	assert_int_equal(run_streaming_call(METHOD_List, (struct client_stream_ops){0}, NULL),
+			 SW_EUNAVAIL);
 	assert_int_equal(peer.options.connect_ms, 4000);
 	assert_int_equal(peer.deadline_ms, 6000);
 	free(text);
@@ -268,7 +274,7 @@ static void a_slow_call_warns_once_if_the_managers_have_no_majority(void **state
 {
 	static const struct {
 		enum cli_method method;
-		unsigned duration_ms, quorum_calls;
+		unsigned duration_ms, n_quorum_calls;
 		const char *quorum_reply, *warning;
 	} rows[] = {
 		{METHOD_List, 1990, 0, "lost: a", NULL},
@@ -293,16 +299,17 @@ static void a_slow_call_warns_once_if_the_managers_have_no_majority(void **state
 					   .quorum_reply = rows[i].quorum_reply};
 		cli_redirect_warnings(f);
 		for (int call = 0; call < 2; call++)
-			assert_int_equal(
-				run_stream(rows[i].method, (struct client_stream_ops){0}, NULL), 0);
+			assert_int_equal(run_streaming_call(rows[i].method,
+							    (struct client_stream_ops){0}, NULL),
+					 0);
 		cli_redirect_warnings(NULL);
 		fclose(f);
 		assert_string_equal(text, rows[i].warning != NULL ? expected : "");
-		assert_int_equal(peer.quorum_calls, rows[i].quorum_calls);
+		assert_int_equal(peer.n_quorum_calls, rows[i].n_quorum_calls);
 	}
 }
 
-static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
+static int next_upload_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 {
 	int *remaining = arg;
 
@@ -313,22 +320,23 @@ static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 static void an_upload_half_closes_once_and_pauses_on_a_full_queue(void **state)
 {
 	static const struct {
-		int messages, code;
+		int n_messages, code;
 		bool refused;
-		unsigned n_sent, half_closes;
+		unsigned n_sent, n_half_closes;
 	} rows[] = {{2, 0, false, 2, 1}, {9, 0, false, 4, 0}, {9, SW_EFULL, true, 1, 0}};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		int remaining = rows[i].messages;
+		int remaining = rows[i].n_messages;
 
 		peer = (struct rpc_stream){.duration_ms = 20, .refuses_messages = rows[i].refused};
-		assert_int_equal(run_stream(METHOD_ImageLoad,
-					    (struct client_stream_ops){.next = next_message},
-					    &remaining),
-				 rows[i].code);
+		assert_int_equal(
+			run_streaming_call(METHOD_ImageLoad,
+					   (struct client_stream_ops){.next = next_upload_message},
+					   &remaining),
+			rows[i].code);
 		assert_in_range(peer.n_sent, rows[i].n_sent, rows[i].n_sent + rows[i].refused);
-		assert_int_equal(peer.half_closes, rows[i].half_closes);
-		assert_int_equal(peer.cancels > 0, rows[i].refused);
+		assert_int_equal(peer.n_half_closes, rows[i].n_half_closes);
+		assert_int_equal(peer.n_cancels > 0, rows[i].refused);
 	}
 }
 
@@ -348,20 +356,21 @@ static void a_call_stopped_by_the_client_is_cancelled_once_and_succeeds(void **s
 {
 	const struct client_stream_ops ops = {
 		.on_message = count_on_message, .on_tick = stop_on_tick, .tick_ms = 1};
-	unsigned callbacks = 0;
+	unsigned n_callbacks = 0;
 
 	peer.duration_ms = 20;
-	assert_int_equal(run_stream(METHOD_Watch, ops, &callbacks), 0);
-	assert_int_equal(callbacks, 1);
-	assert_int_equal(peer.cancels, 1);
+	assert_int_equal(run_streaming_call(METHOD_Watch, ops, &n_callbacks), 0);
+	assert_int_equal(n_callbacks, 1);
+	assert_int_equal(peer.n_cancels, 1);
 }
 
 static void a_request_that_is_too_large_fails(void **state)
 {
 	peer = (struct rpc_stream){.refuses_messages = true, .duration_ms = 20};
-	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), SW_ETOOBIG);
+	assert_int_equal(run_streaming_call(METHOD_List, (struct client_stream_ops){0}, NULL),
+			 SW_ETOOBIG);
 	assert_int_equal(run_command("swarmctl exec web ls"), 1);
-	assert_int_equal(peer.cancels, 1);
+	assert_int_equal(peer.n_cancels, 1);
 }
 
 static void a_retry_discards_the_replies_of_the_failed_call(void **state)
@@ -425,14 +434,14 @@ static void exec_with_a_terminal_keeps_its_stream_open_to_send_resizes(void **st
 {
 	peer.reply = "ended: true";
 	assert_int_equal(run_command("swarmctl exec -t web top"), 0);
-	assert_int_equal(peer.half_closes, 0);
+	assert_int_equal(peer.n_half_closes, 0);
 }
 
 static bool cancel_on_tick(void *arg)
 {
 	struct sigaction action;
 
-	/* This observer is not interruptible, so the client leaves signals alone. */
+	/* This build's observer does not ask for signal handling, so no handler is installed. */
 	assert_int_equal(sigaction(SIGTERM, NULL, &action), 0);
 	assert_true(action.sa_handler == SIG_DFL || action.sa_handler == SIG_IGN);
 	return false;
@@ -448,7 +457,7 @@ static void an_observer_can_cancel_a_build(void **state)
 				 client, &b, &(struct build_observer){.on_tick = cancel_on_tick},
 				 NULL, &error),
 			 SW_ECANCELED);
-	assert_int_equal(peer.cancels, 1);
+	assert_int_equal(peer.n_cancels, 1);
 	build_request_fini(&b);
 }
 
@@ -460,10 +469,10 @@ static bool continue_on_tick(void *arg)
 static void a_build_sends_files_only_once_the_list_of_needed_files_is_complete(void **state)
 {
 	static const struct {
-		const char *change; /* a shell command that runs after the files are listed */
+		const char *change_command; /* runs in a shell after the files are listed */
 		const char *reply;
 		bool fails;
-		unsigned n_sent, half_closes;
+		unsigned n_sent, n_half_closes;
 	} rows[] = {
 		{": >app/a", "need { index: 0 last: true } image { }", false, 3, 1},
 		{"rm app/a && mkdir app/a", "need { index: 0 last: true }", true, 2, 0},
@@ -479,7 +488,7 @@ static void a_build_sends_files_only_once_the_list_of_needed_files_is_complete(v
 		assert_int_equal(system("rm -rf app && mkdir app && printf text >app/a"), 0);
 		assert_int_equal(build_add_folder_context(&b, "", "app", NULL, &error), 0);
 		assert_memory_equal(b.files[0].items[0].digest, digest, sizeof digest);
-		assert_int_equal(system(rows[i].change), 0);
+		assert_int_equal(system(rows[i].change_command), 0);
 		peer = (struct rpc_stream){
 			.duration_ms = 20, .reply = rows[i].reply, .reply_after_ms = 5};
 		rc = build_run_with_observer(client, &b,
@@ -487,14 +496,14 @@ static void a_build_sends_files_only_once_the_list_of_needed_files_is_complete(v
 					     NULL, &error);
 		assert_int_equal(rc != 0, rows[i].fails);
 		assert_int_equal(peer.n_sent, rows[i].n_sent);
-		assert_int_equal(peer.half_closes, rows[i].half_closes);
+		assert_int_equal(peer.n_half_closes, rows[i].n_half_closes);
 		build_request_fini(&b);
 	}
 }
 
 /*
- * The dashboard resolves images over a separate connection, and collects the warnings for its web
- * page.
+ * The dashboard resolves images over a separate connection. It collects any warnings in a buffer,
+ * to show them on its web page.
  */
 static void check_resolver(const struct dashboard_config *config)
 {
@@ -532,7 +541,7 @@ char *dashboard_url(const struct dashboard *d)
 	return sw_strdup("");
 }
 
-static void the_dashboard_gets_its_options_and_the_control_methods(void **state)
+static void the_dashboard_is_given_its_options_and_the_manager_methods(void **state)
 {
 	peer.reply = "";
 	assert_int_equal(run_command("swarmctl dashboard --write --port 8123"), 1);
@@ -577,7 +586,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(only_calls_to_the_agent_fail_fast),
 		TEST(the_client_waits_five_seconds_for_a_manager_to_start),
-		TEST(the_error_for_an_inaccessible_socket_suggests_root),
+		TEST(the_error_for_an_inaccessible_socket_suggests_running_as_root),
 		TEST(the_managers_of_a_context_are_tried_in_turn),
 		TEST(a_slow_call_warns_once_if_the_managers_have_no_majority),
 		TEST(an_upload_half_closes_once_and_pauses_on_a_full_queue),
@@ -589,7 +598,7 @@ int main(void)
 		TEST(exec_with_a_terminal_keeps_its_stream_open_to_send_resizes),
 		TEST(an_observer_can_cancel_a_build),
 		TEST(a_build_sends_files_only_once_the_list_of_needed_files_is_complete),
-		TEST(the_dashboard_gets_its_options_and_the_control_methods),
+		TEST(the_dashboard_is_given_its_options_and_the_manager_methods),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

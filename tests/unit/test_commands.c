@@ -11,16 +11,18 @@
  *     = 1                        an exit status that is not 0
  *
  * The lines before a command set up the managers (lib/fake_manager.h). An "object" line stays in
- * effect for the rest of the file; an "answer" line applies only to the next command. "file NAME
- * TEXT" creates a file, "stdin TEXT" sets the input of the next command, and "look NAME" shows a
- * file. The remaining kinds of lines are:
+ * effect for the rest of the transcript; an "answer" line applies only to the next command. The
+ * other kinds of lines are:
  *
- *     % node ls          runs a command like "$", but does not show its requests
+ *     file NAME TEXT     creates a file
+ *     look NAME          shows a file
+ *     stdin TEXT         sets the input of the next command
+ *     % node ls          like "$", but does not show the command's requests
  *     env NAME=VALUE     sets a variable for the next command
  *     terminal 1         connects the next command's descriptor 1 to a 60x20 terminal
  *     disk-full          makes the next command's writes to standard output fail
  *     sh COMMAND         runs a shell command and shows its output
- *     no-reruns          from here on, the file's commands are not rerun
+ *     no-reruns          turns off reruns (see below) for the rest of the transcript
  *
  * Each command is also rerun with one option omitted at a time (check_options), and with one call
  * failing at a time (check_failures).
@@ -54,7 +56,7 @@
 #include <cmocka.h>
 
 enum { NOW_S = 1780315200 }; /* 2026-06-01T12:00:00Z */
-enum { MAX_TEXT = 4 << 20, TIMEOUT_S = 120 };
+enum { MAX_TEXT_BYTES = 4 << 20, TIMEOUT_S = 120 };
 
 /* The wall clock is frozen, so that output such as "3 hours ago" is stable. */
 int clock_gettime(clockid_t id, struct timespec *t)
@@ -71,7 +73,7 @@ time_t time(time_t *ret)
 	return ret != NULL ? (*ret = NOW_S) : NOW_S;
 }
 
-/* A fast stand-in for deriving a backup's key. test_backup uses the real function. */
+/* A fast stand-in for scrypt, which derives a backup's key. test_backup uses the real function. */
 int EVP_PBE_scrypt(const char *pass, size_t n_pass, const unsigned char *salt, size_t n_salt,
 		   uint64_t n, uint64_t r, uint64_t p, uint64_t max_memory, unsigned char *key,
 		   size_t n_key)
@@ -92,9 +94,9 @@ int usleep(useconds_t us)
 static char dir[] = "/tmp/test_commands.XXXXXX";
 static struct fake_manager *manager;
 /*
- * Records what the transcripts have covered. Each key is a command or option, such as "node rm
- * --force". The value is NULL for an option that had no effect, and a dummy pointer otherwise.
- * check_failures adds keys of its own, to avoid repeating its reruns.
+ * Records what the transcripts have covered. Each key is a command or an option, such as "node rm"
+ * or "node rm --force". The value is NULL for an option that had no effect, and a dummy pointer
+ * otherwise. check_failures adds keys of its own, to avoid repeating its reruns.
  */
 static struct sw_strmap coverage;
 
@@ -107,7 +109,7 @@ struct result {
 
 static char *read_all(int fd)
 {
-	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
+	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
 	char part[4096];
 	ssize_t n;
 
@@ -120,7 +122,7 @@ static char *read_all(int fd)
 
 static int test_stderr_fd; /* the real standard error, saved while a command runs */
 static char *current_command;
-static int terminal_fd = -1; /* where the next command gets a terminal; -1 for none */
+static int fd_for_terminal = -1; /* set by a "terminal" line, or -1 */
 static bool disk_full;
 
 /* Replaces `fd` with a terminal, and returns the side that receives the output. */
@@ -163,9 +165,9 @@ static struct result run_command(char **words, const char *setup_lines, const ch
 	lseek(stream_fds[0], 0, SEEK_SET);
 	for (int i = 0; i < 3; i++)
 		dup2(stream_fds[i], i);
-	if (terminal_fd >= 0) {
-		close(stream_fds[terminal_fd]);
-		stream_fds[terminal_fd] = attach_terminal(terminal_fd);
+	if (fd_for_terminal >= 0) {
+		close(stream_fds[fd_for_terminal]);
+		stream_fds[fd_for_terminal] = attach_terminal(fd_for_terminal);
 	}
 	if (disk_full) {
 		sw_autoclose int dev_full = open("/dev/full", O_WRONLY | O_CLOEXEC);
@@ -205,10 +207,10 @@ static void result_fini(struct result *r)
 
 /* ---- transcript lines ---- */
 
-/* Replaces the test's folder, whose name differs in each run, with "~". */
+/* Replaces the path of the home folder with "~", because that path differs in each run. */
 static char *abbreviate_home(const char *text)
 {
-	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
+	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
 
 	for (const char *match, *home = getenv("HOME"); (match = strstr(text, home)) != NULL;
 	     text = match + strlen(home)) {
@@ -250,11 +252,12 @@ static const struct cli_option *find_option(const struct command *c, const char 
 	return NULL;
 }
 
+/* A setup line that makes one call to Watch fail. */
 #define FAIL_WATCH "refuse Watch SW_EINTERNAL nothing more happens\n"
 
 /*
- * Reruns the command with each option left out in turn; the result must differ. Watches are made to
- * fail, because the command might otherwise wait forever without the option.
+ * Reruns the command with each option left out in turn; the result must differ. Calls to Watch are
+ * made to fail, because without the option the command might wait forever.
  */
 static void check_options(char **words, const char *setup_lines, const char *input,
 			  const struct result *with_option)
@@ -305,23 +308,24 @@ static const char *const optional_calls[] = {
 	"stack run: ServiceRemove",
 	NULL,
 };
-static unsigned misreported_failures;
+static unsigned n_misreported_failures;
 
 /*
  * Reruns a successful command with each of its calls failing in turn. The command must report the
  * error unless the call is in optional_calls.
  */
-static void check_failures(char **words, const char *setup_lines, const char *input, unsigned calls)
+static void check_failures(char **words, const char *setup_lines, const char *input,
+			   unsigned n_calls)
 {
 	int n_command_words;
 	const struct command *c =
 		cli_find_command((int)sw_strv_len(words) - 1, words + 1, &n_command_words);
-	sw_autofree char *key = sw_asprintf("%s with %u calls", c != NULL ? c->name : "", calls);
+	sw_autofree char *key = sw_asprintf("%s with %u calls", c != NULL ? c->name : "", n_calls);
 
 	if (c == NULL || sw_strmap_has(&coverage, key))
 		return;
 	sw_strmap_set(&coverage, key, &coverage);
-	for (manager->failing_call = 1; manager->failing_call <= calls; manager->failing_call++) {
+	for (manager->failing_call = 1; manager->failing_call <= n_calls; manager->failing_call++) {
 		struct result r = run_command(words, setup_lines, input);
 		sw_autofree char *name = sw_asprintf("%s: %s", c->name, manager->failed_method);
 		bool reported = r.status != 0 && strstr(r.err, FAKE_FAILURE) != NULL;
@@ -331,7 +335,7 @@ static void check_failures(char **words, const char *setup_lines, const char *in
 			printf("a failure of \"%s\" was %s (exit status %d)\n%s", name,
 			       reported ? "reported although the call is optional" : "not reported",
 			       r.status, r.err);
-			misreported_failures++;
+			n_misreported_failures++;
 		}
 		result_fini(&r);
 	}
@@ -388,7 +392,7 @@ static void run_command_line(struct transcript *t, const char *line, bool show_r
 	if (!script.no_reruns && show_requests)
 		check_options(words, setup_lines, input, &r);
 	restore_variable();
-	terminal_fd = -1;
+	fd_for_terminal = -1;
 	disk_full = false;
 	result_fini(&r);
 	sw_strv_free(words);
@@ -399,7 +403,7 @@ static void run_command_line(struct transcript *t, const char *line, bool show_r
 /* Replaces each "\n" with a newline. */
 static char *unescape(const char *s)
 {
-	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
+	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
 
 	for (; *s != 0; s++)
 		if (s[0] == '\\' && s[1] == 'n') {
@@ -433,7 +437,7 @@ static void show_file(struct transcript *t, const char *name)
 	sw_autofree char *text = NULL;
 	struct sw_error err;
 
-	if (sw_read_file(name, MAX_TEXT, &text, NULL, &err) != 0)
+	if (sw_read_file(name, MAX_TEXT_BYTES, &text, NULL, &err) != 0)
 		fail_msg("%s", err.msg);
 	transcript_put(t, "", text);
 }
@@ -448,7 +452,8 @@ static void run_shell(struct transcript *t, const char *command)
 		transcript_put(t, "= ", "failed");
 }
 
-static bool is_for_the_next_command(const char *line)
+/* Whether the line tells the fake manager how to respond to the next command. */
+static bool is_answer_line(const char *line)
 {
 	static const char *const words[] = {"answer ", "refuse ", "once ", "later ", "interrupt "};
 
@@ -467,7 +472,7 @@ static void handle_line(struct transcript *t, const char *line)
 	else if ((rest = sw_skip_prefix(line, "env ")) != NULL)
 		set_variable(rest);
 	else if ((rest = sw_skip_prefix(line, "terminal ")) != NULL)
-		terminal_fd = *rest - '0';
+		fd_for_terminal = *rest - '0';
 	else if ((rest = sw_skip_prefix(line, "sh ")) != NULL)
 		run_shell(t, rest);
 	else if (sw_streq(line, "disk-full"))
@@ -476,7 +481,7 @@ static void handle_line(struct transcript *t, const char *line)
 		script.no_reruns = true;
 	else if (sw_skip_prefix(line, "object ") != NULL)
 		sw_buf_addf(&script.objects, "%s\n", line);
-	else if (is_for_the_next_command(line))
+	else if (is_answer_line(line))
 		sw_buf_addf(&script.answers, "%s\n", line);
 	else if ((rest = sw_skip_prefix(line, "file ")) != NULL)
 		make_file(rest);
@@ -489,7 +494,7 @@ static void handle_line(struct transcript *t, const char *line)
 }
 
 /* Each transcript starts in an empty folder, which is also the user's home. */
-static void begin_file(const char *name)
+static void begin_transcript(const char *name)
 {
 	sw_autofree char *folder = sw_asprintf("%s/%s", dir, name);
 
@@ -504,11 +509,11 @@ static void begin_file(const char *name)
 
 static void commands_behave_as_in_their_transcripts(void **state)
 {
-	static const struct transcript_ops ops = {.begin = begin_file, .run = handle_line};
+	static const struct transcript_ops ops = {.begin = begin_transcript, .run = handle_line};
 
 	(void)state;
 	assert_int_equal(transcript_replay_folder("commands", &ops), 0);
-	assert_int_equal(misreported_failures, 0);
+	assert_int_equal(n_misreported_failures, 0);
 }
 
 /* Options whose effect is tested elsewhere. */
@@ -518,7 +523,7 @@ static const char *const tested_elsewhere[] = {
 	"cp --archive",      /* affects only files; see test_copy */
 };
 
-static bool has_effect(const char *name)
+static bool option_has_effect(const char *name)
 {
 	for (size_t i = 0; i < SW_COUNT(tested_elsewhere); i++)
 		if (sw_streq(name, tested_elsewhere[i]))
@@ -529,30 +534,31 @@ static bool has_effect(const char *name)
 /* This must run after the test above, which fills `coverage`. */
 static void every_command_and_option_has_a_transcript_and_an_effect(void **state)
 {
-	unsigned missing = 0;
+	unsigned n_missing = 0;
 
 	(void)state;
 	for (const struct command *c = cli_commands; c->name != NULL; c++) {
-		if (!sw_strmap_has(&coverage, c->name) && ++missing)
+		if (!sw_strmap_has(&coverage, c->name) && ++n_missing)
 			printf("not in any transcript: %s\n", c->name);
 		for (const struct cli_option *o = c->options; o != NULL && o->name != NULL; o++) {
 			sw_autofree char *name = sw_asprintf("%s --%s", c->name, o->name);
 
-			if (has_effect(name) ||
+			if (option_has_effect(name) ||
 			    sw_skip_prefix(o->help, "Accepted for compatibility") != NULL)
 				continue;
 			printf(sw_strmap_has(&coverage, name) ? "option has no effect: %s\n"
 							      : "not in any transcript: %s\n",
 			       name);
-			missing++;
+			n_missing++;
 		}
 	}
-	assert_int_equal(missing, 0);
+	assert_int_equal(n_missing, 0);
 }
 
 /*
- * Poses as a running manager of the backed-up cluster, for `init --from-backup` to detect. Returns
- * -1 if the address is taken, for example by another run of this test.
+ * Listens at the address of a manager in the backed-up cluster, so that `init --from-backup` finds
+ * that manager running. Returns -1 if the address is taken, for example by another run of this
+ * test.
  */
 static int listen_at(const char *address, unsigned port)
 {
