@@ -72,7 +72,7 @@ bool restart_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_del
 		return true;
 	}
 	/* A nonzero `run` means that the task belongs to a job. */
-	if (t->assignment->task->run != 0 || (e->lost && !task_is_standalone(t)) ||
+	if (t->assignment->task->run != 0 || (e->status_lost && !task_is_standalone(t)) ||
 	    !condition_allows(p, e) || (p->max_attempts > 0 && p->window_ms > 0) ||
 	    (p->max_attempts > 0 &&
 	     t->assignment->task->attempt + t->status.restarts >= p->max_attempts))

@@ -671,7 +671,7 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	effective_exit.code = unhealthy && e->code == 0 ? 1 : e->code;
 	if (unhealthy)
 		snprintf(reason, sizeof reason, "%s", t->health_error);
-	else if (e->lost)
+	else if (e->status_lost)
 		snprintf(reason, sizeof reason, "%s", e->reason);
 	else if (e->oom)
 		snprintf(reason, sizeof reason,
@@ -691,7 +691,7 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 	leave_networks(t);
 	if (stop_requested)
 		report_state(t, PB__TASK_STATE__TASK_SHUTDOWN, "");
-	else if (effective_exit.lost || effective_exit.code != 0)
+	else if (effective_exit.status_lost || effective_exit.code != 0)
 		report_state(t, PB__TASK_STATE__TASK_FAILED, reason);
 	else
 		report_state(t, PB__TASK_STATE__TASK_COMPLETE, "");
@@ -745,7 +745,7 @@ static void begin_cleanup(struct task *t)
 /* Whether the task's connections have drained, so that the stop signal can be sent. */
 static bool connections_have_drained(struct task *t, pid_t pid)
 {
-	uint64_t now_ms = sw_mono_ms(), accepted = rt_accepted_count(pid);
+	uint64_t now_ms = sw_mono_ms(), accepted = rt_connection_count(pid);
 	unsigned queue_length = stop_delay_needs_queue_length(&t->stop_delay, now_ms, accepted)
 					? rt_accept_queue_length(pid)
 					: 0;
@@ -897,7 +897,7 @@ static bool recreate_if_incomplete(struct task *t, struct rt_container *c)
 {
 	struct sw_error err;
 
-	if (rt_state_of(c) != RT_EXITED || !rt_exit_of(c)->incomplete ||
+	if (rt_state_of(c) != RT_EXITED || !rt_exit_of(c)->creation_interrupted ||
 	    rt_remove(c, task_on_incomplete_container_removed, t, &err) != 0)
 		return false;
 	t->step = STEP_IDLE;

@@ -232,7 +232,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	if (rc == 0)
 		rc = bld_file_parse(options->text, options->text_len, &b.file, &b.err_pos, err);
 	if (rc == 0)
-		rc = bld_program_make(&b.file, &b.program, &b.err_pos, err);
+		rc = bld_program_from_file(&b.file, &b.program, &b.err_pos, err);
 	if (rc == 0 && b.program.n_stages > STAGES_MAX)
 		rc = sw_fail(err, SW_ETOOBIG, "the Dockerfile has more than %d stages", STAGES_MAX);
 	if (rc == 0) {

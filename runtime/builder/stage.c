@@ -338,7 +338,7 @@ static int run_onbuild_triggers(struct stage *stage, struct bld_state *image, st
 			break;
 		for (size_t k = 0; rc == 0 && k < file.n_nodes; k++) {
 			file.nodes[k].pos = stage->build->program.stages[stage->index].node->pos;
-			rc = bld_instr_make(&file.nodes[k], &instr, err);
+			rc = bld_instr_from_node(&file.nodes[k], &instr, err);
 			if (rc == 0 && instr.kind == BLD_FROM)
 				rc = sw_fail(err, SW_EINVAL,
 					     "FROM isn't allowed as an ONBUILD trigger");

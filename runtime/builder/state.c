@@ -211,7 +211,7 @@ static int check_utf8(struct apply_ctx *a, const char *text, const char *descrip
 {
 	return sw_utf8_check(text, description, a->err) == 0
 		       ? 0
-		       : sw_wrap(a->err, "%s", bld_kind_name(a->instr->kind));
+		       : sw_wrap(a->err, "%s", bld_instr_kind_name(a->instr->kind));
 }
 
 /* Checks that the arguments are UTF-8, for instructions that store them unexpanded. */
@@ -344,7 +344,7 @@ static int apply_cmd_or_entrypoint(struct apply_ctx *a)
 
 static int apply_healthcheck(struct apply_ctx *a)
 {
-	const struct bld_health *h = &a->instr->health;
+	const struct bld_health_options *h = &a->instr->health;
 	const struct {
 		const char *key;
 		uint64_t ns;
@@ -451,7 +451,7 @@ static int apply_single_value(struct apply_ctx *a)
 	rc = expand_word(a, a->instr->node->args[0], &value);
 	if (rc == 0 && *value == 0)
 		rc = sw_fail(a->err, SW_EINVAL, "%s: the value is empty",
-			     bld_kind_name(a->instr->kind));
+			     bld_instr_kind_name(a->instr->kind));
 	if (rc == 0)
 		json_object_set_new(config, a->instr->kind == BLD_USER ? "User" : "StopSignal",
 				    json_string(value));

@@ -76,7 +76,7 @@ static bool is_git_url(const char *s)
 static int add_heredoc(struct step *s, struct copy_instr *c, const struct bld_heredoc *h)
 {
 	struct bld_shell shell = {.escape = s->escape,
-				  .literal_quotes = true,
+				  .disable_quoting = true,
 				  .get_var = bld_state_get_var,
 				  .ctx = s->image};
 	sw_autofree char *text = NULL;
@@ -134,7 +134,7 @@ static int parse_dest(struct step *s, struct copy_instr *c, const char *arg)
 			s->err, SW_EINVAL,
 			"When using %s with more than one source file, the destination must be "
 			"a directory and end with a /",
-			bld_kind_name(s->instr->kind));
+			bld_instr_kind_name(s->instr->kind));
 	return 0;
 }
 
@@ -433,7 +433,7 @@ static int fill_cache_key(struct step *s, struct copy_instr *c)
 	char options[16];
 	int rc = 0;
 
-	step_key_add(s, "kind", bld_kind_name(s->instr->kind));
+	step_key_add(s, "kind", bld_instr_kind_name(s->instr->kind));
 	step_key_add(s, "dest", c->dest);
 	step_key_add(s, "owner", c->owner != NULL ? c->owner : "");
 	step_key_add(s, "mode", c->mode_text != NULL ? c->mode_text : "");

@@ -8,21 +8,21 @@
 #include <sys/types.h>
 
 /**
- * The number of connections in the accept queues of TCP sockets in the network namespace of process
+ * Returns how many TCP connections are waiting for accept() in the network namespace of process
  * `pid`. Clients see these connections as established, but the kernel resets them if the server
  * exits before accepting them. Returns 0 if the number can't be read.
  */
 unsigned rt_accept_queue_length(pid_t pid);
 
 /**
- * The total number of incoming TCP connections so far in the network namespace of process `pid`,
- * including any that are still queued. Returns 0 if the number can't be read.
+ * Returns how many TCP connections have ever arrived in the network namespace of process `pid`,
+ * including any that are still waiting. Returns 0 if the number can't be read.
  */
-uint64_t rt_accepted_count(pid_t pid);
+uint64_t rt_connection_count(pid_t pid);
 
 /**
  * These functions compute the two counts above from the contents of /proc/net/tcp and
  * /proc/net/snmp.
  */
 unsigned rt_parse_accept_queue_length(FILE *tcp);
-uint64_t rt_parse_accepted_count(FILE *snmp);
+uint64_t rt_parse_connection_count(FILE *snmp);

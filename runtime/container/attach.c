@@ -1,3 +1,8 @@
+/*
+ * Attaches to a running container through its shim, the helper process that holds the container's
+ * input and output. The input descriptor is copied from the shim with pidfd_getfd. Output pipes are
+ * sent to the shim over a socket in the container's folder.
+ */
 #include "runtime/container/attach.h"
 
 #include "base/mem.h"
@@ -56,7 +61,7 @@ int rt_attach_resize(const struct rt_container *c, unsigned rows, unsigned colum
 {
 	const struct winsize size = {.ws_row = (unsigned short)rows,
 				     .ws_col = (unsigned short)columns};
-	sw_autoclose int fd = rt_attach_open_input(c);
+	sw_autoclose int fd = rt_attach_open_input(c); /* the terminal, if the container has one */
 
 	return ioctl(fd, TIOCSWINSZ, &size) == 0
 		       ? 0

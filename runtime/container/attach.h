@@ -1,7 +1,7 @@
 /**
- * Gives access to the input, output and terminal of a container's first process, through its shim
- * (its parent process). This works only for standalone containers (`docker run`). Nothing here
- * blocks.
+ * Gives access to the input, output and terminal of a container's first process. Access goes
+ * through the shim, the helper that is the parent of that process. This works only for standalone
+ * containers (`docker run`). Nothing here blocks.
  */
 #pragma once
 
@@ -12,7 +12,7 @@ int rt_attach_open_input(const struct rt_container *c);
 /**
  * Asks the shim to copy the container's stdout and stderr to the pipes `out_fd` and `err_fd` from
  * now on. The caller still owns both descriptors. If `close_input` is set, the container's input
- * reaches EOF once the descriptors from rt_attach_open_input are closed.
+ * reaches EOF once all descriptors returned by rt_attach_open_input have been closed.
  */
 int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool close_input,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -13,7 +13,7 @@
 static const struct {
 	const char *name;
 	bool is_default; /* whether Docker's default set includes it */
-} caps[] = {
+} all_caps[] = {
 	{"CHOWN", true},
 	{"DAC_OVERRIDE", true},
 	{"DAC_READ_SEARCH", false},
@@ -57,20 +57,20 @@ static const struct {
 	{"CHECKPOINT_RESTORE", false},
 };
 
-/* Enables or disables the named capabilities in `enabled`, which is indexed like `caps`. */
-static int set_caps(char *const *names, size_t n, bool enable, bool *enabled, struct sw_error *err)
+/* Enables or disables the named capabilities in `cap_set`, which is indexed like `all_caps`. */
+static int set_caps(char *const *names, size_t n, bool enable, bool *cap_set, struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++) {
 		const char *name = strncasecmp(names[i], "CAP_", 4) == 0 ? names[i] + 4 : names[i];
-		bool all = strcasecmp(name, "ALL") == 0, known = all;
+		bool is_all = strcasecmp(name, "ALL") == 0, is_known = is_all;
 
-		for (size_t c = 0; c < SW_COUNT(caps); c++) {
-			if (!all && strcasecmp(name, caps[c].name) != 0)
+		for (size_t c = 0; c < SW_COUNT(all_caps); c++) {
+			if (!is_all && strcasecmp(name, all_caps[c].name) != 0)
 				continue;
-			enabled[c] = enable;
-			known = true;
+			cap_set[c] = enable;
+			is_known = true;
 		}
-		if (!known)
+		if (!is_known)
 			return sw_fail(err, SW_EINVAL, "unknown capability \"%s\"", names[i]);
 	}
 	return 0;
@@ -84,20 +84,21 @@ static bool has_all_keyword(char *const *names, size_t n)
 	return false;
 }
 
-/* Fails if `add` names a capability that root on this host does not have. */
-static int check_available(char *const *add, size_t n_add, uint64_t host_caps, struct sw_error *err)
+/* Fails if `cap_add` names a capability that root on this host does not have. */
+static int check_available(char *const *cap_add, size_t n_add, uint64_t host_caps,
+			   struct sw_error *err)
 {
 	for (size_t i = 0; i < n_add; i++) {
-		bool enabled[SW_COUNT(caps)] = {false};
-		int rc = set_caps(&add[i], 1, true, enabled, err);
+		bool cap_set[SW_COUNT(all_caps)] = {false};
+		int rc = set_caps(&cap_add[i], 1, true, cap_set, err);
 
 		if (rc < 0)
 			return rc;
-		for (size_t c = 0; !has_all_keyword(&add[i], 1) && c < SW_COUNT(caps); c++)
-			if (enabled[c] && (host_caps >> c & 1) == 0)
+		for (size_t c = 0; !has_all_keyword(&cap_add[i], 1) && c < SW_COUNT(all_caps); c++)
+			if (cap_set[c] && (host_caps >> c & 1) == 0)
 				return sw_fail(err, SW_EUNSUPP,
 					       "capability %s is not available on this host",
-					       add[i]);
+					       cap_add[i]);
 	}
 	return 0;
 }
@@ -106,42 +107,42 @@ uint64_t rt_host_caps(void)
 {
 	uint64_t mask = 0;
 
-	for (size_t c = 0; c < SW_COUNT(caps); c++)
+	for (size_t c = 0; c < SW_COUNT(all_caps); c++)
 		if (prctl(PR_CAPBSET_READ, c, 0, 0, 0) == 1)
 			mask |= (uint64_t)1 << c;
 	return mask;
 }
 
-int rt_resolve_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop,
+int rt_resolve_caps(char *const *cap_add, size_t n_add, char *const *cap_drop, size_t n_drop,
 		    bool privileged, uint64_t host_caps, json_t **ret, struct sw_error *err)
 {
-	bool enabled[SW_COUNT(caps)];
+	bool cap_set[SW_COUNT(all_caps)];
 	json_t *list;
-	int rc = check_available(add, n_add, host_caps, err);
+	int rc = check_available(cap_add, n_add, host_caps, err);
 
 	if (rc < 0)
 		return rc;
-	for (size_t c = 0; c < SW_COUNT(caps); c++)
-		enabled[c] = caps[c].is_default || privileged;
+	for (size_t c = 0; c < SW_COUNT(all_caps); c++)
+		cap_set[c] = all_caps[c].is_default || privileged;
 	/* "drop ALL, add X" leaves only X, and "add ALL, drop X" leaves everything but X. */
-	if (has_all_keyword(drop, n_drop)) {
-		rc = set_caps(drop, n_drop, false, enabled, err);
+	if (has_all_keyword(cap_drop, n_drop)) {
+		rc = set_caps(cap_drop, n_drop, false, cap_set, err);
 		if (rc == 0)
-			rc = set_caps(add, n_add, true, enabled, err);
+			rc = set_caps(cap_add, n_add, true, cap_set, err);
 	} else {
-		rc = set_caps(add, n_add, true, enabled, err);
+		rc = set_caps(cap_add, n_add, true, cap_set, err);
 		if (rc == 0)
-			rc = set_caps(drop, n_drop, false, enabled, err);
+			rc = set_caps(cap_drop, n_drop, false, cap_set, err);
 	}
 	if (rc < 0)
 		return rc;
 	list = json_array();
-	for (size_t c = 0; c < SW_COUNT(caps); c++) {
+	for (size_t c = 0; c < SW_COUNT(all_caps); c++) {
 		char name[40];
 
-		if (!enabled[c] || (host_caps >> c & 1) == 0)
+		if (!cap_set[c] || (host_caps >> c & 1) == 0)
 			continue;
-		snprintf(name, sizeof name, "CAP_%s", caps[c].name);
+		snprintf(name, sizeof name, "CAP_%s", all_caps[c].name);
 		json_array_append_new(list, json_string(name));
 	}
 	*ret = list;

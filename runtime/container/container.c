@@ -1,8 +1,8 @@
 /*
  * Implements the part of container management that runs on the event loop. The blocking operations
- * (create, start, reset and remove) are in ops.c. A container counts as exited once its shim (its
- * parent process) has exited. The shim writes the exit status to the file "exit" in the container's
- * folder.
+ * (create, start, reset and remove) are in ops.c. A container's parent process is a helper called
+ * the shim. The container counts as exited once the shim has exited. The shim writes the exit
+ * status to the file "exit" in the container's folder.
  */
 #include "runtime/container/container_internal.h"
 
@@ -36,8 +36,9 @@ const char *rt_state_name(enum rt_state s)
 /* ---- container exit ---- */
 
 /*
- * A container's processes can outlive its shim in two cases: the shim was killed, or the container
- * shares the host's PID namespace, so that they survive the exit of its first process.
+ * A container's processes can outlive its shim in two cases. Either the shim was killed, or the
+ * container shares the host's PID namespace, in which case the kernel does not kill the other
+ * processes when the first one exits.
  */
 bool rt_kill_remaining(const struct rt_container *c, int pid_fd)
 {
@@ -72,7 +73,7 @@ static void finish_exit(struct rt_container *c)
 		/*
 		 * A process that is waiting for a network file system can take a long time to exit.
 		 */
-		c->poll_delay_ms = c->poll_delay_ms == 0 ? RT_POLL_MS : c->poll_delay_ms * 2;
+		c->poll_delay_ms = c->poll_delay_ms == 0 ? RT_POLL_MIN_MS : c->poll_delay_ms * 2;
 		c->poll_delay_ms =
 			c->poll_delay_ms < RT_POLL_MAX_MS ? c->poll_delay_ms : RT_POLL_MAX_MS;
 		sw_timer_set(&c->stop_timer, c->poll_delay_ms);
@@ -143,7 +144,7 @@ static void finish_create(struct rt_op *op)
 		return;
 	}
 	c->state = RT_EXITED;
-	c->exit = (struct rt_exit){.code = 128, .lost = false};
+	c->exit = (struct rt_exit){.code = 128, .status_lost = false};
 	snprintf(c->exit.reason, sizeof c->exit.reason, "%.199s", op->err.msg);
 }
 
@@ -222,7 +223,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	if (spec->task->container == NULL)
 		return sw_fail(err, SW_EINVAL, "container %s: the task has no container spec",
 			       spec->id);
-	/* A missing namespace is an error: never fall back to the host's network. */
+	/* The caller must choose a network namespace; the host's must never be the default. */
 	if (spec->netns == NULL)
 		return sw_fail(err, SW_EINVAL, "container %s: no network namespace was given",
 			       spec->id);
@@ -394,7 +395,7 @@ int rt_runtime_version(const char *runtime, char *buf, size_t n, struct sw_error
 
 /* ---- startup: taking over the containers from earlier runs of the agent ---- */
 
-static void adopt_container(struct rt *rt, const char *id)
+static void take_over_container(struct rt *rt, const char *id)
 {
 	struct rt_container *c = container_new(rt, id);
 	sw_autofree char *lock_path = rt_container_path(c, "lock");
@@ -424,8 +425,8 @@ static void adopt_container(struct rt *rt, const char *id)
 }
 
 /*
- * A container's record lists only its named volumes, so the owner of an anonymous volume is derived
- * from the volume's name.
+ * A container's record lists only its named volumes, so the container that uses an anonymous volume
+ * is found from the volume's name.
  */
 static void mark_anonymous_volumes_used(struct rt *rt, char *const *volumes)
 {
@@ -439,7 +440,7 @@ static void mark_anonymous_volumes_used(struct rt *rt, char *const *volumes)
 
 static void report_pending_exits(struct sw_later *l)
 {
-	struct rt *rt = container_of(l, struct rt, report_exits);
+	struct rt *rt = container_of(l, struct rt, exit_reporter);
 
 	for (struct rt_container *c = rt_next(rt, NULL), *next; c != NULL; c = next) {
 		next = rt_next(rt, c);
@@ -473,7 +474,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	rt->runtime_root = sw_asprintf("%s/runtime", options->run_dir);
 	rt->files_dir = sw_asprintf("%s/files", options->run_dir);
 	if (accepts_compiled_seccomp(rt->runtime))
-		rt->filters = rt_filter_cache_new();
+		rt->seccomp_filters = rt_filter_cache_new();
 	rt->shim = sw_strdup(options->shim);
 	rt->cgroup_parent = sw_strdup(options->cgroup_parent);
 	rt->log_max_size = options->log_max_size != 0 ? options->log_max_size : 10 << 20;
@@ -484,7 +485,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	rt->volumes = volumes;
 	rt_lanes_init(rt);
 	sw_list_init(&rt->processes);
-	sw_later_init(&rt->report_exits, loop, NULL, report_pending_exits);
+	sw_later_init(&rt->exit_reporter, loop, NULL, report_pending_exits);
 	rc = rt_processes_clean_up(rt, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(containers_dir, 0700, err);
@@ -498,16 +499,16 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 		rc = rt_record_list(containers_dir, &ids, err);
 	if (rc < 0)
 		return rc; /* no cleanup: the agent exits on this error */
-	rt->sealed = rt_sealed_new(rt->runtime, rt->run_dir);
-	if (rt->sealed != NULL) {
+	rt->sealed_runtime = rt_sealed_new(rt->runtime, rt->run_dir);
+	if (rt->sealed_runtime != NULL) {
 		free(rt->runtime);
-		rt->runtime = sw_strdup(rt_sealed_path(rt->sealed));
+		rt->runtime = sw_strdup(rt_sealed_path(rt->sealed_runtime));
 	}
 	for (char **id = ids; id != NULL && *id != NULL; id++)
-		adopt_container(rt, *id);
+		take_over_container(rt, *id);
 	mark_anonymous_volumes_used(rt, volume_names);
 	sw_strv_free(ids);
-	sw_later_schedule(&rt->report_exits);
+	sw_later_schedule(&rt->exit_reporter);
 	*ret = rt;
 	return 0;
 }

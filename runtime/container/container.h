@@ -2,11 +2,11 @@
  * Manages this node's containers for the agent. All calls are made on the event loop's thread;
  * blocking work runs on other threads.
  *
- * Everything needed to find a container again is stored in its folder or in the kernel.
- * When an agent is killed, its containers keep running and logging, and the next rt_open takes them
- * over.
+ * Each container has a folder. Everything needed to find the container again is stored there or in
+ * the kernel. When an agent is killed, its containers keep running and logging, and the next
+ * rt_open takes them over.
  *
- *	CREATING --> CREATED --start--> RUNNING --(on_exit)--> EXITED --remove--> freed
+ *	CREATING --> CREATED --> STARTING --> RUNNING --> EXITED --> REMOVING --> (freed)
  */
 #pragma once
 
@@ -25,20 +25,20 @@ enum rt_state { RT_CREATING, RT_CREATED, RT_STARTING, RT_RUNNING, RT_EXITED, RT_
 const char *rt_state_name(enum rt_state s);
 
 struct rt_exit {
-	int code;         /* the exit code, or 128 + the signal that killed it */
-	int signal;       /* 0 if the container exited normally */
-	bool oom;         /* the OOM killer killed it or one of its children */
-	bool lost;        /* its exit status is unknown; `reason` says why */
-	bool incomplete;  /* the container never ran: the agent exited while creating it */
-	int64_t at_ms;    /* wall-clock time of the exit, or 0 if unknown */
-	char reason[200]; /* an explanation for the user; may be empty */
+	int code;                  /* the exit code, or 128 + `signal` */
+	int signal;                /* the fatal signal, or 0 if the container exited normally */
+	bool oom;                  /* the OOM killer killed a process in the container */
+	bool status_lost;          /* the exit status is unknown; `reason` says why */
+	bool creation_interrupted; /* the agent exited while creating the container */
+	int64_t at_ms;             /* wall-clock time of the exit, or 0 if unknown */
+	char reason[200];          /* an explanation for the user; may be empty */
 };
 
 struct rt_options {
 	const char *state_dir;     /* survives a reboot: container folders and logs */
 	const char *run_dir;       /* need not survive a reboot: runtime state and secrets */
 	const char *runtime;       /* the OCI runtime's name or path; NULL selects "crun" */
-	const char *shim;          /* path of swarm-shim */
+	const char *shim;          /* path of swarm-shim, each container's parent process */
 	const char *cgroup_parent; /* such as "/swarm-NODE"; unique to each agent on a host */
 	int64_t log_max_size;      /* bytes per file; 0 selects the default of 10 MiB */
 	int log_max_files;         /* 0 selects the default of 3 */
@@ -57,7 +57,10 @@ struct rt_file {          /* a secret or config; kept on tmpfs and mounted read-
 	uint32_t uid, gid, mode;
 };
 
-/** Describes a container to create. rt_create copies the spec, so it need not outlive that call. */
+/**
+ * Describes a container to create. The spec need not outlive the call to rt_create, which copies
+ * it.
+ */
 struct rt_spec {
 	const char *id;                  /* [a-z0-9][a-z0-9_.-]{0,63}: the task's ID as text */
 	const char *image;               /* a reference or ID in the image store */
@@ -78,8 +81,8 @@ struct rt_spec {
 
 /**
  * Sets up container management, and takes over the containers from earlier runs of the agent. This
- * blocks. Containers that have already exited are passed to on_exit in a later iteration of the
- * loop.
+ * call blocks. Containers that have already exited are passed to on_exit in a later iteration of
+ * the loop.
  */
 int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err) SW_MUST_CHECK;
@@ -105,9 +108,9 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	      struct rt_container **ret, struct sw_error *err) SW_MUST_CHECK;
 int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Sends the stop signal now and SIGKILL after the grace period. Pass 0 as `signal` or -1 as
- * `grace_ms` to use the value from the spec or the image. on_exit reports the exit. Calling this
- * again restarts the timer with the new grace period.
+ * Sends the stop signal now and SIGKILL after the grace period. If `signal` is 0 or `grace_ms` is
+ * -1, that setting comes from the spec or the image. on_exit reports the exit. Calling this again
+ * restarts the timer with the new grace period.
  */
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms);
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err) SW_MUST_CHECK;
@@ -123,7 +126,7 @@ int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *e
 int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 
 struct rt_exec_result {
-	int code;          /* exit code of the command, or 128 + the signal that killed it */
+	int code;          /* the command's exit code, or 128 + the number of the fatal signal */
 	bool timed_out;    /* the command was killed at its deadline */
 	char output[4097]; /* the first bytes of stdout and stderr, NUL-terminated */
 };

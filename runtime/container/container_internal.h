@@ -8,7 +8,10 @@
 #include "runtime/container/filter.h"
 #include "runtime/container/record.h"
 
-/* A lane is a queue of operations. The comment at the top of ops.c explains why there are two. */
+/*
+ * A lane is a queue of operations. One lane runs the OCI runtime; the other mounts volumes and
+ * deletes files. They are separate so that a dead file server can't delay the OCI runtime.
+ */
 enum rt_lane_kind { RT_LANE_RUNTIME, RT_LANE_FILES, RT_LANE_COUNT };
 
 /** A queue of blocking operations. A limited number of them run at once, each on its own thread. */
@@ -29,17 +32,17 @@ struct rt {
 	struct img_store *images;
 	struct vol_store *volumes;
 	struct rt_filter_cache
-		*filters; /* compiled seccomp profiles; NULL unless the runtime is crun */
+		*seccomp_filters; /* compiled profiles; NULL unless the runtime is crun */
 	/*
-	 * The sealed copy of the OCI runtime (see sealed.h), or NULL if the installed program is
-	 * used. If there is a copy, `runtime` is its path.
+	 * A sealed (unmodifiable) in-memory copy of the OCI runtime, or NULL if the installed
+	 * program is used. If there is a copy, `runtime` is its path.
 	 */
-	struct rt_sealed *sealed;
+	struct rt_sealed *sealed_runtime;
 	struct sw_strmap containers; /* ID -> struct rt_container */
 	struct rt_lane lanes[RT_LANE_COUNT];
-	struct sw_list processes;     /* list of struct rt_process */
-	unsigned n_processes;         /* length of that list */
-	struct sw_later report_exits; /* reports the exits that rt_open has found */
+	struct sw_list processes;      /* list of struct rt_process */
+	unsigned n_processes;          /* length of that list */
+	struct sw_later exit_reporter; /* calls on_exit for the exits that rt_open found */
 };
 
 struct rt_container {
@@ -52,8 +55,8 @@ struct rt_container {
 	bool exit_unreported; /* on_exit has yet to be called */
 	pid_t pid;            /* the PID of its first process */
 	int pid_fd;
-	int lock_fd; /* its lock file; we lock it during creation, and the shim inherits it */
-	struct sw_child shim;
+	int lock_fd;          /* a lock that is taken during creation and inherited by the shim */
+	struct sw_child shim; /* the parent of its first process */
 	struct sw_timer stop_timer; /* sends SIGKILL, or polls for remaining processes */
 	struct sw_closer closer;    /* frees the container once the handles above are closed */
 	bool killing_remaining;     /* the shim has exited, but processes are still alive */
@@ -67,11 +70,11 @@ struct rt_container {
 char *rt_container_path(const struct rt_container *c, const char *name);
 
 /* How long to wait for killed processes to exit, and the shortest and longest polling intervals. */
-enum { RT_KILL_TIMEOUT_MS = 10000, RT_POLL_MS = 20, RT_POLL_MAX_MS = 1000 };
+enum { RT_KILL_TIMEOUT_MS = 10000, RT_POLL_MIN_MS = 20, RT_POLL_MAX_MS = 1000 };
 /**
- * Kills the container's remaining processes. Returns false if there are none. A worker thread must
- * pass a duplicate of c->pid_fd, because the loop may close the original at any time, and its
- * number may then be reused for another container.
+ * Kills the container's remaining processes. Returns false if there are none. On a worker thread,
+ * `pid_fd` must be a duplicate of c->pid_fd: the event loop may close the original at any time, and
+ * its number may then be reused for another container.
  */
 bool rt_kill_remaining(const struct rt_container *c, int pid_fd);
 
@@ -86,7 +89,10 @@ struct rt_op {
 	rt_done done; /* the API caller's callback */
 	void *ctx;
 	struct rt_spec spec; /* for RT_OP_CREATE; rt_op_enqueue copies it */
-	/** Called on the loop after the operation ends and before it is freed. Must call `done`. */
+	/**
+	 * The internal callback, which must call `done`. It runs on the event loop after the
+	 * operation has ended, just before `op` is freed.
+	 */
 	void (*on_ended)(struct rt_op *op);
 	/* results */
 	int rc;

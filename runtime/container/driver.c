@@ -1,3 +1,7 @@
+/*
+ * Runs the OCI runtime and the shim (swarm-shim, the helper that becomes a container's parent
+ * process). Also reads the host's settings, and finds and kills the processes in cgroups.
+ */
 #include "runtime/container/driver.h"
 
 #include "base/blocks.h"
@@ -51,11 +55,11 @@ static bool collect_output(int fd, uint64_t deadline_ms, char *out, size_t out_s
 }
 
 int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out_size,
-		   int *ret_code, struct sw_error *err)
+		   int *ret_exit_code, struct sw_error *err)
 {
-	int fds[2], status, rc;
+	int fds[2], exit_code, rc;
 	uint64_t deadline_ms = sw_mono_ms() + timeout_ms;
-	bool in_time;
+	bool finished_in_time;
 	pid_t pid;
 
 	SW_WARN_IF_ON_LOOP();
@@ -67,12 +71,12 @@ int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out
 		close(fds[0]);
 		return rc;
 	}
-	in_time = collect_output(fds[0], deadline_ms, out, out_size);
+	finished_in_time = collect_output(fds[0], deadline_ms, out, out_size);
 	close(fds[0]);
-	if (!in_time)
+	if (!finished_in_time)
 		kill(-pid, SIGKILL);
-	status = sw_child_wait(pid);
-	*ret_code = in_time ? status : -1;
+	exit_code = sw_child_wait(pid);
+	*ret_exit_code = finished_in_time ? exit_code : -1;
 	return 0;
 }
 
@@ -131,7 +135,7 @@ char *rt_strip_log_prefix(char *msg)
 			*end = 0;
 	} else if (strlen(msg) > 22 && msg[4] == '-' && msg[10] == 'T' &&
 		   (marker = strstr(msg, "Z: ")) != NULL &&
-		   marker - msg < 40) { /* crun: 2026-…Z: */
+		   marker - msg < 40) { /* crun: "2026-…Z: message" */
 		msg = marker + 3;
 	}
 	for (end = msg + strlen(msg); end > msg && (end[-1] == '\n' || end[-1] == ' ');)
@@ -171,12 +175,12 @@ bool rt_has_cgroup_v2(void)
 	return sw_path_exists("/sys/fs/cgroup/cgroup.controllers");
 }
 
-/* Whether `controller` is in `names`, a comma-separated list such as "cpu,cpuacct". */
-static bool has_controller(const char *names, const char *controller)
+/* Whether `controller` is in `controllers`, a comma-separated list such as "cpu,cpuacct". */
+static bool has_controller(const char *controllers, const char *controller)
 {
 	size_t n = strlen(controller);
 
-	for (const char *s = names; s != NULL; s = strchr(s, ',')) {
+	for (const char *s = controllers; s != NULL; s = strchr(s, ',')) {
 		s += *s == ',';
 		if (strncmp(s, controller, n) == 0 && (s[n] == 0 || s[n] == ','))
 			return true;
@@ -185,19 +189,19 @@ static bool has_controller(const char *names, const char *controller)
 }
 
 /* Lines in /proc/PID/cgroup have the form "ID:CONTROLLERS:PATH", or "0::PATH" with cgroup v2. */
-char *rt_cgroup_parse(char *text, bool v2, const char *controller)
+char *rt_cgroup_parse_path(char *text, bool is_v2, const char *controller)
 {
 	for (char *save = NULL, *line = strtok_r(text, "\n", &save); line != NULL;
 	     line = strtok_r(NULL, "\n", &save)) {
-		char *names = strchr(line, ':');
-		char *dir = names != NULL ? strchr(names + 1, ':') : NULL;
+		char *controllers = strchr(line, ':');
+		char *dir = controllers != NULL ? strchr(controllers + 1, ':') : NULL;
 
 		if (dir == NULL)
 			continue;
 		*dir++ = 0;
-		if (v2 && names[1] == 0)
+		if (is_v2 && controllers[1] == 0)
 			return sw_asprintf("/sys/fs/cgroup%s", dir);
-		if (!v2 && has_controller(names + 1, controller))
+		if (!is_v2 && has_controller(controllers + 1, controller))
 			return sw_asprintf("/sys/fs/cgroup/%s%s", controller, dir);
 	}
 	return NULL;
@@ -211,7 +215,7 @@ char *rt_cgroup_path(pid_t pid, const char *controller)
 
 	if (sw_read_file(path, 65536, &text, NULL, &ignored) < 0)
 		return NULL;
-	return rt_cgroup_parse(text, rt_has_cgroup_v2(), controller);
+	return rt_cgroup_parse_path(text, rt_has_cgroup_v2(), controller);
 }
 
 static bool kill_cgroup_procs(const char *folder)
@@ -254,7 +258,7 @@ bool rt_cgroup_kill(const char *folder)
 	return kill_cgroup_tree(folder, CGROUP_DEPTH_MAX);
 }
 
-uint64_t rt_cgroup_oom_kills(const char *folder)
+uint64_t rt_cgroup_oom_kill_count(const char *folder)
 {
 	static const char *const files[] = {"memory.events", "memory.oom_control"}; /* v2, v1 */
 

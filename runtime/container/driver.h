@@ -1,6 +1,7 @@
 /**
- * Runs the OCI runtime and the shim, and reads the host's settings and cgroups. Running either
- * program blocks the caller, so do it on a worker thread.
+ * Runs the OCI runtime and the shim (the helper that becomes a container's parent process). Also
+ * reads the host's settings and cgroups. The functions that run a program block, so call them on a
+ * worker thread.
  */
 #pragma once
 
@@ -12,10 +13,10 @@
 
 /**
  * Runs the command `argv` and waits for it to exit. On a timeout, kills the command and sets
- * *ret_code to -1. `out` receives the first bytes of stdout and stderr, NUL-terminated.
+ * *ret_exit_code to -1. `out` receives the first bytes of stdout and stderr, NUL-terminated.
  */
 int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out_size,
-		   int *ret_code, struct sw_error *err) SW_MUST_CHECK;
+		   int *ret_exit_code, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Starts the shim and waits until the container has been created. The shim inherits lock_fd.
@@ -43,8 +44,8 @@ bool rt_has_cgroup_v2(void);
  * The caller frees the result.
  */
 char *rt_cgroup_path(pid_t pid, const char *controller);
-/** Like rt_cgroup_path, but parses the contents of /proc/PID/cgroup. `text` is modified. */
-char *rt_cgroup_parse(char *text, bool v2, const char *controller);
+/** Like rt_cgroup_path, but takes the contents of /proc/PID/cgroup in `text`, which it modifies. */
+char *rt_cgroup_parse_path(char *text, bool is_v2, const char *controller);
 /**
  * Sends SIGKILL to every process in the cgroup and its descendants. Returns false if there were
  * none.
@@ -54,4 +55,4 @@ bool rt_cgroup_kill(const char *folder);
  * The number of processes in the cgroup that the OOM killer has killed, or 0 if the number can't be
  * read.
  */
-uint64_t rt_cgroup_oom_kills(const char *folder);
+uint64_t rt_cgroup_oom_kill_count(const char *folder);

@@ -17,8 +17,8 @@
 struct rt_exec {
 	struct rt_process *process;
 	int fd; /* the read end of the output pipe */
-	uv_poll_t readable;
-	struct sw_timer deadline;
+	uv_poll_t output_poll;
+	struct sw_timer deadline_timer;
 	unsigned n_open_handles;
 	size_t output_len;
 	struct rt_exec_result result;
@@ -26,7 +26,7 @@ struct rt_exec {
 	void *ctx;
 };
 
-static void free_after_last_handle(struct rt_exec *e)
+static void free_if_last_handle_closed(struct rt_exec *e)
 {
 	if (--e->n_open_handles > 0)
 		return;
@@ -36,12 +36,13 @@ static void free_after_last_handle(struct rt_exec *e)
 
 static void poll_on_close(uv_handle_t *h)
 {
-	free_after_last_handle(container_of((uv_poll_t *)h, struct rt_exec, readable));
+	free_if_last_handle_closed(container_of((uv_poll_t *)h, struct rt_exec, output_poll));
 }
 
 static void timer_on_close(uv_handle_t *h)
 {
-	free_after_last_handle(container_of((uv_timer_t *)h, struct rt_exec, deadline.uv));
+	free_if_last_handle_closed(
+		container_of((uv_timer_t *)h, struct rt_exec, deadline_timer.uv));
 }
 
 /* Reads available data. Returns false at the end of the stream. */
@@ -63,7 +64,7 @@ static bool read_output(struct rt_exec *e)
 
 static void exec_on_readable(uv_poll_t *h, int status, int events)
 {
-	struct rt_exec *e = container_of(h, struct rt_exec, readable);
+	struct rt_exec *e = container_of(h, struct rt_exec, output_poll);
 
 	(void)events;
 	if (status < 0 || !read_output(e))
@@ -72,22 +73,22 @@ static void exec_on_readable(uv_poll_t *h, int status, int events)
 
 static void exec_on_deadline(struct sw_timer *t)
 {
-	struct rt_exec *e = container_of(t, struct rt_exec, deadline);
+	struct rt_exec *e = container_of(t, struct rt_exec, deadline_timer);
 
 	e->result.timed_out = true;
-	rt_process_stop(e->process, 0);
+	rt_process_stop(e->process, /* grace_ms */ 0);
 }
 
-static void exec_on_end(const struct rt_process_result *outcome, void *ctx)
+static void exec_on_end(const struct rt_process_result *process_result, void *ctx)
 {
 	struct rt_exec *e = ctx;
 
 	(void)read_output(e);
-	e->result.code = outcome->code;
-	if (!outcome->started && e->output_len == 0)
-		snprintf(e->result.output, sizeof e->result.output, "%s", outcome->reason);
-	uv_close((uv_handle_t *)&e->readable, poll_on_close);
-	uv_close((uv_handle_t *)&e->deadline.uv, timer_on_close);
+	e->result.code = process_result->code;
+	if (!process_result->started && e->output_len == 0)
+		snprintf(e->result.output, sizeof e->result.output, "%s", process_result->reason);
+	uv_close((uv_handle_t *)&e->output_poll, poll_on_close);
+	uv_close((uv_handle_t *)&e->deadline_timer.uv, timer_on_close);
 	if (e->done != NULL)
 		e->done(&e->result, e->ctx);
 }
@@ -123,11 +124,11 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 	e->done = done;
 	e->ctx = ctx;
 	fcntl(e->fd, F_SETFL, O_NONBLOCK);
-	SW_ASSERT(uv_poll_init(c->rt->loop, &e->readable, e->fd) == 0);
-	sw_timer_init(&e->deadline, c->rt->loop, NULL, exec_on_deadline);
-	e->n_open_handles = 2; /* `readable` and `deadline` */
-	uv_poll_start(&e->readable, UV_READABLE, exec_on_readable);
-	sw_timer_set(&e->deadline, timeout_ms);
+	SW_ASSERT(uv_poll_init(c->rt->loop, &e->output_poll, e->fd) == 0);
+	sw_timer_init(&e->deadline_timer, c->rt->loop, NULL, exec_on_deadline);
+	e->n_open_handles = 2; /* `output_poll` and `deadline_timer` */
+	uv_poll_start(&e->output_poll, UV_READABLE, exec_on_readable);
+	sw_timer_set(&e->deadline_timer, timeout_ms);
 	*ret = e;
 	return 0;
 }
@@ -135,5 +136,5 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 void rt_exec_cancel(struct rt_exec *e)
 {
 	e->done = NULL;
-	rt_process_stop(e->process, 0);
+	rt_process_stop(e->process, /* grace_ms */ 0);
 }

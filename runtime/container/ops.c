@@ -122,11 +122,11 @@ static int work_create(struct rt_op *op)
 					  .cgroup_parent = rt->cgroup_parent,
 					  .images = rt->images,
 					  .volumes = rt->volumes,
-					  .filters = rt->filters};
+					  .filters = rt->seccomp_filters};
 	int rc = img_store_get_pinned(rt->images, op->spec.image, &op->image, &op->err);
 
-	if (rt->sealed != NULL)
-		rt_sealed_refresh(rt->sealed);
+	if (rt->sealed_runtime != NULL)
+		rt_sealed_refresh(rt->sealed_runtime);
 	if (rc == 0) {
 		prepare.image = op->image;
 		rt_record_apply_image(&c->record, &op->spec, op->image);
@@ -185,13 +185,13 @@ static int work_clean_up(struct rt_op *op)
 	/* Errors are ignored, because "delete" also fails if the container was never created. */
 	(void)!run_runtime(c, "delete", "--force", &ignored);
 	wait_for_shim(op);
-	for (int waited_ms = 0; rt_kill_remaining(c, op->pid_fd); waited_ms += RT_POLL_MS) {
+	for (int waited_ms = 0; rt_kill_remaining(c, op->pid_fd); waited_ms += RT_POLL_MIN_MS) {
 		if (waited_ms >= RT_KILL_TIMEOUT_MS)
 			return sw_fail(
 				&op->err, SW_ETIMEOUT,
 				"some of the container's processes can't be killed: they are "
 				"waiting for a disk or a file server");
-		(void)poll(NULL, 0, RT_POLL_MS);
+		(void)poll(NULL, 0, RT_POLL_MIN_MS);
 	}
 	umount2(merged, MNT_DETACH);
 	/* These mounts remain if the agent was killed while creating the container. */

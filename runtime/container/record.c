@@ -242,7 +242,7 @@ void rt_record_read_exit(const char *dir, const struct rt_record *r, struct rt_e
 		 * the container failed, any OOM kill in its cgroup is taken to be the cause.
 		 */
 		e->oom = e->code != 0 && r->memory_cgroup != NULL &&
-			 rt_cgroup_oom_kills(r->memory_cgroup) > 0;
+			 rt_cgroup_oom_kill_count(r->memory_cgroup) > 0;
 		if (e->oom)
 			snprintf(e->reason, sizeof e->reason,
 				 "out of memory: killed by the kernel");
@@ -250,12 +250,12 @@ void rt_record_read_exit(const char *dir, const struct rt_record *r, struct rt_e
 			snprintf(e->reason, sizeof e->reason, "killed by signal %d", e->signal);
 		return;
 	}
-	e->lost = true;
+	e->status_lost = true;
 	e->code = 128 + SIGKILL;
 	rebooted = r->boot_id != NULL && !sw_streq(r->boot_id, current_boot_id);
-	e->incomplete = !rebooted && rt_read_pid_file(dir, "pid") == 0;
+	e->creation_interrupted = !rebooted && rt_read_pid_file(dir, "pid") == 0;
 	snprintf(e->reason, sizeof e->reason, "lost: %s",
-		 rebooted        ? "the host was restarted"
-		 : e->incomplete ? "its creation was interrupted"
-				 : "its shim was killed, so its exit status is unknown");
+		 rebooted                  ? "the host was restarted"
+		 : e->creation_interrupted ? "its creation was interrupted"
+					   : "its shim was killed, so its exit status is unknown");
 }

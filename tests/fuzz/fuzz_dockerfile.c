@@ -17,7 +17,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	int rc = bld_file_parse((const char *)p, n, &file, &pos, &err);
 
 	if (rc == 0)
-		rc = bld_program_make(&file, &program, &pos, &err);
+		rc = bld_program_from_file(&file, &program, &pos, &err);
 	if (rc == 0)
 		bld_run_checks(&file, &program, &warnings);
 	if (rc < 0)

@@ -26,10 +26,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	if (n == 0)
 		return 0;
 	shell.escape = p[0] & 1 ? '`' : '\\';
-	shell.raw_quotes = p[0] & 2;
-	shell.raw_escapes = p[0] & 4;
+	shell.keep_quotes = p[0] & 2;
+	shell.keep_escapes = p[0] & 4;
 	shell.keep_unset = p[0] & 8;
-	shell.literal_quotes = p[0] & 16;
+	shell.disable_quoting = p[0] & 16;
 	text = sw_strndup((const char *)p + 1, n - 1);
 	if (bld_shell_expand(&shell, text, &word, &err) == 0)
 		SW_ASSERT(strlen(word) <= BLD_WORD_MAX);

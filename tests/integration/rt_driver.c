@@ -57,7 +57,7 @@ static void container_on_exit(struct rt_container *c, const struct rt_exit *e, v
 	struct sw_error err;
 
 	printf("exit %s %d %s%s%s\n", rt_id(c), e->code, e->oom ? "oom " : "",
-	       e->lost ? "lost " : "", e->reason);
+	       e->status_lost ? "lost " : "", e->reason);
 	fflush(stdout);
 	if (rt_remove(c, container_on_removed, d, &err) < 0)
 		d->exit_status = print_error(&err);

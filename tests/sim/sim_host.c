@@ -498,7 +498,7 @@ void rt_set_ctx(struct rt_container *c, void *ctx)
 }
 
 /* Pretends that half of the programs have accepted a connection. */
-uint64_t rt_accepted_count(pid_t pid)
+uint64_t rt_connection_count(pid_t pid)
 {
 	return (uint64_t)pid % 2;
 }
@@ -673,8 +673,9 @@ static void interrupt_op(struct rt_container *c)
 		forget_container(c);
 	} else {
 		c->state = RT_EXITED;
-		c->exit = (struct rt_exit){
-			.code = EXIT_SIGKILL, .lost = true, .incomplete = kind == CREATE};
+		c->exit = (struct rt_exit){.code = EXIT_SIGKILL,
+					   .status_lost = true,
+					   .creation_interrupted = kind == CREATE};
 	}
 }
 
@@ -706,7 +707,7 @@ static void end_programs(struct host *h)
 
 	for (struct rt_container *c; (c = omap_next(&it)) != NULL;) {
 		if (c->state != RT_EXITED)
-			c->exit = (struct rt_exit){.code = EXIT_SIGKILL, .lost = true};
+			c->exit = (struct rt_exit){.code = EXIT_SIGKILL, .status_lost = true};
 		c->state = RT_EXITED;
 		c->run_number++;
 	}

@@ -242,8 +242,8 @@ static void do_wait(char *args)
 		sandbox_print("%s", rt_activity(container));
 	else
 		sandbox_print("exit %d, signal %d%s%s%s \"%s\"", e->code, e->signal,
-			      e->oom ? ", OOM" : "", e->lost ? ", lost" : "",
-			      e->incomplete ? ", incomplete" : "", e->reason);
+			      e->oom ? ", OOM" : "", e->status_lost ? ", lost" : "",
+			      e->creation_interrupted ? ", incomplete" : "", e->reason);
 }
 
 /* "read PATH" prints a file as the container sees it. */

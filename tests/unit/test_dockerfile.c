@@ -120,7 +120,7 @@ static void words_are_expanded_according_to_the_options(void **state)
 	} rows[] = {
 		{"$u ${u} ${u/a/b} ${u//a/b}", "$u ${u} ${u/a/b} ${u//a/b}", {.keep_unset = true}},
 		{"$z ${z} ${z/a/b}", "aa aa ba", {.keep_unset = true}},
-		{"\"\\a\\$\\\"\"", "\\a\\$\\\"", {.raw_escapes = true}},
+		{"\"\\a\\$\\\"\"", "\\a\\$\\\"", {.keep_escapes = true}},
 		{"\"`$z\\$z\"", "$z\\aa", {.escape = '`'}},
 		{"${z#a}\\b", "ab", {0}},
 		{"<${u#a}${u/a/b}$é>", "<>", {0}},
@@ -602,7 +602,7 @@ static void run_instruction_case(const json_t *test_case)
 	int rc = bld_file_parse(text, strlen(text), &f, NULL, &err);
 
 	if (rc == 0)
-		rc = bld_program_make(&f, &p, NULL, &err);
+		rc = bld_program_from_file(&f, &p, NULL, &err);
 	if ((rc == 0) != expect_ok)
 		fail_msg("%s: returned %d (%s)", string_field(test_case, "name"), rc, err.msg);
 	if (!expect_ok && expected != NULL) {
@@ -718,7 +718,7 @@ static void unusual_files_are_parsed_or_refused(void **state)
 		struct sw_error err;
 
 		if (bld_file_parse(rows[i][0], strlen(rows[i][0]), &f, NULL, &err) == 0 &&
-		    bld_program_make(&f, &p, NULL, &err) == 0)
+		    bld_program_from_file(&f, &p, NULL, &err) == 0)
 			dump_node(&result, &f.nodes[f.n_nodes - 1]);
 		else
 			sw_buf_adds(&result, err.msg);
@@ -785,7 +785,7 @@ static void stages_are_found_by_name_and_number(void **state)
 
 	(void)state;
 	assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, &err), 0);
-	assert_int_equal(bld_program_make(&f, &p, NULL, &err), 0);
+	assert_int_equal(bld_program_from_file(&f, &p, NULL, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		if (bld_stage_find(&p, rows[i].name, rows[i].before) != rows[i].index)
 			fail_msg("wrong result for %s with before=%zu", rows[i].name,
@@ -831,7 +831,7 @@ static void a_diagnostic_shows_the_line_and_a_caret(void **state)
 
 	(void)state;
 	assert_int_equal(bld_file_parse(text, strlen(text), &f, &pos, &err), 0);
-	assert_int_equal(bld_program_make(&f, &p, &pos, &err), SW_EINVAL);
+	assert_int_equal(bld_program_from_file(&f, &p, &pos, &err), SW_EINVAL);
 	sw_autofree char *diagnostic =
 		bld_format_diagnostic("Dockerfile", text, strlen(text), pos, err.msg);
 	assert_string_equal(
@@ -911,7 +911,7 @@ static void collect_warnings(const char *text, struct bld_warnings *w)
 	struct sw_error err;
 
 	assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, &err), 0);
-	assert_int_equal(bld_program_make(&f, &p, NULL, &err), 0);
+	assert_int_equal(bld_program_from_file(&f, &p, NULL, &err), 0);
 	bld_run_checks(&f, &p, w);
 	bld_program_fini(&p);
 	bld_file_fini(&f);

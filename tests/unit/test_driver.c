@@ -19,7 +19,7 @@ static void expect_cgroup_dir(const char *text, bool is_v2, const char *controll
 			      const char *expected)
 {
 	sw_autofree char *copy = sw_strdup(text),
-			 *actual = rt_cgroup_parse(copy, is_v2, controller);
+			 *actual = rt_cgroup_parse_path(copy, is_v2, controller);
 
 	if (expected == NULL)
 		assert_null(actual);

@@ -395,7 +395,7 @@ bool rt_is_mounting(const struct rt_container *c)
 	return c->state == RT_CREATING;
 }
 
-uint64_t rt_accepted_count(pid_t pid)
+uint64_t rt_connection_count(pid_t pid)
 {
 	assert_int_equal(pid, FAKE_PID);
 	return host.accepted;
@@ -556,8 +556,8 @@ static void do_exit(char *args)
 	c->exit = (struct rt_exit){.code = atoi(args),
 				   .at_ms = (int64_t)sim.now_ms,
 				   .oom = strstr(args, "oom") != NULL,
-				   .lost = strstr(args, "lost") != NULL,
-				   .incomplete = strstr(args, "incomplete") != NULL};
+				   .status_lost = strstr(args, "lost") != NULL,
+				   .creation_interrupted = strstr(args, "incomplete") != NULL};
 	if (strchr(args, ':') != NULL)
 		snprintf(c->exit.reason, sizeof c->exit.reason, "%s", strchr(args, ':') + 2);
 	if (strstr(args, "unseen") == NULL)

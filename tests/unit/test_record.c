@@ -165,14 +165,14 @@ static void an_exit_file_is_trusted_only_if_it_is_complete(void **state)
 	write_file("exit", "3 0 1234\n");
 	write_file("memory.events", "oom 1\n");
 	rt_record_read_exit(dir, &r, &failed);
-	assert_false(failed.oom || failed.lost);
+	assert_false(failed.oom || failed.status_lost);
 	assert_string_equal(failed.reason, "");
 	write_file("memory.oom_control", "oom_kill 1\n");
 	rt_record_read_exit(dir, &r, &killed);
 	assert_true(killed.oom);
 	write_file("exit", "0 0");
 	rt_record_read_exit(dir, &r, &truncated);
-	assert_true(truncated.lost);
+	assert_true(truncated.status_lost);
 	assert_int_equal(truncated.code, 137);
 }
 

@@ -215,7 +215,7 @@ static void check_name_not_secret(const struct checker *c, const struct bld_inst
 	if (looks_like_secret(name))
 		WARN(c, instr->node->pos, "SecretsUsedInArgOrEnv",
 		     "Do not use ARG or ENV instructions for sensitive data (%s \"%s\")",
-		     bld_kind_name(instr->kind), name);
+		     bld_instr_kind_name(instr->kind), name);
 }
 
 static void check_expose(const struct checker *c, const struct bld_instr *instr)
@@ -253,7 +253,7 @@ static void check_instr(const struct checker *c, const struct bld_instr *instr)
 			WARN(c, node->pos, "LegacyKeyValueFormat",
 			     "\"%s key=value\" should be used instead of legacy \"%s key value\" "
 			     "format",
-			     bld_kind_name(instr->kind), bld_kind_name(instr->kind));
+			     bld_instr_kind_name(instr->kind), bld_instr_kind_name(instr->kind));
 		for (char **arg = node->args; instr->kind == BLD_ENV && *arg != NULL; arg += 2)
 			check_name_not_secret(c, instr, *arg);
 		return;
@@ -270,7 +270,7 @@ static void check_instr(const struct checker *c, const struct bld_instr *instr)
 }
 
 static void check_not_repeated(const struct checker *c, const struct bld_stage *s,
-			       enum bld_kind kind)
+			       enum bld_instr_kind kind)
 {
 	const struct bld_instr *later_instr = NULL;
 
@@ -281,7 +281,7 @@ static void check_not_repeated(const struct checker *c, const struct bld_stage *
 			WARN(c, s->instrs[k].node->pos, "MultipleInstructionsDisallowed",
 			     "Multiple %s instructions should not be used in the same stage "
 			     "because only the last one will be used",
-			     bld_kind_name(kind));
+			     bld_instr_kind_name(kind));
 		later_instr = &s->instrs[k];
 	}
 }
@@ -310,7 +310,7 @@ static void check_stage_body(const struct checker *c, const struct bld_stage *s)
 			WARN(c, instr->node->pos, "JSONArgsRecommended",
 			     "JSON arguments recommended for %s to prevent unintended behavior "
 			     "related to OS signals",
-			     bld_kind_name(instr->kind));
+			     bld_instr_kind_name(instr->kind));
 	}
 	check_not_repeated(c, s, BLD_CMD);
 	check_not_repeated(c, s, BLD_ENTRYPOINT);

@@ -207,7 +207,7 @@ static int parse_directive(struct parser *p, const char *line)
 /* Returns true and fills *ret if the word starts a heredoc, as <<EOF, <<-'EOF' and 3<<EOF do. */
 static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 {
-	struct bld_shell shell_keeping_quotes = {.raw_quotes = true, .keep_unset = true};
+	struct bld_shell shell_keeping_quotes = {.keep_quotes = true, .keep_unset = true};
 	struct bld_shell shell_stripping_quotes = {.keep_unset = true};
 	struct sw_error ignored;
 	size_t n_digits = strspn(word, "0123456789");
@@ -270,7 +270,8 @@ static int read_heredoc(struct parser *p, struct bld_heredoc *h)
 
 static int read_heredocs(struct parser *p, struct bld_node *node)
 {
-	struct bld_shell tokenizer = {.raw_quotes = true, .raw_escapes = true, .keep_unset = true};
+	struct bld_shell tokenizer = {
+		.keep_quotes = true, .keep_escapes = true, .keep_unset = true};
 	struct bld_node *owner = node->trigger != NULL ? node->trigger : node;
 	struct sw_error ignored;
 	char **words = NULL;

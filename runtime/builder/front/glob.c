@@ -1,10 +1,15 @@
+/*
+ * Matches file name patterns as Docker does. A pattern is compiled into tokens. The matcher avoids
+ * backtracking by tracking the set of tokens that are reachable at each character of the path. The
+ * helpers at the end of the file normalize and join paths.
+ */
 #include "runtime/builder/front/glob.h"
 
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
 
-enum { PATTERN_MAX = 4096 };
+enum { PATTERN_MAX_BYTES = 4096 };
 
 enum token_kind {
 	LITERAL,     /* one character */
@@ -31,10 +36,11 @@ struct bld_glob {
 	struct token *tokens;
 	size_t n, cap;
 	/*
-	 * Like Docker, we match simple patterns by comparing strings (EXACT, PREFIX, SUFFIX). The
-	 * results sometimes differ from those of the GENERAL algorithm.
+	 * How the pattern is matched. GENERAL uses the tokens. Like Docker, we match simple
+	 * patterns by comparing strings instead (EXACT, PREFIX, SUFFIX), although this sometimes
+	 * gives a different result.
 	 */
-	enum { GENERAL, EXACT, PREFIX, SUFFIX } form;
+	enum { GENERAL, EXACT, PREFIX, SUFFIX } strategy;
 	char *pattern;
 };
 
@@ -69,7 +75,8 @@ static int fail_syntax(const char *pattern, struct sw_error *err)
 }
 
 /*
- * Reads one character of a class. Returns false for an unescaped "-" or "]", or if the text ends.
+ * Reads one character of a class. Returns false at an unescaped "-" or "]", or at the end of the
+ * pattern.
  */
 static bool read_class_char(const char **s, uint32_t *ret)
 {
@@ -116,7 +123,7 @@ static void parse_stars(struct bld_glob *g, const char **s, bool at_start, bool 
 {
 	if (!globstar || **s != '*') {
 		append_token(g, STAR, 0);
-		g->form = GENERAL;
+		g->strategy = GENERAL;
 		return;
 	}
 	(*s)++;
@@ -124,13 +131,13 @@ static void parse_stars(struct bld_glob *g, const char **s, bool at_start, bool 
 		(*s)++;
 	if (**s == 0) {
 		append_token(g, ANY_TEXT, 0);
-		g->form = g->form == EXACT ? PREFIX : GENERAL;
+		g->strategy = g->strategy == EXACT ? PREFIX : GENERAL;
 	} else {
 		append_token(g, ANY_FOLDERS, 0);
-		g->form = GENERAL;
+		g->strategy = GENERAL;
 	}
 	if (at_start)
-		g->form = SUFFIX;
+		g->strategy = SUFFIX;
 }
 
 int bld_glob_new(const char *pattern, bool globstar, struct bld_glob **ret, struct sw_error *err)
@@ -139,10 +146,11 @@ int bld_glob_new(const char *pattern, bool globstar, struct bld_glob **ret, stru
 	const char *s = pattern;
 	bool ok = true;
 
-	if (strlen(pattern) > PATTERN_MAX)
-		return sw_fail(err, SW_ETOOBIG, "a pattern is longer than %d bytes", PATTERN_MAX);
+	if (strlen(pattern) > PATTERN_MAX_BYTES)
+		return sw_fail(err, SW_ETOOBIG, "a pattern is longer than %d bytes",
+			       PATTERN_MAX_BYTES);
 	g = sw_new(struct bld_glob);
-	g->form = EXACT;
+	g->strategy = EXACT;
 	g->pattern = sw_strdup(pattern);
 	while (ok && *s != 0) {
 		const char *start = s;
@@ -152,15 +160,15 @@ int bld_glob_new(const char *pattern, bool globstar, struct bld_glob **ret, stru
 			parse_stars(g, &s, start == pattern, globstar);
 		} else if (c == '?') {
 			append_token(g, ANY_CHAR, 0);
-			g->form = GENERAL;
+			g->strategy = GENERAL;
 		} else if (c == '[') {
 			ok = parse_class(g, &s);
-			g->form = GENERAL;
+			g->strategy = GENERAL;
 		} else if (c == '\\') {
 			ok = *s != 0;
 			if (ok)
 				append_token(g, LITERAL, next_char(&s));
-			g->form = GENERAL;
+			g->strategy = GENERAL;
 		} else {
 			append_token(g, LITERAL, c);
 		}
@@ -194,8 +202,8 @@ static bool in_class(const struct token *t, uint32_t c)
 }
 
 /*
- * Adds `position`, a token index, to the set of positions that the match has reached. If a token
- * can match the empty string, the position after it is added too.
+ * Adds `position`, a token index, to the set of positions that the match has reached. If the token
+ * at that position can match the empty string, the next position is added too.
  */
 static void add_position(const struct bld_glob *g, bool *set, size_t position)
 {
@@ -245,14 +253,14 @@ static bool match_general(const struct bld_glob *g, const char *path)
 	add_position(g, current, 0);
 	while (*path != 0) {
 		uint32_t c = next_char(&path);
-		bool *swap = current;
+		bool *previous = current;
 
 		memset(next, 0, g->n + 1);
 		for (size_t k = 0; k < g->n; k++)
 			if (current[k])
 				advance_position(g, next, k, c);
 		current = next;
-		next = swap;
+		next = previous;
 	}
 	matched = current[g->n];
 	free(current);
@@ -264,7 +272,7 @@ bool bld_glob_match(const struct bld_glob *g, const char *path)
 {
 	const char *tail = g->pattern + 2; /* for SUFFIX: the text after the leading "**" */
 
-	switch (g->form) {
+	switch (g->strategy) {
 	case EXACT:
 		return sw_streq(g->pattern, path);
 	case PREFIX:

@@ -1,6 +1,7 @@
 /**
- * File name patterns as in Docker: `*`, `?`, `[a-z]`, backslash escapes and, in .dockerignore,
- * `**` for any number of folders. Matching takes O(pattern length * path length) time.
+ * File name patterns as in Docker: `*`, `?`, `[a-z]`, backslash escapes and, in .dockerignore, `**`
+ * for any number of folders. Matching takes O(pattern length * path length) time. This header also
+ * has functions that normalize and join paths.
  */
 #pragma once
 
@@ -9,13 +10,13 @@
 struct bld_glob;
 
 /**
- * Compiles a pattern. With `globstar`, `**` also matches slashes. Returns SW_EINVAL for an invalid
- * pattern.
+ * Compiles a pattern. If `globstar` is set, `**` also matches slashes. Returns SW_EINVAL for an
+ * invalid pattern.
  */
 int bld_glob_new(const char *pattern, bool globstar, struct bld_glob **ret,
 		 struct sw_error *err) SW_MUST_CHECK;
 void bld_glob_free(struct bld_glob *g);
-/** Matches the whole path, which must not have a leading slash. */
+/** Whether the pattern matches the whole of `path`. The path must not have a leading slash. */
 bool bld_glob_match(const struct bld_glob *g, const char *path);
 bool bld_glob_has_wildcard(const char *pattern);
 

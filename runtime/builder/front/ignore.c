@@ -1,3 +1,7 @@
+/*
+ * Applies a .dockerignore file as Docker does. Each pattern excludes the paths that it matches,
+ * unless it begins with "!", in which case it re-includes them. The last matching pattern wins.
+ */
 #include "runtime/builder/front/ignore.h"
 
 #include "base/mem.h"
@@ -115,10 +119,11 @@ void bld_ignore_free(struct bld_ignore *ignore)
 
 /*
  * Returns whether `path` is excluded. This function is called for each parent folder in turn, and
- * then for the whole path. On entry, `matched` marks the patterns that matched a parent folder; new
- * matches are added to it. A pattern that can't change the result at this level is not tried, so it
- * is never marked as matching this folder. Docker takes the same shortcut, and some results depend
- * on it.
+ * then for the whole path. `matched` has one flag for each pattern, and carries the matches over
+ * from one call to the next.
+ *
+ * A pattern is skipped if a match would not change the result so far, and its flag then stays
+ * unset. This affects some results, but Docker does the same.
  */
 static bool apply_patterns(const struct bld_ignore *ignore, const char *path, bool *matched)
 {
@@ -165,7 +170,7 @@ bool bld_ignore_may_reinclude(const struct bld_ignore *ignore, const char *dir)
 
 		if (!ignore->patterns[i].negated)
 			continue;
-		/* Up to its first wildcard, the pattern must agree with the folder's path. */
+		/* Compare the folder's path with the text before the pattern's first wildcard. */
 		if (literal_len <= dir_len
 			    ? strncmp(text, dir, literal_len) == 0
 			    : strncmp(text, dir, dir_len) == 0 && text[dir_len] == '/')

@@ -1,6 +1,6 @@
 /**
- * Decides which files .dockerignore excludes, by Docker's rules, and defines the limits on a build
- * context.
+ * Applies a .dockerignore file as Docker does, to decide which files are excluded from a build
+ * context. Also defines the limits on a build context.
  */
 #pragma once
 
@@ -14,12 +14,12 @@ struct bld_ignore;
 enum { BLD_IGNORE_FILE_MAX = 1 << 20, BLD_IGNORE_PATTERNS_MAX = 10000 };
 
 /*
- * On the client, these limits apply to each build context. On the node that runs the build, the
- * limit on entries applies to all contexts together.
+ * Limits on a build context. The client applies them to each context separately. The node that runs
+ * the build applies the limit on entries (files, folders and links) to all contexts together.
  */
 enum {
 	BLD_CONTEXT_ENTRIES_MAX = 2 << 20,
-	BLD_CONTEXT_PATH_MAX = 4095, /* the length of a single path */
+	BLD_CONTEXT_PATH_MAX = 4095, /* the length of a single path, in bytes */
 	BLD_CONTEXT_GIB_MAX = 64,    /* total size of the files, including holes in sparse files */
 };
 
@@ -40,5 +40,5 @@ void bld_ignore_free(struct bld_ignore *ignore);
  * patterns.
  */
 bool bld_ignore_excludes(const struct bld_ignore *ignore, const char *path);
-/** Whether an excluded folder may contain paths that a "!" pattern re-includes. */
+/** Whether the excluded folder `dir` may contain paths that a "!" pattern re-includes. */
 bool bld_ignore_may_reinclude(const struct bld_ignore *ignore, const char *dir);

@@ -1,3 +1,4 @@
+/* Parses and applies the value of a Dockerfile's --chmod flag. The syntax is that of chmod(1). */
 #include "runtime/builder/front/mode.h"
 
 #include <stdlib.h>
@@ -5,6 +6,7 @@
 
 enum { ALL_BITS = 07777 };
 
+/* Returns the mode bits of the user class `c` ('u', 'g', 'o' or 'a'), or 0 for any other letter. */
 static mode_t user_class_mask(char c)
 {
 	return c == 'u' ? 04700 : c == 'g' ? 02070 : c == 'o' ? 01007 : c == 'a' ? ALL_BITS : 0;
@@ -50,10 +52,10 @@ static bool parse_bits(const char **s, struct bld_mode_op *op)
  */
 static bool parse_clause(const char **s, struct bld_mode *m)
 {
-	mode_t who = 0;
+	mode_t class_mask = 0;
 
 	for (mode_t mask; (mask = user_class_mask(**s)) != 0; (*s)++)
-		who |= mask;
+		class_mask |= mask;
 	if (**s == 0 || strchr("=+-", **s) == NULL)
 		return false;
 	while (**s != 0 && strchr("=+-", **s) != NULL) {
@@ -62,7 +64,8 @@ static bool parse_clause(const char **s, struct bld_mode *m)
 		if (m->n_ops == BLD_MODE_OPS_MAX)
 			return false;
 		m->n_ops++;
-		*op = (struct bld_mode_op){.op = *(*s)++, .who = who != 0 ? who : ALL_BITS};
+		*op = (struct bld_mode_op){.symbol = *(*s)++,
+					   .class_mask = class_mask != 0 ? class_mask : ALL_BITS};
 		if (!parse_bits(s, op))
 			return false;
 	}
@@ -75,8 +78,8 @@ static bool parse_mode(const char *s, struct bld_mode *m)
 	long octal = strtol(s, &end, 8);
 
 	if (*s >= '0' && *s <= '9') {
-		m->ops[m->n_ops++] =
-			(struct bld_mode_op){.op = '=', .who = ALL_BITS, .bits = (mode_t)octal};
+		m->ops[m->n_ops++] = (struct bld_mode_op){
+			.symbol = '=', .class_mask = ALL_BITS, .bits = (mode_t)octal};
 		return *end == 0 && octal >= 0 && octal <= ALL_BITS;
 	}
 	do
@@ -119,10 +122,10 @@ mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool is_folder)
 
 		if (op->conditional_exec && (is_folder || (mode & 0111) != 0))
 			bits |= 0111;
-		bits &= op->who;
-		if (op->op == '=')
-			mode = (mode & ~op->who) | bits;
-		else if (op->op == '+')
+		bits &= op->class_mask;
+		if (op->symbol == '=')
+			mode = (mode & ~op->class_mask) | bits;
+		else if (op->symbol == '+')
 			mode |= bits;
 		else
 			mode &= ~bits;

@@ -7,10 +7,12 @@
 
 enum { BLD_MODE_OPS_MAX = 16 };
 
-/** One operation of a symbolic mode, such as "go+r". */
+/**
+ * One operation of a symbolic mode, such as "go+r". The letters u, g and o name classes of users.
+ */
 struct bld_mode_op {
-	char op;               /* '=', '+' or '-' */
-	mode_t who;            /* the bits that belong to the selected classes (u, g, o) */
+	char symbol;           /* the operator: '=', '+' or '-' */
+	mode_t class_mask;     /* the bits that belong to the selected classes */
 	mode_t bits;           /* the permissions named after the operator */
 	bool conditional_exec; /* "X": the execute bit, but only for folders and executable files */
 	char copy_from;        /* the class whose bits are copied ('u', 'g' or 'o'), or 0 */

@@ -1,3 +1,7 @@
+/*
+ * Checks the flags and arguments of a parsed Dockerfile's instructions, and groups the instructions
+ * into stages. The result is called a program. Many error messages are copied from Docker.
+ */
 #include "runtime/builder/front/program.h"
 
 #include "base/buf.h"
@@ -7,8 +11,8 @@
 #include <limits.h>
 #include <stdio.h>
 
-/* For a misspelled instruction, we suggest a name whose edit distance is below this threshold. */
-enum { SUGGESTION_THRESHOLD = 3 };
+/* A name is suggested for a misspelled instruction only if the edit distance is less than this. */
+enum { SUGGESTION_DISTANCE_LIMIT = 3 };
 
 enum flag_type { FLAG_TEXT, FLAG_BOOL, FLAG_LIST };
 
@@ -52,8 +56,9 @@ static const struct {
 	const char *name;
 	enum arity arity;
 	unsigned allowed_flags;
+	/* Checks the arguments, and may store parsed values in *instr. NULL if not needed. */
 	int (*check)(struct bld_instr *instr, struct sw_error *err);
-} kinds[BLD_KIND_COUNT] = {
+} instr_defs[BLD_KIND_COUNT] = {
 	[BLD_FROM] = {"FROM", ANY_ARGS, BIT(BLD_F_PLATFORM), check_from},
 	[BLD_ADD] = {"ADD", AT_LEAST_TWO,
 		     BIT(BLD_F_CHOWN) | BIT(BLD_F_CHMOD) | BIT(BLD_F_LINK) | BIT(BLD_F_KEEP_GIT) |
@@ -81,9 +86,9 @@ static const struct {
 	[BLD_WORKDIR] = {"WORKDIR", EXACTLY_ONE, 0},
 };
 
-const char *bld_kind_name(enum bld_kind k)
+const char *bld_instr_kind_name(enum bld_instr_kind k)
 {
-	return kinds[k].name;
+	return instr_defs[k].name;
 }
 
 /* ---- flags ---- */
@@ -113,20 +118,20 @@ static int parse_flag(struct bld_instr *instr, const char *text, struct sw_error
 	size_t f = 0;
 
 	while (f < BLD_FLAG_COUNT && (!sw_streq(flag_defs[f].name, name) ||
-				      (kinds[instr->kind].allowed_flags & BIT(f)) == 0))
+				      (instr_defs[instr->kind].allowed_flags & BIT(f)) == 0))
 		f++;
 	if (f == BLD_FLAG_COUNT)
 		return sw_fail(err, SW_EINVAL, "unknown flag: --%.100s", name);
 	if (instr->flag[f] != NULL && flag_defs[f].type != FLAG_LIST)
 		return sw_fail(err, SW_EINVAL, "duplicate flag specified: --%s", name);
 	if (flag_defs[f].type == FLAG_BOOL) {
-		bool on = value == NULL || strcasecmp(value + 1, "true") == 0;
+		bool is_true = value == NULL || strcasecmp(value + 1, "true") == 0;
 
-		if (!on && strcasecmp(value + 1, "false") != 0)
+		if (!is_true && strcasecmp(value + 1, "false") != 0)
 			return sw_fail(err, SW_EINVAL,
 				       "expecting boolean value for flag --%s, not: %.100s", name,
 				       value + 1);
-		instr->flag[f] = on ? "true" : "false";
+		instr->flag[f] = is_true ? "true" : "false";
 		return 0;
 	}
 	if (value == NULL)
@@ -180,7 +185,7 @@ static int check_name_value_pairs(struct bld_instr *instr, struct sw_error *err)
 	for (char **pair = instr->node->args; *pair != NULL; pair += 2)
 		if (**pair == 0)
 			return sw_fail(err, SW_EINVAL, "%s names can not be blank",
-				       kinds[instr->kind].name);
+				       instr_defs[instr->kind].name);
 	return 0;
 }
 
@@ -314,17 +319,17 @@ char *bld_instr_trigger_text(const struct bld_instr *instr)
 	return sw_buf_take(&b);
 }
 
-int bld_heredoc_index(const struct bld_node *n, size_t arg)
+int bld_heredoc_index(const struct bld_node *node, size_t arg_index)
 {
 	int index = 0;
 
 	/* The heredocs are stored in the same order as their markers appear in the arguments. */
-	for (size_t k = 0; n->args[k] != NULL; k++) {
-		const char *word = n->args[k];
-		bool is_heredoc = (size_t)index < n->n_heredocs && strstr(word, "<<") != NULL &&
-				  strstr(word, n->heredocs[index].name) != NULL;
+	for (size_t k = 0; node->args[k] != NULL; k++) {
+		const char *word = node->args[k];
+		bool is_heredoc = (size_t)index < node->n_heredocs && strstr(word, "<<") != NULL &&
+				  strstr(word, node->heredocs[index].name) != NULL;
 
-		if (k == arg)
+		if (k == arg_index)
 			return is_heredoc ? index : -1;
 		index += is_heredoc;
 	}
@@ -362,14 +367,14 @@ static int fail_unknown_instruction(const char *name, struct sw_error *err)
 {
 	const char *best = NULL;
 	char suggestion[32] = "";
-	int best_distance = SUGGESTION_THRESHOLD;
+	int best_distance = SUGGESTION_DISTANCE_LIMIT;
 
 	for (int k = 0; k < BLD_KIND_COUNT; k++) {
-		int d = edit_distance(name, kinds[k].name);
+		int d = edit_distance(name, instr_defs[k].name);
 
 		if (d < best_distance) {
 			best_distance = d;
-			best = kinds[k].name;
+			best = instr_defs[k].name;
 		}
 	}
 	if (best == NULL)
@@ -383,10 +388,10 @@ static int fail_unknown_instruction(const char *name, struct sw_error *err)
 
 static int check_arg_count(const struct bld_instr *instr, struct sw_error *err)
 {
-	const char *name = kinds[instr->kind].name;
+	const char *name = instr_defs[instr->kind].name;
 	size_t n = n_args(instr);
 
-	switch (kinds[instr->kind].arity) {
+	switch (instr_defs[instr->kind].arity) {
 	case AT_LEAST_ONE:
 		if (n == 0)
 			return sw_fail(err, SW_EINVAL, "%s requires at least one argument", name);
@@ -407,22 +412,23 @@ static int check_arg_count(const struct bld_instr *instr, struct sw_error *err)
 	}
 }
 
-int bld_instr_make(const struct bld_node *n, struct bld_instr *ret, struct sw_error *err)
+int bld_instr_from_node(const struct bld_node *node, struct bld_instr *ret, struct sw_error *err)
 {
-	struct bld_instr instr = {.node = n};
+	struct bld_instr instr = {.node = node};
 	int rc = 0;
 
-	while (instr.kind < BLD_KIND_COUNT && strcasecmp(kinds[instr.kind].name, n->name) != 0)
+	while (instr.kind < BLD_KIND_COUNT &&
+	       strcasecmp(instr_defs[instr.kind].name, node->name) != 0)
 		instr.kind++;
 	if (instr.kind == BLD_KIND_COUNT)
-		return fail_unknown_instruction(n->name, err);
-	/* Errors in flags are reported before a wrong number of arguments. */
-	for (char **f = n->flags; rc == 0 && f != NULL && *f != NULL; f++)
+		return fail_unknown_instruction(node->name, err);
+	/* If both a flag and the number of arguments are wrong, the flag is reported. */
+	for (char **f = node->flags; rc == 0 && f != NULL && *f != NULL; f++)
 		rc = parse_flag(&instr, *f, err);
 	if (rc == 0)
 		rc = check_arg_count(&instr, err);
-	if (rc == 0 && kinds[instr.kind].check != NULL)
-		rc = kinds[instr.kind].check(&instr, err);
+	if (rc == 0 && instr_defs[instr.kind].check != NULL)
+		rc = instr_defs[instr.kind].check(&instr, err);
 	if (rc == 0)
 		*ret = instr;
 	return rc;
@@ -458,8 +464,8 @@ static void add_stage(struct bld_program *p, const struct bld_instr *instr)
 	}
 }
 
-int bld_program_make(const struct bld_file *f, struct bld_program *ret, struct bld_pos *ret_pos,
-		     struct sw_error *err)
+int bld_program_from_file(const struct bld_file *f, struct bld_program *ret,
+			  struct bld_pos *ret_pos, struct sw_error *err)
 {
 	struct bld_program p = {0};
 	struct bld_pos pos = {0};
@@ -469,7 +475,7 @@ int bld_program_make(const struct bld_file *f, struct bld_program *ret, struct b
 		struct bld_instr instr;
 
 		pos = f->nodes[k].pos;
-		rc = bld_instr_make(&f->nodes[k], &instr, err);
+		rc = bld_instr_from_node(&f->nodes[k], &instr, err);
 		if (rc < 0)
 			break;
 		if (instr.kind == BLD_FROM) {
@@ -498,15 +504,17 @@ int bld_program_make(const struct bld_file *f, struct bld_program *ret, struct b
 	return 0;
 }
 
-int bld_stage_find(const struct bld_program *p, const char *name, size_t before)
+int bld_stage_find(const struct bld_program *p, const char *name, size_t n_stages_to_search)
 {
 	uint64_t number;
 
 	/* If several stages have the same name, the last one is used. */
-	for (size_t k = before < p->n_stages ? before : p->n_stages; k-- > 0;)
+	for (size_t k = n_stages_to_search < p->n_stages ? n_stages_to_search : p->n_stages;
+	     k-- > 0;)
 		if (p->stages[k].name != NULL && strcasecmp(p->stages[k].name, name) == 0)
 			return (int)k;
-	if (sw_parse_u64(name, INT_MAX, &number) && number < before && number < p->n_stages)
+	if (sw_parse_u64(name, INT_MAX, &number) && number < n_stages_to_search &&
+	    number < p->n_stages)
 		return (int)number;
 	return -1;
 }

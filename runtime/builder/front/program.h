@@ -2,8 +2,8 @@
  * Interprets a Dockerfile's instructions: identifies their kinds, checks their flags, and groups
  * them into stages. Variables are not expanded yet. Does no I/O.
  *
- * The result is a struct bld_program. Its strings point into the parsed file (struct bld_file),
- * which must therefore outlive it.
+ * The result is a struct bld_program. Its strings point into the parsed file (struct bld_file), so
+ * the file must outlive the program.
  */
 #pragma once
 
@@ -11,7 +11,7 @@
 
 #include <stdint.h>
 
-enum bld_kind {
+enum bld_instr_kind {
 	BLD_FROM,
 	BLD_ADD,
 	BLD_ARG,
@@ -55,24 +55,24 @@ enum bld_flag {
 	BLD_FLAG_COUNT
 };
 
-struct bld_health {
+struct bld_health_options {
 	uint64_t interval_ns, timeout_ns, start_period_ns, start_interval_ns;
 	int retries;
 };
 
 struct bld_instr {
-	enum bld_kind kind;
+	enum bld_instr_kind kind;
 	const struct bld_node *node;
 	/**
 	 * The value of each flag, or NULL if it was not given. Boolean flags are "true" or "false".
 	 * For flags that may be repeated, use bld_instr_flag_at.
 	 */
 	const char *flag[BLD_FLAG_COUNT];
-	struct bld_health health; /* HEALTHCHECK's options */
+	struct bld_health_options health; /* HEALTHCHECK's options */
 };
 
 struct bld_stage {
-	const struct bld_node *node; /* its FROM instruction */
+	const struct bld_node *node; /* the stage's FROM instruction */
 	const char *base;            /* the image or stage named by FROM */
 	const char *platform;        /* NULL if not given */
 	char *name;                  /* in lower case, or NULL if the stage has no name */
@@ -93,11 +93,11 @@ void bld_program_fini(struct bld_program *p);
  * Interprets the parsed file. On failure, stores the error's position in *ret_pos, unless ret_pos
  * is NULL.
  */
-int bld_program_make(const struct bld_file *f, struct bld_program *ret, struct bld_pos *ret_pos,
-		     struct sw_error *err) SW_MUST_CHECK;
+int bld_program_from_file(const struct bld_file *f, struct bld_program *ret,
+			  struct bld_pos *ret_pos, struct sw_error *err) SW_MUST_CHECK;
 /** Interprets one instruction, which may be a trigger (the instruction after ONBUILD). */
-int bld_instr_make(const struct bld_node *n, struct bld_instr *ret,
-		   struct sw_error *err) SW_MUST_CHECK;
+int bld_instr_from_node(const struct bld_node *node, struct bld_instr *ret,
+			struct sw_error *err) SW_MUST_CHECK;
 
 /** The k-th value of a repeatable flag, counting from 0, or NULL if there are no more. */
 const char *bld_instr_flag_at(const struct bld_instr *instr, enum bld_flag flag, size_t k);
@@ -105,18 +105,18 @@ const char *bld_instr_flag_at(const struct bld_instr *instr, enum bld_flag flag,
 bool bld_instr_flag_is_true(const struct bld_instr *instr, enum bld_flag flag);
 /** The text of the instruction after ONBUILD, with its heredocs. The caller frees the result. */
 char *bld_instr_trigger_text(const struct bld_instr *instr);
-const char *bld_kind_name(enum bld_kind k);
+const char *bld_instr_kind_name(enum bld_instr_kind k);
 /**
- * For ADD and COPY: the index of the heredoc that n->args[arg] refers to, or -1 if that argument is
- * not a heredoc.
+ * For ADD and COPY: the index of the heredoc that node->args[arg_index] refers to, or -1 if that
+ * argument is not a heredoc.
  */
-int bld_heredoc_index(const struct bld_node *n, size_t arg);
+int bld_heredoc_index(const struct bld_node *node, size_t arg_index);
 
 /**
- * The index of the stage with that name or number, or -1. Only stages whose index is less than
- * `before` are searched.
+ * Returns the index of the stage whose name or number is `name`, or -1. Searches only the first
+ * `n_stages_to_search` stages.
  */
-int bld_stage_find(const struct bld_program *p, const char *name, size_t before);
+int bld_stage_find(const struct bld_program *p, const char *name, size_t n_stages_to_search);
 
 /** Parses a duration in Go's syntax: "1m30s", "1.5h", "100ms". */
 int bld_parse_duration(const char *s, uint64_t *ret_ns, struct sw_error *err) SW_MUST_CHECK;

@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 
-enum { STEPS_MAX = 20000000, RESULT_MAX = 1 << 20 };
+enum { STEPS_MAX = 20000000, RESULT_MAX_BYTES = 1 << 20 };
 enum { ANY_TEXT = 0x110000, ANY_CHAR }; /* wildcards; these values lie outside Unicode */
 enum { NO_MATCH = -1, TOO_MANY_STEPS = -2 };
 
@@ -21,7 +21,7 @@ struct decoded_text { /* an invalid UTF-8 byte counts as one character */
 struct matcher {
 	const struct decoded_text *pattern, *value;
 	bool *current, *next; /* the reachable pattern positions, before and after a character */
-	uint64_t steps;
+	uint64_t n_steps;
 };
 
 /* Decodes one character of s; *ret_len is set to its length in bytes, at least 1. */
@@ -84,17 +84,18 @@ static void add_position(const struct matcher *m, bool *set, size_t position)
 }
 
 /*
- * Returns the end of the shortest match that starts at `from`, or of the longest if `longest` is
- * set. On failure, returns NO_MATCH or TOO_MANY_STEPS.
+ * Matches the pattern against the value, beginning at the index `start`. Returns the index just
+ * past the shortest match, or past the longest if `longest` is set. On failure, returns NO_MATCH or
+ * TOO_MANY_STEPS.
  */
-static ssize_t match_at(struct matcher *m, size_t from, bool longest)
+static ssize_t match_at(struct matcher *m, size_t start, bool longest)
 {
 	size_t pattern_len = m->pattern->n;
 	ssize_t end = NO_MATCH;
 
 	memset(m->current, 0, pattern_len + 1);
 	add_position(m, m->current, 0);
-	for (size_t i = from;; i++) {
+	for (size_t i = start;; i++) {
 		bool can_continue = false;
 
 		if (m->current[pattern_len]) {
@@ -114,15 +115,15 @@ static ssize_t match_at(struct matcher *m, size_t from, bool longest)
 			add_position(m, m->next, expected == ANY_TEXT ? k : k + 1);
 			can_continue = true;
 		}
-		m->steps += pattern_len + 1;
-		if (m->steps > STEPS_MAX)
+		m->n_steps += pattern_len + 1;
+		if (m->n_steps > STEPS_MAX)
 			return TOO_MANY_STEPS;
 		if (!can_continue)
 			return end;
-		bool *swap = m->current;
+		bool *previous = m->current;
 
 		m->current = m->next;
-		m->next = swap;
+		m->next = previous;
 	}
 }
 
@@ -152,8 +153,8 @@ static size_t byte_offset(const char *s, size_t n)
 	return offset;
 }
 
-int bld_pattern_trim(const char *value, const char *pattern, bool suffix, bool longest, char **ret,
-		     struct sw_error *err)
+int bld_pattern_trim(const char *value, const char *pattern, bool from_end, bool longest,
+		     char **ret, struct sw_error *err)
 {
 	struct decoded_text value_text = decode_text(value, false),
 			    pattern_text = decode_text(pattern, true);
@@ -161,7 +162,7 @@ int bld_pattern_trim(const char *value, const char *pattern, bool suffix, bool l
 	ssize_t end;
 	int rc = 0;
 
-	if (suffix) {
+	if (from_end) {
 		reverse_text(&value_text);
 		reverse_text(&pattern_text);
 	}
@@ -171,7 +172,7 @@ int bld_pattern_trim(const char *value, const char *pattern, bool suffix, bool l
 		rc = fail_too_large(err);
 	else if (end < 0)
 		*ret = sw_strdup(value);
-	else if (suffix)
+	else if (from_end)
 		*ret = sw_strndup(value, byte_offset(value, value_text.n - (size_t)end));
 	else
 		*ret = sw_strdup(value + byte_offset(value, (size_t)end));
@@ -182,13 +183,13 @@ int bld_pattern_trim(const char *value, const char *pattern, bool suffix, bool l
 	return rc;
 }
 
-int bld_pattern_replace(const char *value, const char *pattern, const char *replacement, bool all,
-			char **ret, struct sw_error *err)
+int bld_pattern_replace(const char *value, const char *pattern, const char *replacement,
+			bool replace_all, char **ret, struct sw_error *err)
 {
 	struct decoded_text value_text = decode_text(value, false),
 			    pattern_text = decode_text(pattern, true);
 	struct matcher m = matcher_new(&value_text, &pattern_text);
-	struct sw_buf out = SW_BUF_INIT(RESULT_MAX);
+	struct sw_buf out = SW_BUF_INIT(RESULT_MAX_BYTES);
 	bool stop_replacing = false;
 	int rc = 0;
 	const char *cursor = value;
@@ -205,7 +206,7 @@ int bld_pattern_replace(const char *value, const char *pattern, const char *repl
 			sw_buf_adds(&out, replacement);
 			cursor += byte_offset(cursor, (size_t)end - i);
 			i = (size_t)end;
-			stop_replacing = !all;
+			stop_replacing = !replace_all;
 			continue;
 		}
 		decode_char(cursor, &len);

@@ -1,7 +1,7 @@
 /*
  * Expands quotes, escapes and variables in one pass. The result is collected both as one string and
  * as a list of words. The string can't be split afterwards, because by then it no longer shows
- * which blanks were quoted.
+ * which spaces were quoted.
  */
 #include "runtime/builder/front/shellword.h"
 
@@ -13,8 +13,8 @@
 struct lexer {
 	const struct bld_shell *shell;
 	const char *cursor;
-	bool raw_escapes; /* escape characters stay in the result */
-	unsigned depth;   /* nesting depth of ${…} */
+	bool keep_escapes; /* escape characters stay in the result */
+	unsigned depth;    /* nesting depth of ${…} */
 	struct sw_error *err;
 };
 
@@ -25,7 +25,7 @@ struct output {
 	char **words;
 };
 
-static bool is_blank(char c)
+static bool is_space(char c)
 {
 	return c == ' ' || (c >= '\t' && c <= '\r');
 }
@@ -70,7 +70,7 @@ static void append_literal(struct output *o, const char *s, size_t n)
 static void append_with_splitting(struct output *o, const char *s, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		if (!is_blank(s[i])) {
+		if (!is_space(s[i])) {
 			append_literal(o, s + i, 1);
 			continue;
 		}
@@ -80,7 +80,7 @@ static void append_with_splitting(struct output *o, const char *s, size_t n)
 	}
 }
 
-static int lex_until(struct lexer *lex, char stop, bool raw_escapes, struct output *o);
+static int lex_until(struct lexer *lex, char terminator, bool keep_escapes, struct output *o);
 
 /*
  * Reads the variable name at the cursor: an identifier, a run of digits, or a special character.
@@ -106,14 +106,14 @@ static const char *lookup_variable(const struct lexer *lex, const char *name)
 	return lex->shell->get_var != NULL ? lex->shell->get_var(lex->shell->ctx, name) : NULL;
 }
 
-/* Expands the text up to `stop` into one string. */
-static int expand_until(struct lexer *lex, char stop, bool raw_escapes, char **ret)
+/* Expands the text up to `terminator` into one string. */
+static int expand_until(struct lexer *lex, char terminator, bool keep_escapes, char **ret)
 {
 	struct output o;
 	int rc;
 
 	output_init(&o);
-	rc = lex_until(lex, stop, raw_escapes, &o);
+	rc = lex_until(lex, terminator, keep_escapes, &o);
 	if (rc == 0)
 		*ret = sw_strdup(sw_buf_str(&o.text));
 	output_fini(&o);
@@ -133,7 +133,10 @@ static int require_value(const struct lexer *lex, const char *name, const char *
 	return 0;
 }
 
-/* Expands ${name-word} and similar forms; the operator has already been read. */
+/*
+ * Expands a variable with a modifier, such as ${name-word}. The modifier's operator, `op`, has
+ * already been read.
+ */
 static int expand_modifier(struct lexer *lex, const char *name, char op, bool empty_is_unset,
 			   char **ret)
 {
@@ -169,11 +172,11 @@ static int expand_modifier(struct lexer *lex, const char *name, char op, bool em
 static int expand_replacement(struct lexer *lex, const char *name, char **ret)
 {
 	sw_autofree char *pattern = NULL, *replacement = NULL;
-	bool all = *lex->cursor == '/';
+	bool replace_all = *lex->cursor == '/';
 	const char *value;
 	int rc;
 
-	lex->cursor += all;
+	lex->cursor += replace_all;
 	rc = expand_until(lex, '/', true, &pattern);
 	if (rc == 0)
 		rc = expand_until(lex, '}', true, &replacement);
@@ -181,11 +184,12 @@ static int expand_replacement(struct lexer *lex, const char *name, char **ret)
 		return rc;
 	value = lookup_variable(lex, name);
 	if (value == NULL && lex->shell->keep_unset) {
-		*ret = sw_asprintf("${%s/%s%s/%s}", name, all ? "/" : "", pattern, replacement);
+		*ret = sw_asprintf("${%s/%s%s/%s}", name, replace_all ? "/" : "", pattern,
+				   replacement);
 		return 0;
 	}
-	return bld_pattern_replace(value != NULL ? value : "", pattern, replacement, all, ret,
-				   lex->err);
+	return bld_pattern_replace(value != NULL ? value : "", pattern, replacement, replace_all,
+				   ret, lex->err);
 }
 
 /* Expands any ${…} form; the opening brace has already been read. */
@@ -194,7 +198,7 @@ static int expand_braced(struct lexer *lex, char **ret)
 	sw_autofree char *name = NULL;
 	const char *value;
 	bool has_colon;
-	char op[3] = {0}; /* such as "-" or ":-"; op[has_colon] is the operator without the colon */
+	char op[3] = {0}; /* such as "-" or ":-"; op[has_colon] skips the colon, if any */
 
 	if (*lex->cursor == 0)
 		return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '}'");
@@ -258,7 +262,7 @@ static int lex_quoted(struct lexer *lex, char quote, struct output *o)
 {
 	char escape = lex->shell->escape != 0 ? lex->shell->escape : '\\';
 
-	append_literal(o, lex->cursor, lex->shell->raw_quotes);
+	append_literal(o, lex->cursor, lex->shell->keep_quotes);
 	lex->cursor++;
 	while (*lex->cursor != quote) {
 		if (*lex->cursor == 0)
@@ -278,14 +282,14 @@ static int lex_quoted(struct lexer *lex, char quote, struct output *o)
 		if (quote == '"' && *lex->cursor == escape) {
 			char next = lex->cursor[1];
 
-			append_literal(o, lex->cursor, lex->raw_escapes);
+			append_literal(o, lex->cursor, lex->keep_escapes);
 			if (next == 0) {
 				lex->cursor++;
 				continue;
 			}
 			if (next == '"' || next == '$' || next == escape)
 				lex->cursor++;
-			else if (lex->raw_escapes) {
+			else if (lex->keep_escapes) {
 				lex->cursor++;
 				continue;
 			}
@@ -293,7 +297,7 @@ static int lex_quoted(struct lexer *lex, char quote, struct output *o)
 		append_literal(o, lex->cursor, 1);
 		lex->cursor++;
 	}
-	append_literal(o, lex->cursor, lex->shell->raw_quotes);
+	append_literal(o, lex->cursor, lex->shell->keep_quotes);
 	lex->cursor++;
 	return 0;
 }
@@ -311,10 +315,10 @@ static int lex_next(struct lexer *lex, struct output *o)
 			append_with_splitting(o, value, strlen(value));
 		return rc;
 	}
-	if (!lex->shell->literal_quotes && (*lex->cursor == '\'' || *lex->cursor == '"'))
+	if (!lex->shell->disable_quoting && (*lex->cursor == '\'' || *lex->cursor == '"'))
 		return lex_quoted(lex, *lex->cursor, o);
 	if (*lex->cursor == escape) {
-		append_literal(o, lex->cursor, lex->raw_escapes);
+		append_literal(o, lex->cursor, lex->keep_escapes);
 		lex->cursor++;
 		if (*lex->cursor != 0)
 			append_literal(o, lex->cursor++, 1);
@@ -324,21 +328,22 @@ static int lex_next(struct lexer *lex, struct output *o)
 	return 0;
 }
 
-/* Reads up to and including `stop`, or to the end if `stop` is 0. */
-static int lex_until(struct lexer *lex, char stop, bool raw_escapes, struct output *o)
+/* Reads up to and including `terminator`, or to the end if `terminator` is 0. */
+static int lex_until(struct lexer *lex, char terminator, bool keep_escapes, struct output *o)
 {
-	bool saved_raw_escapes = lex->raw_escapes;
+	bool saved_keep_escapes = lex->keep_escapes;
 	int rc = 0;
 
-	lex->raw_escapes = raw_escapes;
-	while (rc == 0 && *lex->cursor != 0 && *lex->cursor != stop)
+	lex->keep_escapes = keep_escapes;
+	while (rc == 0 && *lex->cursor != 0 && *lex->cursor != terminator)
 		rc = lex_next(lex, o);
-	lex->raw_escapes = saved_raw_escapes;
+	lex->keep_escapes = saved_keep_escapes;
 	if (rc == 0 && o->text.overflow)
 		rc = sw_fail(lex->err, SW_ETOOBIG, "a word is longer than %d bytes", BLD_WORD_MAX);
-	if (rc == 0 && stop != 0) {
+	if (rc == 0 && terminator != 0) {
 		if (*lex->cursor == 0)
-			return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '%c'", stop);
+			return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '%c'",
+				       terminator);
 		lex->cursor++;
 	}
 	return rc;
@@ -351,7 +356,7 @@ static int lex_text(const struct bld_shell *s, const char *text, struct output *
 	int rc;
 
 	output_init(o);
-	rc = lex_until(&lex, 0, s->raw_escapes, o);
+	rc = lex_until(&lex, 0, s->keep_escapes, o);
 	if (rc == 0)
 		end_word(o);
 	return rc < 0 ? sw_wrap(err, "failed to process \"%.160s\"", text) : 0;

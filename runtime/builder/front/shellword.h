@@ -1,9 +1,10 @@
 /**
- * Expands the words of a Dockerfile: quotes, escapes and every ${…} form, as Docker's builder does.
+ * Expands quotes, escapes and variables (including all the ${…} forms) in a Dockerfile, as Docker's
+ * builder does.
  *
- * This is not a shell: there are no commands, and only bld_shell_expand_words splits the result
- * into words. Does no I/O. The output size and nesting depth are limited, so a hostile file can
- * cause nothing worse than an error.
+ * The syntax is the shell's, but no commands are run, and no I/O is done. Only
+ * bld_shell_expand_words splits the result into words. The output size and nesting depth are
+ * limited, so a hostile file can cause nothing worse than an error.
  */
 #pragma once
 
@@ -16,11 +17,11 @@ enum {
 
 /** The options and variables of an expansion. */
 struct bld_shell {
-	char escape;         /* the file's escape character; 0 means a backslash */
-	bool raw_quotes;     /* quotes stay in the result */
-	bool raw_escapes;    /* escape characters stay in the result */
-	bool keep_unset;     /* leaves $x as it is if x is unset */
-	bool literal_quotes; /* quotes are ordinary characters, as in a heredoc */
+	char escape;          /* the file's escape character; 0 means a backslash */
+	bool keep_quotes;     /* quotes have their usual effect, but stay in the result */
+	bool keep_escapes;    /* escape characters stay in the result */
+	bool keep_unset;      /* $x stays in the result if x is unset */
+	bool disable_quoting; /* quotes are ordinary characters, as in a heredoc */
 	/**
 	 * Returns a variable's value, or NULL if it is unset. If this callback is NULL, all
 	 * variables are unset.
@@ -33,8 +34,8 @@ struct bld_shell {
 int bld_shell_expand(const struct bld_shell *s, const char *text, char **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Expands the text and splits it at unquoted blanks, including those in a variable's value.
- * The result is NULL-terminated, or NULL if there are no words.
+ * Expands the text and splits it at unquoted white space, including any in a variable's value. The
+ * result is NULL-terminated, or NULL if there are no words.
  */
 int bld_shell_expand_words(const struct bld_shell *s, const char *text, char ***ret,
 			   struct sw_error *err) SW_MUST_CHECK;
