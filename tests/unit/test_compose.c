@@ -1,10 +1,11 @@
 // links: compose
 // with: lib/docker_api.c
 /*
- * Loads the stack files in the folder SW_CASES (see cases.h). Two results are compared with those
- * of Docker's CLI for the same files: the output of `stack config`, and the objects that a deploy
- * would create. Cases that differ on purpose are listed with their reasons; the test fails if one
- * of them stops differing.
+ * Loads the stack files in the folder SW_CASES (see cases.h), and compares two things with what
+ * Docker's CLI produces for the same files: the output of `stack config`, and the objects that a
+ * deployment would create. `deviations` lists the cases that differ on purpose, with their reasons;
+ * the test fails if one of them stops differing. The check_* functions return a description of what
+ * went wrong, which the caller frees, or NULL on success.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -25,16 +26,16 @@
 
 #define WORKING_DIR "/up/wd"
 
-/* ---- intentional differences ---- */
+/* ---- intentional deviations from Docker, and their reasons ---- */
 
-#define IN_COMPOSE_SPEC   "the Compose specification allows it"
-#define LENIENT_TYPES     "like Compose, we accept any value that parses as the type, quoted or not"
-#define DROPPED_BY_DOCKER "Docker's CLI drops it; we honour it"
-#define REFUSED_EARLY     "Docker refuses it in the engine; we refuse it earlier, with its position"
+#define ALLOWED_BY_COMPOSE_SPEC "the Compose specification allows it"
+#define LENIENT_TYPES           "like Compose, we accept any value that parses as the type, quoted or not"
+#define DROPPED_BY_DOCKER       "Docker's CLI drops it; we honour it"
+#define REFUSED_EARLY           "Docker refuses it in the engine; we refuse it earlier, and say where it is"
 #define DOCKER_PRINTER_BUG \
 	"Docker's CLI fails in its own JSON printer; there is nothing wrong with the file"
-#define LENIENT_VERSIONS "Compose accepts version 2 files and unquoted versions"
-#define ROLLBACK_PAUSES  "in rollback_config, we treat failure_action: rollback as pause"
+#define LENIENT_VERSIONS       "Compose accepts version 2 files and unquoted versions"
+#define FAILED_ROLLBACK_PAUSES "in rollback_config, we treat failure_action: rollback as pause"
 #define ABSOLUTE_CONTEXT \
 	"like Compose, we print an absolute build context if the file has no version"
 
@@ -44,7 +45,7 @@ static const struct {
 	{"ports-short-15", DROPPED_BY_DOCKER},
 	{"ports-short-24", DROPPED_BY_DOCKER},
 	{"ports-long-02", LENIENT_TYPES},
-	{"ports-long-09", IN_COMPOSE_SPEC},
+	{"ports-long-09", ALLOWED_BY_COMPOSE_SPEC},
 	{"memory-07", LENIENT_TYPES},
 	{"memory-11", LENIENT_TYPES},
 	{"cpus-03", LENIENT_TYPES},
@@ -55,11 +56,11 @@ static const struct {
 	{"env-map", LENIENT_TYPES},
 	{"command-list", LENIENT_TYPES},
 	{"env-dollar", "variables nest in ${…}, as in Compose"},
-	{"configs-content", IN_COMPOSE_SPEC},
-	{"depends-map", IN_COMPOSE_SPEC},
-	{"pull-policy", IN_COMPOSE_SPEC},
-	{"scale", IN_COMPOSE_SPEC},
-	{"group-add", IN_COMPOSE_SPEC},
+	{"configs-content", ALLOWED_BY_COMPOSE_SPEC},
+	{"depends-map", ALLOWED_BY_COMPOSE_SPEC},
+	{"pull-policy", ALLOWED_BY_COMPOSE_SPEC},
+	{"scale", ALLOWED_BY_COMPOSE_SPEC},
+	{"group-add", ALLOWED_BY_COMPOSE_SPEC},
 	{"oom-score-adj", DROPPED_BY_DOCKER},
 	{"tmpfs-one", DROPPED_BY_DOCKER},
 	{"restart-noq", "we honour restart: no; Docker's CLI drops it and always restarts"},
@@ -79,8 +80,8 @@ static const struct {
 	{"secrets-driver", REFUSED_EARLY},
 	{"TestLoadSecretDriver#1", REFUSED_EARLY},
 	{"TestLoadV38#1", "credential_spec is for Windows; we warn and ignore it"},
-	{"promstack__cadvisor_docker-stack", ROLLBACK_PAUSES},
-	{"promstack__docker-stack", ROLLBACK_PAUSES},
+	{"promstack__cadvisor_docker-stack", FAILED_ROLLBACK_PAUSES},
+	{"promstack__docker-stack", FAILED_ROLLBACK_PAUSES},
 	{"x-ext", DROPPED_BY_DOCKER},
 	{"yaml-bools", DOCKER_PRINTER_BUG},
 	{"TestNonStringKeys#2", DOCKER_PRINTER_BUG},
@@ -98,13 +99,13 @@ static const struct {
 	{"docker-elk__extensions_filebeat_filebeat-compose", ABSOLUTE_CONTEXT},
 	{"docker-elk__extensions_fleet_agent-apmserver-compose", ABSOLUTE_CONTEXT},
 	{"docker-elk__extensions_fleet_fleet-compose", ABSOLUTE_CONTEXT},
-	{"loader_testdata_compose-depends-on-cycle.yaml", IN_COMPOSE_SPEC},
-	{"loader_testdata_compose-depends-on-self.yaml", IN_COMPOSE_SPEC},
-	{"cli_testdata_simple_compose-name.yaml", IN_COMPOSE_SPEC},
-	{"awesome-compose__wasmedge-kafka-mysql_compose", IN_COMPOSE_SPEC},
+	{"loader_testdata_compose-depends-on-cycle.yaml", ALLOWED_BY_COMPOSE_SPEC},
+	{"loader_testdata_compose-depends-on-self.yaml", ALLOWED_BY_COMPOSE_SPEC},
+	{"cli_testdata_simple_compose-name.yaml", ALLOWED_BY_COMPOSE_SPEC},
+	{"awesome-compose__wasmedge-kafka-mysql_compose", ALLOWED_BY_COMPOSE_SPEC},
 	{"full-example", "we keep the host address of a published port"},
-	{"extends", IN_COMPOSE_SPEC},
-	{"loader_testdata_extends_reset.yaml", IN_COMPOSE_SPEC},
+	{"extends", ALLOWED_BY_COMPOSE_SPEC},
+	{"loader_testdata_extends_reset.yaml", ALLOWED_BY_COMPOSE_SPEC},
 	{"label-file", "label_file is not supported yet"},
 	{"hooks", "lifecycle hooks are not supported yet"},
 };
@@ -119,7 +120,7 @@ static const char *deviation_reason(const char *name)
 
 /* ---- one case ---- */
 
-struct files {
+struct case_input {
 	const json_t *texts;    /* maps file names to their contents */
 	const char *folder;     /* contains the files that are not in `texts`; may be NULL */
 	const json_t *env;      /* the environment variables */
@@ -128,25 +129,25 @@ struct files {
 
 static const char *fake_getenv(void *arg, const char *name)
 {
-	const struct files *f = arg;
+	const struct case_input *in = arg;
 
-	return json_string_value(json_object_get(f->env, name));
+	return json_string_value(json_object_get(in->env, name));
 }
 
-static const json_t *find_text(const struct files *f, const char *name)
+static const json_t *find_text(const struct case_input *in, const char *name)
 {
-	sw_autofree char *dotted = sw_asprintf("./%s", name);
-	const json_t *text = json_object_get(f->texts, name);
+	sw_autofree char *dot_slash_name = sw_asprintf("./%s", name);
+	const json_t *text = json_object_get(in->texts, name);
 
-	return text ? text : json_object_get(f->texts, dotted);
+	return text ? text : json_object_get(in->texts, dot_slash_name);
 }
 
 static int fake_read_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 			  struct sw_error *err)
 {
-	const struct files *f = arg;
+	const struct case_input *in = arg;
 	const char *name = sw_skip_prefix(path, WORKING_DIR "/");
-	const json_t *text = find_text(f, name ? name : path);
+	const json_t *text = find_text(in, name ? name : path);
 	sw_autofree char *disk_path = NULL;
 
 	if (text) {
@@ -154,29 +155,27 @@ static int fake_read_file(void *arg, const char *path, size_t max, char **ret, s
 		*ret_n = strlen(*ret);
 		return 0;
 	}
-	if (f->folder == NULL)
+	if (in->folder == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "open %s: no such file or directory", path);
-	disk_path = sw_asprintf("%s/%s", f->folder, name ? name : path);
+	disk_path = sw_asprintf("%s/%s", in->folder, name ? name : path);
 	return sw_read_file(disk_path, max, ret, ret_n, err);
 }
 
-static struct compose_options make_options(const struct files *f, const char *const *file_names,
-					   size_t n_files)
+static struct compose_options make_options(const struct case_input *in,
+					   const char *const *file_names, size_t n_files)
 {
 	return (struct compose_options){
 		.files = file_names,
 		.n_files = n_files,
-		.name = f->stack_name ? f->stack_name : "stk",
+		.name = in->stack_name ? in->stack_name : "stk",
 		.working_dir = WORKING_DIR,
 		.getenv = fake_getenv,
 		.read = fake_read_file,
-		.arg = (void *)f,
+		.arg = (void *)in,
 	};
 }
 
-/*
- * Returns a copy in which @WD@ is replaced with WORKING_DIR, and @WD_PARENT@ with its parent.
- */
+/* Returns a copy in which @WD@ is replaced with WORKING_DIR, and @WD_PARENT@ with its parent. */
 static json_t *expand_working_dir(const json_t *json)
 {
 	char *text = json_dumps(json, JSON_COMPACT), *match;
@@ -244,18 +243,18 @@ static char *check_reloaded_config(const struct compose_options *options, const 
 				   const json_t *expected)
 {
 	const char *const file_names[] = {"printed.yml"};
-	struct files f = *(const struct files *)options->arg;
-	json_t *texts = f.texts ? json_copy((json_t *)f.texts) : json_object(), *actual;
+	struct case_input in = *(const struct case_input *)options->arg;
+	json_t *texts = in.texts ? json_copy((json_t *)in.texts) : json_object(), *actual;
 	struct compose_options o = *options;
 	struct compose_result result;
 	char *failure;
 
 	json_object_set_new(texts, file_names[0], json_string(text));
-	f.texts = texts;
+	in.texts = texts;
 	o.files = file_names;
 	o.n_files = 1;
 	o.n_profiles = o.n_env_files = 0;
-	o.arg = &f;
+	o.arg = &in;
 	if (compose_load(&o, &result) != 0) {
 		failure = sw_asprintf("the output of stack config was refused: %.300s",
 				      result.diagnostics);
@@ -291,10 +290,10 @@ static char *check_printed_config(const struct compose_options *options, const j
 }
 
 /* Returns how the output of `stack config` differs from what the case expects, or NULL. */
-static char *check_config(const json_t *test_case, const struct files *f,
+static char *check_config(const json_t *test_case, const struct case_input *in,
 			  const char *const *file_names, size_t n_files)
 {
-	struct compose_options options = make_options(f, file_names, n_files);
+	struct compose_options options = make_options(in, file_names, n_files);
 	struct compose_result result;
 	char *failure = NULL;
 	int rc;
@@ -346,13 +345,13 @@ static void normalize_port(json_t *port)
 }
 
 /* Rewrites Docker's API objects in the form that docker_api_stack produces. */
-static void normalize_deploy(json_t *deploy)
+static void normalize_docker_objects(json_t *objects)
 {
 	static const char *const file_kinds[] = {"Secrets", "Configs"};
 	json_t *service, *item;
 	size_t i, k;
 
-	json_array_foreach (json_object_get(deploy, "services"), i, service) {
+	json_array_foreach (json_object_get(objects, "services"), i, service) {
 		json_t *task = json_object_get(service, "TaskTemplate");
 		json_t *container = json_object_get(task, "ContainerSpec");
 		json_t *mode = json_object_get(service, "Mode"),
@@ -407,19 +406,19 @@ static void normalize_deploy(json_t *deploy)
 				json_object_del(update, "FailureAction");
 		}
 	}
-	json_array_foreach (json_object_get(deploy, "networks"), i, item) {
+	json_array_foreach (json_object_get(objects, "networks"), i, item) {
 		json_object_del(item, "ConfigFrom");
 		if (json_is_object(json_object_get(item, "IPAM")))
 			json_object_del(json_object_get(item, "IPAM"), "Driver");
 	}
 }
 
-static char *check_deploy(const json_t *test_case, const struct files *f,
+static char *check_deploy(const json_t *test_case, const struct case_input *in,
 			  const char *const *file_names, size_t n_files)
 {
 	bool expect_error = json_object_get(test_case, "deploy_error") ||
 			    json_object_get(test_case, "deploy_errors_any_of");
-	struct compose_options options = make_options(f, file_names, n_files);
+	struct compose_options options = make_options(in, file_names, n_files);
 	struct compose_result result;
 	json_t *expected, *actual;
 	char *failure;
@@ -436,7 +435,7 @@ static char *check_deploy(const json_t *test_case, const struct files *f,
 		return failure;
 	}
 	expected = expand_working_dir(json_object_get(test_case, "deploy"));
-	normalize_deploy(expected);
+	normalize_docker_objects(expected);
 	expected = docker_api_trim(expected);
 	actual = docker_api_trim(docker_api_stack(result.spec));
 	failure = describe_difference(expected, actual, "deploy");
@@ -449,18 +448,21 @@ static char *check_deploy(const json_t *test_case, const struct files *f,
 }
 
 struct tally {
-	unsigned ran, failed, deviated;
+	unsigned n_run, n_failed, n_deviating;
 };
 
-/* Frees `failure`. A case must fail if and only if it is listed in `deviations`. */
+/*
+ * Counts the result of a case, and frees `failure`. A case must differ from the expected result if,
+ * and only if, it is listed in `deviations`.
+ */
 static void record_result(struct tally *t, const char *suite, const char *name, char *failure)
 {
 	const char *reason = deviation_reason(name);
 
-	t->ran++;
-	t->deviated += failure && reason;
+	t->n_run++;
+	t->n_deviating += failure && reason;
 	if ((failure != NULL) != (reason != NULL)) {
-		t->failed++;
+		t->n_failed++;
 		printf("%s: %s: %s\n", suite, name,
 		       failure ? failure : "no longer differs; remove it from deviations[]");
 	}
@@ -468,12 +470,12 @@ static void record_result(struct tally *t, const char *suite, const char *name, 
 }
 
 static void run_case(struct tally *t, const char *suite, const char *name, const json_t *test_case,
-		     const struct files *f, const char *const *file_names, size_t n_files)
+		     const struct case_input *in, const char *const *file_names, size_t n_files)
 {
-	char *failure = check_config(test_case, f, file_names, n_files);
+	char *failure = check_config(test_case, in, file_names, n_files);
 
 	record_result(t, suite, name,
-		      failure ? failure : check_deploy(test_case, f, file_names, n_files));
+		      failure ? failure : check_deploy(test_case, in, file_names, n_files));
 }
 
 /* ---- suites of cases ---- */
@@ -489,12 +491,12 @@ static json_t *load_json(const char *name)
 	return json;
 }
 
-static void check_tally(const struct tally *t, const char *suite, unsigned min_cases)
+static void expect_suite_passed(const struct tally *t, const char *suite, unsigned min_cases)
 {
-	printf("%s: %u run, %u intentionally different, %u failed\n", suite, t->ran, t->deviated,
-	       t->failed);
-	assert_true(t->ran >= min_cases);
-	assert_int_equal(t->failed, 0);
+	printf("%s: %u run, %u intentionally different, %u failed\n", suite, t->n_run,
+	       t->n_deviating, t->n_failed);
+	assert_true(t->n_run >= min_cases);
+	assert_int_equal(t->n_failed, 0);
 }
 
 static void run_suite(const char *suite, unsigned min_cases)
@@ -511,8 +513,8 @@ static void run_suite(const char *suite, unsigned min_cases)
 		const json_t *order = json_object_get(test_case, "order");
 		const char *file_names[8] = {"stack.yml"};
 		size_t n_files = order ? json_array_size(order) : 1;
-		struct files f = {texts, json_is_array(files) ? folder : NULL,
-				  json_object_get(test_case, "env")};
+		struct case_input in = {texts, json_is_array(files) ? folder : NULL,
+					json_object_get(test_case, "env")};
 
 		assert_true(n_files <= SW_COUNT(file_names));
 		for (size_t k = 0; order && k < n_files; k++)
@@ -520,11 +522,11 @@ static void run_suite(const char *suite, unsigned min_cases)
 		if (input)
 			json_object_set(texts, "stack.yml", (json_t *)input);
 		run_case(&t, suite, json_string_value(json_object_get(test_case, "name")),
-			 test_case, &f, file_names, n_files);
+			 test_case, &in, file_names, n_files);
 		json_decref(texts);
 	}
 	json_decref(json);
-	check_tally(&t, suite, min_cases);
+	expect_suite_passed(&t, suite, min_cases);
 }
 
 static void our_own_cases_pass(void **state)
@@ -545,7 +547,7 @@ static void merge_cases_pass(void **state)
 	run_suite("loader/merge.json", 26);
 }
 
-static void spec_cases_pass(void **state)
+static void compose_specification_cases_pass(void **state)
 {
 	(void)state;
 	run_suite("spec/cases.json", 39);
@@ -593,7 +595,7 @@ static void drop_extensions(json_t *map)
 		json_object_del(map, key);
 }
 
-static json_t *started_condition(void)
+static json_t *new_started_condition(void)
 {
 	return json_pack("{ss}", "condition", "service_started");
 }
@@ -628,7 +630,7 @@ static void normalize_service(json_t *s)
 		return;
 	map = json_object();
 	json_array_foreach (depends_on, i, item)
-		json_object_set_new(map, json_string_value(item), started_condition());
+		json_object_set_new(map, json_string_value(item), new_started_condition());
 	json_object_set_new(s, "depends_on", map);
 }
 
@@ -660,7 +662,10 @@ static void normalize_compose(json_t *config)
 		normalize_service(service);
 }
 
-/* The message must start with the case's position ("at") and contain all its "words". */
+/*
+ * The error message must start with the position in the case's "at" member, and contain every
+ * string in its "words" member.
+ */
 static char *check_error_message(const json_t *test_case, const char *output)
 {
 	const char *position = json_string_value(json_object_get(test_case, "at"));
@@ -764,7 +769,7 @@ static bool declares_project_name(const json_t *files)
 	return false;
 }
 
-static void compose_cases_pass(void **state)
+static void files_written_for_compose_load_as_expected(void **state)
 {
 	json_t *json = load_json("spec.json"), *cases = json_object_get(json, "cases"), *test_case;
 	struct tally t = {0};
@@ -772,8 +777,8 @@ static void compose_cases_pass(void **state)
 
 	(void)state;
 	json_array_foreach (cases, i, test_case) {
-		struct files f = {json_object_get(test_case, "files"), NULL,
-				  json_object_get(test_case, "env")};
+		struct case_input in = {json_object_get(test_case, "files"), NULL,
+					json_object_get(test_case, "env")};
 		const char *file_names[8], *env_files[8], *profiles[8];
 		struct compose_options options = {
 			.files = file_names,
@@ -785,11 +790,11 @@ static void compose_cases_pass(void **state)
 			.profiles = profiles,
 			.n_profiles =
 				get_strings(test_case, "profiles", profiles, SW_COUNT(profiles)),
-			.name = declares_project_name(f.texts) ? NULL : "stk",
+			.name = declares_project_name(in.texts) ? NULL : "stk",
 			.working_dir = WORKING_DIR,
 			.getenv = fake_getenv,
 			.read = fake_read_file,
-			.arg = &f,
+			.arg = &in,
 		};
 
 		record_result(&t, "spec.json",
@@ -797,10 +802,11 @@ static void compose_cases_pass(void **state)
 			      check_compose_case(test_case, &options));
 	}
 	json_decref(json);
-	check_tally(&t, "spec.json", 34);
+	expect_suite_passed(&t, "spec.json", 34);
 }
 
-static void run_file(struct tally *t, const char *suite, const char *path, const char *expect_path)
+static void run_file_case(struct tally *t, const char *suite, const char *path,
+			  const char *expect_path)
 {
 	json_t *test_case = json_load_file(expect_path, 0, NULL), *texts;
 	sw_autofree char *text = NULL;
@@ -809,8 +815,8 @@ static void run_file(struct tally *t, const char *suite, const char *path, const
 	sw_autofree char *folder = sw_strndup(path, (size_t)(name - path));
 	const char *case_name = json_string_value(json_object_get(test_case, "name"));
 	struct sw_error err;
-	struct files f = {NULL, folder, json_object_get(test_case, "env"),
-			  sw_streq(suite, "atsea") ? suite : NULL};
+	struct case_input in = {NULL, folder, json_object_get(test_case, "env"),
+				sw_streq(suite, "atsea") ? suite : NULL};
 	size_t n;
 
 	assert_non_null(test_case);
@@ -819,8 +825,8 @@ static void run_file(struct tally *t, const char *suite, const char *path, const
 			? json_deep_copy(json_object_get(test_case, "files"))
 			: json_object();
 	json_object_set_new(texts, "stack.yml", json_string(text));
-	f.texts = texts;
-	run_case(t, suite, case_name ? case_name : stem, test_case, &f, file_names, 1);
+	in.texts = texts;
+	run_case(t, suite, case_name ? case_name : stem, test_case, &in, file_names, 1);
 	json_decref(texts);
 	json_decref(test_case);
 }
@@ -845,38 +851,39 @@ static void real_world_files_load_as_expected(void **state)
 				sw_asprintf("%s/%.*s.yml", dir, (int)(suffix - names[i]->d_name),
 					    names[i]->d_name);
 
-			run_file(&t, "wild", file, expect_path);
+			run_file_case(&t, "wild", file, expect_path);
 		}
 		free(names[i]);
 	}
 	free(names);
-	check_tally(&t, "wild", 49);
+	expect_suite_passed(&t, "wild", 49);
 }
 
-static void run_single_file(const char *suite, const char *file, const char *expect_file)
+static void run_single_file_suite(const char *suite, const char *file, const char *expect_file)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES, file);
 	sw_autofree char *expect_path = sw_asprintf("%s/%s", SW_CASES, expect_file);
 	struct tally t = {0};
 
-	run_file(&t, suite, path, expect_path);
-	check_tally(&t, suite, 1);
+	run_file_case(&t, suite, path, expect_path);
+	expect_suite_passed(&t, suite, 1);
 }
 
 static void the_full_example_loads(void **state)
 {
 	(void)state;
 	json_decref(load_json("loader/cases.json")); /* skips the test if the cases are missing */
-	run_single_file("full-example", "compose/loader/full-example.yml",
-			"compose/loader/full-example.expect.json");
+	run_single_file_suite("full-example", "compose/loader/full-example.yml",
+			      "compose/loader/full-example.expect.json");
 }
 
-/* Docker's sample application, which must run unchanged. */
+/* AtSea is Docker's sample application, which must run unchanged. */
 static void the_atsea_stack_loads(void **state)
 {
 	(void)state;
 	json_decref(load_json("loader/cases.json")); /* skips the test if the cases are missing */
-	run_single_file("atsea", "atsea/docker-stack.yml", "atsea/expect/docker-stack.yml.json");
+	run_single_file_suite("atsea", "atsea/docker-stack.yml",
+			      "atsea/expect/docker-stack.yml.json");
 }
 
 int main(void)
@@ -885,11 +892,11 @@ int main(void)
 		cmocka_unit_test(our_own_cases_pass),
 		cmocka_unit_test(loader_cases_pass),
 		cmocka_unit_test(merge_cases_pass),
-		cmocka_unit_test(spec_cases_pass),
+		cmocka_unit_test(compose_specification_cases_pass),
 		cmocka_unit_test(real_world_files_load_as_expected),
 		cmocka_unit_test(the_full_example_loads),
 		cmocka_unit_test(the_atsea_stack_loads),
-		cmocka_unit_test(compose_cases_pass),
+		cmocka_unit_test(files_written_for_compose_load_as_expected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 // links: compose
 /*
- * Tests malformed, hostile and oversized stack files. They must be refused with the position of the
- * error, and yield no partial result.
+ * Tests how malformed, hostile and oversized stack files are reported. Such a file must be refused
+ * with the position of the error, and must yield no partial result.
  */
 #include "base/buf.h"
 #include "base/error.h"
@@ -57,8 +57,8 @@ static int load(const char *text, struct compose_result *ret)
 	return compose_load(&options, ret);
 }
 
-/* Returns the diagnostics, which the caller frees; the file must be refused. */
-static char *load_errors(const char *text)
+/* Loads a file that must be refused. Returns the diagnostics, which the caller frees. */
+static char *load_expecting_errors(const char *text)
 {
 	struct compose_result r;
 	char *diagnostics;
@@ -71,7 +71,7 @@ static char *load_errors(const char *text)
 	return diagnostics;
 }
 
-/* Each row has a faulty file and the start of its message: position, key, reason. */
+/* Each row has a faulty file, and the start of the expected error: position, key and reason. */
 static void every_error_names_its_line_and_column(void **state)
 {
 	static const struct {
@@ -116,7 +116,7 @@ static void every_error_names_its_line_and_column(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *diagnostics = load_errors(rows[i].text);
+		sw_autofree char *diagnostics = load_expecting_errors(rows[i].text);
 
 		if (strncmp(diagnostics, rows[i].message, strlen(rows[i].message)) != 0)
 			fail_msg("%s\nexpected %s\ngot %s", rows[i].text, rows[i].message,
@@ -134,7 +134,7 @@ static void no_key_is_silently_ignored(void **state)
 #define NETWORK(text) "services:\n  a: {image: x, networks: [n]}\nnetworks:\n  n: {" text "}\n"
 	static const struct {
 		const char *text, *message;
-	} warned[] =
+	} accepted_with_warning[] =
 		{
 			{SERVICE("mac_address: 02:42:ac:11:65:43"),
 			 "2:17: warning: services.a.mac_address: "},
@@ -201,13 +201,15 @@ static void no_key_is_silently_ignored(void **state)
 #undef NETWORK
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(warned) + SW_COUNT(accepted); i++) {
-		bool expect_warning = i < SW_COUNT(warned);
-		const char *text =
-			expect_warning ? warned[i].text : accepted[i - SW_COUNT(warned)].text;
-		sw_autofree char *message = expect_warning
-						    ? sw_asprintf("stack.yml:%s", warned[i].message)
-						    : sw_strdup("");
+	for (size_t i = 0; i < SW_COUNT(accepted_with_warning) + SW_COUNT(accepted); i++) {
+		bool expect_warning = i < SW_COUNT(accepted_with_warning);
+		const char *text = expect_warning
+					   ? accepted_with_warning[i].text
+					   : accepted[i - SW_COUNT(accepted_with_warning)].text;
+		sw_autofree char *message =
+			expect_warning
+				? sw_asprintf("stack.yml:%s", accepted_with_warning[i].message)
+				: sw_strdup("");
 		struct compose_result r;
 		int rc = load(text, &r);
 
@@ -217,7 +219,7 @@ static void no_key_is_silently_ignored(void **state)
 		compose_result_fini(&r);
 	}
 	for (size_t i = 0; i < SW_COUNT(refused); i++) {
-		sw_autofree char *diagnostics = load_errors(refused[i].text);
+		sw_autofree char *diagnostics = load_expecting_errors(refused[i].text);
 		const char *rest = sw_skip_prefix(diagnostics, "stack.yml:");
 
 		if (rest == NULL || sw_skip_prefix(rest, refused[i].message) == NULL)
@@ -264,12 +266,12 @@ static void manager_errors_are_traced_to_a_line_in_the_file(void **state)
 
 static void errors_are_sorted_and_show_the_line_with_a_caret(void **state)
 {
-	sw_autofree char *diagnostics = load_errors("services:\n"
-						    "  b: {image: x, ports: [a]}\n"
-						    "  a:\n"
-						    "    image: x\n"
-						    "    oops: 1\n"
-						    "    networks: [n]\n");
+	sw_autofree char *diagnostics = load_expecting_errors("services:\n"
+							      "  b: {image: x, ports: [a]}\n"
+							      "  a:\n"
+							      "    image: x\n"
+							      "    oops: 1\n"
+							      "    networks: [n]\n");
 	const char *first = strstr(diagnostics, "stack.yml:2:"),
 		   *second = strstr(diagnostics, "stack.yml:5:5:");
 	const char *third = strstr(diagnostics, "stack.yml:6:");
@@ -296,7 +298,7 @@ static void an_error_is_traced_to_the_object_with_the_longest_matching_name(void
 	compose_result_fini(&r);
 }
 
-/* Checks that `takes_diag` is rendered as `expected`, and frees it. */
+/* Checks that the diagnostics are rendered as `expected`, and frees them. */
 static void expect_report(struct diag *takes_diag, const char *expected)
 {
 	sw_autofree char *report = diag_render(takes_diag);
@@ -321,7 +323,7 @@ static void messages_are_sorted_by_position_and_then_in_the_order_reported(void 
 			 "a:3:1: fourth\nb:1:1: fifth\n");
 }
 
-static void excerpts_omit_control_characters_and_long_lines(void **state)
+static void source_excerpts_omit_control_characters_and_long_lines(void **state)
 {
 	sw_autofree char *text = sw_asprintf("a\033b\177\n%0200d\n%0201d\n", 0, 0);
 	sw_autofree char *expected = sw_asprintf("a: whole file\n"
@@ -343,18 +345,18 @@ static void excerpts_omit_control_characters_and_long_lines(void **state)
 static void at_most_100_errors_and_200_warnings_are_shown(void **state)
 {
 	(void)state;
-	for (int excess = 0; excess <= 1; excess++) {
+	for (int n_over_limit = 0; n_over_limit <= 1; n_over_limit++) {
 		sw_auto(sw_buf) struct sw_buf expected = SW_BUF_INIT(1 << 16);
 		struct diag *d = diag_new();
 		uint16_t file = diag_add_source(d, "a", "", 0);
 
-		for (int i = 0; i < 100 + excess; i++)
+		for (int i = 0; i < 100 + n_over_limit; i++)
 			diag_at_position(d, DIAG_ERROR, file, 0, 0, NULL, "bad");
-		for (int i = 0; i < 200 + 2 * excess; i++)
+		for (int i = 0; i < 200 + 2 * n_over_limit; i++)
 			diag_at_position(d, DIAG_WARNING, file, 0, 0, NULL, "odd");
 		for (int i = 0; i < 300; i++)
 			sw_buf_adds(&expected, i < 100 ? "a: bad\n" : "a: warning: odd\n");
-		if (excess) {
+		if (n_over_limit) {
 			diag_add_note(d, &(struct yaml_node){.file = file}, "dropped");
 			sw_buf_adds(&expected, "and 1 more error\nand 2 more warnings\n");
 		}
@@ -374,7 +376,7 @@ static char *repeat(const char *s, size_t n)
 /* Loading the text must fail with an error that contains `expected`. Frees `takes_text`. */
 static void expect_error(char *takes_text, const char *expected)
 {
-	sw_autofree char *diagnostics = load_errors(takes_text);
+	sw_autofree char *diagnostics = load_expecting_errors(takes_text);
 
 	free(takes_text);
 	if (strstr(diagnostics, expected) == NULL)
@@ -412,7 +414,7 @@ static void excess_errors_are_only_counted(void **state)
 	sw_buf_adds(&b, "services:\n");
 	for (int i = 0; i < 1000; i++)
 		sw_buf_addf(&b, "  s%d: {image: x, nope%d: 1}\n", i, i);
-	diagnostics = load_errors(sw_buf_str(&b));
+	diagnostics = load_expecting_errors(sw_buf_str(&b));
 	sw_buf_fini(&b);
 	assert_true(strlen(diagnostics) < 100000);
 	assert_non_null(strstr(diagnostics, "900 more"));
@@ -428,7 +430,7 @@ int main(void)
 		cmocka_unit_test(errors_are_sorted_and_show_the_line_with_a_caret),
 		cmocka_unit_test(an_error_is_traced_to_the_object_with_the_longest_matching_name),
 		cmocka_unit_test(messages_are_sorted_by_position_and_then_in_the_order_reported),
-		cmocka_unit_test(excerpts_omit_control_characters_and_long_lines),
+		cmocka_unit_test(source_excerpts_omit_control_characters_and_long_lines),
 		cmocka_unit_test(at_most_100_errors_and_200_warnings_are_shown),
 		cmocka_unit_test(oversized_input_is_refused),
 		cmocka_unit_test(excess_errors_are_only_counted),

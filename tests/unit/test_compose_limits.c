@@ -1,7 +1,7 @@
 // links: compose
 /*
- * Tests the limits that apply to all files of a stack together. Each case begins with a budget that
- * is nearly spent, so that small files reach the limit.
+ * Tests the limits on a stack as a whole, such as the total number of YAML values in its files.
+ * Most cases start with a counter that is close to its limit, so that a small file can exceed it.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -13,9 +13,12 @@
 
 #include <cmocka.h>
 
-/* The stack file, a.yml, contains `arg`. Every other file defines two variables. */
-static int read_text(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
-		     struct sw_error *err)
+/*
+ * A fake file reader: the stack file, a.yml, contains the text `arg`, and any other file is an env
+ * file with two variables.
+ */
+static int fake_read_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
+			  struct sw_error *err)
 {
 	(void)max, (void)err;
 	*ret = sw_strdup(sw_streq(path, "a.yml") ? arg : "A=1\nB=2\n");
@@ -24,33 +27,34 @@ static int read_text(void *arg, const char *path, size_t max, char **ret, size_t
 }
 
 /*
- * Loads `text`, starting from the counters in `l`. Expects exactly one error, which contains
+ * Loads `text`, starting from the counters in `loader`. Expects exactly one error, which contains
  * `message`, or no error if `message` is NULL.
  */
-static void expect_load(struct load l, const char *text, const char *message)
+static void expect_load(struct load loader, const char *text, const char *message)
 {
-	const struct compose_options options = {.read = read_text, .arg = (void *)text};
+	const struct compose_options options = {.read = fake_read_file, .arg = (void *)text};
 	sw_autofree char *report = NULL;
 	char *paths[] = {"a.yml", NULL};
 	struct yaml_node *root;
 
-	l.options = &options;
-	l.stack_name = "s";
-	l.pool = yaml_pool_new();
-	l.diag = diag_new();
-	root = load_files(&l, scope_new(&l, NULL, "/w"), paths, NULL, NULL);
+	loader.options = &options;
+	loader.stack_name = "s";
+	loader.pool = yaml_pool_new();
+	loader.diag = diag_new();
+	root = load_files(&loader, scope_new(&loader, NULL, "/w"), paths, NULL, NULL);
 	if (root != NULL)
-		resolve_all_environments(&l, root);
-	report = diag_render(l.diag);
-	if (diag_error_count(l.diag) != (message != NULL) || strstr(report, message ?: "") == NULL)
+		resolve_all_environments(&loader, root);
+	report = diag_render(loader.diag);
+	if (diag_error_count(loader.diag) != (message != NULL) ||
+	    strstr(report, message ?: "") == NULL)
 		fail_msg("%s\nexpected %s\ngot %s", text, message ?: "no error", report);
-	extends_free_files(&l);
-	diag_free(l.diag);
-	yaml_pool_free(l.pool);
-	scope_free_all(&l);
+	extends_free_files(&loader);
+	diag_free(loader.diag);
+	yaml_pool_free(loader.pool);
+	scope_free_all(&loader);
 }
 
-static struct load with_values_left(size_t n)
+static struct load loader_with_room_for_values(size_t n)
 {
 	return (struct load){.n_values = YAML_VALUES_MAX - n};
 }
@@ -61,8 +65,8 @@ static void inherited_values_count_once_for_each_service(void **state)
 	static const char text[] = "services: {a: {dns: [x, y]}, c: {extends: b}, b: {extends: a}}";
 
 	(void)state;
-	expect_load(with_values_left(18), text, NULL);
-	expect_load(with_values_left(17), text, "the stack becomes too large here");
+	expect_load(loader_with_room_for_values(18), text, NULL);
+	expect_load(loader_with_room_for_values(17), text, "the stack becomes too large here");
 }
 
 static void variables_from_env_files_count_as_values(void **state)
@@ -70,20 +74,21 @@ static void variables_from_env_files_count_as_values(void **state)
 	static const char text[] = "services: {a: {env_file: e}}";
 
 	(void)state;
-	expect_load(with_values_left(6), text, NULL);
-	expect_load(with_values_left(5), text, "a.yml:1:26: the stack becomes too large here");
-	expect_load(with_values_left(6), "services: {a: {env_file: e, environment: {}}}",
+	expect_load(loader_with_room_for_values(6), text, NULL);
+	expect_load(loader_with_room_for_values(5), text,
+		    "a.yml:1:26: the stack becomes too large here");
+	expect_load(loader_with_room_for_values(6), "services: {a: {env_file: e, environment: {}}}",
 		    "a.yml:1:42: the stack becomes too large here");
 }
 
-static void expansion_stops_at_the_first_value_over_the_limit(void **state)
+static void yaml_expansion_stops_at_the_first_value_over_the_limit(void **state)
 {
 	(void)state;
-	expect_load(with_values_left(1), "x-a: [a, b, c, d]",
+	expect_load(loader_with_room_for_values(1), "x-a: [a, b, c, d]",
 		    "a.yml:1:13: the stack is too large after");
-	expect_load(with_values_left(0), "{x-a: a, x-b: b, x-c: c, <<: {}}",
+	expect_load(loader_with_room_for_values(0), "{x-a: a, x-b: b, x-c: c, <<: {}}",
 		    "a.yml:1:15: the stack is too large after");
-	expect_load(with_values_left(2), "<<: [{}, {}, {}]",
+	expect_load(loader_with_room_for_values(2), "<<: [{}, {}, {}]",
 		    "a.yml:1:10: merge keys (<<) are too numerous or nested too deeply");
 }
 
@@ -134,7 +139,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(inherited_values_count_once_for_each_service),
 		cmocka_unit_test(variables_from_env_files_count_as_values),
-		cmocka_unit_test(expansion_stops_at_the_first_value_over_the_limit),
+		cmocka_unit_test(yaml_expansion_stops_at_the_first_value_over_the_limit),
 		cmocka_unit_test(no_more_files_are_read_once_the_total_size_exceeds_the_limit),
 		cmocka_unit_test(the_work_of_merging_is_limited),
 		cmocka_unit_test(an_extends_chain_has_at_most_100_services),

@@ -25,10 +25,10 @@ static void dotenv_supplies_variables(void **state)
 		".env",  "TAG=7 # the newest\nHOST=file\n",
 		"b.env", "TAG=8\n",
 		NULL};
-	static const char *const variables[] = {"HOST", "shell", NULL};
+	static const char *const shell_variables[] = {"HOST", "shell", NULL};
 	static const char *const dotenv_disabled[] = {"COMPOSE_DISABLE_ENV_FILE", "1", "TAG", "9",
 						      NULL};
-	struct fixture fixture = {.files = files, .shell = variables};
+	struct fixture fixture = {.files = files, .shell = shell_variables};
 	struct compose_result r;
 
 	(void)state;
@@ -63,11 +63,11 @@ static void the_project_name_variable_expands_to_the_stack_name(void **state)
 	static const char *const files[] = {
 		"a.yml", "name: other\nservices: {a: {image: x, user: '${COMPOSE_PROJECT_NAME}'}}",
 		NULL};
-	static const char *const variables[] = {"COMPOSE_PROJECT_NAME", "shell", NULL};
+	static const char *const shell_variables[] = {"COMPOSE_PROJECT_NAME", "shell", NULL};
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(fixture_load(&(struct fixture){.files = files, .shell = variables},
+	assert_int_equal(fixture_load(&(struct fixture){.files = files, .shell = shell_variables},
 				      "a.yml", NULL, &r),
 			 0);
 	assert_string_equal(fixture_container(&r, "a")->user, "s");
@@ -90,8 +90,8 @@ static void files_are_found_as_compose_finds_them(void **state)
 		"x/.env",
 		"TAG=2\nOWN=2",
 		NULL};
-	static const char *const variables[] = {"COMPOSE_FILE", "x/one.yaml:compose.override.yml",
-						"TAG", "1", NULL};
+	static const char *const shell_variables[] = {
+		"COMPOSE_FILE", "x/one.yaml:compose.override.yml", "TAG", "1", NULL};
 	struct fixture fixture = {.files = files};
 	struct compose_result r;
 
@@ -100,14 +100,14 @@ static void files_are_found_as_compose_finds_them(void **state)
 	assert_string_equal(fixture_container(&r, "a")->image, "first:latest");
 	assert_string_equal(fixture_container(&r, "a")->user, "v");
 	compose_result_fini(&r);
-	fixture.shell = variables;
+	fixture.shell = shell_variables;
 	assert_int_equal(fixture_load(&fixture, NULL, NULL, &r), 0);
 	assert_string_equal(fixture_container(&r, "a")->image, "named:1");
 	assert_string_equal(fixture_container(&r, "a")->user, "v");
 	compose_result_fini(&r);
 }
 
-static void the_override_file_comes_from_the_folder_of_the_compose_file(void **state)
+static void the_override_file_is_looked_for_next_to_the_compose_file(void **state)
 {
 	static const char *const files[] = {"../compose.yaml",
 					    "services: {a: {image: x}}",
@@ -182,10 +182,10 @@ static void additional_yaml_documents_are_merged(void **state)
 }
 
 /*
- * Under the rules of `docker stack deploy` (version 3), a second mapping of port 80 replaces the
- * first. Under Compose's rules (version 2, or no version), both are kept.
+ * Both files publish port 80. Under the rules of `docker stack deploy` (version 3), the second
+ * entry replaces the first. Under the rules of Compose (version 2, or no version), both are kept.
  */
-static void the_first_file_decides_between_compose_and_stack_rules(void **state)
+static void the_first_file_decides_whether_compose_or_stack_deploy_rules_apply(void **state)
 {
 	static const char *const files[] = {
 		"v3",          "version: '3.8'\nservices: {a: {image: x, ports: ['80:80']}}",
@@ -211,7 +211,7 @@ static void the_first_file_decides_between_compose_and_stack_rules(void **state)
 
 /* ---- environment ---- */
 
-static void the_environment_key_overrides_every_env_file(void **state)
+static void under_compose_rules_the_environment_key_overrides_every_env_file(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",   "services: {a: {image: x, environment: {A: own, E: ''}}}",
@@ -220,18 +220,18 @@ static void the_environment_key_overrides_every_env_file(void **state)
 		"two.env", "B=2\nD=$C$B\n",
 		"old.yml", "version: '3'\nservices: {a: {image: x, environment: {A: own, E: ''}}}",
 		NULL};
-	static const char *const variables[] = {"E", "shell", NULL};
+	static const char *const shell_variables[] = {"E", "shell", NULL};
 	const Pb__ContainerSpec *c;
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(fixture_load(&(struct fixture){.files = files, .shell = variables},
+	assert_int_equal(fixture_load(&(struct fixture){.files = files, .shell = shell_variables},
 				      "a.yml", "b.yml", &r),
 			 0);
 	c = fixture_container(&r, "a");
 	assert_list_equal(c->env, c->n_env, "A=own,B=2,C=own,D=own2,E=");
 	compose_result_fini(&r);
-	assert_int_equal(fixture_load(&(struct fixture){.files = files, .shell = variables},
+	assert_int_equal(fixture_load(&(struct fixture){.files = files, .shell = shell_variables},
 				      "old.yml", "b.yml", &r),
 			 0);
 	c = fixture_container(&r, "a");
@@ -261,7 +261,7 @@ static void an_env_file_may_have_crlf_line_endings(void **state)
 
 /* ---- services ---- */
 
-static void a_dependency_that_must_complete_becomes_a_job(void **state)
+static void a_dependency_that_must_run_to_completion_becomes_a_job(void **state)
 {
 	static const struct {
 		const char *extra_keys;
@@ -296,10 +296,10 @@ static void a_dependency_that_must_complete_becomes_a_job(void **state)
 	}
 }
 
-static void assert_aliases(const struct compose_result *r, const char *key, size_t network_index,
-			   const char *expected)
+static void assert_aliases(const struct compose_result *r, const char *service_name,
+			   size_t network_index, const char *expected)
 {
-	const Pb__NetworkUse *use = fixture_service(r, key)->task->networks[network_index];
+	const Pb__NetworkUse *use = fixture_service(r, service_name)->task->networks[network_index];
 
 	assert_list_equal(use->aliases, use->n_aliases, expected);
 }
@@ -366,8 +366,8 @@ static void missing_bind_sources_are_created(void **state)
 
 static void two_ways_of_giving_the_same_setting_must_agree(void **state)
 {
-#define WITH_RESOURCES(service, deploy) \
-	"services:\n  a: {image: x, " service ", deploy: {resources: {" deploy "}}}\n"
+#define WITH_RESOURCES(service_keys, resource_keys) \
+	"services:\n  a: {image: x, " service_keys ", deploy: {resources: {" resource_keys "}}}\n"
 	static const char *const rows[][2] = {
 		{WITH_RESOURCES("cpus: 1", "limits: {cpus: '0.5'}"),
 		 "a.yml:2:23: services.a.cpus: differs from deploy.resources.limits.cpus, which is "
@@ -489,14 +489,15 @@ int main(void)
 		cmocka_unit_test(an_unset_variable_is_reported_once),
 		cmocka_unit_test(the_project_name_variable_expands_to_the_stack_name),
 		cmocka_unit_test(files_are_found_as_compose_finds_them),
-		cmocka_unit_test(the_override_file_comes_from_the_folder_of_the_compose_file),
+		cmocka_unit_test(the_override_file_is_looked_for_next_to_the_compose_file),
 		cmocka_unit_test(the_compose_file_variable_can_be_set_in_dotenv),
 		cmocka_unit_test(a_missing_file_is_reported),
 		cmocka_unit_test(additional_yaml_documents_are_merged),
-		cmocka_unit_test(the_first_file_decides_between_compose_and_stack_rules),
-		cmocka_unit_test(the_environment_key_overrides_every_env_file),
+		cmocka_unit_test(
+			the_first_file_decides_whether_compose_or_stack_deploy_rules_apply),
+		cmocka_unit_test(under_compose_rules_the_environment_key_overrides_every_env_file),
 		cmocka_unit_test(an_env_file_may_have_crlf_line_endings),
-		cmocka_unit_test(a_dependency_that_must_complete_becomes_a_job),
+		cmocka_unit_test(a_dependency_that_must_run_to_completion_becomes_a_job),
 		cmocka_unit_test(container_names_and_links_become_aliases),
 		cmocka_unit_test(missing_bind_sources_are_created),
 		cmocka_unit_test(two_ways_of_giving_the_same_setting_must_agree),

@@ -104,7 +104,7 @@ static void the_including_file_takes_precedence(void **state)
 	compose_result_fini(&r);
 }
 
-/* Merging the file twice would duplicate any list entries that cannot be matched by a key. */
+/* Merging the file twice would duplicate list entries that have no identifying key. */
 static void a_file_that_is_included_twice_counts_once(void **state)
 {
 	static const char *const files[] = {
@@ -128,7 +128,7 @@ static void a_file_that_is_included_twice_counts_once(void **state)
 
 /* ---- extends ---- */
 
-static void an_extended_file_uses_its_own_folder_but_not_its_own_variables(void **state)
+static void a_file_named_by_extends_uses_its_own_folder_but_not_its_own_dotenv(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",
@@ -200,8 +200,9 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 	static const char *const files_with_dotenv[] = {"a.yml", STACK, ".env",
 							"COMPOSE_PROFILES=data\n", NULL};
 #undef STACK
-	static const char *const data[] = {"data", NULL}, *const tools[] = {"tools", NULL},
-				 *const tools_and_all[] = {"tools", "all", NULL},
+	static const char *const data_profile[] = {"data", NULL},
+				 *const tools_profile[] = {"tools", NULL},
+				 *const two_profiles[] = {"tools", "all", NULL},
 				 *const shell_variables[] = {"COMPOSE_PROFILES", " all , tools",
 							     NULL};
 	const struct {
@@ -210,10 +211,10 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 		size_t n_services, n_dependencies;
 	} rows[] = {
 		{{.files = files}, 1, 0},
-		{{.files = files, .profiles = data}, 2, 1},
-		{{.files = files, .profiles = tools_and_all}, 3, 1},
+		{{.files = files, .profiles = data_profile}, 2, 1},
+		{{.files = files, .profiles = two_profiles}, 3, 1},
 		{{.files = files, .shell = shell_variables}, 3, 1},
-		{{.files = files, .shell = shell_variables, .profiles = data}, 2, 1},
+		{{.files = files, .shell = shell_variables, .profiles = data_profile}, 2, 1},
 		{{.files = files_with_dotenv}, 2, 1},
 	};
 	struct compose_result r;
@@ -226,13 +227,13 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 		assert_int_equal(r.n_warnings, 0);
 		compose_result_fini(&r);
 	}
-	assert_int_equal(fixture_load(&(struct fixture){.files = files, .profiles = tools}, "a.yml",
-				      NULL, &r),
+	assert_int_equal(fixture_load(&(struct fixture){.files = files, .profiles = tools_profile},
+				      "a.yml", NULL, &r),
 			 SW_EINVAL);
 	assert_int_equal(r.n_errors, 1);
 	compose_result_fini(&r);
 	fixture_expect_refused(
-		&(struct fixture){.files = files, .profiles = tools},
+		&(struct fixture){.files = files, .profiles = tools_profile},
 		"a.yml:4:52: services.tool.depends_on.db: db belongs to profile data, which is not "
 		"active: add --profile data, or set required: false");
 }
@@ -291,35 +292,36 @@ static void every_refusal_names_the_position_and_the_reason(void **state)
 
 /*
  * Loads a.yml, which contains `top_text`, along with a chain of `n` files: 0.yml, 1.yml and so on.
- * Each contains `fmt`, with "#" replaced by the number of the next file. Loading must fail with
- * diagnostics that contain `message`.
+ * Each file in the chain contains `chain_text`, with "#" replaced by the number of the next file.
+ * Loading must fail with diagnostics that contain `message`.
  */
-static void expect_chain_refused(const char *top_text, const char *fmt, int n, const char *message)
+static void expect_chain_refused(const char *top_text, const char *chain_text, int n,
+				 const char *message)
 {
 	struct compose_result r;
-	char **list = sw_strv_add(sw_strv_add(NULL, "a.yml"), top_text);
+	char **files = sw_strv_add(sw_strv_add(NULL, "a.yml"), top_text);
 
 	for (int i = 0; i < n; i++) {
 		sw_autofree char *name = sw_asprintf("%d.yml", i);
 		struct sw_buf text = SW_BUF_INIT(4096);
 
-		for (const char *p = fmt; *p; p++)
+		for (const char *p = chain_text; *p; p++)
 			if (*p == '#')
 				sw_buf_addf(&text, "%d", i + 1);
 			else
 				sw_buf_addc(&text, *p);
-		list = sw_strv_add(sw_strv_add(list, name), sw_buf_str(&text));
+		files = sw_strv_add(sw_strv_add(files, name), sw_buf_str(&text));
 		sw_buf_fini(&text);
 	}
 	sw_autofree char *last_name = sw_asprintf("%d.yml", n);
 
-	list = sw_strv_add(sw_strv_add(list, last_name), "services: {}");
-	if (fixture_load(&(struct fixture){.files = (const char *const *)list}, "a.yml", NULL,
+	files = sw_strv_add(sw_strv_add(files, last_name), "services: {}");
+	if (fixture_load(&(struct fixture){.files = (const char *const *)files}, "a.yml", NULL,
 			 &r) == 0 ||
 	    strstr(r.diagnostics, message) == NULL)
-		fail_msg("%s\nexpected %s\ngot %.1000s", fmt, message, r.diagnostics);
+		fail_msg("%s\nexpected %s\ngot %.1000s", chain_text, message, r.diagnostics);
 	compose_result_fini(&r);
-	sw_strv_free(list);
+	sw_strv_free(files);
 }
 
 /* Returns `head` followed by `n` copies of `line_fmt`, in which %d is the number of the copy. */
@@ -356,7 +358,7 @@ static void yaml_aliases_count_towards_the_nesting_limit(void **state)
 		for (int i = 3; i <= depth; i++)
 			sw_buf_addf(&text, "x-%d: &%d [*%d, leaf]\n", i, i, i - 1);
 		if (depth > YAML_DEPTH_MAX) {
-			/* The loader must stop before it gets to report the unknown key. */
+			/* The loader must stop before it reports the unknown key. */
 			sw_autofree char *with_unknown_key =
 				sw_asprintf("unchecked: 1\n%s", sw_buf_str(&text));
 
@@ -394,7 +396,7 @@ static void an_extended_file_is_read_once(void **state)
 	expect_one_error(files, "b.yml:1:23: services.b.image: must be a single value");
 }
 
-static void include_and_extends_are_bounded(void **state)
+static void runaway_includes_and_extends_are_refused(void **state)
 {
 	sw_autofree char *long_list = repeat_line("x: &x [", "%d,", 1000);
 	sw_autofree char *large_file = sw_asprintf("%s]\nservices: {b: {image: x}}\n", long_list);
@@ -432,14 +434,15 @@ int main(void)
 		cmocka_unit_test(an_included_project_has_its_own_folder_and_variables),
 		cmocka_unit_test(the_including_file_takes_precedence),
 		cmocka_unit_test(a_file_that_is_included_twice_counts_once),
-		cmocka_unit_test(an_extended_file_uses_its_own_folder_but_not_its_own_variables),
+		cmocka_unit_test(
+			a_file_named_by_extends_uses_its_own_folder_but_not_its_own_dotenv),
 		cmocka_unit_test(a_service_of_an_included_file_can_be_extended),
 		cmocka_unit_test(services_of_inactive_profiles_are_left_out),
 		cmocka_unit_test(every_refusal_names_the_position_and_the_reason),
 		cmocka_unit_test(yaml_aliases_count_towards_the_nesting_limit),
 		cmocka_unit_test(at_most_1000_files_are_read),
 		cmocka_unit_test(an_extended_file_is_read_once),
-		cmocka_unit_test(include_and_extends_are_bounded),
+		cmocka_unit_test(runaway_includes_and_extends_are_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

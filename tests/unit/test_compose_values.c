@@ -14,8 +14,11 @@
 
 #include <cmocka.h>
 
-/* Appends `prefix` and `line` to the service "web" of a small file. Returns whether it loads. */
-static bool is_accepted(const char *prefix, const char *line)
+/*
+ * Whether a small stack file loads. The file ends with the service "web", followed by `prefix` and
+ * `line`.
+ */
+static bool line_is_accepted(const char *prefix, const char *line)
 {
 	sw_autofree char *text = sw_asprintf(
 		"services:\n  db: {image: a}\n  web:\n    image: a\n%s%s\n", prefix, line);
@@ -32,9 +35,9 @@ static bool is_accepted(const char *prefix, const char *line)
 static void check_rows(const char *prefix, const char *const rows[][2], size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		if (!is_accepted(prefix, rows[i][0]))
+		if (!line_is_accepted(prefix, rows[i][0]))
 			fail_msg("a valid line was refused: %s", rows[i][0]);
-		if (is_accepted(prefix, rows[i][1]))
+		if (line_is_accepted(prefix, rows[i][1]))
 			fail_msg("an invalid line was accepted: %s", rows[i][1]);
 	}
 }
@@ -85,7 +88,10 @@ static void a_config_has_exactly_one_source(void **state)
 	check_rows("    configs: [c]\nconfigs:\n  c: ", rows, SW_COUNT(rows));
 }
 
-/* A file with a `version` key follows the rules of `docker stack deploy`. */
+/*
+ * A line of an env file may have a name but no value. The stack file has a `version` key, so the
+ * rules of `docker stack deploy` apply.
+ */
 static void a_bare_name_in_an_env_file_takes_its_value_from_the_shell(void **state)
 {
 	const struct fixture fixture = {

@@ -1,7 +1,8 @@
 // links: tar
 /*
- * Tests the confinement of swarm-tar, which limits the damage if a malicious archive compromises
- * the program. Forbidden system calls fail with ENOSYS.
+ * Tests how swarm-tar confines itself, to limit the damage that a malicious archive can do. The
+ * restrictions depend on the job: unpacking an image layer, or copying into or out of a container.
+ * Forbidden system calls fail with ENOSYS.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -29,8 +30,8 @@
 static char root_dir[64];
 
 /*
- * Runs `action` in a confined process. Returns 0 if it succeeds, errno if it fails, or 255 if the
- * process can't be confined.
+ * Runs `action` in a confined process. Returns 0 if the action succeeds, errno if the action fails,
+ * or 255 if the process can't be confined.
  */
 static int run_confined(enum tar_job job, int (*action)(void))
 {
@@ -101,7 +102,7 @@ static int write_file(void)
 	return open("/written", O_WRONLY | O_CREAT, 0600) >= 0 ? 0 : -1;
 }
 
-static void the_unpacker_has_the_privileges_to_write_a_layer(void **state)
+static void the_unpack_and_copy_in_jobs_can_write_files(void **state)
 {
 	(void)state;
 	assert_int_equal(run_confined(TAR_JOB_UNPACK, write_layer_entries), 0);
@@ -119,7 +120,7 @@ static void no_job_can_make_dangerous_system_calls(void **state)
 			assert_int_equal(run_confined(job, actions[i]), ENOSYS);
 }
 
-static void the_unpacker_can_create_devices_but_not_open_them(void **state)
+static void the_unpack_job_can_create_devices_but_not_open_them(void **state)
 {
 	(void)state;
 	assert_int_equal(run_confined(TAR_JOB_UNPACK, create_and_open_device), EACCES);
@@ -155,7 +156,7 @@ static int change_owner(void)
 	return chown("/", 1, 1);
 }
 
-static int mark_opaque(void)
+static int set_overlay_opaque_xattr(void)
 {
 	return setxattr("/", "trusted.overlay.opaque", "y", 1, 0);
 }
@@ -164,16 +165,16 @@ static void each_job_has_only_the_privileges_that_it_needs(void **state)
 {
 	(void)state;
 	assert_int_equal(run_confined(TAR_JOB_UNPACK, map_executable_memory), ENOSYS);
-	assert_int_equal(run_confined(TAR_JOB_COPY_IN, mark_opaque), EPERM);
+	assert_int_equal(run_confined(TAR_JOB_COPY_IN, set_overlay_opaque_xattr), EPERM);
 	assert_int_equal(run_confined(TAR_JOB_COPY_OUT, change_owner), EPERM);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_unpacker_has_the_privileges_to_write_a_layer),
+		cmocka_unit_test(the_unpack_and_copy_in_jobs_can_write_files),
 		cmocka_unit_test(no_job_can_make_dangerous_system_calls),
-		cmocka_unit_test(the_unpacker_can_create_devices_but_not_open_them),
+		cmocka_unit_test(the_unpack_job_can_create_devices_but_not_open_them),
 		cmocka_unit_test(each_job_has_only_the_privileges_that_it_needs),
 	};
 
