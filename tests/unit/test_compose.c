@@ -28,10 +28,10 @@
 
 /* ---- intentional deviations from Docker, and their reasons ---- */
 
-#define ALLOWED_BY_COMPOSE_SPEC "the Compose specification allows it"
-#define LENIENT_TYPES           "like Compose, we accept any value that parses as the type, quoted or not"
-#define DROPPED_BY_DOCKER       "Docker's CLI drops it; we honour it"
-#define REFUSED_EARLY           "Docker refuses it in the engine; we refuse it earlier, and say where it is"
+#define VALID_IN_COMPOSE  "the Compose specification allows it"
+#define LENIENT_TYPES     "like Compose, we accept any value that parses as the type, quoted or not"
+#define DROPPED_BY_DOCKER "Docker's CLI drops it; we honour it"
+#define REFUSED_EARLY     "Docker refuses it in the engine; we refuse it earlier, in the CLI"
 #define DOCKER_PRINTER_BUG \
 	"Docker's CLI fails in its own JSON printer; there is nothing wrong with the file"
 #define LENIENT_VERSIONS       "Compose accepts version 2 files and unquoted versions"
@@ -45,7 +45,7 @@ static const struct {
 	{"ports-short-15", DROPPED_BY_DOCKER},
 	{"ports-short-24", DROPPED_BY_DOCKER},
 	{"ports-long-02", LENIENT_TYPES},
-	{"ports-long-09", ALLOWED_BY_COMPOSE_SPEC},
+	{"ports-long-09", VALID_IN_COMPOSE},
 	{"memory-07", LENIENT_TYPES},
 	{"memory-11", LENIENT_TYPES},
 	{"cpus-03", LENIENT_TYPES},
@@ -56,11 +56,11 @@ static const struct {
 	{"env-map", LENIENT_TYPES},
 	{"command-list", LENIENT_TYPES},
 	{"env-dollar", "variables nest in ${…}, as in Compose"},
-	{"configs-content", ALLOWED_BY_COMPOSE_SPEC},
-	{"depends-map", ALLOWED_BY_COMPOSE_SPEC},
-	{"pull-policy", ALLOWED_BY_COMPOSE_SPEC},
-	{"scale", ALLOWED_BY_COMPOSE_SPEC},
-	{"group-add", ALLOWED_BY_COMPOSE_SPEC},
+	{"configs-content", VALID_IN_COMPOSE},
+	{"depends-map", VALID_IN_COMPOSE},
+	{"pull-policy", VALID_IN_COMPOSE},
+	{"scale", VALID_IN_COMPOSE},
+	{"group-add", VALID_IN_COMPOSE},
 	{"oom-score-adj", DROPPED_BY_DOCKER},
 	{"tmpfs-one", DROPPED_BY_DOCKER},
 	{"restart-noq", "we honour restart: no; Docker's CLI drops it and always restarts"},
@@ -99,13 +99,13 @@ static const struct {
 	{"docker-elk__extensions_filebeat_filebeat-compose", ABSOLUTE_CONTEXT},
 	{"docker-elk__extensions_fleet_agent-apmserver-compose", ABSOLUTE_CONTEXT},
 	{"docker-elk__extensions_fleet_fleet-compose", ABSOLUTE_CONTEXT},
-	{"loader_testdata_compose-depends-on-cycle.yaml", ALLOWED_BY_COMPOSE_SPEC},
-	{"loader_testdata_compose-depends-on-self.yaml", ALLOWED_BY_COMPOSE_SPEC},
-	{"cli_testdata_simple_compose-name.yaml", ALLOWED_BY_COMPOSE_SPEC},
-	{"awesome-compose__wasmedge-kafka-mysql_compose", ALLOWED_BY_COMPOSE_SPEC},
+	{"loader_testdata_compose-depends-on-cycle.yaml", VALID_IN_COMPOSE},
+	{"loader_testdata_compose-depends-on-self.yaml", VALID_IN_COMPOSE},
+	{"cli_testdata_simple_compose-name.yaml", VALID_IN_COMPOSE},
+	{"awesome-compose__wasmedge-kafka-mysql_compose", VALID_IN_COMPOSE},
 	{"full-example", "we keep the host address of a published port"},
-	{"extends", ALLOWED_BY_COMPOSE_SPEC},
-	{"loader_testdata_extends_reset.yaml", ALLOWED_BY_COMPOSE_SPEC},
+	{"extends", VALID_IN_COMPOSE},
+	{"loader_testdata_extends_reset.yaml", VALID_IN_COMPOSE},
 	{"label-file", "label_file is not supported yet"},
 	{"hooks", "lifecycle hooks are not supported yet"},
 };
