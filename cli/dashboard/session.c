@@ -249,7 +249,7 @@ static void session_handle_hello(struct session *s, const json_t *frame)
 		return;
 	}
 	sw_timer_stop(&s->hello_timer);
-	websocket_set_max_message(s->socket, MESSAGE_BYTES_MAX);
+	websocket_set_max_message_bytes(s->socket, MESSAGE_BYTES_MAX);
 	s->manager = d->config.connect(
 		d->config.arg, (size_t)json_integer_value(json_object_get(frame, "attempt")),
 		&manager_name);

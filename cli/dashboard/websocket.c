@@ -77,7 +77,7 @@ struct websocket *websocket_new(const struct websocket_ops *ops, void *arg,
 	w->ops = ops;
 	w->arg = arg;
 	SW_ASSERT(wslay_event_context_server_init(&w->wslay, &callbacks, w) == 0);
-	websocket_set_max_message(w, max_message_bytes);
+	websocket_set_max_message_bytes(w, max_message_bytes);
 	return w;
 }
 
@@ -87,7 +87,7 @@ void websocket_free(struct websocket *w)
 	free(w);
 }
 
-void websocket_set_max_message(struct websocket *w, size_t max_bytes)
+void websocket_set_max_message_bytes(struct websocket *w, size_t max_bytes)
 {
 	wslay_event_config_set_max_recv_msg_length(w->wslay, max_bytes);
 }

@@ -1,6 +1,6 @@
 /**
- * The server's end of a WebSocket (RFC 6455) that carries text messages. It does no I/O; wslay
- * handles the framing.
+ * The server's end of a WebSocket (RFC 6455) that carries text messages. This module does no I/O of
+ * its own. The framing is done by the wslay library.
  */
 #pragma once
 
@@ -27,7 +27,7 @@ struct websocket *websocket_new(const struct websocket_ops *ops, void *arg,
 				size_t max_message_bytes);
 void websocket_free(struct websocket *w);
 /** Sets the size limit for messages from the client. */
-void websocket_set_max_message(struct websocket *w, size_t max_bytes);
+void websocket_set_max_message_bytes(struct websocket *w, size_t max_bytes);
 /**
  * Processes bytes from the client. Returns false once the WebSocket has been closed, by either side
  * or because of an error.

@@ -1,6 +1,6 @@
 // Tests the dashboard on a lab of three real nodes, through an operator's context. The helpers are in lib.js.
-// In the selectors, ".lamp" is one of the dashboard's alerts. `server.line` is the link that `swarmctl dashboard`
-// prints. `inspect` saves screenshots and checks the page's accessibility.
+// `server.line` is the link that `swarmctl dashboard` prints. `inspect` saves screenshots and checks the page's
+// accessibility.
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
@@ -65,7 +65,7 @@ async function testChanges(page) {
 	});
 	await step('a command runs in a task', async () => {
 		await page.getByRole('tab', { name: 'command' }).click();
-		await page.fill('input.line', 'echo "pays at $PAYMENT_URL"; exit 3');
+		await page.fill('input.command-line', 'echo "pays at $PAYMENT_URL"; exit 3');
 		await page.clickButton('Run');
 		await page.sees('pre', /pays at http:\/\/pay\s\[exit status 3\]/);
 		await inspect(page, 'command');
@@ -73,7 +73,7 @@ async function testChanges(page) {
 	await step('a failed update raises an alert with the last log line, and is rolled back', async () => {
 		await dropStackFile(page, '');
 		await confirmDialog(page, 'Deploy');
-		await page.sees('.lamp', /shop_web cannot update.*config: PAYMENT_URL is not set/);
+		await page.sees('.alert-box', /shop_web cannot update.*config: PAYMENT_URL is not set/);
 		assert.match(status().stdout, /shop_web cannot update/);
 		await page.clickButton('Why');
 		await page.sees('.reason', 'config: PAYMENT_URL is not set');
@@ -187,7 +187,7 @@ async function testHostileText(page) {
 		});
 		for (const node of ['n2', 'n3'])
 			ctl('node', 'update', '--label-add', `zone=\u202e${MARKUP}${'x'.repeat(65536)}`, node);
-		await page.sees('.lamp samp', `red ^G <U+202E>gnp.exe ${MARKUP}`);
+		await page.sees('.alert-box samp', `red ^G <U+202E>gnp.exe ${MARKUP}`);
 		await page.sees('.sections', MARKUP);
 		await page.sees('.event-list', MARKUP);
 		await assertHarmless();
@@ -265,10 +265,10 @@ async function testFailures(page, server) {
 		lab('kill', victim, 'all');
 		const killedAt = Date.now();
 
-		await page.sees('.lamp', `${victim} is down`);
+		await page.sees('.alert-box', `${victim} is down`);
 		const tookMs = Date.now() - killedAt;
 
-		await page.sees('.lamp', '1 of 3 managers is unreachable');
+		await page.sees('.alert-box', '1 of 3 managers is unreachable');
 		await page.sees('.hatched .block.lost');
 		await until(async () => await page.countOf('.cell:not(.hatched) .block.running') === 3);
 		await inspect(page, 'down');
@@ -280,17 +280,17 @@ async function testFailures(page, server) {
 		const connected = managers.at(-1);
 
 		await page.evaluate(() => new MutationObserver(() => {
-			if (document.body.dataset.state === 'lost')
+			if (document.body.dataset.state === 'disconnected')
 				window.rowsWhileLost = document.querySelectorAll('.service').length;
 		}).observe(document.body, { attributes: true }));
 		lab('kill', connected, 'all');
-		await page.sees('.lamp', `${connected} is down`);
+		await page.sees('.alert-box', `${connected} is down`);
 		assert.equal(await page.evaluate('rowsWhileLost'), 1);
 		await page.sees('.event-list', new RegExp(`node ${connected} down.*stack shop created`));
 		lab('kill', ['n1', 'n2', 'n3'].find(node => node !== connected && node !== managers.at(-1)), 'all');
 	});
 	await step('without a leader, the page keeps updating, and changes are disabled', async () => {
-		await page.sees('.lamp', 'No leader');
+		await page.sees('.alert-box', 'No leader');
 		await page.dropFiles({ 'stack.yml': STACK });
 		await page.sees('dialog', 'No leader');
 		assert(await page.isDisabled('dialog .primary'));

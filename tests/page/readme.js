@@ -10,8 +10,8 @@ main(async () => {
 	ctl('service', 'scale', 'shop_web=12');
 	ctl('service', 'update', '-d', '--entrypoint', 'sh -c "echo config: PAYMENT_URL is not set; exit 1"', 'shop_web');
 	try {
-		await page.sees('.lamp', /cannot update.*PAYMENT_URL/);
-		await page.sees('.span.failure', 'web paused');
+		await page.sees('.alert-box', /cannot update.*PAYMENT_URL/);
+		await page.sees('.period.failure', 'web paused');
 		await page.sees('.cell .failing');
 		await page.screenshot({ path: `${top}/docs/dashboard.png`, caret: 'initial' });
 	} finally {

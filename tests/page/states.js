@@ -1,6 +1,6 @@
 // Tests every state of the dashboard on simulated clusters (invented_cluster.c). SIGUSR1 makes one node go down,
-// and tasks with BROKEN=1 fail. On the page, the "board" is the grid of services and nodes, and a "lamp" is an alert.
-// `server.line` is the link that `swarmctl dashboard` prints. `inspect` saves screenshots and checks accessibility.
+// and tasks with BROKEN=1 fail. On the page, the "board" is the grid of services and nodes. `server.line` is the link
+// that `swarmctl dashboard` prints. `inspect` saves screenshots and checks accessibility.
 const assert = require('node:assert/strict');
 const { inspect, inventedCluster, main, newPage, plainStack, step, until } = require('./lib.js');
 
@@ -55,23 +55,23 @@ async function testFortyNodes() {
 		Object.entries({ shop, media, ops }).forEach(([name, stack]) => deploy(name, stack));
 		await page.sees('h1', 'All 379 tasks are running.');
 		assert.equal(await page.countOf('.cell .block.running'), 379);
-		assert.equal(await page.countOf('.lamp'), 0);
+		assert.equal(await page.countOf('.alert-box'), 0);
 		assert.equal(status().status, 0);
 		await inspect(page, 'healthy');
 	});
 	await step('three problems are reported in the same words as in swarmctl status', async () => {
 		manager.kill('SIGUSR1');
-		await page.sees('.lamp', 'fra-b-07 is down');
+		await page.sees('.alert-box', 'fra-b-07 is down');
 		Object.assign(shop.services.web, { image: 'shop/web:4.13.0', environment: ['BROKEN=1'] });
 		deploy('shop', shop);
 		ctl('service', 'update', '-d', '--no-resolve-image', '--image', 'media/resize:0.8.0', 'media_resize');
 		await page.sees('h1', 'Three things need attention.');
 		await page.sees('.service', '0.7.4 → 0.8.0, 51 of 96');
-		await page.sees('.lamp', /The closest fit is fra-.-0[678], which is short of memory: 16384 MiB requested/);
-		await page.sees('.lamp', /replaced on other nodes: [1-9]/);
+		await page.sees('.alert-box', /The closest fit is fra-.-0[678], which is short of memory: 16384 MiB requested/);
+		await page.sees('.alert-box', /replaced on other nodes: [1-9]/);
 		assert.equal(await page.title(), '3 · harbour');
 		assert.equal(status().status, 1);
-		assert.deepEqual(status().stdout.match(/^\S.*/gm), await page.locator('h1, #summary, .lamp h2 span').allTextContents());
+		assert.deepEqual(status().stdout.match(/^\S.*/gm), await page.locator('h1, #summary, .alert-box h2 span').allTextContents());
 		assert.match(await page.textContent('#announcer'), /shop_web cannot update/);
 		await inspect(page, 'problems');
 	});
@@ -88,16 +88,16 @@ async function testFortyNodes() {
 		await press(page, 'Escape', 'ArrowDown', 'ArrowDown', 'ArrowDown', 'ArrowRight', 'ArrowRight');
 		assert.equal(await focusedLabel(page), 'fra-a-01: 1 running');
 		ctl('node', 'update', '--availability', 'pause', 'fra-c-13');
-		await page.sees('.node.off');
+		await page.sees('.node.inactive');
 		assert.equal(await focusedLabel(page), 'fra-a-01: 1 running');
 		assert.equal(await page.countOf('#board [tabindex="0"]'), 1);
 		await press(page, 'Enter');
-		await page.sees('#desk h2', 'ops_logs');
+		await page.sees('#details h2', 'ops_logs');
 	});
 	await step('searching for a task opens its service, whose version history shows who changed what', async () => {
 		await press(page, '/');
 		await page.keyboard.type('shop_web.12\n');
-		await page.sees('#desk h2', 'shop_web');
+		await page.sees('#details h2', 'shop_web');
 		await press(page, 'v');
 		await page.sees('.generations tr', /by root.*web: image shop\/web:4.12.0 → shop\/web:4.13.0/);
 		await inspect(page, 'versions');
@@ -108,7 +108,7 @@ async function testFortyNodes() {
 		shop.services.pay = service('shop/pay:1.0.0', 4, ['inside']);
 		await page.dropFiles({ 'stack.yml': JSON.stringify({ name: 'shop', ...shop }) });
 		await page.sees('dialog h2', 'This file changes 3 services in shop');
-		await page.sees('.item', /tasks replaced, 3 at a time/);
+		await page.sees('.plan-item', /tasks replaced, 3 at a time/);
 		await inspect(page, 'plan');
 		await press(page, 'Escape');
 	});
@@ -121,7 +121,7 @@ async function testFortyNodes() {
 	});
 	await step('when the manager hangs, the last state stays visible in grey', async () => {
 		manager.kill('SIGSTOP');
-		await page.sees('#outage', /No answer from .*What you see is from/);
+		await page.sees('#outage', /No answer from .*Last updated at/);
 		assert.equal(await page.countOf('.service'), 10);
 		await inspect(page, 'outage');
 	});
@@ -145,7 +145,7 @@ async function testTenThousandNodes() {
 		manager.kill('SIGUSR1');
 		deploy('team3', { services: { s4: { image: 'app:2', network_mode: 'none', environment: ['BROKEN=1'], deploy: { replicas: 100 } } } });
 		await page.sees('.node[aria-label="mad-e-01, down"]');
-		await page.sees('.service.trouble[data-name=team3_s4]');
+		await page.sees('.service.has-problem[data-name=team3_s4]');
 		await inspect(page, 'huge');
 	});
 	await step('groups expand down to single nodes and services, and Escape goes back', async () => {
@@ -159,7 +159,7 @@ async function testTenThousandNodes() {
 		await until(async () => await page.countOf('.breadcrumbs') === 0);
 	});
 	await step('a search reveals a node in a collapsed group', async () => {
-		await page.fill('#find', 'waw-c-217');
+		await page.fill('#search', 'waw-c-217');
 		await page.sees('.node.search-match[aria-label="waw-c-217"]');
 	});
 }

@@ -1,5 +1,6 @@
-// The changes that the page offers: rolling back, scaling, and draining or activating a node. Each change is first
-// previewed as a "plan". Applying it fails if somebody else has changed the object since the plan was made.
+// The changes that the user can make from the page: rolling back, scaling, and draining or activating a node. Each
+// change is first previewed as a "plan". Applying it fails if somebody else has changed the object since the plan was
+// made.
 import { call, getObject } from './cluster.js';
 import { h } from './dom.js';
 import { changeLine, planItem, proposeChange } from './sheet.js';
@@ -7,10 +8,10 @@ import { formatCount, shellQuote } from './text.js';
 
 const describeParallelism = parallelism => parallelism ? `${parallelism} at a time` : 'all at once';
 
-function describeEffect({ action, restarts, parallelism }) {
+function describeEffect({ action, restarts: taskCount, parallelism }) {
 	if (action === 'remove')
-		return restarts > 0 && `${formatCount(restarts, 'task')} stopped`;
-	return restarts > 0 && `${formatCount(restarts, 'task')} replaced, ${describeParallelism(parallelism)}`;
+		return taskCount > 0 && `${formatCount(taskCount, 'task')} stopped`;
+	return taskCount > 0 && `${formatCount(taskCount, 'task')} replaced, ${describeParallelism(parallelism)}`;
 }
 
 function stackPlanItem(item, spec) {
@@ -31,7 +32,10 @@ function stackPlanItem(item, spec) {
 		describeEffect(item));
 }
 
-/** Plans a StackApply or a StackRollback, and returns the result in the form that proposeChange() expects. */
+/**
+ * Makes a dry run of a StackApply or StackRollback call, and returns the result in the form that proposeChange()
+ * expects. `basis` is a digest of the stack: the real call fails if the stack no longer matches it.
+ */
 export async function planStack(method, request, signal) {
 	const { plan, warnings, basis, changed } = await call(method, { ...request, dry_run: true }, signal);
 
@@ -42,7 +46,7 @@ export async function planStack(method, request, signal) {
 			plan.map(item => stackPlanItem(item, request.spec)),
 			warnings.map(warning => planItem(h('span.bad', 'Warning'), warning)),
 		],
-		apply: changed && (sheetSignal => call(method, { ...request, basis }, sheetSignal)),
+		apply: changed && (dialogSignal => call(method, { ...request, basis }, dialogSignal)),
 	};
 }
 
@@ -70,7 +74,7 @@ export const rollBackService = (id, name) => proposeChange({
 					`${describeParallelism(prev_spec.rollback?.parallelism ?? 1)}.`),
 				planItem(name, changes.map(line => changeLine(line))),
 			],
-			apply: sheetSignal => call('ServiceUpdate', { id, version, rollback: true }, sheetSignal),
+			apply: dialogSignal => call('ServiceUpdate', { id, version, rollback: true }, dialogSignal),
 		};
 	},
 });
@@ -95,9 +99,9 @@ export function scaleService(id, name) {
 				body: planItem(name, changeLine(`replicas: ${spec.replicas} -> ${replicas}`),
 					delta > 0 ? formatCount(delta, 'new task')
 						: `${formatCount(-delta, 'task')} stopped`),
-				apply: sheetSignal =>
+				apply: dialogSignal =>
 					call('ServiceUpdate', { id, version,
-						spec: { ...spec, replicas } }, sheetSignal),
+						spec: { ...spec, replicas } }, dialogSignal),
 			};
 		},
 	});
@@ -123,8 +127,8 @@ export function setAvailability(id, name, availability) {
 
 			return {
 				body: [h('p.muted', effect), planItem(name, changeLine(change))],
-				apply: sheetSignal => call('NodeUpdate',
-					{ ref: id, version, spec: { ...spec, availability } }, sheetSignal),
+				apply: dialogSignal => call('NodeUpdate',
+					{ ref: id, version, spec: { ...spec, availability } }, dialogSignal),
 			};
 		},
 	});

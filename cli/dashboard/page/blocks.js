@@ -25,13 +25,13 @@ export const taskBlocks = (counts, max, previous = counts) => statesIn(counts).m
 		h(`i.block.${state}${i >= (previous[state] ?? 0) ? '.appearing' : ''}`)));
 
 /**
- * Draws a bar whose whole length represents `fullCount` tasks. Tasks with problems are still drawn as blocks, on top of
- * the bar.
+ * Draws a bar whose whole length represents `fullCount` tasks. Each problem state is marked by a block on top of the
+ * bar.
  */
 export const taskBar = (counts, fullCount) => countTasks(counts) > 0 && h('span.bar', statesIn(counts).map(state =>
 	['failing', 'waiting', 'lost'].includes(state)
 		? h(`i.block.${state}`)
-		: h(`i.part.${state}`, { style: { '--share': counts[state] / fullCount } })));
+		: h(`i.segment.${state}`, { style: { '--fraction': counts[state] / fullCount } })));
 
 export const legend = () => h('div.legend', { 'aria-hidden': 'true' },
 	['running', 'starting', 'failing', 'updated', 'lost', 'waiting'].map(state =>

@@ -1,33 +1,33 @@
 // The board: services are rows, nodes are columns. It is rebuilt when the rows or columns change,
-// and otherwise updated cell by cell. Its data comes from `cluster.picture`, the latest overview of the cluster.
-// A row or column whose heading has `fold` set is a collapsed group of services or nodes.
+// and otherwise updated cell by cell. Its data comes from `cluster.overview`, the latest summary from a manager.
+// A row or column may stand for a collapsed group of services or nodes. In that case `heading.fold` is set.
 import { countTasks, describeTasks, legend, taskBar, taskBlocks } from './blocks.js';
-import { cluster, on, select, setOpenedGroups } from './cluster.js';
+import { cluster, select, setExpandedGroups, subscribe } from './cluster.js';
 import { button, byId, commandBox, dataChanged, fill, h, setClasses, setText } from './dom.js';
 import { gridCell, preserveFocus } from './grid.js';
 import { computeLayout } from './layout.js';
 import {
-	escapeControls, formatCount, formatDuration, formatNumber, formatPercent, stripPrefix, sum, versionNames,
+	escapeControlChars, formatCount, formatDuration, formatNumber, formatPercent, stripPrefix, sum, versionNames,
 } from './text.js';
-import { usedShare } from './usage.js';
+import { usedFraction } from './usage.js';
 
 const NETWORK_LANES = 5, NO_TASKS = {};
 const RESOURCES = [
-	{ key: 'cpu', title: 'CPU', reserved: column => column.reserved_nano_cpus / column.nano_cpus },
-	{ key: 'memory', title: 'Memory', reserved: column => column.reserved_memory / column.memory },
-	{ key: 'disk', title: 'Disk', reserved: () => NaN },
+	{ key: 'cpu', title: 'CPU', reservedFraction: column => column.reserved_nano_cpus / column.nano_cpus },
+	{ key: 'memory', title: 'Memory', reservedFraction: column => column.reserved_memory / column.memory },
+	{ key: 'disk', title: 'Disk', reservedFraction: () => NaN },
 ];
 
 const board = byId('board');
 let layout, width = innerWidth, columnHeaders = [], rowViews = [], meterRows = [];
 
 const isDown = column => column.down === column.heading.count;
-const gridColumnStyle = place => ({ 'grid-column': place.track });
+const gridColumnStyle = position => ({ 'grid-column': position.gridColumn });
 
-/** Selects a service or a node, or opens a collapsed group. */
+/** Selects a service or a node, or expands a collapsed group. */
 export function openHeading(axis, heading) {
 	if (heading.fold)
-		setOpenedGroups([...cluster.openedGroups, { axis, heading }]);
+		setExpandedGroups([...cluster.expandedGroups, { axis, heading }]);
 	else if (axis === 'nodes')
 		select({ kind: 'node', id: heading.key, name: heading.name });
 	else
@@ -44,20 +44,20 @@ const describeColumn = ({ heading, down, leader, manager, availability }) => [
 ].filter(Boolean).join(', ');
 
 function columnHeader(column, i) {
-	const place = layout.places[i];
+	const position = layout.positions[i];
 
 	return gridCell('columnheader', `/${column.heading.key}`, {
-		classes: { node: true, down: column.down, off: column.availability !== 'ACTIVE',
-			vertical: place.vertical },
-		style: gridColumnStyle(place),
+		classes: { node: true, down: column.down, inactive: column.availability !== 'ACTIVE',
+			vertical: position.vertical },
+		style: gridColumnStyle(position),
 		'aria-label': describeColumn(column),
 		onclick: () => openHeading('nodes', column.heading),
-	}, column.manager && h('i.manager-ring', { classes: { leader: column.leader } }), h('span', place.label));
+	}, column.manager && h('i.manager-ring', { classes: { leader: column.leader } }), h('span', position.label));
 }
 
 const headerRows = () => h('div.headers', { role: 'rowgroup' },
-	h('div.row.sections', { 'aria-hidden': 'true' }, layout.sections.map(({ name, track, span }) =>
-		h('span', { style: { 'grid-column': `${track} / span ${span}` } }, name))),
+	h('div.row.sections', { 'aria-hidden': 'true' }, layout.sections.map(({ name, gridColumn, span }) =>
+		h('span', { style: { 'grid-column': `${gridColumn} / span ${span}` } }, name))),
 	h('div.row', { role: 'row' },
 		gridCell('columnheader', '/service', { class: 'label' },
 			h('span.visually-hidden', 'Service'), legend()),
@@ -72,7 +72,7 @@ const headerRows = () => h('div.headers', { role: 'rowgroup' },
 function networkLines() {
 	const lines = new Map(), laneEnds = Array(NETWORK_LANES).fill(-1);
 
-	cluster.picture.rows.forEach((row, i) => row.networks.forEach(name =>
+	cluster.overview.rows.forEach((row, i) => row.networks.forEach(name =>
 		lines.set(name, { name, first: lines.get(name)?.first ?? i, last: i })));
 	for (const line of lines.values()) {
 		line.lane = laneEnds.findIndex(end => end < line.first);
@@ -86,44 +86,44 @@ function networkLines() {
  * Draws the parts of the network lines that cross one row. A stack's heading lies between two service rows, so its
  * `rowIndex` is fractional, such as 2.5.
  */
-const networkSegments = (lines, rowIndex, joinedNetworks) => h('span.networks',
-	{ 'aria-hidden': 'true', title: joinedNetworks.join(', ') },
+const networkSegments = (lines, rowIndex, attachedNetworks) => h('span.networks',
+	{ 'aria-hidden': 'true', title: attachedNetworks.join(', ') },
 	lines.filter(line => line.first <= rowIndex && rowIndex <= line.last).map(line => h('i', {
 		classes: { first: rowIndex === line.first, last: rowIndex === line.last,
-			joined: joinedNetworks.includes(line.name) },
+			attached: attachedNetworks.includes(line.name) },
 		style: { '--lane': line.lane },
 	})));
 
-const stackHeading = (row, networks) => h('div.row.stack', { 'aria-hidden': 'true' },
+const stackHeading = (row, networkCell) => h('div.row.stack-heading', { 'aria-hidden': 'true' },
 	h('span.label', h('b', row.heading.group), `generation ${row.generation}`),
-	networks,
-	cluster.picture.columns.map((column, i) =>
-		isDown(column) && h('i.hatched', { style: gridColumnStyle(layout.places[i]) })));
+	networkCell,
+	cluster.overview.columns.map((column, i) =>
+		isDown(column) && h('i.hatched', { style: gridColumnStyle(layout.positions[i]) })));
 
-function newRow({ heading }, networks) {
-	const newCell = (column, place) => ({
+function newRow({ heading }, networkCell) {
+	const newCell = (column, position) => ({
 		key: column?.heading.key ?? '',
-		name: escapeControls(column?.heading.name ?? 'no node'),
-		folded: Boolean(column?.heading.fold),
-		capacity: column ? layout.capacity : 4,
+		name: escapeControlChars(column?.heading.name ?? 'no node'),
+		isCollapsed: Boolean(column?.heading.fold),
+		maxBlocks: column ? layout.maxBlocks : 4,
 		element: gridCell('gridcell', `${heading.key}/${column?.heading.key}`, {
 			class: column && isDown(column) ? 'cell hatched' : 'cell',
-			style: gridColumnStyle(place),
+			style: gridColumnStyle(position),
 		}),
 	});
 	const cells = [newCell(null, layout.unplaced),
-		...cluster.picture.columns.map((c, i) => newCell(c, layout.places[i]))];
-	const state = h('span.state'), tally = h('span.tally');
-	const shortName = cluster.picture.rows.some(row => row.heading.fold) ? heading.name
+		...cluster.overview.columns.map((c, i) => newCell(c, layout.positions[i]))];
+	const state = h('span.state'), taskCount = h('span.task-count');
+	const shortName = cluster.overview.rows.some(row => row.heading.fold) ? heading.name
 		: stripPrefix(heading.group, heading.name);
 	const name = heading.fold ? h('b.name', heading.name)
 		: h('span.name', h('span.visually-hidden', heading.name.slice(0, -shortName.length)), shortName);
 	const element = h('div.row.service',
 		{ role: 'row', 'data-name': heading.name, onclick: () => openHeading('services', heading) },
-		gridCell('rowheader', heading.key, { class: 'label' }, name, state, tally), networks,
+		gridCell('rowheader', heading.key, { class: 'label' }, name, state, taskCount), networkCell,
 		cells.map(cell => cell.element));
 
-	return { element, state, tally, cells };
+	return { element, state, taskCount, cells };
 }
 
 function stateText(row) {
@@ -142,7 +142,7 @@ function stateText(row) {
 		return `${change}, ${formatNumber(updated)} of ${formatNumber(row.wanted)}`;
 	}
 	if (row.state === 'scheduled' && row.next_run_ms)
-		return `next run in ${formatDuration(row.next_run_ms - cluster.picture.time_ms)}`;
+		return `next run in ${formatDuration(row.next_run_ms - cluster.overview.time_ms)}`;
 	return row.state === 'converged' ? row.image : row.state;
 }
 
@@ -150,16 +150,16 @@ function stateText(row) {
 function updateCells(cells, row) {
 	const byColumn = new Map(row.cells.map(counts => [counts.column, counts]));
 	const maxTasks = Math.max(...row.cells.filter(counts => counts.column).map(countTasks));
-	const crowded = maxTasks > layout.capacity && !cells.some(cell => cell.folded);
+	const isCrowded = maxTasks > layout.maxBlocks && !cells.some(cell => cell.isCollapsed);
 
 	for (const cell of cells) {
 		const counts = byColumn.get(cell.key) ?? NO_TASKS;
 		const asBar = counts !== NO_TASKS &&
-			(cell.folded || crowded && cell.key || countTasks(counts) > cell.capacity);
+			(cell.isCollapsed || isCrowded && cell.key || countTasks(counts) > cell.maxBlocks);
 
 		if (!dataChanged(cell.element, [counts, asBar && maxTasks]))
 			continue;
-		fill(cell.element, asBar ? taskBar(counts, maxTasks) : taskBlocks(counts, cell.capacity, cell.counts));
+		fill(cell.element, asBar ? taskBar(counts, maxTasks) : taskBlocks(counts, cell.maxBlocks, cell.counts));
 		cell.element.ariaLabel = `${cell.name}: ${describeTasks(counts)}`;
 		cell.counts = counts;
 	}
@@ -172,8 +172,9 @@ function updateRow(view, row) {
 	if (view.row === row)
 		return;
 	view.row = row;
-	setText(view.tally, row.job ? 'job' : `${formatNumber(running)}/${formatNumber(row.wanted)}`);
-	setClasses(view.element, { trouble: row.trouble, updating: row.updating, incomplete: running < row.wanted });
+	setText(view.taskCount, row.job ? 'job' : `${formatNumber(running)}/${formatNumber(row.wanted)}`);
+	setClasses(view.element,
+		{ 'has-problem': row.trouble, updating: row.updating, incomplete: running < row.wanted });
 	updateCells(view.cells, row);
 }
 
@@ -181,10 +182,10 @@ function updateRow(view, row) {
 
 function newMeterRow(resource) {
 	const total = h('span.state');
-	const cells = cluster.picture.columns.map((column, i) =>
+	const cells = cluster.overview.columns.map((column, i) =>
 		gridCell('gridcell', `${resource.key}/${column.heading.key}`, {
 			class: isDown(column) ? 'hatched' : 'meter',
-			style: gridColumnStyle(layout.places[i]),
+			style: gridColumnStyle(layout.positions[i]),
 			onclick: () => openHeading('nodes', column.heading),
 		}));
 	const element = h(`div.row.usage.${resource.key}`, { role: 'row', 'data-name': resource.title },
@@ -201,57 +202,58 @@ const describeUsage = (used, reserved) =>
 
 /** Returns the mean of `fractionOf(column)` over the nodes for which it is known. */
 function meanFraction(fractionOf) {
-	const known = cluster.picture.columns.filter(column => Number.isFinite(fractionOf(column)));
+	const knownColumns = cluster.overview.columns.filter(column => Number.isFinite(fractionOf(column)));
 
-	return sum(known, column => fractionOf(column) * column.heading.count) /
-		sum(known, column => column.heading.count);
+	return sum(knownColumns, column => fractionOf(column) * column.heading.count) /
+		sum(knownColumns, column => column.heading.count);
 }
 
 function updateMeterRow({ resource, total, cells }) {
-	const usedOf = column => usedShare(column, resource.key);
+	const usedOf = column => usedFraction(column, resource.key);
 
-	setText(total, describeUsage(meanFraction(usedOf), meanFraction(resource.reserved)));
-	cluster.picture.columns.forEach((column, i) => {
-		const used = usedOf(column), reserved = resource.reserved(column);
-		const sampled = column.heading.fold && used >= 0
+	setText(total, describeUsage(meanFraction(usedOf), meanFraction(resource.reservedFraction)));
+	cluster.overview.columns.forEach((column, i) => {
+		const used = usedOf(column), reserved = resource.reservedFraction(column);
+		const sampleNote = column.heading.fold && used >= 0
 			? ` (usage is sampled on ${formatCount(column.sample.length, 'node')})` : '';
-		const label = `${column.heading.name}: ${describeUsage(used, reserved) || 'unknown'}${sampled}`;
+		const label = `${column.heading.name}: ${describeUsage(used, reserved) || 'unknown'}${sampleNote}`;
 
 		if (!dataChanged(cells[i], label))
 			return;
-		cells[i].ariaLabel = escapeControls(label);
+		cells[i].ariaLabel = escapeControlChars(label);
 		cells[i].style.setProperty('--used', used || 0);
 		cells[i].style.setProperty('--reserved', Math.min(reserved || 0, 1));
-		setClasses(cells[i], { high: used > 0.85, 'has-reservation': reserved > 0 });
+		setClasses(cells[i], { 'nearly-full': used > 0.85, 'has-reservation': reserved > 0 });
 	});
 }
 
 // ---- the whole board ----
 
-const gettingStarted = () => h('div.first-steps',
+const gettingStarted = () => h('div.getting-started',
 	h('h2', 'Begin with a stack file'),
 	h('p', 'Drop one anywhere on this page to preview its deployment, or run:'),
 	commandBox('swarmctl stack deploy -c stack.yml shop'),
 	h('p', 'This command shows how to add nodes:'),
 	commandBox('swarmctl join-token worker'));
 
-const breadcrumbs = () => cluster.openedGroups.length > 0 && h('nav.breadcrumbs', { 'aria-label': 'Opened groups' },
-	['Everything', ...cluster.openedGroups.map(group => group.heading.name)].map((name, depth) =>
-		depth < cluster.openedGroups.length
-			? button(name, () => setOpenedGroups(cluster.openedGroups.slice(0, depth)))
+const breadcrumbs = () => cluster.expandedGroups.length > 0 && h('nav.breadcrumbs', { 'aria-label': 'Expanded groups' },
+	['Everything', ...cluster.expandedGroups.map(group => group.heading.name)].map((name, depth) =>
+		depth < cluster.expandedGroups.length
+			? button(name, () => setExpandedGroups(cluster.expandedGroups.slice(0, depth)))
 			: h('b', name)));
 
 function rebuild() {
-	const { picture } = cluster, lines = networkLines();
+	const { overview } = cluster, lines = networkLines();
 	const startsStack = ({ heading }, i) =>
-		heading.group && heading.name !== heading.group && heading.group !== picture.rows[i - 1]?.heading.group;
+		heading.group && heading.name !== heading.group &&
+			heading.group !== overview.rows[i - 1]?.heading.group;
 
-	layout = computeLayout(picture.columns, width);
-	columnHeaders = picture.columns.map(columnHeader);
-	rowViews = picture.rows.map((row, i) => newRow(row, networkSegments(lines, i, row.networks)));
+	layout = computeLayout(overview.columns, width);
+	columnHeaders = overview.columns.map(columnHeader);
+	rowViews = overview.rows.map((row, i) => newRow(row, networkSegments(lines, i, row.networks)));
 	meterRows = RESOURCES.map(newMeterRow);
 	const body = h('div', { role: 'rowgroup' },
-		picture.rows.map((row, i) => [
+		overview.rows.map((row, i) => [
 			startsStack(row, i) && stackHeading(row, networkSegments(lines, i - 0.5, [])),
 			rowViews[i].element,
 		]),
@@ -264,16 +266,16 @@ function rebuild() {
 	}, headerRows(), body);
 
 	preserveFocus(() => fill(board, breadcrumbs(), rowViews.length === 0 && gettingStarted(), grid));
-	highlight();
+	updateHighlights();
 }
 
 export const matchesSearch = ({ heading }) =>
 	!heading.fold && heading.name.toLowerCase().includes(cluster.search.toLowerCase());
 
-function highlight() {
-	if (!cluster.picture)
+function updateHighlights() {
+	if (!cluster.overview)
 		return;
-	const { rows, columns } = cluster.picture;
+	const { rows, columns } = cluster.overview;
 
 	for (const [items, elements] of [[rows, rowViews.map(view => view.element)], [columns, columnHeaders]])
 		items.forEach((item, i) => {
@@ -283,30 +285,30 @@ function highlight() {
 }
 
 function draw() {
-	const { picture, openedGroups } = cluster;
+	const { overview, expandedGroups } = cluster;
 	const structure = [
 		width,
-		openedGroups,
-		picture.columns.map(column => [column.heading, column.leader, describeColumn(column)]),
-		picture.rows.map(row => [row.heading, row.generation, row.networks]),
+		expandedGroups,
+		overview.columns.map(column => [column.heading, column.leader, describeColumn(column)]),
+		overview.rows.map(row => [row.heading, row.generation, row.networks]),
 	];
 
 	if (dataChanged(board, structure))
 		rebuild();
-	picture.rows.forEach((row, i) => updateRow(rowViews[i], row));
+	overview.rows.forEach((row, i) => updateRow(rowViews[i], row));
 	meterRows.forEach(updateMeterRow);
 }
 
-on('picture', draw);
-on('usage', () => meterRows.forEach(updateMeterRow));
-on('search', highlight);
-on('selection', () => {
-	highlight();
+subscribe('overview', draw);
+subscribe('usage', () => meterRows.forEach(updateMeterRow));
+subscribe('search', updateHighlights);
+subscribe('selection', () => {
+	updateHighlights();
 	requestAnimationFrame(() => board.scrollHeight > board.clientHeight &&
 		board.querySelector('.service[aria-selected=true]')?.scrollIntoView({ block: 'nearest' }));
 });
 new ResizeObserver(([{ contentRect }]) => {
 	width = Math.round(contentRect.width);
-	if (cluster.picture)
+	if (cluster.overview)
 		requestAnimationFrame(draw);
 }).observe(board);

@@ -1,28 +1,28 @@
 // What the page knows about the cluster, and the connection that keeps this data up to date.
-import { Wire } from './wire.js';
+import { Connection } from './wire.js';
 
-const SILENCE_TIMEOUT_MS = 10e3; // a manager sends an overview ("picture") every second
-const FIRST_PICTURE_TIMEOUT_MS = 30e3;
+const SILENCE_TIMEOUT_MS = 10e3; // a manager sends an overview of the cluster every second
+const FIRST_OVERVIEW_TIMEOUT_MS = 30e3;
 const LEADERLESS_TIMEOUT_MS = 15e3; // after this, try another manager: this one may be cut off from the rest
 
 export const cluster = {
-	picture: null, // the latest overview: an OverviewReply with all of its rows and columns
-	connected: false, // whether pictures are arriving
+	overview: null, // the latest overview: an OverviewReply with all of its rows and columns
+	connected: false, // whether overviews are arriving
 	outage: null, // why the connection was lost: { code, message, manager }
 	writeEnabled: false, // whether swarmctl dashboard was started with --write
-	openedGroups: [], // the expanded groups, outermost first: { axis: 'nodes' or 'services', heading }
+	expandedGroups: [], // the expanded groups, outermost first: { axis: 'nodes' or 'services', heading }
 	search: '', // the text in the search box
 	selection: null, // { kind: 'service' or 'node', id, name, tab, task }
 };
 
 const events = new EventTarget();
-let wire, overviewController, pictureDeadline = Infinity;
+let connection, overviewController, overviewDeadline = Infinity;
 
-/** Subscribes to changes. `topic` is 'picture', 'connection', 'selection', 'search' or 'usage'. */
-export const on = (topic, listener, signal) => events.addEventListener(topic, () => listener(), { signal });
+/** Subscribes to changes. `topic` is 'overview', 'connection', 'selection', 'search' or 'usage'. */
+export const subscribe = (topic, listener, signal) => events.addEventListener(topic, () => listener(), { signal });
 export const emit = topic => events.dispatchEvent(new Event(topic));
 
-export const stream = (...args) => wire.stream(...args);
+export const stream = (...args) => connection.stream(...args);
 
 /** Resolves to the last message of a call. */
 export async function call(name, message, signal) {
@@ -33,19 +33,19 @@ export async function call(name, message, signal) {
 }
 
 export const getObject = async (kind, ref, signal) => (await call('List', { kind, ref }, signal)).objects[0];
-export const rowOf = id => cluster.picture.rows.find(row => row.heading.key === id);
+export const serviceRow = id => cluster.overview.rows.find(row => row.heading.key === id);
 export const sleep = ms => new Promise(resolve => setTimeout(resolve, ms));
-export const mayWrite = () => cluster.writeEnabled && !cluster.picture?.read_only;
+export const mayWrite = () => cluster.writeEnabled && !cluster.overview?.read_only;
 
 /** Returns the reason why changes are currently impossible, or '' if they are allowed. */
 export function readOnlyReason() {
 	if (!cluster.connected)
 		return 'The page is not connected.';
-	if (cluster.picture.read_only)
+	if (cluster.overview.read_only)
 		return 'This context is read-only.';
 	if (!cluster.writeEnabled)
 		return 'This page is read-only. Run the command yourself, or start swarmctl dashboard with --write.';
-	return cluster.picture.has_leader ? '' : 'No leader: changes are not possible until one is elected.';
+	return cluster.overview.has_leader ? '' : 'No leader: changes are not possible until one is elected.';
 }
 
 export function select(selection) {
@@ -53,14 +53,17 @@ export function select(selection) {
 	emit('selection');
 }
 
-export function setOpenedGroups(groups) {
-	cluster.openedGroups = groups;
-	overviewController?.abort();
+export function setExpandedGroups(groups) {
+	cluster.expandedGroups = groups;
+	overviewController?.abort(); // restarts the overview stream
 }
 
-/** Sets the search text. If any groups are collapsed, reloads the overview to give each match its own row or column. */
+/**
+ * Sets the search text. If any row or column is a collapsed group (`heading.fold`), this also restarts the overview
+ * stream, so that each match gets its own row or column.
+ */
 export function setSearch(text) {
-	const { rows = [], columns = [] } = cluster.picture ?? {};
+	const { rows = [], columns = [] } = cluster.overview ?? {};
 
 	cluster.search = text;
 	emit('search');
@@ -68,7 +71,7 @@ export function setSearch(text) {
 		overviewController.abort();
 }
 
-/** A reply has only the rows and columns that changed. The others are taken from the previous picture. */
+/** A reply has only the rows and columns that changed. The others are taken from the previous overview. */
 function mergeByKey(keys, previous = [], changed) {
 	const itemByKey = new Map([...previous, ...changed].map(item => [item.heading.key, item]));
 
@@ -78,37 +81,37 @@ function mergeByKey(keys, previous = [], changed) {
 function handleOverview(reply) {
 	const wasConnected = cluster.connected;
 
-	reply.rows = mergeByKey(reply.row_keys, cluster.picture?.rows, reply.rows);
-	reply.columns = mergeByKey(reply.column_keys, cluster.picture?.columns, reply.columns);
-	Object.assign(cluster, { picture: reply, connected: true, outage: null });
-	emit('picture');
+	reply.rows = mergeByKey(reply.row_keys, cluster.overview?.rows, reply.rows);
+	reply.columns = mergeByKey(reply.column_keys, cluster.overview?.columns, reply.columns);
+	Object.assign(cluster, { overview: reply, connected: true, outage: null });
+	emit('overview');
 	if (!wasConnected)
 		emit('connection');
 }
 
 /**
- * Streams the overview. Resolves when a new request is needed because the search or the opened groups changed. The old
- * picture stays on the page until the new one arrives.
+ * Streams the overview. Resolves when a new request is needed because the search text or the expanded groups changed.
+ * The old overview stays on the page until the new one arrives.
  */
 function followOverview() {
 	const request = { find: cluster.search };
-	let leaderSeenAt = Date.now();
+	let leaderSeenAtMs = Date.now();
 
-	for (const { axis, heading } of cluster.openedGroups)
+	for (const { axis, heading } of cluster.expandedGroups)
 		request[axis] = heading.fold;
 	overviewController = new AbortController();
-	pictureDeadline = Date.now() + FIRST_PICTURE_TIMEOUT_MS;
+	overviewDeadline = Date.now() + FIRST_OVERVIEW_TIMEOUT_MS;
 	return new Promise((resolve, reject) => {
 		overviewController.signal.onabort = resolve;
 		stream('Overview', request, reply => {
 			// Messages that were queued while the computer was asleep are stale.
-			if (Date.now() > pictureDeadline)
-				return wire.close();
-			pictureDeadline = Date.now() + SILENCE_TIMEOUT_MS;
+			if (Date.now() > overviewDeadline)
+				return connection.close();
+			overviewDeadline = Date.now() + SILENCE_TIMEOUT_MS;
 			handleOverview(reply);
 			if (reply.has_leader)
-				leaderSeenAt = Date.now();
-			else if (Date.now() - leaderSeenAt > LEADERLESS_TIMEOUT_MS)
+				leaderSeenAtMs = Date.now();
+			else if (Date.now() - leaderSeenAtMs > LEADERLESS_TIMEOUT_MS)
 				reject({ code: 'NO_LEADER' });
 		}, overviewController.signal).then(resolve, reject);
 	});
@@ -116,14 +119,14 @@ function followOverview() {
 
 /** Keeps reconnecting, trying each manager in turn, until the access key is refused. */
 export async function connect(key) {
-	setInterval(() => Date.now() > pictureDeadline && wire.close(), 1000);
+	setInterval(() => Date.now() > overviewDeadline && connection.close(), 1000);
 	for (let attempt = 0, failures = 0; cluster.outage?.code !== 'WRONG_KEY'; attempt++) {
 		let manager;
 
-		wire = new Wire(key, attempt);
-		pictureDeadline = Date.now() + FIRST_PICTURE_TIMEOUT_MS;
+		connection = new Connection(key, attempt);
+		overviewDeadline = Date.now() + FIRST_OVERVIEW_TIMEOUT_MS;
 		try {
-			({ manager, write: cluster.writeEnabled } = await wire.hello);
+			({ manager, write: cluster.writeEnabled } = await connection.hello);
 			for (;;)
 				await followOverview();
 		} catch ({ code, message }) {
@@ -132,7 +135,7 @@ export async function connect(key) {
 			cluster.outage = code === 'NO_LEADER' ? null : { code, message, manager };
 			emit('connection');
 		}
-		wire.close();
+		connection.close();
 		await sleep(Math.min(250 * 2 ** failures, 3000));
 	}
 }

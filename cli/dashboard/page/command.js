@@ -10,26 +10,27 @@ const OUTPUT_LENGTH_MAX = 100e3;
 const toArgv = line => /^[\w./:@,+ -]+$/.test(line) ? line.trim().split(/ +/) : ['sh', '-c', line];
 
 export async function commandPane(pane, { id }, signal) {
+	// The Explain call lists the service's running tasks. Each task's `at` field identifies it and its node.
 	const tasks = (await call('Explain', { ref: id }, signal)).running.sort(compareByName);
 
 	if (tasks.length === 0)
 		return fill(pane, h('p', 'This service has no running tasks.'));
 	const taskSelect = h('select', { 'aria-label': 'Task', onchange: showCliHint },
 		tasks.map(task => h('option', `${task.name} on ${task.node}`)));
-	const input = h('input.line', { 'aria-label': 'Command', placeholder: 'Command', required: true,
+	const input = h('input.command-line', { 'aria-label': 'Command', placeholder: 'Command', required: true,
 		disabled: !mayWrite(), spellcheck: 'false' });
 	const output = h('pre.lines', { role: 'log', tabindex: 0, 'aria-label': 'Output' },
 		!mayWrite() && readOnlyReason());
 	const runButton = h('button.primary', { disabled: !mayWrite() }, 'Run');
 	const stopButton = button('Stop', () => finish('stopped'), { hidden: true });
-	const cliHint = h('div.corner');
+	const cliHint = h('div.align-right');
 	let execController, outputText = '', pendingFrame;
 
 	function showCliHint() {
 		fill(cliHint, commandBox(`swarmctl exec -it ${shellQuote(tasks[taskSelect.selectedIndex].name)} sh`));
 	}
 
-	function print(chunk) {
+	function appendOutput(chunk) {
 		outputText = (outputText + chunk).slice(-OUTPUT_LENGTH_MAX);
 		pendingFrame ??= requestAnimationFrame(() => {
 			pendingFrame = null;
@@ -42,7 +43,7 @@ export async function commandPane(pane, { id }, signal) {
 		execController.abort();
 		runButton.disabled = false;
 		stopButton.hidden = true;
-		print((outputText.endsWith('\n') ? '' : '\n') + (note && `[${note}]\n`));
+		appendOutput((outputText.endsWith('\n') ? '' : '\n') + (note && `[${note}]\n`));
 	}
 
 	function run(event) {
@@ -50,14 +51,14 @@ export async function commandPane(pane, { id }, signal) {
 		const decoders = { out: new TextDecoder(), err: new TextDecoder() };
 
 		event.preventDefault();
-		print(`$ ${input.value}\n`);
+		appendOutput(`$ ${input.value}\n`);
 		input.select();
 		execController = new AbortController();
 		runButton.disabled = true;
 		stopButton.hidden = false;
 		stream('Exec', request, reply => {
 			for (const [name, decoder] of Object.entries(decoders))
-				print(decoder.decode(base64ToBytes(reply[name]), { stream: true }));
+				appendOutput(decoder.decode(base64ToBytes(reply[name]), { stream: true }));
 			if (reply.ended)
 				finish(reply.reason || (reply.code ? `exit status ${reply.code}` : ''));
 		}, execController.signal).catch(error => finish(error.message));

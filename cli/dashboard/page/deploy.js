@@ -1,9 +1,9 @@
-// Deploys stack files that the user drops, pastes or selects. The dialog ("sheet") asks for any variables and other
-// files that the stack files refer to.
+// Deploys stack files that the user drops, pastes or selects. The dialog asks for any variables and other files that
+// the stack files refer to.
 import { planStack } from './actions.js';
 import { call, cluster } from './cluster.js';
 import { byId, h } from './dom.js';
-import { proposeChange, showSheet } from './sheet.js';
+import { proposeChange, showDialog } from './sheet.js';
 import { formatBytes, formatCount, shellQuote, sum } from './text.js';
 
 const UPLOAD_BYTES_MAX = 4 << 20;
@@ -27,28 +27,28 @@ async function encodeFiles(files) {
 }
 
 /**
- * Picks the stack files by name, since a YAML file could also be a config. Shorter names come first, so that
- * compose.yml precedes compose.override.yml.
+ * Guesses from the names which files are stack files, since not every YAML file is one. Shorter names come first, so
+ * that compose.yml precedes compose.override.yml.
  */
 function pickStackFiles(names) {
-	const yaml = names.filter(name => /\.ya?ml$/i.test(name));
-	const likely = yaml.filter(name => /stack|compose/i.test(name));
+	const yamlNames = names.filter(name => /\.ya?ml$/i.test(name));
+	const likelyNames = yamlNames.filter(name => /stack|compose/i.test(name));
 
-	return (likely.length > 0 ? likely : yaml).sort((a, b) => a.length - b.length);
+	return (likelyNames.length > 0 ? likelyNames : yamlNames).sort((a, b) => a.length - b.length);
 }
 
 function planTitle(plan, stack) {
 	const serviceCount = plan.filter(item => item.what.startsWith('service ')).length;
 
 	if (plan.length === 0)
-		return `This file changes nothing in ${stack}`;
+		return `This file makes no changes to ${stack}`;
 	return serviceCount > 0 ? `This file changes ${formatCount(serviceCount, 'service')} in ${stack}`
 		: `This file changes ${stack}`;
 }
 
 function proposeDeploy(fileList) {
 	const files = new Map(fileList.map(file => [file.name, file])), stack_files = pickStackFiles([...files.keys()]);
-	const stacks = [...new Set(cluster.picture?.rows.map(row => row.heading.group))].filter(Boolean);
+	const stacks = [...new Set(cluster.overview?.rows.map(row => row.heading.group))].filter(Boolean);
 	const nameInput = h('input', { list: 'stacks', spellcheck: 'false' });
 	const pruneCheckbox = h('input', { type: 'checkbox' });
 	const form = h('div.form', h('label', 'Stack name', nameInput),
@@ -62,7 +62,7 @@ function proposeDeploy(fileList) {
 		fieldLabels.add(label);
 	}
 
-	async function plan(signal) {
+	async function makePlan(signal) {
 		const loaded = await call('LoadStack',
 			{ name: nameInput.value, stack_files, files: await encodeFiles(files), variables }, signal);
 		const diagnostics = loaded.diagnostics && h('pre.diagnostics', loaded.diagnostics);
@@ -76,11 +76,11 @@ function proposeDeploy(fileList) {
 		if (!loaded.spec)
 			return { body: diagnostics };
 		nameInput.placeholder = nameInput.value ? '' : loaded.spec.name;
-		const planned = await planStack('StackApply',
+		const preview = await planStack('StackApply',
 			{ spec: loaded.spec, prune: pruneCheckbox.checked }, signal);
 
-		return { title: planTitle(planned.plan, loaded.spec.name), body: [planned.body, diagnostics],
-			apply: planned.apply };
+		return { title: planTitle(preview.plan, loaded.spec.name), body: [preview.body, diagnostics],
+			apply: preview.apply };
 	}
 
 	const command = () => [
@@ -91,14 +91,14 @@ function proposeDeploy(fileList) {
 		shellQuote(nameInput.value || nameInput.placeholder || 'NAME'),
 	].join(' ');
 
-	proposeChange({ title: `Deploy ${stack_files.join(', ')}`, verb: 'Deploy', command, form, plan });
+	proposeChange({ title: `Deploy ${stack_files.join(', ')}`, verb: 'Deploy', command, form, plan: makePlan });
 	nameInput.focus();
 }
 
 export function chooseFiles() {
 	const input = h('input', { type: 'file', multiple: true, onchange: () => proposeDeploy([...input.files]) });
 
-	showSheet('Deploy a stack file', [
+	showDialog('Deploy a stack file', [
 		h('p.muted', 'Choose the stack file and any files it refers to, ' +
 			'or drop or paste them anywhere on the page. You will see the plan first.'),
 		h('div.form', h('label', 'Files', input)),
@@ -110,7 +110,7 @@ for (const type of ['dragover', 'dragleave', 'drop'])
 	addEventListener(type, event => {
 		const isFileDrag = event.dataTransfer.types.includes('Files') && event.target.type !== 'file';
 
-		byId('drop').hidden = !isFileDrag || type !== 'dragover';
+		byId('drop-overlay').hidden = !isFileDrag || type !== 'dragover';
 		if (isFileDrag)
 			event.preventDefault();
 		if (isFileDrag && type === 'drop')

@@ -1,17 +1,17 @@
-// The detail area ("desk") below the board. It shows one pane at a time. Each pane is drawn by a function that takes
-// (element, selection, signal); aborting the signal cancels the pane's requests and listeners.
-import { cluster, on, select } from './cluster.js';
+// The detail area below the board. It shows one pane at a time. Each pane is drawn by a function that takes (element,
+// selection, signal); aborting the signal cancels the pane's requests and listeners.
+import { cluster, select, subscribe } from './cluster.js';
 import { commandPane } from './command.js';
-import { button, byId, errorMessage, fill, h, setClasses } from './dom.js';
+import { button, byId, errorElement, fill, h, setClasses } from './dom.js';
 import { focusBoard } from './grid.js';
-import { hourPane } from './hour.js';
+import { lastHourPane } from './hour.js';
 import { logsPane } from './logs.js';
 import { versionsPane } from './versions.js';
 import { nodePane, whyPane } from './why.js';
 
 const TABS = { why: whyPane, logs: logsPane, command: commandPane, versions: versionsPane };
 
-const desk = byId('desk');
+const detailArea = byId('details');
 let paneController = new AbortController();
 
 export function showTab(tab) {
@@ -37,30 +37,31 @@ function tabList(currentTab) {
 
 function draw() {
 	const { selection } = cluster, tab = selection?.kind === 'service' && (selection.tab ?? 'why');
-	const title = selection?.name ?? 'The last hour', hadFocus = desk.contains(document.activeElement);
+	const title = selection?.name ?? 'The last hour', hadFocus = detailArea.contains(document.activeElement);
 	const pane = h('div.pane', { role: tab ? 'tabpanel' : 'group', tabindex: 0, 'aria-label': tab || title });
-	const cornerItem = selection ? button('Back to the last hour', () => select(null), { class: 'quiet corner' })
-		: h('span.corner.hint.muted', h('kbd', '↑'), ' ', h('kbd', '↓'), ' to move around the board, ',
+	const cornerItem = selection
+		? button('Back to the last hour', () => select(null), { class: 'quiet align-right' })
+		: h('span.align-right.hint.muted', h('kbd', '↑'), ' ', h('kbd', '↓'), ' to move around the board, ',
 			h('kbd', '?'), ' for all shortcuts');
 
 	paneController.abort();
 	paneController = new AbortController();
-	setClasses(desk, { tall: selection });
-	fill(desk, h('div.tabs', h('h2', title), tab && tabList(tab), cornerItem), pane);
+	setClasses(detailArea, { tall: selection });
+	fill(detailArea, h('div.tabs', h('h2', title), tab && tabList(tab), cornerItem), pane);
 	if (hadFocus)
-		selection ? (desk.querySelector('[aria-selected=true]') ?? pane).focus() : focusBoard();
-	(TABS[tab] ?? (selection ? nodePane : hourPane))(pane, selection, paneController.signal)
-		.catch(error => pane.prepend(errorMessage(error)));
+		selection ? (detailArea.querySelector('[aria-selected=true]') ?? pane).focus() : focusBoard();
+	(TABS[tab] ?? (selection ? nodePane : lastHourPane))(pane, selection, paneController.signal)
+		.catch(error => pane.prepend(errorElement(error)));
 }
 
-on('selection', () => {
+subscribe('selection', () => {
 	draw();
 	if (cluster.selection)
-		desk.scrollIntoView({ block: 'nearest' });
+		detailArea.scrollIntoView({ block: 'nearest' });
 });
 // While the connection is down, a pane keeps its contents. It reloads once the connection is back. A command's output
 // can't be fetched again, so the command pane is never reloaded.
-on('connection', () => {
+subscribe('connection', () => {
 	if (cluster.selection?.tab !== 'command')
 		cluster.connected ? draw() : paneController.abort();
 });

@@ -1,11 +1,11 @@
 // Builds DOM elements. Names, labels and logs are untrusted, so they are inserted as text, never as HTML.
-import { escapeControls } from './text.js';
+import { escapeControlChars } from './text.js';
 
 export const byId = id => document.getElementById(id);
 
 const toNodes = children => children.flat(Infinity)
 	.filter(child => child || child === 0)
-	.map(child => child instanceof Node ? child : escapeControls(String(child)));
+	.map(child => child instanceof Node ? child : escapeControlChars(String(child)));
 
 /**
  * Creates an element, as in h('p.muted', { title: 'a' }, 'text'). The attributes are optional, and empty children are
@@ -22,21 +22,21 @@ export function h(selector, ...children) {
 		if (name.startsWith('on'))
 			element.addEventListener(name.slice(2), value);
 		else if (name === 'style')
-			Object.entries(value).forEach(([property, setting]) =>
-				element.style.setProperty(property, setting));
+			Object.entries(value).forEach(([property, propertyValue]) =>
+				element.style.setProperty(property, propertyValue));
 		else if (name === 'classes')
 			setClasses(element, value);
 		else if (value !== undefined && value !== false)
-			element.setAttribute(name, value === true ? '' : escapeControls(String(value)));
+			element.setAttribute(name, value === true ? '' : escapeControlChars(String(value)));
 	}
 	element.append(...toNodes(children));
 	return element;
 }
 
-/** Sets and removes classes, as in setClasses(element, { down: true }). */
+/** Adds or removes each class, as in setClasses(element, { down: true }). */
 export function setClasses(element, classes) {
-	for (const [name, on] of Object.entries(classes))
-		element.classList.toggle(name, Boolean(on));
+	for (const [name, isPresent] of Object.entries(classes))
+		element.classList.toggle(name, Boolean(isPresent));
 }
 
 /** Replaces the element's children. */
@@ -47,8 +47,8 @@ export function fill(element, ...children) {
 const lastDataByElement = new WeakMap();
 
 /**
- * Remembers `data` for this element, and returns whether it differs from last time. Callers use this to avoid needless
- * redraws, since a redraw loses the focus.
+ * Remembers `data` for this element, and returns whether it differs from the data of the previous call. Callers use
+ * this to avoid needless redraws, since a redraw loses the focus.
  */
 export function dataChanged(element, data) {
 	const text = JSON.stringify(data), previous = lastDataByElement.get(element);
@@ -64,7 +64,7 @@ export function setText(element, text) {
 
 export const button = (text, onclick, attributes) => h('button', { type: 'button', onclick, ...attributes }, text);
 
-export const errorMessage = error => h('p.error', { role: 'alert' }, error.message);
+export const errorElement = error => h('p.error', { role: 'alert' }, error.message);
 
 /** Shows a command line, with a button that copies it to the clipboard. */
 export function commandBox(command) {

@@ -1,5 +1,6 @@
-// Keyboard and pointer navigation of the board. The Tab key stops at only one cell, and the arrow keys move that stop.
-// A tooltip shows the label of the cell most recently reached with the keyboard or the mouse.
+// Keyboard and pointer navigation of the board. Only one cell, the tab stop, can be reached with the Tab key. The arrow
+// keys move the tab stop to other cells. A tooltip shows the label of the cell most recently reached with the keyboard
+// or the mouse.
 import { byId, fill, h } from './dom.js';
 
 const board = byId('board'), tooltip = byId('tooltip');
@@ -41,11 +42,11 @@ function showTooltip(cell) {
 	tooltip.hidden = !cell?.ariaLabel;
 	if (tooltip.hidden)
 		return;
-	const box = cell.getBoundingClientRect();
+	const rect = cell.getBoundingClientRect();
 
 	fill(tooltip, h('b', cell.parentElement.dataset.name), cell.ariaLabel);
 	tooltip.style.translate =
-		`${Math.max(0, Math.min(box.left, innerWidth - tooltip.offsetWidth - 16))}px ${box.bottom + 6}px`;
+		`${Math.max(0, Math.min(rect.left, innerWidth - tooltip.offsetWidth - 16))}px ${rect.bottom + 6}px`;
 }
 
 board.addEventListener('keydown', event => {
@@ -55,11 +56,11 @@ board.addEventListener('keydown', event => {
 		event.preventDefault();
 		tabStop.click();
 	} else if (event.key in MOVES) {
-		const [down, right] = MOVES[event.key], rows = [...board.querySelectorAll('[role=row]')];
-		const row = clampedItem(rows, rows.indexOf(tabStop.parentElement) + down);
+		const [rowStep, columnStep] = MOVES[event.key], rows = [...board.querySelectorAll('[role=row]')];
+		const row = clampedItem(rows, rows.indexOf(tabStop.parentElement) + rowStep);
 
 		event.preventDefault();
-		clampedItem(cellsIn(row), cellsIn(tabStop.parentElement).indexOf(tabStop) + right).focus();
+		clampedItem(cellsIn(row), cellsIn(tabStop.parentElement).indexOf(tabStop) + columnStep).focus();
 		showTooltip(tabStop);
 	}
 });

@@ -1,5 +1,6 @@
 // The pane shown when nothing is selected: the cluster's events of the last hour, as a list and on a timeline.
-import { cluster, on, rowOf, sleep, stream } from './cluster.js';
+// The timeline has one lane per stack and one for the nodes. Each lane has one or more rows, called tracks.
+import { cluster, serviceRow, sleep, stream, subscribe } from './cluster.js';
 import { fill, h } from './dom.js';
 import { formatTime, shorten, stripPrefix } from './text.js';
 
@@ -24,22 +25,23 @@ const messageText = event => event.message.replace(UPDATE_STATE, '').replace('->
 
 /**
  * Events with the same key share a line. Identical task failures of one service are grouped, since they would otherwise
- * flood the list. Other events are grouped by version, which is the same for all events of one transaction.
+ * flood the list. Other events are grouped by transaction, which their `version` field identifies.
  */
 const lineKey = event => event.kind === 'task' ? `${event.name.replace(/\d+$/, '')} ${event.message}` : event.version;
 
 /** Renders a group of events as one line, which describes the main event: preferably one about a stack or a node. */
 function eventLine(events) {
-	const main = events.find(({ kind }) => kind === 'stack' || kind === 'node') ?? events.find(isUpdatePause) ??
-		events.find(({ name }) => name) ?? events[0];
-	const subject = UPDATE_STATE.test(main.message) ? main.name : `${main.kind} ${main.name} ${actionText(main)}`;
+	const mainEvent = events.find(({ kind }) => kind === 'stack' || kind === 'node') ??
+		events.find(isUpdatePause) ?? events.find(({ name }) => name) ?? events[0];
+	const subject = UPDATE_STATE.test(mainEvent.message) ? mainEvent.name
+		: `${mainEvent.kind} ${mainEvent.name} ${actionText(mainEvent)}`;
 	const title = events.slice(0, 20).map(event => `${event.name} ${actionText(event)}`).join('\n');
 
-	return h('li', h('time.muted', formatTime(main.created_ms)),
+	return h('li', h('time.muted', formatTime(mainEvent.created_ms)),
 		h('span', { classes: { bad: events.some(isFailure) } },
 			subject,
-			main.message && `: ${messageText(main)}`,
-			main.actor && `, by ${main.actor}`,
+			mainEvent.message && `: ${messageText(mainEvent)}`,
+			mainEvent.actor && `, by ${mainEvent.actor}`,
 			events.length > 1 && h('span.muted', { title }, ` and ${events.length - 1} more`)));
 }
 
@@ -49,62 +51,62 @@ function eventLine(events) {
  * Converts an age to a position on the timeline, in percent. The scale is logarithmic, so that both recent and older
  * events are legible.
  */
-const agePosition = ageMs => 100 * (1 - Math.log1p(Math.max(ageMs, 0) / 60e3) / Math.log1p(60));
+const ageToPercent = ageMs => 100 * (1 - Math.log1p(Math.max(ageMs, 0) / 60e3) / Math.log1p(60));
 
 /**
- * Converts an event to a mark on the timeline, { lane, label, tone, from, to }, or to null if it is not shown. `tone`
- * is a CSS class. A mark with `to` is a span, and one without is a point. `laterEvents` are the same object's
+ * Converts an event to a mark on the timeline, { lane, label, cssClass, startMs, endMs }, or to null if it is not
+ * shown. A mark with `endMs` is a period, and one without is a point in time. `laterEvents` are the same object's
  * subsequent events.
  */
 function toMark(event, laterEvents, now) {
 	const lane = event.kind === 'node' ? 'Nodes' : event.name.split(/[_.]/)[0];
 	const name = stripPrefix(lane, event.name);
-	const tone = isFailure(event) ? 'failure' : 'neutral';
-	const mark = { lane, label: `${name} ${actionText(event)}`, tone, from: event.created_ms };
+	const cssClass = isFailure(event) ? 'failure' : 'neutral';
+	const mark = { lane, label: `${name} ${actionText(event)}`, cssClass, startMs: event.created_ms };
 	const endingActions = { down: ['ready'], drain: ['active', 'pause'], pause: ['active', 'drain'] }[event.action];
 
 	if (event.kind === 'node' && endingActions)
-		return { ...mark, to: laterEvents.find(({ action }) =>
+		return { ...mark, endMs: laterEvents.find(({ action }) =>
 			action === 'remove' || endingActions.includes(action))?.created_ms ?? now };
 	if (event.kind !== 'service' || event.action !== 'update')
 		return mark;
 	if (isUpdatePause(event))
-		return { ...mark, label: `${name} paused`, to: laterEvents[0]?.created_ms ?? now };
+		return { ...mark, label: `${name} paused`, endMs: laterEvents[0]?.created_ms ?? now };
 	if (UPDATE_STATE.test(event.message))
 		return null;
-	if (laterEvents[0] ? UPDATE_STATE.test(laterEvents[0].message) : rowOf(event.object_id)?.updating)
-		return { ...mark, label: `${name} updating`, tone: 'in-progress',
-			to: laterEvents[0]?.created_ms ?? now };
+	if (laterEvents[0] ? UPDATE_STATE.test(laterEvents[0].message) : serviceRow(event.object_id)?.updating)
+		return { ...mark, label: `${name} updating`, cssClass: 'in-progress',
+			endMs: laterEvents[0]?.created_ms ?? now };
 	return event.message ? { ...mark, label: `${name}: ${messageText(event)}` } : mark;
 }
 
 /**
- * Draws a lane: the marks of one stack, or of all nodes. Spans (periods of time) that overlap go on separate rows
- * ("tracks"), and points are drawn only where there is room. A label that does not fit inside its span is drawn to the
- * left of it.
+ * Draws a lane: the marks of one stack, or of all nodes. Periods that overlap go on separate tracks, and points are
+ * drawn only where there is room. A label that does not fit inside its period is drawn to the left of it.
  */
 function laneElement(marks, now, percentPerCharacter) {
 	const tracks = [[]];
-	const isFree = (track, from, to) => track.every(placed => to <= placed.from || placed.to <= from);
+	const isFree = (track, left, right) => track.every(placed => right <= placed.left || placed.right <= left);
 
-	// Spans come before points, and newer marks before older ones.
-	for (const mark of marks.toSorted((a, b) => !a.to - !b.to || b.from - a.from)) {
-		const from = agePosition(now - mark.from);
-		const to = mark.to ? agePosition(now - mark.to) : from + percentPerCharacter;
-		const labelWidth = (mark.label.length + 2) * percentPerCharacter, labelInside = to - from >= labelWidth;
+	// Periods come before points, and newer marks before older ones.
+	for (const mark of marks.toSorted((a, b) => !a.endMs - !b.endMs || b.startMs - a.startMs)) {
+		const left = ageToPercent(now - mark.startMs);
+		const right = mark.endMs ? ageToPercent(now - mark.endMs) : left + percentPerCharacter;
+		const labelWidth = (mark.label.length + 2) * percentPerCharacter,
+			labelInside = right - left >= labelWidth;
 
-		if (mark.to && tracks.length < TRACKS_MAX && !tracks.some(track => isFree(track, from, to)))
+		if (mark.endMs && tracks.length < TRACKS_MAX && !tracks.some(track => isFree(track, left, right)))
 			tracks.push([]);
-		const track = tracks.find(candidate => isFree(candidate, from, to));
+		const track = tracks.find(candidate => isFree(candidate, left, right));
 
 		if (!track)
 			continue;
-		const labelBefore = !labelInside && from >= labelWidth && isFree(track, from - labelWidth, from);
-		const element = h(`span.${mark.to ? 'span' : 'point'}.${mark.tone}`,
-			{ title: mark.label, style: { left: `${from}%`, width: `${to - from}%` } },
-			labelInside ? mark.label : labelBefore && h('span.before', mark.label));
+		const labelBefore = !labelInside && left >= labelWidth && isFree(track, left - labelWidth, left);
+		const element = h(`span.${mark.endMs ? 'period' : 'point'}.${mark.cssClass}`,
+			{ title: mark.label, style: { left: `${left}%`, width: `${right - left}%` } },
+			labelInside ? mark.label : labelBefore && h('span.outside-label', mark.label));
 
-		track.push({ from: labelBefore ? from - labelWidth : from, to, element });
+		track.push({ left: labelBefore ? left - labelWidth : left, right, element });
 	}
 	return h('div.lane', tracks.map(track => h('div.track', track.map(placed => placed.element))));
 }
@@ -115,53 +117,53 @@ function timeline(events, now, width) {
 		events.filter(event => event.kind === kind));
 	const marks = [...Map.groupBy(ordered, event => event.object_id).values()]
 		.flatMap(group => group.map((event, i) => toMark(event, group.slice(i + 1), now) ?? []).flat())
-		.sort((a, b) => (b.to ?? b.from) - (a.to ?? a.from));
+		.sort((a, b) => (b.endMs ?? b.startMs) - (a.endMs ?? a.startMs));
 	const lanes = [...Map.groupBy(marks, mark => mark.lane)].slice(0, LANES_MAX).sort(([a], [b]) => a < b ? -1 : 1);
 
 	return [
 		lanes.map(([name, group]) => [h('span.muted', shorten(name, 9)),
 			laneElement(group, now, 100 * CHARACTER_WIDTH_PX / (width - LANE_NAME_PX))]),
 		h('div.axis.muted', TICKS.map(([minutes, label]) =>
-			h('span', { style: { left: `${agePosition(minutes * 60e3)}%` } }, label))),
+			h('span', { style: { left: `${ageToPercent(minutes * 60e3)}%` } }, label))),
 	];
 }
 
-export async function hourPane(pane, _, signal) {
+export async function lastHourPane(pane, _, signal) {
 	const timelineBox = h('div.timeline', { 'aria-hidden': 'true' }), list = h('ol.event-list');
-	let events, synced = false, listedRange, drawnAt = 0;
+	let events, hasSnapshot = false, listedIdRange, drawnAtMs = 0;
 
 	function draw() {
-		const now = cluster.picture.time_ms;
+		const now = cluster.overview.time_ms;
 
-		if (!synced || now - drawnAt < REDRAW_MS)
+		if (!hasSnapshot || now - drawnAtMs < REDRAW_MS)
 			return;
-		drawnAt = now;
+		drawnAtMs = now;
 		events = events.filter(event => now - event.created_ms < HOUR_MS);
 		fill(timelineBox, timeline(events, now, timelineBox.clientWidth));
-		if (listedRange === `${events[0]?.id} ${events.at(-1)?.id}`)
+		if (listedIdRange === `${events[0]?.id} ${events.at(-1)?.id}`)
 			return;
-		listedRange = `${events[0]?.id} ${events.at(-1)?.id}`;
+		listedIdRange = `${events[0]?.id} ${events.at(-1)?.id}`;
 		fill(list, [...Map.groupBy(events.toReversed(), lineKey).values()].slice(0, LINES_MAX).map(eventLine),
 			events.length === 0 && h('li.muted', 'Nothing has happened in the last hour.'));
 	}
 
 	function handleEvent({ action, object }) {
-		drawnAt = 0;
+		drawnAtMs = 0;
 		if (action === 'PUT' && events.push(object) > EVENTS_MAX)
 			events.shift();
 		if (action === 'SYNC') {
-			synced = true;
+			hasSnapshot = true;
 			draw();
 		}
 	}
 
 	fill(pane, h('div.hour', timelineBox, list));
-	on('picture', draw, signal);
+	subscribe('overview', draw, signal);
 	// A watch ends if the leader changes or the page falls behind, so keep restarting it.
 	while (!signal.aborted) {
-		const request = { kinds: ['KIND_EVENT'], snapshot: true, since_ms: cluster.picture.time_ms - HOUR_MS };
+		const request = { kinds: ['KIND_EVENT'], snapshot: true, since_ms: cluster.overview.time_ms - HOUR_MS };
 
-		[events, synced] = [[], false];
+		[events, hasSnapshot] = [[], false];
 		await stream('Watch', request, handleEvent, signal).catch(() => {});
 		await sleep(1000);
 	}

@@ -1,93 +1,99 @@
-// Everything above the board: the headline, the alerts ("lamps"), the browser tab's title, and the outage banner. Each
-// lamp shows one "need": a problem that requires an operator's attention (the Need message in proto/overview.proto).
+// Everything above the board: the headline, the alerts, the browser tab's title, and the outage banner. The overview's
+// `needs` field lists the problems that require an operator's attention. Each problem is shown in an alert box.
 import { rollBackService } from './actions.js';
-import { cluster, mayWrite, on, select } from './cluster.js';
+import { cluster, mayWrite, select, subscribe } from './cluster.js';
 import { button, byId, commandBox, dataChanged, fill, h, setClasses, setText } from './dom.js';
 import { lastLogLine } from './logs.js';
 import { formatDuration, formatNumber, formatTime } from './text.js';
 
-const LAMPS_SHOWN = 3;
+const ALERTS_SHOWN_BY_DEFAULT = 3;
 // The browser tab's icon in each state: [background colour, SVG path]
 const ICONS = {
 	healthy: ['#4f7c6c', 'M3 3h4v4H3zm6 0h4v4H9zM3 9h4v4H3zm6 0h4v4H9z'],
 	alert: ['#c2321a', 'M8 2l6 6-6 6-6-6z'],
-	lost: ['#777', 'M3 7h10v2H3z'],
+	disconnected: ['#777', 'M3 7h10v2H3z'],
 };
 
-let lamps = new Map(), showAll = false;
+let alertBoxes = new Map(), showAll = false;
 
-const objectIdOf = need => need.service_id || need.node_id;
+const objectIdOf = problem => problem.service_id || problem.node_id;
 
 /** Selects the service or node that an alert is about. */
-function selectSubject(need, tab = 'why') {
-	select({ kind: need.service_id ? 'service' : 'node', id: objectIdOf(need), name: need.name, tab,
-		task: need.task_id });
+function selectSubject(problem, tab = 'why') {
+	select({ kind: problem.service_id ? 'service' : 'node', id: objectIdOf(problem), name: problem.name, tab,
+		task: problem.task_id });
 }
 
 export function openNextAlert() {
-	const needs = cluster.picture?.needs.filter(objectIdOf) ?? [];
-	const next = needs[(needs.findIndex(need => objectIdOf(need) === cluster.selection?.id) + 1) % needs.length];
+	const problems = cluster.overview?.needs.filter(objectIdOf) ?? [];
+	const next = problems[
+		(problems.findIndex(problem => objectIdOf(problem) === cluster.selection?.id) + 1) % problems.length];
 
 	if (next)
 		selectSubject(next);
 }
 
-const lampActions = lamp => [
-	lamp.need.service_id && button('Why', () => selectSubject(lamp.need)),
-	lamp.need.task_id && button('Logs', () => selectSubject(lamp.need, 'logs')),
-	lamp.need.can_roll_back && button('Roll back…', () => rollBackService(lamp.need.service_id, lamp.need.name)),
-	lamp.need.node_id && button(`Tasks on ${lamp.need.name}`, () => selectSubject(lamp.need)),
-	!objectIdOf(lamp.need) && lamp.need.command && commandBox(lamp.need.command),
+const alertActions = box => [
+	box.problem.service_id && button('Why', () => selectSubject(box.problem)),
+	box.problem.task_id && button('Logs', () => selectSubject(box.problem, 'logs')),
+	box.problem.can_roll_back &&
+		button('Roll back…', () => rollBackService(box.problem.service_id, box.problem.name)),
+	box.problem.node_id && button(`Tasks on ${box.problem.name}`, () => selectSubject(box.problem)),
+	!objectIdOf(box.problem) && box.problem.command && commandBox(box.problem.command),
 ];
 
-function newLamp() {
-	const title = h('span'), age = h('small'), output = h('div'), details = h('div'), actions = h('div.actions');
-	const element = h('article.lamp', h('h2', title, age), output, details, actions);
+function newAlertBox() {
+	const title = h('span'), age = h('small'), logLine = h('div'), details = h('div'), actions = h('div.actions');
+	const element = h('article.alert-box', h('h2', title, age), logLine, details, actions);
 
-	return { element, title, age, output, details, actions };
+	return { element, title, age, logLine, details, actions };
 }
 
-function updateLamp(lamp, need) {
-	const age = formatDuration(cluster.picture.time_ms - need.since_ms), isNotice = need.kind === 'NEED_NOTICE';
+function updateAlertBox(box, problem) {
+	const age = formatDuration(cluster.overview.time_ms - problem.since_ms),
+		isNotice = problem.kind === 'NEED_NOTICE';
 
-	lamp.need = need;
-	setClasses(lamp.element, { outlined: isNotice || need.kind === 'NEED_PLACEMENT' });
-	setText(lamp.title, need.title);
-	setText(lamp.age, !need.since_ms ? '' : isNotice ? `${age} ago` : `for ${age}`);
-	if (need.task_id && dataChanged(lamp.output, [need.task_id, need.details[0]]))
-		lastLogLine(need.task_id).then(line => line && fill(lamp.output, h('p', line)));
-	if (dataChanged(lamp.details, need.details))
-		fill(lamp.details, need.details.map((text, i) => h(i > 0 ? 'p.muted' : 'p', { title: text }, text)));
-	if (dataChanged(lamp.actions, [need.command, need.can_roll_back, !need.task_id]))
-		fill(lamp.actions, lampActions(lamp));
+	box.problem = problem;
+	setClasses(box.element, { outlined: isNotice || problem.kind === 'NEED_PLACEMENT' });
+	setText(box.title, problem.title);
+	setText(box.age, !problem.since_ms ? '' : isNotice ? `${age} ago` : `for ${age}`);
+	if (problem.task_id && dataChanged(box.logLine, [problem.task_id, problem.details[0]]))
+		lastLogLine(problem.task_id).then(line => line && fill(box.logLine, h('p', line)));
+	if (dataChanged(box.details, problem.details))
+		fill(box.details, problem.details.map((text, i) => h(i > 0 ? 'p.muted' : 'p', { title: text }, text)));
+	if (dataChanged(box.actions, [problem.command, problem.can_roll_back, !problem.task_id]))
+		fill(box.actions, alertActions(box));
 }
 
-function drawLamps() {
-	const { needs, total_needs } = cluster.picture, previous = lamps, moreButton = byId('more');
+function drawAlerts() {
+	const { needs: problems, total_needs: problemCount } = cluster.overview,
+		previous = alertBoxes, moreButton = byId('more-alerts');
 
-	lamps = new Map();
-	for (const need of showAll ? needs : needs.slice(0, LAMPS_SHOWN)) {
-		lamps.set(objectIdOf(need), previous.get(objectIdOf(need)) ?? newLamp());
-		updateLamp(lamps.get(objectIdOf(need)), need);
+	alertBoxes = new Map();
+	for (const problem of showAll ? problems : problems.slice(0, ALERTS_SHOWN_BY_DEFAULT)) {
+		alertBoxes.set(objectIdOf(problem), previous.get(objectIdOf(problem)) ?? newAlertBox());
+		updateAlertBox(alertBoxes.get(objectIdOf(problem)), problem);
 	}
-	if (dataChanged(byId('lamps'), [...lamps.keys()]))
-		fill(byId('lamps'), [...lamps.values()].map(lamp => lamp.element));
-	if (dataChanged(byId('announcer'), needs.map(objectIdOf)))
-		fill(byId('announcer'), cluster.picture.headline, needs.map(need => ` ${need.title}.`));
-	moreButton.hidden = needs.length <= LAMPS_SHOWN;
+	if (dataChanged(byId('alerts'), [...alertBoxes.keys()]))
+		fill(byId('alerts'), [...alertBoxes.values()].map(box => box.element));
+	if (dataChanged(byId('announcer'), problems.map(objectIdOf)))
+		fill(byId('announcer'), cluster.overview.headline, problems.map(problem => ` ${problem.title}.`));
+	moreButton.hidden = problems.length <= ALERTS_SHOWN_BY_DEFAULT;
 	setText(moreButton, showAll ? 'Show fewer'
-		: `Show ${total_needs > needs.length ? 'the first' : 'all'} ${needs.length}`);
+		: `Show ${problemCount > problems.length ? 'the first' : 'all'} ${problems.length}`);
 }
 
 function drawBrowserTab() {
-	const { total_needs = 0, cluster: clusterName } = cluster.picture ?? {};
+	const { total_needs: problemCount = 0, cluster: clusterName } = cluster.overview ?? {};
 	const name = clusterName && clusterName !== 'default' ? clusterName : 'swarm';
-	const state = cluster.outage ? 'lost' : total_needs > 0 ? 'alert' : 'healthy', [colour, shape] = ICONS[state];
+	const state = cluster.outage ? 'disconnected' : problemCount > 0 ? 'alert' : 'healthy',
+		[colour, shape] = ICONS[state];
 
-	if (!dataChanged(document.head, [state, total_needs, name]))
+	if (!dataChanged(document.head, [state, problemCount, name]))
 		return;
-	document.title =
-		{ lost: 'not connected · ', alert: `${formatNumber(total_needs)} · `, healthy: '' }[state] + name;
+	document.title = {
+		disconnected: 'not connected · ', alert: `${formatNumber(problemCount)} · `, healthy: '',
+	}[state] + name;
 	document.body.dataset.state = state;
 	fill(byId('cluster'), name);
 	byId('icon').href = 'data:image/svg+xml,' + encodeURIComponent(
@@ -96,7 +102,7 @@ function drawBrowserTab() {
 }
 
 function outageText({ code, message, manager }) {
-	const asOf = cluster.picture && h('span', `What you see is from ${formatTime(cluster.picture.time_ms)}.`);
+	const asOf = cluster.overview && h('span', `Last updated at ${formatTime(cluster.overview.time_ms)}.`);
 
 	if (code === 'WRONG_KEY' || code === 'NO_SERVER')
 		return [h('b', 'This link no longer works.'),
@@ -104,22 +110,22 @@ function outageText({ code, message, manager }) {
 	return [h('b', `No answer from ${manager}.`), asOf, h('span', 'Trying again…'), h('small', message)];
 }
 
-on('picture', () => {
+subscribe('overview', () => {
 	for (const id of ['headline', 'summary', 'quorum'])
-		setText(byId(id), cluster.picture[id]);
-	drawLamps();
+		setText(byId(id), cluster.overview[id]);
+	drawAlerts();
 	drawBrowserTab();
 });
-on('connection', () => {
+subscribe('connection', () => {
 	if (dataChanged(byId('outage'), cluster.outage))
 		fill(byId('outage'), cluster.outage && outageText(cluster.outage));
-	if (!cluster.picture)
+	if (!cluster.overview)
 		setText(byId('headline'), 'Not connected.');
-	setText(byId('access'), mayWrite() ? 'read-write' : 'read-only');
-	setClasses(byId('access'), { writable: mayWrite() });
+	setText(byId('access-mode'), mayWrite() ? 'read-write' : 'read-only');
+	setClasses(byId('access-mode'), { writable: mayWrite() });
 	drawBrowserTab();
 });
-byId('more').onclick = () => {
+byId('more-alerts').onclick = () => {
 	showAll = !showAll;
-	drawLamps();
+	drawAlerts();
 };

@@ -1,13 +1,16 @@
 // The "logs" pane: the output of a service's tasks, merged in chronological order.
-import { call, rowOf, stream } from './cluster.js';
+import { call, serviceRow, stream } from './cluster.js';
 import { commandBox, fill, h } from './dom.js';
 import { base64ToText, compareByName, formatTime, shellQuote, shorten } from './text.js';
 
 const LINES_MAX = 1000, LINE_LENGTH_MAX = 2000, NOTICES_MAX = 3;
-// The Explain call lists at most this many tasks. For larger services, logs are shown one task at a time.
+// A manager's Explain call lists at most this many tasks. For larger services, logs are shown one task at a time.
 const TASKS_MAX = 100;
 
-/** Applies an ANSI style (SGR) sequence to `style`. 256-colour and RGB codes are replaced by the unused code 99. */
+/**
+ * Applies an ANSI style (SGR) sequence to `style`. 256-colour and RGB codes are ignored: they are replaced with 99, a
+ * code that has no meaning.
+ */
 function applyStyleCodes(style, parameters) {
 	for (const code of parameters.replace(/(?<=^|;)[34]8;(5;\d+|2(;\d+){3})/g, '99').split(';').map(Number)) {
 		if (code === 0)
@@ -20,7 +23,7 @@ function applyStyleCodes(style, parameters) {
 	return style;
 }
 
-/** Renders terminal output with its colours. Other escape sequences are shown as symbols. */
+/** Renders terminal output with its colours. Other escape sequences are shown as visible text. */
 export function renderAnsi(text) {
 	let style = {};
 
@@ -39,33 +42,34 @@ export async function lastLogLine(taskId, signal) {
 	return reply?.line && h('samp', renderAnsi(shorten(base64ToText(reply.line), 200)));
 }
 
-export async function logsPane(pane, { id, name, task }, signal) {
+export async function logsPane(pane, { id, name, task: failedTaskId }, signal) {
 	// The Explain call needs a leader but reading logs does not, so carry on if it fails.
 	const { tasks, running } = await call('Explain', { ref: id }, signal).catch(() => ({ tasks: [], running: [] }));
-	const failing = tasks.filter(t => t.failing), failingIds = new Set([task, ...failing.map(t => t.at.task_id)]);
+	const failingTasks = tasks.filter(t => t.failing),
+		failingIds = new Set([failedTaskId, ...failingTasks.map(t => t.at.task_id)]);
 	const taskOption = t => h('option', { value: t.at.task_id }, `${t.name} on ${t.node}`,
 		t.failing && ' (failed)');
 	const sourceSelect = h('select', { 'aria-label': 'Tasks', onchange: openStream },
-		task && h('option', { value: task }, 'The task that failed'),
-		Math.max(running.length, rowOf(id)?.wanted ?? 0) < TASKS_MAX &&
+		failedTaskId && h('option', { value: failedTaskId }, 'The task that failed'),
+		Math.max(running.length, serviceRow(id)?.wanted ?? 0) < TASKS_MAX &&
 			h('option', { value: name }, 'All tasks'),
-		failing.map(taskOption), running.toSorted(compareByName).map(taskOption));
-	const filter = h('input', { type: 'search', placeholder: 'Filter lines…', 'aria-label': 'Filter lines',
+		failingTasks.map(taskOption), running.toSorted(compareByName).map(taskOption));
+	const filterInput = h('input', { type: 'search', placeholder: 'Filter lines…', 'aria-label': 'Filter lines',
 		oninput: applyFilter });
 	const followCheckbox = h('input', { type: 'checkbox', checked: true, onchange: flush });
 	const lines = h('div.lines', { role: 'log', tabindex: 0, 'aria-live': 'off', 'aria-label': 'Log lines' });
-	const notices = h('span.muted'), cliHint = h('div.corner'), timeByLine = new WeakMap();
+	const notices = h('span.muted'), cliHint = h('div.align-right'), timeByLine = new WeakMap();
 	let streamController, pendingEntries = [], flushTimer;
 
-	const matches = line => line.textContent.toLowerCase().includes(filter.value.toLowerCase());
+	const matchesFilter = line => line.textContent.toLowerCase().includes(filterInput.value.toLowerCase());
 
 	function applyFilter() {
 		for (const line of lines.children)
-			line.hidden = !matches(line);
+			line.hidden = !matchesFilter(line);
 	}
 
 	// Each task's lines arrive in order, but lines of different tasks may not.
-	function insert(entry) {
+	function insertLine(entry) {
 		const line = h('div', { classes: { failed: failingIds.has(entry.task_id) } },
 			h('span.muted', formatTime(entry.time_ms)), h('span', entry.task), h('span.muted', entry.node),
 			h('span', renderAnsi(entry.line)));
@@ -74,7 +78,7 @@ export async function logsPane(pane, { id, name, task }, signal) {
 		while (previous && timeByLine.get(previous) > entry.time_ms)
 			previous = previous.previousSibling;
 		timeByLine.set(line, entry.time_ms);
-		line.hidden = !matches(line);
+		line.hidden = !matchesFilter(line);
 		previous ? previous.after(line) : lines.prepend(line);
 	}
 
@@ -84,7 +88,7 @@ export async function logsPane(pane, { id, name, task }, signal) {
 			return;
 		const atEnd = lines.scrollHeight - lines.scrollTop - lines.clientHeight < 40;
 
-		pendingEntries.splice(0).forEach(insert);
+		pendingEntries.splice(0).forEach(insertLine);
 		[...lines.children].slice(0, -LINES_MAX).forEach(line => line.remove());
 		if (atEnd)
 			lines.scrollTop = lines.scrollHeight;
@@ -122,7 +126,7 @@ export async function logsPane(pane, { id, name, task }, signal) {
 
 	signal.addEventListener('abort', () => streamController.abort());
 	fill(pane, h('div.console',
-		h('div.controls', filter, sourceSelect, h('label', followCheckbox, ' follow'), notices, cliHint),
+		h('div.controls', filterInput, sourceSelect, h('label', followCheckbox, ' follow'), notices, cliHint),
 		lines));
 	openStream();
 }

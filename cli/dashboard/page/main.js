@@ -1,14 +1,14 @@
 // Starts the page, and handles its keyboard shortcuts and the controls in its header.
 import { matchesSearch, openHeading } from './board.js';
-import { call, cluster, connect, getObject, mayWrite, select, setOpenedGroups, setSearch } from './cluster.js';
+import { call, cluster, connect, getObject, mayWrite, select, setExpandedGroups, setSearch } from './cluster.js';
 import { chooseFiles } from './deploy.js';
 import { showTab } from './desk.js';
 import { byId, commandBox, h } from './dom.js';
 import { focusBoard } from './grid.js';
 import { openNextAlert } from './lamps.js';
-import { showSheet } from './sheet.js';
+import { showDialog } from './sheet.js';
 
-const searchBox = byId('find'), root = document.documentElement;
+const searchBox = byId('search'), htmlElement = document.documentElement;
 
 /** Moves the access key from the address bar to storage that is private to this tab and survives a reload. */
 function loadAccessKey() {
@@ -31,7 +31,7 @@ async function openTask(ref) {
 }
 
 async function openBestMatch() {
-	const { rows, columns } = cluster.picture, matches = [...rows, ...columns].filter(matchesSearch);
+	const { rows, columns } = cluster.overview, matches = [...rows, ...columns].filter(matchesSearch);
 	const best = matches.find(item => item.heading.name === cluster.search) ?? matches[0];
 
 	if (best)
@@ -61,8 +61,8 @@ function goBack() {
 		focusBoard();
 	} else if (cluster.selection) {
 		select(null);
-	} else if (cluster.openedGroups.length > 0) {
-		setOpenedGroups(cluster.openedGroups.slice(0, -1));
+	} else if (cluster.expandedGroups.length > 0) {
+		setExpandedGroups(cluster.expandedGroups.slice(0, -1));
 	}
 }
 
@@ -88,16 +88,16 @@ function showShortcuts() {
 	const keys = [['↑ ↓ ← →', ['move around the board']], ['Enter', ['open a service, a node or a group']],
 		...Object.entries(SHORTCUTS)];
 
-	showSheet('Keyboard shortcuts',
+	showDialog('Keyboard shortcuts',
 		h('dl.facts', keys.map(([key, [meaning]]) => [h('dt', h('kbd', key)), h('dd', meaning)])));
 }
 
 addEventListener('keydown', event => {
 	const { key, target } = event;
-	const typing = target.matches('input, select') && !(target === searchBox && key === 'Escape');
+	const isTyping = target.matches('input, select') && !(target === searchBox && key === 'Escape');
 	const action = target === document.body && key.startsWith('Arrow') ? focusBoard : SHORTCUTS[key]?.[1];
 
-	if (!action || typing || byId('sheet').open || event.ctrlKey || event.metaKey || event.altKey)
+	if (!action || isTyping || byId('dialog').open || event.ctrlKey || event.metaKey || event.altKey)
 		return;
 	event.preventDefault();
 	action();
@@ -106,21 +106,21 @@ addEventListener('keydown', event => {
 // ---- buttons ----
 
 byId('deploy').onclick = chooseFiles;
-byId('access').onclick = () => mayWrite()
-	? showSheet('This page can make changes',
+byId('access-mode').onclick = () => mayWrite()
+	? showDialog('This page can make changes',
 		h('p', 'You will see the effect of each change, and be asked to confirm it.'))
-	: showSheet('This page is read-only', [
-		h('p', 'Buttons only show the equivalent command. ' +
+	: showDialog('This page is read-only', [
+		h('p', 'Instead of making a change, each button shows the command that would make it. ' +
 			'To make changes here, run this with a context that is not read-only:'),
 		commandBox('swarmctl dashboard --write'),
 	]);
 byId('theme').onclick = () => {
-	const dark = root.dataset.theme ? root.dataset.theme === 'dark'
+	const isDark = htmlElement.dataset.theme ? htmlElement.dataset.theme === 'dark'
 		: matchMedia('(prefers-color-scheme: dark)').matches;
 
-	localStorage.setItem('theme', root.dataset.theme = dark ? 'light' : 'dark');
+	localStorage.setItem('theme', htmlElement.dataset.theme = isDark ? 'light' : 'dark');
 };
 
-root.dataset.theme = localStorage.getItem('theme') ?? '';
+htmlElement.dataset.theme = localStorage.getItem('theme') ?? '';
 addEventListener('hashchange', () => location.reload());
 connect(loadAccessKey());

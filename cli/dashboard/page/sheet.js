@@ -1,31 +1,33 @@
-// The dialog ("sheet") in which every change is confirmed. It shows the change's effect and the equivalent command.
-import { mayWrite, on, readOnlyReason } from './cluster.js';
-import { button, byId, commandBox, errorMessage, fill, h, setText } from './dom.js';
+// The dialog in which every change is confirmed. It shows the change's effect and the equivalent command.
+import { mayWrite, readOnlyReason, subscribe } from './cluster.js';
+import { button, byId, commandBox, errorElement, fill, h, setText } from './dom.js';
 
-const sheet = byId('sheet');
-let sheetController = new AbortController();
+const dialog = byId('dialog');
+let dialogController = new AbortController();
 
 /**
- * Opens the sheet with the focus on its close button, and returns a signal that fires when the sheet closes. The footer
- * may have a confirmation button (`footer.confirm`) and content that precedes the buttons (`footer.before`).
+ * Opens the dialog with the focus on its close button, and returns a signal that fires when the dialog closes. The
+ * footer may have a confirmation button (`footer.confirmButton`) and other content (`footer.content`), which precedes
+ * the buttons.
  */
-export function showSheet(title, body, footer = {}) {
-	const close = button(footer.confirm ? 'Cancel' : 'Close', () => sheet.close());
+export function showDialog(title, body, footer = {}) {
+	const closeButton = button(footer.confirmButton ? 'Cancel' : 'Close', () => dialog.close());
 
-	sheetController.abort();
-	sheetController = new AbortController();
-	fill(sheet, h('h2', { id: 'sheet-title' }, title), body, h('div.footer', footer.before, close, footer.confirm));
-	if (!sheet.open)
-		sheet.showModal();
-	close.focus({ preventScroll: true });
-	return sheetController.signal;
+	dialogController.abort();
+	dialogController = new AbortController();
+	fill(dialog, h('h2', { id: 'dialog-title' }, title), body,
+		h('div.footer', footer.content, closeButton, footer.confirmButton));
+	if (!dialog.open)
+		dialog.showModal();
+	closeButton.focus({ preventScroll: true });
+	return dialogController.signal;
 }
 
-sheet.addEventListener('close', () => {
-	if (sheet.open)
+dialog.addEventListener('close', () => {
+	if (dialog.open)
 		return;
-	sheetController.abort();
-	fill(sheet);
+	dialogController.abort();
+	fill(dialog);
 });
 
 /** Renders a line of a plan: "path: old -> new", "path: + added" or "path: - removed". */
@@ -43,29 +45,30 @@ export function changeLine(line, prefix) {
 }
 
 export const planItem = (name, changes, effect) =>
-	h('div.item', h('b', name), h('div', changes), h('span.muted', effect));
+	h('div.plan-item', h('b', name), h('div', changes), h('span.muted', effect));
 
 /**
  * Shows a change, and applies it when the operator confirms. `plan(signal)` resolves to { title, body, apply }; without
  * `apply` there is nothing to confirm. The plan is recomputed when `form` is edited, and when applying it fails.
  */
 export function proposeChange({ title, verb, command, form, plan }) {
-	const body = h('div'), errorSlot = h('div.wide'), readOnlyNote = h('p.wide.muted'), commandSlot = h('div.grow');
-	const confirm = button(verb, applyPlan, { class: 'primary' });
-	const signal = showSheet(title, [form, body],
-		{ before: [errorSlot, readOnlyNote, commandSlot], confirm: mayWrite() && confirm });
+	const body = h('div'), errorSlot = h('div.full-width'), readOnlyNote = h('p.full-width.muted'),
+		commandSlot = h('div.command-slot');
+	const confirmButton = button(verb, applyPlan, { class: 'primary' });
+	const signal = showDialog(title, [form, body],
+		{ content: [errorSlot, readOnlyNote, commandSlot], confirmButton: mayWrite() && confirmButton });
 	let apply, planController, replanTimer;
 
-	function setApply(next) {
-		apply = next;
-		confirm.disabled = !apply || readOnlyReason() !== '';
+	function setApplyFunction(newApply) {
+		apply = newApply;
+		confirmButton.disabled = !apply || readOnlyReason() !== '';
 		setText(readOnlyNote, readOnlyReason());
 	}
 
 	function discardPlan() {
 		planController?.abort();
 		clearTimeout(replanTimer);
-		setApply(null);
+		setApplyFunction(null);
 	}
 
 	async function makePlan() {
@@ -73,25 +76,25 @@ export function proposeChange({ title, verb, command, form, plan }) {
 		planController = new AbortController();
 		fill(commandSlot, commandBox(command()));
 		const planSignal = planController.signal;
-		const planned = await plan(planSignal).catch(error => ({ body: errorMessage(error) }));
+		const preview = await plan(planSignal).catch(error => ({ body: errorElement(error) }));
 
 		if (planSignal.aborted)
 			return;
-		fill(byId('sheet-title'), planned.title ?? title);
-		fill(body, planned.body);
+		fill(byId('dialog-title'), preview.title ?? title);
+		fill(body, preview.body);
 		fill(commandSlot, commandBox(command()));
-		setApply(planned.apply);
+		setApplyFunction(preview.apply);
 	}
 
 	async function applyPlan() {
 		const applying = apply(signal);
 
-		setApply(null);
+		setApplyFunction(null);
 		try {
 			await applying;
-			sheet.close();
+			dialog.close();
 		} catch (error) {
-			fill(errorSlot, errorMessage(error.code === 'SW_ECONFLICT'
+			fill(errorSlot, errorElement(error.code === 'SW_ECONFLICT'
 				? { message: 'The plan was out of date. Please review the new one.' }
 				: error));
 			makePlan();
@@ -103,8 +106,8 @@ export function proposeChange({ title, verb, command, form, plan }) {
 		discardPlan();
 		replanTimer = setTimeout(makePlan, 300);
 	});
-	on('picture', () => setApply(apply), signal);
-	on('connection', () => setApply(apply), signal);
+	subscribe('overview', () => setApplyFunction(apply), signal);
+	subscribe('connection', () => setApplyFunction(apply), signal);
 	fill(body, h('p.muted', 'Asking the managers what would change…'));
 	makePlan();
 }

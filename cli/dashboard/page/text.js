@@ -3,7 +3,7 @@
 const CONTROL_CHARACTERS = /[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
 
 /** Replaces control characters, including those that change the writing direction, with visible codes such as ^G. */
-export const escapeControls = text => text.replace(CONTROL_CHARACTERS, character => {
+export const escapeControlChars = text => text.replace(CONTROL_CHARACTERS, character => {
 	const code = character.charCodeAt(0);
 
 	return code < 0x20 ? `^${String.fromCharCode(0x40 + code)}`
@@ -13,16 +13,16 @@ export const escapeControls = text => text.replace(CONTROL_CHARACTERS, character
 export const shorten = (text, max) => text.length > max ? `${text.slice(0, max)}…` : text;
 export const formatNumber = n => String(n).replace(/\B(?=(\d{3})+$)/g, ',');
 export const formatCount = (n, noun) => `${formatNumber(n)} ${noun}${n === 1 ? '' : 's'}`;
-export const formatPercent = share => `${Math.round(share * 100)}%`;
+export const formatPercent = fraction => `${Math.round(fraction * 100)}%`;
 export const formatTime = ms => new Date(ms).toTimeString().slice(0, 8);
 export const formatCpus = nanoCpus => `${Number((nanoCpus / 1e9).toFixed(2))} CPU${nanoCpus === 1e9 ? '' : 's'}`;
 export const sum = (list, valueOf) => list.reduce((total, item) => total + valueOf(item), 0);
 export const compareByName = (a, b) => a.name.localeCompare(b.name, 'en', { numeric: true });
 
 /** Turns TASK_RUNNING into "running". */
-export const enumWord = value => String(value).replace(/^[A-Z]+_/, '').toLowerCase();
+export const formatEnum = value => String(value).replace(/^[A-Z]+_/, '').toLowerCase();
 
-/** For example, stripPrefix('shop', 'shop_web') returns 'web'. */
+/** Removes a prefix and the separator after it. For example, stripPrefix('shop', 'shop_web') returns 'web'. */
 export const stripPrefix = (prefix, name) =>
 	prefix && name.startsWith(prefix) && name.slice(prefix.length).replace(/^[-_.]/, '') || name;
 

@@ -1,41 +1,41 @@
-// The hosts' CPU, memory and disk usage. It is fetched only for the nodes that have their own column, and for a sample
-// of each collapsed group.
-import { call, cluster, emit, on } from './cluster.js';
+// Polls the nodes' CPU, memory and disk usage. A column of the board stands for one node or for a collapsed group of
+// nodes. Only the few nodes listed in each column's `sample` field are polled.
+import { call, cluster, emit, subscribe } from './cluster.js';
 import { sum } from './text.js';
 
 const POLL_INTERVAL_MS = 5000;
 
-let usageByNodeId = new Map(), inFlight = false, nextPollAt = 0;
+let usageByNodeId = new Map(), inFlight = false, nextPollAtMs = 0;
 
 /** Returns the fraction of 'cpu', 'memory' or 'disk' that is in use on a board column's nodes, or NaN if unknown. */
-export function usedShare(column, resource) {
-	const shares = column.sample.map(id => usageByNodeId.get(id)?.[resource]).filter(Number.isFinite);
+export function usedFraction(column, resource) {
+	const fractions = column.sample.map(id => usageByNodeId.get(id)?.[resource]).filter(Number.isFinite);
 
-	return Math.min(Math.max(sum(shares, share => share) / shares.length, 0), 1);
+	return Math.min(Math.max(sum(fractions, fraction => fraction) / fractions.length, 0), 1);
 }
 
-function usageEntry({ node_id, host, memory }) {
-	const previous = usageByNodeId.get(node_id)?.host;
+function usageEntry({ node_id, host: reading, memory: totalMemory }) {
+	const previous = usageByNodeId.get(node_id)?.reading;
 
 	return [node_id, {
-		host,
-		cpu: previous && (host.cpu_busy - previous.cpu_busy) / (host.cpu_total - previous.cpu_total),
-		memory: host.memory_used / memory,
-		disk: host.disk_used / host.disk_total,
+		reading,
+		cpu: previous && (reading.cpu_busy - previous.cpu_busy) / (reading.cpu_total - previous.cpu_total),
+		memory: reading.memory_used / totalMemory,
+		disk: reading.disk_used / reading.disk_total,
 	}];
 }
 
-on('picture', async () => {
-	const nodes = cluster.picture.columns.flatMap(column => column.sample);
+subscribe('overview', async () => {
+	const nodeIds = cluster.overview.columns.flatMap(column => column.sample);
 
-	if (inFlight || Date.now() < nextPollAt || document.hidden || nodes.length === 0)
+	if (inFlight || Date.now() < nextPollAtMs || document.hidden || nodeIds.length === 0)
 		return;
 	inFlight = true;
-	const reply = await call('Usage', { nodes, host_only: true }).catch(() => ({ nodes: [] }));
+	const reply = await call('Usage', { nodes: nodeIds, host_only: true }).catch(() => ({ nodes: [] }));
 
 	usageByNodeId = new Map(reply.nodes.filter(node => node.host).map(usageEntry));
-	// CPU usage is calculated from two readings, so poll again without delay if a host has been read only once.
-	nextPollAt = [...usageByNodeId.values()].some(host => host.cpu === undefined) ? 0
+	// CPU usage is calculated from two readings, so poll again without delay if a node has been read only once.
+	nextPollAtMs = [...usageByNodeId.values()].some(usage => usage.cpu === undefined) ? 0
 		: Date.now() + POLL_INTERVAL_MS;
 	inFlight = false;
 	emit('usage');

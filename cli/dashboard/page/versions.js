@@ -1,8 +1,8 @@
-// The "versions" pane. It lists the generations (deployed versions) of a service's stack, with what each one changed,
-// who deployed it, and a button to roll back. For a service without a stack, it shows the last change.
+// The "versions" pane. It lists the generations (deployed versions) of a service's stack. Each row shows what changed
+// and who deployed it, and has a rollback button. For a service without a stack, the pane shows the last change.
 import { rollBackService, rollBackStack } from './actions.js';
-import { call, cluster, getObject, on, rowOf, stream } from './cluster.js';
-import { button, dataChanged, errorMessage, fill, h } from './dom.js';
+import { call, cluster, getObject, serviceRow, stream, subscribe } from './cluster.js';
+import { button, dataChanged, errorElement, fill, h } from './dom.js';
 import { changeLine } from './sheet.js';
 import { formatCount, formatDuration, stripPrefix } from './text.js';
 
@@ -35,7 +35,7 @@ async function generationRow(generation, previous, isCurrent, signal) {
 
 	return h('tr',
 		h('th', { scope: 'row' }, h('b', generation.generation)),
-		h('td', `${formatDuration(cluster.picture.time_ms - generation.created_ms)} ago`,
+		h('td', `${formatDuration(cluster.overview.time_ms - generation.created_ms)} ago`,
 			generation.actor && `, by ${generation.actor}`),
 		h('td', lines.slice(0, CHANGES_MAX),
 			lines.length > CHANGES_MAX && `and ${lines.length - CHANGES_MAX} more`,
@@ -69,10 +69,10 @@ async function versionHistory(id, signal) {
 
 export async function versionsPane(pane, { id }, signal) {
 	async function refresh() {
-		if (dataChanged(pane, [rowOf(id)?.generation, rowOf(id)?.version]))
-			fill(pane, await versionHistory(id, signal).catch(errorMessage));
+		if (dataChanged(pane, [serviceRow(id)?.generation, serviceRow(id)?.version]))
+			fill(pane, await versionHistory(id, signal).catch(errorElement));
 	}
 
-	on('picture', refresh, signal);
+	subscribe('overview', refresh, signal);
 	refresh();
 }

@@ -1,39 +1,40 @@
 // The panes that explain the state of a service (the "why" tab) or of a node.
 import { rollBackService, scaleService, setAvailability } from './actions.js';
 import { countTasks, describeTasks, taskBlocks } from './blocks.js';
-import { call, cluster, getObject, on, rowOf, select } from './cluster.js';
-import { button, dataChanged, errorMessage, fill, h } from './dom.js';
+import { call, cluster, getObject, select, serviceRow, subscribe } from './cluster.js';
+import { button, dataChanged, errorElement, fill, h } from './dom.js';
 import { lastLogLine } from './logs.js';
 import {
-	compareByName, enumWord, formatBytes, formatCount, formatCpus, formatNumber, formatTime, shorten, versionNames,
+	compareByName, formatBytes, formatCount, formatCpus, formatEnum, formatNumber, formatTime, shorten,
+	versionNames,
 } from './text.js';
 
 const BLOCKS_MAX = 96, REFRESH_MS = 10e3, LOG_PREVIEWS_MAX = 3;
 
 /**
  * Fetches a service or node and the manager's explanation of its state, and passes both to `draw`. Repeats this
- * periodically, and whenever the result of `fingerprint()` changes.
+ * periodically, and whenever the result of `watchedState()` changes.
  */
-function followObject(pane, kind, id, signal, fingerprint, draw) {
+function keepPaneUpdated(pane, kind, id, signal, watchedState, draw) {
 	const errorBox = h('div');
 	let inFlight = false;
 
 	async function refresh() {
 		if (inFlight ||
-			!dataChanged(errorBox, [fingerprint(), Math.floor(cluster.picture.time_ms / REFRESH_MS)]))
+			!dataChanged(errorBox, [watchedState(), Math.floor(cluster.overview.time_ms / REFRESH_MS)]))
 			return;
 		inFlight = true;
 		try {
 			draw(...await Promise.all([getObject(kind, id, signal), call('Explain', { ref: id }, signal)]));
 			fill(errorBox);
 		} catch (error) {
-			fill(errorBox, errorMessage(error));
+			fill(errorBox, errorElement(error));
 		}
 		inFlight = false;
 	}
 
 	pane.prepend(errorBox);
-	on('picture', refresh, signal);
+	subscribe('overview', refresh, signal);
 	refresh();
 }
 
@@ -43,8 +44,9 @@ const factList = pairs =>
 // ---- a service ----
 
 function tasksByVersion(row) {
-	const [from, to] = versionNames(row), { running, ...rest } = row.total;
-	const groups = row.updating ? [[to, rest], [from, { running }]] : [[row.image.split(':').at(-1), row.total]];
+	const [from, to] = versionNames(row), { running, ...otherCounts } = row.total;
+	const groups = row.updating ? [[to, otherCounts], [from, { running }]]
+		: [[row.image.split(':').at(-1), row.total]];
 
 	return groups.filter(([, counts]) => countTasks(counts) > 0).map(([name, counts]) =>
 		h('div.version', h('b', shorten(name, 20)), h('div.task-blocks', taskBlocks(counts, BLOCKS_MAX)),
@@ -52,39 +54,42 @@ function tasksByVersion(row) {
 }
 
 /** Charts a task's memory or CPU request (whichever is scarcer) against the free amount on the emptiest nodes. */
-function shortageChart({ wanted, nodes, count: nodeCount }) {
-	const shareOf = (node, resource) => wanted[resource] ? node[`free_${resource}`] / wanted[resource] : Infinity;
-	const [resource, format] = shareOf(nodes[0], 'memory') <= shareOf(nodes[0], 'nano_cpus')
+function shortageChart({ wanted: requested, nodes, count: nodeCount }) {
+	const freeFractionOf = (node, resource) =>
+		requested[resource] ? node[`free_${resource}`] / requested[resource] : Infinity;
+	const [resource, format] = freeFractionOf(nodes[0], 'memory') <= freeFractionOf(nodes[0], 'nano_cpus')
 		? ['memory', formatBytes]
 		: ['nano_cpus', formatCpus];
 
-	return shareOf(nodes[0], resource) < 1 && h('div.shortage',
-		h('small.wanted', `${format(wanted[resource])} requested`),
+	return freeFractionOf(nodes[0], resource) < 1 && h('div.shortage',
+		h('small.requested', `${format(requested[resource])} requested`),
 		nodes.map(node => [
 			h('span', node.name),
-			h('i', { style: { '--share': Math.min(shareOf(node, resource), 1) } }),
+			h('i', { style: { '--fraction': Math.min(freeFractionOf(node, resource), 1) } }),
 			h('small.muted', `${format(node[`free_${resource}`])} free`),
 		]),
 		nodeCount > nodes.length && [h('span', `${formatNumber(nodeCount - nodes.length)} more`),
-			h('small.muted', 'with the same amount free or less')]);
+			h('small.muted', 'with at most this much free')]);
 }
 
-/** Shows why a group of nodes (an ExplainRefusal) can't take a task. */
-function refusalDetails(group) {
-	const { reason, nodes, count: nodeCount } = group;
+/** Shows why a group of nodes can't take a task. `refusal` is an ExplainRefusal (proto/control.proto). */
+function refusalDetails(refusal) {
+	const { reason, nodes, count: nodeCount } = refusal;
 	const details = [...Map.groupBy(nodes, node => node.detail)]
-		.map(([detail, matching]) => matching.map(node => node.name).join(', ') + (detail && `: ${detail}`));
+		.map(([detail, nodesWithDetail]) =>
+			nodesWithDetail.map(node => node.name).join(', ') + (detail && `: ${detail}`));
 
-	return group.wanted && shortageChart(group) ||
+	return refusal.wanted && shortageChart(refusal) ||
 		factList([[formatCount(nodeCount, 'node'),
 			`${reason} (${nodeCount > nodes.length ? 'such as ' : ''}${details.join('; ')})`]]);
 }
 
-function taskExplanation(task, withOutput, signal) {
+/** `task.at` identifies the task, and `task.alike` counts the other tasks that have the same explanation. */
+function taskExplanation(task, showLastLogLine, signal) {
 	const hasLogs = task.failing && task.state !== 'TASK_REJECTED', output = h('p');
-	const state = task.refusals.length > 0 ? 'no suitable node' : task.failing ? 'failed' : enumWord(task.state);
+	const state = task.refusals.length > 0 ? 'no suitable node' : task.failing ? 'failed' : formatEnum(task.state);
 
-	if (hasLogs && withOutput)
+	if (hasLogs && showLastLogLine)
 		lastLogLine(task.at.task_id, signal).then(line => fill(output, line));
 	return h('div.reason',
 		h('h3', task.name, task.node && ` on ${task.node}`,
@@ -104,24 +109,25 @@ const serviceFacts = ({ spec, ports, blocked, update, job }) => [
 	['Last missed run', job?.message],
 	['Image', shorten(spec.task.container.image.split('@')[0], 200)],
 	['Ports', ports.map(port =>
-		`${port.published || 'any'} → ${port.target}/${enumWord(port.protocol)}`).join(', ')],
+		`${port.published || 'any'} → ${port.target}/${formatEnum(port.protocol)}`).join(', ')],
 	['Networks', spec.task.networks.map(network => network.name).join(', ')],
 ];
 
 export async function whyPane(pane, { id, name }, signal) {
 	const versionsBox = h('div'), actions = h('div.actions'), reasons = h('div'), factsBox = h('div');
-	const fingerprint = () => [rowOf(id)?.total, rowOf(id)?.version];
+	const watchedState = () => [serviceRow(id)?.total, serviceRow(id)?.version];
 
 	fill(pane, h('div.why', h('div', versionsBox, actions), h('div', reasons, factsBox)));
-	followObject(pane, 'KIND_SERVICE', id, signal, fingerprint, (service, { tasks, omitted }) => {
-		fill(versionsBox, rowOf(id) && tasksByVersion(rowOf(id)));
+	keepPaneUpdated(pane, 'KIND_SERVICE', id, signal, watchedState, (service, { tasks, omitted: omittedCount }) => {
+		fill(versionsBox, serviceRow(id) && tasksByVersion(serviceRow(id)));
 		if (dataChanged(actions, !service.prev_spec))
 			fill(actions, service.prev_spec && button('Roll back…', () => rollBackService(id, name)),
 				service.spec.mode === 'REPLICATED' && button('Scale…', () => scaleService(id, name)));
-		if (dataChanged(reasons, [tasks, omitted]))
+		if (dataChanged(reasons, [tasks, omittedCount]))
 			fill(reasons, tasks.toSorted((a, b) => b.failing - a.failing).map((task, i) =>
 				taskExplanation(task, i < LOG_PREVIEWS_MAX, signal)),
-				omitted > 0 && h('p.reason', `${formatCount(omitted, 'more task')} not shown`),
+				omittedCount > 0 &&
+					h('p.reason', `${formatCount(omittedCount, 'more task')} not shown`),
 				tasks.length === 0 && h('h3', 'No task is waiting or failing'));
 		if (dataChanged(factsBox, serviceFacts(service)))
 			fill(factsBox, factList(serviceFacts(service)));
@@ -132,7 +138,7 @@ export async function whyPane(pane, { id, name }, signal) {
 
 const nodeFacts = ({ spec, role, description: host = {}, message }) => [
 	['Problem', message || host.trouble],
-	['Role', `${enumWord(role)}, availability ${enumWord(spec.availability)}`],
+	['Role', `${formatEnum(role)}, availability ${formatEnum(spec.availability)}`],
 	['Address', host.address],
 	['Size', host.resources && `${formatCpus(host.resources.nano_cpus)}, ${formatBytes(host.resources.memory)}`],
 	['Software', [host.version && `swarm ${host.version}`, host.runtime, host.kernel].filter(Boolean).join(', ')],
@@ -141,17 +147,17 @@ const nodeFacts = ({ spec, role, description: host = {}, message }) => [
 
 export async function nodePane(pane, { id, name }, signal) {
 	const factsBox = h('div'), list = h('div.node-tasks');
-	const fingerprint = () => [
-		cluster.picture.summary,
-		cluster.picture.columns.find(column => column.heading.key === id),
-		cluster.picture.rows.map(row => row.cells.find(cell => cell.column === id)),
+	const watchedState = () => [
+		cluster.overview.summary,
+		cluster.overview.columns.find(column => column.heading.key === id),
+		cluster.overview.rows.map(row => row.cells.find(cell => cell.column === id)),
 	];
 
 	fill(pane, h('div.why', factsBox, list));
-	followObject(pane, 'KIND_NODE', id, signal, fingerprint, (node, { tasks, omitted }) => {
+	keepPaneUpdated(pane, 'KIND_NODE', id, signal, watchedState, (node, { tasks, omitted: omittedCount }) => {
 		const isUp = node.state === 'NODE_READY', { availability } = node.spec;
 		const outcome = task => task.moved_to ? `now on ${task.moved_to}`
-			: isUp ? task.message || enumWord(task.state) : 'not replaced';
+			: isUp ? task.message || formatEnum(task.state) : 'not replaced';
 
 		if (dataChanged(factsBox, node))
 			fill(factsBox, h('h3', isUp ? 'Ready' : `Down since ${formatTime(node.state_ms)}`),
@@ -160,10 +166,10 @@ export async function nodePane(pane, { id, name }, signal) {
 						button('Drain…', () => setAvailability(id, name, 'DRAIN')),
 					availability !== 'ACTIVE' &&
 						button('Activate…', () => setAvailability(id, name, 'ACTIVE'))));
-		if (dataChanged(list, [isUp, tasks, omitted]))
+		if (dataChanged(list, [isUp, tasks, omittedCount]))
 			fill(list, h('h3', tasks.length === 0 ? 'No tasks'
 				: isUp ? 'Tasks on this node' : 'Tasks that were on this node'),
 				factList(tasks.toSorted(compareByName).map(task => [task.name, outcome(task)])),
-				omitted > 0 && h('p', `and ${formatNumber(omitted)} more`));
+				omittedCount > 0 && h('p', `and ${formatNumber(omittedCount)} more`));
 	});
 }

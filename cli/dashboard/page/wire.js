@@ -5,14 +5,17 @@ const CONNECTION_LOST = { code: 'SW_EUNAVAIL', message: 'The connection was lost
 
 const toError = ({ code, message }) => Object.assign(new Error(message), { code });
 
-export class Wire {
+export class Connection {
 	#socket = new WebSocket(`ws://${location.host}/socket`);
 	#calls = new Map();
 	#lastId = 0;
-	#ready = false;
+	#isReady = false;
 	#hello = Promise.withResolvers();
 
-	/** The server's greeting. Resolves to { write, manager }, or fails with the code WRONG_KEY or NO_SERVER. */
+	/**
+	 * Resolves to the server's greeting, { write, manager }: whether changes are allowed, and the manager's name.
+	 * Rejects with the code WRONG_KEY or NO_SERVER.
+	 */
 	hello = this.#hello.promise;
 
 	/** `key` is the access key. `attempt` counts reconnections; swarmctl uses it to pick the next manager. */
@@ -23,10 +26,10 @@ export class Wire {
 	}
 
 	close(code = 'NO_SERVER') {
-		this.#ready = false;
+		this.#isReady = false;
 		this.#socket.close();
 		this.#hello.reject(toError({ ...CONNECTION_LOST, code }));
-		this.#calls.forEach(call => call.end(CONNECTION_LOST));
+		this.#calls.forEach(call => call.onEnd(CONNECTION_LOST));
 	}
 
 	/**
@@ -39,7 +42,7 @@ export class Wire {
 			this.#calls.delete(id);
 			this.#send({ id, cancel: true });
 		};
-		const end = status => {
+		const onEnd = status => {
 			this.#calls.delete(id);
 			signal?.removeEventListener('abort', cancel);
 			status.code ? reject(toError(status)) : resolve();
@@ -47,10 +50,10 @@ export class Wire {
 
 		if (signal?.aborted)
 			return promise;
-		if (!this.#ready)
+		if (!this.#isReady)
 			return Promise.reject(toError({ ...CONNECTION_LOST, message: 'The page is not connected.' }));
 		signal?.addEventListener('abort', cancel);
-		this.#calls.set(id, { onMessage, end });
+		this.#calls.set(id, { onMessage, onEnd });
 		this.#send({ id, call: name, message });
 		return promise;
 	}
@@ -61,10 +64,10 @@ export class Wire {
 
 	#receive({ id, hello, message, end }) {
 		if (hello) {
-			this.#ready = true;
+			this.#isReady = true;
 			this.#hello.resolve(hello);
 		} else if (end) {
-			this.#calls.get(id)?.end(end);
+			this.#calls.get(id)?.onEnd(end);
 		} else {
 			this.#calls.get(id)?.onMessage(message);
 		}
