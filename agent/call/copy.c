@@ -144,7 +144,7 @@ static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_erro
 
 	if (container == NULL)
 		return err->code;
-	rc = rt_inside_open_root(container, &root_fd, err);
+	rc = rt_container_open_root(container, &root_fd, err);
 	if (rc != 0)
 		return rc;
 	rc = stdio_make_pipes(&pipes, wanted, err);

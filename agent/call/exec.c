@@ -154,7 +154,7 @@ static bool task_is_gone(const struct exec *e)
 	struct rt_container *c = tasks_running_container(e->call.env->tasks, e->task_id, &ignored);
 	sw_autoclose int root_fd = -1;
 
-	return c == NULL || rt_inside_open_root(c, &root_fd, &ignored) != 0;
+	return c == NULL || rt_container_open_root(c, &root_fd, &ignored) != 0;
 }
 
 static void process_on_end(const struct rt_process_result *result, void *ctx)

@@ -186,7 +186,7 @@ static int forward_start(struct forward *f, const Pb__ForwardStart *start, struc
 	c = tasks_running_container(f->call.env->tasks, f->task_id, err);
 	if (c == NULL)
 		return err->code;
-	rc = rt_inside_open_netns(c, &f->netns_fd, err);
+	rc = rt_container_open_netns(c, &f->netns_fd, err);
 	if (rc != 0)
 		return rc;
 	f->connecting = true;

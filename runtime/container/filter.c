@@ -1,3 +1,7 @@
+/*
+ * Uses libseccomp to compile a seccomp profile (JSON) into a filter (a BPF program), and caches the
+ * result.
+ */
 #include "runtime/container/filter.h"
 
 #include "base/assert.h"
@@ -16,9 +20,9 @@
 
 /*
  * A container's seccomp profile depends only on its capabilities, so a host sees just a handful of
- * profiles. The cache holds at most PROFILES_MAX.
+ * profiles. The cache can therefore be small.
  */
-enum { PROFILES_MAX = 32, PROGRAM_SIZE_MAX = 1 << 20, ARCH_NAME_MAX = 32 };
+enum { CACHED_PROFILES_MAX = 32, PROGRAM_MAX_BYTES = 1 << 20, ARCH_NAME_MAX = 32 };
 
 struct rt_filter_cache {
 	uv_mutex_t lock;
@@ -49,15 +53,15 @@ static const char *get_string(const json_t *object, const char *key)
 	return s != NULL ? s : "";
 }
 
-static bool parse_action(const char *name, const json_t *errno_ret, uint32_t *ret)
+static bool parse_action(const char *name, const json_t *errno_json, uint32_t *ret)
 {
 	bool is_errno = sw_streq(name, "SCMP_ACT_ERRNO");
 
 	if (!is_errno && !sw_streq(name, "SCMP_ACT_ALLOW"))
 		return false;
-	*ret = !is_errno           ? SCMP_ACT_ALLOW
-	       : errno_ret != NULL ? SCMP_ACT_ERRNO((uint32_t)json_integer_value(errno_ret))
-				   : SCMP_ACT_ERRNO(EPERM);
+	*ret = !is_errno            ? SCMP_ACT_ALLOW
+	       : errno_json != NULL ? SCMP_ACT_ERRNO((uint32_t)json_integer_value(errno_json))
+				    : SCMP_ACT_ERRNO(EPERM);
 	return true;
 }
 
@@ -88,13 +92,13 @@ static bool parse_comparison(const char *name, enum scmp_compare *ret)
 static bool add_arch(scmp_filter_ctx ctx, const char *name)
 {
 	const char *rest = name != NULL ? sw_skip_prefix(name, "SCMP_ARCH_") : NULL;
-	char lower[ARCH_NAME_MAX] = "";
+	char lowercase_name[ARCH_NAME_MAX] = "";
 	uint32_t token;
 	int rc;
 
-	for (size_t i = 0; rest != NULL && rest[i] != 0 && i + 1 < sizeof lower; i++)
-		lower[i] = (char)tolower((unsigned char)rest[i]);
-	token = seccomp_arch_resolve_name(lower);
+	for (size_t i = 0; rest != NULL && rest[i] != 0 && i + 1 < sizeof lowercase_name; i++)
+		lowercase_name[i] = (char)tolower((unsigned char)rest[i]);
+	token = seccomp_arch_resolve_name(lowercase_name);
 	rc = token != 0 ? seccomp_arch_add(ctx, token) : -EINVAL;
 	return rc == 0 || rc == -EEXIST;
 }
@@ -156,7 +160,7 @@ static char *export_program(scmp_filter_ctx ctx)
 	struct stat st;
 
 	if (fd < 0 || seccomp_export_bpf(ctx, fd) < 0 || fstat(fd, &st) < 0 || st.st_size <= 0 ||
-	    st.st_size > PROGRAM_SIZE_MAX)
+	    st.st_size > PROGRAM_MAX_BYTES)
 		return NULL;
 	bytes = sw_new_n(char, (size_t)st.st_size);
 	if (pread(fd, bytes, (size_t)st.st_size, 0) != st.st_size)
@@ -177,8 +181,9 @@ static char *compile_profile(const json_t *profile)
 	if (ctx == NULL)
 		return NULL;
 	/*
-	 * Arrange the rules as a binary tree instead of a list. This also speeds up loading,
-	 * because the kernel evaluates each new filter once for every system call number.
+	 * Arrange the rules as a binary tree instead of a list. The filter then runs faster. It
+	 * also loads faster, because the kernel runs it for every system call number while loading
+	 * it.
 	 */
 	(void)seccomp_attr_set(ctx, SCMP_FLTATR_CTL_OPTIMIZE, 2);
 	if (fill_filter(ctx, profile))
@@ -198,7 +203,7 @@ char *rt_filter_cache_get(struct rt_filter_cache *f, const json_t *profile)
 	program = sw_strdup(sw_strmap_get(&f->programs, key));
 	if (program == NULL) {
 		program = compile_profile(profile);
-		if (program != NULL && f->programs.n < PROFILES_MAX)
+		if (program != NULL && f->programs.n < CACHED_PROFILES_MAX)
 			sw_strmap_set(&f->programs, key, sw_strdup(program));
 	}
 	uv_mutex_unlock(&f->lock);

@@ -1,3 +1,4 @@
+/* Merges a task's health check with its image's, and converts the result to and from JSON. */
 #include "runtime/container/health.h"
 
 #include "base/json.h"
@@ -5,7 +6,12 @@
 #include "base/str.h"
 
 /* Docker's defaults. */
-enum { INTERVAL_MS = 30000, TIMEOUT_MS = 30000, START_INTERVAL_MS = 5000, RETRIES = 3 };
+enum {
+	DEFAULT_INTERVAL_MS = 30000,
+	DEFAULT_TIMEOUT_MS = 30000,
+	DEFAULT_START_INTERVAL_MS = 5000,
+	DEFAULT_RETRIES = 3
+};
 
 #define DURATION_MAX_MS (365ULL * 24 * 3600 * 1000) /* so that sums can't overflow */
 
@@ -25,8 +31,9 @@ static char **append_words(char **argv, char *const *words, size_t n)
 }
 
 /*
- * `test` is either CMD followed by a command, or CMD-SHELL followed by a script for the image's
- * shell. Returns NULL for anything else, such as NONE.
+ * Converts a health check's `test` setting to an argv. The setting is either CMD followed by a
+ * command, or CMD-SHELL followed by a script for the image's shell. Returns NULL for anything else,
+ * such as NONE.
  */
 static char **build_command(char *const *test, size_t n, char *const *shell)
 {
@@ -45,19 +52,22 @@ static char **build_command(char *const *test, size_t n, char *const *shell)
 
 struct rt_health rt_health_merge(const Pb__Healthcheck *spec, const struct img_config *image)
 {
-	static const Pb__Healthcheck none = {
+	static const Pb__Healthcheck empty_spec = {
 		.base = PROTOBUF_C_MESSAGE_INIT(&pb__healthcheck__descriptor),
 	};
-	const Pb__Healthcheck *s = spec != NULL ? spec : &none;
+	const Pb__Healthcheck *s = spec != NULL ? spec : &empty_spec;
 	struct rt_health h = {
-		.interval_ms =
-			choose_setting(s->interval_ms, image->health_interval_ms, INTERVAL_MS),
-		.timeout_ms = choose_setting(s->timeout_ms, image->health_timeout_ms, TIMEOUT_MS),
+		.interval_ms = choose_setting(s->interval_ms, image->health_interval_ms,
+					      DEFAULT_INTERVAL_MS),
+		.timeout_ms =
+			choose_setting(s->timeout_ms, image->health_timeout_ms, DEFAULT_TIMEOUT_MS),
 		.start_period_ms =
 			choose_setting(s->start_period_ms, image->health_start_period_ms, 0),
-		.start_interval_ms = choose_setting(
-			s->start_interval_ms, image->health_start_interval_ms, START_INTERVAL_MS),
-		.retries = (uint32_t)choose_setting(s->retries, image->health_retries, RETRIES),
+		.start_interval_ms =
+			choose_setting(s->start_interval_ms, image->health_start_interval_ms,
+				       DEFAULT_START_INTERVAL_MS),
+		.retries = (uint32_t)choose_setting(s->retries, image->health_retries,
+						    DEFAULT_RETRIES),
 	};
 
 	if (s->n_test > 0)

@@ -21,7 +21,8 @@ struct rt_health rt_health_merge(const Pb__Healthcheck *spec, const struct img_c
 void rt_health_fini(struct rt_health *h);
 
 /**
- * Converts the health check to JSON, for the container's record. Returns NULL if there is no check.
+ * Converts the health check to JSON, to be saved with the container. Returns NULL if there is no
+ * check.
  */
 json_t *rt_health_to_json(const struct rt_health *h);
 /** Reverses rt_health_to_json. `object` may be NULL. */

@@ -1,3 +1,4 @@
+/* Accesses a running container's network namespace and file system through /proc/PID. */
 #include "runtime/container/inside.h"
 
 #include "base/fs.h"
@@ -10,7 +11,7 @@
 #include <stdio.h>
 #include <sys/syscall.h>
 
-enum { TEXT_MAX = 4 << 20 };
+enum { TEXT_FILE_MAX_BYTES = 4 << 20 };
 
 /* Opens /proc/PID/`name` for the container's first process. */
 static int open_proc_file(const struct rt_container *c, const char *name, int flags, int *ret_fd,
@@ -28,12 +29,12 @@ static int open_proc_file(const struct rt_container *c, const char *name, int fl
 	return 0;
 }
 
-int rt_inside_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_container_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	return open_proc_file(c, "root", O_PATH | O_DIRECTORY, ret_fd, err);
 }
 
-int rt_inside_open_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_container_open_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	return open_proc_file(c, "ns/net", O_RDONLY, ret_fd, err);
 }
@@ -60,7 +61,7 @@ enum rt_locality rt_locality_of(const char *path, char *mountinfo)
 {
 	enum rt_locality locality = RT_PATH_LOCAL;
 	bool any_remote = false;
-	size_t longest_match = 0;
+	size_t longest_match_len = 0;
 
 	/* Lines have the form "36 35 98:0 /root /mount/point options - type source options". */
 	for (char *save = NULL, *line = strtok_r(mountinfo, "\n", &save); line != NULL;
@@ -71,15 +72,15 @@ enum rt_locality rt_locality_of(const char *path, char *mountinfo)
 		if (type == NULL || sscanf(line, "%*s %*s %*s %*s %4095s", mount_point) != 1)
 			continue;
 		any_remote = any_remote || is_network_fs(type + 3);
-		if (!is_at_or_below(path, mount_point) || strlen(mount_point) < longest_match)
+		if (!is_at_or_below(path, mount_point) || strlen(mount_point) < longest_match_len)
 			continue;
-		longest_match = strlen(mount_point);
+		longest_match_len = strlen(mount_point);
 		locality = is_network_fs(type + 3) ? RT_PATH_REMOTE : RT_PATH_LOCAL;
 	}
 	return locality == RT_PATH_LOCAL && any_remote ? RT_PATH_MAYBE_REMOTE : locality;
 }
 
-char *rt_inside_read_file(const struct rt_container *c, int root_fd, const char *path)
+char *rt_container_read_file(const struct rt_container *c, int root_fd, const char *path)
 {
 	sw_autofree char *mountinfo_path = sw_asprintf("/proc/%d/mountinfo", (int)c->pid);
 	sw_autofree char *mountinfo = NULL;
@@ -87,12 +88,12 @@ char *rt_inside_read_file(const struct rt_container *c, int root_fd, const char 
 	char *text = NULL;
 	enum rt_locality locality;
 
-	if (sw_read_file(mountinfo_path, TEXT_MAX, &mountinfo, NULL, &ignored) < 0)
+	if (sw_read_file(mountinfo_path, TEXT_FILE_MAX_BYTES, &mountinfo, NULL, &ignored) < 0)
 		return sw_strdup("");
 	locality = rt_locality_of(path, mountinfo);
 	if (locality != RT_PATH_REMOTE)
 		text = sw_read_regular(root_fd, path,
 				       locality == RT_PATH_LOCAL ? SW_LINKS_ALL : SW_LINKS_NONE,
-				       TEXT_MAX);
+				       TEXT_FILE_MAX_BYTES);
 	return text != NULL ? text : sw_strdup("");
 }

@@ -1,6 +1,6 @@
 /**
- * Accesses a running container's file system, including its volumes. Symbolic links can't escape
- * from the container's root.
+ * Accesses a running container's network namespace and file system, including its volumes. Symbolic
+ * links can't escape from the container's root.
  */
 #pragma once
 
@@ -10,17 +10,17 @@
  * Opens the container's root folder (O_PATH). Returns SW_EPRECOND unless the container is running
  * or waiting to be started.
  */
-int rt_inside_open_root(const struct rt_container *c, int *ret_fd,
-			struct sw_error *err) SW_MUST_CHECK;
+int rt_container_open_root(const struct rt_container *c, int *ret_fd,
+			   struct sw_error *err) SW_MUST_CHECK;
 /** Opens the container's network namespace, which may be the host's. */
-int rt_inside_open_netns(const struct rt_container *c, int *ret_fd,
-			 struct sw_error *err) SW_MUST_CHECK;
+int rt_container_open_netns(const struct rt_container *c, int *ret_fd,
+			    struct sw_error *err) SW_MUST_CHECK;
 /**
- * Reads a small regular file below `root_fd`, a descriptor from rt_inside_open_root. Returns "" if
+ * Reads a small regular file below `root_fd`, a descriptor from rt_container_open_root. Returns "" if
  * that fails. The caller frees the result. Files on a network file system are not read, because the
  * event loop would block for as long as the file server is down.
  */
-char *rt_inside_read_file(const struct rt_container *c, int root_fd, const char *path);
+char *rt_container_read_file(const struct rt_container *c, int root_fd, const char *path);
 
 enum rt_locality {
 	RT_PATH_LOCAL,

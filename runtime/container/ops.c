@@ -1,11 +1,13 @@
 /*
- * Runs blocking container operations on worker threads. Operations wait in two queues ("lanes"),
- * each with its own limit on how many run at once.
+ * Runs blocking container operations on worker threads. An operation has one or two stages, and
+ * each stage runs as a job. Jobs wait in two queues ("lanes"), each with its own limit on how many
+ * run at once.
  *
  * One lane is for jobs that run the OCI runtime. Its limit is proportional to the number of
  * processors, because these jobs are mostly CPU-bound and more parallelism only adds latency. The
- * other lane is for mounting volumes and deleting files, which can block for minutes on a server or
- * a disk. It is separate so that one dead file server does not keep other containers from starting.
+ * other lane is for mounting volumes and deleting files, which can block for minutes if a file
+ * server or a disk is slow. It is separate so that one dead file server does not keep other
+ * containers from starting.
  */
 #include "runtime/container/container_internal.h"
 
@@ -33,7 +35,7 @@ enum {
 	 * would leave the processors idle.
 	 */
 	RUNTIME_JOBS_PER_CPU = 2,
-	/* More jobs would only contend for the kernel's mount and cgroup locks. */
+	/* Beyond this limit, jobs would only contend for the kernel's mount and cgroup locks. */
 	RUNTIME_JOBS_MAX = 16,
 	/* This limit is high because file jobs spend most of their time waiting. */
 	FILE_JOBS_MAX = 64,
@@ -51,24 +53,25 @@ static int run_runtime(const struct rt_container *c, const char *subcommand, con
 	const struct rt *rt = c->rt;
 	char out[2000];
 	char *argv[8] = {rt->runtime, (char *)"--root", rt->runtime_root, (char *)subcommand};
-	int code, n = 4, rc;
+	int exit_code, n = 4, rc;
 
 	if (option != NULL)
 		argv[n++] = (char *)option;
 	argv[n++] = c->record.id;
-	rc = rt_run_program(argv, RUNTIME_TIMEOUT_MS, out, sizeof out, &code, err);
-	if (rc == 0 && code != 0)
-		rc = sw_fail(err, code < 0 ? SW_ETIMEOUT : SW_EPRECOND, "%s: %s", subcommand,
+	rc = rt_run_program(argv, RUNTIME_TIMEOUT_MS, out, sizeof out, &exit_code, err);
+	if (rc == 0 && exit_code != 0)
+		rc = sw_fail(err, exit_code < 0 ? SW_ETIMEOUT : SW_EPRECOND, "%s: %s", subcommand,
 			     rt_strip_log_prefix(out));
 	return rc;
 }
 
+/* Starts the shim, the helper that creates the container and stays on as its parent process. */
 static int spawn_shim(struct rt_op *op, const char *overlay_options, struct sw_error *err)
 {
 	struct rt_container *c = op->container;
 	const struct rt *rt = c->rt;
 	char **argv = sw_strv_add(sw_strv_add(NULL, rt->shim), "run");
-	sw_autofree char *merged = rt_container_path(c, "merged");
+	sw_autofree char *root_mount_point = rt_container_path(c, "merged");
 	const struct {
 		const char *key, *value;
 	} options[] = {
@@ -78,9 +81,9 @@ static int spawn_shim(struct rt_op *op, const char *overlay_options, struct sw_e
 		{"runtime", rt->runtime},
 		{"root", rt->runtime_root},
 		{"overlay", overlay_options},
-		{"merged", merged},
+		{"merged", root_mount_point},
 		{"netns", *op->spec.netns == '/' ? op->spec.netns : NULL},
-		{"log", c->record.keep_log ? c->log_path : NULL},
+		{"log", c->record.logging_enabled ? c->log_path : NULL},
 	};
 	sw_autofree char *log_size_arg =
 		sw_asprintf("log_size=%lld", (long long)c->record.log_max_size);
@@ -109,26 +112,26 @@ static int spawn_shim(struct rt_op *op, const char *overlay_options, struct sw_e
 	return rc;
 }
 
-static int work_create(struct rt_op *op)
+static int create_container(struct rt_op *op)
 {
 	struct rt_container *c = op->container;
 	struct rt *rt = c->rt;
 	sw_autofree char *overlay_options = NULL, *lock_path = rt_container_path(c, "lock"),
 			 *memory_cgroup = NULL;
-	struct rt_prepare_args prepare = {.spec = &op->spec,
-					  .dir = c->dir,
-					  .files_dir = c->files_dir,
-					  .shim = rt->shim,
-					  .cgroup_parent = rt->cgroup_parent,
-					  .images = rt->images,
-					  .volumes = rt->volumes,
-					  .filters = rt->seccomp_filters};
+	struct rt_prepare_args prepare_args = {.spec = &op->spec,
+					       .dir = c->dir,
+					       .files_dir = c->files_dir,
+					       .shim = rt->shim,
+					       .cgroup_parent = rt->cgroup_parent,
+					       .images = rt->images,
+					       .volumes = rt->volumes,
+					       .seccomp_filters = rt->seccomp_filters};
 	int rc = img_store_get_pinned(rt->images, op->spec.image, &op->image, &op->err);
 
 	if (rt->sealed_runtime != NULL)
 		rt_sealed_refresh(rt->sealed_runtime);
 	if (rc == 0) {
-		prepare.image = op->image;
+		prepare_args.image = op->image;
 		rt_record_apply_image(&c->record, &op->spec, op->image);
 		rc = sw_mkdir_p(c->dir, 0700, &op->err);
 	}
@@ -137,7 +140,7 @@ static int work_create(struct rt_op *op)
 	if (rc == 0)
 		rc = rt_record_save(c->dir, &c->record, &op->err);
 	if (rc == 0)
-		rc = rt_prepare_bundle(&prepare, &overlay_options, &op->err);
+		rc = rt_prepare_bundle(&prepare_args, &overlay_options, &op->err);
 	if (rc == 0)
 		rc = spawn_shim(op, overlay_options, &op->err);
 	if (rc == 0 && (memory_cgroup = rt_cgroup_path(op->pid, "memory")) != NULL) {
@@ -150,12 +153,12 @@ static int work_create(struct rt_op *op)
 	return rc;
 }
 
-static int work_mount_volumes(struct rt_op *op)
+static int mount_volumes(struct rt_op *op)
 {
 	return rt_mount_volumes(op->container->rt->volumes, &op->spec, &op->err);
 }
 
-static int work_start(struct rt_op *op)
+static int start_container(struct rt_op *op)
 {
 	return run_runtime(op->container, "start", NULL, &op->err);
 }
@@ -176,10 +179,10 @@ static void wait_for_shim(const struct rt_op *op)
  * Removes the processes, runtime state and mounts left over from the container's last run. Files
  * are left alone.
  */
-static int work_clean_up(struct rt_op *op)
+static int clean_up_last_run(struct rt_op *op)
 {
 	struct rt_container *c = op->container;
-	sw_autofree char *merged = rt_container_path(c, "merged");
+	sw_autofree char *root_mount_point = rt_container_path(c, "merged");
 	struct sw_error ignored;
 
 	/* Errors are ignored, because "delete" also fails if the container was never created. */
@@ -193,8 +196,8 @@ static int work_clean_up(struct rt_op *op)
 				"waiting for a disk or a file server");
 		(void)poll(NULL, 0, RT_POLL_MIN_MS);
 	}
-	umount2(merged, MNT_DETACH);
-	/* These mounts remain if the agent was killed while creating the container. */
+	umount2(root_mount_point, MNT_DETACH);
+	/* Temporary mounts of volume subpaths remain if the agent was killed during creation. */
 	rt_unmount_subpaths(c->dir);
 	return 0;
 }
@@ -203,7 +206,7 @@ static int work_clean_up(struct rt_op *op)
  * Removes the secrets and configs, releases the volumes, and deletes the files "exit" and
  * "shim.pid", so that they are not mistaken for those of the container's next run.
  */
-static int work_reset(struct rt_op *op)
+static int reset_container(struct rt_op *op)
 {
 	static const char *const leftovers[] = {"exit", "shim.pid"};
 	int rc = sw_remove_tree(op->container->files_dir, &op->err);
@@ -220,18 +223,17 @@ static int work_reset(struct rt_op *op)
 
 /*
  * A removal is rarely urgent, so it yields the processor to containers that are starting or
- * stopping. The lower priority applies only to this job's thread, and to the OCI runtime, which
- * inherits it.
+ * stopping. Only this job's thread, and the OCI runtime that it starts, run at the lower priority.
  */
-static int work_clean_up_at_low_priority(struct rt_op *op)
+static int clean_up_last_run_at_low_priority(struct rt_op *op)
 {
 	(void)!nice(REMOVAL_NICENESS);
-	return work_clean_up(op);
+	return clean_up_last_run(op);
 }
 
-static int work_remove(struct rt_op *op)
+static int remove_container(struct rt_op *op)
 {
-	int rc = work_reset(op);
+	int rc = reset_container(op);
 
 	if (rc == 0)
 		rc = vol_remove_anonymous(op->container->rt->volumes, op->container->record.id,
@@ -247,15 +249,15 @@ static const struct stage {
 	int (*work)(struct rt_op *op);
 	const char *activity;
 } stages[][3] = {
-	[RT_OP_CREATE] = {{RT_LANE_FILES, work_mount_volumes, "mounting its volumes"},
-			  {RT_LANE_RUNTIME, work_create, "creating container"}},
-	[RT_OP_START] = {{RT_LANE_RUNTIME, work_start, "starting container"}},
-	[RT_OP_RESET] = {{RT_LANE_RUNTIME, work_clean_up,
+	[RT_OP_CREATE] = {{RT_LANE_FILES, mount_volumes, "mounting its volumes"},
+			  {RT_LANE_RUNTIME, create_container, "creating container"}},
+	[RT_OP_START] = {{RT_LANE_RUNTIME, start_container, "starting container"}},
+	[RT_OP_RESET] = {{RT_LANE_RUNTIME, clean_up_last_run,
 			  "stopping processes left from the previous run"},
-			 {RT_LANE_FILES, work_reset, "unmounting its volumes"}},
-	[RT_OP_REMOVE] = {{RT_LANE_RUNTIME, work_clean_up_at_low_priority,
+			 {RT_LANE_FILES, reset_container, "unmounting its volumes"}},
+	[RT_OP_REMOVE] = {{RT_LANE_RUNTIME, clean_up_last_run_at_low_priority,
 			   "stopping processes left from the previous run"},
-			  {RT_LANE_FILES, work_remove, "removing its files"}},
+			  {RT_LANE_FILES, remove_container, "removing its files"}},
 };
 
 static const struct stage *current_stage(const struct rt_op *op)
@@ -266,14 +268,14 @@ static const struct stage *current_stage(const struct rt_op *op)
 static void enqueue_stage(struct rt_op *op);
 static void start_queued_ops(struct rt *rt, enum rt_lane_kind kind);
 
-static void op_on_work(struct sw_job *job)
+static void run_current_stage(struct sw_job *job)
 {
 	struct rt_op *op = container_of(job, struct rt_op, job);
 
 	op->rc = current_stage(op)->work(op);
 }
 
-static void op_on_done(struct sw_job *job)
+static void op_on_stage_done(struct sw_job *job)
 {
 	struct rt_op *op = container_of(job, struct rt_op, job);
 	enum rt_lane_kind lane = current_stage(op)->lane;
@@ -301,8 +303,9 @@ static void start_queued_ops(struct rt *rt, enum rt_lane_kind kind)
 
 		lane->n_running++;
 		op->container->activity = current_stage(op)->activity;
-		op->container->mounting = current_stage(op)->work == work_mount_volumes;
-		sw_job_start_dedicated(&op->job, rt->loop, NULL, op_on_work, op_on_done);
+		op->container->mounting = current_stage(op)->work == mount_volumes;
+		sw_job_start_dedicated(&op->job, rt->loop, NULL, run_current_stage,
+				       op_on_stage_done);
 	}
 }
 

@@ -1,12 +1,11 @@
 /*
  * Runs additional processes in a running container. For each one, we spawn the OCI runtime's exec
- * command, which in turn starts the process. That command's files (process.json, pid, log,
- * console.sock) are kept in a separate folder for each process. If the process has a terminal, the
- * runtime passes the terminal to us through console.sock.
+ * command, which in turn starts the process. Each process has a folder for the files that the
+ * runtime uses: process.json, pid, log and console.sock. If the process has a terminal (the runtime
+ * calls it a console), the runtime passes it to us through console.sock.
  *
- *	STARTING --PID file--> RUNNING --exec exits--> on_end
- *
- * A request to stop a process that has no PID file yet is retried until the file appears.
+ * The runtime writes the PID file once the process has started. A request to stop the process
+ * before then is retried until the file appears. When the exec command exits, we call on_end.
  */
 #include "runtime/container/process.h"
 
@@ -32,7 +31,12 @@
 #include <sys/syscall.h>
 #include <sys/un.h>
 
-enum { PROCESSES_MAX = 256, RETRY_MS = 20, KILL_WAIT_MS = 5000, CONFIG_MAX = 16 << 20 };
+enum {
+	PROCESSES_MAX = 256,
+	PID_FILE_RETRY_MS = 20,
+	SIGKILL_REPEAT_MS = 5000,
+	CONFIG_MAX_BYTES = 16 << 20
+};
 
 struct rt_process {
 	struct sw_list link;
@@ -40,13 +44,13 @@ struct rt_process {
 	const struct rt_process_ops *ops;
 	void *ctx;
 	char *dir;
-	struct sw_child exec; /* the runtime's exec process */
+	struct sw_child exec_command; /* the OCI runtime, running as our child */
 	int listen_fd, console_fd;
 	uv_poll_t listen_poll, console_poll;
 	bool listen_poll_open, console_poll_open;
 	struct sw_timer stop_timer;
 	struct sw_closer closer;
-	bool signaled; /* the first stop signal has been sent */
+	bool stop_signal_sent; /* the first SIGHUP or SIGKILL has been sent */
 	uint64_t grace_ms;
 };
 
@@ -58,8 +62,8 @@ static char *process_file_path(const struct rt_process *p, const char *name)
 /* ---- process.json ---- */
 
 /*
- * Adds or replaces a NAME=value entry. fill_process checks the encoding later, once all variables
- * are set.
+ * Adds or replaces a NAME=value entry. apply_spec checks the encoding later, once all variables are
+ * set.
  */
 static void env_set(json_t *env, const char *entry)
 {
@@ -92,8 +96,8 @@ static json_t *number_array(const uint32_t *numbers, size_t n)
 static int set_user(json_t *process, const struct rt_container *c, int root_fd, const char *name,
 		    struct sw_error *err)
 {
-	sw_autofree char *passwd = rt_inside_read_file(c, root_fd, "/etc/passwd");
-	sw_autofree char *group = rt_inside_read_file(c, root_fd, "/etc/group");
+	sw_autofree char *passwd = rt_container_read_file(c, root_fd, "/etc/passwd");
+	sw_autofree char *group = rt_container_read_file(c, root_fd, "/etc/group");
 	json_t *caps = json_object_get(process, "capabilities");
 	struct rt_user u;
 	int rc = rt_user_resolve(name, NULL, passwd, group, &u, err);
@@ -120,8 +124,8 @@ static int set_user(json_t *process, const struct rt_container *c, int root_fd, 
 }
 
 /* Overrides the container's own process settings with those in `spec`. */
-static int fill_process(json_t *process, const struct rt_container *c,
-			const struct rt_process_spec *spec, int root_fd, struct sw_error *err)
+static int apply_spec(json_t *process, const struct rt_container *c,
+		      const struct rt_process_spec *spec, int root_fd, struct sw_error *err)
 {
 	json_t *env = json_object_get(process, "env");
 	size_t n_args = sw_strv_len(spec->argv);
@@ -159,10 +163,10 @@ static int write_process_json(const struct rt_process *p, const struct rt_contai
 			 *process_text = NULL;
 	sw_autoclose int root_fd = -1;
 	json_t *config = NULL, *process;
-	int rc = rt_inside_open_root(c, &root_fd, err);
+	int rc = rt_container_open_root(c, &root_fd, err);
 
 	if (rc == 0)
-		rc = sw_read_file(config_path, CONFIG_MAX, &config_text, NULL, err);
+		rc = sw_read_file(config_path, CONFIG_MAX_BYTES, &config_text, NULL, err);
 	if (rc < 0)
 		return rc;
 	config = json_loads(config_text, 0, NULL);
@@ -170,7 +174,7 @@ static int write_process_json(const struct rt_process *p, const struct rt_contai
 	if (!json_is_array(json_object_get(process, "env")))
 		rc = sw_fail(err, SW_ECORRUPT, "%s is not a valid OCI configuration", config_path);
 	if (rc == 0)
-		rc = fill_process(process, c, spec, root_fd, err);
+		rc = apply_spec(process, c, spec, root_fd, err);
 	if (rc == 0 && (process_text = json_dumps(process, JSON_COMPACT)) == NULL)
 		rc = sw_fail(err, SW_EINVAL, "the command contains text that is not valid UTF-8");
 	if (rc == 0)
@@ -179,7 +183,7 @@ static int write_process_json(const struct rt_process *p, const struct rt_contai
 	return rc;
 }
 
-/* ---- termination ---- */
+/* ---- after the process has exited ---- */
 
 static void process_on_closed(struct sw_closer *closer)
 {
@@ -241,9 +245,9 @@ static void read_exit_result(const struct rt_process *p, int status,
 	result->code = not_found ? 127 : 126; /* as in a shell: not found, or not executable */
 }
 
-static void exec_on_end(struct sw_child *exec, int status)
+static void exec_on_end(struct sw_child *exec_command, int status)
 {
-	struct rt_process *p = container_of(exec, struct rt_process, exec);
+	struct rt_process *p = container_of(exec_command, struct rt_process, exec_command);
 	struct rt_process_result result = {0};
 
 	read_exit_result(p, status, &result);
@@ -347,13 +351,14 @@ static bool signal_process(const struct rt_process *p, int sig)
 	if (sw_read_file(path, 4096, &stat, NULL, &ignored) < 0)
 		return false;
 	text = strrchr(stat, ')');
-	if (text == NULL || sscanf(text, ") %*c %ld %ld", &ppid, &pgid) != 2 || ppid != p->exec.pid)
+	if (text == NULL || sscanf(text, ") %*c %ld %ld", &ppid, &pgid) != 2 ||
+	    ppid != p->exec_command.pid)
 		return false;
 	/*
 	 * Signal the whole process group, unless the runtime's exec command is the group's leader.
 	 * `pgid` may differ from `pid`, because with crun an intermediate process leads the group.
 	 */
-	if (pgid > 1 && pgid != p->exec.pid)
+	if (pgid > 1 && pgid != p->exec_command.pid)
 		(void)kill((pid_t)-pgid, sig);
 	else
 		(void)syscall(SYS_pidfd_send_signal, fd, sig, NULL, 0);
@@ -361,27 +366,27 @@ static bool signal_process(const struct rt_process *p, int sig)
 }
 
 /*
- * Sends SIGHUP, and then SIGKILL until the process is gone. Finally, kills the runtime's exec
- * command if it has outlived the process.
+ * Sends SIGHUP once, and then sends SIGKILL repeatedly until the process is gone. Finally, kills
+ * the runtime's exec command if it has outlived the process.
  */
 static void process_on_stop_timer(struct sw_timer *t)
 {
 	struct rt_process *p = container_of(t, struct rt_process, stop_timer);
 
-	if (!p->signaled) {
-		p->signaled = signal_process(p, p->grace_ms == 0 ? SIGKILL : SIGHUP);
-		sw_timer_set(t, p->signaled ? p->grace_ms : RETRY_MS);
+	if (!p->stop_signal_sent) {
+		p->stop_signal_sent = signal_process(p, p->grace_ms == 0 ? SIGKILL : SIGHUP);
+		sw_timer_set(t, p->stop_signal_sent ? p->grace_ms : PID_FILE_RETRY_MS);
 	} else if (signal_process(p, SIGKILL)) {
-		sw_timer_set(t, KILL_WAIT_MS);
+		sw_timer_set(t, SIGKILL_REPEAT_MS);
 	} else {
-		(void)kill(p->exec.pid, SIGKILL);
+		(void)kill(p->exec_command.pid, SIGKILL);
 	}
 }
 
 void rt_process_stop(struct rt_process *p, uint64_t grace_ms)
 {
 	p->grace_ms = grace_ms;
-	if (!p->signaled)
+	if (!p->stop_signal_sent)
 		process_on_stop_timer(&p->stop_timer);
 }
 
@@ -465,7 +470,7 @@ static struct rt_process *process_new(struct rt *rt, const struct rt_process_ops
 	return p;
 }
 
-static void process_discard(struct rt_process *p)
+static void process_free_unstarted(struct rt_process *p)
 {
 	remove_dir(p);
 	sw_close_p(&p->listen_fd);
@@ -498,10 +503,10 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 	if (rc == 0)
 		rc = spawn_exec(p, c, spec, &pid, err);
 	if (rc < 0) {
-		process_discard(p);
+		process_free_unstarted(p);
 		return rc;
 	}
-	SW_ASSERT(sw_child_watch(&p->exec, rt->loop, &p->closer, pid, exec_on_end));
+	SW_ASSERT(sw_child_watch(&p->exec_command, rt->loop, &p->closer, pid, exec_on_end));
 	sw_list_append(&rt->processes, &p->link);
 	rt->n_processes++;
 	sw_timer_init(&p->stop_timer, rt->loop, &p->closer, process_on_stop_timer);

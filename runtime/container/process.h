@@ -1,10 +1,11 @@
 /**
- * Additional processes in a running container: shells, probes, one-off commands.
+ * Runs additional processes in a running container, such as shells, health checks and one-off
+ * commands.
  *
- * Each is started by the OCI runtime's `exec` command, which runs as our child. That command exits
- * as soon as the process does, with the same status. Nothing blocks, and no thread waits for a
- * process. Processes are killed when their container exits, and when the agent shuts down
- * gracefully.
+ * Each process is started by the OCI runtime's `exec` command, which runs as our child. That
+ * command exits as soon as the process does, with the same status. These functions do not block,
+ * and use no extra threads. Processes are killed when their container exits, and when the agent
+ * shuts down gracefully.
  */
 #pragma once
 
@@ -12,13 +13,13 @@
 
 struct rt_process;
 
-/** The spec only has to stay valid until rt_process_start returns. */
+/** Describes a process to start. It only has to stay valid until rt_process_start returns. */
 struct rt_process_spec {
 	char *const *argv;
 	char *const *env; /* extra NAME=value pairs, NULL-terminated; may be NULL */
 	/*
-	 * If NULL or empty, the container's settings apply. See rt_user_resolve for the format of
-	 * `user`.
+	 * The user (as USER[:GROUP]) and the working folder. If either is NULL or empty, the
+	 * container's setting applies.
 	 */
 	const char *user, *cwd;
 	bool tty; /* use a terminal instead of the descriptors `in`, `out` and `err` */
@@ -34,7 +35,8 @@ struct rt_process_spec {
 struct rt_process_result {
 	bool started; /* the command was found and ran */
 	/*
-	 * The exit code, or 128 + the signal that killed it; 126 or 127 if it could not be started.
+	 * The exit code, or 128 + the number of the fatal signal. It is 126 or 127 if the command
+	 * could not be started.
 	 */
 	int code;
 	char reason[300]; /* why it could not be started; also written to the process's stderr */

@@ -10,12 +10,13 @@
 #include <stdint.h>
 
 /**
- * Computes a container's capabilities, as a JSON list of names: Docker's 14 defaults, with `add`
- * and `drop` applied. Each entry of those lists is either "ALL" or a name such as "NET_ADMIN" or
+ * Computes a container's capabilities, as a JSON list of names. Starts with Docker's 14 defaults
+ * (or with all capabilities, if `privileged` is set), and applies the lists `cap_add` and
+ * `cap_drop`. Each entry of those lists is either "ALL" or a name such as "NET_ADMIN" or
  * "CAP_NET_ADMIN". Returns SW_EINVAL for an unknown name. Capabilities that are missing from the
- * bit mask `host_caps` are left out; it is an error to name one of them in `add`.
+ * bit mask `host_caps` are left out; it is an error to name one of them in `cap_add`.
  */
-int rt_resolve_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop,
+int rt_resolve_caps(char *const *cap_add, size_t n_add, char *const *cap_drop, size_t n_drop,
 		    bool privileged, uint64_t host_caps, json_t **ret,
 		    struct sw_error *err) SW_MUST_CHECK;
 

@@ -1,3 +1,8 @@
+/*
+ * Saves and loads a container's record (container.json), which lets a restarted agent take over the
+ * container. Also reads the PID files and the exit file, which are written by the OCI runtime and
+ * by the shim (the container's parent process).
+ */
 #include "runtime/container/record.h"
 
 #include "base/fs.h"
@@ -13,7 +18,7 @@
 #include <signal.h>
 #include <stdio.h>
 
-enum { RECORD_MAX = 1 << 20, GRACE_DEFAULT_MS = 10000 };
+enum { RECORD_MAX_BYTES = 1 << 20, GRACE_DEFAULT_MS = 10000 };
 
 void rt_record_fini(struct rt_record *r)
 {
@@ -63,8 +68,8 @@ static int parse_log_options(struct rt_record *r, const Pb__LogDriver *log, stru
 	return 0;
 }
 
-int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t default_log_size,
-			int default_log_files, struct sw_error *err)
+int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t default_log_max_size,
+			int default_log_max_files, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = s->task->container;
 	const Pb__LogDriver *log = s->task->log;
@@ -79,9 +84,9 @@ int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t de
 			return sw_fail(err, SW_EINVAL, "unknown stop signal \"%s\"",
 				       c->stop_signal);
 	}
-	r->keep_log = log == NULL || !sw_streq(log->name, "none");
-	r->log_max_size = default_log_size;
-	r->log_max_files = default_log_files;
+	r->logging_enabled = log == NULL || !sw_streq(log->name, "none");
+	r->log_max_size = default_log_max_size;
+	r->log_max_files = default_log_max_files;
 	for (char *const *label = s->labels; label != NULL && *label != NULL; label++)
 		r->labels = sw_strv_add(r->labels, *label);
 	for (size_t i = 0; i < c->n_mounts; i++) {
@@ -167,7 +172,7 @@ int rt_record_load(const char *dir, struct rt_record *r, struct sw_error *err)
 	sw_autofree char *text = NULL;
 	json_t *json;
 	size_t n;
-	int rc = sw_read_file(path, RECORD_MAX, &text, &n, err);
+	int rc = sw_read_file(path, RECORD_MAX_BYTES, &text, &n, err);
 
 	if (rc < 0)
 		return rc;
@@ -210,20 +215,20 @@ pid_t rt_read_pid_file(const char *dir, const char *file)
 	return (pid_t)strtol(text, NULL, 10);
 }
 
-/* Until the container is started, its first process is still the OCI runtime, blocked on a FIFO. */
+/* Until the container is started, its first process is the OCI runtime, which waits on a FIFO. */
 bool rt_command_has_started(pid_t pid)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/exe", (int)pid);
 	char exe[512];
 	ssize_t n = readlink(path, exe, sizeof exe - 1);
-	const char *base;
+	const char *base_name;
 
 	if (n < 0)
 		return true;
 	exe[n] = 0;
-	base = strrchr(exe, '/');
-	base = base != NULL ? base + 1 : exe;
-	return strstr(base, "crun") == NULL && strstr(base, "runc") == NULL;
+	base_name = strrchr(exe, '/');
+	base_name = base_name != NULL ? base_name + 1 : exe;
+	return strstr(base_name, "crun") == NULL && strstr(base_name, "runc") == NULL;
 }
 
 void rt_record_read_exit(const char *dir, const struct rt_record *r, struct rt_exit *e)

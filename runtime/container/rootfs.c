@@ -1,3 +1,7 @@
+/*
+ * Prepares what a container needs on disk before the OCI runtime runs: the folders for its overlay
+ * root, its /etc files, volumes, secrets and configs, and its config.json.
+ */
 #include "runtime/container/rootfs.h"
 #include "runtime/container/profile.h"
 
@@ -23,8 +27,8 @@
 #define SUBPATHS_DIR "subpaths"
 
 enum {
-	PASSWD_FILE_MAX = 4 << 20, /* also applies to /etc/group */
-	MOUNT_OPTIONS_MAX = 4000,  /* mount(2) accepts at most one page */
+	PASSWD_FILE_MAX_BYTES = 4 << 20, /* also applies to /etc/group */
+	MOUNT_OPTIONS_MAX_BYTES = 4000,  /* mount(2) accepts at most one page */
 };
 
 struct binds {
@@ -67,15 +71,19 @@ int rt_ensure_tmpfs(const char *dir, struct sw_error *err)
 
 /*
  * Reads a file from the topmost layer that has it, without mounting the image. Returns NULL if no
- * layer has it. Paths are resolved with the layer as their root, so no link can escape from it.
+ * layer has it. Paths are resolved with the layer as their root, so no symbolic link can lead
+ * outside.
  */
 static char *read_image_file(const struct img_image *image, const char *path)
 {
 	for (size_t n = sw_strv_len(image->layer_dirs); n-- > 0;) {
 		sw_autoclose int dir = open(image->layer_dirs[n], O_PATH | O_DIRECTORY | O_CLOEXEC);
-		char *text = sw_read_regular(dir, path, SW_LINKS_ALL, PASSWD_FILE_MAX);
+		char *text = sw_read_regular(dir, path, SW_LINKS_ALL, PASSWD_FILE_MAX_BYTES);
 
-		/* A whiteout, or a file that can't be read, still hides the lower layers' files. */
+		/*
+		 * A whiteout (deletion marker) or an unreadable file hides the lower layers'
+		 * copies.
+		 */
 		if (text != NULL || errno == ENXIO || errno == EIO)
 			return text;
 	}
@@ -105,7 +113,7 @@ static int resolve_user(const struct rt_prepare_args *p, struct rt_user *u, stru
  */
 static int build_overlay_options(const struct rt_prepare_args *p, char **ret, struct sw_error *err)
 {
-	struct sw_buf b = SW_BUF_INIT(MOUNT_OPTIONS_MAX);
+	struct sw_buf b = SW_BUF_INIT(MOUNT_OPTIONS_MAX_BYTES);
 
 	sw_buf_adds(&b, "index=off,metacopy=off,lowerdir=");
 	for (size_t n = sw_strv_len(p->image->layer_dirs); n-- > 0;)
@@ -162,8 +170,8 @@ static int write_etc_files(const struct rt_prepare_args *p, const char *etc_dir,
 	return rc;
 }
 
-static int write_secret_files(const struct rt_prepare_args *p, struct binds *b,
-			      struct sw_error *err)
+static int write_secrets_and_configs(const struct rt_prepare_args *p, struct binds *b,
+				     struct sw_error *err)
 {
 	int rc = p->spec->n_files > 0 ? sw_mkdir_p(p->files_dir, 0700, err) : 0;
 
@@ -186,18 +194,18 @@ static int write_secret_files(const struct rt_prepare_args *p, struct binds *b,
  * Copies the image's own files at `target` into a new volume, through a temporary mount of the
  * container's root.
  */
-static int populate_volume(const struct rt_prepare_args *p, const char *overlay,
+static int populate_volume(const struct rt_prepare_args *p, const char *overlay_options,
 			   const char *volume_path, const char *target, struct sw_error *err)
 {
 	struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
 			       .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
-	sw_autofree char *merged = sw_asprintf("%s/merged", p->dir);
+	sw_autofree char *root_mount_point = sw_asprintf("%s/merged", p->dir);
 	int rc = 0;
 
-	if (mount("overlay", merged, "overlay", 0, overlay) < 0)
+	if (mount("overlay", root_mount_point, "overlay", 0, overlay_options) < 0)
 		return sw_fail_sys(err, errno, "mount the image to populate a volume");
 	{
-		sw_autoclose int root_fd = open(merged, O_PATH | O_DIRECTORY | O_CLOEXEC);
+		sw_autoclose int root_fd = open(root_mount_point, O_PATH | O_DIRECTORY | O_CLOEXEC);
 		sw_autoclose int fd = sw_openat2(root_fd, target, &how);
 		char fd_path[48];
 
@@ -205,7 +213,7 @@ static int populate_volume(const struct rt_prepare_args *p, const char *overlay,
 		if (fd >= 0)
 			rc = vol_populate(volume_path, fd_path, err);
 	}
-	umount2(merged, MNT_DETACH);
+	umount2(root_mount_point, MNT_DETACH);
 	return rc;
 }
 
@@ -296,11 +304,11 @@ static int mount_subpath(const struct rt_prepare_args *p, const char *volume_nam
 
 void rt_unmount_subpaths(const char *dir)
 {
-	sw_autofree char *subpaths = sw_asprintf("%s/" SUBPATHS_DIR, dir);
-	DIR *d = opendir(subpaths);
+	sw_autofree char *subpaths_dir = sw_asprintf("%s/" SUBPATHS_DIR, dir);
+	DIR *d = opendir(subpaths_dir);
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
-		sw_autofree char *mount_point = sw_asprintf("%s/%s", subpaths, e->d_name);
+		sw_autofree char *mount_point = sw_asprintf("%s/%s", subpaths_dir, e->d_name);
 
 		while (*e->d_name != '.' && umount2(mount_point, MNT_DETACH | UMOUNT_NOFOLLOW) == 0)
 			;
@@ -309,7 +317,7 @@ void rt_unmount_subpaths(const char *dir)
 		closedir(d);
 }
 
-static int add_volume_mount(const struct rt_prepare_args *p, const char *overlay,
+static int add_volume_mount(const struct rt_prepare_args *p, const char *overlay_options,
 			    const Pb__Mount *m, size_t mount_index, struct binds *b,
 			    struct sw_error *err)
 {
@@ -320,7 +328,7 @@ static int add_volume_mount(const struct rt_prepare_args *p, const char *overlay
 
 	rc = use_volume(p->volumes, m, name, p->spec->id, &path, err);
 	if (rc == 0 && !m->no_copy && *m->subpath == 0 && vol_is_empty(path))
-		rc = populate_volume(p, overlay, path, m->target, err);
+		rc = populate_volume(p, overlay_options, path, m->target, err);
 	if (rc == 0 && *m->subpath != 0)
 		rc = mount_subpath(p, name, m->subpath, mount_index, &path, err);
 	if (rc == 0) {
@@ -332,8 +340,8 @@ static int add_volume_mount(const struct rt_prepare_args *p, const char *overlay
 	return rc;
 }
 
-static int prepare_mounts(const struct rt_prepare_args *p, const char *overlay, struct binds *b,
-			  struct sw_error *err)
+static int prepare_mounts(const struct rt_prepare_args *p, const char *overlay_options,
+			  struct binds *b, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = p->spec->task->container;
 	int rc = 0;
@@ -342,7 +350,7 @@ static int prepare_mounts(const struct rt_prepare_args *p, const char *overlay, 
 		const Pb__Mount *m = c->mounts[i];
 
 		if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME) {
-			rc = add_volume_mount(p, overlay, m, i, b, err);
+			rc = add_volume_mount(p, overlay_options, m, i, b, err);
 		} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND) {
 			if (m->create_host_path && !sw_path_exists(m->source))
 				rc = sw_mkdir_p(m->source, 0755, err);
@@ -368,7 +376,7 @@ static int prepare_mounts(const struct rt_prepare_args *p, const char *overlay, 
 			skip |= sw_streq(c->mounts[k]->target, target);
 		m.target = (char *)target;
 		if (!skip)
-			rc = add_volume_mount(p, overlay, &m, c->n_mounts + i, b, err);
+			rc = add_volume_mount(p, overlay_options, &m, c->n_mounts + i, b, err);
 	}
 	return rc;
 }
@@ -389,7 +397,7 @@ static bool host_has_swap(void)
 static int write_runtime_config(const struct rt_prepare_args *p, const char *etc_dir,
 				const char *hostname, const struct binds *b, struct sw_error *err)
 {
-	sw_autofree char *merged = sw_asprintf("%s/merged", p->dir);
+	sw_autofree char *root_mount_point = sw_asprintf("%s/merged", p->dir);
 	sw_autofree char *cgroup = sw_asprintf("%s/%s", p->cgroup_parent, p->spec->id);
 	sw_autofree char *json = NULL;
 	struct rt_user user = {0};
@@ -398,7 +406,7 @@ static int write_runtime_config(const struct rt_prepare_args *p, const char *etc
 			       .task = p->spec->task,
 			       .image = &p->image->config,
 			       .user = &user,
-			       .rootfs = merged,
+			       .rootfs = root_mount_point,
 			       .netns = p->spec->netns,
 			       .cgroup = cgroup,
 			       .etc_dir = etc_dir,
@@ -413,7 +421,7 @@ static int write_runtime_config(const struct rt_prepare_args *p, const char *etc
 			       .host_file_limit = rt_host_file_limit(),
 			       .apparmor = rt_apparmor_profile(),
 			       .has_swap = host_has_swap(),
-			       .filters = p->filters};
+			       .seccomp_filters = p->seccomp_filters};
 	int rc = resolve_user(p, &user, err);
 
 	if (rc == 0)
@@ -424,11 +432,12 @@ static int write_runtime_config(const struct rt_prepare_args *p, const char *etc
 	return rc;
 }
 
-int rt_prepare_bundle(const struct rt_prepare_args *p, char **ret_overlay, struct sw_error *err)
+int rt_prepare_bundle(const struct rt_prepare_args *p, char **ret_overlay_options,
+		      struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = p->spec->task->container;
 	sw_autofree char *etc_dir = sw_asprintf("%s/etc", p->dir);
-	sw_autofree char *overlay = NULL;
+	sw_autofree char *overlay_options = NULL;
 	char hostname[65];
 	struct binds binds = {0};
 	int rc;
@@ -441,17 +450,17 @@ int rt_prepare_bundle(const struct rt_prepare_args *p, char **ret_overlay, struc
 		snprintf(hostname, sizeof hostname, "%.12s", p->spec->id);
 	rc = make_dirs(p, err);
 	if (rc == 0)
-		rc = build_overlay_options(p, &overlay, err);
+		rc = build_overlay_options(p, &overlay_options, err);
 	if (rc == 0)
 		rc = write_etc_files(p, etc_dir, hostname, err);
 	if (rc == 0)
-		rc = prepare_mounts(p, overlay, &binds, err);
+		rc = prepare_mounts(p, overlay_options, &binds, err);
 	if (rc == 0)
-		rc = write_secret_files(p, &binds, err);
+		rc = write_secrets_and_configs(p, &binds, err);
 	if (rc == 0)
 		rc = write_runtime_config(p, etc_dir, hostname, &binds, err);
 	free_binds(&binds);
 	if (rc == 0)
-		*ret_overlay = take_ptr(&overlay);
+		*ret_overlay_options = take_ptr(&overlay_options);
 	return rc;
 }

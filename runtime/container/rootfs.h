@@ -8,30 +8,30 @@
 
 struct rt_prepare_args {
 	const struct rt_spec *spec;
-	const char *dir;       /* state_dir/containers/ID; will be created */
-	const char *files_dir; /* run_dir/files/ID, on tmpfs; created for secrets and configs */
-	const char *shim, *cgroup_parent;
+	const char *dir;       /* the container's folder; created if it is missing */
+	const char *files_dir; /* a folder on tmpfs; created if there are secrets or configs */
+	const char *shim, *cgroup_parent; /* `shim` is the path of the swarm-shim helper program */
 	struct img_store *images;
 	struct vol_store *volumes;
-	struct rt_filter_cache *filters; /* compiled seccomp profiles, or NULL */
+	struct rt_filter_cache *seccomp_filters; /* compiled seccomp profiles, or NULL */
 	const struct img_image *image;
 };
 
 /**
- * Prepares folders, /etc files, secrets, volumes and config.json. *ret_overlay receives the
+ * Prepares folders, /etc files, secrets, volumes and config.json. *ret_overlay_options receives the
  * overlayfs mount options for the container's root; the caller frees the string.
  */
-int rt_prepare_bundle(const struct rt_prepare_args *p, char **ret_overlay,
+int rt_prepare_bundle(const struct rt_prepare_args *p, char **ret_overlay_options,
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes the temporary mounts that rt_prepare_bundle made for subfolders of volumes. Call it once
- * the OCI runtime has created the container. `dir` is the container's folder.
+ * Removes the temporary mounts that rt_prepare_bundle made for subfolders of volumes. Call this
+ * after the OCI runtime has created the container. `dir` is the container's folder.
  */
 void rt_unmount_subpaths(const char *dir);
 
 /**
- * Creates and mounts the named volumes. Call this before rt_prepare_bundle. May block on a file
- * server.
+ * Creates and mounts the named volumes. Call this before rt_prepare_bundle. It may block if a file
+ * server is unresponsive.
  */
 int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s,
 		     struct sw_error *err) SW_MUST_CHECK;

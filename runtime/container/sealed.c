@@ -1,3 +1,7 @@
+/*
+ * Keeps a sealed (unmodifiable) copy of the OCI runtime in a memfd, so that the runtime need not
+ * copy itself each time it runs. The copy is executed through a symbolic link to /proc/PID/fd/N.
+ */
 #include "runtime/container/sealed.h"
 
 #include "base/mem.h"
@@ -14,17 +18,17 @@
 #include <sys/stat.h>
 
 #ifndef MFD_EXEC
-#define MFD_EXEC 0x0010U /* Linux 6.3 */
+#define MFD_EXEC 0x0010U /* added in Linux 6.3 */
 #endif
 
 enum { SEALS = F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE };
 
 struct rt_sealed {
-	char *installed_path; /* the program on disk */
-	char *link_path;      /* the symbolic link to the copy */
-	pthread_mutex_t lock; /* guards the fields below */
-	struct stat copied;   /* the installed file's status when it was copied */
-	int fd;               /* the copy; the link contains this number, which must never change */
+	char *installed_path;     /* the program on disk */
+	char *link_path;          /* the symbolic link to the copy */
+	pthread_mutex_t lock;     /* guards the fields below */
+	struct stat stat_at_copy; /* the installed file's status when it was copied */
+	int fd; /* the copy; the link refers to it by number, so the number is fixed */
 };
 
 static bool is_unchanged(const struct stat *a, const struct stat *b)
@@ -37,11 +41,11 @@ static bool is_unchanged(const struct stat *a, const struct stat *b)
  * Copies the file into a sealed (unmodifiable) memfd. Returns the memfd, or -1 if the file can't be
  * read completely or the kernel can't execute a memfd.
  */
-static int copy_to_memfd(const char *file, struct stat *st)
+static int copy_to_memfd(const char *path, struct stat *st)
 {
-	sw_autoclose int source_fd = open(file, O_RDONLY | O_CLOEXEC);
-	const char *slash = strrchr(file, '/');
-	const char *name = slash != NULL ? slash + 1 : file;
+	sw_autoclose int source_fd = open(path, O_RDONLY | O_CLOEXEC);
+	const char *slash = strrchr(path, '/');
+	const char *name = slash != NULL ? slash + 1 : path;
 	off_t offset = 0;
 	int fd;
 
@@ -62,17 +66,17 @@ static int copy_to_memfd(const char *file, struct stat *st)
 
 struct rt_sealed *rt_sealed_new(const char *program, const char *folder)
 {
-	sw_autofree char *file = sw_find_program(program), *target = NULL;
+	sw_autofree char *path = sw_find_program(program), *target = NULL;
 	struct rt_sealed *s;
 	struct stat st;
-	int fd = file != NULL ? copy_to_memfd(file, &st) : -1;
+	int fd = path != NULL ? copy_to_memfd(path, &st) : -1;
 
 	if (fd < 0)
 		return NULL;
 	s = sw_new(struct rt_sealed);
-	s->link_path = sw_asprintf("%s%s", folder, strrchr(file, '/'));
-	s->installed_path = take_ptr(&file);
-	s->copied = st;
+	s->link_path = sw_asprintf("%s%s", folder, strrchr(path, '/'));
+	s->installed_path = take_ptr(&path);
+	s->stat_at_copy = st;
 	s->fd = fd;
 	pthread_mutex_init(&s->lock, NULL);
 	target = sw_asprintf("/proc/%d/fd/%d", (int)getpid(), fd);
@@ -93,12 +97,12 @@ void rt_sealed_refresh(struct rt_sealed *s)
 	struct stat st;
 
 	pthread_mutex_lock(&s->lock);
-	if (stat(s->installed_path, &st) == 0 && !is_unchanged(&st, &s->copied)) {
+	if (stat(s->installed_path, &st) == 0 && !is_unchanged(&st, &s->stat_at_copy)) {
 		sw_autoclose int fd = copy_to_memfd(s->installed_path, &st);
 
 		/* dup3 is atomic, so a concurrent exec finds either the old copy or the new one. */
 		if (fd >= 0 && dup3(fd, s->fd, O_CLOEXEC) >= 0)
-			s->copied = st;
+			s->stat_at_copy = st;
 	}
 	pthread_mutex_unlock(&s->lock);
 }

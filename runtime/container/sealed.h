@@ -4,18 +4,18 @@
  *
  * crun and runc insist on running from a file that no container can write to. Whenever they are
  * started from their installed file, they make a sealed copy and re-execute themselves from it.
- * That doubles the cost of `start`, `exec` and every health check. Starting them from our own copy
- * avoids this.
+ * That doubles the cost of their `start` and `exec` commands, and thus of every health check.
+ * Starting them from our own copy avoids this.
  */
 #pragma once
 
 struct rt_sealed;
 
 /**
- * Copies `program` (a name or a path) into memory, and creates a symbolic link to the copy in
- * `folder`, under the program's name. The link works for as long as this process lives. Returns
- * NULL if that is impossible (no such program, or the kernel can't run programs from memory); in
- * that case, run the installed program instead.
+ * Copies `program` (a name or a path) into memory, and creates a symbolic link that points to the
+ * copy. The link is placed in `folder` and named after the program. It works for as long as this
+ * process lives. Returns NULL on failure (no such program, or the kernel can't run programs from
+ * memory); the caller should then run the installed program.
  */
 struct rt_sealed *rt_sealed_new(const char *program, const char *folder);
 

@@ -397,7 +397,7 @@ static const struct {
 	{"CAP_PERFMON", {"perf_event_open"}},
 };
 
-/* Allowed execution domains (personality(2)). */
+/* The arguments that are allowed for personality(2). */
 static const json_int_t personalities[] = {0x0, 0x0008, 0x20000, 0x20008, 0xffffffff};
 
 enum {
@@ -444,8 +444,8 @@ static void add_conditional_rules(const json_t *caps, json_t *rules)
 					       arg_condition(personalities[i], 0, "SCMP_CMP_EQ")));
 	/*
 	 * All address families are allowed except AF_ALG (the kernel's crypto API) and AF_VSOCK
-	 * (which reaches the hypervisor). The three rules allow the numbers below, between and
-	 * above those two.
+	 * (which reaches the hypervisor). The three rules allow families that are less than AF_ALG,
+	 * between the two, and greater than AF_VSOCK.
 	 */
 	json_array_append_new(rules, new_rule(single_name_array("socket"), "SCMP_ACT_ALLOW",
 					      arg_condition(FAMILY_ALG, 0, "SCMP_CMP_LT")));

@@ -33,11 +33,12 @@ struct rt_plan {
 	char *const *env; /* extra NAME=value pairs, which override all others; may be NULL */
 	const struct rt_mount *mounts; /* the bind mounts; tmpfs mounts come from `task` */
 	size_t n_mounts;
-	bool cgroup_v2, has_swap;        /* properties of the host */
-	const char *apparmor;            /* AppArmor profile, or NULL */
-	uint64_t host_caps;              /* from rt_host_caps */
-	uint64_t host_file_limit;        /* from rt_host_file_limit */
-	struct rt_filter_cache *filters; /* if NULL, the runtime compiles the seccomp profile */
+	bool cgroup_v2, has_swap; /* properties of the host */
+	const char *apparmor;     /* AppArmor profile, or NULL */
+	uint64_t host_caps;       /* from rt_host_caps */
+	uint64_t host_file_limit; /* from rt_host_file_limit */
+	struct rt_filter_cache
+		*seccomp_filters; /* if NULL, the runtime compiles the seccomp profile */
 };
 
 /** Generates config.json and stores its text in *ret, which the caller frees. */

@@ -111,7 +111,7 @@ static void put_record(const struct rt_spec *spec, struct sw_buf *out)
 
 	if (rt_record_from_spec(&r, spec, DEFAULT_LOG_SIZE, DEFAULT_LOG_FILES, NULL) == 0)
 		sw_buf_addf(out, "stop signal %d, grace %d ms\nkeep %d log files of %d bytes\n",
-			    r.stop_signal, (int)r.grace_ms, r.keep_log ? r.log_max_files : 0,
+			    r.stop_signal, (int)r.grace_ms, r.logging_enabled ? r.log_max_files : 0,
 			    (int)r.log_max_size);
 	rt_record_fini(&r);
 }

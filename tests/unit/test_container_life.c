@@ -252,8 +252,8 @@ static void do_read(char *args)
 	sw_autoclose int root_fd = -1;
 	sw_autofree char *text = NULL;
 
-	if (check_result(rt_inside_open_root(container, &root_fd, &last_error)))
-		sandbox_print("\"%s\"", text = rt_inside_read_file(container, root_fd, args));
+	if (check_result(rt_container_open_root(container, &root_fd, &last_error)))
+		sandbox_print("\"%s\"", text = rt_container_read_file(container, root_fd, args));
 }
 
 /* ---- attached clients ---- */

@@ -314,7 +314,7 @@ static void only_a_confined_container_gets_a_compiled_seccomp_filter(void **stat
 
 	(void)state;
 	fixture_init(&f);
-	f.plan.filters = filters;
+	f.plan.seccomp_filters = filters;
 	config = make_config(&f);
 	program = rt_filter_cache_get(filters, json_at(config, "linux.seccomp"));
 	assert_string_equal(json_string_value(json_object_get(json_at(config, "annotations"),

@@ -102,7 +102,7 @@ static void reading_from_a_container_opens_no_special_file(void **state)
 	(void)state;
 	skip_unless_inotify_ignores_o_path();
 	root_fd = open(root_dir, O_PATH | O_CLOEXEC);
-	text = rt_inside_read_file(&c, root_fd, "/etc/passwd");
+	text = rt_container_read_file(&c, root_fd, "/etc/passwd");
 	assert_string_equal(text, "");
 	assert_false(was_opened());
 }

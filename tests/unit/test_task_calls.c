@@ -104,7 +104,7 @@ const char *rt_log_path(const struct rt_container *c)
 	return "./log";
 }
 
-int rt_inside_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_container_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	(void)c;
 	if (script_injected_error("enter", err) != 0)
@@ -113,9 +113,9 @@ int rt_inside_open_root(const struct rt_container *c, int *ret_fd, struct sw_err
 	return 0;
 }
 
-int rt_inside_open_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_container_open_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
-	return rt_inside_open_root(c, ret_fd, err);
+	return rt_container_open_root(c, ret_fd, err);
 }
 
 int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,

@@ -25,7 +25,7 @@ struct rt_container *tasks_created_or_running_container(const struct tasks *task
 	return (struct rt_container *)&error_text; /* any non-NULL pointer will do */
 }
 
-int rt_inside_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_container_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	(void)c, (void)err;
 	*ret_fd = open("/", O_PATH | O_CLOEXEC);

@@ -28,7 +28,7 @@ struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t
 	return (struct rt_container *)&process;
 }
 
-int rt_inside_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_container_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	(void)c, (void)err;
 	*ret_fd = -1;

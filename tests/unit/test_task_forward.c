@@ -27,7 +27,7 @@ struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t
 	return (struct rt_container *)&task_server;
 }
 
-int rt_inside_open_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_container_open_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	(void)c, (void)err;
 	*ret_fd = dup(task_server.netns_fd);
