@@ -1,7 +1,8 @@
 // links: consensus
 /*
- * Tests Raft members with the real libraft, SQLite and event loop: replication, membership, damaged
- * storage and recovery. The transport is an in-process queue.
+ * Tests the consensus module (`cons`): replication, membership, damaged storage and recovery. The
+ * Raft members use the real libraft, SQLite and event loop, but they all run in this process and
+ * exchange their messages (frames) in memory.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -24,17 +25,20 @@
 
 enum { MAX_MEMBERS = 4, WAIT_MS = 20000 };
 
-/* A state machine that counts its entries and keeps an order-dependent digest of them. */
-struct machine {
+/*
+ * The state of a member's state machine (FSM): a count and an order-dependent digest of the entries
+ * that have been applied.
+ */
+struct fsm_state {
 	uint64_t count, digest;
 };
 
 struct member {
 	struct cons *cons;
-	struct machine machine;
+	struct fsm_state fsm_state;
 	char dir[200];
 	bool partitioned; /* no frame is sent or received */
-	bool failed;      /* a fatal error was reported */
+	bool had_fatal_error;
 	unsigned n_restores;
 };
 
@@ -54,12 +58,12 @@ static void fsm_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
 	struct member *m = arg;
 
 	assert_true(index > 0);
-	m->machine.count++;
-	m->machine.digest = update_digest(m->machine.digest, data, n);
+	m->fsm_state.count++;
+	m->fsm_state.digest = update_digest(m->fsm_state.digest, data, n);
 }
 
 struct snapshot_reader {
-	struct machine machine;
+	struct fsm_state fsm_state;
 	size_t offset;
 };
 
@@ -73,7 +77,7 @@ static void *fsm_snapshot_begin(void *arg)
 	struct snapshot_reader *s = sw_new(struct snapshot_reader);
 
 	n_snapshots_begun++;
-	s->machine = ((struct member *)arg)->machine;
+	s->fsm_state = ((struct member *)arg)->fsm_state;
 	return s;
 }
 
@@ -83,8 +87,8 @@ static size_t fsm_snapshot_next(void *snapshot, uint8_t *buf, size_t cap)
 	size_t n = 0;
 
 	for (; n < cap && s->offset < SNAPSHOT_SIZE; n++, s->offset++)
-		buf[n] = s->offset < sizeof s->machine ? ((uint8_t *)&s->machine)[s->offset]
-						       : (uint8_t)s->offset;
+		buf[n] = s->offset < sizeof s->fsm_state ? ((uint8_t *)&s->fsm_state)[s->offset]
+							 : (uint8_t)s->offset;
 	return n;
 }
 
@@ -101,7 +105,7 @@ static int fsm_restore(void *arg, uint64_t index, const uint8_t *data, size_t n,
 	(void)index;
 	if (n != SNAPSHOT_SIZE || data[n - 1] != (uint8_t)(n - 1))
 		return sw_fail(err, SW_ECORRUPT, "not our snapshot");
-	memcpy(&m->machine, data, sizeof m->machine);
+	memcpy(&m->fsm_state, data, sizeof m->fsm_state);
 	m->n_restores++;
 	return 0;
 }
@@ -111,15 +115,18 @@ static void member_on_fatal(void *arg, const struct sw_error *err)
 	struct member *m = arg;
 
 	(void)err;
-	m->failed = true;
+	m->had_fatal_error = true;
 }
 
-/* Frames in flight. As with a socket, they arrive when the loop polls for input. */
+/*
+ * A queue of frames in flight. As with a socket, they arrive when the loop polls for input. Unless
+ * a test opens the queue, frames are delivered immediately.
+ */
 static struct {
 	uv_poll_t poll;
-	int fd; /* an eventfd; while it is 0 (before wire_open), frames are delivered at once */
+	int fd; /* an eventfd, or 0 if the queue is not open */
 	struct sw_list frames;
-} wire;
+} queue;
 
 struct frame {
 	struct sw_list link;
@@ -137,14 +144,14 @@ static void deliver(uint64_t from, uint64_t to, const uint8_t *p, size_t n)
 		cons_receive(members[to].cons, from, address, p, n);
 }
 
-static void wire_on_input(uv_poll_t *p, int status, int events)
+static void queue_on_input(uv_poll_t *p, int status, int events)
 {
 	uint64_t count;
 
 	(void)p, (void)status, (void)events;
-	assert_int_equal(read(wire.fd, &count, sizeof count), sizeof count);
-	while (!sw_list_empty(&wire.frames)) {
-		struct frame *f = sw_list_entry(wire.frames.next, struct frame, link);
+	assert_int_equal(read(queue.fd, &count, sizeof count), sizeof count);
+	while (!sw_list_empty(&queue.frames)) {
+		struct frame *f = sw_list_entry(queue.frames.next, struct frame, link);
 
 		sw_list_remove(&f->link);
 		deliver(f->from, f->to, f->data, f->len);
@@ -152,24 +159,24 @@ static void wire_on_input(uv_poll_t *p, int status, int events)
 	}
 }
 
-static void wire_open(void)
+static void queue_open(void)
 {
-	sw_list_init(&wire.frames);
-	wire.fd = eventfd(0, EFD_NONBLOCK);
-	assert_true(wire.fd > 0);
-	uv_poll_init(&loop, &wire.poll, wire.fd);
-	uv_poll_start(&wire.poll, UV_READABLE, wire_on_input);
+	sw_list_init(&queue.frames);
+	queue.fd = eventfd(0, EFD_NONBLOCK);
+	assert_true(queue.fd > 0);
+	uv_poll_init(&loop, &queue.poll, queue.fd);
+	uv_poll_start(&queue.poll, UV_READABLE, queue_on_input);
 }
 
-static void wire_close(void)
+static void queue_close(void)
 {
-	if (wire.fd == 0)
+	if (queue.fd == 0)
 		return;
-	uv_close((uv_handle_t *)&wire.poll, NULL);
+	uv_close((uv_handle_t *)&queue.poll, NULL);
 	uv_run(&loop, UV_RUN_NOWAIT);
-	close(wire.fd);
-	wire.fd = 0;
-	sw_list_each_safe (l, &wire.frames)
+	close(queue.fd);
+	queue.fd = 0;
+	sw_list_each_safe (l, &queue.frames)
 		free(sw_list_entry(l, struct frame, link));
 }
 
@@ -183,7 +190,7 @@ static bool member_send(void *arg, uint64_t to, const char *address, const uint8
 	if (to > MAX_MEMBERS || members[to].cons == NULL || members[to].partitioned ||
 	    m->partitioned)
 		return false;
-	if (wire.fd == 0) {
+	if (queue.fd == 0) {
 		deliver(from, to, p, n);
 		return true;
 	}
@@ -192,8 +199,8 @@ static bool member_send(void *arg, uint64_t to, const char *address, const uint8
 	f->to = to;
 	f->len = n;
 	memcpy(f->data, p, n);
-	sw_list_append(&wire.frames, &f->link);
-	assert_int_equal(write(wire.fd, &one, sizeof one), sizeof one);
+	sw_list_append(&queue.frames, &f->link);
+	assert_int_equal(write(queue.fd, &one, sizeof one), sizeof one);
 	return true;
 }
 
@@ -214,8 +221,8 @@ static int try_start_member(int id, struct sw_error *err)
 					.on_fatal = member_on_fatal,
 					.arg = m};
 	options.transport = (struct cons_transport){.send = member_send, .arg = m};
-	m->machine = (struct machine){0};
-	m->partitioned = m->failed = false;
+	m->fsm_state = (struct fsm_state){0};
+	m->partitioned = m->had_fatal_error = false;
 	m->n_restores = 0;
 	return cons_open(&loop, &options, &m->cons, err);
 }
@@ -284,33 +291,33 @@ static bool has_leader(void *arg)
 	return find_leader() != 0;
 }
 
-/* Counts the answers to outstanding requests. */
-struct waiter {
+/* Counts the answers to a set of requests. */
+struct answer_tally {
 	int n_answered, n_failed, n_expected, last_status;
 };
 
 static void request_on_done(void *arg, int status, uint64_t index)
 {
-	struct waiter *waiter = arg;
+	struct answer_tally *answers = arg;
 
-	waiter->n_answered++;
-	waiter->last_status = status;
-	waiter->n_failed += status != 0;
+	answers->n_answered++;
+	answers->last_status = status;
+	answers->n_failed += status != 0;
 	if (status == 0)
 		assert_true(index > 0);
 }
 
 static bool all_answered(void *arg)
 {
-	struct waiter *waiter = arg;
+	struct answer_tally *answers = arg;
 
-	return waiter->n_answered == waiter->n_expected;
+	return answers->n_answered == answers->n_expected;
 }
 
 /* Proposes `n` entries of `size` bytes on member `id`, and waits until all have succeeded. */
 static void propose(int id, int n, size_t size)
 {
-	struct waiter waiter = {.n_expected = n};
+	struct answer_tally answers = {.n_expected = n};
 	uint8_t *p = sw_alloc(size + 1);
 	int sent = 0;
 
@@ -319,37 +326,37 @@ static void propose(int id, int n, size_t size)
 
 		for (; sent < n && sent < batch_start + 500; sent++) {
 			memset(p, sent, size);
-			cons_propose(members[id].cons, p, size, request_on_done, &waiter);
+			cons_propose(members[id].cons, p, size, request_on_done, &answers);
 		}
-		waiter.n_expected = sent;
-		assert_true(run_until(all_answered, &waiter));
+		answers.n_expected = sent;
+		assert_true(run_until(all_answered, &answers));
 	}
-	assert_int_equal(waiter.n_failed, 0);
+	assert_int_equal(answers.n_failed, 0);
 	free(p);
 }
 
-/* Whether the state of every reachable member equals `arg`, a struct machine. */
+/* Whether the state of every reachable member equals `arg`, a struct fsm_state. */
 static bool all_have_converged(void *arg)
 {
-	struct machine *expected = arg;
+	struct fsm_state *expected = arg;
 
 	for (int i = 1; i <= MAX_MEMBERS; i++)
 		if (members[i].cons != NULL && !members[i].partitioned &&
-		    memcmp(&members[i].machine, expected, sizeof *expected) != 0)
+		    memcmp(&members[i].fsm_state, expected, sizeof *expected) != 0)
 			return false;
 	return true;
 }
 
 static void add_member(int leader, int id)
 {
-	struct waiter waiter = {.n_expected = 1};
+	struct answer_tally answers = {.n_expected = 1};
 	char address[32];
 
 	snprintf(address, sizeof address, "m%d:1", id);
 	start_member(id);
-	cons_add_member(members[leader].cons, (uint64_t)id, address, request_on_done, &waiter);
-	assert_true(run_until(all_answered, &waiter));
-	assert_int_equal(waiter.last_status, 0);
+	cons_add_member(members[leader].cons, (uint64_t)id, address, request_on_done, &answers);
+	assert_true(run_until(all_answered, &answers));
+	assert_int_equal(answers.last_status, 0);
 }
 
 static int setup(void **state)
@@ -365,7 +372,7 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-	wire_close();
+	queue_close();
 	(void)state;
 	for (int i = 1; i <= MAX_MEMBERS; i++)
 		if (members[i].cons != NULL)
@@ -402,7 +409,7 @@ static void a_second_bootstrap_is_refused(void **state)
 static void a_killed_member_recovers_from_its_disk(void **state)
 {
 	int fds[2], status;
-	struct machine saved = {0};
+	struct fsm_state saved = {0};
 	pid_t pid;
 
 	(void)state;
@@ -416,7 +423,7 @@ static void a_killed_member_recovers_from_its_disk(void **state)
 		for (size_t size = 0; size <= 64; size++)
 			propose(1, 1, size);
 		propose(1, 3, 100 * 1024);
-		if (write(fds[1], &members[1].machine, sizeof saved) != sizeof saved)
+		if (write(fds[1], &members[1].fsm_state, sizeof saved) != sizeof saved)
 			_exit(1);
 		raise(SIGKILL);
 	}
@@ -427,7 +434,7 @@ static void a_killed_member_recovers_from_its_disk(void **state)
 	assert_int_equal(saved.count, 1000 + 65 + 3);
 	start_member(1);
 	assert_true(run_until(has_leader, NULL));
-	assert_memory_equal(&members[1].machine, &saved, sizeof saved);
+	assert_memory_equal(&members[1].fsm_state, &saved, sizeof saved);
 	propose(1, 10, 10);
 }
 
@@ -462,7 +469,7 @@ static void a_database_with_a_flipped_bit_is_refused(void **state)
 {
 	struct stat st;
 	char path[300];
-	int refusals = 0, tries = 0;
+	int n_refused = 0, n_attempts = 0;
 
 	(void)state;
 	start_first_member();
@@ -474,23 +481,23 @@ static void a_database_with_a_flipped_bit_is_refused(void **state)
 	 * Damage to an unused database page goes unnoticed, so the member may start. If it does,
 	 * all entries must be intact.
 	 */
-	for (off_t offset = 300; offset < st.st_size; offset += st.st_size / 20, tries++) {
+	for (off_t offset = 300; offset < st.st_size; offset += st.st_size / 20, n_attempts++) {
 		struct sw_error err = {0};
 
 		flip_bits("raft.db", offset, 0x40);
 		if (try_start_member(1, &err) != 0) {
 			members[1].cons = NULL;
 			assert_true(err.msg[0] != 0);
-			refusals++;
+			n_refused++;
 		} else {
 			assert_true(run_until(has_leader, NULL));
-			assert_int_equal(members[1].machine.count, 200);
+			assert_int_equal(members[1].fsm_state.count, 200);
 			stop_member(1);
 		}
 		uv_run(&loop, UV_RUN_DEFAULT);
 		flip_bits("raft.db", offset, 0x40);
 	}
-	assert_true(refusals > tries / 2);
+	assert_true(n_refused > n_attempts / 2);
 }
 
 static void a_member_does_not_start_if_its_wal_is_missing(void **state)
@@ -537,9 +544,9 @@ static void a_member_does_not_start_if_its_database_is_missing(void **state)
 }
 
 /*
- * If the log is corrupt, the error message advises discarding it and joining again. It must not do
- * so if the log is merely from a later release: if all managers had been downgraded, following that
- * advice would destroy the cluster's state.
+ * For a corrupt log, the error message tells the operator to discard the log and rejoin the
+ * cluster. A log from a later release needs different advice: if every member had been downgraded,
+ * discarding their logs would destroy the cluster's state.
  */
 static void a_log_written_by_a_later_release_is_refused_but_kept(void **state)
 {
@@ -554,7 +561,7 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 {
 	int old_leader;
 	uint64_t start_ms;
-	struct waiter waiter = {.n_expected = 1};
+	struct answer_tally answers = {.n_expected = 1};
 
 	(void)state;
 	start_first_member();
@@ -562,10 +569,10 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 	add_member(1, 2);
 	add_member(1, 3);
 	propose(1, 500, 100);
-	assert_true(run_until(all_have_converged, &members[1].machine));
-	cons_barrier(members[1].cons, request_on_done, &waiter);
-	assert_true(run_until(all_answered, &waiter));
-	assert_int_equal(waiter.last_status, 0);
+	assert_true(run_until(all_have_converged, &members[1].fsm_state));
+	cons_barrier(members[1].cons, request_on_done, &answers);
+	assert_true(run_until(all_answered, &answers));
+	assert_int_equal(answers.last_status, 0);
 
 	/*
 	 * The leader stops: the others notice the broken connection and do not wait for a timeout.
@@ -578,14 +585,14 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 	propose(find_leader(), 50, 100);
 
 	start_member(old_leader);
-	assert_true(run_until(all_have_converged, &members[find_leader()].machine));
+	assert_true(run_until(all_have_converged, &members[find_leader()].fsm_state));
 
-	waiter = (struct waiter){.n_expected = 1};
+	answers = (struct answer_tally){.n_expected = 1};
 	old_leader = find_leader();
 	cons_remove_member(members[old_leader].cons, (uint64_t)(old_leader % 3 + 1),
-			   request_on_done, &waiter);
-	assert_true(run_until(all_answered, &waiter));
-	assert_int_equal(waiter.last_status, 0);
+			   request_on_done, &answers);
+	assert_true(run_until(all_answered, &answers));
+	assert_int_equal(answers.last_status, 0);
 	propose(old_leader, 10, 10);
 	{
 		struct cons_member list[8];
@@ -615,7 +622,7 @@ static void a_stall_of_the_host_does_not_cause_an_election(void **state)
 	add_member(1, 2);
 	add_member(1, 3);
 	leader = find_leader();
-	wire_open();
+	queue_open();
 	for (int i = 0; i < 5; i++) {
 		deadline_ms = sw_mono_ms() + 150;
 		run_until(time_is_up, NULL);
@@ -628,26 +635,26 @@ static void a_stall_of_the_host_does_not_cause_an_election(void **state)
 }
 
 /* The uncommitted entries of a partitioned leader are replaced by those of the next leader. */
-static void a_replaced_proposal_is_not_reported_as_written(void **state)
+static void a_replaced_proposal_is_not_reported_as_committed(void **state)
 {
-	struct waiter waiter = {.n_expected = 1};
+	struct answer_tally answers = {.n_expected = 1};
 
 	(void)state;
 	start_first_member();
 	add_member(1, 2);
 	add_member(1, 3);
 	propose(1, 10, 10);
-	assert_true(run_until(all_have_converged, &members[1].machine));
+	assert_true(run_until(all_have_converged, &members[1].fsm_state));
 	members[1].partitioned = true;
-	cons_propose(members[1].cons, (const uint8_t *)"lost", 4, request_on_done, &waiter);
+	cons_propose(members[1].cons, (const uint8_t *)"lost", 4, request_on_done, &answers);
 	cons_peer_lost(members[2].cons, 1);
 	cons_peer_lost(members[3].cons, 1);
 	assert_true(run_until(has_leader, NULL));
 	propose(find_leader(), 10, 10);
 	members[1].partitioned = false;
-	assert_true(run_until(all_answered, &waiter));
-	assert_int_equal(waiter.last_status, SW_EUNKNOWN);
-	assert_true(run_until(all_have_converged, &members[find_leader()].machine));
+	assert_true(run_until(all_answered, &answers));
+	assert_int_equal(answers.last_status, SW_EUNKNOWN);
+	assert_true(run_until(all_have_converged, &members[find_leader()].fsm_state));
 }
 
 /*
@@ -672,12 +679,12 @@ static void leadership_is_transferred_on_request(void **state)
 
 static void set_member_address(int id, const char *address)
 {
-	struct waiter waiter = {.n_expected = 1};
+	struct answer_tally answers = {.n_expected = 1};
 
 	cons_add_member(members[find_leader()].cons, (uint64_t)id, address, request_on_done,
-			&waiter);
-	assert_true(run_until(all_answered, &waiter));
-	assert_int_equal(waiter.last_status, 0);
+			&answers);
+	assert_true(run_until(all_answered, &answers));
+	assert_int_equal(answers.last_status, 0);
 }
 
 /* Returns the address of member `id` as the leader knows it. There must be three members. */
@@ -713,7 +720,7 @@ static void members_can_change_their_addresses(void **state)
 	set_member_address(3, "m2:1");
 	assert_string_equal(address_of(3, buf), "m2:1");
 	propose(find_leader(), 10, 10);
-	assert_true(run_until(all_have_converged, &members[find_leader()].machine));
+	assert_true(run_until(all_have_converged, &members[find_leader()].fsm_state));
 }
 
 static bool has_three_members(void *arg)
@@ -724,7 +731,8 @@ static bool has_three_members(void *arg)
 }
 
 /*
- * Members 2 and 3 must be able to find each other while member 1, which created the group, is down.
+ * A member that restarts alone must know all the others. Otherwise members 2 and 3 could not find
+ * each other while member 1, which created the cluster, is down.
  */
 static void the_members_are_known_before_there_is_a_leader(void **state)
 {
@@ -733,32 +741,32 @@ static void the_members_are_known_before_there_is_a_leader(void **state)
 	add_member(1, 2);
 	add_member(1, 3);
 	propose(1, 10, 10);
-	assert_true(run_until(all_have_converged, &members[1].machine));
+	assert_true(run_until(all_have_converged, &members[1].fsm_state));
 	for (int i = 1; i <= 3; i++)
 		stop_member(i);
 	start_member(2);
 	assert_true(run_until(has_three_members, members[2].cons));
 }
 
-static bool has_failed(void *arg)
+static bool has_had_fatal_error(void *arg)
 {
-	return ((struct member *)arg)->failed;
+	return ((struct member *)arg)->had_fatal_error;
 }
 
-static void a_removed_member_is_notified(void **state)
+static void a_removed_member_gets_a_fatal_error(void **state)
 {
-	struct waiter waiter = {.n_expected = 1};
+	struct answer_tally answers = {.n_expected = 1};
 
 	(void)state;
 	start_first_member();
 	add_member(1, 2);
 	add_member(1, 3);
 	members[3].partitioned = true;
-	cons_remove_member(members[1].cons, 3, request_on_done, &waiter);
-	assert_true(run_until(all_answered, &waiter));
-	assert_int_equal(waiter.last_status, 0);
+	cons_remove_member(members[1].cons, 3, request_on_done, &answers);
+	assert_true(run_until(all_answered, &answers));
+	assert_int_equal(answers.last_status, 0);
 	members[3].partitioned = false;
-	assert_true(run_until(has_failed, &members[3]));
+	assert_true(run_until(has_had_fatal_error, &members[3]));
 }
 
 static void a_member_that_was_partitioned_catches_up_from_a_snapshot(void **state)
@@ -770,18 +778,19 @@ static void a_member_that_was_partitioned_catches_up_from_a_snapshot(void **stat
 	members[3].partitioned = true;
 	propose(1, 20000, 20);
 	members[3].partitioned = false;
-	assert_true(run_until(all_have_converged, &members[1].machine));
+	assert_true(run_until(all_have_converged, &members[1].fsm_state));
 	assert_true(members[3].n_restores > 0);
 	/* After a restart, the member restores the snapshot from its own disk. */
 	stop_member(3);
 	start_member(3);
 	assert_int_equal(members[3].n_restores, 1);
-	assert_true(run_until(all_have_converged, &members[1].machine));
+	assert_true(run_until(all_have_converged, &members[1].fsm_state));
 	propose(find_leader(), 10, 10);
-	assert_true(run_until(all_have_converged, &members[find_leader()].machine));
+	assert_true(run_until(all_have_converged, &members[find_leader()].fsm_state));
 }
 
-static void a_log_that_is_smaller_than_the_state_is_not_compacted(void **state)
+/* The first snapshot is larger than all the later entries together, so no second one is taken. */
+static void a_log_smaller_than_the_last_snapshot_is_not_compacted(void **state)
 {
 	(void)state;
 	start_first_member();
@@ -790,6 +799,10 @@ static void a_log_that_is_smaller_than_the_state_is_not_compacted(void **state)
 	assert_int_equal(n_snapshots_begun, 1);
 }
 
+/*
+ * Recovery forms a new Raft group, and advances the log index by 2^32. This callback then applies
+ * one extra entry.
+ */
 static void recovery_on_new_group(void *arg, uint64_t index)
 {
 	assert_true(index > (uint64_t)1 << 32);
@@ -807,50 +820,51 @@ static int recover_member(int id, struct sw_error *err)
 				     .arg = m};
 	char address[32];
 
-	m->machine = (struct machine){0};
+	m->fsm_state = (struct fsm_state){0};
 	snprintf(address, sizeof address, "m%d:1", id);
 	return cons_recover(m->dir, (uint64_t)id, address, &fsm, recovery_on_new_group, err);
 }
 
-static bool only_the_old_majority_has_failed(void *arg)
+static bool only_old_majority_had_fatal_errors(void *arg)
 {
-	return members[1].failed && members[2].failed && !((struct member *)arg)->failed;
+	return members[1].had_fatal_error && members[2].had_fatal_error &&
+	       !((struct member *)arg)->had_fatal_error;
 }
 
-static void the_last_of_three_members_can_recover_the_cluster(void **state)
+static void a_sole_surviving_member_can_recover_the_cluster(void **state)
 {
 	struct sw_error err = {0};
-	struct machine saved;
+	struct fsm_state saved;
 
 	(void)state;
 	start_first_member();
 	add_member(1, 2);
 	add_member(1, 3);
 	propose(1, 9000, 20); /* enough for a snapshot */
-	assert_true(run_until(all_have_converged, &members[1].machine));
-	saved = members[1].machine;
+	assert_true(run_until(all_have_converged, &members[1].fsm_state));
+	saved = members[1].fsm_state;
 	for (int i = 1; i <= 3; i++)
 		stop_member(i);
 
 	assert_int_equal(recover_member(3, &err), 0);
-	assert_int_equal(members[3].machine.count, saved.count + 1);
+	assert_int_equal(members[3].fsm_state.count, saved.count + 1);
 	start_member(3);
 	assert_true(run_until(has_leader, NULL));
-	assert_int_equal(members[3].machine.count, saved.count + 1);
-	assert_int_equal(members[3].machine.digest,
+	assert_int_equal(members[3].fsm_state.count, saved.count + 1);
+	assert_int_equal(members[3].fsm_state.digest,
 			 update_digest(saved.digest, (const uint8_t *)"new", 3));
 	propose(3, 10, 10);
 
 	/* The old majority returns, but its members stop with a fatal error. */
 	start_member(1);
 	start_member(2);
-	assert_true(run_until(only_the_old_majority_has_failed, &members[3]));
+	assert_true(run_until(only_old_majority_had_fatal_errors, &members[3]));
 	assert_int_equal(find_leader(), 3);
 	stop_member(1);
 	stop_member(2);
 	add_member(3, 4);
 	propose(3, 10, 10);
-	assert_true(run_until(all_have_converged, &members[3].machine));
+	assert_true(run_until(all_have_converged, &members[3].fsm_state));
 }
 
 static void a_node_that_was_never_a_member_cannot_recover_the_cluster(void **state)
@@ -874,7 +888,7 @@ static void the_log_is_kept_if_a_snapshot_cannot_be_written(void **state)
 {
 	sw_autofree char *key = sw_asprintf("%s/key", members[1].dir),
 			 *hidden_key = sw_asprintf("%s/key", base_dir);
-	struct machine saved;
+	struct fsm_state saved;
 
 	(void)state;
 	start_first_member();
@@ -882,7 +896,7 @@ static void the_log_is_kept_if_a_snapshot_cannot_be_written(void **state)
 	assert_int_equal(rename(key, hidden_key), 0); /* each snapshot reads the key again */
 	propose(1, 30000, 10);
 	assert_true(run_until(has_retried_snapshot, NULL));
-	saved = members[1].machine;
+	saved = members[1].fsm_state;
 	stop_member(1);
 	assert_int_equal(rename(hidden_key, key), 0);
 	start_member(1);
@@ -908,7 +922,7 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_stall_of_the_host_does_not_cause_an_election,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_replaced_proposal_is_not_reported_as_written,
+		cmocka_unit_test_setup_teardown(a_replaced_proposal_is_not_reported_as_committed,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(leadership_is_transferred_on_request, setup,
 						teardown),
@@ -916,12 +930,13 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(the_members_are_known_before_there_is_a_leader,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_removed_member_is_notified, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_removed_member_gets_a_fatal_error, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(
 			a_member_that_was_partitioned_catches_up_from_a_snapshot, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_log_that_is_smaller_than_the_state_is_not_compacted, setup, teardown),
-		cmocka_unit_test_setup_teardown(the_last_of_three_members_can_recover_the_cluster,
+			a_log_smaller_than_the_last_snapshot_is_not_compacted, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_sole_surviving_member_can_recover_the_cluster,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_node_that_was_never_a_member_cannot_recover_the_cluster, setup, teardown),

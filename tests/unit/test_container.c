@@ -1,8 +1,8 @@
 // links: container
 /*
- * Tests the container runtime without real containers: recovery of a container that exited under an
- * earlier agent, the reset before a restart, and the queue of operations. The tests share one
- * fixture and run in order.
+ * Tests the container module (`rt`) without running real containers. It covers recovering a
+ * container that exited while the agent was down, resetting a container before a restart, and
+ * queuing operations. The tests share one fixture and run in order.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -35,7 +35,7 @@ static struct {
 	struct vol_store *volumes;
 	struct rt *rt;
 	struct rt_container *exited_container;
-	struct rt_exit exit;
+	struct rt_exit exit_info;
 	bool reset_done;
 } fixture;
 
@@ -63,7 +63,7 @@ static void container_on_exit(struct rt_container *c, const struct rt_exit *e, v
 {
 	(void)ctx;
 	fixture.exited_container = c;
-	fixture.exit = *e;
+	fixture.exit_info = *e;
 }
 
 static void container_on_reset(struct rt_container *c, const struct sw_error *err, void *ctx)
@@ -127,16 +127,16 @@ static int setup(void **state)
 	return rt_open(&fixture.loop, &options, fixture.images, fixture.volumes, &fixture.rt, &err);
 }
 
-/* The loop is left open, because there is no way to free the runtime that uses it. */
+/* The loop is left open, because fixture.rt uses it and cannot be freed. */
 static int teardown(void **state)
 {
-	sw_autofree char *files = path_of("run/files");
+	sw_autofree char *secrets_root = path_of("run/files");
 	struct sw_error err;
 
 	(void)state;
 	img_store_close(fixture.images);
 	vol_close(fixture.volumes);
-	umount2(files, MNT_DETACH);
+	umount2(secrets_root, MNT_DETACH);
 	return sw_remove_tree(fixture.dir, &err);
 }
 
@@ -156,11 +156,11 @@ static void a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log(void *
 	while (fixture.exited_container == NULL)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_string_equal(rt_id(fixture.exited_container), "web1");
-	assert_int_equal(fixture.exit.code, 3);
-	assert_int_equal(fixture.exit.at_ms, 1234);
-	sw_autofree char *secrets = path_of("run/files/web1");
+	assert_int_equal(fixture.exit_info.code, 3);
+	assert_int_equal(fixture.exit_info.at_ms, 1234);
+	sw_autofree char *secrets_dir = path_of("run/files/web1");
 
-	assert_int_equal(sw_mkdir_p(secrets, 0700, &err), 0);
+	assert_int_equal(sw_mkdir_p(secrets_dir, 0700, &err), 0);
 	assert_int_equal(rt_reset(fixture.exited_container, container_on_reset, NULL, &err), 0);
 	while (!fixture.reset_done)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
@@ -169,7 +169,7 @@ static void a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log(void *
 	assert_false(exists(CONTAINER_DIR "/exit"));
 	assert_false(exists(CONTAINER_DIR "/shim.pid"));
 	assert_true(exists(CONTAINER_DIR "/log/log"));
-	assert_false(sw_path_exists(secrets));
+	assert_false(sw_path_exists(secrets_dir));
 }
 
 /* `ctx` points to the number of pending operations. */
@@ -187,7 +187,7 @@ static void operations_wait_while_their_lane_is_full(void **state)
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	struct rt_spec spec = {.id = "first", .image = "missing", .task = &task};
 	struct rt_container *first, *second;
-	unsigned pending = 2;
+	unsigned n_pending = 2;
 
 	(void)state;
 	task.container = &container;
@@ -195,18 +195,18 @@ static void operations_wait_while_their_lane_is_full(void **state)
 	assert_in_range(fixture.rt->lanes[RT_LANE_RUNTIME].max_running, 2, 16);
 	fixture.rt->lanes[RT_LANE_RUNTIME].max_running = 1;
 	/* A spec without a network namespace is refused. */
-	assert_int_equal(rt_create(fixture.rt, &spec, operation_on_done, &pending, &first, NULL),
+	assert_int_equal(rt_create(fixture.rt, &spec, operation_on_done, &n_pending, &first, NULL),
 			 SW_EINVAL);
 	spec.netns = "";
-	assert_int_equal(rt_create(fixture.rt, &spec, operation_on_done, &pending, &first, NULL),
+	assert_int_equal(rt_create(fixture.rt, &spec, operation_on_done, &n_pending, &first, NULL),
 			 0);
 	spec.id = "second";
-	assert_int_equal(rt_create(fixture.rt, &spec, operation_on_done, &pending, &second, NULL),
+	assert_int_equal(rt_create(fixture.rt, &spec, operation_on_done, &n_pending, &second, NULL),
 			 0);
 	assert_string_equal(rt_activity(first), "creating container");
 	assert_string_equal(rt_activity(second),
 			    "waiting for other containers to be created or removed");
-	while (pending > 0)
+	while (n_pending > 0)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_null(rt_activity(second));
 	assert_null(rt_label(second, "task"));
@@ -217,22 +217,23 @@ static void operations_wait_while_their_lane_is_full(void **state)
 
 static void secrets_are_kept_in_memory(void **state)
 {
-	sw_autofree char *files = path_of("run/files");
+	sw_autofree char *secrets_root = path_of("run/files");
 	struct statfs fs;
 
 	(void)state;
-	assert_int_equal(statfs(files, &fs), 0);
+	assert_int_equal(statfs(secrets_root, &fs), 0);
 	assert_int_equal(fs.f_type, TMPFS_MAGIC);
 }
 
-static void getting_the_version_fails_if_the_runtime_fails(void **state)
+static void getting_the_version_fails_if_the_oci_runtime_fails(void **state)
 {
-	char text[100];
+	char version[100];
 
 	(void)state;
-	assert_int_equal(rt_runtime_version("/bin/false", text, sizeof text, NULL), SW_EPRECOND);
-	assert_int_equal(rt_runtime_version("/bin/true", text, sizeof text, NULL), 0);
-	assert_null(strchr(text, '\n'));
+	assert_int_equal(rt_runtime_version("/bin/false", version, sizeof version, NULL),
+			 SW_EPRECOND);
+	assert_int_equal(rt_runtime_version("/bin/true", version, sizeof version, NULL), 0);
+	assert_null(strchr(version, '\n'));
 }
 
 int main(void)
@@ -242,7 +243,7 @@ int main(void)
 		cmocka_unit_test(a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log),
 		cmocka_unit_test(operations_wait_while_their_lane_is_full),
 		cmocka_unit_test(secrets_are_kept_in_memory),
-		cmocka_unit_test(getting_the_version_fails_if_the_runtime_fails),
+		cmocka_unit_test(getting_the_version_fails_if_the_oci_runtime_fails),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -15,15 +15,15 @@
 
 /* A task of the service "web", with a network address and no other settings. */
 static struct {
-	struct tasks_env env;
+	struct tasks_env agent_context;
 	char *node_address;
 	Pb__TaskNetwork network, *networks[1];
-	Pb__Task pb_task;
+	Pb__Task pb_task; /* the task as the manager describes it */
 	Pb__TaskAssignment assignment;
 	Pb__ContainerSpec container;
 	Pb__TaskSpec spec;
 	Pb__Revision revision;
-	struct task task;
+	struct task task; /* the agent's own state for the task */
 } fixture;
 
 static int setup(void **state)
@@ -37,7 +37,8 @@ static int setup(void **state)
 	pb__task_spec__init(&fixture.spec);
 	pb__revision__init(&fixture.revision);
 	fixture.node_address = (char *)"192.168.77.1";
-	fixture.env = (struct tasks_env){.address = &fixture.node_address, .arch = "x86_64"};
+	fixture.agent_context =
+		(struct tasks_env){.address = &fixture.node_address, .arch = "x86_64"};
 	fixture.network.address = 0x0a000102; /* 10.0.1.2 */
 	fixture.networks[0] = &fixture.network;
 	fixture.pb_task.networks = fixture.networks;
@@ -48,7 +49,7 @@ static int setup(void **state)
 	fixture.assignment.service_name = (char *)"web";
 	fixture.spec.container = &fixture.container;
 	fixture.revision.task = &fixture.spec;
-	fixture.task = (struct task){.env = &fixture.env,
+	fixture.task = (struct task){.env = &fixture.agent_context,
 				     .id = 5,
 				     .assignment = &fixture.assignment,
 				     .revision = &fixture.revision};
@@ -72,10 +73,10 @@ static void the_hosts_file_lists_the_container_and_its_extra_hosts(void **state)
 	assert_null(strstr(text, "no-colon"));
 }
 
-static void resolv_conf_uses_the_embedded_dns_server_except_in_host_mode(void **state)
+static void resolv_conf_uses_embedded_dns_except_on_the_host_network(void **state)
 {
 	static const struct {
-		const char *mode, *text;
+		const char *network_mode, *expected;
 	} rows[] = {
 		{"", "nameserver 127.0.0.11\nsearch corp\noptions ndots:0 attempts:5 rotate\n"},
 		{"host", "nameserver 10.9.9.9\nsearch corp\noptions ndots:0 rotate\n"},
@@ -92,28 +93,28 @@ static void resolv_conf_uses_the_embedded_dns_server_except_in_host_mode(void **
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text = NULL;
 
-		fixture.spec.network_mode = (char *)rows[i].mode;
+		fixture.spec.network_mode = (char *)rows[i].network_mode;
 		text = task_resolv_conf(&fixture.task);
-		assert_string_equal(text, rows[i].text);
+		assert_string_equal(text, rows[i].expected);
 	}
 }
 
-static void only_host_mode_defaults_to_the_resolv_conf_of_the_host(void **state)
+static void resolv_conf_is_inherited_only_on_the_host_network(void **state)
 {
-	sw_autofree char *embedded = task_resolv_conf(&fixture.task), *text = NULL,
-			 *host_file = NULL;
+	sw_autofree char *default_conf = task_resolv_conf(&fixture.task), *host_network_conf = NULL,
+			 *system_conf = NULL;
 
 	(void)state;
-	assert_string_equal(embedded, "nameserver 127.0.0.11\noptions ndots:0 attempts:5\n");
+	assert_string_equal(default_conf, "nameserver 127.0.0.11\noptions ndots:0 attempts:5\n");
 	fixture.spec.network_mode = (char *)"host";
-	text = task_resolv_conf(&fixture.task);
-	if (sw_read_file("/etc/resolv.conf", 1 << 16, &host_file, NULL, NULL) == 0)
-		assert_string_equal(text, host_file);
+	host_network_conf = task_resolv_conf(&fixture.task);
+	if (sw_read_file("/etc/resolv.conf", 1 << 16, &system_conf, NULL, NULL) == 0)
+		assert_string_equal(host_network_conf, system_conf);
 	else
-		assert_null(text);
+		assert_null(host_network_conf);
 }
 
-static void placeholders_describe_the_task_its_service_and_its_node(void **state)
+static void template_values_describe_the_task_its_service_and_its_node(void **state)
 {
 	Pb__KeyValue *labels[2] = {0};
 	struct expand_values values;
@@ -139,24 +140,25 @@ static void placeholders_describe_the_task_its_service_and_its_node(void **state
 
 static void containers_have_the_same_labels_as_in_docker(void **state)
 {
-	sw_autofree char *id = sw_asprintf("com.docker.swarm.task.id=%s", sw_id(5).s);
-	sw_autofree char *name = sw_asprintf("com.docker.swarm.task.name=web.2.%s", sw_id(5).s);
+	sw_autofree char *id_label = sw_asprintf("com.docker.swarm.task.id=%s", sw_id(5).s);
+	sw_autofree char *name_label =
+		sw_asprintf("com.docker.swarm.task.name=web.2.%s", sw_id(5).s);
 	char **labels = task_labels(&fixture.task);
 
 	(void)state;
-	assert_true(sw_strv_has(labels, id));
-	assert_true(sw_strv_has(labels, name));
+	assert_true(sw_strv_has(labels, id_label));
+	assert_true(sw_strv_has(labels, name_label));
 	assert_true(sw_strv_has(labels, "com.docker.swarm.service.name=web"));
 	sw_strv_free(labels);
 }
 
-static void generic_resources_become_one_variable_per_kind(void **state)
+static void claimed_generic_resources_become_one_variable_per_kind(void **state)
 {
 	static const struct {
 		const char *kind, *value;
 		int64_t amount;
 	} rows[] = {{"gpu", "u1", 0}, {"fpga-card", "", 3}, {"gpu", "u2", 0}};
-	Pb__GenericResource claims[SW_COUNT(rows)], *list[SW_COUNT(rows)];
+	Pb__GenericResource claims[SW_COUNT(rows)], *claim_pointers[SW_COUNT(rows)];
 	char **env;
 
 	(void)state;
@@ -165,9 +167,9 @@ static void generic_resources_become_one_variable_per_kind(void **state)
 		claims[i].kind = (char *)rows[i].kind;
 		claims[i].value = (char *)rows[i].value;
 		claims[i].amount = rows[i].amount;
-		list[i] = &claims[i];
+		claim_pointers[i] = &claims[i];
 	}
-	fixture.pb_task.claims = list;
+	fixture.pb_task.claims = claim_pointers;
 	fixture.pb_task.n_claims = SW_COUNT(rows);
 	env = task_resource_env(&fixture.task);
 	assert_int_equal(sw_strv_len(env), 2);
@@ -181,14 +183,14 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(the_hosts_file_lists_the_container_and_its_extra_hosts,
 				       setup),
-		cmocka_unit_test_setup(resolv_conf_uses_the_embedded_dns_server_except_in_host_mode,
+		cmocka_unit_test_setup(resolv_conf_uses_embedded_dns_except_on_the_host_network,
 				       setup),
-		cmocka_unit_test_setup(only_host_mode_defaults_to_the_resolv_conf_of_the_host,
-				       setup),
-		cmocka_unit_test_setup(placeholders_describe_the_task_its_service_and_its_node,
+		cmocka_unit_test_setup(resolv_conf_is_inherited_only_on_the_host_network, setup),
+		cmocka_unit_test_setup(template_values_describe_the_task_its_service_and_its_node,
 				       setup),
 		cmocka_unit_test_setup(containers_have_the_same_labels_as_in_docker, setup),
-		cmocka_unit_test_setup(generic_resources_become_one_variable_per_kind, setup),
+		cmocka_unit_test_setup(claimed_generic_resources_become_one_variable_per_kind,
+				       setup),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,10 +2,11 @@
 // with: lib/msg_text.c lib/sandbox.c lib/transcript.c
 // runs: swarm-shim
 /*
- * Tests containers from creation to removal, with the real shim, mounts and stores. The tests are
- * transcripts (see lib/sandbox.h) in data/containers, which also holds a script that acts as the
- * OCI runtime. Each do_* function implements one transcript command. An ordinary folder named
- * "cgroup" stands in for the cgroup of every container.
+ * Tests containers from creation to removal, with the real shim, mounts, image store and volume
+ * store. The tests are transcripts: text files of commands and their expected output (see
+ * lib/sandbox.h). They are in data/containers, along with a script that acts as the OCI runtime.
+ * Each do_* function implements one transcript command. An ordinary folder named "cgroup" stands in
+ * for the cgroup of every container.
  */
 #include "base/assert.h"
 #include "base/fs.h"
@@ -37,12 +38,13 @@ static struct agent {
 static struct img_store *images;
 static struct vol_store *volumes;
 static struct rt_container *container; /* the container that commands apply to */
-static struct rt_process *process;
-static struct rt_exec *probe;
+static struct rt_process *process;     /* the latest process started by "exec" or "exec-with" */
+static struct rt_exec *probe;          /* the latest health probe */
 static struct sw_error last_error;
-static bool operation_done, process_done, terminal_received;
+static bool operation_done, process_or_probe_done, terminal_received;
 static int client_fds[4][2], n_clients; /* each attached client's stdout and stderr */
 
+/* Returns true if `rc` is 0. Otherwise prints last_error and returns false. */
 static bool check_result(int rc)
 {
 	return sandbox_check(rc, &last_error);
@@ -61,7 +63,7 @@ static void run_until(bool *flag)
 static void container_on_exit(struct rt_container *c, const struct rt_exit *e, void *ctx)
 {
 	SW_ASSERT(ctx == agent && rt_ctx(c) == NULL && e->code == rt_exit_of(c)->code);
-	rt_set_ctx(c, c); /* This marks the exit as reported. */
+	rt_set_ctx(c, c); /* A non-NULL context tells do_wait that the exit has been reported. */
 }
 
 /* "agent [LOG_SIZE LOG_FILES]" starts a new agent, as if the previous one had been killed. */
@@ -90,7 +92,7 @@ static void do_agent(char *args)
 	SW_ASSERT(rt_open(&agent->loop, &options, images, volumes, &agent->rt, &last_error) == 0);
 }
 
-static void do_list(char *args)
+static void do_list_containers(char *args)
 {
 	(void)args;
 	for (struct rt_container *c = NULL; (c = rt_next(agent->rt, c)) != NULL;)
@@ -103,7 +105,7 @@ static void do_select(char *args)
 	container = rt_find(agent->rt, args);
 }
 
-static void do_details(char *args)
+static void do_show_details(char *args)
 {
 	const struct rt_health *h = rt_health(container);
 
@@ -112,7 +114,7 @@ static void do_details(char *args)
 		      rt_log_path(container), h != NULL ? h->argv[0] : "none");
 }
 
-static void do_volumes(char *args)
+static void do_list_volumes(char *args)
 {
 	sw_autostrv char **names = NULL;
 
@@ -130,7 +132,7 @@ static void do_remove_volume(char *args)
 	check_result(vol_remove(volumes, args, &last_error));
 }
 
-static void do_load(char *args)
+static void do_load_image(char *args)
 {
 	sw_autoclose int fd = open("image.tar", O_RDONLY);
 	sw_autostrv char **ids = NULL;
@@ -227,8 +229,8 @@ static void do_kill(char *args)
 }
 
 /*
- * Waits until the exit is reported, or until the container's activity changes, as it does when
- * leftover processes delay the report.
+ * Waits until the container's exit is reported, or until its status text (rt_activity) changes. The
+ * text changes when leftover processes delay the report.
  */
 static void do_wait(char *args)
 {
@@ -258,7 +260,10 @@ static void do_read(char *args)
 
 /* ---- attached clients ---- */
 
-/* "attach keep|close INPUT" adds a client that writes INPUT to the container's stdin. */
+/*
+ * "attach keep|close INPUT" adds a client that writes INPUT to the container's stdin. The first
+ * argument says whether stdin stays open or is closed afterwards.
+ */
 static void do_attach(char *args)
 {
 	bool close_input = sw_streq(transcript_word(&args), "close");
@@ -276,7 +281,8 @@ static void do_attach(char *args)
 }
 
 /*
- * "receive CLIENT 1|2 BYTES" reads from a client's stdout or stderr, and prints the last few bytes.
+ * "receive CLIENT STREAM SIZE" reads SIZE bytes from a client's stdout (STREAM is 1) or stderr
+ * (STREAM is 2), and prints the last few bytes.
  */
 static void do_receive(char *args)
 {
@@ -298,12 +304,12 @@ static void do_resize(char *args)
 	check_result(rt_attach_resize(container, 24, 80, &last_error));
 }
 
-/* ---- additional processes ---- */
+/* ---- exec processes and health probes ---- */
 
-static void process_on_end(const struct rt_process_result *e, void *ctx)
+static void process_on_end(const struct rt_process_result *result, void *ctx)
 {
-	sandbox_print("process %s, code %d \"%s\"", e->started ? "ended" : "not started", e->code,
-		      e->reason);
+	sandbox_print("process %s, code %d \"%s\"", result->started ? "ended" : "not started",
+		      result->code, result->reason);
 	*(bool *)ctx = true;
 }
 
@@ -326,19 +332,19 @@ static void do_send_terminal(char *args)
 	union {
 		struct cmsghdr header;
 		char buffer[CMSG_SPACE(sizeof(int))];
-	} rights = {.header = {.cmsg_len = CMSG_LEN(sizeof(int)),
-			       .cmsg_level = SOL_SOCKET,
-			       .cmsg_type = SCM_RIGHTS}};
+	} control = {.header = {.cmsg_len = CMSG_LEN(sizeof(int)),
+				.cmsg_level = SOL_SOCKET,
+				.cmsg_type = SCM_RIGHTS}};
 	const struct msghdr message = {.msg_iov = &(struct iovec){args, strlen(args)},
 				       .msg_iovlen = 1,
-				       .msg_control = &rights,
-				       .msg_controllen = sizeof rights};
+				       .msg_control = &control,
+				       .msg_controllen = sizeof control};
 	glob_t sockets;
 
 	SW_ASSERT(glob("run/exec/*/console.sock", 0, NULL, &sockets) == 0);
 	snprintf(address.sun_path, sizeof address.sun_path, "%s", sockets.gl_pathv[0]);
 	globfree(&sockets);
-	memcpy(CMSG_DATA(&rights.header), &file, sizeof file);
+	memcpy(CMSG_DATA(&control.header), &file, sizeof file);
 	SW_ASSERT(connect(fd, (struct sockaddr *)&address, sizeof address) == 0);
 	SW_ASSERT(sendmsg(fd, &message, 0) > 0);
 	run_until(&terminal_received);
@@ -365,13 +371,14 @@ static void do_exec(char *args)
 					     .out = out,
 					     .err = err};
 
-	check_result(
-		rt_process_start(container, &spec, &ops, &process_done, &process, &last_error));
+	check_result(rt_process_start(container, &spec, &ops, &process_or_probe_done, &process,
+				      &last_error));
 }
 
 /*
- * "exec-with ARGUMENT VARIABLE FOLDER" starts a process. In the arguments, "%" stands for a byte
- * that is not valid UTF-8.
+ * "exec-with ARGUMENT VARIABLE FOLDER" starts a process with the given argument, environment
+ * variable and working folder. One of the three must contain "%", which is replaced by a byte that
+ * is not valid UTF-8.
  */
 static void do_exec_with(char *args)
 {
@@ -383,8 +390,8 @@ static void do_exec_with(char *args)
 	argv[1] = (char *)transcript_word(&args);
 	env[0] = (char *)transcript_word(&args);
 	spec.cwd = args;
-	check_result(
-		rt_process_start(container, &spec, &ops, &process_done, &process, &last_error));
+	check_result(rt_process_start(container, &spec, &ops, &process_or_probe_done, &process,
+				      &last_error));
 }
 
 /* "stop-exec GRACE_MS" */
@@ -402,7 +409,7 @@ static void do_kill_execs(char *args)
 static void do_wait_exec(char *args)
 {
 	(void)args;
-	run_until(&process_done);
+	run_until(&process_or_probe_done);
 }
 
 static void probe_on_done(const struct rt_exec_result *r, void *ctx)
@@ -416,7 +423,7 @@ static void probe_on_done(const struct rt_exec_result *r, void *ctx)
 static void do_probe(char *args)
 {
 	check_result(rt_exec(container, (char *[]){"check", NULL}, (uint64_t)atol(args),
-			     probe_on_done, &process_done, &probe, &last_error));
+			     probe_on_done, &process_or_probe_done, &probe, &last_error));
 }
 
 /* Cancels the probe, and waits until its folder has been removed. */
@@ -439,12 +446,12 @@ int main(void)
 {
 	static const struct transcript_command commands[] = {
 		{"agent", do_agent},
-		{"list", do_list},
+		{"list", do_list_containers},
 		{"select", do_select},
-		{"details", do_details},
-		{"volumes", do_volumes},
+		{"details", do_show_details},
+		{"volumes", do_list_volumes},
 		{"remove-volume", do_remove_volume},
-		{"load", do_load},
+		{"load", do_load_image},
 		{"remove-image", do_remove_image},
 		{"create", do_create},
 		{"start", do_start},

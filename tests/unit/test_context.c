@@ -99,21 +99,21 @@ static void identical_files_are_requested_only_once(void **state)
 	struct bld_context *c = bld_context_new(pool_dir);
 	sw_autofree uint32_t *missing = NULL, *still_missing = NULL;
 	struct sw_error err;
-	uint64_t bytes;
+	uint64_t missing_bytes;
 
 	(void)state;
 	assert_int_equal(add_file(c, "b", "same", &err), 0);
 	assert_int_equal(add_file(c, "a", "same", &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
-	assert_int_equal(bld_context_find_missing(c, &missing, &bytes), 1);
-	assert_int_equal(bytes, 4);
+	assert_int_equal(bld_context_find_missing(c, &missing, &missing_bytes), 1);
+	assert_int_equal(missing_bytes, 4);
 	assert_int_equal(bld_context_put(c, missing[0], "sam", 3, true, &err), SW_ECONFLICT);
 	assert_int_equal(bld_context_put(c, missing[0], "sane", 4, true, &err), SW_ECONFLICT);
 	assert_int_equal(bld_context_put(c, missing[0], "same!", 5, false, &err), SW_ECONFLICT);
 	assert_int_equal(bld_context_put(c, missing[0], "sa", 2, false, &err), 0);
 	assert_int_equal(bld_context_put(c, missing[0], "me", 2, true, &err), 0);
-	assert_int_equal(bld_context_find_missing(c, &still_missing, &bytes), 0);
-	assert_int_equal(bytes, 0);
+	assert_int_equal(bld_context_find_missing(c, &still_missing, &missing_bytes), 0);
+	assert_int_equal(missing_bytes, 0);
 	bld_context_free(c);
 }
 
@@ -125,13 +125,13 @@ static void truncated_content_is_requested_again(void **state)
 		sw_asprintf("find %s -type f -exec truncate -s 2 {} +", pool_dir);
 	sw_autofree uint32_t *missing = NULL;
 	struct sw_error err;
-	uint64_t bytes;
+	uint64_t missing_bytes;
 
 	(void)state;
 	assert_int_equal(system(truncate_command), 0);
 	assert_int_equal(add_file(c, "b", "same", &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
-	assert_int_equal(bld_context_find_missing(c, &missing, &bytes), 1);
+	assert_int_equal(bld_context_find_missing(c, &missing, &missing_bytes), 1);
 	bld_context_free(c);
 }
 
@@ -146,17 +146,18 @@ static char *content_path(const char *dir, const char *text)
 
 static void set_age(const char *path, time_t seconds)
 {
-	const struct timespec then = {.tv_sec = time(NULL) - seconds};
+	const struct timespec timestamp = {.tv_sec = time(NULL) - seconds};
 
-	assert_int_equal(utimensat(AT_FDCWD, path, (struct timespec[]){then, then}, 0), 0);
+	assert_int_equal(utimensat(AT_FDCWD, path, (struct timespec[]){timestamp, timestamp}, 0),
+			 0);
 }
 
 static size_t count_missing(struct bld_context *c)
 {
 	sw_autofree uint32_t *missing = NULL;
-	uint64_t bytes;
+	uint64_t missing_bytes;
 
-	return bld_context_find_missing(c, &missing, &bytes);
+	return bld_context_find_missing(c, &missing, &missing_bytes);
 }
 
 static void content_is_identified_by_digest_mode_and_size(void **state)
@@ -186,6 +187,7 @@ static void content_is_identified_by_digest_mode_and_size(void **state)
 	bld_context_free(c);
 }
 
+/* Content used in the last ten minutes is never pruned, so "e" is kept even with a limit of 0. */
 static void pruning_removes_the_least_recently_used_content(void **state)
 {
 	static const struct {
@@ -194,7 +196,7 @@ static void pruning_removes_the_least_recently_used_content(void **state)
 	} files[] = {{"a", 2000}, {"b", 4000}, {"c", 700}, {"d", 3000}, {"e", 400}};
 	static const struct {
 		uint64_t keep_bytes;
-		const char *kept;
+		const char *kept_files;
 	} rows[] = {{5, "abcde"}, {4, "acde"}, {3, "ace"}, {2, "ce"}, {0, "e"}};
 	sw_autofree char *dir = sw_asprintf("%s/pruned", pool_dir),
 			 *newest_path = content_path(dir, "e");
@@ -218,7 +220,7 @@ static void pruning_removes_the_least_recently_used_content(void **state)
 			sw_autofree char *path = content_path(dir, files[i].text);
 
 			assert_int_equal(sw_path_exists(path),
-					 strstr(rows[k].kept, files[i].text) != NULL);
+					 strstr(rows[k].kept_files, files[i].text) != NULL);
 		}
 	}
 	/* Content that a build finds in the pool counts as used. */
@@ -229,9 +231,11 @@ static void pruning_removes_the_least_recently_used_content(void **state)
 	bld_context_free(c);
 }
 
+/* The tree is a real folder with the context's files, which are hard links into the pool. */
 static void the_tree_is_built_from_the_pool_only_once(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/tree", pool_dir), *content = content_path(dir, "x");
+	sw_autofree char *dir = sw_asprintf("%s/tree", pool_dir),
+			 *pooled_file = content_path(dir, "x");
 	sw_autofree char *store_dir = sw_asprintf("%s/tree-store", pool_dir), *folder = NULL;
 	sw_autofree char *text = NULL;
 	struct bld_context *c = bld_context_new(dir);
@@ -252,7 +256,7 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 	assert_true(bld_context_ensure_tree(c, store, &tree, &err) < 0);
 	assert_non_null(strstr(err.msg, "create a hard link for a/b/c/file"));
 	assert_int_equal(bld_context_put(c, 0, "x", 1, true, &err), 0);
-	set_age(content, 1000);
+	set_age(pooled_file, 1000);
 	assert_int_equal(bld_context_ensure_tree(c, store, &tree, &err), 0);
 	assert_int_equal(bld_context_ensure_tree(c, store, &tree_again, &err), 0);
 	assert_ptr_equal(tree, tree_again);
@@ -260,7 +264,7 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 	assert_int_equal(stat(folder, &st), 0);
 	assert_int_equal(st.st_mode, S_IFDIR | 01770);
 	assert_int_equal(bld_pool_prune(dir, 0, &err), 0);
-	assert_true(sw_path_exists(content));
+	assert_true(sw_path_exists(pooled_file));
 	bld_context_free(c);
 	assert_false(sw_path_exists(folder));
 	img_store_close(store);
@@ -272,7 +276,7 @@ static void the_total_size_does_not_overflow(void **state)
 	sw_autofree uint32_t *missing = NULL;
 	struct sw_error err;
 	char hex[SW_SHA256_HEX_SIZE];
-	uint64_t bytes;
+	uint64_t missing_bytes;
 
 	(void)state;
 	for (int i = 0; i < 3; i++) {
@@ -283,13 +287,13 @@ static void the_total_size_does_not_overflow(void **state)
 				 0);
 	}
 	assert_int_equal(bld_context_seal(c, &err), 0);
-	assert_int_equal(bld_context_find_missing(c, &missing, &bytes), 3);
-	assert_true(bytes == UINT64_MAX);
+	assert_int_equal(bld_context_find_missing(c, &missing, &missing_bytes), 3);
+	assert_true(missing_bytes == UINT64_MAX);
 	bld_context_free(c);
 }
 
-/* The limit applies to all contexts together, so it also bounds concurrent builds. */
-static void the_number_of_files_is_bounded_across_all_contexts(void **state)
+/* Concurrent builds share one limit. */
+static void the_number_of_entries_is_bounded_across_all_contexts(void **state)
 {
 	struct bld_context *a = bld_context_new(pool_dir), *b = bld_context_new(pool_dir);
 	struct sw_error err;
@@ -359,7 +363,7 @@ static void the_digest_of_a_folder_depends_on_its_own_files_only(void **state)
 static void a_symlink_cannot_be_created_through_another_symlink(void **state)
 {
 	sw_autofree char *store_dir = sw_asprintf("%s/store", pool_dir),
-			 *escaped = sw_asprintf("%s/x", pool_dir);
+			 *outside_path = sw_asprintf("%s/x", pool_dir);
 	struct bld_context *c = bld_context_new(pool_dir);
 	struct img_store *store;
 	struct sw_error err;
@@ -371,7 +375,7 @@ static void a_symlink_cannot_be_created_through_another_symlink(void **state)
 	assert_int_equal(bld_context_add(c, "a/x", S_IFLNK | 0777, 0, 0, "", "/", &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
 	assert_int_not_equal(bld_context_ensure_tree(c, store, &tree, &err), 0);
-	assert_false(sw_path_exists(escaped));
+	assert_false(sw_path_exists(outside_path));
 	bld_context_free(c);
 	img_store_close(store);
 }
@@ -412,14 +416,17 @@ static void an_interrupted_upload_leaves_no_file(void **state)
 	assert_int_equal(system(grep_command), 0);
 }
 
-/* Describes a folder that holds a file, a link, and a log that is excluded from the digest. */
+/*
+ * Describes a folder that holds a regular file, a symlink and a log file. The log file is excluded
+ * from the digest.
+ */
 struct digest_input {
 	const char *folder, *file_name;
 	mode_t mode;
-	const char *text, *link_target, *excluded_text;
+	const char *text, *link_target, *log_text;
 };
 
-static void digest_of(const struct digest_input *in, const char *pattern, char *hex)
+static void compute_digest(const struct digest_input *in, const char *pattern, char *hex)
 {
 	sw_autofree char *file = sw_asprintf("%s/%s", in->folder, in->file_name);
 	sw_autofree char *link = sw_asprintf("%s/link", in->folder);
@@ -433,19 +440,19 @@ static void digest_of(const struct digest_input *in, const char *pattern, char *
 	assert_int_equal(bld_context_add(c, in->folder, S_IFDIR | 0755, 0, 0, "", "", &err), 0);
 	assert_int_equal(bld_context_add(c, file, S_IFREG | in->mode, 1, 0, hex, "", &err), 0);
 	assert_int_equal(bld_context_add(c, link, S_IFLNK, 0, 0, "", in->link_target, &err), 0);
-	assert_int_equal(add_file(c, log, in->excluded_text, &err), 0);
+	assert_int_equal(add_file(c, log, in->log_text, &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
 	assert_int_equal(bld_context_digest(c, pattern, exclude, hex, &err), 0);
 	bld_ignore_free(exclude);
 	bld_context_free(c);
 }
 
-static void a_digest_covers_names_modes_contents_and_targets(void **state)
+static void a_digest_covers_names_modes_contents_and_link_targets(void **state)
 {
 	static const struct digest_input original = {"d", "f", 0644, "x", "t", "1"};
 	static const struct {
 		struct digest_input changed;
-		const char *pattern, *changed_pattern;
+		const char *original_pattern, *changed_pattern; /* the paths to digest */
 		bool same_digest;
 	} rows[] = {{{"d", "g", 0644, "x", "t", "1"}, ".", ".", false},
 		    {{"d", "f", 0755, "x", "t", "1"}, ".", ".", false},
@@ -460,8 +467,8 @@ static void a_digest_covers_names_modes_contents_and_targets(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		digest_of(&original, rows[i].pattern, before);
-		digest_of(&rows[i].changed, rows[i].changed_pattern, after);
+		compute_digest(&original, rows[i].original_pattern, before);
+		compute_digest(&rows[i].changed, rows[i].changed_pattern, after);
 		if (sw_streq(before, after) != rows[i].same_digest)
 			fail_msg("row %zu: the digest should %s", i,
 				 rows[i].same_digest ? "stay the same" : "change");
@@ -469,7 +476,7 @@ static void a_digest_covers_names_modes_contents_and_targets(void **state)
 }
 
 /* The digest of a symlink would not reflect changes to the file that it points to. */
-static void a_path_that_involves_a_symlink_has_no_digest(void **state)
+static void a_path_that_names_or_crosses_a_symlink_has_no_digest(void **state)
 {
 	static const struct {
 		const char *pattern;
@@ -506,11 +513,11 @@ int main(void)
 		cmocka_unit_test(pruning_removes_the_least_recently_used_content),
 		cmocka_unit_test(the_tree_is_built_from_the_pool_only_once),
 		cmocka_unit_test(the_total_size_does_not_overflow),
-		cmocka_unit_test(the_number_of_files_is_bounded_across_all_contexts),
+		cmocka_unit_test(the_number_of_entries_is_bounded_across_all_contexts),
 		cmocka_unit_test(the_total_length_of_paths_is_bounded),
 		cmocka_unit_test(the_digest_of_a_folder_depends_on_its_own_files_only),
-		cmocka_unit_test(a_digest_covers_names_modes_contents_and_targets),
-		cmocka_unit_test(a_path_that_involves_a_symlink_has_no_digest),
+		cmocka_unit_test(a_digest_covers_names_modes_contents_and_link_targets),
+		cmocka_unit_test(a_path_that_names_or_crosses_a_symlink_has_no_digest),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -1,12 +1,16 @@
 // links: control
 /*
- * Tests how operators' requests change the store: stack deploys and their generations, plans (dry
- * runs), secret versions, updates and rollbacks. The fixture and its helpers are in
- * control_world.h.
+ * Tests how operators' requests change the store: stack deploys, plans (dry runs), secret versions,
+ * updates and rollbacks. Each deployed version of a stack is called a generation, and each version
+ * of a service's task spec is called a revision.
+ *
+ * The fixture (struct world) and its helpers are in control_world.h. There, new_stack(image,
+ * secret_data) returns the stack "shop". Its service "shop_web" runs the image and uses the secret
+ * "shop_key". Its other service is "shop_db".
  */
 #include "tests/unit/control_world.h"
 
-static void redeploying_the_same_file_changes_nothing(void **state)
+static void redeploying_the_same_stack_changes_nothing(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackApplyReply *reply;
@@ -26,19 +30,22 @@ static void redeploying_the_same_file_changes_nothing(void **state)
 static void a_changed_secret_updates_only_services_that_use_it(void **state)
 {
 	struct world *w = world_new();
-	uint64_t web_revision_id, db_revision_id, key_id;
+	uint64_t web_revision_id, db_revision_id, secret_id;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
 	web_revision_id = find_service(w, "shop_web")->revision_id;
 	db_revision_id = find_service(w, "shop_db")->revision_id;
-	key_id = find_secret(w, "shop_key")->id;
+	secret_id = find_secret(w, "shop_key")->id;
 	deploy_ok(w, new_stack("web:1", "k2"));
 	assert_true(find_service(w, "shop_web")->revision_id != web_revision_id);
 	assert_true(find_service(w, "shop_db")->revision_id == db_revision_id);
-	assert_true(find_secret(w, "shop_key")->id != key_id);
+	assert_true(find_secret(w, "shop_key")->id != secret_id);
 	assert_true(has_content(find_secret(w, "shop_key"), "k2"));
-	/* The deploy counts as a single update, so a rollback restores the earlier revision. */
+	/*
+	 * The deploy updates the service only once, so a rollback would restore the original
+	 * revision.
+	 */
 	assert_true(find_service(w, "shop_web")->prev_revision_id == web_revision_id);
 	assert_int_equal(find_service(w, "shop_web")->update->state,
 			 PB__UPDATE_STATE__UPDATE_RUNNING);
@@ -90,11 +97,11 @@ static void a_rollback_skips_generations_that_failed(void **state)
 	deploy_ok(w, new_stack("web:2", "k"));
 	deploy_ok(w, new_stack("web:3", "k"));
 	tx = store_tx_new(w->store, w->now_ms);
-	for (const struct store_head *head;
-	     (head = store_next(w->store, PB__KIND__KIND_STACK_GENERATION, &it)) != NULL;)
-		if (((const Pb__StackGeneration *)head)->generation == 2)
+	for (const struct store_head *object;
+	     (object = store_next(w->store, PB__KIND__KIND_STACK_GENERATION, &it)) != NULL;)
+		if (((const Pb__StackGeneration *)object)->generation == 2)
 			((Pb__StackGeneration *)store_tx_edit(tx, PB__KIND__KIND_STACK_GENERATION,
-							      head->id))
+							      object->id))
 				->failed = true;
 	commit(w, tx);
 	store_tx_free(tx);
@@ -111,19 +118,19 @@ static void old_generations_are_removed(void **state)
 
 	(void)state;
 	for (int i = 1; i <= 25; i++) {
-		char key[16];
+		char secret_data[16];
 
-		snprintf(key, sizeof key, "key%d", i);
-		deploy_ok(w, new_stack("web:1", key));
+		snprintf(secret_data, sizeof secret_data, "key%d", i);
+		deploy_ok(w, new_stack("web:1", secret_data));
 		run_until_idle(w);
 	}
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_STACK_GENERATION), 10);
 	assert_in_range(store_count(w->store, PB__KIND__KIND_SECRET), 10, 12);
 	/* No generation contains a secret's content. */
 	struct store_iter it = {0};
-	for (const struct store_head *head;
-	     (head = store_next(w->store, PB__KIND__KIND_STACK_GENERATION, &it)) != NULL;)
-		assert_int_equal(((const Pb__StackGeneration *)head)->spec->secrets[0]->data.len,
+	for (const struct store_head *object;
+	     (object = store_next(w->store, PB__KIND__KIND_STACK_GENERATION, &it)) != NULL;)
+		assert_int_equal(((const Pb__StackGeneration *)object)->spec->secrets[0]->data.len,
 				 0);
 	world_free(w);
 }
@@ -181,7 +188,7 @@ static void a_dry_run_shows_a_plan_and_changes_nothing(void **state)
 	world_free(w);
 }
 
-static void prune_removes_objects_that_are_no_longer_in_the_file(void **state)
+static void prune_removes_objects_that_are_no_longer_in_the_stack(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackApplyReply *reply = new_stack_apply_reply();
@@ -190,7 +197,7 @@ static void prune_removes_objects_that_are_no_longer_in_the_file(void **state)
 	(void)state;
 	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
-	/* Remove the service "web" from the file, and also the secret, which only it uses. */
+	/* Remove shop_web and its secret from the stack. No other service uses the secret. */
 	msg_free(&spec->services[0]->base);
 	spec->services[0] = spec->services[--spec->n_services];
 	msg_free(&spec->secrets[--spec->n_secrets]->base);
@@ -241,6 +248,7 @@ static void a_service_can_be_created_again_once_it_is_fully_removed(void **state
 	world_free(w);
 }
 
+/* A family is a set of revisions that differ only in placement. */
 static void a_placement_change_keeps_the_revision_family(void **state)
 {
 	struct world *w = world_new();
@@ -267,22 +275,22 @@ static void changing_a_secret_updates_services_but_relabelling_it_does_not(void 
 	struct world *w = world_new();
 	Pb__SecretUpdateRequest request = PB__SECRET_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	uint64_t web_revision_id, key_id;
+	uint64_t web_revision_id, secret_id;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
 	web_revision_id = find_service(w, "shop_web")->revision_id;
-	key_id = find_secret(w, "shop_key")->id;
+	secret_id = find_secret(w, "shop_key")->id;
 	request.ref = (char *)"shop_key";
 	request.spec = new_secret("", "");
 	msg_kv_set(&request.spec->labels, &request.spec->n_labels, "a", "b");
 	assert_int_equal(call(w, ctl_build_secret_update, &request, &reply), 0);
-	assert_true(reply.id == key_id && has_content(find_secret(w, "shop_key"), "k1"));
+	assert_true(reply.id == secret_id && has_content(find_secret(w, "shop_key"), "k1"));
 	assert_true(find_service(w, "shop_web")->revision_id == web_revision_id);
 	msg_free(&request.spec->base);
 	request.spec = new_secret("", "k9");
 	assert_int_equal(call(w, ctl_build_secret_update, &request, &reply), 0);
-	assert_true(reply.id != key_id && has_content(find_secret(w, "shop_key"), "k9"));
+	assert_true(reply.id != secret_id && has_content(find_secret(w, "shop_key"), "k9"));
 	assert_true(find_service(w, "shop_web")->revision_id != web_revision_id);
 	assert_true(find_service(w, "shop_web")->spec->task->container->secrets[0]->object_id ==
 		    reply.id);
@@ -380,11 +388,11 @@ static void a_rollback_cannot_claim_a_port_that_is_in_use(void **state)
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 	(void)state;
-	/* The port is published first by web, and then by db instead. */
-	for (size_t owner = 0; owner < 2; owner++) {
+	/* The port is published first by shop_web, and then by shop_db instead. */
+	for (size_t i = 0; i < 2; i++) {
 		Pb__StackSpec *spec = new_stack("web:1", "k1");
 
-		publish(spec->services[owner], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+		publish(spec->services[i], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 		deploy_ok(w, spec);
 		run_until_idle(w);
 	}
@@ -422,13 +430,13 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_plan_shows_reordered_arguments),
 		cmocka_unit_test(a_rollback_cannot_claim_a_port_that_is_in_use),
-		cmocka_unit_test(redeploying_the_same_file_changes_nothing),
+		cmocka_unit_test(redeploying_the_same_stack_changes_nothing),
 		cmocka_unit_test(a_changed_secret_updates_only_services_that_use_it),
 		cmocka_unit_test(a_rollback_restores_images_and_secrets),
 		cmocka_unit_test(a_rollback_skips_generations_that_failed),
 		cmocka_unit_test(old_generations_are_removed),
 		cmocka_unit_test(a_dry_run_shows_a_plan_and_changes_nothing),
-		cmocka_unit_test(prune_removes_objects_that_are_no_longer_in_the_file),
+		cmocka_unit_test(prune_removes_objects_that_are_no_longer_in_the_stack),
 		cmocka_unit_test(a_service_can_be_created_again_once_it_is_fully_removed),
 		cmocka_unit_test(a_placement_change_keeps_the_revision_family),
 		cmocka_unit_test(changing_a_secret_updates_services_but_relabelling_it_does_not),
