@@ -74,7 +74,7 @@ typedef int (*build_fn)(struct control *c, struct store_tx *tx, const ProtobufCM
 			ProtobufCMessage *reply, struct sw_error *err);
 
 /* Handles the request and, if it is accepted, commits the resulting transaction. */
-static inline int call(struct world *w, build_fn build, const void *request, void *reply)
+static inline int handle_request(struct world *w, build_fn build, const void *request, void *reply)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 	int rc;
@@ -165,7 +165,7 @@ static inline int try_deploy(struct world *w, Pb__StackSpec *spec, bool prune, b
 	request.spec = spec;
 	request.prune = prune;
 	request.dry_run = dry_run;
-	return call(w, ctl_build_stack_apply, &request, reply);
+	return handle_request(w, ctl_build_stack_apply, &request, reply);
 }
 
 static inline Pb__StackApplyReply *new_stack_apply_reply(void)
@@ -209,7 +209,7 @@ static inline bool has_content(const Pb__Secret *s, const char *data)
 }
 
 /* Publishes the service's port 80 as port `published`. */
-static inline void publish(Pb__ServiceSpec *s, uint32_t published, Pb__PublishMode mode)
+static inline void publish_port(Pb__ServiceSpec *s, uint32_t published, Pb__PublishMode mode)
 {
 	Pb__PortConfig *p = sw_new(Pb__PortConfig);
 
@@ -244,5 +244,5 @@ static inline int create_secret(struct world *w, const char *name, size_t size,
 	s.data = (ProtobufCBinaryData){size, data};
 	s.template_driver = (char *)template_driver;
 	request.spec = &s;
-	return call(w, ctl_build_secret_create, &request, &reply);
+	return handle_request(w, ctl_build_secret_create, &request, &reply);
 }

@@ -31,7 +31,7 @@ static void a_write_that_removes_a_name_is_exclusive(void **state)
 	(void)state;
 	create.spec = new_secret("key", "one");
 	assert_false(is_exclusive(w, ctl_build_secret_create, &create, &reply));
-	assert_int_equal(call(w, ctl_build_secret_create, &create, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_secret_create, &create, &reply), 0);
 	msg_free(&create.spec->base);
 	update.ref = ref.ref = (char *)"key";
 	update.spec = new_secret("", "");
@@ -46,7 +46,7 @@ static void a_write_that_removes_a_name_is_exclusive(void **state)
 	net.name = (char *)"net";
 	create_network.spec = &net;
 	assert_false(is_exclusive(w, ctl_build_network_create, &create_network, &reply));
-	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_network_create, &create_network, &reply), 0);
 	ref.ref = net.name;
 	assert_true(is_exclusive(w, ctl_build_network_remove, &ref, &reply));
 	world_free(w);
@@ -73,8 +73,8 @@ static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void *
 		Pb__StackApplyReply *reply = new_stack_apply_reply();
 		Pb__StackSpec *spec = new_stack("web:1", "one");
 
-		publish(spec->services[0], rows[i].web_port, rows[i].web_mode);
-		publish(spec->services[1], rows[i].db_port, rows[i].db_mode);
+		publish_port(spec->services[0], rows[i].web_port, rows[i].web_mode);
+		publish_port(spec->services[1], rows[i].db_port, rows[i].db_mode);
 		assert_int_equal(try_deploy(w, spec, false, false, reply),
 				 rows[i].accepted ? 0 : SW_EINVAL);
 		if (!rows[i].accepted)
@@ -106,9 +106,9 @@ static void deploy_with_ports(struct world *w, uint32_t web_port, uint32_t db_po
 	Pb__StackSpec *spec = new_stack("web:1", "one");
 
 	if (web_port != 0)
-		publish(spec->services[0], web_port, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+		publish_port(spec->services[0], web_port, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 	if (db_port != 0)
-		publish(spec->services[1], db_port, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+		publish_port(spec->services[1], db_port, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 	deploy_ok(w, spec);
 }
 
@@ -121,8 +121,9 @@ static void expect_port_owner(struct world *w, uint32_t port, const char *owner)
 		"service other: port %u is already published by service %s", port, owner);
 
 	request.spec = new_service("other", "a:1");
-	publish(request.spec, port, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_int_equal(call(w, ctl_build_service_create, &request, &reply), SW_EPRECOND);
+	publish_port(request.spec, port, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	assert_int_equal(handle_request(w, ctl_build_service_create, &request, &reply),
+			 SW_EPRECOND);
 	assert_string_equal(w->err.msg, expected);
 	msg_free(&request.spec->base);
 }
@@ -164,7 +165,7 @@ static void the_port_of_a_pruned_service_is_free(void **state)
 	deploy_with_ports(w, 8080, 0);
 	run_until_idle(w);
 	msg_set_str(&spec->services[0]->name, "shop_front");
-	publish(spec->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	publish_port(spec->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 	assert_int_equal(try_deploy(w, spec, false, false, reply), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "port 8080 is already published by service shop_web"));
 	assert_int_equal(try_deploy(w, spec, true, false, reply), 0);
@@ -190,14 +191,14 @@ static void a_host_port_is_free_only_after_its_service_is_removed(void **state)
 	Pb__Ref web_ref = PB__REF__INIT;
 
 	(void)state;
-	publish(spec->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_HOST);
+	publish_port(spec->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_HOST);
 	assert_int_equal(try_deploy(w, spec, false, false, reply), 0);
 	msg_set_str(&spec->services[0]->name, "shop_front");
 	spec->services[0]->ports[0]->mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
 	assert_int_equal(try_deploy(w, spec, true, false, reply), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "shop_web, which must first be removed"));
 	web_ref.ref = (char *)"shop_web";
-	assert_int_equal(call(w, ctl_build_service_remove, &web_ref, &remove_reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_service_remove, &web_ref, &remove_reply), 0);
 	assert_int_equal(try_deploy(w, spec, true, false, reply), SW_EUNAVAIL);
 	assert_non_null(strstr(w->err.msg, "still published in host mode by service shop_web"));
 	run_until_idle(w);
@@ -224,7 +225,7 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	net.ipam = ipam_list;
 	net.n_ipam = 1;
 	create_network.spec = &net;
-	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_network_create, &create_network, &reply), 0);
 	/*
 	 * The network is edited three times. The second edit retires it, that is, marks it for
 	 * removal once it is unused. Only that edit is exclusive, because it releases the network's
@@ -245,7 +246,7 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	store_tx_remove(tx, PB__KIND__KIND_NETWORK, reply.id);
 	commit(w, tx);
 	store_tx_free(tx);
-	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_network_create, &create_network, &reply), 0);
 	create_service.spec = spec;
 	join_network(spec, "net", "");
 	assert_false(is_exclusive(w, ctl_build_service_create, &create_service, &reply));
@@ -276,7 +277,7 @@ static void a_stack_change_is_exclusive_only_if_it_creates_the_stack_implicitly(
 	create.spec = secret;
 	msg_kv_set(&secret->labels, &secret->n_labels, "com.docker.stack.namespace", "blog");
 	assert_true(is_exclusive(w, ctl_build_secret_create, &create, &reply));
-	assert_int_equal(call(w, ctl_build_secret_create, &create, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_secret_create, &create, &reply), 0);
 	stack_id = find_secret(w, "key")->stack_id;
 	deploy_ok(w, new_stack("web:1", "one"));
 	tx = store_tx_new(w->store, ++w->now_ms);
@@ -304,22 +305,22 @@ static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 	(void)state;
 	create.spec = spec;
 	assert_false(is_exclusive(w, ctl_build_service_create, &create, &reply));
-	publish(spec, 0, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	publish_port(spec, 0, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 	assert_false(is_exclusive(w, ctl_build_service_create, &create, &reply));
-	publish(spec, 80, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	publish_port(spec, 80, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 	assert_true(is_exclusive(w, ctl_build_service_create, &create, &reply));
-	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_service_create, &create, &reply), 0);
 	update.id = reply.id;
 	/* The port is taken even before the leader's next pass assigns it. */
 	msg_set_str(&spec->name, "second");
-	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), SW_EPRECOND);
+	assert_int_equal(handle_request(w, ctl_build_service_create, &create, &reply), SW_EPRECOND);
 	assert_string_equal(w->err.msg,
 			    "service second: port 80 is already published by service plain");
 	msg_set_str(&spec->name, "plain");
 	update.spec = spec;
 	spec->replicas = 4;
 	assert_false(is_exclusive(w, ctl_build_service_update, &update, &reply));
-	publish(spec, 81, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	publish_port(spec, 81, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 	assert_true(is_exclusive(w, ctl_build_service_update, &update, &reply));
 	msg_free(&spec->base);
 
@@ -330,9 +331,10 @@ static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 	net.ipam = ipam_list;
 	net.n_ipam = 1;
 	assert_true(is_exclusive(w, ctl_build_network_create, &create_network, &reply));
-	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_network_create, &create_network, &reply), 0);
 	net.name = (char *)"second";
-	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), SW_EPRECOND);
+	assert_int_equal(handle_request(w, ctl_build_network_create, &create_network, &reply),
+			 SW_EPRECOND);
 	assert_string_equal(w->err.msg, "network second: subnet 10.9.0.0/24 overlaps that of "
 					"network net");
 	world_free(w);
@@ -365,11 +367,11 @@ static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 	net.ipam = ipam_list;
 	net.n_ipam = 1;
 	create_network.spec = &net;
-	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_network_create, &create_network, &reply), 0);
 	create.spec = new_service("first", "nginx");
 	create.spec->replicas = 5;
 	join_network(create.spec, "net", "10.9.0.20");
-	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_service_create, &create, &reply), 0);
 	msg_free(&create.spec->base);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		char name[] = "other0";
@@ -378,7 +380,8 @@ static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 		create.spec = new_service(name, "nginx");
 		create.spec->replicas = 3;
 		join_network(create.spec, "net", rows[i].address);
-		assert_int_equal(call(w, ctl_build_service_create, &create, &reply), rows[i].rc);
+		assert_int_equal(handle_request(w, ctl_build_service_create, &create, &reply),
+				 rows[i].rc);
 		msg_free(&create.spec->base);
 	}
 	world_free(w);
@@ -408,31 +411,33 @@ static void a_removed_service_frees_its_port_before_its_name(void **state)
 	net_ref.ref = net.name;
 	join_network(old, "net", "");
 	join_network(same_network, "net", "");
-	publish(old, 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	publish(same_port, 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
+	publish_port(old, 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	publish_port(same_port, 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	assert_int_equal(handle_request(w, ctl_build_network_create, &create_network, &reply), 0);
 	create.spec = old;
-	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_service_create, &create, &reply), 0);
 	run_until_idle(w);
 
 	/* The service still exists, so these requests are refused. */
 	create.spec = same_name;
-	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), SW_EEXIST);
+	assert_int_equal(handle_request(w, ctl_build_service_create, &create, &reply), SW_EEXIST);
 	create.spec = same_port;
-	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), SW_EPRECOND);
-	assert_int_equal(call(w, ctl_build_network_remove, &net_ref, &reply), SW_EPRECOND);
+	assert_int_equal(handle_request(w, ctl_build_service_create, &create, &reply), SW_EPRECOND);
+	assert_int_equal(handle_request(w, ctl_build_network_remove, &net_ref, &reply),
+			 SW_EPRECOND);
 
-	assert_int_equal(call(w, ctl_build_service_remove, &web_ref, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_service_remove, &web_ref, &reply), 0);
 	create.spec = same_name;
-	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), SW_EUNAVAIL);
+	assert_int_equal(handle_request(w, ctl_build_service_create, &create, &reply), SW_EUNAVAIL);
 	assert_non_null(strstr(w->err.msg, "service web is still being removed"));
 	create.spec = same_port;
-	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_service_create, &create, &reply), 0);
 
 	/* The network cannot be removed while another service uses it. */
 	create.spec = same_network;
-	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
-	assert_int_equal(call(w, ctl_build_network_remove, &net_ref, &reply), SW_EPRECOND);
+	assert_int_equal(handle_request(w, ctl_build_service_create, &create, &reply), 0);
+	assert_int_equal(handle_request(w, ctl_build_network_remove, &net_ref, &reply),
+			 SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "in use by service other"));
 	run_until_idle(w);
 	assert_int_equal(find_service(w, "next")->ports[0]->published, 8080);

@@ -21,7 +21,7 @@ static void run_steps(struct world *w, build_fn build,
 	for (; step->request != NULL; step++) {
 		sw_automsg ProtobufCMessage *request = msg_text_read(request_type, step->request),
 					    *reply = msg_new(reply_type);
-		int rc = call(w, build, request, reply);
+		int rc = handle_request(w, build, request, reply);
 
 		if (rc != step->code)
 			fail_msg("%s returned %s (%s)", step->request, sw_code_name(rc),
@@ -97,7 +97,8 @@ static int update_cluster(struct world *w, const char *fields)
 	next.webhooks = change->webhooks;
 	next.n_webhooks = change->n_webhooks;
 	request.cluster = &next;
-	return call(w, ctl_build_cluster_update, &request, &(Pb__IdReply)PB__ID_REPLY__INIT);
+	return handle_request(w, ctl_build_cluster_update, &request,
+			      &(Pb__IdReply)PB__ID_REPLY__INIT);
 }
 
 static void webhooks_have_distinct_http_urls_and_get_no_past_events(void **state)
@@ -158,7 +159,7 @@ static void a_cluster_has_at_most_64_address_pools(void **state)
 			msg_add_str(&next->address_pools, &next->n_address_pools, pool);
 		}
 		request.cluster = next;
-		assert_int_equal(call(w, ctl_build_cluster_update, &request, &reply),
+		assert_int_equal(handle_request(w, ctl_build_cluster_update, &request, &reply),
 				 n == 64 ? 0 : SW_EINVAL);
 	}
 	world_free(w);
@@ -207,11 +208,11 @@ static void writes_are_refused_until_the_cluster_is_initialized(void **state)
 		sw_automsg ProtobufCMessage *request = msg_new(rows[i].request),
 					    *reply = msg_new(rows[i].reply);
 
-		assert_int_equal(call(w, rows[i].build, request, reply), SW_EUNAVAIL);
+		assert_int_equal(handle_request(w, rows[i].build, request, reply), SW_EUNAVAIL);
 	}
-	assert_int_equal(call(w, ctl_build_join_token_get,
-			      &(Pb__JoinTokenRequest)PB__JOIN_TOKEN_REQUEST__INIT,
-			      &(Pb__JoinTokenReply)PB__JOIN_TOKEN_REPLY__INIT),
+	assert_int_equal(handle_request(w, ctl_build_join_token_get,
+					&(Pb__JoinTokenRequest)PB__JOIN_TOKEN_REQUEST__INIT,
+					&(Pb__JoinTokenReply)PB__JOIN_TOKEN_REPLY__INIT),
 			 SW_EPRECOND);
 	world_free(w);
 }
@@ -233,8 +234,9 @@ static void an_unlock_key_exists_only_with_autolock(void **state)
 			Pb__UnlockKeyRequest request = PB__UNLOCK_KEY_REQUEST__INIT;
 
 			request.rotate = rotate;
-			assert_int_equal(call(w, ctl_build_unlock_key_get, &request, reply),
-					 autolock ? 0 : SW_EPRECOND);
+			assert_int_equal(
+				handle_request(w, ctl_build_unlock_key_get, &request, reply),
+				autolock ? 0 : SW_EPRECOND);
 			assert_string_equal(reply->key, store_cluster(w->store)->unlock_key);
 			assert_int_equal(!sw_streq(reply->key, key_before), autolock && rotate);
 		}
@@ -257,8 +259,9 @@ static void a_node_is_not_promoted_while_it_is_being_demoted(void **state)
 				      "spec { } description { hostname: n2 }"));
 	commit(w, tx);
 	store_tx_free(tx);
-	assert_int_equal(call(w, ctl_build_node_update, request, &(Pb__IdReply)PB__ID_REPLY__INIT),
-			 SW_EUNAVAIL);
+	assert_int_equal(
+		handle_request(w, ctl_build_node_update, request, &(Pb__IdReply)PB__ID_REPLY__INIT),
+		SW_EUNAVAIL);
 	assert_string_equal(w->err.msg, "node n2 is still being demoted: try again in a moment");
 	world_free(w);
 }
@@ -283,9 +286,10 @@ static void only_nodes_that_are_up_delay_the_next_ca_rotation(void **state)
 		store_tx_create(tx, PB__KIND__KIND_NODE, n);
 		commit(w, tx);
 		store_tx_free(tx);
-		assert_int_equal(call(w, ctl_build_ca_rotate, NULL, &reply), 0);
+		assert_int_equal(handle_request(w, ctl_build_ca_rotate, NULL, &reply), 0);
 		assert_int_equal(reply.id, 1);
-		assert_int_equal(call(w, ctl_build_ca_rotate, NULL, &reply), up ? SW_EPRECOND : 0);
+		assert_int_equal(handle_request(w, ctl_build_ca_rotate, NULL, &reply),
+				 up ? SW_EPRECOND : 0);
 		assert_int_equal(store_cluster(w->store)->ca_number, up ? 1 : 2);
 		world_free(w);
 	}
