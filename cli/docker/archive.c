@@ -1,4 +1,9 @@
-/* `docker cp`: copies files to and from a container as a tar archive. */
+/*
+ * `docker cp`: copies files to and from a container as a tar archive.
+ *
+ * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
+ * then runs again from the top (see request.h).
+ */
 #include "cli/docker/find.h"
 
 #include <libgen.h>
@@ -26,7 +31,10 @@ struct copy {
 	Pb__CopyRequest first_message;
 };
 
-/* Fills in `c`, and returns the metadata of the requested path as Docker's PathStat. */
+/*
+ * Finds the container and prepares the RPC in `c`. Returns the metadata of the requested path, in
+ * the form of Docker's PathStat.
+ */
 static json_t *prepare_and_stat(struct request *r, struct copy *c)
 {
 	sw_autofree char *path = sw_strdup(request_param(r, "path")), *line = NULL;
@@ -41,10 +49,10 @@ static json_t *prepare_and_stat(struct request *r, struct copy *c)
 		sw_fail(&r->err, SW_EUNSUPP,
 			"copying is not supported after a container has exited: "
 			"start %s again, or keep the files in a volume",
-			r->name);
+			r->name_in_path);
 		return NULL;
 	}
-	c->method = c->container.local ? METHOD_TaskCopy : METHOD_Copy;
+	c->method = c->container.is_local ? METHOD_TaskCopy : METHOD_Copy;
 	pb__copy_request__init(&c->first_message);
 	c->first_message.part_case = PB__COPY_REQUEST__PART_START;
 	c->first_message.start = &c->start;
@@ -60,7 +68,7 @@ static json_t *prepare_and_stat(struct request *r, struct copy *c)
 	/* The reply is "MODE SIZE MTIME LINK_TARGET". */
 	if (sscanf(line, "%u %18lld %11lld %n", &mode, &size, &mtime_s, &link_target_offset) != 3) {
 		sw_fail(&r->err, SW_ENOTFOUND, "Could not find the file %s in container %s", path,
-			r->name);
+			r->name_in_path);
 		return NULL;
 	}
 	return json_pack("{sosIsIsoso}", "name", map_string(basename(path)), "size", size, "mode",
@@ -72,7 +80,7 @@ static void archive_get_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__CopyReply *part = (const Pb__CopyReply *)m;
 
-	reply_begin(r, BODY_TAR);
+	reply_begin(r, REPLY_TAR);
 	reply_bytes(r, part->data.data, part->data.len);
 }
 

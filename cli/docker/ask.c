@@ -1,35 +1,36 @@
 /*
  * Makes non-blocking RPCs for the handlers of Docker API requests. The first time a handler asks
- * for something, the RPC is started and the handler gets no result. When the answer arrives, it is
- * cached and the handler runs again from the beginning. Cached answers are returned in the order in
- * which they were requested, so a handler must ask for the same things in the same order on every
- * run.
+ * for something, the RPC is started and the handler gets nothing back. When the answer arrives, it
+ * is cached and the handler runs again from the beginning. Cached answers are returned in the order
+ * in which they were requested, so a handler must ask for the same things in the same order on
+ * every run.
  */
 #include "base/assert.h"
 #include "cli/docker/request.h"
 
 enum {
 	READ_TIMEOUT_MS = 30000,
-	WRITE_TIMEOUT_MS = 120000, /* a write may wait for the tasks of a removed service to stop */
+	WRITE_TIMEOUT_MS = 120000, /* removing a service may wait for its tasks to stop */
 	RETRY_DELAY_MS = 200,      /* delay between retries during an election */
-	POLL_MIN_MS = 5,
-	POLL_MAX_MS = 500,
+	POLL_DELAY_MIN_MS = 5,
+	POLL_DELAY_MAX_MS = 500,
 };
 
 /*
- * Limits the total size of the answers cached for the untrusted clients of the read-only socket.
- * Without a limit, each of their connections could keep a list of all tasks in memory.
+ * Untrusted clients use a separate, read-only socket. This limits the total size of the answers
+ * cached for them. Without a limit, each of their connections could keep a list of all tasks in
+ * memory.
  */
-enum { READ_ONLY_BYTES_MAX = 128 << 20 };
+enum { READ_ONLY_CACHE_BYTES_MAX = 128 << 20 };
 
-/* One RPC made for a handler, and its cached result. */
+/* One RPC made for a handler, and its cached outcome. */
 struct answer {
 	struct request *request;
 	enum cli_method method;
 	struct rpc_stream *stream; /* NULL once it has ended */
 	struct sw_error status;
 	ProtobufCMessage *reply;
-	size_t counted_bytes; /* how much this answer added to dockerd.read_only_bytes */
+	size_t counted_bytes; /* how much this answer added to dockerd.read_only_cache_bytes */
 	/* For METHOD_List. */
 	const ProtobufCMessageDescriptor *object_type;
 	struct objects objects;
@@ -44,7 +45,7 @@ void ask_discard_last(struct request *r)
 		rpc_stream_set_ops(a->stream, NULL, NULL);
 		rpc_stream_cancel(a->stream);
 	}
-	r->dockerd->read_only_bytes -= a->counted_bytes;
+	r->dockerd->read_only_cache_bytes -= a->counted_bytes;
 	msg_free(a->reply);
 	objects_fini(&a->objects);
 	free(a);
@@ -59,7 +60,7 @@ void ask_free_all(struct request *r)
 
 static uint64_t request_age_ms(const struct request *r)
 {
-	return uv_now(r->dockerd->loop) - r->began_ms;
+	return uv_now(r->dockerd->loop) - r->start_ms;
 }
 
 void ask_retry_in(struct request *r, uint64_t delay_ms)
@@ -69,14 +70,14 @@ void ask_retry_in(struct request *r, uint64_t delay_ms)
 	sw_timer_set(&r->timer, delay_ms);
 }
 
-void ask_poll_for(struct request *r, const char *what)
+void ask_poll_for(struct request *r, const char *awaited)
 {
-	uint64_t delay_ms = POLL_MIN_MS + request_age_ms(r) / 8;
+	uint64_t delay_ms = POLL_DELAY_MIN_MS + request_age_ms(r) / 8;
 
 	if (request_age_ms(r) > WRITE_TIMEOUT_MS)
-		sw_fail(&r->err, SW_ETIMEOUT, "timed out waiting for %s", what);
+		sw_fail(&r->err, SW_ETIMEOUT, "timed out waiting for %s", awaited);
 	else
-		ask_retry_in(r, delay_ms < POLL_MAX_MS ? delay_ms : POLL_MAX_MS);
+		ask_retry_in(r, delay_ms < POLL_DELAY_MAX_MS ? delay_ms : POLL_DELAY_MAX_MS);
 }
 
 static void answer_count_memory(struct answer *a, const ProtobufCMessage *m)
@@ -84,7 +85,7 @@ static void answer_count_memory(struct answer *a, const ProtobufCMessage *m)
 	size_t bytes = a->request->read_only ? msg_heap_size(m) : 0;
 
 	a->counted_bytes += bytes;
-	a->request->dockerd->read_only_bytes += bytes;
+	a->request->dockerd->read_only_cache_bytes += bytes;
 }
 
 static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -95,7 +96,8 @@ static void answer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	(void)s;
 	if (a->status.code != 0)
 		return;
-	if (a->request->read_only && a->request->dockerd->read_only_bytes > READ_ONLY_BYTES_MAX) {
+	if (a->request->read_only &&
+	    a->request->dockerd->read_only_cache_bytes > READ_ONLY_CACHE_BYTES_MAX) {
 		sw_fail(&a->status, SW_EFULL,
 			"too many large responses are in progress: try again later");
 	} else if (a->object_type == NULL) {
@@ -157,11 +159,11 @@ static const struct answer *get_answer(struct request *r, enum cli_method method
 
 	if (!request_ok(r))
 		return NULL;
-	if (r->n_asked == r->n_answers) {
+	if (r->next_answer_index == r->n_answers) {
 		begin_call(r, method, message, timeout_ms);
 		return NULL;
 	}
-	a = r->answers[r->n_asked++];
+	a = r->answers[r->next_answer_index++];
 	SW_ASSERT(a->method == method);
 	if (a->status.code == 0)
 		return a;
@@ -223,17 +225,17 @@ const Pb__ClusterReply *ask_cluster(struct request *r)
 	return ask(r, METHOD_ClusterGet, &message);
 }
 
-const Pb__InfoReply *ask_host(struct request *r, bool describe)
+const Pb__InfoReply *ask_host_info(struct request *r, bool with_description)
 {
 	Pb__InfoRequest message = PB__INFO_REQUEST__INIT;
 
-	message.describe = describe;
+	message.describe = with_description;
 	return ask(r, METHOD_Info, &message);
 }
 
 bool ask_is_manager(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, false /* describe */);
+	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
 
 	return host != NULL && host->in_cluster && host->role == PB__NODE_ROLE__MANAGER;
 }

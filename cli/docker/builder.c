@@ -2,9 +2,10 @@
  * Handles POST /build, the protocol of Docker's classic builder: the client sends the build context
  * as a tar archive, and reads progress messages, one per line.
  *
- * A thread runs swarm-tar to unpack the archive into a folder, and then builds the image as
- * `swarmctl image build` would. The event loop sends the archive to the thread over a socket pair,
- * and reads the thread's progress messages. Closing the loop's end of the pair cancels the build.
+ * A thread runs swarm-tar to unpack the archive into a folder, and then builds the image in the
+ * same way as `swarmctl image build`. The event loop sends the archive to the thread over a socket
+ * pair, and reads the thread's progress messages. Closing the loop's end of the pair cancels the
+ * build.
  */
 #include "base/fs.h"
 #include "base/process.h"
@@ -18,7 +19,7 @@
 #include <poll.h>
 #include <sys/mman.h>
 
-enum { BUILDS_MAX = 8, CPU_PERIOD_US = 100000, LINE_MAX_BYTES = 1 << 20 };
+enum { BUILDS_MAX = 8, DEFAULT_CPU_PERIOD_US = 100000, LINE_BYTES_MAX = 1 << 20 };
 
 struct builder {
 	struct dockerd *dockerd;
@@ -47,7 +48,7 @@ static int unpack_context(const struct builder *b, const char *dir, struct sw_er
 	char *argv[] = {program, "extract", "/", NULL}, stderr_text[400] = "", padding[4096];
 	sw_autoclose int stderr_fd = memfd_create("swarm-tar", MFD_CLOEXEC),
 			 dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	const int fds[] = {b->fd, -1, stderr_fd, dir_fd}; /* become fds 0 to 3; see tar.h */
+	const int fds[] = {b->fd, -1, stderr_fd, dir_fd}; /* the child's fds 0 to 3 */
 	pid_t pid;
 
 	if (sw_spawn(argv, fds, SW_COUNT(fds), &pid, err) != 0)
@@ -85,12 +86,12 @@ static int build_from_folder(struct builder *b, const char *dir, struct sw_error
 {
 	const struct build_observer observer = {
 		.on_step = builder_on_step, .on_tick = builder_has_client, .arg = b};
-	sw_autofree char *unresolved = sw_asprintf("%s/%s", dir, b->dockerfile);
-	sw_autofree char *dockerfile_path = realpath(unresolved, NULL),
+	sw_autofree char *unresolved_path = sw_asprintf("%s/%s", dir, b->dockerfile);
+	sw_autofree char *dockerfile_path = realpath(unresolved_path, NULL),
 			 *real_dir = realpath(dir, NULL);
-	const char *relative = dockerfile_path != NULL && real_dir != NULL
-				       ? sw_skip_prefix(dockerfile_path, real_dir)
-				       : NULL;
+	const char *relative_path = dockerfile_path != NULL && real_dir != NULL
+					    ? sw_skip_prefix(dockerfile_path, real_dir)
+					    : NULL;
 	struct client *client;
 	struct stat st;
 	int rc;
@@ -98,7 +99,7 @@ static int build_from_folder(struct builder *b, const char *dir, struct sw_error
 	/* If the client has gone, the archive may be incomplete even though it unpacked cleanly. */
 	if (!builder_has_client(b))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
-	if (relative == NULL || *relative != '/' || stat(dockerfile_path, &st) != 0 ||
+	if (relative_path == NULL || *relative_path != '/' || stat(dockerfile_path, &st) != 0 ||
 	    !S_ISREG(st.st_mode))
 		return sw_fail(err, SW_EINVAL, "Cannot locate specified Dockerfile: %s",
 			       b->dockerfile);
@@ -134,7 +135,7 @@ static void builder_on_job_done(struct sw_job *job)
 
 static void send_build_line(struct request *r, char *takes_text)
 {
-	reply_begin(r, BODY_PROGRESS);
+	reply_begin(r, REPLY_PROGRESS);
 	reply_line(r, json_pack("{so}", "stream", map_string(takes_text)));
 	free(takes_text);
 }
@@ -159,7 +160,7 @@ static bool relay_on_data(struct relay *relay, const void *p, size_t n)
 /* Sends the final lines of a successful build, from which clients parse the image's ID. */
 static void send_image_id(struct request *r, const struct builder *b)
 {
-	reply_begin(r, BODY_PROGRESS);
+	reply_begin(r, REPLY_PROGRESS);
 	reply_line(r, json_pack("{s{ss}}", "aux", "ID", b->image->id));
 	if (b->quiet) {
 		send_build_line(r, sw_asprintf("%s\n", b->image->id));
@@ -211,13 +212,13 @@ static void relay_on_closed(struct relay *relay)
 	sw_closer_close(&container_of(relay, struct builder, relay)->closer, builder_free);
 }
 
-static void builder_on_data(struct request *r, const void *p, size_t n)
+static void builder_on_client_data(struct request *r, const void *p, size_t n)
 {
 	if (!relay_write(&((struct builder *)r->state)->relay, p, n))
 		http_pause(r->http, true);
 }
 
-static void builder_on_data_end(struct request *r)
+static void builder_on_client_data_end(struct request *r)
 {
 	relay_end_output(&((struct builder *)r->state)->relay);
 }
@@ -258,8 +259,8 @@ static void read_pairs_parameter(struct request *r, const char *parameter, char 
 }
 
 /*
- * Docker clients send the credentials for every registry that they know. Invalid credentials are
- * skipped rather than refused, because the build may not need them.
+ * Docker clients send the credentials for every registry that they are logged in to. Invalid
+ * credentials are skipped rather than refused, because the build may not need them.
  */
 static void read_registry_logins(const struct request *r, Pb__BuildStart *start)
 {
@@ -290,8 +291,9 @@ static void read_options(struct request *r, Pb__BuildStart *start)
 		{"squash", "use a multi-stage build"},
 		{"session", "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
 	};
-	int64_t memory = request_number(r, "memory", 0), quota = request_number(r, "cpuquota", 0),
-		period = request_number(r, "cpuperiod", 0);
+	int64_t memory = request_number(r, "memory", 0),
+		cpu_quota_us = request_number(r, "cpuquota", 0),
+		cpu_period_us = request_number(r, "cpuperiod", 0);
 	const char *tag;
 
 	for (size_t i = 0; i < SW_COUNT(unsupported); i++)
@@ -310,9 +312,10 @@ static void read_options(struct request *r, Pb__BuildStart *start)
 	start->no_cache = request_flag(r, "nocache");
 	start->pull = request_flag(r, "pull");
 	start->memory = memory > 0 ? (uint64_t)memory : 0;
-	if (quota > 0 && quota <= INT32_MAX)
+	if (cpu_quota_us > 0 && cpu_quota_us <= INT32_MAX)
 		start->nano_cpus =
-			(uint64_t)(quota * 1000000000 / (period > 0 ? period : CPU_PERIOD_US));
+			(uint64_t)(cpu_quota_us * 1000000000 /
+				   (cpu_period_us > 0 ? cpu_period_us : DEFAULT_CPU_PERIOD_US));
 }
 
 static int open_socket_pair(struct builder *b, struct sw_error *err)
@@ -332,10 +335,11 @@ static int open_socket_pair(struct builder *b, struct sw_error *err)
 	return err->code;
 }
 
-void builder_build(struct request *r)
+void builder_start(struct request *r)
 {
-	static const struct request_callbacks callbacks = {.on_data = builder_on_data,
-							   .on_data_end = builder_on_data_end,
+	static const struct request_callbacks callbacks = {.on_data = builder_on_client_data,
+							   .on_data_end =
+								   builder_on_client_data_end,
 							   .on_writable = builder_on_writable,
 							   .on_close = builder_on_request_close};
 	const char *dockerfile = request_param(r, "dockerfile");
@@ -343,7 +347,7 @@ void builder_build(struct request *r)
 
 	b->dockerd = r->dockerd;
 	b->request = r;
-	b->partial_line.max = LINE_MAX_BYTES;
+	b->partial_line.max = LINE_BYTES_MAX;
 	b->quiet = request_flag(r, "q");
 	b->dockerfile = sw_strdup(*dockerfile != 0 ? dockerfile : "Dockerfile");
 	b->build = build_request_new();

@@ -1,6 +1,7 @@
 /*
- * Finds, lists and inspects containers for the Docker API. The ask_* functions return no result
- * while their RPC is pending; the handler then runs again when the answer arrives (see ask.c).
+ * Finds, lists and inspects containers for the Docker API. The ask functions make RPCs. They return
+ * no result until the answer has arrived, and the handler then runs again from the top (see
+ * request.h).
  */
 #include "base/clock.h"
 #include "base/id.h"
@@ -68,7 +69,7 @@ static Pb__ContainerState state_from_task(const Pb__Task *t)
 {
 	if (task_is_dead(t))
 		return PB__CONTAINER_STATE__CONTAINER_EXITED;
-	if (t->down)
+	if (t->down) /* waiting to be restarted */
 		return PB__CONTAINER_STATE__CONTAINER_RESTARTING;
 	return t->state >= PB__TASK_STATE__TASK_STARTING ? PB__CONTAINER_STATE__CONTAINER_RUNNING
 							 : PB__CONTAINER_STATE__CONTAINER_CREATED;
@@ -77,7 +78,7 @@ static Pb__ContainerState state_from_task(const Pb__Task *t)
 /* Describes a container on another node, using what the managers know about its task. */
 static void find_remote_container(struct request *r, struct found_container *ret)
 {
-	const Pb__Task *t = find_task(r, r->name);
+	const Pb__Task *t = find_task(r, r->name_in_path);
 
 	if (t == NULL)
 		return;
@@ -105,10 +106,10 @@ static void find_remote_container(struct request *r, struct found_container *ret
 
 bool find_container(struct request *r, struct found_container *ret)
 {
-	const Pb__ContainersReply *page = ask_containers(r, r->name, 0);
+	const Pb__ContainersReply *page = ask_containers(r, r->name_in_path, 0);
 
 	*ret = (struct found_container){.location = PB__TASK_LOCATION__INIT,
-					.local = page != NULL,
+					.is_local = page != NULL,
 					.remote = PB__CONTAINER__INIT,
 					.assignment = PB__TASK_ASSIGNMENT__INIT,
 					.status = PB__TASK_STATUS__INIT};
@@ -118,7 +119,7 @@ bool find_container(struct request *r, struct found_container *ret)
 		find_remote_container(r, ret);
 	if (ret->info == NULL) {
 		if (request_ok(r) || r->err.code == SW_ENOTFOUND)
-			sw_fail(&r->err, SW_ENOTFOUND, "No such container: %s", r->name);
+			sw_fail(&r->err, SW_ENOTFOUND, "No such container: %s", r->name_in_path);
 		return false;
 	}
 	ret->location.task_id = ret->info->assignment->task->id;
@@ -133,11 +134,11 @@ const Pb__Container *find_local_container(struct request *r)
 
 	if (!find_container(r, &found))
 		return NULL;
-	if (found.local)
+	if (found.is_local)
 		return found.info;
 	if ((node = ask_object(r, PB__KIND__KIND_NODE, sw_id(found.location.node_id).s)) != NULL)
 		sw_fail(&r->err, SW_EPRECOND, "container %s is on node %s: run this command there",
-			r->name,
+			r->name_in_path,
 			node->description != NULL ? node->description->hostname
 						  : sw_id(node->id).s);
 	return NULL;
@@ -149,7 +150,7 @@ const Pb__Container *find_local_container(struct request *r)
  * Returns the container's image. `cache` holds the images already fetched, keyed by ID. A missing
  * image is not an error, because the container should still be shown.
  */
-static const json_t *cached_image(struct request *r, const Pb__Container *c, json_t *cache)
+static const json_t *get_container_image(struct request *r, const Pb__Container *c, json_t *cache)
 {
 	if (*c->image_id != 0 && json_object_get(cache, c->image_id) == NULL) {
 		json_object_set_new(cache, c->image_id, find_image(r, c->image_id) ?: json_null());
@@ -165,12 +166,12 @@ void containers_inspect(struct request *r)
 
 	if (find_container(r, &found))
 		reply_json(r, 200,
-			   docker_container(found.info, cached_image(r, found.info, images),
+			   docker_container(found.info, get_container_image(r, found.info, images),
 					    &r->view));
 }
 
-static bool filter_matches_either(const struct request *r, const char *key, const char *a,
-				  const char *b)
+static bool filter_allows_either(const struct request *r, const char *key, const char *a,
+				 const char *b)
 {
 	return filters_allow(r->filters, key, FILTER_EQUAL, a) ||
 	       filters_allow(r->filters, key, FILTER_EQUAL, b);
@@ -182,20 +183,22 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 		   *ancestor;
 	sw_autofree char *exit_code = sw_asprintf("%d", c->status->exit_code);
 	const Pb__TaskSpec *spec = c->revision->task;
-	bool network_ok = filters_allow(r->filters, "network", FILTER_EQUAL,
-					map_get_text(summary, "HostConfig.NetworkMode"));
-	bool volume_ok = filters_value(r->filters, "volume", 0) == NULL;
-	bool image_ok = filters_allow(r->filters, "ancestor", FILTER_EQUAL, c->image_id);
+	bool matches_network = filters_allow(r->filters, "network", FILTER_EQUAL,
+					     map_get_text(summary, "HostConfig.NetworkMode"));
+	bool matches_volume = filters_value(r->filters, "volume", 0) == NULL;
+	bool matches_image = filters_allow(r->filters, "ancestor", FILTER_EQUAL, c->image_id);
 
 	for (size_t i = 0; i < spec->n_networks; i++)
-		network_ok |= filter_matches_either(r, "network", spec->networks[i]->name,
-						    sw_id(spec->networks[i]->network_id).s);
+		matches_network |= filter_allows_either(r, "network", spec->networks[i]->name,
+							sw_id(spec->networks[i]->network_id).s);
 	for (size_t i = 0; i < spec->container->n_mounts; i++)
-		volume_ok |= filter_matches_either(r, "volume", spec->container->mounts[i]->source,
-						   spec->container->mounts[i]->target);
+		matches_volume |=
+			filter_allows_either(r, "volume", spec->container->mounts[i]->source,
+					     spec->container->mounts[i]->target);
 	for (size_t i = 0; (ancestor = filters_value(r->filters, "ancestor", i)) != NULL; i++)
-		image_ok |= image_same_tag(ancestor, container_image(c));
-	return network_ok && volume_ok && image_ok && request_filters_match(r, summary) &&
+		matches_image |= image_same_tag(ancestor, container_image(c));
+	return matches_network && matches_volume && matches_image &&
+	       request_filters_match(r, summary) &&
 	       filters_allow_flag(r->filters, "is-task", spec->standalone == NULL) &&
 	       filters_allow(r->filters, "exited", FILTER_EQUAL,
 			     c->state == PB__CONTAINER_STATE__CONTAINER_EXITED ? exit_code : "") &&
@@ -214,7 +217,7 @@ void containers_list(struct request *r)
 
 	/* Fetch all the images first, so that the list is built only on the handler's last run. */
 	for (size_t i = 0; request_ok(r) && all[i] != NULL; i++)
-		cached_image(r, all[i], images);
+		get_container_image(r, all[i], images);
 	for (size_t i = 0; request_ok(r) && all[i] != NULL &&
 			   (limit <= 0 || json_array_size(list) < (size_t)limit);
 	     i++) {
@@ -222,7 +225,7 @@ void containers_list(struct request *r)
 
 		if (!include_stopped && !container_is_up(all[i]))
 			continue;
-		summary = docker_container_summary(all[i], cached_image(r, all[i], images),
+		summary = docker_container_summary(all[i], get_container_image(r, all[i], images),
 						   sw_wall_ms(), &r->view);
 		if (passes_filters(r, all[i], summary))
 			json_array_append(list, summary);

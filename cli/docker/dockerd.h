@@ -10,18 +10,18 @@
 #include "proto/rpc/rpc.h"
 
 /**
- * The state of the program. Only exec instances outlive a request, so nothing else is lost in a
- * restart.
+ * The state of the program. A restart loses only the exec instances (commands created by `docker
+ * exec`), since no other state is kept between requests.
  */
 struct dockerd {
 	uv_loop_t *loop;
 	const char *run_dir;
 	char *builds_dir; /* build contexts are unpacked here */
 	struct rpc_channel *agent, *manager;
-	struct sw_list execs;   /* oldest first */
-	size_t exec_bytes;      /* memory used by `execs` */
-	size_t read_only_bytes; /* memory used by the RPC replies cached for read-only clients */
-	unsigned n_builds;      /* number of builds in progress */
+	struct sw_list execs;         /* oldest first */
+	size_t exec_bytes;            /* memory used by `execs` */
+	size_t read_only_cache_bytes; /* memory used by the RPC replies cached for read-only clients */
+	unsigned n_builds;            /* number of builds in progress */
 };
 
 /** Answers a request, now or later. `read_only` is set if it arrived on the read-only socket. */

@@ -21,14 +21,14 @@ struct events {
 	bool follow_cluster;        /* also follow the cluster's events, from the manager */
 	/* bit mask of the streams that have not sent all their past events yet */
 	unsigned unsynced_streams;
-	/* (time, arrival order) -> JSON: events held back until the response starts */
+	/* events in JSON, held until the response starts; sorted by time, then by arrival */
 	struct omap buffered;
 	bool replaying; /* the manager is sending past events, which may be duplicates */
 	/*
 	 * The ID and time of the latest cluster event, from which a new watch resumes.
 	 */
 	uint64_t last_event_id;
-	int64_t resume_at_ms;
+	int64_t resume_from_ms;
 };
 
 /* ---- filters ---- */
@@ -57,19 +57,19 @@ static bool matches_filters(const struct request *r, const json_t *event)
 {
 	const char *action = map_get_text(event, "Action"), *image;
 	/* Drop suffixes such as ": healthy". */
-	sw_autofree char *verb = sw_strndup(action, strcspn(action, ":"));
-	bool image_ok = filters_value(r->filters, "image", 0) == NULL;
+	sw_autofree char *base_action = sw_strndup(action, strcspn(action, ":"));
+	bool matches_image = filters_value(r->filters, "image", 0) == NULL;
 
 	for (size_t i = 0; (image = filters_value(r->filters, "image", i)) != NULL; i++)
-		image_ok |= image_matches(map_get_text(event, "from"), image);
-	return image_ok && request_filters_match(r, event) && matches_actor(r, event) &&
+		matches_image |= image_matches(map_get_text(event, "from"), image);
+	return matches_image && request_filters_match(r, event) && matches_actor(r, event) &&
 	       (filters_allow(r->filters, "event", FILTER_EQUAL, action) ||
-		filters_allow(r->filters, "event", FILTER_EQUAL, verb));
+		filters_allow(r->filters, "event", FILTER_EQUAL, base_action));
 }
 
 /* ---- the stream ---- */
 
-/* Also serves as the on_close callback. */
+/* This is also the request's on_close callback. */
 static void free_buffered_events(struct request *r)
 {
 	struct events *state = r->state;
@@ -91,7 +91,7 @@ static void flush_events(struct request *r)
 	struct events *state = r->state;
 	struct omap_iter it = omap_begin(&state->buffered);
 
-	reply_begin(r, BODY_JSON);
+	reply_begin(r, REPLY_JSON);
 	for (json_t *event; (event = omap_next(&it)) != NULL;)
 		reply_line(r, json_incref(event));
 	free_buffered_events(r);
@@ -108,12 +108,12 @@ static void handle_event(struct request *r, const Pb__Event *e)
 		return;
 	if (e->id > state->last_event_id) {
 		state->last_event_id = e->id;
-		state->resume_at_ms = e->created_ms;
+		state->resume_from_ms = e->created_ms;
 	}
 	if (event == NULL || e->created_ms < state->since_ms ||
 	    (state->until_ms != 0 && e->created_ms > state->until_ms) || !matches_filters(r, event))
 		return;
-	if (r->reply_format != BODY_NONE)
+	if (r->reply_format != REPLY_NOT_STARTED)
 		reply_line(r, take_ptr(&event));
 	else
 		omap_set(&state->buffered,
@@ -140,14 +140,17 @@ static void events_on_message(struct request *r, const ProtobufCMessage *m)
 
 		state->unsynced_streams &= ~(1U << from_manager);
 		state->replaying &= !from_manager;
-		state->resume_at_ms = state->resume_at_ms ?: update->time_ms;
+		state->resume_from_ms = state->resume_from_ms ?: update->time_ms;
 	}
-	if (r->reply_format == BODY_NONE &&
+	if (r->reply_format == REPLY_NOT_STARTED &&
 	    (state->unsynced_streams == 0 || omap_count(&state->buffered) > BUFFERED_EVENTS_MAX))
 		flush_events(r);
 }
 
-/* If only the manager's stream has ended, events_on_tick normally reopens it. */
+/*
+ * Ends the response if the agent's stream has ended, or on SW_ETOOBIG. Otherwise events_on_tick
+ * reopens the manager's stream.
+ */
 static void events_on_end(struct request *r, const struct sw_error *status)
 {
 	if (r->streams[AGENT_STREAM] == NULL || status->code == SW_ETOOBIG)
@@ -161,8 +164,8 @@ static void watch_cluster(struct request *r)
 
 	message.kinds = (Pb__Kind[]){PB__KIND__KIND_EVENT};
 	message.n_kinds = 1;
-	message.since_ms = state->resume_at_ms;
-	message.snapshot = state->replaying = state->resume_at_ms != 0;
+	message.since_ms = state->resume_from_ms;
+	message.snapshot = state->replaying = state->resume_from_ms != 0;
 	stream_open(r, r->callbacks, METHOD_Watch, &message);
 }
 
@@ -172,8 +175,8 @@ static void events_on_tick(struct request *r)
 
 	if (state->follow_cluster && r->streams[MANAGER_STREAM] == NULL)
 		watch_cluster(r);
-	if (r->reply_format != BODY_NONE ||
-	    uv_now(r->dockerd->loop) - r->began_ms > SYNC_TIMEOUT_MS)
+	if (r->reply_format != REPLY_NOT_STARTED ||
+	    uv_now(r->dockerd->loop) - r->start_ms > SYNC_TIMEOUT_MS)
 		flush_events(r);
 	sw_timer_set(&r->timer, TICK_MS);
 }
@@ -195,10 +198,10 @@ void events_follow(struct request *r)
 		return;
 	message.past = *request_param(r, "since") != 0 || state.until_ms != 0;
 	/*
-	 * With `until` but no `since`, message.past is 1. Resuming from 1 ms after the epoch
-	 * replays all past events.
+	 * With `until` but no `since`, all past events are needed. message.past is then 1, so the
+	 * watch starts 1 ms after the epoch.
 	 */
-	state.resume_at_ms = state.since_ms ?: message.past;
+	state.resume_from_ms = state.since_ms ?: message.past;
 	state.unsynced_streams = 1U << AGENT_STREAM | (unsigned)state.follow_cluster
 							      << MANAGER_STREAM;
 	r->state = sw_memdup(&state, sizeof state);

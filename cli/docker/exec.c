@@ -6,7 +6,7 @@
 #include "cli/docker/find.h"
 #include "proto/container.h"
 
-enum { EXEC_BYTES_MAX = 1 << 20 }; /* enough for a few thousand exec instances */
+enum { ALL_EXECS_BYTES_MAX = 1 << 20 }; /* enough for a few thousand exec instances */
 enum { EXIT_CANNOT_RUN = 126 };
 
 /*
@@ -15,12 +15,12 @@ enum { EXIT_CANNOT_RUN = 126 };
  */
 struct exec {
 	struct sw_list link;
-	char id[65]; /* 32 random bytes, in hex */
-	Pb__ExecStart *start;
-	size_t bytes; /* memory used; counts towards EXEC_BYTES_MAX */
-	bool local;   /* the container is on this node */
+	char id[65];          /* 32 random bytes, in hex */
+	Pb__ExecStart *start; /* the RPC message that starts the command */
+	size_t bytes;         /* memory used; counts towards ALL_EXECS_BYTES_MAX */
+	bool is_local;        /* the container is on this node */
 	bool attach_stdout, attach_stderr, started;
-	struct request *start_request; /* NULL unless the command is running */
+	struct request *running_request; /* runs the command; NULL before and after that */
 	int exit_code;
 };
 
@@ -57,9 +57,9 @@ static void evict_old_execs(struct dockerd *d)
 	sw_list_each_safe (l, &d->execs) {
 		struct exec *e = sw_list_entry(l, struct exec, link);
 
-		if (d->exec_bytes <= EXEC_BYTES_MAX)
+		if (d->exec_bytes <= ALL_EXECS_BYTES_MAX)
 			return;
-		if (e->start_request != NULL)
+		if (e->running_request != NULL)
 			continue;
 		d->exec_bytes -= e->bytes;
 		sw_list_remove(l);
@@ -71,9 +71,9 @@ static void evict_old_execs(struct dockerd *d)
 static struct exec *find_exec(struct request *r)
 {
 	sw_list_each (l, &r->dockerd->execs)
-		if (sw_streq(sw_list_entry(l, struct exec, link)->id, r->name))
+		if (sw_streq(sw_list_entry(l, struct exec, link)->id, r->name_in_path))
 			return sw_list_entry(l, struct exec, link);
-	sw_fail(&r->err, SW_ENOTFOUND, "No such exec instance: %s", r->name);
+	sw_fail(&r->err, SW_ENOTFOUND, "No such exec instance: %s", r->name_in_path);
 	return NULL;
 }
 
@@ -87,7 +87,7 @@ static void read_console_size(const json_t *json, Pb__TerminalSize *size)
 	size->columns = (uint32_t)json_integer_value(json_array_get(pair, 1));
 }
 
-static int exec_config_read(const json_t *json, void *message, struct sw_error *err)
+static int finish_reading_exec_config(const json_t *json, void *message, struct sw_error *err)
 {
 	Pb__ExecStart *start = message;
 	size_t n_kept = 0;
@@ -118,7 +118,7 @@ static const struct map_row exec_config_rows[] = {
 	{"Privileged", .refusal = "a command always runs with its container's capabilities"},
 	{0},
 };
-static const struct map exec_config_map = {exec_config_rows, .read = exec_config_read};
+static const struct map exec_config_map = {exec_config_rows, .read = finish_reading_exec_config};
 
 void exec_create(struct request *r)
 {
@@ -127,10 +127,10 @@ void exec_create(struct request *r)
 	uint8_t id[32];
 	struct exec *e;
 
-	if (!find_container(r, &found) || map_read(&exec_config_map, r->json, start, &r->err) != 0)
+	if (!find_container(r, &found) || map_read(&exec_config_map, r->body, start, &r->err) != 0)
 		return;
 	if (found.info->state != PB__CONTAINER_STATE__CONTAINER_RUNNING) {
-		sw_fail(&r->err, SW_EPRECOND, "container %s is not running", r->name);
+		sw_fail(&r->err, SW_EPRECOND, "container %s is not running", r->name_in_path);
 		return;
 	}
 	evict_old_execs(r->dockerd);
@@ -138,9 +138,9 @@ void exec_create(struct request *r)
 	e = sw_new(struct exec);
 	e->start = take_ptr(&start);
 	e->bytes = sizeof *e + msg_heap_size(&e->start->base);
-	e->local = found.local;
-	e->attach_stdout = map_is_set(r->json, "AttachStdout");
-	e->attach_stderr = map_is_set(r->json, "AttachStderr");
+	e->is_local = found.is_local;
+	e->attach_stdout = map_is_set(r->body, "AttachStdout");
+	e->attach_stderr = map_is_set(r->body, "AttachStderr");
 	e->exit_code = EXIT_CANNOT_RUN;
 	sw_rand_secret(id, sizeof id);
 	sw_hex(id, sizeof id, e->id);
@@ -160,11 +160,12 @@ void exec_inspect(struct request *r)
 	for (size_t i = 1; i < e->start->n_command; i++)
 		json_array_append_new(args, json_string(e->start->command[i]));
 	json = json_pack("{sssssbsbsbsbsi}", "ID", e->id, "ContainerID",
-			 container_id(e->start->at->task_id).s, "Running", e->start_request != NULL,
-			 "OpenStdin", e->start->input, "OpenStdout", e->attach_stdout, "OpenStderr",
-			 e->attach_stderr, "Pid", 0);
+			 container_id(e->start->at->task_id).s, "Running",
+			 e->running_request != NULL, "OpenStdin", e->start->input, "OpenStdout",
+			 e->attach_stdout, "OpenStderr", e->attach_stderr, "Pid", 0);
 	map_set(json, "ExitCode",
-		e->started && e->start_request == NULL ? json_integer(e->exit_code) : json_null());
+		e->started && e->running_request == NULL ? json_integer(e->exit_code)
+							 : json_null());
 	map_set(json, "ProcessConfig",
 		json_pack("{sbsssoss}", "tty", e->start->tty, "entrypoint", e->start->command[0],
 			  "arguments", args, "user", e->start->user));
@@ -183,8 +184,8 @@ void exec_resize(struct request *r)
 	m.size = e->start->size;
 	m.size->rows = (uint32_t)rows;
 	m.size->columns = (uint32_t)columns;
-	if (e->start_request != NULL)
-		stream_send(e->start_request, &m);
+	if (e->running_request != NULL)
+		stream_send(e->running_request, &m);
 	reply_empty(r, 200);
 }
 
@@ -215,8 +216,8 @@ static void exec_on_data(struct request *r, const void *p, size_t n)
 }
 
 /*
- * Forwards EOF only if the command's stdin is attached. If it is not, the client closes its side at
- * once, but our RPC stream must stay open to carry terminal resizes.
+ * Forwards EOF only if the command's stdin is attached. If it is not, the client sends EOF
+ * immediately, but our RPC stream must stay open to carry changes of the terminal size.
  */
 static void exec_on_data_end(struct request *r)
 {
@@ -228,7 +229,7 @@ static void exec_on_close(struct request *r)
 {
 	struct exec *e = take_ptr(&r->state);
 
-	e->start_request = NULL;
+	e->running_request = NULL;
 }
 
 void exec_start(struct request *r)
@@ -244,15 +245,15 @@ void exec_start(struct request *r)
 	if (!request_ok(r))
 		return;
 	e->started = true;
-	e->start_request = r;
+	e->running_request = r;
 	r->state = e;
-	read_console_size(r->json, e->start->size);
-	e->start->detach = map_is_set(r->json, "Detach");
+	read_console_size(r->body, e->start->size);
+	e->start->detach = map_is_set(r->body, "Detach");
 	if (e->start->detach)
 		e->start->tty = e->start->input = e->attach_stdout = e->attach_stderr = false;
 	else
-		reply_hijack(r, map_is_set(r->json, "Tty"));
-	open_exec_stream(r, &callbacks, e->local ? METHOD_TaskExec : METHOD_Exec, e->start);
+		reply_hijack(r, map_is_set(r->body, "Tty"));
+	open_exec_stream(r, &callbacks, e->is_local ? METHOD_TaskExec : METHOD_Exec, e->start);
 }
 
 /* ---- attach ---- */
@@ -264,7 +265,7 @@ void exec_start(struct request *r)
  */
 static void attach_on_message(struct request *r, const ProtobufCMessage *m)
 {
-	if (r->reply_format == BODY_NONE)
+	if (r->reply_format == REPLY_NOT_STARTED)
 		reply_hijack(r, *(const protobuf_c_boolean *)r->state);
 	send_output(r, (const Pb__ExecReply *)m, request_flag(r, "stdout"),
 		    request_flag(r, "stderr"));

@@ -1,6 +1,10 @@
 /*
- * The /secrets and /configs endpoints. The protobuf messages for secrets and configs have the same
- * layout (see manager/control/files.c), so the handlers use the secret types for both.
+ * The /secrets and /configs endpoints. In this code, a "file" is a secret or a config. The protobuf
+ * messages for the two have the same layout (see manager/control/files.c), so the handlers use the
+ * secret types for both.
+ *
+ * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
+ * then runs again from the top (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/request.h"
@@ -24,10 +28,10 @@ static const struct file_kind *requested_kind(const struct request *r)
 }
 
 /*
- * Returns the i-th secret or config as JSON. Skips old versions, which are named NAME~ID. Updates
- * leave these behind, and the managers remove them later.
+ * Returns the i-th secret or config as JSON. Skips old versions, which are named NAME~ID. An update
+ * leaves the old version behind, and the managers remove it later.
  */
-static json_t *file_list_item(struct request *r, size_t i, const void *arg)
+static json_t *make_file_item(struct request *r, size_t i, const void *arg)
 {
 	const Pb__Secret *secret = (const Pb__Secret *)((const struct objects *)arg)->items[i];
 
@@ -39,12 +43,12 @@ void files_list(struct request *r)
 {
 	struct objects all = ask_list(r, requested_kind(r)->kind, 0);
 
-	reply_list(r, all.n, file_list_item, &all, sizeof all);
+	reply_list(r, all.n, make_file_item, &all, sizeof all);
 }
 
 void files_inspect(struct request *r)
 {
-	const ProtobufCMessage *object = ask_object(r, requested_kind(r)->kind, r->name);
+	const ProtobufCMessage *object = ask_object(r, requested_kind(r)->kind, r->name_in_path);
 
 	if (object != NULL)
 		reply_json(r, 200, docker_object(object, &r->view));
@@ -57,7 +61,7 @@ void files_create(struct request *r)
 	const Pb__IdReply *reply;
 
 	req->spec = msg_new(kind->spec_type);
-	if (docker_read_spec(r->json, &req->spec->base, &r->err) == 0 &&
+	if (docker_read_spec(r->body, &req->spec->base, &r->err) == 0 &&
 	    (reply = ask(r, kind->create, req)) != NULL)
 		reply_json(r, 201, json_pack("{ss}", "ID", sw_id(reply->id).s));
 }
@@ -71,10 +75,10 @@ void files_update(struct request *r)
 	const struct file_kind *kind = requested_kind(r);
 	sw_automsg Pb__SecretUpdateRequest *req = msg_new(cli_methods[kind->update].in);
 	uint64_t version = request_object_version(r);
-	const Pb__Secret *current = ask_object(r, kind->kind, r->name);
+	const Pb__Secret *current = ask_object(r, kind->kind, r->name_in_path);
 
 	req->spec = msg_new(kind->spec_type);
-	if (current == NULL || docker_read_spec(r->json, &req->spec->base, &r->err) != 0)
+	if (current == NULL || docker_read_spec(r->body, &req->spec->base, &r->err) != 0)
 		return;
 	if (version != current->version)
 		sw_fail(&r->err, SW_ECONFLICT, "%s has changed since it was read",
@@ -89,6 +93,6 @@ void files_update(struct request *r)
 
 void files_remove(struct request *r)
 {
-	ask_by_ref(r, requested_kind(r)->remove, r->name);
+	ask_by_ref(r, requested_kind(r)->remove, r->name_in_path);
 	reply_empty(r, 204);
 }

@@ -1,6 +1,6 @@
 /**
- * Lookups and helpers that several Docker API handlers share. They call ask(), so they follow the
- * rules in request.h.
+ * Lookups and helpers that several Docker API handlers share. Most of them make RPCs, and return no
+ * result until the answer has arrived. The handler then runs again (see request.h).
  */
 #pragma once
 
@@ -9,8 +9,8 @@
 /* ---- services.c ---- */
 
 /**
- * Whether Docker's clients see the service. It is hidden if it is being removed, or if it only
- * exists to hold a standalone container (one created by `docker run`).
+ * Whether the service is shown to Docker clients. A service is hidden while it is being removed, or
+ * if it exists only to hold a standalone container (one created by `docker run`).
  */
 bool service_is_visible(const Pb__Service *s);
 const Pb__Service *find_service(struct request *r, const char *ref);
@@ -24,9 +24,10 @@ const Pb__Service *find_service(struct request *r, const char *ref);
 struct found_container {
 	const Pb__Container *info;
 	Pb__TaskLocation location;
-	bool local; /* it is on this node */
+	bool is_local; /* the container is on this node */
 	/*
-	 * If the task is on another node, the members below are filled in from the managers' data.
+	 * If the container is on another node, the members below are filled in from the managers'
+	 * data.
 	 */
 	Pb__Container remote;
 	Pb__TaskAssignment assignment;
@@ -64,7 +65,7 @@ json_t *list_all_volumes(struct request *r);
 
 /* ---- registry.c ---- */
 
-/** Shares the request's credentials, if any, with the nodes that will pull the image. */
+/** Stores the request's credentials, if any, in the cluster, so that nodes can pull the image. */
 void registry_share_auth(struct request *r, const char *image);
 /** Fails the request if the query parameter `platform` is not this node's platform. */
 void require_host_platform(struct request *r);

@@ -1,4 +1,9 @@
-/* The /images endpoints of the Docker API, which operate on this host's images. */
+/*
+ * The /images endpoints of the Docker API, which operate on this host's images.
+ *
+ * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
+ * then runs again from the top (see request.h).
+ */
 #include "cli/docker/find.h"
 #include "cli/human.h"
 #include "proto/image_name.h"
@@ -15,8 +20,8 @@ static const void *ask_about_image(struct request *r, enum cli_method m, const c
 					: ask(r, m, &req);
 	/*
 	 * Clients recognize a missing image by this exact message. An invalid name counts as
-	 * missing too, because `docker inspect` tries each of its arguments as an image name,
-	 * whatever kind of object it names.
+	 * missing too, because `docker inspect` tries each of its arguments as an image name, even
+	 * an argument that names another kind of object.
 	 */
 	if (r->err.code == SW_ENOTFOUND || (r->err.code == SW_EINVAL && m == METHOD_ImageInspect))
 		sw_fail(&r->err, SW_ENOTFOUND, "No such image: %s", name);
@@ -67,7 +72,7 @@ static size_t keep_matching_names(const struct request *r, json_t *names)
 	return json_array_size(names);
 }
 
-static json_t *image_list_item(struct request *r, size_t i, const void *arg)
+static json_t *make_image_item(struct request *r, size_t i, const void *arg)
 {
 	sw_autojson json_t *summary =
 		docker_image_summary(((const Pb__ImageListReply *)arg)->images[i]);
@@ -90,17 +95,18 @@ void images_list(struct request *r)
 		map_set(r->filters, "reference",
 			json_pack("[o]", map_string(request_param(r, "filter"))));
 	if (all != NULL)
-		reply_list(r, all->n_images, image_list_item, all, sizeof *all);
+		reply_list(r, all->n_images, make_image_item, all, sizeof *all);
 }
 
 void images_inspect(struct request *r)
 {
-	reply_json(r, 200, find_image(r, r->name));
+	reply_json(r, 200, find_image(r, r->name_in_path));
 }
 
 void images_history(struct request *r)
 {
-	const Pb__ImageInspectReply *reply = ask_about_image(r, METHOD_ImageHistory, r->name);
+	const Pb__ImageInspectReply *reply =
+		ask_about_image(r, METHOD_ImageHistory, r->name_in_path);
 	json_t *list = reply != NULL ? json_loads(reply->json, 0, NULL) : NULL;
 
 	for (size_t i = 0; i < json_array_size(list); i++) {
@@ -123,7 +129,7 @@ void images_tag(struct request *r)
 	sw_autofree char *target = image_with_tag(r, request_param(r, "repo"));
 	Pb__ImageTagRequest req = PB__IMAGE_TAG_REQUEST__INIT;
 
-	req.source = r->name;
+	req.source = r->name_in_path;
 	req.target = target;
 	ask(r, METHOD_ImageTag, &req);
 	reply_empty(r, 201);
@@ -150,7 +156,7 @@ void images_remove(struct request *r)
 {
 	json_t *report = json_array();
 
-	remove_image(r, r->name, report);
+	remove_image(r, r->name_in_path, report);
 	reply_json(r, 200, report);
 }
 
@@ -196,7 +202,7 @@ void images_prune_cache(struct request *r)
 	int64_t cutoff_ms = prune_cutoff_ms(r);
 	const Pb__ImagePruneReply *reply;
 
-	req.build = true;
+	req.build = true; /* prune the build cache */
 	req.keep_bytes = (uint64_t)request_number(r, "keep-storage", 0);
 	req.before_ms = cutoff_ms != INT64_MAX ? cutoff_ms : 0;
 	if ((reply = ask_with_timeout(r, METHOD_ImagePrune, &req, 0 /* no timeout */)) != NULL)
@@ -223,7 +229,7 @@ static void load_on_message(struct request *r, const ProtobufCMessage *m)
 
 	if (image == NULL)
 		return;
-	reply_begin(r, BODY_PROGRESS);
+	reply_begin(r, REPLY_PROGRESS);
 	if (*request_param(r, "fromSrc") != 0)
 		reply_line(r, json_pack("{ss}", "status", image->id));
 	else if (json_array_size(tags) == 0)
@@ -259,7 +265,7 @@ static void save_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__ImageData *part = (const Pb__ImageData *)m;
 
-	reply_begin(r, BODY_TAR);
+	reply_begin(r, REPLY_TAR);
 	reply_bytes(r, part->data.data, part->data.len);
 }
 
@@ -270,8 +276,8 @@ void images_save(struct request *r)
 
 	for (const char *name; (name = http_query_nth(r->http, "names", req->n_refs)) != NULL;)
 		msg_add_str(&req->refs, &req->n_refs, name);
-	if (*r->name != 0)
-		msg_add_str(&req->refs, &req->n_refs, r->name);
+	if (*r->name_in_path != 0)
+		msg_add_str(&req->refs, &req->n_refs, r->name_in_path);
 	if (req->n_refs == 0)
 		sw_fail(&r->err, SW_EINVAL, "the parameter \"names\" is required");
 	else

@@ -1,4 +1,9 @@
-/* The logs of services, tasks and containers. */
+/*
+ * The logs of services, tasks and containers.
+ *
+ * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
+ * then runs again from the top (see request.h).
+ */
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/id.h"
@@ -8,7 +13,7 @@
 enum { LINE_BYTES_MAX = 1 << 20 };
 
 struct log_options {
-	uint64_t service_id;        /* if not 0, lines get Docker's "details" prefix */
+	uint64_t service_id;        /* if not 0, each line is prefixed with IDs ("details") */
 	int64_t since_ms, until_ms; /* wall-clock times; 0 if unset */
 	int64_t tail;               /* number of lines from the end; -1 for all */
 	bool with_stdout, with_stderr, timestamps;
@@ -17,32 +22,34 @@ struct log_options {
 static void logs_on_line(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__LogLine *line = (const Pb__LogLine *)m;
-	const struct log_options *l = r->state;
+	const struct log_options *options = r->state;
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(LINE_BYTES_MAX);
-	char time[32];
+	char time_text[32];
 
 	/*
-	 * A notice says that some lines are missing. It can't be forwarded, because Docker's CLI
-	 * exits if it receives a line without details (the node, service and task IDs).
+	 * A notice is a warning that some lines are missing. We can't pass it on to the client,
+	 * because Docker's CLI exits if it receives a line without details (the node, service and
+	 * task IDs).
 	 */
 	if (*line->notice != 0) {
-		sw_info("logs are incomplete", SW_STR("object", r->name),
+		sw_info("logs are incomplete", SW_STR("object", r->name_in_path),
 			SW_STR("reason", line->notice));
 		return;
 	}
-	if (!(line->is_stderr ? l->with_stderr : l->with_stdout) ||
-	    (l->until_ms != 0 && line->time_ms > l->until_ms))
+	if (!(line->is_stderr ? options->with_stderr : options->with_stdout) ||
+	    (options->until_ms != 0 && line->time_ms > options->until_ms))
 		return;
-	if (l->timestamps) /* clients expect a fixed-width timestamp with nanoseconds */
-		sw_buf_addf(&b, "%.23s000000Z ", sw_time_rfc3339(line->time_ms, time));
-	if (l->service_id != 0)
+	if (options->timestamps) /* clients expect a fixed-width timestamp with nanoseconds */
+		sw_buf_addf(&b, "%.23s000000Z ", sw_time_rfc3339(line->time_ms, time_text));
+	if (options->service_id != 0)
 		sw_buf_addf(&b,
 			    "com.docker.swarm.node.id=%s,com.docker.swarm.service.id=%s,"
 			    "com.docker.swarm.task.id=%s ",
-			    sw_id(line->node_id).s, sw_id(l->service_id).s, sw_id(line->task_id).s);
+			    sw_id(line->node_id).s, sw_id(options->service_id).s,
+			    sw_id(line->task_id).s);
 	if (line->line.len > 0)
 		sw_buf_add(&b, line->line.data, line->line.len);
-	if (!line->partial || l->service_id != 0)
+	if (!line->partial || options->service_id != 0)
 		sw_buf_addc(&b, '\n');
 	reply_output(r, line->is_stderr, b.data, b.len);
 }
@@ -61,36 +68,37 @@ static const struct request_callbacks callbacks = {.on_message = logs_on_line,
  */
 static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spec, bool *follow)
 {
-	struct log_options *l = r->state = sw_new(struct log_options);
+	struct log_options *options = r->state = sw_new(struct log_options);
 	int64_t remaining_ms;
 
-	l->since_ms = request_time(r, "since");
-	l->until_ms = request_time(r, "until");
-	l->tail = sw_streq(request_param(r, "tail"), "all") ? -1 : request_number(r, "tail", -1);
-	l->with_stdout = request_flag(r, "stdout");
-	l->with_stderr = request_flag(r, "stderr");
-	l->timestamps = request_flag(r, "timestamps");
-	if (!l->with_stdout && !l->with_stderr)
+	options->since_ms = request_time(r, "since");
+	options->until_ms = request_time(r, "until");
+	options->tail =
+		sw_streq(request_param(r, "tail"), "all") ? -1 : request_number(r, "tail", -1);
+	options->with_stdout = request_flag(r, "stdout");
+	options->with_stderr = request_flag(r, "stderr");
+	options->timestamps = request_flag(r, "timestamps");
+	if (!options->with_stdout && !options->with_stderr)
 		sw_fail(&r->err, SW_EINVAL, "Bad parameters: you must choose at least one stream");
 	if (!request_ok(r))
 		return NULL;
-	remaining_ms = l->until_ms - sw_wall_ms();
-	*follow &= l->until_ms == 0 || remaining_ms > 0;
+	remaining_ms = options->until_ms - sw_wall_ms();
+	*follow &= options->until_ms == 0 || remaining_ms > 0;
 	if (*follow && remaining_ms > 0)
 		sw_timer_set(&r->timer, (uint64_t)remaining_ms);
-	reply_begin(r, spec->container->tty ? BODY_TERMINAL : BODY_FRAMES);
-	return l;
+	reply_begin(r, spec->container->tty ? REPLY_TERMINAL : REPLY_FRAMES);
+	return options;
 }
 
 /*
  * Streams the log of the service or task `id`. `seen_version` is the object's version when we
- * looked it up. If the local manager has not reached that version yet, it catches up first. With
- * `until_task_ends`, following stops when the task ends.
+ * looked it up. The local manager waits until it has that version before it answers. With
+ * `until_task_ends`, the stream ends when the task does.
  */
 static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,
 				bool until_task_ends)
 {
-	const struct log_options *l = r->state;
+	const struct log_options *options = r->state;
 	struct sw_id_text ref = sw_id(id);
 	Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 
@@ -98,8 +106,8 @@ static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_ve
 	req.seen = seen_version;
 	req.follow = follow;
 	req.until_end = until_task_ends;
-	req.tail = l->tail;
-	req.since_ms = l->since_ms;
+	req.tail = options->tail;
+	req.since_ms = options->since_ms;
 	stream_open(r, &callbacks, METHOD_ServiceLogs, &req);
 }
 
@@ -108,25 +116,25 @@ static void send_service_logs(struct request *r, const Pb__Service *s, uint64_t 
 			      uint64_t seen_version)
 {
 	bool follow = request_flag(r, "follow");
-	struct log_options *l = begin_logs(r, s->spec->task, &follow);
+	struct log_options *options = begin_logs(r, s->spec->task, &follow);
 
-	if (l == NULL)
+	if (options == NULL)
 		return;
-	l->service_id = request_flag(r, "details") ? s->id : 0;
+	options->service_id = request_flag(r, "details") ? s->id : 0;
 	stream_from_manager(r, id, seen_version, follow, false /* until_task_ends */);
 }
 
-void logs_of_service(struct request *r)
+void logs_stream_service(struct request *r)
 {
-	const Pb__Service *s = find_service(r, r->name);
+	const Pb__Service *s = find_service(r, r->name_in_path);
 
 	if (s != NULL)
 		send_service_logs(r, s, s->id, s->version);
 }
 
-void logs_of_task(struct request *r)
+void logs_stream_task(struct request *r)
 {
-	const Pb__Task *t = ask_object(r, PB__KIND__KIND_TASK, r->name);
+	const Pb__Task *t = ask_object(r, PB__KIND__KIND_TASK, r->name_in_path);
 	const Pb__Service *s = t != NULL ? find_service(r, sw_id(t->service_id).s) : NULL;
 
 	if (s != NULL)
@@ -135,12 +143,12 @@ void logs_of_task(struct request *r)
 
 void logs_send(struct request *r, const struct found_container *c, bool follow)
 {
-	const struct log_options *l = begin_logs(r, c->info->revision->task, &follow);
+	const struct log_options *options = begin_logs(r, c->info->revision->task, &follow);
 	Pb__TaskLogsRequest req = PB__TASK_LOGS_REQUEST__INIT;
 
-	if (l == NULL)
+	if (options == NULL)
 		return;
-	if (!c->local) {
+	if (!c->is_local) {
 		stream_from_manager(r, c->location.task_id, c->info->assignment->task->version,
 				    follow, true /* until_task_ends */);
 		return;
@@ -149,12 +157,12 @@ void logs_send(struct request *r, const struct found_container *c, bool follow)
 	req.n_task_ids = 1;
 	req.follow = follow;
 	req.until_end = true;
-	req.tail = l->tail;
-	req.since_ms = l->since_ms;
+	req.tail = options->tail;
+	req.since_ms = options->since_ms;
 	stream_open(r, &callbacks, METHOD_TaskLogs, &req);
 }
 
-void logs_of_container(struct request *r)
+void logs_stream_container(struct request *r)
 {
 	struct found_container found;
 

@@ -1,7 +1,7 @@
 /*
  * swarm-dockerd serves the Docker Engine API. It inherits two listening sockets from the agent
  * (agent/docker_socket.h); the second one accepts only read-only requests. The program exits when
- * it is idle, unless a container mounts one of the sockets.
+ * it is idle, unless one of the sockets is mounted in a container.
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -16,8 +16,8 @@
 
 enum { N_SOCKETS = 2, FIRST_SOCKET_FD = 3, AGENT_TIMEOUT_MS = 30000, TRIM_DELAY_MS = 1000 };
 /*
- * The agent serves at most 256 log readers. Clients of the read-only socket get fewer connections
- * than that, so that they can't lock out the other readers.
+ * The agent serves at most 256 log readers. The read-only socket accepts fewer connections than
+ * that, so that its clients can't lock out all other readers.
  */
 enum { CONNECTIONS_MAX = 256, READ_ONLY_CONNECTIONS_MAX = 128 };
 
@@ -53,9 +53,11 @@ static void fetch_containers(struct program *p, uint64_t after_task_id);
 
 /*
  * Handles one page of the agent's list of containers. After the last page the program exits, unless
- * a client has been active meanwhile, a build is running, or a container mounts one of our sockets.
+ * a client has been active meanwhile, a build is running, or one of our sockets is mounted in a
+ * container.
  */
-static void main_on_containers(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+static void program_on_containers_page(const ProtobufCMessage *m, const struct sw_error *status,
+				       void *arg)
 {
 	const Pb__ContainersReply *page = (const Pb__ContainersReply *)m;
 	struct program *p = arg;
@@ -77,16 +79,16 @@ static void fetch_containers(struct program *p, uint64_t after_task_id)
 
 	req.after = after_task_id;
 	rpc_unary(p->dockerd.agent, &cli_methods[METHOD_Containers], &req.base, AGENT_TIMEOUT_MS,
-		  main_on_containers, p);
+		  program_on_containers_page, p);
 }
 
-static void main_on_idle(struct sw_timer *t)
+static void program_on_idle_timer(struct sw_timer *t)
 {
 	fetch_containers(container_of(t, struct program, idle_timer), 0);
 }
 
 /* Returns memory to the system after large responses. */
-static void main_on_trim(struct sw_timer *t)
+static void program_on_trim_timer(struct sw_timer *t)
 {
 	(void)t;
 	malloc_trim(0);
@@ -146,9 +148,9 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 }
 
 /* RPCs made on this channel wait while the manager or agent is restarting. */
-static struct rpc_channel *open_channel(struct program *p, const char *name)
+static struct rpc_channel *open_channel(struct program *p, const char *socket_name)
 {
-	sw_autofree char *address = sw_asprintf("unix:%s/%s", p->dockerd.run_dir, name);
+	sw_autofree char *address = sw_asprintf("unix:%s/%s", p->dockerd.run_dir, socket_name);
 
 	return rpc_channel_new(&p->loop, &(struct rpc_channel_options){.address = address});
 }
@@ -181,8 +183,8 @@ static int program_start(struct program *p, int argc, char **argv, struct sw_err
 	p->dockerd.agent = open_channel(p, "agent.sock");
 	p->dockerd.manager = open_channel(p, "manager.sock");
 	sw_list_init(&p->dockerd.execs);
-	sw_timer_init(&p->trim_timer, &p->loop, NULL, main_on_trim);
-	sw_timer_init(&p->idle_timer, &p->loop, NULL, main_on_idle);
+	sw_timer_init(&p->trim_timer, &p->loop, NULL, program_on_trim_timer);
+	sw_timer_init(&p->idle_timer, &p->loop, NULL, program_on_idle_timer);
 	sw_timer_set(&p->idle_timer, p->idle_timeout_ms);
 	for (int i = 0; rc == 0 && i < N_SOCKETS; i++)
 		rc = listener_open(p, i, err);
@@ -190,8 +192,8 @@ static int program_start(struct program *p, int argc, char **argv, struct sw_err
 }
 
 /*
- * We inherit the agent's protection against the OOM killer, and give it up here. When memory runs
- * out, this process should be killed before any container.
+ * Gives up the protection from the OOM killer that this process inherited from the agent. When
+ * memory runs out, this process should be killed before any container.
  */
 static void drop_oom_protection(void)
 {

@@ -1,6 +1,9 @@
 /*
  * The /networks endpoints. A manager shows all the cluster's networks; a worker shows only the ones
  * in use on that node.
+ *
+ * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
+ * then runs again from the top (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -9,7 +12,7 @@
 /* Returns the networks as a JSON object keyed by name. */
 static json_t *networks_by_name(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, false /* describe */);
+	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
 	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 	const Pb__ContainersReply *page;
 	struct objects list = {0};
@@ -26,13 +29,13 @@ static json_t *networks_by_name(struct request *r)
 	for (size_t i = 0; i < list.n; i++) {
 		const Pb__Network *n = (const Pb__Network *)list.items[i];
 
-		if (!n->retired)
+		if (!n->retired) /* a retired network was dropped from its stack */
 			json_object_set_new(all, n->spec->name, docker_network(n, &r->view));
 	}
 	return all;
 }
 
-/* Only predefined networks have their name as their ID. */
+/* A network's ID equals its name only if it is predefined, like "host" or "none". */
 static bool is_predefined(const json_t *network)
 {
 	return sw_streq(map_get_text(network, "Id"), map_get_text(network, "Name"));
@@ -41,7 +44,7 @@ static bool is_predefined(const json_t *network)
 static json_t *find_network(struct request *r)
 {
 	sw_autojson json_t *all = networks_by_name(r);
-	json_t *found = json_object_get(all, r->name), *j;
+	json_t *found = json_object_get(all, r->name_in_path), *network;
 	const char *name;
 	unsigned n_matches = 0;
 
@@ -49,43 +52,44 @@ static json_t *find_network(struct request *r)
 		return NULL;
 	if (found != NULL)
 		return json_incref(found);
-	json_object_foreach (all, name, j) {
-		if (!is_predefined(j) && sw_skip_prefix(map_get_text(j, "Id"), r->name) != NULL &&
+	json_object_foreach (all, name, network) {
+		if (!is_predefined(network) &&
+		    sw_skip_prefix(map_get_text(network, "Id"), r->name_in_path) != NULL &&
 		    n_matches++ == 0)
-			found = j;
+			found = network;
 	}
 	if (n_matches == 0)
-		sw_fail(&r->err, SW_ENOTFOUND, "network %s not found", r->name);
+		sw_fail(&r->err, SW_ENOTFOUND, "network %s not found", r->name_in_path);
 	else if (n_matches > 1)
 		sw_fail(&r->err, SW_EINVAL,
-			"network %s is ambiguous (%u matches found based on ID prefix)", r->name,
-			n_matches);
+			"network %s is ambiguous (%u matches found based on ID prefix)",
+			r->name_in_path, n_matches);
 	return n_matches == 1 ? json_incref(found) : NULL;
 }
 
 void networks_list(struct request *r)
 {
 	sw_autojson json_t *all = networks_by_name(r);
-	json_t *list = json_array(), *j;
+	json_t *list = json_array(), *network;
 	const char *name;
 
-	json_object_foreach (all, name, j) {
-		if (request_filters_match(r, j) &&
+	json_object_foreach (all, name, network) {
+		if (request_filters_match(r, network) &&
 		    filters_allow(r->filters, "type", FILTER_EQUAL,
-				  is_predefined(j) ? "builtin" : "custom"))
-			json_array_append(list, j);
+				  is_predefined(network) ? "builtin" : "custom"))
+			json_array_append(list, network);
 	}
 	reply_json(r, 200, list);
 }
 
 void networks_inspect(struct request *r)
 {
-	sw_autojson json_t *j = find_network(r);
+	sw_autojson json_t *network = find_network(r);
 	sw_autofree const Pb__Container **containers = list_local_containers(r);
 
 	for (size_t i = 0; request_ok(r) && containers[i] != NULL; i++)
-		docker_network_add_container(j, containers[i], &r->view);
-	reply_json(r, 200, take_ptr(&j));
+		docker_network_add_container(network, containers[i], &r->view);
+	reply_json(r, 200, take_ptr(&network));
 }
 
 void networks_create(struct request *r)
@@ -95,7 +99,7 @@ void networks_create(struct request *r)
 	const Pb__IdReply *reply;
 
 	req->spec = msg_new(&pb__network_spec__descriptor);
-	if (docker_read_spec(r->json, &req->spec->base, &r->err) == 0 &&
+	if (docker_read_spec(r->body, &req->spec->base, &r->err) == 0 &&
 	    json_object_get(predefined, req->spec->name) != NULL)
 		sw_fail(&r->err, SW_EDENIED, "%s is a pre-defined network and cannot be created",
 			req->spec->name);
@@ -108,18 +112,18 @@ void networks_create(struct request *r)
 
 void networks_remove(struct request *r)
 {
-	sw_autojson json_t *j = find_network(r);
+	sw_autojson json_t *network = find_network(r);
 
-	if (j != NULL && is_predefined(j))
+	if (network != NULL && is_predefined(network))
 		sw_fail(&r->err, SW_EDENIED, "%s is a pre-defined network and cannot be removed",
-			r->name);
-	ask_by_ref(r, METHOD_NetworkRemove, map_get_text(j, "Id"));
+			r->name_in_path);
+	ask_by_ref(r, METHOD_NetworkRemove, map_get_text(network, "Id"));
 	reply_empty(r, 204);
 }
 
 /*
- * Tries to remove every network that matches the filters, and relies on the managers to refuse if
- * the network is in use.
+ * Tries to remove every network that matches the filters, and relies on the managers to refuse to
+ * remove those that are in use.
  */
 void networks_prune(struct request *r)
 {
@@ -130,9 +134,9 @@ void networks_prune(struct request *r)
 
 	for (size_t i = 0; i < all.n && request_ok(r); i++) {
 		const Pb__Network *n = (const Pb__Network *)all.items[i];
-		sw_autojson json_t *j = docker_network(n, &r->view);
+		sw_autojson json_t *network = docker_network(n, &r->view);
 
-		if (!n->retired && n->created_ms < cutoff_ms && request_filters_match(r, j) &&
+		if (!n->retired && n->created_ms < cutoff_ms && request_filters_match(r, network) &&
 		    ask_by_ref(r, METHOD_NetworkRemove, sw_id(n->id).s) != NULL)
 			json_array_append_new(deleted, json_string(n->spec->name));
 		request_ignore_error(r, SW_EPRECOND);

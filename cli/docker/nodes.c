@@ -1,11 +1,16 @@
-/* The /nodes endpoints. */
+/*
+ * The /nodes endpoints.
+ *
+ * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
+ * then runs again from the top (see request.h).
+ */
 #include "cli/docker/request.h"
 
 static json_t *make_node_item(struct request *r, size_t i, const void *arg)
 {
 	const struct objects *nodes = arg;
 
-	/* Our nodes are never "pending", so every node counts as accepted. */
+	/* Docker's membership is "pending" or "accepted". Here, every node counts as accepted. */
 	return filters_allow(r->filters, "membership", FILTER_EQUAL, "accepted")
 		       ? docker_object(nodes->items[i], &r->view)
 		       : NULL;
@@ -21,7 +26,7 @@ void nodes_list(struct request *r)
 
 void nodes_inspect(struct request *r)
 {
-	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name);
+	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name_in_path);
 
 	r->view.cluster = ask_cluster(r);
 	if (request_ok(r))
@@ -31,14 +36,14 @@ void nodes_inspect(struct request *r)
 void nodes_update(struct request *r)
 {
 	sw_automsg Pb__NodeUpdateRequest *req = msg_new(&pb__node_update_request__descriptor);
-	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name);
+	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name_in_path);
 
-	if (n == NULL || docker_read_node(r->json, n->spec, &req->spec, &r->err) != 0)
+	if (n == NULL || docker_read_node(r->body, n->spec, &req->spec, &r->err) != 0)
 		return;
 	/* A drain timeout applies to one drain only, so clear it when the availability changes. */
 	if (req->spec->availability != n->spec->availability)
 		req->spec->drain_ms = 0;
-	msg_set_str(&req->ref, r->name);
+	msg_set_str(&req->ref, r->name_in_path);
 	req->version = request_object_version(r);
 	ask(r, METHOD_NodeUpdate, req);
 	reply_empty(r, 200);
@@ -48,7 +53,7 @@ void nodes_remove(struct request *r)
 {
 	Pb__NodeRemoveRequest req = PB__NODE_REMOVE_REQUEST__INIT;
 
-	req.ref = r->name;
+	req.ref = r->name_in_path;
 	req.force = request_flag(r, "force");
 	ask(r, METHOD_NodeRemove, &req);
 	reply_empty(r, 200);

@@ -10,15 +10,15 @@
 enum { PATTERN_LEN_MAX = 300, PATTERN_OPERATORS_MAX = 8 };
 /*
  * Limits on the number of values for one filter key. They are needed because every value is
- * compared with every object, and other clients have to wait meanwhile.
+ * compared with every object, which blocks all other clients.
  */
 enum { VALUES_MAX = 2000, PATTERNS_MAX = 32 };
 
 /* ---- filters ---- */
 
 /*
- * Rejects backreferences and nested repetitions, because they can make the C library's regex engine
- * take exponential time or memory.
+ * Returns false for backreferences and nested repetitions, because they can make the C library's
+ * regex engine take exponential time or memory.
  */
 static bool is_safe_pattern(const char *pattern)
 {
@@ -54,21 +54,22 @@ static int add_value(json_t *list, const struct filter *f, const char *value, st
 static int add_values(json_t *list, const struct filter *f, json_t *values, struct sw_error *err)
 {
 	const char *value;
-	json_t *ignored;
+	json_t *unused_flag;
 
 	if (!json_is_array(values) && !json_is_object(values))
 		return sw_fail(err, SW_EINVAL, "invalid filter '%s': expected a list", f->key);
 	for (size_t i = 0; i < json_array_size(values); i++)
 		if (add_value(list, f, json_string_value(json_array_get(values, i)), err) != 0)
 			return err->code;
-	json_object_foreach (values, value, ignored) {
+	json_object_foreach (values, value, unused_flag) {
 		if (add_value(list, f, value, err) != 0)
 			return err->code;
 	}
 	return 0;
 }
 
-int filters_parse(const char *text, const struct filter *known, json_t **ret, struct sw_error *err)
+int filters_parse(const char *text, const struct filter *known_filters, json_t **ret,
+		  struct sw_error *err)
 {
 	sw_autojson json_t *input = sw_is_empty(text) ? json_object() : json_loads(text, 0, NULL);
 	sw_autojson json_t *filters = json_object();
@@ -80,7 +81,7 @@ int filters_parse(const char *text, const struct filter *known, json_t **ret, st
 			err, SW_EINVAL,
 			"invalid filter: expected a JSON object, such as {\"name\":[\"web\"]}");
 	json_object_foreach (input, key, values) {
-		const struct filter *f = known;
+		const struct filter *f = known_filters;
 
 		while (f->key != NULL && !sw_streq(f->key, key))
 			f++;
@@ -148,9 +149,10 @@ bool filters_allow_labels(const json_t *filters, const char *key, const json_t *
 	return true;
 }
 
-bool filters_allow_object(const json_t *filters, const struct filter *known, const json_t *object)
+bool filters_allow_object(const json_t *filters, const struct filter *known_filters,
+			  const json_t *object)
 {
-	for (const struct filter *f = known; f->key != NULL; f++) {
+	for (const struct filter *f = known_filters; f->key != NULL; f++) {
 		if (f->json_path == NULL)
 			continue;
 		if (f->match == FILTER_LABEL
@@ -213,7 +215,7 @@ json_t *query_decode_json_header(const char *header)
 	return text != NULL ? json_loadb(text, n, 0, NULL) : NULL;
 }
 
-/* As in Docker, an invalid header is ignored. */
+/* As in Docker, an invalid header is unused_flag. */
 int query_parse_registry_auth(const char *header, char **ret, struct sw_error *err)
 {
 	sw_autojson json_t *config = query_decode_json_header(header);

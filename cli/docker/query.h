@@ -13,7 +13,7 @@ enum filter_match {
 	FILTER_EQUAL,
 	FILTER_PREFIX,
 	FILTER_PATTERN, /* an unanchored regular expression */
-	FILTER_LABEL,   /* KEY or KEY=VALUE; every given value must match, not just one */
+	FILTER_LABEL,   /* KEY or KEY=VALUE; an object must have all the listed labels */
 };
 
 struct filter {
@@ -28,10 +28,10 @@ struct filter {
 
 /**
  * Parses the `filters` parameter, which is either {"key": {"value": true}}, as the Go client sends
- * it, or {"key": ["value"]}. *ret always has the second form. `text` may be NULL. `known` lists the
+ * it, or {"key": ["value"]}. *ret always has the second form. `text` may be NULL. `known_filters` lists the
  * accepted keys, and ends with a zeroed row.
  */
-int filters_parse(const char *text, const struct filter *known, json_t **ret,
+int filters_parse(const char *text, const struct filter *known_filters, json_t **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /** The i-th value for a key, or NULL. */
 const char *filters_value(const json_t *filters, const char *key, size_t i);
@@ -44,8 +44,9 @@ bool filters_allow(const json_t *filters, const char *key, enum filter_match mat
 bool filters_allow_flag(const json_t *filters, const char *key, bool value);
 /** Whether `labels`, a JSON object, matches all of the key's values (see FILTER_LABEL). */
 bool filters_allow_labels(const json_t *filters, const char *key, const json_t *labels);
-/** Whether the object passes all the filters in `known` that have a JSON path. */
-bool filters_allow_object(const json_t *filters, const struct filter *known, const json_t *object);
+/** Whether the object passes all the filters in `known_filters` that have a JSON path. */
+bool filters_allow_object(const json_t *filters, const struct filter *known_filters,
+			  const json_t *object);
 
 /** Parses a boolean as Docker does; NULL is false. */
 bool query_parse_flag(const char *text);

@@ -1,4 +1,9 @@
-/* Requests that involve a registry: login, pull, push, and resolving a tag to a digest. */
+/*
+ * Requests that involve a registry: login, pull, push, and resolving a tag to a digest.
+ *
+ * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
+ * then runs again from the top (see request.h).
+ */
 #include "cli/docker/find.h"
 #include "proto/image_name.h"
 
@@ -15,17 +20,17 @@ static void check_login(struct request *r, char *host, char *auth)
 void registry_login(struct request *r)
 {
 	sw_autofree char *host = image_host_from_registry_url(
-				 map_get_text(r->json, "serveraddress")),
+				 map_get_text(r->body, "serveraddress")),
 			 *auth = NULL;
 
-	if (query_parse_credentials(r->json, &auth, &r->err) == 0)
+	if (query_parse_credentials(r->body, &auth, &r->err) == 0)
 		check_login(r, host, auth);
 	reply_json(r, 200, json_pack("{ssss}", "Status", "Login Succeeded", "IdentityToken", ""));
 }
 
 /*
- * Verifies the credentials before sharing them. The nodes keep only one login per registry, so
- * invalid credentials would also break other services that pull from it.
+ * Stores the request's credentials in the cluster, after verifying them. The nodes keep only one
+ * login per registry, so invalid credentials would also break other services that pull from it.
  */
 void registry_share_auth(struct request *r, const char *image)
 {
@@ -37,7 +42,7 @@ void registry_share_auth(struct request *r, const char *image)
 		return;
 	check_login(r, host, auth);
 	/*
-	 * Ignore everything but authentication errors: other nodes may be able to reach the
+	 * Ignore all errors except authentication errors: other nodes may be able to reach the
 	 * registry even if this one can't.
 	 */
 	if (r->err.code != SW_EAUTH)
@@ -50,7 +55,7 @@ void registry_share_auth(struct request *r, const char *image)
 
 /*
  * Resolves a tag to a digest. Docker's CLI then pins a service's image to that digest. For an image
- * that was built in the cluster, the digest is that of the cluster's copy.
+ * that was built in the cluster, the digest is that of the image stored in the cluster.
  */
 void registry_resolve(struct request *r)
 {
@@ -60,7 +65,7 @@ void registry_resolve(struct request *r)
 	const Pb__ImageResolveReply *reply;
 	const char *at_sign;
 
-	image.name = r->name;
+	image.name = r->name_in_path;
 	image.auth = auth;
 	req.images = (Pb__ImageToResolve *[]){&image};
 	req.n_images = 1;
@@ -68,7 +73,7 @@ void registry_resolve(struct request *r)
 		return;
 	at_sign = reply->n_images == 1 ? strchr(reply->images[0]->pinned, '@') : NULL;
 	if (at_sign == NULL)
-		sw_fail(&r->err, SW_ENOTFOUND, "%s: %s", r->name,
+		sw_fail(&r->err, SW_ENOTFOUND, "%s: %s", r->name_in_path,
 			reply->n_images == 1 ? reply->images[0]->error
 					     : "could not resolve the image");
 	else
@@ -83,14 +88,14 @@ static void send_status_line(struct request *r, const char *prefix, const char *
 {
 	sw_autofree char *text = sw_asprintf("%s%s", prefix, suffix);
 
-	reply_begin(r, BODY_PROGRESS);
+	reply_begin(r, REPLY_PROGRESS);
 	reply_line(r, json_pack("{so}", "status", map_string(text)));
 }
 
 /*
  * The response begins with the agent's first message, which arrives only once the image has been
  * found. A missing image or a wrong password can therefore be reported as an HTTP status. r->state
- * is the ID of the image that had the requested name before the pull.
+ * holds the ID that the requested name referred to before the pull.
  */
 static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 {
@@ -98,7 +103,7 @@ static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 	sw_autofree char *full_name = image_with_tag(r, request_param(r, "fromImage")),
 			 *name = image_familiar_name(full_name);
 
-	if (r->reply_format == BODY_NONE)
+	if (r->reply_format == REPLY_NOT_STARTED)
 		send_status_line(r, "Pulling ", name);
 	if (p->image == NULL) {
 		reply_line(r, json_pack("{sssss{sisiss}}", "id", name, "status", "Downloading",
@@ -138,14 +143,14 @@ static void pull_image(struct request *r)
 void require_host_platform(struct request *r)
 {
 	const char *requested = request_param(r, "platform");
-	const Pb__InfoReply *host = *requested != 0 && !sw_streq(requested, "linux")
-					    ? ask_host(r, true /* describe */)
-					    : NULL;
+	const Pb__InfoReply *host_info = *requested != 0 && !sw_streq(requested, "linux")
+						 ? ask_host_info(r, true /* with_description */)
+						 : NULL;
 
-	if (host != NULL && strstr(requested, host->description->platform->arch) == NULL)
+	if (host_info != NULL && strstr(requested, host_info->description->platform->arch) == NULL)
 		sw_fail(&r->err, SW_EUNSUPP,
 			"platform %.40s is not supported: this node only has images for linux/%s",
-			requested, host->description->platform->arch);
+			requested, host_info->description->platform->arch);
 }
 
 /* POST /images/create serves both `docker pull` and, with `fromSrc`, `docker import`. */
@@ -173,7 +178,7 @@ static void push_on_message(struct request *r, const ProtobufCMessage *m)
 void registry_push(struct request *r)
 {
 	static const struct request_callbacks callbacks = {.on_message = push_on_message};
-	sw_autofree char *name = image_with_tag(r, r->name), *auth = request_auth(r);
+	sw_autofree char *name = image_with_tag(r, r->name_in_path), *auth = request_auth(r);
 	sw_autojson json_t *image = find_image(r, name);
 	Pb__ImagePushRequest req = PB__IMAGE_PUSH_REQUEST__INIT;
 
@@ -181,6 +186,6 @@ void registry_push(struct request *r)
 		return;
 	req.reference = name;
 	req.auth = auth;
-	reply_begin(r, BODY_PROGRESS);
+	reply_begin(r, REPLY_PROGRESS);
 	stream_open(r, &callbacks, METHOD_ImagePush, &req);
 }

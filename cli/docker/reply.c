@@ -77,16 +77,16 @@ static int http_status_for(const struct request *r, int code)
 
 static const char *content_type(const struct request *r)
 {
-	if (r->reply_format == BODY_FRAMES && r->api_minor >= MULTIPLEXED_API_MINOR)
+	if (r->reply_format == REPLY_FRAMES && r->api_minor >= MULTIPLEXED_API_MINOR)
 		return "application/vnd.docker.multiplexed-stream";
-	if (r->reply_format == BODY_FRAMES || r->reply_format == BODY_TERMINAL)
+	if (r->reply_format == REPLY_FRAMES || r->reply_format == REPLY_TERMINAL)
 		return "application/vnd.docker.raw-stream";
-	return r->reply_format == BODY_TAR ? "application/x-tar" : JSON_TYPE;
+	return r->reply_format == REPLY_TAR ? "application/x-tar" : JSON_TYPE;
 }
 
 void reply_begin(struct request *r, enum reply_format format)
 {
-	if (r->reply_format != BODY_NONE)
+	if (r->reply_format != REPLY_NOT_STARTED)
 		return;
 	r->reply_format = format;
 	http_begin(r->http, 200, content_type(r));
@@ -96,7 +96,7 @@ void reply_begin(struct request *r, enum reply_format format)
 
 void reply_hijack(struct request *r, bool tty)
 {
-	r->reply_format = tty ? BODY_TERMINAL : BODY_FRAMES;
+	r->reply_format = tty ? REPLY_TERMINAL : REPLY_FRAMES;
 	http_hijack(r->http, http_header(r->http, "Upgrade") != NULL ? "tcp" : NULL,
 		    content_type(r));
 }
@@ -111,7 +111,7 @@ void reply_bytes(struct request *r, const void *p, size_t n)
 void reply_line(struct request *r, json_t *takes_json)
 {
 	sw_autofree char *text = encode_json(takes_json, r->read_only, "",
-					     r->reply_format == BODY_PROGRESS ? "\r\n" : "\n");
+					     r->reply_format == REPLY_PROGRESS ? "\r\n" : "\n");
 
 	reply_bytes(r, text, strlen(text));
 }
@@ -127,7 +127,7 @@ static void write_frame(struct request *r, uint8_t stream, const void *p, size_t
 
 void reply_output(struct request *r, bool is_stderr, const void *p, size_t n)
 {
-	if (n > 0 && r->reply_format == BODY_FRAMES)
+	if (n > 0 && r->reply_format == REPLY_FRAMES)
 		write_frame(r, is_stderr ? FRAME_STDERR : FRAME_STDOUT, p, n);
 	else if (n > 0)
 		reply_bytes(r, p, n);
@@ -138,17 +138,17 @@ static void end_with_error(struct request *r, struct sw_error err)
 	if (err.code == SW_ECONFLICT) /* clients retry when they see this phrase */
 		sw_wrap(&err, "update out of sequence");
 	switch (r->reply_format) {
-	case BODY_NONE:
+	case REPLY_NOT_STARTED:
 		dockerd_reply_error(r->http, http_status_for(r, err.code), err.msg);
 		return;
-	case BODY_PROGRESS:
+	case REPLY_PROGRESS:
 		reply_line(r, json_pack("{s{so}so}", "errorDetail", "message", map_string(err.msg),
 					"error", map_string(err.msg)));
 		break;
-	case BODY_FRAMES:
+	case REPLY_FRAMES:
 		write_frame(r, FRAME_ERROR, err.msg, strlen(err.msg));
 		break;
-	case BODY_TERMINAL:
+	case REPLY_TERMINAL:
 		reply_bytes(r, err.msg, strlen(err.msg));
 		reply_bytes(r, "\r\n", 2);
 		break;
@@ -165,7 +165,7 @@ void reply_end(struct request *r, const struct sw_error *status)
 		return;
 	if (status != NULL && status->code != 0)
 		end_with_error(r, *status);
-	else if (r->reply_format == BODY_NONE)
+	else if (r->reply_format == REPLY_NOT_STARTED)
 		http_reply(r->http, 200, NULL, "", 0);
 	else
 		http_finish(r->http);
@@ -224,7 +224,7 @@ void reply_list(struct request *r, size_t n,
 	l->n_items = n;
 	l->make_item = make_item;
 	memcpy(l->arg, arg, arg_size);
-	reply_begin(r, BODY_JSON);
+	reply_begin(r, REPLY_JSON);
 	reply_bytes(r, "[", 1);
 	list_write_batch(r);
 }

@@ -154,7 +154,7 @@ void stream_send(struct request *r, const void *message)
  */
 static void require_manager(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, false /* describe */);
+	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
 
 	if (host == NULL)
 		return;
@@ -175,7 +175,7 @@ static void require_manager(struct request *r)
 
 void request_run(struct request *r)
 {
-	r->n_asked = 0;
+	r->next_answer_index = 0;
 	r->waiting = false;
 	r->err.code = 0;
 	r->view = (struct docker_view){0};
@@ -205,15 +205,15 @@ static void request_on_body(struct http_request *http, const char *body, size_t 
 	json_error_t parse_error;
 
 	(void)http;
-	r->json = n > 0 ? json_loadb(body, n, JSON_DECODE_ANY, &parse_error) : json_null();
-	if (json_is_null(r->json))
-		r->json = json_object();
-	if (json_is_object(r->json)) {
+	r->body = n > 0 ? json_loadb(body, n, JSON_DECODE_ANY, &parse_error) : json_null();
+	if (json_is_null(r->body))
+		r->body = json_object();
+	if (json_is_object(r->body)) {
 		request_run(r);
 		return;
 	}
 	sw_fail(&r->err, SW_EINVAL, "invalid JSON: %s",
-		r->json == NULL ? parse_error.text : "expected an object");
+		r->body == NULL ? parse_error.text : "expected an object");
 	reply_end(r, &r->err);
 }
 
@@ -269,10 +269,10 @@ static void request_on_end(struct http_request *http, void *arg)
 	if (r->callbacks->on_close != NULL)
 		r->callbacks->on_close(r);
 	ask_free_all(r);
-	json_decref(r->json);
+	json_decref(r->body);
 	json_decref(r->filters);
 	free(r->state);
-	free(r->name);
+	free(r->name_in_path);
 	sw_timer_close(&r->timer);
 	sw_closer_close(&r->closer, request_free);
 }
@@ -291,11 +291,11 @@ void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only)
 	r->dockerd = d;
 	r->http = http;
 	r->read_only = read_only;
-	r->began_ms = uv_now(d->loop);
-	r->began_wall_ms = sw_wall_ms();
+	r->start_ms = uv_now(d->loop);
+	r->start_wall_ms = sw_wall_ms();
 	r->callbacks = &no_callbacks;
 	r->route = match.route;
-	r->name = match.name;
+	r->name_in_path = match.name;
 	r->api_minor = match.api_minor;
 	sw_timer_init(&r->timer, d->loop, &r->closer, request_on_timer);
 	http_set_ops(http, &ops, r);

@@ -7,7 +7,7 @@
  * When the answer arrives, the handler runs again from the top, and every `ask` that it made before
  * returns its stored answer, so no call is made twice.
  *
- *	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name);
+ *	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name_in_path);
  *
  *	if (n != NULL)
  *		reply_json(r, 200, docker_node(n, &r->view));
@@ -34,12 +34,12 @@ enum { REQUEST_STREAMS_MAX = 2 };
  * been sent.
  */
 enum reply_format {
-	BODY_NONE, /* not started */
-	BODY_JSON,
-	BODY_PROGRESS, /* lines of JSON; an error is sent as the last line */
-	BODY_FRAMES,   /* stdout and stderr, in frames that each have a header */
-	BODY_TERMINAL, /* a terminal's raw output */
-	BODY_TAR,
+	REPLY_NOT_STARTED,
+	REPLY_JSON,
+	REPLY_PROGRESS, /* lines of JSON; an error is sent as the last line */
+	REPLY_FRAMES,   /* stdout and stderr, in frames that each have a header */
+	REPLY_TERMINAL, /* a terminal's raw output */
+	REPLY_TAR,
 };
 
 /**
@@ -73,13 +73,13 @@ struct request {
 	struct dockerd *dockerd;
 	struct http_request *http;
 	const struct route *route;
-	char *name;         /* the part of the path that matched the route's * */
-	json_t *json;       /* the request body; an empty object if there is none */
+	char *name_in_path; /* the part of the path that matched the route's * */
+	json_t *body;       /* an empty object if the request has no body */
 	json_t *filters;    /* the `filters` parameter, as parsed by filters_parse */
 	unsigned api_minor; /* 47 for API 1.47 */
 	bool read_only;     /* the request arrived on the read-only socket */
-	uint64_t began_ms;  /* on the loop's clock */
-	int64_t began_wall_ms;
+	uint64_t start_ms;  /* on the loop's clock */
+	int64_t start_wall_ms;
 	struct docker_view view; /* related objects needed for conversions to and from JSON */
 	struct sw_error err;
 
@@ -93,9 +93,9 @@ struct request {
 	/* Private to request.c, ask.c and reply.c. */
 	struct answer **answers;
 	size_t n_answers, cap_answers;
-	size_t n_asked; /* number of `ask` calls answered in the handler's current run */
-	bool waiting;   /* for an answer or a retry timer */
-	bool finished;  /* the response has ended */
+	size_t next_answer_index; /* in `answers`; reset whenever the handler runs again */
+	bool waiting;             /* for an answer or a retry timer */
+	bool finished;            /* the response has ended */
 	struct sw_closer closer;
 };
 
@@ -158,9 +158,9 @@ void ask_discard_last(struct request *r);
 void ask_retry_in(struct request *r, uint64_t delay_ms);
 /**
  * Like ask_retry_in, for polling. Once the request is two minutes old, it fails with a timeout.
- * `what` completes the message "timed out waiting for ...".
+ * `awaited` completes the message "timed out waiting for ...".
  */
-void ask_poll_for(struct request *r, const char *what);
+void ask_poll_for(struct request *r, const char *awaited);
 
 /**
  * Returns all objects of a kind or, if `service_id` is not 0, those of that service. In the cases
@@ -169,8 +169,8 @@ void ask_poll_for(struct request *r, const char *what);
 struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service_id);
 const void *ask_object(struct request *r, Pb__Kind kind, const char *ref);
 const Pb__ClusterReply *ask_cluster(struct request *r);
-/** Asks the agent about this node. With `describe`, the reply includes the node's description. */
-const Pb__InfoReply *ask_host(struct request *r, bool describe);
+/** Asks the agent about this node. The node's description is included only on request. */
+const Pb__InfoReply *ask_host_info(struct request *r, bool with_description);
 bool ask_is_manager(struct request *r);
 /** Cancels the call in progress, and frees the answers. */
 void ask_free_all(struct request *r);

@@ -108,14 +108,14 @@ static const struct route routes[] = {
 	{"DELETE", "/nodes/*", nodes_remove, ROUTE_MANAGER},
 
 	{"GET", "/services", services_list, ROUTE_MANAGER, service_filters},
-	{"GET", "/services/*/logs", logs_of_service, ROUTE_MANAGER},
+	{"GET", "/services/*/logs", logs_stream_service, ROUTE_MANAGER},
 	{"GET", "/services/*", services_inspect, ROUTE_MANAGER},
 	{"POST", "/services/create", services_create, MANAGER_JSON},
 	{"POST", "/services/*/update", services_update, MANAGER_JSON},
 	{"DELETE", "/services/*", services_remove, ROUTE_MANAGER},
 
 	{"GET", "/tasks", tasks_list, ROUTE_MANAGER, task_filters},
-	{"GET", "/tasks/*/logs", logs_of_task, ROUTE_MANAGER},
+	{"GET", "/tasks/*/logs", logs_stream_task, ROUTE_MANAGER},
 	{"GET", "/tasks/*", tasks_inspect, ROUTE_MANAGER},
 
 	{"GET", "/secrets", files_list, ROUTE_MANAGER, secret_config_filters},
@@ -161,7 +161,7 @@ static const struct route routes[] = {
 	{"DELETE", "/images/*", images_remove, ROUTE_CONFLICT},
 	{"POST", "/auth", registry_login, ROUTE_JSON},
 	{"GET", "/distribution/*/json", registry_resolve, ROUTE_MANAGER | ROUTE_PRIVATE},
-	{"POST", "/build", builder_build},
+	{"POST", "/build", builder_start},
 	{"POST", "/build/prune", images_prune_cache, 0, cache_prune_filters},
 	{"POST", "/build/cancel", .refusal = "to cancel a build, close its connection"},
 	{"POST", "/session", .refusal = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
@@ -170,8 +170,8 @@ static const struct route routes[] = {
 
 	{"GET", "/containers/json", containers_list, 0, container_filters},
 	{"GET", "/containers/*/json", containers_inspect},
-	{"GET", "/containers/*/logs", logs_of_container},
-	{"GET", "/containers/*/stats", stats_usage, ROUTE_CONFLICT},
+	{"GET", "/containers/*/logs", logs_stream_container},
+	{"GET", "/containers/*/stats", stats_send_usage, ROUTE_CONFLICT},
 	{"GET", "/containers/*/top", stats_top, ROUTE_CONFLICT},
 	{"GET", "/containers/*/archive", archive_get, ROUTE_PRIVATE | ROUTE_CONFLICT},
 	{"PUT", "/containers/*/archive", archive_put, ROUTE_CONFLICT},

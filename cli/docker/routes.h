@@ -41,17 +41,17 @@ handler swarm_unlock, swarm_get_unlock_key;
 handler nodes_list, nodes_inspect, nodes_update, nodes_remove;
 handler services_list, services_inspect, services_create, services_update, services_remove;
 handler tasks_list, tasks_inspect;
-handler logs_of_service, logs_of_task, logs_of_container;
+handler logs_stream_service, logs_stream_task, logs_stream_container;
 handler files_list, files_inspect, files_create, files_update, files_remove;
 handler networks_list, networks_inspect, networks_create, networks_remove, networks_prune;
 handler volumes_list, volumes_inspect, volumes_create, volumes_remove, volumes_prune;
 handler images_list, images_inspect, images_history, images_tag, images_remove, images_prune,
 	images_prune_cache, images_load, images_save;
 handler registry_login, registry_resolve, registry_pull, registry_push;
-handler builder_build;
+handler builder_start;
 handler containers_list, containers_inspect;
 handler containers_create, containers_start, containers_stop, containers_restart, containers_kill,
 	containers_resize, containers_wait, containers_remove, containers_prune;
 handler exec_create, exec_start, exec_resize, exec_inspect, exec_attach;
 handler archive_get, archive_put;
-handler stats_usage, stats_top;
+handler stats_send_usage, stats_top;

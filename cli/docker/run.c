@@ -2,6 +2,9 @@
  * The lifecycle of containers. A standalone container, which is what `docker run` creates, is
  * stored as a service with one task on this node (StandaloneContainer in proto/types.proto). The
  * managers create and remove the container, and the agent starts and stops it.
+ *
+ * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
+ * then runs again from the top (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -55,7 +58,7 @@ void containers_create(struct request *r)
 {
 	sw_automsg Pb__ServiceRunRequest *req = msg_new(&pb__service_run_request__descriptor);
 	const char *requested_name = request_param(r, "name"),
-		   *image_name = map_get_text(r->json, "Image");
+		   *image_name = map_get_text(r->body, "Image");
 	sw_autofree char *name = *requested_name != 0
 					 ? sw_strdup(requested_name + (*requested_name == '/'))
 					 : cmd_generate_name(image_name);
@@ -71,15 +74,15 @@ void containers_create(struct request *r)
 	 * To replace a container, Compose creates a new one, removes the old one, and then renames
 	 * the new one. We don't support renaming, so fail now, before the old container is lost.
 	 */
-	if (json_object_get(map_get(r->json, "Labels"), "com.docker.compose.replace") != NULL)
+	if (json_object_get(map_get(r->body, "Labels"), "com.docker.compose.replace") != NULL)
 		sw_fail(&r->err, SW_EUNSUPP,
 			"replacing a container is not supported: "
 			"run docker compose down, then docker compose up");
 	require_host_platform(r);
 	image = find_image(r, image_name); /* a 404 makes the client pull the image */
-	if ((host = ask_host(r, false /* describe */)) == NULL ||
+	if ((host = ask_host_info(r, false /* with_description */)) == NULL ||
 	    docker_read_container(
-		    r->json, &(struct docker_create_context){name, image, host->node_id, warnings},
+		    r->body, &(struct docker_create_context){name, image, host->node_id, warnings},
 		    &req->spec, &r->err) != 0)
 		return;
 	service = ask(r, METHOD_ServiceRun, req);
@@ -163,17 +166,17 @@ static void wait_on_message(struct request *r, const ProtobufCMessage *m)
 {
 	const Pb__ContainerActReply *reply = (const Pb__ContainerActReply *)m;
 
-	reply_begin(r, BODY_JSON);
+	reply_begin(r, REPLY_JSON);
 	if (reply->done)
 		reply_line(r, json_pack("{si}", "StatusCode", reply->exit_code));
 }
 
 static void wait_on_end(struct request *r, const struct sw_error *status)
 {
-	if (r->reply_format != BODY_NONE && status->code != 0)
+	if (r->reply_format != REPLY_NOT_STARTED && status->code != 0)
 		reply_line(r, json_pack("{sis{so}}", "StatusCode", -1, "Error", "Message",
 					map_string(status->msg)));
-	reply_end(r, r->reply_format == BODY_NONE ? status : NULL);
+	reply_end(r, r->reply_format == REPLY_NOT_STARTED ? status : NULL);
 }
 
 void containers_wait(struct request *r)
@@ -245,12 +248,12 @@ void containers_remove(struct request *r)
 		sw_fail(&r->err, SW_EPRECOND,
 			"cannot remove container \"%s\": it belongs to service %s. Use docker "
 			"service update --force to replace it; old tasks are removed automatically",
-			r->name, c->assignment->service_name);
+			r->name_in_path, c->assignment->service_name);
 	else if (container_is_up(c) && !request_flag(r, "force"))
 		sw_fail(&r->err, SW_EPRECOND,
 			"cannot remove container \"%s\": container is running: "
 			"stop the container before removing or force remove",
-			r->name);
+			r->name_in_path);
 	else
 		remove_standalone(r, c);
 	reply_empty(r, 204);

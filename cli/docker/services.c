@@ -1,6 +1,9 @@
 /*
  * The /services and /tasks endpoints. Filters are applied before any JSON is built, because a
  * client that waits for a service to converge polls five times a second.
+ *
+ * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
+ * then runs again from the top (see request.h).
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -114,7 +117,7 @@ void services_list(struct request *r)
 
 void services_inspect(struct request *r)
 {
-	const Pb__Service *s = find_service(r, r->name);
+	const Pb__Service *s = find_service(r, r->name_in_path);
 
 	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (request_ok(r))
@@ -137,7 +140,7 @@ void services_create(struct request *r)
 {
 	sw_automsg Pb__ServiceCreateRequest *req = msg_new(&pb__service_create_request__descriptor);
 
-	if (docker_read_service(r->json, NULL, &r->view, &req->spec, &r->err) != 0)
+	if (docker_read_service(r->body, NULL, &r->view, &req->spec, &r->err) != 0)
 		return;
 	if (*req->spec->name == 0)
 		req->spec->name = cmd_generate_name(req->spec->task->container->image);
@@ -148,7 +151,7 @@ void services_create(struct request *r)
 void services_update(struct request *r)
 {
 	sw_automsg Pb__ServiceUpdateRequest *req = msg_new(&pb__service_update_request__descriptor);
-	const Pb__Service *s = find_service(r, r->name);
+	const Pb__Service *s = find_service(r, r->name_in_path);
 
 	req->version = request_object_version(r);
 	req->rollback = sw_streq(request_param(r, "rollback"), "previous");
@@ -157,14 +160,14 @@ void services_update(struct request *r)
 		return;
 	req->id = s->id;
 	if (!req->rollback &&
-	    docker_read_service(r->json, s->spec, &r->view, &req->spec, &r->err) == 0)
+	    docker_read_service(r->body, s->spec, &r->view, &req->spec, &r->err) == 0)
 		registry_share_auth(r, req->spec->task->container->image);
 	reply_id_and_warnings(r, 200, ask(r, METHOD_ServiceUpdate, req));
 }
 
 void services_remove(struct request *r)
 {
-	const Pb__Service *s = find_service(r, r->name);
+	const Pb__Service *s = find_service(r, r->name_in_path);
 
 	if (s != NULL)
 		ask_by_ref(r, METHOD_ServiceRemove, sw_id(s->id).s);
@@ -254,7 +257,7 @@ void tasks_list(struct request *r)
 
 void tasks_inspect(struct request *r)
 {
-	const Pb__Task *t = ask_object(r, PB__KIND__KIND_TASK, r->name);
+	const Pb__Task *t = ask_object(r, PB__KIND__KIND_TASK, r->name_in_path);
 
 	if (t == NULL)
 		return;

@@ -1,4 +1,9 @@
-/* `docker stats` and `docker top`, for the containers of this node. */
+/*
+ * `docker stats` and `docker top`, for the containers of this node.
+ *
+ * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
+ * then runs again from the top (see request.h).
+ */
 #include "base/clock.h"
 #include "base/fs.h"
 #include "cli/docker/find.h"
@@ -67,7 +72,7 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 }
 
 /* Runs once per sample; ask_retry_in schedules the next run. r->state holds the previous sample. */
-void stats_usage(struct request *r)
+void stats_send_usage(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);
 	bool stream = query_parse_flag(http_query(r->http, "stream") ?: "true"),
@@ -88,7 +93,7 @@ void stats_usage(struct request *r)
 		return;
 	}
 	if (stream && !r->output_full) {
-		reply_begin(r, BODY_JSON);
+		reply_begin(r, REPLY_JSON);
 		reply_line(r, take_ptr(&j));
 	}
 	if (stream && node_usage->n_tasks == 0)
@@ -156,7 +161,7 @@ void stats_top(struct request *r)
 	json_t *rows;
 
 	if (proc == NULL) {
-		sw_fail(&r->err, SW_EPRECOND, "container %s is not running", r->name);
+		sw_fail(&r->err, SW_EPRECOND, "container %s is not running", r->name_in_path);
 		return;
 	}
 	rows = json_array();

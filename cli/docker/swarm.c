@@ -1,4 +1,9 @@
-/* The /swarm endpoints: create, join, leave or unlock a cluster, and change its settings. */
+/*
+ * The /swarm endpoints: create, join, leave or unlock a cluster, and change its settings.
+ *
+ * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
+ * then runs again from the top (see request.h).
+ */
 #include "base/id.h"
 #include "cli/docker/request.h"
 #include "proto/cluster.h"
@@ -57,7 +62,7 @@ void swarm_unlock(struct request *r)
 {
 	Pb__UnlockRequest req = PB__UNLOCK_REQUEST__INIT;
 
-	req.key = (char *)(json_string_value(map_get(r->json, "UnlockKey")) ?: "");
+	req.key = (char *)(json_string_value(map_get(r->body, "UnlockKey")) ?: "");
 	ask(r, METHOD_ClusterUnlock, &req);
 	reply_empty(r, 200);
 }
@@ -103,7 +108,7 @@ void swarm_update(struct request *r)
 	    (version < current->cluster->spec_version || version > current->cluster->version))
 		sw_fail(&r->err, SW_ECONFLICT,
 			"the swarm's settings have changed since they were read");
-	change_settings(r, r->json, current->cluster);
+	change_settings(r, r->body, current->cluster);
 	if (!request_ok(r)) /* after a conflict, `current` has been freed */
 		return;
 	if (request_flag(r, "rotateWorkerToken"))
@@ -112,7 +117,7 @@ void swarm_update(struct request *r)
 		ask_token(r, PB__NODE_ROLE__MANAGER, true /* rotate */);
 	if (request_flag(r, "rotateManagerUnlockKey"))
 		ask_unlock_key(r, true /* rotate */);
-	if (json_integer_value(map_get(r->json, "CAConfig.ForceRotate")) >
+	if (json_integer_value(map_get(r->body, "CAConfig.ForceRotate")) >
 	    current->cluster->ca_number)
 		ask(r, METHOD_CaRotate, &empty);
 	reply_empty(r, 200);
@@ -140,7 +145,7 @@ static void check_host(struct request *r, const Pb__HostCheckRequest *req)
 
 static void require_no_cluster(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, false /* describe */);
+	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
 
 	if (host != NULL && host->in_cluster)
 		sw_fail(&r->err, SW_EUNAVAIL,
@@ -176,14 +181,14 @@ static int check_settings(const json_t *spec, struct sw_error *err)
 void swarm_init(struct request *r)
 {
 	sw_automsg Pb__InitRequest *req = msg_new(&pb__init_request__descriptor);
-	sw_autojson json_t *spec = json_deep_copy(map_get(r->json, "Spec")) ?: json_object();
+	sw_autojson json_t *spec = json_deep_copy(map_get(r->body, "Spec")) ?: json_object();
 	Pb__HostCheckRequest check = PB__HOST_CHECK_REQUEST__INIT;
 	const Pb__ClusterReply *current;
 	const Pb__InitReply *reply;
 
-	if (map_is_set(r->json, "AutoLockManagers"))
+	if (map_is_set(r->body, "AutoLockManagers"))
 		map_set(spec, "EncryptionConfig.AutoLockManagers", json_true());
-	if (map_read(&init_request_map, r->json, req, &r->err) != 0 ||
+	if (map_read(&init_request_map, r->body, req, &r->err) != 0 ||
 	    check_settings(spec, &r->err) != 0)
 		return;
 	clear_default_listen_address(&req->listen);
@@ -221,10 +226,10 @@ void swarm_join(struct request *r)
 	sw_automsg Pb__JoinRequest *req = msg_new(&pb__join_request__descriptor);
 	Pb__HostCheckRequest check = PB__HOST_CHECK_REQUEST__INIT;
 
-	if (map_read(&join_request_map, r->json, req, &r->err) != 0)
+	if (map_read(&join_request_map, r->body, req, &r->err) != 0)
 		return;
-	if (map_is_set(r->json, "Availability") &&
-	    !sw_streq(map_get_text(r->json, "Availability"), "active"))
+	if (map_is_set(r->body, "Availability") &&
+	    !sw_streq(map_get_text(r->body, "Availability"), "active"))
 		sw_fail(&r->err, SW_EUNSUPP,
 			"a node always joins with availability \"active\": "
 			"change it afterwards with docker node update --availability");
@@ -241,7 +246,7 @@ void swarm_join(struct request *r)
 
 void swarm_leave(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, false /* describe */);
+	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
 	Pb__LeaveRequest req = PB__LEAVE_REQUEST__INIT;
 
 	req.force = request_flag(r, "force");

@@ -1,11 +1,16 @@
-/* System requests: ping, version, info, disk usage and plugins. */
+/*
+ * System requests: ping, version, info, disk usage and plugins.
+ *
+ * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
+ * then runs again from the top (see request.h).
+ */
 #include "base/clock.h"
 #include "cli/docker/find.h"
 #include "cli/human.h"
 
 void system_ping(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, false /* describe */);
+	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
 
 	if (host == NULL)
 		return;
@@ -20,7 +25,7 @@ void system_ping(struct request *r)
 
 void system_version(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, true /* describe */);
+	const Pb__InfoReply *host = ask_host_info(r, true /* with_description */);
 
 	if (host != NULL)
 		reply_json(r, 200, docker_version(host));
@@ -29,7 +34,7 @@ void system_version(struct request *r)
 /* Answers even when the cluster has no leader. The failure is then reported in Swarm.Error. */
 void system_info(struct request *r)
 {
-	const Pb__InfoReply *host = ask_host(r, true /* describe */);
+	const Pb__InfoReply *host = ask_host_info(r, true /* with_description */);
 	const Pb__ImageListReply *images = list_local_images(r);
 	struct objects nodes = {0};
 	json_t *j;
@@ -99,7 +104,7 @@ void system_plugin_list(struct request *r)
  */
 void system_plugin_inspect(struct request *r)
 {
-	sw_fail(&r->err, SW_ENOTFOUND, "plugin \"%s\" not found", r->name);
+	sw_fail(&r->err, SW_ENOTFOUND, "plugin \"%s\" not found", r->name_in_path);
 }
 
 int64_t prune_cutoff_ms(struct request *r)
@@ -108,7 +113,7 @@ int64_t prune_cutoff_ms(struct request *r)
 	int64_t ms = INT64_MAX;
 
 	if (text != NULL && request_ok(r) &&
-	    human_parse_time(text, r->began_wall_ms, &ms, &r->err) != 0)
+	    human_parse_time(text, r->start_wall_ms, &ms, &r->err) != 0)
 		sw_wrap(&r->err, "invalid filter 'until'");
 	return ms;
 }

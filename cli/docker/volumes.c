@@ -1,4 +1,9 @@
-/* The /volumes endpoints. As in Docker, nothing here deletes data on another node. */
+/*
+ * The /volumes endpoints. As in Docker, nothing here deletes data on another node.
+ *
+ * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
+ * then runs again from the top (see request.h).
+ */
 #include "base/id.h"
 #include "cli/docker/find.h"
 
@@ -81,7 +86,7 @@ void volumes_list(struct request *r)
 
 void volumes_inspect(struct request *r)
 {
-	reply_json(r, 200, find_volume(r, r->name));
+	reply_json(r, 200, find_volume(r, r->name_in_path));
 }
 
 /* Creating a volume that already exists is not an error. */
@@ -90,11 +95,11 @@ void volumes_create(struct request *r)
 	sw_automsg Pb__VolumeCreateRequest *req = msg_new(&pb__volume_create_request__descriptor);
 
 	/* A generated name is saved in the request body, so the handler's next run reuses it. */
-	if (map_get(r->json, "Name") == NULL ||
-	    (json_is_string(map_get(r->json, "Name")) && !map_is_set(r->json, "Name")))
-		map_set_text(r->json, "Name", sw_id(sw_rand_seed()).s);
+	if (map_get(r->body, "Name") == NULL ||
+	    (json_is_string(map_get(r->body, "Name")) && !map_is_set(r->body, "Name")))
+		map_set_text(r->body, "Name", sw_id(sw_rand_seed()).s);
 	req->spec = msg_new(&pb__volume_spec__descriptor);
-	if (docker_read_spec(r->json, &req->spec->base, &r->err) == 0)
+	if (docker_read_spec(r->body, &req->spec->base, &r->err) == 0)
 		ask(r, METHOD_VolumeCreate, req);
 	request_ignore_error(r, SW_EEXIST);
 	reply_json(r, 201, find_volume(r, req->spec->name));
@@ -123,7 +128,7 @@ static void remove_from_cluster(struct request *r, const char *name, uint64_t th
 
 static void remove_volume(struct request *r, const json_t *volume)
 {
-	const Pb__InfoReply *host = ask_host(r, false /* describe */);
+	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
 	const char *name = map_get_text(volume, "Name");
 	const Pb__VolumeUsage *result;
 
@@ -140,7 +145,7 @@ static void remove_volume(struct request *r, const json_t *volume)
 
 void volumes_remove(struct request *r)
 {
-	sw_autojson json_t *volume = find_volume(r, r->name);
+	sw_autojson json_t *volume = find_volume(r, r->name_in_path);
 
 	remove_volume(r, volume);
 	if (request_flag(r, "force"))
