@@ -105,7 +105,7 @@ static void usage_work(struct sw_job *job)
 
 		rt_read_usage(u->pids[i], &counters);
 		t->cpu_ns = counters.cpu_ns;
-		t->memory = counters.memory;
+		t->memory = counters.memory_bytes;
 		t->memory_limit = counters.memory_limit;
 		t->received = counters.received_bytes;
 		t->sent = counters.sent_bytes;

@@ -102,7 +102,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 			       .env = r->env,
 			       .mounts = r->binds,
 			       .n_mounts = r->n_binds,
-			       .cgroup_v2 = rt_has_cgroup_v2(),
+			       .has_cgroup_v2 = rt_has_cgroup_v2(),
 			       .host_caps = rt_host_caps(),
 			       .host_file_limit = rt_host_file_limit(),
 			       .apparmor = rt_apparmor_profile()};

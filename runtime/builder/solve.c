@@ -52,10 +52,10 @@ static int format_manifest(struct build *b, const struct bld_state *image, const
 						"application/vnd.oci.image.layer.v1.tar", "digest",
 						*diff_id, "size", (json_int_t)size));
 	}
-	manifest =
-		json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:o}", "schemaVersion", 2, "mediaType",
-			  IMG_MT_OCI_MANIFEST, "config", "mediaType", IMG_MT_OCI_CONFIG, "digest",
-			  config_digest, "size", (json_int_t)strlen(config), "layers", layers);
+	manifest = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:o}", "schemaVersion", 2, "mediaType",
+			     IMG_MEDIA_TYPE_OCI_MANIFEST, "config", "mediaType",
+			     IMG_MEDIA_TYPE_OCI_CONFIG, "digest", config_digest, "size",
+			     (json_int_t)strlen(config), "layers", layers);
 	*ret = json_dumps(manifest, JSON_COMPACT | JSON_SORT_KEYS);
 	json_decref(manifest);
 	return rc;

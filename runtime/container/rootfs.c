@@ -416,7 +416,7 @@ static int write_runtime_config(const struct rt_prepare_args *p, const char *etc
 			       .env = p->spec->env,
 			       .mounts = b->items,
 			       .n_mounts = b->n,
-			       .cgroup_v2 = rt_has_cgroup_v2(),
+			       .has_cgroup_v2 = rt_has_cgroup_v2(),
 			       .host_caps = rt_host_caps(),
 			       .host_file_limit = rt_host_file_limit(),
 			       .apparmor = rt_apparmor_profile(),

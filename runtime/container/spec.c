@@ -1,3 +1,8 @@
+/*
+ * Generates a container's OCI config.json, with the same defaults as Docker. The input is a "plan"
+ * (struct rt_plan): the task's spec, the image's configuration, the prepared bind mounts, and facts
+ * about the host.
+ */
 #include "runtime/container/spec.h"
 
 #include "base/json.h"
@@ -10,8 +15,8 @@
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
-#define INIT_PATH    "/dev/.swarm-init"
-#define DEFAULT_PATH "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+#define INIT_PATH        "/dev/.swarm-init"
+#define DEFAULT_PATH_ENV "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 enum {
 	CPU_PERIOD_US = 100000,
@@ -81,7 +86,7 @@ static void add_bind(const struct draft *d, const char *source, const char *targ
 			    read_only ? "ro" : "rw"));
 }
 
-/* ---- process ---- */
+/* ---- the "process" section ---- */
 
 /* Adds or replaces a NAME=value entry. */
 static void env_set(char ***env, const char *entry)
@@ -132,7 +137,7 @@ static json_t *build_environment(const struct draft *d)
 	sw_autofree char *home = sw_asprintf("HOME=%s", p->user->home);
 	json_t *array;
 
-	env_set(&env, DEFAULT_PATH);
+	env_set(&env, DEFAULT_PATH_ENV);
 	env_set(&env, hostname);
 	if (d->spec->tty)
 		env_set(&env, "TERM=xterm");
@@ -153,6 +158,7 @@ static json_t *build_environment(const struct draft *d)
 	return array;
 }
 
+/* Appends the elements of the array `takes_items` to `array`, and frees `takes_items`. */
 static void extend_array(json_t *array, json_t *takes_items)
 {
 	json_array_extend(array, takes_items);
@@ -168,11 +174,11 @@ static int build_args(const struct draft *d, json_t **ret, struct sw_error *err)
 	const Pb__ContainerSpec *c = d->spec;
 	bool sets_entrypoint = c->entrypoint_set || c->n_entrypoint > 0;
 	bool sets_command = c->command_set || c->n_command > 0;
-	bool init = c->_init_case == PB__CONTAINER_SPEC___INIT_INIT && c->init;
+	bool use_init = c->_init_case == PB__CONTAINER_SPEC___INIT_INIT && c->init;
 	json_t *args = json_array();
 	size_t n_init_args;
 
-	if (init)
+	if (use_init)
 		extend_array(args, json_pack("[s, s, s]", INIT_PATH, "init", "--"));
 	n_init_args = json_array_size(args);
 	if (sets_entrypoint)
@@ -206,7 +212,7 @@ static void add_rlimit(json_t *rlimits, const char *type, int64_t soft, int64_t 
  * Without a default, containers would inherit the agent's limit, and programs that close all
  * descriptors up to the limit would take seconds to start.
  */
-static void add_default_nofile(const struct draft *d, json_t *rlimits)
+static void add_default_open_file_limit(const struct draft *d, json_t *rlimits)
 {
 	int64_t hard = d->plan->host_file_limit < DEFAULT_NOFILE_HARD
 			       ? (int64_t)d->plan->host_file_limit
@@ -221,7 +227,7 @@ static void add_default_nofile(const struct draft *d, json_t *rlimits)
 
 static int build_rlimits(const struct draft *d, json_t *process, struct sw_error *err)
 {
-	static const char *const known[] = {
+	static const char *const ulimit_names[] = {
 		"as",   "core",   "cpu",   "data", "fsize",  "locks",  "memlock",    "msgqueue",
 		"nice", "nofile", "nproc", "rss",  "rtprio", "rttime", "sigpending", "stack",
 	};
@@ -232,17 +238,17 @@ static int build_rlimits(const struct draft *d, json_t *process, struct sw_error
 		char name[40] = "RLIMIT_";
 		size_t k = 0;
 
-		while (k < SW_COUNT(known) && !sw_streq(known[k], u->name))
+		while (k < SW_COUNT(ulimit_names) && !sw_streq(ulimit_names[k], u->name))
 			k++;
-		if (k == SW_COUNT(known)) {
+		if (k == SW_COUNT(ulimit_names)) {
 			json_decref(rlimits);
 			return sw_fail(err, SW_EINVAL, "unknown ulimit \"%s\"", u->name);
 		}
-		for (size_t j = 0; known[k][j] != 0; j++)
-			name[strlen("RLIMIT_") + j] = (char)(known[k][j] - 'a' + 'A');
+		for (size_t j = 0; ulimit_names[k][j] != 0; j++)
+			name[strlen("RLIMIT_") + j] = (char)(ulimit_names[k][j] - 'a' + 'A');
 		add_rlimit(rlimits, name, u->soft, u->hard);
 	}
-	add_default_nofile(d, rlimits);
+	add_default_open_file_limit(d, rlimits);
 	json_object_set_new(process, "rlimits", rlimits);
 	return 0;
 }
@@ -286,8 +292,8 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 			    has_security_opt(d, "no-new-privileges") ||
 				    has_security_opt(d, "no-new-privileges=true"));
 	/*
-	 * A user other than root has no capabilities until it runs a set-uid program, so it gets
-	 * only the bounding set.
+	 * A user other than root gets only the bounding set, which limits the capabilities that the
+	 * user can gain by running a setuid program.
 	 */
 	json_t *cap_sets = json_object();
 	json_object_set(cap_sets, "bounding", (json_t *)caps);
@@ -313,7 +319,7 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 	return 0;
 }
 
-/* ---- mounts ---- */
+/* ---- the "mounts" section ---- */
 
 static size_t path_depth(const char *path)
 {
@@ -343,22 +349,22 @@ static int add_tmpfs_mount(const struct draft *d, const Pb__Mount *m)
 
 /*
  * Shallow targets are mounted first, so that /a does not hide /a/b. The tmpfs mounts come from
- * d->spec, and the bind mounts from d->plan. d->spec also lists volumes and bind mounts, but
- * d->plan already covers them, so they are skipped (and subtracted from `remaining` once, at depth
- * 0).
+ * d->spec, and the bind mounts from d->plan. The volumes and bind mounts in d->spec are skipped,
+ * because d->plan already includes them. They are subtracted from `n_remaining` during the first
+ * pass.
  */
-static void add_user_mounts(const struct draft *d)
+static void add_requested_mounts(const struct draft *d)
 {
-	for (size_t depth = 0, remaining = d->plan->n_mounts + d->spec->n_mounts;
-	     remaining > 0 && depth < PATH_DEPTH_MAX; depth++) {
+	for (size_t depth = 0, n_remaining = d->plan->n_mounts + d->spec->n_mounts;
+	     n_remaining > 0 && depth < PATH_DEPTH_MAX; depth++) {
 		for (size_t i = 0; i < d->spec->n_mounts; i++) {
 			const Pb__Mount *m = d->spec->mounts[i];
 
 			if (m->type == PB__MOUNT_TYPE__MOUNT_TMPFS &&
 			    path_depth(m->target) == depth)
-				remaining -= add_tmpfs_mount(d, m) == 0;
+				n_remaining -= add_tmpfs_mount(d, m) == 0;
 			else
-				remaining -= m->type != PB__MOUNT_TYPE__MOUNT_TMPFS && depth == 0;
+				n_remaining -= m->type != PB__MOUNT_TYPE__MOUNT_TMPFS && depth == 0;
 		}
 		for (size_t i = 0; i < d->plan->n_mounts; i++) {
 			const struct rt_mount *m = &d->plan->mounts[i];
@@ -366,7 +372,7 @@ static void add_user_mounts(const struct draft *d)
 			if (path_depth(m->target) != depth)
 				continue;
 			add_bind(d, m->source, m->target, m->read_only, m->propagation);
-			remaining--;
+			n_remaining--;
 		}
 	}
 }
@@ -389,8 +395,8 @@ static void build_mounts(const struct draft *d)
 		char *ro = strstr(opts, ",ro");
 
 		/*
-		 * For a privileged container, drop a trailing "ro" or turn a leading "ro" into
-		 * "rw".
+		 * If the container is privileged, make the mount writable: drop "ro" from the end
+		 * of the options, or change "ro" at the start to "rw".
 		 */
 		if (d->spec->privileged && ro != NULL && ro[3] == 0)
 			*ro = 0;
@@ -413,10 +419,10 @@ static void build_mounts(const struct draft *d)
 		add_etc_mount(d, "resolv.conf");
 	if (d->spec->_init_case == PB__CONTAINER_SPEC___INIT_INIT && d->spec->init)
 		add_bind(d, d->plan->shim, INIT_PATH, true, NULL);
-	add_user_mounts(d);
+	add_requested_mounts(d);
 }
 
-/* ---- linux ---- */
+/* ---- the "linux" section ---- */
 
 static json_t *build_namespaces(const struct draft *d)
 {
@@ -427,7 +433,7 @@ static json_t *build_namespaces(const struct draft *d)
 	if (!sw_streq(d->spec->ipc_mode, "host"))
 		json_array_append_new(namespaces, json_pack("{s:s}", "type", "ipc"));
 	if (sw_streq(d->spec->cgroupns_mode, "private") ||
-	    (*d->spec->cgroupns_mode == 0 && d->plan->cgroup_v2))
+	    (*d->spec->cgroupns_mode == 0 && d->plan->has_cgroup_v2))
 		json_array_append_new(namespaces, json_pack("{s:s}", "type", "cgroup"));
 	if (sw_streq(d->plan->netns, "none"))
 		json_array_append_new(namespaces, json_pack("{s:s}", "type", "network"));
@@ -525,9 +531,9 @@ static json_t *build_resources(const struct draft *d)
 }
 
 /*
- * Returns the propagation mode for the container's root, or NULL if no bind mount needs one. If the
- * root has no such mode, the OCI runtime makes all mounts private, so nothing can propagate between
- * the host and a bind mount.
+ * Returns the propagation mode for the container's root, or NULL if no bind mount needs one. Unless
+ * a mode is set for the root, the OCI runtime makes all mounts private, so nothing can propagate
+ * between the host and a bind mount.
  */
 static const char *root_propagation(const struct draft *d)
 {
@@ -594,8 +600,8 @@ static int build_linux(const struct draft *d, const json_t *caps, json_t **ret,
 }
 
 /*
- * Checks that the text that goes into config.json is valid UTF-8. The image's configuration needs
- * no check, because it was parsed from JSON.
+ * Checks that all text destined for config.json is valid UTF-8. The image's configuration needs no
+ * check, because it was parsed from JSON.
  */
 static int check_encoding(const struct draft *d, struct sw_error *err)
 {

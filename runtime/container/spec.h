@@ -1,6 +1,7 @@
 /**
- * Creates the OCI config.json from a task's spec, the image's configuration and the prepared files.
- * Does no I/O, except to look up any host devices listed in the spec.
+ * Creates the OCI config.json from a task's spec, the image's configuration and the mounts that
+ * have been prepared for the container. Does no I/O, except to look up any host devices listed in
+ * the spec.
  */
 #pragma once
 
@@ -22,23 +23,28 @@ struct rt_plan {
 	const struct Pb__TaskSpec *task;
 	const struct img_config *image;
 	const struct rt_user *user;
-	const char *rootfs, *netns, *cgroup; /* for `netns`, see struct rt_spec */
+	/*
+	 * `netns` is the path of a network namespace, "" for the host's, or "none" for a new one.
+	 */
+	const char *rootfs, *netns, *cgroup;
 	/*
 	 * The folder that contains the file "hostname", as well as "hosts" and "resolv.conf" if the
 	 * flags below are set.
 	 */
 	const char *etc_dir;
 	bool has_hosts, has_resolv_conf;
-	const char *shim; /* path of swarm-shim, which also serves as the init process */
+	const char *shim; /* path of the swarm-shim helper, which serves as the init process */
 	char *const *env; /* extra NAME=value pairs, which override all others; may be NULL */
 	const struct rt_mount *mounts; /* the bind mounts; tmpfs mounts come from `task` */
 	size_t n_mounts;
-	bool cgroup_v2, has_swap; /* properties of the host */
-	const char *apparmor;     /* AppArmor profile, or NULL */
-	uint64_t host_caps;       /* from rt_host_caps */
-	uint64_t host_file_limit; /* from rt_host_file_limit */
-	struct rt_filter_cache
-		*seccomp_filters; /* if NULL, the runtime compiles the seccomp profile */
+	bool has_cgroup_v2, has_swap; /* properties of the host */
+	const char *apparmor;         /* AppArmor profile, or NULL */
+	uint64_t host_caps;           /* a bit mask of the capabilities available on the host */
+	uint64_t host_file_limit;     /* the agent's hard limit on open files */
+	/*
+	 * Compiled seccomp profiles. If this is NULL, the OCI runtime compiles the profile itself.
+	 */
+	struct rt_filter_cache *seccomp_filters;
 };
 
 /** Generates config.json and stores its text in *ret, which the caller frees. */

@@ -1,3 +1,7 @@
+/*
+ * Reads a container's CPU time, memory use and process count from its cgroups, and its network
+ * traffic from /proc.
+ */
 #include "runtime/container/usage.h"
 
 #include "base/fs.h"
@@ -11,7 +15,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-enum { TEXT_MAX = 1 << 20 };
+enum { TEXT_FILE_MAX_BYTES = 1 << 20 };
 
 /* cgroup v1 reports "no limit" as a huge number, just below 2^63. */
 #define NO_LIMIT_THRESHOLD (1ull << 62)
@@ -22,7 +26,8 @@ static char *read_text(const char *folder, const char *name)
 	struct sw_error ignored;
 	char *text = NULL;
 
-	return sw_read_file(path, TEXT_MAX, &text, NULL, &ignored) == 0 ? text : sw_strdup("");
+	return sw_read_file(path, TEXT_FILE_MAX_BYTES, &text, NULL, &ignored) == 0 ? text
+										   : sw_strdup("");
 }
 
 /* Returns the number in the file, or 0 if the file contains "max" or can't be read. */
@@ -68,29 +73,33 @@ void rt_usage_parse_net(const char *text, uint64_t *ret_received, uint64_t *ret_
 	}
 }
 
-static void read_memory(pid_t pid, bool v2, struct rt_usage *u)
+static void read_memory(pid_t pid, bool is_cgroup_v2, struct rt_usage *u)
 {
 	sw_autofree char *folder = rt_cgroup_path(pid, "memory"), *stat = NULL;
-	uint64_t cache;
+	uint64_t inactive_cache_bytes;
 
 	if (folder == NULL)
 		return;
 	stat = read_text(folder, "memory.stat");
-	cache = rt_usage_parse_field(stat, v2 ? "inactive_file" : "total_inactive_file");
-	u->memory = read_number(folder, v2 ? "memory.current" : "memory.usage_in_bytes");
-	u->memory -= cache < u->memory ? cache : u->memory;
-	u->memory_limit = read_number(folder, v2 ? "memory.max" : "memory.limit_in_bytes");
+	inactive_cache_bytes =
+		rt_usage_parse_field(stat, is_cgroup_v2 ? "inactive_file" : "total_inactive_file");
+	u->memory_bytes =
+		read_number(folder, is_cgroup_v2 ? "memory.current" : "memory.usage_in_bytes");
+	u->memory_bytes -=
+		inactive_cache_bytes < u->memory_bytes ? inactive_cache_bytes : u->memory_bytes;
+	u->memory_limit =
+		read_number(folder, is_cgroup_v2 ? "memory.max" : "memory.limit_in_bytes");
 	if (u->memory_limit >= NO_LIMIT_THRESHOLD)
 		u->memory_limit = 0;
 }
 
-static void read_cpu(pid_t pid, bool v2, struct rt_usage *u)
+static void read_cpu(pid_t pid, bool is_cgroup_v2, struct rt_usage *u)
 {
 	sw_autofree char *folder = rt_cgroup_path(pid, "cpuacct"), *stat = NULL;
 
 	if (folder == NULL)
 		return;
-	if (!v2) {
+	if (!is_cgroup_v2) {
 		u->cpu_ns = read_number(folder, "cpuacct.usage");
 		return;
 	}
@@ -110,10 +119,11 @@ static void read_network(pid_t pid, struct rt_usage *u)
 {
 	sw_autofree char *proc_dir = sw_asprintf("/proc/%d", (int)pid), *text = NULL;
 	sw_autofree char *netns_path = sw_asprintf("%s/ns/net", proc_dir);
-	struct stat container, host;
+	struct stat container_netns, host_netns;
 
-	u->has_own_netns = stat(netns_path, &container) == 0 &&
-			   stat("/proc/self/ns/net", &host) == 0 && container.st_ino != host.st_ino;
+	u->has_own_netns = stat(netns_path, &container_netns) == 0 &&
+			   stat("/proc/self/ns/net", &host_netns) == 0 &&
+			   container_netns.st_ino != host_netns.st_ino;
 	if (!u->has_own_netns)
 		return;
 	text = read_text(proc_dir, "net/dev");
@@ -122,11 +132,11 @@ static void read_network(pid_t pid, struct rt_usage *u)
 
 void rt_read_usage(pid_t pid, struct rt_usage *ret)
 {
-	bool v2 = rt_has_cgroup_v2();
+	bool is_cgroup_v2 = rt_has_cgroup_v2();
 
 	*ret = (struct rt_usage){0};
-	read_memory(pid, v2, ret);
-	read_cpu(pid, v2, ret);
+	read_memory(pid, is_cgroup_v2, ret);
+	read_cpu(pid, is_cgroup_v2, ret);
 	read_process_count(pid, ret);
 	read_network(pid, ret);
 }

@@ -10,8 +10,8 @@
 
 struct rt_usage {
 	uint64_t cpu_ns;                     /* total CPU time so far */
-	uint64_t memory;                     /* in bytes, excluding the inactive page cache */
-	uint64_t memory_limit;               /* 0 if there is no limit */
+	uint64_t memory_bytes;               /* excluding the inactive page cache */
+	uint64_t memory_limit;               /* in bytes; 0 if there is no limit */
 	uint64_t received_bytes, sent_bytes; /* network traffic; 0 unless has_own_netns */
 	uint32_t n_processes;
 	bool has_own_netns; /* false if the container uses the host's network namespace */
@@ -19,7 +19,7 @@ struct rt_usage {
 
 /**
  * Reads the usage of the container whose first process is `pid`. Blocks briefly, so call it on a
- * worker thread. Counters that can't be read are 0.
+ * worker thread. A counter that can't be read is set to 0.
  */
 void rt_read_usage(pid_t pid, struct rt_usage *ret);
 

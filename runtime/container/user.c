@@ -1,3 +1,7 @@
+/*
+ * Resolves a container's user and groups to IDs, using the text of the image's /etc/passwd and
+ * /etc/group.
+ */
 #include "runtime/container/user.h"
 
 #include "base/mem.h"
@@ -6,29 +10,29 @@
 enum { FIELDS_MAX = 7, LINE_MAX_LEN = 4096, GROUPS_MAX = 1024, ID_MAX = INT32_MAX };
 
 /*
- * Splits each line of a passwd or group file into fields, and calls `visit` until it returns true.
- * Skips lines with fewer than `min_fields` fields.
+ * Splits each line of a passwd or group file into fields, and passes them to `visit`. Stops when
+ * `visit` returns true. Skips lines with fewer than `min_fields` fields.
  */
-static void for_each_line(const char *text, int min_fields, bool (*visit)(char **field, void *ctx),
+static void for_each_line(const char *text, int min_fields, bool (*visit)(char **fields, void *ctx),
 			  void *ctx)
 {
 	char line[LINE_MAX_LEN];
 
 	while (*text != 0) {
 		size_t n = strcspn(text, "\n");
-		char *field[FIELDS_MAX] = {0};
+		char *fields[FIELDS_MAX] = {0};
 		int n_fields = 0;
 
 		if (n < sizeof line && *text != '#') {
 			memcpy(line, text, n);
 			line[n] = 0;
 			for (char *s = line; s != NULL && n_fields < FIELDS_MAX; n_fields++) {
-				field[n_fields] = s;
+				fields[n_fields] = s;
 				s = strchr(s, ':');
 				if (s != NULL)
 					*s++ = 0;
 			}
-			if (n_fields >= min_fields && visit(field, ctx))
+			if (n_fields >= min_fields && visit(fields, ctx))
 				return;
 		}
 		text += n;
@@ -57,32 +61,32 @@ struct lookup {
 };
 
 /* The fields are name:password:uid:gid:comment:home:shell. */
-static bool match_passwd(char **field, void *ctx)
+static bool match_passwd(char **fields, void *ctx)
 {
-	struct lookup *s = ctx;
+	struct lookup *lookup = ctx;
 	uint32_t uid, gid;
 
-	if (!parse_id(field[2], &uid) || !parse_id(field[3], &gid))
+	if (!parse_id(fields[2], &uid) || !parse_id(fields[3], &gid))
 		return false;
-	if (s->by_id ? uid != s->id : !sw_streq(field[0], s->name))
+	if (lookup->by_id ? uid != lookup->id : !sw_streq(fields[0], lookup->name))
 		return false;
-	s->found = true;
-	s->user->uid = uid;
-	s->user->gid = gid;
-	s->found_name = sw_strdup(field[0]);
-	free(s->user->home);
-	s->user->home = sw_strdup(field[5] != NULL && *field[5] == '/' ? field[5] : "/");
+	lookup->found = true;
+	lookup->user->uid = uid;
+	lookup->user->gid = gid;
+	lookup->found_name = sw_strdup(fields[0]);
+	free(lookup->user->home);
+	lookup->user->home = sw_strdup(fields[5] != NULL && *fields[5] == '/' ? fields[5] : "/");
 	return true;
 }
 
 /* The fields are name:password:gid:members. */
-static bool match_group(char **field, void *ctx)
+static bool match_group(char **fields, void *ctx)
 {
-	struct lookup *s = ctx;
+	struct lookup *lookup = ctx;
 
-	if (!sw_streq(field[0], s->name) || !parse_id(field[2], &s->id))
+	if (!sw_streq(fields[0], lookup->name) || !parse_id(fields[2], &lookup->id))
 		return false;
-	s->found = true;
+	lookup->found = true;
 	return true;
 }
 
@@ -98,20 +102,20 @@ static void add_group(struct rt_user *u, uint32_t gid)
 }
 
 /* Adds the group if it lists the user as a member. */
-static bool add_if_member(char **field, void *ctx)
+static bool add_if_member(char **fields, void *ctx)
 {
-	struct lookup *s = ctx;
+	struct lookup *lookup = ctx;
 	uint32_t gid;
 
-	if (field[3] == NULL || !parse_id(field[2], &gid))
+	if (fields[3] == NULL || !parse_id(fields[2], &gid))
 		return false;
-	for (char *member = field[3]; member != NULL;) {
+	for (char *member = fields[3]; member != NULL;) {
 		char *end = strchr(member, ',');
 
 		if (end != NULL)
 			*end++ = 0;
-		if (sw_streq(member, s->name))
-			add_group(s->user, gid);
+		if (sw_streq(member, lookup->name))
+			add_group(lookup->user, gid);
 		member = end;
 	}
 	return false;
@@ -120,11 +124,11 @@ static bool add_if_member(char **field, void *ctx)
 static int resolve_group(const char *name, const char *group_text, uint32_t *ret,
 			 struct sw_error *err)
 {
-	struct lookup s = {.name = name};
+	struct lookup lookup = {.name = name};
 
-	for_each_line(group_text, 3, match_group, &s);
-	if (s.found)
-		*ret = s.id;
+	for_each_line(group_text, 3, match_group, &lookup);
+	if (lookup.found)
+		*ret = lookup.id;
 	else if (!parse_id(name, ret))
 		return sw_fail(err, SW_EINVAL, "group \"%s\" is not in the image's /etc/group",
 			       name);
@@ -142,28 +146,28 @@ static int resolve_ids(const char *name, const char *group_name, char *const *ex
 		       const char *passwd_text, const char *group_text, struct rt_user *u,
 		       struct sw_error *err)
 {
-	struct lookup s = {.name = name, .user = u};
+	struct lookup lookup = {.name = name, .user = u};
 	int rc = 0;
 
-	/* As in Docker, even a numeric user is first looked up by name, and only then by ID. */
-	for_each_line(passwd_text, 4, match_passwd, &s);
-	if (!s.found && parse_id(name, &s.id)) {
-		u->uid = s.id;
+	/* As in Docker, a number is first looked up as a user name, and only then as a user ID. */
+	for_each_line(passwd_text, 4, match_passwd, &lookup);
+	if (!lookup.found && parse_id(name, &lookup.id)) {
+		u->uid = lookup.id;
 		u->gid = 0;
-		s.by_id = true;
-		for_each_line(passwd_text, 4, match_passwd, &s);
-	} else if (!s.found) {
+		lookup.by_id = true;
+		for_each_line(passwd_text, 4, match_passwd, &lookup);
+	} else if (!lookup.found) {
 		return sw_fail(err, SW_EINVAL, "user \"%s\" is not in the image's /etc/passwd",
 			       name);
 	}
 	if (group_name != NULL) {
 		rc = resolve_group(group_name, group_text, &u->gid, err);
-	} else if (s.found_name != NULL) {
-		struct lookup membership = {.name = s.found_name, .user = u};
+	} else if (lookup.found_name != NULL) {
+		struct lookup membership = {.name = lookup.found_name, .user = u};
 
 		for_each_line(group_text, 4, add_if_member, &membership);
 	}
-	free(s.found_name);
+	free(lookup.found_name);
 	for (; rc == 0 && extra_groups != NULL && *extra_groups != NULL; extra_groups++) {
 		uint32_t gid;
 
@@ -174,8 +178,8 @@ static int resolve_ids(const char *name, const char *group_name, char *const *ex
 	return rc;
 }
 
-int rt_user_resolve(const char *user, char *const *extra_groups, const char *passwd,
-		    const char *group, struct rt_user *ret, struct sw_error *err)
+int rt_user_resolve(const char *user, char *const *extra_groups, const char *passwd_text,
+		    const char *group_text, struct rt_user *ret, struct sw_error *err)
 {
 	struct rt_user u = {.home = sw_strdup("/")};
 	sw_autofree char *name = sw_strdup(sw_is_empty(user) ? "0" : user);
@@ -185,7 +189,7 @@ int rt_user_resolve(const char *user, char *const *extra_groups, const char *pas
 	if (colon != NULL)
 		*colon++ = 0;
 	rc = resolve_ids(*name != 0 ? name : "0", sw_is_empty(colon) ? NULL : colon, extra_groups,
-			 passwd, group, &u, err);
+			 passwd_text, group_text, &u, err);
 	if (rc < 0) {
 		rt_user_fini(&u);
 		return rc;

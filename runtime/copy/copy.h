@@ -1,11 +1,11 @@
 /**
- * Turns a file or folder into a tar stream, and a tar stream into files, for `cp` between a
- * container and another host.
+ * Turns a file or folder into a tar stream, and a tar stream into files, for the `cp` command,
+ * which copies files between a container and the user's machine.
  *
- * These functions block and may change the process's working folder. On a node, swarm-tar runs them
- * after a chroot into the container, so that no path or symbolic link can escape from the
- * container. When the command-line client runs them, they do not follow symbolic links inside the
- * destination.
+ * These functions block and may change the process's working folder. On a node, the helper program
+ * swarm-tar runs them after a chroot into the container, so that no path or symbolic link can
+ * escape from the container. When the command-line client runs them, they do not follow symbolic
+ * links inside the destination.
  */
 #pragma once
 
@@ -16,25 +16,26 @@
 /**
  * Writes the file or folder at `path` to `fd` as a tar stream. All names in the stream begin with
  * the last component of the path, or with "." if the path ends in "/." (which selects a folder's
- * contents without the folder itself). With `follow_link`, a symbolic link at the end of the path
- * is followed.
+ * contents without the folder itself). If `follow_link` is set, a symbolic link at the end of the
+ * path is followed.
  */
 int copy_out(const char *path, bool follow_link, int fd, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * The first component of all names that copy_out writes for `path`. The caller frees the result.
+ * Returns the path component that begins every name in copy_out's stream for `path`. The caller
+ * frees the result.
  */
 char *copy_top_name(const char *path);
 
 /**
  * Reads a stream written by copy_out from `fd`. As with cp, the copy goes inside `dest` if that is
  * a folder; otherwise the copy itself is named `dest`. If the stream holds only a folder's
- * contents, they go into `dest`, which is created if necessary. With `keep_owners`, the owners
+ * contents, they go into `dest`, which is created if necessary. If `keep_owners` is set, the owners
  * recorded in the stream are kept; otherwise files belong to the caller.
  *
- * `source` is the path that was requested from the sender. It determines the name that is created
- * in `dest`, and whether the copy is of a whole folder or only its contents. If `source` is NULL,
- * the sender is trusted, and both are taken from the stream.
+ * `source` is the path that was requested from the sender. It determines the name of the copy
+ * inside `dest`, and whether a whole folder or only its contents are copied. If `source` is NULL,
+ * the sender is trusted, and the names in the stream determine these things instead.
  */
 int copy_in(int fd, const char *source, const char *dest, bool keep_owners,
 	    struct sw_error *err) SW_MUST_CHECK;

@@ -12,12 +12,12 @@
 
 enum { BLOCK_BYTES = 64 * 1024 };
 
-struct copy_in {
-	struct archive *tar, *disk; /* the reader and the writer */
-	const char *source;         /* the path requested from the sender, or NULL */
-	char *prefix;               /* replaces the first component of each name in the stream */
-	bool dest_chosen;           /* we have entered the destination and set `prefix` */
-	bool keep_names;            /* use the names in the stream as is (copy_extract) */
+struct unpacker {
+	struct archive *tar_reader, *disk_writer;
+	const char *source; /* the path requested from the sender, or NULL */
+	char *prefix;       /* replaces the first component of each name in the stream */
+	bool dest_chosen;   /* we have changed to the destination folder and set `prefix` */
+	bool keep_names;    /* copy_extract sets this to use the stream's names unchanged */
 };
 
 static int fail_archive(struct archive *a, const char *context, struct sw_error *err)
@@ -43,7 +43,7 @@ static bool is_safe_path(const char *name)
 /*
  * Maps a name in the stream to a path relative to the current folder. The caller frees the result.
  */
-static char *to_local_path(const struct copy_in *in, const char *name)
+static char *to_local_path(const struct unpacker *in, const char *name)
 {
 	const char *rest = strchr(name, '/');
 
@@ -59,10 +59,10 @@ static int enter_dir(const char *dir, struct sw_error *err)
 }
 
 /*
- * Used when `dest` is not a folder. Enters its parent folder, and names the copy after the last
- * component of `dest`.
+ * Changes to the parent folder of `dest`, and names the copy after the last component of `dest`.
+ * This applies when `dest` is not an existing folder.
  */
-static int enter_parent(struct copy_in *in, const char *dest, struct sw_error *err)
+static int enter_parent(struct unpacker *in, const char *dest, struct sw_error *err)
 {
 	const char *slash = strrchr(dest, '/');
 	sw_autofree char *dir = NULL;
@@ -79,7 +79,7 @@ static int enter_parent(struct copy_in *in, const char *dest, struct sw_error *e
 }
 
 /* Chooses the destination folder and name, once the type of the first entry is known. */
-static int choose_destination(struct copy_in *in, const char *dest, struct archive_entry *e,
+static int choose_destination(struct unpacker *in, const char *dest, struct archive_entry *e,
 			      struct sw_error *err)
 {
 	const char *name = archive_entry_pathname(e);
@@ -106,20 +106,20 @@ static int choose_destination(struct copy_in *in, const char *dest, struct archi
 	return enter_parent(in, dest, err);
 }
 
-static int copy_content(struct copy_in *in, const char *name, struct sw_error *err)
+static int copy_content(struct unpacker *in, const char *name, struct sw_error *err)
 {
 	const void *p;
 	int64_t offset;
 	size_t n;
 	int rc;
 
-	while ((rc = archive_read_data_block(in->tar, &p, &n, &offset)) == ARCHIVE_OK)
-		if (archive_write_data_block(in->disk, p, n, offset) < ARCHIVE_WARN)
-			return fail_archive(in->disk, name, err);
-	return rc == ARCHIVE_EOF ? 0 : fail_archive(in->tar, name, err);
+	while ((rc = archive_read_data_block(in->tar_reader, &p, &n, &offset)) == ARCHIVE_OK)
+		if (archive_write_data_block(in->disk_writer, p, n, offset) < ARCHIVE_WARN)
+			return fail_archive(in->disk_writer, name, err);
+	return rc == ARCHIVE_EOF ? 0 : fail_archive(in->tar_reader, name, err);
 }
 
-static int copy_entry(struct copy_in *in, const char *dest, struct archive_entry *e,
+static int copy_entry(struct unpacker *in, const char *dest, struct archive_entry *e,
 		      struct sw_error *err)
 {
 	const char *name = archive_entry_pathname(e), *hardlink = archive_entry_hardlink(e);
@@ -139,27 +139,27 @@ static int copy_entry(struct copy_in *in, const char *dest, struct archive_entry
 		local_hardlink = to_local_path(in, hardlink);
 		archive_entry_set_hardlink(e, local_hardlink);
 	}
-	if (archive_write_header(in->disk, e) < ARCHIVE_WARN)
-		return fail_archive(in->disk, local_path, err);
+	if (archive_write_header(in->disk_writer, e) < ARCHIVE_WARN)
+		return fail_archive(in->disk_writer, local_path, err);
 	if (archive_entry_size(e) > 0)
 		rc = copy_content(in, local_path, err);
-	if (rc == 0 && archive_write_finish_entry(in->disk) < ARCHIVE_WARN)
-		rc = fail_archive(in->disk, local_path, err);
+	if (rc == 0 && archive_write_finish_entry(in->disk_writer) < ARCHIVE_WARN)
+		rc = fail_archive(in->disk_writer, local_path, err);
 	return rc;
 }
 
-static int read_entries(struct copy_in *in, const char *dest, struct sw_error *err)
+static int read_entries(struct unpacker *in, const char *dest, struct sw_error *err)
 {
 	int rc = 0;
 
 	while (rc == 0) {
 		struct archive_entry *e;
-		int status = archive_read_next_header(in->tar, &e);
+		int status = archive_read_next_header(in->tar_reader, &e);
 
 		if (status == ARCHIVE_EOF)
 			return in->dest_chosen ? 0
 					       : sw_fail(err, SW_ENOTFOUND, "the archive is empty");
-		rc = status < ARCHIVE_WARN ? fail_archive(in->tar, "read the stream", err)
+		rc = status < ARCHIVE_WARN ? fail_archive(in->tar_reader, "read the stream", err)
 					   : copy_entry(in, dest, e, err);
 	}
 	return rc;
@@ -168,31 +168,31 @@ static int read_entries(struct copy_in *in, const char *dest, struct sw_error *e
 static int unpack_stream(int fd, const char *source, const char *dest, bool keep_owners,
 			 bool keep_names, struct sw_error *err)
 {
-	struct copy_in in = {.tar = archive_read_new(),
-			     .disk = archive_write_disk_new(),
-			     .source = source,
-			     .keep_names = keep_names,
-			     .dest_chosen = keep_names};
+	struct unpacker in = {.tar_reader = archive_read_new(),
+			      .disk_writer = archive_write_disk_new(),
+			      .source = source,
+			      .keep_names = keep_names,
+			      .dest_chosen = keep_names};
 	int flags = ARCHIVE_EXTRACT_PERM | ARCHIVE_EXTRACT_TIME | ARCHIVE_EXTRACT_SECURE_NODOTDOT |
 		    ARCHIVE_EXTRACT_SECURE_NOABSOLUTEPATHS;
 	int rc = 0;
 
-	archive_read_support_format_tar(in.tar);
+	archive_read_support_format_tar(in.tar_reader);
 	if (keep_names)
-		archive_read_support_filter_gzip(in.tar);
+		archive_read_support_filter_gzip(in.tar_reader);
 	else
 		flags |= ARCHIVE_EXTRACT_SECURE_SYMLINKS;
 	if (keep_owners)
 		flags |= ARCHIVE_EXTRACT_OWNER;
-	archive_write_disk_set_options(in.disk, flags);
-	if (archive_read_open_fd(in.tar, fd, BLOCK_BYTES) != ARCHIVE_OK)
-		rc = fail_archive(in.tar, "read the stream", err);
+	archive_write_disk_set_options(in.disk_writer, flags);
+	if (archive_read_open_fd(in.tar_reader, fd, BLOCK_BYTES) != ARCHIVE_OK)
+		rc = fail_archive(in.tar_reader, "read the stream", err);
 	if (rc == 0)
 		rc = read_entries(&in, dest, err);
-	if (archive_write_close(in.disk) != ARCHIVE_OK && rc == 0)
-		rc = fail_archive(in.disk, dest, err);
-	archive_write_free(in.disk);
-	archive_read_free(in.tar);
+	if (archive_write_close(in.disk_writer) != ARCHIVE_OK && rc == 0)
+		rc = fail_archive(in.disk_writer, dest, err);
+	archive_write_free(in.disk_writer);
+	archive_read_free(in.tar_reader);
 	free(in.prefix);
 	return rc;
 }

@@ -14,20 +14,20 @@
 
 enum { BLOCK_BYTES = 64 * 1024 };
 
-struct copy_out {
-	struct archive *disk, *tar; /* the reader and the writer */
-	struct archive_entry_linkresolver *links;
+struct packer {
+	struct archive *disk_reader, *tar_writer;
+	struct archive_entry_linkresolver *hard_links;
 	char *path;     /* the path as given, without a trailing slash */
 	char *top_name; /* replaces `path` at the start of each name in the stream */
 };
 
 /*
- * Sets `path` and `top_name`. For example:
+ * Sets out->path and out->top_name. For example:
  *	"/a/b/" -> "/a/b" and "b"
  *	"/a/."  -> "/a" and "."
  *	"/"     -> "/" and "."
  */
-static void split_path(const char *path, struct copy_out *out)
+static void split_path(const char *path, struct packer *out)
 {
 	size_t n = strlen(path);
 	bool contents_only = n >= 2 && path[n - 1] == '.' && path[n - 2] == '/';
@@ -44,7 +44,7 @@ static void split_path(const char *path, struct copy_out *out)
 
 char *copy_top_name(const char *path)
 {
-	struct copy_out out;
+	struct packer out;
 
 	split_path(path, &out);
 	free(out.path);
@@ -59,8 +59,8 @@ static int fail_archive(struct archive *a, const char *context, struct sw_error 
 }
 
 /*
- * Files in kernel file systems such as /proc have no real content, and reading one may never
- * finish.
+ * Whether `dir` is on a kernel file system such as /proc. Files there are not copied, because they
+ * have no real content, and a read may never finish.
  */
 static bool is_kernel_fs(const char *dir)
 {
@@ -76,7 +76,7 @@ static bool is_kernel_fs(const char *dir)
 	return false;
 }
 
-static int copy_content(struct copy_out *out, const char *name, struct sw_error *err)
+static int copy_content(struct packer *out, const char *name, struct sw_error *err)
 {
 	sw_autofree char *zeros_buf = NULL;
 	const void *p;
@@ -84,7 +84,7 @@ static int copy_content(struct copy_out *out, const char *name, struct sw_error 
 	size_t n;
 	int rc;
 
-	while ((rc = archive_read_data_block(out->disk, &p, &n, &offset)) == ARCHIVE_OK) {
+	while ((rc = archive_read_data_block(out->disk_reader, &p, &n, &offset)) == ARCHIVE_OK) {
 		if (offset > position && zeros_buf == NULL)
 			zeros_buf = sw_alloc(BLOCK_BYTES);
 		while (position < offset) { /* fill a hole with zeros */
@@ -92,18 +92,18 @@ static int copy_content(struct copy_out *out, const char *name, struct sw_error 
 						 ? (size_t)(offset - position)
 						 : BLOCK_BYTES;
 
-			if (archive_write_data(out->tar, zeros_buf, n_zeros) < 0)
-				return fail_archive(out->tar, name, err);
+			if (archive_write_data(out->tar_writer, zeros_buf, n_zeros) < 0)
+				return fail_archive(out->tar_writer, name, err);
 			position += (int64_t)n_zeros;
 		}
-		if (archive_write_data(out->tar, p, n) < 0)
-			return fail_archive(out->tar, name, err);
+		if (archive_write_data(out->tar_writer, p, n) < 0)
+			return fail_archive(out->tar_writer, name, err);
 		position += (int64_t)n;
 	}
-	return rc == ARCHIVE_EOF ? 0 : fail_archive(out->disk, name, err);
+	return rc == ARCHIVE_EOF ? 0 : fail_archive(out->disk_reader, name, err);
 }
 
-static int copy_entry(struct copy_out *out, struct archive_entry *e, struct sw_error *err)
+static int copy_entry(struct packer *out, struct archive_entry *e, struct sw_error *err)
 {
 	const char *path = archive_entry_pathname(e);
 	const char *rest = sw_streq(out->path, "/") ? path : path + strlen(out->path);
@@ -118,34 +118,34 @@ static int copy_entry(struct copy_out *out, struct archive_entry *e, struct sw_e
 	archive_entry_set_pathname(e, name);
 	archive_entry_sparse_clear(e);
 	/* Additional hard links to a file are stored as links to its first entry. */
-	archive_entry_linkify(out->links, &e, &deferred);
+	archive_entry_linkify(out->hard_links, &e, &deferred);
 	has_content = archive_entry_filetype(e) == AE_IFREG && archive_entry_hardlink(e) == NULL;
-	if (archive_write_header(out->tar, e) < ARCHIVE_WARN)
-		return fail_archive(out->tar, name, err);
+	if (archive_write_header(out->tar_writer, e) < ARCHIVE_WARN)
+		return fail_archive(out->tar_writer, name, err);
 	return has_content && archive_entry_size(e) > 0 ? copy_content(out, name, err) : 0;
 }
 
-static int walk_source(struct copy_out *out, struct sw_error *err)
+static int walk_source(struct packer *out, struct sw_error *err)
 {
 	struct archive_entry *e = archive_entry_new();
 	int rc = 0;
 
-	if (archive_read_disk_open(out->disk, out->path) != ARCHIVE_OK)
-		rc = fail_archive(out->disk, out->path, err);
+	if (archive_read_disk_open(out->disk_reader, out->path) != ARCHIVE_OK)
+		rc = fail_archive(out->disk_reader, out->path, err);
 	while (rc == 0) {
 		const char *source;
-		int status = archive_read_next_header2(out->disk, e);
+		int status = archive_read_next_header2(out->disk_reader, e);
 
 		if (status == ARCHIVE_EOF)
 			break;
 		if (status < ARCHIVE_WARN) {
-			rc = fail_archive(out->disk, out->path, err);
+			rc = fail_archive(out->disk_reader, out->path, err);
 			break;
 		}
 		source = archive_entry_sourcepath(e);
 		if (archive_entry_filetype(e) == AE_IFDIR && source != NULL &&
-		    !is_kernel_fs(source) && archive_read_disk_can_descend(out->disk))
-			archive_read_disk_descend(out->disk);
+		    !is_kernel_fs(source) && archive_read_disk_can_descend(out->disk_reader))
+			archive_read_disk_descend(out->disk_reader);
 		rc = copy_entry(out, e, err);
 	}
 	archive_entry_free(e);
@@ -154,36 +154,36 @@ static int walk_source(struct copy_out *out, struct sw_error *err)
 
 int copy_out(const char *path, bool follow_link, int fd, struct sw_error *err)
 {
-	struct copy_out out = {.disk = archive_read_disk_new(),
-			       .tar = archive_write_new(),
-			       .links = archive_entry_linkresolver_new()};
+	struct packer out = {.disk_reader = archive_read_disk_new(),
+			     .tar_writer = archive_write_new(),
+			     .hard_links = archive_entry_linkresolver_new()};
 	struct stat st;
 	int rc = 0;
 
 	split_path(path, &out);
 	if ((follow_link ? stat : lstat)(out.path, &st) != 0)
 		rc = sw_fail_sys(err, errno, "%s", path);
-	archive_read_disk_set_behavior(out.disk, ARCHIVE_READDISK_NO_ACL |
-							 ARCHIVE_READDISK_NO_FFLAGS |
-							 ARCHIVE_READDISK_NO_SPARSE);
+	archive_read_disk_set_behavior(out.disk_reader, ARCHIVE_READDISK_NO_ACL |
+								ARCHIVE_READDISK_NO_FFLAGS |
+								ARCHIVE_READDISK_NO_SPARSE);
 	if (follow_link)
-		archive_read_disk_set_symlink_hybrid(out.disk);
+		archive_read_disk_set_symlink_hybrid(out.disk_reader);
 	else
-		archive_read_disk_set_symlink_physical(out.disk);
-	archive_write_set_format_pax_restricted(out.tar);
-	archive_entry_linkresolver_set_strategy(out.links, archive_format(out.tar));
-	archive_write_set_bytes_in_last_block(out.tar, 1);
-	if (rc == 0 && archive_write_open_fd(out.tar, fd) != ARCHIVE_OK)
-		rc = fail_archive(out.tar, "open the stream", err);
+		archive_read_disk_set_symlink_physical(out.disk_reader);
+	archive_write_set_format_pax_restricted(out.tar_writer);
+	archive_entry_linkresolver_set_strategy(out.hard_links, archive_format(out.tar_writer));
+	archive_write_set_bytes_in_last_block(out.tar_writer, 1);
+	if (rc == 0 && archive_write_open_fd(out.tar_writer, fd) != ARCHIVE_OK)
+		rc = fail_archive(out.tar_writer, "open the stream", err);
 	if (rc == 0)
 		rc = walk_source(&out, err);
-	if (rc == 0 && archive_write_close(out.tar) != ARCHIVE_OK)
-		rc = fail_archive(out.tar, "write the stream", err);
+	if (rc == 0 && archive_write_close(out.tar_writer) != ARCHIVE_OK)
+		rc = fail_archive(out.tar_writer, "write the stream", err);
 	if (rc != 0) /* omit the end-of-archive marker, so that the receiver notices the failure */
-		archive_write_fail(out.tar);
-	archive_entry_linkresolver_free(out.links);
-	archive_write_free(out.tar);
-	archive_read_free(out.disk);
+		archive_write_fail(out.tar_writer);
+	archive_entry_linkresolver_free(out.hard_links);
+	archive_write_free(out.tar_writer);
+	archive_read_free(out.disk_reader);
 	free(out.path);
 	free(out.top_name);
 	return rc;

@@ -1,7 +1,7 @@
 /*
  * Loads images from archives. An archive's files ("members") may appear in any order, so the
- * archive is first unpacked into a temporary folder of the image store. The members are then opened
- * in a way that keeps links from escaping the folder.
+ * archive is first unpacked into a temporary folder of the image store. Members are opened with
+ * that folder as the root, so that no symbolic link can lead out of it.
  */
 #include "runtime/image/archive.h"
 
@@ -46,7 +46,7 @@ static int read_member(const struct loader *l, const char *path, char **ret, siz
 	if (rc < 0)
 		return rc;
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
-	rc = sw_read_file(fd_path, IMG_DOC_MAX, ret, ret_len, err);
+	rc = sw_read_file(fd_path, IMG_DOC_MAX_BYTES, ret, ret_len, err);
 	return rc < 0 ? sw_wrap(err, "%s in the archive", path) : 0;
 }
 
@@ -74,7 +74,10 @@ static int read_blob(const struct loader *l, const char *digest, char **ret, siz
 	return rc;
 }
 
-/* Unpacks a layer into the store and verifies it. `digest` is NULL if it is not known. */
+/*
+ * Unpacks a layer into the store and verifies it. `digest` is the expected hash of the file at
+ * `path`, or NULL if unknown. `diff_id` is the expected hash of the uncompressed data.
+ */
 static int load_layer(const struct loader *l, const char *path, const char *digest,
 		      const char *diff_id, struct sw_error *err)
 {
@@ -147,7 +150,7 @@ static int add_loaded_image(struct loader *l, const char *config, size_t config_
 	return rc;
 }
 
-/* The normalized form of a name in the archive; NULL if it is invalid. */
+/* Returns the normalized form of an image name, or NULL if the name is invalid. */
 static char *normalize_name(const char *name)
 {
 	struct img_ref r = {0};
@@ -179,7 +182,7 @@ static int load_manifest(struct loader *l, const char *digest, const char *name,
 	for (size_t i = 0; rc == 0 && i < m.n_layers; i++) {
 		sw_autofree char *path = NULL;
 
-		rc = img_layer_type_check(m.layers[i].media_type, err);
+		rc = img_check_layer_type(m.layers[i].media_type, err);
 		if (rc == 0 && !img_digest_is_sha256(m.layers[i].digest))
 			rc = sw_fail(err, SW_EUNSUPP, "layer digest %s: only sha256 is supported",
 				     m.layers[i].digest);
@@ -205,14 +208,14 @@ static int load_manifest(struct loader *l, const char *digest, const char *name,
 
 /*
  * Loads the image that `d` refers to. `d` describes either a manifest or the index of a
- * multi-platform image. Indexes nested any deeper are not followed.
+ * multi-platform image. If the entry for this machine is yet another index, the load fails.
  */
 static int load_index_entry(struct loader *l, const struct img_desc *d, const char *name,
 			    struct sw_error *err)
 {
 	struct img_platform host = img_platform_host();
 	sw_autofree char *doc = NULL;
-	struct img_index inner = {0};
+	struct img_index nested_index = {0};
 	const struct img_desc *chosen;
 	size_t n;
 	int rc;
@@ -221,16 +224,16 @@ static int load_index_entry(struct loader *l, const struct img_desc *d, const ch
 		return load_manifest(l, d->digest, name, err);
 	rc = read_blob(l, d->digest, &doc, &n, err);
 	if (rc == 0)
-		rc = img_index_parse(doc, n, &inner, err);
+		rc = img_index_parse(doc, n, &nested_index, err);
 	if (rc < 0)
 		return rc;
-	chosen = img_index_choose(&inner, &host);
+	chosen = img_index_choose(&nested_index, &host);
 	if (chosen == NULL || img_is_index(chosen->media_type, "", 0))
 		rc = sw_fail(err, SW_ENOTFOUND, "the archive has no image for %s/%s", host.os,
 			     host.arch);
 	else
 		rc = load_manifest(l, chosen->digest, name, err);
-	img_index_fini(&inner);
+	img_index_fini(&nested_index);
 	return rc;
 }
 
@@ -242,7 +245,7 @@ static int load_oci_archive(struct loader *l, struct sw_error *err)
 	int rc = read_member(l, "oci-layout", &layout, &n, err);
 
 	if (rc == 0)
-		rc = img_layout_check(layout, n, err);
+		rc = img_check_oci_layout(layout, n, err);
 	if (rc == 0)
 		rc = read_member(l, "index.json", &doc, &n, err);
 	if (rc == 0)
@@ -312,7 +315,7 @@ static int load_docker_archive(struct loader *l, struct sw_error *err)
 		return rc;
 	images = json_loadb(doc, n, 0, NULL);
 	if (!json_is_array(images) || json_array_size(images) == 0 ||
-	    json_array_size(images) > IMG_INDEX_MAX)
+	    json_array_size(images) > IMG_MANIFESTS_MAX)
 		rc = sw_fail(err, SW_EINVAL,
 			     "manifest.json in the archive is not a list of images");
 	for (size_t i = 0; rc == 0 && i < json_array_size(images); i++)

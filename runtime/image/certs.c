@@ -1,3 +1,7 @@
+/*
+ * Loads the CA certificates and client certificates for a registry from a folder laid out like
+ * Docker's certs.d, and presents a client certificate when the registry asks for one.
+ */
 #include "runtime/image/certs.h"
 
 #include "base/fs.h"
@@ -11,14 +15,19 @@
 #include <openssl/ssl.h>
 #include <stdlib.h>
 
-enum { FILE_MAX = 1 << 20, CA_BYTES_MAX = 8 << 20, CLIENT_CERTS_MAX = 64, CHAIN_MAX = 16 };
+enum {
+	PEM_FILE_MAX_BYTES = 1 << 20,
+	CA_BYTES_MAX = 8 << 20,
+	CLIENT_CERTS_MAX = 64,
+	CHAIN_CERTS_MAX = 16
+};
 
-static void cert_fini(struct img_cert *cert)
+static void cert_fini(struct img_client_cert *cert)
 {
 	X509_free(cert->leaf);
 	sk_X509_pop_free(cert->chain, X509_free);
 	EVP_PKEY_free(cert->key);
-	*cert = (struct img_cert){0};
+	*cert = (struct img_client_cert){0};
 }
 
 void img_certs_fini(struct img_certs *c)
@@ -31,7 +40,10 @@ void img_certs_fini(struct img_certs *c)
 	*c = (struct img_certs){0};
 }
 
-/* The host may come from a server's response, so check that it is safe to use as a folder name. */
+/*
+ * The host name may come from a server's response, so check that it is safe to use as a folder
+ * name.
+ */
 static bool is_valid_host(const char *host)
 {
 	return *host != 0 && *host != '.' &&
@@ -41,16 +53,16 @@ static bool is_valid_host(const char *host)
 
 static int add_ca(struct img_certs *c, const char *path, struct sw_error *err)
 {
-	sw_autofree char *pem = NULL, *old_ca = take_ptr(&c->ca_pem);
+	sw_autofree char *pem = NULL, *old_ca_pem = take_ptr(&c->ca_pem);
 	size_t n;
-	int rc = sw_read_file(path, FILE_MAX, &pem, &n, err);
+	int rc = sw_read_file(path, PEM_FILE_MAX_BYTES, &pem, &n, err);
 
 	if (rc == 0 && c->ca_pem_len + n > CA_BYTES_MAX)
 		rc = sw_fail(err, SW_ETOOBIG, "%s: the CA certificates exceed %d bytes in total",
 			     c->dir, CA_BYTES_MAX);
 	if (rc < 0)
 		return rc;
-	c->ca_pem = sw_asprintf("%s%s\n", old_ca != NULL ? old_ca : "", pem);
+	c->ca_pem = sw_asprintf("%s%s\n", old_ca_pem != NULL ? old_ca_pem : "", pem);
 	c->ca_pem_len = strlen(c->ca_pem);
 	return 0;
 }
@@ -81,7 +93,7 @@ static int refuse_passphrase(char *buf, int size, int for_writing, void *arg)
 static int open_pem(const char *path, BIO **ret, char **ret_text, struct sw_error *err)
 {
 	size_t n;
-	int rc = sw_read_file(path, FILE_MAX, ret_text, &n, err);
+	int rc = sw_read_file(path, PEM_FILE_MAX_BYTES, ret_text, &n, err);
 
 	if (rc < 0)
 		return rc;
@@ -89,7 +101,7 @@ static int open_pem(const char *path, BIO **ret, char **ret_text, struct sw_erro
 	return *ret != NULL ? 0 : sw_fail(err, SW_EINTERNAL, "%s: out of memory", path);
 }
 
-static int load_cert(struct img_cert *cert, const char *path, struct sw_error *err)
+static int load_cert(struct img_client_cert *cert, const char *path, struct sw_error *err)
 {
 	sw_autofree char *pem = NULL;
 	BIO *bio = NULL;
@@ -100,7 +112,7 @@ static int load_cert(struct img_cert *cert, const char *path, struct sw_error *e
 		return rc;
 	cert->leaf = PEM_read_bio_X509(bio, NULL, refuse_passphrase, NULL);
 	cert->chain = sk_X509_new_null();
-	while (cert->leaf != NULL && sk_X509_num(cert->chain) < CHAIN_MAX &&
+	while (cert->leaf != NULL && sk_X509_num(cert->chain) < CHAIN_CERTS_MAX &&
 	       (issuer = PEM_read_bio_X509(bio, NULL, refuse_passphrase, NULL)) != NULL)
 		sk_X509_push(cert->chain, issuer);
 	BIO_free(bio);
@@ -108,7 +120,7 @@ static int load_cert(struct img_cert *cert, const char *path, struct sw_error *e
 	return cert->leaf != NULL ? 0 : sw_fail(err, SW_EPRECOND, "%s: no certificate found", path);
 }
 
-static int load_key(struct img_cert *cert, const char *path, struct sw_error *err)
+static int load_key(struct img_client_cert *cert, const char *path, struct sw_error *err)
 {
 	sw_autofree char *pem = NULL;
 	BIO *bio = NULL;
@@ -128,7 +140,7 @@ static int load_key(struct img_cert *cert, const char *path, struct sw_error *er
 static int add_client_cert(struct img_certs *c, const char *path, struct sw_error *err)
 {
 	sw_autofree char *key_path = NULL;
-	struct img_cert cert = {0};
+	struct img_client_cert cert = {0};
 	int rc = find_counterpart(path, ".cert", ".key", &key_path, err);
 
 	if (rc == 0 && c->n_client_certs == CLIENT_CERTS_MAX)
@@ -198,21 +210,23 @@ int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret, s
 
 /* ---- presenting client certificates ---- */
 
-static bool has_listed_issuer(const STACK_OF(X509_NAME) * cas, const X509 *cert)
+static bool has_listed_issuer(const STACK_OF(X509_NAME) * accepted_cas, const X509 *cert)
 {
-	for (int i = 0; i < sk_X509_NAME_num(cas); i++)
-		if (X509_NAME_cmp(sk_X509_NAME_value(cas, i), X509_get_issuer_name(cert)) == 0)
+	for (int i = 0; i < sk_X509_NAME_num(accepted_cas); i++)
+		if (X509_NAME_cmp(sk_X509_NAME_value(accepted_cas, i),
+				  X509_get_issuer_name(cert)) == 0)
 			return true;
 	return false;
 }
 
 /* A registry that lists no CAs accepts a certificate from any CA. */
-static bool is_accepted_by_cas(const struct img_cert *cert, const STACK_OF(X509_NAME) * cas)
+static bool is_from_accepted_ca(const struct img_client_cert *cert,
+				const STACK_OF(X509_NAME) * accepted_cas)
 {
-	if (sk_X509_NAME_num(cas) <= 0 || has_listed_issuer(cas, cert->leaf))
+	if (sk_X509_NAME_num(accepted_cas) <= 0 || has_listed_issuer(accepted_cas, cert->leaf))
 		return true;
 	for (int i = 0; i < sk_X509_num(cert->chain); i++)
-		if (has_listed_issuer(cas, sk_X509_value(cert->chain, i)))
+		if (has_listed_issuer(accepted_cas, sk_X509_value(cert->chain, i)))
 			return true;
 	return false;
 }
@@ -220,10 +234,10 @@ static bool is_accepted_by_cas(const struct img_cert *cert, const STACK_OF(X509_
 static int certs_on_cert_request(SSL *ssl, void *arg)
 {
 	const struct img_certs *c = arg;
-	const STACK_OF(X509_NAME) *cas = SSL_get0_peer_CA_list(ssl);
+	const STACK_OF(X509_NAME) *accepted_cas = SSL_get0_peer_CA_list(ssl);
 
 	for (size_t i = 0; i < c->n_client_certs; i++)
-		if (is_accepted_by_cas(&c->client_certs[i], cas))
+		if (is_from_accepted_ca(&c->client_certs[i], accepted_cas))
 			return SSL_use_cert_and_key(ssl, c->client_certs[i].leaf,
 						    c->client_certs[i].key,
 						    c->client_certs[i].chain, /* override */ 1);

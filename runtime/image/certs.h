@@ -10,18 +10,18 @@
 #include <openssl/types.h>
 #include <stddef.h>
 
-struct img_cert { /* a client certificate with its key */
+struct img_client_cert { /* a client certificate with its key */
 	X509 *leaf;
-	/* the chain from the leaf's issuer up to the CA; may be empty */
+	/* The chain from the leaf's issuer up to the CA; it may be empty. */
 	STACK_OF(X509) * chain;
 	EVP_PKEY *key;
 };
 
-struct img_certs { /* zeroed if there are no certificates for this host */
-	char *dir;
+struct img_certs {    /* zeroed if there are no certificates for this host */
+	char *dir;    /* the host's folder, DIR/HOST[:PORT] */
 	char *ca_pem; /* all CA certificates, as PEM; NULL if there are none */
 	size_t ca_pem_len;
-	struct img_cert *client_certs;
+	struct img_client_cert *client_certs;
 	size_t n_client_certs;
 };
 
@@ -38,8 +38,7 @@ int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret,
 
 /**
  * Offers the client certificates in TLS handshakes. Call this with a new `ctx` for each connection.
- * As in Docker, the connection presents the first client certificate (by file name) that was issued
- * by a CA that the registry accepts. If no certificate matches, it presents none. `c` must outlive
- * `ctx`.
+ * As in Docker, the connection presents the first client certificate (in order of file name) whose
+ * CA the registry accepts. If no certificate matches, it presents none. `c` must outlive `ctx`.
  */
 void img_certs_offer(const struct img_certs *c, SSL_CTX *ctx);

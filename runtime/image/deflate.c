@@ -1,17 +1,18 @@
+/* Streaming gzip compression, using Intel's ISA-L library. */
 #include "runtime/image/deflate.h"
 
 #include "base/mem.h"
 
 #include <isa-l/igzip_lib.h>
 
-enum { OUT_SIZE = 256 << 10, COMPRESSION_LEVEL = 1 };
+enum { OUT_BUF_SIZE = 256 << 10, COMPRESSION_LEVEL = 1 };
 
 struct img_deflate {
 	struct isal_zstream stream;
 	img_sink sink;
 	void *ctx;
 	uint8_t level_buf[ISAL_DEF_LVL1_DEFAULT];
-	uint8_t out[OUT_SIZE];
+	uint8_t out[OUT_BUF_SIZE];
 };
 
 struct img_deflate *img_deflate_new(img_sink sink, void *ctx)
@@ -43,12 +44,12 @@ static int run_deflate(struct img_deflate *z, const void *p, size_t n, bool fini
 		int rc;
 
 		z->stream.next_out = z->out;
-		z->stream.avail_out = OUT_SIZE;
+		z->stream.avail_out = OUT_BUF_SIZE;
 		rc = isal_deflate(&z->stream);
 		if (rc != COMP_OK)
 			return sw_fail(err, SW_EINTERNAL, "gzip compression failed (error %d)", rc);
-		rc = z->stream.avail_out < OUT_SIZE
-			     ? z->sink(z->ctx, z->out, OUT_SIZE - z->stream.avail_out, err)
+		rc = z->stream.avail_out < OUT_BUF_SIZE
+			     ? z->sink(z->ctx, z->out, OUT_BUF_SIZE - z->stream.avail_out, err)
 			     : 0;
 		if (rc < 0)
 			return rc;
@@ -62,13 +63,13 @@ int img_deflate_add(struct img_deflate *z, const void *p, size_t n, struct sw_er
 	const char *cursor = p;
 
 	while (n > 0) {
-		size_t chunk = n < 1u << 30 ? n : 1u << 30; /* ISA-L's lengths have 32 bits */
-		int rc = run_deflate(z, cursor, chunk, false, err);
+		size_t chunk_len = n < 1u << 30 ? n : 1u << 30; /* ISA-L uses 32-bit lengths */
+		int rc = run_deflate(z, cursor, chunk_len, false, err);
 
 		if (rc < 0)
 			return rc;
-		cursor += chunk;
-		n -= chunk;
+		cursor += chunk_len;
+		n -= chunk_len;
 	}
 	return 0;
 }

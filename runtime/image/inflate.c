@@ -1,3 +1,8 @@
+/*
+ * Streaming decompression of gzip (using Intel's ISA-L library) and zstd. Other data is passed
+ * through unchanged. A gzip stream consists of one or more "members", and a zstd stream of one or
+ * more "frames".
+ */
 #include "runtime/image/inflate.h"
 
 #include "base/mem.h"
@@ -6,7 +11,7 @@
 #include <string.h>
 #include <zstd.h>
 
-enum { OUT_SIZE = 256 << 10, MAGIC_BYTES = 4, ZSTD_WINDOW_LOG_MAX = 27 };
+enum { OUT_BUF_SIZE = 256 << 10, MAGIC_BYTES = 4, ZSTD_WINDOW_LOG_MAX = 27 };
 
 enum format { UNKNOWN, PLAIN, GZIP, ZSTD };
 
@@ -20,7 +25,7 @@ struct img_inflate {
 	bool member_ended; /* a gzip member has ended; zero padding may follow */
 	struct inflate_state gzip;
 	ZSTD_DStream *zstd;
-	unsigned char out[OUT_SIZE];
+	unsigned char out[OUT_BUF_SIZE];
 };
 
 struct img_inflate *img_inflate_new(img_sink sink, void *ctx)
@@ -66,21 +71,22 @@ static int decompress_gzip(struct img_inflate *z, const unsigned char *p, size_t
 		}
 		z->gzip.next_in = (uint8_t *)p;
 		z->gzip.avail_in = (uint32_t)(n > (1u << 30) ? 1u << 30 : n);
-		uint32_t chunk = z->gzip.avail_in;
+		uint32_t chunk_len = z->gzip.avail_in;
 
 		do {
 			z->gzip.next_out = z->out;
-			z->gzip.avail_out = OUT_SIZE;
+			z->gzip.avail_out = OUT_BUF_SIZE;
 			rc = isal_inflate(&z->gzip);
 			if (rc != ISAL_DECOMP_OK && rc != ISAL_END_INPUT)
 				return sw_fail(err, SW_ECORRUPT, "gzip data is damaged (error %d)",
 					       rc);
-			if (z->gzip.avail_out < OUT_SIZE &&
-			    (rc = z->sink(z->ctx, z->out, OUT_SIZE - z->gzip.avail_out, err)) < 0)
+			if (z->gzip.avail_out < OUT_BUF_SIZE &&
+			    (rc = z->sink(z->ctx, z->out, OUT_BUF_SIZE - z->gzip.avail_out, err)) <
+				    0)
 				return rc;
-		} while (z->gzip.avail_out == 0); /* a full buffer means that more may be pending */
-		p += chunk - z->gzip.avail_in;
-		n -= chunk - z->gzip.avail_in;
+		} while (z->gzip.avail_out == 0); /* if the buffer is full, there may be more */
+		p += chunk_len - z->gzip.avail_in;
+		n -= chunk_len - z->gzip.avail_in;
 		if (z->gzip.block_state == ISAL_BLOCK_FINISH) {
 			z->in_frame = false;
 			z->member_ended = true;
@@ -94,17 +100,17 @@ static int decompress_zstd(struct img_inflate *z, const void *p, size_t n, struc
 	ZSTD_inBuffer in = {p, n, 0};
 
 	for (;;) {
-		ZSTD_outBuffer out = {z->out, OUT_SIZE, 0};
-		size_t hint = ZSTD_decompressStream(z->zstd, &out, &in);
+		ZSTD_outBuffer out = {z->out, OUT_BUF_SIZE, 0};
+		size_t zstd_rc = ZSTD_decompressStream(z->zstd, &out, &in);
 		int rc;
 
-		if (ZSTD_isError(hint))
+		if (ZSTD_isError(zstd_rc))
 			return sw_fail(err, SW_ECORRUPT, "zstd data is damaged: %s",
-				       ZSTD_getErrorName(hint));
+				       ZSTD_getErrorName(zstd_rc));
 		if (out.pos > 0 && (rc = z->sink(z->ctx, z->out, out.pos, err)) < 0)
 			return rc;
-		z->in_frame = hint != 0; /* zstd returns 0 at the end of a frame */
-		if (in.pos == in.size && (out.pos < OUT_SIZE || !z->in_frame))
+		z->in_frame = zstd_rc != 0; /* zstd returns 0 at the end of a frame */
+		if (in.pos == in.size && (out.pos < OUT_BUF_SIZE || !z->in_frame))
 			return 0;
 	}
 }
@@ -130,7 +136,7 @@ static void detect_format(struct img_inflate *z)
 	} else if (z->magic_len == MAGIC_BYTES && memcmp(z->magic, "\x28\xb5\x2f\xfd", 4) == 0) {
 		z->format = ZSTD;
 		z->zstd = ZSTD_createDStream();
-		/* The stream chooses its own window size, so cap it at 128 MiB. */
+		/* A stream can ask for any window size, so limit the window to 128 MiB. */
 		ZSTD_DCtx_setParameter(z->zstd, ZSTD_d_windowLogMax, ZSTD_WINDOW_LOG_MAX);
 	} else {
 		z->format = PLAIN;

@@ -1,3 +1,4 @@
+/* Formats an image as JSON, as `docker image inspect` and `docker history` show it. */
 #include "runtime/image/inspect.h"
 
 #include "base/clock.h"
@@ -94,7 +95,7 @@ static json_t *config_json(const struct img_config *c)
 char *img_image_json(const struct img_image *image)
 {
 	json_t *object = json_object(), *rootfs = json_object(), *digests = json_array();
-	char added[32];
+	char time_buf[32];
 	char *out;
 
 	json_object_set_new(object, "Id", json_string(image->id));
@@ -103,7 +104,8 @@ char *img_image_json(const struct img_image *image)
 		json_array_append_new(digests, json_string(image->digest));
 	json_object_set_new(object, "RepoDigests", digests);
 	json_object_set_new(object, "Created", string_or_empty(image->config.created));
-	json_object_set_new(object, "Added", json_string(sw_time_rfc3339(image->added_ms, added)));
+	json_object_set_new(object, "Added",
+			    json_string(sw_time_rfc3339(image->added_ms, time_buf)));
 	json_object_set_new(object, "Config", config_json(&image->config));
 	json_object_set_new(object, "Architecture", string_or_empty(image->config.platform.arch));
 	json_object_set_new(object, "Os", string_or_empty(image->config.platform.os));
@@ -121,7 +123,7 @@ int img_history_json(struct img_store *s, const char *name, char **ret, struct s
 	sw_autofree char *config = NULL, *manifest = NULL;
 	struct img_image *image = NULL;
 	json_t *doc, *entries, *history = json_array();
-	size_t config_len, manifest_len, layer = 0;
+	size_t config_len, manifest_len, layer_index = 0;
 	int rc = img_store_get(s, name, &image, err);
 
 	if (rc == 0)
@@ -134,12 +136,12 @@ int img_history_json(struct img_store *s, const char *name, char **ret, struct s
 		const char *created_by = json_string_value(json_object_get(entry, "created_by"));
 		const char *created = json_string_value(json_object_get(entry, "created"));
 		const char *comment = json_string_value(json_object_get(entry, "comment"));
-		bool empty = json_is_true(json_object_get(entry, "empty_layer"));
+		bool is_empty_layer = json_is_true(json_object_get(entry, "empty_layer"));
 		char *const *diff_ids = image->config.diff_ids;
 		uint64_t size = 0;
 
-		if (!empty && layer < sw_strv_len(diff_ids))
-			rc = img_store_layer_info(s, diff_ids[layer++], NULL, &size, err);
+		if (!is_empty_layer && layer_index < sw_strv_len(diff_ids))
+			rc = img_store_layer_info(s, diff_ids[layer_index++], NULL, &size, err);
 		json_array_insert_new(history, 0,
 				      json_pack("{s:s, s:s, s:I, s:s}", "CreatedBy",
 						created_by != NULL ? created_by : "", "Created",

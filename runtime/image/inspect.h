@@ -5,6 +5,9 @@
 
 /** Returns the image as an indented JSON object; the caller frees the result. */
 char *img_image_json(const struct img_image *image);
-/** Sets *ret to the image's history as a JSON list, newest entry first; the caller frees it. */
+/**
+ * Sets *ret to the history of the image `name` as a JSON list, newest entry first. The caller frees
+ * *ret.
+ */
 int img_history_json(struct img_store *s, const char *name, char **ret,
 		     struct sw_error *err) SW_MUST_CHECK;

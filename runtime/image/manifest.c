@@ -1,3 +1,8 @@
+/*
+ * Parses and validates an image's JSON documents (index, manifest and configuration), and chooses
+ * the manifest for a platform. In names, "desc" means an OCI descriptor: a reference to a blob or a
+ * manifest.
+ */
 #include "runtime/image/manifest.h"
 
 #include "base/mem.h"
@@ -9,37 +14,37 @@
 #include <sys/utsname.h>
 
 struct parse_ctx {
-	const char *prefix; /* for error messages, such as "image manifest: layers[3]" */
+	const char *err_prefix; /* begins each error message, such as "image manifest: layers[3]" */
 	struct sw_error *err;
 };
 
 static int fail_field(const struct parse_ctx *c, const char *field, const char *reason)
 {
-	return sw_fail(c->err, SW_EINVAL, "%s: %s: %s", c->prefix, field, reason);
+	return sw_fail(c->err, SW_EINVAL, "%s: %s: %s", c->err_prefix, field, reason);
 }
 
-static void json_free_p(json_t **doc)
+static void json_decref_on_cleanup(json_t **doc)
 {
 	json_decref(*doc);
 }
 
-#define autojson __attribute__((cleanup(json_free_p))) json_t
+#define autojson __attribute__((cleanup(json_decref_on_cleanup))) json_t
 
 static int parse_doc(const struct parse_ctx *c, const void *p, size_t n, json_t **ret)
 {
 	json_error_t json_error;
 	json_t *doc;
 
-	if (n > IMG_DOC_MAX)
+	if (n > IMG_DOC_MAX_BYTES)
 		return sw_fail(c->err, SW_ETOOBIG, "%s has %zu bytes; at most %d are allowed",
-			       c->prefix, n, IMG_DOC_MAX);
+			       c->err_prefix, n, IMG_DOC_MAX_BYTES);
 	doc = json_loadb(p, n, JSON_REJECT_DUPLICATES, &json_error);
 	if (doc == NULL)
-		return sw_fail(c->err, SW_EINVAL, "%s is not valid JSON: %s (line %d)", c->prefix,
-			       json_error.text, json_error.line);
+		return sw_fail(c->err, SW_EINVAL, "%s is not valid JSON: %s (line %d)",
+			       c->err_prefix, json_error.text, json_error.line);
 	if (!json_is_object(doc)) {
 		json_decref(doc);
-		return sw_fail(c->err, SW_EINVAL, "%s is not a JSON object", c->prefix);
+		return sw_fail(c->err, SW_EINVAL, "%s is not a JSON object", c->err_prefix);
 	}
 	*ret = doc;
 	return 0;
@@ -81,7 +86,7 @@ static int get_list(const struct parse_ctx *c, const json_t *object, const char 
 		return fail_field(c, key, "must be a list");
 	if (json_array_size(value) > IMG_LIST_MAX)
 		return fail_field(c, key, "has too many entries");
-	/* Start with an empty but non-NULL vector, because NULL means that the field is absent. */
+	/* Start with an empty but non-NULL list, because NULL means that the field is absent. */
 	*ret = sw_strv_add(*ret, "");
 	free(take_ptr(&(*ret)[0]));
 	for (size_t i = 0; i < json_array_size(value); i++) {
@@ -230,7 +235,10 @@ static int check_annotations(const struct parse_ctx *c, const json_t *object)
 	return rc;
 }
 
-/* Accepts any algorithm in OCI's grammar. Callers require sha256 for the blobs that they fetch. */
+/*
+ * Accepts any algorithm name that the OCI specification allows. Callers that fetch a blob check
+ * separately that its digest is sha256.
+ */
 static bool is_valid_digest(const char *s)
 {
 	size_t algorithm_len = strcspn(s, ":");
@@ -276,9 +284,9 @@ static int parse_desc_fields(const struct parse_ctx *c, const json_t *object, st
 		return fail_field(c, "artifactType", "not a media type");
 	const char *data = json_string_value(json_object_get(object, "data"));
 	size_t data_len;
-	sw_autofree void *raw = data != NULL ? sw_unbase64(data, &data_len) : NULL;
+	sw_autofree void *decoded_data = data != NULL ? sw_unbase64(data, &data_len) : NULL;
 
-	if (json_object_get(object, "data") != NULL && raw == NULL)
+	if (json_object_get(object, "data") != NULL && decoded_data == NULL)
 		return fail_field(c, "data", "not base64");
 	if (platform != NULL && !json_is_null(platform) &&
 	    parse_platform(c, platform, &d->platform) < 0)
@@ -293,13 +301,13 @@ static int parse_desc(const struct parse_ctx *c, const json_t *object, const cha
 		      struct img_desc *ret)
 {
 	struct img_desc d = {0};
-	char prefix[160];
+	char err_prefix[160];
 	int rc;
 
-	snprintf(prefix, sizeof prefix, "%s: %s", c->prefix, field);
+	snprintf(err_prefix, sizeof err_prefix, "%s: %s", c->err_prefix, field);
 	if (!json_is_object(object))
 		return fail_field(c, field, "missing or not an object");
-	rc = parse_desc_fields(&(struct parse_ctx){prefix, c->err}, object, &d);
+	rc = parse_desc_fields(&(struct parse_ctx){err_prefix, c->err}, object, &d);
 	if (rc < 0)
 		img_desc_fini(&d);
 	else
@@ -371,7 +379,7 @@ int img_index_parse(const void *p, size_t n, struct img_index *ret, struct sw_er
 	if (rc == 0)
 		rc = check_common_fields(&c, doc);
 	if (rc == 0)
-		rc = parse_descs(&c, doc, "manifests", IMG_INDEX_MAX, &index.manifests,
+		rc = parse_descs(&c, doc, "manifests", IMG_MANIFESTS_MAX, &index.manifests,
 				 &index.n_manifests);
 	if (rc < 0) {
 		img_index_fini(&index);
@@ -462,6 +470,7 @@ static int parse_health(const struct parse_ctx *c, const json_t *object, struct 
 	return 0;
 }
 
+/* Parses the "config" object, which says how to run a container from the image. */
 static int parse_run_config(const struct parse_ctx *c, const json_t *object,
 			    struct img_config *config)
 {
@@ -513,7 +522,7 @@ int img_config_parse(const void *p, size_t n, struct img_config *ret, struct sw_
 	return 0;
 }
 
-int img_layout_check(const void *p, size_t n, struct sw_error *err)
+int img_check_oci_layout(const void *p, size_t n, struct sw_error *err)
 {
 	struct parse_ctx c = {"oci-layout", err};
 	autojson *doc = NULL;
@@ -533,18 +542,19 @@ bool img_is_index(const char *media_type, const void *p, size_t n)
 	autojson *doc = NULL;
 	const char *declared_type;
 
-	if (media_type != NULL && (sw_skip_prefix(media_type, IMG_MT_OCI_INDEX) != NULL ||
-				   sw_skip_prefix(media_type, IMG_MT_DOCKER_LIST) != NULL))
+	if (media_type != NULL && (sw_skip_prefix(media_type, IMG_MEDIA_TYPE_OCI_INDEX) != NULL ||
+				   sw_skip_prefix(media_type, IMG_MEDIA_TYPE_DOCKER_LIST) != NULL))
 		return true;
-	if (media_type != NULL && (sw_skip_prefix(media_type, IMG_MT_OCI_MANIFEST) != NULL ||
-				   sw_skip_prefix(media_type, IMG_MT_DOCKER_V2) != NULL))
+	if (media_type != NULL &&
+	    (sw_skip_prefix(media_type, IMG_MEDIA_TYPE_OCI_MANIFEST) != NULL ||
+	     sw_skip_prefix(media_type, IMG_MEDIA_TYPE_DOCKER_V2) != NULL))
 		return false;
 	if (parse_doc(&c, p, n, &doc) < 0)
 		return false;
 	declared_type = json_string_value(json_object_get(doc, "mediaType"));
 	if (declared_type != NULL)
-		return sw_streq(declared_type, IMG_MT_OCI_INDEX) ||
-		       sw_streq(declared_type, IMG_MT_DOCKER_LIST);
+		return sw_streq(declared_type, IMG_MEDIA_TYPE_OCI_INDEX) ||
+		       sw_streq(declared_type, IMG_MEDIA_TYPE_DOCKER_LIST);
 	return json_is_array(json_object_get(doc, "manifests"));
 }
 
@@ -606,7 +616,7 @@ struct img_platform img_platform_host(void)
 	return (struct img_platform){(char *)"linux", (char *)"unknown", (char *)""};
 }
 
-int img_layer_type_check(const char *media_type, struct sw_error *err)
+int img_check_layer_type(const char *media_type, struct sw_error *err)
 {
 	static const char *const layer_types[] = {
 		"application/vnd.oci.image.layer.v1.tar",

@@ -11,18 +11,18 @@
 #include <stdint.h>
 
 enum {
-	IMG_DOC_MAX = 4 << 20, /* maximum size of a document in bytes */
-	IMG_LAYERS_MAX = 500,  /* overlayfs's limit on the number of lower layers */
-	IMG_INDEX_MAX = 1000,  /* maximum number of manifests in an index */
-	IMG_LIST_MAX = 4096,   /* maximum length of any list in a configuration */
+	IMG_DOC_MAX_BYTES = 4 << 20, /* maximum size of a document */
+	IMG_LAYERS_MAX = 500,        /* overlayfs's limit on the number of lower layers */
+	IMG_MANIFESTS_MAX = 1000,    /* maximum number of manifests in an index */
+	IMG_LIST_MAX = 4096,         /* maximum length of any list in a configuration */
 };
 
-#define IMG_MT_OCI_INDEX     "application/vnd.oci.image.index.v1+json"
-#define IMG_MT_OCI_MANIFEST  "application/vnd.oci.image.manifest.v1+json"
-#define IMG_MT_OCI_CONFIG    "application/vnd.oci.image.config.v1+json"
-#define IMG_MT_DOCKER_LIST   "application/vnd.docker.distribution.manifest.list.v2+json"
-#define IMG_MT_DOCKER_V2     "application/vnd.docker.distribution.manifest.v2+json"
-#define IMG_MT_DOCKER_CONFIG "application/vnd.docker.container.image.v1+json"
+#define IMG_MEDIA_TYPE_OCI_INDEX     "application/vnd.oci.image.index.v1+json"
+#define IMG_MEDIA_TYPE_OCI_MANIFEST  "application/vnd.oci.image.manifest.v1+json"
+#define IMG_MEDIA_TYPE_OCI_CONFIG    "application/vnd.oci.image.config.v1+json"
+#define IMG_MEDIA_TYPE_DOCKER_LIST   "application/vnd.docker.distribution.manifest.list.v2+json"
+#define IMG_MEDIA_TYPE_DOCKER_V2     "application/vnd.docker.distribution.manifest.v2+json"
+#define IMG_MEDIA_TYPE_DOCKER_CONFIG "application/vnd.docker.container.image.v1+json"
 
 struct img_platform {
 	char *os, *arch, *variant; /* NULL if not given */
@@ -84,17 +84,17 @@ int img_manifest_parse(const void *p, size_t n, struct img_manifest *ret,
 int img_config_parse(const void *p, size_t n, struct img_config *ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /** Validates the contents of an oci-layout file. */
-int img_layout_check(const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
+int img_check_oci_layout(const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Whether the document is an index (in Docker's terms, a manifest list), judging by its media type
- * or its fields.
+ * Whether the document at `p` is an index (in Docker's terms, a manifest list), judging by its
+ * media type or its fields.
  */
 bool img_is_index(const char *media_type, const void *p, size_t n);
 
 /**
- * Returns the entry that best matches the platform `target`, whose variant may be NULL. Returns
- * NULL if no entry matches.
+ * Returns the descriptor of the manifest that best matches the platform `target`, or NULL if none
+ * matches. The target's variant may be NULL.
  */
 const struct img_desc *img_index_choose(const struct img_index *index,
 					const struct img_platform *target);
@@ -104,6 +104,6 @@ struct img_platform img_platform_host(void);
 
 /**
  * Returns SW_EUNSUPP for anything that is not an ordinary layer, such as an encrypted layer or an
- * artifact. The compression is detected from the data, not from the media type.
+ * artifact. Accepts uncompressed, gzip and zstd layers.
  */
-int img_layer_type_check(const char *media_type, struct sw_error *err) SW_MUST_CHECK;
+int img_check_layer_type(const char *media_type, struct sw_error *err) SW_MUST_CHECK;

@@ -141,7 +141,7 @@ static int fetch_config(struct img_pull *pull, struct img_registry *registry, st
 			     "(%zu and %zu)",
 			     pull->manifest.n_layers, sw_strv_len(pull->config.diff_ids));
 	for (size_t i = 0; rc == 0 && i < pull->manifest.n_layers; i++)
-		rc = img_layer_type_check(pull->manifest.layers[i].media_type, err);
+		rc = img_check_layer_type(pull->manifest.layers[i].media_type, err);
 	return rc;
 }
 
@@ -183,7 +183,7 @@ static int fetch_and_store(struct img_pull *pull, const struct sw_buf *config, c
 static int pull_from_registry(struct img_pull *pull, struct img_registry *registry,
 			      struct sw_error *err)
 {
-	struct sw_buf config = SW_BUF_INIT(IMG_DOC_MAX);
+	struct sw_buf config = SW_BUF_INIT(IMG_DOC_MAX_BYTES);
 	sw_autofree char *manifest = NULL;
 	size_t manifest_len = 0;
 	int rc = fetch_manifest(registry, &pull->ref, &manifest, &manifest_len, err);
@@ -261,7 +261,7 @@ static int fetch_documents(struct img_pull *pull, const char *peer, struct sw_bu
 
 static int pull_from_peers(struct img_pull *pull, struct sw_error *err)
 {
-	struct sw_buf config = SW_BUF_INIT(IMG_DOC_MAX);
+	struct sw_buf config = SW_BUF_INIT(IMG_DOC_MAX_BYTES);
 	sw_autofree char *manifest = NULL;
 	size_t manifest_len = 0;
 	int rc = sw_fail(err, SW_ENOTFOUND, "no node has the image");

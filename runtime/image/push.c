@@ -179,8 +179,8 @@ static char *new_manifest(struct push *p)
 							p->layers[k].digest, "size",
 							(json_int_t)p->layers[k].size));
 	m = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:o}", "schemaVersion", 2, "mediaType",
-		      IMG_MT_OCI_MANIFEST, "config", "mediaType", IMG_MT_OCI_CONFIG, "digest",
-		      p->image->id, "size", (json_int_t)p->config_len, "layers", layers);
+		      IMG_MEDIA_TYPE_OCI_MANIFEST, "config", "mediaType", IMG_MEDIA_TYPE_OCI_CONFIG,
+		      "digest", p->image->id, "size", (json_int_t)p->config_len, "layers", layers);
 	text = json_dumps(m, JSON_COMPACT | JSON_SORT_KEYS);
 	json_decref(m);
 	return text;
@@ -198,10 +198,11 @@ static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_d
 		generated = new_manifest(p);
 		text = generated;
 		n = strlen(generated);
-		type = IMG_MT_OCI_MANIFEST;
+		type = IMG_MEDIA_TYPE_OCI_MANIFEST;
 	}
 	rc = img_registry_send_manifest(p->registry, ref->tag,
-					type != NULL ? type : IMG_MT_OCI_MANIFEST, text, n, p->err);
+					type != NULL ? type : IMG_MEDIA_TYPE_OCI_MANIFEST, text, n,
+					p->err);
 	if (rc < 0)
 		return sw_wrap(p->err, "manifest");
 	*ret_digest = sw_asprintf("sha256:%s", sw_sha256_hex(text, n, hex));

@@ -20,9 +20,9 @@ enum {
 	RETRY_AFTER_SHORT_MAX_S = 5, /* the same limit if there is another source */
 };
 
-#define ACCEPT_MANIFESTS                                                             \
-	"Accept: " IMG_MT_OCI_INDEX ", " IMG_MT_OCI_MANIFEST ", " IMG_MT_DOCKER_LIST \
-	", " IMG_MT_DOCKER_V2
+#define ACCEPT_MANIFESTS                                                     \
+	"Accept: " IMG_MEDIA_TYPE_OCI_INDEX ", " IMG_MEDIA_TYPE_OCI_MANIFEST \
+	", " IMG_MEDIA_TYPE_DOCKER_LIST ", " IMG_MEDIA_TYPE_DOCKER_V2
 
 /* The whole name must match: localhost.example.com is an ordinary host on the internet. */
 static bool is_loopback(const char *domain)
@@ -551,7 +551,7 @@ int64_t img_registry_retry_after_s(const struct img_registry *r)
 int img_registry_get_manifest(struct img_registry *r, const char *reference, char **ret,
 			      size_t *ret_len, char **ret_type, struct sw_error *err)
 {
-	struct call c = {.registry = r, .body = SW_BUF_INIT(IMG_DOC_MAX)};
+	struct call c = {.registry = r, .body = SW_BUF_INIT(IMG_DOC_MAX_BYTES)};
 	char hex[SW_SHA256_HEX_SIZE];
 	const char *expected_hex = sw_skip_prefix(reference, "sha256:");
 	int rc = fetch_with_retry(&c, "manifests", reference, ACCEPT_MANIFESTS, err);
@@ -576,7 +576,7 @@ int img_registry_get_manifest(struct img_registry *r, const char *reference, cha
  */
 int img_registry_resolve(struct img_registry *r, const char *tag, char **ret, struct sw_error *err)
 {
-	struct call c = {.registry = r, .method = "HEAD", .body = SW_BUF_INIT(IMG_DOC_MAX)};
+	struct call c = {.registry = r, .method = "HEAD", .body = SW_BUF_INIT(IMG_DOC_MAX_BYTES)};
 	sw_autofree char *doc = NULL, *type = NULL;
 	char hex[SW_SHA256_HEX_SIZE];
 	size_t n;

@@ -85,10 +85,10 @@ static char *digest_of(const char *text)
 /* The archive's layers are uncompressed, so the image's original manifest can't be used. */
 static char *build_manifest(const struct img_image *image, size_t config_len, json_t *layers)
 {
-	json_t *m =
-		json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:O}", "schemaVersion", 2, "mediaType",
-			  IMG_MT_OCI_MANIFEST, "config", "mediaType", IMG_MT_OCI_CONFIG, "digest",
-			  image->id, "size", (json_int_t)config_len, "layers", layers);
+	json_t *m = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:O}", "schemaVersion", 2, "mediaType",
+			      IMG_MEDIA_TYPE_OCI_MANIFEST, "config", "mediaType",
+			      IMG_MEDIA_TYPE_OCI_CONFIG, "digest", image->id, "size",
+			      (json_int_t)config_len, "layers", layers);
 	char *text = json_dumps(m, JSON_COMPACT | JSON_SORT_KEYS);
 
 	json_decref(m);
@@ -98,8 +98,8 @@ static char *build_manifest(const struct img_image *image, size_t config_len, js
 static void add_index_entry(struct save *save, const char *name, const char *digest,
 			    size_t manifest_len)
 {
-	json_t *desc = json_pack("{s:s, s:s, s:I}", "mediaType", IMG_MT_OCI_MANIFEST, "digest",
-				 digest, "size", (json_int_t)manifest_len);
+	json_t *desc = json_pack("{s:s, s:s, s:I}", "mediaType", IMG_MEDIA_TYPE_OCI_MANIFEST,
+				 "digest", digest, "size", (json_int_t)manifest_len);
 
 	if (name != NULL)
 		json_object_set_new(desc, "annotations",
@@ -224,8 +224,8 @@ int img_save(struct img_store *s, char *const *refs, bool oci_only, img_sink sin
 
 	for (; rc == 0 && refs != NULL && *refs != NULL; refs++)
 		rc = save_image(&save, *refs);
-	index = json_pack("{s:i, s:s, s:O}", "schemaVersion", 2, "mediaType", IMG_MT_OCI_INDEX,
-			  "manifests", save.index_entries);
+	index = json_pack("{s:i, s:s, s:O}", "schemaVersion", 2, "mediaType",
+			  IMG_MEDIA_TYPE_OCI_INDEX, "manifests", save.index_entries);
 	if (rc == 0)
 		rc = put_json(&save, "index.json", index);
 	if (rc == 0 && !oci_only)

@@ -203,7 +203,7 @@ static void the_first_certificate_from_an_accepted_ca_is_presented(void **state)
 	write_cert_and_key("tls", 0, first, key_pem);
 	write_cert_and_key("tls", 1, chain, key_pem);
 	assert_int_equal(load_certs("tls", &certs), 0);
-	const struct img_cert *loaded = certs.client_certs;
+	const struct img_client_cert *loaded = certs.client_certs;
 
 	assert_int_equal(sk_X509_num(loaded[1].chain), 1);
 	assert_ptr_equal(presented_cert(&certs, NULL), loaded[0].leaf);

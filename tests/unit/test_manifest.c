@@ -151,7 +151,7 @@ static void an_error_names_the_field(void **state)
 	assert_string_equal(err.msg, "image manifest is not a JSON object");
 	assert_int_equal(img_manifest_parse("{", 1, &m, &err), SW_EINVAL);
 	assert_non_null(sw_skip_prefix(err.msg, "image manifest is not valid JSON: "));
-	assert_int_equal(img_layout_check("{}", 2, &err), SW_EINVAL);
+	assert_int_equal(img_check_oci_layout("{}", 2, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "oci-layout: imageLayoutVersion: must be \"1.0.0\"");
 }
 
@@ -272,12 +272,12 @@ static void an_index_is_recognized_by_its_type_or_else_by_its_content(void **sta
 		const char *type, *members;
 		bool is_index;
 	} rows[] = {
-		{IMG_MT_OCI_INDEX "; charset=utf-8", "'a':1", true},
-		{IMG_MT_DOCKER_LIST, "'a':1", true},
-		{IMG_MT_OCI_MANIFEST, "'manifests':[]", false},
-		{IMG_MT_DOCKER_V2, "'manifests':[]", false},
-		{"text/plain", "'mediaType':'" IMG_MT_DOCKER_LIST "'", true},
-		{NULL, "'mediaType':'" IMG_MT_OCI_INDEX "'", true},
+		{IMG_MEDIA_TYPE_OCI_INDEX "; charset=utf-8", "'a':1", true},
+		{IMG_MEDIA_TYPE_DOCKER_LIST, "'a':1", true},
+		{IMG_MEDIA_TYPE_OCI_MANIFEST, "'manifests':[]", false},
+		{IMG_MEDIA_TYPE_DOCKER_V2, "'manifests':[]", false},
+		{"text/plain", "'mediaType':'" IMG_MEDIA_TYPE_DOCKER_LIST "'", true},
+		{NULL, "'mediaType':'" IMG_MEDIA_TYPE_OCI_INDEX "'", true},
 		{NULL, "'mediaType':'a/b','manifests':[]", false},
 	};
 
@@ -301,7 +301,7 @@ static void docker_and_oci_layer_types_are_accepted(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(types); i++)
-		assert_int_equal(img_layer_type_check(types[i], NULL), 0);
+		assert_int_equal(img_check_layer_type(types[i], NULL), 0);
 }
 
 static void the_number_of_layers_is_limited(void **state)
@@ -329,14 +329,14 @@ static void a_document_is_one_object_of_limited_size_with_unique_keys(void **sta
 	sw_autofree char *valid = make_document(DESCRIPTOR, "'size':1");
 	sw_autofree char *repeated = sw_asprintf("{\"size\":2,%s", valid + 1),
 			 *list = sw_asprintf("[%s]", valid),
-			 *padded = sw_asprintf("%*s", IMG_DOC_MAX + 1, valid);
+			 *padded = sw_asprintf("%*s", IMG_DOC_MAX_BYTES + 1, valid);
 	struct img_desc d = {0};
 
 	(void)state;
 	assert_int_equal(img_desc_parse(repeated, strlen(repeated), &d, NULL), SW_EINVAL);
 	assert_int_equal(img_desc_parse(list, strlen(list), &d, NULL), SW_EINVAL);
-	assert_int_equal(img_desc_parse(padded, IMG_DOC_MAX + 1, &d, NULL), SW_ETOOBIG);
-	assert_int_equal(img_desc_parse(padded + 1, IMG_DOC_MAX, &d, NULL), 0);
+	assert_int_equal(img_desc_parse(padded, IMG_DOC_MAX_BYTES + 1, &d, NULL), SW_ETOOBIG);
+	assert_int_equal(img_desc_parse(padded + 1, IMG_DOC_MAX_BYTES, &d, NULL), 0);
 	img_desc_fini(&d);
 }
 

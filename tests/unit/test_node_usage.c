@@ -110,7 +110,7 @@ void rt_read_usage(pid_t pid, struct rt_usage *ret)
 	uint64_t n = (uint64_t)pid;
 
 	*ret = (struct rt_usage){.cpu_ns = n + 1,
-				 .memory = n + 2,
+				 .memory_bytes = n + 2,
 				 .memory_limit = n + 3,
 				 .received_bytes = n + 4,
 				 .sent_bytes = n + 5,

@@ -56,7 +56,7 @@ static void fixture_init(struct fixture *f)
 				   .cgroup = "/c",
 				   .etc_dir = "/e",
 				   .shim = "/shim",
-				   .cgroup_v2 = true,
+				   .has_cgroup_v2 = true,
 				   .apparmor = "docker-default",
 				   .host_caps = ALL_CAPS,
 				   .host_file_limit = 1 << 20};
@@ -637,7 +637,7 @@ static void settings_are_applied_on_a_host_with_swap_and_cgroup_v1(void **state)
 		f.plan.task = task;
 		f.plan.netns = rows[i].netns;
 		f.plan.has_swap = true;
-		f.plan.cgroup_v2 = false;
+		f.plan.has_cgroup_v2 = false;
 		config = make_config(&f);
 		expect_json(config, rows[i].path, rows[i].expected);
 		json_decref(config);

@@ -297,7 +297,7 @@ static int parse_document(const char *type, const char *doc, size_t n, struct sw
 	int rc = sw_streq(type, "manifest")     ? img_manifest_parse(doc, n, &manifest, err)
 		 : sw_streq(type, "imageIndex") ? img_index_parse(doc, n, &index, err)
 		 : sw_streq(type, "config")     ? img_config_parse(doc, n, &config, err)
-		 : sw_streq(type, "layout")     ? img_layout_check(doc, n, err)
+		 : sw_streq(type, "layout")     ? img_check_oci_layout(doc, n, err)
 						: img_desc_parse(doc, n, &descriptor, err);
 
 	img_manifest_fini(&manifest);

@@ -111,8 +111,8 @@ static void an_exited_process_has_zero_usage(void **state)
 	memset(&u, 1, sizeof u);
 	rt_read_usage(NO_PROCESS, &u);
 	assert_false(u.has_own_netns);
-	assert_int_equal(u.memory | u.memory_limit | u.cpu_ns | u.n_processes | u.received_bytes |
-				 u.sent_bytes,
+	assert_int_equal(u.memory_bytes | u.memory_limit | u.cpu_ns | u.n_processes |
+				 u.received_bytes | u.sent_bytes,
 			 0);
 }
 
@@ -143,7 +143,7 @@ static void both_cgroup_versions_are_read(void **state)
 		cgroup_v2 = rows[i].v2;
 		assert_int_equal(system(rows[i].script), 0);
 		rt_read_usage(getpid(), &u);
-		assert_int_equal(u.memory, rows[i].memory);
+		assert_int_equal(u.memory_bytes, rows[i].memory);
 		assert_int_equal(u.memory_limit, rows[i].limit);
 		assert_int_equal(u.cpu_ns, rows[i].cpu_ns);
 		assert_int_equal(u.n_processes, 4);
