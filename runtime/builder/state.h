@@ -55,7 +55,8 @@ void bld_state_add_history(struct bld_state *s, const char *created_by, const ch
 			   const char *diff_id);
 /**
  * If the instruction changes only the configuration, executes it, stores 0 or an error code in
- * *ret_rc, and returns true. Otherwise, returns false. `created_at` is the time for the history entry.
+ * *ret_rc, and returns true. Otherwise, returns false. `created_at` is the time for the history
+ * entry.
  */
 bool bld_state_try_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
 			 const char *created_at, int *ret_rc, struct sw_error *err);

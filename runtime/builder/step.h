@@ -46,10 +46,10 @@ bool step_cancelled(const struct step *s);
 const char *step_created_at(const struct step *s);
 
 /**
- * Hashes s->key_input and looks up the resulting key in the cache. On a miss, runs `make_changes` in a
- * writable root on top of the stage's layers (or in an empty root, if `from_scratch` is set), packs
- * the changes into a layer, and caches the layer. In either case, adds the layer to the image, with
- * `created_by` as the text of its history entry.
+ * Hashes s->key_input and looks up the resulting key in the cache. On a miss, runs `make_changes`
+ * in a writable root on top of the stage's layers (or in an empty root, if `from_scratch` is set),
+ * packs the changes into a layer, and caches the layer. In either case, adds the layer to the
+ * image, with `created_by` as the text of its history entry.
  */
 int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 		   int (*make_changes)(struct step *s, struct bld_root *root, void *arg),

@@ -16,9 +16,9 @@ int rt_container_open_root(const struct rt_container *c, int *ret_fd,
 int rt_container_open_netns(const struct rt_container *c, int *ret_fd,
 			    struct sw_error *err) SW_MUST_CHECK;
 /**
- * Reads a small regular file below `root_fd`, a descriptor from rt_container_open_root. Returns "" if
- * that fails. The caller frees the result. Files on a network file system are not read, because the
- * event loop would block for as long as the file server is down.
+ * Reads a small regular file below `root_fd`, a descriptor from rt_container_open_root. Returns ""
+ * if that fails. The caller frees the result. Files on a network file system are not read, because
+ * the event loop would block for as long as the file server is down.
  */
 char *rt_container_read_file(const struct rt_container *c, int root_fd, const char *path);
 
