@@ -37,15 +37,15 @@ static struct core_world {
 	uint64_t last_written_index;
 	struct sent_frame sent[MAX_SENT];
 	size_t n_sent;
-	unsigned snapshots_opened; /* snapshots opened for sending */
+	unsigned n_snapshots_opened; /* snapshots opened for sending */
 	uint64_t restored_index;
-	struct sw_error fatal; /* the reason passed to on_fatal */
-	int change_status;     /* the status of the last membership change, or -1 */
+	struct sw_error fatal_error; /* the reason passed to on_fatal */
+	int change_status;           /* the status of the last membership change, or -1 */
 	bool term_write_fails, send_fails, restore_fails, snapshot_open_fails, snapshot_read_fails;
 	/* the arguments of the latest calls to the snapshot callbacks */
 	uint64_t taken_index, taken_term, discarded_index, retired_index, first_kept_index;
 	char restored_state[16]; /* the content of the last restored snapshot */
-	unsigned snapshots_closed, n_role_callbacks, n_membership_callbacks;
+	unsigned n_snapshots_closed, n_role_callbacks, n_membership_callbacks;
 	bool leading; /* whether the core is the leader, as last reported to on_role */
 	uint64_t leader_id;
 } w;
@@ -119,7 +119,7 @@ static void *fake_open_snapshot(void *arg, uint64_t index, uint64_t *ret_size)
 {
 	(void)arg;
 	(void)index;
-	w.snapshots_opened++;
+	w.n_snapshots_opened++;
 	*ret_size = 10;
 	return w.snapshot_open_fails ? NULL : &w;
 }
@@ -137,7 +137,7 @@ static void fake_close_snapshot(void *arg, void *snapshot)
 {
 	(void)arg;
 	(void)snapshot;
-	w.snapshots_closed++;
+	w.n_snapshots_closed++;
 }
 
 static bool fake_send(void *arg, uint64_t id, const char *address, const uint8_t *p, size_t n)
@@ -190,7 +190,7 @@ static void fake_on_change_done(void *arg, int status, uint64_t index)
 static void fake_on_fatal(void *arg, const struct sw_error *reason)
 {
 	(void)arg;
-	w.fatal = *reason;
+	w.fatal_error = *reason;
 }
 
 /* ---- disk, clock and frames ---- */
@@ -218,7 +218,7 @@ static inline void complete_writes_unless_slow(void)
 }
 
 /* Advances the clock in steps of a millisecond, and ticks the core when a tick is due. */
-static inline void advance(uint64_t ms)
+static inline void advance_clock(uint64_t ms)
 {
 	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
 		w.now_ms++;
@@ -431,7 +431,7 @@ static inline void become_leader_with_votes(uint64_t voter, uint64_t second_vote
 	for (int i = 0; i < 5000 && !cons_core_is_elected(w.core); i++) {
 		struct cons_frame request, vote = {.type = CONS_FRAME_VOTE_RESULT};
 
-		advance(1);
+		advance_clock(1);
 		if (!find_sent_frame(voter, CONS_FRAME_VOTE, &request))
 			continue;
 		clear_sent();
@@ -462,7 +462,7 @@ static inline void become_leader(uint64_t voter)
 static inline void advance_with_acks(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
-		advance(20);
+		advance_clock(20);
 		receive_ack(follower, cons_core_last_index(w.core));
 	}
 }
@@ -471,7 +471,7 @@ static inline void advance_with_acks(uint64_t follower, uint64_t ms)
 static inline void advance_with_append_replies(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
-		advance(1);
+		advance_clock(1);
 		if (find_sent_frame(follower, CONS_FRAME_APPEND, NULL)) {
 			clear_sent();
 			receive_ack(follower, cons_core_last_index(w.core));

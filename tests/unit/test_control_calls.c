@@ -1,10 +1,10 @@
 // links: control
 // with: lib/canned.c lib/msg_text.c lib/transcript.c
 /*
- * Tests the operator's API over real connections, with an in-memory store and a fake agent. There
- * is no Raft, so proposals are applied directly. The transcripts are in data/control (see
- * lib/transcript.h). A line such as `$ NodeRemove ref: "n1"` makes a call, and is followed by its
- * results:
+ * Tests a manager's control API over real connections, with an in-memory store and a fake agent.
+ * There is no Raft, so proposals are applied directly. Most tests are transcripts: text files of
+ * commands and expected results, kept in data/control (see lib/transcript.h). A line such as
+ * `$ NodeRemove ref: "n1"` makes a call, and is followed by its results:
  *
  *     > Resolve name: "web"       a request to an agent
  *     + SERVICE id: …             a created object
@@ -13,7 +13,7 @@
  *     id: …                       the reply
  *     ! SW_EPRECOND n1 is up      the error, if the call was refused
  *
- * Other lines:
+ * Other commands (REF is an object's name or ID):
  *
  *     object …                    stores an object
  *     edit KIND REF …             changes an object
@@ -21,7 +21,8 @@
  *     answer …, refuse …          set how n1's agent responds during the next call
  *     pass                        runs the leader's loop until it is idle
  *     depose                      makes the manager lose its leadership
- *     $1 …, $2 …                  a call by manager n1, or by node n2
+ *     $1 …                        a call by the manager n1
+ *     $2 …                        a call by the worker n2
  *     $ann …, $viewer …           a call by a remote operator with full or read-only access
  *     $soon …                     a call with a short deadline
  *     $setup …                    a call whose result is shown only if it is refused
@@ -61,19 +62,19 @@ enum { AGENT_PORT = 2378, TIMEOUT_MS = 20000, SHORT_TIMEOUT_MS = 1000 };
 static struct {
 	uv_loop_t loop;
 	char *ca_cert, *ca_key, socket_path[64], tls_address[64];
-	struct rpc_server *agent;
+	struct rpc_server *agent_server;
 	struct canned *canned; /* the fake agent's answers, and the requests that it received */
 	/* Per transcript file: */
 	struct store *store;
 	struct control *control;
-	struct rpc_server *server;
+	struct rpc_server *manager_server;
 	struct sw_rand rand;
-	uint64_t index; /* of the last entry applied to the store */
+	uint64_t applied_index; /* the index of the last entry applied to the store */
 	bool deposed;
 	/* Per call: */
 	char *concurrent_edit; /* the arguments of a pending "meanwhile" line */
 	struct transcript *transcript;
-	struct sw_buf replies, changes;
+	struct sw_buf replies, changes; /* the call's replies and store changes, as text */
 	unsigned n_calls_ended;
 	unsigned n_handles_closed;
 } fixture;
@@ -92,7 +93,7 @@ static void run_until_closed(unsigned n)
 
 /* ---- certificates ---- */
 
-static struct rpc_tls *new_tls(const char *name, const char *ou)
+static struct rpc_tls *new_tls_credentials(const char *name, const char *ou)
 {
 	sw_autofree char *csr = NULL, *cert = NULL;
 	struct rpc_tls *tls;
@@ -150,7 +151,7 @@ static int apply_tx(const struct store_tx *tx, struct sw_error *err)
 	sw_autofree uint8_t *p = NULL;
 	size_t n = store_tx_pack(tx, &p);
 
-	return store_apply(fixture.store, ++fixture.index, p, n, err);
+	return store_apply(fixture.store, ++fixture.applied_index, p, n, err);
 }
 
 static void edit_object(const char *text)
@@ -161,11 +162,11 @@ static void edit_object(const char *text)
 								     transcript_word(&rest))
 				->value;
 	struct store_tx *tx = store_tx_new(fixture.store, NOW_MS);
-	const struct store_head *head;
+	const struct store_head *object;
 
-	assert_int_equal(store_find_ref(fixture.store, kind, transcript_word(&rest), &head, NULL),
+	assert_int_equal(store_find_ref(fixture.store, kind, transcript_word(&rest), &object, NULL),
 			 0);
-	msg_text_edit(store_tx_edit(tx, kind, head->id), rest);
+	msg_text_edit(store_tx_edit(tx, kind, object->id), rest);
 	assert_int_equal(apply_tx(tx, NULL), 0);
 	store_tx_free(tx);
 }
@@ -194,14 +195,14 @@ static void proposal_on_timer(uv_timer_t *t)
 	if (fixture.deposed)
 		sw_fail(&p->err, SW_ENOTLEADER, "deposed");
 	else
-		store_apply(fixture.store, ++fixture.index, p->entry, p->size, &p->err);
+		store_apply(fixture.store, ++fixture.applied_index, p->entry, p->size, &p->err);
 	free(p->entry);
 	p->cb(p->arg, p->err.code, &p->err);
 	uv_close((uv_handle_t *)t, proposal_on_closed);
 }
 
-static void propose(void *arg, const struct store_tx *tx,
-		    void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg)
+static void fake_propose(void *arg, const struct store_tx *tx,
+			 void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg)
 {
 	struct proposal *p = sw_new(struct proposal);
 
@@ -230,9 +231,9 @@ static size_t fake_list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 	size_t n = 0, n_reachable = 0;
 
 	(void)arg;
-	for (const struct store_head *head;
-	     n < cap && (head = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		const Pb__Node *node = (const Pb__Node *)head;
+	for (const struct store_head *object;
+	     n < cap && (object = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+		const Pb__Node *node = (const Pb__Node *)object;
 
 		if (node->raft_id == 0)
 			continue;
@@ -261,13 +262,13 @@ static int fake_recover(void *arg, struct sw_error *err)
 	return 0;
 }
 
-static void stub_read_barrier(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg)
+static void fake_read_barrier(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg)
 {
 	(void)arg;
 	cb(cb_arg, fixture.deposed ? SW_ENOTLEADER : 0);
 }
 
-static const struct sw_zone *stub_find_zone(void *arg, const char *name)
+static const struct sw_zone *fake_find_zone(void *arg, const char *name)
 {
 	(void)arg, (void)name;
 	return NULL;
@@ -299,19 +300,20 @@ static void run_until_idle(void)
 	struct store_iter it = {0};
 	struct store_tx *tx;
 
-	for (const struct store_head *head;
-	     (head = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (((const Pb__Node *)head)->state == PB__NODE_STATE__NODE_READY)
-			leader_record_heartbeat(leader, head->id, NOW_MS);
+	for (const struct store_head *object;
+	     (object = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (((const Pb__Node *)object)->state == PB__NODE_STATE__NODE_READY)
+			leader_record_heartbeat(leader, object->id, NOW_MS);
 	while ((tx = leader_compute_pass(leader, NOW_MS, NOW_MS)) != NULL) {
 		leader_finish_pass(leader, apply_tx(tx, NULL));
 		store_tx_free(tx);
 	}
 }
 
-/* ---- one transcript file ---- */
+/* ---- the manager under test ---- */
 
-static void begin_file(const char *file)
+/* Starts a fresh manager for each transcript file or test. The file name is ignored. */
+static void start_manager(const char *file)
 {
 	const struct rpc_table tables[] = {{control_methods, NULL},
 					   {control_task_methods, NULL},
@@ -323,16 +325,16 @@ static void begin_file(const char *file)
 	struct control_env env = {.list_managers = fake_list_managers,
 				  .get_last_entry = fake_last_entry,
 				  .recover = fake_recover,
-				  .read_barrier = stub_read_barrier,
-				  .find_zone = stub_find_zone,
+				  .read_barrier = fake_read_barrier,
+				  .find_zone = fake_find_zone,
 				  .loop = &fixture.loop,
-				  .proposer = {propose, fake_wall_ms, &fixture.rand, NULL}};
-	struct rpc_tls *tls = new_tls("1node10000000", PKI_OU_MANAGER);
+				  .proposer = {fake_propose, fake_wall_ms, &fixture.rand, NULL}};
+	struct rpc_tls *tls = new_tls_credentials("1node10000000", PKI_OU_MANAGER);
 	struct store_tx *tx;
 	struct sw_error err;
 
 	(void)file;
-	fixture.index = 0;
+	fixture.applied_index = 0;
 	fixture.deposed = false;
 	sw_rand_init(&fixture.rand, 7);
 	env.store = fixture.store = store_new();
@@ -357,21 +359,22 @@ static void begin_file(const char *file)
 	fixture.control = control_new(&env);
 	for (size_t i = 0; i < SW_COUNT(tables); i++)
 		bound_tables[i] = (struct rpc_table){tables[i].methods, fixture.control};
-	fixture.server = rpc_server_new(&fixture.loop, &options);
-	assert_int_equal(rpc_server_listen_unix(fixture.server, fixture.socket_path, 0600, &err),
+	fixture.manager_server = rpc_server_new(&fixture.loop, &options);
+	assert_int_equal(
+		rpc_server_listen_unix(fixture.manager_server, fixture.socket_path, 0600, &err), 0);
+	assert_int_equal(rpc_server_listen_tls(fixture.manager_server, "127.0.0.1:0", tls, &err),
 			 0);
-	assert_int_equal(rpc_server_listen_tls(fixture.server, "127.0.0.1:0", tls, &err), 0);
 	snprintf(fixture.tls_address, sizeof fixture.tls_address, "127.0.0.1:%d",
-		 rpc_server_port(fixture.server));
+		 rpc_server_port(fixture.manager_server));
 	rpc_tls_unref(tls);
 }
 
-static void end_file(void)
+static void stop_manager(void)
 {
 	struct leader *leader = fixture.control->env.leader;
 
 	fixture.n_handles_closed = 0;
-	rpc_server_close(fixture.server, 0, handle_on_closed, NULL);
+	rpc_server_close(fixture.manager_server, 0, handle_on_closed, NULL);
 	run_until_closed(1);
 	control_free(fixture.control, handle_on_closed, NULL);
 	run_until_closed(2);
@@ -462,7 +465,7 @@ static char *mask_random_strings(const char *s)
 	return sw_buf_take(&b);
 }
 
-static void put_masked(const char *prefix, const char *text)
+static void print_masked(const char *prefix, const char *text)
 {
 	sw_autofree char *masked = mask_random_strings(text);
 
@@ -479,18 +482,19 @@ static void call_on_timeout(uv_timer_t *t)
 /* Returns the caller's TLS credentials, or NULL if the caller uses the Unix socket. */
 static struct rpc_tls *tls_of_caller(const char *caller)
 {
-	static const char *const known[][3] = {{"1", "1node10000000", PKI_OU_MANAGER},
-					       {"2", "1node20000000", PKI_OU_WORKER},
-					       {"ann", "ann", PKI_OU_OPERATOR},
-					       {"viewer", "viewer", PKI_OU_VIEWER}};
+	/* Each row has the caller's name in transcripts, then its certificate's name and OU. */
+	static const char *const callers[][3] = {{"1", "1node10000000", PKI_OU_MANAGER},
+						 {"2", "1node20000000", PKI_OU_WORKER},
+						 {"ann", "ann", PKI_OU_OPERATOR},
+						 {"viewer", "viewer", PKI_OU_VIEWER}};
 
-	for (size_t i = 0; i < SW_COUNT(known); i++)
-		if (sw_streq(caller, known[i][0]))
-			return new_tls(known[i][1], known[i][2]);
+	for (size_t i = 0; i < SW_COUNT(callers); i++)
+		if (sw_streq(caller, callers[i][0]))
+			return new_tls_credentials(callers[i][1], callers[i][2]);
 	return NULL;
 }
 
-/* Returns the request, which the caller frees after the call. */
+/* Starts the call that `text` describes. Returns the request, to be freed after the call ends. */
 static ProtobufCMessage *begin_call(struct rpc_channel *channel, char *text, uint64_t timeout_ms)
 {
 	static const struct rpc_stream_ops ops = {.on_message = call_on_message,
@@ -504,7 +508,7 @@ static ProtobufCMessage *begin_call(struct rpc_channel *channel, char *text, uin
 	return request;
 }
 
-static void call(const char *caller, const char *text)
+static void run_call_line(const char *caller, const char *text)
 {
 	sw_autofree char *first_call = sw_strdup(text),
 			 *unix_address = sw_asprintf("unix:%s", fixture.socket_path);
@@ -537,9 +541,9 @@ static void call(const char *caller, const char *text)
 		sw_buf_reset(&fixture.changes);
 		sw_buf_drop(&fixture.replies, strcspn(sw_buf_str(&fixture.replies), "!"));
 	}
-	put_masked("> ", fixture.canned->requests);
-	put_masked("", sw_buf_str(&fixture.changes));
-	put_masked("", sw_buf_str(&fixture.replies));
+	print_masked("> ", fixture.canned->requests);
+	print_masked("", sw_buf_str(&fixture.changes));
+	print_masked("", sw_buf_str(&fixture.replies));
 	sw_buf_reset(&fixture.changes);
 	sw_buf_reset(&fixture.replies);
 	fixture.canned->requests[0] = fixture.canned->lines[0] = 0;
@@ -559,7 +563,7 @@ static void run_line(struct transcript *t, const char *line)
 	} else if (*line == '$') {
 		sw_autofree char *caller = sw_strndup(line + 1, strcspn(line, " ") - 1);
 
-		call(caller, strchr(line, ' ') + 1);
+		run_call_line(caller, strchr(line, ' ') + 1);
 	} else if ((rest = sw_skip_prefix(line, "edit ")) != NULL) {
 		edit_object(rest);
 	} else if ((rest = sw_skip_prefix(line, "meanwhile ")) != NULL) {
@@ -578,13 +582,13 @@ static void run_line(struct transcript *t, const char *line)
 static void calls_behave_as_in_their_transcripts(void **state)
 {
 	static const struct transcript_ops ops = {
-		.begin = begin_file, .run = run_line, .end = end_file};
+		.begin = start_manager, .run = run_line, .end = stop_manager};
 
 	(void)state;
 	assert_int_equal(transcript_replay_folder("control", &ops), 0);
 }
 
-enum { MANY_EVENTS = 20000 };
+enum { N_EVENTS = 20000 };
 
 /* A client's copy of the set of events, kept up to date by a Watch call. */
 struct mirror {
@@ -592,7 +596,7 @@ struct mirror {
 	size_t n_received;
 };
 
-/* Creates a range of events, and removes the event `removed_id` (0 for none). */
+/* Creates the events `first_id` to `last_id`, and removes the event `removed_id` (0 for none). */
 static void create_events(uint64_t first_id, uint64_t last_id, uint64_t removed_id)
 {
 	struct store_tx *tx = store_tx_new(fixture.store, NOW_MS);
@@ -621,12 +625,12 @@ static void mirror_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	else
 		assert_non_null(omap_remove(&mirror->ids, omap_id(e->id)));
 	/*
-	 * While the snapshot is being sent, add and remove events both in the part that was already
-	 * sent and in the part that is still to come.
+	 * While the snapshot is being sent, add and remove events at both ends of the ID range. The
+	 * low IDs have already been sent, and the high IDs have not.
 	 */
 	if (mirror->n_received++ == 0) {
 		create_events(1, 1, 2);
-		create_events(MANY_EVENTS + 1, MANY_EVENTS + 1, MANY_EVENTS);
+		create_events(N_EVENTS + 1, N_EVENTS + 1, N_EVENTS);
 	}
 }
 
@@ -642,8 +646,8 @@ static void a_watch_snapshot_larger_than_the_send_queue_arrives_intact(void **st
 	struct rpc_stream *s;
 
 	(void)state;
-	begin_file("");
-	create_events(2, MANY_EVENTS, 0);
+	start_manager("");
+	create_events(2, N_EVENTS, 0);
 	channel = rpc_channel_new(&fixture.loop, &(struct rpc_channel_options){.address = address});
 	s = rpc_call(channel, find_method("Watch"), 5 * TIMEOUT_MS, &ops, &mirror);
 	assert_true(rpc_stream_send(s, &request->base));
@@ -651,10 +655,10 @@ static void a_watch_snapshot_larger_than_the_send_queue_arrives_intact(void **st
 	for (fixture.n_calls_ended = 0; fixture.n_calls_ended == 0;)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, NULL, NULL);
-	end_file();
-	assert_int_equal(omap_count(&mirror.ids), MANY_EVENTS - 1);
-	for (uint64_t id = 1; id <= MANY_EVENTS + 1; id++)
-		assert_int_equal(omap_has(&mirror.ids, omap_id(id)), id != 2 && id != MANY_EVENTS);
+	stop_manager();
+	assert_int_equal(omap_count(&mirror.ids), N_EVENTS - 1);
+	for (uint64_t id = 1; id <= N_EVENTS + 1; id++)
+		assert_int_equal(omap_has(&mirror.ids, omap_id(id)), id != 2 && id != N_EVENTS);
 	omap_fini(&mirror.ids);
 }
 
@@ -696,14 +700,14 @@ static void replies_list_a_limited_number_of_tasks_and_peers(void **state)
 	sw_automsg Pb__Ref *explain_request = msg_text_read(&pb__ref__descriptor, "ref: web");
 	sw_automsg Pb__ImageFind *find_request =
 		msg_text_read(&pb__image_find__descriptor, "name: app");
-	sw_auto(sw_buf) struct sw_buf image = SW_BUF_INIT(4096);
+	sw_auto(sw_buf) struct sw_buf image_text = SW_BUF_INIT(4096);
 	sw_automsg Pb__ExplainReply *explain_reply = NULL;
 	sw_automsg Pb__ImageFindReply *find_reply = NULL;
 
 	(void)state;
-	begin_file("");
+	start_manager("");
 	create_object("SERVICE id: web spec { name: web replicas: 101 task { container { } } }");
-	sw_buf_adds(&image, "IMAGE id: app names: app digest: \"sha256:0a\" local: true");
+	sw_buf_adds(&image_text, "IMAGE id: app names: app digest: \"sha256:0a\" local: true");
 	for (int i = 1; i <= 101; i++) {
 		sw_autofree char *node = sw_asprintf(
 			"NODE id: n%d state: NODE_READY spec { } description { hostname: n%d "
@@ -716,12 +720,12 @@ static void replies_list_a_limited_number_of_tasks_and_peers(void **state)
 
 		create_object(node);
 		create_object(task);
-		sw_buf_addf(&image, " nodes: n%d", i);
+		sw_buf_addf(&image_text, " nodes: n%d", i);
 	}
-	create_object(sw_buf_str(&image));
+	create_object(sw_buf_str(&image_text));
 	explain_reply = fetch_reply("ann", "Explain", explain_request);
 	find_reply = fetch_reply("2", "Find", find_request);
-	end_file();
+	stop_manager();
 	assert_int_equal(explain_reply->n_running, 100);
 	assert_string_equal(explain_reply->lines[0], "service web: 101 of 101 tasks running");
 	assert_int_equal(find_reply->n_peers, 64);
@@ -736,7 +740,7 @@ static void too_many_images_and_unknown_object_kinds_are_refused(void **state)
 	Pb__ListRequest list_request = PB__LIST_REQUEST__INIT;
 
 	(void)state;
-	begin_file("");
+	start_manager("");
 	for (size_t n = 1000; n <= 1001; n++) {
 		sw_automsg Pb__ImageResolveReply *reply = NULL;
 
@@ -752,25 +756,28 @@ static void too_many_images_and_unknown_object_kinds_are_refused(void **state)
 	assert_null(fetch_reply("ann", "List", &list_request));
 	assert_non_null(strstr(sw_buf_str(&fixture.replies), "SW_EINVAL no such kind of object"));
 	sw_buf_reset(&fixture.replies);
-	end_file();
+	stop_manager();
 }
 
 static void viewers_are_read_only(void **state)
 {
 	const struct rpc_method *const tables[] = {control_methods, control_task_methods,
 						   control_image_methods};
-	sw_auto(sw_buf) struct sw_buf allowed = SW_BUF_INIT(4096);
+	sw_auto(sw_buf) struct sw_buf viewer_methods = SW_BUF_INIT(4096);
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(tables); i++)
 		for (const struct rpc_method *m = tables[i]; m->path != NULL; m++)
 			if ((m->roles & RPC_ROLE_VIEWER) != 0)
-				sw_buf_adds(&allowed, strrchr(m->path, '/'));
-	assert_string_equal(allowed.data,
+				sw_buf_adds(&viewer_methods, strrchr(m->path, '/'));
+	assert_string_equal(viewer_methods.data,
 			    "/ClusterGet/List/Watch/Overview/Explain/Quorum/ServiceLogs/Usage");
 }
 
-/* Starts the fake agent. It serves proto/peer.proto and the calls that managers forward to it. */
+/*
+ * Starts the fake agent. It answers Peer calls (proto/peer.proto) and the control calls that
+ * managers forward to it.
+ */
 static void start_agent(void)
 {
 	static const struct rpc_method methods[] = {
@@ -793,24 +800,24 @@ static void start_agent(void)
 		{CONTROL_PATH "NodeBuild", &pb__build_request__descriptor,
 		 &pb__build_event__descriptor, RPC_BIDI},
 	};
-	static struct rpc_method served[SW_COUNT(methods)][2];
-	static struct canned_method args[SW_COUNT(methods)];
+	static struct rpc_method method_lists[SW_COUNT(methods)][2];
+	static struct canned_method handler_args[SW_COUNT(methods)];
 	static struct rpc_table tables[SW_COUNT(methods) + 1];
 	const struct rpc_server_options options = {.tables = tables};
-	struct rpc_tls *tls = new_tls("1node10000000", PKI_OU_WORKER);
+	struct rpc_tls *tls = new_tls_credentials("1node10000000", PKI_OU_WORKER);
 	sw_autofree char *address = sw_asprintf(AGENT_IP ":%d", AGENT_PORT);
 	struct sw_error err;
 
 	fixture.canned = sw_new(struct canned);
 	for (size_t i = 0; i < SW_COUNT(methods); i++) {
-		served[i][0] = methods[i];
-		served[i][0].roles = RPC_ROLE_MANAGER | RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL;
-		served[i][0].handle = canned_handle;
-		args[i] = (struct canned_method){fixture.canned, &served[i][0], NULL};
-		tables[i] = (struct rpc_table){served[i], &args[i]};
+		method_lists[i][0] = methods[i];
+		method_lists[i][0].roles = RPC_ROLE_MANAGER | RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL;
+		method_lists[i][0].handle = canned_handle;
+		handler_args[i] = (struct canned_method){fixture.canned, &method_lists[i][0], NULL};
+		tables[i] = (struct rpc_table){method_lists[i], &handler_args[i]};
 	}
-	fixture.agent = rpc_server_new(&fixture.loop, &options);
-	assert_int_equal(rpc_server_listen_tls(fixture.agent, address, tls, &err), 0);
+	fixture.agent_server = rpc_server_new(&fixture.loop, &options);
+	assert_int_equal(rpc_server_listen_tls(fixture.agent_server, address, tls, &err), 0);
 	rpc_tls_unref(tls);
 }
 
@@ -832,7 +839,7 @@ static int teardown(void **state)
 {
 	(void)state;
 	fixture.n_handles_closed = 0;
-	rpc_server_close(fixture.agent, 0, handle_on_closed, NULL);
+	rpc_server_close(fixture.agent_server, 0, handle_on_closed, NULL);
 	run_until_closed(1);
 	uv_run(&fixture.loop, UV_RUN_DEFAULT);
 	uv_loop_close(&fixture.loop);
@@ -859,20 +866,20 @@ static void a_list_that_spans_many_pages_contains_each_object_once(void **state)
 	sw_autofree char *address = sw_asprintf("unix:%s", fixture.socket_path);
 	struct rpc_channel *channel;
 	struct rpc_stream *s;
-	size_t n = 0;
+	size_t n_objects = 0;
 
 	(void)state;
-	begin_file("");
-	create_events(1, MANY_EVENTS, 0);
+	start_manager("");
+	create_events(1, N_EVENTS, 0);
 	channel = rpc_channel_new(&fixture.loop, &(struct rpc_channel_options){.address = address});
-	s = rpc_call(channel, find_method("List"), 5 * TIMEOUT_MS, &ops, &n);
+	s = rpc_call(channel, find_method("List"), 5 * TIMEOUT_MS, &ops, &n_objects);
 	assert_true(rpc_stream_send(s, &request->base));
 	rpc_stream_half_close(s);
 	for (fixture.n_calls_ended = 0; fixture.n_calls_ended == 0;)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, NULL, NULL);
-	end_file();
-	assert_int_equal(n, MANY_EVENTS);
+	stop_manager();
+	assert_int_equal(n_objects, N_EVENTS);
 }
 
 int main(void)

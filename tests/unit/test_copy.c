@@ -1,7 +1,8 @@
 // links: copy
 /*
- * Tests packing files into a tar stream and unpacking such streams, including malicious ones.
- * copy_in and copy_out may change the working folder, so the tests restore it after each call.
+ * Tests copy_out, which packs files into a tar stream, and copy_in, which unpacks a stream that may
+ * be malicious. Both functions may change the working folder, so the tests restore it after each
+ * call.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -30,9 +31,9 @@ struct entry {
 };
 
 /*
- * Creates the test's folder and makes it the working folder. It has two subfolders: "in" is the
- * destination of copies, and "outside" is a place that they must never write to. Sets *state to the
- * folder's path.
+ * Creates the test's folder and makes it the working folder. Sets *state to the folder's path. The
+ * folder has two subfolders: "in" is the destination of every copy, and "outside" holds source
+ * files and must never be written to by a copy.
  */
 static int setup(void **state)
 {
@@ -118,8 +119,8 @@ static void malicious_archives_are_refused(void **state)
 	}
 }
 
-/* A link in the destination may have been planted by an earlier copy from the container. */
-static void existing_links_are_not_followed(void **state)
+/* A container may have planted a symlink in the destination during an earlier copy. */
+static void existing_symlinks_are_not_followed(void **state)
 {
 	static const struct entry entries[] = {{"top", AE_IFDIR, NULL, false},
 					       {"top/x", AE_IFREG, NULL, false}};
@@ -138,7 +139,7 @@ static void files_survive_a_round_trip(void **state)
 	sw_autofree char *dest = sw_asprintf("%s/in/copy", (char *)*state);
 	sw_autofree char *text = NULL;
 	struct sw_error err = {0};
-	struct stat first, second;
+	struct stat st, other_st;
 	int fd;
 
 	assert_int_equal(mkdir("outside/deep", 0751), 0);
@@ -154,18 +155,18 @@ static void files_survive_a_round_trip(void **state)
 	assert_int_equal(chdir(dest), 0);
 	assert_int_equal(sw_read_file("deep/f", 10, &text, NULL, &err), 0);
 	assert_string_equal(text, "text");
-	assert_int_equal(stat("twin", &first) | stat("deep/f", &second), 0);
-	assert_true(first.st_ino == second.st_ino && (first.st_mode & 0777) == 0640);
-	assert_int_equal(lstat("l", &first), 0);
-	assert_true(S_ISLNK(first.st_mode));
+	assert_int_equal(stat("twin", &st) | stat("deep/f", &other_st), 0);
+	assert_true(st.st_ino == other_st.st_ino && (st.st_mode & 0777) == 0640);
+	assert_int_equal(lstat("l", &st), 0);
+	assert_true(S_ISLNK(st.st_mode));
 }
 
-static void each_source_and_destination_follows_the_rules_of_cp(void **state)
+static void sources_and_destinations_are_interpreted_as_in_cp(void **state)
 {
 	static const struct {
 		const char *source, *dest;
 		const char *error; /* a part of the message, or NULL if the copy must succeed */
-		const char *check; /* a shell command */
+		const char *check_command; /* a shell command that must succeed after the copy */
 	} rows[] = {
 		{"outside/f", "in/new/", "in/new/: no such folder", "test ! -e in/new"},
 		{"outside/f", "in/new/.", "not a valid file name", "test ! -e in/new"},
@@ -188,12 +189,12 @@ static void each_source_and_destination_follows_the_rules_of_cp(void **state)
 		assert_int_equal(copy_in(fd, rows[i].source, rows[i].dest, false, &err) != 0,
 				 rows[i].error != NULL);
 		assert_non_null(strstr(err.msg, rows[i].error ?: ""));
-		assert_int_equal(chdir(*state) ?: system(rows[i].check), 0);
+		assert_int_equal(chdir(*state) ?: system(rows[i].check_command), 0);
 	}
 }
 
-/* The "top name" is the name of the archive's top-level entry. */
-static void the_top_name_is_the_last_component_or_a_dot(void **state)
+/* The "top name" is the name of the archive's top-level entry. Each row is {path, top name}. */
+static void the_top_name_is_the_last_path_component_or_a_dot(void **state)
 {
 	static const char *const rows[][2] = {{"/a/b//", "b"}, {"a.", "a."}, {"a/.", "."},
 					      {"/.", "."},     {"//", "."},  {".", "."},
@@ -266,7 +267,7 @@ static void an_empty_stream_is_an_error(void **state)
 	assert_int_equal(copy_in(fd, "/top", dest, false, &err), SW_ENOTFOUND);
 }
 
-/* The stream comes from a node, which must not be able to choose the name of the local copy. */
+/* A remote node sends the stream, and must not be able to choose the name of the local copy. */
 static void the_requested_path_determines_the_local_name(void **state)
 {
 	static const struct {
@@ -297,12 +298,13 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(malicious_archives_are_refused, setup, teardown),
-		cmocka_unit_test_setup_teardown(existing_links_are_not_followed, setup, teardown),
-		cmocka_unit_test_setup_teardown(files_survive_a_round_trip, setup, teardown),
-		cmocka_unit_test_setup_teardown(each_source_and_destination_follows_the_rules_of_cp,
-						setup, teardown),
-		cmocka_unit_test_setup_teardown(the_top_name_is_the_last_component_or_a_dot, setup,
+		cmocka_unit_test_setup_teardown(existing_symlinks_are_not_followed, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(files_survive_a_round_trip, setup, teardown),
+		cmocka_unit_test_setup_teardown(sources_and_destinations_are_interpreted_as_in_cp,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(the_top_name_is_the_last_path_component_or_a_dot,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_missing_source_and_a_broken_stream_are_reported,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(an_empty_stream_is_an_error, setup, teardown),

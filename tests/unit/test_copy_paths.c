@@ -1,9 +1,16 @@
 // links: base
 // runs: swarm-tar
 /*
- * Checks that cp follows Docker's rules for each kind of source and destination. Both ends of a
- * copy run swarm-tar, which treats the folder open on descriptor 3 as its root. That folder is "a"
- * for the source and "b" for the destination.
+ * Checks that copying to and from containers follows the rules of `docker cp` for each kind of
+ * source and destination. Both ends of a copy run the swarm-tar program, which gets its root folder
+ * as descriptor 3. The root is "a" for the source and "b" for the destination. swarm-tar takes a
+ * mode and a path:
+ *
+ *     out PATH        writes PATH to stdout as a tar stream
+ *     follow PATH     does the same, but follows PATH if it is a symlink
+ *     in PATH         unpacks such a stream from stdin to PATH
+ *     extract PATH    unpacks any tar archive into the folder PATH
+ *     stat PATH       prints the mode, size, mtime and link target of PATH
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -23,8 +30,8 @@
 static void copies_arrive_where_docker_puts_them(void **state)
 {
 	static const struct {
-		const char *from, *to; /* swarm-tar's arguments at each end */
-		const char *check;     /* a shell command, or NULL if the copy must fail */
+		const char *source_args, *dest_args; /* swarm-tar's arguments at each end */
+		const char *check_command; /* verifies the result; NULL if the copy must fail */
 	} rows[] = {
 		{"out /d/f", "in /new", "cmp a/d/f b/new"},
 		{"out /d/f", "in /dir", "cmp a/d/f b/dir/f"},
@@ -56,15 +63,15 @@ static void copies_arrive_where_docker_puts_them(void **state)
 				"truncate -s 100k a/d/sparse && echo x >>a/d/sparse"),
 			 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *script =
-			sw_asprintf("rm -rf b && mkdir -p b/dir && : >b/file && '%s' %s 3<a >tar "
-				    "&& %s '%s' %s 3<b <tar && %s",
-				    program, rows[i].from, rows[i].check != NULL ? "" : "!",
-				    program, rows[i].to, rows[i].check ?: "true");
+		sw_autofree char *script = sw_asprintf(
+			"rm -rf b && mkdir -p b/dir && : >b/file && '%s' %s 3<a >tar "
+			"&& %s '%s' %s 3<b <tar && %s",
+			program, rows[i].source_args, rows[i].check_command != NULL ? "" : "!",
+			program, rows[i].dest_args, rows[i].check_command ?: "true");
 
 		if (system(script) != 0)
-			fail_msg("wrong result for \"%s\" followed by \"%s\"", rows[i].from,
-				 rows[i].to);
+			fail_msg("wrong result for \"%s\" followed by \"%s\"", rows[i].source_args,
+				 rows[i].dest_args);
 	}
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }

@@ -1,16 +1,21 @@
 // links: consensus
 /*
- * Feeds frames to a single consensus core and checks its replies. The tests cover hostile and late
- * frames, and those guards (S1, S2, …) in manager/consensus/guards.c that simulated clusters never
- * trigger.
+ * Feeds Raft messages (frames) to a single consensus core and checks its replies. The core is the
+ * Raft logic of one member, without disk or network I/O. In the comments, "we" means that member.
  *
- * The fixture, `w`, is in core_world.h. ENTRIES lists log entries as {term, NULL} for a command, or
- * {term, roles} for a configuration. `roles` has one character per member, starting with ID 1: "V"
- * for a voter, "s" for a standby, and "-" for an unused ID. The most common calls are:
+ * The tests cover hostile frames and late frames. They also cover guards that the cluster
+ * simulations never trigger. Guards are workarounds for flaws in libraft, numbered S1, S2 and so on
+ * (see manager/consensus/guards.c).
+ *
+ * The fixture, `w`, is in core_world.h. ENTRIES lists log entries: {term, NULL} is an ordinary
+ * entry, and {term, roles} is a configuration. `roles` has one character per member, starting with
+ * ID 1: "V" for a voter, "s" for a standby, and "-" for an unused ID. The most common calls are:
  *
  *     start_core(own ID, term, entries on disk)
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
  *     receive_rejection(sender, rejected index, sender's last index)
+ *     become_leader(peer that votes for us)
+ *     advance_with_acks(follower that keeps answering, milliseconds)
  */
 #include "tests/unit/core_world.h"
 
@@ -23,9 +28,9 @@ static void receive_removal_notice(uint64_t from, uint64_t term, uint64_t conf_i
 }
 
 /*
- * The leader is lost before this member's addition is committed. The member asks the new leader
- * whether it is still a member, and gets a removal notice. It must ignore the notice and wait to be
- * added again.
+ * The leader fails before it can commit the entry that adds this member. The member asks the new
+ * leader whether it is still a member, and gets a removal notice. It must ignore the notice and
+ * wait to be added again.
  */
 static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 {
@@ -36,10 +41,10 @@ static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 	receive_append(1, 2, 2, 2, 2, ENTRIES({2, "VVVs"}));
 	receive_append(2, 3, 2, 2, 2, ENTRIES({3, NULL}));
 	clear_sent();
-	advance(1000);
+	advance_clock(1000);
 	assert_true(find_sent_frame(2, CONS_FRAME_VOTE, NULL));
 	receive_removal_notice(2, 3, 5);
-	assert_string_equal(w.fatal.msg, "");
+	assert_string_equal(w.fatal_error.msg, "");
 	assert_false(cons_core_has_failed(w.core));
 	/* It can still be added. */
 	receive_append(2, 3, 3, 3, 4, ENTRIES({3, "VVVs"}));
@@ -52,7 +57,7 @@ static void a_removed_member_is_notified(void **state)
 	/* The notice reaches even a core that has just started and knows no commit index. */
 	start_core(3, 2, ENTRIES({1, "VVV"}, {2, NULL}));
 	receive_removal_notice(1, 2, 5);
-	assert_non_null(strstr(w.fatal.msg, "was removed from the cluster"));
+	assert_non_null(strstr(w.fatal_error.msg, "was removed from the cluster"));
 }
 
 /* ---- frames from peers ---- */
@@ -73,10 +78,10 @@ static struct cons_frame snapshot_frame(uint64_t term, uint64_t index,
 }
 
 /*
- * S1: by the time our answer arrives, the sender may have become the leader of our term. It must
- * not mistake the answer for a success.
+ * S1: by the time our reply arrives, the sender may have become the leader of our term. The sender
+ * must not conclude from the reply that we accepted the snapshot.
  */
-static void a_snapshot_from_an_older_leader_is_rejected(void **state)
+static void a_snapshot_from_a_former_leader_is_rejected(void **state)
 {
 	struct cons_frame f;
 	uint8_t conf[MAX_RAFT_CONF_SIZE];
@@ -116,7 +121,7 @@ static void the_log_on_disk_may_overlap_the_snapshot(void **state)
 	assert_null(cons_core_entry(w.core, 52));
 }
 
-static void an_append_from_an_older_leader_is_rejected_at_the_index_it_names(void **state)
+static void an_append_from_a_former_leader_is_rejected_at_its_prev_index(void **state)
 {
 	struct cons_frame f;
 
@@ -141,7 +146,7 @@ static void a_follower_with_a_short_log_reports_its_last_index(void **state)
 }
 
 /* S1: the sender would take a rejected_index of 0 to mean success. */
-static void an_append_from_an_older_leader_is_never_rejected_at_index_zero(void **state)
+static void an_append_from_a_former_leader_is_never_rejected_at_index_zero(void **state)
 {
 	struct cons_frame f;
 
@@ -180,17 +185,16 @@ static void an_entry_is_acknowledged_only_after_it_is_on_disk(void **state)
 }
 
 /*
- * S5: a follower that becomes the only member must begin a new term, because the current term may
- * already have had a leader.
+ * S5: the follower must not take over in the current term, which may already have had a leader.
  */
-static void the_last_voter_begins_a_new_term(void **state)
+static void a_follower_that_becomes_the_sole_voter_begins_a_new_term(void **state)
 {
 	(void)state;
 	start_core(1, 3, ENTRIES({1, "VV"}, {3, NULL}));
 	receive_append(2, 3, 2, 3, 2, ENTRIES({3, "V"}));
 	receive_append(2, 3, 3, 3, 3, NULL, 0);
 	assert_int_equal(cons_core_applied_index(w.core), 3);
-	advance(2000);
+	advance_clock(2000);
 	assert_true(cons_core_is_leader(w.core));
 	assert_int_equal(cons_core_term(w.core), 4);
 	assert_int_equal(w.term, 4);
@@ -298,8 +302,8 @@ static void a_late_vote_does_not_disturb_a_follower(void **state)
 }
 
 /*
- * S15: the connection to the leader breaks while its entries are being written. By the time they
- * can be acknowledged, no leader is known, so the recipient's ID would be 0.
+ * S15: the connection to the leader breaks while we are writing entries to disk. When the write
+ * completes, no leader is known, so the acknowledgement would be addressed to ID 0.
  */
 static void no_frame_is_sent_to_member_zero(void **state)
 {
@@ -321,7 +325,7 @@ static void a_lost_leader_is_replaced_at_once(void **state)
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	clear_sent();
 	cons_core_peer_lost(w.core, w.now_ms, 2);
-	advance(20);
+	advance_clock(20);
 	assert_true(find_sent_frame(3, CONS_FRAME_VOTE, NULL));
 }
 
@@ -340,7 +344,7 @@ static void a_conflicting_term_is_skipped_in_one_step(void **state)
 	assert_int_equal(f.append_result.last_index, 1);
 }
 
-/* No leader writes entries with decreasing terms, so the whole frame is rejected. */
+/* A correct leader never sends entries with decreasing terms, so the whole frame is rejected. */
 static void terms_never_decrease_in_a_log(void **state)
 {
 	(void)state;
@@ -353,7 +357,9 @@ static void terms_never_decrease_in_a_log(void **state)
 
 /* ---- the core as leader ---- */
 
-/* S7: until a voter has answered, the leader can't be sure that it has the latest configuration. */
+/*
+ * S7: the leader can't be sure that a voter has the latest configuration until that voter answers.
+ */
 static void membership_changes_wait_until_all_voters_are_up_to_date(void **state)
 {
 	uint64_t last_index;
@@ -380,8 +386,7 @@ static void advance_with_two_followers(uint64_t ms)
 }
 
 /*
- * S7: if the removal of each dead voter waited for the other one to answer, neither could ever be
- * removed.
+ * S7: if removing one dead voter required an answer from the other, neither could ever be removed.
  */
 static void two_dead_voters_do_not_block_each_others_removal(void **state)
 {
@@ -404,8 +409,8 @@ static void two_dead_voters_do_not_block_each_others_removal(void **state)
 }
 
 /*
- * S3: without this guard, libraft would record a configuration in the middle of a batch under the
- * wrong index, and never see it as committed.
+ * S3: a configuration arrives in the middle of a batch. Without this guard, libraft would record it
+ * under the wrong index and never consider it committed.
  */
 static void a_configuration_inside_a_batch_does_not_block_the_next_change(void **state)
 {
@@ -470,12 +475,12 @@ static void only_one_snapshot_is_sent_at_a_time(void **state)
 	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
 	advance_with_acks(2, 100);
-	assert_int_equal(w.snapshots_opened, 1);
+	assert_int_equal(w.n_snapshots_opened, 1);
 	for (int i = 0; i < 5; i++) {
 		receive_rejection(3, 100, 0);
 		advance_with_acks(2, 100);
 	}
-	assert_int_equal(w.snapshots_opened, 1);
+	assert_int_equal(w.n_snapshots_opened, 1);
 }
 
 /* S17: the follower receives the whole snapshot, but restarts before it can report success. */
@@ -489,12 +494,12 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
 	advance_with_acks(2, 100);
-	assert_int_equal(w.snapshots_opened, 1);
+	assert_int_equal(w.n_snapshots_opened, 1);
 	f.term = cons_core_term(w.core);
 	f.ack.index = 100;
 	f.ack.received_bytes = 10;
 	receive_frame(3, f);
-	/* A success from an earlier term says nothing about this transfer. */
+	/* A successful result from an earlier term says nothing about this transfer. */
 	f = (struct cons_frame){.type = CONS_FRAME_APPEND_RESULT, .term = 5};
 	f.append_result.last_index = 100;
 	receive_frame(3, f);
@@ -502,10 +507,10 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 		receive_rejection(3, cons_core_last_index(w.core), 0);
 		advance_with_acks(2, 100);
 	}
-	assert_int_equal(w.snapshots_opened, 2);
+	assert_int_equal(w.n_snapshots_opened, 2);
 }
 
-/* S11: a peer must not count as unreachable merely because nothing was sent to it for a while. */
+/* S11: a peer must not be considered unreachable just because we sent it nothing for a while. */
 static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 {
 	struct cons_frame f;
@@ -522,8 +527,8 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 }
 
 /*
- * S12: a sole voter promotes a second member. If it wrote that entry first and then crashed before
- * the new voter received it, no member could lead.
+ * S12: a sole voter promotes a second member. Suppose the leader wrote the promotion to its own
+ * disk first, and crashed before the new voter received it. Then no member could become the leader.
  */
 static void a_second_voter_writes_its_promotion_before_the_leader_does(void **state)
 {
@@ -531,13 +536,13 @@ static void a_second_voter_writes_its_promotion_before_the_leader_does(void **st
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "V"}));
-	advance(50);
+	advance_clock(50);
 	assert_true(cons_core_is_leader(w.core));
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
-	advance(50);
+	advance_clock(50);
 	last_index = cons_core_last_index(w.core);
 	receive_ack(2, last_index);
-	advance(50);
+	advance_clock(50);
 	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
 	assert_int_equal(w.last_written_index, last_index);
 	receive_ack(2, last_index + 1);
@@ -546,23 +551,23 @@ static void a_second_voter_writes_its_promotion_before_the_leader_does(void **st
 }
 
 /*
- * S12: the first voter has postponed writing the entry that promotes the second. When the second
- * voter becomes the leader, its log contains that entry, so the first must now write it along with
- * the later ones.
+ * S12: member 1 has delayed writing the entry that promotes member 2. Member 2 then becomes the
+ * leader with that entry in its log, so member 1 must now write the entry, along with any later
+ * ones.
  */
-static void a_held_promotion_is_written_when_the_second_voter_takes_over(void **state)
+static void a_delayed_promotion_is_written_when_the_second_voter_takes_over(void **state)
 {
 	uint64_t last_index, term;
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "V"}));
-	advance(50);
+	advance_clock(50);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
-	advance(50);
+	advance_clock(50);
 	last_index = cons_core_last_index(w.core);
 	term = cons_core_term(w.core);
 	receive_ack(2, last_index);
-	advance(50);
+	advance_clock(50);
 	assert_int_equal(w.last_written_index, last_index);
 	w.n_written = 0;
 	receive_append(2, term + 1, last_index + 1, term, last_index, ENTRIES({term + 1, NULL}));
@@ -570,7 +575,7 @@ static void a_held_promotion_is_written_when_the_second_voter_takes_over(void **
 	assert_int_equal(w.last_written_index, last_index + 2);
 }
 
-/* S12 also applies when the number of voters drops from two to one. */
+/* S12: when the number of voters drops from two to one, the leader must write the change first. */
 static void the_remaining_voter_writes_a_removal_before_sending_it(void **state)
 {
 	uint64_t last_index;
@@ -583,13 +588,13 @@ static void the_remaining_voter_writes_a_removal_before_sending_it(void **state)
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 2), 0);
 	w.slow_disk = true;
 	clear_sent();
-	advance(100);
+	advance_clock(100);
 	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
 	propose();
-	advance(100);
+	advance_clock(100);
 	assert_false(entry_was_sent(last_index + 1) || entry_was_sent(last_index + 2));
 	complete_disk_writes();
-	advance(100);
+	advance_clock(100);
 	assert_true(entry_was_sent(last_index + 1));
 }
 
@@ -615,7 +620,7 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	assert_int_equal(f.append.n, 1);
 }
 
-/* S16: entries of earlier terms may still match. */
+/* S16: our entries from earlier terms may still match the leader's log. */
 static void only_the_conflicting_term_is_skipped(void **state)
 {
 	struct cons_frame f;
@@ -641,16 +646,17 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_teardown(a_new_member_is_not_mistaken_for_a_removed_one, teardown),
 		cmocka_unit_test_teardown(a_removed_member_is_notified, teardown),
-		cmocka_unit_test_teardown(a_snapshot_from_an_older_leader_is_rejected, teardown),
+		cmocka_unit_test_teardown(a_snapshot_from_a_former_leader_is_rejected, teardown),
 		cmocka_unit_test_teardown(an_append_may_begin_before_our_snapshot, teardown),
 		cmocka_unit_test_teardown(the_log_on_disk_may_overlap_the_snapshot, teardown),
 		cmocka_unit_test_teardown(
-			an_append_from_an_older_leader_is_rejected_at_the_index_it_names, teardown),
+			an_append_from_a_former_leader_is_rejected_at_its_prev_index, teardown),
 		cmocka_unit_test_teardown(a_follower_with_a_short_log_reports_its_last_index,
 					  teardown),
 		cmocka_unit_test_teardown(an_entry_is_acknowledged_only_after_it_is_on_disk,
 					  teardown),
-		cmocka_unit_test_teardown(the_last_voter_begins_a_new_term, teardown),
+		cmocka_unit_test_teardown(a_follower_that_becomes_the_sole_voter_begins_a_new_term,
+					  teardown),
 		cmocka_unit_test_teardown(a_refused_pre_vote_carries_our_term, teardown),
 		cmocka_unit_test_teardown(a_log_must_begin_with_a_configuration, teardown),
 		cmocka_unit_test_teardown(an_undecodable_frame_does_not_make_its_sender_reachable,
@@ -680,9 +686,9 @@ int main(void)
 		cmocka_unit_test_teardown(a_late_rejection_does_not_stop_replication, teardown),
 		cmocka_unit_test_teardown(only_the_conflicting_term_is_skipped, teardown),
 		cmocka_unit_test_teardown(
-			an_append_from_an_older_leader_is_never_rejected_at_index_zero, teardown),
+			an_append_from_a_former_leader_is_never_rejected_at_index_zero, teardown),
 		cmocka_unit_test_teardown(
-			a_held_promotion_is_written_when_the_second_voter_takes_over, teardown),
+			a_delayed_promotion_is_written_when_the_second_voter_takes_over, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

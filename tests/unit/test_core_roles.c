@@ -105,10 +105,10 @@ static void nothing_is_sent_until_the_vote_is_on_disk(void **state)
 	w.term_write_fails = true;
 	assert_false(grants_vote(2, 6, 1, 1));
 	receive_append(2, 6, 1, 1, 1, NULL, 0);
-	advance(250);
+	advance_clock(250);
 	assert_int_equal(w.n_sent, 0);
 	w.term_write_fails = false;
-	advance(100);
+	advance_clock(100);
 	assert_true(last_sent(2, CONS_FRAME_VOTE_RESULT).vote_result.granted);
 	assert_int_equal(w.vote, 2);
 }
@@ -127,7 +127,7 @@ static void a_leader_that_cannot_write_a_new_term_suspends_all_work(void **state
 	complete_disk_writes();
 	cons_core_peer_lost(w.core, w.now_ms, 2);
 	assert_int_equal(ms_until_tick(), 100);
-	advance(1000);
+	advance_clock(1000);
 	assert_int_equal(w.n_sent, 0);
 	assert_int_equal(cons_core_applied_index(w.core), 2);
 	w.term_write_fails = false;
@@ -159,7 +159,7 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 	start_core(1, 5, ENTRIES({1, "VV"}));
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, "V"}));
 	w.term_write_fails = true;
-	advance(2000);
+	advance_clock(2000);
 	cons_core_tick(w.core, w.now_ms);
 	expect_not_leader(SW_ENOTLEADER);
 	assert_int_equal(cons_core_leader_id(w.core, NULL), 0);
@@ -183,7 +183,7 @@ static void a_sole_voter_restarts_libraft_only_after_its_writes_are_durable(void
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, "V"}));
 	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {2, 5}});
 	assert_int_equal(w.leader_id, 2);
-	advance(2000);
+	advance_clock(2000);
 	clear_sent();
 	receive_append(2, 5, 2, 5, 2, ENTRIES({5, NULL}));
 	cons_core_tick(w.core, w.now_ms);
@@ -204,9 +204,9 @@ static void a_partitioned_member_does_not_raise_its_term(void **state)
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}, {4, NULL}));
-	advance(399);
+	advance_clock(399);
 	assert_int_equal(w.n_sent, 0);
-	advance(3000);
+	advance_clock(3000);
 	f = last_sent(3, CONS_FRAME_VOTE);
 	assert_true(f.vote.pre_vote);
 	assert_int_equal(f.vote.candidate_id, 1);
@@ -247,12 +247,12 @@ static void a_handover_goes_to_the_named_voter_and_blocks_new_entries(void **sta
 	assert_int_equal(f.timeout_now.last_term, 6);
 	assert_int_equal(try_propose(), SW_ENOTLEADER);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
-	advance(50);
+	advance_clock(50);
 	assert_int_equal(cons_core_last_index(w.core), 2);
 	receive_append(3, 7, 2, 6, 2, NULL, 0);
 	assert_int_equal(w.change_status, SW_ENOTLEADER);
 	expect_not_leader(SW_ENOTLEADER);
-	assert_int_equal(w.fatal.code, 0);
+	assert_int_equal(w.fatal_error.code, 0);
 }
 
 static void heartbeat_and_election_timers_use_the_configured_intervals(void **state)
@@ -264,14 +264,14 @@ static void heartbeat_and_election_timers_use_the_configured_intervals(void **st
 	w.now_ms += ms_until_tick() - 1;
 	cons_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.n_sent, 0);
-	advance(1);
+	advance_clock(1);
 	assert_int_equal(w.n_sent, 2);
 	become_leader(2);
 	assert_int_equal(ms_until_tick(), 70);
 	clear_sent();
 	cons_core_tick(w.core, w.now_ms += 69);
 	assert_int_equal(w.n_sent, 0);
-	advance(1);
+	advance_clock(1);
 	assert_true(find_sent_frame(2, CONS_FRAME_APPEND, NULL));
 	assert_int_equal(ms_until_tick(), 70);
 }
@@ -299,7 +299,7 @@ static void a_standby_never_campaigns(void **state)
 	assert_string_equal(address, "m1");
 	clear_sent();
 	cons_core_peer_lost(w.core, w.now_ms, 1);
-	advance(100);
+	advance_clock(100);
 	cons_core_tick(w.core, w.now_ms += 5000);
 	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
 	assert_int_equal(w.n_sent, 0);
@@ -346,20 +346,20 @@ static void followers_take_turns_to_replace_a_lost_leader(void **state)
 	cons_core_peer_lost(w.core, w.now_ms, 2);
 	assert_int_equal(w.leader_id, 0);
 	clear_sent();
-	advance(34);
+	advance_clock(34);
 	assert_int_equal(w.n_sent, 0);
-	advance(1);
+	advance_clock(1);
 	assert_int_equal(w.n_sent, 2);
-	advance(350);
+	advance_clock(350);
 	assert_int_equal(w.n_sent, 4 * 2);
 	/* If the leader is lost again, there are another four attempts. */
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	cons_core_peer_lost(w.core, w.now_ms, 2);
 	clear_sent();
-	advance(34);
+	advance_clock(34);
 	cons_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.n_sent, 0);
-	advance(351);
+	advance_clock(351);
 	assert_int_equal(w.n_sent, 4 * 2);
 }
 
@@ -369,7 +369,7 @@ static void a_leader_that_reconnects_is_not_replaced(void **state)
 	start_as_follower();
 	cons_core_peer_lost(w.core, w.now_ms, 2);
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
-	advance(300);
+	advance_clock(300);
 	assert_false(find_sent_frame(0, CONS_FRAME_VOTE, NULL));
 }
 
@@ -378,9 +378,9 @@ static void a_stalled_follower_postpones_the_election_once(void **state)
 	(void)state;
 	start_as_follower();
 	w.now_ms += 5000;
-	advance(99);
+	advance_clock(99);
 	assert_int_equal(w.n_sent, 0);
-	advance(2);
+	advance_clock(2);
 	assert_true(find_sent_frame(0, CONS_FRAME_VOTE, NULL));
 }
 
@@ -388,11 +388,11 @@ static void a_leader_steps_down_if_peers_are_silent_but_not_if_it_stalls(void **
 {
 	(void)state;
 	start_as_leader("VVV");
-	advance(150);
+	advance_clock(150);
 	w.now_ms += 5000;
-	advance(1);
+	advance_clock(1);
 	assert_true(w.leading);
-	advance(1000);
+	advance_clock(1000);
 	assert_false(w.leading);
 }
 
@@ -552,8 +552,8 @@ static void a_log_that_differs_in_a_committed_entry_stops_the_member(void **stat
 	(void)state;
 	start_as_follower();
 	receive_append(2, 5, 1, 2, 1, NULL, 0);
-	assert_int_equal(w.fatal.code, SW_ECORRUPT);
-	assert_non_null(strstr(w.fatal.msg, "differs from the cluster's"));
+	assert_int_equal(w.fatal_error.code, SW_ECORRUPT);
+	assert_non_null(strstr(w.fatal_error.msg, "differs from the cluster's"));
 }
 
 static void a_member_that_has_stopped_does_nothing(void **state)
@@ -694,7 +694,7 @@ static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(voi
 	become_leader(2);
 	receive_rejection(3, 14, 13);
 	advance_with_acks(2, 100);
-	assert_int_equal(w.snapshots_opened, 0);
+	assert_int_equal(w.n_snapshots_opened, 0);
 	receive_rejection(3, 13, 10);
 	advance_with_acks(2, 100);
 	f = last_sent(3, CONS_FRAME_SNAPSHOT);
@@ -767,7 +767,7 @@ static void a_member_can_lead_right_after_installing_a_snapshot(void **state)
 	start_as_follower();
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
-	advance(800);
+	advance_clock(800);
 	f = last_sent(3, CONS_FRAME_VOTE);
 	assert_int_equal(f.vote.last_index, 50);
 	assert_int_equal(f.vote.last_term, 4);
@@ -883,7 +883,7 @@ static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
 	w.restore_fails = true;
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
-	assert_int_equal(w.fatal.code, SW_ECORRUPT);
+	assert_int_equal(w.fatal_error.code, SW_ECORRUPT);
 	assert_int_equal(cons_core_applied_index(w.core), 1);
 	assert_int_equal(cons_core_leader_id(w.core, NULL), 0);
 }
@@ -901,7 +901,7 @@ static void begin_snapshot_transfer(void)
 	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
 	advance_with_acks(2, 100);
-	assert_int_equal(w.snapshots_opened, 1);
+	assert_int_equal(w.n_snapshots_opened, 1);
 }
 
 /* Member 3 acknowledges part of a snapshot. Returns whether the core sends a chunk in reply. */
@@ -928,21 +928,21 @@ static void each_chunk_is_resent_until_it_is_acknowledged(void **state)
 	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.n, 2);
 	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.total_bytes, 10);
 	assert_false(ack_triggers_chunk(6, 100, 10));
-	assert_int_equal(w.snapshots_closed, 1);
+	assert_int_equal(w.n_snapshots_closed, 1);
 }
 
 static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void **state)
 {
 	(void)state;
 	begin_snapshot_transfer();
-	advance(7);
+	advance_clock(7);
 	assert_true(ack_triggers_chunk(6, 100, 4));
 	assert_string_equal(w.sent[0].address, "m3");
 	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.offset, 4);
 	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.n, 4);
 	clear_sent();
 	advance_with_acks(2, 380);
-	advance(19);
+	advance_clock(19);
 	assert_false(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL));
 	assert_int_equal(ms_until_tick(), 1);
 	assert_false(ack_triggers_chunk(6, 100, 0));
@@ -968,11 +968,11 @@ static void a_delivered_snapshot_is_not_resent_while_it_is_being_installed(void 
 	ack_triggers_chunk(6, 100, 10);
 	for (int i = 0; i < 20; i++)
 		reject_heartbeat();
-	assert_int_equal(w.snapshots_opened, 1);
+	assert_int_equal(w.n_snapshots_opened, 1);
 	w.snapshot_open_fails = true;
 	clear_sent();
 	reject_heartbeat();
-	assert_int_equal(w.snapshots_opened, 2);
+	assert_int_equal(w.n_snapshots_opened, 2);
 	assert_false(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL));
 	w.snapshot_open_fails = false;
 	reject_heartbeat();
@@ -989,7 +989,7 @@ static void two_members_receive_a_snapshot_at_the_same_time(void **state)
 	receive_rejection(3, 101, 0);
 	receive_rejection(4, 101, 0);
 	advance_with_acks(2, 100);
-	assert_int_equal(w.snapshots_opened, 2);
+	assert_int_equal(w.n_snapshots_opened, 2);
 	assert_true(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL) &&
 		    find_sent_frame(4, CONS_FRAME_SNAPSHOT, NULL));
 	assert_true(ack_triggers_chunk(6, 100, 4));
@@ -1006,7 +1006,7 @@ static void a_transfer_ends_when_its_receiver_is_removed(void **state)
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_with_acks(2, 1200);
 	assert_int_equal(w.change_status, 0);
-	assert_int_equal(w.snapshots_closed, 1);
+	assert_int_equal(w.n_snapshots_closed, 1);
 }
 
 static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
@@ -1022,7 +1022,7 @@ static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
 	complete_disk_writes();
 	assert_false(ack_triggers_chunk(6, 100, 4));
 	advance_with_acks(2, 100);
-	assert_int_equal(w.snapshots_closed, 1);
+	assert_int_equal(w.n_snapshots_closed, 1);
 	reject_heartbeat();
 	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.index, 102);
 }
@@ -1032,9 +1032,9 @@ static void a_transfer_ends_at_its_deadline(void **state)
 	(void)state;
 	begin_snapshot_transfer();
 	advance_with_acks(2, 2800);
-	assert_int_equal(w.snapshots_closed, 0);
+	assert_int_equal(w.n_snapshots_closed, 0);
 	advance_with_acks(2, 300);
-	assert_int_equal(w.snapshots_closed, 1);
+	assert_int_equal(w.n_snapshots_closed, 1);
 }
 
 static void a_transfer_ends_when_leadership_is_lost(void **state)
@@ -1042,7 +1042,7 @@ static void a_transfer_ends_when_leadership_is_lost(void **state)
 	(void)state;
 	begin_snapshot_transfer();
 	receive_append(2, 7, 102, 6, 102, NULL, 0);
-	assert_int_equal(w.snapshots_closed, 1);
+	assert_int_equal(w.n_snapshots_closed, 1);
 }
 
 /* ---- members ---- */
@@ -1088,10 +1088,10 @@ static void invalid_and_redundant_membership_changes_add_no_log_entry(void **sta
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, long_address + 1), SW_EPRECOND);
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), SW_EPRECOND);
-	advance(1);
+	advance_clock(1);
 	assert_int_equal(w.change_status, 0);
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 9), 0);
-	advance(1);
+	advance_clock(1);
 	assert_int_equal(w.change_status, SW_ENOTFOUND);
 	assert_int_equal(cons_core_last_index(w.core), 2);
 }
@@ -1137,7 +1137,7 @@ static void a_blocked_removal_is_polled_and_times_out_after_ten_seconds(void **s
 	assert_int_equal(ms_until_tick(), 20);
 	advance_with_append_replies(2, 9999);
 	assert_int_equal(w.change_status, -1);
-	advance(1);
+	advance_clock(1);
 	assert_int_equal(w.change_status, SW_ETIMEOUT);
 }
 
@@ -1153,7 +1153,7 @@ static void a_membership_change_whose_write_hangs_has_an_unknown_outcome(void **
 					: cons_core_remove_member(w.core, w.now_ms, 3),
 				 0);
 		for (int i = 0; i < 601 && w.change_status == -1; i++) {
-			advance(100);
+			advance_clock(100);
 			receive_ack(2, 2);
 			clear_sent();
 		}
@@ -1170,23 +1170,23 @@ static void a_promotion_waits_for_the_voters_but_not_for_other_standbys(void **s
 	receive_ack(4, 2);
 	receive_ack(3, 1);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
-	advance(10);
+	advance_clock(10);
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 5), SW_EPRECOND);
-	advance(50);
+	advance_clock(50);
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 4), SW_EPRECOND);
 	assert_int_equal(cons_core_last_index(w.core), 2);
 	receive_ack(3, 2);
-	advance(20);
+	advance_clock(20);
 	receive_ack(2, 3);
 	receive_ack(3, 3);
 	assert_int_equal(w.change_status, 0);
 	assert_true(get_member(4).voter);
 	/* The next change waits until every voter has received the promotion. */
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
-	advance(40);
+	advance_clock(40);
 	assert_int_equal(cons_core_last_index(w.core), 3);
 	receive_ack(4, 3);
-	advance(20);
+	advance_clock(20);
 	assert_true(entry_was_sent(4));
 	assert_int_equal(w.last_written_index, 4);
 }
@@ -1199,12 +1199,12 @@ static void a_membership_change_waits_for_the_barrier(void **state)
 	receive_frame(2,
 		      (struct cons_frame){CONS_FRAME_VOTE_RESULT, 6, .vote_result.granted = true});
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "moved"), 0);
-	advance(50);
+	advance_clock(50);
 	assert_int_equal(cons_core_last_index(w.core), 2);
 	assert_false(grants_vote(4, 9, 1, 1));
 	assert_false(find_sent_frame(4, CONS_FRAME_REMOVED, NULL));
 	receive_ack(2, 2);
-	advance(20);
+	advance_clock(20);
 	assert_int_equal(cons_core_last_index(w.core), 3);
 	/* An uncommitted configuration does not justify a removal notice either. */
 	assert_false(grants_vote(4, 9, 1, 1));
@@ -1217,7 +1217,7 @@ static void a_membership_change_ends_only_when_its_own_entry_is_applied(void **s
 	start_as_leader("VVV");
 	propose();
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
-	advance(1);
+	advance_clock(1);
 	receive_ack(2, 3);
 	assert_int_equal(w.change_status, -1);
 	receive_ack(2, 4);
@@ -1232,7 +1232,7 @@ static void a_live_voter_that_lags_does_not_block_its_own_removal(void **state)
 	receive_ack(3, 1);
 	w.slow_disk = true;
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
-	advance(1);
+	advance_clock(1);
 	assert_true(entry_was_sent(3));
 }
 
@@ -1241,10 +1241,10 @@ static void an_added_standby_is_promoted_without_delay(void **state)
 	(void)state;
 	start_as_leader("VV");
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
-	advance(1);
+	advance_clock(1);
 	receive_ack(3, 3);
 	receive_ack(2, 3);
-	advance(1);
+	advance_clock(1);
 	assert_int_equal(w.last_written_index, 4);
 }
 
@@ -1253,7 +1253,7 @@ static void a_new_address_in_a_group_of_two_is_written_at_once(void **state)
 	(void)state;
 	start_as_leader("VV");
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "moved"), 0);
-	advance(1);
+	advance_clock(1);
 	assert_int_equal(w.last_written_index, 3);
 	assert_true(entry_was_sent(3));
 }
@@ -1267,7 +1267,7 @@ static void begin_promotion(void)
 	start_core(1, 5, ENTRIES({1, "Vs"}));
 	receive_ack(2, 2);
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms += 7, 2, "m2"), 0);
-	advance(21);
+	advance_clock(21);
 	assert_int_equal(cons_core_last_index(w.core), 3);
 	assert_int_equal(w.last_written_index, 2);
 }
@@ -1278,9 +1278,9 @@ static void a_held_promotion_is_abandoned_after_two_seconds(void **state)
 	next_options.election_timeout_ms = 5000;
 	begin_promotion();
 	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
-	advance(1999);
+	advance_clock(1999);
 	assert_int_equal(w.change_status, -1);
-	advance(1);
+	advance_clock(1);
 	assert_int_equal(w.change_status, SW_EUNKNOWN);
 	assert_int_equal(w.term, 7);
 	assert_true(w.leading);
@@ -1343,7 +1343,7 @@ static void a_submitted_removal_has_an_unknown_outcome_if_leadership_is_lost(voi
 	(void)state;
 	start_as_leader("VVV");
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
-	advance(1500);
+	advance_clock(1500);
 	assert_int_equal(w.change_status, SW_EUNKNOWN);
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), SW_ENOTLEADER);
 }
@@ -1352,11 +1352,11 @@ static void a_sole_voter_leads_again_if_a_standby_vanishes_while_being_promoted(
 {
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "Vs"}));
-	advance(50);
+	advance_clock(50);
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 1), SW_EPRECOND);
 	receive_ack(2, cons_core_last_index(w.core));
 	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
-	advance(3000);
+	advance_clock(3000);
 	assert_int_equal(w.change_status, SW_EUNKNOWN);
 	assert_true(w.leading);
 	assert_false(get_member(2).voter);
@@ -1386,7 +1386,7 @@ static void an_excluded_member_checks_for_its_removal_once_per_timeout(void **st
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}, {4, "-VV"}));
-	advance(1);
+	advance_clock(1);
 	f = last_sent(3, CONS_FRAME_VOTE);
 	assert_true(f.vote.pre_vote);
 	assert_int_equal(f.vote.candidate_id, 1);
@@ -1395,7 +1395,7 @@ static void an_excluded_member_checks_for_its_removal_once_per_timeout(void **st
 	clear_sent();
 	cons_core_tick(w.core, w.now_ms += 399);
 	assert_int_equal(w.n_sent, 0);
-	advance(1);
+	advance_clock(1);
 	assert_int_equal(w.n_sent, 2);
 }
 
@@ -1406,10 +1406,10 @@ static void a_standby_accepts_a_removal_notice_only_if_its_addition_was_committe
 	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
 	receive_append(2, 5, 0, 0, 0, ENTRIES({1, "VV"}, {5, "VVs"}));
 	receive_frame(2, (struct cons_frame){CONS_FRAME_REMOVED, 5, .removed = {9}});
-	assert_int_equal(w.fatal.code, 0);
+	assert_int_equal(w.fatal_error.code, 0);
 	receive_append(2, 5, 2, 5, 2, NULL, 0);
 	receive_frame(2, (struct cons_frame){CONS_FRAME_REMOVED, 5, .removed = {9}});
-	assert_int_equal(w.fatal.code, SW_EREVOKED);
+	assert_int_equal(w.fatal_error.code, SW_EREVOKED);
 }
 
 static void a_member_ignores_an_old_notice_but_stops_once_its_removal_commits(void **state)
@@ -1418,9 +1418,9 @@ static void a_member_ignores_an_old_notice_but_stops_once_its_removal_commits(vo
 	start_as_follower();
 	receive_frame(2, (struct cons_frame){CONS_FRAME_REMOVED, 5, .removed = {1}});
 	receive_append(2, 5, 1, 1, 1, ENTRIES({5, "-VV"}));
-	assert_int_equal(w.fatal.code, 0);
+	assert_int_equal(w.fatal_error.code, 0);
 	receive_append(2, 5, 2, 5, 2, NULL, 0);
-	assert_int_equal(w.fatal.code, SW_EREVOKED);
+	assert_int_equal(w.fatal_error.code, SW_EREVOKED);
 }
 
 int main(void)
