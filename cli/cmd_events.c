@@ -134,7 +134,7 @@ static void events_on_message(const ProtobufCMessage *m, void *arg)
 		return;
 	row = event_to_row(watcher, e);
 	/* Add Docker's fields too, for the sake of templates such as {{.Actor.Attributes.name}}. */
-	json_object_update_missing_new(row, docker_event(e)
+	json_object_update_missing_new(row, docker_event_json(e)
 						    ?: json_pack("{s{sss{ss}}}", "Actor", "ID",
 								 sw_id(e->object_id).s,
 								 "Attributes", "name", e->name));

@@ -102,8 +102,8 @@ static int find_cluster_object(struct inspection *inspection, Pb__Kind kind, con
 		return rc;
 	const struct docker_view all_fields_view = view_with_all_fields(inspection);
 
-	*ret = (struct json_forms){docker_object(object, &inspection->view),
-				   docker_object(object, &all_fields_view)};
+	*ret = (struct json_forms){docker_object_json(object, &inspection->view),
+				   docker_object_json(object, &all_fields_view)};
 	if (kind == PB__KIND__KIND_NETWORK)
 		add_network_containers(inspection->cli, object, ret);
 	return 0;
@@ -125,9 +125,9 @@ static int find_container(struct cli *cli, const char *ref, struct json_forms *r
 	if (*reply->containers[0]->image_id != 0 &&
 	    (rc = host_get_image(cli, reply->containers[0]->image_id, &image, err)) != 0)
 		return rc;
-	ret->compact = docker_container(reply->containers[0], image, &v);
+	ret->compact = docker_container_json(reply->containers[0], image, &v);
 	v.include_unset = true;
-	ret->include_unset = docker_container(reply->containers[0], image, &v);
+	ret->include_unset = docker_container_json(reply->containers[0], image, &v);
 	return 0;
 }
 
@@ -295,8 +295,8 @@ int cmd_info_formatted(struct cli *cli, struct sw_error *err)
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER &&
 	    (rc = cmd_call(cli, METHOD_ClusterGet, &empty.base, &cluster, err)) == 0)
 		rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);
-	info = docker_info(host, images->n_images, nodes.n,
-			   &(struct docker_view){.cluster = cluster, .include_unset = true});
+	info = docker_info_json(host, images->n_images, nodes.n,
+				&(struct docker_view){.cluster = cluster, .include_unset = true});
 	if (rc != 0)
 		map_set_text(info, "Swarm.Error", err->msg);
 	return print_formatted(cli, info, err);
@@ -311,7 +311,7 @@ int cmd_version_formatted(struct cli *cli, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	version = json_pack("{s{ss}so}", "Client", "Version", SW_VERSION, "Server",
-			    docker_version(host));
+			    docker_version_json(host));
 	/* Docker's JSON says ApiVersion, but its templates say APIVersion. */
 	map_set_text(version, "Server.APIVersion", DOCKER_API_VERSION);
 	return print_formatted(cli, version, err);

@@ -46,7 +46,7 @@ int host_get_image(struct cli *cli, const char *ref, json_t **ret, struct sw_err
 
 	req.ref = (char *)ref;
 	if ((rc = cmd_call(cli, METHOD_ImageInspect, &req.base, &reply, err)) == 0)
-		*ret = docker_image(reply->json);
+		*ret = docker_image_json(reply->json);
 	return rc;
 }
 

@@ -66,7 +66,7 @@ static uint64_t request_age_ms(const struct request *r)
 void ask_retry_in(struct request *r, uint64_t delay_ms)
 {
 	ask_discard_last(r);
-	r->waiting = true;
+	r->is_waiting = true;
 	sw_timer_set(&r->timer, delay_ms);
 }
 
@@ -145,7 +145,7 @@ static void begin_call(struct request *r, enum cli_method method, const void *me
 	rpc_stream_half_close(a->stream);
 	sw_grow(r->answers, r->cap_answers, r->n_answers + 1);
 	r->answers[r->n_answers++] = a;
-	r->waiting = true;
+	r->is_waiting = true;
 }
 
 /*

@@ -166,8 +166,9 @@ void containers_inspect(struct request *r)
 
 	if (find_container(r, &found))
 		reply_json(r, 200,
-			   docker_container(found.info, get_container_image(r, found.info, images),
-					    &r->view));
+			   docker_container_json(found.info,
+						 get_container_image(r, found.info, images),
+						 &r->view));
 }
 
 static bool filter_allows_either(const struct request *r, const char *key, const char *a,

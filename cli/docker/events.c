@@ -102,7 +102,7 @@ static void flush_events(struct request *r)
 static void handle_event(struct request *r, const Pb__Event *e)
 {
 	struct events *state = r->state;
-	sw_autojson json_t *event = docker_event(e);
+	sw_autojson json_t *event = docker_event_json(e);
 
 	if (e->id != 0 && e->id <= state->last_event_id && state->replaying)
 		return;

@@ -35,7 +35,7 @@ static json_t *make_file_item(struct request *r, size_t i, const void *arg)
 {
 	const Pb__Secret *secret = (const Pb__Secret *)((const struct objects *)arg)->items[i];
 
-	return strchr(secret->spec->name, '~') == NULL ? docker_object(&secret->base, &r->view)
+	return strchr(secret->spec->name, '~') == NULL ? docker_object_json(&secret->base, &r->view)
 						       : NULL;
 }
 
@@ -51,7 +51,7 @@ void files_inspect(struct request *r)
 	const ProtobufCMessage *object = ask_object(r, requested_kind(r)->kind, r->name_in_path);
 
 	if (object != NULL)
-		reply_json(r, 200, docker_object(object, &r->view));
+		reply_json(r, 200, docker_object_json(object, &r->view));
 }
 
 void files_create(struct request *r)

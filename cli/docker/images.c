@@ -32,7 +32,7 @@ json_t *find_image(struct request *r, const char *name)
 {
 	const Pb__ImageInspectReply *reply = ask_about_image(r, METHOD_ImageInspect, name);
 
-	return reply != NULL ? docker_image(reply->json) : NULL;
+	return reply != NULL ? docker_image_json(reply->json) : NULL;
 }
 
 const Pb__ImageListReply *list_local_images(struct request *r)

@@ -30,7 +30,7 @@ static json_t *networks_by_name(struct request *r)
 		const Pb__Network *n = (const Pb__Network *)list.items[i];
 
 		if (!n->retired) /* a retired network was dropped from its stack */
-			json_object_set_new(all, n->spec->name, docker_network(n, &r->view));
+			json_object_set_new(all, n->spec->name, docker_network_json(n, &r->view));
 	}
 	return all;
 }
@@ -134,7 +134,7 @@ void networks_prune(struct request *r)
 
 	for (size_t i = 0; i < all.n && request_ok(r); i++) {
 		const Pb__Network *n = (const Pb__Network *)all.items[i];
-		sw_autojson json_t *network = docker_network(n, &r->view);
+		sw_autojson json_t *network = docker_network_json(n, &r->view);
 
 		if (!n->retired && n->created_ms < cutoff_ms && request_filters_match(r, network) &&
 		    ask_by_ref(r, METHOD_NetworkRemove, sw_id(n->id).s) != NULL)

@@ -12,7 +12,7 @@ static json_t *make_node_item(struct request *r, size_t i, const void *arg)
 
 	/* Docker's membership is "pending" or "accepted". Here, every node counts as accepted. */
 	return filters_allow(r->filters, "membership", FILTER_EQUAL, "accepted")
-		       ? docker_object(nodes->items[i], &r->view)
+		       ? docker_object_json(nodes->items[i], &r->view)
 		       : NULL;
 }
 
@@ -30,7 +30,7 @@ void nodes_inspect(struct request *r)
 
 	r->view.cluster = ask_cluster(r);
 	if (request_ok(r))
-		reply_json(r, 200, docker_node(n, &r->view));
+		reply_json(r, 200, docker_node_json(n, &r->view));
 }
 
 void nodes_update(struct request *r)

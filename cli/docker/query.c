@@ -215,7 +215,7 @@ json_t *query_decode_json_header(const char *header)
 	return text != NULL ? json_loadb(text, n, 0, NULL) : NULL;
 }
 
-/* As in Docker, an invalid header is unused_flag. */
+/* As in Docker, an invalid header is ignored. */
 int query_parse_registry_auth(const char *header, char **ret, struct sw_error *err)
 {
 	sw_autojson json_t *config = query_decode_json_header(header);

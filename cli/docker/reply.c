@@ -4,17 +4,16 @@
 #include <endian.h>
 
 /*
- * The charset is omitted because Docker's Go client shows the message in an error response only if
- * the content type is exactly this string.
+ * The charset is omitted on purpose. Docker's Go client ignores the message of an error response
+ * unless the content type is exactly "application/json".
  */
-#define JSON_TYPE "application/json"
+#define JSON_CONTENT_TYPE "application/json"
 
 enum { FRAME_STDOUT = 1, FRAME_STDERR, FRAME_ERROR };
 enum { MULTIPLEXED_API_MINOR = 42 }; /* API 1.42 added a content type for framed output */
 enum { ITEMS_PER_BATCH = 1000 };     /* items to write before yielding to other clients */
 /*
- * If a client stalls for this long while reading a list, it is disconnected so that the list can be
- * freed.
+ * A client that stops reading a list for this long is disconnected, so that the list can be freed.
  */
 enum { STALL_TIMEOUT_MS = 60000 };
 
@@ -36,7 +35,7 @@ void dockerd_reply_error(struct http_request *http, int status, const char *mess
 	sw_autofree char *text = encode_json(json_pack("{so}", "message", map_string(message)),
 					     false /* redact */, "", "\n");
 
-	http_reply(http, status, JSON_TYPE, text, strlen(text));
+	http_reply(http, status, JSON_CONTENT_TYPE, text, strlen(text));
 }
 
 void reply_json(struct request *r, int status, json_t *takes_json)
@@ -46,7 +45,7 @@ void reply_json(struct request *r, int status, json_t *takes_json)
 	if (!request_ok(r))
 		return;
 	r->finished = true;
-	http_reply(r->http, status, JSON_TYPE, text, strlen(text));
+	http_reply(r->http, status, JSON_CONTENT_TYPE, text, strlen(text));
 }
 
 void reply_empty(struct request *r, int status)
@@ -65,7 +64,7 @@ static int http_status_for(const struct request *r, int code)
 		{SW_ENOTLEADER, 503}, {SW_EUNAVAIL, 503}, {SW_ETIMEOUT, 503}, {SW_EFULL, 503},
 	};
 
-	if (code == SW_EPRECOND && (r->route->flags & ROUTE_CONFLICT) != 0)
+	if (code == SW_EPRECOND && (r->route->flags & ROUTE_PRECOND_409) != 0)
 		return 409;
 	for (size_t i = 0; i < SW_COUNT(statuses); i++)
 		if (statuses[i][0] == code)
@@ -81,7 +80,7 @@ static const char *content_type(const struct request *r)
 		return "application/vnd.docker.multiplexed-stream";
 	if (r->reply_format == REPLY_FRAMES || r->reply_format == REPLY_TERMINAL)
 		return "application/vnd.docker.raw-stream";
-	return r->reply_format == REPLY_TAR ? "application/x-tar" : JSON_TYPE;
+	return r->reply_format == REPLY_TAR ? "application/x-tar" : JSON_CONTENT_TYPE;
 }
 
 void reply_begin(struct request *r, enum reply_format format)
@@ -174,7 +173,7 @@ void reply_end(struct request *r, const struct sw_error *status)
 
 /* ---- lists ---- */
 
-struct listing {
+struct list_writer {
 	size_t n_items, next_index, n_written;
 	json_t *(*make_item)(struct request *r, size_t i, const void *arg);
 	max_align_t arg[];
@@ -182,7 +181,7 @@ struct listing {
 
 static void list_write_batch(struct request *r)
 {
-	struct listing *l = r->state;
+	struct list_writer *l = r->state;
 
 	for (int i = 0; i < ITEMS_PER_BATCH && l->next_index < l->n_items && !r->output_full; i++) {
 		sw_autojson json_t *j = l->make_item(r, l->next_index++, l->arg);
@@ -215,7 +214,7 @@ void reply_list(struct request *r, size_t n,
 {
 	static const struct request_callbacks callbacks = {.on_writable = list_write_batch,
 							   .on_timer = list_on_timer};
-	struct listing *l;
+	struct list_writer *l;
 
 	if (!request_ok(r))
 		return;

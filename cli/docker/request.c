@@ -6,16 +6,16 @@
 
 #include "base/clock.h"
 
-enum { REQUEST_BODY_MAX = 4 << 20 }; /* enough for the largest config in base64 */
+enum { REQUEST_BODY_BYTES_MAX = 4 << 20 }; /* enough for the largest config in base64 */
 /*
- * We stop reading from the HTTP client once this many bytes are queued on an RPC stream. That is
- * far below the stream's limit, so the next message always fits.
+ * We stop reading from the HTTP client once this many bytes are queued on an RPC stream. The
+ * stream's queue can hold far more than that, so the next message always fits.
  */
-enum { SEND_QUEUE_MAX = 128 * 1024 };
+enum { SEND_QUEUE_BYTES_MAX = 128 * 1024 };
 
 static const struct request_callbacks no_callbacks;
 
-/* ---- parameters ---- */
+/* ---- errors and parameters ---- */
 
 bool request_ignore_error(struct request *r, int code)
 {
@@ -140,7 +140,7 @@ void stream_send(struct request *r, const void *message)
 		return;
 	if (!rpc_stream_send(s, message)) {
 		rpc_stream_cancel(s);
-	} else if (rpc_stream_queued(s) > SEND_QUEUE_MAX) {
+	} else if (rpc_stream_queued(s) > SEND_QUEUE_BYTES_MAX) {
 		http_pause(r->http, true);
 		rpc_stream_notify_empty(s);
 	}
@@ -176,14 +176,14 @@ static void require_manager(struct request *r)
 void request_run(struct request *r)
 {
 	r->next_answer_index = 0;
-	r->waiting = false;
+	r->is_waiting = false;
 	r->err.code = 0;
 	r->view = (struct docker_view){0};
-	if ((r->route->flags & ROUTE_MANAGER) != 0)
+	if ((r->route->flags & ROUTE_MANAGER_ONLY) != 0)
 		require_manager(r);
 	if (request_ok(r))
 		r->route->handle(r);
-	if (!r->waiting && r->err.code != 0)
+	if (!r->is_waiting && r->err.code != 0)
 		reply_end(r, &r->err);
 }
 
@@ -196,8 +196,8 @@ static void request_on_timer(struct sw_timer *t)
 }
 
 /*
- * Content-Type is not checked, because clients don't always set it. Instead of an empty object,
- * they may send null or no body at all.
+ * Content-Type is not checked, because clients don't always set it. A body that is null or missing
+ * is treated as an empty object.
  */
 static void request_on_body(struct http_request *http, const char *body, size_t n, void *arg)
 {
@@ -304,8 +304,8 @@ void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only)
 				   &r->err);
 	if (rc != 0)
 		reply_end(r, &r->err);
-	else if ((r->route->flags & ROUTE_JSON) != 0)
-		http_read_body(http, REQUEST_BODY_MAX);
+	else if ((r->route->flags & ROUTE_JSON_BODY) != 0)
+		http_read_body(http, REQUEST_BODY_BYTES_MAX);
 	else
 		request_run(r);
 }

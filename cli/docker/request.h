@@ -10,12 +10,12 @@
  *	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name_in_path);
  *
  *	if (n != NULL)
- *		reply_json(r, 200, docker_node(n, &r->view));
+ *		reply_json(r, 200, docker_node_json(n, &r->view));
  *
- * Given the same answers, a handler must therefore make the same calls in the same order. It must
- * have no other side effects before its last `ask`. While a request is waiting, and after it has
- * failed, every `ask` returns NULL and every `reply` does nothing, so a single check after several
- * calls is enough. To report an error, a handler fills r->err.
+ * Given the same answers, a handler must therefore make the same calls in the same order. Apart
+ * from these calls, it must have no side effects before its last `ask`. While a request is waiting,
+ * and after it has failed, every `ask` returns NULL and every reply_* function does nothing, so a
+ * single check after several calls is enough. To report an error, a handler sets r->err.
  */
 #pragma once
 
@@ -77,7 +77,7 @@ struct request {
 	json_t *body;       /* an empty object if the request has no body */
 	json_t *filters;    /* the `filters` parameter, as parsed by filters_parse */
 	unsigned api_minor; /* 47 for API 1.47 */
-	bool read_only;     /* the request arrived on the read-only socket */
+	bool read_only;     /* arrived on the socket for read-only clients */
 	uint64_t start_ms;  /* on the loop's clock */
 	int64_t start_wall_ms;
 	struct docker_view view; /* related objects needed for conversions to and from JSON */
@@ -94,7 +94,7 @@ struct request {
 	struct answer **answers;
 	size_t n_answers, cap_answers;
 	size_t next_answer_index; /* in `answers`; reset whenever the handler runs again */
-	bool waiting;             /* for an answer or a retry timer */
+	bool is_waiting;          /* for an answer or a retry timer */
 	bool finished;            /* the response has ended */
 	struct sw_closer closer;
 };
@@ -104,7 +104,7 @@ struct request {
 /** Whether the handler may continue: the request is not waiting, finished or failed. */
 static inline bool request_ok(const struct request *r)
 {
-	return !r->waiting && !r->finished && r->err.code == 0;
+	return !r->is_waiting && !r->finished && r->err.code == 0;
 }
 
 /** Clears the error if it has this code; 0 matches any code. Returns whether it was cleared. */
@@ -157,8 +157,8 @@ void ask_discard_last(struct request *r);
 /** Discards the last answer, and runs the handler again after `delay_ms`. */
 void ask_retry_in(struct request *r, uint64_t delay_ms);
 /**
- * Like ask_retry_in, for polling. Once the request is two minutes old, it fails with a timeout.
- * `awaited` completes the message "timed out waiting for ...".
+ * Like ask_retry_in, but the delay grows over time, and the request fails once it is two minutes
+ * old. `awaited` completes the message "timed out waiting for ...".
  */
 void ask_poll_for(struct request *r, const char *awaited);
 
@@ -169,7 +169,7 @@ void ask_poll_for(struct request *r, const char *awaited);
 struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service_id);
 const void *ask_object(struct request *r, Pb__Kind kind, const char *ref);
 const Pb__ClusterReply *ask_cluster(struct request *r);
-/** Asks the agent about this node. The node's description is included only on request. */
+/** Asks the agent about this node. `with_description` adds details such as its platform. */
 const Pb__InfoReply *ask_host_info(struct request *r, bool with_description);
 bool ask_is_manager(struct request *r);
 /** Cancels the call in progress, and frees the answers. */

@@ -84,9 +84,13 @@ static const struct filter cache_prune_filters[] = {{"until"}, {0}};
 static const struct filter volume_prune_filters[] = {
 	{"label", "Labels", FILTER_LABEL}, {"all"}, {0}};
 
-#define MANAGER_JSON (ROUTE_MANAGER | ROUTE_JSON)
+#define MANAGER_ONLY_JSON_BODY (ROUTE_MANAGER_ONLY | ROUTE_JSON_BODY)
 
-/* The first matching row wins. */
+/*
+ * Each row is {method, path, handler, flags, filters}. The first matching row wins. ROUTE_SENSITIVE
+ * routes are refused on the read-only socket. ROUTE_PRECOND_409 routes report a failed precondition
+ * with status 409. The files_* handlers serve secrets and configs.
+ */
 static const struct route routes[] = {
 	{"GET", "/_ping", system_ping},
 	{"GET", "/version", system_version},
@@ -94,132 +98,134 @@ static const struct route routes[] = {
 	{"GET", "/events", events_follow, 0, event_filters},
 	{"GET", "/system/df", system_df},
 
-	{"GET", "/swarm", swarm_inspect, ROUTE_MANAGER},
-	{"POST", "/swarm/init", swarm_init, ROUTE_JSON},
-	{"POST", "/swarm/join", swarm_join, ROUTE_JSON},
+	{"GET", "/swarm", swarm_inspect, ROUTE_MANAGER_ONLY},
+	{"POST", "/swarm/init", swarm_init, ROUTE_JSON_BODY},
+	{"POST", "/swarm/join", swarm_join, ROUTE_JSON_BODY},
 	{"POST", "/swarm/leave", swarm_leave},
-	{"POST", "/swarm/update", swarm_update, MANAGER_JSON},
-	{"GET", "/swarm/unlockkey", swarm_get_unlock_key, ROUTE_MANAGER | ROUTE_PRIVATE},
-	{"POST", "/swarm/unlock", swarm_unlock, ROUTE_JSON},
+	{"POST", "/swarm/update", swarm_update, MANAGER_ONLY_JSON_BODY},
+	{"GET", "/swarm/unlockkey", swarm_get_unlock_key, ROUTE_MANAGER_ONLY | ROUTE_SENSITIVE},
+	{"POST", "/swarm/unlock", swarm_unlock, ROUTE_JSON_BODY},
 
-	{"GET", "/nodes", nodes_list, ROUTE_MANAGER, node_filters},
-	{"GET", "/nodes/*", nodes_inspect, ROUTE_MANAGER},
-	{"POST", "/nodes/*/update", nodes_update, MANAGER_JSON},
-	{"DELETE", "/nodes/*", nodes_remove, ROUTE_MANAGER},
+	{"GET", "/nodes", nodes_list, ROUTE_MANAGER_ONLY, node_filters},
+	{"GET", "/nodes/*", nodes_inspect, ROUTE_MANAGER_ONLY},
+	{"POST", "/nodes/*/update", nodes_update, MANAGER_ONLY_JSON_BODY},
+	{"DELETE", "/nodes/*", nodes_remove, ROUTE_MANAGER_ONLY},
 
-	{"GET", "/services", services_list, ROUTE_MANAGER, service_filters},
-	{"GET", "/services/*/logs", logs_stream_service, ROUTE_MANAGER},
-	{"GET", "/services/*", services_inspect, ROUTE_MANAGER},
-	{"POST", "/services/create", services_create, MANAGER_JSON},
-	{"POST", "/services/*/update", services_update, MANAGER_JSON},
-	{"DELETE", "/services/*", services_remove, ROUTE_MANAGER},
+	{"GET", "/services", services_list, ROUTE_MANAGER_ONLY, service_filters},
+	{"GET", "/services/*/logs", logs_stream_service, ROUTE_MANAGER_ONLY},
+	{"GET", "/services/*", services_inspect, ROUTE_MANAGER_ONLY},
+	{"POST", "/services/create", services_create, MANAGER_ONLY_JSON_BODY},
+	{"POST", "/services/*/update", services_update, MANAGER_ONLY_JSON_BODY},
+	{"DELETE", "/services/*", services_remove, ROUTE_MANAGER_ONLY},
 
-	{"GET", "/tasks", tasks_list, ROUTE_MANAGER, task_filters},
-	{"GET", "/tasks/*/logs", logs_stream_task, ROUTE_MANAGER},
-	{"GET", "/tasks/*", tasks_inspect, ROUTE_MANAGER},
+	{"GET", "/tasks", tasks_list, ROUTE_MANAGER_ONLY, task_filters},
+	{"GET", "/tasks/*/logs", logs_stream_task, ROUTE_MANAGER_ONLY},
+	{"GET", "/tasks/*", tasks_inspect, ROUTE_MANAGER_ONLY},
 
-	{"GET", "/secrets", files_list, ROUTE_MANAGER, secret_config_filters},
-	{"GET", "/secrets/*", files_inspect, ROUTE_MANAGER},
-	{"POST", "/secrets/create", files_create, MANAGER_JSON},
-	{"POST", "/secrets/*/update", files_update, MANAGER_JSON},
-	{"DELETE", "/secrets/*", files_remove, ROUTE_MANAGER},
+	{"GET", "/secrets", files_list, ROUTE_MANAGER_ONLY, secret_config_filters},
+	{"GET", "/secrets/*", files_inspect, ROUTE_MANAGER_ONLY},
+	{"POST", "/secrets/create", files_create, MANAGER_ONLY_JSON_BODY},
+	{"POST", "/secrets/*/update", files_update, MANAGER_ONLY_JSON_BODY},
+	{"DELETE", "/secrets/*", files_remove, ROUTE_MANAGER_ONLY},
 
-	{"GET", "/configs", files_list, ROUTE_MANAGER, secret_config_filters},
-	{"GET", "/configs/*", files_inspect, ROUTE_MANAGER},
-	{"POST", "/configs/create", files_create, MANAGER_JSON},
-	{"POST", "/configs/*/update", files_update, MANAGER_JSON},
-	{"DELETE", "/configs/*", files_remove, ROUTE_MANAGER},
+	{"GET", "/configs", files_list, ROUTE_MANAGER_ONLY, secret_config_filters},
+	{"GET", "/configs/*", files_inspect, ROUTE_MANAGER_ONLY},
+	{"POST", "/configs/create", files_create, MANAGER_ONLY_JSON_BODY},
+	{"POST", "/configs/*/update", files_update, MANAGER_ONLY_JSON_BODY},
+	{"DELETE", "/configs/*", files_remove, ROUTE_MANAGER_ONLY},
 
 	{"GET", "/networks", networks_list, 0, network_filters},
 	{"GET", "/networks/", networks_list, 0, network_filters},
 	{"GET", "/networks/*", networks_inspect},
-	{"POST", "/networks/create", networks_create, MANAGER_JSON},
+	{"POST", "/networks/create", networks_create, MANAGER_ONLY_JSON_BODY},
 	{"POST", "/networks/prune", networks_prune, 0, prune_filters},
 	{"POST", "/networks/*",
-	 .refusal = "set a container's networks when you create it, "
-		    "or use docker service update --network-add"},
-	{"DELETE", "/networks/*", networks_remove, ROUTE_MANAGER},
+	 .refusal_hint = "set a container's networks when you create it, "
+			 "or use docker service update --network-add"},
+	{"DELETE", "/networks/*", networks_remove, ROUTE_MANAGER_ONLY},
 
 	{"GET", "/volumes", volumes_list, 0, volume_filters},
 	{"GET", "/volumes/*", volumes_inspect},
-	{"POST", "/volumes/create", volumes_create, MANAGER_JSON},
+	{"POST", "/volumes/create", volumes_create, MANAGER_ONLY_JSON_BODY},
 	{"POST", "/volumes/prune", volumes_prune, 0, volume_prune_filters},
-	{"PUT", "/volumes/*", .refusal = "volumes can't be updated; create a new one"},
-	{"DELETE", "/volumes/*", volumes_remove, ROUTE_CONFLICT},
+	{"PUT", "/volumes/*", .refusal_hint = "volumes can't be updated; create a new one"},
+	{"DELETE", "/volumes/*", volumes_remove, ROUTE_PRECOND_409},
 
 	{"GET", "/images/json", images_list, 0, image_filters},
-	{"GET", "/images/search", .refusal = "search on the registry's website"},
-	{"GET", "/images/get", images_save, ROUTE_PRIVATE},
-	{"GET", "/images/*/get", images_save, ROUTE_PRIVATE},
+	{"GET", "/images/search", .refusal_hint = "search on the registry's website"},
+	{"GET", "/images/get", images_save, ROUTE_SENSITIVE},
+	{"GET", "/images/*/get", images_save, ROUTE_SENSITIVE},
 	{"GET", "/images/*/json", images_inspect},
-	{"GET", "/images/*/history", images_history, ROUTE_PRIVATE},
+	{"GET", "/images/*/history", images_history, ROUTE_SENSITIVE},
 	{"POST", "/images/create", registry_pull},
 	{"POST", "/images/load", images_load},
 	{"POST", "/images/prune", images_prune, 0, image_prune_filters},
 	{"POST", "/images/*/tag", images_tag},
-	{"POST", "/images/*/push", registry_push, ROUTE_JSON},
-	{"DELETE", "/images/*", images_remove, ROUTE_CONFLICT},
-	{"POST", "/auth", registry_login, ROUTE_JSON},
-	{"GET", "/distribution/*/json", registry_resolve, ROUTE_MANAGER | ROUTE_PRIVATE},
+	{"POST", "/images/*/push", registry_push, ROUTE_JSON_BODY},
+	{"DELETE", "/images/*", images_remove, ROUTE_PRECOND_409},
+	{"POST", "/auth", registry_login, ROUTE_JSON_BODY},
+	{"GET", "/distribution/*/json", registry_resolve, ROUTE_MANAGER_ONLY | ROUTE_SENSITIVE},
 	{"POST", "/build", builder_start},
 	{"POST", "/build/prune", images_prune_cache, 0, cache_prune_filters},
-	{"POST", "/build/cancel", .refusal = "to cancel a build, close its connection"},
-	{"POST", "/session", .refusal = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
-	{"POST", "/grpc", .refusal = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
-	{"POST", "/commit", .refusal = "build the image from a Dockerfile"},
+	{"POST", "/build/cancel", .refusal_hint = "to cancel a build, close its connection"},
+	{"POST", "/session", .refusal_hint = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
+	{"POST", "/grpc", .refusal_hint = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
+	{"POST", "/commit", .refusal_hint = "build the image from a Dockerfile"},
 
 	{"GET", "/containers/json", containers_list, 0, container_filters},
 	{"GET", "/containers/*/json", containers_inspect},
 	{"GET", "/containers/*/logs", logs_stream_container},
-	{"GET", "/containers/*/stats", stats_send_usage, ROUTE_CONFLICT},
-	{"GET", "/containers/*/top", stats_top, ROUTE_CONFLICT},
-	{"GET", "/containers/*/archive", archive_get, ROUTE_PRIVATE | ROUTE_CONFLICT},
-	{"PUT", "/containers/*/archive", archive_put, ROUTE_CONFLICT},
-	{"POST", "/containers/create", containers_create, MANAGER_JSON},
+	{"GET", "/containers/*/stats", stats_send_usage, ROUTE_PRECOND_409},
+	{"GET", "/containers/*/top", stats_top, ROUTE_PRECOND_409},
+	{"GET", "/containers/*/archive", archive_get, ROUTE_SENSITIVE | ROUTE_PRECOND_409},
+	{"PUT", "/containers/*/archive", archive_put, ROUTE_PRECOND_409},
+	{"POST", "/containers/create", containers_create, MANAGER_ONLY_JSON_BODY},
 	{"POST", "/containers/prune", containers_prune, 0, prune_filters},
-	{"POST", "/containers/*/start", containers_start, ROUTE_JSON | ROUTE_CONFLICT},
-	{"POST", "/containers/*/stop", containers_stop, ROUTE_CONFLICT},
-	{"POST", "/containers/*/restart", containers_restart, ROUTE_CONFLICT},
-	{"POST", "/containers/*/kill", containers_kill, ROUTE_CONFLICT},
-	{"POST", "/containers/*/resize", containers_resize, ROUTE_CONFLICT},
-	{"POST", "/containers/*/wait", containers_wait, ROUTE_CONFLICT},
-	{"POST", "/containers/*/attach", exec_attach, ROUTE_CONFLICT},
-	{"POST", "/containers/*/exec", exec_create, ROUTE_JSON | ROUTE_CONFLICT},
-	{"GET", "/containers/*/attach/ws", .refusal = "use POST /containers/ID/attach"},
-	{"GET", "/containers/*/export", .refusal = "use docker cp CONTAINER:/ -"},
+	{"POST", "/containers/*/start", containers_start, ROUTE_JSON_BODY | ROUTE_PRECOND_409},
+	{"POST", "/containers/*/stop", containers_stop, ROUTE_PRECOND_409},
+	{"POST", "/containers/*/restart", containers_restart, ROUTE_PRECOND_409},
+	{"POST", "/containers/*/kill", containers_kill, ROUTE_PRECOND_409},
+	{"POST", "/containers/*/resize", containers_resize, ROUTE_PRECOND_409},
+	{"POST", "/containers/*/wait", containers_wait, ROUTE_PRECOND_409},
+	{"POST", "/containers/*/attach", exec_attach, ROUTE_PRECOND_409},
+	{"POST", "/containers/*/exec", exec_create, ROUTE_JSON_BODY | ROUTE_PRECOND_409},
+	{"GET", "/containers/*/attach/ws", .refusal_hint = "use POST /containers/ID/attach"},
+	{"GET", "/containers/*/export", .refusal_hint = "use docker cp CONTAINER:/ -"},
 	{"GET", "/containers/*/changes",
-	 .refusal = "use docker exec to list the container's files"},
-	{"POST", "/containers/*/pause", .refusal = "use docker stop, or docker kill --signal STOP"},
+	 .refusal_hint = "use docker exec to list the container's files"},
+	{"POST", "/containers/*/pause",
+	 .refusal_hint = "use docker stop, or docker kill --signal STOP"},
 	{"POST", "/containers/*/unpause",
-	 .refusal = "use docker start, or docker kill --signal CONT"},
+	 .refusal_hint = "use docker start, or docker kill --signal CONT"},
 	{"POST", "/containers/*/rename",
-	 .refusal = "remove and recreate the container (with Compose, run down and then up)"},
+	 .refusal_hint = "remove and recreate the container (with Compose, run down and then up)"},
 	{"POST", "/containers/*/update",
-	 .refusal = "use docker service update, or recreate the container"},
-	{NULL, "/containers/*/checkpoints", .refusal = "keep the container's state in a volume"},
-	{"DELETE", "/containers/*", containers_remove, ROUTE_CONFLICT},
+	 .refusal_hint = "use docker service update, or recreate the container"},
+	{NULL, "/containers/*/checkpoints",
+	 .refusal_hint = "keep the container's state in a volume"},
+	{"DELETE", "/containers/*", containers_remove, ROUTE_PRECOND_409},
 
-	{"GET", "/exec/*/json", exec_inspect, ROUTE_PRIVATE},
-	{"POST", "/exec/*/start", exec_start, ROUTE_JSON | ROUTE_CONFLICT},
+	{"GET", "/exec/*/json", exec_inspect, ROUTE_SENSITIVE},
+	{"POST", "/exec/*/start", exec_start, ROUTE_JSON_BODY | ROUTE_PRECOND_409},
 	{"POST", "/exec/*/resize", exec_resize},
 
 	{"GET", "/plugins", system_plugin_list},
 	{"GET", "/plugins/*/json", system_plugin_inspect},
 	{NULL, "/plugins/*",
-	 .refusal = "use the built-in drivers; local volumes can mount NFS and CIFS"},
+	 .refusal_hint = "use the built-in drivers; local volumes can mount NFS and CIFS"},
 };
 
 /*
- * Strips a prefix such as /v1.47 from *path, and sets *ret to the minor version. If a client asks
- * for a version newer than ours, we use our newest, whereas Docker would refuse the request.
+ * Strips a prefix such as /v1.47 from *path, and sets *ret_minor to the minor version. If a client
+ * asks for a version newer than ours, we use our newest version. (Docker would refuse the request.)
  */
-static int parse_version_prefix(const char **path, unsigned *ret, struct sw_error *err)
+static int parse_version_prefix(const char **path, unsigned *ret_minor, struct sw_error *err)
 {
 	const char *text = sw_skip_prefix(*path, "/v");
 	unsigned long major, minor = 0;
 	char *end;
 
-	*ret = NEWEST_MINOR;
+	*ret_minor = NEWEST_MINOR;
 	if (text == NULL || !isdigit((unsigned char)*text))
 		return 0;
 	major = strtoul(text, &end, 10);
@@ -232,7 +238,7 @@ static int parse_version_prefix(const char **path, unsigned *ret, struct sw_erro
 			       ", please upgrade your client to a newer version",
 			       major, minor);
 	if (major == 1 && minor < NEWEST_MINOR)
-		*ret = (unsigned)minor;
+		*ret_minor = (unsigned)minor;
 	*path = end;
 	return 0;
 }
@@ -267,14 +273,14 @@ int routes_find(const char *method, const char *path, bool read_only, struct rou
 		    (ret->name = match_path(routes[i].path, path)) != NULL)
 			ret->route = found = &routes[i];
 	if (read_only && (!sw_streq(route_method, "GET") ||
-			  (found != NULL && (found->flags & ROUTE_PRIVATE) != 0)))
+			  (found != NULL && (found->flags & ROUTE_SENSITIVE) != 0)))
 		return sw_fail(err, SW_EDENIED,
 			       "%s %.200s is not allowed on the read-only socket: use docker.sock",
 			       method, path);
 	if (found == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "page not found");
-	if (found->refusal != NULL)
+	if (found->refusal_hint != NULL)
 		return sw_fail(err, SW_EUNSUPP, "%s %.200s is not supported: %s", method, path,
-			       found->refusal);
+			       found->refusal_hint);
 	return 0;
 }

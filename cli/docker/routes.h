@@ -4,22 +4,22 @@
 #include "cli/docker/query.h"
 
 struct request;
-typedef void handler(struct request *r);
+typedef void route_handler(struct request *r);
 
 enum route_flag {
-	ROUTE_MANAGER = 1,  /* this node must be a manager */
-	ROUTE_JSON = 2,     /* the request has a JSON body */
-	ROUTE_PRIVATE = 4,  /* a GET that is refused on the read-only socket */
-	ROUTE_CONFLICT = 8, /* SW_EPRECOND maps to status 409 instead of 400 */
+	ROUTE_MANAGER_ONLY = 1, /* this node must be a manager */
+	ROUTE_JSON_BODY = 2,    /* the request has a JSON body */
+	ROUTE_SENSITIVE = 4,    /* refused on the read-only socket, even though it is a GET */
+	ROUTE_PRECOND_409 = 8,  /* SW_EPRECOND maps to status 409 instead of 400 */
 };
 
 struct route {
 	const char *method; /* NULL matches any method; GET also matches HEAD */
 	const char *path;   /* a * matches a name, which may contain slashes */
-	handler *handle;
+	route_handler *handle;
 	unsigned flags;
 	const struct filter *filters;
-	const char *refusal; /* if there is no handler: what to do instead, sent with status 501 */
+	const char *refusal_hint; /* if unsupported: what the user can do instead */
 };
 
 struct route_match {
@@ -33,25 +33,25 @@ int routes_find(const char *method, const char *path, bool read_only, struct rou
 		struct sw_error *err) SW_MUST_CHECK;
 
 /* The handlers, grouped by file. The files_* handlers serve secrets and configs. */
-handler system_ping, system_version, system_info, system_df, system_plugin_list,
+route_handler system_ping, system_version, system_info, system_df, system_plugin_list,
 	system_plugin_inspect;
-handler events_follow;
-handler swarm_inspect, swarm_init, swarm_join, swarm_leave, swarm_update;
-handler swarm_unlock, swarm_get_unlock_key;
-handler nodes_list, nodes_inspect, nodes_update, nodes_remove;
-handler services_list, services_inspect, services_create, services_update, services_remove;
-handler tasks_list, tasks_inspect;
-handler logs_stream_service, logs_stream_task, logs_stream_container;
-handler files_list, files_inspect, files_create, files_update, files_remove;
-handler networks_list, networks_inspect, networks_create, networks_remove, networks_prune;
-handler volumes_list, volumes_inspect, volumes_create, volumes_remove, volumes_prune;
-handler images_list, images_inspect, images_history, images_tag, images_remove, images_prune,
+route_handler events_follow;
+route_handler swarm_inspect, swarm_init, swarm_join, swarm_leave, swarm_update;
+route_handler swarm_unlock, swarm_get_unlock_key;
+route_handler nodes_list, nodes_inspect, nodes_update, nodes_remove;
+route_handler services_list, services_inspect, services_create, services_update, services_remove;
+route_handler tasks_list, tasks_inspect;
+route_handler logs_stream_service, logs_stream_task, logs_stream_container;
+route_handler files_list, files_inspect, files_create, files_update, files_remove;
+route_handler networks_list, networks_inspect, networks_create, networks_remove, networks_prune;
+route_handler volumes_list, volumes_inspect, volumes_create, volumes_remove, volumes_prune;
+route_handler images_list, images_inspect, images_history, images_tag, images_remove, images_prune,
 	images_prune_cache, images_load, images_save;
-handler registry_login, registry_resolve, registry_pull, registry_push;
-handler builder_start;
-handler containers_list, containers_inspect;
-handler containers_create, containers_start, containers_stop, containers_restart, containers_kill,
-	containers_resize, containers_wait, containers_remove, containers_prune;
-handler exec_create, exec_start, exec_resize, exec_inspect, exec_attach;
-handler archive_get, archive_put;
-handler stats_send_usage, stats_top;
+route_handler registry_login, registry_resolve, registry_pull, registry_push;
+route_handler builder_start;
+route_handler containers_list, containers_inspect;
+route_handler containers_create, containers_start, containers_stop, containers_restart,
+	containers_kill, containers_resize, containers_wait, containers_remove, containers_prune;
+route_handler exec_create, exec_start, exec_resize, exec_inspect, exec_attach;
+route_handler archive_get, archive_put;
+route_handler stats_send_usage, stats_top;

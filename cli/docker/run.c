@@ -15,19 +15,19 @@
 /* ---- create ---- */
 
 /*
- * Fails the request. `reason` is prefixed with the phrase that Docker's runtime would use, because
- * Docker's CLI derives its exit status, 126 or 127, from that phrase.
+ * Fails the request with `reason`. Docker's CLI derives its exit status, 126 or 127, from certain
+ * phrases in the message, so this function prepends the phrase that Docker's runtime would use.
  */
 static void report_create_error(struct request *r, const char *reason)
 {
-	bool missing =
+	bool is_not_found =
 		strstr(reason, "executable file") != NULL && strstr(reason, "not found") != NULL;
-	bool denied = strstr(reason, "Permission denied") != NULL;
+	bool is_denied = strstr(reason, "Permission denied") != NULL;
 
 	sw_fail(&r->err, SW_EPRECOND, "%s%s",
-		missing  ? "executable file not found: "
-		: denied ? "permission denied: "
-			 : "",
+		is_not_found ? "executable file not found: "
+		: is_denied  ? "permission denied: "
+			     : "",
 		reason);
 }
 
@@ -64,7 +64,7 @@ void containers_create(struct request *r)
 					 : cmd_generate_name(image_name);
 	sw_autojson json_t *warnings = json_array(), *image = NULL;
 	const Pb__InfoReply *host;
-	const Pb__IdReply *service;
+	const Pb__IdReply *run_reply;
 	const Pb__Task *t;
 
 	if (*image_name == 0)
@@ -72,7 +72,8 @@ void containers_create(struct request *r)
 			"config cannot be empty in order to create a container");
 	/*
 	 * To replace a container, Compose creates a new one, removes the old one, and then renames
-	 * the new one. We don't support renaming, so fail now, before the old container is lost.
+	 * the new one. Since we don't support renaming, we fail now, before the old container is
+	 * lost.
 	 */
 	if (json_object_get(map_get(r->body, "Labels"), "com.docker.compose.replace") != NULL)
 		sw_fail(&r->err, SW_EUNSUPP,
@@ -85,7 +86,7 @@ void containers_create(struct request *r)
 		    r->body, &(struct docker_create_context){name, image, host->node_id, warnings},
 		    &req->spec, &r->err) != 0)
 		return;
-	service = ask(r, METHOD_ServiceRun, req);
+	run_reply = ask(r, METHOD_ServiceRun, req);
 	if (r->err.code == SW_EEXIST)
 		sw_wrap(&r->err,
 			"Conflict. The container name \"/%s\" "
@@ -93,7 +94,7 @@ void containers_create(struct request *r)
 			name);
 	else if (r->err.code == SW_ENOTFOUND) /* no such network; a 404 would trigger a pull */
 		r->err.code = SW_EINVAL;
-	if (service != NULL && (t = await_created(r, service->id)) != NULL)
+	if (run_reply != NULL && (t = await_created(r, run_reply->id)) != NULL)
 		reply_json(r, 201,
 			   json_pack("{sssO}", "Id", container_id(t->id).s, "Warnings", warnings));
 }
@@ -112,13 +113,13 @@ static Pb__ContainerActRequest make_action_request(const Pb__Container *c, Pb__C
 static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 {
 	Pb__ContainerActRequest req = make_action_request(find_local_container(r), verb);
-	int64_t seconds = request_number(r, "t", 0);
+	int64_t grace_s = request_number(r, "t", 0);
 
 	req.signal = request_param(r, "signal");
 	/* The parameter `t` overrides the container's grace period; negative means no limit. */
 	req.grace_ms =
-		*request_param(r, "t") == 0 ? -1 : 1000 * (seconds >= 0 ? seconds : INT32_MAX);
-	ask_with_timeout(r, METHOD_ContainerAct, &req, 0);
+		*request_param(r, "t") == 0 ? -1 : 1000 * (grace_s >= 0 ? grace_s : INT32_MAX);
+	ask_with_timeout(r, METHOD_ContainerAct, &req, 0 /* no timeout */);
 	/* SW_EEXIST means that the container is already in the requested state. */
 	reply_empty(r, request_ignore_error(r, SW_EEXIST) ? 304 : 204);
 }
@@ -211,7 +212,7 @@ static void act_if_exists(struct request *r, const Pb__Container *c, Pb__Contain
 
 	if (!request_ok(r))
 		return;
-	ask_with_timeout(r, METHOD_ContainerAct, &req, 0);
+	ask_with_timeout(r, METHOD_ContainerAct, &req, 0 /* no timeout */);
 	request_ignore_error(r, SW_EPRECOND);
 	request_ignore_error(r, SW_ENOTFOUND);
 }

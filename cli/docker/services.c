@@ -1,6 +1,7 @@
 /*
- * The /services and /tasks endpoints. Filters are applied before any JSON is built, because a
- * client that waits for a service to converge polls five times a second.
+ * The /services and /tasks endpoints. Filters are applied before any JSON is built, because these
+ * endpoints must be cheap: a client polls them five times a second while it waits for a service to
+ * converge.
  *
  * The ask functions make RPCs. They return no result until the answer has arrived, and the handler
  * then runs again from the top (see request.h).
@@ -29,7 +30,10 @@ struct object_lists {
 	struct objects services, tasks, nodes;
 };
 
-/* The label filter matches a task by the labels of its service. */
+/*
+ * Applies the filters that services and tasks share. For a task, the label filter tests the labels
+ * of its service.
+ */
 static bool passes_common_filters(const struct request *r, const Pb__Service *s, uint64_t id,
 				  const char *name)
 {
@@ -63,7 +67,7 @@ static int compare_by_service(const void *a, const void *b)
 static json_t *service_status_json(const Pb__Service *s, const struct objects *tasks)
 {
 	uint64_t running, desired, completed = 0, total;
-	struct objects own_tasks = {0};
+	struct objects service_tasks = {0};
 	size_t first = 0;
 
 	/* A binary search finds the service's first task. */
@@ -75,12 +79,12 @@ static json_t *service_status_json(const Pb__Service *s, const struct objects *t
 		else
 			end = middle;
 	}
-	for (; first + own_tasks.n < tasks->n &&
-	       task_service_id(tasks->items[first + own_tasks.n]) == s->id;
-	     own_tasks.n++)
-		own_tasks.items = tasks->items + first;
-	cmd_count_tasks(s, &own_tasks, &running, &desired);
-	cmd_count_completed_tasks(s, &own_tasks, &completed, &total);
+	for (; first + service_tasks.n < tasks->n &&
+	       task_service_id(tasks->items[first + service_tasks.n]) == s->id;
+	     service_tasks.n++)
+		service_tasks.items = tasks->items + first;
+	cmd_count_tasks(s, &service_tasks, &running, &desired);
+	cmd_count_completed_tasks(s, &service_tasks, &completed, &total);
 	return json_pack("{sIsIsI}", "RunningTasks", (json_int_t)running, "DesiredTasks",
 			 (json_int_t)desired, "CompletedTasks", (json_int_t)completed);
 }
@@ -96,7 +100,7 @@ static json_t *make_service_item(struct request *r, size_t i, const void *arg)
 	if (!service_is_visible(s) || !passes_common_filters(r, s, s->id, s->spec->name) ||
 	    !filters_allow(r->filters, "mode", FILTER_EQUAL, words_lookup(modes, s->spec->mode)))
 		return NULL;
-	j = docker_service(s, &r->view);
+	j = docker_service_json(s, &r->view);
 	if (request_flag(r, "status"))
 		map_set(j, "ServiceStatus", service_status_json(s, &lists->tasks));
 	return j;
@@ -121,7 +125,7 @@ void services_inspect(struct request *r)
 
 	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (request_ok(r))
-		reply_json(r, 200, docker_service(s, &r->view));
+		reply_json(r, 200, docker_service_json(s, &r->view));
 }
 
 static void reply_id_and_warnings(struct request *r, int status, const Pb__IdReply *reply)
@@ -183,7 +187,7 @@ void services_remove(struct request *r)
 static bool matches_ref_filter(const struct request *r, const char *key, uint64_t id,
 			       const char *name)
 {
-	enum { SHORT_ID_LEN = 12 }; /* a shorter prefix could be another object's name */
+	enum { SHORT_ID_LEN = 12 }; /* a shorter value could be a name, not an ID */
 	size_t i = 0;
 
 	for (const char *ref; (ref = filters_value(r->filters, key, i)) != NULL; i++)
@@ -193,7 +197,10 @@ static bool matches_ref_filter(const struct request *r, const char *key, uint64_
 	return i == 0;
 }
 
-/* Revisions that differ only in placement belong to the same family. */
+/*
+ * A revision is one version of a service's task spec. Revisions that differ only in their placement
+ * settings belong to the same family.
+ */
 static uint64_t revision_family_id(const struct request *r, uint64_t revision_id)
 {
 	const Pb__Revision *found = cmd_find_by_id(&r->view.revisions, revision_id);
@@ -230,7 +237,7 @@ static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 				revision_family_id(r, t->revision_id) ==
 					revision_family_id(r, s->revision_id)))
 		return NULL;
-	return docker_task(t, &r->view);
+	return docker_task_json(t, &r->view);
 }
 
 void tasks_list(struct request *r)
@@ -263,5 +270,5 @@ void tasks_inspect(struct request *r)
 		return;
 	r->view.revisions = ask_list(r, PB__KIND__KIND_REVISION, t->service_id);
 	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
-	reply_json(r, 200, docker_task(t, &r->view));
+	reply_json(r, 200, docker_task_json(t, &r->view));
 }

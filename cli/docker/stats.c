@@ -19,7 +19,7 @@ enum { SAMPLE_INTERVAL_MS = 1000, PROC_FILE_MAX = 1 << 20 };
 
 struct sample {
 	int64_t wall_ms;
-	uint64_t time_ns, cpu_ns;
+	uint64_t time_ns, cpu_ns; /* the node's clock, and the CPU time used by the container */
 };
 
 /*
@@ -75,7 +75,7 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 void stats_send_usage(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);
-	bool stream = query_parse_flag(http_query(r->http, "stream") ?: "true"),
+	bool is_streaming = query_parse_flag(http_query(r->http, "stream") ?: "true"),
 	     is_first_sample = r->state == NULL;
 	Pb__UsageRequest req = PB__USAGE_REQUEST__INIT;
 	sw_autojson json_t *j = NULL;
@@ -88,15 +88,15 @@ void stats_send_usage(struct request *r)
 		r->state = sw_new(struct sample);
 	j = stats_json(c, node_usage, r->state);
 	/* A non-streamed response needs two samples to show CPU usage, unless `one-shot` is set. */
-	if (!stream && (!is_first_sample || request_flag(r, "one-shot"))) {
+	if (!is_streaming && (!is_first_sample || request_flag(r, "one-shot"))) {
 		reply_json(r, 200, take_ptr(&j));
 		return;
 	}
-	if (stream && !r->output_full) {
+	if (is_streaming && !r->output_full) {
 		reply_begin(r, REPLY_JSON);
 		reply_line(r, take_ptr(&j));
 	}
-	if (stream && node_usage->n_tasks == 0)
+	if (is_streaming && node_usage->n_tasks == 0)
 		reply_end(r, NULL);
 	else
 		ask_retry_in(r, SAMPLE_INTERVAL_MS);
@@ -127,19 +127,19 @@ static json_t *process_row(const char *pid)
 	sw_autofree char *line = read_proc_file(pid, "stat"),
 			 *command = read_proc_file(pid, "cmdline"),
 			 *dir = sw_asprintf("/proc/%s", pid);
-	const char *fields = strrchr(line ?: "", ')');
-	unsigned long ppid, user_ticks, system_ticks, seconds;
+	const char *stat_fields = strrchr(line ?: "", ')');
+	unsigned long ppid, user_ticks, system_ticks, cpu_seconds;
 	struct stat st;
 
-	if (fields == NULL || command == NULL || stat(dir, &st) != 0 ||
-	    sscanf(fields, ") %*c %lu %*s %*s %*s %*s %*s %*s %*s %*s %*s %lu %lu", &ppid,
+	if (stat_fields == NULL || command == NULL || stat(dir, &st) != 0 ||
+	    sscanf(stat_fields, ") %*c %lu %*s %*s %*s %*s %*s %*s %*s %*s %*s %lu %lu", &ppid,
 		   &user_ticks, &system_ticks) != 3)
 		return NULL;
-	seconds = (user_ticks + system_ticks) / (unsigned long)sysconf(_SC_CLK_TCK);
-	return json_pack(
-		"[osooo]", json_sprintf("%u", st.st_uid), pid, json_sprintf("%lu", ppid),
-		json_sprintf("%02lu:%02lu:%02lu", seconds / 3600, seconds / 60 % 60, seconds % 60),
-		map_string(command));
+	cpu_seconds = (user_ticks + system_ticks) / (unsigned long)sysconf(_SC_CLK_TCK);
+	return json_pack("[osooo]", json_sprintf("%u", st.st_uid), pid, json_sprintf("%lu", ppid),
+			 json_sprintf("%02lu:%02lu:%02lu", cpu_seconds / 3600,
+				      cpu_seconds / 60 % 60, cpu_seconds % 60),
+			 map_string(command));
 }
 
 /*

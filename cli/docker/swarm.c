@@ -32,7 +32,7 @@ void swarm_inspect(struct request *r)
 
 	if (!request_ok(r))
 		return;
-	j = docker_cluster(c->cluster, &r->view);
+	j = docker_cluster_json(c->cluster, &r->view);
 	map_set(j, "JoinTokens",
 		json_pack("{ssss}", "Worker", worker_token, "Manager", manager_token));
 	reply_json(r, 200, j);
@@ -69,9 +69,9 @@ void swarm_unlock(struct request *r)
 
 /*
  * Applies Docker's `spec` to the settings in `stored`, which must come from the handler's most
- * recent `ask`. The managers' own writes can make `stored` stale at any time, in which case the
- * update fails with a conflict. This function then frees `stored` and makes the handler run again
- * to reread the settings.
+ * recent `ask`. The managers may change the cluster object at any time, which makes the update fail
+ * with a conflict. In that case this function frees `stored` and makes the handler run again, to
+ * reread the settings.
  */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {
@@ -101,8 +101,8 @@ void swarm_update(struct request *r)
 	if (current == NULL)
 		return;
 	/*
-	 * The client's version may be outdated, as long as it is not older than the last change to
-	 * the settings (spec_version).
+	 * An outdated version is accepted if the settings have not changed since then. spec_version
+	 * is the version of their last change.
 	 */
 	if (version != current->cluster->version &&
 	    (version < current->cluster->spec_version || version > current->cluster->version))
@@ -118,14 +118,15 @@ void swarm_update(struct request *r)
 	if (request_flag(r, "rotateManagerUnlockKey"))
 		ask_unlock_key(r, true /* rotate */);
 	if (json_integer_value(map_get(r->body, "CAConfig.ForceRotate")) >
-	    current->cluster->ca_number)
+	    current->cluster->ca_number) /* the number of CA rotations so far */
 		ask(r, METHOD_CaRotate, &empty);
 	reply_empty(r, 200);
 }
 
 /*
  * Clients send Docker's default listen address unless the user chose another. We clear that address
- * so that the agent chooses one itself; it picks another port if Docker is using 2377.
+ * so that the agent chooses one itself; the agent picks another port if a Docker daemon is using
+ * 2377.
  */
 static void clear_default_listen_address(char **listen)
 {

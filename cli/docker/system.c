@@ -28,10 +28,13 @@ void system_version(struct request *r)
 	const Pb__InfoReply *host = ask_host_info(r, true /* with_description */);
 
 	if (host != NULL)
-		reply_json(r, 200, docker_version(host));
+		reply_json(r, 200, docker_version_json(host));
 }
 
-/* Answers even when the cluster has no leader. The failure is then reported in Swarm.Error. */
+/*
+ * Answers even if the managers can't be queried, as when there is no leader. The error is then
+ * reported in Swarm.Error.
+ */
 void system_info(struct request *r)
 {
 	const Pb__InfoReply *host = ask_host_info(r, true /* with_description */);
@@ -45,14 +48,15 @@ void system_info(struct request *r)
 		r->view.cluster = ask_cluster(r);
 		nodes = ask_list(r, PB__KIND__KIND_NODE, 0);
 	}
-	j = docker_info(host, images->n_images, nodes.n, &r->view);
+	j = docker_info_json(host, images->n_images, nodes.n, &r->view);
 	map_set(j, "SystemTime", map_time(sw_wall_ms()));
 	if (request_ignore_error(r, 0 /* any error */))
 		map_set_text(j, "Swarm.Error", r->err.msg);
 	reply_json(r, 200, j);
 }
 
-static json_t *image_usage(const Pb__ImageSummary *image, const Pb__Container *const *containers)
+static json_t *image_usage_json(const Pb__ImageSummary *image,
+				const Pb__Container *const *containers)
 {
 	json_t *j = docker_image_summary(image);
 	json_int_t n_containers = 0;
@@ -70,7 +74,7 @@ void system_df(struct request *r)
 	const Pb__ImageListReply *images = list_local_images(r);
 	sw_autofree const Pb__Container **containers = list_local_containers(r);
 	sw_autojson json_t *volumes = list_all_volumes(r);
-	json_int_t size = 0;
+	json_int_t total_bytes = 0;
 	json_t *j, *volume;
 	const char *name;
 
@@ -79,8 +83,8 @@ void system_df(struct request *r)
 	j = json_pack("{s[]s[]s[]s[]}", "Images", "Containers", "Volumes", "BuildCache");
 	for (size_t i = 0; i < images->n_images; i++) {
 		json_array_append_new(map_get(j, "Images"),
-				      image_usage(images->images[i], containers));
-		size += (json_int_t)images->images[i]->size;
+				      image_usage_json(images->images[i], containers));
+		total_bytes += (json_int_t)images->images[i]->size;
 	}
 	for (size_t i = 0; containers[i] != NULL; i++)
 		json_array_append_new(
@@ -89,7 +93,7 @@ void system_df(struct request *r)
 	json_object_foreach (volumes, name, volume) {
 		json_array_append(map_get(j, "Volumes"), volume);
 	}
-	map_set(j, "LayersSize", json_integer(size));
+	map_set(j, "LayersSize", json_integer(total_bytes));
 	reply_json(r, 200, j);
 }
 

@@ -18,40 +18,41 @@ static const Pb__NodeUsage *ask_volumes(struct request *r, const char *name_to_r
 				      : ask(r, METHOD_NodeVolumes, &req);
 }
 
-static const Pb__VolumeUsage *find_volume_usage(const Pb__NodeUsage *node, const char *name)
+static const Pb__VolumeUsage *find_volume_usage(const Pb__NodeUsage *node_usage, const char *name)
 {
-	for (size_t i = 0; node != NULL && i < node->n_volumes; i++)
-		if (sw_streq(node->volumes[i]->name, name))
-			return node->volumes[i];
+	for (size_t i = 0; node_usage != NULL && i < node_usage->n_volumes; i++)
+		if (sw_streq(node_usage->volumes[i]->name, name))
+			return node_usage->volumes[i];
 	return NULL;
 }
 
-static void add_volume(json_t *all, const Pb__Volume *stored, const Pb__VolumeUsage *local)
+static void add_volume(json_t *all, const Pb__Volume *cluster_volume,
+		       const Pb__VolumeUsage *local_usage)
 {
-	json_t *j = docker_volume(stored, local);
+	json_t *j = docker_volume_json(cluster_volume, local_usage);
 
 	map_set(j, "UsageData",
 		json_pack("{sisI}", "Size", -1, "RefCount",
-			  (json_int_t)(local != NULL ? local->n_users : 0)));
+			  (json_int_t)(local_usage != NULL ? local_usage->n_users : 0)));
 	json_object_set_new(all, map_get_text(j, "Name"), j);
 }
 
 json_t *list_all_volumes(struct request *r)
 {
-	struct objects stored =
+	struct objects cluster_volumes =
 		ask_is_manager(r) ? ask_list(r, PB__KIND__KIND_VOLUME, 0) : (struct objects){0};
-	const Pb__NodeUsage *node = ask_volumes(r, NULL);
+	const Pb__NodeUsage *node_usage = ask_volumes(r, NULL);
 	json_t *all;
 
-	if (node == NULL)
+	if (node_usage == NULL)
 		return NULL;
 	all = json_object();
-	for (size_t i = 0; i < node->n_volumes; i++)
-		add_volume(all, NULL, node->volumes[i]);
-	for (size_t i = 0; i < stored.n; i++) {
-		const Pb__Volume *volume = (const Pb__Volume *)stored.items[i];
+	for (size_t i = 0; i < node_usage->n_volumes; i++)
+		add_volume(all, NULL, node_usage->volumes[i]);
+	for (size_t i = 0; i < cluster_volumes.n; i++) {
+		const Pb__Volume *volume = (const Pb__Volume *)cluster_volumes.items[i];
 
-		add_volume(all, volume, find_volume_usage(node, volume->spec->name));
+		add_volume(all, volume, find_volume_usage(node_usage, volume->spec->name));
 	}
 	return all;
 }
@@ -65,7 +66,7 @@ static json_t *find_volume(struct request *r, const char *name)
 	return json_incref(json_object_get(all, name));
 }
 
-static bool is_used(const json_t *volume)
+static bool is_in_use(const json_t *volume)
 {
 	return map_is_set(volume, "UsageData.RefCount");
 }
@@ -78,7 +79,7 @@ void volumes_list(struct request *r)
 
 	json_object_foreach (all, name, j) {
 		if (request_filters_match(r, j) &&
-		    filters_allow_flag(r->filters, "dangling", !is_used(j)))
+		    filters_allow_flag(r->filters, "dangling", !is_in_use(j)))
 			json_array_append(list, j);
 	}
 	reply_json(r, 200, json_pack("{sos[]}", "Volumes", list, "Warnings"));
@@ -106,8 +107,8 @@ void volumes_create(struct request *r)
 }
 
 /*
- * A volume with copies on other nodes is not removed, because the managers would lose track of
- * those copies and would no longer schedule tasks on the nodes that hold their data.
+ * Refuses to remove a volume that has copies on other nodes. The managers would lose track of those
+ * copies, and would no longer schedule tasks where the data is.
  */
 static void remove_from_cluster(struct request *r, const char *name, uint64_t this_node_id)
 {
@@ -130,17 +131,17 @@ static void remove_volume(struct request *r, const json_t *volume)
 {
 	const Pb__InfoReply *host = ask_host_info(r, false /* with_description */);
 	const char *name = map_get_text(volume, "Name");
-	const Pb__VolumeUsage *result;
+	const Pb__VolumeUsage *removal;
 
 	if (host == NULL)
 		return;
-	if (is_used(volume))
+	if (is_in_use(volume))
 		sw_fail(&r->err, SW_EPRECOND, "remove %s: volume is in use", name);
 	if (host->in_cluster && host->role == PB__NODE_ROLE__MANAGER)
 		remove_from_cluster(r, name, host->node_id);
-	result = find_volume_usage(ask_volumes(r, name), name);
-	if (result != NULL && !result->removed)
-		sw_fail(&r->err, SW_EPRECOND, "remove %s: %s", name, result->error);
+	removal = find_volume_usage(ask_volumes(r, name), name);
+	if (removal != NULL && !removal->removed)
+		sw_fail(&r->err, SW_EPRECOND, "remove %s: %s", name, removal->error);
 }
 
 void volumes_remove(struct request *r)
@@ -166,7 +167,7 @@ void volumes_prune(struct request *r)
 	const char *name;
 
 	json_object_foreach (all, name, j) {
-		if (is_used(j) || !request_filters_match(r, j) ||
+		if (is_in_use(j) || !request_filters_match(r, j) ||
 		    (!include_named && sw_skip_prefix(name, "anon-") == NULL))
 			continue;
 		remove_volume(r, j);

@@ -14,7 +14,7 @@ static const char *const state_names[] = {"created", "running",  "restarting",
 					  "exited",  "removing", NULL};
 static const char *const health_names[] = {"none", "starting", "healthy", "unhealthy", NULL};
 
-/* ---- configuration, in which the spec's settings override the image's ---- */
+/* ---- configuration (the spec's settings override the image's) ---- */
 
 /* Whether the spec sets the same environment variable as `entry`, which is NAME=VALUE. */
 static bool has_env_variable(const Pb__ContainerSpec *c, const char *entry)
@@ -28,13 +28,15 @@ static bool has_env_variable(const Pb__ContainerSpec *c, const char *entry)
 static void inherit_image_config(json_t *config, const Pb__ContainerSpec *c,
 				 const json_t *image_config)
 {
-	static const char *const inherited[] = {"User", "WorkingDir", "StopSignal", "Healthcheck",
-						"Volumes"};
+	static const char *const inherited_keys[] = {"User", "WorkingDir", "StopSignal",
+						     "Healthcheck", "Volumes"};
 	const json_t *env = map_get(image_config, "Env");
 
-	for (size_t i = 0; i < SW_COUNT(inherited); i++)
-		if (!map_is_set(config, inherited[i]) && map_is_set(image_config, inherited[i]))
-			json_object_set(config, inherited[i], map_get(image_config, inherited[i]));
+	for (size_t i = 0; i < SW_COUNT(inherited_keys); i++)
+		if (!map_is_set(config, inherited_keys[i]) &&
+		    map_is_set(image_config, inherited_keys[i]))
+			json_object_set(config, inherited_keys[i],
+					map_get(image_config, inherited_keys[i]));
 	if (!c->entrypoint_set)
 		json_object_set(config, "Entrypoint",
 				map_get(image_config, "Entrypoint") ?: json_null());
@@ -51,14 +53,14 @@ static void inherit_image_config(json_t *config, const Pb__ContainerSpec *c,
 static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 {
 	const Pb__TaskSpec *spec = c->revision->task;
-	sw_automsg Pb__ContainerSpec *label_holder = msg_new(&pb__container_spec__descriptor);
+	sw_automsg Pb__ContainerSpec *scratch_spec = msg_new(&pb__container_spec__descriptor);
 	json_t *config =
 		map_write(&map_container_config, spec->container, &(struct docker_view){0});
 
 	map_set(j, "HostConfig", json_incref(map_get(config, "HostConfig")));
 	json_object_del(config, "HostConfig");
-	container_add_labels(c, &label_holder->labels, &label_holder->n_labels);
-	map_set(config, "Labels", cmd_labels_to_json(label_holder->labels, label_holder->n_labels));
+	container_add_labels(c, &scratch_spec->labels, &scratch_spec->n_labels);
+	map_set(config, "Labels", cmd_labels_to_json(scratch_spec->labels, scratch_spec->n_labels));
 	map_set_text(config, "Image", container_image(c));
 	if (*spec->container->hostname == 0)
 		map_set(config, "Hostname",
@@ -148,12 +150,12 @@ static void add_binding(json_t *ports, const char *key, const char *address, uin
  */
 static void write_ports(json_t *j, const Pb__Container *c)
 {
-	json_t *exposed = map_get(j, "Config.ExposedPorts"), *requested = json_object(),
-	       *bound = json_object(), *ignored;
+	json_t *exposed_ports = map_get(j, "Config.ExposedPorts"), *requested_ports = json_object(),
+	       *bound_ports = json_object(), *unused_value;
 	const char *name;
 
-	json_object_foreach (exposed, name, ignored) {
-		json_object_set_new(bound, name, json_null());
+	json_object_foreach (exposed_ports, name, unused_value) {
+		json_object_set_new(bound_ports, name, json_null());
 	}
 	for (size_t i = 0; i < c->revision->n_ports; i++) {
 		const Pb__PortConfig *p = c->revision->ports[i];
@@ -162,15 +164,15 @@ static void write_ports(json_t *j, const Pb__Container *c)
 
 		if (p->mode != PB__PUBLISH_MODE__PUBLISH_HOST)
 			continue;
-		json_object_set_new(exposed, key, json_object());
-		add_binding(requested, key, p->host_ip, p->published);
-		add_binding(bound, key, *p->host_ip != 0 ? p->host_ip : "0.0.0.0",
+		json_object_set_new(exposed_ports, key, json_object());
+		add_binding(requested_ports, key, p->host_ip, p->published);
+		add_binding(bound_ports, key, *p->host_ip != 0 ? p->host_ip : "0.0.0.0",
 			    task_host_port(c->assignment->task, p, i));
 	}
 	if (c->state != PB__CONTAINER_STATE__CONTAINER_RUNNING)
-		json_object_clear(bound);
-	map_set(j, "HostConfig.PortBindings", requested);
-	map_set(j, "NetworkSettings.Ports", bound);
+		json_object_clear(bound_ports);
+	map_set(j, "HostConfig.PortBindings", requested_ports);
+	map_set(j, "NetworkSettings.Ports", bound_ports);
 }
 
 static json_t *empty_endpoint_json(const char *network_id)
@@ -179,11 +181,11 @@ static json_t *empty_endpoint_json(const char *network_id)
 			 "", "IPPrefixLen", 0, "Gateway", "", "MacAddress", "");
 }
 
-static json_t *endpoint_json(const Pb__NetworkUse *use, const Pb__Task *t,
+static json_t *endpoint_json(const Pb__NetworkUse *attachment, const Pb__Task *t,
 			     const struct docker_view *view)
 {
-	const Pb__Network *n = cmd_find_by_id(&view->networks, use->network_id);
-	json_t *j = empty_endpoint_json(sw_id(use->network_id).s), *aliases = json_array();
+	const Pb__Network *n = cmd_find_by_id(&view->networks, attachment->network_id);
+	json_t *j = empty_endpoint_json(sw_id(attachment->network_id).s), *aliases = json_array();
 
 	for (size_t i = 0; n != NULL && i < t->n_networks; i++) {
 		if (t->networks[i]->network_id != n->id)
@@ -192,11 +194,11 @@ static json_t *endpoint_json(const Pb__NetworkUse *use, const Pb__Task *t,
 		map_set(j, "IPPrefixLen", json_integer(n->prefix));
 		map_set(j, "Gateway", map_address(n->gateway, 0));
 	}
-	for (size_t i = 0; i < use->n_aliases; i++)
-		json_array_append_new(aliases, json_string(use->aliases[i]));
+	for (size_t i = 0; i < attachment->n_aliases; i++)
+		json_array_append_new(aliases, json_string(attachment->aliases[i]));
 	/*
-	 * docker-compose expects the container's short ID among the aliases. If the alias is
-	 * missing, it disconnects the container in order to add it.
+	 * docker-compose expects the container's short ID among the aliases. If that alias is
+	 * missing, docker-compose disconnects the container in order to add the alias.
 	 */
 	json_array_append_new(aliases, json_sprintf("%.12s", container_id(t->id).s));
 	map_set(j, "Aliases", aliases);
@@ -242,8 +244,8 @@ static json_t *state_json(const Pb__Container *c, const struct docker_view *view
 	return j;
 }
 
-json_t *docker_container(const Pb__Container *c, const json_t *image,
-			 const struct docker_view *view)
+json_t *docker_container_json(const Pb__Container *c, const json_t *image,
+			      const struct docker_view *view)
 {
 	sw_autofree char *name = container_name(c);
 	json_t *j = json_object();
@@ -334,8 +336,10 @@ static json_t *port_summaries_json(json_t *ports)
 json_t *docker_container_summary(const Pb__Container *c, const json_t *image, int64_t now_ms,
 				 const struct docker_view *view)
 {
-	/* Each row is {path in the summary, source path in the complete object}. */
-	static const char *const copied[][2] = {
+	/*
+	 * Each row is a path in the summary, and the path in the complete object to copy it from.
+	 */
+	static const char *const copied_fields[][2] = {
 		{"Id", "Id"},
 		{"Image", "Config.Image"},
 		{"ImageID", "Image"},
@@ -345,11 +349,12 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 		{"HostConfig.NetworkMode", "HostConfig.NetworkMode"},
 		{"NetworkSettings.Networks", "NetworkSettings.Networks"},
 	};
-	sw_autojson json_t *inspected = docker_container(c, image, view);
+	sw_autojson json_t *inspected = docker_container_json(c, image, view);
 	json_t *j = json_object();
 
-	for (size_t i = 0; i < SW_COUNT(copied); i++)
-		map_set(j, copied[i][0], json_incref(map_get(inspected, copied[i][1])));
+	for (size_t i = 0; i < SW_COUNT(copied_fields); i++)
+		map_set(j, copied_fields[i][0],
+			json_incref(map_get(inspected, copied_fields[i][1])));
 	map_set(j, "Names", json_pack("[s]", map_get_text(inspected, "Name")));
 	map_set(j, "Command", command_text(inspected));
 	map_set(j, "Created", json_integer(c->assignment->task->created_ms / 1000));

@@ -1,7 +1,7 @@
 /**
  * Converts our objects to the Docker Engine API's JSON, and converts that API's requests to our
  * specs. Used by swarm-dockerd and by swarmctl's `inspect`. Nothing here does I/O. The caller owns
- * every result, and must free *ret even after an error.
+ * every result. If a function has a `ret` parameter, the caller must free *ret even after an error.
  *
  * https://docs.docker.com/reference/api/engine/version/v1.47/
  */
@@ -21,13 +21,13 @@
 #define DOCKER_ENGINE_VERSION "27.5.1"
 
 /**
- * The context of a conversion: related objects, and options that select the fields to write. If a
- * list or the cluster is not provided, the fields that depend on it are omitted.
+ * The extra input for a conversion: related objects, and options that select which fields to write.
+ * If a list or the cluster is not provided, the fields that depend on it are omitted.
  */
 struct docker_view {
 	struct objects networks, revisions; /* borrowed; sorted by ID */
 	const Pb__ClusterReply *cluster;
-	bool with_extensions; /* also write the fields that we have and Docker lacks */
+	bool with_extensions; /* also write our own fields, which Docker lacks */
 	/*
 	 * Write unset fields too, so that a --format template can distinguish an unset field from a
 	 * misspelled one.
@@ -37,22 +37,22 @@ struct docker_view {
 
 /* ---- objects of the cluster ---- */
 
-json_t *docker_service(const Pb__Service *s, const struct docker_view *view);
-json_t *docker_task(const Pb__Task *t, const struct docker_view *view);
-json_t *docker_node(const Pb__Node *n, const struct docker_view *view);
-json_t *docker_network(const Pb__Network *n, const struct docker_view *view);
+json_t *docker_service_json(const Pb__Service *s, const struct docker_view *view);
+json_t *docker_task_json(const Pb__Task *t, const struct docker_view *view);
+json_t *docker_node_json(const Pb__Node *n, const struct docker_view *view);
+json_t *docker_network_json(const Pb__Network *n, const struct docker_view *view);
 /** Converts a service, task, node, network, secret or config. */
-json_t *docker_object(const ProtobufCMessage *o, const struct docker_view *view);
-json_t *docker_cluster(const Pb__Cluster *c, const struct docker_view *view);
+json_t *docker_object_json(const ProtobufCMessage *o, const struct docker_view *view);
+json_t *docker_cluster_json(const Pb__Cluster *c, const struct docker_view *view);
 /** The networks that every Docker host has, keyed by name. */
 json_t *docker_predefined_networks(bool in_cluster);
 /**
  * Converts a volume that is known to the cluster (`stored`), to this node (`local`), or to both.
  * One of the two may be NULL.
  */
-json_t *docker_volume(const Pb__Volume *stored, const Pb__VolumeUsage *local);
+json_t *docker_volume_json(const Pb__Volume *stored, const Pb__VolumeUsage *local);
 /** Returns NULL if Docker has no such event. */
-json_t *docker_event(const Pb__Event *e);
+json_t *docker_event_json(const Pb__Event *e);
 
 /**
  * Converts Docker's ServiceSpec to ours. `stored` is the spec being updated, or NULL for a new
@@ -75,24 +75,24 @@ const char *docker_node_state(const Pb__InfoReply *host);
 /**
  * Builds the response to GET /version. `host` must come from an InfoRequest with `describe` set.
  */
-json_t *docker_version(const Pb__InfoReply *host);
+json_t *docker_version_json(const Pb__InfoReply *host);
 /** Builds the response to GET /info. `n_nodes` is 0 if the view has no cluster. */
-json_t *docker_info(const Pb__InfoReply *host, size_t n_images, size_t n_nodes,
-		    const struct docker_view *view);
+json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_nodes,
+			 const struct docker_view *view);
 
 json_t *docker_image_summary(const Pb__ImageSummary *s);
 /** `inspect_json` is the `json` field of an ImageInspectReply. */
-json_t *docker_image(const char *inspect_json);
+json_t *docker_image_json(const char *inspect_json);
 
-/** `image` is the result of docker_image, or NULL. */
-json_t *docker_container(const Pb__Container *c, const json_t *image,
-			 const struct docker_view *view);
+/** `image` is the result of docker_image_json, or NULL. */
+json_t *docker_container_json(const Pb__Container *c, const json_t *image,
+			      const struct docker_view *view);
 /** The short form, for lists. */
 json_t *docker_container_summary(const Pb__Container *c, const json_t *image, int64_t now_ms,
 				 const struct docker_view *view);
 
 /**
- * Adds the container to `network` (from docker_network) if the container is running and attached to
+ * Adds the container to `network` (from docker_network_json) if the container is running and attached to
  * that network.
  */
 void docker_network_add_container(json_t *network, const Pb__Container *c,
@@ -101,7 +101,7 @@ void docker_network_add_container(json_t *network, const Pb__Container *c,
 /** What docker_read_container needs besides the request body. */
 struct docker_create_context {
 	const char *name;
-	const json_t *image; /* from docker_image */
+	const json_t *image; /* from docker_image_json */
 	uint64_t node_id;
 	json_t *warnings; /* an array that receives a message for each setting that has no effect */
 };

@@ -104,7 +104,7 @@ static const struct map_row node_rows[] = {
 };
 static const struct map node_map = {node_rows, node_write};
 
-json_t *docker_node(const Pb__Node *n, const struct docker_view *view)
+json_t *docker_node_json(const Pb__Node *n, const struct docker_view *view)
 {
 	return map_write(&node_map, n, view);
 }
@@ -161,7 +161,7 @@ static const struct map_row cluster_rows[] = {
 };
 static const struct map cluster_map = {cluster_rows, cluster_write};
 
-json_t *docker_cluster(const Pb__Cluster *c, const struct docker_view *view)
+json_t *docker_cluster_json(const Pb__Cluster *c, const struct docker_view *view)
 {
 	return map_write(&cluster_map, c, view);
 }
@@ -192,7 +192,7 @@ static char *runtime_name(const Pb__NodeDescription *desc)
 	return sw_strndup(desc->runtime, strcspn(desc->runtime, " "));
 }
 
-json_t *docker_version(const Pb__InfoReply *host)
+json_t *docker_version_json(const Pb__InfoReply *host)
 {
 	const Pb__NodeDescription *desc = host_description(host);
 	const char *runtime_version = strrchr(desc->runtime, ' ');
@@ -249,7 +249,7 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes, const struc
 	map_set(j, "Managers",
 		json_integer(view->cluster != NULL ? (json_int_t)view->cluster->n_managers : 0));
 	if (view->cluster != NULL && view->cluster->cluster != NULL)
-		map_set(j, "Cluster", docker_cluster(view->cluster->cluster, view));
+		map_set(j, "Cluster", docker_cluster_json(view->cluster->cluster, view));
 	else
 		map_set_absent(j, "Cluster", view);
 	return j;
@@ -273,8 +273,8 @@ static const char *const constant_fields[][2] = {
 	{"IndexServerAddress", "https://index.docker.io/v1/"},
 };
 
-json_t *docker_info(const Pb__InfoReply *host, size_t n_images, size_t n_nodes,
-		    const struct docker_view *view)
+json_t *docker_info_json(const Pb__InfoReply *host, size_t n_images, size_t n_nodes,
+			 const struct docker_view *view)
 {
 	const Pb__NodeDescription *desc = host_description(host);
 	sw_autofree char *runtime = runtime_name(desc);

@@ -83,7 +83,7 @@ static const struct map_row network_rows[] = {
 };
 static const struct map network_map = {network_rows, network_write};
 
-json_t *docker_network(const Pb__Network *n, const struct docker_view *view)
+json_t *docker_network_json(const Pb__Network *n, const struct docker_view *view)
 {
 	return map_write(&network_map, n, view);
 }
@@ -106,7 +106,7 @@ json_t *docker_predefined_networks(bool in_cluster)
 		spec.ingress = sw_streq(spec.name, "ingress");
 		if (spec.ingress && !in_cluster)
 			continue;
-		j = docker_network(&n, &(struct docker_view){0});
+		j = docker_network_json(&n, &(struct docker_view){0});
 		map_set_text(j, "Id", spec.name);
 		map_set(by_name, spec.name, j);
 	}
@@ -144,7 +144,7 @@ static const struct map_row volume_spec_rows[] = {
 };
 static const struct map volume_spec_map = {volume_spec_rows};
 
-json_t *docker_volume(const Pb__Volume *stored, const Pb__VolumeUsage *local)
+json_t *docker_volume_json(const Pb__Volume *stored, const Pb__VolumeUsage *local)
 {
 	static const Pb__VolumeSpec empty_spec = PB__VOLUME_SPEC__INIT;
 	const Pb__VolumeSpec *s = stored != NULL ? stored->spec : &empty_spec;
@@ -167,14 +167,14 @@ int docker_read_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *e
 			j, spec, err);
 }
 
-json_t *docker_object(const ProtobufCMessage *o, const struct docker_view *view)
+json_t *docker_object_json(const ProtobufCMessage *o, const struct docker_view *view)
 {
 	if (o->descriptor == &pb__service__descriptor)
-		return docker_service((const Pb__Service *)o, view);
+		return docker_service_json((const Pb__Service *)o, view);
 	if (o->descriptor == &pb__task__descriptor)
-		return docker_task((const Pb__Task *)o, view);
+		return docker_task_json((const Pb__Task *)o, view);
 	if (o->descriptor == &pb__node__descriptor)
-		return docker_node((const Pb__Node *)o, view);
+		return docker_node_json((const Pb__Node *)o, view);
 	return map_write(o->descriptor == &pb__network__descriptor ? &network_map
 								   : &secret_or_config_map,
 			 o, view);
@@ -208,7 +208,7 @@ json_t *docker_image_summary(const Pb__ImageSummary *s)
 	return j;
 }
 
-json_t *docker_image(const char *inspect_json)
+json_t *docker_image_json(const char *inspect_json)
 {
 	json_t *j = json_loads(inspect_json, 0, NULL);
 	sw_autojson json_t *names = json_incref(map_get(j, "RepoTags"));
@@ -249,7 +249,7 @@ static const char *docker_action_for(const Pb__Event *e)
 	return NULL;
 }
 
-json_t *docker_event(const Pb__Event *e)
+json_t *docker_event_json(const Pb__Event *e)
 {
 	const char *action = docker_action_for(e);
 	bool is_local = sw_streq(e->kind, "container");

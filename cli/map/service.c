@@ -252,7 +252,7 @@ static const struct map_row service_rows[] = {
 };
 static const struct map service_map = {service_rows, service_write};
 
-json_t *docker_service(const Pb__Service *s, const struct docker_view *view)
+json_t *docker_service_json(const Pb__Service *s, const struct docker_view *view)
 {
 	return map_write(&service_map, s, view);
 }
@@ -362,7 +362,7 @@ static const struct map_row task_rows[] = {
 };
 static const struct map task_map = {task_rows, task_write};
 
-json_t *docker_task(const Pb__Task *t, const struct docker_view *view)
+json_t *docker_task_json(const Pb__Task *t, const struct docker_view *view)
 {
 	return map_write(&task_map, t, view);
 }

@@ -85,7 +85,7 @@ static void try_service(const json_t *body)
 
 	if (docker_read_service(body, NULL, &view, &s->spec, &err) != 0)
 		return;
-	sw_autojson json_t *rendered = docker_service(s, &view), *original = sample_body();
+	sw_autojson json_t *rendered = docker_service_json(s, &view), *original = sample_body();
 
 	if (docker_read_service(map_get(rendered, "Spec"), s->spec, &view, &reparsed, &err) == 0)
 		SW_ASSERT(msg_equal(&reparsed->base, &s->spec->base));

@@ -70,20 +70,21 @@ static json_t *current_to_json(const struct docker_view *view)
 
 	switch (current_type) {
 	case CLUSTER:
-		return docker_cluster(view->cluster->cluster, view);
+		return docker_cluster_json(view->cluster->cluster, view);
 	case HOST:
-		return json_pack("{soso}", "info", docker_info(object, N_IMAGES, N_NODES, view),
-				 "version", docker_version(object));
+		return json_pack("{soso}", "info",
+				 docker_info_json(object, N_IMAGES, N_NODES, view), "version",
+				 docker_version_json(object));
 	case CONTAINER:
-		return docker_container(object, image, view);
+		return docker_container_json(object, image, view);
 	case IMAGE:
 		return docker_image_summary(object);
 	case EVENT:
-		return docker_event(object);
+		return docker_event_json(object);
 	case VOLUME:
-		return docker_volume(object, NULL);
+		return docker_volume_json(object, NULL);
 	default:
-		return docker_object(object, view);
+		return docker_object_json(object, view);
 	}
 }
 
@@ -161,7 +162,7 @@ static void show_summary(char *args)
 static void set_image(char *args)
 {
 	json_decref(image);
-	image = docker_image(args);
+	image = docker_image_json(args);
 	print_paths(json_incref(image), (char[]){"RepoTags RepoDigests"});
 }
 

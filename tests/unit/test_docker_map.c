@@ -68,7 +68,7 @@ static json_t *spec_to_json(const Pb__ServiceSpec *spec)
 	Pb__Service s = PB__SERVICE__INIT;
 
 	s.spec = (Pb__ServiceSpec *)spec;
-	sw_autojson json_t *json = docker_service(&s, &plain_view);
+	sw_autojson json_t *json = docker_service_json(&s, &plain_view);
 
 	return json_incref(map_get(json, "Spec"));
 }
@@ -217,7 +217,7 @@ static void tasks_are_shown_as_clients_expect(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		sw_automsg Pb__Task *t = parse_message(&pb__task__descriptor, cases[i][0]);
-		sw_autojson json_t *json = docker_task(t, &plain_view);
+		sw_autojson json_t *json = docker_task_json(t, &plain_view);
 
 		assert_json(json, cases[i][1], cases[i][2]);
 	}
@@ -343,7 +343,7 @@ static void paths_are_routed_to_their_handlers(void **state)
 		const char *method, *path;
 		bool read_only;
 		int rc;
-		handler *handle;
+		route_handler *handle;
 		const char *name;
 	} cases[] = {
 		{"HEAD", "/_ping", true, 0, system_ping, ""},
@@ -511,8 +511,8 @@ static void only_cluster_requests_need_a_manager(void **state)
 						     NULL};
 
 	(void)state;
-	assert_routes(cluster_requests, 0, ROUTE_MANAGER, ROUTE_MANAGER);
-	assert_routes(local_requests, 0, ROUTE_MANAGER | ROUTE_PRIVATE, 0);
+	assert_routes(cluster_requests, 0, ROUTE_MANAGER_ONLY, ROUTE_MANAGER_ONLY);
+	assert_routes(local_requests, 0, ROUTE_MANAGER_ONLY | ROUTE_SENSITIVE, 0);
 }
 
 static void container_routes_report_a_wrong_state_as_a_conflict(void **state)
@@ -525,7 +525,7 @@ static void container_routes_report_a_wrong_state_as_a_conflict(void **state)
 		"POST /containers/a/attach",  NULL};
 
 	(void)state;
-	assert_routes(requests, 0, ROUTE_CONFLICT, ROUTE_CONFLICT);
+	assert_routes(requests, 0, ROUTE_PRECOND_409, ROUTE_PRECOND_409);
 }
 
 static void unsupported_requests_are_recognized(void **state)
