@@ -43,7 +43,8 @@ static struct core_world {
 	int change_status;           /* the status of the last membership change, or -1 */
 	bool term_write_fails, send_fails, restore_fails, snapshot_open_fails, snapshot_read_fails;
 	/* the arguments of the latest calls to the snapshot callbacks */
-	uint64_t taken_index, taken_term, discarded_index, retired_index, first_kept_index;
+	uint64_t snapshot_taken_index, snapshot_taken_term, discarded_index, retired_index,
+		first_kept_index;
 	char restored_state[16]; /* the content of the last restored snapshot */
 	unsigned n_snapshots_closed, n_role_callbacks, n_membership_callbacks;
 	bool leading; /* whether the core is the leader, as last reported to on_role */
@@ -99,8 +100,8 @@ static void fake_install_snapshot(void *arg, uint64_t seq, const struct cons_sna
 static void fake_take_snapshot(void *arg, const struct cons_snapshot_meta *m)
 {
 	(void)arg;
-	w.taken_index = m->index;
-	w.taken_term = m->term;
+	w.snapshot_taken_index = m->index;
+	w.snapshot_taken_term = m->term;
 }
 
 static void fake_discard_snapshot(void *arg, uint64_t index)

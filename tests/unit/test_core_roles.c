@@ -1,17 +1,23 @@
 // links: consensus
 /*
  * Tests the normal operation of a single consensus core: elections, replication, snapshots and
- * membership changes.
+ * membership changes. The core is the Raft logic of one member, without disk or network I/O. The
+ * tests play the other members, and exchange Raft messages (frames) with the core.
  *
- * The fixture, `w`, is in core_world.h. ENTRIES lists log entries as {term, NULL} for a command, or
- * {term, roles} for a configuration. `roles` has one character per member, starting with ID 1: "V"
- * for a voter, "s" for a standby, and "-" for an unused ID. A barrier is the empty entry with which
- * a leader begins its term. The most common calls are:
+ * The fixture, `w`, is in core_world.h. It records the core's callbacks. For example,
+ * w.change_status is the result of the last membership change, or -1 while there is no result.
+ *
+ * ENTRIES lists log entries: {term, NULL} is an ordinary entry, and {term, roles} is a
+ * configuration. `roles` has one character per member, starting with ID 1: "V" for a voter, "s" for
+ * a standby (a member without a vote), and "-" for an unused ID. A barrier is the empty entry that
+ * a leader writes at the start of its term. The most common calls are:
  *
  *     start_core(own ID, term, entries on disk)
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
  *     receive_ack(sender, sender's last index)
  *     receive_rejection(sender, rejected index, sender's last index)
+ *     become_leader(peer that votes for the core)
+ *     advance_with_acks(follower that keeps answering, milliseconds)
  */
 #include "tests/unit/core_world.h"
 
@@ -32,7 +38,7 @@ static void start_as_leader(const char *roles)
 	clear_sent();
 }
 
-static struct cons_frame last_sent(uint64_t to, enum cons_frame_type type)
+static struct cons_frame last_frame_sent(uint64_t to, enum cons_frame_type type)
 {
 	struct cons_frame f = {0};
 
@@ -66,8 +72,8 @@ static uint64_t ms_until_tick(void)
 /* ---- elections ---- */
 
 /*
- * Requests the core's vote, and returns whether it is granted. The frame names 99 as the candidate;
- * the core must ignore that and use the real sender's ID.
+ * Requests the core's vote, and returns whether it is granted. The frame carries a bogus candidate
+ * ID (99), which the core must ignore in favor of the sender's real ID.
  */
 static bool grants_vote(uint64_t candidate, uint64_t term, uint64_t last_index, uint64_t last_term)
 {
@@ -109,7 +115,7 @@ static void nothing_is_sent_until_the_vote_is_on_disk(void **state)
 	assert_int_equal(w.n_sent, 0);
 	w.term_write_fails = false;
 	advance_clock(100);
-	assert_true(last_sent(2, CONS_FRAME_VOTE_RESULT).vote_result.granted);
+	assert_true(last_frame_sent(2, CONS_FRAME_VOTE_RESULT).vote_result.granted);
 	assert_int_equal(w.vote, 2);
 }
 
@@ -134,12 +140,12 @@ static void a_leader_that_cannot_write_a_new_term_suspends_all_work(void **state
 	cons_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.term, 7);
 	assert_int_equal(w.leader_id, 2);
-	assert_int_equal(last_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
+	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
 	assert_int_equal(cons_core_applied_index(w.core), 3);
 }
 
-static void entries_wait_for_their_term_to_be_written(void **state)
+static void entries_are_not_written_until_the_new_term_is_on_disk(void **state)
 {
 	(void)state;
 	start_as_follower();
@@ -150,7 +156,7 @@ static void entries_wait_for_their_term_to_be_written(void **state)
 	w.term_write_fails = false;
 	cons_core_tick(w.core, w.now_ms);
 	complete_disk_writes();
-	assert_int_equal(last_sent(3, CONS_FRAME_APPEND_RESULT).append_result.last_index, 2);
+	assert_int_equal(last_frame_sent(3, CONS_FRAME_APPEND_RESULT).append_result.last_index, 2);
 }
 
 static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
@@ -174,7 +180,10 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 	assert_int_equal(w.term, 6);
 }
 
-/* A member that becomes the sole voter restarts libraft in order to begin a new term (guard S5). */
+/*
+ * A member that becomes the sole voter restarts libraft in order to begin a new term. This is
+ * workaround S5 (see manager/consensus/guards.c).
+ */
 static void a_sole_voter_restarts_libraft_only_after_its_writes_are_durable(void **state)
 {
 	(void)state;
@@ -207,7 +216,7 @@ static void a_partitioned_member_does_not_raise_its_term(void **state)
 	advance_clock(399);
 	assert_int_equal(w.n_sent, 0);
 	advance_clock(3000);
-	f = last_sent(3, CONS_FRAME_VOTE);
+	f = last_frame_sent(3, CONS_FRAME_VOTE);
 	assert_true(f.vote.pre_vote);
 	assert_int_equal(f.vote.candidate_id, 1);
 	assert_int_equal(f.vote.last_index, 2);
@@ -215,14 +224,14 @@ static void a_partitioned_member_does_not_raise_its_term(void **state)
 	assert_int_equal(w.term, 5);
 }
 
-static void a_follower_of_a_live_leader_votes_only_in_a_handover(void **state)
+static void a_follower_with_a_live_leader_votes_only_during_a_handover(void **state)
 {
 	(void)state;
 	start_as_follower();
 	assert_false(grants_vote(3, 6, 1, 1));
 	receive_frame(3, (struct cons_frame){CONS_FRAME_VOTE, 6,
 					     .vote = {3, 1, 1, .disrupt_leader = true}});
-	assert_true(last_sent(3, CONS_FRAME_VOTE_RESULT).vote_result.granted);
+	assert_true(last_frame_sent(3, CONS_FRAME_VOTE_RESULT).vote_result.granted);
 }
 
 static void the_chosen_successor_campaigns_at_once(void **state)
@@ -230,7 +239,7 @@ static void the_chosen_successor_campaigns_at_once(void **state)
 	(void)state;
 	start_as_follower();
 	receive_frame(2, (struct cons_frame){CONS_FRAME_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
-	assert_true(last_sent(3, CONS_FRAME_VOTE).vote.disrupt_leader);
+	assert_true(last_frame_sent(3, CONS_FRAME_VOTE).vote.disrupt_leader);
 }
 
 static void a_handover_goes_to_the_named_voter_and_blocks_new_entries(void **state)
@@ -241,7 +250,7 @@ static void a_handover_goes_to_the_named_voter_and_blocks_new_entries(void **sta
 	start_as_leader("VVV");
 	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 9), SW_EPRECOND);
 	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 3), 0);
-	f = last_sent(3, CONS_FRAME_TIMEOUT_NOW);
+	f = last_frame_sent(3, CONS_FRAME_TIMEOUT_NOW);
 	assert_int_equal(f.term, 6);
 	assert_int_equal(f.timeout_now.last_index, 2);
 	assert_int_equal(f.timeout_now.last_term, 6);
@@ -398,7 +407,7 @@ static void a_leader_steps_down_if_peers_are_silent_but_not_if_it_stalls(void **
 
 static void leadership_is_announced_once_and_only_after_the_barrier(void **state)
 {
-	unsigned calls_before;
+	unsigned n_callbacks_before;
 
 	(void)state;
 	start_as_follower();
@@ -407,15 +416,15 @@ static void leadership_is_announced_once_and_only_after_the_barrier(void **state
 		      (struct cons_frame){CONS_FRAME_VOTE_RESULT, 6, .vote_result.granted = true});
 	assert_true(cons_core_is_elected(w.core));
 	assert_false(w.leading);
-	calls_before = w.n_role_callbacks;
+	n_callbacks_before = w.n_role_callbacks;
 	advance_with_acks(2, 200);
 	assert_true(w.leading);
-	assert_int_equal(w.n_role_callbacks, calls_before + 1);
+	assert_int_equal(w.n_role_callbacks, n_callbacks_before + 1);
 }
 
 /* ---- replication ---- */
 
-/* Proposes three entries, of which only two fit in one frame. */
+/* Proposes three entries so large that a frame can hold only two of them. */
 static void propose_large_entries(void)
 {
 	sw_autofree void *data = sw_alloc(400000);
@@ -437,14 +446,14 @@ static void large_batches_are_split_into_frames(void **state)
 	start_as_leader("VVV");
 	propose_large_entries();
 	assert_int_equal(w.n_sent, 2 * 2);
-	f = last_sent(2, CONS_FRAME_APPEND);
+	f = last_frame_sent(2, CONS_FRAME_APPEND);
 	assert_int_equal(f.append.prev_index, 4);
 	assert_int_equal(f.append.prev_term, 6);
 	assert_int_equal(f.append.n, 1);
 	assert_int_equal(f.append.commit_index, 2);
 }
 
-static void each_frame_of_a_batch_names_the_term_of_the_entry_before_it(void **state)
+static void each_frame_of_a_batch_has_the_correct_previous_term(void **state)
 {
 	struct cons_frame f;
 
@@ -454,7 +463,7 @@ static void each_frame_of_a_batch_names_the_term_of_the_entry_before_it(void **s
 	propose_large_entries();
 	clear_sent();
 	receive_ack(3, 1);
-	f = last_sent(3, CONS_FRAME_APPEND);
+	f = last_frame_sent(3, CONS_FRAME_APPEND);
 	assert_int_equal(f.append.prev_index, 4);
 	assert_int_equal(f.append.prev_term, 6);
 }
@@ -480,10 +489,10 @@ static void a_late_rejection_of_entries_already_acknowledged_changes_nothing(voi
 	assert_int_equal(cons_core_commit_index(w.core), 2);
 	clear_sent();
 	propose();
-	assert_int_equal(last_sent(3, CONS_FRAME_APPEND).append.prev_index, 3);
+	assert_int_equal(last_frame_sent(3, CONS_FRAME_APPEND).append.prev_index, 3);
 }
 
-static void an_entry_of_the_maximum_size_is_appended_without_copying_and_sent(void **state)
+static void a_maximum_size_entry_is_sent_and_the_log_does_not_copy_it(void **state)
 {
 	sw_autofree void *data = sw_alloc(CONS_MAX_ENTRY_BYTES);
 	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, data, CONS_MAX_ENTRY_BYTES);
@@ -502,14 +511,14 @@ static void only_durable_entries_are_acknowledged(void **state)
 	(void)state;
 	start_as_follower();
 	w.slow_disk = true;
-	for (uint64_t prev = 1; prev <= 3; prev++)
-		receive_append(2, 5, prev, prev > 1 ? 5 : 1, 1, ENTRIES({5, NULL}));
+	for (uint64_t prev_index = 1; prev_index <= 3; prev_index++)
+		receive_append(2, 5, prev_index, prev_index > 1 ? 5 : 1, 1, ENTRIES({5, NULL}));
 	clear_sent();
 	cons_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 1);
-	assert_int_equal(last_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
+	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
 	complete_disk_writes();
-	assert_int_equal(last_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 4);
+	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 4);
 	/*
 	 * A replacement entry gets its own acknowledgement, even though an entry at its index was
 	 * already written.
@@ -517,7 +526,7 @@ static void only_durable_entries_are_acknowledged(void **state)
 	receive_append(3, 6, 3, 5, 1, ENTRIES({6, NULL}));
 	clear_sent();
 	complete_disk_writes();
-	assert_int_equal(last_sent(3, CONS_FRAME_APPEND_RESULT).append_result.last_index, 4);
+	assert_int_equal(last_frame_sent(3, CONS_FRAME_APPEND_RESULT).append_result.last_index, 4);
 	receive_append(3, 6, 4, 6, 1, ENTRIES({6, NULL}));
 	receive_append(2, 7, 4, 6, 1, ENTRIES({7, NULL}));
 	clear_sent();
@@ -525,7 +534,7 @@ static void only_durable_entries_are_acknowledged(void **state)
 	assert_int_equal(w.n_sent, 0);
 }
 
-static void the_commands_of_a_frame_are_written_together(void **state)
+static void the_entries_in_a_frame_are_written_together(void **state)
 {
 	(void)state;
 	start_as_follower();
@@ -540,14 +549,14 @@ static void committed_entries_that_are_sent_again_are_skipped(void **state)
 	start_core(1, 5, ENTRIES({1, "VVV"}, {2, NULL}, {3, NULL}));
 	receive_append(2, 5, 3, 3, 3, NULL, 0);
 	receive_append(2, 5, 1, 1, 3, ENTRIES({2, NULL}));
-	assert_int_equal(last_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
+	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 3);
 	receive_append(2, 5, 1, 1, 3, ENTRIES({2, NULL}, {3, NULL}, {5, NULL}));
 	assert_int_equal(cons_core_last_index(w.core), 4);
 	assert_int_equal(cons_core_last_term(w.core), 5);
 	assert_int_equal(w.n_membership_callbacks, 1);
 }
 
-static void a_log_that_differs_in_a_committed_entry_stops_the_member(void **state)
+static void a_conflict_with_a_committed_entry_stops_the_member(void **state)
 {
 	(void)state;
 	start_as_follower();
@@ -574,7 +583,7 @@ static void a_member_that_has_stopped_does_nothing(void **state)
 	assert_int_equal(cons_core_commit_index(w.core), 2);
 }
 
-static void the_rest_of_a_batch_is_not_sent_after_a_frame_was_refused(void **state)
+static void the_rest_of_a_batch_is_not_sent_after_a_send_fails(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
@@ -617,16 +626,16 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	start_as_leader("VVV");
 	propose();
 	receive_ack(2, 3);
-	assert_int_equal(w.taken_index, 0);
+	assert_int_equal(w.snapshot_taken_index, 0);
 	propose();
 	receive_ack(2, 4);
-	assert_int_equal(w.taken_index, 4);
-	assert_int_equal(w.taken_term, 6);
-	w.taken_index = 0;
+	assert_int_equal(w.snapshot_taken_index, 4);
+	assert_int_equal(w.snapshot_taken_term, 6);
+	w.snapshot_taken_index = 0;
 	cons_core_snapshot_taken(w.core, w.now_ms, false, 0);
 	assert_int_equal(w.discarded_index, 4);
 	assert_int_equal(w.first_kept_index, 0);
-	assert_int_equal(w.taken_index, 4);
+	assert_int_equal(w.snapshot_taken_index, 4);
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	assert_int_equal(w.first_kept_index, 3);
 	assert_int_equal(w.retired_index, 0);
@@ -655,18 +664,18 @@ static void start_follower_with_snapshot(struct cons_core_options options, unsig
 		commit_entry();
 }
 
-static void size_limits_trigger_snapshots_and_bound_the_kept_entries(void **state)
+static void size_limits_decide_when_to_snapshot_and_how_many_entries_to_keep(void **state)
 {
 	(void)state;
 	start_follower_with_snapshot(
 		(struct cons_core_options){.snapshot_bytes = 3, .snapshot_keep_bytes = 2}, 4);
-	assert_int_equal(w.taken_index, 13);
+	assert_int_equal(w.snapshot_taken_index, 13);
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	assert_int_equal(w.first_kept_index, 12);
 	commit_entry();
-	assert_int_equal(w.taken_index, 13);
+	assert_int_equal(w.snapshot_taken_index, 13);
 	commit_entry();
-	assert_int_equal(w.taken_index, 16);
+	assert_int_equal(w.snapshot_taken_index, 16);
 }
 
 static void a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot(void **state)
@@ -677,9 +686,9 @@ static void a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot(void
 	assert_int_equal(w.first_kept_index, 11);
 	commit_entry();
 	commit_entry();
-	assert_int_equal(w.taken_index, 12);
+	assert_int_equal(w.snapshot_taken_index, 12);
 	commit_entry();
-	assert_int_equal(w.taken_index, 15);
+	assert_int_equal(w.snapshot_taken_index, 15);
 }
 
 static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(void **state)
@@ -697,7 +706,7 @@ static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(voi
 	assert_int_equal(w.n_snapshots_opened, 0);
 	receive_rejection(3, 13, 10);
 	advance_with_acks(2, 100);
-	f = last_sent(3, CONS_FRAME_SNAPSHOT);
+	f = last_frame_sent(3, CONS_FRAME_SNAPSHOT);
 	assert_int_equal(f.snapshot.index, 14);
 	assert_int_equal(f.snapshot.last_term, 5);
 	assert_int_equal(f.snapshot.conf_index, 1);
@@ -724,7 +733,7 @@ static uint64_t receive_chunk(uint64_t index, uint64_t offset, const char *bytes
 							  .p = (const uint8_t *)bytes,
 							  .conf_len = conf_len,
 							  .n = 2}});
-	return last_sent(2, CONS_FRAME_SNAPSHOT_ACK).ack.received_bytes;
+	return last_frame_sent(2, CONS_FRAME_SNAPSHOT_ACK).ack.received_bytes;
 }
 
 static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **state)
@@ -768,7 +777,7 @@ static void a_member_can_lead_right_after_installing_a_snapshot(void **state)
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
 	advance_clock(800);
-	f = last_sent(3, CONS_FRAME_VOTE);
+	f = last_frame_sent(3, CONS_FRAME_VOTE);
 	assert_int_equal(f.vote.last_index, 50);
 	assert_int_equal(f.vote.last_term, 4);
 	become_leader(2);
@@ -794,16 +803,16 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
 	clear_sent();
-	w.taken_index = 0;
+	w.snapshot_taken_index = 0;
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	assert_int_equal(w.discarded_index, 12);
 	cons_core_writes_durable(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 0);
 	complete_disk_writes();
-	assert_int_equal(last_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 50);
+	assert_int_equal(last_frame_sent(2, CONS_FRAME_APPEND_RESULT).append_result.last_index, 50);
 	commit_entry();
 	complete_disk_writes();
-	assert_int_equal(w.taken_index, 0);
+	assert_int_equal(w.snapshot_taken_index, 0);
 }
 
 static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **state)
@@ -822,17 +831,17 @@ static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **
 	f.snapshot.conf_len = (uint32_t)encode_raft_conf("VVV", conf);
 	start_follower_with_snapshot((struct cons_core_options){.snapshot_entries = 1}, 1);
 	w.slow_disk = true;
-	w.taken_index = 0;
+	w.snapshot_taken_index = 0;
 	cons_core_snapshot_taken(w.core, w.now_ms, true, 0);
-	assert_int_equal(w.taken_index, 0);
+	assert_int_equal(w.snapshot_taken_index, 0);
 	receive_frame(2, f);
 	assert_false(find_sent_frame(2, CONS_FRAME_SNAPSHOT_ACK, NULL));
 }
 
-static void a_transfer_restarts_if_the_sender_the_term_or_the_size_changes(void **state)
+static void a_transfer_restarts_if_its_sender_or_term_or_size_changes(void **state)
 {
 	static const struct {
-		uint64_t from, term, total;
+		uint64_t from, term, total_bytes;
 	} rows[] = {{3, 5, 4}, {2, 6, 4}, {2, 5, 6}};
 	uint8_t conf[MAX_RAFT_CONF_SIZE];
 	uint32_t conf_len = (uint32_t)encode_raft_conf("VVV", conf);
@@ -844,7 +853,7 @@ static void a_transfer_restarts_if_the_sender_the_term_or_the_size_changes(void 
 				       .snapshot = {.index = 50,
 						    .last_term = 4,
 						    .conf_index = 7,
-						    .total_bytes = rows[i].total,
+						    .total_bytes = rows[i].total_bytes,
 						    .offset = 2,
 						    .conf = conf,
 						    .p = conf,
@@ -853,13 +862,13 @@ static void a_transfer_restarts_if_the_sender_the_term_or_the_size_changes(void 
 
 		assert_int_equal(receive_chunk(50, 0, "ab"), 2);
 		receive_frame(rows[i].from, f);
-		f = last_sent(rows[i].from, CONS_FRAME_SNAPSHOT_ACK);
+		f = last_frame_sent(rows[i].from, CONS_FRAME_SNAPSHOT_ACK);
 		assert_int_equal(f.ack.index, 50);
 		assert_int_equal(f.ack.received_bytes, 0);
 	}
 }
 
-static void a_snapshot_waits_for_its_term_to_be_written(void **state)
+static void a_snapshot_is_not_installed_until_the_new_term_is_on_disk(void **state)
 {
 	(void)state;
 	start_core(1, 4, ENTRIES({1, "VVV"}));
@@ -873,7 +882,7 @@ static void a_snapshot_waits_for_its_term_to_be_written(void **state)
 	assert_string_equal(w.restored_state, "abcd");
 	assert_int_equal(w.leader_id, 2);
 	receive_chunk(40, 0, "ab");
-	assert_int_equal(last_sent(2, CONS_FRAME_SNAPSHOT_ACK).ack.index, 40);
+	assert_int_equal(last_frame_sent(2, CONS_FRAME_SNAPSHOT_ACK).ack.index, 40);
 }
 
 static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
@@ -889,9 +898,8 @@ static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
 }
 
 /*
- * Makes the core the leader of term 6, and gets it to start sending the snapshot at index 100 to
- * member
- * 3. The snapshot's 10 bytes are sent in chunks of 4.
+ * Makes the core the leader of term 6, and has it start sending member 3 the snapshot at index 100.
+ * The snapshot is 10 bytes long, and is sent in 4-byte chunks.
  */
 static void begin_snapshot_transfer(void)
 {
@@ -923,10 +931,10 @@ static void each_chunk_is_resent_until_it_is_acknowledged(void **state)
 	assert_false(ack_triggers_chunk(6, 100, 4));
 	assert_false(ack_triggers_chunk(6, 100, 0));
 	advance_with_acks(2, 400);
-	assert_memory_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.p, "4567", 4);
+	assert_memory_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.p, "4567", 4);
 	assert_true(ack_triggers_chunk(6, 100, 8));
-	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.n, 2);
-	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.total_bytes, 10);
+	assert_int_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.n, 2);
+	assert_int_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.total_bytes, 10);
 	assert_false(ack_triggers_chunk(6, 100, 10));
 	assert_int_equal(w.n_snapshots_closed, 1);
 }
@@ -938,8 +946,8 @@ static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void 
 	advance_clock(7);
 	assert_true(ack_triggers_chunk(6, 100, 4));
 	assert_string_equal(w.sent[0].address, "m3");
-	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.offset, 4);
-	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.n, 4);
+	assert_int_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.offset, 4);
+	assert_int_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.n, 4);
 	clear_sent();
 	advance_with_acks(2, 380);
 	advance_clock(19);
@@ -955,7 +963,7 @@ static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void 
 }
 
 /* Member 3 rejects a heartbeat, as it does while it lacks the snapshot. */
-static void reject_heartbeat(void)
+static void receive_heartbeat_rejection(void)
 {
 	receive_rejection(3, cons_core_last_index(w.core), 0);
 	advance_with_acks(2, 100);
@@ -967,15 +975,15 @@ static void a_delivered_snapshot_is_not_resent_while_it_is_being_installed(void 
 	begin_snapshot_transfer();
 	ack_triggers_chunk(6, 100, 10);
 	for (int i = 0; i < 20; i++)
-		reject_heartbeat();
+		receive_heartbeat_rejection();
 	assert_int_equal(w.n_snapshots_opened, 1);
 	w.snapshot_open_fails = true;
 	clear_sent();
-	reject_heartbeat();
+	receive_heartbeat_rejection();
 	assert_int_equal(w.n_snapshots_opened, 2);
 	assert_false(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL));
 	w.snapshot_open_fails = false;
-	reject_heartbeat();
+	receive_heartbeat_rejection();
 	assert_true(find_sent_frame(3, CONS_FRAME_SNAPSHOT, NULL));
 }
 
@@ -995,8 +1003,8 @@ static void two_members_receive_a_snapshot_at_the_same_time(void **state)
 	assert_true(ack_triggers_chunk(6, 100, 4));
 	assert_false(find_sent_frame(4, CONS_FRAME_SNAPSHOT, NULL));
 	advance_with_acks(2, 400);
-	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.offset, 4);
-	assert_int_equal(last_sent(4, CONS_FRAME_SNAPSHOT).snapshot.offset, 0);
+	assert_int_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.offset, 4);
+	assert_int_equal(last_frame_sent(4, CONS_FRAME_SNAPSHOT).snapshot.offset, 0);
 }
 
 static void a_transfer_ends_when_its_receiver_is_removed(void **state)
@@ -1023,8 +1031,8 @@ static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
 	assert_false(ack_triggers_chunk(6, 100, 4));
 	advance_with_acks(2, 100);
 	assert_int_equal(w.n_snapshots_closed, 1);
-	reject_heartbeat();
-	assert_int_equal(last_sent(3, CONS_FRAME_SNAPSHOT).snapshot.index, 102);
+	receive_heartbeat_rejection();
+	assert_int_equal(last_frame_sent(3, CONS_FRAME_SNAPSHOT).snapshot.index, 102);
 }
 
 static void a_transfer_ends_at_its_deadline(void **state)
@@ -1045,7 +1053,7 @@ static void a_transfer_ends_when_leadership_is_lost(void **state)
 	assert_int_equal(w.n_snapshots_closed, 1);
 }
 
-/* ---- members ---- */
+/* ---- membership ---- */
 
 static struct cons_member get_member(size_t id)
 {
@@ -1126,7 +1134,7 @@ static void uncommitted_members_are_listed_only_while_there_is_no_leader(void **
 	assert_string_equal(get_member(4).address, "m4");
 }
 
-static void a_blocked_removal_is_polled_and_times_out_after_ten_seconds(void **state)
+static void a_blocked_removal_is_retried_and_times_out_after_ten_seconds(void **state)
 {
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}));
@@ -1206,7 +1214,9 @@ static void a_membership_change_waits_for_the_barrier(void **state)
 	receive_ack(2, 2);
 	advance_clock(20);
 	assert_int_equal(cons_core_last_index(w.core), 3);
-	/* An uncommitted configuration does not justify a removal notice either. */
+	/*
+	 * Non-member 4 still gets no removal notice, because the new configuration is uncommitted.
+	 */
 	assert_false(grants_vote(4, 9, 1, 1));
 	assert_false(find_sent_frame(4, CONS_FRAME_REMOVED, NULL));
 }
@@ -1248,7 +1258,7 @@ static void an_added_standby_is_promoted_without_delay(void **state)
 	assert_int_equal(w.last_written_index, 4);
 }
 
-static void a_new_address_in_a_group_of_two_is_written_at_once(void **state)
+static void an_address_change_in_a_two_member_group_is_written_at_once(void **state)
 {
 	(void)state;
 	start_as_leader("VV");
@@ -1259,8 +1269,8 @@ static void a_new_address_in_a_group_of_two_is_written_at_once(void **state)
 }
 
 /*
- * The sole voter proposes entry 3, which promotes member 2. It holds back its own write of that
- * entry until member 2 has written it (guard S12).
+ * The sole voter proposes entry 3, which promotes member 2. It delays writing that entry to its own
+ * disk until member 2 has written it. This is workaround S12 (see manager/consensus/guards.c).
  */
 static void begin_promotion(void)
 {
@@ -1272,7 +1282,7 @@ static void begin_promotion(void)
 	assert_int_equal(w.last_written_index, 2);
 }
 
-static void a_held_promotion_is_abandoned_after_two_seconds(void **state)
+static void a_delayed_promotion_is_abandoned_after_two_seconds(void **state)
 {
 	(void)state;
 	next_options.election_timeout_ms = 5000;
@@ -1286,7 +1296,7 @@ static void a_held_promotion_is_abandoned_after_two_seconds(void **state)
 	assert_true(w.leading);
 }
 
-static void a_held_promotion_is_abandoned_when_leadership_is_lost(void **state)
+static void a_delayed_promotion_is_abandoned_when_leadership_is_lost(void **state)
 {
 	(void)state;
 	begin_promotion();
@@ -1296,7 +1306,7 @@ static void a_held_promotion_is_abandoned_when_leadership_is_lost(void **state)
 	assert_true(w.leading);
 }
 
-static void a_held_promotion_can_be_replaced_by_the_next_leader(void **state)
+static void a_delayed_promotion_can_be_overwritten_by_the_next_leader(void **state)
 {
 	(void)state;
 	begin_promotion();
@@ -1373,21 +1383,21 @@ static void only_a_non_member_receives_a_removal_notice(void **state)
 	clear_sent();
 	assert_false(grants_vote(4, 9, 1, 1));
 	assert_int_equal(w.n_sent, 1);
-	assert_int_equal(last_sent(4, CONS_FRAME_REMOVED).removed.conf_index, 1);
+	assert_int_equal(last_frame_sent(4, CONS_FRAME_REMOVED).removed.conf_index, 1);
 }
 
 /*
- * If the newest configuration in a member's log does not include that member, it sends pre-votes to
- * learn whether it was removed.
+ * A member that is missing from the newest configuration in its own log sends pre-vote requests to
+ * find out whether it was removed.
  */
-static void an_excluded_member_checks_for_its_removal_once_per_timeout(void **state)
+static void an_unlisted_member_checks_for_its_removal_once_per_timeout(void **state)
 {
 	struct cons_frame f;
 
 	(void)state;
 	start_core(1, 5, ENTRIES({1, "VVV"}, {4, "-VV"}));
 	advance_clock(1);
-	f = last_sent(3, CONS_FRAME_VOTE);
+	f = last_frame_sent(3, CONS_FRAME_VOTE);
 	assert_true(f.vote.pre_vote);
 	assert_int_equal(f.vote.candidate_id, 1);
 	assert_int_equal(f.vote.last_index, 2);
@@ -1412,7 +1422,7 @@ static void a_standby_accepts_a_removal_notice_only_if_its_addition_was_committe
 	assert_int_equal(w.fatal_error.code, SW_EREVOKED);
 }
 
-static void a_member_ignores_an_old_notice_but_stops_once_its_removal_commits(void **state)
+static void a_member_ignores_a_stale_removal_notice_but_stops_once_removed(void **state)
 {
 	(void)state;
 	start_as_follower();
@@ -1433,14 +1443,15 @@ int main(void)
 		cmocka_unit_test_teardown(nothing_is_sent_until_the_vote_is_on_disk, teardown),
 		cmocka_unit_test_teardown(a_leader_that_cannot_write_a_new_term_suspends_all_work,
 					  teardown),
-		cmocka_unit_test_teardown(entries_wait_for_their_term_to_be_written, teardown),
+		cmocka_unit_test_teardown(entries_are_not_written_until_the_new_term_is_on_disk,
+					  teardown),
 		cmocka_unit_test_teardown(a_sole_voter_waits_for_its_new_term_to_be_written,
 					  teardown),
 		cmocka_unit_test_teardown(
 			a_sole_voter_restarts_libraft_only_after_its_writes_are_durable, teardown),
 		cmocka_unit_test_teardown(a_partitioned_member_does_not_raise_its_term, teardown),
-		cmocka_unit_test_teardown(a_follower_of_a_live_leader_votes_only_in_a_handover,
-					  teardown),
+		cmocka_unit_test_teardown(
+			a_follower_with_a_live_leader_votes_only_during_a_handover, teardown),
 		cmocka_unit_test_teardown(the_chosen_successor_campaigns_at_once, teardown),
 		cmocka_unit_test_teardown(a_handover_goes_to_the_named_voter_and_blocks_new_entries,
 					  teardown),
@@ -1459,29 +1470,28 @@ int main(void)
 		cmocka_unit_test_teardown(leadership_is_announced_once_and_only_after_the_barrier,
 					  teardown),
 		cmocka_unit_test_teardown(large_batches_are_split_into_frames, teardown),
-		cmocka_unit_test_teardown(
-			each_frame_of_a_batch_names_the_term_of_the_entry_before_it, teardown),
+		cmocka_unit_test_teardown(each_frame_of_a_batch_has_the_correct_previous_term,
+					  teardown),
 		cmocka_unit_test_teardown(a_leader_that_is_elected_again_writes_a_new_barrier,
 					  teardown),
 		cmocka_unit_test_teardown(
 			a_late_rejection_of_entries_already_acknowledged_changes_nothing, teardown),
-		cmocka_unit_test_teardown(
-			an_entry_of_the_maximum_size_is_appended_without_copying_and_sent,
-			teardown),
+		cmocka_unit_test_teardown(a_maximum_size_entry_is_sent_and_the_log_does_not_copy_it,
+					  teardown),
 		cmocka_unit_test_teardown(only_durable_entries_are_acknowledged, teardown),
-		cmocka_unit_test_teardown(the_commands_of_a_frame_are_written_together, teardown),
+		cmocka_unit_test_teardown(the_entries_in_a_frame_are_written_together, teardown),
 		cmocka_unit_test_teardown(committed_entries_that_are_sent_again_are_skipped,
 					  teardown),
-		cmocka_unit_test_teardown(a_log_that_differs_in_a_committed_entry_stops_the_member,
+		cmocka_unit_test_teardown(a_conflict_with_a_committed_entry_stops_the_member,
 					  teardown),
 		cmocka_unit_test_teardown(a_member_that_has_stopped_does_nothing, teardown),
-		cmocka_unit_test_teardown(the_rest_of_a_batch_is_not_sent_after_a_frame_was_refused,
+		cmocka_unit_test_teardown(the_rest_of_a_batch_is_not_sent_after_a_send_fails,
 					  teardown),
 		cmocka_unit_test_teardown(frames_from_impossible_senders_are_ignored, teardown),
 		cmocka_unit_test_teardown(the_log_is_compacted_once_a_snapshot_is_durable,
 					  teardown),
-		cmocka_unit_test_teardown(size_limits_trigger_snapshots_and_bound_the_kept_entries,
-					  teardown),
+		cmocka_unit_test_teardown(
+			size_limits_decide_when_to_snapshot_and_how_many_entries_to_keep, teardown),
 		cmocka_unit_test_teardown(
 			a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot, teardown),
 		cmocka_unit_test_teardown(
@@ -1497,9 +1507,10 @@ int main(void)
 			nothing_is_applied_or_compacted_while_installing_a_snapshot, teardown),
 		cmocka_unit_test_teardown(
 			chunks_are_dropped_while_our_own_snapshot_is_being_committed, teardown),
-		cmocka_unit_test_teardown(
-			a_transfer_restarts_if_the_sender_the_term_or_the_size_changes, teardown),
-		cmocka_unit_test_teardown(a_snapshot_waits_for_its_term_to_be_written, teardown),
+		cmocka_unit_test_teardown(a_transfer_restarts_if_its_sender_or_term_or_size_changes,
+					  teardown),
+		cmocka_unit_test_teardown(a_snapshot_is_not_installed_until_the_new_term_is_on_disk,
+					  teardown),
 		cmocka_unit_test_teardown(a_snapshot_that_cannot_be_restored_stops_the_member,
 					  teardown),
 		cmocka_unit_test_teardown(each_chunk_is_resent_until_it_is_acknowledged, teardown),
@@ -1523,7 +1534,7 @@ int main(void)
 		cmocka_unit_test_teardown(
 			uncommitted_members_are_listed_only_while_there_is_no_leader, teardown),
 		cmocka_unit_test_teardown(
-			a_blocked_removal_is_polled_and_times_out_after_ten_seconds, teardown),
+			a_blocked_removal_is_retried_and_times_out_after_ten_seconds, teardown),
 		cmocka_unit_test_teardown(
 			a_membership_change_whose_write_hangs_has_an_unknown_outcome, teardown),
 		cmocka_unit_test_teardown(
@@ -1534,13 +1545,13 @@ int main(void)
 		cmocka_unit_test_teardown(a_live_voter_that_lags_does_not_block_its_own_removal,
 					  teardown),
 		cmocka_unit_test_teardown(an_added_standby_is_promoted_without_delay, teardown),
-		cmocka_unit_test_teardown(a_new_address_in_a_group_of_two_is_written_at_once,
+		cmocka_unit_test_teardown(
+			an_address_change_in_a_two_member_group_is_written_at_once, teardown),
+		cmocka_unit_test_teardown(a_delayed_promotion_is_abandoned_after_two_seconds,
 					  teardown),
-		cmocka_unit_test_teardown(a_held_promotion_is_abandoned_after_two_seconds,
+		cmocka_unit_test_teardown(a_delayed_promotion_is_abandoned_when_leadership_is_lost,
 					  teardown),
-		cmocka_unit_test_teardown(a_held_promotion_is_abandoned_when_leadership_is_lost,
-					  teardown),
-		cmocka_unit_test_teardown(a_held_promotion_can_be_replaced_by_the_next_leader,
+		cmocka_unit_test_teardown(a_delayed_promotion_can_be_overwritten_by_the_next_leader,
 					  teardown),
 		cmocka_unit_test_teardown(
 			a_standby_that_never_catches_up_is_not_promoted_and_can_be_removed,
@@ -1555,13 +1566,12 @@ int main(void)
 			teardown),
 		cmocka_unit_test_teardown(only_a_non_member_receives_a_removal_notice, teardown),
 		cmocka_unit_test_teardown(
-			an_excluded_member_checks_for_its_removal_once_per_timeout, teardown),
+			an_unlisted_member_checks_for_its_removal_once_per_timeout, teardown),
 		cmocka_unit_test_teardown(
 			a_standby_accepts_a_removal_notice_only_if_its_addition_was_committed,
 			teardown),
 		cmocka_unit_test_teardown(
-			a_member_ignores_an_old_notice_but_stops_once_its_removal_commits,
-			teardown),
+			a_member_ignores_a_stale_removal_notice_but_stops_once_removed, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -140,8 +140,8 @@ static void the_next_tick_is_computed(void **state)
 			fail_msg("%s after %s: got %lld, expected %s", cases[i].expr,
 				 cases[i].after, (long long)next, cases[i].next);
 	}
-	struct sw_cron never = parse_cron("0 0 30 2 *");
-	assert_true(sw_cron_next(&never, NULL, 0) == INT64_MAX);
+	struct sw_cron february_30 = parse_cron("0 0 30 2 *");
+	assert_true(sw_cron_next(&february_30, NULL, 0) == INT64_MAX);
 }
 
 /* Berlin: on 31 March 2024, 02:00 becomes 03:00; on 27 October 2024, 03:00 becomes 02:00. */
@@ -157,14 +157,14 @@ static void daylight_saving_neither_skips_nor_repeats_a_tick(void **state)
 		skip();
 	assert_int_equal(sw_zone_offset(zone, parse_utc("2024-01-15 00:00:00")), 3600);
 	assert_int_equal(sw_zone_offset(zone, parse_utc("2024-07-15 00:00:00")), 7200);
-	/* A tick in the skipped hour runs once, when the clocks change. */
+	/* A tick in the skipped hour occurs once, when the clocks change. */
 	t = sw_cron_next(&daily, zone, parse_utc("2024-03-30 01:30:00"));
 	assert_true(t == parse_utc("2024-03-31 01:00:00"));
 	assert_true(sw_cron_next(&daily, zone, t) == parse_utc("2024-04-01 00:30:00"));
 	t = sw_cron_next(&half_hourly, zone, parse_utc("2024-03-30 12:00:00"));
 	assert_true(t == parse_utc("2024-03-31 01:00:00"));
 	assert_true(sw_cron_next(&half_hourly, zone, t) == parse_utc("2024-04-01 00:00:00"));
-	/* A tick in the repeated hour runs only the first time around. */
+	/* A tick in the repeated hour occurs only the first time around. */
 	t = sw_cron_next(&daily, zone, parse_utc("2024-10-26 12:00:00"));
 	assert_true(t == parse_utc("2024-10-27 00:30:00"));
 	assert_true(sw_cron_next(&daily, zone, t) == parse_utc("2024-10-28 01:30:00"));
@@ -179,7 +179,10 @@ static void daylight_saving_neither_skips_nor_repeats_a_tick(void **state)
 	sw_zone_free(zone);
 }
 
-/* After a zone file's last transition, the rule in the file's footer applies. */
+/*
+ * A zone file lists transitions (changes of UTC offset), and ends with a footer. The footer holds
+ * the rule that applies after the last transition.
+ */
 static void offsets_are_computed_for_times_after_the_last_transition(void **state)
 {
 	struct sw_zone *new_york = load_zone("America/New_York"),
@@ -216,13 +219,14 @@ static void the_last_sunday_of_a_month_is_found(void **state)
 
 static void every_date_in_four_centuries_survives_a_round_trip(void **state)
 {
-	int64_t days = sw_days_from_date(1800, 1, 1);
+	int64_t days_since_epoch = sw_days_from_date(1800, 1, 1);
 
 	(void)state;
-	for (int64_t end = sw_days_from_date(2200, 1, 1); days < end; days++) {
-		struct sw_date d = sw_date_of(days * 86400 + 3661);
+	for (int64_t end = sw_days_from_date(2200, 1, 1); days_since_epoch < end;
+	     days_since_epoch++) {
+		struct sw_date d = sw_date_of(days_since_epoch * 86400 + 3661);
 
-		assert_true(sw_days_from_date(d.year, d.month, d.day) == days);
+		assert_true(sw_days_from_date(d.year, d.month, d.day) == days_since_epoch);
 		assert_int_equal(d.hour * 3600 + d.minute * 60 + d.second, 3661);
 	}
 	assert_int_equal(sw_weekday(sw_days_from_date(2024, 6, 13)), 4);
@@ -231,12 +235,14 @@ static void every_date_in_four_centuries_survives_a_round_trip(void **state)
 
 /* Describes a TZif file (RFC 8536) for make_zone to generate. */
 struct zone_file {
-	/* The header's counts. The RFC calls them isutcnt, isstdcnt, leapcnt and so on. */
+	/*
+	 * The counts in the file's header. The RFC calls them isutcnt, isstdcnt, leapcnt and so on.
+	 */
 	uint32_t n_ut_flags, n_std_flags, n_leap_seconds, n_transitions, n_types, n_chars;
-	int32_t offset;    /* in seconds, for the last local time type; the others have 0 */
-	uint8_t type;      /* the local time type that every transition leads to */
-	bool simultaneous; /* all transitions are at time 0, instead of one second apart */
-	char version;      /* defaults to '2' */
+	int32_t offset_s; /* the UTC offset of the last local time type; other types use 0 */
+	uint8_t type;     /* the local time type that every transition leads to */
+	bool simultaneous_transitions; /* all at time 0, instead of one second apart */
+	char version;                  /* defaults to '2' */
 	const char *footer;
 };
 
@@ -246,7 +252,7 @@ static void put_be32(struct sw_buf *b, uint32_t value)
 	sw_buf_add(b, &value, sizeof value);
 }
 
-static void put_bytes(struct sw_buf *b, uint8_t byte, size_t n)
+static void put_repeated(struct sw_buf *b, uint8_t byte, size_t n)
 {
 	while (n-- > 0)
 		sw_buf_addc(b, (char)byte);
@@ -262,23 +268,23 @@ static struct sw_zone *make_zone(const struct zone_file *f)
 	struct sw_zone *zone;
 
 	/* The data appears twice: with 32-bit times, and then with 64-bit times. */
-	for (size_t width = 4; width <= 8; width += 4) {
+	for (size_t time_size = 4; time_size <= 8; time_size += 4) {
 		sw_buf_addf(&b, "TZif%c", f->version ?: '2');
-		put_bytes(&b, 0, 15);
+		put_repeated(&b, 0, 15);
 		for (size_t i = 0; i < SW_COUNT(counts); i++)
 			put_be32(&b, counts[i]);
 		for (uint32_t i = 0; i < f->n_transitions; i++) {
-			put_bytes(&b, 0, width - 4);
-			put_be32(&b, f->simultaneous ? 0 : i);
+			put_repeated(&b, 0, time_size - 4);
+			put_be32(&b, f->simultaneous_transitions ? 0 : i);
 		}
-		put_bytes(&b, f->type, f->n_transitions);
+		put_repeated(&b, f->type, f->n_transitions);
 		for (uint32_t i = 1; i <= f->n_types; i++) {
-			put_be32(&b, i == f->n_types ? (uint32_t)f->offset : 0);
-			put_bytes(&b, 0, 2);
+			put_be32(&b, i == f->n_types ? (uint32_t)f->offset_s : 0);
+			put_repeated(&b, 0, 2);
 		}
-		put_bytes(&b, 0,
-			  f->n_chars + f->n_leap_seconds * (width + 4) + f->n_std_flags +
-				  f->n_ut_flags);
+		put_repeated(&b, 0,
+			     f->n_chars + f->n_leap_seconds * (time_size + 4) + f->n_std_flags +
+				     f->n_ut_flags);
 	}
 	sw_buf_adds(&b, f->footer ?: "");
 	file = sw_memdup(b.data, b.len);
@@ -287,14 +293,15 @@ static struct sw_zone *make_zone(const struct zone_file *f)
 
 static void zone_files_are_accepted_up_to_their_limits(void **state)
 {
-	enum { PADDING = SW_ZONE_MAX_FILE / 2 - 44 - 6 }; /* 44: the header; 6: one type */
+	/* This brings a file to the size limit. A header is 44 bytes, and a time type is 6. */
+	enum { MAX_CHARS = SW_ZONE_MAX_FILE / 2 - 44 - 6 };
 	static const struct zone_file valid[] = {
 		{.n_types = 256, .n_ut_flags = 256, .n_std_flags = 256},
 		{.n_types = 1, .n_transitions = 4000},
 		{.n_types = 1, .n_leap_seconds = 3000},
-		{.n_types = 1, .n_chars = PADDING},
-		{.n_types = 1, .offset = 26 * 3600},
-		{.n_types = 1, .offset = -26 * 3600},
+		{.n_types = 1, .n_chars = MAX_CHARS},
+		{.n_types = 1, .offset_s = 26 * 3600},
+		{.n_types = 1, .offset_s = -26 * 3600},
 	};
 	static const struct zone_file invalid[] = {
 		{.n_types = 0},
@@ -302,11 +309,11 @@ static void zone_files_are_accepted_up_to_their_limits(void **state)
 		{.n_types = 1, .n_ut_flags = 257},
 		{.n_types = 1, .n_std_flags = 257},
 		{.n_types = 1, .n_transitions = 4001},
-		{.n_types = 1, .n_chars = PADDING, .footer = "\n"},
-		{.n_types = 1, .offset = 26 * 3600 + 1},
-		{.n_types = 1, .offset = -26 * 3600 - 1},
+		{.n_types = 1, .n_chars = MAX_CHARS, .footer = "\n"},
+		{.n_types = 1, .offset_s = 26 * 3600 + 1},
+		{.n_types = 1, .offset_s = -26 * 3600 - 1},
 		{.n_types = 1, .n_transitions = 1, .type = 1, .n_chars = 6},
-		{.n_types = 1, .n_transitions = 2, .simultaneous = true},
+		{.n_types = 1, .n_transitions = 2, .simultaneous_transitions = true},
 		{.n_types = 1, .version = '1'},
 	};
 
@@ -322,7 +329,7 @@ static void zone_files_are_accepted_up_to_their_limits(void **state)
 			fail_msg("invalid file %zu was accepted", i);
 }
 
-enum { FALLBACK_OFFSET = 77 }; /* applies if the footer is ignored */
+enum { FALLBACK_OFFSET = 77 }; /* the offset that a zone reports if its footer is ignored */
 
 /*
  * Checks the offset at `time` in two files that end with `footer`: one with a transition at time 0,
@@ -333,7 +340,7 @@ static void expect_footer_offset(const char *footer, int64_t time, int32_t expec
 	for (uint32_t n = 0; n <= 1; n++) {
 		struct sw_zone *zone = make_zone(&(struct zone_file){.n_types = 1,
 								     .n_transitions = n,
-								     .offset = FALLBACK_OFFSET,
+								     .offset_s = FALLBACK_OFFSET,
 								     .footer = footer});
 
 		if (sw_zone_offset(zone, time) != expected)
@@ -429,7 +436,7 @@ static void a_list_of_seconds_gives_several_ticks_in_one_minute(void **state)
 
 	(void)state;
 	assert_int_equal(sw_cron_parse("10,40 5 1 * * *", &c, NULL), 0);
-	assert_int_equal(sw_cron_next(&c, NULL, 3910), 3940); /* 01:05:10, 01:05:40 */
+	assert_int_equal(sw_cron_next(&c, NULL, 3910), 3940); /* from 01:05:10 to 01:05:40 */
 }
 
 static void offsets_agree_with_the_c_library(void **state)
@@ -485,7 +492,7 @@ static void schedules_follow_the_local_clock(void **state)
 	}
 }
 
-static void months_end_where_the_next_begins(void **state)
+static void each_month_ends_where_the_next_one_begins(void **state)
 {
 	(void)state;
 	for (int year = 2000; year <= 2100; year++)
@@ -523,7 +530,7 @@ int main(void)
 		cmocka_unit_test(a_list_of_seconds_gives_several_ticks_in_one_minute),
 		cmocka_unit_test(offsets_agree_with_the_c_library),
 		cmocka_unit_test(schedules_follow_the_local_clock),
-		cmocka_unit_test(months_end_where_the_next_begins),
+		cmocka_unit_test(each_month_ends_where_the_next_one_begins),
 		cmocka_unit_test(a_long_expression_is_refused_rather_than_truncated),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

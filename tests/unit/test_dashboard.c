@@ -1,7 +1,7 @@
 // links: dashboard
 /*
  * Tests the parts of the dashboard's server that do no I/O: access rules, WebSocket frames, and
- * stack files that are dropped onto the page.
+ * stack files that the user uploads by dragging them onto the page.
  */
 #include "base/str.h"
 #include "cli/dashboard/allow.h"
@@ -39,11 +39,11 @@ static void only_our_own_host_and_origin_are_allowed(void **state)
 		assert_false(is_origin_allowed(bad_origins[i], "localhost:8123"));
 }
 
-static void only_listed_calls_are_forwarded(void **state)
+static void only_calls_on_the_allowlist_are_forwarded(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf always_allowed = SW_BUF_INIT(1024),
 				      allowed_with_write_access = SW_BUF_INIT(1024);
-	Pb__StackApplyRequest dry_run = {.dry_run = true};
+	Pb__StackApplyRequest dry_run_request = {.dry_run = true};
 	Pb__ListRequest list_nodes = {.kind = PB__KIND__KIND_NODE},
 			list_configs = {.kind = PB__KIND__KIND_CONFIG};
 
@@ -61,7 +61,7 @@ static void only_listed_calls_are_forwarded(void **state)
 	assert_string_equal(always_allowed.data, " Explain Overview ServiceLogs Usage");
 	assert_string_equal(allowed_with_write_access.data,
 			    " StackApply StackRollback ServiceUpdate NodeUpdate Exec");
-	assert_int_equal(access_policy_for_call("StackApply", &dry_run.base), ALLOW_ALWAYS);
+	assert_int_equal(access_policy_for_call("StackApply", &dry_run_request.base), ALLOW_ALWAYS);
 	assert_int_equal(access_policy_for_call("List", &list_nodes.base), ALLOW_ALWAYS);
 	assert_int_equal(access_policy_for_call("List", &list_configs.base), ALLOW_NEVER);
 }
@@ -78,14 +78,14 @@ static void record_bytes(void *log, const void *p, size_t n)
 	sw_buf_adds(log, sw_hex(p, n, hex));
 }
 
-static void only_kinds_that_the_page_shows_have_a_descriptor(void **state)
+static void the_page_can_access_only_four_kinds_of_object(void **state)
 {
-	unsigned n = 0;
+	unsigned n_allowed = 0;
 
 	(void)state;
 	for (int kind = -1; kind < 100; kind++)
-		n += descriptor_of_allowed_kind((Pb__Kind)kind) != NULL;
-	assert_int_equal(n, 4);
+		n_allowed += descriptor_of_allowed_kind((Pb__Kind)kind) != NULL;
+	assert_int_equal(n_allowed, 4);
 }
 
 static void record_length(void *log, const char *text, size_t n)
@@ -96,19 +96,20 @@ static void record_length(void *log, const char *text, size_t n)
 static void a_long_frame_arrives_whole_and_a_close_frame_is_sent_only_once(void **state)
 {
 	static const struct websocket_ops ops = {record_length, record_bytes};
-	enum { HEADER = 8, LENGTH = 0x4000 };
-	uint8_t frame[HEADER + LENGTH] = {0x81, 0xfe, LENGTH >> 8}; /* text, with a mask of zeros */
+	enum { HEADER_SIZE = 8, PAYLOAD_SIZE = 0x4000 };
+	/* A text frame whose masking key is all zeros. */
+	uint8_t frame[HEADER_SIZE + PAYLOAD_SIZE] = {0x81, 0xfe, PAYLOAD_SIZE >> 8};
 	sw_auto(sw_buf) struct sw_buf log = SW_BUF_INIT(256);
-	struct websocket *w = websocket_new(&ops, &log, LENGTH);
+	struct websocket *w = websocket_new(&ops, &log, PAYLOAD_SIZE);
 
 	(void)state;
-	memset(frame + HEADER, 'a', LENGTH);
+	memset(frame + HEADER_SIZE, 'a', PAYLOAD_SIZE);
 	frame[sizeof frame - 1] = 'z';
 	assert_true(websocket_feed(w, frame, sizeof frame));
 	websocket_close(w, 4001);
 	websocket_close(w, 1008);
 	websocket_send(w, "late");
-	/* Only the first close frame is sent: 0x0fa1 is 4001. */
+	/* Only the first close frame is sent. It ends with the status code 4001 (0x0fa1). */
 	assert_string_equal(log.data, "<16384 ending in z>88020fa1");
 	assert_false(websocket_feed(w, frame, sizeof frame));
 	assert_string_equal(log.data, "<16384 ending in z>88020fa1");
@@ -131,10 +132,10 @@ static void frames_are_read_byte_by_byte(void **state)
 		{"818100000000ff", "880203ef."},                 /* not UTF-8 */
 		{"81ff7fffffffffffffff0000000061", "880203f1."}, /* too long */
 	};
-	sw_autofree char *accept = websocket_accept_value("dGhlIHNhbXBsZSBub25jZQ==");
+	sw_autofree char *accept_value = websocket_accept_value("dGhlIHNhbXBsZSBub25jZQ==");
 
 	(void)state;
-	assert_string_equal(accept, "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
+	assert_string_equal(accept_value, "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=");
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		sw_auto(sw_buf) struct sw_buf log = SW_BUF_INIT(256);
 		struct websocket *w = websocket_new(&ops, &log, 16);
@@ -150,16 +151,16 @@ static void frames_are_read_byte_by_byte(void **state)
 	}
 }
 
-static int stub_resolve(void *arg, const struct compose_result *loaded, struct sw_buf *warnings,
-			struct sw_error *err)
+static int stub_resolve_images(void *arg, const struct compose_result *loaded,
+			       struct sw_buf *warnings, struct sw_error *err)
 {
 	(void)arg, (void)loaded, (void)warnings, (void)err;
 	return 0;
 }
 
-static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(void **state)
+static void a_stack_file_can_use_only_the_files_and_variables_uploaded_with_it(void **state)
 {
-	static const struct dashboard_config config = {.resolve_images = stub_resolve};
+	static const struct dashboard_config config = {.resolve_images = stub_resolve_images};
 	/*
 	 * Each case is a line to add to the service, and some text that the reply or error must
 	 * contain.
@@ -195,22 +196,22 @@ static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(voi
 	}
 }
 
-/* Loads `text` as the file s.yml. `copies` is how many times the request lists that file. */
-static json_t *load_dropped(const char *text, unsigned copies)
+/* Loads `text` as the uploaded file s.yml. The request lists that file `n_repeats` times. */
+static json_t *load_stack_file(const char *text, unsigned n_repeats)
 {
-	static const struct dashboard_config config = {.resolve_images = stub_resolve};
+	static const struct dashboard_config config = {.resolve_images = stub_resolve_images};
 	sw_autofree char *base64 = sw_base64(text, strlen(text));
 	sw_autojson json_t *request =
 		json_pack("{ss s[] s{ss}}", "name", "s", "stack_files", "files", "s.yml", base64);
 	struct sw_error err;
 
-	while (copies-- > 0)
+	while (n_repeats-- > 0)
 		json_array_append_new(json_object_get(request, "stack_files"),
 				      json_string("s.yml"));
 	return specs_load_stack(&config, request, &err);
 }
 
-static void the_size_of_a_dropped_file_and_the_variables_listed_for_it_are_limited(void **state)
+static void the_upload_size_and_the_number_of_reported_variables_are_limited(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf many_variables = SW_BUF_INIT(1 << 16);
 	sw_autofree char *too_large = sw_asprintf("%*s", (4 << 20) + 1, "");
@@ -219,8 +220,8 @@ static void the_size_of_a_dropped_file_and_the_variables_listed_for_it_are_limit
 	sw_buf_adds(&many_variables, "services: {a: {image: x}}\nx-unused: ");
 	for (int i = 0; i < 201; i++)
 		sw_buf_addf(&many_variables, "${V%d:-a}", i);
-	sw_autojson json_t *loaded = load_dropped(many_variables.data, 16),
-			   *refused = load_dropped(too_large, 1);
+	sw_autojson json_t *loaded = load_stack_file(many_variables.data, 16),
+			   *refused = load_stack_file(too_large, 1);
 
 	assert_non_null(json_object_get(loaded, "spec"));
 	assert_int_equal(json_object_size(json_object_get(loaded, "variables")), 200);
@@ -230,29 +231,30 @@ static void the_size_of_a_dropped_file_and_the_variables_listed_for_it_are_limit
 
 static void the_page_never_parses_text_as_markup(void **state)
 {
-	static const char *const sinks[] = {"innerHTML",      "outerHTML", "insertAdjacentHTML",
-					    "document.write", "DOMParser", "eval("};
+	static const char *const unsafe_apis[] = {"innerHTML",          "outerHTML",
+						  "insertAdjacentHTML", "document.write",
+						  "DOMParser",          "eval("};
 
 	(void)state;
 	assert_non_null(page_files[0].name);
 	for (const struct embedded_file *f = page_files; f->name != NULL; f++)
-		for (size_t i = 0; i < SW_COUNT(sinks); i++)
-			if (memmem(f->data, (size_t)(f->end - f->data), sinks[i],
-				   strlen(sinks[i])) != NULL)
-				fail_msg("%s uses %s", f->name, sinks[i]);
+		for (size_t i = 0; i < SW_COUNT(unsafe_apis); i++)
+			if (memmem(f->data, (size_t)(f->end - f->data), unsafe_apis[i],
+				   strlen(unsafe_apis[i])) != NULL)
+				fail_msg("%s uses %s", f->name, unsafe_apis[i]);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_our_own_host_and_origin_are_allowed),
-		cmocka_unit_test(only_listed_calls_are_forwarded),
-		cmocka_unit_test(only_kinds_that_the_page_shows_have_a_descriptor),
+		cmocka_unit_test(only_calls_on_the_allowlist_are_forwarded),
+		cmocka_unit_test(the_page_can_access_only_four_kinds_of_object),
 		cmocka_unit_test(a_long_frame_arrives_whole_and_a_close_frame_is_sent_only_once),
 		cmocka_unit_test(frames_are_read_byte_by_byte),
-		cmocka_unit_test(a_dropped_file_can_use_only_the_files_and_variables_sent_with_it),
 		cmocka_unit_test(
-			the_size_of_a_dropped_file_and_the_variables_listed_for_it_are_limited),
+			a_stack_file_can_use_only_the_files_and_variables_uploaded_with_it),
+		cmocka_unit_test(the_upload_size_and_the_number_of_reported_variables_are_limited),
 		cmocka_unit_test(the_page_never_parses_text_as_markup),
 	};
 

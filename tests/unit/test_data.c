@@ -24,7 +24,9 @@ static void add_node(struct world *w, uint64_t id, const char *hostname)
 	store_tx_free(tx);
 }
 
-/* The service "db", which mounts the volume "rows". `constraint` may be NULL. */
+/*
+ * Returns the spec of the service "db", which mounts the volume "rows". `constraint` may be NULL.
+ */
 static Pb__ServiceSpec *database_spec(const char *constraint)
 {
 	Pb__ServiceSpec *s = new_service("db", "postgres");
@@ -44,7 +46,7 @@ static Pb__ServiceSpec *database_spec(const char *constraint)
 	return s;
 }
 
-/* Places a task for the service's only slot on the node. */
+/* Creates a task in the service's only slot, and assigns the task to the node. */
 static void place_task(struct world *w, uint64_t service_id, uint64_t task_id, uint64_t node_id)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms++);
@@ -64,7 +66,8 @@ static void place_task(struct world *w, uint64_t service_id, uint64_t task_id, u
 }
 
 /*
- * Marks the task as running and records where its volume is, as if its node had reported the start.
+ * Marks the task as running and records where its volume is, as if its node had reported that the
+ * task started.
  */
 static void start_task(struct world *w, uint64_t task_id)
 {
@@ -114,6 +117,10 @@ static uint64_t create_database(struct world *w)
 	return reply.id;
 }
 
+/*
+ * Checks that the data is recorded as being on n2: a constraint causes a warning only if it
+ * excludes n2.
+ */
 static void expect_data_on_n2(struct world *w, uint64_t service_id)
 {
 	expect_update_warning(w, service_id, "node.hostname == n2", NULL);
@@ -136,8 +143,8 @@ static void a_constraint_that_excludes_the_node_with_the_data_causes_a_warning(v
 }
 
 /*
- * Node 1 is lost before it can report that its task has started. Its report arrives after the task
- * has been replaced by one on node 2.
+ * Node n1 loses contact before it can report that its task has started. The report arrives after
+ * the task has been replaced by one on n2.
  */
 static void a_late_report_does_not_change_the_recorded_data_location(void **state)
 {
@@ -153,7 +160,8 @@ static void a_late_report_does_not_change_the_recorded_data_location(void **stat
 	world_free(w);
 }
 
-static void add_volume_copy(struct world *w, uint64_t node_id, int64_t used_ms)
+/* Records that the node has its own local volume named "rows", and when it was last used. */
+static void add_volume_copy(struct world *w, uint64_t node_id, int64_t last_used_at_ms)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	Pb__VolumeCopy *c = sw_new(Pb__VolumeCopy);
@@ -161,17 +169,17 @@ static void add_volume_copy(struct world *w, uint64_t node_id, int64_t used_ms)
 	pb__volume_copy__init(c);
 	c->id = 100 + node_id;
 	c->node_id = node_id;
-	c->used_ms = used_ms;
+	c->used_ms = last_used_at_ms;
 	msg_set_str(&c->name, "rows");
 	store_tx_create(tx, PB__KIND__KIND_VOLUME_COPY, c);
 	commit(w, tx);
 	store_tx_free(tx);
 }
 
-static void a_task_goes_to_the_node_where_its_volume_was_used_last(void **state)
+static void a_task_goes_to_the_node_that_used_its_volume_most_recently(void **state)
 {
 	(void)state;
-	for (uint64_t newer_node_id = 1; newer_node_id <= 2; newer_node_id++) {
+	for (uint64_t most_recent_node_id = 1; most_recent_node_id <= 2; most_recent_node_id++) {
 		struct world *w = world_new();
 		Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
 		Pb__IdReply reply = PB__ID_REPLY__INIT;
@@ -180,8 +188,8 @@ static void a_task_goes_to_the_node_where_its_volume_was_used_last(void **state)
 
 		add_node(w, 1, "n1");
 		add_node(w, 2, "n2");
-		add_volume_copy(w, newer_node_id, 20);
-		add_volume_copy(w, 3 - newer_node_id, 10);
+		add_volume_copy(w, most_recent_node_id, 20);
+		add_volume_copy(w, 3 - most_recent_node_id, 10);
 		leader_begin(w->control.env.leader, w->now_ms);
 		request.spec = database_spec(NULL);
 		request.spec->replicas = 1;
@@ -190,7 +198,7 @@ static void a_task_goes_to_the_node_where_its_volume_was_used_last(void **state)
 		run_until_idle(w);
 		t = store_next_service_task(w->store, reply.id, &it);
 		assert_non_null(t);
-		assert_int_equal(t->node_id, newer_node_id);
+		assert_int_equal(t->node_id, most_recent_node_id);
 		world_free(w);
 	}
 }
@@ -201,7 +209,7 @@ int main(void)
 		cmocka_unit_test(
 			a_constraint_that_excludes_the_node_with_the_data_causes_a_warning),
 		cmocka_unit_test(a_late_report_does_not_change_the_recorded_data_location),
-		cmocka_unit_test(a_task_goes_to_the_node_where_its_volume_was_used_last),
+		cmocka_unit_test(a_task_goes_to_the_node_that_used_its_volume_most_recently),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
