@@ -22,7 +22,7 @@ include(cmake/packages.cmake)
 
 # The folder for helper programs that users never run directly. It must not move, because the configurations of
 # existing containers include the shim's path.
-set(SW_PROGRAMS libexec/swarm-node)
+set(SW_INSTALL_DIR libexec/swarm-node)
 
 add_subdirectory(base)
 add_subdirectory(proto)

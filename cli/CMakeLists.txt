@@ -6,6 +6,6 @@ if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
 	target_sources(sw_cli PRIVATE ${map})
 	sw_library(dockerd DIR docker DEPS cli http)
 	sw_program(swarm-dockerd docker/main.c dockerd)
-	set(SW_PROGRAMS bin) # swarmctl is installed in bin, not in libexec
+	set(SW_INSTALL_DIR bin) # swarmctl is installed in bin, not in libexec
 	sw_program(swarmctl main.c cli)
 endif()

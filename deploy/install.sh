@@ -7,7 +7,7 @@
 # Nothing runs until the last line has been read, so an interrupted download changes nothing.
 set -eu
 
-# deploy/release puts the repository's URL and signing key here.
+# Prints the apt source entry. deploy/release replaces the placeholder with the repository's URL and signing key.
 source_entry() {
 	cat <<'ENTRY'
 @SOURCE@

@@ -5,8 +5,8 @@ file(GLOB page_files CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/page/*)
 # notices.
 foreach(font B612-Regular.otf B612-Bold.otf)
 	add_custom_command(OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/${font}
-		COMMAND ${HB_SUBSET} ${B612}/${font} --unicodes=20-7e,a0-ff,2026,2190-2193 --name-IDs=* --output-file=${font}
-		DEPENDS ${B612}/${font} VERBATIM)
+		COMMAND ${HB_SUBSET} ${B612_FONT_DIR}/${font} --unicodes=20-7e,a0-ff,2026,2190-2193 --name-IDs=* --output-file=${font}
+		DEPENDS ${B612_FONT_DIR}/${font} VERBATIM)
 	list(APPEND page_files ${CMAKE_CURRENT_BINARY_DIR}/${font})
 endforeach()
 sw_embed(sw_dashboard page_files cli/dashboard/page_files.h ${page_files})

@@ -115,7 +115,7 @@ static const struct map_row exec_config_rows[] = {
 	{"WorkingDir", "workdir"},
 	{"Tty", "tty"},
 	{"AttachStdin", "input"},
-	{"Privileged", .refusal = "a command always runs with its container's capabilities"},
+	{"Privileged", .refusal_hint = "a command always runs with its container's capabilities"},
 	{0},
 };
 static const struct map exec_config_map = {exec_config_rows, .read = finish_reading_exec_config};

@@ -160,9 +160,9 @@ static const struct map_row init_request_rows[] = {
 	{"DefaultAddrPool", "address_pools"},
 	{"SubnetSize", "subnet_size"},
 	{"DataPathPort", "vxlan_port"},
-	{"Availability", "availability", .words = words_availability},
-	{"DataPathAddr", .refusal = "overlay networks use the advertised address"},
-	{"ForceNewCluster", .refusal = "use swarmctl cluster recover"},
+	{"Availability", "availability", .enum_names = words_availability},
+	{"DataPathAddr", .refusal_hint = "overlay networks use the advertised address"},
+	{"ForceNewCluster", .refusal_hint = "use swarmctl cluster recover"},
 	{0},
 };
 static const struct map init_request_map = {init_request_rows};
@@ -217,7 +217,7 @@ static const struct map_row join_request_rows[] = {
 	{"ListenAddr", "listen"},
 	{"RemoteAddrs", "managers"},
 	{"JoinToken", "token"},
-	{"DataPathAddr", .refusal = "overlay networks use the advertised address"},
+	{"DataPathAddr", .refusal_hint = "overlay networks use the advertised address"},
 	{0},
 };
 static const struct map join_request_map = {join_request_rows};

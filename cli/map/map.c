@@ -14,7 +14,7 @@
 
 #include <strings.h>
 
-enum { NS_PER_MS = 1000000, LIST_MAX = 10000 };
+enum { NS_PER_MS = 1000000, LIST_ENTRIES_MAX = 10000 };
 
 #define FIELD_AT(type, m, offset) (*(type *)((char *)(m) + (offset)))
 
@@ -168,7 +168,7 @@ static bool is_optional(const ProtobufCFieldDescriptor *f)
 	return (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
 }
 
-/* ---- writing ---- */
+/* ---- writing: from a message to JSON ---- */
 
 /* Returns n * factor, capped at INT64_MAX. */
 static json_t *write_scaled(uint64_t n, uint64_t factor)
@@ -200,7 +200,7 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 	case PROTOBUF_C_TYPE_BYTES:
 		return write_bytes(p);
 	case PROTOBUF_C_TYPE_ENUM:
-		return json_string(words_lookup(row->words, FIELD_AT(unsigned, p, 0)));
+		return json_string(words_lookup(row->enum_names, FIELD_AT(unsigned, p, 0)));
 	case PROTOBUF_C_TYPE_BOOL:
 		return json_boolean(FIELD_AT(protobuf_c_boolean, p, 0));
 	case PROTOBUF_C_TYPE_DOUBLE:
@@ -214,7 +214,7 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 	case PROTOBUF_C_TYPE_INT64:
 		if (!sw_ends_with(f->name, "_ms"))
 			return json_integer(FIELD_AT(int64_t, p, 0));
-		return FIELD_AT(int64_t, p, 0) != 0 || (row->flags & MAP_ALWAYS) != 0
+		return FIELD_AT(int64_t, p, 0) != 0 || (row->flags & MAP_ALWAYS_WRITE) != 0
 			       ? map_time(FIELD_AT(int64_t, p, 0))
 			       : json_null();
 	case PROTOBUF_C_TYPE_UINT32:
@@ -240,20 +240,20 @@ static void write_row(json_t *j, const struct map_row *row, const ProtobufCMessa
 		      const struct docker_view *view)
 {
 	const ProtobufCFieldDescriptor *f = row_field(m, row);
-	bool always = view->include_unset || (row->flags & MAP_ALWAYS) != 0;
+	bool write_if_empty = view->include_unset || (row->flags & MAP_ALWAYS_WRITE) != 0;
 	json_t *value;
 
 	if (f->label == PROTOBUF_C_LABEL_REPEATED) {
 		size_t n = FIELD_AT(size_t, m, f->quantifier_offset);
 
-		if (n > 0 || always)
+		if (n > 0 || write_if_empty)
 			map_set(j, row->json_path,
 				write_list(row, f, FIELD_AT(void *, m, f->offset), n, view));
 	} else if (is_optional(f) && FIELD_AT(uint32_t, m, f->quantifier_offset) != f->id) {
 		map_set_absent(j, row->json_path, view);
 	} else {
 		value = write_value(row, f, (const char *)m + f->offset, view);
-		if (always || is_optional(f) || is_set(value) || json_is_object(value))
+		if (write_if_empty || is_optional(f) || is_set(value) || json_is_object(value))
 			map_set(j, row->json_path, value);
 		else
 			json_decref(value);
@@ -296,23 +296,24 @@ json_t *map_write_list(const struct map *map, const void *messages, size_t n,
 	return list;
 }
 
-/* ---- reading ---- */
+/* ---- reading: from JSON to a message ---- */
 
-/* Sets *ret to the index of `text` in `words`. An empty string selects the first word. */
-static int read_word(const char *const *words, const char *text, int *ret, struct sw_error *err)
+/* Sets *ret to the index of `text` in `enum_names`. An empty string selects the first name. */
+static int read_enum(const char *const *enum_names, const char *text, int *ret,
+		     struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf choices = SW_BUF_INIT(200);
 
-	for (int i = 0; words[i] != NULL; i++) {
-		if (*text == 0 || strcasecmp(words[i], text) == 0) {
+	for (int i = 0; enum_names[i] != NULL; i++) {
+		if (*text == 0 || strcasecmp(enum_names[i], text) == 0) {
 			*ret = i;
 			return 0;
 		}
 		sw_buf_addf(&choices, "%s%s",
-			    i == 0                 ? ""
-			    : words[i + 1] != NULL ? ", "
-						   : " or ",
-			    words[i]);
+			    i == 0                      ? ""
+			    : enum_names[i + 1] != NULL ? ", "
+							: " or ",
+			    enum_names[i]);
 	}
 	return sw_fail(err, SW_EINVAL, "expected %s, found \"%.60s\"", sw_buf_str(&choices), text);
 }
@@ -323,7 +324,7 @@ static int read_text(const struct map_row *row, const ProtobufCFieldDescriptor *
 	ProtobufCBinaryData *bytes = p;
 
 	if (f->type == PROTOBUF_C_TYPE_ENUM)
-		return read_word(row->words, text, p, err);
+		return read_enum(row->enum_names, text, p, err);
 	if (f->type == PROTOBUF_C_TYPE_BYTES) {
 		if (*text != 0 && (bytes->data = sw_unbase64(text, &bytes->len)) == NULL)
 			return sw_fail(err, SW_EINVAL, "expected base64");
@@ -400,8 +401,8 @@ static int compare_by_key(const void *a, const void *b)
 }
 
 /*
- * Sorts the pairs, because JSON objects have no order, and a different order must not look like a
- * change.
+ * Reads a JSON object into a list sorted by key. JSON objects have no order, so a different order
+ * must not look like a change.
  */
 static int read_key_values(const json_t *j, Pb__KeyValue ***list, size_t *n, struct sw_error *err)
 {
@@ -426,20 +427,20 @@ static int read_list(const struct map_row *row, const ProtobufCFieldDescriptor *
 	void ***list = &FIELD_AT(void **, m, f->offset);
 	size_t *n = &FIELD_AT(size_t, m, f->quantifier_offset);
 	/* Docker accepts a single string in place of a list, as in Cmd. */
-	bool single = json_is_string(j) && f->type == PROTOBUF_C_TYPE_STRING;
+	bool is_single_string = json_is_string(j) && f->type == PROTOBUF_C_TYPE_STRING;
 	int rc = 0;
 
 	SW_ASSERT(f->type == PROTOBUF_C_TYPE_STRING || f->type == PROTOBUF_C_TYPE_MESSAGE);
-	if (json_array_size(j) + json_object_size(j) > LIST_MAX)
-		return sw_fail(err, SW_EINVAL, "expected at most %d entries", LIST_MAX);
+	if (json_array_size(j) + json_object_size(j) > LIST_ENTRIES_MAX)
+		return sw_fail(err, SW_EINVAL, "expected at most %d entries", LIST_ENTRIES_MAX);
 	if (is_key_value_list(f))
 		return read_key_values(j, (Pb__KeyValue ***)list, n, err);
-	if (!single && !json_is_array(j))
+	if (!is_single_string && !json_is_array(j))
 		return fail_wrong_type(j, JSON_ARRAY, err);
-	for (size_t i = 0; rc == 0 && i < (single ? 1 : json_array_size(j)); i++) {
+	for (size_t i = 0; rc == 0 && i < (is_single_string ? 1 : json_array_size(j)); i++) {
 		void *element = NULL;
 
-		rc = read_value(row, f, single ? j : json_array_get(j, i), &element, err);
+		rc = read_value(row, f, is_single_string ? j : json_array_get(j, i), &element, err);
 		if (element != NULL)
 			msg_add(list, n, element);
 	}
@@ -454,10 +455,11 @@ static int read_row(const struct map_row *row, const json_t *j, ProtobufCMessage
 
 	if (value == NULL)
 		return check_parents(j, row->json_path, err);
-	if (row->refusal != NULL)
-		return is_set(value) ? sw_fail(err, SW_EUNSUPP, "not supported: %s", row->refusal)
-				     : 0;
-	if ((row->flags & MAP_IF_POSITIVE) != 0 && json_is_integer(value) &&
+	if (row->refusal_hint != NULL)
+		return is_set(value)
+			       ? sw_fail(err, SW_EUNSUPP, "not supported: %s", row->refusal_hint)
+			       : 0;
+	if ((row->flags & MAP_READ_IF_POSITIVE) != 0 && json_is_integer(value) &&
 	    json_integer_value(value) < 1)
 		return 0;
 	f = row_field(m, row);
@@ -485,11 +487,11 @@ int map_update(const struct map *map, const json_t *j, const void *stored, void 
 {
 	const ProtobufCMessageDescriptor *d = ((const ProtobufCMessage *)stored)->descriptor;
 	sw_autojson json_t *stored_json = map_write(map, stored, &(struct docker_view){0});
-	sw_automsg ProtobufCMessage *original = msg_new(d), *sent = msg_new(d);
-	int rc = map_read(map, j, sent, err);
+	sw_automsg ProtobufCMessage *before = msg_new(d), *after = msg_new(d);
+	int rc = map_read(map, j, after, err);
 
 	if (rc == 0)
-		rc = map_read(map, stored_json, original, err);
-	*(void **)ret = rc == 0 ? msg_merge(stored, original, sent) : NULL;
+		rc = map_read(map, stored_json, before, err);
+	*(void **)ret = rc == 0 ? msg_merge(stored, before, after) : NULL;
 	return rc;
 }

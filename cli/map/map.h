@@ -1,7 +1,8 @@
 /**
  * Table-driven conversion between protobuf messages and Docker's JSON. The same table serves both
- * directions: "write" converts a message to JSON, and "read" converts JSON to a message. Nothing
- * here does I/O.
+ * directions: "write" converts a message to JSON, and "read" converts JSON to a message. Each row
+ * maps one field, and optional hook functions handle what the rows can't express. Nothing here does
+ * I/O.
  *
  * The field's type decides how its value is written: an ID as text, a time as RFC 3339, a duration
  * in nanoseconds, bytes in base64, and a list of KeyValue as an object. Like Go's JSON decoder,
@@ -14,33 +15,34 @@
 #include "cli/map/docker.h"
 
 enum map_flag {
-	MAP_ALWAYS = 1,      /* written even if it is zero or empty */
-	MAP_KEEP_EMPTY = 2,  /* an empty JSON object is read as an empty message, not as absent */
-	MAP_IF_POSITIVE = 4, /* a number below 1 is read as if it were absent */
-	MAP_OUTPUT_ONLY = 8, /* written, but ignored in requests */
+	MAP_ALWAYS_WRITE = 1, /* written even if it is zero or empty */
+	MAP_KEEP_EMPTY = 2,   /* an empty JSON object is read as an empty message, not as absent */
+	MAP_READ_IF_POSITIVE = 4, /* a number below 1 is read as if it were absent */
+	MAP_OUTPUT_ONLY = 8,      /* written, but ignored in requests */
 };
 
 struct map_row {
-	const char *json_path; /* such as "File.Name"; if NULL, the field is left to the hooks */
-	const char *field;     /* the name in our message; NULL if `refusal` is set */
+	const char *json_path; /* such as "File.Name"; if NULL, only hooks see the field */
+	const char *field;     /* the name in our message; NULL if `refusal_hint` is set */
 	unsigned flags;
-	const struct map *map;    /* for a message field */
-	const char *const *words; /* names of an enum's values; NULL-terminated */
-	const char *refusal;      /* for an unsupported field: what to do instead */
+	const struct map *map;         /* for a message field */
+	const char *const *enum_names; /* names of an enum's values; NULL-terminated */
+	const char *refusal_hint;      /* if the field is unsupported: what to do instead */
 };
 
+/** The mapping between one type of message and its JSON form. */
 struct map {
 	const struct map_row *rows; /* terminated by a zeroed row */
-	/* Hooks for what rows can't express. They run after the rows, and may be NULL. */
+	/* The hooks run after the rows have been processed. They may be NULL. */
 	void (*write)(json_t *j, const void *message, const struct docker_view *view);
 	int (*read)(const json_t *j, void *message, struct sw_error *err);
 };
 
-#define MAP_WORDS(...) .words = ((const char *const[]){__VA_ARGS__, NULL})
+#define MAP_ENUM_NAMES(...) .enum_names = ((const char *const[]){__VA_ARGS__, NULL})
 /* The rows for the fields that every stored object begins with. */
 /* clang-format off */
-#define MAP_COMMON_ROWS {"ID", "id"}, {"Version.Index", "version", MAP_ALWAYS}, \
-	{"CreatedAt", "created_ms", MAP_ALWAYS}, {"UpdatedAt", "updated_ms", MAP_ALWAYS}
+#define MAP_COMMON_ROWS {"ID", "id"}, {"Version.Index", "version", MAP_ALWAYS_WRITE}, \
+	{"CreatedAt", "created_ms", MAP_ALWAYS_WRITE}, {"UpdatedAt", "updated_ms", MAP_ALWAYS_WRITE}
 /* clang-format on */
 
 json_t *map_write(const struct map *map, const void *message, const struct docker_view *view);
@@ -54,7 +56,7 @@ json_t *map_write_list(const struct map *map, const void *messages, size_t n,
 int map_read(const struct map *map, const json_t *j, void *message,
 	     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Sets *ret to a copy of `stored` with the client's changes applied. The changes are the
+ * Sets *ret to a copy of `stored` with a Docker client's changes applied. The changes are the
  * differences between `j` and the JSON form of `stored`. Fields that have no JSON equivalent keep
  * their stored values (proto/msg_merge.h).
  */

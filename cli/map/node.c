@@ -1,4 +1,10 @@
-/* Builds Docker's JSON for nodes, for the cluster, and for a host's /version and /info. */
+/*
+ * Builds Docker's JSON for nodes, for the cluster, and for a host's /version and /info.
+ *
+ * Each row of a map_row table pairs a path in Docker's JSON with a field of our protobuf message.
+ * "Write" means converting to JSON, and "read" means converting from JSON. A row whose path is NULL
+ * names a field that is either omitted or handled by the table's hook functions. See map.h.
+ */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -26,22 +32,22 @@ static json_t *tls_info(const ProtobufCBinaryData *ca_cert)
 /* ---- nodes ---- */
 
 static const struct map_row node_spec_rows[] = {
-	{"Labels", "labels", MAP_ALWAYS},
-	{"Role", "role", .words = words_role},
-	{"Availability", "availability", .words = words_availability},
+	{"Labels", "labels", MAP_ALWAYS_WRITE},
+	{"Role", "role", .enum_names = words_role},
+	{"Availability", "availability", .enum_names = words_availability},
 	{0},
 };
 static const struct map node_spec_map = {node_spec_rows};
 
-static void description_write(json_t *j, const void *message, const struct docker_view *view)
+static void write_description(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Platform *p = ((const Pb__NodeDescription *)message)->platform;
-	sw_autojson json_t *by_type = plugins_json();
+	sw_autojson json_t *plugins_by_type = plugins_json();
 	json_t *list = json_array(), *names;
 	const char *type;
 
 	(void)view;
-	json_object_foreach (by_type, type, names) {
+	json_object_foreach (plugins_by_type, type, names) {
 		for (size_t i = 0; i < json_array_size(names); i++)
 			json_array_append_new(list, json_pack("{sssO}", "Type", type, "Name",
 							      json_array_get(names, i)));
@@ -60,7 +66,7 @@ static const struct map_row description_rows[] = {
 	{"Engine.Labels", "engine_labels"},
 	{0},
 };
-static const struct map description_map = {description_rows, description_write};
+static const struct map description_map = {description_rows, write_description};
 
 static json_t *manager_status(const Pb__Node *n, const Pb__ClusterReply *cluster)
 {
@@ -76,7 +82,7 @@ static json_t *manager_status(const Pb__Node *n, const Pb__ClusterReply *cluster
 			 "Addr", n->manager_address);
 }
 
-static void node_write(json_t *j, const void *message, const struct docker_view *view)
+static void write_node(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Node *n = message;
 	const Pb__Cluster *c = view->cluster != NULL ? view->cluster->cluster : NULL;
@@ -86,6 +92,7 @@ static void node_write(json_t *j, const void *message, const struct docker_view 
 	if (c != NULL && !view->with_extensions)
 		map_set(j, "Description.TLSInfo",
 			tls_info(n->ca_number == c->ca_number ? &c->ca_cert : &c->former_ca));
+	/* A node with a Raft ID is a member of the managers' Raft group. */
 	if (n->raft_id != 0 || (n->spec != NULL && n->spec->role == PB__NODE_ROLE__MANAGER))
 		map_set(j, "ManagerStatus", manager_status(n, view->cluster));
 	else
@@ -96,13 +103,13 @@ static const struct map_row node_rows[] = {
 	MAP_COMMON_ROWS,
 	{"Spec", "spec", .map = &node_spec_map},
 	{"Description", "description", .map = &description_map},
-	{"Status.State", "state", .words = words_node_state},
+	{"Status.State", "state", .enum_names = words_node_state},
 	{"Status.Message", "message"},
 	{NULL, "manager_address"},
 	{NULL, "spec_version"},
 	{0},
 };
-static const struct map node_map = {node_rows, node_write};
+static const struct map node_map = {node_rows, write_node};
 
 json_t *docker_node_json(const Pb__Node *n, const struct docker_view *view)
 {
@@ -124,22 +131,22 @@ int docker_read_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec *
 /* ---- the cluster ---- */
 
 static const struct map_row cluster_spec_rows[] = {
-	{"Orchestration.TaskHistoryRetentionLimit", "task_history_limit", MAP_ALWAYS},
-	{"Dispatcher.HeartbeatPeriod", "heartbeat_ms", MAP_IF_POSITIVE},
-	{"CAConfig.NodeCertExpiry", "node_cert_ms", MAP_IF_POSITIVE},
+	{"Orchestration.TaskHistoryRetentionLimit", "task_history_limit", MAP_ALWAYS_WRITE},
+	{"Dispatcher.HeartbeatPeriod", "heartbeat_ms", MAP_READ_IF_POSITIVE},
+	{"CAConfig.NodeCertExpiry", "node_cert_ms", MAP_READ_IF_POSITIVE},
 	{"CAConfig.ForceRotate", "ca_number", MAP_OUTPUT_ONLY},
-	{"CAConfig.ExternalCAs", .refusal = "the managers sign all certificates"},
+	{"CAConfig.ExternalCAs", .refusal_hint = "the managers sign all certificates"},
 	{"CAConfig.SigningCACert",
-	 .refusal = "the managers generate the CA: use docker swarm ca --rotate"},
-	{"EncryptionConfig.AutoLockManagers", "autolock", MAP_ALWAYS},
-	{"Raft.SnapshotInterval", .refusal = "the managers decide when to take snapshots"},
-	{"Raft.KeepOldSnapshots", .refusal = "use swarmctl cluster backup"},
-	{"TaskDefaults.LogDriver", .refusal = "set the log driver on each service"},
+	 .refusal_hint = "the managers generate the CA: use docker swarm ca --rotate"},
+	{"EncryptionConfig.AutoLockManagers", "autolock", MAP_ALWAYS_WRITE},
+	{"Raft.SnapshotInterval", .refusal_hint = "the managers decide when to take snapshots"},
+	{"Raft.KeepOldSnapshots", .refusal_hint = "use swarmctl cluster backup"},
+	{"TaskDefaults.LogDriver", .refusal_hint = "set the log driver on each service"},
 	{0},
 };
 static const struct map cluster_spec_map = {cluster_spec_rows};
 
-static void cluster_write(json_t *j, const void *message, const struct docker_view *view)
+static void write_cluster(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Cluster *c = message;
 	json_t *spec = map_write(&cluster_spec_map, c,
@@ -159,7 +166,7 @@ static const struct map_row cluster_rows[] = {
 	{"DataPathPort", "vxlan_port"},
 	{0},
 };
-static const struct map cluster_map = {cluster_rows, cluster_write};
+static const struct map cluster_map = {cluster_rows, write_cluster};
 
 json_t *docker_cluster_json(const Pb__Cluster *c, const struct docker_view *view)
 {
@@ -256,8 +263,7 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes, const struc
 }
 
 /*
- * Flags in /info that we report as true. Otherwise Docker's CLI would warn that these features are
- * missing.
+ * We report these flags as true in /info, because Docker's CLI warns about each one that is false.
  */
 static const char *const supported_features[] = {"MemoryLimit",       "SwapLimit", "CpuCfsPeriod",
 						 "CpuCfsQuota",       "PidsLimit", "IPv4Forwarding",

@@ -1,4 +1,10 @@
-/* Maps networks, secrets, configs, volumes, images and events to Docker's JSON. */
+/*
+ * Maps networks, secrets, configs, volumes, images and events to Docker's JSON.
+ *
+ * Each row of a map_row table pairs a path in Docker's JSON with a field of our protobuf message.
+ * "Write" means converting to JSON, and "read" means converting from JSON. A row whose path is NULL
+ * names a field that is either omitted or handled by the table's hook functions. See map.h.
+ */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -16,14 +22,16 @@ static const struct map_row ipam_rows[] = {
 	{"Subnet", "subnet"},
 	{"Gateway", "gateway"},
 	{"IPRange",
-	 .refusal = "addresses are allocated from the whole subnet, so use a smaller subnet"},
+	 .refusal_hint =
+		 "addresses are allocated from the whole subnet, so choose a smaller subnet"},
 	{"AuxiliaryAddresses",
-	 .refusal = "addresses are allocated from the whole subnet, so use a smaller subnet"},
+	 .refusal_hint =
+		 "addresses are allocated from the whole subnet, so choose a smaller subnet"},
 	{0},
 };
 static const struct map ipam_map = {ipam_rows};
 
-static int network_spec_read(const json_t *j, void *message, struct sw_error *err)
+static int read_network_spec(const json_t *j, void *message, struct sw_error *err)
 {
 	Pb__NetworkSpec *s = message;
 
@@ -39,20 +47,20 @@ static int network_spec_read(const json_t *j, void *message, struct sw_error *er
 static const struct map_row network_spec_rows[] = {
 	{"Name", "name"},
 	{"Driver", "driver"},
-	{"EnableIPv6", "enable_ipv6", MAP_ALWAYS},
-	{"IPAM.Config", "ipam", MAP_ALWAYS, &ipam_map},
-	{"Internal", "internal", MAP_ALWAYS},
-	{"Attachable", "attachable", MAP_ALWAYS},
-	{"Ingress", "ingress", MAP_ALWAYS},
-	{"Options", "driver_opts", MAP_ALWAYS},
-	{"Labels", "labels", MAP_ALWAYS},
-	{"ConfigOnly", .refusal = "set the options on the network itself"},
-	{"ConfigFrom.Network", .refusal = "set the options on the network itself"},
+	{"EnableIPv6", "enable_ipv6", MAP_ALWAYS_WRITE},
+	{"IPAM.Config", "ipam", MAP_ALWAYS_WRITE, &ipam_map},
+	{"Internal", "internal", MAP_ALWAYS_WRITE},
+	{"Attachable", "attachable", MAP_ALWAYS_WRITE},
+	{"Ingress", "ingress", MAP_ALWAYS_WRITE},
+	{"Options", "driver_opts", MAP_ALWAYS_WRITE},
+	{"Labels", "labels", MAP_ALWAYS_WRITE},
+	{"ConfigOnly", .refusal_hint = "set the options on the network itself"},
+	{"ConfigFrom.Network", .refusal_hint = "set the options on the network itself"},
 	{0},
 };
-static const struct map network_spec_map = {network_spec_rows, .read = network_spec_read};
+static const struct map network_spec_map = {network_spec_rows, .read = read_network_spec};
 
-static void network_write(json_t *j, const void *message, const struct docker_view *view)
+static void write_network(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Network *n = message;
 	const char *driver = *n->spec->driver != 0 ? n->spec->driver : "overlay";
@@ -74,14 +82,14 @@ static void network_write(json_t *j, const void *message, const struct docker_vi
 
 static const struct map_row network_rows[] = {
 	{"Id", "id"},
-	{"Created", "created_ms", MAP_ALWAYS},
+	{"Created", "created_ms", MAP_ALWAYS_WRITE},
 	{NULL, "spec"},
 	{NULL, "subnet"},
 	{NULL, "prefix"},
 	{NULL, "gateway"},
 	{0},
 };
-static const struct map network_map = {network_rows, network_write};
+static const struct map network_map = {network_rows, write_network};
 
 json_t *docker_network_json(const Pb__Network *n, const struct docker_view *view)
 {
@@ -118,10 +126,10 @@ json_t *docker_predefined_networks(bool in_cluster)
 /* The managers never return the data of a secret. */
 static const struct map_row secret_or_config_spec_rows[] = {
 	{"Name", "name"},
-	{"Labels", "labels", MAP_ALWAYS},
+	{"Labels", "labels", MAP_ALWAYS_WRITE},
 	{"Data", "data"},
 	{"Templating.Name", "template_driver"},
-	{"Driver.Name", .refusal = "provide the secret's data instead of a driver"},
+	{"Driver.Name", .refusal_hint = "provide the secret's data instead of a driver"},
 	{0},
 };
 static const struct map secret_or_config_spec_map = {secret_or_config_spec_rows};
@@ -139,7 +147,7 @@ static const struct map_row volume_spec_rows[] = {
 	{"DriverOpts", "driver_opts"},
 	{"Labels", "labels"},
 	{"ClusterVolumeSpec",
-	 .refusal = "use a local volume; to share it between nodes, set NFS or CIFS options"},
+	 .refusal_hint = "use a local volume; to share it between nodes, set NFS or CIFS options"},
 	{0},
 };
 static const struct map volume_spec_map = {volume_spec_rows};
@@ -252,21 +260,21 @@ static const char *docker_action_for(const Pb__Event *e)
 json_t *docker_event_json(const Pb__Event *e)
 {
 	const char *action = docker_action_for(e);
-	bool is_local = sw_streq(e->kind, "container");
+	bool is_container = sw_streq(e->kind, "container");
 	json_t *j;
 
 	if (action == NULL)
 		return NULL;
 	j = json_pack("{sssssssIsI}", "Type", e->kind, "Action", action, "scope",
-		      is_local ? "local" : "swarm", "time", (json_int_t)e->created_ms / 1000,
+		      is_container ? "local" : "swarm", "time", (json_int_t)e->created_ms / 1000,
 		      "timeNano", (json_int_t)e->created_ms * 1000000);
 	map_set_text(j, "Actor.ID",
-		     is_local                      ? container_id(e->object_id).s
+		     is_container                  ? container_id(e->object_id).s
 		     : sw_streq(e->kind, "volume") ? e->name
 						   : sw_id(e->object_id).s);
 	map_set(j, "Actor.Attributes", cmd_labels_to_json(e->attributes, e->n_attributes));
 	map_set_text(j, "Actor.Attributes.name", e->name);
-	if (is_local) { /* for clients older than API 1.22 */
+	if (is_container) { /* for clients older than API 1.22 */
 		map_set_text(j, "status", action);
 		map_set_text(j, "id", map_get_text(j, "Actor.ID"));
 		map_set_text(j, "from", map_get_text(j, "Actor.Attributes.image"));
@@ -274,7 +282,7 @@ json_t *docker_event_json(const Pb__Event *e)
 	return j;
 }
 
-/* ---- redaction for the read-only socket ---- */
+/* ---- hiding sensitive data from read-only clients ---- */
 
 static void redact_environment(json_t *list)
 {

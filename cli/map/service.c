@@ -1,5 +1,9 @@
 /*
- * Converts services to and from Docker's JSON. Tasks are converted in one direction only, to JSON.
+ * Converts services to and from Docker's JSON. Tasks are only converted to JSON.
+ *
+ * Each row of a map_row table pairs a path in Docker's JSON with a field of our protobuf message.
+ * "Write" means converting to JSON, and "read" means converting from JSON. A row whose path is NULL
+ * names a field that is either omitted or handled by the table's hook functions. See map.h.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -17,38 +21,38 @@ const char *const map_protocol_names[] = {"tcp", "udp", "sctp", NULL};
 
 static const struct map_row port_rows[] = {
 	{"Name", "name"},
-	{"Protocol", "protocol", .words = map_protocol_names},
+	{"Protocol", "protocol", .enum_names = map_protocol_names},
 	{"TargetPort", "target"},
 	{"PublishedPort", "published"},
-	{"PublishMode", "mode", MAP_WORDS("ingress", "host")},
+	{"PublishMode", "mode", MAP_ENUM_NAMES("ingress", "host")},
 	{0},
 };
 const struct map map_port = {port_rows};
 
 static const struct map_row update_config_rows[] = {
-	{"Parallelism", "parallelism", MAP_ALWAYS},
+	{"Parallelism", "parallelism", MAP_ALWAYS_WRITE},
 	{"Delay", "delay_ms"},
-	{"FailureAction", "failure_action", MAP_WORDS("pause", "continue", "rollback")},
-	{"Monitor", "monitor_ms", MAP_IF_POSITIVE},
-	{"MaxFailureRatio", "max_failure_ratio", MAP_ALWAYS},
-	{"Order", "order", MAP_WORDS("stop-first", "start-first")},
+	{"FailureAction", "failure_action", MAP_ENUM_NAMES("pause", "continue", "rollback")},
+	{"Monitor", "monitor_ms", MAP_READ_IF_POSITIVE},
+	{"MaxFailureRatio", "max_failure_ratio", MAP_ALWAYS_WRITE},
+	{"Order", "order", MAP_ENUM_NAMES("stop-first", "start-first")},
 	{0},
 };
 static const struct map update_config_map = {update_config_rows};
 
-static const struct map_row no_settings_rows[] = {
+static const struct map_row global_mode_rows[] = {
 	{NULL, "mode"},
 	{0},
 };
-static const struct map no_settings_map = {no_settings_rows};
+static const struct map global_mode_map = {global_mode_rows};
 static const struct map_row replicated_rows[] = {
-	{"Replicas", "replicas", MAP_ALWAYS},
+	{"Replicas", "replicas", MAP_ALWAYS_WRITE},
 	{0},
 };
 static const struct map replicated_map = {replicated_rows};
 static const struct map_row replicated_job_rows[] = {
 	{"MaxConcurrent", "max_concurrent"},
-	{"TotalCompletions", "replicas", MAP_ALWAYS},
+	{"TotalCompletions", "replicas", MAP_ALWAYS_WRITE},
 	{0},
 };
 static const struct map replicated_job_map = {replicated_job_rows};
@@ -59,20 +63,20 @@ static const struct {
 	const struct map *map;
 } modes[] = {
 	{"Mode.Replicated", &replicated_map},
-	{"Mode.Global", &no_settings_map},
+	{"Mode.Global", &global_mode_map},
 	{"Mode.ReplicatedJob", &replicated_job_map},
-	{"Mode.GlobalJob", &no_settings_map},
+	{"Mode.GlobalJob", &global_mode_map},
 };
 
-static void spec_write(json_t *j, const void *message, const struct docker_view *view)
+static void write_spec(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__ServiceSpec *s = message;
 
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
 		if (i != s->mode)
 			map_set_absent(j, modes[i].json_path, view);
-		else if (view->include_unset && modes[i].map == &no_settings_map)
-			map_set_text(j, modes[i].json_path, "{}"); /* true in a template's {{if}} */
+		else if (view->include_unset && modes[i].map == &global_mode_map)
+			map_set_text(j, modes[i].json_path, "{}"); /* {{if}} treats this as true */
 		else
 			map_set(j, modes[i].json_path,
 				map_write(modes[i].map, s, &(struct docker_view){0}));
@@ -82,7 +86,7 @@ static void spec_write(json_t *j, const void *message, const struct docker_view 
 			json_integer((json_int_t)s->replicas));
 }
 
-static int spec_read(const json_t *j, void *message, struct sw_error *err)
+static int read_spec(const json_t *j, void *message, struct sw_error *err)
 {
 	Pb__ServiceSpec *s = message;
 	unsigned n_modes = 0;
@@ -96,7 +100,7 @@ static int spec_read(const json_t *j, void *message, struct sw_error *err)
 		if (n_modes++ > 0)
 			return sw_fail(err, SW_EINVAL, "must specify only one service mode");
 		s->mode = (Pb__ServiceMode)i;
-		s->replicas = modes[i].map != &no_settings_map ? 1 : 0;
+		s->replicas = modes[i].map != &global_mode_map ? 1 : 0;
 		s->max_concurrent = modes[i].map == &replicated_job_map ? 1 : 0;
 		if (map_read(modes[i].map, mode, s, err) != 0)
 			return sw_wrap(err, "%s", modes[i].json_path);
@@ -112,18 +116,18 @@ static int spec_read(const json_t *j, void *message, struct sw_error *err)
 
 static const struct map_row spec_rows[] = {
 	{"Name", "name"},
-	{"Labels", "labels", MAP_ALWAYS},
+	{"Labels", "labels", MAP_ALWAYS_WRITE},
 	{"TaskTemplate", "task", .map = &map_task_spec},
 	{NULL, "mode"},
 	{NULL, "replicas"},
 	{NULL, "max_concurrent"},
 	{"UpdateConfig", "update", MAP_KEEP_EMPTY, &update_config_map},
 	{"RollbackConfig", "rollback", MAP_KEEP_EMPTY, &update_config_map},
-	{"EndpointSpec.Mode", "endpoint_mode", MAP_WORDS("vip", "dnsrr")},
+	{"EndpointSpec.Mode", "endpoint_mode", MAP_ENUM_NAMES("vip", "dnsrr")},
 	{"EndpointSpec.Ports", "ports", .map = &map_port},
 	{0},
 };
-static const struct map spec_map = {spec_rows, spec_write, spec_read};
+static const struct map spec_map = {spec_rows, write_spec, read_spec};
 
 /*
  * Rewrites the request's list of networks in the form that our responses use: inside TaskTemplate,
@@ -137,21 +141,22 @@ static void normalize_networks(json_t *j, const struct docker_view *view)
 		json_object_set(task, "Networks", map_get(j, "Networks"));
 	list = map_get(task, "Networks");
 	for (size_t i = 0; i < json_array_size(list); i++) {
-		json_t *use = json_array_get(list, i);
+		json_t *attachment = json_array_get(list, i);
 
 		for (size_t k = 0; k < view->networks.n; k++) {
 			const Pb__Network *n = (const Pb__Network *)view->networks.items[k];
 
-			if (sw_streq(n->spec->name, map_get_text(use, "Target")))
-				map_set_text(use, "Target", sw_id(n->id).s);
+			if (sw_streq(n->spec->name, map_get_text(attachment, "Target")))
+				map_set_text(attachment, "Target", sw_id(n->id).s);
 		}
 	}
 }
 
 /*
- * If the client removed UpdateConfig or RollbackConfig, the merged message may still exist because
- * it holds the progress deadline, a field that Docker lacks. Its parallelism is then 0. Restore the
- * default parallelism, because 0 would mean "all at once".
+ * Suppose that the client removed UpdateConfig or RollbackConfig. The section may still exist after
+ * the client's changes are merged into the stored spec, because it holds the progress deadline, a
+ * field that Docker lacks. Its parallelism is then 0, which means "all at once", so this function
+ * restores the default.
  */
 static void restore_default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
 {
@@ -198,18 +203,18 @@ static void write_job_status(json_t *j, const Pb__Service *s)
 					     : NULL;
 	/*
 	 * A client that waits for a job reads the iteration number once, perhaps before the run has
-	 * begun. The number therefore already counts a run that is about to begin.
+	 * begun. The number must therefore include a run that is about to begin.
 	 */
-	bool run_pending = s->spec->schedule == NULL &&
-			   (last_run == NULL || last_run->revision_id != s->revision_id);
+	bool is_run_pending = s->spec->schedule == NULL &&
+			      (last_run == NULL || last_run->revision_id != s->revision_id);
 
 	map_set(j, "JobStatus.JobIteration.Index",
-		json_integer((json_int_t)(s->job != NULL ? s->job->runs : 0) + run_pending));
+		json_integer((json_int_t)(s->job != NULL ? s->job->runs : 0) + is_run_pending));
 	map_set(j, "JobStatus.LastExecution",
 		map_time(last_run != NULL ? last_run->started_ms : 0));
 }
 
-static void service_write(json_t *j, const void *message, const struct docker_view *view)
+static void write_service(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Service *s = message;
 	json_t *vips = json_array();
@@ -232,7 +237,7 @@ static void service_write(json_t *j, const void *message, const struct docker_vi
 }
 
 static const struct map_row update_status_rows[] = {
-	{"State", "state", .words = words_update_state},
+	{"State", "state", .enum_names = words_update_state},
 	{"StartedAt", "started_ms"},
 	{"CompletedAt", "completed_ms"},
 	{"Message", "message"},
@@ -250,7 +255,7 @@ static const struct map_row service_rows[] = {
 	{"UpdateStatus", "update", .map = &update_status_map},
 	{0},
 };
-static const struct map service_map = {service_rows, service_write};
+static const struct map service_map = {service_rows, write_service};
 
 json_t *docker_service_json(const Pb__Service *s, const struct docker_view *view)
 {
@@ -325,7 +330,7 @@ static json_t *attachments_json(const Pb__Task *t, const struct docker_view *vie
 	return list;
 }
 
-static void task_write(json_t *j, const void *message, const struct docker_view *view)
+static void write_task(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Task *t = message;
 	const Pb__Revision *revision = cmd_find_by_id(&view->revisions, t->revision_id);
@@ -335,7 +340,7 @@ static void task_write(json_t *j, const void *message, const struct docker_view 
 		revision != NULL && revision->task != NULL
 			? map_write(&map_task_spec, revision->task, view)
 			: json_pack("{s{}}", "ContainerSpec"));
-	if (t->run != 0 && t->slot != 0) /* Docker counts the slots of a job from 0 */
+	if (t->run != 0 && t->slot != 0) /* a job's task; Docker numbers its slots from 0 */
 		map_set(j, "Slot", json_integer(t->slot - 1));
 	write_status(j, t, view);
 	map_set(j, "Status.PortStatus.Ports", host_ports(t, revision, view));
@@ -360,7 +365,7 @@ static const struct map_row task_rows[] = {
 	{NULL, "host_ports"},
 	{0},
 };
-static const struct map task_map = {task_rows, task_write};
+static const struct map task_map = {task_rows, write_task};
 
 json_t *docker_task_json(const Pb__Task *t, const struct docker_view *view)
 {

@@ -1,4 +1,9 @@
-/* Converts a `docker run` request to a service with one task on this node. */
+/*
+ * Converts a `docker run` request to a service with one task on this node.
+ *
+ * Each row of a map_row table pairs a path in Docker's JSON with a field of our protobuf message.
+ * "Write" means converting to JSON, and "read" means converting from JSON. See map.h.
+ */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -25,54 +30,55 @@ static const struct map_row device_rows[] = {
 static const struct map device_map = {device_rows};
 
 static const struct map_row container_config_rows[] = {
-	{"Hostname", "hostname", MAP_ALWAYS},
-	{"Domainname", "domainname", MAP_ALWAYS},
-	{"User", "user", MAP_ALWAYS},
-	{"Tty", "tty", MAP_ALWAYS},
-	{"OpenStdin", "stdin_open", MAP_ALWAYS},
-	{"Env", "env", MAP_ALWAYS},
-	{"Cmd", "command", MAP_ALWAYS},
-	{"Entrypoint", "entrypoint", MAP_ALWAYS},
+	{"Hostname", "hostname", MAP_ALWAYS_WRITE},
+	{"Domainname", "domainname", MAP_ALWAYS_WRITE},
+	{"User", "user", MAP_ALWAYS_WRITE},
+	{"Tty", "tty", MAP_ALWAYS_WRITE},
+	{"OpenStdin", "stdin_open", MAP_ALWAYS_WRITE},
+	{"Env", "env", MAP_ALWAYS_WRITE},
+	{"Cmd", "command", MAP_ALWAYS_WRITE},
+	{"Entrypoint", "entrypoint", MAP_ALWAYS_WRITE},
 	{"Healthcheck", "healthcheck", .map = &map_healthcheck},
-	{"WorkingDir", "workdir", MAP_ALWAYS},
-	{"Labels", "labels", MAP_ALWAYS},
+	{"WorkingDir", "workdir", MAP_ALWAYS_WRITE},
+	{"Labels", "labels", MAP_ALWAYS_WRITE},
 	{"StopSignal", "stop_signal"},
 	{"HostConfig.Mounts", "mounts", .map = &map_mount},
-	{"HostConfig.CapAdd", "cap_add", MAP_ALWAYS},
-	{"HostConfig.CapDrop", "cap_drop", MAP_ALWAYS},
-	{"HostConfig.CgroupnsMode", "cgroupns_mode", MAP_ALWAYS},
-	{"HostConfig.Devices", "devices", MAP_ALWAYS, &device_map},
-	{"HostConfig.Dns", "dns", MAP_ALWAYS},
-	{"HostConfig.DnsOptions", "dns_options", MAP_ALWAYS},
-	{"HostConfig.DnsSearch", "dns_search", MAP_ALWAYS},
-	{"HostConfig.ExtraHosts", "extra_hosts", MAP_ALWAYS},
-	{"HostConfig.GroupAdd", "group_add", MAP_ALWAYS},
+	{"HostConfig.CapAdd", "cap_add", MAP_ALWAYS_WRITE},
+	{"HostConfig.CapDrop", "cap_drop", MAP_ALWAYS_WRITE},
+	{"HostConfig.CgroupnsMode", "cgroupns_mode", MAP_ALWAYS_WRITE},
+	{"HostConfig.Devices", "devices", MAP_ALWAYS_WRITE, &device_map},
+	{"HostConfig.Dns", "dns", MAP_ALWAYS_WRITE},
+	{"HostConfig.DnsOptions", "dns_options", MAP_ALWAYS_WRITE},
+	{"HostConfig.DnsSearch", "dns_search", MAP_ALWAYS_WRITE},
+	{"HostConfig.ExtraHosts", "extra_hosts", MAP_ALWAYS_WRITE},
+	{"HostConfig.GroupAdd", "group_add", MAP_ALWAYS_WRITE},
 	{"HostConfig.Init", "init"},
-	{"HostConfig.IpcMode", "ipc_mode", MAP_ALWAYS},
-	{"HostConfig.OomScoreAdj", "oom_score_adj", MAP_ALWAYS},
-	{"HostConfig.PidMode", "pid_mode", MAP_ALWAYS},
-	{"HostConfig.Privileged", "privileged", MAP_ALWAYS},
-	{"HostConfig.ReadonlyRootfs", "read_only", MAP_ALWAYS},
-	{"HostConfig.SecurityOpt", "security_opt", MAP_ALWAYS},
-	{"HostConfig.ShmSize", "shm_size", MAP_ALWAYS},
+	{"HostConfig.IpcMode", "ipc_mode", MAP_ALWAYS_WRITE},
+	{"HostConfig.OomScoreAdj", "oom_score_adj", MAP_ALWAYS_WRITE},
+	{"HostConfig.PidMode", "pid_mode", MAP_ALWAYS_WRITE},
+	{"HostConfig.Privileged", "privileged", MAP_ALWAYS_WRITE},
+	{"HostConfig.ReadonlyRootfs", "read_only", MAP_ALWAYS_WRITE},
+	{"HostConfig.SecurityOpt", "security_opt", MAP_ALWAYS_WRITE},
+	{"HostConfig.ShmSize", "shm_size", MAP_ALWAYS_WRITE},
 	{"HostConfig.Sysctls", "sysctls"},
-	{"HostConfig.Ulimits", "ulimits", MAP_ALWAYS, &map_ulimit},
-	{"HostConfig.UsernsMode", "userns_mode", MAP_ALWAYS},
-	{"HostConfig.DeviceRequests", .refusal = "list each device with --device"},
+	{"HostConfig.Ulimits", "ulimits", MAP_ALWAYS_WRITE, &map_ulimit},
+	{"HostConfig.UsernsMode", "userns_mode", MAP_ALWAYS_WRITE},
+	{"HostConfig.DeviceRequests", .refusal_hint = "list each device with --device"},
 	{"HostConfig.Links",
-	 .refusal =
+	 .refusal_hint =
 		 "put both containers on the same network, where they can find each other by name"},
-	{"HostConfig.Runtime", .refusal = "set the runtime in the node's agent.conf"},
-	{"HostConfig.VolumeDriver", .refusal = "use a local volume"},
-	{"HostConfig.VolumesFrom", .refusal = "mount the same named volumes in both containers"},
+	{"HostConfig.Runtime", .refusal_hint = "set the runtime in the node's agent.conf"},
+	{"HostConfig.VolumeDriver", .refusal_hint = "use a local volume"},
+	{"HostConfig.VolumesFrom",
+	 .refusal_hint = "mount the same named volumes in both containers"},
 	{0},
 };
 const struct map map_container_config = {container_config_rows};
 
 static const struct map_row container_limits_rows[] = {
-	{"Memory", "memory", MAP_ALWAYS},
-	{"NanoCpus", "nano_cpus", MAP_ALWAYS},
-	{"PidsLimit", "pids", MAP_IF_POSITIVE},
+	{"Memory", "memory", MAP_ALWAYS_WRITE},
+	{"NanoCpus", "nano_cpus", MAP_ALWAYS_WRITE},
+	{"PidsLimit", "pids", MAP_READ_IF_POSITIVE},
 	{0},
 };
 const struct map map_container_limits = {container_limits_rows};
@@ -119,7 +125,7 @@ static const struct map endpoint_map = {endpoint_rows};
 static const struct {
 	const char *json_path;
 	json_type type;
-} direct_fields[] = {
+} directly_read_fields[] = {
 	{"StopTimeout", JSON_INTEGER},
 	{"Volumes", JSON_OBJECT},
 	{"ExposedPorts", JSON_OBJECT},
@@ -158,14 +164,15 @@ static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 	static const char *const namespaces[] = {"NetworkMode", "PidMode", "IpcMode"};
 	const json_t *host_config = map_get(j, "HostConfig");
 
-	for (size_t i = 0; i < SW_COUNT(direct_fields); i++) {
-		const json_t *value = map_get(j, direct_fields[i].json_path);
+	for (size_t i = 0; i < SW_COUNT(directly_read_fields); i++) {
+		const json_t *value = map_get(j, directly_read_fields[i].json_path);
 
-		if (map_check_type(j, direct_fields[i].json_path, direct_fields[i].type, err) != 0)
+		if (map_check_type(j, directly_read_fields[i].json_path,
+				   directly_read_fields[i].type, err) != 0)
 			return err->code;
 		if (json_array_size(value) + json_object_size(value) > ENTRIES_MAX)
 			return sw_fail(err, SW_EINVAL, "%s: expected at most %d entries",
-				       direct_fields[i].json_path, ENTRIES_MAX);
+				       directly_read_fields[i].json_path, ENTRIES_MAX);
 	}
 	for (size_t i = 0; i < SW_COUNT(namespaces); i++)
 		if (sw_skip_prefix(map_get_text(host_config, namespaces[i]), "container:") != NULL)
@@ -208,7 +215,7 @@ static int read_container_config(const json_t *j, Pb__ServiceSpec *s, struct sw_
 {
 	Pb__ContainerSpec *c = s->task->container;
 	const json_t *timeout = map_get(j, "StopTimeout");
-	json_int_t seconds = json_integer_value(timeout);
+	json_int_t timeout_s = json_integer_value(timeout);
 	int rc = map_read(&map_container_config, j, c, err);
 
 	c->command_set = c->n_command > 0;
@@ -219,23 +226,24 @@ static int read_container_config(const json_t *j, Pb__ServiceSpec *s, struct sw_
 		c->_stop_grace_case = PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS;
 		c->stop_grace_ms =
 			1000 *
-			(uint64_t)(seconds >= 0 && seconds < INT32_MAX ? seconds : INT32_MAX);
+			(uint64_t)(timeout_s >= 0 && timeout_s < INT32_MAX ? timeout_s : INT32_MAX);
 	}
 	return rc;
 }
 
 static int read_limits_and_logging(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
-	json_int_t quota = json_integer_value(map_get(j, "HostConfig.CpuQuota"));
-	json_int_t period = json_integer_value(map_get(j, "HostConfig.CpuPeriod"));
+	json_int_t cpu_quota_us = json_integer_value(map_get(j, "HostConfig.CpuQuota"));
+	json_int_t cpu_period_us = json_integer_value(map_get(j, "HostConfig.CpuPeriod"));
 	Pb__TaskSpec *t = s->task;
 	int rc = map_read(&task_map, j, t, err);
 
-	if (rc != 0 || quota <= 0 || quota > INT32_MAX)
+	if (rc != 0 || cpu_quota_us <= 0 || cpu_quota_us > INT32_MAX)
 		return rc;
 	t->limits = t->limits ?: msg_new(&pb__resources__descriptor);
 	t->limits->nano_cpus =
-		(uint64_t)(quota * 1000000000 / (period > 0 ? period : DEFAULT_CPU_PERIOD_US));
+		(uint64_t)(cpu_quota_us * 1000000000 /
+			   (cpu_period_us > 0 ? cpu_period_us : DEFAULT_CPU_PERIOD_US));
 	return 0;
 }
 
@@ -301,7 +309,7 @@ static int read_tmpfs(Pb__Mount *m, const char *text, struct sw_error *err)
 static int read_mounts(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	json_t *binds = map_get(j, "HostConfig.Binds"), *tmpfs = map_get(j, "HostConfig.Tmpfs"),
-	       *anonymous = map_get(j, "Volumes"), *value;
+	       *anonymous_volumes = map_get(j, "Volumes"), *value;
 	Pb__ContainerSpec *c = s->task->container;
 	const char *target;
 	Pb__Mount *m;
@@ -319,7 +327,7 @@ static int read_mounts(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err
 		if (read_tmpfs(m, json_string_value(value) ?: "", err) != 0)
 			return err->code;
 	}
-	json_object_foreach (anonymous, target, value) {
+	json_object_foreach (anonymous_volumes, target, value) {
 		add_mount(c, PB__MOUNT_TYPE__MOUNT_VOLUME, target);
 	}
 	return 0;
@@ -331,18 +339,19 @@ static int add_network(Pb__ServiceSpec *s, const char *name, const json_t *setti
 		       struct sw_error *err)
 {
 	static char *const default_networks[] = {"", "default", "bridge", NULL};
-	Pb__NetworkUse *use;
+	Pb__NetworkUse *attachment;
 
 	if (sw_strv_has(default_networks, name))
 		return 0;
-	use = msg_new(&pb__network_use__descriptor);
-	msg_set_str(&use->name, name);
-	msg_add(&s->task->networks, &s->task->n_networks, use);
+	attachment = msg_new(&pb__network_use__descriptor);
+	msg_set_str(&attachment->name, name);
+	msg_add(&s->task->networks, &s->task->n_networks, attachment);
 	/* The container's name must resolve even if the service's name differs (see read_name). */
 	if (!sw_streq(s->name, s->task->standalone->name))
-		msg_add_str(&use->aliases, &use->n_aliases, s->task->standalone->name);
+		msg_add_str(&attachment->aliases, &attachment->n_aliases,
+			    s->task->standalone->name);
 	return settings != NULL && !json_is_null(settings)
-		       ? map_read(&endpoint_map, settings, use, err)
+		       ? map_read(&endpoint_map, settings, attachment, err)
 		       : 0;
 }
 

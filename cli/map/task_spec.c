@@ -1,4 +1,10 @@
-/* Converts a TaskSpec to and from Docker's TaskTemplate. */
+/*
+ * Converts a TaskSpec to and from Docker's TaskTemplate.
+ *
+ * Each row of a map_row table pairs a path in Docker's JSON with a field of our protobuf message.
+ * "Write" means converting to JSON, and "read" means converting from JSON. A row whose path is NULL
+ * names a field that is either omitted or handled by the table's hook functions. See map.h.
+ */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -8,13 +14,13 @@
 /* ---- the container ---- */
 
 static const struct map_row mount_rows[] = {
-	{"Type", "type", MAP_WORDS("bind", "volume", "tmpfs")},
+	{"Type", "type", MAP_ENUM_NAMES("bind", "volume", "tmpfs")},
 	{"Source", "source"},
 	{"Target", "target"},
 	{"ReadOnly", "read_only"},
 	{"BindOptions.Propagation", "propagation"},
 	{"BindOptions.CreateMountpoint", "create_host_path"},
-	{"BindOptions.NonRecursive", .refusal = "bind mounts are always recursive"},
+	{"BindOptions.NonRecursive", .refusal_hint = "bind mounts are always recursive"},
 	{"VolumeOptions.NoCopy", "no_copy"},
 	{"VolumeOptions.Labels", "labels"},
 	{"VolumeOptions.Subpath", "subpath"},
@@ -39,8 +45,8 @@ const struct map map_healthcheck = {healthcheck_rows};
 
 static const struct map_row ulimit_rows[] = {
 	{"Name", "name"},
-	{"Soft", "soft", MAP_ALWAYS},
-	{"Hard", "hard", MAP_ALWAYS},
+	{"Soft", "soft", MAP_ALWAYS_WRITE},
+	{"Hard", "hard", MAP_ALWAYS_WRITE},
 	{0},
 };
 const struct map map_ulimit = {ulimit_rows};
@@ -48,19 +54,19 @@ const struct map map_ulimit = {ulimit_rows};
 /* The managers look up secrets and configs by name, so IDs in requests are ignored. */
 static const struct map_row secret_ref_rows[] = {
 	{"File.Name", "target"},
-	{"File.UID", "uid", MAP_ALWAYS},
-	{"File.GID", "gid", MAP_ALWAYS},
-	{"File.Mode", "mode", MAP_ALWAYS},
+	{"File.UID", "uid", MAP_ALWAYS_WRITE},
+	{"File.GID", "gid", MAP_ALWAYS_WRITE},
+	{"File.Mode", "mode", MAP_ALWAYS_WRITE},
 	{"SecretID", "object_id", MAP_OUTPUT_ONLY},
 	{"SecretName", "name"},
 	{0},
 };
 static const struct map secret_ref_map = {secret_ref_rows};
 
-static int config_ref_read(const json_t *j, void *message, struct sw_error *err)
+static int read_config_ref(const json_t *j, void *message, struct sw_error *err)
 {
 	Pb__FileRef *ref = message;
-	sw_autofree char *absolute = sw_asprintf("/%s", ref->target);
+	sw_autofree char *absolute_target = sw_asprintf("/%s", ref->target);
 
 	if (map_get(j, "Runtime") != NULL)
 		return sw_fail(
@@ -68,20 +74,20 @@ static int config_ref_read(const json_t *j, void *message, struct sw_error *err)
 			"config %s: Runtime is only for Windows credential specs; use File instead",
 			ref->name);
 	if (*ref->target != '/')
-		msg_set_str(&ref->target, absolute);
+		msg_set_str(&ref->target, absolute_target);
 	return 0;
 }
 
 static const struct map_row config_ref_rows[] = {
 	{"File.Name", "target"},
-	{"File.UID", "uid", MAP_ALWAYS},
-	{"File.GID", "gid", MAP_ALWAYS},
-	{"File.Mode", "mode", MAP_ALWAYS},
+	{"File.UID", "uid", MAP_ALWAYS_WRITE},
+	{"File.GID", "gid", MAP_ALWAYS_WRITE},
+	{"File.Mode", "mode", MAP_ALWAYS_WRITE},
 	{"ConfigID", "object_id", MAP_OUTPUT_ONLY},
 	{"ConfigName", "name"},
 	{0},
 };
-static const struct map config_ref_map = {config_ref_rows, .read = config_ref_read};
+static const struct map config_ref_map = {config_ref_rows, .read = read_config_ref};
 
 /* Maps our security options to the fields of Docker's Privileges object. */
 static const struct {
@@ -107,8 +113,11 @@ static void write_privilege(json_t *j, const char *security_opt)
 							   : json_true());
 }
 
-/* We store extra hosts as "NAME:ADDRESS", whereas Docker uses the format of /etc/hosts. */
-static void container_write(json_t *j, const void *message, const struct docker_view *view)
+/*
+ * Writes the extra hosts and the privileges. We store extra hosts as "NAME:ADDRESS", whereas Docker
+ * uses the format of /etc/hosts.
+ */
+static void write_container(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__ContainerSpec *c = message;
 
@@ -148,7 +157,7 @@ static int read_hosts(Pb__ContainerSpec *c, struct sw_error *err)
 	return rc;
 }
 
-static int container_read(const json_t *j, void *message, struct sw_error *err)
+static int read_container(const json_t *j, void *message, struct sw_error *err)
 {
 	Pb__ContainerSpec *c = message;
 
@@ -176,9 +185,9 @@ static const struct map_row container_rows[] = {
 	{"Dir", "workdir"},
 	{"User", "user"},
 	{"Groups", "group_add"},
-	{"Privileges.CredentialSpec", .refusal = "credential specs are only for Windows"},
+	{"Privileges.CredentialSpec", .refusal_hint = "credential specs are only for Windows"},
 	{"Privileges.Seccomp.Profile",
-	 .refusal = "use the default profile, or set Mode to unconfined"},
+	 .refusal_hint = "use the default profile, or set Mode to unconfined"},
 	{"Init", "init"},
 	{"StopSignal", "stop_signal"},
 	{"TTY", "tty"},
@@ -201,7 +210,7 @@ static const struct map_row container_rows[] = {
 	{"OomScoreAdj", "oom_score_adj"},
 	{0},
 };
-static const struct map container_map = {container_rows, container_write, container_read};
+static const struct map container_map = {container_rows, write_container, read_container};
 
 /* ---- resources and placement ---- */
 
@@ -209,7 +218,7 @@ static const struct map container_map = {container_rows, container_write, contai
  * The table below writes the resource in both forms, named and discrete. This hook removes the one
  * that doesn't apply.
  */
-static void generic_resource_write(json_t *j, const void *message, const struct docker_view *view)
+static void write_generic_resource(json_t *j, const void *message, const struct docker_view *view)
 {
 	(void)view;
 	json_object_del(j, *((const Pb__GenericResource *)message)->value != 0
@@ -224,18 +233,18 @@ static const struct map_row generic_resource_rows[] = {
 	{"DiscreteResourceSpec.Value", "amount"},
 	{0},
 };
-const struct map map_generic_resource = {generic_resource_rows, generic_resource_write};
+const struct map map_generic_resource = {generic_resource_rows, write_generic_resource};
 
 static const struct map_row resources_rows[] = {
 	{"NanoCPUs", "nano_cpus"},
 	{"MemoryBytes", "memory"},
-	{"Pids", "pids", MAP_IF_POSITIVE},
+	{"Pids", "pids", MAP_READ_IF_POSITIVE},
 	{"GenericResources", "generic", .map = &map_generic_resource},
 	{0},
 };
 const struct map map_resources = {resources_rows};
 
-static void placement_write(json_t *j, const void *message, const struct docker_view *view)
+static void write_placement(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Placement *p = message;
 
@@ -247,7 +256,7 @@ static void placement_write(json_t *j, const void *message, const struct docker_
 			json_pack("{s{ss}}", "Spread", "SpreadDescriptor", p->spread[i]));
 }
 
-static int placement_read(const json_t *j, void *message, struct sw_error *err)
+static int read_placement(const json_t *j, void *message, struct sw_error *err)
 {
 	const json_t *list = map_get(j, "Preferences");
 	Pb__Placement *p = message;
@@ -278,14 +287,14 @@ static const struct map_row placement_rows[] = {
 	{"Platforms", "platforms", .map = &platform_map},
 	{0},
 };
-static const struct map placement_map = {placement_rows, placement_write, placement_read};
+static const struct map placement_map = {placement_rows, write_placement, read_placement};
 
 /* ---- the complete object ---- */
 
 static const struct map_row restart_rows[] = {
-	{"Condition", "condition", MAP_WORDS("any", "on-failure", "none")},
+	{"Condition", "condition", MAP_ENUM_NAMES("any", "on-failure", "none")},
 	{"Delay", "delay_ms"},
-	{"MaxAttempts", "max_attempts", MAP_ALWAYS},
+	{"MaxAttempts", "max_attempts", MAP_ALWAYS_WRITE},
 	{"Window", "window_ms"},
 	{0},
 };
@@ -302,21 +311,22 @@ static const struct map log_driver_map = {log_driver_rows};
  * Target is the network's ID in responses. In requests it may also be a name, which the managers
  * resolve.
  */
-static int network_use_read(const json_t *j, void *message, struct sw_error *err)
+static int read_network_attachment(const json_t *j, void *message, struct sw_error *err)
 {
 	msg_set_str(&((Pb__NetworkUse *)message)->name, map_get_text(j, "Target"));
 	return map_check_type(j, "Target", JSON_STRING, err);
 }
 
-static const struct map_row network_use_rows[] = {
+static const struct map_row network_attachment_rows[] = {
 	{"Target", "network_id", MAP_OUTPUT_ONLY},
 	{"Aliases", "aliases"},
 	{"DriverOpts", "driver_opts"},
 	{0},
 };
-static const struct map network_use_map = {network_use_rows, .read = network_use_read};
+static const struct map network_attachment_map = {network_attachment_rows,
+						  .read = read_network_attachment};
 
-static void task_spec_write(json_t *j, const void *message, const struct docker_view *view)
+static void write_task_spec(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__TaskSpec *t = message;
 
@@ -330,7 +340,7 @@ static void task_spec_write(json_t *j, const void *message, const struct docker_
 }
 
 /* Docker lists "host" and "none" as networks, whereas we store them as the network mode. */
-static int task_spec_read(const json_t *j, void *message, struct sw_error *err)
+static int read_task_spec(const json_t *j, void *message, struct sw_error *err)
 {
 	Pb__TaskSpec *t = message;
 	const char *sole_network = t->n_networks == 1 ? t->networks[0]->name : "";
@@ -346,16 +356,16 @@ static int task_spec_read(const json_t *j, void *message, struct sw_error *err)
 
 static const struct map_row task_spec_rows[] = {
 	{"ContainerSpec", "container", .map = &container_map},
-	{"PluginSpec", .refusal = "services run containers, not plugins"},
+	{"PluginSpec", .refusal_hint = "services run containers, not plugins"},
 	{"Resources.Limits", "limits", .map = &map_resources},
 	{"Resources.Reservations", "reservations", .map = &map_resources},
 	{"RestartPolicy", "restart", MAP_KEEP_EMPTY, &restart_map},
 	{"Placement", "placement", .map = &placement_map},
-	{"Networks", "networks", .map = &network_use_map},
+	{"Networks", "networks", .map = &network_attachment_map},
 	{NULL, "network_mode"},
 	{"LogDriver", "log", .map = &log_driver_map},
-	{"ForceUpdate", "force_update", MAP_ALWAYS},
+	{"ForceUpdate", "force_update", MAP_ALWAYS_WRITE},
 	{NULL, "runtime"},
 	{0},
 };
-const struct map map_task_spec = {task_spec_rows, task_spec_write, task_spec_read};
+const struct map map_task_spec = {task_spec_rows, write_task_spec, read_task_spec};

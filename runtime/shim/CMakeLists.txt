@@ -14,4 +14,4 @@ add_custom_command(OUTPUT ${shim}
 	COMMENT "Building the static swarm-shim"
 	VERBATIM)
 add_custom_target(swarm-shim ALL DEPENDS ${shim})
-install(PROGRAMS ${shim} DESTINATION ${SW_PROGRAMS})
+install(PROGRAMS ${shim} DESTINATION ${SW_INSTALL_DIR})
