@@ -1,14 +1,16 @@
 // links: leader dispatch
 // with: lib/msg_text.c lib/transcript.c
 /*
- * Tests the leader's decisions and the messages to agents, one rule at a time. The transcripts in
- * data/decisions (see lib/transcript.h) set up a state and show how it changes. The table
- * `commands` below lists the commands that they may use; several on one line are separated by "; ".
- * Fields are written as described in lib/msg_text.h. The IDs that a transcript chooses are words;
- * those that the leader generates are shown as @1, @2 and so on.
+ * Tests the leader's decisions and the messages to agents, one rule at a time. The tests are
+ * transcripts in data/decisions: text files of commands and their expected output (see
+ * lib/transcript.h). Each command is implemented by a do_* function, and is described in the table
+ * `commands` near the end of this file. Commands on the same line are separated by "; ". Fields are
+ * written as described in lib/msg_text.h. Transcripts use short words, such as "web", as IDs. IDs
+ * that the leader generates are shown as @1, @2 and so on.
  *
- * As in a real manager, a pass runs only when the leader asks for one. So if the leader fails to
- * ask, the test notices, because an expected change does not happen.
+ * A pass is one round of the leader's work, and produces at most one transaction. As in a real
+ * manager, a pass runs only when the leader asks for one. So if the leader fails to ask, the test
+ * notices, because an expected change does not happen.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -41,13 +43,13 @@ static struct transcript *transcript_out; /* receives the output of the current 
 static struct {
 	struct store *store;
 	struct leader *leader;
-	struct assign *assign;
+	struct assign *assigner; /* builds the messages to agents */
 	struct sw_rand rand;
 	struct sw_zone *zone;
 	struct omap silent_nodes; /* IDs of the nodes that send no heartbeats */
 	struct omap woken_nodes;  /* IDs of the nodes whose sessions have something to send */
 	uint64_t now_ms, generated_ids[MAX_GENERATED_IDS];
-	unsigned n_generated_ids, n_tasks;
+	unsigned n_generated_ids, n_tasks_created;
 	bool show_events;
 } fixture;
 
@@ -92,8 +94,8 @@ static unsigned generated_id_number(uint64_t id)
 }
 
 /*
- * Adds `s` to the command's output. IDs are shortened, and numbers that are addresses in 10.0.0.0/8
- * are printed in hexadecimal.
+ * Adds `s` to the command's output. IDs are shortened. A number that could be an IPv4 address in
+ * 10.0.0.0/8 is printed in hexadecimal.
  */
 static void show(const char *s)
 {
@@ -134,13 +136,13 @@ static void commit(struct store_tx *takes_tx)
 
 static void *edit_or_create(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 {
-	struct store_head *head;
+	struct store_head *object;
 
 	if (store_tx_get(tx, kind, id) != NULL)
 		return store_tx_edit(tx, kind, id);
-	head = msg_new(store_kinds[kind].descriptor);
-	head->id = id;
-	return store_tx_create(tx, kind, head);
+	object = msg_new(store_kinds[kind].descriptor);
+	object->id = id;
+	return store_tx_create(tx, kind, object);
 }
 
 static struct store *copy_store_to(struct store *target)
@@ -157,12 +159,12 @@ static struct store *copy_store_to(struct store *target)
 }
 
 /* Returns a copy of the object without its ID, version and timestamps. The caller frees it. */
-static void *without_timestamps(const struct store_head *head)
+static void *clone_without_metadata(const struct store_head *object)
 {
-	struct store_head *copy = msg_clone(&head->base);
+	struct store_head *copy = msg_clone(&object->base);
 
 	msg_text_edit(copy, "-id -version -created_ms -updated_ms");
-	if (head->base.descriptor == &pb__task__descriptor)
+	if (object->base.descriptor == &pb__task__descriptor)
 		msg_text_edit(copy, "-state_ms");
 	return copy;
 }
@@ -170,9 +172,9 @@ static void *without_timestamps(const struct store_head *head)
 static void format_change(Pb__Kind kind, const struct store_head *old,
 			  const struct store_head *updated, struct sw_buf *out)
 {
-	sw_automsg ProtobufCMessage *before = old != NULL ? without_timestamps(old)
+	sw_automsg ProtobufCMessage *before = old != NULL ? clone_without_metadata(old)
 							  : msg_new(updated->base.descriptor),
-				    *after = without_timestamps(updated);
+				    *after = clone_without_metadata(updated);
 	const Pb__Task *t = kind == PB__KIND__KIND_TASK ? (const Pb__Task *)updated : NULL;
 
 	if (msg_equal(before, after))
@@ -200,19 +202,19 @@ static void show_changes(struct store *takes_before, bool with_time)
 	sw_autofree char *time_label = sw_asprintf("at %llu:", (unsigned long long)fixture.now_ms);
 
 	for (int kind = 1; kind < STORE_KIND_COUNT; kind++) {
-		const struct store_head *head;
+		const struct store_head *object;
 
 		if (kind == PB__KIND__KIND_EVENT && !fixture.show_events)
 			continue;
 		for (struct store_iter it = {0};
-		     (head = store_next(takes_before, kind, &it)) != NULL;)
-			if (store_get(fixture.store, kind, head->id) == NULL)
+		     (object = store_next(takes_before, kind, &it)) != NULL;)
+			if (store_get(fixture.store, kind, object->id) == NULL)
 				sw_buf_addf(&b, "- %s %s\n",
 					    enum_short_name(&pb__kind__descriptor, kind),
-					    sw_id(head->id).s);
+					    sw_id(object->id).s);
 		for (struct store_iter it = {0};
-		     (head = store_next(fixture.store, kind, &it)) != NULL;)
-			format_change(kind, store_get(takes_before, kind, head->id), head, &b);
+		     (object = store_next(fixture.store, kind, &it)) != NULL;)
+			format_change(kind, store_get(takes_before, kind, object->id), object, &b);
 	}
 	if (b.len > 0 && with_time)
 		show(time_label);
@@ -220,11 +222,11 @@ static void show_changes(struct store *takes_before, bool with_time)
 	store_free(takes_before);
 }
 
-/* Commits an operator's write, and shows its events if the "events" command was given. */
+/* Commits an operator's write. After the "events" command, it also shows the resulting events. */
 static void commit_operator_write(struct store_tx *takes_tx)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
-	const struct store_head *head;
+	const struct store_head *object;
 	uint64_t id;
 
 	if (fixture.show_events) {
@@ -232,8 +234,8 @@ static void commit_operator_write(struct store_tx *takes_tx)
 		events_set_actor(takes_tx, "ann");
 	}
 	for (struct store_iter it = {0};
-	     store_tx_next_edit(takes_tx, PB__KIND__KIND_EVENT, &it, &id, &head);)
-		format_change(PB__KIND__KIND_EVENT, NULL, head, &b);
+	     store_tx_next_edit(takes_tx, PB__KIND__KIND_EVENT, &it, &id, &object);)
+		format_change(PB__KIND__KIND_EVENT, NULL, object, &b);
 	show(sw_buf_str(&b));
 	commit(takes_tx);
 }
@@ -267,7 +269,8 @@ static void write_service(char *args, bool is_update)
 	if (s->spec == NULL) {
 		msg_text_edit(s, "spec { replicas: 1 task { container { } } }");
 		msg_set_str(&s->spec->name, name);
-		s->revision_id = s->id * 36 + 1; /* IDs are in base 36, so this is NAME1 */
+		/* IDs are written in base 36, so this appends "1" to the service's name. */
+		s->revision_id = s->id * 36 + 1;
 	} else if (is_update) {
 		msg_text_edit(s, "-prev_spec -update update { state: UPDATE_RUNNING }");
 		s->update->started_ms = (int64_t)fixture.now_ms;
@@ -286,18 +289,20 @@ static void write_service(char *args, bool is_update)
 	commit_operator_write(tx);
 }
 
-static void do_service(char *args)
+static void do_put_service(char *args)
 {
 	write_service(args, /* is_update */ false);
 }
 
-static void do_update(char *args)
+static void do_update_service(char *args)
 {
 	write_service(args, /* is_update */ true);
 }
 
-/* Creates a task. Creation times are far in the past, and follow the order of these commands. */
-static void do_task(char *args)
+/*
+ * Creates a task. Its creation time is far in the past, but later than that of the previous task.
+ */
+static void do_create_task(char *args)
 {
 	struct store_tx *tx = begin_tx();
 	Pb__Task *t = edit_or_create(tx, PB__KIND__KIND_TASK, parse_id(&args));
@@ -310,7 +315,7 @@ static void do_task(char *args)
 	states = transcript_word(&args);
 	t->state = parse_task_state(*states != 0 ? strsep(&states, "/") : "RUNNING");
 	t->desired = parse_task_state(sw_is_empty(states) ? "RUNNING" : states);
-	t->created_ms = t->state_ms = ++fixture.n_tasks;
+	t->created_ms = t->state_ms = ++fixture.n_tasks_created;
 	t->reachable = t->state == PB__TASK_STATE__TASK_RUNNING;
 	t->running_ms = t->reachable ? t->created_ms : 0;
 	msg_text_edit(t, args);
@@ -320,7 +325,7 @@ static void do_task(char *args)
 /* ---- the leader ---- */
 
 /* Records a heartbeat from each node that is not silent, then runs the leader until it is idle. */
-static void settle(void)
+static void run_until_idle(void)
 {
 	const struct store_head *node;
 
@@ -354,7 +359,7 @@ static void do_run(char *args)
 	for (;;) {
 		uint64_t wait_ms;
 
-		settle();
+		run_until_idle();
 		if (store_index(before) != store_index(fixture.store)) {
 			show_changes(before, fixture.now_ms != start_ms);
 			before = copy_store_to(store_new());
@@ -372,7 +377,7 @@ static void do_run(char *args)
 static void do_settle(char *args)
 {
 	(void)args;
-	settle();
+	run_until_idle();
 }
 
 static void do_elect(char *args)
@@ -419,7 +424,7 @@ static void do_run_interrupted(char *args)
 	show_changes(before, /* with_time */ false);
 }
 
-static void do_moves(char *args)
+static void do_show_moves(char *args)
 {
 	uint64_t ids[16];
 	size_t n = leader_plan_moves(fixture.leader, store_service(fixture.store, parse_id(&args)),
@@ -429,7 +434,7 @@ static void do_moves(char *args)
 		show(sw_id(ids[i]).s);
 }
 
-static void do_events(char *args)
+static void do_enable_events(char *args)
 {
 	(void)args;
 	fixture.show_events = true;
@@ -464,7 +469,7 @@ static void do_pass(char *args)
 static const struct sw_zone *find_zone(void *arg, const char *name)
 {
 	/*
-	 * A TZif header and data block with a single local time type. A file contains this twice.
+	 * A TZif header and data block with one local time type. A zone file has two such blocks.
 	 */
 	static const uint8_t block[51] = {
 		'T', 'Z', 'i', 'f', '2', [39] = 1, [43] = 1, [46] = 3600 >> 8, 3600 & 255};
@@ -497,11 +502,11 @@ static void do_count(char *args)
 static void do_find(char *args)
 {
 	Pb__Kind kind = parse_enum(&pb__kind__descriptor, "KIND_", transcript_word(&args));
-	const struct store_head *head;
+	const struct store_head *object;
 	struct sw_error err;
 
-	show(store_find_ref(fixture.store, kind, args, &head, &err) == 0 ? sw_id(head->id).s
-									 : err.msg);
+	show(store_find_ref(fixture.store, kind, args, &object, &err) == 0 ? sw_id(object->id).s
+									   : err.msg);
 }
 
 static void show_node_verdict(void *arg, const struct sched_node_result *result)
@@ -569,7 +574,7 @@ static void do_check_network(char *args)
 	store_tx_free(tx);
 }
 
-static void do_check_together(char *args)
+static void do_check_conflicts(char *args)
 {
 	Pb__ServiceSpec *specs[8];
 	struct sw_error err;
@@ -581,7 +586,7 @@ static void do_check_together(char *args)
 		show(err.msg);
 }
 
-static void do_check_data(char *args)
+static void do_check_stranded_data(char *args)
 {
 	struct store_tx *tx = begin_tx();
 	sw_autofree char *warning =
@@ -591,7 +596,7 @@ static void do_check_data(char *args)
 	store_tx_free(tx);
 }
 
-static void do_check_events(char *args)
+static void do_check_event_names(char *args)
 {
 	struct sw_error err;
 
@@ -600,7 +605,7 @@ static void do_check_events(char *args)
 			show(err.msg);
 }
 
-static void do_late(char *args)
+static void do_show_late_nodes(char *args)
 {
 	uint64_t ids[3];
 	size_t n = leader_late_nodes(fixture.leader, ids, (size_t)atoi(args));
@@ -644,12 +649,12 @@ static void do_revive(char *args)
 	omap_remove(&fixture.silent_nodes, omap_id(parse_id(&args)));
 }
 
-static void do_refused(char *args)
+static void do_refuse_connection(char *args)
 {
 	leader_record_connection_refused(fixture.leader, parse_id(&args), fixture.now_ms);
 }
 
-static void do_down(char *args)
+static void do_mark_down(char *args)
 {
 	sw_autofree char *put_args = sw_asprintf("NODE %s state: NODE_DOWN", args);
 
@@ -658,7 +663,7 @@ static void do_down(char *args)
 	do_elect("");
 }
 
-static void do_applied(char *args)
+static void do_mark_applied(char *args)
 {
 	while (*args != 0)
 		leader_record_applied(fixture.leader, parse_id(&args), store_index(fixture.store));
@@ -671,7 +676,7 @@ static void session_on_wake(void *arg, uint64_t node_id)
 
 static void do_attach(char *args)
 {
-	assign_attach(fixture.assign, parse_id(&args), 0);
+	assign_attach(fixture.assigner, parse_id(&args), 0);
 }
 
 /* Prints `m` after applying `edit`, which removes the fields that are not of interest. */
@@ -684,7 +689,7 @@ static void format_message(const char *name, void *m, const char *edit, struct s
 }
 
 /*
- * Formats a message that an agent is sent. Objects that are copied unchanged from the store are
+ * Formats a message to an agent. Objects that are copied unchanged from the store are
  * shown only by their IDs.
  */
 static void format_assignments(Pb__Assignments *m, struct sw_buf *b)
@@ -723,11 +728,11 @@ static void do_send(char *args)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
-	for (uint64_t node_id = 0; (node_id = assign_next_node(fixture.assign, node_id)) != 0;) {
+	for (uint64_t node_id = 0; (node_id = assign_next_node(fixture.assigner, node_id)) != 0;) {
 		bool woken = omap_remove(&fixture.woken_nodes, omap_id(node_id)) != NULL;
 
 		for (Pb__Assignments *m;
-		     woken && (m = assign_next_message(fixture.assign, node_id)) != NULL;) {
+		     woken && (m = assign_next_message(fixture.assigner, node_id)) != NULL;) {
 			format_assignments(m, &b);
 			msg_free(&m->base);
 			assert_false(b.overflow);
@@ -743,7 +748,7 @@ static void end_case(void)
 {
 	if (fixture.store == NULL)
 		return;
-	assign_free(fixture.assign);
+	assign_free(fixture.assigner);
 	leader_free(fixture.leader);
 	store_free(fixture.store);
 	if (fixture.zone != NULL)
@@ -753,7 +758,7 @@ static void end_case(void)
 	memset(&fixture, 0, sizeof fixture);
 }
 
-static void do_case(char *args)
+static void do_begin_case(char *args)
 {
 	struct store_tx *tx;
 	Pb__Cluster *c;
@@ -764,8 +769,8 @@ static void do_case(char *args)
 	fixture.store = store_new();
 	fixture.leader = leader_new(fixture.store, 1);
 	leader_set_zones(fixture.leader, find_zone, &fixture.zone);
-	fixture.assign = assign_new(fixture.store);
-	assign_set_wake_callback(fixture.assign, session_on_wake, &fixture.woken_nodes);
+	fixture.assigner = assign_new(fixture.store);
+	assign_set_wake_callback(fixture.assigner, session_on_wake, &fixture.woken_nodes);
 	sw_rand_init(&fixture.rand, 2);
 	tx = begin_tx();
 	c = edit_or_create(tx, PB__KIND__KIND_CLUSTER, 1);
@@ -782,7 +787,7 @@ static void do_case(char *args)
 	}
 	commit(tx);
 	leader_begin(fixture.leader, fixture.now_ms);
-	settle();
+	run_until_idle();
 }
 
 static void run_line(struct transcript *t, const char *line);
@@ -803,46 +808,49 @@ static void do_repeat(char *args)
 
 /* Each comment gives the command's arguments, if any, and then its effect. */
 static const struct transcript_command commands[] = {
-	{"case", do_case},     /* TITLE: starts a cluster of nodes n1 to n3, at time 100000 */
-	{"put", do_put},       /* KIND ID FIELDS: creates or edits an object */
-	{"remove", do_remove}, /* KIND ID… */
+	{"case", do_begin_case}, /* TITLE: starts a cluster of nodes n1 to n3, at time 100000 */
+	{"put", do_put},         /* KIND ID FIELDS: creates or edits an object */
+	{"remove", do_remove},   /* KIND ID… */
 	/* NAME SPEC: creates a service with the revision NAME1, or edits its spec */
-	{"service", do_service},
-	{"update", do_update}, /* NAME SPEC: begins an update to the revision NAME2, NAME3… */
+	{"service", do_put_service},
+	{"update",
+	 do_update_service}, /* NAME SPEC: begins an update to the revision NAME2, NAME3… */
 	/* ID REVISION SLOT NODE [STATE[/DESIRED] FIELDS]: both states default to RUNNING */
-	{"task", do_task},
+	{"task", do_create_task},
 	{"run", do_run},       /* [MS]: lets the leader work, and shows the changes */
-	{"settle", do_settle}, /* like run, but the clock stays put and nothing is shown */
+	{"settle", do_settle}, /* like run, but no time passes and nothing is shown */
 	{"run-interrupted", do_run_interrupted}, /* like run, but every pass is interrupted */
 	/* [MS]: a new term begins, after MS milliseconds without a leader */
 	{"elect", do_elect},
-	{"restore", do_restore},   /* takes a snapshot of the state and restores it */
-	{"moves", do_moves},       /* SERVICE: shows the tasks that a rebalance would move */
-	{"events", do_events},     /* shows events from now on */
-	{"report", do_report},     /* TASK STATE FIELDS: the task's node sends a status */
-	{"describe", do_describe}, /* NODE FIELDS: the node sends its description */
-	{"silence", do_silence},   /* NODE: its heartbeats stop */
-	{"revive", do_revive},     /* NODE: its heartbeats resume */
-	{"refused", do_refused},   /* NODE: its host refuses a connection to the agent */
-	{"down", do_down},         /* NODE: a new leader finds it down */
-	{"applied", do_applied},   /* NODE…: these nodes have applied the current state */
-	{"attach", do_attach},     /* NODE: its agent opens a session */
-	{"send", do_send},         /* [quietly]: shows the messages to attached agents */
-	{"repeat", do_repeat},     /* N COMMAND: runs it N times, with % replaced by 1 to N */
-	/* refuses each pass as too large, until the leader limits passes to one row of the store */
+	{"restore", do_restore},      /* takes a snapshot of the state and restores it */
+	{"moves", do_show_moves},     /* SERVICE: shows the tasks that a rebalance would move */
+	{"events", do_enable_events}, /* shows events from now on */
+	{"report", do_report},        /* TASK STATE FIELDS: the task's node sends a status */
+	{"describe", do_describe},    /* NODE FIELDS: the node sends its description */
+	{"silence", do_silence},      /* NODE: its heartbeats stop */
+	{"revive", do_revive},        /* NODE: its heartbeats resume */
+	{"refused", do_refuse_connection}, /* NODE: its host refuses a connection to the agent */
+	{"down", do_mark_down},            /* NODE: marks it down and elects a leader */
+	{"applied", do_mark_applied},      /* NODE…: these nodes have applied the current state */
+	{"attach", do_attach},             /* NODE: its agent opens a session */
+	{"send", do_send},                 /* [quietly]: shows the messages to attached agents */
+	{"repeat", do_repeat}, /* N COMMAND: runs it N times, with % replaced by 1 to N */
+	/* refuses each pass as too large, until the leader changes only one object per pass */
 	{"limit-rows", do_limit_rows},
-	{"pass", do_pass},       /* shows a single pass */
-	{"count", do_count},     /* KIND: shows how many such objects exist */
-	{"find", do_find},       /* KIND NAME: shows the object's ID */
-	{"explain", do_explain}, /* TASK: shows why it is pending, node by node */
-	{"match", do_match},     /* CONSTRAINT: shows the nodes that satisfy it */
-	{"late", do_late},       /* N: shows up to N nodes whose heartbeats are late */
-	/* These show nothing if the check passes. */
-	{"check-service", do_check_service},   /* NAME SPEC */
-	{"check-network", do_check_network},   /* SPEC */
-	{"check-together", do_check_together}, /* SERVICE… */
-	{"check-data", do_check_data},         /* SERVICE */
-	{"check-events", do_check_events},     /* NAME… */
+	{"pass", do_pass},            /* shows a single pass */
+	{"count", do_count},          /* KIND: shows how many such objects exist */
+	{"find", do_find},            /* KIND NAME: shows the object's ID */
+	{"explain", do_explain},      /* TASK: shows why it is pending, node by node */
+	{"match", do_match},          /* CONSTRAINT: shows the nodes that satisfy it */
+	{"late", do_show_late_nodes}, /* N: shows up to N nodes whose heartbeats are late */
+	/* The check-* commands show an error or warning, or nothing if all is well. */
+	{"check-service", do_check_service}, /* NAME SPEC: checks ports and addresses */
+	{"check-network", do_check_network}, /* SPEC: checks the subnet */
+	/* SERVICE…: checks that no two of them request the same port or address */
+	{"check-together", do_check_conflicts},
+	/* SERVICE: checks that its constraints allow the node that holds its data */
+	{"check-data", do_check_stranded_data},
+	{"check-events", do_check_event_names}, /* NAME…: checks that each is valid */
 };
 
 static void run_line(struct transcript *t, const char *line)

@@ -20,7 +20,7 @@
  * The C library's uname() and statfs() are replaced with fakes, so that the results don't depend on
  * the host.
  */
-static const char *fake_machine = "x86_64";
+static const char *fake_machine = "x86_64"; /* the architecture that uname() reports */
 
 int uname(struct utsname *ret)
 {
@@ -38,13 +38,14 @@ int statfs(const char *path, struct statfs *ret)
 static void a_description_covers_the_agent_options_and_the_host(void **state)
 {
 	char *labels[] = {(char *)"zone=a=b", (char *)"ssd", NULL};
-	char *generic[] = {(char *)"gpu=2", NULL}, *allow[] = {(char *)"privileged", NULL};
+	char *generic_resources[] = {(char *)"gpu=2", NULL},
+	     *allowed_privileges[] = {(char *)"privileged", NULL};
 	const struct describe_input input = {.hostname = "host1",
 					     .address = "10.0.0.7",
 					     .runtime = "crun 1.2",
 					     .labels = labels,
-					     .allow = allow,
-					     .generic_resources = generic,
+					     .allow = allowed_privileges,
+					     .generic_resources = generic_resources,
 					     .reserve_nano_cpus = 1000,
 					     .reserve_memory = 1 << 20,
 					     .peer_port = 2378};
@@ -98,7 +99,7 @@ static void architectures_have_their_docker_names(void **state)
 	}
 }
 
-static void reservations_never_make_host_resources_negative(void **state)
+static void problems_are_reported_and_resources_never_go_negative(void **state)
 {
 	const struct describe_input input = {.address = "",
 					     .runtime = "",
@@ -124,7 +125,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_description_covers_the_agent_options_and_the_host),
 		cmocka_unit_test(architectures_have_their_docker_names),
-		cmocka_unit_test(reservations_never_make_host_resources_negative),
+		cmocka_unit_test(problems_are_reported_and_resources_never_go_negative),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -23,11 +23,11 @@
 #define MB ((uint64_t)1 << 20)
 
 static struct {
-	uint64_t free, size; /* in bytes */
-	unsigned n_checks;   /* calls of statvfs */
-	unsigned n_changes;  /* calls of disk_on_changed */
+	uint64_t free_bytes, total_bytes;
+	unsigned n_checks;  /* calls to statvfs */
+	unsigned n_changes; /* calls to disk_on_changed */
 	bool reported_full, unreadable;
-} fake_disk = {.size = 100000 * MB};
+} fake_disk = {.total_bytes = 100000 * MB};
 
 /* The following functions replace those of the C library, libuv and the agent. */
 
@@ -36,7 +36,7 @@ int statvfs(const char *path, struct statvfs *s)
 	(void)path;
 	fake_disk.n_checks++;
 	*s = (struct statvfs){
-		.f_frsize = 1, .f_blocks = fake_disk.size, .f_bavail = fake_disk.free};
+		.f_frsize = 1, .f_blocks = fake_disk.total_bytes, .f_bavail = fake_disk.free_bytes};
 	return fake_disk.unreadable ? -1 : 0;
 }
 
@@ -49,7 +49,7 @@ int uv_timer_start(uv_timer_t *t, uv_timer_cb cb, uint64_t timeout, uint64_t rep
 	return real_start(t, cb, 1, repeat);
 }
 
-/* A pointer to a fake container is really a pointer to its ID string. */
+/* Lists two fake containers, "a" and "b". Each container pointer really points to an ID string. */
 void tasks_each_container(const struct tasks *tasks,
 			  void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
 				     void *arg),
@@ -77,15 +77,19 @@ static void disk_on_changed(void *arg, bool full)
 	fake_disk.reported_full = full;
 }
 
-/* Sets the free space and waits for 20 checks. Returns the number of state changes so far. */
+/*
+ * Sets the free space and waits for 20 checks. Returns how many times the disk has switched between
+ * full and not full.
+ */
 static unsigned set_free_space_and_count_changes(uv_loop_t *loop, uint64_t free_bytes)
 {
-	fake_disk.free = free_bytes;
+	fake_disk.free_bytes = free_bytes;
 	for (unsigned end = fake_disk.n_checks + 20; fake_disk.n_checks < end;)
 		uv_run(loop, UV_RUN_ONCE);
 	return fake_disk.n_changes;
 }
 
+/* A large disk counts as full when less than 32 MB is free, and recovers when 64 MB is free. */
 static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 {
 	/*
@@ -102,14 +106,14 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	assert_non_null(mkdtemp(dir));
 	uv_loop_init(&loop);
 	assert_int_equal(vol_open(dir, &env.volumes, &err), 0);
-	fake_disk.free = 40 * MB;
+	fake_disk.free_bytes = 40 * MB;
 	disk = disk_new(&env);
 	assert_int_equal(set_free_space_and_count_changes(&loop, 32 * MB), 0);
 	fake_disk.unreadable = true;
 	assert_int_equal(set_free_space_and_count_changes(&loop, 0), 0);
 	fake_disk.unreadable = false;
-	fake_disk.free = 32 * MB - 1;
-	while (fake_disk.n_changes == 0) /* waits for the scan of the disk to end */
+	fake_disk.free_bytes = 32 * MB - 1;
+	while (fake_disk.n_changes == 0) /* waits until the disk usage has been measured */
 		uv_run(&loop, UV_RUN_ONCE);
 	assert_true(fake_disk.reported_full);
 	assert_string_equal(disk_problem(disk), "the disk of node n1 is full");
@@ -134,8 +138,8 @@ static void the_largest_consumer_of_a_full_disk_is_named(void **state)
 	static char content[256 << 10];
 	static uv_loop_t loop;
 	char dir[] = "/tmp/test_disk.XXXXXX";
-	sw_autofree char *volumes = sw_asprintf("%s/volumes", mkdtemp(dir));
-	sw_autofree char *sparse_dir = sw_asprintf("%s/sparse/_data", volumes),
+	sw_autofree char *volumes_dir = sw_asprintf("%s/volumes", mkdtemp(dir));
+	sw_autofree char *sparse_dir = sw_asprintf("%s/sparse/_data", volumes_dir),
 			 *sparse_file = sw_asprintf("%s/file", sparse_dir);
 	struct disk_env env = {
 		.loop = &loop, .state_dir = dir, .hostname = "n1", .changed = disk_on_changed};
@@ -143,15 +147,16 @@ static void the_largest_consumer_of_a_full_disk_is_named(void **state)
 
 	(void)state;
 	uv_loop_init(&loop);
-	assert_int_equal(vol_open(volumes, &env.volumes, NULL), 0);
+	assert_int_equal(vol_open(volumes_dir, &env.volumes, NULL), 0);
 	vol_mark_used(env.volumes, "used", "b");
 	sw_rand_secret(content, sizeof content); /* random, in case the file system compresses */
 	/* A sparse file uses no space, whatever its apparent size. */
 	assert_int_equal(sw_mkdir_p(sparse_dir, 0700, NULL), 0);
 	assert_int_equal(sw_write_file_nosync(sparse_file, "", 0, 0600, NULL), 0);
 	assert_int_equal(truncate(sparse_file, 100 * MB), 0);
-	fake_disk.size = 320 * MB; /* on a disk this small, the thresholds are 10 and 20 MB */
-	fake_disk.free = 10 * MB;
+	/* A disk this small counts as full when less than 10 MB is free, and recovers at 20 MB. */
+	fake_disk.total_bytes = 320 * MB;
+	fake_disk.free_bytes = 10 * MB;
 	fake_disk.n_changes = 0;
 	disk = disk_new(&env);
 	assert_int_equal(set_free_space_and_count_changes(&loop, 10 * MB), 0);

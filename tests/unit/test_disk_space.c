@@ -5,7 +5,7 @@
 
 enum { N_MANAGERS = 3 };
 
-/* Creates a cluster of three managers, of which the first `n_full` have full disks. */
+/* Creates a cluster of three managers. The first `n_full` of them have full disks. */
 static struct world *new_cluster(unsigned n_full)
 {
 	struct world *w = world_new();
@@ -30,7 +30,11 @@ static struct world *new_cluster(unsigned n_full)
 	return w;
 }
 
-static int check_with_full_disks(unsigned n_full, const char *method_path)
+/*
+ * Returns 0 if the method may be called while `n_full` managers have full disks, or an error code
+ * otherwise.
+ */
+static int check_method_allowed(unsigned n_full, const char *method_path)
 {
 	struct world *w = new_cluster(n_full);
 	const struct rpc_method m = {.path = method_path};
@@ -43,10 +47,10 @@ static int check_with_full_disks(unsigned n_full, const char *method_path)
 static void writes_need_free_disk_space_on_a_majority_of_managers(void **state)
 {
 	(void)state;
-	assert_int_equal(check_with_full_disks(0, CONTROL_PATH "StackApply"), 0);
-	assert_int_equal(check_with_full_disks(1, CONTROL_PATH "StackApply"), 0);
-	assert_int_equal(check_with_full_disks(2, CONTROL_PATH "StackApply"), SW_EPRECOND);
-	assert_int_equal(check_with_full_disks(2, CONTROL_PATH "StackRemove"), 0); /* frees space */
+	assert_int_equal(check_method_allowed(0, CONTROL_PATH "StackApply"), 0);
+	assert_int_equal(check_method_allowed(1, CONTROL_PATH "StackApply"), 0);
+	assert_int_equal(check_method_allowed(2, CONTROL_PATH "StackApply"), SW_EPRECOND);
+	assert_int_equal(check_method_allowed(2, CONTROL_PATH "StackRemove"), 0); /* frees space */
 }
 
 int main(void)

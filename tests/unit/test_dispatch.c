@@ -1,8 +1,12 @@
 // links: dispatch
 // with: lib/msg_text.c
 /*
- * Tests the dispatcher's session with one agent, over a real connection: assignments, reports to
- * the leader, size limits and the end of the session.
+ * Tests the dispatcher's session with one agent, over a real connection. The dispatcher is the part
+ * of a manager that sends agents their tasks (assignments) and reports the tasks' statuses to the
+ * leader. The tests also cover size limits and the end of the session.
+ *
+ * To trigger new assignments, a test changes the registry credentials that the agent's task needs.
+ * The credentials consist of one repeated letter, which shows which change has reached the agent.
  */
 #include "base/buf.h"
 #include "base/clock.h"
@@ -18,13 +22,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { TIMEOUT_MS = 20000, CLUSTER_ID = 1, LARGE_SIZE = 3 << 20, SETTLE_ITERATIONS = 200 };
+enum {
+	TIMEOUT_MS = 20000,
+	CLUSTER_ID = 1,
+	LARGE_CREDENTIALS_SIZE = 3 << 20,
+	SETTLE_ITERATIONS = 200
+};
 #define DAY_MS (24LL * 3600 * 1000)
 static const char node_id_text[] = "0000000000abc";
 
 struct fixture {
 	uv_loop_t loop;
-	struct sw_closer closer;
+	struct sw_closer closer; /* tracks the closing of the next two handles */
 	struct sw_timer timeout;
 	struct sw_later answer_later; /* delivers the fake leader's answer to a report */
 	struct store *store;
@@ -33,7 +42,7 @@ struct fixture {
 	struct rpc_channel *channel;
 	struct rpc_stream *stream;
 	char *ca_cert, *ca_key;
-	uint64_t index, node_id;
+	uint64_t applied_index, node_id;
 	void (*report_cb)(void *arg, int rc, uint64_t index);
 	void *report_arg;
 	/* What the agent and the leader have received, and how the leader responds. */
@@ -45,13 +54,17 @@ struct fixture {
 	bool fail_next_report;           /* makes the next report with statuses fail */
 	bool report_fails;               /* the report in flight will fail */
 	size_t message_length;           /* the length of the status message in the last report */
-	bool autolock, has_unlock_key;
-	bool isolated; /* there is no leader, so all reports fail */
-	/* as text: messages to the agent (except assignments), and reports to the leader */
+	bool autolock_enabled, has_unlock_key;
+	bool leader_unreachable; /* makes all reports fail */
+	/*
+	 * Text logs of the messages to the agent (except assignments) and the reports to the
+	 * leader.
+	 */
 	struct sw_buf sent_text, reported_text;
-	bool ended; /* the session has ended, with end_status */
+	bool session_ended;
 	struct sw_error end_status;
-	struct sw_buf parts; /* the parts received so far of a large Assignments message */
+	struct sw_buf
+		assignment_parts; /* the parts received so far of a large Assignments message */
 };
 
 static void test_on_timeout(struct sw_timer *t)
@@ -66,7 +79,8 @@ static void leader_on_answer_due(struct sw_later *l)
 	struct fixture *f = container_of(l, struct fixture, answer_later);
 
 	f->n_reports++;
-	f->report_cb(f->report_arg, f->report_fails || f->isolated ? SW_EUNAVAIL : 0, f->index);
+	f->report_cb(f->report_arg, f->report_fails || f->leader_unreachable ? SW_EUNAVAIL : 0,
+		     f->applied_index);
 	f->report_fails = false;
 }
 
@@ -97,7 +111,7 @@ static char **stub_manager_addresses(void *arg)
 
 static void commit(struct fixture *f, struct store_tx *tx)
 {
-	commit_to_store(f->store, &f->index, tx);
+	commit_to_store(f->store, &f->applied_index, tx);
 }
 
 static void add_cluster_and_node(struct fixture *f, struct store_tx *tx)
@@ -116,18 +130,17 @@ static void add_cluster_and_node(struct fixture *f, struct store_tx *tx)
 }
 
 /*
- * Stores registry credentials that consist of `n` copies of `letter`. The agent's task needs these
- * credentials, so the agent is sent new assignments.
+ * Stores registry credentials that consist of `n` copies of `letter`.
  */
 static void store_credentials(struct fixture *f, char letter, size_t n)
 {
 	sw_autofree char *auth = sw_alloc(n + 1);
 
 	memset(auth, letter, n);
-	set_registry_auth(f->store, &f->index, auth);
+	set_registry_auth(f->store, &f->applied_index, auth);
 }
 
-static struct rpc_tls *new_tls(struct fixture *f, const char *ou)
+static struct rpc_tls *new_tls_context(struct fixture *f, const char *ou)
 {
 	sw_autofree char *csr = NULL, *cert = NULL;
 	struct sw_error err;
@@ -162,22 +175,23 @@ static void agent_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	if (message->assignments == NULL && message->assignments_part.len == 0)
 		msg_text_put(m, &f->sent_text);
 	if (message->autolock != NULL) {
-		f->autolock = message->autolock->enabled;
+		f->autolock_enabled = message->autolock->enabled;
 		f->has_unlock_key = *message->autolock->key != 0;
 	}
 	if (message->assignments != NULL)
 		record_assignments(f, message->assignments);
 	if (message->assignments_part.len == 0)
 		return;
-	assert_true(sw_buf_add(&f->parts, message->assignments_part.data,
+	assert_true(sw_buf_add(&f->assignment_parts, message->assignments_part.data,
 			       message->assignments_part.len));
 	if (!message->last_part)
 		return;
-	assembled = msg_unpack(&pb__assignments__descriptor, f->parts.data, f->parts.len);
+	assembled = msg_unpack(&pb__assignments__descriptor, f->assignment_parts.data,
+			       f->assignment_parts.len);
 	assert_non_null(assembled);
 	record_assignments(f, assembled);
 	msg_free(&assembled->base);
-	sw_buf_reset(&f->parts);
+	sw_buf_reset(&f->assignment_parts);
 }
 
 static void agent_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -186,7 +200,7 @@ static void agent_on_end(struct rpc_stream *s, const struct sw_error *status, vo
 
 	(void)s;
 	f->stream = NULL;
-	f->ended = true;
+	f->session_ended = true;
 	f->end_status = *status;
 }
 
@@ -203,7 +217,7 @@ static void start_dispatcher(struct fixture *f)
 	struct rpc_table tables[2] = {{dispatch_methods, NULL}, {0}};
 	const struct rpc_server_options server_options = {.tables = tables};
 	struct rpc_channel_options channel_options = {0};
-	struct rpc_tls *tls = new_tls(f, PKI_OU_MANAGER);
+	struct rpc_tls *tls = new_tls_context(f, PKI_OU_MANAGER);
 	sw_autofree char *address = NULL;
 	struct sw_error err;
 
@@ -213,7 +227,7 @@ static void start_dispatcher(struct fixture *f)
 	assert_int_equal(rpc_server_listen_tls(f->server, "127.0.0.1:0", tls, &err), 0);
 	rpc_tls_unref(tls);
 	address = sw_asprintf("127.0.0.1:%d", rpc_server_port(f->server));
-	tls = new_tls(f, PKI_OU_WORKER);
+	tls = new_tls_context(f, PKI_OU_WORKER);
 	channel_options.address = address;
 	channel_options.tls = tls;
 	f->channel = rpc_channel_new(&f->loop, &channel_options);
@@ -221,7 +235,7 @@ static void start_dispatcher(struct fixture *f)
 }
 
 /* Opens the session with a hello, and waits for the first assignments and the first report. */
-static void attach(struct fixture *f)
+static void open_session(struct fixture *f)
 {
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
 	Pb__AgentHello hello = PB__AGENT_HELLO__INIT;
@@ -233,8 +247,8 @@ static void attach(struct fixture *f)
 		uv_run(&f->loop, UV_RUN_ONCE);
 }
 
-/* Runs until all pending messages have been sent. */
-static void settle(struct fixture *f)
+/* Runs the loop long enough for all pending messages to be sent. */
+static void flush_messages(struct fixture *f)
 {
 	for (unsigned i = 0; i < SETTLE_ITERATIONS; i++)
 		uv_run(&f->loop, UV_RUN_NOWAIT);
@@ -247,7 +261,7 @@ static int setup(void **state)
 	struct sw_error err;
 
 	assert_true(sw_id_parse(node_id_text, &f->node_id));
-	f->sent_text.max = f->reported_text.max = f->parts.max = 64 << 20;
+	f->sent_text.max = f->reported_text.max = f->assignment_parts.max = 64 << 20;
 	assert_int_equal(uv_loop_init(&f->loop), 0);
 	sw_timer_init(&f->timeout, &f->loop, &f->closer, test_on_timeout);
 	sw_timer_set(&f->timeout, TIMEOUT_MS);
@@ -260,8 +274,8 @@ static int setup(void **state)
 	commit(f, tx);
 	store_credentials(f, 'a', 1);
 	start_dispatcher(f);
-	attach(f);
-	settle(f);
+	open_session(f);
+	flush_messages(f);
 	*state = f;
 	return 0;
 }
@@ -291,7 +305,7 @@ static int teardown(void **state)
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	store_free(f->store);
-	sw_buf_fini(&f->parts);
+	sw_buf_fini(&f->assignment_parts);
 	sw_buf_fini(&f->sent_text);
 	sw_buf_fini(&f->reported_text);
 	free(f->ca_cert);
@@ -300,7 +314,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-static void an_agent_that_sends_nothing_gets_each_change(void **state)
+static void an_idle_agent_receives_every_change(void **state)
 {
 	struct fixture *f = *state;
 
@@ -308,7 +322,7 @@ static void an_agent_that_sends_nothing_gets_each_change(void **state)
 		store_credentials(f, c, 1);
 		while (f->credentials_letter != c)
 			uv_run(&f->loop, UV_RUN_ONCE);
-		settle(f);
+		flush_messages(f);
 	}
 }
 
@@ -319,10 +333,10 @@ static void changes_wait_until_a_queued_message_has_been_sent(void **state)
 	unsigned n_before = f->n_credentials_received;
 
 	rpc_stream_pause(f->stream, true);
-	store_credentials(f, 'b', LARGE_SIZE);
-	settle(f);
+	store_credentials(f, 'b', LARGE_CREDENTIALS_SIZE);
+	flush_messages(f);
 	store_credentials(f, 'c', 1);
-	settle(f);
+	flush_messages(f);
 	assert_int_equal(f->n_credentials_received, n_before);
 	rpc_stream_pause(f->stream, false);
 	while (f->credentials_letter != 'c')
@@ -352,7 +366,7 @@ static void assignments_of_any_size_arrive(void **state)
 	store_credentials(f, 'c', 1);
 	while (f->credentials_letter != 'c')
 		uv_run(&f->loop, UV_RUN_ONCE);
-	assert_false(f->ended);
+	assert_false(f->session_ended);
 }
 
 enum { N_STATUSES = 1000, MESSAGE_LENGTH = 1000 };
@@ -365,7 +379,7 @@ static bool send_statuses(struct fixture *f, uint64_t first_task_id, size_t n, s
 {
 	sw_autofree char *letters = sw_alloc(length + 1);
 	sw_autofree Pb__TaskStatus *statuses = sw_new_n(Pb__TaskStatus, n);
-	sw_autofree Pb__TaskStatus **list = sw_new_n(Pb__TaskStatus *, n);
+	sw_autofree Pb__TaskStatus **status_pointers = sw_new_n(Pb__TaskStatus *, n);
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
 
 	memset(letters, 'x', length);
@@ -374,14 +388,14 @@ static bool send_statuses(struct fixture *f, uint64_t first_task_id, size_t n, s
 		pb__task_status__init(&statuses[i]);
 		statuses[i].task_id = first_task_id + i;
 		statuses[i].message = letters;
-		list[i] = &statuses[i];
+		status_pointers[i] = &statuses[i];
 	}
-	m.statuses = list;
+	m.statuses = status_pointers;
 	m.n_statuses = n;
 	return rpc_stream_send(f->stream, &m.base);
 }
 
-/* If a report exceeded the RPC size limit, it and the heartbeats in it would never arrive. */
+/* A report larger than the RPC size limit would never arrive, and its heartbeats would be lost. */
 static void a_report_to_the_leader_fits_in_one_message(void **state)
 {
 	struct fixture *f = *state;
@@ -408,7 +422,7 @@ static void unacknowledged_reports_are_repeated(void **state)
 	assert_true(send_statuses(f, TASK, 1, 1));
 	while (f->n_statuses_received < 2)
 		uv_run(&f->loop, UV_RUN_ONCE);
-	settle(f);
+	flush_messages(f);
 	assert_int_equal(f->n_statuses_received, 2);
 }
 
@@ -422,19 +436,19 @@ static void statuses_for_tasks_of_other_nodes_are_ignored(void **state)
 	assert_true(send_statuses(f, TASK, 2, 1));
 	while (f->n_statuses_received < 1)
 		uv_run(&f->loop, UV_RUN_ONCE);
-	settle(f);
+	flush_messages(f);
 	assert_int_equal(f->n_statuses_received, 1);
 }
 
 static void expect_end(struct fixture *f, int code)
 {
-	while (!f->ended)
+	while (!f->session_ended)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	assert_int_equal(f->end_status.code, code);
 }
 
 /*
- * The description is part of the stored node, so a long one would bloat every write of that node.
+ * A description is stored in the node object, so a long one would bloat every update of the node.
  */
 static void long_descriptions_are_refused(void **state)
 {
@@ -454,7 +468,7 @@ static void long_descriptions_are_refused(void **state)
 	assert_non_null(strstr(f->end_status.msg, "the limit is 65536"));
 }
 
-/* An empty status takes two bytes on the wire, but a hundred in memory. */
+/* An empty status takes two bytes on the wire, but about a hundred bytes in memory. */
 static void a_flood_of_empty_statuses_is_refused(void **state)
 {
 	enum { N_EMPTY = 1000000 };
@@ -486,7 +500,7 @@ static void a_worker_does_not_get_the_unlock_key(void **state)
 	c->autolock = true;
 	msg_set_str(&c->unlock_key, "secret");
 	commit(f, tx);
-	while (!f->autolock)
+	while (!f->autolock_enabled)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	assert_false(f->has_unlock_key);
 }
@@ -497,10 +511,10 @@ static void put_object(struct fixture *f, Pb__Kind kind, uint64_t id, const char
 	struct store_tx *tx = store_tx_new(f->store, 1);
 
 	if (store_get(f->store, kind, id) == NULL) {
-		struct store_head *head = msg_new(store_kinds[kind].descriptor);
+		struct store_head *object = msg_new(store_kinds[kind].descriptor);
 
-		head->id = id;
-		store_tx_create(tx, kind, head);
+		object->id = id;
+		store_tx_create(tx, kind, object);
 	}
 	if (text != NULL)
 		msg_text_edit(store_tx_edit(tx, kind, id), text);
@@ -509,14 +523,14 @@ static void put_object(struct fixture *f, Pb__Kind kind, uint64_t id, const char
 	commit(f, tx);
 }
 
-static void agent_sends(struct fixture *f, const char *text)
+static void send_as_agent(struct fixture *f, const char *text)
 {
 	sw_automsg ProtobufCMessage *m = msg_text_read(&pb__agent_message__descriptor, text);
 
 	assert_true(rpc_stream_send(f->stream, m));
 }
 
-/* Clears `b`, then runs the loop until it contains `text`. */
+/* Clears `b`, then runs the loop until `text` appears in `b`. */
 static void await_text(struct fixture *f, struct sw_buf *b, const char *text)
 {
 	sw_buf_reset(b);
@@ -558,21 +572,21 @@ static void changes_are_reported_again_after_a_failure_or_a_change_of_leader(voi
 			 *second = sw_asprintf("statuses { task_id: %s message: second }",
 					       sw_id(TASK).s);
 
-	agent_sends(f, first);
+	send_as_agent(f, first);
 	await_text(f, &f->reported_text, "first");
-	agent_sends(f, second);
+	send_as_agent(f, second);
 	await_text(f, &f->reported_text, "second");
-	f->isolated = true;
-	agent_sends(f, "hello { description { hostname: renamed } }");
+	f->leader_unreachable = true;
+	send_as_agent(f, "hello { description { hostname: renamed } }");
 	await_text(f, &f->reported_text, "renamed");
 	await_text(f, &f->reported_text, "renamed");
-	f->isolated = false;
-	settle(f);
+	f->leader_unreachable = false;
+	flush_messages(f);
 	dispatch_resend_reports(f->dispatch);
-	agent_sends(f, "heartbeat: true");
+	send_as_agent(f, "heartbeat: true");
 	await_text(f, &f->reported_text, "second");
 	assert_non_null(strstr(f->reported_text.data, "renamed"));
-	agent_sends(f, "heartbeat: true");
+	send_as_agent(f, "heartbeat: true");
 	await_text(f, &f->reported_text, node_id_text);
 }
 
@@ -591,19 +605,19 @@ static void a_manager_without_a_leader_disconnects_its_agents(void **state)
 {
 	struct fixture *f = *state;
 
-	f->isolated = true;
-	agent_sends(f, "heartbeat: true");
+	f->leader_unreachable = true;
+	send_as_agent(f, "heartbeat: true");
 	await_text(f, &f->reported_text, node_id_text);
-	settle(f);
+	flush_messages(f);
 	mono_shift_ms += 10000;
 	expect_end(f, SW_EUNAVAIL);
 }
 
-static void attach_again(struct fixture *f, const char *hello)
+static void open_new_session(struct fixture *f, const char *hello)
 {
-	f->ended = false;
+	f->session_ended = false;
 	f->stream = rpc_call(f->channel, &dispatch_methods[0], 0, &agent_ops, f);
-	agent_sends(f, hello);
+	send_as_agent(f, hello);
 }
 
 static void a_session_ends_when_it_is_replaced_or_cannot_be_served(void **state)
@@ -614,21 +628,21 @@ static void a_session_ends_when_it_is_replaced_or_cannot_be_served(void **state)
 	 * The new session replaces the old one. It can't be served, because the agent has seen a
 	 * newer state than the manager has.
 	 */
-	attach_again(f, "hello { seen: 1000 }");
+	open_new_session(f, "hello { seen: 1000 }");
 	expect_end(f, SW_ECANCELED);
-	f->ended = false;
+	f->session_ended = false;
 	mono_shift_ms += 3000;
 	expect_end(f, SW_EUNAVAIL);
 	assert_int_equal(f->n_credentials_received, 1);
 	put_object(f, PB__KIND__KIND_NODE, f->node_id, NULL);
-	attach_again(f, "hello { }");
+	open_new_session(f, "hello { }");
 	expect_end(f, SW_ENOTFOUND);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(an_agent_that_sends_nothing_gets_each_change, setup,
+		cmocka_unit_test_setup_teardown(an_idle_agent_receives_every_change, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(changes_wait_until_a_queued_message_has_been_sent,
 						setup, teardown),

@@ -1,8 +1,14 @@
 // links: dispatch
 // with: lib/msg_text.c
 /*
- * Tests the sessions of several agents on one manager. The streams, the clock and the leader are
- * fakes. Objects and messages are written as text (lib/msg_text.h).
+ * Tests how one manager's dispatcher serves the sessions of several agents. The streams, the clock
+ * and the leader are fakes. Objects and messages are written as text (see lib/msg_text.h).
+ *
+ * The dispatcher sends each agent a snapshot (everything that is assigned to its node), followed by
+ * changes. It also sends a roster, which lists the managers and the revoked certificates. In the
+ * other direction, it collects heartbeats, task statuses and node descriptions into reports to the
+ * leader. In an agent's hello message, `seen` is the latest store index that the agent has
+ * received.
  */
 #include "base/loop.h"
 #include "base/mem.h"
@@ -30,7 +36,7 @@ struct rpc_stream {
 	const struct rpc_stream_ops *ops;
 	void *arg;
 	struct sw_buf received;
-	bool full;           /* makes rpc_stream_send fail */
+	bool is_full;        /* makes rpc_stream_send fail */
 	bool wants_writable; /* the dispatcher is waiting for on_writable */
 	size_t queued_bytes;
 	int status; /* STILL_OPEN, or the code that the stream ended with */
@@ -74,11 +80,11 @@ void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, 
 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
-	if (s->full)
+	if (s->is_full)
 		s->wants_writable = true;
 	else
 		msg_text_put(m, &s->received);
-	return !s->full;
+	return !s->is_full;
 }
 
 size_t rpc_stream_queued(const struct rpc_stream *s)
@@ -119,7 +125,7 @@ static void run_loop_once(void)
 {
 	uv_run(&fixture.loop, UV_RUN_NOWAIT);
 	for (struct rpc_stream *s = agent1; s <= agent3; s++)
-		while (s->wants_writable && !s->full && s->queued_bytes == 0 &&
+		while (s->wants_writable && !s->is_full && s->queued_bytes == 0 &&
 		       s->status == STILL_OPEN) {
 			s->wants_writable = false;
 			s->ops->on_writable(s, s->arg);
@@ -150,10 +156,10 @@ static void put_object(Pb__Kind kind, uint64_t id, const char *text)
 	size_t n;
 
 	if (store_get(fixture.store, kind, id) == NULL) {
-		struct store_head *head = msg_new(store_kinds[kind].descriptor);
+		struct store_head *object = msg_new(store_kinds[kind].descriptor);
 
-		head->id = id;
-		store_tx_create(tx, kind, head);
+		object->id = id;
+		store_tx_create(tx, kind, object);
 	}
 	if (text != NULL)
 		msg_text_edit(store_tx_edit(tx, kind, id), text);
@@ -164,7 +170,7 @@ static void put_object(Pb__Kind kind, uint64_t id, const char *text)
 	store_tx_free(tx);
 }
 
-static void agent_sends(struct rpc_stream *s, const char *text)
+static void send_as_agent(struct rpc_stream *s, const char *text)
 {
 	sw_automsg ProtobufCMessage *m = msg_text_read(&pb__agent_message__descriptor, text);
 
@@ -175,10 +181,10 @@ static void agent_sends(struct rpc_stream *s, const char *text)
 /* Sends one status for each task ID from 1 to `n`, without running the loop. */
 static void send_statuses(struct rpc_stream *s, uint64_t n)
 {
-	Pb__TaskStatus status = PB__TASK_STATUS__INIT, *list = &status;
+	Pb__TaskStatus status = PB__TASK_STATUS__INIT, *status_pointer = &status;
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
 
-	m.statuses = &list;
+	m.statuses = &status_pointer;
 	m.n_statuses = 1;
 	for (status.task_id = 1; status.task_id <= n; status.task_id++)
 		s->ops->on_message(s, &m.base, s->arg);
@@ -196,7 +202,7 @@ static bool has_received(struct rpc_stream *s, const char *text)
 	return strstr(sw_buf_str(&s->received), text) != NULL;
 }
 
-/* Attaches the first two agents, and leaves no message or report pending. */
+/* Opens sessions for the first two agents, and leaves no message or report pending. */
 static int setup(void **state)
 {
 	(void)state;
@@ -213,7 +219,7 @@ static int setup(void **state)
 	}
 	for (struct rpc_stream *s = agent1; s <= agent2; s++) {
 		open_session(s);
-		agent_sends(s, "hello { description { } }");
+		send_as_agent(s, "hello { description { } }");
 		answer_report(0);
 		sw_buf_reset(&s->received);
 	}
@@ -248,10 +254,10 @@ static void a_new_agent_gets_its_tasks_once_the_leader_knows_of_it(void **state)
 	fake_now_ms += 5000; /* an empty report is due */
 	open_session(agent3);
 	dispatch_managers_changed(fixture.dispatch);
-	agent_sends(agent3, "heartbeat: true");
+	send_as_agent(agent3, "heartbeat: true");
 	fire_timer_after(250);
 	assert_int_equal(agent3->received.len + fixture.report->n_nodes, 0);
-	agent_sends(agent3, "hello { }");
+	send_as_agent(agent3, "hello { }");
 	assert_true(has_received(agent3, "role_set: true"));
 	assert_true(has_received(agent3, "node_id: 0000000000003"));
 	assert_true(has_received(agent3, "roster"));
@@ -268,11 +274,11 @@ static void an_agent_that_is_ahead_is_served_when_the_manager_has_caught_up(void
 {
 	(void)state;
 	open_session(agent3);
-	agent_sends(agent3, "hello { seen: 5 }");
+	send_as_agent(agent3, "hello { seen: 5 }");
 	fire_timer_after(2000);
 	assert_false(has_received(agent3, "snapshot"));
 	put_object(PB__KIND__KIND_EVENT, 1, "");
-	agent_sends(agent3, "heartbeat: true");
+	send_as_agent(agent3, "heartbeat: true");
 	assert_true(has_received(agent3, "snapshot"));
 }
 
@@ -306,9 +312,9 @@ static void a_removed_worker_is_notified_at_once(void **state)
 /* The first agent must receive `text`, but not while its stream is full. */
 static void expect_sent_when_writable(const char *text)
 {
-	agent1->full = true;
+	agent1->is_full = true;
 	assert_false(has_received(agent1, text));
-	agent1->full = false;
+	agent1->is_full = false;
 	assert_true(has_received(agent1, text));
 }
 
@@ -335,7 +341,7 @@ static void changes_are_sent_in_batches_but_a_snapshot_is_one_message(void **sta
 	sw_buf_reset(&agent1->received);
 	open_session(agent1);
 	agent1->status = STILL_OPEN; /* reset, because the old session ended on this stream */
-	agent_sends(agent1, "hello { seen: 1 }");
+	send_as_agent(agent1, "hello { seen: 1 }");
 	assert_true(has_received(agent1, "last"));
 	assert_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
 }
@@ -352,8 +358,8 @@ static void changes_are_merged_while_a_message_is_queued(void **state)
 	assert_false(has_received(agent1, "first"));
 }
 
-/* Returns `prefix` followed by a word of `n` letters. The caller frees the result. */
-static char *with_long_word(const char *prefix, size_t n)
+/* Returns `prefix` followed by `n` letters. The caller frees the result. */
+static char *pad_with_letters(const char *prefix, size_t n)
 {
 	char *text = sw_asprintf("%s%*s", prefix, (int)n, "");
 
@@ -361,9 +367,10 @@ static char *with_long_word(const char *prefix, size_t n)
 	return text;
 }
 
-static void each_large_message_is_sent_in_parts_from_offset_zero(void **state)
+static void each_large_message_is_sent_in_parts_starting_with_the_first(void **state)
 {
-	sw_autofree char *task = with_long_word("node_id: 1 state: TASK_FAILED message: ", 600000);
+	sw_autofree char *task =
+		pad_with_letters("node_id: 1 state: TASK_FAILED message: ", 600000);
 	sw_autofree char *first_received = NULL;
 
 	(void)state;
@@ -414,7 +421,8 @@ static void a_revocation_is_not_listed_once_it_has_expired(void **state)
 	assert_false(has_received(agent1, "revoked"));
 }
 
-static void a_revision_is_sent_again_after_its_last_task_was_removed(void **state)
+/* A revision is a version of a service's task spec. Agents do not keep unused revisions. */
+static void a_revision_is_sent_again_if_it_is_needed_after_being_unused(void **state)
 {
 	static const char task[] = "node_id: 1 revision_id: 1 state: TASK_ASSIGNED";
 
@@ -451,7 +459,7 @@ static void tasks_with_incomplete_revisions_are_sent_without_credentials(void **
 	expect_sent(PB__KIND__KIND_REGISTRY, 1, "spec { auth: one }", NULL);
 }
 
-static void a_network_is_sent_while_the_node_has_a_live_task_on_it(void **state)
+static void a_node_is_told_about_a_network_only_while_it_has_a_live_task_there(void **state)
 {
 	(void)state;
 	expect_sent(PB__KIND__KIND_TASK, 1,
@@ -462,7 +470,7 @@ static void a_network_is_sent_while_the_node_has_a_live_task_on_it(void **state)
 	expect_sent(PB__KIND__KIND_TASK, 1, "state: TASK_RUNNING", "ready: true");
 	assert_false(has_received(agent1, "snapshot"));
 	put_object(PB__KIND__KIND_TASK, 1, "state: TASK_FAILED");
-	agent_sends(agent1, "heartbeat: true");
+	send_as_agent(agent1, "heartbeat: true");
 	assert_true(has_received(agent1, "removed_networks"));
 	expect_sent(PB__KIND__KIND_TASK, 2,
 		    "node_id: 1 revision_id: r state: TASK_ASSIGNED networks { network_id: 7 }",
@@ -478,7 +486,7 @@ static void a_network_is_sent_while_the_node_has_a_live_task_on_it(void **state)
 	assert_false(has_received(agent1, "removed_networks"));
 }
 
-static void a_peer_is_announced_with_its_first_task_and_withdrawn_with_its_last(void **state)
+static void a_node_is_a_network_peer_only_while_it_has_a_task_on_the_network(void **state)
 {
 	static const char task[] =
 		"node_id: 2 revision_id: r state: TASK_RUNNING networks { network_id: 7 }";
@@ -497,7 +505,7 @@ static void a_peer_is_announced_with_its_first_task_and_withdrawn_with_its_last(
 	expect_sent(PB__KIND__KIND_TASK, 3, NULL, "removed_peers: 0000000000002");
 }
 
-static void only_services_that_publish_ports_affect_the_ingress_view(void **state)
+static void only_services_that_publish_ports_cause_ingress_updates(void **state)
 {
 	(void)state;
 	expect_sent(PB__KIND__KIND_SERVICE, 1,
@@ -529,17 +537,17 @@ static void only_services_that_publish_ports_affect_the_ingress_view(void **stat
 static void heartbeats_wait_for_the_timer_and_only_changes_are_reported(void **state)
 {
 	(void)state;
-	agent_sends(agent1, "statuses { task_id: a } statuses { task_id: b }");
+	send_as_agent(agent1, "statuses { task_id: a } statuses { task_id: b }");
 	assert_null(fixture.report->nodes[0]->description);
 	answer_report(0);
-	agent_sends(agent1, "statuses { task_id: a }");
-	agent_sends(agent2, "heartbeat: true");
+	send_as_agent(agent1, "statuses { task_id: a }");
+	send_as_agent(agent2, "heartbeat: true");
 	assert_null(fixture.report);
 	fire_timer_after(250);
 	assert_int_equal(fixture.report->n_nodes, 2);
 	answer_report(0);
-	agent_sends(agent1,
-		    "hello { description { hostname: new } } statuses { task_id: b pid: 7 }");
+	send_as_agent(agent1,
+		      "hello { description { hostname: new } } statuses { task_id: b pid: 7 }");
 	assert_int_equal(fixture.report->nodes[0]->n_statuses, 1);
 	assert_string_equal(fixture.report->nodes[0]->description->hostname, "new");
 	assert_int_equal(agent1->received.len, 0);
@@ -563,7 +571,7 @@ static void current_statuses_are_resent_after_a_failure_or_a_change_of_leader(vo
 	put_object(PB__KIND__KIND_TASK, 3, NULL);
 	run_loop_once();
 	dispatch_resend_reports(fixture.dispatch);
-	send_statuses(agent1, 1); /* nothing new; it only shows that the agent is alive */
+	send_statuses(agent1, 1); /* an unchanged status, which serves as a heartbeat */
 	send_statuses(agent2, 1);
 	run_loop_once();
 	expect_two_statuses_per_node();
@@ -576,7 +584,7 @@ static void current_statuses_are_resent_after_a_failure_or_a_change_of_leader(vo
 static void a_description_is_resent_after_a_failure(void **state)
 {
 	(void)state;
-	agent_sends(agent1, "hello { description { hostname: new } }");
+	send_as_agent(agent1, "hello { description { hostname: new } }");
 	answer_report(SW_EUNAVAIL);
 	fire_timer_after(250);
 	assert_string_equal(fixture.report->nodes[0]->description->hostname, "new");
@@ -591,8 +599,8 @@ static void a_stale_session_resends_only_task_states_newer_than_the_stored_ones(
 	(void)state;
 	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_RUNNING down: true");
 	put_object(PB__KIND__KIND_TASK, 2, "node_id: 1 state: TASK_RUNNING");
-	agent_sends(agent1, "statuses { task_id: 1 state: TASK_RUNNING } "
-			    "statuses { task_id: 2 state: TASK_FAILED }");
+	send_as_agent(agent1, "statuses { task_id: 1 state: TASK_RUNNING } "
+			      "statuses { task_id: 2 state: TASK_FAILED }");
 	answer_report(0);
 	put_object(PB__KIND__KIND_NODE, 1, "description { address: 10.0.0.2 }");
 	dispatch_resend_reports(fixture.dispatch);
@@ -606,8 +614,8 @@ static void a_live_session_corrects_a_stale_description_in_the_store(void **stat
 {
 	(void)state;
 	put_object(PB__KIND__KIND_NODE, 1, "description { address: 10.0.0.2 }");
-	agent_sends(agent1, "heartbeat: true");
-	agent_sends(agent2, "heartbeat: true");
+	send_as_agent(agent1, "heartbeat: true");
+	send_as_agent(agent2, "heartbeat: true");
 	fire_timer_after(250);
 	assert_non_null(fixture.report->nodes[0]->description);
 	assert_string_equal(fixture.report->nodes[0]->description->address, "");
@@ -616,25 +624,25 @@ static void a_live_session_corrects_a_stale_description_in_the_store(void **stat
 
 static void a_flood_of_statuses_is_bounded_and_does_not_hold_up_other_nodes(void **state)
 {
-	size_t total = 0;
+	size_t n_reported = 0;
 
 	(void)state;
 	send_statuses(agent1, 20001); /* one more than the limit per node */
-	agent_sends(agent2, "statuses { task_id: a }");
+	send_as_agent(agent2, "statuses { task_id: a }");
 	for (int i = 0; fixture.report != NULL; i++) {
 		assert_int_equal(fixture.report->nodes[0]->node_id, i == 1 ? 2 : 1);
 		for (size_t k = 0; k < fixture.report->n_nodes; k++)
-			total += fixture.report->nodes[k]->n_statuses;
+			n_reported += fixture.report->nodes[k]->n_statuses;
 		answer_report(0);
 	}
-	assert_int_equal(total, 20000 + 1);
+	assert_int_equal(n_reported, 20000 + 1);
 }
 
 static void a_report_has_at_most_2000_statuses_and_descriptions_in_total(void **state)
 {
 	(void)state;
 	send_statuses(agent1, 2001);
-	agent_sends(agent2, "hello { description { hostname: new } }");
+	send_as_agent(agent2, "hello { description { hostname: new } }");
 	assert_int_equal(fixture.report->nodes[0]->n_statuses, 2000);
 	assert_null(fixture.report->nodes[1]->description);
 	answer_report(0);
@@ -644,27 +652,27 @@ static void a_report_has_at_most_2000_statuses_and_descriptions_in_total(void **
 
 static void the_size_of_a_report_is_limited_to_one_mebibyte(void **state)
 {
-	sw_autofree char *message = with_long_word("", 1000);
-	size_t total = 0;
+	sw_autofree char *message = pad_with_letters("", 1000);
+	size_t n_reported = 0;
 
 	(void)state;
 	for (unsigned id = 1; id <= 1500; id++) {
-		Pb__TaskStatus status = PB__TASK_STATUS__INIT, *list = &status;
+		Pb__TaskStatus status = PB__TASK_STATUS__INIT, *status_pointer = &status;
 		Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
 
 		status.task_id = id;
 		status.message = message;
-		m.statuses = &list;
+		m.statuses = &status_pointer;
 		m.n_statuses = 1;
 		agent1->ops->on_message(agent1, &m.base, agent1->arg);
 	}
-	agent_sends(agent2, "statuses { task_id: a }");
+	send_as_agent(agent2, "statuses { task_id: a }");
 	assert_in_range(fixture.report->nodes[0]->n_statuses, 1000, 1048);
 	assert_int_equal(fixture.report->nodes[1]->n_statuses, 0);
 	for (; fixture.report != NULL; answer_report(0))
 		for (size_t i = 0; i < fixture.report->n_nodes; i++)
-			total += fixture.report->nodes[i]->n_statuses;
-	assert_int_equal(total, 1500 + 1);
+			n_reported += fixture.report->nodes[i]->n_statuses;
+	assert_int_equal(n_reported, 1500 + 1);
 }
 
 static void known_tasks_are_still_updated_once_the_status_limit_is_reached(void **state)
@@ -674,7 +682,7 @@ static void known_tasks_are_still_updated_once_the_status_limit_is_reached(void 
 	run_loop_once();
 	while (fixture.report != NULL)
 		answer_report(0);
-	agent_sends(agent1, "statuses { task_id: 1 pid: 7 }");
+	send_as_agent(agent1, "statuses { task_id: 1 pid: 7 }");
 	assert_non_null(fixture.report);
 	assert_int_equal(fixture.report->nodes[0]->statuses[0]->pid, 7);
 }
@@ -685,7 +693,7 @@ static void a_retried_report_omits_removed_tasks_and_data_already_delivered(void
 	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1");
 	put_object(PB__KIND__KIND_TASK, 2, "node_id: 1");
 	put_object(PB__KIND__KIND_TASK, 3, "node_id: 1");
-	agent_sends(agent1, "statuses { task_id: 1 } statuses { task_id: 2 }");
+	send_as_agent(agent1, "statuses { task_id: 1 } statuses { task_id: 2 }");
 	put_object(PB__KIND__KIND_TASK, 1, NULL);
 	put_object(PB__KIND__KIND_TASK, 3, NULL);
 	answer_report(SW_EUNAVAIL);
@@ -703,7 +711,7 @@ static void an_idle_manager_reports_every_five_seconds(void **state)
 	fire_timer_after(1);
 	answer_report(0);
 	fake_now_ms += 5000;
-	agent_sends(agent1, "heartbeat: true"); /* only the timer sends an empty report */
+	send_as_agent(agent1, "heartbeat: true"); /* only the timer sends an empty report */
 	assert_null(fixture.report);
 }
 
@@ -711,12 +719,16 @@ static void acks_are_ignored_until_the_node_has_been_sent_its_snapshot(void **st
 {
 	(void)state;
 	open_session(agent3);
-	agent_sends(agent3, "acks { network_id: a version: 3 }");
-	agent_sends(agent3, "hello { } acks { network_id: a version: 3 }");
+	send_as_agent(agent3, "acks { network_id: a version: 3 }");
+	send_as_agent(agent3, "hello { } acks { network_id: a version: 3 }");
 	assert_int_equal(fixture.report->nodes[0]->applied, 0);
 }
 
-static void the_applied_version_of_a_node_is_that_of_its_slowest_network(void **state)
+/*
+ * An agent acknowledges the version of each network that it has applied. If all of its networks are
+ * up to date, the node is reported as having applied the store's current index.
+ */
+static void the_applied_index_of_a_node_is_its_oldest_network_version(void **state)
 {
 	(void)state;
 	put_object(PB__KIND__KIND_TASK, 1,
@@ -724,11 +736,13 @@ static void the_applied_version_of_a_node_is_that_of_its_slowest_network(void **
 		   "networks { "
 		   "network_id: b }");
 	run_loop_once();
-	agent_sends(agent1, "acks { network_id: a version: 3 } acks { network_id: b version: 4 }");
+	send_as_agent(agent1,
+		      "acks { network_id: a version: 3 } acks { network_id: b version: 4 }");
 	assert_int_equal(fixture.report->nodes[0]->applied, 3);
 	answer_report(0);
 	put_object(PB__KIND__KIND_EVENT, 1, "");
-	agent_sends(agent1, "acks { network_id: a version: 5 } acks { network_id: b version: 5 }");
+	send_as_agent(agent1,
+		      "acks { network_id: a version: 5 } acks { network_id: b version: 5 }");
 	assert_int_equal(fixture.report->nodes[0]->applied, 6);
 }
 
@@ -747,7 +761,7 @@ static void sessions_end_only_after_ten_seconds_without_a_leader(void **state)
 	answer_report(SW_EUNAVAIL);
 	assert_int_equal(agent1->status, STILL_OPEN);
 	open_session(agent3);
-	agent_sends(agent3, "hello { seen: 1 }");
+	send_as_agent(agent3, "hello { seen: 1 }");
 	fire_timer_after(1);
 	assert_int_equal(agent1->status, SW_EUNAVAIL);
 	assert_int_equal(agent2->status, SW_EUNAVAIL);
@@ -758,18 +772,18 @@ static void a_manager_that_is_behind_has_three_seconds_to_catch_up(void **state)
 {
 	(void)state;
 	open_session(agent3);
-	agent_sends(agent3, "hello { seen: 99 }");
+	send_as_agent(agent3, "hello { seen: 99 }");
 	fire_timer_after(2999);
 	assert_int_equal(agent3->status, STILL_OPEN);
 	fire_timer_after(1);
 	assert_int_equal(agent3->status, SW_EUNAVAIL);
 }
 
-static void a_new_session_on_an_isolated_manager_lasts_ten_seconds(void **state)
+static void a_new_session_ends_after_ten_seconds_without_a_leader(void **state)
 {
 	(void)state;
 	open_session(agent3);
-	agent_sends(agent3, "hello { seen: 1 }");
+	send_as_agent(agent3, "hello { seen: 1 }");
 	answer_report(SW_EUNAVAIL);
 	fire_timer_after(10000);
 	assert_int_equal(agent3->status, SW_EUNAVAIL);
@@ -778,7 +792,7 @@ static void a_new_session_on_an_isolated_manager_lasts_ten_seconds(void **state)
 static void an_agent_can_leave_while_its_report_is_in_flight(void **state)
 {
 	(void)state;
-	agent_sends(agent1, "statuses { task_id: a }");
+	send_as_agent(agent1, "statuses { task_id: a }");
 	agent1->ops->on_half_close(agent1, agent1->arg);
 	assert_int_equal(agent1->status, 0);
 	agent1->ops->on_end(agent1, &(struct sw_error){0}, agent1->arg);
@@ -787,13 +801,14 @@ static void an_agent_can_leave_while_its_report_is_in_flight(void **state)
 	assert_int_equal(fixture.report->n_nodes, 0);
 }
 
-static void an_agent_that_does_not_support_the_level_of_the_cluster_is_refused(void **state)
+/* The cluster's "level" is the version of the state format, which every node must support. */
+static void an_agent_that_is_too_old_for_the_cluster_is_refused(void **state)
 {
 	(void)state;
 	store_set_supported_level(fixture.store, 2);
 	put_object(PB__KIND__KIND_CLUSTER, 1, "level: 2");
-	agent_sends(agent1, "hello { description { level: 1 } }");
-	agent_sends(agent2, "hello { description { level: 2 } }");
+	send_as_agent(agent1, "hello { description { level: 1 } }");
+	send_as_agent(agent2, "hello { description { level: 2 } }");
 	assert_true(agent1->status < 0);
 	assert_int_equal(agent2->status, STILL_OPEN);
 }
@@ -853,24 +868,27 @@ int main(void)
 		cmocka_unit_test_setup_teardown(changes_are_merged_while_a_message_is_queued, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			each_large_message_is_sent_in_parts_from_offset_zero, setup, teardown),
+			each_large_message_is_sent_in_parts_starting_with_the_first, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			an_agent_is_sent_its_role_and_settings_only_when_they_change, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(a_revocation_is_not_listed_once_it_has_expired,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_revision_is_sent_again_after_its_last_task_was_removed, setup, teardown),
+			a_revision_is_sent_again_if_it_is_needed_after_being_unused, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			tasks_with_incomplete_revisions_are_sent_without_credentials, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_network_is_sent_while_the_node_has_a_live_task_on_it, setup, teardown),
-		cmocka_unit_test_setup_teardown(
-			a_peer_is_announced_with_its_first_task_and_withdrawn_with_its_last, setup,
+			a_node_is_told_about_a_network_only_while_it_has_a_live_task_there, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			only_services_that_publish_ports_affect_the_ingress_view, setup, teardown),
+			a_node_is_a_network_peer_only_while_it_has_a_task_on_the_network, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(
+			only_services_that_publish_ports_cause_ingress_updates, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			heartbeats_wait_for_the_timer_and_only_changes_are_reported, setup,
 			teardown),
@@ -904,19 +922,17 @@ int main(void)
 			acks_are_ignored_until_the_node_has_been_sent_its_snapshot, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			the_applied_version_of_a_node_is_that_of_its_slowest_network, setup,
-			teardown),
+			the_applied_index_of_a_node_is_its_oldest_network_version, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			sessions_end_only_after_ten_seconds_without_a_leader, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_manager_that_is_behind_has_three_seconds_to_catch_up, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_new_session_on_an_isolated_manager_lasts_ten_seconds, setup, teardown),
+			a_new_session_ends_after_ten_seconds_without_a_leader, setup, teardown),
 		cmocka_unit_test_setup_teardown(an_agent_can_leave_while_its_report_is_in_flight,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(
-			an_agent_that_does_not_support_the_level_of_the_cluster_is_refused, setup,
-			teardown),
+		cmocka_unit_test_setup_teardown(an_agent_that_is_too_old_for_the_cluster_is_refused,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_manager_without_state_refuses_agents, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(agents_are_brought_up_to_date_after_a_raft_snapshot,

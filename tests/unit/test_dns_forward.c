@@ -1,7 +1,8 @@
 // links: overlay
 /*
- * Tests how a sandbox's queries for external names are forwarded. The program runs in its own
- * network namespace so that it can listen on port 53.
+ * Tests how the embedded DNS server forwards a container's queries for external names to upstream
+ * servers. A sandbox is a container's network namespace. The test program runs in its own network
+ * namespace so that it can listen on port 53.
  */
 #include "base/mem.h"
 #include "overlay/dns_msg.h"
@@ -30,7 +31,10 @@ static const uint8_t query[] = {0, 9,   1, 0,   0,   1,   0, 0, 0, 0, 0, 0,
 				1, 'a', 3, 'o', 'r', 'g', 0, 0, 1, 0, 1};
 static uv_loop_t loop;
 
-static size_t stub_no_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
+/*
+ * Reports that the task has no network views (tables of cluster names), so every name is external.
+ */
+static size_t stub_get_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {
 	(void)arg, (void)task_id, (void)ret, (void)max;
 	return 0;
@@ -74,8 +78,8 @@ static void answer_query(int fd, uint8_t rcode)
 }
 
 /*
- * In the rows that give the container its own DNS servers, the first server's port is closed, the
- * second server never answers, and the third works.
+ * In some rows, the container has three upstream servers of its own. The first has a closed port,
+ * the second never answers, and the third works.
  */
 static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 {
@@ -96,17 +100,17 @@ static void queries_are_forwarded_only_if_the_container_has_egress(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct sw_closer closer = {0};
 		struct dns_server *server =
-			dns_server_new(&loop, &closer, host_servers, stub_no_views, NULL);
+			dns_server_new(&loop, &closer, host_servers, stub_get_views, NULL);
 		struct dns_sandbox *sandbox =
 			dns_sandbox_open(server, 1, open_udp("127.0.0.11", true), rows[i].servers,
 					 rows[i].has_egress);
 		sw_autoclose int client = open_udp("127.0.0.11", false),
 				 host_upstream = open_udp(host_servers[0], true),
 				 container_upstream = open_udp(container_servers[2], true),
-				 silent = open_udp(container_servers[1], true);
+				 silent_upstream = open_udp(container_servers[1], true);
 		uint8_t answer[512];
 
-		(void)silent;
+		(void)silent_upstream;
 		send(client, query, sizeof query, 0);
 		while (recv(client, answer, sizeof answer, 0) < 0) {
 			poll(&(struct pollfd){uv_backend_fd(&loop), POLLIN}, 1, 10);
@@ -142,7 +146,7 @@ static void start_server(char *const *host_servers, char *const *container_serve
 	loop_time_freeze();
 	uv_loop_init(&loop);
 	fixture.closer = (struct sw_closer){0};
-	fixture.server = dns_server_new(&loop, &fixture.closer, host_servers, stub_no_views, NULL);
+	fixture.server = dns_server_new(&loop, &fixture.closer, host_servers, stub_get_views, NULL);
 	fixture.sandbox = dns_sandbox_open(fixture.server, 1, open_udp("127.0.1.11", true),
 					   container_servers, true);
 	fixture.client = open_udp("127.0.1.11", false);
@@ -199,7 +203,7 @@ static uint16_t resolve_through(int upstream)
 	return id;
 }
 
-static void at_most_three_servers_are_tried_for_four_seconds_each(void **state)
+static void at_most_three_upstreams_are_tried_for_four_seconds_each(void **state)
 {
 	(void)state;
 	start_server(upstream_addresses, NULL);
@@ -217,7 +221,7 @@ static void at_most_three_servers_are_tried_for_four_seconds_each(void **state)
 	assert_false(is_readable(fixture.client));
 }
 
-static void a_dotless_name_gets_nxdomain_if_no_server_answers(void **state)
+static void a_dotless_name_gets_nxdomain_if_no_upstream_answers(void **state)
 {
 	(void)state;
 	start_server((char *[]){"192.0.2.1", NULL}, NULL);
@@ -225,7 +229,7 @@ static void a_dotless_name_gets_nxdomain_if_no_server_answers(void **state)
 	expect_answer(fixture.client, DNS_NXDOMAIN);
 }
 
-static void unusable_servers_are_skipped_immediately(void **state)
+static void unusable_upstreams_are_skipped_immediately(void **state)
 {
 	(void)state;
 	start_server((char *[]){"::1", "192.0.2.1", upstream_addresses[0], NULL}, NULL);
@@ -237,24 +241,24 @@ static void unusable_servers_are_skipped_immediately(void **state)
 static void forwarded_queries_have_random_ids(void **state)
 {
 	uint16_t first_id;
-	bool varies = false;
+	bool ids_differ = false;
 
 	(void)state;
 	start_server(upstream_addresses, NULL);
 	first_id = resolve_through(fixture.upstreams[0]);
 	for (int i = 0; i < 8; i++)
-		varies |= resolve_through(fixture.upstreams[0]) != first_id;
-	assert_true(varies);
+		ids_differ |= resolve_through(fixture.upstreams[0]) != first_id;
+	assert_true(ids_differ);
 }
 
 static void responses_and_truncated_headers_from_a_client_are_ignored(void **state)
 {
-	static const uint8_t fragment[DNS_HEADER_SIZE - 1] = {7};
+	static const uint8_t truncated_header[DNS_HEADER_SIZE - 1] = {7};
 	static const uint8_t response[DNS_HEADER_SIZE] = {8, 0, 0x80};
 
 	(void)state;
 	start_server(upstream_addresses, NULL);
-	send(fixture.client, fragment, sizeof fragment, 0);
+	send(fixture.client, truncated_header, sizeof truncated_header, 0);
 	send(fixture.client, response, sizeof response, 0);
 	/* This query lacks its question, so it gets FORMERR. No other answer may arrive first. */
 	send(fixture.client, query, DNS_HEADER_SIZE, 0);
@@ -272,14 +276,14 @@ static void expect_query_limit(int client, int limit)
 	expect_answer(client, DNS_SERVFAIL);
 }
 
-static void other_sandboxes_may_have_eight_pending_queries_during_a_flood(void **state)
+static void a_sandbox_may_have_eight_pending_queries_even_if_another_floods(void **state)
 {
 	sw_autoclose int flooder = open_udp("127.0.1.12", false);
 	struct dns_sandbox *sandbox;
 
 	(void)state;
 	start_server(upstream_addresses, NULL);
-	resolve_through(fixture.upstreams[0]); /* an answered query no longer counts */
+	resolve_through(fixture.upstreams[0]); /* an answered query is not pending */
 	sandbox = dns_sandbox_open(fixture.server, 2, open_udp("127.0.1.12", true), NULL, true);
 	expect_query_limit(flooder, 512);
 	expect_query_limit(fixture.client, 8);
@@ -332,7 +336,7 @@ static void changes_to_resolv_conf_take_effect(void **state)
 	assert_int_equal(umount("/etc"), 0);
 }
 
-/* ---- floods ---- */
+/* ---- two sandboxes, with the real clock ---- */
 
 static void a_flood_from_one_container_does_not_starve_another(void **state)
 {
@@ -347,7 +351,7 @@ static void a_flood_from_one_container_does_not_starve_another(void **state)
 	silent_upstream = open_udp(silent_servers[0], true);
 	upstream = open_udp(working_servers[0], true);
 	uv_loop_init(&loop);
-	server = dns_server_new(&loop, &closer, working_servers, stub_no_views, NULL);
+	server = dns_server_new(&loop, &closer, working_servers, stub_get_views, NULL);
 	sandboxes[0] =
 		dns_sandbox_open(server, 1, open_udp("127.0.5.3", true), silent_servers, true);
 	sandboxes[1] = dns_sandbox_open(server, 2, open_udp("127.0.5.4", true), NULL, true);
@@ -375,16 +379,16 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(queries_are_forwarded_only_if_the_container_has_egress),
-		cmocka_unit_test_teardown(at_most_three_servers_are_tried_for_four_seconds_each,
+		cmocka_unit_test_teardown(at_most_three_upstreams_are_tried_for_four_seconds_each,
 					  teardown),
-		cmocka_unit_test_teardown(a_dotless_name_gets_nxdomain_if_no_server_answers,
+		cmocka_unit_test_teardown(a_dotless_name_gets_nxdomain_if_no_upstream_answers,
 					  teardown),
-		cmocka_unit_test_teardown(unusable_servers_are_skipped_immediately, teardown),
+		cmocka_unit_test_teardown(unusable_upstreams_are_skipped_immediately, teardown),
 		cmocka_unit_test_teardown(forwarded_queries_have_random_ids, teardown),
 		cmocka_unit_test_teardown(responses_and_truncated_headers_from_a_client_are_ignored,
 					  teardown),
 		cmocka_unit_test_teardown(
-			other_sandboxes_may_have_eight_pending_queries_during_a_flood, teardown),
+			a_sandbox_may_have_eight_pending_queries_even_if_another_floods, teardown),
 		cmocka_unit_test_teardown(changes_to_resolv_conf_take_effect, teardown),
 		cmocka_unit_test(a_flood_from_one_container_does_not_starve_another),
 	};
