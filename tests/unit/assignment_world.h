@@ -15,7 +15,12 @@
 
 #include <cmocka.h>
 
-enum { SERVICE = 101, REVISION, TASK, REGISTRY }; /* the IDs of these objects in the store */
+enum {
+	SERVICE_ID = 101,
+	REVISION_ID,
+	TASK_ID,
+	REGISTRY_ID
+}; /* the IDs of these objects in the store */
 
 /* Commits and frees `tx`. Increments *index, the Raft index of the last commit. */
 static inline void commit_to_store(struct store *s, uint64_t *index, struct store_tx *tx)
@@ -35,13 +40,13 @@ static inline void add_task(struct store_tx *tx, uint64_t node_id)
 	Pb__Task *t = sw_new(Pb__Task);
 
 	pb__service__init(s);
-	s->id = SERVICE;
+	s->id = SERVICE_ID;
 	s->spec = sw_new(Pb__ServiceSpec);
 	pb__service_spec__init(s->spec);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
 	pb__revision__init(r);
-	r->id = REVISION;
-	r->service_id = SERVICE;
+	r->id = REVISION_ID;
+	r->service_id = SERVICE_ID;
 	r->task = sw_new(Pb__TaskSpec);
 	pb__task_spec__init(r->task);
 	r->task->container = sw_new(Pb__ContainerSpec);
@@ -49,9 +54,9 @@ static inline void add_task(struct store_tx *tx, uint64_t node_id)
 	msg_set_str(&r->task->container->image, "reg:5000/app");
 	store_tx_create(tx, PB__KIND__KIND_REVISION, r);
 	pb__task__init(t);
-	t->id = TASK;
-	t->service_id = SERVICE;
-	t->revision_id = REVISION;
+	t->id = TASK_ID;
+	t->service_id = SERVICE_ID;
+	t->revision_id = REVISION_ID;
 	t->node_id = node_id;
 	t->state = PB__TASK_STATE__TASK_ASSIGNED;
 	t->desired = PB__TASK_STATE__TASK_RUNNING;
@@ -64,12 +69,12 @@ static inline void set_registry_auth(struct store *s, uint64_t *index, const cha
 	struct store_tx *tx = store_tx_new(s, 1);
 	Pb__Registry *r;
 
-	if (store_registry(s, REGISTRY) != NULL) {
-		r = store_tx_edit(tx, PB__KIND__KIND_REGISTRY, REGISTRY);
+	if (store_registry(s, REGISTRY_ID) != NULL) {
+		r = store_tx_edit(tx, PB__KIND__KIND_REGISTRY, REGISTRY_ID);
 	} else {
 		r = sw_new(Pb__Registry);
 		pb__registry__init(r);
-		r->id = REGISTRY;
+		r->id = REGISTRY_ID;
 		r->spec = sw_new(Pb__RegistrySpec);
 		pb__registry_spec__init(r->spec);
 		msg_set_str(&r->spec->name, "reg:5000");

@@ -141,7 +141,7 @@ static void unneeded_credentials_are_withdrawn(void **state)
 	assign_attach(f->assign, PULLING_NODE, 0);
 	expect_auth_sent(f, PULLING_NODE, "one");
 	tx = store_tx_new(f->store, 1);
-	store_tx_remove(tx, PB__KIND__KIND_REGISTRY, REGISTRY);
+	store_tx_remove(tx, PB__KIND__KIND_REGISTRY, REGISTRY_ID);
 	commit(f, tx);
 	expect_auth_sent(f, PULLING_NODE, "?");
 	expect_auth_sent(f, PULLING_NODE, "-");
@@ -155,7 +155,7 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 {
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, 1);
-	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, TASK);
+	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID);
 	Pb__Assignments *m;
 
 	t->state = PB__TASK_STATE__TASK_FAILED;
@@ -168,7 +168,7 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 	msg_free(&m->base);
 
 	tx = store_tx_new(f->store, 1);
-	t = msg_clone_of(Pb__Task, store_task(f->store, TASK));
+	t = msg_clone_of(Pb__Task, store_task(f->store, TASK_ID));
 	t->id = SECOND_TASK;
 	t->state = PB__TASK_STATE__TASK_ASSIGNED;
 	t->desired = PB__TASK_STATE__TASK_RUNNING;
@@ -180,7 +180,7 @@ static void no_revision_is_sent_for_an_ended_task(void **state)
 
 	/* Removing the first task withdraws nothing that the second one needs. */
 	tx = store_tx_new(f->store, 1);
-	store_tx_remove(tx, PB__KIND__KIND_TASK, TASK);
+	store_tx_remove(tx, PB__KIND__KIND_TASK, TASK_ID);
 	commit(f, tx);
 	m = assign_next_message(f->assign, PULLING_NODE);
 	assert_int_equal(m->n_removed_tasks, 1);
@@ -207,16 +207,16 @@ static void a_network_that_is_still_used_is_not_removed(void **state)
 	store_tx_create(tx, PB__KIND__KIND_NETWORK, n);
 	pb__task_network__init(attachment);
 	attachment->network_id = NETWORK;
-	t = store_tx_edit(tx, PB__KIND__KIND_TASK, TASK);
+	t = store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID);
 	msg_add(&t->networks, &t->n_networks, attachment);
 	commit(f, tx);
 	assign_attach(f->assign, PULLING_NODE, 0);
 	expect_auth_sent(f, PULLING_NODE, "");
 
 	tx = store_tx_new(f->store, 1);
-	t = msg_clone_of(Pb__Task, store_task(f->store, TASK));
+	t = msg_clone_of(Pb__Task, store_task(f->store, TASK_ID));
 	t->id = SECOND_TASK;
-	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->state =
+	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->state =
 		PB__TASK_STATE__TASK_FAILED;
 	commit(f, tx);
 	tx = store_tx_new(f->store, 1);
@@ -240,18 +240,18 @@ static void an_agent_is_not_sent_its_own_reports(void **state)
 	for (int i = PB__TASK_STATE__TASK_PREPARING; i <= PB__TASK_STATE__TASK_RUNNING;
 	     i += TASK_STATE_STEP) {
 		tx = store_tx_new(f->store, 1);
-		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->state = i;
+		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->state = i;
 		commit(f, tx);
 		expect_auth_sent(f, PULLING_NODE, "-");
 	}
 	tx = store_tx_new(f->store, 1);
-	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->desired =
+	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->desired =
 		PB__TASK_STATE__TASK_SHUTDOWN;
 	commit(f, tx);
 	/* The agent is not told to stop the task until no node sends it new connections. */
 	expect_auth_sent(f, PULLING_NODE, "-");
 	tx = store_tx_new(f->store, 1);
-	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->released = true;
+	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->released = true;
 	commit(f, tx);
 	m = assign_next_message(f->assign, PULLING_NODE);
 	assert_int_equal(m->n_tasks, 1);
@@ -310,7 +310,7 @@ static void add_node(struct store_tx *tx, uint64_t id, Pb__NodeState state)
 /* Publishes a port, so that every node receives the addresses of all nodes. */
 static void publish_port(struct store_tx *tx)
 {
-	Pb__Service *s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, SERVICE);
+	Pb__Service *s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, SERVICE_ID);
 	Pb__PortConfig *p = sw_new(Pb__PortConfig);
 
 	pb__port_config__init(p);
@@ -432,7 +432,7 @@ static void ended_tasks_are_left_out_of_a_rebuilt_view(void **state)
 {
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, 1);
-	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, TASK);
+	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID);
 	Pb__TaskNetwork *attachment = msg_new(&pb__task_network__descriptor);
 	sw_automsg Pb__Assignments *m = NULL;
 
@@ -448,7 +448,7 @@ static void ended_tasks_are_left_out_of_a_rebuilt_view(void **state)
 	assign_attach(f->assign, PULLING_NODE, 0);
 	m = assign_next_message(f->assign, PULLING_NODE);
 	assert_int_equal(m->networks[0]->n_endpoints, 1);
-	assert_int_equal(m->networks[0]->endpoints[0]->task_id, TASK);
+	assert_int_equal(m->networks[0]->endpoints[0]->task_id, TASK_ID);
 }
 
 /*
@@ -507,7 +507,7 @@ static void large_networks_are_sent_in_separate_messages(void **state)
 	struct store_tx *tx = store_tx_new(f->store, 1);
 
 	for (uint32_t i = 0; i < 5000; i++) {
-		Pb__Task *t = msg_clone_of(Pb__Task, store_task(f->store, TASK));
+		Pb__Task *t = msg_clone_of(Pb__Task, store_task(f->store, TASK_ID));
 
 		t->id = 1000 + i;
 		t->node_id = i == 0 ? OTHER_NODE : PULLING_NODE;

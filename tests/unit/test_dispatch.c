@@ -419,7 +419,7 @@ static void unacknowledged_reports_are_repeated(void **state)
 	struct fixture *f = *state;
 
 	f->fail_next_report = true;
-	assert_true(send_statuses(f, TASK, 1, 1));
+	assert_true(send_statuses(f, TASK_ID, 1, 1));
 	while (f->n_statuses_received < 2)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	flush_messages(f);
@@ -431,9 +431,9 @@ static void statuses_for_tasks_of_other_nodes_are_ignored(void **state)
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, 1);
 
-	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->node_id = f->node_id + 1;
+	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK_ID))->node_id = f->node_id + 1;
 	commit(f, tx);
-	assert_true(send_statuses(f, TASK, 2, 1));
+	assert_true(send_statuses(f, TASK_ID, 2, 1));
 	while (f->n_statuses_received < 1)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	flush_messages(f);
@@ -568,9 +568,9 @@ static void changes_are_reported_again_after_a_failure_or_a_change_of_leader(voi
 {
 	struct fixture *f = *state;
 	sw_autofree char *first = sw_asprintf("statuses { task_id: %s message: first }",
-					      sw_id(TASK).s),
+					      sw_id(TASK_ID).s),
 			 *second = sw_asprintf("statuses { task_id: %s message: second }",
-					       sw_id(TASK).s);
+					       sw_id(TASK_ID).s);
 
 	send_as_agent(f, first);
 	await_text(f, &f->reported_text, "first");

@@ -21,13 +21,13 @@ static void statuses_are_truncated_and_accepted_only_from_the_assigned_node(void
 	add_task(tx, ASSIGNED_NODE);
 	commit_to_store(s, &index, tx);
 	memset(text, 'x', sizeof text - 1);
-	reported.task_id = TASK;
+	reported.task_id = TASK_ID;
 	reported.message = text;
 	assert_null(sanitize_status(s, OTHER_NODE, &reported));
 	accepted = sanitize_status(s, ASSIGNED_NODE, &reported);
 	assert_int_equal(strlen(accepted->message), AGENT_TEXT_MAX);
 	msg_free(&accepted->base);
-	reported.task_id = TASK + 1000; /* a task that this manager does not know yet */
+	reported.task_id = TASK_ID + 1000; /* a task that this manager does not know yet */
 	reported.message = (char *)"starting";
 	accepted = sanitize_status(s, OTHER_NODE, &reported);
 	assert_string_equal(accepted->message, "starting");

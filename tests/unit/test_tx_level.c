@@ -25,7 +25,7 @@ static void a_new_field_needs_the_new_level(void **state)
 		add_task(tx, 1);
 		commit_to_store(s, &index, tx);
 		tx = store_tx_new(s, 2);
-		store_tx_remove(tx, PB__KIND__KIND_TASK, TASK);
+		store_tx_remove(tx, PB__KIND__KIND_TASK, TASK_ID);
 		c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, cluster_id);
 		assert_int_equal(store_tx_check(tx, &err), 0);
 		c->placement = 1;
