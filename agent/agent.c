@@ -571,7 +571,7 @@ static void create_image_modules(struct agent *a)
 
 	a->image_gc = image_gc_new(&gc_env);
 	a->peers = peers_new(&peers_env);
-	a->pull_options.peers = peers_source(a->peers);
+	a->pull_options.peer_ops = peers_source(a->peers);
 	a->puller = img_puller_new(a->loop, a->images, &a->pull_options);
 	a->images_env = (struct images_env){
 		.loop = a->loop,

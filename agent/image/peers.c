@@ -16,7 +16,7 @@ void peers_reset_report(struct peers *p)
 	peers_report_soon(p);
 }
 
-const struct img_peers *peers_source(const struct peers *p)
+const struct img_peer_ops *peers_source(const struct peers *p)
 {
 	return &p->source;
 }

@@ -21,7 +21,7 @@ struct peers_env {
 
 struct peers *peers_new(const struct peers_env *env);
 /** Returns the interface through which the puller fetches from other nodes. */
-const struct img_peers *peers_source(const struct peers *p);
+const struct img_peer_ops *peers_source(const struct peers *p);
 /** Makes the next report list all images. Call this when the node has joined a cluster. */
 void peers_reset_report(struct peers *p);
 /**

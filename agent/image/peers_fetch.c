@@ -119,7 +119,7 @@ static int peers_fetch_on_find(void *ctx, const char *name, const atomic_bool *c
 		size_t first = (size_t)sw_rand_seed() % r->n_peers;
 
 		ret->id = sw_strdup(r->image_id);
-		ret->local = r->local;
+		ret->is_local = r->local;
 		for (size_t i = 0; i < r->n_peers; i++)
 			ret->peers = sw_strv_add(ret->peers,
 						 r->peers[(first + i) % r->n_peers]->address);
@@ -398,8 +398,8 @@ static void peers_fetch_on_wake(uv_async_t *h)
 
 void peers_fetch_init(struct peers *p)
 {
-	p->source = (struct img_peers){peers_fetch_on_find, peers_fetch_on_get_documents,
-				       peers_fetch_on_get_layer, peers_fetch_on_corrupt, p};
+	p->source = (struct img_peer_ops){peers_fetch_on_find, peers_fetch_on_get_documents,
+					  peers_fetch_on_get_layer, peers_fetch_on_corrupt, p};
 	sw_list_init(&p->requests);
 	sw_list_init(&p->layer_requests);
 	pthread_mutex_init(&p->lock, NULL);

@@ -14,8 +14,8 @@ enum { PEERS_CALL_TIMEOUT_MS = 20000 };
 
 struct peers {
 	struct peers_env env;
-	struct img_peers source;   /* the puller's callbacks for fetching from other nodes */
-	struct sw_strmap channels; /* address -> struct rpc_channel */
+	struct img_peer_ops source; /* the puller's callbacks for fetching from other nodes */
+	struct sw_strmap channels;  /* address -> struct rpc_channel */
 	/* fetching: peers_fetch.c */
 	uv_async_t wake;
 	pthread_mutex_t lock;

@@ -32,7 +32,7 @@ static int resolve_digest(void *arg, img_sink sink, void *ctx, const atomic_bool
 		return rc;
 	}
 	registry = img_registry_new(&ref, job->registries, job->auth, cancel);
-	img_registry_set_has_other_source(registry); /* fail rather than wait out a rate limit */
+	img_registry_limit_waiting(registry); /* fail rather than wait out a rate limit */
 	rc = img_registry_resolve(registry, ref.tag, &digest, err);
 	if (rc == 0)
 		rc = sink(ctx, digest, strlen(digest), err);

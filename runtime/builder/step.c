@@ -141,7 +141,7 @@ static int store_layer(struct step *s, char *upper_dir, char **ret_diff_id)
 	int rc = img_pack(upper_dir, s->build->options->epoch, split_path, NULL, NULL, &packed,
 			  s->err);
 
-	if (rc < 0 || packed.entries == 0) {
+	if (rc < 0 || packed.n_entries == 0) {
 		img_store_drop_tmp(upper_dir);
 		return rc;
 	}

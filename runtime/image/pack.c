@@ -1,3 +1,4 @@
+/* Packs the upper folder of an overlay mount into a reproducible tar archive. */
 #include "runtime/image/pack.h"
 
 #include "base/buf.h"
@@ -30,25 +31,26 @@ enum {
 	PATH_BYTES_MAX = 4096,
 	XATTR_BYTES_MAX = 64 << 10,
 	DEPTH_MAX = 1000,
-	BLOCK_BYTES = 256 << 10
+	READ_BUF_BYTES = 256 << 10
 };
 
 struct pack {
 	struct img_tar tar;
-	struct img_split *split;
+	struct img_split *split; /* records how to rebuild the archive (split.h); may be NULL */
 	struct sw_sha256 *hash;
 	img_sink sink;
 	void *ctx;
-	uint64_t size, entries;
-	int64_t epoch;      /* upper limit for modification times, in seconds */
+	uint64_t size, n_entries;
+	int64_t max_mtime;  /* upper limit for modification times, in seconds */
 	struct omap links;  /* hard-linked files: (device, inode) -> first name */
 	struct sw_buf path; /* of the current entry, relative to the layer's root */
 	unsigned depth;
-	char *block, *xattr_names, *xattr_value; /* scratch buffers, allocated once */
+	char *read_buf, *xattr_names, *xattr_value; /* scratch buffers, allocated once */
 	struct sw_error *err;
 };
 
-static int write_outputs(void *ctx, const void *p, size_t n, struct sw_error *err)
+/* Passes the archive's bytes to the hash, the split file and the caller's sink. */
+static int tar_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct pack *pack = ctx;
 
@@ -84,8 +86,8 @@ static int compare_xattrs(const void *a, const void *b)
 
 /*
  * Collects the attributes that belong in the archive. Also removes overlayfs's attributes from the
- * file, except for the opaque marker. `proc_path` goes through /proc/self/fd, because the l*xattr
- * calls have no *at variant.
+ * file, except for the opaque marker. `proc_path` is a path under /proc/self/fd, because llistxattr
+ * and related calls do not take a folder's descriptor.
  */
 static int read_xattrs(struct pack *pack, const char *proc_path, struct xattrs *x)
 {
@@ -140,7 +142,9 @@ static const char *first_link_name(struct pack *pack, const struct stat *st)
 
 static int64_t clamped_mtime(const struct pack *pack, const struct stat *st)
 {
-	return st->st_mtime > pack->epoch ? pack->epoch : st->st_mtime > 0 ? st->st_mtime : 0;
+	return st->st_mtime > pack->max_mtime ? pack->max_mtime
+	       : st->st_mtime > 0             ? st->st_mtime
+					      : 0;
 }
 
 static void set_mtime(int dir_fd, const char *name, int64_t seconds)
@@ -150,14 +154,15 @@ static void set_mtime(int dir_fd, const char *name, int64_t seconds)
 	(void)utimensat(dir_fd, name, ts, AT_SYMLINK_NOFOLLOW);
 }
 
-static int put_content(struct pack *pack, int dir_fd, const char *name, uint64_t size)
+static int pack_content(struct pack *pack, int dir_fd, const char *name, uint64_t size)
 {
 	sw_autoclose int fd = openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 
 	if (fd < 0)
 		return sw_fail_sys(pack->err, errno, "open %s", sw_buf_str(&pack->path));
 	while (size > 0) {
-		ssize_t n = read(fd, pack->block, size < BLOCK_BYTES ? (size_t)size : BLOCK_BYTES);
+		ssize_t n = read(fd, pack->read_buf,
+				 size < READ_BUF_BYTES ? (size_t)size : READ_BUF_BYTES);
 		int rc;
 
 		if (n < 0 && errno == EINTR)
@@ -165,7 +170,7 @@ static int put_content(struct pack *pack, int dir_fd, const char *name, uint64_t
 		if (n <= 0)
 			return sw_fail(pack->err, SW_EIO, "%s shrank while it was being read",
 				       sw_buf_str(&pack->path));
-		rc = img_tar_data(&pack->tar, pack->block, (size_t)n, pack->err);
+		rc = img_tar_data(&pack->tar, pack->read_buf, (size_t)n, pack->err);
 		if (rc < 0)
 			return rc;
 		size -= (uint64_t)n;
@@ -174,18 +179,18 @@ static int put_content(struct pack *pack, int dir_fd, const char *name, uint64_t
 }
 
 /* Writes ".wh.NAME" for a deleted file, or ".wh..wh..opq" inside an opaque folder. */
-static int put_whiteout(struct pack *pack, const char *dir, const char *name)
+static int pack_whiteout(struct pack *pack, const char *dir, const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s%s.wh.%s", dir, *dir != 0 ? "/" : "", name);
 	const struct img_tar_entry e = {.path = path, .type = TYPE_FILE, .mode = 0};
 
-	pack->entries++;
+	pack->n_entries++;
 	return img_tar_begin_entry(&pack->tar, &e, pack->err);
 }
 
-static int pack_tree(struct pack *pack, int fd);
+static int pack_children(struct pack *pack, int fd);
 
-static int put_dir(struct pack *pack, int dir_fd, const char *name, bool opaque)
+static int pack_dir(struct pack *pack, int dir_fd, const char *name, bool opaque)
 {
 	int fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	int rc = 0;
@@ -197,9 +202,9 @@ static int put_dir(struct pack *pack, int dir_fd, const char *name, bool opaque)
 		return sw_fail(pack->err, SW_ETOOBIG, "folders are nested too deeply");
 	}
 	if (opaque)
-		rc = put_whiteout(pack, sw_buf_str(&pack->path), ".wh..opq");
+		rc = pack_whiteout(pack, sw_buf_str(&pack->path), ".wh..opq");
 	if (rc == 0)
-		rc = pack_tree(pack, fd);
+		rc = pack_children(pack, fd);
 	pack->depth--;
 	close(fd);
 	return rc;
@@ -215,7 +220,7 @@ static char tar_type(mode_t mode)
 				: TYPE_FILE;
 }
 
-static int put_entry(struct pack *pack, int dir_fd, const char *name, const struct stat *st)
+static int pack_entry(struct pack *pack, int dir_fd, const char *name, const struct stat *st)
 {
 	sw_autofree char *proc_path = sw_asprintf("/proc/self/fd/%d/%s", dir_fd, name);
 	char target[PATH_BYTES_MAX];
@@ -250,11 +255,11 @@ static int put_entry(struct pack *pack, int dir_fd, const char *name, const stru
 	e.n_xattrs = first_name != NULL ? 0 : xattrs.n;
 	if (rc == 0)
 		rc = img_tar_begin_entry(&pack->tar, &e, pack->err);
-	pack->entries++;
+	pack->n_entries++;
 	if (rc == 0 && e.size > 0)
-		rc = put_content(pack, dir_fd, name, e.size);
+		rc = pack_content(pack, dir_fd, name, e.size);
 	if (rc == 0 && e.type == TYPE_DIR)
-		rc = put_dir(pack, dir_fd, name, xattrs.opaque);
+		rc = pack_dir(pack, dir_fd, name, xattrs.opaque);
 	set_mtime(dir_fd, name, e.mtime);
 	xattrs_free(&xattrs);
 	return rc;
@@ -287,7 +292,7 @@ static int list_names(struct pack *pack, int fd, char ***ret)
 	return 0;
 }
 
-static int pack_tree(struct pack *pack, int fd)
+static int pack_children(struct pack *pack, int fd)
 {
 	size_t parent_len = pack->path.len;
 	char **names = NULL;
@@ -302,7 +307,7 @@ static int pack_tree(struct pack *pack, int fd)
 			break;
 		}
 		if (S_ISCHR(st.st_mode) && st.st_rdev == 0) { /* an overlayfs whiteout */
-			rc = put_whiteout(pack, sw_buf_str(&pack->path), *name);
+			rc = pack_whiteout(pack, sw_buf_str(&pack->path), *name);
 			continue;
 		}
 		if (S_ISSOCK(st.st_mode))
@@ -313,7 +318,7 @@ static int pack_tree(struct pack *pack, int fd)
 			rc = sw_fail(pack->err, SW_ETOOBIG, "a path is longer than %d bytes",
 				     PATH_BYTES_MAX);
 		else
-			rc = put_entry(pack, fd, *name, &st);
+			rc = pack_entry(pack, fd, *name, &st);
 		pack->path.len = parent_len;
 		if (pack->path.data != NULL)
 			pack->path.data[parent_len] = 0;
@@ -322,15 +327,15 @@ static int pack_tree(struct pack *pack, int fd)
 	return rc;
 }
 
-int img_pack(const char *dir, int64_t epoch, const char *split_path, img_sink sink, void *ctx,
+int img_pack(const char *dir, int64_t max_mtime, const char *split_path, img_sink sink, void *ctx,
 	     struct img_pack_result *ret, struct sw_error *err)
 {
 	struct pack pack = {.sink = sink,
 			    .ctx = ctx,
-			    .epoch = epoch,
+			    .max_mtime = max_mtime,
 			    .path = SW_BUF_INIT(PATH_BYTES_MAX - 1),
 			    .hash = sw_sha256_new(),
-			    .block = sw_alloc(BLOCK_BYTES),
+			    .read_buf = sw_alloc(READ_BUF_BYTES),
 			    .xattr_names = sw_alloc(XATTR_BYTES_MAX),
 			    .xattr_value = sw_alloc(XATTR_BYTES_MAX),
 			    .err = err};
@@ -342,7 +347,7 @@ int img_pack(const char *dir, int64_t epoch, const char *split_path, img_sink si
 	struct omap_iter it;
 	int rc = fd < 0 ? sw_fail_sys(err, errno, "open %s", dir) : 0;
 
-	pack.tar = (struct img_tar){.sink = write_outputs, .ctx = &pack};
+	pack.tar = (struct img_tar){.sink = tar_sink, .ctx = &pack};
 	if (rc == 0 && split_path != NULL)
 		rc = img_split_new(split_path, &pack.split, err);
 	if (rc == 0) {
@@ -353,20 +358,20 @@ int img_pack(const char *dir, int64_t epoch, const char *split_path, img_sink si
 		xattrs_free(&xattrs);
 	}
 	if (rc == 0)
-		rc = pack_tree(&pack, fd);
+		rc = pack_children(&pack, fd);
 	if (rc == 0)
 		rc = img_tar_end(&pack.tar, err);
 	if (rc == 0 && pack.split != NULL)
 		rc = img_split_end(take_ptr(&pack.split), err);
 	img_split_abort(pack.split);
-	if (epoch != IMG_KEEP_TIMES)
-		set_mtime(fd, ".", epoch);
+	if (max_mtime != IMG_KEEP_TIMES)
+		set_mtime(fd, ".", max_mtime);
 	sw_sha256_end(pack.hash, digest);
 	it = omap_begin(&pack.links);
 	for (char *path; (path = omap_next(&it)) != NULL;)
 		free(path);
 	omap_fini(&pack.links);
-	free(pack.block);
+	free(pack.read_buf);
 	free(pack.xattr_names);
 	free(pack.xattr_value);
 	sw_buf_fini(&pack.path);
@@ -375,6 +380,6 @@ int img_pack(const char *dir, int64_t epoch, const char *split_path, img_sink si
 	snprintf(ret->diff_id, sizeof ret->diff_id, "sha256:%s",
 		 sw_hex(digest, SW_SHA256_SIZE, hex));
 	ret->size = pack.size;
-	ret->entries = pack.entries;
+	ret->n_entries = pack.n_entries;
 	return 0;
 }

@@ -9,17 +9,18 @@
 #include <stdint.h>
 
 struct img_pack_result {
-	char diff_id[72];
-	uint64_t size;    /* of the archive, in bytes */
-	uint64_t entries; /* number of entries in the archive; 0 if the folder is empty */
+	char diff_id[72];   /* the archive's digest: "sha256:…" */
+	uint64_t size;      /* of the archive, in bytes */
+	uint64_t n_entries; /* 0 if the folder is empty */
 };
 
-#define IMG_KEEP_TIMES INT64_MAX /* pass this as `epoch` to disable clamping */
+#define IMG_KEEP_TIMES INT64_MAX /* pass as img_pack's `max_mtime` to disable clamping */
 
 /**
- * Packs `dir` into an archive. This call blocks. `split_path` (may be NULL) is where to write the
- * layer's split file (split.h). `sink` (may be NULL) receives the archive. Modification times later
- * than `epoch` (in seconds) are clamped to it, both in the archive and on disk.
+ * Packs `dir` into an archive, which is passed to `sink` unless that is NULL. This call blocks.
+ * Modification times are clamped to `max_mtime` (Unix time in seconds), both in the archive and on
+ * disk. Unless `split_path` is NULL, a "split file" is written there; it holds what is needed to
+ * rebuild the same archive from `dir` later (see split.h).
  */
-int img_pack(const char *dir, int64_t epoch, const char *split_path, img_sink sink, void *ctx,
+int img_pack(const char *dir, int64_t max_mtime, const char *split_path, img_sink sink, void *ctx,
 	     struct img_pack_result *ret, struct sw_error *err) SW_MUST_CHECK;

@@ -1,3 +1,4 @@
+/* Keeps incomplete downloads in files called "parts", so that the downloads can be resumed. */
 #include "runtime/image/part.h"
 
 #include "base/fs.h"
@@ -12,20 +13,21 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-enum { BLOB_MIN_BYTES = 1 << 20, BLOCK_BYTES = 256 << 10 };
-/*
- * The free disk space that a part requires, as a multiple of its size.
- */
+enum {
+	BLOB_MIN_BYTES = 1 << 20, /* smaller downloads are not saved */
+	BLOCK_BYTES = 256 << 10
+};
+/* A part may use at most 1/factor of the free disk space. */
 enum { SPACE_FACTOR_COMPRESSED = 4, SPACE_FACTOR_UNCOMPRESSED = 8 };
 
-struct img_part { /* the file stays locked until img_part_close */
-	int fd;
+struct img_part {
+	int fd; /* holds a lock on the file until img_part_close */
 	char *path;
-	int64_t stored, max_size; /* in bytes */
-	bool failed;              /* writing failed, and the file was deleted */
+	int64_t saved_bytes, max_bytes;
+	bool discarded; /* the file was deleted because it could not grow */
 };
 
-static int64_t max_part_size(const char *store_dir, unsigned factor)
+static int64_t max_part_bytes(const char *store_dir, unsigned factor)
 {
 	struct statvfs s;
 
@@ -44,8 +46,8 @@ struct img_part *img_part_open(const char *store_dir, const char *digest, int64_
 	struct stat st;
 
 	if (size < 0)
-		size = max_part_size(store_dir, SPACE_FACTOR_UNCOMPRESSED);
-	else if (size >= max_part_size(store_dir, SPACE_FACTOR_COMPRESSED))
+		size = max_part_bytes(store_dir, SPACE_FACTOR_UNCOMPRESSED);
+	else if (size >= max_part_bytes(store_dir, SPACE_FACTOR_COMPRESSED))
 		return NULL;
 	if (hex == NULL || size < BLOB_MIN_BYTES || sw_mkdir_p(dir, 0700, &ignored) < 0)
 		return NULL;
@@ -58,8 +60,8 @@ struct img_part *img_part_open(const char *store_dir, const char *digest, int64_
 	p = sw_new(struct img_part);
 	p->fd = take_fd(&fd);
 	p->path = take_ptr(&path);
-	p->stored = st.st_size;
-	p->max_size = size;
+	p->saved_bytes = st.st_size;
+	p->max_bytes = size;
 	return p;
 }
 
@@ -67,7 +69,7 @@ void img_part_close(struct img_part *p, bool keep)
 {
 	if (p == NULL)
 		return;
-	if (!keep && !p->failed)
+	if (!keep && !p->discarded)
 		unlink(p->path);
 	close(p->fd);
 	free(p->path);
@@ -78,7 +80,7 @@ int img_part_replay(struct img_part *p, img_sink sink, void *ctx, struct sw_erro
 {
 	sw_autofree char *block = sw_alloc(BLOCK_BYTES);
 
-	for (int64_t offset = 0; p != NULL && offset < p->stored;) {
+	for (int64_t offset = 0; p != NULL && offset < p->saved_bytes;) {
 		ssize_t n = pread(p->fd, block, BLOCK_BYTES, offset);
 		int rc;
 
@@ -96,7 +98,7 @@ int img_part_replay(struct img_part *p, img_sink sink, void *ctx, struct sw_erro
 
 static void discard_part(struct img_part *p)
 {
-	p->failed = true;
+	p->discarded = true;
 	unlink(p->path);
 	(void)!ftruncate(p->fd, 0); /* the disk may be full, and the layer needs the space */
 }
@@ -105,12 +107,12 @@ void img_part_add(struct img_part *p, const void *data, size_t n)
 {
 	const char *cursor = data;
 
-	if (p == NULL || p->failed)
+	if (p == NULL || p->discarded)
 		return;
-	if ((int64_t)n > p->max_size - p->stored)
+	if ((int64_t)n > p->max_bytes - p->saved_bytes)
 		discard_part(p);
-	while (n > 0 && !p->failed) {
-		ssize_t written = pwrite(p->fd, cursor, n, p->stored);
+	while (n > 0 && !p->discarded) {
+		ssize_t written = pwrite(p->fd, cursor, n, p->saved_bytes);
 
 		if (written < 0 && errno == EINTR)
 			continue;
@@ -120,13 +122,13 @@ void img_part_add(struct img_part *p, const void *data, size_t n)
 		}
 		cursor += written;
 		n -= (size_t)written;
-		p->stored += written;
+		p->saved_bytes += written;
 	}
 }
 
 int64_t img_part_size(const struct img_part *p)
 {
-	return p != NULL ? p->stored : 0;
+	return p != NULL ? p->saved_bytes : 0;
 }
 
 void img_parts_prune(const char *store_dir, int64_t before_ms)

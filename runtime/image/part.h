@@ -1,9 +1,9 @@
 /**
- * Keeps incomplete downloads on disk. A "part" is a file that holds what has been received so far,
- * either of a blob from a registry or of a layer from another node. The file is kept until the
- * layer is in the image store. A pull that was interrupted, even by a crash of the agent, resumes
- * where the part ends. Failure to save a part is not an error, and a saved part is not trusted
- * until the digest of the whole blob has been verified.
+ * Keeps incomplete downloads on disk. A "part" is a file that holds the bytes received so far for
+ * one blob, which is a layer from a registry or from another node. The file is kept until the layer
+ * is in the image store. A pull that was interrupted, even by a crash of the agent, resumes where
+ * the part ends. Failure to save a part is not an error, and a saved part is not trusted until the
+ * digest of the whole blob has been verified.
  */
 #pragma once
 
@@ -18,8 +18,9 @@ struct img_part;
 /**
  * Opens or creates the part for a blob. Returns NULL if the blob is small, the disk is nearly full,
  * or another pull is using the part. The other functions treat a NULL part as empty, and save
- * nothing. `store_dir` is the image store's folder. `size` is -1 if it is not known, as for
- * uncompressed blobs; the part is then limited to a fraction of the free disk space.
+ * nothing. `store_dir` is the image store's folder. `size` is the blob's size in bytes. Pass -1 for
+ * an uncompressed blob, whose size is not known; the part is then limited to a fraction of the free
+ * disk space.
  */
 struct img_part *img_part_open(const char *store_dir, const char *digest, int64_t size);
 /** Closes the part, and deletes its file unless `keep` is set. */
@@ -34,7 +35,5 @@ void img_part_add(struct img_part *p, const void *data, size_t n);
 /** Returns the number of saved bytes. */
 int64_t img_part_size(const struct img_part *p);
 
-/**
- * Removes parts that are not in use and that have not grown since the wall-clock time `before_ms`.
- */
+/** Removes unused parts that were last written before the wall-clock time `before_ms`. */
 void img_parts_prune(const char *store_dir, int64_t before_ms);

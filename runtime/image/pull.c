@@ -1,3 +1,8 @@
+/*
+ * Pulls images from a registry or from other nodes ("peers"). Each pull has a thread that fetches
+ * the image's "documents" (its manifest and config), and then starts more threads to fetch the
+ * layers.
+ */
 #include "runtime/image/pull_internal.h"
 
 #include "base/assert.h"
@@ -10,7 +15,7 @@
 
 #include <stdio.h>
 
-enum { PARALLEL_LAYERS = 3, PARALLEL_PULLS = 4 };
+enum { PARALLEL_LAYERS_MAX = 3, PARALLEL_PULLS_MAX = 4 };
 
 struct waiter { /* one caller of img_pull; several may share a pull */
 	struct sw_list link;
@@ -54,8 +59,8 @@ static void *layer_thread(void *ctx)
 	struct img_pull *pull = ctx;
 	struct img_registry *registry = pull->peers_only ? NULL : open_registry(pull);
 
-	if (registry != NULL && pull->puller->options.peers != NULL)
-		img_registry_set_has_other_source(registry);
+	if (registry != NULL && pull->puller->options.peer_ops != NULL)
+		img_registry_limit_waiting(registry);
 	atomic_store(&pull->layers_total, (unsigned)n_layers(pull));
 	for (size_t i; (i = atomic_fetch_add(&pull->next_layer, 1)) < n_layers(pull);) {
 		struct sw_error err = {0};
@@ -77,31 +82,33 @@ static int config_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 	return sw_buf_add(ctx, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "image config is too large");
 }
 
-/* Fetches the text of this platform's manifest, going through the index if there is one. */
+/* Fetches the manifest. For a multi-platform image, fetches the one for this host's platform. */
 static int fetch_manifest(struct img_registry *registry, const struct img_ref *ref, char **ret,
 			  size_t *ret_len, struct sw_error *err)
 {
 	struct img_platform host = img_platform_host();
 	sw_autofree char *doc = NULL, *type = NULL;
 	struct img_index index = {0};
-	const struct img_desc *d;
+	const struct img_desc *desc;
 	size_t n;
 	int rc = img_registry_get_manifest(registry, ref->digest != NULL ? ref->digest : ref->tag,
 					   &doc, &n, &type, err);
 
 	if (rc == 0 && img_is_index(type, doc, n)) {
 		rc = img_index_parse(doc, n, &index, err);
-		d = rc == 0 ? img_index_choose(&index, &host) : NULL;
-		if (rc == 0 && d == NULL)
+		desc = rc == 0 ? img_index_choose(&index, &host) : NULL;
+		if (rc == 0 && desc == NULL)
 			rc = sw_fail(err, SW_ENOTFOUND, "the image is not available for %s/%s",
 				     host.os, host.arch);
 		free(take_ptr(&doc));
 		free(take_ptr(&type));
-		if (rc == 0 && !img_digest_is_sha256(d->digest))
+		if (rc == 0 && !img_digest_is_sha256(desc->digest))
 			rc = sw_fail(err, SW_EUNSUPP,
-				     "manifest digest %.100s: only sha256 is supported", d->digest);
+				     "manifest digest %.100s: only sha256 is supported",
+				     desc->digest);
 		if (rc == 0)
-			rc = img_registry_get_manifest(registry, d->digest, &doc, &n, &type, err);
+			rc = img_registry_get_manifest(registry, desc->digest, &doc, &n, &type,
+						       err);
 		img_index_fini(&index);
 	}
 	if (rc == 0) {
@@ -111,7 +118,7 @@ static int fetch_manifest(struct img_registry *registry, const struct img_ref *r
 	return rc;
 }
 
-/* Fetches, verifies and parses the configuration, and checks that every layer is supported. */
+/* Fetches, verifies and parses the config, and checks that every layer is supported. */
 static int fetch_config(struct img_pull *pull, struct img_registry *registry, struct sw_buf *config,
 			struct sw_error *err)
 {
@@ -119,12 +126,13 @@ static int fetch_config(struct img_pull *pull, struct img_registry *registry, st
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i <= pull->manifest.n_layers; i++) {
-		const struct img_desc *d = i < pull->manifest.n_layers ? &pull->manifest.layers[i]
-								       : &pull->manifest.config;
+		const struct img_desc *desc = i < pull->manifest.n_layers
+						      ? &pull->manifest.layers[i]
+						      : &pull->manifest.config;
 
-		if (!img_digest_is_sha256(d->digest))
+		if (!img_digest_is_sha256(desc->digest))
 			rc = sw_fail(err, SW_EUNSUPP, "digest %.100s: only sha256 is supported",
-				     d->digest);
+				     desc->digest);
 	}
 	if (rc == 0)
 		rc = img_registry_get_blob(registry, pull->manifest.config.digest, 0,
@@ -147,10 +155,10 @@ static int fetch_config(struct img_pull *pull, struct img_registry *registry, st
 
 static int fetch_layers(struct img_pull *pull, struct sw_error *err)
 {
-	pthread_t threads[PARALLEL_LAYERS];
+	pthread_t threads[PARALLEL_LAYERS_MAX];
 	size_t n = 0;
 
-	while (n < PARALLEL_LAYERS && n < n_layers(pull) &&
+	while (n < PARALLEL_LAYERS_MAX && n < n_layers(pull) &&
 	       pthread_create(&threads[n], NULL, layer_thread, pull) == 0)
 		n++;
 	if (n == 0 && n_layers(pull) > 0)
@@ -162,8 +170,9 @@ static int fetch_layers(struct img_pull *pull, struct sw_error *err)
 	return pull->rc;
 }
 
-static int fetch_and_store(struct img_pull *pull, const struct sw_buf *config, const char *manifest,
-			   size_t manifest_len, struct sw_error *err)
+static int fetch_layers_and_add_image(struct img_pull *pull, const struct sw_buf *config,
+				      const char *manifest, size_t manifest_len,
+				      struct sw_error *err)
 {
 	sw_autofree char *full_name = img_ref_full(&pull->ref);
 	char *names[] = {full_name, pull->tagged_name, NULL};
@@ -193,17 +202,17 @@ static int pull_from_registry(struct img_pull *pull, struct img_registry *regist
 	if (rc == 0)
 		rc = fetch_config(pull, registry, &config, err);
 	if (rc == 0)
-		rc = fetch_and_store(pull, &config, manifest, manifest_len, err);
+		rc = fetch_layers_and_add_image(pull, &config, manifest, manifest_len, err);
 	sw_buf_fini(&config);
 	return rc;
 }
 
 /*
  * Checks that the manifest belongs to the image. A node could otherwise combine a manifest with
- * another image's configuration, and so make a digest resolve to an image of its choice.
+ * another image's config, and so make a digest resolve to an image of its choice.
  */
-static int check_manifest(const struct img_pull *pull, const char *manifest, size_t manifest_len,
-			  struct sw_error *err)
+static int check_manifest_matches_image(const struct img_pull *pull, const char *manifest,
+					size_t manifest_len, struct sw_error *err)
 {
 	struct img_manifest m = {0};
 	int rc = img_manifest_parse(manifest, manifest_len, &m, err);
@@ -215,7 +224,7 @@ static int check_manifest(const struct img_pull *pull, const char *manifest, siz
 	return rc;
 }
 
-/* Verifies the configuration and manifest that a node sent, and parses the configuration. */
+/* Verifies the config and manifest that a node sent, and parses the config. */
 static int check_documents(struct img_pull *pull, const struct sw_buf *config, const char *manifest,
 			   size_t manifest_len, struct sw_error *err)
 {
@@ -226,26 +235,27 @@ static int check_documents(struct img_pull *pull, const struct sw_buf *config, c
 		return sw_fail(err, SW_ECORRUPT,
 			       "config %.19s does not match its digest: got sha256:%.12s",
 			       pull->location.id, hex);
-	/* An image that has no manifest is referred to by the digest of its configuration. */
+	/* The requested digest must match either the config (the image ID) or the manifest. */
 	if (pull->ref.digest != NULL && !sw_streq(pull->ref.digest, pull->location.id) &&
 	    (manifest == NULL || !sw_streq(sw_sha256_hex(manifest, manifest_len, hex),
 					   pull->ref.digest + strlen("sha256:"))))
 		return sw_fail(err, SW_ECORRUPT,
 			       "the manifest does not match the requested digest %.19s",
 			       pull->ref.digest);
-	if (manifest != NULL && check_manifest(pull, manifest, manifest_len, err) != 0)
+	if (manifest != NULL &&
+	    check_manifest_matches_image(pull, manifest, manifest_len, err) != 0)
 		return err->code;
 	return img_config_parse(sw_buf_str(config), config->len, &pull->config, err);
 }
 
-static int fetch_documents(struct img_pull *pull, const char *peer, struct sw_buf *config,
-			   char **ret_manifest, size_t *ret_manifest_len, struct sw_error *err)
+static int fetch_peer_documents(struct img_pull *pull, const char *peer, struct sw_buf *config,
+				char **ret_manifest, size_t *ret_manifest_len, struct sw_error *err)
 {
-	const struct img_peers *peers = pull->puller->options.peers;
+	const struct img_peer_ops *ops = pull->puller->options.peer_ops;
 	sw_autofree char *config_text = NULL, *manifest = NULL;
 	size_t config_len = 0, manifest_len = 0;
-	int rc = peers->get_documents(peers->ctx, peer, pull->location.id, &pull->stop,
-				      &config_text, &config_len, &manifest, &manifest_len, err);
+	int rc = ops->get_documents(ops->ctx, peer, pull->location.id, &pull->stop, &config_text,
+				    &config_len, &manifest, &manifest_len, err);
 
 	if (rc < 0)
 		return sw_wrap(err, "from %s", peer);
@@ -268,13 +278,13 @@ static int pull_from_peers(struct img_pull *pull, struct sw_error *err)
 
 	for (char **peer = pull->location.peers;
 	     rc < 0 && rc != SW_ECANCELED && peer != NULL && *peer != NULL; peer++)
-		rc = fetch_documents(pull, *peer, &config, &manifest, &manifest_len, err);
+		rc = fetch_peer_documents(pull, *peer, &config, &manifest, &manifest_len, err);
 	if (rc == 0) {
 		pull->peers_only = true;
-		rc = fetch_and_store(pull, &config, manifest, manifest_len, err);
+		rc = fetch_layers_and_add_image(pull, &config, manifest, manifest_len, err);
 		pull->peers_only = false;
 	}
-	if (rc == 0 && pull->location.local)
+	if (rc == 0 && pull->location.is_local)
 		rc = img_store_mark_local(pull->puller->store, pull->image_id, err);
 	sw_buf_fini(&config);
 	return rc;
@@ -305,8 +315,8 @@ static bool is_source_error(int code)
 static int pull_from_any_source(struct img_pull *pull, struct img_registry *registry,
 				struct sw_error *err)
 {
-	bool found = img_pull_find_peers(pull);
-	bool peers_first = found && (pull->location.local || pull->ref.digest != NULL);
+	bool found_peers = img_pull_find_peers(pull);
+	bool peers_first = found_peers && (pull->location.is_local || pull->ref.digest != NULL);
 	struct sw_error fallback_err = {0};
 	int rc;
 
@@ -319,15 +329,18 @@ static int pull_from_any_source(struct img_pull *pull, struct img_registry *regi
 	rc = pull_from_registry(pull, registry, peers_first ? &fallback_err : err);
 	if (rc == 0 || (!peers_first && rc == SW_EFULL) || atomic_load(&pull->puller->cancel))
 		return rc;
-	/* If both sources failed, report the error from the one that should have the image. */
+	/*
+	 * If both sources failed, report the registry's error, unless the image was built or loaded
+	 * on a node.
+	 */
 	if (peers_first) {
-		if (!pull->location.local)
+		if (!pull->location.is_local)
 			*err = fallback_err;
 		return err->code;
 	}
 	reset_attempt(pull);
-	if ((!found && !img_pull_find_peers(pull)) || pull->location.peers == NULL)
-		return pull->puller->options.peers != NULL && is_source_error(rc)
+	if ((!found_peers && !img_pull_find_peers(pull)) || pull->location.peers == NULL)
+		return pull->puller->options.peer_ops != NULL && is_source_error(rc)
 			       ? sw_wrap(err, "no node has the image, and the download failed")
 			       : rc;
 	return pull_from_peers(pull, &fallback_err) == 0 ? 0 : rc;
@@ -371,11 +384,11 @@ static void free_pull(struct img_pull *pull)
 
 static void finish_pull(struct img_pull *pull)
 {
-	struct sw_list *w;
+	struct sw_list *item;
 
 	sw_list_remove(&pull->link);
-	while ((w = sw_list_pop(&pull->waiters)) != NULL) {
-		struct waiter *waiter = sw_list_entry(w, struct waiter, link);
+	while ((item = sw_list_pop(&pull->waiters)) != NULL) {
+		struct waiter *waiter = sw_list_entry(item, struct waiter, link);
 
 		waiter->done(pull, pull->rc == 0 ? pull->image_id : NULL,
 			     pull->rc < 0 ? &pull->err : NULL, waiter->ctx);
@@ -390,7 +403,8 @@ static void start_queued(struct img_puller *p)
 		struct img_pull *pull = sw_list_entry(i, struct img_pull, link);
 		int rc;
 
-		if (pull->started || atomic_load(&pull->finished) || p->n_running >= PARALLEL_PULLS)
+		if (pull->started || atomic_load(&pull->finished) ||
+		    p->n_running >= PARALLEL_PULLS_MAX)
 			continue;
 		rc = pthread_create(&pull->thread, NULL, pull_thread, pull);
 		if (rc == 0) {
@@ -399,7 +413,7 @@ static void start_queued(struct img_puller *p)
 			continue;
 		}
 		if (p->n_running > 0)
-			break; /* retried when another pull finishes */
+			break; /* try again when another pull finishes */
 		pull->rc = sw_fail(&pull->err, SW_EFULL, "pull %s: failed to start a thread: %s",
 				   pull->name, strerror(rc));
 		atomic_store(&pull->finished, true);
@@ -485,8 +499,8 @@ static struct img_pull *find_pull(struct img_puller *p, const char *full_name, c
 }
 
 /*
- * Returns "repository:tag" for a name with both a tag and a digest, otherwise NULL. The image gets
- * this name too, because users look for it by its tag.
+ * Returns "repository:tag" for a name with both a tag and a digest, otherwise NULL. The pulled
+ * image is also stored under this name, because users look for images by tag.
  */
 static char *name_without_digest(const char *name)
 {

@@ -8,19 +8,19 @@
 struct img_puller;
 struct img_pull;
 
-struct img_location { /* which other nodes have an image */
-	char *id;     /* the image's ID, or NULL if no node has the image */
-	bool local;   /* the image was built or loaded on a node, not pulled from a registry */
-	char **peers; /* the nodes' addresses, in order of preference; NULL-terminated */
+struct img_location {  /* which other nodes have an image */
+	char *id;      /* the image's ID, or NULL if no node has the image */
+	bool is_local; /* the image was built or loaded on a node, not pulled from a registry */
+	char **peers;  /* the nodes' addresses, in order of preference; NULL-terminated */
 };
 
 void img_location_fini(struct img_location *l);
 
 /**
- * The callbacks that fetch images from other nodes. They run on the pull's threads and may block,
- * but return early when *cancel is set.
+ * The callbacks that fetch images from other nodes ("peers"). They run on the pull's threads and
+ * may block, but return early when *cancel is set.
  */
-struct img_peers {
+struct img_peer_ops {
 	/**
 	 * Finds the nodes that have the image. `name` is a full reference or an image ID. On
 	 * failure, *ret is empty.
@@ -44,17 +44,17 @@ struct img_peers {
 			 struct sw_error *err);
 	/**
 	 * Reports that `peer` sent a corrupt layer, so that the peer's copy can be repaired. `peer`
-	 * is NULL if the bad bytes were left on disk by an earlier pull. The puller itself fetches
-	 * the layer again.
+	 * is NULL if the bad bytes were left on disk by an earlier pull. The callback does not need
+	 * to fetch the layer again; the puller does that.
 	 */
 	void (*on_corrupt)(void *ctx, const char *peer, const char *diff_id,
 			   const struct sw_error *err);
 	void *ctx;
 };
 
-struct img_puller_options { /* everything it points to must outlive the puller */
+struct img_puller_options { /* the objects pointed to must outlive the puller */
 	struct img_registries registries;
-	const struct img_peers *peers; /* if NULL, only registries are used */
+	const struct img_peer_ops *peer_ops; /* if NULL, only registries are used */
 };
 
 struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
@@ -64,17 +64,18 @@ struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
  */
 void img_puller_close(struct img_puller *p, void (*cb)(void *ctx), void *ctx);
 
-typedef void (*img_pull_done)(struct img_pull *p, const char *image_id, const struct sw_error *err,
-			      void *ctx);
+/** Reports the result of a pull: `image_id` on success or `err` on failure; the other is NULL. */
+typedef void (*img_pull_done)(struct img_pull *pull, const char *image_id,
+			      const struct sw_error *err, void *ctx);
 
 /**
- * Pulls an image: resolves, downloads, verifies and unpacks it, three layers at a time.
+ * Pulls an image: resolves its name, then downloads, verifies and unpacks three layers at a time.
  *
  * An image that was built in the cluster or is named by digest is first requested from other nodes;
  * any other image is first requested from its registry. If one source fails, the other is tried,
  * layer by layer; an interrupted layer is resumed, even from another node. Requests for the same
- * reference share a download. `auth` holds credentials in the format of img_registry_host.auth, or
- * is NULL. `done` is called once, in a later iteration of the event loop.
+ * reference share a download. `auth` is "user:password" in base64, or NULL. `done` is called once,
+ * in a later iteration of the event loop.
  */
 int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done done,
 	     void *ctx, struct sw_error *err) SW_MUST_CHECK;

@@ -10,24 +10,24 @@ struct img_puller {
 	uv_loop_t *loop;
 	struct img_store *store;
 	struct img_puller_options options;
-	struct sw_list pulls; /* all requests, in the order of arrival */
+	struct sw_list pulls; /* running and queued pulls, oldest first */
 	unsigned n_running;   /* number of pulls that have a thread */
 	uv_async_t wake;      /* signaled when a pull finishes, or the puller closes */
-	atomic_bool cancel;   /* a copy of `closing` for the pulls' threads */
+	atomic_bool cancel;   /* a copy of `closing` that the pull threads can read */
 	bool closing;
 	void (*on_closed)(void *);
 	void *closed_ctx;
 };
 
 struct img_pull {
-	struct sw_list link, waiters;
+	struct sw_list link, waiters; /* `waiters` lists the callers waiting for the result */
 	struct img_puller *puller;
 	char *name; /* the full reference */
 	char *auth; /* registry credentials, or NULL */
 	struct img_ref ref;
 	char *tagged_name; /* "repository:tag" if the request had both a tag and a digest, or NULL */
 	pthread_t thread;
-	bool started;
+	bool started; /* `thread` has been created */
 	atomic_bool finished;
 	atomic_uint layers_total, layers_done; /* for img_pull_progress */
 	atomic_bool stop;                      /* a layer failed, or the puller is closing */
@@ -35,7 +35,7 @@ struct img_pull {
 	struct img_manifest manifest;
 	struct img_config config;
 	struct img_location location; /* the nodes that have the image */
-	bool peers_only; /* a peer supplied the image's config, so the registry is not used */
+	bool peers_only; /* another node supplied the config, so the registry is not used */
 	atomic_size_t next_layer; /* index of the next layer for a thread to fetch */
 	/* protects `location`, `err` and `rc`, which the layer threads share */
 	pthread_mutex_t lock;
@@ -45,8 +45,8 @@ struct img_pull {
 };
 
 /**
- * Asks the managers which nodes have the image, and stores the answer in pull->location. Returns
- * true if at least one node has it.
+ * Asks the managers which other nodes ("peers") have the image, and stores the answer in
+ * pull->location. Returns true if at least one node has it.
  */
 bool img_pull_find_peers(struct img_pull *pull);
 

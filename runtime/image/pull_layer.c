@@ -1,7 +1,7 @@
 /*
- * Fetches one layer from other nodes or the registry, falling back from one to the other. The layer
- * is hashed, decompressed and unpacked as it arrives. The received bytes are also kept on disk as a
- * "part" (part.h), so that the next attempt can resume from any source.
+ * Fetches one layer from other nodes ("peers") or the registry, falling back from one to the other.
+ * The layer is hashed, decompressed and unpacked as it arrives. The received bytes are also kept on
+ * disk as a "part" (part.h), so that the next attempt can resume from any source.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -14,7 +14,7 @@
 
 enum { PEER_POLL_MS = 2000 };
 
-struct fetch { /* one attempt to fetch the layer from one source */
+struct attempt { /* one attempt to fetch the layer from one source */
 	struct img_pull *pull;
 	struct img_registry *registry;
 	const struct img_desc *desc;
@@ -36,7 +36,7 @@ static char *const *peers_of(struct img_pull *pull)
 
 bool img_pull_find_peers(struct img_pull *pull)
 {
-	const struct img_peers *peers = pull->puller->options.peers;
+	const struct img_peer_ops *ops = pull->puller->options.peer_ops;
 	/*
 	 * Search by image ID as soon as the registry has supplied one: managers know the ID of
 	 * every image in the cluster, but not all of its names.
@@ -46,8 +46,8 @@ bool img_pull_find_peers(struct img_pull *pull)
 	struct sw_error ignored;
 	bool has_peers;
 
-	if (peers == NULL || peers->find(peers->ctx, image_id != NULL ? image_id : pull->name,
-					 &pull->stop, &found, &ignored) != 0)
+	if (ops == NULL || ops->find(ops->ctx, image_id != NULL ? image_id : pull->name,
+				     &pull->stop, &found, &ignored) != 0)
 		return false;
 	pthread_mutex_lock(&pull->lock);
 	has_peers = found.id != NULL && found.peers != NULL;
@@ -61,24 +61,24 @@ bool img_pull_find_peers(struct img_pull *pull)
 }
 
 /*
- * Makes one attempt to add the layer to the store; `stream` feeds its bytes to the unpacker. If
- * `digest` is NULL, anything that unpacks to the diff ID is accepted.
+ * Makes one attempt to add the layer to the store; `stream` feeds its bytes to the unpacker. The
+ * bytes must match `digest`, unless that is NULL. After decompression, they must match `diff_id`.
  */
 static int unpack_and_store(struct img_pull *pull, const char *diff_id, const char *digest,
-			    int (*stream)(struct fetch *f, struct img_unpack *u,
+			    int (*stream)(struct attempt *attempt, struct img_unpack *u,
 					  struct sw_error *err),
-			    struct fetch *f, struct sw_error *err)
+			    struct attempt *attempt, struct sw_error *err)
 {
 	struct img_unpack_result unpacked;
 	struct img_unpack *u;
-	sw_autofree char *tmp = NULL;
-	int rc = img_store_create_tmp(pull->puller->store, &tmp, err);
+	sw_autofree char *tmp_dir = NULL;
+	int rc = img_store_create_tmp(pull->puller->store, &tmp_dir, err);
 
 	if (rc < 0)
 		return rc;
-	rc = img_unpack_start(tmp, TAR_LAYER, NULL, &u, err);
+	rc = img_unpack_start(tmp_dir, TAR_LAYER, NULL, &u, err);
 	if (rc == 0) {
-		rc = stream(f, u, err);
+		rc = stream(attempt, u, err);
 		if (rc == 0)
 			rc = img_unpack_end(u, &unpacked, err);
 		else
@@ -90,62 +90,64 @@ static int unpack_and_store(struct img_pull *pull, const char *diff_id, const ch
 		rc = sw_fail(err, SW_ECORRUPT, "unpacks to %s, but the image expects %s",
 			     unpacked.diff_id, diff_id);
 	if (rc < 0) {
-		img_store_drop_tmp(tmp);
+		img_store_drop_tmp(tmp_dir);
 		return sw_wrap(err, "layer %.19s", digest != NULL ? digest : diff_id);
 	}
-	return img_store_add_layer(pull->puller->store, diff_id, tmp, unpacked.size, err);
+	return img_store_add_layer(pull->puller->store, diff_id, tmp_dir, unpacked.size, err);
 }
 
 static int replay_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
-	struct fetch *f = ctx;
+	struct attempt *attempt = ctx;
 
-	if (atomic_load(&f->pull->stop))
+	if (atomic_load(&attempt->pull->stop))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
-	return img_unpack_add(f->unpack, p, n, err);
+	return img_unpack_add(attempt->unpack, p, n, err);
 }
 
 static int download_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
-	struct fetch *f = ctx;
+	struct attempt *attempt = ctx;
 
-	img_part_add(f->part, p, n);
-	return img_unpack_add(f->unpack, p, n, err);
+	img_part_add(attempt->part, p, n);
+	return img_unpack_add(attempt->unpack, p, n, err);
 }
 
 /*
- * Replays the bytes kept from an interrupted attempt into the unpacker, because the files unpacked
- * earlier are gone and the digest must cover the whole layer.
+ * Feeds the unpacker the bytes that an interrupted attempt left in the part. They must be unpacked
+ * again, because that attempt's files are gone and the digest must cover the whole layer.
  */
-static int resume_from_part(struct fetch *f, struct img_unpack *u, const char *digest, int64_t size,
-			    struct sw_error *err)
+static int resume_from_part(struct attempt *attempt, struct img_unpack *u, const char *digest,
+			    int64_t size, struct sw_error *err)
 {
-	f->unpack = u;
-	f->part = img_part_open(img_store_dir(f->pull->puller->store), digest, size);
-	f->resume_offset = img_part_size(f->part);
-	return img_part_replay(f->part, replay_sink, f, err);
+	attempt->unpack = u;
+	attempt->part = img_part_open(img_store_dir(attempt->pull->puller->store), digest, size);
+	attempt->resume_offset = img_part_size(attempt->part);
+	return img_part_replay(attempt->part, replay_sink, attempt, err);
 }
 
-static int stream_from_registry(struct fetch *f, struct img_unpack *u, struct sw_error *err)
+static int stream_from_registry(struct attempt *attempt, struct img_unpack *u, struct sw_error *err)
 {
-	int64_t size = f->desc->size;
-	int rc = resume_from_part(f, u, f->desc->digest, size, err);
+	int64_t size = attempt->desc->size;
+	int rc = resume_from_part(attempt, u, attempt->desc->digest, size, err);
 
-	if (rc == 0 && (f->resume_offset == 0 || f->resume_offset < size))
-		rc = img_registry_get_blob(f->registry, f->desc->digest, f->resume_offset, size,
-					   download_sink, f, err);
+	if (rc == 0 && (attempt->resume_offset == 0 || attempt->resume_offset < size))
+		rc = img_registry_get_blob(attempt->registry, attempt->desc->digest,
+					   attempt->resume_offset, size, download_sink, attempt,
+					   err);
 	return rc;
 }
 
-static int stream_from_peer(struct fetch *f, struct img_unpack *u, struct sw_error *err)
+static int stream_from_peer(struct attempt *attempt, struct img_unpack *u, struct sw_error *err)
 {
-	const struct img_peers *peers = f->pull->puller->options.peers;
-	int rc = resume_from_part(f, u, f->diff_id, -1, err);
+	const struct img_peer_ops *ops = attempt->pull->puller->options.peer_ops;
+	int rc = resume_from_part(attempt, u, attempt->diff_id, -1, err);
 
 	if (rc == 0)
-		rc = peers->get_layer(peers->ctx, f->peer, f->diff_id, f->resume_offset,
-				      &f->pull->stop, download_sink, f, err);
-	if (rc == SW_ECANCELED && !atomic_load(&f->pull->stop)) /* cancelled by the peer */
+		rc = ops->get_layer(ops->ctx, attempt->peer, attempt->diff_id,
+				    attempt->resume_offset, &attempt->pull->stop, download_sink,
+				    attempt, err);
+	if (rc == SW_ECANCELED && !atomic_load(&attempt->pull->stop)) /* cancelled by the peer */
 		rc = sw_fail(err, SW_EUNAVAIL, "the other node cancelled the transfer");
 	return rc;
 }
@@ -168,38 +170,37 @@ struct sources { /* the nodes that one layer can be fetched from */
 	char *const *peers;
 	size_t n_peers;
 	bool *excluded; /* for each node: true once it has sent a corrupt layer */
-	/*
-	 * the node whose bytes were last appended to the part; NULL if an earlier pull wrote them
-	 */
+	/* the node that last added to the part; NULL if only an earlier pull did */
 	const char *last_peer;
-	int64_t high_water; /* the largest size that the part has reached */
-	bool progressed;    /* `high_water` rose in this round of attempts */
+	int64_t peak_part_size; /* the largest size that the part has reached */
+	bool progressed;        /* `peak_part_size` grew in this round of attempts */
 	/*
-	 * The next two fields are set when a resumed download was corrupt; either the kept part or
-	 * the new bytes may be at fault. `suspect`, the node that supplied the kept part, is blamed
-	 * if the layer is then downloaded successfully from the beginning.
+	 * The next two fields are set when a resumed download turns out to be corrupt. Either the
+	 * part or the new bytes may be at fault. `suspect` is the node that supplied the part. It
+	 * is blamed if a fresh download of the whole layer then succeeds.
 	 */
 	struct sw_error suspect_error;
 	const char *suspect;
 };
 
 /*
- * Gets the layer from one node. If a resumed download has the wrong digest, this requests the whole
- * layer again, because the kept part may have come from another node or been damaged by a power
+ * Fetches the layer from one node. If a resumed download has the wrong digest, the whole layer is
+ * requested again, because the part may have come from another node or been damaged by a power
  * failure.
  */
 static int try_peer(struct sources *src, size_t peer_index, struct sw_error *err)
 {
-	const struct img_peers *peers = src->pull->puller->options.peers;
+	const struct img_peer_ops *ops = src->pull->puller->options.peer_ops;
 	const char *peer = src->peers[peer_index];
 
 	for (;;) {
-		struct fetch f = {.pull = src->pull, .diff_id = src->diff_id, .peer = peer};
-		int rc = unpack_and_store(src->pull, src->diff_id, NULL, stream_from_peer, &f, err);
-		int64_t part_size = img_part_size(f.part);
+		struct attempt attempt = {.pull = src->pull, .diff_id = src->diff_id, .peer = peer};
+		int rc = unpack_and_store(src->pull, src->diff_id, NULL, stream_from_peer, &attempt,
+					  err);
+		int64_t part_size = img_part_size(attempt.part);
 
-		img_part_close(f.part, is_resumable(rc));
-		if (rc == SW_ECORRUPT && f.resume_offset > 0) {
+		img_part_close(attempt.part, is_resumable(rc));
+		if (rc == SW_ECORRUPT && attempt.resume_offset > 0) {
 			src->suspect_error = *err;
 			src->suspect = src->last_peer;
 			continue;
@@ -207,14 +208,14 @@ static int try_peer(struct sources *src, size_t peer_index, struct sw_error *err
 		if (rc == SW_ECORRUPT) {
 			src->excluded[peer_index] = true;
 			src->suspect_error.code = 0; /* `peer` may be to blame for both errors */
-			peers->on_corrupt(peers->ctx, peer, src->diff_id, err);
+			ops->on_corrupt(ops->ctx, peer, src->diff_id, err);
 		} else if (rc == 0 && src->suspect_error.code != 0) {
-			peers->on_corrupt(peers->ctx, src->suspect, src->diff_id,
-					  &src->suspect_error);
+			ops->on_corrupt(ops->ctx, src->suspect, src->diff_id, &src->suspect_error);
 		}
-		src->progressed |= part_size > src->high_water;
-		src->high_water = part_size > src->high_water ? part_size : src->high_water;
-		if (part_size > f.resume_offset)
+		src->progressed |= part_size > src->peak_part_size;
+		src->peak_part_size =
+			part_size > src->peak_part_size ? part_size : src->peak_part_size;
+		if (part_size > attempt.resume_offset)
 			src->last_peer = peer;
 		return rc;
 	}
@@ -222,14 +223,14 @@ static int try_peer(struct sources *src, size_t peer_index, struct sw_error *err
 
 /*
  * Tries each node once, beginning at index `start`, which varies from layer to layer to spread the
- * load. Sets *ret_unavailable if a node was temporarily unavailable.
+ * load. Sets *ret_any_unavailable if a node was temporarily unavailable.
  */
-static int try_each_peer(struct sources *src, size_t start, bool *ret_unavailable,
+static int try_each_peer(struct sources *src, size_t start, bool *ret_any_unavailable,
 			 struct sw_error *err)
 {
 	int rc = sw_fail(err, SW_ENOTFOUND, "no node has layer %.19s", src->diff_id);
 
-	*ret_unavailable = false;
+	*ret_any_unavailable = false;
 	for (size_t k = 0; k < src->n_peers && !atomic_load(&src->pull->stop); k++) {
 		size_t peer_index = (start + k) % src->n_peers;
 
@@ -239,16 +240,18 @@ static int try_each_peer(struct sources *src, size_t start, bool *ret_unavailabl
 		if (rc == 0 || is_local_error(rc))
 			return rc;
 		sw_wrap(err, "from %s", src->peers[peer_index]);
-		*ret_unavailable |= rc == SW_EUNAVAIL;
+		*ret_any_unavailable |= rc == SW_EUNAVAIL;
 	}
 	return rc;
 }
 
 /*
- * Gets the layer from the nodes that have the image. The caller sets `may_retry` if there is no
- * other source; unreachable nodes are then retried until there has been no progress for some time.
+ * Fetches the layer from the nodes that have the image. The caller sets `may_retry` if there is no
+ * other source. Unavailable nodes are then retried; the retry limits are reset whenever the
+ * download makes progress.
  */
-static int get_from_peers(struct img_pull *pull, size_t layer, bool may_retry, struct sw_error *err)
+static int fetch_from_peers(struct img_pull *pull, size_t layer, bool may_retry,
+			    struct sw_error *err)
 {
 	char *const *peers = peers_of(pull);
 	size_t n = sw_strv_len(peers);
@@ -280,21 +283,21 @@ static int get_from_peers(struct img_pull *pull, size_t layer, bool may_retry, s
 	}
 }
 
-static int get_from_registry(struct img_pull *pull, struct img_registry *registry, size_t layer,
-			     struct sw_error *err)
+static int fetch_from_registry(struct img_pull *pull, struct img_registry *registry, size_t layer,
+			       struct sw_error *err)
 {
 	for (;;) {
-		struct fetch f = {
+		struct attempt attempt = {
 			.pull = pull, .registry = registry, .desc = &pull->manifest.layers[layer]};
-		int rc = unpack_and_store(pull, pull->config.diff_ids[layer], f.desc->digest,
-					  stream_from_registry, &f, err);
+		int rc = unpack_and_store(pull, pull->config.diff_ids[layer], attempt.desc->digest,
+					  stream_from_registry, &attempt, err);
 
-		img_part_close(f.part, is_resumable(rc));
+		img_part_close(attempt.part, is_resumable(rc));
 		/*
-		 * If a resumed download is corrupt, start over: the kept part may have been
-		 * damaged, for example by a power failure.
+		 * If a resumed download is corrupt, start over: the part may have been damaged, for
+		 * example by a power failure.
 		 */
-		if (rc != SW_ECORRUPT || f.resume_offset == 0)
+		if (rc != SW_ECORRUPT || attempt.resume_offset == 0)
 			return rc;
 	}
 }
@@ -312,7 +315,7 @@ static bool wait_and_poll_peers(struct img_pull *pull, size_t layer, int64_t ms,
 		img_sleep((uint64_t)step_ms, &pull->stop);
 		ms -= step_ms;
 		if (ms > 0 && peer_err->code == 0 && img_pull_find_peers(pull) &&
-		    get_from_peers(pull, layer, false, peer_err) == 0)
+		    fetch_from_peers(pull, layer, false, peer_err) == 0)
 			return true;
 	}
 	return false;
@@ -328,7 +331,7 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 	if (img_store_has_layer(pull->puller->store, pull->config.diff_ids[layer]))
 		return 0;
 	if (peers_of(pull) != NULL) {
-		rc = get_from_peers(pull, layer, registry == NULL, &peer_err);
+		rc = fetch_from_peers(pull, layer, registry == NULL, &peer_err);
 		if (rc == 0 || is_local_error(rc) || registry == NULL) {
 			*err = peer_err;
 			return rc;
@@ -338,7 +341,7 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 	for (;;) {
 		int64_t retry_after_s, delay_ms;
 
-		rc = get_from_registry(pull, registry, layer, err);
+		rc = fetch_from_registry(pull, registry, layer, err);
 		if (rc == 0 || is_local_error(rc))
 			return rc;
 		retry_after_s = img_registry_retry_after_s(registry);
@@ -347,7 +350,7 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 		 * now, so try them, unless an earlier attempt to fetch from them failed.
 		 */
 		if (peer_err.code == 0 && img_pull_find_peers(pull) &&
-		    get_from_peers(pull, layer, retry_after_s == 0, &peer_err) == 0)
+		    fetch_from_peers(pull, layer, retry_after_s == 0, &peer_err) == 0)
 			return 0;
 		delay_ms = retry_after_s > 0
 				   ? img_retry_next_delay(&retry, sw_mono_ms(), retry_after_s, NULL)

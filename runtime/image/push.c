@@ -1,3 +1,4 @@
+/* Pushes an image to a registry: first its layers, then its config, and finally its manifest. */
 #include "runtime/image/push.h"
 
 #include "base/digest.h"
@@ -29,7 +30,7 @@ struct push {
 	char *config, *manifest;
 	size_t config_len, manifest_len;
 	/* the manifest that the image was pulled with; empty if there is none */
-	struct img_manifest original;
+	struct img_manifest pulled_manifest;
 	struct layer *layers;
 	bool layers_changed; /* a layer has a new digest, so a new manifest is needed */
 	struct sw_error *err;
@@ -81,16 +82,16 @@ static int compress_layer(struct push *p, const char *diff_id, int *ret_fd, stru
 	sw_autofree char *dir = sw_asprintf("%s/tmp", img_store_dir(p->store));
 	sw_autoclose int fd = open(dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
 	struct layer_file file = {.fd = fd, .hash = sw_sha256_new()};
-	struct img_deflate *z = img_deflate_new(file_sink, &file);
+	struct img_deflate *compressor = img_deflate_new(file_sink, &file);
 	uint8_t digest[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX_SIZE];
 	int rc = fd < 0 ? sw_fail_sys(p->err, errno, "create a temporary file in %s", dir) : 0;
 
 	if (rc == 0)
-		rc = img_store_export_layer(p->store, diff_id, deflate_sink, z, p->err);
+		rc = img_store_export_layer(p->store, diff_id, deflate_sink, compressor, p->err);
 	if (rc == 0)
-		rc = img_deflate_end(z, p->err);
-	img_deflate_free(z);
+		rc = img_deflate_end(compressor, p->err);
+	img_deflate_free(compressor);
 	sw_sha256_end(file.hash, digest);
 	if (rc < 0)
 		return rc;
@@ -127,9 +128,10 @@ static int push_layer(struct push *p, size_t i)
 	sw_autoclose int fd = -1;
 	int rc;
 
-	/* The registry may still have a layer under the digest that it was pulled with. */
-	if (i < p->original.n_layers && !sw_streq(p->original.layers[i].digest, diff_id)) {
-		const struct img_desc *d = &p->original.layers[i];
+	/* If the layer was pulled, the registry may still have it under its original digest. */
+	if (i < p->pulled_manifest.n_layers &&
+	    !sw_streq(p->pulled_manifest.layers[i].digest, diff_id)) {
+		const struct img_desc *d = &p->pulled_manifest.layers[i];
 
 		if (reuse_blob(p, d->digest)) {
 			snprintf(l->digest, sizeof l->digest, "%s", d->digest);
@@ -141,7 +143,8 @@ static int push_layer(struct push *p, size_t i)
 	rc = compress_layer(p, diff_id, &fd, l);
 	if (rc < 0)
 		return rc;
-	if (i >= p->original.n_layers || !sw_streq(p->original.layers[i].digest, l->digest))
+	if (i >= p->pulled_manifest.n_layers ||
+	    !sw_streq(p->pulled_manifest.layers[i].digest, l->digest))
 		p->layers_changed = true;
 	if (reuse_blob(p, l->digest))
 		return 0;
@@ -189,7 +192,7 @@ static char *new_manifest(struct push *p)
 static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_digest)
 {
 	sw_autofree char *generated = NULL;
-	const char *text = p->manifest, *type = p->original.media_type;
+	const char *text = p->manifest, *type = p->pulled_manifest.media_type;
 	size_t n = p->manifest_len;
 	char hex[SW_SHA256_HEX_SIZE];
 	int rc;
@@ -210,19 +213,22 @@ static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_d
 	return 0;
 }
 
-/* Searches the image's names for another repository on the same registry; NULL if there is none. */
-static char *sibling_repository(const struct img_image *image, const struct img_ref *ref)
+/*
+ * Searches the image's names for another repository on the same registry, and returns its path, or
+ * NULL if there is none.
+ */
+static char *find_other_repository(const struct img_image *image, const struct img_ref *ref)
 {
 	char *found = NULL;
 
 	for (char **name = image->names; found == NULL && name != NULL && *name != NULL; name++) {
-		struct img_ref sibling = {0};
+		struct img_ref other = {0};
 		struct sw_error ignored;
 
-		if (img_ref_parse(*name, &sibling, &ignored) == 0 &&
-		    sw_streq(sibling.domain, ref->domain) && !sw_streq(sibling.path, ref->path))
-			found = sw_strdup(sibling.path);
-		img_ref_fini(&sibling);
+		if (img_ref_parse(*name, &other, &ignored) == 0 &&
+		    sw_streq(other.domain, ref->domain) && !sw_streq(other.path, ref->path))
+			found = sw_strdup(other.path);
+		img_ref_fini(&other);
 	}
 	return found;
 }
@@ -234,7 +240,7 @@ static int push_all(struct push *p, const struct img_ref *ref, char **ret_digest
 					 &p->manifest, &p->manifest_len, p->err);
 
 	if (rc == 0 && p->manifest != NULL)
-		rc = img_manifest_parse(p->manifest, p->manifest_len, &p->original, p->err);
+		rc = img_manifest_parse(p->manifest, p->manifest_len, &p->pulled_manifest, p->err);
 	p->layers = sw_new_n(struct layer, n + 1);
 	for (size_t k = 0; rc == 0 && k < n; k++) {
 		if (p->options->cancel != NULL && atomic_load(p->options->cancel))
@@ -271,7 +277,7 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 	if (rc == 0) {
 		p.registry =
 			img_registry_new(&ref, options->registries, options->auth, options->cancel);
-		mount_from = sibling_repository(p.image, &ref);
+		mount_from = find_other_repository(p.image, &ref);
 		img_registry_enable_push(p.registry, mount_from);
 		report_progress(&p, "The push refers to repository [%s/%s]", ref.domain, ref.path);
 		rc = push_all(&p, &ref, ret_digest);
@@ -283,7 +289,7 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 	}
 	img_registry_free(p.registry);
 	img_image_free(p.image);
-	img_manifest_fini(&p.original);
+	img_manifest_fini(&p.pulled_manifest);
 	img_ref_fini(&ref);
 	free(p.layers);
 	free(p.config);

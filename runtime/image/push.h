@@ -6,17 +6,17 @@
 
 struct img_push_options {
 	const struct img_registries *registries;
-	const char *auth; /* see img_registry_host.auth; may be NULL */
+	const char *auth; /* "user:password" in base64; may be NULL */
 	void (*on_progress)(void *ctx, const char *line); /* receives progress messages */
 	void *ctx;
 	const atomic_bool *cancel;
 };
 
 /**
- * Pushes the local image `name` to the registry that its name refers to. Layers that the repository
- * already has are skipped, and those in another repository of the same registry are linked from
- * there ("mounted") instead of uploaded. *ret_digest is the pushed manifest's digest; the caller
- * frees it.
+ * Pushes the local image `name` to the repository given in that name. A layer is skipped if the
+ * repository already has it. If another repository on the same registry has it, the layer is linked
+ * ("mounted") from there instead of being uploaded. *ret_digest is the pushed manifest's digest;
+ * the caller frees it.
  */
 int img_push(struct img_store *s, const char *name, const struct img_push_options *options,
 	     char **ret_digest, struct sw_error *err) SW_MUST_CHECK;

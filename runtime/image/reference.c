@@ -1,3 +1,4 @@
+/* Parses and formats image references, which have the form [domain/]path[:tag][@digest]. */
 #include "runtime/image/reference.h"
 
 #include "base/mem.h"
@@ -34,7 +35,10 @@ void img_ref_fini(struct img_ref *r)
 	*r = (struct img_ref){0};
 }
 
-/* A component consists of alphanumeric runs joined by a dot, one or two underscores, or dashes. */
+/*
+ * A path component consists of runs of lower-case letters and digits. The runs are separated by one
+ * dot, one or two underscores, or any number of dashes.
+ */
 static bool is_valid_component(const char *s, size_t n)
 {
 	size_t i = 0;
@@ -164,16 +168,17 @@ static int fail_reference(struct sw_error *err, const char *s, const char *reaso
 }
 
 /* Removes "@digest" and ":tag" from `name` (a copy of `s`), and stores them in *r. */
-static int cut_suffixes(const char *s, char *name, struct img_ref *r, struct sw_error *err)
+static int split_off_tag_and_digest(const char *s, char *name, struct img_ref *r,
+				    struct sw_error *err)
 {
-	char *at = strchr(name, '@');
+	char *at_sign = strchr(name, '@');
 	char *slash, *colon;
 
-	if (at != NULL) {
-		*at = 0;
-		if (!img_digest_is_valid(at + 1))
+	if (at_sign != NULL) {
+		*at_sign = 0;
+		if (!img_digest_is_valid(at_sign + 1))
 			return fail_reference(err, s, "expected a digest (sha256:…) after the @");
-		r->digest = sw_strdup(at + 1);
+		r->digest = sw_strdup(at_sign + 1);
 	}
 	slash = strrchr(name, '/');
 	colon = strrchr(slash != NULL ? slash : name, ':');
@@ -213,7 +218,7 @@ int img_ref_parse_raw(const char *s, struct img_ref *ret, struct sw_error *err)
 	name = sw_strdup(s);
 	if (*name == 0)
 		return fail_reference(err, s, "repository name must have at least one component");
-	rc = cut_suffixes(s, name, &r, err);
+	rc = split_off_tag_and_digest(s, name, &r, err);
 	if (rc == 0 && *name == 0)
 		rc = fail_reference(err, s, "invalid reference format");
 	if (rc == 0) {
@@ -239,7 +244,7 @@ int img_ref_parse_raw(const char *s, struct img_ref *ret, struct sw_error *err)
 	return 0;
 }
 
-/* The part before the first slash is taken as a host only if it can't be anything else. */
+/* Whether `s`, the text before the first slash, is a registry host rather than a path component. */
 static bool looks_like_host(const char *s)
 {
 	if (strpbrk(s, ".:") != NULL || sw_streq(s, "localhost"))
@@ -263,7 +268,7 @@ int img_ref_parse(const char *s, struct img_ref *ret, struct sw_error *err)
 		return fail_reference(err, s,
 				      "a string of 64 hexadecimal digits is an ID, not a name");
 	name = sw_strdup(s);
-	rc = cut_suffixes(s, name, &r, err);
+	rc = split_off_tag_and_digest(s, name, &r, err);
 	if (rc < 0)
 		goto fail;
 	slash = strchr(name, '/');

@@ -1,6 +1,6 @@
 /**
- * Parses and formats image names, following the grammar of Docker's distribution/reference package.
- * Does no I/O.
+ * Parses and formats image names ("references"), following the grammar of Docker's
+ * distribution/reference package. Does no I/O.
  */
 #pragma once
 
@@ -8,8 +8,8 @@
 #include "base/error.h"
 
 /**
- * A reference owns its strings. A zeroed reference is empty. `tag` and `digest` are NULL if not
- * given.
+ * A parsed image name. It owns its strings, and is empty when zeroed. `tag` and `digest` are NULL
+ * if the name does not include them.
  */
 struct img_ref {
 	char *domain; /* "docker.io", "host:5000"; only img_ref_parse_raw leaves it empty */
@@ -25,7 +25,7 @@ int img_ref_parse(const char *s, struct img_ref *ret, struct sw_error *err) SW_M
 
 /**
  * Parses a name without applying defaults. The part before the first slash is taken as the domain
- * if it is a valid one.
+ * if it has a domain's syntax.
  */
 int img_ref_parse_raw(const char *s, struct img_ref *ret, struct sw_error *err) SW_MUST_CHECK;
 

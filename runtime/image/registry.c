@@ -1,3 +1,7 @@
+/*
+ * The registry client's HTTP requests, authentication and downloads. A download is tried on the
+ * mirrors first, and then on the registry itself (the "origin").
+ */
 #include "runtime/image/registry_internal.h"
 
 #include "base/backoff.h"
@@ -16,15 +20,15 @@
 
 enum {
 	ATTEMPTS_MAX = 5,
-	RETRY_AFTER_MAX_S = 60,      /* the longest Retry-After delay that we wait for */
-	RETRY_AFTER_SHORT_MAX_S = 5, /* the same limit if there is another source */
+	RETRY_AFTER_MAX_S = 60,        /* the longest Retry-After delay that we wait for */
+	RETRY_AFTER_LIMITED_MAX_S = 5, /* the maximum after img_registry_limit_waiting */
 };
 
 #define ACCEPT_MANIFESTS                                                     \
 	"Accept: " IMG_MEDIA_TYPE_OCI_INDEX ", " IMG_MEDIA_TYPE_OCI_MANIFEST \
 	", " IMG_MEDIA_TYPE_DOCKER_LIST ", " IMG_MEDIA_TYPE_DOCKER_V2
 
-/* The whole name must match: localhost.example.com is an ordinary host on the internet. */
+/* Compares the whole host name, because localhost.example.com is not a loopback address. */
 static bool is_loopback(const char *domain)
 {
 	sw_autofree char *host = sw_strndup(domain, *domain == '[' ? strcspn(domain, "]") + 1
@@ -66,7 +70,7 @@ struct img_registry *img_registry_new(const struct img_ref *ref,
 		if (auth == NULL)
 			auth = hosts[i].auth;
 	}
-	r->first_origin_url = r->n_urls;
+	r->first_origin_index = r->n_urls;
 	r->auth = sw_strdup(auth);
 	add_url(r, sw_asprintf("https://%s", host));
 	if (r->insecure)
@@ -93,10 +97,10 @@ void img_registry_free(struct img_registry *r)
 	free(r);
 }
 
-void img_registry_call_fini(struct call *c)
+void img_registry_call_fini(struct registry_call *c)
 {
 	sw_buf_fini(&c->body);
-	free(c->response_type);
+	free(c->response_content_type);
 	free(c->challenge);
 	free(c->digest);
 	free(c->location);
@@ -113,11 +117,11 @@ static int64_t seconds_until(const struct curl *lib, const char *date)
 
 static size_t registry_on_header(char *p, size_t size, size_t n, void *ctx)
 {
-	enum { RETRY_AFTER = 2 }; /* its index in `names` */
+	enum { RETRY_AFTER_INDEX = 2 }; /* in `names` */
 	static const char *const names[] = {
 		"content-type:", "www-authenticate:",     "retry-after:", "location:",
 		"range:",        "docker-content-digest:"};
-	struct call *c = ctx;
+	struct registry_call *c = ctx;
 	sw_autofree char *line = sw_strndup(p, size * n);
 
 	line[strcspn(line, "\r\n")] = 0;
@@ -129,13 +133,14 @@ static size_t registry_on_header(char *p, size_t size, size_t n, void *ctx)
 			continue;
 		while (*value == ' ')
 			value++;
-		if (i == RETRY_AFTER)
+		if (i == RETRY_AFTER_INDEX)
 			c->retry_after_s = sw_parse_u64(value, INT32_MAX, &seconds)
 						   ? (int64_t)seconds
 						   : seconds_until(c->registry->lib, value);
-		if (i != RETRY_AFTER) {
-			char **const fields[] = {&c->response_type, &c->challenge,      NULL,
-						 &c->location,      &c->accepted_range, &c->digest};
+		if (i != RETRY_AFTER_INDEX) {
+			char **const fields[] = {
+				&c->response_content_type, &c->challenge, NULL, &c->location,
+				&c->accepted_range,        &c->digest};
 			char **field = fields[i];
 
 			free(*field);
@@ -147,7 +152,7 @@ static size_t registry_on_header(char *p, size_t size, size_t n, void *ctx)
 
 static size_t registry_on_body(char *p, size_t size, size_t n, void *ctx)
 {
-	struct call *c = ctx;
+	struct registry_call *c = ctx;
 	size_t len = size * n;
 
 	if (c->status == 0)
@@ -155,12 +160,12 @@ static size_t registry_on_body(char *p, size_t size, size_t n, void *ctx)
 					       &c->status);
 	if (c->sink == NULL || (c->status != 200 && c->status != 206))
 		return sw_buf_add(&c->body, p, len) ? len : 0;
-	if (c->resumed && c->status == 200 && c->skip > 0) {
-		size_t drop = (int64_t)len < c->skip ? len : (size_t)c->skip;
+	if (c->resumed && c->status == 200 && c->skip_bytes > 0) {
+		size_t n_skipped = (int64_t)len < c->skip_bytes ? len : (size_t)c->skip_bytes;
 
-		c->skip -= (int64_t)drop;
-		p += drop;
-		len -= drop;
+		c->skip_bytes -= (int64_t)n_skipped;
+		p += n_skipped;
+		len -= n_skipped;
 	}
 	if (c->size > 0 && (int64_t)len > c->size - c->received)
 		c->sink_rc = sw_fail(&c->sink_err, SW_ECORRUPT,
@@ -195,13 +200,13 @@ static CURLcode registry_on_ssl_ctx(CURL *handle, void *ssl_ctx, void *certs)
 }
 
 /*
- * Gives curl the certificates for the host of this URL. A token server without certificates of its
- * own gets the registry's, as in Docker.
+ * Gives curl the certificates for the host of this URL. If none are configured for a token server,
+ * the registry's certificates are used, as in Docker.
  */
 static int configure_certs(struct img_registry *r, const char *url, struct sw_error *err)
 {
-	sw_autofree char *host = url_host(url), *registry_host = url_host(r->urls[r->current_url]);
-	const char *const hosts[] = {host, r->current_url >= r->first_origin_url ? r->domain
+	sw_autofree char *host = url_host(url), *registry_host = url_host(r->urls[r->url_index]);
+	const char *const hosts[] = {host, r->url_index >= r->first_origin_index ? r->domain
 										 : registry_host};
 	int rc = 0;
 
@@ -227,10 +232,10 @@ static int configure_certs(struct img_registry *r, const char *url, struct sw_er
 }
 
 /*
- * Reports a transport error. A certificate error is not retried, and its message says where to put
- * certificates.
+ * Reports a transport error. For a certificate error, returns a code that prevents retries, and
+ * tells the user where to install certificates.
  */
-static int fail_transport(const struct call *c, const char *message, struct sw_error *err)
+static int fail_transport(const struct registry_call *c, const char *message, struct sw_error *err)
 {
 	const struct img_registry *r = c->registry;
 
@@ -243,8 +248,8 @@ static int fail_transport(const struct call *c, const char *message, struct sw_e
 }
 
 /* Sends one request. Returns 0 if there was any response; the caller checks c->status. */
-static int send_request(struct call *c, const char *auth_header, const char *accept, int64_t offset,
-			struct sw_error *err)
+static int send_request(struct registry_call *c, const char *auth_header, const char *accept,
+			int64_t offset, struct sw_error *err)
 {
 	struct curl_slist *headers = NULL;
 	char message[CURL_ERROR_SIZE] = "", range[32];
@@ -283,7 +288,7 @@ static int send_request(struct call *c, const char *auth_header, const char *acc
 		headers = lib->slist_append(headers, header);
 	}
 	c->resumed = offset > 0;
-	c->skip = offset;
+	c->skip_bytes = offset;
 	lib->easy_setopt(handle, CURLOPT_HTTPHEADER, headers);
 	lib->easy_setopt(handle, CURLOPT_BUFFERSIZE, 256L << 10);
 	lib->easy_setopt(handle, CURLOPT_HEADERFUNCTION, registry_on_header);
@@ -345,14 +350,14 @@ static bool is_transient(long status)
  * Fetches a bearer token into r->token. *ret_retry_after_s receives the number of seconds that the
  * token server asks us to wait.
  */
-static int get_token(struct img_registry *r, const char *challenge, bool with_auth,
+static int get_token(struct img_registry *r, const char *challenge, bool send_credentials,
 		     int64_t *ret_retry_after_s, struct sw_error *err)
 {
 	sw_autofree char *realm = challenge_value(challenge, "realm"), *url = NULL,
 			 *auth_header = NULL;
 	sw_autofree char *service = challenge_value(challenge, "service");
 	char *escaped_service;
-	struct call c = {.registry = r, .body = SW_BUF_INIT(1 << 20)};
+	struct registry_call c = {.registry = r, .body = SW_BUF_INIT(1 << 20)};
 	const char *token;
 	json_t *reply;
 	int rc;
@@ -361,18 +366,18 @@ static int get_token(struct img_registry *r, const char *challenge, bool with_au
 		return sw_fail(err, SW_EAUTH,
 			       "the registry requires a token, but names no token server (realm)");
 	escaped_service = service != NULL ? r->lib->easy_escape(r->curl, service, 0) : NULL;
-	url = sw_asprintf("%s%cservice=%s&scope=repository:%s:pull%s%s%s%s", realm,
-			  strchr(realm, '?') != NULL ? '&' : '?',
-			  escaped_service != NULL ? escaped_service : "", r->repository,
-			  r->push ? ",push" : "", r->mount_from != NULL ? "&scope=repository:" : "",
-			  r->mount_from != NULL ? r->mount_from : "",
-			  r->mount_from != NULL ? ":pull" : "");
+	url = sw_asprintf(
+		"%s%cservice=%s&scope=repository:%s:pull%s%s%s%s", realm,
+		strchr(realm, '?') != NULL ? '&' : '?',
+		escaped_service != NULL ? escaped_service : "", r->repository,
+		r->push_enabled ? ",push" : "", r->mount_from != NULL ? "&scope=repository:" : "",
+		r->mount_from != NULL ? r->mount_from : "", r->mount_from != NULL ? ":pull" : "");
 	if (*r->repository == 0) /* a login needs no repository scope */
 		*strrchr(url, '&') = 0;
 	if (escaped_service != NULL)
 		r->lib->free(escaped_service);
 	c.url = url;
-	if (with_auth && r->auth != NULL)
+	if (send_credentials && r->auth != NULL)
 		auth_header = sw_asprintf("Authorization: Basic %s", r->auth);
 	rc = send_request(&c, auth_header, NULL, 0, err);
 	if (rc == 0 && c.status != 200)
@@ -399,7 +404,8 @@ static int get_token(struct img_registry *r, const char *challenge, bool with_au
 /*
  * Builds an error like "404 MANIFEST_UNKNOWN: manifest unknown" from the registry's error document.
  */
-static int fail_with_response(const struct call *c, const char *base_url, struct sw_error *err)
+static int fail_with_response(const struct registry_call *c, const char *base_url,
+			      struct sw_error *err)
 {
 	json_t *reply = json_loadb(sw_buf_str(&c->body), c->body.len, 0, NULL);
 	const json_t *first_error = json_array_get(json_object_get(reply, "errors"), 0);
@@ -418,16 +424,16 @@ static int fail_with_response(const struct call *c, const char *base_url, struct
 	return rc;
 }
 
-int img_registry_request(struct call *c, size_t url_index, const char *accept, int64_t offset,
-			 struct sw_error *err)
+int img_registry_request(struct registry_call *c, size_t url_index, const char *accept,
+			 int64_t offset, struct sw_error *err)
 {
 	struct img_registry *r = c->registry;
-	bool is_origin = url_index >= r->first_origin_url;
+	bool is_origin = url_index >= r->first_origin_index;
 	sw_autofree char *header = NULL;
 
-	if (r->current_url != url_index) {
+	if (r->url_index != url_index) {
 		free(take_ptr(&r->token));
-		r->current_url = url_index;
+		r->url_index = url_index;
 	}
 	for (int attempt = 0;; attempt++) {
 		int rc;
@@ -475,12 +481,12 @@ static int prefix_retry_after(struct img_registry *r, int64_t seconds, struct sw
 }
 
 /*
- * Tries each base URL in order. As long as a retry might help, it goes through the list again, for
- * up to ATTEMPTS_MAX rounds. `kind` is "manifests" or "blobs". A manifest request that gets no
+ * Tries each base URL in order. If the failures may be temporary, repeats the whole list, up to
+ * ATTEMPTS_MAX times in all. `kind` is "manifests" or "blobs". A manifest request that gets no
  * response fails at once, so that other nodes can be asked for the image. A blob request is
  * retried, because a registry that disappears in the middle of a pull may be restarting.
  */
-static int fetch_with_retry(struct call *c, const char *kind, const char *reference,
+static int fetch_with_retry(struct registry_call *c, const char *kind, const char *reference,
 			    const char *accept, struct sw_error *err)
 {
 	struct img_registry *r = c->registry;
@@ -506,13 +512,13 @@ static int fetch_with_retry(struct call *c, const char *kind, const char *refere
 				return rc;
 			retry |= sw_code_is_retryable(rc) && (streaming || c->status != 0);
 			/* Fall back to HTTP only if there was no response over HTTPS. */
-			if (i >= r->first_origin_url && c->status != 0)
+			if (i >= r->first_origin_index && c->status != 0)
 				break;
 		}
 		if (!retry)
 			return rc;
 		if (c->retry_after_s > RETRY_AFTER_MAX_S || attempt == ATTEMPTS_MAX ||
-		    (c->retry_after_s > RETRY_AFTER_SHORT_MAX_S && r->has_other_source))
+		    (c->retry_after_s > RETRY_AFTER_LIMITED_MAX_S && r->limit_waiting))
 			return c->retry_after_s > 0 ? prefix_retry_after(r, c->retry_after_s, err)
 						    : rc;
 		img_sleep(c->retry_after_s > 0 ? (uint64_t)c->retry_after_s * 1000
@@ -523,10 +529,10 @@ static int fetch_with_retry(struct call *c, const char *kind, const char *refere
 
 int img_registry_login(struct img_registry *r, struct sw_error *err)
 {
-	struct call c = {.registry = r, .body = SW_BUF_INIT(1 << 20)};
+	struct registry_call c = {.registry = r, .body = SW_BUF_INIT(1 << 20)};
 	int rc = SW_EUNAVAIL;
 
-	for (size_t i = r->first_origin_url; i < r->n_urls && c.status == 0; i++) {
+	for (size_t i = r->first_origin_index; i < r->n_urls && c.status == 0; i++) {
 		sw_autofree char *url = sw_asprintf("%s/v2/", r->urls[i]);
 
 		c.url = url;
@@ -536,9 +542,9 @@ int img_registry_login(struct img_registry *r, struct sw_error *err)
 	return rc;
 }
 
-void img_registry_set_has_other_source(struct img_registry *r)
+void img_registry_limit_waiting(struct img_registry *r)
 {
-	r->has_other_source = true;
+	r->limit_waiting = true;
 }
 
 int64_t img_registry_retry_after_s(const struct img_registry *r)
@@ -549,9 +555,9 @@ int64_t img_registry_retry_after_s(const struct img_registry *r)
 }
 
 int img_registry_get_manifest(struct img_registry *r, const char *reference, char **ret,
-			      size_t *ret_len, char **ret_type, struct sw_error *err)
+			      size_t *ret_len, char **ret_media_type, struct sw_error *err)
 {
-	struct call c = {.registry = r, .body = SW_BUF_INIT(IMG_DOC_MAX_BYTES)};
+	struct registry_call c = {.registry = r, .body = SW_BUF_INIT(IMG_DOC_MAX_BYTES)};
 	char hex[SW_SHA256_HEX_SIZE];
 	const char *expected_hex = sw_skip_prefix(reference, "sha256:");
 	int rc = fetch_with_retry(&c, "manifests", reference, ACCEPT_MANIFESTS, err);
@@ -560,11 +566,11 @@ int img_registry_get_manifest(struct img_registry *r, const char *reference, cha
 	    !sw_streq(sw_sha256_hex(sw_buf_str(&c.body), c.body.len, hex), expected_hex))
 		rc = sw_fail(err, SW_ECORRUPT,
 			     "registry %s: manifest %s does not match its digest: got sha256:%s",
-			     r->urls[r->current_url], reference, hex);
+			     r->urls[r->url_index], reference, hex);
 	if (rc == 0) {
 		*ret_len = c.body.len;
 		*ret = c.body.data != NULL ? sw_buf_take(&c.body) : sw_strdup("");
-		*ret_type = take_ptr(&c.response_type);
+		*ret_media_type = take_ptr(&c.response_content_type);
 	}
 	img_registry_call_fini(&c);
 	return rc;
@@ -576,7 +582,8 @@ int img_registry_get_manifest(struct img_registry *r, const char *reference, cha
  */
 int img_registry_resolve(struct img_registry *r, const char *tag, char **ret, struct sw_error *err)
 {
-	struct call c = {.registry = r, .method = "HEAD", .body = SW_BUF_INIT(IMG_DOC_MAX_BYTES)};
+	struct registry_call c = {
+		.registry = r, .method = "HEAD", .body = SW_BUF_INIT(IMG_DOC_MAX_BYTES)};
 	sw_autofree char *doc = NULL, *type = NULL;
 	char hex[SW_SHA256_HEX_SIZE];
 	size_t n;
@@ -593,18 +600,17 @@ int img_registry_resolve(struct img_registry *r, const char *tag, char **ret, st
 int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t offset, int64_t size,
 			  img_sink sink, void *ctx, struct sw_error *err)
 {
-	struct call c = {.registry = r,
-			 .sink = sink,
-			 .ctx = ctx,
-			 .received = offset,
-			 .size = size,
-			 .body = SW_BUF_INIT(1 << 20)};
+	struct registry_call c = {.registry = r,
+				  .sink = sink,
+				  .ctx = ctx,
+				  .received = offset,
+				  .size = size,
+				  .body = SW_BUF_INIT(1 << 20)};
 	int rc = fetch_with_retry(&c, "blobs", digest, NULL, err);
 
 	if (rc == 0 && size >= 0 && c.received != size)
 		rc = sw_fail(err, SW_ECORRUPT, "registry %s: blob %s has %lld bytes, expected %lld",
-			     r->urls[r->current_url], digest, (long long)c.received,
-			     (long long)size);
+			     r->urls[r->url_index], digest, (long long)c.received, (long long)size);
 	img_registry_call_fini(&c);
 	return rc;
 }

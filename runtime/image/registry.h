@@ -1,6 +1,6 @@
 /**
- * A libcurl client for Distribution v2 and OCI registries. Its calls block. Each client serves one
- * repository, on one thread.
+ * A libcurl client for Distribution v2 and OCI registries. Its calls block. Each client accesses
+ * one repository, and is used by one thread.
  */
 #pragma once
 
@@ -46,10 +46,11 @@ int img_registry_login(struct img_registry *r, struct sw_error *err) SW_MUST_CHE
 
 /**
  * Gets a manifest or index by tag or digest. A document requested by digest is verified against
- * that digest. The caller frees the result.
+ * that digest. The caller frees *ret and *ret_media_type.
  */
 int img_registry_get_manifest(struct img_registry *r, const char *reference, char **ret,
-			      size_t *ret_len, char **ret_type, struct sw_error *err) SW_MUST_CHECK;
+			      size_t *ret_len, char **ret_media_type,
+			      struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns the digest that the tag currently points to. For a multi-platform image, this is the
  * digest of the index. The caller frees the result.
@@ -65,13 +66,11 @@ int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t of
 			  img_sink sink, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Declares that blobs are also available elsewhere. From then on, if the registry asks us to wait
- * for more than a few seconds, calls fail with SW_EUNAVAIL.
+ * Makes later calls fail with SW_EUNAVAIL if the registry asks us to wait for more than a few
+ * seconds. Use this when there is an alternative to the registry.
  */
-void img_registry_set_has_other_source(struct img_registry *r);
-/**
- * If the last call failed with a Retry-After delay, returns the seconds left to wait, otherwise 0.
- */
+void img_registry_limit_waiting(struct img_registry *r);
+/** Returns the seconds left to wait if the last call failed with a Retry-After delay, or else 0. */
 int64_t img_registry_retry_after_s(const struct img_registry *r);
 
 /* ---- pushing ---- */
@@ -89,8 +88,8 @@ bool img_registry_has_blob(struct img_registry *r, const char *digest);
  */
 bool img_registry_mount(struct img_registry *r, const char *digest);
 /**
- * Uploads the whole file `fd` in chunks. After an interruption, the upload resumes at the offset
- * that the registry reports.
+ * Uploads the contents of `fd` as a blob, in chunks. After an interruption, the upload resumes at
+ * the offset that the registry reports.
  */
 int img_registry_send_blob(struct img_registry *r, const char *digest, int fd, uint64_t size,
 			   struct sw_error *err) SW_MUST_CHECK;

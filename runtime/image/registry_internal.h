@@ -11,27 +11,31 @@ struct img_registry {
 	char *repository; /* such as "library/redis" */
 	char **urls;      /* base URLs, in the order in which they are tried */
 	size_t n_urls;
-	size_t current_url;      /* index of the URL used most recently */
-	size_t first_origin_url; /* index of the first non-mirror URL; mirrors get no credentials */
-	bool insecure;
-	char *domain; /* as written in image names */
+	size_t url_index; /* index of the URL used most recently */
+	/*
+	 * The URLs from this index on belong to the "origin", which is the registry itself. The
+	 * earlier ones are mirrors, which get no credentials.
+	 */
+	size_t first_origin_index;
+	bool insecure; /* skip TLS verification, and fall back to HTTP */
+	char *domain;  /* as written in image names */
 	char *const *cert_dirs;
 	struct img_certs certs; /* the certificates for `certs_host` */
 	char *certs_host;       /* NULL until certificates have been loaded */
 	char *auth;             /* base64 of "user:password", or NULL */
 	char *token;            /* bearer token for the URL used most recently */
 	const atomic_bool *cancel;
-	const struct curl *lib; /* NULL before the first request */
+	const struct curl *lib; /* libcurl's functions; NULL before the first request */
 	CURL *curl;             /* NULL before the first request */
 	struct sw_rand rand;
-	bool has_other_source; /* set by img_registry_set_has_other_source */
-	uint64_t retry_at_ms;  /* monotonic time at which Retry-After expires, or 0 */
-	bool push;             /* whether tokens must also allow pushing */
-	char *mount_from;      /* repository to mount blobs from, or NULL if there is none */
+	bool limit_waiting;   /* fail rather than wait out a long Retry-After delay */
+	uint64_t retry_at_ms; /* monotonic time at which Retry-After expires, or 0 */
+	bool push_enabled;    /* whether tokens must also allow pushing */
+	char *mount_from;     /* repository to mount blobs from, or NULL if there is none */
 };
 
 /** An HTTP request and its response. */
-struct call {
+struct registry_call {
 	struct img_registry *registry;
 	const char *url;
 	const char *method; /* NULL means GET */
@@ -45,22 +49,22 @@ struct call {
 	void *ctx;
 	struct sw_buf body; /* the response body, unless it went to `sink` */
 	/* the response's Content-Type, WWW-Authenticate and Docker-Content-Digest headers */
-	char *response_type, *challenge, *digest;
+	char *response_content_type, *challenge, *digest;
 	int64_t retry_after_s; /* the response's Retry-After delay, or 0 */
 	int64_t received;      /* bytes of the blob received so far */
 	int64_t size;          /* expected size of the blob; 0 or -1 if not known */
 	long status;           /* the HTTP status, or 0 if there was no response */
-	int sink_rc;
+	int sink_rc;           /* the result of the last call to `sink` */
 	struct sw_error sink_err;
-	bool resumed; /* a Range was requested */
-	int64_t skip; /* bytes to skip if the server ignored the Range */
+	bool resumed;       /* the request has a Range header */
+	int64_t skip_bytes; /* how much to discard if the server ignored the Range */
 };
 
 /**
- * Sends the request to c->url, authenticating if the server demands it. `url_index` says which base
- * URL in `urls` is being used. `accept` is a whole Accept header, or NULL. The download starts at
- * `offset`. Returns 0 for a 2xx status.
+ * Sends the request to c->url, authenticating if the server demands it. `url_index` is the index of
+ * the request's base URL in c->registry->urls. `accept` is a whole Accept header, or NULL. The
+ * download starts at `offset`. Returns 0 for a 2xx status.
  */
-int img_registry_request(struct call *c, size_t url_index, const char *accept, int64_t offset,
-			 struct sw_error *err) SW_MUST_CHECK;
-void img_registry_call_fini(struct call *c);
+int img_registry_request(struct registry_call *c, size_t url_index, const char *accept,
+			 int64_t offset, struct sw_error *err) SW_MUST_CHECK;
+void img_registry_call_fini(struct registry_call *c);

@@ -1,8 +1,8 @@
 /*
  * Uploads blobs and manifests to a registry. A blob is sent in chunks, unless the registry can link
- * ("mount") it from another repository. Only the registry itself is contacted, never a mirror.
- * Requests that fail temporarily are retried as retry.h describes; the retry limits start afresh
- * for each call and for each chunk of a blob.
+ * ("mount") it from another repository. Only the registry itself (the "origin") is contacted, never
+ * a mirror. A request that fails temporarily is retried a limited number of times (see retry.h).
+ * The limits are reset for each call and for each chunk of a blob.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -14,11 +14,11 @@
 #include <errno.h>
 #include <stdio.h>
 
-enum { CHUNK_BYTES = 8 << 20, BODY_MAX = 1 << 20 };
+enum { CHUNK_BYTES = 8 << 20, RESPONSE_MAX_BYTES = 1 << 20 };
 
 void img_registry_enable_push(struct img_registry *r, const char *mount_from)
 {
-	r->push = true;
+	r->push_enabled = true;
 	free(r->mount_from);
 	r->mount_from = sw_strdup(mount_from);
 	free(take_ptr(&r->token));
@@ -28,15 +28,15 @@ void img_registry_enable_push(struct img_registry *r, const char *mount_from)
  * Tries HTTPS, then HTTP if that is allowed. `path` is a whole URL, an absolute path, or a path
  * relative to /v2/REPOSITORY/.
  */
-static int call_once(struct call *c, const char *path, struct sw_error *err)
+static int call_once(struct registry_call *c, const char *path, struct sw_error *err)
 {
 	struct img_registry *r = c->registry;
 	int rc = SW_EUNAVAIL;
-	size_t first_url =
-		r->current_url >= r->first_origin_url ? r->current_url : r->first_origin_url;
+	size_t first_index =
+		r->url_index >= r->first_origin_index ? r->url_index : r->first_origin_index;
 
 	c->retry_after_s = 0;
-	for (size_t i = first_url; i < r->n_urls; i++) {
+	for (size_t i = first_index; i < r->n_urls; i++) {
 		sw_autofree char *url = strstr(path, "://") != NULL ? sw_strdup(path)
 					: *path == '/' ? sw_asprintf("%s%s", r->urls[i], path)
 						       : sw_asprintf("%s/v2/%s/%s", r->urls[i],
@@ -55,7 +55,7 @@ static int call_once(struct call *c, const char *path, struct sw_error *err)
  * Handles the error `rc` of the call `c`. If the call should be retried, sleeps until the retry is
  * due and returns 0; otherwise returns an error.
  */
-static int wait_for_retry(const struct call *c, struct img_retry *retry, int rc,
+static int wait_for_retry(const struct registry_call *c, struct img_retry *retry, int rc,
 			  struct sw_error *err)
 {
 	int64_t delay_ms =
@@ -73,14 +73,14 @@ static int wait_for_retry(const struct call *c, struct img_retry *retry, int rc,
 	return 0;
 }
 
-/* Sets *ret_failures to the number of attempts that failed and were retried. */
-static int call_with_retry(struct call *c, const char *path, unsigned *ret_failures,
+/* Makes the call, and retries it after temporary failures. *ret_n_retries counts the retries. */
+static int call_with_retry(struct registry_call *c, const char *path, unsigned *ret_n_retries,
 			   struct sw_error *err)
 {
 	struct img_retry retry;
 
 	img_retry_begin(&retry, sw_mono_ms());
-	for (*ret_failures = 0;; ++*ret_failures) {
+	for (*ret_n_retries = 0;; ++*ret_n_retries) {
 		int rc = call_once(c, path, err);
 
 		if (rc == 0 || !img_retry_is_retryable(c->status, rc))
@@ -94,10 +94,11 @@ static int call_with_retry(struct call *c, const char *path, unsigned *ret_failu
 bool img_registry_has_blob(struct img_registry *r, const char *digest)
 {
 	sw_autofree char *path = sw_asprintf("blobs/%s", digest);
-	struct call c = {.registry = r, .method = "HEAD", .body = SW_BUF_INIT(BODY_MAX)};
+	struct registry_call c = {
+		.registry = r, .method = "HEAD", .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
 	struct sw_error ignored;
-	unsigned failures;
-	bool exists = call_with_retry(&c, path, &failures, &ignored) == 0;
+	unsigned n_retries;
+	bool exists = call_with_retry(&c, path, &n_retries, &ignored) == 0;
 
 	img_registry_call_fini(&c);
 	return exists;
@@ -107,11 +108,12 @@ bool img_registry_mount(struct img_registry *r, const char *digest)
 {
 	sw_autofree char *path = sw_asprintf("blobs/uploads/?mount=%s&from=%s", digest,
 					     r->mount_from != NULL ? r->mount_from : "");
-	struct call c = {.registry = r, .method = "POST", .body = SW_BUF_INIT(BODY_MAX)};
+	struct registry_call c = {
+		.registry = r, .method = "POST", .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
 	struct sw_error ignored;
-	unsigned failures;
+	unsigned n_retries;
 	bool mounted = r->mount_from != NULL &&
-		       call_with_retry(&c, path, &failures, &ignored) == 0 && c.status == 201;
+		       call_with_retry(&c, path, &n_retries, &ignored) == 0 && c.status == 201;
 
 	img_registry_call_fini(&c);
 	return mounted;
@@ -121,7 +123,7 @@ bool img_registry_mount(struct img_registry *r, const char *digest)
  * Returns the offset at which to continue an upload (1024 for "Range: 0-1023"), or -1 if the
  * response has no Range header.
  */
-static int64_t next_offset(const struct call *c)
+static int64_t next_offset(const struct registry_call *c)
 {
 	const char *dash = c->accepted_range != NULL ? strchr(c->accepted_range, '-') : NULL;
 	int64_t last_byte;
@@ -158,12 +160,12 @@ struct upload {
 	struct img_retry retry;
 };
 
-/* Asks the registry how much of the upload has arrived, and moves u->offset there. */
+/* Asks the registry how much of the upload has arrived, and updates u->offset. */
 static int query_upload_offset(struct upload *u, struct sw_error *err)
 {
-	struct call c = {.registry = u->registry, .body = SW_BUF_INIT(BODY_MAX)};
-	unsigned failures;
-	int rc = call_with_retry(&c, u->location, &failures, err);
+	struct registry_call c = {.registry = u->registry, .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
+	unsigned n_retries;
+	int rc = call_with_retry(&c, u->location, &n_retries, err);
 	int64_t offset = rc == 0 ? next_offset(&c) : -1;
 
 	if (rc == 0 && offset >= 0 && (uint64_t)offset <= u->size)
@@ -176,17 +178,17 @@ static int query_upload_offset(struct upload *u, struct sw_error *err)
 	return rc;
 }
 
-/* Sends one chunk. After a temporary failure, waits and asks how much has arrived. */
+/* Sends one chunk. After a temporary failure, waits, and then asks the registry where to resume. */
 static int send_chunk(struct upload *u, struct sw_error *err)
 {
 	size_t n = u->size - u->offset < CHUNK_BYTES ? (size_t)(u->size - u->offset) : CHUNK_BYTES;
 	char range[64];
-	struct call c = {.registry = u->registry,
-			 .method = "PATCH",
-			 .data = u->chunk,
-			 .data_len = n,
-			 .range = range,
-			 .body = SW_BUF_INIT(BODY_MAX)};
+	struct registry_call c = {.registry = u->registry,
+				  .method = "PATCH",
+				  .data = u->chunk,
+				  .data_len = n,
+				  .range = range,
+				  .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
 	int rc = read_chunk(u->fd, u->chunk, n, u->offset, err);
 
 	snprintf(range, sizeof range, "%llu-%llu", (unsigned long long)u->offset,
@@ -213,12 +215,13 @@ static int finish_upload(struct upload *u, const char *digest, struct sw_error *
 {
 	sw_autofree char *url = sw_asprintf("%s%cdigest=%s", u->location,
 					    strchr(u->location, '?') != NULL ? '&' : '?', digest);
-	struct call c = {.registry = u->registry, .method = "PUT", .body = SW_BUF_INIT(BODY_MAX)};
-	unsigned failures;
-	int rc = call_with_retry(&c, url, &failures, err);
+	struct registry_call c = {
+		.registry = u->registry, .method = "PUT", .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
+	unsigned n_retries;
+	int rc = call_with_retry(&c, url, &n_retries, err);
 
 	/* The upload may have completed even though the response was lost. */
-	if (rc < 0 && rc != SW_ECANCELED && failures > 0 &&
+	if (rc < 0 && rc != SW_ECANCELED && n_retries > 0 &&
 	    img_registry_has_blob(u->registry, digest))
 		rc = 0;
 	img_registry_call_fini(&c);
@@ -228,14 +231,14 @@ static int finish_upload(struct upload *u, const char *digest, struct sw_error *
 int img_registry_send_blob(struct img_registry *r, const char *digest, int fd, uint64_t size,
 			   struct sw_error *err)
 {
-	struct call c = {.registry = r, .method = "POST", .body = SW_BUF_INIT(BODY_MAX)};
+	struct registry_call c = {
+		.registry = r, .method = "POST", .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
 	struct upload u = {.registry = r, .fd = fd, .size = size};
-	unsigned failures;
-	int rc = call_with_retry(&c, "blobs/uploads/", &failures, err);
+	unsigned n_retries;
+	int rc = call_with_retry(&c, "blobs/uploads/", &n_retries, err);
 
 	if (rc == 0 && c.location == NULL)
-		rc = sw_fail(err, SW_EIO, "registry %s sent no upload URL",
-			     r->urls[r->current_url]);
+		rc = sw_fail(err, SW_EIO, "registry %s sent no upload URL", r->urls[r->url_index]);
 	u.location = take_ptr(&c.location);
 	img_registry_call_fini(&c);
 	u.chunk = sw_alloc(CHUNK_BYTES);
@@ -254,14 +257,14 @@ int img_registry_send_manifest(struct img_registry *r, const char *reference,
 			       struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("manifests/%s", reference);
-	struct call c = {.registry = r,
-			 .method = "PUT",
-			 .data = p,
-			 .data_len = n,
-			 .content_type = media_type,
-			 .body = SW_BUF_INIT(BODY_MAX)};
-	unsigned failures;
-	int rc = call_with_retry(&c, path, &failures, err);
+	struct registry_call c = {.registry = r,
+				  .method = "PUT",
+				  .data = p,
+				  .data_len = n,
+				  .content_type = media_type,
+				  .body = SW_BUF_INIT(RESPONSE_MAX_BYTES)};
+	unsigned n_retries;
+	int rc = call_with_retry(&c, path, &n_retries, err);
 
 	img_registry_call_fini(&c);
 	return rc;

@@ -1,3 +1,4 @@
+/* Reserves disk space for the image store by keeping a placeholder file in the store's folder. */
 #include "runtime/image/reserve.h"
 
 #include "base/mem.h"
@@ -9,25 +10,25 @@
 
 #define RESERVE_BYTES ((off_t)4 << 20)
 
-static char *reserve_path(const char *dir)
+static char *reserve_path(const char *store_dir)
 {
-	return sw_asprintf("%s/reserve", dir);
+	return sw_asprintf("%s/reserve", store_dir);
 }
 
-void img_reserve_release(const char *dir)
+void img_reserve_release(const char *store_dir)
 {
-	sw_autofree char *path = reserve_path(dir);
+	sw_autofree char *path = reserve_path(store_dir);
 
 	(void)!unlink(path);
 }
 
-void img_reserve_acquire(const char *dir)
+void img_reserve_acquire(const char *store_dir)
 {
-	sw_autofree char *path = reserve_path(dir);
+	sw_autofree char *path = reserve_path(store_dir);
 	sw_autoclose int fd = -1;
 	struct statvfs s;
 
-	if (access(path, F_OK) == 0 || statvfs(dir, &s) != 0 ||
+	if (access(path, F_OK) == 0 || statvfs(store_dir, &s) != 0 ||
 	    (uint64_t)s.f_bavail * s.f_frsize < 4 * (uint64_t)RESERVE_BYTES)
 		return;
 	fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);

@@ -1,10 +1,10 @@
 /**
- * Keeps some space on the store's disk in reserve, so that the image database can still be opened,
- * and images removed, when the disk is full.
+ * Reserves some disk space for the image store. When the disk is full, releasing this space makes
+ * it possible to open the image database and to remove images.
  */
 #pragma once
 
 /** Releases the space. Call this before opening the database or removing images. */
-void img_reserve_release(const char *dir);
+void img_reserve_release(const char *store_dir);
 /** Reserves the space again, unless the disk is nearly full. */
-void img_reserve_acquire(const char *dir);
+void img_reserve_acquire(const char *store_dir);

@@ -1,7 +1,8 @@
 /**
  * Decides how long to keep retrying when a registry refuses a request or a node is unreachable. A
- * Retry-After delay is honored if it ends before the deadline, and reported as an error if not.
- * Without Retry-After, there are a few attempts with exponential backoff. Only img_sleep blocks.
+ * Retry-After delay is honored if it ends within IMG_RETRY_TIMEOUT_MS of the last progress; a
+ * longer delay ends the retries. Without Retry-After, the request is retried a few times with
+ * exponential backoff. Only img_sleep blocks.
  */
 #pragma once
 
@@ -11,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { IMG_RETRY_TIMEOUT_MS = 120000, IMG_RETRY_ATTEMPTS = 5 };
+enum { IMG_RETRY_TIMEOUT_MS = 120000, IMG_RETRY_ATTEMPTS_MAX = 5 };
 
 struct img_retry { /* initialized by img_retry_begin */
 	struct sw_backoff backoff;
@@ -32,8 +33,8 @@ void img_retry_begin(struct img_retry *r, uint64_t now_ms);
 int64_t img_retry_next_delay(struct img_retry *r, uint64_t now_ms, int64_t retry_after_s,
 			     struct sw_rand *rand);
 /**
- * Whether another attempt can help. `status` is the HTTP status, or 0 if there was no response, in
- * which case the error `code` decides.
+ * Whether another attempt can help. `status` is the HTTP status, or 0 if there was no response; in
+ * that case the answer depends on the error code `code`.
  */
 bool img_retry_is_retryable(long status, int code);
 /** Sleeps for `ms`, or until *cancel is set. `cancel` may be NULL. */

@@ -122,7 +122,7 @@ FAKE_RETURNING(sw_strdup("this host"), char *managerd_address(const struct ident
 FAKE_RETURNING(NULL, char *net_gate_interface_name(const char *prefix))
 FAKE_RETURNING("no runtime", const char *oci_problem(const struct oci *options))
 FAKE_RETURNING("crun 1", const char *oci_version(const struct oci *options))
-FAKE_RETURNING((const void *)p, const struct img_peers *peers_source(const struct peers *p))
+FAKE_RETURNING((const void *)p, const struct img_peer_ops *peers_source(const struct peers *p))
 FAKE_RETURNING(m->index > 0, bool server_set_roster(struct server *s, const Pb__Roster *m))
 FAKE_RETURNING(SW_EDENIED,
 	       int server_verify_manager(const struct server *s, const struct rpc_peer *p,
@@ -397,7 +397,8 @@ static void do_print_settings(char *args)
 		     server.calls->state_dir, server.calls->hostname);
 	script_print("images: %s %s %s %s %s", images->state_dir, images->run_dir, images->runtime,
 		     images->shim, *images->registries->cert_dirs);
-	SW_ASSERT(puller.peers != NULL && sw_streq(images->cgroup_parent, runtime.cgroup_parent));
+	SW_ASSERT(puller.peer_ops != NULL &&
+		  sw_streq(images->cgroup_parent, runtime.cgroup_parent));
 	for (size_t k = 0; k < puller.registries.n_hosts; k++) {
 		const struct img_registry_host *h = &puller.registries.hosts[k];
 

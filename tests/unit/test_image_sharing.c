@@ -211,7 +211,7 @@ static int pull_on_data(void *ctx, const void *p, size_t n, struct sw_error *err
 
 static void pull_work(struct sw_job *j)
 {
-	const struct img_peers *source = peers_source(peers);
+	const struct img_peer_ops *source = peers_source(peers);
 	sw_autofree char *config = NULL, *manifest = NULL;
 	struct img_location location = {0};
 	size_t config_n = 0, manifest_n = 0;
@@ -220,9 +220,9 @@ static void pull_work(struct sw_job *j)
 
 	(void)j;
 	if (sw_streq(pull.operation, "find")) {
-		location.local = true; /* every field must be overwritten */
+		location.is_local = true; /* every field must be overwritten */
 		rc = source->find(source->ctx, "app", &pull.cancel, &location, &err);
-		script_print("id=%s local=%d n2=%d n3=%d", location.id ?: "", location.local,
+		script_print("id=%s local=%d n2=%d n3=%d", location.id ?: "", location.is_local,
 			     sw_strv_has(location.peers, "n2"), sw_strv_has(location.peers, "n3"));
 	} else if (sw_streq(pull.operation, "documents")) {
 		rc = source->get_documents(source->ctx, "n2", "i", &pull.cancel, &config, &config_n,

@@ -481,7 +481,7 @@ static void puller_on_closed(void *ctx)
 /* Pulls all the named images concurrently. */
 static void do_pull(char *args)
 {
-	static const struct img_peers peers = {locate_image, send_documents, send_layer};
+	static const struct img_peer_ops peers = {locate_image, send_documents, send_layer};
 	const struct img_puller_options options = {registries, *nodes.image != 0 ? &peers : NULL};
 	struct img_puller *puller = img_puller_new(uv_default_loop(), store, &options);
 	struct pull_result results[8] = {0};

@@ -101,7 +101,7 @@ static void identical_files_give_identical_archives(void **state)
 	assert_string_equal(packed1.diff_id, packed2.diff_id);
 	assert_int_equal(tar1.len, tar2.len);
 	assert_memory_equal(tar1.data, tar2.data, tar1.len);
-	assert_int_equal(packed1.entries, 9);
+	assert_int_equal(packed1.n_entries, 9);
 	assert_int_equal(stat(dir1, &st), 0);
 	assert_int_equal(st.st_mtime, 1000);
 	/*
@@ -176,7 +176,7 @@ static void only_portable_attributes_are_packed_in_order_and_only_once(void **st
 	assert_int_equal(setxattr(dir, "trusted.overlay.impure", "y", 1, 0), 0);
 	assert_int_equal(setxattr(sub, "trusted.overlay.opaque", "x", 1, 0), 0);
 	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &tar, &packed, NULL), 0);
-	assert_int_equal(packed.entries, 3); /* only the value "y" makes a folder opaque */
+	assert_int_equal(packed.n_entries, 3); /* only the value "y" makes a folder opaque */
 	assert_int_equal(getxattr(dir, "trusted.overlay.impure", NULL, 0), -1);
 	for (size_t i = 0; i < tar.len; i++) /* replaces NULs, so that strstr sees everything */
 		tar.data[i] = tar.data[i] ?: ' ';
@@ -225,7 +225,7 @@ static void the_depth_limit_does_not_count_sibling_folders(void **state)
 		assert_int_equal(sw_mkdir_p(sub, 0755, NULL), 0);
 	}
 	assert_int_equal(img_pack(dir, 0, NULL, NULL, NULL, &packed, NULL), 0);
-	assert_int_equal(packed.entries, 1001);
+	assert_int_equal(packed.n_entries, 1001);
 }
 
 /*
@@ -579,7 +579,7 @@ static long time_packing_links(int n)
 	getrusage(RUSAGE_SELF, &before);
 	assert_int_equal(img_pack(dir, 0, NULL, NULL, NULL, &packed, &err), 0);
 	getrusage(RUSAGE_SELF, &after);
-	assert_int_equal(packed.entries, 2 * n);
+	assert_int_equal(packed.n_entries, 2 * n);
 	return (after.ru_utime.tv_sec - before.ru_utime.tv_sec) * 1000 +
 	       (after.ru_utime.tv_usec - before.ru_utime.tv_usec) / 1000;
 }

@@ -141,7 +141,7 @@ static const struct rpc_method peer_methods[] = {
 /* ---- the thread that pulls ---- */
 
 struct pull {
-	const struct img_peers *source;
+	const struct img_peer_ops *source;
 	atomic_bool cancel, finished;
 	struct img_location found, missing; /* the results for a known and an unknown image */
 	size_t bytes;
@@ -168,7 +168,7 @@ static int stalling_sink(void *ctx, const void *p, size_t n, struct sw_error *er
 static void *run_pull(void *arg)
 {
 	struct pull *pull = arg;
-	const struct img_peers *source = pull->source;
+	const struct img_peer_ops *source = pull->source;
 	struct sw_error err;
 
 	pull->rc = source->find(source->ctx, "docker.io/library/app:1", &pull->cancel, &pull->found,
@@ -218,7 +218,7 @@ static void a_layer_larger_than_the_queue_arrives_intact(void **state)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	pthread_join(thread, NULL);
 	assert_int_equal(pull.rc, 0);
-	assert_true(pull.found.local);
+	assert_true(pull.found.is_local);
 	assert_string_equal(pull.found.id, "sha256:1");
 	assert_null(pull.missing.id);
 	assert_int_equal(pull.bytes, (size_t)N_PIECES * PIECE_SIZE);
@@ -370,7 +370,7 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 			       fixture.image_id);
 	assert_non_null(strstr(sw_buf_str(&fixture.report_log), expected));
 
-	options.peers = peers_source(peers_new(&target_env));
+	options.peer_ops = peers_source(peers_new(&target_env));
 	puller = img_puller_new(&w->loop, target_env.store, &options);
 	assert_int_equal(img_pull(puller, "app:1", NULL, pull_on_done, w, &err), 0);
 	run_until(w, &w->client_calls_ended, 1);

@@ -120,7 +120,7 @@ static int fake_find(void *ctx, const char *name, const atomic_bool *cancel,
 	char hex[SW_SHA256_HEX_SIZE];
 
 	(void)ctx, (void)name, (void)cancel, (void)err;
-	*ret = (struct img_location){.local = !fixture.from_registry};
+	*ret = (struct img_location){.is_local = !fixture.from_registry};
 	ret->id = sw_asprintf("sha256:%s",
 			      sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
 	for (size_t i = 0; i < fixture.n_nodes; i++) {
@@ -258,9 +258,9 @@ static void pull_on_done(struct img_pull *p, const char *id, const struct sw_err
 /* Runs a pull. If a node stalls, the puller is closed, as when an agent is stopped. */
 static struct sw_error run_pull(void)
 {
-	const struct img_peers peers = {fake_find, fake_get_documents, fake_get_layer,
-					peers_on_corrupt_layer, NULL};
-	const struct img_puller_options options = {.peers = &peers};
+	const struct img_peer_ops peers = {fake_find, fake_get_documents, fake_get_layer,
+					   peers_on_corrupt_layer, NULL};
+	const struct img_puller_options options = {.peer_ops = &peers};
 	struct pull_state ps = {0};
 	struct sw_error err;
 
@@ -348,15 +348,15 @@ static int find_until_cancelled(void *ctx, const char *name, const atomic_bool *
 static void four_pulls_run_concurrently_and_closing_cancels_the_queued_ones(void **state)
 {
 	atomic_uint started = 0;
-	const struct img_peers peers = {.find = find_until_cancelled, .ctx = &started};
+	const struct img_peer_ops peers = {.find = find_until_cancelled, .ctx = &started};
 	struct img_puller *puller;
 	unsigned cancelled = 0;
 	uv_loop_t loop;
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
-	puller =
-		img_puller_new(&loop, fixture.store, &(struct img_puller_options){.peers = &peers});
+	puller = img_puller_new(&loop, fixture.store,
+				&(struct img_puller_options){.peer_ops = &peers});
 	for (int i = 0; i < 6; i++) {
 		sw_autofree char *name = sw_asprintf(IMAGE_NAME "%d", i);
 

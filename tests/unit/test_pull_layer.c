@@ -210,7 +210,7 @@ static void only_the_missing_bytes_are_requested(void **state)
 /* Pulls the layer from nodes "a" and "b", which follow `script`, and then from `registry`. */
 static int pull_from_nodes(const char *script, struct img_registry *registry)
 {
-	static const struct img_peers peers = {
+	static const struct img_peer_ops peers = {
 		.find = fake_find, .get_layer = fake_get_layer, .on_corrupt = peers_on_corrupt};
 	struct img_desc layer = {.digest = fixture.packed.diff_id,
 				 .size = (int64_t)fixture.layer.len};
@@ -221,7 +221,7 @@ static int pull_from_nodes(const char *script, struct img_registry *registry)
 				.lock = PTHREAD_MUTEX_INITIALIZER};
 	struct sw_error err;
 
-	fixture.puller.options.peers = &peers;
+	fixture.puller.options.peer_ops = &peers;
 	fixture.script = script;
 	fixture.peer_log[0] = 0;
 	return img_pull_layer(&pull, registry, 0, &err);

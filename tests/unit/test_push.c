@@ -353,7 +353,7 @@ static void attempts_are_limited_if_there_is_no_retry_after_header(void **state)
 	(void)state;
 	sw_rand_init(&rand, 1);
 	img_retry_begin(&retry, 0);
-	for (int k = 1; k < IMG_RETRY_ATTEMPTS; k++) {
+	for (int k = 1; k < IMG_RETRY_ATTEMPTS_MAX; k++) {
 		int64_t delay_ms = img_retry_next_delay(&retry, 0, 0, &rand);
 
 		assert_true(delay_ms > previous_ms);

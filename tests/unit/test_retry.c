@@ -30,7 +30,7 @@ static void delays_grow_and_attempts_are_limited(void **state)
 	(void)state;
 	sw_rand_init(&rand, 1);
 	img_retry_begin(&retry, NOW_MS);
-	for (int i = 1; i < IMG_RETRY_ATTEMPTS; i++) {
+	for (int i = 1; i < IMG_RETRY_ATTEMPTS_MAX; i++) {
 		int64_t delay_ms = img_retry_next_delay(&retry, NOW_MS, 0, &rand);
 
 		assert_true(delay_ms > previous_ms);
@@ -46,7 +46,7 @@ static void the_retry_after_header_is_respected(void **state)
 
 	(void)state;
 	img_retry_begin(&retry, NOW_MS);
-	for (int i = 0; i < 2 * IMG_RETRY_ATTEMPTS; i++)
+	for (int i = 0; i < 2 * IMG_RETRY_ATTEMPTS_MAX; i++)
 		assert_int_equal(img_retry_next_delay(&retry, NOW_MS, 5, NULL), 5000);
 	assert_int_equal(
 		img_retry_next_delay(&retry, NOW_MS, IMG_RETRY_TIMEOUT_MS / 1000 + 1, NULL), -1);
