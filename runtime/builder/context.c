@@ -90,7 +90,7 @@ void bld_context_free(struct bld_context *c)
 		free(c->entries[i].target);
 	}
 	if (c->tree != NULL)
-		img_store_drop_tmp(c->tree);
+		img_store_remove_tmp_dir(c->tree);
 	atomic_fetch_sub(&total_entries, c->n);
 	atomic_fetch_sub(&total_path_bytes, c->path_bytes);
 	free(c->tree);
@@ -547,13 +547,13 @@ int bld_context_ensure_tree(struct bld_context *c, struct img_store *store, cons
 
 	pthread_mutex_lock(&c->lock);
 	if (c->tree == NULL) {
-		rc = img_store_create_tmp(store, &tmp, err);
+		rc = img_store_create_tmp_dir(store, &tmp, err);
 		if (rc == 0)
 			rc = make_tree(c, tmp, err);
 		if (rc == 0)
 			c->tree = take_ptr(&tmp);
 		else if (tmp != NULL)
-			img_store_drop_tmp(tmp);
+			img_store_remove_tmp_dir(tmp);
 	}
 	*ret = c->tree;
 	pthread_mutex_unlock(&c->lock);

@@ -139,12 +139,12 @@ static int open_root(struct img_store *store, const char *mounts_dir, const char
 	int rc = 0;
 
 	if (writable) {
-		rc = img_store_create_tmp(store, &r.upper, err);
+		rc = img_store_create_tmp_dir(store, &r.upper, err);
 		if (rc == 0)
-			rc = img_store_create_tmp(store, &r.work, err);
+			rc = img_store_create_tmp_dir(store, &r.work, err);
 	}
 	if (rc == 0 && *lower_dirs == 0) {
-		rc = img_store_create_tmp(store, &r.empty_lower, err);
+		rc = img_store_create_tmp_dir(store, &r.empty_lower, err);
 		lower_dirs = r.empty_lower;
 	}
 	/*
@@ -206,11 +206,11 @@ void bld_root_close(struct bld_root *r, char **ret_upper)
 	if (r->upper != NULL && ret_upper != NULL)
 		*ret_upper = take_ptr(&r->upper);
 	if (r->upper != NULL)
-		img_store_drop_tmp(r->upper);
+		img_store_remove_tmp_dir(r->upper);
 	if (r->work != NULL)
-		img_store_drop_tmp(r->work);
+		img_store_remove_tmp_dir(r->work);
 	if (r->empty_lower != NULL)
-		img_store_drop_tmp(r->empty_lower);
+		img_store_remove_tmp_dir(r->empty_lower);
 	free(r->path);
 	free(r->mount_point);
 	free(r->upper);

@@ -142,7 +142,7 @@ static int store_layer(struct step *s, char *upper_dir, char **ret_diff_id)
 			  s->err);
 
 	if (rc < 0 || packed.n_entries == 0) {
-		img_store_drop_tmp(upper_dir);
+		img_store_remove_tmp_dir(upper_dir);
 		return rc;
 	}
 	img_store_hold_layer(s->build->host->store, packed.diff_id);
@@ -206,7 +206,7 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 		return sw_fail(s->err, SW_ETOOBIG, "the instruction is too large");
 	sw_sha256_hex(s->key_input.data, s->key_input.len, key);
 	if (!s->build->options->no_cache &&
-	    img_store_step_find(store, key, &diff_id, &ignored) == 0) {
+	    img_store_find_step(store, key, &diff_id, &ignored) == 0) {
 		step_begin(s, BLD_EV_CACHED);
 		if (diff_id != NULL) /* a layer from the cache is already held */
 			record_held_layer(s->build, diff_id);
@@ -220,7 +220,7 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 			       : build_layer(s, from_scratch, make_changes, arg, &diff_id);
 	release_step_slot(s->build);
 	if (rc == 0)
-		rc = img_store_step_add(store, key, diff_id, s->err);
+		rc = img_store_add_step(store, key, diff_id, s->err);
 	if (rc < 0) {
 		build_emit_event(s->build, BLD_EV_FAILED, s->number, NULL, s->err->msg,
 				 sw_mono_ms() - start_ms);

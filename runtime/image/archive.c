@@ -90,7 +90,7 @@ static int load_layer(const struct loader *l, const char *path, const char *dige
 		return 0;
 	rc = open_member(l, path, &fd, err);
 	if (rc == 0)
-		rc = img_store_create_tmp(l->store, &tmp_dir, err);
+		rc = img_store_create_tmp_dir(l->store, &tmp_dir, err);
 	if (rc < 0)
 		return rc;
 	rc = img_unpack_fd(fd, tmp_dir, TAR_LAYER, NULL, &unpacked, err);
@@ -100,7 +100,7 @@ static int load_layer(const struct loader *l, const char *path, const char *dige
 		rc = sw_fail(err, SW_ECORRUPT, "unpacks to %s, but the image expects %s",
 			     unpacked.diff_id, diff_id);
 	if (rc < 0) {
-		img_store_drop_tmp(tmp_dir);
+		img_store_remove_tmp_dir(tmp_dir);
 		return sw_wrap(err, "layer %s", path);
 	}
 	return img_store_add_layer(l->store, diff_id, tmp_dir, unpacked.size, err);
@@ -329,7 +329,7 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 	struct loader l = {.store = s, .dir_fd = -1};
 	struct img_unpack_result unpacked;
 	sw_autofree char *tmp_dir = NULL;
-	int rc = img_store_create_tmp(s, &tmp_dir, err);
+	int rc = img_store_create_tmp_dir(s, &tmp_dir, err);
 
 	if (rc < 0)
 		return rc;
@@ -349,7 +349,7 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 				"plain file system, use \"image import\"");
 		sw_close_p(&l.dir_fd);
 	}
-	img_store_drop_tmp(tmp_dir);
+	img_store_remove_tmp_dir(tmp_dir);
 	if (rc < 0) {
 		sw_strv_free(l.image_ids);
 		return sw_wrap(err, "image load");
@@ -382,12 +382,12 @@ int img_import(struct img_store *s, int fd, const char *name, char **ret_id, str
 	if (name != NULL && full_name == NULL)
 		return sw_fail(err, SW_EINVAL, "image import: \"%s\" is not a valid image name",
 			       name);
-	rc = img_store_create_tmp(s, &tmp_dir, err);
+	rc = img_store_create_tmp_dir(s, &tmp_dir, err);
 	if (rc < 0)
 		return rc;
 	rc = img_unpack_fd(fd, tmp_dir, TAR_LAYER, NULL, &unpacked, err);
 	if (rc < 0) {
-		img_store_drop_tmp(tmp_dir);
+		img_store_remove_tmp_dir(tmp_dir);
 		return sw_wrap(err, "image import");
 	}
 	config = build_import_config(unpacked.diff_id);

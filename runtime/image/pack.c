@@ -170,7 +170,7 @@ static int pack_content(struct pack *pack, int dir_fd, const char *name, uint64_
 		if (n <= 0)
 			return sw_fail(pack->err, SW_EIO, "%s shrank while it was being read",
 				       sw_buf_str(&pack->path));
-		rc = img_tar_data(&pack->tar, pack->read_buf, (size_t)n, pack->err);
+		rc = img_tar_write_data(&pack->tar, pack->read_buf, (size_t)n, pack->err);
 		if (rc < 0)
 			return rc;
 		size -= (uint64_t)n;

@@ -72,7 +72,7 @@ static int unpack_and_store(struct img_pull *pull, const char *diff_id, const ch
 	struct img_unpack_result unpacked;
 	struct img_unpack *u;
 	sw_autofree char *tmp_dir = NULL;
-	int rc = img_store_create_tmp(pull->puller->store, &tmp_dir, err);
+	int rc = img_store_create_tmp_dir(pull->puller->store, &tmp_dir, err);
 
 	if (rc < 0)
 		return rc;
@@ -90,7 +90,7 @@ static int unpack_and_store(struct img_pull *pull, const char *diff_id, const ch
 		rc = sw_fail(err, SW_ECORRUPT, "unpacks to %s, but the image expects %s",
 			     unpacked.diff_id, diff_id);
 	if (rc < 0) {
-		img_store_drop_tmp(tmp_dir);
+		img_store_remove_tmp_dir(tmp_dir);
 		return sw_wrap(err, "layer %.19s", digest != NULL ? digest : diff_id);
 	}
 	return img_store_add_layer(pull->puller->store, diff_id, tmp_dir, unpacked.size, err);

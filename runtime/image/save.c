@@ -1,3 +1,4 @@
+/* Exports images as tar archives: in the format of `docker save`, or as one root file system. */
 #include "runtime/image/save.h"
 
 #include "base/buf.h"
@@ -16,15 +17,15 @@
 #include <sys/mount.h>
 #include <sys/stat.h>
 
-enum { MOUNT_OPTIONS_MAX = 4000 };
+enum { MOUNT_OPTIONS_MAX_BYTES = 4000 };
 enum { TYPE_FILE = '0' }; /* tar's entry type for a regular file */
 
 struct save {
 	struct img_store *store;
 	struct img_tar tar;
-	struct sw_strmap blobs; /* digests of the blobs that are already in the archive */
-	json_t *index_entries;  /* for the OCI layout's index.json */
-	json_t *docker_entries; /* for Docker's manifest.json */
+	struct sw_strmap written_blobs; /* digests of the blobs that are already in the archive */
+	json_t *index_entries;          /* for the OCI layout's index.json */
+	json_t *docker_entries;         /* for Docker's manifest.json */
 	struct sw_error *err;
 };
 
@@ -33,7 +34,7 @@ static int put_file(struct save *save, const char *path, const void *p, size_t n
 	const struct img_tar_entry e = {.path = path, .type = TYPE_FILE, .mode = 0644, .size = n};
 	int rc = img_tar_begin_entry(&save->tar, &e, save->err);
 
-	return rc == 0 && n > 0 ? img_tar_data(&save->tar, p, n, save->err) : rc;
+	return rc == 0 && n > 0 ? img_tar_write_data(&save->tar, p, n, save->err) : rc;
 }
 
 static char *blob_path(const char *digest)
@@ -45,15 +46,15 @@ static int put_blob(struct save *save, const char *digest, const void *p, size_t
 {
 	sw_autofree char *path = blob_path(digest);
 
-	if (sw_strmap_has(&save->blobs, digest))
+	if (sw_strmap_has(&save->written_blobs, digest))
 		return 0;
-	sw_strmap_set(&save->blobs, digest, save);
+	sw_strmap_set(&save->written_blobs, digest, save);
 	return put_file(save, path, p, n);
 }
 
 static int tar_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
-	return img_tar_data(ctx, p, n, err);
+	return img_tar_write_data(ctx, p, n, err);
 }
 
 static int put_layer(struct save *save, const char *diff_id, uint64_t *ret_size)
@@ -63,9 +64,9 @@ static int put_layer(struct save *save, const char *diff_id, uint64_t *ret_size)
 	int rc = img_store_layer_info(save->store, diff_id, NULL, &e.size, save->err);
 
 	*ret_size = e.size;
-	if (rc < 0 || sw_strmap_has(&save->blobs, diff_id))
+	if (rc < 0 || sw_strmap_has(&save->written_blobs, diff_id))
 		return rc;
-	sw_strmap_set(&save->blobs, diff_id, save);
+	sw_strmap_set(&save->written_blobs, diff_id, save);
 	rc = img_tar_begin_entry(&save->tar, &e, save->err);
 	if (rc == 0)
 		rc = img_store_export_layer(save->store, diff_id, tar_sink, &save->tar, save->err);
@@ -128,36 +129,36 @@ static void add_docker_entry(struct save *save, const struct img_image *image, j
 	json_t *tags = json_array();
 
 	for (char **name = image->names; name != NULL && *name != NULL; name++) {
-		struct img_ref r = {0};
+		struct img_ref parsed = {0};
 		struct sw_error ignored;
 
-		if (img_ref_parse(*name, &r, &ignored) == 0 && r.digest == NULL) {
-			sw_autofree char *familiar = img_ref_familiar(&r);
+		if (img_ref_parse(*name, &parsed, &ignored) == 0 && parsed.digest == NULL) {
+			sw_autofree char *familiar = img_ref_familiar(&parsed);
 
 			json_array_append_new(tags, json_string(familiar));
 		}
-		img_ref_fini(&r);
+		img_ref_fini(&parsed);
 	}
 	json_array_append_new(save->docker_entries,
 			      json_pack("{s:s, s:o, s:O}", "Config", config_path, "RepoTags", tags,
 					"Layers", layer_paths));
 }
 
-/* As in Docker, only the requested name is saved. An ID selects all of the image's names. */
+/* As in Docker, only the requested name is saved. If `ref` is an ID, all the names are saved. */
 static void keep_requested_name(struct img_image *image, const char *ref)
 {
-	struct img_ref r = {0};
+	struct img_ref parsed = {0};
 	struct sw_error ignored;
 
-	if (img_ref_parse_pull(ref, &r, &ignored) == 0) {
-		sw_autofree char *full = img_ref_full(&r);
+	if (img_ref_parse_pull(ref, &parsed, &ignored) == 0) {
+		sw_autofree char *full_name = img_ref_full(&parsed);
 
-		if (sw_strv_has(image->names, full)) {
+		if (sw_strv_has(image->names, full_name)) {
 			sw_strv_free(image->names);
-			image->names = sw_strv_add(NULL, full);
+			image->names = sw_strv_add(NULL, full_name);
 		}
 	}
-	img_ref_fini(&r);
+	img_ref_fini(&parsed);
 }
 
 static int save_image(struct save *save, const char *ref)
@@ -235,14 +236,14 @@ int img_save(struct img_store *s, char *const *refs, bool oci_only, img_sink sin
 	json_decref(index);
 	json_decref(save.index_entries);
 	json_decref(save.docker_entries);
-	sw_strmap_fini(&save.blobs, NULL);
+	sw_strmap_fini(&save.written_blobs, NULL);
 	return rc;
 }
 
 int img_save_rootfs(struct img_store *s, const char *id, img_sink sink, void *ctx,
 		    struct sw_error *err)
 {
-	struct sw_buf options = SW_BUF_INIT(MOUNT_OPTIONS_MAX);
+	struct sw_buf options = SW_BUF_INIT(MOUNT_OPTIONS_MAX_BYTES);
 	struct img_pack_result ignored;
 	struct img_image *image = NULL;
 	sw_autofree char *mount_point = NULL;
@@ -255,7 +256,7 @@ int img_save_rootfs(struct img_store *s, const char *id, img_sink sink, void *ct
 	if (n_layers == 1) {
 		rc = img_pack(image->layer_dirs[0], IMG_KEEP_TIMES, NULL, sink, ctx, &ignored, err);
 	} else {
-		rc = img_store_create_tmp(s, &mount_point, err);
+		rc = img_store_create_tmp_dir(s, &mount_point, err);
 		sw_buf_adds(&options, "lowerdir=");
 		for (size_t k = n_layers; k-- > 0;)
 			sw_buf_addf(&options, "%s%s", image->layer_dirs[k], k > 0 ? ":" : "");
@@ -269,7 +270,7 @@ int img_save_rootfs(struct img_store *s, const char *id, img_sink sink, void *ct
 			rc = img_pack(mount_point, IMG_KEEP_TIMES, NULL, sink, ctx, &ignored, err);
 		if (mount_point != NULL) {
 			umount2(mount_point, MNT_DETACH);
-			img_store_drop_tmp(mount_point);
+			img_store_remove_tmp_dir(mount_point);
 		}
 	}
 	sw_buf_fini(&options);

@@ -1,3 +1,7 @@
+/*
+ * Writes split files, and rebuilds tar archives from them. A split file holds everything in an
+ * archive except the contents of its regular files. split.h describes the format.
+ */
 #include "runtime/image/split.h"
 
 #include "base/buf.h"
@@ -14,13 +18,13 @@
 
 enum {
 	BLOCK_BYTES = 512,
-	META_MAX = 1 << 20, /* maximum size of a pax header or a long name */
-	RECORD_MAX = 256 << 10,
+	METADATA_MAX_BYTES = 1 << 20, /* maximum size of a pax header or a long name */
+	RECORD_MAX_BYTES = 256 << 10,
 	PATH_MAX_LEN = 4096,
 	COMPRESSION_LEVEL = 3,
 };
 
-/* ---- a set of hashed file names, for detecting duplicates ---- */
+/* ---- a set of hashed paths, for detecting duplicates ---- */
 
 struct hash_set { /* open addressing; 0 marks an empty slot */
 	uint64_t *hashes;
@@ -74,7 +78,7 @@ enum {
 enum state {
 	HEADER,
 	RAW_PAYLOAD,  /* the payload of an entry other than a regular file */
-	META,         /* the payload of a pax header or a GNU long name */
+	METADATA,     /* the payload of a pax header or a GNU long name */
 	FILE_PAYLOAD, /* a regular file's content, which the split file omits */
 	PADDING,
 	DISCARD, /* bytes to ignore, because the archive can't be rebuilt */
@@ -87,17 +91,17 @@ struct img_split {
 	struct sw_buf raw; /* archive bytes collected for the next 'R' record (split.h) */
 	enum state state;
 	unsigned char header[BLOCK_BYTES];
-	size_t header_len;    /* bytes of `header` received so far */
-	uint64_t remaining;   /* bytes left in the current payload or padding */
-	uint64_t padding;     /* bytes of padding after the current payload */
-	char meta_kind;       /* the tar type of the META payload, such as 'x' or 'L' */
-	struct sw_buf meta;   /* the bytes of that payload received so far */
-	char *next_path;      /* the next entry's path from a META payload, or NULL */
-	int64_t next_size;    /* the next entry's size from a pax header, or -1 */
-	bool sparse;          /* the next entry is a sparse file, which is not supported */
-	bool unreproducible;  /* the archive can't be rebuilt */
-	int write_errno;      /* errno of a failed write */
-	struct hash_set seen; /* the files' names, to detect duplicates */
+	size_t header_len;          /* bytes of `header` received so far */
+	uint64_t remaining;         /* bytes left in the current payload or padding */
+	uint64_t padding;           /* bytes of padding after the current payload */
+	char metadata_type;         /* the tar type of the METADATA payload, such as 'x' or 'L' */
+	struct sw_buf metadata;     /* the bytes of that payload received so far */
+	char *next_path;            /* the next entry's path from a METADATA payload, or NULL */
+	int64_t next_size;          /* the next entry's size from a pax header, or -1 */
+	bool sparse;                /* the next entry is a sparse file, which is not supported */
+	bool cannot_rebuild;        /* the archive uses an unsupported feature, or is invalid */
+	int write_errno;            /* errno of a failed write */
+	struct hash_set seen_paths; /* for detecting duplicates */
 };
 
 static void write_compressed(struct img_split *s, const void *p, size_t n, ZSTD_EndDirective mode)
@@ -128,11 +132,11 @@ static size_t encode_varint(uint64_t v, unsigned char *out)
 	return n;
 }
 
-static void put_record_header(struct img_split *s, char kind, uint64_t size)
+static void put_record_header(struct img_split *s, char type, uint64_t size)
 {
-	unsigned char head[12] = {(unsigned char)kind};
+	unsigned char header[12] = {(unsigned char)type};
 
-	write_compressed(s, head, 1 + encode_varint(size, head + 1), ZSTD_e_continue);
+	write_compressed(s, header, 1 + encode_varint(size, header + 1), ZSTD_e_continue);
 }
 
 static void flush_raw(struct img_split *s)
@@ -149,12 +153,13 @@ static void put_raw(struct img_split *s, const void *p, size_t n)
 	const char *cursor = p;
 
 	while (n > 0) {
-		size_t chunk = RECORD_MAX - s->raw.len < n ? RECORD_MAX - s->raw.len : n;
+		size_t chunk =
+			RECORD_MAX_BYTES - s->raw.len < n ? RECORD_MAX_BYTES - s->raw.len : n;
 
 		sw_buf_add(&s->raw, cursor, chunk);
 		cursor += chunk;
 		n -= chunk;
-		if (s->raw.len == RECORD_MAX)
+		if (s->raw.len == RECORD_MAX_BYTES)
 			flush_raw(s);
 	}
 }
@@ -175,7 +180,7 @@ static void put_file_record(struct img_split *s, uint64_t size, const char *path
  * Parses a number, which is in octal, or in base 256 if the top bit of the first byte is set.
  * Returns -1 if it is invalid.
  */
-static int64_t tar_number(const unsigned char *p, size_t n)
+static int64_t parse_tar_number(const unsigned char *p, size_t n)
 {
 	int64_t v = 0;
 
@@ -213,42 +218,42 @@ static char *header_path(const unsigned char *h)
 /* Parses "LEN key=value\n" records. */
 static void parse_pax(struct img_split *s)
 {
-	const char *p = sw_buf_str(&s->meta), *end = p + s->meta.len;
+	const char *p = sw_buf_str(&s->metadata), *end = p + s->metadata.len;
 
 	while (p < end) {
-		char *after;
-		unsigned long len = strtoul(p, &after, 10);
-		const char *value;
+		char *len_end;
+		unsigned long len = strtoul(p, &len_end, 10);
+		const char *field;
 
-		if (len == 0 || len > (size_t)(end - p) || *after != ' ')
+		if (len == 0 || len > (size_t)(end - p) || *len_end != ' ')
 			return;
-		value = after + 1;
-		if (sw_skip_prefix(value, "path=") != NULL) {
-			value += strlen("path=");
+		field = len_end + 1;
+		if (sw_skip_prefix(field, "path=") != NULL) {
+			field += strlen("path=");
 			free(s->next_path);
-			s->next_path = sw_strndup(value, (size_t)(p + len - 1 - value));
-		} else if (sw_skip_prefix(value, "size=") != NULL) {
-			s->next_size = strtoll(value + strlen("size="), NULL, 10);
-		} else if (sw_skip_prefix(value, "GNU.sparse.") != NULL ||
-			   sw_skip_prefix(value, "SUN.holesdata") != NULL) {
+			s->next_path = sw_strndup(field, (size_t)(p + len - 1 - field));
+		} else if (sw_skip_prefix(field, "size=") != NULL) {
+			s->next_size = strtoll(field + strlen("size="), NULL, 10);
+		} else if (sw_skip_prefix(field, "GNU.sparse.") != NULL ||
+			   sw_skip_prefix(field, "SUN.holesdata") != NULL) {
 			s->sparse = true;
 		}
 		p += len;
 	}
 }
 
-static void end_meta(struct img_split *s)
+static void end_metadata(struct img_split *s)
 {
-	if (s->meta_kind == 'x') {
+	if (s->metadata_type == 'x') {
 		parse_pax(s);
-	} else if (s->meta_kind == 'L') {
+	} else if (s->metadata_type == 'L') {
 		free(s->next_path);
-		s->next_path = sw_strdup(sw_buf_str(&s->meta));
+		s->next_path = sw_strdup(sw_buf_str(&s->metadata));
 	}
-	if (s->meta.overflow)
-		s->unreproducible = true;
-	sw_buf_fini(&s->meta);
-	s->meta = (struct sw_buf)SW_BUF_INIT(META_MAX);
+	if (s->metadata.overflow)
+		s->cannot_rebuild = true;
+	sw_buf_fini(&s->metadata);
+	s->metadata = (struct sw_buf)SW_BUF_INIT(METADATA_MAX_BYTES);
 }
 
 static void begin_payload(struct img_split *s, enum state state, uint64_t size)
@@ -256,8 +261,8 @@ static void begin_payload(struct img_split *s, enum state state, uint64_t size)
 	s->remaining = size;
 	s->padding = (BLOCK_BYTES - size % BLOCK_BYTES) % BLOCK_BYTES;
 	s->state = size > 0 ? state : HEADER;
-	if (size == 0 && state == META)
-		end_meta(s);
+	if (size == 0 && state == METADATA)
+		end_metadata(s);
 }
 
 static void handle_file(struct img_split *s, int64_t size)
@@ -267,12 +272,12 @@ static void handle_file(struct img_split *s, int64_t size)
 	char normalized[PATH_MAX_LEN];
 
 	if (s->sparse || !tar_normalize_name(path, normalized) ||
-	    !hash_set_add_path(&s->seen, normalized))
-		s->unreproducible = true;
-	if (size > 0 && !s->unreproducible)
+	    !hash_set_add_path(&s->seen_paths, normalized))
+		s->cannot_rebuild = true;
+	if (size > 0 && !s->cannot_rebuild)
 		put_file_record(s, (uint64_t)size, normalized);
-	begin_payload(s, s->unreproducible ? DISCARD : FILE_PAYLOAD, (uint64_t)size);
-	if (s->unreproducible)
+	begin_payload(s, s->cannot_rebuild ? DISCARD : FILE_PAYLOAD, (uint64_t)size);
+	if (s->cannot_rebuild)
 		s->state = DISCARD;
 }
 
@@ -280,39 +285,39 @@ static void handle_header(struct img_split *s)
 {
 	static const unsigned char zero[BLOCK_BYTES];
 	const unsigned char *h = s->header;
-	int64_t size = tar_number(h + TAR_SIZE_OFFSET, TAR_SIZE_LEN);
-	char kind = (char)h[TAR_TYPE_OFFSET];
+	int64_t size = parse_tar_number(h + TAR_SIZE_OFFSET, TAR_SIZE_LEN);
+	char type = (char)h[TAR_TYPE_OFFSET];
 
 	put_raw(s, h, BLOCK_BYTES);
 	if (memcmp(h, zero, BLOCK_BYTES) == 0)
 		return;
 	if (size < 0) {
-		s->unreproducible = true;
+		s->cannot_rebuild = true;
 		return;
 	}
 	/* A pax header (x, g), or a GNU long name or link target (L, K). */
-	if (strchr("xgLK", kind) != NULL && kind != 0) {
-		s->meta_kind = kind;
-		begin_payload(s, META, (uint64_t)size);
+	if (strchr("xgLK", type) != NULL && type != 0) {
+		s->metadata_type = type;
+		begin_payload(s, METADATA, (uint64_t)size);
 		return;
 	}
 	if (s->next_size >= 0)
 		size = s->next_size;
 	s->next_size = -1;
-	if (kind == '0' || kind == 0 || kind == '7') { /* a regular file */
+	if (type == '0' || type == 0 || type == '7') { /* a regular file */
 		handle_file(s, size);
 	} else {
 		/*
 		 * In images, only regular files have a payload, so other entries with a nonzero
-		 * size are unsupported. The size of devices, folders and FIFOs (types 3 to 6) is
-		 * ignored.
+		 * size are unsupported. The exceptions are devices, folders and FIFOs (types 3 to
+		 * 6), whose size is ignored.
 		 */
-		if (size != 0 && strchr("23456", kind) == NULL)
-			s->unreproducible = true;
-		else if (kind == '1' || kind == '2')
-			s->unreproducible |= size > 0;
-		begin_payload(s, RAW_PAYLOAD, strchr("23456", kind) != NULL ? 0 : (uint64_t)size);
-		if (s->unreproducible)
+		if (size != 0 && strchr("23456", type) == NULL)
+			s->cannot_rebuild = true;
+		else if (type == '1' || type == '2')
+			s->cannot_rebuild |= size > 0;
+		begin_payload(s, RAW_PAYLOAD, strchr("23456", type) != NULL ? 0 : (uint64_t)size);
+		if (s->cannot_rebuild)
 			s->state = DISCARD;
 	}
 	free(take_ptr(&s->next_path));
@@ -321,8 +326,8 @@ static void handle_header(struct img_split *s)
 
 static void end_payload(struct img_split *s)
 {
-	if (s->state == META)
-		end_meta(s);
+	if (s->state == METADATA)
+		end_metadata(s);
 	if (s->state != PADDING && s->padding > 0) {
 		s->remaining = s->padding;
 		s->state = PADDING;
@@ -335,7 +340,7 @@ void img_split_add(struct img_split *s, const void *p, size_t n)
 {
 	const unsigned char *cursor = p;
 
-	while (n > 0 && s->state != DISCARD && !s->unreproducible) {
+	while (n > 0 && s->state != DISCARD && !s->cannot_rebuild) {
 		size_t chunk;
 
 		if (s->state == HEADER) {
@@ -350,8 +355,8 @@ void img_split_add(struct img_split *s, const void *p, size_t n)
 			chunk = s->remaining < n ? (size_t)s->remaining : n;
 			if (s->state != FILE_PAYLOAD)
 				put_raw(s, cursor, chunk);
-			if (s->state == META)
-				sw_buf_add(&s->meta, cursor, chunk);
+			if (s->state == METADATA)
+				sw_buf_add(&s->metadata, cursor, chunk);
 			s->remaining -= chunk;
 			if (s->remaining == 0)
 				end_payload(s);
@@ -373,8 +378,8 @@ int img_split_new(const char *path, struct img_split **ret, struct sw_error *err
 	s->out = fdopen(fd, "w");
 	s->zstd = ZSTD_createCStream();
 	ZSTD_CCtx_setParameter(s->zstd, ZSTD_c_compressionLevel, COMPRESSION_LEVEL);
-	s->raw = (struct sw_buf)SW_BUF_INIT(RECORD_MAX);
-	s->meta = (struct sw_buf)SW_BUF_INIT(META_MAX);
+	s->raw = (struct sw_buf)SW_BUF_INIT(RECORD_MAX_BYTES);
+	s->metadata = (struct sw_buf)SW_BUF_INIT(METADATA_MAX_BYTES);
 	s->next_size = -1;
 	*ret = s;
 	return 0;
@@ -386,9 +391,9 @@ static void split_free(struct img_split *s)
 		fclose(s->out);
 	ZSTD_freeCStream(s->zstd);
 	sw_buf_fini(&s->raw);
-	sw_buf_fini(&s->meta);
+	sw_buf_fini(&s->metadata);
 	free(s->next_path);
-	free(s->seen.hashes);
+	free(s->seen_paths.hashes);
 	free(s->path);
 	free(s);
 }
@@ -399,7 +404,7 @@ int img_split_end(struct img_split *s, struct sw_error *err)
 
 	if (s->header_len > 0) /* the last block was cut short */
 		put_raw(s, s->header, s->header_len);
-	if (s->unreproducible)
+	if (s->cannot_rebuild)
 		put_record_header(s, 'X', 0);
 	else
 		flush_raw(s);
@@ -428,22 +433,22 @@ struct rebuild {
 	int dir_fd; /* the layer's folder */
 	FILE *in;
 	ZSTD_DStream *zstd;
-	unsigned char compressed[64 << 10], plain[128 << 10];
+	unsigned char compressed[64 << 10], decompressed[128 << 10];
 	ZSTD_inBuffer zstd_in;
-	size_t len, position; /* bytes in `plain`, and the offset of the next one to read */
+	size_t decompressed_len, read_offset; /* both refer to `decompressed` */
 	img_sink sink;
 	void *ctx;
 	struct sw_error *err;
 };
 
 /*
- * Decompresses more of the split file if `plain` is used up. Returns 1 if there are bytes to read,
+ * Decompresses more of the split file if `decompressed` is used up. Returns 1 if there are bytes to read,
  * 0 at the end of the file, or an error.
  */
 static int refill(struct rebuild *r)
 {
-	while (r->position == r->len) {
-		ZSTD_outBuffer out = {r->plain, sizeof r->plain, 0};
+	while (r->read_offset == r->decompressed_len) {
+		ZSTD_outBuffer out = {r->decompressed, sizeof r->decompressed, 0};
 		size_t rc;
 
 		if (r->zstd_in.pos == r->zstd_in.size) {
@@ -457,8 +462,8 @@ static int refill(struct rebuild *r)
 		if (ZSTD_isError(rc))
 			return sw_fail(r->err, SW_ECORRUPT, "split file is damaged: %s",
 				       ZSTD_getErrorName(rc));
-		r->len = out.pos;
-		r->position = 0;
+		r->decompressed_len = out.pos;
+		r->read_offset = 0;
 	}
 	return 1;
 }
@@ -477,8 +482,8 @@ static int read_varint(struct rebuild *r, uint64_t *ret)
 
 		if (rc <= 0)
 			return rc < 0 ? rc : fail_truncated(r);
-		v |= (uint64_t)(r->plain[r->position] & 0x7f) << shift;
-		if ((r->plain[r->position++] & 0x80) == 0) {
+		v |= (uint64_t)(r->decompressed[r->read_offset] & 0x7f) << shift;
+		if ((r->decompressed[r->read_offset++] & 0x80) == 0) {
 			*ret = v;
 			return 0;
 		}
@@ -490,14 +495,16 @@ static int copy_raw_record(struct rebuild *r, uint64_t n)
 {
 	while (n > 0) {
 		int rc = refill(r);
-		size_t chunk = r->len - r->position < n ? r->len - r->position : (size_t)n;
+		size_t chunk = r->decompressed_len - r->read_offset < n
+				       ? r->decompressed_len - r->read_offset
+				       : (size_t)n;
 
 		if (rc <= 0)
 			return rc < 0 ? rc : fail_truncated(r);
-		rc = r->sink(r->ctx, r->plain + r->position, chunk, r->err);
+		rc = r->sink(r->ctx, r->decompressed + r->read_offset, chunk, r->err);
 		if (rc < 0)
 			return rc;
-		r->position += chunk;
+		r->read_offset += chunk;
 		n -= chunk;
 	}
 	return 0;
@@ -515,7 +522,7 @@ static int read_path(struct rebuild *r, char path[PATH_MAX_LEN])
 		if (rc == 0)
 			rc = fail_truncated(r);
 		if (rc > 0) {
-			path[i] = (char)r->plain[r->position++];
+			path[i] = (char)r->decompressed[r->read_offset++];
 			rc = 0;
 		}
 	}
@@ -560,15 +567,15 @@ static int copy_records(struct rebuild *r)
 	int rc;
 
 	while ((rc = refill(r)) > 0) {
-		char kind = (char)r->plain[r->position++];
+		char type = (char)r->decompressed[r->read_offset++];
 		uint64_t n;
 
 		rc = read_varint(r, &n);
-		if (rc == 0 && kind == 'R')
+		if (rc == 0 && type == 'R')
 			rc = copy_raw_record(r, n);
-		else if (rc == 0 && kind == 'F')
+		else if (rc == 0 && type == 'F')
 			rc = copy_file_record(r, n);
-		else if (rc == 0 && kind == 'X')
+		else if (rc == 0 && type == 'X')
 			rc = sw_fail(r->err, SW_EUNSUPP,
 				     "the layer's archive can't be rebuilt, because it contains "
 				     "duplicate names or sparse files");

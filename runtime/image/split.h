@@ -1,12 +1,13 @@
 /**
- * A split file holds everything in a layer's tar archive that the unpacked files lack: the headers,
- * the padding and the order of the entries. With this file and the folder, the archive can be
- * rebuilt byte for byte. A layer is thus stored only once, yet can still be sent as an archive.
+ * A split file holds the parts of a layer's tar archive that are lost in unpacking: the headers,
+ * the padding and the order of the entries. The archive can be rebuilt byte for byte from the
+ * split file and the unpacked files. A layer is thus stored only once, yet can still be sent as an
+ * archive.
  *
- * The file is one zstd stream of records, each with a type letter, a varint size and a payload:
- *	R  raw bytes of the archive; the size says how many
- *	F  a path (varint length, then bytes): insert the content of this file, which has that size
- *	X  no payload; marks an archive that can't be rebuilt (duplicate names, sparse files)
+ * The file is one zstd stream of records, each with a type letter, a varint `size` and a payload: R
+ * raw bytes of the archive; the size says how many F a path (varint length, then bytes): insert the
+ * content of this file, which has that size X no payload; marks an archive that can't be rebuilt
+ * (duplicate names, sparse files)
  */
 #pragma once
 
@@ -21,8 +22,8 @@ struct img_split;
 /** Starts writing a split file at `path`, which must not exist. */
 int img_split_new(const char *path, struct img_split **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Consumes the bytes of the (decompressed) tar as they arrive. Write errors are reported later, by
- * img_split_end.
+ * Consumes the bytes of the (decompressed) archive as they arrive. Write errors are reported later,
+ * by img_split_end.
  */
 void img_split_add(struct img_split *s, const void *p, size_t n);
 /** Frees `s`. If this returns 0, the file is complete; otherwise it has been removed. */

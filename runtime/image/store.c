@@ -1,3 +1,8 @@
+/*
+ * The node's image store. Layers are kept as folders, and everything else is in a database. A "pin"
+ * protects an image from removal, and a "hold" protects a single layer. A layer is identified by
+ * its diff ID, which is the digest of its uncompressed archive.
+ */
 #include "runtime/image/store.h"
 #include "runtime/image/reserve.h"
 
@@ -24,18 +29,20 @@
 #include <sys/stat.h>
 
 /*
- * In the store's folder, l/ holds the unpacked layers and s/ their split files (split.h).
+ * In the store's folder, l/ contains the unpacked layers. s/ contains their "split files", which
+ * allow the original archives to be rebuilt (see split.h).
  *
- * Layers are deleted without holding a lock, because deletion can take minutes, and tasks that
- * start meanwhile need the database.
+ * `lock` is not held while a layer's files are deleted. Deletion can take minutes, and would keep
+ * new tasks from reading the database.
  */
 struct img_store {
 	char *dir;
 	struct img_db *db;
-	pthread_mutex_t lock; /* protects the database and `damaged` */
+	pthread_mutex_t lock; /* protects the database and `damaged_layers` */
 	int lock_fd;          /* the lock file, which keeps other processes out */
-	atomic_uint_fast64_t changes;
-	struct sw_strmap damaged; /* diff IDs of layers whose content was found to be wrong */
+	atomic_uint_fast64_t change_count;
+	struct sw_strmap
+		damaged_layers; /* diff IDs of layers whose content was found to be wrong */
 	pthread_mutex_t use_counts_lock; /* protects `pins` and `holds`; never held during I/O */
 	struct sw_strmap pins, holds;    /* image ID or diff ID -> count, cast to a pointer */
 };
@@ -81,15 +88,15 @@ const char *img_store_dir(const struct img_store *s)
 /* Removes split files (split.h) whose layer no longer exists. */
 static int remove_orphaned_splits(const char *dir, struct sw_error *err)
 {
-	sw_autofree char *splits = sw_asprintf("%s/s", dir);
-	DIR *d = opendir(splits);
+	sw_autofree char *splits_dir = sw_asprintf("%s/s", dir);
+	DIR *d = opendir(splits_dir);
 
 	if (d == NULL)
-		return sw_fail_sys(err, errno, "open %s", splits);
+		return sw_fail_sys(err, errno, "open %s", splits_dir);
 	for (struct dirent *e; (e = readdir(d)) != NULL;) {
-		sw_autofree char *layer = sw_asprintf("%s/l/%s", dir, e->d_name);
+		sw_autofree char *layer_dir = sw_asprintf("%s/l/%s", dir, e->d_name);
 
-		if (*e->d_name != '.' && !sw_path_exists(layer))
+		if (*e->d_name != '.' && !sw_path_exists(layer_dir))
 			unlinkat(dirfd(d), e->d_name, 0);
 	}
 	closedir(d);
@@ -165,7 +172,7 @@ void img_store_close(struct img_store *s)
 		return;
 	img_db_close(s->db);
 	sw_close_p(&s->lock_fd);
-	sw_strmap_fini(&s->damaged, NULL);
+	sw_strmap_fini(&s->damaged_layers, NULL);
 	sw_strmap_fini(&s->pins, NULL);
 	sw_strmap_fini(&s->holds, NULL);
 	pthread_mutex_destroy(&s->use_counts_lock);
@@ -190,7 +197,8 @@ static int normalize_name(const char *name, char **ret, struct sw_error *err)
 }
 
 /*
- * Sets *ret_full_name to the full reference if `name` matched a stored name, and to NULL otherwise.
+ * Resolves a name, a digest or an ID prefix to an image ID. *ret_full_name is set to the full
+ * reference if `name` matched a stored name, and to NULL otherwise.
  */
 static int find_image_id(struct img_store *s, const char *name, char **ret_id, char **ret_full_name,
 			 struct sw_error *err)
@@ -258,7 +266,7 @@ static int list_locked(struct img_store *s, struct img_image ***ret, size_t *ret
 	char **ids = NULL;
 	struct img_image **images;
 	size_t n = 0;
-	int rc = img_db_image_ids(s->db, &ids, err);
+	int rc = img_db_list_image_ids(s->db, &ids, err);
 
 	if (rc < 0)
 		return rc;
@@ -300,7 +308,7 @@ int img_store_tag(struct img_store *s, const char *id, const char *name, struct 
 	lock_store(s);
 	rc = img_db_set_name(s->db, full_name, id, err);
 	unlock_store(s);
-	atomic_fetch_add(&s->changes, 1);
+	atomic_fetch_add(&s->change_count, 1);
 	return rc;
 }
 
@@ -316,7 +324,7 @@ static bool is_in_use(struct img_store *s, const struct sw_strmap *counts, const
 
 /*
  * The folder's ctime shows when the layer was added: renaming the folder into place sets the ctime,
- * and it does not change as long as the layer is unused.
+ * which then stays the same as long as the layer is unused.
  */
 static bool was_added_before(const char *path, int64_t before_ms)
 {
@@ -326,13 +334,13 @@ static bool was_added_before(const char *path, int64_t before_ms)
 }
 
 /*
- * Collects the diff IDs of layers that nothing uses. They are leftovers of interrupted pulls and
- * builds, and the next attempt can reuse them.
+ * Collects the diff IDs of layers that nothing uses. Such layers are left behind by interrupted
+ * pulls and builds, and the next pull or build can reuse them.
  */
 static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, struct sw_error *err)
 {
 	char **dir_names = NULL, **diff_ids = NULL;
-	int rc = img_db_unused_layers(s->db, &dir_names, &diff_ids, err);
+	int rc = img_db_list_unused_layers(s->db, &dir_names, &diff_ids, err);
 
 	for (char **diff_id = diff_ids; diff_id != NULL && *diff_id != NULL; diff_id++)
 		sw_strmap_set(ret, *diff_id, s);
@@ -343,15 +351,15 @@ static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, str
 
 /*
  * Removes layers that no image or build step uses, except those that are held, are listed in
- * `keep`, or were added after `before_ms`. Rows are deleted first, so a crash can leave only
- * orphaned folders, which img_db_remove_leftovers removes. This function just renames the folders
- * and adds them to *trash; empty_trash deletes them.
+ * `keep`, or were added after `before_ms`. Database rows are deleted first, so a crash can leave
+ * only orphaned folders, which img_db_remove_leftovers removes. This function just renames the
+ * folders and adds them to *trash; empty_trash deletes them.
  */
-static int drop_unused_layers(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
-			      char ***trash, struct sw_error *err)
+static int trash_unused_layers(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
+			       char ***trash, struct sw_error *err)
 {
 	char **dir_names = NULL, **diff_ids = NULL;
-	int rc = img_db_unused_layers(s->db, &dir_names, &diff_ids, err);
+	int rc = img_db_list_unused_layers(s->db, &dir_names, &diff_ids, err);
 
 	for (size_t i = 0; rc == 0 && dir_names != NULL && dir_names[i] != NULL; i++) {
 		sw_autofree char *path = NULL, *trash_path = NULL, *split_path = NULL;
@@ -397,22 +405,22 @@ static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
 
 /*
  * Removes the image, and those of its layers that nothing else uses. Layers that were already
- * unused belong to unfinished images, and are kept.
+ * unused are kept, because they come from unfinished pulls and builds.
  */
 static int remove_image(struct img_store *s, const char *id, char ***trash, struct sw_error *err)
 {
-	struct sw_strmap unfinished = {0};
+	struct sw_strmap already_unused = {0};
 	int rc;
 
 	if (is_in_use(s, &s->pins, id))
 		return sw_fail(err, SW_EPRECOND, "image %.19s is used by a container", id);
-	rc = collect_unused_layers(s, &unfinished, err);
+	rc = collect_unused_layers(s, &already_unused, err);
 	if (rc == 0)
 		rc = img_db_drop_image(s->db, id, err);
-	atomic_fetch_add(&s->changes, 1);
+	atomic_fetch_add(&s->change_count, 1);
 	if (rc == 0)
-		rc = drop_unused_layers(s, INT64_MAX, &unfinished, trash, err);
-	sw_strmap_fini(&unfinished, NULL);
+		rc = trash_unused_layers(s, INT64_MAX, &already_unused, trash, err);
+	sw_strmap_fini(&already_unused, NULL);
 	return rc;
 }
 
@@ -420,17 +428,17 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 {
 	sw_autofree char *id = NULL, *full_name = NULL;
 	char **trash = NULL;
-	size_t other_tags = 0;
+	size_t n_other_tags = 0;
 	int rc, trash_rc;
 
 	lock_store(s);
 	img_reserve_release(s->dir);
 	rc = find_image_id(s, name, &id, &full_name, err);
 	if (rc == 0 && full_name != NULL)
-		rc = img_db_count_other_tags(s->db, id, full_name, &other_tags, err);
-	if (rc == 0 && full_name != NULL && other_tags > 0) {
+		rc = img_db_count_other_tags(s->db, id, full_name, &n_other_tags, err);
+	if (rc == 0 && full_name != NULL && n_other_tags > 0) {
 		rc = img_db_drop_name(s->db, full_name, err);
-		atomic_fetch_add(&s->changes, 1);
+		atomic_fetch_add(&s->change_count, 1);
 	} else if (rc == 0) {
 		rc = remove_image(s, id, &trash, err);
 	}
@@ -445,7 +453,7 @@ static int prune_unfinished_locked(struct img_store *s, int64_t before_ms, char 
 	const struct sw_strmap none = {0};
 
 	img_parts_prune(s->dir, before_ms);
-	return drop_unused_layers(s, before_ms, &none, trash, err);
+	return trash_unused_layers(s, before_ms, &none, trash, err);
 }
 
 int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_bytes,
@@ -453,24 +461,24 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 {
 	struct img_image **images = NULL;
 	char **trash = NULL;
-	size_t n = 0, removed = 0;
-	uint64_t bytes;
+	size_t n = 0, n_removed = 0;
+	uint64_t freed_bytes;
 	int rc, trash_rc;
 
 	lock_store(s);
 	img_reserve_release(s->dir);
-	bytes = img_db_layer_bytes(s->db);
+	freed_bytes = img_db_layer_bytes(s->db);
 	rc = list_locked(s, &images, &n, err);
 	for (size_t i = 0; rc == 0 && i < n; i++) {
 		if (is_in_use(s, &s->pins, images[i]->id) || (!all && images[i]->names != NULL))
 			continue;
 		rc = remove_image(s, images[i]->id, &trash, err);
-		removed += rc == 0;
+		n_removed += rc == 0;
 	}
 	if (rc == 0)
 		rc = prune_unfinished_locked(
 			s, all ? INT64_MAX : sw_wall_ms() - IMG_UNFINISHED_KEEP_MS, &trash, err);
-	bytes -= img_db_layer_bytes(s->db);
+	freed_bytes -= img_db_layer_bytes(s->db);
 	unlock_store(s);
 	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});
 	rc = rc != 0 ? rc : trash_rc;
@@ -478,8 +486,8 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 		img_image_free(images[i]);
 	free(images);
 	if (rc == 0) {
-		*ret_n = removed;
-		*ret_bytes = bytes;
+		*ret_n = n_removed;
+		*ret_bytes = freed_bytes;
 	}
 	return rc;
 }
@@ -524,7 +532,7 @@ void img_store_release_layer(struct img_store *s, const char *diff_id)
 	adjust_use_count(s, &s->holds, diff_id, -1);
 }
 
-int img_store_create_tmp(struct img_store *s, char **ret_dir, struct sw_error *err)
+int img_store_create_tmp_dir(struct img_store *s, char **ret_dir, struct sw_error *err)
 {
 	uint64_t suffix;
 	sw_autofree char *dir = NULL;
@@ -537,13 +545,13 @@ int img_store_create_tmp(struct img_store *s, char **ret_dir, struct sw_error *e
 	return 0;
 }
 
-void img_store_drop_tmp(const char *dir)
+void img_store_remove_tmp_dir(const char *dir)
 {
-	sw_autofree char *split = sw_asprintf("%s.split", dir);
+	sw_autofree char *split_path = sw_asprintf("%s.split", dir);
 	struct sw_error ignored; /* any leftovers are removed when the store is next opened */
 
 	(void)!sw_remove_tree(dir, &ignored);
-	unlink(split);
+	unlink(split_path);
 }
 
 bool img_store_has_layer(struct img_store *s, const char *diff_id)
@@ -551,50 +559,50 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
 	bool found;
 
 	lock_store(s);
-	found = img_db_has_layer(s->db, diff_id) && !sw_strmap_has(&s->damaged, diff_id);
+	found = img_db_has_layer(s->db, diff_id) && !sw_strmap_has(&s->damaged_layers, diff_id);
 	unlock_store(s);
 	return found;
 }
 
 /*
  * Replaces a damaged layer, keeping its folder name and database row. Running containers continue
- * to use the old folder. The folders are exchanged atomically. Split files of the same archive are
- * equivalent, so either split file works with either folder.
+ * to use the old folder. The folders are exchanged atomically. The split file can be replaced
+ * separately, because the old and new ones describe the same archive.
  */
-static int replace_layer(struct img_store *s, const char *diff_id, const char *tmp,
+static int replace_layer(struct img_store *s, const char *diff_id, const char *tmp_dir,
 			 struct sw_error *err)
 {
-	sw_autofree char *dir_name = NULL, *dir = NULL, *split = NULL, *new_split = NULL;
+	sw_autofree char *dir_name = NULL, *dir = NULL, *split_path = NULL, *new_split_path = NULL;
 	uint64_t size;
 	int rc = img_db_layer_info(s->db, diff_id, &dir_name, &size, err);
 
 	if (rc < 0)
 		return rc;
 	dir = sw_asprintf("%s/l/%s", s->dir, dir_name);
-	split = sw_asprintf("%s/s/%s", s->dir, dir_name);
-	new_split = sw_asprintf("%s.split", tmp);
-	if (renameat2(AT_FDCWD, tmp, AT_FDCWD, dir, RENAME_EXCHANGE) < 0 ||
-	    rename(new_split, split) < 0)
+	split_path = sw_asprintf("%s/s/%s", s->dir, dir_name);
+	new_split_path = sw_asprintf("%s.split", tmp_dir);
+	if (renameat2(AT_FDCWD, tmp_dir, AT_FDCWD, dir, RENAME_EXCHANGE) < 0 ||
+	    rename(new_split_path, split_path) < 0)
 		return sw_fail_sys(err, errno, "replace layer %.19s", diff_id);
-	sw_strmap_remove(&s->damaged, diff_id);
-	return SW_EEXIST; /* makes the caller delete `tmp`, which now holds the damaged layer */
+	sw_strmap_remove(&s->damaged_layers, diff_id);
+	return SW_EEXIST; /* makes the caller delete `tmp_dir`, which is now the damaged layer */
 }
 
-int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tmp, uint64_t size,
-			struct sw_error *err)
+int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tmp_dir,
+			uint64_t size, struct sw_error *err)
 {
 	int rc;
 
 	lock_store(s);
 	if (!img_db_has_layer(s->db, diff_id))
-		rc = img_db_add_layer(s->db, s->dir, diff_id, tmp, size, err);
-	else if (sw_strmap_has(&s->damaged, diff_id))
-		rc = replace_layer(s, diff_id, tmp, err);
+		rc = img_db_add_layer(s->db, s->dir, diff_id, tmp_dir, size, err);
+	else if (sw_strmap_has(&s->damaged_layers, diff_id))
+		rc = replace_layer(s, diff_id, tmp_dir, err);
 	else
 		rc = SW_EEXIST;
 	unlock_store(s);
 	if (rc < 0)
-		img_store_drop_tmp(tmp);
+		img_store_remove_tmp_dir(tmp_dir);
 	return rc == SW_EEXIST ? 0 : rc;
 }
 
@@ -633,7 +641,7 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 			   struct sw_error *err)
 {
 	struct layer_export e = {.hash = sw_sha256_new(), .sink = sink, .ctx = ctx};
-	sw_autofree char *dir_name = NULL, *dir = NULL, *split = NULL;
+	sw_autofree char *dir_name = NULL, *dir = NULL, *split_path = NULL;
 	uint8_t digest[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX_SIZE];
 	uint64_t size;
@@ -645,8 +653,8 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 	unlock_store(s);
 	if (rc == 0) {
 		dir = sw_asprintf("%s/l/%s", s->dir, dir_name);
-		split = sw_asprintf("%s/s/%s", s->dir, dir_name);
-		rc = img_split_rebuild(split, dir, export_sink, &e, err);
+		split_path = sw_asprintf("%s/s/%s", s->dir, dir_name);
+		rc = img_split_rebuild(split_path, dir, export_sink, &e, err);
 	}
 	img_store_release_layer(s, diff_id);
 	sw_sha256_end(e.hash, digest);
@@ -657,7 +665,7 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 			diff_id, hex);
 	if (rc == SW_ECORRUPT) { /* mark the layer, so that the next pull replaces it */
 		lock_store(s);
-		sw_strmap_set(&s->damaged, diff_id, s);
+		sw_strmap_set(&s->damaged_layers, diff_id, s);
 		unlock_store(s);
 	}
 	return rc;
@@ -681,7 +689,7 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_l
 			 ? sw_strdup("")
 			 : sw_asprintf("sha256:%s", sw_sha256_hex(manifest, manifest_len, hex));
 	lock_store(s);
-	last_synced_layer = img_db_last_layer(s->db);
+	last_synced_layer = img_db_last_layer_number(s->db);
 	unlock_store(s);
 	/* The files of the layers must be on disk before a row refers to them. */
 	fd = open(s->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -693,7 +701,7 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_l
 				      parsed.diff_ids, names, last_synced_layer, err);
 	unlock_store(s);
 	img_config_fini(&parsed);
-	atomic_fetch_add(&s->changes, 1);
+	atomic_fetch_add(&s->change_count, 1);
 	if (rc == 0 && ret_id != NULL)
 		*ret_id = take_ptr(&id);
 	return rc;
@@ -714,45 +722,45 @@ int img_store_get_documents(struct img_store *s, const char *id, char **ret_conf
 
 /* ---- build steps ---- */
 
-int img_store_step_find(struct img_store *s, const char *key, char **ret_diff_id,
+int img_store_find_step(struct img_store *s, const char *key, char **ret_diff_id,
 			struct sw_error *err)
 {
 	int rc;
 
 	lock_store(s);
-	rc = img_db_step_find(s->db, key, ret_diff_id, err);
+	rc = img_db_find_step(s->db, key, ret_diff_id, err);
 	if (rc == 0 && *ret_diff_id != NULL)
 		adjust_use_count(s, &s->holds, *ret_diff_id, 1);
 	unlock_store(s);
 	return rc;
 }
 
-int img_store_step_add(struct img_store *s, const char *key, const char *diff_id,
+int img_store_add_step(struct img_store *s, const char *key, const char *diff_id,
 		       struct sw_error *err)
 {
 	int rc;
 
 	lock_store(s);
-	rc = img_db_step_add(s->db, key, diff_id, err);
+	rc = img_db_add_step(s->db, key, diff_id, err);
 	unlock_store(s);
 	return rc;
 }
 
-int img_store_step_prune(struct img_store *s, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
-			 struct sw_error *err)
+int img_store_prune_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
+			  size_t *ret_n, struct sw_error *err)
 {
-	struct sw_strmap unfinished = {0};
+	struct sw_strmap already_unused = {0};
 	char **trash = NULL;
 	int rc, trash_rc;
 
 	lock_store(s);
 	img_reserve_release(s->dir);
-	rc = collect_unused_layers(s, &unfinished, err);
+	rc = collect_unused_layers(s, &already_unused, err);
 	if (rc == 0)
-		rc = img_db_step_prune(s->db, before_ms, keep_bytes, ret_n, err);
+		rc = img_db_prune_steps(s->db, before_ms, keep_bytes, ret_n, err);
 	if (rc == 0)
-		rc = drop_unused_layers(s, INT64_MAX, &unfinished, &trash, err);
-	sw_strmap_fini(&unfinished, NULL);
+		rc = trash_unused_layers(s, INT64_MAX, &already_unused, &trash, err);
+	sw_strmap_fini(&already_unused, NULL);
 	unlock_store(s);
 	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});
 	return rc != 0 ? rc : trash_rc;
@@ -765,11 +773,11 @@ int img_store_mark_local(struct img_store *s, const char *id, struct sw_error *e
 	lock_store(s);
 	rc = img_db_mark_local(s->db, id, err);
 	unlock_store(s);
-	atomic_fetch_add(&s->changes, 1);
+	atomic_fetch_add(&s->change_count, 1);
 	return rc;
 }
 
 uint64_t img_store_change_count(const struct img_store *s)
 {
-	return atomic_load(&s->changes);
+	return atomic_load(&s->change_count);
 }

@@ -1,14 +1,15 @@
 /**
  * Stores this node's images. Layers are unpacked into folders with short names; image names and
  * documents (configurations and manifests) are kept in SQLite. A pin protects an image from
- * removal, and a hold protects a single layer.
+ * removal, and a hold protects a single layer. A layer is identified by its diff ID, which is the
+ * digest of its uncompressed archive.
  *
- * Every function may be called from any thread. All of them block on the disk, except
+ * Every function may be called from any thread. All of them may block on disk I/O, except
  * img_store_change_count and the functions for pins and holds. After a crash, an image is either
  * complete or absent, because a layer's folder is renamed into place before its database row is
- * committed, and folders without a row are removed when the store is opened. The layers of an
- * unfinished image are kept for a day, so that the next pull or build can reuse them. Format:
- * docs/formats/image-store.md.
+ * committed, and folders without a row are removed when the store is opened. The layers from an
+ * unfinished pull or build are kept for a day, so that the next pull or build can reuse them. The
+ * format is described in docs/formats/image-store.md.
  */
 #pragma once
 
@@ -54,16 +55,16 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 int img_store_tag(struct img_store *s, const char *id, const char *name,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes a name from an image. The image is removed too if it has no other tag. Given an ID,
- * removes the image and all its names. Returns SW_EPRECOND if that would remove an image that a
- * container uses.
+ * Removes a name from an image. The image is removed too if it has no other tag. If `name` is an
+ * ID, removes the image and all its names. Returns SW_EPRECOND if the image would be removed but is
+ * pinned.
  */
 int img_store_remove(struct img_store *s, const char *name, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Removes the unused images that have no name. With `all`, removes every unused image. Returns the
  * number of removed images in *ret_n, and the size of the removed layers in *ret_bytes. Also
- * removes whatever interrupted pulls and builds left behind, if it is older than
- * IMG_UNFINISHED_KEEP_MS or `all` is set.
+ * removes the leftovers of interrupted pulls and builds: those older than IMG_UNFINISHED_KEEP_MS
+ * or, with `all`, those of any age.
  */
 int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_bytes,
 		    struct sw_error *err) SW_MUST_CHECK;
@@ -93,11 +94,15 @@ uint64_t img_store_change_count(const struct img_store *s);
 
 /**
  * Creates an empty folder on the store's file system. When done, pass it to img_store_add_layer or
- * img_store_drop_tmp.
+ * img_store_remove_tmp_dir.
  */
-int img_store_create_tmp(struct img_store *s, char **ret_dir, struct sw_error *err) SW_MUST_CHECK;
-/** Removes a temporary folder, and the split file (split.h) beside it. */
-void img_store_drop_tmp(const char *dir);
+int img_store_create_tmp_dir(struct img_store *s, char **ret_dir,
+			     struct sw_error *err) SW_MUST_CHECK;
+/**
+ * Removes a temporary folder, and its "split file" (the record of the archive's layout; see
+ * split.h).
+ */
+void img_store_remove_tmp_dir(const char *dir);
 
 /**
  * Protects a layer from removal until img_store_release_layer is called. The layer need not exist
@@ -105,14 +110,14 @@ void img_store_drop_tmp(const char *dir);
  */
 void img_store_hold_layer(struct img_store *s, const char *diff_id);
 void img_store_release_layer(struct img_store *s, const char *diff_id);
-/** A layer that was found to be damaged counts as missing. */
+/** Whether the layer is in the store. A layer that was found to be damaged counts as missing. */
 bool img_store_has_layer(struct img_store *s, const char *diff_id);
 /**
- * Adds the unpacked layer in `tmp`. Takes ownership of that folder and its split file (`tmp` plus
+ * Adds the unpacked layer in `tmp_dir`. Takes ownership of that folder and its split file (`tmp_dir` plus
  * ".split"), even if the call fails or the layer exists already.
  */
-int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tmp, uint64_t size,
-			struct sw_error *err) SW_MUST_CHECK;
+int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tmp_dir,
+			uint64_t size, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Returns the layer's folder, ready for an overlay mount, and the size of its archive. Either
@@ -121,8 +126,8 @@ int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tm
 int img_store_layer_info(struct img_store *s, const char *diff_id, char **ret_dir,
 			 uint64_t *ret_size, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Streams the layer as the uncompressed archive that its diff ID identifies. The digest is checked:
- * if this returns 0, the sink received the right bytes.
+ * Streams the layer as its original uncompressed archive, and verifies it against `diff_id`. If
+ * this returns 0, the sink received the right bytes.
  */
 int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink sink, void *ctx,
 			   struct sw_error *err) SW_MUST_CHECK;
@@ -146,17 +151,18 @@ int img_store_get_documents(struct img_store *s, const char *id, char **ret_conf
 /* ---- the build cache: maps the cache key of a Dockerfile step to its layer ---- */
 
 /**
- * Returns SW_ENOTFOUND if the step is not cached. The caller frees *ret_diff_id, which is NULL if
- * the step has no layer. The layer is held: call img_store_release_layer when done.
+ * Finds the layer of a cached step, or returns SW_ENOTFOUND. The caller frees *ret_diff_id, which
+ * is NULL if the step has no layer. This function puts a hold on the layer; call
+ * img_store_release_layer when done.
  */
-int img_store_step_find(struct img_store *s, const char *key, char **ret_diff_id,
+int img_store_find_step(struct img_store *s, const char *key, char **ret_diff_id,
 			struct sw_error *err) SW_MUST_CHECK;
 /** Caches the result of a step. `diff_id` is NULL if the step changed no files. */
-int img_store_step_add(struct img_store *s, const char *key, const char *diff_id,
+int img_store_add_step(struct img_store *s, const char *key, const char *diff_id,
 		       struct sw_error *err) SW_MUST_CHECK;
 /**
  * Evicts steps that have not been used since `before_ms`, then the least recently used ones until
  * their layers take at most `keep_bytes`. *ret_n is the number of evicted steps.
  */
-int img_store_step_prune(struct img_store *s, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
-			 struct sw_error *err) SW_MUST_CHECK;
+int img_store_prune_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
+			  size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;

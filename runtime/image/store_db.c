@@ -1,3 +1,4 @@
+/* The image store's SQLite database: images, their names and layers, and cached build steps. */
 #include "runtime/image/store_db.h"
 
 #include "base/clock.h"
@@ -14,7 +15,7 @@
 enum { SCHEMA_VERSION = 1 };
 
 struct img_db {
-	sqlite3 *sql;
+	sqlite3 *conn;
 };
 
 static const char schema[] =
@@ -37,30 +38,32 @@ static const char schema[] =
 	" WITHOUT ROWID;"
 	"CREATE INDEX IF NOT EXISTS by_step_layer ON steps(layer);"
 	/*
-	 * `life` has one row: the ID of the host's last boot, and the last synced layer's number.
+	 * The table `life` is used to detect layers that a reboot may have left incomplete. Its
+	 * only row holds the host's boot ID, and the number of the last layer that was synced to
+	 * disk.
 	 */
 	"CREATE TABLE IF NOT EXISTS life("
 	" one INTEGER PRIMARY KEY CHECK (one = 1), boot TEXT NOT NULL, synced INTEGER NOT NULL);"
 	"INSERT OR IGNORE INTO life VALUES(1, '', 0);";
 
-#define UNUSED_LAYERS                                                              \
+#define SELECT_UNUSED_LAYERS                                                       \
 	"SELECT n FROM layers WHERE n NOT IN (SELECT layer FROM image_layers) AND" \
 	" n NOT IN (SELECT layer FROM steps WHERE layer IS NOT NULL)"
 
 static int db_fail(struct img_db *db, struct sw_error *err)
 {
-	int code = sqlite3_errcode(db->sql);
+	int code = sqlite3_errcode(db->conn);
 
 	return sw_fail(err,
 		       code == SQLITE_CORRUPT || code == SQLITE_NOTADB ? SW_ECORRUPT
 		       : code == SQLITE_FULL                           ? SW_EFULL
 								       : SW_EIO,
-		       "image database: %s", sqlite3_errmsg(db->sql));
+		       "image database: %s", sqlite3_errmsg(db->conn));
 }
 
 static int db_exec(struct img_db *db, const char *sql, struct sw_error *err)
 {
-	return sqlite3_exec(db->sql, sql, NULL, NULL, NULL) == SQLITE_OK ? 0 : db_fail(db, err);
+	return sqlite3_exec(db->conn, sql, NULL, NULL, NULL) == SQLITE_OK ? 0 : db_fail(db, err);
 }
 
 /*
@@ -69,70 +72,71 @@ static int db_exec(struct img_db *db, const char *sql, struct sw_error *err)
  */
 static sqlite3_stmt *db_prepare(struct img_db *db, const char *sql, const char *types, ...)
 {
-	sqlite3_stmt *st = NULL;
+	sqlite3_stmt *stmt = NULL;
 	va_list ap;
 
-	if (sqlite3_prepare_v2(db->sql, sql, -1, &st, NULL) != SQLITE_OK)
+	if (sqlite3_prepare_v2(db->conn, sql, -1, &stmt, NULL) != SQLITE_OK)
 		return NULL;
 	va_start(ap, types);
 	for (int i = 0; types[i] != 0; i++) {
 		if (types[i] == 's') {
-			sqlite3_bind_text(st, i + 1, va_arg(ap, const char *), -1,
+			sqlite3_bind_text(stmt, i + 1, va_arg(ap, const char *), -1,
 					  SQLITE_TRANSIENT);
 		} else if (types[i] == 'i') {
-			sqlite3_bind_int64(st, i + 1, va_arg(ap, int64_t));
+			sqlite3_bind_int64(stmt, i + 1, va_arg(ap, int64_t));
 		} else {
 			const void *p = va_arg(ap, const void *);
 			size_t n = va_arg(ap, size_t);
 
 			if (p != NULL)
-				sqlite3_bind_blob64(st, i + 1, p, n, SQLITE_TRANSIENT);
+				sqlite3_bind_blob64(stmt, i + 1, p, n, SQLITE_TRANSIENT);
 		}
 	}
 	va_end(ap);
-	return st;
+	return stmt;
 }
 
-static const char *column_text(sqlite3_stmt *st, int col)
+static const char *column_text(sqlite3_stmt *stmt, int col)
 {
-	const char *s = (const char *)sqlite3_column_text(st, col);
+	const char *s = (const char *)sqlite3_column_text(stmt, col);
 
 	return s != NULL ? s : "";
 }
 
 /* Runs a statement that returns no rows, and frees it. */
-static int db_run(struct img_db *db, sqlite3_stmt *st, struct sw_error *err)
+static int db_run(struct img_db *db, sqlite3_stmt *stmt, struct sw_error *err)
 {
-	int rc = st != NULL ? sqlite3_step(st) : SQLITE_ERROR;
-	int ret = rc == SQLITE_DONE || rc == SQLITE_ROW ? 0 : db_fail(db, err);
+	int status = stmt != NULL ? sqlite3_step(stmt) : SQLITE_ERROR;
+	int rc = status == SQLITE_DONE || status == SQLITE_ROW ? 0 : db_fail(db, err);
 
-	sqlite3_finalize(st);
-	return ret;
+	sqlite3_finalize(stmt);
+	return rc;
 }
 
 /* Collects the first column of every row, and frees the statement. */
-static int query_strings(struct img_db *db, sqlite3_stmt *st, char ***ret, struct sw_error *err)
+static int query_strings(struct img_db *db, sqlite3_stmt *stmt, char ***ret, struct sw_error *err)
 {
 	char **rows = NULL;
 	int rc = SQLITE_ERROR;
 
-	while (st != NULL && (rc = sqlite3_step(st)) == SQLITE_ROW)
-		rows = sw_strv_add(rows, column_text(st, 0));
+	while (stmt != NULL && (rc = sqlite3_step(stmt)) == SQLITE_ROW)
+		rows = sw_strv_add(rows, column_text(stmt, 0));
 	if (rc != SQLITE_DONE) {
 		rc = db_fail(db, err);
-		sqlite3_finalize(st);
+		sqlite3_finalize(stmt);
 		sw_strv_free(rows);
 		return rc;
 	}
-	sqlite3_finalize(st);
+	sqlite3_finalize(stmt);
 	*ret = rows;
 	return 0;
 }
 
-static int query_one_image_id(struct img_db *db, sqlite3_stmt *st, char **ret, struct sw_error *err)
+static int query_one_image_id(struct img_db *db, sqlite3_stmt *stmt, char **ret,
+			      struct sw_error *err)
 {
 	char **rows = NULL;
-	int rc = query_strings(db, st, &rows, err);
+	int rc = query_strings(db, stmt, &rows, err);
 
 	if (rc == 0 && sw_strv_len(rows) != 1)
 		rc = sw_fail(err, SW_ENOTFOUND, "%s",
@@ -144,13 +148,13 @@ static int query_one_image_id(struct img_db *db, sqlite3_stmt *st, char **ret, s
 }
 
 /*
- * Sets whether commits wait for the disk. Commits of layers and build steps are not synced, since a
- * power failure may lose their files anyway. The commit of an image is synced, which makes the
- * earlier commits durable too.
+ * Sets whether commits wait for the disk. Commits of layers and build steps are not synced, because
+ * their files could be lost in a power failure anyway. The commit of an image is synced, which
+ * makes the earlier commits durable too.
  */
 static void set_synchronous(struct img_db *db, bool sync)
 {
-	sqlite3_exec(db->sql, sync ? "PRAGMA synchronous=FULL" : "PRAGMA synchronous=NORMAL", NULL,
+	sqlite3_exec(db->conn, sync ? "PRAGMA synchronous=FULL" : "PRAGMA synchronous=NORMAL", NULL,
 		     NULL, NULL);
 }
 
@@ -159,16 +163,17 @@ static int commit_or_rollback(struct img_db *db, int rc, struct sw_error *err)
 	if (rc == 0)
 		rc = db_exec(db, "COMMIT", err);
 	if (rc < 0)
-		sqlite3_exec(db->sql, "ROLLBACK", NULL, NULL, NULL);
+		sqlite3_exec(db->conn, "ROLLBACK", NULL, NULL, NULL);
 	return rc;
 }
 
 static int schema_version(struct img_db *db)
 {
-	sqlite3_stmt *st = db_prepare(db, "PRAGMA user_version", "");
-	int version = st != NULL && sqlite3_step(st) == SQLITE_ROW ? sqlite3_column_int(st, 0) : 0;
+	sqlite3_stmt *stmt = db_prepare(db, "PRAGMA user_version", "");
+	int version =
+		stmt != NULL && sqlite3_step(stmt) == SQLITE_ROW ? sqlite3_column_int(stmt, 0) : 0;
 
-	sqlite3_finalize(st);
+	sqlite3_finalize(stmt);
 	return version;
 }
 
@@ -178,12 +183,12 @@ int img_db_open(const char *path, struct img_db **ret, struct sw_error *err)
 	int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_FULLMUTEX;
 	int rc;
 
-	if (sqlite3_open_v2(path, &db->sql, flags, NULL) != SQLITE_OK) {
-		rc = sw_fail(err, SW_EIO, "open %s: %s", path, sqlite3_errmsg(db->sql));
+	if (sqlite3_open_v2(path, &db->conn, flags, NULL) != SQLITE_OK) {
+		rc = sw_fail(err, SW_EIO, "open %s: %s", path, sqlite3_errmsg(db->conn));
 		img_db_close(db);
 		return rc;
 	}
-	sqlite3_busy_timeout(db->sql, 5000);
+	sqlite3_busy_timeout(db->conn, 5000);
 	rc = db_exec(db, schema, err);
 	if (rc == 0 && schema_version(db) != SCHEMA_VERSION) /* avoid a write on every open */
 		rc = db_exec(db, "PRAGMA user_version=1", err);
@@ -199,7 +204,7 @@ void img_db_close(struct img_db *db)
 {
 	if (db == NULL)
 		return;
-	sqlite3_close(db->sql);
+	sqlite3_close(db->conn);
 	free(db);
 }
 
@@ -221,11 +226,12 @@ static char *layer_dir_name(int64_t n)
 }
 
 /* Returns the first column of the first row, or -1. Frees the statement. */
-static int64_t query_number(sqlite3_stmt *st)
+static int64_t query_number(sqlite3_stmt *stmt)
 {
-	int64_t n = st != NULL && sqlite3_step(st) == SQLITE_ROW ? sqlite3_column_int64(st, 0) : -1;
+	int64_t n = stmt != NULL && sqlite3_step(stmt) == SQLITE_ROW ? sqlite3_column_int64(stmt, 0)
+								     : -1;
 
-	sqlite3_finalize(st);
+	sqlite3_finalize(stmt);
 	return n;
 }
 
@@ -245,13 +251,13 @@ static int drop_unsynced(struct img_db *db, const char *boot_id, struct sw_error
 		return rc;
 	rc = db_exec(db, "DELETE FROM steps WHERE layer > (SELECT synced FROM life)", err);
 	if (rc == 0)
-		rc = db_exec(db, "DELETE FROM layers WHERE n IN (" UNUSED_LAYERS ")", err);
+		rc = db_exec(db, "DELETE FROM layers WHERE n IN (" SELECT_UNUSED_LAYERS ")", err);
 	if (rc == 0)
 		rc = db_run(db, db_prepare(db, "UPDATE life SET boot = ?", "s", boot_id), err);
 	return commit_or_rollback(db, rc, err);
 }
 
-int64_t img_db_last_layer(struct img_db *db)
+int64_t img_db_last_layer_number(struct img_db *db)
 {
 	return query_number(db_prepare(db, "SELECT coalesce(max(n), 0) FROM layers", ""));
 }
@@ -271,19 +277,19 @@ int img_db_remove_leftovers(struct img_db *db, const char *layers_dir, const cha
 	if (rc == 0 && d == NULL)
 		return sw_fail_sys(err, errno, "open %s", layers_dir);
 	for (struct dirent *e; rc == 0 && (e = readdir(d)) != NULL;) {
-		sqlite3_stmt *st;
+		sqlite3_stmt *stmt;
 		sw_autofree char *path = NULL;
 
 		if (*e->d_name == '.')
 			continue;
-		st = db_prepare(db, "SELECT 1 FROM layers WHERE n = ?", "i",
-				(int64_t)strtoll(e->d_name, NULL, 36));
-		if (st == NULL)
+		stmt = db_prepare(db, "SELECT 1 FROM layers WHERE n = ?", "i",
+				  (int64_t)strtoll(e->d_name, NULL, 36));
+		if (stmt == NULL)
 			rc = db_fail(db, err);
 		path = sw_asprintf("%s/%s", layers_dir, e->d_name);
-		if (st != NULL && sqlite3_step(st) == SQLITE_DONE)
+		if (stmt != NULL && sqlite3_step(stmt) == SQLITE_DONE)
 			rc = sw_remove_tree(path, err);
-		sqlite3_finalize(st);
+		sqlite3_finalize(stmt);
 	}
 	if (d != NULL)
 		closedir(d);
@@ -311,7 +317,7 @@ int img_db_find_by_id_prefix(struct img_db *db, const char *hex, char **ret_id,
 		ret_id, err);
 }
 
-int img_db_image_ids(struct img_db *db, char ***ret, struct sw_error *err)
+int img_db_list_image_ids(struct img_db *db, char ***ret, struct sw_error *err)
 {
 	return query_strings(db,
 			     db_prepare(db, "SELECT id FROM images ORDER BY added_ms DESC, id", ""),
@@ -321,45 +327,45 @@ int img_db_image_ids(struct img_db *db, char ***ret, struct sw_error *err)
 static int load_image_layers(struct img_db *db, const char *store_dir, struct img_image *image,
 			     struct sw_error *err)
 {
-	sqlite3_stmt *st =
+	sqlite3_stmt *stmt =
 		db_prepare(db,
 			   "SELECT l.n, l.size FROM image_layers JOIN layers l ON l.n = layer"
 			   " WHERE image = ? ORDER BY pos",
 			   "s", image->id);
 	int rc = SQLITE_ERROR;
 
-	while (st != NULL && (rc = sqlite3_step(st)) == SQLITE_ROW) {
-		sw_autofree char *name = layer_dir_name(sqlite3_column_int64(st, 0));
+	while (stmt != NULL && (rc = sqlite3_step(stmt)) == SQLITE_ROW) {
+		sw_autofree char *name = layer_dir_name(sqlite3_column_int64(stmt, 0));
 		sw_autofree char *path = sw_asprintf("%s/l/%s", store_dir, name);
 
 		image->layer_dirs = sw_strv_add(image->layer_dirs, path);
-		image->size += (uint64_t)sqlite3_column_int64(st, 1);
+		image->size += (uint64_t)sqlite3_column_int64(stmt, 1);
 	}
 	rc = rc == SQLITE_DONE ? 0 : db_fail(db, err);
-	sqlite3_finalize(st);
+	sqlite3_finalize(stmt);
 	return rc;
 }
 
 int img_db_load_image(struct img_db *db, const char *store_dir, const char *id,
 		      struct img_image **ret, struct sw_error *err)
 {
-	sqlite3_stmt *st = db_prepare(
+	sqlite3_stmt *stmt = db_prepare(
 		db, "SELECT digest, added_ms, config, local FROM images WHERE id = ?", "s", id);
 	struct img_image *image = sw_new(struct img_image);
-	int rc = st != NULL ? sqlite3_step(st) : SQLITE_ERROR;
+	int rc = stmt != NULL ? sqlite3_step(stmt) : SQLITE_ERROR;
 
 	image->id = sw_strdup(id);
 	if (rc == SQLITE_ROW) {
-		image->digest = sw_strdup(column_text(st, 0));
-		image->added_ms = sqlite3_column_int64(st, 1);
-		image->local = sqlite3_column_int(st, 3) != 0;
-		rc = img_config_parse(sqlite3_column_blob(st, 2),
-				      (size_t)sqlite3_column_bytes(st, 2), &image->config, err);
+		image->digest = sw_strdup(column_text(stmt, 0));
+		image->added_ms = sqlite3_column_int64(stmt, 1);
+		image->local = sqlite3_column_int(stmt, 3) != 0;
+		rc = img_config_parse(sqlite3_column_blob(stmt, 2),
+				      (size_t)sqlite3_column_bytes(stmt, 2), &image->config, err);
 	} else {
 		rc = rc == SQLITE_DONE ? sw_fail(err, SW_ENOTFOUND, "no such image: %s", id)
 				       : db_fail(db, err);
 	}
-	sqlite3_finalize(st);
+	sqlite3_finalize(stmt);
 	if (rc == 0)
 		rc = load_image_layers(db, store_dir, image, err);
 	if (rc == 0)
@@ -412,35 +418,35 @@ int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err)
 	return db_run(db, db_prepare(db, "DELETE FROM images WHERE id = ?", "s", id), err);
 }
 
-int img_db_unused_layers(struct img_db *db, char ***ret_dir_names, char ***ret_diff_ids,
-			 struct sw_error *err)
+int img_db_list_unused_layers(struct img_db *db, char ***ret_dir_names, char ***ret_diff_ids,
+			      struct sw_error *err)
 {
-	sqlite3_stmt *st =
-		db_prepare(db, "SELECT n, diff_id FROM layers WHERE n IN (" UNUSED_LAYERS ")", "");
+	sqlite3_stmt *stmt = db_prepare(
+		db, "SELECT n, diff_id FROM layers WHERE n IN (" SELECT_UNUSED_LAYERS ")", "");
 	int rc = SQLITE_ERROR;
 
-	while (st != NULL && (rc = sqlite3_step(st)) == SQLITE_ROW) {
-		sw_autofree char *name = layer_dir_name(sqlite3_column_int64(st, 0));
+	while (stmt != NULL && (rc = sqlite3_step(stmt)) == SQLITE_ROW) {
+		sw_autofree char *name = layer_dir_name(sqlite3_column_int64(stmt, 0));
 
 		*ret_dir_names = sw_strv_add(*ret_dir_names, name);
-		*ret_diff_ids = sw_strv_add(*ret_diff_ids, column_text(st, 1));
+		*ret_diff_ids = sw_strv_add(*ret_diff_ids, column_text(stmt, 1));
 	}
 	rc = rc == SQLITE_DONE ? 0 : db_fail(db, err);
-	sqlite3_finalize(st);
+	sqlite3_finalize(stmt);
 	return rc;
 }
 
 bool img_db_has_layer(struct img_db *db, const char *diff_id)
 {
-	sqlite3_stmt *st = db_prepare(db, "SELECT 1 FROM layers WHERE diff_id = ?", "s", diff_id);
-	bool found = st != NULL && sqlite3_step(st) == SQLITE_ROW;
+	sqlite3_stmt *stmt = db_prepare(db, "SELECT 1 FROM layers WHERE diff_id = ?", "s", diff_id);
+	bool found = stmt != NULL && sqlite3_step(stmt) == SQLITE_ROW;
 
-	sqlite3_finalize(st);
+	sqlite3_finalize(stmt);
 	return found;
 }
 
-int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_id, const char *tmp,
-		     uint64_t size, struct sw_error *err)
+int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_id,
+		     const char *tmp_dir, uint64_t size, struct sw_error *err)
 {
 	sw_autofree char *name = NULL, *path = NULL;
 	int rc;
@@ -453,17 +459,17 @@ int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_
 				       diff_id, (int64_t)size),
 			    err);
 	if (rc == 0) {
-		sw_autofree char *tmp_split = sw_asprintf("%s.split", tmp), *split_path = NULL;
+		sw_autofree char *tmp_split = sw_asprintf("%s.split", tmp_dir), *split_path = NULL;
 
-		name = layer_dir_name(sqlite3_last_insert_rowid(db->sql));
+		name = layer_dir_name(sqlite3_last_insert_rowid(db->conn));
 		path = sw_asprintf("%s/l/%s", store_dir, name);
 		split_path = sw_asprintf("%s/s/%s", store_dir, name);
 		if (rename(tmp_split, split_path) < 0)
 			rc = sw_fail_sys(err, errno, "rename %s to %s", tmp_split, split_path);
 	}
 	if (rc == 0) {
-		if (rename(tmp, path) < 0)
-			rc = sw_fail_sys(err, errno, "rename %s to %s", tmp, path);
+		if (rename(tmp_dir, path) < 0)
+			rc = sw_fail_sys(err, errno, "rename %s to %s", tmp_dir, path);
 	}
 	rc = commit_or_rollback(db, rc, err);
 	set_synchronous(db, true);
@@ -473,19 +479,19 @@ int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_
 int img_db_layer_info(struct img_db *db, const char *diff_id, char **ret_dir_name,
 		      uint64_t *ret_size, struct sw_error *err)
 {
-	sqlite3_stmt *st =
+	sqlite3_stmt *stmt =
 		db_prepare(db, "SELECT n, size FROM layers WHERE diff_id = ?", "s", diff_id);
-	int rc = st != NULL ? sqlite3_step(st) : SQLITE_ERROR;
+	int rc = stmt != NULL ? sqlite3_step(stmt) : SQLITE_ERROR;
 
 	if (rc == SQLITE_ROW) {
-		*ret_dir_name = layer_dir_name(sqlite3_column_int64(st, 0));
-		*ret_size = (uint64_t)sqlite3_column_int64(st, 1);
+		*ret_dir_name = layer_dir_name(sqlite3_column_int64(stmt, 0));
+		*ret_size = (uint64_t)sqlite3_column_int64(stmt, 1);
 	}
 	rc = rc == SQLITE_ROW ? 0
 	     : rc == SQLITE_DONE
 		     ? sw_fail(err, SW_ENOTFOUND, "no layer %.19s on this node", diff_id)
 		     : db_fail(db, err);
-	sqlite3_finalize(st);
+	sqlite3_finalize(stmt);
 	return rc;
 }
 
@@ -534,10 +540,10 @@ int img_db_add_image(struct img_db *db, const char *id, const char *digest, cons
 	return commit_or_rollback(db, rc, err);
 }
 
-static char *column_blob(sqlite3_stmt *st, int col, size_t *ret_n)
+static char *column_blob(sqlite3_stmt *stmt, int col, size_t *ret_n)
 {
-	size_t n = (size_t)sqlite3_column_bytes(st, col);
-	const void *p = sqlite3_column_blob(st, col);
+	size_t n = (size_t)sqlite3_column_bytes(stmt, col);
+	const void *p = sqlite3_column_blob(stmt, col);
 	char *copy = p != NULL ? sw_alloc(n + 1) : NULL;
 
 	if (p != NULL)
@@ -550,41 +556,41 @@ int img_db_get_documents(struct img_db *db, const char *id, char **ret_config,
 			 size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
 			 struct sw_error *err)
 {
-	sqlite3_stmt *st =
+	sqlite3_stmt *stmt =
 		db_prepare(db, "SELECT config, manifest FROM images WHERE id = ?", "s", id);
-	int rc = st != NULL ? sqlite3_step(st) : SQLITE_ERROR;
+	int rc = stmt != NULL ? sqlite3_step(stmt) : SQLITE_ERROR;
 
 	if (rc == SQLITE_ROW) {
-		*ret_config = column_blob(st, 0, ret_config_len);
-		*ret_manifest = column_blob(st, 1, ret_manifest_len);
+		*ret_config = column_blob(stmt, 0, ret_config_len);
+		*ret_manifest = column_blob(stmt, 1, ret_manifest_len);
 		rc = 0;
 	} else {
 		rc = rc == SQLITE_DONE ? sw_fail(err, SW_ENOTFOUND, "no such image: %.19s", id)
 				       : db_fail(db, err);
 	}
-	sqlite3_finalize(st);
+	sqlite3_finalize(stmt);
 	return rc;
 }
 
 /* ---- build steps ---- */
 
-int img_db_step_find(struct img_db *db, const char *key, char **ret_diff_id, struct sw_error *err)
+int img_db_find_step(struct img_db *db, const char *key, char **ret_diff_id, struct sw_error *err)
 {
-	sqlite3_stmt *st =
+	sqlite3_stmt *stmt =
 		db_prepare(db,
 			   "SELECT l.diff_id FROM steps LEFT JOIN layers l ON l.n = layer"
 			   " WHERE key = ?",
 			   "s", key);
-	int rc = st != NULL ? sqlite3_step(st) : SQLITE_ERROR;
+	int rc = stmt != NULL ? sqlite3_step(stmt) : SQLITE_ERROR;
 
 	if (rc == SQLITE_ROW) {
-		*ret_diff_id = sw_strdup((const char *)sqlite3_column_text(st, 0));
+		*ret_diff_id = sw_strdup((const char *)sqlite3_column_text(stmt, 0));
 		rc = 0;
 	} else {
 		rc = rc == SQLITE_DONE ? sw_fail(err, SW_ENOTFOUND, "this step is not cached")
 				       : db_fail(db, err);
 	}
-	sqlite3_finalize(st);
+	sqlite3_finalize(stmt);
 	/*
 	 * The time of last use is updated at most once an hour, so that a fully cached build rarely
 	 * has to write to the database.
@@ -599,7 +605,7 @@ int img_db_step_find(struct img_db *db, const char *key, char **ret_diff_id, str
 	return rc;
 }
 
-int img_db_step_add(struct img_db *db, const char *key, const char *diff_id, struct sw_error *err)
+int img_db_add_step(struct img_db *db, const char *key, const char *diff_id, struct sw_error *err)
 {
 	int rc;
 
@@ -614,10 +620,10 @@ int img_db_step_add(struct img_db *db, const char *key, const char *diff_id, str
 	return rc;
 }
 
-int img_db_step_prune(struct img_db *db, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
-		      struct sw_error *err)
+int img_db_prune_steps(struct img_db *db, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
+		       struct sw_error *err)
 {
-	int changes_before = sqlite3_total_changes(db->sql);
+	int changes_before = sqlite3_total_changes(db->conn);
 	int rc = db_run(db, db_prepare(db, "DELETE FROM steps WHERE used_ms < ?", "i", before_ms),
 			err);
 
@@ -631,7 +637,7 @@ int img_db_step_prune(struct img_db *db, int64_t before_ms, uint64_t keep_bytes,
 				" FROM steps LEFT JOIN layers ON n = layer) WHERE total > ?)",
 				"i", (int64_t)keep_bytes),
 			err);
-	*ret_n = (size_t)(sqlite3_total_changes(db->sql) - changes_before);
+	*ret_n = (size_t)(sqlite3_total_changes(db->conn) - changes_before);
 	return rc;
 }
 

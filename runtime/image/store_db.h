@@ -1,6 +1,7 @@
 /**
  * The image store's database. These functions do no locking: only the store calls them, and it
- * serializes the calls.
+ * serializes the calls. Each layer has a row with a sequential number, and a folder whose name is
+ * that number in base 36.
  */
 #pragma once
 
@@ -12,8 +13,8 @@ int img_db_open(const char *path, struct img_db **ret, struct sw_error *err) SW_
 void img_db_close(struct img_db *db);
 /**
  * Removes folders in `layers_dir` that have no row. If the host has rebooted (`boot_id` differs
- * from the stored value), recent layers may not have reached the disk. In that case, this function
- * first drops all unused layers and any build steps whose layers were never synced.
+ * from the stored value), recent layers may be incomplete. In that case, this function first drops
+ * the build steps whose layers were never synced to disk, and then all unused layers.
  */
 int img_db_remove_leftovers(struct img_db *db, const char *layers_dir, const char *boot_id,
 			    struct sw_error *err) SW_MUST_CHECK;
@@ -21,15 +22,15 @@ int img_db_remove_leftovers(struct img_db *db, const char *layers_dir, const cha
  * Returns the newest layer's number. Call this before syncing the file system, and pass the result
  * to img_db_add_image, which records the layers up to that number as durable.
  */
-int64_t img_db_last_layer(struct img_db *db);
-/** Returns the total size of all layers. */
+int64_t img_db_last_layer_number(struct img_db *db);
+/** Returns the total uncompressed size of all layers. */
 uint64_t img_db_layer_bytes(struct img_db *db);
 
 int img_db_find_by_name(struct img_db *db, const char *full_name, char **ret_id,
 			struct sw_error *err);
 int img_db_find_by_id_prefix(struct img_db *db, const char *hex, char **ret_id,
 			     struct sw_error *err);
-int img_db_image_ids(struct img_db *db, char ***ret, struct sw_error *err);
+int img_db_list_image_ids(struct img_db *db, char ***ret, struct sw_error *err);
 int img_db_load_image(struct img_db *db, const char *store_dir, const char *id,
 		      struct img_image **ret, struct sw_error *err);
 int img_db_set_name(struct img_db *db, const char *full_name, const char *id, struct sw_error *err);
@@ -41,15 +42,15 @@ int img_db_count_other_tags(struct img_db *db, const char *id, const char *full_
 			    struct sw_error *err);
 int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err);
 /** Returns the folder names and diff IDs of the layers that no image or build step uses. */
-int img_db_unused_layers(struct img_db *db, char ***ret_dir_names, char ***ret_diff_ids,
-			 struct sw_error *err);
+int img_db_list_unused_layers(struct img_db *db, char ***ret_dir_names, char ***ret_diff_ids,
+			      struct sw_error *err);
 bool img_db_has_layer(struct img_db *db, const char *diff_id);
 /**
- * Renames `tmp` to l/NAME in `store_dir` and its split file (split.h) to s/NAME, and commits the
- * row. NAME is the layer's number in base 36.
+ * Moves the unpacked layer from `tmp_dir` to `store_dir`/l/NAME, where NAME is the layer's number
+ * in base 36. Also moves its split file (see split.h) to `store_dir`/s/NAME, and commits its row.
  */
-int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_id, const char *tmp,
-		     uint64_t size, struct sw_error *err);
+int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_id,
+		     const char *tmp_dir, uint64_t size, struct sw_error *err);
 int img_db_layer_info(struct img_db *db, const char *diff_id, char **ret_dir_name,
 		      uint64_t *ret_size, struct sw_error *err);
 int img_db_drop_layer(struct img_db *db, const char *dir_name, struct sw_error *err);
@@ -60,10 +61,10 @@ int img_db_add_image(struct img_db *db, const char *id, const char *digest, cons
 int img_db_get_documents(struct img_db *db, const char *id, char **ret_config,
 			 size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
 			 struct sw_error *err);
-int img_db_step_find(struct img_db *db, const char *key, char **ret_diff_id, struct sw_error *err);
-int img_db_step_add(struct img_db *db, const char *key, const char *diff_id, struct sw_error *err);
-int img_db_step_prune(struct img_db *db, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
-		      struct sw_error *err);
+int img_db_find_step(struct img_db *db, const char *key, char **ret_diff_id, struct sw_error *err);
+int img_db_add_step(struct img_db *db, const char *key, const char *diff_id, struct sw_error *err);
+int img_db_prune_steps(struct img_db *db, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
+		       struct sw_error *err);
 int img_db_mark_local(struct img_db *db, const char *id, struct sw_error *err);
 int img_db_find_by_digest(struct img_db *db, const char *digest, char **ret_id,
 			  struct sw_error *err);

@@ -1,3 +1,4 @@
+/* Writes reproducible tar archives in the ustar format, with pax headers where needed. */
 #include "runtime/image/tar.h"
 
 #include "base/buf.h"
@@ -7,7 +8,7 @@
 #include <stdio.h>
 #include <tar.h>
 
-enum { BLOCK_BYTES = 512, PAX_MAX = 2 << 20, NAME_LEN = 100, PAX_TYPE = 'x' };
+enum { BLOCK_BYTES = 512, PAX_MAX_BYTES = 2 << 20, NAME_FIELD_LEN = 100, PAX_TYPE = 'x' };
 #define OCTAL_MAX(digits) ((1ull << (3 * (digits))) - 1)
 
 /* Offsets of the fields of a ustar header. */
@@ -25,13 +26,13 @@ enum {
 	MINOR_OFFSET = 337,
 };
 
-static void put_octal(char *field, int digits, uint64_t value)
+static void set_octal_field(char *field, int digits, uint64_t value)
 {
 	for (int i = digits; i-- > 0; value >>= 3)
 		field[i] = (char)('0' + (value & 7));
 }
 
-static void put_text(char *field, size_t n, const char *s)
+static void set_text_field(char *field, size_t n, const char *s)
 {
 	memcpy(field, s, strnlen(s, n));
 }
@@ -45,7 +46,7 @@ static bool is_ascii(const char *s)
 }
 
 /* Appends the record "LEN key=value\n", where LEN includes its own digits. */
-static void add_pax(struct sw_buf *pax, const char *key, const void *value, size_t n)
+static void add_pax_record(struct sw_buf *pax, const char *key, const void *value, size_t n)
 {
 	size_t text_len = strlen(key) + n + 3, len = text_len + 1;
 	char digits[24];
@@ -61,18 +62,18 @@ static void add_pax_number(struct sw_buf *pax, const char *key, uint64_t value)
 {
 	char text[24];
 
-	add_pax(pax, key, text,
-		(size_t)snprintf(text, sizeof text, "%llu", (unsigned long long)value));
+	add_pax_record(pax, key, text,
+		       (size_t)snprintf(text, sizeof text, "%llu", (unsigned long long)value));
 }
 
 static void build_pax(const struct img_tar_entry *e, const char *path, struct sw_buf *pax)
 {
 	if (e->gid > OCTAL_MAX(7))
 		add_pax_number(pax, "gid", e->gid);
-	if (e->target != NULL && (strlen(e->target) > NAME_LEN || !is_ascii(e->target)))
-		add_pax(pax, "linkpath", e->target, strlen(e->target));
-	if (strlen(path) > NAME_LEN || !is_ascii(path))
-		add_pax(pax, "path", path, strlen(path));
+	if (e->target != NULL && (strlen(e->target) > NAME_FIELD_LEN || !is_ascii(e->target)))
+		add_pax_record(pax, "linkpath", e->target, strlen(e->target));
+	if (strlen(path) > NAME_FIELD_LEN || !is_ascii(path))
+		add_pax_record(pax, "path", path, strlen(path));
 	if (e->size > OCTAL_MAX(11))
 		add_pax_number(pax, "size", e->size);
 	if (e->uid > OCTAL_MAX(7))
@@ -80,39 +81,39 @@ static void build_pax(const struct img_tar_entry *e, const char *path, struct sw
 	for (size_t i = 0; i < e->n_xattrs; i++) {
 		sw_autofree char *key = sw_asprintf("SCHILY.xattr.%s", e->xattrs[i].name);
 
-		add_pax(pax, key, e->xattrs[i].value, e->xattrs[i].value_len);
+		add_pax_record(pax, key, e->xattrs[i].value, e->xattrs[i].value_len);
 	}
 }
 
-static int put_header(struct img_tar *t, const struct img_tar_entry *e, const char *path, char type,
-		      uint64_t size, struct sw_error *err)
+static int write_header(struct img_tar *t, const struct img_tar_entry *e, const char *path,
+			char type, uint64_t size, struct sw_error *err)
 {
 	char header[BLOCK_BYTES] = {0};
 	unsigned checksum = 0;
 
-	put_text(header, NAME_LEN, path);
-	put_octal(header + MODE_OFFSET, 7, e->mode & 07777);
-	put_octal(header + UID_OFFSET, 7, e->uid > OCTAL_MAX(7) ? 0 : e->uid);
-	put_octal(header + GID_OFFSET, 7, e->gid > OCTAL_MAX(7) ? 0 : e->gid);
-	put_octal(header + SIZE_OFFSET, 11, size > OCTAL_MAX(11) ? 0 : size);
-	put_octal(header + MTIME_OFFSET, 11, e->mtime > 0 ? (uint64_t)e->mtime : 0);
+	set_text_field(header, NAME_FIELD_LEN, path);
+	set_octal_field(header + MODE_OFFSET, 7, e->mode & 07777);
+	set_octal_field(header + UID_OFFSET, 7, e->uid > OCTAL_MAX(7) ? 0 : e->uid);
+	set_octal_field(header + GID_OFFSET, 7, e->gid > OCTAL_MAX(7) ? 0 : e->gid);
+	set_octal_field(header + SIZE_OFFSET, 11, size > OCTAL_MAX(11) ? 0 : size);
+	set_octal_field(header + MTIME_OFFSET, 11, e->mtime > 0 ? (uint64_t)e->mtime : 0);
 	memset(header + CHECKSUM_OFFSET, ' ', 8);
 	header[TYPE_OFFSET] = type;
 	if (e->target != NULL)
-		put_text(header + TARGET_OFFSET, NAME_LEN, e->target);
+		set_text_field(header + TARGET_OFFSET, NAME_FIELD_LEN, e->target);
 	memcpy(header + MAGIC_OFFSET, "ustar\00000", 8); /* "ustar", a NUL and the version "00" */
 	if (type == CHRTYPE || type == BLKTYPE) {
-		put_octal(header + MAJOR_OFFSET, 7, e->major);
-		put_octal(header + MINOR_OFFSET, 7, e->minor);
+		set_octal_field(header + MAJOR_OFFSET, 7, e->major);
+		set_octal_field(header + MINOR_OFFSET, 7, e->minor);
 	}
 	for (size_t i = 0; i < BLOCK_BYTES; i++)
 		checksum += (unsigned char)header[i];
-	put_octal(header + CHECKSUM_OFFSET, 6, checksum);
+	set_octal_field(header + CHECKSUM_OFFSET, 6, checksum);
 	header[CHECKSUM_OFFSET + 6] = 0;
 	return t->sink(t->ctx, header, BLOCK_BYTES, err);
 }
 
-static int put_padding(struct img_tar *t, size_t n, struct sw_error *err)
+static int write_padding(struct img_tar *t, size_t n, struct sw_error *err)
 {
 	static const char zero[BLOCK_BYTES];
 	size_t padding = (BLOCK_BYTES - n % BLOCK_BYTES) % BLOCK_BYTES;
@@ -120,19 +121,19 @@ static int put_padding(struct img_tar *t, size_t n, struct sw_error *err)
 	return padding > 0 ? t->sink(t->ctx, zero, padding, err) : 0;
 }
 
-static int put_pax(struct img_tar *t, const struct sw_buf *pax, struct sw_error *err)
+static int write_pax(struct img_tar *t, const struct sw_buf *pax, struct sw_error *err)
 {
 	const struct img_tar_entry e = {.path = "PaxHeaders.0", .mode = 0644};
-	int rc = put_header(t, &e, e.path, PAX_TYPE, pax->len, err);
+	int rc = write_header(t, &e, e.path, PAX_TYPE, pax->len, err);
 
 	if (rc == 0)
 		rc = t->sink(t->ctx, pax->data, pax->len, err);
-	return rc == 0 ? put_padding(t, pax->len, err) : rc;
+	return rc == 0 ? write_padding(t, pax->len, err) : rc;
 }
 
 int img_tar_begin_entry(struct img_tar *t, const struct img_tar_entry *e, struct sw_error *err)
 {
-	struct sw_buf pax = SW_BUF_INIT(PAX_MAX);
+	struct sw_buf pax = SW_BUF_INIT(PAX_MAX_BYTES);
 	sw_autofree char *path = sw_asprintf("%s%s", e->path, e->type == DIRTYPE ? "/" : "");
 	int rc = 0;
 
@@ -141,16 +142,16 @@ int img_tar_begin_entry(struct img_tar *t, const struct img_tar_entry *e, struct
 		rc = sw_fail(err, SW_ETOOBIG, "the extended attributes of %s are too large",
 			     e->path);
 	if (rc == 0 && pax.len > 0)
-		rc = put_pax(t, &pax, err);
+		rc = write_pax(t, &pax, err);
 	if (rc == 0)
-		rc = put_header(t, e, path, e->type, e->type == REGTYPE ? e->size : 0, err);
+		rc = write_header(t, e, path, e->type, e->type == REGTYPE ? e->size : 0, err);
 	sw_buf_fini(&pax);
 	t->remaining = e->type == REGTYPE ? e->size : 0;
 	t->padding = (unsigned)((BLOCK_BYTES - t->remaining % BLOCK_BYTES) % BLOCK_BYTES);
 	return rc;
 }
 
-int img_tar_data(struct img_tar *t, const void *p, size_t n, struct sw_error *err)
+int img_tar_write_data(struct img_tar *t, const void *p, size_t n, struct sw_error *err)
 {
 	static const char zero[BLOCK_BYTES];
 	int rc;

@@ -27,7 +27,7 @@ struct img_tar_entry {
 	uid_t uid;
 	gid_t gid;
 	int64_t mtime;      /* seconds */
-	uint64_t size;      /* regular files only; pass the content to img_tar_data */
+	uint64_t size;      /* regular files only; pass the content to img_tar_write_data */
 	const char *target; /* where a link points; NULL for other types */
 	unsigned major, minor;
 	const struct img_tar_xattr *xattrs; /* sorted by name */
@@ -38,7 +38,7 @@ struct img_tar_entry {
 struct img_tar {
 	img_sink sink;
 	void *ctx;
-	uint64_t remaining; /* remaining bytes of the entry's content */
+	uint64_t remaining; /* bytes of the current entry's content not yet written */
 	unsigned padding;   /* number of zero bytes to write after the content */
 };
 
@@ -46,6 +46,7 @@ struct img_tar {
 int img_tar_begin_entry(struct img_tar *t, const struct img_tar_entry *e,
 			struct sw_error *err) SW_MUST_CHECK;
 /** Writes the next bytes of the current entry's content. */
-int img_tar_data(struct img_tar *t, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
+int img_tar_write_data(struct img_tar *t, const void *p, size_t n,
+		       struct sw_error *err) SW_MUST_CHECK;
 /** Writes the end-of-archive marker. */
 int img_tar_end(struct img_tar *t, struct sw_error *err) SW_MUST_CHECK;

@@ -1,3 +1,7 @@
+/*
+ * Hashes and decompresses an archive, and streams it to a child process (TAR_PROGRAM), which writes
+ * the files. The child replies with a status byte, followed by a message if it failed.
+ */
 #include "runtime/image/unpack.h"
 
 #include "base/mem.h"
@@ -15,17 +19,17 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
-/* STALL_TIMEOUT_MS is longer than a write should ever take, even on a busy disk. */
+/* No write should take as long as STALL_TIMEOUT_MS, even on a busy disk. */
 enum { STALL_TIMEOUT_MS = 120000, SOCKET_BUFFER_BYTES = 1 << 20 };
 
 struct img_unpack {
 	pid_t child;
 	int sock;
 	struct tar_limits limits;
-	struct img_inflate *inflate;
-	struct img_split *split; /* only for a layer */
-	struct sw_sha256 *compressed_hash, *plain_hash;
-	uint64_t compressed_bytes, plain_bytes; /* before and after decompression */
+	struct img_inflate *decompressor;
+	struct img_split *split; /* records how to rebuild the archive; only for a layer */
+	struct sw_sha256 *compressed_hash, *decompressed_hash;
+	uint64_t compressed_bytes, decompressed_bytes;
 };
 
 /* Reports the exit status of a child that closed its socket without sending a result. */
@@ -115,11 +119,11 @@ static int child_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct img_unpack *u = ctx;
 
-	sw_sha256_add(u->plain_hash, p, n);
+	sw_sha256_add(u->decompressed_hash, p, n);
 	if (u->split != NULL)
 		img_split_add(u->split, p, n);
-	u->plain_bytes += n;
-	if (u->plain_bytes > u->limits.max_bytes)
+	u->decompressed_bytes += n;
+	if (u->decompressed_bytes > u->limits.max_bytes)
 		return sw_fail(err, SW_ETOOBIG,
 			       "the archive has more than %llu bytes when decompressed",
 			       (unsigned long long)u->limits.max_bytes);
@@ -139,22 +143,25 @@ static struct tar_limits limits_with_defaults(const struct tar_limits *requested
 static int start_child(struct img_unpack *u, const char *dir, enum tar_mode mode,
 		       struct sw_error *err)
 {
-	sw_autoclose int root = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	sw_autoclose int dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	sw_autofree char *program = sw_sibling_path(TAR_PROGRAM);
-	char mode_text[4], bytes[24], entries[24];
-	char *argv[] = {program, (char *)"unpack", mode_text, bytes, entries, NULL};
+	char mode_text[4], max_bytes_text[24], max_entries_text[24];
+	char *argv[] = {program,        (char *)"unpack", mode_text,
+			max_bytes_text, max_entries_text, NULL};
 	int fds[2], size = SOCKET_BUFFER_BYTES, rc;
 
-	if (root < 0)
+	if (dir_fd < 0)
 		return sw_fail_sys(err, errno, "open %s", dir);
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) < 0)
 		return sw_fail_sys(err, errno, "create a socket pair for %s", TAR_PROGRAM);
 	setsockopt(fds[0], SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
 	snprintf(mode_text, sizeof mode_text, "%u", (unsigned)mode % TAR_MODE_COUNT);
-	snprintf(bytes, sizeof bytes, "%llu", (unsigned long long)u->limits.max_bytes);
-	snprintf(entries, sizeof entries, "%llu", (unsigned long long)u->limits.max_entries);
+	snprintf(max_bytes_text, sizeof max_bytes_text, "%llu",
+		 (unsigned long long)u->limits.max_bytes);
+	snprintf(max_entries_text, sizeof max_entries_text, "%llu",
+		 (unsigned long long)u->limits.max_entries);
 	/* The child gets the socket as its standard input, and the folder as descriptor 3. */
-	rc = sw_spawn(argv, (const int[]){fds[1], -1, -1, root}, 4, &u->child, err);
+	rc = sw_spawn(argv, (const int[]){fds[1], -1, -1, dir_fd}, 4, &u->child, err);
 	close(fds[1]);
 	if (rc < 0)
 		close(fds[0]);
@@ -184,8 +191,8 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 		return rc;
 	}
 	u->compressed_hash = sw_sha256_new();
-	u->plain_hash = sw_sha256_new();
-	u->inflate = img_inflate_new(child_sink, u);
+	u->decompressed_hash = sw_sha256_new();
+	u->decompressor = img_inflate_new(child_sink, u);
 	*ret = u;
 	return 0;
 }
@@ -193,30 +200,30 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 int img_unpack_add(struct img_unpack *u, const void *p, size_t n, struct sw_error *err)
 {
 	/* The two digests of an uncompressed stream are equal, so it is hashed only once. */
-	if (!img_inflate_is_uncompressed(u->inflate))
+	if (!img_inflate_is_uncompressed(u->decompressor))
 		sw_sha256_add(u->compressed_hash, p, n);
 	u->compressed_bytes += n;
-	return img_inflate_add(u->inflate, p, n, err);
+	return img_inflate_add(u->decompressor, p, n, err);
 }
 
 static void unpack_destroy(struct img_unpack *u, bool kill_child, struct img_unpack_result *result)
 {
-	uint8_t compressed[SW_SHA256_SIZE], plain[SW_SHA256_SIZE];
+	uint8_t compressed[SW_SHA256_SIZE], decompressed[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX_SIZE];
 
 	sw_sha256_end(u->compressed_hash, compressed);
-	sw_sha256_end(u->plain_hash, plain);
-	if (img_inflate_is_uncompressed(u->inflate))
-		memcpy(compressed, plain, sizeof compressed);
+	sw_sha256_end(u->decompressed_hash, decompressed);
+	if (img_inflate_is_uncompressed(u->decompressor))
+		memcpy(compressed, decompressed, sizeof compressed);
 	if (result != NULL) {
 		snprintf(result->digest, sizeof result->digest, "sha256:%s",
 			 sw_hex(compressed, SW_SHA256_SIZE, hex));
 		snprintf(result->diff_id, sizeof result->diff_id, "sha256:%s",
-			 sw_hex(plain, SW_SHA256_SIZE, hex));
+			 sw_hex(decompressed, SW_SHA256_SIZE, hex));
 		result->compressed_size = u->compressed_bytes;
-		result->size = u->plain_bytes;
+		result->size = u->decompressed_bytes;
 	}
-	img_inflate_free(u->inflate);
+	img_inflate_free(u->decompressor);
 	img_split_abort(u->split);
 	if (kill_child)
 		kill(u->child, SIGKILL);
@@ -228,16 +235,16 @@ static void unpack_destroy(struct img_unpack *u, bool kill_child, struct img_unp
 int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret, struct sw_error *err)
 {
 	struct img_unpack_result result;
-	int rc = img_inflate_end(u->inflate, err);
+	int rc = img_inflate_end(u->decompressor, err);
 
 	/*
 	 * Some tools, such as umoci, leave the last block unpadded. Most tar readers accept that,
 	 * but libarchive does not, so add the padding.
 	 */
-	if (rc == 0 && u->plain_bytes % 512 != 0) {
+	if (rc == 0 && u->decompressed_bytes % 512 != 0) {
 		static const char zeros[512];
 
-		rc = send_all(u, zeros, 512 - u->plain_bytes % 512, err);
+		rc = send_all(u, zeros, 512 - u->decompressed_bytes % 512, err);
 	}
 	if (rc == 0) {
 		shutdown(u->sock, SHUT_WR);

@@ -1,6 +1,6 @@
 /**
- * Unpacks untrusted layers and archives with swarm-tar (runtime/tar). That program runs with the
- * target folder as its root, so no path in the archive can lead outside that folder.
+ * Unpacks untrusted layers and archives with swarm-tar (runtime/tar). That program is confined to
+ * the target folder by chroot, so no path in the archive can lead outside that folder.
  *
  * The caller passes in compressed bytes as they arrive. The caller's thread hashes and decompresses
  * them, while swarm-tar, a child process, writes the files. The two are connected by a socket, with
@@ -24,11 +24,13 @@ struct img_unpack_result {
 struct img_unpack;
 
 /**
- * Starts unpacking into `dir`, which must exist and be empty. `limits` may be NULL. A layer's split
- * file (runtime/image/split.h) is written to DIR.split. Blocks, so call it on a worker thread.
+ * Starts unpacking into `dir`, which must exist and be empty. `limits` may be NULL. For a layer,
+ * the information needed to rebuild the archive is saved in the file "<dir>.split" (see
+ * runtime/image/split.h). These functions block, so call them on a worker thread.
  */
 int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limits *limits,
 		     struct img_unpack **ret, struct sw_error *err) SW_MUST_CHECK;
+/** Feeds the next bytes of the archive, which may be compressed, to the unpacker. */
 int img_unpack_add(struct img_unpack *u, const void *p, size_t n,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Ends the input and waits for the child to finish. Always frees `u`. */

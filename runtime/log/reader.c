@@ -1,3 +1,4 @@
+/* Reads a container's log, which consists of the current file and older, rotated files. */
 #include "runtime/log/reader.h"
 
 #include "base/mem.h"
@@ -9,41 +10,41 @@
 #include <sys/stat.h>
 #include <time.h>
 
-/* BUDGET_BYTES limits what one call reads, because callers run on an event loop. */
 enum {
 	TIMESTAMP_LEN = 30,
 	LINE_MAX_LEN = 16384 + 64,
 	FILES_MAX = 1000,
-	BUDGET_BYTES = 512 << 10,
+	READ_BUDGET_BYTES =
+		512 << 10,      /* read limit per call, because callers run on an event loop */
 	CHUNK_BYTES = 64 << 10, /* more than twice the longest line */
 };
 
 /*
- * The reader first searches for the starting point, from the newest file to the oldest: it finds
- * `since_ns` by binary search, and `tail` by counting lines backwards. Then it reads forwards from
- * there.
+ * The reader first searches for the starting point, from the newest file to the oldest: it uses
+ * binary search for the option `since_ns`, and counts lines backwards for the option `tail`. Then
+ * it reads forwards from that point.
  */
 struct log_reader {
 	char *path;
 	struct log_options options;
 	int fd; /* -1 if the next file must be opened */
 	ino_t inode;
-	off_t pos;     /* offset of the next read */
+	off_t read_offset;
 	size_t budget; /* bytes that this call may still read */
 	/* searching for the start */
-	bool seeking;
+	bool searching;
 	bool search_ends_here; /* no older file needs to be searched */
 	off_t min_offset;      /* in this file, the records before this offset are too old */
-	int64_t lines;         /* lines counted so far, for `tail` */
+	int64_t n_lines;       /* lines counted so far, for `tail` */
 	/* where reading ends, unless `follow` is set */
 	ino_t end_inode;
-	off_t end_pos;
+	off_t end_offset;
 	/* reading */
 	size_t unread_offset, unread_len; /* the part of `buf` that has not been returned yet */
 	char buf[LINE_MAX_LEN * 2];
 };
 
-bool log_parse(const char *line, size_t n, struct log_record *ret)
+bool log_parse_line(const char *line, size_t n, struct log_record *ret)
 {
 	char stamp[TIMESTAMP_LEN + 1];
 	struct tm tm = {0};
@@ -111,7 +112,7 @@ static bool open_file(struct log_reader *r, int i)
 	if (r->fd < 0 || fstat(r->fd, &st) < 0)
 		return false;
 	r->inode = st.st_ino;
-	r->pos = 0;
+	r->read_offset = 0;
 	r->unread_offset = r->unread_len = 0;
 	return true;
 }
@@ -148,13 +149,13 @@ static bool is_record_too_old(struct log_reader *r, char *chunk, off_t offset,
 	line += offset != 0;
 	end = memchr(line, '\n', (size_t)(chunk + n - line));
 	*ret_line_offset = offset + (line - chunk);
-	return end != NULL && log_parse(line, (size_t)(end - line), &rec) &&
+	return end != NULL && log_parse_line(line, (size_t)(end - line), &rec) &&
 	       rec.time_ns < r->options.since_ns;
 }
 
 /*
- * Finds the offset of `since_ns` by binary search. The result may be slightly too early; any
- * records that are too old are skipped while reading.
+ * Finds the offset of the first record at or after `since_ns`, by binary search. The result may be
+ * slightly too early; any records that are too old are skipped while reading.
  */
 static off_t find_since_offset(struct log_reader *r, char *chunk, off_t end)
 {
@@ -174,26 +175,27 @@ static off_t find_since_offset(struct log_reader *r, char *chunk, off_t end)
 }
 
 /*
- * Counts lines backwards from r->pos to r->min_offset. Returns true once it has found `tail` lines;
- * r->pos is then the start of the earliest one.
+ * Counts lines backwards from r->read_offset to r->min_offset. Returns true once it has found `tail` lines;
+ * r->read_offset is then the start of the earliest one.
  */
 static bool find_tail_start(struct log_reader *r, char *chunk)
 {
-	while (r->budget > 0 && r->pos > r->min_offset) {
-		off_t offset =
-			r->pos - r->min_offset > CHUNK_BYTES ? r->pos - CHUNK_BYTES : r->min_offset;
-		ssize_t n = read_at(r, chunk, (size_t)(r->pos - offset), offset);
+	while (r->budget > 0 && r->read_offset > r->min_offset) {
+		off_t offset = r->read_offset - r->min_offset > CHUNK_BYTES
+				       ? r->read_offset - CHUNK_BYTES
+				       : r->min_offset;
+		ssize_t n = read_at(r, chunk, (size_t)(r->read_offset - offset), offset);
 
 		/*
 		 * The log ends with a newline, so the last N lines follow the (N+1)th newline from
 		 * the end.
 		 */
 		for (ssize_t i = n; i > 0; i--)
-			if (chunk[i - 1] == '\n' && r->lines++ == r->options.tail) {
-				r->pos = offset + i;
+			if (chunk[i - 1] == '\n' && r->n_lines++ == r->options.tail) {
+				r->read_offset = offset + i;
 				return true;
 			}
-		r->pos = offset;
+		r->read_offset = offset;
 		if (n <= 0)
 			break;
 	}
@@ -205,7 +207,7 @@ static void begin_search(struct log_reader *r, char *chunk, off_t end)
 {
 	r->min_offset = find_since_offset(r, chunk, end);
 	r->search_ends_here = r->min_offset > 0;
-	r->pos = end;
+	r->read_offset = end;
 }
 
 static bool open_newest(struct log_reader *r, char *chunk)
@@ -216,13 +218,13 @@ static bool open_newest(struct log_reader *r, char *chunk)
 	if (!open_file(r, 0) && !open_file(r, 1))
 		return false;
 	r->end_inode = r->inode;
-	r->end_pos = fstat(r->fd, &st) == 0 ? st.st_size : 0;
-	begin_search(r, chunk, r->end_pos);
+	r->end_offset = fstat(r->fd, &st) == 0 ? st.st_size : 0;
+	begin_search(r, chunk, r->end_offset);
 	return true;
 }
 
-/* Searches for the first record to return. Returns LOG_RECORD once r->fd and r->pos point to it. */
-static int seek_start(struct log_reader *r)
+/* Searches for the first record to return. Returns LOG_RECORD once r->fd and r->read_offset point to it. */
+static int search_for_start(struct log_reader *r)
 {
 	sw_autofree char *chunk = sw_alloc(CHUNK_BYTES);
 
@@ -235,12 +237,12 @@ static int seek_start(struct log_reader *r)
 			break;
 		if (r->budget == 0)
 			return LOG_AGAIN;
-		r->pos = r->min_offset;
+		r->read_offset = r->min_offset;
 		if (r->search_ends_here || !open_file(r, file_index(r->path, r->inode) + 1))
 			break;
 		begin_search(r, chunk, fstat(r->fd, &st) == 0 ? st.st_size : 0);
 	}
-	r->seeking = false;
+	r->searching = false;
 	/* If the search ran out of older files, start at the beginning of the oldest. */
 	if (r->fd < 0 && !open_file(r, file_index(r->path, 0)))
 		return LOG_END;
@@ -250,7 +252,7 @@ static int seek_start(struct log_reader *r)
 /* ---- reading ---- */
 
 /* Opens the next newer file. Returns false if there is none. */
-static bool next_file(struct log_reader *r)
+static bool open_next_file(struct log_reader *r)
 {
 	int i = file_index(r->path, r->inode);
 
@@ -272,10 +274,12 @@ static size_t read_limit(const struct log_reader *r)
 
 	if (r->options.follow || r->inode != r->end_inode)
 		return space;
-	return r->end_pos - r->pos < (off_t)space ? (size_t)(r->end_pos - r->pos) : space;
+	return r->end_offset - r->read_offset < (off_t)space
+		       ? (size_t)(r->end_offset - r->read_offset)
+		       : space;
 }
 
-/* Returns LOG_RECORD with the next line in *ret. */
+/* Stores the next line in *ret and returns LOG_RECORD. May also return LOG_END or LOG_AGAIN. */
 static int next_line(struct log_reader *r, const char **ret, size_t *ret_n, struct sw_error *err)
 {
 	for (;;) {
@@ -298,12 +302,12 @@ static int next_line(struct log_reader *r, const char **ret, size_t *ret_n, stru
 			return LOG_AGAIN;
 		memmove(r->buf, r->buf + r->unread_offset, r->unread_len);
 		r->unread_offset = 0;
-		n_read = read_at(r, r->buf + r->unread_len, read_limit(r), r->pos);
+		n_read = read_at(r, r->buf + r->unread_len, read_limit(r), r->read_offset);
 		if (n_read < 0)
 			return sw_fail_sys(err, errno, "read the log %s", r->path);
 		r->unread_len += (size_t)n_read;
-		r->pos += n_read;
-		if (n_read == 0 && !next_file(r))
+		r->read_offset += n_read;
+		if (n_read == 0 && !open_next_file(r))
 			return LOG_END;
 	}
 }
@@ -314,11 +318,11 @@ int log_reader_next(struct log_reader *r, struct log_record *ret, struct sw_erro
 	size_t n = 0;
 	int rc;
 
-	r->budget = BUDGET_BYTES;
-	if (r->seeking && (rc = seek_start(r)) != LOG_RECORD)
+	r->budget = READ_BUDGET_BYTES;
+	if (r->searching && (rc = search_for_start(r)) != LOG_RECORD)
 		return rc;
 	while ((rc = next_line(r, &line, &n, err)) == LOG_RECORD)
-		if (log_parse(line, n, ret) && ret->time_ns >= r->options.since_ns)
+		if (log_parse_line(line, n, ret) && ret->time_ns >= r->options.since_ns)
 			return LOG_RECORD;
 	return rc;
 }
@@ -330,7 +334,7 @@ struct log_reader *log_reader_open(const char *path, const struct log_options *o
 	r->path = sw_strdup(path);
 	r->options = *options;
 	r->fd = -1;
-	r->seeking = true;
+	r->searching = true;
 	return r;
 }
 

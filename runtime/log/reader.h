@@ -1,6 +1,6 @@
 /**
- * Reads the container logs that swarm-shim writes, including rotated files. Format:
- * docs/formats/container-log.md.
+ * Reads the container logs that swarm-shim writes, including rotated files. The format is described
+ * in docs/formats/container-log.md.
  */
 #pragma once
 
@@ -22,12 +22,14 @@ struct log_record {
 struct log_options {
 	int64_t since_ns; /* older records are skipped; 0 skips none */
 	int64_t tail;     /* how many of the last lines to read, or -1 for all */
-	bool follow;      /* if false, lines written after the first read are not returned */
+	bool follow;      /* also return lines that are written after reading has begun */
 };
 
 struct log_reader;
 
-/** `path` comes from rt_log_path. A log that does not exist yet counts as empty. */
+/**
+ * `path` is the current log file (see rt_log_path). A log that does not exist yet counts as empty.
+ */
 struct log_reader *log_reader_open(const char *path, const struct log_options *options);
 void log_reader_close(struct log_reader *r);
 
@@ -44,4 +46,4 @@ int log_reader_next(struct log_reader *r, struct log_record *ret, struct sw_erro
  * Parses one line of the file, without its newline. Returns false if it is malformed. Does no
  * I/O.
  */
-bool log_parse(const char *line, size_t n, struct log_record *ret);
+bool log_parse_line(const char *line, size_t n, struct log_record *ret);

@@ -1,4 +1,5 @@
-# Linked statically against musl, so that each container's shim uses only tens of KiB and needs no libraries.
+# The shim is linked statically against musl, so that each container's copy uses only tens of KiB and needs no
+# libraries.
 file(GLOB shim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
 file(GLOB shim_headers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.h)
 set(shim ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/swarm-shim)

@@ -32,7 +32,7 @@ static void drop_client(struct attach *a, int i)
 }
 
 /* Even when no events are requested, poll reports an error for a pipe whose reader is gone. */
-static void drop_disconnected(struct attach *a)
+static void drop_disconnected_clients(struct attach *a)
 {
 	for (int i = a->n_clients; i-- > 0;)
 		if (poll(&(struct pollfd){.fd = a->pipes[i][0]}, 1, 0) > 0)
@@ -57,7 +57,7 @@ void attach_accept(struct attach *a)
 	    control.header.cmsg_len != CMSG_LEN(sizeof pipes))
 		return;
 	memcpy(pipes, CMSG_DATA(&control.header), sizeof pipes);
-	drop_disconnected(a);
+	drop_disconnected_clients(a);
 	if (a->n_clients == ATTACH_CLIENTS_MAX) {
 		close(pipes[0]);
 		close(pipes[1]);
@@ -71,18 +71,18 @@ void attach_accept(struct attach *a)
 int attach_find_full_pipe(const struct attach *a)
 {
 	for (int i = 0; i < a->n_clients; i++)
-		for (int k = 0; k < 2; k++)
-			if (poll(&(struct pollfd){.fd = a->pipes[i][k], .events = POLLOUT}, 1, 0) ==
-			    0)
-				return a->pipes[i][k];
+		for (int stream = 0; stream < 2; stream++)
+			if (poll(&(struct pollfd){.fd = a->pipes[i][stream], .events = POLLOUT}, 1,
+				 0) == 0)
+				return a->pipes[i][stream];
 	return -1;
 }
 
 void attach_enlarge_pipes(const struct attach *a)
 {
 	for (int i = 0; i < a->n_clients; i++)
-		for (int k = 0; k < 2; k++)
-			fcntl(a->pipes[i][k], F_SETPIPE_SZ, ENLARGED_PIPE_SIZE);
+		for (int stream = 0; stream < 2; stream++)
+			fcntl(a->pipes[i][stream], F_SETPIPE_SZ, ENLARGED_PIPE_SIZE);
 }
 
 void attach_write(struct attach *a, bool is_stderr, const char *p, size_t n)

@@ -1,10 +1,11 @@
 /**
  * The protocol between the agent and the shim (a container's parent process) for attaching a client
- * to the container's input and output. Neither side waits for the other.
+ * to the container's input and output. The agent does not wait for a reply.
  *
- * For the input, the agent uses pidfd_getfd to copy the shim's descriptor ATTACH_INPUT_FD (a pipe
- * or the terminal). For the output, the agent sends a one-byte datagram to the socket in the
- * container's folder. The datagram carries two non-blocking pipes, for stdout and stderr.
+ * To attach to the input, the agent uses pidfd_getfd to copy the shim's descriptor ATTACH_INPUT_FD
+ * (a pipe or the terminal). To attach to the output, it sends a one-byte datagram to ATTACH_SOCKET
+ * in the container's folder. The datagram carries the write ends of two non-blocking pipes, for
+ * stdout and stderr.
  */
 #pragma once
 

@@ -137,8 +137,8 @@ int img_store_prune_unfinished(struct img_store *s, int64_t before_ms, struct sw
 	return print_pruning("leftovers", before_ms, 0, err);
 }
 
-int img_store_step_prune(struct img_store *s, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
-			 struct sw_error *err)
+int img_store_prune_steps(struct img_store *s, int64_t before_ms, uint64_t keep_bytes,
+			  size_t *ret_n, struct sw_error *err)
 {
 	(void)s, (void)ret_n;
 	return print_pruning("steps", before_ms, keep_bytes, err);

@@ -262,14 +262,14 @@ static void do_step_add(char *args)
 {
 	const char *key = transcript_word(&args);
 
-	succeeded(img_store_step_add(store, key, null_if_empty(args), &error));
+	succeeded(img_store_add_step(store, key, null_if_empty(args), &error));
 }
 
 static void do_step_find(char *args)
 {
 	sw_autofree char *layer = NULL;
 
-	if (succeeded(img_store_step_find(store, args, &layer, &error)))
+	if (succeeded(img_store_find_step(store, args, &layer, &error)))
 		sandbox_print("step %s: %s", args, layer ?: "no layer");
 }
 
@@ -279,7 +279,7 @@ static void do_step_prune(char *args)
 	int64_t before_ms = 1000 * atol(transcript_word(&args));
 	size_t n;
 
-	if (succeeded(img_store_step_prune(store, before_ms, (uint64_t)atol(args), &n, &error)))
+	if (succeeded(img_store_prune_steps(store, before_ms, (uint64_t)atol(args), &n, &error)))
 		sandbox_print("pruned %zu steps", n);
 }
 

@@ -357,19 +357,19 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
-	assert_int_equal(img_store_create_tmp(store, &tmp, &err), 0);
+	assert_int_equal(img_store_create_tmp_dir(store, &tmp, &err), 0);
 	write_file(tmp, "file", "12345", 0644);
 	split = sw_asprintf("%s.split", tmp);
 	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, &packed, &err), 0);
 	img_store_hold_layer(store, packed.diff_id);
 	assert_int_equal(img_store_add_layer(store, packed.diff_id, tmp, packed.size, &err), 0);
-	assert_int_equal(img_store_step_find(store, "k", &found_diff_id, &err), SW_ENOTFOUND);
-	assert_int_equal(img_store_step_add(store, "k", packed.diff_id, &err), 0);
+	assert_int_equal(img_store_find_step(store, "k", &found_diff_id, &err), SW_ENOTFOUND);
+	assert_int_equal(img_store_add_step(store, "k", packed.diff_id, &err), 0);
 	img_store_release_layer(store, packed.diff_id);
 	img_store_close(store);
 
 	assert_int_equal(img_store_open(path, &store, &err), 0);
-	assert_int_equal(img_store_step_find(store, "k", &found_diff_id, &err), 0);
+	assert_int_equal(img_store_find_step(store, "k", &found_diff_id, &err), 0);
 	assert_string_equal(found_diff_id, packed.diff_id);
 	n = 0;
 	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
@@ -380,14 +380,14 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 			 SW_ECORRUPT);
 	/* The layer counts as missing, and the next download repairs it. */
 	assert_false(img_store_has_layer(store, packed.diff_id));
-	assert_int_equal(img_store_create_tmp(store, &new_tmp, &err), 0);
+	assert_int_equal(img_store_create_tmp_dir(store, &new_tmp, &err), 0);
 	write_file(new_tmp, "file", "12345", 0644);
 	new_split = sw_asprintf("%s.split", new_tmp);
 	assert_int_equal(img_pack(new_tmp, 0, new_split, NULL, NULL, &packed, &err), 0);
 	assert_int_equal(img_store_add_layer(store, packed.diff_id, new_tmp, packed.size, &err), 0);
 	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
 	img_store_release_layer(store, packed.diff_id);
-	assert_int_equal(img_store_step_prune(store, INT64_MAX, 1 << 20, &n, &err), 0);
+	assert_int_equal(img_store_prune_steps(store, INT64_MAX, 1 << 20, &n, &err), 0);
 	assert_int_equal(n, 1);
 	assert_false(img_store_has_layer(store, packed.diff_id));
 	assert_false(sw_path_exists(dir));
@@ -400,7 +400,7 @@ static void add_layer(struct img_store *store, const char *text, struct img_pack
 	sw_autofree char *tmp = NULL, *split = NULL;
 	struct sw_error err;
 
-	assert_int_equal(img_store_create_tmp(store, &tmp, &err), 0);
+	assert_int_equal(img_store_create_tmp_dir(store, &tmp, &err), 0);
 	write_file(tmp, "file", text, 0644);
 	split = sw_asprintf("%s.split", tmp);
 	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, packed, &err), 0);
@@ -439,7 +439,7 @@ static void removing_an_image_keeps_the_layers_of_unfinished_pulls_and_builds(vo
 	add_image(store, "docker.io/library/moved:1", nameless.diff_id);
 	/* The name moves to another image. */
 	add_image(store, "docker.io/library/moved:1", built.diff_id);
-	assert_int_equal(img_store_step_add(store, "k", built.diff_id, &err), 0);
+	assert_int_equal(img_store_add_step(store, "k", built.diff_id, &err), 0);
 
 	assert_int_equal(img_store_remove(store, "whole:1", &err), 0);
 	assert_false(img_store_has_layer(store, complete.diff_id));
@@ -450,7 +450,7 @@ static void removing_an_image_keeps_the_layers_of_unfinished_pulls_and_builds(vo
 	assert_true(img_store_has_layer(store, partial.diff_id));
 	assert_int_equal(img_store_remove(store, "moved:1", &err), 0);
 	assert_true(img_store_has_layer(store, built.diff_id)); /* a build step uses it */
-	assert_int_equal(img_store_step_prune(store, INT64_MAX, 0, &n, &err), 0);
+	assert_int_equal(img_store_prune_steps(store, INT64_MAX, 0, &n, &err), 0);
 	assert_false(img_store_has_layer(store, built.diff_id));
 	assert_true(img_store_has_layer(store, partial.diff_id));
 	/* A full prune also removes the layers of unfinished work. */

@@ -322,16 +322,16 @@ static void a_line_with_a_damaged_prefix_fails_to_parse(void **state)
 	struct log_record r;
 
 	(void)state;
-	assert_true(log_parse(valid, strlen(valid), &r));
+	assert_true(log_parse_line(valid, strlen(valid), &r));
 	assert_int_equal(r.time_ns, 86401000000005);
 	assert_true(r.stream == LOG_STDERR && r.partial && r.len == 1 && *r.text == 'x');
-	assert_true(log_parse(valid, strlen(valid) - 1, &r));
-	assert_false(log_parse(valid, strlen(valid) - 2, &r));
+	assert_true(log_parse_line(valid, strlen(valid) - 1, &r));
+	assert_false(log_parse_line(valid, strlen(valid) - 2, &r));
 	for (size_t i = 0; i < SW_COUNT(offsets); i++) {
 		sw_autofree char *line = strdup(valid);
 
 		line[offsets[i]] = '?';
-		assert_false(log_parse(line, strlen(line), &r));
+		assert_false(log_parse_line(line, strlen(line), &r));
 	}
 }
 

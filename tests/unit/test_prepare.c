@@ -38,7 +38,7 @@ static void add_image(void)
 	struct img_pack_result packed;
 	struct sw_error err;
 
-	assert_int_equal(img_store_create_tmp(image_store, &layer_dir, &err), 0);
+	assert_int_equal(img_store_create_tmp_dir(image_store, &layer_dir, &err), 0);
 	file = sw_asprintf("%s/file", layer_dir);
 	split_path = sw_asprintf("%s.split", layer_dir);
 	assert_int_equal(sw_write_file_nosync(file, "x", 1, 0644, &err), 0);
@@ -171,7 +171,7 @@ static void add_passwd_layer(const char *text, struct img_pack_result *ret)
 	sw_autofree char *layer_dir = NULL, *split_path = NULL, *etc = NULL, *file = NULL;
 	struct sw_error err;
 
-	assert_int_equal(img_store_create_tmp(image_store, &layer_dir, &err), 0);
+	assert_int_equal(img_store_create_tmp_dir(image_store, &layer_dir, &err), 0);
 	etc = sw_asprintf("%s/etc", layer_dir);
 	file = sw_asprintf("%s/passwd", etc);
 	split_path = sw_asprintf("%s.split", layer_dir);
@@ -464,7 +464,7 @@ static void each_of_many_layers_gets_a_separate_folder(void **state)
 				 *split_path = NULL, *file = NULL;
 		struct sw_error err;
 
-		assert_int_equal(img_store_create_tmp(image_store, &layer_dir, &err), 0);
+		assert_int_equal(img_store_create_tmp_dir(image_store, &layer_dir, &err), 0);
 		split_path = sw_asprintf("%s.split", layer_dir);
 		/* Each folder holds a file, so an attempt to reuse its name would fail. */
 		file = sw_asprintf("%s/file", layer_dir);

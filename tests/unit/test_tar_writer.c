@@ -105,7 +105,7 @@ static void excess_data_and_oversized_attributes_are_refused(void **state)
 
 	(void)state;
 	assert_int_equal(img_tar_begin_entry(&t, &e, NULL), 0);
-	assert_int_equal(img_tar_data(&t, "abc", 3, NULL), SW_ECORRUPT);
+	assert_int_equal(img_tar_write_data(&t, "abc", 3, NULL), SW_ECORRUPT);
 	e.xattrs = &(struct img_tar_xattr){"user.large", value, 2 << 20};
 	e.n_xattrs = 1;
 	assert_int_equal(img_tar_begin_entry(&t, &e, NULL), SW_ETOOBIG);
