@@ -17,7 +17,7 @@
 #define QUESTION     \
 	"\3WeB\1x\0" \
 	"\0\1\0\1"
-/* An EDNS record. `size` is the largest UDP answer that the sender accepts, as two bytes. */
+/* An OPT (EDNS) record. `size` is the largest UDP answer that the sender accepts, as two bytes. */
 #define OPT(size) "\0\0\51" size "\0\0\0\0\0\0"
 
 /* A query with ID 0x0102 that asks for recursion and accepts answers of up to 1,024 bytes. */
@@ -50,8 +50,8 @@ static void truncated_and_malformed_queries_are_refused(void **state)
 	static const uint8_t changes[][2] = {
 		{2, 0x81},           /* a response */
 		{5, 2},              /* two questions */
-		{7, 1},              /* an answer */
-		{9, 1},              /* announces a record that is missing */
+		{7, 1},              /* an answer count of 1 */
+		{9, 1},              /* an authority count of 1, but no such record */
 		{12, 0xc0},          /* a compression pointer */
 		{14, '.'},           /* a dot in a label */
 		{QUERY_SIZE - 1, 1}, /* a data length that runs past the end */
@@ -73,24 +73,24 @@ static void truncated_and_malformed_queries_are_refused(void **state)
 static void nothing_is_read_beyond_the_end_of_a_message(void **state)
 {
 	uint8_t packet[] = "\1\2\1\0\0\1\0\0\0\0\0\1" QUESTION "\2ab\300\14\0\20\0\1\0\0\0\0\0\1x";
-	size_t page = (size_t)sysconf(_SC_PAGESIZE);
-	uint8_t *pages =
-		mmap(NULL, 2 * page, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	size_t page_size = (size_t)sysconf(_SC_PAGESIZE);
+	uint8_t *pages = mmap(NULL, 2 * page_size, PROT_READ | PROT_WRITE,
+			      MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 	struct dns_query q;
 
 	(void)state;
 	assert_true(pages != MAP_FAILED);
-	assert_int_equal(mprotect(pages + page, page, PROT_NONE), 0);
+	assert_int_equal(mprotect(pages + page_size, page_size, PROT_NONE), 0);
 	for (size_t n = 0; n < sizeof packet; n++)
-		assert_int_equal(dns_read_query(memcpy(pages + page - n, packet, n), n, &q),
+		assert_int_equal(dns_read_query(memcpy(pages + page_size - n, packet, n), n, &q),
 				 n == sizeof packet - 1);
 	packet[2] |= 0x80;
 	for (size_t n = 0; n < sizeof packet; n++)
 		assert_int_equal(dns_is_answer_to(query, QUERY_SIZE, QUESTION_END,
-						  memcpy(pages + page - n, packet, n), n),
+						  memcpy(pages + page_size - n, packet, n), n),
 				 n >= QUESTION_END);
 	assert_false(dns_is_answer_to(query, QUESTION_END - 1, QUESTION_END, packet, QUESTION_END));
-	munmap(pages, 2 * page);
+	munmap(pages, 2 * page_size);
 }
 
 static void oversized_messages_and_oversized_labels_in_records_are_refused(void **state)
@@ -127,7 +127,7 @@ static void an_answer_repeats_the_question(void **state)
 	assert_memory_equal(out, "\1\2\201\201\0\0\0\0\0\0\0\0", DNS_HEADER_SIZE);
 }
 
-static void an_answer_has_no_flags_or_records_that_were_not_requested(void **state)
+static void an_answer_omits_the_rd_flag_and_opt_record_if_the_query_does(void **state)
 {
 	static const uint8_t packet[] =
 		"\1\2\0\0\0\1\0\0\0\1\0\1" QUESTION "\0\0\20\0\1\0\0\0\0\0\0"
@@ -204,13 +204,13 @@ static void an_upstream_answer_must_match_its_query(void **state)
 		uint8_t offset, value;
 		bool matches;
 	} rows[] = {
-		{13, 'w', true},       /* the same name in another case */
-		{13, 'x'},             /* another name */
-		{1, 3},                /* another ID */
+		{13, 'w', true},       /* the same name, with one letter's case changed */
+		{13, 'x'},             /* a different name */
+		{1, 3},                /* a different ID */
 		{2, 1},                /* not a response */
 		{5, 0},                /* no question */
 		{5, 2},                /* two questions */
-		{QUESTION_END - 1, 2}, /* another class */
+		{QUESTION_END - 1, 2}, /* a different class */
 	};
 	uint8_t answer[QUERY_SIZE];
 
@@ -258,19 +258,18 @@ static void oversized_names_and_labels_in_the_question_are_refused(void **state)
 	}
 }
 
-static void other_records_are_skipped_but_a_second_opt_is_refused(void **state)
+static void unrelated_records_are_skipped_but_a_second_opt_record_is_refused(void **state)
 {
-	static const uint8_t with_other_record[] =
+	static const uint8_t with_txt_record[] =
 		"\1\2\1\0\0\1\0\0\0\0\0\2" QUESTION "\1k\300\14\0\20\0\1\0\0\0\0\0\1x" OPT("\0\1");
-	static const uint8_t two_opts[] =
+	static const uint8_t with_two_opt_records[] =
 		"\1\2\1\0\0\1\0\0\0\0\0\2" QUESTION OPT("\4\0") OPT("\4\0");
 	struct dns_query q;
 
 	(void)state;
-	assert_true(dns_read_query(with_other_record, sizeof with_other_record - 1, &q) &&
-		    q.has_edns);
+	assert_true(dns_read_query(with_txt_record, sizeof with_txt_record - 1, &q) && q.has_edns);
 	assert_int_equal(q.udp_size, DNS_UDP_SIZE); /* a size below 512 is raised to 512 */
-	assert_false(dns_read_query(two_opts, sizeof two_opts - 1, &q));
+	assert_false(dns_read_query(with_two_opt_records, sizeof with_two_opt_records - 1, &q));
 }
 
 int main(void)
@@ -281,9 +280,9 @@ int main(void)
 		cmocka_unit_test(nothing_is_read_beyond_the_end_of_a_message),
 		cmocka_unit_test(oversized_messages_and_oversized_labels_in_records_are_refused),
 		cmocka_unit_test(oversized_names_and_labels_in_the_question_are_refused),
-		cmocka_unit_test(other_records_are_skipped_but_a_second_opt_is_refused),
+		cmocka_unit_test(unrelated_records_are_skipped_but_a_second_opt_record_is_refused),
 		cmocka_unit_test(an_answer_repeats_the_question),
-		cmocka_unit_test(an_answer_has_no_flags_or_records_that_were_not_requested),
+		cmocka_unit_test(an_answer_omits_the_rd_flag_and_opt_record_if_the_query_does),
 		cmocka_unit_test(a_record_is_written_only_if_it_is_valid_and_fits),
 		cmocka_unit_test(an_answer_that_does_not_fit_is_marked_as_truncated),
 		cmocka_unit_test(an_upstream_answer_must_match_its_query),

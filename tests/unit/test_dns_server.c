@@ -1,7 +1,10 @@
 // links: overlay
 /*
- * Tests the embedded DNS server: the order of shutdown, and queries that must wait for network
- * rules.
+ * Tests how the embedded DNS server shuts down, and how it defers a query until the node has
+ * applied the network rules that make the name's address reachable.
+ *
+ * A sandbox is a container's network namespace. A view is what the node knows about one network,
+ * including the names and addresses of its tasks.
  */
 #include "base/mem.h"
 #include "overlay/dns_msg.h"
@@ -20,15 +23,15 @@
 
 #include <cmocka.h>
 
-static bool closed;
+static bool all_handles_closed;
 
 static void closer_on_closed(struct sw_closer *c)
 {
 	(void)c;
-	closed = true;
+	all_handles_closed = true;
 }
 
-static size_t stub_no_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
+static size_t stub_get_no_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {
 	(void)arg;
 	(void)task_id;
@@ -51,7 +54,7 @@ static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
-	server = dns_server_new(&loop, &closer, upstreams, stub_no_views, NULL);
+	server = dns_server_new(&loop, &closer, upstreams, stub_get_no_views, NULL);
 	for (size_t i = 0; i < SW_COUNT(sandboxes); i++) {
 		int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 
@@ -62,25 +65,28 @@ static void the_server_outlives_its_sandboxes_at_shutdown(void **state)
 		dns_sandbox_close(sandboxes[i]);
 	dns_server_close(server);
 	sw_closer_close(&closer, closer_on_closed);
-	assert_false(closed);
+	assert_false(all_handles_closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
-	assert_true(closed);
+	assert_true(all_handles_closed);
 	assert_int_equal(closer.n_open, 0);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
 /* ---- names whose addresses are not reachable yet ---- */
 
+/* A view and its version. The feed_* helpers update it as messages from a manager would. */
 static struct seen_view network_view;
 
-static size_t stub_one_view(void *arg, uint64_t task_id, const struct view **ret, size_t max)
+static size_t stub_get_one_view(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {
 	(void)arg, (void)task_id, (void)max;
 	*ret = network_view.view;
 	return 1;
 }
 
-/* Creates a view with one task of the service "web", whose network rules are not applied yet. */
+/*
+ * Creates a view with one task of the service "web". The task's network rules are not applied yet.
+ */
 static void create_view_with_web_task(void)
 {
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
@@ -111,21 +117,21 @@ static int send_query(int server_fd)
 }
 
 /* Returns the response code, or -1 if there is no answer yet. */
-static int response_code(int fd)
+static int receive_response_code(int fd)
 {
 	uint8_t answer[512];
 
 	return recv(fd, answer, sizeof answer, 0) > 3 ? answer[3] & 15 : -1;
 }
 
-static void a_query_waits_for_the_network_rules_but_not_forever(void **state)
+static void a_query_is_deferred_until_the_rules_are_applied_or_it_times_out(void **state)
 {
 	const struct sockaddr_in loopback = {.sin_family = AF_INET,
 					     .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	char *upstreams[] = {(char *)"192.0.2.1", NULL};
 
 	(void)state;
-	for (int rules_arrive = 0; rules_arrive < 2; rules_arrive++) {
+	for (int apply_rules = 0; apply_rules < 2; apply_rules++) {
 		struct sw_closer closer = {0};
 		uint64_t start_ms = fake_now_ms;
 		struct dns_server *server;
@@ -135,22 +141,22 @@ static void a_query_waits_for_the_network_rules_but_not_forever(void **state)
 
 		create_view_with_web_task();
 		assert_int_equal(uv_loop_init(&loop), 0);
-		server = dns_server_new(&loop, &closer, upstreams, stub_one_view, NULL);
+		server = dns_server_new(&loop, &closer, upstreams, stub_get_one_view, NULL);
 		assert_int_equal(
 			bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
 		sandbox = dns_sandbox_open(server, 1, server_fd, NULL, true);
 		client_fd = send_query(server_fd);
 		uv_run(&loop, UV_RUN_ONCE);
-		assert_int_equal(response_code(client_fd), -1);
-		if (rules_arrive)
+		assert_int_equal(receive_response_code(client_fd), -1);
+		if (apply_rules)
 			view_mark_applied(network_view.view, network_view.version);
 		for (int i = 0; i < 10 && code < 0; i++) {
 			fake_now_ms += 1000;
 			dns_server_retry_deferred(server);
-			code = response_code(client_fd);
+			code = receive_response_code(client_fd);
 		}
-		assert_int_equal(code, rules_arrive ? DNS_OK : DNS_SERVFAIL);
-		assert_int_equal(fake_now_ms - start_ms, rules_arrive ? 1000 : 3000);
+		assert_int_equal(code, apply_rules ? DNS_OK : DNS_SERVFAIL);
+		assert_int_equal(fake_now_ms - start_ms, apply_rules ? 1000 : 3000);
 		dns_sandbox_close(sandbox);
 		dns_server_close(server);
 		uv_run(&loop, UV_RUN_DEFAULT);
@@ -173,7 +179,8 @@ static void a_sandbox_may_have_512_deferred_queries(void **state)
 	(void)state;
 	create_view_with_web_task();
 	assert_int_equal(uv_loop_init(&loop), 0);
-	server = dns_server_new(&loop, &closer, (char *[]){"192.0.2.1", NULL}, stub_one_view, NULL);
+	server = dns_server_new(&loop, &closer, (char *[]){"192.0.2.1", NULL}, stub_get_one_view,
+				NULL);
 	assert_int_equal(bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
 	sandbox = dns_sandbox_open(server, 1, server_fd, NULL, true);
 	for (int i = 0; i <= 512; i++) {
@@ -181,7 +188,7 @@ static void a_sandbox_may_have_512_deferred_queries(void **state)
 
 		uv_run(&loop, UV_RUN_ONCE);
 		assert_true(poll(&(struct pollfd){fd, POLLIN}, 1, i < 512 ? 0 : 30000) >= 0);
-		assert_int_equal(response_code(fd), i < 512 ? -1 : DNS_SERVFAIL);
+		assert_int_equal(receive_response_code(fd), i < 512 ? -1 : DNS_SERVFAIL);
 	}
 	dns_sandbox_close(sandbox);
 	dns_server_close(server);
@@ -194,7 +201,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_server_outlives_its_sandboxes_at_shutdown),
-		cmocka_unit_test(a_query_waits_for_the_network_rules_but_not_forever),
+		cmocka_unit_test(a_query_is_deferred_until_the_rules_are_applied_or_it_times_out),
 		cmocka_unit_test(a_sandbox_may_have_512_deferred_queries),
 	};
 

@@ -1,13 +1,16 @@
 // links: cli
 // with: lib/msg_text.c lib/transcript.c
 /*
- * Tests each field's conversion to and from Docker's JSON. The transcripts in
- * data/docker_json use these commands:
+ * Tests each field's conversion to and from Docker's JSON. The tests are transcripts in
+ * data/docker_json: text files of commands and their expected output. The commands are:
  *
- *     object TYPE FIELDS     sets the object of that type, and makes it the current one
+ *     object TYPE FIELDS     creates an object, replacing any of that type, and makes it current
  *     edit FIELDS            changes the current object
- *     show [PATH...]         prints its JSON; `inspect`, `template` and `summary` print variants
- *     read TYPE JSON         prints the message that a request is converted to
+ *     show [PATH...]         prints its JSON as the Docker API returns it
+ *     inspect [PATH...]      like `show`, but includes our extensions
+ *     template [PATH...]     like `inspect`, but also includes unset fields
+ *     summary [PATH...]      prints the container as it appears in a list of containers
+ *     read TYPE JSON         converts a Docker request to our protobuf message, and prints it
  *     image JSON             sets the image that containers use
  */
 #include "base/assert.h"
@@ -44,7 +47,7 @@ static const ProtobufCMessageDescriptor *const descriptors[N_TYPES] = {
 static ProtobufCMessage *objects[N_TYPES];
 static enum type current_type;
 static json_t *image;
-static struct transcript *output;
+static struct transcript *current_transcript;
 
 static void set_object(char *args)
 {
@@ -64,7 +67,7 @@ static void edit_object(char *args)
 
 /* ---- converting to JSON ---- */
 
-static json_t *current_to_json(const struct docker_view *view)
+static json_t *current_object_to_json(const struct docker_view *view)
 {
 	const void *object = objects[current_type];
 
@@ -99,7 +102,7 @@ static void print_value(const char *path, json_t *json)
 	json_t *value;
 
 	if (!json_is_object(json) || strlen(text) <= LINE_WIDTH) {
-		transcript_put(output, label, text ?: "absent");
+		transcript_put(current_transcript, label, text ?: "absent");
 		return;
 	}
 	json_object_foreach (json, key, value) {
@@ -125,6 +128,7 @@ static void print_paths(json_t *takes_json, char *paths)
 	json_decref(takes_json);
 }
 
+/* Returns the context for a conversion: the related objects, and the output options. */
 static const struct docker_view *make_view(bool with_extensions, bool include_unset)
 {
 	static struct docker_view view;
@@ -139,17 +143,17 @@ static const struct docker_view *make_view(bool with_extensions, bool include_un
 
 static void show_for_api(char *args)
 {
-	print_paths(current_to_json(make_view(false, false)), args);
+	print_paths(current_object_to_json(make_view(false, false)), args);
 }
 
 static void show_for_inspect(char *args)
 {
-	print_paths(current_to_json(make_view(true, false)), args);
+	print_paths(current_object_to_json(make_view(true, false)), args);
 }
 
 static void show_for_template(char *args)
 {
-	print_paths(current_to_json(make_view(true, true)), args);
+	print_paths(current_object_to_json(make_view(true, true)), args);
 }
 
 static void show_summary(char *args)
@@ -168,19 +172,19 @@ static void set_image(char *args)
 
 /* ---- converting from JSON ---- */
 
-static ProtobufCMessage *read_json(const char *type, const json_t *json, json_t *warnings,
-				   struct sw_error *err)
+static ProtobufCMessage *convert_request(const char *type, const json_t *json, json_t *warnings,
+					 struct sw_error *err)
 {
 	const Pb__Service *stored = (Pb__Service *)objects[SERVICE];
-	const char *name = sw_skip_prefix(type, "container:");
+	const char *container_name = sw_skip_prefix(type, "container:");
 	Pb__ServiceSpec *service = NULL;
 	void *m = NULL;
 	int rc;
 
-	if (name != NULL) {
+	if (container_name != NULL) {
 		rc = docker_read_container(
-			json, &(struct docker_create_context){name, image, 1, warnings}, &service,
-			err);
+			json, &(struct docker_create_context){container_name, image, 1, warnings},
+			&service, err);
 	} else if (sw_streq(type, "service") || sw_streq(type, "update")) {
 		rc = docker_read_service(json, sw_streq(type, "update") ? stored->spec : NULL,
 					 make_view(false, false), &service, err);
@@ -202,14 +206,14 @@ static void read_request(char *args)
 	const char *type = transcript_word(&args);
 	sw_autojson json_t *json = json_loads(args, 0, NULL), *warnings = json_array();
 	struct sw_error err = {0};
-	sw_automsg ProtobufCMessage *m = read_json(type, json, warnings, &err);
+	sw_automsg ProtobufCMessage *m = convert_request(type, json, warnings, &err);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
 	if (err.code != 0)
 		sw_buf_addf(&b, "! %s %s", sw_code_name(err.code), err.msg);
 	else
 		msg_text_put(m, &b);
-	transcript_put(output, "", sw_buf_str(&b) + (*sw_buf_str(&b) == ' '));
+	transcript_put(current_transcript, "", sw_buf_str(&b) + (*sw_buf_str(&b) == ' '));
 	for (size_t i = 0; i < json_array_size(warnings); i++)
 		print_value("warning", json_array_get(warnings, i));
 }
@@ -223,11 +227,11 @@ static void run_line(struct transcript *t, const char *line)
 		{"summary", show_summary},     {"read", read_request},
 	};
 
-	output = t;
+	current_transcript = t;
 	transcript_run(line, commands, SW_COUNT(commands));
 }
 
-static void end_file(void)
+static void free_objects(void)
 {
 	for (size_t i = 0; i < N_TYPES; i++)
 		msg_free(take_ptr(&objects[i]));
@@ -236,7 +240,7 @@ static void end_file(void)
 
 int main(void)
 {
-	static const struct transcript_ops ops = {.run = run_line, .end = end_file};
+	static const struct transcript_ops ops = {.run = run_line, .end = free_objects};
 
 	return transcript_replay_folder("docker_json", &ops) != 0;
 }

@@ -1,9 +1,9 @@
 // links: dockerd
 // with: lib/msg_text.c
 /*
- * Tests the conversion between Docker's JSON and our messages, and the parsing of API paths and
- * queries. For readability, the JSON in this file uses single quotes, which are converted before
- * parsing.
+ * Tests the conversion between Docker's JSON and our protobuf messages, and the parsing of API
+ * paths and queries. For readability, the test data uses single quotes, which become double quotes
+ * before it is parsed.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -14,7 +14,7 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/cases.h"
 
-static const struct docker_view plain_view;
+static const struct docker_view empty_view; /* no related objects, and default output options */
 static struct sw_error err;
 
 static char *with_double_quotes(const char *text)
@@ -44,23 +44,23 @@ static void *parse_message(const ProtobufCMessageDescriptor *d, const char *text
 
 static void assert_json(const json_t *json, const char *path, const char *expected)
 {
-	sw_autofree char *found = json_dumps(map_get(json, path) ?: json_null(),
-					     JSON_ENCODE_ANY | JSON_COMPACT),
+	sw_autofree char *actual = json_dumps(map_get(json, path) ?: json_null(),
+					      JSON_ENCODE_ANY | JSON_COMPACT),
 			 *expected_text = with_double_quotes(expected);
 
-	assert_string_equal(found, expected_text);
+	assert_string_equal(actual, expected_text);
 }
 
 static void assert_message(const void *m, const char *expected)
 {
-	sw_auto(sw_buf) struct sw_buf found = SW_BUF_INIT(1 << 16),
+	sw_auto(sw_buf) struct sw_buf actual = SW_BUF_INIT(1 << 16),
 				      expected_text = SW_BUF_INIT(1 << 16);
 	sw_automsg ProtobufCMessage *expected_message =
 		parse_message(((const ProtobufCMessage *)m)->descriptor, expected);
 
-	msg_text_put(m, &found);
+	msg_text_put(m, &actual);
 	msg_text_put(expected_message, &expected_text);
-	assert_string_equal(sw_buf_str(&found), sw_buf_str(&expected_text));
+	assert_string_equal(sw_buf_str(&actual), sw_buf_str(&expected_text));
 }
 
 static json_t *spec_to_json(const Pb__ServiceSpec *spec)
@@ -68,7 +68,7 @@ static json_t *spec_to_json(const Pb__ServiceSpec *spec)
 	Pb__Service s = PB__SERVICE__INIT;
 
 	s.spec = (Pb__ServiceSpec *)spec;
-	sw_autojson json_t *json = docker_service_json(&s, &plain_view);
+	sw_autojson json_t *json = docker_service_json(&s, &empty_view);
 
 	return json_incref(map_get(json, "Spec"));
 }
@@ -106,7 +106,7 @@ static void every_docker_field_survives_a_round_trip(void **state)
 		"security_opt: 'no-new-privileges' "
 		"security_opt: 'seccomp=unconfined' oom_score_adj: -5 } }";
 	sw_automsg Pb__ServiceSpec *spec = parse_message(&pb__service_spec__descriptor, text),
-				   *reread = NULL;
+				   *round_tripped = NULL;
 	sw_autojson json_t *json = spec_to_json(spec);
 
 	(void)state;
@@ -114,11 +114,11 @@ static void every_docker_field_survives_a_round_trip(void **state)
 	assert_json(json, "TaskTemplate.ContainerSpec.Hosts", "['::1 six']");
 	assert_json(json, "UpdateConfig.Delay", "3000000");
 	assert_json(json, "Mode", "{'ReplicatedJob':{'MaxConcurrent':2,'TotalCompletions':5}}");
-	assert_int_equal(docker_read_service(json, NULL, &plain_view, &reread, &err), 0);
-	assert_message(reread, text);
+	assert_int_equal(docker_read_service(json, NULL, &empty_view, &round_tripped, &err), 0);
+	assert_message(round_tripped, text);
 }
 
-#define IMAGE "task { container { image: 'i' } } "
+#define MINIMAL_TASK "task { container { image: 'i' } } "
 
 static void an_update_keeps_fields_that_docker_lacks(void **state)
 {
@@ -129,30 +129,33 @@ static void an_update_keeps_fields_that_docker_lacks(void **state)
 		 */
 		const char *stored, *path, *value, *result;
 	} cases[] = {
-		{IMAGE "depends_on { service: 'db' }", "Mode.Replicated.Replicas", "5",
-		 IMAGE "replicas: 5 depends_on { service: 'db' }"},
+		{MINIMAL_TASK "depends_on { service: 'db' }", "Mode.Replicated.Replicas", "5",
+		 MINIMAL_TASK "replicas: 5 depends_on { service: 'db' }"},
 		{"task { runtime: 'runc' container { image: 'i' privileged: true entrypoint_set: "
 		 "true } }",
 		 "TaskTemplate.ContainerSpec.Image", "'k'",
 		 "task { runtime: 'runc' container { image: 'k' privileged: true entrypoint_set: "
 		 "true } }"},
-		/* A port that was bound to one host address stays bound to it. */
-		{IMAGE "ports { target: 80 published: 1 host_ip: '::1' }", "EndpointSpec.Ports",
-		 "[{'TargetPort':9},{'TargetPort':80,'PublishedPort':2}]",
-		 IMAGE "ports { target: 9 } ports { target: 80 published: 2 host_ip: '::1' }"},
-		{IMAGE "ports { target: 80 host_ip: '::1' }", "EndpointSpec", "null", IMAGE},
-		{IMAGE "ports { target: 2 } ports { target: 1 }", "EndpointSpec.Ports",
+		/* A port keeps its host address, which Docker's JSON cannot express. */
+		{MINIMAL_TASK "ports { target: 80 published: 1 host_ip: '::1' }",
+		 "EndpointSpec.Ports", "[{'TargetPort':9},{'TargetPort':80,'PublishedPort':2}]",
+		 MINIMAL_TASK
+		 "ports { target: 9 } ports { target: 80 published: 2 host_ip: '::1' }"},
+		{MINIMAL_TASK "ports { target: 80 host_ip: '::1' }", "EndpointSpec", "null",
+		 MINIMAL_TASK},
+		{MINIMAL_TASK "ports { target: 2 } ports { target: 1 }", "EndpointSpec.Ports",
 		 "[{'TargetPort':1},{'TargetPort':2}]"},
-		{IMAGE "labels { key: 'b' } labels { key: 'a' }", "Labels", "{'a':'','b':''}"},
-		{IMAGE "update { parallelism: 3 progress_ms: 9 }", "UpdateConfig", "null",
-		 IMAGE "update { parallelism: 1 progress_ms: 9 }"},
-		{IMAGE "update { parallelism: 3 }", "UpdateConfig", "null", IMAGE},
+		{MINIMAL_TASK "labels { key: 'b' } labels { key: 'a' }", "Labels",
+		 "{'a':'','b':''}"},
+		{MINIMAL_TASK "update { parallelism: 3 progress_ms: 9 }", "UpdateConfig", "null",
+		 MINIMAL_TASK "update { parallelism: 1 progress_ms: 9 }"},
+		{MINIMAL_TASK "update { parallelism: 3 }", "UpdateConfig", "null", MINIMAL_TASK},
 		/*
 		 * Clients written in Go omit zero values, and Docker's CLI adds empty objects.
 		 * Neither counts as a change.
 		 */
-		{IMAGE "update { monitor_ms: 0 }", "UpdateConfig", "{}"},
-		{IMAGE, "TaskTemplate.Resources", "{'Limits':{},'Reservations':{}}"},
+		{MINIMAL_TASK "update { monitor_ms: 0 }", "UpdateConfig", "{}"},
+		{MINIMAL_TASK, "TaskTemplate.Resources", "{'Limits':{},'Reservations':{}}"},
 		{"task { container { image: 'i' } networks { network_id: 1net100000000 name: "
 		 "'back' ipv4_address: 'a' } }",
 		 "TaskTemplate.Networks", "[{'Target':'back'}]"},
@@ -196,13 +199,13 @@ static void errors_name_the_field(void **state)
 		sw_autojson json_t *json = parse_json(cases[i][0]);
 		sw_automsg Pb__ServiceSpec *spec = NULL;
 
-		assert_int_equal(docker_read_service(json, NULL, &plain_view, &spec, &err),
+		assert_int_equal(docker_read_service(json, NULL, &empty_view, &spec, &err),
 				 SW_EINVAL);
 		assert_string_equal(err.msg, cases[i][1]);
 	}
 }
 
-static void tasks_are_shown_as_clients_expect(void **state)
+static void tasks_are_converted_to_the_json_that_docker_clients_expect(void **state)
 {
 	/* Each row has a task, a path in its JSON, and the expected value. */
 	static const char *const cases[][3] = {
@@ -217,7 +220,7 @@ static void tasks_are_shown_as_clients_expect(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		sw_automsg Pb__Task *t = parse_message(&pb__task__descriptor, cases[i][0]);
-		sw_autojson json_t *json = docker_task_json(t, &plain_view);
+		sw_autojson json_t *json = docker_task_json(t, &empty_view);
 
 		assert_json(json, cases[i][1], cases[i][2]);
 	}
@@ -225,7 +228,7 @@ static void tasks_are_shown_as_clients_expect(void **state)
 
 /* ---- containers ---- */
 
-static void docker_run_becomes_a_service_on_this_node(void **state)
+static void a_docker_run_request_becomes_a_service_pinned_to_this_node(void **state)
 {
 	sw_autojson json_t *image = parse_json(
 				   "{'Id':'sha256:0f','Config':{'ExposedPorts':{'53/udp':{}}}}"),
@@ -272,7 +275,7 @@ static void a_container_id_maps_back_to_its_task(void **state)
 	assert_false(container_id_parse("000000000000012", &task_id));
 }
 
-static void the_read_only_socket_shows_no_secrets(void **state)
+static void secrets_are_redacted_for_the_read_only_socket(void **state)
 {
 	sw_autojson json_t *json = parse_json(
 		"{'a':[{'env':['A=b=c','B=d']},{'Spec':{'Data':'eA=='}},{'Options':"
@@ -343,8 +346,8 @@ static void paths_are_routed_to_their_handlers(void **state)
 		const char *method, *path;
 		bool read_only;
 		int rc;
-		route_handler *handle;
-		const char *name;
+		route_handler *handler;
+		const char *object_name; /* the name that is extracted from the path */
 	} cases[] = {
 		{"HEAD", "/_ping", true, 0, system_ping, ""},
 		{"GET", "/version", false, 0, system_version, ""},
@@ -374,17 +377,17 @@ static void paths_are_routed_to_their_handlers(void **state)
 		assert_int_equal(routes_find(cases[i].method, cases[i].path, cases[i].read_only,
 					     &match, &err),
 				 cases[i].rc);
-		assert_true(cases[i].rc != 0 || (match.route->handle == cases[i].handle &&
-						 sw_streq(match.name, cases[i].name)));
+		assert_true(cases[i].rc != 0 || (match.route->handle == cases[i].handler &&
+						 sw_streq(match.name, cases[i].object_name)));
 		free(match.name);
 	}
 }
 
-static void an_api_version_that_is_too_new_is_treated_as_ours(void **state)
+static void a_newer_api_version_is_treated_as_the_latest_supported_one(void **state)
 {
 	static const struct {
 		const char *path;
-		unsigned minor;
+		unsigned api_minor;
 	} rows[] = {{"/info", 47},
 		    {"/v1.30/info", 30},
 		    {"/v1.48/info", 47},
@@ -395,14 +398,14 @@ static void an_api_version_that_is_too_new_is_treated_as_ours(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		assert_int_equal(routes_find("GET", rows[i].path, false, &match, &err), 0);
-		assert_int_equal(match.api_minor, rows[i].minor);
+		assert_int_equal(match.api_minor, rows[i].api_minor);
 		free(match.name);
 	}
 	assert_int_equal(routes_find("GET", "/v2x0/info", false, &match, &err), SW_ENOTFOUND);
 	assert_int_equal(routes_find("GET", "/nothing", true, &match, &err), SW_ENOTFOUND);
 }
 
-static void a_filter_needs_one_matching_value_but_a_label_filter_needs_all(void **state)
+static void label_filters_must_all_match_but_other_filters_need_one_match(void **state)
 {
 	static const struct filter known_filters[] = {{"name", "Name", FILTER_PATTERN},
 						      {"id", "Id", FILTER_PREFIX},
@@ -515,7 +518,7 @@ static void only_cluster_requests_need_a_manager(void **state)
 	assert_routes(local_requests, 0, ROUTE_MANAGER_ONLY | ROUTE_SENSITIVE, 0);
 }
 
-static void container_routes_report_a_wrong_state_as_a_conflict(void **state)
+static void a_container_in_the_wrong_state_is_reported_as_a_conflict(void **state)
 {
 	static const char *const requests[] = {
 		"GET /containers/a/stats",    "GET /containers/a/archive",
@@ -623,17 +626,17 @@ int main(void)
 		cmocka_unit_test(every_docker_field_survives_a_round_trip),
 		cmocka_unit_test(an_update_keeps_fields_that_docker_lacks),
 		cmocka_unit_test(errors_name_the_field),
-		cmocka_unit_test(tasks_are_shown_as_clients_expect),
-		cmocka_unit_test(docker_run_becomes_a_service_on_this_node),
+		cmocka_unit_test(tasks_are_converted_to_the_json_that_docker_clients_expect),
+		cmocka_unit_test(a_docker_run_request_becomes_a_service_pinned_to_this_node),
 		cmocka_unit_test(a_container_id_maps_back_to_its_task),
-		cmocka_unit_test(the_read_only_socket_shows_no_secrets),
+		cmocka_unit_test(secrets_are_redacted_for_the_read_only_socket),
 		cmocka_unit_test(a_container_name_has_at_most_253_characters),
 		cmocka_unit_test(a_list_may_have_up_to_10000_entries),
 		cmocka_unit_test(paths_are_routed_to_their_handlers),
-		cmocka_unit_test(an_api_version_that_is_too_new_is_treated_as_ours),
-		cmocka_unit_test(a_filter_needs_one_matching_value_but_a_label_filter_needs_all),
+		cmocka_unit_test(a_newer_api_version_is_treated_as_the_latest_supported_one),
+		cmocka_unit_test(label_filters_must_all_match_but_other_filters_need_one_match),
 		cmocka_unit_test(only_cluster_requests_need_a_manager),
-		cmocka_unit_test(container_routes_report_a_wrong_state_as_a_conflict),
+		cmocka_unit_test(a_container_in_the_wrong_state_is_reported_as_a_conflict),
 		cmocka_unit_test(unsupported_requests_are_recognized),
 		cmocka_unit_test(filters_are_bounded),
 		cmocka_unit_test(lists_in_requests_are_bounded),

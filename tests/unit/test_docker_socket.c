@@ -1,5 +1,9 @@
 // links: agent
-/* Tests that containers keep their access to the Docker API when the agent restarts. */
+/*
+ * Tests the two Docker API sockets (read-write and read-only) that the agent offers to containers.
+ * The agent listens on them, and starts the API server, swarm-dockerd, when it is needed.
+ * Containers must keep their access to the sockets when the agent restarts.
+ */
 #include "agent/docker_socket.h"
 #include "base/fs.h"
 #include "base/listen.h"
@@ -23,16 +27,17 @@
 static const char *const socket_paths[] = {"/run/swarm/docker.sock", "/run/swarm/docker-ro.sock"};
 enum { DOCKER_GID = 12 };
 static uv_loop_t loop;
-static unsigned start_attempts;
+static unsigned n_start_attempts;
 
 /* Replaces libc's function: counts each attempt to start swarm-dockerd, and makes it fail. */
 int posix_spawnp(void);
 int posix_spawnp(void)
 {
-	start_attempts++;
+	n_start_attempts++;
 	return ENOENT;
 }
 
+/* Replaces libc's function: every group name maps to DOCKER_GID. */
 struct group *getgrnam(const char *name)
 {
 	static struct group group = {.gr_gid = DOCKER_GID};
@@ -49,7 +54,7 @@ static struct docker_socket *open_sockets(void)
 	struct sw_error err;
 	struct stat st;
 
-	start_attempts = 0;
+	n_start_attempts = 0;
 	assert_int_equal(docker_socket_open(&loop, &options, &sockets, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(socket_paths); i++)
 		assert_true(stat(socket_paths[i], &st) == 0 && st.st_gid == DOCKER_GID);
@@ -80,7 +85,7 @@ static pid_t start_listener(int n)
 	return pid;
 }
 
-/* Returns true if the socket still has the hard link from start_listener. */
+/* Returns true if the socket still has the hard link that stands in for its bind mount. */
 static bool is_still_mounted(const char *path)
 {
 	struct stat st;
@@ -97,13 +102,13 @@ static void the_sockets_are_taken_over_from_the_old_server(void **state)
 	kill(old_pid, SIGTERM);
 	assert_int_equal(sw_child_wait(old_pid), 128 + SIGKILL);
 	assert_true(is_still_mounted(socket_paths[0]) && is_still_mounted(socket_paths[1]));
-	assert_int_equal(start_attempts, 1);
+	assert_int_equal(n_start_attempts, 1);
 }
 
 static void a_socket_that_cannot_be_created_is_an_error(void **state)
 {
 	static const struct agent_options options = {.run_dir = "/run/swarm"};
-	static struct docker_socket *sockets; /* never freed, as in the agent */
+	static struct docker_socket *sockets; /* static, because it is never freed */
 	struct sw_error err;
 
 	(void)state;
@@ -122,7 +127,7 @@ static void an_unrelated_listener_is_not_killed(void **state)
 	kill(other_pid, SIGTERM);
 	assert_int_equal(sw_child_wait(other_pid), 128 + SIGTERM);
 	assert_false(is_still_mounted(socket_paths[0]));
-	assert_int_equal(start_attempts, 0);
+	assert_int_equal(n_start_attempts, 0);
 }
 
 static void expect_mount_source(struct docker_socket *sockets, const char *requested,
@@ -145,7 +150,7 @@ static void our_socket_is_mounted_only_if_the_host_has_no_docker_socket(void **s
 	expect_mount_source(sockets, "/run/other.sock", "/run/other.sock");
 	assert_int_equal(link(socket_paths[0], "/run/docker.sock"), 0);
 	expect_mount_source(sockets, "/run/docker.sock", "/run/docker.sock");
-	assert_int_equal(start_attempts, 2);
+	assert_int_equal(n_start_attempts, 2);
 }
 
 static int setup(void **state)
@@ -154,7 +159,7 @@ static int setup(void **state)
 	return mount("tmpfs", "/run", "tmpfs", 0, NULL) ?: mkdir("/run/swarm", 0755);
 }
 
-static int enter_namespace(void **state)
+static int enter_mount_namespace(void **state)
 {
 	(void)state;
 	if (geteuid() != 0)
@@ -175,7 +180,7 @@ static void no_client_is_left_waiting_if_the_server_cannot_start(void **state)
 		clients[i] = socket(AF_UNIX, SOCK_STREAM, 0);
 		assert_int_equal(connect(clients[i], (struct sockaddr *)&addr, sizeof addr), 0);
 	}
-	while (start_attempts == 0)
+	while (n_start_attempts == 0)
 		uv_run(&loop, UV_RUN_ONCE);
 	for (size_t i = 0; i < SW_COUNT(socket_paths); i++) {
 		assert_int_equal(recv(clients[i], &(char){0}, 1, MSG_DONTWAIT), 0);
@@ -198,5 +203,5 @@ int main(void)
 	};
 
 	alarm(300);
-	return cmocka_run_group_tests(tests, enter_namespace, NULL);
+	return cmocka_run_group_tests(tests, enter_mount_namespace, NULL);
 }

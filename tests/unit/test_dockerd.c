@@ -3,16 +3,18 @@
 // runs: swarm-dockerd swarm-tar
 /*
  * Tests the Docker API by running swarm-dockerd against a fake manager and agent (see
- * lib/fake_manager.h). The transcripts are in data/dockerd (see lib/transcript.h). A request in a
- * transcript has the form
+ * lib/fake_manager.h). Most tests are transcripts in data/dockerd: text files of requests and their
+ * expected results (see lib/transcript.h). A request in a transcript has the form
  *
  *     [read-only] METHOD PATH [BODY] [| FIELD...]
  *
- * The result lists the RPC calls that the request caused (except plain lookups), the HTTP status,
- * and the response body or its selected FIELDs. $ID stands for the ID of the last exec instance,
- * and a BODY of "tar" stands for a build context. Lines that begin with "answer" or "refuse" set
- * the fake's replies, and "header" adds an HTTP header. These lines apply only to the next request;
- * "keep" makes the preceding answers the defaults for the rest of the file.
+ * The result lists the RPC calls that the request caused, except routine lookups such as List and
+ * Info. It then shows the HTTP status, and the response body or the selected FIELDs. $ID stands for
+ * the ID of the last exec instance, and a BODY of "tar" stands for a build context.
+ *
+ * Lines that begin with "answer" or "refuse" set the fake manager's answers, and "header" adds an
+ * HTTP header. These lines apply only to the next request, but a "keep" line makes the preceding
+ * answers the defaults for the rest of the file.
  *
  * A request that succeeds is then repeated, with each of its RPC calls failing in turn. If the
  * server hides such a failure from the client, or goes on to make more calls, the result says so on
@@ -45,10 +47,10 @@
 enum { MAX_TEXT = CANNED_TEXT_MAX / 4, MAX_RESPONSE = 64 << 20, TIMEOUT_S = 60 };
 
 static char dir[] = "/tmp/test_dockerd.XXXXXX", exec_id[65] = "$ID";
-static struct sockaddr_un sockets[2]; /* the second is read-only */
+static struct sockaddr_un socket_addrs[2]; /* the second is read-only */
 static struct sw_buf default_answers = SW_BUF_INIT(MAX_TEXT), answers = SW_BUF_INIT(MAX_TEXT),
 		     headers = SW_BUF_INIT(MAX_TEXT);
-static struct fake_manager *fake;
+static struct fake_manager *fake_manager;
 static pid_t dockerd_pid;
 
 static char *replace_first(const char *text, const char *old, const char *new)
@@ -84,7 +86,8 @@ static char *send_request(bool read_only, const char *request, const struct sw_b
 	ssize_t n;
 
 	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
-	assert_int_equal(connect(fd, (struct sockaddr *)&sockets[read_only], sizeof *sockets), 0);
+	assert_int_equal(
+		connect(fd, (struct sockaddr *)&socket_addrs[read_only], sizeof *socket_addrs), 0);
 	(void)!writev(fd,
 		      (struct iovec[]){{(char *)request, strlen(request)}, {body->data, body->len}},
 		      2);
@@ -100,19 +103,20 @@ static char *send_request(bool read_only, const char *request, const struct sw_b
 }
 
 /*
- * Copies lines of `text` to the transcript, each preceded by `mark`. If `matching` is true, it
- * copies the lines that begin with one of the prefixes; otherwise, the lines that do not.
+ * Copies some lines of `text` to the transcript, each preceded by `marker`. A line matches if it
+ * begins with one of `prefixes`. If `select_matches` is true, the matching lines are copied;
+ * otherwise the other lines are.
  */
-static void put_lines(struct transcript *t, const char *mark, char *text,
-		      const char *const *prefixes, bool matching)
+static void put_lines(struct transcript *t, const char *marker, char *text,
+		      const char *const *prefixes, bool select_matches)
 {
 	for (char *line; (line = strsep(&text, "\n")) != NULL;) {
-		bool found = false;
+		bool matches = false;
 
 		for (size_t i = 0; prefixes[i] != NULL; i++)
-			found |= sw_skip_prefix(line, prefixes[i]) != NULL;
-		if (found == matching)
-			transcript_put(t, mark, line);
+			matches |= sw_skip_prefix(line, prefixes[i]) != NULL;
+		if (matches == select_matches)
+			transcript_put(t, marker, line);
 	}
 }
 
@@ -166,25 +170,26 @@ static void add_build_context(struct sw_buf *b)
 
 static void reset_fake(unsigned failing_call)
 {
-	snprintf(fake->canned.lines, CANNED_TEXT_MAX, "%s%s", sw_buf_str(&answers),
+	snprintf(fake_manager->canned.lines, CANNED_TEXT_MAX, "%s%s", sw_buf_str(&answers),
 		 sw_buf_str(&default_answers));
-	fake->canned.requests[0] = 0;
-	fake->calls = 0;
-	fake->failing_call = failing_call;
+	fake_manager->canned.requests[0] = 0;
+	fake_manager->calls = 0;
+	fake_manager->failing_call = failing_call;
 }
 
 static void fail_each_call_in_turn(struct transcript *t, const char *request,
 				   const struct sw_buf *body)
 {
-	for (unsigned i = 1, n = fake->calls; i <= n; i++) {
+	for (unsigned i = 1, n = fake_manager->calls; i <= n; i++) {
 		sw_autofree char *response = NULL;
 
 		reset_fake(i);
 		response = send_request(false, request, body);
 		if (strstr(response, FAKE_FAILURE) == NULL)
-			transcript_put(t, "! hides a failure of ", fake->failed_method);
-		else if (fake->calls > i)
-			transcript_put(t, "! continues after a failure of ", fake->failed_method);
+			transcript_put(t, "! hides a failure of ", fake_manager->failed_method);
+		else if (fake_manager->calls > i)
+			transcript_put(t, "! continues after a failure of ",
+				       fake_manager->failed_method);
 	}
 }
 
@@ -193,11 +198,11 @@ static void run_request(struct transcript *t, const char *line)
 	static const char *const lookups[] = {
 		"Info", "List", "ClusterGet", "Containers", "ImageList", "ImageInspect", NULL};
 	const char *read_only_line = sw_skip_prefix(line, "read-only ");
-	sw_autofree char *words = replace_first(read_only_line ?: line, "$ID", exec_id),
+	sw_autofree char *line_copy = replace_first(read_only_line ?: line, "$ID", exec_id),
 			 *request = NULL, *response = NULL;
-	char *fields = split_at(words, " | "), *path = split_at(words, " "),
+	char *fields = split_at(line_copy, " | "), *path = split_at(line_copy, " "),
 	     *body = split_at(path, " ");
-	const char *method = words; /* only the first word is left */
+	const char *method = line_copy; /* only the first word is left */
 	sw_auto(sw_buf) struct sw_buf content = SW_BUF_INIT(MAX_TEXT);
 
 	if (sw_streq(body, "tar"))
@@ -211,12 +216,12 @@ static void run_request(struct transcript *t, const char *line)
 	assert_non_null(sw_skip_prefix(response, "HTTP/1.1 "));
 	if (sw_ends_with(path, "/exec"))
 		(void)sscanf(response, "%*[^{]{\"Id\":\"%64[0-9a-f]", exec_id);
-	put_lines(t, "> ", fake->canned.requests, lookups, false);
+	put_lines(t, "> ", fake_manager->canned.requests, lookups, false);
 	put_response(t, response, fields);
 	/*
-	 * Some requests are not repeated with failures: an exec instance can be started only once,
-	 * a response to HEAD can't carry an error message, and a request with filters makes the
-	 * same calls as one without.
+	 * Some requests are exempt from failure injection: an exec instance can be started only
+	 * once, a response to HEAD can't carry an error message, and a request with filters makes
+	 * the same calls as one without.
 	 */
 	if (read_only_line == NULL && sw_skip_prefix(response, "HTTP/1.1 2") != NULL &&
 	    sw_skip_prefix(path, "/exec/") == NULL && !sw_streq(method, "HEAD") &&
@@ -245,7 +250,7 @@ static void handle_line(struct transcript *t, const char *line)
 	}
 }
 
-static void begin_file(const char *name)
+static void reset_default_answers(const char *name)
 {
 	(void)name;
 	sw_buf_reset(&default_answers);
@@ -257,7 +262,8 @@ static void begin_file(const char *name)
 
 static void requests_are_answered_as_in_their_transcripts(void **state)
 {
-	static const struct transcript_ops ops = {.begin = begin_file, .run = handle_line};
+	static const struct transcript_ops ops = {.begin = reset_default_answers,
+						  .run = handle_line};
 
 	(void)state;
 	assert_int_equal(transcript_replay_folder("dockerd", &ops), 0);
@@ -267,10 +273,11 @@ static int listen_on_socket(int i)
 {
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
-	sockets[i].sun_family = AF_UNIX;
-	snprintf(sockets[i].sun_path, sizeof sockets[i].sun_path, "%s/docker%d.sock", dir, i);
-	unlink(sockets[i].sun_path);
-	assert_int_equal(bind(fd, (struct sockaddr *)&sockets[i], sizeof *sockets), 0);
+	socket_addrs[i].sun_family = AF_UNIX;
+	snprintf(socket_addrs[i].sun_path, sizeof socket_addrs[i].sun_path, "%s/docker%d.sock", dir,
+		 i);
+	unlink(socket_addrs[i].sun_path);
+	assert_int_equal(bind(fd, (struct sockaddr *)&socket_addrs[i], sizeof *socket_addrs), 0);
 	assert_int_equal(listen(fd, 1), 0);
 	return fd;
 }
@@ -324,17 +331,17 @@ static void an_invalid_build_context_is_refused_with_a_reason(void **state)
 
 static void builds_leave_no_files_behind(void **state)
 {
-	sw_autofree char *builds = sw_asprintf("%s/docker-builds", dir);
+	sw_autofree char *builds_dir = sw_asprintf("%s/docker-builds", dir);
 
 	(void)state;
 	assert_response("POST /build HTTP/1.0\r\nContent-Length: 3\r\n\r\nbad",
 			"not a valid tar archive");
-	assert_int_equal(rmdir(builds), 0);
+	assert_int_equal(rmdir(builds_dir), 0);
 	/* A folder left behind by a crash is removed at the next start. */
-	assert_int_equal(mkdir(builds, 0700), 0);
+	assert_int_equal(mkdir(builds_dir, 0700), 0);
 	start_dockerd("1h");
 	assert_response("GET /plugins HTTP/1.0\r\n\r\n", "[]");
-	assert_int_equal(access(builds, F_OK), -1);
+	assert_int_equal(access(builds_dir, F_OK), -1);
 }
 
 static void the_read_only_socket_accepts_half_as_many_connections(void **state)
@@ -344,15 +351,15 @@ static void the_read_only_socket_accepts_half_as_many_connections(void **state)
 
 	(void)state;
 	start_dockerd("1h");
-	for (size_t i = 0; i < SW_COUNT(sockets); i++) {
+	for (size_t i = 0; i < SW_COUNT(socket_addrs); i++) {
 		char status[sizeof "HTTP/1.1 200"] = "";
 		int fds[256], last_fd = -1;
 
 		for (size_t k = 0; k < limits[i]; k++) {
 			last_fd = fds[k] = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-			assert_int_equal(
-				connect(last_fd, (struct sockaddr *)&sockets[i], sizeof *sockets),
-				0);
+			assert_int_equal(connect(last_fd, (struct sockaddr *)&socket_addrs[i],
+						 sizeof *socket_addrs),
+					 0);
 		}
 		sw_autofree char *rejection = send_request(i > 0, request, &(struct sw_buf){0});
 
@@ -386,17 +393,17 @@ static void the_oom_killer_picks_the_server_before_any_container(void **state)
 	assert_true(atoi(text) >= 500);
 }
 
-static void top_lists_the_processes_of_a_cgroup(void **state)
+static void docker_top_lists_the_processes_of_a_cgroup(void **state)
 {
-	sw_autofree char *answer = sw_asprintf(
+	sw_autofree char *answer_line = sw_asprintf(
 		"answer Containers containers { pid: %d assignment { task { } } }\n", dockerd_pid);
-	sw_autofree char *row =
+	sw_autofree char *expected_row =
 		sw_asprintf("[\"%u\",\"%d\",\"%d\",\"00:", geteuid(), dockerd_pid, getpid());
 	sw_autofree char *command = sw_asprintf("swarm-dockerd --run-dir %s ", dir);
 
 	(void)state;
-	set_answers(answer);
-	assert_response("GET /containers/c/top HTTP/1.0\r\n\r\n", row);
+	set_answers(answer_line);
+	assert_response("GET /containers/c/top HTTP/1.0\r\n\r\n", expected_row);
 	assert_response("GET /containers/c/top HTTP/1.0\r\n\r\n", command);
 	assert_response("GET /containers/c/top HTTP/1.0\r\n\r\n", "\"TIME\",\"CMD\"]");
 	assert_response("GET /containers/c/top?ps_args=-ef HTTP/1.0\r\n\r\n", "\"TIME\",\"CMD\"]");
@@ -404,23 +411,23 @@ static void top_lists_the_processes_of_a_cgroup(void **state)
 			"\"TIME\",\"COMMAND\"]");
 }
 
-static void top_omits_the_processes_of_other_cgroups(void **state)
+static void docker_top_omits_the_processes_of_other_cgroups(void **state)
 {
 	static const char request[] = "GET /containers/c/top HTTP/1.0\r\n\r\n";
 	sw_autofree char *fake_cgroup_file = sw_asprintf("%s/cgroup", dir);
 	sw_autofree char *own_cgroup_file = sw_asprintf("/proc/%d/cgroup", getpid());
-	sw_autofree char *row = sw_asprintf("[\"%u\",\"%d\",", geteuid(), getpid());
-	sw_autofree char *answer = NULL, *response = NULL;
+	sw_autofree char *expected_row = sw_asprintf("[\"%u\",\"%d\",", geteuid(), getpid());
+	sw_autofree char *answer_line = NULL, *response = NULL;
 
 	(void)state;
 	if (unshare(CLONE_NEWNS) != 0)
 		skip();
 	assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
 	start_dockerd("1h");
-	answer = sw_asprintf("answer Containers containers { pid: %d assignment { task { } } }\n",
-			     dockerd_pid);
-	set_answers(answer);
-	assert_response(request, row);
+	answer_line = sw_asprintf(
+		"answer Containers containers { pid: %d assignment { task { } } }\n", dockerd_pid);
+	set_answers(answer_line);
+	assert_response(request, expected_row);
 
 	/* Make this process appear to be in another cgroup. */
 	assert_int_equal(sw_write_file_nosync(fake_cgroup_file, "0::/other\n", 10, 0644, NULL), 0);
@@ -428,14 +435,15 @@ static void top_omits_the_processes_of_other_cgroups(void **state)
 	response = send_request(false, request, &(struct sw_buf){0});
 	assert_int_equal(umount(own_cgroup_file), 0);
 	assert_non_null(strstr(response, "swarm-dockerd --run-dir"));
-	assert_null(strstr(response, row));
+	assert_null(strstr(response, expected_row));
 }
 
 static void cpu_time_is_divided_evenly_among_the_processors(void **state)
 {
-	long cpus = sysconf(_SC_NPROCESSORS_ONLN);
-	sw_autofree char *expected = sw_asprintf(
-		"%ld]},\"system_cpu_usage\":%ld,\"online_cpus\":%ld}", 6000 / cpus, 7 * cpus, cpus);
+	long n_cpus = sysconf(_SC_NPROCESSORS_ONLN);
+	sw_autofree char *expected =
+		sw_asprintf("%ld]},\"system_cpu_usage\":%ld,\"online_cpus\":%ld}", 6000 / n_cpus,
+			    7 * n_cpus, n_cpus);
 
 	(void)state;
 	set_answers(
@@ -445,16 +453,16 @@ static void cpu_time_is_divided_evenly_among_the_processors(void **state)
 }
 
 /*
- * Waits until the server exits or makes `n` more calls to the fake. Returns its exit status, or -1
- * if it is still running.
+ * Waits until the server exits or makes `n` more calls to the fake manager. Returns the server's
+ * exit status, or -1 if the server is still running.
  */
 static int await_exit_or_calls(unsigned n)
 {
-	unsigned target_calls = fake->calls + n;
+	unsigned target_calls = fake_manager->calls + n;
 	int status = -1;
 
 	for (unsigned ms = 0;
-	     fake->calls < target_calls && !sw_child_try_wait(dockerd_pid, &status); ms++) {
+	     fake_manager->calls < target_calls && !sw_child_try_wait(dockerd_pid, &status); ms++) {
 		assert_true(ms < TIMEOUT_S * 1000);
 		usleep(1000);
 	}
@@ -470,7 +478,8 @@ static void an_idle_server_exits_if_no_container_mounts_its_socket(void **state)
 		    "revision { task { container { mounts { source: \"/a\" } } } } }\n");
 	start_dockerd("1ms");
 	assert_int_equal(await_exit_or_calls(3), 0);
-	assert_string_equal(fake->canned.requests, "Containers\nContainers after: 000000000000t\n");
+	assert_string_equal(fake_manager->canned.requests,
+			    "Containers\nContainers after: 000000000000t\n");
 	start_dockerd("0s");
 	assert_int_equal(await_exit_or_calls(1), 2);
 }
@@ -500,7 +509,7 @@ static void the_server_needs_its_sockets_and_a_valid_idle_timeout(void **state)
 static void a_mounted_socket_or_a_client_keeps_the_server_running(void **state)
 {
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(sockets); i++) {
+	for (size_t i = 0; i < SW_COUNT(socket_addrs); i++) {
 		int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 		set_answers("answer Containers containers { revision { task { container { } } } } "
@@ -508,10 +517,11 @@ static void a_mounted_socket_or_a_client_keeps_the_server_running(void **state)
 			    "mounts { source: \"/run/docker.sock\" } } } } }\n");
 		start_dockerd("1ms");
 		assert_int_equal(await_exit_or_calls(5), -1);
-		assert_int_equal(connect(fd, (struct sockaddr *)&sockets[i], sizeof *sockets), 0);
+		assert_int_equal(
+			connect(fd, (struct sockaddr *)&socket_addrs[i], sizeof *socket_addrs), 0);
 		assert_int_equal(await_exit_or_calls(5), -1);
-		/* Turn the fake's "answer" line into a comment, so that it lists no containers. */
-		fake->canned.lines[0] = '#';
+		/* Turn the "answer" line into a comment, so that no containers are listed. */
+		fake_manager->canned.lines[0] = '#';
 		assert_int_equal(await_exit_or_calls(5), -1);
 		close(fd);
 		assert_int_equal(await_exit_or_calls(1000), 0);
@@ -522,7 +532,7 @@ static int setup(void **state)
 {
 	(void)state;
 	signal(SIGPIPE, SIG_IGN);
-	if (mkdtemp(dir) == NULL || (fake = fake_manager_start(dir)) == NULL)
+	if (mkdtemp(dir) == NULL || (fake_manager = fake_manager_start(dir)) == NULL)
 		return -1;
 	start_dockerd("1h");
 	return 0;
@@ -534,7 +544,7 @@ static int teardown(void **state)
 
 	(void)state;
 	stop_dockerd();
-	fake_manager_stop(fake);
+	fake_manager_stop(fake_manager);
 	sw_buf_fini(&default_answers);
 	sw_buf_fini(&answers);
 	sw_buf_fini(&headers);
@@ -550,8 +560,8 @@ int main(void)
 		cmocka_unit_test(the_read_only_socket_accepts_half_as_many_connections),
 		cmocka_unit_test(server_errors_use_the_docker_format),
 		cmocka_unit_test(the_oom_killer_picks_the_server_before_any_container),
-		cmocka_unit_test(top_lists_the_processes_of_a_cgroup),
-		cmocka_unit_test(top_omits_the_processes_of_other_cgroups),
+		cmocka_unit_test(docker_top_lists_the_processes_of_a_cgroup),
+		cmocka_unit_test(docker_top_omits_the_processes_of_other_cgroups),
 		cmocka_unit_test(cpu_time_is_divided_evenly_among_the_processors),
 		cmocka_unit_test(an_idle_server_exits_if_no_container_mounts_its_socket),
 		cmocka_unit_test(an_idle_server_exits_if_the_agent_fails),

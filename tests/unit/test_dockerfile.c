@@ -1,7 +1,8 @@
 // links: front
 /*
- * The Dockerfile front end: word expansion, parsing and build checks. Many cases come from the
- * tests of BuildKit, whose parser is our reference. They are read from the folder SW_CASES.
+ * Tests the Dockerfile front end: shell-style word expansion, parsing and build checks. BuildKit's
+ * parser is our reference, and many cases come from BuildKit's tests. Those cases are read from the
+ * folder given by the macro SW_CASES.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -37,7 +38,7 @@ static const char *string_field(const json_t *test_case, const char *key)
 	return json_string_value(json_object_get(test_case, key));
 }
 
-/* ---- words ---- */
+/* ---- word expansion ---- */
 
 /* Looks up a variable in `ctx`, a JSON array of "NAME=VALUE" strings. The last match wins. */
 static const char *get_env_var(void *ctx, const char *name)
@@ -56,7 +57,7 @@ static const char *get_env_var(void *ctx, const char *name)
 	return found;
 }
 
-static void run_word_cases(const char *file, bool split)
+static void run_word_cases(const char *file, bool split_words)
 {
 	json_t *json = load_cases(file), *test_case;
 	size_t i, k;
@@ -74,16 +75,16 @@ static void run_word_cases(const char *file, bool split)
 
 		if (env == NULL)
 			shell.ctx = json_object_get(json, "env");
-		rc = split ? bld_shell_expand_words(&shell, input, &words, &err)
-			   : bld_shell_expand(&shell, input, &word, &err);
+		rc = split_words ? bld_shell_expand_words(&shell, input, &words, &err)
+				 : bld_shell_expand(&shell, input, &word, &err);
 		if ((rc == 0) != expect_ok)
 			fail_msg("%s: %s returned %d (%s)", file, input, rc, err.msg);
 		if (!expect_ok && string_field(test_case, "error_contains") != NULL)
 			assert_non_null(strstr(err.msg, string_field(test_case, "error_contains")));
-		if (expect_ok && !split && !sw_streq(word, string_field(test_case, "value")))
+		if (expect_ok && !split_words && !sw_streq(word, string_field(test_case, "value")))
 			fail_msg("%s: %s expanded to \"%s\", not \"%s\"", file, input, word,
 				 string_field(test_case, "value"));
-		if (expect_ok && split) {
+		if (expect_ok && split_words) {
 			assert_int_equal(sw_strv_len(words), json_array_size(expected));
 			json_array_foreach (expected, k, item)
 				assert_string_equal(words[k], json_string_value(item));
@@ -106,6 +107,7 @@ static void words_are_split(void **state)
 	run_word_cases("shell-words.json", true);
 }
 
+/* Returns `ctx` as the value of every variable. */
 static const char *get_constant_var(void *ctx, const char *name)
 {
 	(void)name;
@@ -115,7 +117,8 @@ static const char *get_constant_var(void *ctx, const char *name)
 static void words_are_expanded_according_to_the_options(void **state)
 {
 	static const struct {
-		const char *text, *result; /* result: the expansion, or the end of the error */
+		/* `result` is the expanded text, or the end of the error message. */
+		const char *text, *result;
 		struct bld_shell shell;
 	} rows[] = {
 		{"$u ${u} ${u/a/b} ${u//a/b}", "$u ${u} ${u/a/b} ${u//a/b}", {.keep_unset = true}},
@@ -154,7 +157,7 @@ static void words_are_expanded_according_to_the_options(void **state)
 	json_decref(env);
 }
 
-static void all_white_space_separates_words(void **state)
+static void any_whitespace_character_separates_words(void **state)
 {
 	const struct bld_shell shell = {0};
 	char **words;
@@ -197,12 +200,12 @@ static void word_nesting_and_size_are_bounded(void **state)
 	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), 0);
 	free(take_ptr(&word));
 	sw_buf_reset(&b);
-	sw_autofree char *big = sw_alloc(100001);
-	memset(big, 'x', 100000);
+	sw_autofree char *long_value = sw_alloc(100001);
+	memset(long_value, 'x', 100000);
 	for (int i = 0; i < 100; i++)
 		sw_buf_adds(&b, "$a");
 	shell.get_var = get_constant_var;
-	shell.ctx = big;
+	shell.ctx = long_value;
 	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), SW_ETOOBIG);
 	/* A pathological pattern also terminates, whether it matches or not. */
 	(void)!bld_shell_expand(&shell, "${a//*a*b*c*d*e*f*g*h*i*j*k/y}", &word, &err);
@@ -217,11 +220,11 @@ static void put_quoted(struct sw_buf *b, const char *s)
 	for (; *s != 0; s++) {
 		if (*s == '"' || *s == '\\')
 			sw_buf_addc(b, '\\');
-		/* In this string, each control character is followed by its escape letter. */
-		const char *control = *s != 0 ? strchr("\bb\ff\nn\rr\tt", *s) : NULL;
+		/* In the lookup string, each control character is followed by its escape letter. */
+		const char *escape_pair = *s != 0 ? strchr("\bb\ff\nn\rr\tt", *s) : NULL;
 
-		if (control != NULL && *s < ' ')
-			sw_buf_addf(b, "\\%c", control[1]);
+		if (escape_pair != NULL && *s < ' ')
+			sw_buf_addf(b, "\\%c", escape_pair[1]);
 		else
 			sw_buf_addc(b, *s);
 	}
@@ -273,19 +276,19 @@ static char *dump_file(const struct bld_file *f)
  */
 static void truncate_at_zero_byte_line(char *text, size_t *len, char *expected)
 {
-	char *line = strstr(text, "\\u0000");
-	char *result = strstr(expected, "\\x00");
+	char *text_line = strstr(text, "\\u0000");
+	char *expected_line = strstr(expected, "\\x00");
 	struct bld_file f;
 	struct sw_error err;
 
-	assert_non_null(line);
-	assert_non_null(result);
+	assert_non_null(text_line);
+	assert_non_null(expected_line);
 	assert_int_equal(bld_file_parse(text, *len, &f, NULL, &err), SW_EINVAL);
-	while (line > text && line[-1] != '\n')
-		line--;
-	while (result > expected && result[-1] != '\n')
-		result--;
-	*line = *result = 0;
+	while (text_line > text && text_line[-1] != '\n')
+		text_line--;
+	while (expected_line > expected && expected_line[-1] != '\n')
+		expected_line--;
+	*text_line = *expected_line = 0;
 	*len = strlen(text);
 }
 
@@ -516,8 +519,8 @@ static json_t *instr_to_json(const struct bld_instr *instr)
 }
 
 /*
- * Removes the leading tabs from the <<- heredocs of an expected RUN command. The reference parser
- * leaves that to a later step, while ours does it during parsing.
+ * Removes the leading tabs from the <<- heredocs of an expected RUN command. Our parser strips
+ * these tabs, whereas the reference parser leaves them for a later step.
  */
 static void strip_heredoc_tabs(const struct bld_instr *instr, json_t *command)
 {
@@ -551,7 +554,8 @@ static void drop_empty_members(json_t *json)
 		json_object_del(json, key);
 }
 
-static void compare_stages(const char *name, const struct bld_program *p, json_t *expected)
+static void assert_stages_equal(const char *case_name, const struct bld_program *p,
+				json_t *expected)
 {
 	assert_int_equal(p->n_stages, json_array_size(expected));
 	for (size_t s = 0; s < p->n_stages; s++) {
@@ -577,7 +581,7 @@ static void compare_stages(const char *name, const struct bld_program *p, json_t
 			drop_empty_members(expected_command);
 			strip_heredoc_tabs(&stage->instrs[k], expected_command);
 			if (!json_equal(actual, expected_command))
-				fail_msg("%s: %s\n--- expected %s", name,
+				fail_msg("%s: %s\n--- expected %s", case_name,
 					 json_dumps(actual, JSON_SORT_KEYS),
 					 json_dumps(expected_command, JSON_SORT_KEYS));
 			json_decref(actual);
@@ -635,8 +639,8 @@ static void run_instruction_case(const json_t *test_case)
 		assert_int_equal(p.n_global_args > 0 ? 1 : 0,
 				 json_array_size(json_object_get(test_case, "meta_args")) > 0 ? 1
 											      : 0);
-		compare_stages(string_field(test_case, "name"), &p,
-			       json_object_get(test_case, "stages"));
+		assert_stages_equal(string_field(test_case, "name"), &p,
+				    json_object_get(test_case, "stages"));
 		assert_int_equal(f.warnings.n, json_array_size(warnings));
 		json_array_foreach (warnings, k, warning)
 			assert_string_equal(f.warnings.items[k].text, json_string_value(warning));
@@ -655,13 +659,13 @@ static void run_instruction_cases(const char *file)
 	json_decref(json);
 }
 
-static void instruction_cases_pass(void **state)
+static void instructions_are_parsed_as_in_buildkit(void **state)
 {
 	(void)state;
 	run_instruction_cases("instructions.json");
 }
 
-static void frontend_cases_pass(void **state)
+static void whole_dockerfiles_are_parsed_as_in_buildkit(void **state)
 {
 	(void)state;
 	run_instruction_cases("frontend.json");
@@ -765,7 +769,7 @@ static void the_file_size_and_the_number_of_warnings_are_limited(void **state)
 }
 
 /*
- * bld_stage_find searches only the stages with an index below `before`. If two have the same name,
+ * bld_stage_find searches only the first `n_searched` stages. If two stages have the same name,
  * the later one wins.
  */
 static void stages_are_found_by_name_and_number(void **state)
@@ -773,7 +777,7 @@ static void stages_are_found_by_name_and_number(void **state)
 	static const char text[] = "FROM a AS base\nFROM b AS base\nFROM c\nFROM d AS last\n";
 	static const struct {
 		const char *name;
-		size_t before;
+		size_t n_searched;
 		int index; /* -1 if no stage is found */
 	} rows[] = {{"base", 3, 1},  {"BASE", 2, 1}, {"base", 1, 0}, {"base", 0, -1},
 		    {"last", 3, -1}, {"last", 4, 3}, {"0", 3, 0},    {"2", 3, 2},
@@ -787,9 +791,9 @@ static void stages_are_found_by_name_and_number(void **state)
 	assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, &err), 0);
 	assert_int_equal(bld_program_from_file(&f, &p, NULL, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		if (bld_stage_find(&p, rows[i].name, rows[i].before) != rows[i].index)
-			fail_msg("wrong result for %s with before=%zu", rows[i].name,
-				 rows[i].before);
+		if (bld_stage_find(&p, rows[i].name, rows[i].n_searched) != rows[i].index)
+			fail_msg("wrong result for %s with n_searched=%zu", rows[i].name,
+				 rows[i].n_searched);
 	bld_program_fini(&p);
 	bld_file_fini(&f);
 }
@@ -854,7 +858,7 @@ static void the_caret_marks_the_column_if_the_line_exists(void **state)
 	assert_string_equal(past_last_line, "f:2: m\n");
 }
 
-static void an_onbuild_trigger_owns_its_heredocs(void **state)
+static void a_heredoc_after_onbuild_belongs_to_the_trigger(void **state)
 {
 	static const char text[] = "# syntax=b\nFROM a\nONBUILD RUN 3<<$E\n$Ex\n$E\n";
 	const struct bld_node *trigger;
@@ -872,7 +876,7 @@ static void an_onbuild_trigger_owns_its_heredocs(void **state)
 	bld_file_fini(&f);
 }
 
-static void heredocs_keep_their_text(void **state)
+static void heredoc_text_and_options_are_parsed(void **state)
 {
 	static const char text[] =
 		"FROM a\nRUN <<-\"E\" cat\n\t\tx $y\n\tE\nCOPY <<A <<B /d/\n1\nA\n2\nB\n";
@@ -894,7 +898,7 @@ static void heredocs_keep_their_text(void **state)
 	assert_int_equal(bld_file_parse("FROM a\nRUN <<E\nx\n", 17, &f, NULL, &err), SW_EINVAL);
 }
 
-/* ---- checks ---- */
+/* ---- build checks ---- */
 
 static bool has_warning(const struct bld_warnings *w, const char *rule, int line)
 {
@@ -965,7 +969,7 @@ static void each_build_check_warns_unless_it_is_skipped(void **state)
 	}
 }
 
-static void a_clean_file_produces_no_warnings(void **state)
+static void clean_files_pass_the_checks_but_inconsistent_casing_does_not(void **state)
 {
 	struct bld_warnings w = {0};
 
@@ -987,7 +991,9 @@ static void a_clean_file_produces_no_warnings(void **state)
 	bld_warnings_fini(&w);
 }
 
-static void a_value_begins_after_the_first_equals_sign(void **state)
+/* ---- parsing a single instruction ---- */
+
+static void an_env_value_begins_after_the_first_equals_sign(void **state)
 {
 	struct bld_node n = {0};
 
@@ -1017,12 +1023,12 @@ int main(void)
 		cmocka_unit_test(variables_in_words_are_expanded),
 		cmocka_unit_test(words_are_split),
 		cmocka_unit_test(words_are_expanded_according_to_the_options),
-		cmocka_unit_test(all_white_space_separates_words),
+		cmocka_unit_test(any_whitespace_character_separates_words),
 		cmocka_unit_test(the_cost_of_a_pattern_is_bounded),
 		cmocka_unit_test(word_nesting_and_size_are_bounded),
 		cmocka_unit_test(the_parser_agrees_with_the_reference_dumps),
-		cmocka_unit_test(instruction_cases_pass),
-		cmocka_unit_test(frontend_cases_pass),
+		cmocka_unit_test(instructions_are_parsed_as_in_buildkit),
+		cmocka_unit_test(whole_dockerfiles_are_parsed_as_in_buildkit),
 		cmocka_unit_test(invalid_files_are_refused),
 		cmocka_unit_test(unusual_files_are_parsed_or_refused),
 		cmocka_unit_test(durations_are_parsed_as_in_go),
@@ -1031,11 +1037,11 @@ int main(void)
 		cmocka_unit_test(instructions_have_the_right_line_numbers),
 		cmocka_unit_test(a_diagnostic_shows_the_line_and_a_caret),
 		cmocka_unit_test(the_caret_marks_the_column_if_the_line_exists),
-		cmocka_unit_test(an_onbuild_trigger_owns_its_heredocs),
-		cmocka_unit_test(heredocs_keep_their_text),
+		cmocka_unit_test(a_heredoc_after_onbuild_belongs_to_the_trigger),
+		cmocka_unit_test(heredoc_text_and_options_are_parsed),
 		cmocka_unit_test(each_build_check_warns_unless_it_is_skipped),
-		cmocka_unit_test(a_clean_file_produces_no_warnings),
-		cmocka_unit_test(a_value_begins_after_the_first_equals_sign),
+		cmocka_unit_test(clean_files_pass_the_checks_but_inconsistent_casing_does_not),
+		cmocka_unit_test(an_env_value_begins_after_the_first_equals_sign),
 		cmocka_unit_test(nested_onbuild_is_refused_regardless_of_case_and_flags),
 	};
 

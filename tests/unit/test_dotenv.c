@@ -1,5 +1,5 @@
 // links: compose
-/* Parsing .env files: quotes, variables, errors and limits. */
+/* Tests the parsing of .env files: quotes, variables, errors and limits. */
 #include "cli/compose/dotenv.h"
 
 #include "base/buf.h"
@@ -23,7 +23,7 @@ static const char *fake_getenv(void *arg, const char *name)
 
 static const struct interpolate_env env = {.getenv = fake_getenv};
 
-static void every_form_of_a_line_is_parsed(void **state)
+static void every_kind_of_line_is_parsed(void **state)
 {
 	static const char text[] = "# a comment\n"
 				   "PLAIN=one two   # a trailing comment\n"
@@ -85,14 +85,15 @@ static void the_last_line_needs_no_newline(void **state)
 static void values_are_limited_to_one_megabyte_in_total(void **state)
 {
 	(void)state;
-	for (int excess = 0; excess <= 1; excess++) {
-		sw_autofree char *text = sw_asprintf("A=%0*d\nB=$A%.*s\n", 1 << 19, 0, excess, "-");
+	for (int excess_bytes = 0; excess_bytes <= 1; excess_bytes++) {
+		sw_autofree char *text =
+			sw_asprintf("A=%0*d\nB=$A%.*s\n", 1 << 19, 0, excess_bytes, "-");
 		struct sw_strmap variables = {0};
 		struct dotenv_position position;
 		struct sw_error err;
 
 		assert_int_equal(dotenv_parse(text, &env, &variables, &position, &err),
-				 excess ? SW_EINVAL : 0);
+				 excess_bytes ? SW_EINVAL : 0);
 		sw_strmap_fini(&variables, free);
 	}
 }
@@ -152,7 +153,7 @@ static void values_that_expand_without_bound_are_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(every_form_of_a_line_is_parsed),
+		cmocka_unit_test(every_kind_of_line_is_parsed),
 		cmocka_unit_test(the_last_line_needs_no_newline),
 		cmocka_unit_test(values_are_limited_to_one_megabyte_in_total),
 		cmocka_unit_test(values_that_expand_without_bound_are_refused),
