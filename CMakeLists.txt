@@ -20,8 +20,8 @@ include(cmake/library.cmake)
 include(cmake/embed.cmake)
 include(cmake/packages.cmake)
 
-# The folder for helper programs that users never run directly. It must not move, because the configurations of
-# existing containers include the shim's path.
+# The folder for helper programs that users never run directly. Do not move this folder: the path of
+# swarm-shim, one of these programs, is stored in the configuration of every existing container.
 set(SW_INSTALL_DIR libexec/swarm-node)
 
 add_subdirectory(base)

@@ -41,42 +41,42 @@ struct agent {
 	uid_t manager_uid;
 	gid_t manager_gid;
 
-	struct identity id;
+	struct identity identity;
 	struct rpc_tls *tls; /* NULL until this node first joins */
 	struct net *net;     /* NULL while this node is in no cluster */
 
-	/* cluster/ */
+	/* the modules in cluster/ */
 	struct session *session;
 	struct managerd *managerd;
 	struct restarter *restarter; /* restarts the manager after an upgrade */
-	struct renewer *renewer;
+	struct renewer *renewer;     /* renews this node's certificate */
 	struct autolock *autolock;
-	/* task/ */
+	/* the modules in task/ */
 	struct vol_store *volumes;
-	struct rt *rt;
-	struct oci *oci;
+	struct rt *rt;   /* creates and runs containers */
+	struct oci *oci; /* finds the OCI runtime program, such as crun */
 	struct tasks *tasks;
 	struct disk *disk;
-	/* image/ */
+	/* the modules in image/ */
 	struct img_store *images;
 	struct img_puller_options pull_options;
 	struct img_puller *puller;
-	struct peers *peers;
+	struct peers *peers; /* shares image layers with other nodes */
 	struct image_gc *image_gc;
 
 	/* the servers, and the arguments of their handlers */
 	struct images_env images_env;
 	struct call_env call_env;
 	struct join_env join_env;
-	struct host_check_env check_env;
+	struct host_check_env host_check_env;
 	struct local_env local_env;
 	struct server *server;
 	struct metrics *metrics;
-	struct journal *journal;
+	struct journal *journal;             /* recent container events */
 	struct docker_socket *docker_socket; /* NULL if the Docker API is disabled */
 };
 
-/* ---- names and users ---- */
+/* ---- the agent's names, and the manager's user ---- */
 
 /*
  * Interface names have at most 15 characters, and several agents may share a host, so our
@@ -130,7 +130,7 @@ static int find_manager_user(struct agent *a, struct sw_error *err)
 
 /* ---- joining and leaving ---- */
 
-static void send_description(void *arg)
+static void send_node_description(void *arg)
 {
 	session_send_description(((struct agent *)arg)->session);
 }
@@ -155,22 +155,23 @@ static uint32_t parse_ipv4(const char *s)
 static int open_net(struct agent *a, struct sw_error *err)
 {
 	sw_autofree char *run_dir = sw_asprintf("%s/net", a->options.run_dir);
-	sw_autofree char *gate_link = net_gate_interface_name(a->interface_prefix);
-	char egress[EGRESS_CIDR_SIZE] = "";
+	sw_autofree char *gateway_interface = net_gate_interface_name(a->interface_prefix);
+	char chosen_subnet[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
-			 ? egress_choose_and_save(a->identity_dir, gate_link, egress, err)
+			 ? egress_choose_and_save(a->identity_dir, gateway_interface, chosen_subnet,
+						  err)
 			 : 0;
 	const struct net_options options = {
 		.run_dir = run_dir,
 		.isolate_mounts = true,
 		.name_prefix = a->interface_prefix,
-		.node_id = a->id.node_id,
-		.underlay_address = parse_ipv4(a->id.address),
+		.node_id = a->identity.node_id,
+		.underlay_address = parse_ipv4(a->identity.address),
 		.agent_port = (uint16_t)a->options.peer_port,
 		.egress_subnet =
-			a->options.egress_subnet != NULL ? a->options.egress_subnet : egress,
+			a->options.egress_subnet != NULL ? a->options.egress_subnet : chosen_subnet,
 		.on_applied = agent_on_network_applied,
-		.on_mtu_change = send_description,
+		.on_mtu_change = send_node_description,
 		.arg = a,
 	};
 
@@ -178,28 +179,29 @@ static int open_net(struct agent *a, struct sw_error *err)
 }
 
 /*
- * Resolves this host's address again, and saves it if it has changed. The agent's advertise-addr
+ * Looks up this host's current address, and saves it if it has changed. The agent's advertise-addr
  * option takes precedence over the address given to `init` or `join`.
  */
 static int refresh_address(struct agent *a, struct sw_error *err)
 {
 	const char *advertise =
-		a->options.advertise != NULL ? a->options.advertise : a->id.advertise;
+		a->options.advertise != NULL ? a->options.advertise : a->identity.advertise;
 	char host[64];
-	int rc = host_address_resolve(advertise, a->id.address, host, err);
+	int rc = host_address_resolve(advertise, a->identity.address, host, err);
 
 	if (rc != 0)
 		return rc;
 	if (a->options.listen != NULL) {
-		free(a->id.listen);
-		a->id.listen = sw_strdup(a->options.listen);
+		free(a->identity.listen);
+		a->identity.listen = sw_strdup(a->options.listen);
 	}
-	if (sw_streq(host, a->id.address))
+	if (sw_streq(host, a->identity.address))
 		return 0;
-	sw_info("address changed", SW_STR("address", host), SW_STR("previous", a->id.address));
-	free(a->id.address);
-	a->id.address = sw_strdup(host);
-	return identity_save_addresses(&a->id, a->identity_dir, err);
+	sw_info("address changed", SW_STR("address", host),
+		SW_STR("previous", a->identity.address));
+	free(a->identity.address);
+	a->identity.address = sw_strdup(host);
+	return identity_save_addresses(&a->identity, a->identity_dir, err);
 }
 
 /*
@@ -208,14 +210,14 @@ static int refresh_address(struct agent *a, struct sw_error *err)
  */
 static void set_fallback_managers(struct agent *a)
 {
-	sw_strv_free(a->id.fallbacks);
-	a->id.fallbacks = NULL;
+	sw_strv_free(a->identity.fallbacks);
+	a->identity.fallbacks = NULL;
 	for (char *const *m = a->options.managers; m != NULL && *m != NULL; m++)
-		a->id.fallbacks = identity_add_manager(a->id.fallbacks, *m);
-	if (a->id.role == PB__NODE_ROLE__MANAGER) {
-		sw_autofree char *local_manager = managerd_address(&a->id);
+		a->identity.fallbacks = identity_add_manager(a->identity.fallbacks, *m);
+	if (a->identity.role == PB__NODE_ROLE__MANAGER) {
+		sw_autofree char *local_manager = managerd_address(&a->identity);
 
-		a->id.fallbacks = sw_strv_add(a->id.fallbacks, local_manager);
+		a->identity.fallbacks = sw_strv_add(a->identity.fallbacks, local_manager);
 	}
 }
 
@@ -223,15 +225,16 @@ static void set_fallback_managers(struct agent *a)
 static int start_node(void *arg, struct sw_error *err)
 {
 	struct agent *a = arg;
-	bool is_manager = a->id.role == PB__NODE_ROLE__MANAGER;
+	bool is_manager = a->identity.role == PB__NODE_ROLE__MANAGER;
 	int rc;
 
 	set_fallback_managers(a);
 	if (a->tls == NULL) {
-		a->tls = rpc_tls_new(a->id.cert, a->id.key, a->id.ca, err);
+		a->tls = rpc_tls_new(a->identity.cert, a->identity.key, a->identity.ca, err);
 		if (a->tls == NULL)
 			return err->code;
-	} else if ((rc = rpc_tls_renew(a->tls, a->id.cert, a->id.key, a->id.ca, err)) != 0) {
+	} else if ((rc = rpc_tls_renew(a->tls, a->identity.cert, a->identity.key, a->identity.ca,
+				       err)) != 0) {
 		return rc;
 	}
 	if (a->net == NULL && (rc = open_net(a, err)) != 0)
@@ -249,27 +252,27 @@ static int start_node(void *arg, struct sw_error *err)
 	peers_reset_report(a->peers);
 	server_start(a->server);
 	renew_start(a->renewer);
-	sw_info("node started", SW_ID("node", a->id.node_id),
+	sw_info("node started", SW_ID("node", a->identity.node_id),
 		SW_STR("role", is_manager ? "manager" : "worker"),
-		SW_STR("address", a->id.address));
+		SW_STR("address", a->identity.address));
 	return 0;
 }
 
 /* Starts the node from the identity on its disk, if it has one. `unlock_key` may be NULL. */
 static int resume_node(void *arg, const char *unlock_key, struct sw_error *err)
 {
-	SW_ALLOW_BLOCKING(); /* the node has no session yet, so it can't miss a heartbeat */
+	SW_ALLOW_BLOCKING(); /* safe: the node is not sending heartbeats yet */
 	struct agent *a = arg;
 	int rc = autolock_unlock(a->autolock, unlock_key, err);
 
 	if (rc == SW_EAUTH) {
-		a->id.locked = true;
+		a->identity.locked = true;
 		sw_warn("this node is locked: run swarmctl unlock");
 		return 0;
 	}
-	a->id.locked = false;
+	a->identity.locked = false;
 	if (rc == 0)
-		rc = identity_load(a->identity_dir, &a->id, err);
+		rc = identity_load(a->identity_dir, &a->identity, err);
 	if (rc == 0)
 		rc = refresh_address(a, err);
 	if (rc == 0)
@@ -278,24 +281,24 @@ static int resume_node(void *arg, const char *unlock_key, struct sw_error *err)
 }
 
 /*
- * Puts `managers` at the front of the list of known managers. The session notices the change by
- * itself, but this node's manager has to be restarted, because it receives the list only at
+ * Puts `managers` at the front of the list of known managers. The session picks up the new list
+ * automatically, but this node's manager has to be restarted, because it receives the list only at
  * startup.
  */
 static int rejoin(void *arg, char *const *managers, struct sw_error *err)
 {
-	SW_ALLOW_BLOCKING(); /* this is rare, and the file is small */
+	SW_ALLOW_BLOCKING(); /* safe: this is rare, and writes only one small file */
 	struct agent *a = arg;
 	char **merged = NULL;
 
 	for (; managers != NULL && *managers != NULL; managers++)
 		merged = identity_add_manager(merged, *managers);
-	for (char *const *m = a->id.managers; m != NULL && *m != NULL; m++)
+	for (char *const *m = a->identity.managers; m != NULL && *m != NULL; m++)
 		merged = identity_add_manager(merged, *m);
-	(void)identity_set_managers(&a->id, merged, sw_strv_len(merged));
+	(void)identity_set_managers(&a->identity, merged, sw_strv_len(merged));
 	sw_strv_free(merged);
 	managerd_restart(a->managerd);
-	return identity_write_managers(a->identity_dir, a->id.managers, err);
+	return identity_write_managers(a->identity_dir, a->identity.managers, err);
 }
 
 /* The state of tear_down_node while it is in progress. */
@@ -308,10 +311,10 @@ struct teardown {
 
 static void forget_cluster(struct agent *a)
 {
-	SW_ALLOW_BLOCKING(); /* the node has left, so it can't miss a heartbeat */
+	SW_ALLOW_BLOCKING(); /* safe: the node has left, and no longer sends heartbeats */
 	struct sw_error err;
 
-	if (identity_remove(&a->id, a->identity_dir, &err) != 0 ||
+	if (identity_remove(&a->identity, a->identity_dir, &err) != 0 ||
 	    sw_remove_tree(a->records_dir, &err) != 0 ||
 	    records_create_dir(a->records_dir, &err) != 0)
 		sw_err("failed to delete this node's identity or task records", SW_ERR(&err));
@@ -327,7 +330,7 @@ static void agent_on_net_destroyed(void *arg)
 	if (t->permanent) {
 		forget_cluster(t->agent);
 	} else {
-		t->agent->id.stopped = true;
+		t->agent->identity.stopped = true;
 		sw_info("node stopped");
 	}
 	t->cb(t->arg);
@@ -357,9 +360,9 @@ static void tear_down_node(struct agent *a, bool permanent, void (*cb)(void *arg
 {
 	struct teardown *t;
 
-	if (a->id.leaving)
+	if (a->identity.leaving)
 		return;
-	a->id.leaving = true;
+	a->identity.leaving = true;
 	t = sw_new(struct teardown);
 	*t = (struct teardown){a, permanent, cb, arg};
 	renew_stop(a->renewer);
@@ -384,18 +387,18 @@ static int verify_manager(void *arg, struct rpc_peer *manager, struct sw_error *
 	return server_verify_manager(((struct agent *)arg)->server, manager, err);
 }
 
-static Pb__NodeDescription *build_description(void *arg)
+static Pb__NodeDescription *build_node_description(void *arg)
 {
 	const struct agent *a = arg;
 	const char *disk_error = disk_problem(a->disk);
 	const struct describe_input input = {
 		.hostname = a->options.hostname,
-		.address = a->id.address,
+		.address = a->identity.address,
 		.runtime = oci_version(a->oci),
 		.problem = disk_error != NULL ? disk_error : oci_problem(a->oci),
 		.disk_full = disk_error != NULL,
 		.labels = a->options.labels,
-		.allow = a->options.allow,
+		.allow = a->options.allowed_privileges,
 		.generic_resources = a->options.generic_resources,
 		.reserve_nano_cpus = a->options.reserve_nano_cpus,
 		.reserve_memory = a->options.reserve_memory,
@@ -411,11 +414,12 @@ static void agent_on_session_attached(void *arg)
 	tasks_report_all(((struct agent *)arg)->tasks);
 }
 
-static void agent_on_assign(void *arg, const Pb__Assignments *assignments)
+static void agent_on_assignments(void *arg, const Pb__Assignments *assignments)
 {
 	tasks_assign(((struct agent *)arg)->tasks, assignments);
 }
 
+/* The roster lists the cluster's managers, root certificates and revoked certificates. */
 static void agent_on_roster(void *arg, const Pb__Roster *roster, const Pb__Autolock *autolock)
 {
 	struct agent *a = arg;
@@ -439,7 +443,7 @@ static void agent_on_roots_changed(void *arg)
 
 static void agent_on_cert_rejected(void *arg)
 {
-	renew_on_distrusted(((struct agent *)arg)->renewer);
+	renew_on_cert_rejected(((struct agent *)arg)->renewer);
 }
 
 static void agent_on_role(void *arg, Pb__NodeRole role)
@@ -447,7 +451,7 @@ static void agent_on_role(void *arg, Pb__NodeRole role)
 	renew_set_role(((struct agent *)arg)->renewer, role);
 }
 
-static void agent_on_left_cluster(void *arg)
+static void log_node_removal(void *arg)
 {
 	(void)arg;
 	sw_info("left the cluster: this node was removed");
@@ -455,7 +459,7 @@ static void agent_on_left_cluster(void *arg)
 
 static void agent_on_node_removed(void *arg)
 {
-	leave_cluster(arg, agent_on_left_cluster, arg);
+	leave_cluster(arg, log_node_removal, arg);
 }
 
 static void create_cluster_modules(struct agent *a)
@@ -463,23 +467,23 @@ static void create_cluster_modules(struct agent *a)
 	const struct session_env session_env = {
 		.loop = a->loop,
 		.rand = &a->rand,
-		.id = &a->id,
+		.id = &a->identity,
 		.identity_dir = a->identity_dir,
 		.tls = &a->tls,
 		.verify_manager = verify_manager,
-		.describe = build_description,
+		.describe = build_node_description,
 		.on_attached = agent_on_session_attached,
-		.on_assign = agent_on_assign,
+		.on_assignments = agent_on_assignments,
 		.on_roster = agent_on_roster,
 		.on_role = agent_on_role,
 		.on_removed = agent_on_node_removed,
-		.on_distrusted = agent_on_cert_rejected,
+		.on_cert_rejected = agent_on_cert_rejected,
 		.arg = a,
 	};
 	const struct managerd_env managerd_env = {
 		.loop = a->loop,
 		.rand = &a->rand,
-		.id = &a->id,
+		.id = &a->identity,
 		.program = a->options.managerd,
 		.identity_dir = a->identity_dir,
 		.manager_dir = a->manager_dir,
@@ -494,7 +498,7 @@ static void create_cluster_modules(struct agent *a)
 		.manager_dir = a->manager_dir,
 		.run_dir = a->options.run_dir,
 		.manager_gid = a->manager_gid,
-		.on_disk_key = reload_manager,
+		.on_disk_key_ready = reload_manager,
 		.arg = a,
 	};
 
@@ -506,7 +510,7 @@ static void create_cluster_modules(struct agent *a)
 	const struct renew_env renew_env = {
 		.loop = a->loop,
 		.rand = &a->rand,
-		.id = &a->id,
+		.id = &a->identity,
 		.identity_dir = a->identity_dir,
 		.manager_gid = a->manager_gid,
 		.tls = &a->tls,
@@ -616,7 +620,7 @@ static int open_runtime(struct agent *a, struct sw_error *err)
 	};
 	int rc;
 
-	a->oci = oci_new(a->loop, a->options.runtime, send_description, a);
+	a->oci = oci_new(a->loop, a->options.runtime, send_node_description, a);
 	/*
 	 * A missing OCI runtime is not fatal, because it may be installed later. Until then, the
 	 * managers place no tasks here.
@@ -641,7 +645,7 @@ static void agent_on_image_pulled(void *arg)
 {
 	struct agent *a = arg;
 
-	image_gc_now(a->image_gc);
+	image_gc_run_now(a->image_gc);
 	peers_report_soon(a->peers);
 }
 
@@ -661,7 +665,7 @@ static void agent_on_disk_changed(void *arg, bool full)
 
 	session_send_description(a->session);
 	if (full)
-		image_gc_now(a->image_gc);
+		image_gc_run_now(a->image_gc);
 }
 
 static void create_task_modules(struct agent *a)
@@ -675,13 +679,13 @@ static void create_task_modules(struct agent *a)
 		.records_dir = a->records_dir,
 		.hostname = a->hostname,
 		.arch = describe_arch(),
-		.grants = a->options.allow,
+		.grants = a->options.allowed_privileges,
 		.net = &a->net,
-		.address = &a->id.address,
+		.address = &a->identity.address,
 		.on_status = agent_on_task_status,
 		.on_pulled = agent_on_image_pulled,
 		.on_event = agent_on_task_event,
-		.on_docker_mount = a->options.docker_socket ? agent_on_docker_mount : NULL,
+		.on_docker_mount = a->options.serve_docker_api ? agent_on_docker_mount : NULL,
 		.arg = a,
 	};
 	a->tasks = tasks_new(&tasks_env);
@@ -693,7 +697,7 @@ static void create_task_modules(struct agent *a)
 		.hostname = a->hostname,
 		.volumes = a->volumes,
 		.tasks = a->tasks,
-		.changed = agent_on_disk_changed,
+		.on_change = agent_on_disk_changed,
 		.arg = a,
 	};
 	a->disk = disk_new(&disk_env);
@@ -705,7 +709,7 @@ static void create_server(struct agent *a)
 {
 	const struct server_env env = {
 		.loop = a->loop,
-		.id = &a->id,
+		.id = &a->identity,
 		.identity_dir = a->identity_dir,
 		.port = a->options.peer_port,
 		.tls = &a->tls,
@@ -722,7 +726,7 @@ static void create_server(struct agent *a)
 		.net = &a->net,
 		.state_dir = a->options.state_dir,
 		.hostname = a->hostname,
-		.node_id = &a->id.node_id,
+		.node_id = &a->identity.node_id,
 	};
 	a->server = server_new(&env);
 }
@@ -734,7 +738,7 @@ static void create_metrics(struct agent *a)
 		.address = a->options.metrics_addr,
 		.state_dir = a->options.state_dir,
 		.run_dir = a->options.run_dir,
-		.id = &a->id,
+		.id = &a->identity,
 		.session = a->session,
 		.net = &a->net,
 		.stall_detector = a->options.stall_detector,
@@ -755,7 +759,7 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 	a->join_env = (struct join_env){
 		.loop = a->loop,
 		.rand = &a->rand,
-		.id = &a->id,
+		.id = &a->identity,
 		.identity_dir = a->identity_dir,
 		.manager_dir = a->manager_dir,
 		.run_dir = a->options.run_dir,
@@ -767,9 +771,9 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 		.start_node = start_node,
 		.arg = a,
 	};
-	a->check_env = (struct host_check_env){
+	a->host_check_env = (struct host_check_env){
 		.loop = a->loop,
-		.id = &a->id,
+		.id = &a->identity,
 		.net = &a->net,
 		.advertise = a->options.advertise,
 		.listen = a->options.listen,
@@ -778,13 +782,13 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 	};
 	a->local_env = (struct local_env){
 		.loop = a->loop,
-		.id = &a->id,
+		.id = &a->identity,
 		.session = a->session,
 		.tasks = a->tasks,
 		.volumes = a->volumes,
 		.join = &a->join_env,
-		.check = &a->check_env,
-		.describe = build_description,
+		.host_check = &a->host_check_env,
+		.describe = build_node_description,
 		.rejoin = rejoin,
 		.unlock = resume_node,
 		.leave = leave_cluster,
@@ -813,7 +817,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 		return rc; /* the process exits, so nothing needs to be cleaned up */
 	create_cluster_modules(a);
 	rc = open_runtime(a, err);
-	if (rc == 0 && o->docker_socket)
+	if (rc == 0 && o->serve_docker_api)
 		rc = docker_socket_open(loop, &a->options, &a->docker_socket, err);
 	if (rc != 0)
 		return rc;
@@ -830,13 +834,13 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 }
 
 /*
- * Nothing is closed: when the agent starts again, it recovers its state from the disk and the
- * kernel, as it would after a crash. Only the processes started by `exec` are killed, because their
- * callers would have no way to reconnect.
+ * The agent exits without cleaning up. When it starts again, it recovers its state from the disk
+ * and the kernel, as it would after a crash. Only the processes started by `exec` are killed,
+ * because their clients would have no way to reconnect.
  */
 void agent_exit(struct agent *a)
 {
-	managerd_mark_outdated(a->managerd);
-	rt_processes_kill(a->rt);
+	managerd_mark_outdated(a->managerd); /* the agent may be exiting for an upgrade */
+	rt_kill_exec_processes(a->rt);
 	_exit(0);
 }

@@ -24,7 +24,7 @@ struct agent_options {
 	const char *manager_user;         /* user that the manager runs as */
 	const char *hostname;             /* overrides the host's name; may be NULL */
 	const char *egress_subnet;        /* for outbound traffic; chosen automatically if NULL */
-	bool docker_socket;               /* whether to serve the Docker API */
+	bool serve_docker_api;            /* on docker.sock and docker-ro.sock */
 	const char *docker_group;         /* group that may use that API, or NULL for root only */
 	char *const *mirrors;             /* such as "docker.io=http://10.0.0.1:5000" */
 	char *const *insecure_registries; /* registries that may be used without verified HTTPS */
@@ -34,16 +34,17 @@ struct agent_options {
 	 * removal.
 	 */
 	unsigned disk_watermark;
-	unsigned peer_port;             /* port where other nodes fetch layers, or 0 for none */
-	char *const *labels;            /* engine labels, "key=value" */
-	char *const *allow;             /* privileges that containers may have (proto/grant.h) */
-	char *const *generic_resources; /* generic resources, "kind=number" or "kind=name" */
-	uint64_t reserve_nano_cpus;     /* CPU reserved for the host, unavailable to tasks */
-	uint64_t reserve_memory;        /* bytes of memory reserved for the host */
-	const char *metrics_addr;       /* where /metrics is served, or "off" */
+	unsigned peer_port;              /* port for calls from other nodes, or 0 to disable */
+	char *const *labels;             /* engine labels, "key=value" */
+	char *const *allowed_privileges; /* privileges that containers may request */
+	char *const *generic_resources;  /* generic resources, "kind=number" or "kind=name" */
+	uint64_t reserve_nano_cpus;      /* CPU reserved for the host, unavailable to tasks */
+	uint64_t reserve_memory;         /* bytes of memory reserved for the host */
+	const char *metrics_addr;        /* where /metrics is served, or "off" */
 	const struct sw_stall_detector *stall_detector; /* detects stalls of the event loop */
 };
 
+/** Creates the agent and starts it on `loop`. If this fails, the program must exit. */
 int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret,
 	      struct sw_error *err) SW_MUST_CHECK;
 /** Exits immediately. Containers, networks and the manager keep running. */

@@ -14,9 +14,9 @@
 #include <sys/syscall.h>
 #include <sys/un.h>
 
-/* swarm-dockerd inherits the sockets as descriptors FIRST_FD and up. */
+/* swarm-dockerd inherits the two Docker API sockets as descriptors FIRST_FD and FIRST_FD + 1. */
 enum { N_SOCKETS = 2, FIRST_FD = 3 };
-enum { RESTART_DELAY_MS = 500 }; /* the delay before a restart after a failure */
+enum { RESTART_DELAY_MS = 500 }; /* how long to wait after swarm-dockerd has failed */
 
 static const char *const socket_names[N_SOCKETS] = {"docker.sock", "docker-ro.sock"};
 
@@ -27,38 +27,38 @@ struct docker_socket {
 	int fds[N_SOCKETS];
 	uv_poll_t polls[N_SOCKETS];
 	struct sw_child child;
-	struct sw_timer restart_delay;
-	bool running; /* whether swarm-dockerd is running */
+	struct sw_timer restart_timer;
+	bool dockerd_running;
 };
 
 static void start_dockerd(struct docker_socket *d);
 
-static void docker_on_client(uv_poll_t *p, int status, int events)
+static void docker_on_connection(uv_poll_t *p, int status, int events)
 {
 	(void)status;
 	(void)events;
 	start_dockerd(p->data);
 }
 
-static void await_client(struct docker_socket *d)
+static void watch_for_connections(struct docker_socket *d)
 {
-	for (int i = 0; i < N_SOCKETS && !d->running; i++)
-		uv_poll_start(&d->polls[i], UV_READABLE, docker_on_client);
+	for (int i = 0; i < N_SOCKETS && !d->dockerd_running; i++)
+		uv_poll_start(&d->polls[i], UV_READABLE, docker_on_connection);
 }
 
-static void docker_on_restart_delay(struct sw_timer *t)
+static void docker_on_restart_timer(struct sw_timer *t)
 {
-	await_client(container_of(t, struct docker_socket, restart_delay));
+	watch_for_connections(container_of(t, struct docker_socket, restart_timer));
 }
 
 static void dockerd_on_exit(struct sw_child *c, int status)
 {
 	struct docker_socket *d = container_of(c, struct docker_socket, child);
 
-	d->running = false;
+	d->dockerd_running = false;
 	if (status != 0)
 		sw_warn("swarm-dockerd exited", SW_INT("status", status));
-	sw_timer_set(&d->restart_delay, status != 0 ? RESTART_DELAY_MS : 0);
+	sw_timer_set(&d->restart_timer, status != 0 ? RESTART_DELAY_MS : 0);
 }
 
 static void start_dockerd(struct docker_socket *d)
@@ -74,30 +74,30 @@ static void start_dockerd(struct docker_socket *d)
 	struct sw_error err = {0};
 	pid_t pid;
 
-	if (d->running)
+	if (d->dockerd_running)
 		return;
 	for (int i = 0; i < N_SOCKETS; i++)
 		uv_poll_stop(&d->polls[i]);
-	d->running = sw_spawn(argv, fds, SW_COUNT(fds), &pid, &err) == 0 &&
-		     sw_child_watch(&d->child, d->loop, NULL, pid, dockerd_on_exit);
-	if (d->running)
+	d->dockerd_running = sw_spawn(argv, fds, SW_COUNT(fds), &pid, &err) == 0 &&
+			     sw_child_watch(&d->child, d->loop, NULL, pid, dockerd_on_exit);
+	if (d->dockerd_running)
 		return;
 	sw_warn("failed to start swarm-dockerd", SW_ERR(&err));
 	/* Drop the pending connection, or its client would wait forever. */
 	for (int i = 0; i < N_SOCKETS; i++)
 		close(accept4(d->fds[i], NULL, NULL, SOCK_CLOEXEC));
-	sw_timer_set(&d->restart_delay, RESTART_DELAY_MS);
+	sw_timer_set(&d->restart_timer, RESTART_DELAY_MS);
 }
 
 /* Returns a pidfd of the process that last called listen(2) on the socket, or -1. */
 static int open_listener_pidfd(const char *path)
 {
 	sw_autoclose int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	struct sockaddr_un name = {.sun_family = AF_UNIX};
+	struct sockaddr_un addr = {.sun_family = AF_UNIX};
 	struct ucred peer;
 
-	snprintf(name.sun_path, sizeof name.sun_path, "%s", path);
-	if (connect(fd, (struct sockaddr *)&name, sizeof name) < 0 ||
+	snprintf(addr.sun_path, sizeof addr.sun_path, "%s", path);
+	if (connect(fd, (struct sockaddr *)&addr, sizeof addr) < 0 ||
 	    getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){sizeof peer}) < 0)
 		return -1;
 	return (int)syscall(SYS_pidfd_open, peer.pid, 0);
@@ -105,10 +105,10 @@ static int open_listener_pidfd(const char *path)
 
 static bool is_bound_to(int fd, const char *path)
 {
-	struct sockaddr_un name = {0};
+	struct sockaddr_un addr = {0};
 
-	return getsockname(fd, (struct sockaddr *)&name, &(socklen_t){sizeof name - 1}) == 0 &&
-	       sw_streq(name.sun_path, path);
+	return getsockname(fd, (struct sockaddr *)&addr, &(socklen_t){sizeof addr - 1}) == 0 &&
+	       sw_streq(addr.sun_path, path);
 }
 
 /*
@@ -136,7 +136,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 {
 	const struct group *group = o->docker_group != NULL ? getgrnam(o->docker_group) : NULL;
 	struct docker_socket *d;
-	bool inherited;
+	bool taken_over;
 
 	if (o->docker_group != NULL && group == NULL)
 		return sw_fail(
@@ -146,22 +146,22 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 	*ret = d = sw_new(struct docker_socket);
 	d->loop = loop;
 	d->options = o;
-	sw_timer_init(&d->restart_delay, loop, NULL, docker_on_restart_delay);
+	sw_timer_init(&d->restart_timer, loop, NULL, docker_on_restart_timer);
 	for (int i = 0; i < N_SOCKETS; i++)
 		d->paths[i] = sw_asprintf("%s/%s", o->run_dir, socket_names[i]);
-	inherited = take_over_sockets(d);
+	taken_over = take_over_sockets(d);
 	for (int i = 0; i < N_SOCKETS; i++) {
-		if (!inherited && sw_listen_unix(d->paths[i], 0660, &d->fds[i], err) != 0)
+		if (!taken_over && sw_listen_unix(d->paths[i], 0660, &d->fds[i], err) != 0)
 			return err->code;
 		if (chown(d->paths[i], (uid_t)-1, group != NULL ? group->gr_gid : getegid()) < 0)
 			return sw_fail_sys(err, errno, "chown %s", d->paths[i]);
 		uv_poll_init(loop, &d->polls[i], d->fds[i]);
 		d->polls[i].data = d;
 	}
-	if (inherited)
+	if (taken_over)
 		start_dockerd(d);
 	else
-		await_client(d);
+		watch_for_connections(d);
 	return 0;
 }
 

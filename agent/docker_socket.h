@@ -1,10 +1,11 @@
 /**
- * The sockets of the Docker API, docker.sock and docker-ro.sock. The agent only keeps them open. On
- * the first connection, it starts swarm-dockerd, which serves the API on them and exits when idle.
+ * The sockets of the Docker API, docker.sock and docker-ro.sock. The agent keeps them open, but
+ * does not serve the API itself. On the first connection, it starts swarm-dockerd, which serves the
+ * API and exits when idle.
  *
  * A container that mounts a socket is tied to that socket's inode, and would be cut off if a
- * restarted agent recreated the socket. Therefore swarm-dockerd keeps running as long as there is
- * such a container, and a restarted agent takes the sockets back from swarm-dockerd.
+ * restarted agent recreated the socket. To prevent this, swarm-dockerd keeps running while any
+ * container mounts a socket, and a restarted agent takes the sockets over from swarm-dockerd.
  */
 #pragma once
 

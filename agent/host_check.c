@@ -23,7 +23,7 @@ struct host_check {
 	struct rpc_channel *channel;
 };
 
-static void host_check_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void host_check_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
@@ -51,8 +51,9 @@ static void host_check_finish(struct host_check *check)
 static void contact_next_manager(struct host_check *check);
 
 /*
- * Each manager that answers is called a second time with a padded request, to test whether
- * full-size packets get through in both directions. This function handles the result of that call.
+ * Handles the result of the second call to a manager, which is made only if the first succeeded.
+ * The second call carries padding, to test whether full-size packets get through in both
+ * directions.
  */
 static void host_check_on_padded_reply(const ProtobufCMessage *reply, const struct sw_error *status,
 				       void *arg)
@@ -65,9 +66,9 @@ static void host_check_on_padded_reply(const ProtobufCMessage *reply, const stru
 	contact_next_manager(check);
 }
 
-/* Handles the result of the first call to a manager, which asks for its root certificate. */
-static void host_check_on_root_reply(const ProtobufCMessage *reply, const struct sw_error *status,
-				     void *arg)
+/* Handles the result of the first call to a manager, a request for the root certificate. */
+static void host_check_on_first_reply(const ProtobufCMessage *reply, const struct sw_error *status,
+				      void *arg)
 {
 	struct host_check *check = arg;
 	struct host_probed_manager *m = &check->facts.managers[check->facts.n_managers++];
@@ -83,7 +84,7 @@ static void host_check_on_root_reply(const ProtobufCMessage *reply, const struct
 		m->clock_ahead_ms = ((const Pb__RootReply *)reply)->now_ms - sw_wall_ms();
 	if (reply != NULL) {
 		request.padding = (ProtobufCBinaryData){sizeof padding, padding};
-		rpc_unary(check->channel, &join_root_method, &request.base, CALL_TIMEOUT_MS,
+		rpc_unary(check->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,
 			  host_check_on_padded_reply, check);
 		return;
 	}
@@ -102,11 +103,11 @@ static void contact_next_manager(struct host_check *check)
 	}
 	o.address = check->managers[check->current_manager];
 	check->channel = rpc_channel_new(check->env->loop, &o);
-	rpc_unary(check->channel, &join_root_method, &request.base, CALL_TIMEOUT_MS,
-		  host_check_on_root_reply, check);
+	rpc_unary(check->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,
+		  host_check_on_first_reply, check);
 }
 
-static void read_facts_work(struct sw_job *job)
+static void read_facts_in_thread(struct sw_job *job)
 {
 	struct host_check *check = container_of(job, struct host_check, job);
 	const struct host_query query = {
@@ -120,7 +121,7 @@ static void read_facts_work(struct sw_job *job)
 	host_facts_read(&query, &check->facts);
 }
 
-static void host_check_on_facts(struct sw_job *job)
+static void host_check_on_facts_read(struct sw_job *job)
 {
 	struct host_check *check = container_of(job, struct host_check, job);
 	const char *firewall_error =
@@ -138,10 +139,10 @@ static void host_check_on_facts(struct sw_job *job)
 	contact_next_manager(check);
 }
 
-void host_check(const struct host_check_env *env, struct rpc_stream *s,
-		const Pb__HostCheckRequest *r)
+void host_check_start(const struct host_check_env *env, struct rpc_stream *s,
+		      const Pb__HostCheckRequest *r)
 {
-	static const struct rpc_stream_ops ops = {.on_end = host_check_on_end};
+	static const struct rpc_stream_ops ops = {.on_end = host_check_on_stream_end};
 	struct host_check *check = sw_new(struct host_check);
 
 	check->env = env;
@@ -149,5 +150,6 @@ void host_check(const struct host_check_env *env, struct rpc_stream *s,
 	check->request = msg_clone_of(Pb__HostCheckRequest, r);
 	check->facts.is_member = identity_in_cluster(env->id);
 	rpc_stream_set_ops(s, &ops, check);
-	sw_job_start_dedicated(&check->job, env->loop, NULL, read_facts_work, host_check_on_facts);
+	sw_job_start_dedicated(&check->job, env->loop, NULL, read_facts_in_thread,
+			       host_check_on_facts_read);
 }

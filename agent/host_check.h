@@ -1,6 +1,6 @@
 /**
- * Local.HostCheck: checks whether this host can be a node. Collects facts, contacts the given
- * managers, and evaluates the results.
+ * The Local.HostCheck call checks whether this host is fit to be a node. It collects facts about
+ * the host, contacts the managers named in the request, and evaluates the results.
  */
 #pragma once
 
@@ -22,5 +22,5 @@ struct host_check_env {
 };
 
 /** Handles the call, and replies on the stream when all checks have finished. */
-void host_check(const struct host_check_env *env, struct rpc_stream *s,
-		const Pb__HostCheckRequest *r);
+void host_check_start(const struct host_check_env *env, struct rpc_stream *s,
+		      const Pb__HostCheckRequest *r);

@@ -26,15 +26,15 @@
 
 enum {
 	MANAGER_PORT = 2377,
-	ALTERNATE_PORT = 2387,
+	FALLBACK_MANAGER_PORT = 2387,
 	CALL_TIMEOUT_MS = 10000,
-	TOKEN_TIMEOUT_MS = 2000,
+	TOKEN_CALL_TIMEOUT_MS = 2000,
 	STARTUP_TIMEOUT_MS = 30000, /* how long `init` waits for the new manager */
-	POLL_MS = 20,
+	POLL_INTERVAL_MS = 20,
 };
 static const int64_t FIRST_CERT_LIFETIME_MS = 90LL * 24 * 3600 * 1000;
 
-const struct rpc_method join_root_method = {.path = "/swarm.v1.Ca/Root",
+const struct rpc_method root_cert_method = {.path = "/swarm.v1.Ca/Root",
 					    .in = &pb__root_request__descriptor,
 					    .out = &pb__root_reply__descriptor,
 					    .kind = RPC_UNARY};
@@ -55,28 +55,28 @@ struct enrollment {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct rpc_channel *channel;
 	struct rpc_tls *tls;
-	char host[64];          /* this host's advertised address */
-	unsigned port;          /* the advertised port of this node's manager */
-	char *advertise;        /* the address or interface that the user gave, or "" */
-	char *listen;           /* listen address of this node's manager */
-	char *token;            /* the join token */
-	char *key, *ca;         /* this node's private key and the cluster's root certificate */
-	char **managers;        /* addresses of the managers to try */
-	size_t current_manager; /* index into `managers` */
-	struct sw_timer poll;   /* `init` polls the new manager until it answers */
-	uint64_t deadline_ms;   /* when `init` stops polling */
+	char host[64];              /* this host's advertised address */
+	unsigned port;              /* the advertised port of this node's manager */
+	char *advertise;            /* the address or interface that the user gave, or "" */
+	char *listen;               /* listen address of this node's manager */
+	char *token;                /* the join token */
+	char *key, *ca;             /* this node's private key and the cluster's root certificate */
+	char **managers;            /* addresses of the managers to try */
+	size_t current_manager;     /* index into `managers` */
+	struct sw_timer poll_timer; /* `init` polls the new manager until it answers */
+	uint64_t deadline_ms;       /* when `init` stops polling */
 	uint64_t node_id;
 	struct sw_error last_error; /* why the last call to a manager failed */
 };
 
-static void enrollment_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void enrollment_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
 	((struct enrollment *)arg)->stream = NULL;
 }
 
-static const struct rpc_stream_ops enrollment_ops = {.on_end = enrollment_on_end};
+static const struct rpc_stream_ops enrollment_ops = {.on_end = enrollment_on_stream_end};
 
 static void drop_channel(struct enrollment *enrollment)
 {
@@ -87,9 +87,10 @@ static void drop_channel(struct enrollment *enrollment)
 	enrollment->tls = NULL;
 }
 
-static void enrollment_on_closed(uv_handle_t *h)
+static void enrollment_on_timer_closed(uv_handle_t *h)
 {
-	struct enrollment *enrollment = container_of((uv_timer_t *)h, struct enrollment, poll.uv);
+	struct enrollment *enrollment =
+		container_of((uv_timer_t *)h, struct enrollment, poll_timer.uv);
 
 	free(enrollment);
 }
@@ -104,7 +105,7 @@ static void enrollment_free(struct enrollment *enrollment)
 	free(enrollment->advertise);
 	free(enrollment->listen);
 	sw_strv_free(enrollment->managers);
-	uv_close((uv_handle_t *)&enrollment->poll.uv, enrollment_on_closed);
+	uv_close((uv_handle_t *)&enrollment->poll_timer.uv, enrollment_on_timer_closed);
 }
 
 static void enrollment_finish(struct enrollment *enrollment, const ProtobufCMessage *reply,
@@ -127,7 +128,7 @@ static struct enrollment *enrollment_new(const struct join_env *env, struct rpc_
 
 	enrollment->env = env;
 	enrollment->stream = s;
-	sw_timer_init(&enrollment->poll, env->loop, NULL, on_poll);
+	sw_timer_init(&enrollment->poll_timer, env->loop, NULL, on_poll);
 	rpc_stream_set_ops(s, &enrollment_ops, enrollment);
 	return enrollment;
 }
@@ -144,14 +145,12 @@ static int check_not_in_cluster(const struct join_env *env, struct sw_error *err
 	return env->id->cert == NULL ? 0 : sw_fail(err, SW_EPRECOND, "%s", reason);
 }
 
-/*
- * The default port may be taken by Docker's own manager; if so, the alternate port is used.
- */
+/* The default port may be taken by Docker's own manager; if so, the fallback port is used. */
 static unsigned choose_port(void)
 {
-	return host_port_is_free(MANAGER_PORT) || !host_port_is_free(ALTERNATE_PORT)
+	return host_port_is_free(MANAGER_PORT) || !host_port_is_free(FALLBACK_MANAGER_PORT)
 		       ? MANAGER_PORT
-		       : ALTERNATE_PORT;
+		       : FALLBACK_MANAGER_PORT;
 }
 
 static int resolve_addresses(struct enrollment *enrollment, const char *advertise,
@@ -185,10 +184,13 @@ static int check_port_free(const struct enrollment *enrollment, struct sw_error 
 		       : sw_fail(err, SW_EPRECOND,
 				 "port %u is in use on this host: choose another one for the "
 				 "manager, such as --listen-addr 0.0.0.0:%u",
-				 port, ALTERNATE_PORT + 10);
+				 port, FALLBACK_MANAGER_PORT + 10);
 }
 
-/* Writes the identity and the managers known so far to disk, then starts the node. */
+/*
+ * Writes the identity and the list of known managers to disk, then starts the node. Takes ownership
+ * of `takes_cert`.
+ */
 static int install_identity(struct enrollment *enrollment, char *takes_cert, char *const *managers,
 			    size_t n_managers, struct sw_error *err)
 {
@@ -235,22 +237,22 @@ static int write_for_manager(const struct join_env *env, const char *name, const
 static int hand_over_backup(const struct join_env *env, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/restore", env->run_dir);
-	char *state = NULL;
+	char *backup = NULL;
 	size_t n = 0;
-	int rc = sw_read_file(path, CLUSTER_BACKUP_STATE_BYTES_MAX, &state, &n, err);
+	int rc = sw_read_file(path, CLUSTER_BACKUP_STATE_BYTES_MAX, &backup, &n, err);
 
 	unlink(path);
 	if (rc == 0)
-		rc = write_for_manager(env, "restore", state, n, err);
-	if (state != NULL)
-		explicit_bzero(state, n);
-	free(state);
+		rc = write_for_manager(env, "restore", backup, n, err);
+	if (backup != NULL)
+		explicit_bzero(backup, n);
+	free(backup);
 	return rc;
 }
 
 /*
- * Prepares the state folder of the first manager. A nonzero `bootstrap->term` means that a backup
- * is being restored.
+ * Prepares the state folder of the first manager. The Raft term in `bootstrap` is nonzero only if a
+ * backup is being restored.
  */
 static int write_bootstrap(const struct enrollment *enrollment,
 			   const Pb__ManagerBootstrap *bootstrap, struct sw_error *err)
@@ -355,7 +357,7 @@ static void init_on_token(const ProtobufCMessage *reply, const struct sw_error *
 		enrollment->last_error = *status;
 		if (uv_now(enrollment->env->loop) < enrollment->deadline_ms &&
 		    enrollment->stream != NULL) {
-			sw_timer_set(&enrollment->poll, POLL_MS);
+			sw_timer_set(&enrollment->poll_timer, POLL_INTERVAL_MS);
 			return;
 		}
 		sw_fail(&err, SW_ETIMEOUT, "the manager did not come up within %d s: %s",
@@ -379,18 +381,18 @@ static void request_token(struct enrollment *enrollment)
 	Pb__JoinTokenRequest request = PB__JOIN_TOKEN_REQUEST__INIT;
 
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
-	rpc_unary(enrollment->channel, &token_method, &request.base, TOKEN_TIMEOUT_MS,
+	rpc_unary(enrollment->channel, &token_method, &request.base, TOKEN_CALL_TIMEOUT_MS,
 		  init_on_token, enrollment);
 }
 
 static void init_on_poll(struct sw_timer *t)
 {
-	request_token(container_of(t, struct enrollment, poll));
+	request_token(container_of(t, struct enrollment, poll_timer));
 }
 
 void join_init_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r)
 {
-	SW_ALLOW_BLOCKING(); /* the node has no heartbeats to miss yet */
+	SW_ALLOW_BLOCKING(); /* safe: the node is not sending heartbeats yet */
 	struct enrollment *enrollment = enrollment_new(env, s, init_on_poll);
 	struct sw_error err;
 
@@ -405,12 +407,12 @@ void join_init_cluster(const struct join_env *env, struct rpc_stream *s, const P
 		return;
 	}
 	enrollment->deadline_ms = uv_now(env->loop) + STARTUP_TIMEOUT_MS;
-	sw_timer_set(&enrollment->poll, POLL_MS);
+	sw_timer_set(&enrollment->poll_timer, POLL_INTERVAL_MS);
 }
 
 /* ---- join ---- */
 
-static void try_next_manager(struct enrollment *enrollment);
+static void contact_current_manager(struct enrollment *enrollment);
 
 static void handle_failed_attempt(struct enrollment *enrollment, const struct sw_error *reason)
 {
@@ -422,17 +424,18 @@ static void handle_failed_attempt(struct enrollment *enrollment, const struct sw
 	if (sw_code_is_retryable(reason->code) &&
 	    enrollment->managers[++enrollment->current_manager] != NULL &&
 	    enrollment->stream != NULL) {
-		try_next_manager(enrollment);
+		contact_current_manager(enrollment);
 		return;
 	}
 	err = *reason;
 	enrollment_finish(enrollment, NULL, &err);
 }
 
-static void join_on_issued(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
+static void join_on_certificate(const ProtobufCMessage *reply, const struct sw_error *status,
+				void *arg)
 {
 	struct enrollment *enrollment = arg;
-	SW_ALLOW_BLOCKING(); /* the node has no heartbeats to miss yet */
+	SW_ALLOW_BLOCKING(); /* safe: the node is not sending heartbeats yet */
 	const Pb__IssueReply *r = (const Pb__IssueReply *)reply;
 	Pb__JoinReply join_reply = PB__JOIN_REPLY__INIT;
 	struct sw_error err;
@@ -482,14 +485,15 @@ static void request_certificate(struct enrollment *enrollment)
 	request.level = level_highest;
 	request.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
 	rpc_unary(enrollment->channel, &issue_method, &request.base, CALL_TIMEOUT_MS,
-		  join_on_issued, enrollment);
+		  join_on_certificate, enrollment);
 }
 
 /*
  * Handles the root certificates that a manager has sent. That manager is not authenticated yet, so
  * only a certificate that matches the digest in the join token is accepted.
  */
-static void join_on_root(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
+static void join_on_root_certs(const ProtobufCMessage *reply, const struct sw_error *status,
+			       void *arg)
 {
 	struct enrollment *enrollment = arg;
 	const Pb__RootReply *r = (const Pb__RootReply *)reply;
@@ -518,7 +522,7 @@ static void join_on_root(const ProtobufCMessage *reply, const struct sw_error *s
 	request_certificate(enrollment);
 }
 
-static void try_next_manager(struct enrollment *enrollment)
+static void contact_current_manager(struct enrollment *enrollment)
 {
 	Pb__RootRequest request = PB__ROOT_REQUEST__INIT;
 	struct sw_error err;
@@ -534,8 +538,8 @@ static void try_next_manager(struct enrollment *enrollment)
 		/* Keep trying the last manager in the list, which may still be starting. */
 		.fail_fast = enrollment->managers[enrollment->current_manager + 1] != NULL};
 	enrollment->channel = rpc_channel_new(enrollment->env->loop, &o);
-	rpc_unary(enrollment->channel, &join_root_method, &request.base, CALL_TIMEOUT_MS,
-		  join_on_root, enrollment);
+	rpc_unary(enrollment->channel, &root_cert_method, &request.base, CALL_TIMEOUT_MS,
+		  join_on_root_certs, enrollment);
 }
 
 /* Only `init` polls; `join` never arms the timer. */
@@ -565,5 +569,5 @@ void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__Jo
 	enrollment->token = sw_strdup(r->token);
 	for (size_t i = 0; i < r->n_managers; i++)
 		enrollment->managers = identity_add_manager(enrollment->managers, r->managers[i]);
-	try_next_manager(enrollment);
+	contact_current_manager(enrollment);
 }

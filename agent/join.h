@@ -27,8 +27,8 @@ struct join_env {
 };
 
 /** Asks a manager for the cluster's root certificate. The call needs no authentication. */
-extern const struct rpc_method join_root_method;
+extern const struct rpc_method root_cert_method;
 
-/** These handle `init` and `join`, respectively. Both always end the stream, now or later. */
+/** The handlers for `init` and `join`. Each always ends the stream, possibly after it returns. */
 void join_init_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__InitRequest *r);
 void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__JoinRequest *r);

@@ -41,7 +41,8 @@ static void local_on_join(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 static void local_on_host_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	host_check(((const struct local_env *)arg)->check, s, (const Pb__HostCheckRequest *)m);
+	host_check_start(((const struct local_env *)arg)->host_check, s,
+			 (const Pb__HostCheckRequest *)m);
 }
 
 static void local_on_rejoin(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -78,8 +79,8 @@ static void local_on_unlock(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		return;
 	}
 	/*
-	 * If the node fails to start, exit so that systemd restarts the agent. The node stays
-	 * unlocked across that restart.
+	 * If the node fails to start, exit so that systemd restarts the agent. The key does not
+	 * have to be entered again after that restart.
 	 */
 	if (env->unlock(env->arg, ((const Pb__UnlockRequest *)m)->key, &err) != 0) {
 		sw_err("agent can't start", SW_ERR(&err));
@@ -98,25 +99,25 @@ struct leave_call {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 };
 
-static void leave_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void leave_call_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
 	((struct leave_call *)arg)->stream = NULL;
 }
 
-static const struct rpc_stream_ops leave_ops = {.on_end = leave_on_end};
+static const struct rpc_stream_ops leave_ops = {.on_end = leave_call_on_stream_end};
 
 static void reply_to_leave_call(void *arg)
 {
-	struct leave_call *leave = arg;
+	struct leave_call *call = arg;
 	Pb__LeaveReply r = PB__LEAVE_REPLY__INIT;
 
-	if (leave->stream != NULL) {
-		rpc_stream_set_ops(leave->stream, NULL, NULL);
-		rpc_stream_reply(leave->stream, &r.base);
+	if (call->stream != NULL) {
+		rpc_stream_set_ops(call->stream, NULL, NULL);
+		rpc_stream_reply(call->stream, &r.base);
 	}
-	free(leave);
+	free(call);
 }
 
 static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -155,7 +156,7 @@ static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void
 static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct local_env *env = arg;
-	struct leave_call *leave;
+	struct leave_call *call;
 
 	(void)m;
 	if (env->id->locked) {
@@ -168,13 +169,13 @@ static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, 
 					   : "this node is not in a cluster");
 		return;
 	}
-	leave = sw_new(struct leave_call);
-	leave->stream = s;
-	rpc_stream_set_ops(s, &leave_ops, leave);
+	call = sw_new(struct leave_call);
+	call->stream = s;
+	rpc_stream_set_ops(s, &leave_ops, call);
 	if (env->id->stopped)
-		reply_to_leave_call(leave);
+		reply_to_leave_call(call);
 	else
-		env->stop(env->arg, reply_to_leave_call, leave);
+		env->stop(env->arg, reply_to_leave_call, call);
 }
 
 static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

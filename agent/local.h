@@ -1,4 +1,4 @@
-/** The methods that operators on this host call through the agent's socket. */
+/** The agent's local API: the RPC methods that it serves on its Unix socket. */
 #pragma once
 
 #include "agent/host_check.h"
@@ -14,7 +14,7 @@ struct local_env {
 	const struct tasks *tasks;
 	struct vol_store *volumes;
 	const struct join_env *join;
-	const struct host_check_env *check;
+	const struct host_check_env *host_check;
 	/** Returns a description of this host. The caller frees the result. */
 	Pb__NodeDescription *(*describe)(void *arg);
 	/** Adds these addresses to the list of managers to try. */

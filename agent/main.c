@@ -25,21 +25,21 @@
 struct program {
 	uv_loop_t loop;
 	struct agent *agent;
-	uv_signal_t term, interrupt;
+	uv_signal_t sigterm, sigint;
 	struct sw_stall_detector stall_detector;
 };
 
-static void main_on_term(uv_signal_t *s, int signum)
+static void main_on_stop_signal(uv_signal_t *s, int signum)
 {
 	sw_info("agent stopping", SW_INT("signal", signum));
 	agent_exit(((struct program *)s->data)->agent);
 }
 
-static void watch_term_signal(struct program *program, uv_signal_t *s, int signum)
+static void watch_stop_signal(struct program *program, uv_signal_t *s, int signum)
 {
 	uv_signal_init(&program->loop, s);
 	s->data = program;
-	uv_signal_start(s, main_on_term, signum);
+	uv_signal_start(s, main_on_stop_signal, signum);
 }
 
 static int check_generic_resources(char *const *list, struct sw_error *err)
@@ -69,7 +69,7 @@ static int check_mirrors(char *const *list, struct sw_error *err)
 	return 0;
 }
 
-static int check_grants(char *const *list, struct sw_error *err)
+static int check_privileges(char *const *list, struct sw_error *err)
 {
 	int rc = 0;
 
@@ -107,11 +107,11 @@ static int parse_reservations(const char *cpus, const char *memory, struct agent
  */
 static void raise_file_limit(void)
 {
-	struct rlimit files;
+	struct rlimit limit;
 
-	if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
-		files.rlim_cur = files.rlim_max;
-		(void)setrlimit(RLIMIT_NOFILE, &files);
+	if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+		limit.rlim_cur = limit.rlim_max;
+		(void)setrlimit(RLIMIT_NOFILE, &limit);
 	}
 }
 
@@ -144,11 +144,12 @@ int main(int argc, char **argv)
 	char *shim = NULL, *managerd = NULL, *manager_user = NULL, *hostname = NULL,
 	     *egress_subnet = NULL;
 	char *peer_port = NULL, *watermark = NULL, *reserve_cpus = NULL, *reserve_memory = NULL;
-	char **mirrors = NULL, **insecure = NULL, **labels = NULL, **generic = NULL, **allow = NULL;
-	char **certs = NULL, **managers = NULL;
+	char **mirrors = NULL, **insecure_registries = NULL, **labels = NULL,
+	     **generic_resources = NULL, **allowed_privileges = NULL;
+	char **cert_dirs = NULL, **managers = NULL;
 	char *metrics_addr = NULL, *docker_socket = NULL, *docker_group = NULL;
 	bool debug = false, check_only = false;
-	const struct sw_option options[] = {
+	const struct sw_option option_table[] = {
 		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm",
 		 "Folder for persistent state"},
 		{"run-dir", SW_OPTION_STRING, &run_dir, "/run/swarm",
@@ -156,7 +157,7 @@ int main(int argc, char **argv)
 		{"advertise-addr", SW_OPTION_STRING, &advertise, NULL,
 		 "Address or interface of this host"},
 		{"manager", SW_OPTION_LIST, &managers, NULL,
-		 "Name or address to try when no known manager answers (can be repeated)"},
+		 "Manager (name or address) to try when no known one answers (can be repeated)"},
 		{"listen-addr", SW_OPTION_STRING, &listen, NULL,
 		 "Listen address of this node's manager"},
 		{"runtime", SW_OPTION_STRING, &runtime, "crun", "OCI runtime"},
@@ -170,26 +171,26 @@ int main(int argc, char **argv)
 		{"disk-watermark", SW_OPTION_STRING, &watermark, "85",
 		 "Disk usage, in percent, above which unused images are removed (0 to disable)"},
 		{"peer-port", SW_OPTION_STRING, &peer_port, "2378",
-		 "Port that serves image layers, logs and exec to other nodes (0 to disable)"},
+		 "Port that other nodes use for image layers, logs and exec (0 to disable)"},
 		{"metrics-addr", SW_OPTION_STRING, &metrics_addr, "127.0.0.1:9323",
 		 "Address or interface on which to serve /metrics and /healthz, or \"off\""},
 		{"registry-mirror", SW_OPTION_LIST, &mirrors, NULL,
 		 "Mirror to try first, as REGISTRY=URL (can be repeated)"},
-		{"insecure-registry", SW_OPTION_LIST, &insecure, NULL,
+		{"insecure-registry", SW_OPTION_LIST, &insecure_registries, NULL,
 		 "Registry to use without TLS verification (can be repeated)"},
-		{"registry-certs", SW_OPTION_LIST, &certs, NULL,
+		{"registry-certs", SW_OPTION_LIST, &cert_dirs, NULL,
 		 "Folder with a HOST[:PORT] subfolder for each registry, holding ca.crt, "
 		 "client.cert and client.key (can be repeated; "
 		 "default /etc/swarm/certs.d and /etc/docker/certs.d)"},
 		{"label", SW_OPTION_LIST, &labels, NULL,
 		 "Engine label, as KEY=VALUE (can be repeated)"},
-		{"node-generic-resource", SW_OPTION_LIST, &generic, NULL,
+		{"node-generic-resource", SW_OPTION_LIST, &generic_resources, NULL,
 		 "Resource that tasks can reserve, as KIND=NUMBER or KIND=NAME (can be repeated)"},
 		{"reserve-cpus", SW_OPTION_STRING, &reserve_cpus, NULL,
 		 "CPUs reserved for the host, such as 0.5"},
 		{"reserve-memory", SW_OPTION_STRING, &reserve_memory, NULL,
 		 "Memory reserved for the host, such as 512M"},
-		{"allow", SW_OPTION_LIST, &allow, NULL,
+		{"allow", SW_OPTION_LIST, &allowed_privileges, NULL,
 		 "Privilege that containers may request: privileged, devices[=GLOB], pid-host, "
 		 "ipc-host, cgroupns-host, userns-host, unconfined (can be repeated)"},
 		{"check", SW_OPTION_FLAG, &check_only, NULL, "Check the options and exit"},
@@ -200,7 +201,7 @@ int main(int argc, char **argv)
 		{"debug", SW_OPTION_FLAG, &debug, NULL, "Enable debug logging"},
 		{0},
 	};
-	struct agent_options config = {0};
+	struct agent_options options = {0};
 	uint64_t peer_port_number = 0, watermark_percent = 0;
 	struct sw_error err = {0};
 	int notify_fd;
@@ -208,16 +209,17 @@ int main(int argc, char **argv)
 	/* Threads that mostly wait don't need separate malloc arenas. */
 	mallopt(M_ARENA_MAX, 1);
 	raise_file_limit();
-	if (sw_options_parse("swarm-agentd", options, argc, argv, &err) != 0) {
+	if (sw_options_parse("swarm-agentd", option_table, argc, argv, &err) != 0) {
 		sw_err("bad options", SW_ERR(&err));
 		return 2;
 	}
-	if (certs == NULL) {
-		certs = sw_strv_add(NULL, "/etc/swarm/certs.d");
-		certs = sw_strv_add(certs, "/etc/docker/certs.d");
+	if (cert_dirs == NULL) {
+		cert_dirs = sw_strv_add(NULL, "/etc/swarm/certs.d");
+		cert_dirs = sw_strv_add(cert_dirs, "/etc/docker/certs.d");
 	}
-	if (check_mirrors(mirrors, &err) != 0 || check_generic_resources(generic, &err) != 0 ||
-	    check_grants(allow, &err) != 0) {
+	if (check_mirrors(mirrors, &err) != 0 ||
+	    check_generic_resources(generic_resources, &err) != 0 ||
+	    check_privileges(allowed_privileges, &err) != 0) {
 		sw_err("bad options", SW_ERR(&err));
 		return 2;
 	}
@@ -231,7 +233,7 @@ int main(int argc, char **argv)
 		sw_err("bad options", SW_STR("peer-port", peer_port));
 		return 2;
 	}
-	config = (struct agent_options){
+	options = (struct agent_options){
 		.disk_watermark = (unsigned)watermark_percent,
 		.peer_port = (unsigned)peer_port_number,
 		.state_dir = state_dir,
@@ -246,20 +248,20 @@ int main(int argc, char **argv)
 		.hostname = hostname,
 		.egress_subnet = egress_subnet,
 		.mirrors = mirrors,
-		.insecure_registries = insecure,
-		.registry_certs = certs,
+		.insecure_registries = insecure_registries,
+		.registry_certs = cert_dirs,
 		.labels = labels,
-		.allow = allow,
-		.generic_resources = generic,
+		.allowed_privileges = allowed_privileges,
+		.generic_resources = generic_resources,
 		.metrics_addr = metrics_addr,
 		.stall_detector = &program.stall_detector,
 		.docker_group = docker_group,
 	};
-	if (!unit_parse_bool(docker_socket, &config.docker_socket)) {
+	if (!unit_parse_bool(docker_socket, &options.serve_docker_api)) {
 		sw_err("bad options", SW_STR("docker-socket", docker_socket));
 		return 2;
 	}
-	if (parse_reservations(reserve_cpus, reserve_memory, &config, &err) != 0) {
+	if (parse_reservations(reserve_cpus, reserve_memory, &options, &err) != 0) {
 		sw_err("bad options", SW_ERR(&err));
 		return 2;
 	}
@@ -267,12 +269,12 @@ int main(int argc, char **argv)
 		_exit(0);
 	notify_fd = open_notify_socket();
 	uv_loop_init(&program.loop);
-	if (agent_new(&program.loop, &config, &program.agent, &err) != 0) {
+	if (agent_new(&program.loop, &options, &program.agent, &err) != 0) {
 		sw_err("agent can't start", SW_ERR(&err));
 		return 1;
 	}
-	watch_term_signal(&program, &program.term, SIGTERM);
-	watch_term_signal(&program, &program.interrupt, SIGINT);
+	watch_stop_signal(&program, &program.sigterm, SIGTERM);
+	watch_stop_signal(&program, &program.sigint, SIGINT);
 	sw_info("agent started", SW_STR("version", SW_VERSION));
 	if (notify_fd >= 0)
 		(void)send(notify_fd, "READY=1", strlen("READY=1"), 0);

@@ -17,7 +17,7 @@ enum {
 	MAX_REPLY_BYTES = 16 << 20
 };
 enum { CALL_TIMEOUT_MS = 5000, LISTEN_RETRY_MS = 10000 };
-enum { DETACHED_GRACE_MS = 30000 }; /* /healthz fails after this long without a session */
+enum { NO_SESSION_GRACE_MS = 30000 }; /* /healthz fails after this long without a session */
 
 static const struct rpc_method metrics_method = {.path = "/swarm.v1.Dispatch/Metrics",
 						 .in = &pb__metrics_request__descriptor,
@@ -26,9 +26,10 @@ static const struct rpc_method metrics_method = {.path = "/swarm.v1.Dispatch/Met
 struct metrics {
 	struct metrics_env env;
 	struct http_server *server;
-	struct sw_timer listen_retry;
-	bool warned;      /* a failure to listen has been logged */
-	unsigned n_calls; /* pending calls to the manager, including abandoned scrapes */
+	struct sw_timer listen_retry_timer;
+	bool listen_failure_logged;
+	/* Calls that the manager has not answered yet, even if their HTTP clients have left. */
+	unsigned n_pending_calls;
 };
 
 /* An HTTP request that is waiting for the manager's metrics. */
@@ -48,8 +49,9 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 	struct sw_metric m;
 	struct statvfs fs;
 
-	m = sw_metric_begin(out, "swarm_build_info", "gauge",
-			    "The agent's release, and the highest state level that it supports.");
+	m = sw_metric_begin(
+		out, "swarm_build_info", "gauge",
+		"The agent's release, and the newest state format (level) it supports.");
 	sw_metric_add(m, 1, "version", level_release, "level", level_text(level_highest).s, NULL);
 	sw_metric_gauge(out, "swarm_node_manager", "Whether this node is a manager.",
 			is_manager(env));
@@ -81,7 +83,7 @@ static void write_health_problems(const struct metrics_env *env,
 		sw_buf_adds(out, "this node is locked\n");
 	else if (!identity_in_cluster(env->id))
 		sw_buf_adds(out, "this node is not in a cluster\n");
-	else if (!session_was_attached(env->session, DETACHED_GRACE_MS))
+	else if (!session_was_attached_within(env->session, NO_SESSION_GRACE_MS))
 		sw_buf_adds(out, "this node can't reach a manager\n");
 	if (manager_reply == NULL && is_manager(env))
 		sw_buf_adds(out, "the manager on this node does not answer\n");
@@ -111,20 +113,21 @@ static void reply_to_scrape(const struct metrics_env *env, struct http_request *
 	write_node_metrics(env, &text);
 	if (manager_reply != NULL)
 		sw_buf_adds(&text, manager_reply->text);
-	else if (is_manager(env)) /* a "no leader" alert must also fire if the manager is down */
+	else if (is_manager(env)) /* the manager is down, so let the "no leader" alert fire */
 		sw_metric_gauge(&text, "swarm_raft_has_leader",
 				"Whether this manager knows of a leader.", 0);
 	http_reply(r, 200, "text/plain; version=0.0.4; charset=utf-8", text.data, text.len);
 }
 
-static void scrape_on_reply(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
+static void scrape_on_manager_reply(const ProtobufCMessage *reply, const struct sw_error *status,
+				    void *arg)
 {
 	struct scrape *s = arg;
 
 	(void)status;
 	reply_to_scrape(&s->owner->env, s->request, (const Pb__MetricsReply *)reply);
 	rpc_channel_close(s->channel, NULL, NULL);
-	s->owner->n_calls--;
+	s->owner->n_pending_calls--;
 	free(s);
 }
 
@@ -138,8 +141,9 @@ static void request_manager_metrics(struct metrics *m, struct http_request *r)
 
 	*s = (struct scrape){m, r, rpc_channel_new(m->env.loop, &o)};
 	query.health_only = is_health_request(r);
-	m->n_calls++;
-	rpc_unary(s->channel, &metrics_method, &query.base, CALL_TIMEOUT_MS, scrape_on_reply, s);
+	m->n_pending_calls++;
+	rpc_unary(s->channel, &metrics_method, &query.base, CALL_TIMEOUT_MS,
+		  scrape_on_manager_reply, s);
 }
 
 static void metrics_on_request(struct http_request *r, void *arg)
@@ -153,14 +157,14 @@ static void metrics_on_request(struct http_request *r, void *arg)
 		http_reply_text(r, 405, "method not allowed: use GET");
 	} else if (!is_manager(&m->env)) {
 		reply_to_scrape(&m->env, r, NULL);
-	} else if (m->n_calls >= MAX_CONNECTIONS) {
+	} else if (m->n_pending_calls >= MAX_CONNECTIONS) {
 		http_reply_text(r, 503, "too many requests are waiting for the manager: try again");
 	} else {
 		request_manager_metrics(m, r);
 	}
 }
 
-static int open_port(const char *configured, int *ret_fd, struct sw_error *err)
+static int open_listener(const char *configured, int *ret_fd, struct sw_error *err)
 {
 	sw_autofree char *address = NULL;
 	unsigned port;
@@ -175,7 +179,7 @@ static int open_port(const char *configured, int *ret_fd, struct sw_error *err)
 
 static void metrics_try_listen(struct sw_timer *t)
 {
-	struct metrics *m = container_of(t, struct metrics, listen_retry);
+	struct metrics *m = container_of(t, struct metrics, listen_retry_timer);
 	const struct http_server_options o = {.on_request = metrics_on_request,
 					      .arg = m,
 					      .max_connections = MAX_CONNECTIONS,
@@ -183,15 +187,15 @@ static void metrics_try_listen(struct sw_timer *t)
 	struct sw_error err;
 	int fd;
 
-	if (open_port(m->env.address, &fd, &err) == 0) {
+	if (open_listener(m->env.address, &fd, &err) == 0) {
 		m->server = http_server_new(m->env.loop, &o);
 		http_server_listen(m->server, fd);
 		return;
 	}
-	if (!m->warned)
+	if (!m->listen_failure_logged)
 		sw_warn("can't serve metrics: check metrics-addr in agent.conf", SW_ERR(&err));
-	m->warned = true;
-	sw_timer_set(&m->listen_retry, LISTEN_RETRY_MS);
+	m->listen_failure_logged = true;
+	sw_timer_set(&m->listen_retry_timer, LISTEN_RETRY_MS);
 }
 
 struct metrics *metrics_new(const struct metrics_env *env)
@@ -199,9 +203,9 @@ struct metrics *metrics_new(const struct metrics_env *env)
 	struct metrics *m = sw_new(struct metrics);
 
 	m->env = *env;
-	sw_timer_init(&m->listen_retry, env->loop, NULL, metrics_try_listen);
+	sw_timer_init(&m->listen_retry_timer, env->loop, NULL, metrics_try_listen);
 	/* The port is opened before the agent tells systemd that it is ready. */
 	if (!sw_is_empty(env->address) && !sw_streq(env->address, "off"))
-		metrics_try_listen(&m->listen_retry);
+		metrics_try_listen(&m->listen_retry_timer);
 	return m;
 }

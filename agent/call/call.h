@@ -38,7 +38,7 @@ void copy_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void containers_on_action(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-void journal_on_events(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void journal_on_watch_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* ---- the lifecycle of a long-running call (internal to this folder) ---- */
 

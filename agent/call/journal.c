@@ -146,7 +146,7 @@ static void reader_on_end(struct rpc_stream *s, const struct sw_error *status, v
 	reader_close(arg);
 }
 
-void journal_on_events(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void journal_on_watch_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = reader_on_end};
 	static struct call_kind kind = {.plural_name = "event readers", .max_open = 512};

@@ -127,7 +127,7 @@ static int enable_lock(struct autolock *a, const char *unlock_key, struct sw_err
 	    (rc = keyfile_encrypt(a->node_key_path, KEY_MODE, err)) != 0 ||
 	    (rc = share_with_manager(a, a->node_key_path, err)) != 0)
 		return rc;
-	a->env.on_disk_key(a->env.arg);
+	a->env.on_disk_key_ready(a->env.arg);
 	return 0;
 }
 

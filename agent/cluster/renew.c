@@ -361,7 +361,7 @@ void renew_set_roots(struct renewer *r, const ProtobufCBinaryData *roots)
 		sw_timer_set(&r->timer, sw_rand_below(r->env.rand, JITTER_MS));
 }
 
-void renew_on_distrusted(struct renewer *r)
+void renew_on_cert_rejected(struct renewer *r)
 {
 	r->distrusted = true;
 	request_renewal(r);

@@ -51,6 +51,6 @@ void renew_set_roots(struct renewer *r, const ProtobufCBinaryData *roots);
  * Requests a new certificate. Call this when a manager does not trust the root that signed our
  * certificate.
  */
-void renew_on_distrusted(struct renewer *r);
+void renew_on_cert_rejected(struct renewer *r);
 /** Stops renewing. Call this when the node leaves its cluster or is stopped. */
 void renew_stop(struct renewer *r);

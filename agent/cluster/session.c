@@ -231,7 +231,7 @@ static void apply_assignments(struct session *s, const Pb__Assignments *m)
 {
 	if (m->version > s->seen_version)
 		s->seen_version = m->version;
-	s->env.on_assign(s->env.arg, m);
+	s->env.on_assignments(s->env.arg, m);
 }
 
 static void reset_parts(struct session *s)
@@ -335,7 +335,7 @@ static void session_on_end(struct rpc_stream *stream, const struct sw_error *sta
 		return;
 	}
 	if (status->code == SW_EAUTH && s->running)
-		s->env.on_distrusted(s->env.arg);
+		s->env.on_cert_rejected(s->env.arg);
 	retry_later(s);
 }
 
@@ -444,7 +444,7 @@ struct session *session_new(const struct session_env *env)
 	return s;
 }
 
-bool session_was_attached(const struct session *s, uint64_t within_ms)
+bool session_was_attached_within(const struct session *s, uint64_t within_ms)
 {
 	return s->attached ||
 	       (s->detached_at_ms != 0 && sw_mono_ms() - s->detached_at_ms < within_ms);

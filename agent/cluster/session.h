@@ -34,7 +34,7 @@ struct session_env {
 	 */
 	void (*on_attached)(void *arg);
 	/** Delivers the assignments that a manager has sent. */
-	void (*on_assign)(void *arg, const Pb__Assignments *m);
+	void (*on_assignments)(void *arg, const Pb__Assignments *m);
 	/**
 	 * Delivers the roster, which lists the managers and the revoked certificates. `autolock`
 	 * (may be NULL) is the autolock setting from the same version of the cluster's state.
@@ -48,7 +48,7 @@ struct session_env {
 	 */
 	void (*on_removed)(void *arg);
 	/** Called when a manager does not trust the root that signed this node's certificate. */
-	void (*on_distrusted)(void *arg);
+	void (*on_cert_rejected)(void *arg);
 	void *arg;
 };
 
@@ -73,4 +73,4 @@ const char *session_manager(const struct session *s); /* NULL while detached */
  */
 struct rpc_channel *session_channel(const struct session *s);
 /** Whether the session is attached, or was attached in the last `within_ms`. */
-bool session_was_attached(const struct session *s, uint64_t within_ms);
+bool session_was_attached_within(const struct session *s, uint64_t within_ms);

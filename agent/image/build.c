@@ -537,7 +537,7 @@ static void build_on_wake(uv_async_t *h)
 	if (call->sandbox_id != 0 && *call->env->net != NULL)
 		net_sandbox_remove(*call->env->net, call->sandbox_id);
 	call->thread_joined = true;
-	image_gc_now(call->env->gc);
+	image_gc_run_now(call->env->gc);
 	sw_info("build ended", SW_STR("image", call->image_id != NULL ? call->image_id : "none"),
 		SW_INT("ms", sw_mono_ms() - call->started_ms), SW_STR("error", call->err.msg));
 	peers_report(call->env->peers, build_on_reported, call);

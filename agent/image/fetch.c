@@ -107,7 +107,7 @@ static void pull_on_done(struct img_pull *p, const char *image_id, const struct 
 
 	(void)p;
 	sw_timer_close(&f->progress_timer);
-	image_gc_now(f->env->gc);
+	image_gc_run_now(f->env->gc);
 	if (err != NULL)
 		f->err = *err;
 	else

@@ -213,7 +213,7 @@ static void image_gc_on_keep_list(const ProtobufCMessage *reply, const struct sw
 	sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, gc_work, image_gc_on_collected);
 }
 
-void image_gc_now(struct image_gc *gc)
+void image_gc_run_now(struct image_gc *gc)
 {
 	struct rpc_channel *manager = session_channel(gc->env.session);
 	Pb__ImageKeep request = PB__IMAGE_KEEP__INIT;
@@ -244,7 +244,7 @@ void image_gc_now(struct image_gc *gc)
 
 static void image_gc_on_timer(struct sw_timer *t)
 {
-	image_gc_now(container_of(t, struct image_gc, timer));
+	image_gc_run_now(container_of(t, struct image_gc, timer));
 }
 
 struct image_gc *image_gc_new(const struct image_gc_env *env)

@@ -23,4 +23,4 @@ struct image_gc_env {
 
 struct image_gc *image_gc_new(const struct image_gc_env *env);
 /** Starts garbage collection unless it is already running. Call this after a pull or a build. */
-void image_gc_now(struct image_gc *gc);
+void image_gc_run_now(struct image_gc *gc);

@@ -157,7 +157,7 @@ static void disk_on_searched(struct sw_job *j)
 				      d->env.hostname, d->culprit, (double)d->culprit_bytes / 1e9)
 			: sw_asprintf("the disk of node %s is full", d->env.hostname);
 	sw_err("disk full", SW_STR("reason", d->problem));
-	d->env.changed(d->env.arg, true);
+	d->env.on_change(d->env.arg, true);
 }
 
 static void record_task_name(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
@@ -193,7 +193,7 @@ static void disk_on_poll(struct sw_timer *t)
 	}
 	free(take_ptr(&d->problem));
 	sw_info("disk no longer full");
-	d->env.changed(d->env.arg, false);
+	d->env.on_change(d->env.arg, false);
 }
 
 struct disk *disk_new(const struct disk_env *env)

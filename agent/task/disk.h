@@ -22,7 +22,7 @@ struct disk_env {
 	 * Called when the disk becomes full or has space again. By then, disk_problem reflects the
 	 * new state.
 	 */
-	void (*changed)(void *arg, bool full);
+	void (*on_change)(void *arg, bool full);
 	void *arg;
 };
 

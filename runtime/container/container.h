@@ -87,7 +87,7 @@ struct rt_spec {
 int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Kills all commands started by rt_exec or rt_process_start. Call this at shutdown. */
-void rt_processes_kill(struct rt *rt);
+void rt_kill_exec_processes(struct rt *rt);
 
 /**
  * Stores the OCI runtime's version, such as "crun 1.8.1", in `buf`. Fails if the runtime can't be

@@ -390,7 +390,7 @@ void rt_process_stop(struct rt_process *p, uint64_t grace_ms)
 		process_on_stop_timer(&p->stop_timer);
 }
 
-void rt_processes_kill(struct rt *rt)
+void rt_kill_exec_processes(struct rt *rt)
 {
 	sw_list_each (l, &rt->processes)
 		(void)signal_process(sw_list_entry(l, struct rt_process, link), SIGKILL);

@@ -91,7 +91,7 @@ FAKE_RECORDING(autolock_apply_setting, struct autolock *a, const Pb__Autolock *s
 FAKE_RECORDING(autolock_forget, struct autolock *a)
 FAKE_RECORDING(build_remove_leftovers, const char *run_dir, const char *program)
 FAKE_RECORDING(docker_socket_prepare_mount, struct docker_socket *d, Pb__Mount *m)
-FAKE_RECORDING(image_gc_now, struct image_gc *gc)
+FAKE_RECORDING(image_gc_run_now, struct image_gc *gc)
 FAKE_RECORDING(journal_add, struct journal *j, uint64_t task, enum task_event what)
 FAKE_RECORDING(managerd_mark_outdated, const struct managerd *m)
 FAKE_RECORDING(managerd_reload, struct managerd *m)
@@ -100,12 +100,12 @@ FAKE_RECORDING(managerd_start, struct managerd *m)
 FAKE_RECORDING(net_remove_leftovers, struct net *n)
 FAKE_RECORDING(peers_report_soon, struct peers *p)
 FAKE_RECORDING(peers_reset_report, struct peers *p)
-FAKE_RECORDING(renew_on_distrusted, struct renewer *r)
+FAKE_RECORDING(renew_on_cert_rejected, struct renewer *r)
 FAKE_RECORDING(renew_set_role, struct renewer *r, Pb__NodeRole role)
 FAKE_RECORDING(renew_set_roots, struct renewer *r, const ProtobufCBinaryData *roots)
 FAKE_RECORDING(renew_start, struct renewer *r)
 FAKE_RECORDING(renew_stop, struct renewer *r)
-FAKE_RECORDING(rt_processes_kill, struct rt *rt)
+FAKE_RECORDING(rt_kill_exec_processes, struct rt *rt)
 FAKE_RECORDING(server_forget_cluster, struct server *s)
 FAKE_RECORDING(server_on_roots_changed, struct server *s)
 FAKE_RECORDING(server_start, struct server *s)
@@ -344,7 +344,7 @@ static void do_start(char *args)
 					.insecure_registries = insecure,
 					.registry_certs = option_lists[0],
 					.labels = option_lists[1],
-					.allow = option_lists[2],
+					.allowed_privileges = option_lists[2],
 					.generic_resources = option_lists[3],
 					.disk_watermark = 85,
 					.peer_port = 2378,
@@ -360,7 +360,7 @@ static void do_start(char *args)
 		options.advertise = "10.0.0.2";
 		options.listen = ":2";
 		options.egress_subnet = "given";
-		options.docker_socket = true;
+		options.serve_docker_api = true;
 	}
 	if (sw_streq(args, "bare")) {
 		options.hostname = NULL;
@@ -373,7 +373,7 @@ static void do_start(char *args)
 static void do_print_settings(char *args)
 {
 	const struct join_env *join = local_env->join;
-	const struct host_check_env *check = local_env->check;
+	const struct host_check_env *check = local_env->host_check;
 	const struct images_env *images = server.images;
 
 	script_print("managerd: %s %s %s %s %s %u:%u", managerd.program, managerd.identity_dir,
@@ -495,7 +495,7 @@ static void do_report_removal(char *args)
 static void do_report_disk(char *args)
 {
 	is_disk_full = sw_streq(args, "full");
-	disk.changed(disk.arg, is_disk_full);
+	disk.on_change(disk.arg, is_disk_full);
 	session.describe(session.arg);
 }
 
@@ -509,11 +509,11 @@ static void do_invoke_callbacks(char *args)
 	SW_ASSERT(session.verify_manager(session.arg, NULL, NULL) == SW_EDENIED);
 	SW_ASSERT(renew.verify_manager(renew.arg, NULL, NULL) == SW_EDENIED);
 	TRACE_CALL(session.on_attached(session.arg));
-	TRACE_CALL(session.on_assign(session.arg, NULL));
+	TRACE_CALL(session.on_assignments(session.arg, NULL));
 	TRACE_CALL(session.on_role(session.arg, PB__NODE_ROLE__MANAGER));
-	TRACE_CALL(session.on_distrusted(session.arg));
+	TRACE_CALL(session.on_cert_rejected(session.arg));
 	TRACE_CALL(renew.on_roots_changed(renew.arg));
-	TRACE_CALL(autolock.on_disk_key(autolock.arg));
+	TRACE_CALL(autolock.on_disk_key_ready(autolock.arg));
 	TRACE_CALL(tasks.on_status(tasks.arg, NULL));
 	TRACE_CALL(tasks.on_pulled(tasks.arg));
 	TRACE_CALL(tasks.on_event(tasks.arg, 1, TASK_EVENT_DIE));

@@ -73,10 +73,10 @@ int agent_new(uv_loop_t *loop, const struct agent_options *options, struct agent
 	print_setting_list("insecure", options->insecure_registries);
 	print_setting_list("registry_certs", options->registry_certs);
 	print_setting_list("labels", options->labels);
-	print_setting_list("allow", options->allow);
+	print_setting_list("allow", options->allowed_privileges);
 	print_setting_list("generic", options->generic_resources);
 	dprintf(1, "docker_socket=%d watermark=%u peer_port=%u nano_cpus=%ju memory=%ju\n",
-		options->docker_socket, options->disk_watermark, options->peer_port,
+		options->serve_docker_api, options->disk_watermark, options->peer_port,
 		(uintmax_t)options->reserve_nano_cpus, (uintmax_t)options->reserve_memory);
 	agent.options = *options;
 	*ret = &agent;

@@ -179,7 +179,7 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 	script_print("remove %s sandbox", task_id == sandbox_task_id ? "the" : "another");
 }
 
-void image_gc_now(struct image_gc *gc)
+void image_gc_run_now(struct image_gc *gc)
 {
 	(void)gc;
 	script_print("collect");

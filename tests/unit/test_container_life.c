@@ -403,7 +403,7 @@ static void do_stop_exec(char *args)
 static void do_kill_execs(char *args)
 {
 	(void)args;
-	rt_processes_kill(agent->rt);
+	rt_kill_exec_processes(agent->rt);
 }
 
 static void do_wait_exec(char *args)

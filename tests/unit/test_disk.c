@@ -99,7 +99,7 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	static const struct disk *disk;
 	char dir[] = "/tmp/test_disk.XXXXXX";
 	struct disk_env env = {
-		.loop = &loop, .state_dir = dir, .hostname = "n1", .changed = disk_on_changed};
+		.loop = &loop, .state_dir = dir, .hostname = "n1", .on_change = disk_on_changed};
 	struct sw_error err;
 
 	(void)state;
@@ -142,7 +142,7 @@ static void the_largest_consumer_of_a_full_disk_is_named(void **state)
 	sw_autofree char *sparse_dir = sw_asprintf("%s/sparse/_data", volumes_dir),
 			 *sparse_file = sw_asprintf("%s/file", sparse_dir);
 	struct disk_env env = {
-		.loop = &loop, .state_dir = dir, .hostname = "n1", .changed = disk_on_changed};
+		.loop = &loop, .state_dir = dir, .hostname = "n1", .on_change = disk_on_changed};
 	const struct disk *disk;
 
 	(void)state;

@@ -115,7 +115,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 	manager.spare[manager.n_spare++] = spare_copy;
 	img_store_pin(store, pinned); /* as a container does */
 	threads_before = count_threads();
-	image_gc_now(gc);
+	image_gc_run_now(gc);
 	while (has_image(store, unused))
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	/*

@@ -323,7 +323,7 @@ static void do_collect(char *args)
 							 .state_dir = "state",
 							 .watermark_percent = WATERMARK_PERCENT});
 	else
-		image_gc_now(gc);
+		image_gc_run_now(gc);
 }
 
 static void do_watermark(char *args)

@@ -52,8 +52,8 @@ void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__Jo
 	script_print("join a cluster");
 }
 
-void host_check(const struct host_check_env *env, struct rpc_stream *s,
-		const Pb__HostCheckRequest *r)
+void host_check_start(const struct host_check_env *env, struct rpc_stream *s,
+		      const Pb__HostCheckRequest *r)
 {
 	SW_ASSERT(env == &check_env && s != NULL);
 	script_print("check %s", r->advertise);
@@ -165,7 +165,7 @@ int main(void)
 {
 	static struct local_env env = {.loop = &script_loop,
 				       .id = &identity,
-				       .check = &check_env,
+				       .host_check = &check_env,
 				       .unlock = unlock,
 				       .leave = leave,
 				       .stop = leave};

@@ -59,13 +59,13 @@ static void session_on_attached(void *arg)
 	script_print("attached");
 }
 
-static void session_on_distrusted(void *arg)
+static void session_on_cert_rejected(void *arg)
 {
 	(void)arg;
 	script_print("distrusted");
 }
 
-static void session_on_assign(void *arg, const Pb__Assignments *m)
+static void session_on_assignments(void *arg, const Pb__Assignments *m)
 {
 	(void)arg;
 	script_print("assignments %d", (int)m->version);
@@ -199,7 +199,7 @@ static void do_http(char *args)
 
 /* ---- the host check ---- */
 
-const struct rpc_method join_root_method = {.path = "/Root", .out = &pb__root_reply__descriptor};
+const struct rpc_method root_cert_method = {.path = "/Root", .out = &pb__root_reply__descriptor};
 
 struct rpc_tls *rpc_tls_new(const char *cert, const char *key, const char *ca, struct sw_error *err)
 {
@@ -255,7 +255,7 @@ static void server_on_host_check(struct rpc_stream *s, const ProtobufCMessage *m
 						  .peer_port = 2378};
 
 	(void)arg;
-	host_check(&env, s, (const Pb__HostCheckRequest *)m);
+	host_check_start(&env, s, (const Pb__HostCheckRequest *)m);
 }
 
 /* ---- Docker's sockets ---- */
@@ -395,8 +395,8 @@ int main(void)
 						    .verify_manager = trust_any_manager,
 						    .describe = describe_node,
 						    .on_attached = session_on_attached,
-						    .on_assign = session_on_assign,
+						    .on_assignments = session_on_assignments,
 						    .on_roster = session_on_roster,
-						    .on_distrusted = session_on_distrusted});
+						    .on_cert_rejected = session_on_cert_rejected});
 	return script_replay(&(struct script){"node_parts", methods, commands, NULL});
 }

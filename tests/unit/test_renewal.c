@@ -348,10 +348,10 @@ static void a_certificate_is_replaced_after_the_clock_jumps_either_way(void **st
 static void a_distrusted_node_renews_or_learns_that_it_was_removed(void **state)
 {
 	(void)state;
-	renew_on_distrusted(fixture.renewer);
-	renew_on_distrusted(fixture.renewer);
+	renew_on_cert_rejected(fixture.renewer);
+	renew_on_cert_rejected(fixture.renewer);
 	grant_request(WITH_OLD_CERTIFICATE);
-	renew_on_distrusted(fixture.renewer);
+	renew_on_cert_rejected(fixture.renewer);
 	answer_call(NULL, SW_EREVOKED);
 	assert_int_equal(fixture.removals, 1);
 }
@@ -409,7 +409,7 @@ static void retries_back_off_until_a_renewal_succeeds(void **state)
 
 	(void)state;
 	for (int round = 0; round < 2; round++) {
-		renew_on_distrusted(fixture.renewer);
+		renew_on_cert_rejected(fixture.renewer);
 		for (size_t i = 0; i < SW_COUNT(delays_ms); i++) {
 			answer_call(NULL, SW_EUNAVAIL);
 			assert_in_range(fixture.timer_delay_ms, delays_ms[i] * 3 / 4,
@@ -436,7 +436,7 @@ static void a_distrusted_node_waits_until_it_knows_a_manager(void **state)
 	char **managers = take_ptr(&fixture.id.managers);
 
 	(void)state;
-	renew_on_distrusted(fixture.renewer);
+	renew_on_cert_rejected(fixture.renewer);
 	assert_null(fixture.request);
 	fixture.id.managers = managers;
 	fire_timer();
@@ -447,7 +447,7 @@ static void no_request_is_sent_while_the_private_key_is_damaged(void **state)
 {
 	(void)state;
 	fixture.id.key[0] = '?';
-	renew_on_distrusted(fixture.renewer);
+	renew_on_cert_rejected(fixture.renewer);
 	assert_null(fixture.request);
 	fixture.id.key[0] = '-';
 	fire_timer();
@@ -523,7 +523,7 @@ static void a_failed_renewal_is_retried_with_another_manager(void **state)
 {
 	(void)state;
 	fixture.id.fallbacks = sw_strv_add(NULL, "fallback:1");
-	renew_on_distrusted(fixture.renewer);
+	renew_on_cert_rejected(fixture.renewer);
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	assert_string_equal(fixture.dialled_address, "fallback:1");
@@ -532,7 +532,7 @@ static void a_failed_renewal_is_retried_with_another_manager(void **state)
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	grant_request(WITH_OLD_CERTIFICATE);
-	renew_on_distrusted(fixture.renewer); /* a success clears the earlier failures */
+	renew_on_cert_rejected(fixture.renewer); /* a success clears the earlier failures */
 	assert_string_equal(fixture.dialled_address, "m:1");
 	grant_request(WITH_OLD_CERTIFICATE);
 }
@@ -566,14 +566,14 @@ static void a_certificate_for_another_key_is_not_installed(void **state)
 static void a_renewal_does_not_restore_the_identity_of_a_node_that_left(void **state)
 {
 	(void)state;
-	renew_on_distrusted(fixture.renewer);
+	renew_on_cert_rejected(fixture.renewer);
 	fixture.id.leaving = true;
 	reissue_certificate();
 	assert_null(fixture.job);
 	fire_timer();
 	assert_null(fixture.request);
 	fixture.id.leaving = false;
-	renew_on_distrusted(fixture.renewer);
+	renew_on_cert_rejected(fixture.renewer);
 	reissue_certificate();
 	identity_fini(&fixture.id);
 	finish_job();
@@ -584,7 +584,7 @@ static void a_renewal_does_not_restore_the_identity_of_a_node_that_left(void **s
 static void a_node_that_is_stopped_during_a_renewal_keeps_its_identity_on_disk(void **state)
 {
 	(void)state;
-	renew_on_distrusted(fixture.renewer);
+	renew_on_cert_rejected(fixture.renewer);
 	reissue_certificate();
 	fixture.id.leaving = true;
 	finish_job();
@@ -595,7 +595,7 @@ static void a_node_that_is_stopped_during_a_renewal_keeps_its_identity_on_disk(v
 static void nothing_is_renewed_without_a_reason(void **state)
 {
 	(void)state;
-	renew_on_distrusted(fixture.renewer);
+	renew_on_cert_rejected(fixture.renewer);
 	answer_call(NULL, SW_EUNAVAIL);
 	renew_set_roots(fixture.renewer, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
 	renew_stop(fixture.renewer); /* forgets both reasons to renew */

@@ -140,7 +140,7 @@ static void node_on_attached(void *arg)
 	((struct node *)arg)->attached++;
 }
 
-static void node_on_assign(void *arg, const Pb__Assignments *m)
+static void node_on_assignments(void *arg, const Pb__Assignments *m)
 {
 	struct node *node = arg;
 
@@ -202,7 +202,7 @@ static struct node *node_new(struct world *w, const char *ou)
 					.tls = &node->tls,
 					.describe = describe_node,
 					.on_attached = node_on_attached,
-					.on_assign = node_on_assign,
+					.on_assignments = node_on_assignments,
 					.on_role = node_on_role,
 					.on_removed = node_on_removed,
 					.arg = node};
@@ -449,13 +449,13 @@ static void a_detached_node_counts_as_recently_attached_only_for_a_while(void **
 {
 	struct node *node = node_new(*state, PKI_OU_WORKER);
 
-	assert_false(session_was_attached(node->session, UINT64_MAX));
+	assert_false(session_was_attached_within(node->session, UINT64_MAX));
 	session_start(node->session);
 	run_until(*state, &node->attached, 1);
-	assert_true(session_was_attached(node->session, 0));
+	assert_true(session_was_attached_within(node->session, 0));
 	assert_int_equal(node_stop(node), 0);
-	assert_true(session_was_attached(node->session, UINT64_MAX));
-	assert_false(session_was_attached(node->session, 0));
+	assert_true(session_was_attached_within(node->session, UINT64_MAX));
+	assert_false(session_was_attached_within(node->session, 0));
 }
 
 int main(void)

@@ -100,7 +100,7 @@ static void node_on_attached(void *arg)
 }
 
 /* Expects one task in the first Assignments message, and none in later ones. */
-static void node_on_assign(void *arg, const Pb__Assignments *m)
+static void node_on_assignments(void *arg, const Pb__Assignments *m)
 {
 	(void)arg;
 	assert_int_equal(m->n_tasks, f->assigned++ == 0);
@@ -112,7 +112,7 @@ static void node_on_removed(void *arg)
 	f->removed++;
 }
 
-static void node_on_distrusted(void *arg)
+static void node_on_cert_rejected(void *arg)
 {
 	(void)arg;
 	f->distrusted++;
@@ -160,9 +160,9 @@ static int setup(void **state)
 						       .tls = &f->tls,
 						       .describe = describe_node,
 						       .on_attached = node_on_attached,
-						       .on_assign = node_on_assign,
+						       .on_assignments = node_on_assignments,
 						       .on_removed = node_on_removed,
-						       .on_distrusted = node_on_distrusted});
+						       .on_cert_rejected = node_on_cert_rejected});
 	return 0;
 }
 
@@ -206,7 +206,7 @@ static void a_node_is_not_attached_until_a_manager_answers(void **state)
 	assert_null(session_channel(f->session));
 	end_stream(SW_EAUTH);
 	assert_int_equal(f->distrusted, 1);
-	assert_false(session_was_attached(f->session, UINT64_MAX));
+	assert_false(session_was_attached_within(f->session, UINT64_MAX));
 	session_stop(f->session);
 	assert_false(uv_loop_alive(&f->loop));
 }

@@ -376,7 +376,7 @@ static const struct script_method methods[] = {
 	{"Copy", &pb__copy_request__descriptor, copy_on_call},
 	{"Forward", &pb__forward_request__descriptor, forward_on_call},
 	{"Logs", &pb__task_logs_request__descriptor, logs_on_call},
-	{"Events", &pb__container_events_request__descriptor, journal_on_events},
+	{"Events", &pb__container_events_request__descriptor, journal_on_watch_call},
 	{"Probe", &pb__probe_request__descriptor, net_check_on_probe},
 	{0},
 };
