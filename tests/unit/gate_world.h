@@ -15,14 +15,14 @@ enum {
 	WEB = 5, /* WEB and OTHER are service IDs */
 	OTHER = 6,
 	SELF = 7,                  /* this node's ID and its node number */
-	PORT = 80,                 /* the tasks' port */
-	PUBLISHED = 8080,          /* the published port */
+	TARGET_PORT = 80,          /* the tasks' port */
+	PUBLISHED_PORT = 8080,     /* the published port */
 	NODE_ADDRESS = 0xc0a84d01, /* 192.168.77.1, this node's address */
 	GATEWAY = 0xac120001,      /* 172.18.0.1; the tasks' addresses follow it */
 };
 
 struct gate_world {
-	struct seen_view seen; /* this node's view of the ingress network */
+	struct seen_view ingress; /* this node's view of the ingress network */
 	struct gate *gate;
 	uint64_t applied_generation;
 };
@@ -72,7 +72,7 @@ static inline void put_service(struct seen_view *s, uint64_t service_id, uint32_
 	Pb__PortConfig config = PB__PORT_CONFIG__INIT, *port = &config;
 
 	config.published = published;
-	config.target = PORT;
+	config.target = TARGET_PORT;
 	config.mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
 	view.service_id = service_id;
 	view.name = "s";
@@ -93,8 +93,8 @@ static inline void put_port_owner_for_protocol(struct seen_view *s, Pb__Protocol
 	Pb__PortConfig config = PB__PORT_CONFIG__INIT, *port = &config;
 
 	config.protocol = protocol;
-	config.published = PUBLISHED;
-	config.target = PORT;
+	config.published = PUBLISHED_PORT;
+	config.target = TARGET_PORT;
 	config.mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
 	for (size_t i = 0; i < 2; i++) {
 		view[i].service_id = WEB + i;
@@ -114,14 +114,14 @@ static inline void put_tcp_port_owner(struct seen_view *s, uint64_t owner_id)
 static inline void gate_world_init(struct gate_world *g)
 {
 	*g = (struct gate_world){.gate = gate_new(address_of_task, NULL)};
-	feed_network(&g->seen, INGRESS_NETWORK_ID);
-	put_node(&g->seen, SELF, NODE_ADDRESS);
+	feed_network(&g->ingress, INGRESS_NETWORK_ID);
+	put_node(&g->ingress, SELF, NODE_ADDRESS);
 }
 
 static inline void gate_world_fini(struct gate_world *g)
 {
 	gate_free(g->gate);
-	view_free(g->seen.view);
+	view_free(g->ingress.view);
 }
 
 /**
@@ -130,7 +130,7 @@ static inline void gate_world_fini(struct gate_world *g)
  */
 static inline void gate_append_changes(struct gate_world *g, uint64_t rotation, struct sw_buf *text)
 {
-	gate_refresh(g->gate, g->seen.view, SELF, rotation);
+	gate_refresh(g->gate, g->ingress.view, SELF, rotation);
 	gate_append_commands(g->gate, g->applied_generation, text);
 	g->applied_generation = gate_generation(g->gate);
 	gate_trim_history(g->gate, g->applied_generation);
@@ -141,9 +141,9 @@ static inline void gate_setup_with_web(struct gate_world *g, struct sw_buf *text
 {
 	*text = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);
 	gate_world_init(g);
-	put_tcp_port_owner(&g->seen, WEB);
-	put_task(&g->seen, WEB, 1, 0, false);
-	put_task(&g->seen, WEB, 2, 0, false);
+	put_tcp_port_owner(&g->ingress, WEB);
+	put_task(&g->ingress, WEB, 1, 0, false);
+	put_task(&g->ingress, WEB, 2, 0, false);
 	gate_append_changes(g, 0, text);
 }
 

@@ -24,7 +24,7 @@ static inline int teardown_frozen(void **state)
 	return 0;
 }
 
-static inline void advance(struct world *w, int64_t ms)
+static inline void advance_clock(struct world *w, int64_t ms)
 {
 	loop_time_advance(&w->loop, ms);
 }

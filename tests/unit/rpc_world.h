@@ -60,7 +60,7 @@ struct world {
 	/* For the tests of forwarding and admission. */
 	struct rpc_channel *leader_channel;
 	bool no_leader,             /* the cluster has no leader */
-		leading,            /* the server is itself the leader */
+		follower_is_leader, /* second_server has become the leader */
 		refuse_all;         /* admit() refuses every caller */
 	enum rpc_role demoted_role; /* the role that admit() assigns, or 0 for no change */
 	bool peers_are_unconfirmed;

@@ -1,13 +1,20 @@
 // links: rpc
 /*
- * Tests how a follower handles calls for the leader: it forwards them, queues them, retries them,
- * and reports unknown outcomes.
+ * Tests how a follower handles calls that only the leader can serve: it forwards them, queues them,
+ * retries them, and reports unknown outcomes.
+ *
+ * The fixture (struct world) is in rpc_world.h and rpc_frozen.h. The handlers of the SLOW methods
+ * leave their call unanswered, in w->held_stream. UNTIL runs the loop until a condition holds.
+ * expect_end(w, n, code, text) waits for the client's nth call to end, and checks its status. The
+ * follower answers UNARY itself, so tests call that method to be sure that earlier calls have
+ * arrived.
  */
 #include "tests/unit/rpc_frozen.h"
 
 /*
- * The follower's copy of the method table. In this copy, the LEADER_ methods are forwarded
- * to the leader.
+ * The follower's copy of the method table. In this copy, the RPC server forwards the LEADER_*
+ * methods to the leader, whereas the FORWARDED* methods are forwarded by their handler,
+ * forward_call.
  */
 static struct rpc_method follower_methods[N_METHODS + 1];
 
@@ -18,7 +25,7 @@ static struct rpc_channel *find_leader(void *arg, struct sw_error *ret_err)
 	w->leader_lookups++;
 	if (w->no_leader)
 		sw_fail(ret_err, SW_EUNAVAIL, "no leader now");
-	return w->no_leader || w->leading ? NULL : w->leader_channel;
+	return w->no_leader || w->follower_is_leader ? NULL : w->leader_channel;
 }
 
 static void forward_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -27,8 +34,8 @@ static void forward_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 }
 
 /*
- * Sets up two servers: w->server is the leader and w->second_server the follower. The client calls
- * the follower, with a certificate for the organizational unit `ou`.
+ * Sets up two servers: w->server is the leader and w->second_server is the follower. The client
+ * calls the follower, with a certificate for the organizational unit `ou`.
  */
 static struct world *setup_follower(void **state, const char *ou)
 {
@@ -36,7 +43,7 @@ static struct world *setup_follower(void **state, const char *ou)
 	const struct rpc_table tables[] = {{follower_methods, w}, {0}};
 	const struct rpc_server_options options = {
 		.tables = tables, .arg = w, .leader_channel = find_leader};
-	struct rpc_channel_options to_leader = {0};
+	struct rpc_channel_options leader_channel_options = {0};
 	struct rpc_tls *tls;
 
 	for (int i = 0; i < N_METHODS; i++) {
@@ -49,9 +56,9 @@ static struct world *setup_follower(void **state, const char *ou)
 	follower_methods[FORWARDED_UNARY].handle = forward_call;
 	start_server(w);
 	tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
-	to_leader.address = w->address;
-	to_leader.tls = tls;
-	w->leader_channel = rpc_channel_new(&w->loop, &to_leader);
+	leader_channel_options.address = w->address;
+	leader_channel_options.tls = tls;
+	w->leader_channel = rpc_channel_new(&w->loop, &leader_channel_options);
 	rpc_tls_unref(tls);
 	w->second_server = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->second_server, "127.0.0.1:0");
@@ -90,7 +97,7 @@ static void a_follower_forwards_calls_to_the_leader(void **state)
 
 	start_unary_call(w, &methods[LEADER_SLOW], "x", 100);
 	UNTIL(w->held_stream != NULL);
-	advance(w, 100);
+	advance_clock(w, 100);
 	run_until(w, &w->client_calls_ended, 4);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	run_until(w, &w->server_calls_ended, 2);
@@ -134,7 +141,7 @@ static void a_call_waits_for_a_leader(void **state)
 	start_unary_call(w, &methods[LEADER_CALL], "hello", 60000);
 	run_until(w, &w->leader_lookups, 3);
 	w->no_leader = false;
-	w->leading = true;
+	w->follower_is_leader = true;
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, 0);
@@ -160,16 +167,18 @@ static void a_call_waits_for_a_leader(void **state)
 	assert_int_equal(w->calls_handled, 2);
 }
 
-/* The number of waiting calls is bounded, and a call stops counting once it has ended. */
-static void calls_that_wait_for_a_leader_are_bounded(void **state)
+/*
+ * The total size of the waiting calls is limited. Once they have ended, there is room for new ones.
+ */
+static void only_a_limited_number_of_large_calls_can_wait_for_a_leader(void **state)
 {
-	enum { CALLS = 40, MAX_WAITING = 16 };
+	enum { N_CALLS = 40, MAX_WAITING = 16 };
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
-	struct rpc_stream *streams[CALLS];
+	struct rpc_stream *streams[N_CALLS];
 
 	w->second_server->leader_wait_ms = 60000; /* sending takes a while on a busy machine */
 	w->no_leader = true;
-	for (int i = 0; i < CALLS; i++) {
+	for (int i = 0; i < N_CALLS; i++) {
 		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &client_ops, w);
 		assert_true(send_request(streams[i], 4000000));
 		rpc_stream_half_close(streams[i]);
@@ -179,11 +188,11 @@ static void calls_that_wait_for_a_leader_are_bounded(void **state)
 		       (i >= MAX_WAITING && w->client_calls_ended <= (unsigned)(i - MAX_WAITING)))
 			uv_run(&w->loop, UV_RUN_ONCE);
 	}
-	assert_int_equal(w->client_calls_ended, CALLS - MAX_WAITING);
+	assert_int_equal(w->client_calls_ended, N_CALLS - MAX_WAITING);
 	assert_int_equal(w->client_status.code, SW_EFULL);
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_calls_ended, CALLS);
+	run_until(w, &w->client_calls_ended, N_CALLS);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls_handled, MAX_WAITING);
 	call_and_wait(w, &methods[LEADER_CALL]);
@@ -196,16 +205,16 @@ static void calls_that_wait_for_a_leader_are_bounded(void **state)
  */
 static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
 {
-	enum { CALLS = 50 };
+	enum { N_CALLS = 50 };
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
-	struct rpc_stream *streams[CALLS];
+	struct rpc_stream *streams[N_CALLS];
 
-	for (int i = 0; i < CALLS; i++)
+	for (int i = 0; i < N_CALLS; i++)
 		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &client_ops, w);
 	assert_true(send_request(streams[0], 10));
 	call_and_wait(w, &methods[LEADER_CALL]);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->second_server->n_forwards, CALLS);
+	assert_int_equal(w->second_server->n_forwards, N_CALLS);
 	assert_int_equal(w->server->hub.n_streams, 0);
 	rpc_stream_half_close(streams[0]);
 	run_until(w, &w->client_calls_ended, 2);
@@ -216,14 +225,14 @@ static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
 /* Calls beyond a client's quota are refused, but other clients are still served. */
 static void forwarded_calls_per_caller_are_limited(void **state)
 {
-	enum { CALLS = 200 };
+	enum { N_CALLS = 200 };
 	struct world *w = setup_follower(state, PKI_OU_WORKER);
-	struct rpc_channel *worker = w->channel;
+	struct rpc_channel *worker_channel = w->channel;
 
 	w->no_leader = true;
-	for (int i = 0; i < CALLS; i++)
+	for (int i = 0; i < N_CALLS; i++)
 		start_unary_call(w, &methods[LEADER_CALL], "x", 10000);
-	run_until(w, &w->client_calls_ended, CALLS - 128);
+	run_until(w, &w->client_calls_ended, N_CALLS - 128);
 	assert_int_equal(w->client_status.code, SW_EFULL);
 	assert_int_equal(w->second_server->n_forwards, 128);
 	start_channel(w, make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS));
@@ -232,11 +241,12 @@ static void forwarded_calls_per_caller_are_limited(void **state)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second_server);
-	run_until(w, &w->client_calls_ended, CALLS + 1);
+	run_until(w, &w->client_calls_ended, N_CALLS + 1);
 	assert_int_equal(w->calls_handled, 129);
-	rpc_channel_close(worker, NULL, NULL);
+	rpc_channel_close(worker_channel, NULL, NULL);
 }
 
+/* In these tests, a "write" is any call that is not idempotent. */
 static void the_outcome_of_a_write_is_unknown_when_the_leader_is_lost(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
@@ -250,7 +260,7 @@ static void the_outcome_of_a_write_is_unknown_when_the_leader_is_lost(void **sta
 	assert_int_equal(w->calls_handled, 1);
 }
 
-static void idempotent_calls_are_repeated(void **state)
+static void idempotent_calls_are_retried(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -258,7 +268,7 @@ static void idempotent_calls_are_repeated(void **state)
 	run_until(w, &w->calls_handled, 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
-	w->leading = true;
+	w->follower_is_leader = true;
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls_handled, 2);
@@ -272,7 +282,7 @@ static void a_call_does_not_wait_for_a_deposed_leader(void **state)
 
 	start_unary_call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
 	run_until(w, &w->calls_handled, 1);
-	w->leading = true;
+	w->follower_is_leader = true;
 	rpc_server_leader_changed(w->second_server);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, 0);
@@ -319,20 +329,20 @@ static void forwarding_does_not_loop(void **state)
 	assert_int_equal(w->client_status.code, SW_ENOTLEADER);
 }
 
-static void a_call_with_a_short_deadline_reports_no_leader_before_it_expires(void **state)
+static void a_missing_leader_is_reported_before_a_short_deadline_expires(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	w->no_leader = true;
 	start_unary_call(w, &methods[LEADER_CALL], "x", 1000);
 	expect_call(w, UNARY, 0, "");
-	advance(w, 800);
+	advance_clock(w, 800);
 	assert_int_equal(w->second_server->n_forwards, 1);
-	advance(w, 150);
+	advance_clock(w, 150);
 	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
 }
 
-static void the_deadline_the_caller_and_a_disconnect_are_passed_on_to_the_leader(void **state)
+static void forwarding_propagates_deadlines_and_identities_and_disconnects(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_WORKER);
 
@@ -356,13 +366,13 @@ static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(v
 	w->no_leader = true;
 	start_unary_call(w, &methods[LEADER_CALL], "x", 60000);
 	expect_call(w, UNARY, 0, "");
-	advance(w, 4950);
+	advance_clock(w, 4950);
 	assert_int_equal(w->second_server->n_forwards, 1);
-	advance(w, 50);
+	advance_clock(w, 50);
 	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
 	start_unary_call(w, &methods[LEADER_CALL], "x", 90);
 	UNTIL(w->client_calls_ended == 3 || sw_timer_is_set(&w->second_server->leader_poll));
-	advance(w, 50);
+	advance_clock(w, 50);
 	expect_end(w, 3, SW_EUNAVAIL, "no leader now");
 }
 
@@ -379,8 +389,8 @@ static void a_newly_elected_leader_validates_its_waiting_requests(void **state)
 		rpc_stream_half_close(s);
 		expect_call(w, UNARY, 0, "");
 		w->no_leader = false;
-		w->leading = true;
-		advance(w, 50);
+		w->follower_is_leader = true;
+		advance_clock(w, 50);
 		expect_end(w, 2 * n_messages + 2, SW_EINVAL,
 			   n_messages == 0 ? "but got none" : "can't be decoded");
 		UNTIL(w->second_server->n_forwards == 0);
@@ -391,15 +401,16 @@ static void a_follower_accepts_calls_up_to_its_limits(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
-	for (unsigned excess = 0; excess < 2; excess++) {
-		w->second_server->n_forwards = 19999 + excess;
-		expect_call(w, LEADER_CALL, excess ? SW_EFULL : 0,
-			    excess ? "forwarding 20000 calls" : "");
+	for (unsigned over_limit = 0; over_limit < 2; over_limit++) {
+		w->second_server->n_forwards = 19999 + over_limit;
+		expect_call(w, LEADER_CALL, over_limit ? SW_EFULL : 0,
+			    over_limit ? "forwarding 20000 calls" : "");
 		UNTIL(sw_list_empty(&w->second_server->forwards));
 		w->second_server->n_forwards = 0;
-		w->second_server->forward_bytes =
-			(64 << 20) - 7 + excess; /* the request is 7 bytes long */
-		expect_call(w, LEADER_CALL, excess ? SW_EFULL : 0, excess ? "MiB of requests" : "");
+		/* The request is 7 bytes long. */
+		w->second_server->forward_bytes = (64 << 20) - 7 + over_limit;
+		expect_call(w, LEADER_CALL, over_limit ? SW_EFULL : 0,
+			    over_limit ? "MiB of requests" : "");
 		UNTIL(sw_list_empty(&w->second_server->forwards));
 		w->second_server->forward_bytes = 0;
 	}
@@ -417,7 +428,7 @@ static void operators_may_have_more_calls_in_progress_than_workers(void **state)
 			 129);
 }
 
-static void a_call_forwarded_to_a_specific_server_is_never_repeated(void **state)
+static void a_call_forwarded_to_a_specific_server_is_never_retried(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -453,10 +464,14 @@ static void a_call_that_cannot_be_retried_in_time_ends_with_the_last_error(void 
 	rpc_stream_finish(w->held_stream,
 			  &(struct sw_error){.code = SW_ENOTLEADER, .msg = "deposed"});
 	UNTIL(sw_timer_is_set(&w->second_server->leader_poll));
-	advance(w, 5000);
+	advance_clock(w, 5000);
 	expect_end(w, 1, SW_ENOTLEADER, "deposed");
 }
 
+/*
+ * A peer is unconfirmed if it has a manager's certificate but is not yet listed as a manager. An
+ * admission recheck makes the server look up the current role of each connected peer.
+ */
 static void only_a_confirmed_manager_may_call_on_behalf_of_others(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
@@ -484,7 +499,7 @@ static void a_forwarded_call_does_not_gain_the_role_of_the_follower(void **state
 	expect_call(w, LEADER_CALL, SW_EDENIED, "is read-only");
 }
 
-static void a_write_is_repeated_only_if_the_leader_did_not_begin_it(void **state)
+static void a_write_is_retried_only_if_the_leader_did_not_begin_it(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	const struct sw_error deposed = {.code = SW_ENOTLEADER};
@@ -493,15 +508,15 @@ static void a_write_is_repeated_only_if_the_leader_did_not_begin_it(void **state
 	UNTIL(w->calls_handled == 1);
 	rpc_stream_finish(w->held_stream, &deposed);
 	UNTIL(sw_timer_is_set(&w->second_server->leader_poll));
-	advance(w, 50);
+	advance_clock(w, 50);
 	UNTIL(w->calls_handled == 2);
 	stream_end(w->held_stream, &deposed, NGHTTP2_REFUSED_STREAM);
 	UNTIL(sw_timer_is_set(&w->second_server->leader_poll));
-	advance(w, 50);
+	advance_clock(w, 50);
 	UNTIL(w->calls_handled == 3);
-	w->leading = true;
+	w->follower_is_leader = true;
 	rpc_server_leader_changed(w->second_server);
-	advance(w, 1);
+	advance_clock(w, 1);
 	expect_end(w, 1, SW_EUNKNOWN, "the leader has changed");
 	assert_int_equal(w->calls_handled, 3);
 }
@@ -512,10 +527,10 @@ static void an_election_that_keeps_the_leader_does_not_disturb_calls(void **stat
 
 	start_call(w, &methods[LEADER_SLOW]);
 	UNTIL(w->held_stream != NULL);
-	for (int electing = 1; electing >= 0; electing--) {
-		w->no_leader = electing;
+	for (int election_in_progress = 1; election_in_progress >= 0; election_in_progress--) {
+		w->no_leader = election_in_progress;
 		rpc_server_leader_changed(w->second_server);
-		advance(w, 1);
+		advance_clock(w, 1);
 	}
 	expect_call(w, LEADER_CALL, 0, "");
 	assert_int_equal(w->calls_handled, 2);
@@ -542,7 +557,7 @@ static void the_leader_handles_a_call_that_was_forwarded_to_it(void **state)
 	struct rpc_peer *caller = sw_new(struct rpc_peer);
 	struct rpc_stream *s;
 
-	w->leading = true;
+	w->follower_is_leader = true;
 	*caller = (struct rpc_peer){.role = RPC_ROLE_OPERATOR, .name = "bob"};
 	s = channel_call(w->channel, &methods[LEADER_CALL], 0, caller, &client_ops, w);
 	assert_true(send_request(s, 1));
@@ -562,7 +577,7 @@ static void a_closing_follower_lets_forwarded_calls_finish(void **state)
 	expect_end(w, 1, 0, "");
 }
 
-static void a_partly_answered_call_is_not_repeated(void **state)
+static void a_partly_answered_call_is_not_retried(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -605,7 +620,8 @@ static void anonymous_callers_share_the_quota_of_their_address(void **state)
 		rpc_channel_close(old_channels[i], NULL, NULL);
 }
 
-static struct rpc_stream *only_stream(const struct rpc_server *s)
+/* Returns the only stream on the server's newest connection. */
+static struct rpc_stream *sole_stream_of(const struct rpc_server *s)
 {
 	return sw_list_entry(newest_conn(s)->streams.next, struct rpc_stream, link);
 }
@@ -617,9 +633,9 @@ static void a_slow_caller_throttles_the_leader(void **state)
 
 	follower_methods[FLOOD_REPLIES].routing = RPC_LEADER;
 	rpc_stream_pause(s, true);
-	UNTIL(s->in.len == RPC_STREAM_WINDOW && only_stream(w->second_server)->queue_full);
+	UNTIL(s->in.len == RPC_STREAM_WINDOW && sole_stream_of(w->second_server)->queue_full);
 	for (int i = 0; i < 10; i++)
-		advance(w, 0);
+		advance_clock(w, 0);
 	assert_true(w->flood_sent < FLOOD_COUNT);
 	rpc_stream_pause(s, false);
 	expect_end(w, 1, 0, "");
@@ -630,20 +646,20 @@ static void a_slow_receiver_throttles_a_forwarded_upload(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[COUNT_REQUESTS], 0, &client_ops, w);
-	unsigned sent = 1;
+	unsigned n_sent = 1;
 
 	follower_methods[COUNT_REQUESTS].handle = forward_call;
 	assert_true(send_request(s, 1));
 	UNTIL(w->server_messages == 1);
-	rpc_stream_pause(only_stream(w->server), true);
-	for (; !only_stream(w->second_server)->paused; uv_run(&w->loop, UV_RUN_NOWAIT)) {
-		sent += send_request(s, FLOOD_BYTES);
-		assert_true(sent < FLOOD_COUNT);
+	rpc_stream_pause(sole_stream_of(w->server), true);
+	for (; !sole_stream_of(w->second_server)->paused; uv_run(&w->loop, UV_RUN_NOWAIT)) {
+		n_sent += send_request(s, FLOOD_BYTES);
+		assert_true(n_sent < FLOOD_COUNT);
 	}
 	rpc_stream_half_close(s);
-	rpc_stream_pause(only_stream(w->server), false);
+	rpc_stream_pause(sole_stream_of(w->server), false);
 	expect_end(w, 1, 0, "");
-	assert_int_equal(w->server_messages, sent);
+	assert_int_equal(w->server_messages, n_sent);
 }
 
 int main(void)
@@ -654,31 +670,31 @@ int main(void)
 		FROZEN_TIME(a_follower_forwards_calls_to_the_leader),
 		REAL_TIME(a_follower_reports_that_there_is_no_leader),
 		REAL_TIME(a_call_waits_for_a_leader),
-		REAL_TIME(calls_that_wait_for_a_leader_are_bounded),
+		REAL_TIME(only_a_limited_number_of_large_calls_can_wait_for_a_leader),
 		REAL_TIME(a_call_is_forwarded_only_once_its_request_is_complete),
 		REAL_TIME(forwarded_calls_per_caller_are_limited),
 		REAL_TIME(the_outcome_of_a_write_is_unknown_when_the_leader_is_lost),
-		REAL_TIME(idempotent_calls_are_repeated),
+		REAL_TIME(idempotent_calls_are_retried),
 		REAL_TIME(a_call_does_not_wait_for_a_deposed_leader),
 		REAL_TIME(a_call_is_retried_with_the_next_leader),
 		REAL_TIME(forwarding_does_not_loop),
-		FROZEN_TIME(a_call_with_a_short_deadline_reports_no_leader_before_it_expires),
-		FROZEN_TIME(the_deadline_the_caller_and_a_disconnect_are_passed_on_to_the_leader),
+		FROZEN_TIME(a_missing_leader_is_reported_before_a_short_deadline_expires),
+		FROZEN_TIME(forwarding_propagates_deadlines_and_identities_and_disconnects),
 		FROZEN_TIME(a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near),
 		FROZEN_TIME(a_newly_elected_leader_validates_its_waiting_requests),
 		FROZEN_TIME(a_follower_accepts_calls_up_to_its_limits),
 		FROZEN_TIME(operators_may_have_more_calls_in_progress_than_workers),
-		FROZEN_TIME(a_call_forwarded_to_a_specific_server_is_never_repeated),
+		FROZEN_TIME(a_call_forwarded_to_a_specific_server_is_never_retried),
 		FROZEN_TIME(a_revoked_follower_reports_the_reason_at_once),
 		FROZEN_TIME(a_call_that_cannot_be_retried_in_time_ends_with_the_last_error),
 		FROZEN_TIME(only_a_confirmed_manager_may_call_on_behalf_of_others),
 		FROZEN_TIME(a_forwarded_call_does_not_gain_the_role_of_the_follower),
-		FROZEN_TIME(a_write_is_repeated_only_if_the_leader_did_not_begin_it),
+		FROZEN_TIME(a_write_is_retried_only_if_the_leader_did_not_begin_it),
 		FROZEN_TIME(an_election_that_keeps_the_leader_does_not_disturb_calls),
 		FROZEN_TIME(an_admission_recheck_that_demotes_nobody_does_not_disturb_calls),
 		FROZEN_TIME(the_leader_handles_a_call_that_was_forwarded_to_it),
 		FROZEN_TIME(a_closing_follower_lets_forwarded_calls_finish),
-		FROZEN_TIME(a_partly_answered_call_is_not_repeated),
+		FROZEN_TIME(a_partly_answered_call_is_not_retried),
 		FROZEN_TIME(a_follower_refuses_a_second_or_oversized_request),
 		FROZEN_TIME(anonymous_callers_share_the_quota_of_their_address),
 		FROZEN_TIME(a_slow_caller_throttles_the_leader),

@@ -1,7 +1,7 @@
 // links: base
 /*
- * File operations: durable writes, and reading and removing untrusted trees. To inject failures,
- * the test replaces libc's fsync, write, fchmod and unlinkat.
+ * Tests file operations: writing files durably, reading from untrusted folder trees, and removing
+ * such trees. To inject failures, the test replaces libc's fsync, write, fchmod and unlinkat.
  */
 #include "base/fs.h"
 #include "base/listen.h"
@@ -76,8 +76,8 @@ static void a_tree_of_any_depth_is_removed(void **state)
 /* A volume that is still mounted inside the tree must keep its files. */
 static void removal_does_not_enter_mounts(void **state)
 {
-	sw_autofree char *data = sw_asprintf("%s/data", test_dir),
-			 *file = sw_asprintf("%s/file", data);
+	sw_autofree char *data_dir = sw_asprintf("%s/data", test_dir),
+			 *file = sw_asprintf("%s/file", data_dir);
 	sw_autofree char *tree = sw_asprintf("%s/tree", test_dir);
 	sw_autofree char *mount_point = sw_asprintf("%s/a/b", tree);
 	struct sw_error err;
@@ -85,10 +85,10 @@ static void removal_does_not_enter_mounts(void **state)
 	(void)state;
 	if (geteuid() != 0)
 		skip();
-	assert_int_equal(sw_mkdir_p(data, 0700, &err), 0);
+	assert_int_equal(sw_mkdir_p(data_dir, 0700, &err), 0);
 	assert_int_equal(sw_write_file(file, "x", 1, 0600, &err), 0);
 	assert_int_equal(sw_mkdir_p(mount_point, 0700, &err), 0);
-	assert_int_equal(mount(data, mount_point, NULL, MS_BIND, NULL), 0);
+	assert_int_equal(mount(data_dir, mount_point, NULL, MS_BIND, NULL), 0);
 	assert_int_not_equal(sw_remove_tree(tree, &err), 0);
 	assert_true(sw_path_exists(file));
 	assert_int_equal(umount2(mount_point, 0), 0);
@@ -133,36 +133,36 @@ static int teardown(void **state)
 	return sw_remove_tree(test_dir, &err);
 }
 
-static char synced[8];                 /* one letter per fsync: f for a file, d for a folder */
-static const char *sync_fails_at = ""; /* fsync fails once `synced` equals this text */
+static char sync_log[8];                  /* a letter per fsync call: f (file) or d (folder) */
+static const char *failing_sync_log = ""; /* fsync fails when sync_log equals this */
 static ino_t last_synced_inode;
 
 int fsync(int fd)
 {
 	struct stat st;
 
-	if (fstat(fd, &st) == 0 && strlen(synced) < sizeof synced - 1)
-		strcat(synced, S_ISDIR(st.st_mode) ? "d" : "f");
+	if (fstat(fd, &st) == 0 && strlen(sync_log) < sizeof sync_log - 1)
+		strcat(sync_log, S_ISDIR(st.st_mode) ? "d" : "f");
 	last_synced_inode = st.st_ino;
 	errno = EIO;
-	return strcmp(synced, sync_fails_at) == 0 ? -1 : 0;
+	return strcmp(sync_log, failing_sync_log) == 0 ? -1 : 0;
 }
 
-static void writes_are_synced_reads_are_bounded_and_locks_are_exclusive(void **state)
+static void syncs_and_read_limits_and_locks_take_effect(void **state)
 {
-	sw_autofree char *a = sw_asprintf("%s/a", test_dir), *b = sw_asprintf("%s/b", test_dir),
-			 *text = NULL;
+	sw_autofree char *path_a = sw_asprintf("%s/a", test_dir),
+			 *path_b = sw_asprintf("%s/b", test_dir), *text = NULL;
 	sw_autoclose int first_lock = -1, second_lock = -1;
 
 	(void)state;
-	*synced = 0;
-	assert_int_equal(sw_write_file(a, "text", 4, 0600, NULL), 0);
-	assert_int_equal(sw_rename(a, b, NULL), 0);
-	assert_string_equal(synced, "fdd");
-	assert_int_equal(sw_read_file(b, 3, &text, NULL, NULL), SW_ETOOBIG);
-	assert_int_equal(sw_read_file(b, 4, &text, NULL, NULL), 0);
-	assert_int_equal(sw_lock_file(a, &first_lock, NULL), 0);
-	assert_int_equal(sw_lock_file(a, &second_lock, NULL), SW_EEXIST);
+	*sync_log = 0;
+	assert_int_equal(sw_write_file(path_a, "text", 4, 0600, NULL), 0);
+	assert_int_equal(sw_rename(path_a, path_b, NULL), 0);
+	assert_string_equal(sync_log, "fdd");
+	assert_int_equal(sw_read_file(path_b, 3, &text, NULL, NULL), SW_ETOOBIG);
+	assert_int_equal(sw_read_file(path_b, 4, &text, NULL, NULL), 0);
+	assert_int_equal(sw_lock_file(path_a, &first_lock, NULL), 0);
+	assert_int_equal(sw_lock_file(path_a, &second_lock, NULL), SW_EEXIST);
 	assert_int_equal(sw_lock_file("none/lock", &second_lock, NULL), SW_ENOTFOUND);
 }
 
@@ -223,19 +223,19 @@ static void a_failed_sync_fails_the_write(void **state)
 {
 	(void)state;
 	assert_int_equal(sw_mkdir_p("d", 0700, NULL), 0);
-	*synced = 0;
-	sync_fails_at = "f";
+	*sync_log = 0;
+	failing_sync_log = "f";
 	assert_int_equal(sw_write_file("a", "", 0, 0600, NULL), SW_EIO);
 	assert_false(sw_path_exists("a"));
-	sync_fails_at = "ffd";
+	failing_sync_log = "ffd";
 	assert_int_equal(sw_write_file("a", "", 0, 0600, NULL), SW_EIO);
 	assert_int_equal(last_synced_inode, stat_of(".").st_ino);
-	sync_fails_at = "ffdd";
+	failing_sync_log = "ffdd";
 	assert_int_equal(sw_rename("a", "d/a", NULL), SW_EIO);
 	assert_int_equal(last_synced_inode, stat_of("d").st_ino);
-	sync_fails_at = "";
+	failing_sync_log = "";
 	assert_int_equal(sw_write_file_nosync("a", "", 0, 0600, NULL), 0);
-	assert_string_equal(synced, "ffdd");
+	assert_string_equal(sync_log, "ffdd");
 }
 
 static void a_socket_needs_an_existing_folder_and_gets_the_requested_mode(void **state)
@@ -273,7 +273,7 @@ static void only_regular_files_inside_the_root_are_read(void **state)
 		const char *path;
 		enum sw_links links;
 		size_t max_size;
-		int error;
+		int expected_errno;
 	} rows[] = {
 		{"d/f", SW_LINKS_NONE, 4, 0},
 		{"../../d/f", SW_LINKS_NONE, 4, 0},
@@ -298,8 +298,8 @@ static void only_regular_files_inside_the_root_are_read(void **state)
 
 		errno = 0;
 		text = sw_read_regular(root, rows[i].path, rows[i].links, rows[i].max_size);
-		assert_int_equal(text == NULL ? errno : 0, rows[i].error);
-		assert_string_equal(text ?: "", rows[i].error == 0 ? "text" : "");
+		assert_int_equal(text == NULL ? errno : 0, rows[i].expected_errno);
+		assert_string_equal(text ?: "", rows[i].expected_errno == 0 ? "text" : "");
 	}
 }
 
@@ -337,16 +337,16 @@ static void removal_does_not_follow_links(void **state)
 }
 
 /*
- * Selects one unlinkat call for the folder "tree/victim", which will fail with `error`. For ENOENT,
- * the folder is actually removed first.
+ * Makes the nth unlinkat call on the folder "tree/victim" fail with errno set to `error`. If that
+ * is ENOENT, the folder really is removed first.
  */
 static struct unlink_fault {
 	int nth_call, error; /* calls are counted from 1 */
 } unlink_fault;
 
 /*
- * Injects unlink_fault. Also mounts "data" on "tree/raced" just after the first attempt to remove
- * that folder.
+ * Fails as unlink_fault specifies. It also simulates a race: after a failed attempt to remove
+ * "tree/raced", it mounts "data" there.
  */
 int unlinkat(int dir_fd, const char *name, int flags)
 {
@@ -364,7 +364,7 @@ int unlinkat(int dir_fd, const char *name, int flags)
 	return rc;
 }
 
-static void removal_does_not_enter_a_mount_that_appears_meanwhile(void **state)
+static void removal_does_not_enter_a_mount_that_appears_concurrently(void **state)
 {
 	struct sw_error err;
 
@@ -454,9 +454,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(removal_does_not_enter_mounts, setup, teardown),
 		cmocka_unit_test_setup_teardown(leftovers_of_an_interrupted_write_are_harmless,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(
-			writes_are_synced_reads_are_bounded_and_locks_are_exclusive, setup,
-			teardown),
+		cmocka_unit_test_setup_teardown(syncs_and_read_limits_and_locks_take_effect, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(removal_does_not_enter_a_tmpfs, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			short_writes_are_resumed_and_the_old_file_survives_a_full_disk, setup,
@@ -473,7 +472,7 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(removal_does_not_follow_links, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			removal_does_not_enter_a_mount_that_appears_meanwhile, setup, teardown),
+			removal_does_not_enter_a_mount_that_appears_concurrently, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			removal_reports_errors_except_for_entries_that_vanish, setup, teardown),
 		cmocka_unit_test_setup_teardown(removal_reports_a_lack_of_descriptors, setup,

@@ -1,7 +1,15 @@
 // links: overlay
 /*
- * The nftables commands that take the gate from one generation to the next. Rules that have not
- * changed must not be touched.
+ * Tests the nftables commands that update the gate, which is the network namespace that routes a
+ * node's published ports. Each version of the gate's rules is called a generation. An update must
+ * not touch rules that have not changed.
+ *
+ * The fixture is in gate_world.h. A test changes g.ingress, which is this node's view of the
+ * ingress network, and then inspects the commands that gate_apply_changes produces. WEB and OTHER
+ * are service IDs. Each node has a number, which the rules use to mark connections; SELF is both
+ * this node's ID and its number. gate_setup_with_web starts with WEB publishing TCP port 8080, with
+ * two local tasks. The last arguments of put_task are the task's ID, its address, and whether it is
+ * draining.
  */
 #include "tests/unit/gate_world.h"
 
@@ -58,7 +66,7 @@ static void put_remote_task(struct seen_view *s, uint64_t id)
 
 /*
  * After a node is marked as down, its tasks can stay in the view. The gate ends the connections to
- * that node only once, so a connection that it sent there afterwards would hang.
+ * that node only once, so any connection routed there later would hang.
  */
 static void a_node_that_is_down_gets_no_connections(void **state)
 {
@@ -68,14 +76,14 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 
 	(void)state;
 	gate_world_init(&g);
-	put_tcp_port_owner(&g.seen, WEB);
-	put_task(&g.seen, WEB, 1, 0, false);
-	put_remote_task(&g.seen, 2);
+	put_tcp_port_owner(&g.ingress, WEB);
+	put_task(&g.ingress, WEB, 1, 0, false);
+	put_remote_task(&g.ingress, 2);
 	peer.node_id = peer.number = SELF + 1;
 	peer.address = NODE_ADDRESS + 1;
 	for (int round = 0; round < 3; round++) {
 		peer.down = round == 1;
-		feed_peer(&g.seen, &peer);
+		feed_peer(&g.ingress, &peer);
 		gate_apply_changes(&g, &text);
 		assert_true(contains(&text, "c_tcp_8080 ct mark"));
 		assert_int_equal(contains(&text, " : 0x8,"), !peer.down);
@@ -89,21 +97,21 @@ static void a_node_that_is_down_gets_no_connections(void **state)
  */
 static void nodes_start_their_round_robin_at_different_tasks(void **state)
 {
-	static const char *const choices[] = {"map { 0 : 0x8, 1 : 0x40000000 }",
-					      "map { 1 : 0x8, 0 : 0x40000000 }"};
+	static const char *const expected_maps[] = {"map { 0 : 0x8, 1 : 0x40000000 }",
+						    "map { 1 : 0x8, 0 : 0x40000000 }"};
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(choices); i++) {
+	for (size_t i = 0; i < SW_COUNT(expected_maps); i++) {
 		struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 		struct gate_world g;
 
 		gate_world_init(&g);
-		put_tcp_port_owner(&g.seen, WEB);
-		put_task(&g.seen, WEB, 1, 0, false);
-		put_node(&g.seen, SELF + 1, NODE_ADDRESS + 1);
-		put_remote_task(&g.seen, 2);
+		put_tcp_port_owner(&g.ingress, WEB);
+		put_task(&g.ingress, WEB, 1, 0, false);
+		put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
+		put_remote_task(&g.ingress, 2);
 		gate_append_changes(&g, i, &text);
-		assert_true(contains(&text, choices[i]));
+		assert_true(contains(&text, expected_maps[i]));
 		gate_teardown(&g, &text);
 	}
 }
@@ -186,7 +194,7 @@ static void changed_tasks_do_not_touch_shared_maps(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_task(&g.seen, WEB, 2, 0, true);
+	put_task(&g.ingress, WEB, 2, 0, true);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&text, "element"));
@@ -194,33 +202,36 @@ static void changed_tasks_do_not_touch_shared_maps(void **state)
 	gate_teardown(&g, &text);
 }
 
-/* Another node may send connections for a new task before this node's view shows it as ready. */
+/*
+ * Another node may forward connections to a new task before this node's view lists the task as
+ * ready.
+ */
 static void the_local_state_of_a_task_overrides_the_view(void **state)
 {
-	Pb__Endpoint starting = PB__ENDPOINT__INIT;
+	Pb__Endpoint starting_task = PB__ENDPOINT__INIT;
 	struct gate_world g;
 	struct sw_buf text;
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_task(&g.seen, WEB, 1, 0, true);
-	put_task(&g.seen, WEB, 2, 0, true);
-	starting.task_id = 3;
-	starting.service_id = WEB;
-	starting.node_id = SELF;
-	feed_endpoint(&g.seen, &starting);
+	put_task(&g.ingress, WEB, 1, 0, true);
+	put_task(&g.ingress, WEB, 2, 0, true);
+	starting_task.task_id = 3;
+	starting_task.service_id = WEB;
+	starting_task.node_id = SELF;
+	feed_endpoint(&g.ingress, &starting_task);
 	gate_set_accepting(g.gate, 1, false);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.3:80"));
 	assert_false(contains(&text, "172.18.0.2"));
 
 	gate_set_accepting(g.gate, 2, false);
-	feed_endpoint(&g.seen, &starting);
+	feed_endpoint(&g.ingress, &starting_task);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.4:80"));
 
-	starting.task_id = 4;
-	feed_endpoint(&g.seen, &starting);
+	starting_task.task_id = 4;
+	feed_endpoint(&g.ingress, &starting_task);
 	gate_set_accepting(g.gate, 4, true);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.5:80"));
@@ -235,17 +246,17 @@ static void removing_a_port_removes_its_chains(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_service(&g.seen, WEB + 2, 0, PUBLISHED + 1);
+	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "add element inet gate svc { tcp . 8081 : jump c_tcp_8081 }"));
 	assert_false(contains(&text, "8080"));
-	feed_service_removal(&g.seen, WEB + 2);
+	feed_service_removal(&g.ingress, WEB + 2);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "delete element inet gate svc { tcp . 8081 }"));
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8081"));
 	assert_false(contains(&text, "8080"));
 	/* Deleting the chains again would make the next change fail. */
-	put_node(&g.seen, SELF + 1, NODE_ADDRESS + 1);
+	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
 	gate_apply_changes(&g, &text);
 	assert_false(contains(&text, "delete"));
 	gate_teardown(&g, &text);
@@ -258,7 +269,7 @@ static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_tcp_port_owner(&g.seen, OTHER);
+	put_tcp_port_owner(&g.ingress, OTHER);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "flush chain inet gate c_tcp_8080\n"));
 	assert_false(contains(&text, "delete"));
@@ -272,11 +283,11 @@ static void nodes_are_added_and_removed_as_map_elements(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_node(&g.seen, SELF + 1, NODE_ADDRESS + 1);
+	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "add element netdev gate nodes { 0x8 : "));
 	assert_false(contains(&text, "delete"));
-	feed_node_removal(&g.seen, SELF + 1);
+	feed_node_removal(&g.ingress, SELF + 1);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "delete element netdev gate nodes { 0x8 : "));
 	assert_false(contains(&text, "table"));
@@ -290,7 +301,7 @@ static void a_new_node_number_rebuilds_the_gate(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_node(&g.seen, SELF + 50, NODE_ADDRESS);
+	put_node(&g.ingress, SELF + 50, NODE_ADDRESS);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "delete table inet gate\n"));
 	assert_true(contains(&text, "identity { 198.18.0.57 }"));
@@ -317,7 +328,7 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 		old_node.number = SELF + 50;
 		old_node.address = NODE_ADDRESS;
 		old_node.down = true;
-		feed_peer(&g.seen, &old_node);
+		feed_peer(&g.ingress, &old_node);
 		gate_apply_changes(&g, &text);
 		assert_int_equal(gate_node_number(g.gate), SELF);
 		gate_peers(g.gate, &n_peers);
@@ -331,33 +342,32 @@ static void an_old_node_with_our_address_is_ignored(void **state)
  * hash of the structure is stored in the name of an empty chain ("as_HASH"). A takeover begins by
  * flushing that chain, so it fails if the chain is missing.
  */
-static void rules_of_an_earlier_run_are_recognized(void **state)
+static void existing_rules_are_taken_over_only_if_their_structure_matches(void **state)
 {
 	struct gate_world g, other;
-	struct sw_buf text, fresh, takeover = SW_BUF_INIT(TEXT_MAX);
+	struct sw_buf text, fresh_rules, takeover = SW_BUF_INIT(TEXT_MAX);
 	sw_autofree char *add_hash_chain = NULL;
 	size_t n;
 
 	(void)state;
-	gate_setup_with_web(&g, &fresh);
+	gate_setup_with_web(&g, &fresh_rules);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_equal(strncmp(takeover.data, "flush chain inet gate as_", 25), 0);
 	n = strcspn(takeover.data + 6, "\n"); /* 6 skips "flush " */
 	add_hash_chain = sw_asprintf("add %.*s\n", (int)n, takeover.data + 6);
-	assert_true(contains(&fresh, add_hash_chain));
+	assert_true(contains(&fresh_rules, add_hash_chain));
 	assert_false(contains(&takeover, "delete"));
 	gate_setup_with_web(&other, &text);
-	put_node(&other.seen, SELF + 50, NODE_ADDRESS);
+	put_node(&other.ingress, SELF + 50, NODE_ADDRESS);
 	gate_apply_changes(&other, &text);
 	assert_false(contains(&text, add_hash_chain));
 	sw_buf_fini(&takeover);
 	gate_teardown(&other, &text);
-	gate_teardown(&g, &fresh);
+	gate_teardown(&g, &fresh_rules);
 }
 
 /**
- * If an update of the gate fails, the next update creates all rules again, and also ends the
- * connections that the failed one should have ended.
+ * If an update of the gate fails, the next update creates all rules again, and also ends the connections (flows) that the failed update should have ended.
  */
 static void ending_connections_is_retried_until_it_succeeds(void **state)
 {
@@ -368,10 +378,10 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, WEB);
+	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	gate_apply_changes(&g, &text);
-	put_task(&g.seen, WEB, 1, 0, true);
-	gate_refresh(g.gate, g.seen.view, SELF, 0);
+	put_task(&g.ingress, WEB, 1, 0, true);
+	gate_refresh(g.gate, g.ingress.view, SELF, 0);
 	gate_collect_stale_flows(g.gate, g.applied_generation, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_int_equal(flows[0].backend, GATEWAY + 1);
@@ -388,7 +398,7 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 
 /*
  * Refreshes the gate and checks the filters for the connections that must be ended. Each filter is
- * written as "TASK/MARK/PORT/PROTOCOLS ", in which 0 matches anything.
+ * written as "TASK/MARK/PORT/PROTOCOLS ". A field that is 0 matches any value.
  */
 static void expect_stale_flows(struct gate_world *g, const char *expected)
 {
@@ -396,7 +406,7 @@ static void expect_stale_flows(struct gate_world *g, const char *expected)
 	struct flow_filter *flows = NULL;
 	size_t n = 0, cap = 0;
 
-	gate_refresh(g->gate, g->seen.view, SELF, 0);
+	gate_refresh(g->gate, g->ingress.view, SELF, 0);
 	gate_collect_stale_flows(g->gate, g->applied_generation, &flows, &n, &cap);
 	for (size_t i = 0; i < n; i++) {
 		assert_int_equal(flows[i].mask, flows[i].mark != 0 ? UINT32_MAX : 0);
@@ -416,30 +426,30 @@ static void tcp_connections_last_until_their_task_is_gone(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_task(&g.seen, WEB, 1, 0, true);
-	put_task(&g.seen, WEB, 2, 0, true);
+	put_task(&g.ingress, WEB, 1, 0, true);
+	put_task(&g.ingress, WEB, 2, 0, true);
 	expect_stale_flows(&g, "");
-	feed_task_removal(&g.seen, 2);
+	feed_task_removal(&g.ingress, 2);
 	expect_stale_flows(&g, "2/0/0/all ");
-	put_task(&g.seen, WEB, 2, 0, false);
+	put_task(&g.ingress, WEB, 2, 0, false);
 	expect_stale_flows(&g, "");
-	feed_service_removal(&g.seen, WEB);
+	feed_service_removal(&g.ingress, WEB);
 	expect_stale_flows(&g, "2/0/0/all 1/0/0/all ");
 	gate_teardown(&g, &text);
 }
 
-static void udp_flows_end_when_their_task_drains(void **state)
+static void udp_connections_end_when_their_task_drains(void **state)
 {
 	struct gate_world g;
 	struct sw_buf text;
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, WEB);
+	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	expect_stale_flows(&g, "");
-	put_task(&g.seen, WEB, 1, 0, true);
+	put_task(&g.ingress, WEB, 1, 0, true);
 	expect_stale_flows(&g, "1/0/0/udp ");
-	put_task(&g.seen, WEB, 2, 0, true);
+	put_task(&g.ingress, WEB, 2, 0, true);
 	expect_stale_flows(&g, "0/40000000/8080/udp ");
 	gate_teardown(&g, &text);
 }
@@ -454,14 +464,14 @@ static void connections_to_and_from_a_lost_node_are_ended_once(void **state)
 	gate_setup_with_web(&g, &text);
 	peer.node_id = peer.number = SELF + 1;
 	peer.address = NODE_ADDRESS + 1;
-	put_node(&g.seen, SELF + 2, NODE_ADDRESS + 2);
+	put_node(&g.ingress, SELF + 2, NODE_ADDRESS + 2);
 	for (int round = 0; round < 4; round++) {
 		peer.down = round % 2 == 1;
-		feed_peer(&g.seen, &peer);
+		feed_peer(&g.ingress, &peer);
 		expect_stale_flows(&g, peer.down ? "0/8/0/all 0/80000008/0/all " : "");
 		expect_stale_flows(&g, "");
 	}
-	feed_node_removal(&g.seen, SELF + 2);
+	feed_node_removal(&g.ingress, SELF + 2);
 	expect_stale_flows(&g, "0/9/0/all 0/80000009/0/all ");
 	gate_teardown(&g, &text);
 }
@@ -474,8 +484,8 @@ static void a_removal_is_remembered_until_it_has_been_applied(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	feed_service_removal(&g.seen, WEB);
-	gate_refresh(g.gate, g.seen.view, SELF, 0);
+	feed_service_removal(&g.ingress, WEB);
+	gate_refresh(g.gate, g.ingress.view, SELF, 0);
 	gate_trim_history(g.gate, g.applied_generation);
 	expect_stale_flows(&g, "1/0/0/all 2/0/0/all ");
 	gate_append_takeover_commands(g.gate, &takeover);
@@ -494,9 +504,9 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, WEB);
-	gate_refresh(g.gate, g.seen.view, SELF, 0);
-	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__SCTP, WEB);
+	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
+	gate_refresh(g.gate, g.ingress.view, SELF, 0);
+	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__SCTP, WEB);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
 	assert_true(contains(&text, "delete chain inet gate l_udp_8080"));
@@ -504,30 +514,31 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
 	gate_teardown(&g, &text);
 }
 
-static void only_ports_and_nodes_change_the_layout(void **state)
+/* The layout is the set of ports and nodes. The layout generation records when it last changed. */
+static void only_ports_and_nodes_affect_the_layout_generation(void **state)
 {
 	struct gate_world g;
 	struct sw_buf text;
-	uint64_t before;
+	uint64_t generation_before;
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_node(&g.seen, SELF + 1, NODE_ADDRESS + 1);
+	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
 	gate_apply_changes(&g, &text);
-	before = gate_generation(g.gate);
-	assert_int_equal(gate_layout_generation(g.gate), before);
-	put_task(&g.seen, WEB, 1, 0, false);
+	generation_before = gate_generation(g.gate);
+	assert_int_equal(gate_layout_generation(g.gate), generation_before);
+	put_task(&g.ingress, WEB, 1, 0, false);
 	gate_apply_changes(&g, &text);
-	assert_int_equal(gate_generation(g.gate), before);
-	put_task(&g.seen, WEB, 3, 0, false);
-	put_service(&g.seen, OTHER, 0, 0); /* unchanged */
+	assert_int_equal(gate_generation(g.gate), generation_before);
+	put_task(&g.ingress, WEB, 3, 0, false);
+	put_service(&g.ingress, OTHER, 0, 0); /* unchanged */
 	gate_apply_changes(&g, &text);
-	assert_int_equal(gate_generation(g.gate), before + 1);
-	assert_int_equal(gate_layout_generation(g.gate), before);
+	assert_int_equal(gate_generation(g.gate), generation_before + 1);
+	assert_int_equal(gate_layout_generation(g.gate), generation_before);
 	assert_false(contains(&text, "nodes"));
-	feed_node_removal(&g.seen, SELF + 1);
+	feed_node_removal(&g.ingress, SELF + 1);
 	gate_apply_changes(&g, &text);
-	assert_int_equal(gate_layout_generation(g.gate), before + 2);
+	assert_int_equal(gate_layout_generation(g.gate), generation_before + 2);
 	gate_teardown(&g, &text);
 }
 
@@ -538,19 +549,19 @@ static void a_task_gets_connections_only_once_its_node_is_known(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_remote_task(&g.seen, 3);
+	put_remote_task(&g.ingress, 3);
 	gate_apply_changes(&g, &text);
 	assert_string_equal(sw_buf_str(&text), "");
-	put_node(&g.seen, SELF + 1, NODE_ADDRESS + 1);
+	put_node(&g.ingress, SELF + 1, NODE_ADDRESS + 1);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "mod 3 map { 0 : 0x8, "));
 	assert_false(contains(&text, "172.18.0.4"));
 	/* Draining tasks serve connections that other nodes still send here. */
-	put_task(&g.seen, WEB, 1, 0, true);
-	put_task(&g.seen, WEB, 2, 0, true);
+	put_task(&g.ingress, WEB, 1, 0, true);
+	put_task(&g.ingress, WEB, 2, 0, true);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "map { 0 : 172.18.0.2, 1 : 172.18.0.3 }"));
-	put_task(&g.seen, WEB, 1, 0, false);
+	put_task(&g.ingress, WEB, 1, 0, false);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "dnat ip to 172.18.0.2:80"));
 	assert_false(contains(&text, "172.18.0.3"));
@@ -572,9 +583,9 @@ static void task_addresses_need_not_be_in_ascending_order(void **state)
 	gate_world_init(&g);
 	gate_free(g.gate);
 	g.gate = gate_new(descending_address, NULL);
-	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, WEB);
+	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
 	for (uint64_t id = 1; id <= 4; id++) {
-		put_task(&g.seen, WEB, id, 0, false);
+		put_task(&g.ingress, WEB, id, 0, false);
 		expect_stale_flows(&g, "");
 	}
 	gate_teardown(&g, &text);
@@ -589,11 +600,11 @@ static void a_snapshot_replaces_all_services(void **state)
 	(void)state;
 	gate_setup_with_web(&g, &text);
 	snapshot.snapshot = true;
-	feed_view(&g.seen, &snapshot);
-	put_node(&g.seen, SELF, NODE_ADDRESS);
+	feed_view(&g.ingress, &snapshot);
+	put_node(&g.ingress, SELF, NODE_ADDRESS);
 	gate_apply_changes(&g, &text);
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
-	assert_false(g.seen.view->all_changed);
+	assert_false(g.ingress.view->all_changed);
 	gate_teardown(&g, &text);
 }
 
@@ -605,7 +616,7 @@ static void a_node_without_a_number_has_no_rules_or_ports(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_node(&g.seen, 0, NODE_ADDRESS);
+	put_node(&g.ingress, 0, NODE_ADDRESS);
 	gate_apply_changes(&g, &text);
 	gate_append_takeover_commands(g.gate, &text);
 	assert_string_equal(sw_buf_str(&text), "");
@@ -622,12 +633,12 @@ static void ports_are_sorted_by_number_and_protocol(void **state)
 
 	(void)state;
 	gate_setup_with_web(&g, &text);
-	put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, WEB);
-	put_service(&g.seen, OTHER, 0, PUBLISHED);
-	put_service(&g.seen, OTHER + 1, 0, PUBLISHED - 1);
+	put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP, WEB);
+	put_service(&g.ingress, OTHER, 0, PUBLISHED_PORT);
+	put_service(&g.ingress, OTHER + 1, 0, PUBLISHED_PORT - 1);
 	gate_apply_changes(&g, &text);
 	assert_int_equal(gate_ports(g.gate, true, &ports), 3);
-	assert_int_equal(ports[0].published, PUBLISHED - 1);
+	assert_int_equal(ports[0].published, PUBLISHED_PORT - 1);
 	assert_int_equal(ports[1].protocol, PB__PROTOCOL__TCP);
 	assert_int_equal(ports[2].protocol, PB__PROTOCOL__UDP);
 	assert_false(gate_service_is_open(g.gate, OTHER + 2));
@@ -646,12 +657,13 @@ static void stale_connections_are_recorded_once(void **state)
 	(void)state;
 	gate_setup_with_web(&g, &text);
 	for (unsigned i = 0; i < 1000; i++) {
-		uint64_t before = gate_generation(g.gate);
+		uint64_t generation_before = gate_generation(g.gate);
 
-		put_task(&g.seen, WEB, 1, 0, i % 2 == 0);
-		put_port_owner_for_protocol(&g.seen, PB__PROTOCOL__UDP, i % 2 == 0 ? OTHER : WEB);
-		gate_refresh(g.gate, g.seen.view, SELF, 0);
-		assert_true(gate_generation(g.gate) > before);
+		put_task(&g.ingress, WEB, 1, 0, i % 2 == 0);
+		put_port_owner_for_protocol(&g.ingress, PB__PROTOCOL__UDP,
+					    i % 2 == 0 ? OTHER : WEB);
+		gate_refresh(g.gate, g.ingress.view, SELF, 0);
+		assert_true(gate_generation(g.gate) > generation_before);
 	}
 	gate_collect_stale_flows(g.gate, g.applied_generation, &flows, &n, &cap);
 	assert_in_range(n, 1, 8);
@@ -677,10 +689,10 @@ static size_t count_ports(const struct gate *g, bool include_closed)
 }
 
 /*
- * Until a task can answer, the gate does not claim the port, so a program on the host can still use
- * that port.
+ * The gate does not claim a port until a task is ready to serve it. In the meantime, a program on
+ * the host can still use the port.
  */
-static void a_port_is_claimed_only_while_a_task_can_answer(void **state)
+static void a_port_is_claimed_only_while_a_task_can_serve_it(void **state)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct gate_world g;
@@ -688,18 +700,18 @@ static void a_port_is_claimed_only_while_a_task_can_answer(void **state)
 
 	(void)state;
 	gate_world_init(&g);
-	put_tcp_port_owner(&g.seen, WEB);
+	put_tcp_port_owner(&g.ingress, WEB);
 	gate_apply_changes(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_int_equal(count_ports(g.gate, true), 1);
 	layout_generation = gate_layout_generation(g.gate);
-	put_task(&g.seen, WEB, 1, 0, false);
+	put_task(&g.ingress, WEB, 1, 0, false);
 	gate_apply_changes(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 1);
 	assert_true(gate_service_is_open(g.gate, WEB));
-	/* Claiming the port counts as a layout change, so it is saved for the agent's next run. */
+	/* Claiming the port changes the layout, which the agent saves for its next run. */
 	assert_true(gate_layout_generation(g.gate) > layout_generation);
-	put_task(&g.seen, WEB, 1, 0, true);
+	put_task(&g.ingress, WEB, 1, 0, true);
 	gate_apply_changes(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_false(gate_service_is_open(g.gate, WEB));
@@ -721,21 +733,21 @@ int main(void)
 		cmocka_unit_test(nodes_are_added_and_removed_as_map_elements),
 		cmocka_unit_test(a_new_node_number_rebuilds_the_gate),
 		cmocka_unit_test(an_old_node_with_our_address_is_ignored),
-		cmocka_unit_test(rules_of_an_earlier_run_are_recognized),
+		cmocka_unit_test(existing_rules_are_taken_over_only_if_their_structure_matches),
 		cmocka_unit_test(ending_connections_is_retried_until_it_succeeds),
 		cmocka_unit_test(tcp_connections_last_until_their_task_is_gone),
-		cmocka_unit_test(udp_flows_end_when_their_task_drains),
+		cmocka_unit_test(udp_connections_end_when_their_task_drains),
 		cmocka_unit_test(connections_to_and_from_a_lost_node_are_ended_once),
 		cmocka_unit_test(a_removal_is_remembered_until_it_has_been_applied),
 		cmocka_unit_test(each_protocol_of_a_port_is_removed_separately),
-		cmocka_unit_test(only_ports_and_nodes_change_the_layout),
+		cmocka_unit_test(only_ports_and_nodes_affect_the_layout_generation),
 		cmocka_unit_test(a_task_gets_connections_only_once_its_node_is_known),
 		cmocka_unit_test(task_addresses_need_not_be_in_ascending_order),
 		cmocka_unit_test(a_snapshot_replaces_all_services),
 		cmocka_unit_test(a_node_without_a_number_has_no_rules_or_ports),
 		cmocka_unit_test(ports_are_sorted_by_number_and_protocol),
 		cmocka_unit_test(stale_connections_are_recorded_once),
-		cmocka_unit_test(a_port_is_claimed_only_while_a_task_can_answer),
+		cmocka_unit_test(a_port_is_claimed_only_while_a_task_can_serve_it),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,12 @@
 // links: overlay
 /*
- * The gate's rules in the real kernel: rules that were changed in place must be identical to rules
- * created from scratch. Needs root.
+ * Tests the gate's nftables rules in the real kernel, which requires root. The gate is the network
+ * namespace that routes a node's published ports. Rules that were changed in place must be
+ * identical to rules created from scratch. In a takeover, a restarted agent adopts the existing
+ * rules instead of recreating them.
+ *
+ * WEB is a service ID. Each node has a number, which the rules use to mark connections. SELF is
+ * this node's ID and its initial number.
  */
 #include "base/rand.h"
 #include "tests/unit/gate_world.h"
@@ -10,8 +15,7 @@
 /* ---- leftovers of an earlier run ---- */
 
 /**
- * Loads the rules of an earlier run of the agent. They publish two ports: that of the service WEB,
- * and that of a service that will be gone when the agent restarts.
+ * Loads the rules of an earlier run of the agent. They publish two ports: one for the service WEB, and one for a service that will be gone when the agent restarts.
  */
 static void load_old_rules(struct rules_world *w)
 {
@@ -22,7 +26,7 @@ static void load_old_rules(struct rules_world *w)
 	run_shell("ip link add vx up type bridge");
 	gate_setup_with_web(&g, &text);
 	rules_load(w, &text);
-	put_service(&g.seen, WEB + 2, 0, PUBLISHED + 1);
+	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
 	gate_apply_changes(&g, &text);
 	rules_load(w, &text);
 	gate_teardown(&g, &text);
@@ -43,7 +47,7 @@ static void a_takeover_drops_a_port_that_was_removed_meanwhile(void **state)
 	after_takeover = rules_dump(&w);
 	assert_non_null(strstr(after_takeover, "tcp . 8080 : jump c_tcp_8080"));
 	assert_null(strstr(after_takeover, "tcp . 8081"));
-	put_service(&g.seen, WEB + 2, 0, PUBLISHED + 1);
+	put_service(&g.ingress, WEB + 2, 0, PUBLISHED_PORT + 1);
 	gate_apply_changes(&g, &text);
 	rules_load(&w, &text);
 	after_republish = rules_dump(&w);
@@ -65,7 +69,7 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 	load_old_rules(&w);
 	before = rules_dump(&w);
 	gate_setup_with_web(&g, &text);
-	put_node(&g.seen, SELF + 50, NODE_ADDRESS);
+	put_node(&g.ingress, SELF + 50, NODE_ADDRESS);
 	gate_apply_changes(&g, &text);
 	gate_append_takeover_commands(g.gate, &takeover);
 	assert_int_not_equal(nftables_run(w.nft, sw_buf_str(&takeover), NULL, &err), 0);
@@ -79,15 +83,15 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 
 /* ---- arbitrary transitions ---- */
 
-enum { SERVICES = 3, NODES = 3, PORTS = 4, NO_OWNER = SERVICES, ROUNDS = 300 };
+enum { N_SERVICES = 3, N_NODES = 3, N_PORTS = 4, NO_OWNER = N_SERVICES, N_ROUNDS = 300 };
 
-/* As on the managers, each combination of port and protocol belongs to at most one service. */
+/* As in a real cluster, each combination of port and protocol belongs to at most one service. */
 struct fixture {
 	struct gate_world g;
 	struct sw_rand rand;
 	/* The next two arrays have an entry for each TCP port, then one for each UDP port. */
-	unsigned owner[2 * PORTS]; /* the service's index, or NO_OWNER */
-	uint32_t target[2 * PORTS];
+	unsigned port_owners[2 * N_PORTS]; /* the service's index, or NO_OWNER */
+	uint32_t target_ports[2 * N_PORTS];
 	uint32_t own_number;    /* this node's number */
 	uint32_t loaded_number; /* this node's number in the loaded rules */
 };
@@ -100,10 +104,10 @@ static size_t random_below(struct fixture *f, size_t limit)
 /** Puts all services into one message, so that a port moves between them in one update. */
 static void publish_ports(struct fixture *f)
 {
-	Pb__ServiceView s[SERVICES], *services[SERVICES];
-	Pb__PortConfig p[2 * PORTS], *ports[SERVICES][2 * PORTS];
+	Pb__ServiceView s[N_SERVICES], *services[N_SERVICES];
+	Pb__PortConfig p[2 * N_PORTS], *ports[N_SERVICES][2 * N_PORTS];
 
-	for (size_t i = 0; i < SERVICES; i++) {
+	for (size_t i = 0; i < N_SERVICES; i++) {
 		s[i] = (Pb__ServiceView)PB__SERVICE_VIEW__INIT;
 		s[i].service_id = WEB + i;
 		s[i].name = "s";
@@ -111,87 +115,89 @@ static void publish_ports(struct fixture *f)
 		services[i] = &s[i];
 	}
 	for (size_t i = 0; i < SW_COUNT(p); i++) {
-		Pb__ServiceView *service = f->owner[i] != NO_OWNER ? &s[f->owner[i]] : NULL;
+		Pb__ServiceView *service =
+			f->port_owners[i] != NO_OWNER ? &s[f->port_owners[i]] : NULL;
 
 		p[i] = (Pb__PortConfig)PB__PORT_CONFIG__INIT;
-		p[i].protocol = i < PORTS ? PB__PROTOCOL__TCP : PB__PROTOCOL__UDP;
-		p[i].published = PUBLISHED + (uint32_t)i % PORTS;
-		p[i].target = f->target[i];
+		p[i].protocol = i < N_PORTS ? PB__PROTOCOL__TCP : PB__PROTOCOL__UDP;
+		p[i].published = PUBLISHED_PORT + (uint32_t)i % N_PORTS;
+		p[i].target = f->target_ports[i];
 		p[i].mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
 		if (service != NULL)
 			service->ports[service->n_ports++] = &p[i];
 	}
-	feed_services(&f->g.seen, services, SERVICES);
+	feed_services(&f->g.ingress, services, N_SERVICES);
 }
 
 static void reassign_random_ports(struct fixture *f)
 {
 	for (size_t n = 1 + random_below(f, 3); n > 0; n--) {
-		size_t port = random_below(f, SW_COUNT(f->owner));
+		size_t port = random_below(f, SW_COUNT(f->port_owners));
 
-		f->owner[port] = (unsigned)random_below(f, SERVICES + 1);
-		f->target[port] = PORT + (uint32_t)random_below(f, 2);
+		f->port_owners[port] = (unsigned)random_below(f, N_SERVICES + 1);
+		f->target_ports[port] = TARGET_PORT + (uint32_t)random_below(f, 2);
 	}
 	publish_ports(f);
 }
 
 static void remove_random_service(struct fixture *f)
 {
-	unsigned service = (unsigned)random_below(f, SERVICES);
+	unsigned service = (unsigned)random_below(f, N_SERVICES);
 
-	for (size_t i = 0; i < SW_COUNT(f->owner); i++)
-		if (f->owner[i] == service)
-			f->owner[i] = NO_OWNER;
-	feed_service_removal(&f->g.seen, WEB + service);
+	for (size_t i = 0; i < SW_COUNT(f->port_owners); i++)
+		if (f->port_owners[i] == service)
+			f->port_owners[i] = NO_OWNER;
+	feed_service_removal(&f->g.ingress, WEB + service);
 }
 
 static void put_random_task(struct fixture *f)
 {
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
-	uint32_t node = (uint32_t)random_below(f, NODES + 1);
+	uint32_t node = (uint32_t)random_below(f, N_NODES + 1);
 
 	e.task_id = 1 + random_below(f, 6);
-	e.service_id = WEB + e.task_id % SERVICES;
+	e.service_id = WEB + e.task_id % N_SERVICES;
 	e.service = "s";
 	e.node_id = SELF + node;
 	e.node_address = NODE_ADDRESS + node;
 	e.slot = (uint32_t)e.task_id;
 	e.ready = random_below(f, 4) != 0;
 	e.draining = random_below(f, 3) == 0;
-	feed_endpoint(&f->g.seen, &e);
+	feed_endpoint(&f->g.ingress, &e);
 }
 
 static void remove_random_task(struct fixture *f)
 {
-	feed_task_removal(&f->g.seen, 1 + random_below(f, 6));
+	feed_task_removal(&f->g.ingress, 1 + random_below(f, 6));
 }
 
 /** Adds or replaces a node, sometimes with a different number. */
 static void put_random_node(struct fixture *f)
 {
-	uint32_t node = 1 + (uint32_t)random_below(f, NODES);
+	uint32_t node = 1 + (uint32_t)random_below(f, N_NODES);
 
-	put_node(&f->g.seen, SELF + node + 10 * (uint32_t)random_below(f, 2), NODE_ADDRESS + node);
+	put_node(&f->g.ingress, SELF + node + 10 * (uint32_t)random_below(f, 2),
+		 NODE_ADDRESS + node);
 }
 
 static void remove_random_node(struct fixture *f)
 {
-	feed_node_removal(&f->g.seen, SELF + 1 + random_below(f, NODES));
+	feed_node_removal(&f->g.ingress, SELF + 1 + random_below(f, N_NODES));
 }
 
-static void renumber_self(struct fixture *f)
+static void maybe_change_own_number(struct fixture *f)
 {
 	if (random_below(f, 4) == 0)
 		f->own_number = SELF + 100 + (uint32_t)random_below(f, 2);
-	put_node(&f->g.seen, f->own_number, NODE_ADDRESS);
+	put_node(&f->g.ingress, f->own_number, NODE_ADDRESS);
 }
 
 static const struct {
 	size_t weight;
 	void (*change)(struct fixture *f);
 } changes[] = {
-	{5, reassign_random_ports}, {1, remove_random_service}, {2, put_random_node},
-	{1, remove_random_node},    {1, renumber_self},         {1, remove_random_task},
+	{5, reassign_random_ports}, {1, remove_random_service},   {2, put_random_node},
+	{1, remove_random_node},    {1, maybe_change_own_number}, {1, remove_random_task},
 	{5, put_random_task},
 };
 
@@ -221,12 +227,12 @@ static void load_next_generation(struct fixture *f, struct rules_world *w)
 	sw_buf_fini(&text);
 }
 
-/** Takes over the rules like a restarted agent, which does not know what the maps contain. */
+/** Takes over the rules as a restarted agent would, without knowing what the maps contain. */
 static void take_over(struct fixture *f, struct rules_world *w)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	gate_refresh(f->g.gate, f->g.seen.view, SELF, 0);
+	gate_refresh(f->g.gate, f->g.ingress.view, SELF, 0);
 	if (gate_node_number(f->g.gate) == f->loaded_number) {
 		gate_append_takeover_commands(f->g.gate, &text);
 		rules_load(w, &text);
@@ -237,21 +243,21 @@ static void take_over(struct fixture *f, struct rules_world *w)
 
 static void change_and_compare(struct fixture *f, struct rules_world *w)
 {
-	sw_autofree char *changed = NULL, *fresh = NULL;
+	sw_autofree char *updated_rules = NULL, *fresh_rules = NULL;
 
 	for (size_t n = random_below(f, 6); n > 0; n--) {
 		make_random_change(f);
 		if (random_below(f, 2) == 0) /* refresh the gate without loading its rules */
-			gate_refresh(f->g.gate, f->g.seen.view, SELF, 0);
+			gate_refresh(f->g.gate, f->g.ingress.view, SELF, 0);
 	}
 	if (random_below(f, 4) == 0)
 		take_over(f, w);
 	load_next_generation(f, w);
-	changed = rules_dump(w);
+	updated_rules = rules_dump(w);
 	f->g.applied_generation = 0; /* makes the next load start from scratch */
 	load_next_generation(f, w);
-	fresh = rules_dump(w);
-	assert_string_equal(changed, fresh);
+	fresh_rules = rules_dump(w);
+	assert_string_equal(updated_rules, fresh_rules);
 }
 
 /** The resulting rules must not depend on how many changes arrive at once. */
@@ -265,10 +271,10 @@ static void changes_in_place_give_the_same_rules_as_a_fresh_start(void **state)
 	run_shell("ip link add vx up type bridge");
 	gate_world_init(&f.g);
 	sw_rand_init(&f.rand, 7);
-	for (size_t i = 0; i < SW_COUNT(f.owner); i++)
-		f.owner[i] = NO_OWNER;
+	for (size_t i = 0; i < SW_COUNT(f.port_owners); i++)
+		f.port_owners[i] = NO_OWNER;
 	load_next_generation(&f, &w);
-	for (unsigned round = 0; round < ROUNDS; round++)
+	for (unsigned round = 0; round < N_ROUNDS; round++)
 		change_and_compare(&f, &w);
 	gate_world_fini(&f.g);
 	rules_leave_namespace(&w);

@@ -1,7 +1,8 @@
 // links: proto
 /*
- * Generic resources: parsing a node's options, and assigning resources to tasks. Some cases come
- * from swarmkit's tests. They are read from the folder SW_CASES.
+ * Tests how a node's generic resources are parsed and assigned to tasks. A resource is either a
+ * count ("gpu=2") or a named item ("gpu=one"). Some cases come from swarmkit's tests, and are read
+ * from the folder given by the macro SW_CASES.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -90,7 +91,7 @@ static void generic_node_resources_are_parsed(void **state)
 	json_decref(root);
 }
 
-/* Converts JSON such as {"apple": 2} or {"apple": ["red", "blue"]}. */
+/* Converts JSON such as {"apple": 2} or {"apple": ["red", "blue"]} to resources. */
 static Pb__Resources *resources_from_json(const json_t *object)
 {
 	Pb__Resources *r = new_resources();
@@ -117,29 +118,30 @@ static Pb__Resources *resources_from_json(const json_t *object)
 
 static void run_claim_case(const json_t *test_case)
 {
-	Pb__Resources *node = resources_from_json(json_object_get(test_case, "node")),
+	Pb__Resources *node_resources = resources_from_json(json_object_get(test_case, "node")),
 		      *request = resources_from_json(json_object_get(test_case, "ask"));
 	Pb__Resources *claimed = new_resources(),
 		      *expected = resources_from_json(json_object_get(test_case, "got"));
 	const char *op = json_string_value(json_object_get(test_case, "op"));
 
 	if (sw_streq(op, "has")) {
-		bool has_enough = generic_count(node->generic, node->n_generic, "apple") >=
-				  request->generic[0]->amount;
+		bool has_enough = generic_count(node_resources->generic, node_resources->n_generic,
+						"apple") >= request->generic[0]->amount;
 
 		assert_int_equal(has_enough, json_is_true(json_object_get(test_case, "ok")));
 	} else if (sw_streq(op, "claim")) {
-		generic_claim(node, request, NULL, 0, &claimed->generic, &claimed->n_generic);
+		generic_claim(node_resources, request, NULL, 0, &claimed->generic,
+			      &claimed->n_generic);
 		assert_int_equal(claimed->n_generic, expected->n_generic);
 		for (size_t i = 0; i < claimed->n_generic; i++)
 			assert_string_equal(claimed->generic[i]->value,
 					    expected->generic[i]->value);
 	}
 	/*
-	 * The "reclaim" cases are skipped: we do not store which resources are in use, but compute
-	 * that from the tasks.
+	 * The "reclaim" cases are skipped. We have nothing to reclaim, because we work out from the
+	 * tasks which resources are in use.
 	 */
-	msg_free(&node->base);
+	msg_free(&node_resources->base);
 	msg_free(&request->base);
 	msg_free(&claimed->base);
 	msg_free(&expected->base);
@@ -149,19 +151,19 @@ static void run_claim_case(const json_t *test_case)
 static void a_named_resource_is_claimed_only_once(void **state)
 {
 	Pb__GenericResource first = PB__GENERIC_RESOURCE__INIT, second = PB__GENERIC_RESOURCE__INIT;
-	Pb__GenericResource *list[] = {&first, &second};
-	Pb__Resources *node = new_resources(), *claimed = new_resources(),
+	Pb__GenericResource *requested[] = {&first, &second};
+	Pb__Resources *node_resources = new_resources(), *claimed = new_resources(),
 		      request = PB__RESOURCES__INIT;
 
 	(void)state;
-	assert_int_equal(parse_resources("gpu=a,gpu=b", node), 0);
+	assert_int_equal(parse_resources("gpu=a,gpu=b", node_resources), 0);
 	first.kind = second.kind = (char *)"gpu";
 	first.amount = second.amount = 1;
-	request.generic = list;
+	request.generic = requested;
 	request.n_generic = 2;
-	generic_claim(node, &request, NULL, 0, &claimed->generic, &claimed->n_generic);
+	generic_claim(node_resources, &request, NULL, 0, &claimed->generic, &claimed->n_generic);
 	assert_true(has_resource(claimed, "gpu", "a") && has_resource(claimed, "gpu", "b"));
-	msg_free(&node->base);
+	msg_free(&node_resources->base);
 	msg_free(&claimed->base);
 }
 
@@ -180,52 +182,57 @@ static void tasks_claim_generic_resources(void **state)
 
 static void amounts_and_the_number_of_resources_are_limited(void **state)
 {
-	sw_automsg Pb__Resources *node = new_resources();
+	sw_automsg Pb__Resources *node_resources = new_resources();
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(generic_parse_and_add(node, "fpga=2x", NULL), SW_EINVAL);
-	assert_int_equal(generic_parse_and_add(node, "fpga=9223372036854775808", NULL), SW_EINVAL);
-	assert_int_equal(generic_parse_and_add(node, "fpga=9223372036854775807", NULL), 0);
+	assert_int_equal(generic_parse_and_add(node_resources, "fpga=2x", NULL), SW_EINVAL);
+	assert_int_equal(generic_parse_and_add(node_resources, "fpga=9223372036854775808", NULL),
+			 SW_EINVAL);
+	assert_int_equal(generic_parse_and_add(node_resources, "fpga=9223372036854775807", NULL),
+			 0);
 	for (int i = 1; i < 1000; i++) {
 		sw_autofree char *text = sw_asprintf("gpu=id%d", i);
 
-		assert_int_equal(generic_parse_and_add(node, text, NULL), 0);
+		assert_int_equal(generic_parse_and_add(node_resources, text, NULL), 0);
 	}
-	assert_int_equal(generic_parse_and_add(node, "gpu=extra", &err), SW_EINVAL);
+	assert_int_equal(generic_parse_and_add(node_resources, "gpu=extra", &err), SW_EINVAL);
 	assert_string_equal(err.msg, "a node can have at most 1000 generic resources");
 }
 
 static void named_resources_are_reused_when_free(void **state)
 {
-	Pb__Resources *node = new_resources(), *request = new_resources();
-	Pb__Resources *first = new_resources(), *second = new_resources(), *third = new_resources();
+	Pb__Resources *node_resources = new_resources(), *request = new_resources();
+	Pb__Resources *first_claim = new_resources(), *second_claim = new_resources(),
+		      *third_claim = new_resources();
 
 	(void)state;
-	assert_int_equal(parse_resources("gpu=one,gpu=two,gpu=three", node), 0);
+	assert_int_equal(parse_resources("gpu=one,gpu=two,gpu=three", node_resources), 0);
 	assert_int_equal(generic_parse_and_add(request, "gpu=2", NULL), 0);
-	generic_claim(NULL, request, NULL, 0, &first->generic, &first->n_generic);
-	generic_claim(node, NULL, NULL, 0, &first->generic, &first->n_generic);
-	assert_int_equal(first->n_generic, 0);
-	generic_claim(node, request, NULL, 0, &first->generic, &first->n_generic);
-	assert_string_equal(first->generic[0]->value, "one");
-	assert_string_equal(first->generic[1]->value, "two");
-	generic_claim(node, request, first->generic, first->n_generic, &second->generic,
-		      &second->n_generic);
-	assert_int_equal(second->n_generic, 1);
-	assert_string_equal(second->generic[0]->value, "three");
-	generic_claim(node, request, second->generic, second->n_generic, &third->generic,
-		      &third->n_generic);
-	assert_string_equal(third->generic[1]->value, "two");
-	assert_int_equal(generic_parse_and_add(node, "gpu=one", NULL), SW_EINVAL);
-	assert_int_equal(generic_parse_and_add(node, "gpu=4", NULL), SW_EINVAL);
-	assert_int_equal(generic_parse_and_add(node, "=4", NULL), SW_EINVAL);
-	assert_int_equal(generic_parse_and_add(node, "gpu", NULL), SW_EINVAL);
-	msg_free(&node->base);
+	generic_claim(NULL, request, NULL, 0, &first_claim->generic, &first_claim->n_generic);
+	generic_claim(node_resources, NULL, NULL, 0, &first_claim->generic,
+		      &first_claim->n_generic);
+	assert_int_equal(first_claim->n_generic, 0);
+	generic_claim(node_resources, request, NULL, 0, &first_claim->generic,
+		      &first_claim->n_generic);
+	assert_string_equal(first_claim->generic[0]->value, "one");
+	assert_string_equal(first_claim->generic[1]->value, "two");
+	generic_claim(node_resources, request, first_claim->generic, first_claim->n_generic,
+		      &second_claim->generic, &second_claim->n_generic);
+	assert_int_equal(second_claim->n_generic, 1);
+	assert_string_equal(second_claim->generic[0]->value, "three");
+	generic_claim(node_resources, request, second_claim->generic, second_claim->n_generic,
+		      &third_claim->generic, &third_claim->n_generic);
+	assert_string_equal(third_claim->generic[1]->value, "two");
+	assert_int_equal(generic_parse_and_add(node_resources, "gpu=one", NULL), SW_EINVAL);
+	assert_int_equal(generic_parse_and_add(node_resources, "gpu=4", NULL), SW_EINVAL);
+	assert_int_equal(generic_parse_and_add(node_resources, "=4", NULL), SW_EINVAL);
+	assert_int_equal(generic_parse_and_add(node_resources, "gpu", NULL), SW_EINVAL);
+	msg_free(&node_resources->base);
 	msg_free(&request->base);
-	msg_free(&first->base);
-	msg_free(&second->base);
-	msg_free(&third->base);
+	msg_free(&first_claim->base);
+	msg_free(&second_claim->base);
+	msg_free(&third_claim->base);
 }
 
 int main(void)

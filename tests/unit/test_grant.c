@@ -1,5 +1,8 @@
 // links: proto
-/* The privileges that a container needs from its host, and the grants that allow them. */
+/*
+ * Tests grants: the settings with which a node's administrator allows containers to use privileges,
+ * such as access to the host's devices.
+ */
 #include "base/mem.h"
 #include "proto/grant.h"
 
@@ -11,13 +14,13 @@
 #include <cmocka.h>
 
 /*
- * Checks that `expected` is the privilege that the container needs but lacks, on a host that allows
- * only `granted`. Either may be NULL, meaning none.
+ * Checks that the container lacks the grant `expected` on a host whose only grant is `granted`. For
+ * both arguments, NULL means no grant.
  */
 static void expect_missing_grant(Pb__ContainerSpec *c, const char *expected, const char *granted)
 {
-	char *list[] = {(char *)granted};
-	const char *actual = grant_find_missing(c, list, granted != NULL ? 1 : 0);
+	char *grants[] = {(char *)granted};
+	const char *actual = grant_find_missing(c, grants, granted != NULL ? 1 : 0);
 
 	if (expected == NULL)
 		assert_null(actual);
@@ -52,10 +55,10 @@ static void each_privilege_needs_its_own_grant(void **state)
 static void a_device_grant_can_be_limited_to_a_path_pattern(void **state)
 {
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
-	Pb__Device d = PB__DEVICE__INIT, *list[] = {&d};
+	Pb__Device d = PB__DEVICE__INIT, *devices[] = {&d};
 
 	(void)state;
-	c.devices = list;
+	c.devices = devices;
 	c.n_devices = 1;
 	d.source = (char *)"/dev/dri/card0";
 	expect_missing_grant(&c, "devices", NULL);

@@ -1,6 +1,11 @@
 // links: agent_task
 /*
- * Health checks: how probe results change a task's health, and which check applies to a container.
+ * Tests health checks: how probe results change a task's health, and how a service's settings are
+ * merged with those of its image. A probe is one run of the health check.
+ *
+ * The times are in milliseconds. health_begin takes the container's start time and the current
+ * time. health_record_probe takes whether the probe succeeded, when it began, and the current time.
+ * It returns false for a failure that does not count toward the retries.
  */
 #include "agent/task/health.h"
 #include "base/mem.h"
@@ -20,7 +25,7 @@ static const struct rt_health default_check = {
 	.retries = 3,
 };
 
-static void the_first_success_makes_a_task_healthy_and_slows_the_probes(void **state)
+static void the_first_success_makes_a_task_healthy_and_lengthens_the_interval(void **state)
 {
 	struct health h = health_begin(&default_check, 1000, 1000);
 
@@ -31,7 +36,7 @@ static void the_first_success_makes_a_task_healthy_and_slows_the_probes(void **s
 	assert_int_equal(h.next_probe_ms, 36100);
 }
 
-static void early_failures_do_not_count(void **state)
+static void failures_during_the_first_interval_do_not_count(void **state)
 {
 	struct health h = health_begin(&default_check, 1000, 1000);
 
@@ -70,7 +75,7 @@ static void a_task_that_never_becomes_healthy_fails_after_its_retries(void **sta
 	assert_int_equal(ms_until_unhealthy(&config, 7), 150000);
 	config.retries = 1;
 	assert_int_equal(ms_until_unhealthy(&config, 7), 90000);
-	/* Probes run at the shorter of the two intervals. */
+	/* Probes use interval_ms if it is shorter than start_interval_ms. */
 	config = (struct rt_health){.interval_ms = 100, .start_interval_ms = 5000, .retries = 2};
 	assert_int_equal(ms_until_unhealthy(&config, 7), 200);
 }
@@ -104,7 +109,7 @@ static void a_success_ends_a_failing_streak(void **state)
 	assert_int_equal(h.failing_streak, 2);
 }
 
-/* The start period counts from the container's start, which a restarted agent still knows. */
+/* The start period is measured from the container's start time, which survives an agent restart. */
 static void an_agent_restart_does_not_reset_the_start_period(void **state)
 {
 	struct rt_health config = default_check;
@@ -117,7 +122,7 @@ static void an_agent_restart_does_not_reset_the_start_period(void **state)
 	assert_true(health_record_probe(&h, &config, false, 205000, 205000));
 }
 
-/* ---- which check applies: runtime/container/health.h ---- */
+/* ---- merging the service's and the image's settings (runtime/container/health.h) ---- */
 
 static char *join_in_brackets(const char *const *words)
 {
@@ -132,7 +137,7 @@ static char *join_in_brackets(const char *const *words)
 	return s;
 }
 
-static void health_check_times_default_to_those_of_the_image(void **state)
+static void unset_timings_are_taken_from_the_image(void **state)
 {
 	const struct img_config image = {.health_interval_ms = 1000,
 					 .health_timeout_ms = 2000,
@@ -140,39 +145,39 @@ static void health_check_times_default_to_those_of_the_image(void **state)
 					 .health_start_interval_ms = 4000,
 					 .health_retries = 5};
 	Pb__Healthcheck spec = PB__HEALTHCHECK__INIT;
-	struct rt_health h;
+	struct rt_health merged;
 
 	(void)state;
 	spec.timeout_ms = 20;
-	h = rt_health_merge(&spec, &image);
-	assert_int_equal(h.interval_ms, 1000);
-	assert_int_equal(h.timeout_ms, 20);
-	assert_int_equal(h.start_period_ms, 3000);
-	assert_int_equal(h.start_interval_ms, 4000);
-	assert_int_equal(h.retries, 5);
+	merged = rt_health_merge(&spec, &image);
+	assert_int_equal(merged.interval_ms, 1000);
+	assert_int_equal(merged.timeout_ms, 20);
+	assert_int_equal(merged.start_period_ms, 3000);
+	assert_int_equal(merged.start_interval_ms, 4000);
+	assert_int_equal(merged.retries, 5);
 }
 
 /* Checks the command that results from `spec` and `image`, before and after a JSON round trip. */
 static void assert_check_command(const Pb__Healthcheck *spec, const struct img_config *image,
 				 const char *expected)
 {
-	struct rt_health h = rt_health_merge(spec, image);
-	json_t *json = rt_health_to_json(&h);
+	struct rt_health merged = rt_health_merge(spec, image);
+	json_t *json = rt_health_to_json(&merged);
 	struct rt_health loaded = rt_health_from_json(json);
-	sw_autofree char *original_argv = join_in_brackets((const char *const *)h.argv);
+	sw_autofree char *original_argv = join_in_brackets((const char *const *)merged.argv);
 	sw_autofree char *loaded_argv = join_in_brackets((const char *const *)loaded.argv);
 
 	assert_string_equal(original_argv, expected);
 	assert_string_equal(loaded_argv, expected);
-	if (h.argv != NULL) {
-		assert_int_equal(loaded.interval_ms, h.interval_ms);
-		assert_int_equal(loaded.timeout_ms, h.timeout_ms);
-		assert_int_equal(loaded.start_period_ms, h.start_period_ms);
-		assert_int_equal(loaded.start_interval_ms, h.start_interval_ms);
-		assert_int_equal(loaded.retries, h.retries);
+	if (merged.argv != NULL) {
+		assert_int_equal(loaded.interval_ms, merged.interval_ms);
+		assert_int_equal(loaded.timeout_ms, merged.timeout_ms);
+		assert_int_equal(loaded.start_period_ms, merged.start_period_ms);
+		assert_int_equal(loaded.start_interval_ms, merged.start_interval_ms);
+		assert_int_equal(loaded.retries, merged.retries);
 	}
 	json_decref(json);
-	rt_health_fini(&h);
+	rt_health_fini(&merged);
 	rt_health_fini(&loaded);
 }
 
@@ -201,38 +206,38 @@ static void a_health_check_runs_directly_or_through_a_shell(void **state)
 	assert_check_command(&spec, &image, "");
 }
 
-static void the_health_check_of_the_image_is_the_default(void **state)
+static void unset_fields_come_from_the_image_or_else_from_the_defaults(void **state)
 {
 	char *image_test[] = {(char *)"CMD", (char *)"image", NULL};
 	struct img_config image = {
 		.health_test = image_test, .health_interval_ms = 1000, .health_retries = 7};
 	Pb__Healthcheck spec = PB__HEALTHCHECK__INIT;
-	struct rt_health h;
+	struct rt_health merged;
 
 	(void)state;
 	spec.interval_ms = 2000;
-	h = rt_health_merge(&spec, &image);
-	assert_string_equal(h.argv[0], "image");
-	assert_int_equal(h.interval_ms, 2000);
-	assert_int_equal(h.retries, 7);
-	assert_int_equal(h.timeout_ms, 30000);
-	assert_int_equal(h.start_period_ms, 0);
-	assert_int_equal(h.start_interval_ms, 5000);
-	rt_health_fini(&h);
+	merged = rt_health_merge(&spec, &image);
+	assert_string_equal(merged.argv[0], "image");
+	assert_int_equal(merged.interval_ms, 2000);
+	assert_int_equal(merged.retries, 7);
+	assert_int_equal(merged.timeout_ms, 30000);
+	assert_int_equal(merged.start_period_ms, 0);
+	assert_int_equal(merged.start_interval_ms, 5000);
+	rt_health_fini(&merged);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_first_success_makes_a_task_healthy_and_slows_the_probes),
-		cmocka_unit_test(early_failures_do_not_count),
+		cmocka_unit_test(the_first_success_makes_a_task_healthy_and_lengthens_the_interval),
+		cmocka_unit_test(failures_during_the_first_interval_do_not_count),
 		cmocka_unit_test(a_task_that_never_becomes_healthy_fails_after_its_retries),
 		cmocka_unit_test(every_failure_counts_after_the_task_has_been_healthy),
 		cmocka_unit_test(a_success_ends_a_failing_streak),
 		cmocka_unit_test(an_agent_restart_does_not_reset_the_start_period),
 		cmocka_unit_test(a_health_check_runs_directly_or_through_a_shell),
-		cmocka_unit_test(the_health_check_of_the_image_is_the_default),
-		cmocka_unit_test(health_check_times_default_to_those_of_the_image),
+		cmocka_unit_test(unset_fields_come_from_the_image_or_else_from_the_defaults),
+		cmocka_unit_test(unset_timings_are_taken_from_the_image),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,8 @@
 // links: agent_cluster
-/* The address that this host advertises, depending on the options of init and join. */
+/*
+ * Tests how a host chooses the address to advertise, based on the options given to the `init` and
+ * `join` commands.
+ */
 #include "agent/cluster/address.h"
 #include "base/mem.h"
 
@@ -14,19 +17,22 @@
 
 #include <cmocka.h>
 
-/* The interfaces that the fake getifaddrs below reports. The first `n_up` of them are up. */
+/*
+ * The interfaces that the fake getifaddrs below reports. The first `n_interfaces_up` of them are
+ * up.
+ */
 static const char *const interfaces[][2] = {{"lo", "127.0.0.1"},
 					    {"eth0", "10.0.0.1"},
 					    {"eth1", "10.0.1.1"},
 					    {"eth1", "10.0.1.2"},
 					    {"tun0", NULL}};
-static size_t n_up = 2;
+static size_t n_interfaces_up = 2;
 static bool getifaddrs_fails;
 
 int getifaddrs(struct ifaddrs **ret)
 {
 	static struct sockaddr_in addresses[SW_COUNT(interfaces)];
-	static struct ifaddrs all[SW_COUNT(interfaces)];
+	static struct ifaddrs entries[SW_COUNT(interfaces)];
 
 	*ret = NULL;
 	if (getifaddrs_fails)
@@ -35,23 +41,24 @@ int getifaddrs(struct ifaddrs **ret)
 		addresses[i].sin_family = AF_INET;
 		if (interfaces[i][1] != NULL)
 			inet_pton(AF_INET, interfaces[i][1], &addresses[i].sin_addr);
-		all[i] = (struct ifaddrs){
-			.ifa_next = *ret,
-			.ifa_name = (char *)interfaces[i][0],
-			.ifa_flags = (i < n_up ? IFF_UP : 0) | (i == 0 ? IFF_LOOPBACK : 0),
-			.ifa_addr =
-				interfaces[i][1] != NULL ? (struct sockaddr *)&addresses[i] : NULL};
-		*ret = &all[i];
+		entries[i] = (struct ifaddrs){.ifa_next = *ret,
+					      .ifa_name = (char *)interfaces[i][0],
+					      .ifa_flags = (i < n_interfaces_up ? IFF_UP : 0) |
+							   (i == 0 ? IFF_LOOPBACK : 0),
+					      .ifa_addr = interfaces[i][1] != NULL
+								  ? (struct sockaddr *)&addresses[i]
+								  : NULL};
+		*ret = &entries[i];
 	}
 	return 0;
 }
 
-void freeifaddrs(struct ifaddrs *all)
+void freeifaddrs(struct ifaddrs *entries)
 {
-	(void)all;
+	(void)entries;
 }
 
-static void an_address_may_have_a_port(void **state)
+static void an_address_or_interface_may_be_followed_by_a_port(void **state)
 {
 	static const struct {
 		const char *input, *host;
@@ -101,27 +108,27 @@ static void the_address_is_resolved_again_at_each_start(void **state)
 	}
 }
 
-static void an_interface_with_several_addresses_resolves_to_the_first(void **state)
+static void an_interface_resolves_to_the_first_address_that_getifaddrs_lists(void **state)
 {
 	struct sw_error err;
 	char host[64];
 
 	(void)state;
-	n_up = 4;
+	n_interfaces_up = 4;
 	assert_int_equal(host_address_resolve("eth1", NULL, host, &err), 0);
 	assert_string_equal(host, "10.0.1.2"); /* getifaddrs lists the table in reverse */
-	n_up = 2;
+	n_interfaces_up = 2;
 }
 
 static void an_unusable_previous_address_is_replaced(void **state)
 {
-	static const char *const previous[] = {NULL, "", "127.0.0.1", "10.0.1.1"};
+	static const char *const previous_addresses[] = {NULL, "", "127.0.0.1", "10.0.1.1"};
 	struct sw_error err;
 	char host[64];
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(previous); i++) {
-		assert_int_equal(host_address_resolve("", previous[i], host, &err), 0);
+	for (size_t i = 0; i < SW_COUNT(previous_addresses); i++) {
+		assert_int_equal(host_address_resolve("", previous_addresses[i], host, &err), 0);
 		assert_string_equal(host, "10.0.0.1");
 	}
 }
@@ -133,18 +140,18 @@ static void the_error_says_why_there_is_no_address(void **state)
 	char host[64];
 
 	(void)state;
-	n_up = 1;
+	n_interfaces_up = 1;
 	assert_int_equal(host_address_parse("tun0", 2377, host, &port, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "tun0 is neither an IPv4 address nor an interface with one");
 	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "this host has no IPv4 address other than loopback");
-	n_up = 2;
+	n_interfaces_up = 2;
 	getifaddrs_fails = true;
 	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EIO);
 	getifaddrs_fails = false;
 }
 
-static void a_port_is_in_use_while_a_socket_listens_on_it(void **state)
+static void ports_are_parsed_and_a_port_in_use_is_detected(void **state)
 {
 	struct sockaddr_in addr = {.sin_family = AF_INET,
 				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -171,15 +178,15 @@ static void an_address_is_guessed_only_if_the_host_has_exactly_one(void **state)
 	char host[64];
 
 	(void)state;
-	n_up = 1;
+	n_interfaces_up = 1;
 	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EINVAL);
-	n_up = 3;
+	n_interfaces_up = 3;
 	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EINVAL);
 	assert_int_equal(host_address_parse("eth0", 2377, host, &port, &err), 0);
 	assert_string_equal(host, "10.0.0.1");
 	assert_int_equal(host_address_resolve("", "10.0.1.1", host, &err), 0);
 	assert_string_equal(host, "10.0.1.1");
-	n_up = 2;
+	n_interfaces_up = 2;
 	assert_int_equal(host_address_parse("", 2377, host, &port, &err), 0);
 	assert_string_equal(host, "10.0.0.1");
 }
@@ -187,12 +194,12 @@ static void an_address_is_guessed_only_if_the_host_has_exactly_one(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(an_address_may_have_a_port),
+		cmocka_unit_test(an_address_or_interface_may_be_followed_by_a_port),
 		cmocka_unit_test(the_address_is_resolved_again_at_each_start),
-		cmocka_unit_test(an_interface_with_several_addresses_resolves_to_the_first),
+		cmocka_unit_test(an_interface_resolves_to_the_first_address_that_getifaddrs_lists),
 		cmocka_unit_test(an_unusable_previous_address_is_replaced),
 		cmocka_unit_test(the_error_says_why_there_is_no_address),
-		cmocka_unit_test(a_port_is_in_use_while_a_socket_listens_on_it),
+		cmocka_unit_test(ports_are_parsed_and_a_port_in_use_is_detected),
 		cmocka_unit_test(an_address_is_guessed_only_if_the_host_has_exactly_one),
 	};
 

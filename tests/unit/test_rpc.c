@@ -153,7 +153,7 @@ static void expect_no_connection(struct world *w, struct rpc_tls *tls)
 	start_unary_call(w, &methods[UNARY], "x", 400);
 	UNTIL(w->connects > 0 || !sw_streq(channel_error(w->channel), "not connected yet"));
 	assert_int_equal(w->connects, 0);
-	advance(w, 400);
+	advance_clock(w, 400);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	assert_non_null(strstr(w->client_status.msg, "could not connect"));
@@ -236,7 +236,7 @@ static void a_refused_peer_receives_the_reason(void **state)
 	w->refuse_all = true;
 	start_unary_call(w, &methods[UNARY], "x", 600);
 	UNTIL(!sw_streq(channel_error(w->channel), "not connected yet"));
-	advance(w, 600);
+	advance_clock(w, 600);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	assert_non_null(strstr(w->client_status.msg, "revoked yesterday"));
@@ -251,7 +251,7 @@ static void a_deadline_ends_a_call_on_both_sides(void **state)
 	call_and_wait(w, &methods[UNARY]); /* so that the deadline does not include the handshake */
 	start_unary_call(w, &methods[SLOW], "x", 50);
 	UNTIL(w->held_stream != NULL);
-	advance(w, 50);
+	advance_clock(w, 50);
 	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	run_until(w, &w->server_calls_ended, 1);

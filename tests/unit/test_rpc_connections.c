@@ -86,17 +86,17 @@ static void keepalives_distinguish_an_idle_server_from_a_dead_one(void **state)
 		c = hold_call(w)->conn;
 		expect_call(w, UNARY, 0, "");
 		for (int ping = 0; ping < 10; ping++) {
-			advance(w, cases[i].idle_ms + cases[i].ping_timeout_ms);
+			advance_clock(w, cases[i].idle_ms + cases[i].ping_timeout_ms);
 			UNTIL(c->last_received_ms == uv_now(&w->loop));
 		}
-		advance(w, cases[i].ping_timeout_ms - 1);
+		advance_clock(w, cases[i].ping_timeout_ms - 1);
 		expect_call(w, UNARY, 0, ""); /* Traffic postpones the next ping. */
 		uv_read_stop(&newest_conn(w->server)->uv.stream);
-		advance(w, cases[i].idle_ms - 1);
-		advance(w, 1);
-		advance(w, cases[i].ping_timeout_ms - 1);
+		advance_clock(w, cases[i].idle_ms - 1);
+		advance_clock(w, 1);
+		advance_clock(w, cases[i].ping_timeout_ms - 1);
 		assert_true(rpc_channel_is_up(w->channel));
-		advance(w, 1);
+		advance_clock(w, 1);
 		expect_end(w, 3 * (i + 1), SW_EUNAVAIL, "no answer to a keepalive");
 	}
 }
@@ -111,11 +111,11 @@ static void connecting_to_a_silent_server_times_out(void **state)
 	for (unsigned i = 0; i < 2; i++) {
 		REOPEN(.connect_ms = i * 700); /* 0 selects the default of 5 s */
 		start_call(w, &methods[UNARY]);
-		advance(w, 0);
-		advance(w, i == 0 ? 4999 : 699);
+		advance_clock(w, 0);
+		advance_clock(w, i == 0 ? 4999 : 699);
 		assert_int_equal(w->client_calls_ended, i);
 		assert_null(rpc_channel_peer(w->channel));
-		advance(w, 1);
+		advance_clock(w, 1);
 		expect_end(w, i + 1, SW_EUNAVAIL, "timed out while connecting");
 	}
 }
@@ -129,13 +129,13 @@ static void unauthenticated_connections_expire(void **state)
 	silent_fd = connect_from(w, 1);
 	REOPEN(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL), .keepalive_ms = DAY_MS);
 	expect_call(w, PUBLIC, 0, "");
-	advance(w, RPC_HANDSHAKE_MS - 1);
+	advance_clock(w, RPC_HANDSHAKE_MS - 1);
 	assert_int_equal(w->server->n_anonymous, 2);
-	advance(w, 1);
+	advance_clock(w, 1);
 	UNTIL(is_closed(silent_fd));
-	advance(w, RPC_ANONYMOUS_LIFETIME_MS - RPC_HANDSHAKE_MS - 1);
+	advance_clock(w, RPC_ANONYMOUS_LIFETIME_MS - RPC_HANDSHAKE_MS - 1);
 	assert_int_equal(w->server->n_anonymous, 1);
-	advance(w, 1);
+	advance_clock(w, 1);
 	assert_int_equal(w->server->n_anonymous, 0);
 }
 
@@ -148,7 +148,7 @@ static void a_refused_peer_that_stays_connected_is_dropped(void **state)
 	rpc_server_recheck_admission(w->server);
 	UNTIL(w->server_calls_ended == 1);
 	assert_int_equal(w->server_status.code, SW_EDENIED);
-	advance(w, RPC_LINGER_MS);
+	advance_clock(w, RPC_LINGER_MS);
 	assert_int_equal(w->server->n_conns, 0);
 }
 
@@ -161,15 +161,15 @@ static void each_call_ends_at_its_own_deadline(void **state)
 	UNTIL(w->calls_handled == 3);
 	uv_read_stop(&newest_conn(w->server)->uv.stream); /* The server sees no cancellation. */
 	for (unsigned i = 1; i <= 3; i++) {
-		advance(w, 999);
+		advance_clock(w, 999);
 		assert_int_equal(w->client_calls_ended, i - 1);
-		advance(w, 1);
+		advance_clock(w, 1);
 		expect_end(w, i, SW_ETIMEOUT, "/test.T/Slow");
 		UNTIL(w->server_calls_ended == i);
 		assert_int_equal(w->server_status.code, SW_ETIMEOUT);
 	}
 	start_unary_call(w, &methods[SLOW], "", 1000);
-	advance(w, 1000);
+	advance_clock(w, 1000);
 	expect_end(w, 4, SW_ETIMEOUT, "timed out waiting for an answer");
 }
 
@@ -184,14 +184,14 @@ static void a_later_deadline_does_not_postpone_an_earlier_one(void **state)
 	rpc_stream_cancel(rpc_call(w->channel, &methods[UNARY], 1500, &client_ops, w));
 	expect_end(w, 1, SW_ECANCELED, "");
 	for (unsigned ends = 2; ends <= 4; ends++) {
-		advance(w, 1000);
+		advance_clock(w, 1000);
 		assert_int_equal(w->client_calls_ended, ends);
 		assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 		if (ends == 2)
 			start_unary_call(w, &methods[UNARY], "", 2000);
 	}
 	start_unary_call(w, &methods[UNARY], "", 1000);
-	advance(w, 1000);
+	advance_clock(w, 1000);
 	assert_int_equal(w->client_calls_ended, 5);
 }
 
@@ -213,10 +213,10 @@ static void deadlines_are_capped_and_still_expire_after_other_calls_finish(void 
 	for (unsigned i = 0; i < 2; i++) {
 		start_unary_call(w, &methods[UNARY], "", 500);
 		expect_end(w, 2 * i + 1, 0, "");
-		advance(w, 0);
+		advance_clock(w, 0);
 		start_unary_call(w, &methods[SLOW], "", 1000);
 		UNTIL(w->held_stream != NULL);
-		advance(w, 1000);
+		advance_clock(w, 1000);
 		expect_end(w, 2 * i + 2, SW_ETIMEOUT, "/test.T/Slow");
 		UNTIL(w->held_stream == NULL);
 	}
@@ -230,11 +230,11 @@ static void a_server_reports_an_expired_deadline_to_the_caller(void **state)
 	expect_end(w, 1, 0, "");
 	hold_call(w);
 	stream_set_deadline(w->held_stream, uv_now(&w->loop) + 1000);
-	advance(w, 1000);
+	advance_clock(w, 1000);
 	expect_end(w, 2, SW_ETIMEOUT, "/test.T/Slow took longer than its deadline");
 	hold_call(w);
 	stream_set_deadline(w->held_stream, uv_now(&w->loop) - 1);
-	advance(w, 1);
+	advance_clock(w, 1);
 	expect_end(w, 3, SW_ETIMEOUT, "took longer");
 }
 
@@ -245,7 +245,7 @@ static void the_backoff_grows_from_100_ms_to_5_s(void **state)
 
 	REOPEN(.address = "no port");
 	rpc_channel_keep_connected(w->channel, true);
-	advance(w, 0);
+	advance_clock(w, 0);
 	for (unsigned i = 0; i < 12; i++) {
 		/*
 		 * The call fails as soon as the next connection attempt fails, so its duration is
@@ -254,7 +254,7 @@ static void the_backoff_grows_from_100_ms_to_5_s(void **state)
 		start_call(w, &methods[UNARY]);
 		for (delay_ms = 0; w->client_calls_ended == i; delay_ms += 25) {
 			assert_true(delay_ms < (i == 0 ? MAX_FIRST_BACKOFF_MS : 6250));
-			advance(w, 25);
+			advance_clock(w, 25);
 		}
 	}
 	assert_true(delay_ms >= 3750);
@@ -269,7 +269,7 @@ static void a_channel_without_calls_does_not_reconnect(void **state)
 	conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
 	UNTIL(w->disconnects == 1);
 	rpc_channel_keep_connected(w->channel, false);
-	advance(w, MAX_FIRST_BACKOFF_MS);
+	advance_clock(w, MAX_FIRST_BACKOFF_MS);
 	assert_int_equal(w->server->n_conns, 0);
 	hold_call(w);
 	conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
@@ -286,7 +286,7 @@ static void a_successful_connection_resets_the_backoff(void **state)
 		UNTIL(w->connects == i);
 		conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
 		UNTIL(w->disconnects == i);
-		advance(w, MAX_FIRST_BACKOFF_MS);
+		advance_clock(w, MAX_FIRST_BACKOFF_MS);
 	}
 }
 
@@ -319,9 +319,9 @@ static void a_closing_server_gives_its_calls_the_whole_grace_period(void **state
 	start_call(w, &methods[SLOW]);
 	rpc_server_close(take_ptr(&w->server), 3000, server_on_closed, w);
 	UNTIL(w->held_stream != NULL);
-	advance(w, 2999);
+	advance_clock(w, 2999);
 	assert_false(w->server_closed);
-	advance(w, 1);
+	advance_clock(w, 1);
 	assert_true(w->server_closed);
 }
 
@@ -332,7 +332,7 @@ static void a_closing_server_refuses_new_calls_and_closes_once_its_calls_end(voi
 
 	uv_read_stop(&client->uv.stream);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
-	advance(w, 0);
+	advance_clock(w, 0);
 	assert_false(server->goaway); /* The final GOAWAY waits for the answer to a ping. */
 	uv_read_start(&client->uv.stream, server->uv.stream.alloc_cb, server->uv.stream.read_cb);
 	UNTIL(server->goaway);
@@ -351,9 +351,9 @@ static void a_closing_server_waits_for_a_handler_that_still_holds_a_call(void **
 	start_call(w, &methods[SLOW_WITHOUT_OPS]);
 	UNTIL(w->held_stream != NULL);
 	rpc_server_close(take_ptr(&w->server), 0, server_on_closed, w);
-	advance(w, 1);
+	advance_clock(w, 1);
 	expect_end(w, 1, SW_EUNAVAIL, "lost");
-	advance(w, 0);
+	advance_clock(w, 0);
 	assert_false(w->server_closed);
 	assert_int_equal(rpc_stream_peer(w->held_stream)->role, RPC_ROLE_NONE);
 	rpc_stream_cancel(w->held_stream);
@@ -468,7 +468,7 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 	expect_call(w, UNARY, 0, "");
 	start_call(w, &methods[UNARY]);
 	UNTIL(w->disconnects == 1);
-	advance(w, MAX_FIRST_BACKOFF_MS);
+	advance_clock(w, MAX_FIRST_BACKOFF_MS);
 	expect_end(w, 2, 0, "");
 	assert_non_null(w->held_stream);
 	reply_with_text(w->held_stream, "done");
@@ -621,7 +621,7 @@ static void listening_needs_a_free_port_and_a_certificate(void **state)
 	assert_int_equal(rpc_tls_renew(tls, NULL, NULL, w->ca, &err), 0);
 	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", tls, &err), SW_EINVAL);
 	rpc_tls_unref(tls);
-	advance(w, 0);
+	advance_clock(w, 0);
 }
 
 static void a_socket_file_has_the_requested_mode_and_is_removed_on_close(void **state)
@@ -784,8 +784,8 @@ static void rechecking_admission_does_not_extend_the_grace_period_of_an_old_root
 	for (int i = 0; i < 2; i++) {
 		assert_non_null(w->held_stream);
 		rpc_server_recheck_admission(w->server);
-		advance(w, 0);
-		advance(w, 30000);
+		advance_clock(w, 0);
+		advance_clock(w, 30000);
 	}
 	assert_null(w->held_stream);
 	assert_non_null(strstr(w->server_status.msg, "issued before the root CA was rotated"));
@@ -826,7 +826,7 @@ static void a_new_root_needs_a_cross_signature_and_replaces_old_connections(void
 	expect_call(w, UNARY, SW_EAUTH, "does not trust our certificate");
 	REOPEN(.tls = rpc_tls_new(chain, key, w->ca, NULL));
 	assert_int_equal(rpc_tls_renew(hold_call(w)->conn->tls, cert, key, ca, NULL), 0);
-	advance(w, 20000);
+	advance_clock(w, 20000);
 	expect_end(w, 2, SW_ECANCELED, "the root CA was rotated");
 	UNTIL(w->server_calls_ended == 1);
 	assert_int_equal(w->server_status.code, SW_ECANCELED);
@@ -952,7 +952,7 @@ static void only_calls_that_are_still_waiting_count_against_the_limit(void **sta
 		assert_non_null(s->conn);
 		rpc_stream_cancel(s);
 		if (i % 100 == 0)
-			advance(w, 0);
+			advance_clock(w, 0);
 	}
 }
 
@@ -1004,18 +1004,18 @@ static void a_full_queue_becomes_writable_when_it_is_half_empty(void **state)
 	assert_true(s->queue_full);
 	assert_false(send_request(s, 1));
 	stream_provide_data(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
-	advance(w, 0);
+	advance_clock(w, 0);
 	assert_int_equal(w->writable_events, 0);
 	stream_provide_data(s, bytes, 1, &flags);
-	advance(w, 0);
+	advance_clock(w, 0);
 	assert_int_equal(w->writable_events, 1);
 	rpc_stream_notify_empty(s);
 	stream_provide_data(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
-	advance(w, 0);
+	advance_clock(w, 0);
 	assert_int_equal(w->writable_events, 1);
 	assert_int_equal(s->out.len, 1); /* The bytes that were sent have been freed. */
 	stream_provide_data(s, bytes, 1, &flags);
-	advance(w, 0);
+	advance_clock(w, 0);
 	assert_int_equal(w->writable_events, 2);
 	assert_int_equal(s->out.len, 0);
 	stream_force_send(s, bytes, 1);
@@ -1189,7 +1189,7 @@ static void a_paused_reader_gets_its_messages_before_the_call_ends(void **state)
 	rpc_stream_pause(s, true);
 	reply_with_text(w->held_stream, "last words");
 	UNTIL(w->client_calls_ended > 0 || s->got_trailers);
-	advance(w, 0);
+	advance_clock(w, 0);
 	assert_int_equal(w->client_messages + w->half_closes + w->client_calls_ended, 0);
 	rpc_stream_pause(s, false);
 	expect_end(w, 1, 0, "");
@@ -1484,13 +1484,13 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	rpc_stream_half_close(s);
 	UNTIL(w->half_closes == 1);
 	rpc_stream_notify_empty(w->held_stream);
-	advance(w, 0);
+	advance_clock(w, 0);
 	assert_int_equal(w->half_closes, 1);
 
 	/* Without on_end, the stream outlives its call until the handler finishes it. */
 	rpc_stream_cancel(s);
 	UNTIL(newest_conn(w->server)->n_streams == 0);
-	advance(w, 0);
+	advance_clock(w, 0);
 	assert_int_equal(w->server->hub.n_streams, 1);
 	rpc_stream_finish(w->held_stream, NULL);
 	UNTIL(w->server->hub.n_streams == 0);
@@ -1639,7 +1639,7 @@ static void a_health_watch_reports_only_status_changes_of_a_known_service(void *
 	/* The watcher receives a final message when the server stops serving. */
 	assert_int_equal(s->in.len, RPC_FRAME_PREFIX_BYTES + 2);
 	rpc_stream_cancel(s);
-	advance(w, DAY_MS);
+	advance_clock(w, DAY_MS);
 }
 
 static void a_frame_may_be_as_large_as_the_limit(void **state)

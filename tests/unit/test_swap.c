@@ -230,7 +230,7 @@ static void expect_no_failures(struct fixture *f, struct in6_addr address, uint1
 /* ---- virtual addresses ---- */
 
 struct vip_fixture {
-	struct seen_view seen;
+	struct seen_view ingress;
 	struct lb *lb;
 	uint64_t applied_generation;
 };
@@ -239,7 +239,7 @@ static void apply_backends(struct fixture *f, struct vip_fixture *v, unsigned ro
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	lb_refresh(v->lb, v->seen.view, round);
+	lb_refresh(v->lb, v->ingress.view, round);
 	lb_append_commands(v->lb, v->applied_generation, &text);
 	rules_load(&f->rules, &text);
 	v->applied_generation = lb_generation(v->lb);
@@ -252,7 +252,7 @@ static void toggle_one_backend(struct fixture *f, void *arg, unsigned round)
 {
 	struct vip_fixture *v = arg;
 
-	put_task(&v->seen, WEB, 3, VIP + 3, round % 2 == 0);
+	put_task(&v->ingress, WEB, 3, VIP + 3, round % 2 == 0);
 	apply_backends(f, v, round);
 }
 
@@ -261,7 +261,7 @@ static void toggle_two_backends(struct fixture *f, void *arg, unsigned round)
 {
 	struct vip_fixture *v = arg;
 
-	put_task(&v->seen, WEB, 2, VIP + 2, round % 4 >= 2);
+	put_task(&v->ingress, WEB, 2, VIP + 2, round % 4 >= 2);
 	toggle_one_backend(f, v, round);
 }
 
@@ -271,11 +271,11 @@ static void change_other_service(struct fixture *f, void *arg, unsigned round)
 	struct vip_fixture *v = arg;
 
 	if (round % 8 == 7)
-		feed_service_removal(&v->seen, OTHER);
+		feed_service_removal(&v->ingress, OTHER);
 	else
-		put_service(&v->seen, OTHER, VIP + 100, 0);
+		put_service(&v->ingress, OTHER, VIP + 100, 0);
 	for (uint32_t i = 0; i < 3; i++)
-		put_task(&v->seen, OTHER, 10 + i, VIP + 10 + i, round % 4 <= i);
+		put_task(&v->ingress, OTHER, 10 + i, VIP + 10 + i, round % 4 <= i);
 	apply_backends(f, v, round);
 }
 
@@ -284,22 +284,22 @@ static void no_connection_is_refused_while_load_balancing_rules_change(void **st
 	struct fixture *f = *state;
 	struct vip_fixture v = {.lb = lb_new(NETWORK_ID)};
 
-	feed_network(&v.seen, NETWORK_ID);
+	feed_network(&v.ingress, NETWORK_ID);
 	run_shell("ip address add 10.9.1.1/32 dev lo");
-	put_service(&v.seen, WEB, VIP, 0);
+	put_service(&v.ingress, WEB, VIP, 0);
 	for (uint32_t i = 1; i <= 3; i++) {
 		run_shell("ip address add 10.9.1.%u/32 dev lo", i + 1);
 		f->servers[f->n_servers++] = helper_start(false, serve);
-		start_serving_at(&f->servers[i - 1], addr_to_v4_mapped(VIP + i), PORT);
-		put_task(&v.seen, WEB, i, VIP + i, false);
+		start_serving_at(&f->servers[i - 1], addr_to_v4_mapped(VIP + i), TARGET_PORT);
+		put_task(&v.ingress, WEB, i, VIP + i, false);
 	}
 	f->client = helper_start(false, connect_repeatedly);
 	apply_backends(f, &v, 1);
-	expect_no_failures(f, addr_to_v4_mapped(VIP), PORT, toggle_one_backend, &v);
-	expect_no_failures(f, addr_to_v4_mapped(VIP), PORT, toggle_two_backends, &v);
-	expect_no_failures(f, addr_to_v4_mapped(VIP), PORT, change_other_service, &v);
+	expect_no_failures(f, addr_to_v4_mapped(VIP), TARGET_PORT, toggle_one_backend, &v);
+	expect_no_failures(f, addr_to_v4_mapped(VIP), TARGET_PORT, toggle_two_backends, &v);
+	expect_no_failures(f, addr_to_v4_mapped(VIP), TARGET_PORT, change_other_service, &v);
 	lb_free(v.lb);
-	view_free(v.seen.view);
+	view_free(v.ingress.view);
 }
 
 /* ---- published ports: the gate ---- */
@@ -336,7 +336,7 @@ static void set_up_gate_network(struct fixture *f)
 		  "172.18.0.1 && "
 		  "ip route add default via %s'",
 		  f->servers[0].pid, addr_text(ADDR_IPV6, GATEWAY).s);
-	start_serving_at(&f->servers[0], in6addr_any, PORT);
+	start_serving_at(&f->servers[0], in6addr_any, TARGET_PORT);
 }
 
 static void apply_gate(struct fixture *f, struct gate_world *g, unsigned round)
@@ -352,7 +352,7 @@ static void change_tasks(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
-	put_task(&g->seen, WEB, 3, 0, round % 2 == 0);
+	put_task(&g->ingress, WEB, 3, 0, round % 2 == 0);
 	apply_gate(f, g, round);
 }
 
@@ -361,9 +361,9 @@ static void change_ports(struct fixture *f, void *arg, unsigned round)
 	struct gate_world *g = arg;
 
 	if (round % 2 == 0)
-		put_service(&g->seen, OTHER, 0, PUBLISHED + 1);
+		put_service(&g->ingress, OTHER, 0, PUBLISHED_PORT + 1);
 	else
-		feed_service_removal(&g->seen, OTHER);
+		feed_service_removal(&g->ingress, OTHER);
 	apply_gate(f, g, round);
 }
 
@@ -372,9 +372,9 @@ static void change_nodes(struct fixture *f, void *arg, unsigned round)
 	struct gate_world *g = arg;
 
 	if (round % 2 == 0)
-		put_node(&g->seen, SELF + 1, NODE_ADDRESS + 1);
+		put_node(&g->ingress, SELF + 1, NODE_ADDRESS + 1);
 	else
-		feed_node_removal(&g->seen, SELF + 1);
+		feed_node_removal(&g->ingress, SELF + 1);
 	apply_gate(f, g, round);
 }
 
@@ -383,8 +383,8 @@ static void move_port(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
-	put_tcp_port_owner(&g->seen, WEB + round % 2);
-	put_task(&g->seen, OTHER, 4, 0, false);
+	put_tcp_port_owner(&g->ingress, WEB + round % 2);
+	put_task(&g->ingress, OTHER, 4, 0, false);
 	apply_gate(f, g, round);
 }
 
@@ -393,10 +393,10 @@ static void replace_port_owner(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
-	put_tcp_port_owner(&g->seen, WEB + round % 2);
-	feed_service_removal(&g->seen, WEB + (round + 1) % 2);
+	put_tcp_port_owner(&g->ingress, WEB + round % 2);
+	feed_service_removal(&g->ingress, WEB + (round + 1) % 2);
 	for (uint64_t i = 1; i <= 4; i++)
-		put_task(&g->seen, WEB + round % 2, i, 0, false);
+		put_task(&g->ingress, WEB + round % 2, i, 0, false);
 	apply_gate(f, g, round);
 }
 
@@ -406,8 +406,8 @@ static void take_over_gate(struct fixture *f, void *arg, unsigned round)
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct gate_world *g = arg;
 
-	put_task(&g->seen, WEB, 3, 0, round % 2 == 0);
-	gate_refresh(g->gate, g->seen.view, SELF, round);
+	put_task(&g->ingress, WEB, 3, 0, round % 2 == 0);
+	gate_refresh(g->gate, g->ingress.view, SELF, round);
 	gate_append_takeover_commands(g->gate, &text);
 	rules_load(&f->rules, &text);
 	g->applied_generation = gate_generation(g->gate);
@@ -434,13 +434,14 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 
 	set_up_gate_network(f);
 	gate_world_init(&g);
-	put_service(&g.seen, WEB, 0, PUBLISHED);
+	put_service(&g.ingress, WEB, 0, PUBLISHED_PORT);
 	for (uint64_t i = 1; i <= 3; i++)
-		put_task(&g.seen, WEB, i, 0, false);
+		put_task(&g.ingress, WEB, i, 0, false);
 	apply_gate(f, &g, 0);
-	expect_no_failures(f, addr_to_v4_mapped(plan_identity_address(SELF)), PUBLISHED, c->change,
+	expect_no_failures(f, addr_to_v4_mapped(plan_identity_address(SELF)), PUBLISHED_PORT,
+			   c->change, &g);
+	expect_no_failures(f, addr_to_ipv6(plan_identity_address(SELF)), PUBLISHED_PORT, c->change,
 			   &g);
-	expect_no_failures(f, addr_to_ipv6(plan_identity_address(SELF)), PUBLISHED, c->change, &g);
 	gate_world_fini(&g);
 }
 
@@ -461,7 +462,8 @@ static void change_host_ports(struct fixture *f, void *keep_base, unsigned round
 					      .encrypted_vxlan_port = 4790,
 					      .gate_interface = "xup",
 					      .wireguard_interface = "xwg"};
-	struct gate_port ports[] = {{.published = PUBLISHED}, {.published = PUBLISHED + 1}};
+	struct gate_port ports[] = {{.published = PUBLISHED_PORT},
+				    {.published = PUBLISHED_PORT + 1}};
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
 	for (size_t i = 0; i < 2; i++)
@@ -486,11 +488,12 @@ static void no_connection_is_refused_while_host_ports_change(void **state)
 	run_shell("ip address add 10.9.1.1/32 dev lo");
 	run_shell("ip address add 198.18.0.%d/32 dev lo", SELF);
 	f->servers[f->n_servers++] = helper_start(false, serve);
-	start_serving_at(&f->servers[0], addr_to_v4_mapped(plan_identity_address(SELF)), PUBLISHED);
+	start_serving_at(&f->servers[0], addr_to_v4_mapped(plan_identity_address(SELF)),
+			 PUBLISHED_PORT);
 	f->client = helper_start(false, connect_repeatedly);
 	change_host_ports(f, NULL, 0);
-	expect_no_failures(f, addr_to_v4_mapped(VIP), PUBLISHED, change_host_ports, f);
-	expect_no_failures(f, addr_to_v4_mapped(VIP), PUBLISHED, recreate_host_rules, f);
+	expect_no_failures(f, addr_to_v4_mapped(VIP), PUBLISHED_PORT, change_host_ports, f);
+	expect_no_failures(f, addr_to_v4_mapped(VIP), PUBLISHED_PORT, recreate_host_rules, f);
 }
 
 int main(void)
