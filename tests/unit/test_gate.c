@@ -367,7 +367,8 @@ static void existing_rules_are_taken_over_only_if_their_structure_matches(void *
 }
 
 /**
- * If an update of the gate fails, the next update creates all rules again, and also ends the connections (flows) that the failed update should have ended.
+ * If an update of the gate fails, the next update creates all rules again, and also ends the
+ * connections (flows) that the failed update should have ended.
  */
 static void ending_connections_is_retried_until_it_succeeds(void **state)
 {

@@ -15,7 +15,8 @@
 /* ---- leftovers of an earlier run ---- */
 
 /**
- * Loads the rules of an earlier run of the agent. They publish two ports: one for the service WEB, and one for a service that will be gone when the agent restarts.
+ * Loads the rules of an earlier run of the agent. They publish two ports: one for the service WEB,
+ * and one for a service that will be gone when the agent restarts.
  */
 static void load_old_rules(struct rules_world *w)
 {

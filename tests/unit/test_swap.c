@@ -230,7 +230,7 @@ static void expect_no_failures(struct fixture *f, struct in6_addr address, uint1
 /* ---- virtual addresses ---- */
 
 struct vip_fixture {
-	struct seen_view ingress;
+	struct seen_view network;
 	struct lb *lb;
 	uint64_t applied_generation;
 };
@@ -239,7 +239,7 @@ static void apply_backends(struct fixture *f, struct vip_fixture *v, unsigned ro
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	lb_refresh(v->lb, v->ingress.view, round);
+	lb_refresh(v->lb, v->network.view, round);
 	lb_append_commands(v->lb, v->applied_generation, &text);
 	rules_load(&f->rules, &text);
 	v->applied_generation = lb_generation(v->lb);
@@ -252,7 +252,7 @@ static void toggle_one_backend(struct fixture *f, void *arg, unsigned round)
 {
 	struct vip_fixture *v = arg;
 
-	put_task(&v->ingress, WEB, 3, VIP + 3, round % 2 == 0);
+	put_task(&v->network, WEB, 3, VIP + 3, round % 2 == 0);
 	apply_backends(f, v, round);
 }
 
@@ -261,7 +261,7 @@ static void toggle_two_backends(struct fixture *f, void *arg, unsigned round)
 {
 	struct vip_fixture *v = arg;
 
-	put_task(&v->ingress, WEB, 2, VIP + 2, round % 4 >= 2);
+	put_task(&v->network, WEB, 2, VIP + 2, round % 4 >= 2);
 	toggle_one_backend(f, v, round);
 }
 
@@ -271,11 +271,11 @@ static void change_other_service(struct fixture *f, void *arg, unsigned round)
 	struct vip_fixture *v = arg;
 
 	if (round % 8 == 7)
-		feed_service_removal(&v->ingress, OTHER);
+		feed_service_removal(&v->network, OTHER);
 	else
-		put_service(&v->ingress, OTHER, VIP + 100, 0);
+		put_service(&v->network, OTHER, VIP + 100, 0);
 	for (uint32_t i = 0; i < 3; i++)
-		put_task(&v->ingress, OTHER, 10 + i, VIP + 10 + i, round % 4 <= i);
+		put_task(&v->network, OTHER, 10 + i, VIP + 10 + i, round % 4 <= i);
 	apply_backends(f, v, round);
 }
 
@@ -284,14 +284,14 @@ static void no_connection_is_refused_while_load_balancing_rules_change(void **st
 	struct fixture *f = *state;
 	struct vip_fixture v = {.lb = lb_new(NETWORK_ID)};
 
-	feed_network(&v.ingress, NETWORK_ID);
+	feed_network(&v.network, NETWORK_ID);
 	run_shell("ip address add 10.9.1.1/32 dev lo");
-	put_service(&v.ingress, WEB, VIP, 0);
+	put_service(&v.network, WEB, VIP, 0);
 	for (uint32_t i = 1; i <= 3; i++) {
 		run_shell("ip address add 10.9.1.%u/32 dev lo", i + 1);
 		f->servers[f->n_servers++] = helper_start(false, serve);
 		start_serving_at(&f->servers[i - 1], addr_to_v4_mapped(VIP + i), TARGET_PORT);
-		put_task(&v.ingress, WEB, i, VIP + i, false);
+		put_task(&v.network, WEB, i, VIP + i, false);
 	}
 	f->client = helper_start(false, connect_repeatedly);
 	apply_backends(f, &v, 1);
@@ -299,7 +299,7 @@ static void no_connection_is_refused_while_load_balancing_rules_change(void **st
 	expect_no_failures(f, addr_to_v4_mapped(VIP), TARGET_PORT, toggle_two_backends, &v);
 	expect_no_failures(f, addr_to_v4_mapped(VIP), TARGET_PORT, change_other_service, &v);
 	lb_free(v.lb);
-	view_free(v.ingress.view);
+	view_free(v.network.view);
 }
 
 /* ---- published ports: the gate ---- */
