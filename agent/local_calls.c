@@ -13,7 +13,7 @@ const struct rpc_method local_task_methods[] = {
 	METHOD("ContainerAct", container_act_request, container_act_reply, RPC_SERVER_STREAM,
 	       containers_on_action),
 	METHOD("ContainerEvents", container_events_request, watch_event, RPC_SERVER_STREAM,
-	       journal_on_watch_call),
+	       container_events_on_call),
 	METHOD("ContainerAttach", exec_request, exec_reply, RPC_BIDI, attach_on_call),
 	METHOD("TaskExec", exec_request, exec_reply, RPC_BIDI, exec_on_call),
 	METHOD("TaskCopy", copy_request, copy_reply, RPC_BIDI, copy_on_call),

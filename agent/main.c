@@ -85,13 +85,13 @@ static int parse_reservations(const char *cpus, const char *memory, struct agent
 	int64_t nano_cpus = 0, bytes = 0;
 
 	if (cpus != NULL && (!unit_parse_nano_cpus(cpus, &nano_cpus) || nano_cpus < 0 ||
-			     (uint64_t)nano_cpus >= describe_total_nano_cpus()))
+			     (uint64_t)nano_cpus >= host_total_nano_cpus()))
 		return sw_fail(err, SW_EINVAL,
 			       "reserve-cpus %s: expected a number of CPUs, such as 0.5, that is "
 			       "less than the host's total",
 			       cpus);
 	if (memory != NULL && (!unit_parse_bytes(memory, 1024, &bytes) || bytes < 0 ||
-			       (uint64_t)bytes >= describe_total_memory()))
+			       (uint64_t)bytes >= host_total_memory_bytes()))
 		return sw_fail(err, SW_EINVAL,
 			       "reserve-memory %s: expected a size, such as 512M, that is less "
 			       "than the host's total",

@@ -17,6 +17,7 @@
  * file descriptors are left for containers.
  */
 enum { MAX_CONNECTIONS = 512 };
+/* The roster is the list of managers and revoked certificates. */
 enum { MAX_ROSTER_BYTES = 4 << 20 };
 
 /* The handlers' argument is the struct peers. */
@@ -38,7 +39,7 @@ static const struct rpc_method task_methods[] = {
 	{"/swarm.v1.Peer/Volumes", &pb__volumes_request__descriptor, &pb__node_usage__descriptor,
 	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, volumes_on_call},
 	{"/swarm.v1.Peer/Probe", &pb__probe_request__descriptor, &pb__probe_reply__descriptor,
-	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, net_check_on_probe},
+	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, net_check_on_call},
 	/* Managers forward these calls on behalf of an operator. */
 	{"/swarm.v1.Control/Exec", &pb__exec_request__descriptor, &pb__exec_reply__descriptor,
 	 RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_ANY_MANAGER, exec_on_call},
@@ -65,11 +66,11 @@ struct server {
 	struct rpc_server *rpc; /* NULL until the node first joins */
 	char **addresses;       /* listen addresses */
 	struct trust *trust;
-	bool has_left;          /* the node has left its cluster */
-	struct sw_job save_job; /* writes the roster to disk */
-	uint8_t *to_save;       /* the packed roster to write next, or NULL */
-	uint8_t *saving;        /* the packed roster being written, or NULL */
-	size_t to_save_size, saving_size;
+	bool has_left;               /* the node has left its cluster */
+	struct sw_job save_job;      /* writes the roster to disk */
+	uint8_t *next_roster;        /* packed and waiting to be saved, or NULL */
+	uint8_t *roster_being_saved; /* packed, or NULL */
+	size_t next_roster_size, roster_being_saved_size;
 };
 
 static int admit_peer(void *arg, struct rpc_peer *peer, struct sw_error *err)
@@ -77,8 +78,8 @@ static int admit_peer(void *arg, struct rpc_peer *peer, struct sw_error *err)
 	const struct server *s = arg;
 
 	/*
-	 * After the node has left, peers get no role: TLS still trusts the former cluster's root
-	 * certificate, but we no longer know which certificates were revoked.
+	 * After the node has left, peers may not call anything. TLS still trusts the former
+	 * cluster's root certificate, but we no longer know which certificates were revoked.
 	 */
 	if (s->has_left) {
 		peer->role = RPC_ROLE_NONE;
@@ -93,7 +94,7 @@ int server_verify_manager(const struct server *s, const struct rpc_peer *manager
 	return trust_check_manager(s->trust, manager, err);
 }
 
-/* ---- saving and loading the roster (the list of managers and revoked certificates) ---- */
+/* ---- saving and loading the roster ---- */
 
 /* The roster's file is named "belonging" because it records which nodes belong to the cluster. */
 static char *roster_path(const struct server *s)
@@ -116,31 +117,33 @@ static void load_roster(struct server *s)
 	msg_free(&roster->base);
 }
 
-static void roster_save_work(struct sw_job *j)
+static void write_roster_in_thread(struct sw_job *j)
 {
 	struct server *s = container_of(j, struct server, save_job);
 	sw_autofree char *path = roster_path(s);
 
-	(void)!sw_write_file(path, s->saving, s->saving_size, 0600, NULL);
+	(void)!sw_write_file(path, s->roster_being_saved, s->roster_being_saved_size, 0600, NULL);
 }
 
 static void server_on_roster_saved(struct sw_job *j);
 
-/* Only one write runs at a time, and only the latest roster matters. */
+/* Starts saving the latest roster, unless a write is already in progress. */
 static void save_roster(struct server *s)
 {
-	if (s->saving != NULL || s->to_save == NULL || !identity_in_cluster(s->env.id))
+	if (s->roster_being_saved != NULL || s->next_roster == NULL ||
+	    !identity_in_cluster(s->env.id))
 		return;
-	s->saving = take_ptr(&s->to_save);
-	s->saving_size = s->to_save_size;
-	sw_job_start(&s->save_job, s->env.loop, NULL, roster_save_work, server_on_roster_saved);
+	s->roster_being_saved = take_ptr(&s->next_roster);
+	s->roster_being_saved_size = s->next_roster_size;
+	sw_job_start(&s->save_job, s->env.loop, NULL, write_roster_in_thread,
+		     server_on_roster_saved);
 }
 
 static void server_on_roster_saved(struct sw_job *j)
 {
 	struct server *s = container_of(j, struct server, save_job);
 
-	free(take_ptr(&s->saving));
+	free(take_ptr(&s->roster_being_saved));
 	save_roster(s);
 }
 
@@ -148,8 +151,8 @@ bool server_set_roster(struct server *s, const Pb__Roster *roster)
 {
 	if (!trust_set_roster(s->trust, roster, s->rpc))
 		return false;
-	free(s->to_save);
-	s->to_save_size = msg_pack(&roster->base, &s->to_save);
+	free(s->next_roster);
+	s->next_roster_size = msg_pack(&roster->base, &s->next_roster);
 	save_roster(s);
 	return true;
 }
@@ -188,9 +191,9 @@ void server_start(struct server *s)
 }
 
 /*
- * The port stays open. If it were closed, managers would conclude from the refused connections that
- * the host is up and its agent is restarting, and for a minute they would keep placing tasks on
- * this node (manager/leader/alive.h).
+ * The port stays open. Managers take a refused connection to mean that the agent is merely
+ * restarting (manager/leader/alive.h). If the port were closed, they would keep placing tasks on
+ * this node for another minute.
  */
 void server_forget_cluster(struct server *s)
 {

@@ -1,9 +1,10 @@
 /**
- * The agent's TLS server, which other nodes and managers call. This module defines the server's
- * methods and who may call them.
+ * The agent's TLS server, which handles calls from managers and from other agents. This module
+ * defines the server's methods and who may call them.
  *
- * Managers send the roster (the list of managers and revoked certificates), and the server saves it
- * so that it survives a restart. A single server lasts for the life of the program.
+ * The server checks callers against the roster, a list of managers and revoked certificates that it
+ * receives from the managers. The roster is saved to disk, so that it survives a restart. A single
+ * server lasts for the life of the program.
  */
 #pragma once
 
@@ -27,7 +28,7 @@ struct server_env {
 };
 
 struct server *server_new(const struct server_env *env);
-/** Listens on the node's address. The node must already have an identity. */
+/** Listens on the node's address. The node must already have joined a cluster. */
 void server_start(struct server *s);
 /** Forgets the roster. Call this when the node has left the cluster. */
 void server_forget_cluster(struct server *s);

@@ -13,7 +13,7 @@ struct attach {
 	struct call call;
 	struct journal_watch watch;
 	struct stdio io;
-	bool has_input; /* the caller sends standard input */
+	bool caller_sends_input;
 	bool input_ended;
 	bool connected; /* `io` is connected to the container */
 };
@@ -39,28 +39,29 @@ static bool io_on_data(struct stdio *io, enum stdio_channel channel, const void 
 	return io->call->stream == NULL || rpc_stream_send(io->call->stream, &m.base);
 }
 
-static void io_on_eof(struct stdio *io)
+static void finish_if_output_ended(struct stdio *io)
 {
 	struct attach *a = container_of(io, struct attach, io);
 
-	if (a->call.stream != NULL && a->connected && stdio_is_finished(io))
+	if (a->call.stream != NULL && a->connected && stdio_output_has_ended(io))
 		attach_finish(a, NULL);
 }
 
 static int connect_to_container(struct attach *a, const Pb__Container *c, struct sw_error *err)
 {
-	static const bool wanted[STDIO_N_CHANNELS] = {[STDIO_OUT] = true, [STDIO_ERR] = true};
+	static const bool needs_pipe[STDIO_N_CHANNELS] = {[STDIO_OUT] = true, [STDIO_ERR] = true};
 	const struct rt_container *container =
 		tasks_created_or_running_container(a->call.env->tasks, a->watch.task_id, err);
 	const Pb__TaskSpec *spec = c->revision->task;
-	bool stdin_once = a->has_input && spec->standalone->stdin_once && !spec->container->tty;
+	bool stdin_once =
+		a->caller_sends_input && spec->standalone->stdin_once && !spec->container->tty;
 	struct stdio_pipes pipes;
 	int rc;
 
 	if (container == NULL)
 		return err->code;
-	rc = stdio_make_pipes(&pipes, wanted, err);
-	if (a->has_input && spec->container->stdin_open)
+	rc = stdio_make_pipes(&pipes, needs_pipe, err);
+	if (a->caller_sends_input && spec->container->stdin_open)
 		pipes.parent[STDIO_IN] = rt_attach_open_input(container);
 	if (rc == 0)
 		rc = rt_attach_output(container, pipes.child[STDIO_OUT], pipes.child[STDIO_ERR],
@@ -74,7 +75,8 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 	return rc;
 }
 
-static void attach_on_event(struct journal_watch *w, const Pb__Container *c, enum task_event event)
+static void attach_on_task_event(struct journal_watch *w, const Pb__Container *c,
+				 enum task_event event)
 {
 	struct attach *a = container_of(w, struct attach, watch);
 	struct sw_error err;
@@ -85,6 +87,7 @@ static void attach_on_event(struct journal_watch *w, const Pb__Container *c, enu
 		attach_finish(a, &err);
 }
 
+/* Handles the caller's start message, whose `at` field identifies the task. */
 static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_error *err)
 {
 	Pb__ExecReply ready = PB__EXEC_REPLY__INIT;
@@ -98,14 +101,14 @@ static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_
 		return sw_fail(err, SW_EUNSUPP,
 			       "attaching to a task of a service is not supported: use docker logs "
 			       "--follow or docker exec");
-	a->has_input = start->input;
-	a->watch =
-		(struct journal_watch){.task_id = start->at->task_id, .on_event = attach_on_event};
+	a->caller_sends_input = start->input;
+	a->watch = (struct journal_watch){.task_id = start->at->task_id,
+					  .on_event = attach_on_task_event};
 	(void)!rpc_stream_send(a->call.stream, &ready.base);
 	if (container.state == PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return connect_to_container(a, &container, err);
 	rpc_stream_pause(a->call.stream, true);
-	journal_watch(a->call.env->journal, &a->watch);
+	journal_add_watch(a->call.env->journal, &a->watch);
 	return 0;
 }
 
@@ -131,7 +134,7 @@ static void attach_on_half_close(struct rpc_stream *s, void *arg)
 	a->input_ended = true;
 	stdio_end_input(&a->io);
 	if (a->watch.task_id == 0) {
-		call_fail_no_request(&a->call);
+		call_fail_empty_stream(&a->call);
 		attach_close(a);
 	}
 }
@@ -142,10 +145,10 @@ static void attach_on_writable(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	stdio_resume(&a->io);
-	io_on_eof(&a->io);
+	finish_if_output_ended(&a->io);
 }
 
-static void attach_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void attach_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct attach *a = arg;
 
@@ -158,8 +161,8 @@ static void attach_on_end(struct rpc_stream *s, const struct sw_error *status, v
 void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {attach_on_message, attach_on_half_close,
-						  attach_on_writable, attach_on_end};
-	static const struct stdio_ops io_ops = {io_on_data, io_on_eof};
+						  attach_on_writable, attach_on_stream_end};
+	static const struct stdio_ops io_ops = {io_on_data, finish_if_output_ended};
 	static struct call_kind kind = {.plural_name = "attached clients", .max_open = 256};
 	struct attach *a = call_new(arg, s, &ops, &kind, sizeof *a);
 

@@ -39,7 +39,7 @@ void call_reply(struct call *c, const ProtobufCMessage *m)
 	rpc_stream_reply(s, m);
 }
 
-void call_fail_no_request(struct call *c)
+void call_fail_empty_stream(struct call *c)
 {
 	struct sw_error err;
 

@@ -1,6 +1,6 @@
 /**
- * Handlers for the calls that access this node's tasks: exec, cp, port-forward, logs, usage and
- * port checks.
+ * Handlers for the calls that access this node's tasks: exec, cp, port-forward, logs, resource
+ * usage and network checks.
  *
  * Each handler's `arg` points to the struct call_env. Handlers run on the loop; blocking work runs
  * on threads.
@@ -27,7 +27,7 @@ struct call_env {
 void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void volumes_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-void net_check_on_probe(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void net_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* Called by operators, through a manager. */
 void exec_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -38,7 +38,7 @@ void copy_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void containers_on_action(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void attach_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-void journal_on_watch_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void container_events_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* ---- the lifecycle of a long-running call (internal to this folder) ---- */
 
@@ -49,9 +49,9 @@ struct call_kind {
 };
 
 /**
- * The common part of a long-running call. It is the first member of its owner, a struct that the
- * handler defines. The owner is freed once the stream has ended and all of the owner's handles are
- * closed.
+ * The state that all long-running calls have in common. Each handler defines its own struct, called
+ * the owner below, with a struct call as its first member. The owner is freed once the stream has
+ * ended and all of the owner's handles are closed.
  */
 struct call {
 	const struct call_env *env;
@@ -72,7 +72,7 @@ void call_finish(struct call *c, const struct sw_error *err);
 /** Sends `m` as the reply, and ends the stream. */
 void call_reply(struct call *c, const ProtobufCMessage *m);
 /** Ends the stream with an error, because the caller closed its side without sending a request. */
-void call_fail_no_request(struct call *c);
+void call_fail_empty_stream(struct call *c);
 /**
  * Frees the owner once its handles have closed and its jobs have finished. From now on, the owner
  * must not open handles or start jobs.

@@ -16,12 +16,12 @@
 
 enum { REPLY_PAGE_BYTES = 256 * 1024, DEFAULT_HOSTNAME_LEN = 12 };
 
-/* ---- list ---- */
+/* ---- listing containers ---- */
 
 /*
  * Finds the container that `ref` refers to, and adds it to the reply. A match by name takes
- * precedence over a match by ID prefix. A default hostname (a prefix of the task's ID) matches too,
- * because programs use it to look up their own container.
+ * precedence over a match by ID prefix. `ref` may also be a container's default hostname (a prefix
+ * of the task's ID), because programs often look up their own container by hostname.
  */
 static int add_matching_container(const struct tasks *tasks, const char *ref,
 				  Pb__ContainersReply *reply, struct sw_error *err)
@@ -74,7 +74,7 @@ void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	const Pb__ContainersRequest *request = (const Pb__ContainersRequest *)m;
 	const struct tasks *tasks = ((const struct call_env *)arg)->tasks;
 	sw_automsg Pb__ContainersReply *reply = msg_new(&pb__containers_reply__descriptor);
-	/* Skip the ingress network, which has the lowest ID. */
+	/* The reply lists the networks too, starting after ingress, which has the lowest ID. */
 	uint64_t network_id = PB__NETWORK_ID__NETWORK_INGRESS;
 	struct sw_error err;
 
@@ -91,14 +91,14 @@ void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	rpc_stream_reply(s, &reply->base);
 }
 
-/* ---- act ---- */
+/* ---- acting on a container ---- */
 
 enum { ACTION_COMPLETE = 1 }; /* returned by action_begin if there is nothing to wait for */
 
 struct action {
 	struct call call;
 	struct journal_watch watch;
-	enum task_event awaited; /* the event that completes the action */
+	enum task_event awaited_event; /* the event that completes the action */
 };
 
 static void action_close(struct action *a)
@@ -123,15 +123,16 @@ static void action_fail(struct action *a, const struct sw_error *err)
 	action_close(a);
 }
 
-static void action_on_event(struct journal_watch *w, const Pb__Container *c, enum task_event event)
+static void action_on_task_event(struct journal_watch *w, const Pb__Container *c,
+				 enum task_event event)
 {
 	struct action *a = container_of(w, struct action, watch);
 	struct sw_error err;
 
-	if (event == a->awaited) {
+	if (event == a->awaited_event) {
 		action_succeed(a, c);
 	} else if (event == TASK_EVENT_DESTROY ||
-		   (event == TASK_EVENT_FAIL && a->awaited != TASK_EVENT_DESTROY)) {
+		   (event == TASK_EVENT_FAIL && a->awaited_event != TASK_EVENT_DESTROY)) {
 		sw_fail(&err, SW_EPRECOND, "%s",
 			event == TASK_EVENT_FAIL ? c->status->message
 						 : "the container was removed");
@@ -154,7 +155,7 @@ static int resize_terminal(struct tasks *tasks, const Pb__ContainerActRequest *r
 		       : ACTION_COMPLETE;
 }
 
-/* Returns an error, ACTION_COMPLETE, or 0 if the action must wait for the event `a->awaited`. */
+/* Returns an error, ACTION_COMPLETE, or 0 if the action must wait for `a->awaited_event`. */
 static int action_begin(struct action *a, const Pb__ContainerActRequest *request,
 			const Pb__Container *c, struct sw_error *err)
 {
@@ -163,10 +164,10 @@ static int action_begin(struct action *a, const Pb__ContainerActRequest *request
 
 	if (*request->signal != 0 && signal == 0)
 		return sw_fail(err, SW_EINVAL, "invalid signal: %.40s", request->signal);
-	a->awaited = TASK_EVENT_DIE;
+	a->awaited_event = TASK_EVENT_DIE;
 	switch (request->verb) {
 	case PB__CONTAINER_VERB__VERB_START:
-		a->awaited = TASK_EVENT_START;
+		a->awaited_event = TASK_EVENT_START;
 		return tasks_start(tasks, request->task_id, err);
 	case PB__CONTAINER_VERB__VERB_STOP:
 		return tasks_stop(tasks, request->task_id, signal, request->grace_ms, false, err);
@@ -176,7 +177,7 @@ static int action_begin(struct action *a, const Pb__ContainerActRequest *request
 		 * replaced instead, so in that case wait only for the exit.
 		 */
 		if (c->revision->task->standalone != NULL)
-			a->awaited = TASK_EVENT_START;
+			a->awaited_event = TASK_EVENT_START;
 		return tasks_stop(tasks, request->task_id, signal, request->grace_ms, true, err);
 	case PB__CONTAINER_VERB__VERB_KILL:
 		signal = signal != 0 ? signal : SIGKILL;
@@ -189,14 +190,14 @@ static int action_begin(struct action *a, const Pb__ContainerActRequest *request
 	case PB__CONTAINER_VERB__VERB_WAIT_NEXT_EXIT:
 		return 0;
 	case PB__CONTAINER_VERB__VERB_WAIT_REMOVED:
-		a->awaited = TASK_EVENT_DESTROY;
+		a->awaited_event = TASK_EVENT_DESTROY;
 		return 0;
 	default:
 		return sw_fail(err, SW_EUNSUPP, "unknown action %d", request->verb);
 	}
 }
 
-static void action_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void action_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
@@ -205,10 +206,10 @@ static void action_on_end(struct rpc_stream *s, const struct sw_error *status, v
 
 void containers_on_action(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct rpc_stream_ops ops = {.on_end = action_on_end};
+	static const struct rpc_stream_ops ops = {.on_end = action_on_stream_end};
 	static struct call_kind kind = {.plural_name = "container requests", .max_open = 1024};
 	const Pb__ContainerActRequest *request = (const Pb__ContainerActRequest *)m;
-	Pb__ContainerActReply accepted = PB__CONTAINER_ACT_REPLY__INIT;
+	Pb__ContainerActReply accepted_reply = PB__CONTAINER_ACT_REPLY__INIT;
 	struct action *a = call_new(arg, s, &ops, &kind, sizeof *a);
 	struct sw_error err;
 	Pb__Container c;
@@ -223,10 +224,11 @@ void containers_on_action(struct rpc_stream *s, const ProtobufCMessage *m, void 
 		action_fail(a, &err);
 		return;
 	}
-	(void)!rpc_stream_send(s, &accepted.base);
-	a->watch = (struct journal_watch){.task_id = request->task_id, .on_event = action_on_event};
+	(void)!rpc_stream_send(s, &accepted_reply.base);
+	a->watch = (struct journal_watch){.task_id = request->task_id,
+					  .on_event = action_on_task_event};
 	if (rc == ACTION_COMPLETE)
 		action_succeed(a, &c);
 	else
-		journal_watch(a->call.env->journal, &a->watch);
+		journal_add_watch(a->call.env->journal, &a->watch);
 }

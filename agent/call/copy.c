@@ -1,8 +1,8 @@
 /*
  * Control.Copy: copies files into or out of a task's container as a tar stream. A child process,
  * swarm-tar (runtime/tar), does the work. The child is confined to the container's root directory,
- * so no path or link can lead outside. This file handles the child's pipes and the operator's
- * stream.
+ * so no path or link can lead outside the container. This file relays data between the child's
+ * pipes and the caller's stream.
  *
  * If the stream breaks, the child is killed. Files that were already written are kept.
  */
@@ -28,7 +28,7 @@ struct copy {
 	int pidfd;
 	int wait_status; /* from waitpid */
 	uv_poll_t exit_poll;
-	bool got_first_message; /* from the caller */
+	bool got_first_message; /* the caller's first message has arrived */
 	bool child_running;     /* the child has not been reaped yet */
 	struct stdio io;
 	size_t stderr_len;
@@ -57,7 +57,7 @@ static void copy_maybe_finish(struct copy *c)
 	bool failed = !WIFEXITED(c->wait_status) || WEXITSTATUS(c->wait_status) != 0;
 
 	if (c->call.stream == NULL || !c->got_first_message || c->child_running ||
-	    !stdio_is_finished(&c->io))
+	    !stdio_output_has_ended(&c->io))
 		return;
 	if (failed)
 		sw_fail(&err, SW_EPRECOND, "%s",
@@ -121,7 +121,10 @@ static void watch_child(struct copy *c)
 	uv_poll_start(&c->exit_poll, UV_READABLE, copy_on_child_exit);
 }
 
-/* Returns the swarm-tar subcommand for the request. */
+/*
+ * Returns the swarm-tar subcommand for the request. `put` means a copy into the container, and
+ * `follow` means that a symbolic link at the end of the path is followed.
+ */
 static const char *tar_subcommand(const Pb__CopyStart *start)
 {
 	if (start->put)
@@ -129,6 +132,7 @@ static const char *tar_subcommand(const Pb__CopyStart *start)
 	return start->stat ? "stat" : start->follow ? "follow" : "out";
 }
 
+/* Starts the child. `start->at` identifies the task. */
 static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_error *err)
 {
 	const char *subcommand = tar_subcommand(start);
@@ -136,7 +140,7 @@ static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_erro
 	char *argv[] = {program, (char *)subcommand, start->path, NULL};
 	struct rt_container *container =
 		tasks_created_or_running_container(c->call.env->tasks, start->at->task_id, err);
-	const bool wanted[STDIO_N_CHANNELS] = {
+	const bool needs_pipe[STDIO_N_CHANNELS] = {
 		[STDIO_IN] = start->put, [STDIO_OUT] = !start->put, [STDIO_ERR] = true};
 	struct stdio_pipes pipes;
 	int rc;
@@ -147,7 +151,7 @@ static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_erro
 	rc = rt_container_open_root(container, &root_fd, err);
 	if (rc != 0)
 		return rc;
-	rc = stdio_make_pipes(&pipes, wanted, err);
+	rc = stdio_make_pipes(&pipes, needs_pipe, err);
 	const int fds[] = {pipes.child[STDIO_IN], pipes.child[STDIO_OUT], pipes.child[STDIO_ERR],
 			   root_fd};
 
@@ -159,7 +163,7 @@ static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_erro
 	return rc;
 }
 
-/* ---- the caller ---- */
+/* ---- the caller's stream ---- */
 
 static void copy_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
@@ -193,7 +197,7 @@ static void copy_on_half_close(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	if (!c->got_first_message) {
-		call_fail_no_request(&c->call);
+		call_fail_empty_stream(&c->call);
 		copy_maybe_close(c);
 	} else {
 		stdio_end_input(&c->io);
@@ -209,7 +213,7 @@ static void copy_on_writable(struct rpc_stream *s, void *arg)
 	copy_maybe_finish(c);
 }
 
-static void copy_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void copy_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct copy *c = arg;
 
@@ -226,7 +230,7 @@ void copy_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	static const struct rpc_stream_ops ops = {.on_message = copy_on_message,
 						  .on_half_close = copy_on_half_close,
 						  .on_writable = copy_on_writable,
-						  .on_end = copy_on_end};
+						  .on_end = copy_on_stream_end};
 	static const struct stdio_ops io_ops = {io_on_data, io_on_eof};
 	static struct call_kind kind = {.plural_name = "copies", .max_open = 16};
 	struct copy *c = call_new(arg, s, &ops, &kind, sizeof *c);

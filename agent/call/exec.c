@@ -1,5 +1,6 @@
 /*
- * Control.Exec: connects a command in a task's container to the operator's stream.
+ * Control.Exec: runs a command in a task's container, and connects it to the caller's stream. A
+ * call goes through these states:
  *
  *	awaiting the start message → running → ended (sending the last output) → exit reported
  *
@@ -27,7 +28,7 @@ enum {
 	 * How long to wait for more output after the command has ended. The wait is limited because
 	 * a background process may hold the output open forever.
 	 */
-	DRAIN_MS = 200,
+	DRAIN_TIMEOUT_MS = 200,
 };
 
 struct exec {
@@ -63,7 +64,7 @@ static void exec_finish(struct exec *e, const struct sw_error *err)
 
 static void maybe_send_exit(struct exec *e)
 {
-	if (e->call.stream == NULL || !e->ended || !stdio_is_finished(&e->io))
+	if (e->call.stream == NULL || !e->ended || !stdio_output_has_ended(&e->io))
 		return;
 	e->exit_reply.ended = true;
 	if (rpc_stream_send(e->call.stream, &e->exit_reply.base))
@@ -83,13 +84,13 @@ static bool io_on_data(struct stdio *io, enum stdio_channel channel, const void 
 	else
 		m.out = data;
 	if (e->ended)
-		sw_timer_set(&e->drain_timer, DRAIN_MS);
+		sw_timer_set(&e->drain_timer, DRAIN_TIMEOUT_MS);
 	return rpc_stream_send(e->call.stream, &m.base);
 }
 
 /*
- * Unread data in the kernel's buffer counts too, because on a busy host the drain timer may fire
- * before the loop has read the pending output.
+ * Data that is still in the kernel's buffer counts as unsent output, because on a busy host the
+ * drain timer may fire before the loop has read the pending output.
  */
 static bool has_unsent_output(const struct relay *r)
 {
@@ -106,11 +107,11 @@ static void exec_on_drain_timeout(struct sw_timer *t)
 	for (int i = STDIO_OUT; i < STDIO_N_CHANNELS; i++) {
 		struct stdio_file *file = &e->io.files[i];
 
-		if (!file->open)
+		if (!file->is_open)
 			continue;
 		/* A slow caller must still get the remaining output. */
 		if (has_unsent_output(&file->relay)) {
-			sw_timer_set(t, DRAIN_MS);
+			sw_timer_set(t, DRAIN_TIMEOUT_MS);
 			return;
 		}
 		relay_close(&file->relay);
@@ -132,7 +133,7 @@ static void set_terminal_size(const struct exec *e)
 
 	const struct stdio_file *terminal = &e->io.files[STDIO_OUT];
 
-	if (e->tty && terminal->open && relay_is_open(&terminal->relay) &&
+	if (e->tty && terminal->is_open && relay_is_open(&terminal->relay) &&
 	    e->terminal_size.rows != 0)
 		(void)ioctl(terminal->relay.fd, TIOCSWINSZ, &size);
 }
@@ -147,8 +148,8 @@ static void process_on_terminal(int fd, void *ctx)
 		rpc_stream_pause(e->call.stream, false);
 }
 
-/* Whether the task has ended. A command never outlives its task. */
-static bool task_is_gone(const struct exec *e)
+/* Whether the task has stopped. When a task stops, the commands running in it end too. */
+static bool task_has_stopped(const struct exec *e)
 {
 	struct sw_error ignored;
 	struct rt_container *c = tasks_running_container(e->call.env->tasks, e->task_id, &ignored);
@@ -165,16 +166,16 @@ static void process_on_end(const struct rt_process_result *result, void *ctx)
 	e->ended = true;
 	e->exit_reply.code = result->code;
 	/*
-	 * If a command with pipes fails to start, the reason has already been written to its
-	 * standard error.
+	 * If the command failed to start, report why. This is unnecessary if the command is
+	 * connected to pipes, because the reason has then been written to its standard error.
 	 */
 	if (!result->started && (e->tty || e->detach))
 		snprintf(e->reason, sizeof e->reason, "%s", result->reason);
-	else if (result->started && task_is_gone(e))
+	else if (result->started && task_has_stopped(e))
 		snprintf(e->reason, sizeof e->reason, "task %s ended on node %s",
 			 sw_id(e->task_id).s, e->call.env->hostname);
 	e->exit_reply.reason = e->reason;
-	sw_timer_set(&e->drain_timer, DRAIN_MS);
+	sw_timer_set(&e->drain_timer, DRAIN_TIMEOUT_MS);
 	maybe_send_exit(e);
 	exec_maybe_close(e);
 }
@@ -186,7 +187,7 @@ static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_e
 	sw_autofree char **argv = sw_new_n(char *, start->n_command + 1);
 	sw_autofree char **env = sw_new_n(char *, start->n_env + 1);
 	bool piped = !start->tty && !start->detach;
-	const bool wanted[STDIO_N_CHANNELS] = {piped && start->input, piped, piped};
+	const bool needs_pipe[STDIO_N_CHANNELS] = {piped && start->input, piped, piped};
 	struct stdio_pipes pipes;
 	int rc;
 	struct rt_process_spec spec = {.argv = argv,
@@ -204,7 +205,7 @@ static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_e
 		argv[i] = start->command[i];
 	for (size_t i = 0; i < start->n_env; i++)
 		env[i] = start->env[i];
-	rc = stdio_make_pipes(&pipes, wanted, err);
+	rc = stdio_make_pipes(&pipes, needs_pipe, err);
 	spec.in = pipes.child[STDIO_IN];
 	spec.out = pipes.child[STDIO_OUT];
 	spec.err = pipes.child[STDIO_ERR];
@@ -216,6 +217,7 @@ static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_e
 
 /* ---- messages from the caller ---- */
 
+/* Validates the start message, whose `at` field identifies the task. */
 static int check_exec_start(const struct exec *e, const Pb__ExecStart *start, struct sw_error *err)
 {
 	if (e->task_id != 0)
@@ -287,7 +289,7 @@ static void exec_on_half_close(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	if (e->task_id == 0) {
-		call_fail_no_request(&e->call);
+		call_fail_empty_stream(&e->call);
 		exec_maybe_close(e);
 	} else if (e->tty) {
 		write_input(e, &end_of_input, 1);
@@ -305,7 +307,7 @@ static void exec_on_writable(struct rpc_stream *s, void *arg)
 	maybe_send_exit(e);
 }
 
-static void exec_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void exec_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct exec *e = arg;
 
@@ -323,7 +325,7 @@ void exec_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	static const struct rpc_stream_ops ops = {.on_message = exec_on_message,
 						  .on_half_close = exec_on_half_close,
 						  .on_writable = exec_on_writable,
-						  .on_end = exec_on_end};
+						  .on_end = exec_on_stream_end};
 	static const struct stdio_ops io_ops = {io_on_data, io_on_eof};
 	static struct call_kind kind = {.plural_name = "exec sessions", .max_open = 1024};
 	struct exec *e = call_new(arg, s, &ops, &kind, sizeof *e);

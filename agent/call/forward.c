@@ -1,9 +1,10 @@
 /*
- * Control.Forward: relays one TCP connection to 127.0.0.1 in a task's network namespace.
+ * Control.Forward: relays one TCP connection between the caller and a port on 127.0.0.1 in a task's
+ * network namespace. A call goes through these states:
  *
  *	awaiting the start message → connecting (on a thread) → connected → closed
  *
- * Each direction is closed separately. The stream ends once both directions have ended.
+ * The caller and the task each close their own side. The stream ends once both have done so.
  */
 #include "agent/call/call.h"
 
@@ -32,7 +33,7 @@ struct forward {
 	unsigned port;
 	struct sw_job job;
 	bool connecting, connected;
-	bool input_ended;    /* the caller has closed its side */
+	bool caller_closed;  /* the caller has closed its side */
 	bool eof_sent;       /* the caller has been notified that the task closed its side */
 	int netns_fd;        /* the task's network namespace */
 	int fd;              /* the socket, until the relay takes it over */
@@ -61,7 +62,7 @@ static void forward_finish(struct forward *f, const struct sw_error *err)
  * Runs on a thread, which enters the task's network namespace just long enough to create the
  * socket. The socket stays in that namespace.
  */
-static void connect_work(struct sw_job *job)
+static void connect_in_thread(struct sw_job *job)
 {
 	struct forward *f = container_of(job, struct forward, job);
 	const struct timeval timeout = {.tv_sec = CONNECT_TIMEOUT_MS / 1000};
@@ -96,7 +97,7 @@ static void connect_work(struct sw_job *job)
 
 static void forward_maybe_finish(struct forward *f)
 {
-	if (f->call.stream != NULL && f->eof_sent && f->input_ended)
+	if (f->call.stream != NULL && f->eof_sent && f->caller_closed)
 		forward_finish(f, NULL);
 }
 
@@ -169,8 +170,9 @@ static void forward_on_connect_done(struct sw_job *job)
 		forward_maybe_close(f);
 }
 
-/* ---- the caller ---- */
+/* ---- the caller's stream ---- */
 
+/* Handles the caller's start message, whose `at` field identifies the task. */
 static int forward_start(struct forward *f, const Pb__ForwardStart *start, struct sw_error *err)
 {
 	struct rt_container *c;
@@ -191,7 +193,7 @@ static int forward_start(struct forward *f, const Pb__ForwardStart *start, struc
 		return rc;
 	f->connecting = true;
 	rpc_stream_pause(f->call.stream, true);
-	sw_job_start_dedicated(&f->job, f->call.env->loop, &f->call.closer, connect_work,
+	sw_job_start_dedicated(&f->job, f->call.env->loop, &f->call.closer, connect_in_thread,
 			       forward_on_connect_done);
 	return 0;
 }
@@ -216,9 +218,9 @@ static void forward_on_half_close(struct rpc_stream *s, void *arg)
 	struct forward *f = arg;
 
 	(void)s;
-	f->input_ended = true;
+	f->caller_closed = true;
 	if (f->task_id == 0) {
-		call_fail_no_request(&f->call);
+		call_fail_empty_stream(&f->call);
 		forward_maybe_close(f);
 		return;
 	}
@@ -239,7 +241,7 @@ static void forward_on_writable(struct rpc_stream *s, void *arg)
 		send_eof(f);
 }
 
-static void forward_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void forward_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct forward *f = arg;
 
@@ -254,7 +256,7 @@ void forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	static const struct rpc_stream_ops ops = {.on_message = forward_on_message,
 						  .on_half_close = forward_on_half_close,
 						  .on_writable = forward_on_writable,
-						  .on_end = forward_on_end};
+						  .on_end = forward_on_stream_end};
 	static struct call_kind kind = {.plural_name = "forwarded connections", .max_open = 1024};
 	struct forward *f = call_new(arg, s, &ops, &kind, sizeof *f);
 

@@ -11,6 +11,7 @@ enum { HISTORY_MAX_BYTES = 64 * 1024 }; /* about 150 events */
 struct journal {
 	const struct tasks *tasks;
 	struct sw_list history; /* struct entry, oldest first */
+	/* A watch follows one task; a reader is an RPC call that follows all tasks. */
 	struct sw_list watches, readers;
 	size_t history_bytes;
 };
@@ -27,8 +28,8 @@ struct reader {
 };
 
 /*
- * Docker's names for the events. An event that is not listed here goes only to the watches (struct
- * journal_watch), not to the readers or the history.
+ * Docker's names for the events. An event that is not listed here goes only to the watches, not to
+ * the readers or the history.
  */
 static const char *const action_names[] = {
 	[TASK_EVENT_CREATE] = "create",
@@ -53,7 +54,7 @@ struct journal *journal_new(const struct tasks *tasks)
 	return j;
 }
 
-void journal_watch(struct journal *j, struct journal_watch *w)
+void journal_add_watch(struct journal *j, struct journal_watch *w)
 {
 	sw_list_append(&j->watches, &w->link);
 }
@@ -65,17 +66,17 @@ static void reader_close(struct reader *r)
 }
 
 /*
- * Sends the event `e` to the reader. If `e` is NULL, sends the marker that separates past events
- * from new ones. Returns false if the reader was too slow and was dropped.
+ * Sends the entry's event to the reader. If `entry` is NULL, sends the marker that separates past
+ * events from new ones. Returns false if the reader was too slow and was dropped.
  */
-static bool reader_send(struct reader *r, const struct entry *e)
+static bool reader_send(struct reader *r, const struct entry *entry)
 {
 	Pb__WatchEvent m = PB__WATCH_EVENT__INIT;
 	struct sw_error err;
 
 	m.kind = PB__KIND__KIND_EVENT;
-	if (e != NULL)
-		m.object = e->packed;
+	if (entry != NULL)
+		m.object = entry->packed;
 	else
 		m.action = PB__WATCH_EVENT__ACTION__SYNC;
 	if (rpc_stream_send(r->call.stream, &m.base))
@@ -120,7 +121,7 @@ static void add_to_history(struct journal *j, struct entry *takes_entry)
 
 void journal_add(struct journal *j, uint64_t task_id, enum task_event event)
 {
-	struct entry *e;
+	struct entry *entry;
 	Pb__Container c;
 
 	if (tasks_describe(j->tasks, task_id, &c, NULL) != 0)
@@ -133,22 +134,22 @@ void journal_add(struct journal *j, uint64_t task_id, enum task_event event)
 	}
 	if (action_names[event] == NULL)
 		return;
-	e = entry_new(&c, event);
+	entry = entry_new(&c, event);
 	sw_list_each_safe (l, &j->readers)
-		reader_send(sw_list_entry(l, struct reader, link), e);
-	add_to_history(j, e);
+		reader_send(sw_list_entry(l, struct reader, link), entry);
+	add_to_history(j, entry);
 }
 
-static void reader_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void reader_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
 	reader_close(arg);
 }
 
-void journal_on_watch_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void container_events_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct rpc_stream_ops ops = {.on_end = reader_on_end};
+	static const struct rpc_stream_ops ops = {.on_end = reader_on_stream_end};
 	static struct call_kind kind = {.plural_name = "event readers", .max_open = 512};
 	struct journal *j = ((const struct call_env *)arg)->journal;
 	struct reader *r = call_new(arg, s, &ops, &kind, sizeof *r);

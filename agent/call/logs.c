@@ -1,7 +1,7 @@
 /*
  * Peer.Logs: sends the logs of this node's tasks to the manager that collects them. The logs are
- * read no faster than the stream accepts them. With --follow, a timer checks for new lines and new
- * tasks every POLL_MS.
+ * read no faster than the stream accepts them. If the request sets `follow`, a timer checks for new
+ * lines and new tasks every POLL_INTERVAL_MS.
  */
 #include "agent/call/call.h"
 
@@ -12,14 +12,14 @@
 #include "proto/peer.pb-c.h"
 #include "runtime/log/reader.h"
 
-enum { POLL_MS = 250, LINES_PER_BATCH = 1000, SUBSCRIPTIONS_MAX = 256 };
+enum { POLL_INTERVAL_MS = 250, LINES_PER_BATCH = 1000, SUBSCRIPTIONS_MAX = 256 };
 
 /* The log of one task. */
-struct source {
+struct task_log {
 	uint64_t task_id;
 	char *task_name;
 	struct log_reader *reader; /* NULL if the log has ended or does not exist */
-	uint64_t last_scan;        /* value of n_scans when the container was last seen */
+	uint64_t last_seen_scan;   /* value of n_scans when the container was last seen */
 };
 
 /* The state of one Peer.Logs call. */
@@ -28,16 +28,16 @@ struct subscription {
 	struct sw_closer closer;
 	struct rpc_stream *stream;
 	Pb__TaskLogsRequest *request;
-	struct omap sources; /* struct source, by task ID */
-	struct sw_timer poll;
+	struct omap task_logs; /* struct task_log, by task ID */
+	struct sw_timer poll_timer;
 	uint64_t n_scans;         /* how many times the node's tasks have been listed */
 	uint64_t current_task_id; /* the task whose log is being read */
-	Pb__LogLine *held_line;   /* a line that did not fit into the stream */
+	Pb__LogLine *unsent_line; /* a line that has been read but not yet sent */
 };
 
 static unsigned n_subscriptions;
 
-static void logs_on_closed(struct sw_closer *closer)
+static void subscription_on_closed(struct sw_closer *closer)
 {
 	struct subscription *sub = container_of(closer, struct subscription, closer);
 
@@ -45,24 +45,24 @@ static void logs_on_closed(struct sw_closer *closer)
 	n_subscriptions--;
 }
 
-static void source_free(struct source *src)
+static void task_log_free(struct task_log *log)
 {
-	log_reader_close(src->reader);
-	free(src->task_name);
-	free(src);
+	log_reader_close(log->reader);
+	free(log->task_name);
+	free(log);
 }
 
 static void subscription_close(struct subscription *sub)
 {
-	struct omap_iter it = omap_begin(&sub->sources);
+	struct omap_iter it = omap_begin(&sub->task_logs);
 
-	for (struct source *src; (src = omap_next(&it)) != NULL;)
-		source_free(src);
-	omap_fini(&sub->sources);
-	msg_free(sub->held_line != NULL ? &sub->held_line->base : NULL);
+	for (struct task_log *log; (log = omap_next(&it)) != NULL;)
+		task_log_free(log);
+	omap_fini(&sub->task_logs);
+	msg_free(sub->unsent_line != NULL ? &sub->unsent_line->base : NULL);
 	msg_free(&sub->request->base);
-	sw_timer_close(&sub->poll);
-	sw_closer_close(&sub->closer, logs_on_closed);
+	sw_timer_close(&sub->poll_timer);
+	sw_closer_close(&sub->closer, subscription_on_closed);
 }
 
 static void subscription_finish(struct subscription *sub)
@@ -87,93 +87,93 @@ static void track_container_log(const Pb__TaskAssignment *a, const struct rt_con
 {
 	uint64_t task_id = a->task->id, service_id = a->task->service_id;
 	struct subscription *sub = arg;
-	/*
-	 * `tail` applies only to the first scan; tasks found later are shown from their first line.
-	 */
+	/* `tail` applies only to the first scan; the logs of tasks found later are sent in full. */
 	const struct log_options options = {.since_ns = sub->request->since_ms * 1000000,
 					    .tail = sub->n_scans > 1 ? -1 : sub->request->tail,
 					    .follow = sub->request->follow};
-	struct source *src = omap_get(&sub->sources, omap_id(task_id));
+	struct task_log *log = omap_get(&sub->task_logs, omap_id(task_id));
 
-	if (src != NULL)
-		src->last_scan = sub->n_scans;
-	if (src != NULL ||
+	if (log != NULL)
+		log->last_seen_scan = sub->n_scans;
+	if (log != NULL ||
 	    (!contains_id(task_id, sub->request->task_ids, sub->request->n_task_ids) &&
 	     !contains_id(service_id, sub->request->service_ids, sub->request->n_service_ids)))
 		return;
-	src = sw_new(struct source);
-	src->task_id = task_id;
-	src->last_scan = sub->n_scans;
-	src->task_name = task_display_name(a);
-	src->reader = log_reader_open(rt_log_path(c), &options);
-	omap_set(&sub->sources, omap_id(task_id), src);
+	log = sw_new(struct task_log);
+	log->task_id = task_id;
+	log->last_seen_scan = sub->n_scans;
+	log->task_name = task_display_name(a);
+	log->reader = log_reader_open(rt_log_path(c), &options);
+	omap_set(&sub->task_logs, omap_id(task_id), log);
 }
 
 /* ---- lines ---- */
 
-static Pb__LogLine *new_log_line(const struct subscription *sub, const struct source *src,
+static Pb__LogLine *new_log_line(const struct subscription *sub, const struct task_log *log,
 				 const struct log_record *record)
 {
 	Pb__LogLine *line = sw_new(Pb__LogLine);
 
 	pb__log_line__init(line);
-	line->task_id = src->task_id;
+	line->task_id = log->task_id;
 	line->partial = record->partial;
 	line->node_id = *sub->env->node_id;
 	line->is_stderr = record->stream == LOG_STDERR;
 	line->time_ms = record->time_ns / 1000000;
 	line->line = (ProtobufCBinaryData){record->len, sw_memdup(record->text, record->len)};
-	line->task = sw_strdup(src->task_name);
+	line->task = sw_strdup(log->task_name);
 	line->node = sw_strdup(sub->env->hostname);
 	return line;
 }
 
 /* Returns false if the stream is full. */
-static bool send_held_line(struct subscription *sub)
+static bool flush_unsent_line(struct subscription *sub)
 {
-	if (sub->held_line == NULL)
+	if (sub->unsent_line == NULL)
 		return true;
-	if (!rpc_stream_send(sub->stream, &sub->held_line->base))
+	if (!rpc_stream_send(sub->stream, &sub->unsent_line->base))
 		return false;
-	msg_free(&sub->held_line->base);
-	sub->held_line = NULL;
+	msg_free(&sub->unsent_line->base);
+	sub->unsent_line = NULL;
 	return true;
 }
 
-/* If this function returns LOG_RECORD, the line is in sub->held_line, ready to be sent. */
-static int read_next_line(struct subscription *sub, struct source *src)
+/* Reads the next line of the log into sub->unsent_line. Returns LOG_RECORD if there was one. */
+static int read_next_line(struct subscription *sub, struct task_log *log)
 {
 	/*
-	 * First check whether the task has ended, then read. In the opposite order, the container
-	 * could write more and exit between the two steps, and its last lines would be lost.
+	 * With `until_end`, a log is followed only until its task ends. First check whether the
+	 * task has ended, then read. In the opposite order, the container could write more and exit
+	 * between the two steps, and its last lines would be lost.
 	 */
-	bool finished = !sub->request->follow || (sub->request->until_end &&
-						  tasks_task_ended(sub->env->tasks, src->task_id));
+	bool finished =
+		!sub->request->follow ||
+		(sub->request->until_end && tasks_task_has_ended(sub->env->tasks, log->task_id));
 	struct log_record record;
 	struct sw_error err;
-	int result = src->reader != NULL ? log_reader_next(src->reader, &record, &err) : LOG_END;
+	int result = log->reader != NULL ? log_reader_next(log->reader, &record, &err) : LOG_END;
 
 	if (result == LOG_RECORD) {
-		sub->held_line = new_log_line(sub, src, &record);
-	} else if (result == LOG_END && src->last_scan != sub->n_scans &&
-		   tasks_task_ended(sub->env->tasks, src->task_id)) {
+		sub->unsent_line = new_log_line(sub, log, &record);
+	} else if (result == LOG_END && log->last_seen_scan != sub->n_scans &&
+		   tasks_task_has_ended(sub->env->tasks, log->task_id)) {
 		/* The container was removed. Close its log, so that the disk space is freed. */
-		source_free(omap_remove(&sub->sources, omap_id(src->task_id)));
+		task_log_free(omap_remove(&sub->task_logs, omap_id(log->task_id)));
 	} else if (result < 0 || (result == LOG_END && finished)) {
-		log_reader_close(src->reader);
-		src->reader = NULL;
+		log_reader_close(log->reader);
+		log->reader = NULL;
 	}
 	return result;
 }
 
 static bool subscription_is_finished(const struct subscription *sub)
 {
-	struct omap_iter it = omap_begin(&sub->sources);
+	struct omap_iter it = omap_begin(&sub->task_logs);
 
 	if (sub->request->follow && !sub->request->until_end)
 		return false;
-	for (const struct source *src; (src = omap_next(&it)) != NULL;)
-		if (src->reader != NULL)
+	for (const struct task_log *log; (log = omap_next(&it)) != NULL;)
+		if (log->reader != NULL)
 			return false;
 	return true;
 }
@@ -185,28 +185,28 @@ static bool subscription_is_finished(const struct subscription *sub)
 static void send_lines(struct subscription *sub)
 {
 	unsigned n_lines = 0;
-	size_t n_idle = 0; /* consecutive sources that had no line */
+	size_t n_idle = 0; /* consecutive logs that had no new line */
 
 	if (sub->n_scans == 0 || sub->request->follow) {
 		sub->n_scans++;
 		tasks_each_container(sub->env->tasks, track_container_log, sub);
 	}
-	while (send_held_line(sub)) {
-		struct omap_iter it = omap_seek(&sub->sources, omap_id(sub->current_task_id));
-		struct source *src = omap_next(&it);
+	while (flush_unsent_line(sub)) {
+		struct omap_iter it = omap_seek(&sub->task_logs, omap_id(sub->current_task_id));
+		struct task_log *log = omap_next(&it);
 
-		if (src == NULL && sub->current_task_id != 0) {
+		if (log == NULL && sub->current_task_id != 0) {
 			sub->current_task_id = 0;
 			continue;
 		}
-		if (src == NULL || n_idle > omap_count(&sub->sources))
+		if (log == NULL || n_idle > omap_count(&sub->task_logs))
 			break;
 		if (n_lines++ >= LINES_PER_BATCH) { /* yield to the event loop */
-			sw_timer_set(&sub->poll, 0);
+			sw_timer_set(&sub->poll_timer, 0);
 			return;
 		}
-		sub->current_task_id = src->task_id;
-		switch (read_next_line(sub, src)) {
+		sub->current_task_id = log->task_id;
+		switch (read_next_line(sub, log)) {
 		case LOG_RECORD:
 			n_idle = 0;
 			break;
@@ -216,21 +216,21 @@ static void send_lines(struct subscription *sub)
 			n_lines = LINES_PER_BATCH;
 			break;
 		default:
-			sub->current_task_id++; /* omap_seek then finds the next source */
+			sub->current_task_id++; /* omap_seek then finds the next log */
 			n_idle++;
 		}
 	}
-	if (sub->held_line != NULL)
+	if (sub->unsent_line != NULL)
 		return; /* logs_on_writable will resume sending */
 	if (subscription_is_finished(sub))
 		subscription_finish(sub);
 	else
-		sw_timer_set(&sub->poll, POLL_MS);
+		sw_timer_set(&sub->poll_timer, POLL_INTERVAL_MS);
 }
 
 static void logs_on_poll(struct sw_timer *t)
 {
-	send_lines(container_of(t, struct subscription, poll));
+	send_lines(container_of(t, struct subscription, poll_timer));
 }
 
 static void logs_on_writable(struct rpc_stream *s, void *arg)
@@ -239,7 +239,7 @@ static void logs_on_writable(struct rpc_stream *s, void *arg)
 	send_lines(arg);
 }
 
-static void logs_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void logs_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
@@ -249,7 +249,7 @@ static void logs_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_writable = logs_on_writable,
-						  .on_end = logs_on_end};
+						  .on_end = logs_on_stream_end};
 	struct sw_error err;
 	struct subscription *sub;
 
@@ -265,7 +265,7 @@ void logs_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	sub->env = arg;
 	sub->stream = s;
 	sub->request = msg_clone_of(Pb__TaskLogsRequest, (const Pb__TaskLogsRequest *)m);
-	sw_timer_init(&sub->poll, sub->env->loop, &sub->closer, logs_on_poll);
+	sw_timer_init(&sub->poll_timer, sub->env->loop, &sub->closer, logs_on_poll);
 	rpc_stream_set_ops(s, &ops, sub);
 	send_lines(sub);
 }

@@ -1,6 +1,7 @@
 /*
- * Peer.Probe: checks whether published ports can be reached from this host. A thread waits for the
- * probes to finish. If the caller disconnects, `cancel_fd` ends the wait.
+ * Peer.Probe: runs this host's part of a network check. The check probes a list of published ports
+ * to find out whether they can be reached from here. The probes run on a thread, and are cancelled
+ * if the caller disconnects.
  */
 #include "agent/call/call.h"
 #include "agent/call/port_probe.h"
@@ -13,11 +14,11 @@
 #include <sys/eventfd.h>
 
 /*
- * Targets are probed PROBE_CONCURRENT_MAX at a time, and PROBE_BUDGET_MS is enough even if they all
- * time out. If the call's deadline comes sooner, the results so far are sent MARGIN_MS before that
- * deadline.
+ * A check may take up to MAX_DURATION_MS. That is long enough to probe the largest allowed number
+ * of ports, even if every probe times out. If the call has an earlier deadline, probing stops
+ * REPLY_MARGIN_MS before that deadline, and the reply holds the results so far.
  */
-enum { PROBE_BUDGET_MS = 18000, MARGIN_MS = 1000 };
+enum { MAX_DURATION_MS = 18000, REPLY_MARGIN_MS = 1000 };
 
 struct net_check {
 	struct call call;
@@ -28,15 +29,15 @@ struct net_check {
 	int cancel_fd;        /* becomes readable when the caller disconnects */
 };
 
-static void probe_work(struct sw_job *job)
+static void probe_ports_in_thread(struct sw_job *job)
 {
 	struct net_check *check = container_of(job, struct net_check, job);
 
-	port_probe(check->request->targets, check->reply->results, check->reply->n_results,
-		   check->deadline_ms, check->cancel_fd);
+	port_probe_run(check->request->targets, check->reply->results, check->reply->n_results,
+		       check->deadline_ms, check->cancel_fd);
 }
 
-static void net_check_on_work_done(struct sw_job *job)
+static void net_check_on_probes_done(struct sw_job *job)
 {
 	struct net_check *check = container_of(job, struct net_check, job);
 
@@ -48,7 +49,7 @@ static void net_check_on_work_done(struct sw_job *job)
 	call_close(&check->call);
 }
 
-static void net_check_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void net_check_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct net_check *check = arg;
 
@@ -75,17 +76,18 @@ static Pb__ProbeReply *new_reply(size_t n)
 /* Returns how long probing may take, so that the reply still meets the call's deadline. */
 static uint64_t probe_duration_ms(const struct rpc_stream *s, uint64_t now_ms)
 {
-	uint64_t call_deadline_ms = rpc_stream_deadline(s), now_plus_margin_ms = now_ms + MARGIN_MS;
+	uint64_t call_deadline_ms = rpc_stream_deadline(s),
+		 now_plus_margin_ms = now_ms + REPLY_MARGIN_MS;
 
-	if (call_deadline_ms == 0 || call_deadline_ms > now_plus_margin_ms + PROBE_BUDGET_MS)
-		return PROBE_BUDGET_MS;
+	if (call_deadline_ms == 0 || call_deadline_ms > now_plus_margin_ms + MAX_DURATION_MS)
+		return MAX_DURATION_MS;
 	return call_deadline_ms > now_plus_margin_ms ? call_deadline_ms - now_plus_margin_ms : 0;
 }
 
-void net_check_on_probe(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void net_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct rpc_stream_ops ops = {.on_end = net_check_on_end};
-	static struct call_kind kind = {.plural_name = "port checks", .max_open = 2};
+	static const struct rpc_stream_ops ops = {.on_end = net_check_on_stream_end};
+	static struct call_kind kind = {.plural_name = "network checks", .max_open = 2};
 	const Pb__ProbeRequest *request = (const Pb__ProbeRequest *)m;
 	const struct call_env *env = arg;
 	struct net_check *check;
@@ -104,8 +106,9 @@ void net_check_on_probe(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	check->cancel_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
 	check->request = msg_clone_of(Pb__ProbeRequest, request);
 	check->reply = new_reply(request->n_targets);
+	/* The reply's `firewall` field holds the firewall's error message, if any. */
 	if (*env->net != NULL)
 		msg_set_str(&check->reply->firewall, net_firewall_error(*env->net));
-	sw_job_start_dedicated(&check->job, env->loop, &check->call.closer, probe_work,
-			       net_check_on_work_done);
+	sw_job_start_dedicated(&check->job, env->loop, &check->call.closer, probe_ports_in_thread,
+			       net_check_on_probes_done);
 }

@@ -78,23 +78,23 @@ static bool is_loopback(const union address *a)
 					   : IN6_IS_ADDR_LOOPBACK(&a->ipv6.sin6_addr);
 }
 
-static bool is_same_address(const struct sockaddr *interface, const union address *a)
+static bool is_same_address(const struct sockaddr *interface_addr, const union address *a)
 {
 	union address other = {0};
 
-	if (interface == NULL || interface->sa_family != a->any.sa_family)
+	if (interface_addr == NULL || interface_addr->sa_family != a->any.sa_family)
 		return false;
-	if (interface->sa_family == AF_INET) {
-		memcpy(&other.ipv4, interface, sizeof other.ipv4);
+	if (interface_addr->sa_family == AF_INET) {
+		memcpy(&other.ipv4, interface_addr, sizeof other.ipv4);
 		return other.ipv4.sin_addr.s_addr == a->ipv4.sin_addr.s_addr;
 	}
-	memcpy(&other.ipv6, interface, sizeof other.ipv6);
+	memcpy(&other.ipv6, interface_addr, sizeof other.ipv6);
 	return memcmp(&other.ipv6.sin6_addr, &a->ipv6.sin6_addr, sizeof other.ipv6.sin6_addr) == 0;
 }
 
 /*
- * Whether this host has the address. Trying to bind to it would not tell us, because bind succeeds
- * for any address if net.ipv4.ip_nonlocal_bind is set.
+ * Whether the address belongs to this host. Trying to bind to the address would not tell us,
+ * because bind succeeds for any address if net.ipv4.ip_nonlocal_bind is set.
  */
 static bool is_host_address(const union address *a)
 {
@@ -117,7 +117,7 @@ static void set_failure(Pb__ProbeResult *r, const char *reason)
 	msg_set_str(&r->error, reason);
 }
 
-static void set_errno_result(Pb__ProbeResult *r, int errnum)
+static void set_result_from_errno(Pb__ProbeResult *r, int errnum)
 {
 	const char *text = strerrordesc_np(errnum); /* strerror is not thread-safe */
 
@@ -135,11 +135,11 @@ static void record_result(struct port_probe *probe, struct attempt *a, uint64_t 
 	socklen_t size = sizeof(int);
 	int errnum = 0;
 
-	result->us = (uint32_t)(now_us - a->started_us);
+	result->us = (uint32_t)(now_us - a->started_us); /* the latency, in microseconds */
 	if (getsockopt(a->fd, SOL_SOCKET, SO_ERROR, &errnum, &size) != 0)
 		errnum = errno;
 	if (errnum != 0)
-		set_errno_result(result, errnum);
+		set_result_from_errno(result, errnum);
 	else
 		result->outcome = PB__PROBE_OUTCOME__PROBE_OK;
 }
@@ -179,7 +179,7 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 		    0);
 	errnum = fd < 0 ? errno : send_probe(fd, t, &addr, size);
 	if (errnum != 0) {
-		set_errno_result(result, errnum);
+		set_result_from_errno(result, errnum);
 		return;
 	}
 	probe->attempts[probe->n_attempts++] =
@@ -244,8 +244,8 @@ static bool poll_attempts(struct port_probe *probe, int cancel_fd)
 	return true;
 }
 
-void port_probe(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
-		uint64_t deadline_ms, int cancel_fd)
+void port_probe_run(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
+		    uint64_t deadline_ms, int cancel_fd)
 {
 	struct port_probe probe = {.targets = targets, .results = results, .n_targets = n};
 

@@ -1,7 +1,7 @@
 /**
- * Checks many ports concurrently. port_probe blocks, so call it on a worker thread. A TCP port is
- * probed by opening and closing a connection. A UDP port is probed with an empty datagram. Most UDP
- * services ignore that, so a missing answer proves nothing.
+ * Probes many ports concurrently. port_probe_run blocks, so call it on a worker thread. A TCP port
+ * is probed by opening and closing a connection. A UDP port is probed with an empty datagram. Most
+ * UDP services ignore such a datagram, so the lack of an answer proves nothing.
  */
 #pragma once
 
@@ -12,5 +12,5 @@
  * of sw_mono_ms) or when `cancel_fd` becomes readable, and leaves the remaining results as
  * PROBE_NOT_TRIED. A negative `cancel_fd` is ignored.
  */
-void port_probe(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
-		uint64_t deadline_ms, int cancel_fd);
+void port_probe_run(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
+		    uint64_t deadline_ms, int cancel_fd);

@@ -33,7 +33,7 @@ static void file_on_closed(struct relay *r)
 {
 	struct stdio_file *f = container_of(r, struct stdio_file, relay);
 
-	f->open = false;
+	f->is_open = false;
 	sw_closer_drop(&f->owner->call->closer);
 }
 
@@ -51,11 +51,11 @@ void stdio_open(struct stdio *io, enum stdio_channel channel, int takes_fd)
 		return;
 	}
 	f->owner = io;
-	f->open = true;
+	f->is_open = true;
 	sw_closer_hold(&io->call->closer);
 }
 
-int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_N_CHANNELS],
+int stdio_make_pipes(struct stdio_pipes *p, const bool needs_pipe[STDIO_N_CHANNELS],
 		     struct sw_error *err)
 {
 	for (int i = 0; i < STDIO_N_CHANNELS; i++)
@@ -63,7 +63,7 @@ int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_N_CHANNELS],
 	for (int i = 0; i < STDIO_N_CHANNELS; i++) {
 		int fds[2];
 
-		if (!wanted[i])
+		if (!needs_pipe[i])
 			continue;
 		if (pipe2(fds, O_CLOEXEC) != 0)
 			return sw_fail_sys(err, errno, "pipe");
@@ -73,11 +73,11 @@ int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_N_CHANNELS],
 	return 0;
 }
 
-void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool started)
+void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool program_started)
 {
 	for (int i = 0; i < STDIO_N_CHANNELS; i++) {
 		sw_close_p(&p->child[i]);
-		if (started && p->parent[i] >= 0)
+		if (program_started && p->parent[i] >= 0)
 			stdio_open(io, (enum stdio_channel)i, take_fd(&p->parent[i]));
 		else
 			sw_close_p(&p->parent[i]);
@@ -86,27 +86,27 @@ void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool started)
 
 void stdio_write(struct stdio *io, enum stdio_channel channel, const void *p, size_t n)
 {
-	if (io->files[channel].open && !relay_write(&io->files[channel].relay, p, n))
+	if (io->files[channel].is_open && !relay_write(&io->files[channel].relay, p, n))
 		rpc_stream_pause(io->call->stream, true);
 }
 
 void stdio_end_input(struct stdio *io)
 {
-	if (io->files[STDIO_IN].open)
+	if (io->files[STDIO_IN].is_open)
 		relay_end_output(&io->files[STDIO_IN].relay);
 }
 
 void stdio_resume(struct stdio *io)
 {
 	for (int i = STDIO_OUT; i < STDIO_N_CHANNELS; i++)
-		if (io->files[i].open)
+		if (io->files[i].is_open)
 			relay_resume(&io->files[i].relay);
 }
 
-bool stdio_is_finished(const struct stdio *io)
+bool stdio_output_has_ended(const struct stdio *io)
 {
 	for (int i = STDIO_OUT; i < STDIO_N_CHANNELS; i++)
-		if (io->files[i].open && !relay_input_has_ended(&io->files[i].relay))
+		if (io->files[i].is_open && !relay_input_has_ended(&io->files[i].relay))
 			return false;
 	return true;
 }
@@ -114,6 +114,6 @@ bool stdio_is_finished(const struct stdio *io)
 void stdio_close(struct stdio *io)
 {
 	for (int i = 0; i < STDIO_N_CHANNELS; i++)
-		if (io->files[i].open)
+		if (io->files[i].is_open)
 			relay_close(&io->files[i].relay);
 }

@@ -3,7 +3,7 @@
  *
  * A struct stdio is embedded in the struct that holds a call's state. At most one chunk of data is
  * buffered: if the stream is full, we stop reading the program's output, and if the program stops
- * reading its input, we pause the stream. The call is not freed until every file has been closed.
+ * reading its input, we pause the stream. The call is not freed until every pipe has been closed.
  */
 #pragma once
 
@@ -20,14 +20,18 @@ struct stdio_ops {
 	 * stdio_resume.
 	 */
 	bool (*on_data)(struct stdio *io, enum stdio_channel channel, const void *p, size_t n);
-	/** One of the program's outputs has ended; stdio_is_finished may be true now. */
+	/**
+	 * Called when standard output or standard error ends. To find out whether both have ended,
+	 * call stdio_output_has_ended.
+	 */
 	void (*on_eof)(struct stdio *io);
 };
 
+/** Our end of one channel: a pipe or a terminal. */
 struct stdio_file {
 	struct relay relay;
 	struct stdio *owner;
-	bool open;
+	bool is_open;
 };
 
 /** A zeroed struct has no open files. */
@@ -43,16 +47,16 @@ struct stdio_pipes {
 };
 
 /**
- * Creates a pipe for each channel set in `wanted`. Always call stdio_adopt_pipes afterwards, even
- * if this fails.
+ * Creates a pipe for each channel whose entry in `needs_pipe` is true. Always call
+ * stdio_adopt_pipes afterwards, even if this fails.
  */
-int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_N_CHANNELS],
+int stdio_make_pipes(struct stdio_pipes *p, const bool needs_pipe[STDIO_N_CHANNELS],
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Closes our copies of the program's ends of the pipes. If the program was started, begins relaying
- * through the other ends; otherwise closes those too.
+ * Closes the `child` ends of the pipes in this process. If the program was started, begins relaying
+ * through the `parent` ends; otherwise closes those too.
  */
-void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool started);
+void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool program_started);
 /** Starts relaying a descriptor. A terminal uses STDIO_OUT for both input and output. */
 void stdio_open(struct stdio *io, enum stdio_channel channel, int takes_fd);
 /**
@@ -64,7 +68,7 @@ void stdio_end_input(struct stdio *io);
 /** Resumes reading the program's output. Call it when the stream has room again. */
 void stdio_resume(struct stdio *io);
 /** Whether all of the program's output has been sent, and no more will come. */
-bool stdio_is_finished(const struct stdio *io);
+bool stdio_output_has_ended(const struct stdio *io);
 /**
  * Closes every file. Any further output from the program is lost. It is safe to call this more than
  * once.

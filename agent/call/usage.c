@@ -1,5 +1,6 @@
 /*
- * Peer.Usage: reports the resources that this host and its tasks use. A thread reads the counters.
+ * Peer.Usage: reports the resource usage of this host or of its tasks. The kernel's counters are
+ * read on a thread.
  */
 #include "agent/call/call.h"
 
@@ -14,19 +15,20 @@
 #include <sys/statvfs.h>
 #include <sys/sysinfo.h>
 
-struct usage {
+struct usage_call {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
-	const char *state_dir; /* NULL unless the request is for the host's usage */
+	/* The folder whose disk is measured. NULL if the request is for tasks, not for the host. */
+	const char *state_dir;
 	Pb__NodeUsage *reply;
 	pid_t *pids; /* the pid of each task in reply->tasks */
-	size_t pids_cap;
+	size_t pids_capacity;
 	uint64_t task_filter; /* the task to measure, or 0 for all tasks */
 };
 
 static void add_task_to_reply(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
 {
-	struct usage *u = arg;
+	struct usage_call *u = arg;
 	Pb__TaskUsage *t;
 
 	if (rt_state_of(c) != RT_RUNNING || rt_pid(c) == 0 ||
@@ -37,7 +39,7 @@ static void add_task_to_reply(const Pb__TaskAssignment *a, const struct rt_conta
 	t->task_id = a->task->id;
 	t->service_id = a->task->service_id;
 	t->name = task_display_name(a);
-	sw_grow(u->pids, u->pids_cap, u->reply->n_tasks + 1);
+	sw_grow(u->pids, u->pids_capacity, u->reply->n_tasks + 1);
 	u->pids[u->reply->n_tasks] = rt_pid(c);
 	msg_add(&u->reply->tasks, &u->reply->n_tasks, t);
 }
@@ -89,9 +91,9 @@ static Pb__HostUsage *read_host_usage(const char *state_dir)
 	return h;
 }
 
-static void usage_work(struct sw_job *job)
+static void measure_in_thread(struct sw_job *job)
 {
-	struct usage *u = container_of(job, struct usage, job);
+	struct usage_call *u = container_of(job, struct usage_call, job);
 	struct sysinfo si;
 
 	if (sysinfo(&si) == 0)
@@ -116,7 +118,7 @@ static void usage_work(struct sw_job *job)
 
 static void usage_on_measured(struct sw_job *job)
 {
-	struct usage *u = container_of(job, struct usage, job);
+	struct usage_call *u = container_of(job, struct usage_call, job);
 
 	if (u->stream != NULL) {
 		rpc_stream_set_ops(u->stream, NULL, NULL);
@@ -127,18 +129,18 @@ static void usage_on_measured(struct sw_job *job)
 	free(u);
 }
 
-static void usage_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void usage_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
-	((struct usage *)arg)->stream = NULL;
+	((struct usage_call *)arg)->stream = NULL;
 }
 
 void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct rpc_stream_ops ops = {.on_end = usage_on_end};
+	static const struct rpc_stream_ops ops = {.on_end = usage_on_stream_end};
 	const struct call_env *env = arg;
-	struct usage *u = sw_new(struct usage);
+	struct usage_call *u = sw_new(struct usage_call);
 
 	u->task_filter = ((const Pb__UsageRequest *)m)->task_id;
 	u->stream = s;
@@ -151,5 +153,5 @@ void usage_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	else
 		tasks_each_container(env->tasks, add_task_to_reply, u);
 	rpc_stream_set_ops(s, &ops, u);
-	sw_job_start(&u->job, env->loop, NULL, usage_work, usage_on_measured);
+	sw_job_start(&u->job, env->loop, NULL, measure_in_thread, usage_on_measured);
 }

@@ -16,7 +16,7 @@ static bool is_usable(const struct ifaddrs *ifa)
 }
 
 /* Finds the address of the named interface or, if `name` is NULL, the host's only address. */
-static int interface_address(const char *name, char ret[64], struct sw_error *err)
+static int find_interface_address(const char *name, char ret[64], struct sw_error *err)
 {
 	struct ifaddrs *interfaces = NULL;
 	unsigned n_found = 0;
@@ -35,7 +35,7 @@ static int interface_address(const char *name, char ret[64], struct sw_error *er
 	if (n_found == 0)
 		return sw_fail(err, SW_EINVAL,
 			       name != NULL ? "%s is neither an IPv4 address nor an "
-					      "interface with one"
+					      "interface that has an IPv4 address"
 					    : "this host has no IPv4 address other than loopback%s",
 			       name != NULL ? name : "");
 	if (n_found > 1 && name == NULL)
@@ -45,8 +45,8 @@ static int interface_address(const char *name, char ret[64], struct sw_error *er
 	return 0;
 }
 
-int host_address_parse(const char *text, unsigned default_port, char ret_host[64],
-		       unsigned *ret_port, struct sw_error *err)
+int host_address_parse(const char *text, unsigned default_port, char ret_ip[64], unsigned *ret_port,
+		       struct sw_error *err)
 {
 	const char *colon = text != NULL ? strrchr(text, ':') : NULL;
 	sw_autofree char *host = NULL;
@@ -55,15 +55,15 @@ int host_address_parse(const char *text, unsigned default_port, char ret_host[64
 
 	if (sw_is_empty(text)) {
 		*ret_port = default_port;
-		return interface_address(NULL, ret_host, err);
+		return find_interface_address(NULL, ret_ip, err);
 	}
 	host = colon != NULL ? sw_strndup(text, (size_t)(colon - text)) : sw_strdup(text);
 	if (colon != NULL && (!sw_parse_u64(colon + 1, 65535, &port) || port == 0))
 		return sw_fail(err, SW_EINVAL, "%s: \"%s\" is not a port", text, colon + 1);
 	*ret_port = (unsigned)port;
 	if (inet_pton(AF_INET, host, &in) != 1)
-		return interface_address(host, ret_host, err);
-	snprintf(ret_host, 64, "%s", host);
+		return find_interface_address(host, ret_ip, err);
+	snprintf(ret_ip, 64, "%s", host);
 	return 0;
 }
 
@@ -71,7 +71,7 @@ int host_address_parse(const char *text, unsigned default_port, char ret_host[64
  * Finds the source address of the default route by connecting a UDP socket to an arbitrary remote
  * address. No packet is sent.
  */
-static bool default_route_address(char ret[64])
+static bool find_default_route_address(char ret[64])
 {
 	struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons(9)}, from;
 	sw_autoclose int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -98,17 +98,17 @@ static bool host_has_address(const char *address)
 	return found;
 }
 
-int host_address_resolve(const char *advertise, const char *previous, char ret_host[64],
+int host_address_resolve(const char *advertise, const char *previous, char ret_ip[64],
 			 struct sw_error *err)
 {
 	unsigned unused_port;
 
 	if (sw_is_empty(advertise) && previous != NULL && host_has_address(previous)) {
-		snprintf(ret_host, 64, "%s", previous);
+		snprintf(ret_ip, 64, "%s", previous);
 		return 0;
 	}
-	if (host_address_parse(advertise, 1, ret_host, &unused_port, err) == 0 ||
-	    (sw_is_empty(advertise) && default_route_address(ret_host)))
+	if (host_address_parse(advertise, 1, ret_ip, &unused_port, err) == 0 ||
+	    (sw_is_empty(advertise) && find_default_route_address(ret_ip)))
 		return 0;
 	return err->code;
 }
@@ -124,11 +124,11 @@ unsigned host_address_port(const char *address, unsigned default_port)
 
 bool host_port_is_free(unsigned port)
 {
-	struct sockaddr_in any = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
+	struct sockaddr_in wildcard = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
 	sw_autoclose int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	int on = 1;
 
 	/* Connections in TIME_WAIT must not make the port look taken. */
 	return fd >= 0 && setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
-	       bind(fd, (struct sockaddr *)&any, sizeof any) == 0;
+	       bind(fd, (struct sockaddr *)&wildcard, sizeof wildcard) == 0;
 }

@@ -9,15 +9,17 @@
  * Converts "10.0.0.1", "10.0.0.1:2377" or an interface name to an address and a port. If `text` is
  * NULL or empty, uses this host's address, and fails unless there is exactly one besides loopback.
  */
-int host_address_parse(const char *text, unsigned default_port, char ret_host[64],
-		       unsigned *ret_port, struct sw_error *err) SW_MUST_CHECK;
+int host_address_parse(const char *text, unsigned default_port, char ret_ip[64], unsigned *ret_port,
+		       struct sw_error *err) SW_MUST_CHECK;
 /**
  * Resolves `advertise`, the address or interface that was given to `init` or `join`. The agent does
- * this at each start, because an interface's address may change. If nothing was given, the result
- * is, in order of preference: `previous` (may be NULL), provided that this host still has that
- * address; the host's only address; or the source address of the default route.
+ * this at each start, because an interface's address may change. If `advertise` is NULL or empty,
+ * the result is the first of these that applies:
+ * - `previous` (may be NULL), if this host still has that address;
+ * - the host's address, if it has only one;
+ * - the source address of the default route.
  */
-int host_address_resolve(const char *advertise, const char *previous, char ret_host[64],
+int host_address_resolve(const char *advertise, const char *previous, char ret_ip[64],
 			 struct sw_error *err) SW_MUST_CHECK;
 /** Returns the port of an address such as "0.0.0.0:2377", or `default_port` if it has none. */
 unsigned host_address_port(const char *address, unsigned default_port);

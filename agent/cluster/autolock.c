@@ -1,3 +1,7 @@
+/*
+ * Three keys are involved. The cluster's unlock key encrypts this node's disk key, and the disk key
+ * encrypts the node's private key.
+ */
 #include "agent/cluster/autolock.h"
 
 #include "base/blocks.h"
@@ -18,14 +22,14 @@ enum { RETRY_MS = 1000, KEY_MODE = 0640 };
 
 struct autolock {
 	struct autolock_env env;
-	char *stored_path; /* the persistent copy of the disk key, encrypted while autolock is on */
-	char *decrypted_path; /* the decrypted disk key, on a tmpfs */
+	char *stored_disk_key_path;    /* persistent, and encrypted while autolock is on */
+	char *decrypted_disk_key_path; /* on a tmpfs */
 	char *node_key_path;
 	Pb__Autolock *setting; /* NULL until a manager has sent it */
-	struct sw_timer retry;
+	struct sw_timer retry_timer;
 };
 
-static int share_with_manager(const struct autolock *a, const char *path, struct sw_error *err)
+static int set_manager_group(const struct autolock *a, const char *path, struct sw_error *err)
 {
 	if (chown(path, (uid_t)-1, a->env.manager_gid) != 0)
 		return sw_fail_sys(err, errno, "failed to change the group of %s to %u", path,
@@ -34,9 +38,10 @@ static int share_with_manager(const struct autolock *a, const char *path, struct
 }
 
 /* Writes the decrypted disk key to `run_dir`. The file appears atomically, with its group set. */
-static int publish_disk_key(const struct autolock *a, const char *disk_key, struct sw_error *err)
+static int write_decrypted_disk_key(const struct autolock *a, const char *disk_key,
+				    struct sw_error *err)
 {
-	sw_autofree char *temporary = sw_asprintf("%s.new", a->decrypted_path);
+	sw_autofree char *temporary = sw_asprintf("%s.new", a->decrypted_disk_key_path);
 	int rc = sw_write_file_nosync(temporary, disk_key, strlen(disk_key), KEY_MODE, err);
 	struct statfs fs;
 
@@ -44,8 +49,8 @@ static int publish_disk_key(const struct autolock *a, const char *disk_key, stru
 		sw_err("autolock does not protect this node: its run-dir must be on a tmpfs",
 		       SW_STR("run-dir", a->env.run_dir));
 	if (rc == 0)
-		rc = share_with_manager(a, temporary, err);
-	return rc != 0 ? rc : sw_rename(temporary, a->decrypted_path, err);
+		rc = set_manager_group(a, temporary, err);
+	return rc != 0 ? rc : sw_rename(temporary, a->decrypted_disk_key_path, err);
 }
 
 int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error *err)
@@ -53,7 +58,7 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 	char *disk_key = NULL;
 	int rc = 0;
 
-	if (!sw_path_exists(a->stored_path)) {
+	if (!sw_path_exists(a->stored_disk_key_path)) {
 		/*
 		 * If the agent was killed while the node was leaving its cluster, a decrypted disk
 		 * key may still exist.
@@ -61,17 +66,18 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 		autolock_forget(a);
 		return 0;
 	}
-	if (!sw_path_exists(a->decrypted_path))
-		rc = keyfile_read_with_secret(unlock_key, a->stored_path, &disk_key, NULL, err);
+	if (!sw_path_exists(a->decrypted_disk_key_path))
+		rc = keyfile_read_with_secret(unlock_key, a->stored_disk_key_path, &disk_key, NULL,
+					      err);
 	if (disk_key != NULL)
-		rc = publish_disk_key(a, disk_key, err);
+		rc = write_decrypted_disk_key(a, disk_key, err);
 	pki_free_secret(disk_key);
 	/*
 	 * The agent may have been killed after it rewrote the node's key, but before it set the
 	 * file's group.
 	 */
 	if (rc == 0 && sw_path_exists(a->node_key_path))
-		rc = share_with_manager(a, a->node_key_path, err);
+		rc = set_manager_group(a, a->node_key_path, err);
 	return rc;
 }
 
@@ -82,7 +88,8 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 static bool can_unlock_with(const struct autolock *a, const char *unlock_key)
 {
 	char *disk_key = NULL;
-	int rc = keyfile_read_with_secret(unlock_key, a->stored_path, &disk_key, NULL, NULL);
+	int rc = keyfile_read_with_secret(unlock_key, a->stored_disk_key_path, &disk_key, NULL,
+					  NULL);
 
 	pki_free_secret(disk_key);
 	return rc == 0;
@@ -98,15 +105,16 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
 	char *disk_key = NULL;
 	int rc = 0;
 
-	/* Nothing to do if the file is already encrypted (or unencrypted) as requested. */
+	/* There is nothing to do if the disk key is already stored in the requested form. */
 	if (can_unlock_with(a, unlock_key) && (unlock_key == NULL || !can_unlock_with(a, NULL)))
 		return 0;
-	if (sw_path_exists(a->stored_path))
-		rc = keyfile_read_with_secret(NULL, a->decrypted_path, &disk_key, NULL, err);
+	if (sw_path_exists(a->stored_disk_key_path))
+		rc = keyfile_read_with_secret(NULL, a->decrypted_disk_key_path, &disk_key, NULL,
+					      err);
 	else
 		disk_key = keyfile_new_secret();
 	if (rc == 0)
-		rc = keyfile_write_with_secret(unlock_key, a->stored_path, disk_key,
+		rc = keyfile_write_with_secret(unlock_key, a->stored_disk_key_path, disk_key,
 					       strlen(disk_key), 0600, err);
 	if (rc == 0)
 		sw_info(unlock_key != NULL ? "unlock key changed" : "autolock turned off");
@@ -118,14 +126,14 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
  * Encrypts the node's keys. Every step is idempotent, so if the agent is killed midway, it
  * completes the work after restarting.
  */
-static int enable_lock(struct autolock *a, const char *unlock_key, struct sw_error *err)
+static int enable_autolock(struct autolock *a, const char *unlock_key, struct sw_error *err)
 {
 	int rc;
 
 	if ((rc = store_disk_key(a, unlock_key, err)) != 0 ||
 	    (rc = autolock_unlock(a, unlock_key, err)) != 0 ||
 	    (rc = keyfile_encrypt(a->node_key_path, KEY_MODE, err)) != 0 ||
-	    (rc = share_with_manager(a, a->node_key_path, err)) != 0)
+	    (rc = set_manager_group(a, a->node_key_path, err)) != 0)
 		return rc;
 	a->env.on_disk_key_ready(a->env.arg);
 	return 0;
@@ -140,41 +148,41 @@ static int discard_disk_key(struct autolock *a, struct sw_error *err)
 	int rc;
 
 	if (sw_path_exists(a->env.manager_dir)) {
-		sw_timer_set(&a->retry, RETRY_MS);
+		sw_timer_set(&a->retry_timer, RETRY_MS);
 		return 0;
 	}
 	if ((rc = keyfile_disable_encryption(a->node_key_path, KEY_MODE, err)) != 0 ||
-	    (rc = share_with_manager(a, a->node_key_path, err)) != 0)
+	    (rc = set_manager_group(a, a->node_key_path, err)) != 0)
 		return rc;
-	return sw_remove_tree(a->stored_path, err);
+	return sw_remove_tree(a->stored_disk_key_path, err);
 }
 
 static void apply_setting(struct autolock *a)
 {
-	SW_ALLOW_BLOCKING(); /* this is rare, and the files are small */
+	SW_ALLOW_BLOCKING(); /* safe: this is rare, and the files are small */
 	struct sw_error err;
 	int rc = 0;
 
 	/* Only managers receive the unlock key; a worker receives just the `enabled` flag. */
 	if (!sw_is_empty(a->setting->key))
-		rc = enable_lock(a, a->setting->key, &err);
-	else if (sw_path_exists(a->stored_path))
+		rc = enable_autolock(a, a->setting->key, &err);
+	else if (sw_path_exists(a->stored_disk_key_path))
 		rc = a->setting->enabled ? discard_disk_key(a, &err)
 					 : store_disk_key(a, NULL, &err);
 	if (rc == 0)
 		return;
 	sw_err("failed to apply the autolock setting, retrying", SW_ERR(&err));
-	sw_timer_set(&a->retry, RETRY_MS);
+	sw_timer_set(&a->retry_timer, RETRY_MS);
 }
 
 static void autolock_on_retry(struct sw_timer *t)
 {
-	apply_setting(container_of(t, struct autolock, retry));
+	apply_setting(container_of(t, struct autolock, retry_timer));
 }
 
 static void drop_setting(struct autolock *a)
 {
-	sw_timer_stop(&a->retry);
+	sw_timer_stop(&a->retry_timer);
 	if (a->setting == NULL)
 		return;
 	explicit_bzero(a->setting->key, strlen(a->setting->key));
@@ -193,7 +201,7 @@ void autolock_apply_setting(struct autolock *a, const Pb__Autolock *setting)
 void autolock_forget(struct autolock *a)
 {
 	drop_setting(a);
-	unlink(a->decrypted_path);
+	unlink(a->decrypted_disk_key_path);
 }
 
 struct autolock *autolock_new(const struct autolock_env *env)
@@ -201,10 +209,10 @@ struct autolock *autolock_new(const struct autolock_env *env)
 	struct autolock *a = sw_new(struct autolock);
 
 	a->env = *env;
-	a->stored_path = sw_asprintf("%s/disk-key", env->identity_dir);
-	a->decrypted_path = sw_asprintf("%s/disk-key", env->run_dir);
+	a->stored_disk_key_path = sw_asprintf("%s/disk-key", env->identity_dir);
+	a->decrypted_disk_key_path = sw_asprintf("%s/disk-key", env->run_dir);
 	a->node_key_path = sw_asprintf("%s/key.pem", env->identity_dir);
-	sw_timer_init(&a->retry, env->loop, NULL, autolock_on_retry);
-	keyfile_init(a->decrypted_path);
+	sw_timer_init(&a->retry_timer, env->loop, NULL, autolock_on_retry);
+	keyfile_init(a->decrypted_disk_key_path);
 	return a;
 }

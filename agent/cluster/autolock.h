@@ -2,9 +2,9 @@
  * Autolock: the private keys on a manager's disk can't be read without the cluster's unlock key.
  *
  * The keys are encrypted with this node's disk key (proto/pki/keyfile.h), and the disk key is
- * encrypted with the unlock key. Changing the unlock key therefore takes only one atomic write. The
- * decrypted disk key is kept in `run_dir`, a tmpfs. As a result, the node stays unlocked when the
- * agent or the manager restarts, but a restart of the host locks it.
+ * encrypted with the unlock key. The unlock key can therefore be changed with a single atomic
+ * write. The decrypted disk key is kept in `run_dir`, a tmpfs. As a result, the node stays unlocked
+ * when the agent or the manager restarts, but a restart of the host locks it.
  */
 #pragma once
 

@@ -18,7 +18,7 @@
 
 enum { CGROUP2_MAGIC = 0x63677270, MAX_ROUTES = 256 };
 
-static const char *cgroup_kind(void)
+static const char *cgroup_version(void)
 {
 	struct statfs fs;
 
@@ -28,7 +28,7 @@ static const char *cgroup_kind(void)
 }
 
 /* Translates the kernel's name for an architecture to Docker's. */
-static const char *arch_name(const char *machine)
+static const char *docker_arch_name(const char *machine)
 {
 	static const char *const names[][2] = {
 		{"x86_64", "amd64"},
@@ -62,8 +62,8 @@ static void add_routes(Pb__NodeDescription *d)
 		bool is_duplicate = false;
 
 		/*
-		 * Skip /32 routes, and routes in 198.18.0.0/15, a range that we use internally
-		 * (overlay/plan_gate.c).
+		 * Skip /32 routes, and routes in 198.18.0.0/15, a range that the overlay code uses
+		 * for its own links (overlay/plan_gate.c).
 		 */
 		if ((routes[i].address & 0xfffe0000) == 0xc6120000 || routes[i].prefix_len == 32)
 			continue;
@@ -86,7 +86,7 @@ static void add_wireguard_key(Pb__NodeDescription *d, const struct net *net)
 	d->wireguard_port = key[0] != 0 ? WIREGUARD_PORT : 0;
 }
 
-const char *describe_arch(void)
+const char *host_kernel_arch(void)
 {
 	static struct utsname u;
 
@@ -100,12 +100,12 @@ static uint64_t subtract_reserved(uint64_t total, uint64_t reserved)
 	return total > reserved ? total - reserved : 0;
 }
 
-uint64_t describe_total_nano_cpus(void)
+uint64_t host_total_nano_cpus(void)
 {
 	return (uint64_t)sysconf(_SC_NPROCESSORS_ONLN) * 1000000000U;
 }
 
-uint64_t describe_total_memory(void)
+uint64_t host_total_memory_bytes(void)
 {
 	struct sysinfo si;
 
@@ -115,7 +115,7 @@ uint64_t describe_total_memory(void)
 Pb__NodeDescription *describe_node(const struct describe_input *input)
 {
 	Pb__NodeDescription *description = sw_new(Pb__NodeDescription);
-	char *const *labels = input->labels, *const *generic = input->generic_resources;
+	char *const *labels = input->labels, *const *generic_resources = input->generic_resources;
 	char kernel_hostname[256] = "";
 	struct utsname u;
 
@@ -127,22 +127,22 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 	description->platform = sw_new(Pb__Platform);
 	pb__platform__init(description->platform);
 	msg_set_str(&description->platform->os, "linux");
-	msg_set_str(&description->platform->arch, arch_name(u.machine));
+	msg_set_str(&description->platform->arch, docker_arch_name(u.machine));
 	description->resources = sw_new(Pb__Resources);
 	pb__resources__init(description->resources);
 	description->resources->nano_cpus =
-		subtract_reserved(describe_total_nano_cpus(), input->reserve_nano_cpus);
+		subtract_reserved(host_total_nano_cpus(), input->reserve_nano_cpus);
 	description->resources->memory =
-		subtract_reserved(describe_total_memory(), input->reserve_memory);
+		subtract_reserved(host_total_memory_bytes(), input->reserve_memory);
 	for (size_t i = 0; labels != NULL && labels[i] != NULL; i++)
 		add_label(description, labels[i]);
 	/* main.c has already validated these resources. */
-	for (size_t i = 0; generic != NULL && generic[i] != NULL; i++)
-		(void)!generic_parse_and_add(description->resources, generic[i], NULL);
+	for (size_t i = 0; generic_resources != NULL && generic_resources[i] != NULL; i++)
+		(void)!generic_parse_and_add(description->resources, generic_resources[i], NULL);
 	msg_set_str(&description->version, level_release);
 	description->level = level_highest;
 	msg_set_str(&description->runtime, input->runtime);
-	msg_set_str(&description->cgroup, cgroup_kind());
+	msg_set_str(&description->cgroup, cgroup_version());
 	msg_set_str(&description->address, input->address);
 	msg_set_str(&description->kernel, u.release);
 	add_routes(description);
@@ -151,8 +151,10 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 		add_wireguard_key(description, input->net);
 	}
 	description->peer_port = input->peer_port;
-	for (size_t i = 0; input->allow != NULL && input->allow[i] != NULL; i++)
-		msg_add_str(&description->allow, &description->n_allow, input->allow[i]);
+	for (size_t i = 0;
+	     input->allowed_privileges != NULL && input->allowed_privileges[i] != NULL; i++)
+		msg_add_str(&description->allow, &description->n_allow,
+			    input->allowed_privileges[i]);
 	description->disk_full = input->disk_full;
 	msg_set_str(&description->trouble, input->problem != NULL ? input->problem : "");
 	return description;

@@ -15,21 +15,21 @@ struct describe_input {
 	const char *problem;  /* why no container can run here, or NULL */
 	bool disk_full;       /* the cause of `problem` is a full disk */
 	char *const *labels;  /* engine labels, "key=value" */
-	char *const *allow;   /* privileges that containers may have (proto/grant.h) */
-	char *const *generic_resources; /* generic resources, already validated */
-	uint64_t reserve_nano_cpus;     /* CPU reserved for the host */
-	uint64_t reserve_memory;        /* bytes of memory reserved for the host */
-	unsigned peer_port;             /* port from which other nodes fetch image layers */
-	const struct net *net;          /* NULL until the node joins a cluster */
+	char *const *allowed_privileges; /* privileges that containers may request */
+	char *const *generic_resources;  /* generic resources, already validated */
+	uint64_t reserve_nano_cpus;      /* CPU reserved for the host */
+	uint64_t reserve_memory;         /* bytes of memory reserved for the host */
+	unsigned peer_port;              /* port for calls from other nodes */
+	const struct net *net;           /* NULL until the node joins a cluster */
 };
 
 /** Builds this node's description. The caller frees the result. */
 Pb__NodeDescription *describe_node(const struct describe_input *input);
-/** The host's total CPUs (in billionths) and memory (in bytes), whether in use or not. */
-uint64_t describe_total_nano_cpus(void);
-uint64_t describe_total_memory(void);
+/** The host's total capacity. A nano-CPU is a billionth of a CPU. */
+uint64_t host_total_nano_cpus(void);
+uint64_t host_total_memory_bytes(void);
 /**
  * The kernel's name for this host's architecture, such as x86_64. As in Docker, the template
  * {{.Node.Platform.Architecture}} expands to this name rather than to amd64.
  */
-const char *describe_arch(void);
+const char *host_kernel_arch(void);

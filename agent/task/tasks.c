@@ -597,7 +597,7 @@ size_t tasks_count_running(const struct tasks *tasks)
 	return n;
 }
 
-bool tasks_task_ended(const struct tasks *tasks, uint64_t task_id)
+bool tasks_task_has_ended(const struct tasks *tasks, uint64_t task_id)
 {
 	const struct task *t = omap_get(&tasks->tasks, omap_id(task_id));
 

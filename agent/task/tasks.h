@@ -86,7 +86,7 @@ void tasks_remove_all(struct tasks *tasks, void (*cb)(void *), void *arg);
 size_t tasks_count(const struct tasks *tasks);
 size_t tasks_count_running(const struct tasks *tasks);
 /** Whether the task's container has ended, or there is no such task. */
-bool tasks_task_ended(const struct tasks *tasks, uint64_t task_id);
+bool tasks_task_has_ended(const struct tasks *tasks, uint64_t task_id);
 /** Returns the container of a running task. If there is none, returns NULL and sets `err`. */
 struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t task_id,
 					     struct sw_error *err);

@@ -116,7 +116,7 @@ FAKE_RECORDING(session_stop, struct session *s)
 FAKE_RECORDING(tasks_assign, struct tasks *t, const Pb__Assignments *m)
 FAKE_RECORDING(tasks_on_exit, struct tasks *t, struct rt_container *c, const struct rt_exit *e)
 FAKE_RECORDING(tasks_report_all, struct tasks *t)
-FAKE_RETURNING("x86_64", const char *describe_arch(void))
+FAKE_RETURNING("x86_64", const char *host_kernel_arch(void))
 FAKE_RETURNING(is_disk_full ? "disk full" : NULL, const char *disk_problem(const struct disk *d))
 FAKE_RETURNING(sw_strdup("this host"), char *managerd_address(const struct identity *id))
 FAKE_RETURNING(NULL, char *net_gate_interface_name(const char *prefix))
@@ -148,8 +148,8 @@ Pb__NodeDescription *describe_node(const struct describe_input *input)
 	script_print("%s at %s:%u with %s, %s, disk_full=%d net=%d, %s %s %s, reserves %d and %d",
 		     input->hostname, input->address, input->peer_port, input->runtime,
 		     input->problem, input->disk_full, input->net != NULL, *input->labels,
-		     *input->allow, *input->generic_resources, (int)input->reserve_nano_cpus,
-		     (int)input->reserve_memory);
+		     *input->allowed_privileges, *input->generic_resources,
+		     (int)input->reserve_nano_cpus, (int)input->reserve_memory);
 	return NULL;
 }
 

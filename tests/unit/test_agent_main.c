@@ -18,12 +18,12 @@ static struct agent {
 } agent;
 static int notify_socket; /* stands in for systemd */
 
-uint64_t describe_total_nano_cpus(void)
+uint64_t host_total_nano_cpus(void)
 {
 	return 2000000000;
 }
 
-uint64_t describe_total_memory(void)
+uint64_t host_total_memory_bytes(void)
 {
 	return 1 << 30;
 }

@@ -44,7 +44,7 @@ static void a_description_covers_the_agent_options_and_the_host(void **state)
 					     .address = "10.0.0.7",
 					     .runtime = "crun 1.2",
 					     .labels = labels,
-					     .allow = allowed_privileges,
+					     .allowed_privileges = allowed_privileges,
 					     .generic_resources = generic_resources,
 					     .reserve_nano_cpus = 1000,
 					     .reserve_memory = 1 << 20,
@@ -59,11 +59,11 @@ static void a_description_covers_the_agent_options_and_the_host(void **state)
 	assert_string_equal(description->trouble, "");
 	assert_string_equal(description->platform->os, "linux");
 	assert_string_equal(description->platform->arch, "amd64");
-	assert_string_equal(describe_arch(), "x86_64");
+	assert_string_equal(host_kernel_arch(), "x86_64");
 	assert_string_equal(description->kernel, "6.1.0");
 	assert_string_equal(description->cgroup, "v2");
-	assert_int_equal(description->resources->nano_cpus, describe_total_nano_cpus() - 1000);
-	assert_int_equal(description->resources->memory, describe_total_memory() - (1 << 20));
+	assert_int_equal(description->resources->nano_cpus, host_total_nano_cpus() - 1000);
+	assert_int_equal(description->resources->memory, host_total_memory_bytes() - (1 << 20));
 	assert_int_equal(description->resources->n_generic, 1);
 	assert_int_equal(description->n_engine_labels, 2);
 	assert_string_equal(description->engine_labels[1]->key, "ssd");

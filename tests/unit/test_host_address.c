@@ -142,7 +142,9 @@ static void the_error_says_why_there_is_no_address(void **state)
 	(void)state;
 	n_interfaces_up = 1;
 	assert_int_equal(host_address_parse("tun0", 2377, host, &port, &err), SW_EINVAL);
-	assert_string_equal(err.msg, "tun0 is neither an IPv4 address nor an interface with one");
+	assert_string_equal(
+		err.msg,
+		"tun0 is neither an IPv4 address nor an interface that has an IPv4 address");
 	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "this host has no IPv4 address other than loopback");
 	n_interfaces_up = 2;

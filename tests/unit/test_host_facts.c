@@ -369,7 +369,7 @@ static pid_t start_agent(const char *options)
 static void invalid_options_are_refused(void **state)
 {
 	sw_autofree char *all_memory =
-		sw_asprintf("--reserve-memory %llu", (unsigned long long)describe_total_memory());
+		sw_asprintf("--reserve-memory %llu", (unsigned long long)host_total_memory_bytes());
 	const char *const rows[] = {
 		all_memory,
 		"--reserve-memory much",
@@ -456,8 +456,8 @@ static void an_agent_applies_its_options_and_notifies_systemd_when_ready(void **
 	assert_string_equal(d->resources->generic[0]->kind, "gpu");
 	assert_non_null(strstr(d->trouble, "/none"));
 	assert_int_equal(d->peer_port, 99);
-	assert_int_equal(d->resources->nano_cpus, describe_total_nano_cpus() - 500000000);
-	assert_int_equal(d->resources->memory, describe_total_memory() - (1 << 20));
+	assert_int_equal(d->resources->nano_cpus, host_total_nano_cpus() - 500000000);
+	assert_int_equal(d->resources->memory, host_total_memory_bytes() - (1 << 20));
 	assert_false(host_port_is_free(98));
 	assert_int_equal(stat("run/docker-ro.sock", &st), 0);
 	assert_int_equal(st.st_gid, getgrnam("daemon")->gr_gid);

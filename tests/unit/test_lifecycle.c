@@ -629,9 +629,9 @@ static void do_docker(char *args)
 		print_result(NULL, protobuf_c_enum_descriptor_get_value(
 					   &pb__container_state__descriptor, c.state)
 					   ->name);
-		sw_buf_adds(&out, tasks_task_ended(agent->tasks, id) ? "(logs end)" : "");
+		sw_buf_adds(&out, tasks_task_has_ended(agent->tasks, id) ? "(logs end)" : "");
 	} else {
-		assert_true(tasks_task_ended(agent->tasks, id));
+		assert_true(tasks_task_has_ended(agent->tasks, id));
 	}
 	if (err.code != 0)
 		print_result(NULL, err.msg);

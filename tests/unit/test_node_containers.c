@@ -94,9 +94,9 @@ static const struct rpc_method server_methods[] = {
 	 &pb__container_act_reply__descriptor, RPC_SERVER_STREAM, AUTHENTICATED_ROLES,
 	 RPC_ANY_MANAGER, containers_on_action},
 	{"/test.T/Events", &pb__container_events_request__descriptor, &pb__watch_event__descriptor,
-	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, journal_on_watch_call},
+	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, container_events_on_call},
 	{"/test.T/Probe", &pb__probe_request__descriptor, &pb__probe_reply__descriptor, RPC_UNARY,
-	 AUTHENTICATED_ROLES, RPC_ANY_MANAGER, net_check_on_probe},
+	 AUTHENTICATED_ROLES, RPC_ANY_MANAGER, net_check_on_call},
 	{0},
 };
 

@@ -26,7 +26,7 @@
 
 enum { MAX_PROBES = 200 };
 
-/* The arguments for one call of port_probe. */
+/* The arguments for one call of port_probe_run. */
 struct batch {
 	Pb__ProbeTarget targets[MAX_PROBES], *target_list[MAX_PROBES];
 	Pb__ProbeResult *results[MAX_PROBES];
@@ -91,7 +91,7 @@ static void each_kind_of_response_has_a_distinct_outcome(void **state)
 	add_probe(b, "nowhere", 80, PB__PROTOCOL__TCP);
 	add_probe(b, "127.0.0.1", 65536 + tcp_open, PB__PROTOCOL__TCP);
 	add_probe(b, "127.0.0.1", tcp_open, PB__PROTOCOL__SCTP);
-	port_probe(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
+	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	assert_int_equal(b->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_OK);
 	assert_in_range(b->results[0]->us, 1, 1000000);
 	assert_int_equal(b->results[1]->outcome, PB__PROBE_OUTCOME__PROBE_REFUSED);
@@ -144,7 +144,7 @@ static void a_silent_port_times_out(void **state)
 	black_hole_open(&hole);
 	for (size_t i = 0; i < PROBE_CONCURRENT_MAX; i++)
 		add_probe(b, "127.0.0.1", hole.port, PB__PROTOCOL__TCP);
-	port_probe(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
+	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	elapsed_ms = sw_mono_ms() - start_ms;
 	for (size_t i = 0; i < b->n_probes; i++)
 		assert_int_equal(b->results[i]->outcome, PB__PROBE_OUTCOME__PROBE_SILENT);
@@ -163,8 +163,8 @@ static void probes_that_would_miss_the_deadline_are_skipped(void **state)
 	black_hole_open(&hole);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		add_probe(b, "127.0.0.1", hole.port, PB__PROTOCOL__TCP);
-	port_probe(b->target_list, b->results, b->n_probes,
-		   sw_mono_ms() + PROBE_TCP_TIMEOUT_MS * 3 / 2, -1);
+	port_probe_run(b->target_list, b->results, b->n_probes,
+		       sw_mono_ms() + PROBE_TCP_TIMEOUT_MS * 3 / 2, -1);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		assert_int_equal(b->results[i]->outcome,
 				 i < PROBE_CONCURRENT_MAX ? PB__PROBE_OUTCOME__PROBE_SILENT
@@ -184,7 +184,7 @@ static void a_cancelled_probe_returns_at_once(void **state)
 	black_hole_open(&hole);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		add_probe(b, "127.0.0.1", hole.port, PB__PROTOCOL__TCP);
-	port_probe(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, cancel_fd);
+	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, cancel_fd);
 	assert_in_range(sw_mono_ms() - start_ms, 0, PROBE_TCP_TIMEOUT_MS - 1);
 	assert_int_equal(b->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_NOT_TRIED);
 	black_hole_close(&hole);
@@ -201,7 +201,7 @@ static void all_probes_run_even_if_they_exceed_the_concurrency_limit(void **stat
 	assert_int_equal(listen(fd, MAX_PROBES), 0);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		add_probe(b, "127.0.0.1", port, PB__PROTOCOL__TCP);
-	port_probe(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
+	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		assert_int_equal(b->results[i]->outcome, PB__PROBE_OUTCOME__PROBE_OK);
 	batch_free(b);
@@ -216,7 +216,7 @@ static void nothing_is_sent_after_the_deadline(void **state)
 	(void)state;
 	add_probe(b, "127.0.0.1", port, PB__PROTOCOL__UDP);
 	add_probe(b, "nowhere", port, PB__PROTOCOL__UDP);
-	port_probe(b->target_list, b->results, b->n_probes, sw_mono_ms(), -1);
+	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms(), -1);
 	assert_int_equal(recv(fd, &(char){0}, 1, MSG_DONTWAIT), -1);
 	assert_int_equal(b->results[1]->outcome, PB__PROBE_OUTCOME__PROBE_NOT_TRIED);
 	batch_free(b);
@@ -230,12 +230,12 @@ static void a_local_failure_is_reported_with_its_reason(void **state)
 
 	(void)state;
 	add_probe(b, "224.0.0.9", UINT16_MAX, PB__PROTOCOL__TCP);
-	port_probe(b->target_list, b->results, b->n_probes, sw_mono_ms() + 60000, -1);
+	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 60000, -1);
 	assert_int_equal(b->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_FAILED);
 	assert_string_equal(b->results[0]->error, "Network is unreachable");
 	assert_int_equal(getrlimit(RLIMIT_NOFILE, &file_limit), 0);
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, file_limit.rlim_max}), 0);
-	port_probe(b->target_list, b->results, b->n_probes, sw_mono_ms() + 60000, -1);
+	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 60000, -1);
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &file_limit), 0);
 	assert_string_equal(b->results[0]->error, "Too many open files");
 	batch_free(b);
@@ -254,7 +254,7 @@ static void an_ipv6_port_can_be_probed(void **state)
 	assert_int_equal(listen(fd, 1), 0);
 	b = batch_new();
 	add_probe(b, "::1", ntohs(addr.sin6_port), PB__PROTOCOL__TCP);
-	port_probe(b->target_list, b->results, b->n_probes, sw_mono_ms() + 60000, -1);
+	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 60000, -1);
 	assert_int_equal(b->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_OK);
 	batch_free(b);
 }
@@ -281,7 +281,7 @@ static void addresses_of_other_hosts_are_not_probed(void **state)
 		add_probe(b, rows[i].address, port, PB__PROTOCOL__TCP);
 		b->targets[i].own = true;
 	}
-	port_probe(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
+	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		assert_int_equal(b->results[i]->outcome, rows[i].outcome);
 	batch_free(b);
@@ -327,7 +327,7 @@ static void the_address_of_every_interface_is_probed(void **state)
 		add_probe(b, addresses[i], 1, PB__PROTOCOL__TCP);
 		b->targets[i].own = true;
 	}
-	port_probe(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
+	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	for (size_t i = 0; i < b->n_probes; i++)
 		assert_int_equal(b->results[i]->outcome == PB__PROBE_OUTCOME__PROBE_ELSEWHERE,
 				 i >= 4);

@@ -561,7 +561,7 @@ static void a_task_that_is_stopped_during_its_pull_gets_no_container(void **stat
 	fixture->pull_done(NULL, "sha256:1", NULL, fixture->pull_ctx);
 	expect_no_calls();
 	assert_string_equal(fixture->reported_states, "preparing shutdown");
-	assert_true(tasks_task_ended(fixture->tasks, 5));
+	assert_true(tasks_task_has_ended(fixture->tasks, 5));
 }
 
 /*

@@ -2,7 +2,7 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
  * The RPCs through which the agent gives access to a task: exec, attach, cp, port forwarding, logs,
- * events and port checks. The transcripts in data/task_calls (see lib/script.h for their format)
+ * events and network checks. The transcripts in data/task_calls (see lib/script.h for their format)
  * play the roles of both the caller and the process inside the task.
  */
 #include "agent/call/call.h"
@@ -90,7 +90,7 @@ char *task_display_name(const Pb__TaskAssignment *a)
 	return sw_strdup(a->service_name);
 }
 
-bool tasks_task_ended(const struct tasks *t, uint64_t task_id)
+bool tasks_task_has_ended(const struct tasks *t, uint64_t task_id)
 {
 	(void)t, (void)task_id;
 	return container->state == PB__CONTAINER_STATE__CONTAINER_EXITED;
@@ -235,8 +235,8 @@ const char *net_firewall_error(const struct net *n)
  * Reports each target's port number as its latency. A probe without targets lasts until it is
  * cancelled.
  */
-void port_probe(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
-		uint64_t deadline_ms, int cancel_fd)
+void port_probe_run(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
+		    uint64_t deadline_ms, int cancel_fd)
 {
 	script_print("probe for %d ms", (int)(deadline_ms - sw_mono_ms()));
 	for (size_t i = 0; i < n; i++)
@@ -376,8 +376,8 @@ static const struct script_method methods[] = {
 	{"Copy", &pb__copy_request__descriptor, copy_on_call},
 	{"Forward", &pb__forward_request__descriptor, forward_on_call},
 	{"Logs", &pb__task_logs_request__descriptor, logs_on_call},
-	{"Events", &pb__container_events_request__descriptor, journal_on_watch_call},
-	{"Probe", &pb__probe_request__descriptor, net_check_on_probe},
+	{"Events", &pb__container_events_request__descriptor, container_events_on_call},
+	{"Probe", &pb__probe_request__descriptor, net_check_on_call},
 	{0},
 };
 

@@ -17,7 +17,7 @@ static struct {
 	size_t n;
 	bool all_ended;
 	unsigned n_scans; /* calls of tasks_each_container; one per loop iteration when following */
-	unsigned n_first_reads; /* log reads in the first scan, counted in tasks_task_ended */
+	unsigned n_first_reads; /* log reads in the first scan, counted in tasks_task_has_ended */
 } tasks;
 
 const char *rt_log_path(const struct rt_container *c)
@@ -50,7 +50,7 @@ char *task_display_name(const Pb__TaskAssignment *a)
 	return sw_asprintf("%s.%u", a->service_name, a->task->slot);
 }
 
-bool tasks_task_ended(const struct tasks *all, uint64_t task_id)
+bool tasks_task_has_ended(const struct tasks *all, uint64_t task_id)
 {
 	(void)all, (void)task_id;
 	tasks.n_first_reads += tasks.n_scans == 1;
