@@ -35,7 +35,7 @@ static void add_volume_to_reply(struct volumes_call *call, const char *name, con
 				bool removed)
 {
 	Pb__VolumeUsage *v = sw_new(Pb__VolumeUsage);
-	char **container_ids = vol_users(call->env->volumes, name);
+	char **container_ids = vol_list_containers(call->env->volumes, name);
 
 	pb__volume_usage__init(v);
 	sw_autofree char *mountpoint =

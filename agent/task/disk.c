@@ -127,7 +127,7 @@ static void search_work(struct sw_job *j)
 	for (char **volume = volumes; volume != NULL && *volume != NULL; volume++) {
 		sw_autofree char *path =
 			sw_asprintf("%s/volumes/%s/_data", d->env.state_dir, *volume);
-		char **users = vol_users(d->env.volumes, *volume);
+		char **users = vol_list_containers(d->env.volumes, *volume);
 		const char *task_name =
 			users != NULL ? sw_strmap_get(&d->task_names, users[0]) : NULL;
 

@@ -243,7 +243,7 @@ static int use_volume(struct vol_store *volumes, const Pb__Mount *m, const char 
 
 		options = sw_strv_add(options, option);
 	}
-	rc = vol_use(volumes, name, options, container_id, ret_path, err);
+	rc = vol_acquire(volumes, name, options, container_id, ret_path, err);
 	sw_strv_free(options);
 	return rc;
 }

@@ -4,10 +4,10 @@
  * split file and the unpacked files. A layer is thus stored only once, yet can still be sent as an
  * archive.
  *
- * The file is one zstd stream of records, each with a type letter, a varint `size` and a payload: R
- * raw bytes of the archive; the size says how many F a path (varint length, then bytes): insert the
- * content of this file, which has that size X no payload; marks an archive that can't be rebuilt
- * (duplicate names, sparse files)
+ * The file is one zstd stream of records, each with a type letter, a varint `size` and a payload:
+ *	R  `size` raw bytes of the archive
+ *	F  a file's path (varint length, then bytes); stands for the file's `size` bytes of content
+ *	X  no payload; marks an archive that can't be rebuilt (duplicate names, sparse files)
  */
 #pragma once
 

@@ -41,8 +41,7 @@ struct img_store {
 	pthread_mutex_t lock; /* protects the database and `damaged_layers` */
 	int lock_fd;          /* the lock file, which keeps other processes out */
 	atomic_uint_fast64_t change_count;
-	struct sw_strmap
-		damaged_layers; /* diff IDs of layers whose content was found to be wrong */
+	struct sw_strmap damaged_layers; /* diff IDs of layers that failed verification */
 	pthread_mutex_t use_counts_lock; /* protects `pins` and `holds`; never held during I/O */
 	struct sw_strmap pins, holds;    /* image ID or diff ID -> count, cast to a pointer */
 };

@@ -45,19 +45,19 @@ static int report_child_death(const struct img_unpack *u, struct sw_error *err)
 	return sw_fail(err, SW_EIO, "%s was killed by signal %d", TAR_PROGRAM, info.si_status);
 }
 
-/* Waits until the socket is ready. Fails if the child makes no progress for `stall_ms`. */
+/* Waits until the socket is ready. Fails if the child makes no progress for `stall_timeout_ms`. */
 static int wait_for_child(const struct img_unpack *u, short events, struct sw_error *err)
 {
 	struct pollfd p = {.fd = u->sock, .events = events};
 	int n;
 
 	do
-		n = poll(&p, 1, (int)u->limits.stall_ms);
+		n = poll(&p, 1, (int)u->limits.stall_timeout_ms);
 	while (n < 0 && errno == EINTR);
 	if (n > 0)
 		return 0;
 	return sw_fail(err, SW_ETIMEOUT, "%s made no progress for %u s; the disk may be stalled",
-		       TAR_PROGRAM, u->limits.stall_ms / 1000);
+		       TAR_PROGRAM, u->limits.stall_timeout_ms / 1000);
 }
 
 /* Reads the child's result. On failure, `err` holds the child's message or says how it ended. */
@@ -136,7 +136,8 @@ static struct tar_limits limits_with_defaults(const struct tar_limits *requested
 
 	limits.max_bytes = limits.max_bytes != 0 ? limits.max_bytes : 64ull << 30;
 	limits.max_entries = limits.max_entries != 0 ? limits.max_entries : 4u << 20;
-	limits.stall_ms = limits.stall_ms != 0 ? limits.stall_ms : STALL_TIMEOUT_MS;
+	limits.stall_timeout_ms =
+		limits.stall_timeout_ms != 0 ? limits.stall_timeout_ms : STALL_TIMEOUT_MS;
 	return limits;
 }
 

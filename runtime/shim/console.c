@@ -24,12 +24,12 @@ int console_listen(const char *dir)
 
 int console_receive(int listener)
 {
-	char text[256];
+	char payload[256];
 	union {
 		struct cmsghdr header;
 		char buffer[CMSG_SPACE(sizeof(int))];
 	} control;
-	struct iovec iov = {text, sizeof text};
+	struct iovec iov = {payload, sizeof payload};
 	struct msghdr msg = {.msg_iov = &iov,
 			     .msg_iovlen = 1,
 			     .msg_control = &control,

@@ -1,4 +1,4 @@
-/* Runs as PID 1 in containers that have the init option: forwards signals and reaps orphans. */
+/* Runs as PID 1 in containers started with --init: forwards signals and reaps orphans. */
 #include "runtime/shim/shim.h"
 
 #include <errno.h>

@@ -1,4 +1,6 @@
-/* Writes and rotates a container's log. Format: docs/formats/container-log.md. */
+/*
+ * Writes and rotates a container's log. The format is described in docs/formats/container-log.md.
+ */
 #include "runtime/shim/shim.h"
 
 #include <fcntl.h>
@@ -20,8 +22,8 @@ void log_open(struct logfile *l)
 }
 
 /*
- * Renames log to log.1, log.1 to log.2, and so on; the oldest is deleted. Readers find a renamed
- * file by its inode.
+ * Renames PATH to PATH.1, PATH.1 to PATH.2, and so on; the oldest file is deleted. Readers find a
+ * renamed file by its inode.
  */
 static void rotate(struct logfile *l)
 {
@@ -45,7 +47,7 @@ static void rotate(struct logfile *l)
  * Writes the buffered line. `tag` is 'F' for a full line, or 'P' for a partial one. If the disk is
  * full, lines are lost, but the container is never stopped.
  */
-static void put_line(struct logfile *l, struct stream *s, char tag)
+static void write_line(struct logfile *l, struct stream *s, char tag)
 {
 	char buf[LINE_MAX_BYTES + 64];
 	struct timespec now;
@@ -89,9 +91,9 @@ void log_add(struct logfile *l, struct stream *s, const char *p, size_t n)
 		if (end != NULL) {
 			p++;
 			n--;
-			put_line(l, s, 'F');
+			write_line(l, s, 'F');
 		} else if (s->line_len == LINE_MAX_BYTES) {
-			put_line(l, s, 'P');
+			write_line(l, s, 'P');
 		}
 	}
 }
@@ -99,5 +101,5 @@ void log_add(struct logfile *l, struct stream *s, const char *p, size_t n)
 void log_flush(struct logfile *l, struct stream *s)
 {
 	if (s->line_len > 0)
-		put_line(l, s, 'P');
+		write_line(l, s, 'P');
 }

@@ -1,14 +1,14 @@
 /*
  * swarm-shim: the parent of one container.
  *
- * It runs in a separate session, so it outlives the agent that started it. It mounts the
- * container's root in a private mount namespace (so nothing needs unmounting afterwards) and has
- * the OCI runtime create the container. It then copies the container's output to the log and
- * finally writes the container's exit status to the file "exit".
+ * The shim runs in a separate session, so it outlives the agent that started it. It mounts the
+ * container's root file system in a private mount namespace (so nothing needs unmounting later),
+ * and runs the OCI runtime to create the container. It then copies the container's output to the
+ * log, and finally writes the container's exit status to the file "exit".
  *
  *	swarm-shim run KEY=VALUE…    fd 3: one line back to the agent, "ok PID" or "err REASON"
  *	                             fd 4: a lock that is held until the shim exits
- *	swarm-shim init -- COMMAND…  runs as PID 1 in a container that has the init option
+ *	swarm-shim init -- COMMAND…  runs as PID 1 in a container started with --init
  *
  * Keys:
  *	dir                  the container's folder, for "exit" and the shim's other files
@@ -42,10 +42,17 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { STATUS_FD = 3, LOCK_FD = 4, DRAIN_MS = 200, LATE_READS_MAX = 64, RUNTIME_OUTPUT_MAX = 2000 };
+enum {
+	REPLY_FD = 3,
+	LOCK_FD = 4,
+	DRAIN_MS = 200,      /* how long to wait for more output after the container exits */
+	LATE_READS_MAX = 64, /* reads allowed after that time, for output that is already there */
+	RUNTIME_OUTPUT_MAX_BYTES = 2000
+};
 
 struct shim {
-	const char *dir, *bundle, *id, *runtime, *root, *overlay, *merged, *netns;
+	const char *dir, *bundle, *id, *runtime, *runtime_state_dir, *overlay_options, *rootfs_dir,
+		*netns;
 	/* whether to stay in the host's mount namespace, so that mounts can propagate */
 	bool shared_mounts;
 	bool tty, open_stdin, attachable;
@@ -56,11 +63,12 @@ struct shim {
 	int signal_fd;
 	pid_t create_pid;    /* the runtime's "create" process, or 0 once it has exited */
 	pid_t container_pid; /* 0 until created */
-	bool exited;
-	int status; /* exit status of the container, as returned by waitpid */
+	bool container_exited;
+	int wait_status; /* of the container, as returned by waitpid */
 	/* after the container has exited: the monotonic time at which to stop waiting for output */
 	long long drain_deadline_ms;
-	char runtime_output[RUNTIME_OUTPUT_MAX]; /* what the runtime printed during "create" */
+	char runtime_output
+		[RUNTIME_OUTPUT_MAX_BYTES]; /* what the runtime printed during "create" */
 	size_t runtime_output_len;
 };
 
@@ -72,13 +80,13 @@ static long long now_ms(clockid_t clock)
 	return (long long)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
-static void write_status_line(const char *status, const char *text)
+static void reply_to_agent(const char *result, const char *text)
 {
-	char buf[RUNTIME_OUTPUT_MAX + 64];
-	int n = snprintf(buf, sizeof buf, "%s %s\n", status, text);
+	char buf[RUNTIME_OUTPUT_MAX_BYTES + 64];
+	int n = snprintf(buf, sizeof buf, "%s %s\n", result, text);
 
-	(void)!write(STATUS_FD, buf, (size_t)n);
-	close(STATUS_FD);
+	(void)!write(REPLY_FD, buf, (size_t)n);
+	close(REPLY_FD);
 }
 
 static int fail_startup(const char *action)
@@ -86,7 +94,7 @@ static int fail_startup(const char *action)
 	char buf[512];
 
 	snprintf(buf, sizeof buf, "%s: %s", action, strerror(errno));
-	write_status_line("err", buf);
+	reply_to_agent("err", buf);
 	return 1;
 }
 
@@ -107,7 +115,10 @@ static void reserve_exit_file(const char *dir)
 	}
 }
 
-/* Writes a file atomically, by renaming a temporary one. Keeps any space reserved for that file. */
+/*
+ * Writes a file atomically, by renaming a temporary one. The temporary file is opened without
+ * O_TRUNC, so that any disk space reserved for it is kept.
+ */
 static int write_file(const char *dir, const char *name, const char *text, bool sync)
 {
 	char path[PATH_BUF_SIZE], tmp[PATH_BUF_SIZE];
@@ -140,16 +151,22 @@ static void parse_arguments(struct shim *s, char **argv)
 	const struct {
 		const char *key;
 		const char **value;
-	} rows[] = {
-		{"dir=", &s->dir},         {"bundle=", &s->bundle}, {"id=", &s->id},
-		{"runtime=", &s->runtime}, {"root=", &s->root},     {"log=", &s->log.path},
-		{"overlay=", &s->overlay}, {"merged=", &s->merged}, {"netns=", &s->netns},
+	} string_keys[] = {
+		{"dir=", &s->dir},
+		{"bundle=", &s->bundle},
+		{"id=", &s->id},
+		{"runtime=", &s->runtime},
+		{"root=", &s->runtime_state_dir},
+		{"log=", &s->log.path},
+		{"overlay=", &s->overlay_options},
+		{"merged=", &s->rootfs_dir},
+		{"netns=", &s->netns},
 	};
 
 	for (; *argv != NULL; argv++) {
-		for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
-			if (strncmp(*argv, rows[i].key, strlen(rows[i].key)) == 0)
-				*rows[i].value = *argv + strlen(rows[i].key);
+		for (size_t i = 0; i < sizeof string_keys / sizeof *string_keys; i++)
+			if (strncmp(*argv, string_keys[i].key, strlen(string_keys[i].key)) == 0)
+				*string_keys[i].value = *argv + strlen(string_keys[i].key);
 		if (strncmp(*argv, "log_size=", 9) == 0)
 			s->log.max_size = atoll(*argv + 9);
 		if (strncmp(*argv, "log_files=", 10) == 0)
@@ -166,9 +183,10 @@ static void parse_arguments(struct shim *s, char **argv)
 }
 
 /*
- * Unmounts the network namespaces of all other containers. The runtime copies and reads the mount
- * table several times, so without this, each running container would slow down the start of the
- * next. Nothing is done unless the namespaces' folder is a mount point (see ns_isolate_folder).
+ * Unmounts the network namespaces of all other containers from the shim's mount namespace. The
+ * runtime copies and reads the mount table several times, so without this, each running container
+ * would slow down the start of the next. This works only if the folder that contains `path` is a
+ * mount point (ns_isolate_folder makes it one).
  */
 static int unmount_other_netns(const char *path)
 {
@@ -188,7 +206,7 @@ static int unmount_other_netns(const char *path)
 
 static int mount_root(const struct shim *s)
 {
-	if (s->overlay == NULL)
+	if (s->overlay_options == NULL)
 		return 0;
 	/*
 	 * With slave propagation, the host's mounts still appear in the new namespace. Our mounts
@@ -199,7 +217,7 @@ static int mount_root(const struct shim *s)
 		return -1;
 	if (!s->shared_mounts && s->netns != NULL && unmount_other_netns(s->netns) < 0)
 		return -1;
-	return mount("overlay", s->merged, "overlay", 0, s->overlay);
+	return mount("overlay", s->rootfs_dir, "overlay", 0, s->overlay_options);
 }
 
 static int spawn_runtime_create(struct shim *s)
@@ -219,9 +237,10 @@ static int spawn_runtime_create(struct shim *s)
 	if (pid < 0)
 		return -1;
 	if (pid == 0) {
-		const char *argv[] = {s->runtime, "--root",  s->root,      "create",
-				      "--bundle", s->bundle, "--pid-file", pid_file,
-				      s->id,      NULL,      NULL,         NULL};
+		const char *argv[] = {s->runtime,   "--root",   s->runtime_state_dir,
+				      "create",     "--bundle", s->bundle,
+				      "--pid-file", pid_file,   s->id,
+				      NULL,         NULL,       NULL};
 		int stdin_fd = in[0] >= 0 ? in[0] : open("/dev/null", O_RDONLY);
 		sigset_t none;
 
@@ -263,13 +282,13 @@ static int spawn_runtime_create(struct shim *s)
 /*
  * Copies output to the log and to attached clients. Until the container has been created, any
  * output comes from the runtime, and is saved in case an error must be reported. While clients are
- * attached, reads at most PIPE_BUF bytes, because their pipes may have no room for more.
+ * attached, each read is limited to PIPE_BUF bytes, because their pipes may have no room for more.
  */
 static void read_stream(struct shim *s, struct stream *stream)
 {
 	char buf[LINE_MAX_BYTES];
 	ssize_t n = read(stream->fd, buf,
-			 s->attach.n_clients > 0 && !s->exited ? PIPE_BUF : sizeof buf);
+			 s->attach.n_clients > 0 && !s->container_exited ? PIPE_BUF : sizeof buf);
 
 	if (n < 0 && (errno == EINTR || errno == EAGAIN))
 		return;
@@ -280,7 +299,7 @@ static void read_stream(struct shim *s, struct stream *stream)
 		return;
 	}
 	if (s->container_pid == 0) {
-		size_t space = RUNTIME_OUTPUT_MAX - 1 - s->runtime_output_len;
+		size_t space = RUNTIME_OUTPUT_MAX_BYTES - 1 - s->runtime_output_len;
 		size_t len = (size_t)n < space ? (size_t)n : space;
 
 		memcpy(s->runtime_output + s->runtime_output_len, buf, len);
@@ -348,19 +367,19 @@ static bool handle_create_exit(struct shim *s, int status)
 	if (pid <= 0) {
 		if (s->runtime_output_len == 0)
 			s->runtime_output_len =
-				(size_t)snprintf(s->runtime_output, RUNTIME_OUTPUT_MAX,
+				(size_t)snprintf(s->runtime_output, RUNTIME_OUTPUT_MAX_BYTES,
 						 "\"%s create\" exited with status %d", s->runtime,
 						 exit_code(status));
 		while (s->runtime_output_len > 0 &&
 		       s->runtime_output[s->runtime_output_len - 1] == '\n')
 			s->runtime_output_len--;
 		s->runtime_output[s->runtime_output_len] = 0;
-		write_status_line("err", s->runtime_output);
+		reply_to_agent("err", s->runtime_output);
 		return false;
 	}
 	s->container_pid = pid;
 	snprintf(text, sizeof text, "%d", pid);
-	write_status_line("ok", text);
+	reply_to_agent("ok", text);
 	return true;
 }
 
@@ -376,9 +395,9 @@ static bool reap_children(struct shim *s)
 		if (pid == s->create_pid && !handle_create_exit(s, status))
 			return false;
 		if (s->container_pid != 0 && pid == s->container_pid) {
-			s->exited = true;
+			s->container_exited = true;
 			attach_enlarge_pipes(&s->attach);
-			s->status = status;
+			s->wait_status = status;
 			s->drain_deadline_ms = now_ms(CLOCK_MONOTONIC) + DRAIN_MS;
 		}
 	}
@@ -397,7 +416,7 @@ static void event_loop(struct shim *s)
 
 	for (;;) {
 		/* A slow client blocks the container's output, as in a pipeline. */
-		int full_pipe = s->exited ? -1 : attach_find_full_pipe(&s->attach);
+		int full_pipe = s->container_exited ? -1 : attach_find_full_pipe(&s->attach);
 		struct pollfd fds[N_FDS] = {
 			{.fd = s->signal_fd, .events = POLLIN},
 			{.fd = full_pipe < 0 ? s->out.fd : -1, .events = POLLIN},
@@ -405,9 +424,9 @@ static void event_loop(struct shim *s)
 			{.fd = s->console_listener, .events = POLLIN},
 			{.fd = s->attach.socket, .events = POLLIN},
 			{.fd = full_pipe, .events = POLLOUT}};
-		int timeout_ms = -1, ready;
+		int timeout_ms = -1, n_ready;
 
-		if (s->exited) {
+		if (s->container_exited) {
 			long long remaining_ms = s->drain_deadline_ms - now_ms(CLOCK_MONOTONIC);
 
 			if ((s->out.fd < 0 && s->err.fd < 0) ||
@@ -415,10 +434,10 @@ static void event_loop(struct shim *s)
 				return;
 			timeout_ms = remaining_ms > 0 ? (int)remaining_ms : 0;
 		}
-		ready = poll(fds, N_FDS, timeout_ms);
-		if (ready == 0)
+		n_ready = poll(fds, N_FDS, timeout_ms);
+		if (n_ready == 0)
 			return;
-		if (ready < 0)
+		if (n_ready < 0)
 			continue;
 		if (fds[CONSOLE].revents != 0) {
 			switch_to_console(s);
@@ -453,7 +472,7 @@ static int run_shim(struct shim *s)
 	sigaddset(&sigchld, SIGCHLD);
 	sigprocmask(SIG_SETMASK, &sigchld, NULL);
 	s->signal_fd = signalfd(-1, &sigchld, SFD_CLOEXEC | SFD_NONBLOCK);
-	fcntl(STATUS_FD, F_SETFD, FD_CLOEXEC);
+	fcntl(REPLY_FD, F_SETFD, FD_CLOEXEC);
 	fcntl(LOCK_FD, F_SETFD, FD_CLOEXEC);
 
 	snprintf(text, sizeof text, "%d\n", (int)getpid());
@@ -477,12 +496,13 @@ static int run_shim(struct shim *s)
 	}
 	reserve_exit_file(s->dir);
 	event_loop(s);
-	if (!s->exited)
+	if (!s->container_exited)
 		return 1;
 	log_flush(&s->log, &s->out);
 	log_flush(&s->log, &s->err);
-	snprintf(text, sizeof text, "%d %d %lld\n", exit_code(s->status),
-		 WIFSIGNALED(s->status) ? WTERMSIG(s->status) : 0, now_ms(CLOCK_REALTIME));
+	snprintf(text, sizeof text, "%d %d %lld\n", exit_code(s->wait_status),
+		 WIFSIGNALED(s->wait_status) ? WTERMSIG(s->wait_status) : 0,
+		 now_ms(CLOCK_REALTIME));
 	return write_file(s->dir, "exit", text, true) < 0;
 }
 
@@ -499,9 +519,8 @@ int main(int argc, char **argv)
 	}
 	parse_arguments(&s, argv + 2);
 	if (s.dir == NULL || s.bundle == NULL || s.id == NULL || s.runtime == NULL ||
-	    s.root == NULL) {
-		write_status_line("err",
-				  "swarm-shim: dir, bundle, id, runtime and root are required");
+	    s.runtime_state_dir == NULL) {
+		reply_to_agent("err", "swarm-shim: dir, bundle, id, runtime and root are required");
 		return 2;
 	}
 	return run_shim(&s);

@@ -1,5 +1,5 @@
 /**
- * Declares the parts of swarm-shim, the parent process of a container. The shim is linked only
+ * Internal declarations of swarm-shim, the parent process of a container. The shim is linked only
  * against musl, so nothing from base/ is used here.
  */
 #pragma once
@@ -13,7 +13,7 @@ enum { PATH_BUF_SIZE = 4200 }; /* room for PATH_MAX bytes and a file name */
 
 enum { LINE_MAX_BYTES = 16384 };
 
-struct stream {
+struct stream {           /* the container's standard output or standard error */
 	int fd;           /* read end of the container's pipe, -1 after EOF */
 	const char *name; /* "stdout" or "stderr" */
 	size_t line_len;
@@ -23,14 +23,14 @@ struct stream {
 struct logfile {
 	const char *path; /* if NULL, all output is discarded */
 	int fd;
-	long long size, max_size;
-	int max_files;
+	long long size, max_size; /* of the current file, in bytes */
+	int max_files;            /* how many files to keep, including the current one */
 };
 
 void log_open(struct logfile *l);
-/** Appends output. Complete lines are written at once, and the rest is buffered. */
+/** Appends output. Complete lines are written immediately, and the rest is buffered. */
 void log_add(struct logfile *l, struct stream *s, const char *p, size_t n);
-/** Writes the last line, even without a newline. */
+/** Writes the buffered line, even though it has no newline yet. */
 void log_flush(struct logfile *l, struct stream *s);
 
 /* ---- console.c: the container's terminal (see docs/terminals.md in runc's repository) ---- */
@@ -58,16 +58,18 @@ struct attach {
 
 /** Opens the socket in `dir`. Returns -1 and sets errno on failure. */
 int attach_listen(struct attach *a, const char *dir);
-/** Receives a new client's pipes from the socket. */
+/** Receives a new client's pipes on a->socket. */
 void attach_accept(struct attach *a);
-/** Returns a client's pipe that is too full to take PIPE_BUF bytes, or -1 if all have room. */
+/**
+ * Returns the descriptor of a pipe with no room for PIPE_BUF more bytes, or -1 if all have room.
+ */
 int attach_find_full_pipe(const struct attach *a);
 /** Enlarges the clients' pipes to hold the remaining output of a container that has exited. */
 void attach_enlarge_pipes(const struct attach *a);
 /** Writes to all clients, and drops those that don't accept the data. */
 void attach_write(struct attach *a, bool is_stderr, const char *p, size_t n);
 
-/* ---- init.c: PID 1 in a container that has the init option ---- */
+/* ---- init.c: PID 1 in a container started with --init ---- */
 
 /** Runs argv, forwards signals, reaps orphans, and returns the command's exit code. */
 int init_main(char **argv);

@@ -1,11 +1,11 @@
 /*
  * Confines swarm-tar with chroot, reduced capabilities and a seccomp filter. An attacker who takes
- * over this process through a malicious archive can only read and write files below one folder.
+ * over this process through a malicious archive can only read and write files inside one folder.
  *
- * The process must keep two capabilities that could allow an escape. CAP_SYS_ADMIN is needed to
- * mark a folder as opaque for overlayfs, so the filter blocks the system calls for mounting,
- * entering namespaces and tracing. CAP_MKNOD could be used to create a device node for the host's
- * disk, so a layer's folder is mounted with "nodev".
+ * Two of the capabilities that the process needs could allow an escape. CAP_SYS_ADMIN is needed to
+ * mark a folder as opaque for overlayfs; to make it safe, the filter blocks the system calls for
+ * mounting, entering namespaces and tracing. CAP_MKNOD could be used to create a device node for
+ * the host's disk, so a layer's folder is mounted with "nodev".
  */
 #include "runtime/tar/tar.h"
 
@@ -157,13 +157,13 @@ static int install_seccomp_filter(struct sw_error *err)
 	return rc != 0 ? sw_fail_sys(err, -rc, "install the seccomp filter") : 0;
 }
 
-static int restrict_capabilities(uint64_t keep, struct sw_error *err)
+static int restrict_capabilities(uint64_t caps_to_keep, struct sw_error *err)
 {
 	struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
 	struct __user_cap_data_struct data[2] = {{0}};
 
 	for (int i = 0; i < 2; i++)
-		data[i].effective = data[i].permitted = (uint32_t)(keep >> 32 * i);
+		data[i].effective = data[i].permitted = (uint32_t)(caps_to_keep >> 32 * i);
 	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 || syscall(SYS_capset, &header, data) != 0)
 		return sw_fail_sys(err, errno, "drop capabilities");
 	return 0;

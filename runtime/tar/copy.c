@@ -1,4 +1,11 @@
-/* Implements the swarm-tar commands that copy files into and out of a container. */
+/*
+ * Implements the swarm-tar commands that copy files into and out of a container:
+ *	in       copies the files in an archive to PATH, as `cp` does
+ *	extract  unpacks a plain or gzipped archive into the folder PATH
+ *	out      writes PATH as an archive
+ *	follow   like "out", but follows PATH if it is a symbolic link
+ *	stat     describes PATH
+ */
 #include "runtime/tar/tar.h"
 
 #include "base/str.h"
@@ -25,13 +32,13 @@ static int run_command(const char *command, const char *path, struct sw_error *e
 
 int tar_copy(const char *command, const char *path)
 {
-	bool writes = sw_streq(command, "in") || sw_streq(command, "extract");
+	bool is_copy_in = sw_streq(command, "in") || sw_streq(command, "extract");
 	struct sw_error err;
 	int rc;
 
 	/* The umask applies to parent folders that have no entry in the archive. */
 	umask(sw_streq(command, "extract") ? 022 : 0);
-	rc = tar_confine(writes ? TAR_JOB_COPY_IN : TAR_JOB_COPY_OUT, &err);
+	rc = tar_confine(is_copy_in ? TAR_JOB_COPY_IN : TAR_JOB_COPY_OUT, &err);
 	if (rc == 0)
 		rc = run_command(command, path, &err);
 	if (rc != 0)

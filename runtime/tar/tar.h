@@ -1,13 +1,16 @@
 /**
- * swarm-tar reads and writes untrusted archives. It is confined to one folder, passed as descriptor
- * 3, and to a few capabilities and system calls.
+ * swarm-tar reads and writes untrusted archives. It can access only one folder, which is passed as
+ * descriptor 3, and it may use only a few capabilities and system calls.
  *
  *	swarm-tar unpack MODE MAX_BYTES MAX_ENTRIES   fd 0: a socket for the archive and the reply
  *	swarm-tar out|follow|stat PATH                fd 1: the output; fd 2: errors
  *	swarm-tar in|extract PATH                     fd 0: the archive; fd 2: errors
  *
- * It is a separate program rather than a fork, because the forked child of a multi-threaded process
- * can deadlock on a C library lock that another thread was holding.
+ * "unpack" is for image layers and archives. The other commands copy files out of a container or
+ * into it (see copy.c).
+ *
+ * swarm-tar is a separate program rather than a fork, because the forked child of a multi-threaded
+ * process can deadlock on a C library lock that another thread was holding.
  */
 #pragma once
 
@@ -28,9 +31,9 @@ enum tar_mode {
 };
 
 struct tar_limits {
-	uint64_t max_bytes;   /* limit on the decompressed size; 0 means 64 GiB */
-	uint64_t max_entries; /* limit on the number of entries; 0 means 4 million */
-	uint32_t stall_ms;    /* how long to wait for progress; 0 means two minutes */
+	uint64_t max_bytes;        /* limit on the decompressed size; 0 means 64 GiB */
+	uint64_t max_entries;      /* limit on the number of entries; 0 means 4 million */
+	uint32_t stall_timeout_ms; /* how long to wait for progress; 0 means two minutes */
 };
 
 /**
@@ -53,6 +56,7 @@ enum tar_job { TAR_JOB_UNPACK, TAR_JOB_COPY_IN, TAR_JOB_COPY_OUT };
 /** Chroots to TAR_ROOT_FD, then permanently drops all privileges that the job does not need. */
 int tar_confine(enum tar_job job, struct sw_error *err) SW_MUST_CHECK;
 
-/** Both functions return the exit status. */
+/** Runs the command "unpack", and returns the exit status. */
 int tar_unpack(enum tar_mode mode, const struct tar_limits *limits);
+/** Runs one of the copy commands, and returns the exit status. */
 int tar_copy(const char *command, const char *path);

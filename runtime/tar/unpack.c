@@ -1,7 +1,7 @@
 /*
  * Implements `swarm-tar unpack`. The process is chrooted to the target folder, so no symbolic link
- * or entry name can lead out of it. This file decides what an archive may create there. If one
- * entry is refused, so is the whole archive.
+ * or entry name can lead out of it. This file decides what an archive may create there. If any
+ * entry is refused, the whole archive is rejected.
  *
  * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below and becomes
  * overlayfs's 0:0 character device; ".wh..wh..opq" hides the folder's contents in those layers and
@@ -89,27 +89,27 @@ static bool is_whiteout(const struct stat *st)
 }
 
 /*
- * Applies a whiteout. `base` is the last component of u->path, and begins with ".wh.". A whiteout
+ * Applies a whiteout. `base_name` is the last component of u->path, and begins with ".wh.". A whiteout
  * applies only to lower layers, so a file of the same name in this layer is kept.
  */
-static int apply_whiteout(struct unpacker *u, char *base)
+static int apply_whiteout(struct unpacker *u, char *base_name)
 {
 	sw_autofree char *target = NULL;
 	struct stat st;
 
 	if (make_parents(u, u->path) < 0)
 		return -1;
-	if (sw_streq(base, ".wh..wh..opq")) {
-		if (base == u->path)
+	if (sw_streq(base_name, ".wh..wh..opq")) {
+		if (base_name == u->path)
 			return set_opaque(u, ".");
-		base[-1] = 0;
+		base_name[-1] = 0;
 		return set_opaque(u, u->path);
 	}
-	if (sw_skip_prefix(base, ".wh..wh.") != NULL)
+	if (sw_skip_prefix(base_name, ".wh..wh.") != NULL)
 		return 0; /* aufs metadata */
-	if (base[4] == 0 || sw_streq(base, ".wh..") || sw_streq(base, ".wh..."))
+	if (base_name[4] == 0 || sw_streq(base_name, ".wh..") || sw_streq(base_name, ".wh..."))
 		return fail(u, "whiteout without a name: %s", u->path);
-	target = sw_asprintf("%.*s%s", (int)(base - u->path), u->path, base + 4);
+	target = sw_asprintf("%.*s%s", (int)(base_name - u->path), u->path, base_name + 4);
 	if (lstat(target, &st) == 0)
 		return S_ISDIR(st.st_mode) ? set_opaque(u, target) : 0;
 	if (mknod(target, S_IFCHR, makedev(0, 0)) < 0)
@@ -118,7 +118,8 @@ static int apply_whiteout(struct unpacker *u, char *base)
 }
 
 /*
- * Drops the attributes trusted.* and user.overlay.*, through which a layer could control overlayfs.
+ * Drops the extended attributes named trusted.* or user.overlay.*, because a layer could use them
+ * to control overlayfs.
  */
 static void drop_trusted_xattrs(struct archive_entry *entry)
 {
@@ -126,7 +127,7 @@ static void drop_trusted_xattrs(struct archive_entry *entry)
 		char *name;
 		void *value;
 		size_t size;
-	} *keep = NULL;
+	} *kept = NULL;
 	size_t n = 0, cap = 0, size;
 	const char *name;
 	const void *value;
@@ -136,18 +137,18 @@ static void drop_trusted_xattrs(struct archive_entry *entry)
 		if (sw_skip_prefix(name, "trusted.") != NULL ||
 		    sw_skip_prefix(name, "user.overlay.") != NULL)
 			continue;
-		sw_grow(keep, cap, n + 1);
-		keep[n].name = sw_strdup(name);
-		keep[n].value = sw_memdup(value, size);
-		keep[n++].size = size;
+		sw_grow(kept, cap, n + 1);
+		kept[n].name = sw_strdup(name);
+		kept[n].value = sw_memdup(value, size);
+		kept[n++].size = size;
 	}
 	archive_entry_xattr_clear(entry);
 	for (size_t i = 0; i < n; i++) {
-		archive_entry_xattr_add_entry(entry, keep[i].name, keep[i].value, keep[i].size);
-		free(keep[i].name);
-		free(keep[i].value);
+		archive_entry_xattr_add_entry(entry, kept[i].name, kept[i].value, kept[i].size);
+		free(kept[i].name);
+		free(kept[i].value);
 	}
-	free(keep);
+	free(kept);
 }
 
 static int copy_data(struct unpacker *u)
@@ -216,7 +217,7 @@ static int unpack_entry(struct unpacker *u, struct archive_entry *entry)
 {
 	const char *name = archive_entry_pathname(entry);
 	__LA_MODE_T type = archive_entry_filetype(entry);
-	char *base;
+	char *base_name;
 
 	if (++u->n_entries > u->max_entries)
 		return fail(u, "the archive has more than %llu entries",
@@ -230,10 +231,10 @@ static int unpack_entry(struct unpacker *u, struct archive_entry *entry)
 			return fail(u, "an entry for the root is not a directory");
 		memcpy(u->path, ".", 2);
 	}
-	base = strrchr(u->path, '/');
-	base = base != NULL ? base + 1 : u->path;
-	if (u->mode == TAR_LAYER && sw_skip_prefix(base, ".wh.") != NULL)
-		return apply_whiteout(u, base);
+	base_name = strrchr(u->path, '/');
+	base_name = base_name != NULL ? base_name + 1 : u->path;
+	if (u->mode == TAR_LAYER && sw_skip_prefix(base_name, ".wh.") != NULL)
+		return apply_whiteout(u, base_name);
 	if (type == AE_IFSOCK)
 		return 0;
 	if (u->mode == TAR_FILES && type != AE_IFREG && type != AE_IFDIR && type != AE_IFLNK)
@@ -267,8 +268,8 @@ static int unpack_entries(struct unpacker *u)
 	if (archive_write_close(u->out) != ARCHIVE_OK)
 		return fail_write(u, "set the folders' modes and times");
 	/*
-	 * Discard the trailing padding. The parent passes on the whole stream, since it has to hash
-	 * all of it.
+	 * Discard the trailing padding. The parent has to hash the whole stream, and sends
+	 * everything that it hashes.
 	 */
 	while (read(u->sock, padding, sizeof padding) > 0)
 		;

@@ -1,3 +1,4 @@
+/* Validates the options of the local volume driver, and translates them into mount(2) calls. */
 #include "runtime/volume/options.h"
 
 #include "base/buf.h"
@@ -11,7 +12,7 @@
 #include <sys/mount.h>
 #include <sys/stat.h>
 
-enum { MOUNT_DATA_MAX = 4000 };
+enum { MOUNT_DATA_MAX_BYTES = 4000 };
 
 static const struct mount_flag {
 	const char *name;
@@ -72,7 +73,7 @@ int vol_options_check(char *const *options, struct sw_error *err)
 {
 	const char *type = get_option(options, "type"), *device = get_option(options, "device");
 	sw_autofree char *mount_options = sw_asprintf(",%s,", get_option(options, "o"));
-	bool bind =
+	bool is_bind =
 		strstr(mount_options, ",bind,") != NULL || strstr(mount_options, ",rbind,") != NULL;
 
 	for (char *const *option = options; option != NULL && *option != NULL; option++) {
@@ -90,7 +91,7 @@ int vol_options_check(char *const *options, struct sw_error *err)
 		return 0;
 	if (*device == 0 && !sw_streq(type, "tmpfs"))
 		return sw_fail(err, SW_EINVAL, "the driver option \"device\" is required");
-	if (*type == 0 && !bind)
+	if (*type == 0 && !is_bind)
 		return sw_fail(err, SW_EINVAL,
 			       "the driver option \"type\" is required (such as nfs or tmpfs)");
 	return 0;
@@ -117,56 +118,56 @@ static int resolve_host(const char *host, size_t host_len, struct sw_buf *out, s
 static int parse_mount_options(struct mount_args *args, const char *mount_options,
 			       struct sw_error *err)
 {
-	bool cifs = sw_streq(args->type, "cifs") || sw_streq(args->type, "smb3"),
+	bool is_cifs = sw_streq(args->type, "cifs") || sw_streq(args->type, "smb3"),
 	     has_server = false;
-	bool nfs = sw_streq(args->type, "nfs") || sw_streq(args->type, "nfs4");
-	char **list = sw_strv_split(mount_options, ',');
+	bool is_nfs = sw_streq(args->type, "nfs") || sw_streq(args->type, "nfs4");
+	char **options = sw_strv_split(mount_options, ',');
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && list != NULL && list[i] != NULL; i++) {
-		const char *server = sw_skip_prefix(list[i], "addr=");
+	for (size_t i = 0; rc == 0 && options != NULL && options[i] != NULL; i++) {
+		const char *server = sw_skip_prefix(options[i], "addr=");
 
-		if (*list[i] == 0 || apply_flag(args, list[i]))
+		if (*options[i] == 0 || apply_flag(args, options[i]))
 			continue;
 		sw_buf_adds(&args->data, args->data.len > 0 ? "," : "");
-		has_server |= server != NULL || sw_skip_prefix(list[i], "ip=") != NULL;
-		if (server != NULL && (nfs || cifs)) {
+		has_server |= server != NULL || sw_skip_prefix(options[i], "ip=") != NULL;
+		if (server != NULL && (is_nfs || is_cifs)) {
 			sw_buf_adds(&args->data, "addr=");
 			rc = resolve_host(server, strlen(server), &args->data, err);
 		} else {
-			sw_buf_adds(&args->data, list[i]);
+			sw_buf_adds(&args->data, options[i]);
 		}
 	}
-	sw_strv_free(list);
-	if (rc == 0 && cifs && !has_server && sw_skip_prefix(args->device, "//") != NULL) {
+	sw_strv_free(options);
+	if (rc == 0 && is_cifs && !has_server && sw_skip_prefix(args->device, "//") != NULL) {
 		sw_buf_adds(&args->data, args->data.len > 0 ? ",ip=" : "ip=");
 		rc = resolve_host(args->device + 2, strcspn(args->device + 2, "/"), &args->data,
 				  err);
 	}
 	if (rc == 0 && args->data.overflow)
 		rc = sw_fail(err, SW_ETOOBIG, "the mount options are longer than %d bytes",
-			     MOUNT_DATA_MAX);
+			     MOUNT_DATA_MAX_BYTES);
 	return rc;
 }
 
 static int mount_volume(const struct mount_args *args, const char *path, const char *data,
 			struct sw_error *err)
 {
-	bool bind = (args->flags & MS_BIND) != 0;
+	bool is_bind = (args->flags & MS_BIND) != 0;
 	struct stat st;
 
-	if (bind && stat(args->device, &st) < 0)
+	if (is_bind && stat(args->device, &st) < 0)
 		return sw_fail(err, SW_EINVAL, "device %s does not exist on this node",
 			       args->device);
-	if (bind && !S_ISDIR(st.st_mode))
+	if (is_bind && !S_ISDIR(st.st_mode))
 		return sw_fail(err, SW_EINVAL, "device %s is not a folder", args->device);
-	if (mount(args->device, path, bind ? NULL : args->type, args->flags, bind ? NULL : data) <
-	    0)
+	if (mount(args->device, path, is_bind ? NULL : args->type, args->flags,
+		  is_bind ? NULL : data) < 0)
 		/* The message omits the options, because they may contain a password. */
 		return sw_fail_sys(err, errno, "mount %s as type %s", args->device,
-				   bind ? "bind" : args->type);
+				   is_bind ? "bind" : args->type);
 	/* The kernel ignores flags such as "ro" when it creates a bind mount, so remount it. */
-	if (bind && (args->flags & ~(unsigned long)(MS_BIND | MS_REC)) != 0 &&
+	if (is_bind && (args->flags & ~(unsigned long)(MS_BIND | MS_REC)) != 0 &&
 	    mount(NULL, path, NULL, (args->flags & ~(unsigned long)MS_REC) | MS_REMOUNT, NULL) <
 		    0) {
 		int saved_errno = errno;
@@ -181,7 +182,7 @@ int vol_options_mount(char *const *options, const char *path, struct sw_error *e
 {
 	struct mount_args args = {.type = get_option(options, "type"),
 				  .device = get_option(options, "device"),
-				  .data = SW_BUF_INIT(MOUNT_DATA_MAX)};
+				  .data = SW_BUF_INIT(MOUNT_DATA_MAX_BYTES)};
 	int rc = vol_options_check(options, err);
 
 	if (*args.device == 0)

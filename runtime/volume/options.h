@@ -5,7 +5,7 @@
 
 /**
  * Returns SW_EINVAL if the options are invalid. `options` is a NULL-terminated list, or NULL for a
- * plain folder.
+ * volume that is just a local folder.
  */
 int vol_options_check(char *const *options, struct sw_error *err) SW_MUST_CHECK;
 /** Mounts the volume at `path`. For a network file system, blocks until the server answers. */

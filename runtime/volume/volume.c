@@ -1,3 +1,4 @@
+/* Creates, mounts and removes this node's volumes, and tracks which containers use them. */
 #include "runtime/volume/volume.h"
 
 #include "base/blocks.h"
@@ -22,7 +23,7 @@
 struct vol_store {
 	char *dir;
 	pthread_mutex_t lock;  /* never held during I/O */
-	struct sw_strmap uses; /* a set of "USER\tNAME" strings */
+	struct sw_strmap uses; /* a set of "CONTAINER_ID\tVOLUME_NAME" strings */
 	/*
 	 * The names of the claimed volumes. A thread claims a volume while it creates, mounts,
 	 * unmounts or removes it.
@@ -33,7 +34,7 @@ struct vol_store {
 
 #define TRASH_PREFIX ".gone-" /* a removed volume has this prefix until its files are deleted */
 
-enum { COPY_DEPTH_MAX = 256, OPTIONS_MAX = 16384 };
+enum { COPY_DEPTH_MAX = 256, OPTIONS_MAX_BYTES = 16384 };
 
 bool vol_name_is_valid(const char *name)
 {
@@ -93,7 +94,7 @@ void vol_close(struct vol_store *s)
 
 static char *join_options(char *const *options)
 {
-	struct sw_buf b = SW_BUF_INIT(OPTIONS_MAX);
+	struct sw_buf b = SW_BUF_INIT(OPTIONS_MAX_BYTES);
 	char *text;
 
 	for (; options != NULL && *options != NULL; options++)
@@ -103,13 +104,13 @@ static char *join_options(char *const *options)
 	return text;
 }
 
-/* *ret receives "type=nfs\n…", or "" for a plain folder. */
+/* *ret receives "type=nfs\n…", or "" if the volume has no options. */
 static int read_options(const char *dir, char **ret, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/options", dir);
 
 	if (sw_path_exists(path))
-		return sw_read_file(path, OPTIONS_MAX, ret, NULL, err);
+		return sw_read_file(path, OPTIONS_MAX_BYTES, ret, NULL, err);
 	*ret = sw_strdup("");
 	return 0;
 }
@@ -125,8 +126,9 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 			 *requested = join_options(options);
 	sw_autofree char *data_dir = sw_asprintf("%s/_data", dir);
 	/*
-	 * The options file is checked first: if it exists, _data may be mounted from a dead server.
-	 * access(2) on _data would then hang, whereas the mkdir below would not.
+	 * The options file is checked first: if it exists, _data may be mounted from an
+	 * unresponsive file server. access(2) on _data would then hang, whereas the mkdir below
+	 * would not.
 	 */
 	bool is_new = !sw_path_exists(options_path) && !sw_path_exists(data_dir);
 	int rc = vol_options_check(options, err);
@@ -149,8 +151,8 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 
 /*
  * Searches the mount table, which is the only way to detect a bind mount from the same file system.
- * The table lists resolved paths. Only the parent is resolved here, because looking at the mount
- * point itself can block on a file server.
+ * The table's paths have their symbolic links resolved. This function resolves only the parent of
+ * `path`, because accessing the mount point itself could hang on an unresponsive file server.
  */
 static bool is_mounted(const char *path)
 {
@@ -192,7 +194,7 @@ static int mount_with_options(const char *name, const char *stored_options, cons
 	return rc != 0 ? sw_fail(err, reason.code, "volume %s: %s", name, reason.msg) : 0;
 }
 
-/* ---- uses ---- */
+/* ---- tracking which containers use a volume ---- */
 
 static const char *volume_name_of_use(const char *use)
 {
@@ -240,8 +242,8 @@ static void unmount_if_unused(struct vol_store *s, const char *name)
 	pthread_mutex_lock(&s->lock);
 }
 
-int vol_use(struct vol_store *s, const char *name, char *const *options, const char *user,
-	    char **ret_path, struct sw_error *err)
+int vol_acquire(struct vol_store *s, const char *name, char *const *options,
+		const char *container_id, char **ret_path, struct sw_error *err)
 {
 	sw_autofree char *dir = NULL, *path = NULL, *stored_options = NULL;
 	int rc;
@@ -258,7 +260,7 @@ int vol_use(struct vol_store *s, const char *name, char *const *options, const c
 	pthread_mutex_unlock(&s->lock);
 	rc = ensure_volume(dir, name, options, &stored_options, err);
 	if (rc == 0)
-		vol_mark_used(s, name, user);
+		vol_mark_used(s, name, container_id);
 	if (rc == 0 && *stored_options != 0)
 		rc = mount_with_options(name, stored_options, path, err);
 	pthread_mutex_lock(&s->lock);
@@ -269,25 +271,25 @@ int vol_use(struct vol_store *s, const char *name, char *const *options, const c
 	return rc;
 }
 
-void vol_mark_used(struct vol_store *s, const char *name, const char *user)
+void vol_mark_used(struct vol_store *s, const char *name, const char *container_id)
 {
-	sw_autofree char *key = sw_asprintf("%s\t%s", user, name);
+	sw_autofree char *key = sw_asprintf("%s\t%s", container_id, name);
 
 	pthread_mutex_lock(&s->lock);
 	sw_strmap_set(&s->uses, key, s);
 	pthread_mutex_unlock(&s->lock);
 }
 
-void vol_release(struct vol_store *s, const char *user)
+void vol_release(struct vol_store *s, const char *container_id)
 {
-	size_t user_len = strlen(user);
+	size_t id_len = strlen(container_id);
 	char **names = NULL;
 
 	SW_WARN_IF_ON_LOOP();
 	pthread_mutex_lock(&s->lock);
 	for (size_t i = s->uses.n; i-- > 0;)
-		if (strncmp(s->uses.entries[i].key, user, user_len) == 0 &&
-		    s->uses.entries[i].key[user_len] == '\t') {
+		if (strncmp(s->uses.entries[i].key, container_id, id_len) == 0 &&
+		    s->uses.entries[i].key[id_len] == '\t') {
 			sw_autofree char *use = sw_strdup(s->uses.entries[i].key);
 
 			names = sw_strv_add(names, volume_name_of_use(use));
@@ -295,8 +297,9 @@ void vol_release(struct vol_store *s, const char *user)
 		}
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		/*
-		 * Only the last user unmounts the volume. Other users don't even claim it, because
-		 * that could block them behind a thread that is waiting for a file server.
+		 * If another container still uses the volume, there is nothing to unmount. Don't
+		 * even claim it: the claim may be held by a thread that is waiting for a file
+		 * server.
 		 */
 		if (find_use(s, *name) != NULL)
 			continue;
@@ -409,9 +412,9 @@ static int copy_tree(int from_dir_fd, int to_dir_fd, int depth)
 	return rc;
 }
 
-int vol_populate(const char *path, const char *from, struct sw_error *err)
+int vol_populate(const char *path, const char *source_dir, struct sw_error *err)
 {
-	sw_autoclose int in = open(from, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	sw_autoclose int in = open(source_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	sw_autoclose int out = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	struct stat st;
 	int rc;
@@ -419,7 +422,7 @@ int vol_populate(const char *path, const char *from, struct sw_error *err)
 	if (in < 0)
 		return errno == ENOENT || errno == ENOTDIR
 			       ? 0
-			       : sw_fail_sys(err, errno, "open %s", from);
+			       : sw_fail_sys(err, errno, "open %s", source_dir);
 	if (out < 0 || fstat(in, &st) < 0)
 		return sw_fail_sys(err, errno, "open %s", path);
 	rc = copy_tree(in, out, 0);
@@ -447,25 +450,25 @@ int vol_list(struct vol_store *s, char ***ret, struct sw_error *err)
 	return 0;
 }
 
-char **vol_users(struct vol_store *s, const char *name)
+char **vol_list_containers(struct vol_store *s, const char *name)
 {
-	char **users = NULL;
+	char **container_ids = NULL;
 
 	pthread_mutex_lock(&s->lock);
 	for (size_t i = 0; i < s->uses.n; i++) {
 		const char *use = s->uses.entries[i].key;
-		sw_autofree char *user = sw_strndup(use, strcspn(use, "\t"));
+		sw_autofree char *container_id = sw_strndup(use, strcspn(use, "\t"));
 
 		if (sw_streq(volume_name_of_use(use), name))
-			users = sw_strv_add(users, user);
+			container_ids = sw_strv_add(container_ids, container_id);
 	}
 	pthread_mutex_unlock(&s->lock);
-	return users;
+	return container_ids;
 }
 
 int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 {
-	sw_autofree char *path = NULL, *data_dir = NULL, *trash = NULL;
+	sw_autofree char *path = NULL, *data_dir = NULL, *trash_dir = NULL;
 	const char *use;
 	int rc = 0;
 
@@ -474,7 +477,7 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "volume name \"%s\" is not valid", name);
 	path = sw_asprintf("%s/%s", s->dir, name);
 	data_dir = sw_asprintf("%s/_data", path);
-	trash = sw_asprintf("%s/" TRASH_PREFIX "XXXXXX", s->dir);
+	trash_dir = sw_asprintf("%s/" TRASH_PREFIX "XXXXXX", s->dir);
 	pthread_mutex_lock(&s->lock);
 	claim_volume(s, name);
 	unmount_if_unused(s, name);
@@ -485,36 +488,36 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 	pthread_mutex_unlock(&s->lock);
 	if (rc == 0 && !sw_path_exists(path))
 		rc = sw_fail(err, SW_ENOTFOUND, "volume %s does not exist on this node", name);
-	/* Files on a mounted file system are not ours to remove. */
+	/* Never delete the files of a file system that is mounted on the volume. */
 	if (rc == 0 && is_mounted(data_dir))
 		rc = sw_fail(err, SW_EPRECOND, "volume %s: %s can't be unmounted", name, data_dir);
-	if (rc == 0 && mkdtemp(trash) == NULL)
-		rc = sw_fail_sys(err, errno, "create %s", trash);
-	if (rc == 0 && rename(path, trash) < 0)
+	if (rc == 0 && mkdtemp(trash_dir) == NULL)
+		rc = sw_fail_sys(err, errno, "create %s", trash_dir);
+	if (rc == 0 && rename(path, trash_dir) < 0)
 		rc = sw_fail_sys(err, errno, "rename %s", path);
 	pthread_mutex_lock(&s->lock);
 	release_claim(s, name);
 	pthread_mutex_unlock(&s->lock);
 	/* Deleting a lot of data is slow, so the claim is released first. */
-	return rc == 0 ? sw_remove_tree(trash, err) : rc;
+	return rc == 0 ? sw_remove_tree(trash_dir, err) : rc;
 }
 
-char *vol_anonymous_name(const char *user, size_t i)
+char *vol_anonymous_name(const char *container_id, size_t i)
 {
-	return sw_asprintf("anon-%s-%zu", user, i);
+	return sw_asprintf("anon-%s-%zu", container_id, i);
 }
 
-char *vol_anonymous_user(const char *name)
+char *vol_anonymous_owner(const char *name)
 {
-	const char *user = sw_skip_prefix(name, "anon-"),
-		   *end = user != NULL ? strrchr(user, '-') : NULL;
+	const char *container_id = sw_skip_prefix(name, "anon-"),
+		   *end = container_id != NULL ? strrchr(container_id, '-') : NULL;
 
-	return end != NULL ? sw_strndup(user, (size_t)(end - user)) : NULL;
+	return end != NULL ? sw_strndup(container_id, (size_t)(end - container_id)) : NULL;
 }
 
-int vol_remove_anonymous(struct vol_store *s, const char *user, struct sw_error *err)
+int vol_remove_anonymous(struct vol_store *s, const char *container_id, struct sw_error *err)
 {
-	sw_autofree char *prefix = sw_asprintf("anon-%s-", user);
+	sw_autofree char *prefix = sw_asprintf("anon-%s-", container_id);
 	char **names = NULL;
 	int rc = vol_list(s, &names, err);
 

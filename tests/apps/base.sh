@@ -1,5 +1,5 @@
 # Builds debian:12, the applications' base image, using this host's apt mirror and options.
-# The image is cached in build/apps.
+# The image is cached in build/apps. The script that sources this file sets $top to the root of the repository.
 # shellcheck shell=bash
 
 base_image=$top/build/apps/debian.tar
@@ -8,7 +8,7 @@ make_base_image() {
 	local folder=${base_image%/*}
 	"$top/deploy/install-deps" apps || return 1
 	mkdir -p "$folder"
-	exec 7>"$folder/lock" # so that concurrent tests build it only once
+	exec 7>"$folder/lock" # a lock, so that concurrent tests build the image only once
 	flock 7
 	if [ ! -e "$base_image" ]; then
 		flock "$top/deploy/packages.list" apt-get -qq update

@@ -1,10 +1,10 @@
 """Simulates an application's users, and records their writes.
 
 client.py use PORT JOURNAL FLAG_FILE RATE ADDRESS...
-    Sends requests at a steady rate, each on a new connection to the next address, until FLAG_FILE is removed. It writes
-    rows and files, and reads /edition, the application's version. JOURNAL gets a line for each acknowledged row and
-    file. Prints "N requests, F failed" and each kind of failure, with the time and address of its first and last
-    occurrence. Exits with 1 if any request failed.
+    Sends RATE requests per second until FLAG_FILE is removed, opening a new connection to each address in turn. The
+    requests write rows, write files, or read the application's version (its "edition"). Each acknowledged write is
+    recorded in the file JOURNAL. Prints "N requests, F failed" and each kind of failure, with the time and address of
+    its first and last occurrence. Exits with 1 if any request failed.
 client.py read PORT FLAG_FILE RATE ADDRESS...
     Like "use", but only reads the edition. After a timeout or a lost connection it retries once, as a user would; the
     first line also reports "R retried".
@@ -29,20 +29,20 @@ def request(address, port, method, path, body=None):
     connection = http.client.HTTPConnection(address, port, timeout=TIMEOUT_S)
     try:
         connection.request(method, path, body, {"Connection": "close"})
-        answer = connection.getresponse()
-        content = answer.read()
+        response = connection.getresponse()
+        content = response.read()
     finally:
         connection.close()
-    if answer.status == 404:
+    if response.status == 404:
         return None
-    if answer.status not in (200, 201):
-        raise ValueError(f"status {answer.status}")
+    if response.status not in (200, 201):
+        raise ValueError(f"status {response.status}")
     return content
 
 
 def send_traffic(port, journal, flag_file, rate, addresses):
-    lock, total, retries, failures = threading.Lock(), 0, itertools.count(), collections.defaultdict(list)
-    request_numbers, tag = itertools.count(), f"{os.getpid()}-{time.time_ns()}"
+    lock, total, retry_counter, failures = threading.Lock(), 0, itertools.count(), collections.defaultdict(list)
+    request_numbers, run_id = itertools.count(), f"{os.getpid()}-{time.time_ns()}"
     start = time.monotonic()
 
     def send_one(n):
@@ -50,11 +50,11 @@ def send_traffic(port, journal, flag_file, rate, addresses):
         address = addresses[n % len(addresses)]
         if journal and n % 16 == 1:
             content = os.urandom(30000)
-            request(address, port, "PUT", f"/files/{tag}-{n}", content)
-            return f"file {tag}-{n} {hashlib.sha256(content).hexdigest()}\n"
+            request(address, port, "PUT", f"/files/{run_id}-{n}", content)
+            return f"file {run_id}-{n} {hashlib.sha256(content).hexdigest()}\n"
         if journal and n % 2:
-            request(address, port, "POST", "/rows", f"{tag}-{n}")
-            return f"row {tag}-{n}\n"
+            request(address, port, "POST", "/rows", f"{run_id}-{n}")
+            return f"row {run_id}-{n}\n"
         if not read_edition(address):
             raise ValueError("no edition")
         return ""
@@ -65,7 +65,7 @@ def send_traffic(port, journal, flag_file, rate, addresses):
         except (ConnectionError, TimeoutError, http.client.BadStatusLine):
             if journal:
                 raise
-            next(retries)
+            next(retry_counter)
             return request(address, port, "GET", "/edition")
 
     def send_until_stopped():
@@ -91,7 +91,7 @@ def send_traffic(port, journal, flag_file, rate, addresses):
         for t in threads:
             t.join()
     print(f"{total} requests, {sum(map(len, failures.values()))} failed", end="")
-    print("" if journal else f", {next(retries)} retried")
+    print("" if journal else f", {next(retry_counter)} retried")
     for error_text, occurrences in failures.items():
         print(f"  {len(occurrences)} x {error_text}; first at {min(occurrences)}, last at {max(occurrences)}")
     return 1 if failures or not total else 0
@@ -115,10 +115,10 @@ def compare(port, journal, address):
     return 1 if missing or not expected else 0
 
 
-def main(verb, port, *rest):
-    if verb == "use":
+def main(mode, port, *rest):
+    if mode == "use":
         return send_traffic(int(port), rest[0], rest[1], float(rest[2]), rest[3:])
-    if verb == "read":
+    if mode == "read":
         return send_traffic(int(port), None, rest[0], float(rest[1]), rest[2:])
     return compare(int(port), *rest)
 

@@ -142,7 +142,7 @@ static int teardown(void **state)
 
 static void volumes_of_an_exited_container_are_still_in_use(void **state)
 {
-	sw_autostrv char **users = vol_users(fixture.volumes, "data");
+	sw_autostrv char **users = vol_list_containers(fixture.volumes, "data");
 
 	(void)state;
 	assert_true(sw_strv_has(users, "web1"));

@@ -121,7 +121,7 @@ static void do_list_volumes(char *args)
 	(void)args;
 	check_result(vol_list(volumes, &names, &last_error));
 	for (size_t i = 0; i < sw_strv_len(names); i++) {
-		sw_autostrv char **users = vol_users(volumes, names[i]);
+		sw_autostrv char **users = vol_list_containers(volumes, names[i]);
 
 		sandbox_print("volume %s: %zu users", names[i], sw_strv_len(users));
 	}

@@ -131,7 +131,7 @@ int vol_list(struct vol_store *s, char ***ret, struct sw_error *err)
 	return 0;
 }
 
-char **vol_users(struct vol_store *s, const char *name)
+char **vol_list_containers(struct vol_store *s, const char *name)
 {
 	(void)s;
 	return sw_streq(name, "data") ? sw_strv_add(sw_strv_add(NULL, "c1"), "build") : NULL;

@@ -229,7 +229,7 @@ static bool new_volume_is_filled(const struct rt_prepare_args *args, Pb__Mount *
 	m->source = (char *)name;
 	if (rt_prepare_bundle(args, &overlay_options, &err) != 0)
 		fail_msg("%s", err.msg);
-	assert_int_equal(vol_use(args->volumes, name, NULL, "test", &path, &err), 0);
+	assert_int_equal(vol_acquire(args->volumes, name, NULL, "test", &path, &err), 0);
 	return !vol_is_empty(path);
 }
 
@@ -403,11 +403,11 @@ static void only_anonymous_volumes_are_removed_with_their_container(void **state
 
 	(void)state;
 	assert_int_equal(vol_open(dir, &store, &err), 0);
-	assert_int_not_equal(vol_use(store, "../outside", NULL, "a", &outside, &err), 0);
+	assert_int_not_equal(vol_acquire(store, "../outside", NULL, "a", &outside, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(uses); i++) {
 		sw_autofree char *path = NULL;
 
-		assert_int_equal(vol_use(store, uses[i][0], NULL, uses[i][1], &path, &err), 0);
+		assert_int_equal(vol_acquire(store, uses[i][0], NULL, uses[i][1], &path, &err), 0);
 	}
 	vol_release(store, "a");
 	assert_int_equal(vol_remove_anonymous(store, "a", &err), 0);

@@ -486,7 +486,7 @@ static void a_stalled_or_killed_unpacker_causes_an_error(void **state)
 		 * When the unpacker is killed, use the default stall timeout, because on a busy
 		 * machine it may take longer than 300 ms to exit.
 		 */
-		const struct tar_limits limits = {.stall_ms = stalls ? 300 : 0};
+		const struct tar_limits limits = {.stall_timeout_ms = stalls ? 300 : 0};
 		sw_autofree char *dir = sw_asprintf("%s/stuck%d", test_dir, stalls);
 		int rc;
 

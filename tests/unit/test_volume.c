@@ -62,10 +62,10 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 	(void)state;
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(vol_open(dir, &s, &err), 0);
-	assert_int_equal(vol_use(s, "data", NULL, "c1", &path, &err), 0);
-	assert_int_equal(vol_use(s, "data", NULL, "c2", &second_path, &err), 0);
+	assert_int_equal(vol_acquire(s, "data", NULL, "c1", &path, &err), 0);
+	assert_int_equal(vol_acquire(s, "data", NULL, "c2", &second_path, &err), 0);
 	assert_string_equal(path, second_path);
-	assert_int_equal(vol_use(s, "data", options, "c3", &refused_path, &err), SW_EPRECOND);
+	assert_int_equal(vol_acquire(s, "data", options, "c3", &refused_path, &err), SW_EPRECOND);
 	assert_non_null(strstr(err.msg, "volume data was created with no driver options"));
 	assert_null(refused_path);
 	vol_release(s, "c1");
@@ -102,7 +102,7 @@ static void a_bind_mounted_folder_can_be_read_only(void **state)
 	assert_int_equal(vol_open(dir, &s, &err), 0);
 	device = sw_asprintf("device=%s", dir);
 	char *options[] = {(char *)"o=bind,ro", device, NULL};
-	assert_int_equal(vol_use(s, "data", options, "c1", &path, &err), 0);
+	assert_int_equal(vol_acquire(s, "data", options, "c1", &path, &err), 0);
 	/* The options file is private, because the options may contain a password. */
 	options_path = sw_asprintf("%s/../options", path);
 	assert_int_equal(stat(options_path, &st), 0);
@@ -138,7 +138,7 @@ static void a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled(void *
 		struct vol_store *s;
 
 		assert_int_equal(vol_open(store_dir, &s, NULL), 0);
-		assert_int_equal(vol_use(s, "data", options, "c1", &path, NULL), 0);
+		assert_int_equal(vol_acquire(s, "data", options, "c1", &path, NULL), 0);
 		vol_release(s, "c1");
 		int rc = vol_remove(s, "data", NULL);
 
@@ -164,10 +164,10 @@ static void *use_and_remove(void *arg)
 
 	for (int i = 0; i < ROUNDS; i++) {
 		sw_autofree char *tmpfs_path = NULL, *plain_path = NULL, *file = NULL;
-		int rc = vol_use(shared_store, "memory", options, user, &tmpfs_path, &err);
+		int rc = vol_acquire(shared_store, "memory", options, user, &tmpfs_path, &err);
 
 		if (rc == 0)
-			rc = vol_use(shared_store, "plain", NULL, user, &plain_path, &err);
+			rc = vol_acquire(shared_store, "plain", NULL, user, &plain_path, &err);
 		if (rc == 0) {
 			file = sw_asprintf("%s/%s", tmpfs_path, user);
 			rc = sw_write_file_nosync(file, "x", 1, 0600, &err);
@@ -242,8 +242,8 @@ static void names_are_limited_to_255_characters(void **state)
 	assert_true(vol_name_is_valid(name + 1));
 	assert_false(vol_name_is_valid(""));
 	/* These look like the names of anonymous volumes, but are not. */
-	assert_null(vol_anonymous_user("anon-ymous"));
-	assert_null(vol_anonymous_user("data-1"));
+	assert_null(vol_anonymous_owner("anon-ymous"));
+	assert_null(vol_anonymous_owner("data-1"));
 }
 
 static void populating_handles_missing_folders_conflicts_and_deep_trees(void **state)
@@ -355,13 +355,13 @@ static void users_are_listed_only_for_the_exact_volume_name(void **state)
 	for (size_t i = 0; i < SW_COUNT(uses); i++) {
 		sw_autofree char *path = NULL;
 
-		assert_int_equal(vol_use(s, uses[i][0], NULL, uses[i][1], &path, NULL), 0);
+		assert_int_equal(vol_acquire(s, uses[i][0], NULL, uses[i][1], &path, NULL), 0);
 	}
-	users = vol_users(s, "data");
+	users = vol_list_containers(s, "data");
 	assert_int_equal(sw_strv_len(users), 2);
 	assert_string_equal(users[0], "c1");
 	assert_string_equal(users[1], "c4");
-	assert_null(vol_users(s, "d"));
+	assert_null(vol_list_containers(s, "d"));
 	vol_close(s);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }

@@ -156,7 +156,7 @@ static void the_options_of_a_new_volume_are_synced(void **state)
 	(void)state;
 	assert_int_equal(vol_open(mkdtemp(dir), &s, NULL), 0);
 	n_fsyncs = 0;
-	assert_int_equal(vol_use(s, "v", (char *[]){"type=tmpfs", NULL}, "c", &path, NULL), 0);
+	assert_int_equal(vol_acquire(s, "v", (char *[]){"type=tmpfs", NULL}, "c", &path, NULL), 0);
 	assert_true(n_fsyncs > 0);
 	vol_close(s);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
@@ -171,12 +171,12 @@ static void a_dead_file_server_does_not_block_removals(void **state)
 
 	(void)state;
 	assert_int_equal(vol_open(mkdtemp(dir), &s, NULL), 0);
-	assert_int_equal(vol_use(s, "v", options, "first", &first_path, NULL), 0);
+	assert_int_equal(vol_acquire(s, "v", options, "first", &first_path, NULL), 0);
 	vol_mark_used(s, "other", "unrelated");
 	alarm(20);
 	busy_store = s;
 	data_accesses = 0;
-	assert_int_equal(vol_use(s, "v", options, "second", &second_path, NULL), 0);
+	assert_int_equal(vol_acquire(s, "v", options, "second", &second_path, NULL), 0);
 	assert_int_equal(data_accesses, 0);
 	vol_release(s, "second");
 	assert_int_equal(vol_remove(s, "v", NULL), 0);

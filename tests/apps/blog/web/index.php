@@ -1,15 +1,15 @@
 <?php
-// The blog's web service: ../../client.py sends it rows, which go to MariaDB, and files, which go to a volume.
-const EDITION = 'edition 1';
+// The blog's web service. It stores the rows from ../../client.py in MariaDB, and the files in a volume.
+const EDITION = 'edition 1'; // the application's version, which the test edits to trigger an update
 $path = parse_url($_SERVER['REQUEST_URI'], PHP_URL_PATH);
 $is_write = in_array($_SERVER['REQUEST_METHOD'], ['POST', 'PUT']);
 
 if ($path === '/edition')
 	exit(EDITION);
-if ($is_write && preg_match('#^/files/([\w.-]+)$#', $path, $m)) {
+if ($is_write && preg_match('#^/files/([\w.-]+)$#', $path, $match)) {
 	$temp_file = tempnam('/srv/blog/files', '.part');
 	if (file_put_contents($temp_file, file_get_contents('php://input')) === false || !chmod($temp_file, 0644)
-		|| !rename($temp_file, "/srv/blog/files/$m[1]"))
+		|| !rename($temp_file, "/srv/blog/files/$match[1]"))
 		exit(http_response_code(500));
 	exit(http_response_code(201));
 }
