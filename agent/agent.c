@@ -142,7 +142,7 @@ static void agent_on_network_applied(void *arg, uint64_t network_id, uint64_t ve
 
 	if (err != NULL)
 		sw_warn("failed to configure a network", SW_ID("network", network_id), SW_ERR(err));
-	session_send_ack(a->session, network_id, version, err);
+	session_send_network_ack(a->session, network_id, version, err);
 }
 
 static uint32_t parse_ipv4(const char *s)
@@ -158,8 +158,8 @@ static int open_net(struct agent *a, struct sw_error *err)
 	sw_autofree char *gateway_interface = net_gate_interface_name(a->interface_prefix);
 	char chosen_subnet[EGRESS_CIDR_SIZE] = "";
 	int rc = a->options.egress_subnet == NULL
-			 ? egress_choose_and_save(a->identity_dir, gateway_interface, chosen_subnet,
-						  err)
+			 ? egress_choose_and_save_subnet(a->identity_dir, gateway_interface,
+							 chosen_subnet, err)
 			 : 0;
 	const struct net_options options = {
 		.run_dir = run_dir,
@@ -248,7 +248,7 @@ static int start_node(void *arg, struct sw_error *err)
 	else /* wipe any manager state that an earlier run left behind */
 		managerd_stop(a->managerd, true, NULL, NULL);
 	session_start(a->session);
-	restarter_request_if_outdated(a->restarter);
+	restarter_schedule_if_outdated(a->restarter);
 	peers_reset_report(a->peers);
 	server_start(a->server);
 	renew_start(a->renewer);

@@ -182,7 +182,7 @@ static void local_on_info(struct rpc_stream *s, const ProtobufCMessage *m, void 
 {
 	const struct local_env *env = arg;
 	Pb__InfoReply r = PB__INFO_REPLY__INIT;
-	const char *manager = session_manager(env->session);
+	const char *manager = session_manager_address(env->session);
 	sw_automsg Pb__NodeDescription *description = NULL;
 
 	if (((const Pb__InfoRequest *)m)->describe) {
@@ -215,7 +215,7 @@ static void list_volumes(struct answer *a)
 
 	pb__volume_list_reply__init(r);
 	a->reply = &r->base;
-	if (vol_list(((const struct local_env *)a->owner)->volumes, &names, &a->err) != 0)
+	if (vol_list(((const struct local_env *)a->arg)->volumes, &names, &a->err) != 0)
 		return;
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		Pb__VolumeInfo *v = sw_new(Pb__VolumeInfo);
@@ -239,7 +239,7 @@ static void remove_volume(struct answer *a)
 
 	pb__volume_remove_reply__init(r);
 	a->reply = &r->base;
-	(void)!vol_remove(((const struct local_env *)a->owner)->volumes,
+	(void)!vol_remove(((const struct local_env *)a->arg)->volumes,
 			  ((const Pb__VolumeRef *)a->request)->name, &a->err);
 }
 

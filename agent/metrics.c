@@ -59,7 +59,7 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 			"Whether this node is waiting for its unlock key.", env->id->locked);
 	sw_metric_gauge(out, "swarm_agent_attached",
 			"Whether this node has a session with a manager.",
-			session_manager(env->session) != NULL);
+			session_manager_address(env->session) != NULL);
 	if (identity_in_cluster(env->id))
 		sw_metric_gauge(out, "swarm_certificate_expiry_timestamp_seconds",
 				"Time at which this node's certificate expires.",

@@ -85,7 +85,7 @@ static int admit_peer(void *arg, struct rpc_peer *peer, struct sw_error *err)
 		peer->role = RPC_ROLE_NONE;
 		return 0;
 	}
-	return trust_admit(s->trust, peer, err);
+	return trust_admit_peer(s->trust, peer, err);
 }
 
 int server_verify_manager(const struct server *s, const struct rpc_peer *manager,

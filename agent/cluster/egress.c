@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { ROUTE_FILE_MAX_BYTES = 16 << 20, PREFIX_LEN = 16 };
+enum { ROUTE_FILE_MAX_BYTES = 16 << 20, SUBNET_PREFIX_LEN = 16 };
 
 /*
  * The ranges from which the egress subnet is chosen. The private ranges are tried first, then the
@@ -19,7 +19,7 @@ enum { ROUTE_FILE_MAX_BYTES = 16 << 20, PREFIX_LEN = 16 };
  */
 static const struct {
 	uint8_t first_octet, second_octet_min, second_octet_max;
-} ranges[] = {{172, 18, 31}, {192, 168, 168}, {100, 64, 127}};
+} candidate_ranges[] = {{172, 18, 31}, {192, 168, 168}, {100, 64, 127}};
 
 /*
  * Parses a line of /proc/net/route, such as "eth0\t0000000A\t00000000\t0001\t…\t00FFFFFF". The
@@ -44,7 +44,7 @@ struct egress_route *egress_read_routes(size_t *ret_n)
 	struct egress_route *routes = NULL, route;
 	sw_autostrv char **lines = NULL;
 	sw_autofree char *text = NULL;
-	size_t cap = 0;
+	size_t capacity = 0;
 
 	*ret_n = 0;
 	if (sw_read_file("/proc/net/route", ROUTE_FILE_MAX_BYTES, &text, NULL, NULL) < 0)
@@ -52,58 +52,61 @@ struct egress_route *egress_read_routes(size_t *ret_n)
 	lines = sw_strv_split(text, '\n');
 	for (char **line = lines; *line != NULL; line++)
 		if (parse_route(*line, &route)) {
-			sw_grow(routes, cap, *ret_n + 1);
+			sw_grow(routes, capacity, *ret_n + 1);
 			routes[(*ret_n)++] = route;
 		}
 	return routes;
 }
 
 /**
- * Returns the first route that overlaps the subnet. If `via_gate` is set, only routes through
- * `gate_link` count; otherwise, only routes through other interfaces do.
+ * Returns the first route that overlaps the subnet. `gateway_interface` carries the containers'
+ * outbound traffic. If `via_gateway` is set, only routes through that interface are considered;
+ * otherwise, only the other routes are.
  */
 static const struct egress_route *find_route(const struct egress_route *routes, size_t n,
 					     uint32_t address, unsigned prefix_len,
-					     const char *gate_link, bool via_gate)
+					     const char *gateway_interface, bool via_gateway)
 {
 	for (size_t i = 0; i < n; i++)
-		if (sw_streq(routes[i].interface, gate_link) == via_gate &&
+		if (sw_streq(routes[i].interface, gateway_interface) == via_gateway &&
 		    cidr_overlaps(routes[i].address, routes[i].prefix_len, address, prefix_len))
 			return &routes[i];
 	return NULL;
 }
 
-void egress_choose(const char *previous, const char *gate_link, const struct egress_route *routes,
-		   size_t n, char ret[EGRESS_CIDR_SIZE])
+void egress_choose_subnet(const char *previous, const char *gateway_interface,
+			  const struct egress_route *routes, size_t n, char ret[EGRESS_CIDR_SIZE])
 {
 	uint32_t address;
 	unsigned prefix_len;
 
 	if (previous != NULL && cidr_parse(previous, &address, &prefix_len, NULL) == 0 &&
-	    (find_route(routes, n, address, prefix_len, gate_link, true) != NULL ||
-	     find_route(routes, n, address, prefix_len, gate_link, false) == NULL)) {
+	    (find_route(routes, n, address, prefix_len, gateway_interface, true) != NULL ||
+	     find_route(routes, n, address, prefix_len, gateway_interface, false) == NULL)) {
 		snprintf(ret, EGRESS_CIDR_SIZE, "%s", previous);
 		return;
 	}
-	for (size_t i = 0; i < SW_COUNT(ranges); i++)
-		for (unsigned second_octet = ranges[i].second_octet_min;
-		     second_octet <= ranges[i].second_octet_max; second_octet++) {
-			snprintf(ret, EGRESS_CIDR_SIZE, "%u.%u.0.0/%d", ranges[i].first_octet,
-				 second_octet, PREFIX_LEN);
-			address = (uint32_t)ranges[i].first_octet << 24 | second_octet << 16;
-			if (find_route(routes, n, address, PREFIX_LEN, gate_link, false) == NULL)
+	for (size_t i = 0; i < SW_COUNT(candidate_ranges); i++)
+		for (unsigned second_octet = candidate_ranges[i].second_octet_min;
+		     second_octet <= candidate_ranges[i].second_octet_max; second_octet++) {
+			snprintf(ret, EGRESS_CIDR_SIZE, "%u.%u.0.0/%d",
+				 candidate_ranges[i].first_octet, second_octet, SUBNET_PREFIX_LEN);
+			address = (uint32_t)candidate_ranges[i].first_octet << 24 | second_octet
+											    << 16;
+			if (find_route(routes, n, address, SUBNET_PREFIX_LEN, gateway_interface,
+				       false) == NULL)
 				return;
 		}
 	/*
 	 * No subnet is free, so use the first anyway. The operator can choose another with the
 	 * egress-subnet option.
 	 */
-	snprintf(ret, EGRESS_CIDR_SIZE, "%u.%u.0.0/%d", ranges[0].first_octet,
-		 ranges[0].second_octet_min, PREFIX_LEN);
+	snprintf(ret, EGRESS_CIDR_SIZE, "%u.%u.0.0/%d", candidate_ranges[0].first_octet,
+		 candidate_ranges[0].second_octet_min, SUBNET_PREFIX_LEN);
 }
 
-int egress_choose_and_save(const char *dir, const char *gate_link, char ret[EGRESS_CIDR_SIZE],
-			   struct sw_error *err)
+int egress_choose_and_save_subnet(const char *dir, const char *gateway_interface,
+				  char ret[EGRESS_CIDR_SIZE], struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/egress", dir), *previous = NULL;
 	sw_autofree struct egress_route *routes = NULL;
@@ -112,7 +115,7 @@ int egress_choose_and_save(const char *dir, const char *gate_link, char ret[EGRE
 	/* The file does not exist on the first run. */
 	(void)!sw_read_file(path, EGRESS_CIDR_SIZE - 1, &previous, NULL, NULL);
 	routes = egress_read_routes(&n);
-	egress_choose(previous, gate_link, routes, n, ret);
+	egress_choose_subnet(previous, gateway_interface, routes, n, ret);
 	if (previous != NULL && sw_streq(ret, previous))
 		return 0;
 	if (previous != NULL)

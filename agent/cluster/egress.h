@@ -22,16 +22,17 @@ struct egress_route {
 struct egress_route *egress_read_routes(size_t *ret_n);
 
 /**
- * Keeps the `previous` subnet (may be NULL) if it is still free, or if `gate_link` already uses it
- * (in which case containers have addresses in it). Otherwise chooses the first free subnet.
- * `gate_link` is the host's interface to the gate, the network namespace through which outbound
- * traffic passes. This function does no I/O.
+ * Chooses the first free subnet, unless the `previous` one (may be NULL) can be kept. It is kept if
+ * it is still free, or if containers already use it, as shown by a route through
+ * `gateway_interface`. That interface carries the containers' outbound traffic. This function does
+ * no I/O.
  */
-void egress_choose(const char *previous, const char *gate_link, const struct egress_route *routes,
-		   size_t n, char ret[EGRESS_CIDR_SIZE]);
+void egress_choose_subnet(const char *previous, const char *gateway_interface,
+			  const struct egress_route *routes, size_t n, char ret[EGRESS_CIDR_SIZE]);
 
 /**
- * Calls egress_choose with this host's routes and the choice saved in `dir`, and saves the result.
+ * Calls egress_choose_subnet with this host's routes and the previous subnet, which is read from a
+ * file in `dir`. Saves the result in the same file.
  */
-int egress_choose_and_save(const char *dir, const char *gate_link, char ret[EGRESS_CIDR_SIZE],
-			   struct sw_error *err) SW_MUST_CHECK;
+int egress_choose_and_save_subnet(const char *dir, const char *gateway_interface,
+				  char ret[EGRESS_CIDR_SIZE], struct sw_error *err) SW_MUST_CHECK;

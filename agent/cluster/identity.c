@@ -28,7 +28,7 @@ void identity_fini(struct identity *id)
 }
 
 /* Copies the node ID, cluster ID, role and validity period from the certificate into `id`. */
-static int read_subject(struct identity *id, struct sw_error *err)
+static int read_cert_fields(struct identity *id, struct sw_error *err)
 {
 	struct pki_subject s = {0};
 	int rc = pki_subject_of(id->cert, &s, err);
@@ -68,6 +68,7 @@ static int set_group(const char *path, gid_t group, struct sw_error *err)
 	return 0;
 }
 
+/* A new certificate is first written to cert.next. This function renames that file to cert.pem. */
 static int activate_next_cert(const char *dir, struct sw_error *err)
 {
 	sw_autofree char *next_path = sw_asprintf("%s/cert.next", dir);
@@ -77,16 +78,15 @@ static int activate_next_cert(const char *dir, struct sw_error *err)
 }
 
 /* Completes an identity_write that was interrupted after it had replaced the key. */
-static int finish_renewal(const char *dir, const char *key_path, struct identity *id,
-			  struct sw_error *err)
+static int finish_interrupted_write(const char *dir, const char *key_path, struct identity *id,
+				    struct sw_error *err)
 {
 	sw_autofree char *next_cert = read_text_file(dir, "cert.next");
-	struct sw_error mismatch;
+	struct sw_error ignored;
 	struct stat dir_stat;
 	int rc;
 
-	if (next_cert == NULL ||
-	    pki_check_ignoring_time(next_cert, id->key, id->ca, &mismatch) != 0)
+	if (next_cert == NULL || pki_check_ignoring_time(next_cert, id->key, id->ca, &ignored) != 0)
 		return 0;
 	if (stat(dir, &dir_stat) < 0)
 		return sw_fail_sys(err, errno, "stat %s", dir);
@@ -114,11 +114,11 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 	if (rc == 0)
 		rc = keyfile_read(key_path, &id.key, NULL, err);
 	if (rc == 0)
-		rc = finish_renewal(dir, key_path, &id, err);
+		rc = finish_interrupted_write(dir, key_path, &id, err);
 	if (rc == 0)
 		rc = pki_check_ignoring_time(id.cert, id.key, id.ca, err);
 	if (rc == 0)
-		rc = read_subject(&id, err);
+		rc = read_cert_fields(&id, err);
 	if (rc != 0) {
 		identity_fini(&id);
 		sw_wrap(err, "failed to load the identity from %s", dir);
@@ -153,8 +153,8 @@ static int write_text_file(const char *dir, const char *name, const char *text, 
 
 /*
  * The new certificate is written to cert.next before the key is replaced, so that after a crash
- * either cert.next or cert.pem matches the key. On a first join, the node counts as a member only
- * once cert.pem exists.
+ * either cert.next or cert.pem matches the key. A node that is joining a cluster does not count as
+ * a member until cert.pem exists.
  */
 int identity_write(const char *dir, gid_t group, const char *cert, const char *key, const char *ca,
 		   struct sw_error *err)
@@ -182,7 +182,7 @@ int identity_set_credentials(struct identity *id, char *takes_cert, char *takes_
 	id->cert = takes_cert;
 	id->key = takes_key;
 	id->ca = takes_ca;
-	return read_subject(id, err);
+	return read_cert_fields(id, err);
 }
 
 int identity_write_managers(const char *dir, char *const *managers, struct sw_error *err)
@@ -242,10 +242,10 @@ int identity_remove(struct identity *id, const char *dir, struct sw_error *err)
 	return sw_remove_tree(dir, err);
 }
 
-int64_t identity_renewal_time_ms(const struct identity *id, uint64_t rand)
+int64_t identity_renewal_time_ms(const struct identity *id, uint64_t random_value)
 {
 	int64_t lifetime_ms = id->not_after_ms - id->not_before_ms;
 
 	return id->not_before_ms + lifetime_ms / 2 +
-	       (int64_t)(rand % (uint64_t)(lifetime_ms * 3 / 10 + 1));
+	       (int64_t)(random_value % (uint64_t)(lifetime_ms * 3 / 10 + 1));
 }

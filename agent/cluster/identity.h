@@ -14,7 +14,8 @@
 #include <sys/types.h>
 
 struct identity {
-	char *cert, *key, *ca; /* in PEM format; NULL while the node is in no cluster */
+	/* Certificate, private key and root certificates (PEM); NULL while in no cluster. */
+	char *cert, *key, *ca;
 	uint64_t node_id, cluster_id;
 	Pb__NodeRole role;                   /* the role stated in the certificate */
 	int64_t not_before_ms, not_after_ms; /* the certificate's validity, in wall-clock time */
@@ -24,7 +25,7 @@ struct identity {
 	 * to disk.
 	 */
 	char **fallbacks;
-	char *advertise; /* from `init` or `join`: an address, an interface or "" */
+	char *advertise; /* the address or interface given to `init` or `join`, or "" */
 	char *address;   /* the address of this host that `advertise` resolves to */
 	char *listen;    /* address:port to listen on while this node is a manager */
 	bool locked;     /* the node is waiting for its unlock key; no other field is set */
@@ -37,7 +38,7 @@ static inline bool identity_in_cluster(const struct identity *id)
 {
 	return id->cert != NULL && !id->leaving;
 }
-/** Returns false if the certificate has expired, or is not valid yet (the clock is wrong). */
+/** Returns false if the certificate has expired or, because a clock is wrong, is not valid yet. */
 static inline bool identity_is_valid_at(const struct identity *id, int64_t wall_ms)
 {
 	return id->not_before_ms <= wall_ms && wall_ms < id->not_after_ms;
@@ -46,11 +47,14 @@ static inline bool identity_is_valid_at(const struct identity *id, int64_t wall_
 int identity_load(const char *dir, struct identity *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Writes the identity to disk, and makes the key readable by `group`, the group of the manager's
- * user. Like every function here that writes files, it blocks.
+ * user. This function blocks, as do the others here that write files.
  */
 int identity_write(const char *dir, gid_t group, const char *cert, const char *key, const char *ca,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Replaces the certificate, key and root certificates, in memory only. */
+/**
+ * Replaces the certificate, key and root certificates, in memory only. Takes ownership of the three
+ * strings.
+ */
 int identity_set_credentials(struct identity *id, char *takes_cert, char *takes_key, char *takes_ca,
 			     struct sw_error *err) SW_MUST_CHECK;
 int identity_write_managers(const char *dir, char *const *managers,
@@ -69,6 +73,6 @@ bool identity_set_managers(struct identity *id, char *const *managers, size_t n)
 int identity_remove(struct identity *id, const char *dir, struct sw_error *err) SW_MUST_CHECK;
 /**
  * The wall-clock time at which to renew the certificate: after 50% to 80% of its lifetime,
- * depending on the random number `rand`.
+ * depending on `random_value`.
  */
-int64_t identity_renewal_time_ms(const struct identity *id, uint64_t rand);
+int64_t identity_renewal_time_ms(const struct identity *id, uint64_t random_value);

@@ -1,17 +1,17 @@
 /**
- * Chooses the manager that a node attaches to: a random pick from those that have not failed since
- * the node last reached a manager. Failures are remembered because a manager that hangs still
- * accepts connections, so each attempt to use it would cost a full timeout. The fallback addresses
- * (from agent.conf) are tried when all known managers have failed, for example after a network was
- * renumbered. This module does no I/O.
+ * Chooses which manager this node connects to. The choice is random, but skips managers that have
+ * failed since the last successful connection. A hung manager can still accept connections, so
+ * retrying it would cost a full timeout each time. The fallback addresses (from agent.conf) are
+ * tried when all known managers have failed, for example because their addresses have changed. This
+ * module does no I/O.
  */
 #pragma once
 
 #include "base/rand.h"
 
-/** The managers that have failed. A zeroed struct is ready to use. */
+/** A zeroed struct is ready to use. */
 struct manager_choice {
-	char **failed;
+	char **failed; /* addresses of the managers that have failed */
 };
 
 /**

@@ -32,7 +32,7 @@ enum {
 	MANAGER_PORT = 2377,
 	BACKOFF_FIRST_MS = 200,
 	BACKOFF_MAX_MS = 1000,
-	STABLE_MS = 1000, /* a run longer than this resets the back-off */
+	STABLE_UPTIME_MS = 1000, /* the back-off is reset if the manager ran for this long */
 	STOP_TIMEOUT_MS = 5000
 };
 
@@ -41,11 +41,12 @@ struct managerd {
 	pid_t pid; /* 0 if the manager is not running */
 	int pidfd;
 	int exit_status; /* the last exit status, as a shell would report it; -1 if unknown */
-	uv_poll_t poll;
+	uv_poll_t exit_poll;
 	bool should_run;
 	bool stopping; /* the process was told to stop; no new one starts until it has exited */
-	bool wipe;     /* delete the manager's state once it exits, even if it is to be restarted */
-	bool wiping;   /* the manager's state is being deleted */
+	/* Delete the manager's state once the process exits, even if a restart follows. */
+	bool wipe_requested;
+	bool wiping; /* the manager's state is being deleted */
 	struct sw_job wipe_job;
 	struct sw_error wipe_err;
 	uint64_t started_at_ms;
@@ -58,7 +59,7 @@ struct managerd {
 
 static void ensure_running(struct managerd *m);
 
-static char *pid_path(const struct managerd *m)
+static char *pid_file_path(const struct managerd *m)
 {
 	return sw_asprintf("%s/manager.pid", m->env.run_dir);
 }
@@ -69,8 +70,9 @@ static char *outdated_marker_path(const struct managerd *m)
 }
 
 /*
- * The marker file stays until a new manager process starts, so the manager still counts as outdated
- * even if the next agent is killed before it can restart the manager.
+ * An outdated manager is one that must be restarted because of an upgrade. This is recorded in a
+ * file that stays until a new manager process starts, in case the next agent is killed before it
+ * can restart the manager.
  */
 void managerd_mark_outdated(const struct managerd *m)
 {
@@ -87,7 +89,7 @@ bool managerd_is_outdated(const struct managerd *m)
 	return m->pid != 0 && !m->stopping && sw_path_exists(path);
 }
 
-static void wipe_work(struct sw_job *j)
+static void wipe_in_thread(struct sw_job *j)
 {
 	struct managerd *m = container_of(j, struct managerd, wipe_job);
 
@@ -102,16 +104,16 @@ static void managerd_on_wiped(struct sw_job *j);
  */
 static void handle_exit(struct managerd *m)
 {
-	sw_autofree char *path = pid_path(m);
+	sw_autofree char *path = pid_file_path(m);
 	void (*cb)(void *) = m->on_stopped;
 
 	unlink(path);
 	m->pid = 0;
 	sw_timer_stop(&m->timer);
-	if (m->wipe) { /* `stopping` stays set, so no manager starts during the wipe */
-		m->wipe = false;
+	if (m->wipe_requested) { /* `stopping` stays set, so no manager starts during the wipe */
+		m->wipe_requested = false;
 		m->wiping = true;
-		sw_job_start_dedicated(&m->wipe_job, m->env.loop, NULL, wipe_work,
+		sw_job_start_dedicated(&m->wipe_job, m->env.loop, NULL, wipe_in_thread,
 				       managerd_on_wiped);
 		return;
 	}
@@ -122,7 +124,7 @@ static void handle_exit(struct managerd *m)
 		m->stopping = false;
 		ensure_running(m);
 	} else if (m->should_run) {
-		if (sw_mono_ms() - m->started_at_ms > STABLE_MS)
+		if (sw_mono_ms() - m->started_at_ms > STABLE_UPTIME_MS)
 			sw_backoff_reset(&m->backoff);
 		/*
 		 * Status 126 means that switching to the manager's user failed, and 127 that exec
@@ -147,7 +149,7 @@ static void managerd_on_wiped(struct sw_job *j)
 
 static void managerd_on_poll_closed(uv_handle_t *h)
 {
-	struct managerd *m = container_of((uv_poll_t *)h, struct managerd, poll);
+	struct managerd *m = container_of((uv_poll_t *)h, struct managerd, exit_poll);
 
 	close(m->pidfd);
 	m->pidfd = -1;
@@ -156,7 +158,7 @@ static void managerd_on_poll_closed(uv_handle_t *h)
 
 static void managerd_on_process_exit(uv_poll_t *p, int status, int events)
 {
-	struct managerd *m = container_of(p, struct managerd, poll);
+	struct managerd *m = container_of(p, struct managerd, exit_poll);
 	int wait_status;
 
 	(void)status;
@@ -175,12 +177,12 @@ static bool watch_process(struct managerd *m, pid_t pid)
 		return false;
 	fcntl(m->pidfd, F_SETFD, FD_CLOEXEC);
 	m->pid = pid;
-	uv_poll_init(m->env.loop, &m->poll, m->pidfd);
-	uv_poll_start(&m->poll, UV_READABLE, managerd_on_process_exit);
+	uv_poll_init(m->env.loop, &m->exit_poll, m->pidfd);
+	uv_poll_start(&m->exit_poll, UV_READABLE, managerd_on_process_exit);
 	return true;
 }
 
-/* ---- options ---- */
+/* ---- the manager's command line ---- */
 
 char *managerd_address(const struct identity *id)
 {
@@ -189,7 +191,7 @@ char *managerd_address(const struct identity *id)
 
 /*
  * Builds the first part of the manager's command line. A running manager is restarted if it was
- * started with different values for these options.
+ * started with different values for these arguments.
  */
 static char **build_arguments(const struct managerd *m)
 {
@@ -214,11 +216,11 @@ static char **add_join_options(char **argv, char *const *managers)
 	return argv;
 }
 
-/* ---- taking over ---- */
+/* ---- taking over a running manager ---- */
 
 /*
- * Checks the executable rather than the process name, because right after fexecve the process name
- * is just the number of the descriptor that was executed.
+ * Checks the executable rather than the process name. The manager is started with fexecve, so at
+ * first its process name is just a file descriptor number.
  */
 static bool is_managerd(pid_t pid)
 {
@@ -236,7 +238,7 @@ static bool is_managerd(pid_t pid)
 }
 
 /*
- * Whether the process was started with the options that a new manager would get. They differ if,
+ * Whether the process was started with the arguments that a new manager would get. They differ if,
  * for example, this host's address has changed. The program's path is ignored.
  */
 static bool has_current_arguments(const struct managerd *m, pid_t pid)
@@ -261,9 +263,9 @@ static bool has_current_arguments(const struct managerd *m, pid_t pid)
 }
 
 /* Takes over the manager named by the pid file. Returns false if no such manager is running. */
-static bool adopt_managerd(struct managerd *m)
+static bool take_over_managerd(struct managerd *m)
 {
-	sw_autofree char *path = pid_path(m);
+	sw_autofree char *path = pid_file_path(m);
 	sw_autofree char *text = NULL;
 	uint64_t pid;
 
@@ -343,8 +345,8 @@ static void managerd_on_timer(struct sw_timer *t)
 
 static void ensure_running(struct managerd *m)
 {
-	sw_autofree char *pid_file = pid_path(m);
-	sw_autofree char *marker = outdated_marker_path(m);
+	sw_autofree char *pid_file = pid_file_path(m);
+	sw_autofree char *marker_path = outdated_marker_path(m);
 	sw_autofree char *disk_key_path = sw_asprintf("%s/disk-key", m->env.run_dir);
 	struct sw_error err;
 	char pid_text[16];
@@ -353,7 +355,7 @@ static void ensure_running(struct managerd *m)
 
 	if (m->pid != 0)
 		return;
-	if (adopt_managerd(m)) {
+	if (take_over_managerd(m)) {
 		if (!has_current_arguments(m, m->pid))
 			managerd_restart(m);
 		return;
@@ -375,7 +377,7 @@ static void ensure_running(struct managerd *m)
 		sw_timer_set(&m->timer, sw_backoff_next(&m->backoff, m->env.rand));
 		return;
 	}
-	unlink(marker);
+	unlink(marker_path);
 	snprintf(pid_text, sizeof pid_text, "%d\n", (int)pid);
 	if (sw_write_file_nosync(pid_file, pid_text, strlen(pid_text), 0644, &err) != 0)
 		sw_warn("failed to record the manager's pid", SW_ERR(&err));
@@ -417,13 +419,13 @@ void managerd_restart(struct managerd *m)
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 {
 	m->should_run = false;
-	m->wipe = wipe;
+	m->wipe_requested = wipe;
 	m->on_stopped = cb;
 	m->on_stopped_arg = arg;
 	m->stopping = true;
 	if (m->wiping)
 		return; /* managerd_on_wiped calls handle_exit */
-	if (m->pid == 0 && !adopt_managerd(m)) {
+	if (m->pid == 0 && !take_over_managerd(m)) {
 		handle_exit(m);
 		return;
 	}

@@ -27,7 +27,10 @@ struct managerd_env {
 };
 
 struct managerd *managerd_new(const struct managerd_env *env);
-/** Starts the manager, or takes over a running one if its options are up to date. */
+/**
+ * Starts the manager. If one is already running, takes it over instead, and restarts it if its
+ * command line is out of date.
+ */
 void managerd_start(struct managerd *m);
 /**
  * Marks the running manager as outdated. Call this when the agent is stopped gracefully, as in an
@@ -37,13 +40,13 @@ void managerd_mark_outdated(const struct managerd *m);
 /** Whether the running manager is from the previous release. */
 bool managerd_is_outdated(const struct managerd *m);
 /**
- * Stops the manager gracefully, and starts it again with up-to-date options. Does nothing unless
- * the manager is meant to be running.
+ * Stops the manager gracefully, and starts it again with an up-to-date command line. Does nothing
+ * unless the manager is meant to be running.
  */
 void managerd_restart(struct managerd *m);
 /**
  * Stops the manager, and deletes its state if `wipe` is set. `cb` (may be NULL) is called
- * afterwards. If the manager was not running, that may happen before this function returns.
+ * afterwards. If the manager was not running, `cb` may be called before this function returns.
  */
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg);
 /** Makes the manager reload the node's certificate and key. */

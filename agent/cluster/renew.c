@@ -17,8 +17,8 @@ enum {
 	CONNECT_TIMEOUT_MS = 2000,
 	BACKOFF_FIRST_MS = 200,
 	BACKOFF_MAX_MS = 5000,
-	POLL_MS = 60000,
-	JITTER_MS = 500
+	CLOCK_CHECK_INTERVAL_MS = 60000,
+	ROOT_CHANGE_JITTER_MS = 500
 };
 
 static const struct rpc_method issue_method = {.path = "/swarm.v1.Ca/Issue",
@@ -31,10 +31,10 @@ struct renewer {
 	struct sw_timer timer;
 	struct sw_backoff backoff;
 	/* picks the manager to ask when the certificate is unusable */
-	struct manager_choice choice;
+	struct manager_choice manager_choice;
 	int64_t renew_at_ms;
 	char *roots;             /* root certificates that the managers trust; NULL if unknown */
-	bool distrusted;         /* a manager does not trust the root that signed our certificate */
+	bool cert_rejected;      /* a manager does not trust the root that signed our certificate */
 	bool should_be_manager;  /* this node has been assigned the manager role */
 	struct renewal *renewal; /* the request in flight, or NULL */
 };
@@ -42,8 +42,8 @@ struct renewer {
 /* One attempt to obtain and install a certificate, or to install new root certificates. */
 struct renewal {
 	struct renewer *owner;
-	struct sw_job job; /* writes the files */
-	char *key, *cert, *ca;
+	struct sw_job job;           /* writes the files */
+	char *key, *cert, *ca;       /* `ca` holds the root certificates */
 	bool roots_only;             /* only `ca` has changed */
 	struct rpc_channel *channel; /* used if the certificate is expired or untrusted */
 	char *manager;               /* the address that `channel` connects to */
@@ -58,8 +58,8 @@ static void renew_on_manager_stopped(void *arg)
 
 /*
  * The role in the certificate decides whether the manager runs. If the node has become a worker,
- * its manager is stopped and the manager's state is deleted, so that it joins Raft as a new member
- * if the node is promoted again.
+ * its manager is stopped and the manager's state is deleted. If the node is promoted again, the
+ * manager then joins Raft as a new member.
  */
 static void apply_role(const struct renew_env *env)
 {
@@ -95,12 +95,12 @@ static void renewal_fail(struct renewal *renewal, const char *message, const str
 {
 	sw_warn(message, SW_ERR(err));
 	if (renewal->manager != NULL)
-		manager_choice_mark_failed(&renewal->owner->choice, renewal->manager);
+		manager_choice_mark_failed(&renewal->owner->manager_choice, renewal->manager);
 	retry_later(renewal->owner);
 	renewal_free(renewal);
 }
 
-static void write_work(struct sw_job *j)
+static void write_credentials_in_thread(struct sw_job *j)
 {
 	struct renewal *renewal = container_of(j, struct renewal, job);
 
@@ -138,8 +138,8 @@ static void renewal_on_written(struct sw_job *j)
 		return;
 	}
 	renewal_free(renewal);
-	owner->distrusted = false;
-	manager_choice_reset(&owner->choice);
+	owner->cert_rejected = false;
+	manager_choice_reset(&owner->manager_choice);
 	if (roots_only)
 		sw_info("root certificates changed");
 	else
@@ -151,19 +151,21 @@ static void renewal_on_written(struct sw_job *j)
 
 static void install_credentials(struct renewal *renewal)
 {
-	sw_job_start(&renewal->job, renewal->owner->env.loop, NULL, write_work, renewal_on_written);
+	sw_job_start(&renewal->job, renewal->owner->env.loop, NULL, write_credentials_in_thread,
+		     renewal_on_written);
 }
 
 /*
  * Returns a copy of the root certificates: those that the managers last sent, or else the stored
  * ones.
  */
-static char *current_roots(const struct renewer *r)
+static char *copy_current_roots(const struct renewer *r)
 {
 	return sw_strdup(r->roots != NULL ? r->roots : r->env.id->ca);
 }
 
-static void renew_on_issued(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
+static void renewal_on_certificate(const ProtobufCMessage *reply, const struct sw_error *status,
+				   void *arg)
 {
 	const Pb__IssueReply *issued = (const Pb__IssueReply *)reply;
 	struct renewal *renewal = arg;
@@ -179,7 +181,7 @@ static void renew_on_issued(const ProtobufCMessage *reply, const struct sw_error
 	} else {
 		renewal->cert =
 			sw_strndup((char *)issued->certificate.data, issued->certificate.len);
-		renewal->ca = current_roots(renewal->owner);
+		renewal->ca = copy_current_roots(renewal->owner);
 		install_credentials(renewal);
 	}
 }
@@ -191,8 +193,8 @@ static void renew_on_issued(const ProtobufCMessage *reply, const struct sw_error
 static struct rpc_channel *open_anonymous_channel(struct renewal *renewal)
 {
 	const struct renew_env *env = &renewal->owner->env;
-	const char *manager = manager_choice_next(&renewal->owner->choice, env->id->managers,
-						  env->id->fallbacks, env->rand);
+	const char *manager = manager_choice_next(&renewal->owner->manager_choice,
+						  env->id->managers, env->id->fallbacks, env->rand);
 	struct rpc_tls *tls = manager != NULL ? rpc_tls_new(NULL, NULL, env->id->ca, NULL) : NULL;
 
 	if (tls == NULL)
@@ -222,14 +224,14 @@ static bool is_signed_by_old_root(const struct renewer *r)
  */
 static bool cert_is_unusable(const struct renewer *r)
 {
-	return r->distrusted || !identity_is_valid_at(r->env.id, sw_wall_ms());
+	return r->cert_rejected || !identity_is_valid_at(r->env.id, sw_wall_ms());
 }
 
 /*
- * Creates the signing request, normally with a new key. The existing key is reused if the
- * certificate is unusable, or during a root rotation. This guards against the agent being killed
- * before it writes the new certificate: by the time the agent restarts, the old certificate may no
- * longer be trusted, and the managers can then recognise the node only by its key.
+ * Creates the signing request, normally with a new key. If the certificate is unusable, or the root
+ * certificate is being rotated, the existing key is reused, in case the agent is killed before it
+ * writes the new certificate. By the time the agent restarts, the old certificate may no longer be
+ * trusted, and the managers can then recognise the node only by its key.
  */
 static int build_request(struct renewal *renewal, Pb__IssueRequest *request, char **ret_csr,
 			 struct sw_error *err)
@@ -270,8 +272,8 @@ static void request_renewal(struct renewer *r)
 	} else if (build_request(renewal, &request, &csr, &err) != 0) {
 		renewal_fail(renewal, "failed to create a certificate signing request", &err);
 	} else {
-		rpc_unary(channel, &issue_method, &request.base, CALL_TIMEOUT_MS, renew_on_issued,
-			  renewal);
+		rpc_unary(channel, &issue_method, &request.base, CALL_TIMEOUT_MS,
+			  renewal_on_certificate, renewal);
 	}
 }
 
@@ -289,7 +291,7 @@ static void install_roots(struct renewer *r)
 	renewal->owner = r;
 	renewal->key = sw_strdup(r->env.id->key);
 	renewal->cert = sw_strdup(r->env.id->cert);
-	renewal->ca = current_roots(r);
+	renewal->ca = copy_current_roots(r);
 	renewal->roots_only = true;
 	install_credentials(renewal);
 }
@@ -298,9 +300,9 @@ static void arm_renewal_timer(struct renewer *r)
 {
 	int64_t delay_ms = r->renew_at_ms - sw_wall_ms();
 
-	sw_timer_set(&r->timer, delay_ms < 0         ? 0
-				: delay_ms > POLL_MS ? POLL_MS
-						     : (uint64_t)delay_ms);
+	sw_timer_set(&r->timer, delay_ms < 0                         ? 0
+				: delay_ms > CLOCK_CHECK_INTERVAL_MS ? CLOCK_CHECK_INTERVAL_MS
+								     : (uint64_t)delay_ms);
 }
 
 static bool has_wrong_role(const struct renewer *r)
@@ -308,7 +310,7 @@ static bool has_wrong_role(const struct renewer *r)
 	return (r->env.id->role == PB__NODE_ROLE__MANAGER) != r->should_be_manager;
 }
 
-static bool has_old_roots(const struct renewer *r)
+static bool stored_roots_are_outdated(const struct renewer *r)
 {
 	return r->roots != NULL && !sw_streq(r->roots, r->env.id->ca);
 }
@@ -320,7 +322,7 @@ static bool has_old_roots(const struct renewer *r)
 static void schedule_renewal(struct renewer *r)
 {
 	r->renew_at_ms = identity_renewal_time_ms(r->env.id, sw_rand_u64(r->env.rand));
-	if (has_wrong_role(r) || has_old_roots(r) || is_signed_by_old_root(r)) {
+	if (has_wrong_role(r) || stored_roots_are_outdated(r) || is_signed_by_old_root(r)) {
 		retry_later(r);
 		return;
 	}
@@ -329,8 +331,8 @@ static void schedule_renewal(struct renewer *r)
 }
 
 /*
- * Wall clocks can jump and hosts can sleep, so the time is checked every minute. The timer also
- * fires after a failure or a change of role.
+ * The timer fires at least once a minute to check whether a renewal is due, because the wall clock
+ * can jump and the host can be suspended. It also fires after a failure or a change of role.
  */
 static void renew_on_timer(struct sw_timer *t)
 {
@@ -341,7 +343,7 @@ static void renew_on_timer(struct sw_timer *t)
 	if (sw_wall_ms() >= r->renew_at_ms || has_wrong_role(r) || cert_is_unusable(r) ||
 	    is_signed_by_old_root(r))
 		request_renewal(r);
-	else if (has_old_roots(r))
+	else if (stored_roots_are_outdated(r))
 		install_roots(r);
 	else
 		arm_renewal_timer(r);
@@ -357,13 +359,13 @@ void renew_set_roots(struct renewer *r, const ProtobufCBinaryData *roots)
 		return;
 	free(r->roots);
 	r->roots = sw_strndup((const char *)roots->data, roots->len);
-	if (has_old_roots(r) || is_signed_by_old_root(r))
-		sw_timer_set(&r->timer, sw_rand_below(r->env.rand, JITTER_MS));
+	if (stored_roots_are_outdated(r) || is_signed_by_old_root(r))
+		sw_timer_set(&r->timer, sw_rand_below(r->env.rand, ROOT_CHANGE_JITTER_MS));
 }
 
 void renew_on_cert_rejected(struct renewer *r)
 {
-	r->distrusted = true;
+	r->cert_rejected = true;
 	request_renewal(r);
 }
 
@@ -395,6 +397,6 @@ void renew_set_role(struct renewer *r, Pb__NodeRole role)
 void renew_stop(struct renewer *r)
 {
 	free(take_ptr(&r->roots)); /* another cluster will have different roots */
-	r->distrusted = false;
+	r->cert_rejected = false;
 	sw_timer_stop(&r->timer);
 }

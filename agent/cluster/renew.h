@@ -2,9 +2,9 @@
  * Renews the node's certificate before it expires, and also whenever the node's role changes. The
  * role in the certificate decides whether swarm-managerd runs.
  *
- * A certificate that has expired (for example, because the host was off for months) or that
- * predates a CA rotation must be renewed before the node can do anything else, because managers
- * accept it only for renewal.
+ * A certificate may have expired (for example, if the host was off for months), or may predate a CA
+ * rotation. Managers accept such a certificate only for renewal, so the node must renew it before
+ * doing anything else.
  *
  * A single instance lasts for the life of the program.
  */
@@ -25,7 +25,7 @@ struct renew_env {
 	struct rpc_tls *const *tls; /* switched to the new certificate after each renewal */
 	const struct session *session;
 	struct managerd *managerd;
-	/** Checks a manager before a request is sent to it (rpc_channel_options.admit). */
+	/** Checks that a manager can be trusted, before a request is sent to it. */
 	int (*verify_manager)(void *arg, struct rpc_peer *manager, struct sw_error *err);
 	/** Called when the managers have removed this node. */
 	void (*on_removed)(void *arg);

@@ -8,7 +8,7 @@
 
 #include <stdio.h>
 
-enum { POLL_MS = 1000, CALL_TIMEOUT_MS = 10000, LEADERLESS_MAX_MS = 60000 };
+enum { RETRY_INTERVAL_MS = 1000, CALL_TIMEOUT_MS = 10000, MAX_WAIT_FOR_LEADER_MS = 60000 };
 
 /* Asks the leader whether it is this manager's turn to restart. */
 static const struct rpc_method turn_method = {.path = "/swarm.v1.Dispatch/Turn",
@@ -20,8 +20,8 @@ struct restarter {
 	const struct session *session;
 	struct managerd *managerd;
 	struct sw_timer timer;
-	uint64_t answered_at_ms; /* time of the leader's last answer, or of the first request */
-	char reason[80];         /* why the restart was last postponed */
+	uint64_t last_reply_at_ms; /* when the leader last replied, or when we began asking */
+	char reason[80];           /* why the restart was last postponed */
 };
 
 static void postpone_restart(struct restarter *r, const char *reason)
@@ -29,12 +29,12 @@ static void postpone_restart(struct restarter *r, const char *reason)
 	if (!sw_streq(r->reason, reason))
 		sw_info("manager restart postponed", SW_STR("reason", reason));
 	snprintf(r->reason, sizeof r->reason, "%s", reason);
-	sw_timer_set(&r->timer, POLL_MS);
+	sw_timer_set(&r->timer, RETRY_INTERVAL_MS);
 }
 
 static void handle_no_leader(struct restarter *r, const char *reason)
 {
-	if (sw_mono_ms() < r->answered_at_ms + LEADERLESS_MAX_MS)
+	if (sw_mono_ms() < r->last_reply_at_ms + MAX_WAIT_FOR_LEADER_MS)
 		postpone_restart(r, reason);
 	else
 		managerd_restart(r->managerd);
@@ -44,19 +44,19 @@ static void restarter_on_reply(const ProtobufCMessage *reply, const struct sw_er
 			       void *arg)
 {
 	struct restarter *r = arg;
-	const Pb__TurnReply *answer = (const Pb__TurnReply *)reply;
+	const Pb__TurnReply *turn_reply = (const Pb__TurnReply *)reply;
 
 	if (!managerd_is_outdated(r->managerd))
 		return;
-	if (answer == NULL) {
+	if (turn_reply == NULL) {
 		handle_no_leader(r, status->msg);
 		return;
 	}
-	r->answered_at_ms = sw_mono_ms();
-	if (answer->granted)
+	r->last_reply_at_ms = sw_mono_ms();
+	if (turn_reply->granted)
 		managerd_restart(r->managerd);
 	else
-		postpone_restart(r, answer->why);
+		postpone_restart(r, turn_reply->why);
 }
 
 static void restarter_on_timer(struct sw_timer *timer)
@@ -73,9 +73,9 @@ static void restarter_on_timer(struct sw_timer *timer)
 		rpc_unary(c, &turn_method, &request.base, CALL_TIMEOUT_MS, restarter_on_reply, r);
 }
 
-void restarter_request_if_outdated(struct restarter *r)
+void restarter_schedule_if_outdated(struct restarter *r)
 {
-	r->answered_at_ms = sw_mono_ms();
+	r->last_reply_at_ms = sw_mono_ms();
 	if (managerd_is_outdated(r->managerd))
 		sw_timer_set(&r->timer, 0);
 }

@@ -1,6 +1,7 @@
 /*
- * Maintains this node's stream to a manager, which is chosen by manager_choice_next. While the
- * stream is closed or full, the latest status of each task waits in a queue.
+ * Maintains this node's stream to a manager. The node sends a hello message that describes the
+ * host, and is "attached" once the manager answers. While the stream is closed or full, the latest
+ * status of each task waits in a queue.
  */
 #include "agent/cluster/session.h"
 
@@ -34,7 +35,7 @@ static const struct rpc_method session_method = {.path = "/swarm.v1.Dispatch/Ses
 						 .kind = RPC_BIDI};
 
 /* The result of applying a network's configuration, waiting to be sent. */
-struct ack {
+struct network_ack {
 	uint64_t version;
 	char *error; /* NULL if the version was applied */
 };
@@ -44,39 +45,40 @@ struct session {
 	struct rpc_channel *channel;
 	struct rpc_stream *stream;
 	char *manager; /* the address that `channel` connects to */
-	struct manager_choice choice;
+	struct manager_choice manager_choice;
 	bool running;            /* between session_start and session_stop */
 	bool attached;           /* the manager has answered */
 	uint64_t detached_at_ms; /* when the last session ended, or 0 if there has been none */
 	uint64_t heartbeat_ms;   /* the heartbeat period, which the managers set */
 	/*
-	 * The version of the newest cluster state that managers have sent to this node. It starts
-	 * at 0 (unknown), because the previous agent process may have seen a newer state than the
-	 * records on disk show. A manager that receives 0 asks the leader for the current version.
+	 * The version of the newest cluster state that managers have sent to this node. It is not
+	 * restored from disk, because the previous agent process may have seen a newer version than
+	 * it saved. Instead it starts at 0 (unknown), which makes the manager ask the leader for
+	 * the current version.
 	 */
 	uint64_t seen_version;
-	struct sw_buf parts;  /* collects assignments that arrive in parts */
-	struct omap statuses; /* unsent Pb__TaskStatus, by task ID */
-	struct omap acks;     /* unsent struct ack, by network ID */
+	struct sw_buf assignment_parts; /* the parts received so far */
+	struct omap statuses;           /* unsent Pb__TaskStatus, by task ID */
+	struct omap acks;               /* unsent struct network_ack, by network ID */
 	struct sw_timer retry_timer, heartbeat_timer;
-	struct sw_later flush;
+	struct sw_later deferred_flush;
 	struct sw_backoff backoff;
-	bool description_changed; /* the host's description must be resent in a hello message */
-	struct sw_job save_job;   /* saves the managers' addresses to disk */
-	bool needs_save;          /* the addresses have changed since the last write began */
-	char **list_being_saved;  /* a copy of the addresses, for save_job */
+	bool description_changed;    /* the host's description must be resent in a hello message */
+	struct sw_job save_job;      /* saves the managers' addresses to disk */
+	bool needs_save;             /* the addresses have changed since the last write began */
+	char **managers_being_saved; /* a copy of the addresses, for save_job */
 	struct sw_error save_err;
 };
 
 /* ---- messages to the manager ---- */
 
-static void ack_free(struct ack *ack)
+static void network_ack_free(struct network_ack *ack)
 {
 	free(ack->error);
 	free(ack);
 }
 
-static void fill_statuses(struct session *s, Pb__AgentMessage *m)
+static void add_queued_statuses(struct session *s, Pb__AgentMessage *m)
 {
 	struct omap_iter it = omap_begin(&s->statuses);
 
@@ -86,15 +88,15 @@ static void fill_statuses(struct session *s, Pb__AgentMessage *m)
 		m->statuses[m->n_statuses++] = status;
 }
 
-static void fill_acks(struct session *s, Pb__AgentMessage *m)
+static void add_queued_acks(struct session *s, Pb__AgentMessage *m)
 {
 	struct omap_iter it = omap_begin(&s->acks);
 
-	for (struct ack *ack; (ack = omap_next(&it)) != NULL;) {
+	for (struct network_ack *ack; (ack = omap_next(&it)) != NULL;) {
 		Pb__NetworkAck *a = sw_new(Pb__NetworkAck);
 
 		pb__network_ack__init(a);
-		a->network_id = it.key.a;
+		a->network_id = it.key.a; /* the ID is the first part of the map's key */
 		a->version = ack->version;
 		msg_set_str(&a->error, ack->error);
 		msg_add(&m->acks, &m->n_acks, a);
@@ -108,7 +110,7 @@ static void dequeue_sent(struct session *s, Pb__AgentMessage *m)
 		msg_free(&m->statuses[i]->base);
 	}
 	for (size_t i = 0; i < m->n_acks; i++)
-		ack_free(omap_remove(&s->acks, omap_id(m->acks[i]->network_id)));
+		network_ack_free(omap_remove(&s->acks, omap_id(m->acks[i]->network_id)));
 }
 
 static bool send_updates(struct session *s, bool heartbeat)
@@ -116,8 +118,8 @@ static bool send_updates(struct session *s, bool heartbeat)
 	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
 	bool ok;
 
-	fill_statuses(s, &m);
-	fill_acks(s, &m);
+	add_queued_statuses(s, &m);
+	add_queued_acks(s, &m);
 	m.heartbeat = heartbeat;
 	ok = rpc_stream_send(s->stream, &m.base);
 	if (ok)
@@ -133,7 +135,7 @@ static bool send_hello(struct session *s);
 
 static void session_on_flush(struct sw_later *l)
 {
-	struct session *s = container_of(l, struct session, flush);
+	struct session *s = container_of(l, struct session, deferred_flush);
 
 	if (s->attached && s->description_changed && !send_hello(s))
 		return;
@@ -145,7 +147,7 @@ static void session_on_flush(struct sw_later *l)
 void session_send_description(struct session *s)
 {
 	s->description_changed = true;
-	sw_later_schedule(&s->flush);
+	sw_later_schedule(&s->deferred_flush);
 }
 
 static void session_on_heartbeat(struct sw_timer *t)
@@ -161,7 +163,7 @@ static void session_on_heartbeat(struct sw_timer *t)
 static void session_on_writable(struct rpc_stream *stream, void *arg)
 {
 	(void)stream;
-	session_on_flush(&((struct session *)arg)->flush);
+	session_on_flush(&((struct session *)arg)->deferred_flush);
 }
 
 void session_send_status(struct session *s, const Pb__TaskStatus *status)
@@ -170,52 +172,53 @@ void session_send_status(struct session *s, const Pb__TaskStatus *status)
 		omap_set(&s->statuses, omap_id(status->task_id), msg_clone(&status->base));
 
 	msg_free(old != NULL ? &old->base : NULL);
-	sw_later_schedule(&s->flush);
+	sw_later_schedule(&s->deferred_flush);
 }
 
-void session_send_ack(struct session *s, uint64_t network_id, uint64_t version,
-		      const struct sw_error *err)
+void session_send_network_ack(struct session *s, uint64_t network_id, uint64_t version,
+			      const struct sw_error *err)
 {
-	struct ack *ack = sw_new(struct ack), *old;
+	struct network_ack *ack = sw_new(struct network_ack), *old;
 
 	ack->version = err == NULL ? version : 0;
 	ack->error = err != NULL ? sw_strdup(err->msg) : NULL;
 	old = omap_set(&s->acks, omap_id(network_id), ack);
 	if (old != NULL)
-		ack_free(old);
-	sw_later_schedule(&s->flush);
+		network_ack_free(old);
+	sw_later_schedule(&s->deferred_flush);
 }
 
 /* ---- messages from the manager ---- */
 
-static void save_work(struct sw_job *j)
+static void write_managers_in_thread(struct sw_job *j)
 {
 	struct session *s = container_of(j, struct session, save_job);
 
-	(void)!identity_write_managers(s->env.identity_dir, s->list_being_saved, &s->save_err);
+	(void)!identity_write_managers(s->env.identity_dir, s->managers_being_saved, &s->save_err);
 }
 
-static void session_on_saved(struct sw_job *j);
+static void session_on_managers_saved(struct sw_job *j);
 
-/* Only one write runs at a time; the next one saves the latest list. */
+/* Starts saving the latest list of managers, unless a write is already in progress. */
 static void save_managers(struct session *s)
 {
-	if (s->list_being_saved != NULL || !s->needs_save || !identity_in_cluster(s->env.id))
+	if (s->managers_being_saved != NULL || !s->needs_save || !identity_in_cluster(s->env.id))
 		return;
 	s->needs_save = false;
 	s->save_err = (struct sw_error){0};
 	for (char **m = s->env.id->managers; m != NULL && *m != NULL; m++)
-		s->list_being_saved = sw_strv_add(s->list_being_saved, *m);
-	sw_job_start(&s->save_job, s->env.loop, NULL, save_work, session_on_saved);
+		s->managers_being_saved = sw_strv_add(s->managers_being_saved, *m);
+	sw_job_start(&s->save_job, s->env.loop, NULL, write_managers_in_thread,
+		     session_on_managers_saved);
 }
 
-static void session_on_saved(struct sw_job *j)
+static void session_on_managers_saved(struct sw_job *j)
 {
 	struct session *s = container_of(j, struct session, save_job);
 
 	if (s->save_err.code != 0)
 		sw_warn("failed to save the managers' addresses", SW_ERR(&s->save_err));
-	sw_strv_free(take_ptr(&s->list_being_saved));
+	sw_strv_free(take_ptr(&s->managers_being_saved));
 	save_managers(s);
 }
 
@@ -234,27 +237,28 @@ static void apply_assignments(struct session *s, const Pb__Assignments *m)
 	s->env.on_assignments(s->env.arg, m);
 }
 
-static void reset_parts(struct session *s)
+static void reset_assignment_parts(struct session *s)
 {
-	if (s->parts.data != NULL)
-		explicit_bzero(s->parts.data, s->parts.len);
-	sw_buf_fini(&s->parts);
-	s->parts = (struct sw_buf)SW_BUF_INIT(ASSIGNMENTS_MAX_BYTES);
+	if (s->assignment_parts.data != NULL)
+		explicit_bzero(s->assignment_parts.data, s->assignment_parts.len);
+	sw_buf_fini(&s->assignment_parts);
+	s->assignment_parts = (struct sw_buf)SW_BUF_INIT(ASSIGNMENTS_MAX_BYTES);
 }
 
 static void receive_assignments_part(struct session *s, const Pb__ManagerMessage *m)
 {
 	Pb__Assignments *assignments;
 
-	if (!sw_buf_add(&s->parts, m->assignments_part.data, m->assignments_part.len)) {
-		sw_warn("assignments are too large", SW_INT("bytes", s->parts.len));
+	if (!sw_buf_add(&s->assignment_parts, m->assignments_part.data, m->assignments_part.len)) {
+		sw_warn("assignments are too large", SW_INT("bytes", s->assignment_parts.len));
 		rpc_stream_cancel(s->stream);
 		return;
 	}
 	if (!m->last_part)
 		return;
-	assignments = msg_unpack(&pb__assignments__descriptor, s->parts.data, s->parts.len);
-	reset_parts(s);
+	assignments = msg_unpack(&pb__assignments__descriptor, s->assignment_parts.data,
+				 s->assignment_parts.len);
+	reset_assignment_parts(s);
 	if (assignments == NULL) {
 		sw_warn("assignments can't be decoded");
 		rpc_stream_cancel(s->stream);
@@ -272,11 +276,11 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	(void)stream;
 	if (!s->attached) {
 		s->attached = true;
-		manager_choice_reset(&s->choice);
+		manager_choice_reset(&s->manager_choice);
 		sw_backoff_reset(&s->backoff);
 		sw_info("attached", SW_STR("manager", s->manager));
 		s->env.on_attached(s->env.arg);
-		sw_later_schedule(&s->flush); /* send what has changed since send_hello */
+		sw_later_schedule(&s->deferred_flush); /* send any changes since the hello */
 	}
 	if (m->removed) {
 		s->env.on_removed(s->env.arg);
@@ -313,20 +317,21 @@ static void drop_channel(struct session *s)
 		s->detached_at_ms = sw_mono_ms();
 	s->channel = NULL;
 	s->attached = false;
-	reset_parts(s);
+	reset_assignment_parts(s);
 	sw_timer_stop(&s->heartbeat_timer);
 	if (c == NULL)
 		return;
 	rpc_channel_close(c, NULL, NULL);
 }
 
-static void session_on_end(struct rpc_stream *stream, const struct sw_error *status, void *arg)
+static void session_on_stream_end(struct rpc_stream *stream, const struct sw_error *status,
+				  void *arg)
 {
 	struct session *s = arg;
 
 	(void)stream;
 	s->stream = NULL;
-	manager_choice_mark_failed(&s->choice, s->manager);
+	manager_choice_mark_failed(&s->manager_choice, s->manager);
 	if (s->running)
 		sw_warn("detached", SW_STR("manager", s->manager), SW_ERR(status));
 	drop_channel(s);
@@ -342,7 +347,7 @@ static void session_on_end(struct rpc_stream *stream, const struct sw_error *sta
 static const struct rpc_stream_ops session_ops = {
 	.on_message = session_on_message,
 	.on_writable = session_on_writable,
-	.on_end = session_on_end,
+	.on_end = session_on_stream_end,
 };
 
 static bool send_hello(struct session *s)
@@ -361,13 +366,13 @@ static bool send_hello(struct session *s)
 	return ok;
 }
 
-static void dial(struct session *s)
+static void connect_to_manager(struct session *s)
 {
 	const char *manager;
 
 	if (!s->running || s->stream != NULL)
 		return;
-	manager = manager_choice_next(&s->choice, s->env.id->managers, s->env.id->fallbacks,
+	manager = manager_choice_next(&s->manager_choice, s->env.id->managers, s->env.id->fallbacks,
 				      s->env.rand);
 	if (manager == NULL || *s->env.tls == NULL ||
 	    !identity_is_valid_at(s->env.id, sw_wall_ms())) {
@@ -400,7 +405,7 @@ static void dial(struct session *s)
 
 static void session_on_retry(struct sw_timer *t)
 {
-	dial(container_of(t, struct session, retry_timer));
+	connect_to_manager(container_of(t, struct session, retry_timer));
 }
 
 void session_start(struct session *s)
@@ -408,7 +413,7 @@ void session_start(struct session *s)
 	if (s->running)
 		return;
 	s->running = true;
-	dial(s);
+	connect_to_manager(s);
 }
 
 void session_stop(struct session *s)
@@ -420,7 +425,7 @@ void session_stop(struct session *s)
 		rpc_stream_cancel(s->stream);
 }
 
-const char *session_manager(const struct session *s)
+const char *session_manager_address(const struct session *s)
 {
 	return s->attached ? s->manager : NULL;
 }
@@ -436,11 +441,11 @@ struct session *session_new(const struct session_env *env)
 
 	s->env = *env;
 	s->heartbeat_ms = CLUSTER_DEFAULT_HEARTBEAT_MS;
-	reset_parts(s);
+	reset_assignment_parts(s);
 	s->backoff = (struct sw_backoff){.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS};
 	sw_timer_init(&s->retry_timer, env->loop, NULL, session_on_retry);
 	sw_timer_init(&s->heartbeat_timer, env->loop, NULL, session_on_heartbeat);
-	sw_later_init(&s->flush, env->loop, NULL, session_on_flush);
+	sw_later_init(&s->deferred_flush, env->loop, NULL, session_on_flush);
 	return s;
 }
 

@@ -1,7 +1,8 @@
 /**
  * The stream on which this node receives assignments from a manager and sends back task statuses.
  * It is kept open while the node is in a cluster: if it breaks, another manager is tried after a
- * back-off.
+ * back-off. The session is "attached" from the manager's first answer until the stream ends, and
+ * "detached" otherwise.
  *
  * A single instance lasts for the life of the program. Callbacks are called from the event loop,
  * except that session_start may also call `describe` directly.
@@ -24,13 +25,13 @@ struct session_env {
 	struct identity *id; /* the session updates the list of managers, in memory and on disk */
 	const char *identity_dir;
 	struct rpc_tls *const *tls; /* *tls is NULL until this node first joins */
-	/** Checks a manager before assignments are accepted from it (rpc_channel_options.admit). */
+	/** Checks that a manager can be trusted, before assignments are accepted from it. */
 	int (*verify_manager)(void *arg, struct rpc_peer *manager, struct sw_error *err);
 	/** Returns a current description of this host, which the session frees. */
 	Pb__NodeDescription *(*describe)(void *arg);
 	/**
-	 * Called when a manager first answers on a new stream. That manager must be sent the status
-	 * of every task.
+	 * Called when a manager first answers on a new stream. The callback must send the status of
+	 * every task again.
 	 */
 	void (*on_attached)(void *arg);
 	/** Delivers the assignments that a manager has sent. */
@@ -62,11 +63,11 @@ void session_send_status(struct session *s, const Pb__TaskStatus *status);
  * Reports that the given version of a network's configuration has been applied to the kernel. If
  * `err` is set, reports that error instead.
  */
-void session_send_ack(struct session *s, uint64_t network_id, uint64_t version,
-		      const struct sw_error *err);
+void session_send_network_ack(struct session *s, uint64_t network_id, uint64_t version,
+			      const struct sw_error *err);
 /** Sends this host's description again. Call this when the description has changed. */
 void session_send_description(struct session *s);
-const char *session_manager(const struct session *s); /* NULL while detached */
+const char *session_manager_address(const struct session *s); /* NULL while detached */
 /**
  * Returns the channel to the session's manager, or NULL while detached. The channel can carry other
  * calls, and is valid until the next iteration of the event loop.

@@ -6,10 +6,10 @@
 #include "base/str.h"
 #include "base/strmap.h"
 
-/* The contents of the last roster: the list of managers and revoked certificates. */
+/* Holds the latest roster, which is a list of the managers and the revoked certificates. */
 struct trust {
-	uint64_t roster_index;    /* Raft index of the last roster */
-	int64_t roster_time_ms;   /* when that roster was made, or 0 if none has arrived */
+	uint64_t roster_index;    /* Raft index of the roster */
+	int64_t roster_time_ms;   /* when the roster was made, or 0 if none has arrived */
 	struct omap managers;     /* the set of the managers' node IDs */
 	struct sw_strmap revoked; /* the common names of revoked certificates */
 };
@@ -45,7 +45,8 @@ bool trust_set_roster(struct trust *t, const Pb__Roster *roster, struct rpc_serv
 	return true;
 }
 
-static int check_revoked(const struct trust *t, const struct rpc_peer *peer, struct sw_error *err)
+static int check_not_revoked(const struct trust *t, const struct rpc_peer *peer,
+			     struct sw_error *err)
 {
 	if (!sw_strmap_has(&t->revoked, peer->name))
 		return 0;
@@ -56,7 +57,7 @@ static int check_revoked(const struct trust *t, const struct rpc_peer *peer, str
 
 int trust_check_manager(const struct trust *t, const struct rpc_peer *manager, struct sw_error *err)
 {
-	if (check_revoked(t, manager, err) != 0)
+	if (check_not_revoked(t, manager, err) != 0)
 		return err->code;
 	if (t->roster_time_ms == 0 || omap_has(&t->managers, omap_id(manager->node_id)) ||
 	    manager->issued_ms > t->roster_time_ms)
@@ -64,11 +65,11 @@ int trust_check_manager(const struct trust *t, const struct rpc_peer *manager, s
 	return sw_fail(err, SW_EDENIED, "node %s is no longer a manager", manager->name);
 }
 
-int trust_admit(const struct trust *t, struct rpc_peer *peer, struct sw_error *err)
+int trust_admit_peer(const struct trust *t, struct rpc_peer *peer, struct sw_error *err)
 {
-	if (check_revoked(t, peer, err) != 0)
+	if (check_not_revoked(t, peer, err) != 0)
 		return err->code;
-	if (rpc_role_is_person(peer->role))
+	if (rpc_role_is_operator_or_viewer(peer->role))
 		return sw_fail(err, SW_EDENIED,
 			       "operators must call a manager, which forwards calls to nodes");
 	if (peer->role == RPC_ROLE_MANAGER && !omap_has(&t->managers, omap_id(peer->node_id)))

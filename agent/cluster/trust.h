@@ -1,6 +1,6 @@
 /**
- * The cluster's members, as reported by managers: which nodes are managers now, and which unexpired
- * certificates have been revoked. This module decides who may connect to this agent.
+ * Decides who may connect to this agent, based on the roster that the managers send. The roster
+ * says which nodes are currently managers, and which unexpired certificates have been revoked.
  */
 #pragma once
 
@@ -12,9 +12,9 @@ struct trust;
 struct trust *trust_new(void);
 void trust_free(struct trust *t);
 /**
- * Replaces the stored roster (the list of managers and revoked certificates) with `roster`. Returns
- * false and ignores `roster` if it is older than the stored one. Otherwise, the peers connected to
- * `server` (may be NULL) are checked against the new roster.
+ * Replaces the stored roster with `roster`. Returns false and ignores `roster` if it is older than
+ * the stored one. Otherwise, the peers connected to `server` (may be NULL) are checked against the
+ * new roster.
  */
 bool trust_set_roster(struct trust *t, const Pb__Roster *roster, struct rpc_server *server);
 /**
@@ -25,9 +25,10 @@ bool trust_set_roster(struct trust *t, const Pb__Roster *roster, struct rpc_serv
 int trust_check_manager(const struct trust *t, const struct rpc_peer *manager,
 			struct sw_error *err) SW_MUST_CHECK;
 /**
- * Implements rpc_server_options.admit. Returns SW_EAUTH if the peer was removed from the cluster. A
- * demoted node that still has a manager's certificate is treated as a worker, so that it can't make
- * calls on behalf of others. Operators are refused: their calls must go through a manager, because
- * only managers have the list of operators.
+ * Decides whether `peer` may connect to the agent's server. Returns SW_EAUTH if the peer was
+ * removed from the cluster. A demoted node that still has a manager's certificate is treated as a
+ * worker, so that it can't make calls on behalf of others. Operators are refused: their calls must
+ * go through a manager, because only managers have the list of operators.
  */
-int trust_admit(const struct trust *t, struct rpc_peer *peer, struct sw_error *err) SW_MUST_CHECK;
+int trust_admit_peer(const struct trust *t, struct rpc_peer *peer,
+		     struct sw_error *err) SW_MUST_CHECK;

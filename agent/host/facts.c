@@ -29,7 +29,7 @@ enum { MAX_FILE_BYTES = 4 << 20, MANAGER_PORT = 2377, VXLAN_PORT = 4789, TCP_STA
 /* ---- ports ---- */
 
 /** Searches a file such as /proc/net/tcp for a socket on the port. Returns its inode, or 0. */
-static uint64_t find_socket(const char *path, unsigned port, bool listening_only)
+static uint64_t find_socket_inode(const char *path, unsigned port, bool listening_only)
 {
 	sw_autofree char *text = NULL;
 	sw_autostrv char **lines = NULL;
@@ -102,22 +102,22 @@ static char *socket_owner(uint64_t inode)
 }
 
 /**
- * Records which program, if any, uses the port. `kernel_label` is the name to report if the socket
- * belongs to the kernel itself; pass NULL to ignore such sockets.
+ * Records which program, if any, uses the port. `name_if_kernel` is the name to report if the
+ * socket belongs to the kernel itself; pass NULL to ignore such sockets.
  */
 static void read_port_owner(struct host_port_status *p, unsigned number, bool udp,
-			    const char *kernel_label)
+			    const char *name_if_kernel)
 {
-	uint64_t inode = find_socket(udp ? "/proc/net/udp" : "/proc/net/tcp", number, !udp);
+	uint64_t inode = find_socket_inode(udp ? "/proc/net/udp" : "/proc/net/tcp", number, !udp);
 
 	p->number = number;
 	if (inode == 0)
-		inode = find_socket(udp ? "/proc/net/udp6" : "/proc/net/tcp6", number, !udp);
+		inode = find_socket_inode(udp ? "/proc/net/udp6" : "/proc/net/tcp6", number, !udp);
 	if (inode == 0 || is_own_socket(inode))
 		return;
 	p->used_by = socket_owner(inode);
-	if (p->used_by == NULL && kernel_label != NULL)
-		p->used_by = sw_strdup(kernel_label);
+	if (p->used_by == NULL && name_if_kernel != NULL)
+		p->used_by = sw_strdup(name_if_kernel);
 }
 
 static void read_port_owners(const struct host_query *query, struct host_facts *facts)
@@ -141,10 +141,10 @@ static void read_port_owners(const struct host_query *query, struct host_facts *
 /* ---- addresses ---- */
 
 /**
- * If the address is leased (has a limited lifetime, as with DHCP), returns the name of its
- * interface. Otherwise returns NULL.
+ * If the address has a limited lifetime, as with a DHCP lease, returns the name of its interface.
+ * Otherwise returns NULL.
  */
-static char *find_leased_interface(uint32_t address)
+static char *find_dhcp_interface(uint32_t address)
 {
 	struct plan_state state = {0};
 	struct rtnetlink *rtnl;
@@ -172,12 +172,12 @@ static void read_address(const struct host_query *query, struct host_facts *fact
 	char host[64];
 	unsigned port;
 
-	/* A DHCP lease matters only if the address was given literally, not as an interface. */
+	/* DHCP is a problem only if the user gave an IP address rather than an interface name. */
 	if (host_address_parse(advertise, MANAGER_PORT, host, &port, &err) != 0)
 		facts->address_error = sw_strdup(err.msg);
 	else if (advertise != NULL && strncmp(advertise, host, strlen(host)) == 0 &&
 		 inet_pton(AF_INET, host, &in) == 1)
-		facts->dhcp_interface = find_leased_interface(ntohl(in.s_addr));
+		facts->dhcp_interface = find_dhcp_interface(ntohl(in.s_addr));
 }
 
 static void read_resolvers(struct host_facts *facts)
@@ -199,24 +199,24 @@ static void read_resolvers(struct host_facts *facts)
 /* ---- kernel and disk ---- */
 
 /**
- * Whether the controller is enabled. `text` is a list of names (cgroup v2) or, if `is_table` is
- * set, the contents of /proc/cgroups, where an enabled controller's line ends in 1.
+ * Whether the cgroup controller is enabled. With cgroup v2, `text` is a list of names. With v1, it
+ * is the contents of /proc/cgroups, where an enabled controller's line ends in 1.
  */
-static bool has_controller(const char *text, const char *name, bool is_table)
+static bool has_controller(const char *text, const char *name, bool is_v1)
 {
-	sw_autostrv char **parts = sw_strv_split(text, is_table ? '\n' : ' ');
+	sw_autostrv char **parts = sw_strv_split(text, is_v1 ? '\n' : ' ');
 
 	for (char **p = parts; *p != NULL; p++) {
 		const char *rest = sw_skip_prefix(*p, name);
 
-		if (rest != NULL && (is_table ? *rest == '\t' && sw_ends_with(rest, "\t1")
-					      : *rest == 0 || *rest == '\n'))
+		if (rest != NULL && (is_v1 ? *rest == '\t' && sw_ends_with(rest, "\t1")
+					   : *rest == 0 || *rest == '\n'))
 			return true;
 	}
 	return false;
 }
 
-static void read_controllers(struct host_facts *facts)
+static void find_missing_controllers(struct host_facts *facts)
 {
 	static const char *const names[] = {"memory", "cpu", "pids"};
 	sw_autofree char *text = NULL;
@@ -288,13 +288,14 @@ static void read_all_facts(void *arg)
 {
 	const struct host_query *query = ((struct collector *)arg)->query;
 	struct host_facts *facts = ((struct collector *)arg)->facts;
-	struct timex clock = {0};
+	struct timex clock_status = {0};
 	struct sw_error err;
 	char **missing_features;
 
 	/*
 	 * libnftables can't wait on a descriptor above 1023, and an agent may have thousands open.
-	 * This thread therefore gets its own descriptor table, and empties it.
+	 * So this thread switches to a private copy of the descriptor table, and closes everything
+	 * in it above stderr.
 	 */
 	if (unshare(CLONE_FILES) == 0)
 		close_range(STDERR_FILENO + 1, ~0U, 0);
@@ -304,8 +305,8 @@ static void read_all_facts(void *arg)
 	}
 	facts->routes = egress_read_routes(&facts->n_routes);
 	read_resolvers(facts);
-	read_controllers(facts);
-	facts->clock_unsynchronised = adjtimex(&clock) == TIME_ERROR;
+	find_missing_controllers(facts);
+	facts->clock_unsynchronised = adjtimex(&clock_status) == TIME_ERROR;
 	if (wireguard_check_support(&err) != 0)
 		facts->encryption_error = sw_strdup(err.msg);
 	check_disk(query->state_dir, facts);

@@ -1,4 +1,4 @@
-/** Collects the facts about this host that host_evaluate_facts (findings.h) checks. */
+/** Collects facts about this host. They are then checked by host_evaluate_facts (findings.h). */
 #pragma once
 
 #include "agent/host/findings.h"

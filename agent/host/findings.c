@@ -11,7 +11,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { SKEW_WARNING_S = 5, SKEW_MAX_S = 3600, GIB = 1 << 30, FREE_MIN_GIB = 5, TEXT_MAX = 600 };
+enum {
+	CLOCK_SKEW_WARNING_S = 5,
+	CLOCK_SKEW_MAX_S = 3600,
+	GIB = 1 << 30,
+	MIN_FREE_DISK_GIB = 5,
+	MAX_TEXT_BYTES = 600
+};
 
 void host_facts_fini(struct host_facts *facts)
 {
@@ -35,22 +41,23 @@ void host_facts_fini(struct host_facts *facts)
 	free(facts->routes);
 }
 
-/* ---- results ---- */
+/* ---- findings ---- */
 
-struct item { /* one aspect of the host that is checked */
+struct checklist_item { /* one aspect of the host, such as its clock */
 	const char *name;
-	void (*evaluate)(const struct host_facts *facts, const struct item *item,
+	void (*evaluate)(const struct host_facts *facts, const struct checklist_item *item,
 			 Pb__HostCheckReply *reply);
 };
 
-static void add_finding(Pb__HostCheckReply *reply, const struct item *item, Pb__HostVerdict verdict,
-			const char *fmt, ...) __attribute__((format(printf, 4, 5)));
+static void add_finding(Pb__HostCheckReply *reply, const struct checklist_item *item,
+			Pb__HostVerdict verdict, const char *fmt, ...)
+	__attribute__((format(printf, 4, 5)));
 
-static void add_finding(Pb__HostCheckReply *reply, const struct item *item, Pb__HostVerdict verdict,
-			const char *fmt, ...)
+static void add_finding(Pb__HostCheckReply *reply, const struct checklist_item *item,
+			Pb__HostVerdict verdict, const char *fmt, ...)
 {
 	Pb__HostFinding *finding = sw_new(Pb__HostFinding);
-	char text[TEXT_MAX];
+	char text[MAX_TEXT_BYTES];
 	va_list ap;
 
 	va_start(ap, fmt);
@@ -67,9 +74,9 @@ static void add_finding(Pb__HostCheckReply *reply, const struct item *item, Pb__
 #define WARN(...)   add_finding(reply, item, PB__HOST_VERDICT__HOST_WARNING, __VA_ARGS__)
 #define NOTE(...)   add_finding(reply, item, PB__HOST_VERDICT__HOST_FINE, __VA_ARGS__)
 
-/* ---- items ---- */
+/* ---- the checklist ---- */
 
-static void check_kernel(const struct host_facts *facts, const struct item *item,
+static void check_kernel(const struct host_facts *facts, const struct checklist_item *item,
 			 Pb__HostCheckReply *reply)
 {
 	for (char *const *feature = facts->missing_features; feature != NULL && *feature != NULL;
@@ -83,14 +90,14 @@ static void check_kernel(const struct host_facts *facts, const struct item *item
 		       *controller, *controller);
 }
 
-static void check_encryption(const struct host_facts *facts, const struct item *item,
+static void check_encryption(const struct host_facts *facts, const struct checklist_item *item,
 			     Pb__HostCheckReply *reply)
 {
 	if (facts->encryption_error != NULL)
 		WARN("tasks in encrypted networks can't run here: %s", facts->encryption_error);
 }
 
-static void check_listen_ports(const struct host_facts *facts, const struct item *item,
+static void check_listen_ports(const struct host_facts *facts, const struct checklist_item *item,
 			       Pb__HostCheckReply *reply)
 {
 	const struct host_port_status *ports = facts->ports;
@@ -115,7 +122,7 @@ static void check_listen_ports(const struct host_facts *facts, const struct item
 		     ports[HOST_PORT_WIREGUARD].number, program);
 }
 
-static void check_firewall(const struct host_facts *facts, const struct item *item,
+static void check_firewall(const struct host_facts *facts, const struct checklist_item *item,
 			   Pb__HostCheckReply *reply)
 {
 	sw_autofree char *chains = sw_strdup("");
@@ -135,21 +142,21 @@ static void check_firewall(const struct host_facts *facts, const struct item *it
 		NOTE("a rule that accepts container traffic will be added to %s", chains);
 }
 
-static void check_clock(const struct host_facts *facts, const struct item *item,
+static void check_clock(const struct host_facts *facts, const struct checklist_item *item,
 			Pb__HostCheckReply *reply)
 {
 	for (size_t i = 0; i < facts->n_managers; i++) {
 		const struct host_probed_manager *manager = &facts->managers[i];
 		int64_t skew_s = llabs(manager->clock_ahead_ms) / 1000;
 
-		if (manager->error != NULL || skew_s < SKEW_WARNING_S)
+		if (manager->error != NULL || skew_s < CLOCK_SKEW_WARNING_S)
 			continue;
 		add_finding(reply, item,
-			    skew_s > SKEW_MAX_S ? PB__HOST_VERDICT__HOST_REFUSED
-						: PB__HOST_VERDICT__HOST_WARNING,
+			    skew_s > CLOCK_SKEW_MAX_S ? PB__HOST_VERDICT__HOST_REFUSED
+						      : PB__HOST_VERDICT__HOST_WARNING,
 			    "this host's clock is %" PRId64
 			    " s %s that of the manager at %s; synchronise "
-			    "both, for example with chrony",
+			    "both clocks, for example with chrony",
 			    skew_s, manager->clock_ahead_ms > 0 ? "behind" : "ahead of",
 			    manager->address);
 	}
@@ -158,7 +165,7 @@ static void check_clock(const struct host_facts *facts, const struct item *item,
 		     "systemd-timesyncd");
 }
 
-static void check_address(const struct host_facts *facts, const struct item *item,
+static void check_address(const struct host_facts *facts, const struct checklist_item *item,
 			  Pb__HostCheckReply *reply)
 {
 	if (facts->address_error != NULL)
@@ -173,7 +180,7 @@ static void check_address(const struct host_facts *facts, const struct item *ite
  * One reachable manager is enough for joining, so as long as one answers, the unreachable ones
  * cause only warnings.
  */
-static void check_manager_access(const struct host_facts *facts, const struct item *item,
+static void check_manager_access(const struct host_facts *facts, const struct checklist_item *item,
 				 Pb__HostCheckReply *reply)
 {
 	size_t n_unreachable = 0;
@@ -198,8 +205,9 @@ static void check_manager_access(const struct host_facts *facts, const struct it
 }
 
 /**
- * Returns the pool that contains the address, or NULL. Also returns NULL if this host has a route
- * to the address, because no network is given a subnet that overlaps one of the host's routes.
+ * Returns the address pool that contains `address`, or NULL. Also returns NULL if this host has a
+ * route to the address: the cluster never allocates a subnet that overlaps one of the host's
+ * routes, so such an address is safe.
  */
 static const char *pool_containing(const struct host_facts *facts, uint32_t address)
 {
@@ -217,7 +225,7 @@ static const char *pool_containing(const struct host_facts *facts, uint32_t addr
 	return NULL;
 }
 
-static void check_pools(const struct host_facts *facts, const struct item *item,
+static void check_pools(const struct host_facts *facts, const struct checklist_item *item,
 			Pb__HostCheckReply *reply)
 {
 	for (char *const *resolver = facts->resolvers; resolver != NULL && *resolver != NULL;
@@ -235,19 +243,19 @@ static void check_pools(const struct host_facts *facts, const struct item *item,
 	}
 }
 
-static void check_disk_space(const struct host_facts *facts, const struct item *item,
+static void check_disk_space(const struct host_facts *facts, const struct checklist_item *item,
 			     Pb__HostCheckReply *reply)
 {
 	if (facts->overlayfs_error != NULL)
 		REFUSE("%s is on a file system that overlayfs does not support (%s); mount ext4 or "
 		       "xfs there",
 		       facts->state_dir, facts->overlayfs_error);
-	if (facts->free_bytes < (uint64_t)FREE_MIN_GIB * GIB)
+	if (facts->free_bytes < (uint64_t)MIN_FREE_DISK_GIB * GIB)
 		WARN("%s has %.1f GiB of free space; images and volumes need at least %d GiB",
-		     facts->state_dir, (double)facts->free_bytes / GIB, FREE_MIN_GIB);
+		     facts->state_dir, (double)facts->free_bytes / GIB, MIN_FREE_DISK_GIB);
 }
 
-static const struct item items[] = {
+static const struct checklist_item checklist[] = {
 	{"kernel", check_kernel},
 	{"encryption", check_encryption},
 	{"ports", check_listen_ports},
@@ -261,7 +269,8 @@ static const struct item items[] = {
 
 void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret)
 {
-	for (const struct item *item = items; item < items + SW_COUNT(items); item++) {
+	for (const struct checklist_item *item = checklist; item < checklist + SW_COUNT(checklist);
+	     item++) {
 		size_t n_before = ret->n_findings;
 
 		item->evaluate(facts, item, ret);

@@ -21,13 +21,13 @@ struct host_port_status {
 
 struct host_probed_manager {      /* a manager of the cluster being joined */
 	char *address, *error;    /* `error` is NULL or a phrase such as "does not answer" */
-	bool drops_large_packets; /* it answers small packets, but not full-size ones */
-	int64_t clock_ahead_ms;   /* how far its clock is ahead of this host's */
+	bool drops_large_packets; /* small packets get through, but full-size ones don't */
+	int64_t clock_ahead_ms;   /* how far the manager's clock is ahead of this host's */
 };
 
 /**
- * The struct owns its strings and lists, except `state_dir`. A NULL member means that there is
- * nothing to report.
+ * All strings and lists except `state_dir` are freed by host_facts_fini. A NULL member means that
+ * there is nothing to report.
  */
 struct host_facts {
 	bool is_member;             /* already in a cluster: skip the port and address checks */
@@ -40,7 +40,7 @@ struct host_facts {
 	char *firewall_error;   /* why the firewall may block container traffic */
 	bool clock_unsynchronised;
 	char *address_error;   /* why this host has no address to advertise */
-	char *dhcp_interface;  /* the advertised address's interface, if it uses DHCP */
+	char *dhcp_interface;  /* interface name, if the advertised address comes from DHCP */
 	char *overlayfs_error; /* why overlayfs does not work in the state folder */
 	const char *state_dir;
 	uint64_t free_bytes;         /* free space in the state folder */

@@ -3,15 +3,15 @@
 #include "base/mem.h"
 #include "proto/msg.h"
 
-enum { SLOW_JOBS_MAX = 8 }; /* running more at once would be no faster on a single disk */
+enum { SLOW_JOBS_MAX = 8 }; /* these jobs share one disk, so more would not be faster */
 
 static unsigned n_slow_jobs;
 
-static void answer_work(struct sw_job *j)
+static void prepare_in_thread(struct sw_job *j)
 {
 	struct answer *a = container_of(j, struct answer, job);
 
-	a->work(a);
+	a->prepare(a);
 }
 
 static void send_reply(void *arg)
@@ -31,45 +31,46 @@ static void send_reply(void *arg)
 	free(a);
 }
 
-static void answer_on_done(struct sw_job *j)
+static void answer_on_prepared(struct sw_job *j)
 {
 	struct answer *a = container_of(j, struct answer, job);
 
-	if (a->report_to != NULL)
-		peers_report(a->report_to, send_reply, a);
+	if (a->image_reporter != NULL)
+		peers_report(a->image_reporter, send_reply, a);
 	else
 		send_reply(a);
 }
 
-static void answer_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void answer_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s;
 	(void)status;
 	((struct answer *)arg)->stream = NULL;
 }
 
-static struct answer *answer_new(void *owner, struct rpc_stream *s, const ProtobufCMessage *m,
-				 void (*work)(struct answer *))
+static struct answer *answer_new(void *arg, struct rpc_stream *s, const ProtobufCMessage *m,
+				 void (*prepare)(struct answer *))
 {
-	static const struct rpc_stream_ops ops = {.on_end = answer_on_end};
+	static const struct rpc_stream_ops ops = {.on_end = answer_on_stream_end};
 	struct answer *a = sw_new(struct answer);
 
-	a->owner = owner;
+	a->arg = arg;
 	a->stream = s;
 	a->request = msg_clone(m);
-	a->work = work;
+	a->prepare = prepare;
 	rpc_stream_set_ops(s, &ops, a);
 	return a;
 }
 
-void answer_in_thread_pool(uv_loop_t *loop, void *owner, struct rpc_stream *s,
-			   const ProtobufCMessage *m, void (*work)(struct answer *))
+void answer_in_thread_pool(uv_loop_t *loop, void *arg, struct rpc_stream *s,
+			   const ProtobufCMessage *m, void (*prepare)(struct answer *))
 {
-	sw_job_start(&answer_new(owner, s, m, work)->job, loop, NULL, answer_work, answer_on_done);
+	sw_job_start(&answer_new(arg, s, m, prepare)->job, loop, NULL, prepare_in_thread,
+		     answer_on_prepared);
 }
 
-void answer_in_own_thread(uv_loop_t *loop, void *owner, struct rpc_stream *s,
-			  const ProtobufCMessage *m, void (*work)(struct answer *))
+void answer_in_own_thread(uv_loop_t *loop, void *arg, struct rpc_stream *s,
+			  const ProtobufCMessage *m, void (*prepare)(struct answer *))
 {
 	struct answer *a;
 	struct sw_error err;
@@ -80,8 +81,8 @@ void answer_in_own_thread(uv_loop_t *loop, void *owner, struct rpc_stream *s,
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	a = answer_new(owner, s, m, work);
+	a = answer_new(arg, s, m, prepare);
 	a->is_slow = true;
 	n_slow_jobs++;
-	sw_job_start_dedicated(&a->job, loop, NULL, answer_work, answer_on_done);
+	sw_job_start_dedicated(&a->job, loop, NULL, prepare_in_thread, answer_on_prepared);
 }

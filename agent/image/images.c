@@ -38,7 +38,7 @@ Pb__ImageSummary *images_summary(struct img_store *store, const char *id)
 
 static const struct images_env *env_of(const struct answer *a)
 {
-	return a->owner;
+	return a->arg;
 }
 
 static uv_loop_t *loop_of(const struct images_env *env)
@@ -126,7 +126,7 @@ static void tag_image(struct answer *a)
 	if (rc == 0)
 		(void)!img_store_tag(env_of(a)->store, image->id, request->target, &a->err);
 	img_image_free(image);
-	a->report_to = a->err.code == 0 ? env_of(a)->peers : NULL;
+	a->image_reporter = a->err.code == 0 ? env_of(a)->peers : NULL;
 }
 
 void images_on_tag(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -154,7 +154,7 @@ static void remove_one_image(struct answer *a)
 		msg_add_str(&r->untagged, &r->n_untagged, ref);
 	if (img_store_get(store, image->id, &remaining, NULL) != 0)
 		msg_add_str(&r->deleted, &r->n_deleted, image->id);
-	a->report_to = env_of(a)->peers;
+	a->image_reporter = env_of(a)->peers;
 	a->reply = &r->base;
 	img_image_free(image);
 	img_image_free(remaining);

@@ -14,8 +14,8 @@ static void read_image_documents(struct answer *a)
 	size_t config_len, manifest_len;
 	Pb__PeerImage *r;
 
-	if (img_store_get_documents(((struct peers *)a->owner)->env.store, request->image_id,
-				    &config, &config_len, &manifest, &manifest_len, &a->err) != 0)
+	if (img_store_get_documents(((struct peers *)a->arg)->env.store, request->image_id, &config,
+				    &config_len, &manifest, &manifest_len, &a->err) != 0)
 		return;
 	r = sw_new(Pb__PeerImage);
 	pb__peer_image__init(r);

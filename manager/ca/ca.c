@@ -84,7 +84,7 @@ int ca_admit(const struct ca *c, struct rpc_peer *peer, struct sw_error *err)
 			err, SW_EAUTH,
 			"the certificate of %s was revoked: the node was removed from the cluster",
 			peer->name);
-	if (rpc_role_is_person(peer->role))
+	if (rpc_role_is_operator_or_viewer(peer->role))
 		return admit_operator(store, peer, err);
 	if (peer->role == RPC_ROLE_MANAGER)
 		admit_manager(store, peer);

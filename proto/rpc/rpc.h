@@ -39,7 +39,7 @@ enum rpc_role {
 };
 
 /** Whether the role belongs to a person rather than a node. */
-static inline bool rpc_role_is_person(enum rpc_role role)
+static inline bool rpc_role_is_operator_or_viewer(enum rpc_role role)
 {
 	return role == RPC_ROLE_OPERATOR || role == RPC_ROLE_VIEWER;
 }

@@ -312,7 +312,7 @@ int rpc_tls_identify_peer(struct conn *c, struct sw_error *err)
 	c->peer.not_after_ms = subject.not_after_ms;
 	snprintf(c->serial, sizeof c->serial, "%s", subject.serial);
 	snprintf(c->name, sizeof c->name, "%s", subject.cn);
-	if (!rpc_role_is_person(role) && !sw_id_parse(subject.cn, &c->peer.node_id))
+	if (!rpc_role_is_operator_or_viewer(role) && !sw_id_parse(subject.cn, &c->peer.node_id))
 		return sw_fail(err, SW_EDENIED, "the certificate's CN %s is not a node ID",
 			       subject.cn);
 	return 0;

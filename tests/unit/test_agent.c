@@ -160,8 +160,8 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *options,
 	return script_injected_error("docker", err);
 }
 
-int egress_choose_and_save(const char *dir, const char *gate_link, char ret[EGRESS_CIDR_SIZE],
-			   struct sw_error *err)
+int egress_choose_and_save_subnet(const char *dir, const char *gate_link,
+				  char ret[EGRESS_CIDR_SIZE], struct sw_error *err)
 {
 	strcpy(ret, "chosen");
 	return script_injected_error("egress", err);
@@ -199,10 +199,10 @@ struct restarter *restarter_new(uv_loop_t *loop, const struct session *s, struct
 	return (void *)&restarter;
 }
 
-void restarter_request_if_outdated(struct restarter *r)
+void restarter_schedule_if_outdated(struct restarter *r)
 {
 	SW_ASSERT(r == (void *)&restarter);
-	script_print("restarter_request_if_outdated");
+	script_print("restarter_schedule_if_outdated");
 }
 
 struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
@@ -283,10 +283,10 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	return script_injected_error("runtime", err);
 }
 
-void session_send_ack(struct session *s, uint64_t network, uint64_t version,
-		      const struct sw_error *err)
+void session_send_network_ack(struct session *s, uint64_t network, uint64_t version,
+			      const struct sw_error *err)
 {
-	script_print("session_send_ack %d %d %s", (int)network, (int)version, err->msg);
+	script_print("session_send_network_ack %d %d %s", (int)network, (int)version, err->msg);
 }
 
 int tasks_load(struct tasks *t, struct sw_error *err)

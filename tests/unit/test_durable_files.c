@@ -73,7 +73,8 @@ static void node_addresses_are_synced(void **state)
 	expect_synced(identity_save_addresses(&id, "d", &err),
 		      "managers.tmp 644, d 755, advertise.tmp 644, d 755, address.tmp 644, d 755, "
 		      "listen.tmp 644, d 755");
-	expect_synced(egress_choose_and_save("d", "gate", subnet, &err), "egress.tmp 644, d 755");
+	expect_synced(egress_choose_and_save_subnet("d", "gate", subnet, &err),
+		      "egress.tmp 644, d 755");
 }
 
 static void a_plaintext_key_is_erased_once_its_encrypted_copy_is_synced(void **state)

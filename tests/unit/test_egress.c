@@ -25,7 +25,7 @@ static void expect_subnet(const char *expected, const char *previous, const char
 {
 	char text[EGRESS_CIDR_SIZE];
 
-	egress_choose(previous, gate_link, routes, n_routes, text);
+	egress_choose_subnet(previous, gate_link, routes, n_routes, text);
 	assert_string_equal(text, expected);
 }
 
@@ -58,7 +58,7 @@ static void the_first_candidate_is_used_if_no_subnet_is_free(void **state)
 	char text[EGRESS_CIDR_SIZE];
 
 	(void)state;
-	egress_choose(NULL, "xup", both, 2, text);
+	egress_choose_subnet(NULL, "xup", both, 2, text);
 	assert_string_equal(text, "172.18.0.0/16");
 }
 

@@ -342,7 +342,7 @@ static void the_egress_subnet_is_kept_while_it_is_free(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		run_shell(rows[i][0]);
-		assert_int_equal(egress_choose_and_save(dir, "gate", subnet, NULL), 0);
+		assert_int_equal(egress_choose_and_save_subnet(dir, "gate", subnet, NULL), 0);
 		assert_string_equal(subnet, rows[i][1]);
 	}
 }

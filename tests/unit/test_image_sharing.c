@@ -336,7 +336,7 @@ static void do_watermark(char *args)
 static void slow_call_work(struct answer *a)
 {
 	sw_fail(&a->err, SW_EIO, "done");
-	a->report_to = peers;
+	a->image_reporter = peers;
 }
 
 static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

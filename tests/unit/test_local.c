@@ -17,7 +17,7 @@ static void (*on_left)(void *arg);
 static void *on_left_arg;
 static jmp_buf *exit_point; /* where _exit jumps to; NULL outside a handler */
 
-const char *session_manager(const struct session *s)
+const char *session_manager_address(const struct session *s)
 {
 	(void)s;
 	return "m:1";

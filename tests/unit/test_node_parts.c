@@ -96,7 +96,7 @@ static void do_status(char *args)
 
 static void do_ack(char *args)
 {
-	session_send_ack(session, msg_text_id(args), 1, NULL);
+	session_send_network_ack(session, msg_text_id(args), 1, NULL);
 }
 
 /* ---- metrics ---- */

@@ -385,7 +385,7 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 
 	(void)state;
 	fixture.manager_is_outdated = true;
-	restarter_request_if_outdated(restarter);
+	restarter_schedule_if_outdated(restarter);
 	/*
 	 * For 100 s the leader denies the manager its turn to restart. Then no leader answers for
 	 * 60 s.
@@ -397,7 +397,7 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 	}
 	assert_int_equal(fixture.restarts, 1);
 	r.granted = true;
-	restarter_request_if_outdated(restarter);
+	restarter_schedule_if_outdated(restarter);
 	fire_timer();
 	answer_call(&r.base, 0);
 	assert_int_equal(fixture.restarts, 2);
@@ -619,7 +619,7 @@ static void an_outdated_manager_restarts_after_a_minute_without_a_session(void *
 
 	(void)state;
 	fixture.manager_is_outdated = fixture.no_session = true;
-	restarter_request_if_outdated(restarter);
+	restarter_schedule_if_outdated(restarter);
 	for (int second = 0; second <= 60; second++)
 		fire_timer();
 	assert_int_equal(fixture.restarts, 1);
@@ -633,7 +633,7 @@ static void an_up_to_date_manager_does_not_ask_for_a_turn(void **state)
 
 	(void)state;
 	fixture.timer = NULL;
-	restarter_request_if_outdated(restarter);
+	restarter_schedule_if_outdated(restarter);
 	assert_null(fixture.timer);
 }
 
@@ -645,9 +645,9 @@ static void a_manager_that_has_already_restarted_needs_no_turn(void **state)
 	(void)state;
 	fixture.manager_is_outdated = true;
 	r.granted = true;
-	restarter_request_if_outdated(restarter);
+	restarter_schedule_if_outdated(restarter);
 	fire_timer();
-	restarter_request_if_outdated(restarter);
+	restarter_schedule_if_outdated(restarter);
 	fixture.manager_is_outdated = false;
 	answer_call(&r.base, 0);
 	fire_timer();

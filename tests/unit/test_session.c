@@ -351,25 +351,26 @@ static void the_session_reports_the_host_and_its_networks(void **state)
 	struct node *node = node_new(*state, PKI_OU_WORKER);
 	struct sw_error err;
 
-	assert_null(session_manager(node->session));
+	assert_null(session_manager_address(node->session));
 	assert_null(session_channel(node->session));
 	session_start(node->session);
 	run_until(*state, &node->attached, 1);
-	assert_string_equal(session_manager(node->session), ((struct world *)*state)->address);
+	assert_string_equal(session_manager_address(node->session),
+			    ((struct world *)*state)->address);
 	assert_non_null(session_channel(node->session));
 	/* Of two queued acknowledgements for network 5, only the later one is sent. */
-	session_send_ack(node->session, 5, 3, NULL);
-	session_send_ack(node->session, 5, 4, NULL);
+	session_send_network_ack(node->session, 5, 3, NULL);
+	session_send_network_ack(node->session, 5, 4, NULL);
 	run_until(*state, &node->manager.acks, 1);
 	assert_string_equal(node->manager.last_ack, "5: 4");
 	sw_fail(&err, SW_EIO, " no VXLAN");
-	session_send_ack(node->session, 5, 6, &err);
+	session_send_network_ack(node->session, 5, 6, &err);
 	run_until(*state, &node->manager.acks, 2);
 	assert_string_equal(node->manager.last_ack, "5: 0 no VXLAN");
 	session_send_description(node->session);
 	run_until(*state, &node->manager.hellos, 2);
 	assert_int_equal(node_stop(node), 0);
-	assert_null(session_manager(node->session));
+	assert_null(session_manager_address(node->session));
 }
 
 static void the_manager_sets_the_heartbeat_interval_and_the_role(void **state)

@@ -45,15 +45,15 @@ static void removed_nodes_are_refused(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(trust_admit(t, &removed, &err), 0);
+	assert_int_equal(trust_admit_peer(t, &removed, &err), 0);
 	apply_roster(t, 5, 1, "0000000000007");
-	assert_int_equal(trust_admit(t, &removed, &err), SW_EAUTH);
-	assert_int_equal(trust_admit(t, &other, &err), 0);
+	assert_int_equal(trust_admit_peer(t, &removed, &err), SW_EAUTH);
+	assert_int_equal(trust_admit_peer(t, &other, &err), 0);
 	assert_int_equal(other.role, RPC_ROLE_WORKER);
 	/*
 	 * Operators are always refused, because the agent can't tell which ones have been removed.
 	 */
-	assert_int_equal(trust_admit(t, &user, &err), SW_EDENIED);
+	assert_int_equal(trust_admit_peer(t, &user, &err), SW_EDENIED);
 	trust_free(t);
 }
 
@@ -65,14 +65,14 @@ static void a_former_manager_counts_as_a_worker(void **state)
 
 	(void)state;
 	/* There is no roster yet, so no peer is trusted as a manager. */
-	assert_int_equal(trust_admit(t, &p, &err), 0);
+	assert_int_equal(trust_admit_peer(t, &p, &err), 0);
 	assert_int_equal(p.role, RPC_ROLE_WORKER);
 	apply_roster(t, 5, 1, NULL);
 	p.role = RPC_ROLE_MANAGER;
-	assert_int_equal(trust_admit(t, &p, &err), 0);
+	assert_int_equal(trust_admit_peer(t, &p, &err), 0);
 	assert_int_equal(p.role, RPC_ROLE_MANAGER);
 	apply_roster(t, 6, 2, NULL);
-	assert_int_equal(trust_admit(t, &p, &err), 0);
+	assert_int_equal(trust_admit_peer(t, &p, &err), 0);
 	assert_int_equal(p.role, RPC_ROLE_WORKER);
 	trust_free(t);
 }
@@ -118,9 +118,9 @@ static void an_older_roster_is_ignored(void **state)
 	(void)state;
 	apply_roster(t, 6, 1, "0000000000007");
 	apply_roster(t, 5, 1, NULL);
-	assert_int_equal(trust_admit(t, &removed, &err), SW_EAUTH);
+	assert_int_equal(trust_admit_peer(t, &removed, &err), SW_EAUTH);
 	apply_roster(t, 7, 1, NULL); /* the certificate has expired, so it is no longer listed */
-	assert_int_equal(trust_admit(t, &removed, &err), 0);
+	assert_int_equal(trust_admit_peer(t, &removed, &err), 0);
 	trust_free(t);
 }
 
