@@ -109,7 +109,7 @@ bool outcome_has_converged(const struct outcome_input *o, const Pb__Service *s)
 	if (s->removing || (service_is_job(s) && s->spec->schedule != NULL))
 		return true;
 	if (service_is_job(s))
-		return service_last_run_is(s, PB__JOB_STATE__JOB_SUCCEEDED);
+		return service_last_run_has_state(s, PB__JOB_STATE__JOB_SUCCEEDED);
 	return tally.ready >= tally.desired &&
 	       (service_is_global(s) ? tally.desired > 0 : tally.running <= tally.desired) &&
 	       !service_is_updating(s);
@@ -164,7 +164,8 @@ bool outcome_has_failed(const struct outcome_input *o, const Pb__Service *s)
 {
 	return service_update_is_paused(s) || outcome_was_rolled_back(o, s) || is_stuck(o, s) ||
 	       outcome_find_crashing_task(o, s) != NULL ||
-	       (service_last_run_is(s, PB__JOB_STATE__JOB_FAILED) && s->spec->schedule == NULL);
+	       (service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED) &&
+		s->spec->schedule == NULL);
 }
 
 const char *outcome_state_text(const struct outcome_input *o, const Pb__Service *s)

@@ -85,7 +85,8 @@ struct change_search {
 	uint32_t level;
 };
 
-static enum msg_search search_on_field(void *arg, const ProtobufCMessage *m, const char *field)
+static enum msg_visit_result search_on_field(void *arg, const ProtobufCMessage *m,
+					     const char *field)
 {
 	struct change_search *s = arg;
 

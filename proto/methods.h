@@ -1,8 +1,8 @@
 /**
- * The methods of the Control service, listed once for both servers and clients. Each row gives the
- * method's name in CamelCase and in snake_case, the request and reply types, an enum rpc_kind, and
- * an enum rpc_routing, which says whether the call goes to the leader and whether it may be retried
- * (rpc.h).
+ * The methods of the Control service, listed once for both servers and clients. Each row has the
+ * form X(MethodName, method_name, request_type, reply_type, kind, routing). `kind` says whether the
+ * call is unary or streaming. `routing` says whether the call goes to the leader, and whether it
+ * may be retried. Both enums are defined in rpc.h.
  */
 #pragma once
 
@@ -10,7 +10,7 @@
 
 #define CONTROL_PATH "/swarm.v1.Control/"
 
-/* Each of these calls makes one change to the state. */
+/* These calls may change the cluster's stored state. Each change is a single transaction. */
 #define CONTROL_WRITES(X)                                                                         \
 	X(StackApply, stack_apply, stack_apply_request, stack_apply_reply, RPC_UNARY,             \
 	  RPC_LEADER_RETRY)                                                                       \
@@ -51,7 +51,7 @@
 	  RPC_LEADER)                                                                             \
 	X(OperatorRemove, operator_remove, ref, id_reply, RPC_UNARY, RPC_LEADER)
 
-/* These calls are answered by a manager. Except for Recover, they change nothing. */
+/* These calls are answered by a manager. They are read-only, except for Recover. */
 #define CONTROL_READS(X)                                                                      \
 	X(ClusterGet, cluster_get, empty, cluster_reply, RPC_UNARY, RPC_LEADER_RETRY)         \
 	X(List, list, list_request, list_reply, RPC_SERVER_STREAM, RPC_LEADER_RETRY)          \

@@ -1,3 +1,4 @@
+/* Creates, packs, copies, compares and searches protobuf-c messages, using their descriptors. */
 #include "proto/msg.h"
 
 #include "base/assert.h"
@@ -25,9 +26,9 @@ size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret)
 /*
  * An empty submessage takes two bytes when packed but about a hundred in memory, so a small hostile
  * message could exhaust memory. Unpacking may therefore allocate at most MAX_UNPACK_RATIO times the
- * packed size, plus BASE_BUDGET. Our own messages stay far below that.
+ * packed size, plus UNPACK_EXTRA_BYTES. Our own messages stay far below that.
  */
-enum { MAX_UNPACK_RATIO = 32, BASE_BUDGET = 64 * 1024 };
+enum { MAX_UNPACK_RATIO = 32, UNPACK_EXTRA_BYTES = 64 * 1024 };
 enum { MALLOC_OVERHEAD = 16 }; /* estimated bytes per allocation */
 
 static void *bounded_alloc(void *budget, size_t n)
@@ -48,7 +49,7 @@ static void bounded_free(void *budget, void *p)
 
 void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n)
 {
-	size_t budget = n * MAX_UNPACK_RATIO + BASE_BUDGET;
+	size_t budget = n * MAX_UNPACK_RATIO + UNPACK_EXTRA_BYTES;
 	ProtobufCAllocator allocator = {bounded_alloc, bounded_free, &budget};
 
 	return protobuf_c_message_unpack(d, &allocator, n, p);
@@ -82,7 +83,7 @@ size_t msg_type_size(ProtobufCType t)
 	}
 }
 
-static const void *field_at(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
+static const void *field_pointer(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	return (const char *)m + f->offset;
 }
@@ -153,7 +154,7 @@ static void copy_element(const ProtobufCFieldDescriptor *f, void *dst, const voi
 	}
 }
 
-static void copy_unknown(ProtobufCMessage *dst, const ProtobufCMessage *src)
+static void copy_unknown_fields(ProtobufCMessage *dst, const ProtobufCMessage *src)
 {
 	if (src->n_unknown_fields == 0)
 		return;
@@ -178,12 +179,12 @@ static void *clone_message(const ProtobufCMessage *m, bool keep_unknown)
 	copy->n_unknown_fields = 0;
 	copy->unknown_fields = NULL;
 	if (keep_unknown)
-		copy_unknown(copy, m);
+		copy_unknown_fields(copy, m);
 	for (unsigned i = 0; i < d->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &d->fields[i];
 		char *dst = (char *)copy + f->offset;
-		const char *src = field_at(m, f);
-		size_t n, width = msg_type_size(f->type);
+		const char *src = field_pointer(m, f);
+		size_t n, element_size = msg_type_size(f->type);
 		const char *src_elements;
 		char *dst_elements = NULL;
 
@@ -195,10 +196,10 @@ static void *clone_message(const ProtobufCMessage *m, bool keep_unknown)
 		n = element_count(m, f);
 		memcpy(&src_elements, src, sizeof src_elements);
 		if (n > 0) {
-			dst_elements = sw_alloc(n * width);
+			dst_elements = sw_alloc(n * element_size);
 			for (size_t k = 0; k < n; k++)
-				copy_element(f, dst_elements + k * width, src_elements + k * width,
-					     keep_unknown);
+				copy_element(f, dst_elements + k * element_size,
+					     src_elements + k * element_size, keep_unknown);
 		}
 		memcpy(dst, &dst_elements, sizeof dst_elements);
 	}
@@ -261,11 +262,11 @@ size_t msg_heap_size(const ProtobufCMessage *m)
 
 		if (f->label != PROTOBUF_C_LABEL_REPEATED) {
 			if (!is_unset_oneof(m, f))
-				total += element_heap_size(f, field_at(m, f));
+				total += element_heap_size(f, field_pointer(m, f));
 			continue;
 		}
 		n = element_count(m, f);
-		memcpy(&elements, field_at(m, f), sizeof elements);
+		memcpy(&elements, field_pointer(m, f), sizeof elements);
 		if (n > 0)
 			total += n * msg_type_size(f->type) + MALLOC_OVERHEAD;
 		for (size_t k = 0; k < n; k++)
@@ -284,18 +285,19 @@ static bool is_default(const ProtobufCFieldDescriptor *f, const void *p)
 }
 
 bool msg_find(const ProtobufCMessage *m,
-	      enum msg_search (*visit)(void *arg, const ProtobufCMessage *m, const char *field),
+	      enum msg_visit_result (*visit)(void *arg, const ProtobufCMessage *m,
+					     const char *field),
 	      void *arg)
 {
 	const ProtobufCMessageDescriptor *d = m->descriptor;
-	enum msg_search result = visit(arg, m, NULL);
+	enum msg_visit_result result = visit(arg, m, NULL);
 
 	if (result != MSG_CONTINUE)
 		return result == MSG_FOUND;
 	for (unsigned i = 0; i < d->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &d->fields[i];
 		bool in_oneof = (f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0;
-		const void *p = field_at(m, f);
+		const void *p = field_pointer(m, f);
 		size_t n = 1;
 
 		if (f->label == PROTOBUF_C_LABEL_REPEATED) {
@@ -322,15 +324,15 @@ void msg_set_str(char **field, const char *s)
 	*field = copy != NULL ? copy : (char *)protobuf_c_empty_string;
 }
 
-void msg_add_str(char ***vec, size_t *n, const char *s)
+void msg_add_str(char ***field, size_t *n, const char *s)
 {
-	*vec = sw_realloc(*vec, (*n + 1) * sizeof **vec);
-	(*vec)[(*n)++] = sw_strdup(s);
+	*field = sw_realloc(*field, (*n + 1) * sizeof **field);
+	(*field)[(*n)++] = sw_strdup(s);
 }
 
-void msg_add(void *vec, size_t *n, void *m)
+void msg_add(void *field, size_t *n, void *m)
 {
-	void ***array = vec;
+	void ***array = field;
 
 	*array = sw_realloc(*array, (*n + 1) * sizeof **array);
 	(*array)[(*n)++] = m;

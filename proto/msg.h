@@ -1,6 +1,6 @@
 /**
- * Generic operations on protobuf-c messages, driven by their descriptors, so that no type needs its
- * own code.
+ * Generic operations on protobuf-c messages, which use the messages' descriptors so that no message
+ * type needs its own code.
  */
 #pragma once
 
@@ -17,9 +17,9 @@ size_t msg_type_size(ProtobufCType t);
 /** Packs a message and returns its size; the caller frees *ret. */
 size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret);
 /**
- * Returns NULL if the bytes are not a valid message of this type, or if the message would take far
- * more memory than its packed form. The nesting depth is bounded, since no message type contains
- * itself.
+ * Returns NULL if the bytes are not a valid message of this type, or if unpacking would allocate an
+ * excessive amount of memory for the size of the input. The nesting depth is bounded, since no
+ * message type contains itself.
  */
 void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n);
 /** Returns a deep copy, leaving out any unknown fields. */
@@ -32,23 +32,27 @@ void *msg_clone_with_unknown(const ProtobufCMessage *m);
 bool msg_equal(const ProtobufCMessage *a, const ProtobufCMessage *b);
 /** Does nothing if `m` is NULL. */
 void msg_free(ProtobufCMessage *m);
-static inline void msg_free_p(void *pp)
+static inline void msg_free_p(void *message_ptr)
 {
-	msg_free(*(ProtobufCMessage **)pp);
+	msg_free(*(ProtobufCMessage **)message_ptr);
 }
 /** Frees a message of any type when its pointer goes out of scope. */
 #define sw_automsg __attribute__((cleanup(msg_free_p)))
-enum msg_search { MSG_CONTINUE, MSG_FOUND, MSG_SKIP /* skip this message's fields */ };
+
+/** The result of msg_find's callback. MSG_SKIP skips the fields of the current message. */
+enum msg_visit_result { MSG_CONTINUE, MSG_FOUND, MSG_SKIP };
 /**
  * Walks `m` and its nested messages, calling `visit` once for each message (with `field` NULL) and
  * once for each field that is set. Stops and returns true as soon as `visit` returns MSG_FOUND.
  */
 bool msg_find(const ProtobufCMessage *m,
-	      enum msg_search (*visit)(void *arg, const ProtobufCMessage *m, const char *field),
+	      enum msg_visit_result (*visit)(void *arg, const ProtobufCMessage *m,
+					     const char *field),
 	      void *arg);
 /** Estimates the message's heap usage in bytes, including the struct itself. */
 size_t msg_heap_size(const ProtobufCMessage *m);
 
+/** Like msg_clone, but takes and returns a pointer to the message type `type`. */
 #define msg_clone_of(type, m) ((type *)msg_clone(&(m)->base))
 
 /**
@@ -57,9 +61,9 @@ size_t msg_heap_size(const ProtobufCMessage *m);
  */
 void msg_set_str(char **field, const char *s);
 /** Appends a copy of `s` to a repeated field. */
-void msg_add_str(char ***vec, size_t *n, const char *s);
-/** Appends a message to a repeated field, which then owns it. `vec` is the field's address. */
-void msg_add(void *vec, size_t *n, void *m);
+void msg_add_str(char ***field, size_t *n, const char *s);
+/** Appends a message to a repeated field, which then owns it. `field` is the field's address. */
+void msg_add(void *field, size_t *n, void *m);
 
 struct Pb__KeyValue;
 /** Looks up a key in a KeyValue list (the last entry wins); returns NULL if it is absent. */

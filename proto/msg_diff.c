@@ -1,3 +1,4 @@
+/* Compares two messages field by field, and describes each difference in a line of text. */
 #include "proto/msg_diff.h"
 
 #include "base/buf.h"
@@ -9,7 +10,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { MAX_SHOWN_LEN = 200, FIELD_PATH_SIZE = 256, MAX_VALUE_LEN = 4 << 20 };
+enum {
+	MAX_SHOWN_LEN = 200, /* a formatted value is cut to this length in the output */
+	FIELD_PATH_SIZE = 256,
+	MAX_COMPARED_LEN = 4 << 20 /* how much of a formatted value is compared */
+};
 
 struct diff {
 	size_t max_lines, n_changes;
@@ -17,16 +22,16 @@ struct diff {
 	void *arg;
 };
 
-/* Emits "path: a -> b" or, if `b` is NULL, "path: <mark><a>". */
-static void emit_change(struct diff *d, const char *path, const char *mark, const char *a,
-			const char *b)
+/* Emits "<path>: <text> -> <new_text>" or, if `new_text` is NULL, "<path>: <prefix><text>". */
+static void emit_change(struct diff *d, const char *path, const char *prefix, const char *text,
+			const char *new_text)
 {
 	if (d->n_changes++ >= d->max_lines)
 		return;
 	sw_autofree char *line =
-		b != NULL
-			? sw_asprintf("%s: %.*s -> %.*s", path, MAX_SHOWN_LEN, a, MAX_SHOWN_LEN, b)
-			: sw_asprintf("%s: %s%.*s", path, mark, MAX_SHOWN_LEN, a);
+		new_text != NULL ? sw_asprintf("%s: %.*s -> %.*s", path, MAX_SHOWN_LEN, text,
+					       MAX_SHOWN_LEN, new_text)
+				 : sw_asprintf("%s: %s%.*s", path, prefix, MAX_SHOWN_LEN, text);
 	d->on_line(d->arg, line);
 }
 
@@ -123,8 +128,8 @@ static bool is_empty(const ProtobufCFieldDescriptor *f, const void *p)
 }
 
 /*
- * Formats a message as "{source: a, target: b}", or as "a=b" for a KeyValue. IDs and repeated
- * fields are left out.
+ * Formats a message as "{source: a, target: b}", or as "a=b" for a KeyValue. IDs (fixed64 fields)
+ * and repeated fields are left out.
  */
 static void format_message(const ProtobufCMessage *m, struct sw_buf *out)
 {
@@ -152,7 +157,7 @@ static void format_message(const ProtobufCMessage *m, struct sw_buf *out)
 
 static char *element_text(const ProtobufCFieldDescriptor *f, const void *elements, size_t i)
 {
-	struct sw_buf b = SW_BUF_INIT(MAX_VALUE_LEN);
+	struct sw_buf b = SW_BUF_INIT(MAX_COMPARED_LEN);
 
 	format_value(f, (const char *)elements + i * msg_type_size(f->type), &b);
 	return sw_buf_take(&b);
@@ -169,11 +174,11 @@ static char **element_texts(const ProtobufCMessage *m, const ProtobufCFieldDescr
 }
 
 /*
- * Emits a line for each of the `items` that `other` lacks, and returns how many there were. Each
- * item of `other` can match only once.
+ * Emits a line for each of the `items` that `other_items` lacks, and returns how many there were.
+ * Each of the `other_items` can be matched only once.
  */
-static size_t emit_missing(struct diff *d, const char *path, const char *mark, char *const *items,
-			   uint32_t n, char *const *other, uint32_t n_other)
+static size_t emit_missing(struct diff *d, const char *path, const char *prefix, char *const *items,
+			   uint32_t n, char *const *other_items, uint32_t n_other)
 {
 	sw_autofree bool *matched = sw_new_n(bool, n_other + 1);
 	size_t n_missing = 0;
@@ -182,10 +187,10 @@ static size_t emit_missing(struct diff *d, const char *path, const char *mark, c
 		bool found = false;
 
 		for (uint32_t k = 0; !found && k < n_other; k++)
-			if (!matched[k] && sw_streq(items[i], other[k]))
+			if (!matched[k] && sw_streq(items[i], other_items[k]))
 				found = matched[k] = true;
 		if (!found)
-			emit_change(d, path, mark, items[i], NULL);
+			emit_change(d, path, prefix, items[i], NULL);
 		n_missing += !found;
 	}
 	return n_missing;
@@ -240,7 +245,7 @@ static void diff_messages(struct diff *d, const char *path, const ProtobufCMessa
 static void diff_field(struct diff *d, const char *path, const ProtobufCMessage *a,
 		       const ProtobufCMessage *b, const ProtobufCFieldDescriptor *f)
 {
-	struct sw_buf old = SW_BUF_INIT(MAX_VALUE_LEN), new = SW_BUF_INIT(MAX_VALUE_LEN);
+	struct sw_buf old = SW_BUF_INIT(MAX_COMPARED_LEN), new = SW_BUF_INIT(MAX_COMPARED_LEN);
 
 	if (is_active_field(a, f))
 		format_value(f, field_pointer(a, f), &old);
@@ -285,14 +290,14 @@ static void diff_messages(struct diff *d, const char *path, const ProtobufCMessa
 }
 
 void msg_diff(const ProtobufCMessageDescriptor *desc, const ProtobufCMessage *a,
-	      const ProtobufCMessage *b, size_t max, void (*on_line)(void *arg, const char *line),
-	      void *arg)
+	      const ProtobufCMessage *b, size_t max_lines,
+	      void (*on_line)(void *arg, const char *line), void *arg)
 {
-	struct diff d = {.max_lines = max, .on_line = on_line, .arg = arg};
+	struct diff d = {.max_lines = max_lines, .on_line = on_line, .arg = arg};
 
 	diff_messages(&d, "", desc, a, b);
-	if (d.n_changes > max) {
-		sw_autofree char *more = sw_asprintf("… and %zu more", d.n_changes - max);
+	if (d.n_changes > max_lines) {
+		sw_autofree char *more = sw_asprintf("… and %zu more", d.n_changes - max_lines);
 
 		on_line(arg, more);
 	}

@@ -1,3 +1,8 @@
+/*
+ * Converts protobuf-c messages to and from JSON. In protobuf-c, a field's "quantifier" is the
+ * number of elements if the field is repeated, or the number of the selected field if it belongs to
+ * a oneof.
+ */
 #include "proto/msg_json.h"
 
 #include "base/id.h"
@@ -91,13 +96,13 @@ json_t *msg_to_json(const ProtobufCMessage *m)
 	return object;
 }
 
-static bool integer_from_json(const json_t *json, int64_t min, int64_t max, size_t width, void *p)
+static bool integer_from_json(const json_t *json, int64_t min, int64_t max, size_t size, void *p)
 {
 	int64_t n = json_integer_value(json);
 
 	if (!json_is_integer(json) || n < min || n > max)
 		return false;
-	if (width == sizeof n)
+	if (size == sizeof n)
 		*(int64_t *)p = n;
 	else
 		*(uint32_t *)p = (uint32_t)n;
@@ -170,7 +175,7 @@ static int field_from_json(ProtobufCMessage *m, const ProtobufCFieldDescriptor *
 			   const json_t *json, struct sw_error *err)
 {
 	void *p = (char *)m + f->offset, *quantifier = (char *)m + f->quantifier_offset;
-	size_t width = msg_type_size(f->type);
+	size_t size = msg_type_size(f->type);
 
 	if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0) {
 		if (*(uint32_t *)quantifier != 0)
@@ -182,10 +187,9 @@ static int field_from_json(ProtobufCMessage *m, const ProtobufCFieldDescriptor *
 		return value_from_json(f, json, p, err);
 	if (!json_is_array(json))
 		return sw_fail(err, SW_EINVAL, "expected an array");
-	*(void **)p = json_array_size(json) > 0 ? sw_alloc(json_array_size(json) * width) : NULL;
+	*(void **)p = json_array_size(json) > 0 ? sw_alloc(json_array_size(json) * size) : NULL;
 	for (size_t *n = quantifier; *n < json_array_size(json); ++*n)
-		if (value_from_json(f, json_array_get(json, *n), *(char **)p + *n * width, err) !=
-		    0)
+		if (value_from_json(f, json_array_get(json, *n), *(char **)p + *n * size, err) != 0)
 			return SW_EINVAL;
 	return 0;
 }

@@ -1,10 +1,10 @@
 /**
  * Converts any message to JSON and back, without loss, using its descriptor.
  *
- * Fields and enum values keep their schema names. IDs (fixed64) are written in their
- * display form, and a zero ID as "". Bytes are base64. Integers that JavaScript would round are
- * decimal strings. Fields with their default value are written too, but absent messages and unset
- * members of a oneof are left out.
+ * Fields and enum values keep their schema names. IDs (fixed64 fields) are written as strings, in
+ * the form shown to users; a zero ID becomes "". Bytes are encoded in base64. Integers too large
+ * for JavaScript to represent exactly are written as decimal strings. Fields with their default
+ * value are written too, but absent messages and unset members of a oneof are left out.
  */
 #pragma once
 
@@ -15,8 +15,8 @@
 
 json_t *msg_to_json(const ProtobufCMessage *m);
 /**
- * Parses a message from JSON; the caller frees it. Returns NULL for an unknown field or a value of
- * the wrong type, with an error that names the field.
+ * Converts JSON to a message, which the caller frees. Returns NULL for an unknown field or a value
+ * of the wrong type, with an error that names the field.
  */
 void *msg_from_json(const ProtobufCMessageDescriptor *d, const json_t *object,
 		    struct sw_error *err);

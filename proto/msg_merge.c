@@ -1,3 +1,7 @@
+/*
+ * Three-way merge of messages: applies the differences between the message that a client was
+ * `shown` and the one that it `sent` back to the `stored` message.
+ */
 #include "proto/msg_merge.h"
 
 #include "base/digest.h"
@@ -9,43 +13,45 @@
 #define FIELD_AT(type, m, offset) (*(type *)((char *)(m) + (offset)))
 
 /*
- * Hashes a message into a key, so that long lists can be compared by sorting or lookup rather than
- * in quadratic time.
+ * Hashes a message. The hashes can be sorted or used as map keys, so comparing long lists does not
+ * take quadratic time.
  */
-static struct omap_key message_key(const ProtobufCMessage *m)
+static struct omap_key hash_message(const ProtobufCMessage *m)
 {
 	sw_autofree uint8_t *packed = NULL;
 	size_t n = msg_pack(m, &packed);
 	uint8_t digest[SW_SHA256_SIZE];
-	struct omap_key key;
+	struct omap_key hash;
 
 	sw_sha256_of(packed, n, digest);
-	memcpy(&key, digest, sizeof key);
-	return key;
+	memcpy(&hash, digest, sizeof hash);
+	return hash;
 }
 
-static int compare_keys(const void *a, const void *b)
+static int compare_hashes(const void *a, const void *b)
 {
 	return memcmp(a, b, sizeof(struct omap_key));
 }
 
-static struct omap_key *sorted_keys(ProtobufCMessage *const *list, size_t n)
+static struct omap_key *sorted_hashes(ProtobufCMessage *const *list, size_t n)
 {
-	struct omap_key *keys = sw_new_n(struct omap_key, n + 1);
+	struct omap_key *hashes = sw_new_n(struct omap_key, n + 1);
 
 	for (size_t i = 0; i < n; i++)
-		keys[i] = message_key(list[i]);
-	qsort(keys, n, sizeof *keys, compare_keys);
-	return keys;
+		hashes[i] = hash_message(list[i]);
+	qsort(hashes, n, sizeof *hashes, compare_hashes);
+	return hashes;
 }
 
-bool msg_same_set(ProtobufCMessage *const *a, size_t n_a, ProtobufCMessage *const *b, size_t n_b)
+bool msg_lists_equal_unordered(ProtobufCMessage *const *a, size_t n_a, ProtobufCMessage *const *b,
+			       size_t n_b)
 {
 	if (n_a != n_b)
 		return false;
-	sw_autofree struct omap_key *keys_a = sorted_keys(a, n_a), *keys_b = sorted_keys(b, n_b);
+	sw_autofree struct omap_key *hashes_a = sorted_hashes(a, n_a),
+				    *hashes_b = sorted_hashes(b, n_b);
 
-	return memcmp(keys_a, keys_b, n_a * sizeof *keys_a) == 0;
+	return memcmp(hashes_a, hashes_b, n_a * sizeof *hashes_a) == 0;
 }
 
 /* Makes a shallow copy of the field. */
@@ -64,13 +70,13 @@ static void assign_field(ProtobufCMessage *to, const ProtobufCMessage *from,
 			FIELD_AT(uint32_t, from, f->quantifier_offset);
 }
 
-/* Like message_key, but hashes only one field. */
-static struct omap_key field_key(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
+/* Like hash_message, but hashes only one field. */
+static struct omap_key hash_field(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	sw_autofree ProtobufCMessage *single_field = msg_new(m->descriptor);
 
 	assign_field(single_field, m, f);
-	return message_key(single_field);
+	return hash_message(single_field);
 }
 
 static void swap_field(ProtobufCMessage *a, ProtobufCMessage *b, const ProtobufCFieldDescriptor *f)
@@ -91,19 +97,20 @@ struct merge {
 	const ProtobufCMessage *shown;
 };
 
-static void merge_submessage(const struct merge *m, const ProtobufCFieldDescriptor *f)
+static void merge_submessage(const struct merge *merge, const ProtobufCFieldDescriptor *f)
 {
 	sw_automsg ProtobufCMessage *empty = msg_new(f->descriptor);
-	sw_automsg ProtobufCMessage *stored = FIELD_AT(ProtobufCMessage *, m->result, f->offset);
-	const ProtobufCMessage *shown = FIELD_AT(ProtobufCMessage *, m->shown, f->offset);
-	const ProtobufCMessage *sent = FIELD_AT(ProtobufCMessage *, m->sent, f->offset);
+	sw_automsg ProtobufCMessage *stored =
+		FIELD_AT(ProtobufCMessage *, merge->result, f->offset);
+	const ProtobufCMessage *shown = FIELD_AT(ProtobufCMessage *, merge->shown, f->offset);
+	const ProtobufCMessage *sent = FIELD_AT(ProtobufCMessage *, merge->sent, f->offset);
 	ProtobufCMessage *merged =
 		msg_merge(stored != NULL ? stored : empty, shown != NULL ? shown : empty,
 			  sent != NULL ? sent : empty);
 
 	if (sent == NULL && msg_equal(merged, empty))
 		msg_free(take_ptr(&merged));
-	FIELD_AT(ProtobufCMessage *, m->result, f->offset) = merged;
+	FIELD_AT(ProtobufCMessage *, merge->result, f->offset) = merged;
 }
 
 /* Returns the field that identifies an element of a list, or NULL if its type has none. */
@@ -115,58 +122,58 @@ static const ProtobufCFieldDescriptor *identifying_field(const ProtobufCMessageD
 	return f != NULL ? f : protobuf_c_message_descriptor_get_field_by_name(d, "name");
 }
 
-static void merge_list(const struct merge *m, const ProtobufCFieldDescriptor *f)
+static void merge_list(const struct merge *merge, const ProtobufCFieldDescriptor *f)
 {
 	const ProtobufCFieldDescriptor *id_field = identifying_field(f->descriptor);
-	ProtobufCMessage **stored = FIELD_AT(ProtobufCMessage **, m->result, f->offset);
-	ProtobufCMessage **shown = FIELD_AT(ProtobufCMessage **, m->shown, f->offset);
-	ProtobufCMessage **sent = FIELD_AT(ProtobufCMessage **, m->sent, f->offset);
-	size_t n_shown = FIELD_AT(size_t, m->shown, f->quantifier_offset),
-	       n_sent = FIELD_AT(size_t, m->sent, f->quantifier_offset);
-	bool can_pair =
-		id_field != NULL && n_shown == FIELD_AT(size_t, m->result, f->quantifier_offset);
+	ProtobufCMessage **stored = FIELD_AT(ProtobufCMessage **, merge->result, f->offset);
+	ProtobufCMessage **shown = FIELD_AT(ProtobufCMessage **, merge->shown, f->offset);
+	ProtobufCMessage **sent = FIELD_AT(ProtobufCMessage **, merge->sent, f->offset);
+	size_t n_shown = FIELD_AT(size_t, merge->shown, f->quantifier_offset),
+	       n_sent = FIELD_AT(size_t, merge->sent, f->quantifier_offset);
+	bool can_match_elements = id_field != NULL &&
+				  n_shown == FIELD_AT(size_t, merge->result, f->quantifier_offset);
 	/* The values of both maps point into `shown`. */
 	sw_auto(omap) struct omap by_content = {0}, by_id = {0};
 
-	if (msg_same_set(shown, n_shown, sent, n_sent))
+	if (msg_lists_equal_unordered(shown, n_shown, sent, n_sent))
 		return;
-	for (size_t i = 0; can_pair && i < n_shown; i++) {
-		omap_set(&by_content, message_key(shown[i]), &shown[i]);
-		omap_set(&by_id, field_key(shown[i], id_field), &shown[i]);
+	for (size_t i = 0; can_match_elements && i < n_shown; i++) {
+		omap_set(&by_content, hash_message(shown[i]), &shown[i]);
+		omap_set(&by_id, hash_field(shown[i], id_field), &shown[i]);
 	}
-	for (size_t i = 0; can_pair && i < n_sent; i++) {
-		ProtobufCMessage **match = omap_get(&by_content, message_key(sent[i])), *merged;
+	for (size_t i = 0; can_match_elements && i < n_sent; i++) {
+		ProtobufCMessage **match = omap_get(&by_content, hash_message(sent[i])), *merged;
 
 		if (match == NULL)
-			match = omap_get(&by_id, field_key(sent[i], id_field));
+			match = omap_get(&by_id, hash_field(sent[i], id_field));
 		if (match == NULL)
 			continue;
 		merged = msg_merge(stored[match - shown], *match, sent[i]);
 		msg_free(sent[i]);
 		sent[i] = merged;
 	}
-	swap_field(m->result, m->sent, f);
+	swap_field(merge->result, merge->sent, f);
 }
 
 void *msg_merge(const ProtobufCMessage *stored, const ProtobufCMessage *shown,
 		const ProtobufCMessage *sent)
 {
-	const struct merge m = {
+	const struct merge merge = {
 		.result = msg_clone_with_unknown(stored), .sent = msg_clone(sent), .shown = shown};
 
 	for (unsigned i = 0; i < stored->descriptor->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &stored->descriptor->fields[i];
-		struct omap_key before = field_key(shown, f), after = field_key(sent, f);
+		struct omap_key shown_hash = hash_field(shown, f), sent_hash = hash_field(sent, f);
 
-		if (compare_keys(&before, &after) == 0)
+		if (compare_hashes(&shown_hash, &sent_hash) == 0)
 			continue;
 		if (f->type != PROTOBUF_C_TYPE_MESSAGE)
-			swap_field(m.result, m.sent, f);
+			swap_field(merge.result, merge.sent, f);
 		else if (f->label == PROTOBUF_C_LABEL_REPEATED)
-			merge_list(&m, f);
+			merge_list(&merge, f);
 		else
-			merge_submessage(&m, f);
+			merge_submessage(&merge, f);
 	}
-	msg_free(m.sent);
-	return m.result;
+	msg_free(merge.sent);
+	return merge.result;
 }

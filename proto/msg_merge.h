@@ -8,9 +8,10 @@
 #include <stdbool.h>
 
 /**
- * `stored` is the whole message, `shown` is the part of it that the client can see, and `sent` is
- * the client's edited version of that part. The result, which the caller frees, is `stored` with
- * the differences between `shown` and `sent` applied to it.
+ * Applies a client's edits to a stored message. `stored` is the whole message, `shown` is the part
+ * of it that the client can see, and `sent` is the client's edited version of that part. The
+ * result, which the caller frees, is `stored` with the differences between `shown` and `sent`
+ * applied to it.
  *
  * Reordering a list of messages does not count as a change. Each element of such a list is merged
  * with the stored element that has the same `target` (or `name`, if its type has no `target`). For
@@ -20,4 +21,5 @@ void *msg_merge(const ProtobufCMessage *stored, const ProtobufCMessage *shown,
 		const ProtobufCMessage *sent);
 
 /** Whether two lists have the same messages, in any order. */
-bool msg_same_set(ProtobufCMessage *const *a, size_t n_a, ProtobufCMessage *const *b, size_t n_b);
+bool msg_lists_equal_unordered(ProtobufCMessage *const *a, size_t n_a, ProtobufCMessage *const *b,
+			       size_t n_b);

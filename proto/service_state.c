@@ -1,3 +1,4 @@
+/* Derives a service's state, and a label for that state, from the stored service. */
 #include "proto/service_state.h"
 
 bool service_is_global(const Pb__Service *s)
@@ -22,7 +23,7 @@ const Pb__JobRun *service_last_run(const Pb__Service *s)
 											      : run;
 }
 
-bool service_last_run_is(const Pb__Service *s, Pb__JobState state)
+bool service_last_run_has_state(const Pb__Service *s, Pb__JobState state)
 {
 	return service_is_job(s) && service_last_run(s) != NULL &&
 	       service_last_run(s)->state == state;
@@ -59,7 +60,7 @@ const char *service_state_label(const Pb__Service *s, const struct service_progr
 		return s->spec->schedule->suspend ? "suspended" : "scheduled";
 	if (p->converged)
 		return service_is_job(s) ? "completed" : "converged";
-	if (s->blocked[0] != 0)
+	if (s->blocked[0] != 0) /* a message that says why no tasks are being created */
 		return s->blocked;
 	if (service_is_updating(s))
 		return s->update->state == PB__UPDATE_STATE__ROLLBACK_RUNNING ? "rolling back"

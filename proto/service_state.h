@@ -1,6 +1,6 @@
 /**
- * Derives a service's state, for both swarmctl's progress lines and the managers' overview. Does no
- * I/O.
+ * Derives a service's state, for swarmctl's progress display and for the managers' overview of the
+ * cluster. Does no I/O.
  */
 #pragma once
 
@@ -19,16 +19,17 @@ bool service_update_is_paused(const Pb__Service *s);
  * modified since its latest run.
  */
 const Pb__JobRun *service_last_run(const Pb__Service *s);
-bool service_last_run_is(const Pb__Service *s, Pb__JobState state);
+/** Whether the service is a job whose latest run is in the given state. */
+bool service_last_run_has_state(const Pb__Service *s, Pb__JobState state);
 
 /** A summary of the service's tasks, computed by the caller. */
 struct service_progress {
-	uint64_t running, desired;
+	uint64_t running, desired; /* numbers of tasks */
 	bool converged, failed, rolled_back;
 };
 
 /**
  * Returns a short label for display, such as "updating" or "converged". The result may point into
- * the service.
+ * `s`.
  */
 const char *service_state_label(const Pb__Service *s, const struct service_progress *p);

@@ -1,9 +1,10 @@
+/* The table of task states and their properties. */
 #include "proto/task_state.h"
 
 #include "base/mem.h"
 
 static const struct task_state states[] = {
-	/*                               name        live   placed started failed */
+	/* state, name, live, holds_resources, started, failed */
 	{PB__TASK_STATE__TASK_NEW, "new", true, false, false, false},
 	{PB__TASK_STATE__TASK_PENDING, "pending", true, false, false, false},
 	{PB__TASK_STATE__TASK_ASSIGNED, "assigned", true, true, false, false},

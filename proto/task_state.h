@@ -8,14 +8,14 @@
 
 struct task_state {
 	Pb__TaskState state;
-	const char *name; /* as printed, lower case */
-	bool live;        /* not a final state; the container exists or will be created */
-	bool placed;      /* reserves resources on its node */
-	bool started;     /* the task's program is known to have been started */
-	bool failed;      /* ended in a way that restart policies count as a failure */
+	const char *name;     /* as printed, lower case */
+	bool live;            /* not a final state; the container exists or will be created */
+	bool holds_resources; /* the task has resources reserved on its node */
+	bool started;         /* the task's program is known to have been started */
+	bool failed;          /* ended in a way that restart policies count as a failure */
 };
 
-/** Never returns NULL; an unknown number maps to the highest known state below it. */
+/** Looks up a state, and never returns NULL. An unknown state maps to the nearest earlier one. */
 const struct task_state *task_state_of(Pb__TaskState s);
 
 /** Whether the task counts as a replica of its service: it is meant to run and has not ended. */
@@ -31,8 +31,8 @@ static inline bool task_is_dead(const Pb__Task *t)
 }
 
 /**
- * Returns the time at which a running task last started. Restarting its container updates the task,
- * so after a restart this returns updated_ms.
+ * Returns the time at which a running task last started. If its container has been restarted, this
+ * is updated_ms, because each restart updates the stored task.
  */
 static inline int64_t task_up_since_ms(const Pb__Task *t)
 {
@@ -40,8 +40,9 @@ static inline int64_t task_up_since_ms(const Pb__Task *t)
 }
 
 /**
- * Whether the task's slot has been restarted at least three times. One or two restarts are normal
- * while the task's dependencies are still starting.
+ * Whether the replica has been restarted at least three times, either in place (`restarts`) or by
+ * replacing its task (`attempt`). One or two restarts are normal while the task's dependencies are
+ * still starting.
  */
 static inline bool task_is_crash_looping(const Pb__Task *t)
 {
@@ -54,13 +55,13 @@ static inline bool task_is_crash_looping(const Pb__Task *t)
  */
 static inline bool task_holds_resources(const Pb__Task *t)
 {
-	return t->node_id != 0 && task_state_of(t->state)->placed;
+	return t->node_id != 0 && task_state_of(t->state)->holds_resources;
 }
 
 /**
- * Returns the host port for the host-mode port `p`, which is at index `i` in the port list of the
- * task's revision. This is the port set in the spec, or else the one chosen when the task was
- * placed. Returns 0 if none has been chosen yet.
+ * Returns the host's port number for `p`, a port that is published in host mode. `i` is the index
+ * of `p` in the task's list of ports. The result is the number set in the spec, or else the one
+ * chosen when the task was placed. Returns 0 if none has been chosen yet.
  */
 static inline uint32_t task_host_port(const Pb__Task *t, const Pb__PortConfig *p, size_t i)
 {

@@ -1,3 +1,4 @@
+/* Docker's names for enum values. */
 #include "proto/words.h"
 
 const char *const words_node_state[] = {"unknown", "ready", "down", "disconnected", NULL};
@@ -12,10 +13,10 @@ const char *const words_update_state[] = {"",
 					  "rollback_completed",
 					  NULL};
 
-const char *words_lookup(const char *const *words, size_t value)
+const char *words_lookup(const char *const *names, size_t value)
 {
-	for (size_t i = 0; words[i] != NULL; i++)
+	for (size_t i = 0; names[i] != NULL; i++)
 		if (i == value)
-			return words[i];
+			return names[i];
 	return "unknown";
 }

@@ -8,7 +8,7 @@ extern const char *const words_node_state[],
 	*const words_availability[], *const words_role[], *const words_update_state[];
 
 /**
- * Returns words[value], or "unknown" if the value is out of range (it may come from a newer
+ * Returns names[value], or "unknown" if the value is out of range (it may come from a newer
  * release).
  */
-const char *words_lookup(const char *const *words, size_t value);
+const char *words_lookup(const char *const *names, size_t value);

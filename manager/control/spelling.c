@@ -16,7 +16,7 @@ static void keep_order(const void *old_list, size_t n_old, void *list, size_t n)
 {
 	ProtobufCMessage *const *old_messages = old_list, **messages = list;
 
-	if (!msg_same_set(old_messages, n_old, messages, n))
+	if (!msg_lists_equal_unordered(old_messages, n_old, messages, n))
 		return;
 	for (size_t i = 0; i < n; i++) {
 		msg_free(messages[i]);

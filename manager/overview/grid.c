@@ -148,10 +148,10 @@ static void row_describe_service(Pb__OverviewRow *row, const struct verdict *v)
 		.running = v->running,
 		.desired = v->desired,
 		.converged = service_is_job(s)
-				     ? service_last_run_is(s, PB__JOB_STATE__JOB_SUCCEEDED)
+				     ? service_last_run_has_state(s, PB__JOB_STATE__JOB_SUCCEEDED)
 				     : v->running == v->desired && !service_is_updating(s),
 		.failed = v->persistent_failure != NULL ||
-			  (service_last_run_is(s, PB__JOB_STATE__JOB_FAILED) &&
+			  (service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED) &&
 			   s->spec->schedule == NULL),
 	};
 

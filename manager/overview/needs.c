@@ -240,7 +240,7 @@ static void add_service_needs(struct picture *p, const struct verdict *v)
 	else if (s->update != NULL && s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED &&
 		 s->update->automatic)
 		add_notice(p, s, s->update->completed_ms, "was rolled back", s->update->message);
-	else if (service_last_run_is(s, PB__JOB_STATE__JOB_FAILED))
+	else if (service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED))
 		add_notice(p, s, service_last_run(s)->ended_ms, "failed in its last run", "");
 	else if (s->job != NULL)
 		add_notice(p, s, s->job->missed_ms, "missed a run", s->job->message);

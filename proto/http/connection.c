@@ -1,7 +1,7 @@
 /*
  * An HTTP connection. Socket events, timeouts and calls from the handler only update its state and
- * schedule a step (connection_on_step), which runs later on the loop. The step parses, calls the
- * handler, writes, and decides what to wait for next.
+ * schedule a step (connection_on_step), which runs later on the loop. The step parses the input,
+ * calls the handler, writes the output, and decides what to wait for next.
  */
 #include "base/assert.h"
 #include "proto/http/internal.h"
@@ -11,9 +11,9 @@
 #include <sys/socket.h>
 
 enum {
-	IN_MAX = 64 << 10,          /* reading pauses at this many unparsed bytes */
-	OUT_HIGH_WATER = 256 << 10, /* http_write returns false at this many queued bytes */
-	OUT_MAX = 256 << 20,        /* the connection is aborted at this many queued bytes */
+	IN_MAX_BYTES = 64 << 10,          /* reading pauses at this many unparsed bytes */
+	OUT_HIGH_WATER_BYTES = 256 << 10, /* http_write returns false at this many queued bytes */
+	OUT_MAX_BYTES = 256 << 20,        /* the connection is aborted at this many queued bytes */
 	/*
 	 * Closing a socket with unread input resets it, and the client may lose the response. So we
 	 * keep reading for this long after the last response.
@@ -28,16 +28,16 @@ static size_t queued_bytes(const struct http_connection *c)
 
 void http_connection_abort(struct http_connection *c)
 {
-	c->broken = true;
+	c->must_close = true;
 	sw_later_schedule(&c->step);
 }
 
 bool http_connection_send(struct http_connection *c, const void *p, size_t n)
 {
-	if (!c->broken && !sw_buf_add(&c->out, p, n))
-		c->broken = true;
+	if (!c->must_close && !sw_buf_add(&c->out, p, n))
+		c->must_close = true;
 	sw_later_schedule(&c->step);
-	return !c->broken && queued_bytes(c) < OUT_HIGH_WATER;
+	return !c->must_close && queued_bytes(c) < OUT_HIGH_WATER_BYTES;
 }
 
 static void connection_write(struct http_connection *c)
@@ -48,10 +48,10 @@ static void connection_write(struct http_connection *c)
 		return;
 	n = send(c->fd, c->out.data + c->out_sent, queued_bytes(c), MSG_NOSIGNAL);
 	if (n < 0) {
-		c->broken |= errno != EAGAIN && errno != EINTR;
+		c->must_close |= errno != EAGAIN && errno != EINTR;
 		return;
 	}
-	sw_timer_stop(&c->deadline);
+	sw_timer_stop(&c->timeout_timer);
 	c->out_sent += (size_t)n;
 	if (c->out_sent >= queued_bytes(c)) {
 		sw_buf_drop(&c->out, c->out_sent);
@@ -63,11 +63,11 @@ static void connection_write(struct http_connection *c)
 
 static void connection_read(struct http_connection *c)
 {
-	char bytes[IN_MAX];
-	ssize_t n = recv(c->fd, bytes, IN_MAX - c->in.len, 0);
+	char bytes[IN_MAX_BYTES];
+	ssize_t n = recv(c->fd, bytes, IN_MAX_BYTES - c->in.len, 0);
 
 	if (n < 0)
-		c->broken |= errno != EAGAIN && errno != EINTR;
+		c->must_close |= errno != EAGAIN && errno != EINTR;
 	else if (n == 0)
 		c->eof = true;
 	else
@@ -77,7 +77,7 @@ static void connection_read(struct http_connection *c)
 	 * must arrive within a single timeout.
 	 */
 	if (n > 0 && c->request != NULL && c->request->input != HTTP_INPUT_HEAD)
-		sw_timer_stop(&c->deadline);
+		sw_timer_stop(&c->timeout_timer);
 }
 
 static void request_refuse(struct http_request *r, int status, const char *message)
@@ -95,7 +95,7 @@ static void request_refuse(struct http_request *r, int status, const char *messa
 
 static bool request_accepts_input(const struct http_request *r)
 {
-	return !r->connection->broken && !r->paused && r->output != HTTP_OUTPUT_DONE &&
+	return !r->connection->must_close && !r->paused && r->output != HTTP_OUTPUT_DONE &&
 	       r->input != HTTP_INPUT_PENDING && r->input != HTTP_INPUT_DONE;
 }
 
@@ -109,7 +109,7 @@ static void request_parse_head(struct http_request *r)
 		request_refuse(r, err.code == SW_ETOOBIG ? 431 : 400, err.msg);
 	if (parsed != HTTP_PARSED_HEAD)
 		return;
-	sw_timer_stop(&c->deadline);
+	sw_timer_stop(&c->timeout_timer);
 	r->input = HTTP_INPUT_PENDING;
 	r->body_complete = !r->head->has_body;
 	if (c->over_limit)
@@ -119,7 +119,7 @@ static void request_parse_head(struct http_request *r)
 }
 
 /* Passes streamed bytes to on_data and then, if `at_end` is set, calls on_data_end. */
-static void request_deliver(struct http_request *r, struct sw_buf *bytes, bool at_end)
+static void request_deliver_data(struct http_request *r, struct sw_buf *bytes, bool at_end)
 {
 	enum http_input input_before = r->input;
 
@@ -144,7 +144,7 @@ static void request_parse_body(struct http_request *r)
 	if (parsed == HTTP_PARSED_ERROR) {
 		request_refuse(r, 400, err.msg);
 	} else if (r->input == HTTP_INPUT_STREAM) {
-		request_deliver(r, &r->body, r->body_complete);
+		request_deliver_data(r, &r->body, r->body_complete);
 	} else if (r->body.overflow || r->head->content_length > r->body.max) {
 		sw_fail(&err, SW_ETOOBIG, "the request body is larger than %zu bytes", r->body.max);
 		request_refuse(r, 413, err.msg);
@@ -165,18 +165,18 @@ static void request_advance(struct http_request *r)
 	    (r->input == HTTP_INPUT_COLLECT || r->input == HTTP_INPUT_STREAM))
 		request_parse_body(r);
 	if (request_accepts_input(r) && r->input == HTTP_INPUT_RAW)
-		request_deliver(r, &c->in, c->eof);
+		request_deliver_data(r, &c->in, c->eof);
 	if (request_accepts_input(r) && c->eof)
 		request_refuse(r, 400, "the request is incomplete");
-	else if (request_accepts_input(r) && c->expired)
+	else if (request_accepts_input(r) && c->timed_out)
 		request_refuse(r, 408, "the rest of the request did not arrive in time");
 	/*
 	 * Until we write to a TCP client, we can't tell whether it has disconnected or has only
-	 * closed its sending side. Treat both cases as a disconnection, or an idle stream would
-	 * stay open forever.
+	 * closed its sending side. Treat both cases as a disconnection; otherwise an idle stream
+	 * would stay open forever.
 	 */
 	if (c->eof && c->is_tcp && r->output == HTTP_OUTPUT_STREAM)
-		c->broken = true;
+		c->must_close = true;
 	if (r->output == HTTP_OUTPUT_DONE)
 		http_request_end(r);
 }
@@ -186,31 +186,31 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 	struct http_connection *c = container_of(poll, struct http_connection, poll);
 
 	if (status < 0 || (events & UV_PRIORITIZED) != 0)
-		c->broken = true;
-	else if ((events & UV_READABLE) != 0 && c->in.len < IN_MAX)
+		c->must_close = true;
+	else if ((events & UV_READABLE) != 0 && c->in.len < IN_MAX_BYTES)
 		connection_read(c);
 	sw_later_schedule(&c->step);
 }
 
-static void connection_on_deadline(struct sw_timer *t)
+static void connection_on_timeout(struct sw_timer *t)
 {
-	struct http_connection *c = container_of(t, struct http_connection, deadline);
+	struct http_connection *c = container_of(t, struct http_connection, timeout_timer);
 	bool expects_input = c->request != NULL || (queued_bytes(c) == 0 && !c->no_more_requests);
 
 	/*
-	 * Our own loop may have been stalled, in which case the client's bytes are waiting in the
-	 * socket.
+	 * The delay may be our fault: if the event loop was stalled, the client's bytes are waiting
+	 * in the socket. Read them before declaring a timeout.
 	 */
 	if (expects_input && c->in.len == 0)
 		connection_read(c);
 	if (!expects_input || c->in.len == 0) {
-		c->expired = true;
-		c->broken |= c->request == NULL;
+		c->timed_out = true;
+		c->must_close |= c->request == NULL;
 	}
 	sw_later_schedule(&c->step);
 }
 
-static void connection_update_poll_and_deadline(struct http_connection *c)
+static void connection_update_poll_and_timeout(struct http_connection *c)
 {
 	const struct http_request *r = c->request;
 	/*
@@ -218,14 +218,14 @@ static void connection_update_poll_and_deadline(struct http_connection *c)
 	 * watched. So when we are not reading, we watch for urgent data, just to be notified of
 	 * hang-ups.
 	 */
-	int events = !c->eof && c->in.len < IN_MAX ? UV_READABLE : UV_PRIORITIZED;
+	int events = !c->eof && c->in.len < IN_MAX_BYTES ? UV_READABLE : UV_PRIORITIZED;
 
 	uv_poll_start(&c->poll, events | (queued_bytes(c) > 0 ? UV_WRITABLE : 0),
 		      connection_on_poll);
 	if (r != NULL && (!request_accepts_input(r) || r->input == HTTP_INPUT_RAW))
-		sw_timer_stop(&c->deadline);
-	else if (!sw_timer_is_set(&c->deadline))
-		sw_timer_set(&c->deadline,
+		sw_timer_stop(&c->timeout_timer);
+	else if (!sw_timer_is_set(&c->timeout_timer))
+		sw_timer_set(&c->timeout_timer,
 			     c->write_shut_down ? LINGER_MS : c->server->options.timeout_ms);
 }
 
@@ -252,7 +252,7 @@ static void connection_close(struct http_connection *c)
 	sw_list_remove(&c->link);
 	uv_close((uv_handle_t *)&c->poll, connection_on_poll_closed);
 	sw_later_close(&c->step);
-	sw_timer_close(&c->deadline);
+	sw_timer_close(&c->timeout_timer);
 	sw_closer_close(&c->closer, connection_on_closed);
 }
 
@@ -274,7 +274,7 @@ static void connection_on_drained(struct http_connection *c)
 		c->request = http_request_new(c);
 		sw_later_schedule(&c->step);
 	} else if (c->eof) {
-		c->broken = true;
+		c->must_close = true;
 	} else if (c->no_more_requests && !c->write_shut_down) {
 		shutdown(c->fd, SHUT_WR);
 		c->write_shut_down = true;
@@ -287,16 +287,16 @@ static void connection_on_step(struct sw_later *l)
 
 	if (c->request != NULL)
 		request_advance(c->request);
-	c->expired = false;
+	c->timed_out = false;
 	if (c->request == NULL && c->no_more_requests)
 		sw_buf_reset(&c->in);
 	connection_write(c);
-	if (!c->broken && queued_bytes(c) == 0)
+	if (!c->must_close && queued_bytes(c) == 0)
 		connection_on_drained(c);
-	if (c->broken)
+	if (c->must_close)
 		connection_close(c);
 	else
-		connection_update_poll_and_deadline(c);
+		connection_update_poll_and_timeout(c);
 }
 
 void http_connection_open(struct http_server *s, int takes_fd, bool over_limit)
@@ -307,12 +307,12 @@ void http_connection_open(struct http_server *s, int takes_fd, bool over_limit)
 	c->fd = takes_fd;
 	c->over_limit = over_limit;
 	c->is_tcp = setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) == 0;
-	c->in.max = IN_MAX;
-	c->out.max = OUT_MAX;
+	c->in.max = IN_MAX_BYTES;
+	c->out.max = OUT_MAX_BYTES;
 	SW_ASSERT(uv_poll_init(s->loop, &c->poll, c->fd) == 0);
 	sw_closer_hold(&c->closer);
 	sw_later_init(&c->step, s->loop, &c->closer, connection_on_step);
-	sw_timer_init(&c->deadline, s->loop, &c->closer, connection_on_deadline);
+	sw_timer_init(&c->timeout_timer, s->loop, &c->closer, connection_on_timeout);
 	sw_list_append(&s->connections, &c->link);
-	connection_update_poll_and_deadline(c);
+	connection_update_poll_and_timeout(c);
 }

@@ -1,5 +1,5 @@
 /*
- * Shared by server.c (the listener), connection.c (reading, writing, deadlines) and request.c (the
+ * Shared by server.c (the listener), connection.c (reading, writing, timeouts) and request.c (the
  * functions that handlers call).
  */
 #pragma once
@@ -27,28 +27,28 @@ struct http_connection {
 	struct sw_list link;
 	int fd;
 	uv_poll_t poll;
-	struct sw_later step; /* deferred work; calls all of a request's callbacks */
-	struct sw_timer deadline;
+	struct sw_later step; /* runs connection_on_step later; all request callbacks run from it */
+	struct sw_timer timeout_timer;
 	struct sw_closer closer;
 	struct sw_buf in, out;
 	size_t out_sent;              /* bytes at the start of `out` that have been written */
 	struct http_request *request; /* NULL between requests */
 	bool is_tcp;
-	bool over_limit;       /* this connection exceeds max_connections */
+	bool over_limit;       /* max_connections was exceeded, so requests are refused */
 	bool eof;              /* the client has closed its side */
-	bool expired;          /* the deadline has passed */
+	bool timed_out;        /* `timeout_timer` has fired */
 	bool no_more_requests; /* no further request is read */
 	bool write_shut_down;  /* we have closed our side */
-	bool broken;           /* the next step closes the connection */
+	bool must_close;       /* the next step closes the connection */
 };
 
 /* How the client's bytes are being handled. */
 enum http_input {
 	HTTP_INPUT_HEAD,    /* reading the request line and headers */
-	HTTP_INPUT_PENDING, /* the handler has not asked for the body */
-	HTTP_INPUT_COLLECT, /* after http_read_body */
-	HTTP_INPUT_STREAM,  /* after http_stream_body */
-	HTTP_INPUT_RAW,     /* after http_hijack */
+	HTTP_INPUT_PENDING, /* the handler has not asked for the body yet */
+	HTTP_INPUT_COLLECT, /* buffering the whole body (http_read_body) */
+	HTTP_INPUT_STREAM,  /* passing the body on as it arrives (http_stream_body) */
+	HTTP_INPUT_RAW,     /* passing on unparsed bytes (http_hijack) */
 	HTTP_INPUT_DONE,
 };
 
@@ -70,14 +70,15 @@ struct http_request {
 	enum http_output output;
 	struct sw_buf body, response_headers;
 	bool body_complete, paused;
-	bool queue_full; /* call on_writable once the output queue is empty */
+	bool queue_full; /* the output queue filled up; on_writable is called once it is empty */
 	bool abandoned; /* the connection is gone; the request is freed when the handler responds */
 };
 
 void http_server_on_connection_closed(struct http_server *s);
 
+/** Starts serving an accepted socket, and takes ownership of its descriptor. */
 void http_connection_open(struct http_server *s, int takes_fd, bool over_limit);
-/** Queues bytes. Returns false if the queue is full. */
+/** Queues bytes for sending. Returns false if the queue is now full. */
 bool http_connection_send(struct http_connection *c, const void *p, size_t n);
 void http_connection_abort(struct http_connection *c);
 

@@ -77,14 +77,15 @@ static void changing_a_job_clears_its_last_run_unless_it_has_a_schedule(void **s
 		"spec { mode: GLOBAL_JOB } job { history { } history { state: JOB_FAILED } }");
 
 	(void)state;
-	assert_true(service_is_global(s) && service_last_run_is(s, PB__JOB_STATE__JOB_FAILED));
-	assert_false(service_last_run_is(s, PB__JOB_STATE__JOB_ACTIVE));
+	assert_true(service_is_global(s) &&
+		    service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED));
+	assert_false(service_last_run_has_state(s, PB__JOB_STATE__JOB_ACTIVE));
 	s->revision_id = 1;
 	assert_null(service_last_run(s));
 	msg_text_edit(s, "spec { schedule { } }");
 	assert_non_null(service_last_run(s));
 	s->spec->mode = PB__SERVICE_MODE__GLOBAL;
-	assert_false(service_last_run_is(s, PB__JOB_STATE__JOB_FAILED));
+	assert_false(service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED));
 	assert_string_equal(service_state_label(s, &(struct service_progress){0}), "starting");
 }
 
@@ -97,7 +98,8 @@ static void task_states_are_classified_by_their_place_in_the_lifecycle(void **st
 
 		assert_int_equal(strcasecmp(s->name, sw_skip_prefix(v->name, "TASK_")), 0);
 		assert_int_equal(s->live, v->value <= PB__TASK_STATE__TASK_RUNNING);
-		assert_int_equal(s->placed, s->live && v->value >= PB__TASK_STATE__TASK_ASSIGNED);
+		assert_int_equal(s->holds_resources,
+				 s->live && v->value >= PB__TASK_STATE__TASK_ASSIGNED);
 		assert_int_equal(s->started,
 				 strstr("starting running complete failed", s->name) != NULL);
 		assert_int_equal(s->failed, strstr("failed rejected orphaned", s->name) != NULL);
