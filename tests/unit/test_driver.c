@@ -1,5 +1,8 @@
 // links: container
-/* Tests how OCI runtimes are run, and how their error messages and /proc/PID/cgroup are parsed. */
+/*
+ * Tests how OCI runtimes are run, how their error messages are cleaned up, and how /proc/PID/cgroup
+ * is parsed.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -29,30 +32,32 @@ static void expect_cgroup_dir(const char *text, bool is_v2, const char *controll
 
 static void the_folder_of_each_cgroup_controller_is_found(void **state)
 {
-	static const char v1[] = "9:cpuset:/a\n8:memory:/b\n4:cpu,cpuacct:/c\n1:name=systemd:/d\n";
-	static const char v2[] = "1:net_cls:/old\n0::/swarm/x\n";
+	static const char v1_text[] =
+		"9:cpuset:/a\n8:memory:/b\n4:cpu,cpuacct:/c\n1:name=systemd:/d\n";
+	static const char v2_text[] = "1:net_cls:/old\n0::/swarm/x\n";
 
 	(void)state;
-	expect_cgroup_dir(v1, false, "memory", "/sys/fs/cgroup/memory/b");
-	expect_cgroup_dir(v1, false, "cpu", "/sys/fs/cgroup/cpu/c");
-	expect_cgroup_dir(v1, false, "cpuacct", "/sys/fs/cgroup/cpuacct/c");
-	expect_cgroup_dir(v1, false, "pids", NULL);
-	expect_cgroup_dir(v2, true, "memory", "/sys/fs/cgroup/swarm/x");
+	expect_cgroup_dir(v1_text, false, "memory", "/sys/fs/cgroup/memory/b");
+	expect_cgroup_dir(v1_text, false, "cpu", "/sys/fs/cgroup/cpu/c");
+	expect_cgroup_dir(v1_text, false, "cpuacct", "/sys/fs/cgroup/cpuacct/c");
+	expect_cgroup_dir(v1_text, false, "pids", NULL);
+	expect_cgroup_dir(v2_text, true, "memory", "/sys/fs/cgroup/swarm/x");
 	expect_cgroup_dir("none\n1:memory\n2:memory:/b\n", false, "memory",
 			  "/sys/fs/cgroup/memory/b");
-	expect_cgroup_dir(v2, false, "memory", NULL);
-	expect_cgroup_dir(v1, true, "memory", NULL);
+	expect_cgroup_dir(v2_text, false, "memory", NULL);
+	expect_cgroup_dir(v1_text, true, "memory", NULL);
 }
 
 static void log_prefixes_are_stripped_from_runtime_messages(void **state)
 {
-	char runc[] = "time=\"2026-01-02\" level=error msg=\"no such file\"\n";
-	char crun[] = "2026-01-02T10:11:12.123456Z: no such file\n", plain[] = "no\nfile \n";
+	char runc_message[] = "time=\"2026-01-02\" level=error msg=\"no such file\"\n";
+	char crun_message[] = "2026-01-02T10:11:12.123456Z: no such file\n",
+	     plain_message[] = "no\nfile \n";
 
 	(void)state;
-	assert_string_equal(rt_strip_log_prefix(runc), "no such file");
-	assert_string_equal(rt_strip_log_prefix(crun), "no such file");
-	assert_string_equal(rt_strip_log_prefix(plain), "no file");
+	assert_string_equal(rt_strip_log_prefix(runc_message), "no such file");
+	assert_string_equal(rt_strip_log_prefix(crun_message), "no such file");
+	assert_string_equal(rt_strip_log_prefix(plain_message), "no file");
 }
 
 static void only_a_leading_timestamp_is_removed_from_a_message(void **state)
@@ -64,7 +69,7 @@ static void only_a_leading_timestamp_is_removed_from_a_message(void **state)
 		"2026-01-02T10:11:12 has no time zone",
 		"2026-01-02T10:11:12 is the time in zone Z: UTC",
 	};
-	char unclosed[] = "msg=\"cut off", blank[] = " \n";
+	char unclosed_quote[] = "msg=\"cut off", blank_line[] = " \n";
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(messages); i++) {
@@ -72,22 +77,23 @@ static void only_a_leading_timestamp_is_removed_from_a_message(void **state)
 
 		assert_string_equal(rt_strip_log_prefix(copy), messages[i]);
 	}
-	assert_string_equal(rt_strip_log_prefix(unclosed), "cut off");
-	assert_string_equal(rt_strip_log_prefix(blank), "");
+	assert_string_equal(rt_strip_log_prefix(unclosed_quote), "cut off");
+	assert_string_equal(rt_strip_log_prefix(blank_line), "");
 }
 
+/* The shim is the parent process of a container. It replies on file descriptor 3. */
 static void a_shim_must_reply_with_a_pid(void **state)
 {
-	char *silent[] = {"/bin/true", NULL}, *missing[] = {"/no/such/shim", NULL};
-	char *garbled[] = {"/bin/sh", "-c", "echo ok 2147483648 >&3", NULL};
+	char *silent_argv[] = {"/bin/true", NULL}, *missing_argv[] = {"/no/such/shim", NULL};
+	char *garbled_argv[] = {"/bin/sh", "-c", "echo ok 2147483648 >&3", NULL};
 	struct sw_error err;
 	pid_t pid = 0;
 
 	(void)state;
-	assert_int_equal(rt_spawn_shim(silent, -1, &pid, &err), SW_EIO);
+	assert_int_equal(rt_spawn_shim(silent_argv, -1, &pid, &err), SW_EIO);
 	assert_string_equal(err.msg, "swarm-shim died before the container was created");
-	assert_int_equal(rt_spawn_shim(garbled, -1, &pid, &err), SW_EIO);
-	assert_true(rt_spawn_shim(missing, -1, &pid, &err) < 0);
+	assert_int_equal(rt_spawn_shim(garbled_argv, -1, &pid, &err), SW_EIO);
+	assert_true(rt_spawn_shim(missing_argv, -1, &pid, &err) < 0);
 	assert_int_equal(pid, 0);
 }
 

@@ -1,7 +1,7 @@
 // links: agent manager cli
 /*
- * Some files must survive a power failure. These tests check that they are synced in the right
- * order, and have the right modes.
+ * Some files must survive a power failure. These tests check the order in which such files are
+ * synced, and their permissions.
  */
 #include "agent/cluster/egress.h"
 #include "agent/cluster/identity.h"
@@ -25,20 +25,20 @@
 #include <cmocka.h>
 
 static char dir[] = "/tmp/test_durable_files.XXXXXX";
-static char synced[1000]; /* "NAME MODE" for each synced file or folder, in order */
+static char sync_log[1000]; /* "NAME MODE" for each synced file or folder, in order */
 static struct sw_error err;
 
 /* Records the file's name and mode instead of syncing it. */
 int fsync(int fd)
 {
 	char link[32], path[256] = "";
-	size_t n = strlen(synced);
+	size_t n = strlen(sync_log);
 	struct stat st;
 
 	snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
 	assert_true(readlink(link, path, sizeof path - 1) > 0);
 	assert_int_equal(fstat(fd, &st), 0);
-	snprintf(synced + n, sizeof synced - n, "%s%s %o", n > 0 ? ", " : "",
+	snprintf(sync_log + n, sizeof sync_log - n, "%s%s %o", n > 0 ? ", " : "",
 		 strrchr(path, '/') + 1, st.st_mode & 0777);
 	return 0;
 }
@@ -48,12 +48,12 @@ int fdatasync(int fd)
 	return fsync(fd);
 }
 
-/* Checks that `rc` is 0 and that the expected files were synced, and then clears `synced`. */
+/* Checks that `rc` is 0 and that the expected files were synced, and then clears `sync_log`. */
 static void expect_synced(int rc, const char *expected)
 {
 	assert_int_equal(rc, 0);
-	assert_string_equal(synced, expected);
-	*synced = 0;
+	assert_string_equal(sync_log, expected);
+	*sync_log = 0;
 }
 
 static void a_new_certificate_is_synced_before_its_key(void **state)
@@ -94,6 +94,7 @@ static void a_plaintext_key_is_erased_once_its_encrypted_copy_is_synced(void **s
 	expect_synced(keyfile_disable_encryption("d/key", 0600, &err), "key.tmp 600, d 755");
 }
 
+/* A manager that is removed from the Raft group retires its ID. The next load creates a new one. */
 static void every_change_of_the_raft_id_is_synced(void **state)
 {
 	uint64_t id;
@@ -103,7 +104,10 @@ static void every_change_of_the_raft_id_is_synced(void **state)
 	raft_id_retire("d");
 	expect_synced(mkdir("d/raft", 0700), "d 755");
 	expect_synced(raft_id_load("d", &id, &err), "d 755, raft-id.tmp 600, d 755");
-	/* If the old log has already been moved to raft.removed, the next start leaves it there. */
+	/*
+	 * The Raft log of the retired ID was moved to raft.removed above. Retiring and loading the
+	 * ID again leaves the log there.
+	 */
 	raft_id_retire("d");
 	expect_synced(raft_id_load("d", &id, &err), "d 755, raft-id.tmp 600, d 755");
 	assert_int_equal(access("d/raft.removed", F_OK), 0);
@@ -122,7 +126,7 @@ static void files_written_by_the_cli_are_private_and_synced(void **state)
 	expect_synced(context_save("a", "text", &err), "a.ctx.tmp 600, contexts 700");
 	expect_synced(registry_auth_save("r.example", "YTpi", &err),
 		      "config.json.tmp 600, docker 700");
-	backup_put_head(&content, "head", 4);
+	backup_put_head(&content, "head", 4); /* every backup begins with a header */
 	expect_synced(backup_write("d/backup", "a passphrase", &label, &content, &err),
 		      "backup.tmp 600, d 755");
 }

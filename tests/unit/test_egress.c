@@ -1,5 +1,8 @@
 // links: agent_cluster
-/* Choosing an egress subnet that no other program on the host uses. */
+/*
+ * Tests how the egress subnet is chosen. Containers reach other networks through this subnet, so no
+ * other program on the host may use it.
+ */
 #include "agent/cluster/egress.h"
 
 #include "base/mem.h"
@@ -14,19 +17,19 @@ static const struct egress_route routes[] = {
 	{"docker0", 0xac110000, 16},         /* 172.17.0.0/16 */
 	{"docker_gwbridge", 0xac120000, 16}, /* 172.18.0.0/16 */
 	{"tun0", 0xac130800, 21},            /* 172.19.8.0/21 */
-	{"xup", 0xac160000, 16},             /* 172.22.0.0/16, on our own link to the gate */
+	{"xup", 0xac160000, 16},             /* 172.22.0.0/16, on our own interface */
 };
 
 /*
  * Checks which subnet is chosen on a host that has only the first `n_routes` of the routes above.
  */
-static void expect_subnet(const char *expected, const char *previous, const char *gate_link,
-			  size_t n_routes)
+static void expect_subnet(const char *expected, const char *previous_subnet,
+			  const char *own_interface, size_t n_routes)
 {
-	char text[EGRESS_CIDR_SIZE];
+	char actual[EGRESS_CIDR_SIZE];
 
-	egress_choose_subnet(previous, gate_link, routes, n_routes, text);
-	assert_string_equal(text, expected);
+	egress_choose_subnet(previous_subnet, own_interface, routes, n_routes, actual);
+	assert_string_equal(actual, expected);
 }
 
 static void the_first_free_subnet_is_chosen(void **state)
@@ -45,21 +48,25 @@ static void the_previous_subnet_is_kept_if_it_is_still_free(void **state)
 	expect_subnet("172.20.0.0/16", "172.18.0.0/16", "xup", SW_COUNT(routes));
 	/* The only route to this subnet is on our own interface, so the subnet is kept. */
 	expect_subnet("172.22.0.0/16", "172.22.0.0/16", "xup", SW_COUNT(routes));
-	/* A subnet that our own interface uses is kept even if another route overlaps it. */
+	/*
+	 * This subnet contains our own interface's route, so it is kept even though other routes
+	 * overlap it.
+	 */
 	expect_subnet("172.16.0.0/12", "172.16.0.0/12", "xup", SW_COUNT(routes));
 	expect_subnet("172.20.0.0/16", "nonsense", "xup", SW_COUNT(routes));
 }
 
 static void the_first_candidate_is_used_if_no_subnet_is_free(void **state)
 {
+	/* Together, these two routes cover the whole IPv4 address space. */
 	static const struct egress_route lower_half = {"eth0", 0, 1},
 					 upper_half = {"eth0", 0x80000000, 1};
-	const struct egress_route both[] = {lower_half, upper_half};
-	char text[EGRESS_CIDR_SIZE];
+	const struct egress_route both_halves[] = {lower_half, upper_half};
+	char actual[EGRESS_CIDR_SIZE];
 
 	(void)state;
-	egress_choose_subnet(NULL, "xup", both, 2, text);
-	assert_string_equal(text, "172.18.0.0/16");
+	egress_choose_subnet(NULL, "xup", both_halves, 2, actual);
+	assert_string_equal(actual, "172.18.0.0/16");
 }
 
 int main(void)

@@ -74,10 +74,10 @@ static void add_secret(struct store_tx *tx, uint64_t id)
 static const Pb__Event *last_event(const struct fixture *f)
 {
 	struct store_iter it = {0};
-	const struct store_head *head, *last = NULL;
+	const struct store_head *object, *last = NULL;
 
-	while ((head = store_next(f->store, PB__KIND__KIND_EVENT, &it)) != NULL)
-		last = head;
+	while ((object = store_next(f->store, PB__KIND__KIND_EVENT, &it)) != NULL)
+		last = object;
 	return (const Pb__Event *)last;
 }
 
@@ -99,7 +99,7 @@ static void creations_and_removals_produce_events(void **state)
 	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), 2);
 }
 
-static void a_service_update_event_gives_the_state_and_any_message(void **state)
+static void an_event_gives_the_state_and_message_of_a_service_update(void **state)
 {
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
@@ -120,7 +120,7 @@ static void a_service_update_event_gives_the_state_and_any_message(void **state)
 	assert_string_equal(last_event(f)->message, "UPDATE_PAUSED: why");
 }
 
-static void the_event_for_a_failed_task_gives_the_reason(void **state)
+static void the_event_for_an_unhealthy_or_failed_task_gives_the_reason(void **state)
 {
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
@@ -166,19 +166,20 @@ static void events_beyond_the_limit_are_summarized(void **state)
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
 	struct store_iter it = {0};
-	const struct store_head *head;
+	const struct store_head *object;
 	bool has_summary = false;
 
 	for (uint64_t id = 1; id <= EVENTS_PER_TX_MAX + 25; id++)
 		add_secret(tx, id);
 	commit(f, tx);
 	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), EVENTS_PER_TX_MAX + 1);
-	while ((head = store_next(f->store, PB__KIND__KIND_EVENT, &it)) != NULL)
+	while ((object = store_next(f->store, PB__KIND__KIND_EVENT, &it)) != NULL)
 		has_summary |=
-			strcmp(((const Pb__Event *)head)->message, "25 more events omitted") == 0;
+			strcmp(((const Pb__Event *)object)->message, "25 more events omitted") == 0;
 	assert_true(has_summary);
 }
 
+/* The log is not trimmed until it exceeds EVENTS_KEPT by more than 200 events. */
 static void events_are_trimmed_in_batches(void **state)
 {
 	struct fixture *f = *state;
@@ -212,6 +213,7 @@ static void the_oldest_events_are_removed(void **state)
 	assert_int_equal(last_event(f)->object_id, EVENTS_KEPT + 1000);
 }
 
+/* A generation is a deployed version of a stack. Its actor is the operator who deployed it. */
 static void editing_a_stack_generation_keeps_its_original_actor(void **state)
 {
 	struct fixture *f = *state;
@@ -237,9 +239,10 @@ int main(void)
 		cmocka_unit_test_setup_teardown(creations_and_removals_produce_events, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			a_service_update_event_gives_the_state_and_any_message, setup, teardown),
-		cmocka_unit_test_setup_teardown(the_event_for_a_failed_task_gives_the_reason, setup,
-						teardown),
+			an_event_gives_the_state_and_message_of_a_service_update, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			the_event_for_an_unhealthy_or_failed_task_gives_the_reason, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(events_beyond_the_limit_are_summarized, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(events_are_trimmed_in_batches, setup, teardown),

@@ -1,12 +1,12 @@
 // links: control
 /*
  * Resources with a single owner: names, published ports, subnets and addresses. A write that could
- * compete with another write for such a resource is "exclusive": no other write may be in progress
- * at the same time.
+ * compete for such a resource is "exclusive": no other write may be in progress at the same time.
+ * So is a write that removes or replaces an object that a service could use.
  */
 #include "tests/unit/control_world.h"
 
-/* Returns true if the write must wait until no other write is in progress. */
+/* Builds the transaction for `request`, and returns whether it is exclusive. */
 static bool is_exclusive(struct world *w, build_fn build, const void *request, void *reply)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
@@ -18,14 +18,14 @@ static bool is_exclusive(struct world *w, build_fn build, const void *request, v
 	return exclusive;
 }
 
-static void a_write_that_removes_a_name_is_exclusive(void **state)
+static void removing_or_replacing_a_secret_or_network_is_exclusive(void **state)
 {
 	struct world *w = world_new();
 	Pb__SecretUpdateRequest update = PB__SECRET_UPDATE_REQUEST__INIT;
 	Pb__SecretCreateRequest create = PB__SECRET_CREATE_REQUEST__INIT;
 	Pb__NetworkCreateRequest create_network = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
+	Pb__NetworkSpec net_spec = PB__NETWORK_SPEC__INIT;
 	Pb__Ref ref = PB__REF__INIT;
 
 	(void)state;
@@ -43,11 +43,11 @@ static void a_write_that_removes_a_name_is_exclusive(void **state)
 	msg_free(&update.spec->base);
 	assert_true(is_exclusive(w, ctl_build_secret_remove, &ref, &reply));
 
-	net.name = (char *)"net";
-	create_network.spec = &net;
+	net_spec.name = (char *)"net";
+	create_network.spec = &net_spec;
 	assert_false(is_exclusive(w, ctl_build_network_create, &create_network, &reply));
 	assert_int_equal(handle_request(w, ctl_build_network_create, &create_network, &reply), 0);
-	ref.ref = net.name;
+	ref.ref = net_spec.name;
 	assert_true(is_exclusive(w, ctl_build_network_remove, &ref, &reply));
 	world_free(w);
 }
@@ -75,7 +75,7 @@ static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void *
 
 		publish_port(spec->services[0], rows[i].web_port, rows[i].web_mode);
 		publish_port(spec->services[1], rows[i].db_port, rows[i].db_mode);
-		assert_int_equal(try_deploy(w, spec, false, false, reply),
+		assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply),
 				 rows[i].accepted ? 0 : SW_EINVAL);
 		if (!rows[i].accepted)
 			assert_string_equal(w->err.msg, "service shop_db: port 8080 is already "
@@ -91,7 +91,8 @@ static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void *
 	spec->services[0]->replicas = 5;
 	join_network(spec->services[0], "net", "10.9.0.10");
 	join_network(spec->services[1], "net", "10.9.0.14");
-	assert_int_equal(try_deploy(w, spec, false, false, reply), SW_EINVAL);
+	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply),
+			 SW_EINVAL);
 	assert_string_equal(w->err.msg,
 			    "service shop_db: address 10.9.0.14 is already requested by "
 			    "service shop_web");
@@ -129,9 +130,9 @@ static void expect_port_owner(struct world *w, uint32_t port, const char *owner)
 }
 
 /*
- * A service can take over another's port in a single deploy, whichever of the two comes first in
- * the file. The new owner holds the port immediately, even before the leader's next pass assigns
- * it.
+ * One service can take over the port of another in a single deploy, regardless of their order in
+ * the stack file. The port is reserved for its new owner immediately, even before the leader has
+ * assigned it.
  */
 static void a_port_can_move_between_services_in_one_deploy(void **state)
 {
@@ -143,7 +144,7 @@ static void a_port_can_move_between_services_in_one_deploy(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(deploys); i++) {
 		deploy_with_ports(w, deploys[i].web, deploys[i].db);
-		for (int pass = 0; pass < 2; pass++) {
+		for (int round = 0; round < 2; round++) {
 			if (deploys[i].web != 0)
 				expect_port_owner(w, deploys[i].web, "shop_web");
 			if (deploys[i].db != 0)
@@ -166,9 +167,10 @@ static void the_port_of_a_pruned_service_is_free(void **state)
 	run_until_idle(w);
 	msg_set_str(&spec->services[0]->name, "shop_front");
 	publish_port(spec->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_int_equal(try_deploy(w, spec, false, false, reply), SW_EPRECOND);
+	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply),
+			 SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "port 8080 is already published by service shop_web"));
-	assert_int_equal(try_deploy(w, spec, true, false, reply), 0);
+	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ false, reply), 0);
 	expect_port_owner(w, 8080, "shop_front");
 	run_until_idle(w);
 	expect_port_owner(w, 8080, "shop_front");
@@ -192,17 +194,19 @@ static void a_host_port_is_free_only_after_its_service_is_removed(void **state)
 
 	(void)state;
 	publish_port(spec->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_HOST);
-	assert_int_equal(try_deploy(w, spec, false, false, reply), 0);
+	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
 	msg_set_str(&spec->services[0]->name, "shop_front");
 	spec->services[0]->ports[0]->mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
-	assert_int_equal(try_deploy(w, spec, true, false, reply), SW_EPRECOND);
+	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ false, reply),
+			 SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "shop_web, which must first be removed"));
 	web_ref.ref = (char *)"shop_web";
 	assert_int_equal(handle_request(w, ctl_build_service_remove, &web_ref, &remove_reply), 0);
-	assert_int_equal(try_deploy(w, spec, true, false, reply), SW_EUNAVAIL);
+	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ false, reply),
+			 SW_EUNAVAIL);
 	assert_non_null(strstr(w->err.msg, "still published in host mode by service shop_web"));
 	run_until_idle(w);
-	assert_int_equal(try_deploy(w, spec, true, false, reply), 0);
+	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
 	msg_free(&spec->base);
 	world_free(w);
@@ -213,7 +217,7 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	struct world *w = world_new();
 	Pb__ServiceCreateRequest create_service = PB__SERVICE_CREATE_REQUEST__INIT;
 	Pb__NetworkCreateRequest create_network = PB__NETWORK_CREATE_REQUEST__INIT;
-	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
+	Pb__NetworkSpec net_spec = PB__NETWORK_SPEC__INIT;
 	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *ipam_list[] = {&ipam};
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	sw_automsg Pb__ServiceSpec *spec = new_service("web", "a:1");
@@ -221,10 +225,10 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 
 	(void)state;
 	ipam.subnet = (char *)"10.9.0.0/24";
-	net.name = (char *)"net";
-	net.ipam = ipam_list;
-	net.n_ipam = 1;
-	create_network.spec = &net;
+	net_spec.name = (char *)"net";
+	net_spec.ipam = ipam_list;
+	net_spec.n_ipam = 1;
+	create_network.spec = &net_spec;
 	assert_int_equal(handle_request(w, ctl_build_network_create, &create_network, &reply), 0);
 	/*
 	 * The network is edited three times. The second edit retires it, that is, marks it for
@@ -297,7 +301,7 @@ static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 	Pb__ServiceCreateRequest create = PB__SERVICE_CREATE_REQUEST__INIT;
 	Pb__ServiceUpdateRequest update = PB__SERVICE_UPDATE_REQUEST__INIT;
 	Pb__NetworkCreateRequest create_network = PB__NETWORK_CREATE_REQUEST__INIT;
-	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
+	Pb__NetworkSpec net_spec = PB__NETWORK_SPEC__INIT;
 	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *ipam_list[] = {&ipam};
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	Pb__ServiceSpec *spec = new_service("plain", "a:1");
@@ -311,7 +315,7 @@ static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 	assert_true(is_exclusive(w, ctl_build_service_create, &create, &reply));
 	assert_int_equal(handle_request(w, ctl_build_service_create, &create, &reply), 0);
 	update.id = reply.id;
-	/* The port is taken even before the leader's next pass assigns it. */
+	/* The port is taken even before the leader has assigned it. */
 	msg_set_str(&spec->name, "second");
 	assert_int_equal(handle_request(w, ctl_build_service_create, &create, &reply), SW_EPRECOND);
 	assert_string_equal(w->err.msg,
@@ -324,15 +328,15 @@ static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 	assert_true(is_exclusive(w, ctl_build_service_update, &update, &reply));
 	msg_free(&spec->base);
 
-	net.name = (char *)"net";
-	create_network.spec = &net;
+	net_spec.name = (char *)"net";
+	create_network.spec = &net_spec;
 	assert_false(is_exclusive(w, ctl_build_network_create, &create_network, &reply));
 	ipam.subnet = (char *)"10.9.0.0/24";
-	net.ipam = ipam_list;
-	net.n_ipam = 1;
+	net_spec.ipam = ipam_list;
+	net_spec.n_ipam = 1;
 	assert_true(is_exclusive(w, ctl_build_network_create, &create_network, &reply));
 	assert_int_equal(handle_request(w, ctl_build_network_create, &create_network, &reply), 0);
-	net.name = (char *)"second";
+	net_spec.name = (char *)"second";
 	assert_int_equal(handle_request(w, ctl_build_network_create, &create_network, &reply),
 			 SW_EPRECOND);
 	assert_string_equal(w->err.msg, "network second: subnet 10.9.0.0/24 overlaps that of "
@@ -341,8 +345,8 @@ static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 }
 
 /*
- * A service with ipv4_address uses one address per replica, counting up from that address. The
- * addresses after those are free for other services.
+ * A service that sets ipv4_address reserves a range that starts there, with one address per
+ * replica. Other services may use any address outside that range.
  */
 static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 {
@@ -358,15 +362,15 @@ static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 	Pb__ServiceCreateRequest create = PB__SERVICE_CREATE_REQUEST__INIT;
 	Pb__NetworkCreateRequest create_network = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *ipam_list[] = {&ipam};
-	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
+	Pb__NetworkSpec net_spec = PB__NETWORK_SPEC__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 	(void)state;
 	ipam.subnet = (char *)"10.9.0.0/24";
-	net.name = (char *)"net";
-	net.ipam = ipam_list;
-	net.n_ipam = 1;
-	create_network.spec = &net;
+	net_spec.name = (char *)"net";
+	net_spec.ipam = ipam_list;
+	net_spec.n_ipam = 1;
+	create_network.spec = &net_spec;
 	assert_int_equal(handle_request(w, ctl_build_network_create, &create_network, &reply), 0);
 	create.spec = new_service("first", "nginx");
 	create.spec->replicas = 5;
@@ -388,7 +392,7 @@ static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 }
 
 /*
- * In Docker, a removed service disappears immediately. In this project, it releases its port
+ * In Docker, a removed service disappears immediately. Here, the service releases its port
  * immediately, but keeps its name and its network for a moment longer.
  */
 static void a_removed_service_frees_its_port_before_its_name(void **state)
@@ -396,25 +400,25 @@ static void a_removed_service_frees_its_port_before_its_name(void **state)
 	struct world *w = world_new();
 	Pb__ServiceCreateRequest create = PB__SERVICE_CREATE_REQUEST__INIT;
 	Pb__NetworkCreateRequest create_network = PB__NETWORK_CREATE_REQUEST__INIT;
-	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
+	Pb__NetworkSpec net_spec = PB__NETWORK_SPEC__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	Pb__ServiceSpec *old = new_service("web", "nginx"),
+	Pb__ServiceSpec *original = new_service("web", "nginx"),
 			*same_name = new_service("web", "nginx"),
 			*same_port = new_service("next", "nginx"),
 			*same_network = new_service("other", "nginx");
 	Pb__Ref web_ref = PB__REF__INIT, net_ref = PB__REF__INIT;
 
 	(void)state;
-	net.name = (char *)"net";
-	create_network.spec = &net;
+	net_spec.name = (char *)"net";
+	create_network.spec = &net_spec;
 	web_ref.ref = (char *)"web";
-	net_ref.ref = net.name;
-	join_network(old, "net", "");
+	net_ref.ref = net_spec.name;
+	join_network(original, "net", "");
 	join_network(same_network, "net", "");
-	publish_port(old, 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	publish_port(original, 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 	publish_port(same_port, 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 	assert_int_equal(handle_request(w, ctl_build_network_create, &create_network, &reply), 0);
-	create.spec = old;
+	create.spec = original;
 	assert_int_equal(handle_request(w, ctl_build_service_create, &create, &reply), 0);
 	run_until_idle(w);
 
@@ -441,7 +445,7 @@ static void a_removed_service_frees_its_port_before_its_name(void **state)
 	assert_non_null(strstr(w->err.msg, "in use by service other"));
 	run_until_idle(w);
 	assert_int_equal(find_service(w, "next")->ports[0]->published, 8080);
-	msg_free(&old->base);
+	msg_free(&original->base);
 	msg_free(&same_name->base);
 	msg_free(&same_port->base);
 	msg_free(&same_network->base);
@@ -451,7 +455,7 @@ static void a_removed_service_frees_its_port_before_its_name(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_write_that_removes_a_name_is_exclusive),
+		cmocka_unit_test(removing_or_replacing_a_secret_or_network_is_exclusive),
 		cmocka_unit_test(two_services_of_a_stack_cannot_claim_the_same_port_or_address),
 		cmocka_unit_test(a_port_can_move_between_services_in_one_deploy),
 		cmocka_unit_test(the_port_of_a_pruned_service_is_free),

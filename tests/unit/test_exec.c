@@ -1,7 +1,7 @@
 // links: container
 /*
  * Tests how commands are run in a container: the arguments for the OCI runtime, and the exit code.
- * A script acts as the runtime.
+ * A shell script stands in for the runtime.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -21,8 +21,8 @@
 #include <cmocka.h>
 
 /*
- * This script is called as: runtime --root R --log L exec --process FILE --pid-file PID … ID. It
- * copies FILE and exits with status 3.
+ * This script is run as "runtime --root DIR --log LOG exec --process FILE --pid-file PID_FILE …
+ * ID". It copies FILE to DIR/process and exits with status 3.
  */
 static const char copying_runtime[] =
 	"#!/bin/sh\ncp \"$7\" \"$2/process\"\necho $$ > \"$9\"\nexit 3\n";
@@ -106,7 +106,7 @@ static void run_process(struct fixture *f, const char *runtime_script,
 	assert_true(f->ended);
 }
 
-static void a_command_adds_its_environment_to_that_of_the_container(void **state)
+static void the_environments_of_the_command_and_the_container_are_merged(void **state)
 {
 	static char *argv[] = {(char *)"id", (char *)"-u", NULL};
 	static char *env[] = {(char *)"HOME=/home", (char *)"B=2", NULL};
@@ -164,7 +164,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-			a_command_adds_its_environment_to_that_of_the_container, setup, teardown),
+			the_environments_of_the_command_and_the_container_are_merged, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(a_missing_command_is_reported, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_node_runs_at_most_256_commands_and_only_in_running_containers, setup,

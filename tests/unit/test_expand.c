@@ -45,7 +45,7 @@ static Pb__ContainerSpec *make_container(void)
 static void each_placeholder_expands_to_its_value(void **state)
 {
 	Pb__ContainerSpec *c = make_container();
-	json_t *data = expand_new_template_data(&values);
+	json_t *template_data = expand_new_template_data(&values);
 	sw_autofree char *task_id = sw_strdup(sw_id(2).s), *service_id = sw_strdup(sw_id(1).s);
 	sw_autofree char *node_id = sw_strdup(sw_id(3).s);
 	sw_autofree char *expected =
@@ -64,13 +64,13 @@ static void each_placeholder_expands_to_its_value(void **state)
 	msg_set_str(&c->mounts[0]->target, "/data/{{.Node.Hostname}}");
 	assert_int_equal(expand_check_container(c, &err), 0);
 	assert_string_equal(c->hostname, "web-{{.Task.Slot}}"); /* the check changes nothing */
-	assert_int_equal(expand_container(c, data, &err), 0);
+	assert_int_equal(expand_container(c, template_data, &err), 0);
 	assert_string_equal(c->env[0], expected);
 	assert_string_equal(c->env[1], "B={no template}");
 	assert_string_equal(c->hostname, "web-4");
 	assert_string_equal(c->mounts[0]->source, "shop_web-4");
 	assert_string_equal(c->mounts[0]->target, "/data/n1");
-	json_decref(data);
+	json_decref(template_data);
 	msg_free(&c->base);
 }
 
@@ -80,22 +80,22 @@ static void the_slot_of_a_global_task_is_its_node_id(void **state)
 	Pb__ContainerSpec *c = make_container();
 	sw_autofree char *expected = sw_strdup(sw_id(3).s);
 	struct sw_error err = {0};
-	json_t *data;
+	json_t *template_data;
 
 	(void)state;
 	global_values.slot = 0;
-	data = expand_new_template_data(&global_values);
+	template_data = expand_new_template_data(&global_values);
 	msg_set_str(&c->hostname, "{{.Task.Slot}}");
-	assert_int_equal(expand_container(c, data, &err), 0);
+	assert_int_equal(expand_container(c, template_data, &err), 0);
 	assert_string_equal(c->hostname, expected);
-	json_decref(data);
+	json_decref(template_data);
 	msg_free(&c->base);
 }
 
 static void errors_say_which_setting_is_wrong(void **state)
 {
 	Pb__ContainerSpec *c = make_container();
-	json_t *data = expand_new_template_data(&values);
+	json_t *template_data = expand_new_template_data(&values);
 	struct sw_error err = {0};
 
 	(void)state;
@@ -110,43 +110,44 @@ static void errors_say_which_setting_is_wrong(void **state)
 	/* Whether a label exists is known only when the container starts. */
 	msg_set_str(&c->env[0], "A={{.Service.Labels.none}}");
 	assert_int_equal(expand_check_container(c, &err), 0);
-	assert_int_equal(expand_container(c, data, &err), SW_EINVAL);
+	assert_int_equal(expand_container(c, template_data, &err), SW_EINVAL);
 	msg_set_str(&c->env[0], "A=1");
 	msg_set_str(&c->mounts[0]->target, "{{.Service.Name}}");
-	assert_int_equal(expand_container(c, data, &err), SW_EINVAL);
+	assert_int_equal(expand_container(c, template_data, &err), SW_EINVAL);
 	assert_string_equal(err.msg,
 			    "target of mount {{.Service.Name}} expands to \"shop_web\", which is "
 			    "not an absolute path");
-	json_decref(data);
+	json_decref(template_data);
 	msg_free(&c->base);
 }
 
 static void long_hostnames_are_refused(void **state)
 {
 	Pb__ContainerSpec *c = make_container();
-	json_t *data = expand_new_template_data(&values);
+	json_t *template_data = expand_new_template_data(&values);
 	struct sw_error err = {0};
 
 	(void)state;
 	msg_set_str(&c->hostname, "{{printf \"%065d\" 1}}");
-	assert_int_equal(expand_container(c, data, &err), SW_EINVAL);
+	assert_int_equal(expand_container(c, template_data, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "which has 65 characters; at most 64 are allowed"));
-	json_decref(data);
+	json_decref(template_data);
 	msg_free(&c->base);
 }
 
 /* ---- the contents of secrets and configs ---- */
 
 /* A secret or config named "pending" has not arrived from the manager yet. */
-static const ProtobufCBinaryData *fake_file_data(void *arg, const Pb__FileRef *ref, bool is_secret)
+static const ProtobufCBinaryData *get_fake_file_data(void *arg, const Pb__FileRef *ref,
+						     bool is_secret)
 {
-	static const ProtobufCBinaryData binary = {3, (uint8_t *)"a\0\xff"};
+	static const ProtobufCBinaryData binary_content = {3, (uint8_t *)"a\0\xff"};
 	static const ProtobufCBinaryData password = {3, (uint8_t *)"pw\n"};
 
 	(void)arg;
 	if (sw_streq(ref->name, "pending"))
 		return NULL;
-	return is_secret ? &password : &binary;
+	return is_secret ? &password : &binary_content;
 }
 
 static Pb__FileRef *make_ref(const char *name, const char *target)
@@ -162,9 +163,9 @@ static Pb__FileRef *make_ref(const char *name, const char *target)
 static int render(const char *text, char **ret, size_t *ret_len, struct sw_error *err)
 {
 	Pb__ContainerSpec *c = make_container();
-	const struct expand_sources files = {c, fake_file_data, NULL};
-	const ProtobufCBinaryData in = {strlen(text), (uint8_t *)text};
-	json_t *data = expand_new_template_data(&values);
+	const struct expand_sources sources = {c, get_fake_file_data, NULL};
+	const ProtobufCBinaryData content = {strlen(text), (uint8_t *)text};
+	json_t *template_data = expand_new_template_data(&values);
 	int rc;
 
 	msg_add_str(&c->env, &c->n_env, "PORT=overridden");
@@ -175,27 +176,27 @@ static int render(const char *text, char **ret, size_t *ret_len, struct sw_error
 	msg_add(&c->configs, &c->n_configs, make_ref("shop_bin", "/etc/bin"));
 	msg_add(&c->configs, &c->n_configs, make_ref("pending", "/pending"));
 	msg_add(&c->configs, &c->n_configs, make_ref("other", "pending"));
-	rc = expand_content(&in, &files, data, ret, ret_len, err);
-	json_decref(data);
+	rc = expand_content(&content, &sources, template_data, ret, ret_len, err);
+	json_decref(template_data);
 	msg_free(&c->base);
 	return rc;
 }
 
 static void assert_renders_as(const char *text, const char *expected, size_t expected_len)
 {
-	const ProtobufCBinaryData in = {strlen(text), (uint8_t *)text};
+	const ProtobufCBinaryData content = {strlen(text), (uint8_t *)text};
 	struct sw_error err = {0};
 	char *actual;
 	size_t actual_len;
 
-	assert_int_equal(expand_check_content(&in, &err), 0);
+	assert_int_equal(expand_check_content(&content, &err), 0);
 	assert_int_equal(render(text, &actual, &actual_len, &err), 0);
 	assert_int_equal(actual_len, expected_len);
 	assert_memory_equal(actual, expected, expected_len);
 	free(actual);
 }
 
-static void templates_can_read_env_secrets_and_configs(void **state)
+static void templates_can_read_variables_secrets_and_configs(void **state)
 {
 	(void)state;
 	assert_renders_as("p={{env \"PORT\"}}{{env \"NONE\"}}", "p=80", 4);
@@ -229,7 +230,7 @@ int main(void)
 		cmocka_unit_test(the_slot_of_a_global_task_is_its_node_id),
 		cmocka_unit_test(errors_say_which_setting_is_wrong),
 		cmocka_unit_test(long_hostnames_are_refused),
-		cmocka_unit_test(templates_can_read_env_secrets_and_configs),
+		cmocka_unit_test(templates_can_read_variables_secrets_and_configs),
 		cmocka_unit_test(a_template_that_fails_gives_the_reason),
 	};
 

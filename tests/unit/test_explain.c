@@ -1,7 +1,7 @@
 // links: sched
 /*
- * The scheduler's explanations of why a node can't run a task, including the relevant figures and
- * names.
+ * Tests how the scheduler explains why a node can't run a task. Each explanation has a reason,
+ * usually followed by details in parentheses.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -17,6 +17,7 @@
 
 #include <cmocka.h>
 
+/* Object IDs. */
 enum { SERVICE = 1, REVISION, TASK, NETWORK, OTHER_TASK, NODE = 10 };
 
 struct fixture {
@@ -141,7 +142,7 @@ static void record_result(void *arg, const struct sched_node_result *result)
 }
 
 /* Commits the fixture's transaction, and checks the explanation for TASK on the only node. */
-static void expect_reason(struct fixture *f, const char *expected)
+static void expect_explanation(struct fixture *f, const char *expected)
 {
 	sw_autofree uint8_t *packed = NULL;
 	sw_autofree char *actual = NULL;
@@ -156,9 +157,9 @@ static void expect_reason(struct fixture *f, const char *expected)
 		fail_msg("expected \"%s\", got \"%s\"", expected, actual);
 }
 
-static void a_suitable_node_is_reported_as_a_fit(void **state)
+static void a_suitable_node_is_reported_as_suitable(void **state)
 {
-	expect_reason(*state, "fits");
+	expect_explanation(*state, "fits");
 }
 
 static void a_drained_node_is_reported_as_unavailable(void **state)
@@ -166,7 +167,7 @@ static void a_drained_node_is_reported_as_unavailable(void **state)
 	struct fixture *f = *state;
 
 	f->node->spec->availability = PB__AVAILABILITY__DRAIN;
-	expect_reason(f, "not available for new tasks (it is drained)");
+	expect_explanation(f, "not available for new tasks (it is drained)");
 }
 
 static void a_node_that_is_down_is_reported_as_unavailable(void **state)
@@ -174,7 +175,7 @@ static void a_node_that_is_down_is_reported_as_unavailable(void **state)
 	struct fixture *f = *state;
 
 	f->node->state = PB__NODE_STATE__NODE_DOWN;
-	expect_reason(f, "not available for new tasks (it is down)");
+	expect_explanation(f, "not available for new tasks (it is down)");
 }
 
 static void a_missing_runtime_is_reported(void **state)
@@ -182,7 +183,7 @@ static void a_missing_runtime_is_reported(void **state)
 	struct fixture *f = *state;
 
 	msg_set_str(&f->node->description->trouble, "OCI runtime x is missing");
-	expect_reason(f, "not available for new tasks (OCI runtime x is missing)");
+	expect_explanation(f, "not available for new tasks (OCI runtime x is missing)");
 }
 
 static void insufficient_resources_are_reported(void **state)
@@ -191,7 +192,7 @@ static void insufficient_resources_are_reported(void **state)
 
 	f->task_spec->reservations->nano_cpus = 3000000000;
 	f->task_spec->reservations->memory = (uint64_t)4 << 30;
-	expect_reason(
+	expect_explanation(
 		f,
 		"insufficient resources (CPUs: 3.00 requested, 2.00 of 2.00 free; memory: 4096 MiB "
 		"requested, 1024 of 1024 MiB free)");
@@ -202,7 +203,8 @@ static void a_denied_privilege_is_reported(void **state)
 	struct fixture *f = *state;
 
 	f->task_spec->container->privileged = true;
-	expect_reason(f, "privileges not allowed by agent.conf (missing \"allow = privileged\")");
+	expect_explanation(f,
+			   "privileges not allowed by agent.conf (missing \"allow = privileged\")");
 }
 
 static void a_node_that_allows_a_privilege_is_suitable(void **state)
@@ -211,7 +213,7 @@ static void a_node_that_allows_a_privilege_is_suitable(void **state)
 
 	f->task_spec->container->privileged = true;
 	msg_add_str(&f->node->description->allow, &f->node->description->n_allow, "privileged");
-	expect_reason(f, "fits");
+	expect_explanation(f, "fits");
 }
 
 static void a_wrong_label_value_is_reported(void **state)
@@ -219,8 +221,9 @@ static void a_wrong_label_value_is_reported(void **state)
 	struct fixture *f = *state;
 
 	msg_kv_set(&f->node->spec->labels, &f->node->spec->n_labels, "disk", "hdd");
-	expect_reason(f, "scheduling constraints not satisfied (node.labels.disk == ssd, but the "
-			 "node's value is hdd)");
+	expect_explanation(f,
+			   "scheduling constraints not satisfied (node.labels.disk == ssd, but the "
+			   "node's value is hdd)");
 }
 
 static void a_missing_label_is_reported(void **state)
@@ -228,8 +231,9 @@ static void a_missing_label_is_reported(void **state)
 	struct fixture *f = *state;
 
 	msg_set_str(&f->node->spec->labels[0]->key, "room");
-	expect_reason(f, "scheduling constraints not satisfied (node.labels.disk == ssd, but the "
-			 "node has no such value)");
+	expect_explanation(f,
+			   "scheduling constraints not satisfied (node.labels.disk == ssd, but the "
+			   "node has no such value)");
 }
 
 static void an_unsupported_platform_is_reported(void **state)
@@ -237,7 +241,7 @@ static void an_unsupported_platform_is_reported(void **state)
 	struct fixture *f = *state;
 
 	msg_set_str(&f->node->description->platform->arch, "arm64");
-	expect_reason(f, "unsupported platform (the node is linux/arm64)");
+	expect_explanation(f, "unsupported platform (the node is linux/arm64)");
 }
 
 static void a_port_conflict_is_reported(void **state)
@@ -245,7 +249,7 @@ static void a_port_conflict_is_reported(void **state)
 	struct fixture *f = *state;
 
 	add_task(f, OTHER_TASK, NODE);
-	expect_reason(f, "host-mode port already in use (8081/tcp)");
+	expect_explanation(f, "host-mode port already in use (8081/tcp)");
 }
 
 static void a_node_at_the_replica_limit_is_reported(void **state)
@@ -255,7 +259,7 @@ static void a_node_at_the_replica_limit_is_reported(void **state)
 	f->revision->ports[0]->mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
 	f->task_spec->placement->max_replicas_per_node = 1;
 	add_task(f, OTHER_TASK, NODE);
-	expect_reason(f, "max replicas per node limit reached (1)");
+	expect_explanation(f, "max replicas per node limit reached (1)");
 }
 
 /*
@@ -278,13 +282,13 @@ static void a_node_that_cannot_encrypt_is_reported(void **state)
 	use->network_id = NETWORK;
 	msg_add(&f->task_spec->networks, &f->task_spec->n_networks, use);
 	msg_set_str(&f->node->description->wireguard_key, "");
-	expect_reason(f, "cannot encrypt the task's network: install wireguard-go");
+	expect_explanation(f, "cannot encrypt the task's network: install wireguard-go");
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(a_suitable_node_is_reported_as_a_fit, setup,
+		cmocka_unit_test_setup_teardown(a_suitable_node_is_reported_as_suitable, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_drained_node_is_reported_as_unavailable, setup,
 						teardown),

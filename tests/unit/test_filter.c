@@ -39,11 +39,12 @@ static json_t *profile_with_cap(const char *cap)
  * Runs in the child. Returns 0 if everything is as expected, or a number that identifies the check
  * that failed.
  */
-static int try_syscalls(const char *program, bool may_chroot)
+static int try_syscalls(const char *bpf_base64, bool may_chroot)
 {
 	size_t n = 0;
-	struct sock_filter *code = sw_unbase64(program, &n);
-	struct sock_fprog prog = {.len = (unsigned short)(n / sizeof *code), .filter = code};
+	struct sock_filter *instructions = sw_unbase64(bpf_base64, &n);
+	struct sock_fprog prog = {.len = (unsigned short)(n / sizeof *instructions),
+				  .filter = instructions};
 
 	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||
 	    prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &prog) != 0)
@@ -64,7 +65,10 @@ static int try_syscalls(const char *program, bool may_chroot)
 		return 8;
 	if (personality(0xffffffff) == -1 || personality(READ_IMPLIES_EXEC) != -1)
 		return 9;
-	/* If the filter allows the call, the kernel refuses a lone CLONE_THREAD with EINVAL. */
+	/*
+	 * The filter must refuse the namespace flags with EPERM. CLONE_THREAD without CLONE_SIGHAND
+	 * is invalid, so a call that passes the filter fails too, but with EINVAL.
+	 */
 	for (long flag = CLONE_NEWNS; flag <= CLONE_NEWNET; flag <<= 1)
 		if (syscall(SYS_clone, flag | CLONE_THREAD, 0L, 0L, 0L, 0L) != -1 ||
 		    (errno == EPERM) != (flag == CLONE_NEWNS || flag >= CLONE_NEWCGROUP))
@@ -72,18 +76,18 @@ static int try_syscalls(const char *program, bool may_chroot)
 	return 0;
 }
 
-static void expect_enforced(struct rt_filter_cache *filters, const char *cap)
+static void expect_enforced(struct rt_filter_cache *cache, const char *cap)
 {
 	json_t *profile = profile_with_cap(cap);
-	sw_autofree char *program = rt_filter_cache_get(filters, profile);
+	sw_autofree char *bpf_base64 = rt_filter_cache_get(cache, profile);
 	int status = -1;
 	pid_t pid;
 
 	json_decref(profile);
-	assert_non_null(program);
+	assert_non_null(bpf_base64);
 	pid = fork();
 	if (pid == 0)
-		_exit(try_syscalls(program, cap != NULL));
+		_exit(try_syscalls(bpf_base64, cap != NULL));
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_true(WIFEXITED(status));
 	assert_int_equal(WEXITSTATUS(status), 0);
@@ -91,13 +95,13 @@ static void expect_enforced(struct rt_filter_cache *filters, const char *cap)
 
 static void a_seccomp_profile_is_enforced(void **state)
 {
-	struct rt_filter_cache *filters = rt_filter_cache_new();
+	struct rt_filter_cache *cache = rt_filter_cache_new();
 
 	(void)state;
-	expect_enforced(filters, NULL);
-	expect_enforced(filters, "CAP_SYS_CHROOT");
-	expect_enforced(filters, NULL); /* from the cache */
-	rt_filter_cache_free(filters);
+	expect_enforced(cache, NULL);
+	expect_enforced(cache, "CAP_SYS_CHROOT");
+	expect_enforced(cache, NULL); /* from the cache */
+	rt_filter_cache_free(cache);
 }
 
 /* Returns a profile that allows everything except getppid calls that meet the conditions. */
@@ -112,11 +116,12 @@ static json_t *profile_with_conditions(json_t *conditions)
  * Runs in the child. Calls getppid with 4, 5 and 6 as its third argument, and returns a mask of the
  * calls that were refused: 0x4 for the first, 0x2 for the second, 0x1 for the third.
  */
-static int find_refused_arguments(const char *program)
+static int find_refused_arguments(const char *bpf_base64)
 {
 	size_t n = 0;
-	struct sock_filter *code = sw_unbase64(program, &n);
-	struct sock_fprog prog = {.len = (unsigned short)(n / sizeof *code), .filter = code};
+	struct sock_filter *instructions = sw_unbase64(bpf_base64, &n);
+	struct sock_fprog prog = {.len = (unsigned short)(n / sizeof *instructions),
+				  .filter = instructions};
 	int refused = 0;
 
 	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||
@@ -136,31 +141,35 @@ static void a_rule_compares_the_specified_argument(void **state)
 	} rows[] = {{"SCMP_CMP_NE", 5},       {"SCMP_CMP_LT", 4}, {"SCMP_CMP_LE", 6},
 		    {"SCMP_CMP_EQ", 2},       {"SCMP_CMP_GE", 3}, {"SCMP_CMP_GT", 1},
 		    {"SCMP_CMP_MASKED_EQ", 5}};
-	struct rt_filter_cache *filters = rt_filter_cache_new();
+	struct rt_filter_cache *cache = rt_filter_cache_new();
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		json_t *profile = profile_with_conditions(json_pack("[{s:s, s:i, s:i, s:i}]", "op",
 								    rows[i].op, "index", 2, "value",
 								    5, "valueTwo", 4));
-		sw_autofree char *program = rt_filter_cache_get(filters, profile);
+		sw_autofree char *bpf_base64 = rt_filter_cache_get(cache, profile);
 		int status = -1;
 		pid_t pid;
 
 		json_decref(profile);
-		assert_non_null(program);
+		assert_non_null(bpf_base64);
 		pid = fork();
 		if (pid == 0)
-			_exit(find_refused_arguments(program));
+			_exit(find_refused_arguments(bpf_base64));
 		assert_int_equal(waitpid(pid, &status, 0), pid);
 		assert_int_equal(status, W_EXITCODE(rows[i].refused_mask, 0));
 	}
-	rt_filter_cache_free(filters);
+	rt_filter_cache_free(cache);
 }
 
+/*
+ * The cache returns NULL for a profile that it cannot compile. Such a profile is compiled by the
+ * OCI runtime instead.
+ */
 static void unsupported_profiles_are_left_to_the_runtime(void **state)
 {
-	struct rt_filter_cache *filters = rt_filter_cache_new();
+	struct rt_filter_cache *cache = rt_filter_cache_new();
 	json_t *unsupported[] = {
 		json_pack("{s:s}", "defaultAction", "SCMP_ACT_TRACE"),
 		json_pack("{s:s, s:[s]}", "defaultAction", "SCMP_ACT_ERRNO", "architectures",
@@ -179,10 +188,10 @@ static void unsupported_profiles_are_left_to_the_runtime(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(unsupported); i++) {
-		assert_null(rt_filter_cache_get(filters, unsupported[i]));
+		assert_null(rt_filter_cache_get(cache, unsupported[i]));
 		json_decref(unsupported[i]);
 	}
-	rt_filter_cache_free(filters);
+	rt_filter_cache_free(cache);
 }
 
 static bool profile_mentions(const char *cap, const char *word)

@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * Letting our traffic through other programs' firewalls: which chains need a rule, and at which
- * position.
+ * Tests how our traffic is allowed through other programs' firewalls: which chains need a rule, and
+ * where in the chain it goes.
  */
 #include "base/mem.h"
 #include "overlay/firewall.h"
@@ -17,6 +17,7 @@
 
 enum { TEXT_MAX = 1 << 16 };
 
+/* Our containers' traffic enters and leaves the host's network stack through "abcup". */
 static const struct firewall_config our_config = {.gate_interface = "abcup",
 						  .chain_name = "swarm-abc"};
 
@@ -50,15 +51,16 @@ static void expect_no_change(const char *listing)
 }
 
 /*
- * Parts of listings. OWN_RULES is the content of our chain, and JUMP is our rule in FORWARD.
- * OWN_CHAIN_ENDING_IN is a whole listing, in which `rule` replaces the last of OWN_RULES.
+ * Parts of listings. OUR_RULES is the content of our chain, and OUR_JUMP is the rule in FORWARD
+ * that jumps to it. OUR_CHAIN_ENDING_IN is a whole listing, in which `rule` replaces the last of
+ * OUR_RULES.
  */
-#define OWN_RULES                           \
+#define OUR_RULES                           \
 	"-A swarm-abc -o abcup -j ACCEPT\n" \
 	"-A swarm-abc -i abcup -j ACCEPT\n"
-#define OWN_CHAIN_ENDING_IN(rule) \
-	"-P FORWARD DROP\n" JUMP "-A swarm-abc -o abcup -j ACCEPT\n-A swarm-abc " rule "\n"
-#define JUMP "-A FORWARD -m comment --comment \"swarm: a \\\"quoted\\\" word\" -j swarm-abc\n"
+#define OUR_CHAIN_ENDING_IN(rule) \
+	"-P FORWARD DROP\n" OUR_JUMP "-A swarm-abc -o abcup -j ACCEPT\n-A swarm-abc " rule "\n"
+#define OUR_JUMP "-A FORWARD -m comment --comment \"swarm: a \\\"quoted\\\" word\" -j swarm-abc\n"
 
 static void only_chains_that_drop_by_default_get_a_rule(void **state)
 {
@@ -70,8 +72,8 @@ static void only_chains_that_drop_by_default_get_a_rule(void **state)
 	expect_change("-P FORWARD ACCEPT\n-N deny\n-A FORWARD -j deny\n-A deny -j DROP\n",
 		      "-I FORWARD 1 ");
 	/*
-	 * The DROP rule is found even if it follows conditional rules, log rules, or jumps that
-	 * return.
+	 * The DROP rule is found even after a conditional rule, a LOG rule and a jump to an empty
+	 * chain.
 	 */
 	expect_change("-P FORWARD ACCEPT\n-N a\n-N b\n-A FORWARD -j a\n-A a -p tcp -j ACCEPT\n"
 		      "-A a -j LOG\n-A a -j b\n-A a -j DROP\n",
@@ -96,7 +98,10 @@ static void blocking_rules_come_before_ours(void **state)
 	expect_change("-P FORWARD ACCEPT\n-A FORWARD -p tcp -j DROP\n-A FORWARD -j LOG\n"
 		      "-A FORWARD -j REJECT\n-A FORWARD -i eth1 -j ACCEPT\n",
 		      "-I FORWARD 2 ");
-	/* As with ufw, the last chains either are empty or only log what will be dropped. */
+	/*
+	 * This listing resembles ufw's. FORWARD ends with jumps to a logging chain and to an empty
+	 * chain, and our rule goes before both.
+	 */
 	expect_change("-P FORWARD DROP\n-N before\n-N log\n-N reject\n-A FORWARD -j before\n"
 		      "-A FORWARD -j log\n-A FORWARD -j reject\n-A before -p icmp -j ACCEPT\n"
 		      "-A log -m limit --limit 3/min -j LOG --log-prefix \"[UFW BLOCK] \"\n",
@@ -106,37 +111,38 @@ static void blocking_rules_come_before_ours(void **state)
 static void our_rules_are_rewritten_only_when_necessary(void **state)
 {
 	(void)state;
-	expect_no_change("-P FORWARD DROP\n" JUMP OWN_RULES);
-	expect_no_change("-P FORWARD DROP\n-A FORWARD -i eth1 -j DROP\n" JUMP
-			 "-A FORWARD -j LOG\n" OWN_RULES);
+	expect_no_change("-P FORWARD DROP\n" OUR_JUMP OUR_RULES);
+	expect_no_change("-P FORWARD DROP\n-A FORWARD -i eth1 -j DROP\n" OUR_JUMP
+			 "-A FORWARD -j LOG\n" OUR_RULES);
 	/* Other rules were added after ours. */
-	expect_change("-P FORWARD DROP\n" JUMP "-A FORWARD -i eth1 -j DROP\n" OWN_RULES,
+	expect_change("-P FORWARD DROP\n" OUR_JUMP "-A FORWARD -i eth1 -j DROP\n" OUR_RULES,
 		      "-D FORWARD 1\n-I FORWARD 2 ");
-	expect_change("-P FORWARD DROP\n" JUMP
-		      "-A FORWARD -i eth1 -j DROP\n-A FORWARD -i eth2 -j DROP\n" OWN_RULES,
+	expect_change("-P FORWARD DROP\n" OUR_JUMP
+		      "-A FORWARD -i eth1 -j DROP\n-A FORWARD -i eth2 -j DROP\n" OUR_RULES,
 		      "-D FORWARD 1\n-I FORWARD 3 ");
-	expect_change("-P FORWARD DROP\n" JUMP JUMP OWN_RULES,
+	expect_change("-P FORWARD DROP\n" OUR_JUMP OUR_JUMP OUR_RULES,
 		      "-D FORWARD 2\n-D FORWARD 1\n-I FORWARD 1 ");
-	/* Another program already accepts the interface's traffic, as firewalld's zones do. */
+	/* Another program already accepts our traffic, as a firewalld zone would. */
 	expect_no_change(
 		"-P FORWARD DROP\n-N zone\n-A FORWARD -i abcup -g zone\n-A zone -j ACCEPT\n");
 	/*
-	 * A rule that only logs or counts our traffic, or excludes our interface, does not replace
-	 * our rule.
+	 * Our rule is still needed if another rule merely logs our traffic, merely counts it, or
+	 * accepts everything except our traffic.
 	 */
-	expect_no_change("-P FORWARD DROP\n" JUMP "-A FORWARD -i abcup -j LOG\n" OWN_RULES);
-	expect_no_change("-P FORWARD DROP\n" JUMP "-A FORWARD -i abcup\n" OWN_RULES);
+	expect_no_change("-P FORWARD DROP\n" OUR_JUMP "-A FORWARD -i abcup -j LOG\n" OUR_RULES);
+	expect_no_change("-P FORWARD DROP\n" OUR_JUMP "-A FORWARD -i abcup\n" OUR_RULES);
 	expect_change("-P FORWARD DROP\n-A FORWARD ! -i abcup -j ACCEPT\n", "-I FORWARD 2 ");
 	/* Our chain was emptied. */
-	expect_change("-P FORWARD DROP\n" JUMP,
+	expect_change("-P FORWARD DROP\n" OUR_JUMP,
 		      ":swarm-abc - [0:0]\n-A swarm-abc -o abcup -j ACCEPT\n");
 	/* Our chain was edited. */
-	expect_change("-P FORWARD DROP\n" JUMP OWN_RULES "-A swarm-abc -j ACCEPT\n", ":swarm-abc");
-	expect_change(OWN_CHAIN_ENDING_IN("-i abcup -j DROP"), ":swarm-abc");
-	expect_change(OWN_CHAIN_ENDING_IN("-i eth0 -j ACCEPT"), ":swarm-abc");
-	expect_change(OWN_CHAIN_ENDING_IN("-i abcup -p tcp -j ACCEPT"), ":swarm-abc");
+	expect_change("-P FORWARD DROP\n" OUR_JUMP OUR_RULES "-A swarm-abc -j ACCEPT\n",
+		      ":swarm-abc");
+	expect_change(OUR_CHAIN_ENDING_IN("-i abcup -j DROP"), ":swarm-abc");
+	expect_change(OUR_CHAIN_ENDING_IN("-i eth0 -j ACCEPT"), ":swarm-abc");
+	expect_change(OUR_CHAIN_ENDING_IN("-i abcup -p tcp -j ACCEPT"), ":swarm-abc");
 	/* Nothing is dropped any more, so our rules are removed. */
-	expect_change("-P FORWARD ACCEPT\n-N swarm-abc\n" JUMP OWN_RULES,
+	expect_change("-P FORWARD ACCEPT\n-N swarm-abc\n" OUR_JUMP OUR_RULES,
 		      "-D FORWARD 1\n-X swarm-abc\n");
 }
 
@@ -144,7 +150,7 @@ static void our_rules_are_rewritten_only_when_necessary(void **state)
  * Our containers, like any other client, can reach Docker's containers only through published
  * ports.
  */
-static void docker_containers_are_reachable_only_at_published_ports(void **state)
+static void docker_containers_are_reachable_only_through_published_ports(void **state)
 {
 	struct plan_link links[] = {
 		{.name = "docker0", .kind = PLAN_BRIDGE, .index = 3},
@@ -172,27 +178,28 @@ static void our_rules_are_removed_completely(void **state)
 	(void)state;
 	config.remove_all = true;
 	sw_autofree char *text =
-		changes_for("-P FORWARD DROP\n-N swarm-abc\n" JUMP OWN_RULES, &config);
+		changes_for("-P FORWARD DROP\n-N swarm-abc\n" OUR_JUMP OUR_RULES, &config);
 	assert_string_equal(text,
 			    "*filter\n:swarm-abc - [0:0]\n-D FORWARD 1\n-X swarm-abc\nCOMMIT\n");
-	sw_autofree char *none = changes_for("-P FORWARD DROP\n", &config);
-	assert_true(sw_is_empty(none));
+	sw_autofree char *nothing_to_remove = changes_for("-P FORWARD DROP\n", &config);
+	assert_true(sw_is_empty(nothing_to_remove));
 }
 
 static void only_rules_that_differ_are_changed(void **state)
 {
 	/* Each row has a listing and the expected changes. */
 	static const char *const rows[][2] = {
-		{"-P FORWARD DROP\n" JUMP, "*filter\n:swarm-abc - [0:0]\n" OWN_RULES "COMMIT\n"},
-		{"-P FORWARD ACCEPT\n-A FORWARD -i eth1 -j DROP\n" JUMP,
+		{"-P FORWARD DROP\n" OUR_JUMP,
+		 "*filter\n:swarm-abc - [0:0]\n" OUR_RULES "COMMIT\n"},
+		{"-P FORWARD ACCEPT\n-A FORWARD -i eth1 -j DROP\n" OUR_JUMP,
 		 "*filter\n-D FORWARD 2\nCOMMIT\n"},
-		{"-P FORWARD ACCEPT\n" OWN_RULES,
+		{"-P FORWARD ACCEPT\n" OUR_RULES,
 		 "*filter\n:swarm-abc - [0:0]\n-X swarm-abc\nCOMMIT\n"},
 		/* Another program has begun to accept our traffic. */
-		{"-P FORWARD DROP\n-A FORWARD -i abcup -j ACCEPT\n" JUMP OWN_RULES,
+		{"-P FORWARD DROP\n-A FORWARD -i abcup -j ACCEPT\n" OUR_JUMP OUR_RULES,
 		 "*filter\n:swarm-abc - [0:0]\n-D FORWARD 2\n-X swarm-abc\nCOMMIT\n"},
 		/* A DROP rule does not matter if no forwarded packet can reach its chain. */
-		{"-P FORWARD ACCEPT\n-N a\n-A a -j DROP\n" OWN_RULES,
+		{"-P FORWARD ACCEPT\n-N a\n-A a -j DROP\n" OUR_RULES,
 		 "*filter\n:swarm-abc - [0:0]\n-X swarm-abc\nCOMMIT\n"},
 	};
 
@@ -203,10 +210,10 @@ static void only_rules_that_differ_are_changed(void **state)
 		assert_string_equal(text, rows[i][1]);
 	}
 	/* Our jump comes after the rule that drops everything, where it has no effect. */
-	expect_change("-P FORWARD ACCEPT\n-A FORWARD -j DROP\n" JUMP OWN_RULES,
+	expect_change("-P FORWARD ACCEPT\n-A FORWARD -j DROP\n" OUR_JUMP OUR_RULES,
 		      "-D FORWARD 2\n-I FORWARD 1 ");
 	/* A DROP rule that was added to our own chain is not treated as another firewall. */
-	expect_change("-P FORWARD ACCEPT\n" JUMP "-A swarm-abc -j DROP\n", "-X swarm-abc\n");
+	expect_change("-P FORWARD ACCEPT\n" OUR_JUMP "-A swarm-abc -j DROP\n", "-X swarm-abc\n");
 }
 
 static void each_table_with_a_forward_chain_is_listed_once(void **state)
@@ -232,17 +239,18 @@ static void each_table_with_a_forward_chain_is_listed_once(void **state)
 
 static void tables_do_not_affect_each_other(void **state)
 {
-	static const char *const others[][2] = {{"ip6", "t"}, {"ip", "u"}};
+	static const char *const other_tables[][2] = {{"ip6", "t"}, {"ip", "u"}};
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(others); i++) {
+	for (size_t i = 0; i < SW_COUNT(other_tables); i++) {
 		sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 		struct firewall *firewall = firewall_new();
 		struct chain *other;
 
 		firewall_ensure_chain(firewall, "ip", "t", "swarm-abc");
 		firewall_ensure_chain(firewall, "ip", "t", "c")->on_forward_hook = true;
-		other = firewall_ensure_chain(firewall, others[i][0], others[i][1], "c");
+		other = firewall_ensure_chain(firewall, other_tables[i][0], other_tables[i][1],
+					      "c");
 		other->on_forward_hook = other->drops_by_policy = true;
 		firewall_append_nft_commands(firewall, &our_config, &text);
 		assert_non_null(strstr(sw_buf_str(&text), "delete chain ip t swarm-abc\n"));
@@ -397,7 +405,7 @@ static void iptables_options_are_parsed(void **state)
 }
 
 /* We add only one chain per table, and jump to it from every chain that drops packets. */
-static void two_chains_of_a_table_share_our_chain(void **state)
+static void our_chain_is_kept_while_any_chain_of_its_table_needs_it(void **state)
 {
 	static const char listing[] =
 		"{\"nftables\": ["
@@ -451,7 +459,7 @@ int main(void)
 		cmocka_unit_test(only_chains_that_drop_by_default_get_a_rule),
 		cmocka_unit_test(blocking_rules_come_before_ours),
 		cmocka_unit_test(our_rules_are_rewritten_only_when_necessary),
-		cmocka_unit_test(docker_containers_are_reachable_only_at_published_ports),
+		cmocka_unit_test(docker_containers_are_reachable_only_through_published_ports),
 		cmocka_unit_test(our_rules_are_removed_completely),
 		cmocka_unit_test(only_rules_that_differ_are_changed),
 		cmocka_unit_test(each_table_with_a_forward_chain_is_listed_once),
@@ -459,7 +467,7 @@ int main(void)
 		cmocka_unit_test(an_nftables_listing_is_read_and_our_rules_are_added),
 		cmocka_unit_test(nftables_statements_are_parsed),
 		cmocka_unit_test(iptables_options_are_parsed),
-		cmocka_unit_test(two_chains_of_a_table_share_our_chain),
+		cmocka_unit_test(our_chain_is_kept_while_any_chain_of_its_table_needs_it),
 		cmocka_unit_test(a_chain_that_ends_in_an_unconditional_drop_is_reported),
 	};
 

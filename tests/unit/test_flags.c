@@ -1,7 +1,7 @@
 // links: cli compose
 /*
- * The effect of each flag of `service create` and `service update` on the service's spec, and how
- * describe_object converts messages to JSON.
+ * Tests the effect of each flag of `service create` and `service update` on the service's spec, and
+ * how describe_object converts messages to JSON.
  */
 #include "base/error.h"
 #include "base/mem.h"
@@ -49,19 +49,19 @@ static int apply_flags(const char *command, const char *flags, const char *arg,
 }
 
 /*
- * Applies the flags of `service create` and then, unless `update` is NULL, those of `service
+ * Applies the flags of `service create` and then, unless `update_flags` is NULL, those of `service
  * update`. Returns the resulting spec as JSON, or the error message. The caller frees the result.
  */
-static char *spec_json_after_flags(const char *create, const char *update)
+static char *spec_json_after_flags(const char *create_flags, const char *update_flags)
 {
 	Pb__ServiceSpec *spec = service_flags_new_spec();
 	struct sw_error err = {0};
-	int rc = apply_flags("service create", create, "image", spec, &err);
+	int rc = apply_flags("service create", create_flags, "image", spec, &err);
 	json_t *json;
 	char *text;
 
-	if (rc == 0 && update != NULL)
-		rc = apply_flags("service update", update, "name", spec, &err);
+	if (rc == 0 && update_flags != NULL)
+		rc = apply_flags("service update", update_flags, "name", spec, &err);
 	json = describe_object(&spec->base, false);
 	text = rc == 0 ? json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS) : sw_strdup(err.msg);
 	json_decref(json);
@@ -71,19 +71,19 @@ static char *spec_json_after_flags(const char *create, const char *update)
 
 /* The result of spec_json_after_flags must contain `expected`, and must not contain `forbidden`. */
 static const struct {
-	const char *create, *update, *expected, *forbidden;
+	const char *create_flags, *update_flags, *expected, *forbidden;
 } cases[] = {
-	/* environment variables */
+	/* environment variables; setup sets SET_VAR and unsets UNSET_VAR */
 	{"-e A=1 -e A=2", NULL, "\"Env\":[\"A=2\"]", NULL},
 	{"-e L:A=1 -e L:B=2", NULL, "\"Env\":[\"L:A=1\",\"L:B=2\"]", NULL},
 	{"-e L:A=1", "--env-rm L", "\"Env\":[\"L:A=1\"]", NULL},
-	{"-e SWFLAG", NULL, "\"Env\":[\"SWFLAG=from here\"]", NULL},
-	{"", "--env-add SWFLAG", "\"Env\":[\"SWFLAG=from here\"]", NULL},
-	{"-e SWNONE", NULL, "\"Env\":[\"SWNONE\"]", NULL},
+	{"-e SET_VAR", NULL, "\"Env\":[\"SET_VAR=from here\"]", NULL},
+	{"", "--env-add SET_VAR", "\"Env\":[\"SET_VAR=from here\"]", NULL},
+	{"-e UNSET_VAR", NULL, "\"Env\":[\"UNSET_VAR\"]", NULL},
 	{"-e =1", NULL, "--env: expected NAME=VALUE, not \"=1\"", NULL},
 	{"", "--env-rm A --env-add A=1", "\"Env\":[\"A=1\"]", NULL},
-	{"--env-file test_flags.env -e B=3", NULL, "\"Env\":[\"A=1\",\"B=3\",\"SWFLAG=from here\"]",
-	 NULL},
+	{"--env-file test_flags.env -e B=3", NULL,
+	 "\"Env\":[\"A=1\",\"B=3\",\"SET_VAR=from here\"]", NULL},
 	{"--env-file test_flags.none", NULL, "--env-file", NULL},
 
 	/* removing a value that is not there is not an error */
@@ -196,21 +196,23 @@ static void flags_set_the_expected_fields(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_autofree char *actual = spec_json_after_flags(cases[i].create, cases[i].update);
+		sw_autofree char *actual =
+			spec_json_after_flags(cases[i].create_flags, cases[i].update_flags);
 
 		if (strstr(actual, cases[i].expected) != NULL &&
 		    (cases[i].forbidden == NULL || strstr(actual, cases[i].forbidden) == NULL))
 			continue;
-		printf("create %s, update %s:\nexpected %s\nfound    %s\n", cases[i].create,
-		       cases[i].update != NULL ? cases[i].update : "-", cases[i].expected, actual);
+		printf("create %s, update %s:\nexpected %s\nfound    %s\n", cases[i].create_flags,
+		       cases[i].update_flags != NULL ? cases[i].update_flags : "-",
+		       cases[i].expected, actual);
 		n_failed++;
 	}
 	assert_int_equal(n_failed, 0);
 }
 
 /*
- * No manager is running, so a valid command line ends with EXIT_UNREACHABLE, and an invalid one
- * must fail before that.
+ * No manager is running, so a valid command line exits with EXIT_UNREACHABLE. An invalid one must
+ * fail before it tries to connect.
  */
 static void invalid_command_lines_fail_before_connecting(void **state)
 {
@@ -255,10 +257,10 @@ static int setup(void **state)
 
 	(void)state;
 	assert_non_null(f);
-	fputs("# a file of variables\n\nA=1\n  B=2\nSWFLAG\nSWNONE\n", f);
+	fputs("# a file of variables\n\nA=1\n  B=2\nSET_VAR\nUNSET_VAR\n", f);
 	fclose(f);
-	setenv("SWFLAG", "from here", 1);
-	unsetenv("SWNONE");
+	setenv("SET_VAR", "from here", 1);
+	unsetenv("UNSET_VAR");
 	return 0;
 }
 
@@ -268,10 +270,10 @@ static int teardown(void **state)
 	return remove("test_flags.env");
 }
 
-static void values_are_checked_at_their_limits(void **state)
+static void valid_values_are_accepted_and_invalid_ones_refused(void **state)
 {
 	static const char *const rows[][3] = {
-		/* option, a valid value, an invalid one */
+		/* Each row has a flag, a valid value and an invalid value. */
 		{"generic-resource", "gpu=1", "gpu=0"},
 		{"generic-resource", "gpu=2", "=2"},
 		{"placement-pref", "spread=node.labels.a", "spread="},
@@ -368,7 +370,7 @@ static void values_are_converted_to_json_according_to_their_type(void **state)
 	update.order = (Pb__UpdateOrder)99;
 	update._monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
 	network.address = 0x0a010203;
-	cluster.level = 1 << 16 | 2;
+	cluster.level = 1 << 16 | 2; /* version 1.2 of the stored state */
 	config.data = (ProtobufCBinaryData){4, (uint8_t *)"text"};
 	assert_json_field(&update.base, false, "MaxFailureRatio", "0.5");
 	assert_json_field(&update.base, false, "Order", "\"unknown\"");
@@ -390,7 +392,8 @@ static void lists_keep_their_empty_strings(void **state)
 	assert_json_field(&spec->base, false, "Command", "[\"\", \"a\"]");
 }
 
-static void the_word_id_is_capitalized_only_when_it_stands_alone(void **state)
+/* In JSON keys, "id" becomes "ID" only where it is a separate word. */
+static void the_suffix_of_uid_is_not_capitalized(void **state)
 {
 	Pb__FileRef ref = PB__FILE_REF__INIT;
 
@@ -415,11 +418,11 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(flags_set_the_expected_fields),
 		cmocka_unit_test(invalid_command_lines_fail_before_connecting),
-		cmocka_unit_test(values_are_checked_at_their_limits),
+		cmocka_unit_test(valid_values_are_accepted_and_invalid_ones_refused),
 		cmocka_unit_test(timestamps_are_named_as_in_docker),
 		cmocka_unit_test(values_are_converted_to_json_according_to_their_type),
 		cmocka_unit_test(lists_keep_their_empty_strings),
-		cmocka_unit_test(the_word_id_is_capitalized_only_when_it_stands_alone),
+		cmocka_unit_test(the_suffix_of_uid_is_not_capitalized),
 		cmocka_unit_test(negative_numbers_keep_their_sign),
 	};
 

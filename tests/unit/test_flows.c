@@ -1,5 +1,8 @@
 // links: overlay
-/* Ending flows by removing their conntrack entries. Each test has its own network namespace. */
+/*
+ * Tests how flows (connections) are ended by removing their conntrack entries. Each test has its
+ * own network namespace.
+ */
 #include "overlay/addr.h"
 #include "overlay/flows.h"
 #include "overlay/nat_flows.h"
@@ -16,12 +19,13 @@
 
 #include <cmocka.h>
 
-enum { CLIENT = 0x0a090001, VIP = 0x0a090002, BACKEND = 0x0a090003, OTHER = 0x0a090004 };
+enum { CLIENT = 0x0a090001, VIP = 0x0a090002, BACKEND = 0x0a090003, OTHER_BACKEND = 0x0a090004 };
 
 /*
- * Adds an entry for UDP packets from a client to VIP:port, translated so that they reach `backend`.
+ * Adds an entry for a UDP flow from CLIENT to VIP:port, with its destination translated to
+ * `backend`.
  */
-static int add_flow(uint16_t port, uint32_t backend)
+static int add_translated_flow(uint16_t port, uint32_t backend)
 {
 	struct nfct_handle *h = nfct_open(CONNTRACK, 0);
 	struct nf_conntrack *ct = nfct_new();
@@ -70,17 +74,17 @@ static unsigned sum_of_ports(void)
 	return sum;
 }
 
-static void only_matching_connections_are_ended(void **state)
+static void only_matching_flows_are_ended(void **state)
 {
 	const struct flow_filter by_port = {.vip = VIP, .port = 53},
-				 by_backend = {.backend = OTHER, .all_protocols = true};
+				 by_backend = {.backend = OTHER_BACKEND, .all_protocols = true};
 	struct sw_error err;
 
 	(void)state;
-	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 || add_flow(53, BACKEND) != 0)
+	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 || add_translated_flow(53, BACKEND) != 0)
 		skip();
-	assert_int_equal(add_flow(100, BACKEND), 0);
-	assert_int_equal(add_flow(1000, OTHER), 0);
+	assert_int_equal(add_translated_flow(100, BACKEND), 0);
+	assert_int_equal(add_translated_flow(1000, OTHER_BACKEND), 0);
 	assert_int_equal(sum_of_ports(), 1153);
 	assert_int_equal(flows_end(&by_port, 1, &err), 0);
 	assert_int_equal(sum_of_ports(), 1100);
@@ -89,23 +93,23 @@ static void only_matching_connections_are_ended(void **state)
 }
 
 /*
- * Called by flows_end_udp between listing a flow and removing it. Simulates a client
- * that starts a new connection from the same port at that moment.
+ * Called by flows_end_udp between listing a flow and removing it. Simulates a client that starts a
+ * new flow from the same port at that moment.
  */
 static bool reconnect_before_removal(const void *arg, const struct udp_flow *flow)
 {
-	const struct flow_filter old = {.backend = BACKEND};
+	const struct flow_filter old_backend_filter = {.backend = BACKEND};
 	struct sw_error err;
 
 	(void)arg;
 	if (addr_embedded_ipv4(&flow->receiver) != BACKEND)
 		return false;
-	assert_int_equal(flows_end(&old, 1, &err), 0);
-	assert_int_equal(add_flow(flow->port, OTHER), 0);
+	assert_int_equal(flows_end(&old_backend_filter, 1, &err), 0);
+	assert_int_equal(add_translated_flow(flow->port, OTHER_BACKEND), 0);
 	return true;
 }
 
-/* Adds an entry without address translation: the packets reach `to` itself. */
+/* Adds an entry for a flow whose addresses are not translated. */
 static void add_direct_flow(uint8_t protocol, const char *from, const char *to, uint16_t port)
 {
 	struct nfct_handle *h = nfct_open(CONNTRACK, 0);
@@ -139,7 +143,8 @@ static void publishing_a_port_ends_udp_flows_to_the_host(void **state)
 	struct sw_error err;
 
 	(void)state;
-	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 || add_flow(1000, BACKEND) != 0 ||
+	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 ||
+	    add_translated_flow(1000, BACKEND) != 0 ||
 	    system("ip link set lo up && ip address add 10.9.0.7 dev lo && "
 		   "ip address add fd77::7 dev lo nodad") != 0)
 		skip();
@@ -151,12 +156,12 @@ static void publishing_a_port_ends_udp_flows_to_the_host(void **state)
 	assert_int_equal(sum_of_ports(), 1020);
 }
 
-static void a_new_connection_from_the_same_port_is_not_ended(void **state)
+static void a_new_flow_from_the_same_port_is_not_ended(void **state)
 {
 	struct sw_error err;
 
 	(void)state;
-	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 || add_flow(53, BACKEND) != 0)
+	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 || add_translated_flow(53, BACKEND) != 0)
 		skip();
 	assert_int_equal(flows_end_udp(reconnect_before_removal, NULL, &err), 0);
 	assert_int_equal(sum_of_ports(), 53);
@@ -165,9 +170,9 @@ static void a_new_connection_from_the_same_port_is_not_ended(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(only_matching_connections_are_ended),
+		cmocka_unit_test(only_matching_flows_are_ended),
 		cmocka_unit_test(publishing_a_port_ends_udp_flows_to_the_host),
-		cmocka_unit_test(a_new_connection_from_the_same_port_is_not_ended),
+		cmocka_unit_test(a_new_flow_from_the_same_port_is_not_ended),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
