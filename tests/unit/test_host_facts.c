@@ -2,8 +2,8 @@
 // with: lib/msg_text.c
 // runs: swarm-agentd
 /*
- * The facts that an agent collects about its host, and how the agent applies its options. The test
- * runs in its own network and mount namespaces.
+ * Tests which facts an agent collects about its host, and how the agent applies its options. The
+ * tests run in their own network and mount namespaces.
  */
 #include "agent/cluster/address.h"
 #include "agent/cluster/describe.h"
@@ -43,9 +43,9 @@ int wireguard_check_support(struct sw_error *err)
 	return sw_fail(err, SW_EUNSUPP, "no WireGuard");
 }
 
-void net_check_kernel(char ***ret_dropping, char ***ret_missing_features)
+void net_check_kernel(char ***ret_dropping_chains, char ***ret_missing_features)
 {
-	*ret_dropping = sw_strv_add(NULL, "FORWARD");
+	*ret_dropping_chains = sw_strv_add(NULL, "FORWARD");
 	*ret_missing_features = sw_strv_split("vxlan bridge", ' ');
 }
 
@@ -61,7 +61,7 @@ uint32_t net_underlay_mtu(const struct net *n)
 	return 1400;
 }
 
-/* The tests pass the WireGuard key, a string, in place of the struct net. */
+/* In these tests, `n` does not point to a struct net: it is the key itself, as a string. */
 const char *net_wireguard_key(const struct net *n, const char **ret_error)
 {
 	*ret_error = "a reason";
@@ -92,7 +92,7 @@ static const struct host_facts *read_facts(const char *request, bool is_member)
 	return &facts;
 }
 
-static int open_port(int type, uint16_t port)
+static int bind_port(int type, uint16_t port)
 {
 	const struct sockaddr_in addr = {.sin_family = AF_INET, .sin_port = htons(port)};
 	int fd = socket(AF_INET, type | SOCK_CLOEXEC, 0);
@@ -104,13 +104,13 @@ static int open_port(int type, uint16_t port)
 
 static void ports_in_use_by_other_programs_are_found(void **state)
 {
-	const int fds[] = {open_port(SOCK_STREAM, 2000), open_port(SOCK_STREAM, 2001),
-			   open_port(SOCK_DGRAM, 4789), open_port(SOCK_DGRAM, WIREGUARD_PORT)};
+	const int fds[] = {bind_port(SOCK_STREAM, 2000), bind_port(SOCK_STREAM, 2001),
+			   bind_port(SOCK_DGRAM, 4789), bind_port(SOCK_DGRAM, WIREGUARD_PORT)};
 	const struct host_facts *f;
 	pid_t child;
 
 	(void)state;
-	/* This process's own sockets are not reported, so a child must hold them. */
+	/* Ports that this process holds are not reported, so the sockets are handed to a child. */
 	assert_null(read_facts("", false)->ports[HOST_PORT_NODE].used_by);
 	child = fork();
 	if (child == 0) {
@@ -190,14 +190,14 @@ static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
 }
 
 /*
- * The host check tests overlayfs with a trial mount. That needs a folder named "check", so a file
- * with that name makes it fail.
+ * To find out whether overlayfs works, the agent tries a mount in a folder named "check". Each
+ * script creates a file with that name, so the mount fails.
  */
 static void a_failed_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs(void **state)
 {
 	static const struct {
 		const char *script;
-		bool missing;
+		bool lacks_overlayfs;
 	} rows[] = {
 		{"touch check && printf 'nodev\ttmpfs\n' >/proc/filesystems", true},
 		{"touch check && printf 'nodev\toverlay\n' >/proc/filesystems", false},
@@ -208,8 +208,9 @@ static void a_failed_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs(vo
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		const struct host_facts *f = read_facts_from_files(rows[i].script);
 
-		assert_int_equal(sw_strv_has(f->missing_features, "overlayfs"), rows[i].missing);
-		assert_int_equal(f->overlayfs_error == NULL, rows[i].missing);
+		assert_int_equal(sw_strv_has(f->missing_features, "overlayfs"),
+				 rows[i].lacks_overlayfs);
+		assert_int_equal(f->overlayfs_error == NULL, rows[i].lacks_overlayfs);
 	}
 }
 
@@ -238,7 +239,7 @@ static void a_dhcp_address_is_reported_unless_its_interface_was_given(void **sta
 	assert_non_null(read_facts("advertise: eth9", false)->address_error);
 }
 
-static void the_kernel_and_the_configuration_are_read(void **state)
+static void facts_about_the_kernel_the_resolvers_and_the_disk_are_collected(void **state)
 {
 	const struct host_facts *f;
 
@@ -270,7 +271,7 @@ static void the_kernel_and_the_configuration_are_read(void **state)
 static void a_node_description_lists_each_routed_subnet_once(void **state)
 {
 	struct describe_input input = {.address = "", .runtime = "", .net = (struct net *)"key"};
-	sw_automsg Pb__NodeDescription *d = describe_node(&input), *keyless = NULL;
+	sw_automsg Pb__NodeDescription *d = describe_node(&input), *without_key = NULL;
 
 	(void)state;
 	assert_int_equal(d->n_routes, 3);
@@ -283,9 +284,9 @@ static void a_node_description_lists_each_routed_subnet_once(void **state)
 	assert_string_equal(d->wireguard_key, "key");
 	assert_int_equal(d->wireguard_port, WIREGUARD_PORT);
 	input.net = (struct net *)"";
-	keyless = describe_node(&input);
-	assert_int_equal(keyless->wireguard_port, 0);
-	assert_string_equal(keyless->wireguard_error, "a reason");
+	without_key = describe_node(&input);
+	assert_int_equal(without_key->wireguard_port, 0);
+	assert_string_equal(without_key->wireguard_error, "a reason");
 }
 
 static void a_node_description_has_at_most_256_routes(void **state)
@@ -366,12 +367,13 @@ static pid_t start_agent(const char *options)
 	return pid;
 }
 
+/* With --check, the agent only validates its options. It exits with status 2 if one is invalid. */
 static void invalid_options_are_refused(void **state)
 {
-	sw_autofree char *all_memory =
+	sw_autofree char *reserve_all_memory =
 		sw_asprintf("--reserve-memory %llu", (unsigned long long)host_total_memory_bytes());
 	const char *const rows[] = {
-		all_memory,
+		reserve_all_memory,
 		"--reserve-memory much",
 		"--reserve-cpus $(getconf _NPROCESSORS_ONLN)",
 		"--reserve-cpus some",
@@ -506,7 +508,7 @@ int main(void)
 		cmocka_unit_test(a_failed_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs),
 		cmocka_unit_test(a_host_can_be_checked_without_any_address_options),
 		cmocka_unit_test(a_dhcp_address_is_reported_unless_its_interface_was_given),
-		cmocka_unit_test(the_kernel_and_the_configuration_are_read),
+		cmocka_unit_test(facts_about_the_kernel_the_resolvers_and_the_disk_are_collected),
 		cmocka_unit_test(a_node_description_lists_each_routed_subnet_once),
 		cmocka_unit_test(a_node_description_has_at_most_256_routes),
 		cmocka_unit_test(a_host_with_both_cgroup_versions_is_described_as_hybrid),

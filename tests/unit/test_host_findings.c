@@ -1,6 +1,7 @@
 // links: agent_host
 /*
- * Tests how the host check turns the facts about a host into findings, and how severe each one is.
+ * Tests how the host check turns the facts about a host into findings, and which verdict each
+ * finding gets.
  */
 #include "agent/host/findings.h"
 
@@ -66,7 +67,7 @@ static void a_good_host_has_no_problems(void **state)
 	expect_finding(&f, "kernel", FINE, "");
 }
 
-static void missing_kernel_features_are_reported(void **state)
+static void missing_kernel_features_and_tools_are_reported(void **state)
 {
 	struct host_facts f = good_host();
 
@@ -82,8 +83,8 @@ static void missing_kernel_features_are_reported(void **state)
 }
 
 /*
- * If Docker's manager is using port 2377, our manager picks another port, unless the user specified
- * one.
+ * If dockerd is using port 2377, our manager picks another port, but only if the user did not
+ * specify a listen address.
  */
 static void ports_in_use_are_reported(void **state)
 {
@@ -119,29 +120,30 @@ static void chains_that_drop_packets_are_listed(void **state)
 }
 
 /*
- * Certificates are backdated by an hour, so a host is refused only if its clock is off by more than
- * that.
+ * Certificates are backdated by an hour, so a host is refused only if its clock is more than an
+ * hour off. `clock_ahead_ms` is how far the manager's clock is ahead of this host's.
  */
 static void clock_differences_are_judged_by_their_size(void **state)
 {
-	struct host_probed_manager m = {.address = (char *)"10.0.0.1:2377", .clock_ahead_ms = 4000};
+	struct host_probed_manager manager = {.address = (char *)"10.0.0.1:2377",
+					      .clock_ahead_ms = 4000};
 	struct host_facts f = good_host();
 
 	(void)state;
-	f.managers = &m;
+	f.managers = &manager;
 	f.n_managers = 1;
 	expect_finding(&f, "clock", FINE, "");
-	m.clock_ahead_ms = 5000;
+	manager.clock_ahead_ms = 5000;
 	expect_finding(&f, "clock", WARNING, "5 s behind");
-	m.clock_ahead_ms = 3600999;
+	manager.clock_ahead_ms = 3600999;
 	expect_finding(&f, "clock", WARNING, "3600 s behind");
-	m.clock_ahead_ms = 3601000;
+	manager.clock_ahead_ms = 3601000;
 	expect_finding(&f, "clock", REFUSED, "3601 s behind");
-	m.clock_ahead_ms = 60000;
+	manager.clock_ahead_ms = 60000;
 	expect_finding(&f, "clock", WARNING, "60 s behind that of the manager at 10.0.0.1:2377");
-	m.clock_ahead_ms = -7200000;
+	manager.clock_ahead_ms = -7200000;
 	expect_finding(&f, "clock", REFUSED, "7200 s ahead of");
-	m.error = (char *)"does not answer"; /* the manager's clock is then unknown */
+	manager.error = (char *)"does not answer"; /* the manager's clock is then unknown */
 	expect_finding(&f, "managers", REFUSED, "does not answer");
 	f = good_host();
 	f.clock_unsynchronised = true;
@@ -179,8 +181,8 @@ static void an_ambiguous_address_is_refused_and_a_dhcp_address_gives_a_warning(v
 }
 
 /*
- * The subnets of our networks are chosen so that they do not overlap the host's routes, but a
- * subnet can still cut off a name server that is reached through the default route.
+ * Our networks get their subnets from address pools. The subnets avoid the host's specific routes,
+ * but one of them could still make a name server behind the default route unreachable.
  */
 static void a_pool_that_contains_a_name_server_is_reported(void **state)
 {
@@ -210,7 +212,7 @@ static void a_pool_that_contains_a_name_server_is_reported(void **state)
 	expect_finding(&f, "pools", FINE, "");
 }
 
-static void too_little_disk_space_is_reported(void **state)
+static void a_full_or_unsuitable_disk_is_reported(void **state)
 {
 	struct host_facts f = good_host();
 
@@ -230,7 +232,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_good_host_has_no_problems),
-		cmocka_unit_test(missing_kernel_features_are_reported),
+		cmocka_unit_test(missing_kernel_features_and_tools_are_reported),
 		cmocka_unit_test(ports_in_use_are_reported),
 		cmocka_unit_test(chains_that_drop_packets_are_listed),
 		cmocka_unit_test(clock_differences_are_judged_by_their_size),
@@ -238,7 +240,7 @@ int main(void)
 		cmocka_unit_test(
 			an_ambiguous_address_is_refused_and_a_dhcp_address_gives_a_warning),
 		cmocka_unit_test(a_pool_that_contains_a_name_server_is_reported),
-		cmocka_unit_test(too_little_disk_space_is_reported),
+		cmocka_unit_test(a_full_or_unsuitable_disk_is_reported),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -74,8 +74,11 @@ static uint16_t bind_any_port(int fd)
 	return ntohs(addr.sin_port);
 }
 
-/* A refused connection means that the host is up but its agent is not running. */
-static void only_a_refused_connection_shows_that_a_host_is_up(void **state)
+/*
+ * A refused connection means that the host is up but its agent is not running. The leader is not
+ * told about a probe that connects or times out.
+ */
+static void only_a_refused_connection_is_reported_to_the_leader(void **state)
 {
 	int fd = socket(AF_INET, SOCK_STREAM, 0);
 	struct store *store = store_with_node(bind_any_port(fd));
@@ -104,7 +107,7 @@ static void only_a_refused_connection_shows_that_a_host_is_up(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(only_a_refused_connection_shows_that_a_host_is_up),
+		cmocka_unit_test(only_a_refused_connection_is_reported_to_the_leader),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

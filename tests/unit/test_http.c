@@ -1,5 +1,8 @@
 // links: http
-/* The HTTP server, tested by clients over real sockets. */
+/*
+ * Tests the HTTP server with clients that use real sockets. In tests that freeze the clock,
+ * advancing it by 0 ms just lets the server handle pending events.
+ */
 #include "base/buf.h"
 #include "base/listen.h"
 #include "base/str.h"
@@ -20,7 +23,7 @@ enum {
 	DEFAULT_TIMEOUT = 0,                        /* selects the server's default of 60 seconds */
 	LONG_TIMEOUT_MS = 10 * WAIT_LIMIT_S * 1000, /* never expires during a test */
 	MAX_CONNECTIONS = 2,
-	MAX_HEAD = 256,
+	MAX_HEAD_BYTES = 256, /* limits the request line and headers */
 	LARGE_SIZE = 32 << 20,
 };
 
@@ -32,7 +35,7 @@ static struct {
 	struct http_request *last_request; /* the last request to reach the handler */
 	unsigned n_connections;
 	unsigned n_started, n_ended; /* only requests with an on_end callback are counted */
-	size_t flooded_bytes;
+	size_t n_zeros_written;
 	struct sw_buf received; /* what the client has read */
 } fixture;
 
@@ -64,12 +67,15 @@ static void request_on_data_end(struct http_request *r, void *arg)
 	http_finish(r);
 }
 
-/* Writes zeros until the queue is full, and finishes the response after LARGE_SIZE bytes. */
-static void flood(struct http_request *r, void *arg)
+/*
+ * Writes zeros until the output queue is full. Finishes the response once LARGE_SIZE bytes have
+ * been written in total.
+ */
+static void write_zeros(struct http_request *r, void *arg)
 {
 	(void)arg;
-	while (fixture.flooded_bytes < LARGE_SIZE) {
-		fixture.flooded_bytes += sizeof zeros;
+	while (fixture.n_zeros_written < LARGE_SIZE) {
+		fixture.n_zeros_written += sizeof zeros;
 		if (!http_write(r, zeros, sizeof zeros))
 			return;
 	}
@@ -95,8 +101,8 @@ static void request_on_end(struct http_request *r, void *arg)
  */
 static void server_on_request(struct http_request *r, void *arg)
 {
-	static const struct http_request_ops ops = {request_on_body, request_on_data,
-						    request_on_data_end, flood, request_on_end};
+	static const struct http_request_ops ops = {
+		request_on_body, request_on_data, request_on_data_end, write_zeros, request_on_end};
 	const char *path = http_path(r);
 
 	fixture.last_request = r;
@@ -112,7 +118,7 @@ static void server_on_request(struct http_request *r, void *arg)
 		http_pause(r, http_query(r, "paused") != NULL);
 	} else if (sw_streq(path, "/flood")) {
 		http_begin(r, 200, NULL);
-		flood(r, arg);
+		write_zeros(r, arg);
 	} else {
 		const char *text = http_query_nth(r, "q", 1) ?: http_header(r, "x") ?: path;
 
@@ -133,7 +139,7 @@ static void start_server(int family, uint64_t timeout_ms)
 	struct http_server_options o = {.on_request = server_on_request,
 					.on_connections = server_on_connection_count,
 					.max_connections = MAX_CONNECTIONS,
-					.max_head = MAX_HEAD,
+					.max_head = MAX_HEAD_BYTES,
 					.timeout_ms = timeout_ms};
 	sw_autofree char *path = sw_asprintf("/tmp/test_http.%d", getpid());
 	int fd;
@@ -314,7 +320,7 @@ static void the_header_size_limit_does_not_apply_to_the_body(void **state)
 	sw_autofree char *expected = sw_asprintf(OK "Connection: close\r\n\r\n%0300d", 1);
 
 	(void)state;
-	assert_int_equal(strlen(request), MAX_HEAD + 300);
+	assert_int_equal(strlen(request), MAX_HEAD_BYTES + 300);
 	start_server(AF_UNIX, DEFAULT_TIMEOUT);
 	assert_string_equal(exchange(request), expected);
 	stop_server();
@@ -331,7 +337,7 @@ static void silent_clients_are_dropped(void **state)
 	stop_server();
 }
 
-static void connections_are_limited(void **state)
+static void the_number_of_connections_is_limited(void **state)
 {
 	sw_autoclose int first_fd = -1, second_fd = -1;
 
@@ -356,9 +362,9 @@ static void a_slow_reader_throttles_the_handler(void **state)
 	fd = connect_client("GET /flood HTTP/1.0\r\n\r\n");
 	for (int i = 0; i < 1000; i++)
 		uv_run(&fixture.loop, UV_RUN_NOWAIT);
-	assert_in_range(fixture.flooded_bytes, 1, LARGE_SIZE / 2);
+	assert_in_range(fixture.n_zeros_written, 1, LARGE_SIZE / 2);
 	read_response(fd);
-	/* The body consists of zeros, so strlen gives the size of the head. */
+	/* The body consists of zeros, so strlen gives the size of the headers. */
 	assert_int_equal(fixture.received.len - strlen(fixture.received.data), LARGE_SIZE);
 	stop_server();
 }
@@ -453,18 +459,18 @@ static void send_text(int fd, const char *text)
 
 static void progress_extends_the_deadline_for_a_body_but_not_for_headers(void **state)
 {
-	int head_fd, body_fd;
+	int headers_fd, body_fd;
 
 	(void)state;
 	loop_time_freeze();
 	start_server(AF_UNIX, DEFAULT_TIMEOUT);
-	head_fd = connect_client("GET /");
+	headers_fd = connect_client("GET /");
 	body_fd = start_request("POST /body HTTP/1.0\r\n" LENGTH(2));
 	loop_time_advance(&fixture.loop, 59999);
-	send_text(head_fd, "a");
+	send_text(headers_fd, "a");
 	send_text(body_fd, "a");
 	loop_time_advance(&fixture.loop, 1);
-	assert_int_equal(status_of(read_response(head_fd)), 408);
+	assert_int_equal(status_of(read_response(headers_fd)), 408);
 	/* This byte arrives in time, but the server stalls before reading it. */
 	assert_int_equal(write(body_fd, "b", 1), 1);
 	loop_time_advance(&fixture.loop, 100000);
@@ -582,7 +588,7 @@ static void a_slow_handler_does_not_shorten_the_timeout_of_the_next_request(void
 	loop_time_resume();
 }
 
-static void a_pause_restarts_the_deadline_of_an_upload(void **state)
+static void pausing_an_upload_restarts_its_timeout(void **state)
 {
 	int fd;
 
@@ -744,14 +750,14 @@ static void a_half_closed_client_still_gets_its_response(void **state)
 {
 	(void)state;
 	loop_time_freeze();
-	for (int tcp = 0; tcp <= 1; tcp++) {
+	for (int use_tcp = 0; use_tcp <= 1; use_tcp++) {
 		int fd;
 
-		start_server(tcp ? AF_INET : AF_UNIX, DEFAULT_TIMEOUT);
+		start_server(use_tcp ? AF_INET : AF_UNIX, DEFAULT_TIMEOUT);
 		fd = start_request("POST /later" HTTP11 LENGTH(2) "{}");
 		http_set_ops(fixture.last_request,
 			     &(struct http_request_ops){.on_data = request_on_data}, NULL);
-		if (tcp)
+		if (use_tcp)
 			http_hijack(fixture.last_request, NULL, NULL);
 		else
 			http_begin(fixture.last_request, 200, NULL);
@@ -780,7 +786,7 @@ static void connections_far_over_the_limit_are_closed_at_once(void **state)
 	stop_server();
 }
 
-static void accepting_pauses_while_descriptors_are_exhausted(void **state)
+static void no_connection_is_accepted_while_descriptors_are_exhausted(void **state)
 {
 	struct rlimit limit;
 	int fd;
@@ -843,7 +849,7 @@ int main(void)
 		cmocka_unit_test(a_malformed_chunk_is_refused_at_once),
 		cmocka_unit_test(the_header_size_limit_does_not_apply_to_the_body),
 		cmocka_unit_test(silent_clients_are_dropped),
-		cmocka_unit_test(connections_are_limited),
+		cmocka_unit_test(the_number_of_connections_is_limited),
 		cmocka_unit_test(a_slow_reader_throttles_the_handler),
 		cmocka_unit_test(a_paused_handler_throttles_the_client),
 		cmocka_unit_test(a_hang_up_ends_an_idle_stream),
@@ -854,7 +860,7 @@ int main(void)
 		cmocka_unit_test(a_client_is_dropped_only_when_it_stops_reading),
 		cmocka_unit_test(a_closing_connection_lingers_for_five_seconds),
 		cmocka_unit_test(a_slow_handler_does_not_shorten_the_timeout_of_the_next_request),
-		cmocka_unit_test(a_pause_restarts_the_deadline_of_an_upload),
+		cmocka_unit_test(pausing_an_upload_restarts_its_timeout),
 		cmocka_unit_test(a_full_queue_accepts_writes_again_once_it_has_drained),
 		cmocka_unit_test(a_client_that_shuts_down_its_reading_side_is_dropped),
 		cmocka_unit_test(a_request_can_be_hijacked_and_aborted_after_its_client_has_gone),
@@ -866,7 +872,7 @@ int main(void)
 		cmocka_unit_test(the_rest_of_an_abandoned_upload_is_not_parsed_as_a_request),
 		cmocka_unit_test(a_half_closed_client_still_gets_its_response),
 		cmocka_unit_test(connections_far_over_the_limit_are_closed_at_once),
-		cmocka_unit_test(accepting_pauses_while_descriptors_are_exhausted),
+		cmocka_unit_test(no_connection_is_accepted_while_descriptors_are_exhausted),
 		cmocka_unit_test(a_server_can_restart_with_custom_headers_and_error_format),
 		cmocka_unit_test(a_body_gets_the_full_timeout_even_after_slow_headers),
 	};

@@ -3,8 +3,8 @@
 /*
  * Runs the handlers of the Docker API and of the dashboard step by step, in virtual time, to test
  * streams, slow clients, retries and timeouts. The clock starts at 10,000 seconds. The transcripts
- * are in data/http_handlers, and their commands are listed at the end of this file. In a command,
- * $ID stands for the most recent "Id" in a response, or for the key in the dashboard's URL.
+ * are in data/http_handlers, and their commands are listed in `commands` below. In a command, $ID
+ * stands for the most recent "Id" in a response, or for the access key in the dashboard's URL.
  */
 #include "base/assert.h"
 #include "base/listen.h"
@@ -24,7 +24,7 @@
 enum { TEXT_MAX = 1 << 15 };
 
 static struct rpc_channel agent = {"agent"}, manager = {"manager"};
-/* The folder in `builds_dir` can't be created, so the thread of every build fails immediately. */
+/* `builds_dir` can't be created, so every build's thread fails immediately. */
 static struct dockerd dockerd = {.agent = &agent,
 				 .manager = &manager,
 				 .builds_dir = "/dev/null/builds",
@@ -77,7 +77,7 @@ static void send_read_only_request(char *args)
 	dockerd_serve(&dockerd, mock_http_new_request(args), true);
 }
 
-static void add_read_only_bytes(char *args)
+static void add_read_only_cache_bytes(char *args)
 {
 	dockerd.read_only_cache_bytes += (size_t)atol(args);
 }
@@ -127,7 +127,7 @@ void relay_close(struct relay *r)
 	mock_loop_defer(relay_on_closed, r);
 }
 
-/* These three are never called. They exist because other code in the library refers to them. */
+/* The next three functions are never called, but the linker needs them. */
 bool relay_is_open(const struct relay *r)
 {
 	abort();
@@ -191,7 +191,7 @@ static void start_dashboard(char *args)
 						.n_methods = MANAGER_METHOD_COUNT,
 						.connect = connect_manager,
 						.resolve_images = resolve_images};
-	sw_autofree char *link = NULL;
+	sw_autofree char *url = NULL;
 	struct sw_error err;
 
 	free(dashboard);
@@ -199,9 +199,9 @@ static void start_dashboard(char *args)
 		mock_print("%s", err.msg);
 		return;
 	}
-	link = dashboard_url(dashboard);
-	snprintf(mock_http_last_id, sizeof mock_http_last_id, "%s", strchr(link, '=') + 1);
-	mock_print("%s", link);
+	url = dashboard_url(dashboard);
+	snprintf(mock_http_last_id, sizeof mock_http_last_id, "%s", strchr(url, '=') + 1);
+	mock_print("%s", url);
 }
 
 static void print_common_headers(char *args)
@@ -240,12 +240,13 @@ static void run_jobs(char *args)
 
 static void run_line(struct transcript *t, const char *line);
 
-static void run_quietly(char *args)
+static void repeat_quietly(char *args)
 {
 	for (int n = atoi(transcript_word(&args)); n > 0; n--)
 		run_line(NULL, args);
 }
 
+/* Each comment gives the command's arguments in capitals, what the command does, or both. */
 static const struct transcript_command commands[] = {
 	{"api", send_api_request},             /* REQUEST, as for mock_http_new_request */
 	{"read-only", send_read_only_request}, /* REQUEST */
@@ -259,21 +260,21 @@ static const struct transcript_command commands[] = {
 	{"hang-up", mock_http_hang_up},
 	{"object", mock_calls_put_object},      /* KIND FIELDS: adds or replaces an object */
 	{"answer", mock_calls_preset_answer},   /* METHOD FIELDS: presets METHOD's reply */
-	{"hold", mock_calls_hold},              /* METHOD: removes the answer set by "answer" */
+	{"hold", mock_calls_hold},              /* METHOD: removes METHOD's preset reply */
 	{"send", mock_calls_send},              /* METHOD FIELDS */
 	{"event", mock_calls_send_event},       /* METHOD FIELDS: sends an Event */
 	{"reply", mock_calls_reply},            /* METHOD FIELDS: replies and ends the call */
 	{"end", mock_calls_end},                /* METHOD [CODE MESSAGE] */
 	{"queue", mock_calls_set_queued_bytes}, /* METHOD BYTES: sets the amount of unsent data */
-	{"held-bytes", add_read_only_bytes},    /* N: adds to the read-only memory use */
-	{"exec-bytes", add_exec_bytes},         /* N: adds to the execs' memory use */
-	{"build-prints", deliver_build_output}, /* TEXT, in which ~ is a newline */
+	{"held-bytes", add_read_only_cache_bytes}, /* N: enlarges the read-only API's cache */
+	{"exec-bytes", add_exec_bytes},            /* N: adds to the memory used by execs */
+	{"build-prints", deliver_build_output},    /* TEXT, in which ~ is a newline */
 	{"build-reads", drain_build_input},
 	{"dashboard", start_dashboard}, /* PORT [write] */
 	{"common-headers", print_common_headers},
 	{"jobs", run_jobs},
-	{"wait", mock_loop_wait}, /* MILLISECONDS */
-	{"quietly", run_quietly}, /* TIMES COMMAND */
+	{"wait", mock_loop_wait},    /* MILLISECONDS */
+	{"quietly", repeat_quietly}, /* TIMES COMMAND */
 };
 
 static void run_line(struct transcript *t, const char *line)

@@ -1,5 +1,5 @@
 // links: agent_cluster
-/* The files that hold a node's identity: how they are written, renewed and loaded. */
+/* Tests how the files that hold a node's identity are written, renewed and loaded. */
 #include "agent/cluster/identity.h"
 #include "base/clock.h"
 #include "base/fs.h"
@@ -62,7 +62,7 @@ static void an_expired_identity_can_be_loaded(void **state)
 	sw_autofree char *csr = NULL;
 	sw_autofree char *cert = NULL;
 	sw_autofree char *other_ca = NULL;
-	char *ca, *ca_key, *key, *other_key;
+	char *ca, *ca_key, *key, *other_ca_key;
 	struct identity identity;
 	struct sw_error err;
 
@@ -79,11 +79,11 @@ static void an_expired_identity_can_be_loaded(void **state)
 	assert_true(identity_is_valid_at(&identity, sw_wall_ms() - 10 * 60000));
 	identity_fini(&identity);
 
-	/* The certificate must still be signed by the stored CA. */
-	assert_int_equal(pki_new_root("0000000000001", &other_ca, &other_key, &err), 0);
+	/* Even an expired certificate must have been signed by the stored CA. */
+	assert_int_equal(pki_new_root("0000000000001", &other_ca, &other_ca_key, &err), 0);
 	assert_int_equal(identity_write(dir, getgid(), cert, key, other_ca, &err), 0);
 	assert_int_equal(identity_load(dir, &identity, &err), SW_EAUTH);
-	pki_free_secret(other_key);
+	pki_free_secret(other_ca_key);
 	pki_free_secret(ca_key);
 	pki_free_secret(key);
 	free(ca);
@@ -142,7 +142,10 @@ static void addresses_are_optional_and_may_end_in_a_newline(void **state)
 	assert_int_equal(identity_remove(&identity, dir, &err), 0);
 }
 
-/* Replacing a file with a folder makes the renewal stop at that file, as a crash would. */
+/*
+ * To simulate a crash, the test replaces each file in turn with a folder, so that the renewal fails
+ * at that file. Index 0 of `keys` and `certs` is the old identity, and index 1 is the new one.
+ */
 static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 {
 	static const char *const files[] = {"ca.pem", "key.pem", "cert.pem"};
@@ -166,16 +169,17 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 	}
 	for (size_t i = 0; i < SW_COUNT(files); i++) {
 		sw_autofree char *path = sw_asprintf("%s/%s", dir, files[i]);
-		sw_autofree char *saved = sw_asprintf("%s/saved", dir);
+		sw_autofree char *saved_path = sw_asprintf("%s/saved", dir);
 
 		assert_int_equal(identity_write(dir, getgid(), certs[0], keys[0], ca, &err), 0);
-		assert_int_equal(sw_rename(path, saved, &err), 0);
+		assert_int_equal(sw_rename(path, saved_path, &err), 0);
 		assert_int_equal(sw_mkdir_p(path, 0700, &err), 0);
 		assert_int_not_equal(identity_write(dir, getgid(), certs[1], keys[1], ca, &err), 0);
 		assert_int_equal(rmdir(path), 0);
-		assert_int_equal(sw_rename(saved, path, &err), 0);
+		assert_int_equal(sw_rename(saved_path, path, &err), 0);
 		assert_int_equal(chown(dir, (uid_t)-1, group), 0);
 		assert_int_equal(identity_load(dir, &identity, &err), 0);
+		/* The new certificate is used only if the new key has been written. */
 		assert_string_equal(identity.cert, certs[sw_streq(files[i], "cert.pem")]);
 		identity_fini(&identity);
 	}

@@ -1,7 +1,7 @@
 // links: front
 /*
  * Tests .dockerignore files, globs and path cleaning. The first three tests read their cases from
- * JSON files outside the project (cases.h).
+ * JSON files outside the repository, and are skipped if those files are missing.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -105,7 +105,7 @@ static bool is_sent_in_context(const struct bld_ignore *ignore, const char *path
 	       sw_streq(path, ".dockerignore");
 }
 
-static bool contains(const json_t *array, const char *s)
+static bool array_contains(const json_t *array, const char *s)
 {
 	for (size_t i = 0; i < json_array_size(array); i++)
 		if (sw_streq(json_string_value(json_array_get(array, i)), s))
@@ -114,13 +114,14 @@ static bool contains(const json_t *array, const char *s)
 }
 
 /*
- * Cases marked legacy_walker are skipped, because our behavior deliberately differs: like BuildKit,
- * we enter an excluded folder if a "!" pattern with a wildcard may match files in it.
+ * Cases marked legacy_walker describe Docker's legacy builder, and are skipped. Unlike that
+ * builder, and like BuildKit, we enter an excluded folder if a "!" pattern with a wildcard may
+ * match files in it.
  */
 static void ignored_files_are_left_out_of_the_context(void **state)
 {
 	json_t *root = load_cases("contexts.json"), *test_case, *entry;
-	json_t *tree = json_object_get(root, "tree");
+	json_t *all_paths = json_object_get(root, "tree");
 	size_t i, k;
 
 	(void)state;
@@ -135,11 +136,11 @@ static void ignored_files_are_left_out_of_the_context(void **state)
 			fail_msg("%s: returned %d",
 				 json_string_value(json_object_get(test_case, "name")), rc);
 		if (rc == 0 && !json_is_true(json_object_get(test_case, "legacy_walker"))) {
-			json_array_foreach (tree, k, entry) {
+			json_array_foreach (all_paths, k, entry) {
 				const char *path = json_string_value(entry);
 
 				if (is_sent_in_context(ignore, path) !=
-				    contains(json_object_get(test_case, "sent"), path))
+				    array_contains(json_object_get(test_case, "sent"), path))
 					fail_msg("%s %s: wrong result for %s",
 						 json_string_value(
 							 json_object_get(test_case, "name")),
@@ -156,7 +157,7 @@ static void globs_match_whole_characters_and_folders(void **state)
 {
 	static const struct {
 		const char *pattern, *path;
-		bool globstar, match;
+		bool globstar, should_match;
 	} rows[] = {{"?", "é", false, true},
 		    {"?", "€", false, true},
 		    {"?", "😀", false, true},
@@ -183,7 +184,7 @@ static void globs_match_whole_characters_and_folders(void **state)
 		struct bld_glob *g;
 
 		assert_int_equal(bld_glob_new(rows[i].pattern, rows[i].globstar, &g, NULL), 0);
-		if (bld_glob_match(g, rows[i].path) != rows[i].match)
+		if (bld_glob_match(g, rows[i].path) != rows[i].should_match)
 			fail_msg("wrong result when matching %s against %s", rows[i].pattern,
 				 rows[i].path);
 		bld_glob_free(g);

@@ -1,5 +1,5 @@
 // links: agent_image
-/* Tests which images are removed when the disk is full. */
+/* Tests which images are removed when disk usage exceeds its limit, the watermark. */
 #include "agent/cluster/session.h"
 #include "agent/image/image_gc.h"
 #include "base/fs.h"
@@ -13,8 +13,8 @@
 /* A fake manager, and the lists that it returns when asked which images to keep. */
 static struct {
 	struct world *world;
-	char *images[4]; /* names of images that services use */
-	char *spare[4];  /* IDs of locally built images that another node also has */
+	char *images[4];    /* names of images that services use */
+	char *spare_ids[4]; /* IDs of locally built images that another node also has */
 	size_t n_images, n_spare;
 } manager;
 
@@ -31,7 +31,7 @@ static void manager_on_keep_request(struct rpc_stream *s, const ProtobufCMessage
 	(void)m, (void)arg;
 	r.images = manager.images;
 	r.n_images = manager.n_images;
-	r.spare = manager.spare;
+	r.spare = manager.spare_ids;
 	r.n_spare = manager.n_spare;
 	rpc_stream_reply(s, &r.base);
 }
@@ -43,7 +43,7 @@ static const struct rpc_method manager_methods[] = {
 };
 
 /* Adds an image without layers; returns its ID. */
-static char *add_image(struct img_store *s, const char *name, bool local)
+static char *add_image(struct img_store *s, const char *name, bool built_locally)
 {
 	sw_autofree char *config = sw_asprintf(
 		"{\"architecture\":\"amd64\",\"os\":\"linux\",\"author\":\"%s\",\"config\":{},"
@@ -54,7 +54,7 @@ static char *add_image(struct img_store *s, const char *name, bool local)
 
 	assert_int_equal(img_store_add_image(s, config, strlen(config), NULL, 0, names, &id, &err),
 			 0);
-	if (local)
+	if (built_locally)
 		assert_int_equal(img_store_mark_local(s, id, &err), 0);
 	return id;
 }
@@ -69,7 +69,7 @@ static bool has_image(struct img_store *s, const char *id)
 	return found;
 }
 
-/* Counts this process's threads. There is an extra one during garbage collection. */
+/* Counts this process's threads (plus "." and ".."). Garbage collection runs in an extra thread. */
 static unsigned count_threads(void)
 {
 	DIR *d = opendir("/proc/self/task");
@@ -112,15 +112,15 @@ static void images_that_may_be_needed_are_kept(void **state)
 	struct image_gc *gc = image_gc_new(&env);
 
 	manager.images[manager.n_images++] = (char *)"web:1";
-	manager.spare[manager.n_spare++] = spare_copy;
-	img_store_pin(store, pinned); /* as a container does */
+	manager.spare_ids[manager.n_spare++] = spare_copy;
+	img_store_pin(store, pinned); /* as if a container were using it */
 	threads_before = count_threads();
 	image_gc_run_now(gc);
 	while (has_image(store, unused))
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	/*
-	 * Wait for the collection to end. A joined thread stays in /proc for a moment, and no
-	 * event marks its disappearance, so the loop must not block.
+	 * Wait for the collector's thread to end. The thread stays in /proc for a moment after it
+	 * is joined, and no event signals that it has gone, so this loop polls.
 	 */
 	while (count_threads() > threads_before)
 		uv_run(&w->loop, UV_RUN_NOWAIT);

@@ -2,8 +2,8 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
  * Tests how a node reports, serves, fetches and garbage-collects images. The store and the disk are
- * simulated, and the transcripts in data/image_sharing (lib/script.h) play the part of the managers
- * and the other nodes.
+ * simulated, and the transcripts in data/image_sharing play the part of the managers and the other
+ * nodes. See lib/script.h for their format.
  */
 #include "agent/image/answer.h"
 #include "agent/image/image_gc.h"
@@ -15,6 +15,7 @@
 
 #include <sys/statvfs.h>
 
+/* The garbage collector removes images when disk usage exceeds the watermark. */
 enum { MAX_IMAGES = 32, WATERMARK_PERCENT = 85, HOUR_MS = 3600 * 1000 };
 enum { PERCENT_PER_IMAGE = 3 }; /* disk space freed by removing one image */
 
@@ -24,7 +25,7 @@ static size_t n_filler_images; /* in addition to `images`; their IDs are plain n
 static uint64_t change_count;
 static unsigned used_percent;
 static bool has_session;
-static struct peers *peers;
+static struct peers *peers;                            /* exchanges images with the other nodes */
 static struct rpc_tls *tls = (struct rpc_tls *)&peers; /* a dummy: any non-NULL pointer will do */
 static struct image_gc *gc;
 static struct {
@@ -69,7 +70,9 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 	(void)s;
 	if (script_injected_error("list", err) != 0)
 		return err->code;
-	/* "fail session" ends the session while the images are being listed. */
+	/*
+	 * The transcript command "fail session" ends the session while the images are being listed.
+	 */
 	if (script_injected_error("session", &(struct sw_error){0}) != 0)
 		has_session = false;
 	*ret = sw_new_n(struct img_image *, MAX_IMAGES + n_filler_images);
@@ -104,7 +107,7 @@ void img_image_free(struct img_image *image)
 	free(image);
 }
 
-static void do_remove(char *id)
+static void do_remove_image(char *id)
 {
 	for (size_t k = 0; k < n_images; k++)
 		if (images[k] != NULL && sw_streq(images[k]->image_id, id))
@@ -117,7 +120,7 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 	if (script_injected_error(name, err) != 0)
 		return err->code;
 	script_print("remove %s", name);
-	do_remove((char *)name);
+	do_remove_image((char *)name);
 	used_percent -= PERCENT_PER_IMAGE;
 	return 0;
 }
@@ -157,14 +160,14 @@ int bld_caches_prune(const char *caches, int64_t before_ms, uint64_t keep_bytes,
 }
 
 int img_store_get_documents(struct img_store *s, const char *id, char **ret_config,
-			    size_t *ret_config_n, char **ret_manifest, size_t *ret_manifest_n,
+			    size_t *ret_config_len, char **ret_manifest, size_t *ret_manifest_len,
 			    struct sw_error *err)
 {
 	(void)s;
 	if (script_injected_error("read", err) != 0)
 		return err->code;
-	*ret_config_n = strlen(*ret_config = sw_asprintf("config of %s", id));
-	*ret_manifest_n = strlen(*ret_manifest = sw_asprintf("manifest of %s", id));
+	*ret_config_len = strlen(*ret_config = sw_asprintf("config of %s", id));
+	*ret_manifest_len = strlen(*ret_manifest = sw_asprintf("manifest of %s", id));
 	return 0;
 }
 
@@ -176,7 +179,7 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
 
 /*
  * A layer's content is its own name, sent two bytes at a time. There are two exceptions: "large"
- * has 256 KiB of zeros followed by "end", and "endless" goes on until the sink fails.
+ * consists of 256 KiB of zeros followed by "end", and "endless" goes on until the sink fails.
  */
 int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink sink, void *ctx,
 			   struct sw_error *err)
@@ -214,7 +217,7 @@ static void pull_work(struct sw_job *j)
 	const struct img_peer_ops *source = peers_source(peers);
 	sw_autofree char *config = NULL, *manifest = NULL;
 	struct img_location location = {0};
-	size_t config_n = 0, manifest_n = 0;
+	size_t config_len = 0, manifest_len = 0;
 	struct sw_error err;
 	int rc;
 
@@ -225,10 +228,10 @@ static void pull_work(struct sw_job *j)
 		script_print("id=%s local=%d n2=%d n3=%d", location.id ?: "", location.is_local,
 			     sw_strv_has(location.peers, "n2"), sw_strv_has(location.peers, "n3"));
 	} else if (sw_streq(pull.operation, "documents")) {
-		rc = source->get_documents(source->ctx, "n2", "i", &pull.cancel, &config, &config_n,
-					   &manifest, &manifest_n, &err);
-		script_print("%s (%zu), %s (%zu)", config ?: "none", config_n, manifest ?: "none",
-			     manifest_n);
+		rc = source->get_documents(source->ctx, "n2", "i", &pull.cancel, &config,
+					   &config_len, &manifest, &manifest_len, &err);
+		script_print("%s (%zu), %s (%zu)", config ?: "none", config_len, manifest ?: "none",
+			     manifest_len);
 	} else {
 		rc = source->get_layer(source->ctx, "n2", "l", 7, &pull.cancel, pull_on_data, NULL,
 				       &err);
@@ -255,7 +258,7 @@ static void do_pull(char *args)
 	sw_job_start_dedicated(&pull.job, &script_loop, NULL, pull_work, pull_on_done);
 }
 
-static void do_cancel(char *args)
+static void do_cancel_pull(char *args)
 {
 	(void)args;
 	pull.cancel = true;
@@ -266,11 +269,11 @@ static void do_stall_pull(char *args)
 	pull.stalled = sw_streq(args, "on");
 }
 
-static void do_image(char *args)
+static void do_add_image(char *args)
 {
 	Pb__ImageChange *c = msg_text_read(&pb__image_change__descriptor, args);
 
-	do_remove(c->image_id);
+	do_remove_image(c->image_id);
 	SW_ASSERT(n_images < MAX_IMAGES);
 	images[n_images++] = c;
 }
@@ -280,7 +283,7 @@ static void do_set_filler_images(char *args)
 	n_filler_images = (size_t)atoi(args);
 }
 
-static void do_certificate(char *args)
+static void do_set_certificate(char *args)
 {
 	tls = sw_streq(args, "on") ? (struct rpc_tls *)&peers : NULL;
 }
@@ -297,7 +300,7 @@ static void do_count_change(char *args)
 	change_count++;
 }
 
-static void do_session(char *args)
+static void do_set_session(char *args)
 {
 	has_session = !sw_streq(args, "off");
 	if (sw_streq(args, "new"))
@@ -326,13 +329,14 @@ static void do_collect(char *args)
 		image_gc_run_now(gc);
 }
 
-static void do_watermark(char *args)
+static void do_set_watermark(char *args)
 {
 	gc = image_gc_new(&(struct image_gc_env){.loop = &script_loop,
 						 .state_dir = "state",
 						 .watermark_percent = (unsigned)atoi(args)});
 }
 
+/* "Slow" stands for a call, such as an image removal, that is handled in its own thread. */
 static void slow_call_work(struct answer *a)
 {
 	sw_fail(&a->err, SW_EIO, "done");
@@ -345,19 +349,19 @@ static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m,
 }
 
 static const struct transcript_command commands[] = {
-	{"image", do_image},                /* FIELDS: adds or replaces an image */
-	{"remove", do_remove},              /* ID */
-	{"numbered", do_set_filler_images}, /* N: sets the number of filler images */
-	{"certificate", do_certificate},    /* on|off: adds or removes the certificate */
-	{"watermark", do_watermark},        /* PERCENT: replaces the collector */
-	{"changed", do_count_change},       /* increments the store's change counter */
-	{"soon", do_report_soon},           /* asks for a report, as after a pull */
-	{"session", do_session}, /* on|off|new: "new" is a session with another cluster */
-	{"report", do_report},   /* reports the images, then prints "reported" */
-	{"pull", do_pull},       /* find|documents|layer */
-	{"cancel", do_cancel},   /* cancels the pull */
-	{"hold", do_stall_pull}, /* on|off: stalls the pull's writes to disk */
-	{"collect", do_collect}, /* PERCENT: creates or runs the collector at this disk usage */
+	{"image", do_add_image},             /* FIELDS: adds or replaces an image */
+	{"remove", do_remove_image},         /* ID */
+	{"numbered", do_set_filler_images},  /* N: sets the number of filler images */
+	{"certificate", do_set_certificate}, /* on|off: adds or removes the certificate */
+	{"watermark", do_set_watermark},     /* PERCENT: creates a collector with this watermark */
+	{"changed", do_count_change},        /* increments the store's change counter */
+	{"soon", do_report_soon},            /* asks for a report, as after a pull */
+	{"session", do_set_session}, /* on|off|new: "new" is a session with another cluster */
+	{"report", do_report},       /* reports the images, then prints "reported" */
+	{"pull", do_pull},           /* find|documents|layer */
+	{"cancel", do_cancel_pull},  /* cancels the pull */
+	{"hold", do_stall_pull},     /* on|off: stalls the pull's writes to disk */
+	{"collect", do_collect},     /* PERCENT: creates or runs the collector at this disk usage */
 	{0},
 };
 
