@@ -249,7 +249,7 @@ static int start_node(void *arg, struct sw_error *err)
 		managerd_stop(a->managerd, true, NULL, NULL);
 	session_start(a->session);
 	restarter_schedule_if_outdated(a->restarter);
-	peers_reset_report(a->peers);
+	peers_schedule_full_report(a->peers);
 	server_start(a->server);
 	renew_start(a->renewer);
 	sw_info("node started", SW_ID("node", a->identity.node_id),
@@ -575,7 +575,7 @@ static void create_image_modules(struct agent *a)
 
 	a->image_gc = image_gc_new(&gc_env);
 	a->peers = peers_new(&peers_env);
-	a->pull_options.peer_ops = peers_source(a->peers);
+	a->pull_options.peer_ops = peers_puller_ops(a->peers);
 	a->puller = img_puller_new(a->loop, a->images, &a->pull_options);
 	a->images_env = (struct images_env){
 		.loop = a->loop,

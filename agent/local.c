@@ -271,8 +271,8 @@ const struct rpc_method local_methods[] = {
 
 const struct rpc_method local_image_methods[] = {
 	METHOD("ImageList", image_list_request, image_list_reply, RPC_UNARY, images_on_list),
-	METHOD("ImagePull", image_pull_request, image_progress, RPC_SERVER_STREAM, fetch_on_pull),
-	METHOD("ImageLoad", image_load_request, image_progress, RPC_BIDI, fetch_on_load),
+	METHOD("ImagePull", image_pull_request, image_progress, RPC_SERVER_STREAM, pull_on_call),
+	METHOD("ImageLoad", image_load_request, image_progress, RPC_BIDI, load_on_call),
 	METHOD("ImageInspect", image_ref, image_inspect_reply, RPC_UNARY, images_on_inspect),
 	METHOD("ImageRemove", image_ref, image_remove_reply, RPC_UNARY, images_on_remove),
 	METHOD("ImageBuild", build_request, build_event, RPC_BIDI, build_on_call),
@@ -280,8 +280,7 @@ const struct rpc_method local_image_methods[] = {
 	METHOD("ImageSave", image_save_request, image_data, RPC_SERVER_STREAM, images_on_save),
 	METHOD("ImagePush", image_push_request, image_progress, RPC_SERVER_STREAM, images_on_push),
 	METHOD("ImageHistory", image_ref, image_inspect_reply, RPC_UNARY, images_on_history),
-	METHOD("RegistryCheck", registry_check_request, empty, RPC_UNARY,
-	       resolve_on_registry_check),
+	METHOD("RegistryCheck", registry_check_request, empty, RPC_UNARY, registry_check_on_call),
 	METHOD("ImagePrune", image_prune_request, image_prune_reply, RPC_UNARY, images_on_prune),
 	{0},
 };

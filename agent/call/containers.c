@@ -168,9 +168,10 @@ static int action_begin(struct action *a, const Pb__ContainerActRequest *request
 	switch (request->verb) {
 	case PB__CONTAINER_VERB__VERB_START:
 		a->awaited_event = TASK_EVENT_START;
-		return tasks_start(tasks, request->task_id, err);
+		return tasks_start_container(tasks, request->task_id, err);
 	case PB__CONTAINER_VERB__VERB_STOP:
-		return tasks_stop(tasks, request->task_id, signal, request->grace_ms, false, err);
+		return tasks_stop_container(tasks, request->task_id, signal, request->grace_ms,
+					    false, err);
 	case PB__CONTAINER_VERB__VERB_RESTART:
 		/*
 		 * Only a standalone container is certain to start again. A service's task may be
@@ -178,10 +179,11 @@ static int action_begin(struct action *a, const Pb__ContainerActRequest *request
 		 */
 		if (c->revision->task->standalone != NULL)
 			a->awaited_event = TASK_EVENT_START;
-		return tasks_stop(tasks, request->task_id, signal, request->grace_ms, true, err);
+		return tasks_stop_container(tasks, request->task_id, signal, request->grace_ms,
+					    true, err);
 	case PB__CONTAINER_VERB__VERB_KILL:
 		signal = signal != 0 ? signal : SIGKILL;
-		rc = tasks_kill(tasks, request->task_id, signal, err);
+		rc = tasks_kill_container(tasks, request->task_id, signal, err);
 		return rc == 0 && signal != SIGKILL ? ACTION_COMPLETE : rc;
 	case PB__CONTAINER_VERB__VERB_RESIZE:
 		return resize_terminal(tasks, request, err);

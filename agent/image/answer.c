@@ -36,7 +36,7 @@ static void answer_on_prepared(struct sw_job *j)
 	struct answer *a = container_of(j, struct answer, job);
 
 	if (a->image_reporter != NULL)
-		peers_report(a->image_reporter, send_reply, a);
+		peers_report_images(a->image_reporter, send_reply, a);
 	else
 		send_reply(a);
 }

@@ -1,6 +1,6 @@
 /*
- * Handles the ImageBuild call: receives the build contexts (receive.c), runs runtime/builder on
- * threads, and reports progress.
+ * Handles the ImageBuild call: receives the build contexts (receive.c), runs the builder
+ * (runtime/builder) on threads, and reports progress.
  *
  * The build's threads never touch the loop: they queue their events and their requests (for an
  * image or a network) under a lock, and wake the loop with an async handle. A thread that makes a
@@ -30,19 +30,19 @@
 enum {
 	CONTEXTS_MAX = 32,
 	EVENTS_MAX = 512, /* the build blocks when this many events are queued */
-	OUTPUT_CHUNK_BYTES = 256 << 10,
+	ARCHIVE_CHUNK_BYTES = 256 << 10,
 	DOCKERFILE_MAX_BYTES = 1 << 20,
 	BUILDS_MAX = 16,
 };
 
-struct queued_event { /* a copy of a struct bld_event, or a piece of the exported archive */
+struct queued_event { /* a copy of a struct bld_event, or a chunk of the exported archive */
 	struct sw_list link;
 	enum bld_event_kind kind;
 	unsigned step_number;
 	uint64_t duration_ms;
 	char *name, *text;
-	void *output; /* a piece of the archive, or NULL if this is a bld_event */
-	size_t output_size;
+	void *chunk; /* NULL if this is a bld_event */
+	size_t chunk_size;
 };
 
 /* A request from one of the build's threads to the loop. */
@@ -67,11 +67,11 @@ struct build_call {
 	size_t dockerfile_size;
 	uint64_t started_ms;
 
-	uv_async_t wake;
+	uv_async_t wakeup;
 	pthread_t thread;
 	atomic_bool cancel;
 	pthread_mutex_t lock;
-	pthread_cond_t changed; /* `events` has room, a request is done, or `cancel` is set */
+	pthread_cond_t state_changed; /* `events` has room, a request is done, or `cancel` is set */
 	struct sw_list events;
 	size_t n_events;
 	struct loop_request *requests;
@@ -80,8 +80,9 @@ struct build_call {
 	Pb__ImageSummary *image;
 	struct sw_error err;
 
-	uint64_t sandbox_id;                  /* 0 until a step needs a network namespace */
-	char *netns;                          /* NULL until the sandbox exists */
+	/* The sandbox is the network namespace in which the build's steps run. */
+	uint64_t sandbox_id;                  /* 0 until a step needs the sandbox */
+	char *netns;                          /* the sandbox's path; NULL until it exists */
 	struct loop_request *sandbox_waiters; /* steps that are waiting for the sandbox */
 };
 
@@ -93,11 +94,11 @@ static void enqueue_event(struct build_call *call, struct queued_event *event)
 {
 	pthread_mutex_lock(&call->lock);
 	while (call->n_events >= EVENTS_MAX && !atomic_load(&call->cancel))
-		pthread_cond_wait(&call->changed, &call->lock);
+		pthread_cond_wait(&call->state_changed, &call->lock);
 	sw_list_append(&call->events, &event->link);
 	call->n_events++;
 	pthread_mutex_unlock(&call->lock);
-	uv_async_send(&call->wake);
+	uv_async_send(&call->wakeup);
 }
 
 static void build_on_event(void *ctx, const struct bld_event *e)
@@ -112,20 +113,20 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 	enqueue_event(ctx, event);
 }
 
-static int write_output(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int enqueue_archive_data(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct build_call *call = ctx;
 
 	while (n > 0) {
 		struct queued_event *event = sw_new(struct queued_event);
-		size_t length = n < OUTPUT_CHUNK_BYTES ? n : OUTPUT_CHUNK_BYTES;
+		size_t length = n < ARCHIVE_CHUNK_BYTES ? n : ARCHIVE_CHUNK_BYTES;
 
 		if (atomic_load(&call->cancel)) {
 			free(event);
 			return sw_fail(err, SW_ECANCELED, "cancelled");
 		}
-		event->output = sw_memdup(p, length);
-		event->output_size = length;
+		event->chunk = sw_memdup(p, length);
+		event->chunk_size = length;
 		enqueue_event(call, event);
 		p = (const char *)p + length;
 		n -= length;
@@ -140,23 +141,23 @@ static int submit_and_wait(struct build_call *call, struct loop_request *r, stru
 	pthread_mutex_lock(&call->lock);
 	r->next = call->requests;
 	call->requests = r;
-	uv_async_send(&call->wake);
+	uv_async_send(&call->wakeup);
 	while (!r->done)
-		pthread_cond_wait(&call->changed, &call->lock);
+		pthread_cond_wait(&call->state_changed, &call->lock);
 	pthread_mutex_unlock(&call->lock);
 	if (r->err.code != 0)
 		*err = r->err;
 	return r->err.code;
 }
 
-static int provide_image(void *ctx, const char *name, bool pull, struct img_image **ret,
+static int provide_image(void *ctx, const char *name, bool force_pull, struct img_image **ret,
 			 struct sw_error *err)
 {
 	struct build_call *call = ctx;
 	struct loop_request r = {.kind = REQUEST_IMAGE, .name = name};
 	int rc;
 
-	if (!pull && img_store_get(call->env->store, name, ret, err) == 0)
+	if (!force_pull && img_store_get(call->env->store, name, ret, err) == 0)
 		return 0;
 	rc = submit_and_wait(call, &r, err);
 	return rc == 0 ? img_store_get(call->env->store, name, ret, err) : rc;
@@ -221,16 +222,17 @@ static int export_image(struct build_call *call, struct sw_error *err)
 	if (*call->start->output == 0)
 		return 0;
 	if (sw_streq(call->start->output, "tar"))
-		return img_save_rootfs(call->env->store, call->image_id, write_output, call, err);
-	return img_save(call->env->store, ids, sw_streq(call->start->output, "oci"), write_output,
-			call, err);
+		return img_save_rootfs(call->env->store, call->image_id, enqueue_archive_data, call,
+				       err);
+	return img_save(call->env->store, ids, sw_streq(call->start->output, "oci"),
+			enqueue_archive_data, call, err);
 }
 
 static int run_build(struct build_call *call, const struct bld_host *host, char **tags,
 		     struct sw_error *err)
 {
 	const Pb__BuildStart *start = call->start;
-	struct bld_named_context named[CONTEXTS_MAX];
+	struct bld_named_context named_contexts[CONTEXTS_MAX];
 	sw_autofree struct bld_secret *secrets = sw_new_n(struct bld_secret, start->n_secrets + 1);
 	char **args = copy_to_strv(start->args, start->n_args),
 	     **labels = copy_to_strv(start->labels, start->n_labels);
@@ -244,7 +246,7 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 				      .no_cache = start->no_cache,
 				      .pull = start->pull,
 				      .context = call->contexts[0],
-				      .named_contexts = named,
+				      .named_contexts = named_contexts,
 				      .secrets = secrets,
 				      .n_secrets = start->n_secrets,
 				      .network = start->network,
@@ -255,7 +257,7 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 	int rc;
 
 	for (size_t i = 1; i < call->n_contexts; i++)
-		named[options.n_named_contexts++] = (struct bld_named_context){
+		named_contexts[options.n_named_contexts++] = (struct bld_named_context){
 			.name = start->contexts[i]->name,
 			.context = *start->contexts[i]->image == 0 ? call->contexts[i] : NULL,
 			.image = start->contexts[i]->image};
@@ -295,7 +297,7 @@ static void *build_thread(void *ctx)
 	if (rc == 0)
 		rc = export_image(call, &err);
 	if (rc == 0)
-		call->image = images_summary(call->env->store, call->image_id);
+		call->image = images_get_summary(call->env->store, call->image_id);
 	/* Freeing a context deletes a tree of files, which is too slow to do on the loop. */
 	for (size_t i = 0; i < call->n_contexts; i++) {
 		bld_context_free(call->contexts[i]);
@@ -306,7 +308,7 @@ static void *build_thread(void *ctx)
 	call->err = err;
 	call->thread_finished = true;
 	pthread_mutex_unlock(&call->lock);
-	uv_async_send(&call->wake);
+	uv_async_send(&call->wakeup);
 	return NULL;
 }
 
@@ -322,7 +324,7 @@ static void free_call(struct build_call *call)
 		bld_context_free(call->contexts[i]);
 	receiver_free(call->receiver);
 	pthread_mutex_destroy(&call->lock);
-	pthread_cond_destroy(&call->changed);
+	pthread_cond_destroy(&call->state_changed);
 	free(call->dockerfile_name);
 	free(call->dockerfile);
 	free(call->image_id);
@@ -334,7 +336,7 @@ static void free_call(struct build_call *call)
 
 static void build_on_async_closed(uv_handle_t *h)
 {
-	struct build_call *call = container_of((uv_async_t *)h, struct build_call, wake);
+	struct build_call *call = container_of((uv_async_t *)h, struct build_call, wakeup);
 	free_call(call);
 }
 
@@ -354,12 +356,12 @@ static void complete_request(struct loop_request *r)
 
 	pthread_mutex_lock(&call->lock);
 	r->done = true;
-	pthread_cond_broadcast(&call->changed);
+	pthread_cond_broadcast(&call->state_changed);
 	pthread_mutex_unlock(&call->lock);
 }
 
-static void build_on_pulled(struct img_pull *p, const char *image_id, const struct sw_error *err,
-			    void *ctx)
+static void build_on_image_pulled(struct img_pull *p, const char *image_id,
+				  const struct sw_error *err, void *ctx)
 {
 	struct loop_request *r = ctx;
 
@@ -370,7 +372,7 @@ static void build_on_pulled(struct img_pull *p, const char *image_id, const stru
 	complete_request(r);
 }
 
-static void build_on_sandbox(void *arg, const char *netns, const struct sw_error *err)
+static void build_on_sandbox_created(void *arg, const char *netns, const struct sw_error *err)
 {
 	struct build_call *call = arg;
 
@@ -386,7 +388,7 @@ static void build_on_sandbox(void *arg, const char *netns, const struct sw_error
 	}
 }
 
-/* All steps of a build share one network namespace. */
+/* Completes `r` once the sandbox exists. All steps of a build share one sandbox. */
 static void ensure_sandbox(struct build_call *call, struct loop_request *r)
 {
 	struct net_sandbox sandbox = {.has_egress = true};
@@ -408,11 +410,11 @@ static void ensure_sandbox(struct build_call *call, struct loop_request *r)
 		return;
 	sw_rand_secret(&call->sandbox_id, sizeof call->sandbox_id);
 	sandbox.task_id = call->sandbox_id;
-	net_sandbox_create(*call->env->net, &sandbox, build_on_sandbox, call);
+	net_sandbox_create(*call->env->net, &sandbox, build_on_sandbox_created, call);
 }
 
 /* Returns the caller's credentials for the image's registry, or NULL. */
-static const char *registry_auth(const Pb__BuildStart *start, const char *image)
+static const char *find_registry_auth(const Pb__BuildStart *start, const char *image)
 {
 	sw_autofree char *host = image_registry_host(image);
 
@@ -435,8 +437,9 @@ static void handle_loop_requests(struct build_call *call)
 		requests = r->next;
 		if (r->kind == REQUEST_NETWORK)
 			ensure_sandbox(call, r);
-		else if (img_pull(call->env->puller, r->name, registry_auth(call->start, r->name),
-				  build_on_pulled, r, &r->err) != 0)
+		else if (img_pull(call->env->puller, r->name,
+				  find_registry_auth(call->start, r->name), build_on_image_pulled,
+				  r, &r->err) != 0)
 			complete_request(r);
 	}
 }
@@ -449,11 +452,11 @@ static bool send_event(struct build_call *call, const struct queued_event *event
 
 	if (call->stream == NULL)
 		return true;
-	if (event->output != NULL) {
-		m.output = (ProtobufCBinaryData){event->output_size, event->output};
+	if (event->chunk != NULL) {
+		m.output = (ProtobufCBinaryData){event->chunk_size, event->chunk};
 	} else {
 		step.kind = (Pb__BuildStepKind)event->kind;
-		step.vertex = event->step_number;
+		step.vertex = event->step_number; /* a step is a vertex in the build graph */
 		step.ms = event->duration_ms;
 		if (event->name != NULL)
 			step.name = event->name;
@@ -483,11 +486,11 @@ static bool send_events(struct build_call *call)
 		pthread_mutex_lock(&call->lock);
 		sw_list_remove(&event->link);
 		call->n_events--;
-		pthread_cond_broadcast(&call->changed);
+		pthread_cond_broadcast(&call->state_changed);
 		pthread_mutex_unlock(&call->lock);
 		free(event->name);
 		free(event->text);
-		free(event->output);
+		free(event->chunk);
 		free(event);
 	}
 }
@@ -502,10 +505,10 @@ static void send_image(struct build_call *call)
 }
 
 /*
- * The reply is sent only after the image has been reported to the managers, so that every node can
- * find it.
+ * Ends the call. This happens only after the image has been reported to the managers, so that any
+ * node can find the image as soon as the caller deploys it.
  */
-static void build_on_reported(void *arg)
+static void build_on_image_reported(void *arg)
 {
 	struct build_call *call = arg;
 
@@ -516,12 +519,12 @@ static void build_on_reported(void *arg)
 		rpc_stream_finish(call->stream, call->err.code != 0 ? &call->err : NULL);
 		call->stream = NULL;
 	}
-	uv_close((uv_handle_t *)&call->wake, build_on_async_closed);
+	uv_close((uv_handle_t *)&call->wakeup, build_on_async_closed);
 }
 
-static void build_on_wake(uv_async_t *h)
+static void build_on_wakeup(uv_async_t *h)
 {
-	struct build_call *call = container_of(h, struct build_call, wake);
+	struct build_call *call = container_of(h, struct build_call, wakeup);
 	bool finished;
 
 	handle_loop_requests(call);
@@ -540,10 +543,10 @@ static void build_on_wake(uv_async_t *h)
 	image_gc_run_now(call->env->gc);
 	sw_info("build ended", SW_STR("image", call->image_id != NULL ? call->image_id : "none"),
 		SW_INT("ms", sw_mono_ms() - call->started_ms), SW_STR("error", call->err.msg));
-	peers_report(call->env->peers, build_on_reported, call);
+	peers_report_images(call->env->peers, build_on_image_reported, call);
 }
 
-/* Takes the Dockerfile from the request if it has one, or else from the build context. */
+/* Uses the Dockerfile text in the request, if any. Otherwise reads it from the build context. */
 static int load_dockerfile(struct build_call *call, struct sw_error *err)
 {
 	const Pb__BuildStart *start = call->start;
@@ -571,14 +574,14 @@ static void begin_build(struct build_call *call)
 	}
 	call->building = true;
 	call->started_ms = sw_mono_ms();
-	if (uv_async_init(call->env->loop, &call->wake, build_on_wake) != 0 ||
+	if (uv_async_init(call->env->loop, &call->wakeup, build_on_wakeup) != 0 ||
 	    pthread_create(&call->thread, NULL, build_thread, call) != 0) {
 		sw_err("failed to start a thread for the build");
 		abort();
 	}
 }
 
-static void build_on_received(void *arg, const struct sw_error *err)
+static void build_on_contexts_received(void *arg, const struct sw_error *err)
 {
 	struct build_call *call = arg;
 
@@ -609,7 +612,7 @@ static int handle_start(struct build_call *call, const Pb__BuildStart *start, st
 	call->start = (Pb__BuildStart *)msg_clone(&start->base);
 	call->n_contexts = start->n_contexts;
 	call->receiver = receiver_new(call->env->loop, call->env->store, call->stream,
-				      call->n_contexts, build_on_received, call);
+				      call->n_contexts, build_on_contexts_received, call);
 	return 0;
 }
 
@@ -633,10 +636,10 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 		rc = handle_start(call, request->start, &err);
 		break;
 	case PB__BUILD_REQUEST__PART_ENTRIES:
-		rc = receive_entries(call->receiver, request->entries, &err);
+		rc = receiver_add_entries(call->receiver, request->entries, &err);
 		break;
 	case PB__BUILD_REQUEST__PART_FILE:
-		rc = receive_file(call->receiver, request->file, &err);
+		rc = receiver_add_file_piece(call->receiver, request->file, &err);
 		break;
 	default:
 		rc = sw_fail(&err, SW_EINVAL, "received an empty build message");
@@ -667,12 +670,12 @@ static void build_on_writable(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	if (call->building)
-		uv_async_send(&call->wake);
+		uv_async_send(&call->wakeup);
 	else if (call->receiver != NULL)
 		receiver_on_writable(call->receiver);
 }
 
-static void build_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void build_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct build_call *call = arg;
 
@@ -685,16 +688,16 @@ static void build_on_end(struct rpc_stream *s, const struct sw_error *status, vo
 	}
 	pthread_mutex_lock(&call->lock);
 	atomic_store(&call->cancel, true);
-	pthread_cond_broadcast(&call->changed);
+	pthread_cond_broadcast(&call->state_changed);
 	pthread_mutex_unlock(&call->lock);
-	uv_async_send(&call->wake);
+	uv_async_send(&call->wakeup);
 }
 
 static const struct rpc_stream_ops build_ops = {
 	.on_message = build_on_message,
 	.on_half_close = build_on_half_close,
 	.on_writable = build_on_writable,
-	.on_end = build_on_end,
+	.on_end = build_on_stream_end,
 };
 
 void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -717,7 +720,7 @@ void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	pb__build_start__init(call->start);
 	sw_list_init(&call->events);
 	pthread_mutex_init(&call->lock, NULL);
-	pthread_cond_init(&call->changed, NULL);
+	pthread_cond_init(&call->state_changed, NULL);
 	rpc_stream_set_ops(s, &build_ops, call);
 }
 

@@ -1,4 +1,7 @@
-/* Handles two calls on the agent's socket: pulling an image and loading an archive. */
+/*
+ * Handles the two calls on the agent's socket that fetch images: one pulls an image, and the other
+ * loads images from an archive.
+ */
 #include "agent/image/images.h"
 
 #include "base/fs.h"
@@ -11,18 +14,19 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-enum { LOADS_MAX = 4 }; /* each load stores a copy of its archive and keeps the disk busy */
+/* Concurrent loads are limited, because each one writes a copy of its archive to disk. */
+enum { LOADS_MAX = 4 };
 
 enum { PROGRESS_INTERVAL_MS = 500 };
 
-struct fetch { /* a pull or a load */
+struct fetch { /* the state of one pull or load call */
 	const struct images_env *env;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
 	struct sw_timer progress_timer; /* sends a pull's progress at intervals */
 	struct sw_closer closer;
 	char *import_as;  /* if set, the archive is a root file system to import under this name */
-	int fd;           /* an unnamed temporary file for the archive being loaded */
+	int archive_fd;   /* an unnamed temporary file for the archive being loaded */
 	bool receiving;   /* the archive is still arriving */
 	char **image_ids; /* IDs of the new images */
 	Pb__ImageSummary **images; /* for the reply */
@@ -39,8 +43,8 @@ static void fetch_on_closed(struct sw_closer *closer)
 
 static void fetch_free(struct fetch *f)
 {
-	if (f->fd >= 0) {
-		close(f->fd);
+	if (f->archive_fd >= 0) {
+		close(f->archive_fd);
 		n_loads--;
 	}
 	while (f->n_images > 0)
@@ -66,7 +70,7 @@ static void fetch_finish(struct fetch *f)
 	fetch_free(f);
 }
 
-static void fetch_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void fetch_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct fetch *f = arg;
 
@@ -78,10 +82,10 @@ static void fetch_on_end(struct rpc_stream *s, const struct sw_error *status, vo
 }
 
 /* Runs on a thread. */
-static void describe_images(struct fetch *f)
+static void summarize_images(struct fetch *f)
 {
 	for (char **id = f->image_ids; f->err.code == 0 && id != NULL && *id != NULL; id++) {
-		Pb__ImageSummary *summary = images_summary(f->env->store, *id);
+		Pb__ImageSummary *summary = images_get_summary(f->env->store, *id);
 
 		if (summary != NULL)
 			msg_add(&f->images, &f->n_images, summary);
@@ -90,12 +94,12 @@ static void describe_images(struct fetch *f)
 
 /* ---- pull ---- */
 
-static void describe_work(struct sw_job *j)
+static void summarize_in_thread(struct sw_job *j)
 {
-	describe_images(container_of(j, struct fetch, job));
+	summarize_images(container_of(j, struct fetch, job));
 }
 
-static void pull_on_described(struct sw_job *j)
+static void pull_on_summarized(struct sw_job *j)
 {
 	fetch_finish(container_of(j, struct fetch, job));
 }
@@ -112,7 +116,7 @@ static void pull_on_done(struct img_pull *p, const char *image_id, const struct 
 		f->err = *err;
 	else
 		f->image_ids = sw_strv_add(NULL, image_id);
-	sw_job_start(&f->job, f->env->loop, NULL, describe_work, pull_on_described);
+	sw_job_start(&f->job, f->env->loop, NULL, summarize_in_thread, pull_on_summarized);
 }
 
 static void pull_on_progress_timer(struct sw_timer *t)
@@ -126,16 +130,16 @@ static void pull_on_progress_timer(struct sw_timer *t)
 	sw_timer_set(t, PROGRESS_INTERVAL_MS);
 }
 
-void fetch_on_pull(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct rpc_stream_ops ops = {.on_end = fetch_on_end};
+	static const struct rpc_stream_ops ops = {.on_end = fetch_on_stream_end};
 	const Pb__ImagePullRequest *request = (const Pb__ImagePullRequest *)m;
 	const struct images_env *env = arg;
 	struct fetch *f = sw_new(struct fetch);
 
 	f->env = env;
 	f->stream = s;
-	f->fd = -1;
+	f->archive_fd = -1;
 	rpc_stream_set_ops(s, &ops, f);
 	if (img_pull(env->puller, request->reference, *request->auth != 0 ? request->auth : NULL,
 		     pull_on_done, f, &f->err) != 0) {
@@ -149,22 +153,22 @@ void fetch_on_pull(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 /* ---- load ---- */
 
-static void load_work(struct sw_job *j)
+static void load_in_thread(struct sw_job *j)
 {
 	struct fetch *f = container_of(j, struct fetch, job);
 	char *id = NULL;
 
-	lseek(f->fd, 0, SEEK_SET);
+	lseek(f->archive_fd, 0, SEEK_SET);
 	if (f->import_as == NULL) {
-		(void)!img_load(f->env->store, f->fd, &f->image_ids, &f->err);
-	} else if (img_import(f->env->store, f->fd, f->import_as, &id, &f->err) == 0) {
+		(void)!img_load(f->env->store, f->archive_fd, &f->image_ids, &f->err);
+	} else if (img_import(f->env->store, f->archive_fd, f->import_as, &id, &f->err) == 0) {
 		f->image_ids = sw_strv_add(NULL, id);
 		free(id);
 	}
-	describe_images(f);
+	summarize_images(f);
 }
 
-static void load_on_reported(void *arg)
+static void load_on_images_reported(void *arg)
 {
 	fetch_finish(arg);
 }
@@ -173,7 +177,7 @@ static void load_on_done(struct sw_job *j)
 {
 	struct fetch *f = container_of(j, struct fetch, job);
 
-	peers_report(f->env->peers, load_on_reported, f);
+	peers_report_images(f->env->peers, load_on_images_reported, f);
 }
 
 static void load_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -185,7 +189,7 @@ static void load_on_message(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	(void)s;
 	if (request->import_as[0] != 0 && f->import_as == NULL)
 		f->import_as = sw_strdup(request->import_as);
-	rc = sw_write_all(f->fd, request->data.data, request->data.len);
+	rc = sw_write_all(f->archive_fd, request->data.data, request->data.len);
 	if (rc == 0)
 		return;
 	sw_fail_sys(&f->err, -rc, "cannot store the archive");
@@ -199,14 +203,14 @@ static void load_on_half_close(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	f->receiving = false;
-	sw_job_start_dedicated(&f->job, f->env->loop, NULL, load_work, load_on_done);
+	sw_job_start_dedicated(&f->job, f->env->loop, NULL, load_in_thread, load_on_done);
 }
 
-void fetch_on_load(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void load_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_message = load_on_message,
 						  .on_half_close = load_on_half_close,
-						  .on_end = fetch_on_end};
+						  .on_end = fetch_on_stream_end};
 	const struct images_env *env = arg;
 	struct sw_error err;
 	struct fetch *f;
@@ -225,7 +229,7 @@ void fetch_on_load(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	f = sw_new(struct fetch);
 	f->env = env;
 	f->stream = s;
-	f->fd = fd;
+	f->archive_fd = fd;
 	f->receiving = true;
 	rpc_stream_set_ops(s, &ops, f);
 }

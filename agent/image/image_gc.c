@@ -4,17 +4,18 @@
  *
  * Leftovers of interrupted pulls and builds are removed after a day.
  *
- * The collector also trims the build cache, the cache folders (RUN --mount=type=cache) and the
- * stored build contexts. It removes entries that have been unused for BUILD_CACHE_KEEP_MS, and then
- * the least recently used ones until the rest fit within the size limit. Trimming examines every
- * file, so it is done at most once per INTERVAL_MS.
+ * The collector also trims the build cache, which consists of cached build steps, cache folders
+ * (RUN --mount=type=cache) and stored build contexts. It removes entries that have been unused for
+ * BUILD_CACHE_KEEP_MS, and then the least recently used ones until the rest fit within the size
+ * limit. Trimming examines every file, so it is done at most once per INTERVAL_MS.
  *
- * If disk usage on the images' file system exceeds the watermark, the collector frees space until
- * usage is HEADROOM_PERCENT below the watermark. It first removes the whole build cache and all
- * unused cache folders, and then images, oldest first. It keeps images that a container uses, or
- * that a current or previous revision of a service refers to. A named image that was built or
- * loaded in the cluster is removed only if another node keeps a copy. Only the managers know about
- * revisions and copies, so no image is removed while they are unreachable.
+ * The watermark is a configured limit on disk usage. If the images' file system exceeds it, the
+ * collector frees space until usage is HEADROOM_PERCENT below the watermark. It first empties the
+ * build cache, except for cache folders in use, and then removes images, oldest first. An image is
+ * kept if a container uses it, or if the current or previous revision of a service refers to it. A
+ * named image that was built or loaded in the cluster is removed only if another node keeps a copy.
+ * Only the managers know about revisions and copies, so no image is removed unless a manager can be
+ * reached.
  */
 #include "agent/image/image_gc.h"
 
@@ -32,7 +33,7 @@
 #include <sys/statvfs.h>
 
 enum {
-	FIRST_RUN_MS = 30000,
+	FIRST_RUN_DELAY_MS = 30000,
 	INTERVAL_MS = 300000,
 	QUERY_TIMEOUT_MS = 10000,
 	HEADROOM_PERCENT = 5,
@@ -49,7 +50,7 @@ struct cache_limits {
 
 static const struct cache_limits normal_limits = {BUILD_CACHE_KEEP_MS, 10ull << 30, 4ull << 30,
 						  10ull << 30};
-static const struct cache_limits zero_limits = {0, 0, 0, 0};
+static const struct cache_limits remove_all_limits = {0, 0, 0, 0};
 
 struct image_gc {
 	struct image_gc_env env;
@@ -62,19 +63,20 @@ struct image_gc {
 	struct sw_strmap needed_images;  /* by fully qualified name */
 	struct sw_strmap kept_elsewhere; /* IDs of cluster-built images that another node keeps */
 	bool has_keep_list;              /* a manager has answered, so both sets are valid */
-	/* the results of a collection, which the job writes */
+	/* the results of a collection, written by its thread */
 	size_t images_removed, steps_removed, folders_removed;
 	unsigned percent_before, percent_after; /* disk usage */
 	struct sw_error err;
 };
 
-static const struct rpc_method keep_method = {"/swarm.v1.Images/Keep",
-					      &pb__image_keep__descriptor,
-					      &pb__image_keep_reply__descriptor,
-					      RPC_UNARY,
-					      0,
-					      false,
-					      NULL};
+/* Asks a manager which images this node must keep. */
+static const struct rpc_method keep_list_method = {"/swarm.v1.Images/Keep",
+						   &pb__image_keep__descriptor,
+						   &pb__image_keep_reply__descriptor,
+						   RPC_UNARY,
+						   0,
+						   false,
+						   NULL};
 
 /* Calculates the percentage as df does. */
 static unsigned disk_used_percent(const struct image_gc_env *env)
@@ -95,8 +97,9 @@ static unsigned low_watermark(const struct image_gc_env *env)
 							 : 0;
 }
 
-/* ---- the job ---- */
+/* ---- the collection, which runs on a thread ---- */
 
+/* A `local` image is one that was built or loaded in the cluster, so no registry has it. */
 static bool must_keep(const struct image_gc *gc, const struct img_image *image)
 {
 	for (char **name = image->names; name != NULL && *name != NULL; name++)
@@ -146,7 +149,7 @@ static void trim_build_cache(struct image_gc *gc, const struct cache_limits *lim
 					&gc->folders_removed, &freed_bytes, &gc->err);
 }
 
-static void gc_work(struct sw_job *j)
+static void collect_in_thread(struct sw_job *j)
 {
 	struct image_gc *gc = container_of(j, struct image_gc, job);
 
@@ -158,7 +161,7 @@ static void gc_work(struct sw_job *j)
 				       &gc->err) != 0)
 		return;
 	if (gc->over_watermark || gc->trim_due)
-		trim_build_cache(gc, gc->over_watermark ? &zero_limits : &normal_limits);
+		trim_build_cache(gc, gc->over_watermark ? &remove_all_limits : &normal_limits);
 	if (!gc->over_watermark)
 		return;
 	if (gc->has_keep_list && disk_used_percent(&gc->env) > low_watermark(&gc->env))
@@ -196,6 +199,7 @@ static void image_gc_on_keep_list(const ProtobufCMessage *reply, const struct sw
 	gc->has_keep_list = status->code == 0 && r != NULL;
 	sw_strmap_fini(&gc->kept_elsewhere, NULL);
 	gc->kept_elsewhere = (struct sw_strmap){0};
+	/* The reply's `spare` images are those of which another node keeps a copy. */
 	for (size_t i = 0; gc->has_keep_list && i < r->n_spare; i++)
 		sw_strmap_set(&gc->kept_elsewhere, r->spare[i], gc);
 	for (size_t i = 0; gc->has_keep_list && i < r->n_images; i++) {
@@ -210,7 +214,8 @@ static void image_gc_on_keep_list(const ProtobufCMessage *reply, const struct sw
 		}
 		img_ref_fini(&ref);
 	}
-	sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, gc_work, image_gc_on_collected);
+	sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, collect_in_thread,
+			       image_gc_on_collected);
 }
 
 void image_gc_run_now(struct image_gc *gc)
@@ -229,12 +234,12 @@ void image_gc_run_now(struct image_gc *gc)
 	if (gc->trim_due)
 		gc->next_trim_ms = uv_now(gc->env.loop) + INTERVAL_MS;
 	if (!gc->over_watermark) {
-		sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, gc_work,
+		sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, collect_in_thread,
 				       image_gc_on_collected);
 		return;
 	}
 	if (manager != NULL) {
-		rpc_unary(manager, &keep_method, &request.base, QUERY_TIMEOUT_MS,
+		rpc_unary(manager, &keep_list_method, &request.base, QUERY_TIMEOUT_MS,
 			  image_gc_on_keep_list, gc);
 	} else {
 		sw_fail(&err, SW_EUNAVAIL, "not connected to a manager");
@@ -253,6 +258,6 @@ struct image_gc *image_gc_new(const struct image_gc_env *env)
 
 	gc->env = *env;
 	sw_timer_init(&gc->timer, env->loop, NULL, image_gc_on_timer);
-	sw_timer_set(&gc->timer, FIRST_RUN_MS);
+	sw_timer_set(&gc->timer, FIRST_RUN_DELAY_MS);
 	return gc;
 }

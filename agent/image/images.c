@@ -1,4 +1,7 @@
-/* Handles calls on the agent's socket for stored images: list, inspect, tag, push and so on. */
+/*
+ * Handles the calls on the agent's socket that deal with stored images: list, inspect, tag, push
+ * and so on.
+ */
 #include "agent/image/images.h"
 
 #include "agent/image/answer.h"
@@ -26,7 +29,7 @@ static Pb__ImageSummary *summary_of(const struct img_image *image)
 	return msg_clone_of(Pb__ImageSummary, out);
 }
 
-Pb__ImageSummary *images_summary(struct img_store *store, const char *id)
+Pb__ImageSummary *images_get_summary(struct img_store *store, const char *id)
 {
 	struct img_image *image = NULL;
 	Pb__ImageSummary *summary =
@@ -74,7 +77,7 @@ static const char *ref_of(const struct answer *a)
 	return ((const Pb__ImageRef *)a->request)->ref;
 }
 
-static void reply_json(struct answer *a, char *takes_json)
+static void set_json_reply(struct answer *a, char *takes_json)
 {
 	Pb__ImageInspectReply *r = sw_new(Pb__ImageInspectReply);
 
@@ -88,7 +91,7 @@ static void inspect_image(struct answer *a)
 	struct img_image *image = NULL;
 
 	if (img_store_get(env_of(a)->store, ref_of(a), &image, &a->err) == 0)
-		reply_json(a, img_image_json(image));
+		set_json_reply(a, img_image_json(image));
 	img_image_free(image);
 }
 
@@ -102,7 +105,7 @@ static void read_history(struct answer *a)
 	char *json = NULL;
 
 	if (img_history_json(env_of(a)->store, ref_of(a), &json, &a->err) == 0)
-		reply_json(a, json);
+		set_json_reply(a, json);
 }
 
 void images_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -138,7 +141,7 @@ void images_on_tag(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 static void remove_one_image(struct answer *a)
 {
-	struct img_image *image = NULL, *remaining = NULL;
+	struct img_image *image = NULL, *still_stored = NULL;
 	struct img_store *store = env_of(a)->store;
 	const char *ref = ref_of(a);
 	Pb__ImageRemoveReply *r;
@@ -152,12 +155,12 @@ static void remove_one_image(struct answer *a)
 	pb__image_remove_reply__init(r);
 	if (sw_skip_prefix(image->id, ref) == NULL)
 		msg_add_str(&r->untagged, &r->n_untagged, ref);
-	if (img_store_get(store, image->id, &remaining, NULL) != 0)
+	if (img_store_get(store, image->id, &still_stored, NULL) != 0)
 		msg_add_str(&r->deleted, &r->n_deleted, image->id);
 	a->image_reporter = env_of(a)->peers;
 	a->reply = &r->base;
 	img_image_free(image);
-	img_image_free(remaining);
+	img_image_free(still_stored);
 }
 
 void images_on_remove(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -176,7 +179,7 @@ static void prune_images(struct answer *a)
 
 	pb__image_prune_reply__init(r);
 	a->reply = &r->base;
-	if (request->build)
+	if (request->build) /* also prune the build cache */
 		rc = img_store_prune_steps(env_of(a)->store, request->before_ms,
 					   request->keep_bytes, &n_steps, &a->err);
 	if (request->build && rc == 0)
@@ -201,19 +204,19 @@ void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 struct save_job {
 	const struct images_env *env;
 	char **refs;
-	bool oci; /* use the OCI archive format instead of Docker's */
+	bool use_oci_format; /* instead of Docker's archive format */
 };
 
-static int save_work(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
-		     struct sw_error *err)
+static int save_produce_archive(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
+				struct sw_error *err)
 {
 	struct save_job *job = arg;
 
 	(void)cancel;
-	return img_save(job->env->store, job->refs, job->oci, sink, ctx, err);
+	return img_save(job->env->store, job->refs, job->use_oci_format, sink, ctx, err);
 }
 
-static bool save_send(struct rpc_stream *s, const void *p, size_t n)
+static bool save_send_chunk(struct rpc_stream *s, const void *p, size_t n)
 {
 	Pb__ImageData d = PB__IMAGE_DATA__INIT;
 
@@ -221,7 +224,7 @@ static bool save_send(struct rpc_stream *s, const void *p, size_t n)
 	return rpc_stream_send(s, &d.base);
 }
 
-static void save_free(void *arg)
+static void save_job_free(void *arg)
 {
 	struct save_job *job = arg;
 
@@ -232,12 +235,12 @@ static void save_free(void *arg)
 void images_on_save(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct pump_ops ops = {
-		.work = save_work, .send = save_send, .free = save_free};
+		.produce = save_produce_archive, .send = save_send_chunk, .free = save_job_free};
 	const Pb__ImageSaveRequest *request = (const Pb__ImageSaveRequest *)m;
 	struct save_job *job = sw_new(struct save_job);
 
 	job->env = arg;
-	job->oci = sw_streq(request->format, "oci");
+	job->use_oci_format = sw_streq(request->format, "oci");
 	for (size_t i = 0; i < request->n_refs; i++)
 		job->refs = sw_strv_add(job->refs, request->refs[i]);
 	pump_start(job->env->loop, s, &ops, job);
@@ -255,7 +258,7 @@ struct line_sink { /* passes progress lines from the push's thread to the stream
 	void *ctx;
 };
 
-static void push_on_line(void *ctx, const char *line)
+static void push_on_progress_line(void *ctx, const char *line)
 {
 	struct line_sink *line_sink = ctx;
 	struct sw_error ignored;
@@ -263,21 +266,21 @@ static void push_on_line(void *ctx, const char *line)
 	(void)!line_sink->sink(line_sink->ctx, line, strlen(line), &ignored);
 }
 
-static int push_work(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
-		     struct sw_error *err)
+static int push_image(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
+		      struct sw_error *err)
 {
 	struct push_job *job = arg;
 	struct line_sink line_sink = {sink, ctx};
 	struct img_push_options options = {.registries = job->env->registries,
 					   .auth = job->auth,
-					   .on_progress = push_on_line,
+					   .on_progress = push_on_progress_line,
 					   .ctx = &line_sink,
 					   .cancel = cancel};
 
 	return img_push(job->env->store, job->ref, &options, &job->digest, err);
 }
 
-static bool push_send(struct rpc_stream *s, const void *p, size_t n)
+static bool push_send_progress(struct rpc_stream *s, const void *p, size_t n)
 {
 	Pb__ImageProgress m = PB__IMAGE_PROGRESS__INIT;
 	sw_autofree char *line = sw_strndup(p, n);
@@ -286,7 +289,7 @@ static bool push_send(struct rpc_stream *s, const void *p, size_t n)
 	return rpc_stream_send(s, &m.base);
 }
 
-static void push_send_final(struct rpc_stream *s, void *arg)
+static void push_send_digest(struct rpc_stream *s, void *arg)
 {
 	struct push_job *job = arg;
 	Pb__ImageProgress m = PB__IMAGE_PROGRESS__INIT;
@@ -301,15 +304,15 @@ static void push_send_final(struct rpc_stream *s, void *arg)
 }
 
 /*
- * Reports this node's images to the managers before the reply, so that a service deployed right
- * after the push gets the pushed image.
+ * Reports this node's images to the managers before the call ends. A service that is deployed right
+ * after the push then gets the pushed image.
  */
-static void push_before_reply(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
+static void push_report_images(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
-	peers_report(((struct push_job *)arg)->env->peers, cb, cb_arg);
+	peers_report_images(((struct push_job *)arg)->env->peers, cb, cb_arg);
 }
 
-static void push_free(void *arg)
+static void push_job_free(void *arg)
 {
 	struct push_job *job = arg;
 
@@ -323,11 +326,11 @@ static void push_free(void *arg)
 
 void images_on_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct pump_ops ops = {.work = push_work,
-					    .send = push_send,
-					    .send_final = push_send_final,
-					    .before_reply = push_before_reply,
-					    .free = push_free};
+	static const struct pump_ops ops = {.produce = push_image,
+					    .send = push_send_progress,
+					    .send_final = push_send_digest,
+					    .before_finish = push_report_images,
+					    .free = push_job_free};
 	const Pb__ImagePushRequest *request = (const Pb__ImagePushRequest *)m;
 	struct push_job *job = sw_new(struct push_job);
 

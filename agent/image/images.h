@@ -38,17 +38,17 @@ void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
  * Returns a summary of the image, or NULL if the image no longer exists. The caller frees the
  * result. This function blocks.
  */
-Pb__ImageSummary *images_summary(struct img_store *store, const char *id);
+Pb__ImageSummary *images_get_summary(struct img_store *store, const char *id);
 
 /* fetch.c */
-void fetch_on_pull(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-void fetch_on_load(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void pull_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void load_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* resolve.c */
 /** Asks an image's registry which digest the tag currently points to. */
 void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Tests whether a registry accepts a login. */
-void resolve_on_registry_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void registry_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* build.c */
 void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

@@ -10,13 +10,13 @@ struct peers *peers_new(const struct peers_env *env)
 	return p;
 }
 
-void peers_reset_report(struct peers *p)
+void peers_schedule_full_report(struct peers *p)
 {
 	p->full_report_sent = false;
 	peers_report_soon(p);
 }
 
-const struct img_peer_ops *peers_source(const struct peers *p)
+const struct img_peer_ops *peers_puller_ops(const struct peers *p)
 {
-	return &p->source;
+	return &p->puller_ops;
 }

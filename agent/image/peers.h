@@ -20,19 +20,25 @@ struct peers_env {
 };
 
 struct peers *peers_new(const struct peers_env *env);
-/** Returns the interface through which the puller fetches from other nodes. */
-const struct img_peer_ops *peers_source(const struct peers *p);
-/** Makes the next report list all images. Call this when the node has joined a cluster. */
-void peers_reset_report(struct peers *p);
+/** Returns the callbacks that the image puller uses to fetch from other nodes. */
+const struct img_peer_ops *peers_puller_ops(const struct peers *p);
+/**
+ * Schedules a report of all images, rather than just the changes. Call this when the node has
+ * joined a cluster.
+ */
+void peers_schedule_full_report(struct peers *p);
 /**
  * Calls `cb` when all current images have been reported to the managers, or when the report has
  * failed. If the managers are already up to date, `cb` is called immediately. After a successful
  * report, any node can find the images.
  */
-void peers_report(struct peers *p, void (*cb)(void *arg), void *arg);
+void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg);
 /** Schedules a report without waiting for it. Call this when an image may have been added. */
 void peers_report_soon(struct peers *p);
 
-/** Handlers for the Peer service. `arg` points to the struct peers. */
-void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-void peers_on_layer(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+/**
+ * Handlers for other nodes' requests for an image's metadata and for a layer. `arg` points to the
+ * struct peers.
+ */
+void peers_on_image_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+void peers_on_layer_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

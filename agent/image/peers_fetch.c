@@ -12,10 +12,11 @@
 
 enum {
 	FIND_TIMEOUT_MS = 3000,
-	QUEUED_BYTES_MAX = 1 << 20, /* bytes of a layer buffered for the pull thread */
+	QUEUED_BYTES_MAX = 1 << 20, /* limit on the buffered data of one layer */
 	STALL_TIMEOUT_MS = 120000,  /* a layer transfer fails after this long without data */
 };
 
+/* A piece of a layer that has been received, and is waiting for the pull thread. */
 struct piece {
 	struct sw_list link;
 	size_t len;
@@ -25,12 +26,12 @@ struct piece {
 /* A request from a pull thread. It lives on that thread's stack while the thread waits. */
 struct peer_request {
 	struct sw_list link;
-	/* FETCH_LOCATION asks who has an image; FETCH_DOCUMENTS gets its config and manifest. */
-	enum { FETCH_LOCATION, FETCH_DOCUMENTS, FETCH_LAYER } kind;
+	/* FETCH_LOCATION asks who has an image; FETCH_METADATA gets its config and manifest. */
+	enum { FETCH_LOCATION, FETCH_METADATA, FETCH_LAYER } kind;
 	struct peers *peers;
 	const char *peer; /* the other node's address */
 	const char *name; /* image reference, image ID or layer digest, depending on `kind` */
-	const atomic_bool *cancel; /* reset to NULL when the thread abandons a layer */
+	const atomic_bool *cancel; /* the thread sets this to NULL to abandon a layer */
 	/* the answer */
 	bool done;
 	struct sw_error err;
@@ -75,10 +76,12 @@ static void submit_request(struct peer_request *req)
 
 	sw_list_init(&req->pieces);
 	sw_list_append(&p->requests, &req->link);
-	uv_async_send(&p->wake);
+	uv_async_send(&p->wakeup);
 }
 
-/* Waits on p->changed for at most 200 ms, so that the caller notices a cancellation soon. */
+/*
+ * Waits on p->request_changed for at most 200 ms, so that the caller notices a cancellation soon.
+ */
 static void wait_briefly(struct peers *p)
 {
 	struct timespec t;
@@ -89,7 +92,7 @@ static void wait_briefly(struct peers *p)
 		t.tv_sec++;
 		t.tv_nsec -= 1000000000L;
 	}
-	pthread_cond_timedwait(&p->changed, &p->lock, &t);
+	pthread_cond_timedwait(&p->request_changed, &p->lock, &t);
 }
 
 static int submit_and_wait(struct peer_request *req, struct sw_error *err)
@@ -106,8 +109,8 @@ static int submit_and_wait(struct peer_request *req, struct sw_error *err)
 	return req->err.code;
 }
 
-static int peers_fetch_on_find(void *ctx, const char *name, const atomic_bool *cancel,
-			       struct img_location *ret, struct sw_error *err)
+static int find_image(void *ctx, const char *name, const atomic_bool *cancel,
+		      struct img_location *ret, struct sw_error *err)
 {
 	struct peer_request req = {
 		.kind = FETCH_LOCATION, .peers = ctx, .name = name, .cancel = cancel};
@@ -138,12 +141,11 @@ static char *copy_as_string(const ProtobufCBinaryData *data, size_t *ret_len)
 	return s;
 }
 
-static int peers_fetch_on_get_documents(void *ctx, const char *peer, const char *image_id,
-					const atomic_bool *cancel, char **ret_config,
-					size_t *ret_config_len, char **ret_manifest,
-					size_t *ret_manifest_len, struct sw_error *err)
+static int fetch_metadata(void *ctx, const char *peer, const char *image_id,
+			  const atomic_bool *cancel, char **ret_config, size_t *ret_config_len,
+			  char **ret_manifest, size_t *ret_manifest_len, struct sw_error *err)
 {
-	struct peer_request req = {.kind = FETCH_DOCUMENTS,
+	struct peer_request req = {.kind = FETCH_METADATA,
 				   .peers = ctx,
 				   .peer = peer,
 				   .name = image_id,
@@ -185,13 +187,13 @@ static struct piece *next_piece(struct peer_request *req, bool cancelled)
 	piece = sw_list_entry(l, struct piece, link);
 	req->queued_bytes -= piece->len;
 	if (req->paused && req->queued_bytes < QUEUED_BYTES_MAX / 2)
-		uv_async_send(&req->peers->wake);
+		uv_async_send(&req->peers->wakeup);
 	return piece;
 }
 
-static int peers_fetch_on_get_layer(void *ctx, const char *peer, const char *diff_id,
-				    int64_t offset, const atomic_bool *cancel, img_sink sink,
-				    void *sink_ctx, struct sw_error *err)
+static int fetch_layer(void *ctx, const char *peer, const char *diff_id, int64_t offset,
+		       const atomic_bool *cancel, img_sink sink, void *sink_ctx,
+		       struct sw_error *err)
 {
 	struct peers *p = ctx;
 	struct peer_request req = {.kind = FETCH_LAYER,
@@ -217,8 +219,8 @@ static int peers_fetch_on_get_layer(void *ctx, const char *peer, const char *dif
 				rc = sw_fail(err, SW_EUNAVAIL, "the node sent nothing for %d s",
 					     STALL_TIMEOUT_MS / 1000);
 			if (rc < 0) {
-				req.cancel = NULL;       /* abandons the layer */
-				uv_async_send(&p->wake); /* the loop then ends the call */
+				req.cancel = NULL;         /* abandons the layer */
+				uv_async_send(&p->wakeup); /* the loop then ends the call */
 			}
 			wait_briefly(p);
 			continue;
@@ -241,12 +243,12 @@ static int peers_fetch_on_get_layer(void *ctx, const char *peer, const char *dif
 	return rc;
 }
 
-static void peers_fetch_on_corrupt(void *ctx, const char *peer, const char *diff_id,
-				   const struct sw_error *err)
+static void log_corrupt_layer(void *ctx, const char *peer, const char *diff_id,
+			      const struct sw_error *err)
 {
 	(void)ctx;
 	sw_warn("a node sent a damaged layer",
-		SW_STR("node", peer != NULL ? peer : "unknown (an earlier pull)"),
+		SW_STR("node", peer != NULL ? peer : "unknown (received during an earlier pull)"),
 		SW_STR("layer", diff_id), SW_ERR(err));
 }
 
@@ -261,7 +263,7 @@ static void finish_request(struct peer_request *req, const struct sw_error *err)
 		req->err = *err;
 	sw_list_remove(&req->link);
 	req->done = true;
-	pthread_cond_broadcast(&p->changed);
+	pthread_cond_broadcast(&p->request_changed);
 	pthread_mutex_unlock(&p->lock);
 }
 
@@ -308,11 +310,11 @@ static void layer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 		req->paused = true;
 		rpc_stream_pause(s, true);
 	}
-	pthread_cond_broadcast(&req->peers->changed);
+	pthread_cond_broadcast(&req->peers->request_changed);
 	pthread_mutex_unlock(&req->peers->lock);
 }
 
-static void layer_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void layer_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct peer_request *req = arg;
 
@@ -324,7 +326,7 @@ static void layer_on_end(struct rpc_stream *s, const struct sw_error *status, vo
 static void begin_request(struct peers *p, struct peer_request *req)
 {
 	static const struct rpc_stream_ops layer_ops = {.on_message = layer_on_message,
-							.on_end = layer_on_end};
+							.on_end = layer_on_stream_end};
 	struct rpc_channel *manager = session_channel(p->env.session);
 	struct sw_error err;
 
@@ -340,7 +342,7 @@ static void begin_request(struct peers *p, struct peer_request *req)
 		message.name = (char *)req->name;
 		rpc_unary(manager, &find_method, &message.base, FIND_TIMEOUT_MS,
 			  peers_fetch_on_reply, req);
-	} else if (req->kind == FETCH_DOCUMENTS) {
+	} else if (req->kind == FETCH_METADATA) {
 		Pb__PeerImageRequest message = PB__PEER_IMAGE_REQUEST__INIT;
 
 		message.image_id = (char *)req->name;
@@ -379,9 +381,9 @@ static void resume_or_cancel_layers(struct peers *p)
 	pthread_mutex_unlock(&p->lock);
 }
 
-static void peers_fetch_on_wake(uv_async_t *h)
+static void peers_fetch_on_wakeup(uv_async_t *h)
 {
-	struct peers *p = container_of(h, struct peers, wake);
+	struct peers *p = container_of(h, struct peers, wakeup);
 
 	for (;;) {
 		struct sw_list *l;
@@ -398,12 +400,12 @@ static void peers_fetch_on_wake(uv_async_t *h)
 
 void peers_fetch_init(struct peers *p)
 {
-	p->source = (struct img_peer_ops){peers_fetch_on_find, peers_fetch_on_get_documents,
-					  peers_fetch_on_get_layer, peers_fetch_on_corrupt, p};
+	p->puller_ops = (struct img_peer_ops){find_image, fetch_metadata, fetch_layer,
+					      log_corrupt_layer, p};
 	sw_list_init(&p->requests);
 	sw_list_init(&p->layer_requests);
 	pthread_mutex_init(&p->lock, NULL);
-	pthread_cond_init(&p->changed, NULL);
-	if (uv_async_init(p->env.loop, &p->wake, peers_fetch_on_wake) != 0)
+	pthread_cond_init(&p->request_changed, NULL);
+	if (uv_async_init(p->env.loop, &p->wakeup, peers_fetch_on_wakeup) != 0)
 		abort(); /* the host has run out of resources */
 }

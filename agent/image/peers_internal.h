@@ -14,14 +14,14 @@ enum { PEERS_CALL_TIMEOUT_MS = 20000 };
 
 struct peers {
 	struct peers_env env;
-	struct img_peer_ops source; /* the puller's callbacks for fetching from other nodes */
-	struct sw_strmap channels;  /* address -> struct rpc_channel */
+	struct img_peer_ops puller_ops; /* the puller's callbacks for fetching from other nodes */
+	struct sw_strmap channels;      /* address -> struct rpc_channel */
 	/* fetching: peers_fetch.c */
-	uv_async_t wake;
+	uv_async_t wakeup; /* lets a pull thread wake the event loop */
 	pthread_mutex_t lock;
-	pthread_cond_t changed;        /* a request is done, or has received data */
-	struct sw_list requests;       /* queued by pull threads, until the loop takes them */
-	struct sw_list layer_requests; /* layer transfers in progress */
+	pthread_cond_t request_changed; /* a request is done, or has received data */
+	struct sw_list requests;        /* queued by pull threads, until the loop takes them */
+	struct sw_list layer_requests;  /* layer transfers in progress */
 	/* reporting: peers_report.c */
 	struct sw_timer report_timer;
 	struct sw_job list_job; /* fills `images` or `list_error` on a worker thread */
@@ -31,9 +31,9 @@ struct peers {
 	uint64_t listed_change_count;     /* img_store_change_count() when `images` was read */
 	uint64_t reported_change_count;   /* the same count, as of the last successful report */
 	struct sw_strmap reported_images; /* image ID -> fingerprint of what was last reported */
-	bool reporting;         /* images are being listed, or a report awaits its reply */
+	bool reporting;         /* a report is being prepared or has not been answered yet */
 	bool full_report_sent;  /* if false, the next report lists all images */
-	struct sw_list waiters; /* a struct waiter for each pending peers_report call */
+	struct sw_list waiters; /* callers of peers_report_images that are still waiting */
 	unsigned n_uploads;     /* layers that peers_serve.c is sending */
 };
 

@@ -1,6 +1,7 @@
 /*
- * Reports this node's images to the managers. A timer checks whether the image store has changed, a
- * job lists its images, and the differences from the last report are sent to a manager.
+ * Reports this node's images to the managers. A timer checks whether the image store has changed.
+ * If it has, a thread lists the stored images, and the differences from the last report are sent to
+ * a manager.
  */
 #include "agent/image/peers_internal.h"
 #include "base/clock.h"
@@ -9,12 +10,12 @@
 #include "proto/msg.h"
 
 enum {
-	POLL_MS = 200,
+	POLL_INTERVAL_MS = 200,
 	/*
 	 * The polling interval while there is nothing to report. It can be long, because image
 	 * commands and pulls trigger their own reports.
 	 */
-	IDLE_POLL_MS = 2000,
+	IDLE_POLL_INTERVAL_MS = 2000,
 	REPORT_RETRY_MS = 3000,
 	CHANGES_MAX = 5000, /* per report */
 };
@@ -56,7 +57,7 @@ static void free_images(struct peers *p)
 	p->n_images = 0;
 }
 
-static Pb__ImageChange *change_of(const struct img_image *image)
+static Pb__ImageChange *new_image_change(const struct img_image *image)
 {
 	Pb__ImageChange *change = sw_new(Pb__ImageChange);
 
@@ -82,8 +83,8 @@ static bool is_listed(const struct peers *p, const char *id)
 }
 
 /*
- * Lists the images that were added, changed or removed since the last report, or every image if
- * r->full is set.
+ * Fills `r` with the images that were added, changed or removed since the last report. If r->full
+ * is set, every image is included.
  */
 static void fill_report(struct peers *p, Pb__ImageReport *r)
 {
@@ -93,7 +94,7 @@ static void fill_report(struct peers *p, Pb__ImageReport *r)
 		if (!r->full && (uintptr_t)sw_strmap_get(&p->reported_images, image->id) ==
 					(uintptr_t)fingerprint_of(image))
 			continue;
-		msg_add(&r->images, &r->n_images, change_of(image));
+		msg_add(&r->images, &r->n_images, new_image_change(image));
 	}
 	for (size_t i = 0; !r->full && i < p->reported_images.n && r->n_images < CHANGES_MAX; i++) {
 		Pb__ImageChange *change;
@@ -108,13 +109,13 @@ static void fill_report(struct peers *p, Pb__ImageReport *r)
 	}
 }
 
-/* Calls back the waiters whose changes have been reported, or every waiter if `all` is set. */
-static void notify_waiters(struct peers *p, bool all)
+/* Notifies the waiters whose changes have been reported, or every waiter if `notify_all` is set. */
+static void notify_waiters(struct peers *p, bool notify_all)
 {
 	sw_list_each_safe (l, &p->waiters) {
 		struct waiter *w = sw_list_entry(l, struct waiter, link);
 
-		if (!all && w->change_count > p->reported_change_count)
+		if (!notify_all && w->change_count > p->reported_change_count)
 			continue;
 		sw_list_remove(&w->link);
 		w->cb(w->arg);
@@ -135,7 +136,7 @@ void peers_report_soon(struct peers *p)
 	sw_timer_set(&p->report_timer, 0);
 }
 
-void peers_report(struct peers *p, void (*cb)(void *arg), void *arg)
+void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg)
 {
 	struct waiter *w;
 
@@ -169,11 +170,11 @@ static void peers_report_on_reply(const ProtobufCMessage *reply, const struct sw
 	free_images(p);
 	notify_waiters(p, status->code != 0);
 	sw_timer_set(&p->report_timer, !sw_list_empty(&p->waiters) ? 1
-				       : status->code == 0         ? POLL_MS
+				       : status->code == 0         ? POLL_INTERVAL_MS
 								   : REPORT_RETRY_MS);
 }
 
-static void list_work(struct sw_job *j)
+static void list_images_in_thread(struct sw_job *j)
 {
 	struct peers *p = container_of(j, struct peers, list_job);
 
@@ -225,17 +226,19 @@ static void peers_report_on_timer(struct sw_timer *t)
 	if (p->reporting)
 		return;
 	if (session_channel(p->env.session) == NULL || is_up_to_date(p)) {
-		sw_timer_set(t, is_up_to_date(p) ? sw_ms_to_next_period(IDLE_POLL_MS) : POLL_MS);
+		sw_timer_set(t, is_up_to_date(p) ? sw_ms_to_next_period(IDLE_POLL_INTERVAL_MS)
+						 : POLL_INTERVAL_MS);
 		notify_waiters(p, true);
 		return;
 	}
 	p->reporting = true;
-	sw_job_start(&p->list_job, p->env.loop, NULL, list_work, peers_report_on_listed);
+	sw_job_start(&p->list_job, p->env.loop, NULL, list_images_in_thread,
+		     peers_report_on_listed);
 }
 
 void peers_report_init(struct peers *p)
 {
 	sw_list_init(&p->waiters);
 	sw_timer_init(&p->report_timer, p->env.loop, NULL, peers_report_on_timer);
-	sw_timer_set(&p->report_timer, POLL_MS);
+	sw_timer_set(&p->report_timer, POLL_INTERVAL_MS);
 }

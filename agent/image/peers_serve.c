@@ -1,4 +1,6 @@
-/* Serves images to other nodes: the Peer service. */
+/*
+ * Serves images to other nodes: first an image's metadata (config and manifest), then its layers.
+ */
 #include "agent/image/answer.h"
 #include "agent/image/peers_internal.h"
 #include "agent/image/pump.h"
@@ -7,7 +9,7 @@
 
 enum { UPLOADS_MAX = 16 /* layers sent in parallel */, AUTHORIZE_TIMEOUT_MS = 5000 };
 
-static void read_image_documents(struct answer *a)
+static void read_image_metadata(struct answer *a)
 {
 	const Pb__PeerImageRequest *request = (const Pb__PeerImageRequest *)a->request;
 	char *config = NULL, *manifest = NULL;
@@ -25,6 +27,7 @@ static void read_image_documents(struct answer *a)
 	a->reply = &r->base;
 }
 
+/* Asks a manager whether a node may fetch an image. The answer is in the reply's `may` field. */
 static const struct rpc_method authorize_method = {.path = "/swarm.v1.Images/May",
 						   .in = &pb__image_access__descriptor,
 						   .out = &pb__image_access_reply__descriptor,
@@ -36,15 +39,15 @@ struct pending_request { /* a request that is waiting for a manager's permission
 	ProtobufCMessage *request;
 };
 
-static void peers_serve_on_authorized(const ProtobufCMessage *reply, const struct sw_error *status,
-				      void *arg)
+static void peers_serve_on_authorize_reply(const ProtobufCMessage *reply,
+					   const struct sw_error *status, void *arg)
 {
 	struct pending_request *pending = arg;
 	struct sw_error err;
 
 	if (reply != NULL && ((const Pb__ImageAccessReply *)reply)->may) {
 		answer_in_thread_pool(pending->peers->env.loop, pending->peers, pending->stream,
-				      pending->request, read_image_documents);
+				      pending->request, read_image_metadata);
 	} else {
 		if (reply != NULL)
 			sw_fail(&err, SW_ENOTFOUND,
@@ -62,7 +65,7 @@ static void peers_serve_on_authorized(const ProtobufCMessage *reply, const struc
  * Asks a manager whether the caller may fetch the image. Layers need no such check, because a node
  * can learn a layer's digest only from the image's config or manifest.
  */
-void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void peers_on_image_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct peers *p = arg;
 	struct rpc_channel *manager = session_channel(p->env.session);
@@ -81,20 +84,20 @@ void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	query.node_id = rpc_stream_peer(s)->node_id;
 	query.image_id = ((Pb__PeerImageRequest *)pending->request)->image_id;
 	rpc_unary(manager, &authorize_method, &query.base, AUTHORIZE_TIMEOUT_MS,
-		  peers_serve_on_authorized, pending);
+		  peers_serve_on_authorize_reply, pending);
 }
 
 struct upload { /* a layer that is being sent to another node */
 	struct peers *peers;
 	char *diff_id;
-	uint64_t bytes_to_skip; /* the receiver already has these */
+	uint64_t bytes_to_skip; /* the other node already has these */
 	img_sink sink;
 	void *ctx;
 	const atomic_bool *cancel;
 };
 
-/* Discards the bytes that the receiver already has, and queues the rest for sending. */
-static int upload_remainder(void *arg, const void *p, size_t n, struct sw_error *err)
+/* Discards the bytes that the other node already has, and queues the rest for sending. */
+static int queue_missing_bytes(void *arg, const void *p, size_t n, struct sw_error *err)
 {
 	struct upload *u = arg;
 	size_t skipped = n < u->bytes_to_skip ? n : (size_t)u->bytes_to_skip;
@@ -106,11 +109,11 @@ static int upload_remainder(void *arg, const void *p, size_t n, struct sw_error 
 }
 
 /*
- * Reads the whole layer, including the part that the receiver already has, because the digest
- * covers all of it.
+ * Reads the whole layer, including the part that the other node already has, because the layer's
+ * digest is computed over all of it.
  */
-static int upload_work(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
-		       struct sw_error *err)
+static int upload_read_layer(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
+			     struct sw_error *err)
 {
 	struct upload *u = arg;
 
@@ -119,10 +122,10 @@ static int upload_work(void *arg, img_sink sink, void *ctx, const atomic_bool *c
 	u->cancel = cancel;
 	if (!img_store_has_layer(u->peers->env.store, u->diff_id))
 		return sw_fail(err, SW_ENOTFOUND, "no layer %.19s on this node", u->diff_id);
-	return img_store_export_layer(u->peers->env.store, u->diff_id, upload_remainder, u, err);
+	return img_store_export_layer(u->peers->env.store, u->diff_id, queue_missing_bytes, u, err);
 }
 
-static bool upload_send(struct rpc_stream *s, const void *p, size_t n)
+static bool upload_send_chunk(struct rpc_stream *s, const void *p, size_t n)
 {
 	Pb__PeerData d = PB__PEER_DATA__INIT;
 
@@ -139,10 +142,10 @@ static void upload_free(void *arg)
 	free(u);
 }
 
-void peers_on_layer(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void peers_on_layer_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct pump_ops ops = {
-		.work = upload_work, .send = upload_send, .free = upload_free};
+		.produce = upload_read_layer, .send = upload_send_chunk, .free = upload_free};
 	struct peers *p = arg;
 	const Pb__PeerLayerRequest *request = (const Pb__PeerLayerRequest *)m;
 	struct upload *u;

@@ -7,6 +7,7 @@
 
 enum { PIECES_MAX = 8, PIECE_BYTES = 256 << 10 };
 
+/* Bytes that the thread has produced, waiting to be sent on the stream. */
 struct piece {
 	struct sw_list link;
 	size_t len;
@@ -17,7 +18,7 @@ struct pump {
 	const struct pump_ops *ops;
 	void *arg;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
-	uv_async_t wake;
+	uv_async_t wakeup;
 	pthread_t thread;
 	pthread_mutex_t lock;
 	pthread_cond_t not_full;
@@ -44,7 +45,7 @@ static int enqueue_pieces(void *ctx, const void *p, size_t n, struct sw_error *e
 		sw_list_append(&pump->pieces, &piece->link);
 		pump->n_pieces++;
 		pthread_mutex_unlock(&pump->lock);
-		uv_async_send(&pump->wake);
+		uv_async_send(&pump->wakeup);
 		if (atomic_load(&pump->cancel))
 			return sw_fail(err, SW_ECANCELED, "cancelled");
 		p = (const char *)p + length;
@@ -58,17 +59,20 @@ static void *pump_thread(void *ctx)
 	struct pump *pump = ctx;
 	struct sw_error err = {0};
 
-	if (pump->ops->work(pump->arg, enqueue_pieces, pump, &pump->cancel, &err) == 0)
-		err = (struct sw_error){0}; /* `work` may have recovered from an error */
+	if (pump->ops->produce(pump->arg, enqueue_pieces, pump, &pump->cancel, &err) == 0)
+		err = (struct sw_error){0}; /* `produce` may have recovered from an error */
 	pthread_mutex_lock(&pump->lock);
 	pump->err = err;
 	pump->thread_finished = true;
 	pthread_mutex_unlock(&pump->lock);
-	uv_async_send(&pump->wake);
+	uv_async_send(&pump->wakeup);
 	return NULL;
 }
 
-/* Returns the next piece without removing it from the list, or NULL if there is none. */
+/*
+ * Returns the next piece without removing it from the list, or NULL if there is none. Sets
+ * `*ret_finished` if the thread has finished.
+ */
 static struct piece *peek_piece(struct pump *pump, bool *ret_finished)
 {
 	struct piece *piece = NULL;
@@ -83,7 +87,7 @@ static struct piece *peek_piece(struct pump *pump, bool *ret_finished)
 
 static void pump_on_closed(uv_handle_t *h)
 {
-	struct pump *pump = container_of((uv_async_t *)h, struct pump, wake);
+	struct pump *pump = container_of((uv_async_t *)h, struct pump, wakeup);
 
 	pthread_mutex_destroy(&pump->lock);
 	pthread_cond_destroy(&pump->not_full);
@@ -102,12 +106,12 @@ static void pump_finish(void *arg)
 		rpc_stream_finish(pump->stream, pump->err.code != 0 ? &pump->err : NULL);
 		pump->stream = NULL;
 	}
-	uv_close((uv_handle_t *)&pump->wake, pump_on_closed);
+	uv_close((uv_handle_t *)&pump->wakeup, pump_on_closed);
 }
 
-static void pump_on_wake(uv_async_t *h)
+static void pump_on_wakeup(uv_async_t *h)
 {
-	struct pump *pump = container_of(h, struct pump, wake);
+	struct pump *pump = container_of(h, struct pump, wakeup);
 	struct piece *piece;
 	bool finished;
 
@@ -125,8 +129,8 @@ static void pump_on_wake(uv_async_t *h)
 		return;
 	pump->thread_joined = true;
 	pthread_join(pump->thread, NULL);
-	if (pump->err.code == 0 && pump->ops->before_reply != NULL)
-		pump->ops->before_reply(pump->arg, pump_finish, pump);
+	if (pump->err.code == 0 && pump->ops->before_finish != NULL)
+		pump->ops->before_finish(pump->arg, pump_finish, pump);
 	else
 		pump_finish(pump);
 }
@@ -134,10 +138,10 @@ static void pump_on_wake(uv_async_t *h)
 static void pump_on_writable(struct rpc_stream *s, void *arg)
 {
 	(void)s;
-	uv_async_send(&((struct pump *)arg)->wake);
+	uv_async_send(&((struct pump *)arg)->wakeup);
 }
 
-static void pump_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void pump_on_stream_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct pump *pump = arg;
 
@@ -145,13 +149,13 @@ static void pump_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 	(void)status;
 	pump->stream = NULL;
 	atomic_store(&pump->cancel, true);
-	uv_async_send(&pump->wake); /* pump_on_wake drops the pieces, unblocking the thread */
+	uv_async_send(&pump->wakeup); /* pump_on_wakeup drops the pieces, unblocking the thread */
 }
 
 void pump_start(uv_loop_t *loop, struct rpc_stream *s, const struct pump_ops *ops, void *arg)
 {
 	static const struct rpc_stream_ops stream_ops = {.on_writable = pump_on_writable,
-							 .on_end = pump_on_end};
+							 .on_end = pump_on_stream_end};
 	struct pump *pump = sw_new(struct pump);
 
 	pump->ops = ops;
@@ -161,7 +165,7 @@ void pump_start(uv_loop_t *loop, struct rpc_stream *s, const struct pump_ops *op
 	pthread_mutex_init(&pump->lock, NULL);
 	pthread_cond_init(&pump->not_full, NULL);
 	rpc_stream_set_ops(s, &stream_ops, pump);
-	if (uv_async_init(loop, &pump->wake, pump_on_wake) != 0 ||
+	if (uv_async_init(loop, &pump->wakeup, pump_on_wakeup) != 0 ||
 	    pthread_create(&pump->thread, NULL, pump_thread, pump) != 0)
 		abort(); /* the host has run out of resources */
 }

@@ -14,7 +14,7 @@ enum {
 	QUEUED_BYTES_MAX = 4 << 20,
 };
 
-/* The files of one context that the client must send. */
+/* The files of one build context that the client must send. */
 struct missing_files {
 	uint32_t *indexes; /* their positions among the context's entries */
 	size_t n, n_requested;
@@ -22,8 +22,8 @@ struct missing_files {
 
 struct piece { /* a part of a file */
 	struct piece *next;
-	uint32_t context, index;
-	bool is_last; /* this is the file's last piece */
+	uint32_t context, index; /* identify the context, and the file's entry within it */
+	bool is_last;            /* this is the file's last piece */
 	size_t len;
 	uint8_t data[];
 };
@@ -32,20 +32,20 @@ struct receiver {
 	uv_loop_t *loop;
 	struct img_store *store;
 	struct rpc_stream *stream;
-	void (*ready)(void *arg, const struct sw_error *err);
+	void (*on_done)(void *arg, const struct sw_error *err);
 	void *arg;
 	struct bld_context **contexts;
 	struct missing_files *missing; /* one for each context */
 	size_t n_contexts, n_missing;
-	enum { ENTRIES, FINDING_MISSING, REQUESTING, FILES } phase;
-	bool free_pending;                  /* receiver_free has been called */
-	bool client_finished;               /* receiver_end_input has been called */
-	struct piece *queued, **queue_tail; /* pieces for the next write job */
+	enum { RECEIVING_ENTRIES, FINDING_MISSING, REQUESTING_FILES, RECEIVING_FILES } phase;
+	bool free_pending;                         /* receiver_free has been called */
+	bool client_finished;                      /* receiver_end_input has been called */
+	struct piece *queued_pieces, **queue_tail; /* pieces for the next write job */
 	size_t queued_bytes;
 	/* in use by the job while it runs */
 	struct sw_job job;
-	bool busy; /* the job is running */
-	atomic_bool stop;
+	bool job_running;
+	atomic_bool stop_requested;
 	struct piece *being_written;
 	size_t files_written;
 	struct sw_error err;
@@ -53,7 +53,7 @@ struct receiver {
 
 struct receiver *receiver_new(uv_loop_t *loop, struct img_store *store, struct rpc_stream *s,
 			      size_t n_contexts,
-			      void (*ready)(void *arg, const struct sw_error *err), void *arg)
+			      void (*on_done)(void *arg, const struct sw_error *err), void *arg)
 {
 	sw_autofree char *pool_dir = sw_asprintf("%s/pool", img_store_dir(store));
 	struct receiver *r = sw_new(struct receiver);
@@ -61,14 +61,14 @@ struct receiver *receiver_new(uv_loop_t *loop, struct img_store *store, struct r
 	r->loop = loop;
 	r->store = store;
 	r->stream = s;
-	r->ready = ready;
+	r->on_done = on_done;
 	r->arg = arg;
 	r->n_contexts = n_contexts;
 	r->contexts = sw_new_n(struct bld_context *, n_contexts);
 	r->missing = sw_new_n(struct missing_files, n_contexts);
 	for (size_t i = 0; i < n_contexts; i++)
 		r->contexts[i] = bld_context_new(pool_dir);
-	r->queue_tail = &r->queued;
+	r->queue_tail = &r->queued_pieces;
 	return r;
 }
 
@@ -88,7 +88,7 @@ static void receiver_destroy(struct receiver *r)
 		bld_context_free(r->contexts[i]);
 		free(r->missing[i].indexes);
 	}
-	free_pieces(r->queued);
+	free_pieces(r->queued_pieces);
 	free_pieces(r->being_written);
 	free(r->contexts);
 	free(r->missing);
@@ -100,8 +100,8 @@ void receiver_free(struct receiver *r)
 	if (r == NULL)
 		return;
 	r->free_pending = true;
-	atomic_store(&r->stop, true);
-	if (!r->busy)
+	atomic_store(&r->stop_requested, true);
+	if (!r->job_running)
 		receiver_destroy(r);
 }
 
@@ -117,11 +117,11 @@ void receiver_take_contexts(struct receiver *r, struct bld_context **ret)
  */
 static bool end_job(struct receiver *r)
 {
-	r->busy = false;
+	r->job_running = false;
 	if (r->free_pending)
 		receiver_destroy(r);
 	else if (r->err.code != 0)
-		r->ready(r->arg, &r->err);
+		r->on_done(r->arg, &r->err);
 	else
 		return true;
 	return false;
@@ -130,7 +130,7 @@ static bool end_job(struct receiver *r)
 static void start_job(struct receiver *r, void (*work)(struct sw_job *),
 		      void (*done)(struct sw_job *))
 {
-	r->busy = true;
+	r->job_running = true;
 	sw_job_start(&r->job, r->loop, NULL, work, done);
 }
 
@@ -139,16 +139,16 @@ void receiver_end_input(struct receiver *r)
 	struct sw_error err;
 
 	r->client_finished = true;
-	if (r->busy || r->phase == REQUESTING)
+	if (r->job_running || r->phase == REQUESTING_FILES)
 		return; /* this function is called again when the job or the phase ends */
 	sw_fail(&err, SW_EINVAL, "the build context is incomplete");
-	r->ready(r->arg, &err);
+	r->on_done(r->arg, &err);
 }
 
 /* ---- finding missing files ---- */
 
-static bool request_batch(struct receiver *r, uint32_t context, uint32_t *indexes, size_t n,
-			  bool is_last)
+static bool send_file_request(struct receiver *r, uint32_t context, uint32_t *indexes, size_t n,
+			      bool is_last)
 {
 	Pb__BuildEvent m = PB__BUILD_EVENT__INIT;
 	Pb__BuildNeed need = PB__BUILD_NEED__INIT;
@@ -172,25 +172,25 @@ static void request_missing_files(struct receiver *r)
 					   ? missing->n - missing->n_requested
 					   : FILES_PER_REQUEST;
 
-			if (!request_batch(r, (uint32_t)i, missing->indexes + missing->n_requested,
-					   n, false))
+			if (!send_file_request(r, (uint32_t)i,
+					       missing->indexes + missing->n_requested, n, false))
 				return;
 			missing->n_requested += n;
 		}
 		free(take_ptr(&missing->indexes));
 	}
-	if (!request_batch(r, 0, NULL, 0, true)) /* an empty batch ends the list */
+	if (!send_file_request(r, 0, NULL, 0, true)) /* an empty batch ends the list */
 		return;
-	r->phase = FILES;
+	r->phase = RECEIVING_FILES;
 	if (r->n_missing == 0)
-		r->ready(r->arg, NULL);
+		r->on_done(r->arg, NULL);
 	else if (r->client_finished)
 		receiver_end_input(r);
 }
 
 void receiver_on_writable(struct receiver *r)
 {
-	if (r->phase == REQUESTING)
+	if (r->phase == REQUESTING_FILES)
 		request_missing_files(r);
 }
 
@@ -212,12 +212,12 @@ static int check_disk_space(const struct receiver *r, uint64_t bytes, struct sw_
 		       (unsigned long long)(bytes >> 20), (unsigned long long)(free_bytes >> 20));
 }
 
-static void find_missing_work(struct sw_job *j)
+static void find_missing_in_thread(struct sw_job *j)
 {
 	struct receiver *r = container_of(j, struct receiver, job);
 	uint64_t total_bytes = 0;
 
-	for (size_t i = 0; i < r->n_contexts && !atomic_load(&r->stop); i++) {
+	for (size_t i = 0; i < r->n_contexts && !atomic_load(&r->stop_requested); i++) {
 		struct missing_files *missing = &r->missing[i];
 		uint64_t bytes;
 
@@ -230,21 +230,21 @@ static void find_missing_work(struct sw_job *j)
 	(void)!check_disk_space(r, total_bytes, &r->err);
 }
 
-static void receive_on_missing_found(struct sw_job *j)
+static void receiver_on_missing_found(struct sw_job *j)
 {
 	struct receiver *r = container_of(j, struct receiver, job);
 
 	if (!end_job(r))
 		return;
-	r->phase = REQUESTING;
+	r->phase = REQUESTING_FILES;
 	request_missing_files(r);
 }
 
-int receive_entries(struct receiver *r, const Pb__BuildEntries *batch, struct sw_error *err)
+int receiver_add_entries(struct receiver *r, const Pb__BuildEntries *batch, struct sw_error *err)
 {
 	int rc = 0;
 
-	if (r->phase != ENTRIES || batch->context >= r->n_contexts)
+	if (r->phase != RECEIVING_ENTRIES || batch->context >= r->n_contexts)
 		return sw_fail(err, SW_EINVAL, "received entries for an unknown context");
 	for (size_t i = 0; rc == 0 && i < batch->n_entries; i++) {
 		const Pb__BuildEntry *entry = batch->entries[i];
@@ -257,18 +257,18 @@ int receive_entries(struct receiver *r, const Pb__BuildEntries *batch, struct sw
 	}
 	if (rc == 0 && batch->last) {
 		r->phase = FINDING_MISSING;
-		start_job(r, find_missing_work, receive_on_missing_found);
+		start_job(r, find_missing_in_thread, receiver_on_missing_found);
 	}
 	return rc;
 }
 
 /* ---- writing files ---- */
 
-static void write_work(struct sw_job *j)
+static void write_pieces_in_thread(struct sw_job *j)
 {
 	struct receiver *r = container_of(j, struct receiver, job);
 
-	while (r->being_written != NULL && !atomic_load(&r->stop)) {
+	while (r->being_written != NULL && !atomic_load(&r->stop_requested)) {
 		struct piece *p = r->being_written;
 
 		if (bld_context_put(r->contexts[p->context], p->index, p->data, p->len, p->is_last,
@@ -280,18 +280,18 @@ static void write_work(struct sw_job *j)
 	}
 }
 
-static void receive_on_written(struct sw_job *j);
+static void receiver_on_written(struct sw_job *j);
 
-static void write_queued(struct receiver *r)
+static void write_queued_pieces(struct receiver *r)
 {
-	r->being_written = take_ptr(&r->queued);
-	r->queue_tail = &r->queued;
+	r->being_written = take_ptr(&r->queued_pieces);
+	r->queue_tail = &r->queued_pieces;
 	r->queued_bytes = 0;
 	r->files_written = 0;
-	start_job(r, write_work, receive_on_written);
+	start_job(r, write_pieces_in_thread, receiver_on_written);
 }
 
-static void receive_on_written(struct sw_job *j)
+static void receiver_on_written(struct sw_job *j)
 {
 	struct receiver *r = container_of(j, struct receiver, job);
 
@@ -300,18 +300,18 @@ static void receive_on_written(struct sw_job *j)
 	r->n_missing -= r->files_written < r->n_missing ? r->files_written : r->n_missing;
 	rpc_stream_pause(r->stream, false);
 	if (r->n_missing == 0)
-		r->ready(r->arg, NULL);
-	else if (r->queued != NULL)
-		write_queued(r);
+		r->on_done(r->arg, NULL);
+	else if (r->queued_pieces != NULL)
+		write_queued_pieces(r);
 	else if (r->client_finished)
 		receiver_end_input(r);
 }
 
-int receive_file(struct receiver *r, const Pb__BuildFile *f, struct sw_error *err)
+int receiver_add_file_piece(struct receiver *r, const Pb__BuildFile *f, struct sw_error *err)
 {
 	struct piece *p;
 
-	if (r->phase != FILES || r->n_missing == 0 || f->context >= r->n_contexts)
+	if (r->phase != RECEIVING_FILES || r->n_missing == 0 || f->context >= r->n_contexts)
 		return sw_fail(err, SW_EINVAL, "received a file that was not requested");
 	p = sw_alloc(sizeof *p + f->data.len);
 	*p = (struct piece){
@@ -321,8 +321,8 @@ int receive_file(struct receiver *r, const Pb__BuildFile *f, struct sw_error *er
 	*r->queue_tail = p;
 	r->queue_tail = &p->next;
 	r->queued_bytes += sizeof *p + p->len;
-	if (!r->busy)
-		write_queued(r);
+	if (!r->job_running)
+		write_queued_pieces(r);
 	else if (r->queued_bytes >= QUEUED_BYTES_MAX)
 		rpc_stream_pause(r->stream, true);
 	return 0;

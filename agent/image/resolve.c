@@ -9,7 +9,7 @@
 #include "proto/local.pb-c.h"
 #include "proto/peer.pb-c.h"
 
-struct resolve_job {
+struct registry_query {
 	const struct img_registries *registries;
 	char *name; /* an image name or, for a login, the registry's host */
 	char *auth;
@@ -18,11 +18,11 @@ struct resolve_job {
 static int resolve_digest(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
 			  struct sw_error *err)
 {
-	const struct resolve_job *job = arg;
+	const struct registry_query *query = arg;
 	sw_autofree char *digest = NULL;
 	struct img_ref ref = {0};
 	struct img_registry *registry;
-	int rc = img_ref_parse_pull(job->name, &ref, err);
+	int rc = img_ref_parse_pull(query->name, &ref, err);
 
 	if (rc < 0)
 		return rc;
@@ -31,7 +31,7 @@ static int resolve_digest(void *arg, img_sink sink, void *ctx, const atomic_bool
 		img_ref_fini(&ref);
 		return rc;
 	}
-	registry = img_registry_new(&ref, job->registries, job->auth, cancel);
+	registry = img_registry_new(&ref, query->registries, query->auth, cancel);
 	img_registry_limit_waiting(registry); /* fail rather than wait out a rate limit */
 	rc = img_registry_resolve(registry, ref.tag, &digest, err);
 	if (rc == 0)
@@ -50,37 +50,38 @@ static bool send_digest(struct rpc_stream *s, const void *p, size_t n)
 	return rpc_stream_send(s, &r.base);
 }
 
-static void resolve_job_free(void *arg)
+static void registry_query_free(void *arg)
 {
-	struct resolve_job *job = arg;
+	struct registry_query *query = arg;
 
-	if (job->auth != NULL)
-		explicit_bzero(job->auth, strlen(job->auth));
-	free(job->auth);
-	free(job->name);
-	free(job);
+	if (query->auth != NULL)
+		explicit_bzero(query->auth, strlen(query->auth));
+	free(query->auth);
+	free(query->name);
+	free(query);
 }
 
 void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct pump_ops ops = {
-		.work = resolve_digest, .send = send_digest, .free = resolve_job_free};
+		.produce = resolve_digest, .send = send_digest, .free = registry_query_free};
 	const Pb__ResolveRequest *request = (const Pb__ResolveRequest *)m;
 	const struct images_env *env = arg;
-	struct resolve_job *job = sw_new(struct resolve_job);
+	struct registry_query *query = sw_new(struct registry_query);
 
-	job->registries = env->registries;
-	job->name = sw_strdup(request->name);
-	job->auth = *request->auth != 0 ? sw_strdup(request->auth) : NULL;
-	pump_start(env->loop, s, &ops, job);
+	query->registries = env->registries;
+	query->name = sw_strdup(request->name);
+	query->auth = *request->auth != 0 ? sw_strdup(request->auth) : NULL;
+	pump_start(env->loop, s, &ops, query);
 }
 
 static int try_login(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
 		     struct sw_error *err)
 {
-	const struct resolve_job *job = arg;
-	const struct img_ref ref = {.domain = job->name, .path = ""};
-	struct img_registry *registry = img_registry_new(&ref, job->registries, job->auth, cancel);
+	const struct registry_query *query = arg;
+	const struct img_ref ref = {.domain = query->name, .path = ""};
+	struct img_registry *registry =
+		img_registry_new(&ref, query->registries, query->auth, cancel);
 	int rc = img_registry_login(registry, err);
 
 	(void)sink;
@@ -97,15 +98,16 @@ static void send_login_accepted(struct rpc_stream *s, void *arg)
 	(void)!rpc_stream_send(s, &r.base);
 }
 
-void resolve_on_registry_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void registry_check_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct pump_ops ops = {
-		.work = try_login, .send_final = send_login_accepted, .free = resolve_job_free};
+	static const struct pump_ops ops = {.produce = try_login,
+					    .send_final = send_login_accepted,
+					    .free = registry_query_free};
 	const Pb__RegistryCheckRequest *request = (const Pb__RegistryCheckRequest *)m;
 	const struct images_env *env = arg;
-	struct resolve_job *job = sw_new(struct resolve_job);
+	struct registry_query *query = sw_new(struct registry_query);
 
-	*job = (struct resolve_job){env->registries, sw_strdup(request->host),
-				    sw_strdup(request->auth)};
-	pump_start(env->loop, s, &ops, job);
+	*query = (struct registry_query){env->registries, sw_strdup(request->host),
+					 sw_strdup(request->auth)};
+	pump_start(env->loop, s, &ops, query);
 }

@@ -10,7 +10,7 @@
 
 #include <ctype.h>
 
-enum { TEXT_MAX = 64 * 1024 };
+enum { MAX_TEXT_BYTES = 64 * 1024 };
 
 /*
  * Resolves "host-gateway", Docker's name for the node itself, to an address that containers can
@@ -23,11 +23,11 @@ static const char *resolve_host_gateway(const struct task *t, const char *addres
 
 char *task_hosts_file(const struct task *t, const char *hostname)
 {
-	const Pb__Task *assigned = t->assignment->task;
+	const Pb__Task *task = t->assignment->task;
 	const Pb__ContainerSpec *spec = t->revision->task->container;
-	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
-	uint32_t ip = assigned->n_networks > 0 ? assigned->networks[0]->address
-					       : 0x7f000101; /* 127.0.1.1 */
+	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
+	uint32_t ip =
+		task->n_networks > 0 ? task->networks[0]->address : 0x7f000101; /* 127.0.1.1 */
 
 	sw_buf_adds(&b, "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n"
 			"fe00::0\tip6-localnet\nff00::0\tip6-mcastprefix\nff02::1\tip6-allnodes\n"
@@ -46,14 +46,16 @@ char *task_hosts_file(const struct task *t, const char *hostname)
 	return sw_buf_take(&b);
 }
 
+/* A task with a sandbox (its own network namespace) uses the agent's name server, 127.0.0.11. */
 char *task_resolv_conf(const struct task *t)
 {
 	const Pb__ContainerSpec *spec = t->revision->task->container;
-	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
+	struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
 	char *node_resolv_conf = NULL;
 
 	if (!task_has_sandbox(t) && spec->n_dns == 0) {
-		(void)!sw_read_file("/etc/resolv.conf", TEXT_MAX, &node_resolv_conf, NULL, NULL);
+		(void)!sw_read_file("/etc/resolv.conf", MAX_TEXT_BYTES, &node_resolv_conf, NULL,
+				    NULL);
 		return node_resolv_conf;
 	}
 	if (task_has_sandbox(t))
@@ -66,8 +68,8 @@ char *task_resolv_conf(const struct task *t)
 		sw_buf_addf(&b, " %s", spec->dns_search[i]);
 	sw_buf_adds(&b, spec->n_dns_search > 0 ? "\noptions ndots:0" : "options ndots:0");
 	/*
-	 * The name server at 127.0.0.11 does not answer while the agent restarts. By default glibc
-	 * gives up within seconds, so let it make more attempts.
+	 * The name server at 127.0.0.11 does not answer while the agent restarts. By default, glibc
+	 * would give up within seconds, so we raise the number of attempts.
 	 */
 	if (task_has_sandbox(t))
 		sw_buf_adds(&b, " attempts:5");
@@ -79,19 +81,19 @@ char *task_resolv_conf(const struct task *t)
 
 struct expand_values task_template_values(const struct task *t)
 {
-	const Pb__Task *assigned = t->assignment->task;
+	const Pb__Task *task = t->assignment->task;
 
 	return (struct expand_values){
-		.service_id = assigned->service_id,
-		.task_id = assigned->id,
-		.node_id = assigned->node_id,
+		.service_id = task->service_id,
+		.task_id = task->id,
+		.node_id = task->node_id,
 		.service_name = t->assignment->service_name,
 		.node_hostname = t->assignment->node_hostname,
 		.os = "linux",
 		.arch = t->env->arch,
 		.service_labels = t->assignment->service_labels,
 		.n_service_labels = t->assignment->n_service_labels,
-		.slot = assigned->slot,
+		.slot = task->slot,
 	};
 }
 
@@ -110,34 +112,37 @@ char **task_labels(const struct task *t)
 	return labels;
 }
 
-/* Whether none of the task's claims before claim `i` is for the same kind of generic resource. */
-static bool is_first_of_kind(const Pb__Task *assigned, size_t i)
+/*
+ * A claim is a generic resource, such as a GPU, that is reserved for the task. Returns whether
+ * claim `i` is the task's first claim of its kind.
+ */
+static bool is_first_of_kind(const Pb__Task *task, size_t i)
 {
 	for (size_t k = 0; k < i; k++)
-		if (sw_streq(assigned->claims[k]->kind, assigned->claims[i]->kind))
+		if (sw_streq(task->claims[k]->kind, task->claims[i]->kind))
 			return false;
 	return true;
 }
 
 char **task_resource_env(const struct task *t)
 {
-	const Pb__Task *assigned = t->assignment->task;
+	const Pb__Task *task = t->assignment->task;
 	char **variables = NULL;
 
-	for (size_t i = 0; i < assigned->n_claims; i++) {
-		struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
+	for (size_t i = 0; i < task->n_claims; i++) {
+		struct sw_buf b = SW_BUF_INIT(MAX_TEXT_BYTES);
 		const char *sep = "";
 
-		if (!is_first_of_kind(assigned, i))
+		if (!is_first_of_kind(task, i))
 			continue;
 		sw_buf_adds(&b, "DOCKER_RESOURCE_");
-		for (const char *p = assigned->claims[i]->kind; *p != 0; p++)
+		for (const char *p = task->claims[i]->kind; *p != 0; p++)
 			sw_buf_addc(&b, *p == '-' ? '_' : (char)toupper((unsigned char)*p));
 		sw_buf_addc(&b, '=');
-		for (size_t k = i; k < assigned->n_claims; k++) {
-			const Pb__GenericResource *claim = assigned->claims[k];
+		for (size_t k = i; k < task->n_claims; k++) {
+			const Pb__GenericResource *claim = task->claims[k];
 
-			if (!sw_streq(claim->kind, assigned->claims[i]->kind))
+			if (!sw_streq(claim->kind, task->claims[i]->kind))
 				continue;
 			if (claim->value[0] != 0)
 				sw_buf_addf(&b, "%s%s", sep, claim->value);

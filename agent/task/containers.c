@@ -1,5 +1,5 @@
 /*
- * Describes, starts and stops individual containers for callers on this host. A "standalone
+ * Describes, starts and stops individual containers on behalf of local clients. A "standalone
  * container" is one made with `docker run` or `docker create`: it is a task too, but it is started
  * and stopped by the user instead of by a service.
  */
@@ -20,7 +20,7 @@ static struct task *lookup_task(const struct tasks *tasks, uint64_t task_id, str
 	return NULL;
 }
 
-static Pb__ContainerState state_of(const struct task *t)
+static Pb__ContainerState container_state_of(const struct task *t)
 {
 	if (t->step >= STEP_STARTING && t->step <= STEP_STOPPING)
 		return PB__CONTAINER_STATE__CONTAINER_RUNNING;
@@ -39,11 +39,13 @@ static void describe_container(struct task *t, Pb__Container *c)
 	c->assignment = t->assignment;
 	c->revision = t->revision;
 	c->status = &t->status;
-	c->state = state_of(t);
+	c->state = container_state_of(t);
 	c->started_ms =
 		t->started_wall_ms != 0 ? t->started_wall_ms : t->assignment->task->running_ms;
 	c->failing_streak = t->health.failing_streak;
-	/* In RT_CREATING, a worker thread writes to t->container, so reading it here would race. */
+	/*
+	 * While the container is being created, a worker thread writes to it, so we can't read it.
+	 */
 	if (t->container == NULL || rt_state_of(t->container) == RT_CREATING)
 		return;
 	if (rt_image_id(t->container) != NULL)
@@ -54,9 +56,9 @@ static void describe_container(struct task *t, Pb__Container *c)
 	c->oom = rt_exit_of(t->container)->oom;
 }
 
-bool tasks_describe_next(const struct tasks *tasks, uint64_t after, Pb__Container *ret)
+bool tasks_describe_next(const struct tasks *tasks, uint64_t after_id, Pb__Container *ret)
 {
-	struct task *t = tasks_first_after(tasks, after);
+	struct task *t = tasks_first_after(tasks, after_id);
 
 	if (t != NULL)
 		describe_container(t, ret);
@@ -90,8 +92,9 @@ struct rt_container *tasks_created_or_running_container(const struct tasks *task
 }
 
 /*
- * Saves the desired state to disk before the caller starts or stops the container. If the agent is
- * killed partway through the operation, the restarted agent finds the saved state and can finish.
+ * Records on disk whether a standalone container should be running. Call this before starting or
+ * stopping the container: if the agent is killed partway through, it can then complete the
+ * operation when it restarts.
  */
 static void set_desired_running(struct task *t, bool running)
 {
@@ -105,13 +108,13 @@ static void set_desired_running(struct task *t, bool running)
 	tasks_rearm_timer(t->tasks);
 }
 
-int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
+int tasks_start_container(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 {
 	struct task *t = lookup_task(tasks, task_id, err);
 
 	if (t == NULL)
 		return SW_ENOTFOUND;
-	if (state_of(t) == PB__CONTAINER_STATE__CONTAINER_RUNNING)
+	if (container_state_of(t) == PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return sw_fail(err, SW_EEXIST, "the container is already running");
 	if (!task_is_standalone(t))
 		return sw_fail(err, SW_EPRECOND,
@@ -129,17 +132,17 @@ int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 	return 0;
 }
 
-int tasks_stop(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms, bool restart,
-	       struct sw_error *err)
+int tasks_stop_container(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms,
+			 bool restart, struct sw_error *err)
 {
 	struct task *t = lookup_task(tasks, task_id, err);
 
 	if (t == NULL)
 		return SW_ENOTFOUND;
-	bool running = state_of(t) == PB__CONTAINER_STATE__CONTAINER_RUNNING;
+	bool running = container_state_of(t) == PB__CONTAINER_STATE__CONTAINER_RUNNING;
 
 	if (restart && !running)
-		return tasks_start(tasks, task_id, err);
+		return tasks_start_container(tasks, task_id, err);
 	set_desired_running(t, restart);
 	if (!running)
 		return sw_fail(err, SW_EEXIST, "the container is not running");
@@ -149,13 +152,13 @@ int tasks_stop(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_
 	return 0;
 }
 
-int tasks_kill(struct tasks *tasks, uint64_t task_id, int signal, struct sw_error *err)
+int tasks_kill_container(struct tasks *tasks, uint64_t task_id, int signal, struct sw_error *err)
 {
 	struct task *t = lookup_task(tasks, task_id, err);
 
 	if (t == NULL)
 		return SW_ENOTFOUND;
-	if (state_of(t) != PB__CONTAINER_STATE__CONTAINER_RUNNING)
+	if (container_state_of(t) != PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return sw_fail(err, SW_EPRECOND, "the container is not running");
 	if (signal == SIGKILL)
 		set_desired_running(t, false);

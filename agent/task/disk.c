@@ -1,8 +1,8 @@
 /*
  * Watches the free space in the node's state folder. When space runs out, a thread sums the file
- * sizes of each container and volume to find the largest. The search is limited to a second, which
- * is enough in practice, because when a disk fills quickly, a few large files are usually the
- * cause.
+ * sizes of each container and volume, to find out which one uses the most space. This search is
+ * limited to one second. That is enough in practice, because a disk that fills up quickly is
+ * usually filled by a few large files.
  */
 #include "agent/task/disk.h"
 
@@ -18,31 +18,31 @@
 #include <sys/statvfs.h>
 
 enum {
-	POLL_MS = 500,
+	POLL_INTERVAL_MS = 500,
 	SEARCH_TIMEOUT_MS = 1000, /* time limit for the whole search */
 	DEPTH_MAX = 32,           /* deeper folders are not searched */
 };
 
 /*
- * The disk counts as full once its free space drops below FULL_BYTES, and stays so until
- * RECOVERED_BYTES are free. On small disks, the two thresholds are 1/FULL_DIVISOR and
- * 2/FULL_DIVISOR of the disk's size.
+ * The disk counts as full from the moment its free space drops below FULL_BYTES until
+ * RECOVERED_BYTES are free again. On a small disk, both thresholds are lower: the first is the
+ * disk's size divided by SMALL_DISK_DIVISOR, and the second is twice that.
  */
 #define FULL_BYTES      ((uint64_t)32 << 20)
 #define RECOVERED_BYTES ((uint64_t)64 << 20)
-enum { FULL_DIVISOR = 32 };
+enum { SMALL_DISK_DIVISOR = 32 };
 
 struct disk {
 	struct disk_env env;
 	struct sw_timer timer;
 	bool full, searching;
-	char *problem; /* see disk_problem */
+	char *problem; /* the error message while the disk is full, or NULL */
 	/* state of the search */
 	struct sw_job job;
 	struct sw_strmap task_names; /* container ID -> its task's name */
 	uint64_t deadline_ms;
-	char *culprit; /* describes the largest task or volume so far */
-	uint64_t culprit_bytes;
+	char *largest_consumer; /* describes the largest task or volume so far */
+	uint64_t largest_consumer_bytes;
 };
 
 static bool is_full(const struct disk *d)
@@ -54,8 +54,8 @@ static bool is_full(const struct disk *d)
 	if (statvfs(d->env.state_dir, &fs) != 0 || fs.f_blocks == 0)
 		return false;
 	free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
-	relative_limit =
-		(uint64_t)fs.f_blocks * fs.f_frsize / (d->full ? FULL_DIVISOR / 2 : FULL_DIVISOR);
+	relative_limit = (uint64_t)fs.f_blocks * fs.f_frsize /
+			 (d->full ? SMALL_DISK_DIVISOR / 2 : SMALL_DISK_DIVISOR);
 	return free_bytes < (relative_limit < absolute_limit ? relative_limit : absolute_limit);
 }
 
@@ -89,19 +89,23 @@ static uint64_t tree_size(const struct disk *d, int fd, int depth)
 	return sum;
 }
 
+/*
+ * Records the folder as the largest consumer if it is the largest so far. Takes ownership of the
+ * description.
+ */
 static void measure_candidate(struct disk *d, const char *path, char *takes_description)
 {
 	uint64_t bytes = tree_size(d, open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC), 0);
 
-	if (bytes > d->culprit_bytes) {
-		d->culprit_bytes = bytes;
-		free(d->culprit);
-		d->culprit = take_ptr(&takes_description);
+	if (bytes > d->largest_consumer_bytes) {
+		d->largest_consumer_bytes = bytes;
+		free(d->largest_consumer);
+		d->largest_consumer = take_ptr(&takes_description);
 	}
 	free(takes_description);
 }
 
-static void search_work(struct sw_job *j)
+static void search_in_thread(struct sw_job *j)
 {
 	struct disk *d = container_of(j, struct disk, job);
 	char **volumes = NULL;
@@ -127,21 +131,22 @@ static void search_work(struct sw_job *j)
 	for (char **volume = volumes; volume != NULL && *volume != NULL; volume++) {
 		sw_autofree char *path =
 			sw_asprintf("%s/volumes/%s/_data", d->env.state_dir, *volume);
-		char **users = vol_list_containers(d->env.volumes, *volume);
-		const char *task_name =
-			users != NULL ? sw_strmap_get(&d->task_names, users[0]) : NULL;
+		char **container_ids = vol_list_containers(d->env.volumes, *volume);
+		const char *task_name = container_ids != NULL
+						? sw_strmap_get(&d->task_names, container_ids[0])
+						: NULL;
 
 		measure_candidate(
 			d, path,
 			task_name != NULL
 				? sw_asprintf("task %s (via volume %s)", task_name, *volume)
 				: sw_asprintf("volume %s (not used by any task)", *volume));
-		sw_strv_free(users);
+		sw_strv_free(container_ids);
 	}
 	sw_strv_free(volumes);
 }
 
-static void disk_on_searched(struct sw_job *j)
+static void disk_on_search_done(struct sw_job *j)
 {
 	struct disk *d = container_of(j, struct disk, job);
 
@@ -151,11 +156,11 @@ static void disk_on_searched(struct sw_job *j)
 	if (!d->full)
 		return;
 	free(d->problem);
-	d->problem =
-		d->culprit != NULL
-			? sw_asprintf("the disk of node %s is full: %s takes up %.1f GB",
-				      d->env.hostname, d->culprit, (double)d->culprit_bytes / 1e9)
-			: sw_asprintf("the disk of node %s is full", d->env.hostname);
+	d->problem = d->largest_consumer != NULL
+			     ? sw_asprintf("the disk of node %s is full: %s takes up %.1f GB",
+					   d->env.hostname, d->largest_consumer,
+					   (double)d->largest_consumer_bytes / 1e9)
+			     : sw_asprintf("the disk of node %s is full", d->env.hostname);
 	sw_err("disk full", SW_STR("reason", d->problem));
 	d->env.on_change(d->env.arg, true);
 }
@@ -170,10 +175,10 @@ static void record_task_name(const Pb__TaskAssignment *a, const struct rt_contai
 static void start_search(struct disk *d)
 {
 	d->searching = true;
-	d->culprit_bytes = 0;
-	free(take_ptr(&d->culprit));
+	d->largest_consumer_bytes = 0;
+	free(take_ptr(&d->largest_consumer));
 	tasks_each_container(d->env.tasks, record_task_name, d);
-	sw_job_start_dedicated(&d->job, d->env.loop, NULL, search_work, disk_on_searched);
+	sw_job_start_dedicated(&d->job, d->env.loop, NULL, search_in_thread, disk_on_search_done);
 }
 
 /* ---- polling ---- */
@@ -183,7 +188,7 @@ static void disk_on_poll(struct sw_timer *t)
 	struct disk *d = container_of(t, struct disk, timer);
 	bool full = is_full(d);
 
-	sw_timer_set(t, sw_ms_to_next_period(POLL_MS));
+	sw_timer_set(t, sw_ms_to_next_period(POLL_INTERVAL_MS));
 	if (full == d->full || d->searching)
 		return;
 	d->full = full;

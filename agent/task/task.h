@@ -46,7 +46,7 @@ struct task {
 	bool egress;    /* it may reach addresses outside its networks */
 	bool removed;   /* it is no longer assigned to this node, and must be cleaned up */
 	bool stop_requested;   /* it is being stopped because task_should_stop is true */
-	bool stopped_manually; /* tasks_stop was called since it last started */
+	bool stopped_manually; /* tasks_stop_container was called since it last started */
 	bool desired_running;  /* standalone only: the user wants it to be running */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
 	bool awaits_slot;      /* see tasks_slot_is_taken */
@@ -117,7 +117,10 @@ static inline bool task_is_standalone(const struct task *t)
 	return t->revision->task->standalone != NULL;
 }
 
-/** Whether the task is a standalone container that stays stopped until tasks_start is called. */
+/**
+ * Whether the task is a standalone container that stays stopped until tasks_start_container is
+ * called.
+ */
 static inline bool task_is_kept_stopped(const struct task *t)
 {
 	return task_is_standalone(t) && !t->desired_running;

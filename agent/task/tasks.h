@@ -117,17 +117,19 @@ struct rt_container *tasks_created_or_running_container(const struct tasks *task
 							struct sw_error *err);
 
 /*
- * The functions below only begin an operation; its result is reported as a task_event. tasks_start
- * and tasks_stop return SW_EEXIST if the container is already in the requested state.
+ * The functions below only begin an operation; its result is reported as a task_event.
+ * tasks_start_container and tasks_stop_container return SW_EEXIST if the container is already in
+ * the requested state.
  */
 
 /** Only standalone containers can be started. */
-int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err) SW_MUST_CHECK;
+int tasks_start_container(struct tasks *tasks, uint64_t task_id,
+			  struct sw_error *err) SW_MUST_CHECK;
 /**
  * Stops the container; `signal` and `grace_ms` are as for rt_stop. A standalone container stays
  * stopped unless `restart` is set; other containers follow their restart policy.
  */
-int tasks_stop(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms, bool restart,
-	       struct sw_error *err) SW_MUST_CHECK;
-int tasks_kill(struct tasks *tasks, uint64_t task_id, int signal,
-	       struct sw_error *err) SW_MUST_CHECK;
+int tasks_stop_container(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms,
+			 bool restart, struct sw_error *err) SW_MUST_CHECK;
+int tasks_kill_container(struct tasks *tasks, uint64_t task_id, int signal,
+			 struct sw_error *err) SW_MUST_CHECK;

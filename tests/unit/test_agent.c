@@ -99,7 +99,7 @@ FAKE_RECORDING(managerd_restart, struct managerd *m)
 FAKE_RECORDING(managerd_start, struct managerd *m)
 FAKE_RECORDING(net_remove_leftovers, struct net *n)
 FAKE_RECORDING(peers_report_soon, struct peers *p)
-FAKE_RECORDING(peers_reset_report, struct peers *p)
+FAKE_RECORDING(peers_schedule_full_report, struct peers *p)
 FAKE_RECORDING(renew_on_cert_rejected, struct renewer *r)
 FAKE_RECORDING(renew_set_role, struct renewer *r, Pb__NodeRole role)
 FAKE_RECORDING(renew_set_roots, struct renewer *r, const ProtobufCBinaryData *roots)
@@ -122,7 +122,7 @@ FAKE_RETURNING(sw_strdup("this host"), char *managerd_address(const struct ident
 FAKE_RETURNING(NULL, char *net_gate_interface_name(const char *prefix))
 FAKE_RETURNING("no runtime", const char *oci_problem(const struct oci *options))
 FAKE_RETURNING("crun 1", const char *oci_version(const struct oci *options))
-FAKE_RETURNING((const void *)p, const struct img_peer_ops *peers_source(const struct peers *p))
+FAKE_RETURNING((const void *)p, const struct img_peer_ops *peers_puller_ops(const struct peers *p))
 FAKE_RETURNING(m->index > 0, bool server_set_roster(struct server *s, const Pb__Roster *m))
 FAKE_RETURNING(SW_EDENIED,
 	       int server_verify_manager(const struct server *s, const struct rpc_peer *p,

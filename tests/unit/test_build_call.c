@@ -114,7 +114,7 @@ void bld_remove_leftovers(const char *run_dir, const char *runtime)
 	script_print("sweep %s with %s", run_dir, runtime);
 }
 
-Pb__ImageSummary *images_summary(struct img_store *s, const char *id)
+Pb__ImageSummary *images_get_summary(struct img_store *s, const char *id)
 {
 	Pb__ImageSummary *summary;
 
@@ -185,7 +185,7 @@ void image_gc_run_now(struct image_gc *gc)
 	script_print("collect");
 }
 
-void peers_report(struct peers *p, void (*cb)(void *arg), void *arg)
+void peers_report_images(struct peers *p, void (*cb)(void *arg), void *arg)
 {
 	(void)p;
 	script_print("report");
@@ -250,8 +250,8 @@ static const struct transcript_command commands[] = {
 
 static const struct script_method methods[] = {
 	{"Build", &pb__build_request__descriptor, build_on_call},
-	{"Pull", &pb__image_pull_request__descriptor, fetch_on_pull},
-	{"Load", &pb__image_load_request__descriptor, fetch_on_load},
+	{"Pull", &pb__image_pull_request__descriptor, pull_on_call},
+	{"Load", &pb__image_load_request__descriptor, load_on_call},
 	{0},
 };
 

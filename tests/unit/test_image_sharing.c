@@ -214,7 +214,7 @@ static int pull_on_data(void *ctx, const void *p, size_t n, struct sw_error *err
 
 static void pull_work(struct sw_job *j)
 {
-	const struct img_peer_ops *source = peers_source(peers);
+	const struct img_peer_ops *source = peers_puller_ops(peers);
 	sw_autofree char *config = NULL, *manifest = NULL;
 	struct img_location location = {0};
 	size_t config_len = 0, manifest_len = 0;
@@ -304,7 +304,7 @@ static void do_set_session(char *args)
 {
 	has_session = !sw_streq(args, "off");
 	if (sw_streq(args, "new"))
-		peers_reset_report(peers);
+		peers_schedule_full_report(peers);
 }
 
 static void report_on_done(void *arg)
@@ -315,7 +315,7 @@ static void report_on_done(void *arg)
 
 static void do_report(char *args)
 {
-	peers_report(peers, report_on_done, args);
+	peers_report_images(peers, report_on_done, args);
 }
 
 static void do_collect(char *args)
@@ -366,8 +366,8 @@ static const struct transcript_command commands[] = {
 };
 
 static const struct script_method methods[] = {
-	{"Image", &pb__peer_image_request__descriptor, peers_on_image},
-	{"Layer", &pb__peer_layer_request__descriptor, peers_on_layer},
+	{"Image", &pb__peer_image_request__descriptor, peers_on_image_call},
+	{"Layer", &pb__peer_layer_request__descriptor, peers_on_layer_call},
 	{"Slow", &pb__peer_image_request__descriptor, server_on_slow_call},
 	{0},
 };

@@ -618,13 +618,14 @@ static void do_docker(char *args)
 	Pb__Container c = PB__CONTAINER__INIT;
 
 	if (sw_streq(verb, "start"))
-		(void)!tasks_start(agent->tasks, id, &err);
+		(void)!tasks_start_container(agent->tasks, id, &err);
 	else if (sw_streq(verb, "kill"))
-		(void)!tasks_kill(agent->tasks, id, atoi(args), &err);
+		(void)!tasks_kill_container(agent->tasks, id, atoi(args), &err);
 	else if (sw_streq(verb, "exec"))
 		tasks_running_container(agent->tasks, id, &err);
 	else if (!sw_streq(verb, "ps"))
-		(void)!tasks_stop(agent->tasks, id, 3, 500, sw_streq(verb, "restart"), &err);
+		(void)!tasks_stop_container(agent->tasks, id, 3, 500, sw_streq(verb, "restart"),
+					    &err);
 	else if (tasks_describe(agent->tasks, id, &c, &err) == 0) {
 		print_result(NULL, protobuf_c_enum_descriptor_get_value(
 					   &pb__container_state__descriptor, c.state)

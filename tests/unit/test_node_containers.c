@@ -54,22 +54,22 @@ struct rt_container *tasks_created_or_running_container(const struct tasks *task
 	return NULL;
 }
 
-int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
+int tasks_start_container(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 {
 	(void)tasks, (void)task_id, (void)err;
 	sw_buf_adds(&trace, "start;");
 	return 0;
 }
 
-int tasks_stop(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms, bool restart,
-	       struct sw_error *err)
+int tasks_stop_container(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms,
+			 bool restart, struct sw_error *err)
 {
 	(void)tasks, (void)task_id, (void)err;
 	sw_buf_addf(&trace, "%s %d %d;", restart ? "restart" : "stop", signal, (int)grace_ms);
 	return 0;
 }
 
-int tasks_kill(struct tasks *tasks, uint64_t task_id, int signal, struct sw_error *err)
+int tasks_kill_container(struct tasks *tasks, uint64_t task_id, int signal, struct sw_error *err)
 {
 	(void)tasks, (void)task_id, (void)err;
 	sw_buf_addf(&trace, "kill %d;", signal);

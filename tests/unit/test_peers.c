@@ -132,9 +132,9 @@ static const struct rpc_method fake_peer_methods[] = {
 
 static const struct rpc_method peer_methods[] = {
 	{"/swarm.v1.Peer/Image", &pb__peer_image_request__descriptor, &pb__peer_image__descriptor,
-	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, peers_on_image},
+	 RPC_UNARY, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, peers_on_image_call},
 	{"/swarm.v1.Peer/Layer", &pb__peer_layer_request__descriptor, &pb__peer_data__descriptor,
-	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, peers_on_layer},
+	 RPC_SERVER_STREAM, AUTHENTICATED_ROLES, RPC_ANY_MANAGER, peers_on_layer_call},
 	{0},
 };
 
@@ -211,7 +211,7 @@ static void a_layer_larger_than_the_queue_arrives_intact(void **state)
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
 	peers = peers_new(&env);
-	pull.source = peers_source(peers);
+	pull.source = peers_puller_ops(peers);
 	assert_int_equal(pthread_create(&thread, NULL, run_pull, &pull), 0);
 	/* The thread does not wake the loop when it exits, so the loop must not block. */
 	for (; !atomic_load(&pull.finished); usleep(100))
@@ -224,7 +224,7 @@ static void a_layer_larger_than_the_queue_arrives_intact(void **state)
 	assert_int_equal(pull.bytes, (size_t)N_PIECES * PIECE_SIZE);
 	assert_true(pull.in_order);
 	/* The callback runs only after the thread that prepares the report has exited. */
-	peers_report(peers, report_on_done, &n_reports);
+	peers_report_images(peers, report_on_done, &n_reports);
 	run_until(w, &n_reports, 1);
 	img_location_fini(&pull.found);
 	img_store_close(env.store);
@@ -363,14 +363,14 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
 
-	peers_report(peers, report_on_done, &n_reports);
+	peers_report_images(peers, report_on_done, &n_reports);
 	run_until(w, &n_reports, 1);
 	expected = sw_asprintf("full: true images { image_id: \"%s\" "
 			       "names: \"docker.io/library/app:1\" size: ",
 			       fixture.image_id);
 	assert_non_null(strstr(sw_buf_str(&fixture.report_log), expected));
 
-	options.peer_ops = peers_source(peers_new(&target_env));
+	options.peer_ops = peers_puller_ops(peers_new(&target_env));
 	puller = img_puller_new(&w->loop, target_env.store, &options);
 	assert_int_equal(img_pull(puller, "app:1", NULL, pull_on_done, w, &err), 0);
 	run_until(w, &w->client_calls_ended, 1);
@@ -386,14 +386,14 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	assert_int_equal(img_store_tag(source_env.store, fixture.image_id, "app:1", &err), 0);
 	rename_table(source_dir, "images", "hidden");
 	n_reports = 0;
-	peers_report(peers, report_on_done, &n_reports);
+	peers_report_images(peers, report_on_done, &n_reports);
 	run_until(w, &n_reports, 1);
 	assert_string_equal(sw_buf_str(&fixture.report_log), "");
 	rename_table(source_dir, "hidden", "images");
 
 	assert_int_equal(img_store_remove(source_env.store, "app:1", &err), 0);
 	n_reports = 0;
-	peers_report(peers, report_on_done, &n_reports);
+	peers_report_images(peers, report_on_done, &n_reports);
 	run_until(w, &n_reports, 1);
 	free(take_ptr(&expected));
 	expected = sw_asprintf("images { image_id: \"%s\" gone: true }\n", fixture.image_id);

@@ -118,7 +118,7 @@ static void send_all_entries(struct fixture *f)
 	m.entries = entries;
 	m.n_entries = N_FILES;
 	m.last = true;
-	assert_int_equal(receive_entries(f->receive, &m, &f->err), 0);
+	assert_int_equal(receiver_add_entries(f->receive, &m, &f->err), 0);
 	run_jobs(f);
 }
 
@@ -129,7 +129,7 @@ static void send_file(struct fixture *f, uint32_t i)
 	file.index = i;
 	file.data = (ProtobufCBinaryData){strlen(file_names[i]), (uint8_t *)file_names[i]};
 	file.end = true;
-	assert_int_equal(receive_file(f->receive, &file, &f->err), 0);
+	assert_int_equal(receiver_add_file_piece(f->receive, &file, &f->err), 0);
 }
 
 /* Sends the entry for a file that contains `data`, and returns the receiver's status. */
@@ -149,7 +149,7 @@ static int send_entry(struct fixture *f, uint32_t context, ProtobufCBinaryData d
 	m.entries = entries;
 	m.n_entries = 1;
 	m.last = last;
-	return receive_entries(f->receive, &m, &f->err);
+	return receiver_add_entries(f->receive, &m, &f->err);
 }
 
 static void send_piece(struct fixture *f, uint32_t context, ProtobufCBinaryData data, bool end)
@@ -159,7 +159,7 @@ static void send_piece(struct fixture *f, uint32_t context, ProtobufCBinaryData 
 	file.context = context;
 	file.data = data;
 	file.end = end;
-	assert_int_equal(receive_file(f->receive, &file, &f->err), 0);
+	assert_int_equal(receiver_add_file_piece(f->receive, &file, &f->err), 0);
 }
 
 static const ProtobufCBinaryData first_data = {5, (uint8_t *)"first"},
@@ -180,8 +180,9 @@ static void files_that_arrive_during_a_write_are_not_lost(void **state)
 	assert_false(stream.paused);
 	run_jobs(f);
 	receiver_on_writable(f->receive);
-	assert_int_equal(receive_file(f->receive, &(Pb__BuildFile)PB__BUILD_FILE__INIT, NULL),
-			 SW_EINVAL);
+	assert_int_equal(
+		receiver_add_file_piece(f->receive, &(Pb__BuildFile)PB__BUILD_FILE__INIT, NULL),
+		SW_EINVAL);
 	assert_int_equal(f->ready_calls, 1);
 	assert_int_equal(f->err.code, 0);
 	receiver_take_contexts(f->receive, &context);

@@ -831,22 +831,22 @@ static void a_standalone_container_runs_only_on_request(void **state)
 	c = prepare_task(5, 1);
 	complete_op(c, NULL);
 	assert_string_equal(fixture->calls, "");
-	assert_int_equal(tasks_kill(fixture->tasks, 5, SIGHUP, &err), SW_EPRECOND);
-	assert_int_equal(tasks_stop(fixture->tasks, 5, 0, -1, false, &err), SW_EEXIST);
-	assert_int_equal(tasks_start(fixture->tasks, 4, &err), SW_ENOTFOUND);
-	assert_int_equal(tasks_start(fixture->tasks, 5, &err), 0);
+	assert_int_equal(tasks_kill_container(fixture->tasks, 5, SIGHUP, &err), SW_EPRECOND);
+	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, false, &err), SW_EEXIST);
+	assert_int_equal(tasks_start_container(fixture->tasks, 4, &err), SW_ENOTFOUND);
+	assert_int_equal(tasks_start_container(fixture->tasks, 5, &err), 0);
 	expect_calls("start");
 	complete_op(c, NULL);
-	assert_int_equal(tasks_start(fixture->tasks, 5, &err), SW_EEXIST);
-	assert_int_equal(tasks_kill(fixture->tasks, 5, SIGHUP, &err), 0);
+	assert_int_equal(tasks_start_container(fixture->tasks, 5, &err), SW_EEXIST);
+	assert_int_equal(tasks_kill_container(fixture->tasks, 5, SIGHUP, &err), 0);
 	assert_true(c->task->desired_running);
-	assert_int_equal(tasks_stop(fixture->tasks, 5, 0, -1, false, &err), 0);
+	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, false, &err), 0);
 	expect_calls("kill stop");
 	exit_container(c, 0);
 	assert_null(tasks_created_or_running_container(fixture->tasks, 5, &err));
 	assert_false(c->task->desired_running);
 	/* This stop also requests a restart. */
-	assert_int_equal(tasks_stop(fixture->tasks, 5, 0, -1, true, &err), 0);
+	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, true, &err), 0);
 	expect_calls("reset");
 }
 
@@ -856,7 +856,7 @@ static void a_task_of_a_service_cannot_be_started_manually(void **state)
 
 	(void)state;
 	(void)prepare_task(5, 1);
-	assert_int_equal(tasks_start(fixture->tasks, 5, &err), SW_EPRECOND);
+	assert_int_equal(tasks_start_container(fixture->tasks, 5, &err), SW_EPRECOND);
 }
 
 int main(void)
