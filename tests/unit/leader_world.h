@@ -175,7 +175,7 @@ static inline void assert_addresses_unique(struct world *w)
 }
 
 /* Runs the agents and the leader for `ms`, in ticks of 10 ms. */
-static inline void run(struct world *w, uint64_t ms)
+static inline void run_for_ms(struct world *w, uint64_t ms)
 {
 	for (uint64_t end = w->now_ms + ms; w->now_ms < end; w->now_ms += 10) {
 		struct store_tx *tx;

@@ -110,7 +110,7 @@ static void a_new_leader_assigns_no_vni_twice(void **state)
 	(void)state;
 	for (uint64_t id = 1; id <= 5; id++) {
 		add_network(w, id, NULL);
-		run(w, 20);
+		run_for_ms(w, 20);
 		assert_true(store_network(w->store, id)->vni != 0);
 		for (uint64_t k = 1; k < id; k++)
 			assert_int_not_equal(store_network(w->store, k)->vni,
@@ -144,12 +144,12 @@ static void a_new_leader_assigns_no_address_twice(void **state)
 	add_service(w, 100, 3, 1, 0, "", NULL);
 	enable_vip(w, 100);
 	add_service(w, 101, 2, 1, 0, "10.9.0.20", "nobody"); /* reserves .20 and .21 */
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 100), 3);
 	vip = store_service(w->store, 100)->vips[0]->address;
 	switch_leader(w, next_leader);
 	add_service(w, 102, 100, 1, 0, "", NULL);
-	run(w, 500); /* also checks that no two tasks have the same address */
+	run_for_ms(w, 500); /* also checks that no two tasks have the same address */
 	assert_int_equal(count_running_tasks(w, 102), 100);
 	struct store_iter it = {0};
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, 102, &it)) != NULL;) {
@@ -171,16 +171,16 @@ static void a_new_leader_does_not_reuse_an_address_immediately(void **state)
 	(void)state;
 	add_network(w, 1, "10.9.0.0/24");
 	add_service(w, 100, 3, 1, 0, "", NULL);
-	run(w, 200);
+	run_for_ms(w, 200);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, 100, &it)) != NULL;)
 		highest_address = t->networks[0]->address > highest_address
 					  ? t->networks[0]->address
 					  : highest_address;
 	set_replicas(w, 100, 0);
-	run(w, 200);
+	run_for_ms(w, 200);
 	switch_leader(w, next_leader);
 	add_service(w, 101, 1, 1, 0, "", NULL);
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 101), 1);
 	it = (struct store_iter){0};
 	assert_int_equal(store_next_service_task(w->store, 101, &it)->networks[0]->address,
@@ -197,7 +197,7 @@ static void the_number_of_a_removed_node_is_not_reused(void **state)
 	uint32_t highest_number;
 
 	(void)state;
-	run(w, 20);
+	run_for_ms(w, 20);
 	highest_number = store_node(w->store, N_NODES)->number;
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_true(store_node(w->store, id)->number <= highest_number);
@@ -208,7 +208,7 @@ static void the_number_of_a_removed_node_is_not_reused(void **state)
 	tx = store_tx_new(w->store, wall_ms(w));
 	add_node(w, tx, N_NODES + 1);
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 20);
+	run_for_ms(w, 20);
 	assert_int_equal(store_node(w->store, N_NODES + 1)->number, highest_number + 1);
 	world_free(w);
 }
@@ -223,13 +223,13 @@ static void a_task_gets_all_its_addresses_or_none(void **state)
 	add_network(w, 2, "10.9.1.0/30");
 	add_service(w, 100, 3, 1, 2, "", NULL);
 	for (int i = 0; i < 20; i++) {
-		run(w, 20);
+		run_for_ms(w, 20);
 		leader_end(w->leader);
 		leader_begin(w->leader, w->now_ms); /* a new term retries the allocation */
 	}
 	assert_int_equal(count_running_tasks(w, 100), 1);
 	add_service(w, 101, 12, 1, 0, "", NULL);
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 101), 12);
 	world_free(w);
 }
@@ -241,13 +241,13 @@ static void a_waiting_task_gets_the_next_free_address(void **state)
 	(void)state;
 	add_network(w, 1, "10.9.0.0/29");
 	add_service(w, 100, 5, 1, 0, "", NULL);
-	run(w, 200);
+	run_for_ms(w, 200);
 	add_service(w, 101, 1, 1, 0, "", NULL);
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 100), 5);
 	assert_int_equal(count_running_tasks(w, 101), 0);
 	set_replicas(w, 100, 4);
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 101), 1);
 	world_free(w);
 }
@@ -360,13 +360,13 @@ static void a_waiting_task_reports_that_its_network_was_removed(void **state)
 	(void)state;
 	add_network(w, 1, "10.9.0.0/30");
 	add_service(w, 100, 1, 1, 0, "", NULL);
-	run(w, 200);
+	run_for_ms(w, 200);
 	add_service(w, 101, 1, 1, 0, "", NULL);
-	run(w, 200);
+	run_for_ms(w, 200);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_NETWORK, 1);
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 20);
+	run_for_ms(w, 20);
 	assert_non_null(
 		strstr(store_next_service_task(w->store, 101, &it)->message, "was removed"));
 	world_free(w);
@@ -380,10 +380,10 @@ static void a_requested_address_is_not_assigned_to_another_service(void **state)
 
 	(void)state;
 	add_network(w, 1, "10.9.0.0/29");
-	run(w, 20);
+	run_for_ms(w, 20);
 	add_service(w, 100, 2, 1, 0, "10.9.0.3", "nobody");
 	add_service(w, 101, 5, 1, 0, "", NULL);
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 100), 0);
 	assert_int_equal(count_running_tasks(w, 101), 3);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, 101, &it)) != NULL;)
@@ -408,7 +408,7 @@ static void the_gateway_is_at_the_configured_address(void **state)
 	msg_set_str(&n->spec->ipam[0]->gateway, "10.9.0.3");
 	assert_int_equal(commit(w, tx), 0);
 	add_service(w, SERVICE, 5, NETWORK, 0, "", NULL); /* fills the subnet */
-	run(w, 500);
+	run_for_ms(w, 500);
 	assert_int_equal(store_network(w->store, NETWORK)->gateway, GATEWAY);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, SERVICE, &it)) != NULL;) {
 		assert_int_equal(t->state, PB__TASK_STATE__TASK_RUNNING);
@@ -428,10 +428,10 @@ static void an_automatic_subnet_avoids_node_routes(void **state)
 	d.routes = routes;
 	d.n_routes = 2;
 	leader_record_description(w->leader, 2, &d);
-	run(w, 20);
+	run_for_ms(w, 20);
 	for (uint64_t id = 1; id <= 300; id++)
 		add_network(w, id, NULL);
-	run(w, 20);
+	run_for_ms(w, 20);
 	for (uint64_t id = 1; id <= 300; id++) {
 		const Pb__Network *n = store_network(w->store, id);
 
@@ -453,7 +453,7 @@ static void request_port(struct world *w, uint64_t service_id, uint32_t target)
 	p->target = target;
 	msg_add(&s->spec->ports, &s->spec->n_ports, p);
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 20);
+	run_for_ms(w, 20);
 }
 
 static void an_automatic_port_is_freed_when_its_target_port_changes(void **state)
@@ -549,15 +549,15 @@ static void each_slot_gets_the_address_that_it_asked_for(void **state)
 	(void)state;
 	add_network(w, 1, "10.9.0.0/24");
 	add_service(w, 100, 2, 1, 0, "10.9.0.20", NULL);
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 100), 2);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, 100, &it)) != NULL;)
 		assert_int_equal(t->networks[0]->address, 0x0a090013 + t->slot); /* slot 1: .20 */
 	add_service(w, 101, 1, 1, 0, "10.9.0.21", NULL);
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 101), 0);
 	set_replicas(w, 100, 1);
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 101), 1);
 	world_free(w);
 }
@@ -571,15 +571,15 @@ static void a_virtual_ip_is_freed_when_the_service_no_longer_needs_it(void **sta
 	add_network(w, 1, "10.9.0.0/29");
 	add_service(w, 100, 4, 1, 0, "", NULL);
 	enable_vip(w, 100);
-	run(w, 200);
+	run_for_ms(w, 200);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, 100))->spec->endpoint_mode =
 		PB__ENDPOINT_MODE__ENDPOINT_DNSRR;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 20);
+	run_for_ms(w, 20);
 	assert_int_equal(store_service(w->store, 100)->n_vips, 0);
 	set_replicas(w, 100, 5);
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(count_running_tasks(w, 100), 5);
 	world_free(w);
 }
@@ -590,9 +590,9 @@ static void an_automatic_subnet_does_not_overlap_a_larger_one(void **state)
 
 	(void)state;
 	add_network(w, 1, "10.0.0.0/16");
-	run(w, 20);
+	run_for_ms(w, 20);
 	add_network(w, 2, "");
-	run(w, 20);
+	run_for_ms(w, 20);
 	assert_int_not_equal(store_network(w->store, 2)->prefix, 0);
 	assert_false(cidr_overlaps(store_network(w->store, 2)->subnet, 24, 0x0a000000, 16));
 	world_free(w);
@@ -643,7 +643,7 @@ static void a_published_port_is_not_kept_when_the_protocol_changes(void **state)
 		p->protocol = udp ? PB__PROTOCOL__UDP : PB__PROTOCOL__TCP;
 		p->published = udp ? 0 : 5353;
 		assert_int_equal(commit(w, tx), 0);
-		run(w, 20);
+		run_for_ms(w, 20);
 		assert_int_equal(store_service(w->store, 100)->ports[0]->published == 5353, !udp);
 	}
 	world_free(w);
@@ -668,7 +668,7 @@ static void the_highest_automatic_port_is_32767(void **state)
 		msg_add(&s->spec->ports, &s->spec->n_ports, p);
 	}
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 20);
+	run_for_ms(w, 20);
 	request_port(w, 101, 80);
 	request_port(w, 101, 81);
 	assert_int_equal(store_service(w->store, 101)->ports[0]->published, 32767);

@@ -1,8 +1,9 @@
 // links: image
 // with: lib/fake_curl.c lib/sandbox.c lib/transcript.c
 /*
- * The image store, with its sources and destinations: archives, registries and other nodes. The
- * transcripts are in data/images (lib/sandbox.h). The network and the clock are simulated.
+ * Tests the image store, and how it exchanges images with archives, registries and other nodes.
+ * Each do_* function implements a command of the transcripts in data/images, whose format is
+ * described in lib/sandbox.h. The network and the clock are simulated.
  */
 #include "base/assert.h"
 #include "base/blocks.h"
@@ -24,14 +25,15 @@
 
 enum { MAX_TEXT = 1 << 20 };
 
-static const struct img_registry_host hosts[] = {
+static const struct img_registry_host registry_hosts[] = {
 	{.host = "insecure.io", .insecure = true},
 	{.host = "private.io", .auth = "configured"},
 	{.host = "mirrored.io",
 	 .mirrors = (char *[]){"https://m1", "https://m2", NULL},
 	 .auth = "configured"},
 };
-static const struct img_registries registries = {hosts, SW_COUNT(hosts), (char *[]){"certs", NULL}};
+static const struct img_registries registries = {registry_hosts, SW_COUNT(registry_hosts),
+						 (char *[]){"certs", NULL}};
 static struct img_store *store;
 static struct img_registry *registry;
 static struct sw_error error;
@@ -93,7 +95,7 @@ bool sw_mark_loop_thread(bool enable)
 	return enable;
 }
 
-static void do_print_locks(char *args)
+static void do_print_lock_count(char *args)
 {
 	unsigned n = atomic_exchange(&locks_taken, 0);
 
@@ -112,10 +114,10 @@ static int fake_poll(struct pollfd *fds, nfds_t n, int timeout_ms)
 int poll(struct pollfd *fds, nfds_t n, int ms) __attribute__((alias("fake_poll")));
 
 /*
- * "clock" prints the time, and "clock SECONDS" sets it. "clock +HOURS" sets it HOURS ahead of the
- * real time, so that files appear HOURS old.
+ * "clock" prints the time, and "clock SECONDS" sets it. "clock +HOURS" sets the clock that many
+ * hours ahead of the real time, so that new files appear old.
  */
-static void do_clock(char *args)
+static void do_print_or_set_clock(char *args)
 {
 	if (*args == 0)
 		sandbox_print("%llu ms", (unsigned long long)fake_now_ms);
@@ -133,7 +135,7 @@ static void do_reopen(char *args)
 	succeeded(img_store_open("store", &store, &error));
 }
 
-static void do_open_twice(char *args)
+static void do_open_store_again(char *args)
 {
 	struct img_store *second;
 
@@ -258,14 +260,15 @@ static void do_release_layer(char *args)
 	img_store_release_layer(store, args);
 }
 
-static void do_step_add(char *args)
+/* "step-add KEY [LAYER]" adds a build step and its resulting layer to the build cache. */
+static void do_add_step(char *args)
 {
 	const char *key = transcript_word(&args);
 
 	succeeded(img_store_add_step(store, key, null_if_empty(args), &error));
 }
 
-static void do_step_find(char *args)
+static void do_find_step(char *args)
 {
 	sw_autofree char *layer = NULL;
 
@@ -274,7 +277,7 @@ static void do_step_find(char *args)
 }
 
 /* "step-prune BEFORE_SECONDS KEEP_BYTES" */
-static void do_step_prune(char *args)
+static void do_prune_steps(char *args)
 {
 	int64_t before_ms = 1000 * atol(transcript_word(&args));
 	size_t n;
@@ -303,7 +306,7 @@ static void do_import(char *args)
 	succeeded(img_import(store, fd, null_if_empty(args), &id, &error));
 }
 
-/* "save oci|docker|root NAME…", where "root" saves only the image's root file system */
+/* "save oci|docker|root NAME…" saves images; "root" saves only the root file system. */
 static void do_save(char *args)
 {
 	const char *format = transcript_word(&args);
@@ -320,7 +323,7 @@ static void do_save(char *args)
 /* ---- single calls to a registry ---- */
 
 /* "registry HOST/[REPOSITORY] [CREDENTIALS]" */
-static void do_registry(char *args)
+static void do_select_registry(char *args)
 {
 	char *path = transcript_word(&args), *domain = strsep(&path, "/");
 
@@ -329,7 +332,7 @@ static void do_registry(char *args)
 				    null_if_empty(args), &cancelled);
 }
 
-static void do_cancel(char *args)
+static void do_set_cancelled(char *args)
 {
 	cancelled = sw_streq(args, "on");
 }
@@ -340,7 +343,7 @@ static void do_login(char *args)
 	succeeded(img_registry_login(registry, &error));
 }
 
-static void do_manifest(char *args)
+static void do_get_manifest(char *args)
 {
 	sw_autofree char *text = NULL, *type = NULL;
 	size_t n;
@@ -358,7 +361,7 @@ static void do_resolve(char *args)
 		sandbox_print("%s", digest);
 }
 
-/* "download SIZE FILE" */
+/* "download SIZE FILE" saves the blob named "digits" to FILE. */
 static void do_download(char *args)
 {
 	int64_t size = atol(transcript_word(&args));
@@ -375,25 +378,25 @@ static void do_upload(char *args)
 					 &error));
 }
 
-/* ---- other nodes ---- */
+/* ---- peers: the other nodes ---- */
 
 static struct {
 	char image[20];
 	char origin[20]; /* "built" or "pulled" */
 	char names[100]; /* the nodes that have the image, separated by spaces */
 	unsigned available_at_s;
-} nodes;
+} peers;
 
 /*
  * "nodes IMAGE built|pulled SECONDS NODE…" makes the image available on these nodes once the clock
  * reaches SECONDS. A node named "down" never answers, and one named "empty" has lost its layers.
  * Without arguments, there is no cluster.
  */
-static void do_nodes(char *args)
+static void do_set_peers(char *args)
 {
-	memset(&nodes, 0, sizeof nodes);
-	sscanf(args, "%19s %19s %u %99[^\n]", nodes.image, nodes.origin, &nodes.available_at_s,
-	       nodes.names);
+	memset(&peers, 0, sizeof peers);
+	sscanf(args, "%19s %19s %u %99[^\n]", peers.image, peers.origin, &peers.available_at_s,
+	       peers.names);
 }
 
 static char *read_blob(const char *name, const char *suffix, size_t *ret_n)
@@ -409,29 +412,30 @@ static int locate_image(void *ctx, const char *name, const atomic_bool *cancel,
 			struct img_location *ret, struct sw_error *err)
 {
 	size_t n;
-	sw_autofree char *config = read_blob(nodes.image, ".json", &n);
+	sw_autofree char *config = read_blob(peers.image, ".json", &n);
 	char hex[SW_SHA256_HEX_SIZE];
 
 	(void)ctx, (void)cancel, (void)err;
 	if (fake_curl_is_tracing())
 		sandbox_print("who has %s?", name);
-	if (fake_now_ms >= nodes.available_at_s * 1000ull)
+	if (fake_now_ms >= peers.available_at_s * 1000ull)
 		*ret = (struct img_location){
 			sw_asprintf("sha256:%s", sw_sha256_hex(config, n, hex)),
-			sw_streq(nodes.origin, "built"), sw_strv_split(nodes.names, ' ')};
+			sw_streq(peers.origin, "built"), sw_strv_split(peers.names, ' ')};
 	return 0;
 }
 
-static int send_documents(void *ctx, const char *peer, const char *id, const atomic_bool *cancel,
-			  char **ret_config, size_t *ret_config_n, char **ret_manifest,
-			  size_t *ret_manifest_n, struct sw_error *err)
+static int send_config_and_manifest(void *ctx, const char *peer, const char *id,
+				    const atomic_bool *cancel, char **ret_config,
+				    size_t *ret_config_len, char **ret_manifest,
+				    size_t *ret_manifest_len, struct sw_error *err)
 {
 	(void)ctx, (void)cancel;
 	sandbox_print("ask %s for image %s", peer, id);
 	if (sw_streq(peer, "down"))
 		return sw_fail(err, SW_EUNAVAIL, "no answer");
-	*ret_config = read_blob(nodes.image, ".json", ret_config_n);
-	*ret_manifest = read_blob(nodes.image, "", ret_manifest_n);
+	*ret_config = read_blob(peers.image, ".json", ret_config_len);
+	*ret_manifest = read_blob(peers.image, "", ret_manifest_len);
 	return 0;
 }
 
@@ -481,8 +485,10 @@ static void puller_on_closed(void *ctx)
 /* Pulls all the named images concurrently. */
 static void do_pull(char *args)
 {
-	static const struct img_peer_ops peers = {locate_image, send_documents, send_layer};
-	const struct img_puller_options options = {registries, *nodes.image != 0 ? &peers : NULL};
+	static const struct img_peer_ops peer_ops = {locate_image, send_config_and_manifest,
+						     send_layer};
+	const struct img_puller_options options = {registries,
+						   *peers.image != 0 ? &peer_ops : NULL};
 	struct img_puller *puller = img_puller_new(uv_default_loop(), store, &options);
 	struct pull_result results[8] = {0};
 	size_t n = 0;
@@ -517,8 +523,8 @@ static void do_push(char *args)
 
 static void begin_file(void)
 {
-	do_clock("1");
-	do_nodes("");
+	do_print_or_set_clock("1");
+	do_set_peers("");
 	fake_curl_trace("off");
 	do_reopen("");
 }
@@ -533,10 +539,10 @@ int main(void)
 {
 	static const struct transcript_command commands[] = {
 		{"synced", do_print_synced},
-		{"locks", do_print_locks},
-		{"clock", do_clock},
+		{"locks", do_print_lock_count},
+		{"clock", do_print_or_set_clock},
 		{"reopen", do_reopen},
-		{"open-twice", do_open_twice},
+		{"open-twice", do_open_store_again},
 		{"list", do_list},
 		{"get", do_get},
 		{"get-prefix", do_get_prefix},
@@ -551,20 +557,20 @@ int main(void)
 		{"unpin", do_unpin},
 		{"hold", do_hold_layer},
 		{"release", do_release_layer},
-		{"step-add", do_step_add},
-		{"step-find", do_step_find},
-		{"step-prune", do_step_prune},
+		{"step-add", do_add_step},
+		{"step-find", do_find_step},
+		{"step-prune", do_prune_steps},
 		{"load", do_load},
 		{"import", do_import},
 		{"save", do_save},
-		{"registry", do_registry},
-		{"cancel", do_cancel},
+		{"registry", do_select_registry},
+		{"cancel", do_set_cancelled},
 		{"login", do_login},
-		{"manifest", do_manifest},
+		{"manifest", do_get_manifest},
 		{"resolve", do_resolve},
 		{"download", do_download},
 		{"upload", do_upload},
-		{"nodes", do_nodes},
+		{"nodes", do_set_peers},
 		{"pull", do_pull},
 		{"push", do_push},
 		{"reply", fake_curl_set_reply},

@@ -59,7 +59,8 @@ static int teardown(void **state)
 
 /*
  * Returns an image ID that begins with `number` and is padded with `letter`. The caller frees it.
- * The store uses the first 16 digits as the row's ID, so that row's ID will be `number`.
+ * The store indexes images by the first 16 digits of their IDs, so it will find this one under
+ * `number`.
  */
 static char *make_image_id(uint64_t number, char letter)
 {
@@ -84,7 +85,7 @@ static Pb__ImageChange *make_change(uint64_t number, char letter, const char *na
 }
 
 /*
- * Sends a report with one change on behalf of the node. A `full` report replaces the node's list of
+ * Sends a report from the node, containing one change. A `full` report replaces the node's list of
  * images; any other report only updates it.
  */
 static int send_report(struct world *w, uint64_t node_id, bool full, Pb__ImageChange *takes_change)
@@ -121,6 +122,7 @@ static void a_name_refers_to_the_most_recently_tagged_image(void **state)
 	/* A node that reconnects may report outdated names. */
 	assert_int_equal(send_report(w, MANAGER, true, make_change(1, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 2);
+	/* A name that is assigned on a worker is valid only on that worker. */
 	assert_int_equal(send_report(w, WORKER, false, make_change(3, 'a', "app:1", "")), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 2);
 }
@@ -128,11 +130,11 @@ static void a_name_refers_to_the_most_recently_tagged_image(void **state)
 static void an_id_that_collides_with_a_known_image_is_ignored(void **state)
 {
 	struct world *w = *state;
-	sw_autofree char *original = make_image_id(1, 'a');
+	sw_autofree char *original_id = make_image_id(1, 'a');
 
 	assert_int_equal(send_report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
 	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'b', NULL, "sha256:bad")), 0);
-	assert_string_equal(store_image(w->store, 1)->image_id, original);
+	assert_string_equal(store_image(w->store, 1)->image_id, original_id);
 	assert_string_equal(store_image(w->store, 1)->digest, "");
 	assert_int_equal(store_image(w->store, 1)->n_nodes, 1);
 }
@@ -149,27 +151,27 @@ static void a_report_that_adds_nothing_is_not_written(void **state)
 {
 	struct world *w = *state;
 	Pb__ImageChange *change = make_change(1, 'a', NULL, ""),
-			*gone = make_change(2, 'a', NULL, "");
+			*removal = make_change(2, 'a', NULL, "");
 	uint64_t index_before;
 
 	assert_int_equal(send_report(w, MANAGER, false, make_change(1, 'a', NULL, "")), 0);
 	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'a', NULL, "")), 0);
 	index_before = w->index;
-	change->local = gone->gone = true;
+	change->local = removal->gone = true;
 	change->size = 9;
 	assert_int_equal(send_report(w, WORKER, false, change), 0);
-	assert_int_equal(send_report(w, WORKER, false, gone), 0);
+	assert_int_equal(send_report(w, WORKER, false, removal), 0);
 	change = make_change(1, 'a', NULL, "");
 	change->size = 9;
 	assert_int_equal(send_report(w, MANAGER, false, change), 0);
 	assert_int_equal(w->index, index_before);
 }
 
-static void names_and_digests_are_limited(void **state)
+static void long_digests_long_names_and_too_many_names_are_refused(void **state)
 {
 	static const struct {
 		int digest_length, name_length, n_names;
-		int report_rc, naming_rc;
+		int report_rc, name_request_rc;
 	} rows[] = {
 		{1500, 1500, 1, 0, 0},
 		{1501, 9, 1, SW_ETOOBIG, SW_ETOOBIG},
@@ -197,8 +199,8 @@ static void names_and_digests_are_limited(void **state)
 		request.names = change->names;
 		request.n_names = change->n_names;
 		assert_int_equal(handle_request(w, ctl_build_image_name, &request, &reply),
-				 rows[i].naming_rc);
-		assert_int_equal(reply.id, rows[i].naming_rc == 0 ? 1 : 0);
+				 rows[i].name_request_rc);
+		assert_int_equal(reply.id, rows[i].name_request_rc == 0 ? 1 : 0);
 		msg_free(&change->base);
 	}
 	assert_int_equal(send_report(w, WORKER, false, make_change(1, 'a', long_name, "")),
@@ -228,14 +230,14 @@ static void each_node_may_report_a_limited_number_of_images(void **state)
 static void a_name_can_move_from_an_image_that_the_same_report_removes(void **state)
 {
 	struct world *w = *state;
-	Pb__ImageChange *gone = make_change(2, 'a', "app:1", "");
+	Pb__ImageChange *removal = make_change(2, 'a', "app:1", "");
 
 	assert_int_equal(send_report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
 	assert_int_equal(send_report(w, MANAGER, true, make_change(2, 'a', "app:1", "")), 0);
 	assert_null(store_image(w->store, 1));
 	assert_int_equal(resolve_name(w, "app:1"), 2);
-	gone->gone = true;
-	assert_int_equal(send_report(w, MANAGER, false, gone), 0);
+	removal->gone = true;
+	assert_int_equal(send_report(w, MANAGER, false, removal), 0);
 	assert_int_equal(resolve_name(w, "app:1"), 0);
 }
 
@@ -254,8 +256,8 @@ static void a_worker_cannot_change_a_digest(void **state)
 }
 
 /*
- * Services are pinned to their image's digest. A worker that could set the digest could therefore
- * choose which image those services run.
+ * An imported image has no digest. Services are pinned to their image's digest, so a worker that
+ * could add one would control which image they run.
  */
 static void a_worker_cannot_add_a_digest_to_an_imported_image(void **state)
 {
@@ -299,20 +301,20 @@ static void add_task(struct world *w, uint64_t node_id, const char *image)
 static void only_nodes_that_run_an_image_may_fetch_it(void **state)
 {
 	struct world *w = *state;
-	sw_autofree char *pulled = make_image_id(1, 'a'), *built = make_image_id(2, 'a'),
-			 *other = make_image_id(1, 'b');
+	sw_autofree char *pulled_id = make_image_id(1, 'a'), *built_id = make_image_id(2, 'a'),
+			 *colliding_id = make_image_id(1, 'b');
 	Pb__ImageChange *local_change = make_change(2, 'a', NULL, "");
 
 	local_change->local = true;
 	assert_int_equal(
 		send_report(w, OTHER_MANAGER, false, make_change(1, 'a', NULL, "sha256:d1")), 0);
 	assert_int_equal(send_report(w, OTHER_MANAGER, false, local_change), 0);
-	assert_true(ctl_may_fetch_image(w->store, MANAGER, pulled));
-	assert_true(ctl_may_fetch_image(w->store, WORKER, built));
-	assert_false(ctl_may_fetch_image(w->store, WORKER, pulled));
+	assert_true(ctl_may_fetch_image(w->store, MANAGER, pulled_id));
+	assert_true(ctl_may_fetch_image(w->store, WORKER, built_id));
+	assert_false(ctl_may_fetch_image(w->store, WORKER, pulled_id));
 	add_task(w, WORKER, "app:1@sha256:d1");
-	assert_true(ctl_may_fetch_image(w->store, WORKER, pulled));
-	assert_false(ctl_may_fetch_image(w->store, WORKER, other));
+	assert_true(ctl_may_fetch_image(w->store, WORKER, pulled_id));
+	assert_false(ctl_may_fetch_image(w->store, WORKER, colliding_id));
 }
 
 /* Regression test: a report with many names kept the leader's only thread busy for minutes. */
@@ -355,7 +357,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(an_image_id_must_be_hexadecimal, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_report_that_adds_nothing_is_not_written, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(names_and_digests_are_limited, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			long_digests_long_names_and_too_many_names_are_refused, setup, teardown),
 		cmocka_unit_test_setup_teardown(each_node_may_report_a_limited_number_of_images,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(

@@ -1,6 +1,7 @@
 // links: image
 /*
- * Layers are compressed and decompressed correctly, no matter how the input is split into chunks.
+ * Tests that image layers are compressed and decompressed correctly, however the input is split
+ * into chunks.
  */
 #include "base/buf.h"
 #include "runtime/image/deflate.h"
@@ -15,19 +16,19 @@
 
 enum {
 	BUFFER_SIZE = 256 << 10, /* the size of the output buffers in the code under test */
-	PLAIN_SIZE = 3 * BUFFER_SIZE,
+	ORIGINAL_SIZE = 3 * BUFFER_SIZE,
 };
 
-static char plain[PLAIN_SIZE];
+static char original[ORIGINAL_SIZE];
 
-/* Fills `plain` with pseudo-random 6-bit values, so that it compresses a little. */
+/* Fills `original` with pseudo-random 6-bit values, so that it compresses a little. */
 static int setup(void **state)
 {
 	uint32_t x = 1;
 
 	(void)state;
-	for (size_t i = 0; i < PLAIN_SIZE; i++)
-		plain[i] = (char)((x = x * 1664525u + 1013904223u) >> 26);
+	for (size_t i = 0; i < ORIGINAL_SIZE; i++)
+		original[i] = (char)((x = x * 1664525u + 1013904223u) >> 26);
 	return 0;
 }
 
@@ -37,27 +38,27 @@ static int append_to_buf(void *ctx, const void *p, size_t n, struct sw_error *er
 	return sw_buf_add(ctx, p, n) ? 0 : SW_ETOOBIG;
 }
 
-/* Compresses the range [from, to) of `plain`, and appends the result to `b`. */
+/* Compresses the range [from, to) of `original`, and appends the result to `b`. */
 static void append_gzip(struct sw_buf *b, size_t from, size_t to)
 {
 	struct img_deflate *z = img_deflate_new(append_to_buf, b);
 
-	assert_int_equal(img_deflate_add(z, plain + from, to - from, NULL), 0);
+	assert_int_equal(img_deflate_add(z, original + from, to - from, NULL), 0);
 	assert_int_equal(img_deflate_end(z, NULL), 0);
 	img_deflate_free(z);
 }
 
 static void append_zstd(struct sw_buf *b, size_t from, size_t to)
 {
-	b->len += ZSTD_compress(sw_buf_reserve(b, PLAIN_SIZE), PLAIN_SIZE, plain + from, to - from,
-				1);
+	b->len += ZSTD_compress(sw_buf_reserve(b, ORIGINAL_SIZE), ORIGINAL_SIZE, original + from,
+				to - from, 1);
 }
 
 static void (*const compressors[])(struct sw_buf *, size_t, size_t) = {append_gzip, append_zstd};
 
 /*
  * Decompresses `b` in chunks. Output longer than `expected_size` gives SW_ETOOBIG. On success, the
- * output must equal the first `expected_size` bytes of `plain`.
+ * output must equal the first `expected_size` bytes of `original`.
  */
 static int decompress(const struct sw_buf *b, size_t chunk_size, size_t expected_size)
 {
@@ -72,7 +73,7 @@ static int decompress(const struct sw_buf *b, size_t chunk_size, size_t expected
 	rc = rc ?: img_inflate_end(z, NULL);
 	img_inflate_free(z);
 	assert_true(rc != 0 ||
-		    (out.len == expected_size && memcmp(out.data, plain, expected_size) == 0));
+		    (out.len == expected_size && memcmp(out.data, original, expected_size) == 0));
 	return rc;
 }
 
@@ -80,41 +81,41 @@ static void concatenated_streams_are_read_and_damage_is_reported(void **state)
 {
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(compressors); i++) {
-		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(2 * PLAIN_SIZE);
-		size_t second_start;
+		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(2 * ORIGINAL_SIZE);
+		size_t second_stream_offset;
 
 		compressors[i](&b, 0, 1000);
 		assert_int_equal(decompress(&b, 1, 1000), 0);
 		assert_int_equal(decompress(&b, 1, 999), SW_ETOOBIG);
-		second_start = b.len;
-		compressors[i](&b, 1000, PLAIN_SIZE);
-		assert_int_equal(decompress(&b, PLAIN_SIZE, PLAIN_SIZE), 0);
+		second_stream_offset = b.len;
+		compressors[i](&b, 1000, ORIGINAL_SIZE);
+		assert_int_equal(decompress(&b, ORIGINAL_SIZE, ORIGINAL_SIZE), 0);
 		b.len--;
-		assert_int_equal(decompress(&b, PLAIN_SIZE, PLAIN_SIZE), SW_ECORRUPT);
+		assert_int_equal(decompress(&b, ORIGINAL_SIZE, ORIGINAL_SIZE), SW_ECORRUPT);
 		b.len++;
-		b.data[second_start] ^= 1;
-		assert_int_equal(decompress(&b, PLAIN_SIZE, PLAIN_SIZE), SW_ECORRUPT);
+		b.data[second_stream_offset] ^= 1;
+		assert_int_equal(decompress(&b, ORIGINAL_SIZE, ORIGINAL_SIZE), SW_ECORRUPT);
 	}
 }
 
 static void gzip_may_be_padded_but_its_checksum_must_match(void **state)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(PLAIN_SIZE);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(ORIGINAL_SIZE);
 
 	(void)state;
 	append_gzip(&b, 0, 1000);
 	sw_buf_add(&b, (char[20]){0}, 20);
-	assert_int_equal(decompress(&b, PLAIN_SIZE, 1000), 0);
+	assert_int_equal(decompress(&b, ORIGINAL_SIZE, 1000), 0);
 	b.data[b.len - 28] ^= 1; /* the checksum, which starts 8 bytes before the padding */
-	assert_int_equal(decompress(&b, PLAIN_SIZE, 1000), SW_ECORRUPT);
+	assert_int_equal(decompress(&b, ORIGINAL_SIZE, 1000), SW_ECORRUPT);
 }
 
-static void very_short_input_is_either_uncompressed_or_truncated(void **state)
+static void very_short_input_is_passed_through_unless_it_begins_like_gzip(void **state)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(PLAIN_SIZE);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(ORIGINAL_SIZE);
 
 	(void)state;
-	sw_buf_add(&b, plain, 3);
+	sw_buf_add(&b, original, 3);
 	assert_int_equal(decompress(&b, 1, 3), 0);
 	assert_int_equal(decompress(&b, 1, 2), SW_ETOOBIG);
 	sw_buf_reset(&b);
@@ -126,10 +127,10 @@ static void a_stream_may_end_exactly_at_the_end_of_the_buffer(void **state)
 {
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(compressors); i++) {
-		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(2 * PLAIN_SIZE);
+		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(2 * ORIGINAL_SIZE);
 
 		compressors[i](&b, 0, BUFFER_SIZE);
-		assert_int_equal(decompress(&b, PLAIN_SIZE, BUFFER_SIZE), 0);
+		assert_int_equal(decompress(&b, ORIGINAL_SIZE, BUFFER_SIZE), 0);
 	}
 }
 
@@ -138,7 +139,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(concatenated_streams_are_read_and_damage_is_reported),
 		cmocka_unit_test(gzip_may_be_padded_but_its_checksum_must_match),
-		cmocka_unit_test(very_short_input_is_either_uncompressed_or_truncated),
+		cmocka_unit_test(very_short_input_is_passed_through_unless_it_begins_like_gzip),
 		cmocka_unit_test(a_stream_may_end_exactly_at_the_end_of_the_buffer),
 	};
 

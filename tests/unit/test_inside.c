@@ -1,7 +1,8 @@
 // links: container
 /*
- * Detecting that a container's file is on a network file system, where reading the file could block
- * the event loop. The inputs are lines of /proc/PID/mountinfo.
+ * Tests the check for whether a container's file is on a network file system. Reading such a file
+ * could block the event loop. The inputs are lines of /proc/PID/mountinfo. RT_PATH_MAYBE_REMOTE
+ * means that the path is local, but a symbolic link could lead to a network file system.
  */
 #include "runtime/container/inside.h"
 

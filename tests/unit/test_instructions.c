@@ -1,21 +1,22 @@
 // links: build
 // with: lib/registry.c lib/transcript.c
 /*
- * The result of each Dockerfile instruction. In the transcripts in data/build (lib/transcript.h),
- * each line is built as a Dockerfile, with the text of any earlier "base …" lines in front of it;
- * "\n" stands for a newline. The build's results follow the line:
+ * Tests the result of each Dockerfile instruction, using the transcripts in data/build (see
+ * lib/transcript.h). Each line of a transcript is a Dockerfile, in which "\n" stands for a newline.
+ * The text of any earlier "base …" lines is prepended to it. The build's results follow the line:
  *
- *     | sh -c make               the OCI runtime's command and settings (fake_runtime below)
+ *     | sh -c make               a command and its settings, as printed by run_fake_runtime
  *     + /a 0644 5:6 text         a file in the image's layers
  *     {"Cmd": …}                 the image's configuration
  *     (cached)                   a step that came from the cache
  *     ! no such file             the error, if the build failed
  *
- * A line that begins with "steps" is also built, but its result is only how many steps came from
- * the cache. "image …" shows the last image as `swarmctl image …` would. The build context has the
- * files "a" and "d/b", which contain "one" and "two", and a symbolic link "l" to "a".
- * http://HOST/files/ serves any file (lib/registry.h). Each build gets `build_args` and a secret
- * named "pass".
+ * "steps DOCKERFILE" builds the Dockerfile, but shows only how many steps came from the cache.
+ * "image …" shows the last image as `swarmctl image …` would.
+ *
+ * The build context has the files "a" and "d/b", which contain "one" and "two", and a symbolic link
+ * "l" to "a". Any URL under http://HOST/files/ can be downloaded (see lib/registry.h). Each build
+ * gets `build_args` and a secret named "pass".
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -164,9 +165,9 @@ static void print_memory_and_network(const json_t *config)
 
 /*
  * Prints the settings that are the same for every command, and the files that the builder
- * generates: /etc/hosts, /etc/hostname and the script.
+ * generates: /etc/hosts, /etc/hostname and the script from a here-document.
  */
-static void print_details(const json_t *config)
+static void print_common_settings_and_files(const json_t *config)
 {
 	json_int_t pids = 0, quota = 0, period = 0;
 	const char *hostname = "";
@@ -190,9 +191,9 @@ static void print_details(const json_t *config)
 /*
  * Implements the runtime's `run` subcommand by printing the container's configuration. The command
  * "write FILE" creates a file, and "exit N" exits with status N. If the command is a script from a
- * here-document, print_details is called as well.
+ * here-document, print_common_settings_and_files is called as well.
  */
-static int fake_runtime(int argc, char **argv)
+static int run_fake_runtime(int argc, char **argv)
 {
 	sw_autofree char *path = sw_asprintf("%s/config.json", argc > 5 ? argv[5] : "");
 	json_t *config = json_load_file(path, 0, NULL),
@@ -219,7 +220,7 @@ static int fake_runtime(int argc, char **argv)
 	print_mounts(config, root);
 	print_memory_and_network(config);
 	if (sw_streq(last_arg, "/dev/pipes/script"))
-		print_details(config);
+		print_common_settings_and_files(config);
 	if ((rest = sw_skip_prefix(last_arg, "write ")) != NULL)
 		make_mount_point(root, rest, false);
 	rest = sw_skip_prefix(last_arg, "exit ");
@@ -235,8 +236,8 @@ static int find_image(void *ctx, const char *name, bool pull, struct img_image *
 	return img_store_get(fixture.store, name, ret, err);
 }
 
-static int fake_network(void *ctx, const char **ret_netns, const char **ret_resolv,
-			struct sw_error *err)
+static int get_fake_network(void *ctx, const char **ret_netns, const char **ret_resolv,
+			    struct sw_error *err)
 {
 	(void)ctx, (void)err;
 	*ret_netns = "/run/netns/builds";
@@ -301,14 +302,14 @@ static void show_files(const char *layer, const char *subdir)
 static void show_config(void)
 {
 	sw_autofree char *config = NULL, *manifest = NULL, *text = NULL;
-	size_t config_n, manifest_n;
+	size_t config_len, manifest_len;
 	struct sw_error err;
 	json_t *doc, *container_config;
 
 	assert_int_equal(img_store_get_documents(fixture.store, fixture.image_id, &config,
-						 &config_n, &manifest, &manifest_n, &err),
+						 &config_len, &manifest, &manifest_len, &err),
 			 0);
-	doc = json_loadb(config, config_n, 0, NULL);
+	doc = json_loadb(config, config_len, 0, NULL);
 	container_config = json_object_get(doc, "config");
 	if (json_object_get(doc, "author") != NULL)
 		json_object_set(container_config, "Author", json_object_get(doc, "author"));
@@ -333,7 +334,7 @@ static void build(const char *line)
 				      .shim = "/bin/false",
 				      .cgroup_parent = "none",
 				      .get_image = find_image,
-				      .get_network = fake_network,
+				      .get_network = get_fake_network,
 				      .on_event = build_on_event,
 				      .cancel = &fixture.cancel};
 	const struct bld_options options = {.file_name = "Dockerfile",
@@ -415,15 +416,15 @@ static char *expand_line(const char *s)
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	for (; *s != 0; s++) {
-		bool newline = s[0] == '\\' && s[1] == 'n';
+		bool is_newline = s[0] == '\\' && s[1] == 'n';
 
 		if (sw_skip_prefix(s, "HOST/") != NULL) {
 			sw_buf_adds(&b, fixture.http_address);
 			s += strlen("HOST") - 1;
 			continue;
 		}
-		sw_buf_addc(&b, newline ? '\n' : *s);
-		s += newline;
+		sw_buf_addc(&b, is_newline ? '\n' : *s);
+		s += is_newline;
 	}
 	return sw_buf_take(&b);
 }
@@ -437,13 +438,15 @@ static char *mask_host_details(const char *s)
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	while (*s != 0) {
-		static const char *const hidden[] = {"\"Architecture\"", "\"Added\"", DEFAULT_PATH};
+		static const char *const masked_prefixes[] = {"\"Architecture\"", "\"Added\"",
+							      DEFAULT_PATH};
 		const char *hex = sw_skip_prefix(s, "sha256:");
 		size_t n = 1; /* characters to consume; if n > 1, they are masked */
 
-		for (size_t i = 0; i < SW_COUNT(hidden); i++)
-			if (sw_skip_prefix(s, hidden[i]) != NULL)
-				n = i < 2 ? strcspn(s, "\n") : strlen(hidden[i]);
+		/* The first two are JSON keys, and are masked to the end of the line. */
+		for (size_t i = 0; i < SW_COUNT(masked_prefixes); i++)
+			if (sw_skip_prefix(s, masked_prefixes[i]) != NULL)
+				n = i < 2 ? strcspn(s, "\n") : strlen(masked_prefixes[i]);
 		if (hex != NULL && strspn(hex, "0123456789abcdef") == 64)
 			n = strlen("sha256:") + 64;
 		if (sw_skip_prefix(s, fixture.http_address) != NULL) {
@@ -508,7 +511,7 @@ static void instructions_give_the_expected_results(void **state)
 	assert_int_equal(transcript_replay_folder("build", &ops), 0);
 }
 
-static void a_download_is_bounded_and_can_be_cancelled(void **state)
+static void a_download_has_a_size_limit_and_can_be_cancelled(void **state)
 {
 	sw_autofree char *url = sw_asprintf("http://%s/files/a", fixture.http_address);
 	sw_autofree char *private_url = sw_asprintf("http://%s/private", fixture.http_address),
@@ -541,7 +544,7 @@ static void add_file(const char *path, const char *text)
 
 static int setup(void **state)
 {
-	static const char *const texts[] = {"one", "", "two"}; /* the contents of a, d and d/b */
+	static const char *const contents[] = {"one", "", "two"}; /* the contents of a, d and d/b */
 	sw_autofree char *store_dir = NULL, *pool_dir = NULL;
 	struct sw_error err;
 	uint64_t bytes;
@@ -561,26 +564,27 @@ static int setup(void **state)
 	if (img_store_open(store_dir, &fixture.store, &err) != 0)
 		return -1;
 	fixture.context = bld_context_new(pool_dir);
-	add_file("a", texts[0]);
+	add_file("a", contents[0]);
 	assert_int_equal(bld_context_add(fixture.context, "d", S_IFDIR | 0755, 0, 0, "", "", &err),
 			 0);
-	add_file("d/b", texts[2]);
+	add_file("d/b", contents[2]);
 	assert_int_equal(bld_context_add(fixture.context, "l", S_IFLNK | 0777, 0, 0, "", "a", &err),
 			 0);
 	assert_int_equal(bld_context_seal(fixture.context, &err), 0);
-	sw_autofree uint32_t *missing = NULL;
-	size_t n = bld_context_find_missing(fixture.context, &missing, &bytes);
+	sw_autofree uint32_t *missing_indexes = NULL;
+	size_t n = bld_context_find_missing(fixture.context, &missing_indexes, &bytes);
 
 	for (size_t i = 0; i < n; i++)
-		assert_int_equal(bld_context_put(fixture.context, missing[i], texts[missing[i]],
-						 strlen(texts[missing[i]]), true, &err),
+		assert_int_equal(bld_context_put(fixture.context, missing_indexes[i],
+						 contents[missing_indexes[i]],
+						 strlen(contents[missing_indexes[i]]), true, &err),
 				 0);
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	sw_autofree char *secrets = sw_asprintf("%s/run/secrets", fixture.temp_dir);
+	sw_autofree char *secrets_dir = sw_asprintf("%s/run/secrets", fixture.temp_dir);
 	struct sw_error err;
 
 	(void)state;
@@ -590,18 +594,18 @@ static int teardown(void **state)
 	bld_context_free(fixture.context);
 	img_store_close(fixture.store);
 	registry_stop();
-	(void)umount2(secrets, MNT_DETACH); /* a tmpfs that is kept for the next build */
+	(void)umount2(secrets_dir, MNT_DETACH); /* a tmpfs that is kept for the next build */
 	return sw_remove_tree(fixture.temp_dir, &err);
 }
 
 int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_download_is_bounded_and_can_be_cancelled),
+		cmocka_unit_test(a_download_has_a_size_limit_and_can_be_cancelled),
 		cmocka_unit_test(instructions_give_the_expected_results)};
 
 	if (argc > 1 && sw_streq(argv[1], "--root")) { /* started as the OCI runtime */
-		int status = fake_runtime(argc, argv);
+		int status = run_fake_runtime(argc, argv);
 
 		fflush(stdout);
 		_exit(status); /* exit handlers must not add any output */

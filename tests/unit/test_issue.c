@@ -9,22 +9,22 @@
 #include "tests/unit/rpc_world.h"
 #include "tests/unit/shifted_time.h"
 
-enum { NODE_ID = 13368 /* 0000000000abc, as in the certificates of rpc_world.h */ };
+enum { NODE_ID = 13368 /* written as "0000000000abc" in the certificates of rpc_world.h */ };
 
 /* The CA under test, with a store that applies each proposal at once. */
 static struct authority {
 	struct store *store;
 	struct ca *ca;
 	struct sw_rand rand;
-	struct sw_later applied; /* calls `cb` in the next loop iteration */
+	struct sw_later deferred_cb; /* calls `cb` in the next loop iteration */
 	uint64_t index;
 	void (*cb)(void *arg, int rc, const struct sw_error *err); /* from the last proposal */
 	void *cb_arg;
 	/* The remaining members describe the CA's last reply. */
 	struct sw_error status;
-	unsigned replies;
+	unsigned n_replies;
 	Pb__NodeRole role;
-	char ou[33];
+	char ou[33]; /* the certificate's organizational unit, which holds the role */
 	struct pki_subject subject;
 	char cert[4096];
 	uint64_t node_id;
@@ -45,7 +45,7 @@ static void propose(void *arg, const struct store_tx *tx,
 	apply_tx(tx);
 	authority.cb = cb;
 	authority.cb_arg = cb_arg;
-	sw_later_schedule(&authority.applied);
+	sw_later_schedule(&authority.deferred_cb);
 }
 
 static void proposal_on_applied(struct sw_later *l)
@@ -69,7 +69,8 @@ static char **no_manager_addresses(void *arg)
 static int fixture_setup(void **state)
 {
 	struct ca_env env = {.manager_addresses = no_manager_addresses};
-	struct ca_bootstrap b = {.cluster_id = 1, .node_id = NODE_ID, .manager_address = "m:1"};
+	struct ca_bootstrap bootstrap = {
+		.cluster_id = 1, .node_id = NODE_ID, .manager_address = "m:1"};
 	struct rpc_table tables[2] = {{ca_methods, NULL}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
 	struct store_tx *tx;
@@ -79,15 +80,15 @@ static int fixture_setup(void **state)
 	w = *state;
 	memset(&authority, 0, sizeof authority);
 	sw_rand_init(&authority.rand, 1);
-	sw_later_init(&authority.applied, &w->loop, &w->closer, proposal_on_applied);
+	sw_later_init(&authority.deferred_cb, &w->loop, &w->closer, proposal_on_applied);
 	authority.store = store_new();
 	env.store = authority.store;
 	env.proposer = (struct proposer){propose, wall_ms, &authority.rand, NULL};
 	authority.ca = ca_new(&env);
-	b.ca_cert = w->ca;
-	b.ca_key = w->ca_key;
+	bootstrap.ca_cert = w->ca;
+	bootstrap.ca_key = w->ca_key;
 	tx = store_tx_new(authority.store, 1);
-	ca_add_initial_objects(tx, &authority.rand, &b);
+	ca_add_initial_objects(tx, &authority.rand, &bootstrap);
 	apply_tx(tx);
 	store_tx_free(tx);
 	tables[0].arg = authority.ca;
@@ -99,7 +100,7 @@ static int fixture_setup(void **state)
 
 static int fixture_teardown(void **state)
 {
-	sw_later_close(&authority.applied);
+	sw_later_close(&authority.deferred_cb);
 	teardown(state);
 	ca_free(authority.ca);
 	store_free(authority.store);
@@ -112,7 +113,7 @@ static void issue_on_reply(const ProtobufCMessage *m, const struct sw_error *sta
 
 	(void)arg;
 	authority.status = *status;
-	authority.replies++;
+	authority.n_replies++;
 	if (r == NULL)
 		return;
 	sw_autofree char *cert = sw_strndup((char *)r->certificate.data, r->certificate.len);
@@ -137,9 +138,9 @@ static int call_issue(struct world *w, const char *ou, const Pb__IssueRequest *r
 
 	start_channel(w, ou != NULL ? make_tls(w, ou, "cluster1", DAY_MS)
 				    : rpc_tls_new(NULL, NULL, w->ca, &err));
-	authority.replies = 0;
+	authority.n_replies = 0;
 	rpc_unary(w->channel, &ca_methods[1] /* Issue */, &request->base, 5000, issue_on_reply, w);
-	run_until(w, &authority.replies, 1);
+	run_until(w, &authority.n_replies, 1);
 	rpc_channel_close(w->channel, NULL, NULL);
 	w->channel = NULL;
 	return authority.status.code;
@@ -191,25 +192,27 @@ static void the_token_decides_the_role(void **state)
 	}
 }
 
-static void wrong_foreign_and_empty_tokens_are_refused(void **state)
+static void a_token_is_refused_if_it_is_wrong_empty_or_from_another_cluster(void **state)
 {
 	struct world *w = *state;
 	char *other_ca, *other_key;
 	sw_autofree char *secret = pki_token_new_secret();
-	sw_autofree char *wrong = pki_token_format(w->ca, secret, NULL);
-	sw_autofree char *foreign = NULL;
+	sw_autofree char *wrong_token = pki_token_format(w->ca, secret, NULL);
+	sw_autofree char *foreign_token = NULL;
 
 	assert_int_equal(pki_new_root("cluster1", &other_ca, &other_key, NULL), 0);
-	foreign = pki_token_format(other_ca, find_join_token(PB__NODE_ROLE__MANAGER)->secret, NULL);
+	foreign_token =
+		pki_token_format(other_ca, find_join_token(PB__NODE_ROLE__MANAGER)->secret, NULL);
 	free(other_ca);
 	pki_free_secret(other_key);
-	assert_int_equal(request_with_token(w, NULL, wrong), SW_EAUTH);
-	assert_int_equal(request_with_token(w, NULL, foreign), SW_EAUTH);
+	assert_int_equal(request_with_token(w, NULL, wrong_token), SW_EAUTH);
+	assert_int_equal(request_with_token(w, NULL, foreign_token), SW_EAUTH);
 	assert_non_null(strstr(authority.status.msg, "another cluster"));
 	assert_int_equal(request_with_token(w, NULL, ""), SW_EAUTH);
 	assert_int_equal(store_count(authority.store, PB__KIND__KIND_NODE), 1);
 }
 
+/* The cluster's level is the version of the stored state. Every node must support it. */
 static void a_node_too_old_for_the_cluster_level_cannot_join(void **state)
 {
 	struct world *w = *state;
@@ -274,68 +277,68 @@ static void credentials_fini(struct credentials *c)
 static void an_expired_certificate_is_renewed(void **state)
 {
 	struct world *w = *state;
-	struct credentials old =
+	struct credentials expired =
 		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	struct sw_error err;
 
-	assert_int_not_equal(pki_check(old.cert, old.key, w->ca, &err), 0);
-	assert_int_equal(request_renewal(w, old.cert, old.key), 0);
+	assert_int_not_equal(pki_check(expired.cert, expired.key, w->ca, &err), 0);
+	assert_int_equal(request_renewal(w, expired.cert, expired.key), 0);
 	assert_int_equal(authority.node_id, NODE_ID);
 	assert_int_equal(authority.role, PB__NODE_ROLE__MANAGER); /* the node's stored role */
 	assert_true(store_node(authority.store, NODE_ID)->cert_expires_ms > 0);
-	credentials_fini(&old);
+	credentials_fini(&expired);
 }
 
 static void the_most_recently_issued_certificate_can_be_renewed(void **state)
 {
 	struct world *w = *state;
-	struct credentials old =
+	struct credentials expired =
 		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	struct store_tx *tx = store_tx_new(authority.store, 1);
 	struct pki_subject s;
 
-	assert_int_equal(pki_subject_of(old.cert, &s, NULL), 0);
+	assert_int_equal(pki_subject_of(expired.cert, &s, NULL), 0);
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID))->cert_ms = s.issued_ms;
 	apply_tx(tx);
 	store_tx_free(tx);
-	assert_int_equal(request_renewal(w, old.cert, old.key), 0);
-	credentials_fini(&old);
+	assert_int_equal(request_renewal(w, expired.cert, expired.key), 0);
+	credentials_fini(&expired);
 }
 
 static void an_expired_certificate_that_names_no_node_is_refused(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *csr = NULL;
-	struct credentials old;
+	struct credentials expired;
 
-	assert_int_equal(pki_new_key_and_csr(&old.key, &csr, NULL), 0);
+	assert_int_equal(pki_new_key_and_csr(&expired.key, &csr, NULL), 0);
 	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, "ann", PKI_OU_WORKER, "cluster1",
-				  -DAY_MS / 2, &old.cert, NULL),
+				  -DAY_MS / 2, &expired.cert, NULL),
 			 0);
-	assert_int_equal(request_renewal(w, old.cert, old.key), SW_EAUTH);
+	assert_int_equal(request_renewal(w, expired.cert, expired.key), SW_EAUTH);
 	assert_string_equal(authority.status.msg,
 			    "the expired certificate of ann is not a node certificate");
-	credentials_fini(&old);
+	credentials_fini(&expired);
 }
 
 static void expired_certificates_that_a_thief_might_hold_are_refused(void **state)
 {
 	struct world *w = *state;
-	struct credentials old =
+	struct credentials expired =
 		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	struct credentials operator_creds =
 		make_credentials(w->ca, w->ca_key, PKI_OU_OPERATOR, "cluster1", -DAY_MS / 2);
-	struct credentials other_key_pair, foreign;
+	struct credentials other_key_pair, from_other_ca;
 	struct store_tx *tx;
 	char *ca, *ca_key;
 
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
-	foreign = make_credentials(ca, ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
+	from_other_ca = make_credentials(ca, ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	free(ca);
 	pki_free_secret(ca_key);
 	other_key_pair = make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
-	assert_int_equal(request_renewal(w, old.cert, other_key_pair.key), SW_EAUTH);
-	assert_int_equal(request_renewal(w, foreign.cert, foreign.key), SW_EAUTH);
+	assert_int_equal(request_renewal(w, expired.cert, other_key_pair.key), SW_EAUTH);
+	assert_int_equal(request_renewal(w, from_other_ca.cert, from_other_ca.key), SW_EAUTH);
 	assert_int_equal(request_renewal(w, operator_creds.cert, operator_creds.key), SW_EAUTH);
 
 	/* The node has since received a newer certificate. */
@@ -344,18 +347,18 @@ static void expired_certificates_that_a_thief_might_hold_are_refused(void **stat
 		sw_wall_ms() + DAY_MS;
 	apply_tx(tx);
 	store_tx_free(tx);
-	assert_int_equal(request_renewal(w, old.cert, old.key), SW_EAUTH);
+	assert_int_equal(request_renewal(w, expired.cert, expired.key), SW_EAUTH);
 	assert_non_null(strstr(authority.status.msg, "latest"));
 
 	tx = store_tx_new(authority.store, 1);
 	store_tx_remove(tx, PB__KIND__KIND_NODE, NODE_ID);
 	apply_tx(tx);
 	store_tx_free(tx);
-	assert_int_equal(request_renewal(w, old.cert, old.key), SW_EREVOKED);
-	credentials_fini(&old);
+	assert_int_equal(request_renewal(w, expired.cert, expired.key), SW_EREVOKED);
+	credentials_fini(&expired);
 	credentials_fini(&operator_creds);
 	credentials_fini(&other_key_pair);
-	credentials_fini(&foreign);
+	credentials_fini(&from_other_ca);
 }
 
 /* ---- after a rotation of the CA ---- */
@@ -382,13 +385,13 @@ static void replace_ca(const char *cert, const char *key)
 
 /*
  * A node that was offline presents a certificate from the former CA, and proves that it still has
- * the key that the store has on record. The certificate alone proves nothing, because anyone who
- * has the former CA's key can forge one.
+ * the key recorded in the store. The certificate alone proves nothing, because anyone who has the
+ * former CA's key can forge one.
  */
 static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 {
 	struct world *w = *state;
-	struct credentials identity =
+	struct credentials genuine =
 		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
 	struct credentials forged =
 		make_credentials(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
@@ -396,7 +399,7 @@ static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 	struct pki_subject s;
 	char *ca, *ca_key;
 
-	assert_int_equal(pki_subject_of(identity.cert, &s, NULL), 0);
+	assert_int_equal(pki_subject_of(genuine.cert, &s, NULL), 0);
 	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID), &s, 0);
 	apply_tx(tx);
 	store_tx_free(tx);
@@ -404,17 +407,17 @@ static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 	replace_ca(ca, ca_key);
 
 	assert_int_equal(request_renewal(w, forged.cert, forged.key), SW_EAUTH);
-	assert_int_equal(request_renewal(w, identity.cert, forged.key), SW_EAUTH);
-	assert_int_equal(request_renewal(w, identity.cert, identity.key), 0);
+	assert_int_equal(request_renewal(w, genuine.cert, forged.key), SW_EAUTH);
+	assert_int_equal(request_renewal(w, genuine.cert, genuine.key), 0);
 	assert_int_equal(authority.node_id, NODE_ID);
 	assert_int_equal(store_node(authority.store, NODE_ID)->ca_number, 1);
 	/*
 	 * The request can be repeated, in case the node crashed before saving the new certificate.
 	 */
-	assert_int_equal(request_renewal(w, identity.cert, identity.key), 0);
+	assert_int_equal(request_renewal(w, genuine.cert, genuine.key), 0);
 	free(ca);
 	pki_free_secret(ca_key);
-	credentials_fini(&identity);
+	credentials_fini(&genuine);
 	credentials_fini(&forged);
 }
 
@@ -423,20 +426,20 @@ static void a_node_gets_a_valid_certificate_after_the_clock_jumps(void **state)
 {
 	static const int days_ahead[] = {200, 0, 1000, 100, 0};
 	struct world *w = *state;
-	struct credentials node =
+	struct credentials node_creds =
 		make_credentials(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
 
-	assert_int_equal(request_renewal(w, node.cert, node.key), 0);
+	assert_int_equal(request_renewal(w, node_creds.cert, node_creds.key), 0);
 	for (size_t i = 0; i < SW_COUNT(days_ahead); i++) {
 		wall_shift_ms = days_ahead[i] * DAY_MS;
 		assert_false(pki_is_valid_at(&authority.subject, sw_wall_ms()));
-		assert_int_equal(request_renewal(w, authority.cert, node.key), 0);
+		assert_int_equal(request_renewal(w, authority.cert, node_creds.key), 0);
 		assert_int_equal(authority.node_id, NODE_ID);
 		assert_true(pki_is_valid_at(&authority.subject, sw_wall_ms()));
 		assert_true(pki_is_valid_at(&authority.subject, sw_wall_ms() + 89 * DAY_MS));
 		assert_false(pki_is_valid_at(&authority.subject, sw_wall_ms() + 91 * DAY_MS));
 	}
-	credentials_fini(&node);
+	credentials_fini(&node_creds);
 }
 
 static void an_operator_named_after_a_node_gets_no_node_certificate(void **state)
@@ -465,8 +468,9 @@ int main(void)
 						fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_node_too_old_for_the_cluster_level_cannot_join,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(wrong_foreign_and_empty_tokens_are_refused,
-						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			a_token_is_refused_if_it_is_wrong_empty_or_from_another_cluster,
+			fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(
 			a_renewed_certificate_has_the_stored_role_of_the_node, fixture_setup,
 			fixture_teardown),

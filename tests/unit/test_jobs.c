@@ -1,8 +1,8 @@
 // links: leader
 /*
- * Jobs: completions, concurrency, restarts, scheduled runs and history. Also covers services that
- * depend on other services. The agents are simulated (leader_world.h), and `run(w, ms)` advances
- * the virtual time.
+ * Tests jobs: completions, concurrency, restarts, scheduled runs and history. Also covers services
+ * that depend on other services. The agents and the clock are simulated in leader_world.h, whose
+ * helpers act on the service "web".
  */
 #include "tests/unit/leader_world.h"
 
@@ -30,7 +30,7 @@ static struct world *cluster_with_job(Pb__ServiceMode mode, uint64_t completions
 	struct world *w = world_new();
 	struct store_tx *tx;
 
-	w->short_lived_image = "v1";
+	w->short_lived_image = "v1"; /* tasks with this image end after `short_life_ms` */
 	w->short_life_ms = 100;
 	new_service(w, mode, completions, NO_NETWORK);
 	edit_service(w, &tx)->spec->max_concurrent = max_concurrent;
@@ -54,16 +54,16 @@ static void a_job_respects_its_concurrency_limit(void **state)
 
 	(void)state;
 	for (int i = 0; i < 200; i++) {
-		run(w, 10);
+		run_for_ms(w, 10);
 		assert_true(count_live_tasks(w) <= 4);
 	}
-	run(w, 3000);
+	run_for_ms(w, 3000);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_SUCCEEDED);
 	assert_int_equal(last_run(w)->completed, 30);
 	/* Finished tasks are removed, and never created again. */
 	assert_true(store_count(w->store, PB__KIND__KIND_TASK) <= 15);
 	uint64_t index_before = w->index;
-	run(w, 5000);
+	run_for_ms(w, 5000);
 	assert_true(w->index == index_before);
 	world_free(w);
 }
@@ -84,14 +84,14 @@ static void a_failing_job_is_retried_and_then_abandoned(void **state)
 	r->task->restart->_delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
 	r->task->restart->delay_ms = 50;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 3000);
+	run_for_ms(w, 3000);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_FAILED);
 	assert_int_equal(last_run(w)->completed, 0);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 6); /* three tries each */
 	world_free(w);
 }
 
-/* A task was abandoned and replaced because its node was lost, but later completed after all. */
+/* A task is abandoned and replaced because its node is lost, but it later completes after all. */
 static void a_late_completion_counts_and_survives_history_trimming(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);
@@ -103,7 +103,7 @@ static void a_late_completion_counts_and_survives_history_trimming(void **state)
 
 	(void)state;
 	w->short_life_ms = 1000000;
-	run(w, 500);
+	run_for_ms(w, 500);
 	for (const Pb__Task *task;
 	     (task = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (task->slot == 1)
@@ -122,7 +122,7 @@ static void a_late_completion_counts_and_survives_history_trimming(void **state)
 	t->state = PB__TASK_STATE__TASK_COMPLETE;
 	t->desired = PB__TASK_STATE__TASK_SHUTDOWN;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_non_null(store_task(w->store, late_id));
 	assert_int_equal(count_live_tasks(w), 1);
 	world_free(w);
@@ -132,15 +132,15 @@ static void a_global_job_runs_once_on_each_node(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__GLOBAL_JOB, 0, 0);
 	struct store_iter it = {0};
-	bool seen[N_NODES + 1] = {false};
+	bool has_run_on_node[N_NODES + 1] = {false};
 
 	(void)state;
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_SUCCEEDED);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;) {
 		assert_int_equal(t->state, PB__TASK_STATE__TASK_COMPLETE);
-		assert_false(seen[t->node_id]);
-		seen[t->node_id] = true;
+		assert_false(has_run_on_node[t->node_id]);
+		has_run_on_node[t->node_id] = true;
 	}
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), N_NODES);
 	world_free(w);
@@ -152,9 +152,9 @@ static void a_global_job_does_not_wait_for_a_node_that_is_down(void **state)
 
 	(void)state;
 	while (store_count(w->store, PB__KIND__KIND_TASK) < N_NODES)
-		run(w, 10);
+		run_for_ms(w, 10);
 	w->node_is_silent[2] = true;
-	run(w, 60000);
+	run_for_ms(w, 60000);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_SUCCEEDED);
 	assert_int_equal(last_run(w)->completed, N_NODES - 1);
 	world_free(w);
@@ -166,7 +166,7 @@ static void a_changed_job_starts_a_new_run(void **state)
 	struct store_tx *tx;
 
 	(void)state;
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_int_equal(last_run(w)->run, 1);
 	Pb__Service *s = edit_service(w, &tx);
 	Pb__Revision *r = new_revision(w, s->id, "v2");
@@ -174,7 +174,7 @@ static void a_changed_job_starts_a_new_run(void **state)
 	store_tx_create(tx, PB__KIND__KIND_REVISION, r);
 	assert_int_equal(commit(w, tx), 0);
 	w->short_lived_image = "v2";
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_int_equal(last_run(w)->run, 2);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_SUCCEEDED);
 	world_free(w);
@@ -200,9 +200,9 @@ static void scheduled_runs_are_started_and_old_ones_are_removed(void **state)
 	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
 
 	(void)state;
-	run(w, 500);
+	run_for_ms(w, 500);
 	assert_int_equal(web_service(w)->job->runs, 0); /* no run is due yet */
-	run(w, 20000);
+	run_for_ms(w, 20000);
 	assert_in_range(web_service(w)->job->runs, 9, 11);
 	assert_int_equal(web_service(w)->job->missed, 0);
 	assert_true(web_service(w)->job->n_history <= 5);
@@ -219,19 +219,19 @@ static void a_change_of_leader_neither_skips_nor_repeats_a_scheduled_run(void **
 	uint64_t runs_before;
 
 	(void)state;
-	run(w, 4000);
+	run_for_ms(w, 4000);
 	runs_before = web_service(w)->job->runs;
 	/* There is no leader when a run is due. The next leader starts that run exactly once. */
 	leader_end(w->leader);
 	w->now_ms += 1500;
 	leader_begin(w->leader, w->now_ms);
-	run(w, 1500);
+	run_for_ms(w, 1500);
 	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed, runs_before + 2);
-	/* If several runs fall due without a leader, the last one starts; the others are missed. */
+	/* If several runs fall due while there is no leader, only the last one is started. */
 	leader_end(w->leader);
 	w->now_ms += 10000;
 	leader_begin(w->leader, w->now_ms);
-	run(w, 10);
+	run_for_ms(w, 10);
 	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed, runs_before + 7);
 	assert_int_equal(web_service(w)->job->missed, 4);
 	assert_non_null(strstr(web_service(w)->job->message, "had no leader"));
@@ -244,7 +244,7 @@ static void the_overlap_policy_is_respected(void **state)
 
 	(void)state;
 	w->short_life_ms = 5000;
-	run(w, 12000);
+	run_for_ms(w, 12000);
 	assert_true(count_live_tasks(w) <= 1);
 	assert_true(web_service(w)->job->missed >= 3);
 	assert_non_null(strstr(web_service(w)->job->message, "overlap: forbid"));
@@ -252,7 +252,7 @@ static void the_overlap_policy_is_respected(void **state)
 
 	w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_REPLACE);
 	w->short_life_ms = 5000;
-	run(w, 12000);
+	run_for_ms(w, 12000);
 	assert_true(count_live_tasks(w) <= 1);
 	assert_int_equal(web_service(w)->job->missed, 0);
 	assert_int_equal(web_service(w)->job->history[0]->state, PB__JOB_STATE__JOB_REPLACED);
@@ -260,7 +260,7 @@ static void the_overlap_policy_is_respected(void **state)
 
 	w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
 	w->short_life_ms = 5000;
-	run(w, 12000);
+	run_for_ms(w, 12000);
 	assert_true(count_live_tasks(w) >= 2);
 	world_free(w);
 }
@@ -273,7 +273,7 @@ static void at_most_a_hundred_runs_overlap(void **state)
 	(void)state;
 	w->short_lived_image = NULL; /* no task ever ends */
 	for (int second = 0; second <= 101; second++) {
-		run(w, 10);
+		run_for_ms(w, 10);
 		w->now_ms += 990;
 	}
 	assert_int_equal(count_live_tasks(w), 100);
@@ -282,7 +282,7 @@ static void at_most_a_hundred_runs_overlap(void **state)
 	/* The limit does not apply to a run that replaces the others. */
 	edit_service(w, &tx)->spec->schedule->overlap = PB__OVERLAP__OVERLAP_REPLACE;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 10);
+	run_for_ms(w, 10);
 	assert_int_equal(web_service(w)->job->runs, 101);
 	assert_int_equal(count_live_tasks(w), 1);
 	world_free(w);
@@ -292,19 +292,19 @@ static void a_suspended_schedule_starts_nothing(void **state)
 {
 	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
 	struct store_tx *tx;
-	uint64_t runs;
+	uint64_t runs_before;
 
 	(void)state;
-	run(w, 5000);
+	run_for_ms(w, 5000);
 	edit_service(w, &tx)->spec->schedule->suspend = true;
 	assert_int_equal(commit(w, tx), 0);
-	runs = web_service(w)->job->runs;
-	run(w, 10000);
-	assert_int_equal(web_service(w)->job->runs, runs);
+	runs_before = web_service(w)->job->runs;
+	run_for_ms(w, 10000);
+	assert_int_equal(web_service(w)->job->runs, runs_before);
 	edit_service(w, &tx)->spec->schedule->suspend = false;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 5000);
-	assert_in_range(web_service(w)->job->runs, runs + 2, runs + 3);
+	run_for_ms(w, 5000);
+	assert_in_range(web_service(w)->job->runs, runs_before + 2, runs_before + 3);
 	assert_int_equal(web_service(w)->job->missed, 0);
 	world_free(w);
 }
@@ -317,7 +317,7 @@ static void an_unknown_time_zone_is_reported(void **state)
 	(void)state;
 	msg_set_str(&edit_service(w, &tx)->spec->schedule->timezone, "Mars/Olympus");
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 3000);
+	run_for_ms(w, 3000);
 	assert_non_null(strstr(web_service(w)->job->message, "Mars/Olympus"));
 	world_free(w);
 }
@@ -367,23 +367,23 @@ static void a_dependency_blocks_only_the_first_start_and_the_reason_is_shown(voi
 	uint64_t app_id = new_dependent_service(w, PB__CONDITION__SERVICE_HEALTHY);
 
 	(void)state;
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(count_service_tasks(w, app_id), 0);
 	assert_non_null(strstr(store_service(w->store, app_id)->blocked,
 			       "waiting for service web, which does not exist"));
-	w->hanging_image = "v1";
+	w->hanging_image = "v1"; /* the tasks of "web" never finish preparing */
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 2, NO_NETWORK);
-	run(w, 500);
+	run_for_ms(w, 500);
 	assert_int_equal(count_service_tasks(w, app_id), 0);
 	assert_string_equal(store_service(w->store, app_id)->blocked,
 			    "waiting for service web to be healthy");
 	w->hanging_image = NULL;
-	run(w, 500);
+	run_for_ms(w, 500);
 	assert_int_equal(count_service_tasks(w, app_id), 2);
 	assert_string_equal(store_service(w->store, app_id)->blocked, "");
 	/* Once started, the service keeps running even if its dependency stops. */
 	scale(w, 0);
-	run(w, 500);
+	run_for_ms(w, 500);
 	assert_int_equal(count_service_tasks(w, app_id), 2);
 	world_free(w);
 }
@@ -395,16 +395,16 @@ static void a_dependency_on_completion_waits_for_the_job(void **state)
 
 	(void)state;
 	w->short_life_ms = 2000;
-	run(w, 3000); /* one of the two tasks has completed */
+	run_for_ms(w, 3000); /* one of the two tasks has completed */
 	assert_int_equal(count_service_tasks(w, app_id), 0);
 	assert_string_equal(store_service(w->store, app_id)->blocked,
 			    "waiting for service web to complete successfully");
-	run(w, 2000);
+	run_for_ms(w, 2000);
 	assert_int_equal(count_service_tasks(w, app_id), 2);
 	world_free(w);
 }
 
-/* The changes from one pass must fit in one Raft log entry. */
+/* A pass is one round of the leader's loop. Its changes must fit in one Raft log entry. */
 static void a_large_job_is_created_in_several_passes(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 20000, 0);
@@ -423,10 +423,10 @@ static void a_large_run_is_stopped_over_several_passes(void **state)
 
 	(void)state;
 	w->short_life_ms = 1000000;
-	run(w, 500);
+	run_for_ms(w, 500);
 	w->max_pass_objects = 200;
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
-	run(w, 10000);
+	run_for_ms(w, 10000);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v1", PB__TASK_STATE__TASK_RUNNING), 0);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 300);
 	world_free(w);

@@ -1,5 +1,5 @@
 // links: agent
-/* A node joins a cluster or creates one. The manager runs in the same process. */
+/* Tests how a node joins a cluster or creates one. Fake managers run in the same process. */
 #include "agent/join.h"
 #include "base/fs.h"
 #include "base/listen.h"
@@ -16,17 +16,17 @@ static const char cluster_id_text[] = "0000000000xyz";
 
 /* The node under test, and the settings of the fake managers that it talks to. */
 struct node {
-	bool replace_identity; /* the node's identity changes while it awaits its certificate */
+	bool identity_changes; /* the node gets another identity while it is joining */
 	struct world *world;
 	struct join_env env;
 	struct identity identity;
 	struct sw_rand rand;
 	char dir[40], identity_dir[60], manager_dir[60], run_dir[60];
 	char *token;
-	unsigned n_starts, n_issue_requests;
-	bool wrong_key;             /* the manager certifies the wrong key */
+	unsigned n_node_starts, n_issue_requests;
+	bool certifies_wrong_key;   /* the CA issues a certificate for another key */
 	bool manager_starting;      /* a new cluster's manager refuses the next call */
-	struct sw_error refusal;    /* if set, the CA answers with this error */
+	struct sw_error ca_error;   /* if set, the CA answers with this error */
 	Pb__NodeRole granted_role;  /* the role in the CA's reply */
 	Pb__NodeRole reported_role; /* the role in the reply to `join` */
 	uint64_t node_id;           /* the node ID in the reply to `join` */
@@ -58,9 +58,9 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	struct sw_error err;
 
 	n->n_issue_requests++;
-	if (n->replace_identity)
+	if (n->identity_changes)
 		n->identity.cert = sw_strdup("another cluster's certificate");
-	if (n->wrong_key) {
+	if (n->certifies_wrong_key) {
 		char *key;
 
 		free(csr);
@@ -69,8 +69,8 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	}
 	assert_string_equal(request->token, n->token);
 	assert_int_equal(request->level, level_highest);
-	if (n->refusal.code != 0) {
-		rpc_stream_finish(s, &n->refusal);
+	if (n->ca_error.code != 0) {
+		rpc_stream_finish(s, &n->ca_error);
 		return;
 	}
 	assert_int_equal(pki_sign(n->world->ca, n->world->ca_key, csr, sw_id(NODE_ID).s,
@@ -101,7 +101,7 @@ static void control_on_token(struct rpc_stream *s, const ProtobufCMessage *m, vo
 
 	if (n->manager_starting) {
 		n->manager_starting = false;
-		ahead_ms += n->refusal_delay_ms;
+		ahead_ms += n->refusal_delay_ms; /* advances the clock */
 		rpc_stream_finish(s, &(struct sw_error){.code = SW_EPRECOND});
 		return;
 	}
@@ -139,7 +139,7 @@ static int start_node(void *arg, struct sw_error *err)
 	sw_autofree char *dir = sw_asprintf("%s/manager", n->run_dir),
 			 *path = sw_asprintf("%s/manager.sock", dir);
 
-	n->n_starts++;
+	n->n_node_starts++;
 	if (n->start_fails)
 		return sw_fail(err, SW_EIO, "no network");
 	if (n->identity.role != PB__NODE_ROLE__MANAGER)
@@ -213,15 +213,15 @@ static void join_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 	n->world->client_calls_ended++;
 }
 
-/* Asks the node to join. If `first` is not NULL, it tries that address before the manager's. */
-static int call_join(struct node *n, const char *first, const char *advertise)
+/* Asks the node to join. The node tries `first_address`, if given, and then the fake manager. */
+static int call_join(struct node *n, const char *first_address, const char *advertise)
 {
-	char *managers[] = {(char *)first, n->world->address};
+	char *managers[] = {(char *)first_address, n->world->address};
 	Pb__JoinRequest request = PB__JOIN_REQUEST__INIT;
 
 	request.token = n->token;
-	request.managers = first != NULL ? managers : managers + 1;
-	request.n_managers = first != NULL ? 2 : 1;
+	request.managers = first_address != NULL ? managers : managers + 1;
+	request.n_managers = first_address != NULL ? 2 : 1;
 	request.advertise = (char *)advertise;
 	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, TEST_TIMEOUT_MS,
 		  join_on_reply, n);
@@ -232,22 +232,22 @@ static int call_join(struct node *n, const char *first, const char *advertise)
 static void joining_tries_the_next_manager_if_one_is_unreachable(void **state)
 {
 	struct node *n = *state;
-	struct identity saved = {0};
+	struct identity saved_identity = {0};
 	struct sw_error err;
 
 	assert_int_equal(call_join(n, "127.0.0.1:1", ""), 0);
 	assert_int_equal(n->node_id, NODE_ID);
-	assert_int_equal(n->n_starts, 1);
+	assert_int_equal(n->n_node_starts, 1);
 	assert_string_equal(n->identity.address, "127.0.0.7");
 	assert_string_equal(n->identity.listen, "0.0.0.0:2377");
-	assert_int_equal(identity_load(n->identity_dir, &saved, &err), 0);
-	assert_int_equal(saved.node_id, NODE_ID);
-	assert_string_equal(saved.address, "127.0.0.7");
-	assert_string_equal(saved.managers[1], "10.0.0.2:2377");
-	identity_fini(&saved);
+	assert_int_equal(identity_load(n->identity_dir, &saved_identity, &err), 0);
+	assert_int_equal(saved_identity.node_id, NODE_ID);
+	assert_string_equal(saved_identity.address, "127.0.0.7");
+	assert_string_equal(saved_identity.managers[1], "10.0.0.2:2377");
+	identity_fini(&saved_identity);
 }
 
-static void the_node_reports_its_address_when_it_joins(void **state)
+static void a_joining_node_uses_the_given_advertise_address(void **state)
 {
 	struct node *n = *state;
 
@@ -297,17 +297,15 @@ static void a_refused_token_is_not_tried_on_the_next_manager(void **state)
 {
 	struct node *n = *state;
 
-	/*
-	 * The manager is listed twice. A leading zero in the port makes the addresses look
-	 * different.
-	 */
-	sw_autofree char *alias = sw_asprintf("127.0.0.1:0%d", rpc_server_port(n->world->server));
+	/* A leading zero in the port gives a second address for the same manager. */
+	sw_autofree char *same_manager =
+		sw_asprintf("127.0.0.1:0%d", rpc_server_port(n->world->server));
 
-	sw_fail(&n->refusal, SW_EAUTH, "the token was rotated");
-	assert_int_equal(call_join(n, alias, ""), SW_EAUTH);
+	sw_fail(&n->ca_error, SW_EAUTH, "the token was rotated");
+	assert_int_equal(call_join(n, same_manager, ""), SW_EAUTH);
 	assert_int_equal(n->n_issue_requests, 1);
 	assert_null(n->identity.cert);
-	assert_int_equal(n->n_starts, 0);
+	assert_int_equal(n->n_node_starts, 0);
 }
 
 static void the_token_is_not_sent_to_a_manager_of_another_cluster(void **state)
@@ -342,11 +340,11 @@ static void init_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 
 static int call_init(struct node *n, const Pb__InitRequest *request)
 {
-	unsigned ends_before = n->world->client_calls_ended;
+	unsigned calls_ended_before = n->world->client_calls_ended;
 
 	rpc_unary(n->world->channel, &server_methods[INIT], &request->base, TEST_TIMEOUT_MS,
 		  init_on_reply, n);
-	run_until(n->world, &n->world->client_calls_ended, ends_before + 1);
+	run_until(n->world, &n->world->client_calls_ended, calls_ended_before + 1);
 	return n->world->client_status.code;
 }
 
@@ -372,6 +370,7 @@ static char *read_private_file(const char *dir, const char *name, size_t *ret_n)
 	return text;
 }
 
+/* Reads the file in which `init` leaves the new cluster's settings for the manager. */
 static Pb__ManagerBootstrap *read_bootstrap(const struct node *n)
 {
 	size_t size = 0;
@@ -388,7 +387,7 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 	sw_autofree char *old_path = NULL, *key = NULL;
 	struct node *n = *state;
 	Pb__ManagerBootstrap *bootstrap;
-	struct identity saved = {0};
+	struct identity saved_identity = {0};
 	struct sw_error err;
 
 	write_file(n->manager_dir, "old", "old cluster state");
@@ -399,14 +398,14 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 	request.availability = PB__AVAILABILITY__DRAIN;
 	assert_int_equal(call_init(n, &request), 0);
 	assert_string_equal(n->init_reply, "the node at 127.0.0.7:2377, token SWMTKN-1");
-	assert_int_equal(identity_load(n->identity_dir, &saved, &err), 0);
-	assert_int_equal(saved.role, PB__NODE_ROLE__MANAGER);
-	assert_int_equal(saved.node_id, n->identity.node_id);
-	assert_string_equal(saved.managers[0], "127.0.0.7:2377");
+	assert_int_equal(identity_load(n->identity_dir, &saved_identity, &err), 0);
+	assert_int_equal(saved_identity.role, PB__NODE_ROLE__MANAGER);
+	assert_int_equal(saved_identity.node_id, n->identity.node_id);
+	assert_string_equal(saved_identity.managers[0], "127.0.0.7:2377");
 	old_path = sw_asprintf("%s/old", n->manager_dir);
 	assert_int_equal(access(old_path, F_OK), -1);
 	bootstrap = read_bootstrap(n);
-	assert_int_equal(bootstrap->cluster_id, saved.cluster_id);
+	assert_int_equal(bootstrap->cluster_id, saved_identity.cluster_id);
 	assert_int_equal(bootstrap->n_address_pools, 2);
 	assert_string_equal(bootstrap->address_pools[1], pools[1]);
 	assert_int_equal(bootstrap->subnet_size, 26);
@@ -414,11 +413,12 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 	assert_int_equal(bootstrap->availability, PB__AVAILABILITY__DRAIN);
 	assert_int_equal(bootstrap->term, 0);
 	key = sw_strndup((char *)bootstrap->ca_key.data, bootstrap->ca_key.len);
-	assert_int_equal(pki_check(saved.ca, key, saved.ca, &err), 0); /* the key matches the CA */
+	assert_int_equal(pki_check(saved_identity.ca, key, saved_identity.ca, &err),
+			 0); /* the key matches the CA */
 	msg_free(&bootstrap->base);
-	identity_fini(&saved);
+	identity_fini(&saved_identity);
 	assert_int_equal(call_init(n, &request), SW_EPRECOND); /* the node is in a cluster now */
-	assert_int_equal(n->n_starts, 1);
+	assert_int_equal(n->n_node_starts, 1);
 }
 
 static void a_restored_cluster_keeps_its_ca_and_state(void **state)
@@ -476,7 +476,7 @@ static void an_incomplete_backup_is_not_restored(void **state)
 	request.restore.data = without_state;
 	assert_int_not_equal(call_init(n, &request), 0);
 	assert_non_null(strstr(n->world->client_status.msg, "/run/restore"));
-	assert_int_equal(n->n_starts, 0);
+	assert_int_equal(n->n_node_starts, 0);
 }
 
 static void a_cluster_without_usable_addresses_is_not_created(void **state)
@@ -492,7 +492,7 @@ static void a_cluster_without_usable_addresses_is_not_created(void **state)
 	request.advertise = (char *)"127.0.0.1:x";
 	assert_int_not_equal(call_init(n, &request), 0);
 	assert_null(n->identity.cert);
-	assert_int_equal(n->n_starts, 0);
+	assert_int_equal(n->n_node_starts, 0);
 }
 
 static void init_waits_until_its_manager_is_ready(void **state)
@@ -553,7 +553,7 @@ static void joining_saves_the_addresses_and_deletes_old_manager_state(void **sta
 {
 	struct node *n = *state;
 	sw_autofree char *key_path = sw_asprintf("%s/key.pem", n->identity_dir);
-	struct identity saved;
+	struct identity saved_identity;
 	struct stat st;
 
 	write_file(n->manager_dir, "old", "old cluster state");
@@ -562,10 +562,10 @@ static void joining_saves_the_addresses_and_deletes_old_manager_state(void **sta
 		n->env.manager_gid = 60002;
 	assert_int_equal(call_join(n, NULL, "127.0.0.8:99"), 0);
 	assert_false(sw_path_exists(n->manager_dir));
-	assert_int_equal(identity_load(n->identity_dir, &saved, NULL), 0);
-	assert_string_equal(saved.advertise, "127.0.0.8:99");
-	assert_string_equal(saved.listen, "127.0.0.9:98");
-	identity_fini(&saved);
+	assert_int_equal(identity_load(n->identity_dir, &saved_identity, NULL), 0);
+	assert_string_equal(saved_identity.advertise, "127.0.0.8:99");
+	assert_string_equal(saved_identity.listen, "127.0.0.9:98");
+	identity_fini(&saved_identity);
 	assert_int_equal(stat(key_path, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0640);
 	assert_int_equal(st.st_gid, n->env.manager_gid);
@@ -577,10 +577,11 @@ static void joining_saves_the_addresses_and_deletes_old_manager_state(void **sta
 static void joining_fails_when_every_manager_is_unavailable(void **state)
 {
 	struct node *n = *state;
-	sw_autofree char *alias = sw_asprintf("127.0.0.1:0%d", rpc_server_port(n->world->server));
+	sw_autofree char *same_manager =
+		sw_asprintf("127.0.0.1:0%d", rpc_server_port(n->world->server));
 
-	sw_fail(&n->refusal, SW_EUNAVAIL, "no leader");
-	assert_int_equal(call_join(n, alias, ""), SW_EUNAVAIL);
+	sw_fail(&n->ca_error, SW_EUNAVAIL, "no leader");
+	assert_int_equal(call_join(n, same_manager, ""), SW_EUNAVAIL);
 	assert_int_equal(n->n_issue_requests, 2);
 }
 
@@ -588,7 +589,7 @@ static void a_certificate_for_another_key_is_refused(void **state)
 {
 	struct node *n = *state;
 
-	n->wrong_key = true;
+	n->certifies_wrong_key = true;
 	assert_int_not_equal(call_join(n, NULL, ""), 0);
 	assert_false(sw_path_exists(n->identity_dir));
 }
@@ -635,7 +636,7 @@ static void a_late_certificate_does_not_replace_a_newer_identity(void **state)
 	struct node *n = *state;
 
 	write_file(n->manager_dir, "raft", "new cluster state");
-	n->replace_identity = true;
+	n->identity_changes = true;
 	assert_int_equal(call_join(n, NULL, ""), SW_EPRECOND);
 	assert_string_equal(n->identity.cert, "another cluster's certificate");
 	assert_true(sw_path_exists(n->manager_dir));
@@ -649,7 +650,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			joining_tries_the_next_manager_if_one_is_unreachable, fixture_setup,
 			fixture_teardown),
-		cmocka_unit_test_setup_teardown(the_node_reports_its_address_when_it_joins,
+		cmocka_unit_test_setup_teardown(a_joining_node_uses_the_given_advertise_address,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(the_caller_learns_the_role_of_the_node,
 						fixture_setup, fixture_teardown),

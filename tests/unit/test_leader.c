@@ -1,7 +1,7 @@
 // links: leader
 /*
  * Tests whole passes of the leader: task spreading, node loss, updates, restarts and addresses.
- * The agents are simulated (leader_world.h). `run(w, ms)` advances the virtual time, and
+ * The agents are simulated (leader_world.h). `run_for_ms(w, ms)` advances the virtual time, and
  * `new_service` creates the service "web" with the image "v1".
  */
 #include "base/str.h"
@@ -15,18 +15,18 @@ static void replicas_are_spread_and_scaled(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 9, NO_NETWORK);
-	run(w, 200);
+	run_for_ms(w, 200);
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_int_equal(count_running(w, id), 3);
 	scale(w, 4);
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(count_running(w, ALL_NODES), 4);
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_in_range(count_running(w, id), 1, 2);
 	/* Tasks that are removed by scaling down are not kept as history. */
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 4);
 	scale(w, 0);
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 0);
 	world_free(w);
 }
@@ -57,7 +57,7 @@ static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
-	run(w, 200);
+	run_for_ms(w, 200);
 	w->node_is_silent[2] = true;
 	scale(w, 2);
 	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
@@ -120,7 +120,7 @@ static void a_refused_pass_is_repeated(void **state)
 	struct store_tx *tx;
 
 	(void)state;
-	run(w, 100);
+	run_for_ms(w, 100);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 10, NO_NETWORK);
 	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
@@ -295,7 +295,7 @@ static void a_former_leader_drops_its_pass_and_its_reports(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
-	run(w, 200);
+	run_for_ms(w, 200);
 	scale(w, 2);
 	store_tx_free(leader_compute_pass(w->leader, wall_ms(w), w->now_ms));
 	t = first_task(w);
@@ -352,7 +352,7 @@ static void marking_many_nodes_as_down_is_spread_over_passes(void **state)
 	leader_begin(w->leader, w->now_ms);
 	settle(w);
 	w->max_pass_objects = 80;
-	run(w, 7000);
+	run_for_ms(w, 7000);
 	for (uint64_t id = N_NODES + 1; id <= TOTAL_NODES; id++)
 		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_DOWN);
 	world_free(w);
@@ -381,7 +381,7 @@ static void a_pass_that_is_too_large_is_repeated_with_fewer_changes(void **state
 		store_tx_free(tx);
 		leader_finish_pass(w->leader, SW_ETOOBIG);
 	}
-	run(w, 2000);
+	run_for_ms(w, 2000);
 	assert_int_equal(count_running(w, ALL_NODES), 1000);
 	world_free(w);
 }
@@ -402,26 +402,26 @@ static void the_address_of_a_live_node_cannot_be_claimed(void **state)
 
 	(void)state;
 	report_address(w, 2, "10.0.0.2");
-	run(w, 100);
+	run_for_ms(w, 100);
 	report_address(w, 1, "10.0.0.2");
-	run(w, 100);
+	run_for_ms(w, 100);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_DOWN);
 	assert_non_null(strstr(store_node(w->store, 1)->message, owner_id.s));
 	/* The original owner falls silent, as if its host had been reinstalled. */
 	w->node_is_silent[2] = true;
-	run(w, 6000);
+	run_for_ms(w, 6000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_DOWN);
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_READY);
 	/*
 	 * The original owner returns and gets the address back, because its claim is older.
 	 */
 	w->node_is_silent[2] = false;
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_DOWN);
 	report_address(w, 1, "10.0.0.1");
-	run(w, 100);
+	run_for_ms(w, 100);
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_READY);
 	world_free(w);
 }
@@ -432,14 +432,14 @@ static void tasks_of_a_dead_node_are_replaced_and_then_stopped_if_it_returns(voi
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, NO_NETWORK);
-	run(w, 200);
+	run_for_ms(w, 200);
 	w->node_is_silent[2] = true;
-	run(w, 6000);
+	run_for_ms(w, 6000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_DOWN);
 	assert_int_equal(count_running(w, 2), 0);
 	assert_int_equal(count_running(w, ALL_NODES), 6);
 	w->node_is_silent[2] = false;
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
 	assert_int_equal(count_running(w, ALL_NODES), 6);
 	/* The old tasks have been stopped. */
@@ -456,14 +456,14 @@ static void a_paused_leader_marks_no_node_as_down_when_it_resumes(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, NO_NETWORK);
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	w->now_ms += 60000;
 	assert_null(leader_compute_pass(w->leader, wall_ms(w), w->now_ms));
 	w->node_is_silent[2] = true;
-	run(w, 3000);
+	run_for_ms(w, 3000);
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_READY);
-	run(w, 1500);
+	run_for_ms(w, 1500);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_DOWN);
 	assert_int_equal(count_running(w, ALL_NODES), 6);
 	world_free(w);
@@ -474,14 +474,14 @@ static void a_refused_connection_restarts_the_grace_period(void **state)
 	struct world *w = world_new();
 
 	(void)state;
-	run(w, 100);
+	run_for_ms(w, 100);
 	w->node_is_silent[2] = true;
-	run(w, 3000);
+	run_for_ms(w, 3000);
 	w->now_ms += 400;
 	leader_record_connection_refused(w->leader, 2, w->now_ms);
-	run(w, 4000);
+	run_for_ms(w, 4000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
-	run(w, 10);
+	run_for_ms(w, 10);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_DOWN);
 	world_free(w);
 }
@@ -492,19 +492,19 @@ static void a_new_leader_waits_while_nodes_are_still_connecting(void **state)
 	struct world *w = world_new();
 
 	(void)state;
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	leader_end(w->leader);
 	leader_begin(w->leader, w->now_ms);
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		w->node_is_silent[id] = true;
 	for (uint64_t id = 1; id < N_NODES; id++) {
-		run(w, 2900);
+		run_for_ms(w, 2900);
 		w->node_is_silent[id] = false;
 	}
-	run(w, 1900);
+	run_for_ms(w, 1900);
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_READY);
-	run(w, 2500);
+	run_for_ms(w, 2500);
 	for (uint64_t id = 1; id < N_NODES; id++)
 		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_READY);
 	assert_int_equal(store_node(w->store, N_NODES)->state, PB__NODE_STATE__NODE_DOWN);
@@ -532,13 +532,13 @@ static void the_former_ca_is_trusted_while_a_node_needs_it(void **state)
 	c->ca_number = 1;
 	assert_int_equal(commit(w, tx), 0);
 	set_ca_number(w, 1, 1);
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_int_equal(store_cluster(w->store)->former_ca.len, 3);
 	set_ca_number(w, 2, 1);
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_int_equal(store_cluster(w->store)->former_ca.len, 3);
 	w->node_is_silent[3] = true;
-	run(w, 10000);
+	run_for_ms(w, 10000);
 	assert_int_equal(store_cluster(w->store)->former_ca.len, 0);
 	world_free(w);
 }
@@ -552,14 +552,14 @@ static void draining_a_node_moves_its_tasks_but_pausing_it_does_not(void **state
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, NO_NETWORK);
-	run(w, 200);
+	run_for_ms(w, 200);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->spec->availability =
 		PB__AVAILABILITY__DRAIN;
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->spec->availability =
 		PB__AVAILABILITY__PAUSE;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 500);
+	run_for_ms(w, 500);
 	assert_int_equal(count_running(w, 1), 0);
 	assert_int_equal(count_running(w, 2), 2);
 	assert_int_equal(count_running(w, 3), 4);
@@ -573,26 +573,26 @@ static void a_global_service_has_one_task_on_each_available_node(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__GLOBAL, 0, NO_NETWORK);
-	run(w, 200);
+	run_for_ms(w, 200);
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		assert_int_equal(count_running(w, id), 1);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->spec->availability =
 		PB__AVAILABILITY__DRAIN;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 500);
+	run_for_ms(w, 500);
 	assert_int_equal(count_running(w, 1), 0);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->spec->availability =
 		PB__AVAILABILITY__ACTIVE;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 500);
+	run_for_ms(w, 500);
 	assert_int_equal(count_running(w, 1), 1);
 	w->node_is_silent[3] = true;
-	run(w, 6000);
+	run_for_ms(w, 6000);
 	assert_int_equal(count_running(w, ALL_NODES), 2);
 	w->node_is_silent[3] = false;
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_int_equal(count_running(w, ALL_NODES), 3);
 	world_free(w);
 }
@@ -603,10 +603,10 @@ static void an_update_replaces_tasks_one_by_one(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 5, NO_NETWORK);
-	run(w, 200);
+	run_for_ms(w, 200);
 	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	for (int i = 0; i < 200; i++) {
-		run(w, 10);
+		run_for_ms(w, 10);
 		assert_true(count_running(w, ALL_NODES) >= 4);
 	}
 	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 5);
@@ -614,7 +614,7 @@ static void an_update_replaces_tasks_one_by_one(void **state)
 			 PB__UPDATE_STATE__UPDATE_COMPLETED);
 	begin_update(w, "v3", 2, PB__UPDATE_ORDER__START_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	for (int i = 0; i < 200; i++) {
-		run(w, 10);
+		run_for_ms(w, 10);
 		assert_true(count_running(w, ALL_NODES) >= 5);
 	}
 	assert_int_equal(count_tasks(w, ALL_NODES, "v3", PB__TASK_STATE__TASK_RUNNING), 5);
@@ -627,20 +627,20 @@ static void a_failing_update_pauses_or_rolls_back(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 5, NO_NETWORK);
-	run(w, 200);
+	run_for_ms(w, 200);
 	w->failing_image = "bad";
 	begin_update(w, "bad", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
-	run(w, 3000);
+	run_for_ms(w, 3000);
 	assert_int_equal(store_service(w->store, web_id(w))->update->state,
 			 PB__UPDATE_STATE__UPDATE_PAUSED);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v1", PB__TASK_STATE__TASK_RUNNING), 4);
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
-	run(w, 3000);
+	run_for_ms(w, 3000);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 5);
 	begin_update(w, "bad", 2, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
 	/* The spec has no rollback section, so the default monitor time of 5 s applies. */
-	run(w, 10000);
+	run_for_ms(w, 10000);
 	assert_int_equal(store_service(w->store, web_id(w))->update->state,
 			 PB__UPDATE_STATE__ROLLBACK_COMPLETED);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 5);
@@ -674,10 +674,10 @@ static void a_crash_loop_backs_off_and_history_is_bounded(void **state)
 		set_history_limit(w, rows[i].limit);
 		w->failing_image = "v1";
 		new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
-		run(w, 60000);
+		run_for_ms(w, 60000);
 		/* 1 + 2 + 4 + 8 + 16 + 32 s: about six attempts in the first minute. */
 		index_before = w->index;
-		run(w, 60000);
+		run_for_ms(w, 60000);
 		assert_true(w->index - index_before < 40);
 		assert_true(store_count(w->store, PB__KIND__KIND_TASK) <= 3 * rows[i].max_tasks);
 		world_free(w);
@@ -693,13 +693,13 @@ static void a_task_that_runs_long_enough_resets_the_back_off(void **state)
 	w->short_lived_fails = true;
 	w->short_life_ms = 100;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
-	run(w, 40000); /* the restart delay is 32 s by now */
+	run_for_ms(w, 40000); /* the restart delay is 32 s by now */
 	w->short_life_ms = 90000;
-	run(w, 60000);
+	run_for_ms(w, 60000);
 	assert_int_equal(count_running(w, ALL_NODES), 1);
 	while (count_running(w, ALL_NODES) == 1)
-		run(w, 100);
-	run(w, 2000);
+		run_for_ms(w, 100);
+	run_for_ms(w, 2000);
 	assert_int_equal(count_running(w, ALL_NODES), 1);
 	world_free(w);
 }
@@ -716,12 +716,12 @@ static void an_update_counts_failures_even_without_task_history(void **state)
 	(void)state;
 	set_history_limit(w, 0);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
-	run(w, 2000);
+	run_for_ms(w, 2000);
 	w->failing_image = "v2";
 	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	edit_service(w, &tx)->spec->update->max_failure_ratio = 0.5F;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 20000);
+	run_for_ms(w, 20000);
 	assert_int_equal(store_service(w->store, web_id(w))->update->state,
 			 PB__UPDATE_STATE__UPDATE_PAUSED);
 	world_free(w);
@@ -743,7 +743,7 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 	(void)state;
 	sw_rand_init(&rand, 3);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, TASKS, NO_NETWORK);
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_int_equal(count_running(w, ALL_NODES), TASKS);
 	for (int i = 0; i < TASKS; i++)
 		next_report_ms[i] = (int64_t)(w->now_ms + sw_rand_below(&rand, 30000));
@@ -794,9 +794,9 @@ static void rejected_tasks_are_retried_with_a_back_off(void **state)
 	w->failing_image = "v1";
 	w->fails_early = true;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
-	run(w, 60000);
+	run_for_ms(w, 60000);
 	index_before = w->index;
-	run(w, 60000);
+	run_for_ms(w, 60000);
 	assert_true(w->index - index_before < 40);
 	world_free(w);
 }
@@ -830,13 +830,13 @@ static void a_task_stops_even_if_a_node_never_confirms_its_removal(void **state)
 	(void)state;
 	add_small_network(w);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, SMALL_NETWORK_ID);
-	run(w, 300);
+	run_for_ms(w, 300);
 	assert_int_equal(count_running(w, ALL_NODES), 1);
 	w->never_stops = true;
 	scale(w, 0);
-	run(w, 9000);
+	run_for_ms(w, 9000);
 	assert_false(first_task(w)->released);
-	run(w, 2000);
+	run_for_ms(w, 2000);
 	assert_true(first_task(w)->released);
 	world_free(w);
 }
@@ -851,7 +851,7 @@ static void the_leader_continues_from_a_restored_snapshot(void **state)
 	(void)state;
 	add_small_network(source);
 	new_service(source, PB__SERVICE_MODE__REPLICATED, 1, SMALL_NETWORK_ID);
-	run(source, 300);
+	run_for_ms(source, 300);
 	assert_false(first_task(source)->reachable);
 	scale(source, 2);
 	snapshot = store_snapshot_begin(source->store);
@@ -877,7 +877,7 @@ static void addresses_of_removed_tasks_are_reused(void **state)
 	(void)state;
 	add_small_network(w);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 7, SMALL_NETWORK_ID);
-	run(w, 300);
+	run_for_ms(w, 300);
 	/* Of the eight addresses, three are reserved: network, broadcast and gateway. */
 	assert_int_equal(count_running(w, ALL_NODES), 5);
 	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_NEW), 2);
@@ -888,9 +888,9 @@ static void addresses_of_removed_tasks_are_reused(void **state)
 	/* The network gets the first VNI in the range. */
 	assert_int_equal(store_network(w->store, SMALL_NETWORK_ID)->vni, 1 << 23);
 	scale(w, 3);
-	run(w, 300);
+	run_for_ms(w, 300);
 	scale(w, 5);
-	run(w, 300);
+	run_for_ms(w, 300);
 	assert_int_equal(count_running(w, ALL_NODES), 5);
 	world_free(w);
 }
@@ -919,10 +919,10 @@ static void a_removed_service_leaves_nothing_behind(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 5, NO_NETWORK);
-	run(w, 200);
+	run_for_ms(w, 200);
 	edit_service(w, &tx)->removing = true;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 0);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_SERVICE), 0);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_REVISION), 0);
@@ -972,10 +972,10 @@ static void updating_the_messages_of_many_pending_tasks_is_spread_over_passes(vo
 	edit_service(w, &tx)->spec->replicas = 500;
 	set_reservations(w, tx, 1 << 30, 0); /* no node has this much memory */
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 100);
+	run_for_ms(w, 100);
 	w->max_pass_objects = 200;
 	w->node_is_silent[3] = true;
-	run(w, 10000);
+	run_for_ms(w, 10000);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		assert_non_null(strstr(t->message, "on 2 nodes"));
 	world_free(w);
@@ -987,10 +987,10 @@ static void an_update_of_all_tasks_at_once_is_spread_over_passes(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 300, NO_NETWORK);
-	run(w, 500);
+	run_for_ms(w, 500);
 	w->max_pass_objects = 200;
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__START_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
-	run(w, 10000);
+	run_for_ms(w, 10000);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 300);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v1", PB__TASK_STATE__TASK_RUNNING), 0);
 	world_free(w);

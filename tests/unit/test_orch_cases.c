@@ -106,7 +106,7 @@ static void create_service(struct scenario_run *r, const json_t *service)
 		((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->task_history_limit =
 			(int32_t)json_integer_value(json_object_get(service, "task_history_limit"));
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 1000);
+	run_for_ms(w, 1000);
 }
 
 /* ---- steps ---- */
@@ -260,7 +260,7 @@ static void settle(struct scenario_run *r)
 	if (expected_int(r, "max_unavailable", 0) > 0)
 		min_running = (int64_t)n_running_before - expected_int(r, "max_unavailable", 0);
 	for (uint64_t ms = 0; ms < duration_ms; ms += 10) {
-		run(r->world, 10);
+		run_for_ms(r->world, 10);
 		assert_true((int64_t)count_running(r->world, 0) >= min_running);
 		size_t n_updated = image != NULL ? count_tasks(r->world, 0, image,
 							       PB__TASK_STATE__TASK_RUNNING)
@@ -304,7 +304,7 @@ static void expect_restart_delay(struct scenario_run *r)
 	if (delay_ms == 0)
 		return;
 	/* During the delay, the replacement task is prepared and then waits. */
-	run(r->world, 60);
+	run_for_ms(r->world, 60);
 	assert_int_equal(count_tasks(r->world, 0, NULL, PB__TASK_STATE__TASK_READY), 1);
 	assert_int_equal(count_running(r->world, 0), r->n_old_tasks - 1);
 }

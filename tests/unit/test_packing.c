@@ -30,7 +30,7 @@ static void deploy(struct world *w, uint64_t replicas, uint64_t memory, uint64_t
 	tx = store_tx_new(w->store, wall_ms(w));
 	set_reservations(w, tx, memory, nano_cpus);
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 2000);
+	run_for_ms(w, 2000);
 }
 
 static void placement_follows_the_strategy_and_the_reservations(void **state)
@@ -98,7 +98,7 @@ static void spread_preferences_take_precedence_over_packing(void **state)
 	msg_add_str(&task->placement->spread, &task->placement->n_spread,
 		    "spread=node.labels.zone");
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 2000);
+	run_for_ms(w, 2000);
 	assert_int_equal(count_running(w, 3), 3);
 	/* Either node 1 or node 2 has no tasks. */
 	assert_int_equal(count_running(w, 1) * count_running(w, 2), 0);
@@ -127,7 +127,7 @@ static void a_node_may_shrink_below_its_reservations(void **state)
 		->task->reservations->nano_cpus = 0;
 	assert_int_equal(commit(w, tx), 0);
 	scale(w, 6);
-	run(w, 2000);
+	run_for_ms(w, 2000);
 	assert_int_equal(count_running(w, 1), 6);
 	world_free(w);
 }
@@ -142,7 +142,7 @@ static void packed_tasks_are_not_rebalanced(void **state)
 	deploy(w, 6, 100, 0);
 	edit_service(w, &tx)->spec->rebalance = PB__REBALANCE__REBALANCE_ON_JOIN;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 120000);
+	run_for_ms(w, 120000);
 	assert_int_equal(count_running(w, 1), 6);
 	world_free(w);
 }

@@ -40,7 +40,7 @@ static void a_task_without_networks_is_reachable_as_soon_as_it_runs(void **state
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, 0);
 	while (count_running(w, 0) < 3)
-		run(w, 10);
+		run_for_ms(w, 10);
 	assert_int_equal(count_reachable(w), 3);
 	world_free(w);
 }
@@ -52,15 +52,15 @@ static void a_task_is_reachable_once_every_node_on_its_network_confirms_it(void 
 	(void)state;
 	add_network(w);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, N_NODES, NETWORK_ID);
-	run(w, 300);
+	run_for_ms(w, 300);
 	assert_int_equal(count_running(w, 0), N_NODES);
 	assert_int_equal(count_reachable(w), 0);
 	for (uint64_t id = 1; id < N_NODES; id++)
 		leader_record_applied(w->leader, id, w->index);
-	run(w, 100);
+	run_for_ms(w, 100);
 	assert_int_equal(count_reachable(w), 0);
 	leader_record_applied(w->leader, N_NODES, w->index);
-	run(w, 100);
+	run_for_ms(w, 100);
 	assert_int_equal(count_reachable(w), N_NODES);
 	world_free(w);
 }
@@ -73,9 +73,9 @@ static void the_wait_for_a_node_that_never_confirms_times_out(void **state)
 	(void)state;
 	add_network(w);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NETWORK_ID);
-	run(w, DRAIN_MS / 2);
+	run_for_ms(w, DRAIN_MS / 2);
 	assert_int_equal(count_reachable(w), 0);
-	run(w, DRAIN_MS);
+	run_for_ms(w, DRAIN_MS);
 	assert_int_equal(count_reachable(w), 1);
 	world_free(w);
 }

@@ -43,7 +43,7 @@ static const Pb__Task *start_task(struct world *w)
 {
 	uint64_t service_id = new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 
-	run(w, 500);
+	run_for_ms(w, 500);
 	return store_next_service_task(w->store, service_id, &(struct store_iter){0});
 }
 
@@ -127,7 +127,7 @@ static void the_address_timestamp_changes_only_with_the_address(void **state)
 		leader_record_description(w->leader, 1,
 					  &(Pb__NodeDescription)PB__NODE_DESCRIPTION__INIT);
 		leader_record_description(w->leader, 1, d); /* the later one wins */
-		run(w, 20);
+		run_for_ms(w, 20);
 		assert_int_equal(store_node(w->store, 1)->address_ms == before_ms, i == 1);
 	}
 	world_free(w);

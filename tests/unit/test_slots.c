@@ -71,11 +71,11 @@ static void a_dependency_is_met_once_all_replicas_are_running(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 2, 0);
 	add_reservation(w);
 	dependent_id = add_dependent_service(w, PB__CONDITION__SERVICE_STARTED);
-	run(w, 500);
+	run_for_ms(w, 500);
 	assert_int_equal(count_running(w, 0), 1);
 	assert_false(has_tasks(w, dependent_id));
 	set_capacity(w, 2);
-	run(w, 500);
+	run_for_ms(w, 500);
 	assert_true(has_tasks(w, dependent_id));
 	world_free(w);
 }
@@ -89,11 +89,11 @@ static void tasks_that_are_down_do_not_count_as_healthy(void **state)
 	w->tasks_are_down = true;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 	dependent_id = add_dependent_service(w, PB__CONDITION__SERVICE_HEALTHY);
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_int_equal(count_running(w, 0), 1);
 	assert_false(has_tasks(w, dependent_id));
 	w->tasks_are_down = false;
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_true(has_tasks(w, dependent_id));
 	world_free(w);
 }
@@ -106,11 +106,11 @@ static void scaling_down_removes_pending_tasks_first(void **state)
 	set_capacity(w, 2);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, 0);
 	add_reservation(w);
-	run(w, 300);
+	run_for_ms(w, 300);
 	assert_int_equal(count_running(w, 0), 2);
 	scale(w, 2);
 	for (int i = 0; i < 30; i++) {
-		run(w, 10);
+		run_for_ms(w, 10);
 		assert_int_equal(count_running(w, 0), 2);
 	}
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 2);
@@ -123,10 +123,10 @@ static void scaling_down_balances_the_nodes(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, N_NODES + 1, 0);
-	run(w, 500);
+	run_for_ms(w, 500);
 	assert_int_equal(count_running(w, 0), N_NODES + 1);
 	scale(w, N_NODES);
-	run(w, 50);
+	run_for_ms(w, 50);
 	for (uint64_t node_id = 1; node_id <= N_NODES; node_id++)
 		assert_int_equal(count_running(w, node_id), 1);
 	world_free(w);
@@ -148,7 +148,7 @@ static void restart_attempts_are_counted_even_without_task_history(void **state)
 	policy->max_attempts = 3;
 	policy->window_ms = 3600000;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 60000);
+	run_for_ms(w, 60000);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		assert_true(task_is_dead(t) && t->attempt <= 3);
 	world_free(w);
@@ -167,10 +167,10 @@ static void a_standalone_container_has_one_task_and_may_remove_itself(void **sta
 		s->task->standalone = msg_new(&pb__standalone_container__descriptor);
 		s->task->standalone->auto_remove = auto_remove;
 		assert_int_equal(commit(w, tx), 0);
-		run(w, 500);
+		run_for_ms(w, 500);
 		assert_int_equal(count_running(w, 0), 1);
 		w->short_lived_image = "v1";
-		run(w, 10000);
+		run_for_ms(w, 10000);
 		assert_int_equal(store_service(w->store, id) == NULL, auto_remove);
 		assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), !auto_remove);
 		world_free(w);
@@ -182,11 +182,11 @@ static void a_new_leader_acts_on_changes_from_before_its_term(void **state)
 	struct world *w = world_new();
 
 	(void)state;
-	run(w, 100);
+	run_for_ms(w, 100);
 	leader_end(w->leader);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 2, 0);
 	leader_begin(w->leader, w->now_ms);
-	run(w, 200);
+	run_for_ms(w, 200);
 	assert_int_equal(count_running(w, 0), 2);
 	world_free(w);
 }
@@ -200,14 +200,14 @@ static void a_dependency_delays_only_the_first_start(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 	dependent_id = add_dependent_service(w, PB__CONDITION__SERVICE_HEALTHY);
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	w->tasks_are_down = true;
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, dependent_id))->spec->replicas =
 		2;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 100);
+	run_for_ms(w, 100);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 3);
 	world_free(w);
 }

@@ -125,7 +125,7 @@ static void a_pass_that_breaks_a_rule_is_dropped(void **state)
 	Pb__Network *n = sw_new(Pb__Network);
 
 	(void)state;
-	run(w, 100);
+	run_for_ms(w, 100);
 	assert_null(leader_violation(w->leader));
 	pb__network__init(n);
 	n->id = 77;

@@ -1,7 +1,7 @@
 // links: leader
 /*
  * Tests how the leader performs updates, rollbacks, drains and rebalancing: parallelism, failures
- * and deadlines. The fixture simulates three nodes and the service "web"; run(w, ms) advances the
+ * and deadlines. The fixture simulates three nodes and the service "web"; run_for_ms(w, ms) advances the
  * simulation by `ms` milliseconds.
  */
 #include "tests/unit/leader_world.h"
@@ -37,7 +37,7 @@ static struct world *setup_replicas(uint64_t replicas)
 	struct world *w = world_new();
 
 	new_service(w, PB__SERVICE_MODE__REPLICATED, replicas, 0);
-	run(w, 300);
+	run_for_ms(w, 300);
 	assert_int_equal(count_running(w, ANY_NODE), replicas);
 	return w;
 }
@@ -61,11 +61,11 @@ static void an_update_to_a_missing_image_rolls_back_at_the_deadline(void **state
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
 	set_progress_deadline(w, 3000);
-	run(w, 2000);
+	run_for_ms(w, 2000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
 	/* No old task has been stopped, because no new task has been prepared yet. */
 	assert_int_equal(count_running_image(w, "v1"), 5);
-	run(w, 9000);
+	run_for_ms(w, 9000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__ROLLBACK_COMPLETED);
 	assert_non_null(strstr(web_service(w)->update->message,
 			       "rollback completed: 1 of 5 new tasks failed: not running when"));
@@ -88,7 +88,7 @@ static void the_previous_revision_is_kept_after_an_update(void **state)
 	begin_update(w, "v2", ALL_AT_ONCE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	prev_revision_id = web_service(w)->prev_revision_id;
-	run(w, 10000);
+	run_for_ms(w, 10000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 2);
 	assert_int_equal(web_service(w)->prev_revision_id, prev_revision_id);
@@ -109,7 +109,7 @@ static void the_progress_deadline_does_not_limit_the_whole_update(void **state)
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
 	set_progress_deadline(w, 1000);
 	SET_UPDATE_FIELD(w, delay_ms, 2000);
-	run(w, 10000);
+	run_for_ms(w, 10000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(count_running_image(w, "v2"), 3);
 	world_free(w);
@@ -123,7 +123,7 @@ static void an_update_that_continues_past_failures_reports_them(void **state)
 	w->failing_image = "bad";
 	begin_update(w, "bad", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_CONTINUE);
-	run(w, 3000);
+	run_for_ms(w, 3000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_non_null(strstr(web_service(w)->update->message, "4 of 4 new tasks failed"));
 	assert_int_equal(count_running_image(w, "v1"), 0);
@@ -143,14 +143,14 @@ static void old_tasks_stop_once_their_successors_finally_run(void **state)
 	w->failing_image = "bad";
 	begin_update(w, "bad", ALL_AT_ONCE, PB__UPDATE_ORDER__START_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_CONTINUE);
-	run(w, 3000);
+	run_for_ms(w, 3000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(count_running_image(w, "v1"), 4);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_RUNNING)
 			assert_true(t->moving); /* this flag allows two tasks in one slot */
 	w->failing_image = NULL;
-	run(w, 400000);
+	run_for_ms(w, 400000);
 	assert_int_equal(count_running_image(w, "bad"), 4);
 	assert_int_equal(count_running_image(w, "v1"), 0);
 	world_free(w);
@@ -167,9 +167,9 @@ static void failures_up_to_the_max_failure_ratio_are_tolerated(void **state)
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, max_failure_ratio, 0.5);
-	run(w, 150);
+	run_for_ms(w, 150);
 	w->short_lived_image = NULL; /* one or two tasks have failed; the others will run */
-	run(w, 5000);
+	run_for_ms(w, 5000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(count_running_image(w, "v2"), 4);
 	world_free(w);
@@ -186,10 +186,10 @@ static void a_failure_after_the_monitor_period_does_not_fail_the_update(void **s
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, delay_ms, 1000);
-	run(w, 2500);
+	run_for_ms(w, 2500);
 	assert_int_not_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
 	w->short_lived_image = NULL;
-	run(w, 8000);
+	run_for_ms(w, 8000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	world_free(w);
 }
@@ -202,14 +202,14 @@ static void a_paused_update_reports_the_reason_and_a_new_update_replaces_it(void
 	w->failing_image = "bad";
 	begin_update(w, "bad", ONE_BY_ONE, PB__UPDATE_ORDER__START_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
-	run(w, 2000);
+	run_for_ms(w, 2000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
 	assert_non_null(
 		strstr(web_service(w)->update->message, "update paused: 1 of 3 new tasks failed"));
 	assert_int_equal(count_running_image(w, "v1"), 3);
 	begin_update(w, "v2", ALL_AT_ONCE, PB__UPDATE_ORDER__START_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
-	run(w, 2000);
+	run_for_ms(w, 2000);
 	assert_int_equal(count_running_image(w, "v2"), 3);
 	assert_int_equal(count_running(w, ANY_NODE), 3);
 	world_free(w);
@@ -229,7 +229,7 @@ static void new_tasks_start_at_least_the_update_delay_apart(void **state)
 
 		if (first_seen_ms[n] == 0)
 			first_seen_ms[n] = ms + 1;
-		run(w, 10);
+		run_for_ms(w, 10);
 	}
 	assert_true(first_seen_ms[2] > 0 && first_seen_ms[3] > 0);
 	assert_true(first_seen_ms[2] - first_seen_ms[1] >= 1000 &&
@@ -259,7 +259,7 @@ static void a_drain_keeps_the_replica_count_and_follows_the_update_order(void **
 
 			min_running = n < min_running ? n : min_running;
 			max_running = n > max_running ? n : max_running;
-			run(w, 10);
+			run_for_ms(w, 10);
 		}
 		assert_int_equal(count_running(w, 2), 0);
 		assert_int_equal(count_running(w, ANY_NODE), 6);
@@ -287,9 +287,9 @@ static void a_drain_without_spare_capacity_waits_for_its_deadline(void **state)
 		n->availability_ms = wall_ms(w);
 	}
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 4000);
+	run_for_ms(w, 4000);
 	assert_int_equal(count_running(w, ANY_NODE), 3);
-	run(w, 2000);
+	run_for_ms(w, 2000);
 	assert_int_equal(count_running(w, 1), 0);
 	assert_int_equal(count_running(w, ANY_NODE), 2);
 	world_free(w);
@@ -309,7 +309,7 @@ static void a_start_first_update_may_exceed_max_replicas_per_node(void **state)
 	pb__placement__init(r->task->placement);
 	r->task->placement->max_replicas_per_node = 1;
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 300);
+	run_for_ms(w, 300);
 	assert_int_equal(count_running(w, ANY_NODE), 3);
 	/*
 	 * The new revision has the same per-node limit and every node is full. This must not
@@ -327,7 +327,7 @@ static void a_start_first_update_may_exceed_max_replicas_per_node(void **state)
 		->task->placement = p;
 	assert_int_equal(commit(w, tx), 0);
 	for (int i = 0; i < 200; i++) {
-		run(w, 10);
+		run_for_ms(w, 10);
 		assert_true(count_running(w, ANY_NODE) >= 3);
 	}
 	assert_int_equal(count_running_image(w, "v2"), 3);
@@ -346,16 +346,16 @@ static void a_node_that_is_down_does_not_delay_an_update(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__GLOBAL, 0, 0);
-	run(w, 300);
+	run_for_ms(w, 300);
 	w->node_is_silent[3] = true;
-	run(w, 6000);
+	run_for_ms(w, 6000);
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
-	run(w, 2000);
+	run_for_ms(w, 2000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(count_running_image(w, "v2"), 2);
 	w->node_is_silent[3] = false;
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_int_equal(count_running_image(w, "v2"), 3);
 	assert_int_equal(count_running_image(w, "v1"), 0);
 	world_free(w);
@@ -368,9 +368,9 @@ static void a_node_that_goes_down_does_not_fail_an_update(void **state)
 	(void)state;
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
-	run(w, 150);
+	run_for_ms(w, 150);
 	w->node_is_silent[2] = true;
-	run(w, 12000);
+	run_for_ms(w, 12000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(count_running_image(w, "v2"), 6);
 	world_free(w);
@@ -401,21 +401,21 @@ static void tasks_move_to_a_node_that_returns(void **state)
 		edit_service(w, &tx)->spec->rebalance = rebalance ? PB__REBALANCE__REBALANCE_ON_JOIN
 								  : PB__REBALANCE__REBALANCE_NEVER;
 		assert_int_equal(commit(w, tx), 0);
-		run(w, 2000);
+		run_for_ms(w, 2000);
 		assert_int_equal(count_running(w, 1) + count_running(w, 2), 6);
 		set_availability(w, 3, PB__AVAILABILITY__ACTIVE);
 		/* Tasks move only after they have run for a while. */
-		run(w, 20000);
+		run_for_ms(w, 20000);
 		assert_int_equal(count_running(w, 3), 0);
 		for (int i = 0; i < 2000; i++) {
-			run(w, 10);
+			run_for_ms(w, 10);
 			assert_true(count_running(w, ANY_NODE) >= 6);
 		}
 		assert_int_equal(count_running(w, 3), rebalance ? 2 : 0);
 		assert_int_equal(count_running(w, 1), rebalance ? 2 : 3);
 		/* Once the tasks have settled, nothing more is committed. */
 		uint64_t index_before = w->index;
-		run(w, 120000);
+		run_for_ms(w, 120000);
 		assert_int_equal(w->index, index_before);
 		world_free(w);
 	}
@@ -441,9 +441,9 @@ static void rebalancing_ignores_full_nodes(void **state)
 		PB__REBALANCE__REBALANCE_ON_JOIN;
 	set_reservations(w, tx, 100, 0);
 	assert_int_equal(commit(w, tx), 0);
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	set_availability(w, 3, PB__AVAILABILITY__ACTIVE);
-	run(w, 60000);
+	run_for_ms(w, 60000);
 	assert_int_equal(count_running(w, 3), 0);
 	assert_int_equal(count_running(w, ANY_NODE), 4);
 	world_free(w);
@@ -480,7 +480,7 @@ static void report_new_task_status(struct world *w, Pb__TaskState state, uint32_
 static void run_until_updated(struct world *w, size_t n_tasks)
 {
 	for (int i = 0; i < 1000 && count_running_image(w, "v2") < n_tasks; i++)
-		run(w, 10);
+		run_for_ms(w, 10);
 	assert_int_equal(count_running_image(w, "v2"), n_tasks);
 }
 
@@ -509,7 +509,7 @@ static void an_update_continues_at_exactly_the_failure_ratio(void **state)
 	run_until_updated(w, 1);
 	report_new_task_status(w, PB__TASK_STATE__TASK_FAILED, 0);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
-	run(w, 10000);
+	run_for_ms(w, 10000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(count_running_image(w, "v2"), 4);
 	world_free(w);
@@ -523,7 +523,7 @@ static void the_last_task_is_monitored_as_well(void **state)
 	begin_update(w, "v2", ALL_AT_ONCE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run_until_updated(w, 3);
-	run(w, 50);
+	run_for_ms(w, 50);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
 	report_new_task_status(w, PB__TASK_STATE__TASK_FAILED, 0);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
@@ -551,13 +551,13 @@ static void a_stop_first_update_waits_until_the_old_task_has_stopped(void **stat
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	for (int i = 0; i < 50; i++) {
-		run(w, 10);
+		run_for_ms(w, 10);
 		assert_int_equal(count_running_or_stopping(w), 3);
 	}
 	assert_int_equal(count_running(w, ANY_NODE), 2);
 	w->never_stops = false;
 	for (int i = 0; i < 500; i++) {
-		run(w, 10);
+		run_for_ms(w, 10);
 		assert_true(count_running_or_stopping(w) <= 3);
 	}
 	assert_int_equal(count_running_image(w, "v2"), 3);
@@ -589,7 +589,7 @@ static void a_generation_that_rolled_back_is_marked_as_failed(void **state)
 	w->failing_image = "bad";
 	begin_update(w, "bad", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
-	run(w, 10000);
+	run_for_ms(w, 10000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__ROLLBACK_COMPLETED);
 	assert_false(store_stack_generation(w->store, 901)->failed);
 	assert_true(store_stack_generation(w->store, 902)->failed);

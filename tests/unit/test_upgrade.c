@@ -17,7 +17,7 @@ static void report_level(struct world *w, uint64_t node_id, uint32_t level)
 
 	d.level = level;
 	leader_record_description(w->leader, node_id, &d);
-	run(w, 100);
+	run_for_ms(w, 100);
 }
 
 static struct world *setup_old_cluster(void)
@@ -56,9 +56,9 @@ static void the_level_rises_a_day_after_all_nodes_support_it(void **state)
 	report_level(w, 3, NEWEST_LEVEL);
 	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
 	skip_day(w, 1000);
-	run(w, 500);
+	run_for_ms(w, 500);
 	assert_int_equal(cluster_level(w), OLD_LEVEL);
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_int_equal(cluster_level(w), NEW_LEVEL);
 	assert_int_equal(store_cluster(w->store)->next_level, 0);
 	world_free(w);
@@ -74,12 +74,12 @@ static void a_downgrade_restarts_the_waiting_period(void **state)
 	skip_day(w, 1000);
 	report_level(w, 2, OLD_LEVEL);
 	assert_int_equal(store_cluster(w->store)->next_level, 0);
-	run(w, 2000);
+	run_for_ms(w, 2000);
 	report_level(w, 2, NEW_LEVEL);
-	run(w, 2000);
+	run_for_ms(w, 2000);
 	assert_int_equal(cluster_level(w), OLD_LEVEL);
 	skip_day(w, 0);
-	run(w, 100);
+	run_for_ms(w, 100);
 	assert_int_equal(cluster_level(w), NEW_LEVEL);
 	world_free(w);
 }
@@ -131,7 +131,7 @@ static void a_node_that_is_down_still_holds_the_level_back(void **state)
 
 	(void)state;
 	w->node_is_silent[3] = true;
-	run(w, 6000);
+	run_for_ms(w, 6000);
 	assert_int_equal(store_node(w->store, 3)->state, PB__NODE_STATE__NODE_DOWN);
 	report_level(w, 1, NEW_LEVEL);
 	report_level(w, 2, NEW_LEVEL);
@@ -150,7 +150,7 @@ static void the_level_does_not_rise_while_it_is_on_hold(void **state)
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		report_level(w, id, NEW_LEVEL);
 	skip_day(w, 0);
-	run(w, 1000);
+	run_for_ms(w, 1000);
 	assert_int_equal(cluster_level(w), OLD_LEVEL);
 	/* The next level is still recorded, because `update --level now` needs it. */
 	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
