@@ -416,7 +416,7 @@ static void agent_on_session_attached(void *arg)
 
 static void agent_on_assignments(void *arg, const Pb__Assignments *assignments)
 {
-	tasks_assign(((struct agent *)arg)->tasks, assignments);
+	tasks_apply_assignments(((struct agent *)arg)->tasks, assignments);
 }
 
 /* The roster lists the cluster's managers, root certificates and revoked certificates. */
@@ -679,7 +679,7 @@ static void create_task_modules(struct agent *a)
 		.records_dir = a->records_dir,
 		.hostname = a->hostname,
 		.arch = host_kernel_arch(),
-		.grants = a->options.allowed_privileges,
+		.allowed_privileges = a->options.allowed_privileges,
 		.net = &a->net,
 		.address = &a->identity.address,
 		.on_status = agent_on_task_status,

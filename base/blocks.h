@@ -1,9 +1,8 @@
 /**
  * Keeps blocking calls off the event loop. A function that may wait for a disk, a server or another
  * program starts with SW_WARN_IF_ON_LOOP(). If such a function is called on an event loop's thread,
- * it logs a warning, which makes the integration tests fail. The rule matters because, on a slow
- * disk, a blocking call on the loop would make the node miss its heartbeats, and the managers would
- * start its tasks elsewhere.
+ * it logs a warning, which makes the integration tests fail. On a slow disk, a blocking call on the
+ * loop would make the node miss its heartbeats, and the managers would start its tasks elsewhere.
  */
 #pragma once
 
@@ -17,6 +16,7 @@ void sw_warn_if_on_loop(const char *function);
 /** Records whether this thread runs an event loop. Returns the previous value. */
 bool sw_mark_loop_thread(bool is_loop_thread);
 
+/** The cleanup function of SW_ALLOW_BLOCKING: restores the value that the macro changed. */
 static inline void sw_restore_loop_mark(const bool *previous)
 {
 	(void)sw_mark_loop_thread(*previous);

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 struct sw_buf {
-	char *data; /* NULL until the first append; then data[len] is 0 */
+	char *data; /* NULL until the first append */
 	size_t len, cap;
 	size_t max;    /* maximum length of the content */
 	bool overflow; /* an append was refused, so the content is incomplete */
@@ -20,16 +20,17 @@ struct sw_buf {
 	}
 
 void sw_buf_fini(struct sw_buf *b);
+/** Empties the buffer and clears `overflow`, but keeps the memory. */
 void sw_buf_reset(struct sw_buf *b);
 /** Returns false and appends nothing if the limit would be exceeded. */
 bool sw_buf_add(struct sw_buf *b, const void *p, size_t n);
-/** Like sw_buf_add, for a string, a character and formatted text, respectively. */
+/** These work like sw_buf_add, but append a string, a character or formatted text. */
 bool sw_buf_adds(struct sw_buf *b, const char *s);
 bool sw_buf_addc(struct sw_buf *b, char c);
 bool sw_buf_addf(struct sw_buf *b, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 /**
  * Reserves n more bytes after len and returns their address, or NULL if that would exceed the
- * limit. The caller then advances len.
+ * limit. The caller fills them in, and then increases len.
  */
 void *sw_buf_reserve(struct sw_buf *b, size_t n);
 /** Drops the first n bytes. */

@@ -11,19 +11,19 @@
  * Parses a subnet such as "10.0.0.0/20". Refuses one that has host bits set, or a prefix length
  * under 8 or over 30.
  */
-int cidr_parse(const char *s, uint32_t *ret_addr, unsigned *ret_prefix,
+int cidr_parse(const char *s, uint32_t *ret_addr, unsigned *ret_prefix_len,
 	       struct sw_error *err) SW_MUST_CHECK;
 
-static inline uint32_t cidr_mask(unsigned prefix)
+static inline uint32_t cidr_mask(unsigned prefix_len)
 {
-	return prefix == 0 ? 0 : UINT32_MAX << (32 - prefix);
+	return prefix_len == 0 ? 0 : UINT32_MAX << (32 - prefix_len);
 }
 
-bool cidr_overlaps(uint32_t a, unsigned a_prefix, uint32_t b, unsigned b_prefix);
+bool cidr_overlaps(uint32_t a, unsigned a_prefix_len, uint32_t b, unsigned b_prefix_len);
 
 /**
- * Checks that each pool has room for subnets whose prefix length is `subnet_size`, and that no two
- * pools overlap.
+ * A pool is an address range from which networks get their subnets. Checks that each pool has room
+ * for subnets whose prefix length is `subnet_size`, and that no two pools overlap.
  */
 int cidr_check_pools(char *const *pools, size_t n, unsigned subnet_size,
 		     struct sw_error *err) SW_MUST_CHECK;

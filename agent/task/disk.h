@@ -26,7 +26,7 @@ struct disk_env {
 	void *arg;
 };
 
-/** Starts watching. */
+/** Starts watching the disk that holds `env->state_dir`. */
 struct disk *disk_new(const struct disk_env *env);
 /**
  * Returns a message such as "the disk of node n1 is full: task web.1 takes up 3.2 GB", or NULL

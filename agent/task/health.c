@@ -7,11 +7,13 @@ static uint64_t probe_interval_ms(const struct health *h, const struct rt_health
 		       : check->interval_ms;
 }
 
-struct health health_begin(const struct rt_health *check, uint64_t started_ms, uint64_t now_ms)
+struct health health_begin(const struct rt_health *check, uint64_t container_started_ms,
+			   uint64_t now_ms)
 {
 	struct health h = {
 		.state = HEALTH_STARTING,
-		.count_from_ms = started_ms + check->start_period_ms + check->interval_ms,
+		.count_failures_from_ms =
+			container_started_ms + check->start_period_ms + check->interval_ms,
 	};
 
 	h.next_probe_ms = now_ms + probe_interval_ms(&h, check);
@@ -24,20 +26,21 @@ struct health health_resume(uint64_t now_ms, uint64_t delay_ms)
 }
 
 bool health_record_probe(struct health *h, const struct rt_health *check, bool success,
-			 uint64_t began_ms, uint64_t now_ms)
+			 uint64_t probe_began_ms, uint64_t now_ms)
 {
-	bool counts = success || h->state != HEALTH_STARTING || began_ms >= h->count_from_ms;
+	bool is_counted = success || h->state != HEALTH_STARTING ||
+			  probe_began_ms >= h->count_failures_from_ms;
 
 	if (success) {
 		h->state = HEALTH_HEALTHY;
 		h->failing_streak = 0;
-	} else if (counts) {
+	} else if (is_counted) {
 		h->failing_streak++;
-		h->count_from_ms = began_ms + check->interval_ms;
+		h->count_failures_from_ms = probe_began_ms + check->interval_ms;
 		if (h->failing_streak >= check->retries)
 			h->state = HEALTH_UNHEALTHY;
 	}
 	h->next_probe_ms =
 		h->state == HEALTH_UNHEALTHY ? UINT64_MAX : now_ms + probe_interval_ms(h, check);
-	return counts;
+	return is_counted;
 }

@@ -6,12 +6,12 @@
 
 #include <stdio.h>
 
-enum { POLL_MS = 5000 };
+enum { RETRY_INTERVAL_MS = 5000 };
 
 struct oci {
 	uv_loop_t *loop;
 	const char *program;
-	void (*changed)(void *arg);
+	void (*on_found)(void *arg);
 	void *arg;
 	struct sw_timer timer;
 	struct sw_job version_job;
@@ -20,7 +20,7 @@ struct oci {
 	struct sw_error problem; /* its code is 0 if there is no problem */
 };
 
-static void version_work(struct sw_job *j)
+static void query_version_in_thread(struct sw_job *j)
 {
 	struct oci *oci = container_of(j, struct oci, version_job);
 	struct sw_error ignored;
@@ -35,28 +35,28 @@ static void oci_on_version(struct sw_job *j)
 	struct oci *oci = container_of(j, struct oci, version_job);
 
 	if (oci->found_version[0] == 0) {
-		sw_timer_set(&oci->timer, POLL_MS);
+		sw_timer_set(&oci->timer, RETRY_INTERVAL_MS);
 		return;
 	}
 	snprintf(oci->version, sizeof oci->version, "%s", oci->found_version);
 	oci->problem = (struct sw_error){0};
-	oci->changed(oci->arg);
+	oci->on_found(oci->arg);
 }
 
 static void oci_on_timer(struct sw_timer *t)
 {
 	struct oci *oci = container_of(t, struct oci, timer);
 
-	sw_job_start(&oci->version_job, oci->loop, NULL, version_work, oci_on_version);
+	sw_job_start(&oci->version_job, oci->loop, NULL, query_version_in_thread, oci_on_version);
 }
 
-struct oci *oci_new(uv_loop_t *loop, const char *program, void (*changed)(void *arg), void *arg)
+struct oci *oci_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg), void *arg)
 {
 	struct oci *oci = sw_new(struct oci);
 
 	oci->loop = loop;
 	oci->program = program;
-	oci->changed = changed;
+	oci->on_found = on_found;
 	oci->arg = arg;
 	sw_timer_init(&oci->timer, loop, NULL, oci_on_timer);
 	if (rt_runtime_version(program, oci->version, sizeof oci->version, &oci->problem) == 0) {
@@ -64,7 +64,7 @@ struct oci *oci_new(uv_loop_t *loop, const char *program, void (*changed)(void *
 		return oci;
 	}
 	oci->version[0] = 0;
-	sw_timer_set(&oci->timer, POLL_MS);
+	sw_timer_set(&oci->timer, RETRY_INTERVAL_MS);
 	return oci;
 }
 

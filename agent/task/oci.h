@@ -11,10 +11,10 @@
 struct oci;
 
 /**
- * Blocks during the first search. `changed` is called if a later search finds the runtime.
- * `program` is not copied, so it must stay valid.
+ * Searches for the runtime once, and blocks until that search is done. `on_found` is called if a
+ * later search finds the runtime. `program` is not copied, so it must stay valid.
  */
-struct oci *oci_new(uv_loop_t *loop, const char *program, void (*changed)(void *arg), void *arg);
+struct oci *oci_new(uv_loop_t *loop, const char *program, void (*on_found)(void *arg), void *arg);
 /** Returns the runtime's name and version, such as "crun 1.8.1", or "" if none has been found. */
 const char *oci_version(const struct oci *oci);
 /** Returns the reason why containers can't run here, or NULL if they can. */

@@ -1,8 +1,8 @@
 /*
- * Runs health checks when they are due (as computed by health.c). Between its probes, a container
- * needs no timer or process, only an entry in `schedule`. At most CONCURRENT_MAX probes run in
- * parallel, so that hung probes don't fill the host with processes. Further probes are delayed, but
- * never skipped.
+ * Runs health check probes when they are due (as computed by health.c). Between its probes, a
+ * container needs no timer or process, only an entry in a shared schedule. At most
+ * CONCURRENT_PROBES_MAX probes run in parallel, so that hung probes don't fill the host with
+ * processes. Further probes are delayed, but never skipped.
  */
 #include "agent/task/task.h"
 
@@ -13,11 +13,11 @@
 
 #include <stdio.h>
 
-enum { CONCURRENT_MAX = 32, OUTPUT_MAX = 400 };
+enum { CONCURRENT_PROBES_MAX = 32, OUTPUT_MAX_BYTES = 400 };
 
 struct probes {
 	struct sw_rand *rand;
-	struct omap schedule; /* (due time, task ID) -> struct task */
+	struct omap schedule; /* struct task, keyed by due time (key.a) and task ID (key.b) */
 	struct sw_timer timer;
 	unsigned n_running;
 };
@@ -27,7 +27,7 @@ static void arm_probe_timer(struct probes *p)
 	struct omap_iter it = omap_begin(&p->schedule);
 	uint64_t now_ms = sw_mono_ms();
 
-	if (p->n_running >= CONCURRENT_MAX || omap_next(&it) == NULL)
+	if (p->n_running >= CONCURRENT_PROBES_MAX || omap_next(&it) == NULL)
 		sw_timer_stop(&p->timer);
 	else
 		sw_timer_set(&p->timer, it.key.a > now_ms ? it.key.a - now_ms : 0);
@@ -41,9 +41,9 @@ static void schedule_probe(struct probes *p, struct task *t)
 }
 
 /* Turns a failed probe's output into one line for display. */
-static char *format_output(const struct task *t, const struct rt_exec_result *r)
+static char *format_failure(const struct task *t, const struct rt_exec_result *r)
 {
-	sw_autofree char *output = sw_strndup(r->output, OUTPUT_MAX);
+	sw_autofree char *output = sw_strndup(r->output, OUTPUT_MAX_BYTES);
 	const char *sep = output[0] != 0 ? ": " : "";
 
 	for (char *c = output; *c != 0; c++)
@@ -65,14 +65,16 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 	bool success = r->code == 0 && !r->timed_out, was_failing = t->probe_failing;
 	bool counted = health_record_probe(&t->health, t->health_check, success, t->probe_at_ms,
 					   sw_mono_ms());
-	sw_autofree char *text = success ? sw_strdup("") : format_output(t, r);
+	sw_autofree char *text = success ? sw_strdup("") : format_failure(t, r);
 
 	/* An unhealthy standalone container is not stopped and may recover, so keep probing. */
 	if (task_is_standalone(t) && t->health.state == HEALTH_UNHEALTHY)
 		t->health.next_probe_ms = sw_mono_ms() + t->health_check->interval_ms;
 	/*
-	 * A result is reported to the managers only if it changes the state, ends a series of
-	 * failures, or is the first failure or the first counted failure of a series.
+	 * A result is reported to the managers only in these cases:
+	 * - it changes the health state;
+	 * - it starts or ends a series of failures;
+	 * - it is the first failure in the series that counts towards the retry limit.
 	 */
 	t->probe_failing = !success;
 	if (t->health.state != previous_state || (success && was_failing) ||
@@ -115,7 +117,7 @@ static void probe_on_due(struct sw_timer *timer)
 	struct probes *p = container_of(timer, struct probes, timer);
 	uint64_t now_ms = sw_mono_ms();
 
-	while (p->n_running < CONCURRENT_MAX) {
+	while (p->n_running < CONCURRENT_PROBES_MAX) {
 		struct omap_iter it = omap_begin(&p->schedule);
 		struct task *t = omap_next(&it);
 
@@ -136,7 +138,7 @@ struct probes *probes_new(uv_loop_t *loop, struct sw_rand *rand)
 	return p;
 }
 
-void probes_begin(struct probes *p, struct task *t, bool resume)
+void probes_begin(struct probes *p, struct task *t, bool was_healthy)
 {
 	uint64_t now_ms = sw_mono_ms(), age_ms;
 	int64_t running_for_ms = sw_wall_ms() - t->started_wall_ms;
@@ -145,11 +147,12 @@ void probes_begin(struct probes *p, struct task *t, bool resume)
 	if (t->health_check == NULL)
 		return;
 	age_ms = running_for_ms > 0 ? (uint64_t)running_for_ms : 0;
-	/* A random delay keeps the probes from all running at once after the agent restarts. */
-	t->health = resume ? health_resume(now_ms,
-					   sw_rand_below(p->rand, t->health_check->interval_ms + 1))
-			   : health_begin(t->health_check, age_ms < now_ms ? now_ms - age_ms : 0,
-					  now_ms);
+	/* After the agent restarts, a random delay spreads the probes out over time. */
+	t->health = was_healthy
+			    ? health_resume(now_ms, sw_rand_below(p->rand,
+								  t->health_check->interval_ms + 1))
+			    : health_begin(t->health_check, age_ms < now_ms ? now_ms - age_ms : 0,
+					   now_ms);
 	t->probe_failing = false;
 	schedule_probe(p, t);
 	arm_probe_timer(p);

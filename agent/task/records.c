@@ -11,14 +11,14 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { RECORD_MAX = 4 << 20 };
+enum { RECORD_MAX_BYTES = 4 << 20 };
 
 int records_create_dir(const char *dir, struct sw_error *err)
 {
 	return sw_mkdir_p(dir, 0700, err);
 }
 
-/* Records need no fsync, because a power failure that loses them also kills the containers. */
+/* Task records are not fsynced: a power failure that loses them also kills the containers. */
 int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest,
 		 struct sw_error *err)
 {
@@ -51,7 +51,7 @@ static Pb__TaskRecord *load_record(const char *path, uint64_t task_id)
 	Pb__TaskRecord *r;
 	size_t n;
 
-	if (sw_read_file(path, RECORD_MAX, &data, &n, NULL) != 0)
+	if (sw_read_file(path, RECORD_MAX_BYTES, &data, &n, NULL) != 0)
 		return NULL;
 	r = msg_unpack(&pb__task_record__descriptor, data, n);
 	if (r != NULL && r->assignment != NULL && r->assignment->task != NULL &&

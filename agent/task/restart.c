@@ -1,14 +1,14 @@
 /*
- * Restarts exited containers in place, if their restart policy allows it. The container keeps its
- * files, log, addresses and task. The managers see no new task, only changes to `restarts` and
- * `down` in the task's status. If the policy sets no delay, the delay starts at a second and
- * doubles up to five minutes, with jitter; it is reset once the container has run for a minute. If
- * a task is restarted too many times in a row, this node gives up, and the managers replace the
- * task.
+ * Restarts exited containers in place, if their restart policy allows it. "In place" means that the
+ * container keeps its files, log, addresses and task. The managers see no new task, only changes to
+ * the `restarts` count and the `down` flag in the task's status. Unless the policy sets a fixed
+ * delay, the delay starts at a second and doubles up to five minutes, with jitter; it is reset once
+ * the container has run for a minute. If a task is restarted too many times in a row, this node
+ * gives up, and the managers replace the task.
  *
- * Jobs are not restarted in place (each attempt is a new task), nor are tasks whose policy limits
- * the attempts within a window (the managers count those attempts). A standalone container is never
- * replaced, so its node never gives up.
+ * A job is never restarted in place, because each attempt is a new task. Neither is a task whose
+ * policy limits the attempts per time window, because the managers count those attempts. A
+ * standalone container is never replaced, so its node never gives up.
  */
 #include "agent/task/task.h"
 
@@ -32,7 +32,7 @@ static const Pb__RestartPolicy *policy_of(const struct task *t)
 	return t->revision->task->restart != NULL ? t->revision->task->restart : &default_policy;
 }
 
-static bool condition_allows(const Pb__RestartPolicy *p, const struct rt_exit *e)
+static bool policy_allows_restart(const Pb__RestartPolicy *p, const struct rt_exit *e)
 {
 	switch (p->condition) {
 	case PB__RESTART_CONDITION__RESTART_NONE:
@@ -59,21 +59,21 @@ static uint64_t restart_delay_ms(struct task *t, const Pb__RestartPolicy *p)
 	return delay_ms + sw_rand_below(t->env->rand, delay_ms / 10 + 1);
 }
 
-bool restart_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms)
+bool restart_try_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms)
 {
 	const Pb__RestartPolicy *p = policy_of(t);
 	uint64_t now_ms = sw_mono_ms();
 
 	if (task_is_kept_stopped(t))
 		return false;
-	if (task_is_standalone(t) && t->stopped_manually) { /* docker restart */
+	if (task_is_standalone(t) && t->stopped_manually) { /* stopped by `docker restart` */
 		*ret_delay_ms = 0;
 		t->restart_at_ms = now_ms;
 		return true;
 	}
 	/* A nonzero `run` means that the task belongs to a job. */
 	if (t->assignment->task->run != 0 || (e->status_lost && !task_is_standalone(t)) ||
-	    !condition_allows(p, e) || (p->max_attempts > 0 && p->window_ms > 0) ||
+	    !policy_allows_restart(p, e) || (p->max_attempts > 0 && p->window_ms > 0) ||
 	    (p->max_attempts > 0 &&
 	     t->assignment->task->attempt + t->status.restarts >= p->max_attempts))
 		return false;

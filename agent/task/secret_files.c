@@ -8,10 +8,10 @@
 #include <string.h>
 
 /*
- * Parses a user or group ID; "" means 0. Names are refused, because they can't be resolved without
- * the image.
+ * Parses a numeric user or group ID; "" means 0. User and group names are refused, because they
+ * can't be resolved without the image. `kind` is "secret" or "config", for the error message.
  */
-static int parse_owner(const char *kind, const char *s, uint32_t *ret, struct sw_error *err)
+static int parse_owner_id(const char *kind, const char *s, uint32_t *ret, struct sw_error *err)
 {
 	uint64_t id = 0;
 
@@ -31,7 +31,7 @@ static char *target_path(const Pb__FileRef *ref, bool is_secret)
 	return sw_asprintf("%s/%s", is_secret ? "/run/secrets" : "", target);
 }
 
-static const ProtobufCBinaryData *data_of(void *arg, const Pb__FileRef *ref, bool is_secret)
+static const ProtobufCBinaryData *find_file_data(void *arg, const Pb__FileRef *ref, bool is_secret)
 {
 	struct tasks *tasks = arg;
 	const Pb__Secret *s = is_secret ? tasks_secret(tasks, ref->object_id) : NULL;
@@ -59,7 +59,7 @@ static int load_content(const struct file_context *ctx, struct rt_file *file,
 			const Pb__FileRef *ref, bool is_secret, struct sw_error *err)
 {
 	const char *kind = is_secret ? "secret" : "config";
-	const ProtobufCBinaryData *data = data_of(ctx->sources.arg, ref, is_secret);
+	const ProtobufCBinaryData *data = find_file_data(ctx->sources.arg, ref, is_secret);
 	char *expanded;
 	int rc;
 
@@ -82,10 +82,10 @@ static int fill_file(const struct file_context *ctx, struct rt_file *file, const
 		     bool is_secret, struct sw_error *err)
 {
 	const char *kind = is_secret ? "secret" : "config";
-	int rc = parse_owner(kind, ref->uid, &file->uid, err);
+	int rc = parse_owner_id(kind, ref->uid, &file->uid, err);
 
 	if (rc == 0)
-		rc = parse_owner(kind, ref->gid, &file->gid, err);
+		rc = parse_owner_id(kind, ref->gid, &file->gid, err);
 	if (rc == 0)
 		rc = load_content(ctx, file, ref, is_secret, err);
 	if (rc != 0)
@@ -98,7 +98,7 @@ static int fill_file(const struct file_context *ctx, struct rt_file *file, const
 int task_load_files(const struct task *t, const Pb__ContainerSpec *spec, const json_t *values,
 		    struct rt_file **ret, size_t *ret_n, struct sw_error *err)
 {
-	const struct file_context ctx = {t->tasks, {spec, data_of, t->tasks}, values};
+	const struct file_context ctx = {t->tasks, {spec, find_file_data, t->tasks}, values};
 	struct rt_file *files = sw_new_n(struct rt_file, spec->n_secrets + spec->n_configs);
 	size_t n = 0;
 	int rc = 0;

@@ -1,32 +1,33 @@
 #include "agent/task/stop_delay.h"
 
 /*
- * Returns the time since the last new connection. The gap since the last poll counts as at most two
- * poll intervals, because a host that is busy enough to delay the poll also delays connections.
+ * Returns how long the task has gone without a new connection. `n_accepted` is the number of
+ * connections so far. A late poll adds no more than two poll intervals to the idle time, because a
+ * host that is busy enough to delay the poll also delays connections.
  */
-static uint64_t idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t accepted)
+static uint64_t idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted)
 {
 	uint64_t gap_ms = now_ms - d->last_poll_ms;
 
-	if (accepted != d->accepted)
+	if (n_accepted != d->n_accepted)
 		return 0;
 	return d->idle_ms + (gap_ms < 2 * STOP_DELAY_POLL_MS ? gap_ms : 2 * STOP_DELAY_POLL_MS);
 }
 
-bool stop_delay_needs_queue_length(const struct stop_delay *d, uint64_t now_ms, uint64_t accepted)
+bool stop_delay_needs_queue_length(const struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted)
 {
-	return accepted != 0 && idle_ms(d, now_ms, accepted) >= STOP_DELAY_IDLE_MS;
+	return n_accepted != 0 && idle_ms(d, now_ms, n_accepted) >= STOP_DELAY_IDLE_MS;
 }
 
-bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t accepted,
+bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted,
 		     unsigned queue_length)
 {
 	if (d->deadline_ms == 0)
 		d->deadline_ms = now_ms + STOP_DELAY_MAX_MS;
-	d->idle_ms = idle_ms(d, now_ms, accepted);
-	d->accepted = accepted;
+	d->idle_ms = idle_ms(d, now_ms, n_accepted);
+	d->n_accepted = n_accepted;
 	d->last_poll_ms = now_ms;
-	if (accepted == 0 || now_ms >= d->deadline_ms ||
+	if (n_accepted == 0 || now_ms >= d->deadline_ms ||
 	    (queue_length == 0 && d->idle_ms >= STOP_DELAY_IDLE_MS))
 		d->next_poll_ms = 0;
 	else

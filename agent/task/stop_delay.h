@@ -1,13 +1,15 @@
 /**
  * Decides when to send the stop signal to a task.
  *
- * By the time a task is told to stop, the managers have stopped directing new connections to the
- * task, but the last ones may still be in transit on busy hosts, or in the accept queues of its
- * sockets. The kernel would reset those connections when the program stops listening. So the signal
- * is sent when these queues are empty and no connection has arrived for a moment, or at the latest
- * after STOP_DELAY_MAX_MS. A task that has never had a connection is stopped at once. If a poll
- * runs late, only part of the wait counts as idle time, because a host that is too busy to run the
- * agent also delays connections. This module does no I/O.
+ * By the time a task is told to stop, the managers have stopped directing new connections to it.
+ * However, a few connections may still be in transit on busy hosts, or waiting in the task's accept
+ * queues. The kernel would reset them when the program stops listening.
+ *
+ * The agent therefore polls the task. It sends the signal once the queues are empty and no
+ * connection has arrived for a moment, or after STOP_DELAY_MAX_MS at the latest. A task that has
+ * never had a connection is stopped at once. If a poll runs late, only part of the wait counts as
+ * idle time, because a host that is too busy to run the agent also delays connections. This module
+ * does no I/O.
  */
 #pragma once
 
@@ -16,7 +18,7 @@
 
 enum {
 	STOP_DELAY_MAX_MS = 1000,
-	STOP_DELAY_IDLE_MS = 50, /* time without a new connection */
+	STOP_DELAY_IDLE_MS = 50, /* required time without a new connection */
 	STOP_DELAY_POLL_MS = 10,
 };
 
@@ -24,7 +26,7 @@ enum {
 struct stop_delay {
 	uint64_t deadline_ms;  /* the latest time to send the signal */
 	uint64_t next_poll_ms; /* time of the next poll, or 0 if none is needed */
-	uint64_t accepted;     /* number of connections so far */
+	uint64_t n_accepted;   /* number of connections so far */
 	uint64_t last_poll_ms; /* time of the last poll */
 	uint64_t idle_ms;      /* time without a new connection, as of the last poll */
 };
@@ -33,11 +35,12 @@ struct stop_delay {
  * Whether stop_delay_poll needs `queue_length` now; if not, pass 0. Counting the queued connections
  * is slow (it takes milliseconds), because the kernel scans all connections on the host.
  */
-bool stop_delay_needs_queue_length(const struct stop_delay *d, uint64_t now_ms, uint64_t accepted);
+bool stop_delay_needs_queue_length(const struct stop_delay *d, uint64_t now_ms,
+				   uint64_t n_accepted);
 /**
- * Returns true if the signal should be sent now. `accepted` is the number of connections that the
+ * Returns true if the signal should be sent now. `n_accepted` is the number of connections that the
  * task has had so far, and `queue_length` is the number waiting in its accept queues
  * (runtime/container/accept.h).
  */
-bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t accepted,
+bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted,
 		     unsigned queue_length);

@@ -1,18 +1,20 @@
 /*
  * The life cycle of a task on this node.
  *
- *	IDLE → PULLING → JOINING → CREATING → CREATED → STARTING → RUNNING → (STOPPING) → ENDED
- *	                                      (waits while the desired state is READY)
+ *	IDLE → PULLING → JOINING_NETWORKS → CREATING → CREATED → STARTING → RUNNING
+ *	     → (STOPPING) → ENDED
  *
- * With a health check, the state reported to the managers is STARTING until a probe succeeds,
- * although the container is running. An unhealthy container is stopped, which counts as a failure
- * whatever its exit status.
+ * A task waits in CREATED for as long as its desired state is READY.
+ *
+ * If the task has a health check, it is reported to the managers as STARTING until a probe
+ * succeeds, even though the container is running. An unhealthy container is stopped, and counts as
+ * failed regardless of its exit status.
  *
  * task_advance compares the task's desired state with its current step, and begins the next step.
- * Each callback records its result and calls task_advance again. A failure ends the task: it is
- * REJECTED if no process had been started yet, and FAILED otherwise. In ENDED, the container is
- * kept so that its log can be read. When the task is removed from the node, it moves on to CLEANING
- * and REMOVED.
+ * Each callback records its result and calls task_advance again. A failure ends the task, which is
+ * reported as REJECTED if no process had been started yet, and FAILED otherwise. In ENDED, the
+ * container is kept so that its log can be read. When the task is removed from the node, it moves
+ * on to CLEANING and REMOVED.
  */
 #include "agent/task/task.h"
 
@@ -30,8 +32,8 @@
 #include <stdio.h>
 
 /*
- * The agent tries this many times to remove a container, a second apart. After that, the container
- * is left in place until the agent restarts.
+ * The agent makes this many attempts, one second apart, to remove a container. After that, the
+ * container is left in place until the agent restarts.
  */
 enum { CLEANUP_ATTEMPTS_MAX = 300 };
 
@@ -42,7 +44,7 @@ struct task *task_new(struct tasks *tasks, const struct tasks_env *env, uint64_t
 	t->tasks = tasks;
 	t->env = env;
 	t->id = id;
-	t->egress = true;
+	t->has_egress = true;
 	pb__task_status__init(&t->status);
 	t->status.task_id = id;
 	return t;
@@ -68,19 +70,22 @@ static void send_status(void *arg)
 }
 
 /*
- * Tells the network layer whether the task accepts connections. Returns true if send_status will be
- * called later, once this node has begun to forward traffic from published ports to the task.
+ * Tells the network layer whether the task accepts connections. Returns true if the published ports
+ * do not forward to the task yet. In that case, send_status is called as soon as they do.
  */
 static bool set_accepting(struct task *t, bool accepting)
 {
-	if (!t->sandboxed || *t->env->net == NULL)
+	if (!t->holds_sandbox || *t->env->net == NULL)
 		return false;
 	return net_sandbox_set_accepting(*t->env->net, t->id, accepting,
 					 accepting ? send_status : NULL, t) &&
 	       accepting;
 }
 
-/* Updates the status and sends it to the managers. The state never moves backwards. */
+/*
+ * Updates the status and sends it to the managers. The state never moves backwards, so a task that
+ * is being restarted stays RUNNING, and has the `down` flag set instead.
+ */
 static void report_state(struct task *t, Pb__TaskState state, const char *message)
 {
 	if (state < t->status.state ||
@@ -104,13 +109,14 @@ bool task_check_stall(struct task *t)
 							: NULL;
 	sw_autofree char *reason = NULL;
 
-	t->polls_in_step = t->step == t->polled_step ? t->polls_in_step + 1 : 0;
-	t->polled_step = t->step;
-	if (t->polls_in_step >= STALL_POLLS && task_state_of(t->status.state)->live)
-		reason = wait_reason(t->step, activity, t->status.message);
+	t->n_checks_in_step = t->step == t->last_checked_step ? t->n_checks_in_step + 1 : 0;
+	t->last_checked_step = t->step;
+	if (t->n_checks_in_step >= STALL_CHECKS_BEFORE_REPORT &&
+	    task_state_of(t->status.state)->live)
+		reason = format_wait_reason(t->step, activity, t->status.message);
 	/*
-	 * Mounting can block on a file server, so the task gives up its turn to create a container
-	 * (turns.h), which lets other tasks proceed.
+	 * Only a few tasks may create containers at once (turns.h). Mounting can hang on a file
+	 * server, so a task that is mounting gives up its turn to let others proceed.
 	 */
 	if (t->step == STEP_CREATING && t->container != NULL && rt_is_mounting(t->container))
 		tasks_end_turn(t->tasks, t);
@@ -126,9 +132,9 @@ bool task_should_stop(const struct task *t)
 
 static void leave_networks(struct task *t)
 {
-	if (!t->sandboxed)
+	if (!t->holds_sandbox)
 		return;
-	t->sandboxed = false;
+	t->holds_sandbox = false;
 	if (*t->env->net != NULL)
 		net_sandbox_remove(*t->env->net, t->id);
 }
@@ -173,12 +179,12 @@ static void task_on_pulled(struct img_pull *p, const char *image_id, const struc
 	if (err != NULL && !task_should_stop(t)) {
 		fail_task(t, err);
 	} else {
-		t->step = STEP_JOINING;
+		t->step = STEP_JOINING_NETWORKS;
 	}
 	task_advance(t);
 }
 
-static void image_lookup_work(struct sw_job *j)
+static void look_up_image_in_thread(struct sw_job *j)
 {
 	struct image_lookup *lookup = container_of(j, struct image_lookup, job);
 	struct img_image *image = NULL;
@@ -199,7 +205,7 @@ static void task_on_image_lookup(struct sw_job *j)
 	free(lookup);
 	if (task_should_stop(t) || (found && !sw_streq(policy, "always"))) {
 		t->busy = false;
-		t->step = STEP_JOINING;
+		t->step = STEP_JOINING_NETWORKS;
 		task_advance(t);
 		return;
 	}
@@ -228,14 +234,15 @@ static void task_on_image_lookup(struct sw_job *j)
  */
 static bool check_privileges(struct task *t)
 {
-	char *const *grants = t->env->grants;
-	const char *missing_grant =
-		grant_find_missing(t->revision->task->container, grants, sw_strv_len(grants));
+	char *const *allowed = t->env->allowed_privileges;
+	const char *missing_privilege =
+		grant_find_missing(t->revision->task->container, allowed, sw_strv_len(allowed));
 	struct sw_error err;
 
-	if (missing_grant == NULL)
+	if (missing_privilege == NULL)
 		return true;
-	sw_fail(&err, SW_EDENIED, "this node's agent.conf has no \"allow = %s\"", missing_grant);
+	sw_fail(&err, SW_EDENIED, "this node's agent.conf has no \"allow = %s\"",
+		missing_privilege);
 	fail_task(t, &err);
 	return false;
 }
@@ -252,7 +259,8 @@ static void begin_pull(struct task *t)
 	t->busy = true;
 	lookup->task = t;
 	lookup->name = sw_strdup(image_of(t));
-	sw_job_start(&lookup->job, t->env->loop, NULL, image_lookup_work, task_on_image_lookup);
+	sw_job_start(&lookup->job, t->env->loop, NULL, look_up_image_in_thread,
+		     task_on_image_lookup);
 }
 
 /* ---- networks ---- */
@@ -262,17 +270,18 @@ static const char *network_mode(const struct task *t)
 	return t->revision->task->network_mode;
 }
 
-static bool has_egress(const struct task *t)
+/* Whether the task may reach outside addresses. It may, unless all of its networks are internal. */
+static bool needs_egress(const struct task *t)
 {
-	const Pb__Task *assigned = t->assignment->task;
+	const Pb__Task *task = t->assignment->task;
 
-	for (size_t i = 0; i < assigned->n_networks; i++)
-		if (!tasks_network_is_internal(t->tasks, assigned->networks[i]->network_id))
+	for (size_t i = 0; i < task->n_networks; i++)
+		if (!tasks_network_is_internal(t->tasks, task->networks[i]->network_id))
 			return true;
-	return assigned->n_networks == 0;
+	return task->n_networks == 0;
 }
 
-static void task_on_joined(void *arg, const char *netns, const struct sw_error *err)
+static void task_on_networks_joined(void *arg, const char *netns, const struct sw_error *err)
 {
 	struct task *t = arg;
 
@@ -299,7 +308,7 @@ bool task_fill_sandbox(struct task *t, struct net_sandbox *ret)
 		.task_id = t->id,
 		.networks = (const Pb__TaskNetwork *const *)t->assignment->task->networks,
 		.n_networks = t->assignment->task->n_networks,
-		.has_egress = t->egress,
+		.has_egress = t->has_egress,
 		.ports = ports,
 		.dns_servers = revision->task->container->dns,
 		.n_dns_servers = revision->task->container->n_dns,
@@ -322,7 +331,7 @@ bool task_fill_sandbox(struct task *t, struct net_sandbox *ret)
 	return true;
 }
 
-static void begin_join(struct task *t)
+static void begin_joining_networks(struct task *t)
 {
 	struct net_sandbox sandbox;
 
@@ -331,17 +340,17 @@ static void begin_join(struct task *t)
 	 * managers may not have sent the networks' specs yet.
 	 */
 	if (t->status.restarts == 0 && t->started_wall_ms == 0)
-		t->egress = has_egress(t);
+		t->has_egress = needs_egress(t);
 	if (!task_fill_sandbox(t, &sandbox)) {
 		t->netns = sw_strdup(sw_streq(network_mode(t), "host") ? "" : "none");
 		t->step = STEP_CREATING;
 		task_advance(t);
 		return;
 	}
-	t->busy = t->sandboxed = true;
+	t->busy = t->holds_sandbox = true;
 	report_state(t, PB__TASK_STATE__TASK_PREPARING, "joining networks");
 	tasks_save_if_needed(t->tasks, t);
-	net_sandbox_create(*t->env->net, &sandbox, task_on_joined, t);
+	net_sandbox_create(*t->env->net, &sandbox, task_on_networks_joined, t);
 	free((void *)sandbox.ports);
 }
 
@@ -362,7 +371,10 @@ static void task_on_created(struct rt_container *c, const struct sw_error *err, 
 	task_advance(t);
 }
 
-/* `task_spec` is a copy of the task's spec; this function fills in its placeholders. */
+/*
+ * `task_spec` must be a copy of the task's spec, because this function expands the template
+ * placeholders in it.
+ */
 static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_error *err)
 {
 	const struct expand_values template_values = task_template_values(t);
@@ -432,7 +444,7 @@ static const char health_wait_message[] = "waiting for its health check";
 
 /*
  * Until a probe succeeds, a service's task keeps its reported state: STARTING on the first start,
- * or RUNNING with `down` set after a restart in place.
+ * or RUNNING with `down` set after its container was restarted.
  */
 static void begin_health_checks(struct task *t)
 {
@@ -442,8 +454,8 @@ static void begin_health_checks(struct task *t)
 	probes_begin(tasks_probes(t->tasks), t, false);
 	tasks_save_record(t->tasks, t);
 	/*
-	 * As in Docker, the health of a standalone container is only informational: healthy or
-	 * not, the container counts as running and its name resolves.
+	 * As in Docker, the health of a standalone container (one created by `docker run`) is only
+	 * informational: healthy or not, the container counts as running and its name resolves.
 	 */
 	t->status.down &= !task_is_standalone(t);
 	report_state(t, task_is_standalone(t) ? PB__TASK_STATE__TASK_RUNNING : t->status.state,
@@ -569,14 +581,14 @@ static void begin_start(struct task *t)
 /* ---- termination ---- */
 
 /*
- * Schedules a restart in place, or returns false if the task is not to be restarted. The task keeps
- * its files, log and addresses, and is reported as down until it runs again.
+ * Schedules a restart in place, in which the task keeps its files, log and addresses. The task is
+ * reported as down until it runs again. Returns false if the task is not to be restarted.
  */
 static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const char *reason)
 {
 	uint64_t delay_ms;
 
-	if (task_should_stop(t) || !restart_schedule(t, e, &delay_ms))
+	if (task_should_stop(t) || !restart_try_schedule(t, e, &delay_ms))
 		return false;
 	sw_autofree char *message =
 		sw_asprintf("restarting in %.1f s (restart count %u)%s%s", (double)delay_ms / 1000,
@@ -600,8 +612,8 @@ static bool try_restart_in_place(struct task *t, const struct rt_exit *e, const 
 }
 
 /*
- * Keeps the task of an exited standalone container, so that it can be started again. Returns false
- * if the task must end instead.
+ * Keeps the task alive after its standalone container has exited, so that the container can be
+ * started again. Returns false if the task must end instead.
  */
 static bool keep_exited_standalone(struct task *t)
 {
@@ -628,7 +640,8 @@ static void emit_exit_events(struct task *t, const struct rt_exit *e)
 	task_emit_event(t, TASK_EVENT_DIE);
 }
 
-static void task_on_reset(struct rt_container *c, const struct sw_error *err, void *ctx)
+/* Called when the exited container has been cleaned up, so that it can be created again. */
+static void task_on_container_reset(struct rt_container *c, const struct sw_error *err, void *ctx)
 {
 	struct task *t = ctx;
 
@@ -639,7 +652,7 @@ static void task_on_reset(struct rt_container *c, const struct sw_error *err, vo
 	} else if (err == NULL) {
 		t->container = NULL;
 		/* After a reboot, the task must join its networks again. */
-		t->step = t->netns != NULL ? STEP_CREATING : STEP_JOINING;
+		t->step = t->netns != NULL ? STEP_CREATING : STEP_JOINING_NETWORKS;
 	} else {
 		t->step = STEP_ENDED;
 	}
@@ -652,7 +665,7 @@ void task_restart(struct task *t)
 
 	t->busy = true;
 	t->restart_at_ms = UINT64_MAX; /* the restart is now in progress */
-	if (rt_reset(t->container, task_on_reset, t, &err) == 0)
+	if (rt_reset(t->container, task_on_container_reset, t, &err) == 0)
 		return;
 	t->busy = false;
 	fail_task(t, &err);
@@ -745,19 +758,19 @@ static void begin_cleanup(struct task *t)
 /* Whether the task's connections have drained, so that the stop signal can be sent. */
 static bool connections_have_drained(struct task *t, pid_t pid)
 {
-	uint64_t now_ms = sw_mono_ms(), accepted = rt_connection_count(pid);
-	unsigned queue_length = stop_delay_needs_queue_length(&t->stop_delay, now_ms, accepted)
+	uint64_t now_ms = sw_mono_ms(), n_accepted = rt_connection_count(pid);
+	unsigned queue_length = stop_delay_needs_queue_length(&t->stop_delay, now_ms, n_accepted)
 					? rt_accept_queue_length(pid)
 					: 0;
 
-	return stop_delay_poll(&t->stop_delay, now_ms, accepted, queue_length);
+	return stop_delay_poll(&t->stop_delay, now_ms, n_accepted, queue_length);
 }
 
 void task_stop_when_idle(struct task *t)
 {
 	pid_t pid = rt_pid(t->container);
 
-	if (t->sandboxed && pid > 0 && !connections_have_drained(t, pid))
+	if (t->holds_sandbox && pid > 0 && !connections_have_drained(t, pid))
 		return;
 	t->stop_delay.next_poll_ms = 0;
 	set_accepting(t, false);
@@ -809,12 +822,12 @@ static void advance_startup(struct task *t)
 		t->step = STEP_PULLING;
 		begin_pull(t);
 		return;
-	case STEP_JOINING:
+	case STEP_JOINING_NETWORKS:
 		if (tasks_take_turn(t->tasks, t))
-			begin_join(t);
+			begin_joining_networks(t);
 		return;
 	case STEP_CREATING:
-		if (tasks_awaiting_secrets(t->tasks, t->revision->task->container)) {
+		if (tasks_must_wait_for_secrets(t->tasks, t->revision->task->container)) {
 			tasks_end_turn(t->tasks, t); /* don't hold up other tasks */
 			return;
 		}
@@ -850,7 +863,7 @@ void task_advance(struct task *t)
 }
 
 /* Takes over a container that was running. If it has since exited, task_on_exit will be called. */
-static void adopt_running(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
+static void take_over_running(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
 {
 	t->step = STEP_RUNNING;
 	t->status.state = PB__TASK_STATE__TASK_RUNNING;
@@ -905,7 +918,7 @@ static bool recreate_if_incomplete(struct task *t, struct rt_container *c)
 	return true;
 }
 
-void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
+void task_take_over(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
 {
 	const Pb__TaskStatus *final_status = record->status;
 
@@ -928,8 +941,8 @@ void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *re
 	switch (rt_state_of(c)) {
 	case RT_RUNNING:
 	case RT_STARTING:
-	case RT_EXITED: /* task_on_exit is called even for an exit that the agent missed */
-		adopt_running(t, c, record);
+	case RT_EXITED: /* the runtime still calls task_on_exit for this earlier exit */
+		take_over_running(t, c, record);
 		return;
 	case RT_CREATED:
 		t->step = STEP_CREATED;

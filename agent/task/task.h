@@ -18,13 +18,13 @@
 enum task_step {
 	STEP_IDLE, /* nothing has been created yet */
 	STEP_PULLING,
-	STEP_JOINING, /* its network namespace is being created */
+	STEP_JOINING_NETWORKS, /* its network namespace is being created */
 	STEP_CREATING,
 	STEP_CREATED,
 	STEP_STARTING,
 	STEP_RUNNING,
 	STEP_STOPPING,         /* it is being stopped; task_on_exit comes next */
-	STEP_AWAITING_RESTART, /* it has exited, and awaits a restart in place (restart.c) */
+	STEP_AWAITING_RESTART, /* its container has exited, and may be restarted (restart.c) */
 	STEP_ENDED,            /* its container is kept to preserve the log */
 	STEP_CLEANING,         /* its container is being removed */
 	STEP_REMOVED,
@@ -36,33 +36,34 @@ struct task {
 	uint64_t id;
 	Pb__TaskAssignment *assignment;
 	Pb__Revision *revision;
-	Pb__TaskStatus status; /* owns its message */
+	Pb__TaskStatus status; /* status.message is freed with the task */
 	enum task_step step;
-	enum task_step polled_step; /* its step at the last task_check_stall */
-	unsigned polls_in_step;     /* how many times it was checked in that step */
+	enum task_step last_checked_step; /* its step at the last task_check_stall */
+	unsigned n_checks_in_step;        /* consecutive checks that found it in that step */
 	struct rt_container *container;
-	char *netns;    /* path of its network namespace; "" = the host's, "none" = no network */
-	bool sandboxed; /* it has a sandbox, or has requested one, that must be removed later */
-	bool egress;    /* it may reach addresses outside its networks */
-	bool removed;   /* it is no longer assigned to this node, and must be cleaned up */
+	/* The path of its network namespace, or "" for the host's, or "none" for no network. */
+	char *netns;
+	bool holds_sandbox;    /* its own network namespace was requested, and must be removed */
+	bool has_egress;       /* it may reach addresses outside its networks */
+	bool removed;          /* it is no longer assigned to this node, and must be cleaned up */
 	bool stop_requested;   /* it is being stopped because task_should_stop is true */
 	bool stopped_manually; /* tasks_stop_container was called since it last started */
 	bool desired_running;  /* standalone only: the user wants it to be running */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
-	bool awaits_slot;      /* see tasks_slot_is_taken */
+	bool awaits_slot;      /* it is waiting for the task that it replaces to stop */
 	/*
-	 * Monotonic times: when it last started (or, with a health check, became healthy), and when
-	 * the next restart in place is due.
+	 * Monotonic times. `up_since_ms` is when the task last started or, if it has a health
+	 * check, became healthy. `restart_at_ms` is when its next restart is due.
 	 */
 	uint64_t up_since_ms, restart_at_ms;
 	struct stop_delay stop_delay;
 	struct turn turn;              /* its turn to create a container (turns.h) */
 	uint32_t cleanup_attempts;     /* failed attempts to remove its container */
-	uint32_t consecutive_restarts; /* restarts in place without a stable run in between */
+	uint32_t consecutive_restarts; /* restarts without a stable run in between */
 	struct health health;
-	const struct rt_health *health_check; /* the container's health check, while it is probed */
+	const struct rt_health *health_check; /* NULL unless the container is being probed */
 	struct rt_exec *probe;                /* the running probe, or NULL */
-	uint64_t probe_at_ms;                 /* when the probe began, or when the next is due */
+	uint64_t probe_at_ms;                 /* when `probe` began, or when the next is due */
 	bool probe_failing;                   /* the last probe failed */
 	int64_t started_wall_ms;              /* wall clock: when the container was last started */
 	uint64_t record_digest; /* digest of the last saved record, or 0 if none was saved */
@@ -78,11 +79,11 @@ void task_advance(struct task *t);
 /** Handles the exit of the task's container. */
 void task_on_exit(struct task *t, const struct rt_exit *e);
 /** Restores the task from its record after an agent restart. `c` is its container, or NULL. */
-void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *r);
+void task_take_over(struct task *t, struct rt_container *c, const Pb__TaskRecord *r);
 /**
- * Called every STALL_POLL_MS. If a task stays in one step, reports what it is waiting for. Returns
- * true if an earlier attempt to remove the task's container failed; the caller then calls
- * task_advance to retry.
+ * Called every STALL_CHECK_INTERVAL_MS. If the task is stuck in one step, reports what it is
+ * waiting for. Returns true if an earlier attempt to remove the task's container failed; the caller
+ * then calls task_advance to retry.
  */
 bool task_check_stall(struct task *t);
 /** Restarts a task in STEP_AWAITING_RESTART whose restart delay has passed. */
@@ -98,8 +99,8 @@ void task_stop_when_idle(struct task *t);
  */
 void task_report_health(struct task *t, const char *probe_output);
 /**
- * Fills in the description of the task's network namespace. Returns false if the task uses the
- * host's network or has no network. The caller frees ret->ports.
+ * Fills in the description of the task's sandbox (its own network namespace). Returns false if the
+ * task uses the host's network or has no network. The caller frees ret->ports.
  */
 bool task_fill_sandbox(struct task *t, struct net_sandbox *ret);
 /** Whether the task has its own network namespace, on the cluster's networks. */
@@ -135,31 +136,32 @@ static inline void task_emit_event(const struct task *t, enum task_event event)
 /* probe.c: health checks. */
 struct probes *probes_new(uv_loop_t *loop, struct sw_rand *rand);
 /**
- * Starts probing a running container. Set `resume` if it was healthy before the agent restarted.
+ * Starts probing a running container. `was_healthy` says whether it was healthy before the agent
+ * restarted.
  */
-void probes_begin(struct probes *p, struct task *t, bool resume);
+void probes_begin(struct probes *p, struct task *t, bool was_healthy);
 /** Stops probing, and cancels a running probe. */
 void probes_end(struct probes *p, struct task *t);
 
 /* wait_reason.c */
 /*
- * Tasks are checked every STALL_POLL_MS. After STALL_POLLS checks in the same step, a task reports
- * what it is waiting for.
+ * Tasks are checked every STALL_CHECK_INTERVAL_MS. After STALL_CHECKS_BEFORE_REPORT checks in the
+ * same step, a task reports what it is waiting for.
  */
-enum { STALL_POLL_MS = 1000, STALL_POLLS = 4 };
+enum { STALL_CHECK_INTERVAL_MS = 1000, STALL_CHECKS_BEFORE_REPORT = 4 };
 /**
  * Returns the reason why a task is stuck in `step`, or NULL if there is nothing to report.
  * `activity` is the current operation on its container, or NULL; `status_message` is its status
  * message. The caller frees the result.
  */
-char *wait_reason(enum task_step step, const char *activity, const char *status_message);
+char *format_wait_reason(enum task_step step, const char *activity, const char *status_message);
 
 /* restart.c */
 /**
- * Decides whether a task whose container has exited is restarted in place. If so, counts the
- * restart, sets restart_at_ms and returns true.
+ * Decides whether to restart the task's exited container in place, that is, without replacing the
+ * task. If so, counts the restart, sets restart_at_ms and returns true.
  */
-bool restart_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms);
+bool restart_try_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms);
 /**
  * Returns the monotonic time at which the restart is due, or UINT64_MAX if no restart is pending.
  */
@@ -168,8 +170,8 @@ uint64_t restart_due_ms(const struct task *t);
 /* tasks.c: functions for the other files in this folder. */
 /** Whether tasks_remove_all has been called and is still in progress. */
 bool tasks_is_removing_all(const struct tasks *tasks);
-/** The first task with an ID greater than `after`, or NULL. */
-struct task *tasks_first_after(const struct tasks *tasks, uint64_t after);
+/** The first task with an ID greater than `after_id`, or NULL. */
+struct task *tasks_first_after(const struct tasks *tasks, uint64_t after_id);
 /**
  * The credentials for the image's registry, in the form that img_pull takes, or NULL if the
  * managers have sent none.
@@ -179,7 +181,7 @@ const char *tasks_registry_auth(const struct tasks *tasks, const char *image);
  * Whether the container needs secrets or configs, but no manager has sent them since this agent
  * started. task_advance is called when they arrive.
  */
-bool tasks_awaiting_secrets(const struct tasks *tasks, const Pb__ContainerSpec *c);
+bool tasks_must_wait_for_secrets(const struct tasks *tasks, const Pb__ContainerSpec *c);
 const Pb__Secret *tasks_secret(const struct tasks *tasks, uint64_t id);
 const Pb__Config *tasks_config(const struct tasks *tasks, uint64_t id);
 /**
@@ -203,19 +205,19 @@ void tasks_save_record(struct tasks *tasks, struct task *t);
  */
 void tasks_rearm_timer(struct tasks *tasks);
 /**
- * Whether another task of the same slot is still being stopped here. The two must not run together,
- * because they share the slot's volumes. The result is also stored in t->awaits_slot, so that
- * task_advance is called when the other task has ended.
+ * Whether another task with the same slot (replica number) is still being stopped here. If so,
+ * t->awaits_slot is set, and task_advance will be called when the other task has ended. The two
+ * must not run together, because they share the slot's volumes.
  */
 bool tasks_slot_is_taken(struct tasks *tasks, struct task *t);
 /** Wakes the tasks that are waiting for the slot of `t`. Call this when `t` has ended. */
 void tasks_release_slot(struct tasks *tasks, const struct task *t);
 /**
- * Whether the task's container may be created now (agent/task/turns.h). If not, task_advance is
- * called when its turn comes.
+ * Asks for the task's turn to create its container (agent/task/turns.h). Returns true if the turn
+ * is granted now. Otherwise, task_advance is called when the turn comes.
  */
 bool tasks_take_turn(struct tasks *tasks, struct task *t);
-/** Undoes tasks_take_turn, so that another task can proceed. Harmless if the task has no turn. */
+/** Gives up the task's turn, if it has one, so that another task can proceed. */
 void tasks_end_turn(struct tasks *tasks, struct task *t);
 
 /* container_files.c: generated files, labels and variables. The caller frees the results. */

@@ -1,7 +1,7 @@
 /*
  * Compares the managers' assignments with the tasks that exist here; see tasks.h. Some omaps in
  * this file are used as sets: they store the pointer `tasks` as a dummy value, because values must
- * not be NULL.
+ * not be NULL. In a map that is keyed by ID, `key.a` is the ID.
  */
 #include "agent/task/records.h"
 #include "agent/task/task.h"
@@ -17,29 +17,33 @@
 /* One timer callback handles at most this many tasks, because each may take milliseconds. */
 enum { DUE_BATCH_MAX = 16 };
 
+/*
+ * A task may have to wait for a turn, because only a few containers are created at a time. It may
+ * also have to wait for its slot (replica number), until the task that it replaces has stopped.
+ */
 struct tasks {
 	struct tasks_env env;
 	struct turns turns;
-	bool slot_released;          /* a task has ended, and another may be waiting for its slot */
-	bool has_snapshot;           /* a manager has sent all tasks and their secrets */
-	struct sw_later resume;      /* resumes tasks waiting for a turn or a slot */
-	struct omap tasks;           /* task ID -> struct task */
-	struct omap revisions;       /* revision ID -> Pb__Revision */
-	struct omap registries;      /* registry ID -> Pb__Registry, with its credentials */
-	struct omap secrets;         /* secret ID -> Pb__Secret */
-	struct omap configs;         /* config ID -> Pb__Config */
-	struct omap networks;        /* set of IDs of the networks known to this node */
-	struct omap network_specs;   /* network ID -> Pb__Network */
-	struct sw_timer due_timer;   /* fires at the earliest next_due_ms of any task */
-	struct sw_timer stall_timer; /* checks for tasks that are stuck in a step */
+	bool slot_released; /* a task has ended, and another may be waiting for its slot */
+	bool has_snapshot;  /* a manager has sent the complete assignments */
+	struct sw_later resume_waiters; /* resumes tasks waiting for a turn or a slot */
+	struct omap tasks;              /* task ID -> struct task */
+	struct omap revisions;          /* revision ID -> Pb__Revision */
+	struct omap registries;         /* registry ID -> Pb__Registry, with its credentials */
+	struct omap secrets;            /* secret ID -> Pb__Secret */
+	struct omap configs;            /* config ID -> Pb__Config */
+	struct omap networks;           /* set of IDs of the networks known to this node */
+	struct omap network_specs;      /* network ID -> Pb__Network */
+	struct sw_timer due_timer;      /* fires at the earliest next_due_ms of any task */
+	struct sw_timer stall_timer;    /* checks for tasks that are stuck in a step */
 	struct probes *probes;
 	void (*on_all_removed)(void *);
 	void *all_removed_arg;
 };
 
 /*
- * Returns when the task next needs attention, either to restart in place or to check whether its
- * connections have drained. Returns UINT64_MAX if neither is pending.
+ * Returns the time at which the task next needs attention, either to restart in place or to check
+ * whether its connections have drained. Returns UINT64_MAX if neither is pending.
  */
 static uint64_t next_due_ms(const struct task *t)
 {
@@ -59,20 +63,23 @@ void tasks_rearm_timer(struct tasks *tasks)
 		sw_timer_set(&tasks->due_timer, earliest_ms > now_ms ? earliest_ms - now_ms : 0);
 }
 
-/* Restarts or stops the tasks that are due. Skips busy tasks, which are already restarting. */
+/*
+ * Restarts or stops the tasks that are due. Busy tasks are skipped, because they are already
+ * restarting.
+ */
 static void tasks_on_due(struct sw_timer *timer)
 {
 	struct tasks *tasks = container_of(timer, struct tasks, due_timer);
 	struct omap due_tasks = {0};
 	struct omap_iter it = omap_begin(&tasks->tasks);
 	uint64_t now_ms = sw_mono_ms();
-	unsigned budget = DUE_BATCH_MAX;
+	unsigned n_left_in_batch = DUE_BATCH_MAX;
 
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
 		if (next_due_ms(t) <= now_ms && !t->busy)
 			omap_set(&due_tasks, omap_pair(next_due_ms(t), t->id), t);
 	it = omap_begin(&due_tasks);
-	for (struct task *t; budget-- > 0 && (t = omap_next(&it)) != NULL;) {
+	for (struct task *t; n_left_in_batch-- > 0 && (t = omap_next(&it)) != NULL;) {
 		if (t->step == STEP_STOPPING)
 			task_stop_when_idle(t);
 		else
@@ -85,24 +92,24 @@ static void tasks_on_due(struct sw_timer *timer)
 static void tasks_on_stall_check(struct sw_timer *timer)
 {
 	struct tasks *tasks = container_of(timer, struct tasks, stall_timer);
-	struct omap retry = {0};
+	struct omap to_retry = {0};
 	struct omap_iter it = omap_begin(&tasks->tasks);
 
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
 		if (task_check_stall(t))
-			omap_set(&retry, it.key, t);
-	it = omap_begin(&retry);
+			omap_set(&to_retry, it.key, t);
+	it = omap_begin(&to_retry);
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
 		task_advance(t);
-	omap_fini(&retry);
-	sw_timer_set(timer, sw_ms_to_next_period(STALL_POLL_MS));
+	omap_fini(&to_retry);
+	sw_timer_set(timer, sw_ms_to_next_period(STALL_CHECK_INTERVAL_MS));
 }
 
-/* ---- turns: only a few containers are created at a time (turns.h) ---- */
+/* ---- waiting for a turn or a slot ---- */
 
-static void tasks_on_resume(struct sw_later *later)
+static void tasks_on_resume_waiters(struct sw_later *later)
 {
-	struct tasks *tasks = container_of(later, struct tasks, resume);
+	struct tasks *tasks = container_of(later, struct tasks, resume_waiters);
 	struct omap_iter it = omap_begin(&tasks->tasks);
 
 	for (struct task *t; tasks->slot_released && (t = omap_next(&it)) != NULL;)
@@ -121,7 +128,7 @@ bool tasks_take_turn(struct tasks *tasks, struct task *t)
 void tasks_end_turn(struct tasks *tasks, struct task *t)
 {
 	if (turns_end(&tasks->turns, &t->turn))
-		sw_later_schedule(&tasks->resume);
+		sw_later_schedule(&tasks->resume_waiters);
 }
 
 bool tasks_slot_is_taken(struct tasks *tasks, struct task *t)
@@ -145,7 +152,7 @@ void tasks_release_slot(struct tasks *tasks, const struct task *t)
 	if (t->assignment->task->slot == 0)
 		return;
 	tasks->slot_released = true;
-	sw_later_schedule(&tasks->resume);
+	sw_later_schedule(&tasks->resume_waiters);
 }
 
 struct tasks *tasks_new(const struct tasks_env *env)
@@ -155,10 +162,10 @@ struct tasks *tasks_new(const struct tasks_env *env)
 	tasks->env = *env;
 	tasks->probes = probes_new(env->loop, env->rand);
 	turns_init(&tasks->turns, uv_available_parallelism());
-	sw_later_init(&tasks->resume, env->loop, NULL, tasks_on_resume);
+	sw_later_init(&tasks->resume_waiters, env->loop, NULL, tasks_on_resume_waiters);
 	sw_timer_init(&tasks->due_timer, env->loop, NULL, tasks_on_due);
 	sw_timer_init(&tasks->stall_timer, env->loop, NULL, tasks_on_stall_check);
-	sw_timer_set(&tasks->stall_timer, STALL_POLL_MS);
+	sw_timer_set(&tasks->stall_timer, STALL_CHECK_INTERVAL_MS);
 	return tasks;
 }
 
@@ -171,7 +178,7 @@ void tasks_save_record(struct tasks *tasks, struct task *t)
 
 	record.assignment = t->assignment;
 	record.revision = t->revision;
-	record.egress = t->egress;
+	record.egress = t->has_egress;
 	record.wanted = t->desired_running;
 	record.restarts = t->status.restarts;
 	record.healthy = t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY;
@@ -217,7 +224,7 @@ void tasks_delete_task(struct tasks *tasks, struct task *t)
 	}
 }
 
-static void adopt_record(void *arg, Pb__TaskRecord *takes_record)
+static void take_over_record(void *arg, Pb__TaskRecord *takes_record)
 {
 	struct tasks *tasks = arg;
 	struct task *t = task_new(tasks, &tasks->env, takes_record->assignment->task->id);
@@ -225,19 +232,19 @@ static void adopt_record(void *arg, Pb__TaskRecord *takes_record)
 
 	t->assignment = takes_record->assignment;
 	t->revision = takes_record->revision;
-	t->egress = takes_record->egress;
+	t->has_egress = takes_record->egress;
 	t->desired_running = takes_record->wanted;
 	t->started_wall_ms = takes_record->started_ms;
 	takes_record->assignment = NULL;
 	takes_record->revision = NULL;
-	task_adopt(t, rt_find(tasks->env.rt, sw_id(t->id).s), takes_record);
+	task_take_over(t, rt_find(tasks->env.rt, sw_id(t->id).s), takes_record);
 	msg_free(&takes_record->base);
 	omap_set(&tasks->tasks, omap_id(t->id), t);
 	if (t->step >= STEP_CREATED && t->step <= STEP_STOPPING && *tasks->env.net != NULL &&
 	    task_fill_sandbox(t, &sandbox)) {
 		const char *netns = net_sandbox_keep(*tasks->env.net, &sandbox);
 
-		t->sandboxed = netns != NULL;
+		t->holds_sandbox = netns != NULL;
 		t->netns = netns != NULL ? sw_strdup(netns) : NULL;
 		for (size_t i = 0; i < t->assignment->task->n_networks; i++)
 			omap_set(&tasks->networks,
@@ -257,14 +264,14 @@ static void tasks_on_stray_removed(struct rt_container *c, const struct sw_error
 int tasks_load(struct tasks *tasks, struct sw_error *err)
 {
 	unsigned n_damaged;
-	int rc = records_load(tasks->env.records_dir, adopt_record, tasks, &n_damaged, err);
+	int rc = records_load(tasks->env.records_dir, take_over_record, tasks, &n_damaged, err);
 	struct rt_container *next;
 
 	if (rc != 0)
 		return rc;
 	if (n_damaged > 0)
 		sw_warn("damaged task records dropped", SW_INT("count", n_damaged));
-	/* Removes stray containers, which belong to no task. */
+	/* Remove stray containers, which belong to no task. */
 	for (struct rt_container *c = rt_next(tasks->env.rt, NULL); c != NULL; c = next) {
 		struct sw_error remove_err;
 		uint64_t id;
@@ -353,47 +360,47 @@ static void drop_unused_networks(struct tasks *tasks)
 }
 
 static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment,
-		       struct omap *changed)
+		       struct omap *changed_tasks)
 {
-	const Pb__Task *assigned = assignment->task;
-	struct task *t = omap_get(&tasks->tasks, omap_id(assigned->id));
-	const Pb__Revision *revision = omap_get(&tasks->revisions, omap_id(assigned->revision_id));
+	const Pb__Task *task = assignment->task;
+	struct task *t = omap_get(&tasks->tasks, omap_id(task->id));
+	const Pb__Revision *revision = omap_get(&tasks->revisions, omap_id(task->revision_id));
 
 	if (t == NULL) {
 		/* A task needs no action if it had already ended when it arrived. */
-		if (task_is_dead(assigned))
+		if (task_is_dead(task))
 			return;
 		if (revision == NULL || revision->task == NULL ||
 		    revision->task->container == NULL) {
-			sw_warn("task assigned without its revision", SW_ID("task", assigned->id));
+			sw_warn("task assigned without its revision", SW_ID("task", task->id));
 			return;
 		}
-		t = task_new(tasks, &tasks->env, assigned->id);
-		omap_set(&tasks->tasks, omap_id(assigned->id), t);
+		t = task_new(tasks, &tasks->env, task->id);
+		omap_set(&tasks->tasks, omap_id(task->id), t);
 	}
 	msg_free(t->assignment != NULL ? &t->assignment->base : NULL);
 	t->assignment = msg_clone_of(Pb__TaskAssignment, assignment);
 	if (t->revision == NULL)
 		t->revision = msg_clone_of(Pb__Revision, revision);
 	/*
-	 * Save the request to stop, so that even if the agent crashes, the task is not started
-	 * again, and its successor still waits for it to stop.
+	 * Save the request to stop. Then, even if the agent crashes, the task is not started again,
+	 * and its replacement still waits for it to stop.
 	 */
 	if (t->step > STEP_IDLE && t->step < STEP_ENDED &&
-	    assigned->desired > PB__TASK_STATE__TASK_RUNNING)
+	    task->desired > PB__TASK_STATE__TASK_RUNNING)
 		tasks_save_record(tasks, t);
-	omap_set(changed, omap_id(t->id), t);
+	omap_set(changed_tasks, omap_id(t->id), t);
 }
 
-static void mark_removed(struct task *t, struct omap *changed)
+static void mark_removed(struct task *t, struct omap *changed_tasks)
 {
 	t->removed = true;
-	omap_set(changed, omap_id(t->id), t);
+	omap_set(changed_tasks, omap_id(t->id), t);
 }
 
-/* Tasks that are missing from a snapshot are no longer ours. */
+/* A task that is missing from a snapshot is no longer assigned to this node. */
 static void remove_unlisted_tasks(struct tasks *tasks, const Pb__Assignments *m,
-				  struct omap *changed)
+				  struct omap *changed_tasks)
 {
 	struct omap listed = {0};
 	struct omap_iter it = omap_begin(&tasks->tasks);
@@ -403,7 +410,7 @@ static void remove_unlisted_tasks(struct tasks *tasks, const Pb__Assignments *m,
 			omap_set(&listed, omap_id(m->tasks[i]->task->id), tasks);
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
 		if (!omap_has(&listed, omap_id(t->id)))
-			mark_removed(t, changed);
+			mark_removed(t, changed_tasks);
 	omap_fini(&listed);
 }
 
@@ -411,16 +418,16 @@ static void remove_unlisted_tasks(struct tasks *tasks, const Pb__Assignments *m,
  * Runs after the whole message has been handled, because one message may start a task and also stop
  * the predecessor that it must wait for.
  */
-static void advance_changed_tasks(struct omap *changed)
+static void advance_changed_tasks(struct omap *changed_tasks)
 {
-	struct omap_iter it = omap_begin(changed);
+	struct omap_iter it = omap_begin(changed_tasks);
 
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
 		task_advance(t);
-	omap_fini(changed);
+	omap_fini(changed_tasks);
 }
 
-static const Pb__Registry *registry_of(const struct tasks *tasks, const char *image)
+static const Pb__Registry *find_registry(const struct tasks *tasks, const char *image)
 {
 	sw_autofree char *host = image_registry_host(image);
 	struct omap_iter it = omap_begin(&tasks->registries);
@@ -441,7 +448,7 @@ static void drop_unused_objects(struct tasks *tasks)
 
 	for (struct task *t; (t = omap_next(&it)) != NULL;) {
 		const Pb__ContainerSpec *spec = t->revision->task->container;
-		const Pb__Registry *registry = registry_of(tasks, spec->image);
+		const Pb__Registry *registry = find_registry(tasks, spec->image);
 
 		omap_set(&used, omap_id(t->revision->id), tasks);
 		if (registry != NULL)
@@ -466,25 +473,25 @@ static void drop_unused_objects(struct tasks *tasks)
 	omap_fini(&used);
 }
 
-void tasks_assign(struct tasks *tasks, const Pb__Assignments *m)
+void tasks_apply_assignments(struct tasks *tasks, const Pb__Assignments *m)
 {
-	struct omap changed = {0};
+	struct omap changed_tasks = {0};
 
 	tasks->has_snapshot |= m->snapshot;
 	store_objects(tasks, m);
 	apply_networks(tasks, m);
 	for (size_t i = 0; i < m->n_tasks; i++)
 		if (m->tasks[i]->task != NULL)
-			apply_task(tasks, m->tasks[i], &changed);
+			apply_task(tasks, m->tasks[i], &changed_tasks);
 	if (m->snapshot)
-		remove_unlisted_tasks(tasks, m, &changed);
+		remove_unlisted_tasks(tasks, m, &changed_tasks);
 	for (size_t i = 0; i < m->n_removed_tasks; i++) {
 		struct task *t = omap_get(&tasks->tasks, omap_id(m->removed_tasks[i]));
 
 		if (t != NULL)
-			mark_removed(t, &changed);
+			mark_removed(t, &changed_tasks);
 	}
-	advance_changed_tasks(&changed);
+	advance_changed_tasks(&changed_tasks);
 	if (m->snapshot)
 		drop_unused_networks(tasks);
 	drop_unused_objects(tasks);
@@ -509,18 +516,18 @@ void tasks_on_exit(struct tasks *tasks, struct rt_container *c, const struct rt_
 
 void tasks_remove_all(struct tasks *tasks, void (*cb)(void *), void *arg)
 {
-	struct omap all = {0};
+	struct omap all_tasks = {0};
 	struct omap_iter it = omap_begin(&tasks->tasks);
 
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
-		mark_removed(t, &all);
-	if (omap_count(&all) == 0) {
+		mark_removed(t, &all_tasks);
+	if (omap_count(&all_tasks) == 0) {
 		cb(arg);
 		return;
 	}
 	tasks->on_all_removed = cb;
 	tasks->all_removed_arg = arg;
-	advance_changed_tasks(&all);
+	advance_changed_tasks(&all_tasks);
 }
 
 /* ---- queries ---- */
@@ -537,12 +544,12 @@ bool tasks_is_removing_all(const struct tasks *tasks)
 
 const char *tasks_registry_auth(const struct tasks *tasks, const char *image)
 {
-	const Pb__Registry *r = registry_of(tasks, image);
+	const Pb__Registry *r = find_registry(tasks, image);
 
 	return r != NULL ? r->spec->auth : NULL;
 }
 
-bool tasks_awaiting_secrets(const struct tasks *tasks, const Pb__ContainerSpec *c)
+bool tasks_must_wait_for_secrets(const struct tasks *tasks, const Pb__ContainerSpec *c)
 {
 	return !tasks->has_snapshot && c->n_secrets + c->n_configs > 0;
 }

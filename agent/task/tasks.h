@@ -2,11 +2,11 @@
  * Manages this node's tasks: compares the tasks that the managers assign with those that exist
  * here, and acts on the difference.
  *
- * task.c advances each task one step at a time; operations on images, networks and containers call
- * back on the loop. Records on disk let a restarted agent continue without a manager. Secrets and
- * configs are kept only in memory, and are sent again in each session. A single `struct tasks`
- * lasts for the life of the program. When the agent exits, the containers keep running until a
- * restarted agent takes them over.
+ * task.c advances each task one step at a time. Operations on images, networks and containers are
+ * asynchronous, and their callbacks run on the loop. Records on disk let a restarted agent continue
+ * without a manager. Secrets and configs are kept only in memory, and the managers send them again
+ * whenever the agent reconnects. A single `struct tasks` lasts for the life of the program. When
+ * the agent exits, the containers keep running until a restarted agent takes them over.
  */
 #pragma once
 
@@ -42,13 +42,13 @@ struct tasks_env {
 	struct img_store *images;
 	struct img_puller *puller;
 	const char *records_dir, *hostname;
-	const char *arch;       /* the kernel's name for the architecture */
-	char *const *grants;    /* privileges that agent.conf allows (proto/grant.h) */
-	struct net *const *net; /* *net is NULL while this node is not in a cluster */
-	char *const *address;   /* this host's address in the cluster */
+	const char *arch;                /* the kernel's name for the architecture */
+	char *const *allowed_privileges; /* from agent.conf; see proto/grant.h */
+	struct net *const *net;          /* *net is NULL while this node is not in a cluster */
+	char *const *address;            /* this host's address in the cluster */
 	/**
-	 * Called when a task's status has changed and must be sent to the managers. It may be
-	 * called within any of the functions below.
+	 * Called when a task's status has changed and must be sent to the managers. Any of the
+	 * functions below may call it before returning.
 	 */
 	void (*on_status)(void *arg, const Pb__TaskStatus *status);
 	/** Called after each image pull, because the pull may have filled the disk. */
@@ -72,14 +72,14 @@ int tasks_load(struct tasks *tasks, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Applies a message from the managers: either a snapshot of all assignments or a set of changes.
  */
-void tasks_assign(struct tasks *tasks, const Pb__Assignments *m);
+void tasks_apply_assignments(struct tasks *tasks, const Pb__Assignments *m);
 /** Sends the status of every task to the managers again. */
 void tasks_report_all(struct tasks *tasks);
-/** Implements rt_options.on_exit. */
+/** Call this when a container has exited. */
 void tasks_on_exit(struct tasks *tasks, struct rt_container *c, const struct rt_exit *e);
 /**
- * Stops and removes all tasks. cb is called when none are left; if there are none to begin with, it
- * is called before this function returns.
+ * Stops and removes all tasks. `cb` is called when none are left; if there are none to begin with,
+ * it is called before this function returns.
  */
 void tasks_remove_all(struct tasks *tasks, void (*cb)(void *), void *arg);
 
@@ -92,7 +92,7 @@ struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t
 					     struct sw_error *err);
 /** The task's display name, such as "web.1". The caller frees the result. */
 char *task_display_name(const Pb__TaskAssignment *a);
-/** Calls back for every task that has a container, in order of task ID. */
+/** Calls `cb` for every task that has a container, in order of task ID. */
 void tasks_each_container(const struct tasks *tasks,
 			  void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
 				     void *arg),
@@ -101,14 +101,14 @@ void tasks_each_container(const struct tasks *tasks,
 /* ---- containers.c: individual containers, for Docker's clients ---- */
 
 /**
- * Describes the first task with an ID greater than `after`; returns false if there is none. *ret
- * points into the task.
+ * Describes the first task with an ID greater than `after_id`; returns false if there is none. The
+ * description is not a copy: it points into the task.
  */
-bool tasks_describe_next(const struct tasks *tasks, uint64_t after, Pb__Container *ret);
+bool tasks_describe_next(const struct tasks *tasks, uint64_t after_id, Pb__Container *ret);
 int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Returns this node's first network whose ID is greater than `after`, or NULL. */
-const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after);
+/** Returns this node's first network whose ID is greater than `after_id`, or NULL. */
+const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after_id);
 /**
  * Returns the task's container if it is running or waiting to be started. Otherwise returns NULL
  * and sets `err`.
@@ -117,12 +117,12 @@ struct rt_container *tasks_created_or_running_container(const struct tasks *task
 							struct sw_error *err);
 
 /*
- * The functions below only begin an operation; its result is reported as a task_event.
+ * Each function below only begins an operation, whose result is later reported as a task_event.
  * tasks_start_container and tasks_stop_container return SW_EEXIST if the container is already in
  * the requested state.
  */
 
-/** Only standalone containers can be started. */
+/** Only a standalone container (one created by `docker run` or `docker create`) can be started. */
 int tasks_start_container(struct tasks *tasks, uint64_t task_id,
 			  struct sw_error *err) SW_MUST_CHECK;
 /**

@@ -1,14 +1,14 @@
 #include "agent/task/turns.h"
 
 /*
- * Several turns per processor keep the kernel busy: while one task waits to join its networks,
- * another task's container can be created.
+ * A turn is one task's permission to create its container. There are several turns per CPU, so that
+ * while one task waits to join its networks, another can use the CPU.
  */
 enum { TURNS_PER_CPU = 4, TURNS_MIN = 8 };
 
-void turns_init(struct turns *t, unsigned processors)
+void turns_init(struct turns *t, unsigned n_cpus)
 {
-	unsigned limit = TURNS_PER_CPU * processors;
+	unsigned limit = TURNS_PER_CPU * n_cpus;
 
 	*t = (struct turns){.limit = limit > TURNS_MIN ? limit : TURNS_MIN};
 	sw_list_init(&t->waiting);

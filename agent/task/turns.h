@@ -1,10 +1,10 @@
 /**
  * Limits how many containers are created at once.
  *
- * A node may be assigned a thousand tasks at once. If all of them were joined to their networks
- * before the first container was created, nothing would run for a long time, and they would all
- * need open files and memory at the same time. So only a few tasks per processor proceed at a time,
- * and the others wait in order. A task's permission to proceed is called a turn.
+ * A node may be assigned a thousand tasks at once. If all of them joined their networks before the
+ * first container was created, nothing would run for a long time, and they would all need open
+ * files and memory at the same time. So only a few tasks per CPU proceed at a time, and the others
+ * wait in order. A task's permission to proceed is called a turn.
  */
 #pragma once
 
@@ -23,7 +23,7 @@ struct turn {
 	bool granted;
 };
 
-void turns_init(struct turns *t, unsigned processors);
+void turns_init(struct turns *t, unsigned n_cpus);
 /** Returns true if the turn is granted; otherwise queues it for turns_next. */
 bool turns_take(struct turns *t, struct turn *turn);
 static inline bool turn_is_queued(const struct turn *turn)
@@ -31,12 +31,12 @@ static inline bool turn_is_queued(const struct turn *turn)
 	return sw_list_linked(&turn->link);
 }
 /**
- * Ends a granted turn, or removes a queued one from the queue. Returns true if a waiter may now
- * take a turn.
+ * Ends a granted turn, or removes a queued one from the queue. Returns true if a waiting task may
+ * now proceed.
  */
 bool turns_end(struct turns *t, struct turn *turn);
 /**
- * Dequeues the next waiter if a turn is free; otherwise returns NULL. The waiter must call
- * turns_take again.
+ * If fewer than `limit` turns are granted, dequeues and returns the first waiting turn; otherwise
+ * returns NULL. The turn is not granted until its task calls turns_take again.
  */
 struct turn *turns_next(struct turns *t);

@@ -1,6 +1,7 @@
 /*
- * Explains why a task is stuck in a step. Tasks are checked every second; if one has not
- * advanced for several checks, it reports what it is waiting for, and `service ps` shows that.
+ * Explains why a task is stuck in one step of its life cycle. Tasks are checked every second. If a
+ * task has not advanced for several checks, it reports what it is waiting for, and the message
+ * appears in `service ps`.
  */
 #include "agent/task/task.h"
 
@@ -9,14 +10,14 @@
 /* The reason for each step, or NULL if the step needs no explanation. */
 static const char *const reasons[STEP_REMOVED + 1] = {
 	[STEP_PULLING] = "looking for its image",
-	[STEP_JOINING] = "joining networks",
+	[STEP_JOINING_NETWORKS] = "joining networks",
 	[STEP_CREATING] = "creating container",
 	[STEP_CREATED] = "ready, waiting for the previous task to stop",
 	[STEP_STARTING] = "starting container",
 	[STEP_STOPPING] = "stopping: it will be killed when its grace period ends",
 };
 
-char *wait_reason(enum task_step step, const char *activity, const char *status_message)
+char *format_wait_reason(enum task_step step, const char *activity, const char *status_message)
 {
 	const char *reason = reasons[step];
 

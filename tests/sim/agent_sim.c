@@ -231,7 +231,7 @@ static void send_assignments(struct world *w, bool snapshot)
 		free(omap_remove(&w->tasks, omap_id(t->id)));
 	omap_fini(&removed);
 	if (snapshot || m->n_tasks + m->n_removed_tasks > 0)
-		tasks_assign(w->host.tasks, m);
+		tasks_apply_assignments(w->host.tasks, m);
 	msg_free(&m->base);
 }
 

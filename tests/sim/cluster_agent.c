@@ -68,7 +68,7 @@ static void apply_assignments(struct agent *a, const Pb__Assignments *assignment
 	kinds_note_credentials(a, assignments);
 	if (assignments->version > a->seen_version)
 		a->seen_version = assignments->version;
-	tasks_assign(a->host.tasks, assignments);
+	tasks_apply_assignments(a->host.tasks, assignments);
 	check_accepted(a, assignments);
 }
 

@@ -113,7 +113,7 @@ FAKE_RECORDING(session_send_description, struct session *s)
 FAKE_RECORDING(session_start, struct session *s)
 FAKE_RECORDING(session_send_status, struct session *s, const Pb__TaskStatus *st)
 FAKE_RECORDING(session_stop, struct session *s)
-FAKE_RECORDING(tasks_assign, struct tasks *t, const Pb__Assignments *m)
+FAKE_RECORDING(tasks_apply_assignments, struct tasks *t, const Pb__Assignments *m)
 FAKE_RECORDING(tasks_on_exit, struct tasks *t, struct rt_container *c, const struct rt_exit *e)
 FAKE_RECORDING(tasks_report_all, struct tasks *t)
 FAKE_RETURNING("x86_64", const char *host_kernel_arch(void))
@@ -389,7 +389,7 @@ static void do_print_settings(char *args)
 	script_print("check: %s %s %s %u", check->advertise, check->listen, check->state_dir,
 		     check->peer_port);
 	script_print("tasks: %s %s %s %s", tasks.records_dir, tasks.hostname, tasks.arch,
-		     *tasks.grants);
+		     *tasks.allowed_privileges);
 	script_print("disk: %s %s, image_gc: %s %u", disk.state_dir, disk.hostname,
 		     image_gc.state_dir, image_gc.watermark_percent);
 	script_print("metrics: %s %s %s", metrics.address, metrics.state_dir, metrics.run_dir);

@@ -58,7 +58,7 @@ static void parse_errors_describe_the_expected_format(void **state)
 		assert_int_equal(cidr_parse(texts[i], &(uint32_t){0}, &(unsigned){0}, &err),
 				 SW_EINVAL);
 		assert_non_null(
-			strstr(err.msg, "expected ADDRESS/PREFIX with a prefix of 8 to 30"));
+			strstr(err.msg, "expected ADDRESS/PREFIX with a prefix length of 8 to 30"));
 	}
 }
 

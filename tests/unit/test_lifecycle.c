@@ -483,7 +483,7 @@ static void do_restart_agent(char *args)
 						     .records_dir = dir,
 						     .hostname = "n1",
 						     .arch = "x86_64",
-						     .grants = grants,
+						     .allowed_privileges = grants,
 						     .net = &net,
 						     .address = &address,
 						     .on_status = tasks_on_status,
@@ -537,7 +537,7 @@ static void do_assign(char *args)
 		msg_add(&staged->tasks, &staged->n_tasks,
 			msg_text_read(&pb__task_assignment__descriptor, text));
 	}
-	tasks_assign(agent->tasks, staged);
+	tasks_apply_assignments(agent->tasks, staged);
 	msg_text_edit(staged, "-snapshot -tasks -secrets -configs -registries -networks");
 }
 
@@ -545,7 +545,7 @@ static void do_send(char *args)
 {
 	sw_automsg Pb__Assignments *m = msg_text_read(&pb__assignments__descriptor, args);
 
-	tasks_assign(agent->tasks, m);
+	tasks_apply_assignments(agent->tasks, m);
 }
 
 static void do_exit(char *args)

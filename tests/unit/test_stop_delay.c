@@ -84,7 +84,7 @@ static void queued_connections_are_counted_only_when_needed(void **state)
 	}
 	assert_true(stop_delay_needs_queue_length(&d, now_ms, 9));
 	assert_false(stop_delay_needs_queue_length(&d, now_ms, 10));
-	d.accepted = 0; /* as if the task had never had a connection */
+	d.n_accepted = 0; /* as if the task had never had a connection */
 	assert_false(stop_delay_needs_queue_length(&d, now_ms, 0));
 }
 

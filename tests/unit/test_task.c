@@ -362,7 +362,7 @@ static void assign_tasks(const struct desired_task *desired_tasks, size_t n)
 	message.n_tasks = n;
 	message.revisions = revisions;
 	message.n_revisions = 1;
-	tasks_assign(fixture->tasks, &message);
+	tasks_apply_assignments(fixture->tasks, &message);
 }
 
 static void assign(uint64_t task_id, uint32_t slot, Pb__TaskState desired)
@@ -376,7 +376,7 @@ static void unassign(uint64_t task_id)
 
 	m.removed_tasks = &task_id;
 	m.n_removed_tasks = 1;
-	tasks_assign(fixture->tasks, &m);
+	tasks_apply_assignments(fixture->tasks, &m);
 }
 
 /* ---- running the loop ---- */

@@ -10,12 +10,12 @@
 
 static void each_step_has_a_description(void **state)
 {
-	static const enum task_step steps[] = {STEP_PULLING, STEP_JOINING,  STEP_CREATING,
-					       STEP_CREATED, STEP_STARTING, STEP_STOPPING};
+	static const enum task_step steps[] = {STEP_PULLING, STEP_JOINING_NETWORKS, STEP_CREATING,
+					       STEP_CREATED, STEP_STARTING,         STEP_STOPPING};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(steps); i++) {
-		sw_autofree char *reason = wait_reason(steps[i], NULL, "");
+		sw_autofree char *reason = format_wait_reason(steps[i], NULL, "");
 
 		assert_non_null(reason);
 		assert_true(*reason != 0);
@@ -25,23 +25,24 @@ static void each_step_has_a_description(void **state)
 static void running_and_ended_tasks_have_no_wait_reason(void **state)
 {
 	(void)state;
-	assert_null(wait_reason(STEP_RUNNING, NULL, ""));
-	assert_null(wait_reason(STEP_ENDED, NULL, ""));
-	assert_null(
-		wait_reason(STEP_AWAITING_RESTART, NULL, "restarting in 8.0 s (restart count 3)"));
-	assert_null(wait_reason(STEP_RUNNING, "starting container", ""));
+	assert_null(format_wait_reason(STEP_RUNNING, NULL, ""));
+	assert_null(format_wait_reason(STEP_ENDED, NULL, ""));
+	assert_null(format_wait_reason(STEP_AWAITING_RESTART, NULL,
+				       "restarting in 8.0 s (restart count 3)"));
+	assert_null(format_wait_reason(STEP_RUNNING, "starting container", ""));
 }
 
 static void the_most_specific_reason_is_reported(void **state)
 {
-	sw_autofree char *detailed = wait_reason(STEP_CREATING, "mounting its volumes", "");
-	sw_autofree char *not_repeated = wait_reason(STEP_CREATING, "creating container", "");
+	sw_autofree char *detailed = format_wait_reason(STEP_CREATING, "mounting its volumes", "");
+	sw_autofree char *not_repeated =
+		format_wait_reason(STEP_CREATING, "creating container", "");
 
 	(void)state;
 	assert_string_equal(detailed, "creating container: mounting its volumes");
 	assert_string_equal(not_repeated, "creating container");
 	/* The status message already names the image, so no reason is added. */
-	assert_null(wait_reason(STEP_PULLING, NULL, "pulling image nginx"));
+	assert_null(format_wait_reason(STEP_PULLING, NULL, "pulling image nginx"));
 }
 
 int main(void)
