@@ -38,7 +38,7 @@ struct world {
 	uint64_t short_life_ms;
 	size_t max_pass_objects; /* most objects a pass may change, or 0 for no limit */
 	bool short_lived_fails;  /* short-lived tasks end with an error */
-	bool never_stops;        /* tasks ignore requests to stop */
+	bool tasks_never_stop;   /* tasks ignore requests to stop */
 	bool tasks_are_down;     /* running tasks are between restarts, or unhealthy */
 };
 
@@ -113,7 +113,7 @@ static inline Pb__TaskState next_state(const struct world *w, const Pb__Task *t)
 	const Pb__Revision *r = store_revision(w->store, t->revision_id);
 
 	if (t->desired > PB__TASK_STATE__TASK_RUNNING)
-		return w->never_stops ? t->state : PB__TASK_STATE__TASK_SHUTDOWN;
+		return w->tasks_never_stop ? t->state : PB__TASK_STATE__TASK_SHUTDOWN;
 	if (w->failing_image != NULL && w->fails_early &&
 	    t->state == PB__TASK_STATE__TASK_PREPARING &&
 	    strcmp(r->task->container->image, w->failing_image) == 0)

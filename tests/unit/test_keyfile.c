@@ -1,5 +1,8 @@
 // links: pki
-/* Keys that are encrypted on disk. */
+/*
+ * Tests how private keys are encrypted on disk. They are encrypted only while the file "disk-key"
+ * exists, using the secret in that file.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -40,13 +43,13 @@ static int teardown(void **state)
  */
 static void expect_key(bool encrypted)
 {
-	sw_autofree char *key = NULL, *plain = NULL;
+	sw_autofree char *key = NULL, *read_without_secret = NULL;
 	struct stat st;
 	size_t n;
 
 	assert_int_equal(keyfile_read("file", &key, &n, NULL), 0);
 	assert_true(n == 3 && sw_streq(key, "key"));
-	assert_int_equal(keyfile_read_with_secret(NULL, "file", &plain, &n, NULL),
+	assert_int_equal(keyfile_read_with_secret(NULL, "file", &read_without_secret, &n, NULL),
 			 encrypted ? SW_EAUTH : 0);
 	assert_true(stat("file", &st) == 0 && (st.st_mode & 0777) == 0640);
 }
@@ -74,15 +77,16 @@ static void the_format_of_key_files_is_stable(void **state)
 static void the_key_derived_from_a_passphrase_is_stable(void **state)
 {
 	enum { CHUNK_INDEX = 258 };
-	uint8_t sealed[3 + PASSPHRASE_TAG_SIZE], plain[3];
+	uint8_t ciphertext[3 + PASSPHRASE_TAG_SIZE], plaintext[3];
 	struct passphrase_key *key;
 
 	(void)state;
-	assert_true(sw_unhex("c1bc3f1dce8241c2de9986d419de878c5f8783", sizeof sealed, sealed));
+	assert_true(
+		sw_unhex("c1bc3f1dce8241c2de9986d419de878c5f8783", sizeof ciphertext, ciphertext));
 	assert_int_equal(passphrase_key_new("a long passphrase", SALT, 16, &key, NULL), 0);
-	assert_true(passphrase_decrypt(key, CHUNK_INDEX, false, sealed, 3, plain));
-	sealed[sizeof sealed - 1] ^= 1;
-	assert_false(passphrase_decrypt(key, CHUNK_INDEX, false, sealed, 3, plain));
+	assert_true(passphrase_decrypt(key, CHUNK_INDEX, false, ciphertext, 3, plaintext));
+	ciphertext[sizeof ciphertext - 1] ^= 1;
+	assert_false(passphrase_decrypt(key, CHUNK_INDEX, false, ciphertext, 3, plaintext));
 	passphrase_key_free(key);
 }
 
@@ -104,21 +108,21 @@ static void secrets_and_salts_are_never_reused(void **state)
 	assert_memory_not_equal(first_file, second_file, HEADER_SIZE);
 }
 
-static void encrypting_wipes_the_plain_key_and_decrypting_restores_it(void **state)
+static void encrypting_wipes_the_plaintext_and_decrypting_restores_it(void **state)
 {
-	sw_autoclose int plain_fd = -1;
+	sw_autoclose int plaintext_fd = -1;
 	char bytes[3];
 
 	(void)state;
 	assert_int_equal(keyfile_write("file", "key", 3, 0640, NULL), 0);
 	expect_key(false);
-	plain_fd = open("file", O_RDONLY);
+	plaintext_fd = open("file", O_RDONLY);
 	assert_int_equal(sw_write_file_nosync("disk-key", SECRET, strlen(SECRET), 0600, NULL), 0);
-	for (int i = 0; i < 2; i++) {
+	for (int i = 0; i < 2; i++) { /* the second call changes nothing */
 		assert_int_equal(keyfile_encrypt("file", 0640, NULL), 0);
 		expect_key(true);
 	}
-	assert_int_equal(read(plain_fd, bytes, 3), 3);
+	assert_int_equal(read(plaintext_fd, bytes, 3), 3);
 	assert_memory_equal(bytes, "\0\0\0", 3);
 	assert_int_equal(keyfile_write("file", "key", 3, 0640, NULL), 0);
 	assert_int_equal(mkdir("file.tmp", 0700), 0); /* makes writing fail */
@@ -126,7 +130,7 @@ static void encrypting_wipes_the_plain_key_and_decrypting_restores_it(void **sta
 	assert_int_not_equal(keyfile_write("file", "new", 3, 0640, NULL), 0);
 	expect_key(true);
 	assert_int_equal(rmdir("file.tmp"), 0);
-	for (int i = 0; i < 2; i++) {
+	for (int i = 0; i < 2; i++) { /* the second call changes nothing */
 		assert_int_equal(keyfile_disable_encryption("file", 0640, NULL), 0);
 		expect_key(false);
 		assert_false(sw_path_exists("disk-key"));
@@ -172,7 +176,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(secrets_and_salts_are_never_reused, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			encrypting_wipes_the_plain_key_and_decrypting_restores_it, setup, teardown),
+			encrypting_wipes_the_plaintext_and_decrypting_restores_it, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_error_for_a_truncated_file_includes_its_name,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_file_with_a_second_hard_link_is_not_wiped, setup,

@@ -17,8 +17,8 @@
 #include <jansson.h>
 
 /*
- * Keys whose values are never stored. If another test covers the key, `reason` starts with its
- * name.
+ * Keys whose values are never stored. If another test covers the key, `reason` starts with the name
+ * of that test.
  */
 static const struct {
 	const char *path, *reason;
@@ -41,12 +41,12 @@ static const struct {
 };
 
 /*
- * Additional settings that a key needs in service "a" of `base_file`; null removes a setting. Rows
- * match by path prefix, and the last match applies.
+ * Additional settings that a key needs in service "a" of `base_file`; null removes a setting. An
+ * entry applies to every key whose path starts with `path`; the last such entry wins.
  */
 #define JOB "\"deploy\": {\"mode\": \"replicated-job\""
 static const struct {
-	const char *path, *service;
+	const char *path, *settings;
 } companion_keys[] = {
 	{"services.*.deploy.schedule", "{" JOB ", \"schedule\": {\"cron\": \"1 1 * * *\"}}}"},
 	{"services.*.x-cron", "{" JOB "}, \"x-cron\": {\"cron\": \"1 1 * * *\"}}"},
@@ -148,13 +148,14 @@ static const char base_file[] =
 	" \"configs\": {\"c\": {\"content\": \"x\"}, \"c2\": {\"content\": \"x\"}}}";
 
 /* In the pattern, `*` matches any number of characters, and `?` matches exactly one. */
-static bool matches(const char *pattern, const char *path)
+static bool glob_matches(const char *pattern, const char *path)
 {
 	if (*pattern == '*')
-		return matches(pattern + 1, path) || (*path != 0 && matches(pattern, path + 1));
+		return glob_matches(pattern + 1, path) ||
+		       (*path != 0 && glob_matches(pattern, path + 1));
 	if (*pattern == 0 || *path == 0)
 		return *pattern == *path;
-	return (*pattern == '?' || *pattern == *path) && matches(pattern + 1, path + 1);
+	return (*pattern == '?' || *pattern == *path) && glob_matches(pattern + 1, path + 1);
 }
 
 static json_t *parse_json(const char *text)
@@ -169,7 +170,7 @@ static json_t *parse_json(const char *text)
 
 /* ---- a file with one key set ---- */
 
-static const char *value_by_type(enum schema_type t, bool second)
+static const char *value_by_type(enum schema_type t, bool use_second)
 {
 	static const char *const texts[][2] = {
 		[ST_TEXT] = {"\"one\"", "\"two\""},
@@ -183,15 +184,16 @@ static const char *value_by_type(enum schema_type t, bool second)
 		[ST_PAIRS] = {"{\"k\": \"one\"}", "{\"k\": \"two\"}"},
 	};
 
-	return (size_t)t < SW_COUNT(texts) && texts[t][0] != NULL ? texts[t][second] : "null";
+	return (size_t)t < SW_COUNT(texts) && texts[t][0] != NULL ? texts[t][use_second] : "null";
 }
 
-static json_t *value_of(const char *path, const struct schema_key *k, bool second)
+static json_t *value_of(const char *path, const struct schema_key *k, bool use_second)
 {
 	for (size_t i = 0; i < SW_COUNT(value_pairs); i++)
-		if (matches(value_pairs[i].path, path))
-			return parse_json(second ? value_pairs[i].second : value_pairs[i].first);
-	return parse_json(value_by_type(k->type, second));
+		if (glob_matches(value_pairs[i].path, path))
+			return parse_json(use_second ? value_pairs[i].second
+						     : value_pairs[i].first);
+	return parse_json(value_by_type(k->type, use_second));
 }
 
 /* Returns the name that replaces `*` after the path component `parent`. */
@@ -258,7 +260,7 @@ static char *make_file_with_key(const char *path, json_t *value)
 
 	for (size_t i = 0; i < SW_COUNT(companion_keys); i++)
 		if (strncmp(companion_keys[i].path, path, strlen(companion_keys[i].path)) == 0)
-			companions_text = companion_keys[i].service;
+			companions_text = companion_keys[i].settings;
 	companions = parse_json(companions_text);
 	json_object_foreach (companions, key, companion) {
 		if (json_is_null(companion))
@@ -341,8 +343,8 @@ static struct store *copy_via_snapshot(struct store *s)
 
 /*
  * Packs everything that a deploy creates, except the stored copy of the stack file. The task spec
- * in a service's row is left out: a task's settings must be in its revision, because agents receive
- * only the revision.
+ * in a service's row is left out, because agents never see it: they receive only the revision, a
+ * separate row with its own copy of the spec.
  */
 static void pack_rows(struct store *s, struct sw_buf *out)
 {
@@ -406,7 +408,7 @@ static bool should_be_stored(const char *path, const struct schema_key *k)
 	if (k->support != SCHEMA_HONOURED || k->sublevel != NULL)
 		return false;
 	for (size_t i = 0; i < SW_COUNT(not_stored); i++)
-		if (matches(not_stored[i].path, path))
+		if (glob_matches(not_stored[i].path, path))
 			return false;
 	return true;
 }
@@ -455,8 +457,8 @@ static void every_key_is_stored(void **state)
 }
 
 /*
- * Service keys that take effect outside the container's OCI bundle, each with the test that covers
- * it.
+ * Service keys that take effect outside the container's OCI bundle. Each entry names the test that
+ * covers the key.
  */
 static const char *const not_in_bundle[][2] = {
 	{"deploy.resources.reservations.*", "test_sched"},
@@ -490,7 +492,7 @@ static void check_key_reaches_runtime(void *arg, const char *path, const struct 
 	if (key == NULL || !should_be_stored(path, k))
 		return;
 	for (size_t i = 0; i < SW_COUNT(not_in_bundle); i++)
-		if (matches(not_in_bundle[i][0], key))
+		if (glob_matches(not_in_bundle[i][0], key))
 			return;
 	for (int i = 0; i < 2; i++) {
 		sw_autofree char *text = make_file_with_key(path, value_of(path, k, i == 1));
@@ -500,18 +502,18 @@ static void check_key_reaches_runtime(void *arg, const char *path, const struct 
 	}
 	/* A key that does not change the task's spec is only for the managers, so it is skipped. */
 	if (!msg_equal(&revisions[0].base, &revisions[1].base)) {
-		sw_autostrv char **first = bundle_describe(&revisions[0]),
-				 **second = bundle_describe(&revisions[1]);
+		sw_autostrv char **first_bundle = bundle_describe(&revisions[0]),
+				 **second_bundle = bundle_describe(&revisions[1]);
 		/* A description with only one line is an error message. */
-		bool refused = first[1] == NULL || second[1] == NULL,
-		     same = sw_strv_len(first) == sw_strv_len(second);
+		bool is_refused = first_bundle[1] == NULL || second_bundle[1] == NULL,
+		     is_unchanged = sw_strv_len(first_bundle) == sw_strv_len(second_bundle);
 
-		for (char **setting = first; *setting != NULL; setting++)
-			same &= sw_strv_has(second, *setting);
-		if (refused || same)
+		for (char **setting = first_bundle; *setting != NULL; setting++)
+			is_unchanged &= sw_strv_has(second_bundle, *setting);
+		if (is_refused || is_unchanged)
 			print_message("%s: %s\n", path,
-				      refused ? first[0] : "the bundle does not change");
-		tally->n_lost += refused || same;
+				      is_refused ? first_bundle[0] : "the bundle does not change");
+		tally->n_lost += is_refused || is_unchanged;
 		tally->n_keys++;
 	}
 	compose_result_fini(&loaded[0]);
@@ -547,7 +549,10 @@ static void every_type_has_a_description_for_errors(void **state)
 	assert_string_equal(schema_type_text(ST_LIST), "a list");
 }
 
-/* `arg` points to a key's name. If `k` is that key and is refused, sets the name to NULL. */
+/*
+ * `arg` points to the name of the wanted key. If `k` is that key and is refused, sets `*arg` to
+ * NULL.
+ */
 static void clear_if_refused(void *arg, const char *path, const struct schema_key *k)
 {
 	const char **name = arg;
@@ -570,11 +575,11 @@ static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 
 	(void)state;
 	for (char **name = names; *name != NULL; name++) {
-		const char *not_refused = *name;
+		const char *wanted_name = *name;
 
-		schema_walk(&schema_top_level, clear_if_refused, &not_refused);
-		if (not_refused != NULL)
-			fail_msg("%s is not refused", not_refused);
+		schema_walk(&schema_top_level, clear_if_refused, &wanted_name);
+		if (wanted_name != NULL)
+			fail_msg("%s is not refused", wanted_name);
 	}
 }
 

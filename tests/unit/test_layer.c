@@ -1,7 +1,8 @@
 // links: image
 /*
- * Packing, unpacking and storing layers. Identical files must give the same digest, and a stored
- * layer must reproduce its original archive.
+ * Tests how image layers are packed, unpacked and stored. Identical files must give the same
+ * digest, and a stored layer must reproduce its original archive. To make that possible, each layer
+ * has a "split file", which holds the whole archive except the files' contents.
  */
 #include "base/buf.h"
 #include "base/digest.h"
@@ -59,30 +60,33 @@ static void write_file(const char *dir, const char *name, const char *text, mode
 static char *make_sample_folder(const char *name)
 {
 	char *dir = sw_asprintf("%s/%s", temp_dir, name);
-	sw_autofree char *sub = sw_asprintf("%s/sub", dir), *whiteout = sw_asprintf("%s/gone", dir);
-	sw_autofree char *file = sw_asprintf("%s/b", dir), *hard = sw_asprintf("%s/sub/hard", dir);
-	sw_autofree char *sym = sw_asprintf("%s/link", dir), *fifo = sw_asprintf("%s/fifo", dir);
+	sw_autofree char *subdir = sw_asprintf("%s/sub", dir),
+			 *whiteout = sw_asprintf("%s/gone", dir);
+	sw_autofree char *file = sw_asprintf("%s/b", dir),
+			 *hard_link = sw_asprintf("%s/sub/hard", dir);
+	sw_autofree char *symbolic_link = sw_asprintf("%s/link", dir),
+			 *fifo = sw_asprintf("%s/fifo", dir);
 	char long_name[300];
 
 	memset(long_name, 'n', 200);
 	strcpy(long_name + 200, "\xc3\xbc.txt");
 	assert_int_equal(mkdir(dir, 0755), 0);
-	assert_int_equal(mkdir(sub, 0711), 0);
+	assert_int_equal(mkdir(subdir, 0711), 0);
 	write_file(dir, "b", "content\n", 0640);
 	write_file(dir, "a", "", 0755);
 	write_file(dir, long_name, "long name", 0600);
-	assert_int_equal(link(file, hard), 0);
-	assert_int_equal(symlink("../etc/passwd", sym), 0);
+	assert_int_equal(link(file, hard_link), 0);
+	assert_int_equal(symlink("../etc/passwd", symbolic_link), 0);
 	assert_int_equal(mkfifo(fifo, 0600), 0);
 	assert_int_equal(mknod(whiteout, S_IFCHR, 0), 0);
-	assert_int_equal(setxattr(sub, "trusted.overlay.opaque", "y", 1, 0), 0);
-	assert_int_equal(setxattr(sub, "trusted.overlay.impure", "y", 1, 0), 0);
+	assert_int_equal(setxattr(subdir, "trusted.overlay.opaque", "y", 1, 0), 0);
+	assert_int_equal(setxattr(subdir, "trusted.overlay.impure", "y", 1, 0), 0);
 	assert_int_equal(lchown(file, 1000, 3000000), 0);
 	(void)!setxattr(file, "user.note", "v\0w", 3, 0);
 	return dir;
 }
 
-static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int append_to_buf(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	return sw_buf_add(ctx, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "too large");
 }
@@ -96,8 +100,8 @@ static void identical_files_give_identical_archives(void **state)
 	struct stat st;
 
 	(void)state;
-	assert_int_equal(img_pack(dir1, 1000, NULL, buf_sink, &tar1, &packed1, &err), 0);
-	assert_int_equal(img_pack(dir2, 1000, NULL, buf_sink, &tar2, &packed2, &err), 0);
+	assert_int_equal(img_pack(dir1, 1000, NULL, append_to_buf, &tar1, &packed1, &err), 0);
+	assert_int_equal(img_pack(dir2, 1000, NULL, append_to_buf, &tar2, &packed2, &err), 0);
 	assert_string_equal(packed1.diff_id, packed2.diff_id);
 	assert_int_equal(tar1.len, tar2.len);
 	assert_memory_equal(tar1.data, tar2.data, tar1.len);
@@ -108,10 +112,10 @@ static void identical_files_give_identical_archives(void **state)
 	 * Packing removes overlayfs's own attributes from the files on disk, except for the one
 	 * that marks opaque folders.
 	 */
-	sw_autofree char *sub = sw_asprintf("%s/sub", dir1);
+	sw_autofree char *subdir = sw_asprintf("%s/sub", dir1);
 	char value[8];
-	assert_int_equal(getxattr(sub, "trusted.overlay.impure", value, sizeof value), -1);
-	assert_int_equal(getxattr(sub, "trusted.overlay.opaque", value, sizeof value), 1);
+	assert_int_equal(getxattr(subdir, "trusted.overlay.impure", value, sizeof value), -1);
+	assert_int_equal(getxattr(subdir, "trusted.overlay.opaque", value, sizeof value), 1);
 	sw_buf_fini(&tar1);
 	sw_buf_fini(&tar2);
 }
@@ -134,7 +138,7 @@ static void the_archive_has_links_whiteouts_and_clamped_times(void **state)
 
 	(void)state;
 	assert_int_equal(system(prepare_cmd), 0);
-	assert_int_equal(img_pack(dir, 600, NULL, buf_sink, &archive, &packed, NULL), 0);
+	assert_int_equal(img_pack(dir, 600, NULL, append_to_buf, &archive, &packed, NULL), 0);
 	assert_int_equal(sw_write_file_nosync(tar_path, archive.data, archive.len, 0600, NULL), 0);
 	assert_int_equal(system(list_cmd), 0);
 	assert_int_equal(sw_read_file(listing_path, 4096, &listing, NULL, NULL), 0);
@@ -151,31 +155,31 @@ static void the_archive_has_links_whiteouts_and_clamped_times(void **state)
 				     "a 0 0\nb 120 120\nlink 600 600\nsub 600 600\n");
 }
 
-static void only_portable_attributes_are_packed_in_order_and_only_once(void **state)
+static void packed_attributes_are_portable_sorted_and_not_repeated(void **state)
 {
 	/* A POSIX ACL: version 2, then entries for the owner, the group and others. */
 	static const char acl[] = "\2\0\0\0\1\0\7\0\0\0\0\0\4\0\5\0\0\0\0\0\40\0\5\0\0\0\0\0";
 	static const char *const names[] = {"user.second", "user.overlay.origin", "trusted.private",
 					    "user.first"};
 	sw_autofree char *dir = sw_asprintf("%s/attributes", temp_dir),
-			 *file = sw_asprintf("%s/a", dir), *hard = sw_asprintf("%s/b", dir),
-			 *sub = sw_asprintf("%s/sub", dir);
+			 *file = sw_asprintf("%s/a", dir), *hard_link = sw_asprintf("%s/b", dir),
+			 *subdir = sw_asprintf("%s/sub", dir);
 	sw_auto(sw_buf) struct sw_buf tar = SW_BUF_INIT(1 << 20);
 	struct img_pack_result packed;
 	const char *first, *second;
 
 	(void)state;
-	assert_int_equal(sw_mkdir_p(sub, 0755, NULL), 0);
+	assert_int_equal(sw_mkdir_p(subdir, 0755, NULL), 0);
 	write_file(dir, "a", "", 0600);
-	assert_int_equal(link(file, hard), 0);
+	assert_int_equal(link(file, hard_link), 0);
 	for (size_t i = 0; i < SW_COUNT(names); i++)
 		if (setxattr(file, names[i], "v", 1, 0) != 0)
 			skip();
 	/* The file system may not support ACLs. */
-	(void)!setxattr(sub, "system.posix_acl_default", acl, sizeof acl - 1, 0);
+	(void)!setxattr(subdir, "system.posix_acl_default", acl, sizeof acl - 1, 0);
 	assert_int_equal(setxattr(dir, "trusted.overlay.impure", "y", 1, 0), 0);
-	assert_int_equal(setxattr(sub, "trusted.overlay.opaque", "x", 1, 0), 0);
-	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &tar, &packed, NULL), 0);
+	assert_int_equal(setxattr(subdir, "trusted.overlay.opaque", "x", 1, 0), 0);
+	assert_int_equal(img_pack(dir, 0, NULL, append_to_buf, &tar, &packed, NULL), 0);
 	assert_int_equal(packed.n_entries, 3); /* only the value "y" makes a folder opaque */
 	assert_int_equal(getxattr(dir, "trusted.overlay.impure", NULL, 0), -1);
 	for (size_t i = 0; i < tar.len; i++) /* replaces NULs, so that strstr sees everything */
@@ -220,23 +224,23 @@ static void the_depth_limit_does_not_count_sibling_folders(void **state)
 
 	(void)state;
 	for (int i = 0; i < 1001; i++) { /* the depth limit is 1000 */
-		sw_autofree char *sub = sw_asprintf("%s/%d", dir, i);
+		sw_autofree char *subdir = sw_asprintf("%s/%d", dir, i);
 
-		assert_int_equal(sw_mkdir_p(sub, 0755, NULL), 0);
+		assert_int_equal(sw_mkdir_p(subdir, 0755, NULL), 0);
 	}
 	assert_int_equal(img_pack(dir, 0, NULL, NULL, NULL, &packed, NULL), 0);
 	assert_int_equal(packed.n_entries, 1001);
 }
 
 /*
- * Packs a folder, unpacks it elsewhere, rebuilds the archive from the split file (which holds
- * everything but the files' contents), and packs the copy. The bytes must be the same each time.
+ * Packs a folder, unpacks it elsewhere, rebuilds the archive from the split file, and packs the
+ * copy. The bytes must be the same each time.
  */
 static void a_layer_survives_a_round_trip(void **state)
 {
 	sw_autofree char *dir = make_sample_folder("round"),
 			 *split_path = sw_asprintf("%s/split", temp_dir);
-	sw_autofree char *copy = sw_asprintf("%s/to", temp_dir),
+	sw_autofree char *copy_dir = sw_asprintf("%s/to", temp_dir),
 			 *copy_split_path = sw_asprintf("%s/to.split", temp_dir);
 	struct sw_buf original = SW_BUF_INIT(1 << 20), rebuilt = SW_BUF_INIT(1 << 20);
 	struct img_pack_result packed, repacked;
@@ -246,17 +250,18 @@ static void a_layer_survives_a_round_trip(void **state)
 	/* A struct vfs_cap_data (revision 2) that grants cap_net_raw, as on /bin/ping. */
 	static const uint8_t caps[20] = {0, 0, 0, 2, 0, 0x20};
 	sw_autofree char *file_with_caps = sw_asprintf("%s/b", dir),
-			 *unpacked_path = sw_asprintf("%s/b", copy);
+			 *unpacked_path = sw_asprintf("%s/b", copy_dir);
 	uint8_t actual_caps[sizeof caps];
 
 	(void)state;
 	assert_int_equal(setxattr(file_with_caps, "security.capability", caps, sizeof caps, 0), 0);
-	assert_int_equal(img_pack(dir, 1000, split_path, buf_sink, &original, &packed, &err), 0);
-	assert_int_equal(img_split_rebuild(split_path, dir, buf_sink, &rebuilt, &err), 0);
+	assert_int_equal(img_pack(dir, 1000, split_path, append_to_buf, &original, &packed, &err),
+			 0);
+	assert_int_equal(img_split_rebuild(split_path, dir, append_to_buf, &rebuilt, &err), 0);
 	assert_int_equal(original.len, rebuilt.len);
 	assert_memory_equal(original.data, rebuilt.data, original.len);
-	assert_int_equal(mkdir(copy, 0755), 0);
-	assert_int_equal(img_unpack_start(copy, TAR_LAYER, NULL, &unpack, &err), 0);
+	assert_int_equal(mkdir(copy_dir, 0755), 0);
+	assert_int_equal(img_unpack_start(copy_dir, TAR_LAYER, NULL, &unpack, &err), 0);
 	assert_int_equal(img_unpack_add(unpack, original.data, original.len, &err), 0);
 	assert_int_equal(img_unpack_end(unpack, &unpacked, &err), 0);
 	assert_string_equal(unpacked.diff_id, packed.diff_id);
@@ -265,10 +270,11 @@ static void a_layer_survives_a_round_trip(void **state)
 		sizeof caps);
 	assert_memory_equal(actual_caps, caps, sizeof caps);
 	sw_buf_reset(&rebuilt);
-	assert_int_equal(img_split_rebuild(copy_split_path, copy, buf_sink, &rebuilt, &err), 0);
+	assert_int_equal(
+		img_split_rebuild(copy_split_path, copy_dir, append_to_buf, &rebuilt, &err), 0);
 	assert_int_equal(original.len, rebuilt.len);
 	assert_memory_equal(original.data, rebuilt.data, original.len);
-	assert_int_equal(img_pack(copy, 1000, NULL, NULL, NULL, &repacked, &err), 0);
+	assert_int_equal(img_pack(copy_dir, 1000, NULL, NULL, NULL, &repacked, &err), 0);
 	assert_string_equal(repacked.diff_id, packed.diff_id);
 	sw_buf_fini(&original);
 	sw_buf_fini(&rebuilt);
@@ -305,7 +311,8 @@ static void archives_from_other_tools_are_read(void **state)
 				 0);
 		close(fd);
 		assert_int_equal(
-			img_split_rebuild(split_path, unpack_dir, buf_sink, &rebuilt, &err), 0);
+			img_split_rebuild(split_path, unpack_dir, append_to_buf, &rebuilt, &err),
+			0);
 		assert_int_equal(rebuilt.len, n);
 		assert_memory_equal(rebuilt.data, data, n);
 		sw_buf_fini(&rebuilt);
@@ -322,13 +329,13 @@ static void a_duplicate_name_in_an_archive_is_reported(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &tar, &packed, &err), 0);
+	assert_int_equal(img_pack(dir, 0, NULL, append_to_buf, &tar, &packed, &err), 0);
 	assert_int_equal(img_split_new(path, &splitter, &err), 0);
 	/* The archive is added twice, the first time without its end marker. */
 	img_split_add(splitter, tar.data, tar.len - 1024);
 	img_split_add(splitter, tar.data, tar.len);
 	assert_int_equal(img_split_end(splitter, &err), 0);
-	assert_int_equal(img_split_rebuild(path, dir, buf_sink, &out, &err), SW_EUNSUPP);
+	assert_int_equal(img_split_rebuild(path, dir, append_to_buf, &out, &err), SW_EUNSUPP);
 	sw_buf_fini(&tar);
 	sw_buf_fini(&out);
 }
@@ -342,14 +349,15 @@ static int count_bytes(void *ctx, const void *p, size_t n, struct sw_error *err)
 }
 
 /*
- * A layer is kept as long as its build step is cached. Also checks that the store notices when a
- * file in the layer has been altered on disk.
+ * A layer is kept as long as its build step is cached. The test also checks that the store notices
+ * when a file in the layer has been altered on disk.
  */
 static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/store", temp_dir);
-	sw_autofree char *tmp = NULL, *split = NULL, *found_diff_id = NULL, *dir = NULL;
-	sw_autofree char *new_tmp = NULL, *new_split = NULL;
+	sw_autofree char *layer_tmp_dir = NULL, *split_path = NULL, *found_diff_id = NULL,
+			 *dir = NULL;
+	sw_autofree char *new_tmp_dir = NULL, *new_split_path = NULL;
 	struct img_pack_result packed;
 	struct img_store *store;
 	struct sw_error err;
@@ -357,12 +365,13 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
-	assert_int_equal(img_store_create_tmp_dir(store, &tmp, &err), 0);
-	write_file(tmp, "file", "12345", 0644);
-	split = sw_asprintf("%s.split", tmp);
-	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, &packed, &err), 0);
+	assert_int_equal(img_store_create_tmp_dir(store, &layer_tmp_dir, &err), 0);
+	write_file(layer_tmp_dir, "file", "12345", 0644);
+	split_path = sw_asprintf("%s.split", layer_tmp_dir);
+	assert_int_equal(img_pack(layer_tmp_dir, 0, split_path, NULL, NULL, &packed, &err), 0);
 	img_store_hold_layer(store, packed.diff_id);
-	assert_int_equal(img_store_add_layer(store, packed.diff_id, tmp, packed.size, &err), 0);
+	assert_int_equal(
+		img_store_add_layer(store, packed.diff_id, layer_tmp_dir, packed.size, &err), 0);
 	assert_int_equal(img_store_find_step(store, "k", &found_diff_id, &err), SW_ENOTFOUND);
 	assert_int_equal(img_store_add_step(store, "k", packed.diff_id, &err), 0);
 	img_store_release_layer(store, packed.diff_id);
@@ -380,11 +389,12 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 			 SW_ECORRUPT);
 	/* The layer counts as missing, and the next download repairs it. */
 	assert_false(img_store_has_layer(store, packed.diff_id));
-	assert_int_equal(img_store_create_tmp_dir(store, &new_tmp, &err), 0);
-	write_file(new_tmp, "file", "12345", 0644);
-	new_split = sw_asprintf("%s.split", new_tmp);
-	assert_int_equal(img_pack(new_tmp, 0, new_split, NULL, NULL, &packed, &err), 0);
-	assert_int_equal(img_store_add_layer(store, packed.diff_id, new_tmp, packed.size, &err), 0);
+	assert_int_equal(img_store_create_tmp_dir(store, &new_tmp_dir, &err), 0);
+	write_file(new_tmp_dir, "file", "12345", 0644);
+	new_split_path = sw_asprintf("%s.split", new_tmp_dir);
+	assert_int_equal(img_pack(new_tmp_dir, 0, new_split_path, NULL, NULL, &packed, &err), 0);
+	assert_int_equal(img_store_add_layer(store, packed.diff_id, new_tmp_dir, packed.size, &err),
+			 0);
 	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
 	img_store_release_layer(store, packed.diff_id);
 	assert_int_equal(img_store_prune_steps(store, INT64_MAX, 1 << 20, &n, &err), 0);
@@ -397,14 +407,15 @@ static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 /* Adds a layer with one file. */
 static void add_layer(struct img_store *store, const char *text, struct img_pack_result *packed)
 {
-	sw_autofree char *tmp = NULL, *split = NULL;
+	sw_autofree char *layer_tmp_dir = NULL, *split_path = NULL;
 	struct sw_error err;
 
-	assert_int_equal(img_store_create_tmp_dir(store, &tmp, &err), 0);
-	write_file(tmp, "file", text, 0644);
-	split = sw_asprintf("%s.split", tmp);
-	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, packed, &err), 0);
-	assert_int_equal(img_store_add_layer(store, packed->diff_id, tmp, packed->size, &err), 0);
+	assert_int_equal(img_store_create_tmp_dir(store, &layer_tmp_dir, &err), 0);
+	write_file(layer_tmp_dir, "file", text, 0644);
+	split_path = sw_asprintf("%s.split", layer_tmp_dir);
+	assert_int_equal(img_pack(layer_tmp_dir, 0, split_path, NULL, NULL, packed, &err), 0);
+	assert_int_equal(
+		img_store_add_layer(store, packed->diff_id, layer_tmp_dir, packed->size, &err), 0);
 }
 
 static void add_image(struct img_store *store, const char *name, const char *diff_id)
@@ -423,7 +434,7 @@ static void add_image(struct img_store *store, const char *name, const char *dif
 static void removing_an_image_keeps_the_layers_of_unfinished_pulls_and_builds(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/unfinished", temp_dir);
-	struct img_pack_result partial, complete, built, nameless;
+	struct img_pack_result partial_pull_layer, image_layer, build_layer, nameless_image_layer;
 	struct img_store *store;
 	struct sw_error err;
 	uint64_t bytes;
@@ -431,31 +442,31 @@ static void removing_an_image_keeps_the_layers_of_unfinished_pulls_and_builds(vo
 
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
-	add_layer(store, "from an interrupted pull", &partial);
-	add_layer(store, "from an image", &complete);
-	add_layer(store, "from a build", &built);
-	add_layer(store, "from an image without a name", &nameless);
-	add_image(store, "docker.io/library/whole:1", complete.diff_id);
-	add_image(store, "docker.io/library/moved:1", nameless.diff_id);
+	add_layer(store, "from an interrupted pull", &partial_pull_layer);
+	add_layer(store, "from an image", &image_layer);
+	add_layer(store, "from a build", &build_layer);
+	add_layer(store, "from an image without a name", &nameless_image_layer);
+	add_image(store, "docker.io/library/whole:1", image_layer.diff_id);
+	add_image(store, "docker.io/library/moved:1", nameless_image_layer.diff_id);
 	/* The name moves to another image. */
-	add_image(store, "docker.io/library/moved:1", built.diff_id);
-	assert_int_equal(img_store_add_step(store, "k", built.diff_id, &err), 0);
+	add_image(store, "docker.io/library/moved:1", build_layer.diff_id);
+	assert_int_equal(img_store_add_step(store, "k", build_layer.diff_id, &err), 0);
 
 	assert_int_equal(img_store_remove(store, "whole:1", &err), 0);
-	assert_false(img_store_has_layer(store, complete.diff_id));
-	assert_true(img_store_has_layer(store, partial.diff_id));
+	assert_false(img_store_has_layer(store, image_layer.diff_id));
+	assert_true(img_store_has_layer(store, partial_pull_layer.diff_id));
 	assert_int_equal(img_store_prune(store, false, &n, &bytes, &err), 0);
 	assert_int_equal(n, 1);
-	assert_false(img_store_has_layer(store, nameless.diff_id));
-	assert_true(img_store_has_layer(store, partial.diff_id));
+	assert_false(img_store_has_layer(store, nameless_image_layer.diff_id));
+	assert_true(img_store_has_layer(store, partial_pull_layer.diff_id));
 	assert_int_equal(img_store_remove(store, "moved:1", &err), 0);
-	assert_true(img_store_has_layer(store, built.diff_id)); /* a build step uses it */
+	assert_true(img_store_has_layer(store, build_layer.diff_id)); /* a build step uses it */
 	assert_int_equal(img_store_prune_steps(store, INT64_MAX, 0, &n, &err), 0);
-	assert_false(img_store_has_layer(store, built.diff_id));
-	assert_true(img_store_has_layer(store, partial.diff_id));
+	assert_false(img_store_has_layer(store, build_layer.diff_id));
+	assert_true(img_store_has_layer(store, partial_pull_layer.diff_id));
 	/* A full prune also removes the layers of unfinished work. */
 	assert_int_equal(img_store_prune(store, true, &n, &bytes, &err), 0);
-	assert_false(img_store_has_layer(store, partial.diff_id));
+	assert_false(img_store_has_layer(store, partial_pull_layer.diff_id));
 	img_store_close(store);
 }
 
@@ -485,7 +496,7 @@ static void an_image_is_kept_while_it_has_a_name(void **state)
 static void images_in_use_are_not_removed(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/used", temp_dir);
-	struct img_pack_result held, running;
+	struct img_pack_result held_layer, container_layer;
 	struct img_image *image;
 	struct img_store *store;
 	struct sw_error err;
@@ -494,31 +505,31 @@ static void images_in_use_are_not_removed(void **state)
 
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
-	add_layer(store, "from a pull in progress", &held);
-	add_layer(store, "from a running image", &running);
-	add_image(store, "docker.io/library/run:1", running.diff_id);
-	img_store_hold_layer(store, held.diff_id);
+	add_layer(store, "from a pull in progress", &held_layer);
+	add_layer(store, "from a running image", &container_layer);
+	add_image(store, "docker.io/library/run:1", container_layer.diff_id);
+	img_store_hold_layer(store, held_layer.diff_id);
 	assert_int_equal(img_store_get_pinned(store, "run:1", &image, &err), 0);
 
 	assert_int_equal(img_store_prune(store, true, &n, &bytes, &err), 0);
-	assert_true(img_store_has_layer(store, held.diff_id));
-	assert_true(img_store_has_layer(store, running.diff_id));
+	assert_true(img_store_has_layer(store, held_layer.diff_id));
+	assert_true(img_store_has_layer(store, container_layer.diff_id));
 	assert_int_equal(img_store_remove(store, "run:1", &err), SW_EPRECOND);
 	assert_non_null(strstr(err.msg, "is used by a container"));
-	assert_true(img_store_has_layer(store, running.diff_id));
+	assert_true(img_store_has_layer(store, container_layer.diff_id));
 
-	img_store_release_layer(store, held.diff_id);
+	img_store_release_layer(store, held_layer.diff_id);
 	img_store_unpin(store, image->id);
 	img_image_free(image);
 	assert_int_equal(img_store_prune(store, true, &n, &bytes, &err), 0);
-	assert_false(img_store_has_layer(store, held.diff_id));
-	assert_false(img_store_has_layer(store, running.diff_id));
+	assert_false(img_store_has_layer(store, held_layer.diff_id));
+	assert_false(img_store_has_layer(store, container_layer.diff_id));
 	img_store_close(store);
 }
 
 static struct {
 	struct img_store *store; /* the store to which an image is being added */
-	unsigned calls;
+	unsigned n_calls;
 	bool image_recorded_before_sync;
 } sync_spy;
 
@@ -529,7 +540,7 @@ int syncfs(int fd)
 	struct sw_error err;
 
 	(void)fd;
-	sync_spy.calls++;
+	sync_spy.n_calls++;
 	if (sync_spy.store != NULL && img_store_get(sync_spy.store, "new:1", &image, &err) == 0) {
 		sync_spy.image_recorded_before_sync = true;
 		img_image_free(image);
@@ -552,16 +563,16 @@ static void layers_are_synced_before_their_image_is_recorded(void **state)
 	assert_int_equal(img_store_open(path, &store, &err), 0);
 	add_layer(store, "x", &packed);
 	sync_spy.store = store;
-	sync_spy.calls = 0;
+	sync_spy.n_calls = 0;
 	add_image(store, "docker.io/library/new:1", packed.diff_id);
 	sync_spy.store = NULL;
-	assert_int_equal(sync_spy.calls, 1);
+	assert_int_equal(sync_spy.n_calls, 1);
 	assert_false(sync_spy.image_recorded_before_sync);
 	img_store_close(store);
 }
 
 /* Packs n files with two names each, and returns the CPU time used, in milliseconds. */
-static long time_packing_links(int n)
+static long measure_packing_of_hard_links(int n)
 {
 	sw_autofree char *dir = sw_asprintf("%s/links%d", temp_dir, n);
 	struct img_pack_result packed;
@@ -586,10 +597,11 @@ static long time_packing_links(int n)
 
 static void packing_hard_links_takes_linear_time(void **state)
 {
-	long few = time_packing_links(10000), many = time_packing_links(40000);
+	long small_ms = measure_packing_of_hard_links(10000),
+	     large_ms = measure_packing_of_hard_links(40000);
 
 	(void)state;
-	assert_true(many < 8 * few + 100);
+	assert_true(large_ms < 8 * small_ms + 100);
 }
 
 static void special_files_and_metadata_survive_packing_and_unpacking(void **state)
@@ -608,7 +620,7 @@ static void special_files_and_metadata_survive_packing_and_unpacking(void **stat
 		       "&& touch -d @9 * && stat -c '%n %A %u:%g %t:%T %Y' * >../before"),
 		0);
 	assert_int_equal(mknod("special/socket", S_IFSOCK, 0), 0); /* sockets are not packed */
-	assert_int_equal(img_pack("special", 1000, NULL, buf_sink, &tar, &packed, &err), 0);
+	assert_int_equal(img_pack("special", 1000, NULL, append_to_buf, &tar, &packed, &err), 0);
 	assert_int_equal(img_unpack_start("copy", TAR_ARCHIVE, NULL, &unpack, &err), 0);
 	assert_int_equal(img_unpack_add(unpack, tar.data, tar.len, &err), 0);
 	assert_int_equal(img_unpack_end(unpack, &unpacked, &err), 0);
@@ -623,7 +635,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(identical_files_give_identical_archives),
 		cmocka_unit_test(the_archive_has_links_whiteouts_and_clamped_times),
-		cmocka_unit_test(only_portable_attributes_are_packed_in_order_and_only_once),
+		cmocka_unit_test(packed_attributes_are_portable_sorted_and_not_repeated),
 		cmocka_unit_test(a_missing_folder_or_an_overlong_path_is_not_packed),
 		cmocka_unit_test(the_depth_limit_does_not_count_sibling_folders),
 		cmocka_unit_test(a_layer_survives_a_round_trip),

@@ -1,8 +1,8 @@
 // links: leader
 /*
- * Tests whole passes of the leader: task spreading, node loss, updates, restarts and addresses.
- * The agents are simulated (leader_world.h). `run_for_ms(w, ms)` advances the virtual time, and
- * `new_service` creates the service "web" with the image "v1".
+ * Tests how the leader spreads tasks and handles node loss, updates, restarts and addresses. The
+ * leader works in passes, each of which computes one transaction. The agents and the clock are
+ * simulated in leader_world.h, where `new_service` creates the service "web" with the image "v1".
  */
 #include "base/str.h"
 #include "tests/unit/leader_world.h"
@@ -46,9 +46,9 @@ static void one_pass_creates_and_places_tasks(void **state)
 }
 
 /*
- * If anything were due while a pass is being committed, the leader's timer would fire again and
- * again with a deadline in the past. That would starve the rest of the loop, and the leader would
- * lose its leadership.
+ * No work may be due while a pass is being committed. Otherwise the leader's timer would fire again
+ * and again with a deadline in the past. That would starve the event loop, and the manager would
+ * lose the leadership.
  */
 static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 {
@@ -86,10 +86,10 @@ static const Pb__Task *first_task(struct world *w)
 }
 
 /*
- * An agent never repeats a report that has been acknowledged, so the leader must keep it until it
- * has been committed.
+ * An agent never repeats a report that has been acknowledged, so the leader must keep each report
+ * until a pass has committed it.
  */
-static void reports_in_a_refused_pass_are_not_lost(void **state)
+static void reports_in_a_failed_pass_are_not_lost(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
@@ -111,10 +111,8 @@ static void reports_in_a_refused_pass_are_not_lost(void **state)
 	world_free(w);
 }
 
-/*
- * A pass is refused if an operator's write was committed first. The pass must then be repeated.
- */
-static void a_refused_pass_is_repeated(void **state)
+/* A pass fails if an operator's write was committed first. The pass must then be repeated. */
+static void a_failed_pass_is_repeated(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
@@ -194,7 +192,7 @@ static void settle(struct world *w)
 }
 
 /* Runs a pass and fails it with `rc`. Returns the number of tasks that it would have written. */
-static size_t refuse_pass(struct world *w, int rc)
+static size_t fail_pass(struct world *w, int rc)
 {
 	struct store_tx *tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	struct store_iter it = {0};
@@ -241,27 +239,29 @@ static void the_batching_delay_depends_on_the_number_of_replicas(void **state)
 	}
 }
 
-static void the_pause_after_failed_passes_doubles_up_to_five_seconds(void **state)
+static void the_back_off_after_each_failed_pass_doubles_up_to_five_seconds(void **state)
 {
-	static const uint64_t pauses_ms[] = {50, 100, 200, 400, 800, 1600, 3200, 5000, 5000, 5000};
+	static const uint64_t back_offs_ms[] = {50,   100,  200,  400,  800,
+						1600, 3200, 5000, 5000, 5000};
 	struct world *w = world_new();
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	for (int round = 0; round < 3; round++) {
-		for (size_t i = 0; i < SW_COUNT(pauses_ms); i++) {
+		for (size_t i = 0; i < SW_COUNT(back_offs_ms); i++) {
 			w->now_ms += i > 0 ? due_in_ms(w) : 0;
 			agents_tick(w);
-			refuse_pass(w, SW_EIO);
-			assert_in_range(due_in_ms(w), pauses_ms[i] * 3 / 4, pauses_ms[i] * 5 / 4);
+			fail_pass(w, SW_EIO);
+			assert_in_range(due_in_ms(w), back_offs_ms[i] * 3 / 4,
+					back_offs_ms[i] * 5 / 4);
 		}
-		/* A new term resets the backoff, and so does a conflict. */
+		/* A new term resets the back-off, and so does a conflict. */
 		if (round == 0) {
 			leader_end(w->leader);
 			leader_begin(w->leader, w->now_ms);
 		} else {
 			w->now_ms += due_in_ms(w);
-			refuse_pass(w, SW_ECONFLICT);
+			fail_pass(w, SW_ECONFLICT);
 		}
 		assert_true(leader_has_work(w->leader));
 	}
@@ -277,13 +277,13 @@ static void a_reduced_pass_size_doubles_after_each_committed_pass(void **state)
 	settle(w);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1000, NO_NETWORK);
 	for (int i = 0; i < 2; i++) {
-		refuse_pass(w, SW_ETOOBIG);
+		fail_pass(w, SW_ETOOBIG);
 		w->now_ms += due_in_ms(w);
 	}
-	assert_in_range(refuse_pass(w, SW_ECONFLICT), 120, 125);
+	assert_in_range(fail_pass(w, SW_ECONFLICT), 120, 125);
 	tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 	leader_finish_pass(w->leader, commit(w, tx));
-	assert_in_range(refuse_pass(w, SW_ECONFLICT), 240, 250);
+	assert_in_range(fail_pass(w, SW_ECONFLICT), 240, 250);
 	world_free(w);
 }
 
@@ -513,6 +513,7 @@ static void a_new_leader_waits_while_nodes_are_still_connecting(void **state)
 
 /* ---- CA rotation ---- */
 
+/* Records which CA signed the node's certificate. CA numbers go up by one at each rotation. */
 static void set_ca_number(struct world *w, uint64_t node_id, uint32_t ca_number)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -728,24 +729,25 @@ static void an_update_counts_failures_even_without_task_history(void **state)
 }
 
 /*
- * A thousand tasks are restarted in place by their agents, at different times and with the maximum
- * restart delay. Each crash produces two reports.
+ * A thousand tasks crash at different times, and their agents restart them in place after the
+ * maximum restart delay. Each crash produces two reports: one when the container goes down, and one
+ * when it is up again.
  */
 static void a_thousand_crash_loops_need_few_log_entries(void **state)
 {
-	enum { TASKS = 1000, SECONDS = 60 };
+	enum { N_TASKS = 1000, SECONDS = 60 };
 	struct world *w = world_new();
 	struct sw_rand rand;
-	int64_t *next_report_ms = sw_new_n(int64_t, TASKS);
-	uint32_t *restarts = sw_new_n(uint32_t, TASKS);
+	int64_t *next_report_ms = sw_new_n(int64_t, N_TASKS);
+	uint32_t *restarts = sw_new_n(uint32_t, N_TASKS);
 	uint64_t index_before;
 
 	(void)state;
 	sw_rand_init(&rand, 3);
-	new_service(w, PB__SERVICE_MODE__REPLICATED, TASKS, NO_NETWORK);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, N_TASKS, NO_NETWORK);
 	run_for_ms(w, 1000);
-	assert_int_equal(count_running(w, ALL_NODES), TASKS);
-	for (int i = 0; i < TASKS; i++)
+	assert_int_equal(count_running(w, ALL_NODES), N_TASKS);
+	for (int i = 0; i < N_TASKS; i++)
 		next_report_ms[i] = (int64_t)(w->now_ms + sw_rand_below(&rand, 30000));
 	index_before = w->index;
 	for (uint64_t end_ms = w->now_ms + SECONDS * 1000; w->now_ms < end_ms; w->now_ms++) {
@@ -821,9 +823,10 @@ static void add_small_network(struct world *w)
 
 /*
  * A node's kernel may hang while its agent keeps running. The node then never confirms that it has
- * stopped sending connections to a task. That must not keep the task from stopping.
+ * stopped sending connections to a task. After 10 s, the leader must release the task anyway, that
+ * is, allow it to stop.
  */
-static void a_task_stops_even_if_a_node_never_confirms_its_removal(void **state)
+static void a_task_is_released_even_if_a_node_never_confirms_its_removal(void **state)
 {
 	struct world *w = world_new();
 
@@ -832,7 +835,7 @@ static void a_task_stops_even_if_a_node_never_confirms_its_removal(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, SMALL_NETWORK_ID);
 	run_for_ms(w, 300);
 	assert_int_equal(count_running(w, ALL_NODES), 1);
-	w->never_stops = true;
+	w->tasks_never_stop = true;
 	scale(w, 0);
 	run_for_ms(w, 9000);
 	assert_false(first_task(w)->released);
@@ -862,8 +865,8 @@ static void the_leader_continues_from_a_restored_snapshot(void **state)
 	w->index = source->index;
 	assert_true(leader_has_work(w->leader));
 	/*
-	 * A pass is due now, because the leader must start waiting for the task to become
-	 * reachable.
+	 * A pass is due now, because the leader must start waiting for the nodes to confirm that
+	 * they can reach the task.
 	 */
 	assert_int_equal(due_in_ms(w), 0);
 	world_free(source);
@@ -885,7 +888,7 @@ static void addresses_of_removed_tasks_are_reused(void **state)
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_NEW)
 			assert_non_null(strstr(t->message, "no free address"));
-	/* The network gets the first VNI in the range. */
+	/* The network gets the first VXLAN ID (VNI) in the range. */
 	assert_int_equal(store_network(w->store, SMALL_NETWORK_ID)->vni, 1 << 23);
 	scale(w, 3);
 	run_for_ms(w, 300);
@@ -930,18 +933,18 @@ static void a_removed_service_leaves_nothing_behind(void **state)
 }
 
 /*
- * A new leader checks all services in small steps, so that writes continue between the steps and
- * new services need not wait.
+ * A new leader checks all services, but only a few in each pass. Other writes can then be committed
+ * between the passes, and new services need not wait.
  */
 static void a_new_leader_checks_all_services_in_small_passes(void **state)
 {
-	enum { IDLE_SERVICES = 5000, MIN_STEPS = 10 };
+	enum { N_IDLE_SERVICES = 5000, MIN_PASSES = 10 };
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-	unsigned steps = 0;
+	unsigned n_passes = 0;
 
 	(void)state;
-	for (unsigned i = 0; i < IDLE_SERVICES; i++)
+	for (unsigned i = 0; i < N_IDLE_SERVICES; i++)
 		add_idle_service(w, tx, i);
 	assert_int_equal(commit(w, tx), 0);
 	leader_end(w->leader);
@@ -951,13 +954,13 @@ static void a_new_leader_checks_all_services_in_small_passes(void **state)
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_ASSIGNED), 3);
-	for (; leader_has_work(w->leader); steps++) {
+	for (; leader_has_work(w->leader); n_passes++) {
 		tx = leader_compute_pass(w->leader, wall_ms(w), w->now_ms);
 		if (tx != NULL)
 			leader_finish_pass(w->leader, commit(w, tx));
-		assert_true(steps < IDLE_SERVICES);
+		assert_true(n_passes < N_IDLE_SERVICES);
 	}
-	assert_true(steps > MIN_STEPS);
+	assert_true(n_passes > MIN_PASSES);
 	world_free(w);
 }
 
@@ -1002,13 +1005,13 @@ int main(void)
 		cmocka_unit_test(replicas_are_spread_and_scaled),
 		cmocka_unit_test(one_pass_creates_and_places_tasks),
 		cmocka_unit_test(nothing_is_due_while_a_pass_is_in_flight),
-		cmocka_unit_test(reports_in_a_refused_pass_are_not_lost),
-		cmocka_unit_test(a_refused_pass_is_repeated),
+		cmocka_unit_test(reports_in_a_failed_pass_are_not_lost),
+		cmocka_unit_test(a_failed_pass_is_repeated),
 		cmocka_unit_test(a_node_can_only_report_on_its_own_tasks),
 		cmocka_unit_test(
 			progress_reports_of_a_large_service_are_batched_but_failures_are_not),
 		cmocka_unit_test(the_batching_delay_depends_on_the_number_of_replicas),
-		cmocka_unit_test(the_pause_after_failed_passes_doubles_up_to_five_seconds),
+		cmocka_unit_test(the_back_off_after_each_failed_pass_doubles_up_to_five_seconds),
 		cmocka_unit_test(a_reduced_pass_size_doubles_after_each_committed_pass),
 		cmocka_unit_test(a_former_leader_drops_its_pass_and_its_reports),
 		cmocka_unit_test(removed_tasks_and_nodes_are_forgotten),
@@ -1031,7 +1034,7 @@ int main(void)
 		cmocka_unit_test(an_update_counts_failures_even_without_task_history),
 		cmocka_unit_test(a_thousand_crash_loops_need_few_log_entries),
 		cmocka_unit_test(rejected_tasks_are_retried_with_a_back_off),
-		cmocka_unit_test(a_task_stops_even_if_a_node_never_confirms_its_removal),
+		cmocka_unit_test(a_task_is_released_even_if_a_node_never_confirms_its_removal),
 		cmocka_unit_test(the_leader_continues_from_a_restored_snapshot),
 		cmocka_unit_test(addresses_of_removed_tasks_are_reused),
 		cmocka_unit_test(a_removed_service_leaves_nothing_behind),

@@ -1,5 +1,8 @@
 // links: store
-/* Tests which fields may be stored at each cluster level. */
+/*
+ * Tests which fields may be stored at each level. A cluster's level is the newest version of the
+ * stored state that all of its nodes support.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "manager/store/store.h"
@@ -83,7 +86,7 @@ static void agent_reports_are_exempt_from_the_level_check(void **state)
  * Managers running release 0.1 know the object kinds up to KIND_VOLUME_COPY. Each later kind must
  * have a row in `level_changes`, and this program must support every level in that table.
  */
-static void every_new_field_has_a_level(void **state)
+static void every_new_object_kind_has_a_level(void **state)
 {
 	uint32_t highest = LEVEL_FIRST;
 	unsigned major, minor;
@@ -104,7 +107,7 @@ static void every_new_field_has_a_level(void **state)
 	}
 }
 
-static void a_node_supports_the_lower_of_its_agent_and_manager_levels(void **state)
+static void a_node_supports_only_what_both_its_agent_and_its_manager_support(void **state)
 {
 	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
 	Pb__Node n = PB__NODE__INIT;
@@ -155,7 +158,7 @@ static void the_error_for_an_unsupported_level_names_the_required_release(void *
 	assert_non_null(strstr(err.msg, "install release 1.3"));
 }
 
-static void every_list_item_is_searched_for_the_named_field_only(void **state)
+static void a_field_that_is_too_new_is_found_in_any_list_item(void **state)
 {
 	static const struct level_change changes[] = {
 		{LEVEL(0, 2), &pb__mount__descriptor, "cache"}, {0}};
@@ -177,11 +180,11 @@ int main(void)
 		cmocka_unit_test(a_field_that_is_too_new_is_found_at_any_depth),
 		cmocka_unit_test(an_explicit_zero_counts_as_using_a_field),
 		cmocka_unit_test(agent_reports_are_exempt_from_the_level_check),
-		cmocka_unit_test(every_new_field_has_a_level),
-		cmocka_unit_test(a_node_supports_the_lower_of_its_agent_and_manager_levels),
+		cmocka_unit_test(every_new_object_kind_has_a_level),
+		cmocka_unit_test(a_node_supports_only_what_both_its_agent_and_its_manager_support),
 		cmocka_unit_test(the_first_change_newer_than_the_given_level_is_returned),
 		cmocka_unit_test(the_error_for_an_unsupported_level_names_the_required_release),
-		cmocka_unit_test(every_list_item_is_searched_for_the_named_field_only),
+		cmocka_unit_test(a_field_that_is_too_new_is_found_in_any_list_item),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -210,7 +210,7 @@ static void run_action(struct scenario_run *r)
 		else if (sw_streq(key, "task_exit"))
 			end_task(r, value);
 		else if (sw_streq(key, "stop_never_acknowledged"))
-			r->world->never_stops = true;
+			r->world->tasks_never_stop = true;
 		else if (sw_streq(key, "drain_node"))
 			update_node(r, node_id_from_name(json_string_value(value)), "drain", NULL);
 		else if (sw_streq(key, "undrain_node"))
@@ -251,8 +251,8 @@ static void settle(struct scenario_run *r)
 {
 	int64_t min_running = expected_int(r, "min_running", 0),
 		min_gap_ms = expected_int(r, "min_gap_ms", 0);
-	uint64_t duration_ms = r->world->never_stops ? 400000 : 12000, last_start_ms = 0;
-	size_t n_running_before = r->world->never_stops ? 0 : count_running(r->world, 0);
+	uint64_t duration_ms = r->world->tasks_never_stop ? 400000 : 12000, last_start_ms = 0;
+	size_t n_running_before = r->world->tasks_never_stop ? 0 : count_running(r->world, 0);
 	const char *image = expected_string(r, "all_images");
 	size_t n_updated_before =
 		image != NULL ? count_tasks(r->world, 0, image, PB__TASK_STATE__TASK_RUNNING) : 0;

@@ -547,7 +547,7 @@ static void a_stop_first_update_waits_until_the_old_task_has_stopped(void **stat
 	struct world *w = setup_replicas(3);
 
 	(void)state;
-	w->never_stops = true;
+	w->tasks_never_stop = true;
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	for (int i = 0; i < 50; i++) {
@@ -555,7 +555,7 @@ static void a_stop_first_update_waits_until_the_old_task_has_stopped(void **stat
 		assert_int_equal(count_running_or_stopping(w), 3);
 	}
 	assert_int_equal(count_running(w, ANY_NODE), 2);
-	w->never_stops = false;
+	w->tasks_never_stop = false;
 	for (int i = 0; i < 500; i++) {
 		run_for_ms(w, 10);
 		assert_true(count_running_or_stopping(w) <= 3);
