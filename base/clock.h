@@ -1,4 +1,7 @@
-/** Clocks. Code that must be deterministic never calls these: it gets `now_ms` as an argument. */
+/**
+ * Reads the system's clocks. Code that must be deterministic never calls these functions, and takes
+ * the current time as an argument instead.
+ */
 #pragma once
 
 #include <stdint.h>
@@ -14,7 +17,7 @@ static inline uint64_t sw_ms_to_next_period(uint64_t period_ms)
 {
 	return period_ms - sw_mono_ms() % period_ms;
 }
-/** Wall clock time since 1970, for display. */
+/** Wall-clock time, in milliseconds since 1970. It can jump, so don't use it for intervals. */
 int64_t sw_wall_ms(void);
 
 /** Formats the time into `buf` as "2026-11-23T23:05:05.123Z", and returns `buf`. */

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <strings.h>
 
-enum { DAY_S = 86400, SEARCH_YEARS = 10 };
+enum { SECONDS_PER_DAY = 86400, SEARCH_YEARS = 10 };
 
 /* ---- parsing ---- */
 
@@ -18,8 +18,8 @@ static const char *const weekdays[] = {"sun", "mon", "tue", "wed", "thu", "fri",
 static const struct field {
 	const char *name;
 	unsigned min, max;
-	const char *const *names; /* names of the values, starting with `min` */
-	unsigned n_names;
+	const char *const *value_names; /* the first one stands for `min` */
+	unsigned n_value_names;
 } fields[] = {
 	{"second", 0, 59, NULL, 0},   {"minute", 0, 59, NULL, 0},
 	{"hour", 0, 23, NULL, 0},     {"day of the month", 1, 31, NULL, 0},
@@ -32,8 +32,8 @@ static bool parse_value(const struct field *f, const char *s, unsigned *ret)
 {
 	uint64_t n;
 
-	for (unsigned i = 0; i < f->n_names; i++) {
-		if (strcasecmp(f->names[i], s) == 0) {
+	for (unsigned i = 0; i < f->n_value_names; i++) {
+		if (strcasecmp(f->value_names[i], s) == 0) {
 			*ret = f->min + i;
 			return true;
 		}
@@ -44,7 +44,10 @@ static bool parse_value(const struct field *f, const char *s, unsigned *ret)
 	return true;
 }
 
-/* Parses one list element: "*", "N" or "A-B", optionally followed by "/STEP". Modifies `s`. */
+/*
+ * Parses one list element: "*", "N" or "A-B", optionally followed by "/STEP". Sets the bit for each
+ * matching value in *bits. Modifies `s`.
+ */
 static bool parse_element(const struct field *f, char *s, uint64_t *bits)
 {
 	char *slash = strchr(s, '/'), *dash;
@@ -85,7 +88,7 @@ static int parse_field(const struct field *f, const char *text, uint64_t *ret, s
 			err, SW_EINVAL,
 			"the %s is \"%.40s\": expected *, numbers from %u to %u%s, ranges (A-B), "
 			"steps (/N) or a list of them",
-			f->name, text, f->min, f->max, f->names != NULL ? " or names" : "");
+			f->name, text, f->min, f->max, f->value_names != NULL ? " or names" : "");
 	*ret = bits;
 	return 0;
 }
@@ -129,14 +132,14 @@ static bool starts_with_wildcard(const char *s)
 
 int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err)
 {
-	char text[SW_CRON_MAX_TEXT], *words[N_FIELDS];
+	char text[SW_CRON_TEXT_SIZE], *words[N_FIELDS];
 	uint64_t bits[N_FIELDS] = {1}; /* without a seconds field, only second 0 matches */
 	size_t n = strlen(s), first_field;
 
 	if (n >= sizeof text)
 		return sw_fail(err, SW_EINVAL,
 			       "cron expression has %zu characters; the maximum is %d", n,
-			       SW_CRON_MAX_TEXT - 1);
+			       SW_CRON_TEXT_SIZE - 1);
 	snprintf(text, sizeof text, "%s", expand_macro(s));
 	n = split_fields(text, words, N_FIELDS);
 	if (n != N_FIELDS && n != N_FIELDS - 1)
@@ -177,11 +180,13 @@ static bool has_bit(uint64_t bits, int n)
 
 static bool day_matches(const struct sw_cron *c, const struct sw_date *d)
 {
-	bool day = has_bit(c->day, d->day), weekday = has_bit(c->weekday, d->weekday);
+	bool day_of_month_matches = has_bit(c->day, d->day),
+	     weekday_matches = has_bit(c->weekday, d->weekday);
 
 	if (!has_bit(c->month, d->month))
 		return false;
-	return c->any_day || c->any_weekday ? day && weekday : day || weekday;
+	return c->any_day || c->any_weekday ? day_of_month_matches && weekday_matches
+					    : day_of_month_matches || weekday_matches;
 }
 
 /* Returns the position of the first set bit at or after `from`, or -1. */
@@ -206,11 +211,11 @@ static int64_t next_in_day(const struct sw_cron *c, const struct sw_zone *z, int
 			    after_s)
 				continue;
 			for (int second = -1; (second = next_bit(c->second, second + 1)) >= 0;) {
-				int64_t due = sw_zone_to_utc(z, midnight_s + hour * 3600 +
-									minute * 60 + second);
+				int64_t due_s = sw_zone_to_utc(z, midnight_s + hour * 3600 +
+									  minute * 60 + second);
 
-				if (due > after_s)
-					return due;
+				if (due_s > after_s)
+					return due_s;
 			}
 		}
 	}
@@ -223,43 +228,44 @@ static int64_t next_by_local_time(const struct sw_cron *c, const struct sw_zone 
 	/*
 	 * Start a day early, because a clock change can push a due time past midnight.
 	 */
-	int64_t day = local_s / DAY_S - (local_s % DAY_S < 0) - 1;
+	int64_t day_number = local_s / SECONDS_PER_DAY - (local_s % SECONDS_PER_DAY < 0) - 1;
 
-	for (int64_t end = day + SEARCH_YEARS * 366; day < end; day++) {
-		struct sw_date d = sw_date_of(day * DAY_S);
-		int64_t due;
+	for (int64_t end = day_number + SEARCH_YEARS * 366; day_number < end; day_number++) {
+		struct sw_date d = sw_date_from_unix(day_number * SECONDS_PER_DAY);
+		int64_t due_s;
 
 		if (!day_matches(c, &d))
 			continue;
-		due = next_in_day(c, z, day * DAY_S, after_s);
-		if (due != INT64_MAX)
-			return due;
+		due_s = next_in_day(c, z, day_number * SECONDS_PER_DAY, after_s);
+		if (due_s != INT64_MAX)
+			return due_s;
 	}
 	return INT64_MAX;
 }
 
 /*
- * Handles expressions that match every hour. They follow elapsed time instead of the local clock,
- * so that clock changes neither repeat nor skip a run.
+ * Finds the next due time of an expression that matches all 24 hours. Such an expression follows
+ * elapsed time instead of the local clock, so that a clock change neither repeats nor skips a run.
  */
 static int64_t next_by_elapsed_time(const struct sw_cron *c, const struct sw_zone *z,
 				    int64_t after_s)
 {
-	int64_t candidate = after_s + 1;
+	int64_t candidate_s = after_s + 1;
 
-	for (int64_t end = after_s + (int64_t)SEARCH_YEARS * 366 * DAY_S; candidate < end;) {
-		struct sw_date d = sw_date_of(candidate + sw_zone_offset(z, candidate));
+	for (int64_t end = after_s + (int64_t)SEARCH_YEARS * 366 * SECONDS_PER_DAY;
+	     candidate_s < end;) {
+		struct sw_date d = sw_date_from_unix(candidate_s + sw_zone_offset(z, candidate_s));
 		int minute, second;
 
 		if (!day_matches(c, &d)) {
-			candidate += 3600 - d.minute * 60 - d.second;
+			candidate_s += 3600 - d.minute * 60 - d.second;
 			continue;
 		}
 		second = next_bit(c->second, d.second);
 		if (has_bit(c->minute, d.minute) && second >= 0)
-			return candidate + second - d.second;
+			return candidate_s + second - d.second;
 		minute = next_bit(c->minute, d.minute + 1);
-		candidate += (minute < 0 ? 60 : minute) * 60 - d.minute * 60 - d.second;
+		candidate_s += (minute < 0 ? 60 : minute) * 60 - d.minute * 60 - d.second;
 	}
 	return INT64_MAX;
 }

@@ -5,14 +5,15 @@
  *	@yearly @monthly @weekly @daily @hourly
  *
  * A field is a comma-separated list. Each element is "*", "N" or "A-B", with an optional "/STEP".
- * Months and weekdays may be given by name (jan, mon), and both 0 and 7 mean Sunday. If both day
- * fields are restricted, a day needs to match only one of them, as in cron. If there are only five
- * fields, the seconds field defaults to 0.
+ * Months and weekdays may be given by name (jan, mon), and both 0 and 7 mean Sunday. As in standard
+ * cron, if neither day-of-month nor day-of-week begins with "*", a day needs to match only one of
+ * the two. If there are only five fields, the seconds field defaults to 0.
  *
- * Even when the clocks change for daylight saving, an expression with a fixed hour is due exactly
- * once for each time of day that it names. A time that is skipped is due at the moment of the
- * change; a time that occurs twice is due at its first occurrence. An expression that matches every
- * hour (*) follows elapsed time instead of the local clock.
+ * An expression with a fixed hour is due exactly once for each time of day that it names, even when
+ * the clocks change for daylight saving. If the change skips that time, the expression is due at
+ * the moment of the change. If the time occurs twice, the expression is due at the first
+ * occurrence. An expression that matches every hour (*) follows elapsed time instead of the local
+ * clock.
  */
 #pragma once
 
@@ -29,9 +30,11 @@ struct sw_cron {
 	bool any_hour;             /* all 24 hours match */
 };
 
-enum { SW_CRON_MAX_TEXT = 256 };
+enum { SW_CRON_TEXT_SIZE = 256 };
 
-/** Parses an expression. On failure, the message names the field and what it accepts. */
+/**
+ * Parses an expression. On failure, the message names the invalid field and says what was expected.
+ */
 int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns the first time later than `after_s` (seconds since 1970) at which the expression is due

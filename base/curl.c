@@ -14,8 +14,8 @@
 
 enum { CONNECT_TIMEOUT_S = 10, STALL_TIMEOUT_S = 30, REDIRECTS_MAX = 5 };
 
-static struct curl curl;
-static bool loaded;
+static struct curl_lib curl;
+static bool is_loaded;
 /* Serialises the loading of the library. */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -23,7 +23,7 @@ static int load_library(struct sw_error *err)
 {
 	static const struct {
 		const char *name;
-		void *pointer; /* the member of `curl` to set */
+		void *member; /* the function pointer in `curl` to set */
 	} symbols[] = {
 #define X(name) {"curl_" #name, &curl.name},
 		CURL_FUNCTIONS(X)
@@ -36,8 +36,8 @@ static int load_library(struct sw_error *err)
 		void *p = dlsym(library, symbols[i].name);
 
 		all_found = p != NULL;
-		/* ISO C can't convert an object pointer to a function pointer. */
-		memcpy(symbols[i].pointer, &p, sizeof p);
+		/* Use memcpy, because ISO C forbids casting `p` to a function pointer. */
+		memcpy(symbols[i].member, &p, sizeof p);
 	}
 	if (!all_found) {
 		const char *reason = dlerror();
@@ -52,13 +52,13 @@ static int load_library(struct sw_error *err)
 }
 
 /* If loading fails, the next call tries again, in case the library has been installed since. */
-int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err)
+int sw_curl_open(const struct curl_lib **ret_lib, CURL **ret, struct sw_error *err)
 {
 	int rc;
 
 	pthread_mutex_lock(&lock);
-	rc = loaded ? 0 : load_library(err);
-	loaded = rc == 0;
+	rc = is_loaded ? 0 : load_library(err);
+	is_loaded = rc == 0;
 	pthread_mutex_unlock(&lock);
 	if (rc != 0)
 		return rc;
@@ -78,7 +78,7 @@ static int abort_if_cancelled(void *ctx, curl_off_t dl_total, curl_off_t dl_now,
 	return cancel != NULL && atomic_load(cancel);
 }
 
-void sw_curl_prepare(const struct curl *lib, CURL *handle, const char *url,
+void sw_curl_prepare(const struct curl_lib *lib, CURL *handle, const char *url,
 		     char message[CURL_ERROR_SIZE], const atomic_bool *cancel)
 {
 	lib->easy_reset(handle);

@@ -25,22 +25,23 @@
 	X(slist_append)   \
 	X(slist_free_all)
 
-struct curl {
+/** Pointers to libcurl's functions, named without the curl_ prefix. */
+struct curl_lib {
 #define X(name) __typeof__(curl_##name) *name;
 	CURL_FUNCTIONS(X)
 #undef X
 };
 
 /**
- * Creates a handle, which the caller frees with (*ret_lib)->easy_cleanup. This function is
- * thread-safe. It fails if libcurl is not installed.
+ * Loads libcurl if necessary, and creates an easy handle, which the caller frees with
+ * (*ret_lib)->easy_cleanup. This function is thread-safe. It fails if libcurl is not installed.
  */
-int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err) SW_MUST_CHECK;
+int sw_curl_open(const struct curl_lib **ret_lib, CURL **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Resets the handle and sets the options that all requests share: HTTP and HTTPS only, a limit on
- * redirects, and timeouts. Setting *cancel aborts the request; `cancel` may be NULL.
+ * redirects, and timeouts. The request is aborted if *cancel becomes true; `cancel` may be NULL.
  * libcurl writes the reason for a failure to `message`. Both `message` and `cancel` must stay valid
  * until the request has ended.
  */
-void sw_curl_prepare(const struct curl *lib, CURL *handle, const char *url,
+void sw_curl_prepare(const struct curl_lib *lib, CURL *handle, const char *url,
 		     char message[CURL_ERROR_SIZE], const atomic_bool *cancel);

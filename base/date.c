@@ -1,6 +1,6 @@
 #include "base/date.h"
 
-enum { DAY_S = 86400 };
+enum { SECONDS_PER_DAY = 86400 };
 
 static int64_t floor_div(int64_t a, int64_t b)
 {
@@ -14,20 +14,20 @@ static int64_t floor_div(int64_t a, int64_t b)
  */
 int64_t sw_days_from_date(int64_t year, int month, int day)
 {
-	int64_t march_year = month <= 2 ? year - 1 : year, era = floor_div(march_year, 400),
-		year_of_era = march_year - era * 400;
+	int64_t year_from_march = month <= 2 ? year - 1 : year,
+		era = floor_div(year_from_march, 400), year_of_era = year_from_march - era * 400;
 	int64_t day_of_year = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1;
 
 	return era * 146097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 +
 	       day_of_year - 719468;
 }
 
-int sw_weekday(int64_t days)
+int sw_weekday_from_days(int64_t days)
 {
 	return (int)((days % 7 + 11) % 7); /* 1 January 1970 was a Thursday */
 }
 
-static bool is_leap(int64_t year)
+static bool is_leap_year(int64_t year)
 {
 	return year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
 }
@@ -36,28 +36,30 @@ int sw_days_in_month(int64_t year, int month)
 {
 	static const int days[] = {31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31};
 
-	return days[month - 1] + (month == 2 && is_leap(year));
+	return days[month - 1] + (month == 2 && is_leap_year(year));
 }
 
 /* The inverse of sw_days_from_date, whose comment explains the constants. */
-struct sw_date sw_date_of(int64_t seconds)
+struct sw_date sw_date_from_unix(int64_t unix_s)
 {
-	int64_t days = floor_div(seconds, DAY_S), second_of_day = seconds - days * DAY_S;
+	int64_t days = floor_div(unix_s, SECONDS_PER_DAY),
+		second_of_day = unix_s - days * SECONDS_PER_DAY;
 	int64_t shifted_days = days + 719468, era = floor_div(shifted_days, 146097),
 		day_of_era = shifted_days - era * 146097;
 	int64_t year_of_era =
 		(day_of_era - day_of_era / 1460 + day_of_era / 36524 - day_of_era / 146096) / 365;
 	int64_t day_of_year =
 		day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-	int64_t march_month = (5 * day_of_year + 2) / 153;
+	int64_t months_since_march = (5 * day_of_year + 2) / 153;
 	struct sw_date d = {
-		.year = year_of_era + era * 400 + (march_month >= 10),
-		.month = (int)(march_month < 10 ? march_month + 3 : march_month - 9),
-		.day = (int)(day_of_year - (153 * march_month + 2) / 5 + 1),
+		.year = year_of_era + era * 400 + (months_since_march >= 10),
+		.month = (int)(months_since_march < 10 ? months_since_march + 3
+						       : months_since_march - 9),
+		.day = (int)(day_of_year - (153 * months_since_march + 2) / 5 + 1),
 		.hour = (int)(second_of_day / 3600),
 		.minute = (int)(second_of_day / 60 % 60),
 		.second = (int)(second_of_day % 60),
-		.weekday = sw_weekday(days),
+		.weekday = sw_weekday_from_days(days),
 	};
 
 	return d;

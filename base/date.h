@@ -11,8 +11,9 @@ struct sw_date {
 	int weekday; /* 0 = Sunday */
 };
 
-struct sw_date sw_date_of(int64_t seconds);
+struct sw_date sw_date_from_unix(int64_t unix_s);
 /** Returns the number of days from 1 January 1970 to the date. */
 int64_t sw_days_from_date(int64_t year, int month, int day);
-int sw_weekday(int64_t days); /* `days` counts from 1 January 1970; returns 0 for Sunday */
+/** Returns the weekday (0 = Sunday) of the date that is `days` days after 1 January 1970. */
+int sw_weekday_from_days(int64_t days);
 int sw_days_in_month(int64_t year, int month);

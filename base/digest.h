@@ -12,6 +12,7 @@ struct sw_sha256 *sw_sha256_new(void);
 void sw_sha256_add(struct sw_sha256 *h, const void *p, size_t n);
 /** Writes the digest and frees `h`. If `out` is NULL, the digest is discarded. */
 void sw_sha256_end(struct sw_sha256 *h, uint8_t out[SW_SHA256_SIZE]);
+/** Computes the digest of `p` in one call. */
 void sw_sha256_of(const void *p, size_t n, uint8_t out[SW_SHA256_SIZE]);
 /** Writes the digest of `p` to `out` in hexadecimal, and returns `out`. */
 char *sw_sha256_hex(const void *p, size_t n, char out[SW_SHA256_HEX_SIZE]);

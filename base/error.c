@@ -134,8 +134,9 @@ int sw_code_to_grpc(int code)
 int sw_code_from_grpc(int status)
 {
 	/*
-	 * Several of our codes map to gRPC status 8, and several to 14, so the switch picks one for
-	 * each. Other statuses map to the first matching row.
+	 * Several of our codes share RESOURCE_EXHAUSTED, and several share UNAVAILABLE, so the code
+	 * for these two is chosen explicitly. Any other status maps to the first matching row of
+	 * the table.
 	 */
 	switch (status) {
 	case 0:

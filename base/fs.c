@@ -13,15 +13,15 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
-enum { LOOKUP_TRIES_MAX = 100 };
+enum { OPEN_ATTEMPTS_MAX = 100 };
 
 int sw_openat2(int dir_fd, const char *path, const struct open_how *how)
 {
-	int fd, tries = 0;
+	int fd, n_attempts = 0;
 
 	do
 		fd = (int)syscall(SYS_openat2, dir_fd, path, how, sizeof *how);
-	while (fd < 0 && errno == EAGAIN && ++tries < LOOKUP_TRIES_MAX);
+	while (fd < 0 && errno == EAGAIN && ++n_attempts < OPEN_ATTEMPTS_MAX);
 	return fd;
 }
 
@@ -29,13 +29,13 @@ static int read_to_end(int fd, const char *path, size_t max, char **ret, size_t 
 		       struct sw_error *err)
 {
 	sw_autofree char *data = NULL;
-	size_t n = 0, cap = 0;
+	size_t n = 0, capacity = 0;
 
 	for (;;) {
 		ssize_t n_read;
 
-		sw_grow(data, cap, n + 4096);
-		n_read = read(fd, data + n, cap - n - 1);
+		sw_grow(data, capacity, n + 4096);
+		n_read = read(fd, data + n, capacity - n - 1);
 		if (n_read < 0 && errno == EINTR)
 			continue;
 		if (n_read < 0)
@@ -62,12 +62,12 @@ int sw_read_file(const char *path, size_t max, char **ret, size_t *ret_n, struct
 	return read_to_end(fd, path, max, ret, ret_n, err);
 }
 
-int sw_open_regular(int root_fd, const char *path, enum sw_links links)
+int sw_open_regular(int root_fd, const char *path, enum sw_follow_links follow)
 {
-	const struct open_how how = {.flags = O_PATH | O_CLOEXEC |
-					      (links == SW_LINKS_NOT_LAST ? O_NOFOLLOW : 0),
-				     .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS |
-						(links == SW_LINKS_NONE ? RESOLVE_NO_SYMLINKS : 0)};
+	const struct open_how how = {
+		.flags = O_PATH | O_CLOEXEC | (follow == SW_FOLLOW_EXCEPT_LAST ? O_NOFOLLOW : 0),
+		.resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS |
+			   (follow == SW_FOLLOW_NONE ? RESOLVE_NO_SYMLINKS : 0)};
 	sw_autoclose int path_fd = sw_openat2(root_fd, path, &how);
 	char fd_path[48];
 	struct stat st;
@@ -78,14 +78,14 @@ int sw_open_regular(int root_fd, const char *path, enum sw_links links)
 		errno = ENXIO;
 		return -1;
 	}
-	/* This opens the file that was checked, even if its path now leads to another file. */
+	/* Reopening through /proc gives the same file, even if `path` now leads elsewhere. */
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", path_fd);
 	return open(fd_path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 }
 
-char *sw_read_regular(int root_fd, const char *path, enum sw_links links, size_t max)
+char *sw_read_regular(int root_fd, const char *path, enum sw_follow_links follow, size_t max)
 {
-	sw_autoclose int fd = sw_open_regular(root_fd, path, links);
+	sw_autoclose int fd = sw_open_regular(root_fd, path, follow);
 	char *text = NULL;
 
 	if (fd >= 0 && read_to_end(fd, path, max, &text, NULL, NULL) < 0)
@@ -122,7 +122,7 @@ static int sync_parent(const char *path)
 	return fd >= 0 && fsync(fd) == 0 ? 0 : -errno;
 }
 
-static int write_file(const char *path, const void *p, size_t n, mode_t mode, bool sync,
+static int write_file(const char *path, const void *p, size_t n, mode_t mode, bool should_sync,
 		      struct sw_error *err)
 {
 	sw_autofree char *tmp = sw_asprintf("%s.tmp", path);
@@ -136,11 +136,11 @@ static int write_file(const char *path, const void *p, size_t n, mode_t mode, bo
 	rc = sw_write_all(fd, p, n);
 	if (rc == 0 && fchmod(fd, mode) < 0)
 		rc = -errno;
-	if (rc == 0 && sync && fsync(fd) < 0)
+	if (rc == 0 && should_sync && fsync(fd) < 0)
 		rc = -errno;
 	if (rc == 0 && rename(tmp, path) < 0)
 		rc = -errno;
-	if (rc == 0 && sync)
+	if (rc == 0 && should_sync)
 		rc = sync_parent(path);
 	if (rc < 0) {
 		unlink(tmp);

@@ -55,20 +55,19 @@ struct open_how;
 int sw_openat2(int dir_fd, const char *path, const struct open_how *how);
 
 /**
- * Which symbolic links a lookup follows: all of them, all except one at the end of the path, or
- * none.
+ * Which symbolic links to follow in a path: all of them, all except the last component, or none.
  */
-enum sw_links { SW_LINKS_ALL, SW_LINKS_NOT_LAST, SW_LINKS_NONE };
+enum sw_follow_links { SW_FOLLOW_ALL, SW_FOLLOW_EXCEPT_LAST, SW_FOLLOW_NONE };
 
 /**
- * Opens a regular file in an untrusted tree, read-only and with O_NONBLOCK. No link can escape from
- * the folder `root_fd`. Other kinds of file are never opened, because merely opening a device can
- * affect the host. Returns a descriptor, or -1 with errno set (to ENXIO if the file is not a
- * regular file).
+ * Opens a regular file in an untrusted tree, read-only and with O_NONBLOCK. Symbolic links can't
+ * lead outside the folder `root_fd`. Other kinds of file are never opened, because merely opening a
+ * device can affect the host. Returns a descriptor, or -1 with errno set (to ENXIO if the file is
+ * not a regular file).
  */
-int sw_open_regular(int root_fd, const char *path, enum sw_links links);
+int sw_open_regular(int root_fd, const char *path, enum sw_follow_links follow);
 /**
  * Opens a file with sw_open_regular and returns its contents, which the caller frees. On failure,
- * returns NULL and sets errno, which is EIO if the read fails or the file is larger than `max`.
+ * returns NULL and sets errno. If the read fails or the file is larger than `max`, errno is EIO.
  */
-char *sw_read_regular(int root_fd, const char *path, enum sw_links links, size_t max);
+char *sw_read_regular(int root_fd, const char *path, enum sw_follow_links follow, size_t max);

@@ -1,10 +1,10 @@
 /**
  * Object IDs are 64 random bits, written as 13 base-36 digits (zero-padded, lower case).
  *
- * The ID 0 means "no object". IDs are generated when a change is proposed to the managers'
- * replicated log, never when it is applied, so that all managers get the same ID. With a million
- * objects of one kind, the chance that any two IDs collide is 3 in 10^8. If two IDs do collide, the
- * second object can't be created.
+ * The ID 0 means "no object". An ID is generated before its object is written to the managers'
+ * replicated log. If each manager generated the ID while applying the log, they would all get
+ * different ones. With a million objects of one kind, the chance that any two IDs collide is 3 in
+ * 10^8. If two IDs do collide, the second object can't be created.
  */
 #pragma once
 

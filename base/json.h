@@ -10,8 +10,8 @@ static inline void sw_json_decref_p(json_t **j)
 #define sw_autojson __attribute__((cleanup(sw_json_decref_p)))
 
 /**
- * Returns an array of strings. The strings are not checked for valid UTF-8, so an invalid one makes
- * json_dumps fail later instead of being dropped silently.
+ * Returns an array of strings. The strings are not checked for valid UTF-8, because that check
+ * would silently drop an invalid string. Instead, json_dumps fails on it later.
  */
 static inline json_t *sw_json_strings(const char *const *strings, size_t n)
 {

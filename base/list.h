@@ -1,6 +1,6 @@
 /**
- * An intrusive doubly linked list. A zeroed link is valid and counts as unlinked, but a list head
- * needs sw_list_init.
+ * An intrusive doubly linked list. A struct sw_list serves both as the list's head and as the link
+ * in each element. A head must be initialised with sw_list_init; a link only needs to be zeroed.
  */
 #pragma once
 
@@ -22,7 +22,8 @@ static inline bool sw_list_empty(const struct sw_list *l)
 	return l->next == l;
 }
 
-static inline bool sw_list_linked(const struct sw_list *l)
+/** Whether the link is currently in a list. */
+static inline bool sw_list_is_linked(const struct sw_list *l)
 {
 	return l->next != NULL && l->next != l;
 }
@@ -66,6 +67,6 @@ static inline struct sw_list *sw_list_pop(struct sw_list *head)
 #define sw_list_each(l, head) for (struct sw_list *l = (head)->next; l != (head); l = l->next)
 
 /** Like sw_list_each, but the loop body may remove `l` (though not its neighbours). */
-#define sw_list_each_safe(l, head)                                             \
-	for (struct sw_list *l = (head)->next, *_n_##l = l->next; l != (head); \
-	     l = _n_##l, _n_##l = l->next)
+#define sw_list_each_safe(l, head)                                                \
+	for (struct sw_list *l = (head)->next, *_next_##l = l->next; l != (head); \
+	     l = _next_##l, _next_##l = l->next)

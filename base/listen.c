@@ -8,7 +8,7 @@
 #include <sys/un.h>
 #include <uv.h>
 
-int sw_listen_parse(const char *address, struct sockaddr_storage *ret, struct sw_error *err)
+int sw_parse_listen_address(const char *address, struct sockaddr_storage *ret, struct sw_error *err)
 {
 	const char *colon = strrchr(address, ':'), *host_start = address;
 	char host[64];
@@ -37,7 +37,7 @@ int sw_listen_tcp(const char *address, int *ret_fd, struct sw_error *err)
 {
 	sw_autoclose int fd = -1;
 	struct sockaddr_storage addr = {0};
-	int rc = sw_listen_parse(address, &addr, err);
+	int rc = sw_parse_listen_address(address, &addr, err);
 
 	if (rc != 0)
 		return rc;
@@ -72,7 +72,7 @@ int sw_listen_unix(const char *path, unsigned mode, int *ret_fd, struct sw_error
 	return 0;
 }
 
-int sw_listen_port(int fd)
+int sw_socket_port(int fd)
 {
 	/* The port is at the same offset in IPv4 and IPv6 socket addresses. */
 	struct sockaddr_in6 addr = {0};

@@ -6,8 +6,8 @@
 #include <sys/socket.h>
 
 /** Parses an address such as "127.0.0.1:80" or "[::1]:80". */
-int sw_listen_parse(const char *address, struct sockaddr_storage *ret,
-		    struct sw_error *err) SW_MUST_CHECK;
+int sw_parse_listen_address(const char *address, struct sockaddr_storage *ret,
+			    struct sw_error *err) SW_MUST_CHECK;
 /** Listens on a TCP address. If the port is 0, the kernel chooses a free one. */
 int sw_listen_tcp(const char *address, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -17,4 +17,4 @@ int sw_listen_tcp(const char *address, int *ret_fd, struct sw_error *err) SW_MUS
 int sw_listen_unix(const char *path, unsigned mode, int *ret_fd,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** Returns the port of a TCP socket, or 0 for a Unix socket or on failure. */
-int sw_listen_port(int fd);
+int sw_socket_port(int fd);

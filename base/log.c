@@ -10,22 +10,22 @@
 #include <unistd.h>
 
 /*
- * Values are cut short once a line has TRUNCATE_AT bytes, which leaves room for the remaining keys
- * and the end of the line.
+ * Values are cut short once a line has TRUNCATE_AT_BYTES bytes, which leaves room for the remaining
+ * keys and the end of the line.
  */
-enum { LINE_BYTES = 16384, TRUNCATE_AT = LINE_BYTES - 1024 };
+enum { LINE_MAX_BYTES = 16384, TRUNCATE_AT_BYTES = LINE_MAX_BYTES - 1024 };
 
 static struct {
-	const char *name;
+	const char *program;
 	enum sw_log_level min_level;
 	bool is_text; /* plain text instead of JSON */
 } config = {"swarm", SW_LOG_INFO, true};
 
 static const char *const level_names[] = {"debug", "info", "warn", "error"};
 
-void sw_log_init(const char *name, enum sw_log_level min_level)
+void sw_log_init(const char *program, enum sw_log_level min_level)
 {
-	config.name = name;
+	config.program = program;
 	config.min_level = min_level;
 	config.is_text = isatty(STDERR_FILENO) == 1;
 }
@@ -38,7 +38,7 @@ enum sw_log_level sw_log_min_level(void)
 static void add_quoted(struct sw_buf *b, const char *s)
 {
 	sw_buf_addc(b, '"');
-	for (; *s != 0 && b->len < TRUNCATE_AT; s++) {
+	for (; *s != 0 && b->len < TRUNCATE_AT_BYTES; s++) {
 		unsigned char c = (unsigned char)*s;
 
 		if (c == '"' || c == '\\')
@@ -53,18 +53,18 @@ static void add_quoted(struct sw_buf *b, const char *s)
 	sw_buf_adds(b, *s != 0 ? "...\"" : "\"");
 }
 
-static void add_value(struct sw_buf *b, const struct sw_kv *kv, bool json)
+static void add_value(struct sw_buf *b, const struct sw_kv *kv, bool as_json)
 {
 	switch (kv->kind) {
 	case SW_KV_INT:
 		sw_buf_addf(b, "%" PRId64, kv->i);
 		return;
 	case SW_KV_ID:
-		sw_buf_addf(b, json ? "\"%s\"" : "%s", sw_id((uint64_t)kv->i).s);
+		sw_buf_addf(b, as_json ? "\"%s\"" : "%s", sw_id((uint64_t)kv->i).s);
 		return;
 	default:
-		if (json || kv->s == NULL || strpbrk(kv->s, " \"\n=") != NULL || *kv->s == 0 ||
-		    b->len + strlen(kv->s) > TRUNCATE_AT)
+		if (as_json || kv->s == NULL || strpbrk(kv->s, " \"\n=") != NULL || *kv->s == 0 ||
+		    b->len + strlen(kv->s) > TRUNCATE_AT_BYTES)
 			add_quoted(b, kv->s != NULL ? kv->s : "");
 		else
 			sw_buf_adds(b, kv->s);
@@ -73,16 +73,16 @@ static void add_value(struct sw_buf *b, const struct sw_kv *kv, bool json)
 
 void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv *kv)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(LINE_BYTES);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(LINE_MAX_BYTES);
 	char time[32];
 
 	sw_time_rfc3339(sw_wall_ms(), time);
 	if (config.is_text) {
-		sw_buf_addf(&b, "%s %-5s %s: %s", time, level_names[level], config.name, event);
+		sw_buf_addf(&b, "%s %-5s %s: %s", time, level_names[level], config.program, event);
 	} else {
 		sw_buf_addf(&b,
 			    "{\"time\":\"%s\",\"level\":\"%s\",\"program\":\"%s\",\"event\":", time,
-			    level_names[level], config.name);
+			    level_names[level], config.program);
 		add_quoted(&b, event);
 	}
 	for (; kv->kind != SW_KV_END; kv++) {

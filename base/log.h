@@ -4,8 +4,8 @@
  *
  *	sw_info("task started", SW_ID("task", t->id), SW_INT("pid", pid));
  *
- * The output is plain text on a terminal and JSON lines otherwise. Either log an error or return
- * it, but never do both. Code that must do no I/O ("pure" code; see docs/style.md) never logs.
+ * The output is plain text on a terminal and JSON lines otherwise. A function should either log an
+ * error or return it, but never both. Modules that do no I/O (see docs/style.md) do not log either.
  * Secrets must never be logged.
  */
 #pragma once
@@ -27,8 +27,8 @@ struct sw_kv { /* a key=value pair */
 /** Logs the message of `e`, a struct sw_error pointer, under the key "error". */
 #define SW_ERR(e) SW_STR("error", (e)->msg)
 
-/** `name` identifies the program on each line, for example "agent" or "manager". */
-void sw_log_init(const char *name, enum sw_log_level min_level);
+/** `program` is the name that appears on each line, for example "agent" or "manager". */
+void sw_log_init(const char *program, enum sw_log_level min_level);
 void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv *kv);
 enum sw_log_level sw_log_min_level(void);
 

@@ -90,6 +90,7 @@ static void later_on_check(uv_check_t *check)
 	l->cb(l);
 }
 
+/* This does nothing. The idle handle is active only to keep the loop from blocking. */
 static void later_on_idle(uv_idle_t *idle)
 {
 	(void)idle;
@@ -136,7 +137,7 @@ void sw_later_close(struct sw_later *l)
 	uv_close((uv_handle_t *)&l->idle, later_on_idle_closed);
 }
 
-static void job_on_work(uv_work_t *uv)
+static void run_pooled_job(uv_work_t *uv)
 {
 	struct sw_job *j = container_of(uv, struct sw_job, uv);
 
@@ -148,7 +149,7 @@ static void job_on_done(uv_work_t *uv, int status)
 	struct sw_job *j = container_of(uv, struct sw_job, uv);
 	struct sw_closer *closer = j->closer;
 
-	(void)status; /* jobs are never cancelled: each is short or checks its owner's stop flag */
+	(void)status; /* it only reports cancellation, and we never call uv_cancel */
 	j->done(j);
 	sw_closer_drop(closer);
 }
@@ -160,7 +161,7 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 	j->done = done;
 	j->closer = closer;
 	sw_closer_hold(closer);
-	SW_ASSERT(uv_queue_work(loop, &j->uv, job_on_work, job_on_done) == 0);
+	SW_ASSERT(uv_queue_work(loop, &j->uv, run_pooled_job, job_on_done) == 0);
 }
 
 static void run_dedicated_job(void *arg)
@@ -168,12 +169,12 @@ static void run_dedicated_job(void *arg)
 	struct sw_job *j = arg;
 
 	j->work(j);
-	uv_async_send(&j->ended);
+	uv_async_send(&j->thread_ended);
 }
 
 static void job_on_async_closed(uv_handle_t *h)
 {
-	struct sw_job *j = container_of((uv_async_t *)h, struct sw_job, ended);
+	struct sw_job *j = container_of((uv_async_t *)h, struct sw_job, thread_ended);
 	struct sw_closer *closer = j->closer;
 
 	j->done(j);
@@ -182,7 +183,7 @@ static void job_on_async_closed(uv_handle_t *h)
 
 static void job_on_thread_ended(uv_async_t *h)
 {
-	struct sw_job *j = container_of(h, struct sw_job, ended);
+	struct sw_job *j = container_of(h, struct sw_job, thread_ended);
 
 	uv_thread_join(&j->thread);
 	uv_close((uv_handle_t *)h, job_on_async_closed);
@@ -195,7 +196,7 @@ void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_closer 
 	j->done = done;
 	j->closer = closer;
 	sw_closer_hold(closer);
-	SW_ASSERT(uv_async_init(loop, &j->ended, job_on_thread_ended) == 0);
+	SW_ASSERT(uv_async_init(loop, &j->thread_ended, job_on_thread_ended) == 0);
 	SW_ASSERT(uv_thread_create(&j->thread, run_dedicated_job, j) == 0);
 }
 

@@ -3,8 +3,9 @@
  * the end of the current loop iteration, and jobs that run on another thread.
  *
  * Each of these structs is embedded in the object that owns it. A timer's or job's callback never
- * runs inside the call that started it. After *_close, the memory must stay valid until the next
- * loop iteration; a struct sw_closer reports when it can be freed.
+ * runs inside the call that started it. After sw_timer_close or sw_later_close, the struct must
+ * stay valid until the next loop iteration. Use a struct sw_closer to learn when the owner can be
+ * freed.
  */
 #pragma once
 
@@ -13,8 +14,8 @@
 #include <uv.h>
 
 /**
- * Counts an object's open handles. The callback fires only once, as soon as closing has been
- * requested and the count has reached zero.
+ * Counts an object's open handles, and reports when the object can be freed. The callback fires
+ * exactly once, when sw_closer_close has been called and the count is zero.
  */
 struct sw_closer {
 	unsigned n_open;
@@ -43,7 +44,10 @@ void sw_timer_stop(struct sw_timer *t);
 bool sw_timer_is_set(const struct sw_timer *t);
 void sw_timer_close(struct sw_timer *t);
 
-/** A callback that runs once at the end of this loop iteration, however often it was scheduled. */
+/**
+ * A deferred callback. It runs at the end of the loop iteration in which it was scheduled, and only
+ * once, even if it was scheduled several times.
+ */
 struct sw_later {
 	uv_check_t check;
 	uv_idle_t idle; /* keeps the loop from blocking while a call is pending */
@@ -65,7 +69,7 @@ struct sw_job {
 	union {
 		uv_work_t uv; /* in the thread pool */
 		struct {      /* on a dedicated thread */
-			uv_async_t ended;
+			uv_async_t thread_ended;
 			uv_thread_t thread;
 		};
 	};

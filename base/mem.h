@@ -1,10 +1,10 @@
 /**
  * Memory allocation, and automatic cleanup at the end of a scope.
  *
- * sw_alloc and related functions are for small, bounded sizes. They abort when out of memory,
- * because a manager that carried on after a failed allocation while applying a Raft log entry would
- * diverge from the other managers. sw_try_alloc takes a limit: use it for sizes that come from
- * untrusted input.
+ * sw_alloc and related functions are for small, bounded sizes. They abort when memory runs out.
+ * Carrying on would be unsafe: if an allocation failed while a manager was applying a Raft log
+ * entry, that manager's state would diverge from that of the others. sw_try_alloc takes a limit:
+ * use it for sizes that come from untrusted input.
  */
 #pragma once
 
@@ -27,14 +27,14 @@ void *sw_try_alloc(size_t max, size_t n);
 #define sw_new_n(type, n) ((type *)sw_alloc(sizeof(type) * (size_t)(n)))
 
 /**
- * Grows the array `vec`, doubling its capacity `cap` until at least `need` elements fit.
+ * Grows the array `vec`, doubling its capacity `cap` until at least `min_count` elements fit.
  */
-#define sw_grow(vec, cap, need)                                          \
+#define sw_grow(vec, cap, min_count)                                     \
 	do {                                                             \
-		size_t _need = (size_t)(need);                           \
-		if (_need > (size_t)(cap)) {                             \
+		size_t _min_count = (size_t)(min_count);                 \
+		if (_min_count > (size_t)(cap)) {                        \
 			size_t _cap = (size_t)(cap) ? (size_t)(cap) : 4; \
-			while (_cap < _need)                             \
+			while (_cap < _min_count)                        \
 				_cap *= 2;                               \
 			(vec) = sw_realloc((vec), _cap * sizeof *(vec)); \
 			(cap) = (__typeof__(cap))_cap;                   \
@@ -64,7 +64,9 @@ static inline void sw_close_p(int *fd)
 #define sw_autofree  __attribute__((cleanup(sw_free_p)))
 #define sw_autoclose __attribute__((cleanup(sw_close_p)))
 /**
- * Calls TYPE_fini on a local struct at the end of its scope, as in sw_auto(sw_buf) struct sw_buf b.
+ * Calls TYPE_fini on a local struct at the end of its scope. For example:
+ *
+ *	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1024);
  */
 #define sw_auto(type) __attribute__((cleanup(type##_fini)))
 

@@ -4,8 +4,8 @@
 #include <stdarg.h>
 
 /*
- * In seconds. These are Prometheus's default buckets, which Docker also uses. The last bucket has
- * no upper bound, so it is not listed.
+ * The upper bounds of the histogram's buckets, in seconds. These are Prometheus's default buckets,
+ * which Docker also uses. The last bucket has no upper bound, so it is not listed.
  */
 static const double upper_bounds[SW_HISTOGRAM_BUCKETS - 1] = {0.005, 0.01, 0.025, 0.05, 0.1, 0.25,
 							      0.5,   1,    2.5,   5,    10};

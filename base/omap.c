@@ -11,16 +11,17 @@ struct entry {
 	void *value;
 };
 
+/* The map's entries are kept sorted, in chunks. A slot is a position within a chunk. */
 struct chunk {
 	uint32_t n;
 	struct entry entries[CHUNK_ENTRIES];
 };
 
 /*
- * A branch points to one chunk. It also stores the lower bound of the chunk's keys, so that
- * find_chunk need not read the chunks. The first chunk's bound is unused.
+ * Points to one chunk. The lower bound of the chunk's keys is stored here too, so that find_chunk
+ * need not read the chunks themselves. The first chunk's bound is unused.
  */
-struct omap_branch {
+struct omap_chunk_ref {
 	struct omap_key lower_bound;
 	struct chunk *chunk;
 };
@@ -35,8 +36,8 @@ static int compare_keys(struct omap_key x, struct omap_key y)
 void omap_fini(struct omap *m)
 {
 	for (size_t i = 0; i < m->n_chunks; i++)
-		free(m->branches[i].chunk);
-	free(m->branches);
+		free(m->chunk_refs[i].chunk);
+	free(m->chunk_refs);
 	*m = (struct omap){0};
 }
 
@@ -51,7 +52,7 @@ static size_t find_chunk(const struct omap *m, struct omap_key k)
 	while (lo < hi) {
 		size_t mid = lo + (hi - lo) / 2;
 
-		if (compare_keys(m->branches[mid].lower_bound, k) <= 0)
+		if (compare_keys(m->chunk_refs[mid].lower_bound, k) <= 0)
 			lo = mid + 1;
 		else
 			hi = mid;
@@ -75,13 +76,13 @@ static uint32_t find_slot(const struct chunk *chunk, struct omap_key k)
 	return lo;
 }
 
-static void insert_chunk(struct omap *m, size_t index, struct omap_key lower_bound,
+static void insert_chunk(struct omap *m, size_t chunk_index, struct omap_key lower_bound,
 			 struct chunk *chunk)
 {
-	sw_grow(m->branches, m->cap_branches, m->n_chunks + 1);
-	memmove(&m->branches[index + 1], &m->branches[index],
-		(m->n_chunks - index) * sizeof *m->branches);
-	m->branches[index] = (struct omap_branch){lower_bound, chunk};
+	sw_grow(m->chunk_refs, m->chunk_refs_capacity, m->n_chunks + 1);
+	memmove(&m->chunk_refs[chunk_index + 1], &m->chunk_refs[chunk_index],
+		(m->n_chunks - chunk_index) * sizeof *m->chunk_refs);
+	m->chunk_refs[chunk_index] = (struct omap_chunk_ref){lower_bound, chunk};
 	m->n_chunks++;
 }
 
@@ -89,28 +90,28 @@ static void insert_chunk(struct omap *m, size_t index, struct omap_key lower_bou
  * Splits a full chunk. If the new key goes at the end of the map, the old chunk is left almost
  * full, so that keys inserted in ascending order (as when a snapshot is loaded) waste no space.
  */
-static void split_chunk(struct omap *m, size_t index, bool appending)
+static void split_chunk(struct omap *m, size_t chunk_index, bool appending)
 {
-	struct chunk *chunk = m->branches[index].chunk;
+	struct chunk *chunk = m->chunk_refs[chunk_index].chunk;
 	struct chunk *upper = sw_alloc(sizeof *upper);
 	uint32_t n_kept = appending ? CHUNK_ENTRIES - 1 : CHUNK_ENTRIES / 2;
 
 	upper->n = chunk->n - n_kept;
 	memcpy(upper->entries, chunk->entries + n_kept, upper->n * sizeof *upper->entries);
 	chunk->n = n_kept;
-	insert_chunk(m, index + 1, upper->entries[0].key, upper);
+	insert_chunk(m, chunk_index + 1, upper->entries[0].key, upper);
 }
 
 void *omap_set(struct omap *m, struct omap_key k, void *v)
 {
 	struct chunk *chunk;
-	size_t index;
+	size_t chunk_index;
 	uint32_t slot;
 
 	if (m->n_chunks == 0)
 		insert_chunk(m, 0, k, sw_alloc(sizeof(struct chunk)));
-	index = find_chunk(m, k);
-	chunk = m->branches[index].chunk;
+	chunk_index = find_chunk(m, k);
+	chunk = m->chunk_refs[chunk_index].chunk;
 	slot = find_slot(chunk, k);
 	if (slot < chunk->n && compare_keys(chunk->entries[slot].key, k) == 0) {
 		void *old = chunk->entries[slot].value;
@@ -119,10 +120,11 @@ void *omap_set(struct omap *m, struct omap_key k, void *v)
 		return old;
 	}
 	if (chunk->n == CHUNK_ENTRIES) {
-		split_chunk(m, index, index + 1 == m->n_chunks && slot == CHUNK_ENTRIES);
-		if (compare_keys(m->branches[index + 1].lower_bound, k) <= 0)
-			index++;
-		chunk = m->branches[index].chunk;
+		split_chunk(m, chunk_index,
+			    chunk_index + 1 == m->n_chunks && slot == CHUNK_ENTRIES);
+		if (compare_keys(m->chunk_refs[chunk_index + 1].lower_bound, k) <= 0)
+			chunk_index++;
+		chunk = m->chunk_refs[chunk_index].chunk;
 		slot = find_slot(chunk, k);
 	}
 	memmove(&chunk->entries[slot + 1], &chunk->entries[slot],
@@ -140,7 +142,7 @@ void *omap_get(const struct omap *m, struct omap_key k)
 
 	if (m->n_chunks == 0)
 		return NULL;
-	chunk = m->branches[find_chunk(m, k)].chunk;
+	chunk = m->chunk_refs[find_chunk(m, k)].chunk;
 	slot = find_slot(chunk, k);
 	return slot < chunk->n && compare_keys(chunk->entries[slot].key, k) == 0
 		       ? chunk->entries[slot].value
@@ -150,14 +152,14 @@ void *omap_get(const struct omap *m, struct omap_key k)
 void *omap_remove(struct omap *m, struct omap_key k)
 {
 	struct chunk *chunk;
-	size_t index;
+	size_t chunk_index;
 	uint32_t slot;
 	void *old;
 
 	if (m->n_chunks == 0)
 		return NULL;
-	index = find_chunk(m, k);
-	chunk = m->branches[index].chunk;
+	chunk_index = find_chunk(m, k);
+	chunk = m->chunk_refs[chunk_index].chunk;
 	slot = find_slot(chunk, k);
 	if (slot >= chunk->n || compare_keys(chunk->entries[slot].key, k) != 0)
 		return NULL;
@@ -168,8 +170,8 @@ void *omap_remove(struct omap *m, struct omap_key k)
 	m->count--;
 	if (chunk->n == 0) {
 		free(chunk);
-		memmove(&m->branches[index], &m->branches[index + 1],
-			(m->n_chunks - index - 1) * sizeof *m->branches);
+		memmove(&m->chunk_refs[chunk_index], &m->chunk_refs[chunk_index + 1],
+			(m->n_chunks - chunk_index - 1) * sizeof *m->chunk_refs);
 		m->n_chunks--;
 	}
 	return old;
@@ -181,16 +183,16 @@ struct omap_iter omap_seek(const struct omap *m, struct omap_key k)
 
 	if (m->n_chunks > 0) {
 		it.chunk = find_chunk(m, k);
-		it.slot = find_slot(m->branches[it.chunk].chunk, k);
+		it.slot = find_slot(m->chunk_refs[it.chunk].chunk, k);
 	}
 	return it;
 }
 
-/* Whether the entry with `it->key` is just before the iterator. */
-static bool is_just_after_key(const struct omap_iter *it)
+/* Whether the iterator still points just past the entry that it last returned. */
+static bool is_still_positioned(const struct omap_iter *it)
 {
 	const struct chunk *chunk =
-		it->chunk < it->map->n_chunks ? it->map->branches[it->chunk].chunk : NULL;
+		it->chunk < it->map->n_chunks ? it->map->chunk_refs[it->chunk].chunk : NULL;
 
 	return chunk != NULL && it->slot > 0 && it->slot <= chunk->n &&
 	       compare_keys(chunk->entries[it->slot - 1].key, it->key) == 0;
@@ -200,7 +202,7 @@ void omap_resume(struct omap_iter *it)
 {
 	struct omap_key key = it->key;
 
-	if (is_just_after_key(it))
+	if (is_still_positioned(it))
 		return;
 	*it = omap_seek(it->map, key);
 	it->key = key;
@@ -210,7 +212,7 @@ void omap_resume(struct omap_iter *it)
 void *omap_next(struct omap_iter *it)
 {
 	while (it->chunk < it->map->n_chunks) {
-		const struct chunk *chunk = it->map->branches[it->chunk].chunk;
+		const struct chunk *chunk = it->map->chunk_refs[it->chunk].chunk;
 
 		if (it->slot < chunk->n) {
 			it->key = chunk->entries[it->slot].key;

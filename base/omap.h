@@ -13,6 +13,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/** Keys are ordered by `a`, and then by `b`. */
 struct omap_key {
 	uint64_t a, b;
 };
@@ -28,12 +29,12 @@ static inline struct omap_key omap_pair(uint64_t a, uint64_t b)
 	return (struct omap_key){a, b};
 }
 
-struct omap_branch;
+struct omap_chunk_ref;
 
 /** A zeroed struct is empty and usable. */
 struct omap {
-	struct omap_branch *branches; /* the sorted array: one element per chunk */
-	size_t n_chunks, cap_branches;
+	struct omap_chunk_ref *chunk_refs; /* sorted, with one element per chunk */
+	size_t n_chunks, chunk_refs_capacity;
 	size_t count; /* the number of entries */
 };
 
@@ -70,5 +71,8 @@ static inline struct omap_iter omap_begin(const struct omap *m)
 void omap_resume(struct omap_iter *it);
 /** Returns the next value, or NULL at the end. */
 void *omap_next(struct omap_iter *it);
-/** Like omap_next, but returns NULL unless the entry's key.a equals `a`. */
+/**
+ * Iterates over the entries whose keys begin with `a`. Works like omap_next, but returns NULL if
+ * the next entry's key.a is not `a`.
+ */
 void *omap_next_in(struct omap_iter *it, uint64_t a);

@@ -30,8 +30,8 @@ static void print_help(const char *program, const struct sw_option *table)
 }
 
 /*
- * If `keep_existing` is true, a string that is already set is not replaced. Returns false if a
- * flag's value is invalid.
+ * Stores the option's value. If `keep_existing` is true, a string option that already has a value
+ * keeps it. Returns false if the option is a flag and `value` is not a boolean.
  */
 static bool set_option(const struct sw_option *option, const char *value, bool keep_existing)
 {
@@ -63,11 +63,11 @@ static char *trim_spaces(char *s)
 }
 
 /*
- * Reads the --config file. `set_by_args` holds the options that were set on the command line, keyed
- * by their index in `table`.
+ * Reads the --config file. Flags and strings that were given on the command line take precedence
+ * over the file. `set_on_command_line` is keyed by each option's index in `table`.
  */
 static int read_config(const struct sw_option *table, const char *path,
-		       const struct omap *set_by_args, struct sw_error *err)
+		       const struct omap *set_on_command_line, struct sw_error *err)
 {
 	sw_autofree char *text = NULL;
 	char *rest, *line;
@@ -92,7 +92,7 @@ static int read_config(const struct sw_option *table, const char *path,
 			return sw_fail(err, SW_EINVAL, "%s: line %d: unknown option %s", path,
 				       line_number, name);
 		if (option->kind == SW_OPTION_FLAG &&
-		    omap_has(set_by_args, omap_id((uint64_t)(option - table))))
+		    omap_has(set_on_command_line, omap_id((uint64_t)(option - table))))
 			continue;
 		value = equals != NULL ? trim_spaces(equals + 1) : "true";
 		if (!set_option(option, value, true))
@@ -106,7 +106,7 @@ static int read_config(const struct sw_option *table, const char *path,
 int sw_options_parse(const char *program, const struct sw_option *table, int argc, char **argv,
 		     struct sw_error *err)
 {
-	sw_auto(omap) struct omap set_by_args = {0};
+	sw_auto(omap) struct omap set_on_command_line = {0};
 	const char *config_path = NULL;
 
 	for (int i = 1; i < argc; i++) {
@@ -139,12 +139,13 @@ int sw_options_parse(const char *program, const struct sw_option *table, int arg
 		if (option == NULL) /* --config, which is not in the table */
 			config_path = value;
 		else if (set_option(option, value != NULL ? value : "true", false))
-			omap_set(&set_by_args, omap_id((uint64_t)(option - table)), option->value);
+			omap_set(&set_on_command_line, omap_id((uint64_t)(option - table)),
+				 option->value);
 		else
 			return sw_fail(err, SW_EINVAL, "%s: expected true or false", argv[i]);
 	}
 	if (config_path != NULL) {
-		int rc = read_config(table, config_path, &set_by_args, err);
+		int rc = read_config(table, config_path, &set_on_command_line, err);
 
 		if (rc != 0)
 			return rc;

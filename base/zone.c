@@ -242,7 +242,7 @@ void sw_zone_free(struct sw_zone *z)
 static int64_t rule_local_time(const struct rule *r, int64_t year)
 {
 	int64_t month_start = sw_days_from_date(year, r->month, 1);
-	int64_t days_to_weekday = (r->weekday - sw_weekday(month_start) + 7) % 7;
+	int64_t days_to_weekday = (r->weekday - sw_weekday_from_days(month_start) + 7) % 7;
 	int64_t day = month_start + days_to_weekday + 7 * (r->week - 1);
 
 	if (day >= month_start + sw_days_in_month(year, r->month))
@@ -257,7 +257,7 @@ static int32_t footer_offset(const struct sw_zone *z, int64_t utc)
 
 	if (!z->has_dst)
 		return z->standard_offset;
-	year = sw_date_of(utc + z->standard_offset).year;
+	year = sw_date_from_unix(utc + z->standard_offset).year;
 	dst_start = rule_local_time(&z->dst_start, year) - z->standard_offset;
 	dst_end = rule_local_time(&z->dst_end, year) - z->dst_offset;
 	is_dst = dst_start < dst_end ? utc >= dst_start && utc < dst_end

@@ -19,7 +19,7 @@ bool turns_take(struct turns *t, struct turn *turn)
 	if (turn->granted)
 		return true;
 	if (t->n_granted == t->limit) {
-		if (!sw_list_linked(&turn->link))
+		if (!sw_list_is_linked(&turn->link))
 			sw_list_append(&t->waiting, &turn->link);
 		return false;
 	}

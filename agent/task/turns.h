@@ -28,7 +28,7 @@ void turns_init(struct turns *t, unsigned n_cpus);
 bool turns_take(struct turns *t, struct turn *turn);
 static inline bool turn_is_queued(const struct turn *turn)
 {
-	return sw_list_linked(&turn->link);
+	return sw_list_is_linked(&turn->link);
 }
 /**
  * Ends a granted turn, or removes a queued one from the queue. Returns true if a waiting task may

@@ -111,7 +111,7 @@ struct dashboard *dashboard_start(const struct dashboard_config *config, struct 
 		return NULL;
 	options.arg = d = sw_new(struct dashboard);
 	d->config = *config;
-	d->config.port = (unsigned)sw_listen_port(fd);
+	d->config.port = (unsigned)sw_socket_port(fd);
 	sw_rand_secret(key, sizeof key);
 	sw_hex(key, sizeof key, d->key);
 	http_server_listen(http_server_new(config->loop, &options), fd);

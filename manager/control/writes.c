@@ -92,7 +92,7 @@ static void op_on_proposal_result(void *arg, int rc, const struct sw_error *err)
 static void op_wait(struct write_op *op, const struct sw_error *reason)
 {
 	op->wait_reason = *reason;
-	if (!sw_list_linked(&op->link))
+	if (!sw_list_is_linked(&op->link))
 		sw_list_append(&op->control->waiting_writes, &op->link);
 	if (!sw_timer_is_set(&op->control->write_deadline_timer))
 		sw_timer_set(&op->control->write_deadline_timer, DEADLINE_CHECK_MS);

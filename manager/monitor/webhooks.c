@@ -113,7 +113,7 @@ static void send_post_in_thread(struct sw_job *j)
 	struct sender *s = container_of(j, struct sender, job);
 	char message[CURL_ERROR_SIZE] = "";
 	struct curl_slist *headers;
-	const struct curl *lib;
+	const struct curl_lib *lib;
 	long status = 0;
 	CURLcode rc;
 	CURL *handle;

@@ -351,7 +351,7 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 /* Describes the node's problem, as in "has been down since 2026-12-17 14:02 UTC". */
 static char *describe_node_problem(const struct node_info *n, int filter_index)
 {
-	struct sw_date d = sw_date_of(n->node->state_ms / 1000);
+	struct sw_date d = sw_date_from_unix(n->node->state_ms / 1000);
 	const char *reason = sched_filters[filter_index].reason;
 
 	if (n->node->state != PB__NODE_STATE__NODE_READY)

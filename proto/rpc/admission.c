@@ -77,7 +77,7 @@ void admission_begin(struct conn *c)
 
 void admission_end(struct conn *c)
 {
-	if (!sw_list_linked(&c->anonymous_link))
+	if (!sw_list_is_linked(&c->anonymous_link))
 		return;
 	sw_list_remove(&c->anonymous_link);
 	c->server->n_anonymous--;

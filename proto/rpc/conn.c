@@ -279,7 +279,7 @@ void conn_mark_dirty(struct conn *c)
 {
 	if (c->dead)
 		return;
-	if (!sw_list_linked(&c->dirty_link))
+	if (!sw_list_is_linked(&c->dirty_link))
 		sw_list_append(&c->hub->dirty, &c->dirty_link);
 	hub_wake(c->hub);
 }

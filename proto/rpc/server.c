@@ -308,7 +308,7 @@ int rpc_server_listen_tls(struct rpc_server *s, const char *address, struct rpc_
 	if (!rpc_tls_can_serve(tls))
 		return sw_fail(err, SW_EINVAL,
 			       "a server needs a certificate, its key and a CA certificate");
-	rc = sw_listen_parse(address, &addr, err);
+	rc = sw_parse_listen_address(address, &addr, err);
 	if (rc != 0)
 		return rc;
 	l = listener_new(s);

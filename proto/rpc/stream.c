@@ -86,7 +86,7 @@ static void stream_free(struct rpc_stream *s)
 
 void stream_mark_ready(struct rpc_stream *s)
 {
-	if (!sw_list_linked(&s->ready_link))
+	if (!sw_list_is_linked(&s->ready_link))
 		sw_list_append(&s->hub->ready, &s->ready_link);
 	hub_wake(s->hub);
 }
@@ -103,7 +103,7 @@ void stream_detach(struct rpc_stream *s)
 {
 	struct conn *c = s->conn;
 
-	if (c == NULL && s->channel != NULL && sw_list_linked(&s->link))
+	if (c == NULL && s->channel != NULL && sw_list_is_linked(&s->link))
 		channel_on_waiting_call_ended(s->channel);
 	sw_list_remove(&s->link);
 	if (c == NULL)

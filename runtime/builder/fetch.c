@@ -14,7 +14,7 @@ int bld_fetch(const char *url, size_t max_bytes, const atomic_bool *cancel, char
 {
 	struct sw_buf body = SW_BUF_INIT(max_bytes);
 	char error_text[CURL_ERROR_SIZE] = "";
-	const struct curl *lib;
+	const struct curl_lib *lib;
 	CURLcode result;
 	CURL *handle;
 	int rc = sw_curl_open(&lib, &handle, err);

@@ -108,7 +108,7 @@ void img_registry_call_fini(struct registry_call *c)
 }
 
 /* Seconds until an HTTP date, or 0 if the date is invalid or in the past. */
-static int64_t seconds_until(const struct curl *lib, const char *date)
+static int64_t seconds_until(const struct curl_lib *lib, const char *date)
 {
 	int64_t when = lib->getdate(date, NULL), now = sw_wall_ms() / 1000;
 
@@ -253,7 +253,7 @@ static int send_request(struct registry_call *c, const char *auth_header, const 
 {
 	struct curl_slist *headers = NULL;
 	char message[CURL_ERROR_SIZE] = "", range[32];
-	const struct curl *lib;
+	const struct curl_lib *lib;
 	CURLcode rc;
 	CURL *handle;
 	int setup_rc = c->registry->curl != NULL
@@ -472,7 +472,7 @@ int img_registry_request(struct registry_call *c, size_t url_index, const char *
  */
 static int prefix_retry_after(struct img_registry *r, int64_t seconds, struct sw_error *err)
 {
-	struct sw_date d = sw_date_of(sw_wall_ms() / 1000 + seconds);
+	struct sw_date d = sw_date_from_unix(sw_wall_ms() / 1000 + seconds);
 
 	r->retry_at_ms = sw_mono_ms() + (uint64_t)seconds * 1000;
 	return sw_wrap(err, "try again in %lld s, at %04lld-%02d-%02dT%02d:%02d:%02dZ",

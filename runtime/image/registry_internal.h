@@ -25,8 +25,8 @@ struct img_registry {
 	char *auth;             /* base64 of "user:password", or NULL */
 	char *token;            /* bearer token for the URL used most recently */
 	const atomic_bool *cancel;
-	const struct curl *lib; /* libcurl's functions; NULL before the first request */
-	CURL *curl;             /* NULL before the first request */
+	const struct curl_lib *lib; /* libcurl's functions; NULL before the first request */
+	CURL *curl;                 /* NULL before the first request */
 	struct sw_rand rand;
 	bool limit_waiting;   /* fail rather than wait out a long Retry-After delay */
 	uint64_t retry_at_ms; /* monotonic time at which Retry-After expires, or 0 */

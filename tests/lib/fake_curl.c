@@ -230,17 +230,17 @@ static char *easy_escape(CURL *h, const char *text, int n)
 	return sw_asprintf("escaped(%s)", text);
 }
 
-int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err)
+int sw_curl_open(const struct curl_lib **ret_lib, CURL **ret, struct sw_error *err)
 {
-	static const struct curl lib = {.easy_cleanup = free,
-					.easy_escape = easy_escape,
-					.easy_getinfo = easy_getinfo,
-					.easy_perform = easy_perform,
-					.easy_setopt = easy_setopt,
-					.free = free,
-					.getdate = parse_date,
-					.slist_append = add_header,
-					.slist_free_all = free_headers};
+	static const struct curl_lib lib = {.easy_cleanup = free,
+					    .easy_escape = easy_escape,
+					    .easy_getinfo = easy_getinfo,
+					    .easy_perform = easy_perform,
+					    .easy_setopt = easy_setopt,
+					    .free = free,
+					    .getdate = parse_date,
+					    .slist_append = add_header,
+					    .slist_free_all = free_headers};
 
 	(void)err;
 	*ret_lib = &lib;
@@ -248,7 +248,7 @@ int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err)
 	return 0;
 }
 
-void sw_curl_prepare(const struct curl *lib, CURL *h, const char *url,
+void sw_curl_prepare(const struct curl_lib *lib, CURL *h, const char *url,
 		     char message[CURL_ERROR_SIZE], const atomic_bool *cancel)
 {
 	(void)lib;

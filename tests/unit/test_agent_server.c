@@ -23,7 +23,7 @@ static int group_setup(void **state)
 	(void)state;
 	setup((void **)&fixture);
 	assert_int_equal(sw_listen_tcp("127.94.17.5:0", &fd, NULL), 0);
-	env.port = (unsigned)sw_listen_port(fd);
+	env.port = (unsigned)sw_socket_port(fd);
 	env.loop = &fixture->loop;
 	tls = make_tls(fixture, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	snprintf(fixture->address, sizeof fixture->address, "%s:%u", identity.address, env.port);

@@ -529,7 +529,7 @@ static void http_requests_have_limits_and_can_be_cancelled(void **state)
 		{CURLOPT_LOW_SPEED_LIMIT, 1}, {CURLOPT_LOW_SPEED_TIME, 30},
 		{CURLOPT_NOPROGRESS, 0},      {CURLOPT_PASSWORD, 0},
 	};
-	const struct curl lib = {.easy_setopt = record_option, .easy_reset = reset_options};
+	const struct curl_lib lib = {.easy_setopt = record_option, .easy_reset = reset_options};
 	sw_auto(omap) struct omap options = {0};
 	char message[CURL_ERROR_SIZE];
 	curl_xferinfo_callback on_progress;
@@ -562,7 +562,7 @@ static void a_missing_or_incomplete_libcurl_is_reported(void **state)
 	/* Each case is the library to load, and part of the expected error message. */
 	static const char *const cases[][2] = {{"libnone.so", "libnone.so"},
 					       {"libc.so.6", "curl_easy_cleanup"}};
-	const struct curl *lib;
+	const struct curl_lib *lib;
 	struct sw_error err;
 	CURL *handle;
 

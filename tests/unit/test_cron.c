@@ -224,13 +224,13 @@ static void every_date_in_four_centuries_survives_a_round_trip(void **state)
 	(void)state;
 	for (int64_t end = sw_days_from_date(2200, 1, 1); days_since_epoch < end;
 	     days_since_epoch++) {
-		struct sw_date d = sw_date_of(days_since_epoch * 86400 + 3661);
+		struct sw_date d = sw_date_from_unix(days_since_epoch * 86400 + 3661);
 
 		assert_true(sw_days_from_date(d.year, d.month, d.day) == days_since_epoch);
 		assert_int_equal(d.hour * 3600 + d.minute * 60 + d.second, 3661);
 	}
-	assert_int_equal(sw_weekday(sw_days_from_date(2024, 6, 13)), 4);
-	assert_int_equal(sw_weekday(sw_days_from_date(1969, 12, 31)), 3);
+	assert_int_equal(sw_weekday_from_days(sw_days_from_date(2024, 6, 13)), 4);
+	assert_int_equal(sw_weekday_from_days(sw_days_from_date(1969, 12, 31)), 3);
 }
 
 /* Describes a TZif file (RFC 8536) for make_zone to generate. */
@@ -497,16 +497,16 @@ static void each_month_ends_where_the_next_one_begins(void **state)
 	(void)state;
 	for (int year = 2000; year <= 2100; year++)
 		for (int month = 1; month <= 12; month++)
-			assert_int_equal(sw_date_of((sw_days_from_date(year, month, 1) +
-						     sw_days_in_month(year, month)) *
-						    86400)
+			assert_int_equal(sw_date_from_unix((sw_days_from_date(year, month, 1) +
+							    sw_days_in_month(year, month)) *
+							   86400)
 						 .day,
 					 1);
 }
 
 static void a_long_expression_is_refused_rather_than_truncated(void **state)
 {
-	sw_autofree char *text = sw_asprintf("* * * * %0*d", SW_CRON_MAX_TEXT - 8, 1);
+	sw_autofree char *text = sw_asprintf("* * * * %0*d", SW_CRON_TEXT_SIZE - 8, 1);
 	struct sw_cron c;
 
 	(void)state;

@@ -246,7 +246,7 @@ static void a_socket_needs_an_existing_folder_and_gets_the_requested_mode(void *
 	assert_int_equal(sw_listen_unix("none/socket", 0600, &fd, NULL), SW_ENOTFOUND);
 	assert_int_equal(sw_listen_unix("socket", 0620, &fd, NULL), 0);
 	assert_int_equal(stat_of("socket").st_mode, S_IFSOCK | 0620);
-	assert_int_equal(sw_listen_port(fd), 0);
+	assert_int_equal(sw_socket_port(fd), 0);
 }
 
 static void modes_are_set_and_unusable_paths_are_reported(void **state)
@@ -271,21 +271,21 @@ static void only_regular_files_inside_the_root_are_read(void **state)
 {
 	static const struct {
 		const char *path;
-		enum sw_links links;
+		enum sw_follow_links links;
 		size_t max_size;
 		int expected_errno;
 	} rows[] = {
-		{"d/f", SW_LINKS_NONE, 4, 0},
-		{"../../d/f", SW_LINKS_NONE, 4, 0},
-		{"d/f", SW_LINKS_ALL, 3, EIO},
-		{"to-file", SW_LINKS_ALL, 4, 0},
-		{"to-file", SW_LINKS_NOT_LAST, 4, ENXIO},
-		{"to-file", SW_LINKS_NONE, 4, ELOOP},
-		{"to-folder/f", SW_LINKS_NOT_LAST, 4, 0},
-		{"to-folder/f", SW_LINKS_NONE, 4, ELOOP},
-		{"d", SW_LINKS_ALL, 4, ENXIO},
-		{"fifo", SW_LINKS_ALL, 4, ENXIO},
-		{"/etc/passwd", SW_LINKS_ALL, 4, ENOENT},
+		{"d/f", SW_FOLLOW_NONE, 4, 0},
+		{"../../d/f", SW_FOLLOW_NONE, 4, 0},
+		{"d/f", SW_FOLLOW_ALL, 3, EIO},
+		{"to-file", SW_FOLLOW_ALL, 4, 0},
+		{"to-file", SW_FOLLOW_EXCEPT_LAST, 4, ENXIO},
+		{"to-file", SW_FOLLOW_NONE, 4, ELOOP},
+		{"to-folder/f", SW_FOLLOW_EXCEPT_LAST, 4, 0},
+		{"to-folder/f", SW_FOLLOW_NONE, 4, ELOOP},
+		{"d", SW_FOLLOW_ALL, 4, ENXIO},
+		{"fifo", SW_FOLLOW_ALL, 4, ENXIO},
+		{"/etc/passwd", SW_FOLLOW_ALL, 4, ENOENT},
 	};
 	sw_autoclose int root = open(".", O_RDONLY | O_DIRECTORY);
 

@@ -150,7 +150,7 @@ static void start_server(int family, uint64_t timeout_ms)
 	assert_int_equal(family == AF_UNIX ? sw_listen_unix(path, 0600, &fd, NULL)
 					   : sw_listen_tcp("127.0.0.1:0", &fd, NULL),
 			 0);
-	assert_int_equal(sw_listen_port(fd) == 0, family == AF_UNIX);
+	assert_int_equal(sw_socket_port(fd) == 0, family == AF_UNIX);
 	fixture.address_size = sizeof fixture.address;
 	getsockname(fd, (struct sockaddr *)&fixture.address, &fixture.address_size);
 	fixture.server = http_server_new(&fixture.loop, &o);

@@ -165,7 +165,7 @@ int sw_listen_tcp(const char *address, int *ret_fd, struct sw_error *err)
 	return sw_ends_with(address, ":1") ? sw_fail(err, SW_EEXIST, "the port is in use") : 0;
 }
 
-int sw_listen_port(int fd)
+int sw_socket_port(int fd)
 {
 	return 8123;
 }

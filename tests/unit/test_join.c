@@ -540,8 +540,8 @@ static void init_advertises_the_port_that_it_listens_on(void **state)
 	int fd;
 
 	assert_int_equal(sw_listen_tcp("0.0.0.0:0", &fd, NULL), 0);
-	address = sw_asprintf("127.0.0.9:%d", sw_listen_port(fd));
-	expected = sw_asprintf("127.0.0.7:%d", sw_listen_port(fd));
+	address = sw_asprintf("127.0.0.9:%d", sw_socket_port(fd));
+	expected = sw_asprintf("127.0.0.7:%d", sw_socket_port(fd));
 	close(fd);
 	request.listen = address;
 	assert_int_equal(call_init(n, &request), 0);

@@ -272,21 +272,21 @@ static void fake_slist_free(struct curl_slist *list)
 	free(list);
 }
 
-int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err)
+int sw_curl_open(const struct curl_lib **ret_lib, CURL **ret, struct sw_error *err)
 {
-	static const struct curl lib = {.easy_cleanup = free,
-					.easy_getinfo = fake_getinfo,
-					.easy_perform = fake_perform,
-					.easy_setopt = fake_setopt,
-					.slist_append = fake_slist_append,
-					.slist_free_all = fake_slist_free};
+	static const struct curl_lib lib = {.easy_cleanup = free,
+					    .easy_getinfo = fake_getinfo,
+					    .easy_perform = fake_perform,
+					    .easy_setopt = fake_setopt,
+					    .slist_append = fake_slist_append,
+					    .slist_free_all = fake_slist_free};
 
 	*ret_lib = &lib;
 	*ret = sw_alloc(1);
 	return 0;
 }
 
-void sw_curl_prepare(const struct curl *lib, CURL *h, const char *url,
+void sw_curl_prepare(const struct curl_lib *lib, CURL *h, const char *url,
 		     char message[CURL_ERROR_SIZE], const atomic_bool *cancel)
 {
 	mock_print("POST %s%s", url, *cancel ? " is canceled" : "");

@@ -45,7 +45,7 @@ static int connect_from(struct world *w, unsigned last_octet)
 	int fd = socket(AF_INET, SOCK_STREAM, 0);
 	struct sockaddr_storage to;
 
-	assert_int_equal(sw_listen_parse(w->address, &to, NULL), 0);
+	assert_int_equal(sw_parse_listen_address(w->address, &to, NULL), 0);
 	assert_int_equal(bind(fd, (struct sockaddr *)&from, sizeof from), 0);
 	assert_int_equal(connect(fd, (struct sockaddr *)&to, sizeof to), 0);
 	return fd;
@@ -107,7 +107,7 @@ static void connecting_to_a_silent_server_times_out(void **state)
 	sw_autoclose int fd = -1;
 
 	assert_int_equal(sw_listen_tcp("127.0.0.1:0", &fd, NULL), 0);
-	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", sw_listen_port(fd));
+	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", sw_socket_port(fd));
 	for (unsigned i = 0; i < 2; i++) {
 		REOPEN(.connect_ms = i * 700); /* 0 selects the default of 5 s */
 		start_call(w, &methods[UNARY]);

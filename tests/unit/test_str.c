@@ -77,8 +77,8 @@ static void a_listen_address_is_numeric_and_has_a_port(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(invalid); i++)
-		assert_int_equal(sw_listen_parse(invalid[i], &parsed, NULL), SW_EINVAL);
-	assert_int_equal(sw_listen_parse("[::1]:65535", &parsed, NULL), 0);
+		assert_int_equal(sw_parse_listen_address(invalid[i], &parsed, NULL), SW_EINVAL);
+	assert_int_equal(sw_parse_listen_address("[::1]:65535", &parsed, NULL), 0);
 	assert_int_equal(parsed.ss_family, AF_INET6);
 }
 
@@ -89,7 +89,7 @@ static void an_overlong_host_is_refused(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(sw_listen_parse(address, &parsed, &err), SW_EINVAL);
+	assert_int_equal(sw_parse_listen_address(address, &parsed, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "is not of the form address:port"));
 }
 
@@ -101,7 +101,7 @@ static void a_port_is_exclusive_but_reusable_after_a_restart(void **state)
 
 	(void)state;
 	assert_int_equal(sw_listen_tcp("127.0.0.1:0", &fd, NULL), 0);
-	address = sw_asprintf("127.0.0.1:%d", sw_listen_port(fd));
+	address = sw_asprintf("127.0.0.1:%d", sw_socket_port(fd));
 	assert_int_not_equal(sw_listen_tcp(address, &second_fd, NULL), 0);
 	getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reusable, &(socklen_t){sizeof reusable});
 	assert_true(reusable);
