@@ -1,10 +1,11 @@
 // links: agent_task
 // with: lib/msg_text.c lib/transcript.c sim/sim_loop.c sim/sim_time.c
 /*
- * The lifecycle of a task on its node, in virtual time. The runtime, the image store and the
- * network are scripted fakes. The transcripts in data/lifecycle (lib/transcript.h) show the calls
- * to these fakes, the events (marked "!") and the reported statuses (marked "="). The table at the
- * end of this file lists the available commands; after each command the agent gets 100 ms to act.
+ * Tests the lifecycle of a task on its node, in virtual time. The runtime, the image store and the
+ * network are scripted fakes. The transcripts in data/lifecycle (see lib/transcript.h) show the
+ * calls to these fakes, the events (marked "!") and the reported statuses (marked "="). The table
+ * at the end of this file lists the available commands; after each command, the agent gets 100 ms
+ * to act.
  */
 #include "agent/task/task.h"
 #include "base/fs.h"
@@ -35,66 +36,73 @@ enum {
 	OP_MS = 1,      /* the duration of an asynchronous operation */
 };
 
-/* The fake host's state for one task. `host.containers` is indexed by the task's ID. */
+/*
+ * The fake host's state for one task. `host.containers` is indexed by the task's ID. A sandbox is a
+ * task's network namespace, and the operation "join" creates it.
+ */
 struct rt_container {
 	bool exists, has_health_check, has_start_period, has_sandbox;
 	struct sw_id_text id;
 	enum rt_state state;
 	struct rt_exit exit;
 	const char *op; /* the operation in progress, or NULL */
-	rt_done done;
+	rt_done on_op_done;
 	img_pull_done on_pull_done;
 	void (*on_join_done)(void *arg, const char *netns, const struct sw_error *err);
 	rt_exec_done on_probe_done;
-	void (*on_gate_updated)(void *arg);
-	void *ctx, *probe_ctx, *gate_updated_arg;
+	void (*on_routing_updated)(void *arg);
+	void *ctx, *probe_ctx, *routing_updated_arg;
 };
 
-/* An agent is never freed: as on a real node, it is killed, and the next one takes over. */
+/*
+ * Agents are never freed. As on a real node, an agent is simply killed, and a new one takes over.
+ */
 static struct agent {
 	struct sim_process process;
 	struct tasks *tasks;
 } agents[MAX_AGENTS], *agent = agents;
 static struct sim sim;
-static struct sw_buf out = SW_BUF_INIT(MAX_TEXT);
+static struct sw_buf line_results = SW_BUF_INIT(MAX_TEXT);
 static char dir[] = "/tmp/test_lifecycle.XXXXXX";
 
 static struct {
 	struct rt_container containers[MAX_TASKS];
 	char failing_op[16], refused_op[16], held_op[16]; /* set by "fail", "refuse" and "hold" */
 	struct rt_exec_result probe;                      /* the result of every health check */
-	bool no_image, no_network, verbose, published;    /* see the command "set" */
-	unsigned accepted, queued; /* the connection counts of every container */
+	bool no_image, no_network, verbose, has_published_port; /* see the command "set" */
+	unsigned n_accepted, n_queued; /* the connection counts of every container */
 	uint64_t last_output_ms;
 } host;
 
 /*
- * Adds `text` to the results of the current line. If there was a pause, the elapsed time comes
- * first. If `c` belongs to a task other than "a", the text is followed by "@" and that task's ID.
+ * Adds `text` to the results of the current line. If STEP_MS or more has passed without output, the
+ * text is preceded by the elapsed time. If `c` belongs to a task other than "a", the text is
+ * followed by "@" and that task's ID.
  */
 static void print_result(const struct rt_container *c, const char *text)
 {
 	if (sim.now_ms >= host.last_output_ms + STEP_MS) {
-		sw_buf_addf(&out,
+		sw_buf_addf(&line_results,
 			    "\nafter %.1f s:", (double)(sim.now_ms - host.last_output_ms) / 1000);
 		host.last_output_ms = sim.now_ms;
 	}
-	sw_buf_addf(&out, "%s%s", out.len > 0 ? " " : "", text);
+	sw_buf_addf(&line_results, "%s%s", line_results.len > 0 ? " " : "", text);
 	if (c != NULL && c != &host.containers[msg_text_id("a")])
-		sw_buf_addf(&out, "@%c", sw_id((uint64_t)(c - host.containers)).s[SW_ID_LEN - 1]);
+		sw_buf_addf(&line_results, "@%c",
+			    sw_id((uint64_t)(c - host.containers)).s[SW_ID_LEN - 1]);
 }
 
 /* ---- asynchronous operations ---- */
 
-static void op_on_due(void *arg, bool fire)
+static void op_on_due(void *arg, bool should_run)
 {
 	struct rt_container *c = arg;
-	const struct sw_error broken = {.code = SW_EIO, .msg = "broken"};
+	const struct sw_error broken_error = {.code = SW_EIO, .msg = "broken"};
 
-	if (!fire || c->op == NULL || sw_streq(c->op, host.held_op))
+	if (!should_run || c->op == NULL || sw_streq(c->op, host.held_op))
 		return;
 	const char *op = c->op;
-	const struct sw_error *err = sw_streq(op, host.failing_op) ? &broken : NULL;
+	const struct sw_error *err = sw_streq(op, host.failing_op) ? &broken_error : NULL;
 
 	c->op = NULL;
 	if (sw_streq(op, "pull")) {
@@ -106,7 +114,7 @@ static void op_on_due(void *arg, bool fire)
 			c->exists = false;
 		else if (err == NULL && c->state != RT_EXITED)
 			c->state++; /* RT_CREATING to RT_CREATED, or RT_STARTING to RT_RUNNING */
-		c->done(c, err, c->ctx);
+		c->on_op_done(c, err, c->ctx);
 	}
 }
 
@@ -144,19 +152,19 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 
 	(void)p;
 	c->on_pull_done = done;
-	sw_buf_addf(&out, "(%s as %s)", name, auth ?: "nobody");
+	sw_buf_addf(&line_results, "(%s as %s)", name, auth ?: "nobody");
 	return rc;
 }
 
 static void print_sandbox(const struct net_sandbox *s)
 {
-	sw_buf_adds(&out, s->has_egress ? "" : "(internal)");
+	sw_buf_adds(&line_results, s->has_egress ? "" : "(internal)");
 	if (s->n_networks > 1)
-		sw_buf_addf(&out, "(%zu networks)", s->n_networks);
+		sw_buf_addf(&line_results, "(%zu networks)", s->n_networks);
 	for (size_t i = 0; i < s->n_dns_servers; i++)
-		sw_buf_addf(&out, "(dns %s)", s->dns_servers[i]);
+		sw_buf_addf(&line_results, "(dns %s)", s->dns_servers[i]);
 	for (size_t i = 0; i < s->n_ports; i++)
-		sw_buf_addf(&out, "(%s %u:%u/%d)",
+		sw_buf_addf(&line_results, "(%s %u:%u/%d)",
 			    s->ports[i].binding.any_address ? "any" : "bound",
 			    s->ports[i].published, s->ports[i].target, s->ports[i].protocol);
 }
@@ -187,11 +195,11 @@ bool net_sandbox_set_accepting(struct net *n, uint64_t task_id, bool serving,
 	struct rt_container *c = &host.containers[task_id];
 
 	(void)n;
-	if (host.published)
+	if (host.has_published_port)
 		print_result(c, serving ? "serving" : "not-serving");
-	c->on_gate_updated = applied;
-	c->gate_updated_arg = arg;
-	return host.published;
+	c->on_routing_updated = applied;
+	c->routing_updated_arg = arg;
+	return host.has_published_port;
 }
 
 void net_sandbox_remove(struct net *n, uint64_t task_id)
@@ -217,15 +225,16 @@ void net_forget_network(struct net *n, uint64_t network_id)
 
 static void print_spec(const struct rt_spec *s)
 {
-	sw_buf_addf(&out, "\nhostname %s, netns \"%s\"\n", s->hostname, s->netns);
-	msg_text_put(&s->task->container->base, &out);
-	sw_buf_addf(&out, "%s%s", strchr(strstr(s->hosts, "allrouters"), '\n'), s->resolv_conf);
+	sw_buf_addf(&line_results, "\nhostname %s, netns \"%s\"\n", s->hostname, s->netns);
+	msg_text_put(&s->task->container->base, &line_results);
+	sw_buf_addf(&line_results, "%s%s", strchr(strstr(s->hosts, "allrouters"), '\n'),
+		    s->resolv_conf);
 	for (size_t i = 0; i < sw_strv_len(s->env); i++)
-		sw_buf_addf(&out, "%s\n", s->env[i]);
+		sw_buf_addf(&line_results, "%s\n", s->env[i]);
 	for (size_t i = 0; i < s->n_files; i++) {
 		const struct rt_file *f = &s->files[i];
 
-		sw_buf_addf(&out, "%s %u:%u %o %.*s\n", f->path, f->uid, f->gid, f->mode,
+		sw_buf_addf(&line_results, "%s %u:%u %o %.*s\n", f->path, f->uid, f->gid, f->mode,
 			    (int)f->size, (const char *)f->data);
 	}
 }
@@ -248,7 +257,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	c->has_start_period =
 		c->has_health_check && spec->task->container->healthcheck->start_period_ms != 0;
 	c->state = RT_CREATING;
-	c->done = done;
+	c->on_op_done = done;
 	*ret = c;
 	return 0;
 }
@@ -256,21 +265,21 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
 {
 	c->state = RT_STARTING;
-	c->done = done;
+	c->on_op_done = done;
 	return begin_op(c, "start", ctx, err);
 }
 
 int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
 {
 	c->state = RT_REMOVING;
-	c->done = done;
+	c->on_op_done = done;
 	return begin_op(c, "remove", ctx, err);
 }
 
 int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
 {
 	c->state = RT_REMOVING;
-	c->done = done;
+	c->on_op_done = done;
 	return begin_op(c, "reset", ctx, err);
 }
 
@@ -278,24 +287,24 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 {
 	print_result(c, "stop");
 	if (signal != 0 || grace_ms != -1)
-		sw_buf_addf(&out, "(%d, %d ms)", signal, (int)grace_ms);
+		sw_buf_addf(&line_results, "(%d, %d ms)", signal, (int)grace_ms);
 }
 
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
 {
 	(void)err;
 	print_result(c, "kill");
-	sw_buf_addf(&out, "(%d)", signal);
+	sw_buf_addf(&line_results, "(%d)", signal);
 	return 0;
 }
 
-static void probe_on_due(void *arg, bool fire)
+static void probe_on_due(void *arg, bool should_run)
 {
 	struct rt_container *c = arg;
 	rt_exec_done done = c->on_probe_done;
 
 	c->on_probe_done = NULL;
-	if (fire && done != NULL)
+	if (should_run && done != NULL)
 		done(&host.probe, c->probe_ctx);
 }
 
@@ -361,7 +370,7 @@ const char *rt_id(const struct rt_container *c)
 
 const char *rt_image_id(const struct rt_container *c)
 {
-	assert_int_not_equal(c->state, RT_CREATING); /* a thread would still be writing the ID */
+	assert_int_not_equal(c->state, RT_CREATING); /* the real runtime has no ID yet */
 	return "sha256:1";
 }
 
@@ -398,15 +407,15 @@ bool rt_is_mounting(const struct rt_container *c)
 uint64_t rt_connection_count(pid_t pid)
 {
 	assert_int_equal(pid, FAKE_PID);
-	return host.accepted;
+	return host.n_accepted;
 }
 
 unsigned rt_accept_queue_length(pid_t pid)
 {
 	assert_int_equal(pid, FAKE_PID);
 	/* The agent must skip this slow call if the container has accepted no connections. */
-	assert_int_not_equal(host.accepted, 0);
-	return host.queued;
+	assert_int_not_equal(host.n_accepted, 0);
+	return host.n_queued;
 }
 
 /* ---- the agent ---- */
@@ -422,7 +431,7 @@ static void tasks_on_status(void *arg, const Pb__TaskStatus *s)
 	msg_text_put(other_fields, &b);
 	print_result(&host.containers[s->task_id], word);
 	if (b.len > 0)
-		sw_buf_addf(&out, "(%s)", b.data);
+		sw_buf_addf(&line_results, "(%s)", b.data);
 }
 
 static void tasks_on_event(void *arg, uint64_t task_id, enum task_event event)
@@ -458,13 +467,13 @@ static void advance_time(uint64_t ms)
 	uint64_t end_ms = sim.now_ms + ms;
 
 	while (sim_step(&sim, end_ms))
-		assert_false(out.overflow);
+		assert_false(line_results.overflow);
 	host.last_output_ms = sim.now_ms = end_ms;
 }
 
 static void do_restart_agent(char *args)
 {
-	static char *const grants[] = {"pid-host", NULL}, *const address = "192.0.2.1";
+	static char *const privileges[] = {"pid-host", NULL}, *const address = "192.0.2.1";
 	static struct net *net;
 	struct sw_error err;
 
@@ -483,7 +492,7 @@ static void do_restart_agent(char *args)
 						     .records_dir = dir,
 						     .hostname = "n1",
 						     .arch = "x86_64",
-						     .allowed_privileges = grants,
+						     .allowed_privileges = privileges,
 						     .net = &net,
 						     .address = &address,
 						     .on_status = tasks_on_status,
@@ -501,7 +510,7 @@ static void do_restart_agent(char *args)
 
 static Pb__Assignments *staged; /* what the next "assign" sends along with its tasks */
 
-static void do_case(char *args)
+static void do_begin_case(char *args)
 {
 	memset(&host, 0, sizeof host);
 	host.last_output_ms = sim.now_ms;
@@ -514,7 +523,7 @@ static void do_case(char *args)
 	do_restart_agent(args);
 }
 
-static void do_spec(char *args)
+static void do_edit_spec(char *args)
 {
 	msg_text_edit(staged->revisions[0]->task, args);
 }
@@ -572,7 +581,7 @@ static void do_crash(char *args)
 	}
 }
 
-static void do_probe(char *args)
+static void do_set_probe_result(char *args)
 {
 	const char *code = transcript_word(&args);
 
@@ -581,9 +590,9 @@ static void do_probe(char *args)
 	snprintf(host.probe.output, sizeof host.probe.output, "%s%s", args, *args != 0 ? "\n" : "");
 }
 
-static void do_connections(char *args)
+static void do_set_connection_counts(char *args)
 {
-	assert_int_equal(sscanf(args, "%u %u", &host.accepted, &host.queued), 2);
+	assert_int_equal(sscanf(args, "%u %u", &host.n_accepted, &host.n_queued), 2);
 }
 
 static void do_reboot(char *args)
@@ -610,7 +619,7 @@ static void do_hold(char *args)
 		op_on_due(&host.containers[i], true);
 }
 
-static void do_docker(char *args)
+static void do_docker_command(char *args)
 {
 	const char *verb = transcript_word(&args);
 	uint64_t id = msg_text_id("a");
@@ -630,7 +639,8 @@ static void do_docker(char *args)
 		print_result(NULL, protobuf_c_enum_descriptor_get_value(
 					   &pb__container_state__descriptor, c.state)
 					   ->name);
-		sw_buf_adds(&out, tasks_task_has_ended(agent->tasks, id) ? "(logs end)" : "");
+		sw_buf_adds(&line_results,
+			    tasks_task_has_ended(agent->tasks, id) ? "(logs end)" : "");
 	} else {
 		assert_true(tasks_task_has_ended(agent->tasks, id));
 	}
@@ -650,7 +660,7 @@ static void do_list(char *args)
 {
 	Pb__Container c;
 
-	sw_buf_addf(&out, "%zu of %zu running:", tasks_count_running(agent->tasks),
+	sw_buf_addf(&line_results, "%zu of %zu running:", tasks_count_running(agent->tasks),
 		    tasks_count(agent->tasks));
 	tasks_each_container(agent->tasks, print_container, args);
 	for (uint64_t id = 0; tasks_describe_next(agent->tasks, id, &c);) {
@@ -658,7 +668,7 @@ static void do_list(char *args)
 
 		id = c.assignment->task->id;
 		tasks_created_or_running_container(agent->tasks, id, &err);
-		sw_buf_addf(&out,
+		sw_buf_addf(&line_results,
 			    "\n%s (%s) pid=%u/%u has_time=%d started=%d "
 			    "finished=%d oom=%d streak=%u: %s",
 			    c.revision->task->container->image, c.image_id, c.pid, c.status->pid,
@@ -670,7 +680,7 @@ static void do_list(char *args)
 		print_result(&host.containers[n->id], "network");
 }
 
-static void do_rename(char *args)
+static void do_rename_record(char *args)
 {
 	sw_autofree char *from = sw_asprintf("%s/%s", dir, sw_id(msg_text_id("a")).s),
 			 *to = sw_asprintf("%s/%s", dir, sw_id(msg_text_id(args)).s);
@@ -689,12 +699,12 @@ static void do_drain(char *args)
 	tasks_remove_all(agent->tasks, tasks_on_drained, agent);
 }
 
-static void do_set(char *args)
+static void do_set_flag(char *args)
 {
 	host.no_image |= sw_streq(args, "no-image");
 	host.no_network |= sw_streq(args, "no-network");
 	host.verbose |= sw_streq(args, "verbose");
-	host.published |= sw_streq(args, "published");
+	host.has_published_port |= sw_streq(args, "published");
 }
 
 static void do_finish_routing(char *args)
@@ -702,25 +712,25 @@ static void do_finish_routing(char *args)
 	const struct rt_container *c = &host.containers[msg_text_id("a")];
 
 	(void)args;
-	if (c->on_gate_updated != NULL)
-		c->on_gate_updated(c->gate_updated_arg);
+	if (c->on_routing_updated != NULL)
+		c->on_routing_updated(c->routing_updated_arg);
 }
 
-static void do_hide(char *args)
+static void do_hide_results(char *args)
 {
 	(void)args;
-	sw_buf_reset(&out);
+	sw_buf_reset(&line_results);
 }
 
 static const struct transcript_command commands[] = {
-	{"case", do_case}, /* TITLE: starts over with an empty node */
+	{"case", do_begin_case}, /* TITLE: starts over with an empty node */
 	/*
 	 * FLAG: "no-image" removes the image, "verbose" shows the container specs, "published"
 	 * publishes a port, and "no-network" starts the next agent without networking
 	 */
-	{"set", do_set},
-	{"spec", do_spec},         /* FIELDS: edits the TaskSpec of new tasks */
-	{"with", do_stage_fields}, /* FIELDS: adds them to what the next "assign" sends */
+	{"set", do_set_flag},
+	{"spec", do_edit_spec},    /* FIELDS: edits the TaskSpec of new tasks */
+	{"with", do_stage_fields}, /* FIELDS: added to what the next "assign" sends */
 	/* LETTERS FIELDS: assigns one task per letter, with that letter as its ID */
 	{"assign", do_assign},
 	{"send", do_send}, /* FIELDS: sends an arbitrary Assignments message */
@@ -731,21 +741,22 @@ static const struct transcript_command commands[] = {
 	{"exit", do_exit},
 	{"crash", do_crash}, /* N: task "a" exits N times with status 1 */
 	/* CODE|timeout OUTPUT: sets the result of health checks (every 10 s, 2 retries) */
-	{"probe", do_probe},
+	{"probe", do_set_probe_result},
 	/* ACCEPTED QUEUED: sets these two connection counts for every container */
-	{"connections", do_connections},
-	{"fail", do_fail},     /* [OPERATION]: makes it end with an error from now on */
-	{"refuse", do_refuse}, /* [OPERATION]: makes it fail to start from now on */
-	{"hold", do_hold},     /* [OPERATION]: makes it hang until the next "hold" */
-	{"docker", do_docker}, /* start, stop, restart, kill N, exec or ps, applied to task "a" */
+	{"connections", do_set_connection_counts},
+	{"fail", do_fail},     /* [OPERATION]: this operation fails from now on */
+	{"refuse", do_refuse}, /* [OPERATION]: this operation cannot start from now on */
+	{"hold", do_hold},     /* [OPERATION]: this operation hangs until the next "hold" */
+	{"docker",
+	 do_docker_command}, /* start, stop, restart, kill N, exec or ps, applied to task "a" */
 	{"agent", do_restart_agent},  /* the agent is killed and started again */
 	{"reboot", do_reboot},        /* like "agent", but the network namespaces are lost */
 	{"list", do_list},            /* describes all containers and networks */
-	{"rename", do_rename},        /* LETTER: renames the record of task "a" */
+	{"rename", do_rename_record}, /* LETTER: renames the record file of task "a" */
 	{"drain", do_drain},          /* the node leaves the cluster */
 	{"route", do_finish_routing}, /* completes the pending routing change for task "a" */
 	{"wait", do_wait},            /* SECONDS */
-	{"...", do_hide},             /* hides the line's results so far */
+	{"...", do_hide_results},     /* hides the line's results so far */
 };
 
 static void run_line(struct transcript *t, const char *line)
@@ -756,8 +767,8 @@ static void run_line(struct transcript *t, const char *line)
 		transcript_run(*part, commands, SW_COUNT(commands));
 		advance_time(STEP_MS);
 	}
-	transcript_put(t, "", sw_buf_str(&out) + strspn(sw_buf_str(&out), "\n"));
-	sw_buf_reset(&out);
+	transcript_put(t, "", sw_buf_str(&line_results) + strspn(sw_buf_str(&line_results), "\n"));
+	sw_buf_reset(&line_results);
 }
 
 static void tasks_behave_as_in_their_transcripts(void **state)

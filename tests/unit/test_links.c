@@ -1,8 +1,8 @@
 // links: overlay
 // with: lib/msg_text.c
 /*
- * The MTU of a network, and how interfaces, addresses and routes are written to the kernel and read
- * back. Tests that can't create a network namespace are skipped.
+ * Tests how a network's MTU is computed, and how interfaces, addresses and routes are written to
+ * the kernel and read back. Tests that can't create a network namespace are skipped.
  */
 #include "base/mem.h"
 #include "overlay/ns.h"
@@ -72,8 +72,8 @@ static struct rtnetlink *enter_new_namespace(void)
 static int apply_steps(struct rtnetlink *rtnl, const struct plan_step *steps, size_t n,
 		       struct sw_error *err)
 {
-	sw_autoclose int self = ns_open_current();
-	const struct rtnetlink_namespaces namespaces = {self, self};
+	sw_autoclose int current_ns = ns_open_current();
+	const struct rtnetlink_namespaces namespaces = {current_ns, current_ns};
 
 	for (size_t i = 0; i < n; i++)
 		assert_int_equal(rtnetlink_queue_step(rtnl, &steps[i], &namespaces, err), 0);
@@ -81,7 +81,7 @@ static int apply_steps(struct rtnetlink *rtnl, const struct plan_step *steps, si
 }
 
 /* Checks that the output of `ip ARGUMENTS` matches a shell pattern. */
-static void expect_ip(const char *arguments, const char *pattern)
+static void expect_ip_output(const char *arguments, const char *pattern)
 {
 	sw_autofree char *command = sw_asprintf("ip -o %s", arguments);
 	FILE *output = popen(command, "r");
@@ -94,7 +94,7 @@ static void expect_ip(const char *arguments, const char *pattern)
 		fail_msg("%s: expected %s, got %s", command, pattern, text);
 }
 
-static void devices_are_created_with_their_settings(void **state)
+static void interfaces_are_created_with_their_settings(void **state)
 {
 	static const struct plan_step steps[] = {
 		{.op = PLAN_ADD_BRIDGE,
@@ -122,13 +122,15 @@ static void devices_are_created_with_their_settings(void **state)
 
 	(void)state;
 	assert_int_equal(apply_steps(rtnl, steps, SW_COUNT(steps), &err), 0);
-	expect_ip("-d link show br1", "20: *,UP*mtu 1410 *02:00:00:00:00:01 *mcast_snooping 0 *");
-	expect_ip("-d link show vx", "*MULTICAST> mtu 1420 *id 5 local 10.0.0.1 *dstport 4790 *");
-	expect_ip("-d link show vx", "* nolearning *");
-	expect_ip("-d link show vx", "* proxy *");
-	expect_ip("-d link show vx", "* noudpcsum *");
-	expect_ip("link show inner", "30: *MULTICAST> mtu 1430 *02:00:00:00:00:03 *");
-	expect_ip("-d link show outer", "*mtu 1430 *master br0 *isolated on *");
+	expect_ip_output("-d link show br1",
+			 "20: *,UP*mtu 1410 *02:00:00:00:00:01 *mcast_snooping 0 *");
+	expect_ip_output("-d link show vx",
+			 "*MULTICAST> mtu 1420 *id 5 local 10.0.0.1 *dstport 4790 *");
+	expect_ip_output("-d link show vx", "* nolearning *");
+	expect_ip_output("-d link show vx", "* proxy *");
+	expect_ip_output("-d link show vx", "* noudpcsum *");
+	expect_ip_output("link show inner", "30: *MULTICAST> mtu 1430 *02:00:00:00:00:03 *");
+	expect_ip_output("-d link show outer", "*mtu 1430 *master br0 *isolated on *");
 	rtnetlink_close(rtnl);
 }
 
@@ -156,18 +158,18 @@ static void addresses_routes_and_rules_are_written(void **state)
 
 	(void)state;
 	assert_int_equal(apply_steps(rtnl, steps, SW_COUNT(steps), &err), 0);
-	expect_ip("-4 address show br0", "*inet 10.0.0.1/24 brd 10.0.0.255 *");
-	expect_ip("route show default", "default via 10.7.0.9 dev br0 proto static onlink*");
-	expect_ip("route show 10.1.0.0/16", "10.1.0.0/16 via 10.0.0.2 dev br0 *");
-	expect_ip("route show table 77", "default via 10.0.0.4 *");
-	expect_ip("rule show priority 100", "100:*not from all fwmark 0 lookup 77*");
-	expect_ip("rule show priority 200", "200:*to 10.2.0.0/16 iif br0 prohibit*");
+	expect_ip_output("-4 address show br0", "*inet 10.0.0.1/24 brd 10.0.0.255 *");
+	expect_ip_output("route show default", "default via 10.7.0.9 dev br0 proto static onlink*");
+	expect_ip_output("route show 10.1.0.0/16", "10.1.0.0/16 via 10.0.0.2 dev br0 *");
+	expect_ip_output("route show table 77", "default via 10.0.0.4 *");
+	expect_ip_output("rule show priority 100", "100:*not from all fwmark 0 lookup 77*");
+	expect_ip_output("rule show priority 200", "200:*to 10.2.0.0/16 iif br0 prohibit*");
 	rtnetlink_close(rtnl);
 }
 
 /*
- * An IPv6 address is read only if it is derived from an IPv4 one (overlay/addr.h), so fd77::1 is
- * ignored.
+ * rtnetlink_read ignores fd77::1, because it returns only those IPv6 addresses that are derived
+ * from an IPv4 address (see overlay/addr.h).
  */
 static void addresses_of_both_families_are_read(void **state)
 {
@@ -195,7 +197,7 @@ static void addresses_of_both_families_are_read(void **state)
 				"preferred_lft 900"),
 			 0);
 	assert_int_equal(apply_steps(rtnl, steps, SW_COUNT(steps), &err), 0);
-	expect_ip("-6 address show br0", "*::a00:1/120 scope global nodad*");
+	expect_ip_output("-6 address show br0", "*::a00:1/120 scope global nodad*");
 	assert_int_equal(rtnetlink_read(rtnl, &actual, &err), 0);
 	assert_int_equal(actual.n_addrs, 2);
 	for (const struct plan_addr *a = actual.addrs; a < actual.addrs + actual.n_addrs; a++) {
@@ -232,7 +234,7 @@ static void only_permanent_neighbours_are_read(void **state)
 	rtnetlink_close(rtnl);
 }
 
-/* Deleting a missing link does not count as an error; each of the other steps fails. */
+/* Deleting a missing interface does not count as an error; each of the other steps fails. */
 static void the_first_real_error_of_a_batch_is_reported(void **state)
 {
 	static const struct plan_step steps[] = {
@@ -277,14 +279,15 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 	assert_int_equal(mount("tmpfs", "/run", "tmpfs", 0, NULL), 0);
 	/* An unusual hop limit identifies the original namespace. */
 	ns_set_sysctl("/proc/sys/net/ipv6/conf/default/hop_limit", "7");
-	for (int ipv6 = 0; ipv6 <= 1; ipv6++) {
-		assert_int_equal(ns_create("/run/ns", original_ns, ipv6, &fd, &err), 0);
+	for (int with_ipv6 = 0; with_ipv6 <= 1; with_ipv6++) {
+		assert_int_equal(ns_create("/run/ns", original_ns, with_ipv6, &fd, &err), 0);
 		/* ns_create has returned to the original namespace. */
 		assert_string_equal(read_ipv6_sysctl("default/hop_limit"), "7");
 		assert_int_equal(ns_enter(fd, &err), 0);
-		assert_string_equal(read_ipv6_sysctl("all/disable_ipv6"), ipv6 ? "0" : "1");
-		assert_string_equal(read_ipv6_sysctl("default/disable_ipv6"), ipv6 ? "0" : "1");
-		if (ipv6) {
+		assert_string_equal(read_ipv6_sysctl("all/disable_ipv6"), with_ipv6 ? "0" : "1");
+		assert_string_equal(read_ipv6_sysctl("default/disable_ipv6"),
+				    with_ipv6 ? "0" : "1");
+		if (with_ipv6) {
 			assert_string_equal(read_ipv6_sysctl("default/accept_ra"), "0");
 			assert_string_equal(read_ipv6_sysctl("default/accept_dad"), "0");
 			assert_string_equal(read_ipv6_sysctl("default/addr_gen_mode"), "1");
@@ -352,7 +355,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_mtu_leaves_room_for_each_tunnel),
-		cmocka_unit_test(devices_are_created_with_their_settings),
+		cmocka_unit_test(interfaces_are_created_with_their_settings),
 		cmocka_unit_test(addresses_routes_and_rules_are_written),
 		cmocka_unit_test(addresses_of_both_families_are_read),
 		cmocka_unit_test(only_permanent_neighbours_are_read),

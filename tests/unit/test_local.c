@@ -2,8 +2,8 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 // wraps: vol_list vol_remove
 /*
- * Tests those calls on the agent's socket that depend on other parts of the node, which are
- * simulated here. The transcripts are in data/local (lib/script.h).
+ * Some calls on the agent's socket depend on other parts of the node. This program simulates those
+ * parts and tests the calls. The transcripts are in data/local; see lib/script.h for their format.
  */
 #include "agent/local.h"
 #include "tests/lib/script.h"
@@ -13,8 +13,8 @@
 
 static struct identity identity = {.cert = "a certificate", .node_id = 7};
 static const struct host_check_env check_env;
-static void (*on_left)(void *arg);
-static void *on_left_arg;
+static void (*on_leave_done)(void *arg);
+static void *on_leave_done_arg;
 static jmp_buf *exit_point; /* where _exit jumps to; NULL outside a handler */
 
 const char *session_manager_address(const struct session *s)
@@ -94,18 +94,18 @@ static int unlock(void *arg, const char *key, struct sw_error *err)
 static void leave(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
 	(void)arg;
-	on_left = cb;
-	on_left_arg = cb_arg;
+	on_leave_done = cb;
+	on_leave_done_arg = cb_arg;
 }
 
 static void do_finish_leaving(char *args)
 {
 	(void)args;
 	script_print("left");
-	on_left(take_ptr(&on_left_arg));
+	on_leave_done(take_ptr(&on_leave_done_arg));
 }
 
-static void do_node(char *args)
+static void do_set_node_state(char *args)
 {
 	identity.locked = strstr(args, "locked") != NULL;
 	identity.leaving = strstr(args, "leaving") != NULL;
@@ -121,7 +121,7 @@ static void print_methods(const struct rpc_method *m)
 	}
 }
 
-static void do_methods(char *args)
+static void do_list_methods(char *args)
 {
 	(void)args;
 	print_methods(local_methods);
@@ -142,9 +142,9 @@ static void dispatch(struct rpc_stream *s, const ProtobufCMessage *request, void
 }
 
 static const struct transcript_command commands[] = {
-	{"node", do_node},           /* [locked] [leaving]: sets the node's state */
-	{"left", do_finish_leaving}, /* the node has finished leaving or stopping */
-	{"methods", do_methods},     /* lists the methods, and checks that they are all local */
+	{"node", do_set_node_state},  /* [locked] [leaving]: sets the node's state */
+	{"left", do_finish_leaving},  /* the node has finished leaving or stopping */
+	{"methods", do_list_methods}, /* lists the methods; each must be local-only */
 	{0},
 };
 

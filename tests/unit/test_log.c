@@ -1,5 +1,5 @@
 // links: log
-/* Reading a container's log: where reading begins and ends, and how much is read. */
+/* Tests the reader of container logs: where reading begins and ends, and how much is read. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "runtime/log/reader.h"
@@ -15,10 +15,10 @@
 
 #include <cmocka.h>
 
-enum { LINES = 400000, FILES = 3, LINES_PER_SECOND = 1000 };
+enum { N_LINES = 400000, N_FILES = 3, LINES_PER_SECOND = 1000 };
 
 static char dir[64];
-static char shared_log_path[80]; /* LINES lines, rotated into FILES files */
+static char shared_log_path[80]; /* N_LINES lines, rotated into N_FILES files */
 
 /*
  * Appends the lines numbered from `from` up to, but not including, `to`. Each line contains its
@@ -62,7 +62,7 @@ static struct log_reader *open_log(int64_t since_ns, int64_t tail, bool follow)
 	return log_reader_open(shared_log_path, &o);
 }
 
-/* Returns the number on the next line, or -1 if there is none. */
+/* Returns the number that the next line contains, or -1 if there is none. */
 static int next_line_number(struct log_reader *r)
 {
 	struct log_record line;
@@ -84,9 +84,9 @@ static void the_last_lines_are_found_without_reading_the_whole_log(void **state)
 		int64_t since_s, tail;
 		int first_line; /* -1 if no line is expected */
 	} cases[] = {
-		{0, 3, LINES - 3},     {399, -1, LINES - LINES_PER_SECOND},
-		{399, 10, LINES - 10}, {398, 100000, LINES - 2 * LINES_PER_SECOND},
-		{100000, -1, -1},      {0, 0, -1},
+		{0, 3, N_LINES - 3},     {399, -1, N_LINES - LINES_PER_SECOND},
+		{399, 10, N_LINES - 10}, {398, 100000, N_LINES - 2 * LINES_PER_SECOND},
+		{100000, -1, -1},        {0, 0, -1},
 	};
 
 	(void)state;
@@ -99,7 +99,7 @@ static void the_last_lines_are_found_without_reading_the_whole_log(void **state)
 
 		assert_true(bytes_read() - bytes_before < 2 << 20);
 		assert_int_equal(n, cases[i].first_line);
-		for (int k = n + 1; n >= 0 && k < LINES; k++)
+		for (int k = n + 1; n >= 0 && k < N_LINES; k++)
 			assert_int_equal(next_line_number(r), k);
 		assert_int_equal(next_line_number(r), -1);
 		log_reader_close(r);
@@ -108,25 +108,25 @@ static void the_last_lines_are_found_without_reading_the_whole_log(void **state)
 
 static void the_log_is_read_completely_and_in_order(void **state)
 {
-	struct log_reader *all = open_log(0, -1, /* follow */ false),
-			  *long_tail = open_log(0, LINES - 5, /* follow */ false);
+	struct log_reader *full_reader = open_log(0, -1, /* follow */ false),
+			  *tail_reader = open_log(0, N_LINES - 5, /* follow */ false);
 
 	(void)state;
-	for (int n = 0; n < LINES; n++)
-		assert_int_equal(next_line_number(all), n);
-	assert_int_equal(next_line_number(all), -1);
-	assert_int_equal(next_line_number(long_tail), 5);
-	log_reader_close(all);
-	log_reader_close(long_tail);
+	for (int n = 0; n < N_LINES; n++)
+		assert_int_equal(next_line_number(full_reader), n);
+	assert_int_equal(next_line_number(full_reader), -1);
+	assert_int_equal(next_line_number(tail_reader), 5);
+	log_reader_close(full_reader);
+	log_reader_close(tail_reader);
 }
 
 /* No single call blocks its thread for long, whatever the log contains. */
 static void each_call_reads_a_bounded_amount(void **state)
 {
-	struct log_reader *r = open_log(0, LINES - 5, /* follow */ false);
+	struct log_reader *r = open_log(0, N_LINES - 5, /* follow */ false);
 	struct log_record line;
 	struct sw_error err;
-	unsigned calls = 0;
+	unsigned n_calls = 0;
 	int rc;
 
 	(void)state;
@@ -135,10 +135,10 @@ static void each_call_reads_a_bounded_amount(void **state)
 
 		rc = log_reader_next(r, &line, &err);
 		assert_true(bytes_read() - bytes_before < 1 << 20);
-		calls++;
+		n_calls++;
 	} while (rc == LOG_AGAIN);
 	assert_int_equal(rc, LOG_RECORD);
-	assert_true(calls > 10);
+	assert_true(n_calls > 10);
 	log_reader_close(r);
 }
 
@@ -150,19 +150,19 @@ static void a_non_following_reader_stops_at_the_original_end(void **state)
 {
 	struct log_reader *not_following = open_log(0, 2, /* follow */ false),
 			  *following = open_log(0, 2, /* follow */ true);
-	sw_autofree char *older = sw_asprintf("%s.3", shared_log_path);
+	sw_autofree char *older_path = sw_asprintf("%s.3", shared_log_path);
 
 	(void)state;
-	assert_int_equal(next_line_number(not_following), LINES - 2);
-	assert_int_equal(next_line_number(following), LINES - 2);
-	write_lines(shared_log_path, LINES, LINES + 2);
-	assert_int_equal(next_line_number(not_following), LINES - 1);
+	assert_int_equal(next_line_number(not_following), N_LINES - 2);
+	assert_int_equal(next_line_number(following), N_LINES - 2);
+	write_lines(shared_log_path, N_LINES, N_LINES + 2);
+	assert_int_equal(next_line_number(not_following), N_LINES - 1);
 	assert_int_equal(next_line_number(not_following), -1);
 	for (int n = -1; n < 2; n++)
-		assert_int_equal(next_line_number(following), LINES + n);
+		assert_int_equal(next_line_number(following), N_LINES + n);
 	assert_int_equal(next_line_number(following), -1);
-	assert_int_equal(rename(shared_log_path, older), 0); /* a rotation */
-	write_lines(shared_log_path, LINES + 2, LINES + 3);
+	assert_int_equal(rename(shared_log_path, older_path), 0); /* a rotation */
+	write_lines(shared_log_path, N_LINES + 2, N_LINES + 3);
 	assert_int_equal(next_line_number(not_following), -1);
 	log_reader_close(not_following);
 	log_reader_close(following);
@@ -170,18 +170,18 @@ static void a_non_following_reader_stops_at_the_original_end(void **state)
 
 static void a_non_following_reader_stops_if_its_last_file_is_gone(void **state)
 {
-	sw_autofree char *newest = sw_asprintf("%s/gone", dir),
-			 *older = sw_asprintf("%s.1", newest),
-			 *removed = sw_asprintf("%s/removed", dir);
-	struct log_reader *r = log_reader_open(newest, &(struct log_options){.tail = -1});
+	sw_autofree char *newest_path = sw_asprintf("%s/gone", dir),
+			 *older_path = sw_asprintf("%s.1", newest_path),
+			 *removed_path = sw_asprintf("%s/removed", dir);
+	struct log_reader *r = log_reader_open(newest_path, &(struct log_options){.tail = -1});
 
 	(void)state;
 	assert_int_equal(next_line_number(r), -1);
-	write_lines(older, 0, 2);
-	write_lines(newest, 2, 3);
+	write_lines(older_path, 0, 2);
+	write_lines(newest_path, 2, 3);
 	assert_int_equal(next_line_number(r), 0);
-	assert_int_equal(rename(newest, removed), 0); /* keeps its inode from being reused */
-	write_lines(newest, 3, 4);
+	assert_int_equal(rename(newest_path, removed_path), 0); /* its inode must not be reused */
+	write_lines(newest_path, 3, 4);
 	assert_int_equal(next_line_number(r), 1);
 	assert_int_equal(next_line_number(r), -1);
 	log_reader_close(r);
@@ -190,27 +190,27 @@ static void a_non_following_reader_stops_if_its_last_file_is_gone(void **state)
 /* A crash can leave a block of zeros in a file, or half a line at its end. */
 static void damaged_parts_of_a_log_are_skipped(void **state)
 {
-	sw_autofree char *newest = sw_asprintf("%s/damaged", dir),
-			 *older = sw_asprintf("%s.1", newest);
+	sw_autofree char *newest_path = sw_asprintf("%s/damaged", dir),
+			 *older_path = sw_asprintf("%s.1", newest_path);
 	struct log_reader *r = log_reader_open(
-		newest, &(struct log_options){.tail = -1, .since_ns = log_time_ns(1)});
+		newest_path, &(struct log_options){.tail = -1, .since_ns = log_time_ns(1)});
 	FILE *f;
 
 	(void)state;
-	write_lines(older, 999, 1001);
-	assert_int_equal(truncate(older, 300000), 0);
-	f = fopen(older, "a");
+	write_lines(older_path, 999, 1001);
+	assert_int_equal(truncate(older_path, 300000), 0);
+	f = fopen(older_path, "a");
 	fputs("\n", f);
 	fclose(f);
-	write_lines(older, 1001, 1002);
-	assert_int_equal(truncate(older, 300100), 0);
-	write_lines(newest, 1002, 1003);
+	write_lines(older_path, 1001, 1002);
+	assert_int_equal(truncate(older_path, 300100), 0);
+	write_lines(newest_path, 1002, 1003);
 	for (int n = 1000; n < 1003; n++)
 		assert_int_equal(next_line_number(r), n);
 	log_reader_close(r);
 }
 
-static void all_lines_stamped_exactly_at_the_since_time_are_included(void **state)
+static void lines_whose_timestamp_equals_since_ns_are_all_included(void **state)
 {
 	sw_autofree char *name = sw_asprintf("%s/burst", dir);
 	struct log_reader *r = log_reader_open(
@@ -258,7 +258,7 @@ static void a_read_error_is_reported(void **state)
 static void a_slow_reader_continues_after_its_file_is_rotated_away(void **state)
 {
 	sw_autofree char *log_path = sw_asprintf("%s/own", dir),
-			 *older = sw_asprintf("%s.1", log_path);
+			 *older_path = sw_asprintf("%s.1", log_path);
 	const struct log_options o = {.tail = -1, .follow = true};
 	struct log_reader *r;
 
@@ -268,7 +268,7 @@ static void a_slow_reader_continues_after_its_file_is_rotated_away(void **state)
 	for (int n = 0; n < 3; n++)
 		assert_int_equal(next_line_number(r), n);
 	for (int k = 1; k < 3; k++) {
-		assert_int_equal(rename(log_path, older), 0);
+		assert_int_equal(rename(log_path, older_path), 0);
 		write_lines(log_path, 3 * k, 3 * k + 3);
 	}
 	for (int n = 3; n < 9; n++)
@@ -284,12 +284,12 @@ static int setup(void **state)
 	if (mkdtemp(dir) == NULL)
 		return -1;
 	snprintf(shared_log_path, sizeof shared_log_path, "%s/log", dir);
-	for (int i = 0; i < FILES; i++) {
+	for (int i = 0; i < N_FILES; i++) {
 		sw_autofree char *name = i == 0 ? sw_strdup(shared_log_path)
 						: sw_asprintf("%s.%d", shared_log_path, i);
-		int part = LINES / FILES, from = (FILES - 1 - i) * part;
+		int lines_per_file = N_LINES / N_FILES, from = (N_FILES - 1 - i) * lines_per_file;
 
-		write_lines(name, from, i == 0 ? LINES : from + part);
+		write_lines(name, from, i == 0 ? N_LINES : from + lines_per_file);
 	}
 	return 0;
 }
@@ -305,11 +305,11 @@ static int teardown(void **state)
 static void old_lines_are_found_while_a_rotation_is_in_progress(void **state)
 {
 	sw_autofree char *missing_log = sw_asprintf("%s/rotating", dir),
-			 *older = sw_asprintf("%s.1", missing_log);
+			 *older_path = sw_asprintf("%s.1", missing_log);
 	struct log_reader *r;
 
 	(void)state;
-	write_lines(older, 7, 8);
+	write_lines(older_path, 7, 8);
 	r = log_reader_open(missing_log, &(struct log_options){.tail = -1});
 	assert_int_equal(next_line_number(r), 7);
 	log_reader_close(r);
@@ -318,7 +318,8 @@ static void old_lines_are_found_while_a_rotation_is_in_progress(void **state)
 static void a_line_with_a_damaged_prefix_fails_to_parse(void **state)
 {
 	static const char valid[] = "1970-01-02T00:00:01.000000005Z stderr P x";
-	static const size_t offsets[] = {0, 4, 5, 8, 10, 11, 14, 17, 19, 20, 30, 31, 36, 37, 39};
+	static const size_t offsets_to_damage[] = {0,  4,  5,  8,  10, 11, 14, 17,
+						   19, 20, 30, 31, 36, 37, 39};
 	struct log_record r;
 
 	(void)state;
@@ -327,10 +328,10 @@ static void a_line_with_a_damaged_prefix_fails_to_parse(void **state)
 	assert_true(r.stream == LOG_STDERR && r.partial && r.len == 1 && *r.text == 'x');
 	assert_true(log_parse_line(valid, strlen(valid) - 1, &r));
 	assert_false(log_parse_line(valid, strlen(valid) - 2, &r));
-	for (size_t i = 0; i < SW_COUNT(offsets); i++) {
+	for (size_t i = 0; i < SW_COUNT(offsets_to_damage); i++) {
 		sw_autofree char *line = strdup(valid);
 
-		line[offsets[i]] = '?';
+		line[offsets_to_damage[i]] = '?';
 		assert_false(log_parse_line(line, strlen(line), &r));
 	}
 }
@@ -344,7 +345,7 @@ int main(void)
 		cmocka_unit_test(a_non_following_reader_stops_at_the_original_end),
 		cmocka_unit_test(a_non_following_reader_stops_if_its_last_file_is_gone),
 		cmocka_unit_test(damaged_parts_of_a_log_are_skipped),
-		cmocka_unit_test(all_lines_stamped_exactly_at_the_since_time_are_included),
+		cmocka_unit_test(lines_whose_timestamp_equals_since_ns_are_all_included),
 		cmocka_unit_test(skipping_a_large_damaged_part_takes_several_calls),
 		cmocka_unit_test(a_read_error_is_reported),
 		cmocka_unit_test(a_slow_reader_continues_after_its_file_is_rotated_away),

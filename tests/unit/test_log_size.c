@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-enum { MIB = 1 << 20, ENTRIES = 300, MAX_KEPT_MIB = 100 };
+enum { MIB = 1 << 20, N_ENTRIES = 300, MAX_KEPT_MIB = 100 };
 
 static uint8_t *take_snapshot(void *arg, size_t *ret_n)
 {
@@ -25,13 +25,14 @@ static uint8_t *take_snapshot(void *arg, size_t *ret_n)
 	return sw_alloc(1);
 }
 
-static void apply(void *arg, uint64_t index, const struct cons_entry *e)
+static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 {
 	(void)e;
 	*(uint64_t *)arg = index;
 }
 
-static int restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err)
+static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t n,
+			    struct sw_error *err)
 {
 	(void)p, (void)n, (void)err;
 	*(uint64_t *)arg = index;
@@ -88,10 +89,11 @@ static void propose(struct sim *s, struct sim_member *m)
 	run_until(s, m, is_caught_up);
 }
 
-static void the_log_is_bounded_in_bytes(void **state)
+static void the_size_of_the_log_is_bounded(void **state)
 {
-	static const struct sim_member_ops ops = {
-		take_snapshot, apply, restore, member_on_leader_changed, member_on_fatal, NULL};
+	static const struct sim_member_ops ops = {take_snapshot,    apply_entry,
+						  restore_snapshot, member_on_leader_changed,
+						  member_on_fatal,  NULL};
 	struct sim s;
 	struct sim_net net = {.sim = &s};
 	struct sim_member m = {0};
@@ -100,15 +102,15 @@ static void the_log_is_bounded_in_bytes(void **state)
 	(void)state;
 	sim_init(&s, 1);
 	sim_member_init(&m, &net, /* net_index */ 0, /* members */ 1, &ops, &applied_index);
-	for (unsigned ms = 0; ms < 50; ms++) /* until the first entry is on disk */
+	for (unsigned ms = 0; ms < 50; ms++) /* lets the first entry reach the disk */
 		advance_one_ms(&s);
 	assert_true(sim_member_boot(&m, (struct cons_core_options){.seed = 1}));
 	run_until(&s, &m, is_leader);
-	for (unsigned i = 0; i < ENTRIES; i++) {
+	for (unsigned i = 0; i < N_ENTRIES; i++) {
 		propose(&s, &m);
 		assert_true(m.core->log.bytes <= MAX_KEPT_MIB * (size_t)MIB);
 	}
-	assert_true(applied_index >= ENTRIES);
+	assert_true(applied_index >= N_ENTRIES);
 	/* Enough entries remain for a member that was briefly offline to catch up. */
 	assert_true(m.core->log.bytes >= 10 * (size_t)MIB);
 	sim_member_crash(&m);
@@ -118,7 +120,7 @@ static void the_log_is_bounded_in_bytes(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(the_log_is_bounded_in_bytes)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(the_size_of_the_log_is_bounded)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

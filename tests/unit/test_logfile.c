@@ -1,6 +1,6 @@
 // links: log
 // with: ../runtime/shim/logfile.c
-/* The log file of a container: its format, size limit and rotation. */
+/* Tests the format, size limit and rotation of a container's log file. */
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -68,10 +68,10 @@ static char *read_log(const struct fixture *f, const char *suffix)
 		return lines;
 	for (char *line = strtok_r(content, "\n", &save); line != NULL;
 	     line = strtok_r(NULL, "\n", &save)) {
-		char *longer = sw_asprintf("%s%s|", lines, strchr(line, ' ') + 1);
+		char *extended_lines = sw_asprintf("%s%s|", lines, strchr(line, ' ') + 1);
 
 		free(lines);
-		lines = longer;
+		lines = extended_lines;
 	}
 	return lines;
 }
@@ -93,10 +93,10 @@ static void lines_are_reassembled_from_partial_writes(void **state)
 static void log_files_are_rotated_and_the_oldest_removed(void **state)
 {
 	struct fixture *f = *state;
-	sw_autofree char *current = NULL, *previous = NULL, *removed = NULL;
+	sw_autofree char *current_text = NULL, *previous_text = NULL, *removed_text = NULL;
 	struct stat st;
 
-	f->log.max_size = 100; /* two lines of 42 bytes */
+	f->log.max_size = 100; /* room for two lines of 42 bytes */
 	f->log.max_files = 2;
 	log_open(&f->log);
 	for (const char *line = "1\n2\n3\n4\n5\n"; *line != 0; line += 2) {
@@ -104,12 +104,12 @@ static void log_files_are_rotated_and_the_oldest_removed(void **state)
 		assert_int_equal(stat(f->path, &st), 0);
 		assert_true(st.st_size <= f->log.max_size);
 	}
-	current = read_log(f, "");
-	previous = read_log(f, ".1");
-	removed = read_log(f, ".2");
-	assert_string_equal(current, "stdout F 5|");
-	assert_string_equal(previous, "stdout F 3|stdout F 4|");
-	assert_string_equal(removed, "");
+	current_text = read_log(f, "");
+	previous_text = read_log(f, ".1");
+	removed_text = read_log(f, ".2");
+	assert_string_equal(current_text, "stdout F 5|");
+	assert_string_equal(previous_text, "stdout F 3|stdout F 4|");
+	assert_string_equal(removed_text, "");
 }
 
 static void a_long_line_is_split_and_read_back_with_its_stream_and_time(void **state)
@@ -135,7 +135,7 @@ static void a_long_line_is_split_and_read_back_with_its_stream_and_time(void **s
 	log_reader_close(r);
 }
 
-static void lines_of_an_earlier_run_count_towards_the_limit(void **state)
+static void lines_already_in_a_reopened_file_count_towards_the_limit(void **state)
 {
 	struct fixture *f = *state;
 	sw_autofree char *text = NULL;
@@ -161,8 +161,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_long_line_is_split_and_read_back_with_its_stream_and_time, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(lines_of_an_earlier_run_count_towards_the_limit,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			lines_already_in_a_reopened_file_count_towards_the_limit, setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 // links: base
-/* The guarantees that base/loop.h adds to those of libuv. */
+/* Tests the guarantees that base/loop.h adds to those of libuv. */
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/mem.h"
@@ -85,7 +85,7 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
 	uv_loop_init(&loop);
 	sw_timer_init(&f.timer, &loop, NULL, counting_timer_on_due);
 	sw_later_init(&f.deferred_call, &loop, NULL, counting_deferred_call_on_run);
-	frozen_at_ms += 500; /* time spent before setting a timer must not shorten it */
+	frozen_at_ms += 500; /* the timeout must count from now, not from the loop's cached time */
 	sw_timer_set(&f.timer, 100);
 	loop_time_advance(&loop, 99);
 	assert_int_equal(f.n_calls, 0);
@@ -105,7 +105,10 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
-/* Incremented by a job's work function, by its completion callback, and when its owner closes. */
+/*
+ * Counts three steps: a job's work function, its completion callback, and the closing of the job's
+ * owner. The owner uses a struct sw_closer to wait for the job.
+ */
 static unsigned job_steps;
 
 static void job_on_step(struct sw_job *j)
@@ -120,18 +123,18 @@ static void owner_on_closed(struct sw_closer *c)
 	assert_int_equal(job_steps++, 2);
 }
 
-static void an_owner_is_closed_only_after_its_job(void **state)
+static void an_owner_is_closed_only_after_its_job_has_finished(void **state)
 {
 	(void)state;
-	for (int dedicated = 0; dedicated <= 1; dedicated++) {
+	for (int use_own_thread = 0; use_own_thread <= 1; use_own_thread++) {
 		struct sw_closer closer = {0};
 		struct sw_job job = {0};
 		uv_loop_t loop;
 
 		job_steps = 0;
 		uv_loop_init(&loop);
-		(dedicated ? sw_job_start_dedicated : sw_job_start)(&job, &loop, &closer,
-								    job_on_step, job_on_step);
+		(use_own_thread ? sw_job_start_dedicated : sw_job_start)(&job, &loop, &closer,
+									 job_on_step, job_on_step);
 		sw_closer_close(&closer, owner_on_closed);
 		uv_run(&loop, UV_RUN_DEFAULT);
 		assert_int_equal(job_steps, 3);
@@ -153,7 +156,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_timer_that_is_always_due_does_not_block_the_loop),
 		cmocka_unit_test(callbacks_run_once_and_leave_the_loop_idle),
-		cmocka_unit_test(an_owner_is_closed_only_after_its_job),
+		cmocka_unit_test(an_owner_is_closed_only_after_its_job_has_finished),
 		cmocka_unit_test(a_resolver_error_is_not_mistaken_for_an_errno),
 	};
 

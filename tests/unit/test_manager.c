@@ -1,13 +1,13 @@
 // links: manager
 /*
- * Several managers in one event loop: Raft membership, peer authentication, and forwarded agent
- * reports.
+ * Runs several managers in one event loop, to test Raft membership, authentication between
+ * managers, the forwarding of agent reports, and recovery.
  */
 #include "proto/level.h"
 #include "tests/unit/manager_world.h"
 
 /* Starts the other managers one at a time, and waits until each has joined the first one. */
-static void join_all(struct group *g)
+static void add_other_managers(struct group *g)
 {
 	for (size_t i = 1; i < N_MANAGERS; i++) {
 		write_node(g, FIRST_MANAGER_ID + i, PB__NODE_ROLE__MANAGER);
@@ -22,13 +22,13 @@ static void join_all(struct group *g)
 static int request_raft_join(struct group *g, uint64_t node_id)
 {
 	Pb__RaftJoinRequest request = PB__RAFT_JOIN_REQUEST__INIT;
-	unsigned n_replies = g->n_replies;
+	unsigned n_replies_before = g->n_replies;
 
 	connect_to(g, 0, node_id, PKI_OU_MANAGER);
 	request.raft_id = 12345;
 	request.address = (char *)"127.0.0.1:1";
 	rpc_unary(g->world->channel, &raft_methods[RAFT_JOIN], &request.base, 5000, on_reply, g);
-	run_until(g->world, &g->n_replies, n_replies + 1);
+	run_until(g->world, &g->n_replies, n_replies_before + 1);
 	return g->last_status.code;
 }
 
@@ -62,11 +62,11 @@ static struct rpc_stream *open_stream_as(struct group *g, uint64_t raft_id)
 	return s;
 }
 
-static void a_member_cannot_use_the_raft_id_of_another_member(void **state)
+static void a_manager_cannot_use_the_raft_id_of_another_manager(void **state)
 {
 	struct group *g = *state;
 
-	join_all(g);
+	add_other_managers(g);
 	connect_to(g, 0, FIRST_MANAGER_ID + 2, PKI_OU_MANAGER);
 	open_stream_as(g, g->members[1].manager->raft_id);
 	run_until(g->world, &g->n_replies, 1);
@@ -85,7 +85,7 @@ static void a_follower_forwards_agent_reports(void **state)
 	const Pb__Node *node;
 	struct rpc_stream *s;
 
-	join_all(g);
+	add_other_managers(g);
 	write_node(g, WORKER_ID, PB__NODE_ROLE__WORKER);
 	while (store_node(g->members[1].manager->store, WORKER_ID) == NULL)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
@@ -107,7 +107,7 @@ static void a_follower_forwards_agent_reports(void **state)
 
 /* ---- after a power failure ---- */
 
-/* Returns true if every manager knows a leader and lists this member's current address. */
+/* Returns true if every manager knows a leader and lists the current address of `m`. */
 static bool is_known_everywhere(const struct group *g, const struct member *m)
 {
 	for (size_t i = 0; i < N_MANAGERS; i++) {
@@ -123,14 +123,14 @@ static bool is_known_everywhere(const struct group *g, const struct member *m)
 }
 
 /*
- * The other managers are told the first manager's new address, as if by DNS. The first manager
- * knows only its own.
+ * The other managers are told the first manager's new address, as if by DNS. The first manager is
+ * not told theirs.
  */
 static void managers_find_each_other_after_all_their_addresses_change(void **state)
 {
 	struct group *g = *state;
 
-	join_all(g);
+	add_other_managers(g);
 	g->members[0].join[0] = g->members[0].address;
 	for (int round = 0; round < 2; round++) {
 		stop_all_managers(g);
@@ -149,7 +149,7 @@ static void managers_whose_certificates_have_expired_elect_a_leader(void **state
 {
 	struct group *g = *state;
 
-	join_all(g);
+	add_other_managers(g);
 	stop_all_managers(g);
 	/* These certificates expired half an hour ago. */
 	for (size_t i = 0; i < N_MANAGERS; i++)
@@ -172,6 +172,7 @@ static bool has_event(const struct store *s, const char *action)
 	return false;
 }
 
+/* Each manager sends the leader a digest of its state. A mismatch produces an event. */
 static void managers_whose_states_diverge_raise_an_alarm(void **state)
 {
 	struct group *g = *state;
@@ -192,11 +193,12 @@ static void managers_whose_states_diverge_raise_an_alarm(void **state)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 }
 
+/* A level is a version of the stored state. */
 static void managers_report_which_level_they_support(void **state)
 {
 	struct group *g = *state;
 
-	join_all(g);
+	add_other_managers(g);
 	for (size_t i = 0; i < N_MANAGERS; i++)
 		assert_int_equal(store_node(first_store(g), FIRST_MANAGER_ID + i)->manager_level,
 				 level_highest);
@@ -223,9 +225,9 @@ static void a_manager_too_old_for_the_cluster_level_cannot_join(void **state)
 static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(void **state)
 {
 	struct group *g = *state;
-	sw_autofree char *marker = sw_asprintf("%s/recover", g->members[0].dir);
+	sw_autofree char *marker_path = sw_asprintf("%s/recover", g->members[0].dir);
 
-	join_all(g);
+	add_other_managers(g);
 	stop_all_managers(g);
 	g->members[1].manager = g->members[2].manager = NULL;
 	/* The marker file requests a recovery, and lists the lost managers. */
@@ -234,7 +236,7 @@ static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(vo
 	while (!g->members[0].manager->leading)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 	assert_int_equal(count_voters(g), 1);
-	assert_false(sw_path_exists(marker));
+	assert_false(sw_path_exists(marker_path));
 	assert_true(has_event(first_store(g), "recover"));
 	for (unsigned i = 0; i < N_MANAGERS; i++) {
 		const Pb__Node *node = store_node(first_store(g), FIRST_MANAGER_ID + i);
@@ -252,7 +254,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(only_managers_can_join_the_raft_group, group_setup,
 						group_teardown),
-		cmocka_unit_test_setup_teardown(a_member_cannot_use_the_raft_id_of_another_member,
+		cmocka_unit_test_setup_teardown(a_manager_cannot_use_the_raft_id_of_another_manager,
 						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(managers_whose_states_diverge_raise_an_alarm,
 						group_setup, group_teardown),

@@ -63,6 +63,7 @@ static void a_single_manager_is_tried_again(void **state)
 	manager_choice_reset(&c);
 }
 
+/* Fallbacks are addresses from agent.conf, for use when no known manager answers. */
 static void fallbacks_are_tried_after_known_addresses(void **state)
 {
 	char *const fallbacks[] = {(char *)"x", (char *)"y", NULL};

@@ -1,9 +1,9 @@
 // links: manager
 // with: lib/transcript.c
 /*
- * The options and signals of swarm-managerd. The transcripts are in data/manager_main. The manager
- * is a fake, and the name of its state folder ("broken", "removed" or "interrupted") selects how it
- * behaves.
+ * Tests how swarm-managerd handles its options and signals. The transcripts are in
+ * data/manager_main. The manager is a fake, and the name of its state folder ("broken", "removed"
+ * or "interrupted") selects how it behaves.
  */
 #include "tests/unit/daemon_world.h"
 

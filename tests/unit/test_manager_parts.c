@@ -45,10 +45,10 @@ static struct {
 	struct manager *manager;
 	char **join; /* the addresses of the managers to join */
 	struct store_watcher watcher;
-	struct sw_buf out;            /* the results of the current line */
-	bool editing;                 /* a command is editing the store directly */
-	char *path_to_survive_unlink; /* the next unlink of this file has no effect */
-	long http_status;             /* the response to webhook requests; 0 means no connection */
+	struct sw_buf out;         /* the results of the current line */
+	bool editing;              /* a command is editing the store directly */
+	char *ignored_unlink_path; /* the next unlink of this file has no effect */
+	long http_status;          /* the response to webhook requests; 0 means no connection */
 } fixture = {.out = SW_BUF_INIT(TEXT_MAX)};
 
 /* ---- results ---- */
@@ -65,8 +65,8 @@ void mock_print(const char *format, ...)
 }
 
 /*
- * Strips the leading zeros from IDs that the transcript chose, and replaces random IDs and other
- * long words with "…". The caller frees the result.
+ * Strips the leading zeros from the IDs that were written in the transcript, and replaces random
+ * IDs and other long words with "…". The caller frees the result.
  */
 static char *abbreviate(const char *s)
 {
@@ -133,12 +133,12 @@ static void print_certificate(const char *label, ProtobufCBinaryData pem)
 
 static void print_backup_part(const char *label, const Pb__BackupPart *part)
 {
-	sw_automsg ProtobufCMessage *head = NULL;
+	sw_automsg ProtobufCMessage *bootstrap = NULL;
 
 	if (part->head.len > 0) {
-		head = msg_unpack(&pb__manager_bootstrap__descriptor, part->head.data,
-				  part->head.len);
-		print_fields(label, head);
+		bootstrap = msg_unpack(&pb__manager_bootstrap__descriptor, part->head.data,
+				       part->head.len);
+		print_fields(label, bootstrap);
 	}
 	mock_print("%s about %zu0 kB of state", label, part->data.len / 10000);
 }
@@ -293,7 +293,7 @@ void sw_curl_prepare(const struct curl_lib *lib, CURL *h, const char *url,
 	strcpy(message, "no connection");
 }
 
-static void do_respond(char *args)
+static void do_answer_webhook(char *args)
 {
 	fixture.http_status = atol(args);
 	assert_true(mock_loop_run_job());
@@ -378,7 +378,7 @@ __attribute__((format(printf, 2, 3))) static void run_command(void (*command)(ch
 	command(args);
 }
 
-static void do_cluster(char *args)
+static void do_add_cluster(char *args)
 {
 	run_command(do_add,
 		    "CLUSTER c name: default address_pools: \"10.0.0.0/8\" subnet_size: 24 "
@@ -387,7 +387,7 @@ static void do_cluster(char *args)
 		    2 * DAY_MS, fixture.ca, fixture.ca_key);
 }
 
-static void do_node(char *args)
+static void do_add_node(char *args)
 {
 	const char *id = transcript_word(&args);
 
@@ -397,15 +397,15 @@ static void do_node(char *args)
 		    id, id, id, args);
 }
 
-static void do_manager(char *args)
+static void do_add_manager(char *args)
 {
 	run_command(
-		do_node,
+		do_add_node,
 		"n%s raft_id: %s role: MANAGER spec { role: MANAGER } manager_address: \"m%s:1\"",
 		args, args, args);
 }
 
-static void do_service(char *args)
+static void do_add_service(char *args)
 {
 	const char *id = transcript_word(&args);
 
@@ -416,7 +416,7 @@ static void do_service(char *args)
 		id, id, id, args);
 }
 
-static void do_task(char *args)
+static void do_add_task(char *args)
 {
 	const char *id = transcript_word(&args), *service = transcript_word(&args),
 		   *node = transcript_word(&args);
@@ -434,7 +434,7 @@ static void do_call(char *args)
 	run_command(mock_rpc_open, "< %s", args);
 }
 
-static void do_settings(char *args)
+static void do_update_settings(char *args)
 {
 	sw_automsg Pb__ClusterUpdateRequest *request =
 		msg_new(&pb__cluster_update_request__descriptor);
@@ -445,7 +445,7 @@ static void do_settings(char *args)
 	mock_rpc_call("<", "ClusterUpdate", &request->base);
 }
 
-static void do_digest(char *args)
+static void do_send_digest(char *args)
 {
 	Pb__StatusBatch batch = PB__STATUS_BATCH__INIT;
 
@@ -486,19 +486,18 @@ static void write_file(const char *path, const void *p, size_t n)
 	assert_int_equal(sw_write_file_nosync(path, p, n, 0600, NULL), 0);
 }
 
-/* Overrides the C library's function to implement the "lose-unlink" command. */
+/* Overrides the C library's unlink to implement the "lose-unlink" command. */
 int unlink(const char *path)
 {
-	if (fixture.path_to_survive_unlink == NULL ||
-	    !sw_streq(path, fixture.path_to_survive_unlink))
+	if (fixture.ignored_unlink_path == NULL || !sw_streq(path, fixture.ignored_unlink_path))
 		return unlinkat(AT_FDCWD, path, 0);
-	free(take_ptr(&fixture.path_to_survive_unlink));
+	free(take_ptr(&fixture.ignored_unlink_path));
 	return 0;
 }
 
-static void do_lose_unlink(char *args)
+static void do_ignore_next_unlink(char *args)
 {
-	fixture.path_to_survive_unlink = sw_strdup(args);
+	fixture.ignored_unlink_path = sw_strdup(args);
 }
 
 static void do_write(char *args)
@@ -508,7 +507,7 @@ static void do_write(char *args)
 	write_file(path, args, strlen(args));
 }
 
-static void do_files(char *args)
+static void do_list_files(char *args)
 {
 	glob_t found;
 	struct stat st;
@@ -521,7 +520,7 @@ static void do_files(char *args)
 	globfree(&found);
 }
 
-static void do_certificate(char *args)
+static void do_write_certificate(char *args)
 {
 	const char *role = transcript_word(&args);
 	sw_autofree char *cert = NULL;
@@ -532,7 +531,7 @@ static void do_certificate(char *args)
 	write_file("identity/cert.pem", cert, strlen(cert));
 }
 
-static void do_bootstrap(char *args)
+static void do_write_bootstrap(char *args)
 {
 	sw_automsg Pb__ManagerBootstrap *bootstrap =
 		msg_text_read(&pb__manager_bootstrap__descriptor, args);
@@ -545,7 +544,7 @@ static void do_bootstrap(char *args)
 			   mock_raft_last_snapshot.len);
 }
 
-static void do_load_id(char *args)
+static void do_load_raft_id(char *args)
 {
 	struct sw_error err;
 	uint64_t id;
@@ -585,7 +584,7 @@ static void do_start(char *args)
  * Tries to start the manager in a child process, because a manager that fails to start leaks its
  * memory.
  */
-static void do_fail_start(char *args)
+static void do_show_start_error(char *args)
 {
 	const struct manager_options o = {.state_dir = args, .identity_dir = "identity"};
 	struct sw_error *err =
@@ -630,23 +629,23 @@ static void do_reload(char *args)
 /* ---- transcripts ---- */
 
 static const struct transcript_command commands[] = {
-	{"start", do_start},           /* [ADDRESS…]: the managers to join */
-	{"fail-start", do_fail_start}, /* STATE_DIR: shows why the manager does not start */
+	{"start", do_start},                 /* [ADDRESS…]: the managers to join */
+	{"fail-start", do_show_start_error}, /* STATE_DIR: shows why the manager does not start */
 	{"stop", do_stop},
 	{"reload", do_reload},
 	{"wait", mock_loop_wait},              /* MS */
 	{"refuse", mock_loop_refuse_connects}, /* refuses the pending TCP connections */
-	{"respond", do_respond}, /* STATUS: answers a webhook; 0 means no connection */
+	{"respond", do_answer_webhook}, /* STATUS: answers a webhook; 0 means no connection */
 
-	{"add", do_add},         /* KIND ID FIELDS */
-	{"edit", do_edit},       /* KIND ID FIELDS */
-	{"remove", do_remove},   /* KIND ID */
-	{"show", do_show},       /* KIND */
-	{"cluster", do_cluster}, /* adds a cluster with the ID "c" */
-	{"node", do_node},       /* ID FIELDS: adds a ready node at the address ID:2 */
-	{"manager", do_manager}, /* N: adds the node nN with Raft ID N */
-	{"service", do_service}, /* ID FIELDS: adds a service and a revision with that ID */
-	{"task", do_task},       /* ID SERVICE NODE FIELDS: adds a running task */
+	{"add", do_add},             /* KIND ID FIELDS */
+	{"edit", do_edit},           /* KIND ID FIELDS */
+	{"remove", do_remove},       /* KIND ID */
+	{"show", do_show},           /* KIND */
+	{"cluster", do_add_cluster}, /* adds a cluster with the ID "c" */
+	{"node", do_add_node},       /* ID FIELDS: adds a ready node at the address ID:2 */
+	{"manager", do_add_manager}, /* N: adds the node nN with Raft ID N */
+	{"service", do_add_service}, /* ID FIELDS: adds a service and a revision with that ID */
+	{"task", do_add_task},       /* ID SERVICE NODE FIELDS: adds a running task */
 
 	{"as", mock_rpc_set_caller}, /* ROLE [NODE [forwarded]]: sets the caller of later calls */
 	{"open", mock_rpc_open},     /* LABEL METHOD FIELDS */
@@ -660,13 +659,13 @@ static const struct transcript_command commands[] = {
 	{"disconnect", mock_rpc_disconnect}, /* ADDRESS ERROR */
 	{"accept", mock_rpc_accept},         /* ADDRESS: answers with the caller's certificate */
 	{"methods", mock_rpc_print_methods},
-	{"settings", do_settings}, /* FIELDS: calls ClusterUpdate */
-	{"digest", do_digest},     /* right|wrong: sends a correct or incorrect state digest */
-	{"enroll", do_enroll},     /* SECRET FIELDS: calls Issue with a join token */
-	{"report", do_report},     /* FIELDS: forwards a report from this manager's agents */
+	{"settings", do_update_settings}, /* FIELDS: calls ClusterUpdate */
+	{"digest", do_send_digest}, /* right|wrong: sends a correct or incorrect state digest */
+	{"enroll", do_enroll},      /* SECRET FIELDS: calls Issue with a join token */
+	{"report", do_report},      /* FIELDS: forwards a report from this manager's agents */
 
 	{"members", mock_raft_set_members}, /* N[,leader][,lost][,behind][,standby][,moved]… */
-	{"role", mock_raft_announce_role},  /* announces the leader; until then, no pass runs */
+	{"role", mock_raft_announce_role},  /* announces the leader, which then starts work */
 	{"hold", mock_raft_hold},           /* [off]: makes proposals and barriers wait */
 	{"commit", mock_raft_commit},       /* [ERROR]: completes the oldest waiting request */
 	{"snapshot", mock_raft_take_snapshot},
@@ -675,14 +674,14 @@ static const struct transcript_command commands[] = {
 	{"break-disk", mock_raft_break_disk},
 	{"fatal", mock_raft_report_fatal}, /* ERROR */
 
-	{"write", do_write}, /* PATH TEXT */
-	{"files", do_files}, /* lists the state folder, with file modes */
+	{"write", do_write},      /* PATH TEXT */
+	{"files", do_list_files}, /* lists the state folder, with file modes */
 	/* PATH: the next unlink of this file is lost, as in a power failure */
-	{"lose-unlink", do_lose_unlink},
-	{"certificate", do_certificate}, /* ROLE LIFETIME_MS: replaces n1's certificate */
-	/* FIELDS: writes the bootstrap file; if they set a term, the saved snapshot is restored */
-	{"bootstrap", do_bootstrap},
-	{"load-id", do_load_id}, /* reads the Raft ID file, and shows any error */
+	{"lose-unlink", do_ignore_next_unlink},
+	{"certificate", do_write_certificate}, /* ROLE LIFETIME_MS: replaces n1's certificate */
+	/* FIELDS: writes the bootstrap file; a term makes the manager restore the snapshot */
+	{"bootstrap", do_write_bootstrap},
+	{"load-id", do_load_raft_id}, /* reads the Raft ID file, and shows any error */
 };
 
 /* Expands <csr> and <N*text>. The caller frees the result. */
@@ -736,7 +735,7 @@ static void begin_file(const char *file)
 	mock_loop_reset();
 	sw_buf_reset(&mock_raft_last_snapshot);
 	write_file("state/raft-id", "1\n", 2);
-	run_command(do_certificate, PKI_OU_MANAGER " %d", DAY_MS);
+	run_command(do_write_certificate, PKI_OU_MANAGER " %d", DAY_MS);
 }
 
 static void end_file(void)

@@ -1,7 +1,7 @@
 // links: leader
 /*
- * The order in which managers restart after an upgrade. turns_request returns NULL if the manager
- * may restart now, and otherwise the reason why it must wait.
+ * Tests the order in which managers take turns to restart after an upgrade. turns_request returns
+ * NULL if the manager may restart now, and otherwise the reason why it must wait.
  */
 #include "manager/leader/turns.h"
 
@@ -20,24 +20,24 @@ static struct turn_request request_from(uint64_t node_id)
 
 static void managers_restart_one_after_the_other_and_the_leader_last(void **state)
 {
-	struct turn_request leader = request_from(1), second = request_from(2),
-			    third = request_from(3);
+	struct turn_request leader = request_from(1), node2 = request_from(2),
+			    node3 = request_from(3);
 	struct turns t = {0};
 	uint64_t now_ms = 1000;
 
 	(void)state;
 	turns_begin(&t, now_ms);
 	now_ms += TURN_SETTLE_MS;
-	assert_non_null(turns_request(&t, &second, now_ms - 1));
+	assert_non_null(turns_request(&t, &node2, now_ms - 1));
 	assert_non_null(turns_request(&t, &leader, now_ms));
-	assert_null(turns_request(&t, &second, now_ms));
-	assert_null(turns_request(&t, &second, now_ms)); /* a retry after a lost reply */
-	assert_non_null(turns_request(&t, &third, now_ms));
-	turns_release(&t, 3); /* it is not this node's turn */
-	assert_non_null(turns_request(&t, &third, now_ms));
+	assert_null(turns_request(&t, &node2, now_ms));
+	assert_null(turns_request(&t, &node2, now_ms)); /* a retry after a lost reply */
+	assert_non_null(turns_request(&t, &node3, now_ms));
+	turns_release(&t, 3); /* ignored: it is not node 3's turn */
+	assert_non_null(turns_request(&t, &node3, now_ms));
 	turns_release(&t, 2);
 	assert_non_null(turns_request(&t, &leader, now_ms));
-	assert_null(turns_request(&t, &third, now_ms));
+	assert_null(turns_request(&t, &node3, now_ms));
 	turns_release(&t, 3);
 	assert_non_null(turns_request(&t, &leader, now_ms));
 	assert_null(turns_request(&t, &leader, now_ms + TURN_LEADER_WAIT_MS));
@@ -45,15 +45,15 @@ static void managers_restart_one_after_the_other_and_the_leader_last(void **stat
 
 static void a_manager_that_fails_to_start_halts_the_upgrade(void **state)
 {
-	struct turn_request second = request_from(2), third = request_from(3);
+	struct turn_request node2 = request_from(2), node3 = request_from(3);
 	struct turns t = {0};
 
 	(void)state;
-	assert_null(turns_request(&t, &second, 1000));
-	third.n_caught_up = 1;
-	assert_non_null(turns_request(&t, &third, 1000 + 10 * TURN_MAX_MS));
-	third.n_caught_up = 2;
-	assert_null(turns_request(&t, &third, 1000 + 10 * TURN_MAX_MS));
+	assert_null(turns_request(&t, &node2, 1000));
+	node3.n_caught_up = 1;
+	assert_non_null(turns_request(&t, &node3, 1000 + 10 * TURN_MAX_MS));
+	node3.n_caught_up = 2;
+	assert_null(turns_request(&t, &node3, 1000 + 10 * TURN_MAX_MS));
 }
 
 static void a_leader_that_asks_first_gives_the_others_time_to_ask(void **state)
