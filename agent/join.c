@@ -450,7 +450,7 @@ static void join_on_certificate(const ProtobufCMessage *reply, const struct sw_e
 	join_reply.role = r->role;
 	/* Another `init` or `join` may have finished while this one was waiting. */
 	if (check_not_in_cluster(enrollment->env, &err) != 0 ||
-	    pki_check(cert, enrollment->key, enrollment->ca, &err) != 0 ||
+	    pki_check_cert(cert, enrollment->key, enrollment->ca, &err) != 0 ||
 	    /* A new manager must not use state left over from an earlier membership. */
 	    sw_remove_tree(enrollment->env->manager_dir, &err) != 0) {
 		free(cert);

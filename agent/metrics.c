@@ -183,7 +183,7 @@ static void metrics_try_listen(struct sw_timer *t)
 	const struct http_server_options o = {.on_request = metrics_on_request,
 					      .arg = m,
 					      .max_connections = MAX_CONNECTIONS,
-					      .max_head = MAX_HEADER_BYTES};
+					      .max_head_bytes = MAX_HEADER_BYTES};
 	struct sw_error err;
 	int fd;
 

@@ -41,7 +41,7 @@ static int check_context(const struct context *c, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL,
 			       "not a context file: expected \"address HOST:PORT\" lines, "
 			       "the CA certificate, the operator's certificate and a key");
-	return pki_check(c->cert, c->key, c->ca, err);
+	return pki_check_cert(c->cert, c->key, c->ca, err);
 }
 
 int context_parse(const char *text, struct context *ret, struct sw_error *err)

@@ -86,7 +86,8 @@ static int finish_interrupted_write(const char *dir, const char *key_path, struc
 	struct stat dir_stat;
 	int rc;
 
-	if (next_cert == NULL || pki_check_ignoring_time(next_cert, id->key, id->ca, &ignored) != 0)
+	if (next_cert == NULL ||
+	    pki_check_cert_ignoring_time(next_cert, id->key, id->ca, &ignored) != 0)
 		return 0;
 	if (stat(dir, &dir_stat) < 0)
 		return sw_fail_sys(err, errno, "stat %s", dir);
@@ -116,7 +117,7 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 	if (rc == 0)
 		rc = finish_interrupted_write(dir, key_path, &id, err);
 	if (rc == 0)
-		rc = pki_check_ignoring_time(id.cert, id.key, id.ca, err);
+		rc = pki_check_cert_ignoring_time(id.cert, id.key, id.ca, err);
 	if (rc == 0)
 		rc = read_cert_fields(&id, err);
 	if (rc != 0) {

@@ -104,7 +104,7 @@ static void write_credentials_in_thread(struct sw_job *j)
 {
 	struct renewal *renewal = container_of(j, struct renewal, job);
 
-	if (pki_check(renewal->cert, renewal->key, renewal->ca, &renewal->err) == 0)
+	if (pki_check_cert(renewal->cert, renewal->key, renewal->ca, &renewal->err) == 0)
 		(void)!identity_write(renewal->owner->env.identity_dir,
 				      renewal->owner->env.manager_gid, renewal->cert, renewal->key,
 				      renewal->ca, &renewal->err);

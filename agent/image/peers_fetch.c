@@ -285,7 +285,7 @@ static struct rpc_channel *channel_to(struct peers *p, const char *address)
 						    .connect_ms = 3000,
 						    .keepalive_ms = 5000,
 						    .fail_fast = true,
-						    .any_node = true};
+						    .allow_any_node = true};
 
 	if (c == NULL) {
 		c = rpc_channel_new(p->env.loop, &options);

@@ -125,7 +125,7 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 	const struct http_server_options options = {
 		.on_request = listener_on_request,
 		.on_refusal = listener_on_refusal,
-		.on_connections = listener_on_connection_count,
+		.on_connection_count = listener_on_connection_count,
 		.arg = &p->listeners[i],
 		.max_connections = i > 0 ? READ_ONLY_CONNECTIONS_MAX : CONNECTIONS_MAX,
 		.headers = "Api-Version: " DOCKER_API_VERSION "\r\n"

@@ -88,7 +88,7 @@ void reply_begin(struct request *r, enum reply_format format)
 	if (r->reply_format != REPLY_NOT_STARTED)
 		return;
 	r->reply_format = format;
-	http_begin(r->http, 200, content_type(r));
+	http_begin_stream(r->http, 200, content_type(r));
 	if (sw_streq(http_method(r->http), "HEAD"))
 		reply_end(r, NULL);
 }

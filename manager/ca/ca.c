@@ -203,7 +203,7 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 	n = store_node(c->env.store, *ret_node_id);
 	key_matches = has_latest_cert_key(n, &subject);
 	if (!key_matches && !access_is_revoked(c->env.store, subject.cn) &&
-	    (rc = pki_check_ignoring_time(cert, NULL, ca_cert, err)) != 0)
+	    (rc = pki_check_cert_ignoring_time(cert, NULL, ca_cert, err)) != 0)
 		return rc;
 	if (n == NULL)
 		return sw_fail(err, SW_EREVOKED, "node %s was removed from the cluster",

@@ -1,3 +1,4 @@
+/* Parses an HTTP/1.1 request with llhttp. The request line and headers are called the "head". */
 #include "proto/http/parser.h"
 
 #include "base/str.h"
@@ -8,10 +9,10 @@
 struct http_parser {
 	llhttp_t llhttp;
 	struct http_head head;
-	struct sw_buf target, headers; /* while the head arrives */
-	struct sw_buf *body;           /* during http_parser_feed */
-	size_t max_head, head_size;
-	bool has_head, ended;
+	struct sw_buf target, headers; /* the URL and headers received so far */
+	struct sw_buf *body;           /* the caller's buffer; set during http_parser_feed */
+	size_t max_head_bytes, head_bytes;
+	bool head_complete, request_complete;
 };
 
 static struct http_parser *parser_of(llhttp_t *llhttp)
@@ -24,12 +25,12 @@ static int parser_on_url(llhttp_t *llhttp, const char *data, size_t n)
 	return sw_buf_add(&parser_of(llhttp)->target, data, n) ? 0 : -1;
 }
 
-/* Receives parts of header names and values. Trailers arrive here too, and are dropped. */
+/* Receives fragments of header names and values. Trailers arrive here too, and are dropped. */
 static int parser_on_header_text(llhttp_t *llhttp, const char *data, size_t n)
 {
 	struct http_parser *p = parser_of(llhttp);
 
-	return p->has_head || sw_buf_add(&p->headers, data, n) ? 0 : -1;
+	return p->head_complete || sw_buf_add(&p->headers, data, n) ? 0 : -1;
 }
 
 /* Trims trailing whitespace from a name or value, and appends its terminating NUL. */
@@ -44,7 +45,7 @@ static int parser_on_header_text_end(llhttp_t *llhttp)
 
 static int parser_on_head(llhttp_t *llhttp)
 {
-	parser_of(llhttp)->has_head = true;
+	parser_of(llhttp)->head_complete = true;
 	return HPE_PAUSED;
 }
 
@@ -57,7 +58,7 @@ static int parser_on_body(llhttp_t *llhttp, const char *data, size_t n)
 
 static int parser_on_end(llhttp_t *llhttp)
 {
-	parser_of(llhttp)->ended = true;
+	parser_of(llhttp)->request_complete = true;
 	return HPE_PAUSED;
 }
 
@@ -72,7 +73,7 @@ static const llhttp_settings_t settings = {
 	.on_message_complete = parser_on_end,
 };
 
-/* Decodes in place. Returns false for a bad escape, and for %00. */
+/* Decodes in place. Returns false if there is an invalid escape or a %00. */
 static bool percent_decode(char *s, bool plus_is_space)
 {
 	char *out = s;
@@ -141,10 +142,10 @@ enum http_parse_result http_parser_feed(struct http_parser *p, struct sw_buf *in
 	size_t n = in->len;
 	llhttp_errno_t rc;
 
-	if (!p->has_head) {
-		if (n > p->max_head - p->head_size)
-			n = p->max_head - p->head_size;
-		p->head_size += n;
+	if (!p->head_complete) {
+		if (n > p->max_head_bytes - p->head_bytes)
+			n = p->max_head_bytes - p->head_bytes;
+		p->head_bytes += n;
 	}
 	p->body = body;
 	rc = llhttp_execute(&p->llhttp, text, n);
@@ -153,27 +154,28 @@ enum http_parse_result http_parser_feed(struct http_parser *p, struct sw_buf *in
 			llhttp_get_error_reason(&p->llhttp));
 		return HTTP_PARSED_ERROR;
 	}
-	if (!p->has_head && p->head_size == p->max_head) {
+	if (!p->head_complete && p->head_bytes == p->max_head_bytes) {
 		sw_fail(err, SW_ETOOBIG, "the request headers are larger than %zu bytes",
-			p->max_head);
+			p->max_head_bytes);
 		return HTTP_PARSED_ERROR;
 	}
 	sw_buf_drop(in, rc == HPE_OK ? n : (size_t)(llhttp_get_error_pos(&p->llhttp) - text));
 	if (rc == HPE_OK)
 		return HTTP_PARSED_INCOMPLETE;
-	if (p->ended)
+	if (p->request_complete)
 		return HTTP_PARSED_END;
 	llhttp_resume(&p->llhttp);
 	return finish_head(p, err) == 0 ? HTTP_PARSED_HEAD : HTTP_PARSED_ERROR;
 }
 
-struct http_parser *http_parser_new(size_t max_head)
+struct http_parser *http_parser_new(size_t max_head_bytes)
 {
 	struct http_parser *p = sw_new(struct http_parser);
 
 	llhttp_init(&p->llhttp, HTTP_REQUEST, &settings);
-	p->max_head = p->target.max = p->headers.max = max_head;
-	p->head = (struct http_head){.method = "", .path = "", .query = SW_BUF_INIT(2 * max_head)};
+	p->max_head_bytes = p->target.max = p->headers.max = max_head_bytes;
+	p->head = (struct http_head){
+		.method = "", .path = "", .query = SW_BUF_INIT(2 * max_head_bytes)};
 	return p;
 }
 

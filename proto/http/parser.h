@@ -21,10 +21,10 @@ enum http_parse_result {
 	HTTP_PARSED_INCOMPLETE, /* all input was consumed, and more is needed */
 	HTTP_PARSED_HEAD,       /* the request line and headers are complete */
 	HTTP_PARSED_END,        /* the whole request is complete */
-	HTTP_PARSED_ERROR,      /* SW_ETOOBIG for a head over the limit, else SW_EINVAL */
+	HTTP_PARSED_ERROR,      /* SW_ETOOBIG if the head is too large, otherwise SW_EINVAL */
 };
 
-struct http_parser *http_parser_new(size_t max_head);
+struct http_parser *http_parser_new(size_t max_head_bytes);
 void http_parser_free(struct http_parser *p);
 /**
  * Consumes bytes from `in`, up to the end of the head or of the request, and appends any body bytes
@@ -36,7 +36,8 @@ enum http_parse_result http_parser_feed(struct http_parser *p, struct sw_buf *in
 const struct http_head *http_parser_head(const struct http_parser *p);
 
 /**
- * These return the `nth` value (from 0) with that name, or NULL. Header names are case-insensitive.
+ * These functions return the value of the `nth` header or query parameter with that name (counting
+ * from 0), or NULL. Header names are case-insensitive.
  */
 const char *http_head_header(const struct http_head *h, const char *name, size_t nth);
 const char *http_head_query(const struct http_head *h, const char *name, size_t nth);

@@ -1,4 +1,4 @@
-/* The functions that handlers call, and the framing of responses. */
+/* The functions that request handlers call to read a request and to send its response. */
 #include "base/assert.h"
 #include "base/str.h"
 #include "proto/http/internal.h"
@@ -48,7 +48,7 @@ struct http_request *http_request_new(struct http_connection *c)
 	struct http_request *r = sw_new(struct http_request);
 
 	r->connection = c;
-	r->parser = http_parser_new(c->server->options.max_head);
+	r->parser = http_parser_new(c->server->options.max_head_bytes);
 	r->head = http_parser_head(r->parser);
 	r->ops = &no_ops;
 	r->response_headers.max = RESPONSE_HEADERS_MAX;
@@ -105,7 +105,7 @@ void http_set_ops(struct http_request *r, const struct http_request_ops *ops, vo
 	r->arg = arg;
 }
 
-static void request_wake(struct http_request *r)
+static void request_schedule_step(struct http_request *r)
 {
 	if (r->connection != NULL)
 		sw_later_schedule(&r->connection->step);
@@ -122,21 +122,21 @@ static bool request_send_text(struct http_request *r, const char *text)
 	return request_send(r, text, strlen(text));
 }
 
-static void request_start_body(struct http_request *r, enum http_input mode, size_t max)
+static void request_start_body(struct http_request *r, enum http_input mode, size_t max_bytes)
 {
 	SW_ASSERT(r->input == HTTP_INPUT_PENDING);
 	r->input = mode;
-	r->body.max = max;
+	r->body.max = max_bytes;
 	if (strcasecmp(http_header(r, "Expect") ?: "", "100-continue") == 0 &&
 	    !r->head->is_http_1_0 && r->output == HTTP_OUTPUT_NONE &&
-	    r->head->content_length <= max)
+	    r->head->content_length <= max_bytes)
 		request_send_text(r, "HTTP/1.1 100 Continue\r\n\r\n");
-	request_wake(r);
+	request_schedule_step(r);
 }
 
-void http_read_body(struct http_request *r, size_t max)
+void http_read_body(struct http_request *r, size_t max_bytes)
 {
-	request_start_body(r, HTTP_INPUT_COLLECT, max);
+	request_start_body(r, HTTP_INPUT_COLLECT, max_bytes);
 }
 
 void http_stream_body(struct http_request *r)
@@ -147,24 +147,24 @@ void http_stream_body(struct http_request *r)
 void http_pause(struct http_request *r, bool paused)
 {
 	r->paused = paused;
-	request_wake(r);
+	request_schedule_step(r);
 }
 
 void http_add_header(struct http_request *r, const char *name, const char *value)
 {
-	sw_autofree char *clean = sw_strdup(value);
+	sw_autofree char *sanitized = sw_strdup(value);
 
-	for (char *p = clean; *p != 0; p++)
+	for (char *p = sanitized; *p != 0; p++)
 		if (iscntrl((unsigned char)*p))
 			*p = ' ';
-	sw_buf_addf(&r->response_headers, "%s: %s\r\n", name, clean);
+	sw_buf_addf(&r->response_headers, "%s: %s\r\n", name, sanitized);
 }
 
 /*
  * `framing` contains the header lines that delimit the response body. `close_after` is set if the
  * connection ends with this response.
  */
-static void response_begin(struct http_request *r, int status, const char *type,
+static void response_begin(struct http_request *r, int status, const char *content_type,
 			   const char *framing, bool close_after)
 {
 	struct http_connection *c = r->connection;
@@ -175,12 +175,12 @@ static void response_begin(struct http_request *r, int status, const char *type,
 	SW_ASSERT(r->output == HTTP_OUTPUT_NONE);
 	c->no_more_requests |= close_after || !r->head->keep_alive;
 	/*
-	 * An unread body forces us to close the connection. Tell the client, or it would try to
-	 * reuse the connection.
+	 * If the request's body is left unread, the connection must be closed. Tell the client, so
+	 * that it does not try to reuse the connection.
 	 */
 	c->no_more_requests |= r->input == HTTP_INPUT_PENDING && !r->body_complete;
-	if (type != NULL)
-		http_add_header(r, "Content-Type", type);
+	if (content_type != NULL)
+		http_add_header(r, "Content-Type", content_type);
 	if (c->no_more_requests && r->input != HTTP_INPUT_RAW)
 		http_add_header(r, "Connection", "close");
 	head = sw_asprintf("HTTP/1.1 %d %s\r\n%s%s%s\r\n", status, reason_phrase(status),
@@ -195,7 +195,7 @@ static void response_end(struct http_request *r)
 	/* The rest of an unread body must not be mistaken for the next request. */
 	if (r->connection != NULL && !r->body_complete)
 		r->connection->no_more_requests = true;
-	request_wake(r);
+	request_schedule_step(r);
 	if (r->abandoned)
 		request_free(r);
 }
@@ -210,13 +210,14 @@ static bool response_is_chunked(const struct http_request *r)
 	return r->output == HTTP_OUTPUT_STREAM && !r->head->is_http_1_0 && response_has_body(r);
 }
 
-void http_reply(struct http_request *r, int status, const char *type, const void *body, size_t n)
+void http_reply(struct http_request *r, int status, const char *content_type, const void *body,
+		size_t n)
 {
 	bool has_length = status != 204 && status != 304;
 	char length_header[48];
 
 	snprintf(length_header, sizeof length_header, "Content-Length: %zu\r\n", n);
-	response_begin(r, status, type, has_length ? length_header : "", !r->body_complete);
+	response_begin(r, status, content_type, has_length ? length_header : "", !r->body_complete);
 	if (has_length && response_has_body(r))
 		request_send(r, body, n);
 	response_end(r);
@@ -229,13 +230,13 @@ void http_reply_text(struct http_request *r, int status, const char *line)
 	http_reply(r, status, "text/plain; charset=utf-8", body, strlen(body));
 }
 
-void http_begin(struct http_request *r, int status, const char *type)
+void http_begin_stream(struct http_request *r, int status, const char *content_type)
 {
-	response_begin(r, status, type,
+	response_begin(r, status, content_type,
 		       r->head->is_http_1_0 ? "" : "Transfer-Encoding: chunked\r\n", false);
 }
 
-void http_hijack(struct http_request *r, const char *protocol, const char *type)
+void http_hijack(struct http_request *r, const char *protocol, const char *content_type)
 {
 	if (r->connection != NULL && !r->body_complete)
 		sw_buf_reset(&r->connection->in);
@@ -244,7 +245,7 @@ void http_hijack(struct http_request *r, const char *protocol, const char *type)
 		http_add_header(r, "Upgrade", protocol);
 	}
 	r->input = HTTP_INPUT_RAW;
-	response_begin(r, protocol != NULL ? 101 : 200, type, "", true);
+	response_begin(r, protocol != NULL ? 101 : 200, content_type, "", true);
 }
 
 bool http_write(struct http_request *r, const void *p, size_t n)

@@ -12,16 +12,16 @@ enum {
 	ACCEPT_RETRY_MS = 100,
 };
 
-static void server_report_count(struct http_server *s)
+static void server_report_connection_count(struct http_server *s)
 {
-	if (s->options.on_connections != NULL && !s->closer.closing)
-		s->options.on_connections(s->n_connections, s->options.arg);
+	if (s->options.on_connection_count != NULL && !s->closer.closing)
+		s->options.on_connection_count(s->n_connections, s->options.arg);
 }
 
 void http_server_on_connection_closed(struct http_server *s)
 {
 	s->n_connections--;
-	server_report_count(s);
+	server_report_connection_count(s);
 	sw_closer_drop(&s->closer);
 }
 
@@ -36,7 +36,7 @@ static void server_on_poll(uv_poll_t *poll, int status, int events)
 		if (fd < 0 && errno != EAGAIN) {
 			/*
 			 * Pause listening. If we are out of file descriptors, the socket stays
-			 * readable, and the loop would spin.
+			 * readable, so the event loop would otherwise spin.
 			 */
 			uv_poll_stop(&s->poll);
 			sw_timer_set(&s->accept_retry, ACCEPT_RETRY_MS);
@@ -48,7 +48,7 @@ static void server_on_poll(uv_poll_t *poll, int status, int events)
 		sw_closer_hold(&s->closer);
 		http_connection_open(s, take_fd(&fd),
 				     ++s->n_connections > s->options.max_connections);
-		server_report_count(s);
+		server_report_connection_count(s);
 	}
 }
 
@@ -65,7 +65,7 @@ struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_op
 	*s = (struct http_server){.loop = loop, .options = *options, .fd = -1};
 	s->options.headers = options->headers ?: "";
 	s->options.max_connections = options->max_connections ?: 256;
-	s->options.max_head = options->max_head ?: 64 << 10;
+	s->options.max_head_bytes = options->max_head_bytes ?: 64 << 10;
 	s->options.timeout_ms = options->timeout_ms ?: 60000;
 	sw_list_init(&s->connections);
 	sw_timer_init(&s->accept_retry, loop, &s->closer, server_on_retry);

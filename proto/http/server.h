@@ -4,9 +4,9 @@
  * A connection carries one request at a time. The handler gets the request once its head (the
  * request line and headers) has arrived, and answers now or later in one of three ways:
  *
- *     http_reply                                 the whole response at once
- *     http_begin,  http_write ..., http_finish   a stream of chunks
- *     http_hijack, http_write ..., http_finish   raw bytes in both directions
+ *     http_reply                                       the whole response at once
+ *     http_begin_stream, http_write ..., http_finish   a stream of chunks
+ *     http_hijack, http_write ..., http_finish         raw bytes in both directions
  *
  * The functions in this header never invoke a callback synchronously. A request with an `on_end`
  * callback is freed after that callback. A request without one stays valid, even if its client
@@ -28,19 +28,19 @@ struct http_request;
 struct http_server_options {
 	void (*on_request)(struct http_request *r, void *arg);
 	/**
-	 * Formats the server's own errors (400, 408, 413, 431, 503), and must call http_reply. The
-	 * request may have an empty method and path. If this callback is NULL, the message is sent
-	 * as plain text.
+	 * Called when the server itself refuses a request (400, 408, 413, 431, 503). The callback
+	 * must send the error with http_reply. The request may have an empty method and path. If
+	 * this callback is NULL, the message is sent as plain text.
 	 */
 	void (*on_refusal)(struct http_request *r, int status, const char *message, void *arg);
 	/** Called when the number of open connections has changed. May be NULL. */
-	void (*on_connections)(unsigned n, void *arg);
+	void (*on_connection_count)(unsigned n, void *arg);
 	void *arg;
 	/* "Name: value\r\n" lines added to every response; not copied; may be NULL */
 	const char *headers;
 	unsigned max_connections; /* defaults to 256; further clients get a 503 */
 	/* size limit for the request line and headers; defaults to 64 KiB */
-	size_t max_head;
+	size_t max_head_bytes;
 	/**
 	 * How long a client may take to send a whole head, to send more of a body, or to read more
 	 * of a finished response. Defaults to 60 seconds. Handlers, open streams and hijacked
@@ -49,21 +49,21 @@ struct http_server_options {
 	uint64_t timeout_ms;
 };
 
-/** Copies the options. */
+/** Creates a server. The options are copied. */
 struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_options *options);
 /**
  * Accepts connections on a listening socket: an inherited one, or one from base/listen.h. Call this
  * once per server.
  */
 void http_server_listen(struct http_server *s, int takes_fd);
-/** Ends all requests and connections. `cb` (may be NULL) is called once, and `s` is freed. */
+/** Ends all requests and connections, then calls `cb` (may be NULL) and frees `s`. */
 void http_server_close(struct http_server *s, void (*cb)(void *), void *arg);
 
 /* ---- The request (returned strings live as long as the request) ---- */
 
 /**
- * Returns the method, such as "GET". The handler answers HEAD like GET, and the server omits the
- * body.
+ * Returns the method, such as "GET". A handler should treat HEAD like GET; the server omits the
+ * response's body.
  */
 const char *http_method(const struct http_request *r);
 /**
@@ -81,7 +81,7 @@ const char *http_query(const struct http_request *r, const char *name);
 /** Like http_query, for a parameter that is repeated; `i` counts from 0. */
 const char *http_query_nth(const struct http_request *r, const char *name, size_t i);
 
-/** Any callback may be NULL. After http_reply, http_finish or http_abort only on_end is called. */
+/** Any callback may be NULL. After http_reply, http_finish or http_abort, only on_end is called. */
 struct http_request_ops {
 	/**
 	 * Receives the whole body, NUL-terminated, after http_read_body. The body lives as long as
@@ -110,11 +110,11 @@ struct http_request_ops {
  */
 void http_set_ops(struct http_request *r, const struct http_request_ops *ops, void *arg);
 /**
- * Collects the body for on_body. A body of more than `max` bytes is refused with 413. No body is
+ * Collects the body for on_body. A body of more than `max_bytes` bytes is refused with 413. No body is
  * read, and no "100 Continue" is sent, until this function or http_stream_body is called. Both
  * require an on_end callback, because the body may never arrive.
  */
-void http_read_body(struct http_request *r, size_t max);
+void http_read_body(struct http_request *r, size_t max_bytes);
 /**
  * Passes the body to on_data as it arrives, with no size limit. The response may begin before the
  * body ends.
@@ -130,21 +130,23 @@ void http_pause(struct http_request *r, bool paused);
 
 /** Adds a header before the response begins. Control characters in the value become spaces. */
 void http_add_header(struct http_request *r, const char *name, const char *value);
-/** Copies the body. `type` is the Content-Type, and may be NULL. */
-void http_reply(struct http_request *r, int status, const char *type, const void *body, size_t n);
+/** Sends a complete response. The body is copied. `content_type` may be NULL. */
+void http_reply(struct http_request *r, int status, const char *content_type, const void *body,
+		size_t n);
 /** Replies with one line of plain text. */
 void http_reply_text(struct http_request *r, int status, const char *line);
 /** Sends the head of a response of unknown length. */
-void http_begin(struct http_request *r, int status, const char *type);
+void http_begin_stream(struct http_request *r, int status, const char *content_type);
 /**
  * Sends the response's head, after which the connection carries raw bytes. If `protocol` is NULL,
  * the status is 200. Otherwise it is 101, and an Upgrade header names the protocol. If the request
  * has a body that was not read, the part that has already arrived is dropped.
  */
-void http_hijack(struct http_request *r, const char *protocol, const char *type);
+void http_hijack(struct http_request *r, const char *protocol, const char *content_type);
 /**
- * Always queues the bytes. Returns false if the queue is full; in that case, write no more until
- * on_writable. A connection whose queue reaches 256 MiB is aborted.
+ * Queues bytes for sending. If the queue is full, the bytes are still queued, but the function
+ * returns false; write no more until on_writable is called. A connection whose queue reaches 256
+ * MiB is aborted.
  */
 bool http_write(struct http_request *r, const void *p, size_t n);
 /** Ends a stream or a hijacked connection. Queued bytes are sent first. */

@@ -1,5 +1,6 @@
 /**
- * Used within proto/pki, and by proto/rpc, which handles certificates as OpenSSL objects.
+ * Internal functions of proto/pki. They are also used by proto/rpc, which handles certificates as
+ * OpenSSL objects.
  */
 #pragma once
 
@@ -15,5 +16,5 @@ int pki_subject_of_x509(const X509 *cert, struct pki_subject *ret,
  */
 int pki_verify(X509_STORE *roots, X509 *cert, STACK_OF(X509) * chain, unsigned long flags,
 	       struct sw_error *err) SW_MUST_CHECK;
-/** Formats 256 bits as 50 digits of base 36. */
+/** Formats a SHA-256 digest as 50 base-36 digits. */
 void pki_digest_to_base36(const uint8_t sha256[32], char ret_digest[51]);

@@ -1,3 +1,7 @@
+/*
+ * Reads and writes private key files. They are encrypted if the node has a "disk key", which is a
+ * secret kept in the file `disk_key_path`.
+ */
 #include "proto/pki/keyfile.h"
 
 #include "base/fs.h"
@@ -17,16 +21,16 @@
 #define MAGIC "SWLOCK1\n"
 
 /*
- * An encrypted file has a header (MAGIC and a salt), followed by its contents, encrypted as a
- * single chunk (passphrase.h).
+ * An encrypted file consists of a header (MAGIC and a salt) and the ciphertext, which is a single
+ * chunk in the format of passphrase.h.
  */
 enum { MAGIC_SIZE = sizeof MAGIC - 1, SALT_SIZE = 16, HEADER_SIZE = MAGIC_SIZE + SALT_SIZE };
 enum { SECRET_SIZE = 32, MAX_FILE_SIZE = 64 * 1024 };
 
 static char disk_key_path[PATH_MAX];
 /*
- * Without this lock, a thread that rewrites a file could bring back a private key that another
- * thread has just replaced.
+ * Without this lock, a thread that is encrypting or decrypting a file could overwrite another
+ * thread's new private key with the old one.
  */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -57,11 +61,11 @@ char *keyfile_new_secret(void)
 int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size_t *ret_n,
 		   struct sw_error *err)
 {
-	sw_auto(secret_buf) struct secret_buf plain = {sw_alloc(n + 1), n};
+	sw_auto(secret_buf) struct secret_buf plaintext = {sw_alloc(n + 1), n};
 	const uint8_t *file = p;
 
 	if (n < MAGIC_SIZE || memcmp(file, MAGIC, MAGIC_SIZE) != 0) {
-		memcpy(plain.data, file, n);
+		memcpy(plaintext.data, file, n);
 	} else if (n < HEADER_SIZE + PASSPHRASE_TAG_SIZE) {
 		return sw_fail(err, SW_ECORRUPT, "the file is truncated");
 	} else if (secret == NULL) {
@@ -71,17 +75,17 @@ int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size
 			passphrase_key_from_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
 		bool decrypted;
 
-		plain.len = n - HEADER_SIZE - PASSPHRASE_TAG_SIZE;
-		decrypted = passphrase_decrypt(key, 0, true, file + HEADER_SIZE, plain.len,
-					       (uint8_t *)plain.data);
+		plaintext.len = n - HEADER_SIZE - PASSPHRASE_TAG_SIZE;
+		decrypted = passphrase_decrypt(key, 0, true, file + HEADER_SIZE, plaintext.len,
+					       (uint8_t *)plaintext.data);
 		passphrase_key_free(key);
 		if (!decrypted)
 			return sw_fail(err, SW_EAUTH,
 				       "the file is damaged or was encrypted with another key");
 	}
 	if (ret_n != NULL)
-		*ret_n = plain.len;
-	*ret = take_ptr(&plain.data);
+		*ret_n = plaintext.len;
+	*ret = take_ptr(&plaintext.data);
 	return 0;
 }
 
@@ -136,7 +140,7 @@ int keyfile_write_with_secret(const char *secret, const char *path, const void *
 	return rc;
 }
 
-/* ---- functions that use the disk key (see keyfile.h) ---- */
+/* ---- functions that use the disk key ---- */
 
 void keyfile_init(const char *path)
 {
@@ -194,15 +198,16 @@ int keyfile_encrypt(const char *path, mode_t mode, struct sw_error *err)
 
 int keyfile_disable_encryption(const char *path, mode_t mode, struct sw_error *err)
 {
-	sw_auto(secret_buf) struct secret_buf disk_key = {0}, plain = {0};
+	sw_auto(secret_buf) struct secret_buf disk_key = {0}, plaintext = {0};
 	int rc;
 
 	pthread_mutex_lock(&lock);
 	rc = read_disk_key(&disk_key, err);
 	if (rc == 0)
-		rc = keyfile_read_with_secret(disk_key.data, path, &plain.data, &plain.len, err);
+		rc = keyfile_read_with_secret(disk_key.data, path, &plaintext.data, &plaintext.len,
+					      err);
 	if (rc == 0)
-		rc = sw_write_file(path, plain.data, plain.len, mode, err);
+		rc = sw_write_file(path, plaintext.data, plaintext.len, mode, err);
 	if (rc == 0 && disk_key.data != NULL && unlink(disk_key_path) != 0)
 		rc = sw_fail_sys(err, errno, "remove %s", disk_key_path);
 	pthread_mutex_unlock(&lock);

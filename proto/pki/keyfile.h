@@ -2,9 +2,9 @@
  * Reads and writes files that hold private keys, with or without encryption
  * (docs/formats/key-file.md).
  *
- * A node that uses autolock keeps a secret, the *disk key*, in a file in its run folder, which is
- * in memory (tmpfs). While that file exists, these functions use the disk key to encrypt every file
- * that they write. All the functions block, and any thread may call them.
+ * A node that uses autolock (encryption of its keys at rest) keeps a secret, the *disk key*, in a
+ * file on an in-memory file system (tmpfs). While that file exists, these functions use the disk
+ * key to encrypt every file that they write. All the functions block, and any thread may call them.
  */
 #pragma once
 
@@ -42,10 +42,10 @@ int keyfile_disable_encryption(const char *path, mode_t mode, struct sw_error *e
  * pki_free_secret.
  */
 char *keyfile_new_secret(void);
-/** Returns SW_EAUTH if the file is encrypted, but with a different secret. */
+/** Like keyfile_read. Returns SW_EAUTH if `secret` does not decrypt the file. */
 int keyfile_read_with_secret(const char *secret, const char *path, char **ret, size_t *ret_n,
 			     struct sw_error *err) SW_MUST_CHECK;
-/** If `secret` is not NULL, this also wipes the old file's blocks. */
+/** Like keyfile_write. If `secret` is not NULL, the old file's contents are also wiped. */
 int keyfile_write_with_secret(const char *secret, const char *path, const void *p, size_t n,
 			      mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 /** Like keyfile_read_with_secret, for file contents that are already in memory. Does no I/O. */

@@ -1,3 +1,4 @@
+/* Encrypts chunks of data with AES-256-GCM, using a key derived from a passphrase or a secret. */
 #include "proto/pki/passphrase.h"
 
 #include "base/assert.h"
@@ -9,7 +10,7 @@
 #include <string.h>
 
 enum { KEY_SIZE = 32, NONCE_SIZE = 12 };
-/* scrypt's cost parameters. It needs about 128 * N * R bytes of memory. */
+/* The cost parameters of scrypt, which needs about 128 * N * R bytes of memory. */
 enum { COST_N = 1 << 17, COST_R = 8, COST_P = 1 };
 
 struct passphrase_key {
@@ -20,16 +21,16 @@ struct passphrase_key {
 int passphrase_key_new(const char *passphrase, const void *salt, size_t salt_size,
 		       struct passphrase_key **ret, struct sw_error *err)
 {
-	const uint64_t memory = (uint64_t)128 * COST_R * (COST_N + COST_P + 2);
+	const uint64_t memory_bytes = (uint64_t)128 * COST_R * (COST_N + COST_P + 2);
 	struct passphrase_key *k = sw_new(struct passphrase_key);
 
 	if (EVP_PBE_scrypt(passphrase, strlen(passphrase), salt, salt_size, COST_N, COST_R, COST_P,
-			   memory, k->key, KEY_SIZE) != 1) {
+			   memory_bytes, k->key, KEY_SIZE) != 1) {
 		free(k);
 		return sw_fail(
 			err, SW_EINTERNAL,
 			"cannot derive a key from the passphrase: this needs %llu MiB of memory",
-			(unsigned long long)(memory >> 20));
+			(unsigned long long)(memory_bytes >> 20));
 	}
 	k->cipher = EVP_CIPHER_CTX_new();
 	SW_ASSERT(k->cipher != NULL);
@@ -59,21 +60,21 @@ void passphrase_key_free(struct passphrase_key *k)
 }
 
 /* Each key encrypts only one file, so the chunk number makes the nonce unique. */
-static void make_nonce(uint64_t index, bool last, uint8_t out[NONCE_SIZE])
+static void make_nonce(uint64_t chunk_index, bool is_last, uint8_t out[NONCE_SIZE])
 {
 	memset(out, 0, NONCE_SIZE);
 	for (size_t i = 0; i < 8; i++)
-		out[i] = (uint8_t)(index >> (8 * i));
-	out[8] = last;
+		out[i] = (uint8_t)(chunk_index >> (8 * i));
+	out[8] = is_last;
 }
 
-void passphrase_encrypt(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
-			size_t n, uint8_t *out)
+void passphrase_encrypt(struct passphrase_key *k, uint64_t chunk_index, bool is_last,
+			const uint8_t *p, size_t n, uint8_t *out)
 {
 	uint8_t nonce[NONCE_SIZE];
 	int len;
 
-	make_nonce(index, last, nonce);
+	make_nonce(chunk_index, is_last, nonce);
 	SW_ASSERT(EVP_EncryptInit_ex(k->cipher, EVP_aes_256_gcm(), NULL, k->key, nonce) == 1);
 	SW_ASSERT(EVP_EncryptUpdate(k->cipher, out, &len, p, (int)n) == 1);
 	SW_ASSERT(EVP_EncryptFinal_ex(k->cipher, out + n, &len) == 1);
@@ -81,13 +82,13 @@ void passphrase_encrypt(struct passphrase_key *k, uint64_t index, bool last, con
 				      out + n) == 1);
 }
 
-bool passphrase_decrypt(struct passphrase_key *k, uint64_t index, bool last, const uint8_t *p,
-			size_t n, uint8_t *out)
+bool passphrase_decrypt(struct passphrase_key *k, uint64_t chunk_index, bool is_last,
+			const uint8_t *p, size_t n, uint8_t *out)
 {
 	uint8_t nonce[NONCE_SIZE];
 	int len;
 
-	make_nonce(index, last, nonce);
+	make_nonce(chunk_index, is_last, nonce);
 	return EVP_DecryptInit_ex(k->cipher, EVP_aes_256_gcm(), NULL, k->key, nonce) == 1 &&
 	       EVP_DecryptUpdate(k->cipher, out, &len, p, (int)n) == 1 &&
 	       EVP_CIPHER_CTX_ctrl(k->cipher, EVP_CTRL_GCM_SET_TAG, PASSPHRASE_TAG_SIZE,

@@ -1,6 +1,6 @@
 /*
- * Creates and checks certificates with OpenSSL 3. Leaf certificates are valid for both ends of a
- * connection, since a manager is a server to some peers and a client to others.
+ * Creates and checks certificates with OpenSSL 3. Leaf certificates are valid for both server and
+ * client authentication, since a manager is a server to some peers and a client to others.
  */
 #include "proto/pki/internal.h"
 
@@ -18,7 +18,10 @@
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
-enum { MAX_PEM = 64 * 1024, HOUR_S = 3600 };
+enum {
+	MAX_PEM_BYTES = 64 * 1024,
+	HOUR_S = 3600 /* certificates are backdated by an hour, to allow for clock skew */
+};
 #define ROOT_LIFETIME_S (20LL * 365 * 24 * HOUR_S)
 
 static void free_pkey(EVP_PKEY **p)
@@ -53,10 +56,10 @@ static int refuse_password(char *buf, int size, int rw, void *arg)
 
 static BIO *pem_bio(const char *pem, const char *description, struct sw_error *err)
 {
-	size_t n = pem != NULL ? strnlen(pem, MAX_PEM + 1) : 0;
+	size_t n = pem != NULL ? strnlen(pem, MAX_PEM_BYTES + 1) : 0;
 
 	ERR_clear_error();
-	if (n == 0 || n > MAX_PEM) {
+	if (n == 0 || n > MAX_PEM_BYTES) {
 		sw_fail(err, SW_EINVAL, "the %s is %s", description, n == 0 ? "empty" : "too long");
 		return NULL;
 	}
@@ -113,11 +116,11 @@ static char *key_to_pem(EVP_PKEY *pkey)
 	return bio_text(bio);
 }
 
-void pki_free_secret(char *key_pem)
+void pki_free_secret(char *secret)
 {
-	if (key_pem != NULL)
-		OPENSSL_cleanse(key_pem, strlen(key_pem));
-	free(key_pem);
+	if (secret != NULL)
+		OPENSSL_cleanse(secret, strlen(secret));
+	free(secret);
 }
 
 /* ---- Creating certificates ---- */
@@ -153,7 +156,7 @@ static bool set_random_serial(X509 *x509)
 	bool ok;
 
 	sw_rand_secret(bytes, sizeof bytes);
-	/* Make the number positive, and always of the same length. */
+	/* Make the number positive, and give it a fixed length. */
 	bytes[0] = (uint8_t)((bytes[0] & 0x7f) | 0x40);
 	bn = BN_bin2bn(bytes, sizeof bytes, NULL);
 	ok = bn != NULL && BN_to_ASN1_INTEGER(bn, X509_get_serialNumber(x509)) != NULL;
@@ -215,13 +218,13 @@ int pki_new_root(const char *cluster_id, char **ret_cert, char **ret_key, struct
 {
 	auto_pkey *key = EVP_EC_gen("P-256");
 	auto_x509 *x509 = X509_new();
-	int64_t now = sw_wall_ms() / 1000;
+	int64_t now_s = sw_wall_ms() / 1000;
 	char *cert, *key_pem;
 
 	ERR_clear_error();
 	if (key == NULL || x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 ||
 	    !set_random_serial(x509) || !set_subject(x509, "swarm-ca", PKI_OU_CA, cluster_id) ||
-	    !set_validity(x509, now - HOUR_S, now + ROOT_LIFETIME_S) ||
+	    !set_validity(x509, now_s - HOUR_S, now_s + ROOT_LIFETIME_S) ||
 	    X509_set_issuer_name(x509, X509_get_subject_name(x509)) != 1 ||
 	    X509_set_pubkey(x509, key) != 1 || !add_extensions(x509, x509, root_extensions) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
@@ -323,7 +326,7 @@ static EVP_PKEY *verified_csr_key(const char *csr, X509_REQ **ret_req, struct sw
 	return pkey;
 }
 
-static int64_t unix_time(const ASN1_TIME *t)
+static int64_t unix_seconds(const ASN1_TIME *t)
 {
 	struct tm tm = {0};
 
@@ -341,7 +344,7 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 	auto_req *req = NULL;
 	EVP_PKEY *subject_key = key != NULL ? verified_csr_key(csr, &req, err) : NULL;
 	auto_x509 *x509 = X509_new();
-	int64_t now = sw_wall_ms() / 1000, not_after = now + lifetime_ms / 1000;
+	int64_t now_s = sw_wall_ms() / 1000, not_after_s = now_s + lifetime_ms / 1000;
 	char *pem;
 
 	if (subject_key == NULL)
@@ -349,11 +352,11 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 	if (X509_check_private_key(ca, key) != 1)
 		return pki_fail_ssl(err, SW_EINVAL,
 				    "the CA's key does not belong to its certificate");
-	if (not_after > unix_time(X509_get0_notAfter(ca)))
-		not_after = unix_time(X509_get0_notAfter(ca));
+	if (not_after_s > unix_seconds(X509_get0_notAfter(ca)))
+		not_after_s = unix_seconds(X509_get0_notAfter(ca));
 	if (x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 ||
 	    !set_random_serial(x509) || !set_subject(x509, cn, ou, o) ||
-	    !set_validity(x509, now - HOUR_S, not_after) ||
+	    !set_validity(x509, now_s - HOUR_S, not_after_s) ||
 	    X509_set_issuer_name(x509, X509_get_subject_name(ca)) != 1 ||
 	    X509_set_pubkey(x509, subject_key) != 1 || !add_extensions(x509, ca, leaf_extensions) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
@@ -368,8 +371,9 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 /* ---- Reading certificates ---- */
 
 /*
- * Fails unless the name has exactly one entry of type `nid`. If it had two OUs, for example, the
- * signer and the verifier could disagree about the role.
+ * Copies the subject's entry of type `nid` to `out`, and fails unless there is exactly one. If
+ * there were two OU entries, for example, the signer and the verifier could disagree about the
+ * role.
  */
 static bool get_name_entry(const X509_NAME *name, int nid, char *out, size_t size)
 {
@@ -402,9 +406,9 @@ int pki_subject_of_x509(const X509 *x509, struct pki_subject *ret, struct sw_err
 	if (ASN1_STRING_length(serial) * 2 >= (int)sizeof s.serial)
 		return sw_fail(err, SW_EINVAL, "the certificate's serial number is too long");
 	sw_hex(ASN1_STRING_get0_data(serial), (size_t)ASN1_STRING_length(serial), s.serial);
-	s.not_before_ms = unix_time(X509_get0_notBefore(x509)) * 1000;
+	s.not_before_ms = unix_seconds(X509_get0_notBefore(x509)) * 1000;
 	s.issued_ms = s.not_before_ms + HOUR_S * 1000;
-	s.not_after_ms = unix_time(X509_get0_notAfter(x509)) * 1000;
+	s.not_after_ms = unix_seconds(X509_get0_notAfter(x509)) * 1000;
 	if (X509_pubkey_digest(x509, EVP_sha256(), s.key_digest, NULL) != 1)
 		return pki_fail_ssl(err, SW_EINVAL, "the certificate's key can't be read");
 	*ret = s;
@@ -426,20 +430,20 @@ int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_
 	auto_x509 *ca = read_cert(ca_cert, err);
 	auto_pkey *key = ca != NULL ? read_key(ca_key, err) : NULL;
 	auto_x509 *x509 = key != NULL ? read_cert(cert, err) : NULL;
-	int64_t now = sw_wall_ms() / 1000, not_before = now - HOUR_S,
-		not_after = now + lifetime_ms / 1000;
+	int64_t now_s = sw_wall_ms() / 1000, not_before_s = now_s - HOUR_S,
+		not_after_s = now_s + lifetime_ms / 1000;
 
 	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
 	if (X509_check_private_key(ca, key) != 1)
 		return pki_fail_ssl(err, SW_EINVAL,
 				    "the CA's key does not belong to its certificate");
-	/* The new validity period includes the old one, because the clock may be wrong. */
-	if (unix_time(X509_get0_notBefore(x509)) < not_before)
-		not_before = unix_time(X509_get0_notBefore(x509));
-	if (unix_time(X509_get0_notAfter(x509)) > not_after)
-		not_after = unix_time(X509_get0_notAfter(x509));
-	if (!set_random_serial(x509) || !set_validity(x509, not_before, not_after) ||
+	/* Never shorten the validity period at either end, because our clock may be wrong. */
+	if (unix_seconds(X509_get0_notBefore(x509)) < not_before_s)
+		not_before_s = unix_seconds(X509_get0_notBefore(x509));
+	if (unix_seconds(X509_get0_notAfter(x509)) > not_after_s)
+		not_after_s = unix_seconds(X509_get0_notAfter(x509));
+	if (!set_random_serial(x509) || !set_validity(x509, not_before_s, not_after_s) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot extend a certificate");
 	*ret_cert = cert_to_pem(x509);
@@ -528,12 +532,13 @@ static int check_certificate(const char *cert, const char *key, const char *ca, 
 	return rc;
 }
 
-int pki_check(const char *cert, const char *key, const char *ca, struct sw_error *err)
+int pki_check_cert(const char *cert, const char *key, const char *ca, struct sw_error *err)
 {
 	return check_certificate(cert, key, ca, 0, err);
 }
 
-int pki_check_ignoring_time(const char *cert, const char *key, const char *ca, struct sw_error *err)
+int pki_check_cert_ignoring_time(const char *cert, const char *key, const char *ca,
+				 struct sw_error *err)
 {
 	return check_certificate(cert, key, ca, X509_V_FLAG_NO_CHECK_TIME, err);
 }
@@ -567,14 +572,14 @@ int pki_check_csr(const char *csr, const char *cert, struct sw_error *err)
 int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *err)
 {
 	auto_x509 *x509 = read_cert(ca_cert, err);
-	uint8_t sha[SW_SHA256_SIZE];
+	uint8_t sha256[SW_SHA256_SIZE];
 	unsigned n = 0;
 
 	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
-	if (X509_digest(x509, EVP_sha256(), sha, &n) != 1 || n != sizeof sha)
+	if (X509_digest(x509, EVP_sha256(), sha256, &n) != 1 || n != sizeof sha256)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot hash the root certificate");
-	pki_digest_to_base36(sha, ret_digest);
+	pki_digest_to_base36(sha256, ret_digest);
 	return 0;
 }
 
@@ -583,13 +588,13 @@ int pki_check_received_root(const char *received, const char digest[51], char **
 {
 	auto_x509 *x509 = read_cert(received, err);
 	sw_autofree char *cert = x509 != NULL ? cert_to_pem(x509) : NULL;
-	char actual[51];
+	char actual_digest[51];
 
 	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
-	if (cert == NULL || pki_root_digest(cert, actual, err) != 0)
+	if (cert == NULL || pki_root_digest(cert, actual_digest, err) != 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot read the root certificate");
-	if (!sw_streq(actual, digest))
+	if (!sw_streq(actual_digest, digest))
 		return sw_fail(err, SW_EAUTH, "the root certificate does not match the join token");
 	if (!sw_streq(cert, received))
 		return sw_fail(

@@ -1,10 +1,12 @@
 /**
- * Identities: keys, certificates, signing requests, join tokens. The functions take and return PEM
- * text, so that only this module and proto/rpc handle OpenSSL's types.
+ * Creates and checks keys, certificates, certificate signing requests (CSRs) and join tokens. The
+ * functions take and return PEM text, so that only this module and proto/rpc handle OpenSSL's
+ * types.
  *
- * In a certificate, CN is the node ID (13 digits) or the operator's name, OU is the role, and O is
- * the cluster ID. Keys are ECDSA P-256. The caller frees returned strings; for private keys, use
- * pki_free_secret, which also wipes them.
+ * In a certificate's subject, the common name (CN) is the node's ID or the operator's name, the
+ * organizational unit (OU) is the role, and the organization (O) is the cluster's ID. Keys are
+ * ECDSA P-256. The caller frees returned strings; for private keys, use pki_free_secret, which also
+ * wipes them.
  */
 #pragma once
 
@@ -30,16 +32,16 @@ struct pki_subject {
 	uint8_t key_digest[SW_SHA256_SIZE]; /* digest of the public key */
 };
 
-/** Creates a self-signed root that is valid for 20 years. */
+/** Creates a self-signed root certificate that is valid for 20 years. */
 int pki_new_root(const char *cluster_id, char **ret_cert, char **ret_key,
 		 struct sw_error *err) SW_MUST_CHECK;
-/** Creates a key and a signing request for it (the request's subject is ignored by the signer). */
+/** Creates a key and a CSR for it. The signer ignores the CSR's subject. */
 int pki_new_key_and_csr(char **ret_key, char **ret_csr, struct sw_error *err) SW_MUST_CHECK;
-/** Creates a signing request for an existing key. */
+/** Creates a CSR for an existing key. */
 int pki_csr_for_key(const char *key, char **ret_csr, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Issues a certificate that is valid for `lifetime_ms` from now, backdated by an hour. Checks the
- * request's own signature.
+ * Issues a certificate that is valid for `lifetime_ms` from now, backdated by an hour. Fails if the
+ * CSR's signature is invalid.
  */
 int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const char *cn,
 	     const char *ou, const char *o, int64_t lifetime_ms, char **ret_cert,
@@ -65,31 +67,31 @@ static inline bool pki_is_valid_at(const struct pki_subject *s, int64_t wall_ms)
 	return s->not_before_ms <= wall_ms && wall_ms < s->not_after_ms;
 }
 /**
- * Checks that `cert` is signed by one of the certificates in `ca`, is currently valid, and belongs
- * to `key` (if not NULL). `cert` may include intermediate certificates, and `ca` may contain
- * several roots.
+ * Checks that `cert` is signed by one of the certificates in `ca`, is currently valid, and matches
+ * the private key `key` (unless that is NULL). `cert` may include intermediate certificates, and
+ * `ca` may contain several roots.
  */
-int pki_check(const char *cert, const char *key, const char *ca,
-	      struct sw_error *err) SW_MUST_CHECK;
-/** Like pki_check, but ignores the validity period. */
-int pki_check_ignoring_time(const char *cert, const char *key, const char *ca,
-			    struct sw_error *err) SW_MUST_CHECK;
-/** Checks that the request is signed with the certificate's key. */
+int pki_check_cert(const char *cert, const char *key, const char *ca,
+		   struct sw_error *err) SW_MUST_CHECK;
+/** Like pki_check_cert, but ignores the validity period. */
+int pki_check_cert_ignoring_time(const char *cert, const char *key, const char *ca,
+				 struct sw_error *err) SW_MUST_CHECK;
+/** Checks that the CSR is signed with the certificate's key. */
 int pki_check_csr(const char *csr, const char *cert, struct sw_error *err) SW_MUST_CHECK;
 /** Wipes and frees a private key or other secret string. NULL is allowed. */
-void pki_free_secret(char *key_pem);
+void pki_free_secret(char *secret);
 
 /**
  * Returns a join token, SWMTKN-1-<digest>-<secret>. The digest is the SHA-256 of the root
- * certificate's DER encoding, as 50 base36 digits. The secret has 25 base36 digits.
+ * certificate's DER encoding, as 50 base-36 digits. The secret has 25 base-36 digits.
  */
 char *pki_token_format(const char *ca_cert, const char *secret, struct sw_error *err);
-/** A new secret of 25 base36 digits. */
+/** A new secret of 25 base-36 digits. */
 char *pki_token_new_secret(void);
 /** Parses a token. If it was mistyped, the error explains what is wrong. */
 int pki_token_parse(const char *token, char ret_digest[51], char ret_secret[26],
 		    struct sw_error *err) SW_MUST_CHECK;
-/** The root certificate's digest as it appears in a token: 50 base36 digits. */
+/** The root certificate's digest as it appears in a token: 50 base-36 digits. */
 int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *err) SW_MUST_CHECK;
 /**
  * Checks that `received`, which came from an unauthenticated peer, is a root certificate that
@@ -99,5 +101,5 @@ int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *e
  */
 int pki_check_received_root(const char *received, const char digest[51], char **ret_cert,
 			    struct sw_error *err) SW_MUST_CHECK;
-/** Compares in constant time. */
+/** Compares two secrets in constant time. */
 bool pki_secret_equal(const char *a, const char *b);

@@ -1,3 +1,4 @@
+/* Converts the errors in OpenSSL's error queue to a struct sw_error. */
 #include "proto/pki/ssl.h"
 
 #include <openssl/err.h>

@@ -1,5 +1,5 @@
 /**
- * The one place where OpenSSL's error queue becomes a struct sw_error. Used by proto/pki and
+ * Converts the errors in OpenSSL's error queue to a struct sw_error. Used by proto/pki and
  * proto/rpc.
  */
 #pragma once

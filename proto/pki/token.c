@@ -1,7 +1,8 @@
 /*
- * Formats and parses join tokens, which hold the root certificate's digest and a secret. The digest
- * is 256 bits in 50 digits of base 36 (36^50 > 2^256 > 36^49), and the secret is 25 digits (129
- * bits). People type and paste tokens, so each kind of mistake gets a specific error message.
+ * Formats and parses join tokens, which hold the root certificate's digest and a secret. Both are
+ * written in base 36. The 256-bit digest takes 50 digits (36^50 > 2^256 > 36^49), and the secret
+ * has 25 digits (129 bits). People type and paste tokens, so each kind of mistake gets a specific
+ * error message.
  */
 #include "base/digest.h"
 #include "base/mem.h"
@@ -15,19 +16,19 @@ static const char prefix[] = "SWMTKN-1-";
 static const char digits[] = "0123456789abcdefghijklmnopqrstuvwxyz";
 
 /* Converts the big-endian number to base 36 by long division. Overwrites `number`. */
-static void format_base36(uint8_t *number, size_t n, char *out, size_t len)
+static void format_base36(uint8_t *number, size_t n_bytes, char *out, size_t n_digits)
 {
-	for (size_t d = len; d-- > 0;) {
+	for (size_t d = n_digits; d-- > 0;) {
 		unsigned remainder = 0;
 
-		for (size_t i = 0; i < n; i++) {
+		for (size_t i = 0; i < n_bytes; i++) {
 			remainder = remainder << 8 | number[i];
 			number[i] = (uint8_t)(remainder / 36);
 			remainder %= 36;
 		}
 		out[d] = digits[remainder];
 	}
-	out[len] = 0;
+	out[n_digits] = 0;
 }
 
 void pki_digest_to_base36(const uint8_t sha256[32], char ret_digest[51])
@@ -54,7 +55,9 @@ char *pki_token_new_secret(void)
 
 	for (size_t i = 0; i < SECRET_LEN;) {
 		sw_rand_secret(&byte, 1);
-		/* 252 is 7 * 36. Skipping larger bytes makes all digits equally likely. */
+		/*
+		 * 252 is 7 * 36. Skipping the values from 252 up makes all digits equally likely.
+		 */
 		if (byte < 252)
 			secret[i++] = digits[byte % 36];
 	}

@@ -1,10 +1,10 @@
 /*
- * Decides which peers may be connected to a server, and in which role.
+ * Decides which peers may connect to a server, and which role each peer has.
  *
  * A connection is anonymous until it has presented a certificate. Anybody can open anonymous
- * connections, so their number is limited. At the limit, a connection that has sent nothing is
- * evicted. If they have all sent something, the oldest is evicted, since a legitimate handshake
- * takes only milliseconds.
+ * connections, so their number is limited. When the limit is reached, the oldest anonymous
+ * connection that has sent nothing is evicted. If there is no such connection, the oldest anonymous
+ * one is evicted, since a legitimate handshake takes only milliseconds.
  *
  * A certificate records the role that its owner had when it was signed. The current role is
  * determined by the server's `admit` callback, which is called when a connection begins, and again
@@ -24,7 +24,7 @@ enum {
 	CONNECTIONS_PER_PEER_MAX = 128,
 };
 
-size_t host_length(const char *address)
+size_t address_host_length(const char *address)
 {
 	const char *port = strrchr(address, ':');
 
@@ -33,9 +33,9 @@ size_t host_length(const char *address)
 
 static bool is_same_host(const struct conn *a, const struct conn *b)
 {
-	size_t n = host_length(a->address);
+	size_t n = address_host_length(a->address);
 
-	return n == host_length(b->address) && memcmp(a->address, b->address, n) == 0;
+	return n == address_host_length(b->address) && memcmp(a->address, b->address, n) == 0;
 }
 
 static bool prefer_evicting_older(const struct conn *older, const struct conn *newer)
@@ -66,7 +66,7 @@ static void evict_if_full(struct rpc_server *s, const struct conn *c)
 	conn_fail(n_same_host >= ANONYMOUS_PER_ADDRESS_MAX ? same_host_victim : victim, &err);
 }
 
-void admission_begin(struct conn *c)
+void admission_add_anonymous(struct conn *c)
 {
 	struct rpc_server *s = c->server;
 
@@ -75,7 +75,7 @@ void admission_begin(struct conn *c)
 	s->n_anonymous++;
 }
 
-void admission_end(struct conn *c)
+void admission_remove_anonymous(struct conn *c)
 {
 	if (!sw_list_is_linked(&c->anonymous_link))
 		return;
@@ -102,7 +102,7 @@ static int check_quota(const struct conn *c, struct sw_error *err)
 /*
  * Resets the peer's role to the one in its certificate, and lets `admit` demote or refuse the peer.
  */
-static int check_peer(struct conn *c, struct sw_error *err)
+static int apply_admit_callback(struct conn *c, struct sw_error *err)
 {
 	const struct rpc_server *s = c->server;
 
@@ -111,16 +111,16 @@ static int check_peer(struct conn *c, struct sw_error *err)
 	return s->options.admit != NULL ? s->options.admit(s->options.arg, &c->peer, err) : 0;
 }
 
-void admission_authenticated(struct conn *c)
+void admission_on_handshake_done(struct conn *c)
 {
 	struct sw_error err = {0};
 
 	c->cert_role = c->peer.role;
 	if (c->cert_role != RPC_ROLE_NONE)
-		admission_end(c);
+		admission_remove_anonymous(c);
 	if ((c->cert_role != RPC_ROLE_NONE && c->cert_role != RPC_ROLE_LOCAL &&
 	     check_quota(c, &err) != 0) ||
-	    check_peer(c, &err) != 0)
+	    apply_admit_callback(c, &err) != 0)
 		conn_refuse(c, &err);
 }
 
@@ -140,14 +140,14 @@ static void abort_forbidden_streams(struct conn *c)
 }
 
 /*
- * Starts a disconnect timer if the root that signed the peer's certificate is no longer trusted. A
- * legitimate peer reconnects with its new certificate before the timer fires.
+ * Starts a disconnect timer if the root CA that signed the peer's certificate is no longer trusted.
+ * A legitimate peer reconnects with its new certificate before the timer fires.
  */
-static void check_root(struct conn *c)
+static void check_root_is_trusted(struct conn *c)
 {
-	if (c->has_old_root || c->refused || rpc_tls_trusts_peer(c))
+	if (c->has_untrusted_root || c->refused || rpc_tls_trusts_peer(c))
 		return;
-	c->has_old_root = true;
+	c->has_untrusted_root = true;
 	sw_timer_set(&c->timer, RPC_OLD_ROOT_GRACE_MS);
 }
 
@@ -162,11 +162,11 @@ void admission_recheck_now(struct rpc_server *s)
 
 		if (!c->ready || c->refused)
 			continue;
-		if (check_peer(c, &err) != 0)
+		if (apply_admit_callback(c, &err) != 0)
 			conn_refuse(c, &err);
 		else if (c->peer.role != old_role && c->peer.role != c->cert_role)
 			abort_forbidden_streams(c);
-		check_root(c);
+		check_root_is_trusted(c);
 	}
 }
 

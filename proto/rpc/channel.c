@@ -4,7 +4,7 @@
  *
  *	idle -> resolving/connecting -> up -> (broken) -> back-off -> connecting …
  *
- * A call that finds no connection stays in the `waiting` list until a connection is up or the
+ * If there is no connection, a call stays in the `waiting` list until a connection is up or the
  * call's deadline passes.
  */
 #include "base/assert.h"
@@ -24,19 +24,19 @@ enum {
 };
 
 struct rpc_channel {
-	struct hub hub;
+	struct hub hub; /* runs callbacks and flushes output at the end of a loop iteration */
 	struct sw_closer closer;
 	struct rpc_channel_options options;
 	char *address;
 	struct sw_list conns, waiting;
 	size_t n_conns, n_waiting;
 	struct conn *current; /* the connection for new calls (perhaps still connecting), or NULL */
-	struct sw_timer retry;
+	struct sw_timer retry_timer;
 	struct sw_backoff backoff;
 	struct sw_rand rand;
 	bool keep_connected, closing, hub_closed;
-	bool notified_up;       /* the last state reported by on_state */
-	struct sw_error reason; /* cause of the last failure */
+	bool notified_up;           /* the last state reported by on_state */
+	struct sw_error last_error; /* why the last connection failed */
 	void (*close_cb)(void *);
 	void *close_arg;
 };
@@ -73,10 +73,10 @@ static bool needs_connection(const struct rpc_channel *c)
 	return !c->closing && (c->keep_connected || !sw_list_empty(&c->waiting));
 }
 
-static void retry_later(struct rpc_channel *c)
+static void reconnect_later(struct rpc_channel *c)
 {
-	if (needs_connection(c) && !sw_timer_is_set(&c->retry))
-		sw_timer_set(&c->retry, sw_backoff_next(&c->backoff, &c->rand));
+	if (needs_connection(c) && !sw_timer_is_set(&c->retry_timer))
+		sw_timer_set(&c->retry_timer, sw_backoff_next(&c->backoff, &c->rand));
 }
 
 static void channel_on_conn_gone(struct conn *conn, const struct sw_error *reason)
@@ -86,9 +86,9 @@ static void channel_on_conn_gone(struct conn *conn, const struct sw_error *reaso
 	if (conn != c->current)
 		return;
 	c->current = NULL;
-	c->reason = *reason;
-	if (c->reason.code == SW_OK)
-		c->reason.code = SW_EUNAVAIL;
+	c->last_error = *reason;
+	if (c->last_error.code == SW_OK)
+		c->last_error.code = SW_EUNAVAIL;
 	sw_list_each_safe (l, &c->waiting) {
 		struct rpc_stream *s = sw_list_entry(l, struct rpc_stream, link);
 		struct sw_error err;
@@ -96,13 +96,13 @@ static void channel_on_conn_gone(struct conn *conn, const struct sw_error *reaso
 		if (!s->fail_fast)
 			continue;
 		sw_fail(&err,
-			conn->our_root_rejected         ? SW_EAUTH
-			: c->reason.code == SW_EREVOKED ? SW_EREVOKED
-							: SW_EUNAVAIL,
-			"no connection to %s: %s", c->address, c->reason.msg);
-		stream_end(s, &err, NGHTTP2_NO_ERROR);
+			conn->our_root_rejected             ? SW_EAUTH
+			: c->last_error.code == SW_EREVOKED ? SW_EREVOKED
+							    : SW_EUNAVAIL,
+			"no connection to %s: %s", c->address, c->last_error.msg);
+		stream_abort(s, &err, NGHTTP2_NO_ERROR);
 	}
-	retry_later(c);
+	reconnect_later(c);
 }
 
 static void channel_on_conn_free(struct conn *conn)
@@ -138,7 +138,7 @@ static void conn_on_connect(uv_connect_t *req, int status)
 	conn_start(conn, rpc_tls_ctx(c->options.tls));
 	if (conn->dead)
 		return;
-	conn->any_node = c->options.any_node;
+	conn->allow_any_node = c->options.allow_any_node;
 	if (c->options.node_id != 0)
 		memcpy(conn->expected_node, sw_id(c->options.node_id).s,
 		       sizeof conn->expected_node);
@@ -157,41 +157,41 @@ static void connect_tcp(struct conn *conn, const struct sockaddr *address)
 	conn_fail(conn, &err);
 }
 
-struct resolve {
+struct dns_lookup {
 	uv_getaddrinfo_t uv;
 	struct conn *conn;
 };
 
 /*
- * A name may resolve to several hosts, some of which are down. This picks a random address in the
- * preferred address family, which is the family of the first result.
+ * A name may resolve to several hosts, some of which are down. This function picks a random address
+ * among those in the same address family as the first result.
  */
-static const struct sockaddr *choose_address(struct rpc_channel *c, const struct addrinfo *found)
+static const struct sockaddr *choose_address(struct rpc_channel *c, const struct addrinfo *results)
 {
-	const struct addrinfo *chosen = found;
+	const struct addrinfo *chosen = results;
 	size_t n_candidates = 0;
 
-	for (const struct addrinfo *a = found; a != NULL; a = a->ai_next)
-		if (a->ai_family == found->ai_family &&
+	for (const struct addrinfo *a = results; a != NULL; a = a->ai_next)
+		if (a->ai_family == results->ai_family &&
 		    sw_rand_below(&c->rand, ++n_candidates) == 0)
 			chosen = a;
 	return chosen->ai_addr;
 }
 
-static void resolve_on_done(uv_getaddrinfo_t *uv, int status, struct addrinfo *found)
+static void dns_lookup_on_done(uv_getaddrinfo_t *uv, int status, struct addrinfo *results)
 {
-	struct resolve *r = container_of(uv, struct resolve, uv);
-	struct conn *conn = r->conn;
+	struct dns_lookup *lookup = container_of(uv, struct dns_lookup, uv);
+	struct conn *conn = lookup->conn;
 	struct sw_error err;
 
-	free(r);
+	free(lookup);
 	if (!conn->dead && status != 0) {
 		sw_fail_uv(&err, status, "look up %s", conn->channel->address);
 		conn_fail(conn, &err);
 	} else if (!conn->dead) {
-		connect_tcp(conn, choose_address(conn->channel, found));
+		connect_tcp(conn, choose_address(conn->channel, results));
 	}
-	uv_freeaddrinfo(found);
+	uv_freeaddrinfo(results);
 	sw_closer_drop(&conn->closer);
 }
 
@@ -217,10 +217,10 @@ static int split_host_port(const char *address, char host[256], int *ret_port, s
 static void resolve_and_connect(struct conn *conn)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-	char host[256], service[6];
+	char host[256], port_text[6];
 	int port = 0;
 	struct sockaddr_storage address;
-	struct resolve *r;
+	struct dns_lookup *lookup;
 	struct sw_error err;
 	int rc;
 
@@ -233,15 +233,16 @@ static void resolve_and_connect(struct conn *conn)
 		connect_tcp(conn, (struct sockaddr *)&address);
 		return;
 	}
-	snprintf(service, sizeof service, "%d", port);
-	r = sw_new(struct resolve);
-	r->conn = conn;
-	rc = uv_getaddrinfo(conn->hub->loop, &r->uv, resolve_on_done, host, service, &hints);
+	snprintf(port_text, sizeof port_text, "%d", port);
+	lookup = sw_new(struct dns_lookup);
+	lookup->conn = conn;
+	rc = uv_getaddrinfo(conn->hub->loop, &lookup->uv, dns_lookup_on_done, host, port_text,
+			    &hints);
 	if (rc == 0) {
 		sw_closer_hold(&conn->closer);
 		return;
 	}
-	free(r);
+	free(lookup);
 	sw_fail_uv(&err, rc, "look up %s", host);
 	conn_fail(conn, &err);
 }
@@ -249,15 +250,15 @@ static void resolve_and_connect(struct conn *conn)
 static void connect_now(struct rpc_channel *c)
 {
 	/*
-	 * A node can advertise any address that it likes, but it must not be able to point us to a
-	 * unix socket on this host.
+	 * A node can advertise any address, but it must not be able to make us connect to a unix
+	 * socket on this host.
 	 */
-	bool is_node = c->options.any_node || c->options.node_id != 0;
+	bool is_node = c->options.allow_any_node || c->options.node_id != 0;
 	const char *path = is_node ? NULL : sw_skip_prefix(c->address, "unix:");
 	struct conn *conn = conn_new(&c->hub, &conn_ops);
 	int rc;
 
-	sw_timer_stop(&c->retry);
+	sw_timer_stop(&c->retry_timer);
 	conn->channel = c;
 	conn->max_message = c->options.max_message;
 	conn->is_unix = path != NULL;
@@ -279,7 +280,7 @@ static void connect_now(struct rpc_channel *c)
 
 static void channel_on_retry(struct sw_timer *t)
 {
-	struct rpc_channel *c = container_of(t, struct rpc_channel, retry);
+	struct rpc_channel *c = container_of(t, struct rpc_channel, retry_timer);
 
 	if (c->current == NULL && needs_connection(c))
 		connect_now(c);
@@ -310,7 +311,7 @@ static void start_waiting_calls(struct rpc_channel *c)
 		sw_list_insert_after(&c->waiting, &s->link);
 		c->n_waiting++;
 		conn->goaway = true;
-		conn_mark_dirty(conn);
+		conn_schedule_flush(conn);
 	}
 }
 
@@ -328,13 +329,13 @@ static void retire_conn_after_goaway(struct rpc_channel *c)
 		conn_fail(conn, &conn->verify_error);
 		return;
 	}
-	sw_fail(&c->reason, SW_EUNAVAIL, "%s is going away", c->address);
+	sw_fail(&c->last_error, SW_EUNAVAIL, "%s is going away", c->address);
 	c->current = NULL;
-	conn_mark_dirty(conn);
-	retry_later(c);
+	conn_schedule_flush(conn);
+	reconnect_later(c);
 }
 
-static void notify_state(struct rpc_channel *c)
+static void report_state_change(struct rpc_channel *c)
 {
 	bool up = c->current != NULL && c->current->ready;
 
@@ -344,7 +345,7 @@ static void notify_state(struct rpc_channel *c)
 		return;
 	c->notified_up = up;
 	if (c->options.on_state != NULL)
-		c->options.on_state(c, up, up ? NULL : &c->reason, c->options.arg);
+		c->options.on_state(c, up, up ? NULL : &c->last_error, c->options.arg);
 }
 
 static void channel_after_hub_run(struct hub *h)
@@ -353,14 +354,14 @@ static void channel_after_hub_run(struct hub *h)
 
 	retire_conn_after_goaway(c);
 	if (!c->closing)
-		notify_state(c);
-	if (c->current == NULL && needs_connection(c) && !sw_timer_is_set(&c->retry))
+		report_state_change(c);
+	if (c->current == NULL && needs_connection(c) && !sw_timer_is_set(&c->retry_timer))
 		connect_now(c);
 	start_waiting_calls(c);
 	if (!c->closing || c->hub_closed || c->n_conns > 0 || h->n_streams > 0)
 		return;
 	c->hub_closed = true;
-	sw_timer_close(&c->retry);
+	sw_timer_close(&c->retry_timer);
 	hub_close(h);
 }
 
@@ -384,9 +385,9 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	sw_rand_init(&c->rand, sw_rand_seed());
 	sw_list_init(&c->conns);
 	sw_list_init(&c->waiting);
-	sw_fail(&c->reason, SW_EUNAVAIL, "not connected yet");
+	sw_fail(&c->last_error, SW_EUNAVAIL, "not connected yet");
 	hub_init(&c->hub, loop, &c->closer, channel_after_hub_run);
-	sw_timer_init(&c->retry, loop, &c->closer, channel_on_retry);
+	sw_timer_init(&c->retry_timer, loop, &c->closer, channel_on_retry);
 	return c;
 }
 
@@ -431,17 +432,17 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 	c->close_arg = arg;
 	sw_fail(&err, SW_ECANCELED, "the channel to %s was closed", c->address);
 	while (!sw_list_empty(&c->waiting))
-		stream_end(sw_list_entry(c->waiting.next, struct rpc_stream, link), &err,
-			   NGHTTP2_NO_ERROR);
+		stream_abort(sw_list_entry(c->waiting.next, struct rpc_stream, link), &err,
+			     NGHTTP2_NO_ERROR);
 	sw_list_each_safe (l, &c->conns) {
 		struct conn *conn = sw_list_entry(l, struct conn, link);
 
 		while (!sw_list_empty(&conn->streams))
-			stream_end(sw_list_entry(conn->streams.next, struct rpc_stream, link), &err,
-				   NGHTTP2_NO_ERROR);
+			stream_abort(sw_list_entry(conn->streams.next, struct rpc_stream, link),
+				     &err, NGHTTP2_NO_ERROR);
 		conn_fail(conn, &err);
 	}
-	sw_timer_stop(&c->retry);
+	sw_timer_stop(&c->retry_timer);
 	sw_closer_close(&c->closer, channel_on_closed);
 	hub_wake(&c->hub);
 }
@@ -463,7 +464,7 @@ struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *
 	s->arg = arg;
 	if (c->closing) {
 		sw_fail(&err, SW_ECANCELED, "the channel to %s was closed", c->address);
-		stream_end(s, &err, NGHTTP2_NO_ERROR);
+		stream_abort(s, &err, NGHTTP2_NO_ERROR);
 		return s;
 	}
 	if (timeout_ms != 0) {
@@ -475,7 +476,7 @@ struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *
 	if (c->n_waiting >= RPC_MAX_WAITING) {
 		sw_fail(&err, SW_EFULL, "%zu calls are already waiting for %s", c->n_waiting,
 			c->address);
-		stream_end(s, &err, NGHTTP2_NO_ERROR);
+		stream_abort(s, &err, NGHTTP2_NO_ERROR);
 		return s;
 	}
 	sw_list_append(&c->waiting, &s->link);
@@ -490,9 +491,9 @@ void channel_on_waiting_call_ended(struct rpc_channel *c)
 	c->n_waiting--;
 }
 
-const char *channel_error(const struct rpc_channel *c)
+const char *channel_last_error(const struct rpc_channel *c)
 {
-	return c->reason.msg;
+	return c->last_error.msg;
 }
 
 struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t timeout_ms,

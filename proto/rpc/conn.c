@@ -4,7 +4,7 @@
  * In:  uv read -> conn_feed -> SSL_read -> nghttp2_session_mem_recv.
  * Out: conn_flush, once per loop iteration. Frames are gathered into TLS records of 16 KB, which
  *      are all sent in one write. Output pauses once RPC_QUEUE_BYTES bytes are unsent. Meanwhile
- *      the streams' own queues fill up, and their owners are notified.
+ *      the streams' own queues fill up, and their senders are told to wait.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -75,11 +75,11 @@ void conn_fail(struct conn *c, const struct sw_error *reason)
 		c->verify_error.code != 0 ? c->verify_error.msg : reason->msg);
 	sw_list_remove(&c->dirty_link);
 	while (!sw_list_empty(&c->streams))
-		stream_end(sw_list_entry(c->streams.next, struct rpc_stream, link), &err,
-			   NGHTTP2_NO_ERROR);
+		stream_abort(sw_list_entry(c->streams.next, struct rpc_stream, link), &err,
+			     NGHTTP2_NO_ERROR);
 	c->ops->on_gone(c, c->verify_error.code != 0 ? &c->verify_error : reason);
 	sw_timer_close(&c->timer);
-	if (!c->is_sink && !uv_is_closing(&c->uv.handle)) {
+	if (!c->has_no_socket && !uv_is_closing(&c->uv.handle)) {
 		sw_closer_hold(&c->closer);
 		uv_close(&c->uv.handle, conn_on_close);
 	}
@@ -87,7 +87,7 @@ void conn_fail(struct conn *c, const struct sw_error *reason)
 	hub_wake(c->hub);
 }
 
-static void fail_ssl(struct conn *c, const char *operation)
+static void fail_with_ssl_error(struct conn *c, const char *operation)
 {
 	struct sw_error err;
 
@@ -135,7 +135,7 @@ static void conn_on_written(uv_write_t *uv, int status)
 		conn_fail(c, &err);
 		return;
 	}
-	conn_mark_dirty(c);
+	conn_schedule_flush(c);
 }
 
 /* Sends everything in the outgoing BIO. This takes a single system call if the socket has room. */
@@ -150,7 +150,7 @@ static void flush_bio(struct conn *c)
 
 	if (n == 0 || c->dead)
 		return;
-	if (c->is_sink) {
+	if (c->has_no_socket) {
 		(void)BIO_reset(c->out);
 		return;
 	}
@@ -192,15 +192,15 @@ static bool write_record(struct conn *c, const uint8_t *p, size_t n)
 	ERR_clear_error();
 	if (SSL_write(c->ssl, p, (int)n) == (int)n)
 		return true;
-	fail_ssl(c, "TLS write");
+	fail_with_ssl_error(c, "TLS write");
 	return false;
 }
 
 /*
  * Moves nghttp2's pending frames into the outgoing BIO. Returns false if the connection has ended.
- * Sets *ret_more if there may be more to send.
+ * Sets *ret_has_more if there may be more to send.
  */
-static bool gather_output(struct conn *c, bool *ret_more)
+static bool gather_output(struct conn *c, bool *ret_has_more)
 {
 	uint8_t record[TLS_RECORD_SIZE];
 	const uint8_t *p;
@@ -227,13 +227,13 @@ static bool gather_output(struct conn *c, bool *ret_more)
 		fail_with_message(c, SW_EINTERNAL, nghttp2_strerror((int)n));
 		return false;
 	}
-	*ret_more = n > 0;
+	*ret_has_more = n > 0;
 	return write_record(c, record, used);
 }
 
 /*
- * Once the PING sent by conn_drain has been acknowledged, the final GOAWAY can't cut off a request
- * in flight.
+ * Sends the final GOAWAY once the PING from conn_drain has been acknowledged. By then, all of the
+ * peer's earlier requests have arrived, so none is lost.
  */
 static void maybe_send_final_goaway(struct conn *c)
 {
@@ -247,13 +247,13 @@ static void maybe_send_final_goaway(struct conn *c)
 
 void conn_flush(struct conn *c)
 {
-	bool more = false;
+	bool has_more = false;
 
 	if (c->dead)
 		return;
 	if (c->h2 != NULL) {
 		maybe_send_final_goaway(c);
-		if (!gather_output(c, &more))
+		if (!gather_output(c, &has_more))
 			return;
 	}
 	flush_bio(c);
@@ -262,10 +262,11 @@ void conn_flush(struct conn *c)
 	if (c->refused)
 		return; /* stay open until the peer has read the reason */
 	/*
-	 * The socket accepted everything at once, so no write callback will trigger the next flush.
+	 * If the socket accepted everything at once, no write callback will trigger the next flush,
+	 * so schedule it here.
 	 */
-	if (more && c->unwritten_bytes == 0) {
-		conn_mark_dirty(c);
+	if (has_more && c->unwritten_bytes == 0) {
+		conn_schedule_flush(c);
 		return;
 	}
 	if (c->unwritten_bytes == 0 &&
@@ -275,7 +276,7 @@ void conn_flush(struct conn *c)
 				  c->goaway ? "closed after the last call ended" : "closed");
 }
 
-void conn_mark_dirty(struct conn *c)
+void conn_schedule_flush(struct conn *c)
 {
 	if (c->dead)
 		return;
@@ -293,15 +294,15 @@ void conn_refuse(struct conn *c, const struct sw_error *reason)
 	c->verify_error = *reason;
 	c->refused = true;
 	while (!sw_list_empty(&c->streams))
-		stream_end(sw_list_entry(c->streams.next, struct rpc_stream, link), reason,
-			   NGHTTP2_NO_ERROR);
+		stream_abort(sw_list_entry(c->streams.next, struct rpc_stream, link), reason,
+			     NGHTTP2_NO_ERROR);
 	nghttp2_submit_goaway(c->h2, NGHTTP2_FLAG_NONE, 0,
 			      reason->code == SW_EFULL ? NGHTTP2_ENHANCE_YOUR_CALM
 						       : NGHTTP2_INADEQUATE_SECURITY,
 			      (const uint8_t *)reason->msg, strlen(reason->msg));
 	/* Closing at once could reset the connection before the peer has read the reason. */
 	sw_timer_set(&c->timer, RPC_LINGER_MS);
-	conn_mark_dirty(c);
+	conn_schedule_flush(c);
 }
 
 void conn_drain(struct conn *c)
@@ -317,13 +318,13 @@ void conn_drain(struct conn *c)
 	c->draining = true;
 	nghttp2_submit_shutdown_notice(c->h2);
 	nghttp2_submit_ping(c->h2, NGHTTP2_FLAG_NONE, ping_data);
-	conn_mark_dirty(c);
+	conn_schedule_flush(c);
 }
 
-void conn_check_drained(struct conn *c)
+void conn_on_stream_ended(struct conn *c)
 {
 	if (c->n_streams == 0 && (c->goaway || c->draining))
-		conn_mark_dirty(c);
+		conn_schedule_flush(c);
 }
 
 /* ---- Receiving ---- */
@@ -335,7 +336,7 @@ static void receive_plaintext(struct conn *c, const uint8_t *p, size_t n)
 	if (rc < 0)
 		fail_with_message(c, SW_EINTERNAL, nghttp2_strerror((int)rc));
 	else
-		conn_mark_dirty(c);
+		conn_schedule_flush(c);
 }
 
 /* Starts HTTP/2 once the peer is authenticated. */
@@ -356,7 +357,7 @@ static void begin_http2(struct conn *c)
 		c->ready = true;
 		c->ops->on_ready(c);
 	}
-	conn_mark_dirty(c);
+	conn_schedule_flush(c);
 }
 
 void conn_handshake(struct conn *c)
@@ -368,7 +369,7 @@ void conn_handshake(struct conn *c)
 	rc = SSL_do_handshake(c->ssl);
 	if (rc != 1 && SSL_get_error(c->ssl, rc) != SSL_ERROR_WANT_READ) {
 		flush_bio(c); /* send the TLS alert that gives the reason */
-		fail_ssl(c, "TLS handshake");
+		fail_with_ssl_error(c, "TLS handshake");
 		return;
 	}
 	flush_bio(c);
@@ -403,7 +404,7 @@ static void receive_tls(struct conn *c)
 			fail_with_message(c, SW_EUNAVAIL, "closed by the other end");
 			return;
 		default:
-			fail_ssl(c, "TLS");
+			fail_with_ssl_error(c, "TLS");
 			return;
 		}
 	}
@@ -421,7 +422,7 @@ void conn_feed(struct conn *c, const void *p, size_t n)
 		return;
 	}
 	if (BIO_write(c->in, p, (int)n) != (int)n)
-		fail_ssl(c, "TLS");
+		fail_with_ssl_error(c, "TLS");
 	else
 		receive_tls(c);
 }
@@ -454,7 +455,7 @@ static void conn_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 
 /*
  * Disconnects from a server whose certificate was signed by a root that we no longer trust. The
- * calls are cancelled first, so that the server does not treat them as lost.
+ * calls are cancelled first, so that the server sees a cancellation rather than a lost connection.
  */
 static void disconnect_from_old_root(struct conn *c)
 {
@@ -462,8 +463,8 @@ static void disconnect_from_old_root(struct conn *c)
 
 	sw_fail(&err, SW_ECANCELED, "reconnecting because the root CA was rotated");
 	while (!sw_list_empty(&c->streams))
-		stream_end(sw_list_entry(c->streams.next, struct rpc_stream, link), &err,
-			   NGHTTP2_CANCEL);
+		stream_abort(sw_list_entry(c->streams.next, struct rpc_stream, link), &err,
+			     NGHTTP2_CANCEL);
 	conn_flush(c);
 	conn_fail(c, &err);
 }
@@ -486,7 +487,7 @@ static void check_keepalive(struct conn *c)
 	}
 	c->ping_pending = true;
 	nghttp2_submit_ping(c->h2, NGHTTP2_FLAG_NONE, NULL);
-	conn_mark_dirty(c);
+	conn_schedule_flush(c);
 	/* If the keepalive interval is short, the peer also gets less time to answer. */
 	sw_timer_set(&c->timer, c->keepalive_ms * 3 / 2 < RPC_PING_TIMEOUT_MS
 					? c->keepalive_ms * 3 / 2
@@ -499,7 +500,7 @@ static void conn_on_timer(struct sw_timer *t)
 
 	if (c->ready && c->channel != NULL)
 		check_keepalive(c);
-	else if (c->ready && c->has_old_root)
+	else if (c->ready && c->has_untrusted_root)
 		fail_with_message(c, SW_EUNAVAIL,
 				  "the certificate was issued before the root CA was rotated");
 	else if (c->ready)
@@ -509,7 +510,7 @@ static void conn_on_timer(struct sw_timer *t)
 		fail_with_message(c, SW_ETIMEOUT, "timed out while connecting");
 }
 
-static void tune_socket(struct conn *c)
+static void set_tcp_options(struct conn *c)
 {
 	unsigned timeout_ms = TCP_USER_TIMEOUT_MS;
 	int fd;
@@ -526,7 +527,7 @@ void conn_start(struct conn *c, SSL_CTX *ctx)
 	struct sw_error err;
 	int rc;
 
-	tune_socket(c);
+	set_tcp_options(c);
 	c->last_received_ms = uv_now(c->hub->loop);
 	if (ctx == NULL) {
 		c->out = BIO_new(BIO_s_mem());
@@ -538,7 +539,7 @@ void conn_start(struct conn *c, SSL_CTX *ctx)
 		SW_ASSERT(c->ssl != NULL && c->in != NULL && c->out != NULL);
 		SSL_set_bio(c->ssl, c->in, c->out);
 	}
-	if (!c->is_sink) {
+	if (!c->has_no_socket) {
 		rc = uv_read_start(&c->uv.stream, conn_on_alloc, conn_on_read);
 		if (rc != 0) {
 			sw_fail_uv(&err, rc, "read");

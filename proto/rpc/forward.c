@@ -102,7 +102,7 @@ static char *caller_key(const struct rpc_peer *p)
 {
 	if (p->role != RPC_ROLE_NONE)
 		return sw_asprintf("%s %s", role_name(p->role), p->name);
-	return sw_strndup(p->address, host_length(p->address));
+	return sw_strndup(p->address, address_host_length(p->address));
 }
 
 static size_t max_calls(const struct rpc_peer *p)

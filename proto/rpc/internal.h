@@ -120,9 +120,9 @@ struct conn {
 	char expected_cluster[33]; /* cluster that the peer must belong to; "" = any */
 	char expected_node[14];    /* node ID that the peer must have; "" = any */
 	bool expect_manager;       /* client: the peer must be a manager */
-	bool any_node;             /* client: the peer may be an agent */
+	bool allow_any_node;       /* client: the peer may be an agent */
 	bool is_unix;
-	bool is_sink;        /* has no socket and discards its output; for tests and the fuzzer */
+	bool has_no_socket;  /* has no socket and discards its output; for tests and the fuzzer */
 	bool handshake_done; /* the TLS handshake, if any, has completed */
 	bool ready;          /* can carry calls */
 	bool dead;           /* conn_fail was called */
@@ -134,7 +134,7 @@ struct conn {
 	bool received_data;  /* the peer has sent something */
 	bool our_root_rejected; /* client: the server does not trust the root of our certificate */
 	/* server: the peer's root certificate is no longer trusted, and `timer` is running */
-	bool has_old_root;
+	bool has_untrusted_root;
 	nghttp2_session *h2;
 	size_t unwritten_bytes;    /* bytes given to uv_write and not yet written */
 	size_t unhandled_bytes;    /* bytes received but not yet handled */
@@ -161,7 +161,7 @@ void conn_handshake(struct conn *c);
 /** Processes bytes received from the socket. */
 void conn_feed(struct conn *c, const void *p, size_t n);
 /** Schedules conn_flush for the hub's next run. */
-void conn_mark_dirty(struct conn *c);
+void conn_schedule_flush(struct conn *c);
 void conn_flush(struct conn *c);
 /** Ends the connection: its streams end with SW_EUNAVAIL. Does nothing if it has already ended. */
 void conn_fail(struct conn *c, const struct sw_error *reason);
@@ -173,18 +173,18 @@ void conn_refuse(struct conn *c, const struct sw_error *reason);
  */
 void conn_drain(struct conn *c);
 /** Call this when a stream has ended, so that a draining connection closes after its last one. */
-void conn_check_drained(struct conn *c);
+void conn_on_stream_ended(struct conn *c);
 
 /* ---- admission.c ---- */
 
 /** Registers a new connection that has not presented a certificate yet. May evict an older one. */
-void admission_begin(struct conn *c);
+void admission_add_anonymous(struct conn *c);
 /** After the handshake: admits the peer with the role that it currently has, or refuses it. */
-void admission_authenticated(struct conn *c);
-/** Undoes admission_begin once the connection has presented a certificate or has ended. */
-void admission_end(struct conn *c);
+void admission_on_handshake_done(struct conn *c);
+/** Undoes admission_add_anonymous once the connection has presented a certificate or has ended. */
+void admission_remove_anonymous(struct conn *c);
 /** The length of the host in "host:port". */
-size_t host_length(const char *address);
+size_t address_host_length(const char *address);
 /** Calls the server's `admit` callback again for every connection. */
 void admission_recheck_now(struct rpc_server *s);
 
@@ -296,7 +296,7 @@ void stream_on_remote_end(struct rpc_stream *s);
  * Ends the stream at once and drops its queued messages; on_end is called later. Sends RST_STREAM
  * with the code `h2_error`, unless that is NGHTTP2_NO_ERROR.
  */
-void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t h2_error);
+void stream_abort(struct rpc_stream *s, const struct sw_error *status, uint32_t h2_error);
 /** Delivers the stream's pending events to its owner. Frees the stream after its final event. */
 void stream_deliver_events(struct rpc_stream *s);
 void stream_on_closed(struct rpc_stream *s, uint32_t h2_error);
@@ -415,4 +415,4 @@ int channel_admit(struct conn *conn, struct sw_error *err) SW_MUST_CHECK;
 /** Call this when a stream ends while it is still waiting for a connection. */
 void channel_on_waiting_call_ended(struct rpc_channel *c);
 /** The reason for the last failure to connect. */
-const char *channel_error(const struct rpc_channel *c);
+const char *channel_last_error(const struct rpc_channel *c);

@@ -164,7 +164,7 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 
 static void server_on_conn_ready(struct conn *c)
 {
-	admission_authenticated(c);
+	admission_on_handshake_done(c);
 	if (c->server->closing && !c->refused)
 		conn_drain(c);
 }
@@ -172,7 +172,7 @@ static void server_on_conn_ready(struct conn *c)
 static void server_on_conn_gone(struct conn *c, const struct sw_error *reason)
 {
 	(void)reason;
-	admission_end(c);
+	admission_remove_anonymous(c);
 }
 
 static void server_on_conn_free(struct conn *c)
@@ -252,7 +252,7 @@ static void start_conn(struct listener *l, struct conn *c)
 	}
 	if (uv_tcp_getpeername(&c->uv.tcp, (struct sockaddr *)&addr, &len) == 0)
 		format_address(&addr, c->address, sizeof c->address);
-	admission_begin(c);
+	admission_add_anonymous(c);
 	sw_timer_set(&c->timer, RPC_HANDSHAKE_MS);
 	conn_start(c, rpc_tls_ctx(l->tls));
 	if (!c->dead)

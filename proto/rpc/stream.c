@@ -113,7 +113,7 @@ void stream_detach(struct rpc_stream *s)
 	c->unhandled_bytes -= s->in.len < c->unhandled_bytes ? s->in.len : c->unhandled_bytes;
 	c->n_streams--;
 	s->conn = NULL;
-	conn_check_drained(c);
+	conn_on_stream_ended(c);
 }
 
 /* Returns NULL if `err` is NULL or means success. */
@@ -123,7 +123,7 @@ static struct sw_error *copy_error(const struct sw_error *err)
 }
 
 /* Aborts the call, dropping any pending messages in both directions. */
-void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t h2_error)
+void stream_abort(struct rpc_stream *s, const struct sw_error *status, uint32_t h2_error)
 {
 	struct conn *c = s->conn;
 
@@ -134,7 +134,7 @@ void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t h2
 	s->status = copy_error(status);
 	if (c != NULL && !c->dead && s->id > 0 && h2_error != NGHTTP2_NO_ERROR) {
 		nghttp2_submit_rst_stream(c->h2, NGHTTP2_FLAG_NONE, s->id, h2_error);
-		conn_mark_dirty(c);
+		conn_schedule_flush(c);
 	}
 	stream_detach(s);
 	stream_set_deadline(s, 0);
@@ -242,7 +242,7 @@ static void schedule_send(struct rpc_stream *s)
 		s->deferred = false;
 		nghttp2_session_resume_data(c->h2, s->id);
 	}
-	conn_mark_dirty(c);
+	conn_schedule_flush(c);
 }
 
 int stream_start_request(struct rpc_stream *s)
@@ -272,7 +272,7 @@ int stream_start_request(struct rpc_stream *s)
 	s->id = nghttp2_submit_request(s->conn->h2, NULL, nv, n, &data, s);
 	if (s->id > 0)
 		stream_set_phase(s, PHASE_OPEN);
-	conn_mark_dirty(s->conn);
+	conn_schedule_flush(s->conn);
 	return s->id;
 }
 
@@ -373,7 +373,7 @@ static void send_status(struct rpc_stream *s, const struct sw_error *err)
 	} else {
 		s->headers_sent = true;
 		submit_trailers(s, true);
-		conn_mark_dirty(s->conn);
+		conn_schedule_flush(s->conn);
 	}
 }
 
@@ -417,7 +417,7 @@ void rpc_stream_cancel(struct rpc_stream *s)
 	}
 	s->owner_done = true;
 	sw_fail(&err, SW_ECANCELED, "cancelled");
-	stream_end(s, &err, NGHTTP2_CANCEL);
+	stream_abort(s, &err, NGHTTP2_CANCEL);
 }
 
 /* ---- Receiving ---- */
@@ -464,7 +464,7 @@ static void consume_window(struct rpc_stream *s, bool include_buffered)
 	n = s->unconsumed - keep;
 	s->unconsumed = keep;
 	nghttp2_session_consume_stream(s->conn->h2, s->id, n);
-	conn_mark_dirty(s->conn);
+	conn_schedule_flush(s->conn);
 }
 
 static void fail_call(struct rpc_stream *s, const struct sw_error *err)
@@ -472,7 +472,7 @@ static void fail_call(struct rpc_stream *s, const struct sw_error *err)
 	if (s->server_side)
 		stream_finish_with_error(s, err);
 	else
-		stream_end(s, err, NGHTTP2_CANCEL);
+		stream_abort(s, err, NGHTTP2_CANCEL);
 }
 
 static bool expects_one_message(const struct rpc_stream *s)
@@ -574,7 +574,7 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 		stream_mark_ready(s);
 	} else if (s->server_side) {
 		sw_fail(&err, SW_ECANCELED, "the caller has cancelled the call");
-		stream_end(s, &err, NGHTTP2_NO_ERROR);
+		stream_abort(s, &err, NGHTTP2_NO_ERROR);
 	} else if (s->got_trailers || h2_error == NGHTTP2_NO_ERROR) {
 		s->status = status_from_response(s);
 		stream_set_phase(s, PHASE_CLOSED);
@@ -584,7 +584,7 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 	} else {
 		status_from_h2(h2_error, &err);
 		s->refused = h2_error == NGHTTP2_REFUSED_STREAM;
-		stream_end(s, &err, NGHTTP2_NO_ERROR);
+		stream_abort(s, &err, NGHTTP2_NO_ERROR);
 	}
 }
 
@@ -596,13 +596,13 @@ void stream_on_deadline(struct rpc_stream *s)
 		sw_fail(&err, SW_ETIMEOUT, "%s took longer than its deadline", s->path);
 	else if (s->id == 0)
 		sw_fail(&err, SW_ETIMEOUT, "%s: could not connect in time: %s", s->method->path,
-			channel_error(s->channel));
+			channel_last_error(s->channel));
 	else
 		sw_fail(&err, SW_ETIMEOUT, "%s: timed out waiting for an answer", s->method->path);
 	if (s->server_side && s->local == SIDE_SENDING && s->conn != NULL)
 		stream_finish_with_error(s, &err);
 	else
-		stream_end(s, &err, NGHTTP2_CANCEL);
+		stream_abort(s, &err, NGHTTP2_CANCEL);
 }
 
 static void notify_end(struct rpc_stream *s)

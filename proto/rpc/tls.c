@@ -266,7 +266,7 @@ void rpc_tls_prepare(struct rpc_tls *t, struct conn *c)
 			       tls_on_verify);
 		return;
 	}
-	c->expect_manager = !c->any_node && c->expected_node[0] == 0;
+	c->expect_manager = !c->allow_any_node && c->expected_node[0] == 0;
 	SSL_set_connect_state(c->ssl);
 	SSL_set_verify(c->ssl, t->has_ca ? SSL_VERIFY_PEER : SSL_VERIFY_NONE,
 		       t->has_ca ? tls_on_verify : NULL);

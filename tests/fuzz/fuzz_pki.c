@@ -29,6 +29,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 		free(out);
 	(void)!pki_token_parse(text, digest, secret, &err);
 	(void)!pki_subject_of(text, &subject, &err);
-	(void)!pki_check(text, NULL, ca_cert, &err);
+	(void)!pki_check_cert(text, NULL, ca_cert, &err);
 	return 0;
 }

@@ -184,7 +184,7 @@ void http_add_header(struct http_request *r, const char *name, const char *value
 		mock_print("< %s: %s", name, value);
 }
 
-void http_begin(struct http_request *r, int status, const char *type)
+void http_begin_stream(struct http_request *r, int status, const char *type)
 {
 	if (type == NULL || sw_streq(type, "application/json"))
 		mock_print("< %d", status);
@@ -194,7 +194,7 @@ void http_begin(struct http_request *r, int status, const char *type)
 
 void http_reply(struct http_request *r, int status, const char *type, const void *body, size_t n)
 {
-	http_begin(r, status, type);
+	http_begin_stream(r, status, type);
 	print_body(r, body, n);
 	request_end(r);
 }

@@ -232,7 +232,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 {
 	struct rpc_channel *c = sw_new(struct rpc_channel);
 
-	SW_ASSERT(o->tls != NULL && !o->any_node);
+	SW_ASSERT(o->tls != NULL && !o->allow_any_node);
 	c->options = *o;
 	snprintf(c->address, sizeof c->address, "%s", o->address);
 	sw_list_append(&channels, &c->link);

@@ -195,7 +195,7 @@ uint64_t rpc_stream_deadline(const struct rpc_stream *s)
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o)
 {
 	script_print("connect to %s%s%s%s%s%s", o->address, o->tls != NULL ? ", TLS" : "",
-		     o->fail_fast ? ", fail fast" : "", o->any_node ? ", any node" : "",
+		     o->fail_fast ? ", fail fast" : "", o->allow_any_node ? ", any node" : "",
 		     o->admit != NULL ? ", admission check" : "",
 		     o->keepalive_ms != 0 ? ", keepalive" : "");
 	return (struct rpc_channel *)loop;

@@ -118,7 +118,7 @@ static void a_refused_peer_cannot_make_calls(void **state)
 		struct conn *c = server_new_conn(w->server);
 
 		w->refuse_all = refuse;
-		c->is_sink = true; /* has no socket, and discards its output */
+		c->has_no_socket = true; /* has no socket, and discards its output */
 		conn_start(c, NULL);
 		conn_feed(c, raw_call, sizeof raw_call - 1);
 		hub_run(c->hub); /* delivers the pending events */
@@ -234,7 +234,7 @@ static void a_connection_is_closed_some_time_after_its_root_ca_is_retired(void *
 					       retired ? ca : both_roots, NULL),
 				 0);
 		admission_recheck_now(w->server);
-		assert_int_equal(c->has_old_root, retired);
+		assert_int_equal(c->has_untrusted_root, retired);
 	}
 	assert_true(sw_timer_is_set(&c->timer));
 	sw_timer_set(&c->timer, 0);

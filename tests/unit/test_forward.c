@@ -510,7 +510,7 @@ static void a_write_is_retried_only_if_the_leader_did_not_begin_it(void **state)
 	UNTIL(sw_timer_is_set(&w->second_server->leader_poll));
 	advance_clock(w, 50);
 	UNTIL(w->calls_handled == 2);
-	stream_end(w->held_stream, &deposed, NGHTTP2_REFUSED_STREAM);
+	stream_abort(w->held_stream, &deposed, NGHTTP2_REFUSED_STREAM);
 	UNTIL(sw_timer_is_set(&w->second_server->leader_poll));
 	advance_clock(w, 50);
 	UNTIL(w->calls_handled == 3);

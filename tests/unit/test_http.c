@@ -114,10 +114,10 @@ static void server_on_request(struct http_request *r, void *arg)
 		http_read_body(r, 8);
 	} else if (sw_streq(path, "/stream")) {
 		http_stream_body(r);
-		http_begin(r, 200, NULL);
+		http_begin_stream(r, 200, NULL);
 		http_pause(r, http_query(r, "paused") != NULL);
 	} else if (sw_streq(path, "/flood")) {
-		http_begin(r, 200, NULL);
+		http_begin_stream(r, 200, NULL);
 		write_zeros(r, arg);
 	} else {
 		const char *text = http_query_nth(r, "q", 1) ?: http_header(r, "x") ?: path;
@@ -137,9 +137,9 @@ static void server_on_connection_count(unsigned n, void *arg)
 static void start_server(int family, uint64_t timeout_ms)
 {
 	struct http_server_options o = {.on_request = server_on_request,
-					.on_connections = server_on_connection_count,
+					.on_connection_count = server_on_connection_count,
 					.max_connections = MAX_CONNECTIONS,
-					.max_head = MAX_HEAD_BYTES,
+					.max_head_bytes = MAX_HEAD_BYTES,
 					.timeout_ms = timeout_ms};
 	sw_autofree char *path = sw_asprintf("/tmp/test_http.%d", getpid());
 	int fd;
@@ -435,7 +435,7 @@ static void an_aborted_response_closes_the_connection_without_its_last_chunk(voi
 	start_server(AF_UNIX, LONG_TIMEOUT_MS);
 	fd = connect_client("GET /later" HTTP11 "\r\n");
 	RUN_UNTIL(fixture.last_request != NULL);
-	http_begin(fixture.last_request, 200, NULL);
+	http_begin_stream(fixture.last_request, 200, NULL);
 	http_abort(fixture.last_request);
 	assert_null(strstr(read_response(fd), "0\r\n\r\n"));
 	stop_server();
@@ -620,7 +620,7 @@ static void a_full_queue_accepts_writes_again_once_it_has_drained(void **state)
 	(void)state;
 	start_server(AF_UNIX, DEFAULT_TIMEOUT);
 	fd = start_request("GET /later HTTP/1.0\r\n\r\n");
-	http_begin(fixture.last_request, 200, NULL);
+	http_begin_stream(fixture.last_request, 200, NULL);
 	RUN_UNTIL(!read_and_check_eof(fd) && fixture.received.len > 0);
 	sw_buf_reset(&fixture.received);
 	assert_true(http_write(fixture.last_request, bytes, QUEUE_SIZE - 1));
@@ -683,7 +683,7 @@ static void a_response_that_has_begun_is_not_interrupted_by_100_continue(void **
 		     &(struct http_request_ops){.on_data_end = request_on_data_end,
 						.on_end = request_on_end},
 		     NULL);
-	http_begin(fixture.last_request, 200, NULL);
+	http_begin_stream(fixture.last_request, 200, NULL);
 	http_stream_body(fixture.last_request);
 	assert_string_equal(read_response(fd), OK "Connection: close\r\n" CHUNKED "0\r\n\r\n");
 	stop_server();
@@ -724,7 +724,7 @@ static void an_empty_write_does_not_end_a_stream(void **state)
 	(void)state;
 	start_server(AF_UNIX, DEFAULT_TIMEOUT);
 	fd = start_request("POST /later" HTTP11 LENGTH(1));
-	http_begin(fixture.last_request, 200, NULL);
+	http_begin_stream(fixture.last_request, 200, NULL);
 	assert_true(http_write(fixture.last_request, "", 0) &&
 		    http_write(fixture.last_request, "0123456789", 10));
 	http_finish(fixture.last_request);
@@ -760,7 +760,7 @@ static void a_half_closed_client_still_gets_its_response(void **state)
 		if (use_tcp)
 			http_hijack(fixture.last_request, NULL, NULL);
 		else
-			http_begin(fixture.last_request, 200, NULL);
+			http_begin_stream(fixture.last_request, 200, NULL);
 		shutdown(fd, SHUT_WR);
 		loop_time_advance(&fixture.loop, 0);
 		http_write(fixture.last_request, "late", 4);

@@ -281,7 +281,7 @@ static void an_expired_certificate_is_renewed(void **state)
 		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	struct sw_error err;
 
-	assert_int_not_equal(pki_check(expired.cert, expired.key, w->ca, &err), 0);
+	assert_int_not_equal(pki_check_cert(expired.cert, expired.key, w->ca, &err), 0);
 	assert_int_equal(request_renewal(w, expired.cert, expired.key), 0);
 	assert_int_equal(authority.node_id, NODE_ID);
 	assert_int_equal(authority.role, PB__NODE_ROLE__MANAGER); /* the node's stored role */

@@ -413,7 +413,7 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 	assert_int_equal(bootstrap->availability, PB__AVAILABILITY__DRAIN);
 	assert_int_equal(bootstrap->term, 0);
 	key = sw_strndup((char *)bootstrap->ca_key.data, bootstrap->ca_key.len);
-	assert_int_equal(pki_check(saved_identity.ca, key, saved_identity.ca, &err),
+	assert_int_equal(pki_check_cert(saved_identity.ca, key, saved_identity.ca, &err),
 			 0); /* the key matches the CA */
 	msg_free(&bootstrap->base);
 	identity_fini(&saved_identity);

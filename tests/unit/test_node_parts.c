@@ -127,7 +127,7 @@ int sw_listen_tcp(const char *address, int *ret_fd, struct sw_error *err)
 
 struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_options *o)
 {
-	SW_ASSERT(o->max_connections > 0 && o->max_head > 0);
+	SW_ASSERT(o->max_connections > 0 && o->max_head_bytes > 0);
 	http_options = *o;
 	return (struct http_server *)loop;
 }

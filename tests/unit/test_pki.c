@@ -83,12 +83,12 @@ static void a_signed_certificate_has_the_given_subject(void **state)
 	assert_int_equal(strlen(subject.serial), 32);
 	/* The certificate is backdated by an hour. */
 	assert_int_equal(subject.not_after_ms - subject.not_before_ms, 2 * HOUR_MS);
-	assert_int_equal(pki_check(cert, key, ca->cert, &err), 0);
-	assert_int_equal(pki_check(cert, NULL, ca->cert, &err), 0);
+	assert_int_equal(pki_check_cert(cert, key, ca->cert, &err), 0);
+	assert_int_equal(pki_check_cert(cert, NULL, ca->cert, &err), 0);
 
-	assert_int_equal(pki_check(cert, key, ca->other_cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_cert(cert, key, ca->other_cert, &err), SW_EAUTH);
 	assert_int_equal(pki_new_key_and_csr(&other_key, &other_csr, &err), 0);
-	assert_int_equal(pki_check(cert, other_key, ca->cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_cert(cert, other_key, ca->cert, &err), SW_EAUTH);
 	pki_free_secret(key);
 	pki_free_secret(other_key);
 }
@@ -128,7 +128,7 @@ static void an_expired_certificate_is_rejected(void **state)
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "x", PKI_OU_WORKER, "cluster1", -60000,
 				  &cert, &err),
 			 0);
-	assert_int_equal(pki_check(cert, key, ca->cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_cert(cert, key, ca->cert, &err), SW_EAUTH);
 	assert_non_null(strstr(err.msg, "expired"));
 	pki_free_secret(key);
 }
@@ -150,13 +150,13 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 				  "cluster1", 90 * 24 * HOUR_MS, &cert, &err),
 			 0);
 	clock_offset_s = 0;
-	assert_int_equal(pki_check(cert, key, ca->cert, &err), SW_EAUTH);
-	assert_int_equal(pki_check_ignoring_time(cert, key, ca->cert, &err), 0);
-	assert_int_equal(pki_check_ignoring_time(cert, key, ca->other_cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_cert(cert, key, ca->cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_cert_ignoring_time(cert, key, ca->cert, &err), 0);
+	assert_int_equal(pki_check_cert_ignoring_time(cert, key, ca->other_cert, &err), SW_EAUTH);
 	assert_int_equal(pki_extend(ca->cert, ca->other_key, cert, HOUR_MS, &extended, &err),
 			 SW_EINVAL);
 	assert_int_equal(pki_extend(ca->cert, ca->key, cert, HOUR_MS, &extended, &err), 0);
-	assert_int_equal(pki_check(extended, key, ca->cert, &err), 0);
+	assert_int_equal(pki_check_cert(extended, key, ca->cert, &err), 0);
 	assert_int_equal(pki_subject_of(cert, &before, &err), 0);
 	assert_int_equal(pki_subject_of(extended, &after, &err), 0);
 	assert_string_equal(after.cn, before.cn);
@@ -214,7 +214,7 @@ static void clocks_may_differ_by_an_hour(void **state)
 			      &cert, &err);
 		clock_offset_s = 0;
 		assert_int_equal(rc, 0);
-		assert_int_equal(pki_check(cert, key, ca->cert, &err),
+		assert_int_equal(pki_check_cert(cert, key, ca->cert, &err),
 				 rows[i].valid ? 0 : SW_EAUTH);
 		pki_free_secret(key);
 	}
@@ -343,11 +343,11 @@ static void cross_signing_links_the_new_root_to_the_former_one(void **state)
 	sw_autofree char *old_chain = sw_asprintf("%s%s", old_cert, cross_signed);
 	sw_autofree char *both_roots = sw_asprintf("%s%s", ca->other_cert, ca->cert);
 
-	assert_int_equal(pki_check(new_cert, key, ca->cert, &err), SW_EAUTH);
-	assert_int_equal(pki_check(chain, key, ca->cert, &err), 0);
-	assert_int_equal(pki_check(chain, key, ca->other_cert, &err), 0);
-	assert_int_equal(pki_check(old_chain, key, ca->other_cert, &err), SW_EAUTH);
-	assert_int_equal(pki_check(old_cert, key, both_roots, &err), 0);
+	assert_int_equal(pki_check_cert(new_cert, key, ca->cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_cert(chain, key, ca->cert, &err), 0);
+	assert_int_equal(pki_check_cert(chain, key, ca->other_cert, &err), 0);
+	assert_int_equal(pki_check_cert(old_chain, key, ca->other_cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_cert(old_cert, key, both_roots, &err), 0);
 	assert_true(pki_is_signed_by(chain, both_roots));
 	assert_false(pki_is_signed_by(old_cert, both_roots));
 	pki_free_secret(key);
@@ -434,7 +434,7 @@ static void a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity(void
 	assert_int_equal(
 		pki_sign(node_cert, key, csr, "m", PKI_OU_MANAGER, "c", 9000000, &forged, &err), 0);
 	chain = sw_asprintf("%s%s", forged, node_cert);
-	assert_int_equal(pki_check_ignoring_time(chain, NULL, root, &err), SW_EAUTH);
+	assert_int_equal(pki_check_cert_ignoring_time(chain, NULL, root, &err), SW_EAUTH);
 	assert_int_equal(pki_extend(root, root_key, node_cert, 1000, &extended, &err), 0);
 	assert_int_equal(pki_subject_of(node_cert, &before, &err)
 				 ?: pki_subject_of(extended, &after, &err),
@@ -576,11 +576,11 @@ static void the_error_names_the_first_unreadable_argument(void **state)
 	}
 	assert_int_equal(pki_extend(ca->cert, "", ca->cert, 0, &out, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "the private key is empty");
-	assert_int_equal(pki_check("", NULL, ca->cert, &err), SW_EINVAL);
+	assert_int_equal(pki_check_cert("", NULL, ca->cert, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "the certificate is empty");
-	assert_int_equal(pki_check("damaged", NULL, ca->cert, &err), SW_EINVAL);
+	assert_int_equal(pki_check_cert("damaged", NULL, ca->cert, &err), SW_EINVAL);
 	assert_non_null(sw_skip_prefix(err.msg, "not a PEM certificate"));
-	assert_int_equal(pki_check(ca->cert, NULL, ca->cert, &err), 0);
+	assert_int_equal(pki_check_cert(ca->cert, NULL, ca->cert, &err), 0);
 	assert_int_equal(pki_fail_ssl(&err, SW_EIO, "no %s", "reason"), SW_EIO);
 	assert_string_equal(err.msg, "no reason");
 }
@@ -630,9 +630,9 @@ static void damaged_pem_never_passes_a_check(void **state)
 	struct sw_error err;
 
 	for (size_t i = 0; i < SW_COUNT(texts); i++) {
-		assert_int_equal(pki_check(texts[i], NULL, ca->cert, &err), SW_EINVAL);
-		assert_int_equal(pki_check(ca->cert, texts[i], ca->cert, &err), SW_EINVAL);
-		assert_int_equal(pki_check(ca->cert, NULL, texts[i], &err), SW_EINVAL);
+		assert_int_equal(pki_check_cert(texts[i], NULL, ca->cert, &err), SW_EINVAL);
+		assert_int_equal(pki_check_cert(ca->cert, texts[i], ca->cert, &err), SW_EINVAL);
+		assert_int_equal(pki_check_cert(ca->cert, NULL, texts[i], &err), SW_EINVAL);
 		assert_int_equal(pki_check_csr(texts[i], ca->cert, &err), SW_EINVAL);
 		assert_int_equal(pki_check_received_root(texts[i], digest, &out, &err), SW_EINVAL);
 		assert_false(pki_is_signed_by(texts[i], ca->cert));
@@ -644,8 +644,9 @@ static void damaged_pem_never_passes_a_check(void **state)
 			struct sw_error *err_or_null = omit_err ? NULL : &err;
 			const char *text = texts[i];
 
-			assert_int_equal(pki_check(text, NULL, ca->cert, err_or_null), SW_EINVAL);
-			assert_int_equal(pki_check(ca->cert, text, ca->cert, err_or_null),
+			assert_int_equal(pki_check_cert(text, NULL, ca->cert, err_or_null),
+					 SW_EINVAL);
+			assert_int_equal(pki_check_cert(ca->cert, text, ca->cert, err_or_null),
 					 SW_EINVAL);
 			assert_int_equal(pki_check_csr(text, text, err_or_null), SW_EINVAL);
 			assert_int_equal(

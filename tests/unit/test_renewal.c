@@ -127,7 +127,7 @@ int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const ch
 {
 	(void)t;
 	fixture.installs++;
-	return pki_check_ignoring_time(cert, key, ca, err);
+	return pki_check_cert_ignoring_time(cert, key, ca, err);
 }
 
 void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,

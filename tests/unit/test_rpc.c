@@ -151,7 +151,7 @@ static void expect_no_connection(struct world *w, struct rpc_tls *tls)
 {
 	start_channel(w, tls);
 	start_unary_call(w, &methods[UNARY], "x", 400);
-	UNTIL(w->connects > 0 || !sw_streq(channel_error(w->channel), "not connected yet"));
+	UNTIL(w->connects > 0 || !sw_streq(channel_last_error(w->channel), "not connected yet"));
 	assert_int_equal(w->connects, 0);
 	advance_clock(w, 400);
 	run_until(w, &w->client_calls_ended, 1);
@@ -235,7 +235,7 @@ static void a_refused_peer_receives_the_reason(void **state)
 
 	w->refuse_all = true;
 	start_unary_call(w, &methods[UNARY], "x", 600);
-	UNTIL(!sw_streq(channel_error(w->channel), "not connected yet"));
+	UNTIL(!sw_streq(channel_last_error(w->channel), "not connected yet"));
 	advance_clock(w, 600);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ETIMEOUT);

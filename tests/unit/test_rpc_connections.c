@@ -338,7 +338,7 @@ static void a_closing_server_refuses_new_calls_and_closes_once_its_calls_end(voi
 	UNTIL(server->goaway);
 	assert_false(nghttp2_session_check_request_allowed(client->h2));
 	assert_false(rpc_channel_is_up(w->channel));
-	assert_string_equal(strchr(channel_error(w->channel), ' '), " is going away");
+	assert_string_equal(strchr(channel_last_error(w->channel), ' '), " is going away");
 	uv_read_stop(&client->uv.stream);
 	rpc_stream_cancel(w->held_stream);
 	UNTIL(w->server_closed);
@@ -408,7 +408,7 @@ static void the_error_says_why_a_connection_was_lost(void **state)
 	expect_end(w, 1, SW_EUNAVAIL, closed_message);
 	hold_call(w);
 	SSL_shutdown(w->held_stream->conn->ssl);
-	conn_mark_dirty(w->held_stream->conn);
+	conn_schedule_flush(w->held_stream->conn);
 	expect_end(w, 2, SW_EUNAVAIL, closed_message);
 	hold_call(w);
 	uv_fileno(&w->held_stream->conn->uv.handle, &fd);
@@ -441,9 +441,9 @@ static void a_goaway_with_an_error_ends_calls_with_its_reason(void **state)
 		nghttp2_submit_goaway(w->held_stream->conn->h2, NGHTTP2_FLAG_NONE,
 				      w->held_stream->id, NGHTTP2_ENHANCE_YOUR_CALM,
 				      (const uint8_t *)cases[i][0], strlen(cases[i][0]));
-		conn_mark_dirty(w->held_stream->conn);
+		conn_schedule_flush(w->held_stream->conn);
 		expect_end(w, i + 1, SW_EUNAVAIL, "lost");
-		assert_string_equal(channel_error(w->channel), cases[i][1]);
+		assert_string_equal(channel_last_error(w->channel), cases[i][1]);
 		assert_non_null(strstr(w->client_status.msg, "lost: refused by the other end"));
 	}
 }
@@ -550,7 +550,7 @@ static void the_address_of_a_node_is_never_a_local_socket(void **state)
 
 	REOPEN(.address = "unix:/proc/none", .node_id = 1);
 	expect_call(w, UNARY, SW_EUNAVAIL, "is not in the form host:port");
-	REOPEN(.address = "unix:/proc/none", .any_node = true);
+	REOPEN(.address = "unix:/proc/none", .allow_any_node = true);
 	expect_call(w, UNARY, SW_EUNAVAIL, "is not in the form host:port");
 }
 
@@ -563,7 +563,7 @@ static void an_overlong_host_name_is_refused(void **state)
 
 		REOPEN(.address = address);
 		expect_call(w, UNARY, SW_EUNAVAIL, "");
-		assert_int_equal(sw_skip_prefix(channel_error(w->channel), "look up") != NULL,
+		assert_int_equal(sw_skip_prefix(channel_last_error(w->channel), "look up") != NULL,
 				 length == 255);
 	}
 }
@@ -841,7 +841,7 @@ static void a_channel_to_any_node_accepts_a_worker(void **state)
 	w->server = rpc_server_new(&w->loop, &(struct rpc_server_options){0});
 	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", tls, NULL), 0);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
-	REOPEN(.tls = tls, .any_node = true);
+	REOPEN(.tls = tls, .allow_any_node = true);
 	expect_call(w, UNARY, SW_EUNSUPP, "has no method");
 }
 
@@ -876,9 +876,9 @@ static void anonymous_connections_from_many_addresses_are_limited(void **state)
 	for (int i = 0; i < 1030; i++) {
 		struct conn *c = server_new_conn(w->server);
 
-		c->is_sink = true;
+		c->has_no_socket = true;
 		snprintf(c->address, sizeof c->address, "10.0.0.%d:1", i % 200);
-		admission_begin(c);
+		admission_add_anonymous(c);
 	}
 	assert_int_equal(w->server->n_anonymous, 1024);
 }
@@ -888,9 +888,9 @@ static struct conn *add_conn(struct world *w, const char *address)
 {
 	struct conn *c = server_new_conn(w->server);
 
-	c->is_sink = true;
+	c->has_no_socket = true;
 	snprintf(c->address, sizeof c->address, "%s", address);
-	admission_begin(c);
+	admission_add_anonymous(c);
 	return c;
 }
 
@@ -911,7 +911,7 @@ static void the_oldest_connection_is_evicted_unless_another_is_silent(void **sta
 	add_conn(w, "10.0.0.1:3");
 	assert_true(conns[0]->dead);
 	assert_int_equal(w->server->n_anonymous, 1024);
-	assert_int_equal(host_length("unix"), 4);
+	assert_int_equal(address_host_length("unix"), 4);
 }
 
 static void the_quota_counts_live_connections_with_the_same_name_and_role(void **state)
@@ -925,16 +925,16 @@ static void the_quota_counts_live_connections_with_the_same_name_and_role(void *
 	 */
 	for (int i = 0; i < 129; i++) {
 		c = add_conn(w, "10.0.0.1:1");
-		admission_end(c);
+		admission_remove_anonymous(c);
 		c->cert_role = i == 0 ? RPC_ROLE_MANAGER : RPC_ROLE_WORKER;
 		strcpy(c->name, i == 1 ? "0000000000xyz" : "0000000000abc");
 	}
 	expect_call(w, UNARY, 0, "");
 	c = add_conn(w, "10.0.0.1:1");
-	admission_end(c);
+	admission_remove_anonymous(c);
 	c->peer.role = RPC_ROLE_WORKER;
 	strcpy(c->name, "0000000000abc");
-	admission_authenticated(c);
+	admission_on_handshake_done(c);
 	assert_true(c->dead);
 }
 
@@ -1233,7 +1233,7 @@ static void non_grpc_http_replies_are_errors(void **state)
 		hold_call(w);
 		nghttp2_submit_response(w->held_stream->conn->h2, w->held_stream->id, &status, 1,
 					NULL);
-		conn_mark_dirty(w->held_stream->conn);
+		conn_schedule_flush(w->held_stream->conn);
 		expect_end(w, i + 1, cases[i].code, "the server");
 	}
 }
@@ -1276,7 +1276,7 @@ static void the_status_from_a_third_party_grpc_server_is_understood(void **state
 		hold_call(w);
 		nghttp2_submit_response(w->held_stream->conn->h2, w->held_stream->id, nv,
 					make_headers(nv, cases[i].headers), NULL);
-		conn_mark_dirty(w->held_stream->conn);
+		conn_schedule_flush(w->held_stream->conn);
 		expect_end(w, i + 1, cases[i].code, cases[i].text);
 	}
 }
@@ -1296,7 +1296,7 @@ static void send_headers(struct world *w, struct conn *c, const char *method,
 	rpc_stream_set_ops(s, &client_ops, w);
 	stream_attach(s, c);
 	s->id = nghttp2_submit_request(c->h2, NULL, nv, n + make_headers(nv + n, extra), NULL, s);
-	conn_mark_dirty(c);
+	conn_schedule_flush(c);
 }
 
 #define GRPC "content-type", "application/grpc"
@@ -1412,7 +1412,7 @@ static void nothing_follows_the_end_of_a_reply(void **state)
 	/* If a call is ended twice, the first reason is reported. */
 	s = hold_call(w);
 	rpc_stream_cancel(s);
-	stream_end(s, &(struct sw_error){.code = SW_EIO}, NGHTTP2_CANCEL);
+	stream_abort(s, &(struct sw_error){.code = SW_EIO}, NGHTTP2_CANCEL);
 	expect_end(w, 2, SW_ECANCELED, "cancelled");
 	assert_int_equal(w->half_closes, 1);
 	UNTIL(w->server_calls_ended == 2);
@@ -1443,7 +1443,7 @@ static void a_reply_to_an_abandoned_call_is_ignored(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	stream_end(hold_call(w), &(struct sw_error){.code = SW_EIO}, NGHTTP2_NO_ERROR);
+	stream_abort(hold_call(w), &(struct sw_error){.code = SW_EIO}, NGHTTP2_NO_ERROR);
 	expect_end(w, 1, SW_EIO, "");
 	reply_with_text(w->held_stream, "late");
 	expect_call(w, UNARY, 0, "");

@@ -334,8 +334,8 @@ static void a_rotation_creates_a_new_root_cross_signed_by_the_old_one(void **sta
 					 sw_strndup((char *)c->ca_bridges.data, c->ca_bridges.len);
 
 		assert_string_not_equal(key, old_key);
-		assert_int_equal(pki_check_ignoring_time(root, key, root, NULL), 0);
-		assert_int_equal(pki_check_ignoring_time(cross_certs, key, old_root, NULL), 0);
+		assert_int_equal(pki_check_cert_ignoring_time(root, key, root, NULL), 0);
+		assert_int_equal(pki_check_cert_ignoring_time(cross_certs, key, old_root, NULL), 0);
 	}
 	world_free(w);
 }
