@@ -142,7 +142,7 @@ void stream_send(struct request *r, const void *message)
 		rpc_stream_cancel(s);
 	} else if (rpc_stream_queued(s) > SEND_QUEUE_BYTES_MAX) {
 		http_pause(r->http, true);
-		rpc_stream_notify_empty(s);
+		rpc_stream_notify_when_empty(s);
 	}
 }
 

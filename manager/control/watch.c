@@ -167,7 +167,7 @@ static void send_snapshot_page(struct watch *w)
 		       send_event(w, PB__KIND__KIND_NONE, PB__WATCH_EVENT__ACTION__SYNC, NULL,
 				  store_index(store));
 	if (!w->sync_sent)
-		rpc_stream_notify_empty(w->stream);
+		rpc_stream_notify_when_empty(w->stream);
 }
 
 static void watch_on_writable(struct rpc_stream *s, void *arg)

@@ -205,7 +205,7 @@ static void send_assignments(struct session *s)
 	}
 	if (rpc_stream_queued(s->stream) == 0 && s->packed != NULL)
 		send_part(s);
-	rpc_stream_notify_empty(s->stream);
+	rpc_stream_notify_when_empty(s->stream);
 }
 
 static void session_write(struct session *s)

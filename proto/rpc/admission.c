@@ -148,7 +148,7 @@ static void check_root_is_trusted(struct conn *c)
 	if (c->has_untrusted_root || c->refused || rpc_tls_trusts_peer(c))
 		return;
 	c->has_untrusted_root = true;
-	sw_timer_set(&c->timer, RPC_OLD_ROOT_GRACE_MS);
+	sw_timer_set(&c->timer, RPC_UNTRUSTED_ROOT_GRACE_MS);
 }
 
 void admission_recheck_now(struct rpc_server *s)

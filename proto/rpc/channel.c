@@ -325,8 +325,8 @@ static void retire_conn_after_goaway(struct rpc_channel *c)
 
 	if (conn == NULL || !conn->goaway)
 		return;
-	if (conn->verify_error.code != 0) {
-		conn_fail(conn, &conn->verify_error);
+	if (conn->rejection_error.code != 0) {
+		conn_fail(conn, &conn->rejection_error);
 		return;
 	}
 	sw_fail(&c->last_error, SW_EUNAVAIL, "%s is going away", c->address);
@@ -376,7 +376,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	c->options.address = c->address;
 	c->options.tls = rpc_tls_ref(o->tls);
 	if (c->options.max_message == 0)
-		c->options.max_message = RPC_MAX_MESSAGE;
+		c->options.max_message = RPC_MAX_MESSAGE_BYTES;
 	if (c->options.connect_ms == 0)
 		c->options.connect_ms = CONNECT_TIMEOUT_MS;
 	if (c->options.keepalive_ms == 0)
@@ -473,7 +473,7 @@ struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *
 
 		stream_set_deadline(s, uv_now(c->hub.loop) + capped_ms);
 	}
-	if (c->n_waiting >= RPC_MAX_WAITING) {
+	if (c->n_waiting >= RPC_MAX_WAITING_CALLS) {
 		sw_fail(&err, SW_EFULL, "%zu calls are already waiting for %s", c->n_waiting,
 			c->address);
 		stream_abort(s, &err, NGHTTP2_NO_ERROR);

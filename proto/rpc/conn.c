@@ -72,12 +72,12 @@ void conn_fail(struct conn *c, const struct sw_error *reason)
 	c->dead = true;
 	c->ready = false;
 	sw_fail(&err, SW_EUNAVAIL, "connection to %s lost: %s", c->address,
-		c->verify_error.code != 0 ? c->verify_error.msg : reason->msg);
+		c->rejection_error.code != 0 ? c->rejection_error.msg : reason->msg);
 	sw_list_remove(&c->dirty_link);
 	while (!sw_list_empty(&c->streams))
 		stream_abort(sw_list_entry(c->streams.next, struct rpc_stream, link), &err,
 			     NGHTTP2_NO_ERROR);
-	c->ops->on_gone(c, c->verify_error.code != 0 ? &c->verify_error : reason);
+	c->ops->on_gone(c, c->rejection_error.code != 0 ? &c->rejection_error : reason);
 	sw_timer_close(&c->timer);
 	if (!c->has_no_socket && !uv_is_closing(&c->uv.handle)) {
 		sw_closer_hold(&c->closer);
@@ -291,7 +291,7 @@ void conn_refuse(struct conn *c, const struct sw_error *reason)
 		conn_fail(c, reason);
 		return;
 	}
-	c->verify_error = *reason;
+	c->rejection_error = *reason;
 	c->refused = true;
 	while (!sw_list_empty(&c->streams))
 		stream_abort(sw_list_entry(c->streams.next, struct rpc_stream, link), reason,
@@ -344,8 +344,8 @@ static void begin_http2(struct conn *c)
 {
 	c->handshake_done = true;
 	if (c->server != NULL && c->peer.role == RPC_ROLE_NONE &&
-	    c->max_message > RPC_MAX_MESSAGE_ANONYMOUS)
-		c->max_message = RPC_MAX_MESSAGE_ANONYMOUS;
+	    c->max_message > RPC_MAX_ANONYMOUS_MESSAGE_BYTES)
+		c->max_message = RPC_MAX_ANONYMOUS_MESSAGE_BYTES;
 	if (h2_start(c) != 0) {
 		fail_with_message(c, SW_EINTERNAL, "cannot start HTTP/2");
 		return;

@@ -1,11 +1,11 @@
 /*
- * Forwards a call: messages pass through as bytes, in both directions, whatever the kind of call.
- * If one side's queue is full, the other side is paused. The caller's deadline, status and
- * cancellation are passed on too. So is the caller's identity, as metadata that the receiver
+ * Forwards calls from a caller to another server ("upstream"). Messages pass through undecoded, in
+ * both directions. If one side's queue is full, the other side is paused. Deadlines, statuses and
+ * cancellations are passed on too. The caller's identity is sent as metadata, which the receiver
  * accepts only from managers.
  *
- * A call for the leader is forwarded once its request is complete. It waits for a leader if
- * necessary. If the leader is lost, the call is forwarded again, provided that it is idempotent or
+ * A call that only the leader may handle is forwarded once its request is complete and there is a
+ * leader. If the leader is lost, the call is forwarded again, provided that it is idempotent or
  * that the leader definitely did not start processing it:
  *
  *	waiting -> forwarded -> answered -> finished
@@ -64,32 +64,33 @@ struct rpc_peer *forward_original_caller(const struct rpc_stream *s)
 }
 
 /*
- * A call that is waiting for a leader is retried every POLL_MS, and gives up DEADLINE_MARGIN_MS
+ * A call that is waiting for a leader is retried every LEADER_POLL_MS, and gives up DEADLINE_MARGIN_MS
  * before its caller's deadline.
  */
-enum { POLL_MS = 50, DEADLINE_MARGIN_MS = 100 };
+enum { LEADER_POLL_MS = 50, DEADLINE_MARGIN_MS = 100 };
 /*
- * These limit the memory held by requests that are kept for a retry, since even anonymous callers
- * can have calls forwarded (to request a certificate).
+ * Requests are kept in memory in case they must be retried. These limits are needed because even
+ * anonymous callers can reach this code (by requesting a certificate).
  */
 enum { MAX_FORWARDS = 20000, MAX_BUFFERED_BYTES = 64 << 20 };
 /*
- * The connection to the leader carries 1000 calls at a time (RPC_MAX_STREAMS). No single worker or
+ * The connection to the leader carries at most RPC_MAX_STREAMS calls at a time. No single worker or
  * anonymous host may take up all of that capacity.
  */
 enum { MAX_CALLS_PER_ANONYMOUS_HOST = 16, MAX_CALLS_PER_WORKER = 128 };
 
 struct forward {
-	struct rpc_stream *in;  /* from the caller; NULL once it has ended */
-	struct rpc_stream *out; /* upstream; NULL while there is no leader, or once it has ended */
-	bool half_closed;       /* the caller has sent everything */
-	bool answered;          /* a reply has arrived, so the call can't be retried */
+	struct rpc_stream *caller_stream; /* NULL once it has ended */
+	struct rpc_stream
+		*upstream_stream; /* NULL while there is no leader, or once it has ended */
+	bool half_closed;         /* the caller has sent everything */
+	bool answered;            /* a reply has arrived, so the call can't be retried */
 
 	/* The remaining members are for calls to the leader; `server` is NULL for other calls. */
-	struct sw_list link; /* server->forwards */
+	struct sw_list link; /* in server->forwards */
 	struct rpc_server *server;
-	char *caller; /* its key in server->callers */
-	struct rpc_channel *upstream;
+	char *caller_key; /* the caller's key in server->callers */
+	struct rpc_channel *upstream_channel;
 	uint8_t *request; /* the call's only request message; NULL until it has arrived */
 	size_t request_size;
 	uint64_t give_up_at_ms; /* deadline for finding a leader, on uv_now's clock */
@@ -98,7 +99,7 @@ struct forward {
 
 /* ---- limits per caller ---- */
 
-static char *caller_key(const struct rpc_peer *p)
+static char *make_caller_key(const struct rpc_peer *p)
 {
 	if (p->role != RPC_ROLE_NONE)
 		return sw_asprintf("%s %s", role_name(p->role), p->name);
@@ -116,23 +117,23 @@ static size_t max_calls(const struct rpc_peer *p)
 static size_t adjust_call_count(struct forward *f, int delta)
 {
 	struct sw_strmap *callers = &f->server->callers;
-	uintptr_t n = (uintptr_t)sw_strmap_get(callers, f->caller) + (uintptr_t)delta;
+	uintptr_t n = (uintptr_t)sw_strmap_get(callers, f->caller_key) + (uintptr_t)delta;
 
 	if (n > 0)
-		sw_strmap_set(callers, f->caller, (void *)n);
+		sw_strmap_set(callers, f->caller_key, (void *)n);
 	else
-		sw_strmap_remove(callers, f->caller);
+		sw_strmap_remove(callers, f->caller_key);
 	return n;
 }
 
 static void forward_maybe_free(struct forward *f)
 {
-	if (f->in != NULL || f->out != NULL)
+	if (f->caller_stream != NULL || f->upstream_stream != NULL)
 		return;
 	sw_list_remove(&f->link);
 	if (f->server != NULL) {
 		adjust_call_count(f, -1);
-		free(f->caller);
+		free(f->caller_key);
 		f->server->n_forwards--;
 		f->server->forward_bytes -= f->request_size;
 	}
@@ -142,7 +143,7 @@ static void forward_maybe_free(struct forward *f)
 
 static void finish_forward(struct forward *f, const struct sw_error *status)
 {
-	rpc_stream_finish(f->in, status);
+	rpc_stream_finish(f->caller_stream, status);
 }
 
 /* ---- the caller's side ---- */
@@ -182,7 +183,7 @@ static void caller_on_raw(struct rpc_stream *s, const void *p, size_t n, void *a
 		f->request_size = n;
 		memcpy(f->request, p, n);
 	}
-	relay_bytes(s, f->out, p, n);
+	relay_bytes(s, f->upstream_stream, p, n);
 }
 
 static void caller_on_half_close(struct rpc_stream *s, void *arg)
@@ -191,8 +192,8 @@ static void caller_on_half_close(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	f->half_closed = true;
-	if (f->out != NULL)
-		rpc_stream_half_close(f->out);
+	if (f->upstream_stream != NULL)
+		rpc_stream_half_close(f->upstream_stream);
 	else if (f->server != NULL)
 		recheck_leader(f);
 }
@@ -202,8 +203,8 @@ static void caller_on_writable(struct rpc_stream *s, void *arg)
 	struct forward *f = arg;
 
 	(void)s;
-	if (f->out != NULL)
-		rpc_stream_pause(f->out, false);
+	if (f->upstream_stream != NULL)
+		rpc_stream_pause(f->upstream_stream, false);
 }
 
 static void caller_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -211,9 +212,9 @@ static void caller_on_end(struct rpc_stream *s, const struct sw_error *status, v
 	struct forward *f = arg;
 
 	(void)s, (void)status;
-	f->in = NULL;
-	if (f->out != NULL)
-		rpc_stream_cancel(f->out);
+	f->caller_stream = NULL;
+	if (f->upstream_stream != NULL)
+		rpc_stream_cancel(f->upstream_stream);
 	forward_maybe_free(f);
 }
 
@@ -230,7 +231,7 @@ static void upstream_on_raw(struct rpc_stream *s, const void *p, size_t n, void 
 	struct forward *f = arg;
 
 	f->answered = true;
-	relay_bytes(s, f->in, p, n);
+	relay_bytes(s, f->caller_stream, p, n);
 }
 
 static void upstream_on_writable(struct rpc_stream *s, void *arg)
@@ -238,33 +239,33 @@ static void upstream_on_writable(struct rpc_stream *s, void *arg)
 	struct forward *f = arg;
 
 	(void)s;
-	if (f->in != NULL)
-		rpc_stream_pause(f->in, false);
+	if (f->caller_stream != NULL)
+		rpc_stream_pause(f->caller_stream, false);
 }
 
 /* Whether the other end reported how the call ended. */
-static bool has_final_status(const struct rpc_stream *out, const struct sw_error *status)
+static bool has_final_status(const struct rpc_stream *upstream, const struct sw_error *status)
 {
-	return out->got_trailers || status->code == 0 || status->code == SW_ETIMEOUT ||
+	return upstream->got_trailers || status->code == 0 || status->code == SW_ETIMEOUT ||
 	       status->code == SW_EREVOKED;
 }
 
 /* Whether the other end certainly did not start to process the call. */
-static bool is_unprocessed(const struct rpc_stream *out, const struct sw_error *status)
+static bool was_not_processed(const struct rpc_stream *upstream, const struct sw_error *status)
 {
-	if (has_final_status(out, status))
+	if (has_final_status(upstream, status))
 		return status->code == SW_ENOTLEADER;
-	return out->id == 0 || out->refused;
+	return upstream->id == 0 || upstream->refused;
 }
 
 static void upstream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct forward *f = arg;
-	bool can_retry = is_unprocessed(s, status) || s->method->routing == RPC_LEADER_RETRY;
+	bool can_retry = was_not_processed(s, status) || s->method->routing == RPC_LEADER_RETRY;
 	struct sw_error err, outcome_unknown;
 
-	f->out = NULL;
-	if (f->in == NULL) {
+	f->upstream_stream = NULL;
+	if (f->caller_stream == NULL) {
 		forward_maybe_free(f);
 		return;
 	}
@@ -277,8 +278,8 @@ static void upstream_on_end(struct rpc_stream *s, const struct sw_error *status,
 		finish_forward(f, status);
 	} else if (can_retry && !f->answered) {
 		f->reason = *status;
-		rpc_stream_pause(f->in, false);
-		sw_timer_set(&f->server->leader_poll, POLL_MS);
+		rpc_stream_pause(f->caller_stream, false);
+		sw_timer_set(&f->server->leader_poll_timer, LEADER_POLL_MS);
 	} else if (can_retry) {
 		finish_forward(f, status);
 	} else {
@@ -308,27 +309,27 @@ static struct rpc_peer *copy_peer(const struct rpc_peer *p)
 
 static void start_upstream_call(struct forward *f, struct rpc_channel *to)
 {
-	struct rpc_stream *s = f->in;
+	struct rpc_stream *s = f->caller_stream;
 	uint64_t now = uv_now(s->hub->loop), timeout_ms = 0;
 
 	if (s->deadline != 0)
 		timeout_ms = s->deadline > now ? s->deadline - now : 1;
-	f->upstream = to;
-	f->out = channel_call(to, s->method, timeout_ms, copy_peer(rpc_stream_peer(s)),
-			      &upstream_ops, f);
-	f->out->on_raw = upstream_on_raw;
-	f->out->fail_fast = true;
+	f->upstream_channel = to;
+	f->upstream_stream = channel_call(to, s->method, timeout_ms, copy_peer(rpc_stream_peer(s)),
+					  &upstream_ops, f);
+	f->upstream_stream->on_raw = upstream_on_raw;
+	f->upstream_stream->fail_fast = true;
 	if (f->request != NULL)
-		stream_force_send(f->out, f->request, f->request_size);
+		stream_force_send(f->upstream_stream, f->request, f->request_size);
 	if (f->half_closed)
-		rpc_stream_half_close(f->out);
+		rpc_stream_half_close(f->upstream_stream);
 }
 
 static struct forward *forward_new(struct rpc_stream *s)
 {
 	struct forward *f = sw_new(struct forward);
 
-	f->in = s;
+	f->caller_stream = s;
 	rpc_stream_set_ops(s, &caller_ops, f);
 	s->on_raw = caller_on_raw;
 	s->dispatched = true;
@@ -346,15 +347,15 @@ void rpc_forward(struct rpc_stream *s, struct rpc_channel *to, const ProtobufCMe
 	if (first == NULL)
 		return;
 	protobuf_c_message_pack(first, packed);
-	stream_force_send(f->out, packed, n);
+	stream_force_send(f->upstream_stream, packed, n);
 }
 
-/* ---- to the leader ---- */
+/* ---- forwarding to the leader ---- */
 
 /* This manager has become the leader: handle the call as if it had just arrived. */
 static void handle_locally(struct forward *f)
 {
-	struct rpc_stream *s = f->in;
+	struct rpc_stream *s = f->caller_stream;
 	struct sw_error err;
 
 	if (f->request != NULL)
@@ -368,7 +369,7 @@ static void handle_locally(struct forward *f)
 	s->on_raw = NULL;
 	s->dispatched = false;
 	stream_mark_ready(s);
-	f->in = NULL;
+	f->caller_stream = NULL;
 	forward_maybe_free(f);
 }
 
@@ -383,12 +384,12 @@ static void recheck_leader(struct forward *f)
 	struct rpc_channel *leader = server->options.leader_channel(server->options.arg, &err);
 	bool we_are_leader = leader == NULL && err.code == 0, timed_out;
 
-	if (f->in == NULL || !stream_can_send(f->in))
+	if (f->caller_stream == NULL || !stream_can_send(f->caller_stream))
 		return;
-	if (f->out != NULL) {
-		/* A former leader may be cut off from us, so don't wait for its answer. */
-		if (we_are_leader || (leader != NULL && leader != f->upstream))
-			rpc_stream_cancel(f->out);
+	if (f->upstream_stream != NULL) {
+		/* A former leader may be unreachable, so don't wait for its answer. */
+		if (we_are_leader || (leader != NULL && leader != f->upstream_channel))
+			rpc_stream_cancel(f->upstream_stream);
 		return;
 	}
 	timed_out = f->reason.code != 0 && uv_now(server->hub.loop) >= f->give_up_at_ms;
@@ -402,13 +403,13 @@ static void recheck_leader(struct forward *f)
 		finish_forward(f, &f->reason);
 	} else {
 		f->reason = err;
-		sw_timer_set(&server->leader_poll, POLL_MS);
+		sw_timer_set(&server->leader_poll_timer, LEADER_POLL_MS);
 	}
 }
 
 static int check_limits(struct forward *f, struct sw_error *err)
 {
-	size_t n = adjust_call_count(f, 1), max = max_calls(rpc_stream_peer(f->in));
+	size_t n = adjust_call_count(f, 1), max = max_calls(rpc_stream_peer(f->caller_stream));
 
 	if (f->server->n_forwards > MAX_FORWARDS)
 		return sw_fail(err, SW_EFULL, "already forwarding %d calls to the leader",
@@ -416,7 +417,7 @@ static int check_limits(struct forward *f, struct sw_error *err)
 	if (n > max)
 		return sw_fail(err, SW_EFULL,
 			       "%zu calls from %s to the leader are already in progress", max,
-			       f->caller);
+			       f->caller_key);
 	return 0;
 }
 
@@ -427,7 +428,7 @@ void forward_to_leader(struct rpc_stream *s)
 	struct sw_error err;
 
 	f->server = s->server;
-	f->caller = caller_key(rpc_stream_peer(s));
+	f->caller_key = make_caller_key(rpc_stream_peer(s));
 	f->server->n_forwards++;
 	sw_list_append(&s->server->forwards, &f->link);
 	if (check_limits(f, &err) != 0) {
@@ -460,7 +461,7 @@ void forward_abort_all(struct rpc_server *s)
 	sw_list_each_safe (l, &s->forwards) {
 		struct forward *f = sw_list_entry(l, struct forward, link);
 
-		if (f->out == NULL && f->in != NULL)
+		if (f->upstream_stream == NULL && f->caller_stream != NULL)
 			finish_forward(f, &err);
 	}
 }

@@ -19,7 +19,7 @@ static uint8_t *append_frame(struct sw_buf *out, size_t n)
 	return p + RPC_FRAME_PREFIX_BYTES;
 }
 
-bool frame_pack(struct sw_buf *out, const ProtobufCMessage *m)
+bool frame_append_message(struct sw_buf *out, const ProtobufCMessage *m)
 {
 	uint8_t *p = append_frame(out, protobuf_c_message_get_packed_size(m));
 
@@ -29,7 +29,7 @@ bool frame_pack(struct sw_buf *out, const ProtobufCMessage *m)
 	return true;
 }
 
-bool frame_wrap(struct sw_buf *out, const void *p, size_t n)
+bool frame_append_packed(struct sw_buf *out, const void *p, size_t n)
 {
 	uint8_t *payload = append_frame(out, n);
 
@@ -40,7 +40,7 @@ bool frame_wrap(struct sw_buf *out, const void *p, size_t n)
 	return true;
 }
 
-int frame_next(const struct sw_buf *in, size_t *offset, size_t max, const void **ret_p,
+int frame_next(const struct sw_buf *in, size_t *offset, size_t max_bytes, const void **ret_p,
 	       size_t *ret_n, struct sw_error *err)
 {
 	size_t available = in->len - *offset, n;
@@ -52,9 +52,9 @@ int frame_next(const struct sw_buf *in, size_t *offset, size_t max, const void *
 	if (p[0] != 0)
 		return sw_fail(err, SW_EUNSUPP, "compressed messages are not supported");
 	n = (size_t)p[1] << 24 | (size_t)p[2] << 16 | (size_t)p[3] << 8 | p[4];
-	if (n > max)
+	if (n > max_bytes)
 		return sw_fail(err, SW_ETOOBIG,
-			       "the message has %zu bytes; at most %zu are allowed", n, max);
+			       "the message has %zu bytes; at most %zu are allowed", n, max_bytes);
 	if (available - RPC_FRAME_PREFIX_BYTES < n)
 		return 0;
 	*ret_p = p + RPC_FRAME_PREFIX_BYTES;

@@ -1,4 +1,6 @@
-/* nghttp2's callbacks. They only record events: they free nothing and call no user code. */
+/*
+ * nghttp2's callbacks. They only record events; they never free anything or call the application.
+ */
 #include "base/assert.h"
 #include "base/mem.h"
 #include "proto/rpc/internal.h"
@@ -64,9 +66,9 @@ static void handle_goaway(struct conn *c, const nghttp2_goaway *goaway)
 		goaway->opaque_data_len < MAX_REASON_LEN ? goaway->opaque_data_len : MAX_REASON_LEN;
 
 	c->goaway = true;
-	/* The peer is authenticated, so the reason that it gives (conn_refuse) can be trusted. */
-	if (goaway->error_code != NGHTTP2_NO_ERROR && c->verify_error.code == 0)
-		sw_fail(&c->verify_error,
+	/* The peer is authenticated, so we can trust the reason that it gives for refusing us. */
+	if (goaway->error_code != NGHTTP2_NO_ERROR && c->rejection_error.code == 0)
+		sw_fail(&c->rejection_error,
 			goaway->error_code == NGHTTP2_INADEQUATE_SECURITY ? SW_EREVOKED
 									  : SW_EUNAVAIL,
 			"refused by the other end: %.*s",
@@ -136,8 +138,8 @@ static int h2_on_stream_close(nghttp2_session *h2, int32_t id, uint32_t error, v
 }
 
 /*
- * If a server answers before the request is complete, it resets the stream so that the client stops
- * sending (RFC 9113, 8.1).
+ * If we are the server and have answered before the request is complete, resets the stream so that
+ * the client stops sending (RFC 9113, 8.1).
  */
 static int h2_on_frame_send(nghttp2_session *h2, const nghttp2_frame *f, void *arg)
 {
@@ -150,7 +152,7 @@ static int h2_on_frame_send(nghttp2_session *h2, const nghttp2_frame *f, void *a
 	return 0;
 }
 
-static nghttp2_session_callbacks *session_callbacks(void)
+static nghttp2_session_callbacks *new_session_callbacks(void)
 {
 	nghttp2_session_callbacks *cb;
 
@@ -171,7 +173,7 @@ static unsigned max_streams(const struct conn *c)
 
 int h2_start(struct conn *c)
 {
-	nghttp2_session_callbacks *cb = session_callbacks();
+	nghttp2_session_callbacks *cb = new_session_callbacks();
 	nghttp2_option *options;
 	int rc;
 
@@ -198,7 +200,7 @@ int h2_start(struct conn *c)
 void h2_send_settings(struct conn *c)
 {
 	const nghttp2_settings_entry settings[] = {
-		{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, RPC_STREAM_WINDOW},
+		{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, RPC_STREAM_WINDOW_BYTES},
 		{NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, RPC_MAX_HEADER_BYTES},
 		{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, max_streams(c)},
 		{NGHTTP2_SETTINGS_ENABLE_PUSH, 0}, /* must be last: servers omit it */
@@ -206,5 +208,5 @@ void h2_send_settings(struct conn *c)
 	size_t n = SW_COUNT(settings) - (c->server != NULL ? 1 : 0);
 
 	nghttp2_submit_settings(c->h2, NGHTTP2_FLAG_NONE, settings, n);
-	nghttp2_session_set_local_window_size(c->h2, NGHTTP2_FLAG_NONE, 0, RPC_CONN_WINDOW);
+	nghttp2_session_set_local_window_size(c->h2, NGHTTP2_FLAG_NONE, 0, RPC_CONN_WINDOW_BYTES);
 }

@@ -11,8 +11,8 @@
 #define SERVICE_UNKNOWN PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN
 
 /*
- * The name "" means the whole server. Any other name must be that of a service with a registered
- * method.
+ * The name "" means the whole server. Any other name must identify a service that has at least one
+ * registered method.
  */
 static bool is_known_service(const struct rpc_server *s, const char *service)
 {
@@ -72,8 +72,8 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 
 	rpc_stream_set_ops(s, &watch_ops, server);
 	/*
-	 * The method tables don't grow, so an unknown service stays unknown. The protocol requires
-	 * the stream to stay open anyway.
+	 * No methods are added later, so there will be no updates for an unknown service. The
+	 * protocol still requires the stream to stay open.
 	 */
 	if (status != SERVICE_UNKNOWN)
 		sw_list_append(&server->watchers, &s->watch_link);

@@ -1,6 +1,7 @@
 /*
- * A hub schedules the work of one server or channel. It runs at the end of a loop iteration: it
- * calls the streams' callbacks and then flushes each connection's output.
+ * A hub schedules the work of one server or channel. At the end of a loop iteration, it calls the
+ * callbacks of the streams that have pending events ("ready" streams), and then flushes the
+ * connections that have output ("dirty" connections). It also enforces the streams' deadlines.
  */
 #include "base/assert.h"
 #include "proto/rpc/internal.h"
@@ -41,7 +42,7 @@ static void hub_on_later(struct sw_later *later)
 static void hub_on_timer(struct sw_timer *t)
 {
 	struct hub *h = container_of(t, struct hub, timer);
-	uint64_t now = uv_now(h->loop);
+	uint64_t now_ms = uv_now(h->loop);
 
 	h->timer_due_ms = 0;
 	for (;;) {
@@ -50,9 +51,9 @@ static void hub_on_timer(struct sw_timer *t)
 
 		if (s == NULL)
 			return;
-		if (s->deadline > now) {
+		if (s->deadline > now_ms) {
 			h->timer_due_ms = s->deadline;
-			sw_timer_set(&h->timer, s->deadline - now);
+			sw_timer_set(&h->timer, s->deadline - now_ms);
 			return;
 		}
 		omap_remove(&h->deadlines, it.key);
@@ -64,7 +65,7 @@ static void hub_on_timer(struct sw_timer *t)
 void stream_set_deadline(struct rpc_stream *s, uint64_t deadline)
 {
 	struct hub *h = s->hub;
-	uint64_t now = uv_now(h->loop);
+	uint64_t now_ms = uv_now(h->loop);
 
 	if (s->deadline_serial != 0)
 		omap_remove(&h->deadlines, omap_pair(s->deadline, s->deadline_serial));
@@ -81,7 +82,7 @@ void stream_set_deadline(struct rpc_stream *s, uint64_t deadline)
 	omap_set(&h->deadlines, omap_pair(deadline, s->deadline_serial), s);
 	if (h->timer_due_ms == 0 || deadline < h->timer_due_ms) {
 		h->timer_due_ms = deadline;
-		sw_timer_set(&h->timer, deadline > now ? deadline - now : 0);
+		sw_timer_set(&h->timer, deadline > now_ms ? deadline - now_ms : 0);
 	}
 }
 

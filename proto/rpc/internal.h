@@ -1,11 +1,11 @@
 /**
  * Internal declarations shared by the files of proto/rpc.
  *
- * Each server or channel has one hub, which runs at the end of a loop iteration to deliver the
- * streams' events and flush the connections. Every callback to a stream's owner (the code that set
- * its callbacks) comes from the hub, never from inside a function that the owner has called. A
- * `struct conn` holds a connection's socket, TLS state and nghttp2 session. A stream represents one
- * RPC.
+ * Each server or channel has a scheduler, called its hub. The hub runs at the end of a loop
+ * iteration, to deliver the streams' events and flush the connections. Every callback to a stream's
+ * owner (the code that set its callbacks) comes from the hub, never from inside a function that the
+ * owner has called. A `struct conn` holds a connection's socket, TLS state and nghttp2 session. A
+ * stream represents one RPC.
  *
  * nghttp2's callbacks only record events and put the stream on the hub's list of ready streams.
  */
@@ -23,29 +23,31 @@
 #include <openssl/ssl.h>
 
 enum {
-	RPC_QUEUE_BYTES = 512 * 1024, /* send queue limit, per stream and per connection */
-	RPC_STREAM_WINDOW = 1 << 20,
-	RPC_CONN_WINDOW = 4 << 20,
-	RPC_MAX_STREAMS = 1000,
-	/* for a peer without a certificate; a joining node needs only one call at a time */
+	RPC_QUEUE_BYTES = 512 * 1024,      /* send queue limit, per stream and per connection */
+	RPC_STREAM_WINDOW_BYTES = 1 << 20, /* HTTP/2 flow-control windows */
+	RPC_CONN_WINDOW_BYTES = 4 << 20,
+	RPC_MAX_STREAMS = 1000, /* concurrent calls per connection */
+	/*
+	 * the same for a peer without a certificate; a joining node needs only one call at a time
+	 */
 	RPC_MAX_STREAMS_ANONYMOUS = 4,
 	RPC_MAX_HEADER_BYTES = 16 * 1024,
 	RPC_MAX_UNHANDLED_BYTES = 64 << 20, /* bytes received but not yet handled, per connection */
-	RPC_MAX_MESSAGE = 4 << 20,
-	RPC_MAX_MESSAGE_ANONYMOUS = 64 * 1024,
-	RPC_MAX_WAITING = 10000,    /* calls waiting for a channel to connect */
-	RPC_FRAME_PREFIX_BYTES = 5, /* gRPC's message prefix: a flags byte and the length */
-	RPC_HANDSHAKE_MS = 10000,
+	RPC_MAX_MESSAGE_BYTES = 4 << 20,
+	RPC_MAX_ANONYMOUS_MESSAGE_BYTES = 64 * 1024,
+	RPC_MAX_WAITING_CALLS = 10000, /* calls waiting for a channel to connect */
+	RPC_FRAME_PREFIX_BYTES = 5,    /* gRPC's message prefix: a flags byte and the length */
+	RPC_HANDSHAKE_TIMEOUT_MS = 10000,
 	/* a connection without a certificate is only for joining the cluster */
 	RPC_ANONYMOUS_LIFETIME_MS = 120000,
 	RPC_PING_TIMEOUT_MS = 10000,
 	RPC_LINGER_MS = 1000, /* how long a refused peer has to read the reason */
 	/*
 	 * How long a connection may stay open once the peer's root certificate is no longer
-	 * trusted. Each time its keepalive timer fires, a client checks whether the root has
-	 * changed, so a legitimate peer reconnects within this time.
+	 * trusted. A legitimate client reconnects within this time, because it checks for a new
+	 * root whenever its keepalive timer fires.
 	 */
-	RPC_OLD_ROOT_GRACE_MS = 60000,
+	RPC_UNTRUSTED_ROOT_GRACE_MS = 60000,
 };
 
 #define RPC_MAX_TIMEOUT_MS (100ULL * 24 * 3600 * 1000)
@@ -55,8 +57,8 @@ enum {
 struct hub {
 	uv_loop_t *loop;
 	struct sw_closer *closer;
-	struct sw_later later;
-	struct sw_timer timer;    /* for the earliest of `deadlines` */
+	struct sw_later later;    /* defers hub_run to the end of the loop iteration */
+	struct sw_timer timer;    /* fires at the earliest of the `deadlines` */
 	uint64_t timer_due_ms;    /* when `timer` fires, on uv_now's clock; 0 = not set */
 	struct omap deadlines;    /* (time, serial) -> stream */
 	uint64_t deadline_serial; /* makes the keys of `deadlines` unique */
@@ -64,7 +66,7 @@ struct hub {
 	struct sw_list dirty;     /* connections with data to send */
 	size_t n_streams;
 	void (*after_run)(struct hub *); /* called after each run */
-	char *read_buf;
+	char *read_buf;                  /* shared by all connections */
 };
 
 void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer,
@@ -74,7 +76,8 @@ void hub_wake(struct hub *h);
 /** Runs the hub at once. Outside hub.c, only tests call this. */
 void hub_run(struct hub *h);
 /**
- * Call this when no streams or connections are left. h->closer reports when the hub has closed.
+ * Starts closing the hub; h->closer reports when that is done. No streams or connections may be
+ * left.
  */
 void hub_close(struct hub *h);
 void hub_fini(struct hub *h);
@@ -106,32 +109,32 @@ struct conn {
 	} uv;
 	uv_connect_t connect_req;
 	/*
-	 * Enforces the handshake's timeout. After the handshake, a client uses it for keepalives,
-	 * and a server uses it to disconnect a peer that is anonymous or no longer trusted.
+	 * Enforces the handshake timeout. After the handshake, a client uses it for keepalives, and
+	 * a server uses it to disconnect a peer that is anonymous or no longer trusted.
 	 */
 	struct sw_timer timer;
 	struct sw_closer closer;
 	SSL *ssl; /* NULL on unix sockets */
 	struct rpc_tls *tls;
-	/* The version of `tls` whose roots verified the peer's certificate. */
+	/* The version of `tls` (which changes on renewal) that the peer was verified with. */
 	unsigned tls_config_version;
 	BIO *in;                   /* from the wire; owned by ssl */
 	BIO *out;                  /* to the wire; owned by ssl if there is one */
 	char expected_cluster[33]; /* cluster that the peer must belong to; "" = any */
 	char expected_node[14];    /* node ID that the peer must have; "" = any */
 	bool expect_manager;       /* client: the peer must be a manager */
-	bool allow_any_node;       /* client: the peer may be an agent */
+	bool allow_any_node;       /* client: the peer need not be a manager */
 	bool is_unix;
-	bool has_no_socket;  /* has no socket and discards its output; for tests and the fuzzer */
-	bool handshake_done; /* the TLS handshake, if any, has completed */
-	bool ready;          /* can carry calls */
-	bool dead;           /* conn_fail was called */
-	bool goaway;         /* takes no new streams, usually because of a GOAWAY */
-	bool draining;       /* conn_drain has sent the first GOAWAY and a PING */
-	bool drain_acked;    /* the peer has answered that PING */
-	bool ping_pending;   /* a keepalive PING is unanswered */
-	bool refused;        /* conn_refuse was called, so reading has stopped */
-	bool received_data;  /* the peer has sent something */
+	bool has_no_socket;     /* output is discarded; for tests and the fuzzer */
+	bool handshake_done;    /* the TLS handshake, if any, has completed */
+	bool ready;             /* can carry calls */
+	bool dead;              /* the connection has ended (conn_fail was called) */
+	bool goaway;            /* takes no new streams, usually because of a GOAWAY */
+	bool draining;          /* conn_drain has sent the first GOAWAY and a PING */
+	bool drain_acked;       /* the peer has answered that PING */
+	bool ping_pending;      /* a keepalive PING is unanswered */
+	bool refused;           /* conn_refuse was called, so reading has stopped */
+	bool received_data;     /* the peer has sent something */
 	bool our_root_rejected; /* client: the server does not trust the root of our certificate */
 	/* server: the peer's root certificate is no longer trusted, and `timer` is running */
 	bool has_untrusted_root;
@@ -146,8 +149,8 @@ struct conn {
 	struct rpc_peer peer;
 	enum rpc_role cert_role; /* from the certificate; peer.role is the effective role */
 	char name[65], serial[41], address[300]; /* storage for the strings in `peer` */
-	/* why the peer's certificate was rejected; more precise than OpenSSL's error */
-	struct sw_error verify_error;
+	/* why one end rejected the other; more precise than OpenSSL's error */
+	struct sw_error rejection_error;
 };
 
 struct conn *conn_new(struct hub *h, const struct conn_ops *ops);
@@ -172,16 +175,16 @@ void conn_refuse(struct conn *c, const struct sw_error *reason);
  * answered. The connection closes itself when its streams have ended.
  */
 void conn_drain(struct conn *c);
-/** Call this when a stream has ended, so that a draining connection closes after its last one. */
+/** Lets a draining connection close once its last stream has ended. */
 void conn_on_stream_ended(struct conn *c);
 
 /* ---- admission.c ---- */
 
 /** Registers a new connection that has not presented a certificate yet. May evict an older one. */
 void admission_add_anonymous(struct conn *c);
-/** After the handshake: admits the peer with the role that it currently has, or refuses it. */
+/** Admits the peer with its current role, or refuses it. */
 void admission_on_handshake_done(struct conn *c);
-/** Undoes admission_add_anonymous once the connection has presented a certificate or has ended. */
+/** Call this once the connection has presented a certificate or has ended. */
 void admission_remove_anonymous(struct conn *c);
 /** The length of the host in "host:port". */
 size_t address_host_length(const char *address);
@@ -196,7 +199,7 @@ void h2_send_settings(struct conn *c);
 
 /* ---- tls.c ---- */
 
-SSL_CTX *rpc_tls_ctx(const struct rpc_tls *t); /* borrowed */
+SSL_CTX *rpc_tls_ctx(const struct rpc_tls *t); /* does not take a reference */
 /** Configures verification on c->ssl, for a server or a client. */
 void rpc_tls_prepare(struct rpc_tls *t, struct conn *c);
 /** Whether the peer's certificate is still valid under the current roots. */
@@ -222,14 +225,14 @@ enum phase {
 };
 
 /** The state of one direction of a stream. */
-enum side {
-	SIDE_SENDING,
+enum direction_state {
+	DIRECTION_SENDING,
 	/*
 	 * The last message is queued but not yet sent (local), or received but not yet handled
 	 * (remote).
 	 */
-	SIDE_ENDING,
-	SIDE_ENDED,
+	DIRECTION_ENDING,
+	DIRECTION_ENDED,
 };
 
 struct rpc_stream {
@@ -237,7 +240,7 @@ struct rpc_stream {
 	struct sw_list ready_link; /* in the hub's list of ready streams */
 	struct sw_list watch_link; /* in server->watchers, for a health watch */
 	struct hub *hub;
-	struct conn *conn; /* NULL before it connects and after it ends */
+	struct conn *conn; /* NULL while waiting for a connection, and after the call ends */
 	struct rpc_server *server;
 	struct rpc_channel *channel;
 	int32_t id; /* HTTP/2 stream ID; 0 until a client has submitted the request */
@@ -255,18 +258,18 @@ struct rpc_stream {
 	ProtobufCMessage *request; /* server: the request, if the method takes just one */
 
 	enum phase phase;
-	enum side local, remote;
+	enum direction_state local, remote; /* the outgoing and the incoming direction */
 	bool server_side;
 	bool dispatched;   /* server: the call was passed to its handler, or is being forwarded */
 	bool owner_done;   /* the owner has finished or cancelled the call */
 	bool headers_sent; /* used only by servers */
-	bool deferred;     /* the queue ran empty, so nghttp2 must be resumed when there is data */
+	bool deferred;     /* the send queue is empty; new data must resume nghttp2's sending */
 	bool paused;
-	bool queue_full;   /* call on_writable when the queue has room */
-	bool notify_empty; /* call on_writable when the queue is empty */
-	bool fail_fast;    /* client: fail if an attempt to connect fails */
-	bool got_trailers; /* client: the server has reported a status */
-	bool refused;      /* client: got REFUSED_STREAM, so the server never began the call */
+	bool queue_full;        /* call on_writable when the queue has room */
+	bool notify_when_empty; /* call on_writable when the queue is empty */
+	bool fail_fast;         /* client: fail if an attempt to connect fails */
+	bool got_trailers;      /* client: the server has reported a status */
+	bool refused;           /* client: got REFUSED_STREAM, so the server never began the call */
 
 	struct sw_error *status;            /* how the call ended; NULL = OK */
 	struct sw_error *trailer_status;    /* server: what to put in the trailers; NULL = OK */
@@ -288,9 +291,9 @@ struct rpc_stream {
 struct rpc_stream *stream_new(struct hub *h, size_t max_message);
 /** Schedules stream_deliver_events, which delivers the stream's pending events to its owner. */
 void stream_mark_ready(struct rpc_stream *s);
-/** Whether the call has not ended and our last message has not been queued. */
+/** Whether the call is still open, and we have not finished sending. */
 bool stream_can_send(const struct rpc_stream *s);
-/** The peer has sent its last frame. */
+/** Called when the peer has sent its last frame. */
 void stream_on_remote_end(struct rpc_stream *s);
 /**
  * Ends the stream at once and drops its queued messages; on_end is called later. Sends RST_STREAM
@@ -321,21 +324,21 @@ ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32
 bool stream_receive_header(struct rpc_stream *s, const char *key, size_t key_len, const char *value,
 			   size_t value_len);
 /** Packs a message and appends it to `out`, preceded by gRPC's 5-byte prefix. */
-bool frame_pack(struct sw_buf *out, const ProtobufCMessage *m);
-/** Like frame_pack, for a message that is already packed. */
-bool frame_wrap(struct sw_buf *out, const void *p, size_t n);
+bool frame_append_message(struct sw_buf *out, const ProtobufCMessage *m);
+/** Like frame_append_message, for a message that is already packed. */
+bool frame_append_packed(struct sw_buf *out, const void *p, size_t n);
 /**
  * Reads the message at *offset and advances *offset past it. Returns 1 on success, 0 if more bytes
  * are needed, or a negative code if the message is refused.
  */
-int frame_next(const struct sw_buf *in, size_t *offset, size_t max, const void **ret_p,
+int frame_next(const struct sw_buf *in, size_t *offset, size_t max_bytes, const void **ret_p,
 	       size_t *ret_n, struct sw_error *err);
 
 /* ---- status.c ---- */
 
-char *status_encode(const char *msg); /* percent-encodes grpc-message */
-char *status_decode(const char *p, size_t n);
-int status_code_by_name(const char *name, size_t n); /* returns 0 for an unknown name */
+char *grpc_message_encode(const char *msg); /* percent-encodes the grpc-message header */
+char *grpc_message_decode(const char *p, size_t n);
+int error_code_by_name(const char *name, size_t n); /* returns 0 for an unknown name */
 bool timeout_parse(const char *p, size_t n, uint64_t *ret_ms);
 void timeout_format(uint64_t ms, char out[16]);
 void status_from_h2(uint32_t h2_error, struct sw_error *err);
@@ -357,12 +360,12 @@ struct rpc_server {
 	struct sw_list watchers;  /* streams that watch the health service */
 	struct sw_list anonymous; /* connections without a certificate, oldest first */
 	unsigned n_anonymous;
-	bool recheck_admission;           /* call admission_recheck_now after the hub's next run */
-	struct sw_list forwards;          /* calls being forwarded to the leader */
-	uint64_t leader_wait_ms;          /* how long a call waits for a leader */
-	size_t n_forwards, forward_bytes; /* length of `forwards`; size of their requests */
-	struct sw_strmap callers;         /* caller -> number of its calls in `forwards` */
-	struct sw_timer leader_poll;      /* retries the calls waiting for a leader */
+	bool recheck_admission;            /* call admission_recheck_now after the hub's next run */
+	struct sw_list forwards;           /* calls being forwarded to the leader */
+	uint64_t leader_wait_ms;           /* how long a call waits for a leader */
+	size_t n_forwards, forward_bytes;  /* length of `forwards`; size of their requests */
+	struct sw_strmap callers;          /* caller -> its number of calls in `forwards` */
+	struct sw_timer leader_poll_timer; /* retries the calls waiting for a leader */
 	size_t n_conns;
 	bool serving, closing, hub_closed;
 	struct sw_timer grace_timer;
@@ -385,8 +388,8 @@ void health_notify_watchers(struct rpc_server *s);
 /* ---- forward.c ---- */
 
 /**
- * Takes over a call whose request is a single message, and forwards it to the leader, waiting for
- * an election if necessary.
+ * Forwards a call to the leader, waiting for an election if necessary. The request must be a single
+ * message. The forwarding code becomes the stream's owner.
  */
 void forward_to_leader(struct rpc_stream *s);
 /** Call this when the leader may have changed. */

@@ -26,8 +26,9 @@ struct rpc_channel;
 struct rpc_tls;
 
 /**
- * Bits of struct rpc_method.roles. The certificate's OU determines the role; a peer on a unix
- * socket has RPC_ROLE_LOCAL.
+ * A peer's role. It is determined by the organizational unit (OU) in the peer's certificate; a peer
+ * on a unix socket has RPC_ROLE_LOCAL. The values are bits, so that rpc_method.roles can combine
+ * them.
  */
 enum rpc_role {
 	RPC_ROLE_NONE = 1, /* no certificate: may only call what a joining node needs */
@@ -47,14 +48,14 @@ static inline bool rpc_role_is_operator_or_viewer(enum rpc_role role)
 /** The other end of a connection. The strings live as long as the connection. */
 struct rpc_peer {
 	enum rpc_role role;
-	uint64_t node_id;    /* from the CN; 0 for operators and unix sockets */
-	const char *name;    /* the CN */
+	uint64_t node_id;    /* parsed from `name`; 0 for operators and unix sockets */
+	const char *name;    /* the certificate's common name (CN) */
 	const char *address; /* such as "10.0.0.1:2377", or "unix" */
 	/* From its certificate: */
 	const char *serial;
 	int64_t issued_ms, not_after_ms;
 	/*
-	 * Set by the `admit` callback if the certificate is a manager's, but our copy of the
+	 * Set by the `admit` callback if the peer has a manager's certificate, but our copy of the
 	 * cluster's state does not list the node as a manager yet. Such a peer can't make calls on
 	 * behalf of others.
 	 */
@@ -75,7 +76,7 @@ struct rpc_stream_ops {
 	void (*on_half_close)(struct rpc_stream *s, void *arg);
 	/**
 	 * Called when the send queue has room again (if rpc_stream_send returned false), or when it
-	 * is empty (if rpc_stream_notify_empty was called).
+	 * is empty (if rpc_stream_notify_when_empty was called).
 	 */
 	void (*on_writable)(struct rpc_stream *s, void *arg);
 	/**
@@ -107,8 +108,8 @@ enum rpc_routing {
  * rpc_stream_finish, rpc_stream_reply or rpc_stream_cancel.
  */
 struct rpc_method {
-	const char *path; /* "/swarm.v1.Control/List" */
-	const ProtobufCMessageDescriptor *in, *out;
+	const char *path;                           /* "/swarm.v1.Control/List" */
+	const ProtobufCMessageDescriptor *in, *out; /* the request and reply types */
 	enum rpc_kind kind;
 	unsigned roles; /* who may call it: a mask of enum rpc_role */
 	enum rpc_routing routing;
@@ -129,10 +130,10 @@ bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n) SW_MU
 /** The number of bytes in the send queue. */
 size_t rpc_stream_queued(const struct rpc_stream *s);
 /**
- * Requests a single on_writable call for when the queue is empty. If it is empty already,
+ * Asks for on_writable to be called once, as soon as the queue is empty. If it is empty already,
  * on_writable runs on a later loop iteration.
  */
-void rpc_stream_notify_empty(struct rpc_stream *s);
+void rpc_stream_notify_when_empty(struct rpc_stream *s);
 /** Client: ends the sending side. */
 void rpc_stream_half_close(struct rpc_stream *s);
 /** Client: cancels the call; on_end follows with SW_ECANCELED. Server: resets the stream. */
@@ -140,8 +141,8 @@ void rpc_stream_cancel(struct rpc_stream *s);
 /** Pauses or resumes incoming messages. During a pause, flow control holds the sender back. */
 void rpc_stream_pause(struct rpc_stream *s, bool paused);
 /**
- * Returns the peer, or the original caller if the call was forwarded. Once the call has ended, it
- * may return an anonymous peer instead. If on_end needs any details, copy them earlier.
+ * Returns the peer, or the original caller if the call was forwarded. Once the call has ended, this
+ * function may return an anonymous peer instead, so copy in advance any details that on_end needs.
  */
 const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s);
 /** Returns the absolute deadline on uv_now's clock, or 0 if there is none. */
@@ -174,13 +175,13 @@ struct rpc_table {
 struct rpc_server_options {
 	const struct rpc_table *tables; /* terminated by a table without methods */
 	void *arg;                      /* passed to the callbacks below */
-	size_t max_message;             /* 0 = 4 MiB */
-	unsigned max_connections;       /* 0 = 4096 */
+	size_t max_message;             /* in bytes; defaults to 4 MiB */
+	unsigned max_connections;       /* defaults to 4096 */
 	bool require_certificate; /* refuse peers without a certificate during the handshake */
 	/**
 	 * Returns the channel on which to forward calls to the leader, or NULL if we are the
-	 * leader. If there is no leader, returns NULL and sets *ret_err. It is called repeatedly
-	 * while calls wait. If this callback is NULL, nothing is forwarded.
+	 * leader. If there is no leader, returns NULL and sets *ret_err. This callback is polled
+	 * while calls are waiting for a leader. If the callback is NULL, nothing is forwarded.
 	 */
 	struct rpc_channel *(*leader_channel)(void *arg, struct sw_error *ret_err);
 	/**
@@ -191,7 +192,10 @@ struct rpc_server_options {
 	int (*admit)(void *arg, struct rpc_peer *peer, struct sw_error *err);
 };
 
-/** Copies the options. The standard health service (grpc.health.v1) is built in and open to all. */
+/**
+ * Creates a server. The options are copied. The standard health service (grpc.health.v1) is built
+ * in, and any peer may call it.
+ */
 struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_options *o);
 /**
  * Listens on "address:port" with TLS. Takes a reference to `tls`. Several listeners are allowed.
@@ -214,9 +218,8 @@ void rpc_server_set_serving(struct rpc_server *s, bool serving); /* for health c
 /**
  * Call this when a node or an operator has been removed, a role has changed, or a root certificate
  * is no longer trusted. `admit` is called again for every connection. Refused connections are
- * closed, and the peer sees SW_EREVOKED; calls that the new role does not allow are ended.
- * Connections whose certificate was signed by a root that is no longer trusted are closed after a
- * minute.
+ * closed, and the peer sees SW_EREVOKED; calls that the new role does not allow are ended. A peer
+ * whose root certificate is no longer trusted is disconnected after a minute.
  */
 void rpc_server_recheck_admission(struct rpc_server *s);
 /**
@@ -230,11 +233,11 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 struct rpc_channel_options {
 	const char *address; /* "host:port", or "unix:/path" */
 	struct rpc_tls *tls; /* the channel takes a reference; NULL for unix sockets */
-	size_t max_message;  /* 0 = 4 MiB */
-	uint64_t connect_ms; /* 0 = 5000 */
+	size_t max_message;  /* in bytes; defaults to 4 MiB */
+	uint64_t connect_ms; /* timeout for connecting; defaults to 5 s */
 	/*
-	 * The idle time after which a PING is sent; 0 = 20000. The peer then has 1.5 times this
-	 * interval to answer, but at most 10 s.
+	 * The idle time after which a PING is sent; defaults to 20 s. The peer then has 1.5 times
+	 * this interval to answer, but at most 10 s.
 	 */
 	uint64_t keepalive_ms;
 	/**
@@ -300,8 +303,8 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
  * Client side: the server must present a manager certificate (OU swarm-manager) that is signed by
  * `ca_pem` and belongs to the same cluster. Without `ca_pem`, the client accepts any server and
  * gives it RPC_ROLE_NONE, so the server's answers must be checked by other means (a joining node
- * compares the reply of Ca.Root with the digest in its join token). For a client without a
- * certificate, `cert_pem` and `key_pem` are NULL.
+ * compares the root certificate that it receives with the digest in its join token). For a client
+ * without a certificate, `cert_pem` and `key_pem` are NULL.
  *
  * Only TLS 1.3 is supported, with the ALPN protocol "h2".
  */
@@ -310,8 +313,8 @@ struct rpc_tls *rpc_tls_new(const char *cert_pem, const char *key_pem, const cha
 struct rpc_tls *rpc_tls_ref(struct rpc_tls *t);
 void rpc_tls_unref(struct rpc_tls *t);
 /**
- * Swaps in a renewed certificate; open connections keep the old one. Channels reconnect if the new
- * roots do not verify their server's certificate.
+ * Replaces the certificate, key and trusted roots. Open connections keep the old certificate. A
+ * channel reconnects if its server's certificate is not valid under the new roots.
  */
 int rpc_tls_renew(struct rpc_tls *t, const char *cert_pem, const char *key_pem, const char *ca_pem,
 		  struct sw_error *err) SW_MUST_CHECK;

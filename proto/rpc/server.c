@@ -1,4 +1,7 @@
-/* The server: its listeners, its connections and method dispatch. */
+/*
+ * The gRPC server. It listens, accepts connections, and dispatches calls to their handlers. Its
+ * deferred work runs at the end of each loop iteration, in a scheduler called the hub (hub.c).
+ */
 #include "base/assert.h"
 #include "base/listen.h"
 #include "base/mem.h"
@@ -28,7 +31,7 @@ struct listener {
 
 /* ---- Lifecycle ---- */
 
-static void add_table(struct rpc_server *s, const struct rpc_method *m, void *arg)
+static void register_methods(struct rpc_server *s, const struct rpc_method *m, void *arg)
 {
 	for (; m->path != NULL; m++) {
 		struct method_entry *entry = sw_new(struct method_entry);
@@ -55,7 +58,7 @@ static void server_after_hub_run(struct hub *h)
 		return;
 	s->hub_closed = true;
 	sw_timer_close(&s->grace_timer);
-	sw_timer_close(&s->leader_poll);
+	sw_timer_close(&s->leader_poll_timer);
 	hub_close(h);
 }
 
@@ -72,13 +75,13 @@ static void server_on_grace_expired(struct sw_timer *t)
 
 static void server_on_leader_poll(struct sw_timer *t)
 {
-	forward_recheck(container_of(t, struct rpc_server, leader_poll));
+	forward_recheck(container_of(t, struct rpc_server, leader_poll_timer));
 }
 
 void rpc_server_leader_changed(struct rpc_server *s)
 {
 	if (!s->closing && !sw_list_empty(&s->forwards))
-		sw_timer_set(&s->leader_poll, 0);
+		sw_timer_set(&s->leader_poll_timer, 0);
 }
 
 struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_options *o)
@@ -88,7 +91,7 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 	s->options = *o;
 	s->leader_wait_ms = LEADER_WAIT_MS;
 	if (s->options.max_message == 0)
-		s->options.max_message = RPC_MAX_MESSAGE;
+		s->options.max_message = RPC_MAX_MESSAGE_BYTES;
 	if (s->options.max_connections == 0)
 		s->options.max_connections = MAX_CONNECTIONS;
 	s->serving = true;
@@ -99,10 +102,10 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 	sw_list_init(&s->forwards);
 	hub_init(&s->hub, loop, &s->closer, server_after_hub_run);
 	sw_timer_init(&s->grace_timer, loop, &s->closer, server_on_grace_expired);
-	sw_timer_init(&s->leader_poll, loop, &s->closer, server_on_leader_poll);
-	add_table(s, health_methods, s);
+	sw_timer_init(&s->leader_poll_timer, loop, &s->closer, server_on_leader_poll);
+	register_methods(s, health_methods, s);
 	for (const struct rpc_table *t = o->tables; t != NULL && t->methods != NULL; t++)
-		add_table(s, t->methods, t->arg);
+		register_methods(s, t->methods, t->arg);
 	s->options.tables = NULL;
 	return s;
 }
@@ -151,7 +154,7 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 		listener_close(sw_list_entry(l, struct listener, link));
 	sw_list_each_safe (l, &s->conns)
 		conn_drain(sw_list_entry(l, struct conn, link));
-	/* Watchers of the health service would hold the connections open forever. */
+	/* End the health service's Watch calls, which would otherwise keep connections open. */
 	sw_list_each_safe (l, &s->watchers)
 		rpc_stream_finish(sw_list_entry(l, struct rpc_stream, watch_link), NULL);
 	forward_abort_all(s);
@@ -253,7 +256,7 @@ static void start_conn(struct listener *l, struct conn *c)
 	if (uv_tcp_getpeername(&c->uv.tcp, (struct sockaddr *)&addr, &len) == 0)
 		format_address(&addr, c->address, sizeof c->address);
 	admission_add_anonymous(c);
-	sw_timer_set(&c->timer, RPC_HANDSHAKE_MS);
+	sw_timer_set(&c->timer, RPC_HANDSHAKE_TIMEOUT_MS);
 	conn_start(c, rpc_tls_ctx(l->tls));
 	if (!c->dead)
 		rpc_tls_prepare(l->tls, c);
@@ -373,7 +376,7 @@ static int check_role(const struct rpc_stream *s, const struct rpc_method *m, st
 	static const enum rpc_role roles[] = {RPC_ROLE_WORKER, RPC_ROLE_MANAGER, RPC_ROLE_OPERATOR,
 					      RPC_ROLE_LOCAL, RPC_ROLE_NONE};
 	const struct rpc_peer *peer = rpc_stream_peer(s);
-	char required[96] = "";
+	char required_roles[96] = "";
 
 	if ((m->roles & (unsigned)peer->role) != 0)
 		return 0;
@@ -383,15 +386,15 @@ static int check_role(const struct rpc_stream *s, const struct rpc_method *m, st
 			       "%s requires a context issued without --look",
 			       peer->name, strrchr(m->path, '/') + 1);
 	for (size_t i = 0; i < SW_COUNT(roles); i++) {
-		size_t n = strlen(required);
+		size_t n = strlen(required_roles);
 
 		if ((m->roles & (unsigned)roles[i]) != 0)
-			snprintf(required + n, sizeof required - n, "%s%s", n > 0 ? " or " : "",
-				 role_name(roles[i]));
+			snprintf(required_roles + n, sizeof required_roles - n, "%s%s",
+				 n > 0 ? " or " : "", role_name(roles[i]));
 	}
 	return sw_fail(err, peer->role == RPC_ROLE_NONE ? SW_EAUTH : SW_EDENIED,
-		       "%s requires the role %s; the caller has the role %s", m->path, required,
-		       role_name(peer->role));
+		       "%s requires the role %s; the caller has the role %s", m->path,
+		       required_roles, role_name(peer->role));
 }
 
 void server_call_handler(struct rpc_stream *s, const ProtobufCMessage *m)

@@ -1,5 +1,6 @@
 /*
- * Encodes and parses the grpc-message and grpc-timeout headers, and maps HTTP errors to our codes.
+ * Encodes and parses the grpc-message and grpc-timeout headers, and maps HTTP and HTTP/2 errors to
+ * our own error codes.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -11,7 +12,7 @@
 /*
  * Encodes grpc-message. Printable ASCII except '%' is left unchanged; every other byte becomes %XX.
  */
-char *status_encode(const char *msg)
+char *grpc_message_encode(const char *msg)
 {
 	static const char hex[] = "0123456789ABCDEF";
 	size_t n = strlen(msg), len = 0;
@@ -35,7 +36,7 @@ char *status_encode(const char *msg)
  * Decodes grpc-message. Invalid escapes are kept as they are, because the gRPC specification
  * forbids dropping the message.
  */
-char *status_decode(const char *p, size_t n)
+char *grpc_message_decode(const char *p, size_t n)
 {
 	char *out = sw_alloc(n + 1);
 	size_t len = 0;
@@ -56,26 +57,26 @@ char *status_decode(const char *p, size_t n)
 static const struct {
 	const char *name;
 	int code;
-} codes[] = {
+} error_codes[] = {
 #define X(name, num, text, grpc, retry) {#name, num},
 	SW_ERR_MAP(X)
 #undef X
 };
 
-int status_code_by_name(const char *name, size_t n)
+int error_code_by_name(const char *name, size_t n)
 {
-	for (size_t i = 0; i < SW_COUNT(codes); i++)
-		if (strlen(codes[i].name) == n && memcmp(codes[i].name, name, n) == 0)
-			return codes[i].code;
+	for (size_t i = 0; i < SW_COUNT(error_codes); i++)
+		if (strlen(error_codes[i].name) == n && memcmp(error_codes[i].name, name, n) == 0)
+			return error_codes[i].code;
 	return 0;
 }
 
-struct unit {
+struct timeout_unit {
 	char letter;
 	uint64_t ns;
 };
 
-static const struct unit units[] = {
+static const struct timeout_unit timeout_units[] = {
 	{'H', 3600ULL * 1000000000},
 	{'M', 60ULL * 1000000000},
 	{'S', 1000000000},
@@ -99,13 +100,13 @@ bool timeout_parse(const char *p, size_t n, uint64_t *ret_ms)
 	digits[n - 1] = 0;
 	if (!sw_parse_u64(digits, 99999999, &value))
 		return false;
-	for (size_t i = 0; i < SW_COUNT(units); i++) {
-		if (units[i].letter != p[n - 1])
+	for (size_t i = 0; i < SW_COUNT(timeout_units); i++) {
+		if (timeout_units[i].letter != p[n - 1])
 			continue;
-		if (units[i].ns >= 1000000)
-			ms = value * (units[i].ns / 1000000);
+		if (timeout_units[i].ns >= 1000000)
+			ms = value * (timeout_units[i].ns / 1000000);
 		else
-			ms = (value * units[i].ns + 999999) / 1000000;
+			ms = (value * timeout_units[i].ns + 999999) / 1000000;
 		*ret_ms = ms < RPC_MAX_TIMEOUT_MS ? ms : RPC_MAX_TIMEOUT_MS;
 		return true;
 	}

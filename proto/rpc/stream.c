@@ -1,5 +1,5 @@
 /*
- * One call, on either the client or the server.
+ * A stream represents one call, on either the client or the server. It goes through these phases:
  *
  *	WAITING ----> OPEN ----> CLOSED ------> NOTIFIED
  *	   |           |           |               ^
@@ -8,7 +8,7 @@
  * WAITING: a client's stream has no connection yet, or a server has not looked at the request yet.
  * CLOSED: nghttp2 has seen the last frame. Pending messages are still delivered.
  * ABORTED: cancelled, past its deadline, or disconnected. Pending messages are dropped.
- * NOTIFIED: on_end was called. The stream is freed at once, or when its owner finishes it.
+ * NOTIFIED: on_end was called. The stream is freed now, or after a later rpc_stream_finish.
  *
  * A server's stream goes straight from WAITING to CLOSED if it is refused before
  * stream_deliver_events has run for it.
@@ -31,7 +31,7 @@
 #include <stdio.h>
 
 /* A header's name and value, in nghttp2's format. */
-#define NV(k, v) \
+#define HEADER(k, v) \
 	((nghttp2_nv){(uint8_t *)(k), (uint8_t *)(v), strlen(k), strlen(v), NGHTTP2_NV_FLAG_NONE})
 
 struct rpc_stream *stream_new(struct hub *h, size_t max_message)
@@ -40,14 +40,14 @@ struct rpc_stream *stream_new(struct hub *h, size_t max_message)
 
 	s->hub = h;
 	s->max_message = s->max_incoming = max_message;
-	s->in.max = max_message + RPC_FRAME_PREFIX_BYTES + 2 * RPC_STREAM_WINDOW;
+	s->in.max = max_message + RPC_FRAME_PREFIX_BYTES + 2 * RPC_STREAM_WINDOW_BYTES;
 	s->out.max = 4 * (size_t)RPC_QUEUE_BYTES + 2 * (RPC_FRAME_PREFIX_BYTES + max_message);
 	s->grpc_status = -1;
 	h->n_streams++;
 	return s;
 }
 
-/* The only function that changes the phase. */
+/* All phase changes go through this function, which checks that they are legal. */
 static void stream_set_phase(struct rpc_stream *s, enum phase phase)
 {
 	static const unsigned predecessors[] = {
@@ -150,7 +150,7 @@ void stream_abort(struct rpc_stream *s, const struct sw_error *status, uint32_t 
 static void submit_trailers(struct rpc_stream *s, bool trailers_only)
 {
 	const struct sw_error *err = s->trailer_status;
-	sw_autofree char *message = status_encode(err != NULL ? err->msg : "");
+	sw_autofree char *message = grpc_message_encode(err != NULL ? err->msg : "");
 	const char *code_name = sw_code_name(err != NULL ? err->code : 0);
 	char grpc_status[12];
 	nghttp2_nv nv[5];
@@ -159,16 +159,16 @@ static void submit_trailers(struct rpc_stream *s, bool trailers_only)
 	snprintf(grpc_status, sizeof grpc_status, "%d",
 		 err != NULL ? sw_code_to_grpc(err->code) : 0);
 	if (trailers_only) {
-		nv[n++] = NV(":status", "200");
-		nv[n++] = NV("content-type", "application/grpc");
+		nv[n++] = HEADER(":status", "200");
+		nv[n++] = HEADER("content-type", "application/grpc");
 	}
-	nv[n++] = NV("grpc-status", grpc_status);
+	nv[n++] = HEADER("grpc-status", grpc_status);
 	if (err != NULL) {
-		nv[n++] = NV("grpc-message", message);
-		nv[n++] = NV("swarm-code", code_name);
+		nv[n++] = HEADER("grpc-message", message);
+		nv[n++] = HEADER("swarm-code", code_name);
 	}
-	SW_ASSERT(s->local == SIDE_ENDING);
-	s->local = SIDE_ENDED;
+	SW_ASSERT(s->local == DIRECTION_ENDING);
+	s->local = DIRECTION_ENDED;
 	if (trailers_only)
 		nghttp2_submit_response(s->conn->h2, s->id, nv, n, NULL);
 	else
@@ -178,13 +178,13 @@ static void submit_trailers(struct rpc_stream *s, bool trailers_only)
 static bool should_notify_writable(const struct rpc_stream *s)
 {
 	return (s->queue_full && rpc_stream_queued(s) <= RPC_QUEUE_BYTES / 2) ||
-	       (s->notify_empty && rpc_stream_queued(s) == 0);
+	       (s->notify_when_empty && rpc_stream_queued(s) == 0);
 }
 
 ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32_t *flags)
 {
-	size_t queued = s->out.len - s->out_sent;
-	size_t count = queued < n ? queued : n;
+	size_t n_queued = s->out.len - s->out_sent;
+	size_t count = n_queued < n ? n_queued : n;
 
 	if (count > 0) {
 		memcpy(buf, s->out.data + s->out_sent, count);
@@ -200,13 +200,13 @@ ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32
 		if (should_notify_writable(s))
 			stream_mark_ready(s);
 	}
-	if (count == queued && s->local != SIDE_SENDING) {
+	if (count == n_queued && s->local != DIRECTION_SENDING) {
 		*flags |= NGHTTP2_DATA_FLAG_EOF;
 		if (s->server_side) {
 			*flags |= NGHTTP2_DATA_FLAG_NO_END_STREAM;
 			submit_trailers(s, false);
 		}
-		s->local = SIDE_ENDED;
+		s->local = DIRECTION_ENDED;
 		return (ssize_t)count;
 	}
 	if (count == 0) {
@@ -234,7 +234,8 @@ static void schedule_send(struct rpc_stream *s)
 	if (c == NULL || s->id == 0)
 		return;
 	if (s->server_side && !s->headers_sent) {
-		nghttp2_nv nv[] = {NV(":status", "200"), NV("content-type", "application/grpc")};
+		nghttp2_nv nv[] = {HEADER(":status", "200"),
+				   HEADER("content-type", "application/grpc")};
 
 		s->headers_sent = true;
 		nghttp2_submit_response(c->h2, s->id, nv, SW_COUNT(nv), &data);
@@ -248,26 +249,26 @@ static void schedule_send(struct rpc_stream *s)
 int stream_start_request(struct rpc_stream *s)
 {
 	nghttp2_data_provider data = {.read_callback = stream_on_data_request};
-	uint64_t now = uv_now(s->hub->loop);
+	uint64_t now_ms = uv_now(s->hub->loop);
 	nghttp2_nv nv[12];
 	char timeout[16];
 	size_t n = 0;
 
-	nv[n++] = NV(":method", "POST");
-	nv[n++] = NV(":scheme", s->conn->ssl != NULL ? "https" : "http");
-	nv[n++] = NV(":path", s->method->path);
-	nv[n++] = NV(":authority", "swarm");
-	nv[n++] = NV("te", "trailers");
-	nv[n++] = NV("content-type", "application/grpc");
-	nv[n++] = NV("user-agent", "swarm/" SW_VERSION);
+	nv[n++] = HEADER(":method", "POST");
+	nv[n++] = HEADER(":scheme", s->conn->ssl != NULL ? "https" : "http");
+	nv[n++] = HEADER(":path", s->method->path);
+	nv[n++] = HEADER(":authority", "swarm");
+	nv[n++] = HEADER("te", "trailers");
+	nv[n++] = HEADER("content-type", "application/grpc");
+	nv[n++] = HEADER("user-agent", "swarm/" SW_VERSION);
 	if (s->deadline != 0) {
-		timeout_format(s->deadline > now ? s->deadline - now : 1, timeout);
-		nv[n++] = NV("grpc-timeout", timeout);
+		timeout_format(s->deadline > now_ms ? s->deadline - now_ms : 1, timeout);
+		nv[n++] = HEADER("grpc-timeout", timeout);
 	}
 	if (s->on_behalf_of != NULL) {
-		nv[n++] = NV("swarm-forwarded", "1");
-		nv[n++] = NV("swarm-role", role_name(s->on_behalf_of->role));
-		nv[n++] = NV("swarm-caller", s->on_behalf_of->name);
+		nv[n++] = HEADER("swarm-forwarded", "1");
+		nv[n++] = HEADER("swarm-role", role_name(s->on_behalf_of->role));
+		nv[n++] = HEADER("swarm-caller", s->on_behalf_of->name);
 	}
 	s->id = nghttp2_submit_request(s->conn->h2, NULL, nv, n, &data, s);
 	if (s->id > 0)
@@ -278,7 +279,7 @@ int stream_start_request(struct rpc_stream *s)
 
 bool stream_can_send(const struct rpc_stream *s)
 {
-	return s->phase < PHASE_CLOSED && s->local == SIDE_SENDING;
+	return s->phase < PHASE_CLOSED && s->local == DIRECTION_SENDING;
 }
 
 static void fail_call(struct rpc_stream *s, const struct sw_error *err);
@@ -287,11 +288,11 @@ static void fail_call(struct rpc_stream *s, const struct sw_error *err);
  * Schedules transmission if the message was queued. Fails the call if the message was too big to
  * queue.
  */
-static void send_or_fail(struct rpc_stream *s, bool queued)
+static void schedule_send_or_fail(struct rpc_stream *s, bool was_queued)
 {
 	struct sw_error err;
 
-	if (queued) {
+	if (was_queued) {
 		schedule_send(s);
 		return;
 	}
@@ -299,8 +300,11 @@ static void send_or_fail(struct rpc_stream *s, bool queued)
 	fail_call(s, &err);
 }
 
-/* Whether the queue can take another message. If not, on_writable is called once it can. */
-static bool has_queue_space(struct rpc_stream *s)
+/*
+ * Returns true if the queue has room for another message. If not, arranges for on_writable to be
+ * called.
+ */
+static bool check_queue_space(struct rpc_stream *s)
 {
 	if (rpc_stream_queued(s) < RPC_QUEUE_BYTES)
 		return true;
@@ -312,10 +316,10 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	if (!stream_can_send(s))
 		return true;
-	if (!has_queue_space(s))
+	if (!check_queue_space(s))
 		return false;
-	send_or_fail(s, protobuf_c_message_get_packed_size(m) <= s->max_message &&
-				frame_pack(&s->out, m));
+	schedule_send_or_fail(s, protobuf_c_message_get_packed_size(m) <= s->max_message &&
+					 frame_append_message(&s->out, m));
 	return true;
 }
 
@@ -323,9 +327,9 @@ bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n)
 {
 	if (!stream_can_send(s))
 		return true;
-	if (!has_queue_space(s))
+	if (!check_queue_space(s))
 		return false;
-	send_or_fail(s, n <= s->max_message && frame_wrap(&s->out, p, n));
+	schedule_send_or_fail(s, n <= s->max_message && frame_append_packed(&s->out, p, n));
 	return true;
 }
 
@@ -333,7 +337,7 @@ void stream_force_send(struct rpc_stream *s, const void *p, size_t n)
 {
 	if (!stream_can_send(s))
 		return;
-	send_or_fail(s, n <= s->max_message && frame_wrap(&s->out, p, n));
+	schedule_send_or_fail(s, n <= s->max_message && frame_append_packed(&s->out, p, n));
 	if (rpc_stream_queued(s) >= RPC_QUEUE_BYTES)
 		s->queue_full = true;
 }
@@ -343,9 +347,9 @@ size_t rpc_stream_queued(const struct rpc_stream *s)
 	return s->out.len - s->out_sent;
 }
 
-void rpc_stream_notify_empty(struct rpc_stream *s)
+void rpc_stream_notify_when_empty(struct rpc_stream *s)
 {
-	s->notify_empty = true;
+	s->notify_when_empty = true;
 	if (stream_can_send(s) && should_notify_writable(s))
 		stream_mark_ready(s);
 }
@@ -354,7 +358,7 @@ void rpc_stream_half_close(struct rpc_stream *s)
 {
 	if (!stream_can_send(s))
 		return;
-	s->local = SIDE_ENDING;
+	s->local = DIRECTION_ENDING;
 	schedule_send(s);
 }
 
@@ -364,7 +368,7 @@ void rpc_stream_half_close(struct rpc_stream *s)
  */
 static void send_status(struct rpc_stream *s, const struct sw_error *err)
 {
-	s->local = SIDE_ENDING;
+	s->local = DIRECTION_ENDING;
 	s->trailer_status = copy_error(err);
 	if (s->conn == NULL)
 		return;
@@ -402,8 +406,8 @@ void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	if (stream_can_send(s))
-		send_or_fail(s, protobuf_c_message_get_packed_size(m) <= s->max_message &&
-					frame_pack(&s->out, m));
+		schedule_send_or_fail(s, protobuf_c_message_get_packed_size(m) <= s->max_message &&
+						 frame_append_message(&s->out, m));
 	rpc_stream_finish(s, NULL);
 }
 
@@ -424,14 +428,14 @@ void rpc_stream_cancel(struct rpc_stream *s)
 
 void stream_on_remote_end(struct rpc_stream *s)
 {
-	if (s->remote == SIDE_SENDING)
-		s->remote = SIDE_ENDING;
+	if (s->remote == DIRECTION_SENDING)
+		s->remote = DIRECTION_ENDING;
 }
 
 /* After answering, a server does not read the rest of the request. */
 static bool wants_input(const struct rpc_stream *s)
 {
-	return s->phase < PHASE_ABORTED && !(s->server_side && s->local != SIDE_SENDING);
+	return s->phase < PHASE_ABORTED && !(s->server_side && s->local != DIRECTION_SENDING);
 }
 
 void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
@@ -457,12 +461,12 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
  */
 static void consume_window(struct rpc_stream *s, bool include_buffered)
 {
-	size_t keep = include_buffered ? 0 : s->in.len, n;
+	size_t n_withheld = include_buffered ? 0 : s->in.len, n;
 
-	if (s->conn == NULL || s->unconsumed <= keep)
+	if (s->conn == NULL || s->unconsumed <= n_withheld)
 		return;
-	n = s->unconsumed - keep;
-	s->unconsumed = keep;
+	n = s->unconsumed - n_withheld;
+	s->unconsumed = n_withheld;
 	nghttp2_session_consume_stream(s->conn->h2, s->id, n);
 	conn_schedule_flush(s->conn);
 }
@@ -568,7 +572,7 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 {
 	struct sw_error err;
 
-	if (s->server_side && s->local != SIDE_SENDING) {
+	if (s->server_side && s->local != DIRECTION_SENDING) {
 		stream_set_phase(s, PHASE_CLOSED);
 		stream_detach(s);
 		stream_mark_ready(s);
@@ -599,7 +603,7 @@ void stream_on_deadline(struct rpc_stream *s)
 			channel_last_error(s->channel));
 	else
 		sw_fail(&err, SW_ETIMEOUT, "%s: timed out waiting for an answer", s->method->path);
-	if (s->server_side && s->local == SIDE_SENDING && s->conn != NULL)
+	if (s->server_side && s->local == DIRECTION_SENDING && s->conn != NULL)
 		stream_finish_with_error(s, &err);
 	else
 		stream_abort(s, &err, NGHTTP2_CANCEL);
@@ -613,17 +617,17 @@ static void notify_end(struct rpc_stream *s)
 			     (ops == NULL || ops->on_end == NULL);
 
 	/*
-	 * A call that the server has finished ends normally, even if the client disconnected before
-	 * it received the status.
+	 * If the handler has already finished the call, report success to it, even if the client
+	 * disconnected before receiving the status.
 	 */
-	bool ended_normally = s->server_side && s->owner_done && s->local != SIDE_SENDING;
+	bool ended_normally = s->server_side && s->owner_done && s->local != DIRECTION_SENDING;
 
 	stream_set_phase(s, PHASE_NOTIFIED);
 	if (ops != NULL && ops->on_end != NULL)
 		ops->on_end(s, s->status != NULL && !ended_normally ? s->status : &ok, s->arg);
 	/*
 	 * An owner without on_end does not know that the call has ended, so the stream stays
-	 * allocated until the owner finishes it.
+	 * allocated until the owner calls rpc_stream_finish.
 	 */
 	if (!awaits_finish)
 		stream_free(s);
@@ -631,9 +635,9 @@ static void notify_end(struct rpc_stream *s)
 
 static void notify_half_close(struct rpc_stream *s)
 {
-	if (s->remote != SIDE_ENDING || !wants_input(s) || s->paused)
+	if (s->remote != DIRECTION_ENDING || !wants_input(s) || s->paused)
 		return;
-	s->remote = SIDE_ENDED;
+	s->remote = DIRECTION_ENDED;
 	if (s->ops != NULL && s->ops->on_half_close != NULL)
 		s->ops->on_half_close(s, s->arg);
 }
@@ -644,7 +648,7 @@ static void dispatch_single_request(struct rpc_stream *s)
 	ProtobufCMessage *m = s->request;
 	struct sw_error err;
 
-	if (s->remote == SIDE_SENDING || s->dispatched || !wants_input(s))
+	if (s->remote == DIRECTION_SENDING || s->dispatched || !wants_input(s))
 		return;
 	if (m == NULL) {
 		sw_fail(&err, SW_EINVAL, "%s expects a message, but got none", s->method->path);
@@ -674,7 +678,7 @@ void stream_deliver_events(struct rpc_stream *s)
 	else if (s->method != NULL)
 		notify_half_close(s);
 	if (stream_can_send(s) && should_notify_writable(s)) {
-		s->queue_full = s->notify_empty = false;
+		s->queue_full = s->notify_when_empty = false;
 		if (s->ops != NULL && s->ops->on_writable != NULL)
 			s->ops->on_writable(s, s->arg);
 	}
@@ -778,9 +782,9 @@ bool stream_receive_header(struct rpc_stream *s, const char *key, size_t key_len
 	else if (text_equals(key, key_len, "grpc-status"))
 		s->grpc_status = parse_status_code(value, value_len);
 	else if (text_equals(key, key_len, "swarm-code"))
-		s->sw_code = status_code_by_name(value, value_len);
+		s->sw_code = error_code_by_name(value, value_len);
 	else if (text_equals(key, key_len, "grpc-message"))
-		free(s->grpc_message), s->grpc_message = status_decode(value, value_len);
+		free(s->grpc_message), s->grpc_message = grpc_message_decode(value, value_len);
 	else if (key_len > 0 && key[0] != ':')
 		store_metadata(s, key, key_len, value, value_len);
 	return true;

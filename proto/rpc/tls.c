@@ -1,7 +1,7 @@
 /*
  * TLS 1.3 with certificates at both ends.
  *
- * The peer's certificate is checked during the handshake, in the certificate callback, so that a
+ * The peer's certificate is checked during the handshake, in OpenSSL's verify callback, so that a
  * rejected peer gets a TLS alert rather than a silent close. Session tickets are disabled, because
  * a resumed session would skip the check for revoked peers. This costs little, since reconnects are
  * rare.
@@ -19,10 +19,10 @@
 #include <stdio.h>
 
 struct rpc_tls {
-	unsigned refs;
+	unsigned n_refs;
 	unsigned version; /* increases when the certificate or the roots change */
 	SSL_CTX *ctx;
-	char cluster[33]; /* cluster ID: the O field of our certificate, or else of the CA's */
+	char cluster_id[33]; /* cluster ID, from our certificate or else from the CA's */
 	bool has_cert, has_ca;
 };
 
@@ -54,7 +54,7 @@ static int load_cert_and_key(SSL_CTX *ctx, const char *cert_pem, const char *key
 	return 0;
 }
 
-/* Trusts one root certificate, or several during a root rotation. */
+/* Loads the trusted root certificates. There is normally one, but several during a CA rotation. */
 static int load_trusted_roots(SSL_CTX *ctx, const char *ca_pem, struct sw_error *err)
 {
 	X509_STORE *store = SSL_CTX_get_cert_store(ctx);
@@ -140,7 +140,7 @@ static int build_context(struct rpc_tls *t, const char *cert, const char *key, c
 	t->version++;
 	t->has_cert = cert != NULL;
 	t->has_ca = ca != NULL;
-	memcpy(t->cluster, subject.o, sizeof t->cluster);
+	memcpy(t->cluster_id, subject.o, sizeof t->cluster_id);
 	return 0;
 }
 
@@ -149,7 +149,7 @@ struct rpc_tls *rpc_tls_new(const char *cert_pem, const char *key_pem, const cha
 {
 	struct rpc_tls *t = sw_new(struct rpc_tls);
 
-	t->refs = 1;
+	t->n_refs = 1;
 	if (build_context(t, cert_pem, key_pem, ca_pem, err) == 0)
 		return t;
 	free(t);
@@ -165,13 +165,13 @@ int rpc_tls_renew(struct rpc_tls *t, const char *cert_pem, const char *key_pem, 
 struct rpc_tls *rpc_tls_ref(struct rpc_tls *t)
 {
 	if (t != NULL)
-		t->refs++;
+		t->n_refs++;
 	return t;
 }
 
 void rpc_tls_unref(struct rpc_tls *t)
 {
-	if (t == NULL || --t->refs > 0)
+	if (t == NULL || --t->n_refs > 0)
 		return;
 	SSL_CTX_free(t->ctx);
 	free(t);
@@ -236,8 +236,8 @@ static int tls_on_verify(int ok, X509_STORE_CTX *store)
 	enum rpc_role role;
 
 	if (!ok) {
-		if (c->verify_error.code == 0)
-			sw_fail(&c->verify_error, SW_EAUTH,
+		if (c->rejection_error.code == 0)
+			sw_fail(&c->rejection_error, SW_EAUTH,
 				"cannot verify the other end's certificate: %s",
 				X509_verify_cert_error_string(X509_STORE_CTX_get_error(store)));
 		return 0;
@@ -245,7 +245,7 @@ static int tls_on_verify(int ok, X509_STORE_CTX *store)
 	if (X509_STORE_CTX_get_error_depth(store) > 0) /* a CA's certificate, not the peer's own */
 		return 1;
 	if (check_subject(c, X509_STORE_CTX_get_current_cert(store), &subject, &role,
-			  &c->verify_error) == 0)
+			  &c->rejection_error) == 0)
 		return 1;
 	X509_STORE_CTX_set_error(store, X509_V_ERR_APPLICATION_VERIFICATION);
 	return 0;
@@ -256,7 +256,7 @@ void rpc_tls_prepare(struct rpc_tls *t, struct conn *c)
 	SSL_set_app_data(c->ssl, c);
 	c->tls = rpc_tls_ref(t);
 	c->tls_config_version = t->version;
-	snprintf(c->expected_cluster, sizeof c->expected_cluster, "%s", t->cluster);
+	snprintf(c->expected_cluster, sizeof c->expected_cluster, "%s", t->cluster_id);
 	if (c->server != NULL) {
 		SSL_set_accept_state(c->ssl);
 		SSL_set_verify(c->ssl,

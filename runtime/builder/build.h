@@ -1,7 +1,7 @@
 /**
- * The state of one build, shared by the threads that run its stages. `lock` guards the fields below
- * it; those above don't change while stages run. A step is the execution of one Dockerfile
- * instruction.
+ * The state of one build, shared by the threads that run its stages. `lock` guards the fields that
+ * follow it. The earlier fields don't change while stages are running. A step is the execution of
+ * one Dockerfile instruction.
  */
 #pragma once
 
@@ -13,10 +13,10 @@
 struct stage;
 
 struct build {
-	const struct bld_host *host;
+	const struct bld_host *host; /* the resources and callbacks that the node provides */
 	const struct bld_options *options;
-	struct bld_file file;
-	struct bld_program program;
+	struct bld_file file;           /* the parsed Dockerfile */
+	struct bld_program program;     /* its instructions, grouped into stages */
 	char **global_args;             /* the ARGs before the first FROM, as NAME=value */
 	char created_time[32];          /* SOURCE_DATE_EPOCH in RFC 3339 format, or "" */
 	char *mounts_dir, *secrets_dir; /* folders that hold mount points and secret files */
@@ -25,7 +25,7 @@ struct build {
 	pthread_cond_t step_or_stage_ended;
 	unsigned free_step_slots;  /* how many more steps may run concurrently */
 	unsigned last_step_number; /* steps are numbered to identify them in events */
-	char **held_layers;        /* diff IDs of the layers to release when the build ends */
+	char **held_layers;        /* digests of the layers to release when the build ends */
 	char **pinned_images;      /* IDs of the images to unpin when the build ends */
 	struct bld_warnings warnings;
 	/* The first failure. Steps read `failed` without the lock. */
@@ -34,7 +34,7 @@ struct build {
 	struct bld_pos err_pos;
 };
 
-/** Sends a struct bld_event with these fields to b->host. May be called from any thread. */
+/** Reports a progress event (struct bld_event) to b->host. May be called from any thread. */
 void build_emit_event(struct build *b, enum bld_event_kind kind, unsigned step_number,
 		      const char *name, const char *text, uint64_t duration_ms);
 /** The --build-context with this name, or NULL. */

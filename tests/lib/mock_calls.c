@@ -126,7 +126,7 @@ size_t rpc_stream_queued(const struct rpc_stream *s)
 	return s->queued_bytes;
 }
 
-void rpc_stream_notify_empty(struct rpc_stream *s)
+void rpc_stream_notify_when_empty(struct rpc_stream *s)
 {
 	s->awaits_writable = true;
 }

@@ -124,7 +124,7 @@ size_t rpc_stream_queued(const struct rpc_stream *s)
 	return s->capacity == 0;
 }
 
-void rpc_stream_notify_empty(struct rpc_stream *s)
+void rpc_stream_notify_when_empty(struct rpc_stream *s)
 {
 	s->awaits_writable = true;
 }

@@ -371,7 +371,7 @@ static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(v
 	advance_clock(w, 50);
 	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
 	start_unary_call(w, &methods[LEADER_CALL], "x", 90);
-	UNTIL(w->client_calls_ended == 3 || sw_timer_is_set(&w->second_server->leader_poll));
+	UNTIL(w->client_calls_ended == 3 || sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
 	expect_end(w, 3, SW_EUNAVAIL, "no leader now");
 }
@@ -463,7 +463,7 @@ static void a_call_that_cannot_be_retried_in_time_ends_with_the_last_error(void 
 	UNTIL(w->held_stream != NULL);
 	rpc_stream_finish(w->held_stream,
 			  &(struct sw_error){.code = SW_ENOTLEADER, .msg = "deposed"});
-	UNTIL(sw_timer_is_set(&w->second_server->leader_poll));
+	UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 5000);
 	expect_end(w, 1, SW_ENOTLEADER, "deposed");
 }
@@ -507,11 +507,11 @@ static void a_write_is_retried_only_if_the_leader_did_not_begin_it(void **state)
 	start_call(w, &methods[LEADER_SLOW]);
 	UNTIL(w->calls_handled == 1);
 	rpc_stream_finish(w->held_stream, &deposed);
-	UNTIL(sw_timer_is_set(&w->second_server->leader_poll));
+	UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
 	UNTIL(w->calls_handled == 2);
 	stream_abort(w->held_stream, &deposed, NGHTTP2_REFUSED_STREAM);
-	UNTIL(sw_timer_is_set(&w->second_server->leader_poll));
+	UNTIL(sw_timer_is_set(&w->second_server->leader_poll_timer));
 	advance_clock(w, 50);
 	UNTIL(w->calls_handled == 3);
 	w->follower_is_leader = true;
@@ -633,7 +633,7 @@ static void a_slow_caller_throttles_the_leader(void **state)
 
 	follower_methods[FLOOD_REPLIES].routing = RPC_LEADER;
 	rpc_stream_pause(s, true);
-	UNTIL(s->in.len == RPC_STREAM_WINDOW && sole_stream_of(w->second_server)->queue_full);
+	UNTIL(s->in.len == RPC_STREAM_WINDOW_BYTES && sole_stream_of(w->second_server)->queue_full);
 	for (int i = 0; i < 10; i++)
 		advance_clock(w, 0);
 	assert_true(w->flood_sent < FLOOD_COUNT);

@@ -93,12 +93,12 @@ static void an_empty_queue_is_reported_on_request(void **state)
 	assert_int_equal(w->writable_events, 0);
 	assert_true(send_request(s, 2));
 	assert_true(rpc_stream_queued(s) > 0);
-	rpc_stream_notify_empty(s);
+	rpc_stream_notify_when_empty(s);
 	assert_int_equal(w->writable_events, 0);
 	run_until(w, &w->writable_events, 1);
 	assert_int_equal(rpc_stream_queued(s), 0);
 	run_until(w, &w->client_messages, 2);
-	rpc_stream_notify_empty(s);
+	rpc_stream_notify_when_empty(s);
 	assert_int_equal(w->writable_events, 1);
 	run_until(w, &w->writable_events, 2);
 	rpc_stream_half_close(s);
@@ -310,7 +310,7 @@ static void a_late_answer_is_dropped(void **state)
 static void an_oversized_message_is_refused(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	static char big[RPC_MAX_MESSAGE + 100];
+	static char big[RPC_MAX_MESSAGE_BYTES + 100];
 	struct rpc_channel_options options = {.tls = NULL};
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 
@@ -327,11 +327,11 @@ static void an_oversized_message_is_refused(void **state)
 	start_unary_call(w, &methods[UNARY], big, 5000);
 	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, SW_ETOOBIG); /* refused by the server */
-	big[RPC_MAX_MESSAGE - 100] = 0;
+	big[RPC_MAX_MESSAGE_BYTES - 100] = 0;
 	start_unary_call(w, &methods[UNARY], big, 5000);
 	run_until(w, &w->client_calls_ended, 3);
 	assert_int_equal(w->client_status.code, 0);
-	assert_int_equal(w->bytes_received, RPC_MAX_MESSAGE - 100);
+	assert_int_equal(w->bytes_received, RPC_MAX_MESSAGE_BYTES - 100);
 }
 
 static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void **state)
@@ -481,7 +481,7 @@ static void the_number_of_calls_waiting_for_a_connection_is_limited(void **state
 
 	snprintf(w->address, sizeof w->address, "127.0.0.1:1");
 	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
-	for (unsigned i = 0; i <= RPC_MAX_WAITING; i++)
+	for (unsigned i = 0; i <= RPC_MAX_WAITING_CALLS; i++)
 		rpc_unary(w->channel, &methods[UNARY], &request.base, 0, client_on_reply, w);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_EFULL);
@@ -585,10 +585,10 @@ static void timeouts_are_parsed_and_status_texts_are_percent_encoded(void **stat
 				 timeouts[i].ms != 0);
 		assert_int_equal(ms, timeouts[i].ms);
 	}
-	p = status_encode("50% \n\xc3\xa4~");
+	p = grpc_message_encode("50% \n\xc3\xa4~");
 	assert_string_equal(p, "50%25 %0A%C3%A4~");
 	free(p);
-	p = status_decode("50%25 %0A%C3%A4%zz%4", 20);
+	p = grpc_message_decode("50%25 %0A%C3%A4%zz%4", 20);
 	assert_string_equal(p, "50% \n\xc3\xa4%zz%4");
 	free(p);
 }
@@ -602,9 +602,9 @@ static void messages_are_framed(void **state)
 
 	(void)state;
 	assert_int_equal(frame_next(&b, &offset, 10, &p, &n, &err), 0);
-	assert_true(frame_wrap(&b, "hello", 5));
-	assert_true(frame_wrap(&b, "", 0));
-	assert_true(frame_wrap(&b, "01234567890", 11));
+	assert_true(frame_append_packed(&b, "hello", 5));
+	assert_true(frame_append_packed(&b, "", 0));
+	assert_true(frame_append_packed(&b, "01234567890", 11));
 	assert_int_equal(frame_next(&b, &offset, 10, &p, &n, &err), 1);
 	assert_int_equal(n, 5);
 	assert_memory_equal(p, "hello", 5);

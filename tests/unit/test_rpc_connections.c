@@ -129,11 +129,11 @@ static void unauthenticated_connections_expire(void **state)
 	silent_fd = connect_from(w, 1);
 	REOPEN(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL), .keepalive_ms = DAY_MS);
 	expect_call(w, PUBLIC, 0, "");
-	advance_clock(w, RPC_HANDSHAKE_MS - 1);
+	advance_clock(w, RPC_HANDSHAKE_TIMEOUT_MS - 1);
 	assert_int_equal(w->server->n_anonymous, 2);
 	advance_clock(w, 1);
 	UNTIL(is_closed(silent_fd));
-	advance_clock(w, RPC_ANONYMOUS_LIFETIME_MS - RPC_HANDSHAKE_MS - 1);
+	advance_clock(w, RPC_ANONYMOUS_LIFETIME_MS - RPC_HANDSHAKE_TIMEOUT_MS - 1);
 	assert_int_equal(w->server->n_anonymous, 1);
 	advance_clock(w, 1);
 	assert_int_equal(w->server->n_anonymous, 0);
@@ -943,10 +943,10 @@ static void only_calls_that_are_still_waiting_count_against_the_limit(void **sta
 	static const struct rpc_stream_ops ops = {0};
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	for (int i = 0; i < RPC_MAX_WAITING; i++)
+	for (int i = 0; i < RPC_MAX_WAITING_CALLS; i++)
 		rpc_stream_cancel(rpc_call(w->channel, &methods[UNARY], 0, &ops, NULL));
 	expect_call(w, UNARY, 0, "");
-	for (int i = 0; i < RPC_MAX_WAITING; i++) {
+	for (int i = 0; i < RPC_MAX_WAITING_CALLS; i++) {
 		struct rpc_stream *s = rpc_call(w->channel, &methods[UNARY], 0, &ops, NULL);
 
 		assert_non_null(s->conn);
@@ -1009,7 +1009,7 @@ static void a_full_queue_becomes_writable_when_it_is_half_empty(void **state)
 	stream_provide_data(s, bytes, 1, &flags);
 	advance_clock(w, 0);
 	assert_int_equal(w->writable_events, 1);
-	rpc_stream_notify_empty(s);
+	rpc_stream_notify_when_empty(s);
 	stream_provide_data(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
 	advance_clock(w, 0);
 	assert_int_equal(w->writable_events, 1);
@@ -1285,7 +1285,7 @@ static void the_status_from_a_third_party_grpc_server_is_understood(void **state
 static void send_headers(struct world *w, struct conn *c, const char *method,
 			 const char *const *extra)
 {
-	struct rpc_stream *s = stream_new(c->hub, RPC_MAX_MESSAGE);
+	struct rpc_stream *s = stream_new(c->hub, RPC_MAX_MESSAGE_BYTES);
 	nghttp2_nv nv[10];
 	size_t n = make_headers(nv, (const char *[]){":method", method, ":scheme", "https",
 						     ":authority", "swarm", ":path",
@@ -1374,15 +1374,15 @@ static void extreme_header_values_are_converted_correctly(void **state)
 		uint64_t ms;
 		const char *text;
 	} timeouts[] = {{99999999, "99999999m"}, {100000000, "100000S"}, {UINT64_MAX, "99999999S"}};
-	sw_autofree char *truncated = status_decode("a%41", 3),
-			 *with_nul = status_decode("a%00\0b", 6);
+	sw_autofree char *truncated = grpc_message_decode("a%41", 3),
+			 *with_nul = grpc_message_decode("a%00\0b", 6);
 	char text[16];
 	uint64_t ms;
 
 	(void)state;
 	assert_string_equal(truncated, "a%4");
 	assert_string_equal(with_nul, "a%00b");
-	assert_int_equal(status_code_by_name(sw_code_name(SW_ENOTFOUND), 3), 0);
+	assert_int_equal(error_code_by_name(sw_code_name(SW_ENOTFOUND), 3), 0);
 	for (size_t i = 0; i < SW_COUNT(timeouts); i++) {
 		timeout_format(timeouts[i].ms, text);
 		assert_string_equal(text, timeouts[i].text);
@@ -1473,7 +1473,7 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 
 	rpc_unary(w->channel, &methods[UNARY], &request.base, 0, NULL, NULL);
-	rpc_stream_notify_empty(s);
+	rpc_stream_notify_when_empty(s);
 	rpc_stream_half_close(s);
 	UNTIL(w->server_calls_ended == 1 && w->calls_handled == 2);
 	s = rpc_call(w->channel, &methods[COUNT_REQUESTS], 0, &client_ops, w);
@@ -1483,7 +1483,7 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	rpc_stream_set_ops(w->held_stream, &ops, w);
 	rpc_stream_half_close(s);
 	UNTIL(w->half_closes == 1);
-	rpc_stream_notify_empty(w->held_stream);
+	rpc_stream_notify_when_empty(w->held_stream);
 	advance_clock(w, 0);
 	assert_int_equal(w->half_closes, 1);
 
@@ -1650,7 +1650,7 @@ static void a_frame_may_be_as_large_as_the_limit(void **state)
 	const void *p;
 
 	(void)state;
-	assert_true(frame_wrap(&b, message, sizeof message));
+	assert_true(frame_append_packed(&b, message, sizeof message));
 	assert_memory_equal(b.data, "\0\0\1\2\3", RPC_FRAME_PREFIX_BYTES);
 	assert_int_equal(frame_next(&b, &offset, sizeof message - 1, &p, &n, NULL), SW_ETOOBIG);
 	b.len--;
@@ -1659,7 +1659,7 @@ static void a_frame_may_be_as_large_as_the_limit(void **state)
 	assert_int_equal(frame_next(&b, &offset, sizeof message, &p, &n, NULL), 1);
 	assert_int_equal(n, sizeof message);
 	assert_int_equal(offset, b.len);
-	assert_false(frame_wrap(&b, "", 0)); /* The buffer is full. */
+	assert_false(frame_append_packed(&b, "", 0)); /* The buffer is full. */
 }
 
 /* A manager is unconfirmed until it appears in the server's copy of the cluster state. */
