@@ -1,7 +1,8 @@
 // links: agent_cluster
 /*
  * Tests how the agent supervises swarm-managerd. If this test program is started with arguments, it
- * acts as the manager.
+ * acts as the manager. To "wipe" a manager is to delete its state. A manager is "outdated" if it
+ * must be restarted to complete an upgrade.
  */
 #include "agent/cluster/managerd.h"
 #include "base/clock.h"
@@ -31,7 +32,7 @@ enum { TIMEOUT_MS = 20000, TEST_UID = 60001, TEST_GID = 60002, STRAY_FD = 99 };
 struct fixture {
 	uv_loop_t loop;
 	struct sw_rand rand;
-	struct identity id;
+	struct identity identity;
 	char top_dir[40], program[80], state_dir[80], run_dir[80];
 	struct managerd *managerd;
 	struct sw_timer poll_timer; /* wakes the loop, so that tests can poll for files */
@@ -55,34 +56,35 @@ static void increment_counter(const char *state_dir, const char *counter)
 }
 
 /*
- * Increments the counter "starts" once, and the counter "reloads" on each SIGHUP. Other counters
- * record the conditions under which the process was started. Exits at once if the state folder's
- * parent contains a file named "broken".
+ * Increments the counter "starts" once, and the counter "reloads" on each SIGHUP. The counters
+ * "confined", "unprivileged" and "sigusr1-unblocked" record how the process was started. Exits at
+ * once if the state folder's parent contains a file named "broken".
  */
 static int fake_manager_main(const char *state_dir)
 {
-	sw_autofree char *broken = sw_asprintf("%s/../broken", state_dir);
-	sigset_t hup, blocked;
+	sw_autofree char *broken_path = sw_asprintf("%s/../broken", state_dir);
+	sigset_t sighup_set, blocked_signals;
 	int sig;
 
-	sigemptyset(&hup);
-	sigaddset(&hup, SIGHUP);
+	sigemptyset(&sighup_set);
+	sigaddset(&sighup_set, SIGHUP);
 	if (getenv("IGNORE_SIGTERM") != NULL)
 		signal(SIGTERM, SIG_IGN);
-	sigprocmask(SIG_BLOCK, &hup, NULL);
+	sigprocmask(SIG_BLOCK, &sighup_set, NULL);
 	if (getsid(0) == getpid() && prctl(PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0) == 1)
 		increment_counter(state_dir, "confined");
 	if (getuid() == TEST_UID && getgid() == TEST_GID && getgroups(0, NULL) == 0 &&
 	    fcntl(STRAY_FD, F_GETFD) < 0)
 		increment_counter(state_dir, "unprivileged");
-	if (sigprocmask(SIG_BLOCK, NULL, &blocked) == 0 && !sigismember(&blocked, SIGUSR1))
-		increment_counter(state_dir, "unblocked");
+	if (sigprocmask(SIG_BLOCK, NULL, &blocked_signals) == 0 &&
+	    !sigismember(&blocked_signals, SIGUSR1))
+		increment_counter(state_dir, "sigusr1-unblocked");
 	increment_counter(state_dir, "starts");
-	if (access(broken, F_OK) == 0)
+	if (access(broken_path, F_OK) == 0)
 		return 1;
 	alarm(TIMEOUT_MS / 1000); /* in case the test ends without its teardown */
 	for (;;)
-		if (sigwait(&hup, &sig) == 0)
+		if (sigwait(&sighup_set, &sig) == 0)
 			increment_counter(state_dir, "reloads");
 }
 
@@ -125,7 +127,7 @@ static struct managerd *make_managerd(struct fixture *f, uv_loop_t *loop)
 {
 	const struct managerd_env env = {.loop = loop,
 					 .rand = &f->rand,
-					 .id = &f->id,
+					 .id = &f->identity,
 					 .program = f->program,
 					 .identity_dir = f->top_dir,
 					 .manager_dir = f->state_dir,
@@ -138,8 +140,8 @@ static struct managerd *make_managerd(struct fixture *f, uv_loop_t *loop)
 }
 
 /*
- * struct managerd is never freed. The fixtures that point to it are static, which keeps the leak
- * sanitizer quiet.
+ * A struct managerd cannot be freed. The fixtures are static so that each one's managerd stays
+ * reachable, which keeps the leak sanitizer quiet.
  */
 static int setup(void **state)
 {
@@ -160,8 +162,8 @@ static int setup(void **state)
 		return -1;
 	uv_loop_init(&f->loop);
 	sw_rand_init(&f->rand, 1);
-	f->id.listen = (char *)"127.0.0.1:2377";
-	f->id.address = (char *)"127.0.0.1";
+	f->identity.listen = (char *)"127.0.0.1:2377";
+	f->identity.address = (char *)"127.0.0.1";
 	f->managerd = make_managerd(f, &f->loop);
 	sw_timer_init(&f->poll_timer, &f->loop, NULL, poll_timer_on_due);
 	sw_timer_set(&f->poll_timer, 2);
@@ -180,7 +182,7 @@ static int teardown(void **state)
 	unsigned stops_before = f->n_stops;
 
 	loop_time_resume();
-	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	while (f->n_stops == stops_before)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	assert_int_equal(sw_remove_tree(f->top_dir, &err), 0);
@@ -216,7 +218,7 @@ static void run_until_started(struct fixture *f, unsigned n)
 }
 
 /* Runs an agent that starts the manager and exits. */
-static void run_earlier_agent(struct fixture *f, bool outdated)
+static void run_earlier_agent(struct fixture *f, bool mark_outdated)
 {
 	pid_t pid = fork();
 	int status;
@@ -230,7 +232,7 @@ static void run_earlier_agent(struct fixture *f, bool outdated)
 		managerd_start(m);
 		while (count_starts(f) == 0)
 			usleep(1000);
-		if (outdated)
+		if (mark_outdated)
 			managerd_mark_outdated(m);
 		_exit(0);
 	}
@@ -241,13 +243,13 @@ static void run_earlier_agent(struct fixture *f, bool outdated)
 static void a_manager_that_exits_is_restarted_with_a_back_off(void **state)
 {
 	struct fixture *f = *state;
-	sw_autofree char *broken = sw_asprintf("%s/broken", f->top_dir);
+	sw_autofree char *broken_path = sw_asprintf("%s/broken", f->top_dir);
 	uint64_t start_ms = sw_mono_ms();
 	struct sw_error err;
 
 	if (geteuid() != 0)
 		skip();
-	assert_int_equal(sw_write_file_nosync(broken, "", 0, 0644, &err), 0);
+	assert_int_equal(sw_write_file_nosync(broken_path, "", 0, 0644, &err), 0);
 	managerd_start(f->managerd);
 	run_until_started(f, 3);
 	/* The delays are 200 and 400 ms, minus at most 25 % jitter. */
@@ -262,7 +264,7 @@ static void a_start_requested_during_a_stop_takes_effect_afterwards(void **state
 		skip();
 	managerd_start(f->managerd);
 	run_until_started(f, 1);
-	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	managerd_start(f->managerd);
 	assert_int_equal(f->n_stops, 0);
 	run_until_started(f, 2);
@@ -277,7 +279,7 @@ static void the_state_of_a_former_manager_is_deleted_before_the_next_start(void 
 		skip();
 	managerd_start(f->managerd);
 	run_until_started(f, 1);
-	managerd_stop(f->managerd, true, managerd_on_stopped, f);
+	managerd_stop(f->managerd, /* wipe */ true, managerd_on_stopped, f);
 	managerd_start(f->managerd);
 	while (f->n_stops == 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
@@ -306,7 +308,7 @@ static void a_manager_is_restarted_when_its_options_change(void **state)
 	if (geteuid() != 0)
 		skip();
 	run_earlier_agent(f, false);
-	f->id.address = (char *)"127.0.0.2";
+	f->identity.address = (char *)"127.0.0.2";
 	managerd_start(f->managerd);
 	run_until_started(f, 2);
 }
@@ -353,7 +355,7 @@ static void a_manager_has_its_own_session_and_keeps_its_state_when_stopped(void 
 	managerd_start(f->managerd);
 	run_until_started(f, 1);
 	assert_int_equal(read_counter(f, "confined"), 1);
-	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	while (f->n_stops == 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
 	assert_false(managerd_should_run(f->managerd));
@@ -362,7 +364,8 @@ static void a_manager_has_its_own_session_and_keeps_its_state_when_stopped(void 
 
 static void a_manager_runs_as_its_user_and_is_given_all_known_manager_addresses(void **state)
 {
-	static char *known[] = {"a:1", "b:1", NULL}, *fallback[] = {"c:1", NULL};
+	static char *known_addresses[] = {"a:1", "b:1", NULL},
+		    *fallback_addresses[] = {"c:1", NULL};
 	struct fixture *f = *state;
 
 	if (geteuid() != 0)
@@ -374,16 +377,16 @@ static void a_manager_runs_as_its_user_and_is_given_all_known_manager_addresses(
 			    "0.0.0.0:99 --advertise 127.0.0.1:99 --join a:1 --join b:1 --join c:1 "
 			    "--disk-key .*/run/disk-key$'",
 			    f->top_dir);
-	sw_autoclose int stray = dup2(STDERR_FILENO, STRAY_FD);
+	sw_autoclose int stray_fd = dup2(STDERR_FILENO, STRAY_FD);
 
-	assert_int_equal(stray, STRAY_FD);
+	assert_int_equal(stray_fd, STRAY_FD);
 	assert_int_equal(
 		chmod(f->top_dir, 0755) | chmod(f->program, 0755) | setgroups(1, &(gid_t){0}), 0);
 	f->uid = TEST_UID;
 	f->gid = TEST_GID;
-	f->id.listen = "0.0.0.0:99";
-	f->id.managers = known;
-	f->id.fallbacks = fallback;
+	f->identity.listen = "0.0.0.0:99";
+	f->identity.managers = known_addresses;
+	f->identity.fallbacks = fallback_addresses;
 	f->managerd = make_managerd(f, &f->loop);
 	managerd_start(f->managerd);
 	run_until_started(f, 1);
@@ -412,7 +415,7 @@ static void a_manager_that_does_not_stop_is_killed(void **state)
 	uv_walk(&f->loop, expire_timer, NULL);
 	run_until_started(f, 2);
 	unsetenv("IGNORE_SIGTERM");
-	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	uv_walk(&f->loop, expire_timer, NULL);
 	while (f->n_stops == 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
@@ -444,7 +447,7 @@ static void a_wipe_deletes_the_state_and_the_pid_file(void **state)
 	managerd_start(f->managerd);
 	run_until_started(f, 1);
 	assert_true(has_run_file(f, "manager.pid"));
-	managerd_stop(f->managerd, true, managerd_on_stopped, f);
+	managerd_stop(f->managerd, /* wipe */ true, managerd_on_stopped, f);
 	run_until_stopped(f);
 	assert_false(sw_path_exists(f->state_dir));
 	assert_false(has_run_file(f, "manager.pid"));
@@ -456,8 +459,8 @@ static void a_stop_or_a_start_waits_for_a_wipe_to_finish(void **state)
 
 	if (geteuid() != 0)
 		skip();
-	managerd_stop(f->managerd, true, NULL, NULL);
-	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	managerd_stop(f->managerd, /* wipe */ true, NULL, NULL);
+	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	managerd_start(f->managerd);
 	assert_int_equal(f->n_stops, 0);
 	assert_false(has_run_file(f, "manager.pid"));
@@ -469,24 +472,24 @@ static void a_stop_or_a_start_waits_for_a_wipe_to_finish(void **state)
 	assert_int_equal(f->n_stops, 1);
 }
 
-static void a_manager_can_be_started_after_a_stop(void **state)
+static void a_manager_started_after_a_stop_does_not_inherit_blocked_signals(void **state)
 {
 	struct fixture *f = *state;
-	sigset_t usr1;
+	sigset_t sigusr1_set;
 
 	if (geteuid() != 0)
 		skip();
-	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	run_until_stopped(f);
 	assert_false(has_run_file(f, "manager.pid"));
-	sigemptyset(&usr1);
-	sigaddset(&usr1, SIGUSR1);
-	sigprocmask(SIG_BLOCK, &usr1, NULL);
+	sigemptyset(&sigusr1_set);
+	sigaddset(&sigusr1_set, SIGUSR1);
+	sigprocmask(SIG_BLOCK, &sigusr1_set, NULL);
 	managerd_start(f->managerd);
-	sigprocmask(SIG_UNBLOCK, &usr1, NULL);
+	sigprocmask(SIG_UNBLOCK, &sigusr1_set, NULL);
 	assert_true(has_run_file(f, "manager.pid"));
 	run_until_started(f, 1);
-	assert_int_equal(read_counter(f, "unblocked"), 1);
+	assert_int_equal(read_counter(f, "sigusr1-unblocked"), 1);
 }
 
 static void only_a_running_manager_can_be_outdated(void **state)
@@ -501,7 +504,7 @@ static void only_a_running_manager_can_be_outdated(void **state)
 	run_until_started(f, 1);
 	managerd_mark_outdated(f->managerd);
 	assert_true(managerd_is_outdated(f->managerd));
-	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	assert_false(managerd_is_outdated(f->managerd));
 	run_until_stopped(f);
 	assert_false(managerd_is_outdated(f->managerd));
@@ -510,14 +513,14 @@ static void only_a_running_manager_can_be_outdated(void **state)
 static void a_start_is_retried_if_the_socket_link_cannot_be_created(void **state)
 {
 	struct fixture *f = *state;
-	sw_autofree char *link = sw_asprintf("%s/manager.sock", f->run_dir);
+	sw_autofree char *link_path = sw_asprintf("%s/manager.sock", f->run_dir);
 
 	if (geteuid() != 0)
 		skip();
-	assert_int_equal(mkdir(link, 0700), 0);
+	assert_int_equal(mkdir(link_path, 0700), 0);
 	managerd_start(f->managerd);
 	assert_false(has_run_file(f, "manager.pid"));
-	assert_int_equal(rmdir(link), 0);
+	assert_int_equal(rmdir(link_path), 0);
 	managerd_start(f->managerd); /* this does not shorten the back-off */
 	assert_false(has_run_file(f, "manager.pid"));
 	uv_walk(&f->loop, expire_timer, NULL);
@@ -586,7 +589,7 @@ static void a_manager_that_cannot_drop_its_privileges_does_not_run(void **state)
 		failing_call = NO_CALL;
 		LOOP_UNTIL(&f->loop, !has_run_file(f, "manager.pid") || count_starts(f) > 0);
 		assert_int_equal(count_starts(f), 0);
-		managerd_stop(f->managerd, false, NULL, NULL);
+		managerd_stop(f->managerd, /* wipe */ false, NULL, NULL);
 	}
 }
 
@@ -600,7 +603,7 @@ static void a_pid_file_that_names_no_live_process_is_ignored(void **state)
 		assert_int_equal(
 			sw_write_file_nosync(path, contents[i], strlen(contents[i]), 0644, NULL),
 			0);
-		managerd_stop(f->managerd, false, managerd_on_stopped, f);
+		managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 		LOOP_UNTIL(&f->loop, f->n_stops == i + 1);
 		assert_false(sw_path_exists(path));
 	}
@@ -633,7 +636,7 @@ static void an_agent_can_stop_a_manager_that_an_earlier_agent_started(void **sta
 	if (geteuid() != 0)
 		skip();
 	run_earlier_agent(f, false);
-	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	managerd_stop(f->managerd, /* wipe */ false, managerd_on_stopped, f);
 	assert_int_equal(f->n_stops, 0);
 	while (f->n_stops == 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
@@ -681,8 +684,9 @@ int main(int argc, char **argv)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_stop_or_a_start_waits_for_a_wipe_to_finish, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_manager_can_be_started_after_a_stop, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			a_manager_started_after_a_stop_does_not_inherit_blocked_signals, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(only_a_running_manager_can_be_outdated, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(

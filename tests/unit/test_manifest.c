@@ -1,5 +1,8 @@
 // links: image
-/* An image's manifests and configuration are untrusted: every field is checked. */
+/*
+ * Tests how an image's manifests and configuration are parsed. They come from untrusted sources, so
+ * every field must be checked.
+ */
 #include "base/buf.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -38,7 +41,10 @@ static char *make_document(const char *base, const char *overrides)
 	return result;
 }
 
-/* `base` is DESCRIPTOR, MANIFEST or CONFIG, and also selects the parser. */
+/*
+ * Builds a document and parses it. `base` is DESCRIPTOR, MANIFEST or CONFIG, and also selects the
+ * parser.
+ */
 static bool is_accepted(const char *base, const char *overrides)
 {
 	sw_autofree char *text = make_document(base, overrides);
@@ -58,7 +64,7 @@ static bool is_accepted(const char *base, const char *overrides)
 static void malformed_fields_are_refused(void **state)
 {
 	static const char *const rows[][3] = {
-		/* the base document, a valid member, and an invalid member */
+		/* Each row has a base document, a valid member and an invalid member. */
 		{DESCRIPTOR, "'size':0", "'size':-1"},
 		{DESCRIPTOR, "'size':2", "'size':null"},
 		{DESCRIPTOR, "'size':2", "'size':'2'"},
@@ -183,7 +189,7 @@ static void the_length_of_each_list_in_a_configuration_is_limited(void **state)
 {
 	static const struct {
 		/* Each item consists of `item_start`, a sequence number and `item_end`. */
-		const char *start, *item_start, *item_end, *end;
+		const char *list_start, *item_start, *item_end, *list_end;
 		int max;
 	} rows[] = {
 		{"'config':{'Cmd':[", "'", "'", "]}", IMG_LIST_MAX},
@@ -198,8 +204,9 @@ static void the_length_of_each_list_in_a_configuration_is_limited(void **state)
 		for (int n = 1; n <= rows[i].max + 1; n++) {
 			sw_buf_addf(&items, ",%s%064d%s", rows[i].item_start, n, rows[i].item_end);
 			if (n >= rows[i].max) {
-				sw_autofree char *list = sw_asprintf("%s%s%s", rows[i].start,
-								     items.data + 1, rows[i].end);
+				sw_autofree char *list =
+					sw_asprintf("%s%s%s", rows[i].list_start, items.data + 1,
+						    rows[i].list_end);
 
 				assert_int_equal(is_accepted(CONFIG, list), n == rows[i].max);
 			}
@@ -213,7 +220,8 @@ static void the_closest_platform_is_chosen(void **state)
 		{.platform = {"windows", "amd64"}},     {.platform = {"linux", "amd64", "v3"}},
 		{.platform = {"linux", "amd64", "v1"}}, {.platform = {"linux", "arm"}},
 		{.platform = {"linux", "arm", "v7"}},   {0}};
-	const struct img_index index = {entries, SW_COUNT(entries)}, no_platform = {&entries[5], 1};
+	const struct img_index index = {entries, SW_COUNT(entries)},
+			       index_without_platform = {&entries[5], 1};
 
 	(void)state;
 	assert_ptr_equal(img_index_choose(&index, &(struct img_platform){"linux", "amd64"}),
@@ -222,7 +230,8 @@ static void the_closest_platform_is_chosen(void **state)
 			 &entries[3]);
 	assert_ptr_equal(img_index_choose(&index, &entries[4].platform), &entries[4]);
 	assert_null(img_index_choose(&index, &(struct img_platform){"linux", "amd64", "v2"}));
-	assert_ptr_equal(img_index_choose(&no_platform, &entries[4].platform), &entries[5]);
+	assert_ptr_equal(img_index_choose(&index_without_platform, &entries[4].platform),
+			 &entries[5]);
 }
 
 static void an_empty_variant_counts_as_none_and_ties_go_to_the_first_entry(void **state)
@@ -327,14 +336,16 @@ static void the_number_of_layers_is_limited(void **state)
 static void a_document_is_one_object_of_limited_size_with_unique_keys(void **state)
 {
 	sw_autofree char *valid = make_document(DESCRIPTOR, "'size':1");
-	sw_autofree char *repeated = sw_asprintf("{\"size\":2,%s", valid + 1),
-			 *list = sw_asprintf("[%s]", valid),
+	sw_autofree char *with_repeated_key = sw_asprintf("{\"size\":2,%s", valid + 1),
+			 *wrapped_in_list = sw_asprintf("[%s]", valid),
 			 *padded = sw_asprintf("%*s", IMG_DOC_MAX_BYTES + 1, valid);
 	struct img_desc d = {0};
 
 	(void)state;
-	assert_int_equal(img_desc_parse(repeated, strlen(repeated), &d, NULL), SW_EINVAL);
-	assert_int_equal(img_desc_parse(list, strlen(list), &d, NULL), SW_EINVAL);
+	assert_int_equal(img_desc_parse(with_repeated_key, strlen(with_repeated_key), &d, NULL),
+			 SW_EINVAL);
+	assert_int_equal(img_desc_parse(wrapped_in_list, strlen(wrapped_in_list), &d, NULL),
+			 SW_EINVAL);
 	assert_int_equal(img_desc_parse(padded, IMG_DOC_MAX_BYTES + 1, &d, NULL), SW_ETOOBIG);
 	assert_int_equal(img_desc_parse(padded + 1, IMG_DOC_MAX_BYTES, &d, NULL), 0);
 	img_desc_fini(&d);

@@ -1,7 +1,7 @@
 // links: compose
 /*
  * Tests how stack files are merged. Each case has two files and the expected result, and runs
- * twice: first under Compose's rules, and then with a `version` key, which selects Docker's stack
+ * twice: first under Compose's rules, and then with a `version_line` key, which selects Docker's stack
  * rules.
  */
 #include "base/error.h"
@@ -24,8 +24,8 @@ static const char *stub_getenv(void *arg, const char *name)
 }
 
 /*
- * The tests pass each file's text as its path, so this returns the path as the content. Absolute
- * paths, such as that of .env, are reported as missing.
+ * In these tests, a file's "path" is really its text, so this function returns the path as the
+ * content. Absolute paths, such as that of .env, are reported as missing.
  */
 static int read_path_as_content(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 				struct sw_error *err)
@@ -178,15 +178,15 @@ static const struct {
 };
 
 /*
- * Returns 1 if the result differs from `merged`, and 0 otherwise. `version` is prepended to each
- * file.
+ * Merges the two files. Returns 1 if the result differs from `merged`, and 0 otherwise. `version_line`
+ * is prepended to each file.
  */
-static unsigned check_merge(const char *name, const char *version, const char *base,
-			    const char *override, const char *merged)
+static unsigned merge_differs(const char *name, const char *version_line, const char *base,
+			      const char *override, const char *merged)
 {
-	sw_autofree char *base_text = sw_asprintf("%s%s", version, base);
-	sw_autofree char *override_text = sw_asprintf("%s%s", version, override);
-	sw_autofree char *merged_text = sw_asprintf("%s%s", version, merged);
+	sw_autofree char *base_text = sw_asprintf("%s%s", version_line, base);
+	sw_autofree char *override_text = sw_asprintf("%s%s", version_line, override);
+	sw_autofree char *merged_text = sw_asprintf("%s%s", version_line, merged);
 	const char *inputs[] = {base_text, override_text}, *expected[] = {merged_text};
 	sw_autofree char *actual_json = load_merged(inputs, 2),
 			 *expected_json = load_merged(expected, 1);
@@ -194,7 +194,7 @@ static unsigned check_merge(const char *name, const char *version, const char *b
 	assert_true(*expected_json == '{'); /* JSON, not an error message */
 	if (sw_streq(actual_json, expected_json))
 		return 0;
-	printf("%s%s:\nexpected %s\nfound %s\n", version, name, expected_json, actual_json);
+	printf("%s%s:\nexpected %s\nfound %s\n", version_line, name, expected_json, actual_json);
 	return 1;
 }
 
@@ -207,10 +207,10 @@ static void files_merge_as_in_compose(void **state)
 		const char *merged_as_stack =
 			cases[i].merged_as_stack ? cases[i].merged_as_stack : cases[i].merged;
 
-		n_failures += check_merge(cases[i].name, "", cases[i].base, cases[i].override,
-					  cases[i].merged);
-		n_failures += check_merge(cases[i].name, "version: '3.13'\n", cases[i].base,
-					  cases[i].override, merged_as_stack);
+		n_failures += merge_differs(cases[i].name, "", cases[i].base, cases[i].override,
+					    cases[i].merged);
+		n_failures += merge_differs(cases[i].name, "version: '3.13'\n", cases[i].base,
+					    cases[i].override, merged_as_stack);
 	}
 	assert_int_equal(n_failures, 0);
 }

@@ -1,5 +1,5 @@
 // links: consensus
-/* The part of the Raft log that is kept in memory. */
+/* Tests struct mlog, the part of the Raft log that is kept in memory. */
 #include "manager/consensus/mlog.h"
 
 #include <setjmp.h>
@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-enum { ENTRIES = 200, ENTRY_SIZE = 10 };
+enum { N_ENTRIES = 200, ENTRY_SIZE = 10 };
 
 /* Each entry's term equals its index. */
 static struct mlog make_log(void)
@@ -17,16 +17,16 @@ static struct mlog make_log(void)
 	static const uint8_t data[ENTRY_SIZE];
 	struct mlog l = {.first_index = 1};
 
-	for (uint64_t i = 1; i <= ENTRIES; i++)
+	for (uint64_t i = 1; i <= N_ENTRIES; i++)
 		mlog_append(&l, cons_entry_new(i, 0, data, ENTRY_SIZE));
 	return l;
 }
 
 /*
- * A batch ends at a given index, and reaches back as far as the limits on entries and bytes allow.
- * It always has at least one entry.
+ * mlog_count_within_limits takes an index, an entry limit and a byte limit. It counts backwards
+ * from the index for as long as the entries fit both limits, and returns at least 1.
  */
-static void the_size_of_a_batch_is_limited(void **state)
+static void entries_are_counted_up_to_the_limits(void **state)
 {
 	struct mlog l = make_log();
 
@@ -65,7 +65,7 @@ static void entries_keep_their_indexes_when_the_log_is_trimmed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_size_of_a_batch_is_limited),
+		cmocka_unit_test(entries_are_counted_up_to_the_limits),
 		cmocka_unit_test(entries_keep_their_indexes_when_the_log_is_trimmed),
 	};
 

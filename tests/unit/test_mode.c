@@ -1,5 +1,8 @@
 // links: front
-/* The --chmod option of COPY and ADD: octal modes, and symbolic modes as in chmod(1). */
+/*
+ * Tests the --chmod option of a Dockerfile's COPY and ADD: octal modes, and symbolic modes as in
+ * chmod(1).
+ */
 #include "base/mem.h"
 #include "runtime/builder/front/mode.h"
 
@@ -50,6 +53,7 @@ static void an_unset_mode_changes_nothing(void **state)
 
 static void invalid_modes_are_refused(void **state)
 {
+	/* The last mode has too many operations. */
 	static const char *const texts[] = {"",        "8",
 					    "64a",     "10000",
 					    "-1x",     "u",

@@ -1,6 +1,10 @@
 // links: monitor
 // with: lib/msg_text.c
-/* Metrics that describe a cluster's state, and the events that are sent to webhooks. */
+/*
+ * Tests the metrics that describe a cluster's state, and the events that are sent to webhooks. A
+ * struct census holds the counters behind the metrics. A webhook's `only` field lists the events
+ * that it receives.
+ */
 #include "base/json.h"
 #include "base/metrics.h"
 #include "base/str.h"
@@ -17,14 +21,14 @@
 
 static struct store *store;
 static struct sw_rand rng;
-static struct sw_buf text = SW_BUF_INIT(1 << 20); /* the output that expect_line searches */
+static struct sw_buf output = SW_BUF_INIT(1 << 20); /* expect_line searches this */
 
 static int setup(void **state)
 {
 	(void)state;
 	store = store_new();
 	sw_rand_init(&rng, 1);
-	sw_buf_reset(&text);
+	sw_buf_reset(&output);
 	return 0;
 }
 
@@ -61,7 +65,7 @@ static void expect_line(const char *line)
 {
 	sw_autofree char *delimited = sw_asprintf("\n%s\n", line);
 
-	if (strstr(sw_buf_str(&text), delimited) == NULL)
+	if (strstr(sw_buf_str(&output), delimited) == NULL)
 		fail_msg("missing line: %s", line);
 }
 
@@ -70,12 +74,12 @@ static void labels_are_escaped_and_buckets_are_cumulative(void **state)
 	struct sw_histogram h = {0};
 
 	(void)state;
-	sw_metric_add(sw_metric_begin(&text, "m", "gauge", "M."), 1798000000.5, "a", "\"\\\n",
+	sw_metric_add(sw_metric_begin(&output, "m", "gauge", "M."), 1798000000.5, "a", "\"\\\n",
 		      NULL);
 	expect_line("m{a=\"\\\"\\\\\\n\"} 1798000000.5");
 	sw_histogram_observe(&h, 0.25);
 	sw_histogram_observe(&h, 11);
-	sw_histogram_write(&h, &text, "h", "H.");
+	sw_histogram_write(&h, &output, "h", "H.");
 	expect_line("h_bucket{le=\"0.1\"} 0\nh_bucket{le=\"0.25\"} 1");
 	expect_line("h_bucket{le=\"10\"} 1\nh_bucket{le=\"+Inf\"} 2\nh_sum 11.25\nh_count 2");
 }
@@ -102,7 +106,7 @@ static void metrics_reflect_the_cluster_state(void **state)
 	census_count_change(&census, &change);
 	change.old = change.new;
 	census_count_change(&census, &change);
-	census_write_metrics(&census, store, &text);
+	census_write_metrics(&census, store, &output);
 	expect_line("swarm_manager_nodes{state=\"down\"} 1");
 	expect_line("swarm_manager_tasks_total{state=\"running\"} 3");
 	expect_line("swarm_service_replicas{service=\"web\",kind=\"wanted\"} 3");
@@ -111,10 +115,10 @@ static void metrics_reflect_the_cluster_state(void **state)
 	expect_line("swarm_tasks_blocked{reason=\"platform\"} 1");
 	expect_line("swarm_task_failures_total{service=\"web\",reason=\"failed\"} 1");
 	expect_line("swarm_task_failures_total{service=\"web\",reason=\"restarted\"} 2");
-	assert_null(strstr(text.data, "once"));
+	assert_null(strstr(output.data, "once"));
 }
 
-static void failure_counts_last_as_long_as_their_service(void **state)
+static void failure_counts_are_kept_until_their_service_is_removed(void **state)
 {
 	static const char expected[] =
 		"swarm_task_failures_total{service=\"web\",reason=\"restarted\"} 3";
@@ -137,15 +141,15 @@ static void failure_counts_last_as_long_as_their_service(void **state)
 	add_object(PB__KIND__KIND_SERVICE, "spec { name: \"web\" }");
 	for (size_t i = 0; i < SW_COUNT(changes); i++) {
 		census_count_change(&census, &changes[i]);
-		sw_buf_reset(&text);
-		census_write_metrics(&census, store, &text);
+		sw_buf_reset(&output);
+		census_write_metrics(&census, store, &output);
 		expect_line(expected);
 	}
 	census_count_change(&census, &(struct store_change){
 					     .kind = PB__KIND__KIND_SERVICE,
 					     .id = 1,
 					     .old = store_get(store, PB__KIND__KIND_SERVICE, 1)});
-	census_write_metrics(&census, store, &text);
+	census_write_metrics(&census, store, &output);
 	expect_line("swarm_task_failures_total{service=\"web\",reason=\"restarted\"} 0");
 }
 
@@ -160,7 +164,7 @@ static void add_events(int64_t now_ms, size_t count, struct event e)
 
 /*
  * Simulates the next delivery to the webhook. Returns the number of events delivered, and leaves
- * their summary in `text`.
+ * their summary in `output`.
  */
 static size_t deliver(Pb__Webhook *webhook)
 {
@@ -172,8 +176,8 @@ static size_t deliver(Pb__Webhook *webhook)
 		return 0;
 	j = json_loads(body, 0, NULL);
 	webhook->delivered = index;
-	sw_buf_reset(&text);
-	sw_buf_adds(&text, json_string_value(json_object_get(j, "content")));
+	sw_buf_reset(&output);
+	sw_buf_adds(&output, json_string_value(json_object_get(j, "content")));
 	return json_array_size(json_object_get(j, "events"));
 }
 
@@ -187,7 +191,7 @@ static void selected_events_are_sent_once_even_if_the_clock_goes_back(void **sta
 	add_events(8, 1, (struct event){"node", "ready", 1, "n1", ""});
 	add_events(7, 1, (struct event){"task", "fail", 2, "web.1", "cut \xc3"});
 	assert_int_equal(deliver(webhook), 2);
-	assert_string_equal(text.data, "node down n1\ntask fail web.1: cut ?\n");
+	assert_string_equal(output.data, "node down n1\ntask fail web.1: cut ?\n");
 	assert_int_equal(deliver(webhook), 0);
 	add_events(6, 1, (struct event){"node", "down", 1, "n1", ""});
 	assert_int_equal(deliver(webhook), 1);
@@ -210,7 +214,7 @@ static void every_non_ascii_byte_of_invalid_utf8_is_replaced(void **state)
 	(void)state;
 	add_events(1, 1, (struct event){"node", "down", 1, "n1", "\x80~\xff"});
 	assert_int_equal(deliver(&webhook), 1);
-	assert_string_equal(text.data, "node down n1: ?~?\n");
+	assert_string_equal(output.data, "node down n1: ?~?\n");
 }
 
 static void a_delivery_is_split_after_a_hundred_events(void **state)
@@ -236,13 +240,14 @@ static void a_summary_ends_before_the_first_line_that_does_not_fit(void **state)
 	/* These lines fill the summary exactly, apart from the room reserved for "and N more". */
 	add_events(1, 123, short_line);
 	assert_int_equal(deliver(&webhook), 123);
-	assert_int_equal(text.len, 123 * 16);
+	assert_int_equal(output.len, 123 * 16);
 	add_events(2, 39, long_line);
 	add_events(3, 1, short_line);
 	assert_int_equal(deliver(&webhook), 40);
-	assert_true(sw_ends_with(text.data, "from its agent\nand 2 more\n"));
+	assert_true(sw_ends_with(output.data, "from its agent\nand 2 more\n"));
 }
 
+/* Each call to add_events makes one Raft log entry, whose events are delivered together. */
 static void a_backlog_is_split_at_log_entry_boundaries(void **state)
 {
 	Pb__Webhook webhook = PB__WEBHOOK__INIT;
@@ -251,20 +256,21 @@ static void a_backlog_is_split_at_log_entry_boundaries(void **state)
 	for (int i = 1; i <= 3; i++)
 		add_events(i, 70, (struct event){"task", "fail", 2, "web.1", "exit status 1"});
 	assert_int_equal(deliver(&webhook), 140);
-	assert_in_range(text.len, 1, PAYLOAD_MAX_TEXT);
+	assert_in_range(output.len, 1, PAYLOAD_MAX_TEXT);
 	expect_line("and 77 more");
 	assert_int_equal(deliver(&webhook), 70);
 }
 
 static void misspelled_event_names_are_refused(void **state)
 {
-	static const char *const invalid[] = {"", "nodes", "node.", "task.failed", "task.down"};
+	static const char *const invalid_names[] = {"", "nodes", "node.", "task.failed",
+						    "task.down"};
 
 	(void)state;
 	assert_int_equal(events_check_name("node", NULL), 0);
 	assert_int_equal(events_check_name("task.fail", NULL), 0);
-	for (size_t i = 0; i < SW_COUNT(invalid); i++)
-		assert_int_equal(events_check_name(invalid[i], NULL), SW_EINVAL);
+	for (size_t i = 0; i < SW_COUNT(invalid_names); i++)
+		assert_int_equal(events_check_name(invalid_names[i], NULL), SW_EINVAL);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -274,7 +280,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(labels_are_escaped_and_buckets_are_cumulative),
 		TEST(metrics_reflect_the_cluster_state),
-		TEST(failure_counts_last_as_long_as_their_service),
+		TEST(failure_counts_are_kept_until_their_service_is_removed),
 		TEST(selected_events_are_sent_once_even_if_the_clock_goes_back),
 		TEST(a_filter_matches_whole_words_only),
 		TEST(every_non_ascii_byte_of_invalid_utf8_is_replaced),

@@ -19,17 +19,17 @@ enum { FEW_ENTRIES = 100, MANY_ENTRIES = 500 * 1000 };
 /* An empty entry of BuildEntries takes two bytes on the wire and about 100 bytes in memory. */
 static void a_small_message_cannot_decode_into_a_huge_one(void **state)
 {
-	static uint8_t wire[2 * MANY_ENTRIES];
+	static uint8_t encoded[2 * MANY_ENTRIES];
 	Pb__BuildEntries *m;
 
 	(void)state;
 	for (size_t i = 0; i < MANY_ENTRIES; i++)
-		wire[2 * i] = 2 << 3 | 2; /* field 2, length-delimited; the length is 0 */
-	m = msg_unpack(&pb__build_entries__descriptor, wire, 2 * FEW_ENTRIES);
+		encoded[2 * i] = 2 << 3 | 2; /* field 2, length-delimited; the length is 0 */
+	m = msg_unpack(&pb__build_entries__descriptor, encoded, 2 * FEW_ENTRIES);
 	assert_non_null(m);
 	assert_int_equal(m->n_entries, FEW_ENTRIES);
 	msg_free(&m->base);
-	assert_null(msg_unpack(&pb__build_entries__descriptor, wire, sizeof wire));
+	assert_null(msg_unpack(&pb__build_entries__descriptor, encoded, sizeof encoded));
 }
 
 static void fields_of_a_newer_release_survive_full_copies_and_merges(void **state)
@@ -41,13 +41,13 @@ static void fields_of_a_newer_release_survive_full_copies_and_merges(void **stat
 	/* This mount has only the unknown fields 2046 and 2047. */
 	msg_add(&c->mounts, &c->n_mounts,
 		msg_unpack(&pb__mount__descriptor, "\xf0\x7f\1\xf8\x7f\2", 6));
-	sw_automsg Pb__ContainerSpec *known_only = msg_clone(&c->base),
-				     *full = msg_clone_with_unknown(&c->base);
+	sw_automsg Pb__ContainerSpec *known_fields_copy = msg_clone(&c->base),
+				     *full_copy = msg_clone_with_unknown(&c->base);
 	sw_automsg ProtobufCMessage *merged = msg_merge(&c->base, &empty.base, &empty.base);
 
-	assert_int_equal(known_only->mounts[0]->base.n_unknown_fields, 0);
-	assert_true(msg_equal(&full->base, &c->base) && msg_equal(merged, &c->base));
-	assert_false(msg_equal(&known_only->base, &c->base) || msg_equal(NULL, &c->base));
+	assert_int_equal(known_fields_copy->mounts[0]->base.n_unknown_fields, 0);
+	assert_true(msg_equal(&full_copy->base, &c->base) && msg_equal(merged, &c->base));
+	assert_false(msg_equal(&known_fields_copy->base, &c->base) || msg_equal(NULL, &c->base));
 	assert_true(msg_equal(NULL, NULL));
 }
 
@@ -82,12 +82,12 @@ static void the_heap_size_includes_lists_strings_and_bytes(void **state)
 {
 	sw_automsg Pb__Cluster *c =
 		msg_text_read(&pb__cluster__descriptor, "webhooks { } webhooks { }");
-	size_t before = msg_heap_size(&c->base);
+	size_t size_before = msg_heap_size(&c->base);
 
 	(void)state;
 	c->ca_cert = (ProtobufCBinaryData){1000, sw_alloc(1000)};
 	c->webhooks[1]->url = sw_asprintf("%01000d", 0);
-	assert_in_range(msg_heap_size(&c->base) - before, 2000, 2100);
+	assert_in_range(msg_heap_size(&c->base) - size_before, 2000, 2100);
 }
 
 static void empty_values_use_no_heap_memory_but_list_items_do(void **state)

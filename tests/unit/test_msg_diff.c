@@ -1,6 +1,6 @@
 // links: proto
 // with: lib/msg_text.c
-/* Differences between two specs, as shown by `stack plan`. */
+/* Tests how `stack plan` shows the differences between two specs. */
 #include "proto/msg_diff.h"
 
 #include "base/buf.h"
@@ -104,14 +104,15 @@ static void every_kind_of_field_is_compared(void **state)
 static void fractions_and_unknown_enum_values_are_shown(void **state)
 {
 	Pb__UpdateConfig a = PB__UPDATE_CONFIG__INIT, b = a;
-	Pb__Mount known = PB__MOUNT__INIT, newer = known;
+	Pb__Mount known_type = PB__MOUNT__INIT, unknown_type = known_type;
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(4096);
 
 	(void)state;
 	b.max_failure_ratio = 0.25;
-	newer.type = (Pb__MountType)99;
+	unknown_type.type = (Pb__MountType)99;
 	msg_diff(a.base.descriptor, &a.base, &b.base, 10, diff_on_line, &out);
-	msg_diff(known.base.descriptor, &known.base, &newer.base, 10, diff_on_line, &out);
+	msg_diff(known_type.base.descriptor, &known_type.base, &unknown_type.base, 10, diff_on_line,
+		 &out);
 	assert_string_equal(sw_buf_str(&out),
 			    "max_failure_ratio: 0 -> 0.25\ntype: mount-bind -> ?\n");
 }

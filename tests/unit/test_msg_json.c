@@ -1,5 +1,5 @@
 // links: proto
-/* Converting messages to and from JSON. */
+/* Tests how protobuf messages are converted to and from JSON. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "proto/control.pb-c.h"

@@ -1,7 +1,8 @@
 // links: overlay
 /*
  * Tests the text of the host's nftables rules, the detection of stale UDP flows after a rule
- * change, and the check that a port is free.
+ * change, and the check that a port is free. Traffic to ingress ports goes to the "gate", a network
+ * namespace that has the address 198.18.0.3 in these tests.
  */
 #include "overlay/nat_flows.h"
 
@@ -25,13 +26,13 @@ static const struct plan_host host = {.gateway = 0xac120001, /* 172.18.0.1 */
 				      .prefix = 16,
 				      .mtu = 1450,
 				      .underlay_address = 0xc0a84d01, /* 192.168.77.1 */
-				      .node_number = 3,
+				      .node_number = 3, /* determines the gate's address */
 				      .vxlan_port = 4789,
 				      .encrypted_vxlan_port = 4790,
 				      .gate_interface = "xup",
 				      .wireguard_interface = "xwg"};
 
-static bool contains(const struct sw_buf *b, const char *text)
+static bool buf_contains(const struct sw_buf *b, const char *text)
 {
 	return strstr(b->data, text) != NULL;
 }
@@ -67,10 +68,10 @@ static void a_host_without_ipv6_gets_no_ipv6_table(void **state)
 
 	(void)state;
 	write_rules(false, "", "", &b);
-	assert_true(contains(&b, "table ip x_net {") && !contains(&b, "ip6"));
-	assert_true(contains(&b, "udp dport 53 dnat to 172.18.0.5:5353\n"));
-	assert_true(contains(&b, "set ports { type inet_proto . inet_service; }"));
-	assert_true(contains(&b, "add element ip x_net ports { tcp . 8080 }"));
+	assert_true(buf_contains(&b, "table ip x_net {") && !buf_contains(&b, "ip6"));
+	assert_true(buf_contains(&b, "udp dport 53 dnat to 172.18.0.5:5353\n"));
+	assert_true(buf_contains(&b, "set ports { type inet_proto . inet_service; }"));
+	assert_true(buf_contains(&b, "add element ip x_net ports { tcp . 8080 }"));
 	sw_buf_fini(&b);
 }
 
@@ -80,11 +81,11 @@ static void ipv4_and_ipv6_have_the_same_rules(void **state)
 
 	(void)state;
 	write_rules(true, "", "", &b);
-	assert_true(contains(&b, "th dport @ports dnat to 198.18.0.3\n"));
-	assert_true(contains(&b, "th dport @ports dnat to fd6e:86b3:4c05::c612:3\n"));
-	assert_true(contains(&b, "udp dport 53 dnat to [fd6e:86b3:4c05::ac12:5]:5353\n"));
-	assert_true(contains(&b, "ip6 daddr fd6e:86b3:4c05::c612:0/111 drop"));
-	assert_true(contains(&b, "ip6 saddr fd6e:86b3:4c05::ac12:0/112 masquerade"));
+	assert_true(buf_contains(&b, "th dport @ports dnat to 198.18.0.3\n"));
+	assert_true(buf_contains(&b, "th dport @ports dnat to fd6e:86b3:4c05::c612:3\n"));
+	assert_true(buf_contains(&b, "udp dport 53 dnat to [fd6e:86b3:4c05::ac12:5]:5353\n"));
+	assert_true(buf_contains(&b, "ip6 daddr fd6e:86b3:4c05::c612:0/111 drop"));
+	assert_true(buf_contains(&b, "ip6 saddr fd6e:86b3:4c05::ac12:0/112 masquerade"));
 	sw_buf_fini(&b);
 }
 
@@ -94,10 +95,10 @@ static void a_port_bound_to_an_address_is_published_only_for_that_ip_version(voi
 
 	(void)state;
 	write_rules(true, "2001:db8::7", "", &b);
-	assert_true(contains(&b, "add element ip6 x_net bound { 2001:db8::7 . tcp . 8080 }"));
-	assert_false(contains(&b, "add element ip x_net"));
-	assert_true(contains(&b, "ip6 daddr 2001:db8::7 udp dport 53 dnat"));
-	assert_false(contains(&b, "172.18.0.5:5353"));
+	assert_true(buf_contains(&b, "add element ip6 x_net bound { 2001:db8::7 . tcp . 8080 }"));
+	assert_false(buf_contains(&b, "add element ip x_net"));
+	assert_true(buf_contains(&b, "ip6 daddr 2001:db8::7 udp dport 53 dnat"));
+	assert_false(buf_contains(&b, "172.18.0.5:5353"));
 	sw_buf_fini(&b);
 }
 
@@ -107,11 +108,11 @@ static void an_interface_and_an_address_must_both_match(void **state)
 
 	(void)state;
 	write_rules(false, "192.0.2.7", "eth1", &b);
-	assert_true(contains(
+	assert_true(buf_contains(
 		&b, "set bound_at { type ifname . ipv4_addr . inet_proto . inet_service; }"));
-	assert_true(contains(
+	assert_true(buf_contains(
 		&b, "add element ip x_net bound_at { \"eth1\" . 192.0.2.7 . tcp . 8080 }"));
-	assert_true(contains(&b, "iifname \"eth1\" ip daddr 192.0.2.7 udp dport 53 dnat"));
+	assert_true(buf_contains(&b, "iifname \"eth1\" ip daddr 192.0.2.7 udp dport 53 dnat"));
 	sw_buf_fini(&b);
 }
 
@@ -127,7 +128,7 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 	const struct nat_port unknown_protocol = {.protocol = PB__PROTOCOL__SCTP + 1,
 						  .binding = make_binding("", "")};
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
-	struct plan_host host_without_number = host;
+	struct plan_host host_without_node_number = host;
 
 	(void)state;
 	nat_append_ports("x", &host, &unknown_protocol, 1, ingress_ports, SW_COUNT(ingress_ports),
@@ -149,35 +150,35 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 		"add rule ip x_net published iifname . ip daddr . "
 		"meta l4proto . th dport @bound_at dnat to 198.18.0.3\n");
 	sw_buf_reset(&b);
-	host_without_number.node_number = 0;
-	nat_append_ports("x", &host_without_number, NULL, 0, NULL, 0, &b);
-	assert_false(contains(&b, "add rule"));
+	host_without_node_number.node_number = 0;
+	nat_append_ports("x", &host_without_node_number, NULL, 0, NULL, 0, &b);
+	assert_false(buf_contains(&b, "add rule"));
 	sw_buf_fini(&b);
 }
 
-static void containers_cannot_reach_agents_tunnels_or_loopback(void **state)
+static void containers_cannot_reach_the_agent_the_tunnels_or_loopback(void **state)
 {
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 	struct plan_host h = host;
 
 	(void)state;
 	nat_append_base_tables("x", &h, &b);
-	assert_false(contains(&b, "tcp dport"));
+	assert_false(buf_contains(&b, "tcp dport"));
 	sw_buf_reset(&b);
 	h.agent_port = 2378;
 	h.ipv6 = true;
 	nat_append_base_tables("x", &h, &b);
-	assert_true(contains(&b, "table ip x_net\ndelete table ip x_net\ntable ip x_net {\n"));
-	assert_true(contains(&b,
-			     "chain raw { type filter hook prerouting priority raw;\n"
-			     "iifname != { \"lo\", \"xup\", \"xwg\" } ip daddr 198.18.0.0/15 drop\n"
-			     "iifname \"xup\" ip daddr 198.19.0.0/16 drop\n"
-			     "iifname \"xup\" tcp dport 2378 tcp flags & (syn | ack) == syn drop\n"
-			     "iifname \"xup\" ip daddr 127.0.0.0/8 drop\n"
-			     "iifname \"xup\" udp dport { 4789, 4790 } drop\n"
-			     "iifname != \"xwg\" udp dport 4790 drop\n}\n"
-			     "chain guard { type filter hook output priority filter;\n"
-			     "oifname != \"xwg\" udp dport 4790 drop\n}\n"));
+	assert_true(buf_contains(&b, "table ip x_net\ndelete table ip x_net\ntable ip x_net {\n"));
+	assert_true(buf_contains(
+		&b, "chain raw { type filter hook prerouting priority raw;\n"
+		    "iifname != { \"lo\", \"xup\", \"xwg\" } ip daddr 198.18.0.0/15 drop\n"
+		    "iifname \"xup\" ip daddr 198.19.0.0/16 drop\n"
+		    "iifname \"xup\" tcp dport 2378 tcp flags & (syn | ack) == syn drop\n"
+		    "iifname \"xup\" ip daddr 127.0.0.0/8 drop\n"
+		    "iifname \"xup\" udp dport { 4789, 4790 } drop\n"
+		    "iifname != \"xwg\" udp dport 4790 drop\n}\n"
+		    "chain guard { type filter hook output priority filter;\n"
+		    "oifname != \"xwg\" udp dport 4790 drop\n}\n"));
 	assert_null(strstr(strstr(b.data, "table ip6"), "others"));
 	sw_buf_fini(&b);
 }
@@ -192,16 +193,16 @@ static void our_nat_rules_precede_the_docker_rules(void **state)
 
 	(void)state;
 	write_rules(true, "", "", &b);
-	assert_true(contains(&b, "hook prerouting priority dstnat - 1;"));
-	assert_true(contains(&b, "hook output priority -101;"));
-	assert_true(contains(&b, "hook postrouting priority srcnat - 10;"));
-	assert_false(contains(&b, "priority dstnat;") || contains(&b, "priority srcnat;"));
+	assert_true(buf_contains(&b, "hook prerouting priority dstnat - 1;"));
+	assert_true(buf_contains(&b, "hook output priority -101;"));
+	assert_true(buf_contains(&b, "hook postrouting priority srcnat - 10;"));
+	assert_false(buf_contains(&b, "priority dstnat;") || buf_contains(&b, "priority srcnat;"));
 	sw_buf_fini(&b);
 }
 
 /*
  * The addresses of dockerd's containers are not routable from other nodes, so replies to those
- * addresses would be lost.
+ * addresses would be lost. The nftables set "others" holds their subnets.
  */
 static void connections_from_docker_containers_use_the_host_address(void **state)
 {
@@ -227,7 +228,7 @@ static void connections_from_docker_containers_use_the_host_address(void **state
 	assert_string_equal(sw_buf_str(&b), "flush set ip x_net others\n");
 	sw_buf_reset(&b);
 	nat_append_base_tables("x", &host, &b);
-	assert_true(contains(&b, "oifname \"xup\" ip saddr @others snat to 192.168.77.1\n"));
+	assert_true(buf_contains(&b, "oifname \"xup\" ip saddr @others snat to 192.168.77.1\n"));
 	sw_buf_fini(&b);
 }
 
@@ -238,7 +239,7 @@ static void udp_flows_to_a_former_task_are_stale(void **state)
 	static const struct {
 		const char *destination, *receiver;
 		uint16_t port;
-		bool stale;
+		bool is_stale;
 	} cases[] = {
 		/* flows that the host itself answered before the port was published */
 		{"10.0.0.1", "10.0.0.1", 53, true},
@@ -271,14 +272,14 @@ static void udp_flows_to_a_former_task_are_stale(void **state)
 	const struct gate_port ingress_ports[] = {
 		{.protocol = PB__PROTOCOL__UDP, .published = 514},
 		{.protocol = PB__PROTOCOL__TCP, .published = 8080}};
-	const struct in6_addr local[] = {make_binding("10.0.0.1", "").address,
-					 make_binding("fd77::1", "").address};
+	const struct in6_addr local_addresses[] = {make_binding("10.0.0.1", "").address,
+						   make_binding("fd77::1", "").address};
 	const struct nat_mappings mappings = {.host = &host,
 					      .ports = &port,
 					      .n_ports = 1,
 					      .ingress_ports = ingress_ports,
 					      .n_ingress_ports = 2,
-					      .local_addresses = local,
+					      .local_addresses = local_addresses,
 					      .n_local_addresses = 2};
 
 	(void)state;
@@ -287,7 +288,7 @@ static void udp_flows_to_a_former_task_are_stale(void **state)
 
 		f.destination = make_binding(cases[i].destination, "").address;
 		f.receiver = make_binding(cases[i].receiver, "").address;
-		if (nat_flow_is_stale(&mappings, &f) != cases[i].stale)
+		if (nat_flow_is_stale(&mappings, &f) != cases[i].is_stale)
 			fail_msg("wrong result for a flow to %s port %u that is answered by %s",
 				 cases[i].destination, cases[i].port, cases[i].receiver);
 	}
@@ -319,7 +320,7 @@ static int bind_free_port(int type, struct nat_port *ret)
 static void a_port_is_probed_only_where_it_is_published(void **state)
 {
 	static const struct {
-		const char *in_use; /* the address to which another socket is bound */
+		const char *address_in_use; /* the address to which another socket is bound */
 		const char *address, *interface;
 		bool ipv6;
 		int result;
@@ -339,11 +340,12 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 	    system("ip link set lo up && ip address add fd77::1 dev lo nodad") != 0)
 		skip();
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct sockaddr_in6 other = {.sin6_family = AF_INET6, .sin6_port = htons(53)};
+		struct sockaddr_in6 other_addr = {.sin6_family = AF_INET6, .sin6_port = htons(53)};
 		sw_autoclose int fd = socket(AF_INET6, SOCK_DGRAM, 0);
 
-		assert_int_equal(inet_pton(AF_INET6, rows[i].in_use, &other.sin6_addr), 1);
-		assert_int_equal(bind(fd, (struct sockaddr *)&other, sizeof other), 0);
+		assert_int_equal(inet_pton(AF_INET6, rows[i].address_in_use, &other_addr.sin6_addr),
+				 1);
+		assert_int_equal(bind(fd, (struct sockaddr *)&other_addr, sizeof other_addr), 0);
 		port.binding = make_binding(rows[i].address, rows[i].interface);
 		assert_int_equal(nat_probe_port(&port, rows[i].ipv6, &err), rows[i].result);
 	}
@@ -361,7 +363,7 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 
 static void tables_are_listed_for_each_ip_version_in_use(void **state)
 {
-	sw_autofree char *ipv4_only = NULL, *both = NULL, *missing = NULL;
+	sw_autofree char *ipv4_only = NULL, *both_versions = NULL, *missing_rules = NULL;
 	struct sw_error err;
 	struct nft_ctx *nft;
 
@@ -372,9 +374,9 @@ static void tables_are_listed_for_each_ip_version_in_use(void **state)
 	assert_int_equal(nftables_run(nft, "table ip x_net\ntable ip6 x_net\n", NULL, &err), 0);
 	assert_int_equal(nat_list_rules(nft, "x", false, &ipv4_only, &err), 0);
 	assert_string_equal(ipv4_only, "table ip x_net {\n}\n");
-	assert_int_equal(nat_list_rules(nft, "x", true, &both, &err), 0);
-	assert_string_equal(both, "table ip x_net {\n}\ntable ip6 x_net {\n}\n");
-	assert_int_equal(nat_list_rules(nft, "y", true, &missing, &err), SW_EIO);
+	assert_int_equal(nat_list_rules(nft, "x", true, &both_versions, &err), 0);
+	assert_string_equal(both_versions, "table ip x_net {\n}\ntable ip6 x_net {\n}\n");
+	assert_int_equal(nat_list_rules(nft, "y", true, &missing_rules, &err), SW_EIO);
 	assert_non_null(strstr(err.msg, "nftables: Error: "));
 	nft_ctx_free(nft);
 }
@@ -387,7 +389,7 @@ static void a_port_is_free_once_its_socket_is_closed(void **state)
 {
 	struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	struct nat_port udp, tcp;
-	int fd = bind_free_port(SOCK_DGRAM, &udp), client, accepted;
+	int fd = bind_free_port(SOCK_DGRAM, &udp), client_fd, accepted_fd;
 	struct sw_error err;
 	char c;
 
@@ -400,12 +402,12 @@ static void a_port_is_free_once_its_socket_is_closed(void **state)
 	assert_int_equal(listen(fd, 1), 0);
 	assert_int_equal(nat_probe_port(&tcp, false, &err), SW_EEXIST);
 	to.sin_port = htons(tcp.published);
-	client = socket(AF_INET, SOCK_STREAM, 0);
-	assert_int_equal(connect(client, (struct sockaddr *)&to, sizeof to), 0);
-	accepted = accept(fd, NULL, NULL);
-	close(accepted);
-	assert_int_equal(read(client, &c, 1), 0);
-	close(client);
+	client_fd = socket(AF_INET, SOCK_STREAM, 0);
+	assert_int_equal(connect(client_fd, (struct sockaddr *)&to, sizeof to), 0);
+	accepted_fd = accept(fd, NULL, NULL);
+	close(accepted_fd);
+	assert_int_equal(read(client_fd, &c, 1), 0);
+	close(client_fd);
 	close(fd);
 	assert_int_equal(nat_probe_port(&tcp, false, &err), 0);
 }
@@ -418,7 +420,7 @@ int main(void)
 		cmocka_unit_test(a_port_bound_to_an_address_is_published_only_for_that_ip_version),
 		cmocka_unit_test(an_interface_and_an_address_must_both_match),
 		cmocka_unit_test(each_kind_of_binding_has_its_own_set_and_rule),
-		cmocka_unit_test(containers_cannot_reach_agents_tunnels_or_loopback),
+		cmocka_unit_test(containers_cannot_reach_the_agent_the_tunnels_or_loopback),
 		cmocka_unit_test(our_nat_rules_precede_the_docker_rules),
 		cmocka_unit_test(connections_from_docker_containers_use_the_host_address),
 		cmocka_unit_test(udp_flows_to_a_former_task_are_stale),

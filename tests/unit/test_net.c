@@ -1,5 +1,8 @@
 // links: overlay
-/* Tests a host's networks against the real kernel, in a private network namespace. Needs root. */
+/*
+ * Tests a host's networks against the real kernel, in a private network namespace. Needs root. A
+ * "sandbox" is a task's network namespace, and a "view" is what the host is told about a network.
+ */
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -30,7 +33,7 @@
 enum {
 	UNDERLAY_ADDRESS = 0x0a090909, /* 10.9.9.9 */
 	SUBNET = 0x0a080800,           /* 10.8.8.0 */
-	GATEWAY = 0xac120001,          /* 172.18.0.1 */
+	GATEWAY = 0xac120001,          /* 172.18.0.1; the first task gets GATEWAY + 1 */
 	AGENT_PORT = 2378,
 	FIRST_VIP = SUBNET + 100,
 	NETWORK_ID = 77,
@@ -262,8 +265,8 @@ static int connect_from_last_task(const struct fixture *f, uint32_t address, uin
 }
 
 /*
- * If a packet is sent to a virtual IP before the rule for that IP exists, the kernel sends an ARP
- * request that is never answered.
+ * A name must not resolve to a virtual IP before the rule for that IP exists. Otherwise a
+ * connection would hang, waiting for an ARP reply that never comes.
  */
 static void a_name_resolves_only_once_its_address_is_reachable(void **state)
 {
@@ -298,7 +301,7 @@ static void a_sandbox_can_be_recreated_while_its_predecessor_is_being_removed(vo
 	fixture_fini(&f);
 }
 
-/* Other hosts send to the VXLAN port, and containers send to the broadcast address. */
+/* Other hosts rely on the standard VXLAN port, and containers may use the broadcast address. */
 static void the_vxlan_port_and_the_broadcast_address_are_configured(void **state)
 {
 	sw_autofree char *command = NULL;
@@ -319,22 +322,23 @@ static void the_vxlan_port_and_the_broadcast_address_are_configured(void **state
 /* The test makes WireGuard unavailable by shadowing its programs with /bin/false. */
 static void an_encrypted_network_is_not_created_without_wireguard(void **state)
 {
-	Pb__KeyValue encrypted = PB__KEY_VALUE__INIT, *opts[] = {&encrypted};
+	Pb__KeyValue encrypted_option = PB__KEY_VALUE__INIT, *opts[] = {&encrypted_option};
 	Pb__NetworkSpec spec = PB__NETWORK_SPEC__INIT;
 	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
 	Pb__Network network = PB__NETWORK__INIT;
 	sw_autofree char *command = NULL, *new_path = NULL, *old_path = sw_strdup(getenv("PATH"));
-	char bin[] = "/tmp/test-net-bin-XXXXXX";
+	char bin_dir[] = "/tmp/test-net-bin-XXXXXX";
 	struct fixture f;
 
 	(void)state;
-	assert_non_null(mkdtemp(bin));
-	command = sw_asprintf("cd %s && ln -s /bin/false wg && ln -s /bin/false wireguard-go", bin);
+	assert_non_null(mkdtemp(bin_dir));
+	command = sw_asprintf("cd %s && ln -s /bin/false wg && ln -s /bin/false wireguard-go",
+			      bin_dir);
 	run_shell(command);
-	new_path = sw_asprintf("%s:%s", bin, old_path);
+	new_path = sw_asprintf("%s:%s", bin_dir, old_path);
 	setenv("PATH", new_path, 1);
 	fixture_init(&f);
-	encrypted.key = (char *)"encrypted";
+	encrypted_option.key = (char *)"encrypted";
 	spec.driver_opts = opts;
 	spec.n_driver_opts = 1;
 	network.spec = &spec;
@@ -351,7 +355,7 @@ static void an_encrypted_network_is_not_created_without_wireguard(void **state)
 	assert_int_equal(f.n_applied, 0);
 	fixture_fini(&f);
 	setenv("PATH", old_path, 1);
-	assert_int_equal(sw_remove_tree(bin, NULL), 0);
+	assert_int_equal(sw_remove_tree(bin_dir, NULL), 0);
 }
 
 /*
@@ -415,7 +419,8 @@ static int connect_with_retries(const struct fixture *f, uint32_t address, uint1
 {
 	int error = EINPROGRESS;
 
-	for (int tries = TIMEOUT_MS / SILENCE_MS; tries > 0 && error == EINPROGRESS; tries--)
+	for (int tries_left = TIMEOUT_MS / SILENCE_MS; tries_left > 0 && error == EINPROGRESS;
+	     tries_left--)
 		error = try_connection(socket_in_last_task(f, SOCK_STREAM), address, port,
 				       SILENCE_MS);
 	return error;
