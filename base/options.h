@@ -25,8 +25,8 @@ struct sw_option {
 };
 
 /**
- * Parses the command line. The table ends with a row whose name is NULL. Given --help or --version,
- * this prints the help or the version and exits with status 0.
+ * Parses the command line. The table ends with a row whose name is NULL. For --help and --version,
+ * this function prints the requested text and exits with status 0.
  */
 int sw_options_parse(const char *program, const struct sw_option *table, int argc, char **argv,
 		     struct sw_error *err) SW_MUST_CHECK;

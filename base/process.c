@@ -24,15 +24,15 @@ static int call_posix_spawn(char *const *argv, const int *fds, int n, short flag
 {
 	posix_spawn_file_actions_t actions;
 	posix_spawnattr_t attr;
-	sigset_t none, all;
+	sigset_t no_signals, all_signals;
 	int rc;
 
-	sigemptyset(&none);
-	sigfillset(&all);
+	sigemptyset(&no_signals);
+	sigfillset(&all_signals);
 	posix_spawn_file_actions_init(&actions);
 	posix_spawnattr_init(&attr);
-	posix_spawnattr_setsigmask(&attr, &none);
-	posix_spawnattr_setsigdefault(&attr, &all);
+	posix_spawnattr_setsigmask(&attr, &no_signals);
+	posix_spawnattr_setsigdefault(&attr, &all_signals);
 	posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | flags);
 	for (int i = 0; i < n; i++)
 		if (fds[i] < 0)
@@ -49,7 +49,7 @@ static int call_posix_spawn(char *const *argv, const int *fds, int n, short flag
 static int spawn_with_fds(char *const *argv, const int *fds, size_t n, short flags, pid_t *ret,
 			  struct sw_error *err)
 {
-	int sources[SW_SPAWN_MAX_FDS] = {-1, -1, -1, -1, -1}, rc = 0;
+	int spare_fds[SW_SPAWN_MAX_FDS] = {-1, -1, -1, -1, -1}, rc = 0;
 
 	SW_ASSERT(n <= SW_SPAWN_MAX_FDS);
 	/*
@@ -58,12 +58,12 @@ static int spawn_with_fds(char *const *argv, const int *fds, size_t n, short fla
 	 */
 	for (size_t i = 0; i < n && rc == 0; i++)
 		if (fds[i] >= 0 &&
-		    (sources[i] = fcntl(fds[i], F_DUPFD_CLOEXEC, FIRST_SPARE_FD)) < 0)
+		    (spare_fds[i] = fcntl(fds[i], F_DUPFD_CLOEXEC, FIRST_SPARE_FD)) < 0)
 			rc = errno;
 	if (rc == 0)
-		rc = call_posix_spawn(argv, sources, n > N_STDIO ? (int)n : N_STDIO, flags, ret);
+		rc = call_posix_spawn(argv, spare_fds, n > N_STDIO ? (int)n : N_STDIO, flags, ret);
 	for (size_t i = 0; i < n; i++)
-		sw_close_p(&sources[i]);
+		sw_close_p(&spare_fds[i]);
 	return rc != 0 ? sw_fail_sys(err, rc, "run %s", argv[0]) : 0;
 }
 
@@ -72,7 +72,8 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 	return spawn_with_fds(argv, fds, n, POSIX_SPAWN_SETSID, ret, err);
 }
 
-int sw_spawn_group(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_error *err)
+int sw_spawn_in_new_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
+			  struct sw_error *err)
 {
 	return spawn_with_fds(argv, fds, n, POSIX_SPAWN_SETPGROUP, ret, err);
 }
@@ -115,7 +116,8 @@ bool sw_child_try_wait(pid_t pid, int *ret_status)
 }
 
 /*
- * A pid can be reused once its process is reaped, so reaping is delayed until just before on_end.
+ * The process is not reaped until just before on_end is called. Until then, its pid can't be
+ * reused, so it is still safe to send signals to that pid.
  */
 static void child_on_close(uv_handle_t *h)
 {
@@ -179,14 +181,14 @@ char *sw_find_program(const char *name)
 
 char *sw_sibling_path(const char *name)
 {
-	char self[4096];
-	ssize_t n = readlink("/proc/self/exe", self, sizeof self - 1);
+	char exe_path[4096];
+	ssize_t n = readlink("/proc/self/exe", exe_path, sizeof exe_path - 1);
 	char *slash;
 
 	if (n <= 0)
 		return sw_strdup(name);
-	self[n] = 0;
-	slash = strrchr(self, '/');
-	return slash != NULL ? sw_asprintf("%.*s/%s", (int)(slash - self), self, name)
+	exe_path[n] = 0;
+	slash = strrchr(exe_path, '/');
+	return slash != NULL ? sw_asprintf("%.*s/%s", (int)(slash - exe_path), exe_path, name)
 			     : sw_strdup(name);
 }

@@ -1,6 +1,7 @@
 /**
- * Starts programs, and either waits for them or uses an event loop to report when they exit. These
- * functions are safe in a multithreaded process: no code of ours runs between fork and exec.
+ * Starts programs. The caller can wait for a program to exit, or have an event loop report the
+ * exit. These functions are safe in a multithreaded process: no code of ours runs between fork and
+ * exec.
  */
 #pragma once
 
@@ -13,21 +14,21 @@
 enum { SW_SPAWN_MAX_FDS = 5 }; /* the maximum number of descriptors that sw_spawn can pass on */
 
 /**
- * Starts argv (looked up in PATH) in a new session, so that kill(-PID) also reaches its children.
- * fds[i] becomes descriptor i of the program. If fds[i] is -1, or a standard stream is not given,
- * that descriptor is opened on /dev/null. No other file is inherited, even if a library opened it
- * without CLOEXEC. Does not wait for the program.
+ * Starts the program argv[0] (looked up in PATH) in a new session, so that kill(-PID) also reaches
+ * its children. fds[i] becomes descriptor i of the program. If fds[i] is -1, or a standard stream
+ * is not given, that descriptor is opened on /dev/null. No other file is inherited, even if a
+ * library opened it without CLOEXEC. Does not wait for the program.
  */
 int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Like sw_spawn, but creates only a new process group. Use it for short commands: the kernel may
- * give each session its own share of CPU time (autogroup), so many commands in separate sessions
- * would starve their parent.
+ * Like sw_spawn, but starts the program in a new process group instead of a new session. Use it for
+ * short commands: the kernel may give each session its own share of CPU time (autogroup), so many
+ * commands in separate sessions would starve their parent.
  */
-int sw_spawn_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
-		   struct sw_error *err) SW_MUST_CHECK;
+int sw_spawn_in_new_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
+			  struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Like sw_spawn, but the program stays in our process group: it may use the terminal, and Ctrl-C
@@ -41,7 +42,7 @@ int sw_spawn_attached(char *const *argv, const int *fds, size_t n, pid_t *ret,
  * killed.
  */
 int sw_child_wait(pid_t pid);
-/** Like sw_child_wait, but does not wait. Returns false while the child is running. */
+/** The non-blocking version of sw_child_wait. Returns false if the child is still running. */
 bool sw_child_try_wait(pid_t pid, int *ret_status);
 
 /** A process that an event loop watches until it exits. The struct is embedded in its owner. */
@@ -57,7 +58,7 @@ struct sw_child {
  * Calls on_end when the process exits. The status is the same as from sw_child_wait, or -1 if the
  * process is not our child (for example, if an earlier run of this program started it). Once on_end
  * is called, `c` may be freed, or reused for another process. Returns false if there is no such
- * process. Unless `closer` is NULL, it is held (see sw_closer_hold) until on_end has returned.
+ * process. `closer`, if not NULL, counts `c` as an open handle until on_end has returned.
  */
 bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_closer *closer, pid_t pid,
 		    void (*on_end)(struct sw_child *c, int status)) SW_MUST_CHECK;

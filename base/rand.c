@@ -43,7 +43,7 @@ uint64_t sw_rand_u64(struct sw_rand *r)
 
 uint64_t sw_rand_below(struct sw_rand *r, uint64_t n)
 {
-	uint64_t limit = UINT64_MAX - UINT64_MAX % n; /* larger values would bias x % n */
+	uint64_t limit = UINT64_MAX - UINT64_MAX % n; /* values from here up would bias x % n */
 	uint64_t x;
 
 	do

@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 /*
- * The maximum size of the write queue. It can be reached only if the owner keeps writing after
- * relay_write has returned false.
+ * The maximum size of the write queue. It can be reached only if the relay's owner keeps writing
+ * after relay_write has returned false.
  */
 enum { WRITE_QUEUE_MAX = 64 << 20 };
 
@@ -17,7 +17,7 @@ static void update_poll(struct relay *r);
 
 static size_t pending_bytes(const struct relay *r)
 {
-	return r->out.len - r->out_offset;
+	return r->write_queue.len - r->write_offset;
 }
 
 /* Offers the buffered input to the owner. If the owner refuses it, reading pauses. */
@@ -39,7 +39,7 @@ static void read_input(struct relay *r)
 		offer_input(r);
 		return;
 	}
-	r->eof = true;
+	r->at_eof = true;
 	/* Reading a terminal whose other side is closed fails with EIO: treat that as EOF. */
 	r->ops->on_eof(r, n < 0 && errno != EIO ? errno : 0);
 }
@@ -53,17 +53,18 @@ static void shut_down_output(struct relay *r)
 static void write_output(struct relay *r)
 {
 	while (pending_bytes(r) > 0) {
-		ssize_t n = write(r->fd, sw_buf_str(&r->out) + r->out_offset, pending_bytes(r));
+		ssize_t n = write(r->fd, sw_buf_str(&r->write_queue) + r->write_offset,
+				  pending_bytes(r));
 
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n < 0 && errno == EAGAIN)
 			return;
 		/* After a write error, the rest of the queue is dropped. */
-		r->out_offset = n < 0 ? r->out.len : r->out_offset + (size_t)n;
+		r->write_offset = n < 0 ? r->write_queue.len : r->write_offset + (size_t)n;
 	}
-	sw_buf_reset(&r->out);
-	r->out_offset = 0;
+	sw_buf_reset(&r->write_queue);
+	r->write_offset = 0;
 	if (r->output_ended)
 		shut_down_output(r);
 	if (!r->closing && r->ops->on_drained != NULL)
@@ -80,14 +81,14 @@ static void relay_on_poll(uv_poll_t *h, int status, int events)
 		write_output(r);
 	if (r->closing)
 		return;
-	if ((events & UV_READABLE) != 0 && r->readable && !r->eof && !r->paused)
+	if ((events & UV_READABLE) != 0 && r->reads_input && !r->at_eof && !r->paused)
 		read_input(r);
 	update_poll(r);
 }
 
 static void update_poll(struct relay *r)
 {
-	int events = (r->readable && !r->eof && !r->paused ? UV_READABLE : 0) |
+	int events = (r->reads_input && !r->at_eof && !r->paused ? UV_READABLE : 0) |
 		     (pending_bytes(r) > 0 ? UV_WRITABLE : 0);
 
 	if (r->closing)
@@ -98,13 +99,15 @@ static void update_poll(struct relay *r)
 		uv_poll_stop(&r->poll);
 }
 
-int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool readable, const struct relay_ops *ops,
-	       struct sw_error *err)
+int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool reads_input,
+	       const struct relay_ops *ops, struct sw_error *err)
 {
 	int rc;
 
-	*r = (struct relay){
-		.fd = -1, .ops = ops, .readable = readable, .out = SW_BUF_INIT(WRITE_QUEUE_MAX)};
+	*r = (struct relay){.fd = -1,
+			    .ops = ops,
+			    .reads_input = reads_input,
+			    .write_queue = SW_BUF_INIT(WRITE_QUEUE_MAX)};
 	rc = uv_poll_init(loop, &r->poll, fd);
 	if (rc != 0)
 		return sw_fail(err, SW_EUNSUPP, "file descriptor %d can't be polled: %s", fd,
@@ -121,7 +124,7 @@ bool relay_is_open(const struct relay *r)
 
 bool relay_input_has_ended(const struct relay *r)
 {
-	return r->fd < 0 || r->closing || r->eof || !r->readable;
+	return r->fd < 0 || r->closing || r->at_eof || !r->reads_input;
 }
 
 bool relay_is_drained(const struct relay *r)
@@ -154,7 +157,7 @@ bool relay_write(struct relay *r, const void *p, size_t n)
 			break;
 		offset += (size_t)written;
 	}
-	if (offset == n || !sw_buf_add(&r->out, (const char *)p + offset, n - offset))
+	if (offset == n || !sw_buf_add(&r->write_queue, (const char *)p + offset, n - offset))
 		return true;
 	update_poll(r);
 	return false;
@@ -174,7 +177,7 @@ static void relay_on_close(uv_handle_t *h)
 	struct relay *r = container_of((uv_poll_t *)h, struct relay, poll);
 
 	sw_close_p(&r->fd);
-	sw_buf_fini(&r->out);
+	sw_buf_fini(&r->write_queue);
 	if (r->ops->on_closed != NULL)
 		r->ops->on_closed(r);
 }

@@ -1,6 +1,6 @@
 /**
- * Reads and writes a pipe, terminal or socket on an event loop, with bounded buffers and flow
- * control in both directions.
+ * A relay reads and writes a file (a pipe, terminal or socket) on an event loop, with bounded
+ * buffers and flow control in both directions.
  *
  * A relay is embedded in its owner, which must not be freed before on_closed is called.
  */
@@ -35,24 +35,24 @@ struct relay {
 	uv_poll_t poll;
 	int fd; /* owned by the relay; -1 unless the relay is open */
 	const struct relay_ops *ops;
-	bool readable; /* opened for reading as well as writing */
-	bool eof;
+	bool reads_input; /* false if the relay only writes */
+	bool at_eof;
 	bool paused; /* on_data has refused `chunk`, so reading waits for relay_resume */
 	bool closing;
-	bool output_ended;            /* relay_end_output was called */
-	size_t chunk_len;             /* bytes of `chunk` that on_data has not accepted yet */
-	struct sw_buf out;            /* the write queue */
-	size_t out_offset;            /* bytes of `out` that have been written */
+	bool output_ended; /* relay_end_output was called */
+	size_t chunk_len;  /* bytes of `chunk` that on_data has not accepted yet */
+	struct sw_buf write_queue;
+	size_t write_offset;          /* bytes of `write_queue` already written */
 	char chunk[RELAY_CHUNK_SIZE]; /* the read buffer */
 };
 
 /**
- * Takes ownership of `fd`, which must be pollable and must not block on writes. If `readable` is
+ * Takes ownership of `fd`, which must be pollable and must not block on writes. If `reads_input` is
  * false, the relay only writes. Returns SW_EUNSUPP if the fd can't be polled (a regular file, for
  * example), in which case the caller still owns it.
  */
-int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool readable, const struct relay_ops *ops,
-	       struct sw_error *err) SW_MUST_CHECK;
+int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool reads_input,
+	       const struct relay_ops *ops, struct sw_error *err) SW_MUST_CHECK;
 bool relay_is_open(const struct relay *r);
 /** Whether nothing more will be read: the file has reached EOF, is closed, or is write-only. */
 bool relay_input_has_ended(const struct relay *r);
@@ -61,8 +61,8 @@ bool relay_is_drained(const struct relay *r);
 /** Resumes reading after on_data returned false. */
 void relay_resume(struct relay *r);
 /**
- * Returns false if data had to be queued; in that case, write no more until on_drained. The data is
- * dropped if the other end is closed.
+ * Writes the data, or queues it. Returns false if data had to be queued; in that case, wait for
+ * on_drained before writing more. The data is dropped if the other end is closed.
  */
 bool relay_write(struct relay *r, const void *p, size_t n);
 /**

@@ -4,11 +4,11 @@
 #include "base/log.h"
 #include "base/mem.h"
 
-enum { INTERVAL_MS = 1000, STALL_THRESHOLD_MS = 1000 };
+enum { CHECK_INTERVAL_MS = 1000, STALL_THRESHOLD_MS = 1000 };
 
 static void schedule_check(struct sw_stall_detector *detector)
 {
-	uint64_t delay_ms = sw_ms_to_next_period(INTERVAL_MS);
+	uint64_t delay_ms = sw_ms_to_next_period(CHECK_INTERVAL_MS);
 
 	detector->due_ms = sw_mono_ms() + delay_ms;
 	sw_timer_set(&detector->timer, delay_ms);
@@ -17,11 +17,11 @@ static void schedule_check(struct sw_stall_detector *detector)
 static void detector_on_timer(struct sw_timer *t)
 {
 	struct sw_stall_detector *detector = container_of(t, struct sw_stall_detector, timer);
-	uint64_t now = sw_mono_ms();
+	uint64_t now_ms = sw_mono_ms();
 
-	if (now >= detector->due_ms + STALL_THRESHOLD_MS) {
-		detector->stalled_ms += now - detector->due_ms;
-		sw_warn("event loop stalled", SW_INT("ms", now - detector->due_ms));
+	if (now_ms >= detector->due_ms + STALL_THRESHOLD_MS) {
+		detector->stalled_ms += now_ms - detector->due_ms;
+		sw_warn("event loop stalled", SW_INT("ms", now_ms - detector->due_ms));
 	}
 	schedule_check(detector);
 }

@@ -59,7 +59,7 @@ char *sw_hex(const void *p, size_t n, char *out)
 	return out;
 }
 
-static int hex_digit(char c)
+static int hex_digit_value(char c)
 {
 	if (c >= '0' && c <= '9')
 		return c - '0';
@@ -77,7 +77,7 @@ bool sw_unhex(const char *s, size_t n, void *out)
 	if (strnlen(s, 2 * n + 1) < 2 * n)
 		return false;
 	for (size_t i = 0; i < n; i++) {
-		int hi = hex_digit(s[2 * i]), lo = hex_digit(s[2 * i + 1]);
+		int hi = hex_digit_value(s[2 * i]), lo = hex_digit_value(s[2 * i + 1]);
 
 		if (hi < 0 || lo < 0)
 			return false;
@@ -185,9 +185,9 @@ char **sw_strv_split(const char *s, char sep)
 
 bool sw_is_interface_name(const char *s)
 {
-	static const char safe[] =
+	static const char safe_chars[] =
 		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-";
 	size_t n = strlen(s);
 
-	return n > 0 && n < 16 && strspn(s, safe) == n;
+	return n > 0 && n < 16 && strspn(s, safe_chars) == n;
 }

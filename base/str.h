@@ -61,10 +61,12 @@ uint64_t sw_hash_str(const char *s);
  */
 bool sw_is_interface_name(const char *s);
 
-/**
+/*
  * A strv (string vector) is a NULL-terminated array that owns its strings. NULL is an empty strv.
  */
-char **sw_strv_add(char **v, const char *s); /* copies `s`; returns the grown vector */
+
+/** Appends a copy of `s`, and returns the vector, which may have moved. */
+char **sw_strv_add(char **v, const char *s);
 size_t sw_strv_len(char *const *v);
 bool sw_strv_has(char *const *v, const char *s);
 void sw_strv_free(char **v);
@@ -73,5 +75,5 @@ static inline void sw_strv_free_p(char ***v)
 	sw_strv_free(*v);
 }
 #define sw_autostrv __attribute__((cleanup(sw_strv_free_p)))
-/** Splits at each `sep`; "" gives one empty string. */
+/** Splits `s` at each `sep`. If `s` is empty, the result holds one empty string. */
 char **sw_strv_split(const char *s, char sep);

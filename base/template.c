@@ -1,6 +1,6 @@
 /*
- * A template is evaluated as it is parsed, with limits on depth and work. As in Go,
- * `dot` is the current value, which a template refers to as ".".
+ * A template is evaluated as it is parsed, with limits on the nesting depth and the amount of work.
+ * As in Go, `dot` is the current value, which a template refers to as ".".
  */
 #include "base/template.h"
 
@@ -15,8 +15,8 @@
 #include <string.h>
 
 /*
- * Work is counted in steps. A step is an action ({{...}}), an element of a list, or STEP_BYTES
- * bytes of text.
+ * Work is counted in steps. Each action ({{...}}), each list element, and every STEP_BYTES bytes of
+ * text count as one step.
  */
 enum { MAX_STEPS = 1 << 20, STEP_BYTES = 64, MAX_VARIABLES = 32 };
 
@@ -25,17 +25,17 @@ struct variable {
 	json_t *value;
 };
 
-/* The targets of an assignment: the variables on the left of := or =. */
-struct targets {
+/* The variables on the left of := or = in an assignment. */
+struct assignees {
 	const char *names[2];
 	size_t n;
-	bool declares; /* := rather than = */
+	bool declares; /* the operator is := rather than = */
 };
 
 /* The state of one evaluation. */
 struct eval {
 	const char *begin, *p; /* the template's text, and the current position in it */
-	const struct template_rules *rules; /* NULL in template_render */
+	const struct template_options *options; /* NULL in template_render */
 	struct sw_buf *out;
 	struct sw_error *err;
 	unsigned depth;
@@ -62,15 +62,16 @@ static int fail_at(struct eval *e, const char *fmt, ...)
 	va_start(ap, fmt);
 	vsnprintf(message, sizeof message, fmt, ap);
 	va_end(ap);
-	if (e->rules != NULL)
+	if (e->options != NULL)
 		return sw_fail(e->err, SW_EINVAL, "template:%u:%u: %s", line, column, message);
 	return sw_fail(e->err, SW_EINVAL, "template:%u:%u: %s near \"%.20s\"", line, column,
 		       message, e->p);
 }
 
+/* Whether the template is only being validated. In that mode, null stands for an unknown value. */
 static bool is_check_only(const struct eval *e)
 {
-	return e->rules != NULL && e->rules->check_only;
+	return e->options != NULL && e->options->check_only;
 }
 
 static void skip_spaces(struct eval *e)
@@ -116,27 +117,28 @@ static void end_scope(struct eval *e, size_t n_outer)
  * Reads the start of an assignment, such as "$a =" or "$a, $b :=". Consumes nothing if there is
  * none.
  */
-static struct targets read_targets(struct eval *e)
+static struct assignees read_assignees(struct eval *e)
 {
-	struct targets targets = {0};
+	struct assignees assignees = {0};
 	const char *start;
 
 	skip_spaces(e);
-	for (start = e->p; *e->p == '$' && targets.n < SW_COUNT(targets.names); skip_spaces(e)) {
-		targets.names[targets.n++] = e->p;
+	for (start = e->p; *e->p == '$' && assignees.n < SW_COUNT(assignees.names);
+	     skip_spaces(e)) {
+		assignees.names[assignees.n++] = e->p;
 		e->p += variable_name_length(e->p);
 		skip_spaces(e);
-		targets.declares = sw_skip_prefix(e->p, ":=") != NULL;
-		if (targets.declares || *e->p == '=') {
-			e->p += targets.declares ? 2 : 1;
-			return targets;
+		assignees.declares = sw_skip_prefix(e->p, ":=") != NULL;
+		if (assignees.declares || *e->p == '=') {
+			e->p += assignees.declares ? 2 : 1;
+			return assignees;
 		}
 		if (*e->p != ',')
 			break;
 		e->p++;
 	}
 	e->p = start;
-	return (struct targets){0};
+	return (struct assignees){0};
 }
 
 /* Declares or assigns a variable. The caller keeps its reference to `value`. */
@@ -171,8 +173,9 @@ static int set_variable(struct eval *e, const char *name, bool declares, json_t 
 static int eval_pipeline(struct eval *e, const json_t *dot, json_t **ret);
 
 /*
- * Whether the object stands for a Go struct. We assume that it does if all its keys begin with a
- * capital letter. Other objects, such as labels, are maps, in which a missing key is not an error.
+ * Whether the JSON object represents a Go struct. We assume that it does if all its keys begin with
+ * a capital letter. Other objects, such as labels, are maps, in which a missing key is not an
+ * error.
  */
 static bool is_go_struct(const json_t *v)
 {
@@ -188,13 +191,13 @@ static bool is_go_struct(const json_t *v)
 }
 
 /* Called when `v` has no field called `name`. Returns 0 if the field is allowed to be missing. */
-static int check_missing_field(struct eval *e, const json_t *v, const char *name)
+static int check_field_may_be_missing(struct eval *e, const json_t *v, const char *name)
 {
-	if (e->rules == NULL && !e->skipping && is_go_struct(v))
+	if (e->options == NULL && !e->skipping && is_go_struct(v))
 		return fail_at(e, "can't evaluate field %.64s", name);
 	if (json_is_null(v) && is_check_only(e))
 		return 0; /* the value is not known yet */
-	if (e->rules == NULL || (e->skipping && !is_check_only(e)))
+	if (e->options == NULL || (e->skipping && !is_check_only(e)))
 		return 0;
 	return fail_at(e, "can't evaluate field %.64s", name);
 }
@@ -219,7 +222,7 @@ static int eval_field_path(struct eval *e, const json_t *from, json_t **ret)
 		name[n] = 0;
 		const json_t *next = json_is_object(v) ? json_object_get(v, name) : NULL;
 
-		if (next == NULL && check_missing_field(e, v, name) != 0)
+		if (next == NULL && check_field_may_be_missing(e, v, name) != 0)
 			return SW_EINVAL;
 		v = next != NULL ? next : is_check_only(e) ? json_null() : NULL;
 		e->p += n + 1;
@@ -230,7 +233,7 @@ static int eval_field_path(struct eval *e, const json_t *from, json_t **ret)
 
 static int eval_string(struct eval *e, json_t **ret)
 {
-	struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING);
+	struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING_BYTES);
 	char quote = *e->p++;
 
 	for (; *e->p != 0 && *e->p != quote; e->p++) {
@@ -289,7 +292,7 @@ static int eval_parentheses(struct eval *e, const json_t *dot, json_t **ret)
 	if (*e->p != ')')
 		return fail_at(e, "unclosed left paren");
 	e->p++;
-	/* With check_only, a function's result may be a placeholder that has no fields. */
+	/* When only checking, the result is not the real value, so accept any field. */
 	return eval_field_path(e, is_check_only(e) && *e->p == '.' ? json_null() : v, ret);
 }
 
@@ -319,10 +322,10 @@ static int eval_operand(struct eval *e, const json_t *dot, json_t **ret)
 	return fail_at(e, "expected a value");
 }
 
-/* Whether `name` is one of the extra functions that the caller supplies in template_rules. */
+/* Whether `name` is one of the extra functions that the caller supplies in template_options. */
 static bool is_lookup_function(const struct eval *e, const char *name)
 {
-	const char *const *lookup = e->rules != NULL ? e->rules->lookup_names : NULL;
+	const char *const *lookup = e->options != NULL ? e->options->lookup_names : NULL;
 
 	while (lookup != NULL && *lookup != NULL && !sw_streq(*lookup, name))
 		lookup++;
@@ -340,12 +343,12 @@ static int call_lookup(struct eval *e, const char *name, json_t *const *args, si
 		*ret = json_string("");
 		return 0;
 	}
-	if (e->rules->lookup(e->rules->arg, name, json_string_value(args[0]), ret, &err) == 0)
+	if (e->options->lookup(e->options->arg, name, json_string_value(args[0]), ret, &err) == 0)
 		return 0;
 	return fail_at(e, "%s", err.msg);
 }
 
-/* The number of steps that are charged for processing `v`. */
+/* The number of steps that it takes to process `v`. */
 static size_t value_cost(const json_t *v)
 {
 	return json_string_length(v) / STEP_BYTES + json_array_size(v);
@@ -363,7 +366,7 @@ static int apply_function(struct eval *e, const char *name, json_t *const *args,
 	if (n < f->min_args || n > f->max_args)
 		return fail_at(e, "wrong number of args for %s", name);
 	for (size_t i = 0; i < n; i++) {
-		if (json_string_length(args[i]) > TEMPLATE_MAX_STRING)
+		if (json_string_length(args[i]) > TEMPLATE_MAX_STRING_BYTES)
 			return fail_at(e, "an argument of %s is too long", name);
 		e->steps += value_cost(args[i]);
 	}
@@ -375,7 +378,7 @@ static int apply_function(struct eval *e, const char *name, json_t *const *args,
 	}
 	if (!e->skipping && !is_check_only(e))
 		return fail_at(e, "invalid arguments for %s", name);
-	*ret = json_null(); /* the arguments may be placeholders */
+	*ret = json_null(); /* no error, because the arguments may not be real values */
 	return 0;
 }
 
@@ -384,8 +387,8 @@ static bool is_end_of_arguments(const char *p)
 	return *p == 0 || strchr("|)}", *p) != NULL || sw_skip_prefix(p, "-}}") != NULL;
 }
 
-/* `piped` is the value from the left of a |, or NULL. It becomes the last argument. */
-static int eval_call(struct eval *e, const json_t *dot, json_t *piped, json_t **ret)
+/* `piped_value` is the value from the left of a |, or NULL. It becomes the last argument. */
+static int eval_call(struct eval *e, const json_t *dot, json_t *piped_value, json_t **ret)
 {
 	const char *begin = e->p, *end;
 	json_t *args[TEMPLATE_MAX_ARGS + 1];
@@ -402,8 +405,8 @@ static int eval_call(struct eval *e, const json_t *dot, json_t *piped, json_t **
 	     skip_spaces(e))
 		if ((rc = eval_operand(e, dot, &args[n_args])) == 0)
 			n_args++;
-	if (rc == 0 && piped != NULL)
-		args[n_args++] = json_incref(piped);
+	if (rc == 0 && piped_value != NULL)
+		args[n_args++] = json_incref(piped_value);
 	end = e->p;
 	if (rc == 0) {
 		e->p = begin; /* the position for error messages */
@@ -449,20 +452,20 @@ static int eval_pipeline(struct eval *e, const json_t *dot, json_t **ret)
 
 /* ---- actions ---- */
 
-/* Evaluates a pipeline and stores its value in the target variable, if there is one. */
-static int eval_assignment(struct eval *e, const json_t *dot, const struct targets *targets,
+/* Evaluates a pipeline and assigns its value to the variable in `assignees`, if there is one. */
+static int eval_assignment(struct eval *e, const json_t *dot, const struct assignees *assignees,
 			   json_t **ret)
 {
 	sw_autojson json_t *v = NULL;
 	int rc;
 
-	if (targets->n > 1) {
-		e->p = targets->names[0];
+	if (assignees->n > 1) {
+		e->p = assignees->names[0];
 		return fail_at(e, "only range can declare two variables");
 	}
 	if ((rc = eval_pipeline(e, dot, &v)) != 0 ||
-	    (targets->n == 1 &&
-	     (rc = set_variable(e, targets->names[0], targets->declares, v)) != 0))
+	    (assignees->n == 1 &&
+	     (rc = set_variable(e, assignees->names[0], assignees->declares, v)) != 0))
 		return rc;
 	*ret = take_ptr(&v);
 	return 0;
@@ -482,28 +485,31 @@ static int read_action_end(struct eval *e)
 	return 0;
 }
 
-/* Evaluates a block if it is `taken`, and otherwise only parses it. */
-static int eval_branch(struct eval *e, const json_t *dot, bool taken, const char **ret_keyword)
+/* Evaluates a block if `is_taken` is set, and otherwise only parses it. */
+static int eval_branch(struct eval *e, const json_t *dot, bool is_taken, const char **ret_keyword)
 {
 	bool was_skipping = e->skipping;
 	int rc;
 
-	e->skipping = was_skipping || !taken;
+	e->skipping = was_skipping || !is_taken;
 	rc = eval_block(e, dot, ret_keyword);
 	e->skipping = was_skipping;
 	return rc;
 }
 
-/* The condition of an `else if` is not evaluated if an earlier branch was taken. */
+/*
+ * Evaluates the condition of an `if` or `else if`. If an earlier branch was taken, the condition is
+ * only parsed.
+ */
 static int eval_condition(struct eval *e, const json_t *dot, bool earlier_taken, bool *ret)
 {
-	const struct targets targets = read_targets(e);
+	const struct assignees assignees = read_assignees(e);
 	bool was_skipping = e->skipping;
 	json_t *v;
 	int rc;
 
 	e->skipping = was_skipping || earlier_taken;
-	rc = eval_assignment(e, dot, &targets, &v);
+	rc = eval_assignment(e, dot, &assignees, &v);
 	e->skipping = was_skipping;
 	if (rc != 0)
 		return rc;
@@ -531,11 +537,11 @@ static int eval_if(struct eval *e, const json_t *dot)
 
 static int eval_with(struct eval *e, const json_t *dot)
 {
-	const struct targets targets = read_targets(e);
+	const struct assignees assignees = read_assignees(e);
 	const char *keyword = "";
 	json_t *v;
 	bool is_true;
-	int rc = eval_assignment(e, dot, &targets, &v);
+	int rc = eval_assignment(e, dot, &assignees, &v);
 
 	if (rc != 0)
 		return rc;
@@ -578,24 +584,24 @@ static char **sorted_keys(json_t *v)
  * Evaluates the body of a loop once. A single loop variable is set to the element. With two
  * variables, the first is set to the key or index, and the second to the element.
  */
-static int eval_iteration(struct eval *e, const struct targets *targets, json_t *key,
-			  json_t *element, bool taken, const char **ret_keyword)
+static int eval_iteration(struct eval *e, const struct assignees *assignees, json_t *key,
+			  json_t *element, bool is_taken, const char **ret_keyword)
 {
 	size_t n_outer = e->n_variables;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && i < targets->n && (taken || targets->declares); i++)
-		rc = set_variable(e, targets->names[i], targets->declares,
-				  i + 1 < targets->n ? key : element);
+	for (size_t i = 0; rc == 0 && i < assignees->n && (is_taken || assignees->declares); i++)
+		rc = set_variable(e, assignees->names[i], assignees->declares,
+				  i + 1 < assignees->n ? key : element);
 	if (rc == 0)
-		rc = eval_branch(e, element, taken, ret_keyword);
+		rc = eval_branch(e, element, is_taken, ret_keyword);
 	end_scope(e, n_outer);
 	return rc;
 }
 
 static int eval_range(struct eval *e, const json_t *dot)
 {
-	const struct targets targets = read_targets(e);
+	const struct assignees assignees = read_assignees(e);
 	sw_autojson json_t *v = NULL;
 	sw_autofree char **keys = NULL;
 	const char *keyword = "", *body;
@@ -615,13 +621,13 @@ static int eval_range(struct eval *e, const json_t *dot)
 						  : json_integer((json_int_t)i);
 
 		e->p = body;
-		rc = eval_iteration(e, &targets, key,
+		rc = eval_iteration(e, &assignees, key,
 				    keys != NULL ? json_object_get(v, keys[i])
 						 : json_array_get(v, i),
 				    true, &keyword);
 	}
 	if (n == 0) /* the body must still be parsed, to find its end */
-		rc = eval_iteration(e, &targets, json_null(), json_null(), false, &keyword);
+		rc = eval_iteration(e, &assignees, json_null(), json_null(), false, &keyword);
 	if (rc == 0 && sw_streq(keyword, "else"))
 		rc = eval_branch(e, dot, n == 0, &keyword);
 	return rc == 0 && !sw_streq(keyword, "end") ? fail_at(e, "{{range}} without {{end}}") : rc;
@@ -630,13 +636,13 @@ static int eval_range(struct eval *e, const json_t *dot)
 /* Prints a pipeline's value, unless it is assigned to a variable. */
 static int eval_output(struct eval *e, const json_t *dot)
 {
-	const struct targets targets = read_targets(e);
+	const struct assignees assignees = read_assignees(e);
 	sw_autojson json_t *v = NULL;
-	int rc = eval_assignment(e, dot, &targets, &v);
+	int rc = eval_assignment(e, dot, &assignees, &v);
 
 	if (rc != 0)
 		return rc;
-	if (!e->skipping && targets.n == 0)
+	if (!e->skipping && assignees.n == 0)
 		template_format(v, e->out, 0);
 	return read_action_end(e);
 }
@@ -681,7 +687,7 @@ static int eval_action(struct eval *e, const json_t *dot, const char **ret_keywo
 	static const struct {
 		const char *keyword;
 		int (*eval)(struct eval *e, const json_t *dot);
-	} controls[] = {{"if", eval_if}, {"with", eval_with}, {"range", eval_range}};
+	} control_structures[] = {{"if", eval_if}, {"with", eval_with}, {"range", eval_range}};
 	size_t n_outer = e->n_variables;
 	const char *keyword;
 	int rc;
@@ -694,10 +700,10 @@ static int eval_action(struct eval *e, const json_t *dot, const char **ret_keywo
 	keyword = read_keyword(e);
 	if (keyword == NULL)
 		return eval_output(e, dot);
-	for (size_t i = 0; i < SW_COUNT(controls); i++) {
-		if (!sw_streq(keyword, controls[i].keyword))
+	for (size_t i = 0; i < SW_COUNT(control_structures); i++) {
+		if (!sw_streq(keyword, control_structures[i].keyword))
 			continue;
-		rc = controls[i].eval(e, dot);
+		rc = control_structures[i].eval(e, dot);
 		end_scope(e, n_outer);
 		return rc;
 	}
@@ -776,13 +782,13 @@ int template_render(const char *text, const json_t *data, struct sw_buf *out, st
 	return eval_template(&e, data);
 }
 
-int template_expand(const char *text, const struct template_rules *rules, const json_t *data,
+int template_expand(const char *text, const struct template_options *options, const json_t *data,
 		    struct sw_buf *out, struct sw_error *err)
 {
 	struct sw_error local_err = {0};
 	struct eval e = {.begin = text,
 			 .p = text,
-			 .rules = rules,
+			 .options = options,
 			 .out = out,
 			 .err = err != NULL ? err : &local_err,
 			 .root = data};

@@ -20,18 +20,18 @@ int template_render(const char *text, const json_t *data, struct sw_buf *out,
 		    struct sw_error *err) SW_MUST_CHECK;
 
 /** Options for template_expand. */
-struct template_rules {
+struct template_options {
 	/**
-	 * Validates the template before its values are known, including the branches that are not
-	 * taken. A null in the data stands for an unknown value, which is assumed to have every
-	 * field. `lookup` is not called.
+	 * If set, the template is only validated, which can be done before its values are known.
+	 * Every branch is checked, whether or not it would be taken. A null in the data stands for
+	 * an unknown value, which is assumed to have every field. `lookup` is not called.
 	 */
 	bool check_only;
 	/** The names of additional functions that map a string to a string; NULL-terminated. */
 	const char *const *lookup_names;
 	/**
-	 * Implements those functions: applies the one named `function` to `key`, and sets *ret to a
-	 * JSON string that the caller owns.
+	 * Called when the template uses one of the functions in `lookup_names`. It must apply
+	 * `function` to `key`, and set *ret to a new JSON string.
 	 */
 	int (*lookup)(void *arg, const char *function, const char *key, json_t **ret,
 		      struct sw_error *err);
@@ -42,5 +42,5 @@ struct template_rules {
  * Expands a template in a container's configuration. A missing field is an error. Error messages
  * never quote the template, because it may contain secrets.
  */
-int template_expand(const char *text, const struct template_rules *rules, const json_t *data,
+int template_expand(const char *text, const struct template_options *options, const json_t *data,
 		    struct sw_buf *out, struct sw_error *err) SW_MUST_CHECK;

@@ -65,7 +65,7 @@ void template_format(const json_t *v, struct sw_buf *b, unsigned depth)
 
 static char *value_text(const json_t *v)
 {
-	struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING);
+	struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING_BYTES);
 
 	template_format(v, &b, 0);
 	return sw_buf_take(&b);
@@ -81,12 +81,12 @@ json_t *template_new_string(const char *s, size_t n)
 	return v != NULL ? v : json_string("");
 }
 
-static json_t *change_case(const json_t *v, int (*convert)(int), bool initials_only)
+static json_t *change_case(const json_t *v, int (*convert)(int), bool first_letters_only)
 {
 	sw_autofree char *s = value_text(v);
 
 	for (size_t i = 0; s[i] != 0; i++)
-		if (!initials_only || i == 0 || s[i - 1] == ' ')
+		if (!first_letters_only || i == 0 || s[i - 1] == ' ')
 			s[i] = (char)convert((unsigned char)s[i]);
 	return template_new_string(s, strlen(s));
 }
@@ -119,7 +119,7 @@ static json_t *fn_json(json_t *const *args, size_t n)
 
 static json_t *fn_println(json_t *const *args, size_t n)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING_BYTES);
 
 	for (size_t i = 0; i < n; i++) {
 		sw_buf_adds(&b, i > 0 ? " " : "");
@@ -131,7 +131,7 @@ static json_t *fn_println(json_t *const *args, size_t n)
 
 static json_t *fn_print(json_t *const *args, size_t n)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING_BYTES);
 
 	for (size_t i = 0; i < n; i++) {
 		bool needs_space =
@@ -144,48 +144,48 @@ static json_t *fn_print(json_t *const *args, size_t n)
 }
 
 /*
- * `p` points to a conversion, such as "%-5s". Appends `v` in that format, and returns the text
- * after the conversion. Every verb other than %d, %f and %q is treated as %s. `v` is NULL if the
- * argument is missing.
+ * Appends `v` in the format given by the conversion at `p`, such as "%-5s". Returns the text after
+ * the conversion. Every verb other than %d, %f and %q is treated as %s. `v` is NULL if the argument
+ * is missing.
  */
 static const char *format_conversion(const char *p, const json_t *v, struct sw_buf *b)
 {
-	char spec[16] = "%";
+	char c_format[16] = "%";
 	size_t len = 1 + strspn(p + 1, "-+ 0"), width_digits = strspn(p + len, "0123456789");
 	size_t precision_len = p[len + width_digits] == '.'
 				       ? 1 + strspn(p + len + width_digits + 1, "0123456789")
 				       : 0;
 	size_t verb_index = len + width_digits + precision_len;
-	sw_autofree char *text = NULL, *out = NULL;
+	sw_autofree char *text = NULL, *formatted = NULL;
 
 	if (len + width_digits > 6 || precision_len > 4 || p[verb_index] == 0) {
 		sw_buf_adds(b, "%!(BADFORMAT)");
 		return p + verb_index;
 	}
 	len = verb_index;
-	memcpy(spec, p, len);
+	memcpy(c_format, p, len);
 	if (v == NULL) {
 		sw_buf_addf(b, "%%!%c(MISSING)", p[len]);
 	} else if (p[len] == 'd' && json_is_integer(v)) {
-		snprintf(spec + len, sizeof spec - len, "lld");
-		out = sw_asprintf(spec, (long long)json_integer_value(v));
+		snprintf(c_format + len, sizeof c_format - len, "lld");
+		formatted = sw_asprintf(c_format, (long long)json_integer_value(v));
 	} else if (p[len] == 'f' && json_is_number(v)) {
-		snprintf(spec + len, sizeof spec - len, "f");
-		out = sw_asprintf(spec, json_number_value(v));
+		snprintf(c_format + len, sizeof c_format - len, "f");
+		formatted = sw_asprintf(c_format, json_number_value(v));
 	} else if (p[len] == 'q') {
-		out = dump_json(v);
+		formatted = dump_json(v);
 	} else {
-		snprintf(spec + len, sizeof spec - len, "s");
+		snprintf(c_format + len, sizeof c_format - len, "s");
 		text = value_text(v);
-		out = sw_asprintf(spec, text);
+		formatted = sw_asprintf(c_format, text);
 	}
-	sw_buf_adds(b, out != NULL ? out : "");
+	sw_buf_adds(b, formatted != NULL ? formatted : "");
 	return p + len + 1;
 }
 
 static json_t *fn_printf(json_t *const *args, size_t n)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING_BYTES);
 	sw_autofree char *format = value_text(args[0]);
 	size_t next_arg = 1;
 
@@ -205,7 +205,7 @@ static json_t *fn_printf(json_t *const *args, size_t n)
 
 static json_t *fn_join(json_t *const *args, size_t n)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING_BYTES);
 	json_t *element;
 	size_t i;
 
@@ -246,10 +246,10 @@ static json_t *fn_truncate(json_t *const *args, size_t n)
 static json_t *fn_pad(json_t *const *args, size_t n)
 {
 	sw_autofree char *s = value_text(args[0]);
-	json_int_t before = n > 1 ? json_integer_value(args[1]) : 0;
-	json_int_t after = n > 2 ? json_integer_value(args[2]) : 0;
-	int n_left = before > 0 && before < 200 ? (int)before : 0;
-	int n_right = after > 0 && after < 200 ? (int)after : 0;
+	json_int_t requested_left = n > 1 ? json_integer_value(args[1]) : 0;
+	json_int_t requested_right = n > 2 ? json_integer_value(args[2]) : 0;
+	int n_left = requested_left > 0 && requested_left < 200 ? (int)requested_left : 0;
+	int n_right = requested_right > 0 && requested_right < 200 ? (int)requested_right : 0;
 	sw_autofree char *padded =
 		s[0] == 0 ? sw_strdup("") : sw_asprintf("%*s%s%*s", n_left, "", s, n_right, "");
 
@@ -296,10 +296,10 @@ static json_t *fn_slice(json_t *const *args, size_t n)
 }
 
 /*
- * Returns whether left < right, or left <= right if `or_equal` is set. Only two numbers or two
- * strings can be compared.
+ * Returns left < right as a JSON boolean, or left <= right if `or_equal` is set. Only two numbers
+ * or two strings can be compared; other values give NULL.
  */
-static json_t *is_less(const json_t *left, const json_t *right, bool or_equal)
+static json_t *less_than(const json_t *left, const json_t *right, bool or_equal)
 {
 	if (or_equal && json_equal(left, right))
 		return json_true();
@@ -313,25 +313,25 @@ static json_t *is_less(const json_t *left, const json_t *right, bool or_equal)
 static json_t *fn_lt(json_t *const *args, size_t n)
 {
 	(void)n;
-	return is_less(args[0], args[1], false);
+	return less_than(args[0], args[1], false);
 }
 
 static json_t *fn_le(json_t *const *args, size_t n)
 {
 	(void)n;
-	return is_less(args[0], args[1], true);
+	return less_than(args[0], args[1], true);
 }
 
 static json_t *fn_gt(json_t *const *args, size_t n)
 {
 	(void)n;
-	return is_less(args[1], args[0], false);
+	return less_than(args[1], args[0], false);
 }
 
 static json_t *fn_ge(json_t *const *args, size_t n)
 {
 	(void)n;
-	return is_less(args[1], args[0], true);
+	return less_than(args[1], args[0], true);
 }
 
 /* True if the first argument equals any of the others. */

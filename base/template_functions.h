@@ -6,12 +6,15 @@
 #include <jansson.h>
 
 enum { TEMPLATE_MAX_DEPTH = 16, TEMPLATE_MAX_ARGS = 8 };
-enum { TEMPLATE_MAX_STRING = 1 << 20 }; /* the maximum length of a string value, in bytes */
+enum { TEMPLATE_MAX_STRING_BYTES = 1 << 20 }; /* the maximum length of a string value */
 
 struct template_function {
 	const char *name;
 	size_t min_args, max_args;
-	/** Borrows the arguments. Returns a new reference, or NULL if an argument is invalid. */
+	/**
+	 * Does not take ownership of `args`. Returns a new reference, or NULL if an argument is
+	 * invalid.
+	 */
 	json_t *(*call)(json_t *const *args, size_t n);
 };
 

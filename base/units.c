@@ -10,13 +10,13 @@
 #include <stdio.h>
 #include <strings.h>
 
-#define NEAR_INT64_MAX 9.2e18 /* a double up to this value fits in an int64_t */
+#define MAX_DOUBLE_IN_INT64 9.2e18 /* a double up to this value fits in an int64_t */
 
 static const struct {
 	const char *name;
 	double ns;
 } duration_units[] = {
-	/* Like Go, this accepts both the micro sign and the Greek letter mu. */
+	/* As in Go, "µs" may be written with either the micro sign or the Greek letter mu. */
 	{"ns", 1},   {"us", 1e3}, {"µs", 1e3}, {"μs", 1e3},
 	{"ms", 1e6}, {"s", 1e9},  {"m", 6e10}, {"h", 3.6e12},
 };
@@ -73,7 +73,7 @@ bool unit_parse_duration(const char *s, int64_t *ret_ns)
 		if (s == NULL)
 			return false;
 		total_ns += value * unit_ns;
-		if (total_ns > NEAR_INT64_MAX)
+		if (total_ns > MAX_DOUBLE_IN_INT64)
 			return false;
 	}
 	*ret_ns = (int64_t)llround(negative ? -total_ns : total_ns);
@@ -136,8 +136,8 @@ uint64_t unit_ns_to_ms(int64_t ns)
 }
 
 /*
- * Parses the unit of a size, ignoring case. It may be empty, "b", or a multiple such as "k", "kb"
- * or "kib". Sets *ret to the exponent: 0 for bytes, 1 for k, and so on.
+ * Parses the unit of a size, ignoring case. The unit may be empty, "b", or a larger one such as
+ * "k", "kb" or "kib". Sets *ret to the exponent: 0 for bytes, 1 for k, and so on.
  */
 static bool parse_size_suffix(const char *s, unsigned *ret)
 {
@@ -169,7 +169,7 @@ bool unit_parse_bytes(const char *s, unsigned base, int64_t *ret)
 		return false;
 	for (unsigned i = 0; i < exponent; i++)
 		value *= base;
-	if (value > NEAR_INT64_MAX || (negative && value > 0))
+	if (value > MAX_DOUBLE_IN_INT64 || (negative && value > 0))
 		return false;
 	*ret = (int64_t)value;
 	return true;
@@ -208,12 +208,12 @@ bool unit_parse_nano_cpus(const char *s, int64_t *ret)
 
 bool unit_parse_bool(const char *s, bool *ret)
 {
-	static const char *const yes[] = {"true", "y", "yes", "on"};
-	static const char *const no[] = {"false", "n", "no", "off"};
+	static const char *const true_words[] = {"true", "y", "yes", "on"};
+	static const char *const false_words[] = {"false", "n", "no", "off"};
 
-	for (size_t i = 0; i < SW_COUNT(yes); i++) {
-		if (strcasecmp(s, yes[i]) == 0 || strcasecmp(s, no[i]) == 0) {
-			*ret = strcasecmp(s, yes[i]) == 0;
+	for (size_t i = 0; i < SW_COUNT(true_words); i++) {
+		if (strcasecmp(s, true_words[i]) == 0 || strcasecmp(s, false_words[i]) == 0) {
+			*ret = strcasecmp(s, true_words[i]) == 0;
 			return true;
 		}
 	}
@@ -286,7 +286,7 @@ static bool is_float_text(const char *s)
 
 bool unit_parse_float(const char *s, double *ret)
 {
-	int64_t whole;
+	int64_t integer;
 	double v;
 
 	if (is_float_text(s)) {
@@ -296,9 +296,9 @@ bool unit_parse_float(const char *s, double *ret)
 		*ret = v;
 		return true;
 	}
-	if (!unit_parse_int(s, &whole))
+	if (!unit_parse_int(s, &integer))
 		return false;
-	*ret = (double)whole;
+	*ret = (double)integer;
 	return true;
 }
 
@@ -328,11 +328,11 @@ static void format_float(double v, char out[64])
 
 bool unit_normalize_number(const char *s, char out[64])
 {
-	int64_t whole;
+	int64_t integer;
 	double v;
 
-	if (unit_parse_int(s, &whole)) {
-		snprintf(out, 64, "%lld", (long long)whole);
+	if (unit_parse_int(s, &integer)) {
+		snprintf(out, 64, "%lld", (long long)integer);
 		return true;
 	}
 	if (!is_float_text(s) || !unit_parse_float(s, &v))
@@ -395,7 +395,7 @@ unsigned unit_edit_distance(const char *a, const char *b)
 {
 	enum { LENGTH_MAX = 40, NOT_SIMILAR = 100 };
 	size_t n = strlen(a), m = strlen(b);
-	unsigned d[LENGTH_MAX + 1][LENGTH_MAX + 1]; /* the distances between all prefixes */
+	unsigned d[LENGTH_MAX + 1][LENGTH_MAX + 1]; /* d[i][j] compares a[0..i) with b[0..j) */
 
 	if (n > LENGTH_MAX || m > LENGTH_MAX)
 		return NOT_SIMILAR;

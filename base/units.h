@@ -30,8 +30,8 @@ bool unit_parse_bool(const char *s, bool *ret);
 bool unit_parse_int(const char *s, int64_t *ret);
 bool unit_parse_float(const char *s, double *ret);
 /**
- * Writes the number `s` to `out` in Docker's notation (1.50 → "1.5", 0x10 → "16", 1e3 → "1000").
- * Returns false if `s` is not a number.
+ * Writes the number `s` to `out` as Docker prints it: 1.50 as "1.5", 0x10 as "16", and 1e3 as
+ * "1000". Returns false if `s` is not a number.
  */
 bool unit_normalize_number(const char *s, char out[64]);
 /**

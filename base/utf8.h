@@ -1,7 +1,6 @@
 /**
- * Validates text that will be put into JSON, which must be UTF-8. Given invalid text, Jansson
- * returns NULL instead of a JSON string, and the element is then silently omitted from its array or
- * object.
+ * Checks that text is valid UTF-8 before it is put into JSON. Given invalid text, Jansson returns
+ * NULL instead of a JSON string, and the element is then silently omitted from its array or object.
  *
  * A failed check returns SW_EINVAL. The messages never quote a value, because it may be a secret.
  */

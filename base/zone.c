@@ -14,33 +14,33 @@ enum {
 	SECONDS_PER_DAY = 86400
 };
 
-/* A change of the zone's offset from UTC. RFC 8536 calls it a transition. */
-struct change {
+/* A clock change: the moment at which the zone's offset from UTC changes. */
+struct transition {
 	int64_t time;   /* seconds since 1970 */
-	int32_t offset; /* seconds east of UTC after the change */
+	int32_t offset; /* seconds east of UTC from then on */
 };
 
 /*
  * A yearly clock change, such as "the second Sunday of March at 02:00". Week 5 means the last week,
  * and weekday 0 is Sunday.
  */
-struct rule {
+struct dst_rule {
 	int month, week, weekday;
 	int32_t time_of_day; /* seconds since midnight */
 };
 
 struct sw_zone {
-	int32_t initial_offset; /* applies until the first change */
-	struct change *changes;
-	size_t n_changes;
-	/* The file's footer gives the rule for all times after the last change. */
+	int32_t initial_offset; /* applies until the first transition */
+	struct transition *transitions;
+	size_t n_transitions;
+	/* The file's footer describes all times after the last transition. */
 	bool has_footer, has_dst;
 	int32_t standard_offset, dst_offset; /* seconds east of UTC; DST is daylight saving time */
 	/* A rule's time of day is given in the local time that applies before the change. */
-	struct rule dst_start, dst_end;
+	struct dst_rule dst_start, dst_end;
 };
 
-/* ---- the file ---- */
+/* ---- the header and body of a TZif file ---- */
 
 static uint32_t read_be32(const uint8_t *p)
 {
@@ -54,52 +54,56 @@ static int64_t read_be64(const uint8_t *p)
 
 /*
  * The number of records of each kind that follow a header. RFC 8536 calls these fields isutcnt,
- * isstdcnt, leapcnt, timecnt, typecnt and charcnt.
+ * isstdcnt, leapcnt, timecnt, typecnt and charcnt. A "type" is a kind of local time, such as EST or
+ * EDT, with its offset from UTC.
  */
-struct counts {
-	size_t isut, isstd, leap, times, types, chars;
+struct record_counts {
+	size_t n_ut_flags, n_std_flags, n_leap_seconds, n_transitions, n_types, n_name_chars;
 };
 
-static bool read_counts(const uint8_t *p, size_t n, struct counts *c)
+static bool read_counts(const uint8_t *p, size_t n, struct record_counts *c)
 {
 	if (n < HEADER_SIZE || memcmp(p, "TZif", 4) != 0)
 		return false;
-	*c = (struct counts){read_be32(p + 20), read_be32(p + 24), read_be32(p + 28),
-			     read_be32(p + 32), read_be32(p + 36), read_be32(p + 40)};
-	return c->isut <= MAX_TYPES && c->isstd <= MAX_TYPES && c->leap <= MAX_TRANSITIONS &&
-	       c->times <= MAX_TRANSITIONS && c->types > 0 && c->types <= MAX_TYPES &&
-	       c->chars <= SW_ZONE_MAX_FILE;
+	*c = (struct record_counts){read_be32(p + 20), read_be32(p + 24), read_be32(p + 28),
+				    read_be32(p + 32), read_be32(p + 36), read_be32(p + 40)};
+	return c->n_ut_flags <= MAX_TYPES && c->n_std_flags <= MAX_TYPES &&
+	       c->n_leap_seconds <= MAX_TRANSITIONS && c->n_transitions <= MAX_TRANSITIONS &&
+	       c->n_types > 0 && c->n_types <= MAX_TYPES &&
+	       c->n_name_chars <= SW_ZONE_MAX_FILE_BYTES;
 }
 
 /* `time_size` is the size of one timestamp: 4 or 8 bytes. */
-static size_t body_size(const struct counts *c, size_t time_size)
+static size_t body_size(const struct record_counts *c, size_t time_size)
 {
-	return c->times * (time_size + 1) + c->types * TYPE_RECORD_SIZE + c->chars +
-	       c->leap * (time_size + 4) + c->isstd + c->isut;
+	return c->n_transitions * (time_size + 1) + c->n_types * TYPE_RECORD_SIZE +
+	       c->n_name_chars + c->n_leap_seconds * (time_size + 4) + c->n_std_flags +
+	       c->n_ut_flags;
 }
 
-static bool read_body(struct sw_zone *z, const uint8_t *p, const struct counts *c)
+static bool read_body(struct sw_zone *z, const uint8_t *p, const struct record_counts *c)
 {
-	const uint8_t *type_index = p + c->times * 8, *types = type_index + c->times;
+	const uint8_t *type_index = p + c->n_transitions * 8,
+		      *types = type_index + c->n_transitions;
 
 	z->initial_offset = (int32_t)read_be32(types);
-	z->changes = sw_new_n(struct change, c->times + 1);
-	for (size_t i = 0; i < c->times; i++) {
-		if (type_index[i] >= c->types)
+	z->transitions = sw_new_n(struct transition, c->n_transitions + 1);
+	for (size_t i = 0; i < c->n_transitions; i++) {
+		if (type_index[i] >= c->n_types)
 			return false;
-		z->changes[i] = (struct change){
+		z->transitions[i] = (struct transition){
 			read_be64(p + i * 8),
 			(int32_t)read_be32(types + (size_t)type_index[i] * TYPE_RECORD_SIZE)};
-		if (i > 0 && z->changes[i].time <= z->changes[i - 1].time)
+		if (i > 0 && z->transitions[i].time <= z->transitions[i - 1].time)
 			return false;
 	}
-	for (size_t i = 0; i < c->types; i++) {
+	for (size_t i = 0; i < c->n_types; i++) {
 		int32_t offset = (int32_t)read_be32(types + i * TYPE_RECORD_SIZE);
 
 		if (offset < -26 * 3600 || offset > 26 * 3600)
 			return false;
 	}
-	z->n_changes = c->times;
+	z->n_transitions = c->n_transitions;
 	return true;
 }
 
@@ -146,19 +150,19 @@ static bool skip_abbreviation(struct cursor *c)
 static bool parse_time(struct cursor *c, int32_t *ret)
 {
 	int h, m = 0, s = 0;
-	bool minus = accept_char(c, '-');
+	bool negative = accept_char(c, '-');
 
-	if (!minus)
+	if (!negative)
 		(void)accept_char(c, '+');
 	if (!parse_number(c, 167, &h) || (accept_char(c, ':') && !parse_number(c, 59, &m)) ||
 	    (accept_char(c, ':') && !parse_number(c, 59, &s)))
 		return false;
-	*ret = (minus ? -1 : 1) * (h * 3600 + m * 60 + s);
+	*ret = (negative ? -1 : 1) * (h * 3600 + m * 60 + s);
 	return true;
 }
 
 /* Parses ",Mmonth.week.weekday[/time]". */
-static bool parse_rule(struct cursor *c, struct rule *r)
+static bool parse_rule(struct cursor *c, struct dst_rule *r)
 {
 	r->time_of_day = 2 * 3600; /* POSIX's default */
 	return accept_char(c, ',') && accept_char(c, 'M') && parse_number(c, 12, &r->month) &&
@@ -168,9 +172,9 @@ static bool parse_rule(struct cursor *c, struct rule *r)
 }
 
 /*
- * Parses the footer, a POSIX rule such as EST5EDT,M3.2.0,M11.1.0. POSIX offsets are positive west
- * of UTC, so they are negated. If the footer can't be parsed, the last change in the file stays in
- * force.
+ * Parses the footer, a POSIX TZ string such as EST5EDT,M3.2.0,M11.1.0. POSIX offsets are positive
+ * west of UTC, so they are negated. If the footer can't be parsed, the offset of the last
+ * transition stays in force.
  */
 static void read_footer(struct sw_zone *z, const char *p, size_t n)
 {
@@ -200,9 +204,9 @@ int sw_zone_parse(const void *p, size_t n, struct sw_zone **ret, struct sw_error
 {
 	struct sw_zone *z = sw_new(struct sw_zone);
 	const uint8_t *bytes = p;
-	struct counts c;
+	struct record_counts c;
 	size_t v1_size;
-	bool valid = n <= SW_ZONE_MAX_FILE && read_counts(bytes, n, &c) && bytes[4] >= '2';
+	bool valid = n <= SW_ZONE_MAX_FILE_BYTES && read_counts(bytes, n, &c) && bytes[4] >= '2';
 
 	/*
 	 * The first part of the file has 32-bit times, for old readers. The second part repeats the
@@ -232,14 +236,14 @@ void sw_zone_free(struct sw_zone *z)
 {
 	if (z == NULL)
 		return;
-	free(z->changes);
+	free(z->transitions);
 	free(z);
 }
 
 /* ---- offsets ---- */
 
 /* Returns the local time at which the rule takes effect in `year`, expressed as if it were UTC. */
-static int64_t rule_local_time(const struct rule *r, int64_t year)
+static int64_t rule_local_time(const struct dst_rule *r, int64_t year)
 {
 	int64_t month_start = sw_days_from_date(year, r->month, 1);
 	int64_t days_to_weekday = (r->weekday - sw_weekday_from_days(month_start) + 7) % 7;
@@ -250,50 +254,52 @@ static int64_t rule_local_time(const struct rule *r, int64_t year)
 	return day * SECONDS_PER_DAY + r->time_of_day;
 }
 
-static int32_t footer_offset(const struct sw_zone *z, int64_t utc)
+static int32_t footer_offset(const struct sw_zone *z, int64_t utc_s)
 {
 	int64_t dst_start, dst_end, year;
 	bool is_dst;
 
 	if (!z->has_dst)
 		return z->standard_offset;
-	year = sw_date_from_unix(utc + z->standard_offset).year;
+	year = sw_date_from_unix(utc_s + z->standard_offset).year;
 	dst_start = rule_local_time(&z->dst_start, year) - z->standard_offset;
 	dst_end = rule_local_time(&z->dst_end, year) - z->dst_offset;
-	is_dst = dst_start < dst_end ? utc >= dst_start && utc < dst_end
-				     : utc >= dst_start || utc < dst_end;
+	is_dst = dst_start < dst_end ? utc_s >= dst_start && utc_s < dst_end
+				     : utc_s >= dst_start || utc_s < dst_end;
 	return is_dst ? z->dst_offset : z->standard_offset;
 }
 
-int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc)
+int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc_s)
 {
 	size_t lo = 0, hi;
 
 	if (z == NULL)
 		return 0;
-	hi = z->n_changes;
-	if (z->has_footer && (z->n_changes == 0 || utc >= z->changes[z->n_changes - 1].time))
-		return footer_offset(z, utc);
+	hi = z->n_transitions;
+	if (z->has_footer &&
+	    (z->n_transitions == 0 || utc_s >= z->transitions[z->n_transitions - 1].time))
+		return footer_offset(z, utc_s);
 	while (lo < hi) {
 		size_t mid = (lo + hi) / 2;
 
-		if (z->changes[mid].time <= utc)
+		if (z->transitions[mid].time <= utc_s)
 			lo = mid + 1;
 		else
 			hi = mid;
 	}
-	return lo == 0 ? z->initial_offset : z->changes[lo - 1].offset;
+	return lo == 0 ? z->initial_offset : z->transitions[lo - 1].offset;
 }
 
 /*
  * Tries two offsets: those in force a day earlier and a day later, on either side of any nearby
- * clock change. One of them gives the right answer, unless `local` is a time that the change skips.
+ * clock change. One of them gives the right answer, unless `local_s` is a time that the change
+ * skips.
  */
-int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local)
+int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local_s)
 {
-	int32_t old_offset = sw_zone_offset(z, local - SECONDS_PER_DAY),
-		new_offset = sw_zone_offset(z, local + SECONDS_PER_DAY);
-	int64_t utc_if_old = local - old_offset, utc_if_new = local - new_offset;
+	int32_t old_offset = sw_zone_offset(z, local_s - SECONDS_PER_DAY),
+		new_offset = sw_zone_offset(z, local_s + SECONDS_PER_DAY);
+	int64_t utc_if_old = local_s - old_offset, utc_if_new = local_s - new_offset;
 	int64_t lo, hi;
 
 	if (sw_zone_offset(z, utc_if_old) == old_offset)
@@ -316,7 +322,7 @@ bool sw_zone_name_is_valid(const char *name)
 {
 	size_t n = strlen(name);
 
-	if (n == 0 || n > SW_ZONE_MAX_NAME || !isalpha((unsigned char)name[0]) ||
+	if (n == 0 || n > SW_ZONE_MAX_NAME_LEN || !isalpha((unsigned char)name[0]) ||
 	    strstr(name, "..") != NULL)
 		return false;
 	for (size_t i = 0; i < n; i++)

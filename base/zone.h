@@ -1,9 +1,9 @@
 /**
  * Time zones, parsed from TZif files (RFC 8536). Does no I/O; the caller reads the file.
  *
- * For times after the last transition, the offset comes from the rule in the file's footer, such as
- * "EST5EDT,M3.2.0,M11.1.0". Only this form of POSIX rule is supported, because tzdata uses no
- * other.
+ * The file lists the zone's clock changes. For times after the last one, the offset comes from the
+ * POSIX TZ string in the file's footer, such as "EST5EDT,M3.2.0,M11.1.0". Its dates must have the
+ * form Mmonth.week.weekday, which is the only form that tzdata uses.
  */
 #pragma once
 
@@ -14,23 +14,23 @@
 
 struct sw_zone;
 
-enum { SW_ZONE_MAX_FILE = 64 * 1024, SW_ZONE_MAX_NAME = 64 };
+enum { SW_ZONE_MAX_FILE_BYTES = 64 * 1024, SW_ZONE_MAX_NAME_LEN = 64 };
 
 /** Returns SW_ECORRUPT if the data is not a time zone file. */
 int sw_zone_parse(const void *p, size_t n, struct sw_zone **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 void sw_zone_free(struct sw_zone *z);
 /**
- * Returns the zone's offset, in seconds east of UTC, at the time `utc` (seconds since 1970). A NULL
- * `z` means UTC.
+ * Returns the zone's offset, in seconds east of UTC, at the time `utc_s` (seconds since 1970). A
+ * NULL `z` means UTC.
  */
-int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc);
+int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc_s);
 /**
  * Converts a local date and time (given as if it were UTC) to UTC. If a clock change skips that
  * time, the result is the moment of the change. If the time occurs twice, the result is the first
  * occurrence.
  */
-int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local);
+int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local_s);
 /**
  * Whether the name is safe to use in a file path: it starts with a letter, and contains only
  * characters from [A-Za-z0-9+_/-].

@@ -2,8 +2,8 @@ sw_library(compose DIR compose DEPS base proto PACKAGES PkgConfig::YAML PkgConfi
 add_subdirectory(dashboard)
 if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
 	sw_library(cli DEPS compose dashboard front copy rpc pki PACKAGES PkgConfig::JANSSON)
-	file(GLOB map CONFIGURE_DEPENDS map/*.c)
-	target_sources(sw_cli PRIVATE ${map})
+	file(GLOB map_sources CONFIGURE_DEPENDS map/*.c)
+	target_sources(sw_cli PRIVATE ${map_sources})
 	sw_library(dockerd DIR docker DEPS cli http)
 	sw_program(swarm-dockerd docker/main.c dockerd)
 	set(SW_INSTALL_DIR bin) # swarmctl is installed in bin, not in libexec

@@ -14,6 +14,10 @@
 #include <endian.h>
 #include <string.h>
 
+/*
+ * A backup file consists of a magic string, an unencrypted header called the label, and the content
+ * in encrypted chunks.
+ */
 enum { FORMAT_VERSION = 1, CHUNK_SIZE = 1 << 20, MAX_LABEL_SIZE = 4096, SALT_SIZE = 32 };
 #define MAX_FILE_SIZE ((size_t)1 << 30)
 
@@ -43,7 +47,7 @@ static const uint8_t *read_block(const uint8_t **p, const uint8_t *end, size_t *
 	return data;
 }
 
-void backup_put_head(struct sw_buf *content, const void *p, size_t n)
+void backup_put_bootstrap(struct sw_buf *content, const void *p, size_t n)
 {
 	put_length(content, n);
 	sw_buf_add(content, p, n);
@@ -57,13 +61,13 @@ static void encrypt_chunks(struct sw_buf *file, struct passphrase_key *key,
 
 	do {
 		size_t n = content->len - offset < CHUNK_SIZE ? content->len - offset : CHUNK_SIZE;
-		uint8_t *sealed;
+		uint8_t *ciphertext;
 
 		put_length(file, n + PASSPHRASE_TAG_SIZE);
-		sealed = sw_buf_reserve(file, n + PASSPHRASE_TAG_SIZE);
-		SW_ASSERT(sealed != NULL);
+		ciphertext = sw_buf_reserve(file, n + PASSPHRASE_TAG_SIZE);
+		SW_ASSERT(ciphertext != NULL);
 		passphrase_encrypt(key, chunk_number++, offset + n == content->len,
-				   (const uint8_t *)content->data + offset, n, sealed);
+				   (const uint8_t *)content->data + offset, n, ciphertext);
 		file->len += n + PASSPHRASE_TAG_SIZE;
 		offset += n;
 	} while (offset < content->len);
@@ -126,12 +130,12 @@ static int decrypt_chunks(struct backup *b, struct passphrase_key *key, const ui
 	return 0;
 }
 
-static int split_sections(struct backup *b, const char *path, struct sw_error *err)
+static int split_content(struct backup *b, const char *path, struct sw_error *err)
 {
 	const uint8_t *p = (const uint8_t *)b->content, *end = p + b->content_size;
 
-	b->head.data = (uint8_t *)(uintptr_t)read_block(&p, end, &b->head.len);
-	if (b->head.data == NULL)
+	b->bootstrap.data = (uint8_t *)(uintptr_t)read_block(&p, end, &b->bootstrap.len);
+	if (b->bootstrap.data == NULL)
 		return sw_fail(err, SW_ECORRUPT, "%s is damaged: its content is incomplete", path);
 	b->state = (ProtobufCBinaryData){(size_t)(end - p), (uint8_t *)(uintptr_t)p};
 	return 0;
@@ -167,7 +171,7 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret, st
 	if (rc == 0)
 		rc = decrypt_chunks(&b, key, p, end, path, err);
 	if (rc == 0)
-		rc = split_sections(&b, path, err);
+		rc = split_content(&b, path, err);
 	passphrase_key_free(key);
 	if (rc != 0)
 		backup_fini(&b);

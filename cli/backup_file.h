@@ -9,16 +9,16 @@
 #include "proto/store.pb-c.h"
 
 struct backup {
-	Pb__BackupLabel *label;    /* the file's header: authenticated, but not encrypted */
-	ProtobufCBinaryData head;  /* a packed ManagerBootstrap message */
-	ProtobufCBinaryData state; /* a snapshot of the store */
-	char *content;             /* the buffer that head and state point into */
-	size_t content_size;       /* the size of `content` */
+	Pb__BackupLabel *label;        /* the file's header: authenticated, but not encrypted */
+	ProtobufCBinaryData bootstrap; /* a packed ManagerBootstrap message */
+	ProtobufCBinaryData state;     /* a snapshot of the store */
+	char *content;                 /* `bootstrap` and `state` point into this buffer */
+	size_t content_size;           /* the size of `content` */
 };
 
 /**
  * Encrypts `content` and writes the file atomically. `content` begins with a ManagerBootstrap
- * message (see backup_put_head), which is followed by the state.
+ * message (see backup_put_bootstrap), which is followed by the state.
  */
 int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel *label,
 		 const struct sw_buf *content, struct sw_error *err) SW_MUST_CHECK;
@@ -28,8 +28,8 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel
 int backup_read(const char *path, const char *passphrase, struct backup *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 void backup_fini(struct backup *b);
-/** Writes the head, a packed ManagerBootstrap message, to `content`, which must be empty. */
-void backup_put_head(struct sw_buf *content, const void *p, size_t n);
+/** Writes a packed ManagerBootstrap message to `content`, which must be empty. */
+void backup_put_bootstrap(struct sw_buf *content, const void *p, size_t n);
 /**
  * Returns a summary for the user: the cluster's ID, and the backup's age and contents. The caller
  * frees it.

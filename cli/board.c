@@ -1,3 +1,4 @@
+/* Formats the board: the table that shows each service's progress while swarmctl waits. */
 #include "cli/board.h"
 
 #include "base/mem.h"
@@ -5,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { MAX_NAME_WIDTH = 40, PLAIN_NAME_WIDTH = 24, MIN_WIDTH = 10, MIN_HEIGHT = 2 };
+enum { MAX_NAME_WIDTH = 40, PLAIN_OUTPUT_NAME_WIDTH = 24, MIN_WIDTH = 10, MIN_HEIGHT = 2 };
 
 /* ---- characters ---- */
 
@@ -98,7 +99,7 @@ static void format_row(struct sw_buf *b, const struct board_row *r, unsigned nam
 void board_format_plain(struct sw_buf *b, const struct board_row *rows, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		format_row(b, &rows[i], PLAIN_NAME_WIDTH, 0 /* no width limit */);
+		format_row(b, &rows[i], PLAIN_OUTPUT_NAME_WIDTH, 0 /* no width limit */);
 }
 
 static bool has_line(const char *text, const char *line, size_t n)
@@ -109,11 +110,11 @@ static bool has_line(const char *text, const char *line, size_t n)
 	return false;
 }
 
-void board_add_changed_lines(struct sw_buf *b, const char *before, const char *after)
+void board_add_changed_lines(struct sw_buf *b, const char *old_text, const char *new_text)
 {
-	for (const char *end; (end = strchr(after, '\n')) != NULL; after = end + 1)
-		if (!has_line(before, after, (size_t)(end - after)))
-			sw_buf_add(b, after, (size_t)(end + 1 - after));
+	for (const char *end; (end = strchr(new_text, '\n')) != NULL; new_text = end + 1)
+		if (!has_line(old_text, new_text, (size_t)(end - new_text)))
+			sw_buf_add(b, new_text, (size_t)(end + 1 - new_text));
 }
 
 static unsigned name_column_width(const struct board_row *rows, size_t n)
@@ -129,32 +130,34 @@ static unsigned name_column_width(const struct board_row *rows, size_t n)
 }
 
 /*
- * Chooses at most `max_rows` rows, and marks them in `shown`. If the rows don't all fit, settled
- * ones are hidden first, and then the others from the bottom up. Returns the number of marked rows.
+ * Chooses at most `max_rows` rows, and marks them in `is_shown`. If the rows don't all fit, the
+ * settled ones (services that have converged) are hidden first, and then the others from the bottom
+ * up. Returns the number of marked rows.
  */
-static size_t choose_visible(const struct board_row *rows, size_t n, size_t max_rows, bool *shown)
+static size_t choose_visible(const struct board_row *rows, size_t n, size_t max_rows,
+			     bool *is_shown)
 {
 	size_t count = 0;
 
 	for (int settled = 0; settled <= 1; settled++)
 		for (size_t i = 0; i < n && count < max_rows; i++)
 			if (rows[i].settled == (settled == 1)) {
-				shown[i] = true;
+				is_shown[i] = true;
 				count++;
 			}
 	return count;
 }
 
 static void summarize_hidden(struct sw_buf *b, const struct board_row *rows, size_t n,
-			     const bool *shown, unsigned width)
+			     const bool *is_shown, unsigned width)
 {
 	struct line l = {.out = b, .width = width};
 	size_t n_hidden = 0, n_settled = 0;
 	char text[96];
 
 	for (size_t i = 0; i < n; i++) {
-		n_hidden += !shown[i];
-		n_settled += !shown[i] && rows[i].settled;
+		n_hidden += !is_shown[i];
+		n_settled += !is_shown[i] && rows[i].settled;
 	}
 	if (n_settled == n_hidden)
 		snprintf(text, sizeof text, "… and %zu more (settled)", n_hidden);
@@ -169,7 +172,7 @@ void board_format_table(struct sw_buf *b, const struct board_row *rows, size_t n
 			unsigned height)
 {
 	unsigned name_width = name_column_width(rows, n);
-	sw_autofree bool *shown = sw_new_n(bool, n + 1);
+	sw_autofree bool *is_shown = sw_new_n(bool, n + 1);
 	struct line header = {.out = b};
 	size_t max_rows;
 
@@ -183,12 +186,12 @@ void board_format_table(struct sw_buf *b, const struct board_row *rows, size_t n
 	max_rows = height - 1;
 	if (n > max_rows)
 		max_rows--; /* leave room for the summary line */
-	choose_visible(rows, n, max_rows, shown);
+	choose_visible(rows, n, max_rows, is_shown);
 	for (size_t i = 0; i < n; i++)
-		if (shown[i])
+		if (is_shown[i])
 			format_row(b, &rows[i], name_width, width);
 	if (n > max_rows)
-		summarize_hidden(b, rows, n, shown, width);
+		summarize_hidden(b, rows, n, is_shown, width);
 }
 
 unsigned board_count_lines(const char *text, unsigned width)

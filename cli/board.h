@@ -1,6 +1,7 @@
 /**
- * The progress table that swarmctl shows while it waits for services to converge: one line per
- * service, truncated to the terminal's width. This module only formats the table; wait.c draws it.
+ * The board is the progress table that swarmctl shows while it waits for services to converge: one
+ * line per service, truncated to the terminal's width. This module only formats the table; wait.c
+ * draws it.
  *
  *	SERVICE    TASKS STATE
  *	shop_db    1/1   converged
@@ -28,9 +29,10 @@ void board_add_printable(struct sw_buf *b, const char *text);
 /** Appends all rows in full, without a header. Used when the output is not a terminal. */
 void board_format_plain(struct sw_buf *b, const struct board_row *rows, size_t n);
 /**
- * Appends the lines of `after` that are not in `before`. Both texts come from board_format_plain.
+ * Appends the lines of `new_text` that are not in `old_text`. Both texts come from
+ * board_format_plain.
  */
-void board_add_changed_lines(struct sw_buf *b, const char *before, const char *after);
+void board_add_changed_lines(struct sw_buf *b, const char *old_text, const char *new_text);
 /**
  * Appends at most `height` lines of at most `width` columns, each ended by a line feed. A `height`
  * below 2 counts as 2, and a `width` below 10 as 10.
@@ -38,7 +40,7 @@ void board_add_changed_lines(struct sw_buf *b, const char *before, const char *a
 void board_format_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsigned width,
 			unsigned height);
 /**
- * Returns the number of screen lines that `text` occupies after the terminal has been resized to
- * `width` columns. `text` comes from board_format_table.
+ * Returns the number of screen lines that `text`, the output of board_format_table, occupies on a
+ * terminal `width` columns wide. Its lines may wrap if the terminal has since been resized.
  */
 unsigned board_count_lines(const char *text, unsigned width);

@@ -32,7 +32,7 @@ static void backup_on_part(const ProtobufCMessage *m, void *arg)
 			d->label.saved_ms = bootstrap->saved_ms;
 			msg_free(&bootstrap->base);
 		}
-		backup_put_head(&d->content, p->head.data, p->head.len);
+		backup_put_bootstrap(&d->content, p->head.data, p->head.len);
 	}
 	sw_buf_add(&d->content, p->data.data, p->data.len);
 }

@@ -122,12 +122,13 @@ int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryDat
 	passphrase_free(passphrase);
 	if (rc != 0)
 		return rc;
-	rc = cli_flag(cli, "force") ? 0 : check_original_cluster_down(&backup.head, err);
+	rc = cli_flag(cli, "force") ? 0 : check_original_cluster_down(&backup.bootstrap, err);
 	if (rc == 0)
 		rc = sw_write_file_nosync(path, backup.state.data, backup.state.len, 0600, err);
 	if (rc == 0) {
-		*ret_header = (ProtobufCBinaryData){backup.head.len,
-						    sw_memdup(backup.head.data, backup.head.len)};
+		*ret_header = (ProtobufCBinaryData){
+			backup.bootstrap.len,
+			sw_memdup(backup.bootstrap.data, backup.bootstrap.len)};
 		summary = backup_describe(&backup);
 		printf("%s\n\n", summary);
 	}

@@ -18,7 +18,7 @@ const struct sw_zone *zones_get(void *arg, const char *name)
 	if (zone != NULL || !sw_zone_name_is_valid(name))
 		return zone;
 	sw_autofree char *path = sw_asprintf("%s/%s", ZONES_DIR, name);
-	if (sw_read_file(path, SW_ZONE_MAX_FILE, &data, &size, &err) != 0 ||
+	if (sw_read_file(path, SW_ZONE_MAX_FILE_BYTES, &data, &size, &err) != 0 ||
 	    sw_zone_parse(data, size, &zone, &err) != 0) {
 		sw_warn("failed to read a time zone", SW_STR("zone", name), SW_ERR(&err));
 		free(data);

@@ -15,7 +15,7 @@ enum {
 	MAX_HOSTNAME_LEN = 64,
 };
 
-static const struct template_rules check_only_rules = {.check_only = true};
+static const struct template_options check_only_rules = {.check_only = true};
 
 char *expand_task_name(const struct expand_values *values)
 {
@@ -55,7 +55,7 @@ json_t *expand_new_template_data(const struct expand_values *values)
 /* ---- containers ---- */
 
 struct expansion {
-	const struct template_rules *rules;
+	const struct template_options *options;
 	const json_t *data;
 	struct sw_error *err;
 };
@@ -69,10 +69,10 @@ static int expand_in_place(const struct expansion *e, char **text, const char *d
 
 	if (strstr(*text, "{{") == NULL)
 		return 0;
-	rc = template_expand(*text, e->rules, e->data, &out, e->err);
+	rc = template_expand(*text, e->options, e->data, &out, e->err);
 	if (rc != 0)
 		sw_wrap(e->err, "%s%.80s", description, name);
-	else if (!e->rules->check_only)
+	else if (!e->options->check_only)
 		msg_set_str(text, sw_buf_str(&out));
 	sw_buf_fini(&out);
 	return rc;
@@ -107,7 +107,7 @@ static int expand_mount(const struct expansion *e, Pb__Mount *m)
 
 	if (rc == 0)
 		rc = expand_in_place(e, &m->target, "target of mount ", target);
-	if (rc == 0 && !e->rules->check_only && m->target[0] != '/')
+	if (rc == 0 && !e->options->check_only && m->target[0] != '/')
 		rc = sw_fail(
 			e->err, SW_EINVAL,
 			"target of mount %.80s expands to \"%.80s\", which is not an absolute path",
@@ -123,7 +123,7 @@ static int expand_hostname(const struct expansion *e, Pb__ContainerSpec *c)
 {
 	int rc = expand_in_place(e, &c->hostname, "hostname", "");
 
-	if (rc == 0 && !e->rules->check_only && strlen(c->hostname) > MAX_HOSTNAME_LEN)
+	if (rc == 0 && !e->options->check_only && strlen(c->hostname) > MAX_HOSTNAME_LEN)
 		rc = sw_fail(e->err, SW_EINVAL,
 			     "hostname expands to \"%s\", which has %zu characters; "
 			     "at most %d are allowed",
@@ -144,17 +144,17 @@ static int expand_fields(const struct expansion *e, Pb__ContainerSpec *c)
 
 int expand_container(Pb__ContainerSpec *c, const json_t *data, struct sw_error *err)
 {
-	static const struct template_rules rules = {.check_only = false};
-	const struct expansion e = {&rules, data, err};
+	static const struct template_options options = {.check_only = false};
+	const struct expansion e = {&options, data, err};
 
 	return expand_fields(&e, c);
 }
 
 int expand_text(const char *text, const json_t *data, char **ret, struct sw_error *err)
 {
-	static const struct template_rules rules = {.check_only = false};
+	static const struct template_options options = {.check_only = false};
 	struct sw_buf out = SW_BUF_INIT(MAX_FIELD_BYTES);
-	int rc = template_expand(text, &rules, data, &out, err);
+	int rc = template_expand(text, &options, data, &out, err);
 
 	if (rc == 0)
 		*ret = sw_strdup(sw_buf_str(&out));
@@ -230,8 +230,9 @@ static int call_lookup_function(void *arg, const char *function, const char *key
 	return 0;
 }
 
-static int render_content(const ProtobufCBinaryData *content, const struct template_rules *rules,
-			  const json_t *data, struct sw_buf *out, struct sw_error *err)
+static int render_content(const ProtobufCBinaryData *content,
+			  const struct template_options *options, const json_t *data,
+			  struct sw_buf *out, struct sw_error *err)
 {
 	char *text;
 	int rc;
@@ -239,7 +240,7 @@ static int render_content(const ProtobufCBinaryData *content, const struct templ
 	if (memchr(content->data, 0, content->len) != NULL)
 		return sw_fail(err, SW_EINVAL, "a template may not contain a zero byte");
 	text = sw_strndup((const char *)content->data, content->len);
-	rc = template_expand(text, rules, data, out, err);
+	rc = template_expand(text, options, data, out, err);
 	explicit_bzero(text, content->len);
 	free(text);
 	return rc;
@@ -248,11 +249,11 @@ static int render_content(const ProtobufCBinaryData *content, const struct templ
 int expand_content(const ProtobufCBinaryData *content, const struct expand_sources *sources,
 		   const json_t *data, char **ret, size_t *ret_len, struct sw_error *err)
 {
-	const struct template_rules rules = {.lookup_names = lookup_functions,
-					     .lookup = call_lookup_function,
-					     .arg = (void *)sources};
+	const struct template_options options = {.lookup_names = lookup_functions,
+						 .lookup = call_lookup_function,
+						 .arg = (void *)sources};
 	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT_BYTES);
-	int rc = render_content(content, &rules, data, &out, err);
+	int rc = render_content(content, &options, data, &out, err);
 
 	if (rc != 0) {
 		sw_buf_fini(&out);
@@ -265,10 +266,11 @@ int expand_content(const ProtobufCBinaryData *content, const struct expand_sourc
 
 int expand_check_content(const ProtobufCBinaryData *content, struct sw_error *err)
 {
-	const struct template_rules rules = {.check_only = true, .lookup_names = lookup_functions};
+	const struct template_options options = {.check_only = true,
+						 .lookup_names = lookup_functions};
 	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT_BYTES);
 	json_t *empty_data = expand_new_template_data(NULL);
-	int rc = render_content(content, &rules, empty_data, &out, err);
+	int rc = render_content(content, &options, empty_data, &out, err);
 
 	json_decref(empty_data);
 	sw_buf_fini(&out);

@@ -32,7 +32,7 @@ static int setup(void **state)
 	snprintf(path, sizeof path, "/tmp/sw-backup-%d", (int)getpid());
 	label.cluster_id = 42;
 	label.version = "1.0";
-	backup_put_head(&content, "head", 4);
+	backup_put_bootstrap(&content, "head", 4);
 	for (size_t i = 0; i < STATE_SIZE; i++)
 		sw_buf_addc(&content, (char)(i / 1000));
 	rc = backup_write(path, "right", &label, &content, NULL);
@@ -53,8 +53,8 @@ static void a_backup_can_be_read_back(void **state)
 	(void)state;
 	assert_int_equal(backup_read(path, "right", &backup, NULL), 0);
 	assert_int_equal(backup.label->cluster_id, 42);
-	assert_int_equal(backup.head.len, 4);
-	assert_memory_equal(backup.head.data, "head", 4);
+	assert_int_equal(backup.bootstrap.len, 4);
+	assert_memory_equal(backup.bootstrap.data, "head", 4);
 	assert_int_equal(backup.state.len, STATE_SIZE);
 	assert_int_equal(backup.state.data[STATE_SIZE - 1], (uint8_t)((STATE_SIZE - 1) / 1000));
 	backup_fini(&backup);
@@ -144,10 +144,10 @@ static void the_description_counts_the_objects_of_each_kind(void **state)
 	(void)state;
 	/*
 	 * Build a snapshot of the store. The snapshot's header and each row need a length prefix,
-	 * so this test borrows backup_put_head, which adds one.
+	 * so this test borrows backup_put_bootstrap, which adds one.
 	 */
-	backup_put_head(&snapshot, "header", 6);
-	backup_put_head(&snapshot, "\xff", 1); /* a row that can't be decoded */
+	backup_put_bootstrap(&snapshot, "header", 6);
+	backup_put_bootstrap(&snapshot, "\xff", 1); /* a row that can't be decoded */
 	/* Each kind gets as many rows as its enum value, so that all counts differ. */
 	for (int kind = 1; kind <= PB__KIND__KIND_EVENT; kind++) {
 		Pb__Row row = PB__ROW__INIT;
@@ -155,8 +155,8 @@ static void the_description_counts_the_objects_of_each_kind(void **state)
 
 		row.kind = (Pb__Kind)kind;
 		for (int i = 0; i < kind; i++)
-			backup_put_head(&snapshot, packed,
-					protobuf_c_message_pack(&row.base, packed));
+			backup_put_bootstrap(&snapshot, packed,
+					     protobuf_c_message_pack(&row.base, packed));
 	}
 	text = backup_describe(&(struct backup){.label = &label,
 						.state = {snapshot.len, (uint8_t *)snapshot.data}});
@@ -171,7 +171,7 @@ static void content_without_a_complete_head_is_refused(void **state)
 
 	(void)state;
 	snprintf(path, sizeof path, "/tmp/sw-backup-%d", (int)getpid());
-	backup_put_head(&content, "head", 4);
+	backup_put_bootstrap(&content, "head", 4);
 	content.len--;
 	assert_int_equal(backup_write(path, "right", &label, &content, NULL), 0);
 	expect_refused("right", SW_ECORRUPT, "content is incomplete");

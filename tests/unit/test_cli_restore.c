@@ -55,13 +55,13 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret, st
 	assert_string_equal(path, "backup");
 	assert_string_equal(passphrase, "secret");
 	*ret = (struct backup){.state = {5, (uint8_t *)"state"}};
-	ret->head.len = msg_pack(&bootstrap.base, &ret->head.data);
+	ret->bootstrap.len = msg_pack(&bootstrap.base, &ret->bootstrap.data);
 	return 0;
 }
 
 void backup_fini(struct backup *b)
 {
-	free(b->head.data);
+	free(b->bootstrap.data);
 }
 
 char *backup_describe(const struct backup *b)

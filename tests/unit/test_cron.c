@@ -37,7 +37,7 @@ static struct sw_zone *load_zone(const char *name)
 	char *data;
 	size_t n;
 
-	if (sw_read_file(path, SW_ZONE_MAX_FILE, &data, &n, NULL) != 0)
+	if (sw_read_file(path, SW_ZONE_MAX_FILE_BYTES, &data, &n, NULL) != 0)
 		return NULL;
 	assert_int_equal(sw_zone_parse(data, n, &zone, NULL), 0);
 	free(data);
@@ -294,7 +294,7 @@ static struct sw_zone *make_zone(const struct zone_file *f)
 static void zone_files_are_accepted_up_to_their_limits(void **state)
 {
 	/* This brings a file to the size limit. A header is 44 bytes, and a time type is 6. */
-	enum { MAX_CHARS = SW_ZONE_MAX_FILE / 2 - 44 - 6 };
+	enum { MAX_CHARS = SW_ZONE_MAX_FILE_BYTES / 2 - 44 - 6 };
 	static const struct zone_file valid[] = {
 		{.n_types = 256, .n_ut_flags = 256, .n_std_flags = 256},
 		{.n_types = 1, .n_transitions = 4000},
@@ -407,8 +407,8 @@ static void damaged_zone_files_and_unsafe_names_are_refused(void **state)
 	size_t n;
 
 	(void)state;
-	if (sw_read_file("/usr/share/zoneinfo/Europe/Berlin", SW_ZONE_MAX_FILE, &data, &n, NULL) !=
-	    0)
+	if (sw_read_file("/usr/share/zoneinfo/Europe/Berlin", SW_ZONE_MAX_FILE_BYTES, &data, &n,
+			 NULL) != 0)
 		skip();
 	for (size_t len = 0; len + 40 < n; len += 7)
 		assert_int_equal(sw_zone_parse(data, len, &zone, NULL), SW_ECORRUPT);

@@ -126,7 +126,7 @@ static void files_written_by_the_cli_are_private_and_synced(void **state)
 	expect_synced(context_save("a", "text", &err), "a.ctx.tmp 600, contexts 700");
 	expect_synced(registry_auth_save("r.example", "YTpi", &err),
 		      "config.json.tmp 600, docker 700");
-	backup_put_head(&content, "head", 4); /* every backup begins with a header */
+	backup_put_bootstrap(&content, "head", 4); /* every backup begins with a header */
 	expect_synced(backup_write("d/backup", "a passphrase", &label, &content, &err),
 		      "backup.tmp 600, d 755");
 }

@@ -332,7 +332,7 @@ static void a_group_leader_is_watched_without_leaking_descriptors(void **state)
 	pid_t pid;
 
 	(void)state;
-	assert_int_equal(sw_spawn_group(argv, (const int[]){2}, 1, &pid, NULL), 0);
+	assert_int_equal(sw_spawn_in_new_group(argv, (const int[]){2}, 1, &pid, NULL), 0);
 	assert_int_equal(getsid(pid), getsid(0));
 	assert_true(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, pid, child_on_end));
 	pidfd = f->watched[0].child.pidfd;

@@ -39,14 +39,14 @@ static const char *const lookup_names[] = {"env", "secret", NULL};
 /* Returns the rendered text or the error message. */
 static char *expand(const char *text, bool check_only, unsigned *n_lookups)
 {
-	const struct template_rules rules = {.check_only = check_only,
-					     .lookup_names = lookup_names,
-					     .lookup = lookup,
-					     .arg = n_lookups};
+	const struct template_options options = {.check_only = check_only,
+						 .lookup_names = lookup_names,
+						 .lookup = lookup,
+						 .arg = n_lookups};
 	struct sw_buf out = SW_BUF_INIT(200);
 	struct sw_error err = {0};
 	json_t *data = sample_data();
-	int rc = template_expand(text, &rules, data, &out, &err);
+	int rc = template_expand(text, &options, data, &out, &err);
 	char *s = sw_strdup(rc == 0 ? sw_buf_str(&out) : err.msg);
 
 	json_decref(data);
