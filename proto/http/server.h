@@ -110,7 +110,7 @@ struct http_request_ops {
  */
 void http_set_ops(struct http_request *r, const struct http_request_ops *ops, void *arg);
 /**
- * Collects the body for on_body. A body of more than `max_bytes` bytes is refused with 413. No body is
+ * Collects the body for on_body. A body larger than `max_bytes` is refused with 413. No body is
  * read, and no "100 Continue" is sent, until this function or http_stream_body is called. Both
  * require an on_end callback, because the body may never arrive.
  */

@@ -64,8 +64,8 @@ struct rpc_peer *forward_original_caller(const struct rpc_stream *s)
 }
 
 /*
- * A call that is waiting for a leader is retried every LEADER_POLL_MS, and gives up DEADLINE_MARGIN_MS
- * before its caller's deadline.
+ * A call that is waiting for a leader is retried every LEADER_POLL_MS, and gives up
+ * DEADLINE_MARGIN_MS before its caller's deadline.
  */
 enum { LEADER_POLL_MS = 50, DEADLINE_MARGIN_MS = 100 };
 /*
@@ -80,11 +80,10 @@ enum { MAX_FORWARDS = 20000, MAX_BUFFERED_BYTES = 64 << 20 };
 enum { MAX_CALLS_PER_ANONYMOUS_HOST = 16, MAX_CALLS_PER_WORKER = 128 };
 
 struct forward {
-	struct rpc_stream *caller_stream; /* NULL once it has ended */
-	struct rpc_stream
-		*upstream_stream; /* NULL while there is no leader, or once it has ended */
-	bool half_closed;         /* the caller has sent everything */
-	bool answered;            /* a reply has arrived, so the call can't be retried */
+	struct rpc_stream *caller_stream;   /* NULL once it has ended */
+	struct rpc_stream *upstream_stream; /* NULL before it starts, and once it has ended */
+	bool half_closed;                   /* the caller has sent everything */
+	bool answered;                      /* a reply has arrived, so the call can't be retried */
 
 	/* The remaining members are for calls to the leader; `server` is NULL for other calls. */
 	struct sw_list link; /* in server->forwards */

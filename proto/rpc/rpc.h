@@ -247,9 +247,9 @@ struct rpc_channel_options {
 	 */
 	bool fail_fast;
 	/**
-	 * With `allow_any_node`, the server may be any node in the cluster, not just a manager. With
-	 * `node_id`, it must be that node, so that messages for one node never reach another node
-	 * that has taken over its address.
+	 * With `allow_any_node`, the server may be any node in the cluster, not just a manager.
+	 * With `node_id`, it must be that node, so that messages for one node never reach another
+	 * node that has taken over its address.
 	 */
 	bool allow_any_node;
 	uint64_t node_id;

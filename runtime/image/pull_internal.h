@@ -25,7 +25,7 @@ struct img_pull {
 	char *name; /* the full reference */
 	char *auth; /* registry credentials, or NULL */
 	struct img_ref ref;
-	char *tagged_name; /* "repository:tag" if the request had both a tag and a digest, or NULL */
+	char *tagged_name; /* "repository:tag" if the name had both a tag and a digest, or NULL */
 	pthread_t thread;
 	bool started; /* `thread` has been created */
 	atomic_bool finished;

@@ -18,7 +18,7 @@ struct img_retry { /* initialized by img_retry_begin */
 	struct sw_backoff backoff;
 	unsigned failures;    /* failed attempts without a Retry-After */
 	uint64_t deadline_ms; /* on the same clock as the `now_ms` arguments */
-	bool delay_too_long; /* img_retry_next_delay gave up because of the registry's Retry-After */
+	bool delay_too_long;  /* img_retry_next_delay gave up because of a long Retry-After */
 };
 
 /**

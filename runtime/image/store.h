@@ -113,8 +113,8 @@ void img_store_release_layer(struct img_store *s, const char *diff_id);
 /** Whether the layer is in the store. A layer that was found to be damaged counts as missing. */
 bool img_store_has_layer(struct img_store *s, const char *diff_id);
 /**
- * Adds the unpacked layer in `tmp_dir`. Takes ownership of that folder and its split file (`tmp_dir` plus
- * ".split"), even if the call fails or the layer exists already.
+ * Adds the unpacked layer in `tmp_dir`. Takes ownership of that folder and its split file
+ * (`tmp_dir` plus ".split"), even if the call fails or the layer exists already.
  */
 int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tmp_dir,
 			uint64_t size, struct sw_error *err) SW_MUST_CHECK;

@@ -175,8 +175,8 @@ static off_t find_since_offset(struct log_reader *r, char *chunk, off_t end)
 }
 
 /*
- * Counts lines backwards from r->read_offset to r->min_offset. Returns true once it has found `tail` lines;
- * r->read_offset is then the start of the earliest one.
+ * Counts lines backwards from r->read_offset to r->min_offset. Returns true once it has found
+ * `tail` lines; r->read_offset is then the start of the earliest one.
  */
 static bool find_tail_start(struct log_reader *r, char *chunk)
 {
@@ -223,7 +223,10 @@ static bool open_newest(struct log_reader *r, char *chunk)
 	return true;
 }
 
-/* Searches for the first record to return. Returns LOG_RECORD once r->fd and r->read_offset point to it. */
+/*
+ * Searches for the first record to return. Returns LOG_RECORD once r->fd and r->read_offset point
+ * to it.
+ */
 static int search_for_start(struct log_reader *r)
 {
 	sw_autofree char *chunk = sw_alloc(CHUNK_BYTES);

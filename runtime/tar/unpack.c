@@ -89,8 +89,8 @@ static bool is_whiteout(const struct stat *st)
 }
 
 /*
- * Applies a whiteout. `base_name` is the last component of u->path, and begins with ".wh.". A whiteout
- * applies only to lower layers, so a file of the same name in this layer is kept.
+ * Applies a whiteout. `base_name` is the last component of u->path, and begins with ".wh.". A
+ * whiteout applies only to lower layers, so a file of the same name in this layer is kept.
  */
 static int apply_whiteout(struct unpacker *u, char *base_name)
 {

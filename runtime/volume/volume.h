@@ -39,8 +39,8 @@ void vol_release(struct vol_store *s, const char *container_id);
 /** Whether the volume's data folder, `path`, is empty. */
 bool vol_is_empty(const char *path);
 /**
- * Copies the contents of the folder `source_dir` (with owners, modes, times and links) into `path`, the
- * data folder of an empty volume.
+ * Copies the contents of the folder `source_dir` (with owners, modes, times and links) into `path`,
+ * the data folder of an empty volume.
  */
 int vol_populate(const char *path, const char *source_dir, struct sw_error *err) SW_MUST_CHECK;
 
