@@ -1,10 +1,14 @@
 // links: control
-/* Tests how a manager plans a network check: which nodes probe each published port. */
+/*
+ * Tests how a manager plans a network check: which nodes probe each published port. If a port is
+ * skipped, its `unprobed` field gives the reason, and `fault` says whether that counts as a
+ * failure.
+ */
 #include "base/buf.h"
 #include "proto/probe.h"
 #include "tests/unit/control_world.h"
 
-enum { NODES = 3 };
+enum { N_NODES = 3 };
 
 static void add_node(struct store_tx *tx, uint64_t id, Pb__NodeState state)
 {
@@ -65,7 +69,7 @@ static void add_service(struct world *w, uint64_t id, Pb__PortConfig *takes_port
 	s->spec = new_service(name, "busybox");
 	msg_add(&s->ports, &s->n_ports, takes_port);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
-	for (unsigned node_id = 1; node_id <= NODES; node_id++) {
+	for (unsigned node_id = 1; node_id <= N_NODES; node_id++) {
 		Pb__Task *t;
 
 		if ((node_mask & 1u << node_id) == 0)
@@ -83,7 +87,7 @@ static void add_service(struct world *w, uint64_t id, Pb__PortConfig *takes_port
 	store_tx_free(tx);
 }
 
-static const Pb__TaskState running = PB__TASK_STATE__TASK_RUNNING;
+static const Pb__TaskState task_running = PB__TASK_STATE__TASK_RUNNING;
 
 /* ---- checking the plan ---- */
 
@@ -127,7 +131,7 @@ static void each_node_probes_itself_and_the_next_node(void **state)
 
 	(void)state;
 	add_service(w, 10, make_port(8080, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 2,
-		    running);
+		    task_running);
 	expect_probes(w, "n1>n1 n1>n2 n2>n2 n2>n3 n3>n3 n3>n1");
 }
 
@@ -137,41 +141,43 @@ static void a_single_node_probes_only_itself(void **state)
 
 	(void)state;
 	add_service(w, 10, make_port(8080, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
-		    running);
+		    task_running);
 	expect_probes(w, "n1>n1");
 }
 
 static void nodes_that_are_down_are_not_probed(void **state)
 {
-	struct world *first_down = world_with_nodes(3, 1), *middle_down = world_with_nodes(3, 2),
-		     *last_down = world_with_nodes(3, 3);
+	struct world *world_n1_down = world_with_nodes(3, 1),
+		     *world_n2_down = world_with_nodes(3, 2),
+		     *world_n3_down = world_with_nodes(3, 3);
 
 	(void)state;
-	add_service(first_down, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 2,
-		    running);
-	add_service(middle_down, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
-		    running);
-	add_service(last_down, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
-		    running);
-	expect_probes(first_down, "n2>n2 n2>n3 n3>n3 n3>n2");
-	expect_probes(middle_down, "n1>n1 n1>n3 n3>n3 n3>n1");
-	expect_probes(last_down, "n1>n1 n1>n2 n2>n2 n2>n1");
+	add_service(world_n1_down, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""),
+		    1u << 2, task_running);
+	add_service(world_n2_down, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""),
+		    1u << 1, task_running);
+	add_service(world_n3_down, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""),
+		    1u << 1, task_running);
+	expect_probes(world_n1_down, "n2>n2 n2>n3 n3>n3 n3>n2");
+	expect_probes(world_n2_down, "n1>n1 n1>n3 n3>n3 n3>n1");
+	expect_probes(world_n3_down, "n1>n1 n1>n2 n2>n2 n2>n1");
 }
 
 static void nodes_without_an_address_are_not_probed(void **state)
 {
 	struct world *w = world_with_nodes(4, 0);
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
-	Pb__Node *second = store_tx_edit(tx, PB__KIND__KIND_NODE, 2),
-		 *third = store_tx_edit(tx, PB__KIND__KIND_NODE, 3);
+	Pb__Node *node2 = store_tx_edit(tx, PB__KIND__KIND_NODE, 2),
+		 *node3 = store_tx_edit(tx, PB__KIND__KIND_NODE, 3);
 
 	(void)state;
-	msg_set_str(&second->description->address, "");
-	msg_free(&third->description->base);
-	third->description = NULL;
+	msg_set_str(&node2->description->address, "");
+	msg_free(&node3->description->base);
+	node3->description = NULL;
 	commit(w, tx);
 	store_tx_free(tx);
-	add_service(w, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1, running);
+	add_service(w, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
+		    task_running);
 	expect_probes(w, "n1>n1 n1>n4 n4>n4 n4>n1");
 }
 
@@ -186,7 +192,7 @@ static void tasks_of_removed_nodes_are_not_probed(void **state)
 	commit(w, tx);
 	store_tx_free(tx);
 	add_service(w, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_HOST, ""), 1u << 1 | 1u << 3,
-		    running);
+		    task_running);
 	expect_probes(w, "");
 }
 
@@ -195,21 +201,23 @@ static void host_ports_are_probed_where_a_task_runs(void **state)
 	struct world *w = world_with_nodes(3, 0);
 
 	(void)state;
-	add_service(w, 10, make_port(8080, PB__PUBLISH_MODE__PUBLISH_HOST, ""), 1u << 2, running);
+	add_service(w, 10, make_port(8080, PB__PUBLISH_MODE__PUBLISH_HOST, ""), 1u << 2,
+		    task_running);
 	expect_probes(w, "n1>n2 n2>n2");
 }
 
 static void a_port_bound_to_one_address_is_probed_only_locally(void **state)
 {
-	struct world *ingress_mode = world_with_nodes(3, 0), *host_mode = world_with_nodes(3, 0);
+	struct world *ingress_world = world_with_nodes(3, 0), *host_world = world_with_nodes(3, 0);
 
 	(void)state;
-	add_service(ingress_mode, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, "127.0.0.1"),
-		    1u << 2, running);
-	add_service(host_mode, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_HOST, "127.0.0.1"),
-		    1u << 2, running);
-	expect_probes(ingress_mode, "n1>n1 n2>n2 n3>n3");
-	expect_probes(host_mode, "n2>n2");
+	add_service(ingress_world, 10,
+		    make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, "127.0.0.1"), 1u << 2,
+		    task_running);
+	add_service(host_world, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_HOST, "127.0.0.1"),
+		    1u << 2, task_running);
+	expect_probes(ingress_world, "n1>n1 n2>n2 n3>n3");
+	expect_probes(host_world, "n2>n2");
 }
 
 static void a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes(void **state)
@@ -218,10 +226,11 @@ static void a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes(void *
 
 	(void)state;
 	add_service(w, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, "0.0.0.0"), 1u << 2,
-		    running);
+		    task_running);
 	expect_probes(w, "n1>n1 n1>n2 n2>n2 n2>n1");
 }
 
+/* A target that is marked `own` is probed only if its address belongs to the probing node. */
 static void probes_carry_the_address_and_port_of_their_target(void **state)
 {
 	struct world *w = world_with_nodes(2, 0);
@@ -230,9 +239,9 @@ static void probes_carry_the_address_and_port_of_their_target(void **state)
 
 	(void)state;
 	add_service(w, 10, make_port(8080, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
-		    running);
+		    task_running);
 	add_service(w, 11, make_port(5432, PB__PUBLISH_MODE__PUBLISH_INGRESS, "127.0.0.1"), 1u << 1,
-		    running);
+		    task_running);
 	r = make_plan(w, NULL);
 	request = ctl_new_probe_request(w->store, r, 0);
 	assert_int_equal(request->n_targets, 3);
@@ -257,7 +266,7 @@ static void a_reason_is_given_for_each_port_that_is_not_probed(void **state)
 		Pb__TaskState task_state;
 		uint64_t replicas;
 		const char *reason;
-		bool is_fault; /* the reason counts as a failure */
+		bool is_fault;
 	} rows[] = {
 		{"", "", PB__PROTOCOL__TCP, 0, 0, 1, "no running task", true},
 		{"", "", PB__PROTOCOL__TCP, 0, 0, 0, "none is desired", false},
@@ -308,15 +317,17 @@ static void the_check_can_be_limited_to_named_services(void **state)
 	struct world *w = world_with_nodes(1, 0);
 	Pb__NetCheckRequest request = PB__NET_CHECK_REQUEST__INIT;
 	Pb__NetCheckReply *r;
-	char *unknown[] = {(char *)"nothing"};
+	char *unknown_names[] = {(char *)"nothing"};
 
 	(void)state;
-	add_service(w, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1, running);
-	add_service(w, 11, make_port(81, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1, running);
+	add_service(w, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
+		    task_running);
+	add_service(w, 11, make_port(81, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
+		    task_running);
 	r = make_plan(w, "s11");
 	assert_int_equal(r->n_ports, 1);
 	assert_int_equal(r->ports[0]->port, 81);
-	request.services = unknown;
+	request.services = unknown_names;
 	request.n_services = 1;
 	msg_free(&r->base);
 	r = sw_new(Pb__NetCheckReply);
@@ -326,30 +337,31 @@ static void the_check_can_be_limited_to_named_services(void **state)
 	world_free(w);
 }
 
-static void ports_beyond_the_probe_limit_are_marked_as_unprobed(void **state)
+static void ports_beyond_the_probe_limit_are_skipped(void **state)
 {
-	enum { PORTS = PROBE_TARGETS_MAX / 2 + 1 };
+	enum { N_PORTS = PROBE_TARGETS_MAX / 2 + 1 };
 	struct world *w = world_with_nodes(2, 0);
 	struct store_tx *tx;
 	Pb__NetCheckReply *r;
 	Pb__Service *s;
 
 	(void)state;
-	add_service(w, 10, make_port(1, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1, running);
+	add_service(w, 10, make_port(1, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
+		    task_running);
 	tx = store_tx_new(w->store, ++w->now_ms);
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 10);
-	for (uint32_t i = 2; i <= PORTS; i++)
+	for (uint32_t i = 2; i <= N_PORTS; i++)
 		msg_add(&s->ports, &s->n_ports,
 			make_port(i, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""));
 	commit(w, tx);
 	store_tx_free(tx);
 	r = make_plan(w, NULL);
-	assert_int_equal(r->n_ports, PORTS);
+	assert_int_equal(r->n_ports, N_PORTS);
 	for (size_t i = 0; i < r->n_nodes; i++)
 		assert_int_equal(r->nodes[i]->n_probes, PROBE_TARGETS_MAX);
-	assert_string_equal(r->ports[PORTS - 2]->unprobed, "");
-	assert_non_null(strstr(r->ports[PORTS - 1]->unprobed, "too many ports for one check"));
-	assert_true(r->ports[PORTS - 1]->fault);
+	assert_string_equal(r->ports[N_PORTS - 2]->unprobed, "");
+	assert_non_null(strstr(r->ports[N_PORTS - 1]->unprobed, "too many ports for one check"));
+	assert_true(r->ports[N_PORTS - 1]->fault);
 	msg_free(&r->base);
 	world_free(w);
 }
@@ -371,7 +383,8 @@ static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
 		struct store_tx *tx;
 		Pb__Service *s;
 
-		add_service(w, 10, make_port(1, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 0, running);
+		add_service(w, 10, make_port(1, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 0,
+			    task_running);
 		while (request->n_services < MAX_NAMES + excess)
 			msg_add_str(&request->services, &request->n_services, "s10");
 		assert_int_equal(ctl_plan_net_check(&w->control, request, named_reply, &w->err),
@@ -403,7 +416,7 @@ static void results_of_a_large_cluster_fit_in_a_message(void **state)
 	(void)state;
 	for (uint64_t id = 10; id < 60; id++)
 		add_service(w, id, make_port((uint32_t)id, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""),
-			    1u << 1, running);
+			    1u << 1, task_running);
 	r = make_plan(w, NULL);
 	for (size_t i = 0; i < r->n_nodes; i++) {
 		for (size_t k = 0; k < r->nodes[i]->n_probes; k++) {
@@ -411,7 +424,7 @@ static void results_of_a_large_cluster_fit_in_a_message(void **state)
 
 			pb__probe_result__init(result);
 			result->outcome = PB__PROBE_OUTCOME__PROBE_FAILED;
-			result->us = 1000000;
+			result->us = 1000000; /* the probe's duration, in microseconds */
 			msg_set_str(&result->error, "Network is unreachable");
 			r->nodes[i]->probes[k]->result = result;
 		}
@@ -437,7 +450,7 @@ int main(void)
 		cmocka_unit_test(probes_carry_the_address_and_port_of_their_target),
 		cmocka_unit_test(a_reason_is_given_for_each_port_that_is_not_probed),
 		cmocka_unit_test(the_check_can_be_limited_to_named_services),
-		cmocka_unit_test(ports_beyond_the_probe_limit_are_marked_as_unprobed),
+		cmocka_unit_test(ports_beyond_the_probe_limit_are_skipped),
 		cmocka_unit_test(a_check_covers_a_limited_number_of_services_and_ports),
 		cmocka_unit_test(results_of_a_large_cluster_fit_in_a_message),
 	};

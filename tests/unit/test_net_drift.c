@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * Other programs may change what the agent has created in the kernel, so the agent periodically
- * compares the kernel's state with the desired state.
+ * Tests that the agent periodically compares the kernel's network state with the desired state,
+ * because other programs may change what the agent has created.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -18,9 +18,12 @@
 
 enum { NETWORK_ID = 77, LOCAL_ADDR = 0x0a000001, TICKS_PER_MINUTE = 60 };
 
-/* The applier threads are simulated: each order (batch of network changes) completes at once. */
+/*
+ * The agent hands "orders" (batches of network changes) to "applier" threads. Here those threads
+ * are simulated, and each order completes at once.
+ */
 static struct {
-	void (*done)(void *arg, struct sync_order *order);
+	void (*on_order_done)(void *arg, struct sync_order *order);
 	void *arg;
 	struct sync_order *order; /* the pending order */
 	unsigned n_full_checks;   /* orders that verified both the host and the network */
@@ -34,7 +37,7 @@ int appliers_start(uv_loop_t *loop,
 		   void *arg, struct applier *ret[APPLIER_COUNT], struct sw_error *err)
 {
 	(void)loop, (void)ret, (void)err;
-	fixture.done = done[APPLIER_CREATE];
+	fixture.on_order_done = done[APPLIER_CREATE];
 	fixture.arg = arg;
 	return 0;
 }
@@ -68,7 +71,7 @@ static void settle(uv_loop_t *loop)
 		uv_run(loop, UV_RUN_NOWAIT);
 		order = take_ptr(&fixture.order);
 		if (order != NULL)
-			fixture.done(fixture.arg, order);
+			fixture.on_order_done(fixture.arg, order);
 	}
 }
 
@@ -129,7 +132,7 @@ static void the_whole_kernel_state_is_verified_at_least_once_a_minute(void **sta
 	assert_in_range(fixture.n_full_checks, 1, 4);
 }
 
-static void a_failed_balancer_update_is_retried_at_the_next_tick(void **state)
+static void a_failed_load_balancer_update_is_retried_at_the_next_tick(void **state)
 {
 	struct net *n = *state;
 
@@ -156,7 +159,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			the_whole_kernel_state_is_verified_at_least_once_a_minute, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_failed_balancer_update_is_retried_at_the_next_tick, setup, teardown),
+			a_failed_load_balancer_update_is_retried_at_the_next_tick, setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

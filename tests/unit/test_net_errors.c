@@ -1,5 +1,5 @@
 // links: overlay
-/* The errors that the overlay reports when the kernel refuses a request. */
+/* Tests the errors that the networking code reports when the kernel refuses a request. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/flows.h"
@@ -48,7 +48,7 @@ static void a_lack_of_descriptors_is_reported(void **state)
 	struct sw_error err[6];
 	int rc[6];
 	uint32_t mtu;
-	bool ipv6;
+	bool ipv6_usable;
 
 	(void)state;
 	assert_true(addr_bind_parse("", "", &port.binding));
@@ -60,7 +60,7 @@ static void a_lack_of_descriptors_is_reported(void **state)
 	rc[3] = nat_end_stale_flows(&(struct nat_mappings){0}, &err[3]);
 	rc[4] = flows_end(&(struct flow_filter){.vip = 1}, 1, &err[4]);
 	rc[5] = find_underlay_mtu(1, name, &mtu, &err[5]);
-	ipv6 = is_ipv6_usable(1500);
+	ipv6_usable = is_ipv6_usable(1500);
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
 	expect_error(rc[0], &err[0], "open a route netlink socket");
 	expect_error(rc[1], &err[1], "create an in-memory file");
@@ -68,14 +68,14 @@ static void a_lack_of_descriptors_is_reported(void **state)
 	expect_error(rc[3], &err[3], "list the host's addresses");
 	expect_error(rc[4], &err[4], "open the connection tracker");
 	expect_error(rc[5], &err[5], "open a socket to read the underlay's MTU");
-	assert_false(ipv6);
+	assert_false(ipv6_usable);
 }
 
 static struct {
-	int recv_errno;         /* if set, recv fails with this error */
-	int reply_errno;        /* if set, the kernel appears to reply with this error */
-	unsigned interruptions; /* how many more dumps to mark as interrupted */
-	uint32_t last_seq;      /* the sequence number of the last marked dump */
+	int recv_errno;           /* if set, recv fails with this error */
+	int reply_errno;          /* if set, the kernel appears to reply with this error */
+	unsigned n_interruptions; /* how many more dumps to mark as interrupted */
+	uint32_t last_seq;        /* the sequence number of the last marked dump */
 } faults;
 
 /* Overrides libc's recv to inject `faults` into netlink replies. */
@@ -92,9 +92,9 @@ ssize_t recv(int fd, void *buffer, size_t size, int flags)
 		reply->nlmsg_type = NLMSG_ERROR;
 		((struct nlmsgerr *)NLMSG_DATA(reply))->error = -faults.reply_errno;
 	}
-	if (faults.interruptions > 0 && reply->nlmsg_type == RTM_NEWLINK &&
+	if (faults.n_interruptions > 0 && reply->nlmsg_type == RTM_NEWLINK &&
 	    reply->nlmsg_seq != faults.last_seq) {
-		faults.interruptions--;
+		faults.n_interruptions--;
 		faults.last_seq = reply->nlmsg_seq;
 		reply->nlmsg_flags |= NLM_F_DUMP_INTR;
 	}
@@ -113,11 +113,11 @@ static void netlink_failures_are_retried_or_reported(void **state)
 		skip();
 	assert_int_equal(rtnetlink_open(&rtnl, &err), 0);
 	faults.last_seq = UINT32_MAX;
-	faults.interruptions = 5; /* a dump is attempted five times */
+	faults.n_interruptions = 5; /* a dump is attempted five times */
 	expect_error(rtnetlink_read(rtnl, &actual, &err), &err, "the network state kept changing");
-	faults.interruptions = 4;
+	faults.n_interruptions = 4;
 	assert_int_equal(rtnetlink_read(rtnl, &actual, &err), 0);
-	assert_int_equal(faults.interruptions, 0);
+	assert_int_equal(faults.n_interruptions, 0);
 	faults.recv_errno = ENOBUFS;
 	expect_error(rtnetlink_find_link(rtnl, "lo", &actual, &err), &err, "read from netlink");
 	assert_int_equal(rtnetlink_queue_step(rtnl, &step, NULL, &err), 0);

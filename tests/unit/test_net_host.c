@@ -1,15 +1,19 @@
 // links: overlay
 // with: lib/transcript.c lib/msg_text.c lib/net_probe.c
 /*
- * A host's networks, driven through overlay/net.h by the transcripts in data/net. Needs root: each
- * transcript has its own network namespace and its own /run. This host is node 1; node N is at
- * 10.0.0.N.
+ * Tests a host's networks through overlay/net.h, using the transcripts in data/net. Needs root,
+ * because each transcript has its own network namespace and its own /run. This host is node 1; node
+ * N is at 10.0.0.N.
+ *
+ * A "sandbox" is a task's network namespace, and the "gate" is the namespace through which
+ * published ports pass. A "view" is what the managers tell the host about a network. An "order" is
+ * a batch of network changes, which an "applier" thread carries out.
  *
  * The test replaces the applier threads and the clock. After each transcript line, it completes
- * orders (batches of network changes) until none are left. In files named kernel_*, the orders
- * change the real kernel; in the others, they are simulated, and succeed unless "fail" says
- * otherwise. Each command is described above its function, here or in lib/net_probe.h. A line of
- * the form "in NS COMMAND" runs a shell command.
+ * orders until none are left. In files named kernel_*, the orders change the real kernel; in the
+ * others, they are simulated, and succeed unless "fail" says otherwise. Each command is described
+ * above its function, here or in lib/net_probe.h. A line of the form "in NS COMMAND" runs a shell
+ * command.
  */
 #include "base/fs.h"
 #include "base/id.h"
@@ -40,7 +44,7 @@ enum { NODE_SUBNET = 0x0a000000 }; /* 10.0.0.0 */
 enum { MAX_ITEMS = 4, TEXT_MAX = 1 << 20, MAX_ORDERS = 100 };
 
 struct applier {
-	struct sync_context worker;
+	struct sync_context sync_ctx;
 	void (*done)(void *arg, struct sync_order *order);
 	struct sync_order *order; /* the order in progress, or NULL */
 };
@@ -52,134 +56,136 @@ static struct fixture {
 	struct sw_buf out;     /* the results of the current line */
 	bool use_kernel;       /* orders change the real kernel instead of being simulated */
 	uint64_t view_version; /* the last version that send_view generated */
-	char **shown, **failing, **held; /* the arguments of "show", "fail" and "hold" */
+	char **shown_parts, **failing_parts,
+		**held_work; /* the arguments of "show", "fail" and "hold" */
 } fixture;
 
-#define PUT(...) sw_buf_addf(&fixture.out, __VA_ARGS__)
-#define IP(a)    addr_text(ADDR_IPV4, a).s
+#define PRINT(...) sw_buf_addf(&fixture.out, __VA_ARGS__)
+#define IP(a)      addr_text(ADDR_IPV4, a).s
 
 static bool is_shown(const char *part)
 {
-	return sw_strv_has(fixture.shown, part);
+	return sw_strv_has(fixture.shown_parts, part);
 }
 
 /* ---- orders as text ---- */
 
-static void put_peers(const struct plan_peer *peers, size_t n)
+static void print_peers(const struct plan_peer *peers, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		PUT(", %s at %s", IP(peers[i].address), IP(peers[i].node_address));
-	PUT("\n");
+		PRINT(", %s at %s", IP(peers[i].address), IP(peers[i].node_address));
+	PRINT("\n");
 }
 
-static void put_host(const struct sync_order *order)
+static void print_host(const struct sync_order *order)
 {
 	const struct plan_host *h = &order->host;
 
-	PUT("host%s: %s/%u mtu %u of %u%s, number %u vni %u ports %u and %u",
-	    order->verify_host ? " (verify)" : "", IP(h->gateway), h->prefix, h->mtu,
-	    h->underlay_mtu, h->ipv6 ? " ipv6" : "", h->node_number, h->vni, h->vxlan_port,
-	    h->encrypted_vxlan_port);
-	put_peers(h->peers, h->n_peers);
+	PRINT("host%s: %s/%u mtu %u of %u%s, number %u vni %u ports %u and %u",
+	      order->verify_host ? " (verify)" : "", IP(h->gateway), h->prefix, h->mtu,
+	      h->underlay_mtu, h->ipv6 ? " ipv6" : "", h->node_number, h->vni, h->vxlan_port,
+	      h->encrypted_vxlan_port);
+	print_peers(h->peers, h->n_peers);
 }
 
-static void put_network(const struct sync_network *network)
+static void print_network(const struct sync_network *network)
 {
 	const struct plan_net *p = &network->plan;
 
-	PUT("network %s: mtu %u%s", sw_id(p->id).s, p->mtu,
-	    network->is_encrypted ? " encrypted" : "");
+	PRINT("network %s: mtu %u%s", sw_id(p->id).s, p->mtu,
+	      network->is_encrypted ? " encrypted" : "");
 	if (p->has_vxlan)
-		PUT(" vni %u from %s:%u", p->vni, IP(p->local_address), p->port);
-	put_peers(p->peers, p->n_peers);
+		PRINT(" vni %u from %s:%u", p->vni, IP(p->local_address), p->port);
+	print_peers(p->peers, p->n_peers);
 }
 
-static void put_sandbox(const struct sync_sandbox *sandbox)
+static void print_sandbox(const struct sync_sandbox *sandbox)
 {
-	PUT("%s %s", sandbox->is_new ? "create" : "check", sw_id(sandbox->plan.task_id).s);
+	PRINT("%s %s", sandbox->is_new ? "create" : "check", sw_id(sandbox->plan.task_id).s);
 	for (const struct plan_interface *interface = sandbox->plan.interfaces;
 	     interface < sandbox->plan.interfaces + sandbox->plan.n_interfaces; interface++)
-		PUT(", %s/%u mtu %u as %s on %s", IP(interface->address), interface->prefix,
-		    interface->mtu, interface->outer_name, interface->bridge_name);
+		PRINT(", %s/%u mtu %u as %s on %s", IP(interface->address), interface->prefix,
+		      interface->mtu, interface->outer_name, interface->bridge_name);
 	if (sandbox->plan.gateway != 0)
-		PUT(", via %s", IP(sandbox->plan.gateway));
-	PUT("%s\n", sandbox->plan.ipv6 ? " with ipv6" : "");
+		PRINT(", via %s", IP(sandbox->plan.gateway));
+	PRINT("%s\n", sandbox->plan.ipv6 ? " with ipv6" : "");
 }
 
-static void put_port(Pb__Protocol protocol, unsigned port, const struct addr_bind *binding,
-		     const char *destination)
+static void print_port(Pb__Protocol protocol, unsigned port, const struct addr_bind *binding,
+		       const char *destination)
 {
 	static const char *const names[] = {"tcp", "udp", "sctp"};
 
-	PUT("publish %s%s%s:%u/%s to %s\n", binding->any_address ? "*" : addr_bind_text(binding).s,
-	    *binding->interface != 0 ? "%" : "", binding->interface, port, names[protocol],
-	    destination);
+	PRINT("publish %s%s%s:%u/%s to %s\n",
+	      binding->any_address ? "*" : addr_bind_text(binding).s,
+	      *binding->interface != 0 ? "%" : "", binding->interface, port, names[protocol],
+	      destination);
 }
 
-static void put_ports(const struct sync_order *order)
+static void print_ports(const struct sync_order *order)
 {
 	for (size_t i = 0; i < order->n_ingress_ports; i++)
-		put_port(order->ingress_ports[i].protocol, order->ingress_ports[i].published,
-			 &order->ingress_ports[i].binding, "the gate");
+		print_port(order->ingress_ports[i].protocol, order->ingress_ports[i].published,
+			   &order->ingress_ports[i].binding, "the gate");
 	for (size_t i = 0; i < order->n_ports; i++) {
 		const struct nat_port *p = &order->ports[i];
 		sw_autofree char *destination = sw_asprintf("%s:%u", IP(p->address), p->target);
 
-		put_port(p->protocol, p->published, &p->binding, destination);
+		print_port(p->protocol, p->published, &p->binding, destination);
 	}
 }
 
-static void put_rule_update(const char *target, const char *text, const struct flow_filter *flows,
-			    size_t n_flows)
+static void print_rule_update(const char *target, const char *text, const struct flow_filter *flows,
+			      size_t n_flows)
 {
 	/* Skip the fixed tables at the start of the text; test_gate.c checks those. */
 	const char *rest = strstr(text, "add element inet gate identity ");
 
 	if (is_shown("updates"))
-		PUT("%s the rules of %s\n",
-		    strstr(text, "delete table") != NULL ? "replace" : "update", target);
+		PRINT("%s the rules of %s\n",
+		      strstr(text, "delete table") != NULL ? "replace" : "update", target);
 	if (is_shown("rules"))
-		PUT("%s", rest != NULL ? rest : text);
+		PRINT("%s", rest != NULL ? rest : text);
 	for (size_t i = 0; i < n_flows && is_shown("flows"); i++) {
-		PUT("end %s flows in %s:", flows[i].all_protocols ? "all" : "UDP", target);
+		PRINT("end %s flows in %s:", flows[i].all_protocols ? "all" : "UDP", target);
 		if (flows[i].vip != 0)
-			PUT(" through %s", IP(flows[i].vip));
+			PRINT(" through %s", IP(flows[i].vip));
 		if (flows[i].backend != 0)
-			PUT(" to %s", IP(flows[i].backend));
+			PRINT(" to %s", IP(flows[i].backend));
 		if (flows[i].mask != 0)
-			PUT(" mark %#x/%#x", flows[i].mark, flows[i].mask);
+			PRINT(" mark %#x/%#x", flows[i].mark, flows[i].mask);
 		if (flows[i].port != 0)
-			PUT(" port %u", flows[i].port);
-		PUT("\n");
+			PRINT(" port %u", flows[i].port);
+		PRINT("\n");
 	}
 }
 
-static void put_order(const struct sync_order *order)
+static void print_order(const struct sync_order *order)
 {
 	if (is_shown("host") && !order->is_cleanup && !order->is_teardown)
-		put_host(order);
+		print_host(order);
 	if (is_shown("wireguard") && order->wireguard.is_needed)
-		PUT("wireguard: number %u mtu %u\n%s", order->wireguard.node_number,
-		    order->wireguard.mtu, order->wireguard.config);
+		PRINT("wireguard: number %u mtu %u\n%s", order->wireguard.node_number,
+		      order->wireguard.mtu, order->wireguard.config);
 	for (size_t i = 0; i < order->n_networks && is_shown("networks"); i++)
-		put_network(&order->networks[i]);
+		print_network(&order->networks[i]);
 	for (size_t i = 0; i < order->n_sandboxes && is_shown("sandboxes"); i++)
-		put_sandbox(&order->sandboxes[i]);
+		print_sandbox(&order->sandboxes[i]);
 	for (size_t i = 0; i < order->n_lb_updates; i++)
-		put_rule_update(sw_id(order->lb_updates[i].task_id).s,
-				order->lb_updates[i].commands, order->lb_updates[i].flow_filters,
-				order->lb_updates[i].n_flow_filters);
+		print_rule_update(sw_id(order->lb_updates[i].task_id).s,
+				  order->lb_updates[i].commands, order->lb_updates[i].flow_filters,
+				  order->lb_updates[i].n_flow_filters);
 	if (order->gate.takeover_commands != NULL && is_shown("updates"))
-		PUT("try to take over the gate\n");
+		PRINT("try to take over the gate\n");
 	if (order->gate.commands != NULL)
-		put_rule_update("gate", order->gate.commands, order->gate.flow_filters,
-				order->gate.n_flow_filters);
+		print_rule_update("gate", order->gate.commands, order->gate.flow_filters,
+				  order->gate.n_flow_filters);
 	if (is_shown("ports"))
-		put_ports(order);
+		print_ports(order);
 	for (size_t i = 0; i < order->n_removals && is_shown("removals"); i++)
-		PUT("remove %s, %s %u\n", order->removals[i].path,
-		    order->removals[i].is_sandbox ? "offset" : "vni",
-		    order->removals[i].offset_or_vni);
+		PRINT("remove %s, %s %u\n", order->removals[i].path,
+		      order->removals[i].is_sandbox ? "offset" : "vni",
+		      order->removals[i].offset_or_vni);
 }
 
 /* ---- replacements for the log and the applier threads ---- */
@@ -191,11 +197,11 @@ enum sw_log_level sw_log_min_level(void)
 
 void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv *kv)
 {
-	PUT("%s: %s", level == SW_LOG_INFO ? "info" : "warning", event);
+	PRINT("%s: %s", level == SW_LOG_INFO ? "info" : "warning", event);
 	for (; kv->key != NULL; kv++)
 		if (kv->kind == SW_KV_STR)
-			PUT(": %.*s", (int)strcspn(kv->s, "\n"), kv->s);
-	PUT("\n");
+			PRINT(": %.*s", (int)strcspn(kv->s, "\n"), kv->s);
+	PRINT("\n");
 }
 
 int appliers_start(uv_loop_t *loop,
@@ -206,7 +212,7 @@ int appliers_start(uv_loop_t *loop,
 	for (size_t i = 0; i < APPLIER_COUNT; i++) {
 		ret[i] = &fixture.appliers[i];
 		ret[i]->done = done[i];
-		assert_int_equal(sync_context_init(&ret[i]->worker, err), 0);
+		assert_int_equal(sync_context_init(&ret[i]->sync_ctx, err), 0);
 	}
 	return 0;
 }
@@ -215,19 +221,19 @@ void applier_submit(struct applier *a, struct sync_order *takes_order)
 {
 	assert_null(a->order);
 	a->order = takes_order;
-	put_order(takes_order);
+	print_order(takes_order);
 }
 
 void applier_stop(struct applier *a, void (*cb)(void *arg))
 {
 	assert_null(a->order);
-	sync_context_fini(&a->worker);
+	sync_context_fini(&a->sync_ctx);
 	cb(fixture.net);
 }
 
 static void maybe_fail(const char *part, struct sw_error *err)
 {
-	if (sw_strv_has(fixture.failing, part))
+	if (sw_strv_has(fixture.failing_parts, part))
 		(void)sw_fail(err, SW_EIO, "%s failed", part);
 }
 
@@ -254,11 +260,11 @@ static bool complete_order(struct applier *a, const char *name)
 	struct sync_order *order;
 
 	uv_run(&fixture.loop, UV_RUN_NOWAIT);
-	if (a->order == NULL || sw_strv_has(fixture.held, name))
+	if (a->order == NULL || sw_strv_has(fixture.held_work, name))
 		return false;
 	order = take_ptr(&a->order);
 	if (fixture.use_kernel)
-		sync_run(&a->worker, order);
+		sync_run(&a->sync_ctx, order);
 	else
 		simulate_order(order);
 	a->done(fixture.net, order);
@@ -279,26 +285,26 @@ static void set_words(char ***list, const char *args)
 	*list = sw_strv_split(args, ' ');
 }
 
-/* PART...: selects what put_order and net_on_applied print from now on. */
-static void run_show(char *args)
+/* PART...: selects what print_order and net_on_applied print from now on. */
+static void do_show(char *args)
 {
-	set_words(&fixture.shown, args);
+	set_words(&fixture.shown_parts, args);
 }
 
 /* PART...: selects the parts of simulated orders that fail from now on. */
-static void run_fail(char *args)
+static void do_fail(char *args)
 {
-	set_words(&fixture.failing, args);
+	set_words(&fixture.failing_parts, args);
 }
 
 /* orders|removals|nothing: selects which kind of work is left unfinished from now on. */
-static void run_hold(char *args)
+static void do_hold(char *args)
 {
-	set_words(&fixture.held, args);
+	set_words(&fixture.held_work, args);
 }
 
 /* [SECONDS]: lets time pass. */
-static void run_tick(char *args)
+static void do_tick(char *args)
 {
 	for (int n = *args != 0 ? atoi(args) : 1; n > 0; n--) {
 		fake_now_ms += 1000;
@@ -316,15 +322,16 @@ static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
 {
 	assert_ptr_equal(arg, &fixture);
 	if (err != NULL || is_shown("applied"))
-		PUT("version %u of %s: %s\n", (unsigned)version,
-		    network_id == PB__NETWORK_ID__NETWORK_INGRESS ? "ingress" : sw_id(network_id).s,
-		    err != NULL ? err->msg : "applied");
+		PRINT("version %u of %s: %s\n", (unsigned)version,
+		      network_id == PB__NETWORK_ID__NETWORK_INGRESS ? "ingress"
+								    : sw_id(network_id).s,
+		      err != NULL ? err->msg : "applied");
 }
 
 static void net_on_mtu_change(void *arg)
 {
 	(void)arg;
-	PUT("the managers are told of MTU %u\n", net_underlay_mtu(fixture.net));
+	PRINT("the managers are told of MTU %u\n", net_underlay_mtu(fixture.net));
 }
 
 static void net_on_closed(void *arg)
@@ -333,7 +340,7 @@ static void net_on_closed(void *arg)
 }
 
 /* [prefix|subnet|mtu|dns VALUE]: calls net_open, with at most one option changed. */
-static void run_open(char *args)
+static void do_open(char *args)
 {
 	const char *key = transcript_word(&args);
 	sw_autostrv char **words = sw_strv_split(args, ' ');
@@ -353,7 +360,7 @@ static void run_open(char *args)
 	struct sw_error err;
 
 	if (net_open(&fixture.loop, &o, &fixture.net, &err) != 0) {
-		PUT("%s\n", err.msg);
+		PRINT("%s\n", err.msg);
 		return;
 	}
 	sw_rand_init(&fixture.net->rand, 1);
@@ -361,36 +368,36 @@ static void run_open(char *args)
 }
 
 /* [destroy]: calls net_close, or net_destroy. */
-static void run_close(char *args)
+static void do_close(char *args)
 {
 	(*args != 0 ? net_destroy : net_close)(fixture.net, net_on_closed, &fixture);
-	set_words(&fixture.held, "");
+	set_words(&fixture.held_work, "");
 	while (fixture.net != NULL)
 		complete_orders();
 }
 
 /* Removes what an earlier agent left behind, except for the sandboxes passed to "keep". */
-static void run_remove_leftovers(char *args)
+static void do_remove_leftovers(char *args)
 {
 	(void)args;
 	net_remove_leftovers(fixture.net);
 }
 
 /* pending|firewall|key: prints what the agent would report. */
-static void run_report(char *args)
+static void do_report(char *args)
 {
 	const char *error, *key = net_wireguard_key(fixture.net, &error);
 
 	if (sw_streq(args, "pending"))
-		PUT("%u pending\n", net_count_unapplied_networks(fixture.net));
+		PRINT("%u pending\n", net_count_unapplied_networks(fixture.net));
 	else if (sw_streq(args, "firewall"))
-		PUT("\"%s\"\n", net_firewall_error(fixture.net));
+		PRINT("\"%s\"\n", net_firewall_error(fixture.net));
 	else
-		PUT("%s%s\n", key, error);
+		PRINT("%s%s\n", key, error);
 }
 
 /* Prints the nftables chains that drop forwarded packets. */
-static void run_check_kernel(char *args)
+static void do_check_kernel(char *args)
 {
 	sw_autostrv char **default_deny_chains = NULL, **missing_features = NULL;
 	sw_autoclose int original_ns = ns_open_current();
@@ -400,11 +407,11 @@ static void run_check_kernel(char *args)
 	ns_return(original_ns);
 	assert_null(missing_features);
 	for (size_t i = 0; i < sw_strv_len(default_deny_chains); i++)
-		PUT("%s drops\n", default_deny_chains[i]);
+		PRINT("%s drops\n", default_deny_chains[i]);
 }
 
 /* FOLDERS: sets the search path for programs. */
-static void run_path(char *args)
+static void do_set_path(char *args)
 {
 	setenv("PATH", args, 1);
 }
@@ -429,7 +436,7 @@ static void send_view(const char *network, char *takes_text)
 }
 
 /* NETWORK FIELDS: sends an arbitrary NetworkView. The next five commands are shorthands for it. */
-static void run_view(char *args)
+static void do_send_view(char *args)
 {
 	const char *network = transcript_word(&args);
 
@@ -437,7 +444,7 @@ static void run_view(char *args)
 }
 
 /* NETWORK VNI [SPEC_FIELDS]: sends a snapshot of a network that has no tasks. */
-static void run_network(char *args)
+static void do_send_network(char *args)
 {
 	const char *name = transcript_word(&args), *vni = transcript_word(&args);
 
@@ -447,7 +454,7 @@ static void run_network(char *args)
 }
 
 /* NETWORK NUMBER [FIELDS]: adds or changes a peer node. */
-static void run_node(char *args)
+static void do_send_node(char *args)
 {
 	const char *network = transcript_word(&args);
 	int number = atoi(transcript_word(&args));
@@ -458,7 +465,7 @@ static void run_node(char *args)
 }
 
 /* NETWORK NAME VIP [FIELDS]: adds or changes a service. */
-static void run_service(char *args)
+static void do_send_service(char *args)
 {
 	const char *network = transcript_word(&args), *name = transcript_word(&args);
 	uint32_t vip = parse_address(transcript_word(&args));
@@ -468,7 +475,7 @@ static void run_service(char *args)
 }
 
 /* NETWORK ID SERVICE NODE ADDRESS [FIELDS]: adds or changes a ready task. */
-static void run_task(char *args)
+static void do_send_task(char *args)
 {
 	const char *network = transcript_word(&args), *id = transcript_word(&args),
 		   *service = transcript_word(&args);
@@ -482,19 +489,19 @@ static void run_task(char *args)
 }
 
 /* NETWORK COUNT: adds COUNT tasks on node 2, all in a service named "many". */
-static void run_many_tasks(char *args)
+static void do_send_many_tasks(char *args)
 {
 	const char *network = transcript_word(&args);
 
 	for (int i = 0; i < atoi(args); i++) {
 		sw_autofree char *task = sw_asprintf("%s m%d many 2 10.7.%d", network, i, i + 1);
 
-		run_task(task);
+		do_send_task(task);
 	}
 }
 
 /* NETWORK: declares that no local task uses the network any more. */
-static void run_forget(char *args)
+static void do_forget_network(char *args)
 {
 	net_forget_network(fixture.net, msg_text_id(args));
 }
@@ -505,7 +512,7 @@ static void sandbox_on_created(void *arg, const char *netns, const struct sw_err
 {
 	sw_autofree char *id = arg;
 
-	PUT("%s: %s\n", id, netns != NULL ? netns : err->msg);
+	PRINT("%s: %s\n", id, netns != NULL ? netns : err->msg);
 }
 
 /* Parses PUBLISHED[,ADDRESS[,INTERFACE]]. The target is port 80. */
@@ -557,27 +564,27 @@ static void declare_sandbox(char *args, bool keep)
 		return;
 	}
 	path = net_sandbox_keep(fixture.net, &s);
-	PUT("%s: %s\n", id, path != NULL ? path : "not kept");
+	PRINT("%s: %s\n", id, path != NULL ? path : "not kept");
 }
 
-static void run_create(char *args)
+static void do_create_sandbox(char *args)
 {
 	declare_sandbox(args, false);
 }
 
-static void run_keep(char *args)
+static void do_keep_sandbox(char *args)
 {
 	declare_sandbox(args, true);
 }
 
 /* ID: removes the sandbox. */
-static void run_remove(char *args)
+static void do_remove_sandbox(char *args)
 {
 	net_sandbox_remove(fixture.net, msg_text_id(args));
 }
 
-/* Combines "query" and "reply" (lib/net_probe.h). */
-static void run_resolve(char *args)
+/* Combines "query" and "reply" (see lib/net_probe.h). */
+static void do_resolve(char *args)
 {
 	probe_query(args);
 	probe_await_reply(args);
@@ -586,27 +593,27 @@ static void run_resolve(char *args)
 /* ---- transcripts ---- */
 
 static const struct transcript_command commands[] = {
-	{"show", run_show},
-	{"fail", run_fail},
-	{"hold", run_hold},
-	{"tick", run_tick},
-	{"open", run_open},
-	{"close", run_close},
-	{"settle", run_remove_leftovers},
-	{"report", run_report},
-	{"check-kernel", run_check_kernel},
-	{"path", run_path},
-	{"view", run_view},
-	{"network", run_network},
-	{"node", run_node},
-	{"service", run_service},
-	{"task", run_task},
-	{"many", run_many_tasks},
-	{"forget", run_forget},
-	{"create", run_create},
-	{"keep", run_keep},
-	{"remove", run_remove},
-	{"resolve", run_resolve},
+	{"show", do_show},
+	{"fail", do_fail},
+	{"hold", do_hold},
+	{"tick", do_tick},
+	{"open", do_open},
+	{"close", do_close},
+	{"settle", do_remove_leftovers},
+	{"report", do_report},
+	{"check-kernel", do_check_kernel},
+	{"path", do_set_path},
+	{"view", do_send_view},
+	{"network", do_send_network},
+	{"node", do_send_node},
+	{"service", do_send_service},
+	{"task", do_send_task},
+	{"many", do_send_many_tasks},
+	{"forget", do_forget_network},
+	{"create", do_create_sandbox},
+	{"keep", do_keep_sandbox},
+	{"remove", do_remove_sandbox},
+	{"resolve", do_resolve},
 	{"query", probe_query},
 	{"reply", probe_await_reply},
 	{"links", probe_list_links},
@@ -665,14 +672,14 @@ static void begin_file(const char *file)
 static void end_file(void)
 {
 	if (fixture.net != NULL)
-		run_close((char[]){""});
+		do_close((char[]){""});
 	probe_end();
 	assert_int_equal(uv_loop_close(&fixture.loop), 0);
 	assert_int_equal(umount2("/run", MNT_DETACH), 0);
 	sw_buf_fini(&fixture.out);
-	sw_strv_free(fixture.shown);
-	sw_strv_free(fixture.failing);
-	sw_strv_free(fixture.held);
+	sw_strv_free(fixture.shown_parts);
+	sw_strv_free(fixture.failing_parts);
+	sw_strv_free(fixture.held_work);
 }
 
 static void the_host_behaves_as_in_its_transcripts(void **state)

@@ -1,7 +1,12 @@
 // links: overlay
 /*
- * The orders (batches of network changes) that the agent passes to the applier thread, and what the
- * agent does with the results.
+ * Tests the "orders" (batches of network changes) that the agent passes to its applier thread, and
+ * what the agent does with the results.
+ *
+ * A "sandbox" is a task's network namespace, and the "gate" is the namespace through which
+ * published ports pass. A "view" is what the managers have told this node about a network. "lb"
+ * stands for load balancing. Many tests set `closing` so that the code does not try to wake the
+ * event loop, which does not exist here.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -24,7 +29,7 @@ enum { NETWORK_ID = 77, VNI = 4100, LOCAL_ADDR = 0x0a000001, REMOTE_ADDR = 0x0a0
 struct fixture {
 	struct net net;
 	struct network network;
-	struct seen_view seen; /* the network as this node sees it */
+	struct seen_view view_feed; /* holds the view, which the feed_* functions update */
 	struct sync_order *order;
 };
 
@@ -46,11 +51,11 @@ static void feed_task(struct seen_view *s, uint64_t id, uint32_t node_address)
 static void fixture_init(struct fixture *f)
 {
 	*f = (struct fixture){0};
-	feed_network(&f->seen, NETWORK_ID);
-	f->seen.view->network->vni = VNI;
+	feed_network(&f->view_feed, NETWORK_ID);
+	f->view_feed.view->network->vni = VNI;
 	f->net.underlay_address = LOCAL_ADDR;
 	f->net.underlay_mtu = f->net.smallest_mtu = 1500;
-	f->network.view = f->seen.view;
+	f->network.view = f->view_feed.view;
 	f->network.dirty = true;
 	omap_set(&f->net.networks, omap_id(NETWORK_ID), &f->network);
 	f->order = sync_order_new("/run/x", "x");
@@ -61,7 +66,7 @@ static void fixture_fini(struct fixture *f)
 	sync_order_free(f->order);
 	omap_fini(&f->net.networks);
 	omap_fini(&f->net.removal_counts);
-	view_free(f->seen.view);
+	view_free(f->view_feed.view);
 }
 
 /* If local tasks were peers, the host would tunnel their packets back to itself. */
@@ -71,9 +76,9 @@ static void tasks_of_this_host_are_not_peers(void **state)
 
 	(void)state;
 	fixture_init(&f);
-	feed_task(&f.seen, 1, LOCAL_ADDR);
-	feed_task(&f.seen, 2, REMOTE_ADDR);
-	feed_task(&f.seen, 3, LOCAL_ADDR);
+	feed_task(&f.view_feed, 1, LOCAL_ADDR);
+	feed_task(&f.view_feed, 2, REMOTE_ADDR);
+	feed_task(&f.view_feed, 3, LOCAL_ADDR);
 	order_add_networks(&f.net, f.order);
 	assert_int_equal(f.order->n_networks, 1);
 	assert_int_equal(f.order->networks[0].plan.n_peers, 1);
@@ -90,7 +95,7 @@ static void a_network_waits_until_its_predecessor_is_removed(void **state)
 		enum removal_kind kind;
 		bool waits;
 	} rows[] = {{VNI, REMOVAL_VNI, true},
-		    /* a network left by an earlier run, which may have any VNI */
+		    /* a network left by an earlier agent, which may have any VNI */
 		    {0, REMOVAL_VNI, true},
 		    {NETWORK_ID, REMOVAL_NETWORK, true},
 		    {VNI + 1, REMOVAL_VNI, false},
@@ -168,7 +173,7 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	omap_set(&f.net.networks, omap_id(NETWORK_ID + 1), &without_view);
 	omap_set(&f.net.sandboxes, omap_id(1), &sandbox);
 	assert_int_equal(sandbox_get_views(&f.net, 1, views, 3), 1);
-	assert_ptr_equal(views[0], f.seen.view);
+	assert_ptr_equal(views[0], f.view_feed.view);
 	assert_int_equal(sandbox_get_views(&f.net, 2, views, 3), 0);
 	sandbox.n_networks = 1;
 	assert_false(sandbox_can_be_applied(&f.net, &sandbox));
@@ -216,7 +221,7 @@ static void an_order_includes_the_ports_and_rules_of_existing_sandboxes(void **s
 	sandbox.dirty = true;
 	order_add_sandboxes(&f.net, f.order);
 	assert_false(f.order->update_all_sandboxes);
-	assert_true(f.net.dirty); /* a full order follows */
+	assert_true(f.net.dirty); /* an order that updates all sandboxes follows */
 	assert_int_equal(f.order->n_ports, 2);
 	omap_fini(&f.net.sandboxes);
 	fixture_fini(&f);
@@ -241,14 +246,14 @@ static void freeing_an_order_closes_no_descriptors(void **state)
 /* The number of sandboxes in one order is limited; the next order contains the rest. */
 static void many_sandboxes_are_created_in_several_batches(void **state)
 {
-	enum { SANDBOXES = 20, BATCH_SIZE = 16 };
+	enum { N_SANDBOXES = 20, BATCH_SIZE = 16 };
 	struct net net = {0};
-	struct sandbox sandboxes[SANDBOXES];
+	struct sandbox sandboxes[N_SANDBOXES];
 	struct sync_order *first = sync_order_new("/run/x", "x"),
 			  *second = sync_order_new("/run/x", "x");
 
 	(void)state;
-	for (uint64_t i = 0; i < SANDBOXES; i++) {
+	for (uint64_t i = 0; i < N_SANDBOXES; i++) {
 		sandboxes[i] = (struct sandbox){.task_id = i + 1,
 						.state = SANDBOX_WAITING,
 						.dirty = true,
@@ -260,7 +265,7 @@ static void many_sandboxes_are_created_in_several_batches(void **state)
 	assert_true(net.dirty);
 	net.dirty = false;
 	order_add_sandboxes(&net, second);
-	assert_int_equal(second->n_sandboxes, SANDBOXES - BATCH_SIZE);
+	assert_int_equal(second->n_sandboxes, N_SANDBOXES - BATCH_SIZE);
 	assert_false(net.dirty);
 	sync_order_free(first);
 	sync_order_free(second);
@@ -286,13 +291,13 @@ static void only_other_hosts_become_wireguard_peers(void **state)
 
 	(void)state;
 	fixture_init(&f);
-	spec = f.seen.view->network->spec;
+	spec = f.view_feed.view->network->spec;
 	order_add_wireguard(&f.net, f.order);
 	assert_false(f.order->wireguard.is_needed); /* not for an unencrypted network */
 	msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, "encrypted", "");
 	f.net.node_id = 1;
-	feed_node(&f.seen, 1, LOCAL_ADDR);
-	feed_node(&f.seen, 2, REMOTE_ADDR);
+	feed_node(&f.view_feed, 1, LOCAL_ADDR);
+	feed_node(&f.view_feed, 2, REMOTE_ADDR);
 	order_add_wireguard(&f.net, f.order);
 	assert_true(f.order->wireguard.is_needed);
 	assert_int_equal(f.order->wireguard.node_number, 1);
@@ -303,6 +308,7 @@ static void only_other_hosts_become_wireguard_peers(void **state)
 	fixture_fini(&f);
 }
 
+/* WireGuard addresses are derived from node numbers, which this view does not have yet. */
 static void encryption_waits_for_node_numbers(void **state)
 {
 	Pb__NetworkSpec *spec;
@@ -310,9 +316,9 @@ static void encryption_waits_for_node_numbers(void **state)
 
 	(void)state;
 	fixture_init(&f);
-	spec = f.seen.view->network->spec;
+	spec = f.view_feed.view->network->spec;
 	msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, "encrypted", "");
-	feed_task(&f.seen, 2, REMOTE_ADDR);
+	feed_task(&f.view_feed, 2, REMOTE_ADDR);
 	order_add_networks(&f.net, f.order);
 	assert_int_equal(f.order->networks[0].plan.n_peers, 0);
 	order_add_wireguard(&f.net, f.order);
@@ -363,8 +369,8 @@ static void net_on_mtu_change(void *arg)
 }
 
 /*
- * When a node's MTU changes, the others must be notified, because overlays use the smallest MTU of
- * all nodes.
+ * When a node's MTU changes, the other nodes must be notified, because overlay networks use the
+ * smallest MTU of all nodes.
  */
 static void a_new_underlay_mtu_is_reported(void **state)
 {
@@ -407,14 +413,14 @@ static void feed_service(struct seen_view *s)
  * Simulates an order for the sandbox's load-balancing rules, with the result `code`. Returns
  * whether the rules had to be written.
  */
-static bool update_balancer(struct fixture *f, struct sandbox *sandbox, int code)
+static bool update_lb_rules(struct fixture *f, struct sandbox *sandbox, int code)
 {
 	struct sync_order *order = sync_order_new("/run/x", "x");
-	bool written;
+	bool rules_written;
 
 	order_add_lb(&f->net, sandbox, order);
-	written = order->n_lb_updates > 0;
-	if (written) {
+	rules_written = order->n_lb_updates > 0;
+	if (rules_written) {
 		order->lb_updates[0].err.code = code;
 		order->lb_updates[0].nft_generation = 7;
 	}
@@ -423,10 +429,10 @@ static bool update_balancer(struct fixture *f, struct sandbox *sandbox, int code
 	net_lb_trim_history(&f->net);
 	assert_int_equal(f->net.rules_need_retry, code != 0);
 	sync_order_free(order);
-	return written;
+	return rules_written;
 }
 
-static void balancing_rules_are_rewritten_after_a_failure_or_an_outside_change(void **state)
+static void lb_rules_are_rewritten_after_a_failure_or_an_external_change(void **state)
 {
 	struct sandbox sandbox = {.task_id = 1,
 				  .path = "/ns",
@@ -437,20 +443,20 @@ static void balancing_rules_are_rewritten_after_a_failure_or_an_outside_change(v
 
 	(void)state;
 	fixture_init(&f);
-	f.net.closing = true; /* there is no loop to wake */
+	f.net.closing = true;
 	f.network.lb = lb_new(NETWORK_ID);
 	omap_set(&f.net.sandboxes, omap_id(1), &sandbox);
-	feed_service(&f.seen);
-	feed_task(&f.seen, 2, REMOTE_ADDR);
-	lb_refresh(f.network.lb, f.seen.view, 0);
-	assert_true(update_balancer(&f, &sandbox, SW_EIO));
+	feed_service(&f.view_feed);
+	feed_task(&f.view_feed, 2, REMOTE_ADDR);
+	lb_refresh(f.network.lb, f.view_feed.view, 0);
+	assert_true(update_lb_rules(&f, &sandbox, SW_EIO));
 	assert_true(f.network.sandbox_update_failed);
-	assert_true(update_balancer(&f, &sandbox, 0));
-	assert_false(update_balancer(&f, &sandbox, 0));
+	assert_true(update_lb_rules(&f, &sandbox, 0));
+	assert_false(update_lb_rules(&f, &sandbox, 0));
 	net_lb_reset(&f.net, &sandbox);
 	assert_true(f.net.dirty);
 	assert_int_equal(sandbox.nft_generation, 0);
-	assert_true(update_balancer(&f, &sandbox, 0));
+	assert_true(update_lb_rules(&f, &sandbox, 0));
 	omap_fini(&f.net.sandboxes);
 	lb_free(f.network.lb);
 	fixture_fini(&f);
@@ -470,36 +476,36 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
 {
 	Pb__TaskNetwork task_networks[] = {{.network_id = NETWORK_ID},
 					   {.network_id = NETWORK_ID + 1}};
-	uint64_t behind[] = {2, 0}, current[] = {3, 0};
+	uint64_t lagging_generations[] = {2, 0}, current_generations[] = {3, 0};
 	struct sandbox sandboxes[] = {{.task_id = 1,
 				       .path = "/ns",
 				       .networks = task_networks,
 				       .n_networks = 2,
-				       .lb_generations = behind},
+				       .lb_generations = lagging_generations},
 				      {.task_id = 2,
 				       .path = "/ns",
 				       .networks = task_networks,
 				       .n_networks = 2,
-				       .lb_generations = current}};
+				       .lb_generations = current_generations}};
 	struct fixture f;
 
 	(void)state;
 	fixture_init(&f);
 	f.network.lb = lb_new(NETWORK_ID);
-	feed_service(&f.seen);
+	feed_service(&f.view_feed);
 	for (uint64_t i = 0; i < 2; i++) {
 		omap_set(&f.net.sandboxes, omap_id(i + 1), &sandboxes[i]);
-		feed_task(&f.seen, 2 + i, REMOTE_ADDR);
-		lb_refresh(f.network.lb, f.seen.view, 0);
+		feed_task(&f.view_feed, 2 + i, REMOTE_ADDR);
+		lb_refresh(f.network.lb, f.view_feed.view, 0);
 	}
-	feed_task_removal(&f.seen, 2);
-	lb_refresh(f.network.lb, f.seen.view, 0);
+	feed_task_removal(&f.view_feed, 2);
+	lb_refresh(f.network.lb, f.view_feed.view, 0);
 	net_lb_trim_history(&f.net);
 	order_add_lb(&f.net, &sandboxes[0], f.order);
 	assert_null(strstr(f.order->lb_updates[0].commands, "delete table"));
 	assert_int_equal(f.order->lb_updates[0].n_flow_filters, 1);
 	assert_int_equal(f.order->lb_updates[0].flow_filters[0].backend, 0x0a090002);
-	behind[0] = 1; /* older than the history */
+	lagging_generations[0] = 1; /* older than the history */
 	order_add_lb(&f.net, &sandboxes[0], f.order);
 	assert_non_null(strstr(f.order->lb_updates[1].commands, "delete table"));
 	omap_fini(&f.net.sandboxes);
@@ -511,29 +517,33 @@ static void rule_history_is_kept_for_the_sandbox_that_is_furthest_behind(void **
  * Makes the fixture's network the ingress network. It has one service, whose task is ready on
  * another node.
  */
-static void fixture_init_with_gate(struct fixture *f, char *run_dir, int *reported)
+static void fixture_init_with_gate(struct fixture *f, char *run_dir, int *reported_result)
 {
 	fixture_init(f);
 	omap_set(&f->net.networks, omap_id(PB__NETWORK_ID__NETWORK_INGRESS), &f->network);
 	f->net.gate = gate_new(gate_get_local_address, &f->net);
 	f->net.run_dir = run_dir;
 	f->net.on_applied = net_on_applied;
-	f->net.arg = reported;
+	f->net.arg = reported_result;
 	f->net.host.node_number = 1;
-	feed_node(&f->seen, 1, LOCAL_ADDR);
-	feed_node(&f->seen, 2, REMOTE_ADDR);
-	feed_service(&f->seen);
-	feed_task(&f->seen, 2, REMOTE_ADDR);
-	gate_refresh(f->net.gate, f->seen.view, 1, 0);
+	feed_node(&f->view_feed, 1, LOCAL_ADDR);
+	feed_node(&f->view_feed, 2, REMOTE_ADDR);
+	feed_service(&f->view_feed);
+	feed_task(&f->view_feed, 2, REMOTE_ADDR);
+	gate_refresh(f->net.gate, f->view_feed.view, 1, 0);
 }
 
+/*
+ * The first order tries to take over the rules that an earlier agent left in the gate. The nftables
+ * generation is a counter that reveals whether another program has changed the rules.
+ */
 static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked(void **state)
 {
 	static const struct {
 		int gate_code, host_code;
-		bool takeover;
+		bool tries_takeover;
 		uint32_t nft_generation;
-		int reported; /* 0 if nothing is reported */
+		int reported_result; /* 0 if nothing is reported */
 	} rounds[] = {
 		{SW_EIO, 0, true, 0, SW_EIO},
 		{0, SW_EFULL, false, 0, SW_EFULL},
@@ -541,22 +551,22 @@ static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked
 		{0, 0, false, 7, 0},
 	};
 	struct fixture f;
-	int reported;
+	int reported_result;
 
 	(void)state;
-	fixture_init_with_gate(&f, "/nonexistent", &reported);
+	fixture_init_with_gate(&f, "/nonexistent", &reported_result);
 	for (size_t i = 0; i < SW_COUNT(rounds); i++) {
 		struct sync_order *order = sync_order_new("/run/x", "x");
 
 		order_add_gate(&f.net, order);
-		assert_int_equal(order->gate.takeover_commands != NULL, rounds[i].takeover);
+		assert_int_equal(order->gate.takeover_commands != NULL, rounds[i].tries_takeover);
 		assert_int_equal(order->gate.nft_generation, rounds[i].nft_generation);
 		order->gate.nft_generation = order->gate.commands != NULL ? 7 : 8;
 		order->gate.err.code = rounds[i].gate_code;
 		order->err.code = rounds[i].host_code;
-		reported = 0;
+		reported_result = 0;
 		gate_record_result(&f.net, order);
-		assert_int_equal(reported, rounds[i].reported);
+		assert_int_equal(reported_result, rounds[i].reported_result);
 		assert_true(f.net.gate_takeover_tried);
 		sync_order_free(order);
 	}
@@ -564,12 +574,12 @@ static void old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked
 	fixture_fini(&f);
 }
 
-static void open_ports_are_saved_for_the_next_run(void **state)
+static void open_ports_are_saved_for_the_next_agent(void **state)
 {
 	char folder[] = "/tmp/net-order-XXXXXX";
 	sw_autofree char *path = sw_asprintf("%s/ingress", mkdtemp(folder)), *data = NULL;
-	struct net next_run = {.run_dir = folder, .closing = true};
-	struct sync_order *unchanged = sync_order_new("/run/x", "x");
+	struct net next_agent = {.run_dir = folder, .closing = true};
+	struct sync_order *second_order = sync_order_new("/run/x", "x");
 	Pb__NetworkView *saved;
 	struct fixture f;
 	size_t size;
@@ -583,15 +593,15 @@ static void open_ports_are_saved_for_the_next_run(void **state)
 	assert_true(saved->n_services == 1 && saved->n_peers == 2);
 	pb__network_view__free_unpacked(saved, NULL);
 	gate_remove_saved(&f.net);
-	order_add_gate(&f.net, unchanged); /* the same layout is not saved again */
+	order_add_gate(&f.net, second_order); /* an unchanged view is not saved again */
 	assert_int_equal(access(path, F_OK), -1);
 
 	assert_int_equal(sw_write_file_nosync(path, "\xff", 1, 0600, NULL), 0);
-	gate_load_saved(&next_run); /* a damaged file is ignored */
-	assert_false(next_run.gate_from_saved_state);
-	gate_remove_saved(&next_run);
+	gate_load_saved(&next_agent); /* a damaged file is ignored */
+	assert_false(next_agent.gate_from_saved_state);
+	gate_remove_saved(&next_agent);
 	assert_int_equal(rmdir(folder), 0);
-	sync_order_free(unchanged);
+	sync_order_free(second_order);
 	gate_free(f.net.gate);
 	fixture_fini(&f);
 }
@@ -605,11 +615,11 @@ static void the_gate_is_open_for_a_local_task_only_while_its_sandbox_is_ready(vo
 
 	(void)state;
 	fixture_init_with_gate(&f, "/nonexistent", NULL);
-	f.net.closing = true; /* there is no loop to wake */
+	f.net.closing = true;
 	f.net.node_id = 1;
 	f.net.host.gateway = 0xac120001;
-	feed_task_removal(&f.seen, 2);
-	feed_task(&f.seen, 3, LOCAL_ADDR);
+	feed_task_removal(&f.view_feed, 2);
+	feed_task(&f.view_feed, 3, LOCAL_ADDR);
 	*sandbox = (struct sandbox){
 		.task_id = 3, .state = SANDBOX_LEFTOVER, .offset = 2, .path = sw_strdup("/ns")};
 	omap_set(&f.net.sandboxes, omap_id(3), sandbox);
@@ -641,40 +651,40 @@ static void count_call(void *arg)
 	++*(int *)arg;
 }
 
-static void a_change_of_readiness_is_confirmed_only_by_a_later_order(void **state)
+static void only_a_later_order_confirms_that_a_task_accepts_connections(void **state)
 {
 	struct sandbox sandbox = {.task_id = 3, .state = SANDBOX_READY, .offset = 2};
-	int reported = 0, calls = 0;
+	int reported_result = 0, n_calls = 0;
 	struct fixture f;
 
 	(void)state;
-	fixture_init_with_gate(&f, NULL, &reported);
-	f.net.closing = true; /* there is no loop to wake */
-	feed_task(&f.seen, 3, LOCAL_ADDR);
+	fixture_init_with_gate(&f, NULL, &reported_result);
+	f.net.closing = true;
+	feed_task(&f.view_feed, 3, LOCAL_ADDR);
 	assert_false(
-		net_sandbox_set_accepting(&f.net, 3, true, count_call, &calls)); /* no sandbox */
+		net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls)); /* no sandbox */
 	omap_set(&f.net.sandboxes, omap_id(3), &sandbox);
-	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &calls));
+	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
 	gate_callbacks_run(&f.net); /* completes an order that began before the change */
-	assert_int_equal(calls, 0);
+	assert_int_equal(n_calls, 0);
 
 	gate_callbacks_bind_to_order(&f.net);
-	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &calls));
+	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
 	gate_callbacks_run(&f.net); /* the second change is not part of this order */
-	assert_int_equal(calls, 0);
+	assert_int_equal(n_calls, 0);
 	gate_callbacks_bind_to_order(&f.net);
 	gate_callbacks_run(&f.net);
-	assert_int_equal(calls, 1);
+	assert_int_equal(n_calls, 1);
 
-	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &calls));
+	assert_true(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
 	gate_callbacks_bind_to_order(&f.net);
 	omap_remove(&f.net.sandboxes, omap_id(3));
 	gate_callbacks_run(&f.net); /* no callback: the task may have been freed */
-	assert_int_equal(calls, 1);
+	assert_int_equal(n_calls, 1);
 
 	omap_set(&f.net.sandboxes, omap_id(3), &sandbox);
 	f.net.gate_applied_generation = gate_generation(f.net.gate);
-	assert_false(net_sandbox_set_accepting(&f.net, 3, true, count_call, &calls));
+	assert_false(net_sandbox_set_accepting(&f.net, 3, true, count_call, &n_calls));
 	omap_fini(&f.net.sandboxes);
 	gate_free(f.net.gate);
 	fixture_fini(&f);
@@ -686,8 +696,8 @@ static void a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone(void 
 
 	(void)state;
 	fixture_init_with_gate(&f, "/nonexistent", NULL);
-	feed_task_removal(&f.seen, 2);
-	gate_refresh(f.net.gate, f.seen.view, 1, 0);
+	feed_task_removal(&f.view_feed, 2);
+	gate_refresh(f.net.gate, f.view_feed.view, 1, 0);
 	f.net.gate_from_saved_state = true;
 	order_add_gate(&f.net, f.order);
 	assert_int_equal(f.order->n_ingress_ports, 1);
@@ -700,33 +710,30 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 {
 	static const struct {
 		int code;
-		bool rules_changed_externally, written;
-		int reported; /* 0 if nothing is reported */
+		bool rules_changed_externally, rules_written;
+		int reported_result; /* 0 if nothing is reported */
 	} rounds[] = {
 		{SW_EIO, false, true, SW_EIO}, {0, false, true, APPLIED}, {0, false, false, 0},
 		{0, true, false, 0},           {0, false, true, 0},
 	};
 	struct fixture f;
-	int reported;
+	int reported_result;
 
 	(void)state;
-	fixture_init_with_gate(&f, "/nonexistent", &reported);
+	fixture_init_with_gate(&f, "/nonexistent", &reported_result);
 	for (size_t i = 0; i < SW_COUNT(rounds); i++) {
 		struct sync_order *order = sync_order_new("/run/x", "x");
 
 		order_add_gate(&f.net, order);
 		assert_int_equal(order->n_ingress_ports, 1);
-		assert_int_equal(order->gate.commands != NULL, rounds[i].written);
+		assert_int_equal(order->gate.commands != NULL, rounds[i].rules_written);
 		order->gate.err.code = rounds[i].code;
-		/*
-		 * Setting `closing` keeps gate_record_result from waking the loop, which does not
-		 * exist here.
-		 */
+		/* After an external change, gate_record_result would try to wake the loop. */
 		order->gate.rules_changed_externally = f.net.closing =
 			rounds[i].rules_changed_externally;
-		reported = f.net.rules_need_retry = false;
+		reported_result = f.net.rules_need_retry = false;
 		gate_record_result(&f.net, order);
-		assert_int_equal(reported, rounds[i].reported);
+		assert_int_equal(reported_result, rounds[i].reported_result);
 		assert_int_equal(f.net.rules_need_retry, rounds[i].code != 0);
 		sync_order_free(order);
 	}
@@ -736,21 +743,21 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 
 static void a_service_missing_from_a_snapshot_loses_its_rules(void **state)
 {
-	Pb__NetworkView empty = PB__NETWORK_VIEW__INIT;
+	Pb__NetworkView empty_snapshot = PB__NETWORK_VIEW__INIT;
 	struct lb *lb = lb_new(NETWORK_ID);
 	struct fixture f;
-	uint64_t before;
+	uint64_t generation_before;
 
 	(void)state;
 	fixture_init(&f);
-	feed_service(&f.seen);
-	feed_task(&f.seen, 2, REMOTE_ADDR);
-	lb_refresh(lb, f.seen.view, 0);
-	before = lb_generation(lb);
-	empty.snapshot = true;
-	feed_view(&f.seen, &empty);
-	lb_refresh(lb, f.seen.view, 0);
-	assert_true(lb_generation(lb) > before);
+	feed_service(&f.view_feed);
+	feed_task(&f.view_feed, 2, REMOTE_ADDR);
+	lb_refresh(lb, f.view_feed.view, 0);
+	generation_before = lb_generation(lb);
+	empty_snapshot.snapshot = true;
+	feed_view(&f.view_feed, &empty_snapshot);
+	lb_refresh(lb, f.view_feed.view, 0);
+	assert_true(lb_generation(lb) > generation_before);
 	lb_free(lb);
 	fixture_fini(&f);
 }
@@ -769,14 +776,13 @@ int main(void)
 		cmocka_unit_test(encryption_waits_for_node_numbers),
 		cmocka_unit_test(a_network_does_not_count_as_applied_if_a_sandbox_failed),
 		cmocka_unit_test(a_new_underlay_mtu_is_reported),
-		cmocka_unit_test(
-			balancing_rules_are_rewritten_after_a_failure_or_an_outside_change),
+		cmocka_unit_test(lb_rules_are_rewritten_after_a_failure_or_an_external_change),
 		cmocka_unit_test(rule_history_is_kept_for_the_sandbox_that_is_furthest_behind),
 		cmocka_unit_test(
 			old_gate_rules_are_taken_over_once_and_the_nft_generation_is_tracked),
-		cmocka_unit_test(open_ports_are_saved_for_the_next_run),
+		cmocka_unit_test(open_ports_are_saved_for_the_next_agent),
 		cmocka_unit_test(the_gate_is_open_for_a_local_task_only_while_its_sandbox_is_ready),
-		cmocka_unit_test(a_change_of_readiness_is_confirmed_only_by_a_later_order),
+		cmocka_unit_test(only_a_later_order_confirms_that_a_task_accepts_connections),
 		cmocka_unit_test(a_saved_ingress_view_reserves_ports_but_leaves_the_rules_alone),
 		cmocka_unit_test(a_failed_gate_update_is_retried_and_acknowledged_once),
 		cmocka_unit_test(a_service_missing_from_a_snapshot_loses_its_rules),

@@ -1,5 +1,8 @@
 // links: overlay
-/* Creating a sandbox times out if the managers never send its networks' views. Needs root. */
+/*
+ * Tests that the creation of a sandbox (a task's network namespace) times out if the managers never
+ * send the views that describe its networks. Needs root.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "overlay/net.h"
@@ -16,11 +19,11 @@
 
 #include <cmocka.h>
 
-enum { SANDBOXES = 5 };
+enum { N_SANDBOXES = 5 };
 enum { TICK_MS = 1000, VIEW_WAIT_MS = 30000 }; /* the same values as in overlay/ */
 
 static unsigned n_failed_sandboxes;
-static bool closed;
+static bool net_is_closed;
 
 static void sandbox_on_created(void *arg, const char *netns, const struct sw_error *err)
 {
@@ -33,7 +36,7 @@ static void sandbox_on_created(void *arg, const char *netns, const struct sw_err
 static void net_on_closed(void *arg)
 {
 	(void)arg;
-	closed = true;
+	net_is_closed = true;
 }
 
 static void timer_on_timeout(uv_timer_t *t)
@@ -77,7 +80,7 @@ static void all_overdue_sandboxes_fail_on_the_same_tick(void **state)
 		fail_msg("%s", err.msg);
 	net_remove_leftovers(net);
 	network.network_id = 77;
-	for (uint64_t i = 1; i <= SANDBOXES; i++) {
+	for (uint64_t i = 1; i <= N_SANDBOXES; i++) {
 		const struct net_sandbox sandbox = {
 			.task_id = i, .networks = networks, .n_networks = 1};
 
@@ -88,10 +91,10 @@ static void all_overdue_sandboxes_fail_on_the_same_tick(void **state)
 	assert_int_equal(n_failed_sandboxes, 0);
 	fake_now_ms++;
 	tick(&loop);
-	assert_int_equal(n_failed_sandboxes, SANDBOXES);
+	assert_int_equal(n_failed_sandboxes, N_SANDBOXES);
 	net_destroy(net, net_on_closed, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
-	assert_true(closed);
+	assert_true(net_is_closed);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }

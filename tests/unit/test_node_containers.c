@@ -1,7 +1,8 @@
 // links: agent_call
 // with: lib/msg_text.c
 /*
- * Listing a node's containers, acting on them, and reading their events. The tasks are simulated.
+ * Tests the calls that list a node's containers, act on them and read their events. The tasks are
+ * simulated.
  */
 #include "agent/call/call.h"
 #include "agent/call/journal.h"
@@ -11,10 +12,13 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/rpc_world.h"
 
-/* The IDs of the two tasks. The standalone container's name, "00", is also a prefix of both IDs. */
-enum { SERVICE_TASK = 1, STANDALONE_TASK, TASKS = STANDALONE_TASK };
+/*
+ * The IDs of the two tasks. The second is a standalone container, as created by `docker run`. Its
+ * name, "00", is also a prefix of both IDs.
+ */
+enum { SERVICE_TASK = 1, STANDALONE_TASK, N_TASKS = STANDALONE_TASK };
 
-static Pb__Container *containers[TASKS];
+static Pb__Container *containers[N_TASKS];
 static struct call_env env;
 /* A log of the calls to the fakes below, and of the replies that the client receives. */
 static struct sw_buf trace = SW_BUF_INIT(1 << 20);
@@ -22,9 +26,9 @@ static struct sw_buf trace = SW_BUF_INIT(1 << 20);
 bool tasks_describe_next(const struct tasks *tasks, uint64_t after_id, Pb__Container *ret)
 {
 	(void)tasks;
-	if (after_id < TASKS)
+	if (after_id < N_TASKS)
 		*ret = *containers[after_id];
-	return after_id < TASKS;
+	return after_id < N_TASKS;
 }
 
 int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *ret,
@@ -121,14 +125,14 @@ static void trace_event(const Pb__WatchEvent *m)
 static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ContainersReply *list = (const Pb__ContainersReply *)m;
-	const Pb__ContainerActReply *act = (const Pb__ContainerActReply *)m;
+	const Pb__ContainerActReply *act_reply = (const Pb__ContainerActReply *)m;
 
 	(void)s;
 	((struct world *)arg)->client_messages++;
 	if (m->descriptor == server_methods[EVENTS].out)
 		trace_event((const Pb__WatchEvent *)m);
-	if (m->descriptor == server_methods[ACT].out && act->done)
-		sw_buf_addf(&trace, "done %d", act->exit_code);
+	if (m->descriptor == server_methods[ACT].out && act_reply->done)
+		sw_buf_addf(&trace, "done %d", act_reply->exit_code);
 	for (size_t i = 0; m->descriptor == server_methods[LIST].out && i < list->n_containers; i++)
 		sw_buf_addf(&trace, "%d", (int)list->containers[i]->assignment->task->id);
 	if (m->descriptor == server_methods[LIST].out) {
@@ -186,7 +190,7 @@ static int fixture_setup(void **state)
 
 static int fixture_teardown(void **state)
 {
-	for (size_t i = 0; i < TASKS; i++)
+	for (size_t i = 0; i < N_TASKS; i++)
 		msg_free(&containers[i]->base);
 	return teardown(state);
 }
@@ -281,7 +285,7 @@ static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
 		journal_add(env.journal, SERVICE_TASK, TASK_EVENT_START);
 	call_method(w, EVENTS, "");
 	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_STARTING);
-	journal_add(env.journal, TASKS + 1, TASK_EVENT_START); /* an unknown task has no events */
+	journal_add(env.journal, N_TASKS + 1, TASK_EVENT_START); /* an unknown task has no events */
 	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_START);
 	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_DIE);
 	run_until(w, &w->client_messages, 3);
@@ -327,6 +331,7 @@ static void a_long_list_is_paginated(void **state)
 	assert_string_equal(wait_for_outcome(*state), "1 and more");
 }
 
+/* A container's default hostname is the first 12 characters of its task's ID. */
 static void a_container_is_found_by_its_hostname(void **state)
 {
 	msg_text_edit(containers[1], "assignment { task { id: 1xyzxyzxyzxyz } }");

@@ -2,8 +2,8 @@
 // with: lib/msg_text.c lib/registry.c lib/transcript.c
 /*
  * Tests the calls on an agent's socket that manage the node's images, volumes and cluster
- * membership. The registry is a fake (lib/registry.h). The transcripts are in data/node
- * (lib/transcript.h). Their commands are:
+ * membership. The registry is the fake from lib/registry.h. The transcripts are in data/node, in
+ * the format of lib/transcript.h. Their commands are:
  *
  *   $ METHOD FIELDS    makes a call; the results are its replies, or "! CODE message"
  *   drop NAME          removes a file from the current archive
@@ -50,16 +50,16 @@ static struct {
 	uv_loop_t loop;
 	uv_timer_t timeout; /* restarted for each call */
 	char top_dir[40], address[80];
-	const char *registry;
+	const char *registry_address;
 	struct rpc_server *server;
-	struct identity id;
+	struct identity identity;
 	struct rpc_tls *tls;
 	struct net *net;
 	struct sw_rand rand;
 	struct session *session; /* never started, so no manager is notified */
-	struct images_env env;
-	struct local_env local;
-	struct img_registry_host host;
+	struct images_env images_env;
+	struct local_env local_env;
+	struct img_registry_host registry_host;
 	struct img_registries registries;
 	char **digests; /* in the order in which they first appeared */
 	struct sw_buf archive, result;
@@ -102,7 +102,7 @@ static char *mask_varying_values(const char *s)
 		} else if ((rest = sw_skip_prefix(s, " ms: ")) != NULL) {
 			/* The whole field is dropped, because it is absent when it is 0. */
 			s = rest + strspn(rest, "0123456789");
-		} else if ((rest = sw_skip_prefix(s, fixture.registry)) != NULL) {
+		} else if ((rest = sw_skip_prefix(s, fixture.registry_address)) != NULL) {
 			sw_buf_adds(&b, "HOST");
 			s = rest;
 		} else if ((rest = sw_skip_prefix(s, "amd64")) != NULL ||
@@ -137,7 +137,7 @@ static char *expand_placeholders(const char *s)
 		const char *rest;
 
 		if ((rest = sw_skip_prefix(s, "HOST")) != NULL) {
-			sw_buf_adds(&b, fixture.registry);
+			sw_buf_adds(&b, fixture.registry_address);
 		} else if ((rest = sw_skip_prefix(s, "AUTH")) != NULL) {
 			sw_buf_adds(&b, REGISTRY_AUTH);
 		} else if (*s == '#') {
@@ -178,7 +178,7 @@ static void make_archive(void)
 	assert_int_equal(img_pack(dir, 0, NULL, append_to_archive, NULL, &r, &err), 0);
 }
 
-static size_t entry_size(const char *header)
+static size_t tar_entry_size(const char *header)
 {
 	/* A tar header has the file's size at offset 124, in octal. */
 	return TAR_BLOCK + (strtoul(header + 124, NULL, 8) + TAR_BLOCK - 1) / TAR_BLOCK * TAR_BLOCK;
@@ -190,18 +190,18 @@ static void print_archive_contents(void)
 	for (size_t offset = 0;
 	     offset + TAR_BLOCK <= fixture.archive.len && fixture.archive.data[offset] != 0;) {
 		sw_buf_addf(&fixture.result, " %.100s", fixture.archive.data + offset);
-		offset += entry_size(fixture.archive.data + offset);
+		offset += tar_entry_size(fixture.archive.data + offset);
 	}
 	sw_buf_addc(&fixture.result, '\n');
 }
 
 static void add_cache(const char *id)
 {
-	sw_autofree char *caches = sw_asprintf("%s/images/cache", fixture.top_dir), *dir = NULL,
+	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", fixture.top_dir), *dir = NULL,
 			 *file = NULL;
 	int fd;
 
-	assert_int_equal(bld_cache_open(caches, id, BLD_SHARED, &dir, &fd, NULL), 0);
+	assert_int_equal(bld_cache_open(caches_dir, id, BLD_SHARED, &dir, &fd, NULL), 0);
 	file = sw_asprintf("%s/file", dir);
 	assert_int_equal(sw_write_file_nosync(file, id, strlen(id), 0644, NULL), 0);
 	bld_cache_close(fd);
@@ -212,8 +212,8 @@ static void drop_file(const char *name)
 	size_t offset = 0, size;
 
 	while (!sw_streq(fixture.archive.data + offset, name))
-		offset += entry_size(fixture.archive.data + offset);
-	size = entry_size(fixture.archive.data + offset);
+		offset += tar_entry_size(fixture.archive.data + offset);
+	size = tar_entry_size(fixture.archive.data + offset);
 	memmove(fixture.archive.data + offset, fixture.archive.data + offset + size,
 		fixture.archive.len - offset - size);
 	fixture.archive.len -= size;
@@ -221,7 +221,7 @@ static void drop_file(const char *name)
 
 /* ---- builds ---- */
 
-static void send_entries(struct rpc_stream *s)
+static void send_context_listing(struct rpc_stream *s)
 {
 	Pb__BuildRequest request = PB__BUILD_REQUEST__INIT;
 	Pb__BuildEntries entries = PB__BUILD_ENTRIES__INIT;
@@ -349,8 +349,9 @@ static int fake_rejoin(void *arg, char *const *managers, struct sw_error *err)
 	for (; *managers != NULL; managers++)
 		sw_buf_addf(&fixture.result, " %s", *managers);
 	sw_buf_addc(&fixture.result, '\n');
-	return fixture.id.role == PB__NODE_ROLE__WORKER ? 0
-							: sw_fail(err, SW_EPRECOND, "not a worker");
+	return fixture.identity.role == PB__NODE_ROLE__WORKER
+		       ? 0
+		       : sw_fail(err, SW_EPRECOND, "not a worker");
 }
 
 static void fake_leave(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
@@ -370,7 +371,7 @@ static void fake_stop(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 static int fake_unlock(void *arg, const char *key, struct sw_error *err)
 {
 	(void)arg, (void)err;
-	fixture.id.locked = !sw_streq(key, "right");
+	fixture.identity.locked = !sw_streq(key, "right");
 	return 0;
 }
 
@@ -382,12 +383,12 @@ static Pb__NodeDescription *fake_describe(void *arg)
 
 static void set_node_state(const char *name)
 {
-	fixture.id.locked = sw_streq(name, "LOCKED");
-	fixture.id.stopped = sw_streq(name, "STOPPED");
-	fixture.id.leaving = fixture.id.stopped || sw_streq(name, "LEAVING");
-	fixture.id.cert = fixture.id.locked ? NULL : (char *)"a certificate";
-	fixture.id.node_id = 7;
-	fixture.id.role =
+	fixture.identity.locked = sw_streq(name, "LOCKED");
+	fixture.identity.stopped = sw_streq(name, "STOPPED");
+	fixture.identity.leaving = fixture.identity.stopped || sw_streq(name, "LEAVING");
+	fixture.identity.cert = fixture.identity.locked ? NULL : (char *)"a certificate";
+	fixture.identity.node_id = 7;
+	fixture.identity.role =
 		sw_streq(name, "MANAGER") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
 }
 
@@ -401,7 +402,7 @@ static void send_request(struct rpc_stream *s, const struct rpc_method *m, const
 	assert_true(rpc_stream_send(s, request));
 	msg_free(request);
 	if (m->in == &pb__build_request__descriptor)
-		send_entries(s);
+		send_context_listing(s);
 	else
 		rpc_stream_half_close(s);
 }
@@ -421,9 +422,9 @@ static void run_line(struct transcript *t, const char *line)
 		if (sw_skip_prefix(text, "drop ") != NULL)
 			drop_file(sw_skip_prefix(text, "drop "));
 		else if (sw_skip_prefix(text, "pin ") != NULL)
-			img_store_pin(fixture.env.store, sw_skip_prefix(text, "pin "));
+			img_store_pin(fixture.images_env.store, sw_skip_prefix(text, "pin "));
 		else if (sw_skip_prefix(text, "unpin ") != NULL)
-			img_store_unpin(fixture.env.store, sw_skip_prefix(text, "unpin "));
+			img_store_unpin(fixture.images_env.store, sw_skip_prefix(text, "unpin "));
 		else if (sw_skip_prefix(text, "cache ") != NULL)
 			add_cache(sw_skip_prefix(text, "cache "));
 		else
@@ -465,9 +466,9 @@ static void image_calls_behave_as_in_their_transcripts(void **state)
 
 static void start_server(void)
 {
-	const struct rpc_table tables[] = {{local_methods, &fixture.local},
-					   {local_image_methods, &fixture.env},
-					   {peer_methods, &fixture.env},
+	const struct rpc_table tables[] = {{local_methods, &fixture.local_env},
+					   {local_image_methods, &fixture.images_env},
+					   {peer_methods, &fixture.images_env},
 					   {0}};
 	const struct rpc_server_options o = {.tables = tables};
 	struct sw_error err;
@@ -480,15 +481,15 @@ static void start_server(void)
 
 static int setup(void **state)
 {
-	const struct session_env session = {.loop = &fixture.loop,
-					    .rand = &fixture.rand,
-					    .id = &fixture.id,
-					    .tls = &fixture.tls};
-	struct img_puller_options puller = {0};
-	struct peers_env peers = {.loop = &fixture.loop, .tls = &fixture.tls};
-	struct image_gc_env gc = {.loop = &fixture.loop};
+	const struct session_env session_env = {.loop = &fixture.loop,
+						.rand = &fixture.rand,
+						.id = &fixture.identity,
+						.tls = &fixture.tls};
+	struct img_puller_options puller_options = {0};
+	struct peers_env peers_env = {.loop = &fixture.loop, .tls = &fixture.tls};
+	struct image_gc_env gc_env = {.loop = &fixture.loop};
 	sw_autofree char *store_dir = NULL, *volumes_dir = NULL, *volume_dir = NULL;
-	static struct join_env join;
+	static struct join_env join_env;
 	struct sw_error err;
 
 	(void)state;
@@ -508,52 +509,54 @@ static int setup(void **state)
 		file_content[i] = '\n';
 	memcpy(file_content, "one", 3);
 	make_archive();
-	fixture.registry = registry_start();
-	fixture.host =
-		(struct img_registry_host){.host = (char *)fixture.registry, .auth = REGISTRY_AUTH};
-	fixture.registries = (struct img_registries){.hosts = &fixture.host, .n_hosts = 1};
+	fixture.registry_address = registry_start();
+	fixture.registry_host = (struct img_registry_host){.host = (char *)fixture.registry_address,
+							   .auth = REGISTRY_AUTH};
+	fixture.registries = (struct img_registries){.hosts = &fixture.registry_host, .n_hosts = 1};
 	store_dir = sw_asprintf("%s/images", fixture.top_dir);
 	volumes_dir = sw_asprintf("%s/volumes", fixture.top_dir);
-	fixture.env = (struct images_env){.loop = &fixture.loop,
-					  .registries = &fixture.registries,
-					  .state_dir = fixture.top_dir,
-					  .run_dir = fixture.top_dir,
-					  .net = &fixture.net,
-					  .runtime = "/bin/false",
-					  .shim = "/bin/false",
-					  .cgroup_parent = "none"};
-	assert_int_equal(img_store_open(store_dir, &fixture.env.store, &err), 0);
-	gc.session = peers.session = fixture.session = session_new(&session);
-	gc.store = peers.store = fixture.env.store;
-	gc.state_dir = fixture.top_dir;
-	fixture.local = (struct local_env){.loop = &fixture.loop,
-					   .id = &fixture.id,
-					   .session = fixture.session,
-					   .join = &join,
-					   .rejoin = fake_rejoin,
-					   .describe = fake_describe,
-					   .unlock = fake_unlock,
-					   .stop = fake_stop,
-					   .leave = fake_leave};
-	fixture.id.managers = sw_strv_split("m:1 m:2", ' ');
-	join = (struct join_env){.loop = &fixture.loop, .id = &fixture.id};
-	assert_int_equal(vol_open(volumes_dir, &fixture.local.volumes, &err), 0);
+	fixture.images_env = (struct images_env){.loop = &fixture.loop,
+						 .registries = &fixture.registries,
+						 .state_dir = fixture.top_dir,
+						 .run_dir = fixture.top_dir,
+						 .net = &fixture.net,
+						 .runtime = "/bin/false",
+						 .shim = "/bin/false",
+						 .cgroup_parent = "none"};
+	assert_int_equal(img_store_open(store_dir, &fixture.images_env.store, &err), 0);
+	gc_env.session = peers_env.session = fixture.session = session_new(&session_env);
+	gc_env.store = peers_env.store = fixture.images_env.store;
+	gc_env.state_dir = fixture.top_dir;
+	fixture.local_env = (struct local_env){.loop = &fixture.loop,
+					       .id = &fixture.identity,
+					       .session = fixture.session,
+					       .join = &join_env,
+					       .rejoin = fake_rejoin,
+					       .describe = fake_describe,
+					       .unlock = fake_unlock,
+					       .stop = fake_stop,
+					       .leave = fake_leave};
+	fixture.identity.managers = sw_strv_split("m:1 m:2", ' ');
+	join_env = (struct join_env){.loop = &fixture.loop, .id = &fixture.identity};
+	assert_int_equal(vol_open(volumes_dir, &fixture.local_env.volumes, &err), 0);
 	volume_dir = sw_asprintf("%s/data/_data", volumes_dir);
 	assert_int_equal(sw_mkdir_p(volume_dir, 0755, &err), 0);
-	fixture.env.peers = peers_new(&peers);
-	fixture.env.gc = image_gc_new(&gc);
-	puller.registries = fixture.registries;
-	fixture.env.puller = img_puller_new(&fixture.loop, fixture.env.store, &puller);
+	fixture.images_env.peers = peers_new(&peers_env);
+	fixture.images_env.gc = image_gc_new(&gc_env);
+	puller_options.registries = fixture.registries;
+	fixture.images_env.puller =
+		img_puller_new(&fixture.loop, fixture.images_env.store, &puller_options);
 	start_server();
 	return 0;
 }
 
 /*
- * The session, the peers and the image garbage collector are never freed, so the loop stays open.
+ * The session, the struct peers and the image garbage collector are never freed, so the loop stays
+ * open.
  */
 static int teardown(void **state)
 {
-	sw_autofree char *secrets = sw_asprintf("%s/build/secrets", fixture.top_dir);
+	sw_autofree char *secrets_dir = sw_asprintf("%s/build/secrets", fixture.top_dir);
 	struct sw_error err;
 
 	(void)state;
@@ -562,7 +565,7 @@ static int teardown(void **state)
 	while (!fixture.handle_closed)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	fixture.handle_closed = false;
-	img_puller_close(fixture.env.puller, handle_on_closed, NULL);
+	img_puller_close(fixture.images_env.puller, handle_on_closed, NULL);
 	while (!fixture.handle_closed)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	registry_stop();
@@ -570,7 +573,7 @@ static int teardown(void **state)
 	sw_strv_free(fixture.digests);
 	sw_buf_fini(&fixture.archive);
 	sw_buf_fini(&fixture.result);
-	umount2(secrets, MNT_DETACH);
+	umount2(secrets_dir, MNT_DETACH);
 	return sw_remove_tree(fixture.top_dir, &err);
 }
 
