@@ -1,9 +1,9 @@
 // links: agent
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * Tests several parts of a node in virtual time: its session, metrics, host check and Docker
- * sockets, and its search for an OCI runtime. The transcripts are in data/node_parts
- * (lib/script.h).
+ * Tests several parts of a node in virtual time: its session with a manager, its metrics, the host
+ * check, the Docker sockets, and the search for an OCI runtime. The transcripts are in
+ * data/node_parts; see lib/script.h for their format.
  */
 #include "agent/docker_socket.h"
 #include "agent/host/facts.h"
@@ -25,7 +25,7 @@ static struct identity identity = {.not_after_ms = 9000000};
 static struct net *net = (struct net *)&identity; /* never dereferenced */
 static struct session *session;
 
-static void do_node(char *args)
+static void do_set_identity(char *args)
 {
 	identity.locked = sw_streq(args, "locked");
 	identity.cert = identity.locked || sw_streq(args, "none") ? NULL : "a certificate";
@@ -33,7 +33,7 @@ static void do_node(char *args)
 	identity.not_before_ms = sw_streq(args, "invalid") ? identity.not_after_ms : 0;
 }
 
-static void do_leave(char *args)
+static void do_set_leaving(char *args)
 {
 	identity.leaving = sw_streq(args, "on");
 	net = identity.leaving ? NULL : (struct net *)&identity;
@@ -77,7 +77,7 @@ static void session_on_roster(void *arg, const Pb__Roster *m, const Pb__Autolock
 	script_print("roster %d, key %s", (int)m->index, autolock->key);
 }
 
-static void do_session(char *args)
+static void do_control_session(char *args)
 {
 	if (sw_streq(args, "start"))
 		session_start(session);
@@ -87,14 +87,14 @@ static void do_session(char *args)
 		session_send_description(session);
 }
 
-static void do_status(char *args)
+static void do_send_status(char *args)
 {
 	sw_automsg Pb__TaskStatus *status = msg_text_read(&pb__task_status__descriptor, args);
 
 	session_send_status(session, status);
 }
 
-static void do_ack(char *args)
+static void do_send_network_ack(char *args)
 {
 	session_send_network_ack(session, msg_text_id(args), 1, NULL);
 }
@@ -177,7 +177,7 @@ void http_reply(struct http_request *r, int status, const char *type, const void
 			script_print("> %.*s", (int)strcspn(*line, "{"), *line);
 }
 
-static void do_metrics(char *args)
+static void do_start_metrics(char *args)
 {
 	static const struct sw_stall_detector detector = {.stalled_ms = 1500};
 
@@ -191,7 +191,7 @@ static void do_metrics(char *args)
 					  .stall_detector = &detector});
 }
 
-static void do_http(char *args)
+static void do_send_http_request(char *args)
 {
 	SW_ASSERT(sscanf(args, "%15s %15s", request_method, request_path) == 2);
 	http_options.on_request(NULL, http_options.arg);
@@ -260,8 +260,8 @@ static void server_on_host_check(struct rpc_stream *s, const ProtobufCMessage *m
 
 /* ---- Docker's sockets ---- */
 
-static struct docker_socket *docker;
-static struct sw_child *dockerd;
+static struct docker_socket *docker_sockets;
+static struct sw_child *dockerd_process;
 
 static struct sockaddr_un unix_address(const char *name)
 {
@@ -302,18 +302,18 @@ bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_closer *close
 		    void (*on_end)(struct sw_child *c, int status))
 {
 	(void)loop, (void)closer, (void)pid;
-	dockerd = c;
+	dockerd_process = c;
 	c->on_end = on_end;
 	return true;
 }
 
-static void do_sockets(char *args)
+static void do_open_sockets(char *args)
 {
 	static struct agent_options o = {.run_dir = ".", .state_dir = "state"};
 	struct sw_error err;
 
 	o.docker_group = *args != 0 ? args : NULL;
-	if (docker_socket_open(&script_loop, &o, &docker, &err) != 0)
+	if (docker_socket_open(&script_loop, &o, &docker_sockets, &err) != 0)
 		script_print("%s", err.msg);
 }
 
@@ -325,17 +325,17 @@ static void do_connect(char *args)
 	SW_ASSERT(connect(fd, (const struct sockaddr *)&a, sizeof a) == 0);
 }
 
-static void do_exit(char *args)
+static void do_exit_dockerd(char *args)
 {
-	dockerd->on_end(dockerd, atoi(args));
+	dockerd_process->on_end(dockerd_process, atoi(args));
 }
 
-static void do_mount(char *args)
+static void do_prepare_mount(char *args)
 {
 	sw_automsg Pb__Mount *m = msg_new(&pb__mount__descriptor);
 
 	msg_set_str(&m->source, args);
-	docker_socket_prepare_mount(docker, m);
+	docker_socket_prepare_mount(docker_sockets, m);
 }
 
 /* ---- the OCI runtime ---- */
@@ -354,7 +354,7 @@ static void print_runtime(void *arg)
 	script_print("version \"%s\", %s", oci_version(oci), oci_problem(oci) ?: "no problem");
 }
 
-static void do_runtime(char *args)
+static void do_search_for_runtime(char *args)
 {
 	(void)args;
 	oci = oci_new(&script_loop, "crun", print_runtime, &oci);
@@ -362,18 +362,18 @@ static void do_runtime(char *args)
 }
 
 static const struct transcript_command commands[] = {
-	{"node", do_node},       /* none|locked|worker|manager|invalid: sets the identity */
-	{"leave", do_leave},     /* on|off: the node is leaving, and its networks are gone */
-	{"session", do_session}, /* start|stop|describe */
-	{"status", do_status},   /* FIELDS: a task's status changes */
-	{"ack", do_ack},         /* NETWORK: acknowledges version 1 of the network's view */
-	{"metrics", do_metrics}, /* ADDRESS: creates the metrics server */
-	{"http", do_http},       /* METHOD PATH */
-	{"sockets", do_sockets}, /* [GROUP]: opens Docker's sockets */
-	{"connect", do_connect}, /* SOCKET */
-	{"mount", do_mount},     /* PATH: a container is about to mount it */
-	{"exit", do_exit},       /* STATUS: swarm-dockerd exits */
-	{"runtime", do_runtime}, /* starts the search for a runtime */
+	{"node", do_set_identity}, /* none|locked|worker|manager|invalid: sets the identity */
+	{"leave", do_set_leaving}, /* on|off: the node is leaving, and its networks are gone */
+	{"session", do_control_session},    /* start|stop|describe */
+	{"status", do_send_status},         /* FIELDS: a task's status changes */
+	{"ack", do_send_network_ack},       /* NETWORK: acknowledges the network's version 1 */
+	{"metrics", do_start_metrics},      /* ADDRESS: creates the metrics server */
+	{"http", do_send_http_request},     /* METHOD PATH */
+	{"sockets", do_open_sockets},       /* [GROUP]: opens Docker's sockets */
+	{"connect", do_connect},            /* SOCKET */
+	{"mount", do_prepare_mount},        /* PATH: a container is about to mount PATH */
+	{"exit", do_exit_dockerd},          /* STATUS: swarm-dockerd exits */
+	{"runtime", do_search_for_runtime}, /* starts the search for a runtime */
 	{0},
 };
 

@@ -1,6 +1,9 @@
 // links: agent_call
 // with: lib/msg_text.c
-/* The resource and volume usage that a node reports to managers. Its containers are simulated. */
+/*
+ * Tests the resource and volume usage that a node reports to managers. The node's containers are
+ * simulated.
+ */
 #include "agent/call/call.h"
 #include "base/clock.h"
 #include "base/mem.h"
@@ -33,7 +36,7 @@ static const struct rt_container containers[] = {{"c1", RT_RUNNING, 100},
 						 {"c3", RT_RUNNING, 300},
 						 {"c4", RT_RUNNING, 0}};
 
-static struct sw_buf output;        /* the last reply, as text */
+static struct sw_buf reply_text;    /* the last reply */
 static Pb__TaskState desired_state; /* applies to every task */
 static bool caller_disconnects, vol_list_fails;
 static const struct rpc_stream_ops *stream_ops;
@@ -56,7 +59,7 @@ FILE *fopen(const char *path, const char *mode)
 	return text != NULL ? fmemopen((char *)text, strlen(text), "r") : NULL;
 }
 
-/* Overrides libc's statvfs. For simplicity, it fails whenever /proc/stat is missing too. */
+/* Overrides libc's statvfs. For simplicity, it also fails when the fake /proc/stat is missing. */
 int statvfs(const char *path, struct statvfs *ret)
 {
 	*ret = (struct statvfs){
@@ -158,7 +161,7 @@ void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	(void)s;
 	assert_null(stream_ops); /* otherwise on_end would run after the call has been freed */
-	msg_text_put(m, &output);
+	msg_text_put(m, &reply_text);
 }
 
 /* ---- the tests ---- */
@@ -174,7 +177,7 @@ static const char *call_handler(void (*handler)(struct rpc_stream *, const Proto
 		.loop = &loop, .state_dir = "/tmp", .hostname = "host1", .node_id = &node_id};
 	struct rpc_stream *dummy_stream = (struct rpc_stream *)&loop;
 
-	sw_buf_reset(&output);
+	sw_buf_reset(&reply_text);
 	uv_loop_init(&loop);
 	handler(dummy_stream, request, (void *)&env);
 	if (caller_disconnects)
@@ -183,7 +186,7 @@ static const char *call_handler(void (*handler)(struct rpc_stream *, const Proto
 				 stream_arg);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	return sw_buf_str(&output);
+	return sw_buf_str(&reply_text);
 }
 
 static void usage_lists_each_running_task(void **state)
@@ -233,7 +236,7 @@ static void counters_that_cannot_be_read_are_left_out(void **state)
 	proc_stat = "cpu  1 2 4 8\nintr 16\n";
 	proc_meminfo = "MemTotal:  900 kB\nMemFree:  100 kB\nBuffers:  600 kB\n";
 	assert_non_null(strstr(call_handler(usage_on_call, &request.base), "cpu_total: 15 "));
-	assert_null(strstr(sw_buf_str(&output), "memory_used"));
+	assert_null(strstr(sw_buf_str(&reply_text), "memory_used"));
 }
 
 static void usage_can_be_limited_to_one_task(void **state)
@@ -243,7 +246,7 @@ static void usage_can_be_limited_to_one_task(void **state)
 	(void)state;
 	request.task_id = 3;
 	assert_non_null(strstr(call_handler(usage_on_call, &request.base), "web.3"));
-	assert_null(strstr(sw_buf_str(&output), "web.1"));
+	assert_null(strstr(sw_buf_str(&reply_text), "web.1"));
 }
 
 static void a_caller_that_has_disconnected_gets_no_reply(void **state)
@@ -258,6 +261,7 @@ static void a_caller_that_has_disconnected_gets_no_reply(void **state)
 	caller_disconnects = false;
 }
 
+/* "Releasing" means that the volume is still in use, but will soon be free. */
 static void a_volume_is_marked_as_releasing_once_its_tasks_are_told_to_stop(void **state)
 {
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
@@ -310,6 +314,6 @@ int main(void)
 		cmocka_unit_test(volumes_are_listed_with_their_users_after_a_prune),
 	};
 
-	output.max = MAX_TEXT;
+	reply_text.max = MAX_TEXT;
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 // links: control
-/* Operators' changes to nodes: role, availability, removal. */
+/* Tests how an operator changes a node's role or availability, or removes the node. */
 #include "tests/unit/control_world.h"
 
 enum { FIRST_MANAGER = 101, SECOND_MANAGER, WORKER };
@@ -82,9 +82,9 @@ static void removal_is_refused_for_a_manager_and_needs_force_for_a_live_worker(v
 	(void)state;
 	add_node(w, FIRST_MANAGER, 1);
 	add_node(w, WORKER, 0);
-	assert_int_equal(remove_node(w, FIRST_MANAGER, true), SW_EPRECOND);
-	assert_int_equal(remove_node(w, WORKER, false), SW_EPRECOND);
-	assert_int_equal(remove_node(w, WORKER, true), 0);
+	assert_int_equal(remove_node(w, FIRST_MANAGER, /* force */ true), SW_EPRECOND);
+	assert_int_equal(remove_node(w, WORKER, /* force */ false), SW_EPRECOND);
+	assert_int_equal(remove_node(w, WORKER, /* force */ true), 0);
 	assert_null(store_node(w->store, WORKER));
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_REVOCATION), 1);
 	world_free(w);

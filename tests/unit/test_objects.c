@@ -1,7 +1,8 @@
 // links: proto
 // with: lib/msg_text.c
 /*
- * The shared helpers that derive properties from services, tasks, containers and cluster settings.
+ * Tests the shared helpers that derive properties from services, tasks, containers and cluster
+ * settings.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -37,7 +38,7 @@ static void expect_message(const void *m, const char *text)
 		fail_msg("expected %s, found %s", text, sw_buf_str(&actual));
 }
 
-static void a_service_is_labeled_with_its_most_important_state(void **state)
+static void a_service_is_described_by_its_most_important_state(void **state)
 {
 	static const struct {
 		const char *label, *service;
@@ -197,24 +198,26 @@ static void only_the_containers_of_services_get_swarm_labels(void **state)
 		"assignment { service_name: \"web\" task { id: 1 node_id: 2 service_id: 3 } } "
 		"revision { task { container { labels { key: \"a\" } labels { key: \"b\" } } } }");
 	/* These mounts exist only to hold the two label lists. */
-	sw_automsg Pb__Mount *in_service = READ_MSG(mount, ""), *standalone = READ_MSG(mount, "");
+	sw_automsg Pb__Mount *service_holder = READ_MSG(mount, ""),
+			     *standalone_holder = READ_MSG(mount, "");
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1000);
 
 	(void)state;
-	container_add_labels(c, &in_service->labels, &in_service->n_labels);
-	for (size_t i = 2; i < in_service->n_labels; i++)
+	container_add_labels(c, &service_holder->labels, &service_holder->n_labels);
+	for (size_t i = 2; i < service_holder->n_labels; i++)
 		sw_buf_addf(&b, "%s=%s ",
-			    sw_skip_prefix(in_service->labels[i]->key, "com.docker.swarm.") ?: "",
-			    in_service->labels[i]->value);
+			    sw_skip_prefix(service_holder->labels[i]->key, "com.docker.swarm.")
+				    ?: "",
+			    service_holder->labels[i]->value);
 	assert_string_equal(b.data,
 			    "task= task.id=0000000000001 task.name=web.0000000000002.0000000000001 "
 			    "node.id=0000000000002 service.id=0000000000003 service.name=web ");
 	msg_text_edit(c, "revision { task { standalone { } } }");
-	container_add_labels(c, &standalone->labels, &standalone->n_labels);
-	expect_message(standalone, "labels { key: \"a\" } labels { key: \"b\" }");
+	container_add_labels(c, &standalone_holder->labels, &standalone_holder->n_labels);
+	expect_message(standalone_holder, "labels { key: \"a\" } labels { key: \"b\" }");
 }
 
-static void both_docker_sockets_are_recognized(void **state)
+static void the_normal_and_the_read_only_docker_socket_are_recognized(void **state)
 {
 	sw_automsg Pb__Mount *m = READ_MSG(mount, "source: \"/run/docker.sock\"");
 
@@ -231,7 +234,10 @@ static void both_docker_sockets_are_recognized(void **state)
 
 static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 {
-	/* Each row has an edit to the mount of volume "db", and the local volume that results. */
+	/*
+	 * Each row has an edit to the mount of volume "db", and the name of the local volume that
+	 * the task then uses, if any.
+	 */
 	static const char *const cases[][2] = {
 		{"", "db"},
 		{"driver: \"local\"", "db"},
@@ -245,7 +251,8 @@ static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 	};
 	sw_automsg Pb__Service *s = READ_MSG(
 		service, "spec { name: \"web\" labels { } labels { key: \"a\" value: \"x\" } }");
-	sw_automsg Pb__Task *replica = READ_MSG(task, "slot: 3"), *global = READ_MSG(task, "");
+	sw_automsg Pb__Task *replica_task = READ_MSG(task, "slot: 3"),
+			    *global_task = READ_MSG(task, "");
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
@@ -257,11 +264,11 @@ static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 
 		msg_text_edit(c->mounts[1], cases[i][0]);
 		msg_add(&c->mounts, &c->n_mounts, msg_clone(&c->mounts[1]->base));
-		names = local_data_volumes(s, spec, replica);
+		names = local_data_volumes(s, spec, replica_task);
 		assert_string_equal(names != NULL ? names[0] : "", cases[i][1]);
 		assert_int_equal(sw_strv_len(names), local_data_used_by_spec(spec));
-		assert_null(local_data_volumes(s, spec, global));
-		assert_null(local_data_volumes(NULL, spec, replica));
+		assert_null(local_data_volumes(s, spec, global_task));
+		assert_null(local_data_volumes(NULL, spec, replica_task));
 		sw_strv_free(names);
 	}
 }
@@ -288,7 +295,8 @@ static void a_volume_name_may_contain_the_service_and_task_ids(void **state)
 static void other_grants_cannot_substitute_for_a_missing_grant(void **state)
 {
 	/*
-	 * Each row has a container setting, and the grant (an explicit permission) that it needs.
+	 * A grant is a node's explicit permission to use a setting. Each row has a container
+	 * setting and the grant that it needs.
 	 */
 	static const char *const cases[][2] = {
 		{"ipc_mode: \"host\"", "ipc-host"},
@@ -312,8 +320,9 @@ static void other_grants_cannot_substitute_for_a_missing_grant(void **state)
 
 static void generic_resources_of_different_kinds_are_independent(void **state)
 {
-	static const char *const valid[] = {"gpu=a", "gpu=b", "x.y_z:-=a", "ssd=5"};
-	static const char *const invalid[] = {"ssd=a", "gpu=b", "gpu=1", "n=0", "n=1x", "n=a b"};
+	static const char *const valid_texts[] = {"gpu=a", "gpu=b", "x.y_z:-=a", "ssd=5"};
+	static const char *const invalid_texts[] = {"ssd=a", "gpu=b", "gpu=1",
+						    "n=0",   "n=1x",  "n=a b"};
 	sw_automsg Pb__Resources *available = READ_MSG(resources, ""),
 				 *claimed = READ_MSG(resources, "");
 	sw_automsg Pb__Resources *requested = READ_MSG(
@@ -321,10 +330,11 @@ static void generic_resources_of_different_kinds_are_independent(void **state)
 		"generic { kind: \"ssd\" amount: 2 } generic { kind: \"x.y_z:-\" amount: 1 }");
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(valid); i++)
-		assert_int_equal(generic_parse_and_add(available, valid[i], NULL), 0);
-	for (size_t i = 0; i < SW_COUNT(invalid); i++)
-		assert_int_equal(generic_parse_and_add(available, invalid[i], NULL), SW_EINVAL);
+	for (size_t i = 0; i < SW_COUNT(valid_texts); i++)
+		assert_int_equal(generic_parse_and_add(available, valid_texts[i], NULL), 0);
+	for (size_t i = 0; i < SW_COUNT(invalid_texts); i++)
+		assert_int_equal(generic_parse_and_add(available, invalid_texts[i], NULL),
+				 SW_EINVAL);
 	generic_claim(available, requested, available->generic, 2, &claimed->generic,
 		      &claimed->n_generic);
 	expect_message(
@@ -358,7 +368,7 @@ static void placeholders_are_expanded_in_every_list_item(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_service_is_labeled_with_its_most_important_state),
+		cmocka_unit_test(a_service_is_described_by_its_most_important_state),
 		cmocka_unit_test(changing_a_job_clears_its_last_run_unless_it_has_a_schedule),
 		cmocka_unit_test(task_states_are_classified_by_their_place_in_the_lifecycle),
 		cmocka_unit_test(update_states_have_the_names_that_docker_uses),
@@ -367,7 +377,7 @@ int main(void)
 		cmocka_unit_test(a_container_id_begins_with_its_task_id),
 		cmocka_unit_test(containers_are_sorted_newest_first_and_then_by_id),
 		cmocka_unit_test(only_the_containers_of_services_get_swarm_labels),
-		cmocka_unit_test(both_docker_sockets_are_recognized),
+		cmocka_unit_test(the_normal_and_the_read_only_docker_socket_are_recognized),
 		cmocka_unit_test(only_named_local_volumes_tie_a_task_to_its_node),
 		cmocka_unit_test(a_volume_name_may_contain_the_service_and_task_ids),
 		cmocka_unit_test(other_grants_cannot_substitute_for_a_missing_grant),

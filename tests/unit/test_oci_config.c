@@ -1,8 +1,8 @@
 // links: container
 // with: lib/msg_text.c
 /*
- * The restrictions and process settings in a container's OCI configuration. A missing restriction
- * would go unnoticed until an attacker escaped from a container.
+ * Tests the restrictions and process settings in a container's OCI configuration. A missing
+ * restriction would go unnoticed until an attacker escaped from a container.
  */
 #include "base/buf.h"
 #include "base/mem.h"
@@ -27,7 +27,7 @@
 #include <cmocka.h>
 
 #define ALL_CAPS UINT64_MAX
-enum { KNOWN_CAPS = 41 }; /* from CAP_CHOWN to CAP_CHECKPOINT_RESTORE */
+enum { N_KNOWN_CAPS = 41 }; /* from CAP_CHOWN to CAP_CHECKPOINT_RESTORE */
 
 struct fixture {
 	Pb__TaskSpec task;
@@ -159,7 +159,7 @@ static void a_container_is_confined_as_in_docker(void **state)
 		expect_json(config, sets[i], docker_caps);
 	}
 	assert_null(json_at(config, "process.capabilities.ambient"));
-	expect_json(config, "process.oomScoreAdj", "0"); /* not the agent's -900 */
+	expect_json(config, "process.oomScoreAdj", "0"); /* the agent's -900 is not inherited */
 	assert_null(json_at(config, "process.capabilities.inheritable"));
 	expect_json(config, "process.apparmorProfile", "\"docker-default\"");
 	expect_json(config, "root.readonly", "false");
@@ -307,33 +307,33 @@ static void all_socket_families_but_alg_and_vsock_are_allowed(void **state)
 
 static void only_a_confined_container_gets_a_compiled_seccomp_filter(void **state)
 {
-	sw_autofree char *program = NULL;
-	struct rt_filter_cache *filters = rt_filter_cache_new();
+	sw_autofree char *compiled_filter = NULL;
+	struct rt_filter_cache *filter_cache = rt_filter_cache_new();
 	struct fixture f;
 	json_t *config;
 
 	(void)state;
 	fixture_init(&f);
-	f.plan.seccomp_filters = filters;
+	f.plan.seccomp_filters = filter_cache;
 	config = make_config(&f);
-	program = rt_filter_cache_get(filters, json_at(config, "linux.seccomp"));
+	compiled_filter = rt_filter_cache_get(filter_cache, json_at(config, "linux.seccomp"));
 	assert_string_equal(json_string_value(json_object_get(json_at(config, "annotations"),
 							      RT_FILTER_ANNOTATION))
 				    ?: "",
-			    program ?: "");
+			    compiled_filter ?: "");
 	json_decref(config);
 	f.container.privileged = true;
 	config = make_config(&f);
 	assert_null(json_at(config, "annotations"));
 	json_decref(config);
-	rt_filter_cache_free(filters);
+	rt_filter_cache_free(filter_cache);
 }
 
 static void each_security_option_affects_only_its_own_restriction(void **state)
 {
 	static const struct {
 		const char *option;
-		bool privileged, masked, seccomp, apparmor, no_new_privileges;
+		bool privileged, has_masked_paths, has_seccomp, has_apparmor, no_new_privileges;
 	} rows[] = {
 		{"", false, true, true, true, false},
 		{"systempaths=unconfined", false, false, true, true, false},
@@ -358,11 +358,13 @@ static void each_security_option_affects_only_its_own_restriction(void **state)
 		f.container.n_security_opt = rows[i].option[0] != 0;
 		f.container.privileged = rows[i].privileged;
 		config = make_config(&f);
-		assert_int_equal(json_at(config, "linux.maskedPaths") != NULL, rows[i].masked);
-		assert_int_equal(json_at(config, "linux.readonlyPaths") != NULL, rows[i].masked);
-		assert_int_equal(json_at(config, "linux.seccomp") != NULL, rows[i].seccomp);
+		assert_int_equal(json_at(config, "linux.maskedPaths") != NULL,
+				 rows[i].has_masked_paths);
+		assert_int_equal(json_at(config, "linux.readonlyPaths") != NULL,
+				 rows[i].has_masked_paths);
+		assert_int_equal(json_at(config, "linux.seccomp") != NULL, rows[i].has_seccomp);
 		assert_int_equal(json_at(config, "process.apparmorProfile") != NULL,
-				 rows[i].apparmor);
+				 rows[i].has_apparmor);
 		assert_int_equal(json_is_true(json_at(config, "process.noNewPrivileges")),
 				 rows[i].no_new_privileges);
 		assert_int_equal(
@@ -487,7 +489,7 @@ static void open_files_are_limited_as_in_docker(void **state)
 	}
 }
 
-static void service_variables_override_or_remove_image_variables(void **state)
+static void a_service_can_override_or_remove_the_variables_of_its_image(void **state)
 {
 	struct fixture f;
 	json_t *config;
@@ -568,7 +570,7 @@ static void a_block_device_keeps_its_attributes(void **state)
 	json_decref(config);
 }
 
-static void each_host_mode_shares_only_its_own_namespace(void **state)
+static void each_host_mode_shares_only_one_namespace_with_the_host(void **state)
 {
 	static const char *const names[] = {"\"pid\"", "\"ipc\"", "\"cgroup\""};
 
@@ -656,7 +658,7 @@ static void a_privileged_container_has_all_capabilities_and_writable_cgroups(voi
 	f.container.privileged = true;
 	config = make_config(&f);
 	assert_int_equal(json_array_size(json_at(config, "process.capabilities.effective")),
-			 KNOWN_CAPS);
+			 N_KNOWN_CAPS);
 	assert_string_equal(mount_options(config, "/sys/fs/cgroup", text),
 			    "rw,nosuid,noexec,nodev,relatime");
 	json_decref(config);
@@ -713,10 +715,10 @@ int main(void)
 		cmocka_unit_test(a_custom_entrypoint_clears_the_image_command),
 		cmocka_unit_test(resource_limits_are_set),
 		cmocka_unit_test(open_files_are_limited_as_in_docker),
-		cmocka_unit_test(service_variables_override_or_remove_image_variables),
+		cmocka_unit_test(a_service_can_override_or_remove_the_variables_of_its_image),
 		cmocka_unit_test(a_device_gets_only_the_requested_permissions),
 		cmocka_unit_test(a_block_device_keeps_its_attributes),
-		cmocka_unit_test(each_host_mode_shares_only_its_own_namespace),
+		cmocka_unit_test(each_host_mode_shares_only_one_namespace_with_the_host),
 		cmocka_unit_test(settings_are_applied_on_a_host_with_swap_and_cgroup_v1),
 		cmocka_unit_test(a_privileged_container_has_all_capabilities_and_writable_cgroups),
 		cmocka_unit_test(text_that_is_not_utf8_is_refused),

@@ -1,7 +1,7 @@
 // links: control
 /*
- * One-off tasks (`run` and `stack run`), which either have their own spec or copy the spec of a
- * service.
+ * Tests one-off tasks, which are started by `run` and `stack run`. Such a task either has its own
+ * spec or copies the spec of a service.
  */
 #include "tests/unit/control_world.h"
 
@@ -27,7 +27,8 @@ static void a_one_off_command_becomes_a_job(void **state)
 	/* A deploy with --prune does not remove the job. */
 	Pb__StackSpec *spec = new_stack("web:1", "k1");
 	Pb__StackApplyReply *apply_reply = new_stack_apply_reply();
-	assert_int_equal(try_deploy(w, spec, true, false, apply_reply), 0);
+	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ false, apply_reply),
+			 0);
 	assert_false(store_service(w->store, reply.id)->removing);
 	msg_free(&spec->base);
 	msg_free(&apply_reply->base);

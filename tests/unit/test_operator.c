@@ -1,7 +1,7 @@
 // links: cli
 /*
- * Operator contexts: files in the user's configuration folder, each holding a cluster's addresses
- * and the credentials to access it.
+ * Tests an operator's contexts. A context is a file in the user's configuration folder that holds a
+ * cluster's addresses and the credentials for that cluster.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -87,18 +87,18 @@ static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
 		    {"arckt", 0},       {"rck", SW_EINVAL},  {"erck", SW_EINVAL},
 		    {"ark", SW_EINVAL}, {"arkt", SW_EINVAL}, {"ak", SW_EINVAL}};
 	sw_autofree char *text = make_context(3600 * 1000), *csr = NULL, *other_key = NULL;
-	struct context complete;
+	struct context complete_context;
 	struct sw_error err;
 
 	(void)state;
 	assert_int_equal(pki_new_key_and_csr(&other_key, &csr, &err), 0);
 	text[strlen(text) - 1] = 0; /* the final newline is optional */
-	assert_int_equal(context_parse(text, &complete, &err), 0);
-	sw_autofree char *key = sw_asprintf("%s\n", complete.key);
+	assert_int_equal(context_parse(text, &complete_context, &err), 0);
+	sw_autofree char *key = sw_asprintf("%s\n", complete_context.key);
 	const char *const parts[] = {['a'] = "address n1:2377\n",
 				     ['e'] = "address \n",
-				     ['r'] = complete.ca,
-				     ['c'] = complete.cert,
+				     ['r'] = complete_context.ca,
+				     ['c'] = complete_context.cert,
 				     ['k'] = key,
 				     ['o'] = other_key,
 				     ['t'] = "-----BEGIN CERTIFICATE-----\n"};
@@ -116,7 +116,7 @@ static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
 			assert_non_null(sw_skip_prefix(err.msg, "not a context"));
 		context_fini(&c);
 	}
-	context_fini(&complete);
+	context_fini(&complete_context);
 }
 
 static void a_context_name_has_at_most_64_characters(void **state)
@@ -142,19 +142,19 @@ static void the_context_folder_follows_the_xdg_specification(void **state)
 		assert_string_equal(folder, rows[i][1]);
 	}
 	unsetenv("HOME");
-	sw_autofree char *without_home = context_config_dir();
+	sw_autofree char *folder_without_home = context_config_dir();
 	setenv("XDG_CONFIG_HOME", dir, 1);
-	assert_string_equal(without_home, "/.config/swarm");
+	assert_string_equal(folder_without_home, "/.config/swarm");
 }
 
 static void invalid_contexts_are_refused(void **state)
 {
-	sw_autofree char *expired = make_context(-60 * 1000), *text = make_context(60 * 1000);
+	sw_autofree char *expired_text = make_context(-60 * 1000), *text = make_context(60 * 1000);
 	struct context c;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_not_equal(context_parse(expired, &c, &err), 0);
+	assert_int_not_equal(context_parse(expired_text, &c, &err), 0);
 	*strstr(strstr(text, "PRIVATE KEY") - 20, "-----BEGIN") = 0; /* removes the private key */
 	assert_int_equal(context_parse(text, &c, &err), SW_EINVAL);
 	assert_int_equal(context_save("../lab", text, &err), SW_EINVAL);
@@ -165,8 +165,8 @@ static void the_current_context_is_remembered(void **state)
 	struct sw_error err;
 
 	(void)state;
-	sw_autofree char *none = context_current();
-	assert_string_equal(none, "");
+	sw_autofree char *initial_name = context_current();
+	assert_string_equal(initial_name, "");
 	assert_int_equal(context_use("lab", &err), 0);
 	sw_autofree char *name = context_current();
 	assert_string_equal(name, "lab");

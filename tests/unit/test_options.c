@@ -85,18 +85,18 @@ static void the_command_line_overrides_the_file_which_overrides_the_defaults(voi
 	assert_string_equal(f->labels[1], "y=2");
 }
 
-static void unknown_options_are_refused_with_their_line_number(void **state)
+static void unknown_and_malformed_options_are_refused(void **state)
 {
 	struct fixture *f = *state;
-	const char *const none[] = {NULL}, *const abbreviated[] = {"--nam", "a", NULL},
-			  *const no_value[] = {"--name", NULL},
-			  *const positional[] = {"name", NULL};
+	const char *const no_args[] = {NULL}, *const abbreviated_option[] = {"--nam", "a", NULL},
+			  *const option_without_value[] = {"--name", NULL},
+			  *const positional_arg[] = {"name", NULL};
 
-	assert_int_equal(parse(f, "\nlevels = warn\n", none), SW_EINVAL);
+	assert_int_equal(parse(f, "\nlevels = warn\n", no_args), SW_EINVAL);
 	assert_non_null(strstr(f->err.msg, "line 2"));
-	assert_int_equal(parse(f, "", abbreviated), SW_EINVAL);
-	assert_int_equal(parse(f, "", no_value), SW_EINVAL);
-	assert_int_equal(parse(f, "", positional), SW_EINVAL);
+	assert_int_equal(parse(f, "", abbreviated_option), SW_EINVAL);
+	assert_int_equal(parse(f, "", option_without_value), SW_EINVAL);
+	assert_int_equal(parse(f, "", positional_arg), SW_EINVAL);
 }
 
 static void a_flag_needs_no_argument_and_the_last_value_of_an_option_wins(void **state)
@@ -147,7 +147,7 @@ static void the_help_and_the_version_are_printed(void **state)
 				"  --config               File of \"name = value\" lines\n");
 }
 
-static void a_missing_configuration_file_is_an_error(void **state)
+static void a_missing_file_or_a_misspelled_config_option_is_an_error(void **state)
 {
 	assert_int_equal(parse(*state, "", (const char *[]){"--config=/proc/none", NULL}),
 			 SW_ENOTFOUND);
@@ -187,15 +187,15 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			the_command_line_overrides_the_file_which_overrides_the_defaults, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(unknown_options_are_refused_with_their_line_number,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(unknown_and_malformed_options_are_refused, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(
 			a_flag_needs_no_argument_and_the_last_value_of_an_option_wins, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(the_help_and_the_version_are_printed, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_missing_configuration_file_is_an_error, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			a_missing_file_or_a_misspelled_config_option_is_an_error, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_flag_on_the_command_line_overrides_the_file,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_flag_accepts_only_boolean_values, setup,

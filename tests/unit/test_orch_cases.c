@@ -3,7 +3,8 @@
  * Tests the orchestrators against SwarmKit's scenarios (sched/orchestrator.json in the SW_CASES
  * folder). A scenario creates one service and then runs a series of steps, each with an action
  * ("do") and its expected result ("expect"). `deviations` lists the scenarios in which we
- * deliberately differ from SwarmKit.
+ * deliberately differ from SwarmKit. In calls to count_running and count_tasks, node ID 0 means all
+ * nodes.
  */
 #include "base/str.h"
 #include "tests/unit/cases.h"
@@ -14,7 +15,7 @@
 static const struct {
 	const char *name, *reason;
 } deviations[] = {
-	/* We reject constraints on node.name, so add_constraint substitutes one on node.role. */
+	/* We reject constraints on node.name, so add_constraint uses node.role instead. */
 	{"update-placement-only-keeps-tasks", "node.name is not a valid key: node.role is used"},
 };
 
@@ -22,7 +23,7 @@ struct scenario_run {
 	struct world *world;
 	uint64_t old_task_ids[64]; /* the tasks that were running before the step */
 	size_t n_old_tasks;
-	uint64_t n_old_records; /* the number of tasks before the step, including dead ones */
+	uint64_t n_stored_tasks_before; /* this count includes dead tasks */
 	const json_t *step;
 };
 
@@ -59,7 +60,7 @@ static size_t list_running_tasks(struct world *w, uint64_t *ids, size_t max)
 	return n;
 }
 
-static uint64_t count_task_records(struct world *w)
+static uint64_t count_stored_tasks(struct world *w)
 {
 	struct store_iter it = {0};
 	uint64_t n = 0;
@@ -128,25 +129,25 @@ static void update_image(struct scenario_run *r, const json_t *action)
 }
 
 /*
- * Adds a revision that differs only in placement. As in the API, it joins the old revision's
- * family.
+ * Adds a revision that differs from the current one only in placement. Such revisions form a
+ * "family", so the function sets `family_id` as the API would.
  */
 static void add_constraint(struct scenario_run *r)
 {
 	struct store_tx *tx;
 	Pb__Service *s = edit_service(r->world, &tx);
-	Pb__Revision *next =
+	Pb__Revision *new_rev =
 		msg_clone_of(Pb__Revision, store_revision(r->world->store, s->revision_id));
 
-	next->family_id = next->id;
-	next->id = sw_id_new(&r->world->rand);
-	next->version = 0;
-	next->task->placement = sw_new(Pb__Placement);
-	pb__placement__init(next->task->placement);
-	msg_add_str(&next->task->placement->constraints, &next->task->placement->n_constraints,
-		    "node.role==worker");
-	s->revision_id = next->id;
-	store_tx_create(tx, PB__KIND__KIND_REVISION, next);
+	new_rev->family_id = new_rev->id;
+	new_rev->id = sw_id_new(&r->world->rand);
+	new_rev->version = 0;
+	new_rev->task->placement = sw_new(Pb__Placement);
+	pb__placement__init(new_rev->task->placement);
+	msg_add_str(&new_rev->task->placement->constraints,
+		    &new_rev->task->placement->n_constraints, "node.role==worker");
+	s->revision_id = new_rev->id;
+	store_tx_create(tx, PB__KIND__KIND_REVISION, new_rev);
 	assert_int_equal(commit(r->world, tx), 0);
 }
 
@@ -198,7 +199,7 @@ static void run_action(struct scenario_run *r)
 	const char *key;
 
 	r->n_old_tasks = list_running_tasks(r->world, r->old_task_ids, SW_COUNT(r->old_task_ids));
-	r->n_old_records = count_task_records(r->world);
+	r->n_stored_tasks_before = count_stored_tasks(r->world);
 	json_object_foreach ((json_t *)action, key, value) {
 		const char *node_name;
 		json_t *setting;
@@ -274,10 +275,10 @@ static void settle(struct scenario_run *r)
 
 static uint64_t count_replacements(const struct scenario_run *r)
 {
-	return count_task_records(r->world) - r->n_old_records;
+	return count_stored_tasks(r->world) - r->n_stored_tasks_before;
 }
 
-/* Whether every task that was running before the step is still running. */
+/* Returns true if every task that was running before the step is still running. */
 static bool old_tasks_are_running(const struct scenario_run *r)
 {
 	for (size_t i = 0; i < r->n_old_tasks; i++) {
@@ -329,8 +330,8 @@ static void check_step(struct scenario_run *r)
 	expect_running_on_node(r, "tasks_leave", 0);
 	expect_running_on_node(r, "task_on", 1);
 	expect_running_on_node(r, "task_stays_on", 1);
-	assert_int_equal(count_task_records(r->world),
-			 expected_int(r, "task_records", (int64_t)count_task_records(r->world)));
+	assert_int_equal(count_stored_tasks(r->world),
+			 expected_int(r, "task_records", (int64_t)count_stored_tasks(r->world)));
 }
 
 static void swarmkit_scenarios_have_the_same_outcome(void **state)

@@ -21,7 +21,8 @@ enum { START_MS = 1000000 };
 
 /* A service and its tasks. The service has two replicas, and its revision ID is 7. */
 struct fixture {
-	struct outcome_input outcome;
+	struct outcome_input
+		input; /* if its `monitor_ms` is -1, the service's own setting applies */
 	Pb__Service service;
 	Pb__ServiceSpec spec;
 	Pb__TaskSpec task;
@@ -32,7 +33,7 @@ struct fixture {
 static void fixture_init(struct fixture *f)
 {
 	*f = (struct fixture){
-		.outcome = {.now_ms = START_MS, .watch_start_ms = START_MS, .monitor_ms = -1}};
+		.input = {.now_ms = START_MS, .watch_start_ms = START_MS, .monitor_ms = -1}};
 	pb__service__init(&f->service);
 	pb__service_spec__init(&f->spec);
 	pb__task_spec__init(&f->task);
@@ -42,7 +43,7 @@ static void fixture_init(struct fixture *f)
 	f->service.spec = &f->spec;
 	f->spec.task = &f->task;
 	f->spec.replicas = 2;
-	omap_set(&f->outcome.services, omap_id(1), &f->service);
+	omap_set(&f->input.services, omap_id(1), &f->service);
 	for (uint32_t i = 0; i < 3; i++) {
 		pb__task__init(&f->tasks[i]);
 		f->tasks[i].id = i + 1;
@@ -58,13 +59,13 @@ static void add_running_task(struct fixture *f, size_t i, int64_t since_ms)
 	f->tasks[i].state = PB__TASK_STATE__TASK_RUNNING;
 	f->tasks[i].running_ms = since_ms;
 	f->tasks[i].reachable = true;
-	omap_set(&f->outcome.tasks, omap_id(i + 1), &f->tasks[i]);
+	omap_set(&f->input.tasks, omap_id(i + 1), &f->tasks[i]);
 }
 
 static void fixture_fini(struct fixture *f)
 {
-	omap_fini(&f->outcome.services);
-	omap_fini(&f->outcome.tasks);
+	omap_fini(&f->input.services);
+	omap_fini(&f->input.tasks);
 }
 
 static void new_tasks_must_stay_up_for_the_monitor_period(void **state)
@@ -75,11 +76,11 @@ static void new_tasks_must_stay_up_for_the_monitor_period(void **state)
 	fixture_init(&f);
 	add_running_task(&f, 0, START_MS + 100);
 	add_running_task(&f, 1, START_MS + 500);
-	f.outcome.now_ms = START_MS + 5499;
-	assert_false(outcome_has_converged(&f.outcome, &f.service));
-	assert_string_equal(outcome_state_text(&f.outcome, &f.service), "running");
-	f.outcome.now_ms++;
-	assert_true(outcome_has_converged(&f.outcome, &f.service));
+	f.input.now_ms = START_MS + 5499;
+	assert_false(outcome_has_converged(&f.input, &f.service));
+	assert_string_equal(outcome_state_text(&f.input, &f.service), "running");
+	f.input.now_ms++;
+	assert_true(outcome_has_converged(&f.input, &f.service));
 	fixture_fini(&f);
 }
 
@@ -94,16 +95,18 @@ static void the_spec_sets_the_monitor_period(void **state)
 	f.spec.update = &f.update;
 	f.update._monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
 	f.update.monitor_ms = 0;
-	assert_true(outcome_has_converged(&f.outcome, &f.service));
+	assert_true(outcome_has_converged(&f.input, &f.service));
 	f.update.monitor_ms = 20000;
-	f.outcome.now_ms = START_MS + 19999;
-	assert_false(outcome_has_converged(&f.outcome, &f.service));
-	f.outcome.monitor_ms = 10;
-	assert_true(outcome_has_converged(&f.outcome, &f.service));
+	f.input.now_ms = START_MS + 19999;
+	assert_false(outcome_has_converged(&f.input, &f.service));
+	f.input.monitor_ms = 10;
+	assert_true(outcome_has_converged(&f.input, &f.service));
 	fixture_fini(&f);
 }
 
-/* After a job changes, its latest run still has the old revision until the leader's next pass. */
+/*
+ * After a job changes, its latest run still has the old revision until the leader starts a new run.
+ */
 static void an_old_run_does_not_decide_the_outcome_of_a_changed_job(void **state)
 {
 	static const Pb__JobState final_states[] = {PB__JOB_STATE__JOB_SUCCEEDED,
@@ -121,11 +124,11 @@ static void an_old_run_does_not_decide_the_outcome_of_a_changed_job(void **state
 	for (size_t i = 0; i < 2; i++) {
 		run.state = final_states[i];
 		run.revision_id = 6;
-		assert_false(outcome_has_converged(&f.outcome, &f.service) ||
-			     outcome_has_failed(&f.outcome, &f.service));
+		assert_false(outcome_has_converged(&f.input, &f.service) ||
+			     outcome_has_failed(&f.input, &f.service));
 		run.revision_id = 7;
-		assert_true(outcome_has_converged(&f.outcome, &f.service) ||
-			    outcome_has_failed(&f.outcome, &f.service));
+		assert_true(outcome_has_converged(&f.input, &f.service) ||
+			    outcome_has_failed(&f.input, &f.service));
 	}
 	fixture_fini(&f);
 }
@@ -139,9 +142,9 @@ static void healthy_tasks_need_no_monitor_period(void **state)
 	add_running_task(&f, 0, START_MS);
 	add_running_task(&f, 1, START_MS);
 	f.tasks[0].health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-	assert_false(outcome_has_converged(&f.outcome, &f.service));
+	assert_false(outcome_has_converged(&f.input, &f.service));
 	f.tasks[1].health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-	assert_true(outcome_has_converged(&f.outcome, &f.service));
+	assert_true(outcome_has_converged(&f.input, &f.service));
 	fixture_fini(&f);
 }
 
@@ -153,9 +156,9 @@ static void scaling_up_a_stable_service_is_not_monitored(void **state)
 	fixture_init(&f);
 	add_running_task(&f, 0, START_MS - 5000);
 	add_running_task(&f, 1, START_MS);
-	assert_true(outcome_has_converged(&f.outcome, &f.service));
+	assert_true(outcome_has_converged(&f.input, &f.service));
 	f.tasks[0].revision_id = 6; /* the task that has stayed up belongs to another revision */
-	assert_false(outcome_has_converged(&f.outcome, &f.service));
+	assert_false(outcome_has_converged(&f.input, &f.service));
 	fixture_fini(&f);
 }
 
@@ -168,10 +171,10 @@ static void scaling_down_waits_for_the_tasks_to_stop(void **state)
 	add_running_task(&f, 0, START_MS - 9000);
 	add_running_task(&f, 1, START_MS - 9000);
 	f.spec.replicas = 0;
-	assert_false(outcome_has_converged(&f.outcome, &f.service));
-	assert_string_equal(outcome_state_text(&f.outcome, &f.service), "stopping");
+	assert_false(outcome_has_converged(&f.input, &f.service));
+	assert_string_equal(outcome_state_text(&f.input, &f.service), "stopping");
 	f.tasks[0].desired = f.tasks[1].desired = PB__TASK_STATE__TASK_REMOVE;
-	assert_true(outcome_has_converged(&f.outcome, &f.service));
+	assert_true(outcome_has_converged(&f.input, &f.service));
 	fixture_fini(&f);
 }
 
@@ -184,24 +187,24 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	add_running_task(&f, 0, START_MS);
 	add_running_task(&f, 1, START_MS);
 	f.tasks[1].restarts = 2;
-	f.tasks[1].updated_ms = f.outcome.now_ms = START_MS + 6000;
-	assert_false(outcome_has_failed(&f.outcome, &f.service)); /* too few restarts to give up */
+	f.tasks[1].updated_ms = f.input.now_ms = START_MS + 6000;
+	assert_false(outcome_has_failed(&f.input, &f.service)); /* too few restarts to give up */
 	f.tasks[1].restarts = 3;
-	assert_true(outcome_has_failed(&f.outcome, &f.service));
-	assert_ptr_equal(outcome_find_crashing_task(&f.outcome, &f.service), &f.tasks[1]);
-	f.outcome.monitor_ms = 0; /* monitoring is turned off */
+	assert_true(outcome_has_failed(&f.input, &f.service));
+	assert_ptr_equal(outcome_find_crashing_task(&f.input, &f.service), &f.tasks[1]);
+	f.input.monitor_ms = 0; /* monitoring is turned off */
 	f.tasks[1].down = true;
-	assert_null(outcome_find_crashing_task(&f.outcome, &f.service));
-	f.outcome.monitor_ms = -1;
+	assert_null(outcome_find_crashing_task(&f.input, &f.service));
+	f.input.monitor_ms = -1;
 	f.tasks[1].down = false;
-	f.outcome.now_ms += 5000; /* the task finally stays up */
-	assert_false(outcome_has_failed(&f.outcome, &f.service));
-	assert_true(outcome_has_converged(&f.outcome, &f.service));
+	f.input.now_ms += 5000; /* the task finally stays up */
+	assert_false(outcome_has_failed(&f.input, &f.service));
+	assert_true(outcome_has_converged(&f.input, &f.service));
 	fixture_fini(&f);
 }
 
 #define NO_RESTARTS "spec { task { restart { condition: RESTART_NONE } } } "
-#define FAILED      "state: TASK_FAILED desired: TASK_SHUTDOWN "
+#define FAILED_TASK "state: TASK_FAILED desired: TASK_SHUTDOWN "
 #define JOB(state)                                                                                \
 	"spec { mode: REPLICATED_JOB } job { history { run: 2 revision_id: r state: " state " } " \
 	"} "
@@ -228,7 +231,7 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		{CONVERGED, 2, "spec { replicas: 3 } removing: true"},
 		{CONVERGED, 2, "spec { mode: GLOBAL -replicas }"},
 		{WAITING, 1, "spec { mode: GLOBAL -replicas }", {"state: TASK_READY"}},
-		{WAITING, 0, "spec { mode: GLOBAL -replicas }", {FAILED, FAILED}},
+		{WAITING, 0, "spec { mode: GLOBAL -replicas }", {FAILED_TASK, FAILED_TASK}},
 		{WAITING, 2, "spec { update { } }", {"running_ms: 1000000", "running_ms: 1000000"}},
 		{WAITING, 2, "update { state: UPDATE_RUNNING }"},
 		{WAITING, 1, "update { state: UPDATE_RUNNING }", {"revision_id: old"}},
@@ -236,16 +239,19 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		{HAS_FAILED, 2, "update { state: UPDATE_PAUSED }"},
 		{HAS_FAILED, 2, "update { state: ROLLBACK_PAUSED }"},
 		{HAS_FAILED, 2, "update { state: ROLLBACK_COMPLETED }"},
-		{WAITING, 1, "spec { task { restart { } } }", {FAILED}},
-		{HAS_FAILED, 1, NO_RESTARTS, {FAILED}},
-		{WAITING, 1, NO_RESTARTS, {FAILED "revision_id: old"}},
-		{WAITING, 1, NO_RESTARTS, {FAILED "service_id: other"}},
-		{WAITING, 1, NO_RESTARTS "spec { replicas: 3 }", {FAILED}},
-		{CONVERGED, 1, NO_RESTARTS "spec { replicas: 1 }", {FAILED}},
-		{WAITING, 0, NO_RESTARTS "spec { replicas: 1 }", {FAILED, "state: TASK_READY"}},
+		{WAITING, 1, "spec { task { restart { } } }", {FAILED_TASK}},
+		{HAS_FAILED, 1, NO_RESTARTS, {FAILED_TASK}},
+		{WAITING, 1, NO_RESTARTS, {FAILED_TASK "revision_id: old"}},
+		{WAITING, 1, NO_RESTARTS, {FAILED_TASK "service_id: other"}},
+		{WAITING, 1, NO_RESTARTS "spec { replicas: 3 }", {FAILED_TASK}},
+		{CONVERGED, 1, NO_RESTARTS "spec { replicas: 1 }", {FAILED_TASK}},
+		{WAITING,
+		 0,
+		 NO_RESTARTS "spec { replicas: 1 }",
+		 {FAILED_TASK, "state: TASK_READY"}},
 		{HAS_FAILED, 1, "", {"restarts: 9 down: true"}},
 		{WAITING, 1, "", {"restarts: 9 down: true revision_id: old"}},
-		{WAITING, 1, "", {"restarts: 9 " FAILED}},
+		{WAITING, 1, "", {"restarts: 9 " FAILED_TASK}},
 		{WAITING,
 		 1,
 		 JOB("JOB_ACTIVE"),
@@ -255,12 +261,15 @@ static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 		{HAS_FAILED, 0, JOB("JOB_FAILED")},
 		{WAITING, 3, JOB("JOB_ACTIVE trimmed: 3 completed: 9")},
 		{WAITING, 0, JOB("JOB_ACTIVE"), {"run: 2 restarts: 9 down: true"}},
-		{WAITING, 0, JOB("JOB_ACTIVE") NO_RESTARTS, {FAILED, FAILED}},
-		{WAITING, 0, NO_RESTARTS "spec { mode: GLOBAL -replicas }", {FAILED, FAILED}},
-		{WAITING, 1, NO_RESTARTS "update { state: UPDATE_RUNNING }", {FAILED}},
+		{WAITING, 0, JOB("JOB_ACTIVE") NO_RESTARTS, {FAILED_TASK, FAILED_TASK}},
+		{WAITING,
+		 0,
+		 NO_RESTARTS "spec { mode: GLOBAL -replicas }",
+		 {FAILED_TASK, FAILED_TASK}},
+		{WAITING, 1, NO_RESTARTS "update { state: UPDATE_RUNNING }", {FAILED_TASK}},
 		{WAITING, 2, NO_RESTARTS, {"-reachable"}},
 		{WAITING, 1, "", {"restarts: 9 down: true service_id: other"}},
-		{WAITING, 1, "spec { replicas: 1 }", {"running_ms: 1000000", FAILED}},
+		{WAITING, 1, "spec { replicas: 1 }", {"running_ms: 1000000", FAILED_TASK}},
 		{WAITING, 1, "spec { replicas: 1 }", {"running_ms: 1000000", "service_id: other"}},
 		{CONVERGED, 0, JOB("JOB_FAILED") "spec { schedule { } }"},
 	};
