@@ -1,7 +1,10 @@
 // links: overlay
 /*
- * Planning the changes that bring a network's forwarding entries to their desired state, without
- * touching bridges or routes that belong to other programs.
+ * Planning the steps that bring links (network interfaces), addresses and forwarding entries to
+ * their desired state. Bridges and routes that belong to other programs must be left alone.
+ *
+ * The gate is the network namespace that routes traffic to and from a host's containers. The uplink
+ * is the veth pair that connects the gate to the host: "up0" in the gate, and "xup" on the host.
  */
 #include "overlay/plan.h"
 
@@ -65,8 +68,8 @@ static void only_entries_that_differ_are_changed(void **state)
 }
 
 /*
- * The host as dockerd leaves it: eth0, docker_gwbridge with one container, and a bridge for virtual
- * machines.
+ * A host on which dockerd has run. It has eth0, docker_gwbridge with one container, two bridges
+ * that are not for containers (br0 and br1), and the host's end of the uplink.
  */
 static struct plan_link links[] = {
 	{.name = "eth0", .kind = PLAN_OTHER_KIND, .index = 2},
@@ -106,7 +109,7 @@ static void the_order_of_entries_does_not_matter(void **state)
 {
 	struct plan_peer peers[] = {{ADDR_A, NODE}, {ADDR_B, NODE}},
 			 reversed[] = {{ADDR_B, NODE}, {ADDR_A, NODE}};
-	struct plan_link devices[] = {
+	struct plan_link net_links[] = {
 		{.name = "br0", .kind = PLAN_BRIDGE, .index = PLAN_BRIDGE_INDEX, .up = true},
 		{.name = "vxlan0",
 		 .kind = PLAN_VXLAN,
@@ -116,7 +119,7 @@ static void the_order_of_entries_does_not_matter(void **state)
 	struct plan_neigh neighs[] = {{.address = ADDR_B}, {.address = ADDR_A}};
 	const struct plan_net desired = {.has_vxlan = true, .peers = peers, .n_peers = 2};
 	const struct plan_state actual = {
-		.links = devices, .n_links = 2, .neighs = neighs, .n_neighs = 2};
+		.links = net_links, .n_links = 2, .neighs = neighs, .n_neighs = 2};
 	struct plan p = {0};
 
 	(void)state;
@@ -139,7 +142,8 @@ static bool has_step(const struct plan *p, enum plan_op op, const char *name)
 	return false;
 }
 
-static void a_device_that_differs_is_repaired_or_replaced(void **state)
+/* Each row has a link that is wrong in one respect, and the kind of step that should fix it. */
+static void a_link_that_differs_is_repaired_or_replaced(void **state)
 {
 	static const struct {
 		struct plan_link link;
@@ -185,8 +189,8 @@ static void a_device_that_differs_is_repaired_or_replaced(void **state)
 	}
 }
 
-/* Interface 3 already has the address, but adding it to interface 5 still takes a step. */
-static void an_address_on_another_interface_does_not_count(void **state)
+/* Link 3 already has the address, but a step is still needed to add it to link 5. */
+static void an_address_on_another_link_does_not_count(void **state)
 {
 	struct plan p = {0};
 
@@ -246,9 +250,9 @@ static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **stat
 
 static void foreign_routes_are_left_alone(void **state)
 {
-	struct plan_host conflicting = {
+	struct plan_host with_conflict = {
 		.gateway = 0xac120001, .prefix = 16, .gate_interface = "xup"};
-	struct plan_host no_conflict = {
+	struct plan_host without_conflict = {
 		.gateway = 0xac130001, .prefix = 16, .gate_interface = "xup"};
 	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UPLINK_INDEX};
 	const struct plan_state gate = {.links = &uplink, .n_links = 1};
@@ -256,10 +260,10 @@ static void foreign_routes_are_left_alone(void **state)
 	unsigned n_routes = 0;
 
 	(void)state;
-	assert_string_equal(plan_conflicting_interface(&conflicting, &docker_host),
+	assert_string_equal(plan_conflicting_interface(&with_conflict, &docker_host),
 			    "docker_gwbridge");
-	assert_null(plan_conflicting_interface(&no_conflict, &docker_host));
-	plan_host_link_diff(&no_conflict, &docker_host, &gate, &p);
+	assert_null(plan_conflicting_interface(&without_conflict, &docker_host));
+	plan_host_link_diff(&without_conflict, &docker_host, &gate, &p);
 	for (size_t i = 0; i < p.n; i++)
 		if (p.steps[i].op == PLAN_PUT_ROUTE && p.steps[i].side == PLAN_OUTER) {
 			assert_true(p.steps[i].keep_existing);
@@ -275,8 +279,8 @@ int main(void)
 		cmocka_unit_test(only_entries_that_differ_are_changed),
 		cmocka_unit_test(only_a_container_bridge_counts_as_foreign),
 		cmocka_unit_test(the_order_of_entries_does_not_matter),
-		cmocka_unit_test(a_device_that_differs_is_repaired_or_replaced),
-		cmocka_unit_test(an_address_on_another_interface_does_not_count),
+		cmocka_unit_test(a_link_that_differs_is_repaired_or_replaced),
+		cmocka_unit_test(an_address_on_another_link_does_not_count),
 		cmocka_unit_test(the_uplink_is_replaced_if_its_host_end_is_missing),
 		cmocka_unit_test(a_broken_veth_pair_is_replaced_and_gets_its_address_back),
 		cmocka_unit_test(foreign_routes_are_left_alone),

@@ -5,12 +5,16 @@
  * namespaces. The transcripts in data/plan (see lib/transcript.h) use these commands:
  *
  *     set mtu 1400       changes the desired state (see set_field)
- *     peers 2 5          sets the other nodes, by number
+ *     peers 2 5          sets the list of other nodes to nodes 2 and 5
  *     gate, link, branch gw1, net, sandbox
  *                        plans the steps for the named object, prints them and applies them
- *     lose vx            removes an interface, as another program might
+ *     remove vx          removes an interface, as another program might
  *     down vx            brings an interface down
  *     detach swe7        takes an interface out of its bridge
+ *
+ * The objects are the gate (the namespace that routes traffic to and from containers), its link to
+ * the host, a branch (an overflow bridge in the gate), a network's namespace, and a sandbox (a
+ * container's namespace).
  *
  * Once the steps have been applied, planning again must find nothing to do.
  */
@@ -28,7 +32,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_PEERS = 8, NET = 0x4e, MAX_TEXT_SIZE = 1 << 16 };
+enum { MAX_PEERS = 8, NETWORK_ID = 0x4e, MAX_TEXT_SIZE = 1 << 16 };
 
 static struct {
 	struct plan_state host, gate, net, sandbox; /* the actual state of each namespace */
@@ -36,7 +40,7 @@ static struct {
 	struct plan_net desired_net;
 	struct plan_sandbox desired_sandbox;
 	struct plan_interface interfaces[2];
-	struct plan_peer peer_gates[MAX_PEERS], peer_tasks[MAX_PEERS];
+	struct plan_peer peer_gates[MAX_PEERS], peer_tasks[MAX_PEERS]; /* on the other nodes */
 	int last_ifindex;
 } fixture;
 
@@ -130,7 +134,8 @@ static void apply_link_step(struct plan_state *s, const struct plan_step *step)
 }
 
 /* Removes a link and, if it is one end of a veth pair, the other end too. */
-static void remove_pair(struct plan_state *outside, struct plan_state *inside, const char *name)
+static void remove_link_or_pair(struct plan_state *outside, struct plan_state *inside,
+				const char *name)
 {
 	const struct plan_link *l = plan_find_link(outside, name) != NULL
 					    ? plan_find_link(outside, name)
@@ -163,7 +168,7 @@ static void apply_step(const struct plan_step *step, struct plan_state *outside,
 
 	switch (step->op) {
 	case PLAN_DEL_LINK:
-		remove_pair(outside, inside, step->name);
+		remove_link_or_pair(outside, inside, step->name);
 		break;
 	case PLAN_ADD_BRIDGE:
 	case PLAN_ADD_VXLAN:
@@ -235,7 +240,7 @@ static void append_step(struct sw_buf *b, const struct plan_step *step)
 	if (step->prefix != 0)
 		sw_buf_addf(b, "/%u",
 			    step->prefix + (step->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX_BITS : 0));
-	append_address(b, step, "by ", step->gateway);
+	append_address(b, step, "via ", step->gateway);
 	append_address(b, step, "at ", step->node_address);
 	append_number(b, "index", (uint64_t)step->index);
 	append_number(b, "mtu", step->mtu);
@@ -326,8 +331,8 @@ static void set_field(const char *text)
 	} fields[] = {
 		{"mtu", &fixture.desired_host.mtu, NULL, NULL},
 		{"underlay_mtu", &fixture.desired_host.underlay_mtu, NULL, NULL},
-		{"six", NULL, &fixture.desired_host.ipv6, NULL},
-		{"number", &fixture.desired_host.node_number, NULL, NULL},
+		{"ipv6", NULL, &fixture.desired_host.ipv6, NULL},
+		{"node_number", &fixture.desired_host.node_number, NULL, NULL},
 		{"vni", &fixture.desired_host.vni, NULL, NULL},
 		{"port", NULL, NULL, &fixture.desired_host.vxlan_port},
 		{"underlay", &fixture.desired_host.underlay_address, NULL, NULL},
@@ -336,7 +341,7 @@ static void set_field(const char *text)
 		{"net.vni", &fixture.desired_net.vni, NULL, NULL},
 		{"net.vxlan", NULL, &fixture.desired_net.has_vxlan, NULL},
 		{"net.local", &fixture.desired_net.local_address, NULL, NULL},
-		{"sandbox.six", NULL, &fixture.desired_sandbox.ipv6, NULL},
+		{"sandbox.ipv6", NULL, &fixture.desired_sandbox.ipv6, NULL},
 		{"sandbox.mtu", &fixture.interfaces[0].mtu, NULL, NULL},
 		{"sandbox.gateway", &fixture.desired_sandbox.gateway, NULL, NULL},
 		{"sandbox.address", &fixture.interfaces[0].address, NULL, NULL},
@@ -383,7 +388,7 @@ static void run_line(struct transcript *t, const char *line)
 		set_field(rest);
 	} else if ((rest = sw_skip_prefix(line, "peers")) != NULL) {
 		set_peers(rest);
-	} else if ((rest = sw_skip_prefix(line, "lose ")) != NULL) {
+	} else if ((rest = sw_skip_prefix(line, "remove ")) != NULL) {
 		for (size_t i = 0; i < SW_COUNT(namespaces); i++)
 			remove_link(namespaces[i], rest);
 	} else if ((rest = sw_skip_prefix(line, "down ")) != NULL) {
@@ -410,7 +415,7 @@ static void begin_file(const char *file)
 						  .underlay_mtu = 1500,
 						  .gate_interface = "swup",
 						  .peers = fixture.peer_gates};
-	fixture.desired_net = (struct plan_net){.id = NET,
+	fixture.desired_net = (struct plan_net){.id = NETWORK_ID,
 						.has_vxlan = true,
 						.vni = 4097,
 						.local_address = 0x0a000001,

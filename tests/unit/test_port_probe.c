@@ -75,22 +75,22 @@ static int bind_loopback(int type, unsigned *ret_port)
 static void each_kind_of_response_has_a_distinct_outcome(void **state)
 {
 	struct batch *b = batch_new();
-	unsigned tcp_open, tcp_closed, udp_open, udp_closed;
-	sw_autoclose int tcp_fd = bind_loopback(SOCK_STREAM, &tcp_open),
-			 udp_fd = bind_loopback(SOCK_DGRAM, &udp_open);
-	int not_listening_fd = bind_loopback(SOCK_STREAM, &tcp_closed);
+	unsigned open_tcp_port, closed_tcp_port, open_udp_port, closed_udp_port;
+	sw_autoclose int tcp_fd = bind_loopback(SOCK_STREAM, &open_tcp_port),
+			 udp_fd = bind_loopback(SOCK_DGRAM, &open_udp_port);
+	int not_listening_fd = bind_loopback(SOCK_STREAM, &closed_tcp_port);
 	char byte;
 
 	(void)state;
-	close(bind_loopback(SOCK_DGRAM, &udp_closed));
+	close(bind_loopback(SOCK_DGRAM, &closed_udp_port));
 	assert_int_equal(listen(tcp_fd, 4), 0);
-	add_probe(b, "127.0.0.1", tcp_open, PB__PROTOCOL__TCP);
-	add_probe(b, "127.0.0.1", tcp_closed, PB__PROTOCOL__TCP);
-	add_probe(b, "127.0.0.1", udp_open, PB__PROTOCOL__UDP);
-	add_probe(b, "127.0.0.1", udp_closed, PB__PROTOCOL__UDP);
+	add_probe(b, "127.0.0.1", open_tcp_port, PB__PROTOCOL__TCP);
+	add_probe(b, "127.0.0.1", closed_tcp_port, PB__PROTOCOL__TCP);
+	add_probe(b, "127.0.0.1", open_udp_port, PB__PROTOCOL__UDP);
+	add_probe(b, "127.0.0.1", closed_udp_port, PB__PROTOCOL__UDP);
 	add_probe(b, "nowhere", 80, PB__PROTOCOL__TCP);
-	add_probe(b, "127.0.0.1", 65536 + tcp_open, PB__PROTOCOL__TCP);
-	add_probe(b, "127.0.0.1", tcp_open, PB__PROTOCOL__SCTP);
+	add_probe(b, "127.0.0.1", 65536 + open_tcp_port, PB__PROTOCOL__TCP);
+	add_probe(b, "127.0.0.1", open_tcp_port, PB__PROTOCOL__SCTP);
 	port_probe_run(b->target_list, b->results, b->n_probes, sw_mono_ms() + 10000, -1);
 	assert_int_equal(b->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_OK);
 	assert_in_range(b->results[0]->us, 1, 1000000);
@@ -290,19 +290,19 @@ static void addresses_of_other_hosts_are_not_probed(void **state)
 /* Overrides libc's getifaddrs with a fixed list of interfaces, one of which has no address. */
 int getifaddrs(struct ifaddrs **ret)
 {
-	static struct sockaddr_in first = {AF_INET}, last = {AF_INET};
-	static struct sockaddr_in6 middle = {AF_INET6};
+	static struct sockaddr_in first_addr = {AF_INET}, last_addr = {AF_INET};
+	static struct sockaddr_in6 middle_addr = {AF_INET6};
 	static struct ifaddrs interfaces[] = {
-		{.ifa_next = interfaces + 1, .ifa_addr = (struct sockaddr *)&first},
+		{.ifa_next = interfaces + 1, .ifa_addr = (struct sockaddr *)&first_addr},
 		{.ifa_next = interfaces + 2},
-		{.ifa_next = interfaces + 3, .ifa_addr = (struct sockaddr *)&middle},
-		{.ifa_addr = (struct sockaddr *)&last},
+		{.ifa_next = interfaces + 3, .ifa_addr = (struct sockaddr *)&middle_addr},
+		{.ifa_addr = (struct sockaddr *)&last_addr},
 	};
 
 	/* Connecting to a multicast address fails at once, without sending anything. */
-	inet_pton(AF_INET, "224.0.0.1", &first.sin_addr);
-	inet_pton(AF_INET6, "ff05::1", &middle.sin6_addr);
-	inet_pton(AF_INET, "224.0.0.2", &last.sin_addr);
+	inet_pton(AF_INET, "224.0.0.1", &first_addr.sin_addr);
+	inet_pton(AF_INET6, "ff05::1", &middle_addr.sin6_addr);
+	inet_pton(AF_INET, "224.0.0.2", &last_addr.sin_addr);
 	*ret = interfaces;
 	return 0;
 }
@@ -312,7 +312,7 @@ void freeifaddrs(struct ifaddrs *interfaces)
 	(void)interfaces;
 }
 
-static void the_address_of_every_interface_is_probed(void **state)
+static void the_address_of_any_interface_counts_as_local(void **state)
 {
 	/*
 	 * The first four belong to this host: three from getifaddrs above, and the loopback
@@ -346,7 +346,7 @@ int main(void)
 		cmocka_unit_test(a_local_failure_is_reported_with_its_reason),
 		cmocka_unit_test(an_ipv6_port_can_be_probed),
 		cmocka_unit_test(addresses_of_other_hosts_are_not_probed),
-		cmocka_unit_test(the_address_of_every_interface_is_probed),
+		cmocka_unit_test(the_address_of_any_interface_counts_as_local),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 // links: container
-/* The files that are prepared for a container from a service's spec and an image. */
+/* Preparing a container's files and volumes from its task spec and its image. */
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -29,20 +29,21 @@ static struct img_image *image;
 
 /*
  * Stores the image app:1 and loads it into `image`. It has one layer, and its stop signal is
- * SIGUSR1.
+ * SIGUSR1. A layer is stored with a "split file", from which its archive can be rebuilt.
  */
 static void add_image(void)
 {
-	sw_autofree char *layer_dir = NULL, *split_path = NULL, *file = NULL, *config = NULL;
+	sw_autofree char *layer_dir = NULL, *split_file_path = NULL, *file_path = NULL,
+			 *config = NULL;
 	char *names[] = {(char *)"docker.io/library/app:1", NULL};
 	struct img_pack_result packed;
 	struct sw_error err;
 
 	assert_int_equal(img_store_create_tmp_dir(image_store, &layer_dir, &err), 0);
-	file = sw_asprintf("%s/file", layer_dir);
-	split_path = sw_asprintf("%s.split", layer_dir);
-	assert_int_equal(sw_write_file_nosync(file, "x", 1, 0644, &err), 0);
-	assert_int_equal(img_pack(layer_dir, 0, split_path, NULL, NULL, &packed, &err), 0);
+	file_path = sw_asprintf("%s/file", layer_dir);
+	split_file_path = sw_asprintf("%s.split", layer_dir);
+	assert_int_equal(sw_write_file_nosync(file_path, "x", 1, 0644, &err), 0);
+	assert_int_equal(img_pack(layer_dir, 0, split_file_path, NULL, NULL, &packed, &err), 0);
 	assert_int_equal(
 		img_store_add_layer(image_store, packed.diff_id, layer_dir, packed.size, &err), 0);
 	config = sw_asprintf(
@@ -63,7 +64,7 @@ static int setup(void **state)
 
 	(void)state;
 	if (geteuid() != 0) {
-		printf("skipped: layers need root\n");
+		printf("skipped: only root can store layers\n");
 		exit(77);
 	}
 	snprintf(tmp_dir, sizeof tmp_dir, "/tmp/test_prepare.XXXXXX");
@@ -101,7 +102,7 @@ static const char *mount_mode(const json_t *config, const char *target)
 	return "none";
 }
 
-static void read_only_binds_are_read_only(void **state)
+static void bind_mounts_honour_the_read_only_flag(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/c", tmp_dir),
 			 *config_path = sw_asprintf("%s/config.json", dir);
@@ -168,19 +169,21 @@ static void the_stop_signal_defaults_to_that_of_the_image(void **state)
 /* Adds a layer whose etc/passwd contains `text`. If `text` is NULL, the layer removes that file. */
 static void add_passwd_layer(const char *text, struct img_pack_result *ret)
 {
-	sw_autofree char *layer_dir = NULL, *split_path = NULL, *etc = NULL, *file = NULL;
+	sw_autofree char *layer_dir = NULL, *split_file_path = NULL, *etc_dir = NULL,
+			 *file_path = NULL;
 	struct sw_error err;
 
 	assert_int_equal(img_store_create_tmp_dir(image_store, &layer_dir, &err), 0);
-	etc = sw_asprintf("%s/etc", layer_dir);
-	file = sw_asprintf("%s/passwd", etc);
-	split_path = sw_asprintf("%s.split", layer_dir);
-	assert_int_equal(sw_mkdir_p(etc, 0755, &err), 0);
+	etc_dir = sw_asprintf("%s/etc", layer_dir);
+	file_path = sw_asprintf("%s/passwd", etc_dir);
+	split_file_path = sw_asprintf("%s.split", layer_dir);
+	assert_int_equal(sw_mkdir_p(etc_dir, 0755, &err), 0);
 	if (text != NULL)
-		assert_int_equal(sw_write_file_nosync(file, text, strlen(text), 0644, &err), 0);
+		assert_int_equal(sw_write_file_nosync(file_path, text, strlen(text), 0644, &err),
+				 0);
 	else
-		assert_int_equal(mknod(file, S_IFCHR, 0), 0); /* an overlayfs whiteout */
-	assert_int_equal(img_pack(layer_dir, 0, split_path, NULL, NULL, ret, &err), 0);
+		assert_int_equal(mknod(file_path, S_IFCHR, 0), 0); /* an overlayfs whiteout */
+	assert_int_equal(img_pack(layer_dir, 0, split_file_path, NULL, NULL, ret, &err), 0);
 	assert_int_equal(img_store_add_layer(image_store, ret->diff_id, layer_dir, ret->size, &err),
 			 0);
 }
@@ -190,7 +193,7 @@ static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state
 	sw_autofree char *dir = sw_asprintf("%s/u", tmp_dir), *overlay_options = NULL;
 	struct img_pack_result lower, upper;
 	char *layers[3] = {NULL};
-	struct img_image layered = *image;
+	struct img_image image_copy = *image;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
@@ -200,7 +203,7 @@ static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state
 					     .shim = "/shim",
 					     .cgroup_parent = "/swarm",
 					     .images = image_store,
-					     .image = &layered};
+					     .image = &image_copy};
 	struct sw_error err;
 
 	(void)state;
@@ -208,7 +211,7 @@ static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state
 	add_passwd_layer(NULL, &upper);
 	assert_int_equal(img_store_layer_info(image_store, lower.diff_id, &layers[0], NULL, &err),
 			 0);
-	layered.layer_dirs = layers;
+	image_copy.layer_dirs = layers;
 	task.container = &container;
 	container.user = (char *)"app";
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), 0);
@@ -220,7 +223,7 @@ static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state
 	free(layers[1]);
 }
 
-/* Whether a new volume at /etc gets the image's passwd file. */
+/* Prepares a container that mounts a new volume, and returns whether the volume was filled. */
 static bool new_volume_is_filled(const struct rt_prepare_args *args, Pb__Mount *m, const char *name)
 {
 	sw_autofree char *overlay_options = NULL, *path = NULL;
@@ -236,19 +239,19 @@ static bool new_volume_is_filled(const struct rt_prepare_args *args, Pb__Mount *
 static void a_new_volume_is_filled_from_the_image_unless_nocopy_is_set(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/v", tmp_dir),
-			 *volumes = sw_asprintf("%s/volumes", tmp_dir);
+			 *volumes_dir = sw_asprintf("%s/volumes", tmp_dir);
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__Mount m = PB__MOUNT__INIT, *mounts[] = {&m};
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
-	struct img_image with_etc = *image;
+	struct img_image image_copy = *image;
 	struct rt_prepare_args args = {.spec = &spec,
 				       .dir = dir,
 				       .files_dir = dir,
 				       .shim = "/shim",
 				       .cgroup_parent = "/swarm",
 				       .images = image_store,
-				       .image = &with_etc};
+				       .image = &image_copy};
 	struct img_pack_result layer;
 	char *layers[2] = {NULL};
 	struct sw_error err;
@@ -261,8 +264,8 @@ static void a_new_volume_is_filled_from_the_image_unless_nocopy_is_set(void **st
 	add_passwd_layer("root:x:0:0::/:\n", &layer);
 	assert_int_equal(img_store_layer_info(image_store, layer.diff_id, &layers[0], NULL, &err),
 			 0);
-	assert_int_equal(vol_open(volumes, &args.volumes, &err), 0);
-	with_etc.layer_dirs = layers;
+	assert_int_equal(vol_open(volumes_dir, &args.volumes, &err), 0);
+	image_copy.layer_dirs = layers;
 	task.container = &container;
 	container.mounts = mounts;
 	container.n_mounts = 1;
@@ -347,23 +350,23 @@ static void the_layers_of_an_image_must_fit_in_one_mount(void **state)
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	const struct rt_spec spec = {.id = "task", .task = &task, .netns = ""};
-	struct img_image layered = *image;
+	struct img_image image_copy = *image;
 	const struct rt_prepare_args args = {.spec = &spec,
 					     .dir = dir,
 					     .files_dir = dir,
 					     .cgroup_parent = "/swarm",
-					     .image = &layered};
+					     .image = &image_copy};
 
 	(void)state;
 	task.container = &container;
-	layered.layer_dirs = (char *[]){long_name, NULL};
+	image_copy.layer_dirs = (char *[]){long_name, NULL};
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, NULL), SW_ETOOBIG);
-	layered.layer_dirs = (char *[]){"/bottom", "/top", NULL};
+	image_copy.layer_dirs = (char *[]){"/bottom", "/top", NULL};
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, NULL), 0);
 	assert_non_null(strstr(overlay_options, "lowerdir=/top:/bottom,"));
 	free(take_ptr(&overlay_options));
 	/* An overlay needs a lower folder even if the image has no layers. */
-	layered.layer_dirs = NULL;
+	image_copy.layer_dirs = NULL;
 	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, NULL), 0);
 	expected = sw_asprintf(
 		"index=off,metacopy=off,lowerdir=%s/empty,upperdir=%s/upper,workdir=%s/work", dir,
@@ -394,20 +397,23 @@ static void only_anonymous_volumes_are_removed_with_their_container(void **state
 {
 	sw_autofree char *dir = sw_asprintf("%s/own", tmp_dir),
 			 *anonymous_a = vol_anonymous_name("a", 0),
-			 *anonymous_ab = vol_anonymous_name("ab", 0), *outside = NULL;
+			 *anonymous_ab = vol_anonymous_name("ab", 0), *outside_path = NULL;
 	/* Each row: a volume, and the container that uses it. */
-	const char *const uses[][2] = {{anonymous_a, "a"}, {"named", "a"}, {anonymous_ab, "ab"}};
+	const char *const volume_users[][2] = {
+		{anonymous_a, "a"}, {"named", "a"}, {anonymous_ab, "ab"}};
 	sw_autostrv char **remaining = NULL;
 	struct vol_store *store;
 	struct sw_error err;
 
 	(void)state;
 	assert_int_equal(vol_open(dir, &store, &err), 0);
-	assert_int_not_equal(vol_acquire(store, "../outside", NULL, "a", &outside, &err), 0);
-	for (size_t i = 0; i < SW_COUNT(uses); i++) {
+	assert_int_not_equal(vol_acquire(store, "../outside", NULL, "a", &outside_path, &err), 0);
+	for (size_t i = 0; i < SW_COUNT(volume_users); i++) {
 		sw_autofree char *path = NULL;
 
-		assert_int_equal(vol_acquire(store, uses[i][0], NULL, uses[i][1], &path, &err), 0);
+		assert_int_equal(vol_acquire(store, volume_users[i][0], NULL, volume_users[i][1],
+					     &path, &err),
+				 0);
 	}
 	vol_release(store, "a");
 	assert_int_equal(vol_remove_anonymous(store, "a", &err), 0);
@@ -421,6 +427,7 @@ static void only_anonymous_volumes_are_removed_with_their_container(void **state
 static void hosts_and_resolver_files_are_mounted_only_if_the_spec_has_them(void **state)
 {
 	(void)state;
+	/* Bit 0 of `mask` puts a hosts file in the spec, and bit 1 a resolv.conf. */
 	for (int mask = 0; mask < 4; mask++) {
 		sw_autofree char *dir = sw_asprintf("%s/etc%d", tmp_dir, mask),
 				 *config_path = sw_asprintf("%s/config.json", dir),
@@ -455,21 +462,21 @@ static void hosts_and_resolver_files_are_mounted_only_if_the_spec_has_them(void 
 	}
 }
 
-/* Folders are numbered in base 36, so 80 layers are enough to need two-digit names. */
+/* Layer folders are numbered in base 36, so with 80 layers some names have two digits. */
 static void each_of_many_layers_gets_a_separate_folder(void **state)
 {
 	(void)state;
 	for (int i = 0; i < 80; i++) {
 		sw_autofree char *diff_id = sw_asprintf("sha256:%064d", i), *layer_dir = NULL,
-				 *split_path = NULL, *file = NULL;
+				 *split_file_path = NULL, *file_path = NULL;
 		struct sw_error err;
 
 		assert_int_equal(img_store_create_tmp_dir(image_store, &layer_dir, &err), 0);
-		split_path = sw_asprintf("%s.split", layer_dir);
+		split_file_path = sw_asprintf("%s.split", layer_dir);
 		/* Each folder holds a file, so an attempt to reuse its name would fail. */
-		file = sw_asprintf("%s/file", layer_dir);
-		assert_int_equal(sw_write_file_nosync(split_path, "", 0, 0600, &err), 0);
-		assert_int_equal(sw_write_file_nosync(file, "", 0, 0600, &err), 0);
+		file_path = sw_asprintf("%s/file", layer_dir);
+		assert_int_equal(sw_write_file_nosync(split_file_path, "", 0, 0600, &err), 0);
+		assert_int_equal(sw_write_file_nosync(file_path, "", 0, 0600, &err), 0);
 		assert_int_equal(img_store_add_layer(image_store, diff_id, layer_dir, 0, &err), 0);
 	}
 }
@@ -477,7 +484,7 @@ static void each_of_many_layers_gets_a_separate_folder(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(read_only_binds_are_read_only),
+		cmocka_unit_test(bind_mounts_honour_the_read_only_flag),
 		cmocka_unit_test(the_stop_signal_defaults_to_that_of_the_image),
 		cmocka_unit_test(a_user_name_is_refused_if_an_upper_layer_removes_passwd),
 		cmocka_unit_test(a_new_volume_is_filled_from_the_image_unless_nocopy_is_set),

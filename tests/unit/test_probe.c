@@ -1,5 +1,8 @@
 // links: agent_task
-/* Running the health checks (probes) of many tasks at once. The containers are simulated. */
+/*
+ * Running the health checks of many tasks at once, which is the job of `struct probes`. The
+ * containers are simulated.
+ */
 #include "agent/task/task.h"
 #include "runtime/container/health.h"
 
@@ -24,8 +27,8 @@ static struct fixture {
 	struct task tasks[N_TASKS];
 	unsigned n_started, n_reports; /* calls to rt_exec and to task_report_health */
 	char health_text[512];         /* from the last report */
-	rt_exec_done check_done;       /* the callback of the check that started last */
-	void *check_ctx;               /* the argument for check_done, which is the task */
+	rt_exec_done on_check_done;    /* the callback of the check that started last */
+	void *check_ctx;               /* the argument for on_check_done, which is the task */
 } fixtures[3], *fixture;
 
 /* ---- stubs for the container runtime and the tasks ---- */
@@ -48,7 +51,7 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 {
 	(void)c, (void)argv, (void)timeout_ms, (void)err;
 	fixture->n_started++;
-	fixture->check_done = done;
+	fixture->on_check_done = done;
 	fixture->check_ctx = ctx;
 	*ret = (struct rt_exec *)ctx;
 	return 0;
@@ -99,13 +102,13 @@ static unsigned run_loop(void)
 	return fixture->n_started;
 }
 
-static void concurrent_probes_are_limited(void **state)
+static void the_number_of_concurrent_checks_is_limited(void **state)
 {
 	const struct rt_exec_result success = {.code = 0};
 
 	(void)state;
 	assert_int_equal(run_loop(), MAX_CONCURRENT);
-	fixture->check_done(&success, fixture->check_ctx);
+	fixture->on_check_done(&success, fixture->check_ctx);
 	assert_int_equal(fixture->n_reports, 1);
 	assert_int_equal(run_loop(), MAX_CONCURRENT + 1);
 }
@@ -123,20 +126,20 @@ static void the_output_of_a_failed_check_becomes_one_short_line(void **state)
 		{{.timed_out = true, .output = "connecting\n"},
 		 "no result within 1.0 s: connecting"},
 	};
-	struct rt_exec_result verbose = {.code = 1};
+	struct rt_exec_result long_result = {.code = 1};
 
 	(void)state;
 	run_loop();
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-		fixture->check_done(&rows[i].result, &fixture->tasks[i]);
+		fixture->on_check_done(&rows[i].result, &fixture->tasks[i]);
 		assert_string_equal(fixture->health_text, rows[i].text);
 	}
-	memset(verbose.output, 'x', 401);
-	fixture->check_done(&verbose, fixture->check_ctx);
+	memset(long_result.output, 'x', 401);
+	fixture->on_check_done(&long_result, fixture->check_ctx);
 	assert_int_equal(strlen(fixture->health_text), 400);
 }
 
-static void a_task_that_ends_makes_room_for_another_probe(void **state)
+static void a_task_that_ends_makes_room_for_another_check(void **state)
 {
 	(void)state;
 	assert_int_equal(run_loop(), MAX_CONCURRENT);
@@ -148,9 +151,9 @@ static void a_task_that_ends_makes_room_for_another_probe(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(concurrent_probes_are_limited, setup),
+		cmocka_unit_test_setup(the_number_of_concurrent_checks_is_limited, setup),
 		cmocka_unit_test_setup(the_output_of_a_failed_check_becomes_one_short_line, setup),
-		cmocka_unit_test_setup(a_task_that_ends_makes_room_for_another_probe, setup),
+		cmocka_unit_test_setup(a_task_that_ends_makes_room_for_another_check, setup),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -99,7 +99,7 @@ static void open_high_pipe(int ends[2])
 	}
 }
 
-/* Our descriptors 3 and 4 become the program's 4 and 3. */
+/* Our descriptors 3 and 4 become the child's 4 and 3. */
 static void descriptors_can_be_swapped(void **state)
 {
 	int a[2], b[2];
@@ -138,21 +138,21 @@ static void ignored_and_blocked_signals_are_reset(void **state)
 	assert_string_equal(out, "");
 }
 
-static void an_attached_program_stays_in_our_session(void **state)
+static void an_attached_child_stays_in_our_session(void **state)
 {
 	char *argv[] = {(char *)"sleep", (char *)"60", NULL};
 	struct sw_error err;
-	pid_t attached, detached;
+	pid_t attached_pid, detached_pid;
 
 	(void)state;
-	assert_int_equal(sw_spawn_attached(argv, NULL, 0, &attached, &err), 0);
-	assert_int_equal(sw_spawn(argv, NULL, 0, &detached, &err), 0);
-	assert_int_equal(getsid(attached), getsid(0));
-	assert_int_equal(getsid(detached), detached);
-	kill(attached, SIGKILL);
-	kill(detached, SIGKILL);
-	assert_int_equal(sw_child_wait(attached), 128 + SIGKILL);
-	assert_int_equal(sw_child_wait(detached), 128 + SIGKILL);
+	assert_int_equal(sw_spawn_attached(argv, NULL, 0, &attached_pid, &err), 0);
+	assert_int_equal(sw_spawn(argv, NULL, 0, &detached_pid, &err), 0);
+	assert_int_equal(getsid(attached_pid), getsid(0));
+	assert_int_equal(getsid(detached_pid), detached_pid);
+	kill(attached_pid, SIGKILL);
+	kill(detached_pid, SIGKILL);
+	assert_int_equal(sw_child_wait(attached_pid), 128 + SIGKILL);
+	assert_int_equal(sw_child_wait(detached_pid), 128 + SIGKILL);
 }
 
 /* ---- waiting ---- */
@@ -192,11 +192,11 @@ static void a_status_can_be_read_without_waiting(void **state)
 	assert_int_equal(status, 128 + SIGKILL);
 }
 
-/* ---- watching ---- */
+/* ---- watching processes and locating programs ---- */
 
 enum { N_CHILDREN = 100 };
 
-struct watched {
+struct watched_child {
 	struct sw_child child;
 	int status;
 	unsigned n_exits;
@@ -205,13 +205,13 @@ struct watched {
 struct fixture {
 	uv_loop_t loop;
 	struct sw_closer closer;
-	struct watched watched[N_CHILDREN];
+	struct watched_child watched[N_CHILDREN];
 	bool closed;
 };
 
-static void child_on_end(struct sw_child *c, int status)
+static void child_on_exit(struct sw_child *c, int status)
 {
-	struct watched *watched = container_of(c, struct watched, child);
+	struct watched_child *watched = container_of(c, struct watched_child, child);
 
 	watched->status = status;
 	watched->n_exits++;
@@ -250,7 +250,7 @@ static void simultaneous_exits_are_each_reported_once(void **state)
 		sw_autofree char *script = sw_asprintf(i % 10 == 9 ? "kill -9 $$" : "exit %d", i);
 
 		assert_true(sw_child_watch(&f->watched[i].child, &f->loop, &f->closer,
-					   spawn_script(script, NULL, 0), child_on_end));
+					   spawn_script(script, NULL, 0), child_on_exit));
 	}
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	for (int i = 0; i < N_CHILDREN; i++) {
@@ -261,25 +261,25 @@ static void simultaneous_exits_are_each_reported_once(void **state)
 	fixture_free(f);
 }
 
-static void respawning_child_on_end(struct sw_child *c, int status)
+static void respawning_child_on_exit(struct sw_child *c, int status)
 {
-	struct watched *watched = container_of(c, struct watched, child);
+	struct watched_child *watched = container_of(c, struct watched_child, child);
 
-	child_on_end(c, status);
+	child_on_exit(c, status);
 	if (watched->n_exits < 3)
 		assert_true(sw_child_watch(c, c->poll.loop, c->closer,
 					   spawn_script("exit 5", NULL, 0),
-					   respawning_child_on_end));
+					   respawning_child_on_exit));
 }
 
 static void the_exit_callback_may_watch_another_process(void **state)
 {
 	struct fixture *f = fixture_new();
-	struct watched *watched = &f->watched[0];
+	struct watched_child *watched = &f->watched[0];
 
 	(void)state;
 	assert_true(sw_child_watch(&watched->child, &f->loop, &f->closer,
-				   spawn_script("exit 4", NULL, 0), respawning_child_on_end));
+				   spawn_script("exit 4", NULL, 0), respawning_child_on_exit));
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(watched->n_exits, 3);
 	assert_int_equal(watched->status, 5);
@@ -293,8 +293,9 @@ static void a_reaped_process_cannot_be_watched(void **state)
 
 	(void)state;
 	assert_int_equal(sw_child_wait(pid), 0);
-	assert_false(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, pid, child_on_end));
-	assert_false(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, 0, child_on_end));
+	assert_false(
+		sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, pid, child_on_exit));
+	assert_false(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, 0, child_on_exit));
 	fixture_free(f);
 }
 
@@ -316,7 +317,7 @@ static void the_status_is_unknown_if_the_process_is_not_our_child(void **state)
 	(void)state;
 	read_output("sleep 60 >/dev/null 2>&1 3>&- & echo $! >&3", pid_text, sizeof pid_text);
 	assert_true(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, atoi(pid_text),
-				   child_on_end));
+				   child_on_exit));
 	kill(atoi(pid_text), SIGKILL);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(f->watched[0].n_exits, 1);
@@ -334,7 +335,7 @@ static void a_group_leader_is_watched_without_leaking_descriptors(void **state)
 	(void)state;
 	assert_int_equal(sw_spawn_in_new_group(argv, (const int[]){2}, 1, &pid, NULL), 0);
 	assert_int_equal(getsid(pid), getsid(0));
-	assert_true(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, pid, child_on_end));
+	assert_true(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, pid, child_on_exit));
 	pidfd = f->watched[0].child.pidfd;
 	assert_true(pidfd > STDERR_FILENO);
 	assert_int_equal(kill(-pid, SIGKILL), 0);
@@ -344,17 +345,17 @@ static void a_group_leader_is_watched_without_leaking_descriptors(void **state)
 
 static void the_first_executable_on_the_path_is_found(void **state)
 {
-	sw_autofree char *saved_path = sw_strdup(getenv("PATH") ?: ""), *first = NULL,
-			 *fallback = NULL;
+	sw_autofree char *saved_path = sw_strdup(getenv("PATH") ?: ""), *first_match = NULL,
+			 *default_path_match = NULL;
 
 	(void)state;
 	setenv("PATH", "/etc:/bin/.:/bin", 1);
-	first = sw_find_program("sh");
-	assert_string_equal(first, "/bin/./sh");
+	first_match = sw_find_program("sh");
+	assert_string_equal(first_match, "/bin/./sh");
 	assert_null(sw_find_program("group") ?: sw_find_program("/etc/group"));
 	unsetenv("PATH");
-	fallback = sw_find_program("sh");
-	assert_non_null(fallback);
+	default_path_match = sw_find_program("sh");
+	assert_non_null(default_path_match);
 	setenv("PATH", saved_path, 1);
 }
 
@@ -366,7 +367,7 @@ int main(void)
 		cmocka_unit_test(a_closed_descriptor_is_an_error),
 		cmocka_unit_test(descriptors_can_be_swapped),
 		cmocka_unit_test(ignored_and_blocked_signals_are_reset),
-		cmocka_unit_test(an_attached_program_stays_in_our_session),
+		cmocka_unit_test(an_attached_child_stays_in_our_session),
 		cmocka_unit_test(the_status_is_the_exit_code_or_the_signal),
 		cmocka_unit_test(a_missing_program_is_an_error),
 		cmocka_unit_test(a_status_can_be_read_without_waiting),

@@ -26,17 +26,17 @@ static void large_streams_do_not_block_a_program(void **state)
 
 static void output_is_limited_to_16_mib(void **state)
 {
-	char *fits[] = {"head", "-c", "16777216", "/dev/zero", NULL};
-	char *too_long[] = {"head", "-c", "16777217", "/dev/zero", NULL};
+	char *at_limit_argv[] = {"head", "-c", "16777216", "/dev/zero", NULL};
+	char *over_limit_argv[] = {"head", "-c", "16777217", "/dev/zero", NULL};
 	sw_autofree char *output = NULL, *long_output = NULL;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(program_run(fits, "", &output, &err), 0);
-	assert_int_equal(program_run(too_long, "", &long_output, &err), SW_EFULL);
+	assert_int_equal(program_run(at_limit_argv, "", &output, &err), 0);
+	assert_int_equal(program_run(over_limit_argv, "", &long_output, &err), SW_EFULL);
 }
 
-static void the_error_names_a_missing_program(void **state)
+static void the_error_includes_the_name_of_a_missing_program(void **state)
 {
 	char *argv[] = {"/nonexistent/tool", NULL};
 	struct sw_error err;
@@ -48,14 +48,14 @@ static void the_error_names_a_missing_program(void **state)
 
 static void the_error_quotes_stderr(void **state)
 {
-	char *with_message[] = {"sh", "-c", "printf broken >&2; exit 1", NULL},
-	     *silent[] = {"false", NULL};
+	char *message_argv[] = {"sh", "-c", "printf broken >&2; exit 1", NULL},
+	     *silent_argv[] = {"false", NULL};
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(program_run(with_message, "", NULL, &err), SW_EIO);
+	assert_int_equal(program_run(message_argv, "", NULL, &err), SW_EIO);
 	assert_string_equal(err.msg, "sh failed: broken");
-	assert_int_equal(program_run(silent, "", NULL, &err), SW_EIO);
+	assert_int_equal(program_run(silent_argv, "", NULL, &err), SW_EIO);
 	assert_string_equal(err.msg, "false failed: no reason given");
 }
 
@@ -64,7 +64,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(large_streams_do_not_block_a_program),
 		cmocka_unit_test(output_is_limited_to_16_mib),
-		cmocka_unit_test(the_error_names_a_missing_program),
+		cmocka_unit_test(the_error_includes_the_name_of_a_missing_program),
 		cmocka_unit_test(the_error_quotes_stderr),
 	};
 

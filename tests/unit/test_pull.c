@@ -1,8 +1,9 @@
 // links: image
 // with: lib/registry.c
 /*
- * Pulling a layer from nodes that disconnect, send corrupt data, or both. The nodes are fakes that
- * follow a script and count the bytes they send. A part is a partial download that is kept on disk.
+ * Pulling an image from other nodes (peers) that disconnect, send corrupt data, or both. The nodes
+ * are fakes that fail as each test specifies, and count the bytes that they send. A "part" is a
+ * partial download that is kept on disk.
  */
 #include "base/buf.h"
 #include "base/digest.h"
@@ -24,17 +25,18 @@
 #include <cmocka.h>
 
 #define IMAGE_NAME "localhost:1/team/app:1" /* nothing listens on that port */
-enum { NOISE_SIZE = 4 << 20, LAYER_MAX = NOISE_SIZE + (1 << 20), MAX_NODES = 3 };
+/* The image's only layer holds one file of random bytes. */
+enum { FILE_SIZE = 4 << 20, MAX_LAYER_SIZE = FILE_SIZE + (1 << 20), MAX_NODES = 3 };
 
 static struct {
 	char tmp_dir[64];
 	struct sw_buf layer;
 	struct img_pack_result packed;
 	char *config;
-	bool from_registry;       /* the image came from a registry, not from a build */
-	bool all_nodes_forge;     /* every node sends an altered configuration */
-	char *name, *manifest;    /* optional; the name defaults to IMAGE_NAME */
-	const char *forging_node; /* if set, only this node sends an altered configuration */
+	bool from_registry;          /* the image came from a registry, not from a build */
+	bool all_nodes_forge;        /* every node sends an altered configuration */
+	char *image_name, *manifest; /* optional; if image_name is NULL, IMAGE_NAME is pulled */
+	const char *forging_node;    /* if set, only this node sends an altered configuration */
 	struct img_store *store;
 	/* The nodes are named "a", "b" and "c". */
 	struct node {
@@ -49,8 +51,9 @@ static struct {
 		int64_t bytes_sent;
 	} nodes[MAX_NODES];
 	size_t n_nodes;
-	atomic_bool stalled;  /* a node's call is hanging */
-	struct sw_buf blamed; /* the nodes reported for corrupt data; "?" for an unknown sender */
+	atomic_bool stalled; /* a node's call is hanging */
+	struct sw_buf
+		blamed_nodes; /* the nodes reported for corrupt data; "?" for an unknown sender */
 } fixture;
 
 static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
@@ -61,15 +64,15 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 static void make_layer(void)
 {
 	sw_autofree char *dir = sw_asprintf("%s/files", fixture.tmp_dir);
-	sw_autofree char *path = sw_asprintf("%s/noise", dir), *noise = sw_alloc(NOISE_SIZE);
+	sw_autofree char *path = sw_asprintf("%s/noise", dir), *random_bytes = sw_alloc(FILE_SIZE);
 	struct sw_error err;
 	uint32_t seed = 1;
 
-	for (size_t i = 0; i < NOISE_SIZE; i++)
-		noise[i] = (char)((seed = seed * 1664525u + 1013904223u) >> 24);
+	for (size_t i = 0; i < FILE_SIZE; i++)
+		random_bytes[i] = (char)((seed = seed * 1664525u + 1013904223u) >> 24);
 	assert_int_equal(mkdir(dir, 0755), 0);
-	assert_int_equal(sw_write_file_nosync(path, noise, NOISE_SIZE, 0644, &err), 0);
-	fixture.layer = (struct sw_buf)SW_BUF_INIT(LAYER_MAX);
+	assert_int_equal(sw_write_file_nosync(path, random_bytes, FILE_SIZE, 0644, &err), 0);
+	fixture.layer = (struct sw_buf)SW_BUF_INIT(MAX_LAYER_SIZE);
 	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &fixture.layer, &fixture.packed, &err),
 			 0);
 	fixture.config =
@@ -85,7 +88,7 @@ static int setup(void **state)
 
 	(void)state;
 	if (geteuid() != 0) {
-		printf("skipped: layers need root\n");
+		printf("skipped: only root can store layers\n");
 		exit(77);
 	}
 	memset(&fixture, 0, sizeof fixture);
@@ -93,7 +96,7 @@ static int setup(void **state)
 	if (mkdtemp(fixture.tmp_dir) == NULL)
 		return -1;
 	make_layer();
-	fixture.blamed = (struct sw_buf)SW_BUF_INIT(1000);
+	fixture.blamed_nodes = (struct sw_buf)SW_BUF_INIT(1000);
 	dir = sw_asprintf("%s/store", fixture.tmp_dir);
 	return img_store_open(dir, &fixture.store, &err);
 }
@@ -105,9 +108,9 @@ static int teardown(void **state)
 	(void)state;
 	img_store_close(fixture.store);
 	sw_buf_fini(&fixture.layer);
-	sw_buf_fini(&fixture.blamed);
+	sw_buf_fini(&fixture.blamed_nodes);
 	free(fixture.config);
-	free(fixture.name);
+	free(fixture.image_name);
 	free(fixture.manifest);
 	return sw_remove_tree(fixture.tmp_dir, &err);
 }
@@ -205,7 +208,7 @@ static void peers_on_corrupt_layer(void *ctx, const char *peer, const char *diff
 	(void)ctx;
 	assert_string_equal(diff_id, fixture.packed.diff_id);
 	assert_int_not_equal(err->code, 0);
-	sw_buf_adds(&fixture.blamed, peer != NULL ? peer : "?");
+	sw_buf_adds(&fixture.blamed_nodes, peer != NULL ? peer : "?");
 }
 
 /* ---- the pull ---- */
@@ -258,9 +261,9 @@ static void pull_on_done(struct img_pull *p, const char *id, const struct sw_err
 /* Runs a pull. If a node stalls, the puller is closed, as when an agent is stopped. */
 static struct sw_error run_pull(void)
 {
-	const struct img_peer_ops peers = {fake_find, fake_get_documents, fake_get_layer,
-					   peers_on_corrupt_layer, NULL};
-	const struct img_puller_options options = {.peer_ops = &peers};
+	const struct img_peer_ops peer_ops = {fake_find, fake_get_documents, fake_get_layer,
+					      peers_on_corrupt_layer, NULL};
+	const struct img_puller_options options = {.peer_ops = &peer_ops};
 	struct pull_state ps = {0};
 	struct sw_error err;
 
@@ -270,7 +273,8 @@ static struct sw_error run_pull(void)
 	uv_timer_init(&ps.loop, &ps.poll_timer);
 	ps.poll_timer.data = &ps;
 	uv_timer_start(&ps.poll_timer, poll_timer_on_tick, 1, 1);
-	assert_int_equal(img_pull(ps.puller, fixture.name != NULL ? fixture.name : IMAGE_NAME,
+	assert_int_equal(img_pull(ps.puller,
+				  fixture.image_name != NULL ? fixture.image_name : IMAGE_NAME,
 				  REGISTRY_AUTH, pull_on_done, &ps, &err),
 			 0);
 	uv_run(&ps.loop, UV_RUN_DEFAULT);
@@ -318,8 +322,8 @@ static void only_pulls_with_the_same_credentials_are_shared(void **state)
 	uv_run(&pulls.state.loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&pulls.state.loop), 0);
 	/*
-	 * The callbacks of a shared pull run consecutively, so three distinct pulls mean that the
-	 * reported pull changes twice.
+	 * The four requests should result in three pulls. The callbacks of a shared pull run
+	 * consecutively, so `finished` should change from one pull to another exactly twice.
 	 */
 	for (size_t i = 1; i < pulls.n_finished; i++)
 		n_changes += pulls.finished[i] != pulls.finished[i - 1];
@@ -347,28 +351,28 @@ static int find_until_cancelled(void *ctx, const char *name, const atomic_bool *
 
 static void four_pulls_run_concurrently_and_closing_cancels_the_queued_ones(void **state)
 {
-	atomic_uint started = 0;
-	const struct img_peer_ops peers = {.find = find_until_cancelled, .ctx = &started};
+	atomic_uint n_started = 0;
+	const struct img_peer_ops peer_ops = {.find = find_until_cancelled, .ctx = &n_started};
 	struct img_puller *puller;
-	unsigned cancelled = 0;
+	unsigned n_cancelled = 0;
 	uv_loop_t loop;
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
 	puller = img_puller_new(&loop, fixture.store,
-				&(struct img_puller_options){.peer_ops = &peers});
+				&(struct img_puller_options){.peer_ops = &peer_ops});
 	for (int i = 0; i < 6; i++) {
 		sw_autofree char *name = sw_asprintf(IMAGE_NAME "%d", i);
 
-		assert_int_equal(
-			img_pull(puller, name, REGISTRY_AUTH, pull_on_cancelled, &cancelled, NULL),
-			0);
+		assert_int_equal(img_pull(puller, name, REGISTRY_AUTH, pull_on_cancelled,
+					  &n_cancelled, NULL),
+				 0);
 	}
 	img_puller_close(puller, puller_on_closed, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	assert_int_equal(cancelled, 6);
-	assert_int_equal(atomic_load(&started), 4);
+	assert_int_equal(n_cancelled, 6);
+	assert_int_equal(atomic_load(&n_started), 4);
 }
 
 /* No thread can start while the default stack size is larger than the address space. */
@@ -389,6 +393,8 @@ static void a_pull_fails_if_its_thread_cannot_start(void **state)
 	assert_non_null(strstr(err.msg, "failed to start a thread"));
 }
 
+/* ---- interrupted downloads and corrupt data ---- */
+
 static int64_t total_bytes_sent(void)
 {
 	int64_t total = 0;
@@ -407,14 +413,14 @@ static bool has_part(void)
 }
 
 /*
- * Expects the layer to be stored intact, and exactly the nodes in `blamed` to have been reported.
+ * Expects the layer to be stored intact, and exactly the nodes in `blamed_nodes` to have been reported.
  */
-static void expect_stored(const char *blamed)
+static void expect_stored(const char *blamed_nodes)
 {
 	struct sw_error err;
 
 	assert_true(img_store_has_layer(fixture.store, fixture.packed.diff_id));
-	assert_string_equal(sw_buf_str(&fixture.blamed), blamed);
+	assert_string_equal(sw_buf_str(&fixture.blamed_nodes), blamed_nodes);
 	assert_false(has_part());
 	sw_buf_reset(&fixture.layer);
 	assert_int_equal(img_store_export_layer(fixture.store, fixture.packed.diff_id, buf_sink,
@@ -524,6 +530,8 @@ static void a_corrupt_part_from_an_earlier_pull_is_fetched_again(void **state)
 	expect_stored("?");
 }
 
+/* ---- manifests, configurations and the choice of source ---- */
+
 /*
  * Creates a manifest for the given configuration, and pins the image name to the manifest's digest.
  */
@@ -531,7 +539,7 @@ static void pin_manifest(const char *config_digest)
 {
 	char hex[SW_SHA256_HEX_SIZE];
 
-	free(fixture.name);
+	free(fixture.image_name);
 	free(fixture.manifest);
 	fixture.manifest =
 		sw_asprintf("{\"schemaVersion\":2,\"config\":{\"mediaType\":\"application/"
@@ -539,8 +547,9 @@ static void pin_manifest(const char *config_digest)
 			    "\"layers\":[{\"mediaType\":\"application/"
 			    "vnd.oci.image.layer.v1.tar\",\"digest\":\"sha256:%s\",\"size\":1}]}",
 			    config_digest, config_digest);
-	fixture.name = sw_asprintf("localhost:1/team/app@sha256:%s",
-				   sw_sha256_hex(fixture.manifest, strlen(fixture.manifest), hex));
+	fixture.image_name =
+		sw_asprintf("localhost:1/team/app@sha256:%s",
+			    sw_sha256_hex(fixture.manifest, strlen(fixture.manifest), hex));
 }
 
 /*
@@ -567,8 +576,9 @@ static void an_image_without_a_manifest_is_pinned_by_its_id(void **state)
 
 	(void)state;
 	fixture.n_nodes = 1;
-	fixture.name = sw_asprintf(IMAGE_NAME "@sha256:%s",
-				   sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
+	fixture.image_name =
+		sw_asprintf(IMAGE_NAME "@sha256:%s",
+			    sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
 	assert_string_equal(run_pull().msg, "");
 	expect_stored("");
 }
@@ -576,7 +586,7 @@ static void an_image_without_a_manifest_is_pinned_by_its_id(void **state)
 static void a_forged_configuration_is_fetched_again_from_another_node(void **state)
 {
 	char hex[SW_SHA256_HEX_SIZE];
-	sw_autofree char *pinned = NULL;
+	sw_autofree char *pinned_name = NULL;
 	struct img_image *image;
 
 	(void)state;
@@ -584,11 +594,11 @@ static void a_forged_configuration_is_fetched_again_from_another_node(void **sta
 	fixture.forging_node = "a";
 	fixture.from_registry = true;
 	pin_manifest(sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
-	pinned = take_ptr(&fixture.name);
-	fixture.name = sw_asprintf(IMAGE_NAME "%s", strchr(pinned, '@'));
+	pinned_name = take_ptr(&fixture.image_name);
+	fixture.image_name = sw_asprintf(IMAGE_NAME "%s", strchr(pinned_name, '@'));
 	assert_string_equal(run_pull().msg, "");
 	assert_int_equal(img_store_get(fixture.store, IMAGE_NAME, &image, NULL), 0);
-	assert_string_equal(image->digest, strchr(pinned, '@') + 1);
+	assert_string_equal(image->digest, strchr(pinned_name, '@') + 1);
 	assert_false(image->local);
 	img_image_free(image);
 }
@@ -624,7 +634,7 @@ static void the_manifest_and_configuration_from_a_node_must_match_their_digests(
 	assert_int_not_equal(run_pull().code, 0);
 	free(take_ptr(&fixture.manifest));
 	assert_int_not_equal(run_pull().code, 0); /* the node withholds the pinned manifest */
-	free(take_ptr(&fixture.name));
+	free(take_ptr(&fixture.image_name));
 	assert_int_equal(run_pull().code, 0);
 	assert_int_equal(img_store_get(fixture.store, IMAGE_NAME, &image, NULL), 0);
 	assert_true(image->local);
@@ -635,7 +645,7 @@ static void the_registry_is_asked_first_unless_the_image_was_built_in_the_cluste
 {
 	(void)state;
 	fixture.n_nodes = 1;
-	fixture.name = sw_asprintf("%s/team/app:1", registry_start());
+	fixture.image_name = sw_asprintf("%s/team/app:1", registry_start());
 	assert_int_equal(run_pull().code, 0);
 	assert_int_equal(registry_count_requests("GET", "/manifests/"), 0);
 	fixture.from_registry = true;

@@ -1,6 +1,6 @@
 // links: image
 /*
- * Downloading one layer: resuming from a part (a partial download on disk), and falling back from
+ * Downloading one layer: resuming from a "part" (a partial download on disk), and falling back from
  * one source to the next. The registry and the other nodes are simulated.
  */
 #include "base/buf.h"
@@ -23,7 +23,8 @@
 
 #include <cmocka.h>
 
-enum { NOISE_SIZE = 4 << 20, LAYER_MAX = NOISE_SIZE + (1 << 20), PART_SIZE = 2 << 20 };
+/* The layer holds one file of random bytes. */
+enum { FILE_SIZE = 4 << 20, MAX_LAYER_SIZE = FILE_SIZE + (1 << 20), PART_SIZE = 2 << 20 };
 
 static struct {
 	char tmp_dir[64];
@@ -33,8 +34,8 @@ static struct {
 	unsigned registry_calls;
 	int64_t last_offset; /* the offset in the last request to the registry */
 	int registry_rc;     /* if not 0, the registry fails with this code */
-	const char *script;  /* the nodes' answers: see fake_get_layer */
-	char peer_log[32];   /* the nodes asked, in order; "!" marks an on_corrupt call */
+	const char *script;  /* one letter per request to a node: see fake_get_layer */
+	char node_log[32];   /* the node name of each request, and "!" for each on_corrupt call */
 	int paused_ms;       /* the total of the pauses between retries */
 } fixture;
 
@@ -77,22 +78,23 @@ static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int6
 			  const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 			  struct sw_error *err)
 {
-	char answer = *fixture.script != 0 ? *fixture.script++ : 'f';
+	char outcome = *fixture.script != 0 ? *fixture.script++ : 'f';
 
 	(void)ctx, (void)diff_id, (void)cancel;
-	strcat(fixture.peer_log, peer);
-	if (answer == 'k')
+	strcat(fixture.node_log, peer);
+	if (outcome == 'k')
 		return sink(sink_ctx, fixture.layer.data + offset,
 			    fixture.layer.len - (size_t)offset, err);
-	if (answer == 'p' && sink(sink_ctx, fixture.layer.data + offset, 1000, err) != 0)
+	if (outcome == 'p' && sink(sink_ctx, fixture.layer.data + offset, 1000, err) != 0)
 		return err->code;
 	return sw_fail(err,
-		       answer == 'c'   ? SW_ECORRUPT
-		       : answer == 'f' ? SW_EFULL
-				       : SW_EUNAVAIL,
+		       outcome == 'c'   ? SW_ECORRUPT
+		       : outcome == 'f' ? SW_EFULL
+					: SW_EUNAVAIL,
 		       "failed");
 }
 
+/* Reports that a third node, "c", also has the image. */
 static int fake_find(void *ctx, const char *name, const atomic_bool *cancel,
 		     struct img_location *ret, struct sw_error *err)
 {
@@ -107,7 +109,7 @@ static void peers_on_corrupt(void *ctx, const char *peer, const char *diff_id,
 			     const struct sw_error *err)
 {
 	(void)ctx, (void)peer, (void)diff_id, (void)err;
-	strcat(fixture.peer_log, "!");
+	strcat(fixture.node_log, "!");
 }
 
 /*
@@ -134,13 +136,13 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 static int setup(void **state)
 {
 	sw_autofree char *dir = NULL, *path = NULL, *store_dir = NULL,
-			 *noise = sw_alloc(NOISE_SIZE);
+			 *random_bytes = sw_alloc(FILE_SIZE);
 	struct sw_error err;
 	uint32_t seed = 1;
 
 	(void)state;
 	if (geteuid() != 0) {
-		printf("skipped: layers need root\n");
+		printf("skipped: only root can store layers\n");
 		exit(77);
 	}
 	memset(&fixture, 0, sizeof fixture);
@@ -150,11 +152,11 @@ static int setup(void **state)
 	dir = sw_asprintf("%s/files", fixture.tmp_dir);
 	path = sw_asprintf("%s/noise", dir);
 	store_dir = sw_asprintf("%s/store", fixture.tmp_dir);
-	for (size_t i = 0; i < NOISE_SIZE; i++)
-		noise[i] = (char)((seed = seed * 1664525u + 1013904223u) >> 24);
-	fixture.layer = (struct sw_buf)SW_BUF_INIT(LAYER_MAX);
+	for (size_t i = 0; i < FILE_SIZE; i++)
+		random_bytes[i] = (char)((seed = seed * 1664525u + 1013904223u) >> 24);
+	fixture.layer = (struct sw_buf)SW_BUF_INIT(MAX_LAYER_SIZE);
 	if (mkdir(dir, 0755) != 0 ||
-	    sw_write_file_nosync(path, noise, NOISE_SIZE, 0644, &err) != 0 ||
+	    sw_write_file_nosync(path, random_bytes, FILE_SIZE, 0644, &err) != 0 ||
 	    img_pack(dir, 0, NULL, buf_sink, &fixture.layer, &fixture.packed, &err) != 0)
 		return -1;
 	return img_store_open(store_dir, &fixture.puller.store, &err);
@@ -207,10 +209,13 @@ static void only_the_missing_bytes_are_requested(void **state)
 	assert_int_equal(fixture.last_offset, PART_SIZE);
 }
 
-/* Pulls the layer from nodes "a" and "b", which follow `script`, and then from `registry`. */
+/*
+ * Pulls the layer from nodes "a" and "b", which follow `script`, and then from `registry` unless it
+ * is NULL.
+ */
 static int pull_from_nodes(const char *script, struct img_registry *registry)
 {
-	static const struct img_peer_ops peers = {
+	static const struct img_peer_ops peer_ops = {
 		.find = fake_find, .get_layer = fake_get_layer, .on_corrupt = peers_on_corrupt};
 	struct img_desc layer = {.digest = fixture.packed.diff_id,
 				 .size = (int64_t)fixture.layer.len};
@@ -221,41 +226,41 @@ static int pull_from_nodes(const char *script, struct img_registry *registry)
 				.lock = PTHREAD_MUTEX_INITIALIZER};
 	struct sw_error err;
 
-	fixture.puller.options.peer_ops = &peers;
+	fixture.puller.options.peer_ops = &peer_ops;
 	fixture.script = script;
-	fixture.peer_log[0] = 0;
+	fixture.node_log[0] = 0;
 	return img_pull_layer(&pull, registry, 0, &err);
 }
 
-static void nodes_are_retried_while_they_make_progress_without_corruption(void **state)
+static void nodes_are_retried_until_they_send_corrupt_data_or_stop_making_progress(void **state)
 {
 	(void)state;
 	assert_int_equal(pull_from_nodes("cuuuuu", NULL), SW_EUNAVAIL);
-	assert_string_equal(fixture.peer_log, "a!bbbbb");
+	assert_string_equal(fixture.node_log, "a!bbbbb");
 	assert_true(fixture.paused_ms > 0);
 	assert_int_equal(pull_from_nodes("cuuuupuuuu", NULL), SW_EUNAVAIL);
-	assert_string_equal(fixture.peer_log, "a!bbbbbbbbb");
+	assert_string_equal(fixture.node_log, "a!bbbbbbbbb");
 	/*
-	 * The corruption might be in the part that the previous pull left behind, so the node is
-	 * blamed only after a download from offset 0 has failed as well.
+	 * The previous pull left a partial download behind, and the corruption might be there. So
+	 * the node is blamed only after a download from offset 0 has failed as well.
 	 */
 	assert_int_equal(pull_from_nodes("cck", NULL), 0);
-	assert_string_equal(fixture.peer_log, "aa!b");
+	assert_string_equal(fixture.node_log, "aa!b");
 	assert_int_equal(pull_from_nodes("", NULL), 0); /* the layer is already stored */
-	assert_string_equal(fixture.peer_log, "");
+	assert_string_equal(fixture.node_log, "");
 }
 
 static void no_other_source_is_tried_if_the_disk_is_full(void **state)
 {
 	(void)state;
 	assert_int_equal(pull_from_nodes("f", FAKE_REGISTRY), SW_EFULL);
-	assert_string_equal(fixture.peer_log, "a");
+	assert_string_equal(fixture.node_log, "a");
 	assert_int_equal(fixture.registry_calls, 0);
 	assert_int_equal(pull_from_nodes("uf", NULL), SW_EFULL);
-	assert_string_equal(fixture.peer_log, "ab");
+	assert_string_equal(fixture.node_log, "ab");
 	fixture.registry_rc = SW_EFULL;
 	assert_int_equal(pull_from_nodes("uu", FAKE_REGISTRY), SW_EFULL);
-	assert_string_equal(fixture.peer_log, "ab");
+	assert_string_equal(fixture.node_log, "ab");
 }
 
 static void failed_nodes_are_not_asked_again_after_the_registry_fails(void **state)
@@ -263,7 +268,7 @@ static void failed_nodes_are_not_asked_again_after_the_registry_fails(void **sta
 	(void)state;
 	fixture.registry_rc = SW_ENOTFOUND;
 	assert_int_equal(pull_from_nodes("uuk", FAKE_REGISTRY), SW_ENOTFOUND);
-	assert_string_equal(fixture.peer_log, "ab");
+	assert_string_equal(fixture.node_log, "ab");
 }
 
 static void a_complete_part_is_verified_without_a_request(void **state)
@@ -302,8 +307,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(only_the_missing_bytes_are_requested, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			nodes_are_retried_while_they_make_progress_without_corruption, setup,
-			teardown),
+			nodes_are_retried_until_they_send_corrupt_data_or_stop_making_progress,
+			setup, teardown),
 		cmocka_unit_test_setup_teardown(no_other_source_is_tried_if_the_disk_is_full, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
