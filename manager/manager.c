@@ -147,7 +147,7 @@ static void schedule_pass_if_needed(struct manager *m)
 
 void manager_arm_pass_timer(struct manager *m)
 {
-	uint64_t delay_ms = leader_due_in(m->leader, sw_wall_ms(), sw_mono_ms());
+	uint64_t delay_ms = leader_ms_until_due(m->leader, sw_wall_ms(), sw_mono_ms());
 
 	if (m->closer.closing)
 		return;
@@ -622,7 +622,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	sw_list_init(&m->probes);
 	m->store = store_new();
 	m->leader = leader_new(m->store, sw_rand_seed());
-	leader_set_zones(m->leader, zones_get, m);
+	leader_set_time_zone_source(m->leader, zones_get, m);
 	sw_later_init(&m->pass, loop, &m->closer, manager_on_pass);
 	sw_later_init(&m->run_deferred, loop, &m->closer, manager_on_run_deferred);
 	sw_later_init(&m->members_update, loop, &m->closer, manager_on_members_update);

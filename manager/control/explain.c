@@ -191,7 +191,8 @@ static void add_task(struct control *c, Pb__ExplainReply *reply, const Pb__Task 
 	explanation = describe_task(c->env.store, t);
 	msg_add(&reply->tasks, &reply->n_tasks, explanation);
 	if (t->state == PB__TASK_STATE__TASK_PENDING && task_is_live(t))
-		sched_explain(leader_sched(c->env.leader), t, add_rejected_node, explanation);
+		sched_explain(leader_get_scheduler(c->env.leader), t, add_rejected_node,
+			      explanation);
 }
 
 static void add_task_lines(const struct store *store, Pb__ExplainReply *reply,

@@ -102,7 +102,7 @@ int ctl_build_network_create(struct control *c, struct store_tx *tx, const Proto
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
 	if ((rc = ctl_check_network_name(spec->name, err)) != 0 ||
 	    (rc = ctl_check_name_available(tx, PB__KIND__KIND_NETWORK, spec->name, err)) != 0 ||
-	    (rc = alloc_check_network(leader_alloc(c->env.leader), tx, spec, err)) != 0 ||
+	    (rc = alloc_check_network(leader_get_allocator(c->env.leader), tx, spec, err)) != 0 ||
 	    (rc = ctl_find_or_create_stack(c, tx, spec->labels, spec->n_labels, &stack_id, err)) !=
 		    0)
 		return rc;

@@ -137,7 +137,7 @@ static void reader_on_timer(struct sw_timer *t)
 	Pb__ManagerStatus managers[MANAGERS_MAX];
 	const struct overview_context context = {proposer->wall_ms(proposer->arg), managers,
 						 reader_list_managers(r, managers),
-						 leader_sched(r->control->env.leader)};
+						 leader_get_scheduler(r->control->env.leader)};
 	Pb__OverviewReply *picture;
 
 	if (rpc_stream_queued(r->stream) > 0) {

@@ -455,8 +455,8 @@ int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t servi
 	if (rc == 0 && service_id == 0)
 		rc = refuse_retired_networks(tx, copy, err);
 	if (rc == 0)
-		rc = alloc_check_fixed_addresses(leader_alloc(c->env.leader), tx, service_id, copy,
-						 err);
+		rc = alloc_check_fixed_addresses(leader_get_allocator(c->env.leader), tx,
+						 service_id, copy, err);
 	if (rc != 0)
 		msg_free(&copy->base);
 	else
@@ -468,7 +468,7 @@ void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *t
 			       uint64_t service_id, char ***warnings, size_t *n)
 {
 	sw_autofree char *text =
-		sched_stranded_data_warning(leader_sched(c->env.leader), tx, service_id);
+		sched_stranded_data_warning(leader_get_scheduler(c->env.leader), tx, service_id);
 
 	if (text != NULL)
 		msg_add_str(warnings, n, text);
@@ -509,7 +509,7 @@ static int roll_back(struct control *c, struct store_tx *tx, const Pb__Service *
 			       "rollback, repeat the service update",
 			       old->spec->name);
 	if ((rc = ctl_check_ports_free(c, tx, old->id, old->prev_spec, err)) != 0 ||
-	    (rc = alloc_check_fixed_addresses(leader_alloc(c->env.leader), tx, old->id,
+	    (rc = alloc_check_fixed_addresses(leader_get_allocator(c->env.leader), tx, old->id,
 					      old->prev_spec, err)) != 0)
 		return rc;
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, old->id);
@@ -589,8 +589,8 @@ int ctl_build_service_scale(struct control *c, struct store_tx *tx, const Protob
 	spec->replicas = r->replicas;
 	rc = ctl_check_service(c, spec, err);
 	if (rc == 0)
-		rc = alloc_check_fixed_addresses(leader_alloc(c->env.leader), tx, old->id, spec,
-						 err);
+		rc = alloc_check_fixed_addresses(leader_get_allocator(c->env.leader), tx, old->id,
+						 spec, err);
 	if (rc != 0) {
 		msg_free(&spec->base);
 		return rc;

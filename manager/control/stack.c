@@ -72,7 +72,8 @@ static int apply_network(struct deployment *d, const Pb__NetworkSpec *spec, stru
 		return rc;
 	}
 	if ((rc = ctl_check_network_name(spec->name, err)) != 0 ||
-	    (rc = alloc_check_network(leader_alloc(d->control->env.leader), d->tx, spec, err)) != 0)
+	    (rc = alloc_check_network(leader_get_allocator(d->control->env.leader), d->tx, spec,
+				      err)) != 0)
 		return rc;
 	n = sw_new(Pb__Network);
 	pb__network__init(n);
@@ -154,8 +155,8 @@ static int apply_service(struct deployment *d, const Pb__ServiceSpec *spec, stru
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
 	rc = ctl_resolve_names(d->tx, copy, err);
 	if (rc == 0)
-		rc = alloc_check_fixed_addresses(leader_alloc(d->control->env.leader), d->tx,
-						 old != NULL ? old->id : 0, copy, err);
+		rc = alloc_check_fixed_addresses(leader_get_allocator(d->control->env.leader),
+						 d->tx, old != NULL ? old->id : 0, copy, err);
 	if (rc != 0) {
 		msg_free(&copy->base);
 		return rc;

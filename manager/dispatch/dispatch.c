@@ -16,12 +16,12 @@
 
 enum {
 	HEARTBEAT_FORWARD_MS = 250, /* how often agents' heartbeats are forwarded to the leader */
-	MAX_BEHIND_MS = 3000,       /* see check_lagging_sessions */
-	MAX_ISOLATED_MS = 10000,    /* see end_sessions_if_isolated */
+	MAX_BEHIND_MS = 3000,       /* how long a session waits for this manager to catch up */
+	MAX_ISOLATED_MS = 10000,    /* how long sessions last if no leader can be reached */
 };
 /*
- * A manager without agents still reports this often, so that the leader can compare the managers'
- * states.
+ * A manager without agents still reports to the leader at this interval, so that the leader can
+ * check that all managers hold the same data.
  */
 enum { EMPTY_REPORT_INTERVAL_MS = 5000 };
 /*
@@ -34,12 +34,12 @@ enum { PART_BYTES = 1 << 20 };
  */
 enum { MAX_STATUSES = 20000 };
 /*
- * The limits of one report to the leader. They do not apply to heartbeats, which are always
- * included.
+ * The limits of one report to the leader. An item is a task status or a node description.
+ * Heartbeats do not count towards the limits, and are always included.
  */
-enum { REPORT_MAX_ROWS = 2000, REPORT_MAX_BYTES = 1 << 20 };
+enum { REPORT_MAX_ITEMS = 2000, REPORT_MAX_BYTES = 1 << 20 };
 
-struct task_report { /* a task, as last reported by its agent */
+struct status_entry { /* the latest status that the agent has sent for a task */
 	Pb__TaskStatus *status;
 	bool sent; /* the status has been sent to the current leader */
 };
@@ -48,19 +48,19 @@ struct session {
 	struct dispatch *dispatch;
 	struct rpc_stream *stream;
 	uint64_t node_id;
-	uint64_t started_at_ms; /* monotonic time */
-	bool has_hello;         /* the agent's hello has arrived */
-	bool role_due;          /* the node's role and the managers' addresses must be sent */
-	bool roster_due;        /* the managers' IDs and the revocations must be sent */
-	bool heartbeat_pending; /* the node's heartbeat has yet to be sent to the leader */
-	bool agent_is_active;   /* a message has arrived since the last report */
-	bool resend_due;        /* resend all statuses when the agent's next message arrives */
-	bool in_report;         /* the node is included in the report that is in flight */
-	bool has_unsent;        /* a task status or the description has not been sent */
+	uint64_t started_at_ms;    /* monotonic time */
+	bool has_hello;            /* the agent's hello has arrived */
+	bool must_send_role;       /* see send_role */
+	bool must_send_roster;     /* see send_roster */
+	bool heartbeat_pending;    /* the node's heartbeat has yet to be sent to the leader */
+	bool heard_from_agent;     /* a message has arrived since the last report */
+	bool must_resend_statuses; /* takes effect when the agent's next message arrives */
+	bool in_report;            /* the node is included in the report that is in flight */
+	bool has_unsent_data;      /* a task status or the description has not been sent */
 	Pb__NodeDescription *description;
 	bool description_sent;
-	struct omap task_reports; /* (task, 0) -> struct task_report */
-	uint8_t *packed;          /* serialized assignments that are being sent in parts */
+	struct omap statuses;        /* (task, 0) -> struct status_entry */
+	uint8_t *packed_assignments; /* set while they are being sent in parts */
 	size_t packed_len, packed_offset;
 };
 
@@ -72,17 +72,18 @@ struct dispatch {
 	struct sw_closer closer;
 	struct sw_later flush;           /* sends the pending statuses and assignments */
 	struct sw_timer heartbeat_timer; /* forwards heartbeats to the leader */
-	bool reporting;                  /* a report to the leader is in flight */
+	bool is_reporting;               /* a report to the leader is in flight */
 	uint64_t reported_at_ms;         /* when the last report was sent */
 	uint64_t failing_since_ms; /* when reports began to fail, or 0 if the last one succeeded */
 	uint64_t first_node_id;    /* the node that the next report begins with */
-	Pb__StatusBatch *in_flight;
+	Pb__StatusBatch *report_in_flight;
 	void (*on_closed)(void *);
 	void *on_closed_arg;
 };
 
 /* ---- messages to agents ---- */
 
+/* Sends the node's role, the managers' addresses and the heartbeat interval. */
 static bool send_role(struct session *s)
 {
 	const Pb__Node *n = store_node(s->dispatch->env.store, s->node_id);
@@ -155,44 +156,46 @@ static bool send_roster(const struct session *s)
 }
 
 /* Wipes the buffer before freeing it, because assignments may contain secrets. */
-static void wipe_packed(struct session *s)
+static void wipe_packed_assignments(struct session *s)
 {
-	if (s->packed != NULL)
-		explicit_bzero(s->packed, s->packed_len);
-	free(take_ptr(&s->packed));
+	if (s->packed_assignments != NULL)
+		explicit_bzero(s->packed_assignments, s->packed_len);
+	free(take_ptr(&s->packed_assignments));
 }
 
-/* Sends the next part of s->packed. The stream's queue must be empty, so that the part fits. */
+/*
+ * Sends the next part of the assignments. The stream's queue must be empty, so that the part fits.
+ */
 static void send_part(struct session *s)
 {
 	size_t remaining = s->packed_len - s->packed_offset;
 	size_t n = remaining < PART_BYTES ? remaining : PART_BYTES;
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
-	m.assignments_part = (ProtobufCBinaryData){n, s->packed + s->packed_offset};
+	m.assignments_part = (ProtobufCBinaryData){n, s->packed_assignments + s->packed_offset};
 	m.last_part = n == remaining;
 	if (!rpc_stream_send(s->stream, &m.base))
 		return;
 	s->packed_offset += n;
 	if (m.last_part)
-		wipe_packed(s);
+		wipe_packed_assignments(s);
 }
 
 /*
  * Sends one message at a time: changes that happen while a message is queued are merged into the
- * next one. assign_next_message must be called after each message, because `on_wake` is not called
- * again until assign_next_message has returned NULL.
+ * next one. assign_next_message must be called after each message, because dispatch_on_wake is not
+ * called again until assign_next_message has returned NULL.
  */
 static void send_assignments(struct session *s)
 {
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
-	if (rpc_stream_queued(s->stream) == 0 && s->packed == NULL) {
+	if (rpc_stream_queued(s->stream) == 0 && s->packed_assignments == NULL) {
 		m.assignments = assign_next_message(s->dispatch->assign, s->node_id);
 		if (m.assignments == NULL)
 			return;
 		if (protobuf_c_message_get_packed_size(&m.assignments->base) > PART_BYTES) {
-			s->packed_len = msg_pack(&m.assignments->base, &s->packed);
+			s->packed_len = msg_pack(&m.assignments->base, &s->packed_assignments);
 			s->packed_offset = 0;
 		} else if (!rpc_stream_send(s->stream, &m.base)) {
 			/*
@@ -203,7 +206,7 @@ static void send_assignments(struct session *s)
 		}
 		msg_free(&m.assignments->base);
 	}
-	if (rpc_stream_queued(s->stream) == 0 && s->packed != NULL)
+	if (rpc_stream_queued(s->stream) == 0 && s->packed_assignments != NULL)
 		send_part(s);
 	rpc_stream_notify_when_empty(s->stream);
 }
@@ -212,15 +215,15 @@ static void session_write(struct session *s)
 {
 	if (!s->has_hello)
 		return;
-	if (s->role_due) {
+	if (s->must_send_role) {
 		if (!send_role(s))
 			return;
-		s->role_due = false;
+		s->must_send_role = false;
 	}
-	if (s->roster_due) {
+	if (s->must_send_roster) {
 		if (!send_roster(s))
 			return;
-		s->roster_due = false;
+		s->must_send_roster = false;
 	}
 	send_assignments(s);
 }
@@ -237,16 +240,16 @@ static void dispatch_on_wake(void *arg, uint64_t node_id)
 /* ---- reports to the leader ---- */
 
 struct budget { /* the space left in a report */
-	size_t rows, bytes;
+	size_t items, bytes;
 };
 
 static bool spend_budget(struct budget *b, const ProtobufCMessage *m)
 {
 	size_t n = protobuf_c_message_get_packed_size(m);
 
-	if (b->rows == 0 || b->bytes < n)
+	if (b->items == 0 || b->bytes < n)
 		return false;
-	b->rows--;
+	b->items--;
 	b->bytes -= n;
 	return true;
 }
@@ -262,17 +265,17 @@ static bool is_description_stored(const struct session *s)
 static Pb__NodeReport *build_node_report(struct session *s, struct budget *budget)
 {
 	Pb__NodeReport *r = sw_new(Pb__NodeReport);
-	struct omap_iter it = omap_begin(&s->task_reports);
+	struct omap_iter it = omap_begin(&s->statuses);
 	bool complete = true;
 
 	pb__node_report__init(r);
 	r->node_id = s->node_id;
 	r->applied = assign_acked_index(s->dispatch->assign, s->node_id);
 	/*
-	 * A former leader may have lost the description, or a stale session may have overwritten
-	 * it.
+	 * The description may have been lost in a change of leader, or overwritten by the node's
+	 * old session on another manager.
 	 */
-	if (s->agent_is_active && s->description != NULL && !is_description_stored(s))
+	if (s->heard_from_agent && s->description != NULL && !is_description_stored(s))
 		s->description_sent = false;
 	if (!s->description_sent && s->description != NULL) {
 		complete = spend_budget(budget, &s->description->base);
@@ -280,19 +283,19 @@ static Pb__NodeReport *build_node_report(struct session *s, struct budget *budge
 			r->description = msg_clone_of(Pb__NodeDescription, s->description);
 		s->description_sent = complete;
 	}
-	for (struct task_report *report; s->has_unsent && (report = omap_next(&it)) != NULL;) {
-		if (report->sent)
+	for (struct status_entry *entry; s->has_unsent_data && (entry = omap_next(&it)) != NULL;) {
+		if (entry->sent)
 			continue;
-		if (!spend_budget(budget, &report->status->base)) {
+		if (!spend_budget(budget, &entry->status->base)) {
 			complete = false;
 			break;
 		}
-		report->sent = true;
-		msg_add(&r->statuses, &r->n_statuses, msg_clone(&report->status->base));
+		entry->sent = true;
+		msg_add(&r->statuses, &r->n_statuses, msg_clone(&entry->status->base));
 	}
 	s->in_report = true;
-	s->heartbeat_pending = s->agent_is_active = false;
-	s->has_unsent = !complete;
+	s->heartbeat_pending = s->heard_from_agent = false;
+	s->has_unsent_data = !complete;
 	return r;
 }
 
@@ -303,12 +306,12 @@ static void requeue_failed_report(struct dispatch *d, const Pb__StatusBatch *b)
 
 		if (s == NULL)
 			continue;
-		s->heartbeat_pending = s->has_unsent = true;
+		s->heartbeat_pending = s->has_unsent_data = true;
 		if (b->nodes[i]->description != NULL)
 			s->description_sent = false;
 		for (size_t k = 0; k < b->nodes[i]->n_statuses; k++) {
-			struct task_report *entry = omap_get(
-				&s->task_reports, omap_id(b->nodes[i]->statuses[k]->task_id));
+			struct status_entry *entry =
+				omap_get(&s->statuses, omap_id(b->nodes[i]->statuses[k]->task_id));
 
 			if (entry != NULL)
 				entry->sent = false;
@@ -319,11 +322,11 @@ static void requeue_failed_report(struct dispatch *d, const Pb__StatusBatch *b)
 static void dispatch_on_reported(void *arg, int rc, uint64_t leader_index)
 {
 	struct dispatch *d = arg;
-	Pb__StatusBatch *b = take_ptr(&d->in_flight);
-	bool any_unsent = false;
+	Pb__StatusBatch *b = take_ptr(&d->report_in_flight);
+	bool any_unsent_data = false;
 	struct omap_iter it = omap_begin(&d->sessions);
 
-	d->reporting = false;
+	d->is_reporting = false;
 	if (rc == 0)
 		d->failing_since_ms = 0;
 	else if (d->failing_since_ms == 0)
@@ -332,13 +335,13 @@ static void dispatch_on_reported(void *arg, int rc, uint64_t leader_index)
 		requeue_failed_report(d, b);
 	msg_free(&b->base);
 	for (struct session *s; (s = omap_next(&it)) != NULL;) {
-		any_unsent |= s->has_unsent;
+		any_unsent_data |= s->has_unsent_data;
 		if (s->in_report && rc == 0)
 			assign_set_leader_index(d->assign, s->node_id, leader_index);
 		s->in_report = false;
 	}
 	/* Send the rest at once. After a failure, the retry is left to the heartbeat timer. */
-	if (any_unsent && rc == 0 && !d->closer.closing)
+	if (any_unsent_data && rc == 0 && !d->closer.closing)
 		sw_later_schedule(&d->flush);
 	sw_closer_drop(&d->closer);
 }
@@ -347,22 +350,23 @@ static void dispatch_on_reported(void *arg, int rc, uint64_t leader_index)
 static void add_reports(struct dispatch *d, Pb__StatusBatch *b, bool with_heartbeats)
 {
 	struct omap_iter it = omap_seek(&d->sessions, omap_id(d->first_node_id));
-	struct budget budget = {REPORT_MAX_ROWS, REPORT_MAX_BYTES};
+	struct budget budget = {REPORT_MAX_ITEMS, REPORT_MAX_BYTES};
 
 	for (size_t n = omap_count(&d->sessions); n > 0; n--) {
 		struct session *s = omap_next(&it);
-		bool had_budget = budget.rows > 0;
+		bool had_budget = budget.items > 0;
 
 		if (s == NULL) {
 			it = omap_begin(&d->sessions);
 			s = omap_next(&it);
 		}
-		if (!s->has_hello || (!s->has_unsent && !(with_heartbeats && s->heartbeat_pending)))
+		if (!s->has_hello ||
+		    (!s->has_unsent_data && !(with_heartbeats && s->heartbeat_pending)))
 			continue;
 		msg_add(&b->nodes, &b->n_nodes, build_node_report(s, &budget));
-		if (had_budget && s->has_unsent) {
+		if (had_budget && s->has_unsent_data) {
 			d->first_node_id = s->node_id + 1;
-			budget.rows = 0;
+			budget.items = 0;
 		}
 	}
 }
@@ -371,7 +375,7 @@ static void send_report(struct dispatch *d, bool with_heartbeats)
 {
 	Pb__StatusBatch *b;
 
-	if (d->reporting || d->closer.closing)
+	if (d->is_reporting || d->closer.closing)
 		return;
 	b = sw_new(Pb__StatusBatch);
 	pb__status_batch__init(b);
@@ -381,9 +385,9 @@ static void send_report(struct dispatch *d, bool with_heartbeats)
 		msg_free(&b->base);
 		return;
 	}
-	d->reporting = true;
+	d->is_reporting = true;
 	d->reported_at_ms = sw_mono_ms();
-	d->in_flight = b;
+	d->report_in_flight = b;
 	sw_closer_hold(&d->closer);
 	d->env.report(d->env.arg, b, dispatch_on_reported, d);
 }
@@ -402,8 +406,8 @@ static void end_session(struct session *s, int code, const char *reason);
 
 /*
  * If this manager has restarted or is cut off from the others, its state may be older than what a
- * node has already received. This function retries the node's session while the manager catches up,
- * and ends the session if that takes more than MAX_BEHIND_MS.
+ * node has already received. The node's assignments are then held back. This function keeps trying
+ * to send them, and ends the session if the manager has not caught up within MAX_BEHIND_MS.
  */
 static void check_lagging_sessions(struct dispatch *d)
 {
@@ -424,9 +428,10 @@ static void check_lagging_sessions(struct dispatch *d)
 }
 
 /*
- * Ends the sessions if this manager can't reach a leader, because the other managers may still have
- * a leader. Even the local agent's session is ended: if the others have rotated the CA meanwhile,
- * this manager can't rejoin them until its agent has asked one of them for a new certificate.
+ * Ends the sessions if this manager can't reach a leader, so that the agents try other managers,
+ * which may still have one. Even the local agent's session is ended: if the other managers have
+ * rotated the CA meanwhile, this manager can't rejoin them until its agent has asked one of them
+ * for a new certificate.
  */
 static void end_sessions_if_isolated(struct dispatch *d)
 {
@@ -455,34 +460,34 @@ static void dispatch_on_heartbeat_timer(struct sw_timer *t)
 
 /* ---- messages from agents ---- */
 
-static void task_report_free(struct task_report *report)
+static void status_entry_free(struct status_entry *entry)
 {
-	msg_free(&report->status->base);
-	free(report);
+	msg_free(&entry->status->base);
+	free(entry);
 }
 
 static void record_status(struct session *s, const Pb__TaskStatus *status)
 {
-	struct task_report *report = omap_get(&s->task_reports, omap_id(status->task_id));
+	struct status_entry *entry = omap_get(&s->statuses, omap_id(status->task_id));
 	Pb__TaskStatus *sanitized;
 
-	if (report == NULL && omap_count(&s->task_reports) >= MAX_STATUSES)
+	if (entry == NULL && omap_count(&s->statuses) >= MAX_STATUSES)
 		return;
 	sanitized = sanitize_status(s->dispatch->env.store, s->node_id, status);
 	if (sanitized == NULL ||
-	    (report != NULL && msg_equal(&report->status->base, &sanitized->base))) {
+	    (entry != NULL && msg_equal(&entry->status->base, &sanitized->base))) {
 		msg_free(sanitized != NULL ? &sanitized->base : NULL);
 		return;
 	}
-	if (report == NULL) {
-		report = sw_new(struct task_report);
-		omap_set(&s->task_reports, omap_id(status->task_id), report);
+	if (entry == NULL) {
+		entry = sw_new(struct status_entry);
+		omap_set(&s->statuses, omap_id(status->task_id), entry);
 	} else {
-		msg_free(&report->status->base);
+		msg_free(&entry->status->base);
 	}
-	report->status = sanitized;
-	report->sent = false;
-	s->has_unsent = true;
+	entry->status = sanitized;
+	entry->sent = false;
+	s->has_unsent_data = true;
 }
 
 static void handle_hello(struct session *s, const Pb__AgentHello *h)
@@ -492,10 +497,10 @@ static void handle_hello(struct session *s, const Pb__AgentHello *h)
 		s->description = msg_clone_of(Pb__NodeDescription, h->description);
 		s->description_sent = false;
 	}
-	s->heartbeat_pending = s->has_unsent = true;
+	s->heartbeat_pending = s->has_unsent_data = true;
 	if (s->has_hello)
 		return;
-	s->has_hello = s->role_due = s->roster_due = true;
+	s->has_hello = s->must_send_role = s->must_send_roster = true;
 	assign_attach(s->dispatch->assign, s->node_id,
 		      h->seen != 0 ? h->seen : ASSIGN_SEEN_UNKNOWN);
 	sw_info("agent attached", SW_ID("node", s->node_id));
@@ -503,12 +508,12 @@ static void handle_hello(struct session *s, const Pb__AgentHello *h)
 
 static void mark_statuses_unsent(struct session *s)
 {
-	struct omap_iter it = omap_begin(&s->task_reports);
+	struct omap_iter it = omap_begin(&s->statuses);
 
-	for (struct task_report *report; (report = omap_next(&it)) != NULL;)
-		report->sent = false;
-	s->has_unsent = true;
-	s->resend_due = false;
+	for (struct status_entry *entry; (entry = omap_next(&it)) != NULL;)
+		entry->sent = false;
+	s->has_unsent_data = true;
+	s->must_resend_statuses = false;
 }
 
 static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage *m, void *arg)
@@ -525,8 +530,8 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		end_session(s, err.code, err.msg);
 		return;
 	}
-	s->heartbeat_pending = s->agent_is_active = true;
-	if (s->resend_due)
+	s->heartbeat_pending = s->heard_from_agent = true;
+	if (s->must_resend_statuses)
 		mark_statuses_unsent(s);
 	if (message->hello != NULL)
 		handle_hello(s, message->hello);
@@ -536,23 +541,23 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		assign_ack_view(s->dispatch->assign, s->node_id, message->acks[i]->network_id,
 				message->acks[i]->version);
 	/* The leader may be waiting for these acknowledgements before it lets a task stop. */
-	s->has_unsent = s->has_unsent || message->n_acks > 0;
+	s->has_unsent_data = s->has_unsent_data || message->n_acks > 0;
 	sw_later_schedule(&s->dispatch->flush);
 }
 
 static void session_free(struct session *s)
 {
 	struct dispatch *d = s->dispatch;
-	struct omap_iter it = omap_begin(&s->task_reports);
+	struct omap_iter it = omap_begin(&s->statuses);
 
 	if (omap_get(&d->sessions, omap_id(s->node_id)) == s) {
 		omap_remove(&d->sessions, omap_id(s->node_id));
 		assign_detach(d->assign, s->node_id);
 	}
-	for (struct task_report *report; (report = omap_next(&it)) != NULL;)
-		task_report_free(report);
-	omap_fini(&s->task_reports);
-	wipe_packed(s);
+	for (struct status_entry *entry; (entry = omap_next(&it)) != NULL;)
+		status_entry_free(entry);
+	omap_fini(&s->statuses);
+	wipe_packed_assignments(s);
 	msg_free(s->description != NULL ? &s->description->base : NULL);
 	free(s);
 }
@@ -608,10 +613,7 @@ static void dispatch_on_session(struct rpc_stream *stream, const ProtobufCMessag
 		rpc_stream_finish(stream, &err);
 		return;
 	}
-	/*
-	 * On a follower that is behind, the node's row may be missing briefly. The agent will
-	 * retry.
-	 */
+	/* A follower that is behind may not know about a new node yet. The agent will retry. */
 	if (node_id == 0 || store_node(d->env.store, node_id) == NULL) {
 		sw_fail(&err, SW_ENOTFOUND, "node %s does not belong to this cluster",
 			sw_id(node_id).s);
@@ -643,7 +645,7 @@ static void broadcast_role(struct dispatch *d)
 	struct omap_iter it = omap_begin(&d->sessions);
 
 	for (struct session *s; (s = omap_next(&it)) != NULL;)
-		s->role_due = true;
+		s->must_send_role = true;
 	if (!d->closer.closing)
 		sw_later_schedule(&d->flush);
 }
@@ -653,7 +655,7 @@ static void broadcast_roster(struct dispatch *d)
 	struct omap_iter it = omap_begin(&d->sessions);
 
 	for (struct session *s; (s = omap_next(&it)) != NULL;)
-		s->roster_due = true;
+		s->must_send_roster = true;
 	sw_later_schedule(&d->flush);
 }
 
@@ -661,7 +663,7 @@ static void dispatch_on_change(void *arg, const struct store_change *c, uint64_t
 {
 	struct dispatch *d = arg;
 	struct session *s;
-	struct task_report *report;
+	struct status_entry *entry;
 
 	(void)index;
 	if (access_is_affected_by(c))
@@ -672,17 +674,17 @@ static void dispatch_on_change(void *arg, const struct store_change *c, uint64_t
 		broadcast_role(d); /* this message also carries the heartbeat interval */
 	if (c->kind == PB__KIND__KIND_NODE &&
 	    (s = omap_get(&d->sessions, omap_id(c->id))) != NULL) {
-		const Pb__Node *old = (const Pb__Node *)c->old, *next = (const Pb__Node *)c->new;
+		const Pb__Node *old = (const Pb__Node *)c->old, *updated = (const Pb__Node *)c->new;
 
-		if (next == NULL || (old != NULL && access_role(old) != access_role(next))) {
-			s->role_due = true;
+		if (updated == NULL || (old != NULL && access_role(old) != access_role(updated))) {
+			s->must_send_role = true;
 			sw_later_schedule(&d->flush);
 		}
 	}
 	if (c->kind == PB__KIND__KIND_TASK && c->new == NULL &&
 	    (s = omap_get(&d->sessions, omap_id(((const Pb__Task *)c->old)->node_id))) != NULL &&
-	    (report = omap_remove(&s->task_reports, omap_id(c->id))) != NULL)
-		task_report_free(report);
+	    (entry = omap_remove(&s->statuses, omap_id(c->id))) != NULL)
+		status_entry_free(entry);
 }
 
 /* Loading a Raft snapshot may have changed roles, keys and revocations. */
@@ -710,12 +712,12 @@ void dispatch_resend_reports(struct dispatch *d)
 	struct omap_iter it = omap_begin(&d->sessions);
 
 	for (struct session *s; (s = omap_next(&it)) != NULL;) {
-		struct omap_iter reports = omap_begin(&s->task_reports);
+		struct omap_iter entries = omap_begin(&s->statuses);
 
-		s->has_unsent = s->heartbeat_pending = s->resend_due = true;
-		for (struct task_report *report; (report = omap_next(&reports)) != NULL;)
-			if (advances_task_state(d, report->status))
-				report->sent = false;
+		s->has_unsent_data = s->heartbeat_pending = s->must_resend_statuses = true;
+		for (struct status_entry *entry; (entry = omap_next(&entries)) != NULL;)
+			if (advances_task_state(d, entry->status))
+				entry->sent = false;
 	}
 	if (!d->closer.closing)
 		sw_later_schedule(&d->flush);

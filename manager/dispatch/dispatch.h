@@ -2,8 +2,9 @@
  * Runs the agents' sessions on this manager, sending assignments and receiving reports. assign.c
  * decides what to send.
  *
- * Each session remembers the last reported status of each task. Agents therefore need not repeat
- * anything when the leader changes, because dispatch_resend_reports does it for them.
+ * Each session remembers the last reported status of each task. When the leader changes,
+ * dispatch_resend_reports sends these statuses to the new leader, so the agents need not repeat
+ * them.
  */
 #pragma once
 
@@ -18,11 +19,11 @@ struct dispatch_env {
 	uv_loop_t *loop;
 	/**
 	 * Sends the sessions' reports to the leader. `cb` is called once, on a later turn of the
-	 * event loop, with either the index of the leader's store or an error. After an error, the
-	 * reports are sent again. `report` is not called again until `cb` has run.
+	 * event loop, with either the Raft index of the leader's store or an error. After an error,
+	 * the reports are sent again. `report` is not called again until `cb` has run.
 	 */
 	void (*report)(void *arg, const Pb__StatusBatch *b,
-		       void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg);
+		       void (*cb)(void *cb_arg, int rc, uint64_t leader_index), void *cb_arg);
 	/**
 	 * Returns a NULL-terminated list of the managers' addresses (host:port), which the caller
 	 * frees.

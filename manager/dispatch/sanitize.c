@@ -9,7 +9,7 @@ Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 				const Pb__TaskStatus *reported)
 {
 	const Pb__Task *t = store_task(s, reported->task_id);
-	sw_autofree char *text = sw_strndup(reported->message, AGENT_TEXT_MAX);
+	sw_autofree char *text = sw_strndup(reported->message, AGENT_STATUS_TEXT_MAX);
 	Pb__TaskStatus copy = *reported;
 
 	if (t != NULL && t->node_id != node_id)

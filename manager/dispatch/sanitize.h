@@ -8,15 +8,16 @@
 #include "proto/dispatch.pb-c.h"
 
 enum {
-	AGENT_MESSAGE_MAX = 2 << 20, /* in bytes: enough for a thousand statuses */
-	AGENT_TEXT_MAX = 1024, /* maximum length of a status message, as shown by "service ps" */
+	AGENT_MESSAGE_MAX = 2 << 20,  /* in bytes: enough for a thousand statuses */
+	AGENT_STATUS_TEXT_MAX = 1024, /* in bytes; "service ps" shows this text */
 	/* in bytes; kept small because the description is rewritten whenever the node changes */
 	AGENT_DESCRIPTION_MAX = 64 * 1024,
 };
 
 /**
- * Returns a copy of the status, with its message truncated to AGENT_TEXT_MAX bytes. Returns NULL if
- * the task belongs to another node; a task that is not in this manager's store yet is accepted.
+ * Returns a copy of the status, with its text truncated to AGENT_STATUS_TEXT_MAX bytes. Returns
+ * NULL if the task belongs to another node; a task that is not in this manager's store yet is
+ * accepted.
  */
 Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 				const Pb__TaskStatus *reported);

@@ -1,9 +1,10 @@
 /*
- * Builds the network views that sessions send to agents: endpoints, services with virtual
- * addresses, and nodes.
+ * Builds the network views that sessions send to agents. A view lists a network's endpoints (one
+ * for each task that is a member of the network), its services with their virtual addresses, and
+ * its peers (nodes).
  *
- * The ingress network is a network like any other, except that every session uses it and that its
- * members are the tasks of services that publish a port on every node.
+ * The ingress network is special in two ways: every session uses it, and its members are the tasks
+ * of the services that publish a port on every node.
  */
 #include "manager/dispatch/assign_internal.h"
 
@@ -25,7 +26,7 @@ bool network_use_is_dirty(const struct network_use *use)
 	       omap_count(&use->dirty_services) > 0 || omap_count(&use->dirty_peers) > 0;
 }
 
-static void net_use_mark_clean(struct network_use *use)
+static void network_use_mark_clean(struct network_use *use)
 {
 	omap_fini(&use->dirty_endpoints);
 	omap_fini(&use->dirty_services);
@@ -35,7 +36,7 @@ static void net_use_mark_clean(struct network_use *use)
 
 void network_use_free(struct network_use *use)
 {
-	net_use_mark_clean(use);
+	network_use_mark_clean(use);
 	free(use);
 }
 
@@ -65,7 +66,7 @@ void views_on_network_changed(struct assign *a, uint64_t id)
 	for (struct session *s; (s = omap_next_in(&it, id)) != NULL;) {
 		struct network_use *use = omap_get(&s->networks, omap_id(id));
 
-		net_use_mark_clean(use);
+		network_use_mark_clean(use);
 		use->needs_full_view = true;
 		session_wake(s);
 	}
@@ -133,7 +134,7 @@ static void mark_endpoint_dirty(struct assign *a, uint64_t network_id, const Pb_
 }
 
 /* Whether two versions of a task produce the same endpoint in the networks' views. */
-static bool same_task_view(const Pb__Task *a, const Pb__Task *b)
+static bool same_endpoint(const Pb__Task *a, const Pb__Task *b)
 {
 	return a != NULL && b != NULL && task_uses_networks(a) == task_uses_networks(b) &&
 	       a->node_id == b->node_id && a->desired == b->desired &&
@@ -144,7 +145,7 @@ static bool same_task_view(const Pb__Task *a, const Pb__Task *b)
 
 void views_on_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *updated)
 {
-	if (same_task_view(old, updated))
+	if (same_endpoint(old, updated))
 		return;
 	/*
 	 * A placed task never changes its node, so it is enough to index it when it starts using
@@ -159,7 +160,7 @@ void views_on_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task
 
 /* ---- services ---- */
 
-static bool same_network_uses(const Pb__Service *a, const Pb__Service *b)
+static bool same_network_attachments(const Pb__Service *a, const Pb__Service *b)
 {
 	const Pb__TaskSpec *task_a = a->spec->task, *task_b = b->spec->task;
 
@@ -181,7 +182,7 @@ static bool same_service_view(const Pb__Service *a, const Pb__Service *b)
 	for (size_t i = 0; i < a->n_ports; i++)
 		if (!msg_equal(&a->ports[i]->base, &b->ports[i]->base))
 			return false;
-	return same_network_uses(a, b);
+	return same_network_attachments(a, b);
 }
 
 static void index_service(struct assign *a, uint64_t network_id, uint64_t service_id, bool present)
@@ -279,7 +280,7 @@ static bool is_superseded(const struct store *s, const Pb__Node *n)
 	return false;
 }
 
-static void mark_nodes_sharing_address(struct assign *a, const Pb__Node *n)
+static void mark_same_address_peers_dirty(struct assign *a, const Pb__Node *n)
 {
 	struct store_iter it = {0};
 
@@ -302,9 +303,9 @@ void views_on_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node
 		return;
 	mark_peer_dirty(a, n->id);
 	if (old != NULL)
-		mark_nodes_sharing_address(a, old);
+		mark_same_address_peers_dirty(a, old);
 	if (updated != NULL)
-		mark_nodes_sharing_address(a, updated);
+		mark_same_address_peers_dirty(a, updated);
 	for (const Pb__Task *t;
 	     address_changed && (t = store_next_node_task(a->store, n->id, &it)) != NULL;)
 		if (task_uses_networks(t))
@@ -338,7 +339,7 @@ void views_rebuild_indexes(struct assign *a)
 
 /*
  * Returns 0 unless the address is in canonical form. The leader detects nodes that share an address
- * by comparing strings, so a different notation would evade that check.
+ * by comparing strings, so it would miss a duplicate written in another notation.
  */
 static uint32_t parse_ipv4(const char *s)
 {
@@ -347,7 +348,7 @@ static uint32_t parse_ipv4(const char *s)
 	return inet_pton(AF_INET, s, &in) == 1 ? ntohl(in.s_addr) : 0;
 }
 
-static const Pb__NetworkUse *find_network_use(const Pb__TaskSpec *t, uint64_t network_id)
+static const Pb__NetworkUse *find_network_attachment(const Pb__TaskSpec *t, uint64_t network_id)
 {
 	for (size_t i = 0; t != NULL && i < t->n_networks; i++)
 		if (t->networks[i]->network_id == network_id)
@@ -392,7 +393,8 @@ static void add_endpoint(const struct store *st, Pb__NetworkView *view, const Pb
 {
 	const Pb__Service *svc = store_service(st, t->service_id);
 	const Pb__Revision *r = store_revision(st, t->revision_id);
-	const Pb__NetworkUse *use = find_network_use(r != NULL ? r->task : NULL, view->network_id);
+	const Pb__NetworkUse *attachment =
+		find_network_attachment(r != NULL ? r->task : NULL, view->network_id);
 	Pb__Endpoint *e = sw_new(Pb__Endpoint);
 
 	pb__endpoint__init(e);
@@ -407,8 +409,8 @@ static void add_endpoint(const struct store *st, Pb__NetworkView *view, const Pb
 	e->draining = t->desired > PB__TASK_STATE__TASK_RUNNING;
 	e->ready = t->state == PB__TASK_STATE__TASK_RUNNING && !t->down && !e->draining;
 	msg_set_str(&e->service, svc != NULL ? svc->spec->name : "");
-	for (size_t i = 0; use != NULL && i < use->n_aliases; i++)
-		msg_add_str(&e->aliases, &e->n_aliases, use->aliases[i]);
+	for (size_t i = 0; attachment != NULL && i < attachment->n_aliases; i++)
+		msg_add_str(&e->aliases, &e->n_aliases, attachment->aliases[i]);
 	add_hostname(e, st, svc, r, t);
 	msg_add(&view->endpoints, &view->n_endpoints, e);
 }
@@ -427,14 +429,14 @@ static void view_add_member(const struct assign *a, Pb__NetworkView *view, uint6
 static void view_add_service(const struct assign *a, Pb__NetworkView *view, uint64_t service_id)
 {
 	const Pb__Service *s = store_service(a->store, service_id);
-	const Pb__NetworkUse *use;
+	const Pb__NetworkUse *attachment;
 	Pb__ServiceView *service_view;
 
 	if (s == NULL || !omap_has(&a->services, omap_pair(view->network_id, service_id))) {
 		append_id(&view->removed_services, &view->n_removed_services, service_id);
 		return;
 	}
-	use = find_network_use(s->spec->task, view->network_id);
+	attachment = find_network_attachment(s->spec->task, view->network_id);
 	service_view = sw_new(Pb__ServiceView);
 	pb__service_view__init(service_view);
 	service_view->service_id = service_id;
@@ -442,8 +444,9 @@ static void view_add_service(const struct assign *a, Pb__NetworkView *view, uint
 	for (size_t i = 0; i < s->n_vips; i++)
 		if (s->vips[i]->network_id == view->network_id)
 			service_view->vip = s->vips[i]->address;
-	for (size_t i = 0; use != NULL && i < use->n_aliases; i++)
-		msg_add_str(&service_view->aliases, &service_view->n_aliases, use->aliases[i]);
+	for (size_t i = 0; attachment != NULL && i < attachment->n_aliases; i++)
+		msg_add_str(&service_view->aliases, &service_view->n_aliases,
+			    attachment->aliases[i]);
 	for (size_t i = 0; i < s->n_ports; i++)
 		msg_add(&service_view->ports, &service_view->n_ports,
 			msg_clone(&s->ports[i]->base));
@@ -542,7 +545,7 @@ Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct netwo
 		add_full_view(a, view);
 	else
 		add_changes(a, view, use);
-	net_use_mark_clean(use);
+	network_use_mark_clean(use);
 	use->sent_version = view->version;
 	return view;
 }

@@ -24,7 +24,7 @@ void addresses_free(struct addresses *a)
 	free(a);
 }
 
-void addresses_changed(struct addresses *a)
+void addresses_invalidate(struct addresses *a)
 {
 	a->stale = true;
 }
@@ -42,7 +42,7 @@ static bool has_older_claim(const Pb__Node *a, const Pb__Node *b)
 /* Recomputes `conflicts` for all nodes. */
 static void find_conflicts(struct addresses *a)
 {
-	struct omap ready_nodes = {0}; /* (hash of address, node) -> row */
+	struct omap ready_nodes = {0}; /* (hash of address, node) -> Pb__Node */
 	struct store_iter it = {0};
 	const struct store_head *head;
 

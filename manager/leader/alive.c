@@ -4,16 +4,20 @@
 #include "base/omap.h"
 #include "proto/cluster.h"
 
+/*
+ * What the leader has heard from one node. "Listening time" is a clock that stops while the leader
+ * is paused and can't receive heartbeats.
+ */
 struct contact {
-	/* when the node was last heard from, in listening time (alive.h) */
+	/* when the node was last heard from, in listening time */
 	uint64_t last_heard_ms;
 	/* when its host last refused a connection, in listening time; a heartbeat resets it to 0 */
 	uint64_t refused_at_ms;
 	/*
 	 * Whether this leader has heard from the node. If not, last_heard_ms is the time at which
-	 * it became the leader.
+	 * this manager became the leader.
 	 */
-	bool heard;
+	bool was_heard;
 };
 
 struct alive {
@@ -24,8 +28,8 @@ struct alive {
 	/* until this listening time, nodes count as alive even if they have not been heard from */
 	uint64_t reconnect_deadline_ms;
 	uint64_t listening_ms; /* the listening time as of `mono_ms` */
-	/* when a node most recently made first contact with this leader, in listening time */
-	uint64_t last_arrival_ms;
+	/* when the latest node to reconnect reached this leader, in listening time */
+	uint64_t last_reconnect_ms;
 };
 
 struct alive *alive_new(const struct store *s)
@@ -40,7 +44,7 @@ void alive_free(struct alive *a)
 {
 	if (a == NULL)
 		return;
-	alive_end(a);
+	alive_stop_tracking(a);
 	free(a);
 }
 
@@ -96,11 +100,11 @@ static bool is_ready(const struct alive *a, uint64_t node_id)
 	return n != NULL && n->state == PB__NODE_STATE__NODE_READY;
 }
 
-void alive_begin(struct alive *a, uint64_t mono_ms)
+void alive_start_tracking(struct alive *a, uint64_t mono_ms)
 {
 	struct store_iter it = {0};
 
-	alive_end(a);
+	alive_stop_tracking(a);
 	alive_set_time(a, mono_ms);
 	a->reconnect_deadline_ms = 0;
 	for (const struct store_head *head;
@@ -114,7 +118,7 @@ void alive_allow_reconnect_time(struct alive *a)
 	a->reconnect_deadline_ms = a->listening_ms + ALIVE_RECONNECT_MS;
 }
 
-void alive_end(struct alive *a)
+void alive_stop_tracking(struct alive *a)
 {
 	struct omap_iter it = omap_begin(&a->contacts);
 
@@ -127,9 +131,9 @@ void alive_record_heartbeat(struct alive *a, uint64_t node_id)
 {
 	struct contact *c = reset_contact(a, node_id);
 
-	if (!c->heard)
-		a->last_arrival_ms = a->listening_ms;
-	c->heard = true;
+	if (!c->was_heard)
+		a->last_reconnect_ms = a->listening_ms;
+	c->was_heard = true;
 }
 
 void alive_record_refusal(struct alive *a, uint64_t node_id)
@@ -161,7 +165,7 @@ static uint64_t grace_ms(const struct alive *a)
 
 /*
  * Returns the listening time until which a host that refuses connections is assumed to be up, or 0
- * if it has not refused any.
+ * if the host has not refused a connection.
  */
 static uint64_t refusal_deadline(const struct alive *a, const struct contact *c)
 {
@@ -175,18 +179,18 @@ static uint64_t refusal_deadline(const struct alive *a, const struct contact *c)
 
 /*
  * The deadline of the node's next heartbeat, in listening time. A node that this leader has not
- * heard from yet gets up to ALIVE_NEW_LEADER_WAIT_MS while other nodes keep arriving.
+ * heard from yet gets up to ALIVE_NEW_LEADER_WAIT_MS as long as other nodes are still reconnecting.
  */
 static uint64_t heartbeat_deadline(const struct alive *a, const struct contact *c)
 {
 	uint64_t grace = grace_ms(a), deadline = c->last_heard_ms + grace;
-	uint64_t straggler_deadline = a->last_arrival_ms + grace / 2;
+	uint64_t straggler_deadline = a->last_reconnect_ms + grace / 2;
 
 	if (refusal_deadline(a, c) > deadline)
 		return refusal_deadline(a, c);
-	if (!c->heard && a->reconnect_deadline_ms > deadline)
+	if (!c->was_heard && a->reconnect_deadline_ms > deadline)
 		deadline = a->reconnect_deadline_ms;
-	if (c->heard || straggler_deadline <= deadline)
+	if (c->was_heard || straggler_deadline <= deadline)
 		return deadline;
 	return straggler_deadline < c->last_heard_ms + ALIVE_NEW_LEADER_WAIT_MS
 		       ? straggler_deadline
@@ -211,7 +215,7 @@ size_t alive_late_nodes(const struct alive *a, uint64_t *ret, size_t max)
 	return n;
 }
 
-uint64_t alive_due_in(const struct alive *a, uint64_t mono_ms)
+uint64_t alive_ms_until_due(const struct alive *a, uint64_t mono_ms)
 {
 	struct omap_iter it = omap_begin(&a->contacts);
 	uint64_t now_ms = listening_time_at(a, mono_ms), soonest_ms = ALIVE_MAX_GAP_MS;

@@ -21,7 +21,7 @@ struct alive;
 enum {
 	ALIVE_GRACE_HEARTBEATS = 4, /* heartbeats that a node may miss */
 	ALIVE_MAX_GAP_MS = 500, /* a longer gap between alive_set_time calls counts as a pause */
-	/* how long a new leader waits for nodes while others are still arriving */
+	/* how long a new leader waits for nodes while others are still reconnecting */
 	ALIVE_NEW_LEADER_WAIT_MS = 60000,
 	ALIVE_RESTART_MS = 60000, /* enough for a package upgrade or a slow start */
 	/* how long agents may need to reconnect: they back off, and may try dead managers first */
@@ -35,14 +35,14 @@ void alive_free(struct alive *a);
  * Call this when this manager becomes the leader. Every ready node counts as alive, even though it
  * has not been heard from yet.
  */
-void alive_begin(struct alive *a, uint64_t mono_ms);
+void alive_start_tracking(struct alive *a, uint64_t mono_ms);
 /**
- * Gives agents ALIVE_RECONNECT_MS to reconnect. Call this after alive_begin if there has been no
- * leader for some time.
+ * Gives agents ALIVE_RECONNECT_MS to reconnect. Call this after alive_start_tracking if there has
+ * been no leader for some time.
  */
 void alive_allow_reconnect_time(struct alive *a);
 /** Forgets all nodes. */
-void alive_end(struct alive *a);
+void alive_stop_tracking(struct alive *a);
 /** Sets the current time; call at least every ALIVE_MAX_GAP_MS. */
 void alive_set_time(struct alive *a, uint64_t mono_ms);
 void alive_record_heartbeat(struct alive *a, uint64_t node_id);
@@ -60,7 +60,7 @@ void alive_forget_node(struct alive *a, uint64_t node_id);
 /** Whether the node was alive at the last alive_set_time. */
 bool alive_is_node_alive(const struct alive *a, uint64_t node_id);
 /**
- * The time in milliseconds from `mono_ms` until alive_set_time must be called again or a ready
- * node's grace period ends, whichever comes first; UINT64_MAX if there are no nodes.
+ * Returns the time from `mono_ms` until the next call to alive_set_time is due, which is no later
+ * than the end of any ready node's grace period. Returns UINT64_MAX if there are no nodes.
  */
-uint64_t alive_due_in(const struct alive *a, uint64_t mono_ms);
+uint64_t alive_ms_until_due(const struct alive *a, uint64_t mono_ms);

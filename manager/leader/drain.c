@@ -4,9 +4,13 @@
 #include "base/omap.h"
 #include "proto/task_state.h"
 
+/*
+ * A task waits for the nodes to apply their network views (the endpoints that they were sent)
+ * before it counts as reachable, and again before it is released (allowed to stop).
+ */
 enum wait_kind { WAIT_NONE, WAIT_REACHABLE, WAIT_RELEASE };
 
-struct waiter {
+struct task_wait {
 	enum wait_kind kind;
 	uint64_t index;    /* the log entry that marked the task as running or draining */
 	uint64_t since_ms; /* monotonic start of the wait; 0 until the first check */
@@ -18,7 +22,7 @@ struct node_progress {
 
 struct drain {
 	const struct store *store;
-	struct omap waiting;     /* (task, 0) -> struct waiter */
+	struct omap waits;       /* (task, 0) -> struct task_wait */
 	struct omap progress;    /* (node, 0) -> struct node_progress */
 	struct omap task_counts; /* (network, node) -> number of the node's tasks on that network */
 };
@@ -44,7 +48,7 @@ void drain_free(struct drain *d)
 {
 	if (d == NULL)
 		return;
-	free_map_and_values(&d->waiting);
+	free_map_and_values(&d->waits);
 	free_map_and_values(&d->progress);
 	omap_fini(&d->task_counts);
 	free(d);
@@ -83,11 +87,11 @@ static enum wait_kind wait_kind_of(const Pb__Task *t)
 		       : WAIT_NONE;
 }
 
-static void drain_task_changed(struct drain *d, const Pb__Task *old, const Pb__Task *new,
-			       uint64_t index)
+static void drain_on_task_changed(struct drain *d, const Pb__Task *old, const Pb__Task *new,
+				  uint64_t index)
 {
 	struct omap_key key = omap_id(new != NULL ? new->id : old->id);
-	struct waiter *w = omap_get(&d->waiting, key);
+	struct task_wait *w = omap_get(&d->waits, key);
 	enum wait_kind kind = wait_kind_of(new);
 
 	if (old != NULL && uses_networks(old))
@@ -96,19 +100,19 @@ static void drain_task_changed(struct drain *d, const Pb__Task *old, const Pb__T
 		update_task_counts(d, new, /* add */ true);
 	if (kind == (w != NULL ? w->kind : WAIT_NONE))
 		return;
-	free(omap_remove(&d->waiting, key));
+	free(omap_remove(&d->waits, key));
 	if (kind == WAIT_NONE)
 		return;
-	w = sw_new(struct waiter);
+	w = sw_new(struct task_wait);
 	w->kind = kind;
 	w->index = index;
-	omap_set(&d->waiting, key, w);
+	omap_set(&d->waits, key, w);
 }
 
 void drain_on_change(struct drain *d, const struct store_change *c, uint64_t index)
 {
 	if (c->kind == PB__KIND__KIND_TASK)
-		drain_task_changed(d, (const Pb__Task *)c->old, (const Pb__Task *)c->new, index);
+		drain_on_task_changed(d, (const Pb__Task *)c->old, (const Pb__Task *)c->new, index);
 	else if (c->kind == PB__KIND__KIND_NODE && c->new == NULL)
 		free(omap_remove(&d->progress, omap_id(c->id)));
 }
@@ -117,19 +121,19 @@ void drain_reset(struct drain *d)
 {
 	struct store_iter it = {0};
 
-	free_map_and_values(&d->waiting);
+	free_map_and_values(&d->waits);
 	free_map_and_values(&d->progress);
 	omap_fini(&d->task_counts);
 	for (const struct store_head *head;
 	     (head = store_next(d->store, PB__KIND__KIND_TASK, &it)) != NULL;)
-		drain_task_changed(d, NULL, (const Pb__Task *)head, head->version);
+		drain_on_task_changed(d, NULL, (const Pb__Task *)head, head->version);
 }
 
 void drain_begin(struct drain *d)
 {
-	struct omap_iter it = omap_begin(&d->waiting);
+	struct omap_iter it = omap_begin(&d->waits);
 
-	for (struct waiter *w; (w = omap_next(&it)) != NULL;)
+	for (struct task_wait *w; (w = omap_next(&it)) != NULL;)
 		w->since_ms = 0;
 	free_map_and_values(&d->progress);
 }
@@ -146,7 +150,7 @@ bool drain_record_applied(struct drain *d, uint64_t node_id, uint64_t index)
 	if (p->index == index)
 		return false;
 	p->index = index;
-	return omap_count(&d->waiting) > 0;
+	return omap_count(&d->waits) > 0;
 }
 
 /* ---- deciding ---- */
@@ -223,10 +227,10 @@ static bool can_skip_wait(const struct store_tx *tx, const Pb__Task *t)
 
 /* `lowest_applied` is the result of lowest_applied_index. */
 static bool is_wait_over(const struct drain *d, const struct store_tx *tx, const Pb__Task *t,
-			 const struct waiter *w, uint64_t lowest_applied, uint64_t mono_ms)
+			 const struct task_wait *w, uint64_t lowest_applied, uint64_t mono_ms)
 {
 	return w->index <= lowest_applied || can_skip_wait(tx, t) ||
-	       mono_ms >= w->since_ms + DRAIN_MS ||
+	       mono_ms >= w->since_ms + DRAIN_TIMEOUT_MS ||
 	       (!publishes_ingress_port(tx, t) && peers_have_applied(d, tx, t, w->index));
 }
 
@@ -241,8 +245,11 @@ static void end_wait(struct store_tx *tx, const Pb__Task *t)
 		edited->released = true;
 }
 
-/* If a task edited in `tx` can skip its wait, ends the wait at once to save a Raft entry. */
-static void end_waits_in_tx(struct store_tx *tx)
+/*
+ * Ends the waits that can be skipped for tasks edited in `tx`. Ending them later would take another
+ * Raft entry.
+ */
+static void end_skippable_waits(struct store_tx *tx)
 {
 	struct store_iter it = {0};
 	const struct store_head *head;
@@ -252,7 +259,7 @@ static void end_waits_in_tx(struct store_tx *tx)
 		const Pb__Task *t = (const Pb__Task *)head;
 
 		/*
-		 * The row is in the transaction already, so editing it again does not disturb the
+		 * The task is in the transaction already, so editing it again does not disturb the
 		 * iteration.
 		 */
 		if (wait_kind_of(t) != WAIT_NONE && can_skip_wait(tx, t))
@@ -262,11 +269,12 @@ static void end_waits_in_tx(struct store_tx *tx)
 
 void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t max_rows)
 {
-	struct omap_iter it = omap_begin(&d->waiting);
-	uint64_t lowest_applied = omap_count(&d->waiting) > 0 ? lowest_applied_index(d, tx) : 0;
+	struct omap_iter it = omap_begin(&d->waits);
+	uint64_t lowest_applied = omap_count(&d->waits) > 0 ? lowest_applied_index(d, tx) : 0;
 
-	end_waits_in_tx(tx);
-	for (struct waiter *w; (w = omap_next(&it)) != NULL && store_tx_row_count(tx) < max_rows;) {
+	end_skippable_waits(tx);
+	for (struct task_wait *w;
+	     (w = omap_next(&it)) != NULL && store_tx_row_count(tx) < max_rows;) {
 		const Pb__Task *t = store_tx_get(tx, PB__KIND__KIND_TASK, it.key.a);
 
 		if (w->since_ms == 0)
@@ -277,13 +285,13 @@ void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t ma
 	}
 }
 
-uint64_t drain_due_in(const struct drain *d, uint64_t mono_ms)
+uint64_t drain_ms_until_due(const struct drain *d, uint64_t mono_ms)
 {
-	struct omap_iter it = omap_begin(&d->waiting);
+	struct omap_iter it = omap_begin(&d->waits);
 	uint64_t soonest_ms = UINT64_MAX;
 
-	for (const struct waiter *w; (w = omap_next(&it)) != NULL;) {
-		uint64_t deadline = w->since_ms + DRAIN_MS;
+	for (const struct task_wait *w; (w = omap_next(&it)) != NULL;) {
+		uint64_t deadline = w->since_ms + DRAIN_TIMEOUT_MS;
 		uint64_t remaining_ms =
 			w->since_ms == 0 || deadline <= mono_ms ? 0 : deadline - mono_ms;
 

@@ -5,11 +5,13 @@
  * In the views, a task's endpoint is ready as of the log entry that marks the task as running, and
  * is draining as of the entry that asks the task to stop. Each node reports the index up to which
  * its kernel has applied its views (NodeReport.applied). The wait ends once all ready nodes that
- * use one of the task's networks have reached the entry in question. If the task publishes an
+ * use one of the task's networks have reached the task's log entry. If the task publishes an
  * ingress port, every ready node must reach it. A starting task is then marked as reachable. A
  * stopping task is marked as released, and only then is its agent told to stop it. Nodes that are
- * down don't count, and nothing waits longer than DRAIN_MS. This module does no I/O. The waits are
- * derived from the store, so a new leader takes them over; only their timeouts start again.
+ * down don't count, and nothing waits longer than DRAIN_TIMEOUT_MS.
+ *
+ * The waits are derived from the store, so a new leader takes them over; only their timeouts start
+ * again. This module does no I/O.
  */
 #pragma once
 
@@ -17,7 +19,7 @@
 
 struct drain;
 
-enum { DRAIN_MS = 10000 };
+enum { DRAIN_TIMEOUT_MS = 10000 };
 
 struct drain *drain_new(const struct store *s);
 void drain_free(struct drain *d);
@@ -40,8 +42,8 @@ bool drain_record_applied(struct drain *d, uint64_t node_id, uint64_t index);
 
 /**
  * Marks the tasks whose wait is over as reachable or released, including tasks that `tx` has
- * already modified. Edits at most `max_rows` rows.
+ * already modified. Stops when `tx` contains `max_rows` rows (changed objects).
  */
 void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t max_rows);
 /** Returns the milliseconds until the next wait times out, or UINT64_MAX if nothing is waiting. */
-uint64_t drain_due_in(const struct drain *d, uint64_t mono_ms);
+uint64_t drain_ms_until_due(const struct drain *d, uint64_t mono_ms);

@@ -21,8 +21,9 @@
 #include <stdio.h>
 
 /*
- * The maximum number of rows in a pass. That many rows fill about a quarter of the largest Raft
- * entry, so that a pass is quick to write and read.
+ * The leader works in passes, each of which produces one transaction. A pass changes at most this
+ * many rows (stored objects). They fill about a quarter of the largest Raft entry, so the
+ * transaction is quick to write and read.
  */
 enum { MAX_ROWS = 2000 };
 /*
@@ -32,9 +33,9 @@ enum { MAX_ROWS = 2000 };
 enum { BATCH_MS = 250 };
 /*
  * A pass reads all tasks of a changed service, so the reports of a large service are batched while
- * it starts, for a time proportional to its number of replicas.
+ * the service starts. The delay grows in proportion to the number of replicas.
  */
-enum { LARGE_SERVICE_REPLICAS = 200, REPLICAS_PER_MS = 10 };
+enum { LARGE_SERVICE_REPLICAS = 200, REPLICAS_PER_MS_OF_DELAY = 10 };
 /* A pass that follows a failed one would most likely fail too, so there is a pause first. */
 enum { FIRST_RETRY_MS = 50, MAX_RETRY_MS = 5000 };
 
@@ -53,11 +54,11 @@ struct leader {
 	struct sw_backoff backoff;
 	uint64_t retry_at_ms; /* no pass starts before this time */
 	bool leading;
-	bool in_flight;        /* a pass has been proposed, and its result is pending */
-	bool needs_pass;       /* something has changed since the last pass */
-	bool urgent;           /* some waiting reports must not be delayed for batching */
-	uint64_t mono_ms;      /* as of the last set_clock */
-	uint64_t batch_due_ms; /* when the batched reports are due, or UINT64_MAX */
+	bool pass_in_flight;     /* a pass has been proposed, and its result is pending */
+	bool needs_pass;         /* something has changed since the last pass */
+	bool has_urgent_reports; /* some waiting reports must not be delayed for batching */
+	uint64_t mono_ms;        /* as of the last set_clock */
+	uint64_t batch_due_ms;   /* when the batched reports are due, or UINT64_MAX */
 	struct leader_violation violation;
 };
 
@@ -75,7 +76,7 @@ static void leader_on_change(void *arg, const struct store_change *c, uint64_t i
 	sched_on_change(l->sched, c);
 	alloc_on_change(l->alloc, c);
 	if (c->kind == PB__KIND__KIND_NODE)
-		addresses_changed(l->addresses);
+		addresses_invalidate(l->addresses);
 	if (!l->leading)
 		return;
 	if (c->kind == PB__KIND__KIND_NODE && c->new == NULL)
@@ -93,9 +94,9 @@ static void rebuild_indexes(struct leader *l)
 /* Discards the state derived from a pass that was refused or whose outcome is unknown. */
 static void abandon_pass(struct leader *l)
 {
-	if (l->in_flight)
+	if (l->pass_in_flight)
 		rebuild_indexes(l);
-	l->in_flight = false;
+	l->pass_in_flight = false;
 }
 
 static void rescan_all(struct leader *l)
@@ -110,7 +111,7 @@ static void leader_on_reset(void *arg)
 
 	rebuild_indexes(l);
 	drain_reset(l->drain);
-	addresses_changed(l->addresses);
+	addresses_invalidate(l->addresses);
 	if (l->leading)
 		rescan_all(l);
 }
@@ -149,16 +150,17 @@ struct leader *leader_new(struct store *s, uint64_t seed)
 	return l;
 }
 
-void leader_set_zones(struct leader *l, const struct sw_zone *(*zone)(void *arg, const char *name),
-		      void *arg)
+void leader_set_time_zone_source(struct leader *l,
+				 const struct sw_zone *(*zone)(void *arg, const char *name),
+				 void *arg)
 {
-	orch_set_zones(l->orch, zone, arg);
+	orch_set_time_zone_source(l->orch, zone, arg);
 }
 
-static void forget_reports(struct leader *l)
+static void forget_reports_and_heartbeats(struct leader *l)
 {
 	reports_clear(l->reports);
-	alive_end(l->alive);
+	alive_stop_tracking(l->alive);
 }
 
 void leader_free(struct leader *l)
@@ -166,7 +168,7 @@ void leader_free(struct leader *l)
 	if (l == NULL)
 		return;
 	store_unwatch(l->store, &l->watcher);
-	forget_reports(l);
+	forget_reports_and_heartbeats(l);
 	orch_free(l->orch);
 	alloc_free(l->alloc);
 	sched_free(l->sched);
@@ -179,15 +181,15 @@ void leader_free(struct leader *l)
 
 void leader_begin(struct leader *l, uint64_t mono_ms)
 {
-	forget_reports(l);
+	forget_reports_and_heartbeats(l);
 	l->leading = true;
-	l->urgent = false;
+	l->has_urgent_reports = false;
 	abandon_pass(l);
 	l->mono_ms = mono_ms;
 	l->batch_due_ms = UINT64_MAX;
 	l->retry_at_ms = 0;
 	sw_backoff_reset(&l->backoff);
-	alive_begin(l->alive, mono_ms);
+	alive_start_tracking(l->alive, mono_ms);
 	drain_begin(l->drain);
 	sched_retry_waiting(l->sched);
 	alloc_retry(l->alloc);
@@ -202,7 +204,7 @@ void leader_allow_reconnect_time(struct leader *l)
 void leader_end(struct leader *l)
 {
 	l->leading = false;
-	forget_reports(l);
+	forget_reports_and_heartbeats(l);
 	abandon_pass(l);
 }
 
@@ -227,7 +229,7 @@ static uint64_t batch_delay_ms(const struct leader *l, const Pb__Task *t, const 
 	if (s->state > PB__TASK_STATE__TASK_RUNNING || service == NULL ||
 	    service->spec->replicas < LARGE_SERVICE_REPLICAS || service_is_updating(service))
 		return 0;
-	ms = service->spec->replicas / REPLICAS_PER_MS;
+	ms = service->spec->replicas / REPLICAS_PER_MS_OF_DELAY;
 	return ms < BATCH_MS ? ms : BATCH_MS;
 }
 
@@ -245,7 +247,7 @@ void leader_record_status(struct leader *l, uint64_t node_id, const Pb__TaskStat
 	reports_add_status(l->reports, node_id, s);
 	wait_ms = batch_delay_ms(l, t, s);
 	if (wait_ms == 0)
-		l->urgent = true;
+		l->has_urgent_reports = true;
 	else if (l->mono_ms + wait_ms < l->batch_due_ms)
 		l->batch_due_ms = l->mono_ms + wait_ms;
 }
@@ -356,7 +358,7 @@ static bool update_liveness_of_all_nodes(struct leader *l, struct store_tx *tx)
 
 static bool must_wait(const struct leader *l, uint64_t mono_ms)
 {
-	return l->in_flight || mono_ms < l->retry_at_ms;
+	return l->pass_in_flight || mono_ms < l->retry_at_ms;
 }
 
 /*
@@ -379,17 +381,17 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 		return NULL;
 	tx = store_tx_new(l->store, wall_ms);
 	set_clock(l, mono_ms);
-	l->urgent = !reports_apply(l->reports, tx, l->max_rows);
-	upgrade_run(tx);
-	if (!l->urgent)
+	l->has_urgent_reports = !reports_apply(l->reports, tx, l->max_rows);
+	upgrade_update_level(tx);
+	if (!l->has_urgent_reports)
 		l->batch_due_ms = UINT64_MAX;
 	more_work = update_liveness_of_all_nodes(l, tx);
-	rotation_run(l->store, tx);
+	rotation_finish_if_ready(l->store, tx);
 	more_work |= orch_run(l->orch, tx, &l->rand, l->max_rows);
 	drain_run(l->drain, tx, mono_ms, l->max_rows);
 	more_work |= alloc_run(l->alloc, tx, l->max_rows);
 	more_work |= sched_run(l->sched, tx, l->max_rows);
-	l->needs_pass = more_work || l->urgent;
+	l->needs_pass = more_work || l->has_urgent_reports;
 	if (store_tx_is_empty(tx)) {
 		reports_finish_pass(l->reports, /* committed */ true);
 		store_tx_free(tx);
@@ -397,7 +399,7 @@ struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t
 	}
 	events_record_changes(tx, &l->rand);
 	events_trim(tx);
-	l->in_flight = true;
+	l->pass_in_flight = true;
 	if (breaks_rule(l, tx)) {
 		store_tx_free(tx);
 		leader_finish_pass(l, SW_EINTERNAL);
@@ -432,21 +434,21 @@ static void plan_next_pass(struct leader *l, int rc)
 
 void leader_finish_pass(struct leader *l, int rc)
 {
-	if (!l->in_flight)
+	if (!l->pass_in_flight)
 		return;
 	plan_next_pass(l, rc);
 	reports_finish_pass(l->reports, rc == 0);
 	if (rc != 0) {
 		abandon_pass(l);
 		rescan_all(l);
-		l->urgent |= reports_are_waiting(l->reports);
+		l->has_urgent_reports |= reports_are_waiting(l->reports);
 	}
-	l->in_flight = false;
+	l->pass_in_flight = false;
 }
 
 bool leader_has_work(const struct leader *l)
 {
-	return l->leading && !must_wait(l, l->mono_ms) && (l->needs_pass || l->urgent);
+	return l->leading && !must_wait(l, l->mono_ms) && (l->needs_pass || l->has_urgent_reports);
 }
 
 bool leader_is_batching(const struct leader *l)
@@ -454,17 +456,17 @@ bool leader_is_batching(const struct leader *l)
 	return l->leading && l->batch_due_ms != UINT64_MAX;
 }
 
-uint64_t leader_due_in(const struct leader *l, int64_t wall_ms, uint64_t mono_ms)
+uint64_t leader_ms_until_due(const struct leader *l, int64_t wall_ms, uint64_t mono_ms)
 {
-	uint64_t drain_in_ms = drain_due_in(l->drain, mono_ms);
-	uint64_t soonest_ms = alive_due_in(l->alive, mono_ms);
+	uint64_t drain_remaining_ms = drain_ms_until_due(l->drain, mono_ms);
+	uint64_t soonest_ms = alive_ms_until_due(l->alive, mono_ms);
 	int64_t due_wall_ms = orch_next_due_ms(l->orch), upgrade_wall_ms = upgrade_due_ms(l->store);
 
-	if (!l->leading || l->in_flight)
+	if (!l->leading || l->pass_in_flight)
 		return UINT64_MAX;
 	if (mono_ms < l->retry_at_ms)
 		return l->retry_at_ms - mono_ms;
-	soonest_ms = drain_in_ms < soonest_ms ? drain_in_ms : soonest_ms;
+	soonest_ms = drain_remaining_ms < soonest_ms ? drain_remaining_ms : soonest_ms;
 	due_wall_ms = upgrade_wall_ms < due_wall_ms ? upgrade_wall_ms : due_wall_ms;
 	if (due_wall_ms != INT64_MAX) {
 		uint64_t remaining_ms =
@@ -480,7 +482,7 @@ uint64_t leader_due_in(const struct leader *l, int64_t wall_ms, uint64_t mono_ms
 	return soonest_ms;
 }
 
-const struct alloc *leader_alloc(const struct leader *l)
+const struct alloc *leader_get_allocator(const struct leader *l)
 {
 	return l->alloc;
 }
@@ -495,7 +497,7 @@ size_t leader_plan_moves(const struct leader *l, const Pb__Service *s, int64_t w
 			       &unused_due_ms);
 }
 
-const struct sched *leader_sched(const struct leader *l)
+const struct sched *leader_get_scheduler(const struct leader *l)
 {
 	return l->sched;
 }

@@ -25,9 +25,10 @@ struct leader;
 
 struct leader *leader_new(struct store *s, uint64_t seed);
 void leader_free(struct leader *l);
-/** Sets the source of time zones for job schedules (orch_set_zones). */
-void leader_set_zones(struct leader *l, const struct sw_zone *(*zone)(void *arg, const char *name),
-		      void *arg);
+/** Sets the source of time zones for job schedules (orch_set_time_zone_source). */
+void leader_set_time_zone_source(struct leader *l,
+				 const struct sw_zone *(*zone)(void *arg, const char *name),
+				 void *arg);
 
 /**
  * Call this when this manager becomes the leader. All nodes are treated as if they had been heard
@@ -35,8 +36,8 @@ void leader_set_zones(struct leader *l, const struct sw_zone *(*zone)(void *arg,
  */
 void leader_begin(struct leader *l, uint64_t mono_ms);
 /**
- * Call this after leader_begin if there has been no leader for some time
- * (alive_allow_reconnect_time).
+ * Gives the agents extra time to reconnect. Call this after leader_begin if there has been no
+ * leader for some time.
  */
 void leader_allow_reconnect_time(struct leader *l);
 /** Call this when this manager stops being the leader. */
@@ -54,27 +55,27 @@ size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max);
 /** Records that the node's host is up, but nothing is listening on the agent's port. */
 void leader_record_connection_refused(struct leader *l, uint64_t node_id, uint64_t mono_ms);
 /**
- * Records that the node's kernel has applied its network views up to this index
- * (manager/leader/drain.h).
+ * Records that the node has applied all network configuration up to this Raft index (see
+ * manager/leader/drain.h).
  */
 void leader_record_applied(struct leader *l, uint64_t node_id, uint64_t index);
 void leader_record_description(struct leader *l, uint64_t node_id, const Pb__NodeDescription *d);
 
 /**
  * Computes a pass and returns its transaction. The caller proposes it, and reports the outcome to
- * leader_finish_pass. Returns NULL if there is nothing to propose. In that case, call it again if
- * leader_has_work is still true.
+ * leader_finish_pass. Returns NULL if there is nothing to propose. In that case, call this function
+ * again if leader_has_work is still true.
  */
 struct store_tx *leader_compute_pass(struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 /**
- * The rule (manager/leader/rules.h) that the last pass would have broken, and the offending object.
- * leader_violation returns NULL if no rule was broken. A pass that breaks one is dropped, and
+ * A rule (manager/leader/rules.h) that a pass would have broken. Such a pass is dropped, and
  * computed again after a pause.
  */
 struct leader_violation {
 	const char *rule;
 	uint64_t id; /* of the offending object */
 };
+/** Returns the last pass's violation, or NULL if the pass broke no rule. */
 const struct leader_violation *leader_violation(const struct leader *l);
 /**
  * Ends the pass that is in flight. `rc` is the result of its proposal. The caller frees the pass's
@@ -83,20 +84,23 @@ const struct leader_violation *leader_violation(const struct leader *l);
 void leader_finish_pass(struct leader *l, int rc);
 /** Whether a pass might find something to do if it ran now. */
 bool leader_has_work(const struct leader *l);
-/** Whether reports are being held back for batching. leader_due_in accounts for their deadline. */
+/**
+ * Whether reports are being held back for batching. leader_ms_until_due accounts for their
+ * deadline.
+ */
 bool leader_is_batching(const struct leader *l);
 /**
  * Returns the milliseconds until leader_compute_pass must be called, or UINT64_MAX if no call is
  * scheduled or if leader_finish_pass must come first. If leader_compute_pass is called late, the
  * leader assumes that its process was paused, and extends the nodes' heartbeat deadlines.
  */
-uint64_t leader_due_in(const struct leader *l, int64_t wall_ms, uint64_t mono_ms);
+uint64_t leader_ms_until_due(const struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 
-const struct alloc *leader_alloc(const struct leader *l);
+const struct alloc *leader_get_allocator(const struct leader *l);
 /**
  * Fills `ret` with the IDs of the tasks that should move to spread the service evenly, and returns
  * their number.
  */
 size_t leader_plan_moves(const struct leader *l, const Pb__Service *s, int64_t wall_ms,
 			 uint64_t *ret, size_t max);
-const struct sched *leader_sched(const struct leader *l);
+const struct sched *leader_get_scheduler(const struct leader *l);

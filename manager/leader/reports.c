@@ -14,6 +14,7 @@ struct report { /* either `status` or `description` is set */
 
 enum report_kind { REPORT_STATUS, REPORT_DESCRIPTION };
 
+/* The leader writes reports to the store in passes. Each pass is one transaction. */
 struct reports {
 	struct omap waiting;   /* (task or node ID, enum report_kind) -> struct report */
 	struct omap in_flight; /* reports in the pass that is in flight, with the same keys */
@@ -55,7 +56,10 @@ void reports_free(struct reports *r)
 	free(r);
 }
 
-/* Task states only advance, so a report with an earlier state is stale. */
+/*
+ * Replaces any waiting report with the same key. Task states only advance, so the new report is
+ * dropped if it has an earlier state.
+ */
 static void add_report(struct reports *r, struct omap_key key, struct report *report)
 {
 	const struct report *old = omap_get(&r->waiting, key);

@@ -1,8 +1,8 @@
 /**
  * Holds the agents' reports that are not in the store yet: the latest status of each task, and the
  * latest description of each node. The leader writes them in its next pass (one transaction of
- * decisions). A report is kept until that pass is committed, because it is sent to each leader only
- * once.
+ * decisions). A report is kept until that pass is committed, because nobody will send the report to
+ * this leader again.
  */
 #pragma once
 
@@ -19,8 +19,8 @@ void reports_clear(struct reports *r);
 void reports_add_status(struct reports *r, uint64_t node_id, const Pb__TaskStatus *s);
 void reports_add_description(struct reports *r, uint64_t node_id, const Pb__NodeDescription *d);
 /**
- * Writes the waiting reports to `tx` until the transaction has `max_rows` rows. Returns false if
- * some are left for the next pass.
+ * Writes the waiting reports to `tx` until the transaction has `max_rows` rows (changed objects).
+ * Returns false if some reports are left for the next pass.
  */
 bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_rows);
 /**

@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 
-static bool has_unrotated_node(const struct store *s, const Pb__Cluster *c)
+static bool any_ready_node_uses_old_ca(const struct store *s, const Pb__Cluster *c)
 {
 	struct store_iter it = {0};
 
@@ -16,12 +16,12 @@ static bool has_unrotated_node(const struct store *s, const Pb__Cluster *c)
 	return false;
 }
 
-void rotation_run(const struct store *s, struct store_tx *tx)
+void rotation_finish_if_ready(const struct store *s, struct store_tx *tx)
 {
 	const Pb__Cluster *c = store_cluster(s);
 	Pb__Cluster *edited;
 
-	if (c == NULL || c->former_ca.len == 0 || has_unrotated_node(s, c))
+	if (c == NULL || c->former_ca.len == 0 || any_ready_node_uses_old_ca(s, c))
 		return;
 	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
 	free(edited->former_ca.data);

@@ -3,56 +3,58 @@
 #include "base/mem.h"
 
 /* Returns the rule that the change breaks, or NULL. Neither argument is NULL. */
-typedef const char *rule_check_fn(const struct store_head *old, const struct store_head *next);
+typedef const char *rule_check_fn(const struct store_head *old, const struct store_head *updated);
 
-static const char *check_task(const struct store_head *old_head, const struct store_head *next_head)
+static const char *check_task(const struct store_head *old_head,
+			      const struct store_head *updated_head)
 {
-	const Pb__Task *old = (const Pb__Task *)old_head, *next = (const Pb__Task *)next_head;
+	const Pb__Task *old = (const Pb__Task *)old_head, *updated = (const Pb__Task *)updated_head;
 
-	if (next->state < old->state)
+	if (updated->state < old->state)
 		return "a task's state must not move backwards";
-	if (next->desired < old->desired)
+	if (updated->desired < old->desired)
 		return "a task that was told to stop must not be told to run again";
-	if (next->service_id != old->service_id || next->slot != old->slot)
+	if (updated->service_id != old->service_id || updated->slot != old->slot)
 		return "a task must stay in its slot";
-	if (old->node_id != 0 && next->node_id != old->node_id)
+	if (old->node_id != 0 && updated->node_id != old->node_id)
 		return "a task must not change nodes";
 	return NULL;
 }
 
 static const char *check_service(const struct store_head *old_head,
-				 const struct store_head *next_head)
+				 const struct store_head *updated_head)
 {
 	const Pb__Service *old = (const Pb__Service *)old_head;
-	const Pb__Service *next = (const Pb__Service *)next_head;
+	const Pb__Service *updated = (const Pb__Service *)updated_head;
 
-	if (old->n_vips == 0 || next->spec->endpoint_mode != PB__ENDPOINT_MODE__ENDPOINT_VIP)
+	if (old->n_vips == 0 || updated->spec->endpoint_mode != PB__ENDPOINT_MODE__ENDPOINT_VIP)
 		return NULL;
 	for (size_t i = 0; i < old->n_vips; i++)
-		for (size_t k = 0; k < next->n_vips; k++)
-			if (old->vips[i]->network_id == next->vips[k]->network_id &&
-			    old->vips[i]->address != next->vips[k]->address)
+		for (size_t k = 0; k < updated->n_vips; k++)
+			if (old->vips[i]->network_id == updated->vips[k]->network_id &&
+			    old->vips[i]->address != updated->vips[k]->address)
 				return "a service must keep its virtual address on a network";
 	return NULL;
 }
 
-static const char *check_node(const struct store_head *old_head, const struct store_head *next_head)
+static const char *check_node(const struct store_head *old_head,
+			      const struct store_head *updated_head)
 {
-	const Pb__Node *old = (const Pb__Node *)old_head, *next = (const Pb__Node *)next_head;
+	const Pb__Node *old = (const Pb__Node *)old_head, *updated = (const Pb__Node *)updated_head;
 
-	return old->number != 0 && next->number != old->number ? "a node must keep its number"
-							       : NULL;
+	return old->number != 0 && updated->number != old->number ? "a node must keep its number"
+								  : NULL;
 }
 
 static const char *check_network(const struct store_head *old_head,
-				 const struct store_head *next_head)
+				 const struct store_head *updated_head)
 {
 	const Pb__Network *old = (const Pb__Network *)old_head;
-	const Pb__Network *next = (const Pb__Network *)next_head;
+	const Pb__Network *updated = (const Pb__Network *)updated_head;
 
-	if (old->prefix != 0 && (next->subnet != old->subnet || next->prefix != old->prefix))
+	if (old->prefix != 0 && (updated->subnet != old->subnet || updated->prefix != old->prefix))
 		return "a network must keep its subnet";
-	return old->vni != 0 && next->vni != old->vni ? "a network must keep its VNI" : NULL;
+	return old->vni != 0 && updated->vni != old->vni ? "a network must keep its VNI" : NULL;
 }
 
 static rule_check_fn *const checks[STORE_KIND_COUNT] = {

@@ -2,10 +2,9 @@
  * Invariants that every change to the cluster's state must obey. For example, a task's state only
  * advances, and an address never changes.
  *
- * The leader checks the transaction of each pass (leader.h) before proposing it, and the
- * simulator checks every change that is applied. Managers do not check the rules when they apply
- * entries, because a single bad entry would then halt all managers at once. This module does no
- * I/O.
+ * The leader checks each of its transactions (leader.h) before proposing it, and the simulator
+ * checks every change that is applied. Managers do not check the rules when they apply entries,
+ * because a single bad entry would then halt all managers at once. This module does no I/O.
  */
 #pragma once
 

@@ -4,13 +4,13 @@
 
 void turns_begin(struct turns *t, uint64_t mono_ms)
 {
-	*t = (struct turns){.until_ms = mono_ms + TURN_SETTLE_MS};
+	*t = (struct turns){.reserved_until_ms = mono_ms + TURN_FIRST_DELAY_MS};
 }
 
 /*
- * Whether all other managers are caught up, or at least enough of them to form a majority without
- * the one that wants to restart. Otherwise that manager stays on the old release, because the
- * cluster would lose its quorum if the new release failed to start.
+ * A manager may restart if all the other managers are caught up, or if enough of them are caught up
+ * to form a majority on their own. If not, it stays on the old release, because the cluster would
+ * lose its quorum if the new release failed to start.
  */
 static bool is_safe_to_restart(const struct turn_request *r)
 {
@@ -23,17 +23,17 @@ const char *turns_request(struct turns *t, const struct turn_request *r, uint64_
 		t->asked_at_ms = mono_ms;
 	if (!is_safe_to_restart(r))
 		return "too few of the other managers are running and up to date";
-	if (r->n_others > 0 && r->node_id != t->node_id && mono_ms < t->until_ms)
+	if (r->n_others > 0 && r->node_id != t->node_id && mono_ms < t->reserved_until_ms)
 		return "another manager is restarting";
 	if (r->n_others > 0 && r->is_leader && mono_ms < t->asked_at_ms + TURN_LEADER_WAIT_MS)
 		return "the leader restarts last";
 	t->node_id = r->node_id;
-	t->until_ms = mono_ms + TURN_MAX_MS;
+	t->reserved_until_ms = mono_ms + TURN_MAX_MS;
 	return NULL;
 }
 
-void turns_release(struct turns *t, uint64_t node_id)
+void turns_finish(struct turns *t, uint64_t node_id)
 {
 	if (t->node_id == node_id)
-		t->node_id = t->until_ms = 0;
+		t->node_id = t->reserved_until_ms = 0;
 }

@@ -1,7 +1,7 @@
 /**
  * After an upgrade, managers restart one at a time. That way the others keep a majority, and if the
- * new release fails to start, only one manager goes down. Each agent polls the leader until its
- * manager's turn comes. The leader restarts last.
+ * new release fails to start, only one manager goes down. On each manager's host, the agent polls
+ * the leader until it is that manager's turn. The leader restarts last.
  *
  * Only the leader knows whose turn it is. A new leader waits before it grants the first turn,
  * because its predecessor may be restarting. This module does no I/O.
@@ -12,16 +12,16 @@
 #include <stdint.h>
 
 enum {
-	TURN_MAX_MS = 60000,   /* the longest that one manager's turn may delay the others */
-	TURN_SETTLE_MS = 5000, /* how long a new leader waits before granting a turn */
+	TURN_MAX_MS = 60000,        /* the longest that one manager's turn may delay the others */
+	TURN_FIRST_DELAY_MS = 5000, /* how long a new leader waits before granting a turn */
 	/* the leader restarts once no other manager has asked for a turn for this long */
 	TURN_LEADER_WAIT_MS = 3000,
 };
 
 /** The leader's record of whose turn it is to restart. Times are monotonic. */
 struct turns {
-	uint64_t node_id;  /* the node whose turn it is, or 0 */
-	uint64_t until_ms; /* no other node gets a turn before this time */
+	uint64_t node_id;           /* the node whose turn it is, or 0 */
+	uint64_t reserved_until_ms; /* no other node gets a turn before this time */
 	/* when a follower last asked for a turn or, if none has, when the leader first asked */
 	uint64_t asked_at_ms;
 };
@@ -38,4 +38,4 @@ void turns_begin(struct turns *t, uint64_t mono_ms);
 /** Returns NULL if the node's manager may restart now, or else the reason why it must wait. */
 const char *turns_request(struct turns *t, const struct turn_request *r, uint64_t mono_ms);
 /** Ends the node's turn. Call this when its manager has started. */
-void turns_release(struct turns *t, uint64_t node_id);
+void turns_finish(struct turns *t, uint64_t node_id);

@@ -4,7 +4,7 @@
 #include "manager/sched/sched.h"
 #include "proto/task_state.h"
 
-enum failure { FAILED, REJECTED, RESTARTED, FAILURE_COUNT };
+enum failure_reason { FAILED, REJECTED, RESTARTED, N_FAILURE_REASONS };
 
 void census_fini(struct census *c)
 {
@@ -16,12 +16,13 @@ void census_fini(struct census *c)
 	*c = (struct census){0};
 }
 
-static void count_failure(struct census *c, const Pb__Task *t, enum failure reason, uint64_t n)
+static void count_failure(struct census *c, const Pb__Task *t, enum failure_reason reason,
+			  uint64_t n)
 {
 	uint64_t *counts = omap_get(&c->failures, omap_id(t->service_id));
 
 	if (counts == NULL) {
-		counts = sw_new_n(uint64_t, FAILURE_COUNT);
+		counts = sw_new_n(uint64_t, N_FAILURE_REASONS);
 		omap_set(&c->failures, omap_id(t->service_id), counts);
 	}
 	counts[reason] += n;
@@ -86,7 +87,8 @@ static void write_tasks(const struct store *s, struct sw_buf *out)
 
 /*
  * Returns the next service to report on. Skips services that are being removed. Also skips one-off
- * services, because each of their random names would leave a time series behind.
+ * services (those that `run` creates), because each of their random names would leave a time series
+ * behind.
  */
 static const Pb__Service *next_service(const struct store *s, struct store_iter *it)
 {
@@ -148,7 +150,7 @@ static void write_paused_updates(const struct store *s, struct sw_buf *out)
  */
 static void write_failures(const struct census *c, const struct store *s, struct sw_buf *out)
 {
-	static const char *const reasons[FAILURE_COUNT] = {"failed", "rejected", "restarted"};
+	static const char *const reasons[N_FAILURE_REASONS] = {"failed", "rejected", "restarted"};
 	struct sw_metric m = sw_metric_begin(out, "swarm_task_failures_total", "counter",
 					     "Task failures since this manager became the leader.");
 	struct store_iter it = {0};
@@ -156,7 +158,7 @@ static void write_failures(const struct census *c, const struct store *s, struct
 	for (const Pb__Service *svc; (svc = next_service(s, &it)) != NULL;) {
 		const uint64_t *counts = omap_get(&c->failures, omap_id(svc->id));
 
-		for (size_t i = 0; i < FAILURE_COUNT; i++)
+		for (size_t i = 0; i < N_FAILURE_REASONS; i++)
 			sw_metric_add(m, counts != NULL ? (double)counts[i] : 0, "service",
 				      svc->spec->name, "reason", reasons[i], NULL);
 	}

@@ -1,4 +1,4 @@
-/** Writes the metrics that describe the cluster's nodes, services and tasks. Does no I/O. */
+/** Formats the metrics of the cluster's nodes, services and tasks. This module does no I/O. */
 #pragma once
 
 #include "base/buf.h"

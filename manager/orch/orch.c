@@ -32,7 +32,7 @@ void orch_free(struct orch *o)
 	free(o);
 }
 
-void orch_set_zones(struct orch *o, orch_zone_fn zone, void *arg)
+void orch_set_time_zone_source(struct orch *o, orch_zone_fn zone, void *arg)
 {
 	o->find_zone = zone;
 	o->zone_arg = arg;

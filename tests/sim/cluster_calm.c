@@ -233,7 +233,7 @@ static void scale_down_with_stuck_networks(struct world *w)
 	}
 	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
-	world_run(w, DRAIN_MS + 5000, false);
+	world_run(w, DRAIN_TIMEOUT_MS + 5000, false);
 	if (w->failure[0] == 0)
 		check_end(w);
 	for (int i = 0; i < AGENTS; i++)

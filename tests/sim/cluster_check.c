@@ -117,7 +117,7 @@ void check_start(void *arg, uint64_t task_id)
 
 /*
  * A healthy program may be stopped only at the managers' request, and only once all ready nodes
- * have stopped sending it new connections or DRAIN_MS has passed.
+ * have stopped sending it new connections or DRAIN_TIMEOUT_MS has passed.
  */
 void check_stop(void *arg, uint64_t task_id)
 {
@@ -131,7 +131,7 @@ void check_stop(void *arg, uint64_t task_id)
 	if (stopping_since == 0)
 		world_fail(w, "a task that should run was stopped", task_id, a->node_id);
 	if (t == NULL || t->state != PB__TASK_STATE__TASK_RUNNING ||
-	    w->sim.now_ms + 1 >= stopping_since + DRAIN_MS ||
+	    w->sim.now_ms + 1 >= stopping_since + DRAIN_TIMEOUT_MS ||
 	    a->last_not_ready_ms + 1 >= stopping_since || !is_ready(store_node(s, a->node_id)))
 		return;
 	for (int i = 0; i < AGENTS; i++)
@@ -153,7 +153,9 @@ static void note_running(struct world *w, const Pb__Task *t)
 		omap_set(&w->running_since, omap_id(t->id), (void *)(uintptr_t)(w->sim.now_ms + 1));
 }
 
-/* A task counts as reachable once every ready node sends it connections, or after DRAIN_MS. */
+/*
+ * A task counts as reachable once every ready node sends it connections, or after DRAIN_TIMEOUT_MS.
+ */
 static void check_became_reachable(const struct manager *m, const Pb__Task *old,
 				   const Pb__Task *next)
 {
@@ -163,7 +165,7 @@ static void check_became_reachable(const struct manager *m, const Pb__Task *old,
 
 	if (next->n_networks == 0 || !next->reachable || (old != NULL && old->reachable) ||
 	    next->desired > PB__TASK_STATE__TASK_RUNNING ||
-	    w->sim.now_ms + 1 >= running_since + DRAIN_MS)
+	    w->sim.now_ms + 1 >= running_since + DRAIN_TIMEOUT_MS)
 		return;
 	for (int i = 0; i < AGENTS; i++) {
 		const struct agent *a = &w->agents[i];

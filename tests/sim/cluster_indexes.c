@@ -103,10 +103,10 @@ void check_indexes(struct manager *m)
 {
 	struct alloc *alloc = alloc_new(m->store);
 	struct sched *sched = sched_new(m->store);
-	const char *difference = find_alloc_difference(leader_alloc(m->leader), alloc);
+	const char *difference = find_alloc_difference(leader_get_allocator(m->leader), alloc);
 
 	if (difference == NULL)
-		difference = find_sched_difference(leader_sched(m->leader), sched);
+		difference = find_sched_difference(leader_get_scheduler(m->leader), sched);
 	if (difference != NULL) {
 		char text[100];
 

@@ -43,7 +43,7 @@ static struct fixture fixture_new(void)
 	free(bytes);
 	store_tx_free(tx);
 	f.alive = alive_new(f.store);
-	alive_begin(f.alive, f.now_ms);
+	alive_start_tracking(f.alive, f.now_ms);
 	return f;
 }
 
@@ -72,12 +72,12 @@ static void a_node_is_dead_after_the_grace_period(void **state)
 	advance(&f, 1000, LAST_NODE);
 	advance(&f, GRACE_MS - 100, LAST_NODE - 1);
 	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
-	assert_int_equal(alive_due_in(f.alive, f.now_ms), 100);
+	assert_int_equal(alive_ms_until_due(f.alive, f.now_ms), 100);
 	advance(&f, 100, LAST_NODE - 1);
 	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
 	assert_true(alive_is_node_alive(f.alive, 1));
 	advance(&f, 100, LAST_NODE - 1);
-	assert_int_equal(alive_due_in(f.alive, f.now_ms), 0);
+	assert_int_equal(alive_ms_until_due(f.alive, f.now_ms), 0);
 	advance(&f, 100, LAST_NODE);
 	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
 	fixture_free(&f);
@@ -178,7 +178,7 @@ static void a_stall_of_the_leader_does_not_count_against_nodes(void **state)
 	(void)state;
 	advance(&f, 1000, LAST_NODE);
 	f.now_ms += 3600 * 1000;
-	assert_true(alive_due_in(f.alive, f.now_ms) > 0);
+	assert_true(alive_ms_until_due(f.alive, f.now_ms) > 0);
 	alive_set_time(f.alive, f.now_ms);
 	assert_true(alive_is_node_alive(f.alive, 1));
 	advance(&f, GRACE_MS - ALIVE_MAX_GAP_MS, 0);
@@ -199,7 +199,7 @@ static void a_new_leader_waits_longer_while_nodes_are_still_reconnecting(void **
 	advance(&f, 100, 1);
 	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
 
-	alive_begin(f.alive, f.now_ms);
+	alive_start_tracking(f.alive, f.now_ms);
 	for (uint64_t ms = 0; ms < ALIVE_NEW_LEADER_WAIT_MS - 1000; ms += 1000) {
 		advance(&f, 1000, 1);
 		alive_record_heartbeat(f.alive, newcomer_id++);
@@ -221,7 +221,8 @@ static void a_connected_node_gets_no_extra_time_while_others_reconnect(void **st
 	alive_record_heartbeat(f.alive, 1);
 	advance(&f, GRACE_MS - 100, 0);
 	alive_record_heartbeat(f.alive, 2);
-	assert_int_equal(alive_due_in(f.alive, f.now_ms - 1), 100); /* a past time counts as now */
+	assert_int_equal(alive_ms_until_due(f.alive, f.now_ms - 1),
+			 100); /* a past time counts as now */
 	advance(&f, 100, 0);
 	assert_false(alive_is_node_alive(f.alive, 1));
 	fixture_free(&f);
@@ -233,7 +234,7 @@ static void extra_time_for_reconnecting_does_not_carry_over_to_the_next_term(voi
 
 	(void)state;
 	alive_allow_reconnect_time(f.alive);
-	alive_begin(f.alive, f.now_ms);
+	alive_start_tracking(f.alive, f.now_ms);
 	advance(&f, GRACE_MS, 0);
 	assert_false(alive_is_node_alive(f.alive, 1));
 	fixture_free(&f);
@@ -250,7 +251,7 @@ static void nodes_have_more_time_after_a_long_election(void **state)
 	assert_true(alive_is_node_alive(f.alive, LAST_NODE));
 	advance(&f, ALIVE_RECONNECT_MS - GRACE_MS - 3000, 1);
 	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
-	alive_begin(f.alive, f.now_ms); /* an ordinary change of leader */
+	alive_start_tracking(f.alive, f.now_ms); /* an ordinary change of leader */
 	advance(&f, GRACE_MS + 3000, 1);
 	assert_false(alive_is_node_alive(f.alive, LAST_NODE));
 	fixture_free(&f);
@@ -265,14 +266,14 @@ static void unknown_and_removed_nodes_are_not_alive(void **state)
 	alive_record_refusal(f.alive, 77);
 	assert_false(alive_is_host_refusing(f.alive, 77));
 	alive_record_heartbeat(f.alive, 77);
-	assert_int_equal(alive_due_in(f.alive, f.now_ms), ALIVE_MAX_GAP_MS);
-	alive_begin(f.alive, f.now_ms);
+	assert_int_equal(alive_ms_until_due(f.alive, f.now_ms), ALIVE_MAX_GAP_MS);
+	alive_start_tracking(f.alive, f.now_ms);
 	assert_false(alive_is_node_alive(f.alive, 77));
 	alive_forget_node(f.alive, 1);
 	assert_false(alive_is_node_alive(f.alive, 1));
-	alive_end(f.alive);
+	alive_stop_tracking(f.alive);
 	assert_false(alive_is_node_alive(f.alive, 2));
-	assert_true(alive_due_in(f.alive, f.now_ms) == UINT64_MAX);
+	assert_true(alive_ms_until_due(f.alive, f.now_ms) == UINT64_MAX);
 	fixture_free(&f);
 }
 

@@ -333,8 +333,9 @@ static void run_until_idle(void)
 	     (node = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (!omap_has(&fixture.silent_nodes, omap_id(node->id)))
 			leader_record_heartbeat(fixture.leader, node->id, fixture.now_ms);
-	for (int i = 0; leader_has_work(fixture.leader) ||
-			leader_due_in(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms) == 0;
+	for (int i = 0;
+	     leader_has_work(fixture.leader) ||
+	     leader_ms_until_due(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms) == 0;
 	     i++) {
 		struct store_tx *tx = leader_compute_pass(fixture.leader, (int64_t)fixture.now_ms,
 							  fixture.now_ms);
@@ -366,7 +367,8 @@ static void do_run(char *args)
 		}
 		if (fixture.now_ms == end_ms)
 			break;
-		wait_ms = leader_due_in(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms);
+		wait_ms = leader_ms_until_due(fixture.leader, (int64_t)fixture.now_ms,
+					      fixture.now_ms);
 		fixture.now_ms = wait_ms > 0 && wait_ms < end_ms - fixture.now_ms
 					 ? fixture.now_ms + wait_ms
 					 : end_ms;
@@ -449,8 +451,8 @@ static void do_limit_rows(char *args)
 		leader_finish_pass(fixture.leader, SW_ETOOBIG);
 		assert_null(leader_compute_pass(fixture.leader, (int64_t)fixture.now_ms,
 						fixture.now_ms));
-		fixture.now_ms +=
-			leader_due_in(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms);
+		fixture.now_ms += leader_ms_until_due(fixture.leader, (int64_t)fixture.now_ms,
+						      fixture.now_ms);
 	}
 	fixture.now_ms = START_MS + 10000; /* a fixed time, because the back-off is random */
 }
@@ -525,7 +527,7 @@ static void do_explain(char *args)
 	const Pb__Task *t = store_task(fixture.store, parse_id(&args));
 
 	show(sched_reason_name(sched_reason_of(t)));
-	sched_explain(leader_sched(fixture.leader), t, show_node_verdict, NULL);
+	sched_explain(leader_get_scheduler(fixture.leader), t, show_node_verdict, NULL);
 }
 
 static void do_match(char *args)
@@ -551,7 +553,7 @@ static void do_check_service(char *args)
 {
 	const char *name = transcript_word(&args);
 	sw_automsg Pb__ServiceSpec *s = msg_text_read(&pb__service_spec__descriptor, args);
-	const struct alloc *a = leader_alloc(fixture.leader);
+	const struct alloc *a = leader_get_allocator(fixture.leader);
 	struct store_tx *tx = begin_tx();
 	struct sw_error err;
 
@@ -569,7 +571,7 @@ static void do_check_network(char *args)
 	struct store_tx *tx = begin_tx();
 	struct sw_error err;
 
-	if (alloc_check_network(leader_alloc(fixture.leader), tx, s, &err) != 0)
+	if (alloc_check_network(leader_get_allocator(fixture.leader), tx, s, &err) != 0)
 		show(err.msg);
 	store_tx_free(tx);
 }
@@ -589,8 +591,8 @@ static void do_check_conflicts(char *args)
 static void do_check_stranded_data(char *args)
 {
 	struct store_tx *tx = begin_tx();
-	sw_autofree char *warning =
-		sched_stranded_data_warning(leader_sched(fixture.leader), tx, parse_id(&args));
+	sw_autofree char *warning = sched_stranded_data_warning(
+		leader_get_scheduler(fixture.leader), tx, parse_id(&args));
 
 	show(warning ?: "");
 	store_tx_free(tx);
@@ -768,7 +770,7 @@ static void do_begin_case(char *args)
 	fixture.now_ms = START_MS;
 	fixture.store = store_new();
 	fixture.leader = leader_new(fixture.store, 1);
-	leader_set_zones(fixture.leader, find_zone, &fixture.zone);
+	leader_set_time_zone_source(fixture.leader, find_zone, &fixture.zone);
 	fixture.assigner = assign_new(fixture.store);
 	assign_set_wake_callback(fixture.assigner, session_on_wake, &fixture.woken_nodes);
 	sw_rand_init(&fixture.rand, 2);

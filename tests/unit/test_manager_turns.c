@@ -27,18 +27,18 @@ static void managers_restart_one_after_the_other_and_the_leader_last(void **stat
 
 	(void)state;
 	turns_begin(&t, now_ms);
-	now_ms += TURN_SETTLE_MS;
+	now_ms += TURN_FIRST_DELAY_MS;
 	assert_non_null(turns_request(&t, &node2, now_ms - 1));
 	assert_non_null(turns_request(&t, &leader, now_ms));
 	assert_null(turns_request(&t, &node2, now_ms));
 	assert_null(turns_request(&t, &node2, now_ms)); /* a retry after a lost reply */
 	assert_non_null(turns_request(&t, &node3, now_ms));
-	turns_release(&t, 3); /* ignored: it is not node 3's turn */
+	turns_finish(&t, 3); /* ignored: it is not node 3's turn */
 	assert_non_null(turns_request(&t, &node3, now_ms));
-	turns_release(&t, 2);
+	turns_finish(&t, 2);
 	assert_non_null(turns_request(&t, &leader, now_ms));
 	assert_null(turns_request(&t, &node3, now_ms));
-	turns_release(&t, 3);
+	turns_finish(&t, 3);
 	assert_non_null(turns_request(&t, &leader, now_ms));
 	assert_null(turns_request(&t, &leader, now_ms + TURN_LEADER_WAIT_MS));
 }

@@ -73,9 +73,9 @@ static void the_wait_for_a_node_that_never_confirms_times_out(void **state)
 	(void)state;
 	add_network(w);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NETWORK_ID);
-	run_for_ms(w, DRAIN_MS / 2);
+	run_for_ms(w, DRAIN_TIMEOUT_MS / 2);
 	assert_int_equal(count_reachable(w), 0);
-	run_for_ms(w, DRAIN_MS);
+	run_for_ms(w, DRAIN_TIMEOUT_MS);
 	assert_int_equal(count_reachable(w), 1);
 	world_free(w);
 }
@@ -185,14 +185,14 @@ static void a_wait_lasts_ten_seconds_from_its_first_check(void **state)
 	add_running_task(tx, 11, 1);
 	add_running_task(tx, 12, 2);
 	assert_int_equal(commit(w, tx), 0);
-	assert_int_equal(drain_due_in(d, 0), UINT64_MAX);
+	assert_int_equal(drain_ms_until_due(d, 0), UINT64_MAX);
 	drain_reset(d);
-	assert_int_equal(drain_due_in(d, 500), 0);
+	assert_int_equal(drain_ms_until_due(d, 500), 0);
 	assert_false(pass_ends_wait(w, d, 11, 500));
-	assert_int_equal(drain_due_in(d, 600), 9900);
+	assert_int_equal(drain_ms_until_due(d, 600), 9900);
 	assert_false(pass_ends_wait(w, d, 11, 10499));
 	assert_true(pass_ends_wait(w, d, 11, 10500));
-	assert_int_equal(drain_due_in(d, 10501), 0);
+	assert_int_equal(drain_ms_until_due(d, 10501), 0);
 	tx = store_tx_new(w->store, wall_ms(w));
 	drain_run(d, tx, 10500, 1); /* both waits are over, but only one task may be edited */
 	assert_int_equal(store_tx_row_count(tx), 1);
@@ -208,7 +208,7 @@ static void a_wait_lasts_ten_seconds_from_its_first_check(void **state)
 					       .new = store_get(w->store, PB__KIND__KIND_TASK, 13)},
 			w->index);
 	assert_false(pass_ends_wait(w, d, 13, 3000));
-	assert_int_equal(drain_due_in(d, 3000), 7500);
+	assert_int_equal(drain_ms_until_due(d, 3000), 7500);
 	drain_free(d);
 	world_free(w);
 }

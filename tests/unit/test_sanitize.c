@@ -25,7 +25,7 @@ static void statuses_are_truncated_and_accepted_only_from_the_assigned_node(void
 	reported.message = text;
 	assert_null(sanitize_status(s, OTHER_NODE, &reported));
 	accepted = sanitize_status(s, ASSIGNED_NODE, &reported);
-	assert_int_equal(strlen(accepted->message), AGENT_TEXT_MAX);
+	assert_int_equal(strlen(accepted->message), AGENT_STATUS_TEXT_MAX);
 	msg_free(&accepted->base);
 	reported.task_id = TASK_ID + 1000; /* a task that this manager does not know yet */
 	reported.message = (char *)"starting";

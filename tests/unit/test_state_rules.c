@@ -139,7 +139,7 @@ static void a_pass_that_breaks_a_rule_is_dropped(void **state)
 	assert_non_null(leader_violation(w->leader));
 	assert_int_equal(leader_violation(w->leader)->id, 77);
 	assert_false(leader_has_work(w->leader)); /* the pass is not retried immediately */
-	assert_in_range(leader_due_in(w->leader, wall_ms(w), w->now_ms), 1, 5000);
+	assert_in_range(leader_ms_until_due(w->leader, wall_ms(w), w->now_ms), 1, 5000);
 	assert_int_equal(store_network(w->store, 77)->vni, 9999999);
 	world_free(w);
 }

@@ -94,9 +94,10 @@ static void the_leader_wakes_up_when_the_level_is_due_to_rise(void **state)
 	for (uint64_t id = 1; id <= N_NODES; id++)
 		report_level(w, id, NEW_LEVEL);
 	due_ms = upgrade_due_ms(w->store);
-	assert_int_equal(leader_due_in(w->leader, due_ms - 60000, w->now_ms), ALIVE_MAX_GAP_MS);
-	assert_int_equal(leader_due_in(w->leader, due_ms - 7, w->now_ms), 7);
-	assert_int_equal(leader_due_in(w->leader, due_ms + 1, w->now_ms), 0);
+	assert_int_equal(leader_ms_until_due(w->leader, due_ms - 60000, w->now_ms),
+			 ALIVE_MAX_GAP_MS);
+	assert_int_equal(leader_ms_until_due(w->leader, due_ms - 7, w->now_ms), 7);
+	assert_int_equal(leader_ms_until_due(w->leader, due_ms + 1, w->now_ms), 0);
 	assert_null(leader_compute_pass(w->leader, due_ms - 1, w->now_ms));
 	tx = leader_compute_pass(w->leader, due_ms, w->now_ms);
 	assert_non_null(tx);
@@ -119,7 +120,7 @@ static void removed_nodes_and_nodes_that_never_reported_do_not_count(void **stat
 	report_level(w, 3, NEW_LEVEL);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
-	upgrade_run(tx);
+	upgrade_update_level(tx);
 	assert_int_equal(commit(w, tx), 0);
 	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
 	world_free(w);
