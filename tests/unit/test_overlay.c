@@ -1,9 +1,12 @@
 // links: overlay
 /*
- * The parts of the overlay that do no I/O: views, name resolution and the text of the
- * load-balancing rules. The fixture is the network "net", with two services: shop_web has the
- * virtual address 10.0.0.5 and tasks at 10.0.0.10 and 10.0.0.11; shop_db has no virtual address and
- * one task at 10.0.0.12.
+ * Tests the networking code that does no I/O: views, name resolution and the text of the
+ * load-balancing rules. A "view" is what a node knows about a network. Each "sandbox" (a task's
+ * network namespace) has its own copy of the rules, and every change to the rules increments their
+ * "generation".
+ *
+ * The fixture is the network "net", with two services: shop_web has the virtual address 10.0.0.5
+ * and tasks at 10.0.0.10 and 10.0.0.11; shop_db has no virtual address and one task at 10.0.0.12.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -22,17 +25,17 @@
 
 #include <cmocka.h>
 
-enum { NET = 77, WEB = 5, DB = 6, VIP = 0x0a000005 };
+enum { NETWORK_ID = 77, WEB_ID = 5, DB_ID = 6, VIP = 0x0a000005 };
 
 struct fixture {
-	struct seen_view seen; /* the network as this node sees it */
+	struct seen_view view_feed; /* holds the view, which the feed_* functions update */
 	struct lb *lb;
 	struct sw_rand rand;
 };
 
 static void refresh_lb(struct fixture *f)
 {
-	lb_refresh(f->lb, f->seen.view, 0);
+	lb_refresh(f->lb, f->view_feed.view, 0);
 }
 
 static void put_task(struct fixture *f, uint64_t task_id, uint64_t service_id,
@@ -46,13 +49,13 @@ static void put_task(struct fixture *f, uint64_t task_id, uint64_t service_id,
 	e.address = address;
 	e.slot = (uint32_t)task_id;
 	e.ready = ready;
-	feed_endpoint(&f->seen, &e);
+	feed_endpoint(&f->view_feed, &e);
 	refresh_lb(f);
 }
 
 static void remove_task(struct fixture *f, uint64_t task_id)
 {
-	feed_task_removal(&f->seen, task_id);
+	feed_task_removal(&f->view_feed, task_id);
 	refresh_lb(f);
 }
 
@@ -62,19 +65,19 @@ static int setup(void **state)
 	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
 	char *alias = "front";
 
-	feed_network(&f->seen, NET);
-	f->lb = lb_new(NET);
+	feed_network(&f->view_feed, NETWORK_ID);
+	f->lb = lb_new(NETWORK_ID);
 	sw_rand_init(&f->rand, 1);
-	s.service_id = WEB;
+	s.service_id = WEB_ID;
 	s.name = "shop_web";
 	s.vip = VIP;
 	s.aliases = &alias;
 	s.n_aliases = 1;
-	feed_services(&f->seen, &services, 1);
-	put_task(f, 1, WEB, "shop_web", 0x0a00000a, true);
-	put_task(f, 2, WEB, "shop_web", 0x0a00000b, true);
-	put_task(f, 3, DB, "shop_db", 0x0a00000c, true);
-	view_mark_applied(f->seen.view, f->seen.version);
+	feed_services(&f->view_feed, &services, 1);
+	put_task(f, 1, WEB_ID, "shop_web", 0x0a00000a, true);
+	put_task(f, 2, WEB_ID, "shop_web", 0x0a00000b, true);
+	put_task(f, 3, DB_ID, "shop_db", 0x0a00000c, true);
+	view_mark_applied(f->view_feed.view, f->view_feed.version);
 	*state = f;
 	return 0;
 }
@@ -83,7 +86,7 @@ static int teardown(void **state)
 {
 	struct fixture *f = *state;
 
-	view_free(f->seen.view);
+	view_free(f->view_feed.view);
 	lb_free(f->lb);
 	free(f);
 	return 0;
@@ -95,7 +98,7 @@ static struct zone_result lookup(struct fixture *f, const char *name, uint16_t t
 				 enum zone_verdict expected)
 {
 	struct dns_query query = {.class = DNS_IN, .type = type};
-	const struct view *v = f->seen.view;
+	const struct view *v = f->view_feed.view;
 	struct zone_result r;
 
 	snprintf(query.name, sizeof query.name, "%s", name);
@@ -139,8 +142,8 @@ static void the_number_of_addresses_is_limited(void **state)
 	struct fixture *f = *state;
 
 	for (uint32_t i = 0; i < ZONE_ADDRESSES_MAX; i++)
-		put_task(f, 10 + i, DB, "shop_db", 0x0a010000 + i, true);
-	view_mark_applied(f->seen.view, f->seen.version);
+		put_task(f, 10 + i, DB_ID, "shop_db", 0x0a010000 + i, true);
+	view_mark_applied(f->view_feed.view, f->view_feed.version);
 	assert_int_equal(lookup(f, "shop_db", DNS_A, ZONE_ANSWER).n_addresses, ZONE_ADDRESSES_MAX);
 }
 
@@ -150,8 +153,8 @@ static void a_container_host_name_resolves_to_its_address(void **state)
 	uint64_t task_id = 0x123456789abcdef0;
 	char name[DNS_NAME_SIZE];
 
-	put_task(f, task_id, DB, "shop_db", 0x0a00000d, true);
-	view_mark_applied(f->seen.view, f->seen.version);
+	put_task(f, task_id, DB_ID, "shop_db", 0x0a00000d, true);
+	view_mark_applied(f->view_feed.view, f->view_feed.version);
 	snprintf(name, sizeof name, "%.12s", sw_id(task_id).s);
 	assert_int_equal(lookup(f, name, DNS_A, ZONE_ANSWER).addresses[0], 0x0a00000d);
 }
@@ -170,7 +173,7 @@ static void a_one_letter_name_can_be_qualified(void **state)
 	struct fixture *f = *state;
 
 	put_task(f, 4, 99, "a", 0x0a00000d, true);
-	view_mark_applied(f->seen.view, f->seen.version);
+	view_mark_applied(f->view_feed.view, f->view_feed.version);
 	assert_int_equal(lookup(f, "a.net", DNS_A, ZONE_ANSWER).addresses[0], 0x0a00000d);
 }
 
@@ -184,7 +187,7 @@ static void without_a_virtual_address_a_name_resolves_to_the_tasks(void **state)
 
 static void a_task_that_is_not_ready_is_left_out_of_answers(void **state)
 {
-	put_task(*state, 2, WEB, "shop_web", 0x0a00000b, false);
+	put_task(*state, 2, WEB_ID, "shop_web", 0x0a00000b, false);
 	assert_int_equal(lookup(*state, "tasks.shop_web", DNS_A, ZONE_ANSWER).n_addresses, 1);
 	assert_int_equal(lookup(*state, "shop_web", DNS_A, ZONE_ANSWER).n_addresses, 1);
 }
@@ -197,18 +200,18 @@ static void a_lookup_waits_until_the_view_is_applied(void **state)
 {
 	struct fixture *f = *state;
 
-	put_task(f, 4, DB, "shop_db", 0x0a00000d, true);
-	put_task(f, 5, DB + 1, "shop_new", 0x0a00000e, true);
+	put_task(f, 4, DB_ID, "shop_db", 0x0a00000d, true);
+	put_task(f, 5, DB_ID + 1, "shop_new", 0x0a00000e, true);
 	assert_int_equal(lookup(f, "shop_db", DNS_A, ZONE_ANSWER).n_addresses, 1);
 	lookup(f, "shop_new", DNS_A, ZONE_DEFER);
 	assert_int_equal(lookup(f, "shop_new", DNS_AAAA, ZONE_ANSWER).n_addresses, 0);
-	view_mark_applied(f->seen.view, f->seen.version - 1);
+	view_mark_applied(f->view_feed.view, f->view_feed.version - 1);
 	assert_int_equal(lookup(f, "shop_db", DNS_A, ZONE_ANSWER).n_addresses, 2);
 	lookup(f, "shop_new", DNS_A, ZONE_DEFER);
-	view_mark_applied(f->seen.view, f->seen.version);
+	view_mark_applied(f->view_feed.view, f->view_feed.version);
 	assert_int_equal(lookup(f, "shop_new", DNS_A, ZONE_ANSWER).n_addresses, 1);
 	/* Repeating an update that has already been applied does not make lookups wait again. */
-	put_task(f, 5, DB + 1, "shop_new", 0x0a00000e, true);
+	put_task(f, 5, DB_ID + 1, "shop_new", 0x0a00000e, true);
 	assert_int_equal(lookup(f, "shop_new", DNS_A, ZONE_ANSWER).n_addresses, 1);
 }
 
@@ -223,22 +226,22 @@ static void addresses_resolve_to_names(void **state)
 
 static void a_reverse_lookup_needs_exactly_four_valid_octets(void **state)
 {
-	/* Each of these would match a task if its numbers were allowed to overflow. */
-	static const char *const invalid[] = {"256.1.1.1.in-addr.arpa",
-					      "0.257.1.1.in-addr.arpa",
-					      "0.1.257.1.in-addr.arpa",
-					      "0.1.1.257.in-addr.arpa",
-					      "0.1.1.1",
-					      "0.1.1.1.in-addr.arpa.org",
-					      "1.1.1.in-addr.arpa",
-					      ""};
+	/* The first four names would match a task if their numbers were allowed to overflow. */
+	static const char *const invalid_names[] = {"256.1.1.1.in-addr.arpa",
+						    "0.257.1.1.in-addr.arpa",
+						    "0.1.257.1.in-addr.arpa",
+						    "0.1.1.257.in-addr.arpa",
+						    "0.1.1.1",
+						    "0.1.1.1.in-addr.arpa.org",
+						    "1.1.1.in-addr.arpa",
+						    ""};
 
-	put_task(*state, 4, DB, "shop_db", 0x01010100, true);
-	put_task(*state, 5, DB, "shop_db", 0xffffffff, true);
+	put_task(*state, 4, DB_ID, "shop_db", 0x01010100, true);
+	put_task(*state, 5, DB_ID, "shop_db", 0xffffffff, true);
 	lookup(*state, "0.1.1.1.in-addr.arpa", DNS_PTR, ZONE_ANSWER);
 	lookup(*state, "255.255.255.255.in-addr.arpa", DNS_PTR, ZONE_ANSWER);
-	for (size_t i = 0; i < SW_COUNT(invalid); i++)
-		lookup(*state, invalid[i], DNS_PTR, ZONE_FORWARD);
+	for (size_t i = 0; i < SW_COUNT(invalid_names); i++)
+		lookup(*state, invalid_names[i], DNS_PTR, ZONE_FORWARD);
 }
 
 static void known_names_have_no_ipv6_address(void **state)
@@ -271,14 +274,14 @@ static void a_fresh_sandbox_gets_the_whole_table(void **state)
 static void a_change_rewrites_only_the_affected_rules(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_generation(f->lb);
-	sw_autofree char *rules = NULL, *none = rules_since(f, before);
+	uint64_t old_generation = lb_generation(f->lb);
+	sw_autofree char *rules = NULL, *unchanged_rules = rules_since(f, old_generation);
 
-	assert_string_equal(none, "");
-	put_task(f, 3, DB, "shop_db", 0x0a00000c, false);
-	assert_int_equal(lb_generation(f->lb), before);
-	put_task(f, 2, WEB, "shop_web", 0x0a00000b, false);
-	rules = rules_since(f, before);
+	assert_string_equal(unchanged_rules, "");
+	put_task(f, 3, DB_ID, "shop_db", 0x0a00000c, false);
+	assert_int_equal(lb_generation(f->lb), old_generation);
+	put_task(f, 2, WEB_ID, "shop_web", 0x0a00000b, false);
+	rules = rules_since(f, old_generation);
 	assert_null(strstr(rules, "delete table"));
 	assert_non_null(strstr(rules, "dnat to 10.0.0.10\n"));
 }
@@ -286,12 +289,12 @@ static void a_change_rewrites_only_the_affected_rules(void **state)
 static void a_service_without_backends_refuses_connections(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_generation(f->lb);
+	uint64_t old_generation = lb_generation(f->lb);
 	sw_autofree char *rules = NULL;
 
 	remove_task(f, 1);
 	remove_task(f, 2);
-	rules = rules_since(f, before);
+	rules = rules_since(f, old_generation);
 	assert_non_null(strstr(rules, "reject with tcp reset"));
 	assert_non_null(strstr(rules, "reject with icmp"));
 	assert_null(strstr(rules, "dnat"));
@@ -302,17 +305,17 @@ static void a_service_that_reappears_is_added_again(void **state)
 {
 	struct fixture *f = *state;
 	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
-	uint64_t before = lb_generation(f->lb);
+	uint64_t old_generation = lb_generation(f->lb);
 	sw_autofree char *rules = NULL;
 
-	feed_service_removal(&f->seen, WEB);
+	feed_service_removal(&f->view_feed, WEB_ID);
 	refresh_lb(f);
-	s.service_id = WEB;
+	s.service_id = WEB_ID;
 	s.name = (char *)"shop_web";
 	s.vip = VIP;
-	feed_services(&f->seen, &services, 1);
+	feed_services(&f->view_feed, &services, 1);
 	refresh_lb(f);
-	rules = rules_since(f, before);
+	rules = rules_since(f, old_generation);
 	assert_non_null(strstr(rules, "add element"));
 	assert_null(strstr(rules, "delete element"));
 	assert_non_null(strstr(rules, "10.0.0.11"));
@@ -321,19 +324,19 @@ static void a_service_that_reappears_is_added_again(void **state)
 static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_generation(f->lb), between;
+	uint64_t old_generation = lb_generation(f->lb), generation_after_drain;
 	struct flow_filter *flows = NULL;
 	size_t n = 0, cap = 0;
 
-	put_task(f, 1, WEB, "shop_web", 0x0a00000a, false);
-	between = lb_generation(f->lb);
-	lb_collect_stale_flows(f->lb, before, &flows, &n, &cap);
+	put_task(f, 1, WEB_ID, "shop_web", 0x0a00000a, false);
+	generation_after_drain = lb_generation(f->lb);
+	lb_collect_stale_flows(f->lb, old_generation, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_false(flows[0].all_protocols);
 	assert_int_equal(flows[0].backend, 0x0a00000a);
 	n = 0;
 	remove_task(f, 1);
-	lb_collect_stale_flows(f->lb, between, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, generation_after_drain, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_true(flows[0].all_protocols);
 	free(flows);
@@ -350,30 +353,30 @@ static void all_connections_to_a_node_are_dropped_when_it_goes_down(void **state
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
 	struct flow_filter *flows = NULL;
 	size_t n = 0, cap = 0;
-	uint64_t before;
+	uint64_t old_generation;
 
 	node.node_id = e.node_id = 8;
-	feed_peer(&f->seen, &node);
+	feed_peer(&f->view_feed, &node);
 	e.task_id = 4;
-	e.service_id = WEB;
+	e.service_id = WEB_ID;
 	e.service = (char *)"shop_web";
 	e.address = 0x0a00000d;
 	e.ready = true;
-	feed_endpoint(&f->seen, &e);
+	feed_endpoint(&f->view_feed, &e);
 	refresh_lb(f);
-	before = lb_generation(f->lb);
+	old_generation = lb_generation(f->lb);
 	node.down = true;
-	feed_peer(&f->seen, &node);
+	feed_peer(&f->view_feed, &node);
 	refresh_lb(f);
-	lb_collect_stale_flows(f->lb, before, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, old_generation, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_true(flows[0].all_protocols);
 	assert_int_equal(flows[0].backend, 0x0a00000d);
-	before = lb_generation(f->lb);
+	old_generation = lb_generation(f->lb);
 	node.down = false;
-	feed_peer(&f->seen, &node);
+	feed_peer(&f->view_feed, &node);
 	refresh_lb(f);
-	assert_true(lb_generation(f->lb) > before); /* the node gets connections again */
+	assert_true(lb_generation(f->lb) > old_generation); /* the node gets connections again */
 	free(flows);
 }
 
@@ -384,16 +387,16 @@ static void all_connections_to_a_node_are_dropped_when_it_goes_down(void **state
 static void stale_flows_are_recorded_once(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_generation(f->lb);
+	uint64_t old_generation = lb_generation(f->lb);
 	struct flow_filter *flows = NULL;
 	size_t n = 0, cap = 0;
 
 	for (int i = 0; i < 50; i++) {
-		put_task(f, 1, WEB, "shop_web", 0x0a00000a, false);
+		put_task(f, 1, WEB_ID, "shop_web", 0x0a00000a, false);
 		remove_task(f, 1);
-		put_task(f, 1, WEB, "shop_web", 0x0a00000a, true);
+		put_task(f, 1, WEB_ID, "shop_web", 0x0a00000a, true);
 	}
-	lb_collect_stale_flows(f->lb, before, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, old_generation, &flows, &n, &cap);
 	assert_int_equal(n, 2);
 	assert_true(flows[0].all_protocols != flows[1].all_protocols);
 	n = 0;
@@ -406,7 +409,7 @@ static void backends_are_sorted_by_address(void **state)
 {
 	sw_autofree char *rules = NULL;
 
-	put_task(*state, 4, WEB, "shop_web", 0x0a000009, true);
+	put_task(*state, 4, WEB_ID, "shop_web", 0x0a000009, true);
 	rules = rules_since(*state, 0);
 	assert_non_null(strstr(rules, "{ 0 : 10.0.0.9, 1 : 10.0.0.10, 2 : 10.0.0.11 }"));
 }
@@ -414,37 +417,37 @@ static void backends_are_sorted_by_address(void **state)
 static void a_sandbox_that_missed_trimmed_changes_gets_the_whole_table(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_generation(f->lb);
-	sw_autofree char *rules = NULL, *whole = NULL;
+	uint64_t old_generation = lb_generation(f->lb);
+	sw_autofree char *rules = NULL, *whole_table = NULL;
 	struct flow_filter *flows = NULL;
 	size_t n = 0, cap = 0;
 
 	remove_task(f, 1);
 	lb_trim_history(f->lb, lb_generation(f->lb));
-	lb_trim_history(f->lb, before); /* does not bring the history back */
-	rules = rules_since(f, before);
-	whole = rules_since(f, 0);
-	assert_string_equal(rules, whole);
+	lb_trim_history(f->lb, old_generation); /* does not bring the history back */
+	rules = rules_since(f, old_generation);
+	whole_table = rules_since(f, 0);
+	assert_string_equal(rules, whole_table);
 	assert_non_null(strstr(rules, "dnat to 10.0.0.11\n"));
 	assert_null(strstr(strstr(rules, "dnat to") + 1, "dnat to")); /* and no second dnat rule */
-	lb_collect_stale_flows(f->lb, before, &flows, &n, &cap);
+	lb_collect_stale_flows(f->lb, old_generation, &flows, &n, &cap);
 	assert_int_equal(n, 0);
 }
 
 static void a_service_is_removed_only_once(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_generation(f->lb);
-	sw_autofree char *removal = NULL, *later = NULL;
+	uint64_t old_generation = lb_generation(f->lb);
+	sw_autofree char *removal_rules = NULL, *later_rules = NULL;
 
-	feed_service_removal(&f->seen, WEB);
+	feed_service_removal(&f->view_feed, WEB_ID);
 	refresh_lb(f);
-	removal = rules_since(f, before);
-	assert_null(strstr(removal, "add rule"));
+	removal_rules = rules_since(f, old_generation);
+	assert_null(strstr(removal_rules, "add rule"));
 	remove_task(f, 1);
-	assert_int_equal(lb_generation(f->lb), before + 1);
-	later = rules_since(f, before + 1);
-	assert_string_equal(later, "");
+	assert_int_equal(lb_generation(f->lb), old_generation + 1);
+	later_rules = rules_since(f, old_generation + 1);
+	assert_string_equal(later_rules, "");
 }
 
 static void a_service_without_tasks_can_reappear(void **state)
@@ -452,19 +455,19 @@ static void a_service_without_tasks_can_reappear(void **state)
 	struct fixture *f = *state;
 	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
 
-	s.service_id = DB + 1;
+	s.service_id = DB_ID + 1;
 	s.name = (char *)"idle";
 	s.vip = VIP + 1;
 	for (int round = 0; round < 2; round++) {
 		sw_autofree char *rules = NULL;
 
-		feed_services(&f->seen, &services, 1);
-		f->seen.view->all_changed = round == 0;
+		feed_services(&f->view_feed, &services, 1);
+		f->view_feed.view->all_changed = round == 0;
 		refresh_lb(f);
-		assert_false(f->seen.view->all_changed);
+		assert_false(f->view_feed.view->all_changed);
 		rules = rules_since(f, 0);
 		assert_non_null(strstr(rules, "vips { 10.0.0.6 : jump"));
-		feed_service_removal(&f->seen, DB + 1);
+		feed_service_removal(&f->view_feed, DB_ID + 1);
 		refresh_lb(f);
 	}
 }
@@ -472,76 +475,76 @@ static void a_service_without_tasks_can_reappear(void **state)
 static void removing_a_service_removes_its_chain(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_generation(f->lb);
-	sw_autofree char *rules = NULL, *all = NULL;
+	uint64_t old_generation = lb_generation(f->lb);
+	sw_autofree char *rules = NULL, *whole_table = NULL;
 
-	feed_service_removal(&f->seen, WEB);
+	feed_service_removal(&f->view_feed, WEB_ID);
 	refresh_lb(f);
-	rules = rules_since(f, before);
+	rules = rules_since(f, old_generation);
 	assert_non_null(strstr(rules, "delete chain"));
-	all = rules_since(f, 0);
-	assert_null(strstr(all, "10.0.0.5"));
+	whole_table = rules_since(f, 0);
+	assert_null(strstr(whole_table, "10.0.0.5"));
 	lb_trim_history(f->lb, lb_generation(f->lb));
-	free(take_ptr(&all));
-	all = rules_since(f, 0);
-	assert_null(strstr(all, "s_"));
+	free(take_ptr(&whole_table));
+	whole_table = rules_since(f, 0);
+	assert_null(strstr(whole_table, "s_"));
 }
 
 static void the_smallest_underlay_mtu_determines_the_overlay_mtu(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t ignored_node_id;
-	Pb__NodePeer large = PB__NODE_PEER__INIT, small = PB__NODE_PEER__INIT,
-		     legacy = PB__NODE_PEER__INIT;
+	uint64_t too_small_node_id;
+	Pb__NodePeer large_mtu_node = PB__NODE_PEER__INIT, small_mtu_node = PB__NODE_PEER__INIT,
+		     legacy_node = PB__NODE_PEER__INIT;
 
-	large.node_id = 1;
-	large.mtu = 9000;
-	small.node_id = 2;
-	small.mtu = 1400;
-	legacy.node_id = 3; /* an older node that does not report its MTU */
-	feed_peer(&f->seen, &large);
-	feed_peer(&f->seen, &small);
-	feed_peer(&f->seen, &legacy);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_node_id), 1400);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1280, &ignored_node_id), 1280);
-	feed_node_removal(&f->seen, 2);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_node_id), 1500);
-	assert_int_equal(ignored_node_id, 0);
+	large_mtu_node.node_id = 1;
+	large_mtu_node.mtu = 9000;
+	small_mtu_node.node_id = 2;
+	small_mtu_node.mtu = 1400;
+	legacy_node.node_id = 3; /* an older node that does not report its MTU */
+	feed_peer(&f->view_feed, &large_mtu_node);
+	feed_peer(&f->view_feed, &small_mtu_node);
+	feed_peer(&f->view_feed, &legacy_node);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &too_small_node_id), 1400);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1280, &too_small_node_id), 1280);
+	feed_node_removal(&f->view_feed, 2);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &too_small_node_id), 1500);
+	assert_int_equal(too_small_node_id, 0);
 }
 
 /*
  * One node's small MTU lowers the MTU of all containers, unless that node is down or the result
  * would be below the minimum for IPv6.
  */
-static void the_overlay_mtu_ignores_down_nodes_and_tiny_mtus(void **state)
+static void the_overlay_mtu_ignores_tiny_mtus_and_nodes_that_are_down(void **state)
 {
 	struct fixture *f = *state;
-	Pb__NodePeer down = PB__NODE_PEER__INIT, tiny = PB__NODE_PEER__INIT;
-	uint64_t ignored_node_id;
+	Pb__NodePeer down_node = PB__NODE_PEER__INIT, tiny_mtu_node = PB__NODE_PEER__INIT;
+	uint64_t too_small_node_id;
 
-	down.node_id = 1;
-	down.mtu = 1400;
-	down.down = true;
-	feed_peer(&f->seen, &down);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_node_id), 1500);
-	assert_int_equal(ignored_node_id, 0);
-	tiny.node_id = 2;
-	tiny.mtu = 576;
-	feed_peer(&f->seen, &tiny);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_node_id), 1500);
-	assert_int_equal(ignored_node_id, 2);
+	down_node.node_id = 1;
+	down_node.mtu = 1400;
+	down_node.down = true;
+	feed_peer(&f->view_feed, &down_node);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &too_small_node_id), 1500);
+	assert_int_equal(too_small_node_id, 0);
+	tiny_mtu_node.node_id = 2;
+	tiny_mtu_node.mtu = 576;
+	feed_peer(&f->view_feed, &tiny_mtu_node);
+	assert_int_equal(view_smallest_mtu(f->view_feed.view, 1500, &too_small_node_id), 1500);
+	assert_int_equal(too_small_node_id, 2);
 }
 
 static void a_removed_service_is_kept_for_sandboxes_that_are_behind(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t before = lb_generation(f->lb);
+	uint64_t old_generation = lb_generation(f->lb);
 	sw_autofree char *rules = NULL;
 
-	feed_service_removal(&f->seen, WEB);
+	feed_service_removal(&f->view_feed, WEB_ID);
 	refresh_lb(f);
-	lb_trim_history(f->lb, before);
-	rules = rules_since(f, before);
+	lb_trim_history(f->lb, old_generation);
+	rules = rules_since(f, old_generation);
 	assert_non_null(strstr(rules, "delete chain"));
 }
 
@@ -553,17 +556,17 @@ static void a_shared_alias_resolves_to_all_of_its_services(void **state)
 	Pb__ServiceView web = PB__SERVICE_VIEW__INIT, db, *services[] = {&web, &db};
 	char *alias = "shop";
 
-	web.service_id = WEB;
+	web.service_id = WEB_ID;
 	web.name = "shop_web";
 	web.vip = VIP;
 	web.aliases = &alias;
 	web.n_aliases = 1;
 	db = web;
-	db.service_id = DB;
+	db.service_id = DB_ID;
 	db.name = "shop_db";
 	db.vip = VIP + 1;
-	feed_services(&f->seen, services, 2);
-	view_mark_applied(f->seen.view, f->seen.version);
+	feed_services(&f->view_feed, services, 2);
+	view_mark_applied(f->view_feed.view, f->view_feed.version);
 	assert_int_equal(lookup(f, "shop", DNS_A, ZONE_ANSWER).n_addresses, 2);
 }
 
@@ -571,7 +574,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(the_smallest_underlay_mtu_determines_the_overlay_mtu),
-		TEST(the_overlay_mtu_ignores_down_nodes_and_tiny_mtus),
+		TEST(the_overlay_mtu_ignores_tiny_mtus_and_nodes_that_are_down),
 		TEST(a_service_name_resolves_to_its_virtual_address),
 		TEST(tasks_have_their_own_names),
 		TEST(addresses_are_shuffled),

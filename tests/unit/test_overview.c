@@ -1,11 +1,13 @@
 // links: overview
 // with: lib/msg_text.c
 /*
- * The overview: what its cells count, when each problem appears and disappears, and how the nodes
- * of a large cluster are folded into groups. A fold is a single row or column that stands for
- * several services or nodes. A picture is one OverviewReply, and its `needs` are the problems that
- * need attention. The fixture has three managers, n1 to n3, and the service "web" with two running
- * tasks.
+ * Tests the overview, a grid with a row for each service and a column for each node: what its cells
+ * count, when each problem appears and disappears, and how the nodes of a large cluster are folded
+ * into groups. A fold is a single row or column that stands for several services or nodes; a
+ * request can expand a fold by giving its range. In an OverviewReply, `needs` lists the problems
+ * that need attention.
+ *
+ * The fixture has three managers, n1 to n3, and the service "web" with two running tasks.
  */
 #include "base/id.h"
 #include "base/str.h"
@@ -20,7 +22,7 @@
 
 #include <cmocka.h>
 
-enum { WEB = 1, OLD_REV = 1, NEW_REV = 2, HOUR_MS = 3600000 };
+enum { WEB_ID = 1, OLD_REV = 1, NEW_REV = 2, HOUR_MS = 3600000 };
 
 static struct {
 	struct store *store;
@@ -72,7 +74,7 @@ static void put_node(unsigned id, const char *state, const char *spec)
 
 static void put_web(const char *extra_spec, const char *extra_service)
 {
-	put_object(PB__KIND__KIND_SERVICE, WEB,
+	put_object(PB__KIND__KIND_SERVICE, WEB_ID,
 		   sw_asprintf("revision_id: %s spec { name: \"web\" replicas: 2 %s } %s",
 			       sw_id(NEW_REV).s, extra_spec, extra_service));
 }
@@ -85,14 +87,14 @@ static void put_task(unsigned id, unsigned slot, unsigned node_id, unsigned revi
 		node_id != 0 ? sw_asprintf("node_id: %s", sw_id(node_id).s) : NULL;
 
 	put_object(PB__KIND__KIND_TASK, id,
-		   sw_asprintf("service_id: %s revision_id: %s slot: %u %s %s", sw_id(WEB).s,
+		   sw_asprintf("service_id: %s revision_id: %s slot: %u %s %s", sw_id(WEB_ID).s,
 			       sw_id(revision_id).s, slot, node_field ?: "", task_fields));
 }
 
 #define RUNNING "desired: TASK_RUNNING state: TASK_RUNNING "
 #define FAILED  "desired: TASK_SHUTDOWN state: TASK_FAILED "
 
-static const Pb__OverviewReply *build_picture(void)
+static const Pb__OverviewReply *build_reply(void)
 {
 	const struct overview_context context = {fixture.now_ms, fixture.managers,
 						 SW_COUNT(fixture.managers)};
@@ -106,7 +108,7 @@ static const Pb__OverviewReply *build_picture(void)
 
 static const char *problems_text(void)
 {
-	build_picture();
+	build_reply();
 	for (size_t i = 0; i < fixture.reply->n_needs; i++)
 		sw_buf_addf(&fixture.text, "%s%s", i > 0 ? "; " : "",
 			    fixture.reply->needs[i]->title);
@@ -114,13 +116,13 @@ static const char *problems_text(void)
 }
 
 /*
- * Describes each cell of the first row by its node ID, followed by one letter per task: the initial
- * of the counter that includes the task. "1:rr 2:f" means two running tasks on node 1 and a failing
- * one on node 2.
+ * Describes each cell of the first row by its node ID, followed by one letter per task: r(unning),
+ * u(pdated), s(tarting), f(ailing), w(aiting) or l(ost). For example, "1:rr 2:f" means two running
+ * tasks on node 1 and a failing one on node 2.
  */
 static const char *cells_text(void)
 {
-	const Pb__OverviewRow *row = build_picture()->rows[0];
+	const Pb__OverviewRow *row = build_reply()->rows[0];
 
 	for (size_t i = 0; i < row->n_cells; i++) {
 		const Pb__OverviewCell *c = row->cells[i];
@@ -137,7 +139,7 @@ static const char *cells_text(void)
 
 static const char *columns_text(void)
 {
-	build_picture();
+	build_reply();
 	for (size_t i = 0; i < fixture.reply->n_columns; i++)
 		sw_buf_addf(&fixture.text, "%s%s", i > 0 ? ", " : "",
 			    fixture.reply->columns[i]->heading->name);
@@ -171,11 +173,11 @@ static int setup(void **state)
 	for (unsigned id = OLD_REV; id <= NEW_REV; id++)
 		put_object(PB__KIND__KIND_REVISION, id,
 			   sw_asprintf("service_id: %s task { reservations { memory: 5 } }",
-				       sw_id(WEB).s));
+				       sw_id(WEB_ID).s));
 	put_web("", "");
 	put_task(1, 1, 1, NEW_REV, RUNNING);
 	put_task(2, 2, 2, NEW_REV, RUNNING);
-	assert_string_equal(build_picture()->headline, "All 2 tasks are running.");
+	assert_string_equal(build_reply()->headline, "All 2 tasks are running.");
 	return 0;
 }
 
@@ -243,7 +245,7 @@ static void a_service_being_removed_counts_only_running_tasks_as_desired(void **
 	(void)state;
 	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PREPARING");
 	put_web("", "removing: true");
-	assert_int_equal(build_picture()->rows[0]->wanted, 1);
+	assert_int_equal(build_reply()->rows[0]->wanted, 1);
 }
 
 static void a_global_task_on_a_removed_node_is_not_a_failure(void **state)
@@ -258,8 +260,8 @@ static void a_global_task_on_a_removed_node_is_not_a_failure(void **state)
 
 static void a_row_shows_the_state_of_its_service(void **state)
 {
-	/* Each row: spec fields, service fields, expected state. */
-	static const char *const rows[][3] = {
+	/* Each case has spec fields, service fields and the expected state. */
+	static const char *const cases[][3] = {
 		{"task { }", "", "converged"},
 		{"replicas: 1", "", "stopping"},
 		{"replicas: 3", "", "starting"},
@@ -270,9 +272,9 @@ static void a_row_shows_the_state_of_its_service(void **state)
 	};
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		put_web(rows[i][0], rows[i][1]);
-		assert_string_equal(build_picture()->rows[0]->state, rows[i][2]);
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
+		put_web(cases[i][0], cases[i][1]);
+		assert_string_equal(build_reply()->rows[0]->state, cases[i][2]);
 	}
 }
 
@@ -289,7 +291,7 @@ static void lost_tasks_are_shown_for_ten_minutes(void **state)
 	assert_string_equal(cells_text(), "1:r");
 }
 
-static void a_job_that_never_missed_a_run_has_no_notice(void **state)
+static void a_job_that_never_missed_a_run_is_not_a_problem(void **state)
 {
 	(void)state;
 	put_web("mode: REPLICATED_JOB schedule { }", "job { }");
@@ -300,14 +302,14 @@ static void the_headline_counts_tasks_or_problems(void **state)
 {
 	(void)state;
 	put_web("replicas: 1", "");
-	assert_string_equal(build_picture()->headline, "1 of 1 task is running.");
+	assert_string_equal(build_reply()->headline, "1 of 1 task is running.");
 	put_web("replicas: 100", "");
-	assert_string_equal(build_picture()->headline, "2 of 100 tasks are running.");
+	assert_string_equal(build_reply()->headline, "2 of 100 tasks are running.");
 	/* Each of these jobs has missed a run. At most 24 problems are listed. */
 	for (unsigned n = 1; n <= 25; n++) {
-		put_object(PB__KIND__KIND_SERVICE, WEB + n,
+		put_object(PB__KIND__KIND_SERVICE, WEB_ID + n,
 			   sw_asprintf("spec { name: \"s%u\" } job { missed_ms: 1 }", n));
-		assert_int_equal(build_picture()->n_needs, n < 24 ? n : 24);
+		assert_int_equal(build_reply()->n_needs, n < 24 ? n : 24);
 		if (n == 9)
 			assert_string_equal(fixture.reply->headline, "Nine things need attention.");
 		if (n == 10)
@@ -315,12 +317,12 @@ static void the_headline_counts_tasks_or_problems(void **state)
 	}
 	/* When the list overflows, the problems at its start are kept. */
 	put_object(PB__KIND__KIND_SERVICE, 99, sw_strdup("spec { name: z } job { missed_ms: 1 }"));
-	assert_string_equal(build_picture()->needs[23]->title, "s24 missed a run");
+	assert_string_equal(build_reply()->needs[23]->title, "s24 missed a run");
 }
 
-static void notices_expire_after_an_hour(void **state)
+static void problems_about_past_events_expire_after_an_hour(void **state)
 {
-	/* Each case: spec fields, service fields, expected notice. */
+	/* Each case has spec fields, service fields and the expected problem. */
 	static const char *const cases[][3] = {
 		{"", "update { state: ROLLBACK_COMPLETED completed_ms: 1 }", ""},
 		{"", "update { state: ROLLBACK_COMPLETED completed_ms: 1 automatic: true }",
@@ -427,8 +429,8 @@ static void nodes_are_folded_by_group_if_the_groups_need_few_enough_columns(void
 
 static void nodes_without_zones_are_grouped_by_their_numbered_names(void **state)
 {
-	/* Each row: host name, expected group. */
-	static const char *const rows[][2] = {
+	/* Each case has a host name and the expected group. */
+	static const char *const cases[][2] = {
 		{"fra-b-07.example.org", "fra-b"},
 		{"db_1", "db"},
 		{"gateway", ""},
@@ -439,11 +441,11 @@ static void nodes_without_zones_are_grouped_by_their_numbered_names(void **state
 	(void)state;
 	remove_object(PB__KIND__KIND_NODE, 2);
 	remove_object(PB__KIND__KIND_NODE, 3);
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		put_object(PB__KIND__KIND_NODE, 1,
-			   sw_asprintf("spec { } description { hostname: \"%s\" }", rows[i][0]));
-		assert_string_equal(columns_text(), rows[i][0][0] != 0 ? rows[i][0] : sw_id(1).s);
-		assert_string_equal(fixture.reply->columns[0]->heading->group, rows[i][1]);
+			   sw_asprintf("spec { } description { hostname: \"%s\" }", cases[i][0]));
+		assert_string_equal(columns_text(), cases[i][0][0] != 0 ? cases[i][0] : sw_id(1).s);
+		assert_string_equal(fixture.reply->columns[0]->heading->group, cases[i][1]);
 	}
 }
 
@@ -495,7 +497,7 @@ static void the_requested_number_of_rows_is_limited(void **state)
 		request.max_rows = cases[i].requested;
 		overview_free(fixture.overview);
 		fixture.overview = overview_new(fixture.store, &request);
-		assert_int_equal(build_picture()->n_rows, cases[i].expected);
+		assert_int_equal(build_reply()->n_rows, cases[i].expected);
 	}
 }
 
@@ -537,7 +539,7 @@ static void the_overview_stays_bounded_in_a_mass_failure(void **state)
 		put_object(PB__KIND__KIND_SERVICE, id,
 			   sw_asprintf("spec { name: \"s%u\" } job { missed_ms: 1 }", id));
 	}
-	assert_string_equal(build_picture()->needs[0]->title, "1,000 nodes are down");
+	assert_string_equal(build_reply()->needs[0]->title, "1,000 nodes are down");
 	assert_string_equal(fixture.reply->headline, "1,001 things need attention.");
 	assert_int_equal(fixture.reply->n_needs, 24);
 	assert_int_equal(fixture.reply->n_columns, 8);
@@ -554,6 +556,7 @@ static void many_tasks_are_counted_in_several_steps(void **state)
 	assert_string_equal(cells_text(), "1:r 2:r");
 }
 
+/* A generation is the number of a stack's deployed version. */
 static void a_fold_shows_a_generation_only_if_it_covers_a_single_stack(void **state)
 {
 	(void)state;
@@ -562,25 +565,25 @@ static void a_fold_shows_a_generation_only_if_it_covers_a_single_stack(void **st
 		put_object(PB__KIND__KIND_SERVICE, id,
 			   sw_asprintf("stack_id: %s spec { name: s%u_web }", sw_id(id).s, id));
 	}
-	assert_int_equal(build_picture()->rows[0]->generation, 0);
+	assert_int_equal(build_reply()->rows[0]->generation, 0);
 	assert_int_equal(fixture.reply->rows[fixture.reply->n_rows - 1]->generation, 7);
 }
 
 static void only_changes_are_sent(void **state)
 {
-	sw_automsg Pb__OverviewReply *before = take_ptr(&fixture.reply);
+	sw_automsg Pb__OverviewReply *previous_reply = take_ptr(&fixture.reply);
 
 	(void)state;
 	put_node(3, "READY", "availability: PAUSE");
-	build_picture();
-	overview_drop_unchanged(fixture.reply, before);
+	build_reply();
+	overview_drop_unchanged(fixture.reply, previous_reply);
 	assert_int_equal(fixture.reply->n_rows, 0);
 	assert_int_equal(fixture.reply->n_columns, 1);
 	assert_int_equal(fixture.reply->n_column_keys, 3);
 	/* A new column is always sent, since the previous reply has nothing to compare it with. */
 	put_node(4, "READY", "");
-	build_picture();
-	overview_drop_unchanged(fixture.reply, before);
+	build_reply();
+	overview_drop_unchanged(fixture.reply, previous_reply);
 	assert_int_equal(fixture.reply->n_columns, 2);
 }
 
@@ -589,7 +592,7 @@ static const char *details_text(void)
 {
 	const Pb__Need *problem;
 
-	assert_int_equal(build_picture()->n_needs, 1);
+	assert_int_equal(build_reply()->n_needs, 1);
 	problem = fixture.reply->needs[0];
 	for (size_t i = 0; i < problem->n_details; i++)
 		sw_buf_addf(&fixture.text, "%s ", problem->details[i]);
@@ -687,7 +690,7 @@ static void only_failures_of_tasks_that_are_still_needed_are_shown(void **state)
 			  active_run[] = "job { history { run: 2 revision_id: 2 } }";
 	static const struct {
 		const char *spec, *service, *node, *task;
-		bool shown;
+		bool is_shown;
 	} rows[] = {
 		{"", "", "", FAILED, true},
 		{"", "", "", FAILED "revision_id: 1", false},
@@ -710,8 +713,8 @@ static void only_failures_of_tasks_that_are_still_needed_are_shown(void **state)
 		put_web(rows[i].spec, rows[i].service);
 		put_node(2, "READY", rows[i].node);
 		put_task(2, 2, 2, NEW_REV, rows[i].task);
-		if ((build_picture()->n_rows > 0 && strchr(cells_text(), 'f') != NULL) !=
-		    rows[i].shown)
+		if ((build_reply()->n_rows > 0 && strchr(cells_text(), 'f') != NULL) !=
+		    rows[i].is_shown)
 			fail_msg("row %zu: %s", i, sw_buf_str(&fixture.text));
 	}
 }
@@ -729,9 +732,9 @@ int main(void)
 		TEST(a_global_task_on_a_removed_node_is_not_a_failure),
 		TEST(a_row_shows_the_state_of_its_service),
 		TEST(lost_tasks_are_shown_for_ten_minutes),
-		TEST(a_job_that_never_missed_a_run_has_no_notice),
+		TEST(a_job_that_never_missed_a_run_is_not_a_problem),
 		TEST(the_headline_counts_tasks_or_problems),
-		TEST(notices_expire_after_an_hour),
+		TEST(problems_about_past_events_expire_after_an_hour),
 		TEST(problems_are_sorted_by_urgency),
 		TEST(healthy_nodes_are_folded),
 		TEST(nodes_are_folded_only_if_they_outnumber_the_columns),

@@ -1,5 +1,5 @@
 // links: leader
-/* The placement strategies: which nodes receive tasks under binpack and under spread. */
+/* Tests which nodes receive tasks under the placement strategies "binpack" and "spread". */
 #include "tests/unit/leader_world.h"
 
 /*

@@ -1,5 +1,5 @@
 // links: cli
-/* Parsing of command lines: commands, options and arguments. */
+/* Tests how a command line is parsed into a command, options and arguments. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/command.h"
@@ -49,7 +49,7 @@ static void options_after_the_container_command_belong_to_that_command(void **st
 	free_cli(&cli);
 }
 
-static void options_can_be_mixed_with_arguments(void **state)
+static void options_can_be_repeated_and_invalid_lines_are_refused(void **state)
 {
 	struct cli cli;
 	struct sw_error err;
@@ -141,8 +141,10 @@ static void short_options_have_several_forms(void **state)
 
 static void each_command_takes_as_many_arguments_as_its_usage_says(void **state)
 {
-	enum { MANY = 16 }; /* a command whose usage has "..." must accept at least this many */
-	unsigned mismatches = 0;
+	enum {
+		MANY_ARGS = 16
+	}; /* a command whose usage has "..." must accept at least this many */
+	unsigned n_mismatches = 0;
 
 	(void)state;
 	for (const struct command *c = cli_commands; c->name != NULL; c++) {
@@ -163,14 +165,14 @@ static void each_command_takes_as_many_arguments_as_its_usage_says(void **state)
 			max++;
 		}
 		if (strstr(c->usage, "...") != NULL)
-			max = c->max_args >= MANY ? c->max_args : MANY;
+			max = c->max_args >= MANY_ARGS ? c->max_args : MANY_ARGS;
 		if (min != c->min_args || max != c->max_args) {
 			print_message("\"%s %s\" actually takes %zu to %zu arguments\n", c->name,
 				      c->usage, c->min_args, c->max_args);
-			mismatches++;
+			n_mismatches++;
 		}
 	}
-	assert_int_equal(mismatches, 0);
+	assert_int_equal(n_mismatches, 0);
 }
 
 /* Scripts written for Docker rely on the option letters listed below. */
@@ -225,7 +227,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(options_after_the_container_command_belong_to_that_command),
-		cmocka_unit_test(options_can_be_mixed_with_arguments),
+		cmocka_unit_test(options_can_be_repeated_and_invalid_lines_are_refused),
 		cmocka_unit_test(options_may_follow_an_argument),
 		cmocka_unit_test(global_options_are_parsed_even_if_there_is_no_command),
 		cmocka_unit_test(leading_options_are_counted_with_their_values),

@@ -1,5 +1,8 @@
 // links: image
-/* Parts: incomplete blobs, which are kept on disk so that an interrupted download can resume. */
+/*
+ * Tests "parts": incomplete blobs that are kept on disk so that an interrupted download can resume.
+ * To "replay" a part is to read back the bytes that it already has.
+ */
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/fs.h"
@@ -44,7 +47,7 @@ static int teardown(void **state)
 	return sw_remove_tree(store_dir, &err);
 }
 
-static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int append_to_buf(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	return sw_buf_add(ctx, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "too large");
 }
@@ -60,15 +63,15 @@ static void a_partial_download_is_resumed(void **state)
 	assert_int_equal(img_part_size(p), 0);
 	img_part_add(p, blob, 1000);
 	img_part_add(p, blob + 1000, 700000);
-	img_part_close(p, true);
+	img_part_close(p, /* keep */ true);
 
 	p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
 	assert_int_equal(img_part_size(p), 701000);
 	img_part_add(p, blob + 701000, BLOB_SIZE - 701000);
-	assert_int_equal(img_part_replay(p, buf_sink, &replayed, &err), 0);
+	assert_int_equal(img_part_replay(p, append_to_buf, &replayed, &err), 0);
 	assert_int_equal(replayed.len, BLOB_SIZE);
 	assert_memory_equal(replayed.data, blob, BLOB_SIZE);
-	img_part_close(p, false);
+	img_part_close(p, /* keep */ false);
 	assert_false(sw_path_exists(part_path));
 	sw_buf_fini(&replayed);
 }
@@ -82,7 +85,7 @@ static void a_partial_download_has_only_one_writer(void **state)
 	assert_null(img_part_open(store_dir, DIGEST, BLOB_SIZE));
 	img_parts_prune(store_dir, INT64_MAX); /* must skip a part that is in use */
 	assert_true(sw_path_exists(part_path));
-	img_part_close(p, false);
+	img_part_close(p, /* keep */ false);
 }
 
 static void a_part_that_outgrows_its_blob_is_discarded(void **state)
@@ -95,21 +98,21 @@ static void a_part_that_outgrows_its_blob_is_discarded(void **state)
 	assert_false(sw_path_exists(part_path));
 	img_part_add(p, blob, 1);
 	assert_int_equal(img_part_size(p), BLOB_SIZE);
-	img_part_close(p, true);
+	img_part_close(p, /* keep */ true);
 	assert_false(sw_path_exists(part_path));
 
 	p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
 	img_part_add(p, blob, BLOB_SIZE);
-	img_part_close(p, true);
+	img_part_close(p, /* keep */ true);
 	/* Another manifest declares a smaller size for the same blob. */
 	p = img_part_open(store_dir, DIGEST, BLOB_SIZE - 1);
 	assert_int_equal(img_part_size(p), 0);
-	img_part_close(p, false);
+	img_part_close(p, /* keep */ false);
 }
 
 static void a_failed_write_discards_the_part_but_not_its_successor(void **state)
 {
-	struct img_part *p = img_part_open(store_dir, DIGEST, 1 << 20), *next;
+	struct img_part *p = img_part_open(store_dir, DIGEST, 1 << 20), *successor;
 	sw_autoclose int fd = open(part_path, O_RDONLY | O_CLOEXEC);
 	struct rlimit limit;
 
@@ -121,13 +124,13 @@ static void a_failed_write_discards_the_part_but_not_its_successor(void **state)
 	img_part_add(p, blob, 200);
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
 	assert_false(sw_path_exists(part_path));
-	next = img_part_open(store_dir, DIGEST, BLOB_SIZE);
+	successor = img_part_open(store_dir, DIGEST, BLOB_SIZE);
 	img_part_add(p, blob, 1);
 	img_part_add(p, blob, BLOB_SIZE);
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
-	img_part_close(p, false);
+	img_part_close(p, /* keep */ false);
 	assert_true(sw_path_exists(part_path));
-	img_part_close(next, false);
+	img_part_close(successor, /* keep */ false);
 }
 
 static void a_truncated_part_cannot_be_replayed(void **state)
@@ -140,9 +143,9 @@ static void a_truncated_part_cannot_be_replayed(void **state)
 	img_part_add(p, blob, 10);
 	assert_int_equal(truncate(part_path, 5), 0);
 	errno = EINTR; /* a stale errno must not appear in the message */
-	assert_int_equal(img_part_replay(p, buf_sink, &replayed, &err), SW_EIO);
+	assert_int_equal(img_part_replay(p, append_to_buf, &replayed, &err), SW_EIO);
 	assert_non_null(strstr(err.msg, strerror(EIO)));
-	img_part_close(p, false);
+	img_part_close(p, /* keep */ false);
 }
 
 static void a_complete_part_is_kept_and_an_oversized_one_is_emptied(void **state)
@@ -151,14 +154,14 @@ static void a_complete_part_is_kept_and_an_oversized_one_is_emptied(void **state
 
 	(void)state;
 	img_part_add(p, blob, BLOB_SIZE);
-	img_part_close(p, true);
+	img_part_close(p, /* keep */ true);
 	p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
 	assert_int_equal(img_part_size(p), BLOB_SIZE);
-	img_part_close(p, true);
+	img_part_close(p, /* keep */ true);
 	p = img_part_open(store_dir, DIGEST, BLOB_SIZE - 1);
 	assert_non_null(p);
 	assert_int_equal(img_part_size(p), 0);
-	img_part_close(p, false);
+	img_part_close(p, /* keep */ false);
 }
 
 static void unsuitable_blobs_get_no_part(void **state)
@@ -174,8 +177,8 @@ static void unsuitable_blobs_get_no_part(void **state)
 	assert_null(img_part_open(store_dir, DIGEST, INT64_MAX));     /* would fill the disk */
 	img_part_add(no_part, blob, 10);
 	assert_int_equal(img_part_size(no_part), 0);
-	assert_int_equal(img_part_replay(no_part, buf_sink, &replayed, &err), 0);
-	img_part_close(no_part, true);
+	assert_int_equal(img_part_replay(no_part, append_to_buf, &replayed, &err), 0);
+	img_part_close(no_part, /* keep */ true);
 }
 
 static void a_blob_of_unknown_size_gets_a_part(void **state)
@@ -186,10 +189,10 @@ static void a_blob_of_unknown_size_gets_a_part(void **state)
 	assert_non_null(p);
 	img_part_add(p, blob, BLOB_SIZE);
 	img_part_add(p, blob, 10);
-	img_part_close(p, true);
+	img_part_close(p, /* keep */ true);
 	p = img_part_open(store_dir, DIGEST, -1);
 	assert_int_equal(img_part_size(p), BLOB_SIZE + 10);
-	img_part_close(p, false);
+	img_part_close(p, /* keep */ false);
 	assert_false(sw_path_exists(part_path));
 }
 
@@ -199,7 +202,7 @@ static void old_parts_are_removed(void **state)
 
 	(void)state;
 	img_part_add(p, blob, 10);
-	img_part_close(p, true);
+	img_part_close(p, /* keep */ true);
 	img_parts_prune(store_dir, sw_wall_ms() - 60000);
 	assert_true(sw_path_exists(part_path));
 	img_parts_prune(store_dir, sw_wall_ms() + 60000);

@@ -1,6 +1,7 @@
 // links: cli
 /*
- * Tests how a passphrase is prompted for, and how a sealed chunk is bound to its position and salt.
+ * Tests the prompt for a passphrase, and checks that an encrypted chunk can be decrypted only with
+ * the right position and salt.
  */
 #include "base/mem.h"
 #include "cli/passphrase.h"
@@ -43,30 +44,31 @@ static void a_new_passphrase_must_be_typed_twice(void **state)
 
 	(void)state;
 	typed_answers = (const char *const[]){"one", "two", "three", "three"};
-	assert_int_equal(passphrase_read(NULL, true, &passphrase, NULL), SW_EINVAL);
-	assert_int_equal(passphrase_read(NULL, true, &passphrase, NULL), 0);
+	assert_int_equal(passphrase_read(NULL, /* confirm */ true, &passphrase, NULL), SW_EINVAL);
+	assert_int_equal(passphrase_read(NULL, /* confirm */ true, &passphrase, NULL), 0);
 	assert_string_equal(passphrase, "three");
 	free(take_ptr(&passphrase));
 	typed_answers = (const char *const[]){"existing", "unread"};
-	assert_int_equal(passphrase_read(NULL, false, &passphrase, NULL), 0);
+	assert_int_equal(passphrase_read(NULL, /* confirm */ false, &passphrase, NULL), 0);
 	assert_string_equal(passphrase, "existing");
 	assert_string_equal(*typed_answers, "unread");
 }
 
-static void a_chunk_opens_only_at_its_position_and_with_its_salt(void **state)
+static void a_chunk_is_decrypted_only_with_the_right_position_and_salt(void **state)
 {
 	struct passphrase_key *key = passphrase_key_from_secret("secret", "a", 1),
 			      *other_salt_key = passphrase_key_from_secret("secret", "b", 1);
-	uint8_t plain[4] = "text", sealed[4 + PASSPHRASE_TAG_SIZE];
+	uint8_t plaintext[4] = "text", ciphertext[4 + PASSPHRASE_TAG_SIZE];
 
 	(void)state;
-	passphrase_encrypt(key, 1, false, plain, 4, sealed);
-	assert_false(passphrase_decrypt(key, 257, false, sealed, 4, plain)); /* wrong index */
+	passphrase_encrypt(key, 1, false, plaintext, 4, ciphertext);
 	assert_false(
-		passphrase_decrypt(key, 1, true, sealed, 4, plain)); /* wrongly marked as last */
-	assert_false(passphrase_decrypt(other_salt_key, 1, false, sealed, 4, plain));
-	assert_true(passphrase_decrypt(key, 1, false, sealed, 4, plain));
-	assert_memory_equal(plain, "text", 4);
+		passphrase_decrypt(key, 257, false, ciphertext, 4, plaintext)); /* wrong index */
+	assert_false(passphrase_decrypt(key, 1, true, ciphertext, 4,
+					plaintext)); /* wrongly marked as last */
+	assert_false(passphrase_decrypt(other_salt_key, 1, false, ciphertext, 4, plaintext));
+	assert_true(passphrase_decrypt(key, 1, false, ciphertext, 4, plaintext));
+	assert_memory_equal(plaintext, "text", 4);
 	passphrase_key_free(key);
 	passphrase_key_free(other_salt_key);
 }
@@ -75,7 +77,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_new_passphrase_must_be_typed_twice),
-		cmocka_unit_test(a_chunk_opens_only_at_its_position_and_with_its_salt),
+		cmocka_unit_test(a_chunk_is_decrypted_only_with_the_right_position_and_salt),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

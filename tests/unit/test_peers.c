@@ -1,8 +1,8 @@
 // links: agent_image
 // with: lib/msg_text.c
 /*
- * Image transfer between peers: a node locates an image through a manager and downloads it from
- * another node. The manager and both nodes run in this process.
+ * Tests how images are transferred between peers: a node locates an image through a manager and
+ * downloads it from another node. The manager and both nodes run in this process.
  */
 #include "agent/cluster/session.h"
 #include "agent/image/peers.h"
@@ -32,7 +32,7 @@ static struct {
 	 */
 	struct world *world, *all_worlds[3];
 	size_t n_worlds;
-	atomic_uint n_refused; /* pieces that did not fit in the send queue */
+	atomic_uint n_queue_overflows; /* how often the send queue was full */
 	size_t next_piece;
 	bool authorized; /* the manager's answer: whether the caller may fetch the image */
 	char *image_id;  /* the ID that the manager returns for app:1; NULL means "sha256:1" */
@@ -97,7 +97,7 @@ static void send_pieces(struct rpc_stream *s, void *arg)
 	for (; fixture.next_piece < N_PIECES; fixture.next_piece++) {
 		memset(piece, (int)fixture.next_piece, sizeof piece);
 		if (!rpc_stream_send(s, &d.base)) {
-			atomic_fetch_add(&fixture.n_refused, 1);
+			atomic_fetch_add(&fixture.n_queue_overflows, 1);
 			return;
 		}
 	}
@@ -143,8 +143,8 @@ static const struct rpc_method peer_methods[] = {
 struct pull {
 	const struct img_peer_ops *source;
 	atomic_bool cancel, finished;
-	struct img_location found, missing; /* the results for a known and an unknown image */
-	size_t bytes;
+	struct img_location known_image, unknown_image; /* the results of two lookups */
+	size_t received_bytes;
 	bool in_order;
 	int rc;
 };
@@ -153,15 +153,15 @@ struct pull {
  * Stalls until the send queue is full, so that the sender has to resume from its on_writable
  * callback.
  */
-static int stalling_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int receive_after_stall(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct pull *pull = ctx;
 
 	(void)err;
-	while (atomic_load(&fixture.n_refused) == 0)
+	while (atomic_load(&fixture.n_queue_overflows) == 0)
 		usleep(1000);
-	for (size_t i = 0; i < n; i++, pull->bytes++)
-		pull->in_order &= ((const uint8_t *)p)[i] == pull->bytes / PIECE_SIZE;
+	for (size_t i = 0; i < n; i++, pull->received_bytes++)
+		pull->in_order &= ((const uint8_t *)p)[i] == pull->received_bytes / PIECE_SIZE;
 	return 0;
 }
 
@@ -171,14 +171,14 @@ static void *run_pull(void *arg)
 	const struct img_peer_ops *source = pull->source;
 	struct sw_error err;
 
-	pull->rc = source->find(source->ctx, "docker.io/library/app:1", &pull->cancel, &pull->found,
-				&err);
+	pull->rc = source->find(source->ctx, "docker.io/library/app:1", &pull->cancel,
+				&pull->known_image, &err);
 	if (pull->rc == 0)
 		pull->rc = source->find(source->ctx, "docker.io/library/app:2", &pull->cancel,
-					&pull->missing, &err);
+					&pull->unknown_image, &err);
 	if (pull->rc == 0)
-		pull->rc = source->get_layer(source->ctx, pull->found.peers[0], "sha256:2", 0,
-					     &pull->cancel, stalling_sink, pull, &err);
+		pull->rc = source->get_layer(source->ctx, pull->known_image.peers[0], "sha256:2", 0,
+					     &pull->cancel, receive_after_stall, pull, &err);
 	atomic_store(&pull->finished, true);
 	return NULL;
 }
@@ -218,15 +218,15 @@ static void a_layer_larger_than_the_queue_arrives_intact(void **state)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	pthread_join(thread, NULL);
 	assert_int_equal(pull.rc, 0);
-	assert_true(pull.found.is_local);
-	assert_string_equal(pull.found.id, "sha256:1");
-	assert_null(pull.missing.id);
-	assert_int_equal(pull.bytes, (size_t)N_PIECES * PIECE_SIZE);
+	assert_true(pull.known_image.is_local);
+	assert_string_equal(pull.known_image.id, "sha256:1");
+	assert_null(pull.unknown_image.id);
+	assert_int_equal(pull.received_bytes, (size_t)N_PIECES * PIECE_SIZE);
 	assert_true(pull.in_order);
 	/* The callback runs only after the thread that prepares the report has exited. */
 	peers_report_images(peers, report_on_done, &n_reports);
 	run_until(w, &n_reports, 1);
-	img_location_fini(&pull.found);
+	img_location_fini(&pull.known_image);
 	img_store_close(env.store);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 	rpc_tls_unref(tls);
@@ -281,7 +281,7 @@ static void an_image_is_served_only_to_nodes_that_the_manager_approves(void **st
 
 /* ---- from one node to another ---- */
 
-static int file_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int write_to_fd(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	(void)err;
 	return sw_write_all(*(int *)ctx, p, n);
@@ -297,7 +297,7 @@ static void import_image(const char *tmp_dir, struct img_store *s)
 
 	assert_int_equal(mkdir(dir, 0755), 0);
 	assert_int_equal(sw_write_file_nosync(path, "one", 3, 0644, &err), 0);
-	assert_int_equal(img_pack(dir, 0, NULL, file_sink, &fd, &r, &err), 0);
+	assert_int_equal(img_pack(dir, 0, NULL, write_to_fd, &fd, &r, &err), 0);
 	lseek(fd, 0, SEEK_SET);
 	assert_int_equal(img_import(s, fd, "app:1", &fixture.image_id, &err), 0);
 }

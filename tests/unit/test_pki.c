@@ -1,5 +1,5 @@
 // links: pki
-/* Certificates and join tokens: how they are issued and checked, and that tampering is detected. */
+/* Tests how certificates and join tokens are issued and checked, and how tampering is detected. */
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -190,13 +190,13 @@ static void a_request_proves_possession_of_the_key(void **state)
 }
 
 /*
- * The clocks of the leader that signs and of the node that verifies may differ, so a certificate is
- * backdated by an hour.
+ * The leader signs a certificate, and another node verifies it. Their clocks may differ, so the
+ * certificate is backdated by an hour.
  */
 static void clocks_may_differ_by_an_hour(void **state)
 {
 	static const struct {
-		int offset_minutes;
+		int signer_ahead_minutes;
 		bool valid;
 	} rows[] = {{0, true}, {50, true}, {70, false}, {-30, true}, {-130, false}};
 	struct ca *ca = *state;
@@ -209,7 +209,7 @@ static void clocks_may_differ_by_an_hour(void **state)
 		int rc;
 
 		assert_int_equal(pki_new_key_and_csr(&key, &csr, &err), 0);
-		clock_offset_s = rows[i].offset_minutes * 60;
+		clock_offset_s = rows[i].signer_ahead_minutes * 60;
 		rc = pki_sign(ca->cert, ca->key, csr, "x", PKI_OU_WORKER, "cluster1", 2 * HOUR_MS,
 			      &cert, &err);
 		clock_offset_s = 0;
@@ -273,15 +273,15 @@ static void a_token_identifies_its_root(void **state)
 static void a_root_matches_a_token_only_if_it_is_sent_alone(void **state)
 {
 	struct ca *ca = *state;
-	sw_autofree char *both = sw_asprintf("%s%s", ca->cert, ca->other_cert);
-	sw_autofree char *reversed = sw_asprintf("%s%s", ca->other_cert, ca->cert);
+	sw_autofree char *genuine_first = sw_asprintf("%s%s", ca->cert, ca->other_cert);
+	sw_autofree char *impostor_first = sw_asprintf("%s%s", ca->other_cert, ca->cert);
 	sw_autofree char *cert = NULL;
 	char digest[51];
 	struct sw_error err;
 
 	assert_int_equal(pki_root_digest(ca->cert, digest, &err), 0);
-	assert_int_equal(pki_check_received_root(both, digest, &cert, &err), SW_EAUTH);
-	assert_int_equal(pki_check_received_root(reversed, digest, &cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_received_root(genuine_first, digest, &cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check_received_root(impostor_first, digest, &cert, &err), SW_EAUTH);
 	assert_int_equal(pki_check_received_root(ca->other_cert, digest, &cert, &err), SW_EAUTH);
 	assert_null(cert);
 	assert_int_equal(pki_check_received_root(ca->cert, digest, &cert, &err), 0);
@@ -391,7 +391,7 @@ static void the_time_of_issue_is_not_backdated(void **state)
  */
 static int sign_request_on_curve(const char *curve, bool forged)
 {
-	EVP_PKEY *key = EVP_EC_gen(curve), *other = EVP_EC_gen(curve);
+	EVP_PKEY *key = EVP_EC_gen(curve), *other_key = EVP_EC_gen(curve);
 	sw_autofree char *root = NULL, *root_key = NULL, *cert = NULL;
 	X509_REQ *request = X509_REQ_new();
 	BIO *pem = BIO_new(BIO_s_mem());
@@ -399,13 +399,13 @@ static int sign_request_on_curve(const char *curve, bool forged)
 	struct sw_error err;
 
 	X509_REQ_set_pubkey(request, key);
-	assert_true(X509_REQ_sign(request, forged ? other : key, EVP_sha256()) > 0);
+	assert_true(X509_REQ_sign(request, forged ? other_key : key, EVP_sha256()) > 0);
 	PEM_write_bio_X509_REQ(pem, request);
 	BIO_read(pem, text, sizeof text - 1);
 	BIO_free(pem);
 	X509_REQ_free(request);
 	EVP_PKEY_free(key);
-	EVP_PKEY_free(other);
+	EVP_PKEY_free(other_key);
 	assert_int_equal(pki_new_root("c", &root, &root_key, &err), 0);
 	return pki_sign(root, root_key, text, "n", PKI_OU_WORKER, "c", 1000, &cert, &err);
 }
@@ -421,7 +421,7 @@ static void a_request_must_be_signed_with_its_own_strong_key(void **state)
 static void a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity(void **state)
 {
 	sw_autofree char *root = NULL, *root_key = NULL, *key = NULL, *csr = NULL,
-			 *node_cert = NULL, *forged = NULL, *chain = NULL, *extended = NULL;
+			 *node_cert = NULL, *forged_cert = NULL, *chain = NULL, *extended = NULL;
 	struct pki_subject before, after;
 	struct sw_error err;
 
@@ -431,9 +431,10 @@ static void a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity(void
 	assert_int_equal(
 		pki_sign(root, root_key, csr, "n", PKI_OU_WORKER, "c", 9000000, &node_cert, &err),
 		0);
-	assert_int_equal(
-		pki_sign(node_cert, key, csr, "m", PKI_OU_MANAGER, "c", 9000000, &forged, &err), 0);
-	chain = sw_asprintf("%s%s", forged, node_cert);
+	assert_int_equal(pki_sign(node_cert, key, csr, "m", PKI_OU_MANAGER, "c", 9000000,
+				  &forged_cert, &err),
+			 0);
+	chain = sw_asprintf("%s%s", forged_cert, node_cert);
 	assert_int_equal(pki_check_cert_ignoring_time(chain, NULL, root, &err), SW_EAUTH);
 	assert_int_equal(pki_extend(root, root_key, node_cert, 1000, &extended, &err), 0);
 	assert_int_equal(pki_subject_of(node_cert, &before, &err)
@@ -553,14 +554,17 @@ static void a_certificate_can_be_extended_after_the_clock_is_set_back(void **sta
 static void the_error_names_the_first_unreadable_argument(void **state)
 {
 	struct ca *ca = *state;
-	sw_autofree char *longest = sw_asprintf("%-65536s", ca->cert);
-	sw_autofree char *too_long = sw_asprintf("%s ", longest);
-	/* Each row: CA certificate, CA key, request, start of the expected message. */
+	sw_autofree char *longest_allowed = sw_asprintf("%-65536s", ca->cert);
+	sw_autofree char *too_long = sw_asprintf("%s ", longest_allowed);
+	/*
+	 * Each case has a CA certificate, a CA key, a request, and the start of the expected
+	 * message.
+	 */
 	const char *const cases[][4] = {
 		{NULL, "", "", "the certificate is empty"},
 		{too_long, "", "", "the certificate is too long"},
 		{"damaged", "", "", "not a PEM certificate: no start line"},
-		{longest, "", "", "the private key is empty"},
+		{longest_allowed, "", "", "the private key is empty"},
 		{ca->cert, "damaged", "", "not a PEM private key"},
 		{ca->cert, ca->key, "", "the certificate request is empty"},
 	};
