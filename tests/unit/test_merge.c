@@ -1,7 +1,7 @@
 // links: compose
 /*
  * Tests how stack files are merged. Each case has two files and the expected result, and runs
- * twice: first under Compose's rules, and then with a `version_line` key, which selects Docker's stack
+ * twice: first under Compose's rules, and then with a `version` key, which selects Docker's stack
  * rules.
  */
 #include "base/error.h"
@@ -178,8 +178,8 @@ static const struct {
 };
 
 /*
- * Merges the two files. Returns 1 if the result differs from `merged`, and 0 otherwise. `version_line`
- * is prepended to each file.
+ * Merges the two files. Returns 1 if the result differs from `merged`, and 0 otherwise.
+ * `version_line` is prepended to each file.
  */
 static unsigned merge_differs(const char *name, const char *version_line, const char *base,
 			      const char *override, const char *merged)
