@@ -1,8 +1,8 @@
 // links: leader
 /*
  * Tests how the leader performs updates, rollbacks, drains and rebalancing: parallelism, failures
- * and deadlines. The fixture simulates three nodes and the service "web"; run_for_ms(w, ms) advances the
- * simulation by `ms` milliseconds.
+ * and deadlines. The fixture simulates three nodes and the service "web"; run_for_ms(w, ms)
+ * advances the simulation by `ms` milliseconds.
  */
 #include "tests/unit/leader_world.h"
 
