@@ -37,7 +37,7 @@ static json_t *to_json_string_lossy(const char *s)
 	return json_string(ascii);
 }
 
-static json_t *describe_event(const Pb__Event *e)
+static json_t *event_to_json(const Pb__Event *e)
 {
 	return json_pack("{s:s, s:I, s:s, s:s, s:s, s:o, s:o}", "id", sw_id(e->id).s, "time_ms",
 			 (json_int_t)e->created_ms, "kind", e->kind, "action", e->action, "object",
@@ -46,7 +46,7 @@ static json_t *describe_event(const Pb__Event *e)
 			 to_json_string_lossy(e->message));
 }
 
-static bool add_line(struct sw_buf *text, const Pb__Event *e)
+static bool add_line_if_it_fits(struct sw_buf *text, const Pb__Event *e)
 {
 	sw_autofree char *line = sw_asprintf("%s %s %s%s%s\n", e->kind, e->action, e->name,
 					     sw_is_empty(e->message) ? "" : ": ", e->message);
@@ -55,14 +55,14 @@ static bool add_line(struct sw_buf *text, const Pb__Event *e)
 	       sw_buf_adds(text, line);
 }
 
-char *payload_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_index)
+char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_index)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(PAYLOAD_MAX_TEXT);
 	sw_autojson json_t *events = json_array(), *body = NULL;
 	sw_auto(omap) struct omap undelivered = {0};
 	struct store_iter store_it = {0};
 	struct omap_iter it;
-	size_t omitted = 0;
+	size_t n_omitted = 0;
 
 	/*
 	 * Events are sorted by version (their Raft index) rather than by ID, because IDs depend on
@@ -79,12 +79,12 @@ char *payload_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret
 	for (const Pb__Event *e; (e = omap_next(&it)) != NULL; *ret_index = e->version) {
 		if (json_array_size(events) >= PAYLOAD_MAX_EVENTS && e->version != *ret_index)
 			break;
-		json_array_append_new(events, describe_event(e));
+		json_array_append_new(events, event_to_json(e));
 		/* Once one line does not fit, all later ones are omitted too. */
-		omitted += omitted > 0 || !add_line(&text, e);
+		n_omitted += n_omitted > 0 || !add_line_if_it_fits(&text, e);
 	}
-	if (omitted > 0)
-		sw_buf_addf(&text, "and %zu more\n", omitted);
+	if (n_omitted > 0)
+		sw_buf_addf(&text, "and %zu more\n", n_omitted);
 	/* Slack reads "text", and Discord reads "content". */
 	body = json_pack("{s:o, s:o, s:O}", "text", to_json_string_lossy(sw_buf_str(&text)),
 			 "content", to_json_string_lossy(sw_buf_str(&text)), "events", events);

@@ -1,4 +1,4 @@
-/** Builds a webhook's next payload (docs/operate/monitoring.md). Does no I/O. */
+/** Builds a webhook's next payload (docs/operate/monitoring.md). This module does no I/O. */
 #pragma once
 
 #include "manager/store/store.h"
@@ -10,7 +10,7 @@ enum {
 
 /**
  * Returns the JSON of the oldest events that match the webhook's filter and have not been
- * delivered, or NULL if there are none. The caller frees it. After a successful delivery, set the
- * webhook's `delivered` to *ret_index.
+ * delivered, or NULL if there are none. The caller frees it. Sets *ret_index to the Raft index of
+ * the newest event in the payload; store it in hook->delivered after a successful delivery.
  */
-char *payload_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_index);
+char *payload_build_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_index);

@@ -9,11 +9,12 @@
 #include "manager/monitor/payload.h"
 #include "proto/cluster.h"
 
-enum { BATCH_DELAY_MS = 2000, RETRY_MAX_MS = 60000, POST_TIMEOUT_S = 30 };
+/* Events are collected for BATCH_DELAY_MS, so that they can be sent together. */
+enum { BATCH_DELAY_MS = 2000, MAX_RETRY_DELAY_MS = 60000, POST_TIMEOUT_S = 30 };
 
 /*
  * Delivers one webhook's events in HTTP POST requests ("posts"). senders[i] serves webhooks[i] in
- * the cluster's row.
+ * the stored Cluster object.
  */
 struct sender {
 	struct webhooks *owner;
@@ -21,10 +22,10 @@ struct sender {
 	struct sw_backoff backoff;
 	bool busy;    /* a post is being sent or recorded */
 	bool failing; /* the last post failed */
-	/* The latest post. While `job` sends it on a thread, that thread owns the members below. */
+	/* The members below describe the latest post. While `job` runs, its thread owns them. */
 	struct sw_job job;
 	char *url, *body;
-	uint64_t index; /* Raft index of the newest event in the post */
+	uint64_t last_event_index; /* Raft index of the newest event in the post */
 	struct sw_error err;
 };
 
@@ -39,20 +40,18 @@ struct webhooks {
 	struct sender senders[CLUSTER_WEBHOOKS_MAX];
 };
 
-static bool is_active(const struct webhooks *w)
+static bool may_deliver(const struct webhooks *w)
 {
 	return w->leading && !w->closing && store_cluster(w->store) != NULL;
 }
 
-/*
- * Returns the sender's webhook, or NULL if it has none or is_active is false.
- */
+/* Returns the sender's webhook, or NULL if it has none or if may_deliver is false. */
 static const Pb__Webhook *sender_webhook(const struct sender *s)
 {
 	const Pb__Cluster *c = store_cluster(s->owner->store);
 	size_t position = (size_t)(s - s->owner->senders);
 
-	return is_active(s->owner) && position < c->n_webhooks ? c->webhooks[position] : NULL;
+	return may_deliver(s->owner) && position < c->n_webhooks ? c->webhooks[position] : NULL;
 }
 
 static void sender_reschedule(struct sender *s, uint64_t delay_ms)
@@ -87,14 +86,14 @@ static void record_delivery(struct sender *s)
 	Pb__Cluster *edited;
 	size_t position;
 
-	if (!is_active(w) || (position = cluster_find_webhook(c, s->url)) == c->n_webhooks ||
-	    c->webhooks[position]->delivered >= s->index) {
+	if (!may_deliver(w) || (position = cluster_find_webhook(c, s->url)) == c->n_webhooks ||
+	    c->webhooks[position]->delivered >= s->last_event_index) {
 		sender_reschedule(s, BATCH_DELAY_MS);
 		return;
 	}
 	tx = store_tx_new(w->store, w->proposer.wall_ms(w->proposer.arg));
 	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
-	edited->webhooks[position]->delivered = s->index;
+	edited->webhooks[position]->delivered = s->last_event_index;
 	w->proposer.propose(w->proposer.arg, tx, sender_on_recorded, s);
 	store_tx_free(tx);
 }
@@ -160,7 +159,8 @@ static void sender_on_timer(struct sw_timer *t)
 	struct sender *s = container_of(t, struct sender, timer);
 	const Pb__Webhook *hook = sender_webhook(s);
 
-	s->body = hook != NULL ? payload_next(s->owner->store, hook, &s->index) : NULL;
+	s->body = hook != NULL ? payload_build_next(s->owner->store, hook, &s->last_event_index)
+			       : NULL;
 	if (s->body == NULL) {
 		s->failing = false;
 		return;
@@ -214,8 +214,8 @@ struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_closer *closer, struct 
 	w->proposer = *proposer;
 	for (struct sender *s = w->senders; s < w->senders + CLUSTER_WEBHOOKS_MAX; s++) {
 		s->owner = w;
-		s->backoff =
-			(struct sw_backoff){.first_ms = BATCH_DELAY_MS, .max_ms = RETRY_MAX_MS};
+		s->backoff = (struct sw_backoff){.first_ms = BATCH_DELAY_MS,
+						 .max_ms = MAX_RETRY_DELAY_MS};
 		sw_timer_init(&s->timer, loop, closer, sender_on_timer);
 	}
 	w->watcher = (struct store_watcher){

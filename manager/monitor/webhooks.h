@@ -1,7 +1,7 @@
 /**
  * Posts the cluster's events to its webhooks while this manager is the leader.
  *
- * The cluster's row records each webhook's progress, so a new leader loses no events, though it may
+ * Each webhook's progress is recorded in the store, so a new leader loses no events, though it may
  * repeat some. Each webhook has at most one POST request in flight, and a failing webhook does not
  * delay the others.
  */
@@ -12,13 +12,16 @@
 
 struct webhooks;
 
-/** Holds `closer` until webhooks_close has been called and the last request has ended. */
+/**
+ * Keeps `closer` from finishing until webhooks_close has been called and the last request has
+ * ended.
+ */
 struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_closer *closer, struct store *store,
 			      const struct proposer *proposer);
 void webhooks_set_leading(struct webhooks *w, bool leading);
 /** The number of webhooks whose last request failed. */
 unsigned webhooks_count_failing(const struct webhooks *w);
-/** Cancels the requests in flight. Nothing is proposed from now on. */
+/** Cancels the requests in flight. No further changes to the store are proposed. */
 void webhooks_close(struct webhooks *w);
 /**
  * Call this after webhooks_close, once `closer` has finished closing and all proposals have ended.

@@ -14,39 +14,41 @@ enum { MIN_RUN_MS = 30 * 1000 }; /* younger tasks are not moved automatically */
 
 struct load { /* of one node */
 	uint64_t node_id;
-	uint64_t n_tasks; /* live tasks of the service, except those that are moving */
-	bool accepts;     /* it can take another task (not counting planned moves) */
+	uint64_t n_tasks; /* the service's tasks that should be running and are not moving */
+	bool has_room;    /* the node can take another task (not counting planned moves) */
 };
 
-struct balance {
+struct load_table {
 	struct load *loads;
 	size_t n_loads;
 };
 
-static struct load *find_load(struct balance *b, uint64_t node_id)
+static struct load *find_load(struct load_table *table, uint64_t node_id)
 {
-	for (size_t i = 0; i < b->n_loads; i++)
-		if (b->loads[i].node_id == node_id)
-			return &b->loads[i];
+	for (size_t i = 0; i < table->n_loads; i++)
+		if (table->loads[i].node_id == node_id)
+			return &table->loads[i];
 	return NULL;
 }
 
-static void measure_loads(struct balance *b, const struct store *s, const struct orch_placement *p,
-			  const Pb__Service *svc, const Pb__Revision *r, int64_t now_ms)
+static void measure_loads(struct load_table *table, const struct store *s,
+			  const struct orch_placement *p, const Pb__Service *svc,
+			  const Pb__Revision *r, int64_t now_ms)
 {
 	struct store_iter it = {0};
 
-	b->loads = sw_new_n(struct load, store_count(s, PB__KIND__KIND_NODE) + 1);
+	table->loads = sw_new_n(struct load, store_count(s, PB__KIND__KIND_NODE) + 1);
 	for (const struct store_head *head;
 	     (head = store_next(s, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (p->is_eligible(r->task, (const Pb__Node *)head))
-			b->loads[b->n_loads++] = (struct load){
+			table->loads[table->n_loads++] = (struct load){
 				.node_id = head->id,
-				.accepts = p->accepts(p->arg, svc->id, r->id, head->id, now_ms),
+				.has_room =
+					p->can_move_to(p->arg, svc->id, r->id, head->id, now_ms),
 			};
 	it = (struct store_iter){0};
 	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
-		struct load *l = find_load(b, t->node_id);
+		struct load *l = find_load(table, t->node_id);
 
 		if (l != NULL && task_is_live(t) && !t->moving)
 			l->n_tasks++;
@@ -57,16 +59,16 @@ static void measure_loads(struct balance *b, const struct store *s, const struct
  * Finds the fullest node, and the emptiest node that can take one more task. Ties go to the first
  * node.
  */
-static void find_extremes(const struct balance *b, struct load **ret_fullest,
+static void find_extremes(const struct load_table *table, struct load **ret_fullest,
 			  struct load **ret_emptiest)
 {
 	*ret_fullest = *ret_emptiest = NULL;
-	for (size_t i = 0; i < b->n_loads; i++) {
-		struct load *l = &b->loads[i];
+	for (size_t i = 0; i < table->n_loads; i++) {
+		struct load *l = &table->loads[i];
 
 		if (*ret_fullest == NULL || l->n_tasks > (*ret_fullest)->n_tasks)
 			*ret_fullest = l;
-		if (l->accepts && (*ret_emptiest == NULL || l->n_tasks < (*ret_emptiest)->n_tasks))
+		if (l->has_room && (*ret_emptiest == NULL || l->n_tasks < (*ret_emptiest)->n_tasks))
 			*ret_emptiest = l;
 	}
 }
@@ -82,8 +84,8 @@ static bool is_chosen(const uint64_t *ids, size_t n, uint64_t id)
 /*
  * Chooses the youngest task that has run long enough, because older tasks have built up more state
  * that a move would lose. A task has run long enough if it started no later than `latest_start_ms`.
- * *ret_due_ms is lowered to the earliest time at which one of the tasks that are too young can be
- * moved.
+ * For each task that is still too young, *ret_due_ms is lowered to the time when it will be old
+ * enough.
  */
 static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc, uint64_t node_id,
 				   int64_t latest_start_ms, const uint64_t *chosen, size_t n_chosen,
@@ -114,7 +116,7 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 		       size_t max, int64_t *ret_due_ms)
 {
 	const Pb__Revision *r = store_revision(s, svc->revision_id);
-	struct balance b = {0};
+	struct load_table table = {0};
 	struct load *fullest, *emptiest;
 	size_t n = 0;
 
@@ -123,11 +125,11 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 	    (r->task->placement != NULL && r->task->placement->n_spread > 0) ||
 	    p->uses_binpack(s, r->task))
 		return 0;
-	measure_loads(&b, s, p, svc, r, now_ms);
+	measure_loads(&table, s, p, svc, r, now_ms);
 	while (n < max) {
 		const Pb__Task *t;
 
-		find_extremes(&b, &fullest, &emptiest);
+		find_extremes(&table, &fullest, &emptiest);
 		if (fullest == NULL || emptiest == NULL || fullest->n_tasks < emptiest->n_tasks + 2)
 			break;
 		t = choose_task(s, svc, fullest->node_id, now_ms - min_run_ms, ret, n, ret_due_ms,
@@ -138,7 +140,7 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 		fullest->n_tasks--;
 		emptiest->n_tasks++;
 	}
-	free(b.loads);
+	free(table.loads);
 	return n;
 }
 

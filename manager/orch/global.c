@@ -1,6 +1,6 @@
 /*
  * Reconciles a global service, which has a slot (a task and its predecessors) on each node that it
- * may run on.
+ * may run on. A struct view holds the service and its slots.
  */
 #include "manager/orch/internal.h"
 

@@ -1,6 +1,7 @@
 /*
  * Shared by the files of orch/. A pass is one round of the leader's decisions, which produces one
- * transaction. A slot is one replica of a service, filled by successive tasks.
+ * transaction. A slot is one replica of a service, filled by successive tasks. A family is a group
+ * of revisions that differ only in placement.
  */
 #pragma once
 
@@ -14,14 +15,14 @@
 struct orch {
 	struct store *store;
 	struct orch_placement placement;
-	uint64_t max_rows;          /* row limit for the current pass */
+	uint64_t max_rows;          /* how many rows (stored objects) this pass may change */
 	struct omap dirty_services; /* (service, 0): services to reconcile */
 	bool sweeping;              /* a sweep (a check of all services) is in progress */
 	uint64_t sweep_cursor;      /* services up to this ID have been checked */
 	struct omap timers;         /* (wall-clock ms, service): scheduled checks */
 	struct omap dirty_stacks;   /* (stack, 0): stacks to check for unused objects */
-	struct omap dependents;     /* (hash of a dependency's name, waiting service) */
-	orch_zone_fn find_zone;
+	struct omap dependents;     /* (hash of a dependency's name, service waiting for it) */
+	orch_find_zone_fn find_zone;
 	void *zone_arg;
 };
 
@@ -40,7 +41,7 @@ struct view {
 	const Pb__Service *service;
 	const Pb__Revision *revision; /* the service's current revision */
 	uint64_t family_id;           /* the current revision's family */
-	uint64_t run;                 /* for a job, the run that new tasks belong to */
+	uint64_t run;                 /* for a job, the number of the run that new tasks join */
 	int64_t now_ms;               /* the transaction's wall-clock time, in ms */
 	int64_t due_ms;               /* when to check again; INT64_MAX if no check is scheduled */
 	const Pb__Task **tasks;       /* all its tasks, sorted by slot, age and ID */
@@ -73,7 +74,7 @@ void view_init(struct view *v, struct orch *o, struct store_tx *tx, struct sw_ra
 void view_fini(struct view *v);
 /** Returns an editable copy of the task. The view uses that copy from then on. */
 Pb__Task *view_edit_task(struct view *v, const Pb__Task *t);
-/** Returns an editable copy of the service's row. The view uses that copy from then on. */
+/** Returns an editable copy of the service. The view uses that copy from then on. */
 Pb__Service *view_edit_service(struct view *v);
 /**
  * Whether the task's node is no longer available, because it has been removed, is down, or is past
@@ -84,18 +85,15 @@ bool view_is_node_lost(const struct view *v, const Pb__Task *t);
  * Whether the task must leave its node, either because it is marked as moving or because the node
  * is drained or excluded by the constraints.
  */
-bool view_must_move(const struct view *v, const Pb__Task *t);
+bool view_task_must_move(const struct view *v, const Pb__Task *t);
 /** Whether the task's node is drained or excluded by the constraints. */
-bool view_is_excluded(const struct view *v, const Pb__Task *t);
+bool view_is_node_excluded(const struct view *v, const Pb__Task *t);
 /** Whether the task is meant to be running, has not ended, and is on an available node. */
-bool view_is_live(const struct view *v, const Pb__Task *t);
-/**
- * Whether the task has the service's current revision, or another of the same family (revisions
- * that differ only in placement).
- */
-bool view_is_in_current_family(const struct view *v, const Pb__Task *t);
-/** Like view_is_in_current_family, but the task must also be allowed to stay on its node. */
-bool view_is_current(const struct view *v, const Pb__Task *t);
+bool view_task_is_live(const struct view *v, const Pb__Task *t);
+/** Whether the task has the service's current revision, or another of the same family. */
+bool view_task_in_current_family(const struct view *v, const Pb__Task *t);
+/** Like view_task_in_current_family, but the task must also be allowed to stay on its node. */
+bool view_task_is_current(const struct view *v, const Pb__Task *t);
 /**
  * Creates a task in the slot `key`. The task does not start before the wall-clock time
  * `not_before_ms`, which may be 0. `attempt` counts the slot's consecutive restarts. With
@@ -106,7 +104,7 @@ Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, 
 /**
  * Returns the ID of the first revision in `r`'s family.
  */
-uint64_t revision_family(const Pb__Revision *r);
+uint64_t revision_family_id(const Pb__Revision *r);
 /**
  * Returns the wall-clock deadline of the node's drain in ms, or INT64_MAX if the node is not being
  * drained.
@@ -125,10 +123,10 @@ void global_reconcile(struct view *v);
 
 /* order.c: the start order of services (depends_on) */
 /**
- * Whether the service may have tasks: true once its dependencies have been met. Until then, the
- * reason is recorded in the service's `blocked` field.
+ * Returns true once the service's dependencies have been met, so that it may have tasks. Until
+ * then, the reason for waiting is recorded in the service's `blocked` field.
  */
-bool order_is_satisfied(struct view *v);
+bool order_check_dependencies(struct view *v);
 /** Calls `mark` for each service that is waiting for this one. */
 void order_mark_dependents(struct orch *o, const Pb__Service *s,
 			   void (*mark)(struct orch *o, uint64_t service_id));
@@ -136,18 +134,18 @@ void order_mark_dependents(struct orch *o, const Pb__Service *s,
 /* jobs.c */
 void job_reconcile(struct view *v);
 /** Returns an editable record of one run of the job. The run must be in the job's history. */
-Pb__JobRun *job_edit_run(struct view *v, uint64_t run);
+Pb__JobRun *job_edit_run(struct view *v, uint64_t run_number);
 
 /* run.c */
 /** Creates and stops the tasks of an active run, and ends the run when it is finished. */
 void run_reconcile(struct view *v, const Pb__JobRun *run);
 /** Stops the live tasks of a run that has ended. */
-void run_stop(struct view *v, uint64_t run, Pb__TaskState desired);
+void run_stop(struct view *v, uint64_t run_number, Pb__TaskState desired);
 
 /* slot.c */
 /**
- * Sets the desired state of the slot's dead and lost tasks to SHUTDOWN, and marks the tasks of
- * removed nodes as ORPHANED.
+ * Sets the desired state to SHUTDOWN for the slot's tasks that are dead or on a lost node. Marks
+ * the tasks of removed nodes as ORPHANED.
  */
 void slot_retire_dead_tasks(struct view *v, const struct slot *s);
 /** Raises the task's desired state from READY to RUNNING once its restart delay is over. */
@@ -158,7 +156,7 @@ void slot_promote(struct view *v, const Pb__Task *t);
  */
 void slot_reconcile(struct view *v, const struct slot *s);
 /** Whether the slot has no live task, and the restart policy allows no new one. */
-bool slot_is_done(const struct view *v, const struct slot *s);
+bool slot_has_stopped_for_good(const struct view *v, const struct slot *s);
 /**
  * Whether a task of the current revision has died in this slot. The restart policy then decides on
  * its successor, so an update must not create one.
@@ -170,12 +168,12 @@ bool slot_is_restarting(const struct view *v, const struct slot *s);
  * the service.
  */
 bool slot_starts_first(const struct view *v, const struct slot *s);
-enum { SLOT_OUTDATED = false, SLOT_CURRENT = true }; /* values of `current` below */
+enum { SLOT_OUTDATED = false, SLOT_CURRENT = true }; /* values of `want_current` below */
 /**
  * Returns the slot's live task with the most advanced state, or NULL. Considers only current tasks
- * (view_is_current) if `current` is set, and only outdated ones otherwise.
+ * (view_task_is_current) if `want_current` is set, and only outdated ones otherwise.
  */
-const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool current);
+const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool want_current);
 
 /* restart.c */
 /**
@@ -202,6 +200,7 @@ void update_reconcile(struct view *v);
 void balance_reconcile(struct view *v);
 
 /* reaper.c */
+/** Removes the service's old tasks and unused revisions. */
 void reaper_reconcile(struct view *v);
 /** Stops and removes all tasks of the service; returns true when nothing is left. */
-bool reaper_remove_all(struct view *v);
+bool reaper_remove_all_tasks(struct view *v);

@@ -1,9 +1,9 @@
 /*
  * Starts the runs of a job and keeps their history. Without a schedule, each revision of the
  * service has one run, which begins at once. With a schedule, each tick (a time that matches the
- * schedule) gets a run. The next tick is stored in the service's row. The transaction that begins a
- * run also advances that tick, so a change of leader can't lose or repeat a run. Ticks that get no
- * run are counted as missed, and the reason is recorded in the row.
+ * schedule) gets a run. The next tick is stored with the service. The transaction that begins a run
+ * also advances that tick, so a change of leader can't lose or repeat a run. Ticks that get no run
+ * are counted as missed, and the reason is stored too.
  */
 #include "manager/orch/internal.h"
 
@@ -15,9 +15,9 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { KEEP_SUCCEEDED = 3, KEEP_FAILED = 1 }; /* runs kept in the history by default */
-enum { MAX_ACTIVE_RUNS = 100 };               /* applies if the schedule lets runs overlap */
-enum { MAX_MISSED_TICKS = 10000 };            /* counting stops here after a long outage */
+enum { DEFAULT_SUCCEEDED_RUNS_KEPT = 3, DEFAULT_FAILED_RUNS_KEPT = 1 };
+enum { MAX_ACTIVE_RUNS = 100 };    /* applies if the schedule lets runs overlap */
+enum { MAX_MISSED_TICKS = 10000 }; /* counting stops here after a long outage */
 
 /* One-off services (`swarmctl run`) are kept this long after their run. */
 static const int64_t one_off_retention_ms = 3600 * 1000;
@@ -33,12 +33,12 @@ static Pb__JobStatus *edit_job(struct view *v)
 	return s->job;
 }
 
-Pb__JobRun *job_edit_run(struct view *v, uint64_t run)
+Pb__JobRun *job_edit_run(struct view *v, uint64_t run_number)
 {
 	Pb__JobStatus *job = edit_job(v);
 
 	for (size_t i = 0; i < job->n_history; i++)
-		if (job->history[i]->run == run)
+		if (job->history[i]->run == run_number)
 			return job->history[i];
 	return NULL;
 }
@@ -229,10 +229,10 @@ static uint32_t history_limit(const Pb__Service *s, bool succeeded)
 		return schedule != NULL && schedule->_keep_good_case !=
 						   PB__SCHEDULE___KEEP_GOOD__NOT_SET
 			       ? schedule->keep_good
-			       : KEEP_SUCCEEDED;
+			       : DEFAULT_SUCCEEDED_RUNS_KEPT;
 	return schedule != NULL && schedule->_keep_bad_case != PB__SCHEDULE___KEEP_BAD__NOT_SET
 		       ? schedule->keep_bad
-		       : KEEP_FAILED;
+		       : DEFAULT_FAILED_RUNS_KEPT;
 }
 
 static void trim_history(struct view *v)
@@ -257,7 +257,7 @@ static void trim_history(struct view *v)
 	}
 }
 
-/* One-off services are removed after their run, in case their creator has not done so. */
+/* Removes a one-off service some time after its run, in case its creator did not remove it. */
 static void expire_one_off(struct view *v)
 {
 	const Pb__JobStatus *job = v->service->job;
@@ -272,10 +272,10 @@ static void expire_one_off(struct view *v)
 		view_wake_at(v, r->ended_ms + one_off_retention_ms);
 }
 
-static bool is_in_history(const Pb__JobStatus *job, uint64_t run)
+static bool is_in_history(const Pb__JobStatus *job, uint64_t run_number)
 {
 	for (size_t i = 0; job != NULL && i < job->n_history; i++)
-		if (job->history[i]->run == run)
+		if (job->history[i]->run == run_number)
 			return true;
 	return false;
 }

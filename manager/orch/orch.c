@@ -6,8 +6,8 @@
 #include "proto/task_state.h"
 
 /*
- * The maximum number of services that one call of orch_run checks. A new leader has to check all
- * services, and this limit lets it accept writes between passes.
+ * The maximum number of services that one pass (a call of orch_run) checks. A new leader has to
+ * check all services, and this limit lets it accept writes between passes.
  */
 enum { MAX_SERVICES_PER_PASS = 128 };
 
@@ -32,9 +32,9 @@ void orch_free(struct orch *o)
 	free(o);
 }
 
-void orch_set_time_zone_source(struct orch *o, orch_zone_fn zone, void *arg)
+void orch_set_time_zone_source(struct orch *o, orch_find_zone_fn find_zone, void *arg)
 {
-	o->find_zone = zone;
+	o->find_zone = find_zone;
 	o->zone_arg = arg;
 }
 
@@ -103,7 +103,7 @@ void orch_reset(struct orch *o)
 	mark_all_stacks_dirty(o);
 }
 
-static void orch_task_changed(struct orch *o, const Pb__Task *t)
+static void mark_services_affected_by_task(struct orch *o, const Pb__Task *t)
 {
 	const Pb__Service *s = store_service(o->store, t->service_id);
 
@@ -131,8 +131,8 @@ void orch_on_change(struct orch *o, const struct store_change *c)
 	case PB__KIND__KIND_CONFIG:
 	case PB__KIND__KIND_SECRET:
 		/*
-		 * The object may already be retired and unused, in which case no later event would
-		 * trigger its removal.
+		 * The object may already be unused and retired (superseded, or no longer declared),
+		 * in which case no later event would trigger its removal.
 		 */
 		if (c->new != NULL)
 			mark_stack_dirty(o, store_stack_id_of(c->kind, c->new));
@@ -142,7 +142,8 @@ void orch_on_change(struct orch *o, const struct store_change *c)
 			mark_stack_dirty(o, c->id);
 		return;
 	case PB__KIND__KIND_TASK:
-		orch_task_changed(o, (const Pb__Task *)(c->new != NULL ? c->new : c->old));
+		mark_services_affected_by_task(
+			o, (const Pb__Task *)(c->new != NULL ? c->new : c->old));
 		return;
 	case PB__KIND__KIND_NODE:
 		mark_services_affected_by_node(o, c->id);
@@ -166,7 +167,7 @@ static void remove_service(struct view *v)
 	 * As in reaper.c, revisions outlive the last task by one pass. When a task is removed, its
 	 * revision is still needed to look up the resources that the task held.
 	 */
-	if (!reaper_remove_all(v) || had_tasks)
+	if (!reaper_remove_all_tasks(v) || had_tasks)
 		return;
 	for (const Pb__Revision *r;
 	     (r = store_next_revision(v->orch->store, v->service->id, &it)) != NULL;)
@@ -208,7 +209,7 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		remove_service(&v);
 	} else if (s->spec->task != NULL && s->spec->task->standalone != NULL) {
 		standalone_reconcile(&v);
-	} else if (order_is_satisfied(&v) && service_is_job(s)) {
+	} else if (order_check_dependencies(&v) && service_is_job(s)) {
 		job_reconcile(&v);
 		reaper_reconcile(&v);
 	} else if (v.service->blocked[0] == 0) {

@@ -24,11 +24,11 @@ struct orch_placement {
 	/** Whether a global service with this spec should have a task on the node. */
 	bool (*is_eligible)(const Pb__TaskSpec *spec, const Pb__Node *n);
 	/** Whether a task of the revision could move to the node. */
-	bool (*accepts)(void *arg, uint64_t service_id, uint64_t revision_id, uint64_t node_id,
-			int64_t now_ms);
+	bool (*can_move_to)(void *arg, uint64_t service_id, uint64_t revision_id, uint64_t node_id,
+			    int64_t now_ms);
 	/** Whether the spec's tasks are bin-packed rather than spread. */
 	bool (*uses_binpack)(const struct store *s, const Pb__TaskSpec *spec);
-	void *arg; /* the argument of `accepts` */
+	void *arg; /* the argument of `can_move_to` */
 };
 
 /**
@@ -49,8 +49,8 @@ void orch_free(struct orch *o);
  * Looks up a time zone, and returns NULL for an unknown name. The zones that it returns must stay
  * valid. Until orch_set_time_zone_source is called, only UTC is known.
  */
-typedef const struct sw_zone *(*orch_zone_fn)(void *arg, const char *name);
-void orch_set_time_zone_source(struct orch *o, orch_zone_fn zone, void *arg);
+typedef const struct sw_zone *(*orch_find_zone_fn)(void *arg, const char *name);
+void orch_set_time_zone_source(struct orch *o, orch_find_zone_fn find_zone, void *arg);
 
 /** Marks the services and stacks affected by a committed change, so that orch_run checks them. */
 void orch_on_change(struct orch *o, const struct store_change *c);
@@ -59,8 +59,8 @@ void orch_reset(struct orch *o);
 
 /**
  * Reconciles the services that have changed or are due at the transaction's time. Uses `r` to
- * generate IDs. Stops after about `max_rows` rows, or after checking a limited number of services.
- * Returns true if there is more to do now.
+ * generate IDs. Stops after changing about `max_rows` rows (stored objects), or after checking a
+ * limited number of services. Returns true if there is more to do now.
  */
 bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t max_rows);
 /** The wall-clock time of the next scheduled action, in ms, or INT64_MAX if there is none. */

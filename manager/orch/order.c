@@ -1,6 +1,7 @@
 /*
- * Makes a service wait for its dependencies before it gets its first task (depends_on). A condition
- * needs to be met only once: a dependency that fails later does not stop the service.
+ * Makes a service wait for its dependencies before it gets its first task (depends_on). Each
+ * dependency has a condition (started, healthy or completed), which needs to be met only once: a
+ * dependency that fails later does not stop the service.
  */
 #include "manager/orch/internal.h"
 
@@ -9,7 +10,7 @@
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
-static struct omap_key waiting_key(const char *dependency_name, uint64_t service_id)
+static struct omap_key dependents_key(const char *dependency_name, uint64_t service_id)
 {
 	return omap_pair(sw_hash_str(dependency_name), service_id);
 }
@@ -27,9 +28,9 @@ static bool task_meets_condition(const Pb__Task *t, Pb__Condition c)
 	}
 }
 
-/* Counts the service's live tasks, and the slots that have met the condition. */
-static void count_satisfied(const struct view *v, const Pb__Service *s, Pb__Condition c,
-			    uint64_t *ret_satisfied, uint64_t *ret_live)
+/* Counts the service's live tasks, and its slots (replicas) that have met the condition. */
+static void count_satisfied_slots(const struct view *v, const Pb__Service *s, Pb__Condition c,
+				  uint64_t *ret_satisfied, uint64_t *ret_live)
 {
 	struct store_iter it = {0};
 	sw_auto(omap) struct omap slots = {0};
@@ -53,7 +54,7 @@ static bool job_meets_condition(const struct view *v, const Pb__Service *s, Pb__
 	for (size_t i = 0; s->job != NULL && i < s->job->n_history; i++)
 		if (s->job->history[i]->state == PB__JOB_STATE__JOB_SUCCEEDED)
 			return true;
-	count_satisfied(v, s, c, &satisfied, &live);
+	count_satisfied_slots(v, s, c, &satisfied, &live);
 	return c != PB__CONDITION__SERVICE_COMPLETED && satisfied > 0;
 }
 
@@ -63,7 +64,7 @@ static bool is_condition_met(const struct view *v, const Pb__Service *s, Pb__Con
 
 	if (service_is_job(s))
 		return job_meets_condition(v, s, c);
-	count_satisfied(v, s, c, &satisfied, &live);
+	count_satisfied_slots(v, s, c, &satisfied, &live);
 	if (service_is_global(s))
 		return satisfied > 0 && satisfied >= live;
 	return satisfied >= s->spec->replicas;
@@ -93,21 +94,21 @@ static void set_blocked_reason(struct view *v, const char *reason)
 		msg_set_str(&view_edit_service(v)->blocked, reason);
 }
 
-/* A subscribed service is reconciled whenever one of its dependencies changes. */
-static void set_subscribed(struct view *v, bool subscribed)
+/* While `watching` is set, the service is reconciled whenever one of its dependencies changes. */
+static void set_watching_dependencies(struct view *v, bool watching)
 {
 	for (size_t i = 0; i < v->service->spec->n_depends_on; i++) {
 		struct omap_key key =
-			waiting_key(v->service->spec->depends_on[i]->service, v->service->id);
+			dependents_key(v->service->spec->depends_on[i]->service, v->service->id);
 
-		if (subscribed)
+		if (watching)
 			omap_set(&v->orch->dependents, key, v->orch);
 		else
 			omap_remove(&v->orch->dependents, key);
 	}
 }
 
-bool order_is_satisfied(struct view *v)
+bool order_check_dependencies(struct view *v)
 {
 	const Pb__ServiceSpec *s = v->service->spec;
 
@@ -121,11 +122,11 @@ bool order_is_satisfied(struct view *v)
 
 		if (reason == NULL)
 			continue;
-		set_subscribed(v, true);
+		set_watching_dependencies(v, true);
 		set_blocked_reason(v, reason);
 		return false;
 	}
-	set_subscribed(v, false);
+	set_watching_dependencies(v, false);
 	set_blocked_reason(v, "");
 	view_edit_service(v)->opened = true;
 	return true;
@@ -139,7 +140,7 @@ void order_mark_dependents(struct orch *o, const Pb__Service *s,
 
 	if (omap_count(&o->dependents) == 0)
 		return;
-	hash = waiting_key(s->spec->name, 0).a;
+	hash = dependents_key(s->spec->name, 0).a;
 	it = omap_seek(&o->dependents, omap_id(hash));
 	while (omap_next_in(&it, hash) != NULL)
 		mark(o, it.key.b);

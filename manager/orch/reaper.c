@@ -8,24 +8,25 @@
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 
-/* The number of dead tasks to keep in each slot; negative if there is no limit. */
+/* The number of dead tasks to keep in each slot (replica); negative if there is no limit. */
 static int64_t history_limit(const struct view *v)
 {
 	const Pb__Cluster *c = store_cluster(v->orch->store);
 	const Pb__RestartPolicy *p = v->revision != NULL && v->revision->task != NULL
 					     ? v->revision->task->restart
 					     : NULL;
-	int64_t keep = c != NULL ? c->task_history_limit : CLUSTER_DEFAULT_TASK_HISTORY;
+	int64_t n_to_keep = c != NULL ? c->task_history_limit : CLUSTER_DEFAULT_TASK_HISTORY;
 
 	/* restart.c needs enough history to count the restart attempts. */
-	if (keep >= 0 && p != NULL && p->max_attempts > 0 && keep < (int64_t)p->max_attempts + 1)
-		keep = (int64_t)p->max_attempts + 1;
+	if (n_to_keep >= 0 && p != NULL && p->max_attempts > 0 &&
+	    n_to_keep < (int64_t)p->max_attempts + 1)
+		n_to_keep = (int64_t)p->max_attempts + 1;
 	/*
 	 * As in Docker, the limit includes the live task. During an update, at least one dead task
 	 * is kept, because update.c counts the failures.
 	 */
-	keep = keep > 0 ? keep - 1 : keep;
-	return keep == 0 && service_is_updating(v->service) ? 1 : keep;
+	n_to_keep = n_to_keep > 0 ? n_to_keep - 1 : n_to_keep;
+	return n_to_keep == 0 && service_is_updating(v->service) ? 1 : n_to_keep;
 }
 
 /*
@@ -51,28 +52,29 @@ static void remove_task(struct view *v, size_t i)
  * In a job, a completed task does not count as history: if it were trimmed, its slot would run
  * again. run.c removes such a task together with the rest of its slot.
  */
-static bool is_history(const Pb__Task *t)
+static bool counts_as_history(const Pb__Task *t)
 {
 	return t->desired == PB__TASK_STATE__TASK_SHUTDOWN && task_is_dead(t) &&
 	       (t->run == 0 || t->state != PB__TASK_STATE__TASK_COMPLETE);
 }
 
 /*
- * Trims the slot's history to `keep` tasks. The newest task is never trimmed, because an empty slot
- * would be refilled regardless of the restart policy.
+ * Trims the slot's history to `n_to_keep` tasks. The newest task is never trimmed, because an empty
+ * slot would be refilled regardless of the restart policy.
  */
-static void trim_slot(struct view *v, const struct slot *s, int64_t keep)
+static void trim_slot(struct view *v, const struct slot *s, int64_t n_to_keep)
 {
 	int64_t n_history = 0;
 
 	for (size_t i = 0; i < s->n_tasks; i++)
-		n_history += is_history(s->tasks[i]);
+		n_history += counts_as_history(s->tasks[i]);
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
 		if (t->desired == PB__TASK_STATE__TASK_REMOVE && can_remove(v, t)) {
 			remove_task(v, (size_t)(&s->tasks[i] - v->tasks));
-		} else if (is_history(t) && keep >= 0 && n_history > keep && i + 1 < s->n_tasks) {
+		} else if (counts_as_history(t) && n_to_keep >= 0 && n_history > n_to_keep &&
+			   i + 1 < s->n_tasks) {
 			remove_task(v, (size_t)(&s->tasks[i] - v->tasks));
 			n_history--;
 		} else if (t->desired > PB__TASK_STATE__TASK_RUNNING && !task_is_dead(t) &&
@@ -101,22 +103,24 @@ static bool is_revision_used(const struct view *v, uint64_t revision_id)
 
 void reaper_reconcile(struct view *v)
 {
-	int64_t keep = history_limit(v);
+	int64_t n_to_keep = history_limit(v);
 	struct store_iter it = {0};
 
 	/*
-	 * This runs before tasks are removed: a revision must outlive its last task by one pass,
-	 * because it is needed to look up the resources that the task held.
+	 * Revisions are checked before tasks are removed, so that a revision outlives its last task
+	 * by one transaction. The revision is still needed to look up the resources that the task
+	 * held.
 	 */
 	for (const Pb__Revision *r;
 	     (r = store_next_revision(v->orch->store, v->service->id, &it)) != NULL;)
 		if (!is_revision_used(v, r->id))
 			store_tx_remove(v->tx, PB__KIND__KIND_REVISION, r->id);
 	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++)
-		trim_slot(v, &v->slots[i], keep);
+		trim_slot(v, &v->slots[i], n_to_keep);
 }
 
-bool reaper_remove_all(struct view *v)
+/* Returns true if no task is left. */
+bool reaper_remove_all_tasks(struct view *v)
 {
 	bool any_left = false;
 

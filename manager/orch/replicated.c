@@ -1,4 +1,7 @@
-/* Creates and removes slots until a replicated service has as many as its replica count. */
+/*
+ * Creates and removes slots until a replicated service has one for each replica. A slot is a
+ * numbered position that successive tasks fill.
+ */
 #include "manager/orch/internal.h"
 
 #include "base/mem.h"
@@ -17,7 +20,7 @@ static bool is_being_removed(const struct slot *s)
 
 struct candidate { /* a slot that may be removed when the service is scaled down */
 	const struct slot *slot;
-	const Pb__Task *live; /* the slot's live task, or NULL */
+	const Pb__Task *live_task; /* may be NULL */
 	/* that task's rank among the service's tasks on its node; see rank_by_node */
 	uint64_t rank_on_node;
 };
@@ -26,8 +29,10 @@ struct candidate { /* a slot that may be removed when the service is scaled down
 static int compare_for_removal(const void *pa, const void *pb)
 {
 	const struct candidate *a = pa, *b = pb;
-	bool a_running = a->live != NULL && a->live->state == PB__TASK_STATE__TASK_RUNNING;
-	bool b_running = b->live != NULL && b->live->state == PB__TASK_STATE__TASK_RUNNING;
+	bool a_running =
+		a->live_task != NULL && a->live_task->state == PB__TASK_STATE__TASK_RUNNING;
+	bool b_running =
+		b->live_task != NULL && b->live_task->state == PB__TASK_STATE__TASK_RUNNING;
 
 	if (a_running != b_running)
 		return a_running ? 1 : -1;
@@ -45,7 +50,8 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 	 * lose tasks first.
 	 */
 	for (size_t i = 0; i < n; i++) {
-		uint64_t node_id = candidates[i].live != NULL ? candidates[i].live->node_id : 0;
+		uint64_t node_id =
+			candidates[i].live_task != NULL ? candidates[i].live_task->node_id : 0;
 		uintptr_t k = (uintptr_t)omap_get(&counts, omap_id(node_id)) + 1;
 
 		if (node_id == 0)
@@ -68,7 +74,7 @@ static void remove_slots(struct view *v, size_t n_excess)
 			continue;
 		candidates[n++] = (struct candidate){
 			.slot = s,
-			.live = live != NULL ? live : slot_live_task(v, s, SLOT_OUTDATED),
+			.live_task = live != NULL ? live : slot_live_task(v, s, SLOT_OUTDATED),
 		};
 	}
 	rank_by_node(candidates, n);
@@ -82,8 +88,8 @@ static void remove_slots(struct view *v, size_t n_excess)
 
 /*
  * New slots get the lowest free numbers; the number of a slot that is being removed counts as free.
- * If an old task is still stopping in such a slot, the agent waits for it to end, and the new task
- * takes over its volumes and its name. Relies on v->slots being sorted by number.
+ * If an old task is still stopping in such a slot, the agent waits for that task to end, and then
+ * gives its volumes and its name to the new task. Relies on v->slots being sorted by number.
  */
 static void add_slots(struct view *v, uint64_t n_missing)
 {

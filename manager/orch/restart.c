@@ -1,5 +1,5 @@
 /*
- * Decides whether and when a dead task is replaced.
+ * Decides whether and when a dead task is replaced by a new one in the same slot (replica).
  *
  * If the spec sets a delay, that delay is used unchanged. Otherwise, the delay starts at one second
  * and doubles, up to five minutes, while the slot keeps failing (Docker always waits five seconds);
@@ -12,7 +12,8 @@
 
 enum { FIRST_DELAY_MS = 1000, MAX_DELAY_MS = 5 * 60 * 1000, STABLE_LIFETIME_MS = 60 * 1000 };
 
-static bool condition_allows(const Pb__RestartPolicy *p, const Pb__Task *t, bool lost)
+/* A task is `lost` if it did not end by itself, for example because its node went down. */
+static bool condition_allows_restart(const Pb__RestartPolicy *p, const Pb__Task *t, bool lost)
 {
 	Pb__RestartCondition c = p != NULL ? p->condition : PB__RESTART_CONDITION__RESTART_ANY;
 
@@ -90,20 +91,20 @@ bool restart_is_needed(const struct view *v, const struct slot *s, const Pb__Tas
 	const Pb__RestartPolicy *p = v->revision != NULL && v->revision->task != NULL
 					     ? v->revision->task->restart
 					     : NULL;
-	/* A lost task did not end by itself, so its restart is neither counted nor delayed. */
+	/* The restart of a lost task is neither counted nor delayed. */
 	bool lost = !task_is_dead(dead) || dead->state == PB__TASK_STATE__TASK_ORPHANED ||
 		    dead->state == PB__TASK_STATE__TASK_SHUTDOWN;
-	bool stable = lifetime_ms(dead) >= STABLE_LIFETIME_MS;
+	bool ran_long_enough = lifetime_ms(dead) >= STABLE_LIFETIME_MS;
 
-	if (!condition_allows(p, dead, lost))
+	if (!condition_allows_restart(p, dead, lost))
 		return false;
 	if (!lost && p != NULL && p->max_attempts > 0 &&
 	    attempts_so_far(v, s, p, dead) >= p->max_attempts)
 		return false;
-	/* A stable task resets the count, unless the policy limits the attempts. */
-	*ret_attempt = lost                                            ? dead->attempt
-		       : stable && (p == NULL || p->max_attempts == 0) ? 1
-								       : dead->attempt + 1;
+	/* A task that ran long enough resets the count, unless the policy limits the attempts. */
+	*ret_attempt = lost                                                     ? dead->attempt
+		       : ran_long_enough && (p == NULL || p->max_attempts == 0) ? 1
+										: dead->attempt + 1;
 	*ret_not_before_ms =
 		lost ? 0 : dead->state_ms + (int64_t)restart_delay_ms(p, failure_streak(s, dead));
 	return true;

@@ -12,11 +12,11 @@
 
 #include <stdlib.h>
 
-enum { KEEP_COMPLETED = 10 };
+enum { MAX_COMPLETED_KEPT = 10 };
 
 struct tally { /* numbers of slots in a run */
 	uint64_t done, live, abandoned;
-	uint64_t slots; /* all slots that were examined */
+	uint64_t examined; /* slots in any state */
 };
 
 /* The tasks of one run, grouped by slot. The slots point into `tasks`. */
@@ -26,7 +26,7 @@ struct run_view {
 	size_t n_tasks, n_slots;
 };
 
-static void run_view_init(const struct view *v, uint64_t run, struct run_view *r)
+static void run_view_init(const struct view *v, uint64_t run_number, struct run_view *r)
 {
 	*r = (struct run_view){.tasks = sw_new_n(const Pb__Task *, v->n_tasks + 1),
 			       .slots = sw_new_n(struct slot, v->n_tasks + 1)};
@@ -34,7 +34,7 @@ static void run_view_init(const struct view *v, uint64_t run, struct run_view *r
 		const Pb__Task *t = v->tasks[i];
 		uint64_t key = service_is_global(v->service) ? t->node_id : t->slot;
 
-		if (t->run != run || t->desired == PB__TASK_STATE__TASK_REMOVE)
+		if (t->run != run_number || t->desired == PB__TASK_STATE__TASK_REMOVE)
 			continue;
 		r->tasks[r->n_tasks] = t;
 		if (r->n_slots == 0 || r->slots[r->n_slots - 1].key != key)
@@ -62,7 +62,7 @@ static const Pb__Task *find_completed(const struct slot *s)
 static const Pb__Task *find_live(const struct view *v, const struct slot *s)
 {
 	for (size_t i = s->n_tasks; i-- > 0;)
-		if (view_is_live(v, s->tasks[i]))
+		if (view_task_is_live(v, s->tasks[i]))
 			return s->tasks[i];
 	return NULL;
 }
@@ -88,7 +88,7 @@ static void reconcile_run_slot(struct view *v, struct tally *tally, const struct
 	int64_t not_before_ms;
 	uint32_t attempt;
 
-	tally->slots++;
+	tally->examined++;
 	if (completed != NULL) {
 		tally->done++;
 		if (completed->desired < PB__TASK_STATE__TASK_COMPLETE)
@@ -115,9 +115,10 @@ static void reconcile_run_slot(struct view *v, struct tally *tally, const struct
 	}
 }
 
-static void end_run(struct view *v, uint64_t run, const struct tally *tally, Pb__JobState state)
+static void end_run(struct view *v, uint64_t run_number, const struct tally *tally,
+		    Pb__JobState state)
 {
-	Pb__JobRun *r = job_edit_run(v, run);
+	Pb__JobRun *r = job_edit_run(v, run_number);
 
 	r->state = state;
 	r->completed = tally->done;
@@ -138,7 +139,7 @@ static void add_slots(struct view *v, const struct run_view *r, const Pb__JobRun
 		      struct tally *tally)
 {
 	uint64_t max_concurrent = v->service->spec->max_concurrent;
-	uint64_t n_started = run->trimmed + tally->slots;
+	uint64_t n_started = run->trimmed + tally->examined;
 	uint64_t number = n_started;
 
 	/* Scaling down may have left gaps. */
@@ -204,10 +205,10 @@ static int compare_by_end_time(const void *pa, const void *pb)
 }
 
 /*
- * Keeps the KEEP_COMPLETED slots that completed last, and removes the other completed slots with
- * all their tasks, including failed ones.
+ * Keeps the MAX_COMPLETED_KEPT slots that completed last, and removes the other completed slots
+ * with all their tasks, including failed ones.
  */
-static void trim_completed(struct view *v, const struct run_view *r, uint64_t run)
+static void trim_completed(struct view *v, const struct run_view *r, uint64_t run_number)
 {
 	sw_autofree const Pb__Task **completed = sw_new_n(const Pb__Task *, r->n_slots + 1);
 	size_t n = 0;
@@ -215,14 +216,14 @@ static void trim_completed(struct view *v, const struct run_view *r, uint64_t ru
 	for (size_t i = 0; i < r->n_slots; i++)
 		if (find_completed(&r->slots[i]) != NULL)
 			completed[n++] = find_completed(&r->slots[i]);
-	if (n <= KEEP_COMPLETED)
+	if (n <= MAX_COMPLETED_KEPT)
 		return;
 	qsort(completed, n, sizeof *completed, compare_by_end_time);
-	for (size_t i = 0; i < n - KEEP_COMPLETED; i++)
+	for (size_t i = 0; i < n - MAX_COMPLETED_KEPT; i++)
 		for (size_t k = 0; k < r->n_tasks; k++)
 			if (r->tasks[k]->slot == completed[i]->slot)
 				view_stop_task(v, r->tasks[k], PB__TASK_STATE__TASK_REMOVE);
-	job_edit_run(v, run)->trimmed += n - KEEP_COMPLETED;
+	job_edit_run(v, run_number)->trimmed += n - MAX_COMPLETED_KEPT;
 }
 
 static bool is_node_lost(const struct view *v, uint64_t node_id)
@@ -242,14 +243,14 @@ static void reconcile_global(struct view *v, const Pb__JobRun *run, const struct
 
 		if (!completed && is_node_lost(v, s->key))
 			continue;
-		/* If the node is drained or fails the constraints, no successor is created. */
-		if (!completed && find_live(v, s) == NULL && view_is_excluded(v, s->tasks[0]))
+		/* No successor is created if the node is drained or excluded by constraints. */
+		if (!completed && find_live(v, s) == NULL && view_is_node_excluded(v, s->tasks[0]))
 			slot_retire_dead_tasks(v, s);
 		else
 			reconcile_run_slot(v, &tally, s);
 	}
 	add_node_slots(v, r, &tally);
-	if (tally.live == 0 && tally.slots > 0)
+	if (tally.live == 0 && tally.examined > 0)
 		end_run(v, run->run, &tally,
 			tally.abandoned > 0 ? PB__JOB_STATE__JOB_FAILED
 					    : PB__JOB_STATE__JOB_SUCCEEDED);
@@ -288,13 +289,13 @@ void run_reconcile(struct view *v, const Pb__JobRun *run)
  * Completed tasks are left alone unless `desired` is REMOVE, so that their containers and logs stay
  * available.
  */
-void run_stop(struct view *v, uint64_t run, Pb__TaskState desired)
+void run_stop(struct view *v, uint64_t run_number, Pb__TaskState desired)
 {
 	for (size_t i = 0; i < v->n_tasks && !view_is_tx_full(v); i++) {
 		const Pb__Task *t = v->tasks[i];
 
-		if (t->run != run || (t->state == PB__TASK_STATE__TASK_COMPLETE &&
-				      desired < PB__TASK_STATE__TASK_REMOVE))
+		if (t->run != run_number || (t->state == PB__TASK_STATE__TASK_COMPLETE &&
+					     desired < PB__TASK_STATE__TASK_REMOVE))
 			continue;
 		view_stop_task(v, t, desired);
 	}

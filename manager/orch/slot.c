@@ -4,7 +4,9 @@
  *	dead …  [stopping]  [old revision]  [current revision]
  *
  * A slot should have one live task of the current revision, on a node where it may stay; update.c
- * decides when to replace a task that has an old revision or must move.
+ * decides when to replace a task that has an old revision or must move. Such a task is called
+ * outdated. Revisions that differ only in placement form a family, and are treated as one revision
+ * here.
  */
 #include "manager/orch/internal.h"
 
@@ -12,14 +14,14 @@
 
 enum { STOP_MARGIN_MS = 60 * 1000, DEFAULT_STOP_GRACE_MS = 10 * 1000 };
 
-const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool current)
+const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool want_current)
 {
 	const Pb__Task *best = NULL;
 
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (view_is_live(v, t) && view_is_current(v, t) == current &&
+		if (view_task_is_live(v, t) && view_task_is_current(v, t) == want_current &&
 		    (best == NULL || t->state > best->state))
 			best = t;
 	}
@@ -27,15 +29,15 @@ const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool 
 }
 
 /*
- * The newest dead or lost task of the current revision, or NULL. Also returns NULL if that task was
- * shut down on request.
+ * Returns the newest task of the current revision that has died or lost its node, or NULL. Also
+ * returns NULL if that task was shut down on request.
  */
 static const Pb__Task *last_dead_task(const struct view *v, const struct slot *s)
 {
 	for (size_t i = s->n_tasks; i-- > 0;) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (view_is_in_current_family(v, t) && !view_is_live(v, t))
+		if (view_task_in_current_family(v, t) && !view_task_is_live(v, t))
 			return t->state == PB__TASK_STATE__TASK_SHUTDOWN ? NULL : t;
 	}
 	return NULL;
@@ -83,7 +85,7 @@ void slot_retire_dead_tasks(struct view *v, const struct slot *s)
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (t->desired <= PB__TASK_STATE__TASK_RUNNING && !view_is_live(v, t))
+		if (t->desired <= PB__TASK_STATE__TASK_RUNNING && !view_task_is_live(v, t))
 			view_stop_task(v, t, PB__TASK_STATE__TASK_SHUTDOWN);
 		t = s->tasks[i];
 		if (t->node_id != 0 && !task_is_dead(t) &&
@@ -96,6 +98,7 @@ void slot_retire_dead_tasks(struct view *v, const struct slot *s)
 	}
 }
 
+/* Lets a prepared task start once its restart delay is over. */
 void slot_promote(struct view *v, const Pb__Task *t)
 {
 	if (t->desired != PB__TASK_STATE__TASK_READY)
@@ -111,11 +114,11 @@ bool slot_starts_first(const struct view *v, const struct slot *s)
 	const Pb__Task *old = slot_live_task(v, s, SLOT_OUTDATED);
 
 	return update_starts_first(v) ||
-	       (old != NULL && old->moving && view_is_in_current_family(v, old) &&
-		!view_is_excluded(v, old));
+	       (old != NULL && old->moving && view_task_in_current_family(v, old) &&
+		!view_is_node_excluded(v, old));
 }
 
-/* With stop-first, the new task waits for the old one to end. */
+/* If the update order is stop-first, the new task waits for the old one to end. */
 static void promote_in_order(struct view *v, const struct slot *s, const Pb__Task *t)
 {
 	/* The timer also wakes update.c, which waits for not_before_ms to stop the old task. */
@@ -132,19 +135,20 @@ static void promote_in_order(struct view *v, const struct slot *s, const Pb__Tas
  * has progressed furthest is kept. A slot can have two outdated tasks if an update begins before
  * the previous one has finished.
  */
-static void stop_duplicates(struct view *v, const struct slot *s, bool current)
+static void stop_duplicates(struct view *v, const struct slot *s, bool want_current)
 {
-	const Pb__Task *keep = slot_live_task(v, s, current);
+	const Pb__Task *keep = slot_live_task(v, s, want_current);
 
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (t != keep && view_is_live(v, t) && view_is_current(v, t) == current)
+		if (t != keep && view_task_is_live(v, t) &&
+		    view_task_is_current(v, t) == want_current)
 			view_stop_task(v, t, PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 }
 
-bool slot_is_done(const struct view *v, const struct slot *s)
+bool slot_has_stopped_for_good(const struct view *v, const struct slot *s)
 {
 	const Pb__Task *last_dead = last_dead_task(v, s);
 	int64_t not_before_ms;

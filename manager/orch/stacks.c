@@ -3,7 +3,7 @@
  * then its networks, secrets and configs, and finally the stack itself. Volumes stay until they are
  * removed explicitly. A network stays as long as a service of another stack uses it. Old versions
  * of secrets and configs, and objects that the stack file no longer declares, are kept as long as a
- * revision or a retained generation of their stack refers to them.
+ * service's revision or a stored generation (deployed version) of their stack refers to them.
  */
 #include "manager/orch/internal.h"
 
@@ -35,7 +35,7 @@ static bool has_id(const uint64_t *ids, size_t n, uint64_t id)
 	return false;
 }
 
-static bool is_in_kept_generation(const struct view *v, uint64_t stack_id, uint64_t object_id)
+static bool is_used_by_generation(const struct view *v, uint64_t stack_id, uint64_t object_id)
 {
 	struct store_iter it = {0};
 
@@ -80,7 +80,7 @@ static bool remove_unused_objects(struct view *v, uint64_t stack_id, bool removi
 			    (!removing && !store_is_retired(kinds[k], head)))
 				continue;
 			if (is_used_by_revision(v, head->id) ||
-			    (!removing && is_in_kept_generation(v, stack_id, head->id)))
+			    (!removing && is_used_by_generation(v, stack_id, head->id)))
 				any_left = true;
 			else
 				store_tx_remove(v->tx, kinds[k], head->id);

@@ -1,14 +1,15 @@
 /*
  * Rolls out a new revision, and moves tasks off nodes where they may not stay. In both cases old
  * tasks are replaced with current ones, as many at a time as the update settings allow. Progress is
- * derived from the tasks alone. A slot is in one of these states:
+ * derived from the tasks alone. Each slot (replica) is in one of these states:
  *
  *	old     its live task has an old revision or must move, and has no replacement yet
  *	busy    a current task is not running yet, or has run for less than the update delay
  *	new     a current task is running
- *	failed  its current task failed within the monitor time, or did not start in time
+ *	failed  its current task failed within the monitor period, or did not start in time
  *
- * A "current" task has the new revision and may stay on its node.
+ * A "current" task has the new revision and may stay on its node. Revisions that differ only in
+ * placement form a family, and are treated as one revision here.
  *
  * Parallelism limits how many slots are updated at once. With start-first, the old task is
  * stopped once the new one is running. With stop-first, it is stopped once the new one is prepared
@@ -77,8 +78,8 @@ static int64_t progress_timeout_ms(const Pb__UpdateConfig *c)
 }
 
 /*
- * Finds a current task that the update created, and that has either restarted in place or failed
- * within the monitor time. Returns NULL if there is none.
+ * Finds a current task that the update created, and that has either had its container restarted or
+ * failed within the monitor period. Returns NULL if there is none.
  */
 static const Pb__Task *find_failed_task(const struct view *v, const struct slot *s)
 {
@@ -87,7 +88,7 @@ static const Pb__Task *find_failed_task(const struct view *v, const struct slot 
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (!view_is_in_current_family(v, t) ||
+		if (!view_task_in_current_family(v, t) ||
 		    t->created_ms < v->service->update->started_ms)
 			continue;
 		if (task_state_of(t->state)->failed &&
@@ -110,7 +111,7 @@ static bool is_stuck(struct view *v, const struct slot *s)
 	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (!view_is_in_current_family(v, t) ||
+		if (!view_task_in_current_family(v, t) ||
 		    t->created_ms < v->service->update->started_ms)
 			continue;
 		if (t->created_ms + timeout_ms <= v->now_ms)
@@ -167,9 +168,9 @@ static void tally_slot(struct view *v, struct tally *tally, const struct slot *s
 	bool updating = service_is_updating(v->service);
 	const Pb__Task *failed = updating ? find_failed_task(v, s) : NULL;
 
-	/* A task with a home_id is waiting until the node that holds its data is available. */
+	/* If home_id is set, the task is waiting for that node, which holds its data. */
 	if (is_node_ineligible(v, s) ||
-	    (failed == NULL && current == NULL && old == NULL && slot_is_done(v, s)) ||
+	    (failed == NULL && current == NULL && old == NULL && slot_has_stopped_for_good(v, s)) ||
 	    (current != NULL && current->home_id != 0))
 		return;
 	tally->total++;
@@ -177,7 +178,7 @@ static void tally_slot(struct view *v, struct tally *tally, const struct slot *s
 		tally->failed++;
 		tally->failed_task = failed != NULL ? failed : tally->failed_task;
 	} else if (current == NULL && old != NULL && !slot_is_restarting(v, s)) {
-		tally->old += updating || view_must_move(v, old);
+		tally->old += updating || view_task_must_move(v, old);
 	} else if (is_running) {
 		tally_running(v, tally, current);
 	} else {
@@ -218,7 +219,8 @@ static bool should_stop_old(const struct view *v, const struct slot *s, const Pb
 	if (is_up(current) || current->home_id == old->node_id)
 		return true; /* the new task is up, or needs the data on the old one's node */
 	if (is_unschedulable(current))
-		return !is_on_drained_node(v, old) && (!starts_first || view_is_excluded(v, old));
+		return !is_on_drained_node(v, old) &&
+		       (!starts_first || view_is_node_excluded(v, old));
 	return !starts_first && current->not_before_ms <= v->now_ms &&
 	       current->state >= PB__TASK_STATE__TASK_READY;
 }
@@ -246,13 +248,13 @@ static void start_replacements(struct view *v, size_t max_slots)
 
 		if (old == NULL || slot_live_task(v, s, SLOT_CURRENT) != NULL ||
 		    is_node_ineligible(v, s) || slot_is_restarting(v, s) ||
-		    (!updating && !view_must_move(v, old)))
+		    (!updating && !view_task_must_move(v, old)))
 			continue;
 		bool wait_for_old = !slot_starts_first(v, s) && old->node_id != 0;
 		/* An old task that never ran is stopped at once. */
 		if (old->state < PB__TASK_STATE__TASK_RUNNING)
 			view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
-		else if (view_is_in_current_family(v, old) && !old->moving)
+		else if (view_task_in_current_family(v, old) && !old->moving)
 			/* The move continues even if the node becomes eligible again. */
 			view_edit_task(v, old)->moving = true;
 		view_create_task(v, s->key, /* not_before_ms */ 0, /* attempt */ 0, wait_for_old);
@@ -283,7 +285,10 @@ static Pb__UpdateStatus *edit_update_status(struct view *v)
 		->update;
 }
 
-/* Marks the stack's newest generation as failed, so that no rollback returns to it by accident. */
+/*
+ * Marks the stack's newest generation (deployed version) as failed, so that no rollback returns to
+ * it by accident.
+ */
 static void mark_generation_failed(struct view *v)
 {
 	const Pb__StackGeneration *newest = NULL;

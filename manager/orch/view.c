@@ -1,6 +1,6 @@
 /*
  * Builds a struct view: one service with its tasks, grouped by slot (replica). Also classifies,
- * creates and stops those tasks.
+ * creates and stops those tasks. A family is a group of revisions that differ only in placement.
  */
 #include "manager/orch/internal.h"
 
@@ -31,7 +31,7 @@ static int compare_tasks(const void *pa, const void *pb)
 		return a->key < b->key ? -1 : 1;
 	if (a->task->created_ms != b->task->created_ms)
 		return a->task->created_ms < b->task->created_ms ? -1 : 1;
-	/* If two tasks were created in the same pass, the one that was told to stop sorts first. */
+	/* If two tasks were created at the same time, the one that was told to stop sorts first. */
 	if (a->task->desired != b->task->desired)
 		return a->task->desired > b->task->desired ? -1 : 1;
 	return a->task->id < b->task->id ? -1 : a->task->id > b->task->id;
@@ -77,7 +77,7 @@ void view_init(struct view *v, struct orch *o, struct store_tx *tx, struct sw_ra
 			   .now_ms = store_tx_now(tx),
 			   .due_ms = INT64_MAX};
 	v->revision = store_tx_get(tx, PB__KIND__KIND_REVISION, s->revision_id);
-	v->family_id = v->revision != NULL ? revision_family(v->revision) : s->revision_id;
+	v->family_id = v->revision != NULL ? revision_family_id(v->revision) : s->revision_id;
 	load_tasks(v);
 }
 
@@ -116,7 +116,7 @@ Pb__Service *view_edit_service(struct view *v)
 	return s;
 }
 
-uint64_t revision_family(const Pb__Revision *r)
+uint64_t revision_family_id(const Pb__Revision *r)
 {
 	return r->family_id != 0 ? r->family_id : r->id;
 }
@@ -136,7 +136,7 @@ static const Pb__Node *node_of(const struct view *v, const Pb__Task *t)
 	return t->node_id != 0 ? store_tx_get(v->tx, PB__KIND__KIND_NODE, t->node_id) : NULL;
 }
 
-static bool is_lost(const struct view *v, const Pb__Node *n)
+static bool is_node_lost(const struct view *v, const Pb__Node *n)
 {
 	return n == NULL || n->state == PB__NODE_STATE__NODE_DOWN ||
 	       node_drain_deadline(n) <= v->now_ms;
@@ -144,7 +144,7 @@ static bool is_lost(const struct view *v, const Pb__Node *n)
 
 bool view_is_node_lost(const struct view *v, const Pb__Task *t)
 {
-	return t->node_id != 0 && is_lost(v, node_of(v, t));
+	return t->node_id != 0 && is_node_lost(v, node_of(v, t));
 }
 
 /*
@@ -154,55 +154,55 @@ bool view_is_node_lost(const struct view *v, const Pb__Task *t)
 static bool is_excluded_from(const struct view *v, const Pb__Task *t, const Pb__Node *n)
 {
 	const Pb__Revision *r =
-		view_is_in_current_family(v, t)
+		view_task_in_current_family(v, t)
 			? v->revision
 			: store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id);
 
 	return r != NULL && r->task != NULL && !v->orch->placement.may_stay(r->task, n);
 }
 
-bool view_is_excluded(const struct view *v, const Pb__Task *t)
+bool view_is_node_excluded(const struct view *v, const Pb__Task *t)
 {
 	const Pb__Node *n = node_of(v, t);
 
 	return n != NULL && is_excluded_from(v, t, n);
 }
 
-bool view_must_move(const struct view *v, const Pb__Task *t)
+bool view_task_must_move(const struct view *v, const Pb__Task *t)
 {
-	return t->node_id != 0 && (t->moving || view_is_excluded(v, t));
+	return t->node_id != 0 && (t->moving || view_is_node_excluded(v, t));
 }
 
 /*
  * A task that must move counts as live only if it is running, because one that has not started yet
  * can be replaced at no cost.
  */
-bool view_is_live(const struct view *v, const Pb__Task *t)
+bool view_task_is_live(const struct view *v, const Pb__Task *t)
 {
 	const Pb__Node *n;
 
 	if (!task_is_live(t) || t->node_id == 0)
 		return task_is_live(t);
 	n = node_of(v, t);
-	if (is_lost(v, n))
+	if (is_node_lost(v, n))
 		return false;
 	return t->state == PB__TASK_STATE__TASK_RUNNING ||
 	       !(t->moving || is_excluded_from(v, t, n));
 }
 
-bool view_is_in_current_family(const struct view *v, const Pb__Task *t)
+bool view_task_in_current_family(const struct view *v, const Pb__Task *t)
 {
 	const Pb__Revision *r;
 
 	if (t->revision_id == v->service->revision_id)
 		return true;
 	r = store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id);
-	return r != NULL && revision_family(r) == v->family_id;
+	return r != NULL && revision_family_id(r) == v->family_id;
 }
 
-bool view_is_current(const struct view *v, const Pb__Task *t)
+bool view_task_is_current(const struct view *v, const Pb__Task *t)
 {
-	return view_is_in_current_family(v, t) && !view_must_move(v, t);
+	return view_task_in_current_family(v, t) && !view_task_must_move(v, t);
 }
 
 Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, uint32_t attempt,

@@ -1,3 +1,4 @@
+/* Arranges the nodes or services of the dashboard's grid in lines (columns or rows). */
 #include "manager/overview/axis.h"
 
 #include "base/mem.h"
@@ -23,7 +24,7 @@ void axis_add(struct axis *a, uint64_t id, const char *group, const char *name)
 						    sw_shorten(name, MAX_NAME_BYTES)};
 }
 
-static int item_compare(const void *pa, const void *pb)
+static int compare_items(const void *pa, const void *pb)
 {
 	const struct axis_item *a = pa, *b = pb;
 
@@ -33,7 +34,7 @@ static int item_compare(const void *pa, const void *pb)
 void axis_sort(struct axis *a)
 {
 	if (a->n_items > 0)
-		qsort(a->items, a->n_items, sizeof *a->items, item_compare);
+		qsort(a->items, a->n_items, sizeof *a->items, compare_items);
 }
 
 struct span {
@@ -127,7 +128,7 @@ static void add_folds(struct axis *a, struct span span, size_t max_lines)
 		}
 }
 
-void axis_fold(struct axis *a, const Pb__OverviewRange *range, size_t max_lines)
+void axis_arrange(struct axis *a, const Pb__OverviewRange *range, size_t max_lines)
 {
 	struct span span = span_of(a, range);
 

@@ -2,7 +2,7 @@
  * Arranges the items of one axis of the dashboard's grid (the nodes or the services) in a bounded
  * number of lines (columns or rows). If there are too many items, the healthy ones are combined
  * into shared lines, called folds, and the others get lines of their own as long as there is room.
- * Does no I/O.
+ * This module does no I/O.
  */
 #pragma once
 
@@ -18,8 +18,8 @@ enum axis_priority { AXIS_HEALTHY, AXIS_BUSY, AXIS_PROBLEM, AXIS_SEARCH_MATCH };
 struct axis_item {
 	uint64_t id;
 	char *group, *name;          /* group: e.g. a service's stack or a node's zone */
-	enum axis_priority priority; /* set before axis_fold */
-	int line; /* set by axis_fold; AXIS_HIDDEN if the item is outside the range shown */
+	enum axis_priority priority; /* set before axis_arrange */
+	int line; /* set by axis_arrange; AXIS_HIDDEN if the item is outside the range shown */
 };
 
 struct axis_line {
@@ -45,6 +45,6 @@ void axis_sort(struct axis *a);
  * Arranges the items of `range` (a fold that the user has expanded) in at most `max_lines` lines.
  * Uses all items if `range` is NULL, or if the range's first or last item no longer exists.
  */
-void axis_fold(struct axis *a, const Pb__OverviewRange *range, size_t max_lines);
+void axis_arrange(struct axis *a, const Pb__OverviewRange *range, size_t max_lines);
 /** Builds the heading of a line. The caller frees the result. */
 Pb__OverviewHeading *axis_heading(const struct axis *a, size_t line);

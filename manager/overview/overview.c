@@ -148,7 +148,7 @@ static enum axis_priority priority_of(const struct overview *o, const struct axi
 
 /*
  * Computes each service's state (its verdict) and collapses the services into the allowed number of
- * rows (axis_fold). Also adds the nodes with failing tasks to the set `failing_nodes`.
+ * rows (axis_arrange). Also adds the nodes with failing tasks to the set `failing_nodes`.
  */
 static void fold_services(struct picture *p, struct omap *failing_nodes)
 {
@@ -165,7 +165,7 @@ static void fold_services(struct picture *p, struct omap *failing_nodes)
 		for (size_t k = 0; k < v->n_failing; k++)
 			omap_set(failing_nodes, omap_id(v->failing[k]->node_id), failing_nodes);
 	}
-	axis_fold(&o->services, o->request->services, o->request->max_rows);
+	axis_arrange(&o->services, o->request->services, o->request->max_rows);
 }
 
 static void fold_nodes(struct overview *o, const struct omap *failing_nodes)
@@ -179,7 +179,7 @@ static void fold_nodes(struct overview *o, const struct omap *failing_nodes)
 				    omap_has(failing_nodes, omap_id(n->id)) ||
 					    n->spec->availability == PB__AVAILABILITY__DRAIN);
 	}
-	axis_fold(&o->nodes, o->request->nodes, o->request->max_columns);
+	axis_arrange(&o->nodes, o->request->nodes, o->request->max_columns);
 }
 
 /*

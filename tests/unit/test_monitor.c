@@ -169,7 +169,7 @@ static void add_events(int64_t now_ms, size_t count, struct event e)
 static size_t deliver(Pb__Webhook *webhook)
 {
 	uint64_t index;
-	sw_autofree char *body = payload_next(store, webhook, &index);
+	sw_autofree char *body = payload_build_next(store, webhook, &index);
 	sw_autojson json_t *j = NULL;
 
 	if (body == NULL)
