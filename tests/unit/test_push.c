@@ -1,8 +1,8 @@
 // links: image
 /*
- * Pushing to a registry that temporarily refuses requests. The registry is a thread that follows a
- * script: it refuses one kind of request a set number of times, with or without Retry-After, and
- * then accepts it.
+ * Pushing to a registry that temporarily refuses requests. The registry is simulated by a thread.
+ * It refuses one kind of request a set number of times, with or without a Retry-After header, and
+ * then accepts such requests.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -25,7 +25,7 @@
 #include <cmocka.h>
 
 #define DIGEST "sha256:00000000000000000000000000000000000000000000000000000000000000aa"
-enum { BLOB_SIZE = 100000, REQUEST_MAX = 64 << 10 };
+enum { BLOB_SIZE = 100000, MAX_REQUEST_SIZE = 64 << 10 };
 enum { TLS_HANDSHAKE = 22 }; /* the first byte that a TLS client sends */
 
 /* ---- the registry ---- */
@@ -34,7 +34,7 @@ enum { HEAD_BLOB, POST_MOUNT, POST_UPLOAD, GET_UPLOAD, PATCH_UPLOAD, PUT_UPLOAD,
 
 static const struct {
 	const char *method, *path_fragment;
-	const char *success; /* the normal response, without Content-Length */
+	const char *normal_response; /* the status and headers, without Content-Length */
 } request_kinds[N_KINDS] = {
 	[HEAD_BLOB] = {"HEAD", "/blobs/", "404 Not Found\r\n"},
 	[POST_MOUNT] = {"POST", "mount=", "201 Created\r\n"},
@@ -49,42 +49,43 @@ static struct {
 	atomic_int conn_fd; /* the connection being served; a failing test leaves it open */
 	char host[32];
 	pthread_t thread;
-	/* the script */
-	int refused_kind;           /* the kind of request to refuse */
-	unsigned n_refusals;        /* how many such requests to refuse */
-	const char *refusal;        /* the response that they get */
-	const char *final_response; /* the response after the refusals, or NULL for success */
-	bool has_blob;              /* HEAD reports that the blob exists */
+	/* how the registry behaves */
+	int refused_kind;             /* the kind of request to refuse */
+	unsigned n_refusals;          /* how many such requests to refuse */
+	const char *refusal_response; /* the response to a refused request */
+	const char *final_response;   /* the response after the refusals, or NULL for success */
+	bool has_blob;                /* HEAD reports that the blob exists */
 	/* what the registry has received */
-	unsigned requests[N_KINDS];
+	unsigned n_requests[N_KINDS];
 	size_t uploaded_bytes; /* the total size of accepted chunks */
 } registry;
 
 /* Reads one request, including its body. Returns false at EOF, or if the client speaks TLS. */
-static bool read_request(int fd, struct sw_buf *head, size_t *ret_body_size)
+static bool read_request(int fd, struct sw_buf *header_buf, size_t *ret_body_size)
 {
-	const char *head_end = NULL, *length_header;
+	const char *headers_end = NULL, *length_header;
 	uint64_t body_size = 0;
 	char chunk[4096];
 	size_t received;
 
-	sw_buf_reset(head);
-	while (head_end == NULL) {
+	sw_buf_reset(header_buf);
+	while (headers_end == NULL) {
 		ssize_t n = recv(fd, chunk, sizeof chunk, 0);
 
-		if (n <= 0 || !sw_buf_add(head, chunk, (size_t)n) || head->data[0] == TLS_HANDSHAKE)
+		if (n <= 0 || !sw_buf_add(header_buf, chunk, (size_t)n) ||
+		    header_buf->data[0] == TLS_HANDSHAKE)
 			return false;
-		head_end = strstr(sw_buf_str(head), "\r\n\r\n");
+		headers_end = strstr(sw_buf_str(header_buf), "\r\n\r\n");
 	}
-	length_header = strcasestr(sw_buf_str(head), "content-length: ");
-	if (length_header != NULL && length_header < head_end) {
+	length_header = strcasestr(sw_buf_str(header_buf), "content-length: ");
+	if (length_header != NULL && length_header < headers_end) {
 		sw_autofree char *text =
 			sw_strndup(length_header + 16, strcspn(length_header + 16, "\r"));
 
 		if (!sw_parse_u64(text, BLOB_SIZE, &body_size))
 			return false;
 	}
-	received = head->len - (size_t)(head_end + 4 - sw_buf_str(head));
+	received = header_buf->len - (size_t)(headers_end + 4 - sw_buf_str(header_buf));
 	while (received < body_size) {
 		ssize_t n = recv(fd, chunk, sizeof chunk, 0);
 
@@ -109,31 +110,31 @@ static int classify_request(const char *request)
 
 static void serve(int fd)
 {
-	struct sw_buf head = SW_BUF_INIT(REQUEST_MAX);
+	struct sw_buf header_buf = SW_BUF_INIT(MAX_REQUEST_SIZE);
 	size_t body_size;
 
-	while (read_request(fd, &head, &body_size)) {
-		int kind = classify_request(sw_buf_str(&head));
+	while (read_request(fd, &header_buf, &body_size)) {
+		int kind = classify_request(sw_buf_str(&header_buf));
 		bool refused = kind >= 0 && kind == registry.refused_kind &&
-			       registry.requests[kind] < registry.n_refusals;
-		const char *status =
+			       registry.n_requests[kind] < registry.n_refusals;
+		const char *response =
 			kind < 0                                 ? "400 Bad Request\r\n"
-			: refused                                ? registry.refusal
+			: refused                                ? registry.refusal_response
 			: kind == HEAD_BLOB && registry.has_blob ? "200 OK\r\n"
 			: kind == registry.refused_kind && registry.final_response != NULL
 				? registry.final_response
-				: request_kinds[kind].success;
+				: request_kinds[kind].normal_response;
 		sw_autofree char *text =
-			sw_asprintf("HTTP/1.1 %sContent-Length: 0\r\n\r\n", status);
+			sw_asprintf("HTTP/1.1 %sContent-Length: 0\r\n\r\n", response);
 
 		if (kind >= 0)
-			registry.requests[kind]++;
+			registry.n_requests[kind]++;
 		if (kind == PATCH_UPLOAD && !refused)
 			registry.uploaded_bytes += body_size;
 		if (send(fd, text, strlen(text), MSG_NOSIGNAL) < 0)
 			break;
 	}
-	sw_buf_fini(&head);
+	sw_buf_fini(&header_buf);
 }
 
 static void *registry_thread(void *arg)
@@ -206,20 +207,20 @@ static void refuse(int kind, unsigned times, const char *response)
 {
 	registry.refused_kind = kind;
 	registry.n_refusals = times;
-	registry.refusal = response;
+	registry.refusal_response = response;
 }
 
-#define BUSY "429 Too Many Requests\r\n"
+#define STATUS_BUSY "429 Too Many Requests\r\n"
 
 static void a_blob_mount_is_retried_when_the_registry_is_busy(void **state)
 {
 	struct img_registry *r;
 
 	(void)state;
-	refuse(POST_MOUNT, 1, BUSY "Retry-After: 1\r\n");
+	refuse(POST_MOUNT, 1, STATUS_BUSY "Retry-After: 1\r\n");
 	r = make_client();
 	assert_true(img_registry_mount(r, DIGEST));
-	assert_int_equal(registry.requests[POST_MOUNT], 2);
+	assert_int_equal(registry.n_requests[POST_MOUNT], 2);
 	img_registry_free(r);
 }
 
@@ -231,40 +232,40 @@ static void a_permanently_refused_blob_mount_is_not_retried(void **state)
 	refuse(POST_MOUNT, UINT32_MAX, "405 Method Not Allowed\r\n");
 	r = make_client();
 	assert_false(img_registry_mount(r, DIGEST));
-	assert_int_equal(registry.requests[POST_MOUNT], 1);
+	assert_int_equal(registry.n_requests[POST_MOUNT], 1);
 	img_registry_free(r);
 }
 
-static void a_failed_chunk_resumes_at_the_offset_that_the_registry_reports(void **state)
+static void after_a_failed_chunk_the_upload_resumes_at_the_reported_offset(void **state)
 {
 	struct sw_error err = {0};
 
 	(void)state;
-	refuse(PATCH_UPLOAD, 1, BUSY "Retry-After: 1\r\n");
+	refuse(PATCH_UPLOAD, 1, STATUS_BUSY "Retry-After: 1\r\n");
 	assert_int_equal(push(&err), 0);
-	assert_int_equal(registry.requests[PATCH_UPLOAD], 2);
-	assert_int_equal(registry.requests[GET_UPLOAD], 1);
+	assert_int_equal(registry.n_requests[PATCH_UPLOAD], 2);
+	assert_int_equal(registry.n_requests[GET_UPLOAD], 1);
 	assert_int_equal(registry.uploaded_bytes, BLOB_SIZE);
 }
 
-static void the_final_put_is_retried(void **state)
+static void the_final_put_is_retried_when_the_registry_is_busy(void **state)
 {
 	struct sw_error err = {0};
 
 	(void)state;
-	refuse(PUT_UPLOAD, 1, BUSY "Retry-After: 1\r\n");
+	refuse(PUT_UPLOAD, 1, STATUS_BUSY "Retry-After: 1\r\n");
 	assert_int_equal(push(&err), 0);
-	assert_int_equal(registry.requests[PUT_UPLOAD], 2);
+	assert_int_equal(registry.n_requests[PUT_UPLOAD], 2);
 }
 
-static void the_final_put_is_retried_even_without_retry_after(void **state)
+static void the_final_put_is_retried_even_without_a_retry_after_header(void **state)
 {
 	struct sw_error err = {0};
 
 	(void)state;
 	refuse(PUT_UPLOAD, 2, "503 Service Unavailable\r\n");
 	assert_int_equal(push(&err), 0);
-	assert_int_equal(registry.requests[PUT_UPLOAD], 3);
+	assert_int_equal(registry.n_requests[PUT_UPLOAD], 3);
 }
 
 static void an_upload_succeeds_if_only_its_response_was_lost(void **state)
@@ -275,7 +276,7 @@ static void an_upload_succeeds_if_only_its_response_was_lost(void **state)
 	refuse(PUT_UPLOAD, 1, "502 Bad Gateway\r\n");
 	registry.final_response = "404 Not Found\r\n"; /* this upload no longer exists */
 	assert_int_equal(push(&err), SW_ENOTFOUND);
-	registry.requests[PUT_UPLOAD] = 0;
+	registry.n_requests[PUT_UPLOAD] = 0;
 	registry.has_blob = true;
 	assert_int_equal(push(&err), 0);
 }
@@ -288,7 +289,7 @@ static void a_permanent_failure_of_an_upload_is_reported(void **state)
 	refuse(PUT_UPLOAD, UINT32_MAX, "400 Bad Request\r\n");
 	registry.has_blob = true; /* the error is reported even though the blob exists */
 	assert_int_equal(push(&err), SW_EIO);
-	assert_int_equal(registry.requests[PUT_UPLOAD], 1);
+	assert_int_equal(registry.n_requests[PUT_UPLOAD], 1);
 }
 
 static void a_push_fails_at_once_if_the_registry_asks_us_to_wait_an_hour(void **state)
@@ -298,13 +299,13 @@ static void a_push_fails_at_once_if_the_registry_asks_us_to_wait_an_hour(void **
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(refused_kinds); i++) {
-		memset(registry.requests, 0, sizeof registry.requests);
-		refuse(refused_kinds[i], UINT32_MAX, BUSY "Retry-After: 3600\r\n");
+		memset(registry.n_requests, 0, sizeof registry.n_requests);
+		refuse(refused_kinds[i], UINT32_MAX, STATUS_BUSY "Retry-After: 3600\r\n");
 		err = (struct sw_error){0};
 		assert_int_equal(push(&err), SW_EUNAVAIL);
 		assert_non_null(strstr(err.msg, "answered 429"));
 		assert_non_null(strstr(err.msg, "3600 s"));
-		assert_int_equal(registry.requests[refused_kinds[i]], 1);
+		assert_int_equal(registry.n_requests[refused_kinds[i]], 1);
 	}
 }
 
@@ -313,10 +314,11 @@ static void the_retry_after_header_can_be_a_date(void **state)
 	struct sw_error err = {0};
 
 	(void)state;
-	refuse(PATCH_UPLOAD, UINT32_MAX, BUSY "Retry-After: Fri, 31 Dec 2060 23:59:59 GMT\r\n");
+	refuse(PATCH_UPLOAD, UINT32_MAX,
+	       STATUS_BUSY "Retry-After: Fri, 31 Dec 2060 23:59:59 GMT\r\n");
 	assert_int_equal(push(&err), SW_EUNAVAIL);
 	assert_non_null(strstr(err.msg, "asks for a retry"));
-	assert_int_equal(registry.requests[PATCH_UPLOAD], 1);
+	assert_int_equal(registry.n_requests[PATCH_UPLOAD], 1);
 }
 
 /* ---- the retry policy ---- */
@@ -365,7 +367,7 @@ static void attempts_are_limited_if_there_is_no_retry_after_header(void **state)
 	assert_int_equal(img_retry_next_delay(&retry, IMG_RETRY_TIMEOUT_MS, 0, &rand), -1);
 }
 
-static void only_retryable_statuses_are_retried(void **state)
+static void only_temporary_failures_are_retried(void **state)
 {
 	(void)state;
 	assert_true(img_retry_is_retryable(429, SW_EUNAVAIL));
@@ -383,16 +385,16 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		WITH_REGISTRY(a_blob_mount_is_retried_when_the_registry_is_busy),
 		WITH_REGISTRY(a_permanently_refused_blob_mount_is_not_retried),
-		WITH_REGISTRY(a_failed_chunk_resumes_at_the_offset_that_the_registry_reports),
-		WITH_REGISTRY(the_final_put_is_retried),
-		WITH_REGISTRY(the_final_put_is_retried_even_without_retry_after),
+		WITH_REGISTRY(after_a_failed_chunk_the_upload_resumes_at_the_reported_offset),
+		WITH_REGISTRY(the_final_put_is_retried_when_the_registry_is_busy),
+		WITH_REGISTRY(the_final_put_is_retried_even_without_a_retry_after_header),
 		WITH_REGISTRY(an_upload_succeeds_if_only_its_response_was_lost),
 		WITH_REGISTRY(a_permanent_failure_of_an_upload_is_reported),
 		WITH_REGISTRY(a_push_fails_at_once_if_the_registry_asks_us_to_wait_an_hour),
 		WITH_REGISTRY(the_retry_after_header_can_be_a_date),
 		cmocka_unit_test(the_retry_after_header_is_honoured),
 		cmocka_unit_test(attempts_are_limited_if_there_is_no_retry_after_header),
-		cmocka_unit_test(only_retryable_statuses_are_retried),
+		cmocka_unit_test(only_temporary_failures_are_retried),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,7 @@
 // links: consensus
 /*
- * Raft frames: valid ones survive a round trip, and those that would mislead libraft are refused.
+ * Encoding and decoding Raft messages (frames). Valid frames survive a round trip, and invalid ones
+ * are refused before they can reach libraft.
  */
 #include "tests/unit/core_world.h"
 
@@ -149,11 +150,12 @@ static void impossible_frames_are_refused(void **state)
 	assert_int_equal(round_trip(billions_of_entries, sizeof billions_of_entries), SW_EINVAL);
 }
 
+/* encode_raft_conf takes one letter per member; 'V' stands for a voter. */
 static void damaged_configurations_are_refused(void **state)
 {
 	static const struct {
 		uint8_t offset, value;
-	} damage[] = {
+	} corruptions[] = {
 		{0, 2},  /* an unknown format */
 		{1, 1},  /* the member count is too low */
 		{1, 3},  /* the member count is too high */
@@ -165,14 +167,14 @@ static void damaged_configurations_are_refused(void **state)
 	char roles[CONS_MAX_MEMBERS + 2] = "";
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(damage); i++) {
+	for (size_t i = 0; i < SW_COUNT(corruptions); i++) {
 		size_t n = encode_raft_conf("VV", conf);
 
 		assert_true(cons_conf_is_valid(conf, n));
-		conf[damage[i].offset] = damage[i].value;
+		conf[corruptions[i].offset] = corruptions[i].value;
 		assert_false(cons_conf_is_valid(conf, n));
 	}
-	/* Addresses of every length. The first member's address begins at offset 17. */
+	/* Try addresses of every length. The first member's address begins at offset 17. */
 	for (size_t n = 0; n <= CONS_MAX_ADDRESS_LEN + 1; n++) {
 		encode_raft_conf("V", conf);
 		memset(conf + 17, 0, 4);
@@ -180,7 +182,7 @@ static void damaged_configurations_are_refused(void **state)
 		assert_int_equal(cons_conf_is_valid(conf, 19 + n),
 				 n > 0 && n <= CONS_MAX_ADDRESS_LEN);
 	}
-	for (size_t n = 0; n <= 20; n++) /* the member ends after 20 bytes */
+	for (size_t n = 0; n <= 20; n++) /* one_voter is 20 bytes plus padding */
 		assert_int_equal(cons_conf_is_valid(one_voter, n), n == 20);
 	memcpy(conf, one_voter, sizeof one_voter);
 	conf[19] = 2; /* the highest role */

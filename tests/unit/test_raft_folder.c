@@ -2,7 +2,8 @@
 /*
  * A Raft member's data folder: what survives a restart, which damage is detected, and how failures
  * reach callers. Each test runs in a temporary working directory, in which the data folder is
- * "raft".
+ * "raft". The folder holds the database (raft.db), the encryption key (key), a count of committed
+ * transactions (mark) and the snapshots (snap-INDEX).
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -44,7 +45,7 @@ static struct {
 	uint8_t *snapshot;
 	size_t snapshot_size;
 	struct sw_error err;
-	char state[32]; /* the state machine's state: all applied commands, concatenated */
+	char fsm_state[32]; /* the state machine's state: all applied commands, concatenated */
 	bool snapshot_was_read;
 } fixture;
 
@@ -123,15 +124,15 @@ static void append_entries(uint64_t first_index, const char *letters)
 }
 
 /*
- * Queues a snapshot that covers the log up to entry 10. If `received` is set, the snapshot comes
- * from the leader. Otherwise it is taken locally, and entries 9 and up stay in the log.
+ * Queues a snapshot that covers the log up to entry 10. If `from_leader` is set, it is installed as
+ * if the leader had sent it. Otherwise it is taken locally, and entries 9 and up stay in the log.
  */
-static void queue_snapshot(bool received)
+static void queue_snapshot(bool from_leader)
 {
 	struct cons_snapshot_meta meta = {.index = 10, .term = 3, .conf_index = 2};
 
 	meta.conf = cons_core_initial_conf(1, "m1", &meta.conf_len);
-	if (received)
+	if (from_leader)
 		cons_disk_snapshot_install(fixture.disk, 10, &meta, (const uint8_t *)"S", 1);
 	else
 		cons_disk_snapshot_commit(fixture.disk, 10, &meta, 9);
@@ -141,7 +142,7 @@ static void queue_snapshot(bool received)
 /*
  * Reopens the folder, creating it if necessary, and expects a log with one entry for each letter.
  */
-static void expect_log(uint64_t first_index, const char *letters)
+static void reopen_and_expect_log(uint64_t first_index, const char *letters)
 {
 	assert_int_equal(reopen(), 0);
 	assert_int_equal(fixture.loaded.first_index, first_index);
@@ -160,16 +161,16 @@ static struct stat stat_of(const char *path)
 	return st;
 }
 
-/* ---- the log ---- */
+/* ---- the log and the folder's files ---- */
 
 static void the_term_the_vote_and_a_truncation_survive_a_restart(void **state)
 {
 	(void)state;
-	expect_log(1, "");
+	reopen_and_expect_log(1, "");
 	assert_true(cons_disk_set_term(fixture.disk, 7, UINT64_MAX - 1));
 	append_entries(1, "abcd");
 	append_entries(2, "x");
-	expect_log(1, "ax");
+	reopen_and_expect_log(1, "ax");
 	assert_int_equal(fixture.loaded.term, 7);
 	assert_int_equal(fixture.loaded.vote, UINT64_MAX - 1);
 }
@@ -177,11 +178,11 @@ static void the_term_the_vote_and_a_truncation_survive_a_restart(void **state)
 static void a_received_snapshot_replaces_the_log_and_a_local_one_trims_it(void **state)
 {
 	(void)state;
-	expect_log(1, "");
+	reopen_and_expect_log(1, "");
 	append_entries(9, "abcd");
 	queue_snapshot(true);
 	assert_int_equal(link("raft/mark", "raft/snap-9.tmp"), 0); /* a leftover temporary file */
-	expect_log(11, "");
+	reopen_and_expect_log(11, "");
 	assert_false(sw_path_exists("raft/snap-9.tmp"));
 	assert_int_equal(fixture.loaded.snapshot.term, 3);
 	assert_int_equal(fixture.loaded.snapshot.conf_index, 2);
@@ -189,30 +190,30 @@ static void a_received_snapshot_replaces_the_log_and_a_local_one_trims_it(void *
 		cons_conf_is_valid(fixture.loaded.snapshot.conf, fixture.loaded.snapshot.conf_len));
 	append_entries(7, "abcde");
 	queue_snapshot(false);
-	expect_log(9, "cde");
+	reopen_and_expect_log(9, "cde");
 	append_entries(10, "d");
-	expect_log(9, "cd");
+	reopen_and_expect_log(9, "cd");
 	append_entries(9, "c"); /* the log now ends before the snapshot does */
 	assert_int_equal(reopen(), SW_ECORRUPT);
 }
 
 static void the_folder_is_private_and_cannot_be_opened_twice(void **state)
 {
-	struct disk_db *second;
+	struct disk_db *second_db;
 	int fd;
 
 	(void)state;
-	expect_log(1, "");
+	reopen_and_expect_log(1, "");
 	assert_int_equal(stat_of("raft").st_mode & 0777, 0700);
 	assert_int_equal(stat_of("raft/key").st_mode & 0777, 0600);
-	assert_int_not_equal(disk_db_open("raft", 1, &second, NULL), 0);
+	assert_int_not_equal(disk_db_open("raft", 1, &second_db, NULL), 0);
 	assert_int_not_equal(sw_lock_file("raft/lock", &fd, NULL), 0);
 }
 
 static void space_is_reserved_for_the_log(void **state)
 {
 	(void)state;
-	expect_log(1, "");
+	reopen_and_expect_log(1, "");
 	assert_true(stat_of("raft/raft.db").st_blocks * 512 >= 8 * MIB);
 	assert_true(stat_of("raft/raft.db-wal").st_blocks * 512 >= 8 * MIB);
 }
@@ -224,7 +225,7 @@ static void a_large_received_snapshot_is_written_completely(void **state)
 	uint64_t deadline_ms = sw_mono_ms() + 60000;
 
 	(void)state;
-	expect_log(1, "");
+	reopen_and_expect_log(1, "");
 	data[MIB] = 'z';
 	meta.conf = cons_core_initial_conf(1, "m1", &meta.conf_len);
 	cons_disk_snapshot_install(fixture.disk, 4, &meta, data, MIB + 1);
@@ -232,7 +233,7 @@ static void a_large_received_snapshot_is_written_completely(void **state)
 	while (cons_disk_durable_seq(fixture.disk) != 4 && sw_mono_ms() < deadline_ms)
 		usleep(1000);
 	assert_int_equal(cons_disk_durable_seq(fixture.disk), 4);
-	expect_log(11, "");
+	reopen_and_expect_log(11, "");
 	assert_int_equal(fixture.snapshot_size, MIB + 1);
 	assert_memory_equal(fixture.snapshot, data, MIB + 1);
 }
@@ -250,17 +251,17 @@ static size_t count_descriptors(void)
 
 static void a_closed_folder_leaves_no_descriptor_open(void **state)
 {
-	size_t before = count_descriptors();
+	size_t n_open_before = count_descriptors();
 
 	(void)state;
-	expect_log(1, "");
+	reopen_and_expect_log(1, "");
 	queue_snapshot(true);
-	expect_log(11, "");
+	reopen_and_expect_log(11, "");
 	close_all();
-	assert_int_equal(count_descriptors(), before);
+	assert_int_equal(count_descriptors(), n_open_before);
 }
 
-static void the_error_names_a_missing_or_unusable_path(void **state)
+static void a_missing_or_unusable_path_is_reported(void **state)
 {
 	char long_path[PATH_MAX + 1] = "";
 	struct snapshot_file *f;
@@ -275,7 +276,7 @@ static void the_error_names_a_missing_or_unusable_path(void **state)
 	assert_int_not_equal(snapshot_open("none", NULL, 7, &f, &fixture.err), 0);
 	assert_non_null(strstr(fixture.err.msg, strerror(ENOENT)));
 	snapshot_remove_below("none", 7);
-	expect_log(1, "");
+	reopen_and_expect_log(1, "");
 	assert_int_equal(unlink("raft/mark"), 0);
 	assert_int_not_equal(reopen(), 0);
 	assert_non_null(strstr(fixture.err.msg, "opening raft/mark"));
@@ -284,7 +285,7 @@ static void the_error_names_a_missing_or_unusable_path(void **state)
 static void a_write_is_retried_and_is_not_durable_until_its_sync_succeeds(void **state)
 {
 	(void)state;
-	expect_log(1, "");
+	reopen_and_expect_log(1, "");
 	sync_fails = true;
 	append_entries(1, "a");
 	while (!cons_disk_get_error(fixture.disk, &fixture.err))
@@ -296,13 +297,13 @@ static void a_write_is_retried_and_is_not_durable_until_its_sync_succeeds(void *
 	while (cons_disk_durable_seq(fixture.disk) != 2)
 		usleep(1000);
 	assert_false(cons_disk_get_error(fixture.disk, &fixture.err));
-	expect_log(1, "ab");
+	reopen_and_expect_log(1, "ab");
 }
 
 static void a_failing_disk_cannot_record_a_vote_but_can_still_be_closed(void **state)
 {
 	(void)state;
-	expect_log(1, "");
+	reopen_and_expect_log(1, "");
 	sync_fails = true;
 	assert_false(cons_disk_set_term(fixture.disk, 7, 2));
 	assert_true(cons_disk_get_error(fixture.disk, &fixture.err));
@@ -314,12 +315,12 @@ static void a_failing_disk_cannot_record_a_vote_but_can_still_be_closed(void **s
 static void a_snapshot_that_cannot_be_written_does_not_replace_the_log(void **state)
 {
 	(void)state;
-	expect_log(1, "");
+	reopen_and_expect_log(1, "");
 	append_entries(1, "a");
-	expect_log(1, "a");
+	reopen_and_expect_log(1, "a");
 	assert_int_equal(mkdir("raft/snap-00000000000000000010", 0700), 0);
 	queue_snapshot(true);
-	expect_log(1, "a");
+	reopen_and_expect_log(1, "a");
 	assert_false(sw_path_exists("raft/snap-00000000000000000010.tmp"));
 }
 
@@ -327,7 +328,7 @@ static void a_snapshot_that_cannot_be_written_does_not_replace_the_log(void **st
 static void create_populated_folder(void)
 {
 	assert_int_equal(sw_remove_tree("raft", NULL), 0);
-	expect_log(1, "");
+	reopen_and_expect_log(1, "");
 	queue_snapshot(true);
 	append_entries(11, "abc");
 	close_all();
@@ -409,7 +410,7 @@ static void a_failed_statement_rolls_back_its_transaction(void **state)
 	assert_int_equal(disk_db_set_term(db, 7, 0, NULL), 0);
 	disk_db_close(db);
 	cons_entry_unref(entry);
-	expect_log(11, "abc");
+	reopen_and_expect_log(11, "abc");
 }
 
 static void a_damaged_snapshot_header_and_an_oversized_key_file_are_refused(void **state)
@@ -459,19 +460,19 @@ static void truncated_zeroed_and_missing_files_are_refused(void **state)
 
 /* ---- encryption ---- */
 
-static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
+static void nonces_are_unique_and_every_byte_is_authenticated(void **state)
 {
 	const struct seal_record_id id = {1, 2, 3}, other_ids[] = {{9, 2, 3}, {1, 9, 3}, {1, 2, 9}};
 	uint8_t plain[8] = {0}, sealed[3][sizeof plain + SEAL_OVERHEAD] = {0};
-	struct seal *first, *restarted, *other_key;
+	struct seal *seal, *reopened_seal, *other_seal;
 	const size_t n = sizeof sealed[0];
 
 	(void)state;
-	assert_int_equal(seal_open("key", true, &first, NULL), 0);
-	assert_int_equal(seal_open("key", true, &restarted, NULL), 0);
-	assert_int_equal(seal_open("other", true, &other_key, NULL), 0);
+	assert_int_equal(seal_open("key", true, &seal, NULL), 0);
+	assert_int_equal(seal_open("key", true, &reopened_seal, NULL), 0);
+	assert_int_equal(seal_open("other", true, &other_seal, NULL), 0);
 	for (size_t i = 0; i < 3; i++)
-		seal_encrypt(i < 2 ? first : restarted, id, plain, sizeof plain, sealed[i]);
+		seal_encrypt(i < 2 ? seal : reopened_seal, id, plain, sizeof plain, sealed[i]);
 	assert_memory_not_equal(sealed[0], sealed[1], n);
 	assert_memory_not_equal(sealed[0], sealed[2], n);
 	/*
@@ -480,22 +481,22 @@ static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 	assert_memory_equal(sealed[0] + 2, sealed[1] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 2, sealed[2] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 10, sealed[1] + 10, 4);
-	assert_true(seal_decrypt(restarted, id, sealed[0], n, plain));
-	assert_false(seal_decrypt(other_key, id, sealed[0], n, plain));
+	assert_true(seal_decrypt(reopened_seal, id, sealed[0], n, plain));
+	assert_false(seal_decrypt(other_seal, id, sealed[0], n, plain));
 	for (size_t i = 0; i < SW_COUNT(other_ids); i++)
-		assert_false(seal_decrypt(first, other_ids[i], sealed[0], n, plain));
+		assert_false(seal_decrypt(seal, other_ids[i], sealed[0], n, plain));
 	for (size_t i = 0; i < n; i++) {
-		assert_false(seal_decrypt(first, id, sealed[0], i, plain));
+		assert_false(seal_decrypt(seal, id, sealed[0], i, plain));
 		sealed[0][i] ^= 1;
-		assert_false(seal_decrypt(first, id, sealed[0], n, plain));
+		assert_false(seal_decrypt(seal, id, sealed[0], n, plain));
 		sealed[0][i] ^= 1;
 	}
-	seal_close(first);
-	seal_close(restarted);
-	seal_close(other_key);
+	seal_close(seal);
+	seal_close(reopened_seal);
+	seal_close(other_seal);
 }
 
-/* Supplies 2 MiB in four quarters, filled with 'a', 'b', 'c' and 'd' respectively. */
+/* Supplies a 2 MiB snapshot, one quarter per call. The quarters are filled with 'a' to 'd'. */
 static size_t supply_next_quarter(void *arg, uint8_t *buf, size_t cap)
 {
 	int *quarter = arg;
@@ -548,12 +549,12 @@ static void fsm_apply(void *arg, uint64_t index, const uint8_t *p, size_t n)
 {
 	(void)arg;
 	(void)index;
-	strncat(fixture.state, (const char *)p, n);
+	strncat(fixture.fsm_state, (const char *)p, n);
 }
 
 static int fsm_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err)
 {
-	if (*fixture.state != 0)
+	if (*fixture.fsm_state != 0)
 		return sw_fail(err, SW_EUNSUPP, "the state is not empty");
 	fsm_apply(arg, index, p, n);
 	return 0;
@@ -567,11 +568,11 @@ static void *fsm_begin_snapshot(void *arg)
 
 static size_t fsm_read_snapshot(void *arg, uint8_t *buf, size_t cap)
 {
-	size_t n = fixture.snapshot_was_read ? 0 : strlen(fixture.state);
+	size_t n = fixture.snapshot_was_read ? 0 : strlen(fixture.fsm_state);
 
 	(void)arg;
 	assert_true(n <= cap);
-	memcpy(buf, fixture.state, n);
+	memcpy(buf, fixture.fsm_state, n);
 	fixture.snapshot_was_read = true;
 	return n;
 }
@@ -582,6 +583,7 @@ static void fsm_on_fatal(void *arg, const struct sw_error *reason)
 	fixture.err = *reason;
 }
 
+/* Appends "!" to the state, to show that a new Raft group (a new set of members) was created. */
 static void recovery_on_new_group(void *arg, uint64_t index)
 {
 	fsm_apply(arg, index, (const uint8_t *)"!", 1);
@@ -626,24 +628,24 @@ static void start_leader(void)
 }
 
 /*
- * Expects the folder to hold a new Raft group whose snapshot contains `state`. A new group starts
- * 2^32 indexes and 1000 terms ahead of the old one (see recovery.c).
+ * Expects the folder to hold a new Raft group whose snapshot contains `fsm_state`. The new group's
+ * index is 2^32 higher than the old group's, and its term is 1000 higher (see recovery.c).
  */
-static void expect_new_group(uint64_t old_index, uint64_t old_term, const char *state)
+static void expect_new_group(uint64_t old_index, uint64_t old_term, const char *fsm_state)
 {
-	expect_log(old_index + (1ULL << 32) + 1, "");
+	reopen_and_expect_log(old_index + (1ULL << 32) + 1, "");
 	assert_int_equal(fixture.loaded.term, old_term + 1000);
 	assert_int_equal(fixture.loaded.snapshot.term, fixture.loaded.term);
 	assert_int_equal(fixture.loaded.snapshot.conf_index, fixture.loaded.snapshot.index);
-	assert_int_equal(fixture.snapshot_size, strlen(state));
-	assert_memory_equal(fixture.snapshot, state, fixture.snapshot_size);
+	assert_int_equal(fixture.snapshot_size, strlen(fsm_state));
+	assert_memory_equal(fixture.snapshot, fsm_state, fixture.snapshot_size);
 	close_all();
 }
 
 static void recovery_applies_each_entry_once_and_jumps_ahead_of_the_old_group(void **state)
 {
 	(void)state;
-	expect_log(1, "");
+	reopen_and_expect_log(1, "");
 	queue_snapshot(true);
 	append_entries(9, "abcd");
 	assert_true(cons_disk_set_term(fixture.disk, 7, 0));
@@ -653,7 +655,7 @@ static void recovery_applies_each_entry_once_and_jumps_ahead_of_the_old_group(vo
 	expect_new_group(12, 7, "Scd!");
 }
 
-static void a_group_is_restored_only_into_a_new_folder(void **state)
+static void a_group_can_be_created_only_in_a_new_folder(void **state)
 {
 	(void)state;
 	assert_int_equal(cons_create_group("raft", 1, "m1", 50, 7, &options.fsm,
@@ -668,41 +670,43 @@ static void a_group_is_restored_only_into_a_new_folder(void **state)
 static void a_new_group_releases_the_snapshot_that_it_wrote(void **state)
 {
 	struct cons_fsm fsm = options.fsm;
-	unsigned calls = 0;
+	unsigned n_calls = 0;
 
 	(void)state;
-	fsm.arg = &calls;
+	fsm.arg = &n_calls;
 	fsm.snapshot_end = count_call;
 	assert_int_equal(
 		cons_create_group("raft", 1, "m1", 50, 7, &fsm, recovery_on_new_group, NULL), 0);
-	assert_int_equal(calls, 1);
+	assert_int_equal(n_calls, 1);
 }
 
 static void startup_and_recovery_fail_if_the_state_machine_refuses_the_snapshot(void **state)
 {
 	(void)state;
 	create_populated_folder();
-	strcpy(fixture.state, "x");
+	strcpy(fixture.fsm_state, "x");
 	assert_int_equal(cons_open(&fixture.loop, &options, &fixture.member, NULL), SW_EUNSUPP);
 	assert_int_equal(cons_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL),
 			 SW_EUNSUPP);
 }
 
+/* A barrier is an empty log entry that is answered once all earlier entries have been applied. */
 static void a_barrier_waits_for_earlier_writes_and_entries_are_limited_in_size(void **state)
 {
-	sw_autofree uint8_t *large = sw_alloc(CONS_MAX_ENTRY_BYTES + 1);
+	sw_autofree uint8_t *large_entry = sw_alloc(CONS_MAX_ENTRY_BYTES + 1);
 	int answer = PENDING;
 
 	(void)state;
 	start_leader();
-	*large = 'a';
-	cons_propose(fixture.member, large, CONS_MAX_ENTRY_BYTES + 1, request_on_answer, &answer);
+	*large_entry = 'a';
+	cons_propose(fixture.member, large_entry, CONS_MAX_ENTRY_BYTES + 1, request_on_answer,
+		     &answer);
 	expect_answer(&answer, SW_ETOOBIG);
-	cons_propose(fixture.member, large, CONS_MAX_ENTRY_BYTES, NULL, NULL);
+	cons_propose(fixture.member, large_entry, CONS_MAX_ENTRY_BYTES, NULL, NULL);
 	cons_propose(fixture.member, (const uint8_t *)"b", 1, NULL, NULL);
 	cons_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, 0);
-	assert_string_equal(fixture.state, "ab");
+	assert_string_equal(fixture.fsm_state, "ab");
 	assert_int_equal(reopen(), 0);
 }
 
@@ -735,9 +739,9 @@ static void closing_answers_every_request(void **state)
 	cons_propose(fixture.member, (const uint8_t *)"a", 1, request_on_answer, &submitted_answer);
 	while (!cons_has_disk_error(fixture.member))
 		uv_run(&fixture.loop, UV_RUN_ONCE);
-	assert_string_equal(fixture.state, "");
+	assert_string_equal(fixture.fsm_state, "");
 	cons_for_each_unapplied(fixture.member, fsm_apply, NULL);
-	assert_string_equal(fixture.state, "a");
+	assert_string_equal(fixture.fsm_state, "a");
 	cons_propose(fixture.member, NULL, 0, request_on_answer, &queued_answer);
 	cons_remove_member(fixture.member, 2, request_on_answer, &change_answer);
 	close_all();
@@ -786,7 +790,7 @@ static void a_follower_limits_queued_frames_and_forgets_a_lost_leader(void **sta
 	assert_int_equal(leader_after_processing_queue(), 0);
 }
 
-static void proposals_of_a_deposed_leader_have_an_unknown_outcome(void **state)
+static void a_proposal_has_an_unknown_outcome_if_the_leader_is_deposed(void **state)
 {
 	int answer = PENDING;
 
@@ -814,23 +818,23 @@ static void closing_leaves_the_outcome_of_a_membership_change_unknown(void **sta
 	assert_int_equal(change_answer, SW_EUNKNOWN);
 }
 
-static void request_on_index(void *arg, int status, uint64_t index)
+static void store_answered_index(void *arg, int status, uint64_t index)
 {
 	assert_int_equal(status, 0);
 	*(uint64_t *)arg = index;
 }
 
-static void each_proposal_gets_its_own_index_and_barriers_share_the_next_one(void **state)
+static void each_proposal_gets_its_own_index_but_barriers_share_an_index(void **state)
 {
 	uint64_t indexes[4] = {0}, last_applied;
 
 	(void)state;
 	start_leader();
 	last_applied = cons_applied_index(fixture.member);
-	cons_barrier(fixture.member, request_on_index, &indexes[0]);
-	cons_propose(fixture.member, (const uint8_t *)"a", 1, request_on_index, &indexes[1]);
-	cons_propose(fixture.member, (const uint8_t *)"b", 1, request_on_index, &indexes[2]);
-	cons_barrier(fixture.member, request_on_index, &indexes[3]);
+	cons_barrier(fixture.member, store_answered_index, &indexes[0]);
+	cons_propose(fixture.member, (const uint8_t *)"a", 1, store_answered_index, &indexes[1]);
+	cons_propose(fixture.member, (const uint8_t *)"b", 1, store_answered_index, &indexes[2]);
+	cons_barrier(fixture.member, store_answered_index, &indexes[3]);
 	while (cons_in_flight(fixture.member) > 0)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_int_equal(indexes[1], last_applied + 1);
@@ -842,17 +846,17 @@ static void each_proposal_gets_its_own_index_and_barriers_share_the_next_one(voi
 static void a_large_log_is_replaced_by_a_snapshot(void **state)
 {
 	struct cons_options counting_options = options;
-	static unsigned calls;
+	static unsigned n_calls;
 	int answer = PENDING;
 
 	(void)state;
-	counting_options.fsm.arg = &calls;
+	counting_options.fsm.arg = &n_calls;
 	counting_options.fsm.on_members_changed = counting_options.fsm.snapshot_end = count_call;
 	assert_int_equal(cons_bootstrap("raft", 1, "m1", NULL), 0);
 	assert_int_equal(cons_open(&fixture.loop, &counting_options, &fixture.member, NULL), 0);
 	while (!cons_is_leader(fixture.member))
 		uv_run(&fixture.loop, UV_RUN_ONCE);
-	assert_int_equal(calls, 1);
+	assert_int_equal(n_calls, 1);
 	/* A stand-in for an old snapshot. Its removal shows that a new one has been taken. */
 	assert_int_equal(link("raft/mark", "raft/snap-00000000000000000001"), 0);
 	cons_propose(fixture.member, (const uint8_t *)"a", 1, NULL, NULL);
@@ -866,7 +870,7 @@ static void a_large_log_is_replaced_by_a_snapshot(void **state)
 		assert_true(sw_mono_ms() < deadline_ms);
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	}
-	assert_int_equal(calls, 2);
+	assert_int_equal(n_calls, 2);
 	assert_int_equal(reopen(), 0);
 	assert_int_equal(fixture.loaded.snapshot.index, 8193);
 	assert_int_equal(fixture.loaded.first_index, 8193 - 4096 + 1);
@@ -905,7 +909,7 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_closed_folder_leaves_no_descriptor_open, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(the_error_names_a_missing_or_unusable_path, setup,
+		cmocka_unit_test_setup_teardown(a_missing_or_unusable_path_is_reported, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			a_write_is_retried_and_is_not_durable_until_its_sync_succeeds, setup,
@@ -929,15 +933,15 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_bootstrap_begins_in_term_one, setup, teardown),
 		cmocka_unit_test_setup_teardown(truncated_zeroed_and_missing_files_are_refused,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(
-			nonces_and_keys_differ_and_every_byte_is_authenticated, setup, teardown),
+		cmocka_unit_test_setup_teardown(nonces_are_unique_and_every_byte_is_authenticated,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_snapshot_can_be_read_at_any_offset_but_not_after_being_renamed, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			recovery_applies_each_entry_once_and_jumps_ahead_of_the_old_group, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(a_group_is_restored_only_into_a_new_folder, setup,
+		cmocka_unit_test_setup_teardown(a_group_can_be_created_only_in_a_new_folder, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_new_group_releases_the_snapshot_that_it_wrote,
 						setup, teardown),
@@ -954,11 +958,12 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_follower_limits_queued_frames_and_forgets_a_lost_leader, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			proposals_of_a_deposed_leader_have_an_unknown_outcome, setup, teardown),
+			a_proposal_has_an_unknown_outcome_if_the_leader_is_deposed, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			closing_leaves_the_outcome_of_a_membership_change_unknown, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			each_proposal_gets_its_own_index_and_barriers_share_the_next_one, setup,
+			each_proposal_gets_its_own_index_but_barriers_share_an_index, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(a_large_log_is_replaced_by_a_snapshot, setup,
 						teardown),

@@ -1,13 +1,15 @@
 // links: leader
 /*
- * A task counts as reachable once all nodes that may connect to it have applied the network view
- * that contains it. A stopping task waits in the same way until it is released, which means that it
- * may be stopped. Both waits are managed by `struct drain` (see manager/leader/drain.h).
+ * A new task counts as reachable once every node that may connect to it has updated its network
+ * rules. A node confirms this by reporting the log index that it has applied. A stopping task waits
+ * for the same confirmations, and may be stopped only after that; it is then marked as released.
+ * Both waits are managed by `struct drain` (see manager/leader/drain.h).
  */
 #include "manager/leader/drain.h"
 #include "tests/unit/leader_world.h"
 
-enum { NETWORK_ID = 77, MAX_ROWS = 100 };
+/* MAX_EDITS limits how many tasks one call of drain_run may change. */
+enum { NETWORK_ID = 77, MAX_EDITS = 100 };
 
 static void add_network(struct world *w)
 {
@@ -23,6 +25,7 @@ static void add_network(struct world *w)
 	assert_int_equal(commit(w, tx), 0);
 }
 
+/* Counts the reachable tasks of "web", the service that new_service creates. */
 static size_t count_reachable(struct world *w)
 {
 	struct store_iter it = {0};
@@ -65,7 +68,7 @@ static void a_task_is_reachable_once_every_node_on_its_network_confirms_it(void 
 	world_free(w);
 }
 
-/* Once a task is running, a single silent node must not hold up its deployment forever. */
+/* A single unresponsive node must not hold up a deployment forever. */
 static void the_wait_for_a_node_that_never_confirms_times_out(void **state)
 {
 	struct world *w = world_new();
@@ -96,8 +99,8 @@ static void add_running_task(struct store_tx *tx, uint64_t task_id, uint64_t nod
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
 }
 
-/* Nodes that are down or do not use the network are not waited for. */
-static void only_live_nodes_on_the_network_are_waited_for(void **state)
+/* Task 11 waits for node 2 unless that node is down. The other nodes do not use the network. */
+static void only_nodes_that_are_up_and_use_the_network_are_waited_for(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -107,38 +110,38 @@ static void only_live_nodes_on_the_network_are_waited_for(void **state)
 	add_running_task(tx, 11, 1);
 	add_running_task(tx, 12, 2);
 	assert_int_equal(commit(w, tx), 0);
-	for (int down = 0; down < 2; down++) {
+	for (int node_is_down = 0; node_is_down < 2; node_is_down++) {
 		tx = store_tx_new(w->store, wall_ms(w));
-		if (down)
+		if (node_is_down)
 			((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state =
 				PB__NODE_STATE__NODE_DOWN;
 		drain_reset(d);
 		drain_record_applied(d, 1, w->index);
-		drain_run(d, tx, 1, MAX_ROWS);
+		drain_run(d, tx, 1, MAX_EDITS);
 		assert_int_equal(
 			((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable,
-			down);
+			node_is_down);
 		store_tx_free(tx);
 	}
 	drain_free(d);
 	world_free(w);
 }
 
-/* Whether a leader pass at `mono_ms` would end the task's wait. */
-static bool pass_ends_wait(struct world *w, struct drain *d, uint64_t task_id, uint64_t mono_ms)
+/* Calls drain_run at the time `mono_ms`, and returns whether that ended the task's wait. */
+static bool wait_ends_at(struct world *w, struct drain *d, uint64_t task_id, uint64_t mono_ms)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	const Pb__Task *t;
 	bool ended;
 
-	drain_run(d, tx, mono_ms, MAX_ROWS);
+	drain_run(d, tx, mono_ms, MAX_EDITS);
 	t = store_tx_get(tx, PB__KIND__KIND_TASK, task_id);
 	ended = t->reachable || t->released;
 	store_tx_free(tx);
 	return ended;
 }
 
-static void a_node_is_waited_for_only_while_it_has_a_live_task_on_the_network(void **state)
+static void a_node_is_waited_for_from_the_assignment_of_its_task_until_the_task_ends(void **state)
 {
 	static const struct {
 		Pb__TaskState before, after; /* the states of task 12, on node 2 */
@@ -156,20 +159,20 @@ static void a_node_is_waited_for_only_while_it_has_a_live_task_on_the_network(vo
 		struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 		struct drain *d = drain_new(w->store);
 		struct store_change change = {.kind = PB__KIND__KIND_TASK, .id = 12};
-		Pb__Task next;
+		Pb__Task changed_task;
 
 		add_running_task(tx, 11, 1);
 		add_running_task(tx, 12, 2);
 		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 12))->state = rows[i].before;
 		assert_int_equal(commit(w, tx), 0);
 		drain_reset(d);
-		next = *store_task(w->store, 12);
-		next.state = rows[i].after;
+		changed_task = *store_task(w->store, 12);
+		changed_task.state = rows[i].after;
 		change.old = store_get(w->store, PB__KIND__KIND_TASK, 12);
-		change.new = (const struct store_head *)&next;
+		change.new = (const struct store_head *)&changed_task;
 		drain_on_change(d, &change, w->index + 1);
 		drain_record_applied(d, 1, w->index);
-		assert_int_equal(pass_ends_wait(w, d, 11, 1), !rows[i].must_wait);
+		assert_int_equal(wait_ends_at(w, d, 11, 1), !rows[i].must_wait);
 		drain_free(d);
 		world_free(w);
 	}
@@ -188,10 +191,10 @@ static void a_wait_lasts_ten_seconds_from_its_first_check(void **state)
 	assert_int_equal(drain_ms_until_due(d, 0), UINT64_MAX);
 	drain_reset(d);
 	assert_int_equal(drain_ms_until_due(d, 500), 0);
-	assert_false(pass_ends_wait(w, d, 11, 500));
+	assert_false(wait_ends_at(w, d, 11, 500));
 	assert_int_equal(drain_ms_until_due(d, 600), 9900);
-	assert_false(pass_ends_wait(w, d, 11, 10499));
-	assert_true(pass_ends_wait(w, d, 11, 10500));
+	assert_false(wait_ends_at(w, d, 11, 10499));
+	assert_true(wait_ends_at(w, d, 11, 10500));
 	assert_int_equal(drain_ms_until_due(d, 10501), 0);
 	tx = store_tx_new(w->store, wall_ms(w));
 	drain_run(d, tx, 10500, 1); /* both waits are over, but only one task may be edited */
@@ -207,7 +210,7 @@ static void a_wait_lasts_ten_seconds_from_its_first_check(void **state)
 					       .id = 13,
 					       .new = store_get(w->store, PB__KIND__KIND_TASK, 13)},
 			w->index);
-	assert_false(pass_ends_wait(w, d, 13, 3000));
+	assert_false(wait_ends_at(w, d, 13, 3000));
 	assert_int_equal(drain_ms_until_due(d, 3000), 7500);
 	drain_free(d);
 	world_free(w);
@@ -242,7 +245,7 @@ static void the_applied_index_of_a_node_is_kept_until_the_node_is_removed(void *
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 12))->desired =
 		PB__TASK_STATE__TASK_SHUTDOWN;
-	drain_run(d, tx, 1, MAX_ROWS);
+	drain_run(d, tx, 1, MAX_EDITS);
 	assert_true(((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable);
 	assert_true(((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 12))->released);
 	store_tx_free(tx);
@@ -265,8 +268,8 @@ static void only_a_stopping_task_skips_the_wait_when_its_node_is_down(void **sta
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state = PB__NODE_STATE__NODE_DOWN;
 	assert_int_equal(commit(w, tx), 0);
 	drain_reset(d);
-	assert_false(pass_ends_wait(w, d, 12, 1));
-	assert_true(pass_ends_wait(w, d, 13, 1));
+	assert_false(wait_ends_at(w, d, 12, 1));
+	assert_true(wait_ends_at(w, d, 13, 1));
 	drain_free(d);
 	world_free(w);
 }
@@ -276,8 +279,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_task_without_networks_is_reachable_as_soon_as_it_runs),
 		cmocka_unit_test(a_task_is_reachable_once_every_node_on_its_network_confirms_it),
-		cmocka_unit_test(only_live_nodes_on_the_network_are_waited_for),
-		cmocka_unit_test(a_node_is_waited_for_only_while_it_has_a_live_task_on_the_network),
+		cmocka_unit_test(only_nodes_that_are_up_and_use_the_network_are_waited_for),
+		cmocka_unit_test(
+			a_node_is_waited_for_from_the_assignment_of_its_task_until_the_task_ends),
 		cmocka_unit_test(a_wait_lasts_ten_seconds_from_its_first_check),
 		cmocka_unit_test(the_applied_index_of_a_node_is_kept_until_the_node_is_removed),
 		cmocka_unit_test(only_a_stopping_task_skips_the_wait_when_its_node_is_down),

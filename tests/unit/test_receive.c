@@ -1,5 +1,9 @@
 // links: agent_image
-/* Receiving a build context (the files that an image is built from) over a simulated stream. */
+/*
+ * Receiving a build context (the files that an image is built from) over a simulated stream. The
+ * client first sends one entry (path, size and digest) per file, and the receiver then requests the
+ * files that it lacks. The receiver does its disk work in background jobs.
+ */
 #include "agent/image/receive.h"
 #include "base/digest.h"
 #include "base/fs.h"
@@ -23,7 +27,7 @@ static struct {
 	size_t n_requested;
 	bool requests_complete; /* the receiver has sent its last request */
 	bool paused;
-	bool reject_last;         /* simulates a full send queue for the last request */
+	bool reject_last_request; /* simulates a full send queue for the last request */
 	unsigned sends_to_reject; /* simulates a full send queue for this many sends */
 } stream;
 
@@ -31,8 +35,8 @@ struct fixture {
 	uv_loop_t loop;
 	char dir[40];
 	struct img_store *store;
-	struct receiver *receive;
-	unsigned ready_calls;
+	struct receiver *receiver;
+	unsigned n_done_calls;
 	struct sw_error err;
 };
 
@@ -45,7 +49,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 		stream.sends_to_reject--;
 		return false;
 	}
-	if (need->last && stream.reject_last)
+	if (need->last && stream.reject_last_request)
 		return false;
 	for (size_t i = 0; i < need->n_index; i++)
 		stream.requested[stream.n_requested++] = need->index[i];
@@ -59,11 +63,11 @@ void rpc_stream_pause(struct rpc_stream *s, bool paused)
 	stream.paused = paused;
 }
 
-static void receive_on_ready(void *arg, const struct sw_error *err)
+static void receiver_on_done(void *arg, const struct sw_error *err)
 {
 	struct fixture *f = arg;
 
-	f->ready_calls++;
+	f->n_done_calls++;
 	f->err = err != NULL ? *err : (struct sw_error){0};
 }
 
@@ -77,7 +81,7 @@ static int setup(void **state)
 	if (mkdtemp(f->dir) == NULL || uv_loop_init(&f->loop) != 0 ||
 	    img_store_open(f->dir, &f->store, &f->err) != 0)
 		return -1;
-	f->receive = receiver_new(&f->loop, f->store, NULL, 1, receive_on_ready, f);
+	f->receiver = receiver_new(&f->loop, f->store, NULL, 1, receiver_on_done, f);
 	return 0;
 }
 
@@ -85,8 +89,8 @@ static int teardown(void **state)
 {
 	struct fixture *f = *state;
 
-	if (f->receive != NULL)
-		receiver_free(f->receive);
+	if (f->receiver != NULL)
+		receiver_free(f->receiver);
 	uv_run(&f->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&f->loop), 0);
 	img_store_close(f->store);
@@ -118,7 +122,7 @@ static void send_all_entries(struct fixture *f)
 	m.entries = entries;
 	m.n_entries = N_FILES;
 	m.last = true;
-	assert_int_equal(receiver_add_entries(f->receive, &m, &f->err), 0);
+	assert_int_equal(receiver_add_entries(f->receiver, &m, &f->err), 0);
 	run_jobs(f);
 }
 
@@ -129,12 +133,12 @@ static void send_file(struct fixture *f, uint32_t i)
 	file.index = i;
 	file.data = (ProtobufCBinaryData){strlen(file_names[i]), (uint8_t *)file_names[i]};
 	file.end = true;
-	assert_int_equal(receiver_add_file_piece(f->receive, &file, &f->err), 0);
+	assert_int_equal(receiver_add_file_piece(f->receiver, &file, &f->err), 0);
 }
 
 /* Sends the entry for a file that contains `data`, and returns the receiver's status. */
-static int send_entry(struct fixture *f, uint32_t context, ProtobufCBinaryData data, uint64_t size,
-		      bool last)
+static int send_entry(struct fixture *f, uint32_t context_index, ProtobufCBinaryData data,
+		      uint64_t size, bool last)
 {
 	Pb__BuildEntry file = PB__BUILD_ENTRY__INIT, *entries[] = {&file};
 	Pb__BuildEntries m = PB__BUILD_ENTRIES__INIT;
@@ -145,21 +149,22 @@ static int send_entry(struct fixture *f, uint32_t context, ProtobufCBinaryData d
 	file.mode = S_IFREG | 0644;
 	file.size = size;
 	file.digest = (ProtobufCBinaryData){sizeof digest, digest};
-	m.context = context;
+	m.context = context_index;
 	m.entries = entries;
 	m.n_entries = 1;
 	m.last = last;
-	return receiver_add_entries(f->receive, &m, &f->err);
+	return receiver_add_entries(f->receiver, &m, &f->err);
 }
 
-static void send_piece(struct fixture *f, uint32_t context, ProtobufCBinaryData data, bool end)
+static void send_piece(struct fixture *f, uint32_t context_index, ProtobufCBinaryData data,
+		       bool end)
 {
 	Pb__BuildFile file = PB__BUILD_FILE__INIT;
 
-	file.context = context;
+	file.context = context_index;
 	file.data = data;
 	file.end = end;
-	assert_int_equal(receiver_add_file_piece(f->receive, &file, &f->err), 0);
+	assert_int_equal(receiver_add_file_piece(f->receiver, &file, &f->err), 0);
 }
 
 static const ProtobufCBinaryData first_data = {5, (uint8_t *)"first"},
@@ -179,19 +184,19 @@ static void files_that_arrive_during_a_write_are_not_lost(void **state)
 		send_file(f, i);
 	assert_false(stream.paused);
 	run_jobs(f);
-	receiver_on_writable(f->receive);
+	receiver_on_writable(f->receiver);
 	assert_int_equal(
-		receiver_add_file_piece(f->receive, &(Pb__BuildFile)PB__BUILD_FILE__INIT, NULL),
+		receiver_add_file_piece(f->receiver, &(Pb__BuildFile)PB__BUILD_FILE__INIT, NULL),
 		SW_EINVAL);
-	assert_int_equal(f->ready_calls, 1);
+	assert_int_equal(f->n_done_calls, 1);
 	assert_int_equal(f->err.code, 0);
-	receiver_take_contexts(f->receive, &context);
+	receiver_take_contexts(f->receiver, &context);
 	assert_int_equal(bld_context_read_file(context, "three", 100, &text, &n, &f->err), 0);
 	assert_int_equal(n, 5);
 	bld_context_free(context);
 }
 
-static void the_stream_is_paused_while_four_megabytes_wait_to_be_written(void **state)
+static void the_stream_is_paused_while_4_mib_are_waiting_to_be_written(void **state)
 {
 	static uint8_t zeros[5 << 20];
 	const ProtobufCBinaryData piece = {1 << 20, zeros};
@@ -209,7 +214,7 @@ static void the_stream_is_paused_while_four_megabytes_wait_to_be_written(void **
 	assert_true(stream.paused);
 	run_jobs(f);
 	assert_false(stream.paused);
-	assert_int_equal(f->ready_calls, 1);
+	assert_int_equal(f->n_done_calls, 1);
 	assert_int_equal(f->err.code, 0);
 }
 
@@ -217,8 +222,8 @@ static void each_context_gets_its_own_files(void **state)
 {
 	struct fixture *f = *state;
 
-	receiver_free(f->receive);
-	f->receive = receiver_new(&f->loop, f->store, NULL, 2, receive_on_ready, f);
+	receiver_free(f->receiver);
+	f->receiver = receiver_new(&f->loop, f->store, NULL, 2, receiver_on_done, f);
 	assert_int_equal(send_entry(f, 2, first_data, first_data.len, false), SW_EINVAL);
 	assert_int_equal(send_entry(f, 0, first_data, first_data.len, false), 0);
 	assert_int_equal(send_entry(f, 1, second_data, second_data.len, true), 0);
@@ -227,10 +232,10 @@ static void each_context_gets_its_own_files(void **state)
 	run_jobs(f);
 	send_piece(f, 0, first_data, false);
 	run_jobs(f);
-	assert_int_equal(f->ready_calls, 0);
+	assert_int_equal(f->n_done_calls, 0);
 	send_piece(f, 0, (ProtobufCBinaryData){0}, true);
 	run_jobs(f);
-	assert_int_equal(f->ready_calls, 1);
+	assert_int_equal(f->n_done_calls, 1);
 	assert_int_equal(f->err.code, 0);
 }
 
@@ -241,11 +246,11 @@ static void file_requests_wait_until_the_stream_is_writable(void **state)
 	stream.sends_to_reject = 1;
 	send_all_entries(f);
 	assert_false(stream.requests_complete);
-	stream.reject_last = true;
-	receiver_on_writable(f->receive);
+	stream.reject_last_request = true;
+	receiver_on_writable(f->receiver);
 	assert_false(stream.requests_complete);
-	stream.reject_last = false;
-	receiver_on_writable(f->receive);
+	stream.reject_last_request = false;
+	receiver_on_writable(f->receiver);
 	assert_true(stream.requests_complete);
 	assert_int_equal(stream.n_requested, N_FILES);
 }
@@ -266,10 +271,10 @@ static void a_receiver_that_is_freed_during_a_job_reports_nothing(void **state)
 	struct fixture *f = *state;
 
 	assert_int_equal(send_entry(f, 0, first_data, first_data.len, true), 0);
-	receiver_free(take_ptr(&f->receive));
+	receiver_free(take_ptr(&f->receiver));
 	run_jobs(f);
 	assert_false(stream.requests_complete);
-	assert_int_equal(f->ready_calls, 0);
+	assert_int_equal(f->n_done_calls, 0);
 }
 
 static void a_sender_that_stops_early_gets_an_error(void **state)
@@ -278,10 +283,10 @@ static void a_sender_that_stops_early_gets_an_error(void **state)
 
 	send_all_entries(f);
 	send_file(f, 0);
-	receiver_end_input(f->receive);
-	assert_int_equal(f->ready_calls, 0); /* the file is still being written */
+	receiver_end_input(f->receiver);
+	assert_int_equal(f->n_done_calls, 0); /* the file is still being written */
 	run_jobs(f);
-	assert_int_equal(f->ready_calls, 1);
+	assert_int_equal(f->n_done_calls, 1);
 	assert_int_equal(f->err.code, SW_EINVAL);
 }
 
@@ -291,7 +296,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(files_that_arrive_during_a_write_are_not_lost,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			the_stream_is_paused_while_four_megabytes_wait_to_be_written, setup,
+			the_stream_is_paused_while_4_mib_are_waiting_to_be_written, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(each_context_gets_its_own_files, setup, teardown),
 		cmocka_unit_test_setup_teardown(file_requests_wait_until_the_stream_is_writable,

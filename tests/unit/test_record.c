@@ -73,7 +73,7 @@ static void a_record_survives_saving_and_loading(void **state)
 	rt_record_fini(&loaded);
 }
 
-static void every_setting_of_an_image_health_check_is_stored(void **state)
+static void every_health_check_setting_from_the_image_is_saved(void **state)
 {
 	const struct img_config image = {.health_test = (char *[]){"CMD-SHELL", "check", NULL},
 					 .shell = (char *[]){"bash", "-c", NULL},
@@ -95,9 +95,9 @@ static void every_setting_of_an_image_health_check_is_stored(void **state)
 	rt_record_fini(&loaded);
 }
 
-static void a_health_check_needs_a_known_kind_and_a_command(void **state)
+static void a_health_check_needs_a_known_type_and_a_command(void **state)
 {
-	char *no_command[] = {"CMD-SHELL", NULL}, *unknown_kind[] = {"OTHER", "check", NULL};
+	char *no_command[] = {"CMD-SHELL", NULL}, *unknown_type[] = {"OTHER", "check", NULL};
 	const struct img_config image = {.health_test = (char *[]){"CMD-SHELL", "check", NULL},
 					 .shell = (char *[]){NULL},
 					 .health_interval_ms = UINT64_MAX};
@@ -110,7 +110,7 @@ static void a_health_check_needs_a_known_kind_and_a_command(void **state)
 	rt_health_fini(&health);
 	assert_null(rt_health_to_json(&health));
 	assert_null(rt_health_merge(NULL, &(struct img_config){.health_test = no_command}).argv);
-	assert_null(rt_health_merge(NULL, &(struct img_config){.health_test = unknown_kind}).argv);
+	assert_null(rt_health_merge(NULL, &(struct img_config){.health_test = unknown_type}).argv);
 }
 
 static void the_record_lists_only_named_volumes(void **state)
@@ -156,27 +156,30 @@ static void a_record_from_an_earlier_version_is_loaded(void **state)
 	rt_record_fini(&r);
 }
 
+/*
+ * A complete exit file holds the container's exit code, the signal number and the time of the exit.
+ */
 static void an_exit_file_is_trusted_only_if_it_is_complete(void **state)
 {
 	const struct rt_record r = {.memory_cgroup = dir};
-	struct rt_exit failed = {0}, killed = {0}, truncated = {0};
+	struct rt_exit failed_exit = {0}, oom_exit = {0}, truncated_exit = {0};
 
 	(void)state;
 	write_file("exit", "3 0 1234\n");
 	write_file("memory.events", "oom 1\n");
-	rt_record_read_exit(dir, &r, &failed);
-	assert_false(failed.oom || failed.status_lost);
-	assert_string_equal(failed.reason, "");
+	rt_record_read_exit(dir, &r, &failed_exit);
+	assert_false(failed_exit.oom || failed_exit.status_lost);
+	assert_string_equal(failed_exit.reason, "");
 	write_file("memory.oom_control", "oom_kill 1\n");
-	rt_record_read_exit(dir, &r, &killed);
-	assert_true(killed.oom);
+	rt_record_read_exit(dir, &r, &oom_exit);
+	assert_true(oom_exit.oom);
 	write_file("exit", "0 0");
-	rt_record_read_exit(dir, &r, &truncated);
-	assert_true(truncated.status_lost);
-	assert_int_equal(truncated.code, 137);
+	rt_record_read_exit(dir, &r, &truncated_exit);
+	assert_true(truncated_exit.status_lost);
+	assert_int_equal(truncated_exit.code, 137);
 }
 
-static void dot_entries_are_not_listed_as_containers(void **state)
+static void dot_and_dot_dot_are_not_listed_as_containers(void **state)
 {
 	sw_autostrv char **ids = NULL;
 
@@ -216,9 +219,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(a_record_survives_saving_and_loading, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(every_setting_of_an_image_health_check_is_stored,
+		cmocka_unit_test_setup_teardown(every_health_check_setting_from_the_image_is_saved,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_health_check_needs_a_known_kind_and_a_command,
+		cmocka_unit_test_setup_teardown(a_health_check_needs_a_known_type_and_a_command,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(the_record_lists_only_named_volumes, setup,
 						teardown),
@@ -226,7 +229,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(an_exit_file_is_trusted_only_if_it_is_complete,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(dot_entries_are_not_listed_as_containers, setup,
+		cmocka_unit_test_setup_teardown(dot_and_dot_dot_are_not_listed_as_containers, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(the_default_grace_period_is_ten_seconds, setup,
 						teardown),

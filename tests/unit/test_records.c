@@ -69,7 +69,11 @@ static void a_record_that_could_not_be_written_is_written_later(void **state)
 	assert_int_equal(sw_remove_tree(tmp_dir, &err), 0);
 }
 
-static void a_record_is_private_and_written_only_when_it_changes(void **state)
+/*
+ * records_save skips the write if the record's digest equals `last_digest`. To observe this, the
+ * test removes the file and checks that saving the same record does not bring it back.
+ */
+static void a_record_file_is_private_and_is_written_only_when_the_record_changes(void **state)
 {
 	char tmp_dir[] = "/tmp/test_records.XXXXXX";
 	sw_autofree char *dir = sw_asprintf("%s/tasks", mkdtemp(tmp_dir));
@@ -113,8 +117,9 @@ static void incomplete_records_are_dropped(void **state)
 		size_t n = msg_pack(&record->base, &bytes);
 
 		/* The record is written once in full, and once without its last byte. */
-		for (size_t cut = 0; cut <= 1; cut++) {
-			assert_int_equal(sw_write_file_nosync(path, bytes, n - cut, 0600, NULL), 0);
+		for (size_t n_omitted = 0; n_omitted <= 1; n_omitted++) {
+			assert_int_equal(
+				sw_write_file_nosync(path, bytes, n - n_omitted, 0600, NULL), 0);
 			assert_int_equal(records_load(dir, NULL, NULL, &n_damaged, NULL), 0);
 			assert_int_equal(n_damaged, 1);
 			assert_false(sw_path_exists(path));
@@ -128,7 +133,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_record_that_could_not_be_written_is_written_later),
-		cmocka_unit_test(a_record_is_private_and_written_only_when_it_changes),
+		cmocka_unit_test(
+			a_record_file_is_private_and_is_written_only_when_the_record_changes),
 		cmocka_unit_test(incomplete_records_are_dropped),
 	};
 

@@ -1,8 +1,8 @@
 // links: image
 /*
- * Parsing of image names and of JSON documents such as manifests, and normalization of the paths in
- * a layer. The parsers are checked against upstream test cases, taken from the Go package
- * distribution/reference and from the OCI image specification.
+ * Parsing of image names (also called references) and of JSON documents such as manifests, and
+ * normalization of the paths in a layer. The parsers are checked against upstream test cases, taken
+ * from the Go package distribution/reference and from the OCI image specification.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -52,14 +52,14 @@ static void run_name_cases(const char *file,
 			fail_msg("%s: parsing \"%s\" returned %d", file,
 				 string_field(test_case, "input"), rc);
 		if (rc == 0 && string_field(test_case, "full") != NULL) {
-			sw_autofree char *full = img_ref_full(&ref);
+			sw_autofree char *full_name = img_ref_full(&ref);
 
-			assert_string_equal(full, string_field(test_case, "full"));
+			assert_string_equal(full_name, string_field(test_case, "full"));
 		}
 		if (rc == 0 && string_field(test_case, "familiar") != NULL) {
-			sw_autofree char *familiar = img_ref_familiar(&ref);
+			sw_autofree char *familiar_name = img_ref_familiar(&ref);
 
-			assert_string_equal(familiar, string_field(test_case, "familiar"));
+			assert_string_equal(familiar_name, string_field(test_case, "familiar"));
 		}
 		img_ref_fini(&ref);
 	}
@@ -81,8 +81,8 @@ static void names_are_normalized(void **state)
 
 /*
  * Two sets of cases are not run. refs/match.json does not apply because `image ls` cannot filter by
- * name pattern. oci/chainid.json does not apply because we identify layers by diff ID; the chain of
- * lower layers is part of a build step's cache key instead.
+ * name pattern. oci/chainid.json does not apply because we identify layers by diff ID, and never
+ * compute chain IDs.
  */
 
 /*
@@ -109,8 +109,8 @@ static bool matches_rule(const char *test_name, const char *input, struct img_re
 }
 
 /*
- * Compares `actual` with the test case's regexp submatch `i`. One case is not checked, because it
- * gives a Go expression instead of a string.
+ * Compares `actual` with the test case's regexp submatch `i`. One test case has a Go expression
+ * there instead of a string, and is skipped.
  */
 static void expect_submatch(const json_t *test_case, size_t i, const char *part, const char *actual)
 {
@@ -157,12 +157,12 @@ static void a_digest_takes_precedence_over_a_tag(void **state)
 {
 	static const char digest[] =
 		"sha256:00000000000000000000000000000000000000000000000000000000000000aa";
-	sw_autofree char *both = sw_asprintf("app:1@%s", digest);
+	sw_autofree char *name_with_tag_and_digest = sw_asprintf("app:1@%s", digest);
 	struct img_ref ref;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(img_ref_parse_pull(both, &ref, &err), 0);
+	assert_int_equal(img_ref_parse_pull(name_with_tag_and_digest, &ref, &err), 0);
 	assert_null(ref.tag);
 	assert_string_equal(ref.digest, digest);
 	img_ref_fini(&ref);
@@ -202,8 +202,8 @@ static void a_digest_has_an_algorithm_and_enough_hexadecimal_digits(void **state
 static void a_name_is_expanded_or_refused_with_a_reason(void **state)
 {
 	static const struct {
-		bool raw;                  /* parsed with img_ref_parse_raw */
-		const char *name, *result; /* the full name, or the end of the error message */
+		bool use_raw_parser;       /* img_ref_parse_raw applies no defaults */
+		const char *name, *result; /* result: the full name, or how the error ends */
 	} rows[] = {
 		{false, "index.docker.io/app", "docker.io/library/app"},
 		{false, "A/app", "A/app"},
@@ -231,11 +231,11 @@ static void a_name_is_expanded_or_refused_with_a_reason(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct img_ref ref = {0};
 		struct sw_error err;
-		int rc =
-			(rows[i].raw ? img_ref_parse_raw : img_ref_parse)(rows[i].name, &ref, &err);
-		sw_autofree char *full = rc == 0 ? img_ref_full(&ref) : NULL;
+		int rc = (rows[i].use_raw_parser ? img_ref_parse_raw : img_ref_parse)(rows[i].name,
+										      &ref, &err);
+		sw_autofree char *full_name = rc == 0 ? img_ref_full(&ref) : NULL;
 
-		assert_string_equal(full ?: strstr(err.msg, "\": ") + 3, rows[i].result);
+		assert_string_equal(full_name ?: strstr(err.msg, "\": ") + 3, rows[i].result);
 		img_ref_fini(&ref);
 	}
 }
@@ -255,8 +255,8 @@ static void a_reference_has_at_most_1024_characters(void **state)
 }
 
 /*
- * Upstream's ParseNamed accepts only canonical names: the ones that img_ref_full returns
- * unchanged.
+ * The cases for upstream's ParseNamed function expect it to accept only canonical names. A name is
+ * canonical if parsing it and formatting it with img_ref_full does not change it.
  */
 static void names_are_split_into_domain_and_path(void **state)
 {
@@ -272,9 +272,9 @@ static void names_are_split_into_domain_and_path(void **state)
 		struct sw_error err;
 		int rc = (must_be_canonical ? img_ref_parse : img_ref_parse_raw)(
 			string_field(test_case, "input"), &ref, &err);
-		sw_autofree char *full = rc == 0 ? img_ref_full(&ref) : NULL;
-		bool ok = rc == 0 &&
-			  (!must_be_canonical || sw_streq(full, string_field(test_case, "input")));
+		sw_autofree char *full_name = rc == 0 ? img_ref_full(&ref) : NULL;
+		bool ok = rc == 0 && (!must_be_canonical ||
+				      sw_streq(full_name, string_field(test_case, "input")));
 
 		if (ok != sw_streq(string_field(test_case, "expect"), "ok"))
 			fail_msg("%s: \"%s\"", string_field(test_case, "test"),
@@ -370,7 +370,7 @@ static void tags_hosts_and_digests_are_checked_at_their_limits(void **state)
 {
 	static const struct {
 		const char *prefix;
-		int zeros; /* the number of zeros that follow */
+		int n_zeros; /* how many zeros follow the prefix */
 		bool valid;
 	} rows[] = {{"a:", 128, true},        {"a:", 129, false},        {"a:", 0, false},
 		    {"a:_b_", 1, true},       {"a:-", 1, false},         {"a:b?", 1, false},
@@ -379,12 +379,12 @@ static void tags_hosts_and_digests_are_checked_at_their_limits(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *name = sw_asprintf("%s%.*d", rows[i].prefix, rows[i].zeros, 0);
+		sw_autofree char *name = sw_asprintf("%s%.*d", rows[i].prefix, rows[i].n_zeros, 0);
 		struct img_ref ref = {0};
-		sw_autofree char *familiar =
+		sw_autofree char *familiar_name =
 			img_ref_parse(name, &ref, NULL) == 0 ? img_ref_familiar(&ref) : NULL;
 
-		assert_string_equal(familiar ?: "", rows[i].valid ? name : "");
+		assert_string_equal(familiar_name ?: "", rows[i].valid ? name : "");
 		img_ref_fini(&ref);
 	}
 }

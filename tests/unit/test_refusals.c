@@ -1,8 +1,8 @@
 // links: control
 // with: lib/msg_text.c
 /*
- * Tests which write requests from an operator are refused. The STEPS macro makes a series of calls
- * to one cluster, and checks the result of each.
+ * Refusing invalid requests to change the cluster. The STEPS macro makes a series of calls to one
+ * cluster, and checks the result of each.
  */
 #include "base/str.h"
 #include "proto/pki/pki.h"
@@ -10,7 +10,7 @@
 #include "tests/unit/control_world.h"
 
 struct step {
-	int code;            /* the expected result */
+	int expected_rc;
 	const char *request; /* in the format of lib/msg_text.h */
 };
 
@@ -23,7 +23,7 @@ static void run_steps(struct world *w, build_fn build,
 					    *reply = msg_new(reply_type);
 		int rc = handle_request(w, build, request, reply);
 
-		if (rc != step->code)
+		if (rc != step->expected_rc)
 			fail_msg("%s returned %s (%s)", step->request, sw_code_name(rc),
 				 w->err.msg);
 		run_until_idle(w);
@@ -31,14 +31,14 @@ static void run_steps(struct world *w, build_fn build,
 }
 
 /*
- * Runs the steps through ctl_build_<name>. `reply` names the reply's type; for example, "id" stands
- * for IdReply.
+ * Passes each step's request to ctl_build_<name>, which turns it into a transaction. `reply` is the
+ * reply's type; for example, "id" stands for IdReply.
  */
 #define STEPS(name, reply, ...)                                           \
 	run_steps(w, ctl_build_##name, &pb__##name##_request__descriptor, \
 		  &pb__##reply##_reply__descriptor, (const struct step[]){__VA_ARGS__, {0}})
 #define NETWORK(name, subnet) "networks { name: " name " ipam { subnet: \"" subnet "\" } } "
-#define TASK_ON(network, address)                                                                \
+#define TASK_ON_NETWORK(network, address)                                                        \
 	" task { container { image: app } networks { name: " network " ipv4_address: \"" address \
 	"\" } } "
 
@@ -54,9 +54,10 @@ static void a_stack_with_conflicting_or_missing_objects_is_refused(void **state)
 	      {0, "spec { name: a " NETWORK("x", "10.9.0.0/16") "}"},
 	      {SW_EEXIST, "spec { name: b networks { name: x } }"},
 	      {SW_EPRECOND, "spec { name: b " NETWORK("y", "10.9.1.0/24") "}"},
-	      {0, "spec { name: c services { name: web" TASK_ON("x", "") "} }"},
-	      {SW_EEXIST, "spec { name: b services { name: web" TASK_ON("x", "") "} }"},
-	      {SW_EINVAL, "spec { name: b services { name: db" TASK_ON("x", "10.8.0.9") "} }"},
+	      {0, "spec { name: c services { name: web" TASK_ON_NETWORK("x", "") "} }"},
+	      {SW_EEXIST, "spec { name: b services { name: web" TASK_ON_NETWORK("x", "") "} }"},
+	      {SW_EINVAL,
+	       "spec { name: b services { name: db" TASK_ON_NETWORK("x", "10.8.0.9") "} }"},
 	      {SW_ENOTFOUND, "spec { name: b external_networks: y }"},
 	      {SW_ENOTFOUND, "spec { name: b external_secrets: host }"},
 	      {SW_ENOTFOUND, "spec { name: b external_configs: x }"},
@@ -71,15 +72,17 @@ static void a_fixed_address_is_refused_unless_exactly_one_task_can_hold_it(void 
 	(void)state;
 	STEPS(stack_apply, stack_apply,
 	      {0, "spec { name: a networks { name: any } " NETWORK("x", "10.9.0.0/24") "}"});
-	STEPS(service_create, id, {SW_EINVAL, "spec { name: a replicas: 1" TASK_ON("x", "ten") "}"},
-	      {SW_EINVAL, "spec { name: a replicas: 1" TASK_ON("any", "10.0.0.9") "}"},
-	      {SW_EINVAL, "spec { name: a replicas: 1" TASK_ON("x", "10.9.1.9") "}"},
-	      {SW_EINVAL, "spec { name: a replicas: 2" TASK_ON("x", "10.9.0.254") "}"},
-	      {SW_EINVAL, "spec { name: a mode: GLOBAL" TASK_ON("x", "10.9.0.9") "}"},
-	      {SW_EINVAL, "spec { name: a replicas: 1 update { order: START_FIRST }" TASK_ON(
-				  "x", "10.9.0.9") "}"},
-	      {0, "spec { name: a replicas: 1" TASK_ON("x", "10.9.0.254") "}"},
-	      {0, "spec { name: all mode: GLOBAL" TASK_ON("x", "") "}"});
+	STEPS(service_create, id,
+	      {SW_EINVAL, "spec { name: a replicas: 1" TASK_ON_NETWORK("x", "ten") "}"},
+	      {SW_EINVAL, "spec { name: a replicas: 1" TASK_ON_NETWORK("any", "10.0.0.9") "}"},
+	      {SW_EINVAL, "spec { name: a replicas: 1" TASK_ON_NETWORK("x", "10.9.1.9") "}"},
+	      {SW_EINVAL, "spec { name: a replicas: 2" TASK_ON_NETWORK("x", "10.9.0.254") "}"},
+	      {SW_EINVAL, "spec { name: a mode: GLOBAL" TASK_ON_NETWORK("x", "10.9.0.9") "}"},
+	      {SW_EINVAL,
+	       "spec { name: a replicas: 1 update { order: START_FIRST }" TASK_ON_NETWORK(
+		       "x", "10.9.0.9") "}"},
+	      {0, "spec { name: a replicas: 1" TASK_ON_NETWORK("x", "10.9.0.254") "}"},
+	      {0, "spec { name: all mode: GLOBAL" TASK_ON_NETWORK("x", "") "}"});
 	STEPS(service_scale, id, {SW_EPRECOND, "ref: all replicas: 2"},
 	      {SW_EINVAL, "ref: a replicas: 1000001"});
 	world_free(w);
@@ -88,22 +91,22 @@ static void a_fixed_address_is_refused_unless_exactly_one_task_can_hold_it(void 
 /* Updates the cluster with the autolock setting and the webhooks in `fields`. */
 static int update_cluster(struct world *w, const char *fields)
 {
-	sw_automsg Pb__Cluster *change = msg_text_read(&pb__cluster__descriptor, fields);
+	sw_automsg Pb__Cluster *settings = msg_text_read(&pb__cluster__descriptor, fields);
 	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
-	Pb__Cluster next = *store_cluster(w->store);
+	Pb__Cluster updated = *store_cluster(w->store);
 
-	next.unlock_key = ""; /* the API never returns the key to operators */
-	next.autolock = change->autolock;
-	next.webhooks = change->webhooks;
-	next.n_webhooks = change->n_webhooks;
-	request.cluster = &next;
+	updated.unlock_key = ""; /* the API never returns the key to operators */
+	updated.autolock = settings->autolock;
+	updated.webhooks = settings->webhooks;
+	updated.n_webhooks = settings->n_webhooks;
+	request.cluster = &updated;
 	return handle_request(w, ctl_build_cluster_update, &request,
 			      &(Pb__IdReply)PB__ID_REPLY__INIT);
 }
 
-static void webhooks_have_distinct_http_urls_and_get_no_past_events(void **state)
+static void webhooks_need_distinct_http_urls_and_do_not_receive_past_events(void **state)
 {
-	static const char *const invalid[] = {
+	static const char *const invalid_webhooks[] = {
 		"webhooks { url: \"file:///a\" }",
 		"webhooks { url: \"https://\" }",
 		"webhooks { url: \"http://a b\" }",
@@ -113,11 +116,12 @@ static void webhooks_have_distinct_http_urls_and_get_no_past_events(void **state
 	struct world *w = world_new();
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(invalid); i++)
-		assert_int_equal(update_cluster(w, invalid[i]), SW_EINVAL);
+	for (size_t i = 0; i < SW_COUNT(invalid_webhooks); i++)
+		assert_int_equal(update_cluster(w, invalid_webhooks[i]), SW_EINVAL);
 	assert_int_equal(
 		update_cluster(w, "webhooks { url: \"http://a\" } webhooks { url: \"https://a\" }"),
 		0);
+	/* All events from before the update count as already delivered. */
 	assert_int_equal(store_cluster(w->store)->webhooks[1]->delivered, w->index - 1);
 	world_free(w);
 }
@@ -127,17 +131,19 @@ static void the_url_and_filter_list_of_a_webhook_are_limited_in_length(void **st
 	struct world *w = world_new();
 
 	(void)state;
-	for (int excess = 0; excess <= 1; excess++) {
-		sw_autofree char *long_url = sw_asprintf("webhooks { url: \"http://%0*d\" }",
-							 2048 - (int)strlen("http://") + excess, 0);
+	for (int over_limit = 0; over_limit <= 1; over_limit++) {
+		sw_autofree char *long_url =
+			sw_asprintf("webhooks { url: \"http://%0*d\" }",
+				    2048 - (int)strlen("http://") + over_limit, 0);
 		sw_auto(sw_buf) struct sw_buf filters = SW_BUF_INIT(4096);
 
 		sw_buf_adds(&filters, "webhooks { url: \"http://a\"");
-		for (int i = 0; i < 64 + excess; i++)
+		for (int i = 0; i < 64 + over_limit; i++)
 			sw_buf_adds(&filters, " only: node");
 		sw_buf_adds(&filters, " }");
-		assert_int_equal(update_cluster(w, long_url), excess ? SW_EINVAL : 0);
-		assert_int_equal(update_cluster(w, sw_buf_str(&filters)), excess ? SW_EINVAL : 0);
+		assert_int_equal(update_cluster(w, long_url), over_limit ? SW_EINVAL : 0);
+		assert_int_equal(update_cluster(w, sw_buf_str(&filters)),
+				 over_limit ? SW_EINVAL : 0);
 	}
 	world_free(w);
 }
@@ -148,17 +154,17 @@ static void a_cluster_has_at_most_64_address_pools(void **state)
 
 	(void)state;
 	for (size_t n = 64; n <= 65; n++) {
-		sw_automsg Pb__Cluster *next = msg_clone(&store_cluster(w->store)->base);
+		sw_automsg Pb__Cluster *updated = msg_clone(&store_cluster(w->store)->base);
 		Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 		Pb__IdReply reply = PB__ID_REPLY__INIT;
 
-		while (next->n_address_pools < n) {
+		while (updated->n_address_pools < n) {
 			sw_autofree char *pool =
-				sw_asprintf("100.%zu.0.0/16", next->n_address_pools);
+				sw_asprintf("100.%zu.0.0/16", updated->n_address_pools);
 
-			msg_add_str(&next->address_pools, &next->n_address_pools, pool);
+			msg_add_str(&updated->address_pools, &updated->n_address_pools, pool);
 		}
-		request.cluster = next;
+		request.cluster = updated;
 		assert_int_equal(handle_request(w, ctl_build_cluster_update, &request, &reply),
 				 n == 64 ? 0 : SW_EINVAL);
 	}
@@ -168,7 +174,7 @@ static void a_cluster_has_at_most_64_address_pools(void **state)
 static void the_host_and_credentials_of_a_registry_are_limited_in_length(void **state)
 {
 	static const struct {
-		int host_length, auth_length, code;
+		int host_length, auth_length, expected_rc;
 	} rows[] = {{255, 16384, 0}, {256, 8, SW_EINVAL}, {9, 16388, SW_EINVAL}};
 	struct world *w = world_new();
 
@@ -179,7 +185,7 @@ static void the_host_and_credentials_of_a_registry_are_limited_in_length(void **
 			sw_asprintf("spec { name: \"%0*d\" auth: \"YTpi%0*d\" }",
 				    rows[i].host_length, 0, rows[i].auth_length - 4, 0);
 
-		STEPS(registry_set, id, {rows[i].code, text});
+		STEPS(registry_set, id, {rows[i].expected_rc, text});
 	}
 	world_free(w);
 }
@@ -269,7 +275,7 @@ static void a_node_is_not_promoted_while_it_is_being_demoted(void **state)
 static void only_nodes_that_are_up_delay_the_next_ca_rotation(void **state)
 {
 	(void)state;
-	for (int up = 0; up <= 1; up++) {
+	for (int node_is_up = 0; node_is_up <= 1; node_is_up++) {
 		struct world *w = world_new();
 		struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 		Pb__Cluster *c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1);
@@ -282,15 +288,15 @@ static void only_nodes_that_are_up_delay_the_next_ca_rotation(void **state)
 		assert_int_equal(pki_new_root(sw_id(1).s, &cert, &key, NULL), 0);
 		c->ca_cert = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 		c->ca_key = (ProtobufCBinaryData){strlen(key), (uint8_t *)key};
-		n->state = up ? PB__NODE_STATE__NODE_READY : PB__NODE_STATE__NODE_DOWN;
+		n->state = node_is_up ? PB__NODE_STATE__NODE_READY : PB__NODE_STATE__NODE_DOWN;
 		store_tx_create(tx, PB__KIND__KIND_NODE, n);
 		commit(w, tx);
 		store_tx_free(tx);
 		assert_int_equal(handle_request(w, ctl_build_ca_rotate, NULL, &reply), 0);
 		assert_int_equal(reply.id, 1);
 		assert_int_equal(handle_request(w, ctl_build_ca_rotate, NULL, &reply),
-				 up ? SW_EPRECOND : 0);
-		assert_int_equal(store_cluster(w->store)->ca_number, up ? 1 : 2);
+				 node_is_up ? SW_EPRECOND : 0);
+		assert_int_equal(store_cluster(w->store)->ca_number, node_is_up ? 1 : 2);
 		world_free(w);
 	}
 }
@@ -300,7 +306,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_stack_with_conflicting_or_missing_objects_is_refused),
 		cmocka_unit_test(a_fixed_address_is_refused_unless_exactly_one_task_can_hold_it),
-		cmocka_unit_test(webhooks_have_distinct_http_urls_and_get_no_past_events),
+		cmocka_unit_test(webhooks_need_distinct_http_urls_and_do_not_receive_past_events),
 		cmocka_unit_test(the_url_and_filter_list_of_a_webhook_are_limited_in_length),
 		cmocka_unit_test(a_cluster_has_at_most_64_address_pools),
 		cmocka_unit_test(the_host_and_credentials_of_a_registry_are_limited_in_length),
