@@ -1,8 +1,8 @@
 /*
  * Implements the Overview method. Once a second, it sends each reader (a dashboard) a summary of
- * the cluster's state, called a picture (manager/overview/overview.h). Any manager can serve this
- * call. Nothing is computed or stored while there are no readers. If a reader is slow, some
- * pictures are skipped, so that the reader's queue does not grow.
+ * the cluster's state (manager/overview/overview.h). Any manager can serve this call. Nothing is
+ * computed or stored while there are no readers. If a reader is slow, some summaries are skipped,
+ * so that the reader's queue does not grow.
  */
 #include "manager/overview/overview.h"
 #include "manager/control/internal.h"
@@ -12,7 +12,7 @@
 enum {
 	READERS_MAX = 32,
 	MANAGERS_MAX = 16,
-	PICTURE_INTERVAL_MS = 1000,
+	SUMMARY_INTERVAL_MS = 1000,
 	TASKS_PER_BATCH = 20000, /* tasks to scan before yielding to the event loop */
 	LEADER_QUERY_INTERVAL_MS = 3000,
 	LEADER_QUERY_TIMEOUT_MS = 2000
@@ -24,9 +24,9 @@ struct reader {
 	struct rpc_stream *stream;
 	struct overview *overview;
 	/*
-	 * The whole of the last picture, although the reader may have been sent only the changes.
+	 * The whole of the last summary, although the reader may have been sent only the changes.
 	 */
-	Pb__OverviewReply *last_picture;
+	Pb__OverviewReply *last_summary;
 	/*
 	 * The leader's list of unreachable managers, or NULL. Followers don't talk to each other,
 	 * so only the leader knows which followers are reachable.
@@ -35,14 +35,14 @@ struct reader {
 	uint64_t next_query_ms; /* earliest time (uv_now) to ask the leader again */
 	struct sw_timer timer;
 	struct sw_closer closer;
-	bool send_once; /* the stream ends after the first picture */
+	bool send_once; /* the stream ends after the first summary */
 };
 
 static void reader_on_closed(struct sw_closer *closer)
 {
 	struct reader *r = container_of(closer, struct reader, closer);
 
-	msg_free((ProtobufCMessage *)r->last_picture);
+	msg_free((ProtobufCMessage *)r->last_summary);
 	msg_free((ProtobufCMessage *)r->leader_reply);
 	free(r);
 }
@@ -116,13 +116,13 @@ static size_t reader_list_managers(const struct reader *r, Pb__ManagerStatus out
 	return n;
 }
 
-/* Sends what has changed since the last picture, and takes ownership of the new picture. */
-static void reader_send(struct reader *r, Pb__OverviewReply *takes_picture)
+/* Sends what has changed since the last summary, and takes ownership of the new summary. */
+static void reader_send(struct reader *r, Pb__OverviewReply *takes_summary)
 {
-	sw_automsg Pb__OverviewReply *changes = msg_clone(&takes_picture->base),
-				     *previous = r->last_picture;
+	sw_automsg Pb__OverviewReply *changes = msg_clone(&takes_summary->base),
+				     *previous = r->last_summary;
 
-	r->last_picture = takes_picture;
+	r->last_summary = takes_summary;
 	if (previous != NULL)
 		overview_drop_unchanged(changes, previous);
 	changes->read_only = rpc_stream_peer(r->stream)->role == RPC_ROLE_VIEWER;
@@ -138,18 +138,18 @@ static void reader_on_timer(struct sw_timer *t)
 	const struct overview_context context = {proposer->wall_ms(proposer->arg), managers,
 						 reader_list_managers(r, managers),
 						 leader_get_scheduler(r->control->env.leader)};
-	Pb__OverviewReply *picture;
+	Pb__OverviewReply *summary;
 
 	if (rpc_stream_queued(r->stream) > 0) {
-		sw_timer_set(t, PICTURE_INTERVAL_MS);
+		sw_timer_set(t, SUMMARY_INTERVAL_MS);
 		return;
 	}
 	if (reader_query_leader(r))
 		return;
-	picture = overview_build_picture(r->overview, &context, TASKS_PER_BATCH);
-	sw_timer_set(t, picture != NULL ? PICTURE_INTERVAL_MS : 0);
-	if (picture != NULL)
-		reader_send(r, picture);
+	summary = overview_build_reply(r->overview, &context, TASKS_PER_BATCH);
+	sw_timer_set(t, summary != NULL ? SUMMARY_INTERVAL_MS : 0);
+	if (summary != NULL)
+		reader_send(r, summary);
 }
 
 static void reader_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)

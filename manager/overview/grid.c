@@ -1,6 +1,6 @@
 /*
- * Builds the dashboard's grid for one OverviewReply (called a picture): nodes are columns, services
- * are rows, and each cell holds task counts.
+ * Builds the dashboard's grid for one OverviewReply: nodes are columns, services are rows, and each
+ * cell holds task counts. A service's verdict summarizes its tasks and its problems.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -35,10 +35,10 @@ static void column_add_node(Pb__OverviewColumn *c, const Pb__Node *n,
 		c->sample[c->n_sample++] = n->id;
 }
 
-static void add_columns(struct picture *p)
+static void add_columns(struct reply_builder *b)
 {
-	const struct axis *nodes = &p->overview->nodes;
-	Pb__OverviewReply *r = p->reply;
+	const struct axis *nodes = &b->overview->nodes;
+	Pb__OverviewReply *r = b->reply;
 
 	r->column_keys = sw_new_n(uint64_t, AXIS_LINES_MAX);
 	for (size_t i = 0; i < nodes->n_lines; i++) {
@@ -52,19 +52,19 @@ static void add_columns(struct picture *p)
 	for (size_t i = 0; i < nodes->n_items; i++)
 		if (nodes->items[i].line != AXIS_HIDDEN)
 			column_add_node(r->columns[nodes->items[i].line],
-					store_node(p->overview->store, nodes->items[i].id),
-					p->context);
+					store_node(b->overview->store, nodes->items[i].id),
+					b->context);
 }
 
 /*
  * While a row is being filled, it has a cell for each column, plus a final cell for unplaced tasks.
  */
-static void add_empty_row(struct picture *p, size_t line)
+static void add_empty_row(struct reply_builder *b, size_t line)
 {
 	Pb__OverviewRow *row = msg_new(&pb__overview_row__descriptor);
-	Pb__OverviewReply *r = p->reply;
+	Pb__OverviewReply *r = b->reply;
 
-	row->heading = axis_heading(&p->overview->services, line);
+	row->heading = axis_heading(&b->overview->services, line);
 	row->total = msg_new(&pb__overview_cell__descriptor);
 	for (size_t i = 0; i <= r->n_columns; i++) {
 		msg_add(&row->cells, &row->n_cells, msg_new(&pb__overview_cell__descriptor));
@@ -89,7 +89,10 @@ static void row_drop_empty_cells(Pb__OverviewRow *row)
 	row->n_cells = kept;
 }
 
-/* The index of a column's cell in a row, or AXIS_HIDDEN. Key 0 stands for unplaced tasks. */
+/*
+ * Returns the index of a column's cell in a row, or AXIS_HIDDEN if the column is not shown. Key 0
+ * stands for unplaced tasks.
+ */
 static int cell_index(const Pb__OverviewReply *r, uint64_t column_key)
 {
 	for (size_t i = 0; i < r->n_columns; i++)
@@ -102,31 +105,31 @@ static int cell_index(const Pb__OverviewReply *r, uint64_t column_key)
  * Adds the revision's tasks to the row's cells, and their reservations to the columns. `row` is
  * NULL if the service is not shown.
  */
-static void count_revision_tasks(struct picture *p, const struct verdict *v,
+static void count_revision_tasks(struct reply_builder *b, const struct service_verdict *v,
 				 const Pb__Revision *revision, Pb__OverviewRow *row)
 {
 	const Pb__Resources *reserved =
 		revision->task != NULL ? revision->task->reservations : NULL;
-	struct omap_iter it = omap_seek(&p->overview->tally.cells, omap_id(revision->id));
+	struct omap_iter it = omap_seek(&b->overview->tally.cells, omap_id(revision->id));
 
 	for (const struct tally_cell *cell; (cell = omap_next_in(&it, revision->id)) != NULL;) {
-		/* A column's key is its node's ID. If the column combines nodes, `n` is NULL. */
-		const Pb__Node *n = store_node(p->overview->store, it.key.b);
+		/* The key of a single node's column is the node's ID. For others, `n` is NULL. */
+		const Pb__Node *n = store_node(b->overview->store, it.key.b);
 		bool down = n != NULL && node_is_down(n);
-		int index = cell_index(p->reply, it.key.b);
+		int index = cell_index(b->reply, it.key.b);
 
 		if (index == AXIS_HIDDEN)
 			continue;
-		if (reserved != NULL && cell->reserving > 0 && !down) {
-			p->reply->columns[index]->reserved_nano_cpus +=
-				cell->reserving * reserved->nano_cpus;
-			p->reply->columns[index]->reserved_memory +=
-				cell->reserving * reserved->memory;
+		if (reserved != NULL && cell->n_with_reservation > 0 && !down) {
+			b->reply->columns[index]->reserved_nano_cpus +=
+				cell->n_with_reservation * reserved->nano_cpus;
+			b->reply->columns[index]->reserved_memory +=
+				cell->n_with_reservation * reserved->memory;
 		}
 		if (row == NULL)
 			continue;
-		verdict_add_cell(v, revision->id, cell, row->cells[index]);
-		if (down && p->context->now_ms - n->state_ms < SHOW_LOST_MS)
+		verdict_add_counts_to_cell(v, revision->id, cell, row->cells[index]);
+		if (down && b->context->now_ms - n->state_ms < SHOW_LOST_MS)
 			row->cells[index]->lost += cell->tasks[TALLY_STOPPING];
 	}
 }
@@ -140,7 +143,7 @@ static void set_image(char **field, const Pb__ServiceSpec *spec)
 	}
 }
 
-static void row_describe_service(Pb__OverviewRow *row, const struct verdict *v)
+static void row_describe_service(Pb__OverviewRow *row, const struct service_verdict *v)
 {
 	const Pb__Service *s = v->service;
 	const Pb__TaskSpec *task = s->spec->task;
@@ -168,13 +171,14 @@ static void row_describe_service(Pb__OverviewRow *row, const struct verdict *v)
 		msg_add_str(&row->networks, &row->n_networks, task->networks[i]->name);
 }
 
-static void row_add_verdict(struct picture *p, Pb__OverviewRow *row, const struct verdict *v)
+static void row_add_verdict(struct reply_builder *b, Pb__OverviewRow *row,
+			    const struct service_verdict *v)
 {
-	const Pb__Stack *stack = store_stack(p->overview->store, v->service->stack_id);
+	const Pb__Stack *stack = store_stack(b->overview->store, v->service->stack_id);
 
 	for (size_t i = 0; i < v->n_failing; i++) {
 		int index = cell_index(
-			p->reply, tally_column_of(&p->overview->tally, v->failing[i]->node_id));
+			b->reply, tally_column_of(&b->overview->tally, v->failing[i]->node_id));
 
 		if (index != AXIS_HIDDEN)
 			row->cells[index]->failing++;
@@ -185,33 +189,33 @@ static void row_add_verdict(struct picture *p, Pb__OverviewRow *row, const struc
 	row->total->failing += v->total.failing;
 	row->total->waiting += v->total.waiting;
 	row->wanted += v->desired;
-	row->trouble |= verdict_is_problem(v);
+	row->trouble |= verdict_has_problem(v);
 	if (stack != NULL && row->heading->group[0] != 0)
 		row->generation = stack->generation;
 	if (row->heading->fold == NULL)
 		row_describe_service(row, v);
 }
 
-void picture_add_grid(struct picture *p)
+void reply_add_grid(struct reply_builder *b)
 {
-	const struct axis *services = &p->overview->services;
+	const struct axis *services = &b->overview->services;
 
-	add_columns(p);
-	p->reply->row_keys = sw_new_n(uint64_t, AXIS_LINES_MAX);
+	add_columns(b);
+	b->reply->row_keys = sw_new_n(uint64_t, AXIS_LINES_MAX);
 	for (size_t i = 0; i < services->n_lines; i++)
-		add_empty_row(p, i);
+		add_empty_row(b, i);
 	for (size_t i = 0; i < services->n_items; i++) {
 		const struct axis_item *item = &services->items[i];
 		Pb__OverviewRow *row =
-			item->line != AXIS_HIDDEN ? p->reply->rows[item->line] : NULL;
+			item->line != AXIS_HIDDEN ? b->reply->rows[item->line] : NULL;
 		struct store_iter it = {0};
 
 		for (const Pb__Revision *r;
-		     (r = store_next_revision(p->overview->store, item->id, &it)) != NULL;)
-			count_revision_tasks(p, &p->verdicts[i], r, row);
+		     (r = store_next_revision(b->overview->store, item->id, &it)) != NULL;)
+			count_revision_tasks(b, &b->verdicts[i], r, row);
 		if (row != NULL)
-			row_add_verdict(p, row, &p->verdicts[i]);
+			row_add_verdict(b, row, &b->verdicts[i]);
 	}
-	for (size_t i = 0; i < p->reply->n_rows; i++)
-		row_drop_empty_cells(p->reply->rows[i]);
+	for (size_t i = 0; i < b->reply->n_rows; i++)
+		row_drop_empty_cells(b->reply->rows[i]);
 }

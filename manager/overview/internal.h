@@ -33,22 +33,22 @@ struct overview {
 };
 
 /** A service's state: its task counts, and the tasks that show what is wrong with it. */
-struct verdict {
+struct service_verdict {
 	const Pb__Service *service;
 	Pb__OverviewCell total;
-	uint64_t running, desired;
-	const Pb__Task **failing; /* one for each slot that is currently failing */
+	uint64_t running, desired; /* numbers of tasks */
+	const Pb__Task **failing;  /* one for each slot (replica) that is currently failing */
 	size_t n_failing, cap_failing;
 	/* a task whose slot has failed often or has been failing for a while, or NULL */
 	const Pb__Task *persistent_failure;
 	const Pb__Task *waiting_task; /* a task without a suitable node, or NULL */
 };
 
-/** One OverviewReply (called a picture) under construction. */
-struct picture {
+/** Holds an OverviewReply while it is being built. */
+struct reply_builder {
 	struct overview *overview;
 	const struct overview_context *context;
-	struct verdict *verdicts; /* in the order of overview.services */
+	struct service_verdict *verdicts; /* in the order of overview.services */
 	Pb__OverviewReply *reply;
 };
 
@@ -65,13 +65,15 @@ static inline bool node_has_problem(const Pb__Node *n)
 }
 
 /* verdict.c */
-void verdict_init(struct verdict *v, const struct tally *t, const Pb__Service *s, int64_t now_ms);
-void verdict_fini(struct verdict *v);
-bool verdict_is_problem(const struct verdict *v);
+void verdict_init(struct service_verdict *v, const struct tally *t, const Pb__Service *s,
+		  int64_t now_ms);
+void verdict_fini(struct service_verdict *v);
+bool verdict_has_problem(const struct service_verdict *v);
 /** Adds the running, starting and waiting tasks of one revision to a cell. */
-void verdict_add_cell(const struct verdict *v, uint64_t revision_id, const struct tally_cell *from,
-		      Pb__OverviewCell *to);
+void verdict_add_counts_to_cell(const struct service_verdict *v, uint64_t revision_id,
+				const struct tally_cell *from, Pb__OverviewCell *to);
 
 /* grid.c and needs.c */
-void picture_add_grid(struct picture *p);
-void picture_add_needs(struct picture *p);
+void reply_add_grid(struct reply_builder *b);
+/** Adds the problems that need attention, and the summary. */
+void reply_add_needs(struct reply_builder *b);

@@ -1,6 +1,7 @@
 /*
  * Lists the problems that need an operator's attention (each is called a "need"), and writes the
- * summary above the grid. Each cause is listed once, however many tasks it affects.
+ * summary above the grid. Each cause is listed once, however many tasks it affects. A service's
+ * verdict summarizes its tasks and its problems.
  */
 #include "base/buf.h"
 #include "base/id.h"
@@ -18,8 +19,8 @@ enum {
 	NEEDS_MAX = 24,
 	NAMES_MAX = 5,              /* node names listed in one need */
 	PLACEMENT_GRACE_MS = 10000, /* how long a task may wait for a node before it is reported */
-	NEAR_MISS_TTL_MS = 10000,
-	NOTICE_TTL_MS = 60 * 60 * 1000,
+	NEAR_MISS_TTL_MS = 10000,   /* how long the result of describe_near_miss is cached */
+	NOTICE_TTL_MS = 60 * 60 * 1000, /* how long a past event, such as a rollback, is listed */
 };
 
 struct number_text {
@@ -51,9 +52,10 @@ static const char *task_is_or_tasks_are(uint64_t n)
  * beyond NEEDS_MAX, so that the caller can always fill in the new need, even if it is dropped
  * later.
  */
-static Pb__Need *need_new(struct picture *p, Pb__NeedKind kind, int64_t since_ms, char *takes_title)
+static Pb__Need *need_new(struct reply_builder *b, Pb__NeedKind kind, int64_t since_ms,
+			  char *takes_title)
 {
-	Pb__OverviewReply *r = p->reply;
+	Pb__OverviewReply *r = b->reply;
 	Pb__Need *need = msg_new(&pb__need__descriptor);
 	size_t position;
 
@@ -97,10 +99,10 @@ static void need_add_sentence(Pb__Need *need, const char *message)
  * Adds a need with the title "NAME PROBLEM" and the command "swarmctl SUBCOMMAND NAME", where NAME
  * is the service's name.
  */
-static Pb__Need *service_need_new(struct picture *p, const Pb__Service *s, Pb__NeedKind kind,
+static Pb__Need *service_need_new(struct reply_builder *b, const Pb__Service *s, Pb__NeedKind kind,
 				  int64_t since_ms, const char *problem, const char *subcommand)
 {
-	Pb__Need *need = need_new(p, kind, since_ms, sw_asprintf("%s %s", s->spec->name, problem));
+	Pb__Need *need = need_new(b, kind, since_ms, sw_asprintf("%s %s", s->spec->name, problem));
 
 	need->service_id = s->id;
 	need->name = sw_strdup(s->spec->name);
@@ -108,7 +110,7 @@ static Pb__Need *service_need_new(struct picture *p, const Pb__Service *s, Pb__N
 	return need;
 }
 
-static void need_add_running_count(Pb__Need *need, const struct verdict *v)
+static void need_add_running_count(Pb__Need *need, const struct service_verdict *v)
 {
 	need_add_detail(need, "%s of %s %s running.", format_number(v->running).s,
 			format_number(v->desired).s, task_is_or_tasks_are(v->desired));
@@ -120,13 +122,13 @@ static uint64_t task_id_for_logs(const Pb__Task *t)
 	return t != NULL && t->state != PB__TASK_STATE__TASK_REJECTED ? t->id : 0;
 }
 
-static void add_paused_need(struct picture *p, const struct verdict *v)
+static void add_need_for_paused_update(struct reply_builder *b, const struct service_verdict *v)
 {
 	const Pb__Service *s = v->service;
 	bool is_update = s->update->state == PB__UPDATE_STATE__UPDATE_PAUSED,
 	     can_roll_back = is_update && s->prev_spec != NULL;
 	Pb__Need *need = service_need_new(
-		p, s, v->running == 0 ? PB__NEED_KIND__NEED_OUTAGE : PB__NEED_KIND__NEED_UPDATE,
+		b, s, v->running == 0 ? PB__NEED_KIND__NEED_OUTAGE : PB__NEED_KIND__NEED_UPDATE,
 		s->updated_ms, is_update ? "cannot update" : "cannot roll back",
 		can_roll_back ? "service rollback" : "explain");
 
@@ -137,12 +139,12 @@ static void add_paused_need(struct picture *p, const struct verdict *v)
 	need_add_running_count(need, v);
 }
 
-static void add_failing_need(struct picture *p, const struct verdict *v)
+static void add_need_for_failing_tasks(struct reply_builder *b, const struct service_verdict *v)
 {
 	const Pb__Task *t = v->persistent_failure;
 	uint32_t restarts = t->restarts + t->attempt;
 	Pb__Need *need = service_need_new(
-		p, v->service,
+		b, v->service,
 		v->running == 0 ? PB__NEED_KIND__NEED_OUTAGE : PB__NEED_KIND__NEED_FAILING,
 		restarts > 0 ? 0 : t->updated_ms, restarts > 0 ? "keeps failing" : "has failed",
 		task_id_for_logs(t) != 0 ? "service logs" : "explain");
@@ -174,12 +176,12 @@ static void near_miss_on_result(void *arg, const struct sched_node_result *resul
 }
 
 /* Returns a sentence about the node that comes closest to fitting the task, or "". */
-static const char *describe_near_miss(struct picture *p, const Pb__Task *t)
+static const char *describe_near_miss(struct reply_builder *b, const Pb__Task *t)
 {
-	struct near_miss *cache = p->overview->near_misses, *free_entry = NULL;
+	struct near_miss *cache = b->overview->near_misses, *free_entry = NULL;
 
-	for (size_t i = 0; i < SW_COUNT(p->overview->near_misses); i++)
-		if (cache[i].expires_ms <= p->context->now_ms)
+	for (size_t i = 0; i < SW_COUNT(b->overview->near_misses); i++)
+		if (cache[i].expires_ms <= b->context->now_ms)
 			free_entry = &cache[i];
 		else if (cache[i].task_id == t->id)
 			return cache[i].text;
@@ -187,23 +189,23 @@ static const char *describe_near_miss(struct picture *p, const Pb__Task *t)
 	 * A task that is waiting for addresses, or for the node with its data, already has a more
 	 * specific message.
 	 */
-	if (free_entry == NULL || p->context->sched == NULL || t->node_id != 0 ||
+	if (free_entry == NULL || b->context->sched == NULL || t->node_id != 0 ||
 	    sw_skip_prefix(t->message, "no suitable node") == NULL)
 		return "";
 	*free_entry = (struct near_miss){.task_id = t->id,
-					 .expires_ms = p->context->now_ms + NEAR_MISS_TTL_MS,
+					 .expires_ms = b->context->now_ms + NEAR_MISS_TTL_MS,
 					 .fit_score = -1};
-	sched_explain(p->context->sched, t, near_miss_on_result, free_entry);
+	sched_explain(b->context->sched, t, near_miss_on_result, free_entry);
 	return free_entry->text;
 }
 
-static void add_waiting_need(struct picture *p, const struct verdict *v)
+static void add_need_for_waiting_tasks(struct reply_builder *b, const struct service_verdict *v)
 {
-	const char *near_miss = describe_near_miss(p, v->waiting_task);
+	const char *near_miss = describe_near_miss(b, v->waiting_task);
 	sw_autofree char *problem =
 		sw_asprintf("has no suitable node for %s task%s", format_number(v->total.waiting).s,
 			    v->total.waiting == 1 ? "" : "s");
-	Pb__Need *need = service_need_new(p, v->service,
+	Pb__Need *need = service_need_new(b, v->service,
 					  v->running == 0 ? PB__NEED_KIND__NEED_OUTAGE
 							  : PB__NEED_KIND__NEED_PLACEMENT,
 					  v->waiting_task->created_ms, problem, "explain");
@@ -215,35 +217,35 @@ static void add_waiting_need(struct picture *p, const struct verdict *v)
 	need_add_running_count(need, v);
 }
 
-static void add_notice(struct picture *p, const Pb__Service *s, int64_t occurred_ms,
+static void add_notice(struct reply_builder *b, const Pb__Service *s, int64_t occurred_ms,
 		       const char *problem, const char *detail)
 {
-	if (occurred_ms != 0 && p->context->now_ms - occurred_ms < NOTICE_TTL_MS)
-		need_add_sentence(service_need_new(p, s, PB__NEED_KIND__NEED_NOTICE, occurred_ms,
+	if (occurred_ms != 0 && b->context->now_ms - occurred_ms < NOTICE_TTL_MS)
+		need_add_sentence(service_need_new(b, s, PB__NEED_KIND__NEED_NOTICE, occurred_ms,
 						   problem, "service ps"),
 				  detail);
 }
 
-static void add_service_needs(struct picture *p, const struct verdict *v)
+static void add_service_needs(struct reply_builder *b, const struct service_verdict *v)
 {
 	const Pb__Service *s = v->service;
 
 	if (s->removing || s->one_off)
 		return;
 	if (service_update_is_paused(s))
-		add_paused_need(p, v);
+		add_need_for_paused_update(b, v);
 	else if (v->persistent_failure != NULL)
-		add_failing_need(p, v);
+		add_need_for_failing_tasks(b, v);
 	else if (v->waiting_task != NULL &&
-		 p->context->now_ms - v->waiting_task->created_ms >= PLACEMENT_GRACE_MS)
-		add_waiting_need(p, v);
+		 b->context->now_ms - v->waiting_task->created_ms >= PLACEMENT_GRACE_MS)
+		add_need_for_waiting_tasks(b, v);
 	else if (s->update != NULL && s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED &&
 		 s->update->automatic)
-		add_notice(p, s, s->update->completed_ms, "was rolled back", s->update->message);
+		add_notice(b, s, s->update->completed_ms, "was rolled back", s->update->message);
 	else if (service_last_run_has_state(s, PB__JOB_STATE__JOB_FAILED))
-		add_notice(p, s, service_last_run(s)->ended_ms, "failed in its last run", "");
+		add_notice(b, s, service_last_run(s)->ended_ms, "failed in its last run", "");
 	else if (s->job != NULL)
-		add_notice(p, s, s->job->missed_ms, "missed a run", s->job->message);
+		add_notice(b, s, s->job->missed_ms, "missed a run", s->job->message);
 }
 
 /* ---- nodes ---- */
@@ -272,10 +274,10 @@ static void need_add_lost_tasks(Pb__Need *need, const struct tally *tally, uint6
 }
 
 /* Adds a single need for all nodes that satisfy `is_affected`, if there are any. */
-static void add_node_need(struct picture *p, bool (*is_affected)(const Pb__Node *),
-			  const char *singular, const char *plural)
+static void add_node_need(struct reply_builder *b, bool (*is_affected)(const Pb__Node *),
+			  const char *singular_problem, const char *plural_problem)
 {
-	const struct overview *o = p->overview;
+	const struct overview *o = b->overview;
 	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(TEXT_BYTES_MAX);
 	const struct axis_item *first = NULL;
 	size_t count = 0;
@@ -292,10 +294,10 @@ static void add_node_need(struct picture *p, bool (*is_affected)(const Pb__Node 
 	if (first == NULL)
 		return;
 	const Pb__Node *n = store_node(o->store, first->id);
-	Pb__Need *need =
-		need_new(p, PB__NEED_KIND__NEED_NODE, node_is_down(n) ? n->state_ms : 0,
-			 count == 1 ? sw_asprintf("%s %s", first->name, singular)
-				    : sw_asprintf("%s nodes %s", format_number(count).s, plural));
+	Pb__Need *need = need_new(
+		b, PB__NEED_KIND__NEED_NODE, node_is_down(n) ? n->state_ms : 0,
+		count == 1 ? sw_asprintf("%s %s", first->name, singular_problem)
+			   : sw_asprintf("%s nodes %s", format_number(count).s, plural_problem));
 
 	need->node_id = n->id;
 	need->name = sw_strdup(first->name);
@@ -315,33 +317,33 @@ static void add_node_need(struct picture *p, bool (*is_affected)(const Pb__Node 
 
 /* ---- managers ---- */
 
-static const char *manager_name(const struct picture *p, const Pb__ManagerStatus *m)
+static const char *manager_name(const struct reply_builder *b, const Pb__ManagerStatus *m)
 {
-	const Pb__Node *n = store_node(p->overview->store, m->node_id);
+	const Pb__Node *n = store_node(b->overview->store, m->node_id);
 
 	return n != NULL && n->description != NULL ? n->description->hostname : m->address;
 }
 
-static void add_quorum_need(struct picture *p)
+static void add_quorum_need(struct reply_builder *b)
 {
 	sw_auto(sw_buf) struct sw_buf names = SW_BUF_INIT(TEXT_BYTES_MAX);
-	size_t total = p->context->n_managers, unreachable = 0;
+	size_t total = b->context->n_managers, unreachable = 0;
 	const char *leader = NULL;
 	Pb__Need *need;
 
-	for (const Pb__ManagerStatus *m = p->context->managers; m < p->context->managers + total;
+	for (const Pb__ManagerStatus *m = b->context->managers; m < b->context->managers + total;
 	     m++)
 		if (m->leader)
-			leader = manager_name(p, m);
+			leader = manager_name(b, m);
 		else if (!m->reachable)
 			sw_buf_addf(&names, "%s%s", unreachable++ > 0 ? ", " : "",
-				    manager_name(p, m));
-	p->reply->has_leader = leader != NULL;
-	p->reply->quorum = sw_asprintf("%zu manager%s, %s%s", total, total == 1 ? "" : "s",
+				    manager_name(b, m));
+	b->reply->has_leader = leader != NULL;
+	b->reply->quorum = sw_asprintf("%zu manager%s, %s%s", total, total == 1 ? "" : "s",
 				       leader != NULL ? "led by " : "no leader", leader ?: "");
 	if (leader != NULL && unreachable == 0)
 		return;
-	need = need_new(p, PB__NEED_KIND__NEED_QUORUM, 0,
+	need = need_new(b, PB__NEED_KIND__NEED_QUORUM, 0,
 			leader == NULL
 				? sw_strdup("No leader: nothing can be changed now")
 				: sw_asprintf("%zu of %zu managers %s unreachable", unreachable,
@@ -360,7 +362,7 @@ static void add_quorum_need(struct picture *p)
 
 /* ---- the summary ---- */
 
-static char *needs_headline(uint32_t n)
+static char *format_headline(uint32_t n)
 {
 	static const char *const words[] = {"No",   "One", "Two",   "Three", "Four",
 					    "Five", "Six", "Seven", "Eight", "Nine"};
@@ -370,12 +372,12 @@ static char *needs_headline(uint32_t n)
 			   n == 1 ? "thing needs" : "things need");
 }
 
-static char *tasks_sentence(const struct picture *p)
+static char *summarize_tasks(const struct reply_builder *b)
 {
 	uint64_t running = 0, desired = 0;
 
-	for (size_t i = 0; i < p->overview->services.n_items; i++) {
-		const struct verdict *v = &p->verdicts[i];
+	for (size_t i = 0; i < b->overview->services.n_items; i++) {
+		const struct service_verdict *v = &b->verdicts[i];
 
 		/* Surplus tasks in one service do not make up for missing tasks in another. */
 		running += v->running < v->desired ? v->running : v->desired;
@@ -389,7 +391,7 @@ static char *tasks_sentence(const struct picture *p)
 			   format_number(desired).s, task_is_or_tasks_are(desired));
 }
 
-static char *nodes_sentence(const struct store *s)
+static char *summarize_nodes(const struct store *s)
 {
 	size_t total = store_count(s, PB__KIND__KIND_NODE), ready = 0;
 	struct store_iter it = {0};
@@ -401,19 +403,19 @@ static char *nodes_sentence(const struct store *s)
 			   total == 1 ? "node is" : "nodes are");
 }
 
-void picture_add_needs(struct picture *p)
+void reply_add_needs(struct reply_builder *b)
 {
-	sw_autofree char *tasks = tasks_sentence(p), *nodes = nodes_sentence(p->overview->store);
-	Pb__OverviewReply *r = p->reply;
+	sw_autofree char *tasks = summarize_tasks(b), *nodes = summarize_nodes(b->overview->store);
+	Pb__OverviewReply *r = b->reply;
 
 	r->needs = sw_new_n(Pb__Need *, NEEDS_MAX + 1);
-	add_quorum_need(p);
-	add_node_need(p, node_is_unexpectedly_down, "is down", "are down");
-	add_node_need(p, node_has_problem, "cannot run tasks", "cannot run tasks");
-	for (size_t i = 0; i < p->overview->services.n_items; i++)
-		add_service_needs(p, &p->verdicts[i]);
+	add_quorum_need(b);
+	add_node_need(b, node_is_unexpectedly_down, "is down", "are down");
+	add_node_need(b, node_has_problem, "cannot run tasks", "cannot run tasks");
+	for (size_t i = 0; i < b->overview->services.n_items; i++)
+		add_service_needs(b, &b->verdicts[i]);
 	if (r->n_needs > NEEDS_MAX)
 		msg_free(&r->needs[--r->n_needs]->base);
 	r->summary = r->total_needs > 0 ? sw_asprintf("%s %s", tasks, nodes) : take_ptr(&nodes);
-	r->headline = r->total_needs > 0 ? needs_headline(r->total_needs) : take_ptr(&tasks);
+	r->headline = r->total_needs > 0 ? format_headline(r->total_needs) : take_ptr(&tasks);
 }

@@ -1,6 +1,6 @@
 /*
- * Keeps the dashboard's task counts (tally.h) and its two axes (axis.h) up to date, and decides
- * which nodes and services get their own columns and rows.
+ * Keeps the dashboard's task counts (the tally; see tally.h) and its two axes (axis.h) up to date,
+ * and decides which nodes and services get their own columns and rows.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -147,20 +147,20 @@ static enum axis_priority priority_of(const struct overview *o, const struct axi
 }
 
 /*
- * Computes each service's state (its verdict) and collapses the services into the allowed number of
- * rows (axis_arrange). Also adds the nodes with failing tasks to the set `failing_nodes`.
+ * Computes each service's state (its verdict) and arranges the services in the allowed number of
+ * rows. Also adds the nodes with failing tasks to the set `failing_nodes`.
  */
-static void fold_services(struct picture *p, struct omap *failing_nodes)
+static void arrange_services(struct reply_builder *b, struct omap *failing_nodes)
 {
-	struct overview *o = p->overview;
+	struct overview *o = b->overview;
 
-	p->verdicts = sw_new_n(struct verdict, o->services.n_items + 1);
+	b->verdicts = sw_new_n(struct service_verdict, o->services.n_items + 1);
 	for (size_t i = 0; i < o->services.n_items; i++) {
 		struct axis_item *item = &o->services.items[i];
-		struct verdict *v = &p->verdicts[i];
+		struct service_verdict *v = &b->verdicts[i];
 
-		verdict_init(v, &o->tally, store_service(o->store, item->id), p->context->now_ms);
-		item->priority = priority_of(o, item, verdict_is_problem(v),
+		verdict_init(v, &o->tally, store_service(o->store, item->id), b->context->now_ms);
+		item->priority = priority_of(o, item, verdict_has_problem(v),
 					     service_is_updating(v->service));
 		for (size_t k = 0; k < v->n_failing; k++)
 			omap_set(failing_nodes, omap_id(v->failing[k]->node_id), failing_nodes);
@@ -168,7 +168,7 @@ static void fold_services(struct picture *p, struct omap *failing_nodes)
 	axis_arrange(&o->services, o->request->services, o->request->max_rows);
 }
 
-static void fold_nodes(struct overview *o, const struct omap *failing_nodes)
+static void arrange_nodes(struct overview *o, const struct omap *failing_nodes)
 {
 	for (size_t i = 0; i < o->nodes.n_items; i++) {
 		struct axis_item *item = &o->nodes.items[i];
@@ -201,15 +201,15 @@ static bool assign_columns(struct overview *o, size_t max_tasks)
 	return i == o->nodes.n_items;
 }
 
-Pb__OverviewReply *overview_build_picture(struct overview *o,
-					  const struct overview_context *context, size_t max_tasks)
+Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overview_context *context,
+					size_t max_tasks)
 {
-	struct picture p = {.overview = o, .context = context};
+	struct reply_builder b = {.overview = o, .context = context};
 	sw_auto(omap) struct omap failing_nodes = {0};
 
 	if (!o->nodes_sorted) {
 		sort_nodes(o);
-		fold_nodes(o, &failing_nodes);
+		arrange_nodes(o, &failing_nodes);
 	}
 	if (!o->services_sorted)
 		sort_services(o);
@@ -219,20 +219,20 @@ Pb__OverviewReply *overview_build_picture(struct overview *o,
 	 */
 	if (!assign_columns(o, max_tasks))
 		return NULL;
-	fold_services(&p, &failing_nodes);
-	fold_nodes(o, &failing_nodes);
+	arrange_services(&b, &failing_nodes);
+	arrange_nodes(o, &failing_nodes);
 	if (assign_columns(o, max_tasks)) {
-		p.reply = msg_new(&pb__overview_reply__descriptor);
-		p.reply->time_ms = context->now_ms;
+		b.reply = msg_new(&pb__overview_reply__descriptor);
+		b.reply->time_ms = context->now_ms;
 		if (store_cluster(o->store) != NULL)
-			msg_set_str(&p.reply->cluster, store_cluster(o->store)->name);
-		picture_add_grid(&p);
-		picture_add_needs(&p);
+			msg_set_str(&b.reply->cluster, store_cluster(o->store)->name);
+		reply_add_grid(&b);
+		reply_add_needs(&b);
 	}
 	for (size_t i = 0; i < o->services.n_items; i++)
-		verdict_fini(&p.verdicts[i]);
-	free(p.verdicts);
-	return p.reply;
+		verdict_fini(&b.verdicts[i]);
+	free(b.verdicts);
+	return b.reply;
 }
 
 /*
@@ -253,10 +253,10 @@ static size_t drop_unchanged_lines(ProtobufCMessage **current, size_t n,
 	return kept;
 }
 
-void overview_drop_unchanged(Pb__OverviewReply *picture, const Pb__OverviewReply *previous)
+void overview_drop_unchanged(Pb__OverviewReply *reply, const Pb__OverviewReply *previous)
 {
-	picture->n_rows = drop_unchanged_lines((void *)picture->rows, picture->n_rows,
-					       (void *)previous->rows, previous->n_rows);
-	picture->n_columns = drop_unchanged_lines((void *)picture->columns, picture->n_columns,
-						  (void *)previous->columns, previous->n_columns);
+	reply->n_rows = drop_unchanged_lines((void *)reply->rows, reply->n_rows,
+					     (void *)previous->rows, previous->n_rows);
+	reply->n_columns = drop_unchanged_lines((void *)reply->columns, reply->n_columns,
+						(void *)previous->columns, previous->n_columns);
 }

@@ -1,10 +1,10 @@
 /**
- * Builds the stream of cluster overviews for one dashboard. Each overview, called a picture, is an
- * OverviewReply (proto/overview.proto) with a grid of services and nodes and a list of problems.
- * Does no I/O.
+ * Builds the stream of cluster overviews for one dashboard. Each overview is an OverviewReply
+ * (proto/overview.proto) with a grid of services and nodes and a list of problems. This module does
+ * no I/O.
  *
  * The initial count of the tasks is spread over several calls; after that, the counts are updated
- * incrementally. The time to build a picture depends on the number of nodes, services and failed
+ * incrementally. The time to build a reply depends on the number of nodes, services and failed
  * tasks, but not on the number of healthy tasks.
  */
 #pragma once
@@ -13,7 +13,7 @@
 
 struct overview;
 
-/** What a picture needs besides the store. */
+/** The information that goes into a reply, apart from the store. */
 struct overview_context {
 	int64_t now_ms;
 	const Pb__ManagerStatus *managers;
@@ -29,13 +29,12 @@ struct overview *overview_new(struct store *s, const Pb__OverviewRequest *reques
 void overview_free(struct overview *o);
 
 /**
- * Builds a complete picture, which the caller frees. Returns NULL if it stopped early, after
- * counting more than `max_tasks` tasks; call it again to continue.
+ * Builds a complete reply, which the caller frees. Returns NULL if it stopped early, after counting
+ * more than `max_tasks` tasks; call it again to continue.
  */
-Pb__OverviewReply *overview_build_picture(struct overview *o,
-					  const struct overview_context *context, size_t max_tasks);
+Pb__OverviewReply *overview_build_reply(struct overview *o, const struct overview_context *context,
+					size_t max_tasks);
 /**
- * Removes the rows and columns that are the same as in `previous`, which must be a complete
- * picture.
+ * Removes the rows and columns that are the same as in `previous`, which must be a complete reply.
  */
-void overview_drop_unchanged(Pb__OverviewReply *picture, const Pb__OverviewReply *previous);
+void overview_drop_unchanged(Pb__OverviewReply *reply, const Pb__OverviewReply *previous);

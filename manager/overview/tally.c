@@ -28,7 +28,7 @@ static uint64_t slot_hash(const Pb__Task *task)
 	return sw_hash(slot, sizeof slot);
 }
 
-static void update_set(struct omap *set, uint64_t key, uint64_t task_id, int sign)
+static void add_or_remove_task(struct omap *set, uint64_t key, uint64_t task_id, int sign)
 {
 	if (sign > 0)
 		omap_set(set, omap_pair(key, task_id), set);
@@ -37,7 +37,7 @@ static void update_set(struct omap *set, uint64_t key, uint64_t task_id, int sig
 }
 
 /* Adds the task to the counts (`sign` is 1) or subtracts it (-1). `task` may be NULL. */
-static void tally_count(struct tally *t, const Pb__Task *task, int sign)
+static void tally_count_task(struct tally *t, const Pb__Task *task, int sign)
 {
 	static const struct tally_cell empty;
 	const uint64_t *column =
@@ -52,23 +52,23 @@ static void tally_count(struct tally *t, const Pb__Task *task, int sign)
 	if (cell == NULL)
 		omap_set(&t->cells, key, cell = sw_new(struct tally_cell));
 	cell->tasks[class] += sign;
-	cell->reserving += sign * task_holds_resources(task);
+	cell->n_with_reservation += sign * task_holds_resources(task);
 	if (memcmp(cell, &empty, sizeof empty) == 0)
 		free(omap_remove(&t->cells, key));
-	update_set(&t->slots, slot_hash(task), task->id, sign);
+	add_or_remove_task(&t->slots, slot_hash(task), task->id, sign);
 	if (class == TALLY_WAITING)
-		update_set(&t->waiting, task->revision_id, task->id, sign);
+		add_or_remove_task(&t->waiting, task->revision_id, task->id, sign);
 	if (class == TALLY_DEGRADED || task_state_of(task->state)->failed ||
 	    (class == TALLY_RUNNING && task_is_crash_looping(task)))
-		update_set(&t->suspects, task->revision_id, task->id, sign);
+		add_or_remove_task(&t->troubled_tasks, task->revision_id, task->id, sign);
 }
 
 void tally_on_change(struct tally *t, const struct store_change *c)
 {
 	if (c->kind != PB__KIND__KIND_TASK)
 		return;
-	tally_count(t, (const Pb__Task *)c->old, -1);
-	tally_count(t, (const Pb__Task *)c->new, 1);
+	tally_count_task(t, (const Pb__Task *)c->old, -1);
+	tally_count_task(t, (const Pb__Task *)c->new, 1);
 }
 
 static size_t tally_count_node(struct tally *t, uint64_t node_id, int sign)
@@ -78,7 +78,7 @@ static size_t tally_count_node(struct tally *t, uint64_t node_id, int sign)
 
 	for (const Pb__Task *task; (task = store_next_node_task(t->store, node_id, &it)) != NULL;
 	     n++)
-		tally_count(t, task, sign);
+		tally_count_task(t, task, sign);
 	return n;
 }
 
@@ -141,7 +141,7 @@ void tally_clear(struct tally *t)
 {
 	free_with_values(&t->cells);
 	free_with_values(&t->columns);
-	omap_fini(&t->suspects);
+	omap_fini(&t->troubled_tasks);
 	omap_fini(&t->waiting);
 	omap_fini(&t->slots);
 }

@@ -1,5 +1,6 @@
 /**
- * Keeps up-to-date counts of tasks, by revision and by column of the dashboard's grid. Does no I/O.
+ * Keeps up-to-date counts of tasks, by revision and by column of the dashboard's grid. This module
+ * does no I/O.
  *
  * Tasks are counted by class (enum tally_class). A task's class depends only on the task itself, so
  * a change to a service or a node never reclassifies tasks. The caller assigns each node to a
@@ -23,7 +24,7 @@ enum tally_class {
 
 struct tally_cell {
 	uint32_t tasks[TALLY_N_CLASSES];
-	uint32_t reserving; /* tasks that have resources reserved on their nodes */
+	uint32_t n_with_reservation; /* tasks that have resources reserved on their nodes */
 };
 
 /** Callers may read the maps, but must not change them. */
@@ -31,7 +32,7 @@ struct tally {
 	const struct store *store;
 	struct omap cells; /* (revision, column) -> struct tally_cell */
 	/* (revision, task): tasks that are unhealthy, have failed or have crashed often */
-	struct omap suspects;
+	struct omap troubled_tasks;
 	struct omap waiting; /* (revision, task): tasks in TALLY_WAITING */
 	struct omap slots;   /* (hash of service and slot, task): all counted tasks */
 	struct omap columns; /* (node, 0) -> the key of its column */

@@ -1,14 +1,17 @@
-/* Summarizes the tasks of one service, and decides which of its failures still matter. */
+/*
+ * Computes a service's verdict, which summarizes the service's tasks and says which of their
+ * failures still matter.
+ */
 #include "base/mem.h"
 #include "manager/overview/internal.h"
 #include "proto/service_state.h"
 #include "proto/task_state.h"
 
 /* A failure that lasts this long is persistent. A task that has run this long has recovered. */
-enum { SETTLE_MS = 10000 };
+enum { STEADY_STATE_MS = 10000 };
 
-void verdict_add_cell(const struct verdict *v, uint64_t revision_id, const struct tally_cell *from,
-		      Pb__OverviewCell *to)
+void verdict_add_counts_to_cell(const struct service_verdict *v, uint64_t revision_id,
+				const struct tally_cell *from, Pb__OverviewCell *to)
 {
 	const Pb__Service *s = v->service;
 
@@ -38,11 +41,11 @@ static bool failure_matters(const struct tally *t, const Pb__Service *s, const P
 }
 
 /*
- * Records whether a suspect (a task that is unhealthy, has failed or has crashed often) is failing
- * now, and whether the failure persists.
+ * Records whether a troubled task (one that is unhealthy, has failed or has crashed often) is
+ * failing now, and whether the failure persists.
  */
-static void verdict_add_suspect(struct verdict *v, const struct tally *t, const Pb__Task *task,
-				int64_t now_ms)
+static void verdict_add_troubled_task(struct service_verdict *v, const struct tally *t,
+				      const Pb__Task *task, int64_t now_ms)
 {
 	enum tally_class class = tally_class_of(task);
 	bool persistent;
@@ -51,9 +54,10 @@ static void verdict_add_suspect(struct verdict *v, const struct tally *t, const 
 		return;
 	if (class == TALLY_RUNNING) {
 		/* The task is in a crash loop, and has recovered only if it stays up. */
-		persistent = now_ms - task_up_since_ms(task) < SETTLE_MS;
+		persistent = now_ms - task_up_since_ms(task) < STEADY_STATE_MS;
 	} else {
-		persistent = task_is_crash_looping(task) || now_ms - task->updated_ms >= SETTLE_MS;
+		persistent =
+			task_is_crash_looping(task) || now_ms - task->updated_ms >= STEADY_STATE_MS;
 		sw_grow(v->failing, v->cap_failing, v->n_failing + 1);
 		v->failing[v->n_failing++] = task;
 	}
@@ -62,34 +66,33 @@ static void verdict_add_suspect(struct verdict *v, const struct tally *t, const 
 		v->persistent_failure = task;
 }
 
-static void verdict_add_revision(struct verdict *v, const struct tally *t, uint64_t revision_id,
-				 int64_t now_ms)
+static void verdict_add_revision(struct service_verdict *v, const struct tally *t,
+				 uint64_t revision_id, int64_t now_ms)
 {
 	struct omap_iter it = omap_seek(&t->cells, omap_id(revision_id));
 
 	for (const struct tally_cell *cell; (cell = omap_next_in(&it, revision_id)) != NULL;) {
-		verdict_add_cell(v, revision_id, cell, &v->total);
+		verdict_add_counts_to_cell(v, revision_id, cell, &v->total);
 		for (int class = 0; class < TALLY_STOPPING; class ++)
 			v->desired += cell->tasks[class];
 	}
-	/*
-	 * Failures of one-off tasks are not shown, because the user sees the result directly.
-	 */
+	/* Failures of `swarmctl run` are not shown, because the user sees the result directly. */
 	if (v->service->one_off || v->service->removing)
 		return;
-	for (it = omap_seek(&t->suspects, omap_id(revision_id));
+	for (it = omap_seek(&t->troubled_tasks, omap_id(revision_id));
 	     omap_next_in(&it, revision_id) != NULL;)
-		verdict_add_suspect(v, t, store_task(t->store, it.key.b), now_ms);
+		verdict_add_troubled_task(v, t, store_task(t->store, it.key.b), now_ms);
 	it = omap_seek(&t->waiting, omap_id(revision_id));
 	if (omap_next_in(&it, revision_id) != NULL)
 		v->waiting_task = store_task(t->store, it.key.b);
 }
 
-void verdict_init(struct verdict *v, const struct tally *t, const Pb__Service *s, int64_t now_ms)
+void verdict_init(struct service_verdict *v, const struct tally *t, const Pb__Service *s,
+		  int64_t now_ms)
 {
 	struct store_iter it = {0};
 
-	*v = (struct verdict){.service = s, .total = PB__OVERVIEW_CELL__INIT};
+	*v = (struct service_verdict){.service = s, .total = PB__OVERVIEW_CELL__INIT};
 	for (const Pb__Revision *r; (r = store_next_revision(t->store, s->id, &it)) != NULL;)
 		verdict_add_revision(v, t, r->id, now_ms);
 	v->total.failing = (uint32_t)v->n_failing;
@@ -102,12 +105,12 @@ void verdict_init(struct verdict *v, const struct tally *t, const Pb__Service *s
 		v->desired = v->running + v->n_failing;
 }
 
-void verdict_fini(struct verdict *v)
+void verdict_fini(struct service_verdict *v)
 {
 	free(v->failing);
 }
 
-bool verdict_is_problem(const struct verdict *v)
+bool verdict_has_problem(const struct service_verdict *v)
 {
 	return v->n_failing > 0 || v->persistent_failure != NULL || v->waiting_task != NULL ||
 	       service_update_is_paused(v->service);

@@ -7,8 +7,8 @@
 #include "proto/task_state.h"
 
 /*
- * The resources held by the node's tasks, including tasks placed in this pass. The elements of
- * `items` belong to those tasks.
+ * The resources held by the node's tasks, including tasks placed in the current transaction. The
+ * elements of `items` belong to those tasks.
  */
 struct held_resources {
 	Pb__GenericResource **items;
@@ -23,8 +23,9 @@ static void add_held(struct held_resources *held, const Pb__Task *t)
 	}
 }
 
-void sched_claim_generic(const struct sched *s, struct node_info *n, const Pb__Revision *r,
-			 Pb__Task *const *placed, size_t n_placed, Pb__Task *t)
+void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
+				   const Pb__Revision *r, Pb__Task *const *placed, size_t n_placed,
+				   Pb__Task *t)
 {
 	const Pb__Resources *requested =
 		r != NULL && r->task != NULL ? r->task->reservations : NULL;

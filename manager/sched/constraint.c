@@ -37,7 +37,7 @@ static bool is_valid_value(const char *s)
 }
 
 /* Returns the text in [s, end) without leading and trailing blanks. */
-static char *trimmed_range(const char *s, const char *end)
+static char *copy_trimmed(const char *s, const char *end)
 {
 	while (s < end && isspace((unsigned char)*s))
 		s++;
@@ -55,7 +55,7 @@ static int parse_list(const char *s, char ***ret)
 		return SW_EINVAL;
 	for (const char *p = open + 1;; p++) {
 		const char *end = p + strcspn(p, ",)");
-		sw_autofree char *item = trimmed_range(p, end);
+		sw_autofree char *item = copy_trimmed(p, end);
 
 		if (!is_valid_value(item)) {
 			sw_strv_free(values);
@@ -88,11 +88,11 @@ static bool parse_infix(const char *s, struct constraint *c)
 		if (pos == NULL)
 			continue;
 		c->op = infix_operators[i].op;
-		c->key = trimmed_range(s, pos);
+		c->key = copy_trimmed(s, pos);
 		pos += strlen(infix_operators[i].token);
 		if (c->op == CONSTRAINT_IN || c->op == CONSTRAINT_NOT_IN)
 			return parse_list(pos, &c->values) == 0;
-		sw_autofree char *value = trimmed_range(pos, pos + strlen(pos));
+		sw_autofree char *value = copy_trimmed(pos, pos + strlen(pos));
 		c->values = sw_strv_add(NULL, value);
 		return is_valid_value(value);
 	}
@@ -108,7 +108,7 @@ int constraint_parse(const char *s, struct constraint *ret, struct sw_error *err
 	if ((key = sw_skip_prefix(s, "has ")) != NULL ||
 	    (key = sw_skip_prefix(s, "!has ")) != NULL) {
 		c.op = *s == '!' ? CONSTRAINT_HAS_NOT : CONSTRAINT_HAS;
-		c.key = trimmed_range(key, key + strlen(key));
+		c.key = copy_trimmed(key, key + strlen(key));
 		ok = true;
 	} else {
 		ok = parse_infix(s, &c);

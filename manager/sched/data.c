@@ -3,8 +3,8 @@
  * must therefore run.
  *
  * The first rule that applies decides:
- * 1. If the task's slot has used the volume before, the task returns to the node where the slot
- *    last used it.
+ * 1. If the task's slot (replica number) has used the volume before, the task returns to the node
+ *    where the slot last used it.
  * 2. If another service in the same stack uses the volume, the task is placed on that service's
  *    node, so that all tasks that share a volume stay together.
  * 3. If no service uses the volume now, the task is placed on the node where the volume was last
@@ -26,7 +26,8 @@
 /* ---- recording where the data is ---- */
 
 /*
- * The ID (never 0) of the VolumeCopy for the volume `name` on the given node.
+ * A VolumeCopy records that a volume exists on one node, and which slots use it there. This
+ * function returns the ID (never 0) of that record.
  */
 static uint64_t volume_copy_id(const char *name, uint64_t node_id)
 {
@@ -35,7 +36,7 @@ static uint64_t volume_copy_id(const char *name, uint64_t node_id)
 	return sw_hash_str(key) | 1;
 }
 
-/* Returns the slot's index among the users of the volume copy, or n_users if it is not one. */
+/* Returns the slot's index in c->users, or c->n_users if the slot does not use this copy. */
 static size_t find_user(const Pb__VolumeCopy *c, uint64_t service_id, uint32_t slot)
 {
 	size_t i = 0;
@@ -95,11 +96,12 @@ static bool is_superseded(const struct store_tx *tx, const Pb__Task *t)
 {
 	struct store_iter it = {0};
 
-	for (const Pb__Task *row;
-	     (row = store_next_service_task(store_tx_store(tx), t->service_id, &it)) != NULL;) {
-		const Pb__Task *other = row->slot == t->slot && row->created_ms > t->created_ms
-						? store_tx_get(tx, PB__KIND__KIND_TASK, row->id)
-						: NULL;
+	for (const Pb__Task *stored;
+	     (stored = store_next_service_task(store_tx_store(tx), t->service_id, &it)) != NULL;) {
+		const Pb__Task *other =
+			stored->slot == t->slot && stored->created_ms > t->created_ms
+				? store_tx_get(tx, PB__KIND__KIND_TASK, stored->id)
+				: NULL;
 
 		if (other != NULL &&
 		    (other->running_ms != 0 || task_state_of(other->state)->started))
@@ -130,14 +132,14 @@ void sched_record_data_location(struct store_tx *tx, const Pb__Task *t)
 /* ---- finding a task's home node ---- */
 
 /* How strongly a task is tied to a node, weakest first: rules 4 to 1 at the top of this file. */
-enum affinity { AFFINITY_NONE, AFFINITY_UNUSED, AFFINITY_SHARED, AFFINITY_OWN };
+enum affinity { AFFINITY_NONE, AFFINITY_UNUSED_COPY, AFFINITY_SHARED_COPY, AFFINITY_OWN_COPY };
 
 struct search {
 	const struct sched *sched;
 	const struct store_tx *tx;
 	const Pb__Service *service;
 	const Pb__Task *task;
-	Pb__Task *const *placed; /* tasks placed by this pass */
+	Pb__Task *const *placed; /* tasks placed in the current transaction */
 	size_t n_placed;
 	/* the best candidate so far */
 	enum affinity affinity;
@@ -172,9 +174,9 @@ static void consider_copy(struct search *search, const Pb__VolumeCopy *c, const 
 	if (c == NULL || !sw_streq(c->name, volume))
 		return;
 	if (find_user(c, search->task->service_id, search->task->slot) < c->n_users)
-		consider_node(search, AFFINITY_OWN, c->node_id, c->used_ms, volume);
+		consider_node(search, AFFINITY_OWN_COPY, c->node_id, c->used_ms, volume);
 	else if (!copy_is_in_use(search, c))
-		consider_node(search, AFFINITY_UNUSED, c->node_id, c->used_ms, volume);
+		consider_node(search, AFFINITY_UNUSED_COPY, c->node_id, c->used_ms, volume);
 }
 
 /*
@@ -250,7 +252,8 @@ static void consider_task(struct search *search, const Pb__Task *other, const ch
 		return;
 	names = local_data_volumes(s, r->task, other);
 	if (sw_strv_has(names, volume))
-		consider_node(search, AFFINITY_SHARED, other->node_id, other->created_ms, volume);
+		consider_node(search, AFFINITY_SHARED_COPY, other->node_id, other->created_ms,
+			      volume);
 	sw_strv_free(names);
 }
 
@@ -292,7 +295,7 @@ bool sched_find_home(const struct sched *s, const struct store_tx *tx, const str
 		names = local_data_volumes(g->service, g->revision->task, t);
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		consider_copies(&search, *name);
-		if (g->service->stack_id != 0 && search.affinity < AFFINITY_OWN)
+		if (g->service->stack_id != 0 && search.affinity < AFFINITY_OWN_COPY)
 			consider_stack(&search, *name);
 	}
 	return ret->node_id != 0;

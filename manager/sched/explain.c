@@ -1,6 +1,6 @@
 /*
  * Explains for each node whether a task can be placed there and, if not, which filter refuses the
- * node and why.
+ * node and why. A struct group holds the task's service, revision and constraints.
  */
 #include "manager/sched/internal.h"
 
@@ -131,8 +131,8 @@ static char *reason_without_placeholder(const struct filter *f)
  * Returns the filter to report for the node, or NULL if all pass. A lack of resources is reported
  * only if no other filter fails, because only then would freeing resources help.
  */
-static const struct filter *refusing_filter(const struct sched *s, const struct group *g,
-					    const struct node_info *n)
+static const struct filter *find_refusing_filter(const struct sched *s, const struct group *g,
+						 const struct node_info *n)
 {
 	const struct filter *found = NULL;
 
@@ -166,7 +166,7 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
 		const Pb__Resources *capacity =
 			n->node->description != NULL ? n->node->description->resources : NULL;
-		const struct filter *f = refusing_filter(s, &g, n);
+		const struct filter *f = find_refusing_filter(s, &g, n);
 		sw_autofree char *reason = f != NULL ? reason_without_placeholder(f) : NULL;
 		sw_auto(sw_buf) struct sw_buf detail = SW_BUF_INIT(512);
 		struct sched_node_result result = {.node = n->node, .reason = reason ?: "fits"};

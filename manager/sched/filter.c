@@ -244,14 +244,14 @@ static void add_reason(struct sw_buf *b, const struct filter *f, unsigned n_node
 	const char *noun = n_nodes == 1 ? "node" : "nodes";
 	const char *placeholder = strstr(f->reason, "%s");
 
-	if (f->count_first)
+	if (f->starts_with_count)
 		sw_buf_addf(b, "%u %s %s", n_nodes, noun, f->reason);
 	else
 		sw_buf_addf(b, "%.*son %u %s", (int)(placeholder - f->reason), f->reason, n_nodes,
 			    noun);
 }
 
-char *filter_describe_refusals(const unsigned *counts)
+char *filter_describe_refusals(const unsigned *refusal_counts)
 {
 	struct sw_buf b = SW_BUF_INIT(1024);
 	bool listed[SCHED_FILTERS_MAX] = {false};
@@ -261,8 +261,8 @@ char *filter_describe_refusals(const unsigned *counts)
 		int most_common = -1;
 
 		for (size_t i = 0; i < sched_n_filters; i++)
-			if (!listed[i] && counts[i] > 0 &&
-			    (most_common < 0 || counts[i] > counts[most_common]))
+			if (!listed[i] && refusal_counts[i] > 0 &&
+			    (most_common < 0 || refusal_counts[i] > refusal_counts[most_common]))
 				most_common = (int)i;
 		if (most_common < 0) {
 			if (n_listed > 0)
@@ -271,7 +271,7 @@ char *filter_describe_refusals(const unsigned *counts)
 		}
 		listed[most_common] = true;
 		sw_buf_adds(&b, n_listed == 0 ? " (" : "; ");
-		add_reason(&b, &sched_filters[most_common], counts[most_common]);
+		add_reason(&b, &sched_filters[most_common], refusal_counts[most_common]);
 	}
 }
 
@@ -298,7 +298,7 @@ bool sched_node_still_suitable(const Pb__TaskSpec *spec, const Pb__Node *n)
 	return spec_constraints_ok(spec, n);
 }
 
-bool sched_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n)
+bool sched_node_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n)
 {
 	return node_accepts_tasks(n) && spec_constraints_ok(spec, n);
 }

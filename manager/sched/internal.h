@@ -10,9 +10,10 @@
 #include "manager/sched/sched.h"
 
 enum {
-	FAULTY_MIN_FAILURES = 5, /* see sched_is_faulty */
+	/* a node is faulty for a revision after this many failures within FAULTY_WINDOW_MS */
+	FAULTY_MIN_FAILURES = 5,
 	FAULTY_WINDOW_MS = 5 * 60 * 1000,
-	FULL_SHARE = 1000000,   /* shares of a node are measured in millionths */
+	FULL_SHARE = 1000000,   /* a node's usage is measured in millionths of its capacity */
 	SCHED_FILTERS_MAX = 16, /* an upper bound on sched_n_filters, for array sizes */
 };
 
@@ -65,10 +66,11 @@ struct filter {
 	bool (*accepts)(const struct sched *s, const struct group *g, const struct node_info *n);
 	/**
 	 * The reason for a refusal. A trailing %s is replaced with a phrase such as "on 2 nodes".
-	 * If `count_first` is set, there is no %s, and the count ("2 nodes") precedes the reason.
+	 * If `starts_with_count` is set, there is no %s, and the count ("2 nodes") precedes the
+	 * reason.
 	 */
 	const char *reason;
-	bool count_first;
+	bool starts_with_count;
 	/**
 	 * Appends the figures or names that explain a refusal (see explain.c). NULL if the reason
 	 * needs no details.
@@ -94,7 +96,7 @@ int filter_first_refusal(const struct sched *s, const struct group *g, const str
 bool filter_constraints_exclude(const struct sched *s, const struct group *g,
 				const struct node_info *n);
 /** Builds the message "no suitable node (…)" from the number of nodes that each filter refused. */
-char *filter_describe_refusals(const unsigned *counts);
+char *filter_describe_refusals(const unsigned *refusal_counts);
 
 struct node_info *node_info_get(const struct sched *s, uint64_t id);
 uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, uint64_t node_id);
@@ -107,8 +109,9 @@ uint64_t sched_family_task_count(const struct sched *s, const Pb__Revision *r, u
  * Whether the revision's tasks have failed FAULTY_MIN_FAILURES times on the node within
  * FAULTY_WINDOW_MS.
  */
-bool sched_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id, int64_t now_ms);
-/** The share of the node in use, out of FULL_SHARE (share.c). */
+bool sched_node_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id,
+			  int64_t now_ms);
+/** Returns the reserved share of the node's most heavily reserved resource, out of FULL_SHARE. */
 uint64_t sched_dominant_share(const struct node_info *n);
 /** Reserves a task's resources on its node (`sign` is 1), or releases them (-1). */
 void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
@@ -137,8 +140,9 @@ bool sched_must_colocate(const struct sched *s, const struct store_tx *tx, const
  */
 char *sched_home_wait_reason(const struct sched *s, const struct home *h, int filter_index);
 /** Picks the node's generic resources (such as GPUs) that the task will use (claims.c). */
-void sched_claim_generic(const struct sched *s, struct node_info *n, const Pb__Revision *r,
-			 Pb__Task *const *placed, size_t n_placed, Pb__Task *t);
+void sched_claim_generic_resources(const struct sched *s, struct node_info *n,
+				   const Pb__Revision *r, Pb__Task *const *placed, size_t n_placed,
+				   Pb__Task *t);
 /**
  * Chooses and reserves a free port on the node for each of the revision's host-mode ports that has
  * no published port number.

@@ -101,7 +101,8 @@ static void update_family_count(struct sched *s, const Pb__Task *old, const Pb__
 		adjust_count(&s->family_tasks, family_key(r, new->node_id), 1);
 }
 
-bool sched_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id, int64_t now_ms)
+bool sched_node_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id,
+			  int64_t now_ms)
 {
 	const struct failures *f = omap_get(&s->failures, omap_pair(revision_id, node_id));
 	unsigned recent = 0;
@@ -193,7 +194,7 @@ static bool is_waiting(const Pb__Task *t)
  * Revisions are immutable and outlive their tasks, so a task releases exactly the resources that it
  * reserved.
  */
-static void sched_task_changed(struct sched *s, const Pb__Task *before, const Pb__Task *after)
+static void sched_on_task_changed(struct sched *s, const Pb__Task *before, const Pb__Task *after)
 {
 	bool held_resources = before != NULL && task_holds_resources(before);
 	bool holds_resources = after != NULL && task_holds_resources(after);
@@ -233,7 +234,7 @@ static void add_node(struct sched *s, const Pb__Node *node)
 	omap_set(&s->nodes, omap_id(node->id), n);
 }
 
-static void sched_node_changed(struct sched *s, const Pb__Node *old, const Pb__Node *new)
+static void sched_on_node_changed(struct sched *s, const Pb__Node *old, const Pb__Node *new)
 {
 	struct node_info *n = node_info_get(s, old != NULL ? old->id : new->id);
 
@@ -267,10 +268,10 @@ void sched_on_change(struct sched *s, const struct store_change *c)
 {
 	switch (c->kind) {
 	case PB__KIND__KIND_TASK:
-		sched_task_changed(s, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
+		sched_on_task_changed(s, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 		return;
 	case PB__KIND__KIND_NODE:
-		sched_node_changed(s, (const Pb__Node *)c->old, (const Pb__Node *)c->new);
+		sched_on_node_changed(s, (const Pb__Node *)c->old, (const Pb__Node *)c->new);
 		return;
 	case PB__KIND__KIND_REVISION:
 		if (c->new == NULL)
@@ -278,8 +279,8 @@ void sched_on_change(struct sched *s, const struct store_change *c)
 		return;
 	case PB__KIND__KIND_VOLUME_COPY:
 		/*
-		 * Tasks that were waiting for the node with this data can run elsewhere once the
-		 * copy is removed.
+		 * Once a node's copy of a volume is forgotten, the tasks that were waiting for that
+		 * node can run elsewhere.
 		 */
 		s->capacity_changed |= c->new == NULL;
 		return;
@@ -299,7 +300,7 @@ void sched_reset(struct sched *s)
 	it = (struct store_iter){0};
 	for (const struct store_head *head;
 	     (head = store_next(s->store, PB__KIND__KIND_TASK, &it)) != NULL;)
-		sched_task_changed(s, NULL, (const Pb__Task *)head);
+		sched_on_task_changed(s, NULL, (const Pb__Task *)head);
 	sched_retry_waiting(s);
 }
 

@@ -218,7 +218,7 @@ static struct branch *tree_build(struct pass *p, const struct group *g, unsigned
 		r.all_tasks = n->n_tasks;
 		rank_update_shares(&r, g->binpack);
 		r.faulty = g->revision != NULL &&
-			   sched_is_faulty(p->sched, g->revision->id, n->id, now_ms);
+			   sched_node_is_faulty(p->sched, g->revision->id, n->id, now_ms);
 		tree_add(root, g, &r);
 	}
 	tree_heapify(root);
@@ -229,7 +229,7 @@ static void assign_task(struct pass *p, const struct group *g, Pb__Task *t)
 {
 	struct node_info *n = node_info_get(p->sched, t->node_id);
 
-	sched_claim_generic(p->sched, n, g->revision, p->placed, p->n_placed, t);
+	sched_claim_generic_resources(p->sched, n, g->revision, p->placed, p->n_placed, t);
 	sched_choose_ports(n, g->revision, t);
 	t->state = PB__TASK_STATE__TASK_ASSIGNED;
 	t->state_ms = store_tx_now(p->tx);
@@ -475,7 +475,7 @@ bool sched_node_accepts(void *sched, uint64_t service_id, uint64_t revision_id, 
 	struct group g;
 	bool fits;
 
-	if (n == NULL || sched_is_faulty(s, revision_id, node_id, now_ms))
+	if (n == NULL || sched_node_is_faulty(s, revision_id, node_id, now_ms))
 		return false;
 	group_init(&g, s, NULL, &t);
 	fits = filter_first_refusal(s, &g, n) < 0;

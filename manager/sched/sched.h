@@ -46,7 +46,7 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks);
 /** Whether the node still meets the spec's constraints and is not being drained. */
 bool sched_node_still_suitable(const Pb__TaskSpec *spec, const Pb__Node *n);
 /** Whether a global service should have a task on this node. */
-bool sched_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n);
+bool sched_node_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n);
 
 /**
  * Whether a task of the revision could move to the node: the node passes all filters, and the

@@ -55,14 +55,13 @@ void check_overview(struct manager *m)
 {
 	const struct overview_context context = {.now_ms = (int64_t)m->world->sim.now_ms};
 	struct overview *recount = overview_new(m->store, &sim_overview_request);
-	sw_automsg Pb__OverviewReply *expected =
-		overview_build_picture(recount, &context, SIZE_MAX);
+	sw_automsg Pb__OverviewReply *expected = overview_build_reply(recount, &context, SIZE_MAX);
 	/*
 	 * Count only a few tasks per call, so that Raft entries get applied while the initial
 	 * count is still in progress.
 	 */
 	sw_automsg Pb__OverviewReply *incremental =
-		overview_build_picture(m->overview, &context, 100);
+		overview_build_reply(m->overview, &context, 100);
 	const char *violation = NULL;
 
 	overview_free(recount);

@@ -100,7 +100,7 @@ static const Pb__OverviewReply *build_reply(void)
 						 SW_COUNT(fixture.managers)};
 
 	msg_free((ProtobufCMessage *)fixture.reply);
-	while ((fixture.reply = overview_build_picture(fixture.overview, &context, 10)) == NULL)
+	while ((fixture.reply = overview_build_reply(fixture.overview, &context, 10)) == NULL)
 		continue;
 	sw_buf_reset(&fixture.text);
 	return fixture.reply;
@@ -552,7 +552,7 @@ static void many_tasks_are_counted_in_several_steps(void **state)
 
 	(void)state;
 	reopen_overview(NULL, "");
-	assert_null(overview_build_picture(fixture.overview, &context, 0));
+	assert_null(overview_build_reply(fixture.overview, &context, 0));
 	assert_string_equal(cells_text(), "1:r 2:r");
 }
 
