@@ -27,7 +27,7 @@ static struct {
 	pthread_mutex_t lock;    /* protects the fields below */
 	struct sw_strmap items;  /* "/v2/REPOSITORY/blobs/DIGEST", "…/manifests/TAG" */
 	struct sw_buf log;       /* "METHOD PATH" for each authorized request */
-	int64_t cut_after_bytes; /* see registry_cut_next; 0 for no cut */
+	int64_t cut_after_bytes; /* see registry_cut_off_next_blob; 0 for no cut */
 } registry = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 struct request {
@@ -312,7 +312,7 @@ const char *registry_start(void)
 	return registry.host;
 }
 
-void registry_cut_next(int64_t after_bytes)
+void registry_cut_off_next_blob(int64_t after_bytes)
 {
 	pthread_mutex_lock(&registry.lock);
 	registry.cut_after_bytes = after_bytes;

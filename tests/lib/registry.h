@@ -13,7 +13,7 @@
 /** Returns the registry's address, "127.0.0.1:PORT". */
 const char *registry_start(void);
 /** Cuts off the next blob response that exceeds `after_bytes`: sends that much, then hangs up. */
-void registry_cut_next(int64_t after_bytes);
+void registry_cut_off_next_blob(int64_t after_bytes);
 /** Counts the requests with this method whose path contains `substring`. */
 unsigned registry_count_requests(const char *method, const char *substring);
 void registry_stop(void);

@@ -49,7 +49,7 @@ struct world {
 	struct rpc_stream *held_stream; /* a call that its handler has left unanswered */
 	struct sw_error server_status;
 	unsigned server_calls_ended, server_messages, calls_handled;
-	size_t flood_sent, refused_sends;
+	size_t flood_messages_sent, refused_sends;
 	enum rpc_role caller_role;
 	char caller_name[65];
 	/* Seen by the client. */
@@ -244,7 +244,7 @@ static inline void do_error(struct rpc_stream *s, const ProtobufCMessage *m, voi
 
 	(void)m, (void)arg;
 	/* The message contains characters that gRPC has to percent-encode. */
-	sw_fail(&err, SW_ECONFLICT, "version 3%% \xc3\xa4lter\nas");
+	sw_fail(&err, SW_ECONFLICT, "100%% caf\xc3\xa9\nsecond line");
 	rpc_stream_finish(s, &err);
 }
 
@@ -302,13 +302,13 @@ static inline void send_flood(struct rpc_stream *s, void *arg)
 {
 	struct world *w = arg;
 
-	while (w->flood_sent < FLOOD_COUNT) {
+	while (w->flood_messages_sent < FLOOD_COUNT) {
 		if (!send_reply(s, FLOOD_BYTES)) {
 			w->refused_sends++;
 			assert_true(rpc_stream_queued(s) < RPC_QUEUE_BYTES + FLOOD_BYTES + 64);
 			return;
 		}
-		w->flood_sent++;
+		w->flood_messages_sent++;
 	}
 	rpc_stream_finish(s, NULL);
 }

@@ -636,7 +636,7 @@ static void a_slow_caller_throttles_the_leader(void **state)
 	UNTIL(s->in.len == RPC_STREAM_WINDOW_BYTES && sole_stream_of(w->second_server)->queue_full);
 	for (int i = 0; i < 10; i++)
 		advance_clock(w, 0);
-	assert_true(w->flood_sent < FLOOD_COUNT);
+	assert_true(w->flood_messages_sent < FLOOD_COUNT);
 	rpc_stream_pause(s, false);
 	expect_end(w, 1, 0, "");
 	assert_int_equal(w->bytes_received, FLOOD_COUNT * FLOOD_BYTES);

@@ -1,5 +1,5 @@
 // links: image
-/* Tests which registries are accessed without verified TLS, and which servers receive a token. */
+/* Registry security: which hosts may be used without verified TLS, and which are sent a token. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/image/registry_internal.h"
@@ -53,8 +53,8 @@ static struct {
 	int listen_fd;
 	unsigned port;
 	atomic_int conn_fd;
-	atomic_uint mirror_requests, origin_requests; /* requests for manifests */
-	atomic_bool token_leaked;                     /* a token was sent to the wrong server */
+	atomic_uint n_mirror_requests, n_registry_requests; /* requests for manifests */
+	atomic_bool token_leaked; /* a token was sent to the wrong server */
 } server;
 
 /*
@@ -64,14 +64,14 @@ static struct {
 static void respond(int fd, const char *request)
 {
 	bool is_mirror = strstr(request, "Host: 127.0.0.1") != NULL;
-	bool has_token = strstr(request, "Bearer of-the-mirror") != NULL;
+	bool has_mirror_token = strstr(request, "Bearer mirror-secret") != NULL;
 	sw_autofree char *text = NULL;
 
 	if (sw_skip_prefix(request, "GET /token") != NULL) {
 		text = sw_strdup(
 			"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 25\r\n\r\n"
-			"{\"token\":\"of-the-mirror\"}");
-	} else if (is_mirror && !has_token) {
+			"{\"token\":\"mirror-secret\"}");
+	} else if (is_mirror && !has_mirror_token) {
 		text = sw_asprintf(
 			"HTTP/1.1 401 Unauthorized\r\nConnection: close\r\nContent-Length: 0\r\n"
 			"WWW-Authenticate: Bearer realm=\"http://127.0.0.1:%u/token\"\r\n\r\n",
@@ -79,8 +79,9 @@ static void respond(int fd, const char *request)
 	} else {
 		text = sw_strdup(
 			"HTTP/1.1 404 Not Found\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
-		atomic_fetch_add(is_mirror ? &server.mirror_requests : &server.origin_requests, 1);
-		if (!is_mirror && has_token)
+		atomic_fetch_add(
+			is_mirror ? &server.n_mirror_requests : &server.n_registry_requests, 1);
+		if (!is_mirror && has_mirror_token)
 			atomic_store(&server.token_leaked, true);
 	}
 	(void)!send(fd, text, strlen(text), MSG_NOSIGNAL);
@@ -96,7 +97,7 @@ static void *serve(void *arg)
 		ssize_t n;
 
 		atomic_store(&server.conn_fd, fd);
-		/* Only plain GET requests are answered; a TLS handshake is cut off. */
+		/* Only unencrypted GET requests are answered; a TLS handshake is cut off. */
 		if ((n = recv(fd, request, sizeof request - 1, 0)) > 0 && request[0] == 'G') {
 			request[n] = 0;
 			respond(fd, request);
@@ -107,14 +108,14 @@ static void *serve(void *arg)
 	return NULL;
 }
 
-enum { N_MIRRORS = 20 }; /* all of them are tried before the registry itself */
+enum { N_MIRRORS = 20 }; /* all mirrors are tried before the registry itself */
 
 static void a_token_for_a_mirror_is_sent_only_to_that_mirror(void **state)
 {
 	struct sockaddr_in addr = {.sin_family = AF_INET,
 				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	socklen_t addr_len = sizeof addr;
-	char domain[32], mirror[40], *mirrors[N_MIRRORS + 1] = {NULL};
+	char domain[32], mirror_url[40], *mirrors[N_MIRRORS + 1] = {NULL};
 	char *manifest, *media_type;
 	size_t manifest_len;
 	struct sw_error err;
@@ -127,9 +128,9 @@ static void a_token_for_a_mirror_is_sent_only_to_that_mirror(void **state)
 	assert_int_equal(getsockname(server.listen_fd, (struct sockaddr *)&addr, &addr_len), 0);
 	server.port = ntohs(addr.sin_port);
 	snprintf(domain, sizeof domain, "localhost:%u", server.port);
-	snprintf(mirror, sizeof mirror, "http://127.0.0.1:%u", server.port);
+	snprintf(mirror_url, sizeof mirror_url, "http://127.0.0.1:%u", server.port);
 	for (size_t i = 0; i < N_MIRRORS; i++)
-		mirrors[i] = mirror;
+		mirrors[i] = mirror_url;
 	assert_int_equal(pthread_create(&thread, NULL, serve, NULL), 0);
 
 	const struct img_registry_host host = {.host = domain, .mirrors = mirrors};
@@ -145,8 +146,8 @@ static void a_token_for_a_mirror_is_sent_only_to_that_mirror(void **state)
 	shutdown(atomic_load(&server.conn_fd), SHUT_RDWR);
 	pthread_join(thread, NULL);
 	close(server.listen_fd);
-	assert_int_equal(server.mirror_requests, N_MIRRORS);
-	assert_int_equal(server.origin_requests, 1);
+	assert_int_equal(server.n_mirror_requests, N_MIRRORS);
+	assert_int_equal(server.n_registry_requests, 1);
 	assert_false(server.token_leaked);
 }
 

@@ -24,7 +24,7 @@
 
 #define WRONG_AUTH "Ym9iOnBhc3M=" /* bob:pass */
 
-enum { NOISE_SIZE = 1 << 20 };
+enum { FILE_SIZE = 1 << 20 }; /* the size of the image's only file */
 
 static struct {
 	char tmp_dir[40], *image_name, *image_id;
@@ -43,17 +43,17 @@ static void import_image(void)
 {
 	sw_autofree char *dir = sw_asprintf("%s/files", fixture.tmp_dir),
 			 *path = sw_asprintf("%s/noise", dir);
-	sw_autofree char *tar = sw_asprintf("%s/tar", fixture.tmp_dir),
-			 *noise = sw_alloc(NOISE_SIZE);
-	sw_autoclose int fd = open(tar, O_RDWR | O_CREAT, 0600);
+	sw_autofree char *tar_path = sw_asprintf("%s/tar", fixture.tmp_dir),
+			 *random_bytes = sw_alloc(FILE_SIZE);
+	sw_autoclose int fd = open(tar_path, O_RDWR | O_CREAT, 0600);
 	struct img_pack_result packed;
 	struct sw_error err;
 	uint32_t seed = 1;
 
-	for (size_t i = 0; i < NOISE_SIZE; i++)
-		noise[i] = (char)((seed = seed * 1664525u + 1013904223u) >> 24);
+	for (size_t i = 0; i < FILE_SIZE; i++)
+		random_bytes[i] = (char)((seed = seed * 1664525u + 1013904223u) >> 24);
 	assert_int_equal(mkdir(dir, 0755), 0);
-	assert_int_equal(sw_write_file_nosync(path, noise, NOISE_SIZE, 0644, &err), 0);
+	assert_int_equal(sw_write_file_nosync(path, random_bytes, FILE_SIZE, 0644, &err), 0);
 	assert_int_equal(img_pack(dir, 0, NULL, file_sink, &fd, &packed, &err), 0);
 	lseek(fd, 0, SEEK_SET);
 	assert_int_equal(img_import(fixture.store, fd, fixture.image_name, &fixture.image_id, &err),
@@ -67,7 +67,7 @@ static int setup(void **state)
 
 	(void)state;
 	if (geteuid() != 0) {
-		printf("skipped: layers need root\n");
+		printf("skipped: only root can store layers\n");
 		exit(77);
 	}
 	strcpy(fixture.tmp_dir, "/tmp/test_registry_trip.XXXXXX");
@@ -95,7 +95,7 @@ static int teardown(void **state)
 	return sw_remove_tree(fixture.tmp_dir, &err);
 }
 
-static void push_on_line(void *ctx, const char *line)
+static void push_on_progress(void *ctx, const char *line)
 {
 	(void)ctx;
 	sw_buf_addf(&fixture.output, "%s\n", line);
@@ -105,7 +105,7 @@ static int push(const char *name, const char *auth, struct sw_error *err)
 {
 	static const struct img_registries no_settings;
 	const struct img_push_options options = {
-		.registries = &no_settings, .auth = auth, .on_progress = push_on_line};
+		.registries = &no_settings, .auth = auth, .on_progress = push_on_progress};
 	sw_autofree char *digest = NULL;
 
 	sw_buf_reset(&fixture.output);
@@ -196,7 +196,7 @@ static void an_image_survives_a_round_trip_with_interrupted_downloads(void **sta
 	struct stat st;
 
 	(void)state;
-	registry_cut_next(NOISE_SIZE / 2);
+	registry_cut_off_next_blob(FILE_SIZE / 2);
 	result = pull(REGISTRY_AUTH);
 	assert_string_equal(result.err.msg, "");
 	assert_string_equal(result.id, fixture.image_id);
@@ -204,7 +204,7 @@ static void an_image_survives_a_round_trip_with_interrupted_downloads(void **sta
 	assert_int_equal(sw_strv_len(image->layer_dirs), 1);
 	sw_autofree char *path = sw_asprintf("%s/noise", image->layer_dirs[0]);
 	assert_int_equal(stat(path, &st), 0);
-	assert_int_equal(st.st_size, NOISE_SIZE);
+	assert_int_equal(st.st_size, FILE_SIZE);
 	img_image_free(image);
 	free(result.id);
 }

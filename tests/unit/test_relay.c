@@ -1,7 +1,8 @@
 // links: base
 /*
- * A relay passes data between a file descriptor and callbacks. It must lose nothing when one side
- * is slower than the other.
+ * A relay reads from a file descriptor and offers the data to a callback. It also writes to the
+ * descriptor: if relay_write has to queue data, it returns false, and the relay later reports that
+ * the queue has drained. No data may be lost when one side is slower than the other.
  */
 #include "base/fs.h"
 #include "base/loop.h"
@@ -31,7 +32,7 @@ struct fixture {
 	struct sw_buf received;
 	int expected_error;
 	bool accepts_data; /* if false, relay_on_data refuses data, which the relay then holds */
-	bool drained, eof, closed, timed_out;
+	bool drained, got_eof, closed, timed_out;
 };
 
 static bool relay_on_data(struct relay *r, const void *p, size_t n)
@@ -44,7 +45,7 @@ static bool relay_on_data(struct relay *r, const void *p, size_t n)
 static void relay_on_eof(struct relay *r, int error)
 {
 	assert_int_equal(error, container_of(r, struct fixture, relay)->expected_error);
-	container_of(r, struct fixture, relay)->eof = true;
+	container_of(r, struct fixture, relay)->got_eof = true;
 }
 
 static void relay_on_drained(struct relay *r)
@@ -118,7 +119,7 @@ static void refused_data_is_offered_again(void **state)
 	assert_string_equal(sw_buf_str(&f->received), "one");
 	assert_int_equal(sw_write_all(f->peer_fd, "two", 3), 0);
 	assert_int_equal(shutdown(f->peer_fd, SHUT_WR), 0);
-	run_until(f, &f->eof);
+	run_until(f, &f->got_eof);
 	assert_string_equal(sw_buf_str(&f->received), "onetwo");
 }
 
@@ -159,7 +160,7 @@ static void nothing_is_read_while_data_is_held(void **state)
 	assert_false(relay_input_has_ended(&f->relay));
 	f->accepts_data = true;
 	relay_resume(&f->relay);
-	run_until(f, &f->eof);
+	run_until(f, &f->got_eof);
 	assert_string_equal(sw_buf_str(&f->received), "abc");
 	assert_true(relay_input_has_ended(&f->relay));
 }
@@ -194,7 +195,7 @@ static void a_connection_reset_is_reported_and_unblocks_the_writer(void **state)
 	assert_false(relay_write(&f->relay, zeros, LARGE_SIZE));
 	sw_close_p(&f->peer_fd);
 	run_until(f, &f->drained);
-	run_until(f, &f->eof);
+	run_until(f, &f->got_eof);
 	assert_true(relay_write(&f->relay, "x", 1));
 }
 
@@ -216,12 +217,12 @@ static void nothing_is_read_once_a_callback_has_closed_the_relay(void **state)
 }
 
 /* Closes the relay and reopens it on another file descriptor. */
-static void reopen(struct fixture *f, int takes_fd, bool reading)
+static void reopen(struct fixture *f, int takes_fd, bool reads_input)
 {
 	relay_close(&f->relay);
 	run_until(f, &f->closed);
 	f->closed = false;
-	assert_int_equal(relay_open(&f->relay, &f->loop, takes_fd, reading, &ops, NULL), 0);
+	assert_int_equal(relay_open(&f->relay, &f->loop, takes_fd, reads_input, &ops, NULL), 0);
 }
 
 static void ending_the_output_closes_a_pipe(void **state)
@@ -257,7 +258,7 @@ static void a_pipe_is_drained_and_closed_without_further_callbacks(void **state)
 	close(ends[0]);
 	assert_int_equal(total, LARGE_SIZE);
 	assert_true(f->closed);
-	assert_false(f->drained || f->eof);
+	assert_false(f->drained || f->got_eof);
 }
 
 static void a_relay_that_only_writes_ignores_input_and_needs_no_callbacks(void **state)
@@ -326,7 +327,7 @@ static void a_failed_connection_does_not_overwrite_held_data(void **state)
 	f->accepts_data = true;
 	relay_resume(&f->relay);
 	relay_resume(&f->relay);
-	run_until(f, &f->eof);
+	run_until(f, &f->got_eof);
 	assert_string_equal(sw_buf_str(&f->received), "onetwo");
 	assert_false(uv_is_active((uv_handle_t *)&f->relay.poll));
 }
@@ -338,12 +339,12 @@ static void the_end_of_input_is_reported_once(void **state)
 
 	signal(SIGPIPE, SIG_IGN);
 	assert_int_equal(shutdown(f->peer_fd, SHUT_WR), 0);
-	run_until(f, &f->eof);
-	f->eof = false;
+	run_until(f, &f->got_eof);
+	f->got_eof = false;
 	assert_false(relay_write(&f->relay, zeros, LARGE_SIZE));
 	sw_close_p(&f->peer_fd);
 	run_until(f, &f->drained);
-	assert_false(f->eof);
+	assert_false(f->got_eof);
 }
 
 static void a_closed_terminal_counts_as_end_of_file(void **state)
@@ -354,7 +355,7 @@ static void a_closed_terminal_counts_as_end_of_file(void **state)
 	assert_int_equal(openpty(&master, &slave, NULL, NULL, NULL), 0);
 	reopen(f, master, true);
 	close(slave);
-	run_until(f, &f->eof);
+	run_until(f, &f->got_eof);
 }
 
 int main(void)

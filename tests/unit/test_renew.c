@@ -1,5 +1,8 @@
 // links: agent
-/* Certificate renewal, with a fake session and a fake swarm-managerd. */
+/*
+ * Renewing a node's certificate when its role changes. The node's session with the cluster and its
+ * manager process (swarm-managerd) are faked.
+ */
 #include "agent/cluster/renew.h"
 #include "base/fs.h"
 #include "tests/unit/rpc_world.h"
@@ -12,11 +15,11 @@ static const char cluster_id[] = "0000000000xyz";
 static struct {
 	struct world *world;
 	struct renewer *renewer;
-	struct identity id;
+	struct identity identity;
 	struct rpc_tls *tls;
 	struct sw_rand rand;
 	Pb__NodeRole assigned_role;
-	unsigned manager_starts, manager_stops;
+	unsigned n_manager_starts, n_manager_stops;
 } node;
 
 struct rpc_channel *session_channel(const struct session *s)
@@ -28,20 +31,20 @@ struct rpc_channel *session_channel(const struct session *s)
 bool managerd_should_run(const struct managerd *m)
 {
 	(void)m;
-	return node.manager_starts == node.manager_stops;
+	return node.n_manager_starts == node.n_manager_stops;
 }
 
 void managerd_start(struct managerd *m)
 {
 	(void)m;
-	node.manager_starts++;
+	node.n_manager_starts++;
 }
 
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 {
 	(void)m;
 	assert_true(wipe);
-	node.manager_stops++;
+	node.n_manager_stops++;
 	cb(arg);
 }
 
@@ -61,7 +64,7 @@ static void assign_role(Pb__NodeRole role)
 	renew_set_role(node.renewer, role);
 }
 
-/* Issues a certificate for the assigned role, and promotes the node before the reply arrives. */
+/* Issues a certificate for the assigned role, then promotes the node before it gets the reply. */
 static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	const Pb__IssueRequest *request = (const Pb__IssueRequest *)msg;
@@ -71,8 +74,8 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len),
 			 *cert = NULL;
 
-	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node.id.node_id).s, ou, cluster_id,
-				  DAY_MS, &cert, NULL),
+	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node.identity.node_id).s, ou,
+				  cluster_id, DAY_MS, &cert, NULL),
 			 0);
 	reply_with_text(s, cert);
 	assign_role(PB__NODE_ROLE__MANAGER);
@@ -95,14 +98,14 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS));
-	assert_int_equal(
-		identity_set_credentials(&node.id, creds.cert, creds.key, sw_strdup(w->ca), &err),
-		0);
-	node.tls = rpc_tls_new(node.id.cert, node.id.key, w->ca, &err);
+	assert_int_equal(identity_set_credentials(&node.identity, creds.cert, creds.key,
+						  sw_strdup(w->ca), &err),
+			 0);
+	node.tls = rpc_tls_new(node.identity.cert, node.identity.key, w->ca, &err);
 	sw_rand_init(&node.rand, 1);
 	node.renewer = renew_new(&(struct renew_env){.loop = &w->loop,
 						     .rand = &node.rand,
-						     .id = &node.id,
+						     .id = &node.identity,
 						     .identity_dir = identity_dir,
 						     .manager_gid = getgid(),
 						     .tls = &node.tls,
@@ -112,8 +115,8 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 
 /*
  * A manager is demoted and then, while it is fetching its worker certificate, promoted again. The
- * promotion must take effect at once; if it were left to the periodic check, the test would time
- * out.
+ * promotion must take effect at once. If the node waited for its next periodic certificate check,
+ * the test would time out.
  */
 static void a_promotion_during_a_renewal_takes_effect(void **state)
 {
@@ -122,9 +125,9 @@ static void a_promotion_during_a_renewal_takes_effect(void **state)
 
 	start_manager_node(*state, identity_dir);
 	assign_role(PB__NODE_ROLE__WORKER);
-	run_until(*state, &node.manager_starts, 1);
-	assert_int_equal(node.manager_stops, 1);
-	assert_int_equal(node.id.role, PB__NODE_ROLE__MANAGER);
+	run_until(*state, &node.n_manager_starts, 1);
+	assert_int_equal(node.n_manager_stops, 1);
+	assert_int_equal(node.identity.role, PB__NODE_ROLE__MANAGER);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 

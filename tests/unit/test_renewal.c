@@ -3,9 +3,12 @@
  * When a node renews its certificate, and when it restarts an outdated manager. The clock, the
  * timers and the RPC calls are all faked.
  *
- * A node is distrusted if a manager does not trust the root that signed the node's certificate. A
- * manager is outdated if it still runs the previous release. Outdated managers take turns to
- * restart, so each node asks the leader when its turn has come.
+ * A root is a CA certificate, and a session is a node's authenticated connection to a manager. A
+ * manager is outdated if it still runs the previous release. Outdated managers restart one at a
+ * time, so each must ask the leader for its turn.
+ *
+ * The certificates in these tests are valid for 100 days, and fall due for renewal between day 50
+ * and day 80.
  */
 #include "agent/cluster/renew.h"
 #include "agent/cluster/restarter.h"
@@ -33,7 +36,7 @@ static const char node_id[] = "0000000000abc", cluster_id[] = "0000000000xyz";
 
 static struct {
 	char dir[32], identity_dir[48], *ca, *ca_key;
-	struct identity id;
+	struct identity identity;
 	struct sw_rand rand;
 	struct renewer *renewer;
 	struct sw_timer *timer;    /* the pending timer, or NULL */
@@ -47,7 +50,7 @@ static struct {
 	bool no_session; /* the node is not connected to a manager */
 	char dialled_address[16];
 	const void *used_session, *restarted_manager;
-	unsigned installs, root_changes, removals, reloads, restarts;
+	unsigned n_installs, n_root_changes, n_removals, n_reloads, n_restarts;
 } fixture;
 
 /* ---- fakes ---- */
@@ -102,7 +105,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	assert_true(o->fail_fast);
 	assert_int_equal(o->connect_ms, 2000);
 	snprintf(fixture.dialled_address, sizeof fixture.dialled_address, "%s", o->address);
-	return (struct rpc_channel *)&fixture.id;
+	return (struct rpc_channel *)&fixture.identity;
 }
 
 void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
@@ -126,7 +129,7 @@ int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const ch
 		  struct sw_error *err)
 {
 	(void)t;
-	fixture.installs++;
+	fixture.n_installs++;
 	return pki_check_cert_ignoring_time(cert, key, ca, err);
 }
 
@@ -169,13 +172,13 @@ void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 void managerd_reload(struct managerd *m)
 {
 	(void)m;
-	fixture.reloads++;
+	fixture.n_reloads++;
 }
 
 void managerd_restart(struct managerd *m)
 {
 	fixture.restarted_manager = m;
-	fixture.restarts++;
+	fixture.n_restarts++;
 }
 
 static int trust_any_manager(void *arg, struct rpc_peer *manager, struct sw_error *err)
@@ -187,16 +190,16 @@ static int trust_any_manager(void *arg, struct rpc_peer *manager, struct sw_erro
 static void node_on_removed(void *arg)
 {
 	(void)arg;
-	fixture.removals++;
+	fixture.n_removals++;
 }
 
 static void node_on_roots_changed(void *arg)
 {
 	(void)arg;
-	fixture.root_changes++;
+	fixture.n_root_changes++;
 }
 
-/* ---- steps ---- */
+/* ---- helpers ---- */
 
 static void finish_job(void)
 {
@@ -241,8 +244,8 @@ static char *issue_certificate(const char *csr)
 }
 
 /*
- * Whether a request is for a new key or the same key, or is made anonymously with the old
- * certificate attached.
+ * A node can ask for a certificate in three ways: for a new key, for its current key, or
+ * anonymously, with its old certificate attached to the request.
  */
 enum request_kind { NEW_KEY, SAME_KEY, WITH_OLD_CERTIFICATE };
 
@@ -251,8 +254,8 @@ static void grant_request(enum request_kind expected)
 {
 	const Pb__IssueRequest *request = (const Pb__IssueRequest *)fixture.request;
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
-	unsigned installs_before = fixture.installs;
-	struct identity saved;
+	unsigned installs_before = fixture.n_installs;
+	struct identity saved_identity;
 
 	assert_non_null(request);
 	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len),
@@ -260,15 +263,15 @@ static void grant_request(enum request_kind expected)
 
 	assert_int_equal(fixture.call_is_anonymous, expected == WITH_OLD_CERTIFICATE);
 	assert_int_equal(request->expired.len > 0, expected == WITH_OLD_CERTIFICATE);
-	assert_int_equal(pki_check_csr(csr, fixture.id.cert, NULL) != 0, expected == NEW_KEY);
+	assert_int_equal(pki_check_csr(csr, fixture.identity.cert, NULL) != 0, expected == NEW_KEY);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	answer_call(&r.base, 0);
-	assert_int_equal(fixture.installs, installs_before + 1);
-	assert_int_equal(fixture.reloads, fixture.installs);
-	assert_int_equal(fixture.root_changes, fixture.installs);
-	assert_int_equal(identity_load(fixture.identity_dir, &saved, NULL), 0);
-	assert_string_equal(saved.cert, cert);
-	identity_fini(&saved);
+	assert_int_equal(fixture.n_installs, installs_before + 1);
+	assert_int_equal(fixture.n_reloads, fixture.n_installs);
+	assert_int_equal(fixture.n_root_changes, fixture.n_installs);
+	assert_int_equal(identity_load(fixture.identity_dir, &saved_identity, NULL), 0);
+	assert_string_equal(saved_identity.cert, cert);
+	identity_fini(&saved_identity);
 	fire_timer();
 	assert_null(fixture.request);
 }
@@ -288,12 +291,12 @@ static int setup(void **state)
 	snprintf(fixture.identity_dir, sizeof fixture.identity_dir, "%s/identity", fixture.dir);
 	assert_int_equal(pki_new_root(cluster_id, &fixture.ca, &fixture.ca_key, NULL), 0);
 	assert_int_equal(pki_new_key_and_csr(&key, &csr, NULL), 0);
-	assert_int_equal(identity_set_credentials(&fixture.id, issue_certificate(csr), key,
+	assert_int_equal(identity_set_credentials(&fixture.identity, issue_certificate(csr), key,
 						  sw_strdup(fixture.ca), NULL),
 			 0);
-	fixture.id.managers = sw_strv_add(NULL, "m:1");
+	fixture.identity.managers = sw_strv_add(NULL, "m:1");
 	fixture.renewer = renew_new(&(struct renew_env){.rand = &fixture.rand,
-							.id = &fixture.id,
+							.id = &fixture.identity,
 							.identity_dir = fixture.identity_dir,
 							.manager_gid = getgid(),
 							.tls = &tls,
@@ -306,13 +309,13 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-	static struct renewer *volatile retained[32]; /* never freed, as in the agent */
+	static struct renewer *volatile kept_renewers[32]; /* never freed, as in the agent */
 	static size_t n;
 
 	(void)state;
-	retained[n] = fixture.renewer;
-	renew_stop(retained[n++]);
-	identity_fini(&fixture.id);
+	kept_renewers[n] = fixture.renewer;
+	renew_stop(kept_renewers[n++]);
+	identity_fini(&fixture.identity);
 	free(fixture.ca);
 	pki_free_secret(fixture.ca_key);
 	return sw_remove_tree(fixture.dir, NULL);
@@ -331,7 +334,7 @@ static void a_certificate_is_renewed_in_the_second_half_of_its_lifetime(void **s
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	grant_request(NEW_KEY);
-	assert_int_equal(fixture.removals, 0);
+	assert_int_equal(fixture.n_removals, 0);
 }
 
 static void a_certificate_is_replaced_after_the_clock_jumps_either_way(void **state)
@@ -345,7 +348,7 @@ static void a_certificate_is_replaced_after_the_clock_jumps_either_way(void **st
 	grant_request(WITH_OLD_CERTIFICATE);
 }
 
-static void a_distrusted_node_renews_or_learns_that_it_was_removed(void **state)
+static void a_node_whose_certificate_is_rejected_renews_it_or_learns_of_its_removal(void **state)
 {
 	(void)state;
 	renew_on_cert_rejected(fixture.renewer);
@@ -353,7 +356,7 @@ static void a_distrusted_node_renews_or_learns_that_it_was_removed(void **state)
 	grant_request(WITH_OLD_CERTIFICATE);
 	renew_on_cert_rejected(fixture.renewer);
 	answer_call(NULL, SW_EREVOKED);
-	assert_int_equal(fixture.removals, 1);
+	assert_int_equal(fixture.n_removals, 1);
 }
 
 static void a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root(void **state)
@@ -369,13 +372,13 @@ static void a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root(voi
 	assert_true(fixture.timer_delay_ms < 1000);
 	fire_timer();
 	grant_request(SAME_KEY);
-	assert_string_equal(fixture.id.ca, both_roots);
+	assert_string_equal(fixture.identity.ca, both_roots);
 	renew_set_roots(fixture.renewer,
 			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
 	assert_true(fixture.timer_delay_ms < 1000);
 	fire_timer();
 	assert_null(fixture.request);
-	assert_string_equal(fixture.id.ca, fixture.ca);
+	assert_string_equal(fixture.identity.ca, fixture.ca);
 }
 
 static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(void **state)
@@ -391,16 +394,16 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 	 * 60 s.
 	 */
 	for (int second = 0; second < 100 + 60; second++) {
-		assert_int_equal(fixture.restarts, 0);
+		assert_int_equal(fixture.n_restarts, 0);
 		fire_timer();
 		answer_call(second > 0 && second < 100 ? &r.base : NULL, 0);
 	}
-	assert_int_equal(fixture.restarts, 1);
+	assert_int_equal(fixture.n_restarts, 1);
 	r.granted = true;
 	restarter_schedule_if_outdated(restarter);
 	fire_timer();
 	answer_call(&r.base, 0);
-	assert_int_equal(fixture.restarts, 2);
+	assert_int_equal(fixture.n_restarts, 2);
 }
 
 static void retries_back_off_until_a_renewal_succeeds(void **state)
@@ -431,14 +434,14 @@ static void an_overdue_renewal_starts_at_once(void **state)
 	grant_request(NEW_KEY);
 }
 
-static void a_distrusted_node_waits_until_it_knows_a_manager(void **state)
+static void a_rejected_certificate_is_renewed_once_a_manager_address_is_known(void **state)
 {
-	char **managers = take_ptr(&fixture.id.managers);
+	char **managers = take_ptr(&fixture.identity.managers);
 
 	(void)state;
 	renew_on_cert_rejected(fixture.renewer);
 	assert_null(fixture.request);
-	fixture.id.managers = managers;
+	fixture.identity.managers = managers;
 	fire_timer();
 	grant_request(WITH_OLD_CERTIFICATE);
 }
@@ -446,10 +449,10 @@ static void a_distrusted_node_waits_until_it_knows_a_manager(void **state)
 static void no_request_is_sent_while_the_private_key_is_damaged(void **state)
 {
 	(void)state;
-	fixture.id.key[0] = '?';
+	fixture.identity.key[0] = '?';
 	renew_on_cert_rejected(fixture.renewer);
 	assert_null(fixture.request);
-	fixture.id.key[0] = '-';
+	fixture.identity.key[0] = '-';
 	fire_timer();
 	grant_request(WITH_OLD_CERTIFICATE);
 }
@@ -465,20 +468,20 @@ static void roots_that_change_during_a_renewal_are_installed_after_it(void **sta
 	write_job = take_ptr(&fixture.job);
 	renew_set_roots(fixture.renewer, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
 	fire_timer();
-	assert_int_equal(fixture.installs, 0); /* only one write runs at a time */
+	assert_int_equal(fixture.n_installs, 0); /* only one write runs at a time */
 	renew_set_roots(fixture.renewer,
 			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
 	write_job->done(write_job);
-	assert_string_equal(fixture.id.ca, roots);
+	assert_string_equal(fixture.identity.ca, roots);
 	assert_true(fixture.timer_delay_ms < 1000);
 	fire_timer();
-	assert_string_equal(fixture.id.ca, fixture.ca);
+	assert_string_equal(fixture.identity.ca, fixture.ca);
 }
 
 static void a_renewal_starts_exactly_when_it_is_due(void **state)
 {
 	struct sw_rand rand = fixture.rand;
-	const int64_t due_ms = identity_renewal_time_ms(&fixture.id, sw_rand_u64(&rand));
+	const int64_t due_ms = identity_renewal_time_ms(&fixture.identity, sw_rand_u64(&rand));
 
 	(void)state;
 	fake_now_ms = (uint64_t)due_ms - 1234;
@@ -498,8 +501,8 @@ static void a_certificate_from_the_old_root_is_renewed_promptly(void **state)
 	pki_free_secret(key);
 	both_roots = sw_asprintf("%s%s", new_root, fixture.ca);
 	/* The roots are current, but the certificate is not. */
-	free(fixture.id.ca);
-	fixture.id.ca = sw_strdup(both_roots);
+	free(fixture.identity.ca);
+	fixture.identity.ca = sw_strdup(both_roots);
 	renew_set_roots(fixture.renewer,
 			&(ProtobufCBinaryData){strlen(both_roots), (uint8_t *)both_roots});
 	assert_true(fixture.timer_delay_ms < 1000);
@@ -522,7 +525,7 @@ static void a_renewal_waits_for_a_session(void **state)
 static void a_failed_renewal_is_retried_with_another_manager(void **state)
 {
 	(void)state;
-	fixture.id.fallbacks = sw_strv_add(NULL, "fallback:1");
+	fixture.identity.fallbacks = sw_strv_add(NULL, "fallback:1");
 	renew_on_cert_rejected(fixture.renewer);
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
@@ -545,7 +548,8 @@ static void reissue_certificate(void)
 {
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
 
-	r.certificate = (ProtobufCBinaryData){strlen(fixture.id.cert), (uint8_t *)fixture.id.cert};
+	r.certificate = (ProtobufCBinaryData){strlen(fixture.identity.cert),
+					      (uint8_t *)fixture.identity.cert};
 	msg_free(take_ptr(&fixture.request));
 	fixture.on_reply(&r.base, &(struct sw_error){0}, fixture.reply_arg);
 }
@@ -557,7 +561,7 @@ static void a_certificate_for_another_key_is_not_installed(void **state)
 	fire_timer();
 	reissue_certificate();
 	finish_job();
-	assert_int_equal(fixture.installs, 0);
+	assert_int_equal(fixture.n_installs, 0);
 	assert_false(sw_path_exists(fixture.identity_dir));
 	fire_timer();
 	grant_request(NEW_KEY);
@@ -567,17 +571,17 @@ static void a_renewal_does_not_restore_the_identity_of_a_node_that_left(void **s
 {
 	(void)state;
 	renew_on_cert_rejected(fixture.renewer);
-	fixture.id.leaving = true;
+	fixture.identity.leaving = true;
 	reissue_certificate();
 	assert_null(fixture.job);
 	fire_timer();
 	assert_null(fixture.request);
-	fixture.id.leaving = false;
+	fixture.identity.leaving = false;
 	renew_on_cert_rejected(fixture.renewer);
 	reissue_certificate();
-	identity_fini(&fixture.id);
+	identity_fini(&fixture.identity);
 	finish_job();
-	assert_null(fixture.id.cert);
+	assert_null(fixture.identity.cert);
 	assert_false(sw_path_exists(fixture.identity_dir));
 }
 
@@ -586,10 +590,10 @@ static void a_node_that_is_stopped_during_a_renewal_keeps_its_identity_on_disk(v
 	(void)state;
 	renew_on_cert_rejected(fixture.renewer);
 	reissue_certificate();
-	fixture.id.leaving = true;
+	fixture.identity.leaving = true;
 	finish_job();
 	assert_true(sw_path_exists(fixture.identity_dir));
-	assert_int_equal(fixture.reloads, 0);
+	assert_int_equal(fixture.n_reloads, 0);
 }
 
 static void nothing_is_renewed_without_a_reason(void **state)
@@ -598,7 +602,7 @@ static void nothing_is_renewed_without_a_reason(void **state)
 	renew_on_cert_rejected(fixture.renewer);
 	answer_call(NULL, SW_EUNAVAIL);
 	renew_set_roots(fixture.renewer, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
-	renew_stop(fixture.renewer); /* forgets both reasons to renew */
+	renew_stop(fixture.renewer); /* forgets the rejection and the new roots */
 	assert_null(fixture.timer);
 	renew_start(fixture.renewer);
 	renew_set_role(fixture.renewer, PB__NODE_ROLE__MANAGER);
@@ -608,7 +612,7 @@ static void nothing_is_renewed_without_a_reason(void **state)
 			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
 	fire_timer();
 	assert_null(fixture.request);
-	assert_int_equal(fixture.installs, 0);
+	assert_int_equal(fixture.n_installs, 0);
 }
 
 static void an_outdated_manager_restarts_after_a_minute_without_a_session(void **state)
@@ -622,7 +626,7 @@ static void an_outdated_manager_restarts_after_a_minute_without_a_session(void *
 	restarter_schedule_if_outdated(restarter);
 	for (int second = 0; second <= 60; second++)
 		fire_timer();
-	assert_int_equal(fixture.restarts, 1);
+	assert_int_equal(fixture.n_restarts, 1);
 	assert_ptr_equal(fixture.used_session, &session);
 	assert_ptr_equal(fixture.restarted_manager, &managerd);
 }
@@ -652,7 +656,7 @@ static void a_manager_that_has_already_restarted_needs_no_turn(void **state)
 	answer_call(&r.base, 0);
 	fire_timer();
 	assert_null(fixture.request);
-	assert_int_equal(fixture.restarts, 0);
+	assert_int_equal(fixture.n_restarts, 0);
 }
 
 int main(void)
@@ -665,7 +669,8 @@ int main(void)
 			a_certificate_is_replaced_after_the_clock_jumps_either_way, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_distrusted_node_renews_or_learns_that_it_was_removed, setup, teardown),
+			a_node_whose_certificate_is_rejected_renews_it_or_learns_of_its_removal,
+			setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root, setup,
 			teardown),
@@ -675,8 +680,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(retries_back_off_until_a_renewal_succeeds, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(an_overdue_renewal_starts_at_once, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_distrusted_node_waits_until_it_knows_a_manager,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_rejected_certificate_is_renewed_once_a_manager_address_is_known, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(no_request_is_sent_while_the_private_key_is_damaged,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(

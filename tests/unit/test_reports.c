@@ -1,13 +1,16 @@
 // links: leader
 // with: lib/msg_text.c
-/* Tests how the leader stores the task statuses that agents report. */
+/*
+ * How the leader stores the task statuses and node descriptions that agents report. It writes them
+ * during a pass, which is one round of its loop and results in one transaction.
+ */
 #include "base/str.h"
 #include "manager/leader/reports.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/leader_world.h"
 
 /* Reports a status for `t`. `text` is in the format of lib/msg_text.h. */
-static void report(struct reports *reports, const Pb__Task *t, const char *text)
+static void report_status(struct reports *reports, const Pb__Task *t, const char *text)
 {
 	sw_automsg Pb__TaskStatus *s = msg_text_read(&pb__task_status__descriptor, text);
 
@@ -16,26 +19,26 @@ static void report(struct reports *reports, const Pb__Task *t, const char *text)
 }
 
 /*
- * Simulates a leader pass: writes the pending reports to a transaction, without committing it. The
- * text form of the task must then contain `expected`. If `expected` is NULL, the task must not
- * change.
+ * Simulates a pass: writes the pending reports to a transaction, without committing it. The text
+ * form of the task must then contain `expected`. If `expected` is NULL, the task must not change.
  */
 static void expect_task_after_pass(struct world *w, struct reports *reports, const Pb__Task *t,
 				   const char *expected)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(4096);
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-	const Pb__Task *after;
+	const Pb__Task *task_after;
 
 	assert_true(reports_apply(reports, tx, 10));
 	assert_int_equal(store_tx_is_empty(tx), expected == NULL);
-	after = store_tx_get(tx, PB__KIND__KIND_TASK, t->id);
-	msg_text_put(&after->base, &text);
+	task_after = store_tx_get(tx, PB__KIND__KIND_TASK, t->id);
+	msg_text_put(&task_after->base, &text);
 	if (expected != NULL && strstr(sw_buf_str(&text), expected) == NULL)
 		fail_msg("expected %s in %s", expected, sw_buf_str(&text));
-	assert_int_equal(after->running_ms, t->running_ms);
-	assert_int_equal(after->state_ms, after->state == t->state ? t->state_ms : wall_ms(w));
-	assert_false(after->down && task_is_dead(after));
+	assert_int_equal(task_after->running_ms, t->running_ms);
+	assert_int_equal(task_after->state_ms,
+			 task_after->state == t->state ? t->state_ms : wall_ms(w));
+	assert_false(task_after->down && task_is_dead(task_after));
 	store_tx_free(tx);
 }
 
@@ -66,7 +69,7 @@ static void each_status_change_is_stored(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		report(reports, t, rows[i][0]);
+		report_status(reports, t, rows[i][0]);
 		expect_task_after_pass(w, reports, t, rows[i][1]);
 		reports_finish_pass(reports, true);
 		assert_false(reports_are_waiting(reports));
@@ -82,13 +85,13 @@ static void the_newest_report_is_kept_if_a_pass_fails_to_commit(void **state)
 	struct reports *reports = reports_new();
 
 	(void)state;
-	report(reports, t, "state: TASK_RUNNING restarts: 1");
-	report(reports, t, "state: TASK_RUNNING restarts: 2");
-	report(reports, t, "state: TASK_STARTING");
+	report_status(reports, t, "state: TASK_RUNNING restarts: 1");
+	report_status(reports, t, "state: TASK_RUNNING restarts: 2");
+	report_status(reports, t, "state: TASK_STARTING");
 	expect_task_after_pass(w, reports, t, "restarts: 2");
 	reports_finish_pass(reports, false);
 	expect_task_after_pass(w, reports, t, "restarts: 2");
-	report(reports, t, "state: TASK_RUNNING restarts: 3");
+	report_status(reports, t, "state: TASK_RUNNING restarts: 3");
 	reports_finish_pass(reports, false);
 	expect_task_after_pass(w, reports, t, "restarts: 3");
 	reports_free(reports);
@@ -102,10 +105,12 @@ static void a_report_from_the_wrong_node_is_ignored(void **state)
 	struct reports *reports = reports_new();
 
 	(void)state;
-	report(reports, &(Pb__Task){.id = t->id, .node_id = t->node_id + 1}, "state: TASK_FAILED");
+	report_status(reports, &(Pb__Task){.id = t->id, .node_id = t->node_id + 1},
+		      "state: TASK_FAILED");
 	expect_task_after_pass(w, reports, t, NULL);
 	/* The same goes for a report on a task that no longer exists. */
-	report(reports, &(Pb__Task){.id = t->id + 1, .node_id = t->node_id}, "state: TASK_FAILED");
+	report_status(reports, &(Pb__Task){.id = t->id + 1, .node_id = t->node_id},
+		      "state: TASK_FAILED");
 	expect_task_after_pass(w, reports, t, NULL);
 	reports_free(reports);
 	world_free(w);
@@ -126,7 +131,7 @@ static void the_address_timestamp_changes_only_with_the_address(void **state)
 
 		leader_record_description(w->leader, 1,
 					  &(Pb__NodeDescription)PB__NODE_DESCRIPTION__INIT);
-		leader_record_description(w->leader, 1, d); /* the later one wins */
+		leader_record_description(w->leader, 1, d); /* replaces the empty description */
 		run_for_ms(w, 20);
 		assert_int_equal(store_node(w->store, 1)->address_ms == before_ms, i == 1);
 	}
@@ -141,7 +146,7 @@ static void reports_in_flight_are_dropped_when_leadership_is_lost(void **state)
 	struct reports *reports = reports_new();
 
 	(void)state;
-	report(reports, t, "state: TASK_RUNNING restarts: 1");
+	report_status(reports, t, "state: TASK_RUNNING restarts: 1");
 	expect_task_after_pass(w, reports, t, "restarts: 1");
 	reports_clear(reports);
 	reports_finish_pass(reports, false);

@@ -1,5 +1,8 @@
 // links: cli
-/* Tests which version of an image a deployed service gets. The managers' answers are simulated. */
+/*
+ * Choosing the version of an image that a service will run, by pinning the image's name to a
+ * digest. The CLI asks a manager to look the image up in its registry; that lookup is simulated.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/command.h"
@@ -20,10 +23,10 @@
 
 /* The answer that the fake client_call gives for every image. */
 static struct {
-	const char *pinned, *digests[2], *error;
-	bool unverified;
-	unsigned requests; /* the number of images that were looked up */
-} registry;
+	const char *pinned, *digests[2], *error; /* `pinned` is the name with a digest appended */
+	bool unverified;    /* the registry did not answer, so the digest came from a node */
+	unsigned n_lookups; /* the number of images that were looked up */
+} lookup;
 
 static char last_warning[300];
 
@@ -67,13 +70,13 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 		Pb__ResolvedImage *resolved = sw_new(Pb__ResolvedImage);
 
 		pb__resolved_image__init(resolved);
-		resolved->unverified = registry.unverified;
-		msg_set_str(&resolved->pinned, registry.pinned);
-		msg_set_str(&resolved->error, registry.error != NULL ? registry.error : "");
-		for (size_t k = 0; k < 2 && registry.digests[k] != NULL; k++)
-			msg_add_str(&resolved->digests, &resolved->n_digests, registry.digests[k]);
+		resolved->unverified = lookup.unverified;
+		msg_set_str(&resolved->pinned, lookup.pinned);
+		msg_set_str(&resolved->error, lookup.error != NULL ? lookup.error : "");
+		for (size_t k = 0; k < 2 && lookup.digests[k] != NULL; k++)
+			msg_add_str(&resolved->digests, &resolved->n_digests, lookup.digests[k]);
 		msg_add(&r->images, &r->n_images, resolved);
-		registry.requests++;
+		lookup.n_lookups++;
 	}
 	*(Pb__ImageResolveReply **)ret = r;
 	return 0;
@@ -95,12 +98,14 @@ static Pb__Service *make_service(const char *image)
 	return s;
 }
 
-/* Checks how "app:1" in a stack file is resolved when the service already runs `deployed`. */
-static void expect_resolved(const char *deployed, enum resolve_policy policy, const char *expected)
+/* Checks how "app:1" in a stack file is resolved when the service already runs `deployed_image`. */
+static void expect_resolved(const char *deployed_image, enum resolve_policy policy,
+			    const char *expected)
 {
-	Pb__Service *old_service = make_service(deployed), *new_service = make_service("app:1");
-	ProtobufCMessage *list[] = {&old_service->base};
-	const struct objects existing = {list, 1};
+	Pb__Service *old_service = make_service(deployed_image),
+		    *new_service = make_service("app:1");
+	ProtobufCMessage *services[] = {&old_service->base};
+	const struct objects existing = {services, 1};
 	struct cli cli = {0};
 	struct sw_error err;
 
@@ -113,65 +118,67 @@ static void expect_resolved(const char *deployed, enum resolve_policy policy, co
 static void the_digest_changes_only_if_the_content_has_changed(void **state)
 {
 	(void)state;
-	registry.pinned = "app:1@" DIGEST2;
-	registry.digests[0] = DIGEST2;
+	lookup.pinned = "app:1@" DIGEST2;
+	lookup.digests[0] = DIGEST2;
 	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST2);
 	expect_resolved("app:2@" DIGEST1, RESOLVE_CHANGED, "app:1@" DIGEST2);
-	registry.digests[1] = DIGEST1; /* the same image, in another manifest list */
+	lookup.digests[1] = DIGEST1; /* the same image, in another manifest list */
 	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST1);
 }
 
 static void after_a_failed_lookup_a_warning_says_which_version_will_run(void **state)
 {
 	(void)state;
-	registry.error = "down";
-	registry.pinned = "app:1@" DIGEST2;
-	registry.unverified = true;
+	lookup.error = "down";
+	lookup.pinned = "app:1@" DIGEST2;
+	lookup.unverified = true;
 	expect_resolved("app:1", RESOLVE_CHANGED, "app:1@" DIGEST2);
 	assert_string_equal(last_warning,
 			    "image app:1: down; using the version already on the nodes");
-	registry.pinned = "";
-	registry.unverified = false;
+	lookup.pinned = "";
+	lookup.unverified = false;
 	expect_resolved("app:1", RESOLVE_ALWAYS, "app:1");
 	assert_string_equal(last_warning,
 			    "image app:1 could not be resolved to a digest: down. Each node will "
 			    "pull it by its tag, so nodes may run different versions of it");
-	registry.error = NULL;
+	lookup.error = NULL;
 }
 
 static void a_pinned_image_is_kept_without_a_lookup(void **state)
 {
-	Pb__Service *pinned = make_service("app:1@" DIGEST1), *other = make_service("db:1");
-	Pb__ServiceSpec *specs[] = {pinned->spec, other->spec};
-	ProtobufCMessage *list[] = {&pinned->base};
+	Pb__Service *pinned_service = make_service("app:1@" DIGEST1),
+		    *unpinned_service = make_service("db:1");
+	Pb__ServiceSpec *specs[] = {pinned_service->spec, unpinned_service->spec};
+	ProtobufCMessage *services[] = {&pinned_service->base};
 	struct cli cli = {0};
 
 	(void)state;
-	registry.pinned = "db:1@" DIGEST2;
+	lookup.pinned = "db:1@" DIGEST2;
 	for (size_t n_existing = 0; n_existing <= 1; n_existing++) {
-		const struct objects existing = {list, n_existing};
+		const struct objects existing = {services, n_existing};
 
-		registry.requests = 0;
-		msg_set_str(&other->spec->task->container->image, "db:1");
+		lookup.n_lookups = 0;
+		msg_set_str(&unpinned_service->spec->task->container->image, "db:1");
 		assert_int_equal(resolve_images(&cli, specs, 2, &existing, RESOLVE_ALWAYS, NULL),
 				 0);
-		assert_int_equal(registry.requests, 1);
-		assert_string_equal(pinned->spec->task->container->image, "app:1@" DIGEST1);
-		assert_string_equal(other->spec->task->container->image, "db:1@" DIGEST2);
+		assert_int_equal(lookup.n_lookups, 1);
+		assert_string_equal(pinned_service->spec->task->container->image, "app:1@" DIGEST1);
+		assert_string_equal(unpinned_service->spec->task->container->image,
+				    "db:1@" DIGEST2);
 	}
-	msg_free(&pinned->base);
-	msg_free(&other->base);
+	msg_free(&pinned_service->base);
+	msg_free(&unpinned_service->base);
 }
 
 static void keeping_the_deployed_version_does_not_need_the_registry(void **state)
 {
 	(void)state;
-	registry.requests = 0;
+	lookup.n_lookups = 0;
 	expect_resolved("app:1@" DIGEST1, RESOLVE_CHANGED, "app:1@" DIGEST1);
 	expect_resolved("app:1@" DIGEST1, RESOLVE_NEVER, "app:1@" DIGEST1);
-	assert_int_equal(registry.requests, 0);
-	registry.pinned = "";
-	registry.error = "the registry is down";
+	assert_int_equal(lookup.n_lookups, 0);
+	lookup.pinned = "";
+	lookup.error = "the registry is down";
 	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST1);
 	expect_resolved("app:2@" DIGEST1, RESOLVE_ALWAYS, "app:1");
 }

@@ -1,5 +1,5 @@
 // links: agent_task
-/* Tests how many times a container is restarted in place, and after what delay. */
+/* How many times a node restarts a failed container, and how long it waits before each restart. */
 #include "agent/task/task.h"
 #include "base/rand.h"
 #include "tests/unit/frozen_time.h"

@@ -37,9 +37,9 @@ static bool matches(const char *filter)
 
 static bool matches_both(const char *a, const char *b)
 {
-	const char *const both[] = {a, b};
+	const char *const filters[] = {a, b};
 
-	return filter_match(row, both, 2);
+	return filter_match(row, filters, 2);
 }
 
 static void values_match_by_prefix(void **state)
@@ -78,7 +78,7 @@ static void labels_match_by_key_or_by_key_and_value(void **state)
 	assert_false(matches("label=tier=fro") || matches("label=ti"));
 }
 
-static void every_key_must_match_at_least_one_of_its_values(void **state)
+static void for_each_key_at_least_one_filter_must_match(void **state)
 {
 	(void)state;
 	assert_true(matches_both("name=db", "name=web"));
@@ -106,7 +106,7 @@ int main(void)
 		TEST(numbers_never_match),
 		TEST(keys_with_a_common_prefix_are_distinct),
 		TEST(labels_match_by_key_or_by_key_and_value),
-		TEST(every_key_must_match_at_least_one_of_its_values),
+		TEST(for_each_key_at_least_one_filter_must_match),
 		TEST(filter_keys_are_listed_in_their_command_line_spelling),
 	};
 

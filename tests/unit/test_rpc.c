@@ -62,18 +62,18 @@ static void a_slow_reader_throttles_the_sender(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[FLOOD_REPLIES], 0, &client_ops, w);
-	size_t sent;
+	size_t sent_before;
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
 	run_until(w, &w->client_messages, 1);
 	rpc_stream_pause(s, true);
 	do
-		sent = w->flood_sent;
+		sent_before = w->flood_messages_sent;
 	while (uv_run(&w->loop, UV_RUN_NOWAIT) != 0 &&
-	       (w->refused_sends == 0 || sent != w->flood_sent));
+	       (w->refused_sends == 0 || sent_before != w->flood_messages_sent));
 	assert_true(w->refused_sends > 0);
-	assert_true(w->flood_sent < FLOOD_COUNT);
+	assert_true(w->flood_messages_sent < FLOOD_COUNT);
 	assert_int_equal(w->client_calls_ended, 0);
 	rpc_stream_pause(s, false);
 	run_until(w, &w->client_calls_ended, 1);
@@ -83,7 +83,7 @@ static void a_slow_reader_throttles_the_sender(void **state)
 }
 
 /* A caller that sends one message at a time needs on_writable to know when to send the next. */
-static void an_empty_queue_is_reported_on_request(void **state)
+static void a_sender_can_ask_to_be_notified_when_its_queue_is_empty(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, &client_ops, w);
@@ -112,13 +112,13 @@ static void errors_keep_their_code_and_text(void **state)
 
 	call_and_wait(w, &methods[FAILING]);
 	assert_int_equal(w->client_status.code, SW_ECONFLICT);
-	assert_string_equal(w->client_status.msg, "version 3% \xc3\xa4lter\nas");
+	assert_string_equal(w->client_status.msg, "100% caf\xc3\xa9\nsecond line");
 	call_and_wait(w, &unknown_method);
 	assert_int_equal(w->client_status.code, SW_EUNSUPP);
 	assert_non_null(strstr(w->client_status.msg, "/test.T/Nothing"));
 }
 
-static void a_refusal_names_the_required_role(void **state)
+static void a_refusal_says_which_role_is_required(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_OPERATOR);
 
@@ -147,6 +147,7 @@ static void a_caller_without_a_certificate_can_use_only_public_methods(void **st
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_NONE);
 }
 
+/* Makes a call with the TLS settings `tls`, and expects it to time out without ever connecting. */
 static void expect_no_connection(struct world *w, struct rpc_tls *tls)
 {
 	start_channel(w, tls);
@@ -290,8 +291,8 @@ static void a_cancellation_reaches_the_other_side(void **state)
 	assert_int_equal(w->client_status.code, SW_ECANCELED);
 }
 
-/* A handler that has no on_end callback may answer long after the caller has given up. */
-static void a_late_answer_is_dropped(void **state)
+/* A handler that has no on_end callback may reply long after the caller has given up. */
+static void a_late_reply_is_dropped(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW_WITHOUT_OPS], 0, &client_ops, w);
@@ -310,12 +311,12 @@ static void a_late_answer_is_dropped(void **state)
 static void an_oversized_message_is_refused(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	static char big[RPC_MAX_MESSAGE_BYTES + 100];
+	static char large_text[RPC_MAX_MESSAGE_BYTES + 100];
 	struct rpc_channel_options options = {.tls = NULL};
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 
-	memset(big, 'x', sizeof big - 1);
-	start_unary_call(w, &methods[UNARY], big, 5000);
+	memset(large_text, 'x', sizeof large_text - 1);
+	start_unary_call(w, &methods[UNARY], large_text, 5000);
 	run_until(w, &w->client_calls_ended, 1);
 	assert_int_equal(w->client_status.code, SW_ETOOBIG); /* refused by the client */
 
@@ -324,11 +325,11 @@ static void an_oversized_message_is_refused(void **state)
 		.address = w->address, .tls = tls, .max_message = 8 << 20};
 	w->channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
-	start_unary_call(w, &methods[UNARY], big, 5000);
+	start_unary_call(w, &methods[UNARY], large_text, 5000);
 	run_until(w, &w->client_calls_ended, 2);
 	assert_int_equal(w->client_status.code, SW_ETOOBIG); /* refused by the server */
-	big[RPC_MAX_MESSAGE_BYTES - 100] = 0;
-	start_unary_call(w, &methods[UNARY], big, 5000);
+	large_text[RPC_MAX_MESSAGE_BYTES - 100] = 0;
+	start_unary_call(w, &methods[UNARY], large_text, 5000);
 	run_until(w, &w->client_calls_ended, 3);
 	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->bytes_received, RPC_MAX_MESSAGE_BYTES - 100);
@@ -370,26 +371,26 @@ static void handle_on_close(uv_handle_t *h)
 static void listener_on_connection(uv_stream_t *listener, int status)
 {
 	uv_tcp_t *connection = sw_new(uv_tcp_t);
-	unsigned *accepted = listener->data;
+	unsigned *n_accepted = listener->data;
 
 	assert_int_equal(status, 0);
 	uv_tcp_init(listener->loop, connection);
 	assert_int_equal(uv_accept(listener, (uv_stream_t *)connection), 0);
 	uv_close((uv_handle_t *)connection, handle_on_close);
-	++*accepted;
+	++*n_accepted;
 }
 
 static void reconnection_attempts_back_off(void **state)
 {
 	struct world *w = *state;
 	uv_tcp_t *listener = sw_new(uv_tcp_t);
-	unsigned accepted = 0;
+	unsigned n_accepted = 0;
 	struct sockaddr_in addr;
 	int addr_len = sizeof addr;
 	uint64_t start_ms = sw_mono_ms();
 
 	uv_tcp_init(&w->loop, listener);
-	listener->data = &accepted;
+	listener->data = &n_accepted;
 	uv_ip4_addr("127.0.0.1", 0, &addr);
 	assert_int_equal(uv_tcp_bind(listener, (struct sockaddr *)&addr, 0), 0);
 	assert_int_equal(uv_listen((uv_stream_t *)listener, 8, listener_on_connection), 0);
@@ -397,7 +398,7 @@ static void reconnection_attempts_back_off(void **state)
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", ntohs(addr.sin_port));
 	start_channel(w, make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS));
 	rpc_channel_keep_connected(w->channel, true);
-	run_until(w, &accepted, 3);
+	run_until(w, &n_accepted, 3);
 	uv_close((uv_handle_t *)listener, handle_on_close);
 	/* The delays are 100 and 200 ms; jitter shortens them by at most 25%. */
 	assert_in_range(sw_mono_ms() - start_ms, 225, TEST_TIMEOUT_MS);
@@ -516,7 +517,10 @@ static void health_can_be_checked_and_watched(void **state)
 
 /* ---- The schema, encodings and invalid requests ---- */
 
-/* `path` holds the `depth` types that enclose `d`. `*n_visited` counts the types visited. */
+/*
+ * Whether the message type `d` leads to a cycle of nested types. `path` lists the types that
+ * enclose `d`, and `depth` is their number. `*n_visited` is incremented for each type visited.
+ */
 static bool is_recursive(const ProtobufCMessageDescriptor *d,
 			 const ProtobufCMessageDescriptor **path, size_t depth, size_t *n_visited)
 {
@@ -648,7 +652,7 @@ static void a_unary_call_has_exactly_one_request(void **state)
 	assert_int_equal(w->calls_handled, 1);
 }
 
-static void other_users_may_not_use_a_unix_socket(void **state)
+static void another_user_cannot_call_through_the_unix_socket(void **state)
 {
 	struct world *w = *state;
 	struct sockaddr_un addr = {.sun_family = AF_UNIX};
@@ -669,7 +673,7 @@ static void other_users_may_not_use_a_unix_socket(void **state)
 	assert_int_equal(n, 0);
 	while ((n = read(fd, &byte, 1)) < 0)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
-	assert_int_equal(n, 0); /* an admitted caller would have been sent the server's settings */
+	assert_int_equal(n, 0); /* EOF: an admitted caller would get an HTTP/2 SETTINGS frame */
 	close(fd);
 }
 
@@ -681,9 +685,9 @@ int main(void)
 		TEST(unary_calls_work_over_tls),
 		TEST(streams_of_all_kinds_work),
 		TEST(a_slow_reader_throttles_the_sender),
-		TEST(an_empty_queue_is_reported_on_request),
+		TEST(a_sender_can_ask_to_be_notified_when_its_queue_is_empty),
 		TEST(errors_keep_their_code_and_text),
-		TEST(a_refusal_names_the_required_role),
+		TEST(a_refusal_says_which_role_is_required),
 		TEST(a_caller_without_a_certificate_can_use_only_public_methods),
 		FROZEN_CLOCK_TEST(an_expired_certificate_is_refused),
 		FROZEN_CLOCK_TEST(a_client_signed_by_a_foreign_ca_is_refused),
@@ -694,7 +698,7 @@ int main(void)
 		FROZEN_CLOCK_TEST(a_deadline_ends_a_call_on_both_sides),
 		TEST(the_earliest_deadline_expires_first),
 		TEST(a_cancellation_reaches_the_other_side),
-		TEST(a_late_answer_is_dropped),
+		TEST(a_late_reply_is_dropped),
 		TEST(an_oversized_message_is_refused),
 		TEST(losing_the_server_ends_calls_at_once_and_the_channel_reconnects),
 		TEST(reconnection_attempts_back_off),
@@ -708,7 +712,7 @@ int main(void)
 		cmocka_unit_test(messages_are_framed),
 		TEST(an_undecodable_request_is_blamed_on_the_caller),
 		TEST(a_unary_call_has_exactly_one_request),
-		TEST(other_users_may_not_use_a_unix_socket),
+		TEST(another_user_cannot_call_through_the_unix_socket),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
