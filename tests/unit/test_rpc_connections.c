@@ -1,7 +1,9 @@
 // links: rpc
 /*
  * RPC connections: their timeouts, addresses, certificates and limits, and peers that misbehave.
- * The clock moves only when a test calls advance().
+ * The clock moves only when a test calls advance_clock(). A root is a CA certificate. A connection
+ * is silent if its peer has sent nothing. Tests that must never connect use the invalid address "no
+ * port".
  */
 #include "base/listen.h"
 #include "base/mem.h"
@@ -40,14 +42,14 @@ static void reopen_channel(struct world *w, struct rpc_channel_options options)
 /* Opens a TCP connection from 127.0.0.N, where N is `last_octet`. */
 static int connect_from(struct world *w, unsigned last_octet)
 {
-	struct sockaddr_in from = {.sin_family = AF_INET,
-				   .sin_addr.s_addr = htonl(127U << 24 | last_octet)};
+	struct sockaddr_in source_addr = {.sin_family = AF_INET,
+					  .sin_addr.s_addr = htonl(127U << 24 | last_octet)};
 	int fd = socket(AF_INET, SOCK_STREAM, 0);
-	struct sockaddr_storage to;
+	struct sockaddr_storage server_addr;
 
-	assert_int_equal(sw_parse_listen_address(w->address, &to, NULL), 0);
-	assert_int_equal(bind(fd, (struct sockaddr *)&from, sizeof from), 0);
-	assert_int_equal(connect(fd, (struct sockaddr *)&to, sizeof to), 0);
+	assert_int_equal(sw_parse_listen_address(w->address, &server_addr, NULL), 0);
+	assert_int_equal(bind(fd, (struct sockaddr *)&source_addr, sizeof source_addr), 0);
+	assert_int_equal(connect(fd, (struct sockaddr *)&server_addr, sizeof server_addr), 0);
 	return fd;
 }
 
@@ -60,12 +62,12 @@ static bool is_closed(int fd)
  * Starts a call that the server leaves unanswered, and waits until the server has received it.
  * Returns the client's stream; the server's stream is w->held_stream.
  */
-static struct rpc_stream *hold_call(struct world *w)
+static struct rpc_stream *start_held_call(struct world *w)
 {
 	struct rpc_stream *s = start_call(w, &methods[SLOW]);
-	unsigned calls = w->calls_handled;
+	unsigned n_handled_before = w->calls_handled;
 
-	UNTIL(w->calls_handled > calls);
+	UNTIL(w->calls_handled > n_handled_before);
 	return s;
 }
 
@@ -83,7 +85,7 @@ static void keepalives_distinguish_an_idle_server_from_a_dead_one(void **state)
 		struct conn *c;
 
 		REOPEN(.keepalive_ms = cases[i].keepalive_ms);
-		c = hold_call(w)->conn;
+		c = start_held_call(w)->conn;
 		expect_call(w, UNARY, 0, "");
 		for (int ping = 0; ping < 10; ping++) {
 			advance_clock(w, cases[i].idle_ms + cases[i].ping_timeout_ms);
@@ -120,7 +122,7 @@ static void connecting_to_a_silent_server_times_out(void **state)
 	}
 }
 
-static void unauthenticated_connections_expire(void **state)
+static void anonymous_connections_expire(void **state)
 {
 	struct world *w = *state;
 	sw_autoclose int silent_fd = -1;
@@ -143,7 +145,7 @@ static void a_refused_peer_that_stays_connected_is_dropped(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	uv_read_stop(&hold_call(w)->conn->uv.stream);
+	uv_read_stop(&start_held_call(w)->conn->uv.stream);
 	w->refuse_all = true;
 	rpc_server_recheck_admission(w->server);
 	UNTIL(w->server_calls_ended == 1);
@@ -183,11 +185,11 @@ static void a_later_deadline_does_not_postpone_an_earlier_one(void **state)
 	start_unary_call(w, &methods[UNARY], "", 2000);
 	rpc_stream_cancel(rpc_call(w->channel, &methods[UNARY], 1500, &client_ops, w));
 	expect_end(w, 1, SW_ECANCELED, "");
-	for (unsigned ends = 2; ends <= 4; ends++) {
+	for (unsigned n_ended = 2; n_ended <= 4; n_ended++) {
 		advance_clock(w, 1000);
-		assert_int_equal(w->client_calls_ended, ends);
+		assert_int_equal(w->client_calls_ended, n_ended);
 		assert_int_equal(w->client_status.code, SW_ETIMEOUT);
-		if (ends == 2)
+		if (n_ended == 2)
 			start_unary_call(w, &methods[UNARY], "", 2000);
 	}
 	start_unary_call(w, &methods[UNARY], "", 1000);
@@ -228,11 +230,11 @@ static void a_server_reports_an_expired_deadline_to_the_caller(void **state)
 
 	start_unary_call(w, &methods[UNARY], "", 500);
 	expect_end(w, 1, 0, "");
-	hold_call(w);
+	start_held_call(w);
 	stream_set_deadline(w->held_stream, uv_now(&w->loop) + 1000);
 	advance_clock(w, 1000);
 	expect_end(w, 2, SW_ETIMEOUT, "/test.T/Slow took longer than its deadline");
-	hold_call(w);
+	start_held_call(w);
 	stream_set_deadline(w->held_stream, uv_now(&w->loop) - 1);
 	advance_clock(w, 1);
 	expect_end(w, 3, SW_ETIMEOUT, "took longer");
@@ -271,7 +273,7 @@ static void a_channel_without_calls_does_not_reconnect(void **state)
 	rpc_channel_keep_connected(w->channel, false);
 	advance_clock(w, MAX_FIRST_BACKOFF_MS);
 	assert_int_equal(w->server->n_conns, 0);
-	hold_call(w);
+	start_held_call(w);
 	conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
 	UNTIL(w->disconnects == 2);
 	expect_call(w, UNARY, 0, ""); /* No back-off delays the next call. */
@@ -297,7 +299,7 @@ static void server_on_closed(void *arg)
 	((struct world *)arg)->server_closed = true;
 }
 
-static void idle_clients_and_watchers_do_not_delay_closing(void **state)
+static void idle_clients_and_health_watches_do_not_delay_closing(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	static const struct rpc_stream_ops ops = {.on_end = client_on_end};
@@ -328,18 +330,19 @@ static void a_closing_server_gives_its_calls_the_whole_grace_period(void **state
 static void a_closing_server_refuses_new_calls_and_closes_once_its_calls_end(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct conn *client = hold_call(w)->conn, *server = w->held_stream->conn;
+	struct conn *client_conn = start_held_call(w)->conn, *server_conn = w->held_stream->conn;
 
-	uv_read_stop(&client->uv.stream);
+	uv_read_stop(&client_conn->uv.stream);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
 	advance_clock(w, 0);
-	assert_false(server->goaway); /* The final GOAWAY waits for the answer to a ping. */
-	uv_read_start(&client->uv.stream, server->uv.stream.alloc_cb, server->uv.stream.read_cb);
-	UNTIL(server->goaway);
-	assert_false(nghttp2_session_check_request_allowed(client->h2));
+	assert_false(server_conn->goaway); /* The final GOAWAY waits for the answer to a ping. */
+	uv_read_start(&client_conn->uv.stream, server_conn->uv.stream.alloc_cb,
+		      server_conn->uv.stream.read_cb);
+	UNTIL(server_conn->goaway);
+	assert_false(nghttp2_session_check_request_allowed(client_conn->h2));
 	assert_false(rpc_channel_is_up(w->channel));
 	assert_string_equal(strchr(channel_last_error(w->channel), ' '), " is going away");
-	uv_read_stop(&client->uv.stream);
+	uv_read_stop(&client_conn->uv.stream);
 	rpc_stream_cancel(w->held_stream);
 	UNTIL(w->server_closed);
 }
@@ -370,7 +373,7 @@ static void closing_a_channel_runs_its_callback_and_reports_no_lost_connection(v
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
 	rpc_channel_keep_connected(w->channel, true);
-	hold_call(w);
+	start_held_call(w);
 	rpc_channel_close(take_ptr(&w->channel), set_flag, &w->channel_closed);
 	UNTIL(w->channel_closed);
 	assert_int_equal(w->client_calls_ended, 1);
@@ -402,27 +405,27 @@ static void the_error_says_why_a_connection_was_lost(void **state)
 	struct conn *c;
 	int fd;
 
-	hold_call(w);
+	start_held_call(w);
 	uv_fileno(&w->held_stream->conn->uv.handle, &fd);
 	shutdown(fd, SHUT_WR);
 	expect_end(w, 1, SW_EUNAVAIL, closed_message);
-	hold_call(w);
+	start_held_call(w);
 	SSL_shutdown(w->held_stream->conn->ssl);
 	conn_schedule_flush(w->held_stream->conn);
 	expect_end(w, 2, SW_EUNAVAIL, closed_message);
-	hold_call(w);
+	start_held_call(w);
 	uv_fileno(&w->held_stream->conn->uv.handle, &fd);
 	setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1},
 		   sizeof(struct linger));
 	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
 	expect_end(w, 3, SW_EUNAVAIL, "lost: read");
-	c = hold_call(w)->conn;
+	c = start_held_call(w)->conn;
 	uv_read_stop(&c->uv.stream);
 	uv_fileno(&c->uv.handle, &fd);
 	shutdown(fd, SHUT_WR);
 	start_call(w, &methods[UNARY]);
 	expect_end(w, 5, SW_EUNAVAIL, "lost: write");
-	SSL_set_shutdown(hold_call(w)->conn->ssl, SSL_SENT_SHUTDOWN);
+	SSL_set_shutdown(start_held_call(w)->conn->ssl, SSL_SENT_SHUTDOWN);
 	start_call(w, &methods[UNARY]);
 	expect_end(w, 7, SW_EUNAVAIL, "lost: TLS write");
 }
@@ -431,13 +434,13 @@ static void a_goaway_with_an_error_ends_calls_with_its_reason(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	sw_autofree char *text = sw_asprintf("%0200dcut off", 0);
-	sw_autofree char *shortened = sw_asprintf("refused by the other end: %.200s", text);
+	sw_autofree char *truncated_error = sw_asprintf("refused by the other end: %.200s", text);
 	const char *const cases[][2] = {{"", "refused by the other end: ENHANCE_YOUR_CALM"},
 					{"busy", "refused by the other end: busy"},
-					{text, shortened}};
+					{text, truncated_error}};
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
-		hold_call(w);
+		start_held_call(w);
 		nghttp2_submit_goaway(w->held_stream->conn->h2, NGHTTP2_FLAG_NONE,
 				      w->held_stream->id, NGHTTP2_ENHANCE_YOUR_CALM,
 				      (const uint8_t *)cases[i][0], strlen(cases[i][0]));
@@ -452,7 +455,7 @@ static void closing_a_channel_cancels_current_and_future_calls(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	hold_call(w);
+	start_held_call(w);
 	rpc_channel_close(w->channel, NULL, NULL);
 	start_call(w, &methods[UNARY]);
 	w->channel = NULL;
@@ -464,7 +467,7 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	nghttp2_session_set_next_stream_id(hold_call(w)->conn->h2, INT32_MAX);
+	nghttp2_session_set_next_stream_id(start_held_call(w)->conn->h2, INT32_MAX);
 	expect_call(w, UNARY, 0, "");
 	start_call(w, &methods[UNARY]);
 	UNTIL(w->disconnects == 1);
@@ -488,23 +491,23 @@ int getaddrinfo(const char *name, const char *port, const struct addrinfo *hints
 		struct addrinfo **ret)
 {
 	static struct sockaddr_in addresses[2];
-	static struct addrinfo found[2];
+	static struct addrinfo results[2];
 
 	if (!sw_streq(name, "managers") || hints->ai_socktype != SOCK_STREAM)
 		return EAI_NONAME;
 	for (int i = 0; i < 2; i++) {
 		uv_ip4_addr(i == 0 ? "127.0.0.99" : "127.0.0.1", atoi(port), &addresses[i]);
-		found[i] = (struct addrinfo){.ai_family = AF_INET,
-					     .ai_addr = (struct sockaddr *)&addresses[i]};
+		results[i] = (struct addrinfo){.ai_family = AF_INET,
+					       .ai_addr = (struct sockaddr *)&addresses[i]};
 	}
-	found[0].ai_next = &found[1];
-	*ret = found;
+	results[0].ai_next = &results[1];
+	*ret = results;
 	return 0;
 }
 
-void freeaddrinfo(struct addrinfo *found)
+void freeaddrinfo(struct addrinfo *results)
 {
-	(void)found;
+	(void)results;
 }
 
 static void every_address_of_a_name_is_tried_eventually(void **state)
@@ -572,7 +575,7 @@ static void both_ends_of_a_unix_socket_are_local_and_have_no_quota(void **state)
 {
 	struct world *w = *state;
 	char dir[] = "/tmp/test_rpc.XXXXXX";
-	struct rpc_channel *channels[130]; /* more than the quota of 128 per peer */
+	struct rpc_channel *channels[130]; /* more than a peer's quota of 128 connections */
 
 	start_server(w);
 	snprintf(w->address, sizeof w->address, "unix:%s/socket", mkdtemp(dir));
@@ -584,7 +587,7 @@ static void both_ends_of_a_unix_socket_are_local_and_have_no_quota(void **state)
 		expect_call(w, UNARY, 0, "");
 	}
 	rpc_server_recheck_admission(w->server);
-	hold_call(w);
+	start_held_call(w);
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_LOCAL);
 	assert_string_equal(rpc_stream_peer(w->held_stream)->name, "local");
 	assert_string_equal(rpc_stream_peer(w->held_stream)->address, "unix");
@@ -605,7 +608,7 @@ static void calls_work_over_ipv6(void **state)
 	start_server(w);
 	snprintf(w->address, sizeof w->address, "[::1]:%d", rpc_server_port(w->server));
 	REOPEN(0);
-	hold_call(w);
+	start_held_call(w);
 	assert_non_null(sw_skip_prefix(rpc_stream_peer(w->held_stream)->address, "[::1]:"));
 }
 
@@ -647,7 +650,7 @@ static void sockets_use_nodelay_keepalive_and_a_user_timeout(void **state)
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	int fd, value = 0;
 
-	hold_call(w);
+	start_held_call(w);
 	uv_fileno(&w->held_stream->conn->uv.handle, &fd);
 	for (size_t i = 0; i < SW_COUNT(options); i++) {
 		getsockopt(fd, options[i][0], options[i][1], &value, &(socklen_t){sizeof value});
@@ -668,7 +671,7 @@ static void the_peer_is_described_by_its_certificate(void **state)
 
 	start_server(w);
 	REOPEN(.tls = rpc_tls_new(cert, key, w->ca, NULL));
-	hold_call(w);
+	start_held_call(w);
 	peer = rpc_stream_peer(w->held_stream);
 	assert_int_equal(pki_subject_of(cert, &subject, NULL), 0);
 	assert_string_equal(sw_id(peer->node_id).s, subject.cn);
@@ -704,11 +707,11 @@ static void a_failed_renewal_keeps_the_working_certificate(void **state)
 static void a_server_needs_a_certificate_its_key_and_a_root(void **state)
 {
 	struct world *w = *state;
-	struct rpc_tls *rootless = rpc_tls_new(w->ca, w->ca_key, NULL, NULL);
+	struct rpc_tls *tls_without_root = rpc_tls_new(w->ca, w->ca_key, NULL, NULL);
 	struct sw_error err;
 
-	assert_false(rpc_tls_can_serve(rootless));
-	rpc_tls_unref(rootless);
+	assert_false(rpc_tls_can_serve(tls_without_root));
+	rpc_tls_unref(tls_without_root);
 	assert_null(rpc_tls_new(NULL, w->ca_key, w->ca, &err));
 	assert_string_equal(err.msg, "a certificate and its key must be given together");
 	assert_null(rpc_tls_new(w->ca, "damaged", w->ca, &err));
@@ -754,7 +757,7 @@ static void the_server_picks_h2_among_the_offered_protocols(void **state)
 	}
 }
 
-static void a_node_certificate_must_name_a_node(void **state)
+static void a_node_certificate_must_contain_a_node_id(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *key = NULL, *csr = NULL, *cert = NULL;
@@ -776,7 +779,7 @@ static void rechecking_admission_does_not_extend_the_grace_period_of_an_old_root
 
 	start_server(w);
 	REOPEN(.keepalive_ms = DAY_MS);
-	hold_call(w);
+	start_held_call(w);
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
 	assert_int_equal(rpc_tls_renew(w->held_stream->conn->tls, ca, ca_key, ca, NULL), 0);
 	silent_fd = connect_from(w, 1);
@@ -794,11 +797,11 @@ static void rechecking_admission_does_not_extend_the_grace_period_of_an_old_root
 static void each_kind_of_refusal_has_its_own_code(void **state)
 {
 	struct world *w = *state;
-	struct rpc_tls *no_h2 = make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS);
+	struct rpc_tls *tls_without_h2 = make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS);
 
 	start_server(w);
-	SSL_CTX_set_alpn_protos(rpc_tls_ctx(no_h2), NULL, 0);
-	REOPEN(.tls = no_h2);
+	SSL_CTX_set_alpn_protos(rpc_tls_ctx(tls_without_h2), NULL, 0);
+	REOPEN(.tls = tls_without_h2);
 	expect_call(w, PUBLIC, SW_EUNAVAIL, "does not speak HTTP/2");
 	REOPEN(.tls = make_tls(w, "visitor", "cluster1", DAY_MS));
 	expect_call(w, PUBLIC, SW_EUNAVAIL, "");
@@ -810,7 +813,7 @@ static void each_kind_of_refusal_has_its_own_code(void **state)
 	assert_int_equal(w->calls_handled, 0);
 }
 
-static void a_new_root_needs_a_cross_signature_and_replaces_old_connections(void **state)
+static void a_new_root_must_be_cross_signed_and_installing_it_closes_old_connections(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *ca = NULL, *ca_key = NULL, *cross_cert = NULL;
@@ -825,7 +828,7 @@ static void a_new_root_needs_a_cross_signature_and_replaces_old_connections(void
 	REOPEN(.tls = rpc_tls_new(cert, key, w->ca, NULL));
 	expect_call(w, UNARY, SW_EAUTH, "does not trust our certificate");
 	REOPEN(.tls = rpc_tls_new(chain, key, w->ca, NULL));
-	assert_int_equal(rpc_tls_renew(hold_call(w)->conn->tls, cert, key, ca, NULL), 0);
+	assert_int_equal(rpc_tls_renew(start_held_call(w)->conn->tls, cert, key, ca, NULL), 0);
 	advance_clock(w, 20000);
 	expect_end(w, 2, SW_ECANCELED, "the root CA was rotated");
 	UNTIL(w->server_calls_ended == 1);
@@ -833,7 +836,7 @@ static void a_new_root_needs_a_cross_signature_and_replaces_old_connections(void
 	assert_false(rpc_channel_is_up(w->channel));
 }
 
-static void a_channel_to_any_node_accepts_a_worker(void **state)
+static void a_worker_may_be_the_server_if_allow_any_node_is_set(void **state)
 {
 	struct world *w = *state;
 	struct rpc_tls *tls = make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS);
@@ -850,7 +853,7 @@ static void a_channel_to_any_node_accepts_a_worker(void **state)
 static void a_flood_evicts_the_oldest_silent_connection_from_the_same_address(void **state)
 {
 	struct world *w = *state;
-	int fds[66]; /* 1 from 127.0.0.2, and 65 from 127.0.0.3 (the limit is 64) */
+	int fds[66]; /* 1 from 127.0.0.2 and 65 from 127.0.0.3; the limit per address is 64 */
 
 	start_server(w);
 	fds[0] = connect_from(w, 2);
@@ -894,7 +897,7 @@ static struct conn *add_conn(struct world *w, const char *address)
 	return c;
 }
 
-static void the_oldest_connection_is_evicted_unless_another_is_silent(void **state)
+static void a_silent_connection_is_evicted_first_and_otherwise_the_oldest(void **state)
 {
 	struct world *w = *state;
 	struct conn *conns[1024];
@@ -920,8 +923,8 @@ static void the_quota_counts_live_connections_with_the_same_name_and_role(void *
 	struct conn *c = NULL;
 
 	/*
-	 * The quota is 128. The first two connections do not count, because their role or name
-	 * differs from the client's.
+	 * A peer's quota is 128 connections. The first two connections do not count, because their
+	 * role or name differs from the client's.
 	 */
 	for (int i = 0; i < 129; i++) {
 		c = add_conn(w, "10.0.0.1:1");
@@ -966,14 +969,14 @@ static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 	start_server(w);
 	w->server->options.max_message = 100;
 	REOPEN(.max_message = 100);
-	for (unsigned excess = 0; excess < 2; excess++) {
-		int code = excess ? SW_ETOOBIG : 0;
-		const char *error = excess ? "exceeds the limit of 100 bytes" : "";
+	for (unsigned over_limit = 0; over_limit < 2; over_limit++) {
+		int code = over_limit ? SW_ETOOBIG : 0;
+		const char *error = over_limit ? "exceeds the limit of 100 bytes" : "";
 		size_t n;
 
-		request.token = text + 1 - excess;
+		request.token = text + 1 - over_limit;
 		n = protobuf_c_message_pack(&request.base, packed);
-		assert_int_equal(n, 100 + excess);
+		assert_int_equal(n, 100 + over_limit);
 		start_unary_call(w, &methods[UNARY], request.token, 0);
 		expect_end(w, w->client_calls_ended + 1, code, error);
 		for (int force_send = 0; force_send < 2; force_send++) {
@@ -1025,7 +1028,7 @@ static void a_full_queue_becomes_writable_when_it_is_half_empty(void **state)
 static void a_full_socket_delays_messages_without_losing_them(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct rpc_stream *s = hold_call(w);
+	struct rpc_stream *s = start_held_call(w);
 	struct conn *c = w->held_stream->conn;
 
 	uv_send_buffer_size(&c->uv.handle, &(int){65536});
@@ -1039,7 +1042,10 @@ static void a_full_socket_delays_messages_without_losing_them(void **state)
 	assert_int_equal(c->unwritten_bytes, 0);
 }
 
-/* Reads from the socket directly, so that nothing is sent in response. Returns the byte count. */
+/*
+ * Reads and discards data from the socket. This bypasses HTTP/2, so nothing is sent in response.
+ * Returns the number of bytes read.
+ */
 static size_t discard_input(struct conn *c)
 {
 	char block[65536];
@@ -1054,7 +1060,7 @@ static size_t discard_input(struct conn *c)
 static void sending_resumes_when_the_socket_has_room_even_if_the_peer_is_silent(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct rpc_stream *s = hold_call(w);
+	struct rpc_stream *s = start_held_call(w);
 	struct conn *c = w->held_stream->conn;
 	size_t n_read = 0;
 
@@ -1069,7 +1075,7 @@ static void sending_resumes_when_the_socket_has_room_even_if_the_peer_is_silent(
 static void both_ends_announce_their_limits(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	nghttp2_session *client = hold_call(w)->conn->h2, *server = w->held_stream->conn->h2;
+	nghttp2_session *client = start_held_call(w)->conn->h2, *server = w->held_stream->conn->h2;
 
 	assert_int_equal(nghttp2_session_get_remote_settings(server, NGHTTP2_SETTINGS_ENABLE_PUSH),
 			 0);
@@ -1130,22 +1136,22 @@ static void an_oversized_header_or_reply_fails_only_its_own_call(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	sw_autofree char *text = sw_asprintf("/%0*d", RPC_MAX_HEADER_BYTES, 0);
-	struct rpc_method long_path = methods[UNARY];
+	struct rpc_method long_path_method = methods[UNARY];
 
 	w->server->options.max_message = 1000;
-	hold_call(w);
+	start_held_call(w);
 	reply_with_text(w->held_stream, text);
 	expect_end(w, 1, SW_ETOOBIG, "limit of 1000 bytes");
-	long_path.path = text;
-	start_call(w, &long_path);
+	long_path_method.path = text;
+	start_call(w, &long_path_method);
 	expect_end(w, 2, SW_EINTERNAL, "HTTP/2");
 	expect_call(w, UNARY, 0, "");
 }
 
-static void unprocessed_data_is_counted_and_limited(void **state)
+static void unhandled_bytes_are_counted_and_limited(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct rpc_stream *s = hold_call(w);
+	struct rpc_stream *s = start_held_call(w);
 	struct conn *c = s->conn;
 
 	rpc_stream_pause(s, true);
@@ -1184,7 +1190,7 @@ static void packed_messages_respect_the_queue_limit(void **state)
 static void a_paused_reader_gets_its_messages_before_the_call_ends(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct rpc_stream *s = hold_call(w);
+	struct rpc_stream *s = start_held_call(w);
 
 	rpc_stream_pause(s, true);
 	reply_with_text(w->held_stream, "last words");
@@ -1230,7 +1236,7 @@ static void non_grpc_http_replies_are_errors(void **state)
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		nghttp2_nv status = {(uint8_t *)":status", (uint8_t *)cases[i].status, 7, 3, 0};
 
-		hold_call(w);
+		start_held_call(w);
 		nghttp2_submit_response(w->held_stream->conn->h2, w->held_stream->id, &status, 1,
 					NULL);
 		conn_schedule_flush(w->held_stream->conn);
@@ -1273,7 +1279,7 @@ static void the_status_from_a_third_party_grpc_server_is_understood(void **state
 	nghttp2_nv nv[3];
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
-		hold_call(w);
+		start_held_call(w);
 		nghttp2_submit_response(w->held_stream->conn->h2, w->held_stream->id, nv,
 					make_headers(nv, cases[i].headers), NULL);
 		conn_schedule_flush(w->held_stream->conn);
@@ -1281,9 +1287,11 @@ static void the_status_from_a_third_party_grpc_server_is_understood(void **state
 	}
 }
 
-/* Sends a request without a body. `extra` lists the names and values of additional headers. */
+/* ---- Requests and headers ---- */
+
+/* Sends a request without a body. `extra_headers` lists the names and values of additional headers. */
 static void send_headers(struct world *w, struct conn *c, const char *method,
-			 const char *const *extra)
+			 const char *const *extra_headers)
 {
 	struct rpc_stream *s = stream_new(c->hub, RPC_MAX_MESSAGE_BYTES);
 	nghttp2_nv nv[10];
@@ -1295,18 +1303,19 @@ static void send_headers(struct world *w, struct conn *c, const char *method,
 	s->phase = PHASE_OPEN;
 	rpc_stream_set_ops(s, &client_ops, w);
 	stream_attach(s, c);
-	s->id = nghttp2_submit_request(c->h2, NULL, nv, n + make_headers(nv + n, extra), NULL, s);
+	s->id = nghttp2_submit_request(c->h2, NULL, nv, n + make_headers(nv + n, extra_headers),
+				       NULL, s);
 	conn_schedule_flush(c);
 }
 
-#define GRPC "content-type", "application/grpc"
+#define GRPC_CONTENT_TYPE "content-type", "application/grpc"
 
 static void only_grpc_post_requests_are_served(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct conn *c = hold_call(w)->conn;
+	struct conn *c = start_held_call(w)->conn;
 
-	send_headers(w, c, "GET", (const char *[]){GRPC, NULL});
+	send_headers(w, c, "GET", (const char *[]){GRPC_CONTENT_TYPE, NULL});
 	expect_end(w, 1, SW_EINVAL, "not a gRPC request");
 	send_headers(w, c, "POST", (const char *[]){NULL});
 	expect_end(w, 2, SW_EINVAL, "not a gRPC request");
@@ -1317,20 +1326,23 @@ static void only_grpc_post_requests_are_served(void **state)
 	expect_end(w, 4, 0, "");
 }
 
-static void a_manager_acts_for_another_caller_only_with_all_three_headers(void **state)
+static void a_manager_needs_all_three_headers_to_call_on_behalf_of_someone_else(void **state)
 {
 	static const struct {
 		const char *headers[9];
 		enum rpc_role role;
 	} cases[] = {
-		{{GRPC, "swarm-forwarded", "1", "swarm-role", "local", "swarm-caller", "x"},
+		{{GRPC_CONTENT_TYPE, "swarm-forwarded", "1", "swarm-role", "local", "swarm-caller",
+		  "x"},
 		 RPC_ROLE_LOCAL},
-		{{GRPC, "swarm-role", "local", "swarm-caller", "x"}, RPC_ROLE_MANAGER},
-		{{GRPC, "swarm-forwarded", "1", "swarm-caller", "x"}, RPC_ROLE_MANAGER},
-		{{GRPC, "swarm-forwarded", "1", "swarm-role", "local"}, RPC_ROLE_MANAGER},
+		{{GRPC_CONTENT_TYPE, "swarm-role", "local", "swarm-caller", "x"}, RPC_ROLE_MANAGER},
+		{{GRPC_CONTENT_TYPE, "swarm-forwarded", "1", "swarm-caller", "x"},
+		 RPC_ROLE_MANAGER},
+		{{GRPC_CONTENT_TYPE, "swarm-forwarded", "1", "swarm-role", "local"},
+		 RPC_ROLE_MANAGER},
 	};
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	struct conn *c = hold_call(w)->conn;
+	struct conn *c = start_held_call(w)->conn;
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		send_headers(w, c, "POST", cases[i].headers);
@@ -1338,8 +1350,8 @@ static void a_manager_acts_for_another_caller_only_with_all_three_headers(void *
 		assert_int_equal(w->caller_role, cases[i].role);
 	}
 	send_headers(w, c, "POST",
-		     (const char *[]){GRPC, "swarm-forwarded", "1", "swarm-role", "king",
-				      "swarm-caller", "x", NULL});
+		     (const char *[]){GRPC_CONTENT_TYPE, "swarm-forwarded", "1", "swarm-role",
+				      "king", "swarm-caller", "x", NULL});
 	expect_end(w, 5, SW_EAUTH, "the caller has the role none");
 }
 
@@ -1351,7 +1363,7 @@ static void metadata_excludes_transport_headers(void **state)
 	static const char filler[RPC_MAX_HEADER_BYTES];
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	hold_call(w);
+	start_held_call(w);
 	for (size_t i = 0; i < SW_COUNT(names); i++) {
 		assert_true(
 			stream_receive_header(w->held_stream, names[i], strlen(names[i]), "x", 1));
@@ -1392,10 +1404,12 @@ static void extreme_header_values_are_converted_correctly(void **state)
 	assert_int_equal(ms, 100 * DAY_MS);
 }
 
-static void nothing_follows_the_end_of_a_reply(void **state)
+/* ---- How calls end ---- */
+
+static void nothing_is_sent_after_a_call_has_finished(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct rpc_stream *s = hold_call(w);
+	struct rpc_stream *s = start_held_call(w);
 
 	assert_true(send_reply(w->held_stream, 7));
 	rpc_stream_finish(w->held_stream, &(struct sw_error){.msg = "not an error"});
@@ -1410,7 +1424,7 @@ static void nothing_follows_the_end_of_a_reply(void **state)
 	assert_int_equal(w->half_closes, 1);
 
 	/* If a call is ended twice, the first reason is reported. */
-	s = hold_call(w);
+	s = start_held_call(w);
 	rpc_stream_cancel(s);
 	stream_abort(s, &(struct sw_error){.code = SW_EIO}, NGHTTP2_CANCEL);
 	expect_end(w, 2, SW_ECANCELED, "cancelled");
@@ -1423,16 +1437,16 @@ static void a_handler_learns_how_its_call_ended(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	hold_call(w);
+	start_held_call(w);
 	rpc_stream_pause(w->held_stream, true);
 	reply_with_text(w->held_stream, "done");
 	UNTIL(w->server_calls_ended == 1 && w->client_calls_ended == 1);
-	hold_call(w);
+	start_held_call(w);
 	assert_true(send_reply(w->held_stream, 1));
 	stream_finish_with_error(w->held_stream, &(struct sw_error){.code = SW_EIO});
 	expect_end(w, 2, SW_EIO, "");
 	assert_int_equal(w->client_messages, 1); /* The queued message was dropped. */
-	hold_call(w);
+	start_held_call(w);
 	reply_with_text(w->held_stream, "done");
 	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
 	UNTIL(w->server_calls_ended == 3);
@@ -1443,7 +1457,7 @@ static void a_reply_to_an_abandoned_call_is_ignored(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	stream_abort(hold_call(w), &(struct sw_error){.code = SW_EIO}, NGHTTP2_NO_ERROR);
+	stream_abort(start_held_call(w), &(struct sw_error){.code = SW_EIO}, NGHTTP2_NO_ERROR);
 	expect_end(w, 1, SW_EIO, "");
 	reply_with_text(w->held_stream, "late");
 	expect_call(w, UNARY, 0, "");
@@ -1453,7 +1467,7 @@ static void a_reply_to_an_abandoned_call_is_ignored(void **state)
 static void a_status_without_messages_is_a_complete_grpc_response(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct rpc_stream *s = hold_call(w);
+	struct rpc_stream *s = start_held_call(w);
 
 	rpc_stream_pause(s, true);
 	rpc_stream_finish(w->held_stream, &(struct sw_error){0});
@@ -1499,10 +1513,10 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 static void a_client_streaming_call_gets_only_one_reply(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct rpc_method upload = methods[SLOW];
+	struct rpc_method upload_method = methods[SLOW];
 
-	upload.kind = RPC_CLIENT_STREAM;
-	start_call(w, &upload);
+	upload_method.kind = RPC_CLIENT_STREAM;
+	start_call(w, &upload_method);
 	UNTIL(w->held_stream != NULL);
 	assert_true(send_reply(w->held_stream, 1));
 	reply_with_text(w->held_stream, "again");
@@ -1514,12 +1528,14 @@ static void every_error_code_arrives_unchanged(void **state)
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
 	for (int code = SW_EREVOKED; code < 0; code++) { /* SW_EREVOKED is the lowest code */
-		hold_call(w);
+		start_held_call(w);
 		rpc_stream_finish(w->held_stream, &(struct sw_error){.code = code, .msg = "100%"});
 		expect_end(w, w->client_calls_ended + 1, code, "");
 		assert_string_equal(w->client_status.msg, "100%");
 	}
 }
+
+/* ---- Health checks ---- */
 
 static void health_on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
@@ -1572,16 +1588,16 @@ static void a_health_watch_reports_changes_from_either_initial_state(void **stat
 	struct world *w = setup_connected(state, PKI_OU_VIEWER);
 	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
 
-	for (int initial = 0; initial < 2; initial++) {
+	for (int initially_serving = 0; initially_serving < 2; initially_serving++) {
 		static int status;
 		struct rpc_stream *s;
 
 		status = 0;
-		rpc_server_set_serving(w->server, initial);
+		rpc_server_set_serving(w->server, initially_serving);
 		s = rpc_call(w->channel, &health_methods[HEALTH_WATCH], 0, &ops, &status);
 		assert_true(rpc_stream_send(s, &request.base));
 		rpc_stream_half_close(s);
-		for (int i = initial; i < initial + 3; i++) {
+		for (int i = initially_serving; i < initially_serving + 3; i++) {
 			rpc_server_set_serving(w->server, i % 2);
 			UNTIL(status != 0);
 			assert_int_equal(status, check_health(w, ""));
@@ -1611,7 +1627,7 @@ static struct rpc_stream *watch_health(struct world *w, const char *service, int
 	return s;
 }
 
-static void a_health_watch_reports_only_status_changes_of_a_known_service(void **state)
+static void a_health_watch_reports_only_changes_and_only_for_a_known_service(void **state)
 {
 	static int known_status, unknown_status;
 	struct world *w = setup_connected(state, PKI_OU_VIEWER);
@@ -1642,6 +1658,8 @@ static void a_health_watch_reports_only_status_changes_of_a_known_service(void *
 	advance_clock(w, DAY_MS);
 }
 
+/* ---- Frame size and unconfirmed peers ---- */
+
 static void a_frame_may_be_as_large_as_the_limit(void **state)
 {
 	static const char message[0x010203];
@@ -1662,16 +1680,19 @@ static void a_frame_may_be_as_large_as_the_limit(void **state)
 	assert_false(frame_append_packed(&b, "", 0)); /* The buffer is full. */
 }
 
-/* A manager is unconfirmed until it appears in the server's copy of the cluster state. */
+/*
+ * A peer that has a manager's certificate is marked as unconfirmed until it appears in the server's
+ * copy of the cluster state.
+ */
 static void a_peer_is_confirmed_as_soon_as_it_appears_in_the_cluster_state(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 
 	expect_call(w, UNARY, 0, "");
-	for (int known = 0; known < 2; known++) {
-		w->peers_are_unconfirmed = !known;
+	for (int is_confirmed = 0; is_confirmed < 2; is_confirmed++) {
+		w->peers_are_unconfirmed = !is_confirmed;
 		rpc_server_recheck_admission(w->server);
-		UNTIL(newest_conn(w->server)->peer.unconfirmed == !known);
+		UNTIL(newest_conn(w->server)->peer.unconfirmed == !is_confirmed);
 	}
 }
 
@@ -1681,7 +1702,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(keepalives_distinguish_an_idle_server_from_a_dead_one),
 		TEST(connecting_to_a_silent_server_times_out),
-		TEST(unauthenticated_connections_expire),
+		TEST(anonymous_connections_expire),
 		TEST(a_refused_peer_that_stays_connected_is_dropped),
 		TEST(each_call_ends_at_its_own_deadline),
 		TEST(a_later_deadline_does_not_postpone_an_earlier_one),
@@ -1691,7 +1712,7 @@ int main(void)
 		TEST(the_backoff_grows_from_100_ms_to_5_s),
 		TEST(a_channel_without_calls_does_not_reconnect),
 		TEST(a_successful_connection_resets_the_backoff),
-		TEST(idle_clients_and_watchers_do_not_delay_closing),
+		TEST(idle_clients_and_health_watches_do_not_delay_closing),
 		TEST(a_closing_server_gives_its_calls_the_whole_grace_period),
 		TEST(a_closing_server_refuses_new_calls_and_closes_once_its_calls_end),
 		TEST(a_closing_server_waits_for_a_handler_that_still_holds_a_call),
@@ -1715,14 +1736,14 @@ int main(void)
 		TEST(a_server_needs_a_certificate_its_key_and_a_root),
 		TEST(an_anonymous_client_that_has_a_root_verifies_the_server),
 		TEST(the_server_picks_h2_among_the_offered_protocols),
-		TEST(a_node_certificate_must_name_a_node),
+		TEST(a_node_certificate_must_contain_a_node_id),
 		TEST(rechecking_admission_does_not_extend_the_grace_period_of_an_old_root),
 		TEST(each_kind_of_refusal_has_its_own_code),
-		TEST(a_new_root_needs_a_cross_signature_and_replaces_old_connections),
-		TEST(a_channel_to_any_node_accepts_a_worker),
+		TEST(a_new_root_must_be_cross_signed_and_installing_it_closes_old_connections),
+		TEST(a_worker_may_be_the_server_if_allow_any_node_is_set),
 		TEST(a_flood_evicts_the_oldest_silent_connection_from_the_same_address),
 		TEST(anonymous_connections_from_many_addresses_are_limited),
-		TEST(the_oldest_connection_is_evicted_unless_another_is_silent),
+		TEST(a_silent_connection_is_evicted_first_and_otherwise_the_oldest),
 		TEST(the_quota_counts_live_connections_with_the_same_name_and_role),
 		TEST(only_calls_that_are_still_waiting_count_against_the_limit),
 		TEST(a_message_may_be_exactly_as_large_as_the_limit),
@@ -1734,17 +1755,17 @@ int main(void)
 		TEST(connections_over_the_limit_are_closed),
 		TEST(anonymous_callers_are_limited_to_small_messages_and_few_calls),
 		TEST(an_oversized_header_or_reply_fails_only_its_own_call),
-		TEST(unprocessed_data_is_counted_and_limited),
+		TEST(unhandled_bytes_are_counted_and_limited),
 		TEST(packed_messages_respect_the_queue_limit),
 		TEST(a_paused_reader_gets_its_messages_before_the_call_ends),
 		TEST(a_unary_call_needs_exactly_one_valid_reply),
 		TEST(non_grpc_http_replies_are_errors),
 		TEST(the_status_from_a_third_party_grpc_server_is_understood),
 		TEST(only_grpc_post_requests_are_served),
-		TEST(a_manager_acts_for_another_caller_only_with_all_three_headers),
+		TEST(a_manager_needs_all_three_headers_to_call_on_behalf_of_someone_else),
 		TEST(metadata_excludes_transport_headers),
 		TEST(extreme_header_values_are_converted_correctly),
-		TEST(nothing_follows_the_end_of_a_reply),
+		TEST(nothing_is_sent_after_a_call_has_finished),
 		TEST(a_handler_learns_how_its_call_ended),
 		TEST(a_reply_to_an_abandoned_call_is_ignored),
 		TEST(a_status_without_messages_is_a_complete_grpc_response),
@@ -1753,7 +1774,7 @@ int main(void)
 		TEST(every_error_code_arrives_unchanged),
 		TEST(a_health_check_reports_the_state_of_a_known_service),
 		TEST(a_health_watch_reports_changes_from_either_initial_state),
-		TEST(a_health_watch_reports_only_status_changes_of_a_known_service),
+		TEST(a_health_watch_reports_only_changes_and_only_for_a_known_service),
 		TEST(a_frame_may_be_as_large_as_the_limit),
 		TEST(a_peer_is_confirmed_as_soon_as_it_appears_in_the_cluster_state),
 	};

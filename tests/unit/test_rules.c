@@ -15,22 +15,22 @@ static void load_commands(struct rules_world *w, const char *commands)
 static void changes_are_counted_per_namespace(void **state)
 {
 	int fd;
-	uint32_t first, second;
+	uint32_t first_generation, second_generation;
 	struct rules_world w;
 
 	(void)state;
 	rules_enter_namespace(&w);
 	fd = rules_open_socket();
 	load_commands(&w, "table ip a { }\n");
-	first = rules_read_generation(fd);
-	assert_int_not_equal(first, 0);
-	assert_int_equal(rules_read_generation(fd), first);
+	first_generation = rules_read_generation(fd);
+	assert_int_not_equal(first_generation, 0);
+	assert_int_equal(rules_read_generation(fd), first_generation);
 	load_commands(&w, "flush ruleset\n");
-	second = rules_read_generation(fd);
-	assert_int_not_equal(second, first);
+	second_generation = rules_read_generation(fd);
+	assert_int_not_equal(second_generation, first_generation);
 	/* The socket keeps reporting on the namespace in which it was created. */
 	rules_leave_namespace(&w);
-	assert_int_equal(rules_read_generation(fd), second);
+	assert_int_equal(rules_read_generation(fd), second_generation);
 	close(fd);
 }
 

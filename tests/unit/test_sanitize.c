@@ -1,5 +1,8 @@
 // links: dispatch
-/* The checks and limits that managers apply to an agent's statuses and node description. */
+/*
+ * The checks and limits that a manager applies to the task statuses and the node description that
+ * an agent sends.
+ */
 #include "base/str.h"
 #include "manager/dispatch/sanitize.h"
 #include "proto/generic.h"
@@ -14,24 +17,24 @@ static void statuses_are_truncated_and_accepted_only_from_the_assigned_node(void
 	struct store *s = store_new();
 	struct store_tx *tx = store_tx_new(s, 1);
 	static char text[100000];
-	Pb__TaskStatus reported = PB__TASK_STATUS__INIT, *accepted;
+	Pb__TaskStatus reported_status = PB__TASK_STATUS__INIT, *sanitized_status;
 	uint64_t index = 0;
 
 	(void)state;
 	add_task(tx, ASSIGNED_NODE);
 	commit_to_store(s, &index, tx);
 	memset(text, 'x', sizeof text - 1);
-	reported.task_id = TASK_ID;
-	reported.message = text;
-	assert_null(sanitize_status(s, OTHER_NODE, &reported));
-	accepted = sanitize_status(s, ASSIGNED_NODE, &reported);
-	assert_int_equal(strlen(accepted->message), AGENT_STATUS_TEXT_MAX);
-	msg_free(&accepted->base);
-	reported.task_id = TASK_ID + 1000; /* a task that this manager does not know yet */
-	reported.message = (char *)"starting";
-	accepted = sanitize_status(s, OTHER_NODE, &reported);
-	assert_string_equal(accepted->message, "starting");
-	msg_free(&accepted->base);
+	reported_status.task_id = TASK_ID;
+	reported_status.message = text;
+	assert_null(sanitize_status(s, OTHER_NODE, &reported_status));
+	sanitized_status = sanitize_status(s, ASSIGNED_NODE, &reported_status);
+	assert_int_equal(strlen(sanitized_status->message), AGENT_STATUS_TEXT_MAX);
+	msg_free(&sanitized_status->base);
+	reported_status.task_id = TASK_ID + 1000; /* a task that this manager does not know yet */
+	reported_status.message = (char *)"starting";
+	sanitized_status = sanitize_status(s, OTHER_NODE, &reported_status);
+	assert_string_equal(sanitized_status->message, "starting");
+	msg_free(&sanitized_status->base);
 	store_free(s);
 }
 
@@ -52,10 +55,7 @@ static void the_size_of_a_description_is_limited(void **state)
 	assert_int_equal(sanitize_check_description(&d, &err), 0);
 }
 
-/*
- * The time that the scheduler spends on a node is quadratic in the node's number of generic
- * resources.
- */
+/* The scheduler's work grows quadratically with a node's generic resources, such as GPUs. */
 static void the_number_of_generic_resources_is_limited(void **state)
 {
 	Pb__GenericResource resource = PB__GENERIC_RESOURCE__INIT, *list[GENERIC_RESOURCES_MAX + 1];

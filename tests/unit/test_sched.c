@@ -1,8 +1,9 @@
 // links: leader
 /*
- * Tests constraints and placement, using both SwarmKit's test cases and our own. SwarmKit's cases
- * are JSON files (see cases.h). A placement case lists nodes, services and steps. Each step lists
- * the tasks that are already running ("given"), the actions ("do") and the outcome ("expect").
+ * Constraints and task placement, tested with both SwarmKit's test cases and our own. SwarmKit's
+ * cases are JSON files (see cases.h). A placement case lists nodes, services and steps. Each step
+ * lists the tasks that are already running ("given"), the actions ("do") and the outcome
+ * ("expect").
  */
 #include "base/fs.h"
 #include "base/id.h"
@@ -115,12 +116,12 @@ static Pb__Node *node_from_json(const json_t *json)
 /* Replaces "nodeid-1" in `expr` with the text form of ID 1. The caller frees the result. */
 static char *translate_node_id(const char *expr)
 {
-	const char *found = strstr(expr, "nodeid-1");
+	const char *match = strstr(expr, "nodeid-1");
 
-	if (found == NULL)
+	if (match == NULL)
 		return sw_strdup(expr);
-	return sw_asprintf("%.*s%s%s", (int)(found - expr), expr, sw_id(1).s,
-			   found + strlen("nodeid-1"));
+	return sw_asprintf("%.*s%s%s", (int)(match - expr), expr, sw_id(1).s,
+			   match + strlen("nodeid-1"));
 }
 
 static bool satisfies_constraints(const json_t *constraints, const Pb__Node *n, bool *ret_valid)
@@ -150,16 +151,16 @@ static void constraints_select_nodes(void **state)
 
 	(void)state;
 	json_array_foreach (json_object_get(root, "cases"), i, test_case) {
-		const json_t *list = json_object_get(test_case, "constraints");
+		const json_t *constraints = json_object_get(test_case, "constraints");
 		Pb__Node *n = node_from_json(json_object_get(test_case, "node"));
-		bool valid, matches = satisfies_constraints(list, n, &valid);
+		bool valid, matches = satisfies_constraints(constraints, n, &valid);
 		json_t *expected = json_object_get(test_case, "match");
 
 		if (sw_streq(string_field(test_case, "expect"), "err"))
 			assert_false(valid);
 		else if (matches != json_is_true(expected))
 			fail_msg("case %zu (%s): unexpected match result %d", i,
-				 json_string_value(json_array_get(list, 0)), matches);
+				 json_string_value(json_array_get(constraints, 0)), matches);
 		msg_free(&n->base);
 	}
 	json_decref(root);
@@ -223,28 +224,28 @@ static void a_node_without_a_description_matches_no_value(void **state)
 	static const char *const constraints[] = {
 		"node.hostname == a",          "node.ip == 10.0.0.1", "node.platform.os == linux",
 		"node.platform.arch == amd64", "node.labels.a == b",  "engine.labels.a == b"};
-	Pb__NodeDescription empty = PB__NODE_DESCRIPTION__INIT;
+	Pb__NodeDescription empty_description = PB__NODE_DESCRIPTION__INIT;
 	Pb__Node n = PB__NODE__INIT;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(constraints); i++) {
 		n.description = NULL;
 		assert_false(node_matches(&n, constraints[i]));
-		n.description = &empty;
+		n.description = &empty_description;
 		assert_false(node_matches(&n, constraints[i]));
 	}
 }
 
 static void an_invalid_subnet_matches_no_address(void **state)
 {
-	sw_autofree char *overlong = sw_asprintf("node.ip == %0200d/0", 1);
+	sw_autofree char *overlong_constraint = sw_asprintf("node.ip == %0200d/0", 1);
 	Pb__Node *n = new_node();
 
 	(void)state;
 	msg_set_str(&n->description->address, "10.0.0.1");
 	assert_true(node_matches(n, "node.ip == 0.0.0.0/0"));
 	assert_false(node_matches(n, "node.ip == any/0"));
-	assert_false(node_matches(n, overlong));
+	assert_false(node_matches(n, overlong_constraint));
 	msg_free(&n->base);
 }
 
@@ -364,7 +365,7 @@ static void add_ports(Pb__Revision *r, const json_t *ports)
 	}
 }
 
-/* A service's revision has the same ID as the service. */
+/* Adds only the service's revision (the version of its spec that tasks use), under the same ID. */
 static void add_service(struct fixture *f, const char *name, const json_t *json)
 {
 	struct store_tx *tx = store_tx_new(f->store, 1);
@@ -419,41 +420,41 @@ static void run_scheduler(struct fixture *f)
 static void add_running_tasks(struct fixture *f, const json_t *given)
 {
 	struct store_tx *tx = store_tx_new(f->store, 1);
-	const char *svc, *node;
+	const char *service, *node;
 	json_t *per_node, *count;
 
-	json_object_foreach (json_object_get(given, "running"), svc, per_node) {
+	json_object_foreach (json_object_get(given, "running"), service, per_node) {
 		json_object_foreach (per_node, node, count) {
 			for (json_int_t i = 0; i < json_integer_value(count); i++)
-				add_task(f, tx, find_service_id(f, svc), find_node_id(f, node));
+				add_task(f, tx, find_service_id(f, service), find_node_id(f, node));
 		}
 	}
 	commit(f, tx);
 }
 
-static void run_actions(struct fixture *f, const json_t *actions, const json_t *expect)
+static void run_actions(struct fixture *f, const json_t *actions, const json_t *outcome)
 {
 	struct store_tx *tx = store_tx_new(f->store, 1);
-	const char *svc;
+	const char *service;
 	json_t *count;
 
 	f->first_new_task_id = f->last_task_id + 1;
-	json_object_foreach (json_object_get(actions, "create"), svc, count) {
+	json_object_foreach (json_object_get(actions, "create"), service, count) {
 		for (json_int_t i = 0; i < json_integer_value(count); i++)
-			add_task(f, tx, find_service_id(f, svc), 0);
+			add_task(f, tx, find_service_id(f, service), 0);
 	}
 	commit(f, tx);
 	if (json_object_get(actions, "add_node") != NULL)
 		add_node(f, json_object_get(actions, "add_node"));
 	run_scheduler(f);
-	json_object_foreach (json_object_get(actions, "create_and_fail"), svc, count) {
+	json_object_foreach (json_object_get(actions, "create_and_fail"), service, count) {
 		for (json_int_t i = 0; i < json_integer_value(count); i++) {
 			json_t *expected_node =
-				json_array_get(json_object_get(expect, "sequence"), (size_t)i);
+				json_array_get(json_object_get(outcome, "sequence"), (size_t)i);
 			Pb__Task *t;
 
 			tx = store_tx_new(f->store, 1);
-			add_task(f, tx, find_service_id(f, svc), 0);
+			add_task(f, tx, find_service_id(f, service), 0);
 			commit(f, tx);
 			run_scheduler(f);
 			tx = store_tx_new(f->store, 1);
@@ -491,67 +492,67 @@ static int cmp_int(const void *a, const void *b)
 static void check_counts(const struct fixture *f, const char *key, const json_t *expected)
 {
 	bool new_only = sw_ends_with(key, "_new");
-	sw_autofree char *svc = sw_strndup(key, strlen(key) - (new_only ? 4 : 0));
-	json_t *counts = json_object_get(expected, "counts"), *n;
-	json_t *sorted = json_object_get(expected, "sorted_counts");
+	sw_autofree char *service = sw_strndup(key, strlen(key) - (new_only ? 4 : 0));
+	json_t *counts = json_object_get(expected, "counts"), *count;
+	json_t *sorted_counts = json_object_get(expected, "sorted_counts");
 	const char *node_name;
 	int actual[16];
 	size_t n_actual = 0, i;
 
-	json_object_foreach (counts, node_name, n) {
-		assert_int_equal(count_tasks(f, svc, find_node_id(f, node_name), new_only),
-				 json_integer_value(n));
+	json_object_foreach (counts, node_name, count) {
+		assert_int_equal(count_tasks(f, service, find_node_id(f, node_name), new_only),
+				 json_integer_value(count));
 	}
-	json_object_foreach (json_object_get(expected, "sum"), node_name, n) {
-		char **parts = sw_strv_split(node_name, '+');
+	json_object_foreach (json_object_get(expected, "sum"), node_name, count) {
+		char **node_names = sw_strv_split(node_name, '+');
 		json_int_t sum = 0;
 
-		for (i = 0; parts[i] != NULL; i++)
-			sum += count_tasks(f, svc, find_node_id(f, parts[i]), new_only);
-		assert_int_equal(sum, json_integer_value(n));
-		sw_strv_free(parts);
+		for (i = 0; node_names[i] != NULL; i++)
+			sum += count_tasks(f, service, find_node_id(f, node_names[i]), new_only);
+		assert_int_equal(sum, json_integer_value(count));
+		sw_strv_free(node_names);
 	}
-	for (i = 0; sorted != NULL && i < f->n_nodes; i++) {
-		actual[n_actual] = (int)count_tasks(f, svc, i + 1, new_only);
+	for (i = 0; sorted_counts != NULL && i < f->n_nodes; i++) {
+		actual[n_actual] = (int)count_tasks(f, service, i + 1, new_only);
 		n_actual += actual[n_actual] > 0;
 	}
 	qsort(actual, n_actual, sizeof *actual, cmp_int);
-	json_array_foreach (sorted, i, n)
-		assert_int_equal(actual[i], json_integer_value(n));
+	json_array_foreach (sorted_counts, i, count)
+		assert_int_equal(actual[i], json_integer_value(count));
 }
 
-static void check_pending(const struct fixture *f, const json_t *expect)
+static void check_pending(const struct fixture *f, const json_t *outcome)
 {
-	json_int_t pending = 0;
+	json_int_t n_pending = 0;
 	struct store_iter it = {0};
-	json_t *part;
+	json_t *fragment;
 	size_t i;
 
 	for (const Pb__Task *t; (t = store_next_node_task(f->store, 0, &it)) != NULL;) {
 		if (t->id < f->first_new_task_id)
 			continue;
-		pending++;
-		if (json_object_get(expect, "error") != NULL)
-			assert_string_equal(t->message, string_field(expect, "error"));
-		if (json_object_get(expect, "error_starts") != NULL)
+		n_pending++;
+		if (json_object_get(outcome, "error") != NULL)
+			assert_string_equal(t->message, string_field(outcome, "error"));
+		if (json_object_get(outcome, "error_starts") != NULL)
 			assert_non_null(
-				sw_skip_prefix(t->message, string_field(expect, "error_starts")));
-		json_array_foreach (json_object_get(expect, "error_has"), i, part)
-			assert_non_null(strstr(t->message, json_string_value(part)));
+				sw_skip_prefix(t->message, string_field(outcome, "error_starts")));
+		json_array_foreach (json_object_get(outcome, "error_has"), i, fragment)
+			assert_non_null(strstr(t->message, json_string_value(fragment)));
 	}
-	assert_int_equal(pending, json_integer_value(json_object_get(expect, "pending")));
+	assert_int_equal(n_pending, json_integer_value(json_object_get(outcome, "pending")));
 }
 
 static void run_step(struct fixture *f, const json_t *step)
 {
-	json_t *expect = json_object_get(step, "expect"), *expected;
+	json_t *outcome = json_object_get(step, "expect"), *expected_counts;
 	const char *key;
 
 	add_running_tasks(f, json_object_get(step, "given"));
-	run_actions(f, json_object_get(step, "do"), expect);
-	json_object_foreach (expect, key, expected) {
-		if (json_is_object(expected))
-			check_counts(f, key, expected);
+	run_actions(f, json_object_get(step, "do"), outcome);
+	json_object_foreach (outcome, key, expected_counts) {
+		if (json_is_object(expected_counts))
+			check_counts(f, key, expected_counts);
 		if (sw_streq(key, "different_nodes")) {
 			/* Services a and b have one task each, and no node may have both. */
 			for (size_t i = 0; i < f->n_nodes; i++)
@@ -560,8 +561,8 @@ static void run_step(struct fixture *f, const json_t *step)
 					    1);
 		}
 	}
-	if (json_object_get(expect, "pending") != NULL)
-		check_pending(f, expect);
+	if (json_object_get(outcome, "pending") != NULL)
+		check_pending(f, outcome);
 }
 
 static void fixture_init(struct fixture *f, const json_t *test_case)
@@ -613,7 +614,7 @@ static void tasks_are_placed_as_in_swarmkit(void **state)
 
 /* ---- our own cases ---- */
 
-static json_t *parse_scenario(const char *text)
+static json_t *parse_case(const char *text)
 {
 	json_error_t err;
 	json_t *j = json_loads(text, 0, &err);
@@ -656,7 +657,7 @@ static uint64_t node_of_task(const struct fixture *f, uint64_t task_id)
 
 static void a_generic_resource_belongs_to_one_task(void **state)
 {
-	json_t *scenario = parse_scenario(
+	json_t *test_case = parse_case(
 		"{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\","
 		"  \"resources\": {\"generic\": {\"gpu\": 1}}}],"
 		" \"services\": {\"a\": {\"reservations\": {\"generic\": {\"gpu\": 1}}}}}");
@@ -664,7 +665,7 @@ static void a_generic_resource_belongs_to_one_task(void **state)
 	uint64_t first_id, second_id;
 
 	(void)state;
-	fixture_init(&f, scenario);
+	fixture_init(&f, test_case);
 	first_id = add_one_task(&f, 0);
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, first_id), 1);
@@ -676,12 +677,12 @@ static void a_generic_resource_belongs_to_one_task(void **state)
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, second_id), 1);
 	fixture_fini(&f);
-	json_decref(scenario);
+	json_decref(test_case);
 }
 
-static void tasks_placed_in_one_pass_get_different_named_resources(void **state)
+static void tasks_that_are_placed_together_get_different_named_resources(void **state)
 {
-	json_t *scenario = parse_scenario(
+	json_t *test_case = parse_case(
 		"{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\","
 		"  \"resources\": {\"generic\": {\"gpu\": [\"x\", \"y\"]}}}],"
 		" \"services\": {\"a\": {\"reservations\": {\"generic\": {\"gpu\": 1}}}}}");
@@ -690,7 +691,7 @@ static void tasks_placed_in_one_pass_get_different_named_resources(void **state)
 	uint64_t first_id, second_id;
 
 	(void)state;
-	fixture_init(&f, scenario);
+	fixture_init(&f, test_case);
 	first_id = add_one_task(&f, 0);
 	second_id = add_one_task(&f, 0);
 	run_scheduler(&f);
@@ -700,23 +701,23 @@ static void tasks_placed_in_one_pass_get_different_named_resources(void **state)
 	assert_int_equal(second->n_claims, 1);
 	assert_string_not_equal(first->claims[0]->value, second->claims[0]->value);
 	fixture_fini(&f);
-	json_decref(scenario);
+	json_decref(test_case);
 }
 
 /*
- * Tasks that are stopping will soon exit, so the next task goes to the node with fewer running
- * tasks.
+ * Node A has two stopping tasks, and node B has one running task. The stopping tasks will soon
+ * exit, so the next task goes to A.
  */
 static void a_stopping_task_counts_for_less_than_a_running_one(void **state)
 {
-	json_t *scenario = parse_scenario("{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\"},"
-					  "            {\"id\": \"B\", \"state\": \"ready\"}],"
-					  " \"services\": {\"a\": {}}}");
+	json_t *test_case = parse_case("{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\"},"
+				       "            {\"id\": \"B\", \"state\": \"ready\"}],"
+				       " \"services\": {\"a\": {}}}");
 	struct fixture f = {0};
 	uint64_t next_id;
 
 	(void)state;
-	fixture_init(&f, scenario);
+	fixture_init(&f, test_case);
 	for (int i = 0; i < 2; i++)
 		set_task_state(&f, add_one_task(&f, 1), PB__TASK_STATE__TASK_SHUTDOWN,
 			       PB__TASK_STATE__TASK_RUNNING, false);
@@ -725,18 +726,18 @@ static void a_stopping_task_counts_for_less_than_a_running_one(void **state)
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, next_id), 1);
 	fixture_fini(&f);
-	json_decref(scenario);
+	json_decref(test_case);
 }
 
 static void a_moving_task_does_not_count_towards_max_replicas(void **state)
 {
-	json_t *scenario = parse_scenario("{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\"}],"
-					  " \"services\": {\"a\": {\"max_replicas\": 1}}}");
+	json_t *test_case = parse_case("{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\"}],"
+				       " \"services\": {\"a\": {\"max_replicas\": 1}}}");
 	struct fixture f = {0};
 	uint64_t first_id, next_id;
 
 	(void)state;
-	fixture_init(&f, scenario);
+	fixture_init(&f, test_case);
 	first_id = add_one_task(&f, 1);
 	next_id = add_one_task(&f, 0);
 	run_scheduler(&f);
@@ -746,7 +747,7 @@ static void a_moving_task_does_not_count_towards_max_replicas(void **state)
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, next_id), 1);
 	fixture_fini(&f);
-	json_decref(scenario);
+	json_decref(test_case);
 }
 
 /*
@@ -755,15 +756,15 @@ static void a_moving_task_does_not_count_towards_max_replicas(void **state)
  */
 static void freed_resources_go_to_a_waiting_task(void **state)
 {
-	json_t *scenario = parse_scenario(
-		"{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\","
-		"  \"resources\": {\"memory_bytes\": 100}}],"
-		" \"services\": {\"a\": {\"reservations\": {\"memory_bytes\": 100}}}}");
+	json_t *test_case =
+		parse_case("{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\","
+			   "  \"resources\": {\"memory_bytes\": 100}}],"
+			   " \"services\": {\"a\": {\"reservations\": {\"memory_bytes\": 100}}}}");
 	struct fixture f = {0};
 	uint64_t first_id, next_id;
 
 	(void)state;
-	fixture_init(&f, scenario);
+	fixture_init(&f, test_case);
 	first_id = add_one_task(&f, 1);
 	next_id = add_one_task(&f, 0);
 	run_scheduler(&f);
@@ -777,7 +778,7 @@ static void freed_resources_go_to_a_waiting_task(void **state)
 	run_scheduler(&f);
 	assert_int_equal(node_of_task(&f, next_id), 1);
 	fixture_fini(&f);
-	json_decref(scenario);
+	json_decref(test_case);
 }
 
 int main(void)
@@ -790,7 +791,7 @@ int main(void)
 		cmocka_unit_test(an_invalid_subnet_matches_no_address),
 		cmocka_unit_test(tasks_are_placed_as_in_swarmkit),
 		cmocka_unit_test(a_generic_resource_belongs_to_one_task),
-		cmocka_unit_test(tasks_placed_in_one_pass_get_different_named_resources),
+		cmocka_unit_test(tasks_that_are_placed_together_get_different_named_resources),
 		cmocka_unit_test(a_stopping_task_counts_for_less_than_a_running_one),
 		cmocka_unit_test(a_moving_task_does_not_count_towards_max_replicas),
 		cmocka_unit_test(freed_resources_go_to_a_waiting_task),

@@ -1,9 +1,14 @@
 // links: sched
 // with: lib/msg_text.c
 /*
- * A scheduler pass: the order in which it places tasks, how it takes account of uncommitted changes
- * in its transaction, and where it places tasks with local volumes. The cluster has two nodes, n1
- * and n2, with 2 MiB of memory each. Objects are written in the format of lib/msg_text.h.
+ * A pass (one run) of the scheduler: the order in which it places tasks, how it takes account of
+ * uncommitted changes in its transaction, and where it places tasks with local volumes. The cluster
+ * has two nodes, n1 and n2, with 2 MiB of memory each. Objects are written in the format of
+ * lib/msg_text.h, in which "-field" clears a field.
+ *
+ * A revision is a version of a service's task spec. A slot is a replica's number, which a task
+ * inherits from the task that it replaces. A volume copy records that a node holds data for a local
+ * volume, and which slots use that data.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -21,12 +26,12 @@
 #define PUT(kind, id, ...) put_object(PB__KIND__KIND_##kind, id, sw_asprintf(__VA_ARGS__))
 #define TEST(name)         cmocka_unit_test_setup_teardown(name, setup, teardown)
 
-/* Fragments of object text. "rows" is the name of the volume that most tests use. */
-#define MOUNT(name)   "mounts { type: MOUNT_VOLUME source: \"" name "\" } "
-#define WITH_VOLUME   "container { " MOUNT("rows") "} "
-#define ON_N1         "placement { constraints: \"node.hostname == n1\" } "
-#define IN_STACK      "stack_id: 1"
-#define RUNS_ON(node) "state: TASK_RUNNING node_id: " #node " "
+/* Fragments of object text. "photos" is the name of the volume that most tests use. */
+#define MOUNT(name)      "mounts { type: MOUNT_VOLUME source: \"" name "\" } "
+#define WITH_VOLUME      "container { " MOUNT("photos") "} "
+#define ON_N1            "placement { constraints: \"node.hostname == n1\" } "
+#define IN_STACK         "stack_id: 1"
+#define RUNNING_ON(node) "state: TASK_RUNNING node_id: " #node " "
 
 static struct {
 	struct store *store;
@@ -110,7 +115,7 @@ static const char *schedule(void)
 	return schedule_at_most(100);
 }
 
-static void explanation_on_result(void *arg, const struct sched_node_result *result)
+static void append_explanation(void *arg, const struct sched_node_result *result)
 {
 	sw_buf_addf(arg, "%s (%s);", result->reason, result->detail);
 }
@@ -120,7 +125,7 @@ static const char *commit_and_explain(unsigned task_id)
 {
 	commit();
 	sw_buf_reset(&fixture.text);
-	sched_explain(fixture.sched, store_task(fixture.store, task_id), explanation_on_result,
+	sched_explain(fixture.sched, store_task(fixture.store, task_id), append_explanation,
 		      &fixture.text);
 	return sw_buf_str(&fixture.text);
 }
@@ -164,7 +169,7 @@ static int teardown(void **state)
 
 /* ---- order and ranking ---- */
 
-static void tasks_are_placed_in_the_order_of_service_revision_and_id(void **state)
+static void tasks_are_placed_by_service_then_by_revision_then_by_id(void **state)
 {
 	(void)state;
 	put_service(1, ON_N1, "");
@@ -206,7 +211,7 @@ static void a_task_is_placed_once_it_becomes_pending(void **state)
 	assert_string_equal(schedule(), "1");
 }
 
-static void a_retry_reconsiders_waiting_tasks(void **state)
+static void waiting_tasks_are_reconsidered_only_when_a_retry_is_requested(void **state)
 {
 	(void)state;
 	put_service(1, "reservations { nano_cpus: 1 }", "");
@@ -228,10 +233,10 @@ static void a_task_placed_in_a_pass_adds_to_the_task_count_of_its_service(void *
 	(void)state;
 	put_service(1, "", "");
 	put_service(2, "", "");
-	put_task(1, 1, RUNS_ON(1));
-	put_task(2, 2, RUNS_ON(1));
-	put_task(3, 2, RUNS_ON(1));
-	put_task(4, 1, RUNS_ON(2) "desired: TASK_SHUTDOWN");
+	put_task(1, 1, RUNNING_ON(1));
+	put_task(2, 2, RUNNING_ON(1));
+	put_task(3, 2, RUNNING_ON(1));
+	put_task(4, 1, RUNNING_ON(2) "desired: TASK_SHUTDOWN");
 	commit();
 	put_task(5, 1, "");
 	put_task(6, 1, "");
@@ -243,8 +248,8 @@ static void a_task_placed_in_a_pass_adds_to_the_task_count_of_its_node(void **st
 	(void)state;
 	put_service(1, "", "");
 	put_service(2, "", "");
-	put_task(1, 2, RUNS_ON(1));
-	put_task(2, 1, RUNS_ON(2));
+	put_task(1, 2, RUNNING_ON(1));
+	put_task(2, 1, RUNNING_ON(2));
 	commit();
 	put_task(3, 1, "");
 	put_task(4, 1, "");
@@ -270,7 +275,7 @@ static void resource_usage_follows_a_task_to_another_node(void **state)
 	(void)state;
 	put_service(1, "reservations { memory: 2097152 } placement { max_replicas_per_node: 1 }",
 		    "");
-	put_task(1, 1, RUNS_ON(1));
+	put_task(1, 1, RUNNING_ON(1));
 	commit();
 	PUT(TASK, 1, "node_id: 2");
 	commit();
@@ -393,14 +398,14 @@ static void the_fit_score_is_that_of_the_scarcest_requested_resource(void **stat
 
 /* ---- local volumes ---- */
 
-/* Commits, and returns the number of slots that use the node's copy of the volume "rows". */
+/* Commits, and returns the number of slots that use the node's copy of the volume "photos". */
 static size_t count_volume_users(unsigned node_id)
 {
 	struct store_iter it = {0};
 
 	commit();
 	for (const Pb__VolumeCopy *c;
-	     (c = store_next_volume_copy(fixture.store, "rows", &it)) != NULL;)
+	     (c = store_next_volume_copy(fixture.store, "photos", &it)) != NULL;)
 		if (c->node_id == node_id)
 			return c->n_users;
 	return 0;
@@ -410,17 +415,20 @@ static void a_slot_uses_only_the_volume_copy_on_the_node_where_it_last_started(v
 {
 	(void)state;
 	put_service(1, WITH_VOLUME, "");
-	put_task(1, 1, RUNS_ON(1));
-	put_task(2, 1, RUNS_ON(2));
+	put_task(1, 1, RUNNING_ON(1));
+	put_task(2, 1, RUNNING_ON(2));
 	for (unsigned i = 0; i < 4; i++) {
 		record_task_start(1 + i % 2);
 		assert_int_equal(count_volume_users(1), 1);
 	}
 	assert_int_equal(count_volume_users(2), 1);
-	put_task(3, 1, RUNS_ON(2) "slot: 1");
+	put_task(3, 1, RUNNING_ON(2) "slot: 1");
 	record_task_start(3);
 	assert_int_equal(count_volume_users(1), 0);
-	/* Task 3 has run, so a late start report from task 1 is ignored even after task 3 fails. */
+	/*
+	 * Task 3 has taken over slot 1. Even after it fails, a late report that task 1 has started
+	 * is ignored.
+	 */
 	PUT(TASK, 3, "state: TASK_REJECTED running_ms: 1");
 	record_task_start(1);
 	assert_int_equal(count_volume_users(2), 2);
@@ -431,9 +439,9 @@ static void a_task_adopts_only_an_unused_volume_copy_on_an_existing_node(void **
 	(void)state;
 	put_service(1, WITH_VOLUME, "");
 	put_service(2, WITH_VOLUME, "");
-	PUT(VOLUME_COPY, 1, "name: rows node_id: 9 used_ms: 30");
-	PUT(VOLUME_COPY, 2, "name: rows node_id: 1 used_ms: 20 users { service_id: 2 slot: 1 }");
-	PUT(VOLUME_COPY, 3, "name: rows node_id: 2 used_ms: 10 users { service_id: 9 slot: 1 }");
+	PUT(VOLUME_COPY, 1, "name: photos node_id: 9 used_ms: 30");
+	PUT(VOLUME_COPY, 2, "name: photos node_id: 1 used_ms: 20 users { service_id: 2 slot: 1 }");
+	PUT(VOLUME_COPY, 3, "name: photos node_id: 2 used_ms: 10 users { service_id: 9 slot: 1 }");
 	commit();
 	put_task(1, 1, "");
 	assert_string_equal(schedule(), "2");
@@ -443,24 +451,24 @@ static void a_pass_sees_the_volume_copies_that_its_transaction_adds_and_removes(
 {
 	(void)state;
 	put_service(1, WITH_VOLUME, "");
-	PUT(VOLUME_COPY, 1, "name: rows node_id: 1 used_ms: 30");
+	PUT(VOLUME_COPY, 1, "name: photos node_id: 1 used_ms: 30");
 	commit();
 	store_tx_remove(fixture.tx, PB__KIND__KIND_VOLUME_COPY, 1);
 	PUT(VOLUME_COPY, 2, "name: logs node_id: 1 used_ms: 20");
-	PUT(VOLUME_COPY, 3, "name: rows node_id: 2 used_ms: 10");
+	PUT(VOLUME_COPY, 3, "name: photos node_id: 2 used_ms: 10");
 	put_task(1, 1, "");
 	assert_string_equal(schedule(), "2");
 }
 
-static void a_task_that_waits_for_its_data_is_not_rewritten_in_every_pass(void **state)
+static void a_task_whose_data_is_unavailable_is_not_updated_in_every_pass(void **state)
 {
 	(void)state;
 	put_service(1, WITH_VOLUME, "");
 	PUT(NODE, 2, "state: NODE_DOWN -description");
-	PUT(VOLUME_COPY, 1, "name: rows node_id: 2");
+	PUT(VOLUME_COPY, 1, "name: photos node_id: 2");
 	put_task(1, 1, "");
 	assert_string_equal(commit_and_explain(1),
-			    "does not have the task's data (volume rows);not available "
+			    "does not have the task's data (volume photos);not available "
 			    "for new tasks (it is down);");
 	assert_string_equal(schedule(), "0");
 	assert_int_equal(store_task(fixture.store, 1)->home_id, 2);
@@ -471,15 +479,15 @@ static void a_task_that_waits_for_its_data_is_not_rewritten_in_every_pass(void *
 	assert_true(store_tx_is_empty(fixture.tx));
 }
 
-static void slots_stay_together_only_if_their_stack_shares_the_volume(void **state)
+static void replicas_share_a_node_only_if_services_of_their_stack_share_the_volume(void **state)
 {
 	static const struct {
-		const char *task, *other_task; /* the task specs of services 1 and 2 */
-		const char *stack, *expected_nodes;
+		const char *task_spec1, *task_spec2; /* for services 1 and 2 */
+		const char *stack_field, *expected_nodes;
 	} cases[] = {
 		{WITH_VOLUME, WITH_VOLUME, IN_STACK, "111"},
 		{WITH_VOLUME "placement { }", WITH_VOLUME, IN_STACK, "111"},
-		{"container { " MOUNT("rows") MOUNT("logs") "}", WITH_VOLUME, IN_STACK, "111"},
+		{"container { " MOUNT("photos") MOUNT("logs") "}", WITH_VOLUME, IN_STACK, "111"},
 		{WITH_VOLUME "placement { max_replicas_per_node: 2 }", WITH_VOLUME, IN_STACK,
 		 "121"},
 		{WITH_VOLUME, "", IN_STACK, "121"},
@@ -487,8 +495,8 @@ static void slots_stay_together_only_if_their_stack_shares_the_volume(void **sta
 	};
 
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		put_service(1, cases[i].task, cases[i].stack);
-		put_service(2, cases[i].other_task, cases[i].stack);
+		put_service(1, cases[i].task_spec1, cases[i].stack_field);
+		put_service(2, cases[i].task_spec2, cases[i].stack_field);
 		commit();
 		put_task(1, 1, "");
 		put_task(2, 1, "");
@@ -510,7 +518,7 @@ static void services_of_a_new_stack_that_share_a_volume_share_a_node(void **stat
 	assert_string_equal(schedule(), "11");
 	put_task(3, 2, "");
 	assert_string_equal(commit_and_explain(3),
-			    "fits ();does not have the task's data (volume rows);");
+			    "fits ();does not have the task's data (volume photos);");
 }
 
 static void a_task_without_its_service_or_revision_does_not_tie_a_volume_to_its_node(void **state)
@@ -518,8 +526,8 @@ static void a_task_without_its_service_or_revision_does_not_tie_a_volume_to_its_
 	(void)state;
 	for (unsigned id = 1; id <= 3; id++)
 		put_service(id, WITH_VOLUME, IN_STACK);
-	put_task(1, 1, RUNS_ON(1));
-	put_task(2, 2, RUNS_ON(1) "revision_id: 9");
+	put_task(1, 1, RUNNING_ON(1));
+	put_task(2, 2, RUNNING_ON(1) "revision_id: 9");
 	commit();
 	store_tx_remove(fixture.tx, PB__KIND__KIND_SERVICE, 1);
 	put_task(3, 3, "");
@@ -531,34 +539,34 @@ static void a_node_that_is_down_and_lacks_the_data_is_reported_as_unavailable(vo
 	(void)state;
 	put_service(1, WITH_VOLUME, "");
 	PUT(NODE, 1, "state: NODE_DOWN");
-	PUT(VOLUME_COPY, 1, "name: rows node_id: 2");
+	PUT(VOLUME_COPY, 1, "name: photos node_id: 2");
 	put_task(1, 1, "");
 	assert_string_equal(commit_and_explain(1),
 			    "not available for new tasks (it is down);fits ();");
 }
 
-static void the_first_slot_that_leaves_its_data_behind_is_reported(void **state)
+static void a_warning_is_given_for_the_first_slot_that_cannot_run_where_its_data_is(void **state)
 {
-	sw_autofree char *none = NULL, *warning = NULL;
+	sw_autofree char *no_warning = NULL, *warning = NULL;
 
 	(void)state;
-	put_service(1, "container { " MOUNT("rows{{.Task.Slot}}") "} " ON_N1, "");
-	none = sched_stranded_data_warning(fixture.sched, fixture.tx, 1);
-	assert_null(none);
-	PUT(VOLUME_COPY, 1, "name: rows1 node_id: 2");
-	PUT(VOLUME_COPY, 2, "name: rows2 node_id: 2");
+	put_service(1, "container { " MOUNT("photos{{.Task.Slot}}") "} " ON_N1, "");
+	no_warning = sched_stranded_data_warning(fixture.sched, fixture.tx, 1);
+	assert_null(no_warning);
+	PUT(VOLUME_COPY, 1, "name: photos1 node_id: 2");
+	PUT(VOLUME_COPY, 2, "name: photos2 node_id: 2");
 	warning = sched_stranded_data_warning(fixture.sched, fixture.tx, 1);
 	assert_non_null(warning);
-	assert_non_null(strstr(warning, "exclude n2, which has its data (volume rows1)"));
+	assert_non_null(strstr(warning, "exclude n2, which has its data (volume photos1)"));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(tasks_are_placed_in_the_order_of_service_revision_and_id),
+		TEST(tasks_are_placed_by_service_then_by_revision_then_by_id),
 		TEST(an_edited_task_is_placed_once_and_a_stopped_one_not_at_all),
 		TEST(a_task_is_placed_once_it_becomes_pending),
-		TEST(a_retry_reconsiders_waiting_tasks),
+		TEST(waiting_tasks_are_reconsidered_only_when_a_retry_is_requested),
 		TEST(a_task_placed_in_a_pass_adds_to_the_task_count_of_its_service),
 		TEST(a_task_placed_in_a_pass_adds_to_the_task_count_of_its_node),
 		TEST(the_replica_limit_holds_within_a_pass_and_ignores_stopping_tasks),
@@ -574,12 +582,12 @@ int main(void)
 		TEST(a_slot_uses_only_the_volume_copy_on_the_node_where_it_last_started),
 		TEST(a_task_adopts_only_an_unused_volume_copy_on_an_existing_node),
 		TEST(a_pass_sees_the_volume_copies_that_its_transaction_adds_and_removes),
-		TEST(a_task_that_waits_for_its_data_is_not_rewritten_in_every_pass),
-		TEST(slots_stay_together_only_if_their_stack_shares_the_volume),
+		TEST(a_task_whose_data_is_unavailable_is_not_updated_in_every_pass),
+		TEST(replicas_share_a_node_only_if_services_of_their_stack_share_the_volume),
 		TEST(services_of_a_new_stack_that_share_a_volume_share_a_node),
 		TEST(a_task_without_its_service_or_revision_does_not_tie_a_volume_to_its_node),
 		TEST(a_node_that_is_down_and_lacks_the_data_is_reported_as_unavailable),
-		TEST(the_first_slot_that_leaves_its_data_behind_is_reported),
+		TEST(a_warning_is_given_for_the_first_slot_that_cannot_run_where_its_data_is),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
