@@ -54,7 +54,7 @@ static void *recovery_snapshot_begin(void *arg)
 
 static size_t recovery_snapshot_next(void *snapshot, uint8_t *buf, size_t cap)
 {
-	return store_snapshot_next(snapshot, buf, cap);
+	return store_snapshot_read(snapshot, buf, cap);
 }
 
 static void recovery_snapshot_end(void *snapshot)

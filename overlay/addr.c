@@ -11,22 +11,22 @@ static const uint8_t ula_prefix[12] = {0xfd, 0x6e, 0x86, 0xb3, 0x4c, 0x05};
 
 struct in6_addr addr_to_ipv6(uint32_t address)
 {
-	uint32_t low = htonl(address);
+	uint32_t ipv4_bits = htonl(address);
 	struct in6_addr a;
 
 	memcpy(a.s6_addr, ula_prefix, sizeof ula_prefix);
-	memcpy(a.s6_addr + sizeof ula_prefix, &low, sizeof low);
+	memcpy(a.s6_addr + sizeof ula_prefix, &ipv4_bits, sizeof ipv4_bits);
 	return a;
 }
 
 uint32_t addr_from_ipv6(const void *ipv6)
 {
-	uint32_t low;
+	uint32_t ipv4_bits;
 
 	if (memcmp(ipv6, ula_prefix, sizeof ula_prefix) != 0)
 		return 0;
-	memcpy(&low, (const uint8_t *)ipv6 + sizeof ula_prefix, sizeof low);
-	return ntohl(low);
+	memcpy(&ipv4_bits, (const uint8_t *)ipv6 + sizeof ula_prefix, sizeof ipv4_bits);
+	return ntohl(ipv4_bits);
 }
 
 struct addr_text addr_text(enum addr_family family, uint32_t address)
@@ -45,18 +45,18 @@ struct addr_text addr_text(enum addr_family family, uint32_t address)
 struct in6_addr addr_to_v4_mapped(uint32_t address)
 {
 	struct in6_addr a = {.s6_addr = {[10] = 0xff, [11] = 0xff}};
-	uint32_t low = htonl(address);
+	uint32_t ipv4_bits = htonl(address);
 
-	memcpy(a.s6_addr + 12, &low, sizeof low);
+	memcpy(a.s6_addr + 12, &ipv4_bits, sizeof ipv4_bits);
 	return a;
 }
 
 uint32_t addr_embedded_ipv4(const struct in6_addr *a)
 {
-	uint32_t low;
+	uint32_t ipv4_bits;
 
-	memcpy(&low, a->s6_addr + 12, sizeof low);
-	return IN6_IS_ADDR_V4MAPPED(a) ? ntohl(low) : addr_from_ipv6(a);
+	memcpy(&ipv4_bits, a->s6_addr + 12, sizeof ipv4_bits);
+	return IN6_IS_ADDR_V4MAPPED(a) ? ntohl(ipv4_bits) : addr_from_ipv6(a);
 }
 
 /* ---- where a port is published ---- */

@@ -1,5 +1,6 @@
 /**
- * Derives IPv6 addresses from IPv4 addresses, and formats both kinds as text. Does no I/O.
+ * Derives IPv6 addresses from IPv4 addresses, and formats both kinds as text. This module does no
+ * I/O.
  *
  * Containers, the host and the gate (a node's routing namespace) reach each other at internal
  * addresses. Only the IPv4 ones are allocated; each has an IPv6 counterpart. The counterpart
@@ -15,7 +16,7 @@
 
 enum { ADDR_IPV6_PREFIX_BITS = 96 }; /* the bits that precede the embedded IPv4 address */
 
-enum addr_family { ADDR_IPV4, ADDR_IPV6, ADDR_FAMILIES };
+enum addr_family { ADDR_IPV4, ADDR_IPV6, ADDR_N_FAMILIES };
 
 struct addr_text {
 	char s[INET6_ADDRSTRLEN];
@@ -32,7 +33,7 @@ struct in6_addr addr_to_v4_mapped(uint32_t address);
 /** Returns the IPv4 address inside a mapped address or an address with our prefix, otherwise 0. */
 uint32_t addr_embedded_ipv4(const struct in6_addr *a);
 
-/** Where a port is published. */
+/** A binding: the address and interface on which a port is published. */
 struct addr_bind {
 	bool any_address; /* on every address of both families */
 	/*
@@ -40,7 +41,7 @@ struct addr_bind {
 	 * addresses of its family.
 	 */
 	struct in6_addr address;
-	char interface[16]; /* "" = any interface */
+	char interface[16]; /* empty for any interface */
 };
 
 /** `text` and `interface` may be empty. Returns false if either is invalid. */

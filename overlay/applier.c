@@ -37,7 +37,7 @@ struct applier {
 /** A message from the thread: a socket for a container's DNS resolver, or the finished order. */
 struct answer {
 	struct sync_order *order;
-	struct sync_sandbox *sandbox; /* NULL if the order is complete */
+	struct sync_sandbox *sandbox; /* the socket's container; NULL if the order is finished */
 };
 
 /* A control message that carries one descriptor. */
@@ -50,12 +50,12 @@ union fd_message {
  * Orders pass between threads through a socket. C's memory model does not treat socket reads and
  * writes as synchronization, so these two functions add the necessary memory barriers.
  */
-static void release_order(struct sync_order *order)
+static void order_release_barrier(struct sync_order *order)
 {
 	atomic_fetch_add_explicit(&order->handovers, 1, memory_order_release);
 }
 
-static struct sync_order *acquire_order(struct sync_order *order)
+static struct sync_order *order_acquire_barrier(struct sync_order *order)
 {
 	(void)atomic_load_explicit(&order->handovers, memory_order_acquire);
 	return order;
@@ -86,7 +86,7 @@ static void send_answer(const struct applier *applier, struct answer answer, int
 						.cmsg_type = SCM_RIGHTS}};
 	struct msghdr msg = {.msg_iov = &iov, .msg_iovlen = 1};
 
-	release_order(answer.order);
+	order_release_barrier(answer.order);
 	if (fd >= 0) {
 		memcpy(CMSG_DATA(&fd_message.head), &fd, sizeof fd);
 		msg.msg_control = fd_message.buffer;
@@ -96,7 +96,7 @@ static void send_answer(const struct applier *applier, struct answer answer, int
 		SW_ASSERT(errno == EINTR);
 }
 
-static void send_results(const struct applier *a, struct sync_order *order)
+static void send_answers(const struct applier *a, struct sync_order *order)
 {
 	for (size_t i = 0; i < order->n_sandboxes; i++) {
 		sw_autoclose int fd = order->sandboxes[i].resolver_fd;
@@ -117,7 +117,7 @@ static struct sync_order *next_order(const struct applier *a)
 	do
 		n = read(a->thread_fd, &order, sizeof order);
 	while (n < 0 && errno == EINTR);
-	return n == sizeof order ? acquire_order(order) : NULL;
+	return n == sizeof order ? order_acquire_barrier(order) : NULL;
 }
 
 static void applier_run(void *arg)
@@ -126,7 +126,7 @@ static void applier_run(void *arg)
 
 	for (struct sync_order *order; (order = next_order(a)) != NULL;) {
 		sync_run(&a->context, order);
-		send_results(a, order);
+		send_answers(a, order);
 	}
 	sync_context_fini(&a->context);
 	close(a->thread_fd);
@@ -210,7 +210,7 @@ static void applier_on_answer(uv_poll_t *poll, int status, int events)
 	(void)events;
 	SW_ASSERT(status == 0);
 	fd = receive_answer(applier, &answer);
-	acquire_order(answer.order);
+	order_acquire_barrier(answer.order);
 	if (answer.sandbox != NULL)
 		answer.sandbox->resolver_fd = fd;
 	else
@@ -251,7 +251,7 @@ int appliers_start(uv_loop_t *loop,
 
 void applier_submit(struct applier *a, struct sync_order *takes_order)
 {
-	release_order(takes_order);
+	order_release_barrier(takes_order);
 	SW_ASSERT(write(a->loop_fd, &takes_order, sizeof takes_order) == sizeof takes_order);
 }
 

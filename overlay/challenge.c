@@ -40,15 +40,15 @@ static uint16_t checksum(const struct packet *p)
 
 void challenge_send(int *fd, const struct challenge *c)
 {
-	const struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = c->to};
+	const struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = c->client};
 	struct packet p = {.ip = {.version = 4,
 				  .ihl = sizeof p.ip / 4,
 				  .ttl = TTL,
 				  .protocol = IPPROTO_TCP,
-				  .saddr = c->from,
-				  .daddr = c->to},
-			   .tcp = {.source = c->from_port,
-				   .dest = c->to_port,
+				  .saddr = c->server,
+				  .daddr = c->client},
+			   .tcp = {.source = c->server_port,
+				   .dest = c->client_port,
 				   .doff = sizeof p.tcp / 4,
 				   .syn = 1,
 				   .ack = 1}};
@@ -61,7 +61,7 @@ void challenge_send(int *fd, const struct challenge *c)
 	(void)sendto(*fd, &p, sizeof p, 0, (const struct sockaddr *)&to, sizeof to);
 }
 
-void challenge_close(int fd)
+void challenge_close_socket(int fd)
 {
 	if (fd >= 0)
 		close(fd);

@@ -8,10 +8,10 @@
 
 #include <netinet/in.h>
 
-/** `from` is the server and `to` the client. All members are in network byte order. */
+/** The two ends of the connection. All members are in network byte order. */
 struct challenge {
-	in_addr_t from, to;
-	in_port_t from_port, to_port;
+	in_addr_t server, client;
+	in_port_t server_port, client_port;
 };
 
 /**
@@ -20,4 +20,4 @@ struct challenge {
  */
 void challenge_send(int *fd, const struct challenge *c);
 /** Closes the socket that challenge_send opened. `fd` may be -1. */
-void challenge_close(int fd);
+void challenge_close_socket(int fd);

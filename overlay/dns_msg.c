@@ -31,8 +31,8 @@ static bool is_name_byte(uint8_t c)
 
 /**
  * Reads the name in a question. It is the first name in the message, so a compression pointer would
- * have nothing to refer to and is an error. Labels with dots or control characters are rejected
- * too, since no host name has them. Returns the offset after the name, or 0 if it is invalid.
+ * have nothing to refer to and is an error. Labels with characters that can't appear in a host name
+ * are rejected too. Returns the offset after the name, or 0 if it is invalid.
  */
 static size_t read_name(const uint8_t *p, size_t n, size_t offset, char out[DNS_NAME_SIZE])
 {
@@ -79,7 +79,9 @@ static size_t skip_name(const uint8_t *p, size_t n, size_t offset)
 	return 0;
 }
 
-/** Checks the authority and additional records, and takes the EDNS payload size from OPT. */
+/**
+ * Checks the authority and additional records, and reads the EDNS payload size from the OPT record.
+ */
 static bool read_extra_records(const uint8_t *p, size_t n, size_t offset, unsigned count,
 			       struct dns_query *q)
 {

@@ -28,16 +28,16 @@ struct dns_query {
 	uint8_t opcode;
 	uint16_t udp_size; /* largest answer that the client accepts, at least 512 */
 	/*
-	 * In lower case, without the trailing dot. Only letters, digits, hyphens, underscores and
-	 * dots are accepted.
+	 * The queried name, in lower case and without the trailing dot. Only letters, digits,
+	 * hyphens, underscores and dots are accepted.
 	 */
 	char name[DNS_NAME_SIZE];
 	size_t question_end; /* offset after the question */
 };
 
 /**
- * Returns false if the query is malformed. The caller may then send FORMERR, provided that the
- * header is complete.
+ * Parses a query. Returns false if it is malformed. The caller may then send FORMERR, provided that
+ * the header is complete.
  */
 bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret);
 /**

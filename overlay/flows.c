@@ -156,19 +156,19 @@ static int end_found_flows(struct nfct_handle *h, const struct search *s, struct
 
 		/* The entry may have expired in the meantime. */
 		if (destroy_entry(h, ct) < 0 && errno != ENOENT) {
-			challenge_close(challenge_fd);
+			challenge_close_socket(challenge_fd);
 			return sw_fail_sys(err, errno, "delete a conntrack entry");
 		}
 		if (is_established_tcp4(ct))
 			challenge_send(
 				&challenge_fd,
 				&(struct challenge){
-					.from = nfct_get_attr_u32(ct, ATTR_ORIG_IPV4_DST),
-					.to = nfct_get_attr_u32(ct, ATTR_ORIG_IPV4_SRC),
-					.from_port = nfct_get_attr_u16(ct, ATTR_ORIG_PORT_DST),
-					.to_port = nfct_get_attr_u16(ct, ATTR_ORIG_PORT_SRC)});
+					.server = nfct_get_attr_u32(ct, ATTR_ORIG_IPV4_DST),
+					.client = nfct_get_attr_u32(ct, ATTR_ORIG_IPV4_SRC),
+					.server_port = nfct_get_attr_u16(ct, ATTR_ORIG_PORT_DST),
+					.client_port = nfct_get_attr_u16(ct, ATTR_ORIG_PORT_SRC)});
 	}
-	challenge_close(challenge_fd);
+	challenge_close_socket(challenge_fd);
 	return 0;
 }
 

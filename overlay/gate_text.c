@@ -76,7 +76,7 @@ static void append_task_choice(const struct gate_service *s, const struct gate_p
 {
 	sw_buf_addf(out, "flush chain inet gate l_%s_%u\n", protocol_name(port->protocol),
 		    port->published);
-	for (enum addr_family family = 0; family < ADDR_FAMILIES && s->n_backends > 0; family++)
+	for (enum addr_family family = 0; family < ADDR_N_FAMILIES && s->n_backends > 0; family++)
 		append_dnat_rules(s, port, family, out);
 }
 

@@ -92,7 +92,7 @@ struct plan_state {
 	struct plan_neigh *neighs;
 	struct plan_fdb *fdb;
 	size_t n_links, cap_links, n_addrs, cap_addrs, n_neighs, cap_neighs, n_fdb, cap_fdb;
-	uint32_t gateways[ADDR_FAMILIES]; /* next hops of the default routes, 0 = none */
+	uint32_t gateways[ADDR_N_FAMILIES]; /* next hops of the default routes, 0 = none */
 };
 
 void plan_state_fini(struct plan_state *s);

@@ -41,8 +41,8 @@ void ca_free(struct ca *c)
 static int admit_operator(const struct store *store, const struct rpc_peer *peer,
 			  struct sw_error *err)
 {
-	const Pb__Operator *op =
-		(const Pb__Operator *)store_find_name(store, PB__KIND__KIND_OPERATOR, peer->name);
+	const Pb__Operator *op = (const Pb__Operator *)store_find_by_name(
+		store, PB__KIND__KIND_OPERATOR, peer->name);
 
 	if (store_cluster(store) == NULL)
 		return sw_fail(err, SW_EUNAVAIL,

@@ -22,7 +22,7 @@ static void backup_send_parts(struct backup *b)
 {
 	for (;;) {
 		if (b->part.data.len == 0)
-			b->part.data.len = store_snapshot_next(b->snapshot, b->data, PART_BYTES);
+			b->part.data.len = store_snapshot_read(b->snapshot, b->data, PART_BYTES);
 		if (b->part.data.len == 0)
 			break;
 		if (!rpc_stream_send(b->stream, &b->part.base))

@@ -55,7 +55,7 @@ static bool would_be_replaced(const struct store_tx *tx, const Pb__Service *edit
 
 	if (family_id_of(tx, t->revision_id) != family_id_of(tx, edited->revision_id))
 		return true;
-	return n != NULL && !sched_node_still_suitable(edited->spec->task, n);
+	return n != NULL && !sched_node_is_still_suitable(edited->spec->task, n);
 }
 
 static uint64_t count_affected_tasks(const struct store_tx *tx, const Pb__Service *edited)
@@ -112,7 +112,8 @@ static void plan_secrets_or_configs(const struct store_tx *tx, Pb__Kind kind,
 	while (store_tx_next_edit(tx, kind, &it, &id, &object)) {
 		const struct store_head *old = store_get(store_tx_store(tx), kind, id);
 		const char *name = object != NULL ? store_name_of(kind, object) : "";
-		const struct store_head *existing = store_find_name(store_tx_store(tx), kind, name);
+		const struct store_head *existing =
+			store_find_by_name(store_tx_store(tx), kind, name);
 		uint64_t successor_id;
 
 		if (object == NULL)

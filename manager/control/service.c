@@ -22,7 +22,7 @@ int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name,
 			return 0;
 		}
 	}
-	committed = store_find_name(store_tx_store(tx), kind, name);
+	committed = store_find_by_name(store_tx_store(tx), kind, name);
 	/*
 	 * The loop above found no edited object with this name. So if the transaction has touched
 	 * the committed object, the object must have been removed or renamed.

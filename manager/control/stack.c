@@ -402,7 +402,7 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSp
 
 	if (rc != 0)
 		return rc;
-	old = (const Pb__Stack *)store_find_name(c->env.store, PB__KIND__KIND_STACK, spec->name);
+	old = (const Pb__Stack *)store_find_by_name(c->env.store, PB__KIND__KIND_STACK, spec->name);
 	if (old != NULL && old->removing)
 		return sw_fail(err, SW_EUNAVAIL, "stack %s is still being removed", old->name);
 	d.stack_id = old != NULL ? old->id : ctl_new_id(c);
@@ -426,7 +426,7 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSp
 static uint64_t plan_basis_hash(const struct store *store, const char *name)
 {
 	const Pb__Stack *stack =
-		(const Pb__Stack *)store_find_name(store, PB__KIND__KIND_STACK, name);
+		(const Pb__Stack *)store_find_by_name(store, PB__KIND__KIND_STACK, name);
 	struct store_iter it = {0};
 	uint64_t hash;
 

@@ -143,7 +143,7 @@ static void op_attempt(struct write_op *op)
 	if (rc == 0)
 		rc = op->write->build(c, tx, op->request, op->reply, &err);
 	if (rc == 0)
-		rc = store_tx_check(tx, &err);
+		rc = store_tx_check_level(tx, &err);
 	is_exclusive = rc == 0 && ctl_is_exclusive(tx);
 	if (is_exclusive)
 		c->exclusive_write = op;

@@ -76,7 +76,7 @@ static char *describe_unmet_condition(const struct view *v, const Pb__Dependency
 	static const char *const phrases[] = {"to be started", "to be healthy",
 					      "to complete successfully"};
 	const struct store_head *head =
-		store_find_name(v->orch->store, PB__KIND__KIND_SERVICE, d->service);
+		store_find_by_name(v->orch->store, PB__KIND__KIND_SERVICE, d->service);
 	const Pb__Service *s =
 		head != NULL ? store_tx_get(v->tx, PB__KIND__KIND_SERVICE, head->id) : NULL;
 

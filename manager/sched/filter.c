@@ -291,7 +291,7 @@ static bool spec_constraints_ok(const Pb__TaskSpec *spec, const Pb__Node *n)
 	return true;
 }
 
-bool sched_node_still_suitable(const Pb__TaskSpec *spec, const Pb__Node *n)
+bool sched_node_is_still_suitable(const Pb__TaskSpec *spec, const Pb__Node *n)
 {
 	if (n->spec != NULL && n->spec->availability == PB__AVAILABILITY__DRAIN)
 		return false;

@@ -23,9 +23,9 @@
 struct rank {
 	uint64_t faulty;       /* 1 if the revision keeps failing on the node */
 	uint64_t free_share;   /* free share of the node when bin packing; otherwise 0 */
-	uint64_t family_tasks; /* see sched_family_task_count */
+	uint64_t family_tasks; /* tasks of the same spec, ignoring differences in placement */
 	uint64_t service_tasks, all_tasks;
-	uint64_t share; /* share of the node that is reserved */
+	uint64_t reserved_share; /* of the node's most heavily reserved resource */
 	struct node_info *info;
 };
 
@@ -61,15 +61,15 @@ static bool rank_less(const struct rank *a, const struct rank *b)
 		return a->service_tasks < b->service_tasks;
 	if (a->all_tasks != b->all_tasks)
 		return a->all_tasks < b->all_tasks;
-	if (a->share != b->share)
-		return a->share < b->share;
+	if (a->reserved_share != b->reserved_share)
+		return a->reserved_share < b->reserved_share;
 	return a->info->id < b->info->id;
 }
 
 static void rank_update_shares(struct rank *r, bool binpack)
 {
-	r->share = sched_dominant_share(r->info);
-	r->free_share = binpack ? FULL_SHARE - r->share + 1 : 0;
+	r->reserved_share = sched_dominant_share(r->info);
+	r->free_share = binpack ? FULL_SHARE - r->reserved_share + 1 : 0;
 }
 
 static void sift_down(struct rank *heap, size_t n, size_t i)
@@ -92,7 +92,7 @@ static void sift_down(struct rank *heap, size_t n, size_t i)
 /*
  * Returns the child with this label value, creating it if necessary. Children are ordered by value.
  */
-static struct branch *child_for(struct branch *b, const char *value)
+static struct branch *get_or_add_child(struct branch *b, const char *value)
 {
 	size_t i = 0;
 	struct branch *child;
@@ -129,7 +129,7 @@ static void tree_add(struct branch *root, const struct group *g, const struct ra
 		const char *value =
 			constraint_node_value(spread_key(p->spread[i]), r->info->node, buf);
 
-		b = child_for(b, value != NULL ? value : "");
+		b = get_or_add_child(b, value != NULL ? value : "");
 		b->family_tasks += r->family_tasks;
 		b->n_available++;
 	}
@@ -260,9 +260,9 @@ static void place_on_node(struct pass *p, const struct group *g, uint64_t task_i
 }
 
 /*
- * Leaves the task pending because its home node (the one with its data) was refused. `home_id` is
- * that node's ID if the node is not accepting any tasks, and 0 if it was refused for another
- * reason.
+ * Leaves the task pending because a filter has refused its home node (the one with its data).
+ * `home_id` is that node's ID if the node is not accepting any tasks, and 0 if it was refused for
+ * another reason.
  */
 static void wait_for_home(struct pass *p, const Pb__Task *t, uint64_t home_id, const char *reason)
 {
@@ -390,7 +390,7 @@ struct waiting_task {
 	uint64_t service_id, revision_id, id;
 };
 
-static int compare_waiting(const void *pa, const void *pb)
+static int compare_waiting_tasks(const void *pa, const void *pb)
 {
 	const struct waiting_task *a = pa, *b = pb;
 
@@ -411,7 +411,8 @@ static bool needs_node(const Pb__Task *t)
  * Returns the tasks to place, sorted by group: those in the transaction and, if capacity has
  * changed, the committed ones too.
  */
-static struct waiting_task *collect_waiting(struct sched *s, struct store_tx *tx, size_t *ret_n)
+static struct waiting_task *collect_waiting_tasks(struct sched *s, struct store_tx *tx,
+						  size_t *ret_n)
 {
 	struct waiting_task *waiting = NULL;
 	size_t n = 0, cap = 0;
@@ -435,7 +436,7 @@ static struct waiting_task *collect_waiting(struct sched *s, struct store_tx *tx
 		waiting[n++] = (struct waiting_task){t->service_id, t->revision_id, t->id};
 	}
 	if (n > 0)
-		qsort(waiting, n, sizeof *waiting, compare_waiting);
+		qsort(waiting, n, sizeof *waiting, compare_waiting_tasks);
 	*ret_n = n;
 	return waiting;
 }
@@ -444,7 +445,7 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 {
 	struct pass p = {.sched = s, .tx = tx};
 	size_t n, next = 0;
-	sw_autofree struct waiting_task *waiting = collect_waiting(s, tx, &n);
+	sw_autofree struct waiting_task *waiting = collect_waiting_tasks(s, tx, &n);
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, n);
 
 	while (next < n && p.n_placed + p.n_new_reasons < max_tasks) {
@@ -466,8 +467,8 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 	return next < n;
 }
 
-bool sched_node_accepts(void *sched, uint64_t service_id, uint64_t revision_id, uint64_t node_id,
-			int64_t now_ms)
+bool sched_can_move_to_node(void *sched, uint64_t service_id, uint64_t revision_id,
+			    uint64_t node_id, int64_t now_ms)
 {
 	const struct sched *s = sched;
 	const Pb__Task t = {.service_id = service_id, .revision_id = revision_id};

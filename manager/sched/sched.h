@@ -44,16 +44,16 @@ void sched_retry_waiting(struct sched *s);
 bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks);
 
 /** Whether the node still meets the spec's constraints and is not being drained. */
-bool sched_node_still_suitable(const Pb__TaskSpec *spec, const Pb__Node *n);
+bool sched_node_is_still_suitable(const Pb__TaskSpec *spec, const Pb__Node *n);
 /** Whether a global service should have a task on this node. */
 bool sched_node_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n);
 
 /**
- * Whether a task of the revision could move to the node: the node passes all filters, and the
- * revision does not keep failing there. `sched` is a struct sched.
+ * Whether a task of the revision could move to the node: the node meets all of the task's
+ * requirements, and the revision does not keep failing there. `sched` is a struct sched.
  */
-bool sched_node_accepts(void *sched, uint64_t service_id, uint64_t revision_id, uint64_t node_id,
-			int64_t now_ms);
+bool sched_can_move_to_node(void *sched, uint64_t service_id, uint64_t revision_id,
+			    uint64_t node_id, int64_t now_ms);
 
 /**
  * Records that the data in the task's local volumes is now on the task's node. Call this when the
@@ -75,8 +75,8 @@ bool sched_uses_binpack(const struct store *s, const Pb__TaskSpec *spec);
 /** Whether one node can run a task and, if not, why. */
 struct sched_node_result {
 	const Pb__Node *node;
-	const char *reason; /* the text of the filter that refused the node, or "fits" */
-	const char *detail; /* figures or names that explain the reason; may be "" */
+	const char *reason;             /* why the node was refused, or "fits" */
+	const char *detail;             /* figures or names that explain the reason; may be "" */
 	const Pb__Resources *requested; /* NULL unless resources are the reason */
 	uint64_t free_nano_cpus, free_memory;
 };

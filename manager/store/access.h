@@ -7,7 +7,8 @@
 #include "manager/store/store.h"
 
 /**
- * The role of a node: a demoted manager still counts as a manager until it has left the Raft group.
+ * Returns the node's role. A demoted manager still counts as a manager until it has left the Raft
+ * group.
  */
 Pb__NodeRole access_role(const Pb__Node *n);
 /** Whether the node or operator was removed, which revokes its certificate. */

@@ -22,10 +22,11 @@ static void add_change(Pb__Event *e, const char *key, const char *old, const cha
 		msg_kv_set(&e->attributes, &e->n_attributes, new_key, new);
 }
 
-static void add_enum_change(Pb__Event *e, const char *key, const char *const *words, size_t old,
-			    size_t new)
+/* `value_names` holds the name of each value of the enum. */
+static void add_enum_change(Pb__Event *e, const char *key, const char *const *value_names,
+			    size_t old, size_t new)
 {
-	add_change(e, key, words_lookup(words, old), words_lookup(words, new));
+	add_change(e, key, words_lookup(value_names, old), words_lookup(value_names, new));
 }
 
 static void add_node_attributes(Pb__Event *e, const Pb__Node *before, const Pb__Node *after)

@@ -1,6 +1,6 @@
 /**
  * Describes a change in machine-readable event attributes. The keys are Docker's, such as
- * "replicas.old" and "replicas.new". Does no I/O.
+ * "replicas.old" and "replicas.new". This module does no I/O.
  */
 #pragma once
 

@@ -12,7 +12,7 @@
 
 enum {
 	TRIM_SLACK = 200, /* trimming begins when EVENTS_KEPT is exceeded by this many */
-	MESSAGE_MAX = 300,
+	MESSAGE_MAX_BYTES = 300,
 	RAND_BITS = 20, /* an event's ID is the time in ms, followed by this many random bits */
 };
 
@@ -24,7 +24,7 @@ struct draft {
 	char message_buf[160]; /* used as the message if `message` is NULL */
 };
 
-/* ---- events for a changed row ---- */
+/* ---- events for a changed object ---- */
 
 static void draft_node_event(const struct store_head *old, const struct store_head *new,
 			     struct draft *draft)
@@ -110,14 +110,14 @@ static void draft_cluster_event(const struct store_head *old, const struct store
 }
 
 /*
- * The kinds of object that cause events. If `draft_update` is NULL, only creation and removal are
- * reported.
+ * The kinds of object that cause events. If `draft_update_event` is NULL, only creation and removal
+ * are reported.
  */
 static const struct {
 	Pb__Kind kind;
 	bool reports_lifecycle; /* creation and removal cause events */
-	void (*draft_update)(const struct store_head *old, const struct store_head *new,
-			     struct draft *draft);
+	void (*draft_update_event)(const struct store_head *old, const struct store_head *new,
+				   struct draft *draft);
 } tracked_kinds[] = {
 	{PB__KIND__KIND_NODE, true, draft_node_event},
 	{PB__KIND__KIND_STACK, true, draft_stack_event},
@@ -138,7 +138,7 @@ static const struct {
  * removal; otherwise returns NULL. The operator's name is kept in the object, because the deletion
  * and its event come some time after the request.
  */
-static const char *remover_of(const struct store_tx *tx, uint64_t id)
+static const char *who_requested_removal(const struct store_tx *tx, uint64_t id)
 {
 	const Pb__Service *service = store_service(store_tx_store(tx), id);
 	const Pb__Stack *stack = store_stack(store_tx_store(tx), id);
@@ -153,7 +153,7 @@ static const char *remover_of(const struct store_tx *tx, uint64_t id)
 void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *event)
 {
 	Pb__Event *e = sw_new(Pb__Event);
-	sw_autofree char *message = sw_strndup(event->message, MESSAGE_MAX);
+	sw_autofree char *message = sw_strndup(event->message, MESSAGE_MAX_BYTES);
 
 	pb__event__init(e);
 	do
@@ -161,7 +161,7 @@ void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *e
 			sw_rand_below(rand, 1U << RAND_BITS);
 	while (store_tx_get(tx, PB__KIND__KIND_EVENT, e->id) != NULL);
 	e->object_id = event->object_id;
-	msg_set_str(&e->actor, remover_of(tx, event->object_id) ?: "");
+	msg_set_str(&e->actor, who_requested_removal(tx, event->object_id) ?: "");
 	msg_set_str(&e->kind, event->kind);
 	msg_set_str(&e->action, event->action);
 	msg_set_str(&e->name, event->name);
@@ -198,13 +198,13 @@ static void draft_event(size_t kind_index, const struct store_head *old,
 		draft->action = "create";
 	else if (new == NULL && tracked_kinds[kind_index].reports_lifecycle)
 		draft->action = "remove";
-	else if (old != NULL && new != NULL && tracked_kinds[kind_index].draft_update != NULL)
-		tracked_kinds[kind_index].draft_update(old, new, draft);
+	else if (old != NULL && new != NULL && tracked_kinds[kind_index].draft_update_event != NULL)
+		tracked_kinds[kind_index].draft_update_event(old, new, draft);
 }
 
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
 {
-	unsigned n_events = 0, omitted = 0;
+	unsigned n_events = 0, n_omitted = 0;
 
 	for (size_t i = 0; i < SW_COUNT(tracked_kinds); i++) {
 		struct store_iter it = {0};
@@ -218,18 +218,18 @@ void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
 			if (draft.action == NULL)
 				continue;
 			if (n_events++ >= EVENTS_PER_TX_MAX) {
-				omitted++;
+				n_omitted++;
 				continue;
 			}
 			name = event_subject_name(tx, c.kind, c.new != NULL ? c.new : c.old);
 			add_draft(tx, rand, store_kinds[c.kind].name, c.id, name, &draft);
 		}
 	}
-	if (omitted > 0) {
+	if (n_omitted > 0) {
 		struct draft draft = {.action = "more"};
 
 		snprintf(draft.message_buf, sizeof draft.message_buf, "%u more event%s omitted",
-			 omitted, omitted == 1 ? "" : "s");
+			 n_omitted, n_omitted == 1 ? "" : "s");
 		add_draft(tx, rand, "event", 0, "", &draft);
 	}
 }

@@ -1,7 +1,7 @@
 /**
- * The durable log of events: rows of kind Event, written in the same transaction as the change that
- * they describe, so that neither is ever stored without the other. The oldest events are removed to
- * limit the log's size. This module does no I/O.
+ * The durable log of events: each event is an object in the store, and is written in the same
+ * transaction as the change that it describes, so that neither is ever stored without the other.
+ * The oldest events are removed to limit the log's size. This module does no I/O.
  */
 #pragma once
 
@@ -27,13 +27,14 @@ void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *e
  */
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
 /**
- * Records the actor (the operator who made the request) in the events and the stack generations
- * that the transaction creates, and in the services and stacks that it marks for removal.
+ * Records the actor (the operator who made the request) in each event and each stack generation
+ * (deployed version) that the transaction creates. Also records the actor in the services and
+ * stacks that the transaction marks for removal.
  */
 void events_set_actor(struct store_tx *tx, const char *actor);
 /**
  * Removes the oldest events, in batches, so that about EVENTS_KEPT remain. Only leader_compute_pass
- * calls this, because two writers would conflict if they removed the same row.
+ * calls this, because two writers would conflict if they removed the same event.
  */
 void events_trim(struct store_tx *tx);
 /**

@@ -10,17 +10,17 @@ struct table {
 	struct omap by_key[2]; /* (store_kinds[].index[i].key, id) */
 };
 
-enum { RECENT_DIGESTS = 256 };
+enum { N_RECENT_DIGESTS = 256 };
 
 struct store {
 	struct table tables[STORE_KIND_COUNT];
 	struct store_watcher *watchers;
-	uint64_t index, digest; /* see store_index and store_digest */
-	/* the most recent digests, stored at position index % RECENT_DIGESTS */
+	uint64_t index, digest; /* the last applied Raft index, and a hash of the state */
+	/* the most recent digests, stored at position index % N_RECENT_DIGESTS */
 	struct {
 		uint64_t index, digest;
-	} recent[RECENT_DIGESTS];
-	uint32_t supported_level; /* the newest state version that it supports (proto/level.h) */
+	} recent[N_RECENT_DIGESTS];
+	uint32_t supported_level; /* the newest usable state version (proto/level.h) */
 };
 
 struct store_obj *store_obj_new(Pb__Kind kind, struct store_head *takes_head);

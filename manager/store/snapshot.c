@@ -1,7 +1,7 @@
 /*
  * Serializes and restores the whole state (docs/formats/snapshot.md). A snapshot is a sequence of
  * frames, each a 4-byte little-endian length and a packed message: first Pb__SnapshotHeader, then
- * one Pb__Row per object.
+ * one Pb__Row per object. A row's `expect` field holds the object's version.
  */
 #include "manager/store/internal.h"
 
@@ -81,7 +81,7 @@ static bool pack_next_frame(struct store_snapshot *snap)
 	return true;
 }
 
-size_t store_snapshot_next(struct store_snapshot *snap, uint8_t *buf, size_t cap)
+size_t store_snapshot_read(struct store_snapshot *snap, uint8_t *buf, size_t cap)
 {
 	size_t n = 0;
 

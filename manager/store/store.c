@@ -1,7 +1,8 @@
 /*
- * The store's tables and indexes, and the code that applies commands and notifies watchers. A table
- * consists of ordered maps that find reference-counted objects by ID, by name and by secondary
- * keys. All iterations are in key order, and therefore the same on every manager.
+ * The store's tables and indexes, and the code that applies commands and notifies watchers. A
+ * command has one row for each object that it changes. A table consists of ordered maps that find
+ * reference-counted objects by ID, by name and by secondary keys. All iterations are in key order,
+ * and therefore the same on every manager.
  */
 #include "manager/store/store.h"
 
@@ -91,11 +92,11 @@ void store_unwatch(struct store *s, struct store_watcher *w)
 }
 
 /*
- * Hashes a row's kind, ID and version. The store's digest is the sum of these hashes, so it does
- * not depend on the order of the rows. The digest indirectly covers the rows' contents too, since a
- * version identifies the Raft entry that wrote the row.
+ * Hashes an object's kind, ID and version. The store's digest is the sum of these hashes, so it
+ * does not depend on the order of the objects. The digest indirectly covers the objects' contents
+ * too, since a version identifies the Raft entry that wrote the object.
  */
-static uint64_t row_digest(const struct store_obj *o)
+static uint64_t object_digest(const struct store_obj *o)
 {
 	uint64_t fields[3] = {o->kind, o->head->id, o->head->version};
 
@@ -130,7 +131,7 @@ static void update_indexes(struct store *s, struct store_obj *o, bool add)
 		else
 			omap_remove(&t->by_key[i], key);
 	}
-	s->digest += add ? row_digest(o) : -row_digest(o);
+	s->digest += add ? object_digest(o) : -object_digest(o);
 }
 
 void store_put(struct store *s, struct store_obj *takes_obj)
@@ -164,8 +165,8 @@ static struct store_obj *get_obj(const struct store *s, Pb__Kind kind, uint64_t 
 
 /* A decoded command: the old and the new object for each of its rows. */
 struct plan {
-	struct store_obj **new; /* NULL for a row that is removed */
-	struct store_obj **old; /* NULL for a new row; the plan holds a reference to each */
+	struct store_obj **new; /* NULL if the object is removed */
+	struct store_obj **old; /* NULL for a new object; the plan holds a reference to each */
 	size_t n;
 };
 
@@ -179,6 +180,7 @@ static void plan_fini(struct plan *p)
 	free(p->old);
 }
 
+/* A level is a version of the stored state (proto/level.h). */
 int store_check_level(const struct store *s, uint32_t level, const char *subject,
 		      struct sw_error *err)
 {
@@ -204,7 +206,10 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 {
 	struct store_head *head;
 
-	/* An unknown kind gets past check_entry_level only if it was left out of proto/level.c. */
+	/*
+	 * check_entry_level normally rejects entries with unknown kinds. This check matters only if
+	 * a later release adds a kind without listing it in proto/level.c.
+	 */
 	if (r->kind >= STORE_KIND_COUNT)
 		return sw_fail(err, SW_EUNSUPP,
 			       "entry %" PRIu64 " has an object of kind %d, which this release "
@@ -242,7 +247,7 @@ static int check_name_is_free(const struct store *s, const Pb__Command *c, const
 			      const struct store_obj *o, struct sw_error *err)
 {
 	const char *name = store_kinds[o->kind].name_of(o->head);
-	const struct store_head *other = store_find_name(s, o->kind, name);
+	const struct store_head *other = store_find_by_name(s, o->kind, name);
 
 	if (other == NULL || other->id == o->head->id ||
 	    command_releases_name(c, p, o->kind, other->id, name))
@@ -367,14 +372,14 @@ uint64_t store_digest(const struct store *s)
 
 void store_record_digest(struct store *s)
 {
-	s->recent[s->index % RECENT_DIGESTS].index = s->index;
-	s->recent[s->index % RECENT_DIGESTS].digest = s->digest;
+	s->recent[s->index % N_RECENT_DIGESTS].index = s->index;
+	s->recent[s->index % N_RECENT_DIGESTS].digest = s->digest;
 }
 
 bool store_digest_differs(const struct store *s, uint64_t index, uint64_t digest)
 {
-	return index != 0 && s->recent[index % RECENT_DIGESTS].index == index &&
-	       s->recent[index % RECENT_DIGESTS].digest != digest;
+	return index != 0 && s->recent[index % N_RECENT_DIGESTS].index == index &&
+	       s->recent[index % N_RECENT_DIGESTS].digest != digest;
 }
 
 size_t store_count(const struct store *s, Pb__Kind kind)
@@ -389,7 +394,7 @@ const struct store_head *store_get(const struct store *s, Pb__Kind kind, uint64_
 	return o != NULL ? o->head : NULL;
 }
 
-const struct store_head *store_find_name(const struct store *s, Pb__Kind kind, const char *name)
+const struct store_head *store_find_by_name(const struct store *s, Pb__Kind kind, const char *name)
 {
 	uint64_t hash = sw_hash_str(name);
 	struct omap_iter it = omap_seek(&s->tables[kind].by_name, omap_id(hash));
@@ -432,7 +437,7 @@ int store_find_ref(const struct store *s, Pb__Kind kind, const char *ref,
 
 	if (sw_id_parse(ref, &min_id) && (found = store_get(s, kind, min_id)) != NULL)
 		goto out;
-	if (store_kinds[kind].name_of != NULL && (found = store_find_name(s, kind, ref)) != NULL)
+	if (store_kinds[kind].name_of != NULL && (found = store_find_by_name(s, kind, ref)) != NULL)
 		goto out;
 	if (kind == PB__KIND__KIND_NODE) {
 		rc = find_node_by_name(s, ref, &found, err);

@@ -62,8 +62,8 @@ struct store_obj {
 struct store;
 
 /**
- * One row that a command has changed. `old` is NULL if the row was created, and `new` is NULL if it
- * was removed.
+ * One object that a command has changed. `old` is NULL if the object was created, and `new` is NULL
+ * if it was removed.
  */
 struct store_change {
 	Pb__Kind kind;
@@ -99,10 +99,10 @@ void store_unwatch(struct store *s, struct store_watcher *w);
 
 /**
  * Applies the packed Pb__Command in Raft entry `index`, either completely or not at all. Returns
- * SW_ECONFLICT if a row is not at the version that the command expects, or SW_EEXIST if a name is
- * taken. The outcome is the same on every manager, unless it is SW_EUNSUPP, which means that this
- * release is too old to apply the entry. The manager must then stop, so that its state does not
- * diverge from the others'.
+ * SW_ECONFLICT if an object is not at the version that the command expects, or SW_EEXIST if a name
+ * is taken. The outcome is the same on every manager, unless it is SW_EUNSUPP, which means that
+ * this release is too old to apply the entry. The manager must then stop, so that its state does
+ * not diverge from the others'.
  */
 int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct sw_error *err);
 
@@ -118,7 +118,7 @@ struct store_snapshot *store_snapshot_begin(struct store *s);
  * Fills `buf` and returns the number of bytes, or 0 at the end. May run on another thread while the
  * store changes.
  */
-size_t store_snapshot_next(struct store_snapshot *snap, uint8_t *buf, size_t cap);
+size_t store_snapshot_read(struct store_snapshot *snap, uint8_t *buf, size_t cap);
 /** Frees the snapshot. Call it on the store's thread. */
 void store_snapshot_end(struct store_snapshot *snap);
 
@@ -133,8 +133,10 @@ uint64_t store_digest(const struct store *s);
 bool store_digest_differs(const struct store *s, uint64_t index, uint64_t digest);
 size_t store_count(const struct store *s, Pb__Kind kind);
 const struct store_head *store_get(const struct store *s, Pb__Kind kind, uint64_t id);
-/** Finds an object by its exact name; NULL for kinds without names. */
-const struct store_head *store_find_name(const struct store *s, Pb__Kind kind, const char *name);
+/**
+ * Finds an object by its exact name. Returns NULL if there is none, or if the kind has no names.
+ */
+const struct store_head *store_find_by_name(const struct store *s, Pb__Kind kind, const char *name);
 /**
  * Finds an object by ID, name or unique ID prefix, in that order. Returns SW_ENOTFOUND if nothing
  * matches, or SW_EINVAL if the reference is ambiguous.
@@ -174,7 +176,10 @@ const Pb__Revision *store_next_revision(const struct store *s, uint64_t service_
 const Pb__Service *store_next_stack_service(const struct store *s, uint64_t stack_id,
 					    struct store_iter *it);
 
-/** Iterates over a stack's retained generations, in order of ID rather than generation number. */
+/**
+ * Iterates over a stack's generations (deployed versions), in order of ID rather than generation
+ * number.
+ */
 const Pb__StackGeneration *store_next_generation(const struct store *s, uint64_t stack_id,
 						 struct store_iter *it);
 

@@ -175,7 +175,8 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
 	return true;
 }
 
-int store_tx_check(const struct store_tx *tx, struct sw_error *err)
+/* The cluster's level is the version of the stored state that all nodes support. */
+int store_tx_check_level(const struct store_tx *tx, struct sw_error *err)
 {
 	uint32_t level = level_of_cluster(store_cluster(tx->store));
 	struct omap_iter it = omap_begin(&tx->edits);
@@ -207,7 +208,7 @@ size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret)
 	Pb__Row *rows = sw_new_n(Pb__Row, n_rows);
 	struct omap_iter it = omap_begin(&tx->edits);
 
-	SW_ASSERT(store_tx_check(tx, NULL) == 0);
+	SW_ASSERT(store_tx_check_level(tx, NULL) == 0);
 	c.level = level_of_cluster(store_cluster(tx->store));
 	c.rows = sw_new_n(Pb__Row *, n_rows);
 	c.n_rows = n_rows;

@@ -1,5 +1,6 @@
 /**
- * A transaction: edits on top of the committed state, packed into one command for Raft.
+ * A transaction: edits on top of the committed state, packed into one command for Raft. The command
+ * has one row for each object that is created, edited or removed.
  *
  * Reads through the transaction see its own edits. The store does not change until the command is
  * applied; then either all rows take effect or none do (store_apply).
@@ -52,9 +53,9 @@ bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store
  * Returns SW_EPRECOND if the transaction contains anything that is newer than the cluster's level,
  * which is the state version that all nodes support (proto/level.h).
  */
-int store_tx_check(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
+int store_tx_check_level(const struct store_tx *tx, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Packs the transaction, which must pass store_tx_check, into a command. Returns the length of
- * *ret, which the caller frees.
+ * Packs the transaction, which must pass store_tx_check_level, into a command. Returns the length
+ * of *ret, which the caller frees.
  */
 size_t store_tx_pack(const struct store_tx *tx, uint8_t **ret);

@@ -146,7 +146,7 @@ void probe_list_links(char *args)
 		add_line(sw_asprintf("%s has MAC :%02x",
 				     addr_text(ADDR_IPV4, s.neighs[i].address).s,
 				     s.neighs[i].mac[5]));
-	for (enum addr_family f = 0; f < ADDR_FAMILIES; f++)
+	for (enum addr_family f = 0; f < ADDR_N_FAMILIES; f++)
 		if (s.gateways[f] != 0)
 			add_line(sw_asprintf("default via %s", addr_text(f, s.gateways[f]).s));
 	put_sorted_lines();

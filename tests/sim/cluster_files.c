@@ -262,7 +262,7 @@ void files_check_end(struct manager *m)
 	check_no_unused_versions(m, PB__KIND__KIND_CONFIG);
 	for (int i = 0; i < FILES; i++) {
 		const struct expected_file *f = &m->world->files[i];
-		const struct store_head *head = store_find_name(m->store, f->kind, f->name);
+		const struct store_head *head = store_find_by_name(m->store, f->kind, f->name);
 
 		if (head == NULL || (!f->uncertain && head->id != f->id))
 			world_fail(m->world, "an acknowledged version of a file was lost", f->id,

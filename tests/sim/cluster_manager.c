@@ -8,7 +8,7 @@ static uint8_t *take_snapshot(void *arg, size_t *ret_n)
 	size_t cap = 1 << 22, n = 0, chunk_size;
 	uint8_t *p = sw_alloc(cap);
 
-	while ((chunk_size = store_snapshot_next(s, p + n, cap - n)) > 0)
+	while ((chunk_size = store_snapshot_read(s, p + n, cap - n)) > 0)
 		n += chunk_size;
 	store_snapshot_end(s);
 	*ret_n = n;

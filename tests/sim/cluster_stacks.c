@@ -53,7 +53,7 @@ static uint64_t secret_content(const Pb__Secret *s)
 
 static const Pb__Stack *find_stack(const struct store *store)
 {
-	return (const Pb__Stack *)store_find_name(store, PB__KIND__KIND_STACK, STACK);
+	return (const Pb__Stack *)store_find_by_name(store, PB__KIND__KIND_STACK, STACK);
 }
 
 /* A digest of the versions that the stack's services use; 0 if the services disagree. */

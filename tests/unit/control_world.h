@@ -194,12 +194,12 @@ static inline void deploy_ok(struct world *w, Pb__StackSpec *spec)
 
 static inline const Pb__Service *find_service(struct world *w, const char *name)
 {
-	return (const Pb__Service *)store_find_name(w->store, PB__KIND__KIND_SERVICE, name);
+	return (const Pb__Service *)store_find_by_name(w->store, PB__KIND__KIND_SERVICE, name);
 }
 
 static inline const Pb__Secret *find_secret(struct world *w, const char *name)
 {
-	return (const Pb__Secret *)store_find_name(w->store, PB__KIND__KIND_SECRET, name);
+	return (const Pb__Secret *)store_find_by_name(w->store, PB__KIND__KIND_SECRET, name);
 }
 
 static inline bool has_content(const Pb__Secret *s, const char *data)

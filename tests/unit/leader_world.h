@@ -245,7 +245,7 @@ static inline uint64_t new_service(struct world *w, Pb__ServiceMode mode, uint64
 
 static inline uint64_t web_id(struct world *w)
 {
-	return store_find_name(w->store, PB__KIND__KIND_SERVICE, "web")->id;
+	return store_find_by_name(w->store, PB__KIND__KIND_SERVICE, "web")->id;
 }
 
 /*

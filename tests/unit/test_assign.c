@@ -417,7 +417,7 @@ static void views_are_built_from_existing_and_restored_state(void **state)
 	assert_int_equal(expect_single_peer(f, 0), PULLING_NODE);
 
 	snapshot = store_snapshot_begin(f->store);
-	n = store_snapshot_next(snapshot, data, sizeof data);
+	n = store_snapshot_read(snapshot, data, sizeof data);
 	store_snapshot_end(snapshot);
 	assign_free(f->assign);
 	store_free(f->store);

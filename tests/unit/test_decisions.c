@@ -151,7 +151,7 @@ static struct store *copy_store_to(struct store *target)
 	struct store_snapshot *snapshot = store_snapshot_begin(fixture.store);
 	size_t n = 0, got;
 
-	while ((got = store_snapshot_next(snapshot, data + n, sizeof data - n)) > 0)
+	while ((got = store_snapshot_read(snapshot, data + n, sizeof data - n)) > 0)
 		n += got;
 	store_snapshot_end(snapshot);
 	assert_int_equal(store_restore(target, data, n, NULL), 0);

@@ -829,7 +829,7 @@ static void agents_are_brought_up_to_date_after_a_raft_snapshot(void **state)
 {
 	struct store_snapshot *snapshot = store_snapshot_begin(fixture.store);
 	uint8_t data[1024];
-	size_t n = store_snapshot_next(snapshot, data, sizeof data);
+	size_t n = store_snapshot_read(snapshot, data, sizeof data);
 
 	(void)state;
 	store_snapshot_end(snapshot);

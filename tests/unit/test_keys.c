@@ -333,7 +333,7 @@ static struct store *copy_via_snapshot(struct store *s)
 {
 	static uint8_t buf[1 << 20];
 	struct store_snapshot *snap = store_snapshot_begin(s);
-	size_t n = store_snapshot_next(snap, buf, sizeof buf);
+	size_t n = store_snapshot_read(snap, buf, sizeof buf);
 	struct store *restored = store_new();
 
 	store_snapshot_end(snap);

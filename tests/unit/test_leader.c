@@ -858,7 +858,7 @@ static void the_leader_continues_from_a_restored_snapshot(void **state)
 	assert_false(first_task(source)->reachable);
 	scale(source, 2);
 	snapshot = store_snapshot_begin(source->store);
-	n = store_snapshot_next(snapshot, data, sizeof data);
+	n = store_snapshot_read(snapshot, data, sizeof data);
 	store_snapshot_end(snapshot);
 	settle(w);
 	assert_int_equal(store_restore(w->store, data, n, NULL), 0);

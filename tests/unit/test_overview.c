@@ -522,7 +522,7 @@ static void restoring_a_snapshot_replaces_the_counts(void **state)
 	size_t len = 0, chunk_len;
 
 	(void)state;
-	while ((chunk_len = store_snapshot_next(snapshot, data + len, sizeof data - len)) > 0)
+	while ((chunk_len = store_snapshot_read(snapshot, data + len, sizeof data - len)) > 0)
 		len += chunk_len;
 	store_snapshot_end(snapshot);
 	put_task(3, 3, 3, NEW_REV, RUNNING);

@@ -331,8 +331,8 @@ static void a_node_without_a_description_has_no_resources(void **state)
 	assert_string_equal(commit_and_explain(1),
 			    "insufficient resources (memory: 1 MiB requested, 0 of 0 MiB free);"
 			    "not available for new tasks (it is paused);");
-	assert_true(sched_node_still_suitable(store_revision(fixture.store, 1)->task,
-					      store_node(fixture.store, 1)));
+	assert_true(sched_node_is_still_suitable(store_revision(fixture.store, 1)->task,
+						 store_node(fixture.store, 1)));
 }
 
 static void a_task_without_a_revision_has_no_requirements(void **state)
@@ -364,7 +364,7 @@ static void a_task_waits_if_its_preassigned_node_does_not_exist(void **state)
 	put_task(1, 1, "node_id: 9");
 	schedule();
 	assert_int_equal(store_task(fixture.store, 1)->state, PB__TASK_STATE__TASK_PENDING);
-	assert_false(sched_node_accepts(fixture.sched, 1, 1, 9, fixture.now_ms));
+	assert_false(sched_can_move_to_node(fixture.sched, 1, 1, 9, fixture.now_ms));
 }
 
 static void task_failures_are_remembered_until_the_revision_is_removed(void **state)
@@ -378,13 +378,13 @@ static void task_failures_are_remembered_until_the_revision_is_removed(void **st
 	commit();
 	PUT(REVISION, 1, "task { placement { } }");
 	commit();
-	assert_false(sched_node_accepts(fixture.sched, 1, 1, 1, fixture.now_ms));
+	assert_false(sched_can_move_to_node(fixture.sched, 1, 1, 1, fixture.now_ms));
 	store_tx_remove(fixture.tx, PB__KIND__KIND_REVISION, 1);
 	commit();
 	put_service(1, "", "");
 	commit();
-	assert_true(sched_node_accepts(fixture.sched, 1, 1, 1, fixture.now_ms));
-	assert_true(sched_node_accepts(fixture.sched, 1, 1, 2, fixture.now_ms));
+	assert_true(sched_can_move_to_node(fixture.sched, 1, 1, 1, fixture.now_ms));
+	assert_true(sched_can_move_to_node(fixture.sched, 1, 1, 2, fixture.now_ms));
 }
 
 static void the_fit_score_is_that_of_the_scarcest_requested_resource(void **state)

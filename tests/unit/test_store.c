@@ -109,7 +109,7 @@ static void names_are_unique_but_can_be_reused_in_the_same_transaction(void **st
 	store_tx_remove(tx, PB__KIND__KIND_SERVICE, 7);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, new_service(8, "web"));
 	assert_int_equal(commit(s, tx), 0);
-	assert_int_equal(store_find_name(s, PB__KIND__KIND_SERVICE, "web")->id, 8);
+	assert_int_equal(store_find_by_name(s, PB__KIND__KIND_SERVICE, "web")->id, 8);
 	assert_null(store_service(s, 7));
 	/* An edit that does not change an object's name does not free the name. */
 	tx = store_tx_new(s, 1);
@@ -215,7 +215,7 @@ static size_t save_snapshot(struct store *s, uint8_t *buf, size_t cap, size_t ch
 	struct store_snapshot *snap = store_snapshot_begin(s);
 	size_t n = 0, len;
 
-	while ((len = store_snapshot_next(snap, buf + n,
+	while ((len = store_snapshot_read(snap, buf + n,
 					  chunk_size < cap - n ? chunk_size : cap - n)) > 0)
 		n += len;
 	store_snapshot_end(snap);
@@ -552,7 +552,7 @@ static void a_manager_below_the_cluster_level_stops(void **state)
 	store_set_supported_level(s, LEVEL(3, 4));
 	create_cluster(s, LEVEL(3, 4));
 	snap = store_snapshot_begin(s);
-	n = store_snapshot_next(snap, buf, sizeof buf);
+	n = store_snapshot_read(snap, buf, sizeof buf);
 	store_snapshot_end(snap);
 	assert_int_equal(store_restore(outdated, buf, n, &err), SW_EUNSUPP);
 	assert_string_equal(err.msg, "the cluster's state needs release 3.4: upgrade this manager");
@@ -637,12 +637,12 @@ static void a_snapshot_replaces_everything_and_must_be_intact(void **state)
 	struct store *target = store_with_service(8, "old"), *source = store_with_service(7, "web");
 	struct store_snapshot *snapshot = store_snapshot_begin(source);
 	uint8_t data[256] = {0}, *row_id;
-	size_t n = store_snapshot_next(snapshot, data, sizeof data);
+	size_t n = store_snapshot_read(snapshot, data, sizeof data);
 
 	(void)state;
 	store_snapshot_end(snapshot);
 	assert_int_equal(store_restore(target, data, n, NULL), 0);
-	assert_null(store_find_name(target, PB__KIND__KIND_SERVICE, "old"));
+	assert_null(store_find_by_name(target, PB__KIND__KIND_SERVICE, "old"));
 	assert_false(store_digest_differs(target, 1, store_digest(source)));
 	for (size_t size = 0; size <= n + 1; size++) {
 		assert_int_equal(store_restore(target, data, size, NULL),
@@ -668,7 +668,7 @@ static void a_restore_frees_a_name_even_if_its_object_is_still_referenced(void *
 	assert_int_equal(
 		store_restore(s, data, save_snapshot(empty, data, sizeof data, sizeof data), NULL),
 		0);
-	assert_null(store_find_name(s, PB__KIND__KIND_SERVICE, "web"));
+	assert_null(store_find_by_name(s, PB__KIND__KIND_SERVICE, "web"));
 	store_snapshot_end(in_transfer);
 	store_free(empty);
 	store_free(s);
