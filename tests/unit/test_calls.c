@@ -105,7 +105,7 @@ static void a_watch_shows_no_secrets(void **state)
 
 /* ---- logs ---- */
 
-enum { SERVICE_ID = 0x300, LINE_TIME_MS = 1234567, MAX_REQUESTS = 10 };
+enum { SERVICE_ID = 0x300, TASK_ID = SERVICE_ID + 1, LINE_TIME_MS = 1234567, MAX_REQUESTS = 10 };
 
 static struct {
 	unsigned n_requests;
@@ -123,6 +123,7 @@ static void agent_on_logs(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	assert_in_range(fake_agent.n_requests, 0, MAX_REQUESTS - 1);
 	fake_agent.since_ms[fake_agent.n_requests] = request->since_ms;
 	fake_agent.tail[fake_agent.n_requests++] = request->tail;
+	line.task_id = TASK_ID;
 	line.time_ms = LINE_TIME_MS;
 	assert_true(rpc_stream_send(s, &line.base));
 	sw_fail(&err, SW_EUNAVAIL, "the agent is stopping");
@@ -182,7 +183,7 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
 	r->task = msg_clone_of(Pb__TaskSpec, s->spec->task);
 	store_tx_create(tx, PB__KIND__KIND_REVISION, r);
 	pb__task__init(t);
-	t->id = SERVICE_ID + 1;
+	t->id = TASK_ID;
 	t->service_id = SERVICE_ID;
 	t->revision_id = r->id;
 	t->slot = 1;
@@ -226,7 +227,7 @@ static void following_a_log_resumes_where_the_stream_broke(void **state)
 	assert_int_equal(fake_agent.tail[0], 5);
 	assert_int_equal(fake_agent.since_ms[0], 0);
 	assert_int_equal(fake_agent.tail[1], -1); /* no limit */
-	assert_int_equal(fake_agent.since_ms[1], LINE_TIME_MS + 1);
+	assert_int_equal(fake_agent.since_ms[1], LINE_TIME_MS);
 	rpc_stream_cancel(s);
 }
 

@@ -1,6 +1,7 @@
 // links: agent_cluster
 /* The timers and flow control of a node's session, tested with a frozen clock and fake RPCs. */
 #include "agent/cluster/session.h"
+#include "base/clock.h"
 #include "base/loop.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -147,6 +148,7 @@ static int setup(void **state)
 	(void)state;
 	f++;
 	loop_time_freeze();
+	frozen_at_ms += (int64_t)sw_ms_to_next_period(CLUSTER_DEFAULT_HEARTBEAT_MS);
 	uv_loop_init(&f->loop);
 	sw_rand_init(&f->rand, 1);
 	f->id = (struct identity){.cert = "cert",
