@@ -37,14 +37,14 @@ scaled() {
 
 # wait_for SECONDS WHAT COMMAND...: retries the command until it succeeds. Gives up after `scaled SECONDS` seconds.
 wait_for() {
-	local began=$SECONDS limit=$1 what=$2
+	local start_time=$SECONDS limit=$1 what=$2
 	shift 2
 	until "$@" >/dev/null 2>&1; do
-		[ $((SECONDS - began)) -le "$limit" ] || [ $((SECONDS - began)) -le "$(scaled "$limit")" ] ||
+		[ $((SECONDS - start_time)) -le "$limit" ] || [ $((SECONDS - start_time)) -le "$(scaled "$limit")" ] ||
 			{ echo "timed out waiting for $what" >&2; return 1; }
 		sleep 0.05
 	done
 }
 
-# has_ended PID: succeeds if all threads of the process have exited, even if it has not been reaped yet.
-has_ended() { ! grep -qs '^State:.[^ZX]' "/proc/$1"/task/*/status; }
+# process_has_exited PID: succeeds if all threads of the process have exited, even if it has not been reaped yet.
+process_has_exited() { ! grep -qs '^State:.[^ZX]' "/proc/$1"/task/*/status; }

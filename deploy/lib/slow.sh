@@ -6,7 +6,7 @@
 
 # slow NODE MS: delays each packet by MS milliseconds in each direction. If MS is 0, the delay is removed.
 slow() {
-	local node=$1 ms=$2 d=$run/$1/slow side
+	local node=$1 ms=$2 d=$run_dir/$1/slow side
 	check_node "$node"
 	[[ $ms =~ ^[0-9]{1,5}$ ]] || die "slow $node $ms: expected a number of milliseconds"
 	remove_delay "$node"
@@ -14,24 +14,24 @@ slow() {
 	"$here/install-deps" slow
 	mkdir "$d"
 	for side in a b; do
-		ip -n "$hub" tuntap add "$side$node" mode tap
-		nsenter --net="/run/netns/$hub" vde_switch --daemon --hub --tap "$side$node" --sock "$d/$side" \
+		ip -n "$switch_ns" tuntap add "$side$node" mode tap
+		nsenter --net="/run/netns/$switch_ns" vde_switch --daemon --hub --tap "$side$node" --sock "$d/$side" \
 			--pidfile "$d/$side.pid"
 		wait_for 30 "vde_switch to start" test -S "$d/$side/ctl"
 	done
 	wirefilter --daemon --pidfile "$d/wire.pid" -v "$d/a:$d/b" -d "$ms" </dev/null
 	wait_for 30 "wirefilter to start" test -s "$d/wire.pid"
-	ip -n "$hub" link add "s$node" up type bridge
-	ip -n "$hub" link set "a$node" master "s$node" up
-	ip -n "$hub" link set "b$node" master br0 up
-	ip -n "$hub" link set "p$node" master "s$node"
+	ip -n "$switch_ns" link add "s$node" up type bridge
+	ip -n "$switch_ns" link set "a$node" master "s$node" up
+	ip -n "$switch_ns" link set "b$node" master br0 up
+	ip -n "$switch_ns" link set "p$node" master "s$node"
 }
 
 remove_delay() {
-	local d=$run/$1/slow name
+	local d=$run_dir/$1/slow name
 	[ -d "$d" ] || return 0
-	ip -n "$hub" link set "p$1" master br0 2>/dev/null || true
+	ip -n "$switch_ns" link set "p$1" master br0 2>/dev/null || true
 	for name in wire a b; do kill -9 "$(cat "$d/$name.pid" 2>/dev/null)" 2>/dev/null || true; done
-	for name in s a b; do ip -n "$hub" link del "$name$1" 2>/dev/null || true; done
+	for name in s a b; do ip -n "$switch_ns" link del "$name$1" 2>/dev/null || true; done
 	rm -rf "$d"
 }

@@ -34,5 +34,5 @@ check "the processes are killed" within 10 kill_lab
 echo "$bystander" >"$run/n1/holder"
 check "the lab is not up" says 'not up' "$lab" status
 check "the demo starts afresh" says 'visit 1, served by' "$top/deploy/demo"
-check "the unrelated process is still alive" not has_ended "$bystander"
+check "the unrelated process is still alive" not process_has_exited "$bystander"
 finish
