@@ -1,7 +1,8 @@
 // links: container
 /*
- * The sealed in-memory copy (a memfd) of the OCI runtime, tested with readlink in place of the
- * runtime. Given the argument /proc/self/exe, readlink prints the path of its own executable.
+ * The OCI runtime is started from a sealed (unmodifiable) copy in memory, a memfd. In these tests,
+ * the program that is copied is readlink rather than a real runtime. Given the argument
+ * /proc/self/exe, readlink prints the path of its own executable.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -19,17 +20,15 @@
 #include <cmocka.h>
 
 struct fixture {
-	char dir[40], program[60];
+	char dir[40], program_path[60];
 	struct rt_sealed *sealed;
 };
 
-/*
- * Replaces the program with a copy of `from` by renaming it into place, as a package manager does.
- */
-static void install_program(const struct fixture *f, const char *from)
+/* Copies `source_path` and renames the copy over the program, as a package manager would. */
+static void install_program(const struct fixture *f, const char *source_path)
 {
-	sw_autofree char *command =
-		sw_asprintf("cp %s %s/new && mv %s/new %s", from, f->dir, f->dir, f->program);
+	sw_autofree char *command = sw_asprintf("cp %s %s/new && mv %s/new %s", source_path, f->dir,
+						f->dir, f->program_path);
 
 	assert_int_equal(system(command), 0);
 }
@@ -40,7 +39,7 @@ static int setup(void **state)
 
 	strcpy(f->dir, "/tmp/test_sealed.XXXXXX");
 	assert_non_null(mkdtemp(f->dir));
-	snprintf(f->program, sizeof f->program, "%s/program", f->dir);
+	snprintf(f->program_path, sizeof f->program_path, "%s/program", f->dir);
 	install_program(f, "/bin/readlink");
 	*state = f;
 	return 0;
@@ -76,7 +75,7 @@ static void a_program_runs_from_its_sealed_copy(void **state)
 	char run_dir[60];
 
 	assert_int_equal(mkdir(strcat(strcpy(run_dir, f->dir), "/run"), 0700), 0);
-	f->sealed = rt_sealed_new(f->program, run_dir);
+	f->sealed = rt_sealed_new(f->program_path, run_dir);
 	assert_non_null(f->sealed);
 	expect_output(f, "/memfd:program (deleted)\n");
 
@@ -90,30 +89,30 @@ static void a_program_runs_from_its_sealed_copy(void **state)
 static void an_upgraded_program_is_copied_again(void **state)
 {
 	struct fixture *f = *state;
-	sw_autofree char *backup = sw_asprintf("%s/old", f->dir);
+	sw_autofree char *backup_path = sw_asprintf("%s/old", f->dir);
 	char run_dir[60];
 
 	assert_int_equal(mkdir(strcat(strcpy(run_dir, f->dir), "/run"), 0700), 0);
-	f->sealed = rt_sealed_new(f->program, run_dir);
+	f->sealed = rt_sealed_new(f->program_path, run_dir);
 	assert_non_null(f->sealed);
-	assert_int_equal(linkat(AT_FDCWD, f->program, AT_FDCWD, backup, 0), 0);
+	assert_int_equal(linkat(AT_FDCWD, f->program_path, AT_FDCWD, backup_path, 0), 0);
 	install_program(f, "/bin/echo");
 	expect_output(f, "/memfd:program (deleted)\n");
 	rt_sealed_refresh(f->sealed);
 	expect_output(f, "/proc/self/exe\n");
 	/* Undo the upgrade. */
-	assert_int_equal(rename(backup, f->program), 0);
+	assert_int_equal(rename(backup_path, f->program_path), 0);
 	rt_sealed_refresh(f->sealed);
 	expect_output(f, "/memfd:program (deleted)\n");
 }
 
 /*
- * Runs the shell command `change` in the program's folder. Returns whether a refresh then copies
+ * Runs `change_command` with a shell in the program's folder. Returns whether a refresh then copies
  * the program again.
  */
-static bool is_copied_again_after(const struct fixture *f, const char *change)
+static bool is_copied_again_after(const struct fixture *f, const char *change_command)
 {
-	sw_autofree char *command = sw_asprintf("cd %s && %s", f->dir, change);
+	sw_autofree char *command = sw_asprintf("cd %s && %s", f->dir, change_command);
 	sw_autoclose int old_fd = open(rt_sealed_path(f->sealed), O_RDONLY | O_CLOEXEC);
 	struct stat before, after;
 
@@ -131,10 +130,10 @@ static void only_a_changed_and_readable_program_is_copied_again(void **state)
 	sw_autofree char *run_dir = sw_asprintf("%s/run", f->dir),
 			 *stale_link = sw_asprintf("%s/program", run_dir);
 
-	assert_null(rt_sealed_new(f->program, run_dir));
+	assert_null(rt_sealed_new(f->program_path, run_dir));
 	assert_int_equal(mkdir(run_dir, 0700), 0);
 	assert_int_equal(symlink("/left/by/an/earlier/agent", stale_link), 0);
-	f->sealed = rt_sealed_new(f->program, run_dir);
+	f->sealed = rt_sealed_new(f->program_path, run_dir);
 	assert_non_null(f->sealed);
 	assert_false(is_copied_again_after(f, "true"));
 	assert_true(is_copied_again_after(f, "touch -d @1 program"));

@@ -1,8 +1,8 @@
 // links: container
 // with: lib/transcript.c
 /*
- * Lists the system calls that the seccomp profile allows for each capability, so that no change to
- * the profile goes unnoticed.
+ * Lists the system calls that the seccomp profile allows for each capability, and compares the
+ * lists with those in tests/data/seccomp, so that no change to the profile goes unnoticed.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -52,9 +52,9 @@ static void expect_file(const struct rt_file *f, const char *path, const char *t
 static void secrets_have_the_requested_path_and_owner(void **state)
 {
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
-	Pb__FileRef plain = make_ref(1, "key"), custom = make_ref(1, "key"),
-		    config = make_ref(2, "conf");
-	Pb__FileRef *secrets[] = {&plain, &custom}, *configs[] = {&config};
+	Pb__FileRef default_ref = make_ref(1, "key"), custom_ref = make_ref(1, "key"),
+		    config_ref = make_ref(2, "conf");
+	Pb__FileRef *secrets[] = {&default_ref, &custom_ref}, *configs[] = {&config_ref};
 	struct task t = {0};
 	struct rt_file *files;
 	struct sw_error err;
@@ -63,10 +63,10 @@ static void secrets_have_the_requested_path_and_owner(void **state)
 	(void)state;
 	secret_spec.data = (ProtobufCBinaryData){4, (uint8_t *)"1234"};
 	config_spec.data = (ProtobufCBinaryData){3, (uint8_t *)"a=b"};
-	custom.target = (char *)"/etc/key";
-	custom.uid = (char *)"1000";
-	custom.gid = (char *)"50";
-	custom.mode = 0400;
+	custom_ref.target = (char *)"/etc/key";
+	custom_ref.uid = (char *)"1000";
+	custom_ref.gid = (char *)"50";
+	custom_ref.mode = 0400;
 	c.secrets = secrets;
 	c.n_secrets = 2;
 	c.configs = configs;
@@ -82,7 +82,7 @@ static void secrets_have_the_requested_path_and_owner(void **state)
 	task_files_free(files, n);
 }
 
-static void the_error_names_the_kind_of_file_and_its_problem(void **state)
+static void errors_say_whether_a_secret_or_a_config_is_at_fault_and_why(void **state)
 {
 	static const struct {
 		bool is_secret;
@@ -118,10 +118,10 @@ static void the_error_names_the_kind_of_file_and_its_problem(void **state)
 	}
 }
 
-static void the_error_names_a_missing_secret(void **state)
+static void a_missing_secret_is_reported_by_name(void **state)
 {
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
-	Pb__FileRef missing = make_ref(3, "key"), *secrets[] = {&missing};
+	Pb__FileRef missing_ref = make_ref(3, "key"), *secrets[] = {&missing_ref};
 	struct task t = {0};
 	struct rt_file *files;
 	struct sw_error err;
@@ -139,8 +139,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(secrets_have_the_requested_path_and_owner),
-		cmocka_unit_test(the_error_names_the_kind_of_file_and_its_problem),
-		cmocka_unit_test(the_error_names_a_missing_secret),
+		cmocka_unit_test(errors_say_whether_a_secret_or_a_config_is_at_fault_and_why),
+		cmocka_unit_test(a_missing_secret_is_reported_by_name),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

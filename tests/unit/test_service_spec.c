@@ -1,6 +1,6 @@
 // links: control
 // with: lib/msg_text.c
-/* Tests which service specs are valid, and which changes to a spec start an update. */
+/* Validating service specs, and deciding whether a change to a spec starts a rolling update. */
 #include "manager/sched/constraint.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_world.h"
@@ -68,12 +68,12 @@ static void each_limit_of_a_spec_is_enforced(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_automsg Pb__ServiceSpec *valid = make_spec(rows[i].valid),
-					   *invalid = make_spec(rows[i].invalid);
+		sw_automsg Pb__ServiceSpec *valid_spec = make_spec(rows[i].valid),
+					   *invalid_spec = make_spec(rows[i].invalid);
 
-		if (ctl_check_service(&w->control, valid, &w->err) != 0)
+		if (ctl_check_service(&w->control, valid_spec, &w->err) != 0)
 			fail_msg("row %zu: %s", i, w->err.msg);
-		if (ctl_check_service(&w->control, invalid, &w->err) == 0)
+		if (ctl_check_service(&w->control, invalid_spec, &w->err) == 0)
 			fail_msg("row %zu: the invalid spec was accepted", i);
 	}
 	world_free(w);
@@ -112,14 +112,18 @@ static void naming_rules_are_stricter_for_services_than_for_other_objects(void *
 static const Pb__Service *put_service(struct world *w, struct fields fields)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
-	int changed;
+	int change_kind;
 
-	ctl_put_service(&w->control, tx, make_spec(fields), 0, &changed);
+	ctl_put_service(&w->control, tx, make_spec(fields), 0, &change_kind);
 	commit(w, tx);
 	store_tx_free(tx);
 	return find_service(w, "web");
 }
 
+/*
+ * A revision is a version of a service's task spec. Revisions belong to the same family if they
+ * differ only in placement or pull policy.
+ */
 static void only_some_changes_replace_tasks(void **state)
 {
 	static const struct {
@@ -150,7 +154,7 @@ static void only_some_changes_replace_tasks(void **state)
 	}
 }
 
-static void each_constraint_key_reads_its_own_field(void **state)
+static void each_constraint_key_selects_the_right_field_of_a_node(void **state)
 {
 	static const char *const rows[][2] = {
 		{"node.hostname", "n1"},       {"node.role", "manager"},
@@ -173,7 +177,7 @@ int main(void)
 		cmocka_unit_test(each_limit_of_a_spec_is_enforced),
 		cmocka_unit_test(naming_rules_are_stricter_for_services_than_for_other_objects),
 		cmocka_unit_test(only_some_changes_replace_tasks),
-		cmocka_unit_test(each_constraint_key_reads_its_own_field),
+		cmocka_unit_test(each_constraint_key_selects_the_right_field_of_a_node),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,11 @@
 // links: agent_cluster
 /*
- * A node's session with a manager, and the renewal of its certificate. A fake manager runs in the
- * same process. Sessions are never freed, so each test uses its own event loop.
+ * A node's session with a manager, and the renewal of the node's certificate. The node opens a
+ * stream and sends a hello; it is "attached" once the manager answers. The manager then sends the
+ * node its assignments (the tasks to run), with a version number.
+ *
+ * A fake manager runs in the same process. Sessions are never freed, so each test uses its own
+ * event loop.
  */
 #include "agent/cluster/renew.h"
 #include "agent/cluster/session.h"
@@ -19,8 +23,8 @@ enum { NODE_ID = 0xabc, TASK_ID = 5 };
 
 struct manager {
 	struct world *world;
-	struct rpc_stream *session;
-	unsigned hellos, session_ends, statuses, heartbeats, acks, certs_issued;
+	struct rpc_stream *stream; /* the manager's end of the session */
+	unsigned n_hellos, n_session_ends, n_statuses, n_heartbeats, n_acks, n_certs_issued;
 	unsigned refusals_left; /* how many more certificate requests to refuse */
 	char last_ack[40];      /* "NETWORK_ID: VERSION", followed by the error if any */
 	uint64_t seen_version;  /* the newest assignment version, as reported in the hello */
@@ -31,12 +35,13 @@ struct manager {
 struct node {
 	struct manager manager;
 	struct sw_rand rand;
-	struct identity id;
+	struct identity identity;
 	struct rpc_tls *tls;
 	struct session *session;
 	char dir[64];
-	unsigned attached, assigned, removed, role_changes; /* how often each callback has run */
-	unsigned n_tasks;                                   /* the number of tasks last assigned */
+	/* how many times each callback has run */
+	unsigned n_attach_calls, n_assignment_calls, n_removal_calls, n_role_changes;
+	unsigned n_tasks; /* the number of tasks last assigned */
 	Pb__NodeRole role;
 };
 
@@ -51,21 +56,21 @@ static void session_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 	struct manager *manager = arg;
 
 	if (m->hello != NULL) {
-		manager->hellos++;
+		manager->n_hellos++;
 		manager->seen_version = m->hello->seen;
 		answer.node_id = NODE_ID;
 		assert_true(rpc_stream_send(s, &answer.base));
 	}
-	manager->heartbeats += m->heartbeat;
+	manager->n_heartbeats += m->heartbeat;
 	for (size_t i = 0; i < m->n_acks; i++) {
 		snprintf(manager->last_ack, sizeof manager->last_ack, "%llu: %llu%s",
 			 (unsigned long long)m->acks[i]->network_id,
 			 (unsigned long long)m->acks[i]->version, m->acks[i]->error);
-		manager->acks++;
+		manager->n_acks++;
 	}
 	for (size_t i = 0; i < m->n_statuses; i++) {
 		manager->last_state = m->statuses[i]->state;
-		manager->statuses++;
+		manager->n_statuses++;
 	}
 }
 
@@ -74,9 +79,9 @@ static void session_on_end(struct rpc_stream *s, const struct sw_error *status, 
 	struct manager *manager = arg;
 
 	(void)status;
-	if (manager->session == s)
-		manager->session = NULL;
-	manager->session_ends++;
+	if (manager->stream == s)
+		manager->stream = NULL;
+	manager->n_session_ends++;
 }
 
 static void manager_on_session(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -86,7 +91,7 @@ static void manager_on_session(struct rpc_stream *s, const ProtobufCMessage *m, 
 	struct manager *manager = arg;
 
 	(void)m;
-	manager->session = s;
+	manager->stream = s;
 	rpc_stream_set_ops(s, &ops, manager);
 }
 
@@ -111,7 +116,7 @@ static void manager_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, 
 			 cluster_id, DAY_MS, &cert, &err),
 		0);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
-	manager->certs_issued++;
+	manager->n_certs_issued++;
 	rpc_stream_reply(s, &r.base);
 }
 
@@ -137,7 +142,7 @@ static Pb__NodeDescription *describe_node(void *arg)
 
 static void node_on_attached(void *arg)
 {
-	((struct node *)arg)->attached++;
+	((struct node *)arg)->n_attach_calls++;
 }
 
 static void node_on_assignments(void *arg, const Pb__Assignments *m)
@@ -145,20 +150,20 @@ static void node_on_assignments(void *arg, const Pb__Assignments *m)
 	struct node *node = arg;
 
 	node->n_tasks = (unsigned)m->n_tasks;
-	node->assigned++;
+	node->n_assignment_calls++;
 }
 
-static void node_on_role(void *arg, Pb__NodeRole role)
+static void node_on_role_change(void *arg, Pb__NodeRole role)
 {
 	struct node *node = arg;
 
 	node->role = role;
-	node->role_changes++;
+	node->n_role_changes++;
 }
 
 static void node_on_removed(void *arg)
 {
-	((struct node *)arg)->removed++;
+	((struct node *)arg)->n_removal_calls++;
 }
 
 static struct node *node_new(struct world *w, const char *ou)
@@ -168,9 +173,9 @@ static struct node *node_new(struct world *w, const char *ou)
 	 * leaks.
 	 */
 	static struct node nodes[16], *next = nodes;
-	static const struct rpc_table terminator = {0};
+	static const struct rpc_table end_of_tables = {0};
 	struct node *node = next++;
-	const struct rpc_table tables[] = {{manager_methods, &node->manager}, terminator};
+	const struct rpc_table tables[] = {{manager_methods, &node->manager}, end_of_tables};
 	const struct rpc_server_options options = {.tables = tables};
 	struct sw_error err;
 	struct credentials creds;
@@ -186,24 +191,24 @@ static struct node *node_new(struct world *w, const char *ou)
 
 	creds = make_credentials(w->ca, w->ca_key, ou, cluster_id, DAY_MS);
 	node->tls = rpc_tls_new(creds.cert, creds.key, w->ca, &err);
-	assert_int_equal(
-		identity_set_credentials(&node->id, creds.cert, creds.key, sw_strdup(w->ca), &err),
-		0);
+	assert_int_equal(identity_set_credentials(&node->identity, creds.cert, creds.key,
+						  sw_strdup(w->ca), &err),
+			 0);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
-	node->id.managers = sw_strv_add(NULL, w->address);
+	node->identity.managers = sw_strv_add(NULL, w->address);
 	strcpy(node->dir, "/tmp/test-session-XXXXXX");
 	assert_non_null(mkdtemp(node->dir));
 	sw_rand_init(&node->rand, 1);
 
 	const struct session_env env = {.loop = &w->loop,
 					.rand = &node->rand,
-					.id = &node->id,
+					.id = &node->identity,
 					.identity_dir = node->dir,
 					.tls = &node->tls,
 					.describe = describe_node,
 					.on_attached = node_on_attached,
 					.on_assignments = node_on_assignments,
-					.on_role = node_on_role,
+					.on_role = node_on_role_change,
 					.on_removed = node_on_removed,
 					.arg = node};
 	node->session = session_new(&env);
@@ -215,11 +220,11 @@ static int node_stop(struct node *node)
 {
 	struct world *w = node->manager.world;
 	struct sw_error err;
-	unsigned session_ends = node->manager.session_ends;
+	unsigned n_ends_before = node->manager.n_session_ends;
 
 	session_stop(node->session);
-	if (node->manager.session != NULL)
-		run_until(w, &node->manager.session_ends, session_ends + 1);
+	if (node->manager.stream != NULL)
+		run_until(w, &node->manager.n_session_ends, n_ends_before + 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	for (int i = 0; i < 100; i++)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
@@ -234,31 +239,31 @@ static void send_assignments(struct node *node, uint64_t version)
 	Pb__Assignments a = PB__ASSIGNMENTS__INIT;
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 	sw_autofree uint8_t *packed = NULL;
-	unsigned before = node->assigned;
+	unsigned n_calls_before = node->n_assignment_calls;
 
 	a.version = version;
 	m.assignments_part.len = msg_pack(&a.base, &packed);
 	m.assignments_part.data = packed;
 	m.last_part = true;
-	assert_true(rpc_stream_send(node->manager.session, &m.base));
-	run_until(node->manager.world, &node->assigned, before + 1);
+	assert_true(rpc_stream_send(node->manager.stream, &m.base));
+	run_until(node->manager.world, &node->n_assignment_calls, n_calls_before + 1);
 }
 
-static void the_newest_version_seen_is_forgotten_on_leaving_the_cluster(void **state)
+static void a_node_forgets_its_assignment_version_when_it_leaves_the_cluster(void **state)
 {
 	struct node *node = node_new(*state, PKI_OU_WORKER);
 
 	session_start(node->session);
-	run_until(*state, &node->attached, 1);
+	run_until(*state, &node->n_attach_calls, 1);
 	send_assignments(node, 7);
 	send_assignments(node, 3);
-	rpc_stream_cancel(node->manager.session);
-	run_until(*state, &node->attached, 2);
+	rpc_stream_cancel(node->manager.stream);
+	run_until(*state, &node->n_attach_calls, 2);
 	assert_int_equal(node->manager.seen_version, 7);
 	session_stop(node->session);
-	run_until(*state, &node->manager.session_ends, 2);
+	run_until(*state, &node->manager.n_session_ends, 2);
 	session_start(node->session); /* as if the node had joined another cluster */
-	run_until(*state, &node->attached, 3);
+	run_until(*state, &node->n_attach_calls, 3);
 	assert_int_equal(node->manager.seen_version, 0);
 	assert_int_equal(node_stop(node), 0);
 }
@@ -279,12 +284,12 @@ static void only_the_latest_status_is_sent_after_a_reconnect(void **state)
 	report_status(node, PB__TASK_STATE__TASK_STARTING);
 	report_status(node, PB__TASK_STATE__TASK_RUNNING);
 	session_start(node->session);
-	run_until(*state, &node->manager.statuses, 1);
+	run_until(*state, &node->manager.n_statuses, 1);
 	assert_int_equal(node->manager.last_state, PB__TASK_STATE__TASK_RUNNING);
-	rpc_stream_cancel(node->manager.session);
-	run_until(*state, &node->attached, 2); /* the session reconnects by itself */
+	rpc_stream_cancel(node->manager.stream);
+	run_until(*state, &node->n_attach_calls, 2); /* the session reconnects by itself */
 	report_status(node, PB__TASK_STATE__TASK_COMPLETE);
-	run_until(*state, &node->manager.statuses, 2);
+	run_until(*state, &node->manager.n_statuses, 2);
 	assert_int_equal(node->manager.last_state, PB__TASK_STATE__TASK_COMPLETE);
 	assert_int_equal(node_stop(node), 0);
 }
@@ -307,16 +312,16 @@ static void assignments_can_arrive_in_parts(void **state)
 	a.version = 9;
 	size = msg_pack(&a.base, &packed);
 	session_start(node->session);
-	run_until(*state, &node->attached, 1);
+	run_until(*state, &node->n_attach_calls, 1);
 	for (size_t offset = 0; offset < size; offset++) {
 		m.assignments_part = (ProtobufCBinaryData){1, packed + offset};
 		m.last_part = offset + 1 == size;
-		assert_true(rpc_stream_send(node->manager.session, &m.base));
+		assert_true(rpc_stream_send(node->manager.stream, &m.base));
 	}
-	run_until(*state, &node->assigned, 1);
+	run_until(*state, &node->n_assignment_calls, 1);
 	assert_int_equal(node->n_tasks, 2);
-	rpc_stream_cancel(node->manager.session);
-	run_until(*state, &node->attached, 2);
+	rpc_stream_cancel(node->manager.stream);
+	run_until(*state, &node->n_attach_calls, 2);
 	assert_int_equal(node->manager.seen_version, 9);
 	assert_int_equal(node_stop(node), 0);
 }
@@ -324,29 +329,29 @@ static void assignments_can_arrive_in_parts(void **state)
 static void manager_addresses_are_saved(void **state)
 {
 	struct node *node = node_new(*state, PKI_OU_WORKER);
-	char *first[] = {(char *)"10.0.0.1:2377"},
-	     *second[] = {(char *)"10.0.0.2:2377", (char *)"10.0.0.3:2377"};
+	char *first_list[] = {(char *)"10.0.0.1:2377"},
+	     *second_list[] = {(char *)"10.0.0.2:2377", (char *)"10.0.0.3:2377"};
 	sw_autofree char *path = sw_asprintf("%s/managers", node->dir), *text = NULL;
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
 	session_start(node->session);
-	run_until(*state, &node->attached, 1);
-	m.managers = first;
+	run_until(*state, &node->n_attach_calls, 1);
+	m.managers = first_list;
 	m.n_managers = 1;
-	assert_true(rpc_stream_send(node->manager.session, &m.base));
-	m.managers = second; /* arrives while the first list is being written */
+	assert_true(rpc_stream_send(node->manager.stream, &m.base));
+	m.managers = second_list; /* arrives while the first list is being written */
 	m.n_managers = 2;
-	assert_true(rpc_stream_send(node->manager.session, &m.base));
+	assert_true(rpc_stream_send(node->manager.stream, &m.base));
 	while (text == NULL || !sw_streq(text, "10.0.0.2:2377\n10.0.0.3:2377\n")) {
 		free(take_ptr(&text));
 		uv_run(&((struct world *)*state)->loop, UV_RUN_ONCE);
 		(void)!sw_read_file(path, 1000, &text, NULL, NULL);
 	}
-	assert_string_equal(node->id.managers[1], second[1]);
+	assert_string_equal(node->identity.managers[1], second_list[1]);
 	assert_int_equal(node_stop(node), 0);
 }
 
-static void the_session_reports_the_host_and_its_networks(void **state)
+static void the_session_sends_network_acks_and_the_node_description(void **state)
 {
 	struct node *node = node_new(*state, PKI_OU_WORKER);
 	struct sw_error err;
@@ -354,21 +359,21 @@ static void the_session_reports_the_host_and_its_networks(void **state)
 	assert_null(session_manager_address(node->session));
 	assert_null(session_channel(node->session));
 	session_start(node->session);
-	run_until(*state, &node->attached, 1);
+	run_until(*state, &node->n_attach_calls, 1);
 	assert_string_equal(session_manager_address(node->session),
 			    ((struct world *)*state)->address);
 	assert_non_null(session_channel(node->session));
 	/* Of two queued acknowledgements for network 5, only the later one is sent. */
 	session_send_network_ack(node->session, 5, 3, NULL);
 	session_send_network_ack(node->session, 5, 4, NULL);
-	run_until(*state, &node->manager.acks, 1);
+	run_until(*state, &node->manager.n_acks, 1);
 	assert_string_equal(node->manager.last_ack, "5: 4");
 	sw_fail(&err, SW_EIO, " no VXLAN");
 	session_send_network_ack(node->session, 5, 6, &err);
-	run_until(*state, &node->manager.acks, 2);
+	run_until(*state, &node->manager.n_acks, 2);
 	assert_string_equal(node->manager.last_ack, "5: 0 no VXLAN");
 	session_send_description(node->session);
-	run_until(*state, &node->manager.hellos, 2);
+	run_until(*state, &node->manager.n_hellos, 2);
 	assert_int_equal(node_stop(node), 0);
 	assert_null(session_manager_address(node->session));
 }
@@ -379,20 +384,20 @@ static void the_manager_sets_the_heartbeat_interval_and_the_role(void **state)
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 
 	session_start(node->session);
-	run_until(*state, &node->attached, 1);
+	run_until(*state, &node->n_attach_calls, 1);
 	m.heartbeat_ms = 20;
-	assert_true(rpc_stream_send(node->manager.session, &m.base));
-	run_until(*state, &node->manager.heartbeats, 5);
+	assert_true(rpc_stream_send(node->manager.stream, &m.base));
+	run_until(*state, &node->manager.n_heartbeats, 5);
 	m.role = PB__NODE_ROLE__MANAGER;
 	m.role_set = true;
-	assert_true(rpc_stream_send(node->manager.session, &m.base));
-	run_until(*state, &node->role_changes, 1);
+	assert_true(rpc_stream_send(node->manager.stream, &m.base));
+	run_until(*state, &node->n_role_changes, 1);
 	assert_int_equal(node->role, PB__NODE_ROLE__MANAGER);
-	assert_int_equal(node->removed, 0);
+	assert_int_equal(node->n_removal_calls, 0);
 	m.removed = true;
-	assert_true(rpc_stream_send(node->manager.session, &m.base));
-	run_until(*state, &node->removed, 1);
-	assert_int_equal(node->role_changes, 1);
+	assert_true(rpc_stream_send(node->manager.stream, &m.base));
+	run_until(*state, &node->n_removal_calls, 1);
+	assert_int_equal(node->n_role_changes, 1);
 	assert_int_equal(node_stop(node), 0);
 }
 
@@ -402,11 +407,11 @@ static void a_revoked_certificate_means_that_the_node_was_removed(void **state)
 	struct sw_error err;
 
 	session_start(node->session);
-	run_until(*state, &node->attached, 1);
+	run_until(*state, &node->n_attach_calls, 1);
 	sw_fail(&err, SW_EREVOKED, "removed");
-	rpc_stream_finish(node->manager.session, &err);
-	node->manager.session = NULL;
-	run_until(*state, &node->removed, 1);
+	rpc_stream_finish(node->manager.stream, &err);
+	node->manager.stream = NULL;
+	run_until(*state, &node->n_removal_calls, 1);
 	assert_int_equal(node_stop(node), 0);
 }
 
@@ -417,14 +422,14 @@ static void node_on_roots_changed(void *arg)
 	(void)arg;
 }
 
-static void a_new_role_is_requested_until_it_is_granted(void **state)
+static void a_certificate_for_a_new_role_is_requested_until_it_is_issued(void **state)
 {
 	struct node *node = node_new(*state, PKI_OU_MANAGER);
 	const struct managerd_env managerd_env = {.loop = &((struct world *)*state)->loop,
 						  .rand = &node->rand};
 	const struct renew_env env = {.loop = managerd_env.loop,
 				      .rand = &node->rand,
-				      .id = &node->id,
+				      .id = &node->identity,
 				      .identity_dir = node->dir,
 				      .tls = &node->tls,
 				      .session = node->session,
@@ -434,14 +439,14 @@ static void a_new_role_is_requested_until_it_is_granted(void **state)
 
 	renewer = renew_new(&env);
 	session_start(node->session);
-	run_until(*state, &node->attached, 1);
+	run_until(*state, &node->n_attach_calls, 1);
 	renew_start(renewer);
 	node->manager.refusals_left = 2;
 	node->manager.role = PB__NODE_ROLE__WORKER;
 	renew_set_role(renewer, PB__NODE_ROLE__WORKER);
-	while (node->id.role != PB__NODE_ROLE__WORKER)
+	while (node->identity.role != PB__NODE_ROLE__WORKER)
 		uv_run(managerd_env.loop, UV_RUN_ONCE);
-	assert_int_equal(node->manager.certs_issued, 1);
+	assert_int_equal(node->manager.n_certs_issued, 1);
 	renew_stop(renewer);
 	assert_int_equal(node_stop(node), 0);
 }
@@ -452,7 +457,7 @@ static void a_detached_node_counts_as_recently_attached_only_for_a_while(void **
 
 	assert_false(session_was_attached_within(node->session, UINT64_MAX));
 	session_start(node->session);
-	run_until(*state, &node->attached, 1);
+	run_until(*state, &node->n_attach_calls, 1);
 	assert_true(session_was_attached_within(node->session, 0));
 	assert_int_equal(node_stop(node), 0);
 	assert_true(session_was_attached_within(node->session, UINT64_MAX));
@@ -462,16 +467,18 @@ static void a_detached_node_counts_as_recently_attached_only_for_a_while(void **
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(the_newest_version_seen_is_forgotten_on_leaving_the_cluster,
-				       setup),
+		cmocka_unit_test_setup(
+			a_node_forgets_its_assignment_version_when_it_leaves_the_cluster, setup),
 		cmocka_unit_test_setup(only_the_latest_status_is_sent_after_a_reconnect, setup),
 		cmocka_unit_test_setup(assignments_can_arrive_in_parts, setup),
 		cmocka_unit_test_setup(manager_addresses_are_saved, setup),
-		cmocka_unit_test_setup(the_session_reports_the_host_and_its_networks, setup),
+		cmocka_unit_test_setup(the_session_sends_network_acks_and_the_node_description,
+				       setup),
 		cmocka_unit_test_setup(the_manager_sets_the_heartbeat_interval_and_the_role, setup),
 		cmocka_unit_test_setup(a_revoked_certificate_means_that_the_node_was_removed,
 				       setup),
-		cmocka_unit_test_setup(a_new_role_is_requested_until_it_is_granted, setup),
+		cmocka_unit_test_setup(a_certificate_for_a_new_role_is_requested_until_it_is_issued,
+				       setup),
 		cmocka_unit_test_setup(a_detached_node_counts_as_recently_attached_only_for_a_while,
 				       setup),
 	};

@@ -1,5 +1,8 @@
 // links: agent_cluster
-/* The timers and flow control of a node's session, tested with a frozen clock and fake RPCs. */
+/*
+ * The timers and flow control of a node's session with a manager, tested with a frozen clock and
+ * fake RPCs. The node opens a stream and sends a hello; it is "attached" once the manager answers.
+ */
 #include "agent/cluster/session.h"
 #include "base/clock.h"
 #include "base/loop.h"
@@ -22,13 +25,14 @@
 static struct fixture {
 	uv_loop_t loop;
 	struct sw_rand rand;
-	struct identity id;
+	struct identity identity;
 	struct rpc_tls *tls;
 	struct session *session;
 	const struct rpc_stream_ops *ops; /* NULL while there is no stream */
 	bool queue_full;                  /* makes rpc_stream_send refuse messages */
-	unsigned dials, cancels, hellos, heartbeats, statuses, last_batch_size;
-	unsigned assigned, removed, distrusted, address_saves;
+	unsigned n_connection_attempts, n_cancels, n_hellos, n_heartbeats, n_statuses,
+		last_batch_size;
+	unsigned n_assignment_calls, n_removal_calls, n_cert_rejections, n_address_saves;
 } fixtures[16], *f = fixtures;
 
 /* ---- fakes ---- */
@@ -40,7 +44,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	assert_int_equal(o->connect_ms, 2000);
 	assert_int_equal(o->keepalive_ms, 1000);
 	assert_true(o->fail_fast);
-	f->dials++;
+	f->n_connection_attempts++;
 	return (struct rpc_channel *)f;
 }
 
@@ -64,17 +68,17 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *msg)
 	assert_non_null(s);
 	if (f->queue_full)
 		return false;
-	f->hellos += m->hello != NULL;
-	f->heartbeats += m->hello == NULL && m->heartbeat;
+	f->n_hellos += m->hello != NULL;
+	f->n_heartbeats += m->hello == NULL && m->heartbeat;
 	f->last_batch_size = (unsigned)m->n_statuses;
-	f->statuses += f->last_batch_size;
+	f->n_statuses += f->last_batch_size;
 	return true;
 }
 
 void rpc_stream_cancel(struct rpc_stream *s)
 {
 	(void)s;
-	f->cancels++;
+	f->n_cancels++;
 }
 
 /*
@@ -84,7 +88,7 @@ void rpc_stream_cancel(struct rpc_stream *s)
 int uv_queue_work(uv_loop_t *loop, uv_work_t *request, uv_work_cb work, uv_after_work_cb done)
 {
 	(void)loop, (void)work;
-	assert_in_range(++f->address_saves, 1, 10);
+	assert_in_range(++f->n_address_saves, 1, 10);
 	done(request, 0);
 	return 0;
 }
@@ -104,38 +108,38 @@ static void node_on_attached(void *arg)
 static void node_on_assignments(void *arg, const Pb__Assignments *m)
 {
 	(void)arg;
-	assert_int_equal(m->n_tasks, f->assigned++ == 0);
+	assert_int_equal(m->n_tasks, f->n_assignment_calls++ == 0);
 }
 
 static void node_on_removed(void *arg)
 {
 	(void)arg;
-	f->removed++;
+	f->n_removal_calls++;
 }
 
 static void node_on_cert_rejected(void *arg)
 {
 	(void)arg;
-	f->distrusted++;
+	f->n_cert_rejections++;
 }
 
 /* ---- helpers ---- */
 
-static void advance(int64_t ms)
+static void advance_clock(int64_t ms)
 {
 	loop_time_advance(&f->loop, ms);
 }
 
-static void receive(Pb__ManagerMessage m)
+static void receive_from_manager(Pb__ManagerMessage m)
 {
 	f->ops->on_message(NULL, &m.base, f->session);
 }
 
-static void attach(void)
+static void start_and_attach(void)
 {
 	session_start(f->session);
-	receive((Pb__ManagerMessage){0});
-	advance(0);
+	receive_from_manager((Pb__ManagerMessage){0});
+	advance_clock(0);
 }
 
 static void end_stream(int code)
@@ -151,14 +155,14 @@ static int setup(void **state)
 	frozen_at_ms += (int64_t)sw_ms_to_next_period(CLUSTER_DEFAULT_HEARTBEAT_MS);
 	uv_loop_init(&f->loop);
 	sw_rand_init(&f->rand, 1);
-	f->id = (struct identity){.cert = "cert",
-				  .node_id = 1,
-				  .not_after_ms = INT64_MAX,
-				  .managers = sw_strv_add(NULL, "m:1")};
+	f->identity = (struct identity){.cert = "cert",
+					.node_id = 1,
+					.not_after_ms = INT64_MAX,
+					.managers = sw_strv_add(NULL, "m:1")};
 	f->tls = (struct rpc_tls *)f;
 	f->session = session_new(&(struct session_env){.loop = &f->loop,
 						       .rand = &f->rand,
-						       .id = &f->id,
+						       .id = &f->identity,
 						       .tls = &f->tls,
 						       .describe = describe_node,
 						       .on_attached = node_on_attached,
@@ -170,17 +174,17 @@ static int setup(void **state)
 
 /* ---- the tests ---- */
 
-static void heartbeats_are_sent_twice_per_period(void **state)
+static void two_heartbeats_are_sent_per_heartbeat_interval(void **state)
 {
 	(void)state;
-	attach();
+	start_and_attach();
 	for (unsigned n = 0; n < 2; n++) {
-		advance(CLUSTER_DEFAULT_HEARTBEAT_MS / 2 - 1);
-		assert_int_equal(f->heartbeats, n);
-		advance(1);
-		assert_int_equal(f->heartbeats, n + 1);
+		advance_clock(CLUSTER_DEFAULT_HEARTBEAT_MS / 2 - 1);
+		assert_int_equal(f->n_heartbeats, n);
+		advance_clock(1);
+		assert_int_equal(f->n_heartbeats, n + 1);
 	}
-	assert_int_equal(f->hellos, 1);
+	assert_int_equal(f->n_hellos, 1);
 }
 
 static void reconnection_attempts_back_off_until_a_manager_answers(void **state)
@@ -189,13 +193,13 @@ static void reconnection_attempts_back_off_until_a_manager_answers(void **state)
 
 	(void)state;
 	for (int round = 0; round < 2; round++) {
-		attach();
+		start_and_attach();
 		for (size_t i = 0; i < SW_COUNT(delays_ms); i++) {
 			end_stream(SW_EUNAVAIL);
 			session_start(f->session); /* this does not shorten the delay */
-			advance(delays_ms[i] * 3 / 4 - 1);
+			advance_clock(delays_ms[i] * 3 / 4 - 1);
 			assert_null(f->ops);
-			advance(delays_ms[i] / 2 + 1);
+			advance_clock(delays_ms[i] / 2 + 1);
 			assert_non_null(f->ops);
 		}
 	}
@@ -207,26 +211,26 @@ static void a_node_is_not_attached_until_a_manager_answers(void **state)
 	session_start(f->session);
 	assert_null(session_channel(f->session));
 	end_stream(SW_EAUTH);
-	assert_int_equal(f->distrusted, 1);
+	assert_int_equal(f->n_cert_rejections, 1);
 	assert_false(session_was_attached_within(f->session, UINT64_MAX));
 	session_stop(f->session);
 	assert_false(uv_loop_alive(&f->loop));
 }
 
-static void dialling_waits_for_credentials_and_a_manager_address(void **state)
+static void a_node_connects_only_once_it_has_credentials_and_a_manager_address(void **state)
 {
-	char **managers = take_ptr(&f->id.managers);
+	char **managers = take_ptr(&f->identity.managers);
 	struct rpc_tls *tls;
 
 	(void)state;
 	session_start(f->session);
-	f->id.managers = managers;
+	f->identity.managers = managers;
 	tls = take_ptr(&f->tls);
-	advance(2500);
-	assert_int_equal(f->dials, 0);
+	advance_clock(2500);
+	assert_int_equal(f->n_connection_attempts, 0);
 	f->tls = tls;
-	advance(2500);
-	assert_int_equal(f->dials, 1);
+	advance_clock(2500);
+	assert_int_equal(f->n_connection_attempts, 1);
 }
 
 static void an_error_on_the_stream_of_a_stopped_session_has_no_effect(void **state)
@@ -235,24 +239,24 @@ static void an_error_on_the_stream_of_a_stopped_session_has_no_effect(void **sta
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(codes); i++) {
-		attach();
+		start_and_attach();
 		session_stop(f->session);
 		end_stream(codes[i]);
 		assert_false(uv_loop_alive(&f->loop));
 	}
-	assert_int_equal(f->removed + f->distrusted, 0);
+	assert_int_equal(f->n_removal_calls + f->n_cert_rejections, 0);
 }
 
 static void a_restart_waits_for_the_previous_stream_to_end(void **state)
 {
 	(void)state;
-	attach();
+	start_and_attach();
 	session_stop(f->session);
 	session_start(f->session);
-	assert_int_equal(f->dials, 1);
+	assert_int_equal(f->n_connection_attempts, 1);
 	end_stream(SW_ECANCELED);
-	advance(2500);
-	assert_int_equal(f->dials, 2);
+	advance_clock(2500);
+	assert_int_equal(f->n_connection_attempts, 2);
 }
 
 static void the_stream_is_cancelled_if_the_hello_cannot_be_sent(void **state)
@@ -260,26 +264,26 @@ static void the_stream_is_cancelled_if_the_hello_cannot_be_sent(void **state)
 	(void)state;
 	f->queue_full = true;
 	session_start(f->session);
-	assert_int_equal(f->cancels, 1);
+	assert_int_equal(f->n_cancels, 1);
 }
 
-static void updates_wait_for_room_in_the_queue_and_are_sent_in_batches(void **state)
+static void statuses_wait_for_room_in_the_queue_and_are_sent_in_batches(void **state)
 {
 	Pb__TaskStatus status = PB__TASK_STATUS__INIT;
 
 	(void)state;
-	attach();
+	start_and_attach();
 	f->queue_full = true;
 	/* A batch holds 1000 statuses. */
 	for (status.task_id = 1; status.task_id <= 1003; status.task_id++)
 		session_send_status(f->session, &status);
-	advance(0);
+	advance_clock(0);
 	session_send_description(f->session);
-	advance(0);
+	advance_clock(0);
 	f->queue_full = false;
 	f->ops->on_writable(NULL, f->session);
-	assert_int_equal(f->hellos, 2);
-	assert_int_equal(f->statuses, 1003);
+	assert_int_equal(f->n_hellos, 2);
+	assert_int_equal(f->n_statuses, 1003);
 	assert_int_equal(f->last_batch_size, 3);
 }
 
@@ -289,7 +293,7 @@ static void new_assignments_contain_no_leftovers_from_earlier_ones(void **state)
 	Pb__Assignments a = PB__ASSIGNMENTS__INIT;
 
 	(void)state;
-	attach();
+	start_and_attach();
 	a.version = 1;
 	a.tasks = tasks;
 	for (int i = 0; i < 2; i++) {
@@ -298,10 +302,10 @@ static void new_assignments_contain_no_leftovers_from_earlier_ones(void **state)
 
 		a.n_tasks = i == 0;
 		size = msg_pack(&a.base, &packed);
-		receive((Pb__ManagerMessage){.assignments_part = {size, packed},
-					     .last_part = true});
+		receive_from_manager((Pb__ManagerMessage){.assignments_part = {size, packed},
+							  .last_part = true});
 	}
-	assert_int_equal(f->assigned, 2);
+	assert_int_equal(f->n_assignment_calls, 2);
 }
 
 static void manager_addresses_are_saved_once_for_each_change(void **state)
@@ -309,28 +313,29 @@ static void manager_addresses_are_saved_once_for_each_change(void **state)
 	char *managers[] = {"m:2", "m:3"};
 
 	(void)state;
-	attach();
+	start_and_attach();
 	for (int i = 0; i < 2; i++)
-		receive((Pb__ManagerMessage){.managers = managers, .n_managers = 2});
-	assert_int_equal(f->address_saves, 1);
-	f->id.leaving = true;
-	receive((Pb__ManagerMessage){.managers = managers, .n_managers = 1});
-	assert_int_equal(f->address_saves, 1);
+		receive_from_manager((Pb__ManagerMessage){.managers = managers, .n_managers = 2});
+	assert_int_equal(f->n_address_saves, 1);
+	f->identity.leaving = true;
+	receive_from_manager((Pb__ManagerMessage){.managers = managers, .n_managers = 1});
+	assert_int_equal(f->n_address_saves, 1);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(heartbeats_are_sent_twice_per_period, setup),
+		cmocka_unit_test_setup(two_heartbeats_are_sent_per_heartbeat_interval, setup),
 		cmocka_unit_test_setup(reconnection_attempts_back_off_until_a_manager_answers,
 				       setup),
 		cmocka_unit_test_setup(a_node_is_not_attached_until_a_manager_answers, setup),
-		cmocka_unit_test_setup(dialling_waits_for_credentials_and_a_manager_address, setup),
+		cmocka_unit_test_setup(
+			a_node_connects_only_once_it_has_credentials_and_a_manager_address, setup),
 		cmocka_unit_test_setup(an_error_on_the_stream_of_a_stopped_session_has_no_effect,
 				       setup),
 		cmocka_unit_test_setup(a_restart_waits_for_the_previous_stream_to_end, setup),
 		cmocka_unit_test_setup(the_stream_is_cancelled_if_the_hello_cannot_be_sent, setup),
-		cmocka_unit_test_setup(updates_wait_for_room_in_the_queue_and_are_sent_in_batches,
+		cmocka_unit_test_setup(statuses_wait_for_room_in_the_queue_and_are_sent_in_batches,
 				       setup),
 		cmocka_unit_test_setup(new_assignments_contain_no_leftovers_from_earlier_ones,
 				       setup),

@@ -1,6 +1,6 @@
 // links: control
 // with: lib/msg_text.c
-/* Tests which changes to the cluster's settings are accepted, and what an update leaves intact. */
+/* Updating the cluster's settings: which changes are accepted, and what an update leaves intact. */
 #include "proto/pki/pki.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_world.h"
@@ -60,12 +60,12 @@ static void set_too_long_heartbeat(Pb__Cluster *c)
 	c->heartbeat_ms = 300001;
 }
 
-static void set_too_short_expiry(Pb__Cluster *c)
+static void set_too_short_cert_expiry(Pb__Cluster *c)
 {
 	c->node_cert_ms = 3600 * 1000 - 1;
 }
 
-static void set_too_long_expiry(Pb__Cluster *c)
+static void set_too_long_cert_expiry(Pb__Cluster *c)
 {
 	c->node_cert_ms = UINT64_MAX;
 }
@@ -110,7 +110,7 @@ static void change_vxlan_port(Pb__Cluster *c)
 	c->vxlan_port = 4790;
 }
 
-static void change_root_certificate(Pb__Cluster *c)
+static void change_ca_certificate(Pb__Cluster *c)
 {
 	c->ca_cert.data = (uint8_t *)sw_strdup("x");
 	c->ca_cert.len = 1;
@@ -130,21 +130,21 @@ static void each_setting_can_be_changed(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(changes); i++) {
 		struct world *w = world_new();
-		Pb__Cluster *c = read_settings(w), *after;
+		Pb__Cluster *c = read_settings(w), *read_back;
 
 		changes[i](c);
 		assert_int_equal(write_settings(w, c), 0);
-		after = read_settings(w);
-		assert_true(after->version > c->version);
-		assert_in_range(after->spec_version, c->version + 1, after->version);
+		read_back = read_settings(w);
+		assert_true(read_back->version > c->version);
+		assert_in_range(read_back->spec_version, c->version + 1, read_back->version);
 		/* Only the fields that the manager maintains may differ from what was written. */
-		after->spec_version = c->spec_version;
-		after->version = c->version;
-		after->updated_ms = c->updated_ms;
-		assert_int_equal(after->longest_cert_ms, 90ULL * 24 * 3600 * 1000);
-		after->longest_cert_ms = c->longest_cert_ms;
-		assert_true(msg_equal(&after->base, &c->base));
-		msg_free(&after->base);
+		read_back->spec_version = c->spec_version;
+		read_back->version = c->version;
+		read_back->updated_ms = c->updated_ms;
+		assert_int_equal(read_back->longest_cert_ms, 90ULL * 24 * 3600 * 1000);
+		read_back->longest_cert_ms = c->longest_cert_ms;
+		assert_true(msg_equal(&read_back->base, &c->base));
+		msg_free(&read_back->base);
 		msg_free(&c->base);
 		world_free(w);
 	}
@@ -245,14 +245,14 @@ static void an_update_with_an_invalid_setting_changes_nothing(void **state)
 {
 	const struct {
 		void (*change)(Pb__Cluster *);
-		int code;
+		int expected_rc;
 		const char *message;
 	} rows[] = {
 		{set_invalid_history_limit, SW_EINVAL, "history"},
 		{set_too_short_heartbeat, SW_EINVAL, "heartbeat 499 ms"},
 		{set_too_long_heartbeat, SW_EINVAL, "heartbeat"},
-		{set_too_short_expiry, SW_EINVAL, "expiry 3599999 ms: expected 1h"},
-		{set_too_long_expiry, SW_EINVAL, "expected 1h to"},
+		{set_too_short_cert_expiry, SW_EINVAL, "expiry 3599999 ms: expected 1h"},
+		{set_too_long_cert_expiry, SW_EINVAL, "expected 1h to"},
 		{set_invalid_placement, SW_EINVAL, "strategy 2"},
 		{remove_all_pools, SW_EINVAL, "address pools (0)"},
 		{add_too_many_pools, SW_EINVAL, "address pools (65)"},
@@ -260,7 +260,7 @@ static void an_update_with_an_invalid_setting_changes_nothing(void **state)
 		{add_too_small_pool, SW_EINVAL, "a network's subnet is a /20"},
 		{add_pool_with_host_bits, SW_EINVAL, "host bits"},
 		{change_vxlan_port, SW_EINVAL, "can be changed"},
-		{change_root_certificate, SW_EINVAL, "can be changed"},
+		{change_ca_certificate, SW_EINVAL, "can be changed"},
 		{set_stale_version, SW_ECONFLICT, "read them again"},
 	};
 
@@ -272,7 +272,7 @@ static void an_update_with_an_invalid_setting_changes_nothing(void **state)
 
 		set_placement(c);
 		rows[i].change(c);
-		assert_int_equal(write_settings(w, c), rows[i].code);
+		assert_int_equal(write_settings(w, c), rows[i].expected_rc);
 		if (strstr(w->err.msg, rows[i].message) == NULL)
 			fail_msg("row %zu: %s", i, w->err.msg);
 		assert_int_equal(store_cluster(w->store)->version, old_version);
@@ -289,21 +289,24 @@ static int edit_settings(struct world *w, const char *text)
 	return write_settings(w, c);
 }
 
-static void unrelated_changes_keep_the_unlock_key_and_webhook_delivery_positions(void **state)
+static void unrelated_changes_preserve_the_unlock_key_and_the_progress_of_webhooks(void **state)
 {
 	struct world *w = world_new();
 
 	(void)state;
 	assert_int_equal(edit_settings(w, "autolock: true webhooks { url: \"http://a\" }"), 0);
-	sw_automsg Pb__Cluster *before = msg_clone(&store_cluster(w->store)->base);
+	sw_automsg Pb__Cluster *original = msg_clone(&store_cluster(w->store)->base);
 
-	assert_string_not_equal(before->unlock_key, "");
-	assert_int_not_equal(before->webhooks[0]->delivered, 0);
+	assert_string_not_equal(original->unlock_key, "");
+	assert_int_not_equal(original->webhooks[0]->delivered, 0);
+	/*
+	 * `level` is the version of the stored state; `level_held` stops it rising automatically.
+	 */
 	assert_int_equal(edit_settings(w, "level_held: true"), 0);
 	assert_true(store_cluster(w->store)->level_held);
-	assert_string_equal(store_cluster(w->store)->unlock_key, before->unlock_key);
+	assert_string_equal(store_cluster(w->store)->unlock_key, original->unlock_key);
 	assert_int_equal(store_cluster(w->store)->webhooks[0]->delivered,
-			 before->webhooks[0]->delivered);
+			 original->webhooks[0]->delivered);
 	assert_int_equal(edit_settings(w, "level: 77"), SW_EPRECOND);
 	assert_int_not_equal(edit_settings(w, "address_pools: \"10.0.0.1/8\""), 0);
 	assert_int_equal(edit_settings(w, "-autolock"), 0);
@@ -311,31 +314,35 @@ static void unrelated_changes_keep_the_unlock_key_and_webhook_delivery_positions
 	world_free(w);
 }
 
-static void a_rotation_creates_a_new_root_cross_signed_by_the_old_one(void **state)
+static void a_rotation_creates_a_new_ca_that_is_cross_signed_by_the_old_one(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, 1);
-	Pb__Cluster *editable = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1);
-	sw_autofree char *old_root = NULL, *old_key = NULL;
+	Pb__Cluster *edited_cluster = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1);
+	sw_autofree char *old_ca_cert = NULL, *old_key = NULL;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 	(void)state;
-	assert_int_equal(pki_new_root("c", &old_root, &old_key, NULL), 0);
-	editable->ca_cert = (ProtobufCBinaryData){strlen(old_root), (uint8_t *)sw_strdup(old_root)};
-	editable->ca_key = (ProtobufCBinaryData){strlen(old_key), (uint8_t *)sw_strdup(old_key)};
+	assert_int_equal(pki_new_root("c", &old_ca_cert, &old_key, NULL), 0);
+	edited_cluster->ca_cert =
+		(ProtobufCBinaryData){strlen(old_ca_cert), (uint8_t *)sw_strdup(old_ca_cert)};
+	edited_cluster->ca_key =
+		(ProtobufCBinaryData){strlen(old_key), (uint8_t *)sw_strdup(old_key)};
 	commit(w, tx);
 	store_tx_free(tx);
+	/* `ca_bridges` holds each new CA certificate, cross-signed by its predecessor. */
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(handle_request(w, ctl_build_ca_rotate, NULL, &reply), 0);
 		const Pb__Cluster *c = store_cluster(w->store);
-		sw_autofree char *root = sw_strndup((char *)c->ca_cert.data, c->ca_cert.len),
+		sw_autofree char *ca_cert = sw_strndup((char *)c->ca_cert.data, c->ca_cert.len),
 				 *key = sw_strndup((char *)c->ca_key.data, c->ca_key.len),
 				 *cross_certs =
 					 sw_strndup((char *)c->ca_bridges.data, c->ca_bridges.len);
 
 		assert_string_not_equal(key, old_key);
-		assert_int_equal(pki_check_cert_ignoring_time(root, key, root, NULL), 0);
-		assert_int_equal(pki_check_cert_ignoring_time(cross_certs, key, old_root, NULL), 0);
+		assert_int_equal(pki_check_cert_ignoring_time(ca_cert, key, ca_cert, NULL), 0);
+		assert_int_equal(pki_check_cert_ignoring_time(cross_certs, key, old_ca_cert, NULL),
+				 0);
 	}
 	world_free(w);
 }
@@ -350,8 +357,8 @@ int main(void)
 		cmocka_unit_test(the_ca_key_cannot_be_changed),
 		cmocka_unit_test(an_update_with_an_invalid_setting_changes_nothing),
 		cmocka_unit_test(
-			unrelated_changes_keep_the_unlock_key_and_webhook_delivery_positions),
-		cmocka_unit_test(a_rotation_creates_a_new_root_cross_signed_by_the_old_one),
+			unrelated_changes_preserve_the_unlock_key_and_the_progress_of_webhooks),
+		cmocka_unit_test(a_rotation_creates_a_new_ca_that_is_cross_signed_by_the_old_one),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

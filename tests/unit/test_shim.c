@@ -1,8 +1,9 @@
 // links: base
 // runs: swarm-shim
 /*
- * Runs swarm-shim with this program as its OCI runtime. The "container" follows a script in its
- * bundle:
+ * swarm-shim is the parent process of a container: it logs the output and records the exit status.
+ * These tests run it with this program as its OCI runtime. The "container" follows a script in its
+ * bundle, which may contain these commands:
  *
  *     out TEXT, err TEXT    prints a line
  *     unfinished TEXT       prints to both streams, without a newline
@@ -116,7 +117,7 @@ static void open_terminal(const char *socket_path)
 static int fake_runtime_main(int argc, char **argv)
 {
 	const char *bundle = option_value(argc, argv, "--bundle"), *refusal;
-	const char *console = option_value(argc, argv, "--console-socket");
+	const char *console_socket = option_value(argc, argv, "--console-socket");
 	sw_autofree char *path = sw_asprintf("%s/script", bundle), *script = NULL;
 	struct sw_error err;
 	char pid[16];
@@ -128,8 +129,8 @@ static int fake_runtime_main(int argc, char **argv)
 		fputs(refusal, stderr);
 		return 1;
 	}
-	if (console != NULL)
-		open_terminal(console);
+	if (console_socket != NULL)
+		open_terminal(console_socket);
 	child = fork();
 	if (child == 0) {
 		/*
@@ -149,9 +150,9 @@ static int fake_runtime_main(int argc, char **argv)
 
 static struct {
 	char dir[40];
-	char *answer; /* the shim's answer at startup: "ok PID" or "err MESSAGE" */
-	char *log;
-	char *exit_file; /* contains the exit code, the signal and a timestamp */
+	char *answer;    /* the shim's answer at startup: "ok PID" or "err MESSAGE" */
+	char *log;       /* lines of the form "TIME STREAM F TEXT", where F marks a full line */
+	char *exit_file; /* "CODE SIGNAL TIME"; the Unix time always starts with a 1 */
 } fixture;
 
 static char *read_text(const char *name)
@@ -187,23 +188,23 @@ static int teardown(void **state)
  */
 static pid_t start_shim(const char *script, const char *option)
 {
-	sw_autofree char *shim = sw_sibling_path("swarm-shim"),
-			 *self = realpath("/proc/self/exe", NULL);
-	sw_autofree char *path = sw_asprintf("%s/script", fixture.dir),
-			 *dir = sw_asprintf("dir=%s", fixture.dir),
-			 *bundle = sw_asprintf("bundle=%s", fixture.dir),
-			 *runtime = sw_asprintf("runtime=%s", self),
-			 *root = sw_asprintf("root=%s", fixture.dir),
-			 *log = sw_asprintf("log=%s/log", fixture.dir);
-	char *argv[] = {shim,    (char *)"run", dir, bundle,         (char *)"id=c1",
-			runtime, root,          log, (char *)option, NULL};
+	sw_autofree char *shim_path = sw_sibling_path("swarm-shim"),
+			 *self_path = realpath("/proc/self/exe", NULL);
+	sw_autofree char *script_path = sw_asprintf("%s/script", fixture.dir),
+			 *dir_arg = sw_asprintf("dir=%s", fixture.dir),
+			 *bundle_arg = sw_asprintf("bundle=%s", fixture.dir),
+			 *runtime_arg = sw_asprintf("runtime=%s", self_path),
+			 *root_arg = sw_asprintf("root=%s", fixture.dir),
+			 *log_arg = sw_asprintf("log=%s/log", fixture.dir);
+	char *argv[] = {shim_path,   (char *)"run", dir_arg, bundle_arg,     (char *)"id=c1",
+			runtime_arg, root_arg,      log_arg, (char *)option, NULL};
 	int fds[2], null_fd = open("/dev/null", O_RDWR);
 	struct sw_error err;
 	char answer[400];
 	ssize_t n;
 	pid_t pid;
 
-	assert_int_equal(sw_write_file_nosync(path, script, strlen(script), 0600, &err), 0);
+	assert_int_equal(sw_write_file_nosync(script_path, script, strlen(script), 0600, &err), 0);
 	assert_int_equal(pipe2(fds, O_CLOEXEC), 0);
 	assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, -1, fds[1], null_fd}, 5, &pid, &err),
 			 0);
@@ -216,14 +217,14 @@ static pid_t start_shim(const char *script, const char *option)
 	return pid;
 }
 
-static void wait_for_shim(pid_t shim)
+static void wait_for_shim(pid_t shim_pid)
 {
-	(void)sw_child_wait(shim);
+	(void)sw_child_wait(shim_pid);
 	fixture.log = read_text("log");
 	fixture.exit_file = read_text("exit");
 }
 
-/* Runs a container until it exits. */
+/* Runs a container until it exits. Tests that need no option pass the harmless "log_files=2". */
 static void run_container(const char *script, const char *option)
 {
 	wait_for_shim(start_shim(script, option));
@@ -402,17 +403,17 @@ static void disconnected_clients_do_not_count_towards_the_attach_limit(void **st
 	sw_autofree char *fifo = sw_asprintf("%s/go", fixture.dir),
 			 *script = sw_asprintf("await %s\nout one\nerr two\n", fifo);
 	int clients[ATTACH_CLIENTS_MAX + 1][2];
-	pid_t shim;
+	pid_t shim_pid;
 
 	(void)state;
 	assert_int_equal(mkfifo(fifo, 0600), 0);
-	shim = start_shim(script, "attach=1");
+	shim_pid = start_shim(script, "attach=1");
 	for (int i = 0; i <= ATTACH_CLIENTS_MAX; i++) {
 		attach_client(NULL);
 		attach_client(clients[i]);
 	}
 	close(open(fifo, O_WRONLY));
-	wait_for_shim(shim);
+	wait_for_shim(shim_pid);
 	for (int i = 0; i <= ATTACH_CLIENTS_MAX; i++) {
 		expect_received(clients[i][0], i < ATTACH_CLIENTS_MAX ? "one\n" : "");
 		expect_received(clients[i][1], i < ATTACH_CLIENTS_MAX ? "two\n" : "");
@@ -427,8 +428,8 @@ static void disconnected_clients_do_not_count_towards_the_attach_limit(void **st
  */
 static int run_init(const char *script, int signum)
 {
-	sw_autofree char *shim = sw_sibling_path("swarm-shim");
-	char *argv[] = {shim,         (char *)"init", (char *)"--", (char *)"/bin/sh",
+	sw_autofree char *shim_path = sw_sibling_path("swarm-shim");
+	char *argv[] = {shim_path,    (char *)"init", (char *)"--", (char *)"/bin/sh",
 			(char *)"-c", (char *)script, NULL};
 	int fds[2];
 	struct sw_error err;
@@ -456,30 +457,33 @@ static void init_forwards_signals_and_the_exit_status(void **state)
 
 static void init_reports_why_a_command_cannot_run(void **state)
 {
-	sw_autofree char *shim = sw_sibling_path("swarm-shim");
+	sw_autofree char *shim_path = sw_sibling_path("swarm-shim");
 
 	(void)state;
-	for (int missing = 0; missing <= 1; missing++) {
-		char *argv[] = {shim, "init", "--", missing ? "/no/such/file" : "/dev/null", NULL};
+	for (int is_missing = 0; is_missing <= 1; is_missing++) {
+		char *argv[] = {shim_path, "init", "--", is_missing ? "/no/such/file" : "/dev/null",
+				NULL};
 		pid_t pid;
 
 		assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, -1}, 3, &pid, NULL), 0);
-		assert_int_equal(sw_child_wait(pid), missing ? 127 : 126);
+		assert_int_equal(sw_child_wait(pid), is_missing ? 127 : 126);
 	}
 }
+
+/* ---- a failing disk ---- */
 
 /*
  * This test comes last, because it makes fsync fail permanently in this process and its children.
  */
 static void the_exit_file_appears_only_after_it_is_synced(void **state)
 {
-	struct sock_filter code[] = {
+	struct sock_filter instructions[] = {
 		BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
 		BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_fsync, 0, 1),
 		BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EIO),
 		BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
 	};
-	const struct sock_fprog filter = {SW_COUNT(code), code};
+	const struct sock_fprog filter = {SW_COUNT(instructions), instructions};
 
 	(void)state;
 	assert_int_equal(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), 0);

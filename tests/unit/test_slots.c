@@ -2,6 +2,9 @@
 /*
  * The tasks of a service: when the first ones are created (depends_on), when they are replaced, and
  * which ones are removed when the service is scaled down.
+ *
+ * new_service creates a service called "web". count_running counts its running tasks on one node,
+ * or on all nodes if the node ID is 0.
  */
 #include "tests/unit/leader_world.h"
 
@@ -9,7 +12,7 @@
  * Gives node 1 enough memory for `n` tasks that reserve 100 bytes each. No task fits on the other
  * nodes.
  */
-static void set_capacity(struct world *w, uint64_t n)
+static void make_room_for_tasks(struct world *w, uint64_t n)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
@@ -42,7 +45,7 @@ static uint64_t add_dependent_service(struct world *w, Pb__Condition condition)
 	s->revision_id = r->id;
 	s->spec = sw_new(Pb__ServiceSpec);
 	pb__service_spec__init(s->spec);
-	msg_set_str(&s->spec->name, "last");
+	msg_set_str(&s->spec->name, "dependent");
 	s->spec->replicas = 1;
 	pb__dependency__init(d);
 	msg_set_str(&d->service, "web");
@@ -67,19 +70,20 @@ static void a_dependency_is_met_once_all_replicas_are_running(void **state)
 	uint64_t dependent_id;
 
 	(void)state;
-	set_capacity(w, 1);
+	make_room_for_tasks(w, 1);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 2, 0);
 	add_reservation(w);
 	dependent_id = add_dependent_service(w, PB__CONDITION__SERVICE_STARTED);
 	run_for_ms(w, 500);
 	assert_int_equal(count_running(w, 0), 1);
 	assert_false(has_tasks(w, dependent_id));
-	set_capacity(w, 2);
+	make_room_for_tasks(w, 2);
 	run_for_ms(w, 500);
 	assert_true(has_tasks(w, dependent_id));
 	world_free(w);
 }
 
+/* A task is "down" if it still has the state RUNNING, but its container is awaiting a restart. */
 static void tasks_that_are_down_do_not_count_as_healthy(void **state)
 {
 	struct world *w = world_new();
@@ -103,7 +107,7 @@ static void scaling_down_removes_pending_tasks_first(void **state)
 	struct world *w = world_new();
 
 	(void)state;
-	set_capacity(w, 2);
+	make_room_for_tasks(w, 2);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, 0);
 	add_reservation(w);
 	run_for_ms(w, 300);
@@ -154,6 +158,7 @@ static void restart_attempts_are_counted_even_without_task_history(void **state)
 	world_free(w);
 }
 
+/* A standalone container, as created by `docker run`, is the only task of a hidden service. */
 static void a_standalone_container_has_one_task_and_may_remove_itself(void **state)
 {
 	(void)state;

@@ -1,5 +1,8 @@
 // links: consensus
-/* A snapshot file is durable once written, and any damage to it is detected. */
+/*
+ * A snapshot file is durable once written, and any damage to it is detected. Snapshots are
+ * encrypted; `struct seal` holds the key.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "manager/consensus/snapshot.h"
@@ -20,7 +23,7 @@
 
 enum { SNAPSHOT_SIZE = 3000000, SNAPSHOT_INDEX = 7 };
 
-static bool folder_sync_fails;
+static bool dir_sync_fails;
 static char sync_log[16]; /* one letter per fsync call: f (file) or d (directory) */
 
 /* Overrides libc's fsync, to record the calls and inject failures. */
@@ -31,10 +34,10 @@ int fsync(int fd)
 	if (fstat(fd, &st) == 0 && strlen(sync_log) < sizeof sync_log - 1)
 		strcat(sync_log, S_ISDIR(st.st_mode) ? "d" : "f");
 	errno = EIO;
-	return folder_sync_fails && S_ISDIR(st.st_mode) ? -1 : 0;
+	return dir_sync_fails && S_ISDIR(st.st_mode) ? -1 : 0;
 }
 
-static size_t fill_next_part(void *arg, uint8_t *buf, size_t cap)
+static size_t supply_next_chunk(void *arg, uint8_t *buf, size_t cap)
 {
 	size_t *remaining = arg, n = *remaining < cap ? *remaining : cap;
 
@@ -49,7 +52,7 @@ static bool can_load(struct seal *seal, uint64_t max_size)
 	struct sw_error err;
 	size_t n;
 
-	return snapshot_load("s", seal, SNAPSHOT_INDEX, max_size, &p, &n, &err) == 0;
+	return snapshot_load("snapshots", seal, SNAPSHOT_INDEX, max_size, &p, &n, &err) == 0;
 }
 
 static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **state)
@@ -61,28 +64,30 @@ static void a_snapshot_is_synced_when_written_and_verified_when_loaded(void **st
 	glob_t files;
 
 	(void)state;
-	assert_int_equal(chdir(mkdtemp(dir)) ?: mkdir("s", 0700), 0);
+	assert_int_equal(chdir(mkdtemp(dir)) ?: mkdir("snapshots", 0700), 0);
 	assert_int_equal(seal_open("key", true, &seal, &err), 0);
 	*sync_log = 0;
-	assert_int_equal(
-		snapshot_write("s", seal, SNAPSHOT_INDEX, fill_next_part, &remaining, &err), 0);
-	assert_string_equal(sync_log, "fd");
-	snapshot_remove_below("s", SNAPSHOT_INDEX - 1);
-	snapshot_remove_below("s", SNAPSHOT_INDEX);
+	assert_int_equal(snapshot_write("snapshots", seal, SNAPSHOT_INDEX, supply_next_chunk,
+					&remaining, &err),
+			 0);
+	assert_string_equal(sync_log, "fd"); /* first the file, then its directory */
+	snapshot_remove_below("snapshots", SNAPSHOT_INDEX - 1);
+	snapshot_remove_below("snapshots", SNAPSHOT_INDEX);
 	assert_true(can_load(seal, SNAPSHOT_SIZE));
 	assert_false(can_load(seal, SNAPSHOT_SIZE - 1));
-	assert_int_equal(glob("s/*", 0, NULL, &files), 0);
+	assert_int_equal(glob("snapshots/*", 0, NULL, &files), 0);
 	sw_autoclose int fd = open(files.gl_pathv[0], O_WRONLY);
 
 	globfree(&files);
 	assert_int_equal(pwrite(fd, "damaged!", 8, SNAPSHOT_SIZE / 2), 8);
 	assert_false(can_load(seal, SNAPSHOT_SIZE));
-	folder_sync_fails = true;
-	assert_int_not_equal(
-		snapshot_write("s", seal, SNAPSHOT_INDEX, fill_next_part, &remaining, &err), 0);
-	folder_sync_fails = false;
-	snapshot_remove_below("s", SNAPSHOT_INDEX + 1);
-	assert_int_equal(rmdir("s"), 0);
+	dir_sync_fails = true;
+	assert_int_not_equal(snapshot_write("snapshots", seal, SNAPSHOT_INDEX, supply_next_chunk,
+					    &remaining, &err),
+			     0);
+	dir_sync_fails = false;
+	snapshot_remove_below("snapshots", SNAPSHOT_INDEX + 1);
+	assert_int_equal(rmdir("snapshots"), 0);
 	seal_close(seal);
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, &err), 0);
 }

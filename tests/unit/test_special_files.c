@@ -69,13 +69,13 @@ static void preparing_a_container_opens_no_special_file(void **state)
 					     .shim = "/shim",
 					     .cgroup_parent = "/swarm",
 					     .image = &image};
-	sw_autofree char *overlay = NULL;
+	sw_autofree char *overlay_options = NULL;
 	struct sw_error err;
 
 	(void)state;
 	skip_unless_inotify_ignores_o_path();
 	task.container = &c;
-	assert_int_equal(rt_prepare_bundle(&args, &overlay, &err), 0);
+	assert_int_equal(rt_prepare_bundle(&args, &overlay_options, &err), 0);
 	assert_false(was_opened());
 }
 

@@ -1,8 +1,9 @@
 // links: cli compose
 /*
- * Tests the short syntaxes used in stack files and flags, and the printing of ages and sizes. The
- * cases are JSON files taken from Docker's tests (see cases.h). `deviations` lists the cases in
- * which we deliberately differ from Docker; the test fails if one of them no longer differs.
+ * Parsing the short forms of ports, mounts and other values in stack files and flags, and printing
+ * ages and sizes. The cases are JSON files taken from Docker's tests (see cases.h). `deviations`
+ * lists the cases in which we deliberately differ from Docker; the test fails if one of them no
+ * longer differs.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -74,13 +75,13 @@ static void run_cases(const char *file, const char *go_function, unsigned min_ca
 		skip_for_missing_path(path);
 	json_array_foreach (json_object_get(root, "cases"), i, test_case) {
 		const char *input = string_field(test_case, "input") ?: "";
-		bool intentional = deviation_reason(input) != NULL, matches;
+		bool must_differ = deviation_reason(input) != NULL, matches;
 
 		if (go_function && !sw_streq(string_field(test_case, "fn"), go_function))
 			continue;
 		n_run++;
 		matches = check(test_case);
-		if (matches == !intentional)
+		if (matches == !must_differ)
 			continue;
 		n_failed++;
 		printf("%s: \"%s\"%s\n", file, input, matches ? " no longer differs" : "");
@@ -161,14 +162,15 @@ static void files_are_checked_against_the_schema(void **state)
 	run_cases("compose/schema.json", NULL, 18, check_schema);
 }
 
-/* ---- sizes and ages ---- */
+/* ---- sizes, ages, durations and command lines ---- */
 
 static bool check_parsed_size(const json_t *test_case, unsigned base)
 {
 	int64_t bytes = -1;
-	bool ok = unit_parse_bytes(string_field(test_case, "input"), base, &bytes);
+	bool parsed = unit_parse_bytes(string_field(test_case, "input"), base, &bytes);
 
-	return ok == expects_ok(test_case) && (!ok || bytes == number_field(test_case, "bytes"));
+	return parsed == expects_ok(test_case) &&
+	       (!parsed || bytes == number_field(test_case, "bytes"));
 }
 
 static bool check_decimal_size(const json_t *test_case)
@@ -182,8 +184,8 @@ static bool check_binary_size(const json_t *test_case)
 }
 
 /*
- * We print only three significant digits, so cases that expect four are skipped, as are sizes that
- * need more than 64 bits.
+ * We print only three significant digits, so cases that expect four digits are skipped. So are
+ * sizes that need more than 64 bits.
  */
 static bool check_printed_size(const json_t *test_case)
 {
@@ -259,11 +261,11 @@ static void a_command_line_is_split_into_words(void **state)
 
 /* ---- ports ---- */
 
-static void free_ports(Pb__PortConfig **configs, size_t n)
+static void free_ports(Pb__PortConfig **port_configs, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		msg_free(&configs[i]->base);
-	free(configs);
+		msg_free(&port_configs[i]->base);
+	free(port_configs);
 }
 
 static const char *const protocols[] = {"tcp", "udp", "sctp"};
@@ -282,16 +284,17 @@ static bool mapping_matches(const Pb__PortConfig *p, const json_t *expected)
 static bool check_port_spec(const json_t *test_case)
 {
 	const json_t *mappings = json_object_get(test_case, "mappings");
-	Pb__PortConfig **configs = NULL;
+	Pb__PortConfig **port_configs = NULL;
 	struct sw_error err;
 	size_t n = 0;
-	bool ok = spec_parse_ports(string_field(test_case, "input"), &configs, &n, &err) == 0,
-	     matches = ok == expects_ok(test_case);
+	bool parsed = spec_parse_ports(string_field(test_case, "input"), &port_configs, &n, &err) ==
+		      0,
+	     matches = parsed == expects_ok(test_case);
 
-	matches = matches && (!ok || n == json_array_size(mappings));
-	for (size_t i = 0; ok && matches && i < n; i++)
-		matches = mapping_matches(configs[i], json_array_get(mappings, i));
-	free_ports(configs, n);
+	matches = matches && (!parsed || n == json_array_size(mappings));
+	for (size_t i = 0; parsed && matches && i < n; i++)
+		matches = mapping_matches(port_configs[i], json_array_get(mappings, i));
+	free_ports(port_configs, n);
 	return matches;
 }
 
@@ -307,25 +310,26 @@ static bool port_matches(const Pb__PortConfig *p, const json_t *expected)
 static bool check_publish(const json_t *test_case)
 {
 	const json_t *ports = json_object_get(test_case, "ports");
-	Pb__PortConfig **configs = NULL;
+	Pb__PortConfig **port_configs = NULL;
 	struct sw_error err;
 	size_t n = 0;
-	bool ok = spec_parse_publish(string_field(test_case, "input"), &configs, &n, &err) == 0,
-	     matches = ok == expects_ok(test_case);
+	bool parsed = spec_parse_publish(string_field(test_case, "input"), &port_configs, &n,
+					 &err) == 0,
+	     matches = parsed == expects_ok(test_case);
 
 	/* Docker says "hostip is not supported", but we support it. */
-	if (ok && !expects_ok(test_case) && strstr(string_field(test_case, "error"), "hostip"))
+	if (parsed && !expects_ok(test_case) && strstr(string_field(test_case, "error"), "hostip"))
 		matches = true;
 	else
-		matches = matches && (!ok || n == json_array_size(ports));
-	for (size_t i = 0; ports && ok && matches && i < n; i++) {
+		matches = matches && (!parsed || n == json_array_size(ports));
+	for (size_t i = 0; ports && parsed && matches && i < n; i++) {
 		bool found = false;
 
 		for (size_t k = 0; k < n; k++)
-			found = found || port_matches(configs[k], json_array_get(ports, i));
+			found = found || port_matches(port_configs[k], json_array_get(ports, i));
 		matches = found;
 	}
-	free_ports(configs, n);
+	free_ports(port_configs, n);
 	return matches;
 }
 
@@ -333,13 +337,13 @@ static void malformed_ports_are_refused(void **state)
 {
 	static const char *const texts[] = {"target=80,port=81", "[::12:80:80", "x::1]:80:80",
 					    "[]:80:80"};
-	Pb__PortConfig **configs = NULL;
+	Pb__PortConfig **port_configs = NULL;
 	struct sw_error err;
 	size_t n = 0;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(texts); i++)
-		assert_int_equal(spec_parse_publish(texts[i], &configs, &n, &err), SW_EINVAL);
+		assert_int_equal(spec_parse_publish(texts[i], &port_configs, &n, &err), SW_EINVAL);
 }
 
 static void ports_are_parsed(void **state)
@@ -401,13 +405,13 @@ static bool check_mount(const json_t *test_case)
 {
 	Pb__Mount *m = NULL;
 	struct sw_error err;
-	bool ok = spec_parse_mount(string_field(test_case, "input"), &m, &err) == 0,
-	     matches = ok == expects_ok(test_case);
+	bool parsed = spec_parse_mount(string_field(test_case, "input"), &m, &err) == 0,
+	     matches = parsed == expects_ok(test_case);
 
-	if (ok && matches && string_field(test_case, "field"))
+	if (parsed && matches && string_field(test_case, "field"))
 		matches = mount_flag_matches(m, string_field(test_case, "field"),
 					     json_is_true(json_object_get(test_case, "value")));
-	else if (ok && matches)
+	else if (parsed && matches)
 		matches = mount_matches(m, json_object_get(test_case, "mount"));
 	msg_free(m ? &m->base : NULL);
 	return matches;
@@ -418,13 +422,13 @@ static bool check_volume(const json_t *test_case)
 	const json_t *has_source = json_object_get(test_case, "has_source");
 	Pb__Mount *m = NULL;
 	struct sw_error err;
-	bool ok = spec_parse_volume(string_field(test_case, "input"), &m, &err) == 0, matches;
+	bool parsed = spec_parse_volume(string_field(test_case, "input"), &m, &err) == 0, matches;
 
 	if (has_source)
-		matches = (ok && *m->source) == json_is_true(has_source);
+		matches = (parsed && *m->source) == json_is_true(has_source);
 	else
-		matches = ok == expects_ok(test_case) &&
-			  (!ok || mount_matches(m, json_object_get(test_case, "volume")));
+		matches = parsed == expects_ok(test_case) &&
+			  (!parsed || mount_matches(m, json_object_get(test_case, "volume")));
 	msg_free(m ? &m->base : NULL);
 	return matches;
 }
@@ -487,17 +491,18 @@ static void mounts_are_parsed(void **state)
 
 /* ---- other values ---- */
 
+/* A file reference is the value of a --secret or --config flag. */
 static bool check_file_ref(const json_t *test_case)
 {
 	Pb__FileRef *r = NULL;
 	struct sw_error err;
-	bool ok = spec_parse_file_ref(string_field(test_case, "input"), &r, &err) == 0;
-	bool matches = ok == expects_ok(test_case) &&
-		       (!ok || (sw_streq(r->name, string_field(test_case, "source")) &&
-				sw_streq(r->target, string_field(test_case, "target")) &&
-				sw_streq(r->uid, string_field(test_case, "uid")) &&
-				sw_streq(r->gid, string_field(test_case, "gid")) &&
-				r->mode == number_field(test_case, "mode")));
+	bool parsed = spec_parse_file_ref(string_field(test_case, "input"), &r, &err) == 0;
+	bool matches = parsed == expects_ok(test_case) &&
+		       (!parsed || (sw_streq(r->name, string_field(test_case, "source")) &&
+				    sw_streq(r->target, string_field(test_case, "target")) &&
+				    sw_streq(r->uid, string_field(test_case, "uid")) &&
+				    sw_streq(r->gid, string_field(test_case, "gid")) &&
+				    r->mode == number_field(test_case, "mode")));
 
 	msg_free(r ? &r->base : NULL);
 	return matches;
@@ -506,13 +511,14 @@ static bool check_file_ref(const json_t *test_case)
 static bool check_network(const json_t *test_case)
 {
 	const json_t *expected = json_array_get(json_object_get(test_case, "attach"), 0);
-	Pb__NetworkUse *use = NULL;
+	Pb__NetworkUse *network_use = NULL;
 	struct sw_error err;
-	bool ok = spec_parse_network(string_field(test_case, "input"), &use, &err) == 0,
-	     matches = ok == expects_ok(test_case);
+	bool parsed = spec_parse_network(string_field(test_case, "input"), &network_use, &err) == 0,
+	     matches = parsed == expects_ok(test_case);
 
-	matches = matches && (!ok || sw_streq(use->name, string_field(expected, "Target")));
-	msg_free(use ? &use->base : NULL);
+	matches = matches &&
+		  (!parsed || sw_streq(network_use->name, string_field(expected, "Target")));
+	msg_free(network_use ? &network_use->base : NULL);
 	return matches;
 }
 
@@ -520,11 +526,11 @@ static bool check_ulimit(const json_t *test_case)
 {
 	Pb__Ulimit *u = NULL;
 	struct sw_error err;
-	bool ok = spec_parse_ulimit(string_field(test_case, "input"), &u, &err) == 0;
-	bool matches = ok == expects_ok(test_case) &&
-		       (!ok || (sw_streq(u->name, string_field(test_case, "name")) &&
-				u->soft == number_field(test_case, "soft") &&
-				u->hard == number_field(test_case, "hard")));
+	bool parsed = spec_parse_ulimit(string_field(test_case, "input"), &u, &err) == 0;
+	bool matches = parsed == expects_ok(test_case) &&
+		       (!parsed || (sw_streq(u->name, string_field(test_case, "name")) &&
+				    u->soft == number_field(test_case, "soft") &&
+				    u->hard == number_field(test_case, "hard")));
 
 	msg_free(u ? &u->base : NULL);
 	return matches;
@@ -535,7 +541,7 @@ static void image_references_follow_the_same_grammar_as_in_docker(void **state)
 	/* Each reference is `prefix` followed by the given number of zeros. */
 	static const struct {
 		const char *prefix;
-		int zeros;
+		int n_zeros;
 		bool valid;
 	} rows[] = {
 		{"a_b", 0, true},           {"a__b", 0, true},        {"a___b", 0, false},
@@ -548,7 +554,7 @@ static void image_references_follow_the_same_grammar_as_in_docker(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *text = sw_asprintf("%s%.*d", rows[i].prefix, rows[i].zeros, 0),
+		sw_autofree char *text = sw_asprintf("%s%.*d", rows[i].prefix, rows[i].n_zeros, 0),
 				 *image = NULL;
 
 		if ((spec_normalize_image(text, &image, NULL) == 0) != rows[i].valid)
