@@ -5,19 +5,19 @@
 
 /*
  * Reports carry the nodes' heartbeats, and only one batch is in flight at a time, so this timeout
- * must be well below the nodes' grace period (manager/leader/alive.h).
+ * must be well below the time after which a silent node is marked as down (manager/leader/alive.h).
  */
-enum { REPORT_TIMEOUT_MS = 1500 };
+enum { BATCH_TIMEOUT_MS = 1500 };
 
 /* Passes the reports to the leader module. Call this only on the leader. */
 static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 {
-	uint64_t now = sw_mono_ms();
+	uint64_t now_ms = sw_mono_ms();
 
 	for (size_t i = 0; i < batch->n_nodes; i++) {
 		const Pb__NodeReport *r = batch->nodes[i];
 
-		leader_record_heartbeat(m->leader, r->node_id, now);
+		leader_record_heartbeat(m->leader, r->node_id, now_ms);
 		leader_record_applied(m->leader, r->node_id, r->applied);
 		if (r->description != NULL)
 			leader_record_description(m->leader, r->node_id, r->description);
@@ -30,6 +30,7 @@ static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 		manager_arm_pass_timer(m);
 }
 
+/* Handles the Status call, which delivers another manager's batch to the leader. */
 void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	struct manager *m = arg;
@@ -47,73 +48,73 @@ void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *
 	rpc_stream_reply(s, &reply.base);
 }
 
-/* A pending report: a call to batches_send whose callback has not run yet. */
-struct report {
+/* A call to batches_send whose callback has not run yet. */
+struct pending_batch {
 	struct manager *manager;
-	/* Set to NULL when the report is abandoned. */
-	void (*cb)(void *arg, int rc, uint64_t index);
+	/* Set to NULL when the batch is abandoned. */
+	void (*cb)(void *arg, int rc, uint64_t leader_index);
 	void *arg;
 };
 
-static void report_finish(struct report *r, int rc, uint64_t index)
+static void batch_finish(struct pending_batch *p, int rc, uint64_t leader_index)
 {
-	if (r->manager->report == r)
-		r->manager->report = NULL;
-	if (r->cb != NULL)
-		r->cb(r->arg, rc, index);
-	free(r);
+	if (p->manager->pending_batch == p)
+		p->manager->pending_batch = NULL;
+	if (p->cb != NULL)
+		p->cb(p->arg, rc, leader_index);
+	free(p);
 }
 
-static void report_on_deferred(void *arg, int rc)
+static void batch_on_deferred(void *arg, int rc)
 {
-	struct report *r = arg;
+	struct pending_batch *p = arg;
 
-	report_finish(r, rc, store_index(r->manager->store));
+	batch_finish(p, rc, store_index(p->manager->store));
 }
 
-static void report_on_reply(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
+static void batch_on_reply(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
 {
 	if (reply != NULL)
-		report_finish(arg, 0, ((const Pb__StatusReply *)reply)->index);
+		batch_finish(arg, 0, ((const Pb__StatusReply *)reply)->index);
 	else
-		report_finish(arg, status->code, 0);
+		batch_finish(arg, status->code, 0);
 }
 
 /*
- * Fails the pending report without waiting for the former leader's answer. The RPC still refers to
+ * Fails the pending batch without waiting for the former leader's answer. The RPC still refers to
  * the original struct, so the callback moves to a copy.
  */
-void batches_leader_changed(struct manager *m)
+void batches_on_leader_changed(struct manager *m)
 {
-	struct report *abandoned = take_ptr(&m->report), *copy;
+	struct pending_batch *abandoned = take_ptr(&m->pending_batch), *copy;
 
 	if (abandoned == NULL)
 		return;
-	copy = sw_new(struct report);
+	copy = sw_new(struct pending_batch);
 	*copy = *abandoned;
 	abandoned->cb = NULL;
-	manager_defer(m, report_on_deferred, copy, SW_EUNAVAIL);
+	manager_defer(m, batch_on_deferred, copy, SW_EUNAVAIL);
 }
 
 void batches_send(void *arg, const Pb__StatusBatch *batch,
-		  void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg)
+		  void (*cb)(void *cb_arg, int rc, uint64_t leader_index), void *cb_arg)
 {
 	struct manager *m = arg;
 	struct sw_error err = {0};
 	const struct link *leader = links_find_leader(m, &err);
-	struct report *r = sw_new(struct report);
+	struct pending_batch *p = sw_new(struct pending_batch);
 	Pb__StatusBatch with_digest = *batch;
 
-	*r = (struct report){m, cb, cb_arg};
+	*p = (struct pending_batch){m, cb, cb_arg};
 	if (m->leading)
 		apply_reports(m, batch);
 	if (leader == NULL) {
-		manager_defer(m, report_on_deferred, r, err.code);
+		manager_defer(m, batch_on_deferred, p, err.code);
 		return;
 	}
-	m->report = r;
+	m->pending_batch = p;
 	with_digest.index = store_index(m->store);
 	with_digest.digest = store_digest(m->store);
-	rpc_unary(leader->channel, &raft_methods[RAFT_STATUS], &with_digest.base, REPORT_TIMEOUT_MS,
-		  report_on_reply, r);
+	rpc_unary(leader->channel, &raft_methods[RAFT_STATUS], &with_digest.base, BATCH_TIMEOUT_MS,
+		  batch_on_reply, p);
 }

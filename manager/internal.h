@@ -80,8 +80,8 @@ struct manager {
 	bool was_leaderless_for_long;    /* the latest period without a leader was long */
 	Pb__ManagerBootstrap *bootstrap; /* settings of a cluster yet to be created, or NULL */
 
-	struct omap links;     /* (Raft ID, 0) -> struct link */
-	struct report *report; /* the batch of agents' reports in flight to the leader, or NULL */
+	struct omap links;                   /* (Raft ID, 0) -> struct link */
+	struct pending_batch *pending_batch; /* reports in flight to the leader, or NULL */
 	struct rpc_channel *join_channel;
 	size_t join_address_index; /* selects the manager in options.join to ask next */
 	struct sw_timer join_timer;
@@ -199,7 +199,7 @@ void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *
  * Abandons the batch that is in flight to the former leader, because the call may hang and delay
  * the nodes' heartbeats.
  */
-void batches_leader_changed(struct manager *m);
+void batches_on_leader_changed(struct manager *m);
 /** Sends a batch to the leader. On success, cb gets the last Raft index that the leader applied. */
 void batches_send(void *arg, const Pb__StatusBatch *batch,
 		  void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg);

@@ -351,7 +351,7 @@ static void fsm_on_leader_changed(void *arg, bool leading, uint64_t leader_id)
 	if (m->server != NULL)
 		rpc_server_leader_changed(m->server);
 	if (leader_id != 0)
-		batches_leader_changed(m);
+		batches_on_leader_changed(m);
 	if (m->dispatch != NULL && leader_id != 0)
 		dispatch_resend_reports(m->dispatch);
 	if (leading) {

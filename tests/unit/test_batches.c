@@ -102,7 +102,7 @@ static void a_batch_is_abandoned_when_the_leader_changes(void **state)
 
 	(void)state;
 	batches_send(&m, &b, batch_on_reported, &outcome);
-	batches_leader_changed(&m);
+	batches_on_leader_changed(&m);
 	assert_int_equal(outcome.n_calls, 0); /* the callback is deferred */
 	fake.deferred_cb(fake.deferred_arg, fake.deferred_rc);
 	assert_int_equal(outcome.n_calls, 1);
@@ -123,12 +123,12 @@ static void a_late_reply_does_not_affect_the_next_batch(void **state)
 	(void)state;
 	batches_send(&m, &b, batch_on_reported, &first);
 	first_reply_arg = fake.reply_arg;
-	batches_leader_changed(&m);
+	batches_on_leader_changed(&m);
 	fake.deferred_cb(fake.deferred_arg, fake.deferred_rc);
 	batches_send(&m, &b, batch_on_reported, &second);
 	fake.reply_cb(NULL, &timeout, first_reply_arg);
 	fake.deferred_cb = NULL;
-	batches_leader_changed(&m);
+	batches_on_leader_changed(&m);
 	assert_non_null(fake.deferred_cb);
 	fake.deferred_cb(fake.deferred_arg, fake.deferred_rc);
 	fake.reply_cb(NULL, &timeout, fake.reply_arg);
