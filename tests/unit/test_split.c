@@ -32,9 +32,9 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 	return sw_buf_add(ctx, p, n) ? 0 : SW_ETOOBIG;
 }
 
-static void a_split_archive_is_reassembled_exactly(void **state)
+static void a_split_archive_is_rebuilt_exactly(void **state)
 {
-	/* Each command creates the archive "tar" from the folder "files". */
+	/* Each command packs the folder "files" into an archive whose file name is "tar". */
 	static const char *const commands[] = {
 		"tar cf tar -C files -H gnu .",
 		"tar cf tar -C files -H ustar .",
@@ -45,7 +45,7 @@ static void a_split_archive_is_reassembled_exactly(void **state)
 		 * detects duplicate names has to grow.
 		 */
 		"cd files && touch $(seq 600) && tar cf ../tar a $(seq 600)",
-		"tar cf tar -C files a && truncate -s 1100 tar", /* the archive ends in mid-block */
+		"tar cf tar -C files a && truncate -s 1100 tar", /* ends in the middle of a block */
 		/* The size is only in the extended header, as it is for files of 8 GiB or more. */
 		("tar cf tar -C files -H pax --pax-option=size:=4 a && "
 		 "printf 00000000000 | dd of=tar bs=1 seek=1148 conv=notrunc status=none"),
@@ -102,16 +102,16 @@ static void add_entry(struct img_split *s, char type, const char *name, size_t s
 		      const char *payload)
 {
 	char header[512] = {[TAR_TYPE_OFFSET] = type};
-	size_t padded = (size + 511) / 512 * 512;
-	sw_autofree char *blocks = sw_alloc(padded + 1);
+	size_t padded_size = (size + 511) / 512 * 512;
+	sw_autofree char *blocks = sw_alloc(padded_size + 1);
 
 	snprintf(header, 100, "%s", name);
 	snprintf(header + TAR_SIZE_OFFSET, 12, "%011o", (unsigned)size);
 	img_split_add(s, header, sizeof header);
 	if (payload == NULL)
 		return;
-	snprintf(blocks, padded + 1, "%s", payload);
-	img_split_add(s, blocks, padded);
+	snprintf(blocks, padded_size + 1, "%s", payload);
+	img_split_add(s, blocks, padded_size);
 }
 
 /* Rebuilds the archive from the file "split" and the working folder, then removes "split". */
@@ -124,14 +124,15 @@ static int rebuild_and_remove(struct sw_error *err)
 	return rc;
 }
 
-static void archives_that_cannot_be_reproduced_are_recognized(void **state)
+/* Each archive consists of the entry in one row, followed by an empty file called "last". */
+static void archives_that_cannot_be_rebuilt_are_recognized(void **state)
 {
 	static const struct {
 		char type; /* the tar type flag */
 		const char *name;
 		size_t size;
 		const char *payload;
-		int expected; /* the result of rebuilding this entry plus an empty file, "last" */
+		int expected_rc; /* from rebuilding the archive */
 	} rows[] = {
 		{'0', "first", 0, NULL, 0},
 		{'0', "./last", 0, NULL, SW_EUNSUPP},
@@ -157,19 +158,19 @@ static void archives_that_cannot_be_reproduced_are_recognized(void **state)
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		for (int repeated = 0; repeated <= 1; repeated++) {
+		for (int repeat_last_entry = 0; repeat_last_entry <= 1; repeat_last_entry++) {
 			assert_int_equal(img_split_new("split", &s, NULL), 0);
 			add_entry(s, rows[i].type, rows[i].name, rows[i].size, rows[i].payload);
-			for (int k = 0; k <= repeated; k++)
+			for (int k = 0; k <= repeat_last_entry; k++)
 				add_entry(s, '0', "last", 0, NULL);
 			assert_int_equal(img_split_end(s, NULL), 0);
 			assert_int_equal(rebuild_and_remove(NULL),
-					 repeated ? SW_EUNSUPP : rows[i].expected);
+					 repeat_last_entry ? SW_EUNSUPP : rows[i].expected_rc);
 		}
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
-static void an_archive_with_a_negative_size_cannot_be_reproduced(void **state)
+static void an_archive_with_a_negative_entry_size_cannot_be_rebuilt(void **state)
 {
 	char dir[] = "/tmp/test_split.XXXXXX";
 	struct img_split *s;
@@ -210,7 +211,7 @@ static void a_repeated_name_is_found_among_thousands(void **state)
 static void an_unfinished_split_file_is_removed(void **state)
 {
 	char dir[] = "/tmp/test_split.XXXXXX";
-	struct img_split *s, *second;
+	struct img_split *s, *second_split;
 	struct rlimit limit;
 	struct sw_error err;
 	int rc;
@@ -218,7 +219,7 @@ static void an_unfinished_split_file_is_removed(void **state)
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
 	assert_int_equal(img_split_new("split", &s, NULL), 0);
-	assert_int_equal(img_split_new("split", &second, NULL), SW_EEXIST);
+	assert_int_equal(img_split_new("split", &second_split, NULL), SW_EEXIST);
 	img_split_abort(s);
 	assert_int_equal(img_split_new("split", &s, NULL), 0);
 	signal(SIGXFSZ, SIG_IGN);
@@ -232,12 +233,16 @@ static void an_unfinished_split_file_is_removed(void **state)
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
+/*
+ * A record in a split file is a type letter, a size and a payload. 'R' records hold raw bytes of
+ * the archive. 'F' records hold the length of a file's path, and then the path.
+ */
 static void damaged_split_files_and_changed_layers_are_reported(void **state)
 {
 	static const struct {
 		const char *records; /* the uncompressed content of the split file */
 		const char *message;
-		int code;
+		int expected_rc;
 	} rows[] = {
 		{"R", "truncated", SW_ECORRUPT},
 		{"R\3ab", "truncated", SW_ECORRUPT},
@@ -250,7 +255,7 @@ static void damaged_split_files_and_changed_layers_are_reported(void **state)
 	};
 	char dir[] = "/tmp/test_split.XXXXXX", compressed[100];
 	/* A record with a path of 4096 bytes, which is too long. */
-	sw_autofree char *long_name = sw_asprintf("F\4\200\40%04096d", 1);
+	sw_autofree char *long_path_record = sw_asprintf("F\4\200\40%04096d", 1);
 	struct sw_error err;
 	size_t n;
 
@@ -262,10 +267,11 @@ static void damaged_split_files_and_changed_layers_are_reported(void **state)
 		n = ZSTD_compress(compressed, sizeof compressed, rows[i].records,
 				  strlen(rows[i].records), 1);
 		assert_int_equal(sw_write_file_nosync("split", compressed, n, 0600, NULL), 0);
-		assert_int_equal(rebuild_and_remove(&err), rows[i].code);
+		assert_int_equal(rebuild_and_remove(&err), rows[i].expected_rc);
 		assert_non_null(strstr(err.msg, rows[i].message));
 	}
-	n = ZSTD_compress(compressed, sizeof compressed, long_name, strlen(long_name), 1);
+	n = ZSTD_compress(compressed, sizeof compressed, long_path_record, strlen(long_path_record),
+			  1);
 	assert_int_equal(sw_write_file_nosync("split", compressed, n, 0600, NULL), 0);
 	assert_int_equal(rebuild_and_remove(&err), SW_ECORRUPT);
 	assert_int_equal(img_split_rebuild("a", ".", buf_sink, NULL, &err), SW_ECORRUPT);
@@ -277,7 +283,7 @@ static void damaged_split_files_and_changed_layers_are_reported(void **state)
 
 static void incompressible_headers_are_kept_in_full(void **state)
 {
-	enum { NOISE_SIZE = 600000 };
+	enum { N_RANDOM_BYTES = 600000 };
 	sw_auto(sw_buf) struct sw_buf tar = SW_BUF_INIT(1 << 20), rebuilt = SW_BUF_INIT(1 << 20);
 	char dir[] = "/tmp/test_split.XXXXXX", header[512] = {[TAR_TYPE_OFFSET] = 'g'};
 	struct img_split *s;
@@ -286,9 +292,9 @@ static void incompressible_headers_are_kept_in_full(void **state)
 
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
-	snprintf(header + TAR_SIZE_OFFSET, 12, "%011o", NOISE_SIZE);
+	snprintf(header + TAR_SIZE_OFFSET, 12, "%011o", N_RANDOM_BYTES);
 	sw_buf_add(&tar, header, sizeof header);
-	for (int i = 0; i < NOISE_SIZE; i++)
+	for (int i = 0; i < N_RANDOM_BYTES; i++)
 		sw_buf_addc(&tar, (char)(rand_r(&seed) >> 8));
 	assert_int_equal(img_split_new("split", &s, &err), 0);
 	img_split_add(s, tar.data, tar.len);
@@ -302,9 +308,9 @@ static void incompressible_headers_are_kept_in_full(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_split_archive_is_reassembled_exactly),
-		cmocka_unit_test(archives_that_cannot_be_reproduced_are_recognized),
-		cmocka_unit_test(an_archive_with_a_negative_size_cannot_be_reproduced),
+		cmocka_unit_test(a_split_archive_is_rebuilt_exactly),
+		cmocka_unit_test(archives_that_cannot_be_rebuilt_are_recognized),
+		cmocka_unit_test(an_archive_with_a_negative_entry_size_cannot_be_rebuilt),
 		cmocka_unit_test(a_repeated_name_is_found_among_thousands),
 		cmocka_unit_test(an_unfinished_split_file_is_removed),
 		cmocka_unit_test(damaged_split_files_and_changed_layers_are_reported),

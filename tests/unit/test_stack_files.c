@@ -6,7 +6,7 @@
  *
  *     load TEXT         loads TEXT as a stack file
  *     service TEXT      loads a file whose only service, "a", has an image and the keys in TEXT
- *     file NAME TEXT    creates a file that the next load can use
+ *     file NAME TEXT    creates a file for the next "load" or "service" command
  *     --OPTION VALUE    parses the value of a command-line option
  *
  * For "load" and "service", TEXT may be two files to merge, separated by " + ". The output shows
@@ -47,25 +47,25 @@ static void print_build(const struct compose_build *b, struct sw_buf *out)
  */
 static void print_stack(Pb__StackSpec *s, struct sw_buf *out)
 {
-	struct compose_result bare;
+	struct compose_result baseline;
 
-	fixture_load_text("services: {a: {image: i}}", &bare);
+	fixture_load_text("services: {a: {image: i}}", &baseline);
 	for (size_t i = 0; i < s->n_services; i++) {
 		sw_buf_adds(out, "service");
-		msg_text_put_edit(&bare.spec->services[0]->base, &s->services[i]->base, out);
+		msg_text_put_edit(&baseline.spec->services[0]->base, &s->services[i]->base, out);
 		sw_buf_addc(out, '\n');
 	}
 	msg_text_edit(s, "-services");
-	msg_text_edit(bare.spec, "-services");
-	msg_text_put_edit(&bare.spec->base, &s->base, out);
-	compose_result_fini(&bare);
+	msg_text_edit(baseline.spec, "-services");
+	msg_text_put_edit(&baseline.spec->base, &s->base, out);
+	compose_result_fini(&baseline);
 }
 
-static void add_file(const char *name, const char *text, bool is_service)
+static void add_file(const char *name, const char *text, bool wrap_in_service)
 {
-	sw_autofree char *wrapped = sw_asprintf("services: {a: {image: i, %s}}", text);
+	sw_autofree char *service_stack_text = sw_asprintf("services: {a: {image: i, %s}}", text);
 
-	files = sw_strv_add(sw_strv_add(files, name), is_service ? wrapped : text);
+	files = sw_strv_add(sw_strv_add(files, name), wrap_in_service ? service_stack_text : text);
 }
 
 static int parse_option(const char *name, const char *value, Pb__ServiceSpec *s,
@@ -114,14 +114,14 @@ static void run_line(struct transcript *t, const char *line)
 						"HOME", "/home/ann", NULL};
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(1 << 16);
 	sw_autofree char *copy = sw_strdup(line);
-	char *text = copy, *verb = transcript_word(&text), *second_file = strstr(text, " + ");
+	char *text = copy, *command = transcript_word(&text), *second_file = strstr(text, " + ");
 	struct compose_result result;
 
-	if (*verb == '-') {
-		run_option(t, verb, text);
+	if (*command == '-') {
+		run_option(t, command, text);
 		return;
 	}
-	if (sw_streq(verb, "file")) {
+	if (sw_streq(command, "file")) {
 		const char *name = transcript_word(&text);
 
 		add_file(name, text, false);
@@ -129,9 +129,9 @@ static void run_line(struct transcript *t, const char *line)
 	}
 	if (second_file != NULL) {
 		*second_file = 0;
-		add_file("b.yml", second_file + strlen(" + "), sw_streq(verb, "service"));
+		add_file("b.yml", second_file + strlen(" + "), sw_streq(command, "service"));
 	}
-	add_file("a.yml", text, sw_streq(verb, "service"));
+	add_file("a.yml", text, sw_streq(command, "service"));
 	if (fixture_load(&(struct fixture){(const char *const *)files, variables}, "a.yml",
 			 second_file != NULL ? "b.yml" : NULL, &result) == 0)
 		print_stack(result.spec, &out);
@@ -145,7 +145,7 @@ static void run_line(struct transcript *t, const char *line)
 	sw_strv_free(take_ptr(&files));
 }
 
-static void files_load_as_in_their_transcripts(void **state)
+static void stack_files_are_converted_as_the_transcripts_say(void **state)
 {
 	(void)state;
 	assert_int_equal(
@@ -194,7 +194,7 @@ static void a_secret_file_is_read_byte_for_byte(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(files_load_as_in_their_transcripts),
+		cmocka_unit_test(stack_files_are_converted_as_the_transcripts_say),
 		cmocka_unit_test(a_secret_file_is_read_byte_for_byte),
 	};
 

@@ -2,10 +2,12 @@
 // with: lib/sandbox.c lib/transcript.c
 /*
  * Loading stack files from disk, tested with the transcripts in data/stack_loading (see
- * lib/sandbox.h). "config ARGUMENTS" prints the merged file, and "load ARGUMENTS" prints the
- * stack's name, its builds, and the source positions of its objects and relative bind mounts. An
- * argument is a file, an option, or NAME=VALUE for an environment variable. "--in FOLDER" sets the
- * working folder, and "<FILE" redirects standard input.
+ * lib/sandbox.h). There are two commands. "config ARGUMENTS" prints the merged file. "load
+ * ARGUMENTS" prints the stack's name, the images to build, and the position in the files at which
+ * each object and each relative bind mount is defined.
+ *
+ * An argument is a file, an option, or NAME=VALUE for an environment variable. "--in FOLDER" sets
+ * the working folder, and "<FILE" redirects standard input.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -23,11 +25,11 @@ static void print_result(const struct compose_options *options, const struct com
 {
 	json_t *json =
 		options->config_format == COMPOSE_JSON ? json_loads(result->config, 0, NULL) : NULL;
-	sw_autofree char *line = json_dumps(json, 0);
+	sw_autofree char *json_line = json_dumps(json, 0);
 
 	json_decref(json);
 	if (result->config != NULL)
-		sandbox_print("%s", line ?: result->config);
+		sandbox_print("%s", json_line ?: result->config);
 	if (result->spec != NULL)
 		sandbox_print("stack %s", result->spec->name);
 	for (size_t i = 0; i < result->n_object_positions; i++)

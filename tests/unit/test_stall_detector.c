@@ -42,7 +42,8 @@ static void stalls_of_a_second_or_more_add_up(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
-static void timers_started_at_different_times_fire_together(void **state)
+/* Periodic timers use this delay so that they fire together, no matter when they were started. */
+static void the_delay_ends_at_the_next_multiple_of_the_period(void **state)
 {
 	(void)state;
 	fake_now_ms = 7001;
@@ -57,7 +58,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(stalls_of_a_second_or_more_add_up),
-		cmocka_unit_test(timers_started_at_different_times_fire_together),
+		cmocka_unit_test(the_delay_ends_at_the_next_multiple_of_the_period),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,15 +1,15 @@
 // links: leader
 /*
- * The rules that every change to the stored state must follow, and what happens when a pass of the
- * leader's loop breaks one.
+ * The rules that every change to the stored state must follow, and what happens when the leader
+ * breaks one during a pass (one round of its loop).
  */
 #include "base/str.h"
 #include "manager/leader/rules.h"
 #include "tests/unit/leader_world.h"
 
-static const char *find_broken_rule(Pb__Kind kind, void *old, void *next)
+static const char *find_broken_rule(Pb__Kind kind, void *before, void *after)
 {
-	struct store_change c = {.kind = kind, .old = old, .new = next};
+	struct store_change c = {.kind = kind, .old = before, .new = after};
 
 	return rules_check_change(&c);
 }
@@ -17,7 +17,7 @@ static const char *find_broken_rule(Pb__Kind kind, void *old, void *next)
 static void the_state_of_a_task_only_advances(void **state)
 {
 	static const struct {
-		const char *rule; /* part of the broken rule's text; NULL if none is broken */
+		const char *broken_rule; /* part of the rule's text; NULL if none is broken */
 		int state, desired;
 		uint32_t slot;
 		uint64_t node_id;
@@ -30,38 +30,39 @@ static void the_state_of_a_task_only_advances(void **state)
 		{"nodes", PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_RUNNING, 3, 8},
 		{"nodes", PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_RUNNING, 3, 0},
 	};
-	Pb__Task old = PB__TASK__INIT, next = PB__TASK__INIT;
+	Pb__Task before = PB__TASK__INIT, after = PB__TASK__INIT;
 
 	(void)state;
-	old.state = PB__TASK_STATE__TASK_STARTING;
-	old.desired = PB__TASK_STATE__TASK_RUNNING;
-	old.slot = 3;
-	old.node_id = 7;
+	before.state = PB__TASK_STATE__TASK_STARTING;
+	before.desired = PB__TASK_STATE__TASK_RUNNING;
+	before.slot = 3;
+	before.node_id = 7;
 	for (size_t i = 0; i < SW_COUNT(changes); i++) {
 		const char *rule;
 
-		next.state = (Pb__TaskState)changes[i].state;
-		next.desired = (Pb__TaskState)changes[i].desired;
-		next.slot = changes[i].slot;
-		next.node_id = changes[i].node_id;
-		rule = find_broken_rule(PB__KIND__KIND_TASK, &old, &next);
-		if (changes[i].rule == NULL)
+		after.state = (Pb__TaskState)changes[i].state;
+		after.desired = (Pb__TaskState)changes[i].desired;
+		after.slot = changes[i].slot;
+		after.node_id = changes[i].node_id;
+		rule = find_broken_rule(PB__KIND__KIND_TASK, &before, &after);
+		if (changes[i].broken_rule == NULL)
 			assert_null(rule);
 		else
-			assert_non_null(strstr(rule != NULL ? rule : "", changes[i].rule));
+			assert_non_null(strstr(rule != NULL ? rule : "", changes[i].broken_rule));
 	}
-	next = old;
-	next.service_id = 9;
-	assert_string_equal(find_broken_rule(PB__KIND__KIND_TASK, &old, &next),
+	after = before;
+	after.service_id = 9;
+	assert_string_equal(find_broken_rule(PB__KIND__KIND_TASK, &before, &after),
 			    "a task must stay in its slot");
 	/* Events have no rules. */
-	assert_null(find_broken_rule(PB__KIND__KIND_EVENT, &old, &next));
-	old.node_id = 0;
-	next = old;
-	next.node_id = 7;
-	assert_null(find_broken_rule(PB__KIND__KIND_TASK, &old, &next)); /* the first placement */
-	assert_null(find_broken_rule(PB__KIND__KIND_TASK, NULL, &next));
-	assert_null(find_broken_rule(PB__KIND__KIND_TASK, &old, NULL));
+	assert_null(find_broken_rule(PB__KIND__KIND_EVENT, &before, &after));
+	before.node_id = 0;
+	after = before;
+	after.node_id = 7;
+	assert_null(
+		find_broken_rule(PB__KIND__KIND_TASK, &before, &after)); /* the first placement */
+	assert_null(find_broken_rule(PB__KIND__KIND_TASK, NULL, &after));
+	assert_null(find_broken_rule(PB__KIND__KIND_TASK, &before, NULL));
 }
 
 static void a_virtual_address_never_changes(void **state)
@@ -69,56 +70,56 @@ static void a_virtual_address_never_changes(void **state)
 	Pb__ServiceSpec spec = PB__SERVICE_SPEC__INIT;
 	Pb__TaskNetwork vips[] = {PB__TASK_NETWORK__INIT, PB__TASK_NETWORK__INIT};
 	Pb__TaskNetwork *old_vip = &vips[0], *new_vip = &vips[1];
-	Pb__Service old = PB__SERVICE__INIT, next = PB__SERVICE__INIT;
+	Pb__Service before = PB__SERVICE__INIT, after = PB__SERVICE__INIT;
 
 	(void)state;
 	old_vip->network_id = new_vip->network_id = 5;
 	old_vip->address = new_vip->address = 100;
-	old.spec = next.spec = &spec;
-	old.n_vips = next.n_vips = 1;
-	old.vips = &old_vip;
-	next.vips = &new_vip;
-	assert_null(find_broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
+	before.spec = after.spec = &spec;
+	before.n_vips = after.n_vips = 1;
+	before.vips = &old_vip;
+	after.vips = &new_vip;
+	assert_null(find_broken_rule(PB__KIND__KIND_SERVICE, &before, &after));
 	new_vip->address = 101;
-	assert_non_null(find_broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
+	assert_non_null(find_broken_rule(PB__KIND__KIND_SERVICE, &before, &after));
 	spec.endpoint_mode = PB__ENDPOINT_MODE__ENDPOINT_DNSRR;
-	assert_null(find_broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
+	assert_null(find_broken_rule(PB__KIND__KIND_SERVICE, &before, &after));
 	spec.endpoint_mode = PB__ENDPOINT_MODE__ENDPOINT_VIP;
 	new_vip->network_id = 6; /* the service moves to another network */
-	assert_null(find_broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
+	assert_null(find_broken_rule(PB__KIND__KIND_SERVICE, &before, &after));
 }
 
 static void node_numbers_and_subnets_never_change(void **state)
 {
-	Pb__Node node = PB__NODE__INIT, renumbered = PB__NODE__INIT;
-	Pb__Network net = PB__NETWORK__INIT, changed = PB__NETWORK__INIT;
+	Pb__Node node = PB__NODE__INIT, renumbered_node = PB__NODE__INIT;
+	Pb__Network net = PB__NETWORK__INIT, changed_net = PB__NETWORK__INIT;
 
 	(void)state;
-	renumbered.number = 2;
-	assert_null(find_broken_rule(PB__KIND__KIND_NODE, &node, &renumbered));
+	renumbered_node.number = 2;
+	assert_null(find_broken_rule(PB__KIND__KIND_NODE, &node, &renumbered_node));
 	node.number = 1;
-	assert_non_null(find_broken_rule(PB__KIND__KIND_NODE, &node, &renumbered));
-	changed.prefix = 24;
-	changed.subnet = 0x0a000000;
-	changed.vni = 4097;
-	assert_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
-	net = changed;
-	assert_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
-	changed.prefix = 25;
-	assert_non_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
-	changed = net;
-	changed.subnet = 0x0a000100;
-	assert_non_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
-	changed = net;
-	changed.vni = 4098;
-	assert_non_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed));
+	assert_non_null(find_broken_rule(PB__KIND__KIND_NODE, &node, &renumbered_node));
+	changed_net.prefix = 24;
+	changed_net.subnet = 0x0a000000;
+	changed_net.vni = 4097;
+	assert_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed_net));
+	net = changed_net;
+	assert_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed_net));
+	changed_net.prefix = 25;
+	assert_non_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed_net));
+	changed_net = net;
+	changed_net.subnet = 0x0a000100;
+	assert_non_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed_net));
+	changed_net = net;
+	changed_net.vni = 4098;
+	assert_non_null(find_broken_rule(PB__KIND__KIND_NETWORK, &net, &changed_net));
 }
 
 /*
- * The test creates an impossible network, with a VNI but no subnet. The allocator then assigns it
- * another VNI, which breaks a rule.
+ * The test creates an impossible network, with a VNI but no subnet. The leader's allocator then
+ * assigns it another VNI, which breaks a rule.
  */
-static void a_pass_that_breaks_a_rule_is_dropped(void **state)
+static void the_changes_of_a_pass_that_breaks_a_rule_are_discarded(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -150,7 +151,7 @@ int main(void)
 		cmocka_unit_test(the_state_of_a_task_only_advances),
 		cmocka_unit_test(a_virtual_address_never_changes),
 		cmocka_unit_test(node_numbers_and_subnets_never_change),
-		cmocka_unit_test(a_pass_that_breaks_a_rule_is_dropped),
+		cmocka_unit_test(the_changes_of_a_pass_that_breaks_a_rule_are_discarded),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,7 +2,7 @@
 /*
  * Tests how long a task's stop signal is delayed, so that the task can accept its last connections.
  * The arguments of stop_delay_poll are the time, the number of connections accepted so far, and the
- * number still queued.
+ * number still queued. It returns true when the signal should be sent.
  */
 #include "agent/task/stop_delay.h"
 
@@ -22,10 +22,10 @@ static void a_task_without_connections_stops_at_once(void **state)
 }
 
 /* Polls as often as the agent does; returns the time at which the signal is sent. */
-static uint64_t poll_until_stop(struct stop_delay *d, uint64_t now_ms, uint64_t accepted,
+static uint64_t poll_until_stop(struct stop_delay *d, uint64_t now_ms, uint64_t n_accepted,
 				unsigned queue_length)
 {
-	while (!stop_delay_poll(d, now_ms, accepted, queue_length))
+	while (!stop_delay_poll(d, now_ms, n_accepted, queue_length))
 		now_ms += STOP_DELAY_POLL_MS;
 	return now_ms;
 }
@@ -42,8 +42,8 @@ static void a_stop_waits_for_a_gap_in_new_connections(void **state)
 }
 
 /*
- * Regression test: when the whole host stalled, the stall counted as idle time, and connections in
- * flight were refused.
+ * A long gap between polls may mean that the whole host has stalled. If all of it counted as idle
+ * time, connections that were still on their way would be refused.
  */
 static void only_part_of_a_long_gap_between_polls_counts_as_idle_time(void **state)
 {
@@ -67,8 +67,8 @@ static void a_stop_waits_for_queued_connections(void **state)
 }
 
 /*
- * Regression test: stopping a thousand tasks together made the agent spend five seconds counting
- * queued connections.
+ * Counting queued connections is slow: it once took the agent five seconds when a thousand tasks
+ * were stopped together.
  */
 static void queued_connections_are_counted_only_when_needed(void **state)
 {
@@ -90,18 +90,18 @@ static void queued_connections_are_counted_only_when_needed(void **state)
 
 static void the_wait_is_bounded(void **state)
 {
-	struct stop_delay busy = {0}, stuck = {0};
-	uint64_t now_ms = 5000, accepted = 1;
+	struct stop_delay busy_task = {0}, stuck_task = {0};
+	uint64_t now_ms = 5000, n_accepted = 1;
 
 	(void)state;
-	assert_false(stop_delay_poll(&busy, now_ms, accepted, 0));
-	assert_false(stop_delay_poll(&stuck, now_ms, 1, 3));
+	assert_false(stop_delay_poll(&busy_task, now_ms, n_accepted, 0));
+	assert_false(stop_delay_poll(&stuck_task, now_ms, 1, 3));
 	for (; now_ms < 5000 + STOP_DELAY_MAX_MS; now_ms += STOP_DELAY_POLL_MS) {
-		assert_false(stop_delay_poll(&busy, now_ms, ++accepted, 0));
-		assert_false(stop_delay_poll(&stuck, now_ms, 1, 3));
+		assert_false(stop_delay_poll(&busy_task, now_ms, ++n_accepted, 0));
+		assert_false(stop_delay_poll(&stuck_task, now_ms, 1, 3));
 	}
-	assert_true(stop_delay_poll(&busy, now_ms, ++accepted, 0));
-	assert_true(stop_delay_poll(&stuck, now_ms, 1, 3));
+	assert_true(stop_delay_poll(&busy_task, now_ms, ++n_accepted, 0));
+	assert_true(stop_delay_poll(&stuck_task, now_ms, 1, 3));
 }
 
 int main(void)

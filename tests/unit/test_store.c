@@ -1,5 +1,11 @@
 // links: store
-/* The store: building and applying transactions, looking up names and references, and snapshots. */
+/*
+ * The store: building and applying transactions, looking up objects, and snapshots.
+ *
+ * A transaction is packed into a command, which is one entry in the Raft log and has one row per
+ * changed object. A level is a version of the stored state, named after the release that introduced
+ * it. A reference is what a user types to identify an object: an ID, an ID prefix or a name.
+ */
 #include "base/id.h"
 #include "base/mem.h"
 #include "manager/store/access.h"
@@ -31,14 +37,14 @@ static int commit(struct store *s, struct store_tx *tx)
 
 static Pb__Service *new_service(uint64_t id, const char *name)
 {
-	Pb__Service *svc = sw_new(Pb__Service);
+	Pb__Service *service = sw_new(Pb__Service);
 
-	pb__service__init(svc);
-	svc->id = id;
-	svc->spec = sw_new(Pb__ServiceSpec);
-	pb__service_spec__init(svc->spec);
-	msg_set_str(&svc->spec->name, name);
-	return svc;
+	pb__service__init(service);
+	service->id = id;
+	service->spec = sw_new(Pb__ServiceSpec);
+	pb__service_spec__init(service->spec);
+	msg_set_str(&service->spec->name, name);
+	return service;
 }
 
 static Pb__Task *new_task(uint64_t id, uint64_t service_id, uint64_t node_id)
@@ -67,11 +73,11 @@ static void objects_have_a_version_and_timestamps(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct store_tx *tx = store_tx_new(s, 2000);
-	Pb__Service *edit = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 7);
+	Pb__Service *edited_service = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 7);
 
 	(void)state;
-	edit->spec->replicas = 3;
-	assert_ptr_equal(store_tx_get(tx, PB__KIND__KIND_SERVICE, 7), edit);
+	edited_service->spec->replicas = 3;
+	assert_ptr_equal(store_tx_get(tx, PB__KIND__KIND_SERVICE, 7), edited_service);
 	assert_int_equal(store_service(s, 7)->spec->replicas, 0);
 	assert_int_equal(commit(s, tx), 0);
 	assert_int_equal(store_service(s, 7)->spec->replicas, 3);
@@ -123,46 +129,47 @@ static void references_resolve_by_id_then_name_then_prefix(void **state)
 {
 	struct store *s = store_with_service(0x1234567890abcdefULL, "web");
 	struct sw_id_text id_text = sw_id(0x1234567890abcdefULL);
-	const struct store_head *head;
+	const struct store_head *object;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, id_text.s, &head, &err), 0);
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "web", &head, &err), 0);
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, id_text.s, &object, &err), 0);
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "web", &object, &err), 0);
 	id_text.s[4] = 0;
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, id_text.s, &head, &err), 0);
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "zz", &head, &err),
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, id_text.s, &object, &err), 0);
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "zz", &object, &err),
 			 SW_ENOTFOUND);
 	assert_string_equal(err.msg, "no such service: zz");
 
 	struct store_tx *tx = store_tx_new(s, 1);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, new_service(0x1234567890abcdeeULL, "b"));
 	assert_int_equal(commit(s, tx), 0);
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, id_text.s, &head, &err),
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, id_text.s, &object, &err),
 			 SW_EINVAL);
 	store_free(s);
 }
 
-static void a_prefix_matches_even_its_highest_id_and_ids_take_precedence_over_names(void **state)
+static void a_prefix_search_includes_the_highest_id_and_prefers_ids_to_names(void **state)
 {
 	enum { HIGHEST_ID = 2 * 36 - 1 }; /* 000000000001z, the highest ID with the prefix below */
 	struct store *s = store_with_service(HIGHEST_ID, "web");
 	struct store_tx *tx = store_tx_new(s, 1);
-	const struct store_head *head;
+	const struct store_head *object;
 
 	(void)state;
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "000000000001", &head, NULL), 0);
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "000000000001", &object, NULL),
+			 0);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE,
 			new_service(HIGHEST_ID - 1, sw_id(HIGHEST_ID).s));
 	store_tx_create(tx, PB__KIND__KIND_TASK, new_task(HIGHEST_ID, HIGHEST_ID, 0));
 	assert_int_equal(commit(s, tx), 0);
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "000000000001", &head, NULL),
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "000000000001", &object, NULL),
 			 SW_EINVAL);
 	assert_int_equal(
-		store_find_ref(s, PB__KIND__KIND_SERVICE, sw_id(HIGHEST_ID).s, &head, NULL), 0);
-	assert_int_equal(head->id, HIGHEST_ID);
+		store_find_ref(s, PB__KIND__KIND_SERVICE, sw_id(HIGHEST_ID).s, &object, NULL), 0);
+	assert_int_equal(object->id, HIGHEST_ID);
 	/* Tasks have no names. */
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_TASK, "000000000001", &head, NULL), 0);
+	assert_int_equal(store_find_ref(s, PB__KIND__KIND_TASK, "000000000001", &object, NULL), 0);
 	store_free(s);
 }
 
@@ -212,13 +219,13 @@ static void tasks_are_found_by_service_and_node(void **state)
 /* Writes a snapshot to `buf`, at most `chunk_size` bytes at a time. Returns the total size. */
 static size_t save_snapshot(struct store *s, uint8_t *buf, size_t cap, size_t chunk_size)
 {
-	struct store_snapshot *snap = store_snapshot_begin(s);
+	struct store_snapshot *snapshot = store_snapshot_begin(s);
 	size_t n = 0, len;
 
-	while ((len = store_snapshot_read(snap, buf + n,
+	while ((len = store_snapshot_read(snapshot, buf + n,
 					  chunk_size < cap - n ? chunk_size : cap - n)) > 0)
 		n += len;
-	store_snapshot_end(snap);
+	store_snapshot_end(snapshot);
 	return n;
 }
 
@@ -263,11 +270,11 @@ static void a_snapshot_contains_every_kind_of_object(void **state)
 	last_index = 0;
 	for (int k = 1; k < STORE_KIND_COUNT; k++) {
 		const ProtobufCMessageDescriptor *d = store_kinds[k].descriptor;
-		struct store_head *head = sw_alloc(d->sizeof_message);
+		struct store_head *object = sw_alloc(d->sizeof_message);
 
-		d->message_init(&head->base);
-		head->id = 1;
-		store_tx_create(tx, (Pb__Kind)k, head);
+		d->message_init(&object->base);
+		object->id = 1;
+		store_tx_create(tx, (Pb__Kind)k, object);
 	}
 	assert_int_equal(commit(s, tx), 0);
 	if (store_restore(restored, buf, save_snapshot(s, buf, sizeof buf, 4096), &err) != 0)
@@ -287,7 +294,7 @@ static void a_snapshot_contains_every_kind_of_object(void **state)
 }
 
 struct change_counts {
-	int creates, updates, removes;
+	int n_created, n_updated, n_removed;
 };
 
 static void watcher_on_change(void *arg, const struct store_change *c, uint64_t index)
@@ -295,9 +302,9 @@ static void watcher_on_change(void *arg, const struct store_change *c, uint64_t 
 	struct change_counts *counts = arg;
 
 	(void)index;
-	counts->creates += c->old == NULL;
-	counts->removes += c->new == NULL;
-	counts->updates += c->old != NULL && c->new != NULL;
+	counts->n_created += c->old == NULL;
+	counts->n_removed += c->new == NULL;
+	counts->n_updated += c->old != NULL && c->new != NULL;
 }
 
 static void watchers_see_the_old_and_the_new_object(void **state)
@@ -317,9 +324,9 @@ static void watchers_see_the_old_and_the_new_object(void **state)
 	tx = store_tx_new(s, 1);
 	store_tx_remove(tx, PB__KIND__KIND_SERVICE, 8);
 	assert_int_equal(commit(s, tx), 0);
-	assert_int_equal(counts.creates, 1);
-	assert_int_equal(counts.updates, 1);
-	assert_int_equal(counts.removes, 1);
+	assert_int_equal(counts.n_created, 1);
+	assert_int_equal(counts.n_updated, 1);
+	assert_int_equal(counts.n_removed, 1);
 	store_unwatch(s, &w);
 	store_unwatch(s, &no_callbacks);
 	store_free(s);
@@ -334,8 +341,9 @@ static void watcher_on_reset(void *arg)
 static void watchers_are_notified_of_a_restored_snapshot(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *restored = store_new();
-	int resets = 0;
-	struct store_watcher w = {.on_reset = watcher_on_reset, .arg = &resets}, no_callbacks = {0};
+	int n_resets = 0;
+	struct store_watcher w = {.on_reset = watcher_on_reset, .arg = &n_resets},
+			     no_callbacks = {0};
 	struct sw_error err = {0};
 	uint8_t buf[4096];
 
@@ -344,7 +352,7 @@ static void watchers_are_notified_of_a_restored_snapshot(void **state)
 	store_watch(restored, &no_callbacks);
 	assert_int_equal(store_restore(restored, buf, save_snapshot(s, buf, sizeof buf, 512), &err),
 			 0);
-	assert_int_equal(resets, 1);
+	assert_int_equal(n_resets, 1);
 	store_unwatch(restored, &w);
 	store_unwatch(restored, &no_callbacks);
 	store_free(s);
@@ -441,19 +449,19 @@ static void a_snapshot_with_an_invalid_row_is_reported_as_damaged(void **state)
 /* Packs a command whose only row has an unknown field, as if a later release had written it. */
 static size_t pack_row_with_unknown_field(uint8_t **ret, int kind)
 {
-	uint8_t extra[] = {0x80, 0x7d, 0x2a}; /* field 2000, a varint: 42 */
-	Pb__Service *svc = new_service(9, "future");
+	uint8_t unknown_field[] = {0x80, 0x7d, 0x2a}; /* field 2000, a varint: 42 */
+	Pb__Service *service = new_service(9, "future");
 	uint8_t *object;
-	size_t n_object = msg_pack(&svc->base, &object), n;
+	size_t n_object = msg_pack(&service->base, &object), n;
 	Pb__Command c = PB__COMMAND__INIT;
 	Pb__Row row = PB__ROW__INIT, *rows[] = {&row};
 
-	msg_free(&svc->base);
-	object = sw_realloc(object, n_object + sizeof extra);
-	memcpy(object + n_object, extra, sizeof extra);
+	msg_free(&service->base);
+	object = sw_realloc(object, n_object + sizeof unknown_field);
+	memcpy(object + n_object, unknown_field, sizeof unknown_field);
 	row.kind = (Pb__Kind)kind;
 	row.id = 9;
-	row.object = (ProtobufCBinaryData){n_object + sizeof extra, object};
+	row.object = (ProtobufCBinaryData){n_object + sizeof unknown_field, object};
 	c.level = LEVEL_FIRST;
 	c.n_rows = 1;
 	c.rows = rows;
@@ -462,12 +470,12 @@ static size_t pack_row_with_unknown_field(uint8_t **ret, int kind)
 	return n;
 }
 
-static void fields_of_a_newer_release_survive_an_edit(void **state)
+static void fields_from_a_later_release_survive_an_edit(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	uint8_t *packed;
 	size_t n = pack_row_with_unknown_field(&packed, PB__KIND__KIND_SERVICE);
-	const Pb__Service *svc;
+	const Pb__Service *service;
 	struct store_tx *tx;
 
 	(void)state;
@@ -476,11 +484,11 @@ static void fields_of_a_newer_release_survive_an_edit(void **state)
 	tx = store_tx_new(s, 2000);
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, 9))->spec->replicas = 3;
 	assert_int_equal(commit(s, tx), 0);
-	svc = store_service(s, 9);
-	assert_int_equal(svc->spec->replicas, 3);
-	assert_int_equal(svc->base.n_unknown_fields, 1);
-	assert_int_equal(svc->base.unknown_fields[0].tag, 2000);
-	assert_int_equal(svc->base.unknown_fields[0].data[0], 42);
+	service = store_service(s, 9);
+	assert_int_equal(service->spec->replicas, 3);
+	assert_int_equal(service->base.n_unknown_fields, 1);
+	assert_int_equal(service->base.unknown_fields[0].tag, 2000);
+	assert_int_equal(service->base.unknown_fields[0].data[0], 42);
 	store_free(s);
 }
 
@@ -507,7 +515,7 @@ static size_t pack_command_with_level(uint32_t level, uint8_t **ret)
 	return msg_pack(&c.base, ret);
 }
 
-static void the_error_for_an_entry_from_a_later_release_names_that_release(void **state)
+static void an_entry_from_a_later_release_is_refused_with_the_release_number(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct sw_error err;
@@ -541,9 +549,9 @@ static void create_cluster(struct store *s, uint32_t level)
  */
 static void a_manager_below_the_cluster_level_stops(void **state)
 {
-	struct store *s = store_with_service(7, "web"), *outdated = store_new();
+	struct store *s = store_with_service(7, "web"), *outdated_store = store_new();
 	static uint8_t buf[4096];
-	struct store_snapshot *snap;
+	struct store_snapshot *snapshot;
 	struct store_tx *tx;
 	struct sw_error err;
 	size_t n;
@@ -551,19 +559,19 @@ static void a_manager_below_the_cluster_level_stops(void **state)
 	(void)state;
 	store_set_supported_level(s, LEVEL(3, 4));
 	create_cluster(s, LEVEL(3, 4));
-	snap = store_snapshot_begin(s);
-	n = store_snapshot_read(snap, buf, sizeof buf);
-	store_snapshot_end(snap);
-	assert_int_equal(store_restore(outdated, buf, n, &err), SW_EUNSUPP);
+	snapshot = store_snapshot_begin(s);
+	n = store_snapshot_read(snapshot, buf, sizeof buf);
+	store_snapshot_end(snapshot);
+	assert_int_equal(store_restore(outdated_store, buf, n, &err), SW_EUNSUPP);
 	assert_string_equal(err.msg, "the cluster's state needs release 3.4: upgrade this manager");
-	tx = store_tx_new(outdated, 1000);
+	tx = store_tx_new(outdated_store, 1000);
 	Pb__Cluster *c = sw_new(Pb__Cluster);
 	pb__cluster__init(c);
 	c->id = 1;
 	c->level = LEVEL(3, 4);
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
-	assert_int_equal(commit(outdated, tx), SW_EUNSUPP);
-	store_free(outdated);
+	assert_int_equal(commit(outdated_store, tx), SW_EUNSUPP);
+	store_free(outdated_store);
 	store_free(s);
 }
 
@@ -660,17 +668,18 @@ static void a_snapshot_replaces_everything_and_must_be_intact(void **state)
 
 static void a_restore_frees_a_name_even_if_its_object_is_still_referenced(void **state)
 {
-	struct store *s = store_with_service(7, "web"), *empty = store_new();
-	struct store_snapshot *in_transfer = store_snapshot_begin(s); /* keeps the object alive */
+	struct store *s = store_with_service(7, "web"), *empty_store = store_new();
+	struct store_snapshot *open_snapshot = store_snapshot_begin(s); /* keeps the object alive */
 	uint8_t data[256];
 
 	(void)state;
-	assert_int_equal(
-		store_restore(s, data, save_snapshot(empty, data, sizeof data, sizeof data), NULL),
-		0);
+	assert_int_equal(store_restore(s, data,
+				       save_snapshot(empty_store, data, sizeof data, sizeof data),
+				       NULL),
+			 0);
 	assert_null(store_find_by_name(s, PB__KIND__KIND_SERVICE, "web"));
-	store_snapshot_end(in_transfer);
-	store_free(empty);
+	store_snapshot_end(open_snapshot);
+	store_free(empty_store);
 	store_free(s);
 }
 
@@ -681,8 +690,7 @@ int main(void)
 		cmocka_unit_test(the_second_of_two_conflicting_transactions_changes_nothing),
 		cmocka_unit_test(names_are_unique_but_can_be_reused_in_the_same_transaction),
 		cmocka_unit_test(references_resolve_by_id_then_name_then_prefix),
-		cmocka_unit_test(
-			a_prefix_matches_even_its_highest_id_and_ids_take_precedence_over_names),
+		cmocka_unit_test(a_prefix_search_includes_the_highest_id_and_prefers_ids_to_names),
 		cmocka_unit_test(
 			removing_a_task_does_not_free_the_name_of_a_service_with_the_same_id),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),
@@ -694,9 +702,9 @@ int main(void)
 		cmocka_unit_test(a_row_needs_a_kind_an_id_and_a_valid_object),
 		cmocka_unit_test(restoring_data_that_is_not_a_snapshot_leaves_the_state_alone),
 		cmocka_unit_test(a_snapshot_with_an_invalid_row_is_reported_as_damaged),
-		cmocka_unit_test(fields_of_a_newer_release_survive_an_edit),
+		cmocka_unit_test(fields_from_a_later_release_survive_an_edit),
 		cmocka_unit_test(an_object_of_an_unknown_kind_stops_the_manager),
-		cmocka_unit_test(the_error_for_an_entry_from_a_later_release_names_that_release),
+		cmocka_unit_test(an_entry_from_a_later_release_is_refused_with_the_release_number),
 		cmocka_unit_test(a_manager_below_the_cluster_level_stops),
 		cmocka_unit_test(digests_are_compared_at_the_same_index),
 		cmocka_unit_test(a_revocation_makes_managers_check_their_peers_again),

@@ -16,19 +16,19 @@
 static void a_number_must_be_in_range_and_have_no_extra_characters(void **state)
 {
 	static const char *const invalid[] = {"", "-", "1x", "1 ", " 1", "+1", "0x1", "11", "-6"};
-	uint64_t u = 0;
-	int64_t i = 0;
+	uint64_t u64 = 0;
+	int64_t i64 = 0;
 
 	(void)state;
 	for (size_t k = 0; k < SW_COUNT(invalid); k++)
-		if (sw_parse_u64(invalid[k], 10, &u) || sw_parse_i64(invalid[k], -5, 10, &i))
+		if (sw_parse_u64(invalid[k], 10, &u64) || sw_parse_i64(invalid[k], -5, 10, &i64))
 			fail_msg("\"%s\" was accepted", invalid[k]);
-	assert_true(sw_parse_u64("010", 10, &u) && u == 10);
-	assert_true(sw_parse_i64("010", -5, 10, &i) && i == 10);
-	assert_true(sw_parse_i64("-5", -5, 10, &i) && i == -5);
-	assert_false(sw_parse_u64("-1", UINT64_MAX, &u));
-	assert_false(sw_parse_u64("18446744073709551616", UINT64_MAX, &u));
-	assert_false(sw_parse_i64("9223372036854775808", 0, INT64_MAX, &i));
+	assert_true(sw_parse_u64("010", 10, &u64) && u64 == 10);
+	assert_true(sw_parse_i64("010", -5, 10, &i64) && i64 == 10);
+	assert_true(sw_parse_i64("-5", -5, 10, &i64) && i64 == -5);
+	assert_false(sw_parse_u64("-1", UINT64_MAX, &u64));
+	assert_false(sw_parse_u64("18446744073709551616", UINT64_MAX, &u64));
+	assert_false(sw_parse_i64("9223372036854775808", 0, INT64_MAX, &i64));
 }
 
 static void malformed_hex_and_base64_are_refused(void **state)
@@ -51,12 +51,12 @@ static void malformed_hex_and_base64_are_refused(void **state)
 
 static void text_is_truncated_at_a_character_boundary(void **state)
 {
-	sw_autofree char *whole = sw_shorten("aä", 3), *cut = sw_shorten("aä", 2);
+	sw_autofree char *unchanged = sw_shorten("aä", 3), *truncated = sw_shorten("aä", 2);
 	sw_autofree char *malformed = sw_shorten("\x80\x80\x80", 2);
 
 	(void)state;
-	assert_string_equal(whole, "aä");
-	assert_string_equal(cut, "a…");
+	assert_string_equal(unchanged, "aä");
+	assert_string_equal(truncated, "a…");
 	assert_string_equal(malformed, "…");
 }
 

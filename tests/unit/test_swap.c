@@ -1,9 +1,13 @@
 // links: overlay
 /*
- * Changes nftables rules in the real kernel while clients connect, and checks that no connection is
- * refused. A packet that arrives just as new rules take effect may fail its map lookup in both the
- * old ruleset and the new one. That is why each map lookup has a fallback rule, and why maps are
- * never recreated.
+ * These tests change nftables rules in the real kernel while a client connects, and check that no
+ * connection is refused. A packet that arrives just as new rules take effect may fail its map
+ * lookup in both the old ruleset and the new one. That is why each map lookup has a fallback rule,
+ * and why maps are never recreated.
+ *
+ * The gate is the network namespace through which traffic for published ports passes. WEB and OTHER
+ * are service IDs, and SELF is this node's ID. The last argument of put_task says whether the task
+ * is draining, that is, gets no new connections.
  */
 #include "overlay/lb.h"
 #include "tests/unit/gate_world.h"
@@ -36,34 +40,34 @@ struct helper {
 
 /* The client's results, in shared memory. */
 static struct client_results {
-	volatile unsigned attempts, failed;
+	volatile unsigned n_attempts, n_failed;
 	int last_errno;
 } * results;
 
 /** Runs `body` in a helper process, which gets its own network namespace if `new_netns` is set. */
-static struct helper helper_start(bool new_netns, void (*body)(int in, int out))
+static struct helper helper_start(bool new_netns, void (*body)(int command_fd, int reply_fd))
 {
-	int in[2], out[2];
+	int command_pipe[2], reply_pipe[2];
 	struct helper h;
 	char ready;
 
-	assert_int_equal(pipe(in), 0);
-	assert_int_equal(pipe(out), 0);
+	assert_int_equal(pipe(command_pipe), 0);
+	assert_int_equal(pipe(reply_pipe), 0);
 	h.pid = fork();
 	assert_true(h.pid >= 0);
 	if (h.pid == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
 		if (new_netns && unshare(CLONE_NEWNET) < 0)
 			_exit(1);
-		close(in[1]);
-		if (write(out[1], "r", 1) == 1)
-			body(in[0], out[1]);
+		close(command_pipe[1]);
+		if (write(reply_pipe[1], "r", 1) == 1)
+			body(command_pipe[0], reply_pipe[1]);
 		_exit(0);
 	}
-	close(in[0]);
-	close(out[1]);
-	h.command_fd = in[1];
-	h.reply_fd = out[0];
+	close(command_pipe[0]);
+	close(reply_pipe[1]);
+	h.command_fd = command_pipe[1];
+	h.reply_fd = reply_pipe[0];
 	assert_int_equal(read(h.reply_fd, &ready, 1), 1);
 	return h;
 }
@@ -90,18 +94,19 @@ static void abort_connection(int fd)
 }
 
 /**
- * Reads an address from `in` and listens only on that address, so that any connection that bypasses
+ * Reads an address from `command_fd` and listens only on that address, so that any connection that bypasses
  * NAT is refused. Sends a byte on each connection. Clients wait for that byte, so the accept queue
  * can't overflow while this process is starved of CPU.
  */
-static void serve(int in, int out)
+static void serve(int command_fd, int reply_fd)
 {
-	struct sockaddr_in6 a;
+	struct sockaddr_in6 addr;
 	int fd = socket(AF_INET6, SOCK_STREAM, 0), on = 1, connection;
 
 	setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-	if (read(in, &a, sizeof a) != sizeof a || bind(fd, (struct sockaddr *)&a, sizeof a) < 0 ||
-	    listen(fd, 4096) < 0 || write(out, "l", 1) != 1)
+	if (read(command_fd, &addr, sizeof addr) != sizeof addr ||
+	    bind(fd, (struct sockaddr *)&addr, sizeof addr) < 0 || listen(fd, 4096) < 0 ||
+	    write(reply_fd, "l", 1) != 1)
 		return;
 	while ((connection = accept(fd, NULL, NULL)) >= 0) {
 		(void)!write(connection, "a", 1);
@@ -111,42 +116,42 @@ static void serve(int in, int out)
 
 static void start_serving_at(const struct helper *h, struct in6_addr address, uint16_t port)
 {
-	struct sockaddr_in6 a = make_sockaddr(address, port);
+	struct sockaddr_in6 addr = make_sockaddr(address, port);
 	char byte;
 
-	helper_send(h, &a, sizeof a);
+	helper_send(h, &addr, sizeof addr);
 	assert_int_equal(read(h->reply_fd, &byte, 1), 1);
 }
 
 /**
- * Reads an address from `in` and connects to it repeatedly until a stop byte arrives. Then
+ * Reads an address from `command_fd` and connects to it repeatedly until a stop byte arrives. Then
  * acknowledges the stop and waits for the next address.
  */
-static void connect_repeatedly(int in, int out)
+static void connect_repeatedly(int command_fd, int reply_fd)
 {
-	struct pollfd p = {.fd = in, .events = POLLIN};
+	struct pollfd p = {.fd = command_fd, .events = POLLIN};
 	/* The timeout expires before a lost SYN is retransmitted. */
 	struct timeval timeout = {.tv_usec = 900000};
-	struct sockaddr_in6 a;
+	struct sockaddr_in6 addr;
 	char byte;
 
-	if (read(in, &a, sizeof a) != sizeof a)
+	if (read(command_fd, &addr, sizeof addr) != sizeof addr)
 		return;
 	while (poll(&p, 1, 0) == 0) {
 		int fd = socket(AF_INET6, SOCK_STREAM, 0);
 
 		setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
-		if (connect(fd, (struct sockaddr *)&a, sizeof a) < 0) {
-			results->failed++;
+		if (connect(fd, (struct sockaddr *)&addr, sizeof addr) < 0) {
+			results->n_failed++;
 			results->last_errno = errno;
 		} else {
 			(void)!read(fd, &byte, 1);
 		}
-		results->attempts++;
+		results->n_attempts++;
 		abort_connection(fd);
 	}
-	if (read(in, &byte, 1) == 1 && write(out, "e", 1) == 1)
-		connect_repeatedly(in, out);
+	if (read(command_fd, &byte, 1) == 1 && write(reply_fd, "e", 1) == 1)
+		connect_repeatedly(command_fd, reply_fd);
 }
 
 /* ---- the fixture ---- */
@@ -194,24 +199,25 @@ static unsigned count_failures(struct fixture *f, struct in6_addr address, uint1
 			       void (*change)(struct fixture *f, void *arg, unsigned round),
 			       void *arg)
 {
-	struct sockaddr_in6 a = make_sockaddr(address, port);
+	struct sockaddr_in6 addr = make_sockaddr(address, port);
 	struct timespec start, now;
-	unsigned round = 0;
+	unsigned n_rounds = 0;
 	char byte;
 
 	ns_shorten_conntrack_timeouts();
 	*results = (struct client_results){0};
-	helper_send(&f->client, &a, sizeof a);
+	helper_send(&f->client, &addr, sizeof addr);
 	clock_gettime(CLOCK_MONOTONIC, &start);
 	do {
-		change(f, arg, round++);
+		change(f, arg, n_rounds++);
 		clock_gettime(CLOCK_MONOTONIC, &now);
-	} while (ms_between(&start, &now) < STRESS_MS || round <= 10 || results->attempts <= 100);
+	} while (ms_between(&start, &now) < STRESS_MS || n_rounds <= 10 ||
+		 results->n_attempts <= 100);
 	helper_send(&f->client, "x", 1);
 	assert_int_equal(read(f->client.reply_fd, &byte, 1), 1);
-	print_message("%u changes, %u connections, %u failed\n", round, results->attempts,
-		      results->failed);
-	return results->failed;
+	print_message("%u changes, %u connections, %u failed\n", n_rounds, results->n_attempts,
+		      results->n_failed);
+	return results->n_failed;
 }
 
 /**
@@ -223,8 +229,8 @@ static void expect_no_failures(struct fixture *f, struct in6_addr address, uint1
 {
 	if (count_failures(f, address, port, change, arg) > 0 &&
 	    count_failures(f, address, port, change, arg) > 0)
-		fail_msg("%u of %u connections failed; the last error was: %s", results->failed,
-			 results->attempts, strerror(results->last_errno));
+		fail_msg("%u of %u connections failed; the last error was: %s", results->n_failed,
+			 results->n_attempts, strerror(results->last_errno));
 }
 
 /* ---- virtual addresses ---- */
@@ -348,7 +354,7 @@ static void apply_gate(struct fixture *f, struct gate_world *g, unsigned round)
 	sw_buf_fini(&text);
 }
 
-static void change_tasks(struct fixture *f, void *arg, unsigned round)
+static void toggle_task(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
@@ -356,7 +362,7 @@ static void change_tasks(struct fixture *f, void *arg, unsigned round)
 	apply_gate(f, g, round);
 }
 
-static void change_ports(struct fixture *f, void *arg, unsigned round)
+static void toggle_other_port(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
@@ -367,7 +373,7 @@ static void change_ports(struct fixture *f, void *arg, unsigned round)
 	apply_gate(f, g, round);
 }
 
-static void change_nodes(struct fixture *f, void *arg, unsigned round)
+static void toggle_other_node(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
@@ -418,9 +424,9 @@ static struct gate_case {
 	const char *name;
 	void (*change)(struct fixture *f, void *arg, unsigned round);
 } gate_cases[] = {
-	{"a port stays open while its tasks change", change_tasks},
-	{"a port stays open while another is added and removed", change_ports},
-	{"a port stays open while nodes join and leave", change_nodes},
+	{"a port stays open while its tasks change", toggle_task},
+	{"a port stays open while another is added and removed", toggle_other_port},
+	{"a port stays open while nodes join and leave", toggle_other_node},
 	{"a port stays open while it moves between services", move_port},
 	{"a port stays open while its service is replaced", replace_port_owner},
 	{"a port stays open while a restarted agent takes over the gate", take_over_gate},
@@ -448,10 +454,10 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 /* ---- published ports: the host ---- */
 
 /**
- * Adds or removes a second published port. `keep_base` is used as a boolean: if it is NULL, the
+ * Adds or removes a second published port. `keep_base_rules` is used as a boolean: if it is NULL, the
  * base NAT rules are reloaded too.
  */
-static void change_host_ports(struct fixture *f, void *keep_base, unsigned round)
+static void change_host_ports(struct fixture *f, void *keep_base_rules, unsigned round)
 {
 	static const struct plan_host host = {.gateway = GATEWAY,
 					      .prefix = 16,
@@ -468,7 +474,7 @@ static void change_host_ports(struct fixture *f, void *keep_base, unsigned round
 
 	for (size_t i = 0; i < 2; i++)
 		assert_true(addr_bind_parse("", "", &ports[i].binding));
-	if (keep_base == NULL)
+	if (keep_base_rules == NULL)
 		nat_append_base_tables("x", &host, &text);
 	nat_append_ports("x", &host, NULL, 0, ports, 1 + round % 2, &text);
 	rules_load(&f->rules, &text);

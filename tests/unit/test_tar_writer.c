@@ -46,31 +46,47 @@ static void assert_round_trips(const struct img_tar_entry *e)
 /* The digest of a layer depends on every byte, even those that tar readers ignore. */
 static void headers_are_written_in_one_canonical_form(void **state)
 {
-	/* Offsets in a tar header. */
-	enum { MODE = 100, UID = 108, GID = 116, SIZE = 124, MTIME = 136, CHECKSUM_END = 154 };
+	/* Fields of a tar header. */
+	enum {
+		MODE_OFFSET = 100,
+		UID_OFFSET = 108,
+		GID_OFFSET = 116,
+		SIZE_OFFSET = 124,
+		MTIME_OFFSET = 136,
+		CHECKSUM_END_OFFSET = 154
+	};
 	static char longest_name[101];
 	static const struct {
 		struct img_tar_entry entry;
-		const char *pax; /* the extended header, if one is needed */
-		size_t offset;   /* the offset of the header field to check */
+		const char *pax_header; /* the extended header, if one is needed */
+		size_t offset;          /* the offset of the header field to check */
 		const char *expected;
 	} rows[] = {
 		{{.type = '5', .path = "d"}, NULL, 0, "d/"},
-		{{.type = '5', .path = "d", .size = 9}, NULL, SIZE, "00000000000"},
-		{{.type = '0', .path = "a", .mtime = -1}, NULL, MTIME, "00000000000"},
-		{{.type = '0', .path = "a"}, NULL, CHECKSUM_END, ""},
+		{{.type = '5', .path = "d", .size = 9}, NULL, SIZE_OFFSET, "00000000000"},
+		{{.type = '0', .path = "a", .mtime = -1}, NULL, MTIME_OFFSET, "00000000000"},
+		{{.type = '0', .path = "a"}, NULL, CHECKSUM_END_OFFSET, ""},
 		{{.type = '2', .path = longest_name, .target = longest_name},
 		 NULL,
-		 MODE,
+		 MODE_OFFSET,
 		 "0000000"},
-		{{.type = '0', .path = "a", .uid = 07777777}, NULL, UID, "7777777"},
-		{{.type = '0', .path = "a", .gid = 07777777}, NULL, GID, "7777777"},
-		{{.type = '0', .path = "a", .size = 077777777777}, NULL, SIZE, "77777777777"},
-		{{.type = '0', .path = "a", .uid = 3000000}, "15 uid=3000000\n", UID, "0000000"},
-		{{.type = '0', .path = "a", .gid = 3000000}, "15 gid=3000000\n", GID, "0000000"},
+		{{.type = '0', .path = "a", .uid = 07777777}, NULL, UID_OFFSET, "7777777"},
+		{{.type = '0', .path = "a", .gid = 07777777}, NULL, GID_OFFSET, "7777777"},
+		{{.type = '0', .path = "a", .size = 077777777777},
+		 NULL,
+		 SIZE_OFFSET,
+		 "77777777777"},
+		{{.type = '0', .path = "a", .uid = 3000000},
+		 "15 uid=3000000\n",
+		 UID_OFFSET,
+		 "0000000"},
+		{{.type = '0', .path = "a", .gid = 3000000},
+		 "15 gid=3000000\n",
+		 GID_OFFSET,
+		 "0000000"},
 		{{.type = '0', .path = "a", .size = 9000000000},
 		 "19 size=9000000000\n",
-		 SIZE,
+		 SIZE_OFFSET,
 		 "00000000000"},
 		{{.type = '0', .path = "\200"}, "9 path=\200\n", 0, "\200"},
 		{{.type = '2', .path = "a", .target = "\200"}, "14 linkpath=\200\n", 0, "a"},
@@ -85,14 +101,14 @@ static void headers_are_written_in_one_canonical_form(void **state)
 
 		assert_int_equal(img_tar_begin_entry(&t, &rows[i].entry, NULL), 0);
 		assert_int_equal(t.remaining, rows[i].entry.type == '0' ? rows[i].entry.size : 0);
-		assert_int_equal(bytes.len, rows[i].pax != NULL ? 3 * 512 : 512);
+		assert_int_equal(bytes.len, rows[i].pax_header != NULL ? 3 * 512 : 512);
 		out = sw_buf_str(&bytes);
 		assert_string_equal(out + bytes.len - 512 + rows[i].offset, rows[i].expected);
-		if (rows[i].pax == NULL)
+		if (rows[i].pax_header == NULL)
 			continue;
 		assert_string_equal(out, "PaxHeaders.0");
-		assert_string_equal(out + MODE, "0000644");
-		assert_string_equal(out + 512, rows[i].pax);
+		assert_string_equal(out + MODE_OFFSET, "0000644");
+		assert_string_equal(out + 512, rows[i].pax_header);
 	}
 }
 
@@ -115,16 +131,16 @@ static void excess_data_and_oversized_attributes_are_refused(void **state)
 static void values_at_and_beyond_the_ustar_limits_survive_a_round_trip(void **state)
 {
 	(void)state;
-	for (unsigned excess = 0; excess <= 1; excess++) {
-		sw_autofree char *name = sw_asprintf("%0*d", 100 + (int)excess, 1);
+	for (unsigned over_limit = 0; over_limit <= 1; over_limit++) {
+		sw_autofree char *name = sw_asprintf("%0*d", 100 + (int)over_limit, 1);
 
 		assert_round_trips(
 			&(struct img_tar_entry){.type = '2', .path = name, .target = name});
 		assert_round_trips(&(struct img_tar_entry){.type = '0',
 							   .path = "a",
-							   .size = 077777777777ULL + excess,
-							   .uid = 07777777 + excess,
-							   .gid = 07777777 + excess});
+							   .size = 077777777777ULL + over_limit,
+							   .uid = 07777777 + over_limit,
+							   .gid = 07777777 + over_limit});
 	}
 }
 

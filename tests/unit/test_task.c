@@ -3,6 +3,10 @@
  * The lifecycle of a task on its node, from assignment to removal. Images, networks and containers
  * are simulated: `fixture->calls` records the requests that a task makes, and the test answers
  * them. Everything else is the agent's real code.
+ *
+ * A task's slot is its replica number, which its replacement inherits. The requests "join" and
+ * "leave" concern the task's networks. "reset" cleans up an exited container so that it can be
+ * restarted in place, that is, without a new task.
  */
 #include "agent/task/task.h"
 #include "base/clock.h"
@@ -23,7 +27,7 @@
 
 #include <cmocka.h>
 
-enum { TIMEOUT_MS = 10000, SETTLE_MS = 100, SERVICE_ID = 3 };
+enum { TIMEOUT_MS = 10000, NO_CALLS_WAIT_MS = 100, SERVICE_ID = 3 };
 
 struct rt_container {
 	struct rt_container *next;
@@ -45,9 +49,10 @@ static struct fixture {
 	struct net *net;
 	char calls[400];           /* "pull join create start …" */
 	char reported_states[400]; /* the states that were reported to the managers */
-	Pb__TaskState state;       /* this and the next three members come from the last report */
+	/* The next four members come from the last status report. */
+	Pb__TaskState state;
 	uint32_t restarts;
-	bool down;
+	bool down; /* the container has exited and awaits a restart */
 	char message[200];
 	struct rt_container *containers; /* newest first */
 	img_pull_done pull_done;
@@ -143,7 +148,7 @@ void net_forget_network(struct net *n, uint64_t network_id)
 
 /* ---- containers ---- */
 
-static int begin_op(struct rt_container *c, const char *name, rt_done done, void *ctx)
+static int begin_request(struct rt_container *c, const char *name, rt_done done, void *ctx)
 {
 	record_call(name);
 	c->done = done;
@@ -160,13 +165,13 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	snprintf(c->id, sizeof c->id, "%s", spec->id);
 	c->next = fixture->containers;
 	fixture->containers = *ret = c;
-	return begin_op(c, "create", done, ctx);
+	return begin_request(c, "create", done, ctx);
 }
 
 int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
 {
 	(void)err;
-	return begin_op(c, "start", done, ctx);
+	return begin_request(c, "start", done, ctx);
 }
 
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
@@ -193,14 +198,14 @@ int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *
 	if (c->removing)
 		return sw_fail(err, SW_EPRECOND, "it is being removed");
 	c->removing = true;
-	return begin_op(c, "remove", done, ctx);
+	return begin_request(c, "remove", done, ctx);
 }
 
 int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
 {
 	(void)err;
 	c->removing = true;
-	return begin_op(c, "reset", done, ctx);
+	return begin_request(c, "reset", done, ctx);
 }
 
 int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done done,
@@ -316,8 +321,8 @@ struct desired_task {
 };
 
 /*
- * Assigns one or two tasks of a service in one message. If they use a secret, the message is a
- * snapshot, like the first message of a session.
+ * Assigns one or two tasks of a service in one message. If they use a secret, the message is marked
+ * as a snapshot (a complete list), like the first one that an agent gets from a manager.
  */
 static void assign_tasks(const struct desired_task *desired_tasks, size_t n)
 {
@@ -328,7 +333,7 @@ static void assign_tasks(const struct desired_task *desired_tasks, size_t n)
 	Pb__StandaloneContainer standalone = PB__STANDALONE_CONTAINER__INIT;
 	Pb__TaskSpec spec = PB__TASK_SPEC__INIT;
 	Pb__Revision revision = PB__REVISION__INIT, *revisions[] = {&revision};
-	Pb__Task stored[2];
+	Pb__Task stored_tasks[2];
 	Pb__TaskAssignment assignments[2], *tasks[2];
 	Pb__Assignments message = PB__ASSIGNMENTS__INIT;
 
@@ -348,14 +353,14 @@ static void assign_tasks(const struct desired_task *desired_tasks, size_t n)
 	revision.id = 9;
 	revision.task = &spec;
 	for (size_t i = 0; i < n; i++) {
-		pb__task__init(&stored[i]);
-		stored[i].id = desired_tasks[i].id;
-		stored[i].service_id = SERVICE_ID;
-		stored[i].revision_id = revision.id;
-		stored[i].slot = desired_tasks[i].slot;
-		stored[i].desired = desired_tasks[i].desired;
+		pb__task__init(&stored_tasks[i]);
+		stored_tasks[i].id = desired_tasks[i].id;
+		stored_tasks[i].service_id = SERVICE_ID;
+		stored_tasks[i].revision_id = revision.id;
+		stored_tasks[i].slot = desired_tasks[i].slot;
+		stored_tasks[i].desired = desired_tasks[i].desired;
 		pb__task_assignment__init(&assignments[i]);
-		assignments[i].task = &stored[i];
+		assignments[i].task = &stored_tasks[i];
 		tasks[i] = &assignments[i];
 	}
 	message.tasks = tasks;
@@ -386,7 +391,7 @@ static void timer_on_tick(uv_timer_t *t)
 	(void)t;
 }
 
-/* Runs the loop until exactly the requests in `calls` have been made, or until the timeout. */
+/* Runs the loop until `fixture->calls` equals `calls`, or until the timeout. */
 static void run_until(const char *calls, uint64_t timeout_ms)
 {
 	uint64_t deadline_ms = sw_mono_ms() + timeout_ms;
@@ -410,13 +415,13 @@ static void expect_calls(const char *calls)
 
 static void expect_no_calls(void)
 {
-	run_until("never matches", SETTLE_MS);
+	run_until("never matches", NO_CALLS_WAIT_MS);
 	assert_string_equal(fixture->calls, "");
 }
 
 /* ---- answering the task's requests ---- */
 
-static void complete_op(struct rt_container *c, const struct sw_error *err)
+static void complete_request(struct rt_container *c, const struct sw_error *err)
 {
 	rt_done done = c->done;
 
@@ -486,14 +491,14 @@ static struct rt_container *run_task(uint64_t task_id, uint32_t slot)
 {
 	struct rt_container *c = prepare_task(task_id, slot);
 
-	complete_op(c, NULL);
+	complete_request(c, NULL);
 	expect_calls("start");
-	complete_op(c, NULL);
+	complete_request(c, NULL);
 	assert_int_equal(fixture->state, PB__TASK_STATE__TASK_RUNNING);
 	return c;
 }
 
-/* ---- tests; most use the task with ID 5, in slot 1 ---- */
+/* ---- the tests (most use task 5, in slot 1) ---- */
 
 static void a_task_pulls_its_image_joins_its_networks_and_starts(void **state)
 {
@@ -509,9 +514,9 @@ static void a_task_pulls_its_image_joins_its_networks_and_starts(void **state)
 	c = fixture->containers;
 	assert_string_equal(c->id, sw_id(5).s);
 	assert_int_equal(tasks_count_running(fixture->tasks), 0);
-	complete_op(c, NULL);
+	complete_request(c, NULL);
 	expect_calls("start");
-	complete_op(c, NULL);
+	complete_request(c, NULL);
 	expect_no_calls();
 	assert_string_equal(fixture->reported_states, "preparing ready starting running");
 	assert_int_equal(tasks_count_running(fixture->tasks), 1);
@@ -575,9 +580,9 @@ static void an_error_while_starting_the_process_fails_the_task(void **state)
 
 	(void)state;
 	(void)sw_fail(&err, SW_EINTERNAL, "no such program");
-	complete_op(c, NULL);
+	complete_request(c, NULL);
 	expect_calls("start");
-	complete_op(c, &err);
+	complete_request(c, &err);
 	assert_int_equal(fixture->state, PB__TASK_STATE__TASK_FAILED);
 	assert_non_null(strstr(fixture->message, "no such program"));
 }
@@ -589,7 +594,7 @@ static void a_task_whose_container_cannot_be_created_is_rejected(void **state)
 
 	(void)state;
 	(void)sw_fail(&err, SW_EINTERNAL, "no room");
-	complete_op(c, &err);
+	complete_request(c, &err);
 	assert_int_equal(fixture->state, PB__TASK_STATE__TASK_REJECTED);
 	assert_string_equal(fixture->message, "no room");
 }
@@ -657,13 +662,13 @@ static void a_container_that_exits_is_restarted_in_place(void **state)
 			    "restarting in 0.3 s (restart count 1): task: non-zero exit (3)");
 	expect_calls("reset");
 	assert_true(uv_now(&fixture->loop) - ended_ms >= DELAY_MS);
-	complete_op(c, NULL);
+	complete_request(c, NULL);
 	expect_calls("create");
 	c = fixture->containers;
-	complete_op(c, NULL);
+	complete_request(c, NULL);
 	expect_calls("start");
 	assert_true(fixture->down);
-	complete_op(c, NULL);
+	complete_request(c, NULL);
 	assert_false(fixture->down);
 	assert_int_equal(fixture->restarts, 1);
 	assert_string_equal(fixture->reported_states, "preparing ready starting running");
@@ -685,13 +690,13 @@ static void a_restart_in_place_waits_for_the_secrets(void **state)
 	assert_int_equal(tasks_load(fixture->tasks, &err), 0);
 	exit_container(c, 3);
 	expect_calls("reset");
-	complete_op(c, NULL);
+	complete_request(c, NULL);
 	expect_calls("join");
 	fixture->join_done(fixture->join_arg, "/ns", NULL);
 	expect_no_calls();
 	assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
 	expect_calls("create");
-	complete_op(fixture->containers, NULL);
+	complete_request(fixture->containers, NULL);
 	expect_calls("start");
 }
 
@@ -736,12 +741,12 @@ static void a_failed_container_removal_is_retried(void **state)
 	exit_container(c, 0);
 	expect_calls("leave remove");
 	for (int i = 0; i < 2; i++) {
-		complete_op(c, &err);
+		complete_request(c, &err);
 		assert_non_null(c->task->container);
 		expect_calls("remove");
 	}
 	assert_true(sw_path_exists(record_path));
-	complete_op(c, NULL);
+	complete_request(c, NULL);
 	expect_no_calls();
 	assert_false(sw_path_exists(record_path));
 }
@@ -755,19 +760,19 @@ static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 	} rows[] = {{1, true}, {2, false}};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct rt_container *old, *next;
+		struct rt_container *old_container, *new_container;
 
 		setup(state);
-		old = run_task(5, 1);
+		old_container = run_task(5, 1);
 		assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 		expect_calls("stop");
-		next = prepare_task(6, rows[i].slot);
-		complete_op(next, NULL);
+		new_container = prepare_task(6, rows[i].slot);
+		complete_request(new_container, NULL);
 		if (rows[i].waits) {
 			expect_no_calls();
 			assert_string_equal(fixture->message,
 					    "the previous task in its slot is being stopped");
-			exit_container(old, 0);
+			exit_container(old_container, 0);
 			expect_calls("leave start");
 		} else {
 			expect_calls("start");
@@ -779,22 +784,24 @@ static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 /* One message stops the old task and starts the new one. The order of their IDs must not matter. */
 static void a_task_waits_for_a_predecessor_stopped_by_the_same_message(void **state)
 {
-	for (uint64_t next_id = 4; next_id <= 6; next_id += 2) { /* a lower ID, then a higher one */
-		const struct desired_task both[] = {{next_id, 1, PB__TASK_STATE__TASK_RUNNING},
-						    {5, 1, PB__TASK_STATE__TASK_SHUTDOWN}};
-		struct rt_container *old;
+	for (uint64_t new_task_id = 4; new_task_id <= 6;
+	     new_task_id += 2) { /* a lower ID, then a higher one */
+		const struct desired_task both_tasks[] = {
+			{new_task_id, 1, PB__TASK_STATE__TASK_RUNNING},
+			{5, 1, PB__TASK_STATE__TASK_SHUTDOWN}};
+		struct rt_container *old_container;
 
 		setup(state);
-		old = run_task(5, 1);
-		assign(next_id, 1, PB__TASK_STATE__TASK_READY);
+		old_container = run_task(5, 1);
+		assign(new_task_id, 1, PB__TASK_STATE__TASK_READY);
 		expect_calls("join");
 		fixture->join_done(fixture->join_arg, "/ns", NULL);
 		expect_calls("create");
-		complete_op(fixture->containers, NULL);
-		assign_tasks(both, 2);
+		complete_request(fixture->containers, NULL);
+		assign_tasks(both_tasks, 2);
 		expect_calls("stop");
 		expect_no_calls();
-		exit_container(old, 0);
+		exit_container(old_container, 0);
 		expect_calls("leave start");
 		teardown(state);
 	}
@@ -815,7 +822,7 @@ static void a_container_that_could_not_be_restarted_is_removed(void **state)
 	exit_container(c, 3);
 	expect_calls("reset");
 	unassign(5);
-	complete_op(c, &err);
+	complete_request(c, &err);
 	expect_calls("leave remove");
 }
 
@@ -829,14 +836,14 @@ static void a_standalone_container_runs_only_on_request(void **state)
 	(void)state;
 	fixture->standalone = true;
 	c = prepare_task(5, 1);
-	complete_op(c, NULL);
+	complete_request(c, NULL);
 	assert_string_equal(fixture->calls, "");
 	assert_int_equal(tasks_kill_container(fixture->tasks, 5, SIGHUP, &err), SW_EPRECOND);
 	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, false, &err), SW_EEXIST);
 	assert_int_equal(tasks_start_container(fixture->tasks, 4, &err), SW_ENOTFOUND);
 	assert_int_equal(tasks_start_container(fixture->tasks, 5, &err), 0);
 	expect_calls("start");
-	complete_op(c, NULL);
+	complete_request(c, NULL);
 	assert_int_equal(tasks_start_container(fixture->tasks, 5, &err), SW_EEXIST);
 	assert_int_equal(tasks_kill_container(fixture->tasks, 5, SIGHUP, &err), 0);
 	assert_true(c->task->desired_running);
@@ -845,7 +852,7 @@ static void a_standalone_container_runs_only_on_request(void **state)
 	exit_container(c, 0);
 	assert_null(tasks_created_or_running_container(fixture->tasks, 5, &err));
 	assert_false(c->task->desired_running);
-	/* This stop also requests a restart. */
+	/* The argument `true` asks for a restart after the stop. */
 	assert_int_equal(tasks_stop_container(fixture->tasks, 5, 0, -1, true, &err), 0);
 	expect_calls("reset");
 }
