@@ -48,8 +48,8 @@ int bundle_teardown(void **state)
 }
 
 /*
- * Flattens JSON to lines of "PATH VALUE". The seccomp profile is too long to show, so only its PATH
- * is written.
+ * Flattens JSON to lines of the form "PATH VALUE". The seccomp profile is too long to show, so its
+ * line has no VALUE.
  */
 static void put_json(const char *path, json_t *j, struct sw_buf *out)
 {
@@ -145,21 +145,21 @@ char **bundle_describe(const Pb__Revision *revision)
 				     .netns = "/ns",
 				     .hosts = hosts,
 				     .resolv_conf = resolv};
-	const struct rt_prepare_args prepare = {.spec = &spec,
-						.dir = "bundle",
-						.files_dir = "files",
-						.shim = "/shim",
-						.cgroup_parent = "/swarm",
-						.volumes = volumes,
-						.image = &image};
+	const struct rt_prepare_args prepare_args = {.spec = &spec,
+						     .dir = "bundle",
+						     .files_dir = "files",
+						     .shim = "/shim",
+						     .cgroup_parent = "/swarm",
+						     .volumes = volumes,
+						     .image = &image};
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(1 << 20);
 	struct sw_error err;
 	json_t *config;
 
-	if (sw_mkdir_p(prepare.dir, 0700, &err) != 0 ||
-	    rt_prepare_bundle(&prepare, &overlay, &err) != 0)
+	if (sw_mkdir_p(prepare_args.dir, 0700, &err) != 0 ||
+	    rt_prepare_bundle(&prepare_args, &overlay, &err) != 0)
 		return sw_strv_add(NULL, err.msg);
-	rt_unmount_subpaths(prepare.dir);
+	rt_unmount_subpaths(prepare_args.dir);
 	config = json_load_file("bundle/config.json", 0, NULL);
 	put_json("", config, &out);
 	json_decref(config);

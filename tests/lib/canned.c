@@ -8,9 +8,9 @@
 
 #include <stdio.h>
 
-char *canned_next(const char **cursor, const char *word, const char *name)
+char *canned_next(const char **cursor, const char *keyword, const char *name)
 {
-	sw_autofree char *prefix = sw_asprintf("%s %s", word, name);
+	sw_autofree char *prefix = sw_asprintf("%s %s", keyword, name);
 
 	while (**cursor != 0) {
 		size_t n = strcspn(*cursor, "\n");
@@ -40,21 +40,21 @@ static const char *method_name(const struct rpc_method *m)
 	return strrchr(m->path, '/') + 1;
 }
 
-bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *ret)
+bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *ret_err)
 {
 	const char *cursor = c->lines;
 	sw_autofree char *text = canned_next(&cursor, "refuse", method);
 	int code = SW_EINTERNAL;
-	size_t code_len;
+	size_t code_name_len;
 
 	if (text == NULL)
 		return false;
-	code_len = strcspn(text, " ");
-	/* Finds the error code with this name. The codes count down from SW_EINTERNAL. */
-	while (strncmp(sw_code_name(code), text, code_len) != 0 ||
-	       sw_code_name(code)[code_len] != 0)
+	code_name_len = strcspn(text, " ");
+	/* The first word of `text` names an error code. Codes count down from SW_EINTERNAL. */
+	while (strncmp(sw_code_name(code), text, code_name_len) != 0 ||
+	       sw_code_name(code)[code_name_len] != 0)
 		code--;
-	sw_fail(ret, code, "%s", text + code_len + (text[code_len] == ' '));
+	sw_fail(ret_err, code, "%s", text + code_name_len + (text[code_name_len] == ' '));
 	/* Blanks out the "refuse" line with '#' characters, so that it is used only once. */
 	for (char *p = c->lines + (cursor - c->lines) - 1; p > c->lines && p[-1] != '\n';)
 		*--p = '#';
@@ -62,19 +62,19 @@ bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *
 }
 
 /* Sends the method's canned refusal if it has one, and its canned answers otherwise. */
-static void send_answers(struct rpc_stream *s, const struct canned_method *method)
+static void send_answers(struct rpc_stream *s, const struct canned_method *state)
 {
-	const struct rpc_method *m = method->method;
-	const char *cursor = method->canned->lines, *name = method_name(m);
+	const struct rpc_method *m = state->method;
+	const char *cursor = state->canned->lines, *name = method_name(m);
 	char *text = NULL;
 	struct sw_error err;
 	bool sent_any = false;
 
-	if (canned_take_refusal(method->canned, name, &err)) {
+	if (canned_take_refusal(state->canned, name, &err)) {
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	for (cursor = method->canned->lines; !sent_any || text != NULL; sent_any = true) {
+	for (cursor = state->canned->lines; !sent_any || text != NULL; sent_any = true) {
 		text = canned_next(&cursor, "answer", name);
 		if (text == NULL && (sent_any || m->kind != RPC_UNARY))
 			break;
@@ -91,11 +91,11 @@ static void send_answers(struct rpc_stream *s, const struct canned_method *metho
 
 static void canned_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const struct canned_method *method = arg;
+	const struct canned_method *state = arg;
 
-	canned_record(method->canned, method_name(method->method), m);
-	if (method->answers_early != NULL && method->answers_early(s, m))
-		send_answers(s, method);
+	canned_record(state->canned, method_name(state->method), m);
+	if (state->should_answer_early != NULL && state->should_answer_early(s, m))
+		send_answers(s, state);
 }
 
 static void canned_on_half_close(struct rpc_stream *s, void *arg)
@@ -108,17 +108,17 @@ static void canned_on_end(struct rpc_stream *s, const struct sw_error *status, v
 	(void)s, (void)status, (void)arg;
 }
 
-void canned_handle(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+void canned_handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_message = canned_on_message,
 						  .on_half_close = canned_on_half_close,
 						  .on_end = canned_on_end};
-	const struct canned_method *method = arg;
+	const struct canned_method *state = arg;
 
 	if (m == NULL) {
 		rpc_stream_set_ops(s, &ops, arg);
 		return;
 	}
-	canned_record(method->canned, method_name(method->method), m);
-	send_answers(s, method);
+	canned_record(state->canned, method_name(state->method), m);
+	send_answers(s, state);
 }

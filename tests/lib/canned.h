@@ -1,6 +1,7 @@
 /**
- * Server methods that record their requests and return canned answers. The test supplies one line
- * per answer. After the method's name comes a message in text form, or an error code and its text:
+ * Server methods that record their requests and return canned answers. The test supplies lines of
+ * two kinds. An "answer" line gives a method's reply in text form, and a "refuse" line gives an
+ * error code and a message:
  *
  *     answer NodeUpdate id: 7                      the reply; for a stream, one message per line
  *     refuse NodeUpdate SW_ECONFLICT too late      the next NodeUpdate call fails
@@ -18,7 +19,7 @@ struct canned {
 	char requests[CANNED_TEXT_MAX]; /* one line per request, such as "NodeUpdate ref: …" */
 };
 
-/** One method's state, which is passed to canned_handle as `arg`. */
+/** The state of one canned method. */
 struct canned_method {
 	struct canned *canned;
 	const struct rpc_method *method;
@@ -26,19 +27,21 @@ struct canned_method {
 	 * For client streams: returns true to answer right after this message, without waiting for
 	 * the client to half-close. May be NULL.
 	 */
-	bool (*answers_early)(struct rpc_stream *s, const ProtobufCMessage *m);
+	bool (*should_answer_early)(struct rpc_stream *s, const ProtobufCMessage *m);
 };
-void canned_handle(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
+
+/** The RPC handler for every canned method. `arg` points to its struct canned_method. */
+void canned_handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* ---- helpers for custom handlers ---- */
 
 /** Appends a line for this request to c->requests. */
 void canned_record(struct canned *c, const char *method, const ProtobufCMessage *m);
 /**
- * Finds the next line "WORD NAME …" at or after *cursor, and moves the cursor past it. Initialize
- * the cursor to canned.lines. Returns the rest of that line, which the caller frees, or NULL if
- * there are no more.
+ * Finds the next line "KEYWORD NAME …" at or after *cursor, and moves the cursor past it. Returns
+ * the rest of the line, which the caller frees, or NULL if there is no such line. Before the first
+ * call, point the cursor at canned.lines.
  */
-char *canned_next(const char **cursor, const char *word, const char *name);
-/** If there is a "refuse" line for the method, consumes it, fills `ret` and returns true. */
-bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *ret);
+char *canned_next(const char **cursor, const char *keyword, const char *name);
+/** If there is a "refuse" line for the method, consumes it, fills `ret_err` and returns true. */
+bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *ret_err);

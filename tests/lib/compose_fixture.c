@@ -20,9 +20,9 @@ static const char *find_value(const char *const *list, const char *name)
 	return NULL;
 }
 
-static const char *shell_getenv(void *arg, const char *name)
+static const char *fixture_getenv(void *arg, const char *name)
 {
-	return find_value(((const struct fixture *)arg)->shell, name);
+	return find_value(((const struct fixture *)arg)->env, name);
 }
 
 static int read_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
@@ -40,16 +40,16 @@ static int read_file(void *arg, const char *path, size_t max, char **ret, size_t
 	return 0;
 }
 
-int fixture_load(const struct fixture *fixture, const char *first, const char *second,
+int fixture_load(const struct fixture *fixture, const char *first_file, const char *second_file,
 		 struct compose_result *ret)
 {
-	const char *names[] = {first, second};
+	const char *names[] = {first_file, second_file};
 	struct compose_options options = {.files = names,
-					  .n_files = (first != NULL) + (second != NULL),
+					  .n_files = (first_file != NULL) + (second_file != NULL),
 					  .profiles = fixture->profiles,
 					  .name = "s",
 					  .working_dir = "/w",
-					  .getenv = shell_getenv,
+					  .getenv = fixture_getenv,
 					  .read = read_file,
 					  .arg = (void *)fixture,
 					  .build_images = true};
@@ -67,22 +67,22 @@ void fixture_load_text(const char *text, struct compose_result *ret)
 		fail_msg("%s\n%s", text, ret->diagnostics);
 }
 
-void fixture_expect_refused(const struct fixture *fixture, const char *message)
+void fixture_expect_refused(const struct fixture *fixture, const char *expected_prefix)
 {
 	struct compose_result r;
 
 	if (fixture_load(fixture, "a.yml", NULL, &r) == 0 ||
-	    sw_skip_prefix(r.diagnostics, message) == NULL)
+	    sw_skip_prefix(r.diagnostics, expected_prefix) == NULL)
 		fail_msg("%.1000s\nexpected %s\ngot %s", find_value(fixture->files, "a.yml"),
-			 message, r.diagnostics);
+			 expected_prefix, r.diagnostics);
 	compose_result_fini(&r);
 }
 
-void fixture_expect_text_refused(const char *text, const char *message)
+void fixture_expect_text_refused(const char *text, const char *expected_prefix)
 {
 	const char *const files[] = {"a.yml", text, NULL};
 
-	fixture_expect_refused(&(struct fixture){.files = files}, message);
+	fixture_expect_refused(&(struct fixture){.files = files}, expected_prefix);
 }
 
 const Pb__ServiceSpec *fixture_service(const struct compose_result *r, const char *key)

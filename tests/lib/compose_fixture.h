@@ -8,22 +8,22 @@
 
 struct fixture {
 	const char *const *files;    /* alternating names and contents; NULL-terminated */
-	const char *const *shell;    /* the environment, in the same format as `files` */
+	const char *const *env;      /* variables, in the same format as `files` */
 	const char *const *profiles; /* values of --profile; NULL-terminated */
 };
 
 /**
- * Loads the files named `first` and `second`, or the default files if both are NULL. The stack is
- * named "s".
+ * Loads `first_file` and `second_file`, or the default files if both are NULL. The stack is named
+ * "s".
  */
-int fixture_load(const struct fixture *fixture, const char *first, const char *second,
+int fixture_load(const struct fixture *fixture, const char *first_file, const char *second_file,
 		 struct compose_result *ret);
-/** Loads `text` as the only file, a.yml. The test fails if it is refused. */
+/** Loads `text` as the only file, a.yml. Fails the test if the loader refuses the file. */
 void fixture_load_text(const char *text, struct compose_result *ret);
-/** Loads a.yml, which must be refused with a message that begins with `message`. */
-void fixture_expect_refused(const struct fixture *fixture, const char *message);
+/** Loads a.yml, which must be refused with a message that begins with `expected_prefix`. */
+void fixture_expect_refused(const struct fixture *fixture, const char *expected_prefix);
 /** Like fixture_expect_refused, with `text` as the only file. */
-void fixture_expect_text_refused(const char *text, const char *message);
+void fixture_expect_text_refused(const char *text, const char *expected_prefix);
 
 /**
  * Returns the spec of the service that the stack file calls `key`. The test fails if there is none.

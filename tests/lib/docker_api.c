@@ -155,7 +155,7 @@ static json_t *hosts_json(char *const *hosts, size_t n)
 	return list;
 }
 
-static json_t *add_mounts_files_and_ulimits(const Pb__ContainerSpec *c, json_t *object)
+static json_t *add_container_lists(const Pb__ContainerSpec *c, json_t *object)
 {
 	json_t *mounts = json_array(), *secrets = json_array(), *configs = json_array();
 	json_t *ulimits = json_array();
@@ -208,7 +208,7 @@ static json_t *container_json(const Pb__ContainerSpec *c)
 	put_json(object, "CapabilityAdd", strings_json(c->cap_add, c->n_cap_add));
 	put_json(object, "CapabilityDrop", strings_json(c->cap_drop, c->n_cap_drop));
 	put_json(object, "OomScoreAdj", json_integer(c->oom_score_adj));
-	return add_mounts_files_and_ulimits(c, object);
+	return add_container_lists(c, object);
 }
 
 /* ---- the task ---- */
@@ -249,17 +249,17 @@ static json_t *restart_json(const Pb__RestartPolicy *r)
 
 static json_t *placement_json(const Pb__Placement *p)
 {
-	json_t *object = json_object(), *prefs = json_array();
+	json_t *object = json_object(), *preferences = json_array();
 
 	if (p == NULL) {
-		json_decref(prefs);
+		json_decref(preferences);
 		return object;
 	}
 	put_json(object, "Constraints", strings_json(p->constraints, p->n_constraints));
 	for (size_t i = 0; i < p->n_spread; i++)
-		json_array_append_new(
-			prefs, json_pack("{s{ss}}", "Spread", "SpreadDescriptor", p->spread[i]));
-	put_json(object, "Preferences", prefs);
+		json_array_append_new(preferences, json_pack("{s{ss}}", "Spread",
+							     "SpreadDescriptor", p->spread[i]));
+	put_json(object, "Preferences", preferences);
 	put_uint(object, "MaxReplicas", p->max_replicas_per_node);
 	return object;
 }
@@ -315,8 +315,8 @@ static json_t *update_config_json(const Pb__UpdateConfig *u)
 
 /*
  * Docker writes each of the global modes as an empty object, which docker_api_trim would drop. A
- * dummy member, {"is": "wanted"}, prevents that. test_compose.c adjusts Docker's output to match:
- * it adds the same member, and turns Init and Replicas into text.
+ * dummy member, {"is": "wanted"}, prevents that. test_compose.c adds the same member to Docker's
+ * output, so that the two can be compared.
  */
 static json_t *mode_json(const Pb__ServiceSpec *s)
 {
@@ -394,7 +394,7 @@ static json_t *secret_or_config_json(const char *name, json_t *labels,
 			 "Templating", json_pack("{ss}", "Name", template_driver));
 }
 
-json_t *docker_api_stack(const Pb__StackSpec *s)
+json_t *docker_api_from_stack(const Pb__StackSpec *s)
 {
 	json_t *object = json_object(), *networks = json_array(), *secrets = json_array();
 	json_t *configs = json_array(), *services = json_array();

@@ -9,27 +9,27 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { MAX_TEXT = 1 << 20, FIRST_PIECE_SIZE = 3 };
+enum { MAX_BLOB_SIZE = 1 << 20, FIRST_PIECE_SIZE = 3 };
 
 struct request {
-	const char *url, *method, *range, *data; /* `data` is the request's body */
+	const char *url, *method, *range, *body;
 	char *error_message;
 	const atomic_bool *cancel;
 	struct curl_slist *headers;
-	curl_write_callback on_header, on_body;
+	curl_write_callback on_reply_header, on_reply_body;
 	void *ctx;
-	curl_off_t data_size;
+	curl_off_t body_size;
 	long status;
-	bool skip_verify_peer, skip_verify_host, custom_ca;
+	bool skip_verify_peer, skip_verify_host, has_custom_ca;
 };
 
 /* Replies that replace the default ones; see fake_curl_set_reply. */
 static struct {
 	int uses_left;
-	char substring[100], text[300];
+	char substring[100], reply[300];
 } overrides[200];
 static size_t n_overrides;
-static enum { TRACE_OFF, TRACE_URLS, TRACE_HEADERS } trace;
+static enum { TRACE_OFF, TRACE_URLS, TRACE_HEADERS } trace_level;
 
 void fake_curl_set_reply(char *args)
 {
@@ -37,42 +37,43 @@ void fake_curl_set_reply(char *args)
 
 	SW_ASSERT(i < SW_COUNT(overrides));
 	SW_ASSERT(sscanf(args, "%d %99s %299[^\n]", &overrides[i].uses_left, overrides[i].substring,
-			 overrides[i].text) == 3);
+			 overrides[i].reply) == 3);
 }
 
-void fake_curl_trace(char *level)
+void fake_curl_set_trace_level(char *level)
 {
-	trace = sw_streq(level, "off")    ? TRACE_OFF
-		: sw_streq(level, "urls") ? TRACE_URLS
-					  : TRACE_HEADERS;
+	trace_level = sw_streq(level, "off")    ? TRACE_OFF
+		      : sw_streq(level, "urls") ? TRACE_URLS
+						: TRACE_HEADERS;
 }
 
 bool fake_curl_is_tracing(void)
 {
-	return trace != TRACE_OFF;
+	return trace_level != TRACE_OFF;
 }
 
-/* Returns the reply as "STATUS|ITEM|…" (see fake_curl_set_reply). The caller frees. */
+/* Returns the reply as "STATUS|ITEM|…" (see fake_curl_set_reply). The caller frees it. */
 static char *choose_reply(const struct request *r)
 {
-	sw_autofree char *line = sw_asprintf("%s %s", r->method, r->url), *name = NULL;
+	sw_autofree char *line = sw_asprintf("%s %s", r->method, r->url), *blob_name = NULL;
 	const char *last_segment = strrchr(r->url, '/') + 1,
 		   *hex = sw_skip_prefix(last_segment, "sha256:");
 
 	for (size_t i = 0; i < n_overrides; i++)
 		if (overrides[i].uses_left > 0 && strstr(line, overrides[i].substring) != NULL) {
 			overrides[i].uses_left--;
-			return sw_strdup(overrides[i].text);
+			return sw_strdup(overrides[i].reply);
 		}
 	if (sw_streq(r->method, "PUT")) {
-		SW_ASSERT(sw_write_file_nosync("pushed", r->data, (size_t)r->data_size, 0600,
+		SW_ASSERT(sw_write_file_nosync("pushed", r->body, (size_t)r->body_size, 0600,
 					       NULL) == 0);
 		return sw_strdup("201");
 	}
-	if (r->data != NULL)
+	if (r->body != NULL)
 		return sw_strdup("202|Location: /upload");
-	name = hex != NULL ? sandbox_blob_name(hex) : sw_strdup(last_segment);
-	return sw_streq(name, "?") ? sw_strdup("404") : sw_asprintf("200|@%s", name);
+	blob_name = hex != NULL ? sandbox_blob_name(hex) : sw_strdup(last_segment);
+	/* sandbox_blob_name returns "?" for an unknown digest. */
+	return sw_streq(blob_name, "?") ? sw_strdup("404") : sw_asprintf("200|@%s", blob_name);
 }
 
 static void print_request(const struct request *r)
@@ -81,24 +82,26 @@ static void print_request(const struct request *r)
 		      r->skip_verify_peer && r->skip_verify_host   ? " (unverified)"
 		      : r->skip_verify_peer || r->skip_verify_host ? " (partly verified)"
 								   : "",
-		      r->custom_ca ? " (custom CA)" : "", r->status);
+		      r->has_custom_ca ? " (custom CA)" : "", r->status);
 	if (r->range != NULL)
 		sandbox_print("  Range: %s", r->range);
 	for (struct curl_slist *h = r->headers; h != NULL; h = h->next)
-		if (trace == TRACE_HEADERS || sw_skip_prefix(h->data, "Authorization") != NULL)
+		if (trace_level == TRACE_HEADERS ||
+		    sw_skip_prefix(h->data, "Authorization") != NULL)
 			sandbox_print("  %s", h->data);
-	if (trace == TRACE_HEADERS && r->data_size > 0)
-		sandbox_print("  %ld bytes: %.*s", (long)r->data_size,
-			      r->data_size < 10 ? (int)r->data_size : 10, r->data);
+	if (trace_level == TRACE_HEADERS && r->body_size > 0)
+		sandbox_print("  %ld bytes: %.*s", (long)r->body_size,
+			      r->body_size < 10 ? (int)r->body_size : 10, r->body);
 }
 
 /* Delivers the body in two pieces, to exercise callers that must reassemble it. */
 static CURLcode send_body(const struct request *r, char *p, size_t n)
 {
-	size_t first = n < FIRST_PIECE_SIZE ? n : FIRST_PIECE_SIZE;
+	size_t first_size = n < FIRST_PIECE_SIZE ? n : FIRST_PIECE_SIZE;
 
-	return r->on_body(p, 1, first, r->ctx) == first &&
-			       r->on_body(p + first, 1, n - first, r->ctx) == n - first
+	return r->on_reply_body(p, 1, first_size, r->ctx) == first_size &&
+			       r->on_reply_body(p + first_size, 1, n - first_size, r->ctx) ==
+				       n - first_size
 		       ? CURLE_OK
 		       : CURLE_WRITE_ERROR;
 }
@@ -115,11 +118,12 @@ static CURLcode send_item(const struct request *r, char *item)
 	case '=':
 		return send_body(r, item + 1, strlen(item + 1));
 	case '@':
-		return sw_read_file(path, MAX_TEXT, &text, &n, NULL) == 0 ? send_body(r, text, n)
-									  : CURLE_OK;
+		return sw_read_file(path, MAX_BLOB_SIZE, &text, &n, NULL) == 0
+			       ? send_body(r, text, n)
+			       : CURLE_OK;
 	default:
 		text = sw_asprintf("%s\r\n", item);
-		r->on_header(text, 1, strlen(text), r->ctx);
+		r->on_reply_header(text, 1, strlen(text), r->ctx);
 		return CURLE_OK;
 	}
 }
@@ -135,7 +139,7 @@ static CURLcode easy_perform(CURL *handle)
 		return CURLE_ABORTED_BY_CALLBACK;
 	rest = reply = choose_reply(r);
 	r->status = atol(strsep(&rest, "|"));
-	if (trace != TRACE_OFF)
+	if (trace_level != TRACE_OFF)
 		print_request(r);
 	while (rc == CURLE_OK && rest != NULL)
 		rc = send_item(r, strsep(&rest, "|"));
@@ -153,10 +157,10 @@ static CURLcode easy_setopt(CURL *handle, CURLoption option, ...)
 		r->headers = va_arg(ap, struct curl_slist *);
 		break;
 	case CURLOPT_HEADERFUNCTION:
-		r->on_header = va_arg(ap, curl_write_callback);
+		r->on_reply_header = va_arg(ap, curl_write_callback);
 		break;
 	case CURLOPT_WRITEFUNCTION:
-		r->on_body = va_arg(ap, curl_write_callback);
+		r->on_reply_body = va_arg(ap, curl_write_callback);
 		break;
 	case CURLOPT_WRITEDATA:
 		r->ctx = va_arg(ap, void *);
@@ -165,10 +169,10 @@ static CURLcode easy_setopt(CURL *handle, CURLoption option, ...)
 		r->range = va_arg(ap, char *);
 		break;
 	case CURLOPT_POSTFIELDS:
-		r->data = va_arg(ap, char *);
+		r->body = va_arg(ap, char *);
 		break;
 	case CURLOPT_POSTFIELDSIZE_LARGE:
-		r->data_size = va_arg(ap, curl_off_t);
+		r->body_size = va_arg(ap, curl_off_t);
 		break;
 	case CURLOPT_CUSTOMREQUEST:
 		r->method = va_arg(ap, char *);
@@ -183,7 +187,7 @@ static CURLcode easy_setopt(CURL *handle, CURLoption option, ...)
 		r->skip_verify_host = va_arg(ap, long) == 0;
 		break;
 	case CURLOPT_CAINFO_BLOB:
-		r->custom_ca = true;
+		r->has_custom_ca = true;
 		break;
 	}
 	va_end(ap);

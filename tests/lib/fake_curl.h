@@ -1,20 +1,25 @@
 /**
- * Replaces base/curl.h with a fake image registry, for sandbox transcripts (lib/sandbox.h). The
- * registry serves the files in blobs/ by name or by digest. It accepts all uploads, and saves the
- * body of the last PUT in the file "pushed". The functions below are transcript commands.
+ * A replacement for base/curl.h that answers every request from a fake image registry. The registry
+ * serves the files in blobs/ by name or by digest. It accepts all uploads, and saves the body of
+ * the last PUT in the file "pushed". Transcripts (test scripts; see lib/sandbox.h) control the
+ * registry through the functions below.
  */
 #pragma once
 
 #include <stdbool.h>
 
 /**
- * `args` is "COUNT SUBSTRING STATUS|ITEM|…". It sets the reply to the next COUNT requests whose
- * "METHOD URL" contains SUBSTRING. An item is a header, "=TEXT" or "@BLOB" for the body, or
- * "!MESSAGE" for a transport error.
+ * Overrides the default reply. `args` is "COUNT SUBSTRING STATUS|ITEM|…". The override applies to
+ * the next COUNT requests whose "METHOD URL" contains SUBSTRING. Each ITEM is one of:
+ *
+ *     NAME: VALUE    a header
+ *     =TEXT          a body with this text
+ *     @BLOB          a body read from the file blobs/BLOB
+ *     !MESSAGE       a transport error
  */
 void fake_curl_set_reply(char *args);
 /** Selects what is printed for each request: "off", "urls" or "headers". */
-void fake_curl_trace(char *level);
+void fake_curl_set_trace_level(char *level);
 /**
  * Returns whether requests are printed. Tracing must be off while several threads make requests.
  */

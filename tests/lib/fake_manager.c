@@ -17,14 +17,17 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
-/* Longer than the interval at which swarmctl's commands check their timeout. */
+/*
+ * The delay before a Watch call is refused. It is long enough for a swarmctl command to check its
+ * timeout first.
+ */
 enum { REFUSAL_DELAY_MS = 250 };
 
 static struct fake_manager *fake;
 static uv_loop_t loop;
 static char *ca_cert, *ca_key;
 
-/* ---- lists ---- */
+/* ---- List and Watch ---- */
 
 /* Returns the ID in the field with this name, or 0 if this kind of object has no such field. */
 static uint64_t id_field(const ProtobufCMessage *object, const char *field)
@@ -63,10 +66,10 @@ static bool matches_ref(const ProtobufCMessage *object, const char *ref)
 }
 
 /*
- * Returns the object with the lowest ID above `id`, or NULL. Real managers also list objects in ID
- * order. The caller frees.
+ * Returns the object with the lowest ID above `after_id`, or NULL. Real managers also list objects
+ * in ID order. The caller frees the object.
  */
-static ProtobufCMessage *next_object(Pb__Kind kind, uint64_t id)
+static ProtobufCMessage *next_object(Pb__Kind kind, uint64_t after_id)
 {
 	const ProtobufCEnumValue *e =
 		protobuf_c_enum_descriptor_get_value(&pb__kind__descriptor, kind);
@@ -76,11 +79,11 @@ static ProtobufCMessage *next_object(Pb__Kind kind, uint64_t id)
 	for (char *text;
 	     (text = canned_next(&cursor, "object", e->name + strlen("KIND_"))) != NULL;) {
 		ProtobufCMessage *object = msg_text_read(client_kind_descriptor(kind), text);
-		bool better = id_field(object, "id") > id &&
-			      (best == NULL || id_field(object, "id") < id_field(best, "id"));
+		bool is_better = id_field(object, "id") > after_id &&
+				 (best == NULL || id_field(object, "id") < id_field(best, "id"));
 
-		msg_free(better ? best : object);
-		best = better ? object : best;
+		msg_free(is_better ? best : object);
+		best = is_better ? object : best;
 		free(text);
 	}
 	return best;
@@ -106,12 +109,12 @@ static uint64_t stack_id_of(const ProtobufCMessage *object)
 static bool is_in_scope(const ProtobufCMessage *object, uint64_t stack_id, uint64_t service_id,
 			uint64_t node_id)
 {
-	uint64_t owner_id = object->descriptor == &pb__service__descriptor
-				    ? id_field(object, "id")
-				    : id_field(object, "service_id");
+	uint64_t object_service_id = object->descriptor == &pb__service__descriptor
+					     ? id_field(object, "id")
+					     : id_field(object, "service_id");
 
 	return (stack_id == 0 || stack_id_of(object) == stack_id) &&
-	       (service_id == 0 || owner_id == service_id) &&
+	       (service_id == 0 || object_service_id == service_id) &&
 	       (node_id == 0 || id_field(object, "node_id") == node_id);
 }
 
@@ -154,7 +157,7 @@ static void handle_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 }
 
 struct watcher {
-	struct rpc_stream *stream; /* NULL once the caller has ended it */
+	struct rpc_stream *stream; /* NULL after the stream has ended */
 	struct sw_error status;    /* the refusal that the timer sends */
 	uv_timer_t timer;
 };
@@ -173,7 +176,7 @@ static void watcher_on_end(struct rpc_stream *s, const struct sw_error *status, 
 	((struct watcher *)arg)->stream = NULL;
 }
 
-/* Sends a watch event for each "later" line. */
+/* Sends a watch event for each "later" line that the test supplied (see fake_manager.h). */
 static void send_later_changes(struct rpc_stream *s)
 {
 	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
@@ -254,8 +257,8 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 /* ---- other methods ---- */
 
 /*
- * Asks the client to upload only the first file of its build context, unless "answer BuildNeed"
- * lines name others.
+ * Asks the client to upload files from its build context. "answer BuildNeed" lines say which files;
+ * the default is just the first file.
  */
 static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *request)
 {
@@ -283,10 +286,10 @@ static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *re
 
 /*
  * Decides whether to answer a client stream before it is half-closed. An exec without input is
- * answered at once, and an interactive one when its terminal is resized. A build is never answered
- * early, but this function asks the client for its files.
+ * answered at once. An interactive exec is answered when its terminal is resized. A build is never
+ * answered early, but this function asks the client for its files.
  */
-static bool answers_early(struct rpc_stream *s, const ProtobufCMessage *m)
+static bool should_answer_early(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	const Pb__ExecRequest *exec = (const Pb__ExecRequest *)m;
 
@@ -329,7 +332,10 @@ static void send_backup_row(struct rpc_stream *s, Pb__Kind kind)
 	(void)!rpc_stream_send(s, &part.base);
 }
 
-/* The canned answer is used as the backup's header. The state has two nodes and a secret. */
+/*
+ * Sends a backup that consists of a header, which is the canned answer, and a snapshot that
+ * contains two nodes and a secret.
+ */
 static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const char *cursor = fake->canned.lines;
@@ -374,7 +380,7 @@ static void handle_operator_issue(struct rpc_stream *s, const ProtobufCMessage *
 	sw_autofree char *address = sw_asprintf("127.0.0.1:%d", fake->port);
 
 	if (strstr(fake->canned.lines, "OperatorIssue") != NULL) {
-		canned_handle(s, m, arg);
+		canned_handle_call(s, m, arg);
 		return;
 	}
 	canned_record(&fake->canned, "OperatorIssue", m);
@@ -387,11 +393,14 @@ static void handle_operator_issue(struct rpc_stream *s, const ProtobufCMessage *
 
 /* ---- dispatching ---- */
 
-/* Returns the rest of the first line "WORD METHOD …", and disables that line. The caller frees. */
-static char *consume_line(const char *word, const char *method)
+/*
+ * Returns the rest of the first line "KEYWORD METHOD …", and disables that line. The caller frees
+ * the result.
+ */
+static char *consume_line(const char *keyword, const char *method)
 {
 	const char *cursor = fake->canned.lines;
-	char *text = canned_next(&cursor, word, method), *lines = fake->canned.lines;
+	char *text = canned_next(&cursor, keyword, method), *lines = fake->canned.lines;
 
 	for (ptrdiff_t i = cursor - lines - 2; text != NULL && i >= 0 && lines[i] != '\n'; i--)
 		lines[i] = '#';
@@ -420,35 +429,35 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		[METHOD_Backup] = handle_backup,
 		[METHOD_OperatorIssue] = handle_operator_issue,
 	};
-	static const struct rpc_stream_ops ignored = {.on_message = ignore_message,
-						      .on_end = ignore_end};
-	const struct canned_method *method = arg;
-	const char *name = strrchr(method->method->path, '/') + 1;
+	static const struct rpc_stream_ops ignore_ops = {.on_message = ignore_message,
+							 .on_end = ignore_end};
+	const struct canned_method *state = arg;
+	const char *name = strrchr(state->method->path, '/') + 1;
 	sw_autofree char *text = NULL;
 	struct sw_error err;
 
-	if (method == &canned_methods[METHOD_Quorum] && strstr(fake->canned.lines, name) == NULL) {
+	if (state == &canned_methods[METHOD_Quorum] && strstr(fake->canned.lines, name) == NULL) {
 		/*
 		 * swarmctl asks about the quorum whenever another call is slow. That depends on
 		 * timing, so the Quorum call is not recorded.
 		 */
 		rpc_stream_reply(s, &((Pb__QuorumReply)PB__QUORUM_REPLY__INIT).base);
-	} else if (++fake->calls == fake->failing_call) {
+	} else if (++fake->n_calls == fake->failing_call) {
 		snprintf(fake->failed_method, sizeof fake->failed_method, "%s", name);
-		sw_fail(&err, SW_EDENIED, FAKE_FAILURE);
+		sw_fail(&err, SW_EDENIED, INJECTED_FAILURE_MESSAGE);
 		rpc_stream_finish(s, &err);
 	} else if ((text = consume_line("interrupt", name)) != NULL) {
 		if (m != NULL)
 			canned_record(&fake->canned, name, m);
-		rpc_stream_set_ops(s, &ignored, NULL);
+		rpc_stream_set_ops(s, &ignore_ops, NULL);
 		kill(getppid(), SIGINT);
 	} else if ((text = consume_line("once", name)) != NULL) {
-		sw_automsg ProtobufCMessage *r = msg_text_read(method->method->out, text);
+		sw_automsg ProtobufCMessage *r = msg_text_read(state->method->out, text);
 
 		canned_record(&fake->canned, name, m);
 		rpc_stream_reply(s, r);
 	} else {
-		(handlers[method - canned_methods] ?: canned_handle)(s, m, arg);
+		(handlers[state - canned_methods] ?: canned_handle_call)(s, m, arg);
 	}
 }
 
@@ -489,7 +498,7 @@ static _Noreturn void serve(const char *dir, int ready_fd)
 		m->roles = RPC_ROLE_LOCAL | RPC_ROLE_OPERATOR;
 		m->routing = RPC_ANY_MANAGER;
 		m->handle = handle_call;
-		canned_methods[i] = (struct canned_method){&fake->canned, m, answers_early};
+		canned_methods[i] = (struct canned_method){&fake->canned, m, should_answer_early};
 		tables[n++] = (struct rpc_table){m, &canned_methods[i]};
 	}
 	uv_loop_init(&loop);
@@ -519,7 +528,7 @@ struct fake_manager *fake_manager_start(const char *dir)
 	if (fake == MAP_FAILED || pipe(ready) != 0)
 		return NULL;
 	/*
-	 * Don't assign directly to fake->pid: it is shared, so the child would overwrite it with 0.
+	 * Only the parent may set fake->pid: the memory is shared, and fork returns 0 in the child.
 	 */
 	pid = fork();
 	if (pid == 0) {

@@ -1,12 +1,12 @@
 /**
- * A process that serves all calls from swarmctl, on manager.sock and agent.sock in a folder. It
- * records each request, and answers it as described in lib/canned.h. List and Watch calls return
- * the objects that the test has declared with lines such as
+ * A process that listens on manager.sock and agent.sock in a given folder, and serves all calls
+ * from swarmctl. It records each request, and answers it as described in lib/canned.h. List and
+ * Watch calls return the objects that the test has declared with lines such as
  *
  *     object SERVICE id: 5 spec { name: "web" }
  *
- * A canned refusal of a Watch is sent after the existing objects and a short delay. The other kinds
- * of lines are:
+ * If a "refuse" line names Watch, the call sends the existing objects and fails after a short
+ * delay. The test can also supply these lines:
  *
  *     once ClusterGet self_id: 1     a one-time reply, which takes priority over "answer"
  *     later TASK id: 7               a change that Watch reports after the existing objects
@@ -20,15 +20,16 @@
 
 #include <sys/types.h>
 
-#define FAKE_FAILURE "an injected failure"
+/** The error message of the call that fake_manager.failing_call selects. */
+#define INJECTED_FAILURE_MESSAGE "an injected failure"
 
-/** Shared memory between the test and the server process. */
+/** Memory that the test shares with the server process. */
 struct fake_manager {
-	struct canned canned;   /* the test accesses this only between commands */
-	unsigned calls;         /* counts the calls; the test resets it */
-	unsigned failing_call;  /* number of the call that fails with FAKE_FAILURE, or 0 */
+	struct canned canned;   /* the test uses this only while swarmctl is idle */
+	unsigned n_calls;       /* calls so far; the test resets it */
+	unsigned failing_call;  /* which call fails, counting from 1; 0 for none */
 	char failed_method[64]; /* the method of that call */
-	int port;               /* where the operator's API listens, on 127.0.0.1 */
+	int port;               /* the TLS port for remote operators, on 127.0.0.1 */
 	pid_t pid;
 };
 

@@ -1,8 +1,8 @@
 /**
- * Scripted replacements for everything below a manager: the event loop and the clocks, RPC, and
- * Raft. They print the calls that the manager makes, and do nothing else until a transcript tells
- * them to. The functions that take `args` are transcript commands; test_manager_parts.c documents
- * their arguments.
+ * Scripted replacements for the layers that a manager is built on: the event loop, the clocks, RPC
+ * and Raft. They print the calls that the manager makes, and do nothing else until a transcript (a
+ * test script; see transcript.h) tells them to. The functions that take `args` are transcript
+ * commands; test_manager_parts.c documents their arguments.
  */
 #pragma once
 
@@ -17,20 +17,20 @@
 /** Adds a line to the transcript. */
 void mock_print(const char *format, ...) __attribute__((format(printf, 1, 2)));
 void mock_print_message(const char *label, const ProtobufCMessage *m);
-/** Parses "SW_EUNAVAIL message". Empty text means success. */
+/** Parses an error such as "SW_EUNAVAIL some message". An empty string means success. */
 struct sw_error mock_parse_error(char *args);
 
 /* ---- mock_loop.c ---- */
 
-/** Resets the clocks and the random numbers. */
+/** Resets the clocks and the random number generator. */
 void mock_loop_reset(void);
 /** Schedules `cb` for the next run of the loop, at the current time. */
 void mock_loop_defer(void (*cb)(void *), void *arg);
 /** Runs everything that is due now. */
 void mock_loop_settle(void);
-void mock_loop_wait(char *args);
-void mock_loop_refuse_connects(char *args);
-/** Runs the oldest pending sw_job. Returns false if there is none. */
+void mock_loop_advance_time(char *args);
+void mock_loop_refuse_connections(char *args);
+/** Runs the oldest pending background job. Returns false if there is none. */
 bool mock_loop_run_job(void);
 
 /* ---- mock_rpc.c ---- */
@@ -45,7 +45,7 @@ void mock_rpc_open(char *args);
 void mock_rpc_send(char *args);
 void mock_rpc_half_close(char *args);
 void mock_rpc_end(char *args);
-void mock_rpc_set_capacity(char *args);
+void mock_rpc_set_send_capacity(char *args);
 void mock_rpc_set_deadline(char *args);
 void mock_rpc_disconnect(char *args);
 void mock_rpc_accept(char *args);
@@ -58,11 +58,11 @@ extern struct sw_buf mock_raft_last_snapshot;
 
 /** Applies an entry to the manager's state, as if Raft had committed it. */
 void mock_raft_apply(const uint8_t *entry, size_t n);
-/** Fails all waiting proposals, barriers and membership changes. */
-void mock_raft_fail_waiting(void);
+/** Fails all pending proposals, barriers and membership changes. */
+void mock_raft_fail_pending_requests(void);
 void mock_raft_set_members(char *args);
 void mock_raft_announce_role(char *args);
-void mock_raft_hold(char *args);
+void mock_raft_hold_requests(char *args);
 void mock_raft_commit(char *args);
 void mock_raft_take_snapshot(char *args);
 void mock_raft_install_snapshot(char *args);

@@ -1,7 +1,8 @@
 /*
- * Replaces the client side of proto/rpc. Calls to the List method (served from `objects`) and calls
- * that have a preset answer complete without being printed. Other calls are printed after ">", and
- * stay open until the transcript ends them.
+ * Replaces the client side of proto/rpc. Two kinds of calls get an automatic reply and are not
+ * printed: List calls, which are served from `objects`, and calls that have a preset reply. Other
+ * calls are printed with the prefix ">", and stay open until the transcript (the test's script)
+ * ends them.
  */
 #include "base/assert.h"
 #include "base/id.h"
@@ -21,8 +22,8 @@ enum { OBJECTS_MAX = 64, QUEUE_MAX = 1 << 20 };
 struct rpc_stream {
 	struct sw_list link;
 	const struct rpc_method *method;
-	const char *name;
-	char *destination; /* the channel and deadline; printed with the first message only */
+	const char *method_name;
+	char *label_suffix; /* the channel and deadline; printed only with the first message */
 	struct rpc_stream_ops ops;
 	void *arg;
 	ProtobufCMessage *reply; /* delivered just before on_end is called */
@@ -32,7 +33,7 @@ struct rpc_stream {
 };
 
 static struct sw_list streams = {&streams, &streams};
-static json_t *answers; /* preset answers by method name; a JSON null means "don't answer" */
+static json_t *preset_replies; /* by method name; a JSON null disables the automatic reply */
 static ProtobufCMessage *objects[OBJECTS_MAX]; /* the cluster's state, as the transcript set it */
 static size_t n_objects;
 
@@ -46,7 +47,7 @@ static void stream_on_ended(void *arg)
 	if (s->ops.on_end != NULL)
 		s->ops.on_end(s, &s->status, s->arg);
 	msg_free(s->reply);
-	free(s->destination);
+	free(s->label_suffix);
 	free(s);
 }
 
@@ -64,7 +65,7 @@ static uint64_t object_id(const ProtobufCMessage *object)
 	return *(const uint64_t *)((const char *)object + object->descriptor->fields[0].offset);
 }
 
-static void answer_list(struct rpc_stream *s, const Pb__ListRequest *request)
+static void reply_to_list(struct rpc_stream *s, const Pb__ListRequest *request)
 {
 	Pb__ListReply *reply = msg_new(&pb__list_reply__descriptor);
 
@@ -89,10 +90,10 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 	struct rpc_stream *s = sw_new(struct rpc_stream);
 
 	s->method = m;
-	s->name = strrchr(m->path, '/') + 1;
-	s->destination = deadline_ms != 0
-				 ? sw_asprintf(" (%s, %d s)", c->name, (int)(deadline_ms / 1000))
-				 : sw_asprintf(" (%s)", c->name);
+	s->method_name = strrchr(m->path, '/') + 1;
+	s->label_suffix = deadline_ms != 0
+				  ? sw_asprintf(" (%s, %d s)", c->name, (int)(deadline_ms / 1000))
+				  : sw_asprintf(" (%s)", c->name);
 	rpc_stream_set_ops(s, ops, arg);
 	sw_list_append(&streams, &s->link);
 	return s;
@@ -106,16 +107,16 @@ void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, 
 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
-	const json_t *answer = json_object_get(answers, s->name);
-	sw_autofree char *label = sw_asprintf("> %s%s", s->name, s->destination);
+	const json_t *preset = json_object_get(preset_replies, s->method_name);
+	sw_autofree char *label = sw_asprintf("> %s%s", s->method_name, s->label_suffix);
 
 	if (s->queued_bytes > QUEUE_MAX)
 		return false;
-	*s->destination = 0;
-	if (json_is_string(answer))
-		stream_end(s, msg_text_read(s->method->out, json_string_value(answer)));
-	else if (answer == NULL && sw_streq(s->name, "List"))
-		answer_list(s, (const Pb__ListRequest *)m);
+	*s->label_suffix = 0;
+	if (json_is_string(preset))
+		stream_end(s, msg_text_read(s->method->out, json_string_value(preset)));
+	else if (preset == NULL && sw_streq(s->method_name, "List"))
+		reply_to_list(s, (const Pb__ListRequest *)m);
 	else
 		mock_print_message(label, m);
 	return true;
@@ -135,14 +136,14 @@ void rpc_stream_half_close(struct rpc_stream *s)
 {
 	s->half_closed = true;
 	if (!s->ended && (s->method->kind & RPC_CLIENT_STREAM) != 0)
-		mock_print("> %s is half-closed", s->name);
+		mock_print("> %s is half-closed", s->method_name);
 }
 
 void rpc_stream_cancel(struct rpc_stream *s)
 {
 	if (s->ended)
 		return;
-	mock_print("> %s is canceled", s->name);
+	mock_print("> %s is canceled", s->method_name);
 	sw_fail(&s->status, SW_ECANCELED, "canceled");
 	stream_end(s, NULL);
 }
@@ -150,7 +151,7 @@ void rpc_stream_cancel(struct rpc_stream *s)
 void rpc_stream_pause(struct rpc_stream *s, bool paused)
 {
 	if (paused != s->paused)
-		mock_print("> %s is %s", s->name, paused ? "paused" : "resumed");
+		mock_print("> %s is %s", s->method_name, paused ? "paused" : "resumed");
 	s->paused = paused;
 }
 
@@ -181,7 +182,7 @@ static struct rpc_stream *find_stream(char **args)
 	const char *name = transcript_word(args);
 
 	sw_list_each (l, &streams)
-		if (sw_streq(sw_list_entry(l, struct rpc_stream, link)->name, name))
+		if (sw_streq(sw_list_entry(l, struct rpc_stream, link)->method_name, name))
 			return sw_list_entry(l, struct rpc_stream, link);
 	fprintf(stderr, "there is no open %s call (remaining arguments: \"%s\")\n", name, *args);
 	abort();
@@ -190,7 +191,7 @@ static struct rpc_stream *find_stream(char **args)
 void mock_calls_reset(void)
 {
 	SW_ASSERT(streams.next == &streams);
-	json_decref(take_ptr(&answers));
+	json_decref(take_ptr(&preset_replies));
 	while (n_objects > 0)
 		msg_free(objects[--n_objects]);
 }
@@ -212,17 +213,17 @@ void mock_calls_put_object(char *args)
 	objects[i] = object;
 }
 
-void mock_calls_preset_answer(char *args)
+void mock_calls_preset_reply(char *args)
 {
 	const char *name = transcript_word(&args);
 
-	answers = answers ?: json_object();
-	json_object_set_new(answers, name, json_string(args));
+	preset_replies = preset_replies ?: json_object();
+	json_object_set_new(preset_replies, name, json_string(args));
 }
 
-void mock_calls_hold(char *args)
+void mock_calls_disable_auto_reply(char *args)
 {
-	json_object_set_new(answers, args, json_null());
+	json_object_set_new(preset_replies, args, json_null());
 }
 
 void mock_calls_send(char *args)

@@ -1,7 +1,8 @@
 /**
  * Scripted replacements for the code around an HTTP handler: the HTTP server that calls the
- * handler, and the RPC client that the handler uses. They run on the loop of mock.h. The functions
- * that take `args` are transcript commands; test_http_handlers.c documents their arguments.
+ * handler, and the RPC client that the handler uses. They run on the mock event loop (mock.h). The
+ * functions that take `args` are commands for transcripts (test scripts); test_http_handlers.c
+ * documents their arguments.
  */
 #pragma once
 
@@ -12,7 +13,7 @@
 
 /** The options most recently passed to http_server_new. */
 extern struct http_server_options mock_http_server_options;
-/** The most recent "Id" seen in a response. */
+/** The value of the "Id" field in the most recent JSON response that had one. */
 extern char mock_http_last_id[65];
 
 /**
@@ -20,13 +21,13 @@ extern char mock_http_last_id[65];
  * of a JSON response are printed.
  */
 struct http_request *mock_http_new_request(const char *line);
-/** Delivers bytes from the client to the handler. */
-void mock_http_feed(const void *p, size_t n);
-/** Ends all requests, and forgets the headers. */
+/** Passes bytes to the handler as if the client had sent them. */
+void mock_http_feed_bytes(const void *p, size_t n);
+/** Ends all requests, and clears the request headers that the transcript set. */
 void mock_http_reset(void);
 void mock_http_set_header(char *args);
-void mock_http_input(char *args);
-void mock_http_input_end(char *args);
+void mock_http_feed_text(char *args);
+void mock_http_end_input(char *args);
 void mock_http_stall(char *args);
 void mock_http_drain(char *args);
 void mock_http_hang_up(char *args);
@@ -37,11 +38,11 @@ struct rpc_channel {
 	const char *name;
 };
 
-/** Forgets the objects and answers. All calls must have ended. */
+/** Clears the objects and preset replies that the transcript set. All calls must have ended. */
 void mock_calls_reset(void);
 void mock_calls_put_object(char *args);
-void mock_calls_preset_answer(char *args);
-void mock_calls_hold(char *args);
+void mock_calls_preset_reply(char *args);
+void mock_calls_disable_auto_reply(char *args);
 void mock_calls_send(char *args);
 void mock_calls_send_event(char *args);
 void mock_calls_reply(char *args);

@@ -1,4 +1,4 @@
-/* Replaces proto/http. A handler's output to its client is printed after "<". */
+/* Replaces proto/http. Whatever a handler sends to its client is printed with the prefix "<". */
 #include "base/assert.h"
 #include "base/list.h"
 #include "base/mem.h"
@@ -13,11 +13,12 @@ enum { TEXT_MAX = 1 << 16, FRAME_TEXT = 0x81, FRAME_CLOSE = 0x88 };
 
 struct http_request {
 	struct sw_list link;
-	char *method, *path, *body, *fields; /* one allocation, which `method` owns */
+	/* These four strings share one allocation, which is freed through `method`. */
+	char *method, *path, *body, *selected_fields;
 	char **query;
 	const struct http_request_ops *ops;
 	void *arg;
-	bool ended, paused, websocket;
+	bool ended, paused, is_websocket;
 };
 
 struct http_server_options mock_http_server_options;
@@ -45,8 +46,8 @@ struct http_request *mock_http_new_request(const char *line)
 	struct http_request *r = sw_new(struct http_request);
 	char *query;
 
-	r->fields = sw_strdup(line);
-	r->body = strsep(&r->fields, "|");
+	r->selected_fields = sw_strdup(line);
+	r->body = strsep(&r->selected_fields, "|");
 	r->method = transcript_word(&r->body);
 	query = transcript_word(&r->body);
 	r->path = strsep(&query, "?");
@@ -141,7 +142,7 @@ static void request_end(struct http_request *r)
 static void print_fields(const struct http_request *r, const json_t *j)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
-	sw_autofree char *fields = sw_strdup(r->fields);
+	sw_autofree char *fields = sw_strdup(r->selected_fields);
 
 	for (size_t i = 0; i < json_array_size(j); i++)
 		print_fields(r, json_array_get(j, i));
@@ -163,7 +164,7 @@ static void print_body(const struct http_request *r, const char *p, size_t n)
 
 	if (*map_get_text(j, "Id") != 0)
 		snprintf(mock_http_last_id, sizeof mock_http_last_id, "%s", map_get_text(j, "Id"));
-	if (r->fields != NULL) {
+	if (r->selected_fields != NULL) {
 		print_fields(r, j);
 		return;
 	}
@@ -207,7 +208,7 @@ void http_reply_text(struct http_request *r, int status, const char *line)
 
 void http_hijack(struct http_request *r, const char *protocol, const char *type)
 {
-	r->websocket = sw_streq(protocol ?: "", "websocket");
+	r->is_websocket = sw_streq(protocol ?: "", "websocket");
 	mock_print("< %d hijacked for %s", protocol != NULL ? 101 : 200, type ?: protocol);
 }
 
@@ -219,7 +220,7 @@ bool http_write(struct http_request *r, const void *p, size_t n)
 {
 	const uint8_t *bytes = p;
 
-	if (!r->websocket || *bytes == '{')
+	if (!r->is_websocket || *bytes == '{')
 		print_body(r, p, n);
 	else if (*bytes != FRAME_TEXT && *bytes != FRAME_CLOSE)
 		mock_print("< close code %d", bytes[0] << 8 | bytes[1]);
@@ -256,17 +257,17 @@ void mock_http_set_header(char *args)
 				       : json_string(sw_streq(args, "$ETAG") ? etag : args));
 }
 
-void mock_http_feed(const void *p, size_t n)
+void mock_http_feed_bytes(const void *p, size_t n)
 {
 	newest_request()->ops->on_data(newest_request(), p, n, newest_request()->arg);
 }
 
-void mock_http_input(char *args)
+void mock_http_feed_text(char *args)
 {
-	mock_http_feed(args, strlen(args));
+	mock_http_feed_bytes(args, strlen(args));
 }
 
-void mock_http_input_end(char *args)
+void mock_http_end_input(char *args)
 {
 	newest_request()->ops->on_data_end(newest_request(), newest_request()->arg);
 }

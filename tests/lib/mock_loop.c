@@ -11,7 +11,7 @@
 
 #include <sys/random.h>
 
-/* A callback with this due time runs only when a transcript command triggers it. */
+/* A callback with this due time runs only when the test triggers it explicitly. */
 #define NEVER_DUE UINT64_MAX
 
 struct callback {
@@ -106,7 +106,7 @@ void mock_loop_settle(void)
 	run_until(fake_now_ms);
 }
 
-void mock_loop_wait(char *args)
+void mock_loop_advance_time(char *args)
 {
 	run_until(fake_now_ms + strtoull(args, NULL, 10));
 }
@@ -150,11 +150,11 @@ void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer
 	sw_closer_hold(closer);
 }
 
-void sw_timer_set(struct sw_timer *t, uint64_t in_ms)
+void sw_timer_set(struct sw_timer *t, uint64_t delay_ms)
 {
 	SW_ASSERT(t->cb != NULL);
 	sw_timer_stop(t);
-	schedule(fake_now_ms + in_ms, timer_on_due, t);
+	schedule(fake_now_ms + delay_ms, timer_on_due, t);
 }
 
 void sw_timer_stop(struct sw_timer *t)
@@ -229,7 +229,7 @@ bool mock_loop_run_job(void)
 	return true;
 }
 
-/* ---- TCP connections, which hang until they are refused or closed ---- */
+/* ---- TCP: a connection attempt stays pending until it is refused or closed ---- */
 
 int uv_tcp_init(uv_loop_t *loop, uv_tcp_t *tcp)
 {
@@ -280,7 +280,7 @@ void uv_close(uv_handle_t *h, uv_close_cb cb)
 	mock_loop_defer(tcp_on_closed, h);
 }
 
-void mock_loop_refuse_connects(char *args)
+void mock_loop_refuse_connections(char *args)
 {
 	for (struct callback *c; (c = find_callback(tcp_on_failed, NULL)) != NULL;)
 		callback_run(c);

@@ -1,6 +1,7 @@
 /*
- * Replaces manager/consensus. Proposals and barriers succeed at once unless the transcript has run
- * "hold". Held requests, and all membership changes, wait for the "commit" command.
+ * Replaces manager/consensus. Proposals and barriers succeed at once unless the transcript (the
+ * test's script) has run the "hold" command. In that case they stay pending until it runs "commit".
+ * Membership changes always wait for "commit".
  */
 #include "base/assert.h"
 #include "base/fs.h"
@@ -31,18 +32,18 @@ static struct cons {
 	struct cons_options options;
 	struct cons_member members[8];
 	size_t n_members;
-	uint64_t index; /* of the last applied entry */
+	uint64_t applied_index;
 	uint64_t members_index, leader_id;
-	struct sw_list waiting; /* requests that wait for "commit" */
-	bool held, disk_error;
+	struct sw_list pending; /* requests that wait for "commit" */
+	bool holding_requests, has_disk_error;
 } raft;
 
 struct sw_buf mock_raft_last_snapshot = SW_BUF_INIT(4 << 20);
-static uint64_t saved_index;
+static uint64_t snapshot_index;
 
 /* ---- snapshots ---- */
 
-static void save_state(const struct cons_fsm *fsm, uint64_t index)
+static void save_snapshot(const struct cons_fsm *fsm, uint64_t index)
 {
 	static uint8_t part[256 << 10];
 	void *snapshot = fsm->snapshot_begin(fsm->arg);
@@ -51,23 +52,23 @@ static void save_state(const struct cons_fsm *fsm, uint64_t index)
 	for (size_t n; (n = fsm->snapshot_next(snapshot, part, sizeof part)) > 0;)
 		sw_buf_add(&mock_raft_last_snapshot, part, n);
 	fsm->snapshot_end(snapshot);
-	saved_index = index;
+	snapshot_index = index;
 }
 
-static void load_state(const struct cons_fsm *fsm)
+static void load_snapshot(const struct cons_fsm *fsm)
 {
-	SW_ASSERT(fsm->restore(fsm->arg, saved_index, (uint8_t *)mock_raft_last_snapshot.data,
+	SW_ASSERT(fsm->restore(fsm->arg, snapshot_index, (uint8_t *)mock_raft_last_snapshot.data,
 			       mock_raft_last_snapshot.len, NULL) == 0);
 }
 
 void mock_raft_take_snapshot(char *args)
 {
-	save_state(&raft.options.fsm, raft.index);
+	save_snapshot(&raft.options.fsm, raft.applied_index);
 }
 
 void mock_raft_install_snapshot(char *args)
 {
-	load_state(&raft.options.fsm);
+	load_snapshot(&raft.options.fsm);
 }
 
 /* ---- lifecycle ---- */
@@ -85,7 +86,7 @@ int cons_create_group(const char *dir, uint64_t raft_id, const char *address, ui
 {
 	mock_print("raft: continue from entry %" PRIu64 " of term %" PRIu64, index, term);
 	on_new_group(fsm->arg, index + 1);
-	save_state(fsm, index + 1);
+	save_snapshot(fsm, index + 1);
 	return cons_bootstrap(dir, raft_id, address, err);
 }
 
@@ -93,9 +94,9 @@ int cons_recover(const char *dir, uint64_t raft_id, const char *address, const s
 		 void (*on_new_group)(void *arg, uint64_t index), struct sw_error *err)
 {
 	mock_print("raft: recover as %" PRIu64 " at %s", raft_id, address);
-	load_state(fsm);
-	on_new_group(fsm->arg, saved_index + 1);
-	save_state(fsm, saved_index + 1);
+	load_snapshot(fsm);
+	on_new_group(fsm->arg, snapshot_index + 1);
+	save_snapshot(fsm, snapshot_index + 1);
 	return 0;
 }
 
@@ -104,10 +105,10 @@ int cons_open(uv_loop_t *loop, const struct cons_options *options, struct cons *
 {
 	mock_print("raft: start as %" PRIu64 " at %s", options->raft_id, options->address);
 	raft = (struct cons){.options = *options};
-	sw_list_init(&raft.waiting);
+	sw_list_init(&raft.pending);
 	if (mock_raft_last_snapshot.len > 0) {
-		load_state(&options->fsm);
-		raft.index = saved_index;
+		load_snapshot(&options->fsm);
+		raft.applied_index = snapshot_index;
 	}
 	*ret = &raft;
 	return 0;
@@ -115,13 +116,13 @@ int cons_open(uv_loop_t *loop, const struct cons_options *options, struct cons *
 
 void cons_close(struct cons *c, void (*cb)(void *), void *arg)
 {
-	mock_raft_fail_waiting();
+	mock_raft_fail_pending_requests();
 	mock_loop_defer(cb, arg);
 }
 
 int cons_encrypt_key_file(struct cons *c, struct sw_error *err)
 {
-	mock_print("raft: protect the key");
+	mock_print("raft: encrypt the key file");
 	return 0;
 }
 
@@ -136,7 +137,7 @@ void mock_raft_report_fatal(char *args)
 
 void mock_raft_apply(const uint8_t *entry, size_t n)
 {
-	raft.options.fsm.apply(raft.options.fsm.arg, ++raft.index, entry, n);
+	raft.options.fsm.apply(raft.options.fsm.arg, ++raft.applied_index, entry, n);
 }
 
 static void request_on_due(void *arg)
@@ -145,27 +146,27 @@ static void request_on_due(void *arg)
 
 	if (r->status == 0 && r->entry != NULL)
 		mock_raft_apply(r->entry, r->size);
-	r->cb(r->arg, r->status, raft.index);
+	r->cb(r->arg, r->status, raft.applied_index);
 	free(r->entry);
 	free(r);
 }
 
-/* If `waits` is set, the request waits for "commit"; otherwise it succeeds at once. */
-static struct request *request_new(bool waits, request_cb cb, void *arg)
+/* The request succeeds at once, unless `wait_for_commit` is set. */
+static struct request *request_new(bool wait_for_commit, request_cb cb, void *arg)
 {
 	struct request *r = sw_new(struct request);
 
 	*r = (struct request){.cb = cb, .arg = arg};
-	if (waits)
-		sw_list_append(&raft.waiting, &r->link);
+	if (wait_for_commit)
+		sw_list_append(&raft.pending, &r->link);
 	else
 		mock_loop_defer(request_on_due, r);
 	return r;
 }
 
-static void finish_oldest(int status)
+static void finish_oldest_request(int status)
 {
-	struct sw_list *l = sw_list_pop(&raft.waiting);
+	struct sw_list *l = sw_list_pop(&raft.pending);
 	struct request *r;
 
 	SW_ASSERT(l != NULL);
@@ -176,9 +177,9 @@ static void finish_oldest(int status)
 
 void cons_propose(struct cons *c, const uint8_t *p, size_t n, request_cb cb, void *arg)
 {
-	struct request *r = request_new(c->held, cb, arg);
+	struct request *r = request_new(c->holding_requests, cb, arg);
 
-	if (c->held)
+	if (c->holding_requests)
 		mock_print("raft: proposal");
 	r->entry = sw_memdup(p, n);
 	r->size = n;
@@ -187,35 +188,35 @@ void cons_propose(struct cons *c, const uint8_t *p, size_t n, request_cb cb, voi
 void cons_barrier(struct cons *c, request_cb cb, void *arg)
 {
 	mock_print("raft: barrier");
-	request_new(c->held, cb, arg);
+	request_new(c->holding_requests, cb, arg);
 }
 
-void mock_raft_hold(char *args)
+void mock_raft_hold_requests(char *args)
 {
-	raft.held = !sw_streq(args, "off");
+	raft.holding_requests = !sw_streq(args, "off");
 }
 
 void mock_raft_commit(char *args)
 {
-	finish_oldest(mock_parse_error(args).code);
+	finish_oldest_request(mock_parse_error(args).code);
 }
 
-void mock_raft_fail_waiting(void)
+void mock_raft_fail_pending_requests(void)
 {
-	while (!sw_list_empty(&raft.waiting))
-		finish_oldest(SW_EUNKNOWN);
+	while (!sw_list_empty(&raft.pending))
+		finish_oldest_request(SW_EUNKNOWN);
 }
 
 uint64_t cons_applied_index(const struct cons *c)
 {
-	return c->index;
+	return c->applied_index;
 }
 
 void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index)
 {
 	*ret_term = TERM;
-	*ret_index = c->index;
-	sw_list_each (l, &c->waiting)
+	*ret_index = c->applied_index;
+	sw_list_each (l, &c->pending)
 		++*ret_index;
 }
 
@@ -227,17 +228,20 @@ void cons_for_each_unapplied(const struct cons *c,
 
 bool cons_has_disk_error(const struct cons *c)
 {
-	return c->disk_error;
+	return c->has_disk_error;
 }
 
 void mock_raft_break_disk(char *args)
 {
-	raft.disk_error = true;
+	raft.has_disk_error = true;
 }
 
 /* ---- members ---- */
 
-/* Replaces the members. Each word of `args` is "ID[,leader][,lost][,behind][,standby][,moved]". */
+/*
+ * Replaces the members. Each word of `args` is "ID[,leader][,lost][,behind][,standby][,moved]". A
+ * "lost" member is unreachable, a "standby" does not vote, and a "moved" member has a new address.
+ */
 void mock_raft_set_members(char *args)
 {
 	raft.n_members = raft.leader_id = 0;
@@ -255,7 +259,7 @@ void mock_raft_set_members(char *args)
 		if (m->leader)
 			raft.leader_id = m->raft_id;
 	}
-	raft.members_index = ++raft.index;
+	raft.members_index = ++raft.applied_index;
 	raft.options.fsm.on_members_changed(raft.options.fsm.arg);
 }
 

@@ -1,7 +1,7 @@
 /*
- * Replaces proto/rpc. Transcripts refer to streams by label; an outgoing call has the label
- * ADDRESS/METHOD. Incoming calls go straight to their handlers, without the real server's routing
- * to the leader.
+ * Replaces proto/rpc. Transcripts (test scripts) refer to streams by label; an outgoing call has
+ * the label ADDRESS/METHOD. Incoming calls go straight to their handlers: unlike the real server,
+ * this one never routes them to the leader.
  */
 #include "base/assert.h"
 #include "base/clock.h"
@@ -21,7 +21,7 @@ struct rpc_channel {
 	struct sw_list link;
 	struct rpc_channel_options options;
 	char address[160];
-	bool down;
+	bool is_down;
 };
 
 struct rpc_stream {
@@ -33,7 +33,7 @@ struct rpc_stream {
 	struct rpc_stream_ops ops;
 	void (*on_reply)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
 	void *arg;
-	int capacity; /* how many more messages fit; negative if there is no limit */
+	int send_capacity; /* how many more messages can be sent; negative for no limit */
 	uint64_t deadline_ms;
 	bool ended, paused, awaits_writable;
 	struct sw_error status;
@@ -43,17 +43,18 @@ static struct rpc_server {
 	struct rpc_server_options options;
 	struct rpc_table tables[16];
 	/*
-	 * These describe the next incoming call. The transcript commands "as" and "room" set them.
+	 * These fields describe the next incoming call. mock_rpc_set_caller and
+	 * mock_rpc_set_send_capacity set them.
 	 */
 	struct rpc_peer caller;
 	struct sw_id_text caller_name;
 	bool forwarded;
-	int capacity;
+	int send_capacity;
 } server;
 
 static struct sw_list streams = {&streams, &streams}, channels = {&channels, &channels};
-static const struct sw_error canceled = {.code = SW_ECANCELED, .msg = "canceled"};
-/* These are in the order of the bits of enum rpc_role. */
+static const struct sw_error canceled_status = {.code = SW_ECANCELED, .msg = "canceled"};
+/* role_names[i] is the name of bit i in enum rpc_role. */
 static const char *const role_names[] = {"anyone",   "worker", "manager",
 					 "operator", "local",  "viewer"};
 
@@ -64,7 +65,7 @@ static struct rpc_stream *stream_new(const struct rpc_method *m)
 	struct rpc_stream *s = sw_new(struct rpc_stream);
 
 	s->method = m;
-	s->capacity = -1;
+	s->send_capacity = -1;
 	sw_list_append(&streams, &s->link);
 	return s;
 }
@@ -97,7 +98,7 @@ static void cancel_streams(const struct rpc_channel *c)
 		struct rpc_stream *s = sw_list_entry(l, struct rpc_stream, link);
 
 		if (s->channel == c)
-			stream_end(s, canceled);
+			stream_end(s, canceled_status);
 	}
 }
 
@@ -109,11 +110,11 @@ void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, 
 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
-	if (s->capacity == 0) {
+	if (s->send_capacity == 0) {
 		s->awaits_writable = true;
 		return false;
 	}
-	s->capacity--;
+	s->send_capacity--;
 	mock_print_message(s->label, m);
 	return true;
 }
@@ -121,7 +122,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 /* Reports one queued byte while the stream is full. */
 size_t rpc_stream_queued(const struct rpc_stream *s)
 {
-	return s->capacity == 0;
+	return s->send_capacity == 0;
 }
 
 void rpc_stream_notify_when_empty(struct rpc_stream *s)
@@ -136,7 +137,7 @@ void rpc_stream_half_close(struct rpc_stream *s)
 void rpc_stream_cancel(struct rpc_stream *s)
 {
 	mock_print("%s is canceled", s->label);
-	stream_end(s, canceled);
+	stream_end(s, canceled_status);
 }
 
 void rpc_stream_pause(struct rpc_stream *s, bool paused)
@@ -165,7 +166,7 @@ void rpc_forward(struct rpc_stream *s, struct rpc_channel *to, const ProtobufCMe
 {
 	mock_print("%s is forwarded to %s", s->label, to->address);
 	rpc_stream_set_ops(s, NULL, NULL);
-	stream_end(s, canceled);
+	stream_end(s, canceled_status);
 }
 
 void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
@@ -187,7 +188,7 @@ void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 
 struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_options *o)
 {
-	server = (struct rpc_server){.options = *o, .capacity = -1};
+	server = (struct rpc_server){.options = *o, .send_capacity = -1};
 	server.caller = (struct rpc_peer){.role = RPC_ROLE_LOCAL, .name = "", .address = "unix"};
 	for (size_t i = 0; o->tables[i].methods != NULL; i++)
 		server.tables[i] = o->tables[i];
@@ -248,7 +249,7 @@ void rpc_channel_keep_connected(struct rpc_channel *c, bool keep)
 
 bool rpc_channel_is_up(const struct rpc_channel *c)
 {
-	return !c->down;
+	return !c->is_down;
 }
 
 void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
@@ -357,8 +358,8 @@ void mock_rpc_call(const char *label, const char *method, const ProtobufCMessage
 
 	snprintf(s->label, sizeof s->label, "%s", label);
 	s->peer = server.caller;
-	s->capacity = server.capacity;
-	server.capacity = -1;
+	s->send_capacity = server.send_capacity;
+	server.send_capacity = -1;
 	if (s->peer.node_id != 0 && server.options.admit(server.options.arg, &s->peer, &err) != 0)
 		rpc_stream_finish(s, &err);
 	else
@@ -404,21 +405,21 @@ void mock_rpc_end(char *args)
 }
 
 /*
- * N [LABEL [silently]]: lets the stream LABEL (default: the next incoming call) send N more
- * messages. "silently" omits the on_writable callback.
+ * `args` is "N [LABEL [silently]]". Allows N more messages to be sent on the stream LABEL, or on
+ * the next incoming call if there is no LABEL. With "silently", on_writable is not called.
  */
-void mock_rpc_set_capacity(char *args)
+void mock_rpc_set_send_capacity(char *args)
 {
-	int capacity = atoi(transcript_word(&args));
+	int send_capacity = atoi(transcript_word(&args));
 	struct rpc_stream *s;
 
 	if (*args == 0) {
-		server.capacity = capacity;
+		server.send_capacity = send_capacity;
 		return;
 	}
 	s = find_stream(transcript_word(&args));
-	s->capacity = capacity;
-	if (capacity != 0 && !sw_streq(args, "silently") && s->awaits_writable &&
+	s->send_capacity = send_capacity;
+	if (send_capacity != 0 && !sw_streq(args, "silently") && s->awaits_writable &&
 	    s->ops.on_writable != NULL) {
 		s->awaits_writable = false;
 		s->ops.on_writable(s, s->arg);
@@ -442,7 +443,7 @@ void mock_rpc_disconnect(char *args)
 
 		if (!sw_streq(c->address, address))
 			continue;
-		c->down = true;
+		c->is_down = true;
 		if (c->options.on_state != NULL)
 			c->options.on_state(c, false, &reason, c->options.arg);
 	}
@@ -457,16 +458,16 @@ void mock_rpc_accept(char *args)
 
 		if (!sw_streq(c->address, args))
 			continue;
-		c->down = c->options.admit != NULL &&
-			  c->options.admit(c->options.arg, &peer, &err) != 0;
-		if (c->down)
+		c->is_down = c->options.admit != NULL &&
+			     c->options.admit(c->options.arg, &peer, &err) != 0;
+		if (c->is_down)
 			mock_print("%s is refused: %s", args, err.msg);
 		else if (c->options.on_state != NULL)
 			c->options.on_state(c, true, &(struct sw_error){0}, c->options.arg);
 	}
 }
 
-/* Prints each method of the server, with who may call it and where it is handled. */
+/* Prints each of the server's methods, the roles that may call it, and where it is handled. */
 void mock_rpc_print_methods(char *args)
 {
 	static const char *const routes[] = {"any manager", "the leader",

@@ -155,7 +155,7 @@ static struct result run_command(char **words, const char *setup_lines, const ch
 
 	snprintf(manager->canned.lines, CANNED_TEXT_MAX, "%s", setup_lines);
 	manager->canned.requests[0] = 0;
-	manager->calls = 0;
+	manager->n_calls = 0;
 	fflush(NULL);
 	for (int i = 0; i < 3; i++) {
 		saved_fds[i] = dup(i);
@@ -328,9 +328,9 @@ static void check_failures(char **words, const char *setup_lines, const char *in
 	for (manager->failing_call = 1; manager->failing_call <= n_calls; manager->failing_call++) {
 		struct result r = run_command(words, setup_lines, input);
 		sw_autofree char *name = sw_asprintf("%s: %s", c->name, manager->failed_method);
-		bool reported = r.status != 0 && strstr(r.err, FAKE_FAILURE) != NULL;
+		bool reported = r.status != 0 && strstr(r.err, INJECTED_FAILURE_MESSAGE) != NULL;
 
-		if (manager->calls >= manager->failing_call &&
+		if (manager->n_calls >= manager->failing_call &&
 		    reported == sw_strv_has((char **)optional_calls, name)) {
 			printf("a failure of \"%s\" was %s (exit status %d)\n%s", name,
 			       reported ? "reported although the call is optional" : "not reported",
@@ -388,7 +388,7 @@ static void run_command_line(struct transcript *t, const char *line, bool show_r
 		r.requests[0] = 0;
 	put_result(t, &r);
 	if (!script.no_reruns && r.status == 0)
-		check_failures(words, setup_lines, input, manager->calls);
+		check_failures(words, setup_lines, input, manager->n_calls);
 	if (!script.no_reruns && show_requests)
 		check_options(words, setup_lines, input, &r);
 	restore_variable();

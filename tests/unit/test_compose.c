@@ -259,7 +259,7 @@ static char *check_reloaded_config(const struct compose_options *options, const 
 		failure = sw_asprintf("the output of stack config was refused: %.300s",
 				      result.diagnostics);
 	} else {
-		actual = docker_api_trim(docker_api_stack(result.spec));
+		actual = docker_api_trim(docker_api_from_stack(result.spec));
 		failure = describe_difference(expected, actual, "reloaded config");
 		json_decref(actual);
 	}
@@ -344,7 +344,7 @@ static void normalize_port(json_t *port)
 		json_object_set_new(port, "PublishMode", json_string("ingress"));
 }
 
-/* Rewrites Docker's API objects in the form that docker_api_stack produces. */
+/* Rewrites Docker's API objects in the form that docker_api_from_stack produces. */
 static void normalize_docker_objects(json_t *objects)
 {
 	static const char *const file_kinds[] = {"Secrets", "Configs"};
@@ -437,7 +437,7 @@ static char *check_deploy(const json_t *test_case, const struct case_input *in,
 	expected = expand_working_dir(json_object_get(test_case, "deploy"));
 	normalize_docker_objects(expected);
 	expected = docker_api_trim(expected);
-	actual = docker_api_trim(docker_api_stack(result.spec));
+	actual = docker_api_trim(docker_api_from_stack(result.spec));
 	failure = describe_difference(expected, actual, "deploy");
 	if (failure == NULL)
 		failure = check_printed_config(&options, actual);
@@ -710,7 +710,7 @@ static char *check_round_trip(struct compose_options *options)
 				  ? NULL
 				  : sw_asprintf("deploy failed: %.300s", result.diagnostics);
 	} else {
-		spec = docker_api_trim(docker_api_stack(result.spec));
+		spec = docker_api_trim(docker_api_from_stack(result.spec));
 		failure = check_printed_config(options, spec);
 		json_decref(spec);
 	}

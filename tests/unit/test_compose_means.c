@@ -28,7 +28,7 @@ static void dotenv_supplies_variables(void **state)
 	static const char *const shell_variables[] = {"HOST", "shell", NULL};
 	static const char *const dotenv_disabled[] = {"COMPOSE_DISABLE_ENV_FILE", "1", "TAG", "9",
 						      NULL};
-	struct fixture fixture = {.files = files, .shell = shell_variables};
+	struct fixture fixture = {.files = files, .env = shell_variables};
 	struct compose_result r;
 
 	(void)state;
@@ -36,7 +36,7 @@ static void dotenv_supplies_variables(void **state)
 	assert_string_equal(fixture_container(&r, "a")->image, "app:7");
 	assert_string_equal(fixture_container(&r, "a")->hostname, "shell");
 	compose_result_fini(&r);
-	fixture.shell = dotenv_disabled;
+	fixture.env = dotenv_disabled;
 	assert_int_equal(fixture_load(&fixture, "a.yml", NULL, &r), 0);
 	assert_string_equal(fixture_container(&r, "a")->image, "app:9");
 	compose_result_fini(&r);
@@ -67,7 +67,7 @@ static void the_project_name_variable_expands_to_the_stack_name(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(fixture_load(&(struct fixture){.files = files, .shell = shell_variables},
+	assert_int_equal(fixture_load(&(struct fixture){.files = files, .env = shell_variables},
 				      "a.yml", NULL, &r),
 			 0);
 	assert_string_equal(fixture_container(&r, "a")->user, "s");
@@ -100,7 +100,7 @@ static void files_are_found_as_compose_finds_them(void **state)
 	assert_string_equal(fixture_container(&r, "a")->image, "first:latest");
 	assert_string_equal(fixture_container(&r, "a")->user, "v");
 	compose_result_fini(&r);
-	fixture.shell = shell_variables;
+	fixture.env = shell_variables;
 	assert_int_equal(fixture_load(&fixture, NULL, NULL, &r), 0);
 	assert_string_equal(fixture_container(&r, "a")->image, "named:1");
 	assert_string_equal(fixture_container(&r, "a")->user, "v");
@@ -225,13 +225,13 @@ static void under_compose_rules_the_environment_key_overrides_every_env_file(voi
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(fixture_load(&(struct fixture){.files = files, .shell = shell_variables},
+	assert_int_equal(fixture_load(&(struct fixture){.files = files, .env = shell_variables},
 				      "a.yml", "b.yml", &r),
 			 0);
 	c = fixture_container(&r, "a");
 	assert_list_equal(c->env, c->n_env, "A=own,B=2,C=own,D=own2,E=");
 	compose_result_fini(&r);
-	assert_int_equal(fixture_load(&(struct fixture){.files = files, .shell = shell_variables},
+	assert_int_equal(fixture_load(&(struct fixture){.files = files, .env = shell_variables},
 				      "old.yml", "b.yml", &r),
 			 0);
 	c = fixture_container(&r, "a");

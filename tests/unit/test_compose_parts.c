@@ -71,7 +71,7 @@ static void an_included_project_has_its_own_folder_and_variables(void **state)
 	assert_string_equal(fixture_container(&r, "d")->image, "d:none");
 	compose_result_fini(&r);
 
-	fixture.shell = shell_variables;
+	fixture.env = shell_variables;
 	assert_int_equal(fixture_load(&fixture, "a.yml", NULL, &r), 0);
 	assert_string_equal(fixture_container(&r, "b")->image, "b:shell");
 	compose_result_fini(&r);
@@ -213,8 +213,8 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 		{{.files = files}, 1, 0},
 		{{.files = files, .profiles = data_profile}, 2, 1},
 		{{.files = files, .profiles = two_profiles}, 3, 1},
-		{{.files = files, .shell = shell_variables}, 3, 1},
-		{{.files = files, .shell = shell_variables, .profiles = data_profile}, 2, 1},
+		{{.files = files, .env = shell_variables}, 3, 1},
+		{{.files = files, .env = shell_variables, .profiles = data_profile}, 2, 1},
 		{{.files = files_with_dotenv}, 2, 1},
 	};
 	struct compose_result r;

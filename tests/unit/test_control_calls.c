@@ -812,7 +812,7 @@ static void start_agent(void)
 	for (size_t i = 0; i < SW_COUNT(methods); i++) {
 		method_lists[i][0] = methods[i];
 		method_lists[i][0].roles = RPC_ROLE_MANAGER | RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL;
-		method_lists[i][0].handle = canned_handle;
+		method_lists[i][0].handle = canned_handle_call;
 		handler_args[i] = (struct canned_method){fixture.canned, &method_lists[i][0], NULL};
 		tables[i] = (struct rpc_table){method_lists[i], &handler_args[i]};
 	}

@@ -173,21 +173,21 @@ static void reset_fake(unsigned failing_call)
 	snprintf(fake_manager->canned.lines, CANNED_TEXT_MAX, "%s%s", sw_buf_str(&answers),
 		 sw_buf_str(&default_answers));
 	fake_manager->canned.requests[0] = 0;
-	fake_manager->calls = 0;
+	fake_manager->n_calls = 0;
 	fake_manager->failing_call = failing_call;
 }
 
 static void fail_each_call_in_turn(struct transcript *t, const char *request,
 				   const struct sw_buf *body)
 {
-	for (unsigned i = 1, n = fake_manager->calls; i <= n; i++) {
+	for (unsigned i = 1, n = fake_manager->n_calls; i <= n; i++) {
 		sw_autofree char *response = NULL;
 
 		reset_fake(i);
 		response = send_request(false, request, body);
-		if (strstr(response, FAKE_FAILURE) == NULL)
+		if (strstr(response, INJECTED_FAILURE_MESSAGE) == NULL)
 			transcript_put(t, "! hides a failure of ", fake_manager->failed_method);
-		else if (fake_manager->calls > i)
+		else if (fake_manager->n_calls > i)
 			transcript_put(t, "! continues after a failure of ",
 				       fake_manager->failed_method);
 	}
@@ -458,11 +458,12 @@ static void cpu_time_is_divided_evenly_among_the_processors(void **state)
  */
 static int await_exit_or_calls(unsigned n)
 {
-	unsigned target_calls = fake_manager->calls + n;
+	unsigned target_calls = fake_manager->n_calls + n;
 	int status = -1;
 
 	for (unsigned ms = 0;
-	     fake_manager->calls < target_calls && !sw_child_try_wait(dockerd_pid, &status); ms++) {
+	     fake_manager->n_calls < target_calls && !sw_child_try_wait(dockerd_pid, &status);
+	     ms++) {
 		assert_true(ms < TIMEOUT_S * 1000);
 		usleep(1000);
 	}

@@ -227,7 +227,7 @@ static void send_frame(char *args)
 		frame[3] = (uint8_t)n;
 	}
 	memcpy(frame + header_size, args, n);
-	mock_http_feed(frame, header_size + n);
+	mock_http_feed_bytes(frame, header_size + n);
 }
 
 /* ---- transcripts ---- */
@@ -252,20 +252,20 @@ static const struct transcript_command commands[] = {
 	{"read-only", send_read_only_request}, /* REQUEST */
 	{"page", send_dashboard_request},      /* REQUEST to the dashboard */
 	{"header", mock_http_set_header},      /* NAME [VALUE], for all later requests */
-	{"input", mock_http_input},            /* TEXT */
-	{"input-end", mock_http_input_end},
+	{"input", mock_http_feed_text},        /* TEXT */
+	{"input-end", mock_http_end_input},
 	{"frame", send_frame},      /* TEXT */
 	{"stall", mock_http_stall}, /* the client stops reading */
 	{"drain", mock_http_drain}, /* the client has caught up */
 	{"hang-up", mock_http_hang_up},
-	{"object", mock_calls_put_object},      /* KIND FIELDS: adds or replaces an object */
-	{"answer", mock_calls_preset_answer},   /* METHOD FIELDS: presets METHOD's reply */
-	{"hold", mock_calls_hold},              /* METHOD: removes METHOD's preset reply */
-	{"send", mock_calls_send},              /* METHOD FIELDS */
-	{"event", mock_calls_send_event},       /* METHOD FIELDS: sends an Event */
-	{"reply", mock_calls_reply},            /* METHOD FIELDS: replies and ends the call */
-	{"end", mock_calls_end},                /* METHOD [CODE MESSAGE] */
-	{"queue", mock_calls_set_queued_bytes}, /* METHOD BYTES: sets the amount of unsent data */
+	{"object", mock_calls_put_object},       /* KIND FIELDS: adds or replaces an object */
+	{"answer", mock_calls_preset_reply},     /* METHOD FIELDS: presets METHOD's reply */
+	{"hold", mock_calls_disable_auto_reply}, /* METHOD: removes METHOD's preset reply */
+	{"send", mock_calls_send},               /* METHOD FIELDS */
+	{"event", mock_calls_send_event},        /* METHOD FIELDS: sends an Event */
+	{"reply", mock_calls_reply},             /* METHOD FIELDS: replies and ends the call */
+	{"end", mock_calls_end},                 /* METHOD [CODE MESSAGE] */
+	{"queue", mock_calls_set_queued_bytes},  /* METHOD BYTES: sets the amount of unsent data */
 	{"held-bytes", add_read_only_cache_bytes}, /* N: enlarges the read-only API's cache */
 	{"exec-bytes", add_exec_bytes},            /* N: adds to the memory used by execs */
 	{"build-prints", deliver_build_output},    /* TEXT, in which ~ is a newline */
@@ -273,8 +273,8 @@ static const struct transcript_command commands[] = {
 	{"dashboard", start_dashboard}, /* PORT [write] */
 	{"common-headers", print_common_headers},
 	{"jobs", run_jobs},
-	{"wait", mock_loop_wait},    /* MILLISECONDS */
-	{"quietly", repeat_quietly}, /* TIMES COMMAND */
+	{"wait", mock_loop_advance_time}, /* MILLISECONDS */
+	{"quietly", repeat_quietly},      /* TIMES COMMAND */
 };
 
 static void run_line(struct transcript *t, const char *line)

@@ -525,7 +525,7 @@ static void begin_file(void)
 {
 	do_print_or_set_clock("1");
 	do_set_peers("");
-	fake_curl_trace("off");
+	fake_curl_set_trace_level("off");
 	do_reopen("");
 }
 
@@ -574,7 +574,7 @@ int main(void)
 		{"pull", do_pull},
 		{"push", do_push},
 		{"reply", fake_curl_set_reply},
-		{"trace", fake_curl_trace},
+		{"trace", fake_curl_set_trace_level},
 	};
 
 	return sandbox_replay(

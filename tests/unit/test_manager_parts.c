@@ -610,7 +610,7 @@ static void do_stop(char *args)
 {
 	store_unwatch(fixture.manager->store, &fixture.watcher);
 	manager_close(fixture.manager, manager_on_closed, NULL);
-	mock_raft_fail_waiting();
+	mock_raft_fail_pending_requests();
 	do
 		mock_loop_settle();
 	while (mock_loop_run_job());
@@ -633,8 +633,8 @@ static const struct transcript_command commands[] = {
 	{"fail-start", do_show_start_error}, /* STATE_DIR: shows why the manager does not start */
 	{"stop", do_stop},
 	{"reload", do_reload},
-	{"wait", mock_loop_wait},              /* MS */
-	{"refuse", mock_loop_refuse_connects}, /* refuses the pending TCP connections */
+	{"wait", mock_loop_advance_time},         /* MS */
+	{"refuse", mock_loop_refuse_connections}, /* refuses the pending TCP connections */
 	{"respond", do_answer_webhook}, /* STATUS: answers a webhook; 0 means no connection */
 
 	{"add", do_add},             /* KIND ID FIELDS */
@@ -654,7 +654,7 @@ static const struct transcript_command commands[] = {
 	{"half-close", mock_rpc_half_close}, /* LABEL */
 	{"end", mock_rpc_end},               /* LABEL [ERROR] */
 	/* MESSAGES [LABEL [silently]]: sets how many more messages a stream accepts */
-	{"room", mock_rpc_set_capacity},
+	{"room", mock_rpc_set_send_capacity},
 	{"deadline", mock_rpc_set_deadline}, /* LABEL MS */
 	{"disconnect", mock_rpc_disconnect}, /* ADDRESS ERROR */
 	{"accept", mock_rpc_accept},         /* ADDRESS: answers with the caller's certificate */
@@ -666,7 +666,7 @@ static const struct transcript_command commands[] = {
 
 	{"members", mock_raft_set_members}, /* N[,leader][,lost][,behind][,standby][,moved]… */
 	{"role", mock_raft_announce_role},  /* announces the leader, which then starts work */
-	{"hold", mock_raft_hold},           /* [off]: makes proposals and barriers wait */
+	{"hold", mock_raft_hold_requests},  /* [off]: makes proposals and barriers wait */
 	{"commit", mock_raft_commit},       /* [ERROR]: completes the oldest waiting request */
 	{"snapshot", mock_raft_take_snapshot},
 	{"install", mock_raft_install_snapshot}, /* restores the snapshot */
