@@ -1,4 +1,4 @@
-# Benchmarks print figures and assert nothing. tests/bench/run runs them all.
+# Benchmarks print figures and assert nothing. tests/bench/run runs all of them except bench_net.
 add_executable(bench_leader bench_leader.c)
 target_link_libraries(bench_leader PRIVATE sw_flags sw_leader)
 add_executable(bench_writes bench_writes.c)

@@ -10,14 +10,14 @@ services=${SERVICES:-1000} tasks=${TASKS:-10000}
 
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
 median_ms() { # COMMAND...
-	local began
+	local start_ns
 	for _ in 1 2 3 4 5; do
-		began=$(date +%s%N)
+		start_ns=$(date +%s%N)
 		"$@" >/dev/null || echo "$* failed" >&2
-		echo "$((($(date +%s%N) - began) / 1000000)) ms"
+		echo "$((($(date +%s%N) - start_ns) / 1000000)) ms"
 	done | sort -n | sed -n 3p
 }
-dockerd_memory() { # FIELD
+swarm_dockerd_memory() { # FIELD
 	awk -v key="$1:" '$1 == key { printf "%.1f MiB", $2 / 1024 }' "/proc/$(dockerd_pid n1)/"{status,smaps_rollup}
 }
 measure_service_ls() { # LABEL
@@ -30,8 +30,8 @@ measure_service_ls() { # LABEL
 start 2 1 --empty
 ctl n1 init --skip-check clock >/dev/null
 docker_cli info >/dev/null
-print_row "swarm-dockerd when idle: its share of memory (PSS)" "$(dockerd_memory Pss)" "<= 4 MiB"
-print_row "the same, with shared libraries counted in full (RSS)" "$(dockerd_memory VmRSS)"
+print_row "swarm-dockerd when idle: its share of memory (PSS)" "$(swarm_dockerd_memory Pss)" "<= 4 MiB"
+print_row "swarm-dockerd when idle: including shared pages (RSS)" "$(swarm_dockerd_memory VmRSS)"
 
 # No node matches the constraint, so no containers are started.
 docker_cli network create -d overlay --subnet 10.64.0.0/16 net >/dev/null
@@ -40,7 +40,7 @@ docker_cli service create -d --name many --replicas "$tasks" --network net -e A=
 count_pending() { count_lines ctl n1 service ps -q -f current-state=pending many; }
 within 120 is "$tasks" count_pending
 print_row "GET /tasks, $(api /tasks | jq length) tasks" "$(median_ms api /tasks)" "<= 1000 ms"
-print_row "swarm-dockerd's peak memory" "$(dockerd_memory VmHWM)" "<= 60 MiB"
+print_row "swarm-dockerd's peak memory" "$(swarm_dockerd_memory VmHWM)" "<= 60 MiB"
 ctl n1 service rm many >/dev/null
 measure_service_ls swarm
 

@@ -1,6 +1,7 @@
 /*
  * Measures placements per second and memory per task in a simulated cluster. The time includes
- * running the leader's passes and applying their transactions, but not Raft or the disk.
+ * running the leader's passes (rounds of decisions) and applying their transactions, but not Raft
+ * or the disk.
  *
  *	bench_leader [NODES [TASKS [SERVICES]]]
  */
@@ -42,7 +43,7 @@ static int commit(struct bench *b, struct store_tx *tx, uint64_t *total_apply_us
 	return rc;
 }
 
-static void add_nodes(struct bench *b, uint64_t n_nodes)
+static void create_cluster(struct bench *b, uint64_t n_nodes)
 {
 	struct store_tx *tx = store_tx_new(b->store, 1);
 	Pb__Cluster *c = sw_new(Pb__Cluster);
@@ -95,12 +96,12 @@ int main(int argc, char **argv)
 	uint64_t n_tasks = argc > 2 ? strtoull(argv[2], NULL, 10) : 1000000;
 	uint64_t n_services = argc > 3 ? strtoull(argv[3], NULL, 10) : n_tasks / 1000;
 	struct bench b = {.store = store_new()};
-	uint64_t start_us, elapsed_us, apply_us = 0, passes = 0;
+	uint64_t start_us, elapsed_us, apply_us = 0, n_passes = 0;
 	size_t heap_before;
 	struct store_tx *tx;
 
 	b.leader = leader_new(b.store, /* seed */ 1);
-	add_nodes(&b, n_nodes);
+	create_cluster(&b, n_nodes);
 	leader_begin(b.leader, 0);
 	for (uint64_t i = 1; i <= n_services; i++)
 		add_service(&b, i, n_tasks / n_services);
@@ -111,15 +112,15 @@ int main(int argc, char **argv)
 		if (tx == NULL)
 			continue;
 		leader_finish_pass(b.leader, commit(&b, tx, &apply_us));
-		passes++;
+		n_passes++;
 	}
 	elapsed_us = sw_mono_us() - start_us;
 	printf("%llu nodes, %zu tasks of %llu services: %.2f s in %llu passes, %.0f placements/s; "
 	       "%.2f s spent in store_apply; %.0f bytes per task\n",
 	       (unsigned long long)n_nodes, store_count(b.store, PB__KIND__KIND_TASK),
-	       (unsigned long long)n_services, (double)elapsed_us / 1e6, (unsigned long long)passes,
-	       (double)n_tasks * 1e6 / (double)elapsed_us, (double)apply_us / 1e6,
-	       (double)(heap_bytes() - heap_before) / (double)n_tasks);
+	       (unsigned long long)n_services, (double)elapsed_us / 1e6,
+	       (unsigned long long)n_passes, (double)n_tasks * 1e6 / (double)elapsed_us,
+	       (double)apply_us / 1e6, (double)(heap_bytes() - heap_before) / (double)n_tasks);
 	leader_end(b.leader);
 	start_us = sw_mono_us();
 	leader_begin(b.leader, 1);

@@ -1,10 +1,11 @@
 /*
  * Measures the cost of setting up a container's network. Usage: bench_net [COUNT [joined]]
  *
- * Runs in a private namespace, and creates sandboxes without containers. Reports how long it takes
- * until the first sandbox is ready and until all are, and the processor time for each batch of a
- * hundred. The processor time should not grow from batch to batch. With "joined", the sandboxes are
- * tasks of one service on one network, and each is announced to all the others. Needs root.
+ * Runs in a private namespace, and creates sandboxes (containers' network namespaces) without any
+ * containers. Reports the time until the first sandbox is ready, the time until all of them are
+ * ready, and the processor time for each batch of a hundred. The processor time should not grow
+ * from batch to batch. With "joined", the sandboxes belong to tasks of one service on one network,
+ * and each task is added to that network's endpoints. Needs root.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -19,7 +20,7 @@
 
 enum {
 	NODE_ADDRESS = 0x0a090909, /* 10.9.9.9 */
-	REPORT_INTERVAL = 100,     /* sandboxes */
+	SANDBOXES_PER_REPORT = 100,
 	CONCURRENT_REQUESTS = 8,
 	NETWORK_ID = 77,
 	SERVICE_ID = 5,
@@ -28,7 +29,7 @@ enum {
 
 static struct net *net;
 static unsigned n_created, n_requested, n_sandboxes;
-static bool joined; /* whether the sandboxes share a network */
+static bool sandboxes_share_network;
 static uint64_t last_version;
 
 static double cpu_ms(void)
@@ -57,7 +58,7 @@ static void request_sandbox(void)
 	const struct net_sandbox s = {.task_id = ++n_requested,
 				      .has_egress = true,
 				      .networks = networks,
-				      .n_networks = joined};
+				      .n_networks = sandboxes_share_network};
 
 	network.network_id = NETWORK_ID;
 	network.address = SUBNET + 10 + n_requested;
@@ -115,12 +116,12 @@ static void sandbox_on_created(void *arg, const char *netns, const struct sw_err
 		fprintf(stderr, "%s\n", err->msg);
 		exit(1);
 	}
-	if (++n_created % REPORT_INTERVAL == 0) {
+	if (++n_created % SANDBOXES_PER_REPORT == 0) {
 		printf("%5u sandboxes: %.2f ms of processor time each\n", n_created,
-		       (total_cpu_ms - reported_cpu_ms) / REPORT_INTERVAL);
+		       (total_cpu_ms - reported_cpu_ms) / SANDBOXES_PER_REPORT);
 		reported_cpu_ms = total_cpu_ms;
 	}
-	if (joined)
+	if (sandboxes_share_network)
 		announce_task(n_created);
 	if (n_requested < n_sandboxes)
 		request_sandbox();
@@ -143,7 +144,7 @@ int main(int argc, char **argv)
 	uv_loop_t loop;
 
 	n_sandboxes = argc > 1 ? (unsigned)atoi(argv[1]) : 1000;
-	joined = argc > 2;
+	sandboxes_share_network = argc > 2;
 	if (unshare(CLONE_NEWNET | CLONE_NEWNS) != 0 ||
 	    mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 || mkdtemp(dir) == NULL ||
 	    system("ip link set lo up && ip addr add 10.9.9.9/32 dev lo") != 0 ||
@@ -151,7 +152,7 @@ int main(int argc, char **argv)
 		fprintf(stderr, "cannot create a network namespace: run as root\n");
 		return 1;
 	}
-	if (joined)
+	if (sandboxes_share_network)
 		announce_network();
 	net_remove_leftovers(net);
 	start_ms = sw_mono_ms();

@@ -1,7 +1,7 @@
 /*
  * Measures writes through a manager for SECONDS seconds. IN-FLIGHT is the number of concurrent
- * requests, each of which creates a service with 0 replicas. Prints how many were accepted, and the
- * longest gap between two accepted writes.
+ * requests, each of which creates a service with 0 replicas. Prints how many writes were accepted,
+ * and the longest gap between two accepted writes.
  *
  *	bench_writes IN-FLIGHT SECONDS SOCKET...
  *
@@ -25,7 +25,7 @@ struct bench {
 	struct rpc_channel *channels[SOCKETS_MAX];
 	size_t n_channels, in_flight;
 	uint64_t start_us, deadline_us, last_accepted_us, longest_gap_us;
-	uint64_t accepted, failed, next_id;
+	uint64_t n_accepted, n_failed, next_id;
 };
 
 struct call {
@@ -43,12 +43,12 @@ static void call_on_reply(const ProtobufCMessage *reply, const struct sw_error *
 
 	(void)status;
 	if (reply != NULL) {
-		if (b->accepted > 0 && now_us - b->last_accepted_us > b->longest_gap_us)
+		if (b->n_accepted > 0 && now_us - b->last_accepted_us > b->longest_gap_us)
 			b->longest_gap_us = now_us - b->last_accepted_us;
 		b->last_accepted_us = now_us;
-		b->accepted++;
+		b->n_accepted++;
 	} else {
-		b->failed++;
+		b->n_failed++;
 	}
 	send_next(c);
 }
@@ -107,7 +107,7 @@ int main(int argc, char **argv)
 	}
 	uv_run(&b.loop, UV_RUN_DEFAULT);
 	printf("%llu accepted, %llu failed, %.0f/s, longest gap %.1f ms\n",
-	       (unsigned long long)b.accepted, (unsigned long long)b.failed,
-	       (double)b.accepted / (double)seconds, (double)b.longest_gap_us / 1000);
+	       (unsigned long long)b.n_accepted, (unsigned long long)b.n_failed,
+	       (double)b.n_accepted / (double)seconds, (double)b.longest_gap_us / 1000);
 	return uv_loop_close(&b.loop) != 0;
 }

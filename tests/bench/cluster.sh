@@ -9,35 +9,35 @@ runs=${RUNS:-3}
 
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
 elapsed_ms() { # COMMAND...
-	local began
-	began=$(now_ms)
+	local start_ms
+	start_ms=$(now_ms)
 	"$@" >/dev/null 2>&1 || echo "     $* failed"
-	echo $(($(now_ms) - began))
+	echo $(($(now_ms) - start_ms))
 }
 median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
 rss() { awk '/^VmRSS/ { s += $2 } END { printf "%.1f MiB", s / 1024 }' /proc/"$1"/status; }
-# Prints the memory of several processes, counting shared pages once. For each mapped file, it counts the dirty pages
-# of every process, but the clean pages of only the process that has the most.
+# Prints the memory of several processes, counting shared pages once. Dirty pages are counted for every process.
+# A mapped file's clean pages are counted only for the process that has the most of them.
 combined_memory() { # PID...
 	local p
 	for p; do sed "s/^/$p /" "/proc/$p/smaps"; done | awk '
 		$2 ~ /^[0-9a-f]+-[0-9a-f]+$/ { file = $7 ~ /^\// ? $7 : "" }
 		$2 == "Rss:" { rss = $3 }
-		$2 == "Private_Dirty:" && file == "" { all += rss }
-		$2 == "Private_Dirty:" && file != "" { all += $3; f[file, $1] += rss - $3; files[file]; pids[$1] }
+		$2 == "Private_Dirty:" && file == "" { total += rss }
+		$2 == "Private_Dirty:" && file != "" { total += $3; clean[file, $1] += rss - $3; files[file]; pids[$1] }
 		END {
-			for (x in files) {
+			for (path in files) {
 				most = 0
-				for (p in pids) if (f[x, p] > most) most = f[x, p]
-				all += most
+				for (p in pids) if (clean[path, p] > most) most = clean[path, p]
+				total += most
 			}
-			printf "%.1f MiB", all / 1024
+			printf "%.1f MiB", total / 1024
 		}'
 }
 pss() { awk '/^Pss:/ { s += $2 } END { print s }' "$@" 2>/dev/null; }
 
-stack_file() { # REPLICAS NETWORK
+stack_file() { # REPLICAS NETWORK [NETWORK-OPTIONS]
 	cat <<YML
 services:
   web:
@@ -74,74 +74,78 @@ print_row "memory when idle: manager (leader)" "$(rss "${pids[1]}")"
 print_row "memory when idle: both, shared pages counted once" "$(combined_memory "${pids[@]}")" "<= 20 MiB; Docker: 131"
 
 for n in 1 10 100; do
-	for net in overlay host; do
+	for mode in overlay host; do
 		stack_file $n x >"$work/s.yml"
-		[ $net = overlay ] || sed -i '/networks/,$d' "$work/s.yml"
-		[ $net = overlay ] || printf '    network_mode: host\n    deploy: { replicas: %s, update_config: { monitor: 0s } }\n' $n >>"$work/s.yml"
+		[ $mode = overlay ] || sed -i '/networks/,$d' "$work/s.yml"
+		[ $mode = overlay ] ||
+			printf '    network_mode: host\n    deploy: { replicas: %s, update_config: { monitor: 0s } }\n' \
+				$n >>"$work/s.yml"
 		: >"$work/up" && : >"$work/down"
 		for ((i = 0; i < runs; i++)); do
 			elapsed_ms ctl n1 stack deploy -q -c "$work/s.yml" s >>"$work/up"
 			elapsed_ms ctl n1 stack rm s >>"$work/down"
 		done
 		target=
-		[ $net$n = overlay1 ] && target="<= 150; Docker: 1140"
-		[ $net$n = overlay100 ] && target="<= 2500; Docker: 29300"
-		print_row "stack deploy, replicas=$n, $net: until all run" "$(median <"$work/up") ms" "$target"
-		[ $net$n = overlay1 ] && target="<= 300; Docker: 5900"
-		[ $net$n = overlay100 ] && target="<= 2000; Docker: 15500"
-		print_row "stack rm, replicas=$n, $net: until nothing is left" "$(median <"$work/down") ms" "$target"
+		[ $mode$n = overlay1 ] && target="<= 150; Docker: 1140"
+		[ $mode$n = overlay100 ] && target="<= 2500; Docker: 29300"
+		print_row "stack deploy, replicas=$n, $mode: until all are running" "$(median <"$work/up") ms" "$target"
+		[ $mode$n = overlay1 ] && target="<= 300; Docker: 5900"
+		[ $mode$n = overlay100 ] && target="<= 2000; Docker: 15500"
+		print_row "stack rm, replicas=$n, $mode: until nothing is left" "$(median <"$work/down") ms" "$target"
 	done
 	print_row "$runtime alone, containers=$n: run and delete" "$(elapsed_ms run_bare_runtime $n) ms"
 done
 
 stack_file 100 x >"$work/s.yml"
-before=$(pss /proc/"$(cat "$run/n1/agent.pid")"/smaps_rollup)
+pss_before=$(pss /proc/"$(cat "$run/n1/agent.pid")"/smaps_rollup)
 ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null
-after=$(pss /proc/"$(cat "$run/n1/agent.pid")"/smaps_rollup)
+pss_after=$(pss /proc/"$(cat "$run/n1/agent.pid")"/smaps_rollup)
 n_containers=$(count_containers n1)
 shim_pss=$(for p in /proc/[0-9]*; do
 	[ "$(cat "$p/comm" 2>/dev/null)" = swarm-shim ] && cat "$p/smaps_rollup"
 done 2>/dev/null | awk '/^Pss:/ { s += $2; n++ } END { if (n) printf "%.2f", s / n }')
-print_row "memory per container: shim (PSS)" "$shim_pss KiB" "shim + agent <= 307 KiB; Docker: 4800"
+print_row "memory per container: swarm-shim (PSS)" "$shim_pss KiB" "shim + agent <= 307 KiB; Docker: 4800"
 print_row "memory per container: agent, mean of $n_containers" \
-	"$(((after - before) / (n_containers > 0 ? n_containers : 1))) KiB"
+	"$(((pss_after - pss_before) / (n_containers > 0 ? n_containers : 1))) KiB"
 cpu_ms() { awk '{ ns += $1 } END { printf "%d", ns / 1e6 }' "/proc/$1"/task/*/schedstat; } # PID
-agent=$(cat "$run/n1/agent.pid") manager=$(cat "$run/n1/run/manager.pid")
-cpu_before=$(($(cpu_ms "$agent") + $(cpu_ms "$manager")))
+agent_pid=$(cat "$run/n1/agent.pid") manager_pid=$(cat "$run/n1/run/manager.pid")
+cpu_before=$(($(cpu_ms "$agent_pid") + $(cpu_ms "$manager_pid")))
 sleep 10
 print_row "idle CPU of manager + agent, $n_containers containers, 10 s" \
-	"$(awk -v t=$(($(cpu_ms "$agent") + $(cpu_ms "$manager") - cpu_before)) \
+	"$(awk -v t=$(($(cpu_ms "$agent_pid") + $(cpu_ms "$manager_pid") - cpu_before)) \
 		'BEGIN { printf "%.2f %%", t / 100 }')" \
 	"<= 1 % with 1,000 containers"
 
 sed -i 's/replicas: 100/replicas: 20/' "$work/s.yml"
 ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null
-began=$(now_ms)
+start_ms=$(now_ms)
 "$lab" kill n3 all
 until [ "$(ctl n1 service ps s_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' 2>/dev/null | grep -v '^n3 ' | grep -ci running)" = 20 ]; do sleep 0.05; done
-print_row "node killed: time until all 20 tasks are running again" "$(($(now_ms) - began)) ms" "<= 5000; Docker: 15500"
+print_row "node killed: time until all 20 tasks are running again" \
+	"$(($(now_ms) - start_ms)) ms" "<= 5000; Docker: 15500"
 "$lab" start n3
 within 20 node_is n3 ready
 ctl n1 stack rm s >/dev/null
 
 echo
-socket() { echo "$run/$1/run/manager.sock"; }
+manager_socket() { echo "$run/$1/run/manager.sock"; }
 leader_node=$(leader)
 for in_flight in 1 64 1024; do
 	print_row "services created through the leader, $in_flight in flight" \
-		"$("$top/build/release/bin/bench_writes" $in_flight 3 "$(socket "$leader_node")" |
+		"$("$top/build/release/bin/bench_writes" $in_flight 3 "$(manager_socket "$leader_node")" |
 			sed 's/.*failed, //; s/, longest.*//')" \
 		"$([ $in_flight = 64 ] && echo '>= 5,000; Docker: 224')"
 done
 follower=$([ "$leader_node" = n1 ] && echo n2 || echo n1)
-print_row "the same through a follower, 64 in flight" \
-	"$("$top/build/release/bin/bench_writes" 64 3 "$(socket $follower)" | sed 's/.*failed, //; s/, longest.*//')"
+print_row "services created through a follower, 64 in flight" \
+	"$("$top/build/release/bin/bench_writes" 64 3 "$(manager_socket $follower)" |
+		sed 's/.*failed, //; s/, longest.*//')"
 
 for ((i = 0; i < runs; i++)); do
 	leader_node=$(leader n1 || leader n2)
-	others=$(for n in n1 n2 n3; do [ $n = "$leader_node" ] || socket $n; done)
+	follower_sockets=$(for n in n1 n2 n3; do [ $n = "$leader_node" ] || manager_socket $n; done)
 	# shellcheck disable=SC2086
-	"$top/build/release/bin/bench_writes" 2 3 $others >"$work/gap" &
+	"$top/build/release/bin/bench_writes" 2 3 $follower_sockets >"$work/gap" &
 	sleep 1
 	"$lab" kill "$leader_node" manager
 	wait $!
@@ -152,9 +156,9 @@ done | median >"$work/out"
 print_row "leader's process killed: longest time without a write" "$(cat "$work/out") ms" "< 50; Docker: 10600"
 for ((i = 0; i < runs; i++)); do
 	leader_node=$(leader n1 || leader n2)
-	others=$(for n in n1 n2 n3; do [ $n = "$leader_node" ] || socket $n; done)
+	follower_sockets=$(for n in n1 n2 n3; do [ $n = "$leader_node" ] || manager_socket $n; done)
 	# shellcheck disable=SC2086
-	"$top/build/release/bin/bench_writes" 2 6 $others >"$work/gap" &
+	"$top/build/release/bin/bench_writes" 2 6 $follower_sockets >"$work/gap" &
 	sleep 1
 	"$lab" cut "$leader_node"
 	wait $!

@@ -17,11 +17,12 @@ for n in n1 n2 n3; do check "$n gets a slow link" "$lab" slow $n 60; done
 check "the managers have a leader" within 60 ctl n1 config create first "$0"
 print_row "round trip" \
 	"$({ connect_time; connect_time; connect_time; } | sort -n | awk 'NR == 1 { printf "%.0f ms", $1 * 1000 }')"
-node=$(leader) elections_before=$(count_elections) began=$SECONDS
-before=$(latency_sum_and_count "$node")
-for ((i = 0; i < writes; i++)); do ctl "$node" config create "c$i" "$0" >/dev/null; done
+leader_node=$(leader) elections_before=$(count_elections) start_s=$SECONDS
+latency_before=$(latency_sum_and_count "$leader_node")
+for ((i = 0; i < writes; i++)); do ctl "$leader_node" config create "c$i" "$0" >/dev/null; done
 print_row "time to commit a write, mean of $writes writes" \
-	"$(awk '{ printf "%.0f ms", ($3 - $1) / ($4 - $2) * 1000 }' <<<"$before $(latency_sum_and_count "$node")")" \
+	"$(awk '{ printf "%.0f ms", ($3 - $1) / ($4 - $2) * 1000 }' \
+		<<<"$latency_before $(latency_sum_and_count "$leader_node")")" \
 	"one round trip"
-print_row "elections in those $((SECONDS - began)) s" $(($(count_elections) - elections_before)) 0
+print_row "elections in those $((SECONDS - start_s)) s" $(($(count_elections) - elections_before)) 0
 finish

@@ -12,10 +12,10 @@ registry=192.168.77.250:5000
 
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
 elapsed_ms() { # COMMAND...
-	local began
-	began=$(now_ms)
+	local start_ms
+	start_ms=$(now_ms)
 	"$@" >"$work/output" 2>&1 || echo "     $* failed: $(tail -n 1 "$work/output")" >&2
-	echo $(($(now_ms) - began))
+	echo $(($(now_ms) - start_ms))
 }
 median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 print_row() { printf '%-62s %12s   %s\n' "$1" "$2" "${3:-}"; }
@@ -29,35 +29,39 @@ measure() {
 	done | median >"$work/ms"
 	print_row "$label" "$(cat "$work/ms") ms" "$target"
 }
-# outside COMMAND...: runs the command outside the nodes, in the registry's network namespace.
-outside() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
+# in_registry_ns COMMAND...: runs the command outside the nodes, in the registry's network namespace.
+in_registry_ns() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
 build() { ctl "$1" image build -q "${@:2}"; }
 prune_images() { local n; for n; do ctl "$n" image prune -a --build-cache; done; }
-run_docker() { docker -H "unix://$work/dock/sock" "$@"; }
+run_docker() { docker -H "unix://$work/docker/sock" "$@"; }
 stop_docker() {
-	[ ! -e "$work/dock/pid" ] || { kill "$(cat "$work/dock/pid")"; within 20 not kill -0 "$(cat "$work/dock/pid" 2>/dev/null)"; }
+	[ ! -e "$work/docker/pid" ] || {
+		kill "$(cat "$work/docker/pid")"
+		within 20 not kill -0 "$(cat "$work/docker/pid" 2>/dev/null)"
+	}
 	awk -v d="$work/" 'index($5, d) == 1 { print $5 }' /proc/self/mountinfo | sort -r | while read -r p; do umount -l "$p"; done
 }
 trap 'stop_docker; clean_up' EXIT
 
 "$top/deploy/install-deps" build run lab peer || { echo "skipped: the required packages can't be installed"; exit 77; }
 make_storefront_bases "$work" || exit 1
-mkdir -p "$work/cc-root" "$work/node-root" "$work/three"
+mkdir -p "$work/cc-root" "$work/node-root" "$work/three-layers"
 tar -C "$work/cc-root" -xf "$top/build/lab-bases/cc.tar"
 tar -C "$work/node-root" -xf "$top/build/lab-bases/node.tar"
-tar -C "$work/cc-root" -cf "$work/three/1.tar" usr/lib/gcc
-tar -C "$work/cc-root" -cf "$work/three/2.tar" --exclude=./usr/lib/gcc usr/lib/x86_64-linux-gnu
-tar -C "$work/cc-root" -cf "$work/three/3.tar" usr/include
-printf 'FROM scratch\nADD 1.tar /\nADD 2.tar /\nADD 3.tar /\nCMD ["x"]\n' >"$work/three/Dockerfile"
+tar -C "$work/cc-root" -cf "$work/three-layers/1.tar" usr/lib/gcc
+tar -C "$work/cc-root" -cf "$work/three-layers/2.tar" --exclude=./usr/lib/gcc usr/lib/x86_64-linux-gnu
+tar -C "$work/cc-root" -cf "$work/three-layers/3.tar" usr/include
+printf 'FROM scratch\nADD 1.tar /\nADD 2.tar /\nADD 3.tar /\nCMD ["x"]\n' >"$work/three-layers/Dockerfile"
 start 6 1
 echo
 
-build n1 -t "$registry/bench/three:1" "$work/three" >/dev/null
-size=$(cat "$work"/three/*.tar | wc -c)
+build n1 -t "$registry/bench/three:1" "$work/three-layers" >/dev/null
+size=$(cat "$work"/three-layers/*.tar | wc -c)
 print_row "push of three layers, $((size / 1000000)) MB" "$(elapsed_ms ctl n1 image push "$registry/bench/three:1") ms"
-outside skopeo copy -q --src-tls-verify=false --dest-tls-verify=false "docker://$registry/bench/three:1" "docker://$registry/elsewhere/three:1"
+in_registry_ns skopeo copy -q --src-tls-verify=false --dest-tls-verify=false \
+	"docker://$registry/bench/three:1" "docker://$registry/elsewhere/three:1"
 mkdir "$work/bare"
-outside skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work/blobs"
+in_registry_ns skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work/blobs"
 bare_pull() { # hashes, decompresses, hashes again and unpacks each layer, all layers in parallel
 	local blob
 	for blob in $(jq -r '.layers[].digest | sub("sha256:"; "")' "$work/blobs/manifest.json"); do
@@ -71,12 +75,15 @@ clear_bare() { rm -rf "$work/bare" "$work/copy" "$work/oci"; mkdir "$work/bare";
 prune_n2() { prune_images n2; }
 measure "pull from a registry, cold" "<= 1500" prune_n2 ctl n2 image pull "$registry/elsewhere/three:1"
 measure "  bare: gzip, sha256sum (twice) and tar, layers in parallel" "" clear_bare bare_pull
-measure "  skopeo, without unpacking" "" clear_bare outside skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work/copy"
+measure "  skopeo, without unpacking" "" clear_bare \
+	in_registry_ns skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work/copy"
 clear_bare
-mkdir -p "$work/dock"
-outside setsid dockerd --data-root "$work/dock/data" --exec-root "$work/dock/exec" --pidfile "$work/dock/pid" -H "unix://$work/dock/sock" \
-	--iptables=false --ip6tables=false --bridge=none --insecure-registry "$registry" >"$work/dock/log" 2>&1 </dev/null &
-within 30 run_docker version || echo "     Docker's daemon did not start: $(tail -n 1 "$work/dock/log")"
+mkdir -p "$work/docker"
+in_registry_ns setsid dockerd --data-root "$work/docker/data" --exec-root "$work/docker/exec" \
+	--pidfile "$work/docker/pid" -H "unix://$work/docker/sock" \
+	--iptables=false --ip6tables=false --bridge=none --insecure-registry "$registry" \
+	>"$work/docker/log" 2>&1 </dev/null &
+within 30 run_docker version || echo "     Docker's daemon did not start: $(tail -n 1 "$work/docker/log")"
 prune_docker() { run_docker system prune -af; }
 measure "  docker pull" "" prune_docker run_docker pull -q "$registry/elsewhere/three:1"
 measure "pull from another node, cold" "" prune_n2 ctl n2 image pull "$registry/bench/three:1"
@@ -88,8 +95,8 @@ pull_on_five_nodes() {
 	done
 	wait "${pids[@]}"
 }
-prune_others() { prune_images n2 n3 n4 n5 n6; }
-measure "pull from one node to five at once (sharing $(nproc) processors)" "" prune_others pull_on_five_nodes
+prune_five_nodes() { prune_images n2 n3 n4 n5 n6; }
+measure "pull from one node to five at once (sharing $(nproc) processors)" "" prune_five_nodes pull_on_five_nodes
 
 echo
 app=$work/app
@@ -119,7 +126,7 @@ export DOCKER_BUILDKIT=0
 measure "  docker build, cold" "" prune_docker_build docker_build
 measure "  docker build, changed" "" change_source docker_build
 measure "  docker build, cached" "" no_setup docker_build
-run_buildah() { buildah --root "$work/bah/root" --runroot "$work/bah/run" --storage-driver overlay "$@"; }
+run_buildah() { buildah --root "$work/buildah/root" --runroot "$work/buildah/run" --storage-driver overlay "$@"; }
 buildah_build() { run_buildah bud -q --layers --isolation oci --runtime crun --network none -t "$1" "$2"; }
 for base in node cc small; do buildah_build $base "$work/$base" >/dev/null 2>&1; done
 buildah_build_app() { buildah_build app:1 "$app"; }
@@ -134,10 +141,10 @@ mkdir "$work/huge"
 printf 'FROM cc\nRUN head -c 1000000000 /dev/zero > /zeros\n' >"$work/huge/Dockerfile"
 build n1 -t "$registry/bench/huge:1" "$work/huge" >/dev/null
 ctl n1 image push "$registry/bench/huge:1" >/dev/null
-agent=$(cat "$run/n2/agent.pid")
-echo 5 >"/proc/$agent/clear_refs" # resets the peak memory (VmHWM)
+agent_pid=$(cat "$run/n2/agent.pid")
+echo 5 >"/proc/$agent_pid/clear_refs" # resets the peak memory (VmHWM)
 elapsed_ms ctl n2 image pull "$registry/bench/huge:1" >"$work/ms"
 print_row "agent's peak memory while pulling 1.2 GB ($(cat "$work/ms") ms)" \
-	"$(awk '/^VmHWM/ { printf "%.1f MiB", $2 / 1024 }' "/proc/$agent/status")"
+	"$(awk '/^VmHWM/ { printf "%.1f MiB", $2 / 1024 }' "/proc/$agent_pid/status")"
 stop_docker
 finish

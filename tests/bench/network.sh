@@ -9,8 +9,8 @@ LAB=${LAB:-bnet}
 duration_s=${SECONDS_EACH:-3}
 
 print_row() { printf '%-64s %18s   %s\n' "$1" "$2" "${3:-}"; }
-inside() { local n=$1 ns=$2; shift 2; on "$n" nsenter --net="$ns" "$@"; } # NODE NETNS COMMAND...
-gbits() { awk -v b="$1" 'BEGIN { printf "%.2f Gbit/s", b / 1e9 }'; }
+in_netns() { local n=$1 ns=$2; shift 2; on "$n" nsenter --net="$ns" "$@"; } # NODE NETNS COMMAND...
+format_gbit_per_s() { awk -v b="$1" 'BEGIN { printf "%.2f Gbit/s", b / 1e9 }'; }
 iperf_is_listening() { "$@" ss -ltn | grep -q :5201; }
 # measure LABEL TARGET ADDRESS SERVER-COMMAND-PREFIX -- CLIENT-COMMAND-PREFIX
 measure() {
@@ -25,7 +25,7 @@ measure() {
 		jq '.end.sum_received.bits_per_second // 0')
 	wait $!
 	rtt=$("${client[@]}" ping -q -i 0.01 -c 200 "$address" 2>/dev/null | sed -n 's|.*= [0-9.]*/\([0-9.]*\)/.*|\1|p')
-	print_row "$label" "$(gbits "$rate")" "round trip ${rtt:-?} ms   $target"
+	print_row "$label" "$(format_gbit_per_s "$rate")" "round trip ${rtt:-?} ms   $target"
 }
 connection_rate() { # NETNS-COMMAND... URL: prints the rate of sequential connections
 	local url=${!#}
@@ -39,21 +39,21 @@ services:
   server:
     image: nginx
     ports: ["8080:80"]
-    networks: [open, secret]
+    networks: [plain, encrypted]
     deploy: { placement: { constraints: [node.hostname == n2] } }
   client:
     image: busybox
     command: sleep 100000
     init: true
-    networks: [open, secret]
+    networks: [plain, encrypted]
     deploy: { placement: { constraints: [node.hostname == n1] } }
 networks:
-  open:
-  secret: { driver_opts: { encrypted: "" } }
+  plain:
+  encrypted: { driver_opts: { encrypted: "" } }
 YML
 ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null || bad "the deploy failed"
 client_ns=$(netns n1 s_client) server_ns=$(netns n2 s_server)
-addresses=$(inside n2 "$server_ns" ip -o -4 addr show | sed -n 's/.* inet \(10\.[0-9.]*\)\/.*/\1/p')
+addresses=$(in_netns n2 "$server_ns" ip -o -4 addr show | sed -n 's/.* inet \(10\.[0-9.]*\)\/.*/\1/p')
 
 echo
 measure "plain veth" "" 192.168.77.2 on n2 -- on n1
@@ -65,25 +65,25 @@ measure "the kernel's VXLAN, set up by hand" "" 10.99.99.2 on n2 -- on n1
 on n1 ip link del vx0
 on n2 ip link del vx0
 for a in $addresses; do
-	mtu=$(inside n1 "$client_ns" tracepath -n "$a" 2>/dev/null | sed -n 's/.*pmtu \([0-9]*\).*/\1/p' | head -n 1)
+	mtu=$(in_netns n1 "$client_ns" tracepath -n "$a" 2>/dev/null | sed -n 's/.*pmtu \([0-9]*\).*/\1/p' | head -n 1)
 	measure "our network, MTU ${mtu:-?}, task to task ($a)" ">= 0.98 of the kernel's VXLAN, unless encrypted" \
-		"$a" inside n2 "$server_ns" -- inside n1 "$client_ns"
+		"$a" in_netns n2 "$server_ns" -- in_netns n1 "$client_ns"
 done
 
 echo
 # Find the task's address and the service's virtual IP on the unencrypted network (the one with the larger MTU).
-device_to() { inside n1 "$client_ns" ip -o route get "$1" | sed 's/.* dev \([^ ]*\).*/\1/'; }
-is_unencrypted() { inside n1 "$client_ns" ip -o link show "$(device_to "$1")" | grep -q 'mtu 1450'; }
+device_to() { in_netns n1 "$client_ns" ip -o route get "$1" | sed 's/.* dev \([^ ]*\).*/\1/'; }
+is_unencrypted() { in_netns n1 "$client_ns" ip -o link show "$(device_to "$1")" | grep -q 'mtu 1450'; }
 task_address=$(for a in $addresses; do is_unencrypted "$a" && echo "$a"; done | head -n 1)
 vip=$(ctl n1 service inspect s_server | grep -oE '10\.[0-9]+\.[0-9]+\.[0-9]+' | sort -u | grep -vxF "$addresses" |
 	while read -r ip; do
-		is_unencrypted "$ip" && inside n1 "$client_ns" curl -s -m 1 -o /dev/null "http://$ip/" && echo "$ip"
+		is_unencrypted "$ip" && in_netns n1 "$client_ns" curl -s -m 1 -o /dev/null "http://$ip/" && echo "$ip"
 	done | head -n 1)
-# Connections in TIME_WAIT from one measurement would collide with the next one's, and delay them by milliseconds.
-inside n2 "$server_ns" sh -c 'echo 0 >/proc/sys/net/ipv4/tcp_max_tw_buckets'
-print_row "connections: directly to the task" "$(connection_rate inside n1 "$client_ns" "http://$task_address/")"
+# Disable TIME_WAIT. Otherwise old connections would collide with new ones, and delay them by milliseconds.
+in_netns n2 "$server_ns" sh -c 'echo 0 >/proc/sys/net/ipv4/tcp_max_tw_buckets'
+print_row "connections: directly to the task" "$(connection_rate in_netns n1 "$client_ns" "http://$task_address/")"
 print_row "connections: to the service's virtual address" \
-	"$(connection_rate inside n1 "$client_ns" "http://$vip/")" "<= 7 us more than directly"
+	"$(connection_rate in_netns n1 "$client_ns" "http://$vip/")" "<= 7 us slower than a direct connection"
 print_row "connections: to the published port on the task's node" \
 	"$(connection_rate nsenter --net="/run/netns/swl-$LAB" http://192.168.77.2:8080/)"
 print_row "connections: to the published port on the other node" \

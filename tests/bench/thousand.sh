@@ -1,6 +1,6 @@
 #!/bin/bash
 # Starts a thousand containers of one service on one node, then adds a hundred stacks, each with a network and a
-# port. Measures what a container costs, and whether anything grows faster than the number of containers.
+# port. Measures the time and memory used, to show whether any cost grows faster than the number of containers.
 # REPLICAS (default 1000) and STACKS (default 100) set the sizes.
 set -uo pipefail
 LAB=${LAB:-b1000}
@@ -24,19 +24,19 @@ wait_until_running() {
 start 1 1
 echo
 ctl n1 image pull -q busybox >/dev/null 2>&1
-agent=$(cat "$run/n1/agent.pid") manager=$(cat "$run/n1/run/manager.pid")
-agent_before=$(cpu_ms "$agent") manager_before=$(cpu_ms "$manager")
-began=$(now_ms)
+agent_pid=$(cat "$run/n1/agent.pid") manager_pid=$(cat "$run/n1/run/manager.pid")
+agent_cpu_before=$(cpu_ms "$agent_pid") manager_cpu_before=$(cpu_ms "$manager_pid")
+start_ms=$(now_ms)
 ctl n1 service create -q -d --name many --replicas "$replicas" ${NETWORK:+--network "$NETWORK"} busybox \
 	sh -c 'trap "exit 0" TERM; sleep 100000 & wait' >/dev/null
 print_row "$replicas containers of one service: the first is running" \
-	"$(($(wait_until_running many 1) - began)) ms" "<= 500"
-print_row "all are running" "$(($(wait_until_running many "$replicas") - began)) ms" \
+	"$(($(wait_until_running many 1) - start_ms)) ms" "<= 500"
+print_row "all are running" "$(($(wait_until_running many "$replicas") - start_ms)) ms" \
 	"<= 25000 on 2 cores; Docker: 279000"
 print_row "processor time: agent, manager" \
-	"$(($(cpu_ms "$agent") - agent_before)), $(($(cpu_ms "$manager") - manager_before)) ms"
-print_row "open file descriptors of the agent" "$(find "/proc/$agent/fd" -type l | wc -l)"
-print_row "memory of the agent" "$(awk '/^VmRSS/ { printf "%.0f MiB", $2 / 1024 }' "/proc/$agent/status")"
+	"$(($(cpu_ms "$agent_pid") - agent_cpu_before)), $(($(cpu_ms "$manager_pid") - manager_cpu_before)) ms"
+print_row "open file descriptors of the agent" "$(find "/proc/$agent_pid/fd" -type l | wc -l)"
+print_row "memory of the agent" "$(awk '/^VmRSS/ { printf "%.0f MiB", $2 / 1024 }' "/proc/$agent_pid/status")"
 
 for ((i = 1; i <= stacks; i++)); do
 	cat >"$work/s$i.yml" <<YML
@@ -48,17 +48,17 @@ services:
     deploy: { update_config: { monitor: 0s } }
 YML
 done
-began=$(now_ms)
+start_ms=$(now_ms)
 for ((i = 1; i <= stacks; i++)); do ctl n1 stack deploy -q -d -c "$work/s$i.yml" "s$i" >/dev/null; done
 print_row "$stacks stacks with a network and a port each: all running" \
-	"$(($(wait_until_running '^s[0-9]+_web' "$stacks") - began)) ms"
+	"$(($(wait_until_running '^s[0-9]+_web' "$stacks") - start_ms)) ms"
 if [ "$stacks" != 0 ]; then
-	began=$(now_ms)
+	start_ms=$(now_ms)
 	ctl n1 stack rm $(seq -f 's%.0f' "$stacks") >/dev/null
-	print_row "the $stacks stacks are removed" "$(($(now_ms) - began)) ms"
+	print_row "the $stacks stacks are removed" "$(($(now_ms) - start_ms)) ms"
 fi
-began=$(now_ms)
+start_ms=$(now_ms)
 ctl n1 service rm many >/dev/null
 until [ "$(count_containers n1)" = 0 ]; do sleep 0.1; done
-print_row "the $replicas containers are removed" "$(($(now_ms) - began)) ms" "<= 8000"
+print_row "the $replicas containers are removed" "$(($(now_ms) - start_ms)) ms" "<= 8000"
 finish

@@ -1,11 +1,11 @@
-"""The guest book's web service: stores the rows and files from ../../client.py in PostgreSQL."""
+"""The guest book's web service: uses PostgreSQL to store the rows and files that tests/apps/client.py sends."""
 import os
 
 import flask
 import psycopg2
 import redis
 
-EDITION = "edition 1"
+EDITION = "edition 1"  # the application's version, which the test changes to trigger an update
 app = flask.Flask(__name__)
 cache = redis.Redis("cache")
 password = open("/run/secrets/db_password").read()
@@ -22,25 +22,26 @@ def query(statement, *values):
         connection.close()
 
 
+# The lock keeps several replicas from creating the tables at the same time.
 query("""SELECT pg_advisory_xact_lock(1);
        CREATE TABLE IF NOT EXISTS entries (text text PRIMARY KEY, written timestamptz DEFAULT now());
        CREATE TABLE IF NOT EXISTS pictures (name text PRIMARY KEY, content bytea)""")
 
 
 @app.get("/")
-def page():
+def home_page():
     return flask.render_template_string(
         "<h1>Guest book</h1><p>{{ visits }} visits<ul>{% for (text,) in entries %}<li>{{ text }}{% endfor %}</ul>",
         visits=cache.incr("visits"), entries=query("SELECT text FROM entries ORDER BY written DESC LIMIT 20"))
 
 
 @app.get("/edition")
-def edition():
+def get_edition():
     return EDITION
 
 
 @app.get("/rows")
-def rows():
+def list_rows():
     return "\n".join(text for (text,) in query("SELECT text FROM entries"))
 
 
@@ -52,8 +53,8 @@ def add_row():
 
 @app.get("/files/<name>")
 def download(name):
-    found = query("SELECT content FROM pictures WHERE name = %s", name)
-    return bytes(found[0][0]) if found else flask.abort(404)
+    matches = query("SELECT content FROM pictures WHERE name = %s", name)
+    return bytes(matches[0][0]) if matches else flask.abort(404)
 
 
 @app.put("/files/<name>")

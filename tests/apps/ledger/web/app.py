@@ -1,8 +1,8 @@
-"""The ledger's web service: stores the rows and files from ../../client.py in a Redis cluster."""
+"""The ledger's web service: uses a Redis cluster to store the rows and files that tests/apps/client.py sends."""
 import flask
 import redis.cluster
 
-EDITION = "edition 1"
+EDITION = "edition 1"  # the application's version, which the test changes to trigger an update
 app = flask.Flask(__name__)
 
 
@@ -15,12 +15,12 @@ def connect():
 
 
 @app.get("/edition")
-def edition():
+def get_edition():
     return EDITION
 
 
 @app.get("/rows")
-def rows():
+def list_rows():
     keys = connect().keys("row:*", target_nodes=redis.cluster.RedisCluster.PRIMARIES)
     return b"\n".join(key.removeprefix(b"row:") for key in keys)
 

@@ -1,10 +1,10 @@
-// The web service of the notes application: stores the rows and files from ../../client.py in PostgreSQL.
+// The notes application's web service: uses PostgreSQL to store the rows and files that tests/apps/client.py sends.
 'use strict';
 const fs = require('fs');
 const http = require('http');
 const { Pool } = require('pg');
 
-const EDITION = 'edition 1';
+const EDITION = 'edition 1'; // the application's version, which the test changes to trigger an update
 const pool = new Pool({ password: fs.readFileSync('/run/secrets/db_password', 'utf8'), connectionTimeoutMillis: 5000 });
 pool.on('error', (e) => console.error('a connection to the database ended:', e.message));
 
@@ -26,11 +26,11 @@ const routes = {
 };
 
 const server = http.createServer(async (request, response) => {
-	const [, folder, name] = request.url.split('/');
+	const [, resource, name] = request.url.split('/');
 	try {
 		const chunks = [];
 		for await (const chunk of request) chunks.push(chunk);
-		const route = routes[`${request.method} /${folder}`];
+		const route = routes[`${request.method} /${resource}`];
 		const [status, body] = route ? await route(name, Buffer.concat(chunks)) : [404, ''];
 		response.writeHead(status).end(body);
 	} catch (e) {
@@ -40,6 +40,7 @@ const server = http.createServer(async (request, response) => {
 });
 
 async function main() {
+	// The lock keeps several replicas from creating the tables at the same time.
 	await pool.query(`SELECT pg_advisory_xact_lock(1);
 		CREATE TABLE IF NOT EXISTS notes (text text PRIMARY KEY, written timestamptz DEFAULT now());
 		CREATE TABLE IF NOT EXISTS attachments (name text PRIMARY KEY, content bytea)`);
