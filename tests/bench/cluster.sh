@@ -11,7 +11,7 @@ now_ms() { echo $(($(date +%s%N) / 1000000)); }
 elapsed_ms() { # COMMAND...
 	local start_ms
 	start_ms=$(now_ms)
-	"$@" >/dev/null 2>&1 || echo "     $* failed"
+	"$@" >/dev/null 2>&1 || echo "     $* failed" >&2
 	echo $(($(now_ms) - start_ms))
 }
 median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
