@@ -49,7 +49,6 @@ bool dns_is_answer_to(const uint8_t *query, size_t query_len, size_t question_en
 
 struct dns_answer {
 	uint8_t rcode;
-	bool truncated;
 	uint32_t ttl;
 	const uint32_t *addresses; /* for A records, in host byte order */
 	size_t n_addresses;
