@@ -412,9 +412,7 @@ static bool has_part(void)
 	return sw_path_exists(part);
 }
 
-/*
- * Expects the layer to be stored intact, and exactly the nodes in `blamed_nodes` to have been reported.
- */
+/* Expects the layer to be stored intact, and only the nodes in `blamed_nodes` to be blamed. */
 static void expect_stored(const char *blamed_nodes)
 {
 	struct sw_error err;

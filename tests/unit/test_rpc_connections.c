@@ -1289,7 +1289,7 @@ static void the_status_from_a_third_party_grpc_server_is_understood(void **state
 
 /* ---- Requests and headers ---- */
 
-/* Sends a request without a body. `extra_headers` lists the names and values of additional headers. */
+/* Sends a request without a body. `extra_headers` alternates between names and values. */
 static void send_headers(struct world *w, struct conn *c, const char *method,
 			 const char *const *extra_headers)
 {

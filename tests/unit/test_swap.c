@@ -93,10 +93,11 @@ static void abort_connection(int fd)
 	close(fd);
 }
 
-/**
- * Reads an address from `command_fd` and listens only on that address, so that any connection that bypasses
- * NAT is refused. Sends a byte on each connection. Clients wait for that byte, so the accept queue
- * can't overflow while this process is starved of CPU.
+/*
+ *
+ * Reads an address from `command_fd` and listens only on that address, so that any connection that
+ * bypasses NAT is refused. Sends a byte on each connection. Clients wait for that byte, so the
+ * accept queue can't overflow while this process is starved of CPU.
  */
 static void serve(int command_fd, int reply_fd)
 {
@@ -453,9 +454,10 @@ static void no_connection_is_refused_while_the_gate_changes(void **state)
 
 /* ---- published ports: the host ---- */
 
-/**
- * Adds or removes a second published port. `keep_base_rules` is used as a boolean: if it is NULL, the
- * base NAT rules are reloaded too.
+/*
+ *
+ * Adds or removes a second published port. `keep_base_rules` is used as a boolean: if it is NULL,
+ * the base NAT rules are reloaded too.
  */
 static void change_host_ports(struct fixture *f, void *keep_base_rules, unsigned round)
 {

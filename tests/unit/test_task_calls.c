@@ -3,7 +3,8 @@
 /*
  * The RPCs through which the agent gives access to a task: exec, attach, cp, port forwarding, logs,
  * events and network checks. The transcripts in data/task_calls (see lib/script.h for their format)
- * play the roles of both the caller and the process inside the task.
+ * drive both sides: the caller, and the process inside the task. For cp, the agent starts the
+ * program swarm-tar, which packs or unpacks the files.
  */
 #include "agent/call/call.h"
 #include "agent/call/journal.h"
@@ -21,15 +22,15 @@
 #include <sched.h>
 #include <sys/wait.h>
 
-enum { IN, OUT, ERR, N_STDIO, MAX_FD = 256 };
+enum { STDIO_IN, STDIO_OUT, STDIO_ERR, N_STDIO, MAX_FD = 256 };
 
 static struct call_env env;
 static Pb__Container *container;
 static int stdio_fds[N_STDIO] = {-1, -1, -1}; /* the process's ends of the pipes */
 static const struct rt_process_ops *process_ops;
 static void *process_ctx;
-static pid_t helper_pid;       /* a child process that stands in for swarm-tar */
-static int helper_socket = -1; /* tells the helper which status to exit with */
+static pid_t fake_tar_pid;       /* a child process that stands in for swarm-tar */
+static int fake_tar_socket = -1; /* tells that child which status to exit with */
 
 static void set_stdio_fd(int i, int fd)
 {
@@ -42,9 +43,9 @@ static void set_stdio_fd(int i, int fd)
 
 static void set_stdio(int in_fd, int out_fd, int err_fd)
 {
-	set_stdio_fd(IN, in_fd);
-	set_stdio_fd(OUT, out_fd);
-	set_stdio_fd(ERR, err_fd);
+	set_stdio_fd(STDIO_IN, in_fd);
+	set_stdio_fd(STDIO_OUT, out_fd);
+	set_stdio_fd(STDIO_ERR, err_fd);
 	script_print("files:%s%s%s", in_fd >= 0 ? " in" : "", out_fd >= 0 ? " out" : "",
 		     err_fd >= 0 ? " err" : "");
 }
@@ -149,7 +150,7 @@ int rt_attach_open_input(const struct rt_container *c)
 
 	(void)c;
 	SW_ASSERT(pipe(fds) == 0);
-	set_stdio_fd(IN, fds[0]);
+	set_stdio_fd(STDIO_IN, fds[0]);
 	close(fds[0]);
 	script_print("input attached");
 	return fds[1];
@@ -159,9 +160,9 @@ int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool 
 		     struct sw_error *err)
 {
 	(void)c;
-	set_stdio_fd(OUT, out_fd);
-	set_stdio_fd(ERR, err_fd);
-	script_print("output attached, last_input=%d", close_input);
+	set_stdio_fd(STDIO_OUT, out_fd);
+	set_stdio_fd(STDIO_ERR, err_fd);
+	script_print("output attached, close_input=%d", close_input);
 	return script_injected_error("attach", err);
 }
 
@@ -173,26 +174,26 @@ char *sw_sibling_path(const char *name)
 int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_error *err)
 {
 	int pair[2];
-	char digit = '0';
+	char status_digit = '0';
 
 	if (script_injected_error("start", err) != 0)
 		return err->code;
 	SW_ASSERT(n == N_STDIO + 1 && fds[N_STDIO] >= 0 &&
 		  socketpair(AF_UNIX, SOCK_STREAM, 0, pair) == 0);
 	script_print("%s %s %s", argv[0], argv[1], argv[2]);
-	set_stdio(fds[IN], fds[OUT], fds[ERR]);
-	*ret = helper_pid = fork();
-	if (helper_pid == 0) {
+	set_stdio(fds[STDIO_IN], fds[STDIO_OUT], fds[STDIO_ERR]);
+	*ret = fake_tar_pid = fork();
+	if (fake_tar_pid == 0) {
 		dup2(pair[0], STDIN_FILENO);
 		close_range(STDOUT_FILENO, ~0U, 0);
-		(void)!write(STDIN_FILENO, &digit, 1);
-		(void)!read(STDIN_FILENO, &digit, 1);
-		_exit(digit - '0');
+		(void)!write(STDIN_FILENO, &status_digit, 1);
+		(void)!read(STDIN_FILENO, &status_digit, 1);
+		_exit(status_digit - '0');
 	}
 	close(pair[0]);
-	helper_socket = pair[1];
-	/* Wait until the helper has closed its inherited files. */
-	SW_ASSERT(read(helper_socket, &digit, 1) == 1);
+	fake_tar_socket = pair[1];
+	/* Wait until the child has closed its inherited files. */
+	SW_ASSERT(read(fake_tar_socket, &status_digit, 1) == 1);
 	return 0;
 }
 
@@ -219,8 +220,8 @@ int connect(int fd, const struct sockaddr *to, socklen_t n)
 	SW_ASSERT(socketpair(AF_UNIX, SOCK_STREAM, 0, pair) == 0);
 	setsockopt(pair[0], SOL_SOCKET, SO_SNDBUF, &(int){1 << 16}, sizeof(int));
 	dup2(pair[0], fd);
-	set_stdio_fd(IN, pair[1]);
-	set_stdio_fd(OUT, pair[1]);
+	set_stdio_fd(STDIO_IN, pair[1]);
+	set_stdio_fd(STDIO_OUT, pair[1]);
 	close(pair[0]);
 	return close(pair[1]);
 }
@@ -228,12 +229,12 @@ int connect(int fd, const struct sockaddr *to, socklen_t n)
 const char *net_firewall_error(const struct net *n)
 {
 	(void)n;
-	return "FORWARD drops";
+	return "forwarding is blocked";
 }
 
 /*
- * Reports each target's port number as its latency. A probe without targets lasts until it is
- * cancelled.
+ * Reports each target's port number as its latency in microseconds. If there are no targets, blocks
+ * until the probe is cancelled.
  */
 void port_probe_run(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
 		    uint64_t deadline_ms, int cancel_fd)
@@ -266,12 +267,12 @@ static void do_event(char *args)
 
 static void do_write_stdout(char *args)
 {
-	SW_ASSERT(write(stdio_fds[OUT], args, strlen(args)) > 0);
+	SW_ASSERT(write(stdio_fds[STDIO_OUT], args, strlen(args)) > 0);
 }
 
 static void do_write_stderr(char *args)
 {
-	SW_ASSERT(write(stdio_fds[ERR], args, strlen(args)) > 0);
+	SW_ASSERT(write(stdio_fds[STDIO_ERR], args, strlen(args)) > 0);
 }
 
 static void do_read(char *args)
@@ -280,8 +281,8 @@ static void do_read(char *args)
 	ssize_t n, total = 0;
 
 	/* Wait for the input, since a terminal does not deliver it immediately. */
-	poll(&(struct pollfd){stdio_fds[IN], POLLIN, 0}, 1, -1);
-	for ((void)args; (n = read(stdio_fds[IN], text, sizeof text)) > 0; script_settle())
+	poll(&(struct pollfd){stdio_fds[STDIO_IN], POLLIN, 0}, 1, -1);
+	for ((void)args; (n = read(stdio_fds[STDIO_IN], text, sizeof text)) > 0; script_settle())
 		total += n;
 	script_print("read %zd bytes%s", total, n == 0 ? " and the end of input" : "");
 }
@@ -299,11 +300,11 @@ static void do_open_terminal(char *args)
 	int master;
 
 	do_close(args);
-	SW_ASSERT(openpty(&master, &stdio_fds[OUT], NULL, NULL, NULL) == 0);
-	tcgetattr(stdio_fds[OUT], &modes);
+	SW_ASSERT(openpty(&master, &stdio_fds[STDIO_OUT], NULL, NULL, NULL) == 0);
+	tcgetattr(stdio_fds[STDIO_OUT], &modes);
 	modes.c_lflag &= ~ECHO;
-	tcsetattr(stdio_fds[OUT], TCSANOW, &modes);
-	set_stdio_fd(IN, stdio_fds[OUT]);
+	tcsetattr(stdio_fds[STDIO_OUT], TCSANOW, &modes);
+	set_stdio_fd(STDIO_IN, stdio_fds[STDIO_OUT]);
 	process_ops->on_terminal(master, process_ctx);
 }
 
@@ -312,24 +313,24 @@ static void do_print_size(char *args)
 	struct winsize size;
 
 	(void)args;
-	SW_ASSERT(ioctl(stdio_fds[IN], TIOCGWINSZ, &size) == 0);
+	SW_ASSERT(ioctl(stdio_fds[STDIO_IN], TIOCGWINSZ, &size) == 0);
 	script_print("the terminal is %ux%u", size.ws_col, size.ws_row);
 }
 
 static void do_exit(char *args)
 {
-	const struct rt_process_result end = {atoi(args) != 127, atoi(args), "not found"};
+	const struct rt_process_result result = {atoi(args) != 127, atoi(args), "not found"};
 
-	process_ops->on_end(&end, take_ptr(&process_ctx));
+	process_ops->on_end(&result, take_ptr(&process_ctx));
 }
 
-static void do_end_helper(char *args)
+static void do_end_fake_tar(char *args)
 {
 	if (!sw_streq(args, "killed"))
-		SW_ASSERT(write(helper_socket, args, 1) == 1);
-	while (waitid(P_PID, (id_t)helper_pid, &(siginfo_t){0}, WEXITED | WNOWAIT) == 0)
+		SW_ASSERT(write(fake_tar_socket, args, 1) == 1);
+	while (waitid(P_PID, (id_t)fake_tar_pid, &(siginfo_t){0}, WEXITED | WNOWAIT) == 0)
 		script_settle();
-	sw_close_p(&helper_socket);
+	sw_close_p(&fake_tar_socket);
 }
 
 static void do_log(char *args)
@@ -356,17 +357,17 @@ static void do_count_leaks(char *args)
 
 static const struct transcript_command commands[] = {
 	{"container", do_edit_container}, /* FIELDS: edits the only container (task "a") */
-	{"event", do_event},              /* NAME: adds the event to the journal */
+	{"event", do_event},              /* NAME: adds the event to the agent's event journal */
 	{"out", do_write_stdout},         /* TEXT: the process writes TEXT to stdout */
 	{"err", do_write_stderr},         /* TEXT: the process writes TEXT to stderr */
 	{"read", do_read},                /* the process reads its input */
 	{"close", do_close},              /* the process closes its files */
 	{"terminal", do_open_terminal},   /* the process gets its terminal */
 	{"size", do_print_size},          /* prints the size of the terminal */
-	{"exit", do_exit},         /* CODE: the process exits; 127 means that it could not start */
-	{"helper", do_end_helper}, /* CODE|killed: swarm-tar exits, and the agent reaps it */
-	{"log", do_log},           /* SECONDS STREAM F|P TEXT: logs a full or partial line */
-	{"leaks", do_count_leaks}, /* counts the files and handles that the agent left open */
+	{"exit", do_exit}, /* CODE: the process exits; 127 means that it could not start */
+	{"helper", do_end_fake_tar}, /* CODE|killed: swarm-tar exits, and the agent reaps it */
+	{"log", do_log},             /* SECONDS STREAM F|P TEXT: logs a full or partial line */
+	{"leaks", do_count_leaks},   /* counts the files and handles that the agent left open */
 	{0},
 };
 

@@ -1,7 +1,7 @@
 // links: agent_call
 /*
- * Copying files out of a container: the data and the status that the caller receives. A child
- * process of the test stands in for swarm-tar.
+ * Copying files out of a container: the data and the status that the caller receives. The agent
+ * runs the program swarm-tar to pack the files; here, a child process of the test stands in for it.
  */
 #include "agent/call/call.h"
 #include "base/process.h"
@@ -74,7 +74,7 @@ static const struct rpc_method served_methods[] = {
 };
 
 /* Returns the server's stream for the copy, or NULL if there is none. */
-static const struct rpc_stream *served_stream(const struct world *w)
+static const struct rpc_stream *server_stream(const struct world *w)
 {
 	const struct conn *c = sw_list_entry(w->server->conns.next, struct conn, link);
 
@@ -109,7 +109,7 @@ static void run_copy(struct world *w, bool slow_reader)
 	rpc_stream_half_close(s);
 	rpc_stream_pause(s, slow_reader);
 	while (slow_reader &&
-	       (served_stream(w) == NULL || rpc_stream_queued(served_stream(w)) < RPC_QUEUE_BYTES))
+	       (server_stream(w) == NULL || rpc_stream_queued(server_stream(w)) < RPC_QUEUE_BYTES))
 		uv_run(&w->loop, UV_RUN_ONCE);
 	rpc_stream_pause(s, false);
 	run_until(w, &w->client_calls_ended, 1);

@@ -1,8 +1,8 @@
 // links: agent_call
 // with: lib/msg_text.c
 /*
- * Tests how a caller starts, reads from and cancels a command in a container. The processes are
- * simulated.
+ * Running a command in a container: starting it, reading its output and cancelling it. The
+ * processes are simulated.
  */
 #include "agent/call/call.h"
 #include "proto/look.pb-c.h"
@@ -19,7 +19,7 @@ static struct {
 } process;
 /* If not NULL, receives duplicates of the stdout and stderr descriptors of the next process. */
 static int *output_fds;
-static size_t received_bytes[2]; /* from stdout and from stderr */
+static size_t output_bytes[2]; /* received from stdout and from stderr */
 
 struct rt_container *tasks_running_container(const struct tasks *tasks, uint64_t task_id,
 					     struct sw_error *err)
@@ -54,9 +54,9 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,
 
 static void end_process(int code)
 {
-	const struct rt_process_result end = {.started = true, .code = code};
+	const struct rt_process_result result = {.started = true, .code = code};
 
-	process.ops->on_end(&end, process.ctx);
+	process.ops->on_end(&result, process.ctx);
 }
 
 void rt_process_stop(struct rt_process *p, uint64_t grace_ms)
@@ -72,8 +72,8 @@ static void client_on_exec_reply(struct rpc_stream *s, const ProtobufCMessage *m
 	const Pb__ExecReply *r = (const Pb__ExecReply *)m;
 
 	(void)s;
-	received_bytes[0] += r->out.len;
-	received_bytes[1] += r->err.len;
+	output_bytes[0] += r->out.len;
+	output_bytes[1] += r->err.len;
 	if (r->ended)
 		((struct world *)arg)->bytes_received = (size_t)r->code;
 }
@@ -178,8 +178,8 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	struct world *w = *state;
 	struct call_env env = {.hostname = "n1"};
 	struct rpc_stream *s;
-	unsigned ticks = 0;
-	size_t written = 0;
+	unsigned n_ticks = 0;
+	size_t n_written = 0;
 	int fds[2];
 
 	output_fds = fds;
@@ -188,27 +188,27 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	assert_int_equal(write(fds[1], "e", 1), 1);
 	fcntl(fds[0], F_SETFL, O_NONBLOCK);
 	/* Write until the pipe stays full, which shows that the agent has stopped reading. */
-	for (int stalled = 0; stalled < 100; uv_run(&w->loop, UV_RUN_NOWAIT)) {
-		bool accepted = write(fds[0], chunk, sizeof chunk) > 0;
+	for (int n_failed_writes = 0; n_failed_writes < 100; uv_run(&w->loop, UV_RUN_NOWAIT)) {
+		bool write_succeeded = write(fds[0], chunk, sizeof chunk) > 0;
 
-		written += accepted * sizeof chunk;
-		stalled = accepted ? 0 : stalled + 1;
-		assert_true(written < 100 << 20);
+		n_written += write_succeeded * sizeof chunk;
+		n_failed_writes = write_succeeded ? 0 : n_failed_writes + 1;
+		assert_true(n_written < 100 << 20);
 	}
 	end_process(3);
 	/*
-	 * The agent waits 200 ms for a command's last output. Timers fire in order, so that wait is
-	 * over by the time this one fires.
+	 * The agent waits 200 ms for a command's last output. Timers fire in order, so the agent's
+	 * timer will have fired before our 300 ms timer does.
 	 */
 	uv_timer_init(&w->loop, &timer);
-	timer.data = &ticks;
+	timer.data = &n_ticks;
 	uv_timer_start(&timer, timer_on_tick, 300, 10);
-	run_until(w, &ticks, 1);
+	run_until(w, &n_ticks, 1);
 	uv_close((uv_handle_t *)&timer, NULL);
 	rpc_stream_pause(s, false);
 	run_until(w, &w->client_calls_ended, 1);
-	assert_int_equal(received_bytes[0], written);
-	assert_int_equal(received_bytes[1], 1);
+	assert_int_equal(output_bytes[0], n_written);
+	assert_int_equal(output_bytes[1], 1);
 	assert_int_equal(w->bytes_received, 3);
 	close(fds[0]);
 	close(fds[1]);

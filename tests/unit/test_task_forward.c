@@ -16,7 +16,7 @@
 /* The server that runs in the simulated task. */
 static struct {
 	int listen_fd, netns_fd;
-	int blocker_fd; /* a connection that fills the listen queue, or -1 */
+	int queue_filler_fd; /* a connection that fills the listen queue, or -1 */
 	char received[20];
 } task_server;
 
@@ -34,17 +34,17 @@ int rt_container_open_netns(const struct rt_container *c, int *ret_fd, struct sw
 	return 0;
 }
 
-/* Opens the server's socket in a separate network namespace, as if it were inside a task. */
-static void open_listener(bool is_busy)
+/* Opens task_server's socket in a separate network namespace, as if it were inside a task. */
+static void open_listener(bool fill_queue)
 {
 	sw_autoclose int original_netns = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
-	struct ifreq up = {.ifr_name = "lo", .ifr_flags = IFF_UP};
+	struct ifreq loopback_up = {.ifr_name = "lo", .ifr_flags = IFF_UP};
 
 	assert_int_equal(unshare(CLONE_NEWNET), 0);
 	task_server.netns_fd = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
 	task_server.listen_fd = socket(AF_INET, SOCK_STREAM, 0);
-	task_server.blocker_fd = is_busy ? socket(AF_INET, SOCK_STREAM, 0) : -1;
-	assert_int_equal(ioctl(task_server.listen_fd, SIOCSIFFLAGS, &up), 0);
+	task_server.queue_filler_fd = fill_queue ? socket(AF_INET, SOCK_STREAM, 0) : -1;
+	assert_int_equal(ioctl(task_server.listen_fd, SIOCSIFFLAGS, &loopback_up), 0);
 	assert_int_equal(setns(original_netns, CLONE_NEWNET), 0);
 }
 
@@ -55,10 +55,10 @@ static void *serve(void *arg)
 	int fd;
 
 	(void)arg;
-	if (task_server.blocker_fd >= 0) {
-		uv_sleep(1500); /* the server is busy until after TCP's first retransmission */
+	if (task_server.queue_filler_fd >= 0) {
+		uv_sleep(1500); /* keep the queue full until after TCP's first retransmission */
 		close(accept(task_server.listen_fd, NULL, NULL));
-		close(task_server.blocker_fd);
+		close(task_server.queue_filler_fd);
 	}
 	fd = accept(task_server.listen_fd, NULL, NULL);
 	memset(task_server.received, 0, sizeof task_server.received);
@@ -88,7 +88,7 @@ static const struct rpc_method served_methods[] = {
 	{0},
 };
 
-static void forward_one_connection(struct world *w, bool is_busy)
+static void forward_one_connection(struct world *w, bool fill_queue)
 {
 	static const struct rpc_stream_ops ops = {.on_message = client_on_data,
 						  .on_end = client_on_end};
@@ -106,13 +106,13 @@ static void forward_one_connection(struct world *w, bool is_busy)
 
 	if (geteuid() != 0)
 		skip();
-	open_listener(is_busy);
+	open_listener(fill_queue);
 	assert_int_equal(bind(task_server.listen_fd, (struct sockaddr *)&address, len), 0);
 	assert_int_equal(getsockname(task_server.listen_fd, (struct sockaddr *)&address, &len), 0);
-	assert_int_equal(listen(task_server.listen_fd, is_busy ? 0 : 1), 0);
-	if (is_busy)
-		assert_int_equal(connect(task_server.blocker_fd, (struct sockaddr *)&address, len),
-				 0);
+	assert_int_equal(listen(task_server.listen_fd, fill_queue ? 0 : 1), 0);
+	if (fill_queue)
+		assert_int_equal(
+			connect(task_server.queue_filler_fd, (struct sockaddr *)&address, len), 0);
 	assert_int_equal(pthread_create(&thread, NULL, serve, NULL), 0);
 	w->server = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->server, "127.0.0.1:0");
@@ -125,7 +125,7 @@ static void forward_one_connection(struct world *w, bool is_busy)
 	request.start = &start;
 	s = rpc_call(w->channel, &served_methods[0], 0, &ops, w);
 	assert_true(rpc_stream_send(s, &request.base));
-	run_until(w, &w->client_messages, 1); /* until the server has half-closed the connection */
+	run_until(w, &w->client_messages, 1); /* until task_server has half-closed its end */
 	assert_int_equal(w->bytes_received, 5);
 	request.part_case = PB__FORWARD_REQUEST__PART_DATA;
 	request.data = (ProtobufCBinaryData){3, (uint8_t *)"bye"};

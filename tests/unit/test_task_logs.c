@@ -13,11 +13,12 @@ static const uint64_t node_id = 9;
 /* ---- the tasks ---- */
 
 static struct {
-	char log_path[MAX_TASKS][80]; /* each path doubles as the task's container pointer */
+	char log_path[MAX_TASKS][80]; /* a path's address also serves as a fake container */
 	size_t n;
 	bool all_ended;
 	unsigned n_scans; /* calls of tasks_each_container; one per loop iteration when following */
-	unsigned n_first_reads; /* log reads in the first scan, counted in tasks_task_has_ended */
+	/* The agent calls tasks_task_has_ended before each read, so reads are counted there. */
+	unsigned n_reads_in_first_scan;
 } tasks;
 
 const char *rt_log_path(const struct rt_container *c)
@@ -25,12 +26,12 @@ const char *rt_log_path(const struct rt_container *c)
 	return (const char *)c;
 }
 
-void tasks_each_container(const struct tasks *all,
+void tasks_each_container(const struct tasks *unused,
 			  void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
 				     void *arg),
 			  void *arg)
 {
-	(void)all;
+	(void)unused;
 	tasks.n_scans++;
 	for (size_t i = 0; i < tasks.n; i++) {
 		Pb__Task t = PB__TASK__INIT;
@@ -50,10 +51,10 @@ char *task_display_name(const Pb__TaskAssignment *a)
 	return sw_asprintf("%s.%u", a->service_name, a->task->slot);
 }
 
-bool tasks_task_has_ended(const struct tasks *all, uint64_t task_id)
+bool tasks_task_has_ended(const struct tasks *unused, uint64_t task_id)
 {
-	(void)all, (void)task_id;
-	tasks.n_first_reads += tasks.n_scans == 1;
+	(void)unused, (void)task_id;
+	tasks.n_reads_in_first_scan += tasks.n_scans == 1;
 	return tasks.all_ended;
 }
 
@@ -66,7 +67,7 @@ static void write_line(size_t task_index, const char *text)
 	fclose(f);
 }
 
-/* Adds a task whose log has the lines "SLOT-1", "SLOT-2" and so on. */
+/* Adds the next task, web.N, whose log has the lines "N-1", "N-2" and so on. Returns its index. */
 static size_t add_task(const char *dir, unsigned n_lines)
 {
 	size_t i = tasks.n++;
@@ -85,7 +86,7 @@ static size_t add_task(const char *dir, unsigned n_lines)
 
 static struct {
 	char text[4000];
-	unsigned lines, ends; /* lines received, and streams that have ended */
+	unsigned n_lines, n_ended_streams;
 } received;
 
 static void reader_on_line(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -97,14 +98,14 @@ static void reader_on_line(struct rpc_stream *s, const ProtobufCMessage *m, void
 	assert_int_equal(l->node_id, node_id);
 	snprintf(received.text + n, sizeof received.text - n, "%s:%.*s ", l->task, (int)l->line.len,
 		 l->line.data);
-	received.lines++;
+	received.n_lines++;
 }
 
 static void reader_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s, (void)arg;
 	assert_int_equal(status->code, 0);
-	received.ends++;
+	received.n_ended_streams++;
 }
 
 static const struct rpc_method served_methods[] = {
@@ -155,7 +156,7 @@ static void the_tail_limit_applies_to_each_task_separately(void **state)
 	add_task(dir, 1);
 	request.tail = 2;
 	request_logs(w, &env, &request);
-	run_until(w, &received.ends, 1);
+	run_until(w, &received.n_ended_streams, 1);
 	assert_string_equal(received.text, "web.1:1-4 web.1:1-5 web.2:2-1 ");
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
@@ -173,13 +174,13 @@ static void following_logs_picks_up_new_tasks_and_final_lines(void **state)
 	request.tail = 1;
 	request.follow = request.until_end = true;
 	request_logs(w, &env, &request);
-	run_until(w, &received.lines, 1);
+	run_until(w, &received.n_lines, 1);
 	add_task(dir, 3);
-	run_until(w, &received.lines, 4);
+	run_until(w, &received.n_lines, 4);
 	assert_string_equal(received.text, "web.1:1-3 web.2:2-1 web.2:2-2 web.2:2-3 ");
 	write_line(0, "last");
 	tasks.all_ended = true;
-	run_until(w, &received.ends, 1);
+	run_until(w, &received.n_ended_streams, 1);
 	assert_non_null(strstr(received.text, "web.1:last"));
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
@@ -196,13 +197,13 @@ static void the_log_of_a_task_stays_open_until_the_task_has_ended(void **state)
 	request.tail = -1;
 	request.follow = request.until_end = true;
 	request_logs(w, &env, &request);
-	run_until(w, &received.lines, 1);
+	run_until(w, &received.n_lines, 1);
 	tasks.n = 0; /* the task has no container for now */
 	write_line(0, "next");
-	run_until(w, &received.lines, 2);
+	run_until(w, &received.n_lines, 2);
 	write_line(0, "last");
 	tasks.all_ended = true;
-	run_until(w, &received.ends, 1);
+	run_until(w, &received.n_ended_streams, 1);
 	assert_string_equal(received.text, "web.1:1-1 web.1:next web.1:last ");
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
@@ -218,8 +219,8 @@ static void a_long_log_arrives_in_full(void **state)
 	add_task(dir, 5000);
 	request.tail = -1;
 	request_logs(w, &env, &request);
-	run_until(w, &received.ends, 1);
-	assert_int_equal(received.lines, 5000);
+	run_until(w, &received.n_ended_streams, 1);
+	assert_int_equal(received.n_lines, 5000);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 
@@ -249,12 +250,12 @@ static void the_log_of_a_removed_task_is_closed(void **state)
 	request.tail = -1;
 	request.follow = true;
 	s = request_logs(w, &env, &request);
-	run_until(w, &received.lines, 2);
+	run_until(w, &received.n_lines, 2);
 	write_line(0, "next");
 	write_line(1, "last");
 	tasks.n = 1;
 	tasks.all_ended = true;
-	run_until(w, &received.lines, 4);
+	run_until(w, &received.n_lines, 4);
 	assert_true(is_file_open(tasks.log_path[0]));
 	assert_false(is_file_open(tasks.log_path[1]));
 	rpc_stream_set_ops(s, NULL, NULL);
@@ -264,7 +265,7 @@ static void the_log_of_a_removed_task_is_closed(void **state)
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 
-static void skipping_many_damaged_lines_yields_to_the_loop(void **state)
+static void skipping_many_damaged_lines_does_not_block_the_loop(void **state)
 {
 	struct world *w = *state;
 	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
@@ -282,9 +283,9 @@ static void skipping_many_damaged_lines_yields_to_the_loop(void **state)
 	request.tail = -1;
 	request.follow = request.until_end = tasks.all_ended = true;
 	request_logs(w, &env, &request);
-	run_until(w, &received.ends, 1);
+	run_until(w, &received.n_ended_streams, 1);
 	assert_string_equal(received.text, "web.1:last ");
-	assert_int_equal(tasks.n_first_reads, 1);
+	assert_int_equal(tasks.n_reads_in_first_scan, 1);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 
@@ -302,7 +303,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(the_log_of_a_removed_task_is_closed, fixture_setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(skipping_many_damaged_lines_yields_to_the_loop,
+		cmocka_unit_test_setup_teardown(skipping_many_damaged_lines_does_not_block_the_loop,
 						fixture_setup, teardown),
 	};
 

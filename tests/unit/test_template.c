@@ -1,7 +1,8 @@
 // links: base
 /*
- * Template rendering, and the position and reason given in each error. In "check mode"
- * (`check_only`), a template is validated before its values are known.
+ * Rendering Go-style templates, and the position and reason given in each error. In "check mode"
+ * (`check_only`), a template is validated before its values are known. Evaluating a template may
+ * take only a certain number of steps: the work limit.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -24,8 +25,8 @@ static json_t *sample_data(void)
 }
 
 /* A fake lookup: yields "FUNCTION:KEY", or fails if the key is "none". Counts calls in `*arg`. */
-static int lookup(void *arg, const char *function, const char *key, json_t **ret,
-		  struct sw_error *err)
+static int fake_lookup(void *arg, const char *function, const char *key, json_t **ret,
+		       struct sw_error *err)
 {
 	++*(unsigned *)arg;
 	if (sw_streq(key, "none"))
@@ -37,11 +38,11 @@ static int lookup(void *arg, const char *function, const char *key, json_t **ret
 static const char *const lookup_names[] = {"env", "secret", NULL};
 
 /* Returns the rendered text or the error message. */
-static char *expand(const char *text, bool check_only, unsigned *n_lookups)
+static char *render_or_check(const char *text, bool check_only, unsigned *n_lookups)
 {
 	const struct template_options options = {.check_only = check_only,
 						 .lookup_names = lookup_names,
-						 .lookup = lookup,
+						 .lookup = fake_lookup,
 						 .arg = n_lookups};
 	struct sw_buf out = SW_BUF_INIT(200);
 	struct sw_error err = {0};
@@ -57,17 +58,17 @@ static char *expand(const char *text, bool check_only, unsigned *n_lookups)
 static void assert_renders(const char *text, const char *expected)
 {
 	unsigned n_lookups = 0;
-	sw_autofree char *rendered = expand(text, false, &n_lookups);
-	sw_autofree char *checked = expand(text, true, &n_lookups);
+	sw_autofree char *rendered = render_or_check(text, false, &n_lookups);
+	sw_autofree char *check_result = render_or_check(text, true, &n_lookups);
 
 	assert_string_equal(rendered, expected);
-	assert_null(strstr(checked, "template:")); /* check mode accepts it too */
+	assert_null(strstr(check_result, "template:")); /* check mode accepts it too */
 }
 
 static void assert_render_fails(const char *text, const char *expected)
 {
 	unsigned n_lookups = 0;
-	sw_autofree char *message = expand(text, false, &n_lookups);
+	sw_autofree char *message = render_or_check(text, false, &n_lookups);
 
 	assert_string_equal(message, expected);
 }
@@ -79,7 +80,7 @@ static void assert_render_fails(const char *text, const char *expected)
 static void assert_always_refused(const char *text, const char *expected)
 {
 	unsigned n_lookups = 0;
-	sw_autofree char *message = expand(text, true, &n_lookups);
+	sw_autofree char *message = render_or_check(text, true, &n_lookups);
 
 	assert_string_equal(message, expected);
 	assert_int_equal(n_lookups, 0);
@@ -137,7 +138,7 @@ static void functions_refuse_unsuitable_arguments(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(texts); i++) {
-		sw_autofree char *result = expand(texts[i], false, &n_lookups);
+		sw_autofree char *result = render_or_check(texts[i], false, &n_lookups);
 
 		assert_non_null(sw_skip_prefix(result, "template:1:3: "));
 	}
@@ -174,7 +175,7 @@ static void branches_and_loops_work(void **state)
 	assert_renders("{{if false}}{{lt 1 \"a\" | not}}{{end}}", "");
 }
 
-static void errors_report_their_position(void **state)
+static void each_error_includes_its_position(void **state)
 {
 	(void)state;
 	assert_always_refused("{{.Nope}}", "template:1:3: can't evaluate field Nope");
@@ -197,11 +198,12 @@ static void errors_report_their_position(void **state)
 static void unreached_branches_are_checked(void **state)
 {
 	unsigned n_lookups = 0;
-	sw_autofree char *unknown_field = expand("{{if false}}{{.Nope}}{{end}}", true, &n_lookups);
+	sw_autofree char *unknown_field =
+		render_or_check("{{if false}}{{.Nope}}{{end}}", true, &n_lookups);
 	sw_autofree char *unknown_function =
-		expand("{{range split \"\" \"\"}}{{nope}}{{end}}", true, &n_lookups);
+		render_or_check("{{range split \"\" \"\"}}{{nope}}{{end}}", true, &n_lookups);
 	sw_autofree char *null_value =
-		expand("{{.Unknown.what.ever}}{{index .Unknown \"x\"}}", true, &n_lookups);
+		render_or_check("{{.Unknown.what.ever}}{{index .Unknown \"x\"}}", true, &n_lookups);
 
 	(void)state;
 	assert_string_equal(unknown_field, "template:1:15: can't evaluate field Nope");
@@ -225,7 +227,7 @@ static void check_mode_accepts_expressions_that_depend_on_unknown_values(void **
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(texts); i++) {
-		sw_autofree char *result = expand(texts[i], true, &n_lookups);
+		sw_autofree char *result = render_or_check(texts[i], true, &n_lookups);
 
 		if (strstr(result, "template:") != NULL)
 			fail_msg("%s: %s", texts[i], result);
@@ -243,7 +245,7 @@ static void a_failed_lookup_fails_the_template(void **state)
 
 static void work_and_output_are_bounded(void **state)
 {
-	struct sw_buf deep = SW_BUF_INIT(1 << 16);
+	struct sw_buf nested_template = SW_BUF_INIT(1 << 16);
 	char text[400];
 
 	(void)state;
@@ -253,16 +255,16 @@ static void work_and_output_are_bounded(void **state)
 	strcpy(text + 201, "{{1}}{{nope}}"); /* evaluation stops once the output is full */
 	assert_render_fails(text, "template:1:207: the result is too long");
 	for (int i = 0; i < 100; i++)
-		sw_buf_adds(&deep, "{{if true}}");
-	assert_always_refused(sw_buf_str(&deep),
+		sw_buf_adds(&nested_template, "{{if true}}");
+	assert_always_refused(sw_buf_str(&nested_template),
 			      "template:1:171: nested too deeply, or too complex");
-	sw_buf_reset(&deep);
-	sw_buf_adds(&deep, "{{");
+	sw_buf_reset(&nested_template);
+	sw_buf_adds(&nested_template, "{{");
 	for (int i = 0; i < 100; i++)
-		sw_buf_addc(&deep, '(');
-	assert_always_refused(sw_buf_str(&deep),
+		sw_buf_addc(&nested_template, '(');
+	assert_always_refused(sw_buf_str(&nested_template),
 			      "template:1:18: nested too deeply, or too complex");
-	sw_buf_fini(&deep);
+	sw_buf_fini(&nested_template);
 }
 
 static void a_missing_field_is_an_error_but_a_missing_map_key_is_not(void **state)
@@ -347,7 +349,7 @@ static void malformed_actions_are_refused(void **state)
 static void loops_without_output_are_bounded(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(10);
-	sw_auto(sw_buf) struct sw_buf comments = SW_BUF_INIT(10000);
+	sw_auto(sw_buf) struct sw_buf comment_loop = SW_BUF_INIT(10000);
 	json_t *list = json_array();
 	struct sw_error err;
 
@@ -362,11 +364,11 @@ static void loops_without_output_are_bounded(void **state)
 					 list, &out, &err),
 			 0);
 	/* Comments count toward the work limit too. */
-	sw_buf_adds(&comments, "{{range $}}");
+	sw_buf_adds(&comment_loop, "{{range $}}");
 	for (int i = 0; i < 1000; i++)
-		sw_buf_adds(&comments, "{{/**/}}");
-	sw_buf_adds(&comments, "{{end}}");
-	assert_int_equal(template_render(sw_buf_str(&comments), list, &out, &err), SW_EINVAL);
+		sw_buf_adds(&comment_loop, "{{/**/}}");
+	sw_buf_adds(&comment_loop, "{{end}}");
+	assert_int_equal(template_render(sw_buf_str(&comment_loop), list, &out, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "too complex"));
 	json_decref(list);
 }
@@ -480,7 +482,7 @@ int main(void)
 		cmocka_unit_test(templates_exactly_at_the_limits_are_accepted),
 		cmocka_unit_test(the_examples_from_the_docker_manual_work),
 		cmocka_unit_test(variables_last_until_their_block_ends),
-		cmocka_unit_test(errors_report_their_position),
+		cmocka_unit_test(each_error_includes_its_position),
 		cmocka_unit_test(unreached_branches_are_checked),
 		cmocka_unit_test(check_mode_accepts_expressions_that_depend_on_unknown_values),
 		cmocka_unit_test(a_failed_lookup_fails_the_template),

@@ -1,7 +1,7 @@
 // links: agent_cluster
 /*
- * Tests which callers an agent accepts, given the roster: the list of current managers and revoked
- * certificates.
+ * An agent decides which callers to accept by consulting the roster: the list of current managers,
+ * and of the names in revoked certificates.
  */
 #include "agent/cluster/trust.h"
 
@@ -39,21 +39,21 @@ static struct rpc_peer make_peer(enum rpc_role role, uint64_t node_id, const cha
 static void removed_nodes_are_refused(void **state)
 {
 	struct trust *t = trust_new();
-	struct rpc_peer removed = make_peer(RPC_ROLE_WORKER, 7, "0000000000007");
-	struct rpc_peer other = make_peer(RPC_ROLE_WORKER, 8, "0000000000008");
-	struct rpc_peer user = make_peer(RPC_ROLE_OPERATOR, 0, "joe");
+	struct rpc_peer removed_node = make_peer(RPC_ROLE_WORKER, 7, "0000000000007");
+	struct rpc_peer other_node = make_peer(RPC_ROLE_WORKER, 8, "0000000000008");
+	struct rpc_peer operator_peer = make_peer(RPC_ROLE_OPERATOR, 0, "joe");
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(trust_admit_peer(t, &removed, &err), 0);
+	assert_int_equal(trust_admit_peer(t, &removed_node, &err), 0);
 	apply_roster(t, 5, 1, "0000000000007");
-	assert_int_equal(trust_admit_peer(t, &removed, &err), SW_EAUTH);
-	assert_int_equal(trust_admit_peer(t, &other, &err), 0);
-	assert_int_equal(other.role, RPC_ROLE_WORKER);
+	assert_int_equal(trust_admit_peer(t, &removed_node, &err), SW_EAUTH);
+	assert_int_equal(trust_admit_peer(t, &other_node, &err), 0);
+	assert_int_equal(other_node.role, RPC_ROLE_WORKER);
 	/*
 	 * Operators are always refused, because the agent can't tell which ones have been removed.
 	 */
-	assert_int_equal(trust_admit_peer(t, &user, &err), SW_EDENIED);
+	assert_int_equal(trust_admit_peer(t, &operator_peer, &err), SW_EDENIED);
 	trust_free(t);
 }
 
@@ -112,15 +112,15 @@ static void assignments_from_a_former_manager_are_refused(void **state)
 static void an_older_roster_is_ignored(void **state)
 {
 	struct trust *t = trust_new();
-	struct rpc_peer removed = make_peer(RPC_ROLE_WORKER, 7, "0000000000007");
+	struct rpc_peer removed_node = make_peer(RPC_ROLE_WORKER, 7, "0000000000007");
 	struct sw_error err;
 
 	(void)state;
 	apply_roster(t, 6, 1, "0000000000007");
 	apply_roster(t, 5, 1, NULL);
-	assert_int_equal(trust_admit_peer(t, &removed, &err), SW_EAUTH);
+	assert_int_equal(trust_admit_peer(t, &removed_node, &err), SW_EAUTH);
 	apply_roster(t, 7, 1, NULL); /* the certificate has expired, so it is no longer listed */
-	assert_int_equal(trust_admit_peer(t, &removed, &err), 0);
+	assert_int_equal(trust_admit_peer(t, &removed_node, &err), 0);
 	trust_free(t);
 }
 
@@ -134,11 +134,11 @@ static void open_connections_are_checked_against_each_new_roster(void **state)
 {
 	struct trust *t = trust_new();
 	Pb__Roster roster = PB__ROSTER__INIT;
-	unsigned checks = 0;
+	unsigned n_checks = 0;
 
 	(void)state;
-	assert_true(trust_set_roster(t, &roster, (struct rpc_server *)&checks));
-	assert_int_equal(checks, 1);
+	assert_true(trust_set_roster(t, &roster, (struct rpc_server *)&n_checks));
+	assert_int_equal(n_checks, 1);
 	trust_free(t);
 }
 

@@ -2,6 +2,9 @@
 /*
  * The queue in which tasks wait for their turn to start. If many tasks are assigned at once, the
  * first few start, and the others follow in order.
+ *
+ * turns_take returns true if the task may start; otherwise it queues the task. turns_end returns
+ * true if a queued task may now start, and turns_next then returns that task.
  */
 #include "agent/task/turns.h"
 
@@ -12,7 +15,7 @@
 
 #include <cmocka.h>
 
-enum { PROCESSORS = 2, MAX_CONCURRENT = 8, N_TASKS = 100 };
+enum { N_PROCESSORS = 2, MAX_CONCURRENT = 8, N_TASKS = 100 };
 
 static void turns_are_limited_and_granted_in_order(void **state)
 {
@@ -20,7 +23,7 @@ static void turns_are_limited_and_granted_in_order(void **state)
 	struct turns t;
 
 	(void)state;
-	turns_init(&t, PROCESSORS);
+	turns_init(&t, N_PROCESSORS);
 	for (size_t i = 0; i < N_TASKS; i++)
 		assert_int_equal(turns_take(&t, &tasks[i]), i < MAX_CONCURRENT);
 	assert_null(turns_next(&t));
@@ -54,7 +57,7 @@ static void a_task_that_asks_again_is_queued_only_once(void **state)
 	struct turns t;
 
 	(void)state;
-	turns_init(&t, PROCESSORS);
+	turns_init(&t, N_PROCESSORS);
 	for (size_t i = 0; i < MAX_CONCURRENT + 2; i++)
 		turns_take(&t, &tasks[i]);
 	assert_false(turns_take(&t, first_waiter));
@@ -72,7 +75,7 @@ static void a_task_that_no_longer_needs_its_turn_is_skipped(void **state)
 	struct turns t;
 
 	(void)state;
-	turns_init(&t, PROCESSORS);
+	turns_init(&t, N_PROCESSORS);
 	for (size_t i = 0; i < MAX_CONCURRENT + 2; i++)
 		turns_take(&t, &tasks[i]);
 	assert_false(turns_end(&t, &tasks[MAX_CONCURRENT])); /* this task was still waiting */

@@ -2,8 +2,8 @@
 // with: lib/msg_text.c
 /*
  * A transaction may use a new field only once the cluster's level (the newest version of the stored
- * state that all nodes support) includes that field. SW_NEXT simulates release 0.2, in which
- * Cluster.placement counts as new.
+ * state that all nodes support) includes that field. Defining SW_NEXT makes the code pretend that
+ * it is release 0.2, and that this release added Cluster.placement.
  */
 #define SW_NEXT
 #include "proto/level.c"
@@ -13,14 +13,14 @@
 static void a_new_field_needs_the_new_level(void **state)
 {
 	(void)state;
-	for (uint32_t minor = 1; minor <= 2; minor++) {
+	for (uint32_t minor_version = 1; minor_version <= 2; minor_version++) {
 		struct store *s = store_new();
 		struct store_tx *tx = store_tx_new(s, 1);
 		Pb__Cluster *c = msg_text_read(&pb__cluster__descriptor, "id: 1");
 		uint64_t index = 0, cluster_id = c->id;
 		struct sw_error err;
 
-		c->level = LEVEL(0, minor);
+		c->level = LEVEL(0, minor_version);
 		store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
 		add_task(tx, 1);
 		commit_to_store(s, &index, tx);
@@ -29,8 +29,9 @@ static void a_new_field_needs_the_new_level(void **state)
 		c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, cluster_id);
 		assert_int_equal(store_tx_check_level(tx, &err), 0);
 		c->placement = 1;
-		assert_int_equal(store_tx_check_level(tx, &err), minor == 1 ? SW_EPRECOND : 0);
-		if (minor == 1)
+		assert_int_equal(store_tx_check_level(tx, &err),
+				 minor_version == 1 ? SW_EPRECOND : 0);
+		if (minor_version == 1)
 			assert_non_null(strstr(err.msg, "Cluster.placement needs release 0.2"));
 		store_tx_free(tx);
 		store_free(s);

@@ -40,8 +40,8 @@ static void durations_are_parsed_in_go_syntax(void **state)
 		{"0", 0},
 		{"7ns", 7},
 		{"1us", 1000},
-		{"1µs", 1000},
-		{"1μs", 1000},
+		{"1µs", 1000}, /* the micro sign */
+		{"1μs", 1000}, /* the Greek letter mu */
 		{"+.25ms", 250000},
 		{"-1.1s", -1100000000},
 		{"1h2m3s", 3723000000000},

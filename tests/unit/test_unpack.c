@@ -1,7 +1,11 @@
 // links: image
 /*
  * Unpacking hostile layers: paths and links that escape from the folder, decompression bombs, too
- * many entries, damaged data.
+ * many entries, damaged data. The work is done by a child process, the unpacker. For a layer, it
+ * also writes FOLDER.split, from which the archive can be rebuilt.
+ *
+ * A whiteout is an entry named ".wh.NAME" that hides NAME in the lower layers. An opaque folder
+ * hides everything that the lower layers have in that folder.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -29,7 +33,7 @@
 #include <cmocka.h>
 
 /* A gzipped tar archive in memory. */
-struct packed {
+struct tarball {
 	uint8_t *data;
 	size_t len;
 };
@@ -39,14 +43,14 @@ struct packed {
  * symbolic or hard link to `content`), 'c' (a device) or 'x' (an empty file with the extended
  * attribute `content`).
  */
-struct item {
+struct entry {
 	char kind;
 	const char *name, *content;
 };
 
-static struct packed pack_items(const struct item *items, size_t n)
+static struct tarball pack_entries(const struct entry *entries, size_t n)
 {
-	struct packed out = {sw_alloc(1 << 20), 0};
+	struct tarball out = {sw_alloc(1 << 20), 0};
 	struct archive *a = archive_write_new();
 
 	archive_write_set_format_pax_restricted(a);
@@ -54,25 +58,25 @@ static struct packed pack_items(const struct item *items, size_t n)
 	archive_write_open_memory(a, out.data, 1 << 20, &out.len);
 	for (size_t i = 0; i < n; i++) {
 		struct archive_entry *e = archive_entry_new();
-		size_t size = items[i].kind == 'f' ? strlen(items[i].content) : 0;
+		size_t size = entries[i].kind == 'f' ? strlen(entries[i].content) : 0;
 
-		archive_entry_set_pathname(e, items[i].name);
+		archive_entry_set_pathname(e, entries[i].name);
 		archive_entry_set_perm(e, 0755);
-		archive_entry_set_filetype(e, items[i].kind == 'd'   ? AE_IFDIR
-					      : items[i].kind == 's' ? AE_IFLNK
-					      : items[i].kind == 'c' ? AE_IFCHR
-								     : AE_IFREG);
-		if (items[i].kind == 's')
-			archive_entry_set_symlink(e, items[i].content);
-		if (items[i].kind == 'h')
-			archive_entry_set_hardlink(e, items[i].content);
-		if (items[i].kind == 'c')
+		archive_entry_set_filetype(e, entries[i].kind == 'd'   ? AE_IFDIR
+					      : entries[i].kind == 's' ? AE_IFLNK
+					      : entries[i].kind == 'c' ? AE_IFCHR
+								       : AE_IFREG);
+		if (entries[i].kind == 's')
+			archive_entry_set_symlink(e, entries[i].content);
+		if (entries[i].kind == 'h')
+			archive_entry_set_hardlink(e, entries[i].content);
+		if (entries[i].kind == 'c')
 			archive_entry_set_rdev(e, 0x101);
-		if (items[i].kind == 'x')
-			archive_entry_xattr_add_entry(e, items[i].content, "/etc", 4);
+		if (entries[i].kind == 'x')
+			archive_entry_xattr_add_entry(e, entries[i].content, "/etc", 4);
 		archive_entry_set_size(e, (la_int64_t)size);
 		archive_write_header(a, e);
-		archive_write_data(a, items[i].content, size);
+		archive_write_data(a, entries[i].content, size);
 		archive_entry_free(e);
 	}
 	archive_write_close(a);
@@ -82,7 +86,7 @@ static struct packed pack_items(const struct item *items, size_t n)
 
 static char test_dir[64];
 
-static int unpack(const struct packed *packed, const struct tar_limits *limits,
+static int unpack(const struct tarball *tarball, const struct tar_limits *limits,
 		  struct img_unpack_result *ret, struct sw_error *err)
 {
 	sw_autofree char *dir = sw_asprintf("%s/root", test_dir);
@@ -92,7 +96,7 @@ static int unpack(const struct packed *packed, const struct tar_limits *limits,
 	(void)!sw_remove_tree(dir, err);
 	assert_int_equal(mkdir(dir, 0755), 0);
 	assert_int_equal(img_unpack_start(dir, TAR_LAYER, limits, &u, err), 0);
-	rc = img_unpack_add(u, packed->data, packed->len, err);
+	rc = img_unpack_add(u, tarball->data, tarball->len, err);
 	if (rc != 0) {
 		img_unpack_abort(u);
 		return rc;
@@ -108,15 +112,15 @@ static bool exists(const char *name)
 	return lstat(path, &st) == 0;
 }
 
-/* Packs the items and unpacks them into "root". Sets `result` and `err`, and returns the status. */
-#define UNPACK(limits, ...)                                                   \
-	({                                                                    \
-		const struct item items_[] = {__VA_ARGS__};                   \
-		struct packed packed_ = pack_items(items_, SW_COUNT(items_)); \
-		int rc_ = unpack(&packed_, limits, &result, &err);            \
-                                                                              \
-		free(packed_.data);                                           \
-		rc_;                                                          \
+/* Packs the entries, then unpacks them into "root". Sets `result` and `err`; returns the status. */
+#define UNPACK(limits, ...)                                                           \
+	({                                                                            \
+		const struct entry entries_[] = {__VA_ARGS__};                        \
+		struct tarball tarball_ = pack_entries(entries_, SW_COUNT(entries_)); \
+		int rc_ = unpack(&tarball_, limits, &result, &err);                   \
+                                                                                      \
+		free(tarball_.data);                                                  \
+		rc_;                                                                  \
 	})
 
 static struct img_unpack_result result;
@@ -236,7 +240,7 @@ static void names_are_normalized_within_their_limits(void **state)
 static void entries_that_cannot_be_created_fail_the_layer(void **state)
 {
 	static const struct {
-		struct item item; /* comes after the file "f" in the archive */
+		struct entry entry; /* comes after the file "f" in the archive */
 		const char *message;
 	} rows[] = {
 		{{'f', ".", "x"}, "an entry for the root is not a directory"},
@@ -250,9 +254,9 @@ static void entries_that_cannot_be_created_fail_the_layer(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		assert_int_equal(UNPACK(NULL, {'f', "f", "x"}, rows[i].item), SW_ECORRUPT);
+		assert_int_equal(UNPACK(NULL, {'f', "f", "x"}, rows[i].entry), SW_ECORRUPT);
 		if (strstr(err.msg, rows[i].message) == NULL)
-			fail_msg("%s: %s", rows[i].item.name, err.msg);
+			fail_msg("%s: %s", rows[i].entry.name, err.msg);
 		assert_false(exists("root.split"));
 	}
 }
@@ -269,16 +273,16 @@ static void only_folders_become_opaque(void **state)
 }
 
 /*
- * The shell commands of each row run in a new folder that contains the file "f". `pack` creates the
- * archive "in", which is unpacked into "out"; `check` must then succeed.
+ * The shell commands of each row run in a new folder that contains the file "f". `pack_command`
+ * creates the archive "in", which is unpacked into "out"; `check_command` must then succeed.
  */
 static void each_mode_unpacks_the_expected_files(void **state)
 {
 	static const struct {
 		enum tar_mode mode;
-		const char *pack;
+		const char *pack_command;
 		int expected_rc;
-		const char *check;
+		const char *check_command;
 	} rows[] = {
 		{TAR_LAYER, "tar cf in --owner=:5 f", 0,
 		 "test $(stat -c %u out/f) = 5 -a -f out.split"},
@@ -307,18 +311,20 @@ static void each_mode_unpacks_the_expected_files(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *dir = sw_asprintf("%s/mode%zu", test_dir, i);
-		sw_autofree char *pack = sw_asprintf("mkdir -p %s/out && cd %s && echo hi >f && %s",
-						     dir, dir, rows[i].pack);
-		sw_autofree char *check = sw_asprintf("cd %s && %s", dir, rows[i].check);
+		sw_autofree char *pack_command =
+			sw_asprintf("mkdir -p %s/out && cd %s && echo hi >f && %s", dir, dir,
+				    rows[i].pack_command);
+		sw_autofree char *check_command =
+			sw_asprintf("cd %s && %s", dir, rows[i].check_command);
 		sw_autofree char *in = sw_asprintf("%s/in", dir), *out = sw_asprintf("%s/out", dir);
 		sw_autoclose int fd = -1;
 		int rc;
 
-		assert_int_equal(system(pack), 0);
+		assert_int_equal(system(pack_command), 0);
 		fd = open(in, O_RDONLY | O_CLOEXEC);
 		rc = img_unpack_fd(fd, out, rows[i].mode, &limits, &result, &err);
-		if (rc != rows[i].expected_rc || system(check) != 0)
-			fail_msg("%s: %s", rows[i].pack, rc == 0 ? "unpacked" : err.msg);
+		if (rc != rows[i].expected_rc || system(check_command) != 0)
+			fail_msg("%s: %s", rows[i].pack_command, rc == 0 ? "unpacked" : err.msg);
 		if (rc == 0)
 			assert_int_equal(result.compressed_size, lseek(fd, 0, SEEK_END));
 	}
@@ -344,11 +350,11 @@ static void a_missing_folder_or_unreadable_archive_leaves_nothing_behind(void **
 static void links_cannot_lead_outside_the_layer(void **state)
 {
 	sw_autofree char *target = sw_asprintf("%s", test_dir);
-	sw_autofree char *through_link = sw_strdup("out/escaped");
+	sw_autofree char *path_through_link = sw_strdup("out/escaped");
 
 	(void)state;
-	(void)!UNPACK(NULL, {'s', "out", target}, {'f', through_link, "x"});
-	(void)!UNPACK(NULL, {'s', "out", ".."}, {'f', through_link, "x"});
+	(void)!UNPACK(NULL, {'s', "out", target}, {'f', path_through_link, "x"});
+	(void)!UNPACK(NULL, {'s', "out", ".."}, {'f', path_through_link, "x"});
 	(void)!UNPACK(NULL, {'s', "a", "/"}, {'s', "a/out", "../.."}, {'f', "a/out/escaped", "x"});
 	assert_false(exists("escaped"));
 }
@@ -356,86 +362,87 @@ static void links_cannot_lead_outside_the_layer(void **state)
 static void absolute_names_are_unpacked_below_the_root(void **state)
 {
 	sw_autofree char *name = sw_asprintf("%s/escaped", test_dir);
-	sw_autofree char *below_root = sw_asprintf("root%s", name);
+	sw_autofree char *path_below_root = sw_asprintf("root%s", name);
 
 	(void)state;
 	assert_int_equal(UNPACK(NULL, {'f', name, "x"}), 0);
-	assert_true(exists(below_root));
+	assert_true(exists(path_below_root));
 	assert_false(exists("escaped"));
 }
 
 static void size_limits_are_enforced(void **state)
 {
-	static char big[100001];
+	static char large_content[100001];
 	const struct tar_limits byte_limit = {.max_bytes = 50000}, entry_limit = {.max_entries = 2};
 
 	(void)state;
-	memset(big, 'x', sizeof big - 1);
-	assert_int_equal(UNPACK(NULL, {'f', "big", big}), 0);
-	assert_int_equal(UNPACK(&byte_limit, {'f', "big", big}), SW_ETOOBIG);
+	memset(large_content, 'x', sizeof large_content - 1);
+	assert_int_equal(UNPACK(NULL, {'f', "big", large_content}), 0);
+	assert_int_equal(UNPACK(&byte_limit, {'f', "big", large_content}), SW_ETOOBIG);
 	assert_int_equal(UNPACK(&entry_limit, {'f', "a", "x"}, {'f', "b", "x"}), 0);
 	assert_int_equal(UNPACK(&entry_limit, {'f', "a", "x"}, {'f', "b", "x"}, {'f', "c", "x"}),
 			 SW_ECORRUPT);
 }
 
 /*
- * Less than 1 MiB expands to 512 MiB. Unpacking must stop at the limit, before the disk fills up.
+ * This archive is smaller than 1 MiB, but expands to 512 MiB. Unpacking must stop at the limit,
+ * before the disk fills up.
  */
 static void a_decompression_bomb_is_stopped(void **state)
 {
-	enum { CHUNK = 1 << 20, CHUNKS = 512 };
+	enum { CHUNK_SIZE = 1 << 20, N_CHUNKS = 512 };
 	const struct tar_limits limits = {.max_bytes = 64 << 20};
-	struct packed packed = {sw_alloc(1 << 20), 0};
-	uint8_t *zeros = sw_alloc(CHUNK);
+	struct tarball tarball = {sw_alloc(1 << 20), 0};
+	uint8_t *zeros = sw_alloc(CHUNK_SIZE);
 	struct archive *a = archive_write_new();
 	struct archive_entry *e = archive_entry_new();
 
 	(void)state;
 	archive_write_set_format_pax_restricted(a);
 	archive_write_add_filter_gzip(a);
-	archive_write_open_memory(a, packed.data, 1 << 20, &packed.len);
+	archive_write_open_memory(a, tarball.data, 1 << 20, &tarball.len);
 	archive_entry_set_pathname(e, "zeros");
 	archive_entry_set_filetype(e, AE_IFREG);
 	archive_entry_set_perm(e, 0644);
-	archive_entry_set_size(e, (la_int64_t)CHUNK * CHUNKS);
+	archive_entry_set_size(e, (la_int64_t)CHUNK_SIZE * N_CHUNKS);
 	archive_write_header(a, e);
-	for (int i = 0; i < CHUNKS; i++)
-		assert_int_equal(archive_write_data(a, zeros, CHUNK), CHUNK);
+	for (int i = 0; i < N_CHUNKS; i++)
+		assert_int_equal(archive_write_data(a, zeros, CHUNK_SIZE), CHUNK_SIZE);
 	archive_entry_free(e);
 	assert_int_equal(archive_write_close(a), ARCHIVE_OK);
 	archive_write_free(a);
 	free(zeros);
-	assert_int_equal(unpack(&packed, &limits, &result, &err), SW_ECORRUPT);
-	free(packed.data);
+	assert_int_equal(unpack(&tarball, &limits, &result, &err), SW_ECORRUPT);
+	free(tarball.data);
 }
 
 static void damage_is_detected(void **state)
 {
-	const struct item items[] = {{'f', "a", "some text"}, {'f', "b", "more of it"}};
-	struct packed packed = pack_items(items, SW_COUNT(items));
+	const struct entry entries[] = {{'f', "a", "some text"}, {'f', "b", "more of it"}};
+	struct tarball tarball = pack_entries(entries, SW_COUNT(entries));
 
 	(void)state;
 	/*
 	 * First corrupt each byte after the gzip header, one at a time. Then truncate the archive
 	 * at various lengths. Neither may cause a crash, and truncation must cause an error.
 	 */
-	for (size_t i = 10; i < packed.len; i++) {
-		packed.data[i] ^= 0xff;
-		(void)!unpack(&packed, NULL, &result, &err);
-		packed.data[i] ^= 0xff;
+	for (size_t i = 10; i < tarball.len; i++) {
+		tarball.data[i] ^= 0xff;
+		(void)!unpack(&tarball, NULL, &result, &err);
+		tarball.data[i] ^= 0xff;
 	}
-	for (size_t n = 1; n < packed.len; n += 7) {
-		struct packed truncated = {packed.data, n};
+	for (size_t n = 1; n < tarball.len; n += 7) {
+		struct tarball truncated = {tarball.data, n};
 
 		assert_int_not_equal(unpack(&truncated, NULL, &result, &err), 0);
 	}
-	assert_int_equal(unpack(&packed, NULL, &result, &err), 0);
-	free(packed.data);
+	assert_int_equal(unpack(&tarball, NULL, &result, &err), 0);
+	free(tarball.data);
 }
 
 static atomic_bool stop_locale_thread;
 
-static void *churn_locales(void *arg)
+static void *keep_taking_the_locale_lock(void *arg)
 {
 	(void)arg;
 	while (!atomic_load(&stop_locale_thread))
@@ -453,7 +460,7 @@ static void the_unpacker_cannot_deadlock_on_locks_held_by_other_threads(void **s
 
 	(void)state;
 	atomic_store(&stop_locale_thread, false);
-	assert_int_equal(pthread_create(&thread, NULL, churn_locales, NULL), 0);
+	assert_int_equal(pthread_create(&thread, NULL, keep_taking_the_locale_lock, NULL), 0);
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(UNPACK(NULL, {'f', "a", "x"}), 0);
 	atomic_store(&stop_locale_thread, true);
@@ -475,34 +482,34 @@ static pid_t only_child_pid(void)
 /* The error must say whether the unpacker process stalled or was killed by a signal. */
 static void a_stalled_or_killed_unpacker_causes_an_error(void **state)
 {
-	const struct item items[] = {{'f', "a", "x"}};
-	struct packed packed = pack_items(items, 1);
+	const struct entry entries[] = {{'f', "a", "x"}};
+	struct tarball tarball = pack_entries(entries, 1);
 	static uint8_t zeros[4 << 20];
 	struct img_unpack *u;
 
 	(void)state;
-	for (int stalls = 0; stalls < 2; stalls++) {
+	for (int should_stall = 0; should_stall < 2; should_stall++) {
 		/*
 		 * When the unpacker is killed, use the default stall timeout, because on a busy
 		 * machine it may take longer than 300 ms to exit.
 		 */
-		const struct tar_limits limits = {.stall_timeout_ms = stalls ? 300 : 0};
-		sw_autofree char *dir = sw_asprintf("%s/stuck%d", test_dir, stalls);
+		const struct tar_limits limits = {.stall_timeout_ms = should_stall ? 300 : 0};
+		sw_autofree char *dir = sw_asprintf("%s/stuck%d", test_dir, should_stall);
 		int rc;
 
 		assert_int_equal(mkdir(dir, 0755), 0);
 		assert_int_equal(img_unpack_start(dir, TAR_FILES, &limits, &u, &err), 0);
-		kill(only_child_pid(), stalls ? SIGSTOP : SIGKILL);
-		rc = img_unpack_add(u, stalls ? zeros : packed.data,
-				    stalls ? sizeof zeros : packed.len, &err);
+		kill(only_child_pid(), should_stall ? SIGSTOP : SIGKILL);
+		rc = img_unpack_add(u, should_stall ? zeros : tarball.data,
+				    should_stall ? sizeof zeros : tarball.len, &err);
 		if (rc == 0)
 			rc = img_unpack_end(u, &result, &err);
 		else
 			img_unpack_abort(u);
-		assert_int_equal(rc, stalls ? SW_ETIMEOUT : SW_EIO);
-		assert_non_null(strstr(err.msg, stalls ? "made no progress" : "signal 9"));
+		assert_int_equal(rc, should_stall ? SW_ETIMEOUT : SW_EIO);
+		assert_non_null(strstr(err.msg, should_stall ? "made no progress" : "signal 9"));
 	}
-	free(packed.data);
+	free(tarball.data);
 }
 
 static int setup(void **state)
