@@ -1,8 +1,10 @@
 // links: leader
 /*
- * Tests how the leader performs updates, rollbacks, drains and rebalancing: parallelism, failures
- * and deadlines. The fixture simulates three nodes and the service "web"; run_for_ms(w, ms)
- * advances the simulation by `ms` milliseconds.
+ * How the leader updates a service, rolls it back, drains a node and rebalances tasks, and how it
+ * deals with failures and deadlines. The fixture simulates three nodes and the service "web", whose
+ * image is "v1" at first. run_for_ms advances the simulation.
+ *
+ * A revision is a version of a service's task spec; each update creates a new one.
  */
 #include "tests/unit/leader_world.h"
 
@@ -52,7 +54,7 @@ static void set_progress_deadline(struct world *w, uint64_t ms)
 	assert_int_equal(commit(w, tx), 0);
 }
 
-static void an_update_to_a_missing_image_rolls_back_at_the_deadline(void **state)
+static void an_update_whose_tasks_never_start_rolls_back_at_the_deadline(void **state)
 {
 	struct world *w = setup_replicas(5);
 
@@ -75,7 +77,7 @@ static void an_update_to_a_missing_image_rolls_back_at_the_deadline(void **state
 	world_free(w);
 }
 
-/* The previous revision is kept even without tasks, because `service rollback` needs it. */
+/* The previous revision is kept even if no task uses it, because `service rollback` needs it. */
 static void the_previous_revision_is_kept_after_an_update(void **state)
 {
 	struct world *w = setup_replicas(2);
@@ -148,7 +150,8 @@ static void old_tasks_stop_once_their_successors_finally_run(void **state)
 	assert_int_equal(count_running_image(w, "v1"), 4);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_RUNNING)
-			assert_true(t->moving); /* this flag allows two tasks in one slot */
+			assert_true(
+				t->moving); /* this flag lets a task and its successor coexist */
 	w->failing_image = NULL;
 	run_for_ms(w, 400000);
 	assert_int_equal(count_running_image(w, "bad"), 4);
@@ -422,7 +425,8 @@ static void tasks_move_to_a_node_that_returns(void **state)
 }
 
 /*
- * A task stays put if it does not fit on the emptier node; rebalancing must never cost a replica.
+ * A task stays where it is if it does not fit on the node with fewer tasks. Rebalancing must never
+ * reduce the number of running replicas.
  */
 static void rebalancing_ignores_full_nodes(void **state)
 {
@@ -452,8 +456,8 @@ static void rebalancing_ignores_full_nodes(void **state)
 /* ---- edge cases ---- */
 
 /*
- * Runs a pass in which the agent reports the given status for the first running task of the new
- * revision.
+ * Reports the given status for the first running task of the new revision, and lets the leader
+ * process the report.
  */
 static void report_new_task_status(struct world *w, Pb__TaskState state, uint32_t restarts)
 {
@@ -477,21 +481,21 @@ static void report_new_task_status(struct world *w, Pb__TaskState state, uint32_
 		leader_finish_pass(w->leader, commit(w, tx));
 }
 
-static void run_until_updated(struct world *w, size_t n_tasks)
+static void run_until_tasks_use_v2(struct world *w, size_t n_tasks)
 {
 	for (int i = 0; i < 1000 && count_running_image(w, "v2") < n_tasks; i++)
 		run_for_ms(w, 10);
 	assert_int_equal(count_running_image(w, "v2"), n_tasks);
 }
 
-static void a_restart_in_place_fails_an_update(void **state)
+static void an_update_fails_if_the_container_of_a_new_task_is_restarted(void **state)
 {
 	struct world *w = setup_replicas(3);
 
 	(void)state;
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
-	run_until_updated(w, 1);
+	run_until_tasks_use_v2(w, 1);
 	report_new_task_status(w, PB__TASK_STATE__TASK_RUNNING, 1);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
 	world_free(w);
@@ -506,7 +510,7 @@ static void an_update_continues_at_exactly_the_failure_ratio(void **state)
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, max_failure_ratio, 0.25F);
-	run_until_updated(w, 1);
+	run_until_tasks_use_v2(w, 1);
 	report_new_task_status(w, PB__TASK_STATE__TASK_FAILED, 0);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
 	run_for_ms(w, 10000);
@@ -522,7 +526,7 @@ static void the_last_task_is_monitored_as_well(void **state)
 	(void)state;
 	begin_update(w, "v2", ALL_AT_ONCE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
-	run_until_updated(w, 3);
+	run_until_tasks_use_v2(w, 3);
 	run_for_ms(w, 50);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
 	report_new_task_status(w, PB__TASK_STATE__TASK_FAILED, 0);
@@ -575,7 +579,10 @@ static void add_generation(struct store_tx *tx, uint64_t number)
 	store_tx_create(tx, PB__KIND__KIND_STACK_GENERATION, g);
 }
 
-/* `stack rollback` skips generations that are marked as failed. */
+/*
+ * A generation is a deployed version of a stack. `stack rollback` skips generations that are marked
+ * as failed.
+ */
 static void a_generation_that_rolled_back_is_marked_as_failed(void **state)
 {
 	struct world *w = setup_replicas(3);
@@ -599,7 +606,7 @@ static void a_generation_that_rolled_back_is_marked_as_failed(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(an_update_to_a_missing_image_rolls_back_at_the_deadline),
+		cmocka_unit_test(an_update_whose_tasks_never_start_rolls_back_at_the_deadline),
 		cmocka_unit_test(the_previous_revision_is_kept_after_an_update),
 		cmocka_unit_test(the_progress_deadline_does_not_limit_the_whole_update),
 		cmocka_unit_test(an_update_that_continues_past_failures_reports_them),
@@ -615,7 +622,7 @@ int main(void)
 		cmocka_unit_test(a_node_that_goes_down_does_not_fail_an_update),
 		cmocka_unit_test(tasks_move_to_a_node_that_returns),
 		cmocka_unit_test(rebalancing_ignores_full_nodes),
-		cmocka_unit_test(a_restart_in_place_fails_an_update),
+		cmocka_unit_test(an_update_fails_if_the_container_of_a_new_task_is_restarted),
 		cmocka_unit_test(an_update_continues_at_exactly_the_failure_ratio),
 		cmocka_unit_test(the_last_task_is_monitored_as_well),
 		cmocka_unit_test(a_stop_first_update_waits_until_the_old_task_has_stopped),

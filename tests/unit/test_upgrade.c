@@ -11,7 +11,7 @@
 
 enum { OLD_LEVEL = LEVEL(0, 1), NEW_LEVEL = LEVEL(0, 2), NEWEST_LEVEL = LEVEL(0, 3) };
 
-static void report_level(struct world *w, uint64_t node_id, uint32_t level)
+static void report_supported_level(struct world *w, uint64_t node_id, uint32_t level)
 {
 	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
 
@@ -26,7 +26,7 @@ static struct world *setup_old_cluster(void)
 
 	store_set_supported_level(w->store, NEWEST_LEVEL);
 	for (uint64_t id = 1; id <= N_NODES; id++)
-		report_level(w, id, OLD_LEVEL);
+		report_supported_level(w, id, OLD_LEVEL);
 	return w;
 }
 
@@ -36,7 +36,8 @@ static uint32_t cluster_level(const struct world *w)
 }
 
 /*
- * Advances the time by one day minus `short_by_ms`, and resets the nodes' heartbeat deadlines.
+ * Advances the clock by one day minus `short_by_ms`. Then resets the nodes' heartbeat deadlines, so
+ * that the jump does not make the nodes appear to be down.
  */
 static void skip_day(struct world *w, uint64_t short_by_ms)
 {
@@ -49,11 +50,11 @@ static void the_level_rises_a_day_after_all_nodes_support_it(void **state)
 	struct world *w = setup_old_cluster();
 
 	(void)state;
-	report_level(w, 1, NEWEST_LEVEL);
-	report_level(w, 2, NEW_LEVEL);
+	report_supported_level(w, 1, NEWEST_LEVEL);
+	report_supported_level(w, 2, NEW_LEVEL);
 	assert_int_equal(upgrade_due_ms(w->store), INT64_MAX);
 	assert_int_equal(upgrade_highest_level(w->store), NEWEST_LEVEL);
-	report_level(w, 3, NEWEST_LEVEL);
+	report_supported_level(w, 3, NEWEST_LEVEL);
 	assert_int_equal(store_cluster(w->store)->next_level, NEW_LEVEL);
 	skip_day(w, 1000);
 	run_for_ms(w, 500);
@@ -70,12 +71,12 @@ static void a_downgrade_restarts_the_waiting_period(void **state)
 
 	(void)state;
 	for (uint64_t id = 1; id <= N_NODES; id++)
-		report_level(w, id, NEW_LEVEL);
+		report_supported_level(w, id, NEW_LEVEL);
 	skip_day(w, 1000);
-	report_level(w, 2, OLD_LEVEL);
+	report_supported_level(w, 2, OLD_LEVEL);
 	assert_int_equal(store_cluster(w->store)->next_level, 0);
 	run_for_ms(w, 2000);
-	report_level(w, 2, NEW_LEVEL);
+	report_supported_level(w, 2, NEW_LEVEL);
 	run_for_ms(w, 2000);
 	assert_int_equal(cluster_level(w), OLD_LEVEL);
 	skip_day(w, 0);
@@ -92,8 +93,9 @@ static void the_leader_wakes_up_when_the_level_is_due_to_rise(void **state)
 
 	(void)state;
 	for (uint64_t id = 1; id <= N_NODES; id++)
-		report_level(w, id, NEW_LEVEL);
+		report_supported_level(w, id, NEW_LEVEL);
 	due_ms = upgrade_due_ms(w->store);
+	/* The leader never sleeps for longer than ALIVE_MAX_GAP_MS. */
 	assert_int_equal(leader_ms_until_due(w->leader, due_ms - 60000, w->now_ms),
 			 ALIVE_MAX_GAP_MS);
 	assert_int_equal(leader_ms_until_due(w->leader, due_ms - 7, w->now_ms), 7);
@@ -108,7 +110,7 @@ static void the_leader_wakes_up_when_the_level_is_due_to_rise(void **state)
 	world_free(w);
 }
 
-static void removed_nodes_and_nodes_that_never_reported_do_not_count(void **state)
+static void a_node_that_was_removed_or_never_reported_does_not_hold_the_level_back(void **state)
 {
 	struct world *w = setup_old_cluster();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -116,8 +118,8 @@ static void removed_nodes_and_nodes_that_never_reported_do_not_count(void **stat
 	(void)state;
 	add_node(w, tx, N_NODES + 1);
 	assert_int_equal(commit(w, tx), 0);
-	report_level(w, 1, NEW_LEVEL);
-	report_level(w, 3, NEW_LEVEL);
+	report_supported_level(w, 1, NEW_LEVEL);
+	report_supported_level(w, 3, NEW_LEVEL);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
 	upgrade_update_level(tx);
@@ -134,8 +136,8 @@ static void a_node_that_is_down_still_holds_the_level_back(void **state)
 	w->node_is_silent[3] = true;
 	run_for_ms(w, 6000);
 	assert_int_equal(store_node(w->store, 3)->state, PB__NODE_STATE__NODE_DOWN);
-	report_level(w, 1, NEW_LEVEL);
-	report_level(w, 2, NEW_LEVEL);
+	report_supported_level(w, 1, NEW_LEVEL);
+	report_supported_level(w, 2, NEW_LEVEL);
 	assert_int_equal(store_cluster(w->store)->next_level, 0);
 	world_free(w);
 }
@@ -149,7 +151,7 @@ static void the_level_does_not_rise_while_it_is_on_hold(void **state)
 	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->level_held = true;
 	assert_int_equal(commit(w, tx), 0);
 	for (uint64_t id = 1; id <= N_NODES; id++)
-		report_level(w, id, NEW_LEVEL);
+		report_supported_level(w, id, NEW_LEVEL);
 	skip_day(w, 0);
 	run_for_ms(w, 1000);
 	assert_int_equal(cluster_level(w), OLD_LEVEL);
@@ -164,7 +166,8 @@ int main(void)
 		cmocka_unit_test(the_level_rises_a_day_after_all_nodes_support_it),
 		cmocka_unit_test(a_downgrade_restarts_the_waiting_period),
 		cmocka_unit_test(the_leader_wakes_up_when_the_level_is_due_to_rise),
-		cmocka_unit_test(removed_nodes_and_nodes_that_never_reported_do_not_count),
+		cmocka_unit_test(
+			a_node_that_was_removed_or_never_reported_does_not_hold_the_level_back),
 		cmocka_unit_test(a_node_that_is_down_still_holds_the_level_back),
 		cmocka_unit_test(the_level_does_not_rise_while_it_is_on_hold),
 	};

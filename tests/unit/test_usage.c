@@ -36,17 +36,17 @@ static void traffic_is_summed_over_all_interfaces_except_loopback(void **state)
 		"no name\n"
 		"1 1 0 0 0 0 0 0 1\n"
 		"broken: 12 13\n";
-	uint64_t received, sent;
+	uint64_t received_bytes, sent_bytes;
 
 	(void)state;
-	rt_usage_parse_net(text, &received, &sent);
-	assert_int_equal(received, 2105);
-	assert_int_equal(sent, 237);
-	rt_usage_parse_net("", &received, &sent);
-	assert_int_equal(received + sent, 0);
+	rt_usage_parse_net(text, &received_bytes, &sent_bytes);
+	assert_int_equal(received_bytes, 2105);
+	assert_int_equal(sent_bytes, 237);
+	rt_usage_parse_net("", &received_bytes, &sent_bytes);
+	assert_int_equal(received_bytes + sent_bytes, 0);
 }
 
-static void fields_are_whole_words_at_the_beginning_of_a_line(void **state)
+static void a_field_name_must_be_a_whole_word_at_the_start_of_a_line(void **state)
 {
 	static const char text[] = "cache 1\ntotal_inactive_file 22\ninactive_file 3\nusage_usec 4";
 
@@ -62,7 +62,7 @@ static void fields_are_whole_words_at_the_beginning_of_a_line(void **state)
 static void network_counters_are_read_from_the_namespace_of_the_process(void **state)
 {
 	struct rt_usage u;
-	int ready[2];
+	int ready_pipe[2];
 	char byte;
 	pid_t pid;
 
@@ -72,14 +72,14 @@ static void network_counters_are_read_from_the_namespace_of_the_process(void **s
 	rt_read_usage(getpid(), &u);
 	assert_false(u.has_own_netns);
 	assert_int_equal(u.received_bytes + u.sent_bytes, 0);
-	assert_int_equal(pipe(ready), 0);
+	assert_int_equal(pipe(ready_pipe), 0);
 	pid = fork();
 	if (pid == 0) {
 		if (unshare(CLONE_NEWNET) == 0)
-			(void)!write(ready[1], "x", 1);
+			(void)!write(ready_pipe[1], "x", 1);
 		pause();
 	}
-	assert_int_equal(read(ready[0], &byte, 1), 1);
+	assert_int_equal(read(ready_pipe[0], &byte, 1), 1);
 	rt_read_usage(pid, &u);
 	kill(pid, SIGKILL);
 	waitpid(pid, NULL, 0);
@@ -89,7 +89,7 @@ static void network_counters_are_read_from_the_namespace_of_the_process(void **s
 
 /* ---- cgroups, simulated by one folder for each controller ---- */
 
-enum { NO_PROCESS = INT32_MAX };
+enum { EXITED_PID = INT32_MAX };
 
 static bool cgroup_v2;
 
@@ -100,7 +100,7 @@ bool rt_has_cgroup_v2(void)
 
 char *rt_cgroup_path(pid_t pid, const char *controller)
 {
-	return pid != NO_PROCESS ? sw_strdup(controller) : NULL;
+	return pid != EXITED_PID ? sw_strdup(controller) : NULL;
 }
 
 static void an_exited_process_has_zero_usage(void **state)
@@ -109,7 +109,7 @@ static void an_exited_process_has_zero_usage(void **state)
 
 	(void)state;
 	memset(&u, 1, sizeof u);
-	rt_read_usage(NO_PROCESS, &u);
+	rt_read_usage(EXITED_PID, &u);
 	assert_false(u.has_own_netns);
 	assert_int_equal(u.memory_bytes | u.memory_limit | u.cpu_ns | u.n_processes |
 				 u.received_bytes | u.sent_bytes,
@@ -119,9 +119,9 @@ static void an_exited_process_has_zero_usage(void **state)
 static void both_cgroup_versions_are_read(void **state)
 {
 	static const struct {
-		bool v2;
+		bool is_v2;
 		const char *script; /* creates the files, or edits those left by the previous row */
-		uint64_t memory, limit, cpu_ns;
+		uint64_t memory, memory_limit, cpu_ns;
 	} rows[] = {
 		{false,
 		 "mkdir memory cpuacct pids; echo 4 >pids/pids.current; "
@@ -140,11 +140,11 @@ static void both_cgroup_versions_are_read(void **state)
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		cgroup_v2 = rows[i].v2;
+		cgroup_v2 = rows[i].is_v2;
 		assert_int_equal(system(rows[i].script), 0);
 		rt_read_usage(getpid(), &u);
 		assert_int_equal(u.memory_bytes, rows[i].memory);
-		assert_int_equal(u.memory_limit, rows[i].limit);
+		assert_int_equal(u.memory_limit, rows[i].memory_limit);
 		assert_int_equal(u.cpu_ns, rows[i].cpu_ns);
 		assert_int_equal(u.n_processes, 4);
 	}
@@ -156,7 +156,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(traffic_is_summed_over_all_interfaces_except_loopback),
 		cmocka_unit_test(network_counters_are_read_from_the_namespace_of_the_process),
-		cmocka_unit_test(fields_are_whole_words_at_the_beginning_of_a_line),
+		cmocka_unit_test(a_field_name_must_be_a_whole_word_at_the_start_of_a_line),
 		cmocka_unit_test(an_exited_process_has_zero_usage),
 		cmocka_unit_test(both_cgroup_versions_are_read),
 	};

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-static const char passwd_file[] = "root:x:0:0:root:/root:/bin/sh\n"
+static const char passwd_text[] = "root:x:0:0:root:/root:/bin/sh\n"
 				  "# a comment:x:5:5::/:\n"
 				  "app:x:1\n"
 				  "app:x:bad:1::/bad:\n"
@@ -19,7 +19,7 @@ static const char passwd_file[] = "root:x:0:0:root:/root:/bin/sh\n"
 				  "short:x:3:4\n"
 				  "app:x:1000:100:App:/home/app:/bin/sh\n"
 				  "99:x:7:8::/seven:\n",
-		  group_file[] = "root:x:0:\n"
+		  group_text[] = "root:x:0:\n"
 				 "video:x\n"
 				 "video:x:bad:app\n"
 				 "staff:x:50:bob,app\n"
@@ -31,7 +31,7 @@ static struct rt_user lookup_user(const char *name)
 	struct rt_user u;
 	struct sw_error err;
 
-	if (rt_user_resolve(name, NULL, passwd_file, group_file, &u, &err) != 0)
+	if (rt_user_resolve(name, NULL, passwd_text, group_text, &u, &err) != 0)
 		fail_msg("%s", err.msg);
 	return u;
 }
@@ -82,20 +82,21 @@ static void long_lines_and_excess_groups_are_ignored(void **state)
 
 static void supplementary_groups_are_added_once(void **state)
 {
-	char *extra[] = {(char *)"video", (char *)"audio", (char *)"77", NULL},
-	     *unknown[] = {(char *)"x", NULL};
+	char *extra_groups[] = {(char *)"video", (char *)"audio", (char *)"77", NULL},
+	     *unknown_group[] = {(char *)"x", NULL};
 	struct rt_user u;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(rt_user_resolve("app", extra, passwd_file, group_file, &u, &err), 0);
+	assert_int_equal(rt_user_resolve("app", extra_groups, passwd_text, group_text, &u, &err),
+			 0);
 	assert_int_equal(u.n_groups, 4);
 	assert_int_equal(u.groups[2], 45);
 	assert_int_equal(u.groups[3], 77);
 	rt_user_fini(&u);
-	assert_int_equal(rt_user_resolve("app", unknown, passwd_file, group_file, &u, &err),
+	assert_int_equal(rt_user_resolve("app", unknown_group, passwd_text, group_text, &u, &err),
 			 SW_EINVAL);
-	assert_int_equal(rt_user_resolve("bob", NULL, passwd_file, group_file, &u, &err),
+	assert_int_equal(rt_user_resolve("bob", NULL, passwd_text, group_text, &u, &err),
 			 SW_EINVAL);
 }
 

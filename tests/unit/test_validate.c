@@ -63,12 +63,12 @@ static void secret_sizes_and_template_drivers_are_checked(void **state)
 	world_free(w);
 }
 
-static Pb__Healthcheck *make_healthcheck(const char *test_word)
+static Pb__Healthcheck *make_healthcheck(const char *first_word)
 {
 	Pb__Healthcheck *h = sw_new(Pb__Healthcheck);
 
 	pb__healthcheck__init(h);
-	msg_add_str(&h->test, &h->n_test, test_word);
+	msg_add_str(&h->test, &h->n_test, first_word);
 	return h;
 }
 
@@ -113,6 +113,10 @@ static void add_bind_mount(Pb__ServiceSpec *s, const char *source)
 	msg_add(&s->task->container->mounts, &s->task->container->n_mounts, m);
 }
 
+/*
+ * new_stack takes an image and the content of a secret, and returns the stack "shop". It has the
+ * services shop_web and shop_db, and the secret shop_key, which shop_web uses.
+ */
 static void invalid_stack_specs_are_refused(void **state)
 {
 	struct world *w = world_new();

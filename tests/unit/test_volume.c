@@ -84,13 +84,14 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 }
 
 /*
- * The kernel ignores flags such as "ro" when it creates a bind mount, so applying them takes a
- * second mount call.
+ * The kernel ignores flags such as "ro" when it creates a bind mount, so another mount call is
+ * needed to apply them.
  */
 static void a_bind_mounted_folder_can_be_read_only(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX";
-	sw_autofree char *path = NULL, *file = NULL, *device = NULL, *options_path = NULL;
+	sw_autofree char *path = NULL, *file_path = NULL, *device_option = NULL,
+			 *options_path = NULL;
 	struct vol_store *s = NULL;
 	struct sw_error err;
 	struct stat st;
@@ -100,15 +101,15 @@ static void a_bind_mounted_folder_can_be_read_only(void **state)
 		skip();
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(vol_open(dir, &s, &err), 0);
-	device = sw_asprintf("device=%s", dir);
-	char *options[] = {(char *)"o=bind,ro", device, NULL};
+	device_option = sw_asprintf("device=%s", dir);
+	char *options[] = {(char *)"o=bind,ro", device_option, NULL};
 	assert_int_equal(vol_acquire(s, "data", options, "c1", &path, &err), 0);
 	/* The options file is private, because the options may contain a password. */
 	options_path = sw_asprintf("%s/../options", path);
 	assert_int_equal(stat(options_path, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0600);
-	file = sw_asprintf("%s/file", path);
-	assert_int_not_equal(sw_write_file_nosync(file, "x", 1, 0600, &err), 0);
+	file_path = sw_asprintf("%s/file", path);
+	assert_int_not_equal(sw_write_file_nosync(file_path, "x", 1, 0600, &err), 0);
 	vol_release(s, "c1");
 	assert_int_equal(vol_remove(s, "data", &err), 0);
 	vol_close(s);
@@ -116,14 +117,14 @@ static void a_bind_mounted_folder_can_be_read_only(void **state)
 }
 
 /*
- * A path in the mount table may differ from the one given: links are resolved and spaces are
- * escaped.
+ * A path in the kernel's mount table may differ from the path that was passed to mount(): links are
+ * resolved and spaces are escaped.
  */
 static void a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled(void **state)
 {
-	static const char *const stores[] = {"link", "with space", "with-slash/"};
+	static const char *const store_names[] = {"link", "with space", "with-slash/"};
 	char dir[] = "/tmp/test-volume-XXXXXX";
-	sw_autofree char *device = NULL;
+	sw_autofree char *device_option = NULL;
 
 	(void)state;
 	if (geteuid() != 0)
@@ -131,10 +132,11 @@ static void a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled(void *
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
 	assert_int_equal(mkdir("real", 0700) + symlink("real", "link") + mkdir("files", 0700), 0);
 	assert_int_equal(sw_write_file_nosync("files/precious", "x", 1, 0600, NULL), 0);
-	device = sw_asprintf("device=%s/files", dir);
-	for (size_t i = 0; i < SW_COUNT(stores); i++) {
-		sw_autofree char *store_dir = sw_asprintf("%s/%s", dir, stores[i]), *path = NULL;
-		char *options[] = {(char *)"o=bind", device, NULL};
+	device_option = sw_asprintf("device=%s/files", dir);
+	for (size_t i = 0; i < SW_COUNT(store_names); i++) {
+		sw_autofree char *store_dir = sw_asprintf("%s/%s", dir, store_names[i]),
+				 *path = NULL;
+		char *options[] = {(char *)"o=bind", device_option, NULL};
 		struct vol_store *s;
 
 		assert_int_equal(vol_open(store_dir, &s, NULL), 0);
@@ -149,7 +151,7 @@ static void a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled(void *
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
-enum { THREADS = 8, ROUNDS = 100 };
+enum { N_THREADS = 8, N_ROUNDS = 100 };
 
 static struct vol_store *shared_store;
 
@@ -162,17 +164,17 @@ static void *use_and_remove(void *arg)
 	const char *user = arg;
 	struct sw_error err;
 
-	for (int i = 0; i < ROUNDS; i++) {
-		sw_autofree char *tmpfs_path = NULL, *plain_path = NULL, *file = NULL;
+	for (int i = 0; i < N_ROUNDS; i++) {
+		sw_autofree char *tmpfs_path = NULL, *plain_path = NULL, *file_path = NULL;
 		int rc = vol_acquire(shared_store, "memory", options, user, &tmpfs_path, &err);
 
 		if (rc == 0)
 			rc = vol_acquire(shared_store, "plain", NULL, user, &plain_path, &err);
 		if (rc == 0) {
-			file = sw_asprintf("%s/%s", tmpfs_path, user);
-			rc = sw_write_file_nosync(file, "x", 1, 0600, &err);
+			file_path = sw_asprintf("%s/%s", tmpfs_path, user);
+			rc = sw_write_file_nosync(file_path, "x", 1, 0600, &err);
 		}
-		if (rc != 0 || !sw_path_exists(file))
+		if (rc != 0 || !sw_path_exists(file_path))
 			return arg; /* a volume was removed while in use */
 		vol_release(shared_store, user);
 		(void)!vol_remove(shared_store, i % 2 == 0 ? "memory" : "plain", &err);
@@ -182,9 +184,9 @@ static void *use_and_remove(void *arg)
 
 static void a_volume_stays_mounted_while_it_is_used(void **state)
 {
-	static const char *const users[THREADS] = {"a", "b", "c", "d", "e", "f", "g", "h"};
+	static const char *const users[N_THREADS] = {"a", "b", "c", "d", "e", "f", "g", "h"};
 	char dir[] = "/tmp/test-volume-XXXXXX";
-	pthread_t threads[THREADS];
+	pthread_t threads[N_THREADS];
 	struct sw_error err;
 
 	(void)state;
@@ -192,13 +194,13 @@ static void a_volume_stays_mounted_while_it_is_used(void **state)
 		skip();
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(vol_open(dir, &shared_store, &err), 0);
-	for (int i = 0; i < THREADS; i++)
+	for (int i = 0; i < N_THREADS; i++)
 		pthread_create(&threads[i], NULL, use_and_remove, (void *)users[i]);
-	for (int i = 0; i < THREADS; i++) {
-		void *failed;
+	for (int i = 0; i < N_THREADS; i++) {
+		void *failure;
 
-		pthread_join(threads[i], &failed);
-		assert_null(failed);
+		pthread_join(threads[i], &failure);
+		assert_null(failure);
 	}
 	(void)!vol_remove(shared_store, "memory", &err);
 	vol_close(shared_store);
@@ -206,10 +208,10 @@ static void a_volume_stays_mounted_while_it_is_used(void **state)
 }
 
 /* A database that does not run as root must be able to write to its volume. */
-static void a_new_volume_has_the_owner_of_the_image_folder(void **state)
+static void a_new_volume_gets_the_same_owner_as_the_folder_in_the_image(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX";
-	sw_autofree char *from = NULL, *to = NULL, *file = NULL;
+	sw_autofree char *from = NULL, *to = NULL, *file_path = NULL;
 	struct sw_error err;
 	struct stat st;
 
@@ -219,16 +221,16 @@ static void a_new_volume_has_the_owner_of_the_image_folder(void **state)
 	assert_non_null(mkdtemp(dir));
 	from = sw_asprintf("%s/from", dir);
 	to = sw_asprintf("%s/to", dir);
-	file = sw_asprintf("%s/file", from);
+	file_path = sw_asprintf("%s/file", from);
 	assert_int_equal(mkdir(from, 0700) + mkdir(to, 0755), 0);
-	assert_int_equal(sw_write_file(file, "x", 1, 0640, &err), 0);
-	assert_int_equal(chown(from, 5, 6) + chown(file, 7, 8), 0);
+	assert_int_equal(sw_write_file(file_path, "x", 1, 0640, &err), 0);
+	assert_int_equal(chown(from, 5, 6) + chown(file_path, 7, 8), 0);
 	assert_int_equal(vol_populate(to, from, &err), 0);
 	assert_int_equal(stat(to, &st), 0);
 	assert_true(st.st_uid == 5 && st.st_gid == 6 && (st.st_mode & 07777) == 0700);
-	free(take_ptr(&file));
-	file = sw_asprintf("%s/file", to);
-	assert_int_equal(stat(file, &st), 0);
+	free(take_ptr(&file_path));
+	file_path = sw_asprintf("%s/file", to);
+	assert_int_equal(stat(file_path, &st), 0);
 	assert_true(st.st_uid == 7 && st.st_gid == 8 && (st.st_mode & 07777) == 0640);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
@@ -276,7 +278,7 @@ static void populating_handles_missing_folders_conflicts_and_deep_trees(void **s
 
 static void a_hidden_entry_makes_a_folder_non_empty_but_is_not_a_volume(void **state)
 {
-	char dir[] = "/tmp/test-volume-XXXXXX", *stale[] = {NULL}, **names = stale;
+	char dir[] = "/tmp/test-volume-XXXXXX", *sentinel[] = {NULL}, **names = sentinel;
 	struct vol_store *s;
 
 	(void)state;
@@ -310,12 +312,12 @@ static void populating_copies_large_files_keeps_timestamps_and_reports_failures(
 /* A shell command that the sendfile override below runs once, while a file is being copied. */
 static const char *mid_copy_command;
 
-ssize_t sendfile(int to, int from, off_t *offset, size_t n)
+ssize_t sendfile(int out_fd, int in_fd, off_t *offset, size_t n)
 {
 	if (mid_copy_command != NULL)
 		assert_int_equal(system(mid_copy_command), 0);
 	mid_copy_command = NULL;
-	return syscall(SYS_sendfile, to, from, offset, n);
+	return syscall(SYS_sendfile, out_fd, in_fd, offset, n);
 }
 
 /* A running container that shares the volume can replace anything in it at any time. */
@@ -372,7 +374,7 @@ int main(void)
 		cmocka_unit_test(volume_options_are_checked_before_mounting),
 		cmocka_unit_test(a_volume_in_use_cannot_be_removed_or_reconfigured),
 		cmocka_unit_test(a_volume_stays_mounted_while_it_is_used),
-		cmocka_unit_test(a_new_volume_has_the_owner_of_the_image_folder),
+		cmocka_unit_test(a_new_volume_gets_the_same_owner_as_the_folder_in_the_image),
 		cmocka_unit_test(a_bind_mounted_folder_can_be_read_only),
 		cmocka_unit_test(a_volume_is_unmounted_no_matter_how_the_store_path_is_spelled),
 		cmocka_unit_test(names_are_limited_to_255_characters),

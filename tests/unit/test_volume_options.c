@@ -21,18 +21,18 @@
 static char last_mount[200]; /* "SOURCE TYPE DATA", with "-" for NULL */
 static unsigned long last_flags;
 static unsigned long refused_flags; /* mount() fails if it is given any of these */
-static unsigned unmounts;
+static unsigned n_unmounts;
 
 /*
- * While this is set, the fake access() and mount() call vol_release on this store, which deadlocks
- * if the store holds its lock during I/O.
+ * While this is set, the fake access() and mount() functions call vol_release on this store. That
+ * call would deadlock if the store held its lock during I/O.
  */
 static struct vol_store *busy_store;
-static unsigned data_accesses; /* calls of access() on a volume's _data folder */
+static unsigned n_data_accesses; /* calls of access() on a volume's _data folder */
 
 int access(const char *path, int mode)
 {
-	data_accesses += sw_ends_with(path, "/_data");
+	n_data_accesses += sw_ends_with(path, "/_data");
 	if (busy_store != NULL)
 		vol_release(busy_store, "unrelated");
 	return faccessat(AT_FDCWD, path, mode, 0);
@@ -54,7 +54,7 @@ int mount(const char *source, const char *target, const char *type, unsigned lon
 int umount2(const char *target, int flags)
 {
 	(void)target, (void)flags;
-	unmounts++;
+	n_unmounts++;
 	return 0;
 }
 
@@ -68,7 +68,7 @@ static void options_are_translated_into_mount_flags_and_data(void **state)
 		{"type=tmpfs o=size=1m,,noexec,uid=1", "tmpfs tmpfs size=1m,uid=1", MS_NOEXEC},
 		{"type=ext4 device=/dev/x o=ro,nosuid,nodev,rw", "/dev/x ext4 ",
 		 MS_NOSUID | MS_NODEV},
-		/* The resolver turns 10.1 into 10.0.0.1. */
+		/* "10.1" stands in for a host name; getaddrinfo resolves it to 10.0.0.1. */
 		{"type=nfs4 device=:/a o=addr=10.1,soft", ":/a nfs4 addr=10.0.0.1,soft"},
 		{"type=cifs device=//10.1/a o=guest", "//10.1/a cifs guest,ip=10.0.0.1"},
 		{"type=smb3 device=//10.1/a o=ip=10.0.0.2", "//10.1/a smb3 ip=10.0.0.2"},
@@ -122,7 +122,7 @@ static void a_failed_mount_reports_its_reason_and_is_undone(void **state)
 		char *options[3];
 		unsigned long refused_flags;
 		const char *message;
-		unsigned unmounts;
+		unsigned n_unmounts;
 	} rows[] = {
 		{{"type=tmpfs", long_option}, 0, "the mount options are longer than 4000 bytes"},
 		{{"device=/dev/null/a", "o=bind"}, 0, "device /dev/null/a does not exist"},
@@ -136,13 +136,13 @@ static void a_failed_mount_reports_its_reason_and_is_undone(void **state)
 		struct sw_error err;
 		int rc;
 
-		unmounts = 0;
+		n_unmounts = 0;
 		refused_flags = rows[i].refused_flags;
 		rc = vol_options_mount(rows[i].options, "/volume", &err);
 		refused_flags = 0;
 		assert_int_not_equal(rc, 0);
 		assert_non_null(sw_skip_prefix(err.msg, rows[i].message));
-		assert_int_equal(unmounts, rows[i].unmounts);
+		assert_int_equal(n_unmounts, rows[i].n_unmounts);
 	}
 }
 
@@ -162,6 +162,7 @@ static void the_options_of_a_new_volume_are_synced(void **state)
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 
+/* I/O on a dead file server can hang forever, so the store must not hold its lock during I/O. */
 static void a_dead_file_server_does_not_block_removals(void **state)
 {
 	char dir[] = "/tmp/test_volume_options.XXXXXX";
@@ -175,9 +176,9 @@ static void a_dead_file_server_does_not_block_removals(void **state)
 	vol_mark_used(s, "other", "unrelated");
 	alarm(20);
 	busy_store = s;
-	data_accesses = 0;
+	n_data_accesses = 0;
 	assert_int_equal(vol_acquire(s, "v", options, "second", &second_path, NULL), 0);
-	assert_int_equal(data_accesses, 0);
+	assert_int_equal(n_data_accesses, 0);
 	vol_release(s, "second");
 	assert_int_equal(vol_remove(s, "v", NULL), 0);
 	busy_store = NULL;

@@ -1,7 +1,11 @@
 // links: cli
 /*
- * Tests how a CLI command waits for its changes to take effect, and what it prints meanwhile. The
- * client and the clock are simulated. The command waits for the service with ID 5.
+ * How a CLI command waits for its changes to take effect, and what it prints meanwhile. The client
+ * and the clock are simulated.
+ *
+ * The command watches the service with ID 5. A watch stream starts with a snapshot of the existing
+ * objects, and then sends changes. A service has converged once its tasks have been running for the
+ * monitor period (5 s by default) or are healthy.
  */
 #include "base/backoff.h"
 #include "cli/client.h"
@@ -25,8 +29,10 @@
 enum { MINUTE_MS = 60 * 1000 };
 
 /*
- * One event of a scripted watch stream. SYNC completes a snapshot, BREAK breaks the stream once,
- * and OUTAGE breaks it after every reconnect. After END, time passes until the wait stops.
+ * One event of a scripted watch stream. PUT and DELETE send a change to `object`, and SYNC
+ * completes a snapshot. TICK advances the clock, and INTERRUPT simulates Ctrl-C. BREAK breaks the
+ * stream once, and OUTAGE breaks it after every reconnect. After END, time passes until the wait
+ * stops.
  */
 struct step {
 	enum { END, PUT, DELETE, SYNC, TICK, BREAK, OUTAGE, INTERRUPT } action;
@@ -43,11 +49,11 @@ static struct {
 	char printed[4000];
 	struct sw_error err;
 	int exit_status;
-	const char *timeout; /* the value of --timeout */
-	bool task_runs;      /* the default stream's task is running, not pending */
+	const char *timeout;  /* the value of --timeout */
+	bool task_is_running; /* the default stream's task is running, not pending */
 	bool stopped;
-	bool shows_progress;  /* progress is printed, and the default stream adds a failed task */
-	unsigned disconnects; /* how many times the stream breaks before it stays open */
+	bool shows_progress;    /* progress is printed, and the default stream adds a failed task */
+	unsigned n_disconnects; /* how many times the stream breaks before it stays open */
 	unsigned n_streams;
 } fake;
 
@@ -161,8 +167,8 @@ static int play_script(const struct client_stream_ops *ops, void *arg, struct sw
 int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
 		  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
 {
-	Pb__TaskSpec spec = PB__TASK_SPEC__INIT;
-	Pb__ServiceSpec service = PB__SERVICE_SPEC__INIT;
+	Pb__TaskSpec task_spec = PB__TASK_SPEC__INIT;
+	Pb__ServiceSpec service_spec = PB__SERVICE_SPEC__INIT;
 	Pb__Service s = PB__SERVICE__INIT;
 	Pb__Task t = PB__TASK__INIT;
 
@@ -177,33 +183,34 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 	if (fake.script != NULL)
 		return play_script(ops, arg, err);
 	s.id = t.service_id = 5;
-	s.spec = &service;
-	service.name = (char *)"web";
-	service.task = &spec;
-	service.replicas = 1;
+	s.spec = &service_spec;
+	service_spec.name = (char *)"web";
+	service_spec.task = &task_spec;
+	service_spec.replicas = 1;
 	s.revision_id = t.revision_id = 6;
 	t.id = 5;
 	t.slot = 1;
 	t.desired = PB__TASK_STATE__TASK_RUNNING;
-	t.state = fake.task_runs ? PB__TASK_STATE__TASK_RUNNING : PB__TASK_STATE__TASK_PENDING;
-	t.reachable = fake.task_runs;
+	t.state =
+		fake.task_is_running ? PB__TASK_STATE__TASK_RUNNING : PB__TASK_STATE__TASK_PENDING;
+	t.reachable = fake.task_is_running;
 	t.created_ms = t.running_ms = sw_wall_ms();
 	send_object(ops, arg, PB__KIND__KIND_SERVICE, &s.base);
 	if (fake.shows_progress) {
-		Pb__Task failed = t;
+		Pb__Task failed_task = t;
 
-		failed.id = 4;
-		failed.desired = PB__TASK_STATE__TASK_SHUTDOWN;
-		failed.state = PB__TASK_STATE__TASK_FAILED;
-		failed.state_ms = sw_wall_ms();
-		failed.message = (char *)"out of luck";
-		send_object(ops, arg, PB__KIND__KIND_TASK, &failed.base);
+		failed_task.id = 4;
+		failed_task.desired = PB__TASK_STATE__TASK_SHUTDOWN;
+		failed_task.state = PB__TASK_STATE__TASK_FAILED;
+		failed_task.state_ms = sw_wall_ms();
+		failed_task.message = (char *)"out of luck";
+		send_object(ops, arg, PB__KIND__KIND_TASK, &failed_task.base);
 		ops->on_tick(arg);
 	}
 	send_object(ops, arg, PB__KIND__KIND_TASK, &t.base);
 	send_object(ops, arg, PB__KIND__KIND_NONE, NULL);
-	if (fake.disconnects > 0) {
-		fake.disconnects--;
+	if (fake.n_disconnects > 0) {
+		fake.n_disconnects--;
 		return sw_fail(err, SW_EUNAVAIL, "the leader has changed");
 	}
 	for (fake.stopped = false; !fake.stopped; fake_now_ms += ops->tick_ms)
@@ -245,15 +252,15 @@ static void a_wait_respects_its_timeout(void **state)
 #define SCRIPT(...) ((const struct step[]){__VA_ARGS__, {END, NULL}})
 
 /* A service with one replica, whose task has just started. */
-struct service {
+struct test_service {
 	Pb__ServiceSpec spec;
 	Pb__Service service;
 	Pb__Task task;
 };
 
-static void service_init(struct service *s, uint64_t id, const char *name)
+static void service_init(struct test_service *s, uint64_t id, const char *name)
 {
-	*s = (struct service){PB__SERVICE_SPEC__INIT, PB__SERVICE__INIT, PB__TASK__INIT};
+	*s = (struct test_service){PB__SERVICE_SPEC__INIT, PB__SERVICE__INIT, PB__TASK__INIT};
 	s->spec.name = (char *)name;
 	s->spec.replicas = s->task.slot = 1;
 	s->service.spec = &s->spec;
@@ -275,14 +282,15 @@ static void reset_fake(const char *timeout)
  */
 static int run_script(Pb__Kind removed_kind, const struct step *script)
 {
-	sw_autoclose int saved_out = dup(1), saved_err = dup(2), output = memfd_create("output", 0);
+	sw_autoclose int saved_out = dup(1), saved_err = dup(2),
+			 output_fd = memfd_create("output", 0);
 	struct cli cli = {0};
 	int rc;
 
 	fake.script = script;
 	fflush(stdout);
-	dup2(output, 1);
-	dup2(output, 2);
+	dup2(output_fd, 1);
+	dup2(output_fd, 2);
 	rc = removed_kind != PB__KIND__KIND_NONE
 		     ? wait_until_removed(&cli, removed_kind, 5, "web", &fake.err)
 		     : wait_until_converged(&cli, 0, 5, false, &fake.err);
@@ -290,7 +298,7 @@ static int run_script(Pb__Kind removed_kind, const struct step *script)
 	dup2(saved_out, 1);
 	dup2(saved_err, 2);
 	memset(fake.printed, 0, sizeof fake.printed);
-	assert_true(pread(output, fake.printed, sizeof fake.printed - 1, 0) >= 0);
+	assert_true(pread(output_fd, fake.printed, sizeof fake.printed - 1, 0) >= 0);
 	fake.exit_status = cli.exit_status;
 	return rc;
 }
@@ -311,9 +319,9 @@ static void a_wait_times_out_while_no_manager_answers(void **state)
 	assert_int_equal(fake.n_streams, 10);
 }
 
-static void the_monitor_period_is_set_by_a_variable_and_measured_on_the_cluster_clock(void **state)
+static void the_monitor_period_comes_from_the_environment_and_uses_the_cluster_clock(void **state)
 {
-	struct service web;
+	struct test_service web;
 	const struct step *script = SCRIPT({PUT, &web.service}, {PUT, &web.task}, {SYNC, NULL});
 
 	(void)state;
@@ -331,7 +339,7 @@ static void the_monitor_period_is_set_by_a_variable_and_measured_on_the_cluster_
 
 static void objects_that_are_gone_do_not_affect_the_outcome(void **state)
 {
-	struct service web, db;
+	struct test_service web, db;
 
 	(void)state;
 	reset_fake("1s");
@@ -359,16 +367,16 @@ static void objects_that_are_gone_do_not_affect_the_outcome(void **state)
 static void an_update_that_is_resumed_during_the_wait_can_still_succeed(void **state)
 {
 	Pb__UpdateStatus update = PB__UPDATE_STATUS__INIT;
-	struct service paused, web, db;
+	struct test_service paused_web, web, db;
 
 	(void)state;
 	reset_fake("10s");
-	service_init(&paused, 5, "web");
+	service_init(&paused_web, 5, "web");
 	service_init(&web, 5, "web");
 	service_init(&db, 6, "db");
 	update.state = PB__UPDATE_STATE__UPDATE_PAUSED;
-	paused.service.update = &update;
-	expect_wait(SCRIPT({PUT, &paused.service}, {PUT, &web.task}, {PUT, &db.service},
+	paused_web.service.update = &update;
+	expect_wait(SCRIPT({PUT, &paused_web.service}, {PUT, &web.task}, {PUT, &db.service},
 			   {PUT, &db.task}, {SYNC, NULL}, {PUT, &web.service}),
 		    0, 5000);
 }
@@ -385,7 +393,7 @@ static void a_failed_wait_shows_the_output_of_a_program_that_exited(void **state
 		{true, PB__TASK_HEALTH__HEALTH_UNHEALTHY, "web.1: failed: oops\n"},
 		{false, PB__TASK_HEALTH__HEALTH_NONE, "web.1: failed: oops\n"},
 	};
-	struct service web, db;
+	struct test_service web, db;
 	Pb__Task failed_db_task;
 
 	(void)state;
@@ -427,7 +435,7 @@ static size_t count_printed(const char *text)
 
 static void a_progress_line_is_printed_only_when_it_changes(void **state)
 {
-	struct service web, db;
+	struct test_service web, db;
 
 	(void)state;
 	reset_fake("10s");
@@ -448,8 +456,8 @@ static void a_terminal_shows_one_table_that_fits_its_window(void **state)
 {
 	static const struct {
 		struct winsize window;
-		const char *erase; /* the escape sequence that erases the previous table */
-		size_t db_lines;   /* how many times the row for db is printed */
+		const char *erase_sequence; /* the escape sequence that erases the previous table */
+		size_t n_db_lines;          /* how many times the row for db is printed */
 	} rows[] = {
 		{{.ws_row = 5, .ws_col = 80}, "\033[4A\033[J", 2},
 		/* If the table does not fit, converged services are hidden first. */
@@ -457,7 +465,7 @@ static void a_terminal_shows_one_table_that_fits_its_window(void **state)
 		{{.ws_row = 4}, "\033[4A\033[J", 2},
 		{{.ws_col = 10}, "\033[4A\033[J", 2},
 	};
-	struct service web, db, idle;
+	struct test_service web, db, idle;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -472,15 +480,15 @@ static void a_terminal_shows_one_table_that_fits_its_window(void **state)
 				   {PUT, &idle.service}, {SYNC, NULL}),
 			    0, 5000);
 		assert_int_equal(count_printed("TASKS STATE"), 2);
-		assert_int_equal(count_printed(rows[i].erase), 1);
-		assert_int_equal(count_printed("\ndb "), rows[i].db_lines);
+		assert_int_equal(count_printed(rows[i].erase_sequence), 1);
+		assert_int_equal(count_printed("\ndb "), rows[i].n_db_lines);
 	}
 }
 
 static void the_wait_for_a_removal_ends_when_the_object_is_gone(void **state)
 {
 	const Pb__Kind kind = PB__KIND__KIND_SERVICE;
-	struct service web, db;
+	struct test_service web, db;
 	uint64_t started_ms = fake_now_ms;
 
 	(void)state;
@@ -517,8 +525,8 @@ static void a_task_that_runs_for_its_monitor_period_has_converged(void **state)
 
 	(void)state;
 	memset(&fake, 0, sizeof fake);
-	fake.task_runs = true;
-	fake.disconnects = 2;
+	fake.task_is_running = true;
+	fake.n_disconnects = 2;
 	assert_int_equal(run_wait(&elapsed_ms), 0);
 	assert_in_range(elapsed_ms, 5000, 5500);
 	assert_int_equal(fake.n_streams, 3);
@@ -526,25 +534,25 @@ static void a_task_that_runs_for_its_monitor_period_has_converged(void **state)
 
 static void progress_ignores_partial_snapshots_and_shows_a_past_failure_only_once(void **state)
 {
-	int saved_out = dup(1), output = memfd_create("output", 0), rc;
+	int saved_out = dup(1), output_fd = memfd_create("output", 0), rc;
 	char text[1000] = "";
 	const char *failure;
 	uint64_t elapsed_ms;
 
 	(void)state;
 	memset(&fake, 0, sizeof fake);
-	fake.task_runs = fake.shows_progress = true;
+	fake.task_is_running = fake.shows_progress = true;
 	fflush(stdout);
-	dup2(output, 1);
+	dup2(output_fd, 1);
 	rc = run_wait(&elapsed_ms);
 	fflush(stdout);
 	dup2(saved_out, 1);
 	assert_int_equal(rc, 0);
-	assert_true(pread(output, text, sizeof text - 1, 0) > 0);
+	assert_true(pread(output_fd, text, sizeof text - 1, 0) > 0);
 	assert_null(strstr(text, "0/1"));
 	assert_non_null(failure = strstr(text, "out of luck"));
 	assert_null(strstr(failure + 1, "out of luck"));
-	close(output);
+	close(output_fd);
 	close(saved_out);
 }
 
@@ -554,7 +562,7 @@ int main(void)
 		cmocka_unit_test(a_wait_respects_its_timeout),
 		cmocka_unit_test(a_wait_times_out_while_no_manager_answers),
 		cmocka_unit_test(
-			the_monitor_period_is_set_by_a_variable_and_measured_on_the_cluster_clock),
+			the_monitor_period_comes_from_the_environment_and_uses_the_cluster_clock),
 		cmocka_unit_test(objects_that_are_gone_do_not_affect_the_outcome),
 		cmocka_unit_test(an_update_that_is_resumed_during_the_wait_can_still_succeed),
 		cmocka_unit_test(a_failed_wait_shows_the_output_of_a_program_that_exited),

@@ -1,5 +1,8 @@
 // links: cli
-/* Tests how the CLI waits until a drained node has no running tasks. The client is simulated. */
+/*
+ * How the CLI waits until a draining node has no running tasks. It watches the tasks through a
+ * stream, which starts with a snapshot of the existing ones. The client is simulated.
+ */
 #include "base/backoff.h"
 #include "cli/client.h"
 #include "cli/command.h"
@@ -19,8 +22,8 @@ enum { END_OF_SNAPSHOT = 0 }; /* a special task ID; see send_task */
 
 static struct {
 	unsigned n_streams;
-	bool stopped, task_remains;
-	bool always_breaks; /* every stream breaks, not only the first */
+	bool stopped, task_remains; /* if task_remains is set, task 2 never exits */
+	bool always_breaks;         /* every stream breaks, not only the first */
 	unsigned n_ticks;
 } fake;
 

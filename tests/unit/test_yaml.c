@@ -10,9 +10,12 @@
 
 #include <cmocka.h>
 
-static struct yaml_pool *pool;
+static struct yaml_pool *pool; /* the memory pool that holds all YAML nodes */
 
-/* Returns the last document of the text, or NULL after an error. The caller frees the messages. */
+/*
+ * Reads `text` as a file called "f". Returns its last document, or NULL after an error. The caller
+ * frees the messages.
+ */
 static struct yaml_node *read_yaml(const char *text, char **ret_messages)
 {
 	struct diag *d = diag_new();
@@ -53,6 +56,7 @@ static void assert_refused(const char *text, const char *first_line)
 	assert_string_equal(messages, first_line);
 }
 
+/* Returns `n` copies of `line`, followed by `suffix`. */
 static char *repeat(const char *line, size_t n, const char *suffix)
 {
 	struct sw_buf b = SW_BUF_INIT(2 * YAML_BYTES_MAX);
@@ -118,7 +122,7 @@ static void only_the_reset_and_override_tags_have_an_effect(void **state)
 	}
 }
 
-static void errors_report_their_position_and_reason(void **state)
+static void each_error_includes_its_position_and_reason(void **state)
 {
 	static const char *const rows[][2] = {
 		{"a: &x [*x]", "f:1:8: alias *x refers to a value that contains it"},
@@ -188,7 +192,7 @@ int main(void)
 		cmocka_unit_test(nodes_record_their_start_and_end_positions),
 		cmocka_unit_test(only_non_null_scalars_have_text),
 		cmocka_unit_test(only_the_reset_and_override_tags_have_an_effect),
-		cmocka_unit_test(errors_report_their_position_and_reason),
+		cmocka_unit_test(each_error_includes_its_position_and_reason),
 		cmocka_unit_test(a_file_has_at_most_100000_values),
 		cmocka_unit_test(only_the_first_10000_anchors_are_kept),
 		cmocka_unit_test(a_file_is_limited_to_4_mb),

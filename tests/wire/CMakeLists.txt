@@ -1,16 +1,16 @@
 # Tests our RPC server with a stock gRPC client (python3-grpcio). The test encodes its messages by hand, so no gRPC
 # code generator is needed.
-set(out ${CMAKE_CURRENT_BINARY_DIR})
+set(generated_dir ${CMAKE_CURRENT_BINARY_DIR})
 pkg_get_variable(PROTOBUFC_INCLUDE libprotobuf-c includedir)
 add_custom_command(
-	OUTPUT ${out}/wire.pb-c.c ${out}/wire.pb-c.h
+	OUTPUT ${generated_dir}/wire.pb-c.c ${generated_dir}/wire.pb-c.h
 	COMMAND ${PROTOC_C} --proto_path=${CMAKE_CURRENT_SOURCE_DIR} --proto_path=${PROTOBUFC_INCLUDE}
-		--c_out=${out} wire.proto
+		--c_out=${generated_dir} wire.proto
 	DEPENDS wire.proto)
-add_library(wire_schema STATIC ${out}/wire.pb-c.c)
+add_library(wire_schema STATIC ${generated_dir}/wire.pb-c.c)
 target_compile_options(wire_schema PRIVATE -w)
 target_link_libraries(wire_schema PUBLIC PkgConfig::PROTOBUFC)
-target_include_directories(wire_schema PUBLIC ${out})
+target_include_directories(wire_schema PUBLIC ${generated_dir})
 add_executable(wire_server server.c)
 target_link_libraries(wire_server PRIVATE sw_flags sw_rpc wire_schema)
 add_test(NAME wire.grpc COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/test_wire.py

@@ -28,85 +28,88 @@ static void unary_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 /* ---- Server stream: sends the same message `count` times ---- */
 
-/* The state of a server stream. Client streams use the same struct, but only its `count`. */
-struct counter {
+/*
+ * The state of a streaming call. A server stream sends `count` copies of `data`. A client stream
+ * uses only `count`, for the number of messages received.
+ */
+struct call_state {
 	ProtobufCBinaryData data;
-	uint32_t sent, count;
+	uint32_t n_sent, count;
 };
 
 static void send_remaining_messages(struct rpc_stream *s, void *arg)
 {
-	struct counter *counter = arg;
+	struct call_state *state = arg;
 
-	for (; counter->sent < counter->count; counter->sent++) {
+	for (; state->n_sent < state->count; state->n_sent++) {
 		Wire__Msg m = WIRE__MSG__INIT;
 
-		m.data = counter->data;
-		m.count = counter->sent + 1;
+		m.data = state->data;
+		m.count = state->n_sent + 1;
 		if (!rpc_stream_send(s, &m.base))
 			return;
 	}
 	rpc_stream_finish(s, NULL);
 }
 
-static void counter_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
-	struct counter *counter = arg;
+	struct call_state *state = arg;
 
 	(void)s, (void)status;
-	free(counter->data.data);
-	free(counter);
+	free(state->data.data);
+	free(state);
 }
 
-static const struct rpc_stream_ops repeat_ops = {.on_writable = send_remaining_messages,
-						 .on_end = counter_on_end};
+static const struct rpc_stream_ops server_stream_ops = {.on_writable = send_remaining_messages,
+							.on_end = stream_on_end};
 
-static void repeat_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void server_stream_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Wire__Msg *request = (const Wire__Msg *)m;
-	struct counter *counter = sw_new(struct counter);
+	struct call_state *state = sw_new(struct call_state);
 
 	(void)arg;
-	counter->count = request->count;
+	state->count = request->count;
 	if (request->data.len > 0)
-		counter->data.data = sw_memdup(request->data.data, request->data.len);
-	counter->data.len = request->data.len;
-	rpc_stream_set_ops(s, &repeat_ops, counter);
-	send_remaining_messages(s, counter);
+		state->data.data = sw_memdup(request->data.data, request->data.len);
+	state->data.len = request->data.len;
+	rpc_stream_set_ops(s, &server_stream_ops, state);
+	send_remaining_messages(s, state);
 }
 
 /* ---- Client stream: counts the messages ---- */
 
-static void count_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void client_stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	struct counter *counter = arg;
+	struct call_state *state = arg;
 
 	(void)s, (void)m;
-	counter->count++;
+	state->count++;
 }
 
-static void count_on_half_close(struct rpc_stream *s, void *arg)
+static void client_stream_on_half_close(struct rpc_stream *s, void *arg)
 {
-	struct counter *counter = arg;
+	struct call_state *state = arg;
 	Wire__Msg m = WIRE__MSG__INIT;
 
-	m.count = counter->count;
+	m.count = state->count;
 	rpc_stream_reply(s, &m.base);
 }
 
-static const struct rpc_stream_ops count_ops = {
-	.on_message = count_on_message,
-	.on_half_close = count_on_half_close,
-	.on_end = counter_on_end,
+static const struct rpc_stream_ops client_stream_ops = {
+	.on_message = client_stream_on_message,
+	.on_half_close = client_stream_on_half_close,
+	.on_end = stream_on_end,
 };
 
-static void count_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void client_stream_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	(void)m, (void)arg;
-	rpc_stream_set_ops(s, &count_ops, sw_new(struct counter));
+	rpc_stream_set_ops(s, &client_stream_ops, sw_new(struct call_state));
 }
 
-/* ---- Bidi: echoes each message ---- */
+/* ---- Bidirectional stream: echoes each message ---- */
 
 static void bidi_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -131,6 +134,8 @@ static void bidi_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	(void)m;
 	rpc_stream_set_ops(s, &bidi_ops, arg);
 }
+
+/* ---- Calls that fail or never finish ---- */
 
 static void error_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -157,8 +162,10 @@ static void slow_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	rpc_stream_set_ops(s, &slow_ops, arg);
 }
 
+/* ---- The method table ---- */
+
 /* The roles that may call every method except "Manager". */
-#define MEMBER_ROLES (RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL)
+#define DEFAULT_ROLES (RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL)
 #define METHOD(name, call_kind, allowed_roles, fn)                                            \
 	{                                                                                     \
 		.path = "/wire.Echo/" name, .in = &wire__msg__descriptor,                     \
@@ -167,12 +174,12 @@ static void slow_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	}
 
 static const struct rpc_method methods[] = {
-	METHOD("Unary", RPC_UNARY, MEMBER_ROLES, unary_on_call),
-	METHOD("Server", RPC_SERVER_STREAM, MEMBER_ROLES, repeat_on_call),
-	METHOD("Client", RPC_CLIENT_STREAM, MEMBER_ROLES, count_on_call),
-	METHOD("Bidi", RPC_BIDI, MEMBER_ROLES, bidi_on_call),
-	METHOD("Error", RPC_UNARY, MEMBER_ROLES, error_on_call),
-	METHOD("Slow", RPC_UNARY, MEMBER_ROLES, slow_on_call),
+	METHOD("Unary", RPC_UNARY, DEFAULT_ROLES, unary_on_call),
+	METHOD("Server", RPC_SERVER_STREAM, DEFAULT_ROLES, server_stream_on_call),
+	METHOD("Client", RPC_CLIENT_STREAM, DEFAULT_ROLES, client_stream_on_call),
+	METHOD("Bidi", RPC_BIDI, DEFAULT_ROLES, bidi_on_call),
+	METHOD("Error", RPC_UNARY, DEFAULT_ROLES, error_on_call),
+	METHOD("Slow", RPC_UNARY, DEFAULT_ROLES, slow_on_call),
 	METHOD("Manager", RPC_UNARY, RPC_ROLE_MANAGER, unary_on_call),
 	{0},
 };
