@@ -135,28 +135,28 @@ void msg_text_put(const ProtobufCMessage *m, struct sw_buf *out)
 		put_field(m, &m->descriptor->fields[i], out);
 }
 
-void msg_text_put_edit(const ProtobufCMessage *old, const ProtobufCMessage *next,
+void msg_text_put_edit(const ProtobufCMessage *before, const ProtobufCMessage *after,
 		       struct sw_buf *out)
 {
-	for (unsigned i = 0; i < old->descriptor->n_fields; i++) {
-		const ProtobufCFieldDescriptor *f = &old->descriptor->fields[i];
-		sw_auto(sw_buf) struct sw_buf old_text = SW_BUF_INIT(out->max),
-					      next_text = SW_BUF_INIT(out->max);
+	for (unsigned i = 0; i < before->descriptor->n_fields; i++) {
+		const ProtobufCFieldDescriptor *f = &before->descriptor->fields[i];
+		sw_auto(sw_buf) struct sw_buf before_text = SW_BUF_INIT(out->max),
+					      after_text = SW_BUF_INIT(out->max);
 
-		put_field(old, f, &old_text);
-		put_field(next, f, &next_text);
-		if (sw_streq(sw_buf_str(&old_text), sw_buf_str(&next_text)))
+		put_field(before, f, &before_text);
+		put_field(after, f, &after_text);
+		if (sw_streq(sw_buf_str(&before_text), sw_buf_str(&after_text)))
 			continue;
-		if (next_text.len == 0) {
+		if (after_text.len == 0) {
 			sw_buf_addf(out, " -%s", f->name);
-		} else if (old_text.len > 0 && f->type == PROTOBUF_C_TYPE_MESSAGE &&
+		} else if (before_text.len > 0 && f->type == PROTOBUF_C_TYPE_MESSAGE &&
 			   f->label != PROTOBUF_C_LABEL_REPEATED) {
 			sw_buf_addf(out, " %s {", f->name);
-			msg_text_put_edit(*(void *const *)((const char *)old + f->offset),
-					  *(void *const *)((const char *)next + f->offset), out);
+			msg_text_put_edit(*(void *const *)((const char *)before + f->offset),
+					  *(void *const *)((const char *)after + f->offset), out);
 			sw_buf_adds(out, " }");
 		} else {
-			put_field(next, f, out);
+			put_field(after, f, out);
 		}
 	}
 }
@@ -174,7 +174,7 @@ static const char *skip_space(const char *s)
 	return s + strspn(s, " ");
 }
 
-/* Reads a word or a quoted string. The caller frees. */
+/* Reads a word or a quoted string. The caller frees the result. */
 static char *read_word(const char **cursor)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
@@ -265,9 +265,8 @@ static void read_value(const ProtobufCFieldDescriptor *f, void *p, const char **
 }
 
 /*
- * Resets a field to its default. To free an old value of any type, this moves it into a scratch
- * message and frees that message. If the field has an item count or a oneof case, that is moved
- * too.
+ * Resets a field to its default. The old value, along with its item count or oneof case, is moved
+ * into a scratch message. Freeing that message frees the value, whatever its type.
  */
 static void clear_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
@@ -291,7 +290,7 @@ static void clear_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 static void read_fields(ProtobufCMessage *message, const char **cursor)
 {
 	const ProtobufCMessageDescriptor *d = message->descriptor;
-	sw_autofree bool *seen = sw_new_n(bool, d->n_fields + 1);
+	sw_autofree bool *is_list_started = sw_new_n(bool, d->n_fields + 1);
 	char *base = (char *)message;
 
 	for (*cursor = skip_space(*cursor); **cursor != 0 && **cursor != '}';) {
@@ -311,9 +310,10 @@ static void read_fields(ProtobufCMessage *message, const char **cursor)
 			       size = type_size(f->type);
 			char **list = (char **)(base + f->offset);
 
-			if (!seen[f - d->fields]) /* the first item replaces the old list */
+			/* The first item replaces the old list. */
+			if (!is_list_started[f - d->fields])
 				clear_field(message, f);
-			seen[f - d->fields] = true;
+			is_list_started[f - d->fields] = true;
 			*list = sw_realloc(*list, (*n + 1) * size);
 			memset(*list + *n * size, 0, size);
 			read_value(f, *list + (*n)++ * size, cursor);

@@ -13,12 +13,12 @@ void msg_text_put(const ProtobufCMessage *m, struct sw_buf *out);
 /** Parses a message, which the caller frees. A syntax error aborts the program. */
 void *msg_text_read(const ProtobufCMessageDescriptor *d, const char *text);
 /**
- * Changes only the fields that appear in `text`. Nested messages are edited in the same way, a list
- * is replaced as a whole, and `-name` clears a field.
+ * Changes only the fields that appear in `text`. Nested messages are edited recursively, but lists
+ * are replaced as a whole. "-FIELD" clears a field.
  */
 void msg_text_edit(void *m, const char *text);
-/** Appends the edit that turns `old` into `next`. */
-void msg_text_put_edit(const ProtobufCMessage *old, const ProtobufCMessage *next,
+/** Appends the text that msg_text_edit would need to turn `before` into `after`. */
+void msg_text_put_edit(const ProtobufCMessage *before, const ProtobufCMessage *after,
 		       struct sw_buf *out);
 /**
  * Parses an ID in base 36. Leading zeros may be left out, so a short word such as "n1" is a valid

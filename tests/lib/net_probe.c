@@ -24,7 +24,7 @@
 
 enum {
 	MAX_SOCKETS = 16,
-	DNS_SERVERS = 2,
+	N_DNS_SERVERS = 2,
 	FIRST_CLIENT_PORT = 20000,
 	MAX_LISTED_RECORDS = 8,
 	TEXT_MAX = 4096
@@ -36,10 +36,11 @@ static struct probe {
 	int home_ns;              /* the namespace in which the test runs */
 	int sockets[MAX_SOCKETS]; /* a stack, with the DNS servers at the bottom */
 	size_t n_sockets;
-	char **flows; /* each added flow's arguments; flow i uses port FIRST_CLIENT_PORT + i */
+	char **flows; /* the arguments of each probe_add_flow call, in order */
 	char **lines; /* result lines, not yet sorted */
 } probe;
 
+/* `name` is "host", "gate" (the namespace for published ports), or a task or network ID. */
 static void enter_namespace(const char *name)
 {
 	sw_autofree char *pattern = NULL;
@@ -78,7 +79,7 @@ static void put_sorted_lines(void)
 		sw_buf_addf(probe.out, "%s\n", *l);
 }
 
-void probe_shell(char *args)
+void probe_run_shell(char *args)
 {
 	char line[TEXT_MAX];
 	FILE *f;
@@ -154,7 +155,7 @@ void probe_list_links(char *args)
 	rtnetlink_close(rtnl);
 }
 
-/* ---- tracked connections ---- */
+/* ---- flows (conntrack entries) ---- */
 
 static struct nfct_handle *open_conntrack(const char *ns)
 {
@@ -167,18 +168,18 @@ static struct nfct_handle *open_conntrack(const char *ns)
 	return h;
 }
 
-static void set_address(struct nf_conntrack *ct, enum nf_conntrack_attr ipv4,
-			enum nf_conntrack_attr ipv6, const char *text)
+static void set_address(struct nf_conntrack *ct, enum nf_conntrack_attr ipv4_attr,
+			enum nf_conntrack_attr ipv6_attr, const char *text)
 {
 	uint8_t family = strchr(text, ':') != NULL ? AF_INET6 : AF_INET;
 	struct in6_addr a;
 
 	assert_int_equal(inet_pton(family, text, &a), 1);
 	nfct_set_attr_u8(ct, ATTR_L3PROTO, family);
-	nfct_set_attr(ct, family == AF_INET6 ? ipv6 : ipv4, &a);
+	nfct_set_attr(ct, family == AF_INET6 ? ipv6_attr : ipv4_attr, &a);
 }
 
-/* Each connection gets a different client port, by which probe_list_flows identifies its entry. */
+/* Flow i gets the client port FIRST_CLIENT_PORT + i, so that probe_list_flows can identify it. */
 void probe_add_flow(char *args)
 {
 	struct nfct_handle *h = open_conntrack(transcript_word(&args));
@@ -231,10 +232,10 @@ void probe_list_flows(char *args)
 /* ---- sockets ---- */
 
 /*
- * Opens a socket in the namespace, and pushes it on probe.sockets. Binds it to the address if
- * `binds` is set, and connects it otherwise.
+ * Opens a socket in the namespace `ns`, and pushes it onto probe.sockets. Binds it to the address
+ * if `should_bind` is set, and connects it otherwise.
  */
-static int push_socket(const char *ns, int type, bool binds, const char *address, int port)
+static int push_socket(const char *ns, int type, bool should_bind, const char *address, int port)
 {
 	struct sockaddr_in6 a = {.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)port)};
 	struct addr_bind parsed;
@@ -245,7 +246,7 @@ static int push_socket(const char *ns, int type, bool binds, const char *address
 	enter_namespace(ns);
 	fd = probe.sockets[probe.n_sockets++] = socket(AF_INET6, type | SOCK_CLOEXEC, 0);
 	ns_return(probe.home_ns);
-	assert_int_equal((binds ? bind : connect)(fd, (struct sockaddr *)&a, sizeof a), 0);
+	assert_int_equal((should_bind ? bind : connect)(fd, (struct sockaddr *)&a, sizeof a), 0);
 	return fd;
 }
 
@@ -281,15 +282,15 @@ void probe_await_close(char *args)
 
 /* ---- DNS ---- */
 
-void probe_query(char *args)
+void probe_send_dns_query(char *args)
 {
-	static const uint8_t opt[11] = {0, 0, DNS_OPT, 4}; /* EDNS: replies of up to 1,024 bytes */
+	static const uint8_t edns_record[11] = {0, 0, DNS_OPT, 4}; /* allows 1,024-byte replies */
 	int fd = push_socket(transcript_word(&args), SOCK_DGRAM, false, "127.0.0.11", 53);
 	char *name = transcript_word(&args);
 	/*
-	 * Bytes 0 and 1 are an arbitrary ID. Byte 2 has either the STATUS opcode or the "recursion
-	 * desired" flag. Byte 5 is the number of questions, and byte 11 the number of additional
-	 * records (1 with EDNS).
+	 * Bytes 0 and 1 are an arbitrary ID. Byte 2 holds either the STATUS opcode or the
+	 * "recursion desired" flag. Byte 5 is the number of questions, and byte 11 the number of
+	 * additional records (1 with EDNS).
 	 */
 	uint8_t query[DNS_UDP_SIZE] = {
 		7, 9,
@@ -303,8 +304,8 @@ void probe_query(char *args)
 	/* The name's terminating zero is followed by a 16-bit type and a 16-bit class. */
 	query[n + 2] = sw_streq(args, "ptr") ? DNS_PTR : sw_streq(args, "aaaa") ? DNS_AAAA : DNS_A;
 	query[n + 4] = sw_streq(args, "chaos") ? 3 : DNS_IN;
-	memcpy(query + n + 5, opt, sizeof opt);
-	assert_true(send(fd, query, n + 5 + query[11] * sizeof opt, 0) > 0);
+	memcpy(query + n + 5, edns_record, sizeof edns_record);
+	assert_true(send(fd, query, n + 5 + query[11] * sizeof edns_record, 0) > 0);
 }
 
 static void answer_query(int fd, uint32_t address)
@@ -336,7 +337,7 @@ static char *record_text(const uint8_t *r)
 	return sw_buf_take(&b);
 }
 
-void probe_await_reply(char *args)
+void probe_await_dns_reply(char *args)
 {
 	static const char *const rcode_names[16] = {"no records", "FORMERR", "SERVFAIL", "NXDOMAIN",
 						    "NOTIMP"};
@@ -347,11 +348,11 @@ void probe_await_reply(char *args)
 	while (recv(fd, reply, sizeof reply, MSG_DONTWAIT) < 0) {
 		poll(&(struct pollfd){uv_backend_fd(probe.loop), POLLIN}, 1, 1);
 		uv_run(probe.loop, UV_RUN_NOWAIT);
-		for (uint32_t i = 0; i < DNS_SERVERS; i++)
+		for (uint32_t i = 0; i < N_DNS_SERVERS; i++)
 			answer_query(probe.sockets[i], INADDR_LOOPBACK + 1 + i);
 	}
 	/*
-	 * Bytes 0 and 1 are the ID. Byte 2 has the truncation flag, byte 3 the RCODE, and byte 7
+	 * Bytes 0 and 1 are the ID. Byte 2 holds the truncation flag, byte 3 the RCODE, and byte 7
 	 * the number of answers.
 	 */
 	assert_true(reply[0] == 7 && reply[1] == 9);

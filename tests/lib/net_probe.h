@@ -1,7 +1,8 @@
 /**
- * Transcript commands that inspect a host's networks from outside, for unit/test_net_host.c. The
- * comments give each command's arguments. NS is "host", "gate", or the ID of a task or network
- * whose namespace is in /run/netns.
+ * Commands that the transcripts (test scripts) of unit/test_net_host.c use to inspect a host's
+ * networks. Each command's comment begins with its arguments. NS selects a network namespace: it is
+ * "host", "gate" (the namespace for published ports and outgoing traffic), or the ID of a task or
+ * network whose namespace is in /run/netns.
  */
 #pragma once
 
@@ -17,15 +18,18 @@ void probe_begin(uv_loop_t *loop, struct sw_buf *out);
 void probe_end(void);
 
 /** NS COMMAND: runs a shell command. */
-void probe_shell(char *args);
-/** NS: lists interfaces with their addresses, and the entries of the VXLAN device. */
+void probe_run_shell(char *args);
+/**
+ * NS: lists the interfaces with their addresses, then the forwarding entries, neighbors and default
+ * routes.
+ */
 void probe_list_links(char *args);
 /**
- * NS udp|tcp|closed DESTINATION PORT RECEIVER [MARK]: adds a conntrack entry for a connection to
- * DESTINATION that NAT has redirected to RECEIVER.
+ * NS udp|tcp|closed DESTINATION PORT RECEIVER [MARK]: adds a flow (a conntrack entry) for a
+ * connection to DESTINATION that NAT has redirected to RECEIVER.
  */
 void probe_add_flow(char *args);
-/** NS: lists the connections that probe_add_flow added and that still exist. */
+/** NS: lists the added flows that still exist. */
 void probe_list_flows(char *args);
 /** NS tcp|udp ADDRESS PORT: occupies a port until the end of the transcript. */
 void probe_listen(char *args);
@@ -36,8 +40,8 @@ void probe_listen(char *args);
 void probe_connect(char *args);
 void probe_await_close(char *args);
 /**
- * NS NAME [ptr|aaaa|chaos|status|edns]: sends a DNS query. probe_await_reply waits for the reply to
- * the newest pending query, and prints it.
+ * NS NAME [ptr|aaaa|chaos|status|edns]: sends a DNS query. probe_await_dns_reply waits for the
+ * reply to the newest pending query, and prints it.
  */
-void probe_query(char *args);
-void probe_await_reply(char *args);
+void probe_send_dns_query(char *args);
+void probe_await_dns_reply(char *args);

@@ -14,20 +14,21 @@
 
 enum { MAX_BYTES = 64 << 20, MAX_CONNECTIONS = 64, TLS_HANDSHAKE = 22 };
 
+/* A blob, a manifest or an unfinished upload. */
 struct item {
 	char *type; /* the Content-Type */
 	struct sw_buf content;
 };
 
 static struct {
-	int listen_fd, conns[MAX_CONNECTIONS];
+	int listen_fd, conn_fds[MAX_CONNECTIONS];
 	char host[32];
 	pthread_t accept_thread, conn_threads[MAX_CONNECTIONS];
 	unsigned n_conns;
 	pthread_mutex_t lock;    /* protects the fields below */
-	struct sw_strmap items;  /* "/v2/REPOSITORY/blobs/DIGEST", "…/manifests/TAG" */
+	struct sw_strmap items;  /* by path, such as "/v2/REPOSITORY/blobs/DIGEST" */
 	struct sw_buf log;       /* "METHOD PATH" for each authorized request */
-	int64_t cut_after_bytes; /* see registry_cut_off_next_blob; 0 for no cut */
+	int64_t cut_after_bytes; /* see registry_cut_off_next_blob; 0 disables this */
 } registry = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 struct request {
@@ -39,14 +40,14 @@ struct request {
 
 /* ---- HTTP ---- */
 
-/* Returns a header's value, or NULL; the caller frees. */
+/* Returns a header's value, which the caller frees, or NULL. */
 static char *get_header(const struct request *r, const char *name)
 {
-	sw_autofree char *line = sw_asprintf("\r\n%s: ", name);
-	const char *found = strcasestr(sw_buf_str(&r->raw), line);
+	sw_autofree char *prefix = sw_asprintf("\r\n%s: ", name);
+	const char *found = strcasestr(sw_buf_str(&r->raw), prefix);
 
 	return found != NULL && found < r->body
-		       ? sw_strndup(found + strlen(line), strcspn(found + strlen(line), "\r"))
+		       ? sw_strndup(found + strlen(prefix), strcspn(found + strlen(prefix), "\r"))
 		       : NULL;
 }
 
@@ -59,12 +60,12 @@ static bool read_more(int fd, struct request *r)
 }
 
 /*
- * Returns false at the end of the stream, and for a TLS handshake: clients try HTTPS first, and
- * fall back to HTTP when the connection closes.
+ * Returns false at the end of the stream, or if the client starts a TLS handshake. Clients try
+ * HTTPS first, and fall back to HTTP when the connection closes.
  */
 static bool read_request(int fd, struct request *r)
 {
-	sw_autofree char *length = NULL;
+	sw_autofree char *content_length = NULL;
 	const char *end = NULL, *s;
 	size_t head_len;
 
@@ -76,8 +77,8 @@ static bool read_request(int fd, struct request *r)
 	}
 	head_len = (size_t)(end + 4 - r->raw.data);
 	r->body = r->raw.data + head_len;
-	length = get_header(r, "Content-Length");
-	r->body_len = length != NULL ? strtoul(length, NULL, 10) : 0;
+	content_length = get_header(r, "Content-Length");
+	r->body_len = content_length != NULL ? strtoul(content_length, NULL, 10) : 0;
 	while (r->raw.len < head_len + r->body_len)
 		if (!read_more(fd, r))
 			return false;
@@ -165,16 +166,18 @@ static void begin_upload(const char *repository)
 /* Handles a cross-repository mount, or one step of an upload (start, chunk or end). */
 static void handle_upload(const struct request *r, struct sw_buf *out)
 {
-	const char *digest = strstr(r->path, "digest="), *mount = strstr(r->path, "mount=");
+	const char *digest_param = strstr(r->path, "digest="),
+		   *mount_param = strstr(r->path, "mount=");
 	/* `repository` is the start of the path, "/v2/NAME". */
 	sw_autofree char *repository = sw_strndup(r->path, strcspn(r->path + 4, "/") + 4);
 	sw_autofree char *upload_path = sw_strndup(r->path, strcspn(r->path, "?"));
 	sw_autofree char *headers = sw_asprintf("Location: %s/blobs/uploads/1\r\n", repository);
 	struct item *item = sw_strmap_get(&registry.items, upload_path);
 
-	if (mount != NULL) {
-		const char *from_repository = strstr(mount, "&from=") + 6;
-		sw_autofree char *blob_digest = sw_strndup(mount + 6, strcspn(mount + 6, "&"));
+	if (mount_param != NULL) {
+		const char *from_repository = strstr(mount_param, "&from=") + 6;
+		sw_autofree char *blob_digest =
+			sw_strndup(mount_param + 6, strcspn(mount_param + 6, "&"));
 		sw_autofree char *from_path = sw_asprintf("/v2/%s/blobs/%s", from_repository,
 							  blob_digest),
 				 *to_path = sw_asprintf("%s/blobs/%s", repository, blob_digest);
@@ -184,12 +187,13 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 			store_item(false, to_path, item->type, item->content.data,
 				   item->content.len);
 		put_response_head(out, item != NULL ? "201 Created" : "202 Accepted", headers, 0);
-	} else if (digest != NULL) {
-		sw_autofree char *path = sw_asprintf("%s/blobs/%s", repository, digest + 7);
+	} else if (digest_param != NULL) {
+		sw_autofree char *path = sw_asprintf("%s/blobs/%s", repository, digest_param + 7);
 		char hex[SW_SHA256_HEX_SIZE];
 		bool digest_matches =
-			item != NULL && sw_ends_with(digest, sw_sha256_hex(item->content.data,
-									   item->content.len, hex));
+			item != NULL &&
+			sw_ends_with(digest_param,
+				     sw_sha256_hex(item->content.data, item->content.len, hex));
 
 		if (digest_matches)
 			store_item(false, path, "application/octet-stream", item->content.data,
@@ -207,7 +211,7 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 static void handle_request(const struct request *r, struct sw_buf *out)
 {
 	sw_autofree char *auth = get_header(r, "Authorization"),
-			 *type = get_header(r, "Content-Type"), *by_digest = NULL;
+			 *type = get_header(r, "Content-Type"), *digest_path = NULL;
 	char hex[SW_SHA256_HEX_SIZE];
 
 	if (sw_skip_prefix(r->path, "/files/") != NULL) {
@@ -224,10 +228,10 @@ static void handle_request(const struct request *r, struct sw_buf *out)
 	if (strstr(r->path, "/blobs/uploads/") != NULL) {
 		handle_upload(r, out);
 	} else if (sw_streq(r->method, "PUT")) {
-		by_digest = sw_asprintf("%.*s/sha256:%s", (int)(strrchr(r->path, '/') - r->path),
-					r->path, sw_sha256_hex(r->body, r->body_len, hex));
+		digest_path = sw_asprintf("%.*s/sha256:%s", (int)(strrchr(r->path, '/') - r->path),
+					  r->path, sw_sha256_hex(r->body, r->body_len, hex));
 		store_item(false, r->path, type, r->body, r->body_len);
-		store_item(false, by_digest, type, r->body, r->body_len);
+		store_item(false, digest_path, type, r->body, r->body_len);
 		put_response_head(out, "201 Created", "", 0);
 	} else {
 		handle_get(r, out);
@@ -238,14 +242,14 @@ static void handle_request(const struct request *r, struct sw_buf *out)
 static bool send_response(int fd, const struct request *r, const struct sw_buf *out)
 {
 	size_t n = out->len;
-	bool cut = false;
+	bool is_cut_off = false;
 
 	pthread_mutex_lock(&registry.lock);
 	if (registry.cut_after_bytes > 0 && sw_streq(r->method, "GET") &&
 	    strstr(r->path, "/blobs/") != NULL && (int64_t)out->len > registry.cut_after_bytes) {
 		n = (size_t)registry.cut_after_bytes;
 		registry.cut_after_bytes = 0;
-		cut = true;
+		is_cut_off = true;
 	}
 	pthread_mutex_unlock(&registry.lock);
 	for (size_t offset = 0; offset < n;) {
@@ -255,7 +259,7 @@ static bool send_response(int fd, const struct request *r, const struct sw_buf *
 			return false;
 		offset += (size_t)sent;
 	}
-	return !cut;
+	return !is_cut_off;
 }
 
 static void *serve_connection(void *arg)
@@ -288,9 +292,9 @@ static void *accept_connections(void *arg)
 	(void)arg;
 	while (registry.n_conns < MAX_CONNECTIONS &&
 	       (fd = accept(registry.listen_fd, NULL, NULL)) >= 0) {
-		registry.conns[registry.n_conns] = fd;
+		registry.conn_fds[registry.n_conns] = fd;
 		pthread_create(&registry.conn_threads[registry.n_conns], NULL, serve_connection,
-			       &registry.conns[registry.n_conns]);
+			       &registry.conn_fds[registry.n_conns]);
 		registry.n_conns++;
 	}
 	return NULL;
@@ -346,9 +350,9 @@ void registry_stop(void)
 	shutdown(registry.listen_fd, SHUT_RDWR);
 	pthread_join(registry.accept_thread, NULL);
 	for (unsigned i = 0; i < registry.n_conns; i++) {
-		shutdown(registry.conns[i], SHUT_RDWR);
+		shutdown(registry.conn_fds[i], SHUT_RDWR);
 		pthread_join(registry.conn_threads[i], NULL);
-		close(registry.conns[i]);
+		close(registry.conn_fds[i]);
 	}
 	close(registry.listen_fd);
 	sw_strmap_fini(&registry.items, item_free);

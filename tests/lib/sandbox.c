@@ -76,7 +76,7 @@ char *sandbox_blob_name(const char *hex)
 	return name ?: sw_strdup("?");
 }
 
-/* Replaces each {NAME} with the hash of blobs/NAME. The caller frees. */
+/* Replaces each {NAME} with the hash of blobs/NAME. The caller frees the result. */
 static char *expand_hashes(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
@@ -145,13 +145,16 @@ int sandbox_replay(const struct sandbox *s)
 		return 77;
 	}
 	SW_ASSERT(mkdtemp(temp_dir) != NULL && unshare(CLONE_NEWPID) == 0);
-	/* On a timeout the parent dies, and PR_SET_PDEATHSIG below ends the whole namespace. */
+	/*
+	 * The alarm kills the parent. PR_SET_PDEATHSIG then kills the child, and with it every
+	 * process in the PID namespace.
+	 */
 	alarm(TIME_LIMIT_S);
 	if ((pid = fork()) != 0) {
 		int status = sw_child_wait(pid);
 
 		rmdir(temp_dir);
-		/* Skips LeakSanitizer, which can't fork once the PID namespace has ended. */
+		/* _exit skips LeakSanitizer, which can't fork once the PID namespace is gone. */
 		_exit(status);
 	}
 	prctl(PR_SET_PDEATHSIG, SIGKILL);

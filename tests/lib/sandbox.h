@@ -1,18 +1,19 @@
 /**
- * Runs transcripts (lib/transcript.h) that work with real files and processes. The "sandbox" here
- * is not a task's network namespace, but the test's own mount, PID and cgroup namespaces. Each
- * transcript starts in an empty working folder on a tmpfs.
+ * Runs transcripts (test scripts; see lib/transcript.h) that work with real files and processes.
+ * They run in a sandbox made of private mount, PID and cgroup namespaces. Each transcript starts in
+ * an empty working folder on a tmpfs.
  *
- * A line that starts with "$ " is a shell command, which can use the functions in the helpers.sh
- * next to the transcript. In commands and results, {NAME} stands for the SHA-256 hash of the file
- * blobs/NAME, and {?} for any other hash. Results show paths relative to the working folder.
+ * A line that starts with "$ " is a shell command, which can call the functions defined in
+ * helpers.sh in the transcript's folder. In commands and results, {NAME} stands for the SHA-256
+ * hash of the file blobs/NAME, and {?} for any other hash. Results show paths relative to the
+ * working folder.
  */
 #pragma once
 
 #include "tests/lib/transcript.h"
 
 struct sandbox {
-	const char *folder; /* below tests/data */
+	const char *folder; /* the transcripts' folder, relative to tests/data */
 	const struct transcript_command *commands;
 	size_t n_commands;
 	void (*begin)(void), (*end)(void); /* called for each file */
@@ -23,13 +24,14 @@ struct sandbox {
  * skipped.
  */
 int sandbox_replay(const struct sandbox *s);
-/** Adds a line to the result of the current command. Only one thread may call it at a time. */
+/** Adds a line to the result of the current command. It is not thread-safe. */
 void sandbox_print(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /** Returns true if `rc` is 0, and prints the error otherwise. */
 bool sandbox_check(int rc, const struct sw_error *err);
 /** Runs a shell command, and prints its output, followed by its exit status if that is not 0. */
 void sandbox_shell(const char *command);
 /**
- * Returns the name of the file in blobs/ whose hash starts with `hex`, or "?". The caller frees.
+ * Returns the name of the file in blobs/ whose hash starts with `hex`, or "?" if there is none. The
+ * caller frees the result.
  */
 char *sandbox_blob_name(const char *hex);

@@ -27,17 +27,16 @@ static const struct script *script;
 static char temp_dir[] = "/tmp/script.XXXXXX", failing_operation[32];
 static pthread_mutex_t results_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct sw_buf results = SW_BUF_INIT(MAX_TEXT), thread_results = SW_BUF_INIT(MAX_TEXT);
-/* `stream` points to the stream that was opened last. */
-static struct rpc_stream streams[MAX_STREAMS], *stream = streams;
+static struct rpc_stream streams[MAX_STREAMS], *latest_stream = streams;
 static bool stream_is_full, ignore_threads;
-static unsigned baseline_asyncs; /* the number of async handles while no thread is working */
-static unsigned refused_sends;
-static uint64_t deadline_ms; /* of incoming calls, on the frozen clock */
+static unsigned n_idle_async_handles; /* the count while no thread is working */
+static unsigned n_refused_sends;
+static uint64_t call_deadline_ms; /* for incoming calls; measured on the frozen clock */
 static struct unary_call {
 	const struct rpc_method *method;
 	void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
 	void *arg;
-} unary_calls[64]; /* the agent's calls that have no answer yet */
+} unary_calls[64]; /* the agent's calls that are waiting for a reply */
 static size_t n_unary_calls;
 
 void script_print(const char *fmt, ...)
@@ -78,20 +77,20 @@ int clock_gettime(clockid_t id, struct timespec *t)
 	return 0;
 }
 
-static void count_async(uv_handle_t *h, void *arg)
+static void count_if_async(uv_handle_t *h, void *arg)
 {
 	*(unsigned *)arg += h->type == UV_ASYNC;
 }
 
 /*
- * Each running thread outside libuv's pool holds an async handle, so counting the handles detects
- * those threads.
+ * Each running thread outside libuv's pool holds an async handle, so the number of handles shows
+ * whether any such thread is running.
  */
-static unsigned count_asyncs(void)
+static unsigned count_async_handles(void)
 {
 	unsigned n = 0;
 
-	uv_walk(&script_loop, count_async, &n);
+	uv_walk(&script_loop, count_if_async, &n);
 	return n;
 }
 
@@ -108,10 +107,10 @@ void script_settle(void)
 {
 	for (int idle_iterations = 0; idle_iterations < IDLE_ITERATIONS; idle_iterations++) {
 		uv_run(&script_loop, UV_RUN_NOWAIT);
-		if (stream->cancelled)
-			end_stream(stream, &(struct sw_error){.code = SW_ECANCELED});
+		if (latest_stream->cancelled)
+			end_stream(latest_stream, &(struct sw_error){.code = SW_ECANCELED});
 		if (script_loop.active_reqs.count > 0 ||
-		    (!ignore_threads && count_asyncs() > baseline_asyncs)) {
+		    (!ignore_threads && count_async_handles() > n_idle_async_handles)) {
 			idle_iterations = 0;
 			usleep(200);
 		}
@@ -122,10 +121,10 @@ void script_settle(void)
 
 static struct rpc_stream *open_stream(const ProtobufCMessageDescriptor *in)
 {
-	stream++;
-	SW_ASSERT(stream < streams + MAX_STREAMS);
-	stream->in = in;
-	return stream;
+	latest_stream++;
+	SW_ASSERT(latest_stream < streams + MAX_STREAMS);
+	latest_stream->in = in;
+	return latest_stream;
 }
 
 void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, void *arg)
@@ -137,7 +136,7 @@ void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	SW_ASSERT(s != NULL);
-	refused_sends += stream_is_full;
+	n_refused_sends += stream_is_full;
 	if (!stream_is_full)
 		print_message("", m);
 	return !stream_is_full;
@@ -189,7 +188,7 @@ const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s)
 uint64_t rpc_stream_deadline(const struct rpc_stream *s)
 {
 	(void)s;
-	return deadline_ms;
+	return call_deadline_ms;
 }
 
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o)
@@ -212,17 +211,17 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 {
 	(void)c, (void)timeout_ms;
 	rpc_stream_set_ops(open_stream(m->out), ops, arg);
-	return stream;
+	return latest_stream;
 }
 
 void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
 	       uint64_t timeout_ms,
 	       void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *), void *arg)
 {
-	sw_autofree char *name = sw_asprintf(" %s", strrchr(m->path, '/') + 1);
+	sw_autofree char *prefix = sw_asprintf(" %s", strrchr(m->path, '/') + 1);
 
 	SW_ASSERT(c != NULL && timeout_ms > 0 && n_unary_calls < SW_COUNT(unary_calls));
-	print_message(name, request);
+	print_message(prefix, request);
 	unary_calls[n_unary_calls++] = (struct unary_call){m, cb, arg};
 }
 
@@ -249,15 +248,15 @@ static void do_call(char *args)
 		m++;
 	request = msg_text_read(m->in, args);
 	m->handle(open_stream(m->in), request, script->arg);
-	if (*args != 0 && stream->ops != NULL && stream->ops->on_message != NULL)
-		stream->ops->on_message(stream, request, stream->arg);
+	if (*args != 0 && latest_stream->ops != NULL && latest_stream->ops->on_message != NULL)
+		latest_stream->ops->on_message(latest_stream, request, latest_stream->arg);
 }
 
 static void do_send(char *args)
 {
-	sw_automsg ProtobufCMessage *m = msg_text_read(stream->in, args);
+	sw_automsg ProtobufCMessage *m = msg_text_read(latest_stream->in, args);
 
-	stream->ops->on_message(stream, m, stream->arg);
+	latest_stream->ops->on_message(latest_stream, m, latest_stream->arg);
 }
 
 static void do_send_large(char *args)
@@ -273,23 +272,24 @@ static void do_send_large(char *args)
 static void do_half_close(char *args)
 {
 	(void)args;
-	stream->ops->on_half_close(stream, stream->arg);
+	latest_stream->ops->on_half_close(latest_stream, latest_stream->arg);
 }
 
 static void do_end(char *args)
 {
 	const struct sw_error status = parse_status(args);
 
-	for (struct rpc_stream *s = streams; s <= stream; s++)
+	for (struct rpc_stream *s = streams; s <= latest_stream; s++)
 		end_stream(s, &status);
 }
 
-static void do_stream(char *args)
+static void do_set_stream_state(char *args)
 {
 	stream_is_full = sw_streq(args, "full");
-	refused_sends = 0;
-	if (!stream_is_full && stream->ops != NULL && stream->ops->on_writable != NULL)
-		stream->ops->on_writable(stream, stream->arg);
+	n_refused_sends = 0;
+	if (!stream_is_full && latest_stream->ops != NULL &&
+	    latest_stream->ops->on_writable != NULL)
+		latest_stream->ops->on_writable(latest_stream, latest_stream->arg);
 }
 
 static void do_reply(char *args)
@@ -311,17 +311,17 @@ static void do_refuse(char *args)
 	call.cb(NULL, &err, call.arg);
 }
 
-static void do_wait(char *args)
+static void do_advance_clock(char *args)
 {
 	fake_now_ms += strtoull(args, NULL, 10);
 }
 
-static void do_deadline(char *args)
+static void do_set_deadline(char *args)
 {
-	deadline_ms = fake_now_ms + strtoull(args, NULL, 10);
+	call_deadline_ms = fake_now_ms + strtoull(args, NULL, 10);
 }
 
-static void do_fail(char *args)
+static void do_inject_failure(char *args)
 {
 	snprintf(failing_operation, sizeof failing_operation, "%s", args);
 }
@@ -332,19 +332,19 @@ static void do_ignore_threads(char *args)
 	ignore_threads = true;
 }
 
-static void do_until(char *args)
+static void do_wait_until(char *args)
 {
 	for (bool found = false; !found; usleep(200)) {
 		script_settle();
 		pthread_mutex_lock(&results_lock);
 		found = strstr(sw_buf_str(&results), args) != NULL ||
 			strstr(sw_buf_str(&thread_results), args) != NULL ||
-			(sw_streq(args, "blocked") && refused_sends > 0);
+			(sw_streq(args, "blocked") && n_refused_sends > 0);
 		pthread_mutex_unlock(&results_lock);
 	}
 }
 
-static void do_hide(char *args)
+static void do_discard_results(char *args)
 {
 	(void)args;
 	pthread_mutex_lock(&results_lock);
@@ -361,22 +361,24 @@ static void do_repeat(char *args)
 		run_command(args);
 }
 
+/* Each comment gives the command's arguments, if any, and then what the command does. */
 static const struct transcript_command commands[] = {
 	{"call", do_call},             /* METHOD FIELDS: calls the agent */
-	{"send", do_send},             /* FIELDS: a message on the latest stream */
+	{"send", do_send},             /* FIELDS: sends a message on the latest stream */
 	{"send-large", do_send_large}, /* N FIELDS: like send; "%" becomes N bytes */
 	{"half-close", do_half_close},
-	{"end", do_end},             /* [CODE]: the other side ends all streams */
-	{"stream", do_stream},       /* full|writable */
-	{"deadline", do_deadline},   /* MS: sets the deadline of later calls */
-	{"reply", do_reply},         /* FIELDS: answers the agent's latest unary call */
-	{"refuse", do_refuse},       /* TEXT: fails that call */
-	{"wait", do_wait},           /* MS: advances the clock */
-	{"fail", do_fail},           /* OPERATION: makes it fail for the rest of the line */
-	{"busy", do_ignore_threads}, /* don't wait for threads before the line ends */
-	{"until", do_until},         /* TEXT: waits for it; "blocked" means a refused send */
-	{"repeat", do_repeat},       /* N COMMAND: repeats it without running the loop */
-	{"...", do_hide},            /* hides the line's results so far */
+	{"end", do_end},                 /* [CODE]: ends all streams */
+	{"stream", do_set_stream_state}, /* full|writable */
+	{"deadline", do_set_deadline},   /* MS: sets the deadline of later calls */
+	{"reply", do_reply},             /* FIELDS: replies to the agent's latest unary call */
+	{"refuse", do_refuse},           /* TEXT: fails the agent's latest unary call */
+	{"wait", do_advance_clock},      /* MS: advances the clock */
+	{"fail", do_inject_failure},     /* OPERATION: makes OPERATION fail until the line ends */
+	{"busy", do_ignore_threads},     /* stops waiting for threads until the line ends */
+	/* TEXT: waits until TEXT is printed; "until blocked" waits for a send to be refused */
+	{"until", do_wait_until},
+	{"repeat", do_repeat},       /* N COMMAND: runs COMMAND N times without running the loop */
+	{"...", do_discard_results}, /* discards the line's results so far */
 };
 
 static void run_command(const char *text)
@@ -407,7 +409,7 @@ static void run_line(struct transcript *t, const char *line)
 	*failing_operation = 0;
 	transcript_put(t, "* ", sw_buf_str(&thread_results));
 	transcript_put(t, "", sw_buf_str(&results));
-	do_hide(NULL);
+	do_discard_results(NULL);
 }
 
 void script_init(void)
@@ -423,7 +425,7 @@ int script_replay(const struct script *s)
 	unsigned n_different;
 
 	script = s;
-	baseline_asyncs = count_asyncs();
+	n_idle_async_handles = count_async_handles();
 	n_different =
 		transcript_replay_folder(s->folder, &(struct transcript_ops){.run = run_line});
 	return sw_remove_tree(temp_dir, NULL) != 0 || n_different > 0;

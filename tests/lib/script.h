@@ -1,7 +1,8 @@
 /**
- * Runs parts of the agent from transcripts (transcript.h). script.c replaces proto/rpc and the
- * clocks: the transcript acts as the other end of every call, and only the "wait" command advances
- * the clock. After each command, the loop runs until it is idle and all jobs have ended.
+ * Drives parts of the agent with transcripts (test scripts; see transcript.h). script.c replaces
+ * proto/rpc and the clocks: the transcript acts as the other end of every call, and only the "wait"
+ * command advances the clock. After each command, the loop runs until it is idle and all jobs have
+ * ended.
  *
  * In the results, ">" marks the messages that the agent sends. Results from threads other than the
  * main one are listed first, marked with "*". The commands that all tests share are listed at the
@@ -19,26 +20,31 @@
 
 extern uv_loop_t script_loop;
 
+/** An RPC method of the agent. */
 struct script_method {
 	const char *name;
-	const ProtobufCMessageDescriptor *in;
+	const ProtobufCMessageDescriptor *in; /* the type of its request */
 	void (*handle)(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 };
 
+/** A test's transcripts, and the methods and extra commands that they can use. */
 struct script {
-	const char *folder;                        /* below tests/data */
-	const struct script_method *methods;       /* terminated by an empty row */
-	const struct transcript_command *commands; /* terminated by an empty row */
+	const char *folder;                        /* relative to tests/data */
+	const struct script_method *methods;       /* terminated by an empty entry */
+	const struct transcript_command *commands; /* terminated by an empty entry */
 	void *arg;                                 /* passed to the methods' handlers */
 };
 
 /** Creates the loop, and enters a new temporary folder. */
 void script_init(void);
-/** Replays the transcripts, removes the folder, and returns the program's exit status. */
+/** Replays the transcripts, removes the temporary folder, and returns the program's exit status. */
 int script_replay(const struct script *s);
 /** Adds a line to the results. Any thread may call this. */
 void script_print(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
-/** Returns SW_EIO, and fills `err`, if "fail OPERATION" came earlier on the current line. */
+/**
+ * Returns SW_EIO, and fills `err`, if the command "fail OPERATION" came earlier on the current line
+ * of the transcript. Returns 0 otherwise.
+ */
 int script_injected_error(const char *operation, struct sw_error *err);
 /** Runs the loop until it is idle. */
 void script_settle(void);

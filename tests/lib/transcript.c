@@ -30,7 +30,10 @@ void transcript_put(struct transcript *t, const char *prefix, const char *text)
 	}
 }
 
-/* Runs the commands in `text`. Returns a copy with the actual results, which the caller frees. */
+/*
+ * Runs the commands in `text`. Returns a copy of `text` in which the actual results replace the
+ * expected ones. The caller frees the copy.
+ */
 static char *replay(const char *text, const struct transcript_ops *ops)
 {
 	struct transcript t = {.out = SW_BUF_INIT(MAX_TEXT)};
@@ -38,20 +41,20 @@ static char *replay(const char *text, const struct transcript_ops *ops)
 	while (*text != 0) {
 		bool is_multiline = sw_skip_prefix(text, "object ") != NULL ||
 				    sw_skip_prefix(text, "answer ") != NULL;
-		struct sw_buf line = SW_BUF_INIT(MAX_TEXT);
+		struct sw_buf command = SW_BUF_INIT(MAX_TEXT);
 
 		do {
 			size_t n = strcspn(text, "\n");
 
-			if (line.len == 0 || is_multiline) {
+			if (command.len == 0 || is_multiline) {
 				sw_buf_addf(&t.out, "%.*s\n", (int)n, text);
-				sw_buf_add(&line, text, n);
+				sw_buf_add(&command, text, n);
 			}
 			text += n + (text[n] == '\n');
 		} while (sw_skip_prefix(text, INDENT) != NULL);
-		if (line.len > 0 && *sw_buf_str(&line) != '#')
-			ops->run(&t, sw_buf_str(&line));
-		sw_buf_fini(&line);
+		if (command.len > 0 && *sw_buf_str(&command) != '#')
+			ops->run(&t, sw_buf_str(&command));
+		sw_buf_fini(&command);
 	}
 	return sw_buf_take(&t.out);
 }
@@ -62,7 +65,7 @@ static void show_difference(const char *path, const char *actual)
 	sw_autofree char *command = sw_asprintf("diff -U2 '%s' %s", path, actual_path);
 	int fd = mkstemp(actual_path);
 
-	/* mkstemp has filled in the XXXXXX, so the command needs the final name. */
+	/* The command still ends with the template. Replace it with the name that mkstemp chose. */
 	memcpy(command + strlen(command) - strlen(actual_path), actual_path, strlen(actual_path));
 	(void)sw_write_all(fd, actual, strlen(actual));
 	close(fd);

@@ -4,8 +4,8 @@
  * result, "~" stands for an empty line. Below a command that starts with "object" or "answer",
  * indented text is not a result, but continues the command.
  *
- * SW_ACCEPT=1 writes the new results into the files: read the diff before you commit it.
- * SW_TRANSCRIPT=nodes.txt replays only that file.
+ * Two environment variables control a run. SW_ACCEPT=1 writes the actual results into the files;
+ * review the diff before committing it. SW_TRANSCRIPT=FILE replays only that file.
  */
 #pragma once
 
@@ -22,8 +22,8 @@ struct transcript_ops {
 	void (*end)(void); /* after the last line of a file; may be NULL */
 };
 /**
- * Replays all files of tests/data/FOLDER in alphabetical order. Prints differences; returns how
- * many files differ.
+ * Replays all transcripts in tests/data/FOLDER in alphabetical order, and prints any differences
+ * from the expected results. Returns the number of files that differ.
  */
 unsigned transcript_replay_folder(const char *folder, const struct transcript_ops *ops);
 

@@ -1,15 +1,16 @@
-// Prints how much CPU and memory the dashboard costs the browser, swarmctl and the manager. Nothing is asserted.
+// Prints the CPU and memory use of the browser, swarmctl and the manager while the dashboard is open.
+// Nothing is asserted.
 const fs = require('node:fs');
-const { inventedCluster, main, newPage, plainStack, until } = require('./lib.js');
+const { startSimulatedCluster, main, newPage, stackOfIdenticalServices, waitUntil } = require('./lib.js');
 
-const LOADS = 5, UPDATES = 10; // how many page loads and updates are timed
+const PAGE_LOADS = 5, UPDATES = 10; // how many page loads and updates are timed
 
 const memoryMiB = pid => (/Pss:\s*(\d+)/.exec(fs.readFileSync(`/proc/${pid}/smaps_rollup`))[1] / 1024).toFixed(1);
 const cpuMs = pid => fs.readFileSync(`/proc/${pid}/schedstat`, 'utf8').split(' ')[0] / 1e6;
 const median = list => list.sort((a, b) => a - b)[list.length >> 1];
 
 /** Returns the process's CPU use, in milliseconds per second. */
-async function cpuLoad(pid) {
+async function cpuMsPerSecond(pid) {
 	const before = cpuMs(pid);
 
 	await new Promise(resolve => setTimeout(resolve, 5000));
@@ -20,7 +21,7 @@ async function cpuLoad(pid) {
 function installTimers() {
 	const { set } = Object.getOwnPropertyDescriptor(WebSocket.prototype, 'onmessage');
 
-	window.updates = [];
+	window.updateTimes = [];
 	window.firstRender = new Promise(resolve => Object.defineProperty(WebSocket.prototype, 'onmessage', {
 		set(handler) {
 			set.call(this, event => {
@@ -29,7 +30,7 @@ function installTimers() {
 				handler(event);
 				// Reading offsetHeight forces the layout.
 				if (event.data.includes('"rows":[{') && document.body.offsetHeight) {
-					updates.push(performance.now() - start);
+					updateTimes.push(performance.now() - start);
 					requestAnimationFrame(() => resolve(performance.now()));
 				}
 			});
@@ -38,47 +39,50 @@ function installTimers() {
 }
 
 async function measure(browser, { nodes, zones, stacks, replicas }) {
-	const { manager, ctl, deploy, status, dashboard } = await inventedCluster(nodes, zones), loadTimes = [];
+	const { manager, ctl, deploy, status, startDashboard } = await startSimulatedCluster(nodes, zones),
+		loadTimes = [];
 
 	for (let i = 1; i <= stacks; i++)
-		deploy(`team${i}`, plainStack(10, replicas));
-	// Polls with `service ls`, because `swarmctl status` would inflate the manager's memory use, measured below.
-	await until(() => ctl('service', 'ls', '--format', '{{.Replicas}}').trim().split('\n').every(n => n === `${replicas}/${replicas}`), 600e3);
+		deploy(`team${i}`, stackOfIdenticalServices(10, replicas));
+	// Polls with `service ls`, because `swarmctl status` would inflate the manager's memory use, which we measure.
+	await waitUntil(() => ctl('service', 'ls', '--format', '{{.Replicas}}').trim().split('\n')
+		.every(n => n === `${replicas}/${replicas}`), 600e3);
 	// The manager is measured twice: first without the dashboard, then with it open.
-	const withoutPage = { memory: memoryMiB(manager.pid), load: await cpuLoad(manager.pid) };
-	const server = await dashboard();
+	const withoutPage = { memory: memoryMiB(manager.pid), cpu: await cpuMsPerSecond(manager.pid) };
+	const server = await startDashboard();
 	let page;
 
-	for (let i = 0; i < LOADS; i++) {
+	for (let i = 0; i < PAGE_LOADS; i++) {
 		await page?.context().close();
 		page = await newPage();
 		await page.addInitScript(installTimers);
-		await page.goto(server.line); // the link that `swarmctl dashboard` printed
+		await page.goto(server.link);
 		loadTimes.push(await page.evaluate('firstRender'));
 	}
-	const withPage = { load: await cpuLoad(manager.pid), memory: memoryMiB(manager.pid) };
+	const withPage = { cpu: await cpuMsPerSecond(manager.pid), memory: memoryMiB(manager.pid) };
 
 	console.log(status().stdout.trim().replace('\n', ' '));
 	for (let i = 1; i <= UPDATES; i++) {
 		ctl('service', 'scale', '-d', `team1_s${i}=${replicas * 1.5}`);
-		await until(() => page.evaluate(n => updates.length > n, i));
+		await waitUntil(() => page.evaluate(n => updateTimes.length > n, i));
 	}
-	const devtools = await page.context().newCDPSession(page), updates = (await page.evaluate('updates')).slice(1);
+	const devtools = await page.context().newCDPSession(page),
+		updateTimes = (await page.evaluate('updateTimes')).slice(1);
 
 	await devtools.send('HeapProfiler.collectGarbage');
 	const { usedSize } = await devtools.send('Runtime.getHeapUsage');
 	const { processInfo } = await (await browser.newBrowserCDPSession()).send('SystemInfo.getProcessInfo');
-	const renderer = Math.max(...processInfo.filter(({ type }) => type === 'renderer')
+	const rendererMiB = Math.max(...processInfo.filter(({ type }) => type === 'renderer')
 		.map(({ id }) => memoryMiB(id)));
 	const bytes = await page.evaluate(() => performance.getEntries().reduce((sum, entry) => sum + (entry.encodedBodySize ?? 0), 0));
-	const managerUse = ({ memory, load }) => `${memory} MiB, CPU ${load} ms/s`;
+	const formatUsage = ({ memory, cpu }) => `${memory} MiB, CPU ${cpu} ms/s`;
 	const loadMs = median(loadTimes).toFixed(0), kB = (bytes / 1000).toFixed(0);
 
-	console.log(`  first render   ${loadMs} ms (median of ${LOADS}, empty cache, ${kB} kB of files)
-  update         ${median(updates).toFixed(1)} ms (median), ${Math.max(...updates).toFixed(1)} ms at most
-  browser        ${(usedSize / 2 ** 20).toFixed(1)} MiB of heap, ${await page.countOf('*')} elements, largest renderer ${renderer} MiB
+	console.log(`  first render   ${loadMs} ms (median of ${PAGE_LOADS}, empty cache, ${kB} kB of files)
+  update         ${median(updateTimes).toFixed(1)} ms (median), ${Math.max(...updateTimes).toFixed(1)} ms at most
+  browser        ${(usedSize / 2 ** 20).toFixed(1)} MiB of heap, ${await page.countOf('*')} elements, largest renderer ${rendererMiB} MiB
   swarmctl       ${memoryMiB(server.pid)} MiB
-  manager        ${managerUse(withoutPage)} without the page; ${managerUse(withPage)} with it`);
+  manager        ${formatUsage(withoutPage)} without the page; ${formatUsage(withPage)} with it`);
 	await page.context().close();
 	manager.kill();
 	server.kill();

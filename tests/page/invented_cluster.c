@@ -1,10 +1,10 @@
 /*
  * A manager for the dashboard's tests. Its store, leader loop and operator API are real, but its
- * nodes are simulated. There is no Raft and no agent: proposals are applied directly, and tasks
- * start running at once, or fail if their first environment variable is BROKEN=1. SIGUSR1 stops the
- * heartbeats of one node.
+ * nodes are simulated. There is no Raft, so proposals are applied directly. There are no agents
+ * either: a task starts running at once, unless its first environment variable is BROKEN=1, in
+ * which case it fails. SIGUSR1 stops the heartbeats of one node.
  *
- *	invented_cluster SOCKET NODES ZONES
+ * *       invented_cluster SOCKET NODES ZONES
  */
 #include "base/assert.h"
 #include "base/clock.h"
@@ -19,7 +19,7 @@
 
 #include <stdio.h>
 
-enum { MANAGERS = 3, NODE_TO_SILENCE = 20, TICK_MS = 200 };
+enum { N_MANAGERS = 3, NODE_ID_TO_SILENCE = 20, TICK_MS = 200 };
 #define NODE_MEMORY (UINT64_C(64) << 30)
 
 static struct {
@@ -53,9 +53,9 @@ static void add_node(struct store_tx *tx, uint64_t id, unsigned n_zones)
 
 	n->id = id;
 	n->state = PB__NODE_STATE__NODE_READY;
-	n->raft_id = id <= MANAGERS ? id : 0;
+	n->raft_id = id <= N_MANAGERS ? id : 0;
 	n->spec = msg_new(&pb__node_spec__descriptor);
-	n->role = n->spec->role = id <= MANAGERS ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
+	n->role = n->spec->role = id <= N_MANAGERS ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
 	msg_kv_set(&n->spec->labels, &n->spec->n_labels, "zone", zone_name);
 	if (number_in_zone >= 6 && number_in_zone <= 8)
 		msg_kv_set(&n->spec->labels, &n->spec->n_labels, "disk", "ssd");
@@ -135,7 +135,7 @@ static void cluster_on_tick(struct sw_timer *timer)
 	}
 }
 
-/* Invents CPU, memory and disk usage that varies by node, but not over time. */
+/* Reports made-up figures for CPU, memory and disk usage. They vary by node, but not over time. */
 static void handle_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__UsageRequest *request = (const Pb__UsageRequest *)m;
@@ -162,7 +162,7 @@ static void handle_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *
 static void cluster_on_signal(uv_signal_t *s, int signum)
 {
 	(void)s, (void)signum;
-	cluster.silent_node_id = NODE_TO_SILENCE;
+	cluster.silent_node_id = NODE_ID_TO_SILENCE;
 }
 
 /* ---- stand-ins for Raft and the rest of the manager ---- */
@@ -185,13 +185,13 @@ static int64_t wall_ms(void *arg)
 static size_t list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 {
 	(void)arg, (void)cap;
-	for (size_t i = 0; i < MANAGERS; i++) {
+	for (size_t i = 0; i < N_MANAGERS; i++) {
 		pb__manager_status__init(&out[i]);
 		out[i].node_id = out[i].raft_id = i + 1;
 		out[i].leader = i == 0;
 		out[i].reachable = true;
 	}
-	return MANAGERS;
+	return N_MANAGERS;
 }
 
 int main(int argc, char **argv)

@@ -1,11 +1,10 @@
-// Tests the dashboard on a lab of three real nodes, through an operator's context. The helpers are in lib.js.
-// `server.line` is the link that `swarmctl dashboard` prints. `inspect` saves screenshots and checks the page's
-// accessibility.
+// Tests the dashboard against three real nodes (deploy/lab), connecting as the remote operator "ann". The dashboard's
+// link contains a secret key that grants access. The helpers are in lib.js.
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
 const http = require('node:http');
-const { problems, inspect, main, newPage, step, swarmctl, top, until, work } = require('./lib.js');
+const { problems, screenshotAndAudit, main, newPage, step, swarmctl, top, waitUntil, work } = require('./lib.js');
 
 const MARKUP = '<img src=x onerror=document.title=1>';
 const STACK = `services:
@@ -23,7 +22,7 @@ const SERVE_SCRIPT = '[ "$PAYMENT_URL" ] || { echo "config: PAYMENT_URL is not s
 	'echo listening; echo ready; exec sleep 100000';
 
 const lab = (...args) => execFileSync(`${top}/deploy/lab`, args, { stdio: 'ignore' });
-const { ctl, deploy, status, dashboard } = swarmctl('--context', 'ann');
+const { ctl, deploy, status, startDashboard } = swarmctl('--context', 'ann');
 const memoryMiB = child => Number(/VmRSS:\s*(\d+)/.exec(fs.readFileSync(`/proc/${child.pid}/status`))[1]) / 1024;
 
 function issueContext(name, ...options) {
@@ -37,7 +36,7 @@ async function dropStackFile(page, paymentUrl) {
 	await page.getByLabel('$PAYMENT_URL').fill(paymentUrl);
 	await page.getByLabel('bin/serve.sh')
 		.setInputFiles({ name: 'serve.sh', mimeType: 'text/plain', buffer: Buffer.from(SERVE_SCRIPT) });
-	await page.sees('dialog h2', 'This file changes 1 service in shop');
+	await page.waitForVisible('dialog h2', 'This file changes 1 service in shop');
 }
 
 async function confirmDialog(page, verb) {
@@ -47,19 +46,19 @@ async function confirmDialog(page, verb) {
 
 async function testChanges(page) {
 	await step('dropping a stack file deploys it once its variable and config are supplied', async () => {
-		await page.sees('h1', 'Nothing is running.');
+		await page.waitForVisible('h1', 'Nothing is running.');
 		await dropStackFile(page, 'http://pay');
 		await confirmDialog(page, 'Deploy');
-		await page.sees('h1', 'All 3 tasks are running.');
-		await page.sees('.event-list', 'stack shop created, by ann');
+		await page.waitForVisible('h1', 'All 3 tasks are running.');
+		await page.waitForVisible('.event-list', 'stack shop created, by ann');
 		for (const resource of ['cpu', 'memory', 'disk'])
-			await page.sees(`.usage.${resource}`, /\d+% used/);
+			await page.waitForVisible(`.usage.${resource}`, /\d+% used/);
 	});
 	await step('the logs of all tasks are shown and can be filtered', async () => {
-		await page.pick('shop_web');
+		await page.clickService('shop_web');
 		await page.keyboard.press('l');
-		await until(async () => await page.countOf('.lines > div') === 6);
-		await inspect(page, 'logs');
+		await waitUntil(async () => await page.countOf('.lines > div') === 6);
+		await screenshotAndAudit(page, 'logs');
 		await page.getByLabel('Filter lines').fill('ready');
 		assert.equal(await page.countOf('.lines > div:visible'), 3);
 	});
@@ -67,85 +66,87 @@ async function testChanges(page) {
 		await page.getByRole('tab', { name: 'command' }).click();
 		await page.fill('input.command-line', 'echo "pays at $PAYMENT_URL"; exit 3');
 		await page.clickButton('Run');
-		await page.sees('pre', /pays at http:\/\/pay\s\[exit status 3\]/);
-		await inspect(page, 'command');
+		await page.waitForVisible('pre', /pays at http:\/\/pay\s\[exit status 3\]/);
+		await screenshotAndAudit(page, 'command');
 	});
 	await step('a failed update raises an alert with the last log line, and is rolled back', async () => {
 		await dropStackFile(page, '');
 		await confirmDialog(page, 'Deploy');
-		await page.sees('.alert-box', /shop_web cannot update.*config: PAYMENT_URL is not set/);
+		await page.waitForVisible('.alert-box', /shop_web cannot update.*config: PAYMENT_URL is not set/);
 		assert.match(status().stdout, /shop_web cannot update/);
 		await page.clickButton('Why');
-		await page.sees('.reason', 'config: PAYMENT_URL is not set');
-		await inspect(page, 'failed');
+		await page.waitForVisible('.reason', 'config: PAYMENT_URL is not set');
+		await screenshotAndAudit(page, 'failed');
 		await page.clickButton('Roll back…');
-		await page.sees('dialog ins', 'PAYMENT_URL=http://pay');
+		await page.waitForVisible('dialog ins', 'PAYMENT_URL=http://pay');
 		await confirmDialog(page, 'Roll back');
-		await page.sees('h1', 'All 3 tasks are running.');
-		await page.sees('.pane', 'rollback completed');
+		await page.waitForVisible('h1', 'All 3 tasks are running.');
+		await page.waitForVisible('.pane', 'rollback completed');
 	});
 	await step('a service is scaled', async () => {
 		await page.clickButton('Scale…');
 		await page.getByLabel('Replicas').fill('5');
 		await confirmDialog(page, 'Scale');
-		await page.sees('h1', 'All 5 tasks are running.');
+		await page.waitForVisible('h1', 'All 5 tasks are running.');
 	});
 	await step('the stack rollback dialog detects a concurrent change', async () => {
 		await page.keyboard.press('v');
 		await page.clickButton('Roll back…');
-		await page.sees('dialog', 'replicas 5 → 3');
+		await page.waitForVisible('dialog', 'replicas 5 → 3');
 		ctl('service', 'scale', '-d', 'shop_web=4');
 		await page.clickButton('Roll back');
-		await page.sees('dialog', /replicas 4 → 3.*The plan was out of date/);
+		await page.waitForVisible('dialog', /replicas 4 → 3.*The plan was out of date/);
 		await confirmDialog(page, 'Roll back');
-		await page.sees('h1', 'All 3 tasks are running.');
+		await page.waitForVisible('h1', 'All 3 tasks are running.');
 	});
 	await step('a node is drained and activated', async () => {
 		await page.click('.node[aria-label^=n2]');
 		await page.clickButton('Drain…');
 		await confirmDialog(page, 'Drain');
-		await page.sees('.cell[aria-label="n2: no tasks"]');
+		await page.waitForVisible('.cell[aria-label="n2: no tasks"]');
 		await page.clickButton('Activate…');
 		await confirmDialog(page, 'Activate');
 		await page.keyboard.press('Escape');
-		await page.sees('.event-list', 'node n2 activated, by ann');
+		await page.waitForVisible('.event-list', 'node n2 activated, by ann');
 	});
 }
 
 async function testAccess(page, server) {
-	const { origin, port, hash } = new URL(server.line);
+	const { origin, port, hash } = new URL(server.link);
 
-	await step('the key is removed from the address bar, survives a reload, and is lost with the tab', async () => {
+	await step('the key leaves the address bar, survives a reload, and does not outlive the tab', async () => {
 		assert.equal(page.url(), `${origin}/`);
 		await page.reload();
-		await page.sees('.service');
+		await page.waitForVisible('.service');
 		assert.deepEqual(await page.context().storageState(), { cookies: [], origins: [] });
 	});
 	await step('a wrong key is refused', async () => {
-		const stranger = await newPage(`${origin}/#k=${'0'.repeat(32)}`);
+		const wrongKeyPage = await newPage(`${origin}/#k=${'0'.repeat(32)}`);
 
-		await stranger.sees('#outage', 'This link no longer works.');
-		await until(() => server.log.includes('wrong key'));
-		await inspect(stranger, 'wrong-key');
-		await stranger.close();
+		await wrongKeyPage.waitForVisible('#outage', 'This link no longer works.');
+		await waitUntil(() => server.log.includes('wrong key'));
+		await screenshotAndAudit(wrongKeyPage, 'wrong-key');
+		await wrongKeyPage.close();
 	});
-	await step('without --write, or with a viewer\'s context, a dialog shows the command instead of a button', async () => {
-		for (const readOnly of [await dashboard(), await swarmctl('--context', 'wall').dashboard('--write')]) {
-			const other = await newPage(readOnly.line);
+	await step('in read-only mode, a dialog shows the swarmctl command instead of a confirm button', async () => {
+		for (const readOnlyServer of [await startDashboard(),
+			await swarmctl('--context', 'viewer').startDashboard('--write')]) {
+			const readOnlyPage = await newPage(readOnlyServer.link);
 
-			await other.click('.node[aria-label^=n2]');
-			await other.clickButton('Drain…');
-			await other.sees('dialog', /read-only.*swarmctl node update --availability drain n2/);
-			assert.equal(await other.countOf('dialog .primary'), 0);
-			await other.close();
+			await readOnlyPage.click('.node[aria-label^=n2]');
+			await readOnlyPage.clickButton('Drain…');
+			await readOnlyPage.waitForVisible('dialog',
+				/read-only.*swarmctl node update --availability drain n2/);
+			assert.equal(await readOnlyPage.countOf('dialog .primary'), 0);
+			await readOnlyPage.close();
 		}
 	});
 	await step('cross-origin requests are refused, and so is DNS rebinding to 127.0.0.1', async () => {
 		const site = http.createServer((_, response) => response.end('<!doctype html><body>')).listen(8099, '127.0.0.1');
-		const evil = await newPage('http://127.0.0.1:8099/');
-		const outcomes = await evil.evaluate(target => {
+		const attackerPage = await newPage('http://127.0.0.1:8099/');
+		const outcomes = await attackerPage.evaluate(target => {
 			const outcome = (source, successEvent) => new Promise(resolve => {
-				source[successEvent] = () => resolve('got it');
+				source[successEvent] = () => resolve('allowed');
 				source.onerror = () => resolve('refused');
 			});
 			const embed = (tag, src) => outcome(document.body.appendChild(Object.assign(document.createElement(tag), { src })), 'onload');
@@ -153,20 +154,21 @@ async function testAccess(page, server) {
 			return embed('iframe', target).then(() => Promise.all([
 				outcome(new WebSocket(`${target.replace('http', 'ws')}/socket`), 'onopen'),
 				embed('script', `${target}/main.js`),
-				...['cors', 'no-cors'].map(mode => fetch(target, { mode }).then(() => 'got it', () => 'refused')),
+				...['cors', 'no-cors'].map(mode =>
+					fetch(target, { mode }).then(() => 'allowed', () => 'refused')),
 			]));
 		}, origin);
 
 		assert.deepEqual(outcomes, Array(4).fill('refused'));
-		await until(() => problems.length > 0);
+		await waitUntil(() => problems.length > 0);
 		assert.match(problems.pop(), /frame-ancestors/);
-		assert.equal((await evil.goto(`http://evil.example:${port}/${hash}`)).status(), 421);
-		await evil.close();
+		assert.equal((await attackerPage.goto(`http://evil.example:${port}/${hash}`)).status(), 421);
+		await attackerPage.close();
 		site.close();
 	});
 	await step('the content security policy refuses markup even from the page itself', async () => {
 		await assert.rejects(page.evaluate(markup => { document.body.innerHTML = markup; }, MARKUP), /TrustedHTML/);
-		await until(() => problems.pop());
+		await waitUntil(() => problems.pop());
 	});
 }
 
@@ -187,18 +189,18 @@ async function testHostileText(page) {
 		});
 		for (const node of ['n2', 'n3'])
 			ctl('node', 'update', '--label-add', `zone=\u202e${MARKUP}${'x'.repeat(65536)}`, node);
-		await page.sees('.alert-box samp', `red ^G <U+202E>gnp.exe ${MARKUP}`);
-		await page.sees('.sections', MARKUP);
-		await page.sees('.event-list', MARKUP);
+		await page.waitForVisible('.alert-box samp', `red ^G <U+202E>gnp.exe ${MARKUP}`);
+		await page.waitForVisible('.sections', MARKUP);
+		await page.waitForVisible('.event-list', MARKUP);
 		await assertHarmless();
 		await page.click('.node[aria-label^=n2]');
-		await page.sees('.facts', MARKUP);
+		await page.waitForVisible('.facts', MARKUP);
 		await assertHarmless();
-		await page.pick('evil_loud');
+		await page.clickService('evil_loud');
 		await page.keyboard.press('l');
-		await page.sees('.lines [data-colour="1"]', 'red');
+		await page.waitForVisible('.lines [data-colour="1"]', 'red');
 		await assertHarmless();
-		await inspect(page, 'hostile');
+		await screenshotAndAudit(page, 'hostile');
 		assert.doesNotMatch(status().stdout, /[\x07\x1b]/);
 		ctl('stack', 'rm', 'evil');
 		for (const node of ['n2', 'n3'])
@@ -214,32 +216,38 @@ async function testHostileText(page) {
 		await page.keyboard.press('Escape');
 		rename('n3', `\u202e${MARKUP}`);
 		await page.click('.node[aria-label*="onerror"]');
-		await page.sees('body', `<U+202E>${MARKUP}`);
+		await page.waitForVisible('body', `<U+202E>${MARKUP}`);
 		await assertHarmless();
-		await inspect(page, 'hostile-node');
+		await screenshotAndAudit(page, 'hostile-node');
 		rename('n3', 'n3');
-		await page.sees('.node[aria-label^=n3]');
+		await page.waitForVisible('.node[aria-label^=n3]');
 		await page.keyboard.press('Escape');
 	});
 }
 
 async function testFailures(page, server) {
-	const managers = [], sockets = []; // one entry per connection, the latest last
+	const managerHistory = [], sockets = []; // both have one entry per connection, oldest first
 
 	page.on('websocket', socket => {
 		sockets.push(socket);
-		socket.once('framereceived', ({ payload }) => managers.push(`n${/(\d+):/.exec(JSON.parse(payload).hello.manager)[1]}`));
+		socket.once('framereceived', ({ payload }) =>
+			managerHistory.push(`n${/(\d+):/.exec(JSON.parse(payload).hello.manager)[1]}`));
 	});
 	await page.reload();
-	await step('swarmctl does not buffer a log flood for a sleeping page, which then catches up', async () => {
+	await step('swarmctl does not buffer a log flood for a suspended page; the page catches up later', async () => {
 		const devtools = await page.context().newCDPSession(page);
 
 		ctl('service', 'create', '-d', '--name', 'flood', '--init', 'busybox', 'sleep', '100000');
-		await page.sees('h1', 'All 4 tasks are running.');
-		await page.pick('flood');
+		await page.waitForVisible('h1', 'All 4 tasks are running.');
+		await page.clickService('flood');
 		await page.keyboard.press('l');
-		await page.sees('.lines');
-		await page.evaluate(() => { const { now } = Date; window.slept = 0; Date.now = () => now() + slept; });
+		await page.waitForVisible('.lines');
+		await page.evaluate(() => {
+			const { now } = Date;
+
+			window.sleptMs = 0;
+			Date.now = () => now() + sleptMs;
+		});
 		const before = memoryMiB(server);
 
 		await devtools.send('Debugger.enable');
@@ -251,57 +259,58 @@ async function testFailures(page, server) {
 		const growthMiB = memoryMiB(server) - before;
 
 		ctl('service', 'rm', 'flood');
-		await devtools.send('Runtime.evaluate', { expression: 'slept = 3600e3' });
+		await devtools.send('Runtime.evaluate', { expression: 'sleptMs = 3600e3' });
 		await devtools.send('Debugger.disable');
-		await page.sees('h1', 'All 3 tasks are running.');
+		await page.waitForVisible('h1', 'All 3 tasks are running.');
 		assert(sockets.length > 1 && growthMiB < 16, `${sockets.length} sockets, ${growthMiB} MiB`);
 		await page.keyboard.press('Escape');
-		await page.sees('.event-list', 'service flood removed, by ann');
+		await page.waitForVisible('.event-list', 'service flood removed, by ann');
 		return `40 MB of logs, swarmctl grew by ${growthMiB.toFixed(1)} MiB`;
 	});
 	await step('when a host dies, an alert is shown and the host\'s tasks appear on other nodes', async () => {
-		const victim = managers.at(-1) === 'n3' ? 'n1' : 'n3';
+		const victim = managerHistory.at(-1) === 'n3' ? 'n1' : 'n3';
 
 		lab('kill', victim, 'all');
 		const killedAt = Date.now();
 
-		await page.sees('.alert-box', `${victim} is down`);
+		await page.waitForVisible('.alert-box', `${victim} is down`);
 		const tookMs = Date.now() - killedAt;
 
-		await page.sees('.alert-box', '1 of 3 managers is unreachable');
-		await page.sees('.hatched .block.lost');
-		await until(async () => await page.countOf('.cell:not(.hatched) .block.running') === 3);
-		await inspect(page, 'down');
+		await page.waitForVisible('.alert-box', '1 of 3 managers is unreachable');
+		await page.waitForVisible('.hatched .block.lost');
+		await waitUntil(async () => await page.countOf('.cell:not(.hatched) .block.running') === 3);
+		await screenshotAndAudit(page, 'down');
 		lab('start', victim);
-		await page.sees('h1', 'All 3 tasks are running.');
+		await page.waitForVisible('h1', 'All 3 tasks are running.');
 		return `after ${(tookMs / 1000).toFixed(1)} s`;
 	});
-	await step('when its manager dies, the page turns grey, then connects to another manager', async () => {
-		const connected = managers.at(-1);
+	await step('the page turns grey when its manager dies, then connects to another manager', async () => {
+		const currentManager = managerHistory.at(-1);
 
 		await page.evaluate(() => new MutationObserver(() => {
 			if (document.body.dataset.state === 'disconnected')
-				window.rowsWhileLost = document.querySelectorAll('.service').length;
+				window.rowsWhileDisconnected = document.querySelectorAll('.service').length;
 		}).observe(document.body, { attributes: true }));
-		lab('kill', connected, 'all');
-		await page.sees('.alert-box', `${connected} is down`);
-		assert.equal(await page.evaluate('rowsWhileLost'), 1);
-		await page.sees('.event-list', new RegExp(`node ${connected} down.*stack shop created`));
-		lab('kill', ['n1', 'n2', 'n3'].find(node => node !== connected && node !== managers.at(-1)), 'all');
+		lab('kill', currentManager, 'all');
+		await page.waitForVisible('.alert-box', `${currentManager} is down`);
+		assert.equal(await page.evaluate('rowsWhileDisconnected'), 1);
+		await page.waitForVisible('.event-list', new RegExp(`node ${currentManager} down.*stack shop created`));
+		lab('kill', ['n1', 'n2', 'n3']
+			.find(node => node !== currentManager && node !== managerHistory.at(-1)), 'all');
 	});
 	await step('without a leader, the page keeps updating, and changes are disabled', async () => {
-		await page.sees('.alert-box', 'No leader');
+		await page.waitForVisible('.alert-box', 'No leader');
 		await page.dropFiles({ 'stack.yml': STACK });
-		await page.sees('dialog', 'No leader');
+		await page.waitForVisible('dialog', 'No leader');
 		assert(await page.isDisabled('dialog .primary'));
 	});
 }
 
 main(async () => {
 	issueContext('ann');
-	issueContext('wall', '--look'); // a viewer's context, as for a wall display
-	const server = await dashboard('--write'), page = await newPage(server.line);
+	issueContext('viewer', '--look'); // --look makes the context read-only
+	const server = await startDashboard('--write'), page = await newPage(server.link);
 
-	for (const part of [testChanges, testAccess, testHostileText, testFailures])
-		await part(page, server);
+	for (const runTests of [testChanges, testAccess, testHostileText, testFailures])
+		await runTests(page, server);
 });

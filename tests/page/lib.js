@@ -7,13 +7,14 @@ const axe = require('axe-core');
 const { chromium } = require('playwright-core');
 
 const TIMEOUT_MS = 60e3;
-const SIZES = { narrow: { width: 390, height: 844 }, wide: { width: 1440, height: 900 } };
+const VIEWPORTS = { narrow: { width: 390, height: 844 }, wide: { width: 1440, height: 900 } };
 
 // `top` is the repository's root. `work` is a temporary folder, which the programs also use as their HOME.
 const top = path.join(__dirname, '../..'), screenshotDir = `${top}/build/page/shots`;
 const work = fs.mkdtempSync('/tmp/swarm-page.'), env = { ...process.env, HOME: work, XDG_CONFIG_HOME: work };
 const programPath = name => `${process.env.SWARM_BIN}/${name}`;
-const children = [], problems = [];
+const children = [];
+const problems = []; // errors seen in the page during the current step
 let browser, stepsPassed = 0;
 
 process.on('exit', () => {
@@ -21,14 +22,17 @@ process.on('exit', () => {
 	fs.rmSync(work, { recursive: true });
 });
 
-/** Starts a program. Resolves to the child process once it prints a line, which is stored in `child.line`. */
+/**
+ * Starts a program. Resolves to the child process once the program has printed a line. That line is stored in
+ * `child.link`, because for `swarmctl dashboard` it is the link to the page.
+ */
 const startProgram = (name, ...args) => new Promise((resolve, reject) => {
 	const child = spawn(programPath(name), args, { env });
 
 	children.push(child);
 	child.log = '';
 	child.stderr.on('data', text => { child.log += text; });
-	child.stdout.once('data', line => resolve(Object.assign(child, { line: String(line).trim() })));
+	child.stdout.once('data', line => resolve(Object.assign(child, { link: String(line).trim() })));
 	child.once('close', () => reject(new Error(`${name} exited: ${child.log}`)));
 });
 
@@ -42,47 +46,47 @@ function swarmctl(...globalOptions) {
 		deploy: (name, stack) => run(['stack', 'deploy', '-d', '--resolve-image', 'never', '-c', '-', name], JSON.stringify(stack)),
 		status: () =>
 			spawnSync(programPath('swarmctl'), [...globalOptions, 'status'], { env, encoding: 'utf8' }),
-		dashboard: (...options) => startProgram('swarmctl', ...globalOptions, 'dashboard', ...options),
+		startDashboard: (...options) => startProgram('swarmctl', ...globalOptions, 'dashboard', ...options),
 	};
 }
 
 /** Starts a manager with simulated nodes (invented_cluster.c). Returns its process and the swarmctl functions. */
-async function inventedCluster(nodes, zones) {
+async function startSimulatedCluster(nodeCount, zoneCount) {
 	const folder = fs.mkdtempSync(`${work}/`);
 
 	return {
-		manager: await startProgram('invented_cluster', `${folder}/manager.sock`, nodes, zones),
+		manager: await startProgram('invented_cluster', `${folder}/manager.sock`, nodeCount, zoneCount),
 		...swarmctl('--run-dir', folder),
 	};
 }
 
 /** Returns a stack of identical services that use no networks. */
-const plainStack = (services, replicas) => ({
-	services: Object.fromEntries(Array.from({ length: services }, (_, i) =>
+const stackOfIdenticalServices = (serviceCount, replicas) => ({
+	services: Object.fromEntries(Array.from({ length: serviceCount }, (_, i) =>
 		[`s${i + 1}`, { image: 'app:1', network_mode: 'none', deploy: { replicas } }])),
 });
 
-/** Polls until `condition` is true, and fails after `ms`. */
-async function until(condition, ms = TIMEOUT_MS) {
-	for (const deadline = Date.now() + ms; !await condition(); await new Promise(resolve => setTimeout(resolve, 100)))
+/** Polls until `condition` is true, and fails after `timeoutMs`. */
+async function waitUntil(condition, timeoutMs = TIMEOUT_MS) {
+	for (const deadline = Date.now() + timeoutMs; !await condition();
+		await new Promise(resolve => setTimeout(resolve, 100)))
 		assert(Date.now() < deadline, `timed out waiting for ${condition}`);
 }
 
 /**
- * Opens a page and adds helper methods to it: `sees` waits until a matching element with the given text is visible,
- * and `pick` clicks on a service. An exception in the page, or a violation of its Content Security Policy, fails the
- * current step.
+ * Opens a page and adds helper methods to it. An exception in the page, or a violation of its Content Security Policy,
+ * fails the current step.
  */
 async function newPage(link) {
-	const page = await (await browser.newContext({ viewport: SIZES.wide, reducedMotion: 'reduce' })).newPage();
+	const page = await (await browser.newContext({ viewport: VIEWPORTS.wide, reducedMotion: 'reduce' })).newPage();
 
 	page.setDefaultTimeout(TIMEOUT_MS);
 	page.on('pageerror', error => problems.push(error.stack));
 	page.on('console', message => /Content Security|Trusted/.test(message.text()) && problems.push(message.text()));
-	page.sees = (selector, hasText) => page.locator(selector, { hasText }).first().waitFor();
+	page.waitForVisible = (selector, hasText) => page.locator(selector, { hasText }).first().waitFor();
 	page.clickButton = name => page.getByRole('button', { name, exact: true }).last().click();
 	page.countOf = selector => page.locator(selector).count();
-	page.pick = name => page.click(`.service[data-name="${name}"] .name`);
+	page.clickService = name => page.click(`.service[data-name="${name}"] .name`);
 	page.dropFiles = files => page.evaluate(textsByName => {
 		const dataTransfer = new DataTransfer();
 
@@ -95,13 +99,13 @@ async function newPage(link) {
 }
 
 /** For each width and theme, saves a screenshot and checks for accessibility issues and horizontal scrolling. */
-async function inspect(page, name) {
+async function screenshotAndAudit(page, name) {
 	await page.mouse.move(0, 0);
 	if (!await page.evaluate('!!window.axe'))
 		await page.evaluate(axe.source);
-	for (const [width, size] of Object.entries(SIZES))
+	for (const [viewportName, size] of Object.entries(VIEWPORTS))
 		for (const colorScheme of ['dark', 'light']) {
-			const shot = `${name}-${width}-${colorScheme}`;
+			const screenshotName = `${name}-${viewportName}-${colorScheme}`;
 
 			await page.setViewportSize(size);
 			await page.emulateMedia({ colorScheme });
@@ -110,16 +114,20 @@ async function inspect(page, name) {
 					await new Promise(requestAnimationFrame);
 			});
 			await page.screenshot(
-				{ path: `${screenshotDir}/${shot}.png`, fullPage: true, caret: 'initial' });
+				{ path: `${screenshotDir}/${screenshotName}.png`, fullPage: true, caret: 'initial' });
 			const { violations } = await page.evaluate(() => axe.run({ preload: false, resultTypes: ['violations'] }));
 
-			problems.push(...violations.map(({ id, nodes }) => `${shot}: ${id}: ${nodes[0].target}: ${nodes[0].failureSummary}`));
+			problems.push(...violations.map(({ id, nodes }) =>
+				`${screenshotName}: ${id}: ${nodes[0].target}: ${nodes[0].failureSummary}`));
 			if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth))
-				problems.push(`${shot}: the page scrolls sideways`);
+				problems.push(`${screenshotName}: the page scrolls sideways`);
 		}
 }
 
-/** Runs one test step, which fails if it adds to `problems`. If `body` returns a string, that is printed too. */
+/**
+ * Runs one test step, which fails if it adds to `problems`. If `body` returns a string, the string is printed after the
+ * description.
+ */
 async function step(description, body) {
 	const remark = await body();
 
@@ -151,4 +159,7 @@ async function main(body) {
 	process.exit();
 }
 
-module.exports = { problems, inspect, inventedCluster, main, newPage, plainStack, step, swarmctl, top, until, work };
+module.exports = {
+	main, newPage, problems, screenshotAndAudit, stackOfIdenticalServices, startSimulatedCluster, step, swarmctl,
+	top, waitUntil, work,
+};

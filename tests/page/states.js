@@ -1,8 +1,9 @@
-// Tests every state of the dashboard on simulated clusters (invented_cluster.c). SIGUSR1 makes one node go down,
-// and tasks with BROKEN=1 fail. On the page, the "board" is the grid of services and nodes. `server.line` is the link
-// that `swarmctl dashboard` prints. `inspect` saves screenshots and checks accessibility.
+// Tests every state of the dashboard on simulated clusters (invented_cluster.c). Sending SIGUSR1 to the manager makes
+// one node go down, and tasks with BROKEN=1 fail. On the page, the "board" is the grid of services and nodes.
 const assert = require('node:assert/strict');
-const { inspect, inventedCluster, main, newPage, plainStack, step, until } = require('./lib.js');
+const {
+	main, newPage, screenshotAndAudit, stackOfIdenticalServices, startSimulatedCluster, step, waitUntil,
+} = require('./lib.js');
 
 const service = (image, replicas, networks, deploy) =>
 	({ image, networks, deploy: { replicas, resources: { reservations: { cpus: '0.9', memory: '1G' } }, ...deploy } });
@@ -37,130 +38,132 @@ async function press(page, ...keys) {
 }
 
 async function testFortyNodes() {
-	const { manager, ctl, deploy, status, dashboard } = await inventedCluster(40, 3), server = await dashboard('--write');
+	const { manager, ctl, deploy, status, startDashboard } = await startSimulatedCluster(40, 3),
+		server = await startDashboard('--write');
 	const page = await newPage();
 
 	await step('the page shows that it is loading', async () => {
 		manager.kill('SIGSTOP');
-		await page.goto(server.line);
-		await page.sees('h1', 'Loading…');
-		await inspect(page, 'loading');
+		await page.goto(server.link);
+		await page.waitForVisible('h1', 'Loading…');
+		await screenshotAndAudit(page, 'loading');
 		manager.kill('SIGCONT');
 	});
 	await step('on an empty cluster, the page shows how to get started', async () => {
-		await page.sees('#board', 'Begin with a stack file');
-		await inspect(page, 'empty');
+		await page.waitForVisible('#board', 'Begin with a stack file');
+		await screenshotAndAudit(page, 'empty');
 	});
 	await step('a healthy cluster shows a block for each task, and no alert', async () => {
 		Object.entries({ shop, media, ops }).forEach(([name, stack]) => deploy(name, stack));
-		await page.sees('h1', 'All 379 tasks are running.');
+		await page.waitForVisible('h1', 'All 379 tasks are running.');
 		assert.equal(await page.countOf('.cell .block.running'), 379);
 		assert.equal(await page.countOf('.alert-box'), 0);
 		assert.equal(status().status, 0);
-		await inspect(page, 'healthy');
+		await screenshotAndAudit(page, 'healthy');
 	});
 	await step('three problems are reported in the same words as in swarmctl status', async () => {
 		manager.kill('SIGUSR1');
-		await page.sees('.alert-box', 'fra-b-07 is down');
+		await page.waitForVisible('.alert-box', 'fra-b-07 is down');
 		Object.assign(shop.services.web, { image: 'shop/web:4.13.0', environment: ['BROKEN=1'] });
 		deploy('shop', shop);
 		ctl('service', 'update', '-d', '--no-resolve-image', '--image', 'media/resize:0.8.0', 'media_resize');
-		await page.sees('h1', 'Three things need attention.');
-		await page.sees('.service', '0.7.4 → 0.8.0, 51 of 96');
-		await page.sees('.alert-box', /The closest fit is fra-.-0[678], which is short of memory: 16384 MiB requested/);
-		await page.sees('.alert-box', /replaced on other nodes: [1-9]/);
+		await page.waitForVisible('h1', 'Three things need attention.');
+		await page.waitForVisible('.service', '0.7.4 → 0.8.0, 51 of 96');
+		await page.waitForVisible('.alert-box',
+			/The closest fit is fra-.-0[678], which is short of memory: 16384 MiB requested/);
+		await page.waitForVisible('.alert-box', /replaced on other nodes: [1-9]/);
 		assert.equal(await page.title(), '3 · harbour');
 		assert.equal(status().status, 1);
 		assert.deepEqual(status().stdout.match(/^\S.*/gm), await page.locator('h1, #summary, .alert-box h2 span').allTextContents());
 		assert.match(await page.textContent('#announcer'), /shop_web cannot update/);
-		await inspect(page, 'problems');
+		await screenshotAndAudit(page, 'problems');
 	});
 	await step('pressing n steps through the problems and shows the cause of each', async () => {
 		for (const [name, text] of [['update', 'exited with code 1'], ['node', /now on fra-/],
 			['pending', '16 GiB requested']]) {
 			await press(page, 'n');
-			await page.sees('.pane', text);
-			await inspect(page, `why-${name}`);
+			await page.waitForVisible('.pane', text);
+			await screenshotAndAudit(page, `why-${name}`);
 		}
-		await page.sees('.pane', /31 nodes.*node.labels.disk==ssd/);
+		await page.waitForVisible('.pane', /31 nodes.*node.labels.disk==ssd/);
 	});
 	await step('the board has one tab stop, which moves with the arrow keys and survives a redraw', async () => {
 		await press(page, 'Escape', 'ArrowDown', 'ArrowDown', 'ArrowDown', 'ArrowRight', 'ArrowRight');
 		assert.equal(await focusedLabel(page), 'fra-a-01: 1 running');
 		ctl('node', 'update', '--availability', 'pause', 'fra-c-13');
-		await page.sees('.node.inactive');
+		await page.waitForVisible('.node.inactive');
 		assert.equal(await focusedLabel(page), 'fra-a-01: 1 running');
 		assert.equal(await page.countOf('#board [tabindex="0"]'), 1);
 		await press(page, 'Enter');
-		await page.sees('#details h2', 'ops_logs');
+		await page.waitForVisible('#details h2', 'ops_logs');
 	});
 	await step('searching for a task opens its service, whose version history shows who changed what', async () => {
 		await press(page, '/');
 		await page.keyboard.type('shop_web.12\n');
-		await page.sees('#details h2', 'shop_web');
+		await page.waitForVisible('#details h2', 'shop_web');
 		await press(page, 'v');
-		await page.sees('.generations tr', /by root.*web: image shop\/web:4.12.0 → shop\/web:4.13.0/);
-		await inspect(page, 'versions');
+		await page.waitForVisible('.generations tr', /by root.*web: image shop\/web:4.12.0 → shop\/web:4.13.0/);
+		await screenshotAndAudit(page, 'versions');
 	});
 	await step('dropping a stack file on the page shows the deployment plan', async () => {
 		Object.assign(shop.services.web, { image: 'shop/web:4.13.1', environment: ['PAYMENT_URL=http://pay:9000'] });
 		shop.services.api.deploy.replicas = 72;
 		shop.services.pay = service('shop/pay:1.0.0', 4, ['inside']);
 		await page.dropFiles({ 'stack.yml': JSON.stringify({ name: 'shop', ...shop }) });
-		await page.sees('dialog h2', 'This file changes 3 services in shop');
-		await page.sees('.plan-item', /tasks replaced, 3 at a time/);
-		await inspect(page, 'plan');
+		await page.waitForVisible('dialog h2', 'This file changes 3 services in shop');
+		await page.waitForVisible('.plan-item', /tasks replaced, 3 at a time/);
+		await screenshotAndAudit(page, 'plan');
 		await press(page, 'Escape');
 	});
 	await step('the chosen theme overrides the system setting and survives a reload', async () => {
 		await page.click('#theme');
 		await page.reload();
-		await page.sees('.event-list li');
+		await page.waitForVisible('.event-list li');
 		assert.equal(await page.evaluate(() => getComputedStyle(document.body).colorScheme), 'dark');
 		await page.evaluate(() => { document.documentElement.dataset.theme = ''; });
 	});
 	await step('when the manager hangs, the last state stays visible in grey', async () => {
 		manager.kill('SIGSTOP');
-		await page.sees('#outage', /No answer from .*Last updated at/);
+		await page.waitForVisible('#outage', /No answer from .*Last updated at/);
 		assert.equal(await page.countOf('.service'), 10);
-		await inspect(page, 'outage');
+		await screenshotAndAudit(page, 'outage');
 	});
 	await step('the link stops working when swarmctl exits', async () => {
 		server.kill('SIGINT');
-		await page.sees('#outage', 'This link no longer works.');
+		await page.waitForVisible('#outage', 'This link no longer works.');
 	});
 	await page.close();
 }
 
 async function testTenThousandNodes() {
-	const { manager, deploy, dashboard } = await inventedCluster(10000, 30);
+	const { manager, deploy, startDashboard } = await startSimulatedCluster(10000, 30);
 
 	for (let i = 1; i <= 10; i++)
-		deploy(`team${i}`, plainStack(10, 100));
-	const page = await newPage((await dashboard()).line);
+		deploy(`team${i}`, stackOfIdenticalServices(10, 100));
+	const page = await newPage((await startDashboard()).link);
 
 	await step('10,000 nodes are collapsed into groups, but each unhealthy node gets its own column', async () => {
-		await page.sees('h1', 'All 10,000 tasks are running.');
+		await page.waitForVisible('h1', 'All 10,000 tasks are running.');
 		assert.deepEqual([await page.countOf('.node'), await page.countOf('.service')], [30, 10]);
 		manager.kill('SIGUSR1');
 		deploy('team3', { services: { s4: { image: 'app:2', network_mode: 'none', environment: ['BROKEN=1'], deploy: { replicas: 100 } } } });
-		await page.sees('.node[aria-label="mad-e-01, down"]');
-		await page.sees('.service.has-problem[data-name=team3_s4]');
-		await inspect(page, 'huge');
+		await page.waitForVisible('.node[aria-label="mad-e-01, down"]');
+		await page.waitForVisible('.service.has-problem[data-name=team3_s4]');
+		await screenshotAndAudit(page, 'huge');
 	});
 	await step('groups expand down to single nodes and services, and Escape goes back', async () => {
 		await page.click('.node[aria-label^="lon-b,"]');
 		await page.click('.node[aria-label^="lon-b-01 to"]');
-		await page.sees('.node[aria-label="lon-b-02"]');
-		await page.pick('team7');
-		await page.sees('.service[data-name=team7_s10]');
-		await inspect(page, 'expanded');
+		await page.waitForVisible('.node[aria-label="lon-b-02"]');
+		await page.clickService('team7');
+		await page.waitForVisible('.service[data-name=team7_s10]');
+		await screenshotAndAudit(page, 'expanded');
 		await press(page, 'Escape', 'Escape', 'Escape');
-		await until(async () => await page.countOf('.breadcrumbs') === 0);
+		await waitUntil(async () => await page.countOf('.breadcrumbs') === 0);
 	});
 	await step('a search reveals a node in a collapsed group', async () => {
 		await page.fill('#search', 'waw-c-217');
-		await page.sees('.node.search-match[aria-label="waw-c-217"]');
+		await page.waitForVisible('.node.search-match[aria-label="waw-c-217"]');
 	});
 }
 

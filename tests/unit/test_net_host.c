@@ -586,8 +586,8 @@ static void do_remove_sandbox(char *args)
 /* Combines "query" and "reply" (see lib/net_probe.h). */
 static void do_resolve(char *args)
 {
-	probe_query(args);
-	probe_await_reply(args);
+	probe_send_dns_query(args);
+	probe_await_dns_reply(args);
 }
 
 /* ---- transcripts ---- */
@@ -614,8 +614,8 @@ static const struct transcript_command commands[] = {
 	{"keep", do_keep_sandbox},
 	{"remove", do_remove_sandbox},
 	{"resolve", do_resolve},
-	{"query", probe_query},
-	{"reply", probe_await_reply},
+	{"query", probe_send_dns_query},
+	{"reply", probe_await_dns_reply},
 	{"links", probe_list_links},
 	{"track", probe_add_flow},
 	{"flows", probe_list_flows},
@@ -630,7 +630,7 @@ static void run_line(struct transcript *t, const char *line)
 
 	alarm(120); /* ends the test if a command hangs */
 	if (sw_skip_prefix(line, "in ") != NULL)
-		probe_shell(copy + strlen("in "));
+		probe_run_shell(copy + strlen("in "));
 	else
 		transcript_run(line, commands, SW_COUNT(commands));
 	complete_orders();
