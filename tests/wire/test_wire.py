@@ -15,7 +15,7 @@ except ImportError:
     sys.exit(77)
 
 
-def varint(n):
+def encode_varint(n):
     out = b""
     while n > 127:
         out += bytes([n & 127 | 128])
@@ -27,9 +27,9 @@ def msg(data=b"", count=0):
     """Encodes a wire.Msg (see wire.proto)."""
     out = b""
     if data:
-        out += b"\x0a" + varint(len(data)) + data
+        out += b"\x0a" + encode_varint(len(data)) + data
     if count:
-        out += b"\x10" + varint(count)
+        out += b"\x10" + encode_varint(count)
     return out
 
 
@@ -40,17 +40,17 @@ class Fixture:
                                        stdout=subprocess.PIPE, text=True)
         self.port = int(self.server.stdout.readline().split()[1])
 
-    def read(self, name):
+    def read_file(self, name):
         with open(os.path.join(self.folder.name, name), "rb") as f:
             return f.read()
 
     def path(self, name):
         return os.path.join(self.folder.name, name)
 
-    def channel(self, role):
-        key, cert = (self.read(role + ".key"), self.read(role + ".pem")) if role else (None, None)
+    def open_channel(self, role):
+        key, cert = (self.read_file(role + ".key"), self.read_file(role + ".pem")) if role else (None, None)
         # Our certificates contain a node ID instead of a host name, so the client is told to expect that ID.
-        credentials = grpc.ssl_channel_credentials(self.read("ca.pem"), key, cert)
+        credentials = grpc.ssl_channel_credentials(self.read_file("ca.pem"), key, cert)
         return grpc.secure_channel("127.0.0.1:%d" % self.port, credentials, [
             ("grpc.ssl_target_name_override", "0000000000abc"),
             ("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1)])
@@ -103,10 +103,10 @@ def an_error_keeps_its_code_and_text(fixture, channel):
 
 
 def a_deadline_ends_the_call_on_both_sides(fixture, channel):
-    started = time.monotonic()
+    start_time = time.monotonic()
     expect_error(lambda: channel.unary_unary("/wire.Echo/Slow")(msg(), timeout=0.3),
                  grpc.StatusCode.DEADLINE_EXCEEDED)
-    assert 0.25 < time.monotonic() - started < 20
+    assert 0.25 < time.monotonic() - start_time < 20
     assert fixture.server.stdout.readline() in ("end SW_ECANCELED\n", "end SW_ETIMEOUT\n")
 
 
@@ -118,13 +118,13 @@ def a_cancellation_reaches_the_server(fixture, channel):
 
 
 def a_caller_without_a_certificate_is_refused(fixture, channel):
-    with fixture.channel(None) as c:
+    with fixture.open_channel(None) as c:
         expect_error(lambda: c.unary_unary("/wire.Echo/Unary")(msg(), timeout=5),
                      grpc.StatusCode.UNAUTHENTICATED, "worker")
 
 
 def a_caller_with_the_wrong_role_is_refused(fixture, channel):
-    with fixture.channel("worker") as c:
+    with fixture.open_channel("worker") as c:
         expect_error(lambda: c.unary_unary("/wire.Echo/Manager")(msg(), timeout=5),
                      grpc.StatusCode.PERMISSION_DENIED, "requires the role manager")
     assert channel.unary_unary("/wire.Echo/Manager")(msg(b"a")) == msg(b"a")
@@ -158,8 +158,8 @@ class RawClient:
         self.socket = ctx.wrap_socket(socket.create_connection(("127.0.0.1", fixture.port)))
         self.socket.settimeout(10)
         self.buffer = b""
-        self.socket.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + self.frame(self.SETTINGS) +
-                            self.frame(self.WINDOW_UPDATE, body=struct.pack(">I", 1 << 30)))
+        self.socket.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + self.encode_frame(self.SETTINGS) +
+                            self.encode_frame(self.WINDOW_UPDATE, body=struct.pack(">I", 1 << 30)))
 
     def __enter__(self):
         return self
@@ -168,22 +168,22 @@ class RawClient:
         self.socket.close()
 
     @staticmethod
-    def frame(kind, flags=0, stream=0, body=b""):
+    def encode_frame(kind, flags=0, stream=0, body=b""):
         return struct.pack(">I", len(body))[1:] + bytes([kind, flags]) + \
             struct.pack(">I", stream) + body
 
-    def call_frames(self, stream, path, body, headers=()):
-        def literal(k, v):  # HPACK: literal without indexing, no Huffman
+    def encode_call(self, stream, path, body, headers=()):
+        def encode_header(k, v):  # as an HPACK literal, without indexing or Huffman coding
             return b"\x00" + bytes([len(k)]) + k + bytes([len(v)]) + v
 
-        head = b"".join(literal(k, v) for k, v in [
+        header_block = b"".join(encode_header(k, v) for k, v in [
             (b":method", b"POST"), (b":scheme", b"https"), (b":path", path),
             (b":authority", b"x"), (b"te", b"trailers"),
             (b"content-type", b"application/grpc"), *headers])
-        return self.frame(self.HEADERS, self.END_HEADERS, stream, head) + \
-            self.frame(self.DATA, self.END_STREAM, stream, struct.pack(">BI", 0, len(body)) + body)
+        return self.encode_frame(self.HEADERS, self.END_HEADERS, stream, header_block) + \
+            self.encode_frame(self.DATA, self.END_STREAM, stream, struct.pack(">BI", 0, len(body)) + body)
 
-    def frames(self):
+    def receive_frames(self):
         """Yields (kind, flags, stream, body) for each frame, until the server closes the connection."""
         while True:
             while len(self.buffer) >= 9:
@@ -193,23 +193,23 @@ class RawClient:
                 yield (self.buffer[3], self.buffer[4],
                        int.from_bytes(self.buffer[5:9], "big") & 0x7fffffff, self.buffer[9:9 + n])
                 self.buffer = self.buffer[9 + n:]
-            part = self.socket.recv(65536)
-            if not part:
+            chunk = self.socket.recv(65536)
+            if not chunk:
                 return
-            self.buffer += part
+            self.buffer += chunk
 
     def call_and_cancel(self, n):
-        """Makes n calls and cancels each at once. Returns the resulting GOAWAY, or None."""
-        batch = 500
+        """Makes n calls and cancels each at once. If the server sends a GOAWAY frame, returns its body."""
+        batch_size = 500
         cancel_code = struct.pack(">I", 8)  # HTTP/2's error code CANCEL
         body = msg(b"x", 100000)
-        for i in range(0, n, batch):
+        for i in range(0, n, batch_size):
             out = b""
-            for stream in range(2 * i + 1, 2 * (i + batch), 2):
-                out += self.call_frames(stream, b"/wire.Echo/Server", body) + \
-                    self.frame(self.RST_STREAM, 0, stream, cancel_code)
-            self.socket.sendall(out + self.frame(self.PING, body=struct.pack(">Q", i)))
-            for kind, flags, _, data in self.frames():
+            for stream in range(2 * i + 1, 2 * (i + batch_size), 2):
+                out += self.encode_call(stream, b"/wire.Echo/Server", body) + \
+                    self.encode_frame(self.RST_STREAM, 0, stream, cancel_code)
+            self.socket.sendall(out + self.encode_frame(self.PING, body=struct.pack(">Q", i)))
+            for kind, flags, _, data in self.receive_frames():
                 if kind == self.GOAWAY:
                     return data
                 if kind == self.PING and flags & self.ACK:
@@ -220,16 +220,17 @@ class RawClient:
 
 
 def quick_cancellations_are_tolerated(fixture, channel):
-    """The server tolerates many cancelled calls. This needs RawClient: if a stock client cancels before sending
-    its HEADERS, it resets a stream that is still idle, and that ends the connection (grpc/grpc#19655)."""
+    """The server tolerates many cancelled calls. Immediate cancellations are sent with RawClient, because a
+    stock client may reset a stream before it has sent the HEADERS frame. That is a protocol error, which ends the
+    connection (grpc/grpc#19655)."""
     with RawClient(fixture, "manager") as raw:
         assert raw.call_and_cancel(9000) is None
-        raw.socket.sendall(raw.call_frames(20001, b"/wire.Echo/Unary", msg(b"ok")))
+        raw.socket.sendall(raw.encode_call(20001, b"/wire.Echo/Unary", msg(b"ok")))
         assert any(kind == raw.DATA and stream == 20001 and body.endswith(msg(b"ok"))
-                   for kind, _, stream, body in raw.frames()), "the server did not answer"
-    repeat = channel.unary_stream("/wire.Echo/Server")
+                   for kind, _, stream, body in raw.receive_frames()), "the server did not answer"
+    start_stream = channel.unary_stream("/wire.Echo/Server")
     for _ in range(300):
-        call = repeat(msg(b"x", 100000))
+        call = start_stream(msg(b"x", 100000))
         next(call)
         call.cancel()
     assert channel.unary_unary("/wire.Echo/Unary")(msg(b"ok"), timeout=10) == msg(b"ok")
@@ -246,26 +247,26 @@ def a_flood_of_resets_ends_the_connection(fixture, channel):
 
 def health_can_be_checked_and_watched(fixture, channel):
     check = channel.unary_unary("/grpc.health.v1.Health/Check")
-    serving = b"\x08\x01"  # a HealthCheckResponse with the status SERVING
-    assert check(b"") == serving
-    assert check(b"\x0a\x09wire.Echo") == serving
+    serving_response = b"\x08\x01"  # a HealthCheckResponse with the status SERVING
+    assert check(b"") == serving_response
+    assert check(b"\x0a\x09wire.Echo") == serving_response
     expect_error(lambda: check(b"\x0a\x04none"), grpc.StatusCode.NOT_FOUND)
     watch = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"")
-    assert next(watch) == serving
+    assert next(watch) == serving_response
     watch.cancel()
 
 
 def the_server_enforces_deadlines(fixture, channel):
     """The server ends a call at its deadline, even if the client does not reset the stream."""
     with RawClient(fixture, "worker") as raw:
-        raw.socket.sendall(raw.call_frames(1, b"/wire.Echo/Slow", b"", [(b"grpc-timeout", b"300m")]))
-        started = time.monotonic()
-        for kind, flags, stream, _ in raw.frames():
+        raw.socket.sendall(raw.encode_call(1, b"/wire.Echo/Slow", b"", [(b"grpc-timeout", b"300m")]))
+        start_time = time.monotonic()
+        for kind, flags, stream, _ in raw.receive_frames():
             if kind == raw.HEADERS and stream == 1:
                 break
         else:
             raise AssertionError("the server closed the connection without answering")
-        elapsed = time.monotonic() - started
+        elapsed = time.monotonic() - start_time
         assert flags & raw.END_STREAM, "the response did not end the stream"
         assert 0.25 < elapsed < 20, elapsed
         assert fixture.server.stdout.readline() == "end SW_ETIMEOUT\n"
@@ -306,18 +307,18 @@ TESTS = [
 
 def main():
     fixture = Fixture(sys.argv[1])
-    failed = 0
-    with fixture.channel("manager") as channel:
+    n_failed = 0
+    with fixture.open_channel("manager") as channel:
         for test in TESTS:
             try:
                 test(fixture, channel)
                 print("ok     ", test.__name__, flush=True)
             except Exception as e:
-                failed += 1
+                n_failed += 1
                 print("FAILED ", test.__name__, type(e).__name__, e, flush=True)
     rc = fixture.close()
-    print("%d passed, %d failed; the server exited with status %d" % (len(TESTS) - failed, failed, rc))
-    return 1 if failed or rc else 0
+    print("%d passed, %d failed; the server exited with status %d" % (len(TESTS) - n_failed, n_failed, rc))
+    return 1 if n_failed or rc else 0
 
 
 sys.exit(main())
